@@ -17,36 +17,36 @@ func TestAbsenceReasonIsClearedWhenMemberReturns(t *testing.T) {
 		State: cluster.Alive,
 		Known: state.MemberDowntime{Since: now.UnixNano(), Planned: true, Reason: state.Stopped},
 	}
-	check := func(there bool, want ...state.ClusterFactOp) {
+	checkFacts := func(reachable bool, want ...state.ClusterFactOp) {
 		t.Helper()
-		p.There = there
+		p.There = reachable
 		if got := tracker.Check(now, []PeerReachability{p}, Default); !slices.Equal(got, want) {
 			t.Errorf("%+v, want %+v", got, want)
 		}
 	}
 
-	check(true) // it is still stopping
-	check(false)
-	check(true, ReasonFact(p.ID, state.NoReason))
+	checkFacts(true) // it is still stopping
+	checkFacts(false)
+	checkFacts(true, ReasonFact(p.ID, state.NoReason))
 }
 
 func TestNoticeStaysUntilLoggedOrOutdated(t *testing.T) {
 	id := cluster.PeerID{1}
-	there := PeerReachability{ID: id, There: true}
+	present := PeerReachability{ID: id, There: true}
 	silent := PeerReachability{ID: id}
 	away := PeerReachability{ID: id, Known: state.MemberDowntime{Since: 1}}
 	logged := PeerReachability{ID: id, Known: state.MemberDowntime{Since: 1, Reason: state.DiskFailed}}
 
 	for name, c := range map[string]struct {
-		steps     []PeerReachability
-		age       time.Duration
-		hasLeader bool
-		facts     int
-		stays     bool
+		steps       []PeerReachability
+		age         time.Duration
+		hasLeader   bool
+		facts       int
+		noticeStays bool
 	}{
-		"it waits for the absence":  {[]PeerReachability{there, silent}, 0, true, 0, true},
-		"the log takes over":        {[]PeerReachability{there, silent, away, logged}, 0, true, 1, false},
-		"the member is back":        {[]PeerReachability{silent, there, away}, 0, true, 0, false},
+		"it waits for the absence":  {[]PeerReachability{present, silent}, 0, true, 0, true},
+		"the log takes over":        {[]PeerReachability{present, silent, away, logged}, 0, true, 1, false},
+		"the member is back":        {[]PeerReachability{silent, present, away}, 0, true, 0, false},
 		"this peer has slept":       {[]PeerReachability{away}, time.Hour, true, 0, false},
 		"the only voter has failed": {[]PeerReachability{silent}, time.Hour, false, 0, true},
 	} {
@@ -56,8 +56,8 @@ func TestNoticeStaysUntilLoggedOrOutdated(t *testing.T) {
 		for _, p := range c.steps {
 			facts += len(notices.Check(c.age, []PeerReachability{p}, c.hasLeader))
 		}
-		if stays := notices.Reason(id) == state.DiskFailed; facts != c.facts || stays != c.stays {
-			t.Errorf("%s: %d facts, and the notice stays: %v", name, facts, stays)
+		if noticeStays := notices.Reason(id) == state.DiskFailed; facts != c.facts || noticeStays != c.noticeStays {
+			t.Errorf("%s: %d facts, and the notice stays: %v", name, facts, noticeStays)
 		}
 	}
 }

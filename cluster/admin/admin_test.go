@@ -22,71 +22,73 @@ import (
 )
 
 // startServer runs a server for a fake node in a new data directory.
-func startServer(t *testing.T, data, httpAddr string) (*admintest.Fake, *admin.Server, *admin.Client, <-chan struct{}) {
+func startServer(
+	t *testing.T, dataDir, httpAddr string,
+) (*admintest.Fake, *admin.Server, *admin.Client, <-chan struct{}) {
 	t.Helper()
-	fake := admintest.New(data, "/mnt/dfs")
+	fake := admintest.New(dataDir, "/mnt/dfs")
 	stopped := make(chan struct{}, 8)
-	s, err := admin.NewServer(admin.Options{Data: data, HTTP: httpAddr, Stop: func() { stopped <- struct{}{} }})
+	s, err := admin.NewServer(admin.Options{Data: dataDir, HTTP: httpAddr, Stop: func() { stopped <- struct{}{} }})
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	ctx, cancel := context.WithCancel(context.Background())
-	ended := make(chan error, 1)
-	go func() { ended <- s.Run(ctx, fake) }()
+	runErr := make(chan error, 1)
+	go func() { runErr <- s.Run(ctx, fake) }()
 	t.Cleanup(func() {
 		cancel()
-		if err := <-ended; err != nil {
+		if err := <-runErr; err != nil {
 			t.Error(err)
 		}
-		if _, err := os.Stat(filepath.Join(data, admin.SocketName)); !errors.Is(err, os.ErrNotExist) {
+		if _, err := os.Stat(filepath.Join(dataDir, admin.SocketName)); !errors.Is(err, os.ErrNotExist) {
 			t.Errorf("the socket is left behind: %v", err)
 		}
 	})
-	return fake, s, admin.NewClient(data), stopped
+	return fake, s, admin.NewClient(dataDir), stopped
 }
 
 func TestClientMatchesNode(t *testing.T) {
 	data := t.TempDir()
-	fake, s, c, stopped := startServer(t, data, "127.0.0.1:0")
+	fake, server, client, stopped := startServer(t, data, "127.0.0.1:0")
 	ctx := t.Context()
 
-	st, err := c.Status(ctx)
-	if err != nil || st.Schema != 1 || st.Cluster.Name != "amber-otter" || st.Self.HTTP != s.HTTP() ||
-		len(st.Peers) != 1 {
-		t.Errorf("status %+v, %v", st, err)
+	status, err := client.Status(ctx)
+	if err != nil || status.Schema != 1 || status.Cluster.Name != "amber-otter" || status.Self.HTTP != server.HTTP() ||
+		len(status.Peers) != 1 {
+		t.Errorf("status %+v, %v", status, err)
 	}
-	if w, err := c.Where(ctx, admintest.File); err != nil || w.Schema != 1 || len(w.Extents) != 1 {
+	if w, err := client.Where(ctx, admintest.File); err != nil || w.Schema != 1 || len(w.Extents) != 1 {
 		t.Errorf("where %+v, %v", w, err)
 	}
-	if f, err := c.Stat(ctx, admintest.File); err != nil || f.Size != 5 {
+	if f, err := client.Stat(ctx, admintest.File); err != nil || f.Size != 5 {
 		t.Errorf("stat %+v, %v", f, err)
 	}
-	if l, err := c.SetLayout(ctx, "/", "copies=3"); err != nil || l.Copies != 3 {
+	if l, err := client.SetLayout(ctx, "/", "copies=3"); err != nil || l.Copies != 3 {
 		t.Errorf("layout set %+v, %v", l, err)
 	}
-	if l, err := c.Layout(ctx, "/"); err != nil || l.Copies != 3 {
+	if l, err := client.Layout(ctx, "/"); err != nil || l.Copies != 3 {
 		t.Errorf("layout get %+v, %v", l, err)
 	}
 
-	tok, err := c.CreateToken(ctx, admin.TokenAsk{TTL: time.Hour, Uses: 2})
-	if err != nil || tok.Text == "" || tok.Uses != 2 {
-		t.Errorf("token create %+v, %v", tok, err)
+	token, err := client.CreateToken(ctx, admin.TokenAsk{TTL: time.Hour, Uses: 2})
+	if err != nil || token.Text == "" || token.Uses != 2 {
+		t.Errorf("token create %+v, %v", token, err)
 	}
-	if ts, err := c.Tokens(ctx); err != nil || len(ts) != 1 || ts[0].Text != "" {
-		t.Errorf("token list %+v, %v", ts, err)
+	if tokens, err := client.Tokens(ctx); err != nil || len(tokens) != 1 || tokens[0].Text != "" {
+		t.Errorf("token list %+v, %v", tokens, err)
 	}
-	if err := c.RevokeToken(ctx, tok.ID); err != nil {
+	if err := client.RevokeToken(ctx, token.ID); err != nil {
 		t.Error(err)
 	}
 
-	if err := c.Unmount(ctx); err != nil || !fake.Unmounted() {
+	if err := client.Unmount(ctx); err != nil || !fake.Unmounted() {
 		t.Error("unmount", err)
 	}
-	if err := c.Leave(ctx); err != nil || !fake.Left() {
+	if err := client.Leave(ctx); err != nil || !fake.Left() {
 		t.Error("leave", err)
 	}
-	if err := c.Stop(ctx); err != nil {
+	if err := client.Stop(ctx); err != nil {
 		t.Error(err)
 	}
 	<-stopped
@@ -113,22 +115,22 @@ func TestClientReportsMissingOrDeadSocket(t *testing.T) {
 		t.Errorf("no socket: %v", err)
 	}
 
-	l, err := admin.ListenSocket(data)
+	listener, err := admin.ListenSocket(data)
 	if err != nil {
 		t.Fatal(err)
 	}
-	raw, err := os.Stat(filepath.Join(data, admin.SocketName))
-	if err != nil || (runtime.GOOS != "windows" && raw.Mode().Perm() != 0o600) {
-		t.Errorf("mode %v, %v", raw.Mode(), err)
+	info, err := os.Stat(filepath.Join(data, admin.SocketName))
+	if err != nil || (runtime.GOOS != "windows" && info.Mode().Perm() != 0o600) {
+		t.Errorf("mode %v, %v", info.Mode(), err)
 	}
-	l.Close()
+	listener.Close()
 
 	// A killed daemon leaves its socket file behind. No process answers there, and the next daemon replaces it.
-	if l, err = admin.ListenSocket(data); err != nil {
+	if listener, err = admin.ListenSocket(data); err != nil {
 		t.Fatal(err)
 	}
-	path, aside := filepath.Join(data, admin.SocketName), filepath.Join(data, "aside")
-	if err := errors.Join(os.Rename(path, aside), l.Close(), os.Rename(aside, path)); err != nil {
+	path, asidePath := filepath.Join(data, admin.SocketName), filepath.Join(data, "aside")
+	if err := errors.Join(os.Rename(path, asidePath), listener.Close(), os.Rename(asidePath, path)); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := c.Status(t.Context()); !errors.Is(err, fault.Unreachable) {
@@ -198,9 +200,11 @@ func TestWaitEndsOnConditionOrTimeout(t *testing.T) {
 func TestMalformedRequestsAreRefused(t *testing.T) {
 	data := t.TempDir()
 	startServer(t, data, "off")
-	h := http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return localrpc.Dial(ctx, data, admin.SocketName)
-	}}}
+	client := http.Client{Transport: &http.Transport{
+		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+			return localrpc.Dial(ctx, data, admin.SocketName)
+		},
+	}}
 
 	for body, want := range map[string]string{
 		`{"nobody":1}`: `"kind":1,`,
@@ -209,7 +213,7 @@ func TestMalformedRequestsAreRefused(t *testing.T) {
 		`[]`:           `"kind":1,`,
 		`{"path":"` + strings.Repeat("x", 1<<17) + `"}`: `"kind":8,`,
 	} {
-		resp, err := h.Post("http://control/v1/status", "application/json", strings.NewReader(body))
+		resp, err := client.Post("http://control/v1/status", "application/json", strings.NewReader(body))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -221,14 +225,14 @@ func TestMalformedRequestsAreRefused(t *testing.T) {
 	}
 }
 
-func httpGet(t *testing.T, url string, set func(*http.Request)) (int, string, http.Header) {
+func httpGet(t *testing.T, url string, editRequest func(*http.Request)) (int, string, http.Header) {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, url, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if set != nil {
-		set(req)
+	if editRequest != nil {
+		editRequest(req)
 	}
 
 	resp, err := http.DefaultClient.Do(req)
@@ -241,13 +245,13 @@ func httpGet(t *testing.T, url string, set func(*http.Request)) (int, string, ht
 }
 
 func TestHTTPServesDashboardMetricsAndHealth(t *testing.T) {
-	fake, s, _, _ := startServer(t, t.TempDir(), "127.0.0.1:0")
-	base := "http://" + s.HTTP()
+	fake, server, _, _ := startServer(t, t.TempDir(), "127.0.0.1:0")
+	base := "http://" + server.HTTP()
 	fake.Change(func(st *admin.Status) { st.Self.Name = "<script>" })
 
-	code, page, h := httpGet(t, base+"/", nil)
+	code, page, header := httpGet(t, base+"/", nil)
 	if code != 200 || !strings.Contains(page, "amber-otter") || strings.Contains(page, "<script>") ||
-		!strings.Contains(h.Get("Content-Security-Policy"), "default-src 'none'") {
+		!strings.Contains(header.Get("Content-Security-Policy"), "default-src 'none'") {
 		t.Errorf("page %d %s", code, page)
 	}
 

@@ -29,7 +29,7 @@ func TestCallerHasAllGroups(t *testing.T) {
 		want = append(want, uint32(1000+g))
 	}
 
-	dialed := make(chan error)
+	dialErr := make(chan error)
 	go func() {
 		runtime.LockOSThread() // only this thread changes its groups, and it ends with the goroutine
 		err := unix.Setgroups(groups)
@@ -39,9 +39,9 @@ func TestCallerHasAllGroups(t *testing.T) {
 				defer c.Close()
 			}
 		}
-		dialed <- err
+		dialErr <- err
 	}()
-	if err := <-dialed; err == unix.EPERM || err == unix.EINVAL { // of Setgroups: Dial wraps its errors
+	if err := <-dialErr; err == unix.EPERM || err == unix.EINVAL { // of Setgroups: Dial wraps its errors
 		t.Skipf("root cannot choose these groups here, as in a user namespace: %v", err)
 	} else if err != nil {
 		t.Fatal(err)

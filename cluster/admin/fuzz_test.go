@@ -20,7 +20,7 @@ func FuzzQuestion(f *testing.F) {
 			return
 		}
 
-		r := askAs(t, newRecordingPeer("admin"), root, verb+" "+body)
+		r := requestAs(t, newRecordingPeer("admin"), root, verb+" "+body)
 		if r.code != http.StatusOK && r.code != http.StatusUnprocessableEntity {
 			t.Errorf("%s %q: %+v", verb, body, r)
 		}

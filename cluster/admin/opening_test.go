@@ -19,8 +19,8 @@ func TestOpeningPeerReportsItsProgress(t *testing.T) {
 	}
 
 	client := admin.NewClient(data)
-	waited := make(chan error, 1)
-	go func() { _, err := client.Status(t.Context()); waited <- err }()
+	statusErr := make(chan error, 1)
+	go func() { _, err := client.Status(t.Context()); statusErr <- err }()
 	for _, reason := range []string{"1 %", "2 %"} {
 		s.SetOpening(reason)
 		if self, err := client.Serving(t.Context()); err != nil || !self.IsOpening() || self.Reason != reason {
@@ -28,16 +28,16 @@ func TestOpeningPeerReportsItsProgress(t *testing.T) {
 		}
 	}
 
-	short, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+	shortCtx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
-	if _, err := client.Status(short); !errors.Is(err, fault.Timeout) {
+	if _, err := client.Status(shortCtx); !errors.Is(err, fault.Timeout) {
 		t.Errorf("another question does not wait: %v", err)
 	}
 
-	ended := make(chan error)
-	go func() { ended <- s.Run(t.Context(), admintest.New(data, "/mnt/dfs")) }()
-	t.Cleanup(func() { <-ended })
-	if err := <-waited; err != nil {
+	runErr := make(chan error)
+	go func() { runErr <- s.Run(t.Context(), admintest.New(data, "/mnt/dfs")) }()
+	t.Cleanup(func() { <-runErr })
+	if err := <-statusErr; err != nil {
 		t.Errorf("the waiting question: %v", err)
 	}
 	if self, err := client.Serving(t.Context()); err != nil || self.IsOpening() {

@@ -39,27 +39,27 @@ func dialAs(user int, path string) (c net.Conn, err error) {
 // own files.
 func TestPublicSocketLimitsVerbsByUser(t *testing.T) {
 	testenv.Need(t, testenv.OtherUsers)
-	run, err := os.MkdirTemp("/tmp", "dfs-run-") // other users can enter it
+	runDir, err := os.MkdirTemp("/tmp", "dfs-run-") // other users can enter it
 	if err == nil {
-		err = os.Chmod(run, 0o755)
+		err = os.Chmod(runDir, 0o755)
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer os.RemoveAll(run)
+	defer os.RemoveAll(runDir)
 
 	data := t.TempDir()
-	public := filepath.Join(run, "dfs", admin.SocketName)
-	s, err := admin.NewServer(admin.Options{Data: data, Public: public})
+	publicPath := filepath.Join(runDir, "dfs", admin.SocketName)
+	s, err := admin.NewServer(admin.Options{Data: data, Public: publicPath})
 	if err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	ended := make(chan error, 1)
-	go func() { ended <- s.Run(ctx, admintest.New(data, "/mnt/dfs")) }()
+	runErr := make(chan error, 1)
+	go func() { runErr <- s.Run(ctx, admintest.New(data, "/mnt/dfs")) }()
 	defer func() {
 		cancel()
-		<-ended
+		<-runErr
 	}()
 
 	if info, err := os.Stat(filepath.Join(data, admin.SocketName)); err != nil || info.Mode().Perm() != 0o600 {
@@ -82,16 +82,16 @@ func TestPublicSocketLimitsVerbsByUser(t *testing.T) {
 		client := http.Client{Transport: &http.Transport{
 			DisableKeepAlives: true,
 			DialContext: func(context.Context, string, string) (net.Conn, error) {
-				return dialAs(c.user, public)
+				return dialAs(c.user, publicPath)
 			},
 		}}
 
-		answer, err := client.Post("http://dfs"+verb, "application/json", strings.NewReader(`{"path":"`+file+`"}`))
+		resp, err := client.Post("http://dfs"+verb, "application/json", strings.NewReader(`{"path":"`+file+`"}`))
 		if err != nil {
 			t.Fatal(err)
 		}
-		text, err := io.ReadAll(answer.Body)
-		answer.Body.Close()
+		text, err := io.ReadAll(resp.Body)
+		resp.Body.Close()
 		if err != nil || !strings.Contains(string(text), c.want) {
 			t.Errorf("user %d asks for %s: %s %v", c.user, c.path, text, err)
 		}

@@ -70,43 +70,43 @@ type reply struct {
 	Detail, Next string
 }
 
-// askAs sends a user's question, such as `stat {"path":"/d"}`, to the public socket of n.
-func askAs(t *testing.T, n admin.ManagedPeer, user uint32, question string) reply {
-	verb, body, _ := strings.Cut(question, " ")
+// requestAs sends a user's question, such as `stat {"path":"/d"}`, to the public socket of n.
+func requestAs(t *testing.T, peer admin.ManagedPeer, user uint32, request string) reply {
+	verb, body, _ := strings.Cut(request, " ")
 	ctx := admin.WithCaller(t.Context(), admin.CallerCredentials{UID: user})
-	_, public := admin.Handlers(n)
+	_, public := admin.Handlers(peer)
 	w := httptest.NewRecorder()
 	public.ServeHTTP(w, httptest.NewRequestWithContext(ctx, http.MethodPost, "/v1/"+verb, strings.NewReader(body)))
 
 	r := reply{code: w.Code}
 	if r.code != http.StatusOK {
 		if err := json.Unmarshal(w.Body.Bytes(), &r); err != nil {
-			t.Fatalf("%s: %d %s", question, w.Code, w.Body)
+			t.Fatalf("%s: %d %s", request, w.Code, w.Body)
 		}
 	}
 	return r
 }
 
 // describeEffects describes what happens when root asks an admin.
-func describeEffects(t *testing.T, question string) string {
-	w := newRecordingPeer("admin")
-	r := askAs(t, w, root, question)
-	return strings.TrimSpace(strings.Join(append(w.calls, fmt.Sprint(r.code, " ", r.Detail)), "; "))
+func describeEffects(t *testing.T, request string) string {
+	peer := newRecordingPeer("admin")
+	r := requestAs(t, peer, root, request)
+	return strings.TrimSpace(strings.Join(append(peer.calls, fmt.Sprint(r.code, " ", r.Detail)), "; "))
 }
 
 // describeRights describes who may ask a peer of each role, and whose question is recorded.
-func describeRights(t *testing.T, question string) string {
+func describeRights(t *testing.T, request string) string {
 	var roles []string
 	for _, role := range []string{"admin", "user", "reader"} {
 		text := role + ":"
 		for _, user := range []uint32{root, owner, other} {
-			w := newRecordingPeer(role)
-			if askAs(t, w, user, question).Kind == fault.Permission {
+			peer := newRecordingPeer(role)
+			if requestAs(t, peer, user, request).Kind == fault.Permission {
 				text += " no"
 			} else {
 				text += " yes"
 			}
-			if len(w.auditRecords) > 0 {
+			if len(peer.auditRecords) > 0 {
 				text += "*"
 			}
 		}
@@ -152,42 +152,43 @@ func TestVerbsKeepArgumentsRightsAndAuditRecords(t *testing.T) {
 }
 
 func TestPermissionErrorNamesAdminPeers(t *testing.T) {
-	const admins = "the same command on host-a, or on host-b"
-	const setfattr = "for your own directory: setfattr -n user.dfs.layout -v copies=2 DIRECTORY, without sudo"
-	for _, c := range []struct{ role, question, next string }{
-		{"user", `token {"token":{}}`, admins},
-		{"reader", `setlayout {"path":"/d"}`, admins},
-		{"user", `setlayout {"path":"/d"}`, setfattr + "; for others " + admins},
+	const adminHint = "the same command on host-a, or on host-b"
+	const setfattrHint = "for your own directory: setfattr -n user.dfs.layout -v copies=2 DIRECTORY, without sudo"
+	for _, c := range []struct{ role, request, next string }{
+		{"user", `token {"token":{}}`, adminHint},
+		{"reader", `setlayout {"path":"/d"}`, adminHint},
+		{"user", `setlayout {"path":"/d"}`, setfattrHint + "; for others " + adminHint},
 	} {
-		if r := askAs(t, newRecordingPeer(c.role), root, c.question); r.Kind != fault.Permission || r.Next != c.next {
-			t.Errorf("%s on a peer with the role %s: %+v", c.question, c.role, r)
+		if r := requestAs(t, newRecordingPeer(c.role), root, c.request); r.Kind != fault.Permission ||
+			r.Next != c.next {
+			t.Errorf("%s on a peer with the role %s: %+v", c.request, c.role, r)
 		}
 	}
 }
 
 func TestRestoreThatReplacesFilesIsAuditedForAnyUser(t *testing.T) {
-	for _, failure := range []error{nil, fault.New("restore", fault.CutOff, "midway")} {
+	for _, restoreErr := range []error{nil, fault.New("restore", fault.CutOff, "midway")} {
 		for replaced := range 2 {
-			w := newRecordingPeer("admin")
-			w.Stub = func(_ string, doc any, _ ...any) error {
+			peer := newRecordingPeer("admin")
+			peer.Stub = func(_ string, doc any, _ ...any) error {
 				*doc.(*admin.VersionsRestored) = admin.VersionsRestored{Restored: 1, Replaced: replaced}
-				return failure
+				return restoreErr
 			}
-			askAs(t, w, other, `version-restore {"version":{"path":"/d"}}`)
-			if len(w.auditRecords) != replaced {
+			requestAs(t, peer, other, `version-restore {"version":{"path":"/d"}}`)
+			if len(peer.auditRecords) != replaced {
 				t.Errorf("%d files are replaced, the error is %v, and the audit has %+v",
-					replaced, failure, w.auditRecords)
+					replaced, restoreErr, peer.auditRecords)
 			}
 		}
 	}
 }
 
 func TestRecordVerbAddsSanitizedAuditRecord(t *testing.T) {
-	w := newRecordingPeer("admin")
-	askAs(t, w, root, `record {"act":{"who":"ann (7)","what":"quota\nset","on":"user:bob","result":"done"}}`)
+	peer := newRecordingPeer("admin")
+	requestAs(t, peer, root, `record {"act":{"who":"ann (7)","what":"quota\nset","on":"user:bob","result":"done"}}`)
 	want := []admin.Act{{Who: "ann (7)", What: "quota\ufffdset", On: "user:bob", Result: admin.Done}}
-	if !slices.Equal(w.auditRecords, want) {
-		t.Errorf("%+v", w.auditRecords)
+	if !slices.Equal(peer.auditRecords, want) {
+		t.Errorf("%+v", peer.auditRecords)
 	}
 }
 
@@ -196,7 +197,7 @@ type removedPeer struct{ *recordingPeer }
 func (removedPeer) RemovedErr() error { return fault.New("change", fault.ReadOnly, "removed") }
 
 func TestRemovedPeerRefusesChangesButAllowsRecovery(t *testing.T) {
-	for question, refused := range map[string]bool{
+	for request, refused := range map[string]bool{
 		`createsnapshot {"path":"/d"}`:                   true,
 		`trash-empty {"trash":{"path":"/d","yes":true}}`: true,
 		`trash-empty {"trash":{"path":"/d"}}`:            false,
@@ -208,9 +209,9 @@ func TestRemovedPeerRefusesChangesButAllowsRecovery(t *testing.T) {
 		`rejoin {"yes":true}`:                            false,
 		`leave {}`:                                       false,
 	} {
-		r := askAs(t, removedPeer{newRecordingPeer("admin")}, root, question)
+		r := requestAs(t, removedPeer{newRecordingPeer("admin")}, root, request)
 		if (r.Kind == fault.ReadOnly) != refused {
-			t.Errorf("%s: %+v", question, r)
+			t.Errorf("%s: %+v", request, r)
 		}
 	}
 }

@@ -24,10 +24,10 @@ import (
 func TestBackupStateAndNextRunFollowHistory(t *testing.T) {
 	now := time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 	ago := func(d time.Duration) int64 { return now.Add(-d).UnixNano() }
-	for name, x := range map[string]struct {
-		b     state.Backup
-		state string
-		next  time.Duration
+	for name, tc := range map[string]struct {
+		backup state.Backup
+		state  string
+		next   time.Duration
 	}{
 		"new":             {state.Backup{Since: ago(time.Hour)}, admin.BackupNone, 0},
 		"never completed": {state.Backup{Since: ago(2 * day)}, admin.BackupOverdue, 0},
@@ -40,15 +40,17 @@ func TestBackupStateAndNextRunFollowHistory(t *testing.T) {
 			admin.BackupOverdue, time.Hour},
 		"wrong clock": {state.Backup{Good: ago(-300 * day)}, admin.BackupOverdue, 0},
 	} {
-		x.b.Every = int64(day)
-		if s := statusOf(x.b, admin.BackupRules{}, "a", now); s.State != x.state || s.Next.Sub(now) != x.next {
-			t.Errorf("%s: %s, next in %v; want %s, %v", name, s.State, s.Next.Sub(now), x.state, x.next)
+		tc.backup.Every = int64(day)
+		if status := statusOf(tc.backup, admin.BackupRules{}, "a", now); status.State != tc.state ||
+			status.Next.Sub(now) != tc.next {
+			t.Errorf("%s: %s, next in %v; want %s, %v", name, status.State, status.Next.Sub(now), tc.state, tc.next)
 		}
 	}
 
-	s := statusOf(state.Backup{Good: ago(400 * day)}, admin.BackupRules{}, "a", now)
-	if s.State != admin.BackupGood || s.Next != nil || DescribeLastGood(s) != "the last good one is 400d old" {
-		t.Errorf("without a schedule: %+v", s)
+	status := statusOf(state.Backup{Good: ago(400 * day)}, admin.BackupRules{}, "a", now)
+	if status.State != admin.BackupGood || status.Next != nil ||
+		DescribeLastGood(status) != "the last good one is 400d old" {
+		t.Errorf("without a schedule: %+v", status)
 	}
 }
 
@@ -72,7 +74,7 @@ func newRegistries(t *testing.T, formatLevel uint32) (a, b *PlanRegistry, events
 	}
 
 	events = new([]string)
-	registry := func(i int) *PlanRegistry {
+	newRegistry := func(i int) *PlanRegistry {
 		return &PlanRegistry{
 			Self:    log.Peers()[i],
 			Levels:  log.Machine(),
@@ -91,7 +93,7 @@ func newRegistries(t *testing.T, formatLevel uint32) (a, b *PlanRegistry, events
 			},
 		}
 	}
-	return registry(0), registry(1), events
+	return newRegistry(0), newRegistry(1), events
 }
 
 var photosPlan = admin.BackupPlan{
@@ -111,9 +113,9 @@ func TestBackupLifecycleUpdatesStatusEventsAndSecrets(t *testing.T) {
 		}
 	}
 
-	doc, err := a.SetBackup(ctx, photosPlan)
+	backup, err := a.SetBackup(ctx, photosPlan)
 	must(err)
-	id := doc.ID
+	id := backup.ID
 	stored, err := os.ReadFile(a.Secrets.path(id))
 	must(err)
 	if bytes.Contains(stored, []byte("hidden")) {
@@ -173,10 +175,10 @@ func TestSetBackupIsRefusedBelowFormatLevel(t *testing.T) {
 
 func TestBackupThatMissedLaptopRaisesNoWarning(t *testing.T) {
 	reg, _, events := newRegistries(t, level.Safety)
-	doc, err := reg.SetBackup(t.Context(), photosPlan)
+	backup, err := reg.SetBackup(t.Context(), photosPlan)
 	if err == nil {
 		err = reg.ReportBackup(t.Context(), admin.BackupReport{
-			ID:     doc.ID,
+			ID:     backup.ID,
 			Taken:  time.Now(),
 			Missed: []string{"laptop"},
 		})
@@ -188,9 +190,9 @@ func TestBackupThatMissedLaptopRaisesNoWarning(t *testing.T) {
 
 func TestBackupThatMissedMountIsReportedIncomplete(t *testing.T) {
 	reg, _, events := newRegistries(t, level.Safety)
-	doc, err := reg.SetBackup(t.Context(), photosPlan)
+	backup, err := reg.SetBackup(t.Context(), photosPlan)
 	if err == nil {
-		err = reg.ReportBackup(t.Context(), admin.BackupReport{ID: doc.ID, Taken: time.Now(), Missed: []string{"b"}})
+		err = reg.ReportBackup(t.Context(), admin.BackupReport{ID: backup.ID, Taken: time.Now(), Missed: []string{"b"}})
 	}
 	if err != nil || !slices.Equal(*events, []string{"snapshot incomplete", "backup done"}) {
 		t.Errorf("events %q, %v", *events, err)
@@ -198,28 +200,33 @@ func TestBackupThatMissedMountIsReportedIncomplete(t *testing.T) {
 }
 
 func TestTimeOfDayScheduleRunsOnceEachDay(t *testing.T) {
-	for zone, at := range map[string]string{"Europe/Berlin": "02:30", "America/Havana": "00:30", "UTC": "23:59"} {
-		place, err := time.LoadLocation(zone)
+	for zone, timeOfDay := range map[string]string{
+		"Europe/Berlin":  "02:30",
+		"America/Havana": "00:30",
+		"UTC":            "23:59",
+	} {
+		location, err := time.LoadLocation(zone)
 		if err != nil {
 			t.Fatal(err)
 		}
 
-		first := time.Date(2030, 1, 1, 12, 0, 0, 0, place)
-		last := nextDueAfter(first, day, at)
-		if wait := last.Sub(first); wait <= 0 || wait > day || nextDueAfter(first, 7*day, at).Sub(last) != 6*day {
+		first := time.Date(2030, 1, 1, 12, 0, 0, 0, location)
+		last := nextDueAfter(first, day, timeOfDay)
+		if wait := last.Sub(first); wait <= 0 || wait > day ||
+			nextDueAfter(first, 7*day, timeOfDay).Sub(last) != 6*day {
 			t.Errorf("%s: the second run is at %v", zone, last)
 		}
 
 		for range 365 {
 			b := state.Backup{Every: int64(day), Good: last.Add(time.Minute).UnixNano()}
-			next := nextRun(b, at, last).In(place)
+			next := nextRun(b, timeOfDay, last).In(location)
 			if (next.Sub(last)-day).Abs() > time.Hour || isOverdue(b, next) {
 				t.Fatalf("%s: %v follows %v", zone, next, last)
 			}
 			last = next
 		}
 
-		if last.Format(AtLayout) != at {
+		if last.Format(AtLayout) != timeOfDay {
 			t.Errorf("%s: after a year, the run is at %v", zone, last)
 		}
 	}

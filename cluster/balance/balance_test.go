@@ -33,9 +33,9 @@ func newModelCluster(capacities ...int64) *modelCluster {
 }
 
 // addExtent stores an extent on the peers with the given numbers.
-func (c *modelCluster) addExtent(at ...int) {
+func (c *modelCluster) addExtent(holders ...int) {
 	var ids []cluster.PeerID
-	for _, i := range at {
+	for _, i := range holders {
 		ids = append(ids, c.peers[i].ID)
 		c.peers[i].Stored += 4 * mib
 	}
@@ -49,9 +49,9 @@ func (c *modelCluster) newPlan() *Plan {
 // rebalanceOnce shows all extents to a new plan, carries out its moves, and returns their number.
 func (c *modelCluster) rebalanceOnce(t *testing.T) (moves int) {
 	t.Helper()
-	p := c.newPlan()
+	plan := c.newPlan()
 	for _, holders := range c.extents {
-		from, to, ok := p.Move(MoveCandidate{Bytes: 4 * mib, Holders: holders})
+		from, to, ok := plan.Move(MoveCandidate{Bytes: 4 * mib, Holders: holders})
 		if !ok {
 			continue
 		}
@@ -71,11 +71,11 @@ func (c *modelCluster) peer(id cluster.PeerID) *cluster.Peer {
 }
 
 // fillPercents returns how full the peers are, in percent.
-func (c *modelCluster) fillPercents() (all []int) {
+func (c *modelCluster) fillPercents() (percents []int) {
 	for _, p := range c.peers {
-		all = append(all, int(100*p.Stored/p.Capacity))
+		percents = append(percents, int(100*p.Stored/p.Capacity))
 	}
-	return all
+	return percents
 }
 
 func TestNewPeerGetsItsShareOfAllData(t *testing.T) {
@@ -84,11 +84,11 @@ func TestNewPeerGetsItsShareOfAllData(t *testing.T) {
 		c.addExtent(i%3, (i+1)%3)
 	}
 
-	if apart := c.newPlan().Spread(); apart < 0.59 || apart > 0.61 {
-		t.Errorf("%v apart", apart)
+	if spread := c.newPlan().Spread(); spread < 0.59 || spread > 0.61 {
+		t.Errorf("%v apart", spread)
 	}
-	if left := c.newPlan().BytesLeft(); left < 1790*mib || left > 1800*mib {
-		t.Errorf("%d MiB left", left/mib)
+	if bytesLeft := c.newPlan().BytesLeft(); bytesLeft < 1790*mib || bytesLeft > 1800*mib {
+		t.Errorf("%d MiB left", bytesLeft/mib)
 	}
 
 	if n := c.rebalanceOnce(t); n < 445 || n > 455 {
@@ -98,15 +98,15 @@ func TestNewPeerGetsItsShareOfAllData(t *testing.T) {
 		t.Errorf("%v %%", got)
 	}
 
-	early := 0
-	last := c.peers[3].ID
+	movesInFirstHalf := 0
+	newPeer := c.peers[3].ID
 	for _, holders := range c.extents[:450] {
-		if slices.Contains(holders, last) {
-			early++
+		if slices.Contains(holders, newPeer) {
+			movesInFirstHalf++
 		}
 	}
-	if early < 200 || early > 250 {
-		t.Errorf("%d of 450 moves are among the first half of the extents", early)
+	if movesInFirstHalf < 200 || movesInFirstHalf > 250 {
+		t.Errorf("%d of 450 moves are among the first half of the extents", movesInFirstHalf)
 	}
 
 	if n := c.rebalanceOnce(t); n > 3 {
@@ -138,8 +138,8 @@ func TestNewPeerGetsItsShareInLargeCluster(t *testing.T) {
 	if n := c.rebalanceOnce(t); n < 35 || n > 42 {
 		t.Errorf("%d moves, and 8000 replicas on 200 peers", n)
 	}
-	if apart := c.newPlan().Spread(); apart > 0.05 {
-		t.Errorf("%v apart", apart)
+	if spread := c.newPlan().Spread(); spread > 0.05 {
+		t.Errorf("%v apart", spread)
 	}
 }
 
@@ -154,8 +154,8 @@ func TestUnavoidableImbalanceCausesNoMoreMoves(t *testing.T) {
 	if got := c.fillPercents(); got[0] != 20 || got[1] != 20 {
 		t.Errorf("%v %%: the small ones share the other replicas", got)
 	}
-	if apart := c.newPlan().Spread(); apart > StopSpread {
-		t.Errorf("%v apart", apart)
+	if spread := c.newPlan().Spread(); spread > StopSpread {
+		t.Errorf("%v apart", spread)
 	}
 	if n := c.rebalanceOnce(t); n != 0 {
 		t.Errorf("%d moves", n)
@@ -163,7 +163,7 @@ func TestUnavoidableImbalanceCausesNoMoreMoves(t *testing.T) {
 }
 
 func TestUnsuitablePeerIsNoMoveTarget(t *testing.T) {
-	for name, spoil := range map[string]func(*cluster.Peer){
+	for name, makeUnsuitable := range map[string]func(*cluster.Peer){
 		"draining":    func(p *cluster.Peer) { p.State = cluster.Draining },
 		"maintenance": func(p *cluster.Peer) { p.State = cluster.Maintenance },
 		"announced":   func(p *cluster.Peer) { p.InMaintenance = true },
@@ -182,24 +182,24 @@ func TestUnsuitablePeerIsNoMoveTarget(t *testing.T) {
 		for i := range c.peers {
 			c.peers[i].Zone = string(rune('a' + i))
 		}
-		spoil(&c.peers[3])
+		makeUnsuitable(&c.peers[3])
 
 		c.peers[0].Stored = 800 * mib
 		c.peers[1].Stored = 600 * mib
 
 		c.peers[2].Stored = 600 * mib
-		e := MoveCandidate{
+		extent := MoveCandidate{
 			Bytes:   400 * mib,
 			Holders: []cluster.PeerID{c.peers[0].ID},
 			Others:  []cluster.PeerID{c.peers[1].ID, c.peers[2].ID},
 		}
-		if _, to, ok := c.newPlan().Move(e); ok {
+		if _, to, ok := c.newPlan().Move(extent); ok {
 			t.Errorf("%s: it goes to %v", name, to)
 		}
 
-		e.Others = nil
+		extent.Others = nil
 		c.peers[1].Stored, c.peers[2].Stored = 0, 0
-		if _, _, ok := c.newPlan().Move(e); !ok {
+		if _, _, ok := c.newPlan().Move(extent); !ok {
 			t.Errorf("%s: it can go to another peer", name)
 		}
 	}
@@ -224,7 +224,7 @@ func TestMovesFillNoPeerBeyondNinetyPercent(t *testing.T) {
 
 // With any set of peers, the moves end. Copies stay on different hosts and in different zones, and nothing moves back.
 func TestRebalanceConvergesInRandomClusters(t *testing.T) {
-	slow := 0 // about one cluster in a thousand has so few movable extents that it needs many walks
+	slowClusters := 0 // about one cluster in a thousand has so few movable extents that it needs many walks
 	for seed := range testenv.Seeds(t, 200) {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		var sizes []int64
@@ -238,8 +238,8 @@ func TestRebalanceConvergesInRandomClusters(t *testing.T) {
 		}
 
 		for range 100 + rng.IntN(400) {
-			at := rng.Perm(1 + rng.IntN(len(sizes)))
-			c.addExtent(at[:min(len(at), 1+rng.IntN(3))]...)
+			holders := rng.Perm(1 + rng.IntN(len(sizes)))
+			c.addExtent(holders[:min(len(holders), 1+rng.IntN(3))]...)
 		}
 
 		pairsOnSameHost := func() (n int) {
@@ -256,18 +256,18 @@ func TestRebalanceConvergesInRandomClusters(t *testing.T) {
 		}
 
 		before := pairsOnSameHost()
-		moved := 0
+		totalMoves := 0
 		for round := 0; ; round++ {
 			n := c.rebalanceOnce(t)
-			moved += n
+			totalMoves += n
 			if n == 0 {
 				break
 			}
 			if round == 21 {
-				slow++
+				slowClusters++
 			}
-			if slow > 4 || moved > len(slices.Concat(c.extents...)) {
-				t.Fatalf("seed %d: %d moves of %d extents, and no end", seed, moved, len(c.extents))
+			if slowClusters > 4 || totalMoves > len(slices.Concat(c.extents...)) {
+				t.Fatalf("seed %d: %d moves of %d extents, and no end", seed, totalMoves, len(c.extents))
 			}
 		}
 
@@ -278,9 +278,9 @@ func TestRebalanceConvergesInRandomClusters(t *testing.T) {
 }
 
 func TestTriggerFiresAfterLastingImbalance(t *testing.T) {
-	var w Trigger
-	observe := func(minute int, apart, rest float64) bool {
-		return w.Observe(time.Unix(0, 0).Add(time.Duration(minute)*time.Minute), apart, rest, StartAfter)
+	var trigger Trigger
+	observe := func(minute int, spread, residual float64) bool {
+		return trigger.Observe(time.Unix(0, 0).Add(time.Duration(minute)*time.Minute), spread, residual, StartAfter)
 	}
 
 	for i, c := range []struct {

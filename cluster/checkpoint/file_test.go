@@ -43,20 +43,20 @@ func TestVerifyDetectsDamageAtEveryByte(t *testing.T) {
 			t.Errorf("encrypted %v, with another key: %v", encrypted, err)
 		}
 
-		whole, err := os.ReadFile(Path(dir))
+		intact, err := os.ReadFile(Path(dir))
 		must(t, err)
-		if bytes.Contains(whole, []byte("secret")) == encrypted {
-			t.Errorf("encrypted %v: %q", encrypted, whole)
+		if bytes.Contains(intact, []byte("secret")) == encrypted {
+			t.Errorf("encrypted %v: %q", encrypted, intact)
 		}
 
-		for i := range whole {
-			flipped := bytes.Clone(whole)
+		for i := range intact {
+			flipped := bytes.Clone(intact)
 			flipped[i] ^= 1 << (i % 8)
-			zeroed := append(bytes.Clone(whole[:i]), make([]byte, len(whole)-i)...)
-			for how, b := range map[string][]byte{"flipped": flipped, "zeroed": zeroed, "cut": whole[:i]} {
+			zeroed := append(bytes.Clone(intact[:i]), make([]byte, len(intact)-i)...)
+			for damage, b := range map[string][]byte{"flipped": flipped, "zeroed": zeroed, "cut": intact[:i]} {
 				must(t, os.WriteFile(Path(dir), b, 0o600))
-				if _, err := Verify(Path(dir), cipher); !errors.Is(err, fault.Corrupt) && !bytes.Equal(b, whole) {
-					t.Fatalf("%s at %d: %v", how, i, err)
+				if _, err := Verify(Path(dir), cipher); !errors.Is(err, fault.Corrupt) && !bytes.Equal(b, intact) {
+					t.Fatalf("%s at %d: %v", damage, i, err)
 				}
 			}
 		}

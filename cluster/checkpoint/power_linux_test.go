@@ -8,16 +8,17 @@ import (
 )
 
 func TestPowerCutLeavesAWholeCheckpoint(t *testing.T) {
-	m := disktest.Attach(t, t.TempDir())
-	write := func(index uint64) {
-		dir := filepath.Join(m.Root(), "checkpoint")
+	model := disktest.Attach(t, t.TempDir())
+	writeCheckpoint := func(index uint64) {
+		dir := filepath.Join(model.Root(), "checkpoint")
 		must(t, writeTemp(dir, Header{Owner: "peer", Index: index}, nil, chunkSource("a name"), unlimitedRoom))
 		must(t, commitTemp(dir))
 	}
 
-	write(1)
-	m.CutEverywhere(func() { write(2) }, func(left string, done bool) {
-		if head, err := Verify(Path(filepath.Join(left, "checkpoint")), nil); err != nil || (done && head.Index != 2) {
+	writeCheckpoint(1)
+	model.CutEverywhere(func() { writeCheckpoint(2) }, func(crashDir string, done bool) {
+		if head, err := Verify(Path(filepath.Join(crashDir, "checkpoint")), nil); err != nil ||
+			(done && head.Index != 2) {
 			t.Fatalf("%+v, %v; done: %v", head, err, done)
 		}
 	})

@@ -30,24 +30,24 @@ type saverFixture struct {
 func newFixture(t *testing.T, dir string) *saverFixture {
 	m, err := state.New(mem.New(), state.Options{})
 	must(t, err)
-	r := &saverFixture{t: t, partDir: t.TempDir(), freeBytes: 1 << 30}
-	r.Saver = NewSaver(m, Options{
+	saver := &saverFixture{t: t, partDir: t.TempDir(), freeBytes: 1 << 30}
+	saver.Saver = NewSaver(m, Options{
 		Dir:        dir,
 		Owner:      "me",
 		Cipher:     crypt.NewLocalCipher(crypt.Key{1}),
 		Log:        slog.New(slog.DiscardHandler),
-		Verify:     func() error { return r.verifyErr },
-		Free:       func() (int64, error) { return r.freeBytes, nil },
+		Verify:     func() error { return saver.verifyErr },
+		Free:       func() (int64, error) { return saver.freeBytes, nil },
 		Spare:      1 << 20,
-		Serves:     func() bool { return !r.starting },
+		Serves:     func() bool { return !saver.starting },
 		Alone:      func() bool { return true },
-		Parts:      []string{r.partDir},
-		SyncLog:    func(uint64) error { return r.syncErr },
+		Parts:      []string{saver.partDir},
+		SyncLog:    func(uint64) error { return saver.syncErr },
 		OnChunk:    func() {},
-		OnProblem:  func(error) { r.problems++ },
-		OnRollback: func(string) { r.problems++ },
+		OnProblem:  func(error) { saver.problems++ },
+		OnRollback: func(string) { saver.problems++ },
 	})
-	return r
+	return saver
 }
 
 func (f *saverFixture) applyEntry(index uint64) {
@@ -67,134 +67,137 @@ func (f *saverFixture) requireCheckpoint(index uint64) Header {
 }
 
 func TestCorruptStateNeverReplacesCheckpoint(t *testing.T) {
-	r := newFixture(t, t.TempDir())
-	r.applyEntry(1)
-	must(t, r.renew(t.Context(), true))
+	saver := newFixture(t, t.TempDir())
+	saver.applyEntry(1)
+	must(t, saver.renew(t.Context(), true))
 
-	r.applyEntry(2)
-	r.verifyErr = fault.Corrupt
-	for _, r.freeBytes = range []int64{1 << 30, 0} {
-		if r.renew(t.Context(), true) == nil || r.Checkpointed() != 1 {
-			t.Fatalf("the log may be cut up to %d", r.Checkpointed())
+	saver.applyEntry(2)
+	saver.verifyErr = fault.Corrupt
+	for _, saver.freeBytes = range []int64{1 << 30, 0} {
+		if saver.renew(t.Context(), true) == nil || saver.Checkpointed() != 1 {
+			t.Fatalf("the log may be cut up to %d", saver.Checkpointed())
 		}
-		r.requireCheckpoint(1)
+		saver.requireCheckpoint(1)
 	}
 }
 
 func TestCheckpointIsNeverAheadOfTheLog(t *testing.T) {
-	r := newFixture(t, t.TempDir())
-	r.applyEntry(1)
-	must(t, r.renew(t.Context(), true))
+	saver := newFixture(t, t.TempDir())
+	saver.applyEntry(1)
+	must(t, saver.renew(t.Context(), true))
 
-	r.applyEntry(2)
-	r.syncErr = errors.New("the sync has failed")
-	if err := r.renew(t.Context(), true); !errors.Is(err, r.syncErr) {
+	saver.applyEntry(2)
+	saver.syncErr = errors.New("the sync has failed")
+	if err := saver.renew(t.Context(), true); !errors.Is(err, saver.syncErr) {
 		t.Fatal(err)
 	}
-	r.requireCheckpoint(1)
+	saver.requireCheckpoint(1)
 }
 
 func TestFullDiskAllowsLogCompactionAndIsReported(t *testing.T) {
-	r := newFixture(t, t.TempDir())
-	r.applyEntry(1)
-	must(t, r.renew(t.Context(), true))
+	saver := newFixture(t, t.TempDir())
+	saver.applyEntry(1)
+	must(t, saver.renew(t.Context(), true))
 
-	r.applyEntry(2)
-	r.freeBytes = 1000
-	r.renew(t.Context(), true)
-	r.requireCheckpoint(1)
-	if r.Checkpointed() != 2 || !errors.Is(r.Problem(), fault.NoSpace) || r.problems != 1 {
-		t.Fatalf("cut up to %d, problem %v, told %d times", r.Checkpointed(), r.Problem(), r.problems)
+	saver.applyEntry(2)
+	saver.freeBytes = 1000
+	saver.renew(t.Context(), true)
+	saver.requireCheckpoint(1)
+	if saver.Checkpointed() != 2 || !errors.Is(saver.Problem(), fault.NoSpace) || saver.problems != 1 {
+		t.Fatalf("cut up to %d, problem %v, told %d times", saver.Checkpointed(), saver.Problem(), saver.problems)
 	}
 
-	r.freeBytes = 1 << 30
-	must(t, r.Scrub(t.Context()))
-	r.requireCheckpoint(2)
-	must(t, r.Problem())
+	saver.freeBytes = 1 << 30
+	must(t, saver.Scrub(t.Context()))
+	saver.requireCheckpoint(2)
+	must(t, saver.Problem())
 }
 
 func TestRestoreKeepsStateUntilSnapshotIsComplete(t *testing.T) {
-	from, r := newFixture(t, t.TempDir()), newFixture(t, t.TempDir())
-	from.applyEntry(9)
-	r.applyEntry(1)
-	must(t, r.renew(t.Context(), true))
+	source, saver := newFixture(t, t.TempDir()), newFixture(t, t.TempDir())
+	source.applyEntry(9)
+	saver.applyEntry(1)
+	must(t, saver.renew(t.Context(), true))
 
-	for _, end := range []error{fault.Unreachable, nil} {
-		s, err := from.Snapshot()
+	for _, endErr := range []error{fault.Unreachable, nil} {
+		snapshot, err := source.Snapshot()
 		must(t, err)
-		err = r.Restore(9, func() ([]byte, error) {
-			if r.Applied() != 1 {
+		err = saver.Restore(9, func() ([]byte, error) {
+			if saver.Applied() != 1 {
 				t.Error("the state was wiped before the end of the snapshot")
 			}
-			if b, err := s.Next(); b != nil {
+			if b, err := snapshot.Next(); b != nil {
 				return b, err
 			}
-			return nil, end
+			return nil, endErr
 		})
-		s.Close()
-		if !errors.Is(err, end) {
+		snapshot.Close()
+		if !errors.Is(err, endErr) {
 			t.Fatal(err)
 		}
-		r.requireCheckpoint(r.Applied())
+		saver.requireCheckpoint(saver.Applied())
 	}
-	r.requireCheckpoint(9)
+	saver.requireCheckpoint(9)
 }
 
 func TestDamagedPartIsDeletedOnlyAfterReplacement(t *testing.T) {
-	r := newFixture(t, t.TempDir())
-	moves := map[string]func(string, ...string) (string, error){"a": disk.Quarantine, "b": disk.QuarantineForGood}
-	for name, move := range moves {
-		must(t, os.WriteFile(filepath.Join(r.partDir, name), nil, 0o600))
-		_, err := move(r.partDir, name)
+	saver := newFixture(t, t.TempDir())
+	quarantineFuncs := map[string]func(string, ...string) (string, error){
+		"a": disk.Quarantine,
+		"b": disk.QuarantineForGood,
+	}
+	for name, quarantine := range quarantineFuncs {
+		must(t, os.WriteFile(filepath.Join(saver.partDir, name), nil, 0o600))
+		_, err := quarantine(saver.partDir, name)
 		must(t, err)
 	}
 
-	must(t, r.Open(0))
-	r.applyEntry(1)
-	r.starting = true
-	must(t, r.renew(t.Context(), true))
+	must(t, saver.Open(0))
+	saver.applyEntry(1)
+	saver.starting = true
+	must(t, saver.renew(t.Context(), true))
 
-	r.starting = false
-	r.verifyErr = fault.Corrupt
-	if r.Scrub(t.Context()) == nil || len(disk.QuarantineDirs(r.partDir)) != 2 {
-		t.Fatalf("only %v are left", disk.QuarantineDirs(r.partDir))
+	saver.starting = false
+	saver.verifyErr = fault.Corrupt
+	if saver.Scrub(t.Context()) == nil || len(disk.QuarantineDirs(saver.partDir)) != 2 {
+		t.Fatalf("only %v are left", disk.QuarantineDirs(saver.partDir))
 	}
 
-	r.verifyErr = nil
-	must(t, r.Scrub(t.Context()))
-	if disk.HasDamaged(r.partDir) || len(disk.QuarantineDirs(r.partDir)) != 1 {
-		t.Fatalf("%v are left", disk.QuarantineDirs(r.partDir))
+	saver.verifyErr = nil
+	must(t, saver.Scrub(t.Context()))
+	if disk.HasDamaged(saver.partDir) || len(disk.QuarantineDirs(saver.partDir)) != 1 {
+		t.Fatalf("%v are left", disk.QuarantineDirs(saver.partDir))
 	}
 }
 
 func TestDamagedOrPlainCheckpointIsReplaced(t *testing.T) {
-	r := newFixture(t, t.TempDir())
-	r.applyEntry(1)
-	must(t, r.Scrub(t.Context()))
-	must(t, os.Truncate(Path(r.opts.Dir), 40))
-	must(t, r.Scrub(t.Context()))
-	if r.requireCheckpoint(1).Encrypted || r.Encrypted() {
+	saver := newFixture(t, t.TempDir())
+	saver.applyEntry(1)
+	must(t, saver.Scrub(t.Context()))
+	must(t, os.Truncate(Path(saver.opts.Dir), 40))
+	must(t, saver.Scrub(t.Context()))
+	if saver.requireCheckpoint(1).Encrypted || saver.Encrypted() {
 		t.Fatal("encrypted too early")
 	}
 
-	r.opts.Cipher.Enable()
-	must(t, r.Scrub(t.Context()))
-	if !r.requireCheckpoint(1).Encrypted || !r.Encrypted() {
+	saver.opts.Cipher.Enable()
+	must(t, saver.Scrub(t.Context()))
+	if !saver.requireCheckpoint(1).Encrypted || !saver.Encrypted() {
 		t.Fatal("still plain")
 	}
 }
 
 func TestCheckpointBeyondTheLogIsKeptAside(t *testing.T) {
 	dir := t.TempDir()
-	r := newFixture(t, dir)
-	r.applyEntry(9)
-	must(t, r.Scrub(t.Context()))
+	saver := newFixture(t, dir)
+	saver.applyEntry(9)
+	must(t, saver.Scrub(t.Context()))
 
-	r = newFixture(t, dir)
-	must(t, r.Open(5))
-	r.applyEntry(5)
-	must(t, r.Scrub(t.Context()))
-	r.requireCheckpoint(5)
+	saver = newFixture(t, dir)
+	must(t, saver.Open(5))
+	saver.applyEntry(5)
+	must(t, saver.Scrub(t.Context()))
+	saver.requireCheckpoint(5)
 	if head, err := Verify(Path(disk.QuarantineDirs(dir)[0]), nil); err != nil || head.Index != 9 {
 		t.Fatalf("%+v, %v", head, err)
 	}

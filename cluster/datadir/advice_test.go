@@ -12,7 +12,7 @@ import (
 
 // A failed disk ends the peer for good. A full disk does not.
 func TestWrapDiskFailure(t *testing.T) {
-	n := New("/data", keylock.Key{}, false, nil)
+	dir := New("/data", keylock.Key{}, false, nil)
 	for _, c := range []struct {
 		err  error
 		want fault.Kind
@@ -25,7 +25,7 @@ func TestWrapDiskFailure(t *testing.T) {
 		{fault.New("state", fault.ReadOnly, "tables cannot be written"), fault.ReadOnly},
 		{fault.New("start", fault.Busy, "port in use"), fault.Busy},
 	} {
-		if got := n.WrapDiskFailure(c.err); fault.KindOf(got) != c.want || (got == nil) != (c.err == nil) {
+		if got := dir.WrapDiskFailure(c.err); fault.KindOf(got) != c.want || (got == nil) != (c.err == nil) {
 			t.Errorf("%v became %v", c.err, got)
 		}
 	}

@@ -38,19 +38,20 @@ func countParts(dir string) (n int) {
 func TestPutAsideCanBeFinishedAfterPowerCut(t *testing.T) {
 	data := createOldDrive(t)
 
-	put := func(data string) {
+	putAside := func(data string) {
 		if _, err := PutAside(data, "old", []string{"up.lock"}); err != nil {
 			t.Fatal(err)
 		}
 	}
 
-	disktest.Attach(t, data).CutEverywhere(func() { put(data) }, func(left string, done bool) {
-		if !done && (RefuseIfHalfAside(left) != nil || countParts(left) == len(oldParts)) {
-			put(left)
+	disktest.Attach(t, data).CutEverywhere(func() { putAside(data) }, func(crashDir string, done bool) {
+		if !done && (RefuseIfHalfAside(crashDir) != nil || countParts(crashDir) == len(oldParts)) {
+			putAside(crashDir)
 		}
-		here, there := countParts(left), countParts(filepath.Join(left, OldDrives, "old"))
-		if here != 0 || there != len(oldParts) || RefuseIfHalfAside(left) != nil || !pathExists(left+"/up.lock") {
-			t.Errorf("done %v: %d parts are in place, and %d aside", done, here, there)
+		inPlace, aside := countParts(crashDir), countParts(filepath.Join(crashDir, OldDrives, "old"))
+		if inPlace != 0 || aside != len(oldParts) ||
+			RefuseIfHalfAside(crashDir) != nil || !pathExists(crashDir+"/up.lock") {
+			t.Errorf("done %v: %d parts are in place, and %d aside", done, inPlace, aside)
 		}
 	})
 }

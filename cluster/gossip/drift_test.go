@@ -17,8 +17,8 @@ func TestSmallReportChangesAreDelayed(t *testing.T) {
 		Work:     TaskCapacity{Busy: 10, Memory: 1e9},
 	}
 	for name, c := range map[string]struct {
-		change func(*PeerSelfReport)
-		waits  bool
+		change  func(*PeerSelfReport)
+		delayed bool
 	}{
 		"drift": {func(r *PeerSelfReport) {
 			r.Free = 999e6
@@ -45,7 +45,7 @@ func TestSmallReportChangesAreDelayed(t *testing.T) {
 			c.change(&next)
 			g.SetReport(first)
 			g.SetReport(next)
-			if (g.report == first) != c.waits {
+			if (g.report == first) != c.delayed {
 				t.Errorf("%s: the report is %+v", name, g.report)
 			}
 

@@ -57,14 +57,14 @@ func (tc *testCluster) memberIDs() (ids []cluster.PeerID) {
 }
 
 // join makes a peer a member and starts it.
-func (tc *testCluster) join(i byte, change ...func(*Options)) *testPeer {
+func (tc *testCluster) join(i byte, options ...func(*Options)) *testPeer {
 	tc.mu.Lock()
 	tc.members[cluster.PeerID{i}] = true
 	tc.mu.Unlock()
-	return tc.startPeer(i, change...)
+	return tc.startPeer(i, options...)
 }
 
-func (tc *testCluster) startPeer(i byte, change ...func(*Options)) *testPeer {
+func (tc *testCluster) startPeer(i byte, options ...func(*Options)) *testPeer {
 	tc.t.Helper()
 	id := cluster.PeerID{i}
 	packets, err := tc.host.ListenPacket(tc.host.FreeAddr())
@@ -97,8 +97,8 @@ func (tc *testCluster) startPeer(i byte, change ...func(*Options)) *testPeer {
 			return tc.host.Dial(ctx, addr)
 		},
 	}
-	for _, f := range change {
-		f(&opts)
+	for _, option := range options {
+		option(&opts)
 	}
 
 	g, err := New(opts)
@@ -158,20 +158,20 @@ func (tc *testCluster) startPeer(i byte, change ...func(*Options)) *testPeer {
 }
 
 // waitForHint waits for a hint of c about another peer to satisfy ok.
-func (p *testPeer) waitForHint(t *testing.T, state string, of *testPeer, ok func(PeerLivenessHint) bool) {
+func (p *testPeer) waitForHint(t *testing.T, step string, other *testPeer, matches func(PeerLivenessHint) bool) {
 	t.Helper()
 	limit := time.After(20 * time.Second)
 	poll := time.NewTicker(5 * time.Millisecond)
 	defer poll.Stop()
 	for {
-		hint := p.Hints()[of.id]
-		if ok(hint) {
+		hint := p.Hints()[other.id]
+		if matches(hint) {
 			return
 		}
 		select {
 		case <-poll.C:
 		case <-limit:
-			t.Fatalf("%s: %s has about %s the hint %+v", state, p.id.Short(), of.id.Short(), hint)
+			t.Fatalf("%s: %s has about %s the hint %+v", step, p.id.Short(), other.id.Short(), hint)
 		}
 	}
 }
@@ -180,17 +180,17 @@ func seenAlive(h PeerLivenessHint) bool { return h.Seen == cluster.Alive }
 func seenDead(h PeerLivenessHint) bool  { return h.Seen == cluster.Dead }
 
 func TestReportsReachAllPeers(t *testing.T) {
-	runInCluster(t, func(t *testing.T, w *testCluster) {
-		all := []*testPeer{w.join(1), w.join(2), w.join(3)}
-		for _, c := range all {
-			for _, of := range all {
-				c.waitForHint(t, "alive", of, seenAlive)
+	runInCluster(t, func(t *testing.T, tc *testCluster) {
+		peers := []*testPeer{tc.join(1), tc.join(2), tc.join(3)}
+		for _, peer := range peers {
+			for _, other := range peers {
+				peer.waitForHint(t, "alive", other, seenAlive)
 			}
 		}
 
 		for stored := range int64(3) {
 			want := PeerSelfReport{
-				Addr:     all[0].Addr(),
+				Addr:     peers[0].Addr(),
 				Version:  "v1",
 				Stored:   stored,
 				Capacity: 10,
@@ -200,26 +200,26 @@ func TestReportsReachAllPeers(t *testing.T) {
 				Latency:  time.Millisecond,
 				Synced:   42,
 			}
-			all[0].SetReport(want)
-			for _, c := range all {
-				c.waitForHint(t, "report", all[0], func(h PeerLivenessHint) bool { return h.Report == want })
+			peers[0].SetReport(want)
+			for _, peer := range peers {
+				peer.waitForHint(t, "report", peers[0], func(h PeerLivenessHint) bool { return h.Report == want })
 			}
 		}
-		all[1].waitForHint(t, "measured", all[0], func(h PeerLivenessHint) bool { return h.RTT > 0 })
+		peers[1].waitForHint(t, "measured", peers[0], func(h PeerLivenessHint) bool { return h.RTT > 0 })
 	})
 }
 
 // Where UDP does not get through, packets use the links between peers, and a death is still noticed.
 func TestPacketsUseLinksWhenUDPIsBlocked(t *testing.T) {
-	runInCluster(t, func(t *testing.T, w *testCluster) {
+	runInCluster(t, func(t *testing.T, tc *testCluster) {
 		var mu sync.Mutex
-		all := map[cluster.PeerID]*Gossip{}
-		noUDP := func(opts *Options) {
+		gossipByID := map[cluster.PeerID]*Gossip{}
+		blockUDP := func(opts *Options) {
 			from := opts.Self
-			opts.At = func(cluster.PeerID) string { return w.host.Addr(9) }
+			opts.At = func(cluster.PeerID) string { return tc.host.Addr(9) }
 			opts.Link = func(to cluster.PeerID, b []byte) bool {
 				mu.Lock()
-				g := all[to]
+				g := gossipByID[to]
 				mu.Unlock()
 				if g != nil {
 					packet := bytes.Clone(b)
@@ -231,17 +231,17 @@ func TestPacketsUseLinksWhenUDPIsBlocked(t *testing.T) {
 
 		var peers []*testPeer
 		for i := range byte(3) {
-			p := w.join(i+1, noUDP)
+			p := tc.join(i+1, blockUDP)
 			mu.Lock()
-			all[p.id] = p.Gossip
+			gossipByID[p.id] = p.Gossip
 			mu.Unlock()
 			peers = append(peers, p)
 		}
 
 		for _, p := range peers {
-			for _, of := range peers {
-				p.waitForHint(t, "answers a packet", of, func(h PeerLivenessHint) bool {
-					return seenAlive(h) && (h.RTT > 0 || p == of)
+			for _, other := range peers {
+				p.waitForHint(t, "answers a packet", other, func(h PeerLivenessHint) bool {
+					return seenAlive(h) && (h.RTT > 0 || p == other)
 				})
 			}
 		}
@@ -257,24 +257,24 @@ func TestPacketsUseLinksWhenUDPIsBlocked(t *testing.T) {
 // A stopped peer is dead. When it starts again at another address, the others find it by its id, although their peers
 // file still has the old address.
 func TestRestartedPeerIsFoundAtNewAddress(t *testing.T) {
-	t.Run("after a stop", func(t *testing.T) { checkReturnAtNewAddress(t, func(c *testPeer) { c.stop() }) })
-	t.Run("after a crash", func(t *testing.T) { checkReturnAtNewAddress(t, func(c *testPeer) { c.crash() }) })
+	t.Run("after a stop", func(t *testing.T) { checkReturnAtNewAddress(t, func(p *testPeer) { p.stop() }) })
+	t.Run("after a crash", func(t *testing.T) { checkReturnAtNewAddress(t, func(p *testPeer) { p.crash() }) })
 }
 
-func checkReturnAtNewAddress(t *testing.T, end func(*testPeer)) {
-	runInCluster(t, func(t *testing.T, w *testCluster) {
-		a, b, c := w.join(1), w.join(2), w.join(3)
+func checkReturnAtNewAddress(t *testing.T, endPeer func(*testPeer)) {
+	runInCluster(t, func(t *testing.T, tc *testCluster) {
+		a, b, c := tc.join(1), tc.join(2), tc.join(3)
 		a.waitForHint(t, "alive", c, seenAlive)
 		b.waitForHint(t, "alive", c, seenAlive)
 
-		end(c)
+		endPeer(c)
 		start := time.Now()
 		a.waitForHint(t, "stopped", c, seenDead)
 		b.waitForHint(t, "stopped", c, seenDead)
 		t.Logf("noticed after %v, probing every %v", time.Since(start), a.opts.Probe)
 
 		c.stop()
-		c = w.join(3) // on another port
+		c = tc.join(3) // on another port
 		atNewAddress := func(h PeerLivenessHint) bool { return h.Seen == cluster.Alive && h.Report.Addr == c.Addr() }
 		a.waitForHint(t, "back", c, atNewAddress)
 		b.waitForHint(t, "back", c, atNewAddress)
@@ -285,15 +285,15 @@ func checkReturnAtNewAddress(t *testing.T, end func(*testPeer)) {
 // When a peer restarts before the others miss it, its new reports count, although those of its earlier run had higher
 // incarnation numbers.
 func TestReportsCountAfterUnnoticedRestart(t *testing.T) {
-	runInCluster(t, func(t *testing.T, w *testCluster) {
-		a, b := w.join(1), w.join(2)
+	runInCluster(t, func(t *testing.T, tc *testCluster) {
+		a, b := tc.join(1), tc.join(2)
 		for n := range int64(5) {
 			b.SetReport(PeerSelfReport{Addr: b.Addr(), Stored: n + 1})
 			a.waitForHint(t, "before", b, func(h PeerLivenessHint) bool { return h.Report.Stored == n+1 })
 		}
 
 		b.stop()
-		b = w.join(2)
+		b = tc.join(2)
 		b.SetReport(PeerSelfReport{Addr: b.Addr(), Stored: 1})
 		a.waitForHint(t, "after", b, func(h PeerLivenessHint) bool {
 			return h.Seen == cluster.Alive && h.Report == PeerSelfReport{Addr: b.Addr(), Stored: 1}
@@ -302,24 +302,24 @@ func TestReportsCountAfterUnnoticedRestart(t *testing.T) {
 }
 
 func TestPeersWithoutMembershipOrKeyAreIgnored(t *testing.T) {
-	runInCluster(t, func(t *testing.T, w *testCluster) {
-		a, b := w.join(1), w.join(2)
-		noMember := w.startPeer(3) // has the key and knows all members
-		noKey := w.join(4, func(opts *Options) { opts.Key = bytes.Repeat([]byte{8}, 32) })
+	runInCluster(t, func(t *testing.T, tc *testCluster) {
+		a, b := tc.join(1), tc.join(2)
+		nonMember := tc.startPeer(3) // has the key and knows all members
+		wrongKeyPeer := tc.join(4, func(opts *Options) { opts.Key = bytes.Repeat([]byte{8}, 32) })
 
 		a.waitForHint(t, "alive", b, seenAlive)
 		b.waitForHint(t, "alive", a, seenAlive)
-		noMember.waitForHint(t, "it hears them", a, seenAlive)
+		nonMember.waitForHint(t, "it hears them", a, seenAlive)
 		for range 3 {
-			noMember.Join(a.id, b.id)
-			noKey.Join(a.id, b.id)
+			nonMember.Join(a.id, b.id)
+			wrongKeyPeer.Join(a.id, b.id)
 		}
 
-		for _, c := range []*testPeer{a, b} {
-			if _, ok := c.Hints()[noMember.id]; ok || c.isAlive(noMember.id) {
+		for _, member := range []*testPeer{a, b} {
+			if _, ok := member.Hints()[nonMember.id]; ok || member.isAlive(nonMember.id) {
 				t.Error("a hint comes from a non-member")
 			}
-			if c.Hints()[noKey.id].Seen != cluster.Dead {
+			if member.Hints()[wrongKeyPeer.id].Seen != cluster.Dead {
 				t.Error("a peer without the key counts as alive")
 			}
 		}
@@ -327,13 +327,13 @@ func TestPeersWithoutMembershipOrKeyAreIgnored(t *testing.T) {
 }
 
 func TestRemovedMemberHasNoHint(t *testing.T) {
-	runInCluster(t, func(t *testing.T, w *testCluster) {
-		a, b := w.join(1), w.join(2)
+	runInCluster(t, func(t *testing.T, tc *testCluster) {
+		a, b := tc.join(1), tc.join(2)
 		a.waitForHint(t, "alive", b, seenAlive)
 
-		w.mu.Lock()
-		delete(w.members, b.id)
-		w.mu.Unlock()
+		tc.mu.Lock()
+		delete(tc.members, b.id)
+		tc.mu.Unlock()
 		if _, ok := a.Hints()[b.id]; ok {
 			t.Error("a hint about a removed member")
 		}
@@ -341,9 +341,9 @@ func TestRemovedMemberHasNoHint(t *testing.T) {
 }
 
 func TestOnChangeIsCalled(t *testing.T) {
-	runInCluster(t, func(t *testing.T, w *testCluster) {
+	runInCluster(t, func(t *testing.T, tc *testCluster) {
 		calls := make(chan struct{}, 100)
-		a := w.join(1, func(opts *Options) {
+		a := tc.join(1, func(opts *Options) {
 			opts.OnChange = func() {
 				select {
 				case calls <- struct{}{}:
@@ -351,7 +351,7 @@ func TestOnChangeIsCalled(t *testing.T) {
 				}
 			}
 		})
-		b := w.join(2)
+		b := tc.join(2)
 		a.waitForHint(t, "alive", b, seenAlive)
 		<-calls
 	})
@@ -359,16 +359,16 @@ func TestOnChangeIsCalled(t *testing.T) {
 
 // Where no packet gets through, streams keep a peer alive.
 func TestStreamsKeepPeerAliveWithoutPackets(t *testing.T) {
-	runInCluster(t, func(t *testing.T, w *testCluster) {
-		hole, err := w.host.ListenPacket(w.host.FreeAddr()) // never reads or answers
+	runInCluster(t, func(t *testing.T, tc *testCluster) {
+		blackHole, err := tc.host.ListenPacket(tc.host.FreeAddr()) // never reads or answers
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer hole.Close()
+		defer blackHole.Close()
 
-		w.peersFile[cluster.PeerID{2}] = hole.LocalAddr().String()
-		a, b := w.join(1), w.join(2)
-		b.SetReport(PeerSelfReport{Addr: hole.LocalAddr().String()})
+		tc.peersFile[cluster.PeerID{2}] = blackHole.LocalAddr().String()
+		a, b := tc.join(1), tc.join(2)
+		b.SetReport(PeerSelfReport{Addr: blackHole.LocalAddr().String()})
 		a.waitForHint(t, "alive", b, seenAlive)
 		a.waitForHint(t, "still alive after 15 probes", b, func(h PeerLivenessHint) bool {
 			return seenAlive(h) && time.Since(h.Since) > 1500*time.Millisecond
@@ -377,20 +377,20 @@ func TestStreamsKeepPeerAliveWithoutPackets(t *testing.T) {
 }
 
 func TestStopFreesThePort(t *testing.T) {
-	runInCluster(t, func(t *testing.T, w *testCluster) {
-		a := w.join(1)
+	runInCluster(t, func(t *testing.T, tc *testCluster) {
+		a := tc.join(1)
 		addr := a.Addr()
 		a.stop()
 
-		again, err := w.host.ListenPacket(addr)
+		rebound, err := tc.host.ListenPacket(addr)
 		if err != nil {
 			t.Fatal(err)
 		}
-		again.Close()
+		rebound.Close()
 
-		here, there := net.Pipe()
-		a.Accept(here, cluster.PeerID{})
-		if _, err := there.Read(make([]byte, 1)); err == nil {
+		local, remote := net.Pipe()
+		a.Accept(local, cluster.PeerID{})
+		if _, err := remote.Read(make([]byte, 1)); err == nil {
 			t.Error("a stream accepted after the end")
 		}
 		if _, err := New(Options{Key: []byte("short")}); fault.KindOf(err) != fault.Invalid {

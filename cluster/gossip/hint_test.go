@@ -141,8 +141,8 @@ func FuzzReport(f *testing.F) {
 			!(r.Errors >= 0 && r.Errors <= 1) || !(r.Load >= 0) {
 			t.Errorf("%+v", r)
 		}
-		if again := r.encodeWithin(512); again == nil || len(again) > 512 {
-			t.Errorf("%d bytes", len(again))
+		if encoded := r.encodeWithin(512); encoded == nil || len(encoded) > 512 {
+			t.Errorf("%d bytes", len(encoded))
 		}
 	})
 }

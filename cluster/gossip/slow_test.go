@@ -12,11 +12,11 @@ import (
 
 // A peer that answers no probe in time is alive for as long as its slow link is up.
 func TestSlowPeerStaysAlive(t *testing.T) {
-	runInCluster(t, func(t *testing.T, w *testCluster) {
+	runInCluster(t, func(t *testing.T, tc *testCluster) {
 		var slow atomic.Bool
 		slow.Store(true)
-		a := w.join(1, func(opts *Options) { opts.Slow = func(cluster.PeerID) bool { return slow.Load() } })
-		b := w.join(2)
+		a := tc.join(1, func(opts *Options) { opts.Slow = func(cluster.PeerID) bool { return slow.Load() } })
+		b := tc.join(2)
 		a.waitForHint(t, "known", b, func(PeerLivenessHint) bool { return a.isAlive(b.id) })
 
 		b.stop()
@@ -37,13 +37,13 @@ func TestAcceptedStreamWaitsForSlowPeer(t *testing.T) {
 				transport: newTransport(cluster.PeerID{}, nil, nil, nil),
 			}
 
-			near, far := net.Pipe()
-			g.Accept(near, cluster.PeerID{1})
+			local, remote := net.Pipe()
+			g.Accept(local, cluster.PeerID{1})
 			stream := <-g.transport.StreamCh()
 			stream.SetDeadline(time.Now().Add(streamTimeout)) // as memberlist does
 
 			time.Sleep(streamTimeout + time.Second)
-			go far.Write([]byte{1})
+			go remote.Write([]byte{1})
 			if _, err := stream.Read(make([]byte, 1)); (err == nil) != slow {
 				t.Errorf("slow: %v; %v", slow, err)
 			}

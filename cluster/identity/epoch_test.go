@@ -20,25 +20,25 @@ func TestJoinerOfRecoveredClusterGetsEpoch(t *testing.T) {
 		t.Fatalf("an old version joined: %+v, %d members", reply, len(c.members))
 	}
 
-	i, _, err := c.join(t, token, newKey(t))
+	joiner, _, err := c.join(t, token, newKey(t))
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	dir := filepath.Join(t.TempDir(), "identity")
-	if err := i.Save(dir); err != nil {
+	if err := joiner.Save(dir); err != nil {
 		t.Fatal(err)
 	}
-	back, err := identity.Load(dir, c.now)
-	if err != nil || back.Epoch != epoch {
-		t.Fatalf("%+v, %v, want %+v", back.Epoch, err, epoch)
+	loaded, err := identity.Load(dir, c.now)
+	if err != nil || loaded.Epoch != epoch {
+		t.Fatalf("%+v, %v, want %+v", loaded.Epoch, err, epoch)
 	}
 
 	if err := identity.SaveEpoch(dir, cluster.Epoch{}); err != nil {
 		t.Fatal(err)
 	}
-	if back, err = identity.Load(dir, c.now); err != nil || !back.Epoch.IsZero() {
-		t.Fatalf("%+v, %v", back.Epoch, err)
+	if loaded, err = identity.Load(dir, c.now); err != nil || !loaded.Epoch.IsZero() {
+		t.Fatalf("%+v, %v", loaded.Epoch, err)
 	}
 }
 
@@ -49,8 +49,8 @@ func TestEpochTextRoundTrip(t *testing.T) {
 		cluster.Epoch{}.Next(1, 1, time.Now()),
 		cluster.Epoch{Number: 99}.Next(1, 1, time.Now()),
 	} {
-		if back, err := cluster.ParseEpoch(e.String()); err != nil || !back.Same(e) {
-			t.Errorf("%s became %s, %v", e, back, err)
+		if parsed, err := cluster.ParseEpoch(e.String()); err != nil || !parsed.Same(e) {
+			t.Errorf("%s became %s, %v", e, parsed, err)
 		}
 	}
 	for _, text := range []string{"", "1", "1-", "0-aaaaaaaa", "01-aaaaaaaa", "1-aaaaaaa", "1-aaaaaaaa-",

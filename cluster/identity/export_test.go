@@ -38,8 +38,8 @@ func DecodeRequest(b []byte) (JoinRequest, error) {
 	if err := m.Decode(b); err != nil {
 		return r, err
 	}
-	if again := m.Append(nil); string(again) != string(b) && len(again) > len(b) {
-		return r, fault.New("test", fault.Other, "%x came back as %x", b, again)
+	if encoded := m.Append(nil); string(encoded) != string(b) && len(encoded) > len(b) {
+		return r, fault.New("test", fault.Other, "%x came back as %x", b, encoded)
 	}
 	return r, r.decode(m.claims)
 }

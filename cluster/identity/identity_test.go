@@ -55,11 +55,11 @@ func publicKeyOf(key ed25519.PrivateKey) ed25519.PublicKey { return key.Public()
 
 func createIdentity(t testing.TB, now func() time.Time) (*identity.Identity, *identity.CA) {
 	t.Helper()
-	i, ca, err := identity.Create(newKey(t), now)
+	ident, ca, err := identity.Create(newKey(t), now)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return i, ca
+	return ident, ca
 }
 
 func issueCert(t testing.TB, ca *identity.CA, key ed25519.PublicKey, now time.Time) *x509.Certificate {
@@ -76,11 +76,11 @@ func issueCert(t testing.TB, ca *identity.CA, key ed25519.PublicKey, now time.Ti
 }
 
 // issueCertValidFrom returns a certificate that is not valid before then.
-func issueCertValidFrom(t testing.TB, ca *identity.CA, key ed25519.PublicKey, then time.Time) *x509.Certificate {
+func issueCertValidFrom(t testing.TB, ca *identity.CA, key ed25519.PublicKey, notBefore time.Time) *x509.Certificate {
 	t.Helper()
-	late := *issueCert(t, ca, key, then)
-	late.NotBefore = then
-	der, err := x509.CreateCertificate(rand.Reader, &late, ca.Cert, key, ca.Key())
+	template := *issueCert(t, ca, key, notBefore)
+	template.NotBefore = notBefore
+	der, err := x509.CreateCertificate(rand.Reader, &template, ca.Cert, key, ca.Key())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -92,25 +92,25 @@ func issueCertValidFrom(t testing.TB, ca *identity.CA, key ed25519.PublicKey, th
 }
 
 func TestCertificateIdentifiesPeer(t *testing.T) {
-	c := &fakeClock{t: noon}
-	i, ca := createIdentity(t, c.now)
-	other := newKey(t)
-	cert := issueCert(t, ca, publicKeyOf(other), noon)
-	id, err := i.Verify([]*x509.Certificate{cert})
-	if err != nil || id != cluster.IDOf(publicKeyOf(other)) {
+	clock := &fakeClock{t: noon}
+	ident, ca := createIdentity(t, clock.now)
+	otherKey := newKey(t)
+	cert := issueCert(t, ca, publicKeyOf(otherKey), noon)
+	id, err := ident.Verify([]*x509.Certificate{cert})
+	if err != nil || id != cluster.IDOf(publicKeyOf(otherKey)) {
 		t.Fatalf("%v, %v", id, err)
 	}
 
-	foreign, foreignCA := createIdentity(t, c.now)
+	foreign, foreignCA := createIdentity(t, clock.now)
 	for name, chain := range map[string][]*x509.Certificate{
 		"none":                  nil,
-		"another cluster's":     {issueCert(t, foreignCA, publicKeyOf(other), noon)},
+		"another cluster's":     {issueCert(t, foreignCA, publicKeyOf(otherKey), noon)},
 		"the authority's own":   {ca.Cert},
 		"a foreign authority's": {foreignCA.Cert},
-		"from the far future":   {issueCertValidFrom(t, ca, publicKeyOf(other), noon.Add(time.Hour))},
-		"long expired":          {issueCert(t, ca, publicKeyOf(other), noon.Add(-400*24*time.Hour))},
+		"from the far future":   {issueCertValidFrom(t, ca, publicKeyOf(otherKey), noon.Add(time.Hour))},
+		"long expired":          {issueCert(t, ca, publicKeyOf(otherKey), noon.Add(-400*24*time.Hour))},
 	} {
-		if _, err := i.Verify(chain); !errors.Is(err, fault.Refused) {
+		if _, err := ident.Verify(chain); !errors.Is(err, fault.Refused) {
 			t.Errorf("%s: %v, want Refused", name, err)
 		}
 	}
@@ -129,8 +129,8 @@ func TestVerifyToleratesClockSkew(t *testing.T) {
 		{0, true}, {9 * time.Minute, true}, {21 * time.Minute, true}, {1000 * 24 * time.Hour, true},
 		{-365*24*time.Hour - 9*time.Minute, true}, {-365*24*time.Hour - 11*time.Minute, false},
 	} {
-		i, ca := createIdentity(t, (&fakeClock{t: noon}).now)
-		_, err := i.Verify([]*x509.Certificate{issueCert(t, ca, publicKeyOf(newKey(t)), noon.Add(c.ahead))})
+		ident, ca := createIdentity(t, (&fakeClock{t: noon}).now)
+		_, err := ident.Verify([]*x509.Certificate{issueCert(t, ca, publicKeyOf(newKey(t)), noon.Add(c.ahead))})
 		if (err == nil) != c.ok {
 			t.Errorf("issued %v from now: %v", c.ahead, err)
 		}
@@ -148,13 +148,13 @@ func TestVerifyToleratesClockSkew(t *testing.T) {
 
 // A cluster that was founded while the clock was a month ahead goes on after the clock is corrected.
 func TestCertificatesStayValidAfterClockIsSetBack(t *testing.T) {
-	c := &fakeClock{t: noon.Add(30 * 24 * time.Hour)}
-	i, ca := createIdentity(t, c.now)
-	early := issueCert(t, ca, publicKeyOf(newKey(t)), c.now())
+	clock := &fakeClock{t: noon.Add(30 * 24 * time.Hour)}
+	ident, ca := createIdentity(t, clock.now)
+	issuedBefore := issueCert(t, ca, publicKeyOf(newKey(t)), clock.now())
 
-	c.set(noon)
-	for _, leaf := range []*x509.Certificate{early, issueCert(t, ca, publicKeyOf(newKey(t)), noon)} {
-		if _, err := i.Verify([]*x509.Certificate{leaf}); err != nil {
+	clock.set(noon)
+	for _, leaf := range []*x509.Certificate{issuedBefore, issueCert(t, ca, publicKeyOf(newKey(t)), noon)} {
+		if _, err := ident.Verify([]*x509.Certificate{leaf}); err != nil {
 			t.Error(err)
 		}
 	}
@@ -163,20 +163,20 @@ func TestCertificatesStayValidAfterClockIsSetBack(t *testing.T) {
 // The authority's key identifies it. The end date of its certificate does not end the cluster: peers are still
 // accepted and can still join.
 func TestClusterOutlivesAuthorityCertificate(t *testing.T) {
-	c := &fakeClock{t: noon}
-	i, ca := createIdentity(t, c.now)
+	clock := &fakeClock{t: noon}
+	ident, ca := createIdentity(t, clock.now)
 
-	c.set(ca.Cert.NotAfter.Add(24 * time.Hour))
-	leaf := issueCert(t, ca, publicKeyOf(newKey(t)), c.now())
-	if _, err := i.Verify([]*x509.Certificate{leaf}); err != nil {
+	clock.set(ca.Cert.NotAfter.Add(24 * time.Hour))
+	leaf := issueCert(t, ca, publicKeyOf(newKey(t)), clock.now())
+	if _, err := ident.Verify([]*x509.Certificate{leaf}); err != nil {
 		t.Errorf("a peer of the eleventh year: %v", err)
 	}
-	if err := i.Renew(issueCert(t, ca, i.PublicKey(), c.now()).Raw); err != nil {
+	if err := ident.Renew(issueCert(t, ca, ident.PublicKey(), clock.now()).Raw); err != nil {
 		t.Errorf("a certificate of the eleventh year: %v", err)
 	}
 
-	c.set(leaf.NotAfter.Add(time.Hour))
-	if _, err := i.Verify([]*x509.Certificate{leaf}); !errors.Is(err, fault.Refused) {
+	clock.set(leaf.NotAfter.Add(time.Hour))
+	if _, err := ident.Verify([]*x509.Certificate{leaf}); !errors.Is(err, fault.Refused) {
 		t.Errorf("after its own end: %v, want Refused", err)
 	}
 }
@@ -184,15 +184,16 @@ func TestClusterOutlivesAuthorityCertificate(t *testing.T) {
 // The authority's signature for another cluster is refused, so that no later use of its key can give access to this
 // one.
 func TestAuthoritySignsForItsClusterOnly(t *testing.T) {
-	i, ca := createIdentity(t, (&fakeClock{t: noon}).now)
-	liar, err := identity.LoadCA(ca.Cert.Raw, ca.Key())
+	ident, ca := createIdentity(t, (&fakeClock{t: noon}).now)
+	otherClusterCA, err := identity.LoadCA(ca.Cert.Raw, ca.Key())
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	liar.Cluster = identity.NewClusterID() // signs names of another cluster
-	if _, err := i.Verify([]*x509.Certificate{issueCert(t, liar, publicKeyOf(newKey(t)), noon)}); !errors.Is(err,
-		fault.Refused) {
+	otherClusterCA.Cluster = identity.NewClusterID() // signs names of another cluster
+	if _, err := ident.Verify([]*x509.Certificate{
+		issueCert(t, otherClusterCA, publicKeyOf(newKey(t)), noon),
+	}); !errors.Is(err, fault.Refused) {
 		t.Errorf("%v, want Refused", err)
 	}
 	if _, err := identity.LoadCA(ca.Cert.Raw, newKey(t)); !errors.Is(err, fault.Invalid) {
@@ -201,58 +202,58 @@ func TestAuthoritySignsForItsClusterOnly(t *testing.T) {
 }
 
 func TestRenewReplacesTheCertificate(t *testing.T) {
-	c := &fakeClock{t: noon}
-	i, ca := createIdentity(t, c.now)
-	if due := i.RenewAt(); due.Before(noon.Add(240*24*time.Hour)) || due.After(noon.Add(250*24*time.Hour)) {
+	clock := &fakeClock{t: noon}
+	ident, ca := createIdentity(t, clock.now)
+	if due := ident.RenewAt(); due.Before(noon.Add(240*24*time.Hour)) || due.After(noon.Add(250*24*time.Hour)) {
 		t.Errorf("due at %v", due)
 	}
-	if i.NeedsRenewal() {
+	if ident.NeedsRenewal() {
 		t.Error("a new one is due")
 	}
 
-	c.set(noon.Add(-time.Hour))
-	if i.NeedsRenewal() {
+	clock.set(noon.Add(-time.Hour))
+	if ident.NeedsRenewal() {
 		t.Error("a new one is due that would not be valid sooner")
 	}
-	c.set(noon)
-	if err := i.Renew(issueCertValidFrom(t, ca, i.PublicKey(), noon.Add(time.Hour)).Raw); err != nil ||
-		!i.NeedsRenewal() {
+	clock.set(noon)
+	if err := ident.Renew(issueCertValidFrom(t, ca, ident.PublicKey(), noon.Add(time.Hour)).Raw); err != nil ||
+		!ident.NeedsRenewal() {
 		t.Errorf("one that is not valid yet is kept: %v", err)
 	}
 
-	before := i.Certificate()
-	c.set(i.RenewAt())
-	if !i.NeedsRenewal() {
+	oldCert := ident.Certificate()
+	clock.set(ident.RenewAt())
+	if !ident.NeedsRenewal() {
 		t.Error("none is due when it should be")
 	}
-	if err := i.Renew(issueCert(t, ca, i.PublicKey(), c.now()).Raw); err != nil {
+	if err := ident.Renew(issueCert(t, ca, ident.PublicKey(), clock.now()).Raw); err != nil {
 		t.Fatal(err)
 	}
-	if i.Certificate() == before || !i.RenewAt().After(c.now()) {
+	if ident.Certificate() == oldCert || !ident.RenewAt().After(clock.now()) {
 		t.Error("the old certificate stayed")
 	}
 
-	now := i.Certificate()
-	if err := i.Renew(issueCert(t, ca, publicKeyOf(newKey(t)), c.now()).Raw); !errors.Is(err, fault.Invalid) {
+	renewedCert := ident.Certificate()
+	if err := ident.Renew(issueCert(t, ca, publicKeyOf(newKey(t)), clock.now()).Raw); !errors.Is(err, fault.Invalid) {
 		t.Errorf("another peer's: %v, want Invalid", err)
 	}
-	_, foreign := createIdentity(t, c.now)
-	if err := i.Renew(issueCert(t, foreign, i.PublicKey(), c.now()).Raw); !errors.Is(err, fault.Refused) {
+	_, foreignCA := createIdentity(t, clock.now)
+	if err := ident.Renew(issueCert(t, foreignCA, ident.PublicKey(), clock.now()).Raw); !errors.Is(err, fault.Refused) {
 		t.Errorf("another authority's: %v, want Refused", err)
 	}
-	if err := i.Renew([]byte("garbage")); !errors.Is(err, fault.Invalid) || i.Certificate() != now {
+	if err := ident.Renew([]byte("garbage")); !errors.Is(err, fault.Invalid) || ident.Certificate() != renewedCert {
 		t.Errorf("garbage: %v, want Invalid and the old one kept", err)
 	}
 }
 
 func TestClusterNamesAreStable(t *testing.T) {
-	id, again := identity.ClusterID{1, 2, 3}, identity.ClusterID{1, 2, 3}
-	if again.Name() != id.Name() || strings.Count(id.Name(), "-") != 1 {
+	id, sameID := identity.ClusterID{1, 2, 3}, identity.ClusterID{1, 2, 3}
+	if sameID.Name() != id.Name() || strings.Count(id.Name(), "-") != 1 {
 		t.Errorf("%q", id.Name())
 	}
-	back, err := identity.ParseClusterID(id.String())
-	if err != nil || back != id || len(id.String()) != 26 {
-		t.Errorf("%v came back as %v, %v", id, back, err)
+	parsed, err := identity.ParseClusterID(id.String())
+	if err != nil || parsed != id || len(id.String()) != 26 {
+		t.Errorf("%v came back as %v, %v", id, parsed, err)
 	}
 	if _, err := identity.ParseClusterID("nonsense!"); !errors.Is(err, fault.Invalid) {
 		t.Errorf("%v, want Invalid", err)
@@ -268,56 +269,56 @@ func TestClusterNamesAreStable(t *testing.T) {
 }
 
 func TestWrappedKeyNeedsSecretAndCluster(t *testing.T) {
-	s := identity.NewClusterSecret()
-	c := identity.NewClusterID()
+	secret := identity.NewClusterSecret()
+	clusterID := identity.NewClusterID()
 	key := newKey(t)
-	wrapped := identity.WrapKey(s, c, key)
+	wrapped := identity.WrapKey(secret, clusterID, key)
 	if bytes.Contains(wrapped, key.Seed()) {
 		t.Fatal("the key is in the open")
 	}
 
-	back, err := identity.UnwrapKey(s, c, wrapped)
-	if err != nil || !back.Equal(key) {
+	unwrapped, err := identity.UnwrapKey(secret, clusterID, wrapped)
+	if err != nil || !unwrapped.Equal(key) {
 		t.Fatalf("%v", err)
 	}
-	if bytes.Equal(wrapped, identity.WrapKey(s, c, key)) {
+	if bytes.Equal(wrapped, identity.WrapKey(secret, clusterID, key)) {
 		t.Error("the same key is wrapped the same way twice")
 	}
 
-	for name, f := range map[string]func() error{
+	for name, unwrap := range map[string]func() error{
 		"another secret": func() error {
-			_, err := identity.UnwrapKey(identity.NewClusterSecret(), c, wrapped)
+			_, err := identity.UnwrapKey(identity.NewClusterSecret(), clusterID, wrapped)
 			return err
 		},
 		"another cluster": func() error {
-			_, err := identity.UnwrapKey(s, identity.NewClusterID(), wrapped)
+			_, err := identity.UnwrapKey(secret, identity.NewClusterID(), wrapped)
 			return err
 		},
 		"a flipped bit": func() error {
 			b := bytes.Clone(wrapped)
 			b[len(b)-1] ^= 1
-			_, err := identity.UnwrapKey(s, c, b)
+			_, err := identity.UnwrapKey(secret, clusterID, b)
 			return err
 		},
-		"cut off": func() error { _, err := identity.UnwrapKey(s, c, wrapped[:5]); return err },
+		"cut off": func() error { _, err := identity.UnwrapKey(secret, clusterID, wrapped[:5]); return err },
 	} {
-		if err := f(); !errors.Is(err, fault.Refused) {
+		if err := unwrap(); !errors.Is(err, fault.Refused) {
 			t.Errorf("%s: %v, want Refused", name, err)
 		}
 	}
-	if _, err := identity.UnwrapKey(s, c, nil); !errors.Is(err, fault.Unsupported) {
+	if _, err := identity.UnwrapKey(secret, clusterID, nil); !errors.Is(err, fault.Unsupported) {
 		t.Errorf("nothing: %v, want Unsupported", err)
 	}
 }
 
 func TestGossipKeysDifferByEpochAndSecret(t *testing.T) {
 	a, b := identity.ClusterSecret{1}, identity.ClusterSecret{2}
-	first, next, apart := cluster.Epoch{}, cluster.Epoch{}.Next(1, 1, time.Now()),
+	first, next, otherNext := cluster.Epoch{}, cluster.Epoch{}.Next(1, 1, time.Now()),
 		cluster.Epoch{}.Next(1, 1, time.Now())
 	if len(identity.GossipKey(a, first)) != 32 ||
 		!bytes.Equal(identity.GossipKey(a, first), identity.GossipKey(a, first)) ||
 		bytes.Equal(identity.GossipKey(a, first), identity.GossipKey(a, next)) ||
-		bytes.Equal(identity.GossipKey(a, apart), identity.GossipKey(a, next)) ||
+		bytes.Equal(identity.GossipKey(a, otherNext), identity.GossipKey(a, next)) ||
 		bytes.Equal(identity.GossipKey(a, first), identity.GossipKey(b, first)) {
 		t.Error("keys are not what they should be")
 	}
@@ -325,35 +326,35 @@ func TestGossipKeysDifferByEpochAndSecret(t *testing.T) {
 
 // Every way of printing a secret prints "redacted" instead.
 func TestSecretsDoNotPrint(t *testing.T) {
-	i, ca := createIdentity(t, (&fakeClock{t: noon}).now)
-	token := i.NewToken(noon, []string{"a:1"})
+	ident, ca := createIdentity(t, (&fakeClock{t: noon}).now)
+	token := ident.NewToken(noon, []string{"a:1"})
 
 	var log bytes.Buffer
 	for _, h := range []slog.Handler{slog.NewTextHandler(&log, nil), slog.NewJSONHandler(&log, nil)} {
-		slog.New(h).Info("x", "secret", i.Secret, "token", token, "identity", i, "authority", ca, "in",
-			struct{ S any }{i.Secret})
+		slog.New(h).Info("x", "secret", ident.Secret, "token", token, "identity", ident, "authority", ca, "in",
+			struct{ S any }{ident.Secret})
 	}
 	for _, verb := range []string{"%v", "%+v", "%#v", "%s", "%x", "%q", "%d"} {
-		fmt.Fprintf(&log, verb+" "+verb+"\n", i.Secret, token)
+		fmt.Fprintf(&log, verb+" "+verb+"\n", ident.Secret, token)
 		fmt.Fprintf(&log, verb+"\n", struct {
 			S identity.ClusterSecret
 			T identity.Token
-		}{i.Secret, token})
+		}{ident.Secret, token})
 	}
 	for _, verb := range []string{"%v", "%+v", "%#v", "%s"} {
-		fmt.Fprintf(&log, verb+" "+verb+"\n", i, ca)
+		fmt.Fprintf(&log, verb+" "+verb+"\n", ident, ca)
 	}
-	j, err := json.Marshal(map[string]any{"s": i.Secret, "t": token})
+	encoded, err := json.Marshal(map[string]any{"s": ident.Secret, "t": token})
 	if err != nil {
 		t.Fatal(err)
 	}
-	log.Write(j)
+	log.Write(encoded)
 
 	out := log.String()
-	for _, secret := range [][]byte{i.Secret[:], token.Secret[:], ca.Key().Seed(), ca.Key()} {
-		short := secret[:8]
-		for _, form := range []string{string(short), fmt.Sprintf("%x", short), strings.Trim(fmt.Sprint(short), "[]"),
-			fmt.Sprintf("%#v", short)[7:20]} {
+	for _, secret := range [][]byte{ident.Secret[:], token.Secret[:], ca.Key().Seed(), ca.Key()} {
+		prefix := secret[:8]
+		for _, form := range []string{string(prefix), fmt.Sprintf("%x", prefix), strings.Trim(fmt.Sprint(prefix), "[]"),
+			fmt.Sprintf("%#v", prefix)[7:20]} {
 			if strings.Contains(out, form) {
 				t.Errorf("a secret was printed as %q", form)
 			}
@@ -374,42 +375,42 @@ func TestIdentitySurvivesSaveAndLoad(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if again, err := identity.Key(dir); err != nil || !again.Equal(key) {
+	if sameKey, err := identity.Key(dir); err != nil || !sameKey.Equal(key) {
 		t.Fatalf("the key changed: %v", err)
 	}
 	if _, err := identity.Load(dir, nil); !errors.Is(err, fault.NotExist) {
 		t.Errorf("only a key: %v, want NotExist", err)
 	}
 
-	c := &fakeClock{t: noon}
-	i, _, err := identity.Create(key, c.now)
+	clock := &fakeClock{t: noon}
+	ident, _, err := identity.Create(key, clock.now)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := i.Save(dir); err != nil {
+	if err := ident.Save(dir); err != nil {
 		t.Fatal(err)
 	}
 
-	back, err := identity.Load(dir, c.now)
+	loaded, err := identity.Load(dir, clock.now)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if back.ID() != i.ID() || back.Cluster != i.Cluster || back.Name != i.Name || back.Secret != i.Secret ||
-		!bytes.Equal(back.CA(), i.CA()) {
-		t.Errorf("%v came back as %v", i, back)
+	if loaded.ID() != ident.ID() || loaded.Cluster != ident.Cluster || loaded.Name != ident.Name ||
+		loaded.Secret != ident.Secret || !bytes.Equal(loaded.CA(), ident.CA()) {
+		t.Errorf("%v came back as %v", ident, loaded)
 	}
-	if _, err := back.Verify([]*x509.Certificate{i.Certificate().Leaf}); err != nil {
+	if _, err := loaded.Verify([]*x509.Certificate{ident.Certificate().Leaf}); err != nil {
 		t.Error(err)
 	}
 
-	if back.Encrypts.Load() {
+	if loaded.Encrypts.Load() {
 		t.Error("a peer encrypts its data from the start")
 	}
-	back.Encrypts.Store(true)
-	if err := back.Save(dir); err != nil {
+	loaded.Encrypts.Store(true)
+	if err := loaded.Save(dir); err != nil {
 		t.Errorf("over itself: %v", err)
 	}
-	if back, err = identity.Load(dir, c.now); err != nil || !back.Encrypts.Load() {
+	if loaded, err = identity.Load(dir, clock.now); err != nil || !loaded.Encrypts.Load() {
 		t.Errorf("a peer forgot that it encrypts its data: %v", err)
 	}
 
@@ -436,9 +437,9 @@ func TestLoadRefusesGroupReadableFiles(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("rights are inherited there")
 	}
-	i, _ := createIdentity(t, nil)
+	ident, _ := createIdentity(t, nil)
 	dir := filepath.Join(t.TempDir(), "identity")
-	if err := i.Save(dir); err != nil {
+	if err := ident.Save(dir); err != nil {
 		t.Fatal(err)
 	}
 
@@ -463,11 +464,11 @@ func TestLoadRefusesGroupReadableFiles(t *testing.T) {
 }
 
 func TestDamagedFilesAreDetected(t *testing.T) {
-	i, _ := createIdentity(t, nil)
+	ident, _ := createIdentity(t, nil)
 	other, _ := createIdentity(t, nil)
 	dir, otherDir := filepath.Join(t.TempDir(), "a"), filepath.Join(t.TempDir(), "b")
-	for d, i := range map[string]*identity.Identity{dir: i, otherDir: other} {
-		if err := i.Save(d); err != nil {
+	for d, ident := range map[string]*identity.Identity{dir: ident, otherDir: other} {
+		if err := ident.Save(d); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -496,8 +497,8 @@ func TestDamagedFilesAreDetected(t *testing.T) {
 	}
 }
 
-func chainOf(i *identity.Identity) []*x509.Certificate {
-	return []*x509.Certificate{i.Certificate().Leaf}
+func chainOf(ident *identity.Identity) []*x509.Certificate {
+	return []*x509.Certificate{ident.Certificate().Leaf}
 }
 
 // A password outlives its daemon. If a power cut has emptied the file, a new password is made, because an empty one
@@ -508,14 +509,14 @@ func TestPasswordPersistsAndIsReplacedIfEmpty(t *testing.T) {
 	if err != nil || len(first) < 20 {
 		t.Fatalf("%q, %v", first, err)
 	}
-	if again, err := identity.Password(dir, "s"); again != first || err != nil {
-		t.Fatalf("%q became %q, %v", first, again, err)
+	if second, err := identity.Password(dir, "s"); second != first || err != nil {
+		t.Fatalf("%q became %q, %v", first, second, err)
 	}
 
 	if err := os.Truncate(filepath.Join(dir, "s"), 0); err != nil {
 		t.Fatal(err)
 	}
-	if next, err := identity.Password(dir, "s"); next == first || len(next) < 20 || err != nil {
-		t.Fatalf("%q, %v", next, err)
+	if replacement, err := identity.Password(dir, "s"); replacement == first || len(replacement) < 20 || err != nil {
+		t.Fatalf("%q, %v", replacement, err)
 	}
 }

@@ -66,7 +66,7 @@ func (c *testCluster) Admit(ctx context.Context, req identity.JoinRequest) (iden
 		return identity.JoinReply{}, c.admitErr
 	}
 
-	self := cluster.Member{
+	joiner := cluster.Member{
 		ID:       req.ID(),
 		Key:      req.PublicKey,
 		Name:     req.Name,
@@ -77,17 +77,17 @@ func (c *testCluster) Admit(ctx context.Context, req identity.JoinRequest) (iden
 	}
 	known := false
 	for _, m := range c.members {
-		known = known || m.ID == self.ID
+		known = known || m.ID == joiner.ID
 	}
 	if !known {
-		t := c.tokens[req.TokenID]
-		if t.usesLeft == 0 {
+		token := c.tokens[req.TokenID]
+		if token.usesLeft == 0 {
 			return identity.JoinReply{}, fault.New("admit", fault.Refused, "no use left")
 		}
-		if t.usesLeft > 0 {
-			t.usesLeft--
+		if token.usesLeft > 0 {
+			token.usesLeft--
 		}
-		c.members = append(c.members, self)
+		c.members = append(c.members, joiner)
 	}
 
 	cert, err := c.ca.Issue(req.PublicKey, c.now())
@@ -99,7 +99,7 @@ func (c *testCluster) Admit(ctx context.Context, req identity.JoinRequest) (iden
 		Secret:   c.Secret,
 		Encrypts: c.Encrypts.Load(),
 		Members:  c.members,
-		Self:     self,
+		Self:     joiner,
 	}, err
 }
 
@@ -110,14 +110,14 @@ func newClusterInEpoch(t *testing.T, epoch cluster.Epoch) *testCluster {
 	return newClusterAtLevel(t, epoch, level.First)
 }
 
-func newClusterAtLevel(t *testing.T, epoch cluster.Epoch, needs uint32) *testCluster {
+func newClusterAtLevel(t *testing.T, epoch cluster.Epoch, formatLevel uint32) *testCluster {
 	c := &testCluster{fakeClock: &fakeClock{t: noon}, tokens: map[identity.TokenID]*storedToken{}}
 	c.Identity, c.ca = createIdentity(t, c.now)
 	c.members = []cluster.Member{{ID: c.ID(), Key: c.PublicKey(), Name: "first"}}
 	admission := identity.NewAdmissionServer(identity.AdmissionOptions{
 		Admitter: c,
 		Epoch:    epoch,
-		Level:    func() uint32 { return needs },
+		Level:    func() uint32 { return formatLevel },
 		Now:      c.now,
 	})
 
@@ -186,29 +186,30 @@ func TestJoinTriesTheTokensAddresses(t *testing.T) {
 
 func TestJoinWithTokenGivesTrustedIdentity(t *testing.T) {
 	c := newTestCluster(t)
-	if i, _, err := c.join(t, c.createToken(1), newKey(t)); err != nil || i.Encrypts.Load() {
+	if joiner, _, err := c.join(t, c.createToken(1), newKey(t)); err != nil || joiner.Encrypts.Load() {
 		t.Errorf("a joiner of a cluster that does not encrypt: %v", err)
 	}
 
 	c.Encrypts.Store(true)
 	key := newKey(t)
-	i, reply, err := c.join(t, c.createToken(1), key)
+	joiner, reply, err := c.join(t, c.createToken(1), key)
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	if !i.Encrypts.Load() {
+	if !joiner.Encrypts.Load() {
 		t.Error("the joiner was not told that the cluster encrypts")
 	}
-	if i.Cluster != c.Cluster || i.Name != c.Name || i.Secret != c.Secret || i.ID() != cluster.IDOf(publicKeyOf(key)) {
-		t.Errorf("%v joined %v", i, c.Identity)
+	if joiner.Cluster != c.Cluster || joiner.Name != c.Name || joiner.Secret != c.Secret ||
+		joiner.ID() != cluster.IDOf(publicKeyOf(key)) {
+		t.Errorf("%v joined %v", joiner, c.Identity)
 	}
 	if len(reply.Members) != 3 || reply.Members[0].Name != "first" {
 		t.Errorf("members: %+v", reply.Members)
 	}
 	want := cluster.Member{
-		ID:       i.ID(),
-		Key:      i.PublicKey(),
+		ID:       joiner.ID(),
+		Key:      joiner.PublicKey(),
 		Name:     "host-b",
 		Addr:     "127.0.0.1:9001",
 		Zone:     "z",
@@ -220,10 +221,10 @@ func TestJoinWithTokenGivesTrustedIdentity(t *testing.T) {
 		t.Errorf("self is %+v, want %+v (an unspecified host is the caller's)", got, want)
 	}
 
-	if _, err := c.Verify(chainOf(i)); err != nil {
+	if _, err := c.Verify(chainOf(joiner)); err != nil {
 		t.Errorf("the old peer does not know the new one: %v", err)
 	}
-	if _, err := i.Verify(chainOf(c.Identity)); err != nil {
+	if _, err := joiner.Verify(chainOf(c.Identity)); err != nil {
 		t.Errorf("the new peer does not know the old one: %v", err)
 	}
 }
@@ -270,9 +271,9 @@ func TestRepeatedJoinUsesTokenOnce(t *testing.T) {
 
 func TestJoinRefusalGivesReasonAndNextStep(t *testing.T) {
 	for name, test := range map[string]struct {
-		token func(c *testCluster) identity.Token
-		why   fault.Kind
-		says  string
+		token    func(c *testCluster) identity.Token
+		wantKind fault.Kind
+		wantText string
 	}{
 		"revoked": {func(c *testCluster) identity.Token {
 			token := c.createToken(1)
@@ -301,9 +302,9 @@ func TestJoinRefusalGivesReasonAndNextStep(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			c := newTestCluster(t)
 			_, _, err := c.join(t, test.token(c), newKey(t))
-			if !errors.Is(err, fault.Refused) || fault.KindOf(err) != fault.Refused || !errors.Is(err, test.why) ||
-				!strings.Contains(err.Error()+fault.NextStep(err), test.says) {
-				t.Errorf("%v, want Refused because %v, with a next step", err, test.why)
+			if !errors.Is(err, fault.Refused) || fault.KindOf(err) != fault.Refused || !errors.Is(err, test.wantKind) ||
+				!strings.Contains(err.Error()+fault.NextStep(err), test.wantText) {
+				t.Errorf("%v, want Refused because %v, with a next step", err, test.wantKind)
 			}
 			if strings.Contains(err.Error(), "\n") {
 				t.Errorf("more than a line: %q", err)
@@ -317,14 +318,14 @@ func TestJoinRefusalGivesReasonAndNextStep(t *testing.T) {
 
 func TestUnreachableClusterIsNotReportedAsRefusal(t *testing.T) {
 	c := newTestCluster(t)
-	dead := porttest.Reserve(t)
-	if _, _, err := c.join(t, c.createToken(1, dead), newKey(t)); !errors.Is(err, fault.Unreachable) ||
+	closedAddr := porttest.Reserve(t)
+	if _, _, err := c.join(t, c.createToken(1, closedAddr), newKey(t)); !errors.Is(err, fault.Unreachable) ||
 		errors.Is(err, fault.Refused) || !strings.Contains(err.Error(), "open its TCP and UDP port ") {
 		t.Errorf("nobody there: %v, want Unreachable, and what to open", err)
 	}
 
 	foreign := newTestCluster(t)
-	if _, _, err := c.join(t, c.createToken(1, dead, foreign.addr, c.addr), newKey(t)); err != nil {
+	if _, _, err := c.join(t, c.createToken(1, closedAddr, foreign.addr, c.addr), newKey(t)); err != nil {
 		t.Errorf("the third address is right: %v", err)
 	}
 
@@ -469,20 +470,20 @@ func TestForeignServerLearnsNothing(t *testing.T) {
 	}
 	done := make(chan *received, 1)
 	go func() {
-		h := &received{}
-		defer func() { done <- h }()
+		result := &received{}
+		defer func() { done <- result }()
 		conn, err := ln.Accept()
 		if err != nil {
-			h.err = err
+			result.err = err
 			return
 		}
 		defer conn.Close()
-		s := tls.Server(recordingConn{conn, &h.raw}, &tls.Config{
+		s := tls.Server(recordingConn{conn, &result.raw}, &tls.Config{
 			Certificates: []tls.Certificate{*stranger.Certificate()},
 			NextProtos:   []string{identity.Protocol},
 		})
-		_, h.err = io.Copy(&h.plain, s)
-		io.Copy(io.Discard, recordingConn{conn, &h.raw})
+		_, result.err = io.Copy(&result.plain, s)
+		io.Copy(io.Discard, recordingConn{conn, &result.raw})
 	}()
 
 	token := c.createToken(-1, ln.Addr().String())
@@ -490,30 +491,30 @@ func TestForeignServerLearnsNothing(t *testing.T) {
 		t.Fatalf("%v, want Conflict", err)
 	}
 
-	h := <-done
-	if h.plain.Len() != 0 || h.err == nil {
-		t.Errorf("the foreign server read %d bytes after the handshake, %v", h.plain.Len(), h.err)
+	result := <-done
+	if result.plain.Len() != 0 || result.err == nil {
+		t.Errorf("the foreign server read %d bytes after the handshake, %v", result.plain.Len(), result.err)
 	}
 
 	key := token.Key()
 	for _, secret := range [][]byte{token.Secret[:], key[:], token.ID[:], []byte(token.Text())} {
-		if bytes.Contains(h.raw.Bytes(), secret) {
+		if bytes.Contains(result.raw.Bytes(), secret) {
 			t.Error("the secret was sent")
 		}
 	}
-	if h.raw.Len() == 0 {
+	if result.raw.Len() == 0 {
 		t.Error("the recorder does not record")
 	}
 }
 
 type recordingConn struct {
 	net.Conn
-	to *bytes.Buffer
+	recorded *bytes.Buffer
 }
 
 func (r recordingConn) Read(p []byte) (int, error) {
 	n, err := r.Conn.Read(p)
-	r.to.Write(p[:n])
+	r.recorded.Write(p[:n])
 	return n, err
 }
 
@@ -521,27 +522,27 @@ func TestJoinerChecksReply(t *testing.T) {
 	c := newTestCluster(t)
 	token := c.createToken(-1)
 	key := newKey(t)
-	_, good, err := c.join(t, token, key)
+	_, goodReply, err := c.join(t, token, key)
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	other, _ := createIdentity(t, c.now)
-	for name, change := range map[string]func(*identity.JoinReply){
+	for name, tamper := range map[string]func(*identity.JoinReply){
 		"another authority":     func(r *identity.JoinReply) { r.CA = other.CA() },
 		"another cluster":       func(r *identity.JoinReply) { r.Cluster = other.Cluster },
 		"another's certificate": func(r *identity.JoinReply) { r.Cert = c.Certificate().Certificate[0] },
 		"another member":        func(r *identity.JoinReply) { r.Self = r.Members[0] },
 		"no certificate":        func(r *identity.JoinReply) { r.Cert = nil },
 	} {
-		r := good
-		change(&r)
+		r := goodReply
+		tamper(&r)
 		if i, err := identity.AcceptReply(token, r, key, c.now); err == nil {
 			t.Errorf("%s: accepted as %v", name, i)
 		}
 	}
 
-	if _, err := identity.AcceptReply(token, good, key, c.now); err != nil {
+	if _, err := identity.AcceptReply(token, goodReply, key, c.now); err != nil {
 		t.Error(err)
 	}
 }
@@ -564,10 +565,10 @@ func FuzzJoinRequest(f *testing.F) {
 			}
 			return
 		}
-		back, err := identity.DecodeRequest(identity.EncodeRequest(r))
-		if err != nil || back.Name != r.Name || back.Addr != r.Addr || back.Capacity != r.Capacity ||
-			back.ID() != r.ID() {
-			t.Fatalf("%+v came back as %+v, %v", r, back, err)
+		decoded, err := identity.DecodeRequest(identity.EncodeRequest(r))
+		if err != nil || decoded.Name != r.Name || decoded.Addr != r.Addr || decoded.Capacity != r.Capacity ||
+			decoded.ID() != r.ID() {
+			t.Fatalf("%+v came back as %+v, %v", r, decoded, err)
 		}
 	})
 }
@@ -583,12 +584,12 @@ func FuzzJoinReply(f *testing.F) {
 		Self:    m,
 	}).Append(nil))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		var r, back identity.JoinReply
+		var r, decoded identity.JoinReply
 		if r.Decode(b) != nil {
 			return
 		}
-		if err := back.Decode(r.Append(nil)); err != nil || len(back.Members) != len(r.Members) {
-			t.Fatalf("%+v came back as %+v, %v", r, back, err)
+		if err := decoded.Decode(r.Append(nil)); err != nil || len(decoded.Members) != len(r.Members) {
+			t.Fatalf("%+v came back as %+v, %v", r, decoded, err)
 		}
 	})
 }

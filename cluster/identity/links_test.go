@@ -19,7 +19,7 @@ import (
 // others are not.
 func TestPeerLinksAcceptOnlyValidIdentities(t *testing.T) {
 	c := newTestCluster(t)
-	old, _, err := c.join(t, c.createToken(1), newKey(t))
+	expired, _, err := c.join(t, c.createToken(1), newKey(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -46,24 +46,24 @@ func TestPeerLinksAcceptOnlyValidIdentities(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	behind, err := identity.Load(dir, func() time.Time { return c.now().Add(-800 * 24 * time.Hour) })
+	clockBehind, err := identity.Load(dir, func() time.Time { return c.now().Add(-800 * 24 * time.Hour) })
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	stranger, _ := createIdentity(t, c.now)
 	for name, test := range map[string]struct {
-		who                   *identity.Identity
-		in, refused, untimely bool
+		ident                       *identity.Identity
+		accepted, refused, badDates bool
 	}{
-		"joined":                            {who: joined, in: true},
-		"joined, saved and loaded":          {who: loaded, in: true},
-		"of another cluster":                {who: stranger},
-		"with an expired certificate":       {who: old, refused: true},
-		"with a clock that is years behind": {who: behind, untimely: true},
+		"joined":                            {ident: joined, accepted: true},
+		"joined, saved and loaded":          {ident: loaded, accepted: true},
+		"of another cluster":                {ident: stranger},
+		"with an expired certificate":       {ident: expired, refused: true},
+		"with a clock that is years behind": {ident: clockBehind, badDates: true},
 	} {
-		n := peer.New(peer.Options{
-			Identity: test.who,
+		network := peer.New(peer.Options{
+			Identity: test.ident,
 			Addrs: func(id cluster.PeerID) []string {
 				if id != c.ID() {
 					return nil
@@ -73,19 +73,19 @@ func TestPeerLinksAcceptOnlyValidIdentities(t *testing.T) {
 		})
 		ctx, cancel := context.WithCancel(t.Context())
 		var wg sync.WaitGroup
-		wg.Go(func() { n.Run(ctx) })
+		wg.Go(func() { network.Run(ctx) })
 
-		err := n.Call(ctx, c.ID(), emptyRequest{}, nil)
-		if want := fault.Unreachable; !test.in && !errors.Is(err, want) {
+		err := network.Call(ctx, c.ID(), emptyRequest{}, nil)
+		if want := fault.Unreachable; !test.accepted && !errors.Is(err, want) {
 			t.Errorf("%s: %v, want %v", name, err, want)
 		}
 		// there is no handler, but the peer has answered
-		if want := fault.Unsupported; test.in && !errors.Is(err, want) {
+		if want := fault.Unsupported; test.accepted && !errors.Is(err, want) {
 			t.Errorf("%s: %v, want %v", name, err, want)
 		}
-		for _, l := range n.Links() {
-			if l.Refused != test.refused || l.BadCertDates != test.untimely {
-				t.Errorf("%s: %+v", name, l)
+		for _, link := range network.Links() {
+			if link.Refused != test.refused || link.BadCertDates != test.badDates {
+				t.Errorf("%s: %+v", name, link)
 			}
 		}
 

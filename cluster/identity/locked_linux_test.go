@@ -10,8 +10,8 @@ import (
 )
 
 func TestRelockLeavesNoPlainKeyAfterPowerCut(t *testing.T) {
-	m := disktest.Attach(t, t.TempDir())
-	d := identity.Dir{Path: filepath.Join(m.Root(), "identity")}
+	model := disktest.Attach(t, t.TempDir())
+	d := identity.Dir{Path: filepath.Join(model.Root(), "identity")}
 	if err := d.Save(newTestCluster(t).Identity); err != nil {
 		t.Fatal(err)
 	}
@@ -20,5 +20,5 @@ func TestRelockLeavesNoPlainKeyAfterPowerCut(t *testing.T) {
 	if err := d.Relock(true); err != nil {
 		t.Fatal(err)
 	}
-	m.MustBeDurable() // also the zeros in the replaced files
+	model.MustBeDurable() // also the zeros in the replaced files
 }

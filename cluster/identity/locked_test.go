@@ -31,7 +31,7 @@ func TestInterruptedRelockCanBeFinished(t *testing.T) {
 		}
 	}
 
-	read := func(d identity.Dir, name string) []byte {
+	readFile := func(d identity.Dir, name string) []byte {
 		t.Helper()
 		b, err := os.ReadFile(filepath.Join(d.Path, name))
 		if err != nil {
@@ -39,10 +39,10 @@ func TestInterruptedRelockCanBeFinished(t *testing.T) {
 		}
 		return b
 	}
-	same := func(i *identity.Identity) bool { return i.Secret == c.Secret && i.ID() == c.ID() }
+	isOriginal := func(i *identity.Identity) bool { return i.Secret == c.Secret && i.ID() == c.ID() }
 
 	for mix := range 4 {
-		for _, on := range []bool{true, false} {
+		for _, wantLocked := range []bool{true, false} {
 			d := identity.Dir{Path: filepath.Join(t.TempDir(), "identity"), Lock: locked.Lock}
 			if err := os.CopyFS(d.Path, os.DirFS(plain.Path)); err != nil {
 				t.Fatal(err)
@@ -52,55 +52,55 @@ func TestInterruptedRelockCanBeFinished(t *testing.T) {
 			}
 
 			for i, name := range []string{"key.pem", "secret"} {
-				from := plain
+				source := plain
 				if mix>>i&1 == 1 {
-					from = locked
+					source = locked
 				}
-				if err := disk.Replace(d.Path, name, read(from, name)); err != nil {
+				if err := disk.Replace(d.Path, name, readFile(source, name)); err != nil {
 					t.Fatal(err)
 				}
 			}
 			for _, name := range []string{"authority.pem", "cert.pem", "lock.json", "cluster.json"} {
-				if err := disk.Replace(d.Path, name, read(plain, name)); err != nil { // with its mode
+				if err := disk.Replace(d.Path, name, readFile(plain, name)); err != nil { // with its mode
 					t.Fatal(err)
 				}
 			}
 
-			left := filepath.Join(d.Path, "key.pem.tmp1")
-			if err := os.WriteFile(left, read(plain, "key.pem"), 0o600); err != nil {
+			tempFile := filepath.Join(d.Path, "key.pem.tmp1")
+			if err := os.WriteFile(tempFile, readFile(plain, "key.pem"), 0o600); err != nil {
 				t.Fatal(err)
 			}
 
-			if i, err := d.Load(c.now); err != nil || !same(i) {
+			if i, err := d.Load(c.now); err != nil || !isOriginal(i) {
 				t.Fatalf("mix %d: the key does not open it: %v", mix, err)
 			}
-			without := identity.Dir{Path: d.Path}
-			if _, err := without.Load(c.now); errors.Is(err, fault.Refused) != (mix > 0) {
+			keyless := identity.Dir{Path: d.Path}
+			if _, err := keyless.Load(c.now); errors.Is(err, fault.Refused) != (mix > 0) {
 				t.Errorf("mix %d without the key: %v", mix, err)
 			}
-			if err := without.Save(c.Identity); errors.Is(err, fault.Refused) != (mix > 0) {
+			if err := keyless.Save(c.Identity); errors.Is(err, fault.Refused) != (mix > 0) {
 				t.Errorf("mix %d is overwritten without the key: %v", mix, err)
 			}
 
-			if err := d.Relock(on); err != nil {
-				t.Fatalf("mix %d to %v: %v", mix, on, err)
+			if err := d.Relock(wantLocked); err != nil {
+				t.Fatalf("mix %d to %v: %v", mix, wantLocked, err)
 			}
-			if is, err := d.Locked(); is != on || err != nil {
-				t.Errorf("mix %d: locked %v, want %v, %v", mix, is, on, err)
+			if isLocked, err := d.Locked(); isLocked != wantLocked || err != nil {
+				t.Errorf("mix %d: locked %v, want %v, %v", mix, isLocked, wantLocked, err)
 			}
-			_, serr := d.Slots()
-			if errors.Is(serr, fault.NotExist) == on {
-				t.Errorf("mix %d to %v: the slots: %v", mix, on, serr)
+			_, slotsErr := d.Slots()
+			if errors.Is(slotsErr, fault.NotExist) == wantLocked {
+				t.Errorf("mix %d to %v: the slots: %v", mix, wantLocked, slotsErr)
 			}
 
-			if i, err := d.Load(c.now); err != nil || !same(i) {
-				t.Errorf("mix %d to %v: %v", mix, on, err)
+			if i, err := d.Load(c.now); err != nil || !isOriginal(i) {
+				t.Errorf("mix %d to %v: %v", mix, wantLocked, err)
 			}
-			if _, err := os.Stat(left); err == nil {
-				t.Errorf("mix %d to %v: an unfinished file with the key is left", mix, on)
+			if _, err := os.Stat(tempFile); err == nil {
+				t.Errorf("mix %d to %v: an unfinished file with the key is left", mix, wantLocked)
 			}
-			if on == bytes.Contains(read(d, "key.pem"), []byte("PRIVATE KEY")) {
-				t.Errorf("mix %d to %v: %s", mix, on, read(d, "key.pem"))
+			if wantLocked == bytes.Contains(readFile(d, "key.pem"), []byte("PRIVATE KEY")) {
+				t.Errorf("mix %d to %v: %s", mix, wantLocked, readFile(d, "key.pem"))
 			}
 		}
 	}

@@ -11,11 +11,11 @@ import (
 )
 
 func TestParseTokenIgnoresCaseAndWhiteSpace(t *testing.T) {
-	i, _ := createIdentity(t, (&fakeClock{t: noon}).now)
+	ident, _ := createIdentity(t, (&fakeClock{t: noon}).now)
 	for _, token := range []identity.Token{
-		i.NewToken(noon.Add(24*time.Hour),
+		ident.NewToken(noon.Add(24*time.Hour),
 			[]string{"10.0.0.1:9001", "[fe80::1]:9001", "host.example:9001", "a fourth:1"}),
-		i.NewToken(time.Time{}, nil),
+		ident.NewToken(time.Time{}, nil),
 	} {
 		text := token.Text()
 		if !strings.HasPrefix(text, "dfs1") || len(text) > 400 {
@@ -27,9 +27,9 @@ func TestParseTokenIgnoresCaseAndWhiteSpace(t *testing.T) {
 			"in capitals":      strings.ToUpper(text),
 			"with white space": "  " + text[:50] + "\n  " + text[50:] + "\r\n",
 		} {
-			back, err := identity.ParseToken(s)
-			if err != nil || back.Text() != text || !back.Expiry.Equal(token.Expiry) ||
-				len(back.Addrs) != len(token.Addrs) || len(back.Addrs) > 3 {
+			parsed, err := identity.ParseToken(s)
+			if err != nil || parsed.Text() != text || !parsed.Expiry.Equal(token.Expiry) ||
+				len(parsed.Addrs) != len(token.Addrs) || len(parsed.Addrs) > 3 {
 				t.Errorf("%s: %v", name, err)
 			}
 		}
@@ -37,9 +37,9 @@ func TestParseTokenIgnoresCaseAndWhiteSpace(t *testing.T) {
 }
 
 func TestMistypedTokenIsInvalid(t *testing.T) {
-	i, _ := createIdentity(t, nil)
-	text := i.NewToken(noon, []string{"10.0.0.1:9001"}).Text()
-	bad := map[string]string{
+	ident, _ := createIdentity(t, nil)
+	text := ident.NewToken(noon, []string{"10.0.0.1:9001"}).Text()
+	mistyped := map[string]string{
 		"nothing":             "",
 		"a word":              "hello",
 		"the prefix":          "dfs1",
@@ -50,15 +50,15 @@ func TestMistypedTokenIsInvalid(t *testing.T) {
 		"huge":                strings.Repeat("dfs1", 10000),
 	}
 
-	for at := 4; at < len(text); at += 7 {
+	for pos := 4; pos < len(text); pos += 7 {
 		c := byte('a')
-		if text[at] == c {
+		if text[pos] == c {
 			c = 'b'
 		}
-		bad["one character at "+text[at:]] = text[:at] + string(c) + text[at+1:]
+		mistyped["one character at "+text[pos:]] = text[:pos] + string(c) + text[pos+1:]
 	}
 
-	for name, s := range bad {
+	for name, s := range mistyped {
 		if _, err := identity.ParseToken(s); !errors.Is(err, fault.Invalid) || errors.Is(err, fault.Refused) {
 			t.Errorf("%s: %v, want Invalid", name, err)
 		}
@@ -66,8 +66,8 @@ func TestMistypedTokenIsInvalid(t *testing.T) {
 }
 
 func TestTokensAreDistinctAndTheirIDsParse(t *testing.T) {
-	i, _ := createIdentity(t, nil)
-	a, b := i.NewToken(noon, nil), i.NewToken(noon, nil)
+	ident, _ := createIdentity(t, nil)
+	a, b := ident.NewToken(noon, nil), ident.NewToken(noon, nil)
 	if a.ID == b.ID || a.Secret == b.Secret || a.Key() == b.Key() {
 		t.Error("two tokens are alike")
 	}
@@ -81,17 +81,17 @@ func TestTokensAreDistinctAndTheirIDsParse(t *testing.T) {
 }
 
 func FuzzToken(f *testing.F) {
-	i, _ := createIdentity(f, nil)
-	f.Add(i.NewToken(noon, []string{"10.0.0.1:9001", "b:2"}).Text())
-	f.Add(i.NewToken(time.Time{}, nil).Text())
+	ident, _ := createIdentity(f, nil)
+	f.Add(ident.NewToken(noon, []string{"10.0.0.1:9001", "b:2"}).Text())
+	f.Add(ident.NewToken(time.Time{}, nil).Text())
 	f.Add("dfs1aaaa")
 	f.Fuzz(func(t *testing.T, s string) {
 		token, err := identity.ParseToken(s)
 		if err != nil {
 			return
 		}
-		back, err := identity.ParseToken(token.Text())
-		if err != nil || back.Text() != token.Text() {
+		parsed, err := identity.ParseToken(token.Text())
+		if err != nil || parsed.Text() != token.Text() {
 			t.Fatalf("%q: %v", s, err)
 		}
 	})

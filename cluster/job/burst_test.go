@@ -10,16 +10,16 @@ import (
 
 func TestMaintenanceWindowMakesUpMissedHours(t *testing.T) {
 	var now time.Time
-	start := func() *DailyMaintenanceWindow {
+	newWindow := func() *DailyMaintenanceWindow {
 		return &DailyMaintenanceWindow{
 			Hours: clock.DailyWindow{From: 2 * time.Hour, Length: 3 * time.Hour},
 			Now:   func() time.Time { return now },
 		}
 	}
 
-	b := start()
-	for _, x := range []struct {
-		why           string
+	window := newWindow()
+	for _, step := range []struct {
+		name          string
 		day, from, to int // the machine runs in these hours
 		restart       bool
 		want          []int
@@ -33,26 +33,27 @@ func TestMaintenanceWindowMakesUpMissedHours(t *testing.T) {
 		{"off for a week", 10, 4, 24, true, []int{4, 5, 6}},
 		{"its clock was set back", 5, 9, 24, false, []int{9, 10, 11}},
 	} {
-		if x.restart {
-			saved := b.State()
-			b = start()
-			b.Resume(saved)
+		if step.restart {
+			saved := window.State()
+			window = newWindow()
+			window.Resume(saved)
 		}
 
-		var open []int
-		for minute := x.from * 60; minute <= x.to*60; minute++ {
-			now = time.Date(2025, 1, x.day, 0, minute, 0, 0, time.UTC)
-			if b.IsOpen() && minute < x.to*60 {
-				open = append(open, now.Hour())
+		var openHours []int
+		for minute := step.from * 60; minute <= step.to*60; minute++ {
+			now = time.Date(2025, 1, step.day, 0, minute, 0, 0, time.UTC)
+			if window.IsOpen() && minute < step.to*60 {
+				openHours = append(openHours, now.Hour())
 			}
 		}
-		if minutes := len(open); minutes != 60*len(x.want) || !slices.Equal(slices.Compact(open), x.want) {
-			t.Errorf("%s: open for %d minutes, want the hours %v", x.why, minutes, x.want)
+		if minutes := len(openHours); minutes != 60*len(step.want) ||
+			!slices.Equal(slices.Compact(openHours), step.want) {
+			t.Errorf("%s: open for %d minutes, want the hours %v", step.name, minutes, step.want)
 		}
 	}
 
 	for work, want := range map[time.Duration]time.Duration{1: 3, 3: 5, 4: 27} { // from midnight
-		if got := b.TimeToFinish(work * time.Hour); got != want*time.Hour {
+		if got := window.TimeToFinish(work * time.Hour); got != want*time.Hour {
 			t.Errorf("%d hours of work need %v", work, got)
 		}
 	}

@@ -69,9 +69,9 @@ func TestJobRunsOnlyWhenItsConditionsHold(t *testing.T) {
 			jobs[i].Step = func(context.Context) (StepResult, error) { ran[i].Store(true); return Done, nil }
 		}
 
-		p := startRunner(t, jobs...)
+		runner := startRunner(t, jobs...)
 
-		expect := func(what, want string) {
+		expectJobsRun := func(step, want string) {
 			t.Helper()
 			advanceMinute()
 			var got []string
@@ -81,33 +81,33 @@ func TestJobRunsOnlyWhenItsConditionsHold(t *testing.T) {
 				}
 			}
 			if strings.Join(got, " ") != want {
-				t.Errorf("%s: %v ran, want %s", what, got, want)
+				t.Errorf("%s: %v ran, want %s", step, got, want)
 			}
 		}
 
-		expect("a follower", "peer")
-		p.serving.Store(false)
-		p.SetLeading(true)
-		expect("a leader that starts", "early peer")
-		p.serving.Store(true)
-		expect("it serves", "plain early change peer")
-		p.level.Store(2)
-		expect("the level has risen", "plain early level peer")
-		p.index.Store(2)
-		expect("the log has moved", "plain early level change peer")
-		p.SetLeading(true)
-		expect("another term", "plain early level change peer")
-		p.index.Store(0)
-		expect("it has no state", "peer")
+		expectJobsRun("a follower", "peer")
+		runner.serving.Store(false)
+		runner.SetLeading(true)
+		expectJobsRun("a leader that starts", "early peer")
+		runner.serving.Store(true)
+		expectJobsRun("it serves", "plain early change peer")
+		runner.level.Store(2)
+		expectJobsRun("the level has risen", "plain early level peer")
+		runner.index.Store(2)
+		expectJobsRun("the log has moved", "plain early level change peer")
+		runner.SetLeading(true)
+		expectJobsRun("another term", "plain early level change peer")
+		runner.index.Store(0)
+		expectJobsRun("it has no state", "peer")
 	})
 }
 
 func TestStepIsCanceledWhenTermEnds(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		var begun, running atomic.Int32
-		p := startRunner(t, Job{
+		var beginCalls, running atomic.Int32
+		runner := startRunner(t, Job{
 			Every: time.Second,
-			Begin: func() { begun.Add(1) },
+			Begin: func() { beginCalls.Add(1) },
 			Step: func(ctx context.Context) (StepResult, error) {
 				running.Add(1)
 				defer running.Add(-1)
@@ -117,19 +117,19 @@ func TestStepIsCanceledWhenTermEnds(t *testing.T) {
 		})
 
 		for i, c := range []struct {
-			leading        bool
-			begun, running int32
+			leading             bool
+			beginCalls, running int32
 		}{{true, 1, 1}, {false, 1, 0}, {true, 2, 1}, {true, 3, 1}} {
-			p.SetLeading(c.leading)
+			runner.SetLeading(c.leading)
 			advanceMinute()
-			if begun.Load() != c.begun || running.Load() != c.running {
-				t.Errorf("term %d: begun %d times, %d steps run", i, begun.Load(), running.Load())
+			if beginCalls.Load() != c.beginCalls || running.Load() != c.running {
+				t.Errorf("term %d: begun %d times, %d steps run", i, beginCalls.Load(), running.Load())
 			}
 		}
 
-		p.stop()
-		if running.Load() != 0 || p.logged.Len() > 0 {
-			t.Errorf("at the end %d steps run, and the log has %q", running.Load(), &p.logged)
+		runner.stop()
+		if running.Load() != 0 || runner.logged.Len() > 0 {
+			t.Errorf("at the end %d steps run, and the log has %q", running.Load(), &runner.logged)
 		}
 	})
 }
@@ -139,19 +139,19 @@ func TestStepResultSetsNextPause(t *testing.T) {
 		results := []StepResult{Retry, Retry, Retry, Retry, More, Retry, Fruitless, Done}
 		want := []int{2, 4, 8, 10, 2, 2, 9}
 		var pauses []int
-		var ended time.Time
-		p := startRunner(t, Job{
+		var lastStepEnd time.Time
+		runner := startRunner(t, Job{
 			Every:    time.Millisecond,
 			Pause:    2 * time.Second,
 			PauseMax: 10 * time.Second,
 			OnChange: true,
 			Failure:  "it failed",
 			Step: func(context.Context) (r StepResult, err error) {
-				if !ended.IsZero() {
-					pauses = append(pauses, int(time.Since(ended)/time.Second))
+				if !lastStepEnd.IsZero() {
+					pauses = append(pauses, int(time.Since(lastStepEnd)/time.Second))
 				}
 				time.Sleep(time.Second)
-				ended = time.Now()
+				lastStepEnd = time.Now()
 				if r, results = results[0], results[1:]; r == More {
 					err = errors.New("the cause")
 				}
@@ -159,13 +159,14 @@ func TestStepResultSetsNextPause(t *testing.T) {
 			},
 		})
 
-		p.SetLeading(true)
+		runner.SetLeading(true)
 		advanceMinute()
-		p.stop()
+		runner.stop()
 		if !slices.Equal(pauses, want) {
 			t.Errorf("pauses %v, want %v", pauses, want)
 		}
-		if text := p.logged.String(); strings.Count(text, "it failed") != 1 || !strings.Contains(text, "the cause") {
+		if text := runner.logged.String(); strings.Count(text, "it failed") != 1 ||
+			!strings.Contains(text, "the cause") {
 			t.Errorf("the log has %q", text)
 		}
 	})

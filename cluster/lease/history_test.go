@@ -19,7 +19,7 @@ type simulation struct {
 	oldTables []*HolderTable // tables of the last two leaders, which do not know that they were replaced
 	termStart uint64         // index of the first entry of the leader's term
 	holders   []*Holder
-	seen      []LogIndexSet // indexes that each kernel has acknowledged
+	acked     []LogIndexSet // indexes that each kernel has acknowledged
 	stuck     []bool
 	inFlight  []func()
 
@@ -35,7 +35,7 @@ func (sim *simulation) sendUnreliably(fn func()) {
 	}
 }
 
-func (sim *simulation) electLeader(removedLately bool) {
+func (sim *simulation) electLeader(recentRemoval bool) {
 	var members []cluster.PeerID
 	for i := range sim.holders {
 		members = append(members, peerID(byte(i)))
@@ -44,45 +44,45 @@ func (sim *simulation) electLeader(removedLately bool) {
 	if sim.table != nil {
 		sim.oldTables = append(sim.oldTables[max(0, len(sim.oldTables)-1):], sim.table)
 	}
-	sim.table = NewHolderTable(sim.now, members, removedLately)
+	sim.table = NewHolderTable(sim.now, members, recentRemoval)
 	sim.termStart = sim.commit + 1
 	if !sim.longLeases {
 		sim.table.LimitApplied(sim.now, Length)
 	}
-	for i, h := range sim.holders {
+	for i, holder := range sim.holders {
 		if !sim.cutOff[i] {
-			h.LeaderChanged()
+			holder.LeaderChanged()
 		}
 	}
 }
 
 // varyLeaseLengths changes the lengths that holders need, cuts holders off, and lets the log follow the limit.
 func (sim *simulation) varyLeaseLengths() {
-	tab := sim.table
+	table := sim.table
 	i := sim.rng.IntN(len(sim.holders))
 	switch n := sim.rng.IntN(100); {
 	case n < 5:
-		tab.SetNeededLength(peerID(byte(i)), time.Duration(sim.rng.Int64N(int64(LengthMax))*sim.rng.Int64N(2)))
+		table.SetNeededLength(peerID(byte(i)), time.Duration(sim.rng.Int64N(int64(LengthMax))*sim.rng.Int64N(2)))
 	case n < 8:
 		sim.cutOff[i] = !sim.cutOff[i]
 		if !sim.cutOff[i] {
 			sim.holders[i].LeaderChanged()
 		}
-	case n < 50 && tab.limit == 0:
-		tab.LimitApplied(sim.now, sim.limit)
-	case n < 50 && tab.proposedLimit == sim.limit:
-		tab.LimitApplied(sim.now, sim.limit)
-	case n < 50 && tab.proposedLimit != 0:
-		sim.limit = tab.proposedLimit // committed, and not applied yet
+	case n < 50 && table.limit == 0:
+		table.LimitApplied(sim.now, sim.limit)
+	case n < 50 && table.proposedLimit == sim.limit:
+		table.LimitApplied(sim.now, sim.limit)
+	case n < 50 && table.proposedLimit != 0:
+		sim.limit = table.proposedLimit // committed, and not applied yet
 	}
-	if limit, wanted := tab.NextLimit(sim.now); wanted {
-		tab.LimitProposed(limit)
+	if limit, wanted := table.NextLimit(sim.now); wanted {
+		table.LimitProposed(limit)
 	}
 }
 
 func (sim *simulation) step() {
 	sim.now += time.Duration(sim.rng.IntN(150)) * time.Millisecond
-	tab := sim.table
+	table := sim.table
 	switch sim.rng.IntN(150) {
 	case 0:
 		sim.electLeader(false)
@@ -93,7 +93,7 @@ func (sim *simulation) step() {
 	case 2:
 		i := sim.rng.IntN(len(sim.holders))
 		sim.holders[i].SnapshotInstalled(sim.commit)
-		sim.seen[i] = NewLogIndexSet(sim.commit, nil)
+		sim.acked[i] = NewLogIndexSet(sim.commit, nil)
 	}
 	if sim.longLeases {
 		sim.varyLeaseLengths()
@@ -101,44 +101,44 @@ func (sim *simulation) step() {
 
 	sim.commit += uint64(sim.rng.IntN(3))
 	if sim.commit >= sim.termStart {
-		tab.Committed(sim.now, sim.commit, sim.termStart)
+		table.Committed(sim.now, sim.commit, sim.termStart)
 	}
 
-	for i, h := range sim.holders {
-		if h.State(sim.now) == Lost && sim.rng.IntN(4) == 0 {
-			sim.seen[i] = NewLogIndexSet(sim.commit, nil) // the caches are dropped
-			h.SetAcked(sim.seen[i], nil)
-			h.Rejoin()
+	for i, holder := range sim.holders {
+		if holder.State(sim.now) == Lost && sim.rng.IntN(4) == 0 {
+			sim.acked[i] = NewLogIndexSet(sim.commit, nil) // the caches are dropped
+			holder.SetAcked(sim.acked[i], nil)
+			holder.Rejoin()
 		}
-		if !sim.stuck[i] && !sim.cutOff[i] && sim.rng.IntN(2) == 0 && sim.seen[i].Prefix < sim.commit {
+		if !sim.stuck[i] && !sim.cutOff[i] && sim.rng.IntN(2) == 0 && sim.acked[i].Prefix < sim.commit {
 			sim.ackNextChange(i)
-			h.SetAcked(sim.seen[i], nil)
+			holder.SetAcked(sim.acked[i], nil)
 		}
-		if r, due := h.NextReport(sim.now); due && !sim.cutOff[i] {
+		if report, due := holder.NextReport(sim.now); due && !sim.cutOff[i] {
 			sim.sendUnreliably(func() {
-				if sim.table == tab {
-					tab.HandleReport(sim.now, peerID(byte(i)), r)
+				if sim.table == table {
+					table.HandleReport(sim.now, peerID(byte(i)), report)
 				}
 			})
 		}
 	}
 
-	if n, wanted := tab.NextRound(sim.now); wanted {
-		at := sim.commit
+	if round, wanted := table.NextRound(sim.now); wanted {
+		commit := sim.commit
 		sim.sendUnreliably(func() {
-			if sim.table == tab {
-				tab.RoundConfirmed(sim.now, n, at)
+			if sim.table == table {
+				table.RoundConfirmed(sim.now, round, commit)
 			}
 		})
 	}
 
-	for _, l := range tab.TakeGrants() {
-		h := sim.holders[l.To[0]]
-		sim.sendUnreliably(func() { h.HandleGrant(sim.now, l.Grant) })
+	for _, outgoing := range table.TakeGrants() {
+		holder := sim.holders[outgoing.To[0]]
+		sim.sendUnreliably(func() { holder.HandleGrant(sim.now, outgoing.Grant) })
 	}
-	released, _ := tab.Released()
-	for _, h := range sim.holders {
-		sim.sendUnreliably(func() { h.HandleRelease(AllAckedChangesNotice{released}) })
+	released, _ := table.Released()
+	for _, holder := range sim.holders {
+		sim.sendUnreliably(func() { holder.HandleRelease(AllAckedChangesNotice{released}) })
 	}
 
 	for range len(sim.inFlight)*2/3 + 1 {
@@ -150,7 +150,7 @@ func (sim *simulation) step() {
 		}
 	}
 
-	tab.Tick(sim.now)
+	table.Tick(sim.now)
 	for _, old := range sim.oldTables {
 		old.Tick(sim.now)
 	}
@@ -158,43 +158,43 @@ func (sim *simulation) step() {
 
 // ackNextChange makes kernel i acknowledge the next change, or one beyond it.
 func (sim *simulation) ackNextChange(i int) {
-	s := sim.seen[i]
+	s := sim.acked[i]
 	next := s.Prefix + 1
 	if sim.rng.IntN(3) == 0 && next+1 <= sim.commit {
 		next++
 	}
-	sim.seen[i] = s.union(LogIndexSet{Above: []uint64{next}})
+	sim.acked[i] = s.union(LogIndexSet{Above: []uint64{next}})
 }
 
 // No change is released before every mount with a running lease has acknowledged it, and every change is released in
 // the end.
 func TestRandomHistoriesReleaseOnlyAckedChanges(t *testing.T) {
-	held := 0
+	heldSteps := 0
 	for seed := range testenv.Seeds(t, 160) {
 		sim := &simulation{rng: rand.New(rand.NewPCG(seed, 5)), commit: 1, limit: Length, longLeases: seed%160 >= 80}
 		sim.cutOff = make([]bool, 3)
 		for i := range 3 {
 			sim.holders = append(sim.holders, NewHolder(true, uint64(i+1)*1000))
-			sim.seen = append(sim.seen, LogIndexSet{})
+			sim.acked = append(sim.acked, LogIndexSet{})
 			sim.stuck = append(sim.stuck, false)
 		}
 		sim.electLeader(false)
 
-		for k := range 600 {
+		for step := range 600 {
 			sim.step()
 			released, _ := sim.table.Released()
 			for _, old := range sim.oldTables {
-				more, _ := old.Released()
-				released = released.union(more)
+				releasedByOld, _ := old.Released()
+				released = released.union(releasedByOld)
 			}
-			for i, h := range sim.holders {
-				if h.State(sim.now) != Held {
+			for i, holder := range sim.holders {
+				if holder.State(sim.now) != Held {
 					continue
 				}
-				held++
-				if got := sim.seen[i].union(released); !reflect.DeepEqual(got, sim.seen[i]) {
+				heldSteps++
+				if got := sim.acked[i].union(released); !reflect.DeepEqual(got, sim.acked[i]) {
 					t.Fatalf("seed %d, step %d: released %+v, but mount %d has seen %+v and answers until %v at %v",
-						seed, k, released, i, sim.seen[i], h.Until(), sim.now)
+						seed, step, released, i, sim.acked[i], holder.Until(), sim.now)
 				}
 			}
 		}
@@ -207,25 +207,25 @@ func TestRandomHistoriesReleaseOnlyAckedChanges(t *testing.T) {
 			sim.table.Committed(sim.now, max(sim.commit, sim.termStart), sim.termStart)
 			advanceLeader(sim.table, sim.now, sim.commit)
 		}
-		if r, _ := sim.table.Released(); r.Prefix != max(sim.commit, sim.termStart) {
-			t.Fatalf("seed %d: %+v of %d is released", seed, r, sim.commit)
+		if released, _ := sim.table.Released(); released.Prefix != max(sim.commit, sim.termStart) {
+			t.Fatalf("seed %d: %+v of %d is released", seed, released, sim.commit)
 		}
 	}
 
-	if held < 5_000 {
-		t.Fatalf("leases were held in %d steps only", held)
+	if heldSteps < 5_000 {
+		t.Fatalf("leases were held in %d steps only", heldSteps)
 	}
 }
 
 func FuzzGrant(f *testing.F) {
 	f.Add((&Grant{Lease: 3, Seq: 9, Refused: true, Released: LogIndexSet{5, []uint64{9}}}).Append(nil))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		var g, again Grant
+		var g, decoded Grant
 		if g.Decode(b) != nil {
 			return
 		}
-		if err := again.Decode(g.Append(nil)); err != nil || !reflect.DeepEqual(again, g) {
-			t.Fatalf("%+v became %+v, %v", g, again, err)
+		if err := decoded.Decode(g.Append(nil)); err != nil || !reflect.DeepEqual(decoded, g) {
+			t.Fatalf("%+v became %+v, %v", g, decoded, err)
 		}
 	})
 }
@@ -233,12 +233,12 @@ func FuzzGrant(f *testing.F) {
 func FuzzRelease(f *testing.F) {
 	f.Add((&AllAckedChangesNotice{LogIndexSet{5, []uint64{9, 1 << 40}}}).Append(nil))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		var m, again AllAckedChangesNotice
+		var m, decoded AllAckedChangesNotice
 		if m.Decode(b) != nil {
 			return
 		}
-		if err := again.Decode(m.Append(nil)); err != nil || !reflect.DeepEqual(again, m) {
-			t.Fatalf("%+v became %+v, %v", m, again, err)
+		if err := decoded.Decode(m.Append(nil)); err != nil || !reflect.DeepEqual(decoded, m) {
+			t.Fatalf("%+v became %+v, %v", m, decoded, err)
 		}
 	})
 }

@@ -9,74 +9,74 @@ import (
 
 // newShortLeaseTable returns the table of a leader whose log allows no long leases.
 func newShortLeaseTable(now time.Duration, members []cluster.PeerID, removedLately bool) *HolderTable {
-	tab := NewHolderTable(now, members, removedLately)
-	tab.LimitApplied(now, Length)
-	return tab
+	table := NewHolderTable(now, members, removedLately)
+	table.LimitApplied(now, Length)
+	return table
 }
 
 // A lease grows only when the log allows that, and only for the mount that needs it.
 func TestLongLeaseWaitsForTheLimit(t *testing.T) {
-	tab := newShortLeaseTable(0, nil, false)
+	table := newShortLeaseTable(0, nil, false)
 	slow := NewHolder(true, 1)
 	fast := NewHolder(true, 1)
-	tab.Committed(0, 1, 1)
+	table.Committed(0, 1, 1)
 	slow.SetAcked(LogIndexSet{Prefix: 1}, nil)
 	fast.SetAcked(LogIndexSet{Prefix: 1}, nil)
 
-	const need = 5 * Length / 2
-	tab.SetNeededLength(peerID(1), need)
-	renewLease(t, tab, slow, peerID(1), 0, 1)
-	limit, wanted := tab.NextLimit(0)
+	const neededLength = 5 * Length / 2
+	table.SetNeededLength(peerID(1), neededLength)
+	renewLease(t, table, slow, peerID(1), 0, 1)
+	limit, wanted := table.NextLimit(0)
 	if !wanted || limit != 3*Length {
 		t.Fatalf("the next limit is %v, %v", limit, wanted)
 	}
 
-	tab.LimitProposed(limit)
-	renewLease(t, tab, slow, peerID(1), 0, 1)
+	table.LimitProposed(limit)
+	renewLease(t, table, slow, peerID(1), 0, 1)
 	if slow.Until() != Length {
 		t.Errorf("a lease of %v before the limit is committed", slow.Until())
 	}
 
-	tab.LimitApplied(0, limit)
-	renewLease(t, tab, slow, peerID(1), 0, 1)
-	renewLease(t, tab, fast, peerID(2), 0, 1)
-	if slow.Until() != need || fast.Until() != Length {
+	table.LimitApplied(0, limit)
+	renewLease(t, table, slow, peerID(1), 0, 1)
+	renewLease(t, table, fast, peerID(2), 0, 1)
+	if slow.Until() != neededLength || fast.Until() != Length {
 		t.Errorf("leases of %v and %v", slow.Until(), fast.Until())
 	}
 
-	advanceLeader(tab, LeaderWait(Length)+1, 1)
-	if !tab.IsHolder(peerID(1)) || tab.IsHolder(peerID(2)) {
+	advanceLeader(table, LeaderWait(Length)+1, 1)
+	if !table.IsHolder(peerID(1)) || table.IsHolder(peerID(2)) {
 		t.Error("the leader must wait for the long lease alone")
 	}
-	advanceLeader(tab, LeaderWait(need)+1, 1)
-	if tab.IsHolder(peerID(1)) {
+	advanceLeader(table, LeaderWait(neededLength)+1, 1)
+	if table.IsHolder(peerID(1)) {
 		t.Error("the long lease does not end")
 	}
 }
 
 // The limit goes down only when the next leader, which waits for the lower limit, would outwait every lease.
 func TestLimitOutlastsLongLeases(t *testing.T) {
-	tab := NewHolderTable(0, nil, false)
-	h := NewHolder(true, 1)
-	tab.LimitApplied(0, LengthMax)
-	tab.Committed(0, 1, 1)
-	h.SetAcked(LogIndexSet{Prefix: 1}, nil)
-	tab.SetNeededLength(peerID(1), LengthMax)
-	renewLease(t, tab, h, peerID(1), manyLeases, 1)
+	table := NewHolderTable(0, nil, false)
+	holder := NewHolder(true, 1)
+	table.LimitApplied(0, LengthMax)
+	table.Committed(0, 1, 1)
+	holder.SetAcked(LogIndexSet{Prefix: 1}, nil)
+	table.SetNeededLength(peerID(1), LengthMax)
+	renewLease(t, table, holder, peerID(1), manyLeases, 1)
 
-	tab.SetNeededLength(peerID(1), Length)
-	from := manyLeases + LeaderWait(LengthMax) - LeaderWait(Length)
-	if limit, wanted := tab.NextLimit(from - 1); wanted {
+	table.SetNeededLength(peerID(1), Length)
+	lowerAt := manyLeases + LeaderWait(LengthMax) - LeaderWait(Length)
+	if limit, wanted := table.NextLimit(lowerAt - 1); wanted {
 		t.Errorf("the limit falls to %v under a long lease", limit)
 	}
-	if limit, wanted := tab.NextLimit(from); !wanted || limit != Length {
+	if limit, wanted := table.NextLimit(lowerAt); !wanted || limit != Length {
 		t.Errorf("the next limit is %v, %v", limit, wanted)
 	}
 
-	tab.LimitProposed(Length)
-	tab.SetNeededLength(peerID(1), LengthMax)
-	renewLease(t, tab, h, peerID(1), 2*manyLeases, 1)
-	if h.Until() > 2*manyLeases+Length {
+	table.LimitProposed(Length)
+	table.SetNeededLength(peerID(1), LengthMax)
+	renewLease(t, table, holder, peerID(1), 2*manyLeases, 1)
+	if holder.Until() > 2*manyLeases+Length {
 		t.Error("a long lease although the lower limit may be committed")
 	}
 }
@@ -89,20 +89,20 @@ func TestHoldOffFollowsTheLimit(t *testing.T) {
 		Length:     770 * time.Millisecond,
 		3 * Length: LeaderWait(3 * Length),
 	} {
-		for _, reports := range []bool{false, true} {
-			tab := NewHolderTable(0, []cluster.PeerID{peerID(1)}, false)
-			if reports {
-				tab.HandleReport(0, peerID(1), HolderReport{Lease: 1, Holding: true})
+		for _, hasReported := range []bool{false, true} {
+			table := NewHolderTable(0, []cluster.PeerID{peerID(1)}, false)
+			if hasReported {
+				table.HandleReport(0, peerID(1), HolderReport{Lease: 1, Holding: true})
 			}
-			tab.Committed(0, 1, 1)
+			table.Committed(0, 1, 1)
 			if limit != 0 {
-				tab.LimitApplied(0, limit)
+				table.LimitApplied(0, limit)
 			}
 
 			for _, now := range []time.Duration{wait, wait + 1} {
-				advanceLeader(tab, now, 1)
-				if released, _ := tab.Released(); released.Has(1) != (now > wait) {
-					t.Errorf("limit %v, reported %v: after %v, %v is released", limit, reports, now, released)
+				advanceLeader(table, now, 1)
+				if released, _ := table.Released(); released.Has(1) != (now > wait) {
+					t.Errorf("limit %v, reported %v: after %v, %v is released", limit, hasReported, now, released)
 				}
 			}
 		}
@@ -111,12 +111,12 @@ func TestHoldOffFollowsTheLimit(t *testing.T) {
 
 // A holder that has told a new leader that it has no lease must not get one from the old leader afterwards.
 func TestGrantOfAnEarlierLeaderIsIgnored(t *testing.T) {
-	h := NewHolder(true, 1)
-	r, _ := h.NextReport(0)
-	h.LeaderChanged()
-	h.HandleGrant(halfLease, Grant{Lease: r.Lease, Seq: r.Seq, Extra: Length})
-	if h.State(halfLease) != Joining {
-		t.Errorf("the lease is %v", h.State(halfLease))
+	holder := NewHolder(true, 1)
+	r, _ := holder.NextReport(0)
+	holder.LeaderChanged()
+	holder.HandleGrant(halfLease, Grant{Lease: r.Lease, Seq: r.Seq, Extra: Length})
+	if holder.State(halfLease) != Joining {
+		t.Errorf("the lease is %v", holder.State(halfLease))
 	}
 }
 

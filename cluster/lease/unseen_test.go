@@ -9,7 +9,7 @@ import (
 func TestFirstUnseenIsReportedOnlyAfterLeaseEnds(t *testing.T) {
 	a, b, dead := cluster.PeerID{1}, cluster.PeerID{2}, cluster.PeerID{3}
 	table := newShortLeaseTable(0, []cluster.PeerID{a, b, dead}, false)
-	check := func(when string, id cluster.PeerID, want uint64) {
+	checkFirstUnseen := func(when string, id cluster.PeerID, want uint64) {
 		t.Helper()
 		if got := table.FirstUnseen(id); got != want {
 			t.Errorf("%s: %d, want %d", when, got, want)
@@ -17,27 +17,27 @@ func TestFirstUnseenIsReportedOnlyAfterLeaseEnds(t *testing.T) {
 	}
 
 	table.Committed(0, 10, 10)
-	check("it may have a lease of the last term", dead, 0)
+	checkFirstUnseen("it may have a lease of the last term", dead, 0)
 	now := Length
-	renew := func(id cluster.PeerID, seen LogIndexSet) {
+	sendRenewal := func(id cluster.PeerID, seen LogIndexSet) {
 		table.HandleReport(now, id, HolderReport{Lease: 1, Seq: uint64(now), Holding: true, Seen: seen})
 	}
-	confirm := func() {
+	confirmRound := func() {
 		round, _ := table.NextRound(now)
 		table.RoundConfirmed(now, round, 20)
 	}
 
 	table.Committed(now, 20, 10)
-	renew(a, NewLogIndexSet(20, nil))
-	renew(b, NewLogIndexSet(12, []uint64{15}))
+	sendRenewal(a, NewLogIndexSet(20, nil))
+	sendRenewal(b, NewLogIndexSet(12, []uint64{15}))
 	now += ClockSlack + 1
-	renew(a, NewLogIndexSet(20, nil))
-	confirm()
-	check("it has never reported in this term", dead, 11)
-	check("it has a lease", b, 0)
+	sendRenewal(a, NewLogIndexSet(20, nil))
+	confirmRound()
+	checkFirstUnseen("it has never reported in this term", dead, 11)
+	checkFirstUnseen("it has a lease", b, 0)
 
 	now += Length
-	confirm()
-	check("its lease has ended", b, 16)
-	check("its lease was renewed", a, 0)
+	confirmRound()
+	checkFirstUnseen("its lease has ended", b, 16)
+	checkFirstUnseen("its lease was renewed", a, 0)
 }

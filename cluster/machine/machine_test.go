@@ -22,10 +22,10 @@ func TestFreeMemoryAndBusyTimeArePlausible(t *testing.T) {
 }
 
 func TestAverageFollowsTheLoad(t *testing.T) {
-	var a loadAverage
+	var average loadAverage
 	now := time.Hour
 	busy := time.Hour
-	if load := a.add(now, busy); load != 0 {
+	if load := average.add(now, busy); load != 0 {
 		t.Errorf("load %v from one reading", load)
 	}
 
@@ -37,7 +37,7 @@ func TestAverageFollowsTheLoad(t *testing.T) {
 		for range c.seconds {
 			now += time.Second
 			busy += time.Duration(c.cpus) * time.Second
-			load = a.add(now, busy)
+			load = average.add(now, busy)
 		}
 		if math.Abs(load-c.want) > 0.001 {
 			t.Errorf("load %v after %d s with %d CPUs, want %v", load, c.seconds, c.cpus, c.want)

@@ -9,7 +9,7 @@ import (
 
 // A peer announces itself only where others reach it. One that listens on loopback sends nothing.
 func TestBeaconsGoWhereOthersReachThePeer(t *testing.T) {
-	all := []discover.LocalSubnet{
+	subnets := []discover.LocalSubnet{
 		{Addr: netip.MustParseAddr("10.0.0.1")},
 		{Addr: netip.MustParseAddr("10.1.0.1")},
 		{Zone: "eth0"},
@@ -21,13 +21,13 @@ func TestBeaconsGoWhereOthersReachThePeer(t *testing.T) {
 		"10.1.0.1:9001": 1,
 		"10.2.0.1:9001": 0,
 	} {
-		if got := reachableSubnets(listen, all); len(got) != want || isLoopback(listen) {
+		if got := reachableSubnets(listen, subnets); len(got) != want || isLoopback(listen) {
 			t.Errorf("%s: %v", listen, got)
 		}
 	}
 
 	for _, listen := range []string{"127.0.0.1:9001", "[::1]:9001", "localhost:0"} {
-		if !isLoopback(listen) || (len(reachableSubnets(listen, all)) > 0 && listen != "localhost:0") {
+		if !isLoopback(listen) || (len(reachableSubnets(listen, subnets)) > 0 && listen != "localhost:0") {
 			t.Errorf("%s is announced", listen)
 		}
 	}

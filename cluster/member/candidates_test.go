@@ -12,16 +12,16 @@ import (
 func TestOnlyHealthyPeersAreFitToLead(t *testing.T) {
 	now := time.Unix(1000, 0)
 	for _, c := range []struct {
-		name string
-		peer cluster.Peer
-		hint roster.GossipedPeerStatus
-		away state.MemberDowntime
-		want bool
+		name     string
+		peer     cluster.Peer
+		hint     roster.GossipedPeerStatus
+		downtime state.MemberDowntime
+		want     bool
 	}{
 		{name: "a peer that is well", want: true},
-		{name: "after maintenance", away: state.MemberDowntime{Until: now.UnixNano()}, want: true},
-		{name: "in maintenance", away: state.MemberDowntime{Until: now.UnixNano() + 1}},
-		{name: "being stopped", away: state.MemberDowntime{Since: 1}},
+		{name: "after maintenance", downtime: state.MemberDowntime{Until: now.UnixNano()}, want: true},
+		{name: "in maintenance", downtime: state.MemberDowntime{Until: now.UnixNano() + 1}},
+		{name: "being stopped", downtime: state.MemberDowntime{Since: 1}},
 		{name: "being emptied", peer: cluster.Peer{Member: cluster.Member{State: cluster.Draining}}},
 		{name: "leaving", peer: cluster.Peer{Member: cluster.Member{State: cluster.Lost}}},
 		{name: "silent", peer: cluster.Peer{Seen: cluster.Suspect}},
@@ -29,7 +29,7 @@ func TestOnlyHealthyPeersAreFitToLead(t *testing.T) {
 		{name: "cut off from a member", hint: roster.GossipedPeerStatus{Misses: 1}},
 		{name: "cut off from the leader", hint: roster.GossipedPeerStatus{NoLeader: true}},
 	} {
-		if got := isFitToLead(&c.peer, c.hint, c.away, now); got != c.want {
+		if got := isFitToLead(&c.peer, c.hint, c.downtime, now); got != c.want {
 			t.Errorf("%s: %v", c.name, got)
 		}
 	}

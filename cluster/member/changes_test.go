@@ -9,42 +9,42 @@ import (
 )
 
 func TestMembershipChangesProduceNotices(t *testing.T) {
-	peer := func(name string) cluster.Peer {
+	newPeer := func(name string) cluster.Peer {
 		return cluster.Peer{Member: cluster.Member{ID: cluster.PeerID{name[0]}, Name: name}}
 	}
-	away := func(planned bool, names ...string) map[cluster.PeerID]state.MemberDowntime {
-		all := map[cluster.PeerID]state.MemberDowntime{}
+	downtimes := func(planned bool, names ...string) map[cluster.PeerID]state.MemberDowntime {
+		byPeer := map[cluster.PeerID]state.MemberDowntime{}
 		for _, name := range names {
-			all[cluster.PeerID{name[0]}] = state.MemberDowntime{Since: 1, Planned: planned}
+			byPeer[cluster.PeerID{name[0]}] = state.MemberDowntime{Since: 1, Planned: planned}
 		}
-		return all
+		return byPeer
 	}
 
-	dead := peer("c")
+	dead := newPeer("c")
 	dead.State = cluster.Dead
-	var c joinLeaveDetector
+	var detector joinLeaveDetector
 	for _, step := range []struct {
-		members []cluster.Peer
-		away    map[cluster.PeerID]state.MemberDowntime
-		want    []membershipNotice
+		members   []cluster.Peer
+		downtimes map[cluster.PeerID]state.MemberDowntime
+		want      []membershipNotice
 	}{
-		{[]cluster.Peer{peer("a"), peer("b")}, away(false, "b"), nil}, // another leader told that
-		{[]cluster.Peer{peer("a"), peer("b"), peer("c")}, nil,
+		{[]cluster.Peer{newPeer("a"), newPeer("b")}, downtimes(false, "b"), nil}, // another leader told that
+		{[]cluster.Peer{newPeer("a"), newPeer("b"), newPeer("c")}, nil,
 			[]membershipNotice{{"peer back", "b answers again"}, {"peer joined", "c is a member now"}}},
-		{[]cluster.Peer{peer("a"), peer("b"), peer("c")}, away(false, "b"),
+		{[]cluster.Peer{newPeer("a"), newPeer("b"), newPeer("c")}, downtimes(false, "b"),
 			[]membershipNotice{{"peer silent", "b does not answer"}}},
-		{[]cluster.Peer{peer("a"), peer("b"), peer("c")}, away(false, "b"), nil},
-		{[]cluster.Peer{peer("a"), peer("c")}, away(true, "c"),
+		{[]cluster.Peer{newPeer("a"), newPeer("b"), newPeer("c")}, downtimes(false, "b"), nil},
+		{[]cluster.Peer{newPeer("a"), newPeer("c")}, downtimes(true, "c"),
 			[]membershipNotice{
 				{"peer removed", "b is no member any more"},
 				{"peer stopped", "c was stopped or suspended"},
 			}},
-		{[]cluster.Peer{peer("a"), dead}, away(true, "c"), nil},
-		{[]cluster.Peer{peer("a"), peer("c")}, away(true, "c"), nil},
-		{[]cluster.Peer{peer("a"), peer("c")}, nil,
+		{[]cluster.Peer{newPeer("a"), dead}, downtimes(true, "c"), nil},
+		{[]cluster.Peer{newPeer("a"), newPeer("c")}, downtimes(true, "c"), nil},
+		{[]cluster.Peer{newPeer("a"), newPeer("c")}, nil,
 			[]membershipNotice{{"peer returned", "c is back after a long absence: its copies count again"}}},
 	} {
-		if got := c.detectChanges(step.members, step.away); !slices.Equal(got, step.want) {
+		if got := detector.detectChanges(step.members, step.downtimes); !slices.Equal(got, step.want) {
 			t.Errorf("%v, want %v", got, step.want)
 		}
 	}

@@ -10,30 +10,32 @@ import (
 
 func TestExplainNoQuorum(t *testing.T) {
 	const alive, dead, suspect = cluster.Alive, cluster.Dead, cluster.Suspect
-	peer := func(name string, voter bool, seen cluster.State) cluster.Peer {
+	newPeer := func(name string, voter bool, seen cluster.State) cluster.Peer {
 		return cluster.Peer{Member: cluster.Member{ID: cluster.PeerID{name[0]}, Name: name}, Voter: voter, Seen: seen}
 	}
-	laptop := peer("c", false, alive)
+	laptop := newPeer("c", false, alive)
 	laptop.NoStore = true
 
 	for _, c := range []struct {
 		peers []cluster.Peer
 		want  string
 	}{
-		{[]cluster.Peer{peer("a", false, alive)}, "no voter is known yet"},
-		{[]cluster.Peer{peer("a", false, alive), peer("b", true, dead), laptop},
+		{[]cluster.Peer{newPeer("a", false, alive)}, "no voter is known yet"},
+		{[]cluster.Peer{newPeer("a", false, alive), newPeer("b", true, dead), laptop},
 			"b has the only vote and does not answer: until it is back this peer can change nothing"},
-		{[]cluster.Peer{peer("a", false, alive), peer("b", true, dead)},
+		{[]cluster.Peer{newPeer("a", false, alive), newPeer("b", true, dead)},
 			"b has the only vote and does not answer: until it is back this peer can change nothing; " +
 				"a third peer would remove this limit"},
-		{[]cluster.Peer{peer("a", false, alive), peer("b", true, dead), peer("c", false, dead)},
+		{[]cluster.Peer{newPeer("a", false, alive), newPeer("b", true, dead), newPeer("c", false, dead)},
 			"b has the only vote and does not answer: until it is back this peer can change nothing"},
-		{[]cluster.Peer{peer("a", true, alive), peer("b", true, suspect), peer("c", true, dead)},
+		{[]cluster.Peer{newPeer("a", true, alive), newPeer("b", true, suspect), newPeer("c", true, dead)},
 			"b and c do not answer, and 2 of the 3 voters are needed"},
-		{[]cluster.Peer{peer("a", false, alive), peer("b", true, dead), peer("c", true, dead), peer("d", true, dead)},
-			"b, c and d do not answer, and 2 of the 3 voters are needed"},
-		{[]cluster.Peer{peer("a", false, alive), peer("b", true, dead), peer("c", true, alive), peer("d", true, alive)},
-			"the voters are there, and have not agreed on a leader yet that this peer can reach"},
+		{[]cluster.Peer{
+			newPeer("a", false, alive), newPeer("b", true, dead), newPeer("c", true, dead), newPeer("d", true, dead),
+		}, "b, c and d do not answer, and 2 of the 3 voters are needed"},
+		{[]cluster.Peer{
+			newPeer("a", false, alive), newPeer("b", true, dead), newPeer("c", true, alive), newPeer("d", true, alive),
+		}, "the voters are there, and have not agreed on a leader yet that this peer can reach"},
 	} {
 		if got := ExplainNoQuorum(cluster.NewView(cluster.PeerID{'a'}, 1, c.peers)); got != c.want {
 			t.Errorf("said %q, not %q", got, c.want)
@@ -57,9 +59,9 @@ func TestVoterWithLinkDownIsExplainedAsSilent(t *testing.T) {
 // A peer's port counts as closed if the others have a quorum and still do not connect to it.
 func TestClosedPortIsDetected(t *testing.T) {
 	for _, c := range []struct {
-		name                 string
-		there, voters, known string // a calls the others
-		want                 bool
+		name                       string
+		reachable, voters, members string // a calls the others
+		want                       bool
 	}{
 		{"it has just joined one other", "ab", "", "ab", true},
 		{"it has just joined, and who leads may be away", "ab", "", "abc", false},
@@ -70,13 +72,13 @@ func TestClosedPortIsDetected(t *testing.T) {
 		{"with its own vote they are enough", "ab", "abc", "abc", true},
 	} {
 		var peers []cluster.Peer
-		for _, name := range c.known {
+		for _, name := range c.members {
 			p := cluster.Peer{
 				Member: cluster.Member{ID: cluster.PeerID{byte(name)}},
 				Voter:  strings.ContainsRune(c.voters, name),
 				Seen:   cluster.Dead,
 			}
-			if strings.ContainsRune(c.there, name) {
+			if strings.ContainsRune(c.reachable, name) {
 				p.Seen = cluster.Alive
 			}
 			peers = append(peers, p)
@@ -95,7 +97,7 @@ func TestClosedPortIsDetected(t *testing.T) {
 // An election is blamed only while this peer knows no leader.
 func TestExplainNamesTheLeader(t *testing.T) {
 	a, b := cluster.PeerID{'a'}, cluster.PeerID{'b'}
-	voter := func(name byte, seen cluster.State) (p cluster.Peer) {
+	newVoter := func(name byte, seen cluster.State) (p cluster.Peer) {
 		p.ID = cluster.PeerID{name}
 		p.Name = string(name)
 		p.Voter = true
@@ -103,21 +105,21 @@ func TestExplainNamesTheLeader(t *testing.T) {
 		return p
 	}
 
-	const waits = "b is the leader, but has not confirmed in time that this peer is up to date"
-	const slow = " (answers take 1.2s or more: check the load of the machines, and the network)"
+	const unconfirmedText = "b is the leader, but has not confirmed in time that this peer is up to date"
+	const slowText = " (answers take 1.2s or more: check the load of the machines, and the network)"
 	for _, c := range []struct {
 		seen   cluster.State
 		leader cluster.PeerID
 		delay  time.Duration
 		want   string
 	}{
-		{cluster.Alive, b, time.Millisecond, waits},
-		{cluster.Alive, b, 1234 * time.Millisecond, waits + slow},
-		{cluster.Alive, cluster.PeerID{}, 1234 * time.Millisecond, noLeaderText + slow},
+		{cluster.Alive, b, time.Millisecond, unconfirmedText},
+		{cluster.Alive, b, 1234 * time.Millisecond, unconfirmedText + slowText},
+		{cluster.Alive, cluster.PeerID{}, 1234 * time.Millisecond, noLeaderText + slowText},
 		{cluster.Dead, b, 0, noLeaderText},
 	} {
 		v := cluster.NewView(a, 1, []cluster.Peer{
-			voter('a', cluster.Alive), voter('b', c.seen), voter('c', cluster.Alive),
+			newVoter('a', cluster.Alive), newVoter('b', c.seen), newVoter('c', cluster.Alive),
 		})
 		if got := explainWithLeader(v, c.leader, c.delay); got != c.want {
 			t.Errorf("%q instead of %q", got, c.want)

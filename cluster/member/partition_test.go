@@ -14,56 +14,56 @@ import (
 // Peer 1 leads; peers 1 to 5 vote.
 func TestLeaderHandsOverToBetterConnectedVoter(t *testing.T) {
 	for _, c := range []struct {
-		name   string
-		silent []byte // to the leader
-		unled  []byte
-		dead   []byte
-		behind []byte
-		misses map[byte]uint64
-		want   byte // 0: it stays
+		name       string
+		silent     []byte // to the leader
+		leaderless []byte
+		dead       []byte
+		behind     []byte
+		misses     map[byte]uint64
+		want       byte // 0: it stays
 	}{
 		{name: "all is well"},
-		{name: "a peer that is dead", silent: []byte{2}, unled: []byte{2}, dead: []byte{2}},
+		{name: "a peer that is dead", silent: []byte{2}, leaderless: []byte{2}, dead: []byte{2}},
 		{name: "a peer that says nothing of it: it is frozen", silent: []byte{2}},
-		{name: "a peer that is heard: it will notice", unled: []byte{2}},
-		{name: "a peer that others hear", silent: []byte{2}, unled: []byte{2}, want: 3},
-		{name: "not to whom the leader does not reach", silent: []byte{2, 3}, unled: []byte{2}, want: 4},
-		{name: "not to whom the leader's word does not reach", silent: []byte{2}, unled: []byte{2, 3}, want: 4},
-		{name: "not to whom lags", silent: []byte{2}, unled: []byte{2}, behind: []byte{3, 4}, want: 5},
-		{name: "not to whom is dead", silent: []byte{2}, unled: []byte{2}, dead: []byte{3}, want: 4},
+		{name: "a peer that is heard: it will notice", leaderless: []byte{2}},
+		{name: "a peer that others hear", silent: []byte{2}, leaderless: []byte{2}, want: 3},
+		{name: "not to whom the leader does not reach", silent: []byte{2, 3}, leaderless: []byte{2}, want: 4},
+		{name: "not to whom the leader's word does not reach", silent: []byte{2}, leaderless: []byte{2, 3}, want: 4},
+		{name: "not to whom lags", silent: []byte{2}, leaderless: []byte{2}, behind: []byte{3, 4}, want: 5},
+		{name: "not to whom is dead", silent: []byte{2}, leaderless: []byte{2}, dead: []byte{3}, want: 4},
 		{
-			name:   "to whom misses nobody",
-			silent: []byte{2},
-			unled:  []byte{2},
-			misses: map[byte]uint64{3: 1, 4: 1},
-			want:   5,
+			name:       "to whom misses nobody",
+			silent:     []byte{2},
+			leaderless: []byte{2},
+			misses:     map[byte]uint64{3: 1, 4: 1},
+			want:       5,
 		},
 		{
-			name:   "to whom misses fewer",
-			silent: []byte{2, 3},
-			unled:  []byte{2, 3},
-			misses: map[byte]uint64{4: 2, 5: 1},
-			want:   5,
+			name:       "to whom misses fewer",
+			silent:     []byte{2, 3},
+			leaderless: []byte{2, 3},
+			misses:     map[byte]uint64{4: 2, 5: 1},
+			want:       5,
 		},
 		{
-			name:   "a ring: nobody is better",
-			silent: []byte{2, 3},
-			unled:  []byte{2, 3},
-			misses: map[byte]uint64{4: 2, 5: 2},
+			name:       "a ring: nobody is better",
+			silent:     []byte{2, 3},
+			leaderless: []byte{2, 3},
+			misses:     map[byte]uint64{4: 2, 5: 2},
 		},
 	} {
-		st := raft.Status{
+		status := raft.Status{
 			Self:    peerID(1),
 			Leading: true,
 			Voters:  peerIDs(5, 4, 3, 2, 1),
 			Commit:  5000,
 			Match:   map[cluster.PeerID]raft.ReplicaProgress{},
 		}
-		all := map[cluster.PeerID]roster.GossipedPeerStatus{}
+		hints := map[cluster.PeerID]roster.GossipedPeerStatus{}
 		for i := byte(1); i <= 5; i++ {
 			h := roster.GossipedPeerStatus{
 				Seen:     cluster.Alive,
-				NoLeader: slices.Contains(c.unled, i),
+				NoLeader: slices.Contains(c.leaderless, i),
 				Misses:   c.misses[i],
 			}
 			if slices.Contains(c.silent, i) {
@@ -72,29 +72,29 @@ func TestLeaderHandsOverToBetterConnectedVoter(t *testing.T) {
 			if slices.Contains(c.dead, i) {
 				h.Seen = cluster.Dead
 			}
-			all[peerID(i)] = h
-			st.Match[peerID(i)] = raft.ReplicaProgress{Match: 5000, Recent: h.Seen == cluster.Alive}
+			hints[peerID(i)] = h
+			status.Match[peerID(i)] = raft.ReplicaProgress{Match: 5000, Recent: h.Seen == cluster.Alive}
 			if slices.Contains(c.behind, i) {
-				st.Match[peerID(i)] = raft.ReplicaProgress{Match: 5000 - voters.LagMax - 1, Recent: true}
+				status.Match[peerID(i)] = raft.ReplicaProgress{Match: 5000 - voters.LagMax - 1, Recent: true}
 			}
 		}
 
 		silent := func(id cluster.PeerID) bool { return slices.Contains(c.silent, id[0]) }
-		l := &LeaderDuties{}
+		duties := &LeaderDuties{}
 		now := time.Unix(1, 0)
-		for _, at := range []time.Duration{0, handOverAfter - 1} {
-			if to, ok := l.pickNextLeader(st, all, silent, now.Add(at)); ok {
-				t.Errorf("%s: handed over to %d after %v", c.name, to[0], at)
+		for _, elapsed := range []time.Duration{0, handOverAfter - 1} {
+			if to, ok := duties.pickNextLeader(status, hints, silent, now.Add(elapsed)); ok {
+				t.Errorf("%s: handed over to %d after %v", c.name, to[0], elapsed)
 			}
 		}
 
-		if to, ok := l.pickNextLeader(st, all, silent, now.Add(handOverAfter)); ok != (c.want != 0) ||
+		if to, ok := duties.pickNextLeader(status, hints, silent, now.Add(handOverAfter)); ok != (c.want != 0) ||
 			(ok && to != peerID(c.want)) {
 			t.Errorf("%s: handed over to %d (%v), not %d", c.name, to[0], ok, c.want)
 		}
 
-		l.pickNextLeader(st, all, func(cluster.PeerID) bool { return false }, now.Add(handOverAfter))
-		if to, ok := l.pickNextLeader(st, all, silent, now.Add(handOverAfter+1)); ok {
+		duties.pickNextLeader(status, hints, func(cluster.PeerID) bool { return false }, now.Add(handOverAfter))
+		if to, ok := duties.pickNextLeader(status, hints, silent, now.Add(handOverAfter+1)); ok {
 			t.Errorf("%s: what was over counts: handed over to %d", c.name, to[0])
 		}
 	}
@@ -102,24 +102,24 @@ func TestLeaderHandsOverToBetterConnectedVoter(t *testing.T) {
 
 // The leadership does not move back and forth, whatever the peers report about each other.
 func TestSecondHandOverWaitsForCooldown(t *testing.T) {
-	st := raft.Status{
+	status := raft.Status{
 		Self:    peerID(1),
 		Leading: true,
 		Voters:  peerIDs(3, 2, 1),
 		Match:   map[cluster.PeerID]raft.ReplicaProgress{peerID(2): {Recent: true}},
 	}
-	all := map[cluster.PeerID]roster.GossipedPeerStatus{
+	hints := map[cluster.PeerID]roster.GossipedPeerStatus{
 		peerID(2): {Seen: cluster.Alive},
 		peerID(3): {Seen: cluster.Alive, NoLeader: true},
 	}
-	silent := func(id cluster.PeerID) bool { return id == peerID(3) }
+	isSilent := func(id cluster.PeerID) bool { return id == peerID(3) }
 	now := time.Unix(1000, 0)
-	l := &LeaderDuties{handedOverAt: now, noLeaderSince: map[cluster.PeerID]time.Time{peerID(3): now}}
+	duties := &LeaderDuties{handedOverAt: now, noLeaderSince: map[cluster.PeerID]time.Time{peerID(3): now}}
 
-	if to, ok := l.pickNextLeader(st, all, silent, now.Add(handOverCooldown-1)); ok {
+	if to, ok := duties.pickNextLeader(status, hints, isSilent, now.Add(handOverCooldown-1)); ok {
 		t.Errorf("handed over to %d", to[0])
 	}
-	if to, ok := l.pickNextLeader(st, all, silent, now.Add(handOverCooldown)); !ok || to != peerID(2) {
+	if to, ok := duties.pickNextLeader(status, hints, isSilent, now.Add(handOverCooldown)); !ok || to != peerID(2) {
 		t.Errorf("handed over to %d (%v), not 2", to[0], ok)
 	}
 }

@@ -16,10 +16,10 @@ func TestRemovalWaitsForMissingDisk(t *testing.T) {
 		{Member: cluster.Member{ID: other}},
 	})
 	for _, c := range []struct {
-		hints roster.GossipedPeerStatus
-		goes  cluster.PeerID
-		held  uint64
-		stays bool
+		hints       roster.GossipedPeerStatus
+		removed     cluster.PeerID
+		heldExtents uint64
+		mustWait    bool
 	}{
 		{roster.GossipedPeerStatus{DiskTrouble: trouble, Surveying: true}, other, 1, true},
 		{roster.GossipedPeerStatus{DiskTrouble: trouble, Bad: 1}, other, 1, true},
@@ -27,9 +27,9 @@ func TestRemovalWaitsForMissingDisk(t *testing.T) {
 		{roster.GossipedPeerStatus{DiskTrouble: trouble, Surveying: true}, other, 0, false},
 		{roster.GossipedPeerStatus{DiskTrouble: trouble, Surveying: true}, nas, 1, false},
 	} {
-		got := describeMissingDisk(v, map[cluster.PeerID]roster.GossipedPeerStatus{nas: c.hints}, c.goes,
-			RemovalDataRisk{Held: ExtentTotals{Extents: c.held}})
-		if (got != "") != c.stays {
+		got := describeMissingDisk(v, map[cluster.PeerID]roster.GossipedPeerStatus{nas: c.hints}, c.removed,
+			RemovalDataRisk{Held: ExtentTotals{Extents: c.heldExtents}})
+		if (got != "") != c.mustWait {
 			t.Errorf("%+v: %q", c, got)
 		}
 	}
@@ -43,19 +43,20 @@ func TestRemovalWaitsForSurvey(t *testing.T) {
 		{Member: cluster.Member{ID: other}},
 	})
 	for bits := range 8 {
-		surveying, holds, itself := bits&1 != 0, bits&2 != 0, bits&4 != 0
-		goes := other
-		all := RemovalDataRisk{}
-		if itself {
-			goes = started
+		surveying, holdsData, removesItself := bits&1 != 0, bits&2 != 0, bits&4 != 0
+		removed := other
+		risk := RemovalDataRisk{}
+		if removesItself {
+			removed = started
 		}
-		if holds {
-			all.Held.Extents = 1
+		if holdsData {
+			risk.Held.Extents = 1
 		}
 
-		got := awaitsSurvey(v, map[cluster.PeerID]roster.GossipedPeerStatus{started: {Surveying: surveying}}, goes, all)
-		if got != (surveying && holds && !itself) {
-			t.Errorf("surveying %v, holds %v, itself %v: %v", surveying, holds, itself, got)
+		got := awaitsSurvey(v, map[cluster.PeerID]roster.GossipedPeerStatus{started: {Surveying: surveying}},
+			removed, risk)
+		if got != (surveying && holdsData && !removesItself) {
+			t.Errorf("surveying %v, holds %v, itself %v: %v", surveying, holdsData, removesItself, got)
 		}
 	}
 }

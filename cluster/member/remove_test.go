@@ -12,52 +12,52 @@ import (
 // The leader does not remove a live member that has not heard of its removal yet, or that still has changes to send.
 func TestLeavingMemberMustAckAndFlushFirst(t *testing.T) {
 	now := time.Now()
-	f := leavingMember{noticedAt: now, stateIndex: 7}
+	leaver := leavingMember{noticedAt: now, stateIndex: 7}
 
 	for _, c := range []struct {
-		after time.Duration
-		acked uint64
-		owes  bool
-		want  bool
+		after     time.Duration
+		acked     uint64
+		hasUnsent bool
+		want      bool
 	}{
 		{leaveDelayMin, 7, false, true},
 		{leaveDelayMin - 1, 7, false, false},
 		{time.Hour, 6, false, false},
 		{time.Hour, 7, true, false},
 	} {
-		if got := f.hasFinished(now.Add(c.after), c.acked, c.owes); got != c.want {
+		if got := leaver.hasFinished(now.Add(c.after), c.acked, c.hasUnsent); got != c.want {
 			t.Errorf("%+v: %v", c, got)
 		}
 	}
 }
 
 func TestMayLeave(t *testing.T) {
-	none, some := RemovalDataRisk{}, RemovalDataRisk{Less: ExtentTotals{Extents: 1}}
-	lost := RemovalDataRisk{Only: ExtentTotals{Extents: 1}}
+	noRisk, fewerCopies := RemovalDataRisk{}, RemovalDataRisk{Less: ExtentTotals{Extents: 1}}
+	onlyCopy := RemovalDataRisk{Only: ExtentTotals{Extents: 1}}
 	for _, c := range []struct {
-		all, there RemovalDataRisk
-		waited     time.Duration
-		want       bool
+		risk, presentRisk RemovalDataRisk
+		waited            time.Duration
+		want              bool
 	}{
-		{none, some, 0, true},
-		{some, none, 0, false},
-		{some, none, absentPeerWait, true},
-		{some, some, time.Hour, false},
-		{some, lost, time.Hour, false},
+		{noRisk, fewerCopies, 0, true},
+		{fewerCopies, noRisk, 0, false},
+		{fewerCopies, noRisk, absentPeerWait, true},
+		{fewerCopies, fewerCopies, time.Hour, false},
+		{fewerCopies, onlyCopy, time.Hour, false},
 	} {
-		if got := mayLeave(c.all, c.there, c.waited); got != c.want {
+		if got := mayLeave(c.risk, c.presentRisk, c.waited); got != c.want {
 			t.Errorf("%+v: %v", c, got)
 		}
 	}
 }
 
 func TestStallIsDetectedWithoutProgress(t *testing.T) {
-	var s stuckProgressDetector
+	var detector stuckProgressDetector
 	now := time.Unix(100, 0)
 	for i, c := range []struct {
-		after time.Duration
-		left  uint64
-		want  bool
+		after     time.Duration
+		remaining uint64
+		want      bool
 	}{
 		{0, 9, false},
 		{50 * time.Second, 8, false},
@@ -66,11 +66,11 @@ func TestStallIsDetectedWithoutProgress(t *testing.T) {
 		{120 * time.Second, 20, true},
 		{130 * time.Second, 15, false},
 	} {
-		if got := s.isStalled(now.Add(c.after), c.left, time.Minute); got != c.want {
+		if got := detector.isStalled(now.Add(c.after), c.remaining, time.Minute); got != c.want {
 			t.Errorf("look %d: %v", i, got)
 		}
 	}
-	if s.isStalled(now.Add(time.Hour), 8, 0) {
+	if detector.isStalled(now.Add(time.Hour), 8, 0) {
 		t.Error("a wait without a bound ends")
 	}
 }

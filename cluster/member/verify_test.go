@@ -22,11 +22,11 @@ func (v failingVerifier) StoreCondition(context.Context, cluster.PeerID) (StoreC
 // Gossip may be late to tell of an unverified disk, so it cannot replace a member's answer.
 func TestRemovalAwaitsTheAnswersOfPresentMembers(t *testing.T) {
 	nas := cluster.PeerID{1}
-	for kind, waits := range map[fault.Kind]bool{fault.Unreachable: true, fault.Unsupported: false} {
-		var mb Membership
-		mb.Roster = roster.New(nas, []cluster.Member{{ID: nas}})
-		mb.Verifier = failingVerifier{kind: kind}
-		if hints, _ := mb.freshHints(t.Context(), cluster.PeerID{}); hints[nas].Surveying != waits {
+	for kind, mustWait := range map[fault.Kind]bool{fault.Unreachable: true, fault.Unsupported: false} {
+		var membership Membership
+		membership.Roster = roster.New(nas, []cluster.Member{{ID: nas}})
+		membership.Verifier = failingVerifier{kind: kind}
+		if hints, _ := membership.freshHints(t.Context(), cluster.PeerID{}); hints[nas].Surveying != mustWait {
 			t.Errorf("%v: %+v", kind, hints[nas])
 		}
 	}
@@ -34,10 +34,10 @@ func TestRemovalAwaitsTheAnswersOfPresentMembers(t *testing.T) {
 
 func TestRemovalDoesNotAskTheRemovedMember(t *testing.T) {
 	stolen := cluster.PeerID{1}
-	var mb Membership
-	mb.Roster = roster.New(stolen, []cluster.Member{{ID: stolen}})
-	mb.Verifier = failingVerifier{kind: fault.Unreachable}
-	if hints, _ := mb.freshHints(t.Context(), stolen); len(hints) > 0 {
+	var membership Membership
+	membership.Roster = roster.New(stolen, []cluster.Member{{ID: stolen}})
+	membership.Verifier = failingVerifier{kind: fault.Unreachable}
+	if hints, _ := membership.freshHints(t.Context(), stolen); len(hints) > 0 {
 		t.Errorf("its report counts: %+v", hints)
 	}
 }

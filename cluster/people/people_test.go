@@ -32,9 +32,10 @@ func TestMapsArePermutations(t *testing.T) {
 		"3=4,1=2,2=3": {0, 2, 3, 4, 1},
 	} {
 		m := mustParse(t, mustParse(t, text).String())
-		for here, drive := range want {
-			if m.Drive(uint32(here)) != drive || m.Here(drive) != uint32(here) {
-				t.Errorf("%q: %d is %d, and %d comes from %d", text, here, m.Drive(uint32(here)), drive, m.Here(drive))
+		for localID, driveID := range want {
+			if m.Drive(uint32(localID)) != driveID || m.Here(driveID) != uint32(localID) {
+				t.Errorf("%q: %d is %d, and %d comes from %d",
+					text, localID, m.Drive(uint32(localID)), driveID, m.Here(driveID))
 			}
 		}
 	}
@@ -51,15 +52,15 @@ func TestParseRefusesInvalidMaps(t *testing.T) {
 
 // newMachineLogins returns a machine whose users have the numbers from 1000 on. The pairs may use their names.
 func newMachineLogins(t *testing.T, name, pairs string, users ...string) MachineLogins {
-	file := ""
+	passwd := ""
 	for i, user := range users {
-		file += fmt.Sprintf("%s:x:%d:100::/:/bin/sh\n", user, 1000+i)
+		passwd += fmt.Sprintf("%s:x:%d:100::/:/bin/sh\n", user, 1000+i)
 
 		pairs = strings.ReplaceAll(pairs, user+"=", fmt.Sprint(1000+i, "="))
 	}
 	return MachineLogins{
 		name,
-		Logins{Users: mustParse(t, pairs).logins(file, func(int) bool { return true })}.Checked(),
+		Logins{Users: mustParse(t, pairs).logins(passwd, func(int) bool { return true })}.Checked(),
 	}
 }
 
@@ -87,21 +88,21 @@ func TestCompareSuggestsMappingForConflicts(t *testing.T) {
 }
 
 func TestAdviceEndsAllConflicts(t *testing.T) {
-	r := rand.New(rand.NewPCG(1, 2))
+	rng := rand.New(rand.NewPCG(1, 2))
 	for range 2000 {
 		var machines []MachineLogins
 		var users [][]string
 		for _, name := range []string{"a", "b", "c", "d"} {
-			all := []string{"ann", "bob", "cy", "di", "eve"}
-			r.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
-			all = all[:r.IntN(len(all))]
-			pair := fmt.Sprint(1000+r.IntN(6), "=", 1000+r.IntN(6))
-			users = append(users, all)
-			machines = append(machines, newMachineLogins(t, name, pair, all...))
+			names := []string{"ann", "bob", "cy", "di", "eve"}
+			rng.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
+			names = names[:rng.IntN(len(names))]
+			pair := fmt.Sprint(1000+rng.IntN(6), "=", 1000+rng.IntN(6))
+			users = append(users, names)
+			machines = append(machines, newMachineLogins(t, name, pair, names...))
 		}
 
-		reg := UnixIDRegistry{}.Learn(machines[:r.IntN(5)], time.Time{})
-		_, fixes := reg.Compare(machines)
+		registry := UnixIDRegistry{}.Learn(machines[:rng.IntN(5)], time.Time{})
+		_, fixes := registry.Compare(machines)
 		for _, f := range fixes {
 			i := int(f.Peer[0] - 'a')
 			machines[i] = newMachineLogins(t, f.Peer, f.Value, users[i]...)
@@ -110,8 +111,8 @@ func TestAdviceEndsAllConflicts(t *testing.T) {
 			}
 		}
 
-		if conflicts, more := reg.Compare(machines); len(conflicts)+len(more) > 0 {
-			t.Fatalf("%v with %v: %v %v", users, fixes, conflicts, more)
+		if conflicts, moreFixes := registry.Compare(machines); len(conflicts)+len(moreFixes) > 0 {
+			t.Fatalf("%v with %v: %v %v", users, fixes, conflicts, moreFixes)
 		}
 	}
 }
@@ -125,10 +126,10 @@ func TestCheckedDropsUnsafeLoginsOfOtherPeers(t *testing.T) {
 }
 
 func TestConflictsNameThePersonOfAnAccount(t *testing.T) {
-	desk, lap := newMachineLogins(t, "desk", "ann=pi:1000", "ann"), newMachineLogins(t, "lap", "", "ann")
+	desktop, laptop := newMachineLogins(t, "desk", "ann=pi:1000", "ann"), newMachineLogins(t, "lap", "", "ann")
 	for want, machines := range map[string][]MachineLogins{
-		"user 1000 is pi (with the account ann) on desk and ann on lap": {desk, lap},
-		"user 1000 was ann and is pi (with the account ann) on desk":    {desk},
+		"user 1000 is pi (with the account ann) on desk and ann on lap": {desktop, laptop},
+		"user 1000 was ann and is pi (with the account ann) on desk":    {desktop},
 	} {
 		conflicts, _ := UnixIDRegistry{{Kind: User, Number: 1000, Name: "ann"}}.Compare(machines)
 		if len(conflicts) != 1 || conflicts[0].Text != want {

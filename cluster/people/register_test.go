@@ -11,7 +11,8 @@ import (
 )
 
 func TestFormerPeopleKeepTheirNumbers(t *testing.T) {
-	before := UnixIDRegistry{}.Learn([]MachineLogins{newMachineLogins(t, "server", "", "ann", "carl")}, time.Unix(1, 0))
+	registry := UnixIDRegistry{}.Learn([]MachineLogins{newMachineLogins(t, "server", "", "ann", "carl")},
+		time.Unix(1, 0))
 	for _, c := range []struct{ pairs, server, laptop, conflict, fix string }{
 		{"", "ann", "ann", "", ""},
 		{"", "ann dave", "ann", "user 1001 was carl and is dave on server", "server dave=20000 dave=carl:1001"},
@@ -22,9 +23,9 @@ func TestFormerPeopleKeepTheirNumbers(t *testing.T) {
 		{"", "ann dfs-1001 dave", "ann", "", ""},
 		{"", "ann dfs-1001 carl", "ann", "user carl was 1001 and is 1002 on server", "server carl=1001 "},
 	} {
-		now := []MachineLogins{newMachineLogins(t, "server", c.pairs, strings.Fields(c.server)...),
+		machines := []MachineLogins{newMachineLogins(t, "server", c.pairs, strings.Fields(c.server)...),
 			newMachineLogins(t, "laptop", "", strings.Fields(c.laptop)...)}
-		conflicts, fixes := before.Learn(now, time.Unix(2, 0)).Compare(now)
+		conflicts, fixes := registry.Learn(machines, time.Unix(2, 0)).Compare(machines)
 		var conflict, fix string
 		for _, c := range conflicts {
 			conflict += c.Text
@@ -39,9 +40,9 @@ func TestFormerPeopleKeepTheirNumbers(t *testing.T) {
 }
 
 func TestOnlyForgettingReplacesAName(t *testing.T) {
-	then := []MachineLogins{newMachineLogins(t, "a", "", "carl")}
-	now := []MachineLogins{newMachineLogins(t, "a", "", "bea")}
-	old := UnixIDRegistry{}.Learn(then, time.Unix(1, 0))
+	withCarl := []MachineLogins{newMachineLogins(t, "a", "", "carl")}
+	withBea := []MachineLogins{newMachineLogins(t, "a", "", "bea")}
+	old := UnixIDRegistry{}.Learn(withCarl, time.Unix(1, 0))
 
 	checkWinsMerge := func(a, b UnixIDRegistry) {
 		t.Helper()
@@ -50,17 +51,17 @@ func TestOnlyForgettingReplacesAName(t *testing.T) {
 		}
 	}
 
-	checkWinsMerge(old, UnixIDRegistry{}.Learn(now, time.Unix(2, 0)))
+	checkWinsMerge(old, UnixIDRegistry{}.Learn(withBea, time.Unix(2, 0)))
 	checkWinsMerge(old, UnixIDRegistry{{Kind: User, Number: 1000, Name: "a;b", Version: 1}})
 	if _, err := old.Add(User, "bea", 1000, time.Time{}); !errors.Is(err, fault.Conflict) {
 		t.Errorf("a taken number: %v", err)
 	}
-	if _, err := old.Forget("carl", then); !errors.Is(err, fault.Refused) {
+	if _, err := old.Forget("carl", withCarl); !errors.Is(err, fault.Refused) {
 		t.Errorf("a present person: %v", err)
 	}
 
-	freed, err := old.Forget("carl", now)
-	renamed := freed.Learn(now, time.Unix(3, 0))
+	freed, err := old.Forget("carl", withBea)
+	renamed := freed.Learn(withBea, time.Unix(3, 0))
 	if err != nil || renamed[0].Name != "bea" {
 		t.Fatal(renamed, err)
 	}

@@ -29,27 +29,27 @@ func TestJoiningPeerGetsCheaperSnapshot(t *testing.T) {
 	testenv.NeedAll(t, "it takes about a second")
 	runInVirtualTime(t, func(t *testing.T) {
 		c := startCluster(t, 2)
-		l, r := c.replicas[0], c.replicas[1]
+		leader, joiner := c.replicas[0], c.replicas[1]
 
 		c.proposeEntries(5000)
-		if first := l.Status().First; first != 1 {
+		if first := leader.Status().First; first != 1 {
 			t.Fatalf("the log begins at %d: a snapshot would be needed anyway", first)
 		}
 		time.Sleep(10 * time.Second) // the leader learns the size of its state
 
-		var seen raft.CatchUpProgress
-		r.machine.onRestored = func() { seen = r.Status().CatchUp }
+		var progress raft.CatchUpProgress
+		joiner.machine.onRestored = func() { progress = joiner.Status().CatchUp }
 		c.setVoterCount(1)
 		c.proposeEntries(10)
 		c.waitForAgreement()
 
-		if n := r.logLength(); r.snapshotInstalls != 1 || n > 100 {
-			t.Errorf("%d snapshots, then %d entries", r.snapshotInstalls, n)
+		if n := joiner.logLength(); joiner.snapshotInstalls != 1 || n > 100 {
+			t.Errorf("%d snapshots, then %d entries", joiner.snapshotInstalls, n)
 		}
-		if !seen.Active || seen.Total < 5000 || seen.Done == 0 {
-			t.Errorf("while it installed the snapshot it said %+v", seen)
+		if !progress.Active || progress.Total < 5000 || progress.Done == 0 {
+			t.Errorf("while it installed the snapshot it said %+v", progress)
 		}
-		if s := r.Status(); s.CatchUp.Active {
+		if s := joiner.Status(); s.CatchUp.Active {
 			t.Errorf("it is still catching up: %+v", s.CatchUp)
 		}
 	})
@@ -57,20 +57,20 @@ func TestJoiningPeerGetsCheaperSnapshot(t *testing.T) {
 
 // A returning peer gets the missing entries if they are few, and a snapshot if they are many.
 func TestReturningPeerGetsLogOrSnapshot(t *testing.T) {
-	for _, c := range []struct{ missed, snapshots int }{{1000, 0}, {5000, 1}} {
-		t.Run(fmt.Sprint(c.missed), func(t *testing.T) {
+	for _, tc := range []struct{ missed, snapshots int }{{1000, 0}, {5000, 1}} {
+		t.Run(fmt.Sprint(tc.missed), func(t *testing.T) {
 			runInVirtualTime(t, func(t *testing.T) {
-				p := startCluster(t, 2)
-				p.setVoterCount(1)
-				p.waitForAgreement()
+				c := startCluster(t, 2)
+				c.setVoterCount(1)
+				c.waitForAgreement()
 
-				r := p.replicas[1]
-				r.kill(nil)
-				p.proposeEntries(c.missed)
-				r.start()
-				p.waitForAgreement()
-				if r.snapshotInstalls != c.snapshots {
-					t.Errorf("%d snapshots after %d entries", r.snapshotInstalls, c.missed)
+				returner := c.replicas[1]
+				returner.kill(nil)
+				c.proposeEntries(tc.missed)
+				returner.start()
+				c.waitForAgreement()
+				if returner.snapshotInstalls != tc.snapshots {
+					t.Errorf("%d snapshots after %d entries", returner.snapshotInstalls, tc.missed)
 				}
 			})
 		})
@@ -82,9 +82,9 @@ func TestReturningPeerGetsLogOrSnapshot(t *testing.T) {
 func TestBusyLogSendsOneSnapshot(t *testing.T) {
 	runInVirtualTime(t, func(t *testing.T) {
 		c := startCluster(t, 2)
-		r := c.replicas[1]
+		follower := c.replicas[1]
 		c.proposeEntries(3000)
-		r.machine.onRestored = func() {
+		follower.machine.onRestored = func() {
 			c.proposeEntries(3000)
 			time.Sleep(time.Second)
 		}
@@ -92,8 +92,8 @@ func TestBusyLogSendsOneSnapshot(t *testing.T) {
 		c.setVoterCount(1)
 		c.proposeEntries(100)
 		c.waitForAgreement()
-		if r.snapshotInstalls != 1 || r.logLength() < 3000 {
-			t.Errorf("%d snapshots, then %d entries", r.snapshotInstalls, r.logLength())
+		if follower.snapshotInstalls != 1 || follower.logLength() < 3000 {
+			t.Errorf("%d snapshots, then %d entries", follower.snapshotInstalls, follower.logLength())
 		}
 	})
 }
@@ -126,33 +126,33 @@ func TestLongLogFlushesState(t *testing.T) {
 func TestLogIsKeptForCatchingUpFollower(t *testing.T) {
 	runInVirtualTime(t, func(t *testing.T) {
 		c := startCluster(t, 2)
-		l, r := c.replicas[0], c.replicas[1]
-		l.stop()
-		l.opts.Keep = 10
-		l.start()
+		leader, follower := c.replicas[0], c.replicas[1]
+		leader.stop()
+		leader.opts.Keep = 10
+		leader.start()
 
-		cut := func() {
+		growAndCutLog := func() {
 			t.Helper()
 			c.proposeEntries(300)
 			time.Sleep(10 * time.Second) // time for a flush and then a cut
 		}
 
-		cut()
-		if l.Status().First == 1 {
+		growAndCutLog()
+		if leader.Status().First == 1 {
 			t.Fatal("the log is never cut")
 		}
 
-		r.machine.onRestored = cut
+		follower.machine.onRestored = growAndCutLog
 		c.setVoterCount(1)
 		c.proposeEntries(10)
 		c.waitForAgreement()
-		if r.snapshotInstalls != 1 {
-			t.Errorf("%d snapshots", r.snapshotInstalls)
+		if follower.snapshotInstalls != 1 {
+			t.Errorf("%d snapshots", follower.snapshotInstalls)
 		}
 
-		cut()
-		if l.Status().First < l.Status().Last-250 {
-			t.Errorf("the log is not cut any more: %v", l.Status())
+		growAndCutLog()
+		if leader.Status().First < leader.Status().Last-250 {
+			t.Errorf("the log is not cut any more: %v", leader.Status())
 		}
 	})
 }

@@ -33,7 +33,7 @@ func TestBusiestEligibleVoterIsPickedAsLeader(t *testing.T) {
 		{name: "it does not vote", proposed: [5]uint64{0, 0, 0, 100}},
 		{name: "the voters change", proposed: [5]uint64{0, 100}, joint: true},
 	} {
-		st := Status{
+		status := Status{
 			Self:    id(1),
 			Leading: true,
 			Term:    7,
@@ -41,39 +41,39 @@ func TestBusiestEligibleVoterIsPickedAsLeader(t *testing.T) {
 			Voters:  []cluster.PeerID{id(1), id(2), id(3)},
 			Match:   map[cluster.PeerID]ReplicaProgress{},
 		}
-		counts := func(times uint64) {
-			st.Proposed = map[cluster.PeerID]uint64{}
+		setProposed := func(rounds uint64) {
+			status.Proposed = map[cluster.PeerID]uint64{}
 			for i, n := range c.proposed {
-				st.Proposed[id(byte(i+1))] = 1000 + times*n
+				status.Proposed[id(byte(i+1))] = 1000 + rounds*n
 			}
 		}
 
 		for i := range byte(4) {
-			st.Match[id(i+1)] = ReplicaProgress{Match: 5000, Recent: true}
+			status.Match[id(i+1)] = ReplicaProgress{Match: 5000, Recent: true}
 		}
 		if c.behind {
-			st.Match[id(2)] = ReplicaProgress{Match: 5000 - busyLagMax - 1, Recent: true}
+			status.Match[id(2)] = ReplicaProgress{Match: 5000 - busyLagMax - 1, Recent: true}
 		}
 		if c.silent {
-			st.Match[id(2)] = ReplicaProgress{Match: 5000}
+			status.Match[id(2)] = ReplicaProgress{Match: 5000}
 		}
-		st.Joint = c.joint
+		status.Joint = c.joint
 		if c.after == 0 {
 			c.after = busyTenureMin
 		}
 
-		may := func(p cluster.PeerID) bool { return p != id(c.unfit) }
-		var b busiestWriterTracker
-		counts(0)
-		if to, ok := b.pickLeader(time.Hour, st, may); ok {
+		mayLead := func(p cluster.PeerID) bool { return p != id(c.unfit) }
+		var tracker busiestWriterTracker
+		setProposed(0)
+		if to, ok := tracker.pickLeader(time.Hour, status, mayLead); ok {
 			t.Errorf("%s: %d leads at once", c.name, to[0])
 		}
 
-		counts(1)
-		if to, _ := b.pickLeader(time.Hour+c.after, st, may); to[0] != c.want {
+		setProposed(1)
+		if to, _ := tracker.pickLeader(time.Hour+c.after, status, mayLead); to[0] != c.want {
 			t.Errorf("%s: %d should lead, not %d", c.name, to[0], c.want)
 		}
-		if to, ok := b.pickLeader(time.Hour+c.after+busyInterval, st, may); ok {
+		if to, ok := tracker.pickLeader(time.Hour+c.after+busyInterval, status, mayLead); ok {
 			t.Errorf("%s: %d should lead for what it wrote earlier", c.name, to[0])
 		}
 	}

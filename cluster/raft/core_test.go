@@ -22,40 +22,40 @@ func TestOlderConfChangeDoesNotAlterSnapshotMembers(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer log.Close()
-	c, err := NewCore(CoreOptions{Self: self, Session: 1}, log, 0)
+	core, err := NewCore(CoreOptions{Self: self, Session: 1}, log, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	var applies []*ApplyBatch
+	var batches []*ApplyBatch
 	receive := func(m *pb.Message) {
 		m.From = new(leader.Raft())
 		m.To = new(self.Raft())
 		m.Term = new(uint64(2))
-		if err := c.stepLibrary(leader, m); err != nil {
+		if err := core.stepLibrary(leader, m); err != nil {
 			t.Fatal(err)
 		}
 		for range 2 { // entries are applied after they are written
-			e := c.Next()
-			applies = append(applies, e.Apply...)
-			for _, w := range e.Write {
+			actions := core.Next()
+			batches = append(batches, actions.Apply...)
+			for _, w := range actions.Write {
 				if err := log.Save(w.Batch); err != nil {
 					t.Fatal(err)
 				}
-				c.Persisted(0, w)
+				core.Persisted(0, w)
 			}
 		}
 	}
 
-	addsFirst, _ := Bootstrap(first)
+	addFirstEntry, _ := Bootstrap(first)
 	receive(&pb.Message{Type: pb.MsgApp.Enum(), Commit: new(uint64(1)), Entries: []*pb.Entry{
-		{Index: new(uint64(1)), Term: new(uint64(1)), Type: pb.EntryConfChangeV2.Enum(), Data: addsFirst},
+		{Index: new(uint64(1)), Term: new(uint64(1)), Type: pb.EntryConfChangeV2.Enum(), Data: addFirstEntry},
 	}})
-	if len(applies) != 1 {
-		t.Fatalf("%d batches to apply", len(applies))
+	if len(batches) != 1 {
+		t.Fatalf("%d batches to apply", len(batches))
 	}
 
-	snapshot := func() *pb.Message {
+	newSnapshotMessage := func() *pb.Message {
 		state := &pb.ConfState{Voters: []uint64{leader.Raft()}, Learners: []uint64{self.Raft()}}
 		return &pb.Message{Type: pb.MsgSnap.Enum(), Snapshot: &pb.Snapshot{
 			Data:     groupConfig{state: state, peers: []cluster.PeerID{self, leader}}.appendTo(nil),
@@ -63,10 +63,10 @@ func TestOlderConfChangeDoesNotAlterSnapshotMembers(t *testing.T) {
 		}}
 	}
 
-	receive(snapshot())
-	c.Applied(0, applies[0])
-	receive(snapshot()) // the leader repeats it
-	if got := c.node.Status().Config.Voters[0].Slice(); !slices.Equal(got, []uint64{leader.Raft()}) {
+	receive(newSnapshotMessage())
+	core.Applied(0, batches[0])
+	receive(newSnapshotMessage()) // the leader repeats it
+	if got := core.node.Status().Config.Voters[0].Slice(); !slices.Equal(got, []uint64{leader.Raft()}) {
 		t.Errorf("the voters are %x, want only %x", got, leader.Raft())
 	}
 }
@@ -79,13 +79,13 @@ func TestLeaderOutwaitsPeersThatASnapshotHides(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer log.Close()
-	c, err := NewCore(CoreOptions{Self: self, Session: 1}, log, 0)
+	core, err := NewCore(CoreOptions{Self: self, Session: 1}, log, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	state := &pb.ConfState{Voters: []uint64{self.Raft()}}
-	err = c.stepLibrary(leader, &pb.Message{
+	err = core.stepLibrary(leader, &pb.Message{
 		Type: pb.MsgSnap.Enum(),
 		From: new(leader.Raft()),
 		To:   new(self.Raft()),
@@ -104,20 +104,20 @@ func TestLeaderOutwaitsPeersThatASnapshotHides(t *testing.T) {
 	}
 
 	var now time.Duration
-	for ; !c.Released().Has(11); now += Tick { // the first entry of its own term
+	for ; !core.Released().Has(11); now += Tick { // the first entry of its own term
 		if now > 2*lease.LeaderWait(lease.LengthMax) {
 			t.Fatal("nothing is released")
 		}
-		c.Tick(now)
-		e := c.Next()
-		for _, w := range e.Write {
+		core.Tick(now)
+		actions := core.Next()
+		for _, w := range actions.Write {
 			if err := log.Save(w.Batch); err != nil {
 				t.Fatal(err)
 			}
-			c.Persisted(now, w)
+			core.Persisted(now, w)
 		}
-		for _, a := range e.Apply {
-			c.Applied(now, a)
+		for _, a := range actions.Apply {
+			core.Applied(now, a)
 		}
 	}
 

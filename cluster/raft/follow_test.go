@@ -36,38 +36,38 @@ func TestLeadershipFollowsTheBusiestWriter(t *testing.T) {
 		defer cancel()
 
 		proposed := 0
-		write := func(r *replica, long time.Duration) (each time.Duration) {
-			began := time.Now()
+		proposeFor := func(r *replica, duration time.Duration) (latency time.Duration) {
+			start := time.Now()
 			n := 0
-			for ; time.Since(began) < long; n++ {
+			for ; time.Since(start) < duration; n++ {
 				r.mustPropose(fmt.Sprint(proposed))
 				proposed++
 			}
-			return long / time.Duration(n)
+			return duration / time.Duration(n)
 		}
 
-		first := c.waitForLeader()
-		others := slices.DeleteFunc(slices.Clone(c.replicas), func(r *replica) bool { return r == first })
-		busy, next := others[0], others[1]
-		far := write(busy, 30*time.Second)
-		if c.waitForLeader() != first {
+		firstLeader := c.waitForLeader()
+		others := slices.DeleteFunc(slices.Clone(c.replicas), func(r *replica) bool { return r == firstLeader })
+		busiest, nextBusiest := others[0], others[1]
+		followerLatency := proposeFor(busiest, 30*time.Second)
+		if c.waitForLeader() != firstLeader {
 			t.Error("the leadership moved within a minute")
 		}
 
-		write(busy, 50*time.Second)
-		if c.waitForLeader() != busy {
+		proposeFor(busiest, 50*time.Second)
+		if c.waitForLeader() != busiest {
 			t.Fatal("the busiest writer does not lead")
 		}
-		near := write(busy, time.Second)
-		if near > far*6/10 {
-			t.Errorf("a proposal takes the leader %v, and took %v before", near, far)
+		leaderLatency := proposeFor(busiest, time.Second)
+		if leaderLatency > followerLatency*6/10 {
+			t.Errorf("a proposal takes the leader %v, and took %v before", leaderLatency, followerLatency)
 		}
 
-		began := time.Now()
-		for c.waitForLeader() == busy {
-			write(next, time.Second)
+		start := time.Now()
+		for c.waitForLeader() == busiest {
+			proposeFor(nextBusiest, time.Second)
 		}
-		if d := time.Since(began); d < 40*time.Second || d > 80*time.Second {
+		if d := time.Since(start); d < 40*time.Second || d > 80*time.Second {
 			t.Errorf("the leadership moved again after %v", d)
 		}
 

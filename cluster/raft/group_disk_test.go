@@ -17,17 +17,19 @@ import (
 // failLeader makes a component under the leader fail after a number of successful calls. The replica must end with
 // that error. The others continue, and acknowledged ops are there when the leader returns. The function arm connects
 // the component to call.
-func failLeader(t *testing.T, okCalls int, errno syscall.Errno, arm func(l *replica, call func() error)) error {
+func failLeader(
+	t *testing.T, okCalls int, errno syscall.Errno, installFault func(leader *replica, nextFault func() error),
+) error {
 	t.Helper()
 	c := startCluster(t, 3)
 	c.setVoterCount(3)
-	l := c.waitForLeader()
-	others := slices.DeleteFunc(slices.Clone(c.replicas), func(r *replica) bool { return r == l })
+	leader := c.waitForLeader()
+	others := slices.DeleteFunc(slices.Clone(c.replicas), func(r *replica) bool { return r == leader })
 
 	var calls atomic.Int64
-	var mended atomic.Bool
-	arm(l, func() error {
-		if !mended.Load() && calls.Add(1) > int64(okCalls) {
+	var repaired atomic.Bool
+	installFault(leader, func() error {
+		if !repaired.Load() && calls.Add(1) > int64(okCalls) {
 			return errno
 		}
 		return nil
@@ -40,14 +42,14 @@ func failLeader(t *testing.T, okCalls int, errno syscall.Errno, arm func(l *repl
 		t.Fatalf("only %d calls", calls.Load())
 	}
 
-	err := l.stop()
+	err := leader.stop()
 	if !errors.Is(err, errno) {
 		t.Fatalf("call %d: %v", okCalls+1, err)
 	}
 
-	mended.Store(true)
-	l.start()
-	l.mustPropose("back")
+	repaired.Store(true)
+	leader.start()
+	leader.mustPropose("back")
 	if ops := c.waitForAgreement(); len(ops) != 14 {
 		t.Fatalf("call %d: %d ops, %v", okCalls+1, len(ops), ops)
 	}
@@ -60,10 +62,10 @@ func TestLeaderLogFailureLosesNoOps(t *testing.T) {
 	for n := range 24 {
 		runInVirtualTime(t, func(t *testing.T) {
 			errno := []syscall.Errno{syscall.EIO, syscall.ENOSPC}[n%2]
-			err := failLeader(t, n/2, errno, func(l *replica, call func() error) {
-				l.diskFault = func(op disktest.Op, _ string) error {
+			err := failLeader(t, n/2, errno, func(leader *replica, nextFault func() error) {
+				leader.diskFault = func(op disktest.Op, _ string) error {
 					if op.Changes() {
-						return call()
+						return nextFault()
 					}
 					return nil
 				}
@@ -81,7 +83,7 @@ func TestLeaderStateFailureLosesNoOps(t *testing.T) {
 	for n := range 12 {
 		runInVirtualTime(t, func(t *testing.T) {
 			_ = failLeader(t, n, []syscall.Errno{syscall.EIO, syscall.ENOSPC}[n%2],
-				func(l *replica, call func() error) { l.machine.applyFault = call })
+				func(leader *replica, nextFault func() error) { leader.machine.applyFault = nextFault })
 		})
 	}
 }
@@ -91,25 +93,25 @@ func TestBrokenDiskStopsTheReplica(t *testing.T) {
 	runInVirtualTime(t, func(t *testing.T) {
 		c := startCluster(t, 3)
 		c.setVoterCount(3)
-		l := c.waitForLeader()
+		leader := c.waitForLeader()
 
-		broken := errors.New("broken disk")
-		l.diskFault = func(op disktest.Op, _ string) error {
+		diskErr := errors.New("broken disk")
+		leader.diskFault = func(op disktest.Op, _ string) error {
 			if op == disktest.Sync {
-				return broken
+				return diskErr
 			}
 			return nil
 		}
 
-		other := c.replicas[(slices.Index(c.replicas, l)+1)%3]
+		other := c.replicas[(slices.Index(c.replicas, leader)+1)%3]
 		other.mustPropose("a")
-		if err := l.stop(); !errors.Is(err, broken) {
+		if err := leader.stop(); !errors.Is(err, diskErr) {
 			t.Fatal(err)
 		}
 
-		l.diskFault = nil
-		l.start()
-		l.mustPropose("b")
+		leader.diskFault = nil
+		leader.start()
+		leader.mustPropose("b")
 		if ops := c.waitForAgreement(); len(ops) != 2 {
 			t.Fatal(ops)
 		}
@@ -122,24 +124,24 @@ func TestLeaderWithHungDiskHandsOver(t *testing.T) {
 	runInVirtualTime(t, func(t *testing.T) {
 		c := startCluster(t, 3)
 		c.setVoterCount(3)
-		l := c.waitForLeader()
+		leader := c.waitForLeader()
 
-		back := make(chan struct{})
-		resumeDisk := sync.OnceFunc(func() { close(back) })
+		resumed := make(chan struct{})
+		resumeDisk := sync.OnceFunc(func() { close(resumed) })
 		defer resumeDisk()
-		l.diskFault = func(op disktest.Op, _ string) error {
+		leader.diskFault = func(op disktest.Op, _ string) error {
 			if op == disktest.Sync {
-				<-back
+				<-resumed
 			}
 			return nil
 		}
 
-		other := c.replicas[(slices.Index(c.replicas, l)+1)%3]
-		began := time.Now()
+		other := c.replicas[(slices.Index(c.replicas, leader)+1)%3]
+		start := time.Now()
 		for i := range 3 { // the others commit the first one without the leader's disk
 			other.mustPropose(fmt.Sprint(i))
 		}
-		if d := time.Since(began); d > 5*time.Second {
+		if d := time.Since(start); d > 5*time.Second {
 			t.Errorf("three ops took %v", d)
 		}
 

@@ -17,23 +17,23 @@ func TestAbandonedProposalIsNotResent(t *testing.T) {
 	runInVirtualTime(t, func(t *testing.T) {
 		c := startCluster(t, 3)
 		c.setVoterCount(3)
-		l := c.waitForLeader()
-		f := c.replicas[(slices.Index(c.replicas, l)+1)%3]
+		leader := c.waitForLeader()
+		follower := c.replicas[(slices.Index(c.replicas, leader)+1)%3]
 
-		c.net.Isolate(f.id)
+		c.net.Isolate(follower.id)
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		defer cancel()
-		if _, _, err := f.Propose(ctx, []byte("late")); !errors.Is(err, fault.Timeout) {
+		if _, _, err := follower.Propose(ctx, []byte("late")); !errors.Is(err, fault.Timeout) {
 			t.Fatal(err)
 		}
-		if _, err := f.ReadIndex(ctx); !errors.Is(err, fault.Timeout) {
+		if _, err := follower.ReadIndex(ctx); !errors.Is(err, fault.Timeout) {
 			t.Fatal(err)
 		}
 
 		c.net.Heal()
-		f.mustPropose("next")
+		follower.mustPropose("next")
 		for range 100 {
-			if f.Status().Window == 0 {
+			if follower.Status().Window == 0 {
 				break
 			}
 			time.Sleep(100 * time.Millisecond)
@@ -45,7 +45,8 @@ func TestAbandonedProposalIsNotResent(t *testing.T) {
 			t.Fatal(ops)
 		}
 
-		if _, _, err := f.Propose(context.Background(), make([]byte, raft.BodyMax+1)); !errors.Is(err, fault.TooBig) {
+		if _, _, err := follower.Propose(context.Background(),
+			make([]byte, raft.BodyMax+1)); !errors.Is(err, fault.TooBig) {
 			t.Fatal(err)
 		}
 	})
@@ -56,33 +57,33 @@ func TestLastingProposalIsResent(t *testing.T) {
 	runInVirtualTime(t, func(t *testing.T) {
 		c := startCluster(t, 3)
 		c.setVoterCount(3)
-		f := c.replicas[(slices.Index(c.replicas, c.waitForLeader())+1)%3]
-		c.net.Isolate(f.id)
+		follower := c.replicas[(slices.Index(c.replicas, c.waitForLeader())+1)%3]
+		c.net.Isolate(follower.id)
 
-		short := func() context.Context {
+		shortContext := func() context.Context {
 			ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 			t.Cleanup(cancel)
 			return ctx
 		}
 
-		_, _, err := f.ProposeLasting(short(), f.session, []byte("once"))
-		var unknown *raft.UnknownOutcomeError
-		if !errors.As(err, &unknown) || !errors.Is(err, fault.Timeout) {
+		_, _, err := follower.ProposeLasting(shortContext(), follower.session, []byte("once"))
+		var unknownErr *raft.UnknownOutcomeError
+		if !errors.As(err, &unknownErr) || !errors.Is(err, fault.Timeout) {
 			t.Fatal(err)
 		}
-		if _, err := unknown.Wait(short()); !errors.As(err, &unknown) {
+		if _, err := unknownErr.Wait(shortContext()); !errors.As(err, &unknownErr) {
 			t.Fatal(err)
 		}
 
 		c.net.Heal()
-		if _, err := unknown.Wait(context.Background()); err != nil {
+		if _, err := unknownErr.Wait(context.Background()); err != nil {
 			t.Fatal(err)
 		}
-		f.mustPropose("next")
+		follower.mustPropose("next")
 		if ops := c.waitForAgreement(); !slices.Equal(ops, []string{"once", "next"}) {
 			t.Error(ops)
 		}
-		if w := f.Status().Window; w != 0 {
+		if w := follower.Status().Window; w != 0 {
 			t.Errorf("%d proposals are under way", w)
 		}
 	})
@@ -99,22 +100,22 @@ func TestRenewSessionEndsProposalsOfOldSession(t *testing.T) {
 		}
 
 		c.net.Isolate(r.id)
-		lost := make(chan error, 2)
-		for _, under := range []uint64{0, r.session} {
+		oldSessionErrs := make(chan error, 2)
+		for _, session := range []uint64{0, r.session} {
 			go func() {
-				_, _, err := r.ProposeApplied(context.Background(), under, []byte("lost"))
-				lost <- err
+				_, _, err := r.ProposeApplied(context.Background(), session, []byte("lost"))
+				oldSessionErrs <- err
 			}()
 		}
 		time.Sleep(time.Second)
 
-		renewed := make(chan error, 1)
+		renewErr := make(chan error, 1)
 		go func() {
 			_, err := r.RenewSession(context.Background(), 4711, []byte("opened"))
-			renewed <- err
+			renewErr <- err
 		}()
 		for range 2 {
-			if err := <-lost; !errors.Is(err, fault.Ended) {
+			if err := <-oldSessionErrs; !errors.Is(err, fault.Ended) {
 				t.Error("a proposal of the old session:", err)
 			}
 		}
@@ -122,15 +123,15 @@ func TestRenewSessionEndsProposalsOfOldSession(t *testing.T) {
 			t.Error("a proposal bound to the old session:", err)
 		}
 
-		later := make(chan error, 1)
+		newSessionErr := make(chan error, 1)
 		go func() {
 			_, _, err := r.ProposeApplied(context.Background(), 4711, []byte("in the new one"))
-			later <- err
+			newSessionErr <- err
 		}()
 		time.Sleep(time.Second)
 
 		c.net.Heal()
-		if err := errors.Join(<-renewed, <-later); err != nil {
+		if err := errors.Join(<-renewErr, <-newSessionErr); err != nil {
 			t.Fatal(err)
 		}
 		if got := r.machine.appliedOps(); !slices.Equal(got, []string{
@@ -172,14 +173,14 @@ func TestRenewSessionKeepsResultOfAppliedProposal(t *testing.T) {
 		c.setVoterCount(1)
 		r := c.replicas[0]
 
-		renewed := make(chan error, 1)
+		renewErr := make(chan error, 1)
 		r.machine.onApplied = func(op string) {
 			if op != "just in time" {
 				return
 			}
 			go func() {
 				_, err := r.RenewSession(context.Background(), 4711, []byte("opened"))
-				renewed <- err
+				renewErr <- err
 			}()
 			time.Sleep(time.Second)
 		}
@@ -187,7 +188,7 @@ func TestRenewSessionKeepsResultOfAppliedProposal(t *testing.T) {
 		if _, _, err := r.ProposeApplied(t.Context(), 0, []byte("just in time")); err != nil {
 			t.Error(err)
 		}
-		if err := <-renewed; err != nil {
+		if err := <-renewErr; err != nil {
 			t.Error(err)
 		}
 	})

@@ -61,11 +61,11 @@ func TestLearnerCatchesUpBySnapshot(t *testing.T) {
 			t.Fatal("no snapshot after the second gap")
 		}
 
-		resets := c.replicas[2].snapshotInstalls
+		installsBefore := c.replicas[2].snapshotInstalls
 		c.replicas[2].start()
 		c.replicas[2].mustPropose("whole again")
 		c.waitForAgreement()
-		if c.replicas[2].snapshotInstalls != resets+1 {
+		if c.replicas[2].snapshotInstalls != installsBefore+1 {
 			t.Fatal("state was not fetched")
 		}
 	})
@@ -75,38 +75,38 @@ func TestLearnerCatchesUpBySnapshot(t *testing.T) {
 func TestStopDuringSnapshotInstallLosesNothing(t *testing.T) {
 	runInVirtualTime(t, func(t *testing.T) {
 		c := startCluster(t, 2)
-		l, r := c.replicas[0], c.replicas[1]
-		l.stop()
-		l.opts.Keep, l.opts.KeepBytes = 1, 1
-		l.start()
+		leader, learner := c.replicas[0], c.replicas[1]
+		leader.stop()
+		leader.opts.Keep, leader.opts.KeepBytes = 1, 1
+		leader.start()
 
 		for i := range 100 {
-			l.mustPropose(fmt.Sprint(i, string(make([]byte, 100))))
+			leader.mustPropose(fmt.Sprint(i, string(make([]byte, 100))))
 		}
-		l.machine.mu.Lock()
-		l.machine.durable = l.machine.applied
-		l.machine.mu.Unlock()
-		l.mustPropose("so that the checkpoint is seen")
-		for l.Status().First == 1 {
+		leader.machine.mu.Lock()
+		leader.machine.durable = leader.machine.applied
+		leader.machine.mu.Unlock()
+		leader.mustPropose("so that the checkpoint is seen")
+		for leader.Status().First == 1 {
 			time.Sleep(100 * time.Millisecond)
 		}
 
-		stopped := make(chan error, 1)
-		r.machine.onRestored = func() {
-			go func() { stopped <- r.stop() }()
+		stopErr := make(chan error, 1)
+		learner.machine.onRestored = func() {
+			go func() { stopErr <- learner.stop() }()
 			time.Sleep(5 * time.Second) // by then no goroutine waits for the snapshot
 		}
 		c.setVoterCount(1)
-		if err := <-stopped; err != nil {
+		if err := <-stopErr; err != nil {
 			t.Fatal(err)
 		}
 
-		r.machine.onRestored = nil
-		r.start()
-		r.mustPropose("whole")
+		learner.machine.onRestored = nil
+		learner.start()
+		learner.mustPropose("whole")
 		c.waitForAgreement()
-		if r.snapshotInstalls > 2 { // the leader may not know of the first snapshot, and send another
-			t.Errorf("%d snapshots", r.snapshotInstalls)
+		if learner.snapshotInstalls > 2 { // the leader may not know of the first snapshot, and send another
+			t.Errorf("%d snapshots", learner.snapshotInstalls)
 		}
 	})
 }
@@ -114,41 +114,41 @@ func TestStopDuringSnapshotInstallLosesNothing(t *testing.T) {
 func TestSnapshotTransferResumesAfterOutage(t *testing.T) {
 	runInVirtualTime(t, func(t *testing.T) {
 		c := startCluster(t, 2)
-		l, r := c.replicas[0], c.replicas[1]
+		leader, learner := c.replicas[0], c.replicas[1]
 		for i := range 600 { // a chunk for each
-			l.mustPropose(fmt.Sprint(i))
+			leader.mustPropose(fmt.Sprint(i))
 		}
 
-		l.stop()
-		l.opts.Keep = 1
-		l.opts.KeepBytes = 1
-		l.machine.durable = l.machine.applied
-		l.start()
-		for l.Status().First == 1 {
-			l.mustPropose(fmt.Sprint(time.Now()))
+		leader.stop()
+		leader.opts.Keep = 1
+		leader.opts.KeepBytes = 1
+		leader.machine.durable = leader.machine.applied
+		leader.start()
+		for leader.Status().First == 1 {
+			leader.mustPropose(fmt.Sprint(time.Now()))
 			time.Sleep(time.Second)
 		}
 
-		l.stop()
-		l.opts.Keep = 0
-		l.opts.KeepBytes = 0
-		l.start()
+		leader.stop()
+		leader.opts.Keep = 0
+		leader.opts.KeepBytes = 0
+		leader.start()
 
 		c.net.SetConditions(simnet.LinkConditions{Min: 50 * time.Millisecond})
 		c.setVoterCount(1)
 		time.Sleep(45 * time.Second)
-		if r.machine.restoreCalls.Load() != 1 || len(r.machine.appliedOps()) > 0 {
+		if learner.machine.restoreCalls.Load() != 1 || len(learner.machine.appliedOps()) > 0 {
 			t.Fatal("no transfer is under way")
 		}
 
-		c.net.Isolate(r.id)
-		l.mustPropose("meanwhile")
+		c.net.Isolate(learner.id)
+		leader.mustPropose("meanwhile")
 		time.Sleep(30 * time.Second)
 		c.net.Heal()
 		time.Sleep(2 * time.Minute)
 		c.waitForAgreement()
-		if r.machine.restoreCalls.Load() != 1 {
-			t.Fatalf("%d transfers", r.machine.restoreCalls.Load())
+		if learner.machine.restoreCalls.Load() != 1 {
+			t.Fatalf("%d transfers", learner.machine.restoreCalls.Load())
 		}
 	})
 }

@@ -68,23 +68,23 @@ func TestVotersAndLearnersAgreeOnOps(t *testing.T) {
 func TestLearnerForgetsSilentLeader(t *testing.T) {
 	runInVirtualTime(t, func(t *testing.T) {
 		c := startCluster(t, 2)
-		a, b := c.replicas[0], c.replicas[1]
+		voter, learner := c.replicas[0], c.replicas[1]
 		c.setVoterCount(1)
 		c.waitForAgreement()
 		time.Sleep(10 * time.Second) // no proposals in this time
-		if st := b.Status(); st.Leader != a.id {
+		if st := learner.Status(); st.Leader != voter.id {
 			t.Fatal(st)
 		}
 
-		a.kill(nil)
+		voter.kill(nil)
 		time.Sleep(3 * time.Second)
-		if st := b.Status(); !st.Leader.IsZero() {
+		if st := learner.Status(); !st.Leader.IsZero() {
 			t.Fatal(st)
 		}
 
-		a.start()
-		b.mustPropose("goes on")
-		if st := b.Status(); st.Leader != a.id {
+		voter.start()
+		learner.mustPropose("goes on")
+		if st := learner.Status(); st.Leader != voter.id {
 			t.Fatal(st)
 		}
 	})
@@ -95,10 +95,10 @@ func TestLeaderSkipsUnknownProposals(t *testing.T) {
 	runInVirtualTime(t, func(t *testing.T) {
 		c := startCluster(t, 2)
 		c.setVoterCount(1)
-		old := c.replicas[0].machine
-		old.mu.Lock()
-		old.unknownOp = "of a later version"
-		old.mu.Unlock()
+		leaderMachine := c.replicas[0].machine
+		leaderMachine.mu.Lock()
+		leaderMachine.unknownOp = "of a later version"
+		leaderMachine.mu.Unlock()
 
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()
@@ -154,19 +154,19 @@ func TestProposalsCommitSoonAfterLeaderDies(t *testing.T) {
 		rng := rand.New(rand.NewPCG(3, 3))
 
 		for round := range 6 {
-			l := c.waitForLeader()
-			others := slices.DeleteFunc(slices.Clone(c.replicas), func(r *replica) bool { return r == l })
+			leader := c.waitForLeader()
+			others := slices.DeleteFunc(slices.Clone(c.replicas), func(r *replica) bool { return r == leader })
 			done := make(chan error, 1)
-			l.kill(rng)
+			leader.kill(rng)
 			go func() { done <- others[0].propose(fmt.Sprint("round ", round)) }()
-			began := time.Now()
+			start := time.Now()
 			if err := <-done; err != nil {
 				t.Fatal(err)
 			}
-			if d := time.Since(began); d > 5*time.Second {
+			if d := time.Since(start); d > 5*time.Second {
 				t.Errorf("a leader's death cost %v", d)
 			}
-			l.start()
+			leader.start()
 		}
 		if ops := c.waitForAgreement(); len(ops) != 6 {
 			t.Fatal(ops)
@@ -179,22 +179,22 @@ func TestVoterChangeWaitsForAbsentPeer(t *testing.T) {
 	runInVirtualTime(t, func(t *testing.T) {
 		c := startCluster(t, 3)
 		c.setVoterCount(3)
-		l := c.waitForLeader()
-		others := slices.DeleteFunc(slices.Clone(c.replicas), func(r *replica) bool { return r == l })
-		away, there := others[0], others[1]
-		away.kill(nil)
+		leader := c.waitForLeader()
+		others := slices.DeleteFunc(slices.Clone(c.replicas), func(r *replica) bool { return r == leader })
+		absent, present := others[0], others[1]
+		absent.kill(nil)
 		time.Sleep(2 * time.Second)
 
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
-		if err := l.SetMembers(ctx, []cluster.PeerID{away.id}, []cluster.PeerID{l.id, there.id}); !errors.Is(err,
-			fault.Timeout) {
+		if err := leader.SetMembers(ctx, []cluster.PeerID{absent.id},
+			[]cluster.PeerID{leader.id, present.id}); !errors.Is(err, fault.Timeout) {
 			t.Errorf("one that is away is to vote alone: %v", err)
 		}
-		there.mustPropose("two of three are there")
+		present.mustPropose("two of three are there")
 
-		away.start()
-		for !away.Status().Leading { // its leadership was requested, and it is present now
+		absent.start()
+		for !absent.Status().Leading { // its leadership was requested, and it is present now
 			time.Sleep(100 * time.Millisecond)
 		}
 	})
@@ -214,13 +214,13 @@ func TestVoterChangesUnderLoadApplyEachOpOnce(t *testing.T) {
 		ctx, cancel := context.WithCancel(context.Background())
 		var wg sync.WaitGroup
 		for i, r := range c.replicas[:4] { // the fifth is killed
-			for w := range 3 {
-				g := r.Group
+			for writer := range 3 {
+				group := r.Group
 				wg.Go(func() {
 					for n := 0; ctx.Err() == nil; n++ {
-						body := fmt.Sprint(i, "-", w, "-", n)
-						one, cancel := context.WithTimeout(context.Background(), time.Minute)
-						_, _, err := g.Propose(one, []byte(body))
+						body := fmt.Sprint(i, "-", writer, "-", n)
+						opCtx, cancel := context.WithTimeout(context.Background(), time.Minute)
+						_, _, err := group.Propose(opCtx, []byte(body))
 						cancel()
 						if err != nil {
 							t.Error(body, err)
@@ -262,29 +262,30 @@ func TestLeadershipMovesOnTransferAndCleanStop(t *testing.T) {
 	runInVirtualTime(t, func(t *testing.T) {
 		c := startCluster(t, 3)
 		c.setVoterCount(3)
-		l := c.waitForLeader()
-		to := c.replicas[(slices.Index(c.replicas, l)+1)%3]
+		leader := c.waitForLeader()
+		target := c.replicas[(slices.Index(c.replicas, leader)+1)%3]
 
-		if err := to.Transfer(context.Background(), l.id); !errors.Is(err, fault.NotLeader) {
+		if err := target.Transfer(context.Background(), leader.id); !errors.Is(err, fault.NotLeader) {
 			t.Fatal(err)
 		}
-		if err := to.SetMembers(context.Background(), []cluster.PeerID{to.id}, nil); !errors.Is(err, fault.NotLeader) {
+		if err := target.SetMembers(context.Background(),
+			[]cluster.PeerID{target.id}, nil); !errors.Is(err, fault.NotLeader) {
 			t.Fatal(err)
 		}
 
-		if err := l.Transfer(context.Background(), to.id); err != nil {
+		if err := leader.Transfer(context.Background(), target.id); err != nil {
 			t.Fatal(err)
 		}
-		if c.waitForLeader() != to {
+		if c.waitForLeader() != target {
 			t.Fatal("another leads")
 		}
 
-		began := time.Now()
-		if err := to.stop(); err != nil {
+		start := time.Now()
+		if err := target.stop(); err != nil {
 			t.Fatal(err)
 		}
-		l.mustPropose("soon")
-		if d := time.Since(began); d > 800*time.Millisecond {
+		leader.mustPropose("soon")
+		if d := time.Since(start); d > 800*time.Millisecond {
 			t.Errorf("a clean stop cost %v", d)
 		}
 	})
@@ -295,30 +296,30 @@ func TestStoppedReplicaDropsPreparedEntry(t *testing.T) {
 	runInVirtualTime(t, func(t *testing.T) {
 		c := startCluster(t, 2)
 		c.setVoterCount(2)
-		l := c.waitForLeader()
-		f := c.replicas[(slices.Index(c.replicas, l)+1)%2]
+		leader := c.waitForLeader()
+		follower := c.replicas[(slices.Index(c.replicas, leader)+1)%2]
 
-		if err := f.stop(); err != nil {
+		if err := follower.stop(); err != nil {
 			t.Fatal(err)
 		}
-		f.opts.OnPrepared = func(uint64) {}
-		f.opts.OnUnprepared = func() {}
-		f.start()
-		l.mustPropose("whole")
+		follower.opts.OnPrepared = func(uint64) {}
+		follower.opts.OnUnprepared = func() {}
+		follower.start()
+		leader.mustPropose("whole")
 		c.waitForAgreement() // a follower prepares an entry only if it knows that the one before is committed
 		synctest.Wait()
 
-		c.net.Cut(f.id, l.id)
-		go l.Propose(t.Context(), []byte("half"))
+		c.net.Cut(follower.id, leader.id)
+		go leader.Propose(t.Context(), []byte("half"))
 		synctest.Wait()
-		if f.machine.prepared() == 0 {
+		if follower.machine.prepared() == 0 {
 			t.Fatal("nothing is prepared")
 		}
 
-		if err := f.stop(); err != nil {
+		if err := follower.stop(); err != nil {
 			t.Fatal(err)
 		}
-		if n := f.machine.prepared(); n != 0 {
+		if n := follower.machine.prepared(); n != 0 {
 			t.Errorf("entry %d is still prepared", n)
 		}
 	})
@@ -330,13 +331,13 @@ func TestReleaseWaitsForAcksOrLeaseExpiry(t *testing.T) {
 	runInVirtualTime(t, func(t *testing.T) {
 		c := startCluster(t, 2)
 		c.setVoterCount(1)
-		held := make([]chan time.Duration, 2)
+		leaseEnds := make([]chan time.Duration, 2)
 		notes := make(chan string, 1000)
 		for i, r := range c.replicas {
 			r.stop()
-			held[i] = make(chan time.Duration, 1000)
+			leaseEnds[i] = make(chan time.Duration, 1000)
 			r.opts.Mounted = true
-			r.opts.OnLease = func(until time.Duration) { held[i] <- until }
+			r.opts.OnLease = func(until time.Duration) { leaseEnds[i] <- until }
 			r.opts.OnNote = func(from cluster.PeerID, note []byte) {
 				if from == c.replicas[1].id {
 					select {
@@ -349,21 +350,21 @@ func TestReleaseWaitsForAcksOrLeaseExpiry(t *testing.T) {
 		}
 
 		r0, r1 := c.replicas[0], c.replicas[1]
-		acked := func(r *replica, index uint64) {
+		ackIndex := func(r *replica, index uint64) {
 			r.KernelAcked(lease.NewLogIndexSet(index, nil))
 			r.SendNote([]byte("note"))
 		}
 
 		for i, r := range c.replicas {
-			if !r.waitForLease(held[i], func() { acked(r, r.Status().Applied) }) {
+			if !r.waitForLease(leaseEnds[i], func() { ackIndex(r, r.Status().Applied) }) {
 				t.Fatal("no lease: ", r.Status())
 			}
 		}
 
 		// Neither mount has acknowledged the op yet.
-		one, cancel := context.WithTimeout(context.Background(), 300*time.Millisecond)
+		shortCtx, cancel := context.WithTimeout(context.Background(), 300*time.Millisecond)
 		defer cancel()
-		if _, _, err := r1.Propose(one, []byte("a")); !errors.Is(err, fault.Timeout) {
+		if _, _, err := r1.Propose(shortCtx, []byte("a")); !errors.Is(err, fault.Timeout) {
 			t.Fatal("released before it was acknowledged:", err)
 		}
 
@@ -378,7 +379,7 @@ func TestReleaseWaitsForAcksOrLeaseExpiry(t *testing.T) {
 		}()
 
 		time.Sleep(100 * time.Millisecond)
-		acked(r0, index+1)
+		ackIndex(r0, index+1)
 		time.Sleep(100 * time.Millisecond)
 		select {
 		case err := <-done:
@@ -386,7 +387,7 @@ func TestReleaseWaitsForAcksOrLeaseExpiry(t *testing.T) {
 		default:
 		}
 
-		acked(r1, index+1)
+		ackIndex(r1, index+1)
 		if err := <-done; err != nil {
 			t.Fatal(err)
 		}
@@ -396,43 +397,43 @@ func TestReleaseWaitsForAcksOrLeaseExpiry(t *testing.T) {
 
 		// A disconnected mount loses its lease. Releases wait for it no longer than that.
 		c.net.Isolate(r1.id)
-		began := time.Now()
+		start := time.Now()
 		go func() {
 			_, _, err := r0.Propose(context.Background(), []byte("d"))
 			done <- err
 		}()
 		time.Sleep(100 * time.Millisecond)
-		acked(r0, index+2)
+		ackIndex(r0, index+2)
 		if err := <-done; err != nil {
 			t.Fatal(err)
 		}
-		if d := time.Since(began); d < lease.Length-2*lease.RenewInterval || d > 2*lease.Length {
+		if d := time.Since(start); d < lease.Length-2*lease.RenewInterval || d > 2*lease.Length {
 			t.Errorf("a mount that was cut off was waited for %v", d)
 		}
 
-		var last time.Duration = 1
-		for len(held[1]) > 0 {
-			last = <-held[1]
+		var lastLeaseEnd time.Duration = 1
+		for len(leaseEnds[1]) > 0 {
+			lastLeaseEnd = <-leaseEnds[1]
 		}
-		if last != 0 || r1.Status().Lease != lease.Lost {
-			t.Error("it was not told that its lease is gone:", last, r1.Status().Lease)
+		if lastLeaseEnd != 0 || r1.Status().Lease != lease.Lost {
+			t.Error("it was not told that its lease is gone:", lastLeaseEnd, r1.Status().Lease)
 		}
 
 		c.net.Heal()
-		acked(r1, r1.Status().Applied)
+		ackIndex(r1, r1.Status().Applied)
 		r1.Rejoin()
-		if !r1.waitForLease(held[1], func() { acked(r1, r1.Status().Applied) }) {
+		if !r1.waitForLease(leaseEnds[1], func() { ackIndex(r1, r1.Status().Applied) }) {
 			t.Fatal("no lease after rejoining")
 		}
 	})
 }
 
 // waitForLease runs step until a lease is held, for at most ten seconds.
-func (r *replica) waitForLease(held chan time.Duration, step func()) bool {
+func (r *replica) waitForLease(leaseEnds chan time.Duration, step func()) bool {
 	for range 100 {
 		step()
 		select {
-		case until := <-held:
+		case until := <-leaseEnds:
 			if until > 0 {
 				return true
 			}
@@ -478,8 +479,8 @@ func TestReplicasAgreeWithRealClockAndFiles(t *testing.T) {
 }
 
 func BenchmarkPropose(b *testing.B) {
-	for _, at := range []int{1, 64} {
-		b.Run(fmt.Sprint(at), func(b *testing.B) {
+	for _, proposers := range []int{1, 64} {
+		b.Run(fmt.Sprint(proposers), func(b *testing.B) {
 			t := &testing.T{}
 			c := &testCluster{T: t, net: simnet.NewRealTimeNet(1)}
 			for i := range 3 {
@@ -502,22 +503,22 @@ func BenchmarkPropose(b *testing.B) {
 			}
 
 			c.setVoterCount(3)
-			l := c.waitForLeader()
+			leader := c.waitForLeader()
 			body := make([]byte, 200)
 			b.ReportAllocs()
 			b.ResetTimer()
 
 			var wg sync.WaitGroup
-			left := make(chan struct{}, b.N)
+			work := make(chan struct{}, b.N)
 			for range b.N {
-				left <- struct{}{}
+				work <- struct{}{}
 			}
-			close(left)
+			close(work)
 
-			for range at {
+			for range proposers {
 				wg.Go(func() {
-					for range left {
-						if _, _, err := l.Propose(context.Background(), body); err != nil {
+					for range work {
+						if _, _, err := leader.Propose(context.Background(), body); err != nil {
 							b.Error(err)
 							return
 						}

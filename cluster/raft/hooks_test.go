@@ -20,7 +20,7 @@ func (emptyMachine) Durable() uint64 { return 0 }
 func TestEveryLeaseLossIsReported(t *testing.T) {
 	self := cluster.PeerID{1}
 	losses := 0
-	g, err := Open(Options{
+	group, err := Open(Options{
 		Self:      self,
 		Disk:      disktest.NewMemory(),
 		Transport: simnet.NewRealTimeNet(1).NewEndpoint(self),
@@ -39,13 +39,13 @@ func TestEveryLeaseLossIsReported(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer g.log.Close()
+	defer group.log.Close()
 
-	installed := func() { g.core.leaseHolder.SnapshotInstalled(1) }
-	g.inbox.start(installed)
-	g.inbox.post(func() { // both functions run in the next turn
-		g.Rejoin()
-		g.inbox.post(installed)
+	installSnapshot := func() { group.core.leaseHolder.SnapshotInstalled(1) }
+	group.inbox.start(installSnapshot)
+	group.inbox.post(func() { // both functions run in the next turn
+		group.Rejoin()
+		group.inbox.post(installSnapshot)
 	})
 	if losses != 2 {
 		t.Errorf("told of %d losses of 2", losses)

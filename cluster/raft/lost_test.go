@@ -37,25 +37,25 @@ func (c *testCluster) restartWithoutLog(r *replica) {
 // readmit is the leader's part. It removes the replica from the configuration, and then adds it as a learner.
 func (c *testCluster) readmit(ctx context.Context, returning *replica) (raft.LostLogRejoinGrant, error) {
 	for _, r := range c.replicas {
-		l := r.latest.Load()
-		st := l.Status()
+		group := r.latest.Load()
+		st := group.Status()
 		if r == returning || !st.Leading {
 			continue
 		}
 
-		out := func(ids []cluster.PeerID) []cluster.PeerID {
+		withoutReturning := func(ids []cluster.PeerID) []cluster.PeerID {
 			return slices.DeleteFunc(slices.Clone(ids), func(id cluster.PeerID) bool { return id == returning.id })
 		}
-		if err := l.SetMembers(ctx, out(st.Voters), out(st.Learners)); err != nil {
+		if err := group.SetMembers(ctx, withoutReturning(st.Voters), withoutReturning(st.Learners)); err != nil {
 			return raft.LostLogRejoinGrant{}, err
 		}
 
-		at := l.Status()
-		if !at.Leading || slices.Contains(at.Voters, returning.id) {
+		after := group.Status()
+		if !after.Leading || slices.Contains(after.Voters, returning.id) {
 			return raft.LostLogRejoinGrant{}, fault.New("readmit", fault.NotLeader, "")
 		}
-		return raft.LostLogRejoinGrant{Index: at.Applied, Term: at.Term, Leader: r.id},
-			l.SetMembers(ctx, at.Voters, append(at.Learners, returning.id))
+		return raft.LostLogRejoinGrant{Index: after.Applied, Term: after.Term, Leader: r.id},
+			group.SetMembers(ctx, after.Voters, append(after.Learners, returning.id))
 	}
 	return raft.LostLogRejoinGrant{}, fault.New("readmit", fault.NotLeader, "")
 }
@@ -179,33 +179,33 @@ func TestRolledBackReplicaIsDetectedAndReadmitted(t *testing.T) {
 		c.setVoterCount(3)
 		c.replicas[0].mustPropose("before")
 		c.waitForAgreement()
-		l := c.waitForLeader()
-		back := c.replicas[(slices.Index(c.replicas, l)+1)%3]
+		leader := c.waitForLeader()
+		victim := c.replicas[(slices.Index(c.replicas, leader)+1)%3]
 
-		back.kill(nil)
-		log := cloneDisk(t, back.disk)
-		machine := back.machine.clone()
-		back.start()
-		l.mustPropose("after")
+		victim.kill(nil)
+		oldDisk := cloneDisk(t, victim.disk)
+		oldMachine := victim.machine.clone()
+		victim.start()
+		leader.mustPropose("after")
 		c.waitForAgreement()
 
-		back.kill(nil)
-		if c.waitForLeader() != l {
+		victim.kill(nil)
+		if c.waitForLeader() != leader {
 			t.Fatal("another leads, and does not know how far that log was")
 		}
 
-		back.disk = log
-		back.machine = machine
-		back.start()
+		victim.disk = oldDisk
+		victim.machine = oldMachine
+		victim.start()
 		time.Sleep(time.Second)
-		var rolledBack *raft.ReplicaRolledBackError
-		if err := back.stop(); !errors.As(err, &rolledBack) || !errors.Is(err, fault.Corrupt) {
+		var rolledBackErr *raft.ReplicaRolledBackError
+		if err := victim.stop(); !errors.As(err, &rolledBackErr) || !errors.Is(err, fault.Corrupt) {
 			t.Fatal(err)
 		}
 
-		back.disk.Cut(nil)
-		c.restartWithoutLog(back)
-		l.mustPropose("goes on")
+		victim.disk.Cut(nil)
+		c.restartWithoutLog(victim)
+		leader.mustPropose("goes on")
 		if ops := c.waitForAgreement(); !slices.Equal(ops, []string{"before", "after", "goes on"}) {
 			t.Fatal(ops)
 		}
@@ -215,25 +215,25 @@ func TestRolledBackReplicaIsDetectedAndReadmitted(t *testing.T) {
 // cloneDisk returns another disk with the same files.
 func cloneDisk(t *testing.T, d *disktest.Memory) *disktest.Memory {
 	t.Helper()
-	c := disktest.NewMemory()
+	clone := disktest.NewMemory()
 	names, err := d.Names()
 	for _, name := range names {
-		from, ferr := d.Open(name, false)
-		to, terr := c.Open(name, true)
-		if err = errors.Join(err, ferr, terr); err != nil {
+		from, fromErr := d.Open(name, false)
+		to, toErr := clone.Open(name, true)
+		if err = errors.Join(err, fromErr, toErr); err != nil {
 			t.Fatal(err)
 		}
 		size, err := from.Size()
 		b := make([]byte, size)
-		if _, rerr := from.ReadAt(b, 0); rerr != nil && rerr != io.EOF {
-			t.Fatal(rerr)
+		if _, readErr := from.ReadAt(b, 0); readErr != nil && readErr != io.EOF {
+			t.Fatal(readErr)
 		}
 		if err = errors.Join(err, to.WriteAll(0, b), to.Sync()); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := c.Sync(); err != nil {
+	if err := clone.Sync(); err != nil {
 		t.Fatal(err)
 	}
-	return c
+	return clone
 }

@@ -14,20 +14,20 @@ import (
 // A peer cannot propose in the session of another one, and the machine is asked once for each session.
 func TestProposalsOfForeignSessionsAreSkipped(t *testing.T) {
 	a, b := cluster.PeerID{1}, cluster.PeerID{2}
-	asked := 0
-	c := &Core{
+	ownsCalls := 0
+	core := &Core{
 		sessionOwner: map[uint64]cluster.PeerID{},
 		opts: CoreOptions{
 			Session: 9,
 			Log:     slog.New(slog.DiscardHandler),
 			Owns: func(peer cluster.PeerID, session uint64, _ []byte) bool {
-				asked++
+				ownsCalls++
 				return session > 2 || peer == a == (session == 1)
 			},
 		},
 	}
 
-	for _, x := range []struct {
+	for _, step := range []struct {
 		from    cluster.PeerID
 		session uint64
 		want    int
@@ -37,19 +37,19 @@ func TestProposalsOfForeignSessionsAreSkipped(t *testing.T) {
 		{b, 3, 1}, {a, 3, 0}, // not open yet: it belongs to the first peer that uses it
 		{a, 9, 0}, // the leader's own
 	} {
-		if got := len(c.filterProposals(x.from, []Proposal{{Session: x.session, Seq: 1}})); got != x.want {
-			t.Errorf("%d proposals of peer %d in session %d, want %d", got, x.from[0], x.session, x.want)
+		if got := len(core.filterProposals(step.from, []Proposal{{Session: step.session, Seq: 1}})); got != step.want {
+			t.Errorf("%d proposals of peer %d in session %d, want %d", got, step.from[0], step.session, step.want)
 		}
 	}
-	if asked != 4 {
-		t.Errorf("the machine was asked %d times", asked)
+	if ownsCalls != 4 {
+		t.Errorf("the machine was asked %d times", ownsCalls)
 	}
 }
 
 // A peer that may never lead cannot pose as a leader or candidate, unless it still has a vote to hand over.
 func TestLeaderMessagesOfIneligiblePeerAreRefused(t *testing.T) {
 	self, peer := cluster.PeerID{1}, cluster.PeerID{2}
-	c := &Core{
+	core := &Core{
 		id:   self.Raft(),
 		opts: CoreOptions{MayLead: func(id cluster.PeerID) bool { return id == self }},
 		conf: groupConfig{state: &pb.ConfState{}},
@@ -60,13 +60,13 @@ func TestLeaderMessagesOfIneligiblePeerAreRefused(t *testing.T) {
 		if !isLeaderMessage(m) {
 			continue
 		}
-		if err := c.stepLibrary(peer, m); !errors.Is(err, fault.Permission) {
+		if err := core.stepLibrary(peer, m); !errors.Is(err, fault.Permission) {
 			t.Errorf("%v: %v", m.GetType(), err)
 		}
 	}
 
-	c.conf.state.Voters = []uint64{peer.Raft()}
-	if !c.mayLead(peer) {
+	core.conf.state.Voters = []uint64{peer.Raft()}
+	if !core.mayLead(peer) {
 		t.Error("a voter cannot hand over")
 	}
 }

@@ -29,7 +29,7 @@ type listMachine struct {
 	applied       uint64
 	ops           []string
 	results       map[[2]uint64][]byte
-	low           map[uint64]uint64 // by session: smaller Seqs are settled and not applied again
+	lowSeq        map[uint64]uint64 // by session: smaller Seqs are settled and not applied again
 	durable       uint64
 	preparedIndex uint64 // the prepared entry; 0: none
 
@@ -88,18 +88,18 @@ func (m *listMachine) setPrematureOp(op string) {
 }
 
 func newListMachine() *listMachine {
-	return &listMachine{results: map[[2]uint64][]byte{}, low: map[uint64]uint64{}}
+	return &listMachine{results: map[[2]uint64][]byte{}, lowSeq: map[uint64]uint64{}}
 }
 
-func (m *listMachine) Apply(index uint64, ps []raft.Proposal) ([][]byte, error) {
+func (m *listMachine) Apply(index uint64, proposals []raft.Proposal) ([][]byte, error) {
 	if m.applyFault != nil {
 		if err := m.applyFault(); err != nil {
 			return nil, err
 		}
 	}
 
-	results, err := m.appendOps(index, ps)
-	for _, p := range ps {
+	results, err := m.appendOps(index, proposals)
+	for _, p := range proposals {
 		if m.onApplied != nil {
 			m.onApplied(string(p.Body))
 		}
@@ -107,7 +107,7 @@ func (m *listMachine) Apply(index uint64, ps []raft.Proposal) ([][]byte, error) 
 	return results, err
 }
 
-func (m *listMachine) appendOps(index uint64, ps []raft.Proposal) ([][]byte, error) {
+func (m *listMachine) appendOps(index uint64, proposals []raft.Proposal) ([][]byte, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if index <= m.applied {
@@ -117,10 +117,10 @@ func (m *listMachine) appendOps(index uint64, ps []raft.Proposal) ([][]byte, err
 	m.preparedIndex = 0
 
 	var out [][]byte
-	for _, p := range ps {
+	for _, p := range proposals {
 		key := [2]uint64{p.Session, p.Seq}
-		m.low[p.Session] = max(m.low[p.Session], p.Low)
-		if _, known := m.results[key]; !known && p.Seq >= m.low[p.Session] {
+		m.lowSeq[p.Session] = max(m.lowSeq[p.Session], p.Low)
+		if _, known := m.results[key]; !known && p.Seq >= m.lowSeq[p.Session] {
 			m.ops = append(m.ops, string(p.Body))
 			m.results[key] = binary.BigEndian.AppendUint64(nil, uint64(len(m.ops)))
 		}
@@ -169,7 +169,7 @@ func (m *listMachine) clone() *listMachine {
 	for k, v := range m.results {
 		c.results[k] = v
 	}
-	maps.Copy(c.low, m.low)
+	maps.Copy(c.lowSeq, m.lowSeq)
 	return c
 }
 
@@ -181,10 +181,10 @@ func (m *listMachine) appliedOps() []string {
 
 // listSnapshot sends one op or one result per chunk.
 type listSnapshot struct {
-	machine *listMachine
-	n       int
-	keys    [][2]uint64
-	lows    []uint64
+	machine   *listMachine
+	nextChunk int
+	keys      [][2]uint64
+	sessions  []uint64
 }
 
 func (m *listMachine) Snapshot() (raft.Snapshot, error) {
@@ -192,15 +192,15 @@ func (m *listMachine) Snapshot() (raft.Snapshot, error) {
 	for k := range s.machine.results {
 		s.keys = append(s.keys, k)
 	}
-	s.lows = slices.Collect(maps.Keys(s.machine.low))
+	s.sessions = slices.Collect(maps.Keys(s.machine.lowSeq))
 	return s, nil
 }
 
 func (s *listSnapshot) Index() uint64 { return s.machine.applied }
 func (s *listSnapshot) Close()        {}
 func (s *listSnapshot) Next() ([]byte, error) {
-	n := s.n
-	s.n++
+	n := s.nextChunk
+	s.nextChunk++
 	switch {
 	case n < len(s.machine.ops):
 		return append([]byte{'o'}, s.machine.ops[n]...), nil
@@ -208,10 +208,10 @@ func (s *listSnapshot) Next() ([]byte, error) {
 		k := s.keys[n-len(s.machine.ops)]
 		b := binary.BigEndian.AppendUint64([]byte{'r'}, k[0])
 		return append(binary.BigEndian.AppendUint64(b, k[1]), s.machine.results[k]...), nil
-	case n < len(s.machine.ops)+len(s.keys)+len(s.lows):
-		session := s.lows[n-len(s.machine.ops)-len(s.keys)]
+	case n < len(s.machine.ops)+len(s.keys)+len(s.sessions):
+		session := s.sessions[n-len(s.machine.ops)-len(s.keys)]
 		b := binary.BigEndian.AppendUint64([]byte{'l'}, session)
-		return binary.BigEndian.AppendUint64(b, s.machine.low[session]), nil
+		return binary.BigEndian.AppendUint64(b, s.machine.lowSeq[session]), nil
 	}
 	return nil, nil
 }
@@ -234,7 +234,7 @@ func (m *listMachine) Restore(index uint64, next func() ([]byte, error)) error {
 			break
 		}
 		if b[0] == 'l' {
-			fresh.low[binary.BigEndian.Uint64(b[1:])] = binary.BigEndian.Uint64(b[9:])
+			fresh.lowSeq[binary.BigEndian.Uint64(b[1:])] = binary.BigEndian.Uint64(b[9:])
 			continue
 		}
 		if b[0] == 'o' {
@@ -248,7 +248,7 @@ func (m *listMachine) Restore(index uint64, next func() ([]byte, error)) error {
 	m.applied = index
 	m.ops = fresh.ops
 	m.results = fresh.results
-	m.low = fresh.low
+	m.lowSeq = fresh.lowSeq
 	m.durable = index
 	m.mu.Unlock()
 	if m.onRestored != nil {
@@ -317,11 +317,11 @@ func (r *replica) start() {
 
 func (r *replica) tryStart() error {
 	r.session++
-	port := r.net.NewEndpoint(r.id)
+	endpoint := r.net.NewEndpoint(r.id)
 	opts := r.opts
 	opts.Self = r.id
 	opts.Cluster = "test"
-	opts.Transport = port
+	opts.Transport = endpoint
 	opts.Machine = r.machine
 	opts.Session = r.session
 
@@ -353,12 +353,12 @@ func (r *replica) tryStart() error {
 	ctx, cancel := context.WithCancel(context.Background())
 	netCtx, netCancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
-	wg.Go(func() { port.Run(netCtx) })
-	ended := make(chan error, 1)
-	wg.Go(func() { ended <- g.Run(ctx) })
+	wg.Go(func() { endpoint.Run(netCtx) })
+	runErr := make(chan error, 1)
+	wg.Go(func() { runErr <- g.Run(ctx) })
 	r.stop = sync.OnceValue(func() error {
 		cancel()
-		err := <-ended
+		err := <-runErr
 		netCancel()
 		wg.Wait()
 		return err
@@ -397,19 +397,19 @@ func (c *testCluster) waitForLeader() *replica {
 // setVoterCount makes the first n replicas voters and the others learners.
 func (c *testCluster) setVoterCount(voters int) {
 	c.Helper()
-	var v, l []cluster.PeerID
+	var voterIDs, learnerIDs []cluster.PeerID
 	for i, r := range c.replicas {
 		if i < voters {
-			v = append(v, r.id)
+			voterIDs = append(voterIDs, r.id)
 		} else {
-			l = append(l, r.id)
+			learnerIDs = append(learnerIDs, r.id)
 		}
 	}
 
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	for {
-		err := c.waitForLeader().SetMembers(ctx, v, l)
+		err := c.waitForLeader().SetMembers(ctx, voterIDs, learnerIDs)
 		if err == nil {
 			return
 		}
@@ -439,18 +439,18 @@ func (c *testCluster) waitForAgreement() []string {
 	c.Helper()
 	var want []string
 	for range 600 {
-		ls := c.waitForLeader()
+		leader := c.waitForLeader()
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-		index, err := ls.ReadIndex(ctx)
+		index, err := leader.ReadIndex(ctx)
 		cancel()
 
 		if err == nil {
-			want = ls.machine.appliedOps()
-			same := true
+			want = leader.machine.appliedOps()
+			agreed := true
 			for _, r := range c.replicas {
-				same = same && r.Status().Applied >= index && slices.Equal(r.machine.appliedOps(), want)
+				agreed = agreed && r.Status().Applied >= index && slices.Equal(r.machine.appliedOps(), want)
 			}
-			if same {
+			if agreed {
 				return want
 			}
 		}

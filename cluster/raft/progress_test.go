@@ -3,7 +3,7 @@ package raft
 import "testing"
 
 func TestLagTrackerReportsCatchUpPercent(t *testing.T) {
-	var l lagTracker
+	var tracker lagTracker
 	for _, c := range []struct {
 		applied, committed uint64
 		percent            int // -1: it lacks few entries
@@ -17,8 +17,8 @@ func TestLagTrackerReportsCatchUpPercent(t *testing.T) {
 		{200_850, 200_900, -1},
 		{200_900, 201_800, -1}, // the usual distance of a follower
 	} {
-		l.observe(c.applied, c.committed)
-		got := l.progress(c.applied)
+		tracker.observe(c.applied, c.committed)
+		got := tracker.progress(c.applied)
 		percent, known := got.Percent()
 		if got.Active != (c.percent >= 0) || (got.Active && (!known || percent != c.percent)) {
 			t.Errorf("applied %d of %d: %+v, %d %%, want %d", c.applied, c.committed, got, percent, c.percent)

@@ -13,7 +13,7 @@ func TestSavedCommitIsAppliedWithoutLeader(t *testing.T) {
 		c := startCluster(t, 2)
 		c.setVoterCount(1)
 		voter, learner := c.replicas[0], c.replicas[1]
-		before := learner.machine.clone()
+		oldMachine := learner.machine.clone()
 		voter.mustPropose("last")
 		c.waitForAgreement()
 
@@ -23,7 +23,7 @@ func TestSavedCommitIsAppliedWithoutLeader(t *testing.T) {
 
 		learner.kill(rand.New(rand.NewPCG(1, 1)))
 		voter.kill(nil)
-		learner.machine = before
+		learner.machine = oldMachine
 		learner.start()
 		time.Sleep(time.Second)
 		if ops := learner.machine.appliedOps(); !slices.Contains(ops, "last") {

@@ -13,17 +13,17 @@ import (
 
 // restartWithMount restarts the replica with a kernel that acknowledges every change a moment later.
 func (r *replica) restartWithMount(far bool) {
-	const slow = time.Millisecond
+	const ackDelay = time.Millisecond
 	r.kill(nil)
 	r.opts.Mounted = true
 	r.opts.Far = func(cluster.PeerID) bool { return far }
 	r.opts.OnApplied = func(index uint64) {
 		g := r.Group
-		time.AfterFunc(slow, func() { g.KernelAcked(lease.NewLogIndexSet(index, nil)) })
+		time.AfterFunc(ackDelay, func() { g.KernelAcked(lease.NewLogIndexSet(index, nil)) })
 	}
 	r.opts.OnPrepared = func(id uint64) {
 		g := r.Group
-		time.AfterFunc(slow, func() { g.KernelAckedPrepared(id) })
+		time.AfterFunc(ackDelay, func() { g.KernelAckedPrepared(id) })
 	}
 	r.opts.OnUnprepared = func() {}
 	r.opts.OnLease = func(until time.Duration) {
@@ -52,26 +52,26 @@ func TestShortcutsSaveMessageDelays(t *testing.T) {
 			runInVirtualTime(t, func(t *testing.T) {
 				tc := startCluster(t, c.peers)
 				tc.setVoterCount(c.voters)
-				for _, r := range tc.replicas {
-					r.restartWithMount(c.far)
+				for _, proposer := range tc.replicas {
+					proposer.restartWithMount(c.far)
 				}
 				tc.net.SetConditions(simnet.LinkConditions{Min: oneWay, Max: oneWay})
 				time.Sleep(10 * time.Second) // for a leader and leases
 
 				leader := tc.waitForLeader()
 				followers := slices.DeleteFunc(slices.Clone(tc.replicas), func(r *replica) bool { return r == leader })
-				r := followers[len(followers)-1]
+				proposer := followers[len(followers)-1]
 				for i := range 5 {
-					began := time.Now()
-					if _, _, err := r.ProposeApplied(t.Context(), 0, fmt.Append(nil, "a", i)); err != nil {
+					start := time.Now()
+					if _, _, err := proposer.ProposeApplied(t.Context(), 0, fmt.Append(nil, "a", i)); err != nil {
 						t.Fatal(err)
 					}
-					applied := time.Since(began)
+					applied := time.Since(start)
 					time.Sleep(time.Second)
 
-					began = time.Now()
-					r.mustPropose(fmt.Sprint("r", i))
-					if released := time.Since(began); applied/oneWay != c.applied || released/oneWay != c.released {
+					start = time.Now()
+					proposer.mustPropose(fmt.Sprint("r", i))
+					if released := time.Since(start); applied/oneWay != c.applied || released/oneWay != c.released {
 						t.Errorf("applied after %v, released after %v", applied, released)
 					}
 					time.Sleep(time.Second)

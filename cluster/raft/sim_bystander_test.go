@@ -18,7 +18,7 @@ func newBystanderSim(t *testing.T, seed uint64) *simulation {
 	for _, r := range s.replicas[1:] {
 		r.StoresNothing = true
 	}
-	s.After(0, s.CutBystanders)
+	s.After(0, s.CutPowerOfUnsynced)
 	return s
 }
 
@@ -58,14 +58,14 @@ func TestSimulationNoticesBrokenLateSyncs(t *testing.T) {
 	} {
 		t.Run(string(rule), func(t *testing.T) {
 			for seed := range uint64(60) {
-				var fault string
+				var failures string
 				s := newBystanderSim(t, seed)
 				s.Break = rule
-				s.onFailure = func(text string) { fault += text }
+				s.onFailure = func(text string) { failures += text }
 				s.After(time.Second, s.shuffleMembers)
 				s.RunUntil(*simFor)
-				if strings.Contains(fault, want) {
-					t.Logf("seed %d: %s", seed, fault)
+				if strings.Contains(failures, want) {
+					t.Logf("seed %d: %s", seed, failures)
 					return
 				}
 			}

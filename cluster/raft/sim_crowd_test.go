@@ -22,7 +22,7 @@ func TestSimulationOfHundredReplicasKeepsInvariants(t *testing.T) {
 					for _, r := range s.replicas {
 						if r.Core != nil && r.Core.Status(r.Clock()).Leading {
 							r.Crash(true)
-							s.After(s.Between(0, 4*time.Second), r.Start)
+							s.After(s.RandomDuration(0, 4*time.Second), r.Start)
 						}
 					}
 				})

@@ -13,23 +13,23 @@ import (
 )
 
 // giveOnlyVote asks each leader again and again to make the replica that to returns the only voter.
-func (s *simulation) giveOnlyVote(to func() int) {
+func (s *simulation) giveOnlyVote(voterIndex func() int) {
 	var ids []cluster.PeerID
 	for i := range s.replicas {
-		ids = append(ids, s.replicas[(to()+i)%len(s.replicas)].ID)
+		ids = append(ids, s.replicas[(voterIndex()+i)%len(s.replicas)].ID)
 	}
 	for _, r := range s.replicas {
 		if r.Core != nil && !r.Core.Status(r.Clock()).Changing {
 			if _, err := r.Core.SetMembers(r.Clock(), ids[:1], ids[1:]); err == nil {
-				r.Work()
+				r.RunEffects()
 			}
 		}
 	}
-	s.After(20*time.Millisecond, func() { s.giveOnlyVote(to) })
+	s.After(20*time.Millisecond, func() { s.giveOnlyVote(voterIndex) })
 }
 
-// handedOver reports whether the first two replicas know that the second one has the only vote.
-func (s *simulation) handedOver() bool {
+// isHandOverDone reports whether the first two replicas know that the second one has the only vote.
+func (s *simulation) isHandOverDone() bool {
 	return !slices.ContainsFunc(s.replicas[:2], func(r *simReplica) bool {
 		voters, _ := r.Core.Members()
 		return !slices.Equal(voters, []cluster.PeerID{s.replicas[1].ID})
@@ -78,24 +78,24 @@ func TestSimulationOfHandOverMovesVoteDespiteFaults(t *testing.T) {
 	}
 
 	for seed := range uint64(max(1, *simRuns/12)) {
-		for name, fault := range faults {
+		for name, injectFault := range faults {
 			t.Run(fmt.Sprint(*simSeed+seed, " ", name), func(t *testing.T) {
 				for messages, done := 0, false; !done; messages += testenv.ByTier(31, 1, 1) {
 					s := beginHandOver(t, *simSeed+seed)
 					for range messages {
 						s.runUntilMessage()
 					}
-					done = s.handedOver()
+					done = s.isHandOverDone()
 					if s.Now > 4*time.Second {
 						t.Fatal("an undisturbed hand-over waits for a time limit")
 					}
 
-					fault(s, s.replicas[0], s.replicas[1])
+					injectFault(s, s.replicas[0], s.replicas[1])
 					s.RunUntil(s.Now + 3*time.Second)
-					s.Calm()
+					s.EndFaults()
 					s.RunUntil(s.Now + 12*time.Second)
 					s.checkConverged()
-					if !s.handedOver() {
+					if !s.isHandOverDone() {
 						t.Fatalf("the vote has not moved after a fault at message %d", messages)
 					}
 				}
@@ -107,18 +107,18 @@ func TestSimulationOfHandOverMovesVoteDespiteFaults(t *testing.T) {
 // The heir leads alone after a power cut, although no entry has followed the hand-over.
 func TestNewSoleVoterLeadsAfterPowerLoss(t *testing.T) {
 	s := beginHandOver(t, *simSeed)
-	s.Quiet = true
+	s.FaultsEnded = true
 	s.RunUntil(s.Now + 500*time.Millisecond)
-	if !s.handedOver() {
+	if !s.isHandOverDone() {
 		t.Fatal("the vote has not moved")
 	}
 
-	heir := s.replicas[1]
+	successor := s.replicas[1]
 	s.replicas[0].Crash(false)
-	heir.Crash(true)
-	heir.Start()
+	successor.Crash(true)
+	successor.Start()
 	s.RunUntil(s.Now + 5*time.Second)
-	if st := heir.Core.Status(heir.Clock()); !st.Leading {
+	if st := successor.Core.Status(successor.Clock()); !st.Leading {
 		t.Errorf("it waits for the voters %v", st.Voters)
 	}
 }

@@ -22,7 +22,7 @@ type fakeIdlePolicy struct{ standby, eager bool }
 func (fakeIdlePolicy) Batches() bool                { return true }
 func (fakeIdlePolicy) Urgent(body []byte) bool      { return strings.HasSuffix(string(body), "00") }
 func (fakeIdlePolicy) Unmounted() time.Duration     { return 0 }
-func (r fakeIdlePolicy) Standby() (may, eager bool) { return r.standby, r.eager }
+func (p fakeIdlePolicy) Standby() (may, eager bool) { return p.standby, p.eager }
 func (fakeIdlePolicy) StandbyAfter() time.Duration  { return 0 }
 
 // newIdleSim returns a simulation of five replicas that may rest.
@@ -30,7 +30,7 @@ func newIdleSim(t *testing.T, seed uint64) *simulation {
 	cryptotest.SetGlobalRandom(t, seed)
 	s := &simulation{t: t, acknowledged: map[string]uint64{}}
 	s.Cluster = rafttest.New(rand.New(rand.NewPCG(seed, 99)), s.failf)
-	s.Rests = &fakeIdlePolicy{}
+	s.IdlePolicy = &fakeIdlePolicy{}
 	for n := range 5 {
 		r := &simReplica{sim: s, machine: newListMachine(), flushed: newListMachine()}
 		r.Replica = s.Add(peerID(n), r)
@@ -42,46 +42,49 @@ func newIdleSim(t *testing.T, seed uint64) *simulation {
 
 // TestSimulationWithIdleMountsKeepsInvariants is TestSimulation with mounts that rest and wake.
 func TestSimulationWithIdleMountsKeepsInvariants(t *testing.T) {
-	batched := 0
+	restingCount := 0
 	standby := 0
 	for i := 0; i < *simRuns/12 || (standby == 0 && i < 10); i++ { // in some histories all replicas vote
 		seed := *simSeed + uint64(i)
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			s := newIdleSim(t, seed)
-			s.Rests.(*fakeIdlePolicy).standby = true
+			s.IdlePolicy.(*fakeIdlePolicy).standby = true
 
-			var disturb func()
-			disturb = func() {
+			var toggleIdleMounts func()
+			toggleIdleMounts = func() {
 				if s.Rand.IntN(10) == 0 {
-					*s.Rests.(*fakeIdlePolicy) = fakeIdlePolicy{standby: s.Rand.IntN(4) > 0, eager: s.Rand.IntN(3) == 0}
+					*s.IdlePolicy.(*fakeIdlePolicy) = fakeIdlePolicy{
+						standby: s.Rand.IntN(4) > 0,
+						eager:   s.Rand.IntN(3) == 0,
+					}
 				}
 				for _, r := range s.replicas {
 					switch {
 					case r.Core == nil:
-					case s.Quiet || s.Rand.IntN(15) == 0:
+					case s.FaultsEnded || s.Rand.IntN(15) == 0:
 						r.After(0, r.leaveIdle)
 					case s.Rand.IntN(3) == 0:
 						r.After(0, r.enterIdle)
 					}
 					if r.Core != nil && r.Core.TickInterval() == lease.IdleReportInterval {
-						batched++
+						restingCount++
 					}
 					if r.Core != nil && r.Core.OnStandby() {
 						standby++
 					}
 				}
-				if !s.Quiet {
-					s.After(s.Between(0, 400*time.Millisecond), disturb)
+				if !s.FaultsEnded {
+					s.After(s.RandomDuration(0, 400*time.Millisecond), toggleIdleMounts)
 				}
 			}
 
-			s.After(0, disturb)
+			s.After(0, toggleIdleMounts)
 			s.run()
 		})
 	}
 
-	if batched == 0 || standby == 0 {
-		t.Errorf("learners were found resting %d times, and on standby %d times", batched, standby)
+	if restingCount == 0 || standby == 0 {
+		t.Errorf("learners were found resting %d times, and on standby %d times", restingCount, standby)
 	}
 }
 
@@ -105,7 +108,7 @@ func newIdleLearnerSim(t *testing.T) (s *simulation, leader, learner *simReplica
 
 func newIdleLearnerSimWithVoters(t *testing.T, voters int) (s *simulation, leader, learner *simReplica) {
 	s = newIdleSim(t, 1)
-	s.Calm()
+	s.EndFaults()
 	s.Net.SetConditions(simnet.LinkConditions{Min: 100 * time.Microsecond, Max: 500 * time.Microsecond})
 
 	var ids []cluster.PeerID
@@ -138,8 +141,8 @@ func (r *simReplica) commit(body string) (index uint64) {
 		seq, _ := r.Core.Propose(r.Clock(), int64(s.Now), []byte(body))
 		r.bodies[seq] = body
 	})
-	for began := s.Now; s.acknowledged[body] == 0; s.RunUntil(s.Now + time.Millisecond) {
-		if s.Now-began > lease.Length/2 {
+	for start := s.Now; s.acknowledged[body] == 0; s.RunUntil(s.Now + time.Millisecond) {
+		if s.Now-start > lease.Length/2 {
 			s.failf("%q has waited for a lease to end", body)
 		}
 	}
@@ -149,32 +152,32 @@ func (r *simReplica) commit(body string) (index uint64) {
 func TestIdleLearnerGetsEntriesInBatches(t *testing.T) {
 	s, leader, learner := newIdleLearnerSim(t)
 
-	steps := 0
+	batches := 0
 	index := uint64(0)
 	for n, match := 0, leader.progressOf(learner).Match; n < 100; n++ {
 		index = leader.commit(fmt.Sprint(n, "x"))
-		m := leader.progressOf(learner)
-		if !m.Recent {
+		progress := leader.progressOf(learner)
+		if !progress.Recent {
 			t.Fatal("the learner looks absent")
 		}
-		if m.Match != match {
-			steps++
-			match = m.Match
+		if progress.Match != match {
+			batches++
+			match = progress.Match
 		}
 	}
-	if steps == 0 || steps > 10 {
-		t.Errorf("it got 100 entries in %d steps", steps)
+	if batches == 0 || batches > 10 {
+		t.Errorf("it got 100 entries in %d steps", batches)
 	}
 
 	s.RunUntil(s.Now + lease.IdleReportInterval + 100*time.Millisecond)
-	if learner.Through != index {
-		t.Errorf("a second later it has applied %d of %d", learner.Through, index)
+	if learner.LastApplied != index {
+		t.Errorf("a second later it has applied %d of %d", learner.LastApplied, index)
 	}
 
 	index = leader.commit("urgent00")
 	s.RunUntil(s.Now + 30*time.Millisecond)
-	if learner.Through != index {
-		t.Errorf("it has applied %d, and %d is urgent", learner.Through, index)
+	if learner.LastApplied != index {
+		t.Errorf("it has applied %d, and %d is urgent", learner.LastApplied, index)
 	}
 }
 
@@ -189,7 +192,7 @@ func TestIdleLearnerRegainsLeaseAtOnce(t *testing.T) {
 			t.Fatalf("it is %v, and has acknowledged %d of %d", learner.leaseState(), learner.acked, index)
 		}
 		learner.After(0, learner.enterIdle)
-		s.RunUntil(s.Now + s.Between(time.Second, 3*time.Second))
+		s.RunUntil(s.Now + s.RandomDuration(time.Second, 3*time.Second))
 	}
 }
 
@@ -238,7 +241,7 @@ func TestStandbyLearnerGetsEntriesLateUnlessUrgent(t *testing.T) {
 	testenv.NeedAll(t, "it takes about a second")
 	for _, reason := range []string{"none", "eager", "asked", "urgent00"} {
 		s, leader, learner := newIdleLearnerSim(t)
-		*s.Rests.(*fakeIdlePolicy) = fakeIdlePolicy{standby: true, eager: reason == "eager"}
+		*s.IdlePolicy.(*fakeIdlePolicy) = fakeIdlePolicy{standby: true, eager: reason == "eager"}
 		s.RunUntil(s.Now + 3*lease.StandbyReportInterval + 3*time.Second)
 
 		s.Net.Cut(leader.ID, learner.ID)
@@ -249,12 +252,12 @@ func TestStandbyLearnerGetsEntriesLateUnlessUrgent(t *testing.T) {
 		s.RunUntil(s.Now + time.Second/2)
 		s.Net.Heal()
 		s.RunUntil(s.Now + 3*time.Second)
-		if (learner.Through == index) != (reason != "none") {
-			t.Errorf("%s: it has applied %d of %d", reason, learner.Through, index)
+		if (learner.LastApplied == index) != (reason != "none") {
+			t.Errorf("%s: it has applied %d of %d", reason, learner.LastApplied, index)
 		}
 
 		s.RunUntil(s.Now + lease.StandbyReportInterval)
-		if m := leader.progressOf(learner); learner.Through != index || !learner.Core.OnStandby() ||
+		if m := leader.progressOf(learner); learner.LastApplied != index || !learner.Core.OnStandby() ||
 			!m.Recent || !m.Rests {
 			t.Errorf("%s: the leader knows %+v, and the learner is %v", reason, m, learner.leaseState())
 		}
@@ -264,7 +267,7 @@ func TestStandbyLearnerGetsEntriesLateUnlessUrgent(t *testing.T) {
 // If a learner on standby has the only other log, it gets an entry soon, even if the first message is lost.
 func TestStandbyLearnerWithOnlyOtherLogGetsEntrySoon(t *testing.T) {
 	s, leader, learner := newIdleLearnerSimWithVoters(t, 1)
-	s.Rests.(*fakeIdlePolicy).standby = true
+	s.IdlePolicy.(*fakeIdlePolicy).standby = true
 	for _, r := range s.replicas[1:4] {
 		s.Net.Cut(leader.ID, r.ID)
 	}
@@ -281,7 +284,7 @@ func TestStandbyLearnerWithOnlyOtherLogGetsEntrySoon(t *testing.T) {
 		s.Net.Cut(leader.ID, r.ID)
 	}
 	s.RunUntil(s.Now + 3*time.Second)
-	if learner.Through != index {
-		t.Errorf("it has applied %d of %d", learner.Through, index)
+	if learner.LastApplied != index {
+		t.Errorf("it has applied %d of %d", learner.LastApplied, index)
 	}
 }

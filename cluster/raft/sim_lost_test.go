@@ -17,14 +17,14 @@ import (
 // test checks the usual invariants, and two more: no entry that the survivor had applied is lost, and no index is used
 // twice.
 func TestSimulationOfLostMajorityKeepsSurvivorEntries(t *testing.T) {
-	recovered := 0
-	rivals := 0
+	recoveries := 0
+	rivalMajorities := 0
 	for i := range *simRuns {
 		seed := *simSeed + uint64(i)
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			cryptotest.SetGlobalRandom(t, seed)
 			s := newSim(t, seed)
-			s.After(0, s.Disturb)
+			s.After(0, s.InjectFaults)
 			s.After(time.Second, s.shuffleMembers)
 			s.RunUntil(*simFor / 4)
 
@@ -32,29 +32,29 @@ func TestSimulationOfLostMajorityKeepsSurvivorEntries(t *testing.T) {
 			if survivor == nil {
 				t.Skip("no replica had the whole state at that moment")
 			}
-			recovered++
+			recoveries++
 
 			s.RunUntil(*simFor / 2)
 			for _, r := range s.replicas {
 				if r != survivor {
-					s.After(s.Between(0, 5*time.Second), r.Start)
+					s.After(s.RandomDuration(0, 5*time.Second), r.Start)
 				}
 			}
 			s.RunUntil(*simFor * 3 / 4)
 
-			last := uint64(0)
+			lastOldIndex := uint64(0)
 			for index, bodies := range s.History {
 				if index < raft.RecoveryIndexGap && bodies != "" {
-					last = max(last, index)
+					lastOldIndex = max(lastOldIndex, index)
 				}
 			}
-			if last > s.lostAt {
-				rivals++
+			if lastOldIndex > s.lostAt {
+				rivalMajorities++
 			}
 
 			for _, r := range s.replicas {
 				if r != survivor {
-					s.After(s.Between(0, 3*time.Second), r.rejoin)
+					s.After(s.RandomDuration(0, 3*time.Second), r.rejoin)
 				}
 			}
 			s.RunUntil(*simFor)
@@ -62,8 +62,8 @@ func TestSimulationOfLostMajorityKeepsSurvivorEntries(t *testing.T) {
 		})
 	}
 
-	t.Logf("%d recovered, %d times the old majority went on", recovered, rivals)
-	if *simRuns >= 12 && (recovered < *simRuns/2 || rivals == 0) {
+	t.Logf("%d recovered, %d times the old majority went on", recoveries, rivalMajorities)
+	if *simRuns >= 12 && (recoveries < *simRuns/2 || rivalMajorities == 0) {
 		t.Error("a state that must be reached was not")
 	}
 }
@@ -71,10 +71,10 @@ func TestSimulationOfLostMajorityKeepsSurvivorEntries(t *testing.T) {
 // loseMajority ends every replica, and begins the next epoch from one that has the whole state. It returns that
 // replica, or nil if there is none.
 func (s *simulation) loseMajority() *simReplica {
-	had := map[*simReplica][]string{}
+	appliedBefore := map[*simReplica][]string{}
 	for _, r := range s.replicas {
 		if r.Core != nil {
-			had[r] = r.machine.appliedOps() // only entries on its disk are applied
+			appliedBefore[r] = r.machine.appliedOps() // only entries on its disk are applied
 			r.Crash(s.Rand.IntN(2) == 0)
 		}
 	}
@@ -88,18 +88,18 @@ func (s *simulation) loseMajority() *simReplica {
 		if err != nil {
 			s.failf("replica %d: %v", r.N, err)
 		}
-		left := raft.NewSurvivorLog(log, r.ID)
-		last, term := left.End()
-		if last.Index == 0 || left.Check(r.machine) != nil {
+		survivorLog := raft.NewSurvivorLog(log, r.ID)
+		last, term := survivorLog.End()
+		if last.Index == 0 || survivorLog.Check(r.machine) != nil {
 			log.Close()
 			continue
 		}
 
-		if err := left.Replay(r.machine); err != nil {
+		if err := survivorLog.Replay(r.machine); err != nil {
 			s.failf("replica %d: %v", r.N, err)
 		}
 		ops := r.machine.appliedOps()
-		for _, op := range had[r] {
+		for _, op := range appliedBefore[r] {
 			if !slices.Contains(ops, op) {
 				s.failf("%q was applied on replica %d and is lost with the recovery", op, r.N)
 			}
@@ -110,13 +110,13 @@ func (s *simulation) loseMajority() *simReplica {
 			}
 		}
 
-		at := wal.LogPosition{Index: last.Index + raft.RecoveryIndexGap, Term: term + 1}
-		r.machine.applied, r.machine.durable = at.Index, at.Index
+		restartAt := wal.LogPosition{Index: last.Index + raft.RecoveryIndexGap, Term: term + 1}
+		r.machine.applied, r.machine.durable = restartAt.Index, restartAt.Index
 		r.flushed = r.machine.clone()
-		if err := left.RestartAfter(at); err != nil {
+		if err := survivorLog.RestartAfter(restartAt); err != nil {
 			s.failf("replica %d: %v", r.N, err)
 		}
-		if err := left.Close(); err != nil {
+		if err := survivorLog.Close(); err != nil {
 			s.failf("replica %d: %v", r.N, err)
 		}
 
@@ -144,7 +144,7 @@ func (r *simReplica) rejoin() {
 
 // healAndCheck ends all faults, and checks that all replicas recover.
 func (s *simulation) healAndCheck() {
-	s.Calm()
+	s.EndFaults()
 	s.RunUntil(s.Now + 40*time.Second)
 	s.checkConverged()
 }

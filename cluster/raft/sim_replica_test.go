@@ -33,8 +33,8 @@ func (r *simReplica) Open() raft.Machine { return r.machine }
 func (r *simReplica) Flush()             { r.flushed = r.machine.clone() }
 func (r *simReplica) Wipe()              { r.machine, r.flushed = newListMachine(), newListMachine() }
 
-func (r *simReplica) Crashed(power bool) {
-	if power {
+func (r *simReplica) Crashed(powerCut bool) {
+	if powerCut {
 		r.machine = r.flushed.clone()
 	}
 }
@@ -46,17 +46,17 @@ func (r *simReplica) Started() {
 	r.bodies = map[uint64]string{}
 	r.indexes = map[uint64]uint64{}
 	r.reads = map[uint64]uint64{}
-	r.After(r.sim.Between(0, time.Second), r.propose)
+	r.After(r.sim.RandomDuration(0, time.Second), r.propose)
 }
 
 func (r *simReplica) propose() {
 	s := r.sim
-	if s.Quiet {
+	if s.FaultsEnded {
 		return
 	}
 
-	crowd := time.Duration(max(1, len(s.replicas)/5)) // it proposes as much as five replicas
-	r.After(s.Between(0, crowd*200*time.Millisecond), r.propose)
+	slowdown := time.Duration(max(1, len(s.replicas)/5)) // it proposes as much as five replicas
+	r.After(s.RandomDuration(0, slowdown*200*time.Millisecond), r.propose)
 	if r.leaseState() == lease.Idle && s.Rand.IntN(20) != 0 { // background work still proposes
 		return
 	}
@@ -86,7 +86,7 @@ func (r *simReplica) Unprepared() {
 	r.earlyAckIndex = 0
 }
 func (r *simReplica) Reset(index uint64) { r.ack(index) }
-func (r *simReplica) DropCaches()        { r.ack(r.Through) }
+func (r *simReplica) DropCaches()        { r.ack(r.LastApplied) }
 
 func (r *simReplica) Applied(e *raft.Entry) {
 	if r.earlyAckIndex == e.Index && r.earlyAckBodies == rafttest.Bodies(e.Proposals) && r.acked == e.Index-1 {
@@ -98,7 +98,7 @@ func (r *simReplica) Applied(e *raft.Entry) {
 	if r.acked == e.Index {
 		r.ack(e.Index)
 	}
-	r.After(r.sim.Between(0, 30*time.Millisecond), func() {
+	r.After(r.sim.RandomDuration(0, 30*time.Millisecond), func() {
 		if e.Index > r.acked {
 			r.ack(e.Index)
 			r.ackPrepared()
@@ -114,28 +114,29 @@ func (r *simReplica) ack(index uint64) {
 
 // ackPrepared makes the kernel acknowledge the prepared entry, once it has acknowledged all earlier ones.
 func (r *simReplica) ackPrepared() {
-	if r.preparedEntry == nil || r.preparedEntry.Index != r.Through+1 || r.acked != r.Through ||
+	if r.preparedEntry == nil || r.preparedEntry.Index != r.LastApplied+1 || r.acked != r.LastApplied ||
 		r.earlyAckIndex == r.preparedEntry.Index {
 		return
 	}
 	r.earlyAckIndex = r.preparedEntry.Index
 	r.earlyAckBodies = rafttest.Bodies(r.preparedEntry.Proposals)
-	r.sim.counts.Early++
+	r.sim.counts.EarlyAcks++
 	r.Core.KernelAckedPrepared(r.Clock(), r.preparedEntry.ID)
 }
 
-func (r *simReplica) Worked(e raft.PendingIOActions) {
-	for _, out := range e.Applied {
+func (r *simReplica) HandleEffects(actions raft.PendingIOActions) {
+	for _, out := range actions.Applied {
 		r.indexes[out.Seq] = out.Index
 		r.onProposalApplied(out.Index)
 	}
-	for _, p := range e.Reads {
-		if p.Index < r.reads[p.Token] {
-			r.sim.failf("replica %d may read at %d, and a proposer knew of %d before", r.N, p.Index, r.reads[p.Token])
+	for _, read := range actions.Reads {
+		if read.Index < r.reads[read.Token] {
+			r.sim.failf("replica %d may read at %d, and a proposer knew of %d before",
+				r.N, read.Index, r.reads[read.Token])
 		}
-		delete(r.reads, p.Token)
+		delete(r.reads, read.Token)
 	}
-	for _, seq := range e.Released {
+	for _, seq := range actions.Released {
 		r.checkRelease(seq)
 	}
 }
@@ -151,7 +152,7 @@ func (r *simReplica) onProposalApplied(index uint64) {
 	}
 
 	if other := s.replicas[s.Rand.IntN(len(s.replicas))]; other.Core != nil && other.Epoch == r.Epoch {
-		if other.Core.TickInterval() != raft.Tick && (s.Quiet || s.Rand.IntN(10) != 0) { // each read ends a batch
+		if other.Core.TickInterval() != raft.Tick && (s.FaultsEnded || s.Rand.IntN(10) != 0) { // each read ends a batch
 			return
 		}
 		other.After(0, func() { other.reads[other.Core.ReadIndex(other.Clock())] = index })

@@ -10,32 +10,32 @@ import (
 // TestSimulationOfSoleVoterKeepsInvariants has the faults and checks of TestSimulation, and one vote that moves now and
 // then.
 func TestSimulationOfSoleVoterKeepsInvariants(t *testing.T) {
-	var ahead, matches int
+	var releasesAhead, logsCompared int
 	for i := range uint64(max(1, *simRuns/3)) {
 		t.Run(fmt.Sprint(*simSeed+i), func(t *testing.T) {
 			cryptotest.SetGlobalRandom(t, *simSeed+i)
 			s := newSimOfSize(t, *simSeed+i, 2)
 			s.giveOnlyVote(func() int { return int(min(s.Now, *simFor) / (15 * time.Second)) })
-			s.After(time.Second, s.Disturb)
+			s.After(time.Second, s.InjectFaults)
 
 			for s.Now < *simFor {
 				s.RunUntil(s.Now + 5*time.Millisecond)
 				for _, r := range s.replicas {
 					if r.Core != nil {
-						matches += r.CheckMatches()
+						logsCompared += r.CheckMatches()
 					}
 				}
-				ahead += s.countReleasesAhead()
+				releasesAhead += s.countReleasesAhead()
 			}
 
-			s.Calm()
+			s.EndFaults()
 			s.RunUntil(s.Now + 30*time.Second)
 			s.checkConverged()
 		})
 	}
 
-	t.Logf("%d releases ahead of the voter, %d logs compared", ahead, matches)
-	if *simRuns >= 40 && (ahead == 0 || matches == 0) {
+	t.Logf("%d releases ahead of the voter, %d logs compared", releasesAhead, logsCompared)
+	if *simRuns >= 40 && (releasesAhead == 0 || logsCompared == 0) {
 		t.Error("a state that must be reached was not")
 	}
 }

@@ -39,8 +39,8 @@ func TestSimulation(t *testing.T) {
 	}
 
 	t.Logf("%+v", total)
-	if *simRuns >= 40 && (total.Snapshots == 0 || total.Cheaper == 0 || total.Cuts == 0 || total.Elections == 0 ||
-		total.Members == 0 || total.Early == 0 || total.Shortcuts == 0) {
+	if *simRuns >= 40 && (total.Snapshots == 0 || total.CheapSnapshots == 0 || total.PowerCuts == 0 ||
+		total.Elections == 0 || total.MemberChanges == 0 || total.EarlyAcks == 0 || total.Shortcuts == 0) {
 		t.Error("a state that must be reached was not")
 	}
 }
@@ -66,18 +66,18 @@ func TestSimulationIsDeterministic(t *testing.T) {
 
 type simCounts struct {
 	rafttest.Counts
-	Proposed, Released, Members, Early int
+	Proposed, Released, MemberChanges, EarlyAcks int
 
 	Shortcuts int // proposals whose commit no other replica knew when they were applied
 }
 
-func (a *simCounts) add(s *simulation) {
-	a.Add(s.Counts)
-	a.Proposed += s.counts.Proposed
-	a.Released += s.counts.Released
-	a.Members += s.counts.Members
-	a.Early += s.counts.Early
-	a.Shortcuts += s.counts.Shortcuts
+func (c *simCounts) add(s *simulation) {
+	c.Add(s.Counts)
+	c.Proposed += s.counts.Proposed
+	c.Released += s.counts.Released
+	c.MemberChanges += s.counts.MemberChanges
+	c.EarlyAcks += s.counts.EarlyAcks
+	c.Shortcuts += s.counts.Shortcuts
 }
 
 type simulation struct {
@@ -94,10 +94,10 @@ type simulation struct {
 func newSim(t *testing.T, seed uint64) *simulation { return newSimOfSize(t, seed, 3) }
 
 // newSimOfSize returns a simulation of least replicas, or up to two more.
-func newSimOfSize(t *testing.T, seed uint64, least int) *simulation {
+func newSimOfSize(t *testing.T, seed uint64, minReplicas int) *simulation {
 	s := &simulation{t: t, acknowledged: map[string]uint64{}}
 	s.Cluster = rafttest.New(rand.New(rand.NewPCG(seed, 99)), s.failf)
-	for n := range least + s.Rand.IntN(3) {
+	for n := range minReplicas + s.Rand.IntN(3) {
 		r := &simReplica{sim: s, machine: newListMachine(), flushed: newListMachine()}
 		r.Replica = s.Add(peerID(n), r)
 		s.replicas = append(s.replicas, r)
@@ -117,7 +117,7 @@ func (s *simulation) failf(format string, args ...any) {
 
 // run simulates the faults, and then a quiet time in which all replicas must recover.
 func (s *simulation) run() {
-	s.After(0, s.Disturb)
+	s.After(0, s.InjectFaults)
 	s.After(time.Second, s.shuffleMembers)
 	s.RunUntil(*simFor)
 	s.healAndCheck()
@@ -129,30 +129,30 @@ func (s *simulation) shuffleMembers() {
 	for _, i := range s.Rand.Perm(len(s.replicas)) {
 		peers[s.replicas[i].Epoch] = append(peers[s.replicas[i].Epoch], s.replicas[i].ID)
 	}
-	wish := []int{1, 3, 3, 5}[s.Rand.IntN(4)]
-	s.requestMembers(peers, wish)
-	if !s.Quiet {
-		s.After(s.Between(2*time.Second, 8*time.Second), s.shuffleMembers)
+	wantVoters := []int{1, 3, 3, 5}[s.Rand.IntN(4)]
+	s.requestMembers(peers, wantVoters)
+	if !s.FaultsEnded {
+		s.After(s.RandomDuration(2*time.Second, 8*time.Second), s.shuffleMembers)
 		return
 	}
 	// The last request must be met. A leader that hands over forgets it, so it is repeated, as a daemon does.
 	for n := range time.Duration(5) {
-		s.After((n+1)*3*time.Second, func() { s.requestMembers(peers, wish) })
+		s.After((n+1)*3*time.Second, func() { s.requestMembers(peers, wantVoters) })
 	}
 }
 
 // requestMembers asks the leader of each epoch for its peers as members, with up to wish voters.
-func (s *simulation) requestMembers(peers map[int][]cluster.PeerID, wish int) {
+func (s *simulation) requestMembers(peers map[int][]cluster.PeerID, wantVoters int) {
 	for _, r := range s.replicas {
 		if r.Core == nil {
 			continue
 		}
-		all := peers[r.Epoch]
+		members := peers[r.Epoch]
 
-		voters := min(wish, len(all)-1+len(all)%2)
-		if _, err := r.Core.SetMembers(r.Clock(), all[:voters], all[voters:]); err == nil {
-			s.counts.Members++
-			r.Work()
+		voters := min(wantVoters, len(members)-1+len(members)%2)
+		if _, err := r.Core.SetMembers(r.Clock(), members[:voters], members[voters:]); err == nil {
+			s.counts.MemberChanges++
+			r.RunEffects()
 		}
 	}
 }

@@ -19,18 +19,18 @@ func newSteadySim(t *testing.T, seed uint64) *simulation {
 	s.Net.SetConditions(simnet.LinkConditions{Min: time.Millisecond, Max: 2 * time.Millisecond})
 	s.RunUntil(time.Second)
 
-	var all []cluster.PeerID
+	var ids []cluster.PeerID
 	for _, r := range s.replicas {
-		all = append(all, r.ID)
+		ids = append(ids, r.ID)
 	}
-	s.requestMembers(map[int][]cluster.PeerID{0: all}, len(all))
+	s.requestMembers(map[int][]cluster.PeerID{0: ids}, len(ids))
 	s.RunUntil(5 * time.Second)
 	return s
 }
 
 // TestSimulationOfLongLeasesKeepsInvariants is TestSimulation with leases whose lengths change all the time.
 func TestSimulationOfLongLeasesKeepsInvariants(t *testing.T) {
-	long := 0
+	longLeases := 0
 	for i := range (*simRuns + 5) / 6 {
 		seed := *simSeed + uint64(i)
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -38,10 +38,10 @@ func TestSimulationOfLongLeasesKeepsInvariants(t *testing.T) {
 			s := newSim(t, seed)
 			s.VaryDelays()
 			s.run()
-			long += s.Counts.LongLeases
+			longLeases += s.Counts.LongLeases
 		})
 	}
-	if long == 0 && (*simRuns > 1 || testenv.OnlyQuick()) {
+	if longLeases == 0 && (*simRuns > 1 || testenv.OnlyQuick()) {
 		t.Error("no lease was long")
 	}
 }
@@ -59,17 +59,17 @@ func TestSlowLinksKeepLeaderAndLeases(t *testing.T) {
 	s.RunUntil(s.Now + time.Second)
 	s.Net.SetConditions(simnet.LinkConditions{Min: 500 * time.Millisecond, Max: time.Second})
 	before := s.Counts
-	released := s.counts.Released
-	last := s.replicas[len(s.replicas)-1]
-	token := last.Core.ReadIndex(last.Clock())
-	last.reads[token] = 0
+	releasedBefore := s.counts.Released
+	reader := s.replicas[len(s.replicas)-1]
+	token := reader.Core.ReadIndex(reader.Clock())
+	reader.reads[token] = 0
 	s.RunUntil(s.Now + 20*time.Second)
 
 	if s.Counts.Elections != before.Elections || s.Counts.LostLeases != before.LostLeases {
 		t.Errorf("%+v became %+v", before, s.Counts)
 	}
-	if _, waits := last.reads[token]; waits || s.counts.Released < released+100 {
-		t.Errorf("%d changes have ended; a read still waits: %v", s.counts.Released-released, waits)
+	if _, isPending := reader.reads[token]; isPending || s.counts.Released < releasedBefore+100 {
+		t.Errorf("%d changes have ended; a read still waits: %v", s.counts.Released-releasedBefore, isPending)
 	}
 }
 
@@ -80,38 +80,38 @@ func TestNewLeaderOutwaitsLongLeases(t *testing.T) {
 	testenv.NeedAll(t, "it simulates minutes of a busy cluster")
 	for _, slow := range []bool{true, false} {
 		s := newSteadySim(t, 1)
-		old := s.replicas[0]
+		oldLeader := s.replicas[0]
 		for _, r := range s.replicas {
-			old.SetDelay(r.ID, 2*time.Second)
+			oldLeader.SetDelay(r.ID, 2*time.Second)
 		}
 		s.RunUntil(s.Now + 5*time.Second)
-		if _, until := old.Core.Lease(old.Clock()); until-old.Clock() < lease.LengthMax-lease.Length {
-			t.Fatalf("the lease lasts for %v", until-old.Clock())
+		if _, until := oldLeader.Core.Lease(oldLeader.Clock()); until-oldLeader.Clock() < lease.LengthMax-lease.Length {
+			t.Fatalf("the lease lasts for %v", until-oldLeader.Clock())
 		}
 
 		if !slow {
 			for _, r := range s.replicas {
-				old.SetDelay(r.ID, 0)
+				oldLeader.SetDelay(r.ID, 0)
 			}
 			s.RunUntil(s.Now + 2*lease.LeaderWait(lease.LengthMax))
 		}
 
 		for _, r := range s.replicas[1:] {
-			s.Net.Cut(old.ID, r.ID)
-			s.Net.Cut(r.ID, old.ID)
+			s.Net.Cut(oldLeader.ID, r.ID)
+			s.Net.Cut(r.ID, oldLeader.ID)
 			r.Crash(true)
 			r.Start()
 		}
 
 		s.RunUntil(s.Now + time.Second/2)
-		released := s.counts.Released
+		releasedBefore := s.counts.Released
 		s.RunUntil(s.Now + 5*time.Second)
-		if (s.counts.Released == released) != slow {
-			t.Errorf("slow %v: %d changes were released within five seconds", slow, s.counts.Released-released)
+		if (s.counts.Released == releasedBefore) != slow {
+			t.Errorf("slow %v: %d changes were released within five seconds", slow, s.counts.Released-releasedBefore)
 		}
 
 		s.RunUntil(s.Now + lease.LeaderWait(lease.LengthMax))
-		if s.counts.Released == released {
+		if s.counts.Released == releasedBefore {
 			t.Error("no change is released")
 		}
 	}

@@ -18,7 +18,7 @@ type fakeStalls struct {
 	shared atomic.Bool
 }
 
-func (s *fakeStalls) Stalled(id cluster.PeerID) bool { _, is := s.ids.Load(id); return is }
+func (s *fakeStalls) Stalled(id cluster.PeerID) bool { _, stalled := s.ids.Load(id); return stalled }
 func (s *fakeStalls) LogStalled() bool               { return false }
 func (s *fakeStalls) Shared() bool                   { return s.shared.Load() }
 
@@ -27,23 +27,23 @@ func TestStalledLeaderHandsOverToHealthyVoter(t *testing.T) {
 	runInVirtualTime(t, func(t *testing.T) {
 		c := startCluster(t, 5)
 		c.setVoterCount(5)
-		var sick fakeStalls
+		var stalls fakeStalls
 		for _, r := range c.replicas {
 			r.kill(nil)
-			r.opts.Stalls = &sick
+			r.opts.Stalls = &stalls
 			r.start()
 		}
 
 		c.waitForAgreement()
-		l := c.waitForLeader()
-		term := l.Status().Term
-		others := slices.DeleteFunc(slices.Clone(c.replicas), func(r *replica) bool { return r == l })
+		leader := c.waitForLeader()
+		term := leader.Status().Term
+		others := slices.DeleteFunc(slices.Clone(c.replicas), func(r *replica) bool { return r == leader })
 
-		sick.ids.Store(others[3].id, true) // among equal logs the choice would fall on it
-		sick.ids.Store(l.id, true)
+		stalls.ids.Store(others[3].id, true) // among equal logs the choice would fall on it
+		stalls.ids.Store(leader.id, true)
 		time.Sleep(10 * time.Second)
-		if s := c.waitForLeader().Status(); sick.Stalled(s.Self) || s.Term != term+1 {
-			t.Errorf("after term %d of %s: %v", term, l.id.Short(), s)
+		if s := c.waitForLeader().Status(); stalls.Stalled(s.Self) || s.Term != term+1 {
+			t.Errorf("after term %d of %s: %v", term, leader.id.Short(), s)
 		}
 	})
 }
@@ -54,26 +54,26 @@ func TestSlowDisksKeepTheirLeader(t *testing.T) {
 		c := startCluster(t, 3)
 		c.setVoterCount(3)
 		c.waitForAgreement()
-		l := c.waitForLeader()
-		term := l.Status().Term
+		leader := c.waitForLeader()
+		term := leader.Status().Term
 
 		for _, r := range c.replicas {
-			takes := 2500 * time.Millisecond
-			if r == l {
-				takes = 4 * time.Second
+			syncTime := 2500 * time.Millisecond
+			if r == leader {
+				syncTime = 4 * time.Second
 			}
 			r.diskFault = func(op disktest.Op, _ string) error {
 				if op == disktest.Sync {
-					time.Sleep(takes)
+					time.Sleep(syncTime)
 				}
 				return nil
 			}
 		}
 
 		for i := range 3 {
-			l.mustPropose(fmt.Sprint(i))
+			leader.mustPropose(fmt.Sprint(i))
 		}
-		if s := l.Status(); !s.Leading || s.Term != term {
+		if s := leader.Status(); !s.Leading || s.Term != term {
 			t.Errorf("after term %d: %v", term, s)
 		}
 	})
@@ -85,35 +85,35 @@ func TestLeaderStaysWhileAllDisksHang(t *testing.T) {
 	runInVirtualTime(t, func(t *testing.T) {
 		c := startCluster(t, 3)
 		c.setVoterCount(3)
-		var sick fakeStalls
+		var stalls fakeStalls
 		for _, r := range c.replicas {
 			r.kill(nil)
-			r.opts.Stalls = &sick
+			r.opts.Stalls = &stalls
 			r.start()
 		}
 
 		c.waitForAgreement()
-		l := c.waitForLeader()
-		term := l.Status().Term
-		thaw := make(chan struct{})
-		defer close(thaw)
-		l.diskFault = func(op disktest.Op, _ string) error {
+		leader := c.waitForLeader()
+		term := leader.Status().Term
+		resumed := make(chan struct{})
+		defer close(resumed)
+		leader.diskFault = func(op disktest.Op, _ string) error {
 			if op == disktest.Sync {
-				<-thaw
+				<-resumed
 			}
 			return nil
 		}
 
-		sick.shared.Store(true)
-		go l.Propose(t.Context(), []byte("late"))
+		stalls.shared.Store(true)
+		go leader.Propose(t.Context(), []byte("late"))
 		time.Sleep(time.Minute)
-		if s := l.Status(); !s.Leading || s.Term != term {
+		if s := leader.Status(); !s.Leading || s.Term != term {
 			t.Fatalf("after term %d: %v", term, s)
 		}
 
-		sick.shared.Store(false)
+		stalls.shared.Store(false)
 		time.Sleep(5 * time.Second)
-		if s := c.waitForLeader().Status(); s.Self == l.id {
+		if s := c.waitForLeader().Status(); s.Self == leader.id {
 			t.Errorf("the leader stays although only its disk hangs: %v", s)
 		}
 	})

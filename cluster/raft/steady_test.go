@@ -18,43 +18,48 @@ func newLoneCore(t *testing.T) *Core {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { log.Close() })
-	c, err := NewCore(CoreOptions{Self: cluster.PeerID{1}, Session: 1}, log, 0)
+	core, err := NewCore(CoreOptions{Self: cluster.PeerID{1}, Session: 1}, log, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return c
+	return core
 }
 
 // A follower may skip ticks only while it hears the leader, so that it times an election in single ticks.
 func TestFollowerIsSteadyWhileItHearsTheLeader(t *testing.T) {
-	c := newLoneCore(t)
+	core := newLoneCore(t)
 	leader := cluster.PeerID{2}
-	if c.MaySkipTick() {
+	if core.MaySkipTick() {
 		t.Error("calm without a leader")
 	}
 
-	beat := &pb.Message{Type: pb.MsgHeartbeat.Enum(), From: new(leader.Raft()), To: new(c.id), Term: new(uint64(1))}
-	if err := c.stepLibrary(leader, beat); err != nil {
+	heartbeat := &pb.Message{
+		Type: pb.MsgHeartbeat.Enum(),
+		From: new(leader.Raft()),
+		To:   new(core.id),
+		Term: new(uint64(1)),
+	}
+	if err := core.stepLibrary(leader, heartbeat); err != nil {
 		t.Fatal(err)
 	}
-	for _, w := range c.Next().Write {
-		c.Persisted(0, w)
+	for _, w := range core.Next().Write {
+		core.Persisted(0, w)
 	}
 
 	for n := range electionTicks / 2 {
-		if want := n <= 2*heartbeatTicks; c.MaySkipTick() != want {
-			t.Errorf("%d ticks after a heartbeat calm is %v", n, c.MaySkipTick())
+		if want := n <= 2*heartbeatTicks; core.MaySkipTick() != want {
+			t.Errorf("%d ticks after a heartbeat calm is %v", n, core.MaySkipTick())
 		}
-		c.Tick(time.Duration(n) * Tick)
+		core.Tick(time.Duration(n) * Tick)
 	}
 }
 
 // The heartbeat of a round replaces the next plain one for that follower, and no other.
 func TestRoundReplacesHeartbeat(t *testing.T) {
-	c := newLoneCore(t)
+	core := newLoneCore(t)
 	a := cluster.PeerID{2}
 	b := cluster.PeerID{3}
-	c.registerPeers(a, b)
+	core.registerPeers(a, b)
 	for _, step := range []struct {
 		ticks time.Duration
 		to    cluster.PeerID
@@ -69,10 +74,10 @@ func TestRoundReplacesHeartbeat(t *testing.T) {
 		{5, a, nil, true},
 		{7, a, nil, true},
 	} {
-		c.now = step.ticks * Tick
-		c.out = PendingIOActions{}
-		c.send(&pb.Message{Type: pb.MsgHeartbeat.Enum(), To: new(step.to.Raft()), Context: step.round})
-		sent := slices.ContainsFunc(c.out.Send, func(l OutgoingMessage) bool { return l.To == step.to })
+		core.now = step.ticks * Tick
+		core.out = PendingIOActions{}
+		core.send(&pb.Message{Type: pb.MsgHeartbeat.Enum(), To: new(step.to.Raft()), Context: step.round})
+		sent := slices.ContainsFunc(core.out.Send, func(out OutgoingMessage) bool { return out.To == step.to })
 		if sent != step.sent {
 			t.Errorf("%+v: sent is %v", step, sent)
 		}

@@ -12,7 +12,7 @@ import (
 // A log that was compacted since the survivor's last entry no longer has all the changes that the survivor lacked.
 func TestEntriesBeyondEpochAreCountedAfterCompaction(t *testing.T) {
 	for _, c := range []struct {
-		what       string
+		name       string
 		base, last uint64
 		entries    uint64
 		more       bool
@@ -28,13 +28,13 @@ func TestEntriesBeyondEpochAreCountedAfterCompaction(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		b := wal.Batch{Hard: &wal.HardState{Term: 2}}
+		batch := wal.Batch{Hard: &wal.HardState{Term: 2}}
 		if c.base > 0 {
-			b.Base = &wal.LogPosition{Index: c.base, Term: 2}
-			b.Conf = &wal.EncodedMembership{Index: c.base, Data: []byte{1}}
-			b.Hard.Commit = c.base
+			batch.Base = &wal.LogPosition{Index: c.base, Term: 2}
+			batch.Conf = &wal.EncodedMembership{Index: c.base, Data: []byte{1}}
+			batch.Hard.Commit = c.base
 		}
-		if err := log.Save(b); err != nil {
+		if err := log.Save(batch); err != nil {
 			t.Fatal(err)
 		}
 		for i := c.base + 1; i <= c.last; i++ {
@@ -47,7 +47,7 @@ func TestEntriesBeyondEpochAreCountedAfterCompaction(t *testing.T) {
 		entries, more, since := entriesBeyond(log, cluster.Epoch{Index: 5, Term: 2})
 		if entries != c.entries || more != c.more || since.IsZero() != (entries == 0) || (entries > 0 && !since.Equal(
 			time.Unix(0, 7))) {
-			t.Errorf("%s: %d entries, more %v, since %v", c.what, entries, more, since)
+			t.Errorf("%s: %d entries, more %v, since %v", c.name, entries, more, since)
 		}
 
 		if err := log.Close(); err != nil {

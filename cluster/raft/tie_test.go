@@ -12,16 +12,16 @@ import (
 
 func TestOnlyOneOfTwoEqualPreCandidatesIsAnswered(t *testing.T) {
 	lower, higher := cluster.PeerID{0, 1}, cluster.PeerID{2}
-	preVote := func(from, to, index uint64) *pb.Message {
+	newPreVote := func(from, to, index uint64) *pb.Message {
 		return &pb.Message{Type: pb.MsgPreVote.Enum(), From: &from, To: &to, Term: new(uint64(1)), Index: &index}
 	}
 	for _, test := range []struct {
-		name     string
-		from     cluster.PeerID
-		index    uint64
-		after    time.Duration
-		again    bool // the same tie has happened one timeout before
-		answered bool
+		name      string
+		from      cluster.PeerID
+		index     uint64
+		after     time.Duration
+		secondTie bool // the same tie has happened one timeout before
+		answered  bool
 	}{
 		{"a lower id", lower, 0, 0, false, false},
 		{"a higher id", higher, 0, 0, false, true},
@@ -29,29 +29,29 @@ func TestOnlyOneOfTwoEqualPreCandidatesIsAnswered(t *testing.T) {
 		{"later", lower, 0, tieWindow, false, true},
 		{"a second tie", lower, 0, 0, true, true},
 	} {
-		c := newLoneCore(t)
-		c.registerPeers(test.from)
-		if test.again {
-			c.send(preVote(c.id, test.from.Raft(), 0))
-			if err := c.stepLibrary(test.from, preVote(test.from.Raft(), c.id, 0)); err != nil {
+		core := newLoneCore(t)
+		core.registerPeers(test.from)
+		if test.secondTie {
+			core.send(newPreVote(core.id, test.from.Raft(), 0))
+			if err := core.stepLibrary(test.from, newPreVote(test.from.Raft(), core.id, 0)); err != nil {
 				t.Fatal(err)
 			}
-			c.now += electionTicks * Tick
+			core.now += electionTicks * Tick
 		}
 
-		c.send(preVote(c.id, test.from.Raft(), 0))
-		c.now += test.after
-		c.out = PendingIOActions{}
-		if err := c.stepLibrary(test.from, preVote(test.from.Raft(), c.id, test.index)); err != nil {
+		core.send(newPreVote(core.id, test.from.Raft(), 0))
+		core.now += test.after
+		core.out = PendingIOActions{}
+		if err := core.stepLibrary(test.from, newPreVote(test.from.Raft(), core.id, test.index)); err != nil {
 			t.Fatal(err)
 		}
 
-		first := c.Next()
-		for _, w := range first.Write {
-			c.Persisted(c.now, w)
+		actions := core.Next()
+		for _, w := range actions.Write {
+			core.Persisted(core.now, w)
 		}
-		answered := slices.ContainsFunc(slices.Concat(first.Send, c.Next().Send), func(l OutgoingMessage) bool {
-			m, ok := l.Message.(*etcdMessageEnvelope)
+		answered := slices.ContainsFunc(slices.Concat(actions.Send, core.Next().Send), func(out OutgoingMessage) bool {
+			m, ok := out.Message.(*etcdMessageEnvelope)
 			return ok && m.msg.GetType() == pb.MsgPreVoteResp && !m.msg.GetReject()
 		})
 		if answered != test.answered {

@@ -14,7 +14,7 @@ import (
 
 // parseHistory returns a peer's history and its greeting. text has a letter for each entry: "applied/committed/logged".
 // The letter l begins a chapter. Capitals are entries of a later term. With cut, the log lacks the applied entries.
-func parseHistory(t *testing.T, text string, cut bool) (*ownHistory, logHistoryHandshake) {
+func parseHistory(t *testing.T, text string, compacted bool) (*ownHistory, logHistoryHandshake) {
 	m, err := state.New(mem.New(), state.Options{})
 	if err != nil {
 		t.Fatal(err)
@@ -26,21 +26,21 @@ func parseHistory(t *testing.T, text string, cut bool) (*ownHistory, logHistoryH
 	for part, letters := range strings.Split(text, "/") {
 		for _, c := range letters {
 			index++
-			ps := []raft.Proposal{{Session: 1, Seq: index, Time: int64(c)}}
+			proposals := []raft.Proposal{{Session: 1, Seq: index, Time: int64(c)}}
 			term := uint64(1)
 			if c == 'l' {
-				ps[0].Body = state.Encode(state.RaiseFormatLevel{Level: level.Homes})
+				proposals[0].Body = state.Encode(state.RaiseFormatLevel{Level: level.Homes})
 			} else if unicode.IsUpper(c) {
 				term++
 			}
 
-			if part > 0 || !cut {
-				log[index] = raft.EntryID{Index: index, Term: term, Fingerprint: raft.Fingerprint(ps)}
+			if part > 0 || !compacted {
+				log[index] = raft.EntryID{Index: index, Term: term, Fingerprint: raft.Fingerprint(proposals)}
 			}
 			if part == 1 {
-				committed = append(committed, ps)
+				committed = append(committed, proposals)
 			} else if part == 0 {
-				if _, err := m.Apply(index, ps); err != nil {
+				if _, err := m.Apply(index, proposals); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -48,9 +48,9 @@ func parseHistory(t *testing.T, text string, cut bool) (*ownHistory, logHistoryH
 	}
 
 	h := &ownHistory{machine: m, entryIDAt: func(i uint64) raft.EntryID { return log[i] }}
-	if err := h.addUnapplied(func(each func(uint64, []raft.Proposal)) error {
-		for i, ps := range committed {
-			each(m.Applied()+uint64(i)+1, ps)
+	if err := h.addUnapplied(func(yield func(uint64, []raft.Proposal)) error {
+		for i, proposals := range committed {
+			yield(m.Applied()+uint64(i)+1, proposals)
 		}
 		return nil
 	}); err != nil {
@@ -67,7 +67,7 @@ func parseHistory(t *testing.T, text string, cut bool) (*ownHistory, logHistoryH
 func TestHistoryComparisonDetectsDivergence(t *testing.T) {
 	for _, c := range []struct {
 		name, own, other string
-		cut              bool
+		compacted        bool
 		want             historyRelation
 	}{
 		{"equal", "lab", "lab", false, historyContained},
@@ -85,9 +85,9 @@ func TestHistoryComparisonDetectsDivergence(t *testing.T) {
 		{"a difference inside a chapter", "laxyz", "laB", false, historyDiffers},
 		{"a term was used twice", "laxy", "la//b", false, historyDiffers},
 	} {
-		own, _ := parseHistory(t, c.own, c.cut)
-		_, g := parseHistory(t, c.other, c.cut)
-		if got, err := own.compare(g); err != nil || got != c.want {
+		own, _ := parseHistory(t, c.own, c.compacted)
+		_, handshake := parseHistory(t, c.other, c.compacted)
+		if got, err := own.compare(handshake); err != nil || got != c.want {
 			t.Errorf("%s: standing %d, %v; want %d", c.name, got, err, c.want)
 		}
 	}
@@ -98,29 +98,29 @@ func TestEmptiedStateReportsNoDivergence(t *testing.T) {
 	own, _ := parseHistory(t, "lalb/c", false)
 	empty, _ := parseHistory(t, "", false)
 	own.machine = empty.machine
-	_, g := parseHistory(t, "la", false)
-	if got, err := own.compare(g); err != nil || got == historyDiffers {
+	_, handshake := parseHistory(t, "la", false)
+	if got, err := own.compare(handshake); err != nil || got == historyDiffers {
 		t.Errorf("standing %d, %v", got, err)
 	}
 }
 
 func TestPeerStopsIfMajorityOfVotersDiverges(t *testing.T) {
-	ids := func(names string) (all []cluster.PeerID) {
+	peerIDs := func(names string) (list []cluster.PeerID) {
 		for _, c := range []byte(names) {
-			all = append(all, cluster.PeerID{c})
+			list = append(list, cluster.PeerID{c})
 		}
-		return all
+		return list
 	}
 
 	for _, c := range []struct {
-		voters, different string
-		want              bool
+		voters, diverged string
+		want             bool
 	}{
 		{"a", "", false}, {"a", "b", true}, {"a", "a", true}, {"", "a", false},
 		{"abc", "c", false}, {"abc", "cde", false}, {"abc", "bc", true}, {"abcde", "de", false}, {"abcde", "cde", true},
 	} {
-		if got := mustStop(ids(c.voters), ids(c.different)); got != c.want {
-			t.Errorf("voters %q, different %q: %v", c.voters, c.different, got)
+		if got := mustStop(peerIDs(c.voters), peerIDs(c.diverged)); got != c.want {
+			t.Errorf("voters %q, different %q: %v", c.voters, c.diverged, got)
 		}
 	}
 }
@@ -128,10 +128,10 @@ func TestPeerStopsIfMajorityOfVotersDiverges(t *testing.T) {
 func TestMajorityKeepsRunningWhenVotersChange(t *testing.T) {
 	a, b, c := cluster.PeerID{1}, cluster.PeerID{2}, cluster.PeerID{3}
 	type ids = []cluster.PeerID
-	var o divergedMinorityAdmins
+	var minority divergedMinorityAdmins
 	for i, step := range []struct {
-		voters, different ids
-		stop              bool
+		voters, diverged ids
+		stop             bool
 	}{
 		{ids{a, b, c}, ids{c}, false},
 		{ids{a, b}, ids{c}, false}, // c rejoins
@@ -140,7 +140,7 @@ func TestMajorityKeepsRunningWhenVotersChange(t *testing.T) {
 		{nil, ids{c}, false},
 		{ids{a}, ids{c}, true}, // a new difference
 	} {
-		if got := o.mustStop(step.voters, step.different); got != step.stop {
+		if got := minority.mustStop(step.voters, step.diverged); got != step.stop {
 			t.Errorf("step %d: stops: %v", i, got)
 		}
 	}

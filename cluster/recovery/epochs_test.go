@@ -14,69 +14,69 @@ import (
 
 // A recovery is allowed only after the loss of a majority, and only from the survivor with the newest log.
 func TestRecoveryNeedsLostMajorityAndNewestLog(t *testing.T) {
-	member := func(name string, last, term uint64, change ...func(*surveyedMember)) surveyedMember {
-		w := surveyedMember{
+	member := func(name string, last, term uint64, options ...func(*surveyedMember)) surveyedMember {
+		m := surveyedMember{
 			id:         cluster.PeerID{name[0]},
 			name:       name,
 			voter:      true,
 			responded:  true,
 			logSummary: logSummary{tail: raft.LastEntrySummary{Last: last, Term: term}},
 		}
-		for _, f := range change {
-			f(&w)
+		for _, option := range options {
+			option(&m)
 		}
-		return w
+		return m
 	}
-	gone := func(w *surveyedMember) { w.responded = false }
-	learner := func(w *surveyedMember) { w.voter = false }
-	held := func(w *surveyedMember) { w.heldBack = true }
-	logless := func(w *surveyedMember) { w.logLost = true }
-	withLeader := func(w *surveyedMember) { w.leader = "x" }
+	silent := func(m *surveyedMember) { m.responded = false }
+	learner := func(m *surveyedMember) { m.voter = false }
+	heldBack := func(m *surveyedMember) { m.heldBack = true }
+	withoutLog := func(m *surveyedMember) { m.logLost = true }
+	withLeader := func(m *surveyedMember) { m.leader = "x" }
 
 	for _, c := range []struct {
-		what          string
+		name          string
 		self          surveyedMember
 		others        []surveyedMember
 		refused, next string // parts of the message
 	}{
 		{"the only voter of two is lost", member("b", 9, 2, learner),
-			[]surveyedMember{member("a", 0, 0, gone)}, "", ""},
+			[]surveyedMember{member("a", 0, 0, silent)}, "", ""},
 		{"the learner of two is lost", member("a", 9, 2, withLeader),
-			[]surveyedMember{member("b", 0, 0, learner, gone)},
+			[]surveyedMember{member("b", 0, 0, learner, silent)},
 			"nothing is to be recovered", "dfsctl peer remove b"},
 		{"two of three are lost", member("a", 9, 2),
-			[]surveyedMember{member("b", 0, 0, gone), member("c", 0, 0, gone)}, "", ""},
+			[]surveyedMember{member("b", 0, 0, silent), member("c", 0, 0, silent)}, "", ""},
 		{"this one is cut off", member("a", 9, 2),
-			[]surveyedMember{member("b", 0, 0, gone), member("c", 12, 3, learner, withLeader)},
+			[]surveyedMember{member("b", 0, 0, silent), member("c", 12, 3, learner, withLeader)},
 			"c answers and has a leader", "on c"},
-		{"they vote just now", member("a", 9, 2), []surveyedMember{member("b", 9, 2), member("c", 0, 0, gone)},
+		{"they vote just now", member("a", 9, 2), []surveyedMember{member("b", 9, 2), member("c", 0, 0, silent)},
 			"a majority of the voters answers (a, b)", "wait ready"},
 		{"two voters without logs cannot admit each other", member("a", 9, 2), []surveyedMember{member("b", 0, 0,
-			func(w *surveyedMember) { w.logLost = true }), member("c", 0, 0, gone)}, "", ""},
-		{"those that came back too late do not vote", member("a", 9, 2, held),
-			[]surveyedMember{member("b", 9, 2, held), member("c", 0, 0, gone)}, "", ""},
+			func(m *surveyedMember) { m.logLost = true }), member("c", 0, 0, silent)}, "", ""},
+		{"those that came back too late do not vote", member("a", 9, 2, heldBack),
+			[]surveyedMember{member("b", 9, 2, heldBack), member("c", 0, 0, silent)}, "", ""},
 		{"a learner has a longer log", member("a", 9, 2),
-			[]surveyedMember{member("b", 0, 0, gone), member("c", 0, 0, gone), member("d", 10, 2, learner)},
+			[]surveyedMember{member("b", 0, 0, silent), member("c", 0, 0, silent), member("d", 10, 2, learner)},
 			"d has newer changes", "on d"},
 		{"a learner has entries of a later leader", member("a", 9, 2),
-			[]surveyedMember{member("b", 0, 0, gone), member("c", 0, 0, gone), member("d", 8, 3, learner)},
+			[]surveyedMember{member("b", 0, 0, silent), member("c", 0, 0, silent), member("d", 8, 3, learner)},
 			"d has newer changes", "on d"},
 		{"a peer has lost its log, and has the newest state", member("a", 9, 2),
-			[]surveyedMember{member("b", 20, 0, logless), member("c", 0, 0, gone)}, "b has newer changes", "on b"},
-		{"this one is that peer", member("b", 20, 0, logless),
-			[]surveyedMember{member("a", 9, 2), member("c", 0, 0, gone)}, "", ""},
-		{"an old version answers", member("a", 9, 2), []surveyedMember{member("b", 0, 0, gone), member("c", 0, 0,
-			func(w *surveyedMember) { w.tooOld = true })}, "too old", "update dfs there"},
-		{"there is no state here", member("a", 9, 2, func(w *surveyedMember) { w.stateMissing = true }),
-			[]surveyedMember{member("b", 0, 0, gone)}, "no state here", "another peer"},
+			[]surveyedMember{member("b", 20, 0, withoutLog), member("c", 0, 0, silent)}, "b has newer changes", "on b"},
+		{"this one is that peer", member("b", 20, 0, withoutLog),
+			[]surveyedMember{member("a", 9, 2), member("c", 0, 0, silent)}, "", ""},
+		{"an old version answers", member("a", 9, 2), []surveyedMember{member("b", 0, 0, silent), member("c", 0, 0,
+			func(m *surveyedMember) { m.tooOld = true })}, "too old", "update dfs there"},
+		{"there is no state here", member("a", 9, 2, func(m *surveyedMember) { m.stateMissing = true }),
+			[]surveyedMember{member("b", 0, 0, silent)}, "no state here", "another peer"},
 		{"the last one has lost its log, and has its state",
-			member("a", 9, 2, func(w *surveyedMember) { w.logLost = true }),
-			[]surveyedMember{member("b", 0, 0, gone)}, "", ""},
+			member("a", 9, 2, func(m *surveyedMember) { m.logLost = true }),
+			[]surveyedMember{member("b", 0, 0, silent)}, "", ""},
 	} {
 		refused, next := whyNotRecover(c.self, c.others)
 		if (refused == "") != (c.refused == "") || !strings.Contains(refused, c.refused) || !strings.Contains(next,
 			c.next) {
-			t.Errorf("%s: %q, next %q; want %q and %q", c.what, refused, next, c.refused, c.next)
+			t.Errorf("%s: %q, next %q; want %q and %q", c.name, refused, next, c.refused, c.next)
 		}
 	}
 }
@@ -84,7 +84,7 @@ func TestRecoveryNeedsLostMajorityAndNewestLog(t *testing.T) {
 // When the others have been away for long, people are told once how to continue without them. The advice ends when the
 // others are back.
 func TestLongMajorityOutageIsReportedOnce(t *testing.T) {
-	view := func(seen ...cluster.State) cluster.View {
+	newView := func(seen ...cluster.State) cluster.View {
 		var peers []cluster.Peer
 		for i, s := range seen {
 			peers = append(peers, cluster.Peer{
@@ -97,50 +97,51 @@ func TestLongMajorityOutageIsReportedOnce(t *testing.T) {
 	}
 
 	const dead, alive = cluster.Dead, cluster.Alive
-	var a majorityOutage
+	var outage majorityOutage
 	now := time.Now()
 	for i, step := range []struct {
-		after time.Duration
-		v     cluster.View
-		tell  bool
-		long  bool
+		after  time.Duration
+		view   cluster.View
+		report bool
+		lasted bool
 	}{
-		{0, view(alive, alive, dead), false, false},
-		{time.Hour, view(alive, dead, dead), false, false},
-		{time.Minute - 1, view(alive, dead, dead), false, false},
-		{1, view(alive, dead, dead), true, true},
-		{1, view(alive, dead, dead), false, true},
-		{time.Minute, view(alive, dead, alive), false, false},
-		{time.Minute, view(alive, dead, dead), false, false},
-		{time.Minute, view(alive, dead, dead), true, true},
-		{time.Minute, view(alive), false, false},
+		{0, newView(alive, alive, dead), false, false},
+		{time.Hour, newView(alive, dead, dead), false, false},
+		{time.Minute - 1, newView(alive, dead, dead), false, false},
+		{1, newView(alive, dead, dead), true, true},
+		{1, newView(alive, dead, dead), false, true},
+		{time.Minute, newView(alive, dead, alive), false, false},
+		{time.Minute, newView(alive, dead, dead), false, false},
+		{time.Minute, newView(alive, dead, dead), true, true},
+		{time.Minute, newView(alive), false, false},
 	} {
 		now = now.Add(step.after)
-		if tell := a.observe(step.v, now, time.Minute); tell != step.tell ||
-			a.hasLasted(now, time.Minute) != step.long {
-			t.Errorf("step %d: told %v, long %v", i, tell, a.hasLasted(now, time.Minute))
+		if report := outage.observe(step.view, now, time.Minute); report != step.report ||
+			outage.hasLasted(now, time.Minute) != step.lasted {
+			t.Errorf("step %d: told %v, long %v", i, report, outage.hasLasted(now, time.Minute))
 		}
 	}
 }
 
 // A daemon that cannot end yet stores no request. Otherwise a later start would carry it out.
 func TestRestartRequestIsRefusedDuringStartup(t *testing.T) {
-	e :=
+	manager :=
 		&EpochManager{Dependencies: Dependencies{LocalPeer: LocalPeer{Exit: &stage.DaemonShutdownTrigger{}}}}
-	asked := 0
-	ask := func() error { asked++; return nil }
-	if err := e.restartAfter(ask); !errors.Is(err, fault.Busy) || asked != 0 {
-		t.Errorf("%v, asked %d times", err, asked)
+	requests := 0
+	storeRequest := func() error { requests++; return nil }
+	if err := manager.restartAfter(storeRequest); !errors.Is(err, fault.Busy) || requests != 0 {
+		t.Errorf("%v, asked %d times", err, requests)
 	}
 
-	var why error
-	e.Exit.Set(func(err error) { why = err })
-	if err := e.restartAfter(ask); err != nil || asked != 1 || !errors.Is(why, ErrRestart) {
-		t.Errorf("%v, asked %d times, ended with %v", err, asked, why)
+	var exitErr error
+	manager.Exit.Set(func(err error) { exitErr = err })
+	if err := manager.restartAfter(storeRequest); err != nil || requests != 1 || !errors.Is(exitErr, ErrRestart) {
+		t.Errorf("%v, asked %d times, ended with %v", err, requests, exitErr)
 	}
 
-	why = nil
-	if err := e.restartAfter(func() error { return fault.NoSpace }); !errors.Is(err, fault.NoSpace) || why != nil {
-		t.Errorf("%v, ended with %v", err, why)
+	exitErr = nil
+	if err := manager.restartAfter(func() error { return fault.NoSpace }); !errors.Is(err, fault.NoSpace) ||
+		exitErr != nil {
+		t.Errorf("%v, ended with %v", err, exitErr)
 	}
 }

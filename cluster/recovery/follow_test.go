@@ -15,20 +15,20 @@ func TestUnsentChangesBlockAutomaticRejoin(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	e := &EpochManager{Dependencies: Dependencies{LocalPeer: LocalPeer{
+	manager := &EpochManager{Dependencies: Dependencies{LocalPeer: LocalPeer{
 		ID:  id,
 		Net: &peer.Net{},
 	}}}
 
-	const lesser = "a doubt" // the last obstacle that needs no running log
+	const lastObstacle = "a doubt" // the last obstacle that needs no running log
 	for want, rejoins := range map[string][]admin.Rejoin{
 		"has not sent":          {{UnsentFiles: 1}, {UnsentChanges: 1}, {UnsentUnknown: true}},
 		"recovered drive lacks": {{Entries: 1}, {More: true}, {Missed: true}},
-		lesser:                  {{}},
+		lastObstacle:            {{}},
 	} {
 		for _, r := range rejoins {
-			r.Doubt = lesser
-			if got := e.rejoinObstacle(r, ""); !strings.Contains(got, want) {
+			r.Doubt = lastObstacle
+			if got := manager.rejoinObstacle(r, ""); !strings.Contains(got, want) {
 				t.Errorf("%+v: the obstacle is %q, want %q", r, got, want)
 			}
 		}

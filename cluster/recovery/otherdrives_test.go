@@ -13,51 +13,54 @@ import (
 
 // A peer moves its own drive aside only if it can get the other one now.
 func TestRejoinNeedsAnsweringMemberOfOtherEpoch(t *testing.T) {
-	asked := time.Now()
-	one, two := cluster.Epoch{}.Next(7, 2, asked), cluster.Epoch{}.Next(8, 3, asked)
-	heard := func(name string, e cluster.Epoch, after time.Duration) peer.OtherEpochPeer {
+	askedAt := time.Now()
+	epochA, epochB := cluster.Epoch{}.Next(7, 2, askedAt), cluster.Epoch{}.Next(8, 3, askedAt)
+	answer := func(name string, e cluster.Epoch, after time.Duration) peer.OtherEpochPeer {
 		return peer.OtherEpochPeer{
 			Peer:     cluster.PeerID{name[0]},
 			Epoch:    e,
 			Answered: true,
 			Member:   true,
-			Heard:    asked.Add(after),
+			Heard:    askedAt.Add(after),
 		}
 	}
-	removed := heard("b", one, 1)
+	removed := answer("b", epochA, 1)
 	removed.Member = false
 
 	for _, c := range []struct {
-		what    string
-		apart   []peer.OtherEpochPeer
-		holders []string
-		prefix  string
-		by      string
-		refused string
+		name       string
+		others     []peer.OtherEpochPeer
+		refusers   []string
+		prefix     string
+		answeredBy string
+		refused    string
 	}{
-		{"it answers", []peer.OtherEpochPeer{heard("b", one, 1)}, nil, "", "b", ""},
-		{"one of two answers", []peer.OtherEpochPeer{heard("b", one, 1), heard("c", one, -1)}, nil, "", "b c", ""},
-		{"it answered some time ago", []peer.OtherEpochPeer{heard("b", one, -1)}, nil, "", "", "b does not answer now"},
+		{"it answers", []peer.OtherEpochPeer{answer("b", epochA, 1)}, nil, "", "b", ""},
+		{"one of two answers", []peer.OtherEpochPeer{answer("b", epochA, 1), answer("c", epochA, -1)},
+			nil, "", "b c", ""},
+		{"it answered some time ago", []peer.OtherEpochPeer{answer("b", epochA, -1)},
+			nil, "", "", "b does not answer now"},
 		{"it was forgotten since", nil, []string{"b"}, "", "", "b does not answer now"},
 		{"nobody was recovered", nil, nil, "", "", "no member belongs to another epoch"},
-		{"two were recovered", []peer.OtherEpochPeer{heard("b", one, 1), heard("c", two, -1)}, nil, "", "",
-			"several epochs"},
-		{"a person chose", []peer.OtherEpochPeer{heard("b", one, 1), heard("c", two, -1)}, nil, one.String(), "b", ""},
+		{"two were recovered", []peer.OtherEpochPeer{answer("b", epochA, 1), answer("c", epochB, -1)},
+			nil, "", "", "several epochs"},
+		{"a person chose", []peer.OtherEpochPeer{answer("b", epochA, 1), answer("c", epochB, -1)},
+			nil, epochA.String(), "b", ""},
 		{"it was removed", []peer.OtherEpochPeer{removed}, nil, "", "", "has removed this peer"},
 	} {
-		o := otherEpochMembers{
-			members:      c.apart,
-			refuserNames: c.holders,
-			askedAt:      asked,
+		members := otherEpochMembers{
+			members:      c.others,
+			refuserNames: c.refusers,
+			askedAt:      askedAt,
 			nameOf:       func(id cluster.PeerID) string { return string(id[:1]) },
 		}
-		to, by, err := o.chooseEpoch(c.prefix)
+		chosen, answeredBy, err := members.chooseEpoch(c.prefix)
 		if c.refused != "" {
 			if !errors.Is(err, fault.Refused) || !strings.Contains(err.Error(), c.refused) {
-				t.Errorf("%s: %v, want %q", c.what, err, c.refused)
+				t.Errorf("%s: %v, want %q", c.name, err, c.refused)
 			}
-		} else if err != nil || !to.Same(one) || strings.Join(by, " ") != c.by {
-			t.Errorf("%s: epoch %v by %v, %v", c.what, to, by, err)
+		} else if err != nil || !chosen.Same(epochA) || strings.Join(answeredBy, " ") != c.answeredBy {
+			t.Errorf("%s: epoch %v by %v, %v", c.name, chosen, answeredBy, err)
 		}
 	}
 }

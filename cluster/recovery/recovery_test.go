@@ -37,17 +37,17 @@ type survivorFixture struct {
 // identityLock is the key of all survivors' identities.
 var identityLock = keylock.NewKey()
 
-func (h *survivorFixture) identityDir() identity.Dir {
-	return identity.Dir{Path: filepath.Join(h.data, "identity"), Lock: identityLock}
+func (s *survivorFixture) identityDir() identity.Dir {
+	return identity.Dir{Path: filepath.Join(s.data, "identity"), Lock: identityLock}
 }
 
 func stateOpener(data string) func(*identity.Identity) (kv.Store, error) {
 	return func(*identity.Identity) (kv.Store, error) {
-		below, err := badger.Open(filepath.Join(data, "state"), badger.Options{})
+		store, err := badger.Open(filepath.Join(data, "state"), badger.Options{})
 		if err != nil {
 			return nil, err
 		}
-		return writebuffer.New(below, writebuffer.Options{}), nil
+		return writebuffer.New(store, writebuffer.Options{}), nil
 	}
 }
 
@@ -64,146 +64,147 @@ func newSurvivorFixture(t *testing.T, tokens int) *survivorFixture {
 		t.Fatal(err)
 	}
 
-	h := &survivorFixture{T: t, data: t.TempDir(), id: id}
-	h.must(h.identityDir().Save(id))
+	survivor := &survivorFixture{T: t, data: t.TempDir(), id: id}
+	survivor.must(survivor.identityDir().Save(id))
 	public, _, _ := ed25519.GenerateKey(nil)
-	h.other = cluster.Member{ID: cluster.IDOf(public), Key: public, Name: "lost"}
+	survivor.other = cluster.Member{ID: cluster.IDOf(public), Key: public, Name: "lost"}
 
-	h.runSession(1, func(propose func(state.ClusterFactOp)) {
+	survivor.runSession(1, func(propose func(state.ClusterFactOp)) {
 		propose(state.OpenSession{Peer: id.ID(), Incarnation: 1})
 		first := cluster.Member{ID: id.ID(), Key: id.PublicKey(), Name: "left"}
 		propose(state.Genesis{ClusterID: id.Cluster, Name: id.Name, First: first})
 		propose(state.CreateJoinToken{Token: state.JoinToken{ID: state.JoinTokenID{0xff}, Uses: 1}})
-		propose(state.AdmitMember{Token: state.JoinTokenID{0xff}, Member: h.other})
+		propose(state.AdmitMember{Token: state.JoinTokenID{0xff}, Member: survivor.other})
 		for i := range tokens {
 			propose(state.CreateJoinToken{Token: state.JoinToken{ID: state.JoinTokenID{byte(i)}, Uses: 1}})
 		}
 	})
-	h.runSession(2, func(propose func(state.ClusterFactOp)) {
-		propose(state.OpenSession{Peer: h.other.ID, Incarnation: 1})
+	survivor.runSession(2, func(propose func(state.ClusterFactOp)) {
+		propose(state.OpenSession{Peer: survivor.other.ID, Incarnation: 1})
 	})
-	return h
+	return survivor
 }
 
 // cipher returns a new cipher, as each start makes one. It encrypts.
-func (h *survivorFixture) cipher() *crypt.LocalCipher {
-	c := crypt.NewLocalCipher(h.id.LocalKey())
+func (s *survivorFixture) cipher() *crypt.LocalCipher {
+	c := crypt.NewLocalCipher(s.id.LocalKey())
 	c.Enable()
 	return c
 }
 
-func (h *survivorFixture) must(err error) {
-	h.Helper()
+func (s *survivorFixture) must(err error) {
+	s.Helper()
 	if err != nil {
-		h.Fatal(err)
+		s.Fatal(err)
 	}
 }
 
 // runSession runs the log in a session.
-func (h *survivorFixture) runSession(session uint64, do func(propose func(state.ClusterFactOp))) {
-	h.Helper()
-	store, err := stateOpener(h.data)(h.id)
-	h.must(err)
+func (s *survivorFixture) runSession(session uint64, script func(propose func(state.ClusterFactOp))) {
+	s.Helper()
+	store, err := stateOpener(s.data)(s.id)
+	s.must(err)
 	m, err := state.New(store, state.Options{})
-	h.must(err)
+	s.must(err)
 
-	port := simnet.NewRealTimeNet(1).NewEndpoint(h.id.ID())
-	g, err := raft.Open(raft.Options{
-		Self:      h.id.ID(),
-		Cluster:   h.id.Cluster.String(),
-		Dir:       filepath.Join(h.data, "log"),
-		Transport: port,
+	endpoint := simnet.NewRealTimeNet(1).NewEndpoint(s.id.ID())
+	group, err := raft.Open(raft.Options{
+		Self:      s.id.ID(),
+		Cluster:   s.id.Cluster.String(),
+		Dir:       filepath.Join(s.data, "log"),
+		Transport: endpoint,
 		Machine:   m,
 		Session:   session,
 		Bootstrap: true,
-		Cipher:    h.cipher(),
+		Cipher:    s.cipher(),
 		Now:       func() time.Duration { return time.Since(bootTime) },
 		Wall:      time.Now,
 	})
-	h.must(err)
+	s.must(err)
 
-	ctx, cancel := context.WithCancel(h.Context())
-	ended := make(chan error, 1)
-	go func() { ended <- g.Run(ctx) }()
-	do(func(f state.ClusterFactOp) {
-		_, raw, err := g.Propose(ctx, state.Encode(f))
-		h.must(err)
+	ctx, cancel := context.WithCancel(s.Context())
+	runErr := make(chan error, 1)
+	go func() { runErr <- group.Run(ctx) }()
+	script(func(f state.ClusterFactOp) {
+		_, raw, err := group.Propose(ctx, state.Encode(f))
+		s.must(err)
 		if _, err := state.DecodeResult(raw); err != nil {
-			h.Fatalf("%T: %v", f, err)
+			s.Fatalf("%T: %v", f, err)
 		}
 	})
 	cancel()
-	h.must(<-ended)
-	h.must(store.Close())
+	s.must(<-runErr)
+	s.must(store.Close())
 }
 
 var bootTime = time.Now().Add(-time.Hour)
 
 // inspectState shows the facts in the state on disk.
-func (h *survivorFixture) inspectState(inspect func(m *state.Machine, v state.View)) {
-	h.Helper()
-	store, err := stateOpener(h.data)(h.id)
-	h.must(err)
+func (s *survivorFixture) inspectState(inspect func(m *state.Machine, v state.View)) {
+	s.Helper()
+	store, err := stateOpener(s.data)(s.id)
+	s.must(err)
 	defer store.Close()
 	m, err := state.New(store, state.Options{})
-	h.must(err)
+	s.must(err)
 	r, _ := m.At(0)
 	defer r.Close()
 	inspect(m, state.NewView(r))
 }
 
-func (h *survivorFixture) offlinePeer(cut func(string) error) *OfflineSurvivorPeer {
+func (s *survivorFixture) offlinePeer(interrupt func(string) error) *OfflineSurvivorPeer {
 	return &OfflineSurvivorPeer{
-		Data:      h.data,
+		Data:      s.data,
 		Lock:      identityLock,
-		State:     stateOpener(h.data),
+		State:     stateOpener(s.data),
 		Log:       slog.New(slog.DiscardHandler),
-		interrupt: cut,
+		interrupt: interrupt,
 	}
 }
 
 // requireRecovered checks that the new epoch has begun with the whole log, and that the peer can continue alone.
-func (h *survivorFixture) requireRecovered(tokens int, last uint64) {
-	h.Helper()
-	id, err := h.identityDir().Load(nil)
-	h.must(err)
-	if id.Epoch.Number != 1 || id.Epoch.Index != last {
-		h.Fatalf("epoch %+v, the log ended at %d", id.Epoch, last)
+func (s *survivorFixture) requireRecovered(tokens int, lastIndex uint64) {
+	s.Helper()
+	id, err := s.identityDir().Load(nil)
+	s.must(err)
+	if id.Epoch.Number != 1 || id.Epoch.Index != lastIndex {
+		s.Fatalf("epoch %+v, the log ended at %d", id.Epoch, lastIndex)
 	}
-	if _, asked, err := readRequest(h.data); asked || err != nil {
-		h.Fatalf("the request is still there: %v", err)
+	if _, requested, err := readRequest(s.data); requested || err != nil {
+		s.Fatalf("the request is still there: %v", err)
 	}
 
-	h.inspectState(func(m *state.Machine, v state.View) {
-		if at := m.Applied(); at < last+raft.RecoveryIndexGap || at > last+raft.RecoveryIndexGap+100 ||
-			m.Durable() != at {
-			h.Fatalf("the state is at %d, durable up to %d", at, m.Durable())
+	s.inspectState(func(m *state.Machine, v state.View) {
+		if applied := m.Applied(); applied < lastIndex+raft.RecoveryIndexGap ||
+			applied > lastIndex+raft.RecoveryIndexGap+100 || m.Durable() != applied {
+			s.Fatalf("the state is at %d, durable up to %d", applied, m.Durable())
 		}
-		all, err := v.Tokens()
-		sessions, serr := v.Sessions()
-		lost, merr := v.Member(h.other.ID)
-		if err := errors.Join(err, serr, merr); err != nil || len(all) != tokens+1 || lost.State != cluster.Dead {
-			h.Fatalf("%d tokens of %d, the lost peer is %s, %v", len(all), tokens+1, lost.State, err)
+		stored, err := v.Tokens()
+		sessions, sessionsErr := v.Sessions()
+		lost, memberErr := v.Member(s.other.ID)
+		if err := errors.Join(err, sessionsErr, memberErr); err != nil || len(stored) != tokens+1 ||
+			lost.State != cluster.Dead {
+			s.Fatalf("%d tokens of %d, the lost peer is %s, %v", len(stored), tokens+1, lost.State, err)
 		}
-		for _, s := range sessions {
-			if s.Peer != id.ID() {
-				h.Fatalf("session %+v is still open", s)
+		for _, session := range sessions {
+			if session.Peer != id.ID() {
+				s.Fatalf("session %+v is still open", session)
 			}
 		}
 	})
 
-	h.runSession(9, func(propose func(state.ClusterFactOp)) {
+	s.runSession(9, func(propose func(state.ClusterFactOp)) {
 		propose(state.OpenSession{Peer: id.ID(), Incarnation: uint64(time.Now().UnixNano())})
 		propose(state.CreateJoinToken{Token: state.JoinToken{ID: state.JoinTokenID{0xfe}, Uses: 1}})
 	})
 }
 
-func (h *survivorFixture) lastLogIndex() uint64 {
-	h.Helper()
-	s, err := raft.OpenSurvivor(filepath.Join(h.data, "log"), h.id.Cluster.String(), h.id.ID(), h.cipher())
-	h.must(err)
-	defer s.Close()
-	last, _ := s.End()
+func (s *survivorFixture) lastLogIndex() uint64 {
+	s.Helper()
+	log, err := raft.OpenSurvivor(filepath.Join(s.data, "log"), s.id.Cluster.String(), s.id.ID(), s.cipher())
+	s.must(err)
+	defer log.Close()
+	last, _ := log.End()
 	return last.Index
 }
 
@@ -215,20 +216,21 @@ func TestInterruptedRecoveryFinishesOnceAtNextStart(t *testing.T) {
 	testenv.NeedAll(t, "tries every fault in turn")
 	const tokens = 20
 	steps := []string{"inspect", "replay", "fact", "advance", "begin", "epoch"}
-	for _, at := range steps {
-		for _, power := range []bool{false, true} {
-			if power && (at == "begin" || at == "epoch") {
+	for _, failingStep := range steps {
+		for _, powerCut := range []bool{false, true} {
+			if powerCut && (failingStep == "begin" || failingStep == "epoch") {
 				continue // the state was already on disk
 			}
-			t.Run(fmt.Sprint(at, " power ", power), func(t *testing.T) {
-				h := newSurvivorFixture(t, tokens)
-				last := h.lastLogIndex()
-				old := t.TempDir()
-				h.must(os.CopyFS(filepath.Join(old, "state"), os.DirFS(filepath.Join(h.data, "state"))))
+			t.Run(fmt.Sprint(failingStep, " power ", powerCut), func(t *testing.T) {
+				survivor := newSurvivorFixture(t, tokens)
+				last := survivor.lastLogIndex()
+				oldStateDir := t.TempDir()
+				survivor.must(os.CopyFS(filepath.Join(oldStateDir, "state"),
+					os.DirFS(filepath.Join(survivor.data, "state"))))
 
-				h.must(StoreRequest(h.data))
-				done, err := h.offlinePeer(func(step string) error {
-					if step == at {
+				survivor.must(StoreRequest(survivor.data))
+				done, err := survivor.offlinePeer(func(step string) error {
+					if step == failingStep {
 						return errInterrupted
 					}
 					return nil
@@ -237,17 +239,17 @@ func TestInterruptedRecoveryFinishesOnceAtNextStart(t *testing.T) {
 					t.Fatal(done, err)
 				}
 
-				if power {
-					h.must(os.RemoveAll(filepath.Join(h.data, "state")))
-					h.must(os.Rename(filepath.Join(old, "state"), filepath.Join(h.data, "state")))
+				if powerCut {
+					survivor.must(os.RemoveAll(filepath.Join(survivor.data, "state")))
+					survivor.must(os.Rename(filepath.Join(oldStateDir, "state"), filepath.Join(survivor.data, "state")))
 				}
-				if done, err = h.offlinePeer(nil).Finish(); !done || err != nil {
+				if done, err = survivor.offlinePeer(nil).Finish(); !done || err != nil {
 					t.Fatal(done, err)
 				}
-				if done, err = h.offlinePeer(nil).Finish(); done || err != nil {
+				if done, err = survivor.offlinePeer(nil).Finish(); done || err != nil {
 					t.Fatal("it was recovered twice", done, err)
 				}
-				h.requireRecovered(tokens, last)
+				survivor.requireRecovered(tokens, last)
 			})
 		}
 	}
@@ -255,40 +257,40 @@ func TestInterruptedRecoveryFinishesOnceAtNextStart(t *testing.T) {
 
 // The recovery takes entries that the state lacks from the log.
 func TestRecoveryReplaysLog(t *testing.T) {
-	h := newSurvivorFixture(t, 5)
-	last := h.lastLogIndex()
-	h.must(os.RemoveAll(filepath.Join(h.data, "state")))
-	h.must(StoreRequest(h.data))
-	if done, err := h.offlinePeer(nil).Finish(); !done || err != nil {
+	survivor := newSurvivorFixture(t, 5)
+	last := survivor.lastLogIndex()
+	survivor.must(os.RemoveAll(filepath.Join(survivor.data, "state")))
+	survivor.must(StoreRequest(survivor.data))
+	if done, err := survivor.offlinePeer(nil).Finish(); !done || err != nil {
 		t.Fatal(done, err)
 	}
-	h.requireRecovered(5, last)
+	survivor.requireRecovered(5, last)
 }
 
 // A peer without the role admin can restart the cluster, and is an admin then. Otherwise the data would be lost with
 // the last admin.
 func TestPeerWithUserRoleCanRecover(t *testing.T) {
-	h := newSurvivorFixture(t, 1)
-	h.runSession(3, func(propose func(state.ClusterFactOp)) {
-		propose(state.OpenSession{Peer: h.id.ID(), Incarnation: uint64(time.Now().UnixNano())})
+	survivor := newSurvivorFixture(t, 1)
+	survivor.runSession(3, func(propose func(state.ClusterFactOp)) {
+		propose(state.OpenSession{Peer: survivor.id.ID(), Incarnation: uint64(time.Now().UnixNano())})
 		propose(state.RaiseFormatLevel{Level: level.Newest})
-		propose(state.SetRole{ID: h.id.ID(), Role: cluster.User})
+		propose(state.SetRole{ID: survivor.id.ID(), Role: cluster.User})
 	})
 
-	last := h.lastLogIndex()
-	h.must(StoreRequest(h.data))
-	if done, err := h.offlinePeer(nil).Finish(); !done || err != nil {
+	last := survivor.lastLogIndex()
+	survivor.must(StoreRequest(survivor.data))
+	if done, err := survivor.offlinePeer(nil).Finish(); !done || err != nil {
 		t.Fatal(done, err)
 	}
-	h.requireRecovered(1, last)
+	survivor.requireRecovered(1, last)
 }
 
 // An impossible recovery is dropped before anything changes, and the peer stays as it was.
 func TestImpossibleRecoveryChangesNothing(t *testing.T) {
-	h := newSurvivorFixture(t, 5)
-	last := h.lastLogIndex()
-	h.must(StoreRequest(h.data))
-	p := h.offlinePeer(nil)
+	survivor := newSurvivorFixture(t, 5)
+	last := survivor.lastLogIndex()
+	survivor.must(StoreRequest(survivor.data))
+	p := survivor.offlinePeer(nil)
 	p.State = func(*identity.Identity) (kv.Store, error) {
 		return nil, fault.New("kv open", fault.Corrupt, "a table is damaged")
 	}
@@ -296,154 +298,161 @@ func TestImpossibleRecoveryChangesNothing(t *testing.T) {
 	if done, err := p.Finish(); done || err != nil {
 		t.Fatal(done, err)
 	}
-	if _, asked, err := readRequest(h.data); asked || err != nil {
+	if _, requested, err := readRequest(survivor.data); requested || err != nil {
 		t.Fatalf("the request is still there: %v", err)
 	}
-	if now := h.lastLogIndex(); now != last {
-		t.Fatalf("the log ends at %d, and did at %d", now, last)
+	if got := survivor.lastLogIndex(); got != last {
+		t.Fatalf("the log ends at %d, and did at %d", got, last)
 	}
-	if id, err := h.identityDir().Load(nil); err != nil || !id.Epoch.IsZero() {
+	if id, err := survivor.identityDir().Load(nil); err != nil || !id.Epoch.IsZero() {
 		t.Fatal(id.Epoch, err)
 	}
 }
 
 // A rejoin moves the old data aside, wherever it is interrupted, and deletes nothing.
 func TestInterruptedRejoinFinishesAndKeepsOldData(t *testing.T) {
-	to := cluster.Epoch{}.Next(7, 2, time.Now())
-	for _, fails := range []int{0, 1} {
-		h := newSurvivorFixture(t, 5)
-		last := h.lastLogIndex()
-		aside, err := RequestRejoin(h.data, h.id.Epoch, to)
-		h.must(err)
+	newEpoch := cluster.Epoch{}.Next(7, 2, time.Now())
+	for _, interruptions := range []int{0, 1} {
+		survivor := newSurvivorFixture(t, 5)
+		last := survivor.lastLogIndex()
+		asideDir, err := RequestRejoin(survivor.data, survivor.id.Epoch, newEpoch)
+		survivor.must(err)
 
-		lost := 0
-		r := Rejoiner{Data: h.data, Lock: identityLock, Log: slog.New(slog.DiscardHandler), Lost: func(error) error {
-			lost++
-			if lost <= fails {
-				return errInterrupted
-			}
-			return nil
-		}}
+		lostCalls := 0
+		rejoiner := Rejoiner{
+			Data: survivor.data,
+			Lock: identityLock,
+			Log:  slog.New(slog.DiscardHandler),
+			Lost: func(error) error {
+				lostCalls++
+				if lostCalls <= interruptions {
+					return errInterrupted
+				}
+				return nil
+			},
+		}
 
-		for range fails {
-			if done, err := r.Finish(); done || !errors.Is(err, errInterrupted) {
+		for range interruptions {
+			if done, err := rejoiner.Finish(); done || !errors.Is(err, errInterrupted) {
 				t.Fatal(done, err)
 			}
 		}
-		if done, err := r.Finish(); !done || err != nil {
+		if done, err := rejoiner.Finish(); !done || err != nil {
 			t.Fatal(done, err)
 		}
-		if done, err := r.Finish(); done || err != nil {
+		if done, err := rejoiner.Finish(); done || err != nil {
 			t.Fatal(done, err)
 		}
 
-		id, err := h.identityDir().Load(nil)
-		if err != nil || !id.Epoch.Same(to) || id.Epoch.Index != 7 || h.lastLogIndex() != 0 {
-			t.Fatalf("epoch %+v, log up to %d, %v", id.Epoch, h.lastLogIndex(), err)
+		id, err := survivor.identityDir().Load(nil)
+		if err != nil || !id.Epoch.Same(newEpoch) || id.Epoch.Index != 7 || survivor.lastLogIndex() != 0 {
+			t.Fatalf("epoch %+v, log up to %d, %v", id.Epoch, survivor.lastLogIndex(), err)
 		}
-		if dirs := AsideDirs(h.data); len(dirs) != 1 || dirs[0] != aside {
-			t.Fatalf("%v, want %s", dirs, aside)
+		if dirs := AsideDirs(survivor.data); len(dirs) != 1 || dirs[0] != asideDir {
+			t.Fatalf("%v, want %s", dirs, asideDir)
 		}
 
-		h.data = aside
-		if now := h.lastLogIndex(); now != last {
-			t.Fatalf("the log that was put aside ends at %d, and did at %d", now, last)
+		survivor.data = asideDir
+		if got := survivor.lastLogIndex(); got != last {
+			t.Fatalf("the log that was put aside ends at %d, and did at %d", got, last)
 		}
-		h.inspectState(func(_ *state.Machine, v state.View) {
-			if all, err := v.Tokens(); err != nil || len(all) != 6 {
-				t.Fatalf("%d tokens, %v", len(all), err)
+		survivor.inspectState(func(_ *state.Machine, v state.View) {
+			if stored, err := v.Tokens(); err != nil || len(stored) != 6 {
+				t.Fatalf("%d tokens, %v", len(stored), err)
 			}
 		})
 	}
 }
 
 // requireRequestDropped lets p finish a recovery request, and checks that p drops it and stays in its epoch.
-func (h *survivorFixture) requireRequestDropped(p *OfflineSurvivorPeer, epoch cluster.Epoch) {
-	h.Helper()
-	last := h.lastLogIndex()
-	said := error(nil)
-	p.Dropped = func(why error) { said = why }
+func (s *survivorFixture) requireRequestDropped(p *OfflineSurvivorPeer, epoch cluster.Epoch) {
+	s.Helper()
+	last := s.lastLogIndex()
+	droppedErr := error(nil)
+	p.Dropped = func(err error) { droppedErr = err }
 	if done, err := p.Finish(); done || err != nil {
-		h.Fatal(done, err)
+		s.Fatal(done, err)
 	}
-	if _, asked, err := readRequest(h.data); asked || err != nil || said == nil {
-		h.Fatalf("the request is still there: %v; told %v", err, said)
+	if _, requested, err := readRequest(s.data); requested || err != nil || droppedErr == nil {
+		s.Fatalf("the request is still there: %v; told %v", err, droppedErr)
 	}
-	id, err := h.identityDir().Load(nil)
-	if now := h.lastLogIndex(); err != nil || now != last || !id.Epoch.Same(epoch) {
-		h.Fatalf("the log ends at %d, and did at %d; epoch %v, %v", now, last, id.Epoch, err)
+	id, err := s.identityDir().Load(nil)
+	if got := s.lastLogIndex(); err != nil || got != last || !id.Epoch.Same(epoch) {
+		s.Fatalf("the log ends at %d, and did at %d; epoch %v, %v", got, last, id.Epoch, err)
 	}
 }
 
 // A peer that has put its log and state aside has no drive until the others have sent it theirs.
 func TestPeerWithoutStateCannotRecover(t *testing.T) {
-	h := newSurvivorFixture(t, 1)
-	to := cluster.Epoch{}.Next(7, 2, time.Now())
-	_, err := RequestRejoin(h.data, h.id.Epoch, to)
-	h.must(err)
+	survivor := newSurvivorFixture(t, 1)
+	newEpoch := cluster.Epoch{}.Next(7, 2, time.Now())
+	_, err := RequestRejoin(survivor.data, survivor.id.Epoch, newEpoch)
+	survivor.must(err)
 
-	r := Rejoiner{
-		Data: h.data,
+	rejoiner := Rejoiner{
+		Data: survivor.data,
 		Lock: identityLock,
 		Log:  slog.New(slog.DiscardHandler),
 		Lost: func(error) error { return nil },
 	}
-	if done, err := r.Finish(); !done || err != nil {
+	if done, err := rejoiner.Finish(); !done || err != nil {
 		t.Fatal(done, err)
 	}
 
-	h.must(StoreRequest(h.data))
-	h.requireRequestDropped(h.offlinePeer(nil), to)
+	survivor.must(StoreRequest(survivor.data))
+	survivor.requireRequestDropped(survivor.offlinePeer(nil), newEpoch)
 }
 
 // A log that lacks the beginning of the cluster is no drive, even if it has entries.
 func TestLogWithoutGenesisCannotBeRecovered(t *testing.T) {
-	h := newSurvivorFixture(t, 1)
-	h.must(os.RemoveAll(filepath.Join(h.data, "log")))
-	h.must(os.RemoveAll(filepath.Join(h.data, "state")))
-	h.runSession(3, func(propose func(state.ClusterFactOp)) {
-		propose(state.OpenSession{Peer: h.id.ID(), Incarnation: 1})
+	survivor := newSurvivorFixture(t, 1)
+	survivor.must(os.RemoveAll(filepath.Join(survivor.data, "log")))
+	survivor.must(os.RemoveAll(filepath.Join(survivor.data, "state")))
+	survivor.runSession(3, func(propose func(state.ClusterFactOp)) {
+		propose(state.OpenSession{Peer: survivor.id.ID(), Incarnation: 1})
 	})
 
-	h.must(StoreRequest(h.data))
-	h.requireRequestDropped(h.offlinePeer(nil), cluster.Epoch{})
+	survivor.must(StoreRequest(survivor.data))
+	survivor.requireRequestDropped(survivor.offlinePeer(nil), cluster.Epoch{})
 }
 
 // A request is for the start that follows at once. A later one may belong to a majority that is well again.
 func TestStaleRecoveryRequestIsDropped(t *testing.T) {
-	for name, w := range map[string]recoveryRequest{
+	for name, request := range map[string]recoveryRequest{
 		"asked long ago":            {Asked: time.Now().Add(-2 * time.Minute), Boot: bootID()},
 		"the clock was set back":    {Asked: time.Now().Add(time.Hour), Boot: bootID()},
 		"the machine was restarted": {Asked: time.Now(), Boot: "another"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			h := newSurvivorFixture(t, 1)
-			w.Schema = 1
-			h.must(writeRequest(h.data, w))
-			h.requireRequestDropped(h.offlinePeer(nil), cluster.Epoch{})
+			survivor := newSurvivorFixture(t, 1)
+			request.Schema = 1
+			survivor.must(writeRequest(survivor.data, request))
+			survivor.requireRequestDropped(survivor.offlinePeer(nil), cluster.Epoch{})
 		})
 	}
 }
 
 // A recovery that has begun is finished, however late.
 func TestBegunRecoveryDoesNotExpire(t *testing.T) {
-	h := newSurvivorFixture(t, 1)
-	last := h.lastLogIndex()
-	h.must(StoreRequest(h.data))
-	if _, err := h.offlinePeer(func(string) error { return errInterrupted }).Finish(); !errors.Is(err, errInterrupted) {
+	survivor := newSurvivorFixture(t, 1)
+	last := survivor.lastLogIndex()
+	survivor.must(StoreRequest(survivor.data))
+	if _, err := survivor.offlinePeer(func(string) error {
+		return errInterrupted
+	}).Finish(); !errors.Is(err, errInterrupted) {
 		t.Fatal(err)
 	}
 
-	w, _, err := readRequest(h.data)
-	h.must(err)
-	w.Asked = w.Asked.Add(-time.Hour)
-	w.Boot = "another"
-	h.must(writeRequest(h.data, w))
+	request, _, err := readRequest(survivor.data)
+	survivor.must(err)
+	request.Asked = request.Asked.Add(-time.Hour)
+	request.Boot = "another"
+	survivor.must(writeRequest(survivor.data, request))
 
-	if done, err := h.offlinePeer(nil).Finish(); !done || err != nil {
+	if done, err := survivor.offlinePeer(nil).Finish(); !done || err != nil {
 		t.Fatal(done, err)
 	}
-	h.requireRecovered(1, last)
+	survivor.requireRecovered(1, last)
 }
 
 // A person can take a rejoin back with the files that were put aside, as the manual describes. The first epoch has no
@@ -451,42 +460,42 @@ func TestBegunRecoveryDoesNotExpire(t *testing.T) {
 func TestRejoinCanBeUndoneByHand(t *testing.T) {
 	first := cluster.Epoch{}
 	for _, own := range []cluster.Epoch{first, first.Next(3, 1, time.Now())} {
-		h := newSurvivorFixture(t, 5)
-		last := h.lastLogIndex()
-		h.must(identity.SaveEpoch(filepath.Join(h.data, "identity"), own))
-		aside, err := RequestRejoin(h.data, own, own.Next(7, 2, time.Now()))
-		h.must(err)
+		survivor := newSurvivorFixture(t, 5)
+		last := survivor.lastLogIndex()
+		survivor.must(identity.SaveEpoch(filepath.Join(survivor.data, "identity"), own))
+		asideDir, err := RequestRejoin(survivor.data, own, own.Next(7, 2, time.Now()))
+		survivor.must(err)
 
-		r := Rejoiner{
-			Data: h.data,
+		rejoiner := Rejoiner{
+			Data: survivor.data,
 			Lock: identityLock,
 			Log:  slog.New(slog.DiscardHandler),
 			Lost: func(error) error { return nil },
 		}
-		if done, err := r.Finish(); !done || err != nil {
+		if done, err := rejoiner.Finish(); !done || err != nil {
 			t.Fatal(done, err)
 		}
 
 		for _, part := range []string{"log", "state", "journal"} {
-			h.must(os.RemoveAll(filepath.Join(h.data, part)))
-			if err := os.Rename(filepath.Join(aside, part), filepath.Join(h.data, part)); !errors.Is(err,
+			survivor.must(os.RemoveAll(filepath.Join(survivor.data, part)))
+			if err := os.Rename(filepath.Join(asideDir, part), filepath.Join(survivor.data, part)); !errors.Is(err,
 				os.ErrNotExist) {
-				h.must(err)
+				survivor.must(err)
 			}
 		}
-		h.must(os.Remove(filepath.Join(h.data, "identity", "epoch.json")))
-		if err := os.Rename(filepath.Join(aside, "epoch.json"), filepath.Join(h.data, "identity", "epoch.json")); own !=
-			first || !errors.Is(err, os.ErrNotExist) {
-			h.must(err)
+		survivor.must(os.Remove(filepath.Join(survivor.data, "identity", "epoch.json")))
+		if err := os.Rename(filepath.Join(asideDir, "epoch.json"),
+			filepath.Join(survivor.data, "identity", "epoch.json")); own != first || !errors.Is(err, os.ErrNotExist) {
+			survivor.must(err)
 		}
 
-		id, err := h.identityDir().Load(nil)
-		if err != nil || !id.Epoch.Same(own) || h.lastLogIndex() != last {
-			t.Fatalf("epoch %v, want %v; log up to %d, want %d; %v", id.Epoch, own, h.lastLogIndex(), last, err)
+		id, err := survivor.identityDir().Load(nil)
+		if err != nil || !id.Epoch.Same(own) || survivor.lastLogIndex() != last {
+			t.Fatalf("epoch %v, want %v; log up to %d, want %d; %v", id.Epoch, own, survivor.lastLogIndex(), last, err)
 		}
-		h.inspectState(func(_ *state.Machine, v state.View) {
-			if all, err := v.Tokens(); err != nil || len(all) != 6 {
-				t.Fatalf("%d tokens, %v", len(all), err)
+		survivor.inspectState(func(_ *state.Machine, v state.View) {
+			if stored, err := v.Tokens(); err != nil || len(stored) != 6 {
+				t.Fatalf("%d tokens, %v", len(stored), err)
 			}
 		})
 	}

@@ -6,17 +6,17 @@ import "testing"
 // a stripe.
 func TestSmallDataStaysReplicatedUntilMoreArrives(t *testing.T) {
 	const part = 600 << 10
-	o := defaultConfig(t, 8, "ec=4+2")
-	o.Failures = 0
-	o.Years = 0
-	o.Fill = 0
-	o.Steps = []ScenarioEvent{{At: day, Verb: Write, Bytes: part}}
-	if r := simulateWithChecks(t, o); r.Traffic.Written != 3*part || r.Traffic.Converted != 0 {
+	config := defaultConfig(t, 8, "ec=4+2")
+	config.Failures = 0
+	config.Years = 0
+	config.Fill = 0
+	config.Steps = []ScenarioEvent{{At: day, Verb: Write, Bytes: part}}
+	if r := simulateWithChecks(t, config); r.Traffic.Written != 3*part || r.Traffic.Converted != 0 {
 		t.Errorf("a little: %+v", r.Traffic)
 	}
 
-	o.Steps = append(o.Steps, ScenarioEvent{At: 2 * day, Verb: Write, Bytes: part})
-	if r := simulateWithChecks(t, o); r.Traffic.Written != 6*part || r.Traffic.Converted != 2*part*3/2 {
+	config.Steps = append(config.Steps, ScenarioEvent{At: 2 * day, Verb: Write, Bytes: part})
+	if r := simulateWithChecks(t, config); r.Traffic.Written != 6*part || r.Traffic.Converted != 2*part*3/2 {
 		t.Errorf("more: %+v", r.Traffic)
 	}
 }

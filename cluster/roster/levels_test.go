@@ -14,61 +14,61 @@ import (
 
 type fakeLevel uint32
 
-func (l *fakeLevel) Level() uint32 { return uint32(*l) }
+func (negotiator *fakeLevel) Level() uint32 { return uint32(*negotiator) }
 
 func TestFormatLevelWaitsForAllMembers(t *testing.T) {
 	a, b, c := cluster.PeerID{1}, cluster.PeerID{2}, cluster.PeerID{3}
 	members := []cluster.Member{{ID: a, Name: "a"}, {ID: b, Name: "b"}, {ID: c, Name: "c"}}
-	heard := func(reported uint32) GossipedPeerStatus {
+	statusWithLevel := func(reported uint32) GossipedPeerStatus {
 		return GossipedPeerStatus{Level: LevelOf(gossip.PeerLivenessHint{
 			Reports: 1,
 			Report:  gossip.PeerSelfReport{Level: reported},
 		})}
 	}
-	newest := heard(level.Newest)
-	away := newest
-	away.Seen = cluster.Dead
+	newest := statusWithLevel(level.Newest)
+	absent := newest
+	absent.Seen = cluster.Dead
 
 	for name, test := range map[string]struct {
-		members []cluster.Member
-		hints   map[cluster.PeerID]GossipedPeerStatus
-		raised  bool
-		says    string
+		members    []cluster.Member
+		hints      map[cluster.PeerID]GossipedPeerStatus
+		raised     bool
+		wantReason string
 	}{
-		"one is older": {members, map[cluster.PeerID]GossipedPeerStatus{b: heard(0), c: newest}, false,
+		"one is older": {members, map[cluster.PeerID]GossipedPeerStatus{b: statusWithLevel(0), c: newest}, false,
 			"b runs an older dfs"},
 		"one was never heard": {members, map[cluster.PeerID]GossipedPeerStatus{b: newest}, false,
 			"c has not been heard yet"},
-		"one is away and was heard": {members, map[cluster.PeerID]GossipedPeerStatus{b: newest, c: away}, true, ""},
-		"the older one was removed": {members[:2], map[cluster.PeerID]GossipedPeerStatus{b: newest, c: heard(0)}, true,
-			""},
+		"one is away and was heard": {members, map[cluster.PeerID]GossipedPeerStatus{b: newest, c: absent}, true, ""},
+		"the older one was removed": {members[:2],
+			map[cluster.PeerID]GossipedPeerStatus{b: newest, c: statusWithLevel(0)}, true, ""},
 		"it is alone": {members[:1], nil, true, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := New(a, test.members)
-			now := fakeLevel(level.First)
+			current := fakeLevel(level.First)
 			r.SetHints(test.hints)
-			l := &FormatLevelNegotiator{Roster: r, Now: &now}
+			negotiator := &FormatLevelNegotiator{Roster: r, Now: &current}
 			propose := func(_ context.Context, f state.ClusterFactOp) ([]byte, error) {
-				now = fakeLevel(f.(state.RaiseFormatLevel).Level)
+				current = fakeLevel(f.(state.RaiseFormatLevel).Level)
 				return nil, nil
 			}
 
-			if got := l.HeldBack(); got != test.says {
-				t.Errorf("held back by %q, want %q", got, test.says)
+			if got := negotiator.HeldBack(); got != test.wantReason {
+				t.Errorf("held back by %q, want %q", got, test.wantReason)
 			}
 
 			start := time.Unix(1e9, 0)
 			for _, after := range []time.Duration{0, levelDelay - 1, levelDelay, 2 * levelDelay} {
-				if err := l.Raise(t.Context(), start.Add(after), propose); err != nil {
+				if err := negotiator.Raise(t.Context(), start.Add(after), propose); err != nil {
 					t.Fatal(err)
 				}
-				if raised := now != fakeLevel(level.First); raised != (test.raised && after >= levelDelay) {
-					t.Errorf("after %v: level %d", after, now)
+				if raised := current != fakeLevel(level.First); raised != (test.raised && after >= levelDelay) {
+					t.Errorf("after %v: level %d", after, current)
 				}
 			}
-			if test.raised && l.HeldBack() != "" {
-				t.Error("held back at the newest level:", l.HeldBack())
+			if test.raised && negotiator.HeldBack() != "" {
+				t.Error("held back at the newest level:", negotiator.HeldBack())
 			}
 		})
 	}
@@ -77,14 +77,14 @@ func TestFormatLevelWaitsForAllMembers(t *testing.T) {
 func TestJoiningMemberRestartsLevelDelay(t *testing.T) {
 	a, b := cluster.Member{ID: cluster.PeerID{1}, Name: "a"}, cluster.Member{ID: cluster.PeerID{2}, Name: "b"}
 	r := New(a.ID, []cluster.Member{a})
-	now := fakeLevel(level.First)
-	l := &FormatLevelNegotiator{Roster: r, Now: &now}
+	current := fakeLevel(level.First)
+	negotiator := &FormatLevelNegotiator{Roster: r, Now: &current}
 	propose := func(context.Context, state.ClusterFactOp) ([]byte, error) { t.Error("raised"); return nil, nil }
 
 	start := time.Unix(1e9, 0)
-	for i, ms := range [][]cluster.Member{{a}, {a, b}, {a}} {
-		r.SetMembers(uint64(i), ms)
-		if err := l.Raise(t.Context(), start.Add(time.Duration(i)*levelDelay), propose); err != nil {
+	for i, members := range [][]cluster.Member{{a}, {a, b}, {a}} {
+		r.SetMembers(uint64(i), members)
+		if err := negotiator.Raise(t.Context(), start.Add(time.Duration(i)*levelDelay), propose); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -94,14 +94,14 @@ func TestJoiningMemberRestartsLevelDelay(t *testing.T) {
 func TestDowngradedMemberCausesLevelToBeLoggedAgain(t *testing.T) {
 	a, b := cluster.Member{ID: cluster.PeerID{1}, Name: "a"}, cluster.Member{ID: cluster.PeerID{2}, Name: "b"}
 	r := New(a.ID, []cluster.Member{a, b})
-	now := fakeLevel(level.Newest)
-	l := &FormatLevelNegotiator{Roster: r, Now: &now}
+	current := fakeLevel(level.Newest)
+	negotiator := &FormatLevelNegotiator{Roster: r, Now: &current}
 	var logged []state.ClusterFactOp
 
-	raise := func(after time.Duration, b GossipedPeerStatus) {
+	raiseLevel := func(after time.Duration, b GossipedPeerStatus) {
 		t.Helper()
 		r.SetHints(map[cluster.PeerID]GossipedPeerStatus{{2}: b})
-		err := l.Raise(t.Context(), time.Unix(1e9, 0).Add(after),
+		err := negotiator.Raise(t.Context(), time.Unix(1e9, 0).Add(after),
 			func(_ context.Context, f state.ClusterFactOp) ([]byte, error) {
 				logged = append(logged, f)
 				return nil, nil
@@ -111,14 +111,14 @@ func TestDowngradedMemberCausesLevelToBeLoggedAgain(t *testing.T) {
 		}
 	}
 
-	raise(0, GossipedPeerStatus{Level: level.Newest})
-	raise(0, GossipedPeerStatus{Seen: cluster.Dead, Level: level.First})
+	raiseLevel(0, GossipedPeerStatus{Level: level.Newest})
+	raiseLevel(0, GossipedPeerStatus{Seen: cluster.Dead, Level: level.First})
 	if len(logged) > 0 {
 		t.Fatal(logged)
 	}
 
 	for _, after := range []time.Duration{0, time.Second, levelRepeatInterval} {
-		raise(after, GossipedPeerStatus{Level: level.First})
+		raiseLevel(after, GossipedPeerStatus{Level: level.First})
 	}
 	if want := []state.ClusterFactOp{
 		state.RaiseFormatLevel{Level: level.Newest},

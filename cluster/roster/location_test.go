@@ -9,10 +9,10 @@ import (
 )
 
 func TestAdvertisedAddressesFollowFlagAndListener(t *testing.T) {
-	own := []netip.Addr{netip.MustParseAddr("192.168.1.5"), netip.MustParseAddr("172.17.0.1")}
+	machineIPs := []netip.Addr{netip.MustParseAddr("192.168.1.5"), netip.MustParseAddr("172.17.0.1")}
 	for _, c := range []struct {
-		given, listen string
-		want          []string
+		flag, listen string
+		want         []string
 	}{
 		{"", "[::]:9001", []string{"192.168.1.5:9001", "172.17.0.1:9001"}},
 		{"", "10.0.0.1:9001", []string{"10.0.0.1:9001"}},
@@ -21,15 +21,15 @@ func TestAdvertisedAddressesFollowFlagAndListener(t *testing.T) {
 		{"[fd00::1]", "[::]:9001", []string{"[fd00::1]:9001"}},
 		{"fd00::1", "[::]:9001", []string{"[fd00::1]:9001"}},
 	} {
-		if got := advertisedAddrs(c.given, c.listen, own); !slices.Equal(got, c.want) {
-			t.Errorf("%q, listening at %s: %v, want %v", c.given, c.listen, got, c.want)
+		if got := advertisedAddrs(c.flag, c.listen, machineIPs); !slices.Equal(got, c.want) {
+			t.Errorf("%q, listening at %s: %v, want %v", c.flag, c.listen, got, c.want)
 		}
 	}
 
-	l := NewOwnAddresses("", "[::]:9001", slog.New(slog.DiscardHandler))
-	l.machineIPs.Store(&own)
+	addrs := NewOwnAddresses("", "[::]:9001", slog.New(slog.DiscardHandler))
+	addrs.machineIPs.Store(&machineIPs)
 	for from, want := range map[string]string{"172.17.0.1": "172.17.0.1:9001", "127.0.0.1": "192.168.1.5:9001"} {
-		if got := l.Towards(&net.TCPAddr{IP: net.ParseIP(from), Port: 40000}); got != want {
+		if got := addrs.Towards(&net.TCPAddr{IP: net.ParseIP(from), Port: 40000}); got != want {
 			t.Errorf("a member reached from %s is told %s, want %s", from, got, want)
 		}
 	}

@@ -73,14 +73,14 @@ func TestRosterViewMergesMembersAndHints(t *testing.T) {
 		t.Error("a hint made a member")
 	}
 
-	at := func(n byte) string { return strings.Join(r.AddrsOf(peerID(n)), " ") }
+	addrsOf := func(n byte) string { return strings.Join(r.AddrsOf(peerID(n)), " ") }
 	r.SetReportedAddrs(peerID(2), "new:2", "other:2")
-	if at(2) != "new:2 other:2 b:2" || at(3) != "c:3" || at(9) != "" {
-		t.Errorf("%q %q %q", at(2), at(3), at(9))
+	if addrsOf(2) != "new:2 other:2 b:2" || addrsOf(3) != "c:3" || addrsOf(9) != "" {
+		t.Errorf("%q %q %q", addrsOf(2), addrsOf(3), addrsOf(9))
 	}
 	r.SetReportedAddrs(peerID(2), "b:2")
-	if at(2) != "b:2" {
-		t.Errorf("%q", at(2))
+	if addrsOf(2) != "b:2" {
+		t.Errorf("%q", addrsOf(2))
 	}
 
 	r.SetMembers(8, []cluster.Member{{ID: peerID(1)}, {ID: peerID(2)}})

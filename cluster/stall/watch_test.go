@@ -87,12 +87,12 @@ func (c *monitorCluster) Call(ctx context.Context, to cluster.PeerID, req, reply
 	return reply.Decode(answer.Append(nil))
 }
 
-func startMonitors(t *testing.T, n int, at uint32) *monitorCluster {
-	c := &monitorCluster{level: at}
-	var all []cluster.Peer
+func startMonitors(t *testing.T, n int, formatLevel uint32) *monitorCluster {
+	c := &monitorCluster{level: formatLevel}
+	var peers []cluster.Peer
 	for i := range n {
 		id := cluster.PeerID{byte(i), 1}
-		all = append(all, cluster.Peer{Member: cluster.Member{ID: id}})
+		peers = append(peers, cluster.Peer{Member: cluster.Member{ID: id}})
 		c.logs = append(c.logs, &fakeDisk{})
 		c.blocks = append(c.blocks, &fakeDisk{})
 		c.monitors = append(c.monitors, New(Options{
@@ -101,14 +101,14 @@ func startMonitors(t *testing.T, n int, at uint32) *monitorCluster {
 			Levels: c,
 			Net:    c,
 			Delay:  func(cluster.PeerID) time.Duration { return time.Duration(c.delay.Load()) },
-			View:   func() cluster.View { return cluster.View{Self: id, Peers: all} },
+			View:   func() cluster.View { return cluster.View{Self: id, Peers: peers} },
 		}))
 	}
 
 	var wg sync.WaitGroup
 	t.Cleanup(wg.Wait)
-	for _, w := range c.monitors {
-		wg.Go(func() { w.Run(t.Context()) })
+	for _, monitor := range c.monitors {
+		wg.Go(func() { monitor.Run(t.Context()) })
 	}
 	time.Sleep(time.Second + time.Millisecond)
 	return c
@@ -117,16 +117,16 @@ func startMonitors(t *testing.T, n int, at uint32) *monitorCluster {
 // collectVerdicts lets time pass, and returns the changes of a peer's verdict with their times.
 func (c *monitorCluster) collectVerdicts(
 	peer int, length time.Duration,
-) (list []DiskHealthVerdict, at []time.Duration) {
-	began := time.Now()
+) (verdicts []DiskHealthVerdict, times []time.Duration) {
+	start := time.Now()
 	end := time.After(length)
 	for {
 		select {
 		case <-c.monitors[peer].Changed():
-			list = append(list, c.monitors[peer].Verdict())
-			at = append(at, time.Since(began))
+			verdicts = append(verdicts, c.monitors[peer].Verdict())
+			times = append(times, time.Since(start))
 		case <-end:
-			return list, at
+			return verdicts, times
 		}
 	}
 }
@@ -135,23 +135,25 @@ func (c *monitorCluster) collectVerdicts(
 func TestBusyDiskIsNotStalledWhileItProgresses(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		c := startMonitors(t, 3, level.Safety)
-		d := c.logs[0]
-		w := c.monitors[0]
+		logDisk := c.logs[0]
+		monitor := c.monitors[0]
 
-		d.withLock(func() { d.worksUntil = time.Now().Add(time.Minute) })
-		d.hang(2 * time.Minute)
-		if list, _ := c.collectVerdicts(0, time.Minute); len(list) > 0 || !w.Busy() || !w.LogStalled() {
-			t.Errorf("while it works: %v, busy %v, without a lease %v", list, w.Busy(), w.LogStalled())
+		logDisk.withLock(func() { logDisk.worksUntil = time.Now().Add(time.Minute) })
+		logDisk.hang(2 * time.Minute)
+		if verdicts, _ := c.collectVerdicts(0, time.Minute); len(verdicts) > 0 ||
+			!monitor.Busy() || !monitor.LogStalled() {
+			t.Errorf("while it works: %v, busy %v, without a lease %v", verdicts, monitor.Busy(), monitor.LogStalled())
 		}
 
 		c.collectVerdicts(0, 6*time.Second)
-		if w.Verdict() != Stalled || w.Busy() {
-			t.Errorf("while it hangs: %v, busy %v", w.Verdict(), w.Busy())
+		if monitor.Verdict() != Stalled || monitor.Busy() {
+			t.Errorf("while it hangs: %v, busy %v", monitor.Verdict(), monitor.Busy())
 		}
 
 		c.collectVerdicts(0, time.Minute)
-		if w.Verdict() != Well || w.Busy() || w.LogStalled() {
-			t.Errorf("afterwards: %v, busy %v, without a lease %v", w.Verdict(), w.Busy(), w.LogStalled())
+		if monitor.Verdict() != Well || monitor.Busy() || monitor.LogStalled() {
+			t.Errorf("afterwards: %v, busy %v, without a lease %v",
+				monitor.Verdict(), monitor.Busy(), monitor.LogStalled())
 		}
 	})
 }
@@ -168,12 +170,12 @@ func TestDiskVerdictDependsOnOtherPeersDisks(t *testing.T) {
 	}
 
 	for _, c := range []struct {
-		name  string
-		peers int
-		level uint32
-		fault func(*monitorCluster)
-		want  DiskHealthVerdict // between two times Well
-		by    time.Duration
+		name     string
+		peers    int
+		level    uint32
+		fault    func(*monitorCluster)
+		want     DiskHealthVerdict // between two times Well
+		deadline time.Duration
 	}{
 		{"the log hangs", 3, level.Safety, hangFirstLog, Stalled, 3 * s / 2},
 		{"on slow machines", 3, level.Safety, func(c *monitorCluster) {
@@ -207,14 +209,14 @@ func TestDiskVerdictDependsOnOtherPeersDisks(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			clocktest.Run(t, func(t *testing.T) {
-				p := startMonitors(t, c.peers, c.level)
-				c.fault(p)
-				got, at := p.collectVerdicts(0, 15*s)
+				monitors := startMonitors(t, c.peers, c.level)
+				c.fault(monitors)
+				got, times := monitors.collectVerdicts(0, 15*s)
 				if c.want == Well && len(got) == 0 {
 					return
 				}
-				if len(got) != 2 || got[0] != c.want || at[0] > c.by || got[1] != Well || at[1] < 10*s {
-					t.Errorf("verdicts %v after %v", got, at)
+				if len(got) != 2 || got[0] != c.want || times[0] > c.deadline || got[1] != Well || times[1] < 10*s {
+					t.Errorf("verdicts %v after %v", got, times)
 				}
 			})
 		})
@@ -231,8 +233,8 @@ func TestStutteringDiskDoesNotFlap(t *testing.T) {
 			got, _ := c.collectVerdicts(0, 2500*time.Millisecond)
 			changes += len(got)
 		}
-		if w := c.monitors[0]; changes != 1 || w.Verdict() != Stalled {
-			t.Errorf("%d changes, to %v", changes, w.Verdict())
+		if monitor := c.monitors[0]; changes != 1 || monitor.Verdict() != Stalled {
+			t.Errorf("%d changes, to %v", changes, monitor.Verdict())
 		}
 	})
 }

@@ -44,15 +44,15 @@ func applySampleEntries(s kv.Store) error {
 		return err
 	}
 	defer m.Unprepare()
-	for i, ps := range sampleEntries() {
+	for i, proposals := range sampleEntries() {
 		index := uint64(i + 1)
 		if index <= m.Applied() {
 			continue
 		}
 		if index%2 == 0 {
-			_ = m.Prepare(index, ps) // Apply returns the reason
+			_ = m.Prepare(index, proposals) // Apply returns the reason
 		}
-		if _, err := m.Apply(index, ps); err != nil {
+		if _, err := m.Apply(index, proposals); err != nil {
 			return err
 		}
 		m.SetFloor(index - 1)
@@ -70,48 +70,48 @@ func TestFailureOfAnyStoreCallLosesNoState(t *testing.T) {
 	}
 	want := dumpStore(t, reference)
 
-	full := fault.WrapKind("kv commit", fault.NoSpace, syscall.ENOSPC)
+	fullErr := fault.WrapKind("kv commit", fault.NoSpace, syscall.ENOSPC)
 	for _, c := range []struct {
-		gathered, forGood bool
-		err               error
+		buffered, permanent bool
+		err                 error
 	}{
 		{false, false, syscall.EIO},
 		{false, true, syscall.EIO},
-		{false, true, full},
+		{false, true, fullErr},
 		{true, false, syscall.EIO},
 		{true, true, syscall.EIO},
-		{true, false, full},
+		{true, false, fullErr},
 	} {
-		for at := 1; ; at++ {
-			what := fmt.Sprintf("%+v, call %d", c, at)
+		for failAt := 1; ; failAt++ {
+			label := fmt.Sprintf("%+v, call %d", c, failAt)
 			disk := mem.New()
 			calls := 0
-			failed := kvtest.Call("")
+			failedCall := kvtest.Call("")
 			s := kvtest.Faulty(disk, func(call kvtest.Call) error {
 				calls++
-				if calls == at || (c.forGood && calls > at) {
-					failed = call
+				if calls == failAt || (c.permanent && calls > failAt) {
+					failedCall = call
 					return c.err
 				}
 				return nil
 			})
-			if c.gathered {
+			if c.buffered {
 				s = writebuffer.New(s, writebuffer.Options{FlushVersions: 2, MaxVersions: 3})
 			}
 
-			if err := applySampleEntries(s); err != nil && (failed == "" || !errors.Is(err, c.err)) {
-				t.Fatalf("%s: %v", what, err)
+			if err := applySampleEntries(s); err != nil && (failedCall == "" || !errors.Is(err, c.err)) {
+				t.Fatalf("%s: %v", label, err)
 			}
 			if err := applySampleEntries(disk); err != nil {
-				t.Fatalf("%s, a %s: after a restart: %v", what, failed, err)
+				t.Fatalf("%s, a %s: after a restart: %v", label, failedCall, err)
 			}
 			if got := dumpStore(t, disk); !bytes.Equal(got, want) {
-				t.Fatalf("%s, a %s: the state is\n%s\nwant\n%s", what, failed, got, want)
+				t.Fatalf("%s, a %s: the state is\n%s\nwant\n%s", label, failedCall, got, want)
 			}
 
-			if calls < at {
-				if at < 50 {
-					t.Errorf("%s: there are only %d", what, calls)
+			if calls < failAt {
+				if failAt < 50 {
+					t.Errorf("%s: there are only %d", label, calls)
 				}
 				break
 			}

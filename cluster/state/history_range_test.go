@@ -11,8 +11,8 @@ func TestChaptersTellHistoriesApart(t *testing.T) {
 	// play applies one entry for each letter: l sets the level, o and p open sessions, w comes after a long wait, and
 	// other letters are ordinary ops.
 	applyHistory := func(history string) View {
-		l := newFixture(t)
-		l.mustApply(factProposal(1, 1, OpenSession{Peer: newMember(1, "a").ID}))
+		fx := newFixture(t)
+		fx.mustApply(factProposal(1, 1, OpenSession{Peer: newMember(1, "a").ID}))
 		now := int64(0)
 		for i, c := range history {
 			var p raft.Proposal
@@ -30,11 +30,11 @@ func TestChaptersTellHistoriesApart(t *testing.T) {
 
 			now += int64(c)
 			p.Time = now
-			l.mustApply(p)
+			fx.mustApply(p)
 		}
 
-		l.reopen()
-		return l.view()
+		fx.reopen()
+		return fx.view()
 	}
 
 	for _, c := range []struct {

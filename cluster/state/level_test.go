@@ -17,7 +17,7 @@ type fixedMembers struct {
 	behind string
 }
 
-func (t *fixedMembers) Understood() (uint32, string) { return t.lowest, t.behind }
+func (m *fixedMembers) Understood() (uint32, string) { return m.lowest, m.behind }
 
 // gatedMachine is a SubStateMachine with one op, 'n', that came with the newest level.
 type gatedMachine struct{ scriptMachine }
@@ -29,77 +29,77 @@ func (gatedMachine) LevelOf(body []byte) uint32 {
 	return level.First
 }
 
-func (l *machineFixture) reopenWithMembers(members SupportedFormatSource) {
-	l.t.Helper()
-	m, err := New(l.kv, Options{Parts: map[byte]SubStateMachine{TagMeta: gatedMachine{}}, Members: members})
+func (fx *machineFixture) reopenWithMembers(members SupportedFormatSource) {
+	fx.t.Helper()
+	m, err := New(fx.kv, Options{Parts: map[byte]SubStateMachine{TagMeta: gatedMachine{}}, Members: members})
 	if err != nil {
-		l.t.Fatal(err)
+		fx.t.Fatal(err)
 	}
-	l.machine = m
-	m.Subscribe(l)
+	fx.machine = m
+	m.Subscribe(fx)
 }
 
-func (l *machineFixture) requireLevel(want uint32) {
-	l.t.Helper()
-	if got, err := l.view().Level(); err != nil || got != want || l.machine.Level() != want {
-		l.t.Fatalf("level %d in the state, %d in the machine (%v), want %d", got, l.machine.Level(), err, want)
+func (fx *machineFixture) requireLevel(want uint32) {
+	fx.t.Helper()
+	if got, err := fx.view().Level(); err != nil || got != want || fx.machine.Level() != want {
+		fx.t.Fatalf("level %d in the state, %d in the machine (%v), want %d", got, fx.machine.Level(), err, want)
 	}
 }
 
 func TestOpsWaitForTheirLevel(t *testing.T) {
-	l := newFixtureWithGenesis(t)
+	fx := newFixtureWithGenesis(t)
 	members := &fixedMembers{level.First, "host-b runs an older dfs"}
-	l.reopenWithMembers(members)
-	l.requireLevel(level.First)
+	fx.reopenWithMembers(members)
+	fx.requireLevel(level.First)
 
 	op := []byte{TagMeta, 'n', 'x'}
-	up := Encode(RaiseFormatLevel{Level: level.Newest})
-	for _, body := range [][]byte{op, up} {
-		err := l.machine.Admits(body)
-		says := err != nil && strings.Contains(err.Error(), "host-b runs an older dfs") && fault.NextStep(err) != ""
-		if !errors.Is(err, fault.Unsupported) || !says {
+	raiseLevel := Encode(RaiseFormatLevel{Level: level.Newest})
+	for _, body := range [][]byte{op, raiseLevel} {
+		err := fx.machine.Admits(body)
+		explains := err != nil && strings.Contains(err.Error(), "host-b runs an older dfs") && fault.NextStep(err) != ""
+		if !errors.Is(err, fault.Unsupported) || !explains {
 			t.Errorf("%v: %v", body, err)
 		}
 	}
 
 	for _, f := range sampleFacts() {
-		leveled, later := f.(versionGatedOp)
-		later = later && leveled.level() > level.First
-		if err := l.machine.Admits(Encode(f)); (err != nil) != later {
+		gated, needsLevel := f.(versionGatedOp)
+		needsLevel = needsLevel && gated.level() > level.First
+		if err := fx.machine.Admits(Encode(f)); (err != nil) != needsLevel {
 			t.Errorf("%T: %v", f, err)
 		}
 	}
-	if err := l.machine.Admits(scriptProposal(1, 3, 1, "sx").Body); err != nil {
+	if err := fx.machine.Admits(scriptProposal(1, 3, 1, "sx").Body); err != nil {
 		t.Error(err)
 	}
 
 	*members = fixedMembers{lowest: level.Newest}
-	if err := l.machine.Admits(up); err != nil {
+	if err := fx.machine.Admits(raiseLevel); err != nil {
 		t.Error("all members understand it:", err)
 	}
-	if err := l.machine.Admits(op); !errors.Is(err, fault.Unsupported) {
+	if err := fx.machine.Admits(op); !errors.Is(err, fault.Unsupported) {
 		t.Error("the level has not begun:", err)
 	}
 
-	l.mustApply(factProposal(1, 3, RaiseFormatLevel{Level: level.Newest}))
-	l.requireLevel(level.Newest)
-	if f := l.applied[len(l.applied)-1].Changes[0].What.(*ClusterChangeSummary); f.Level != level.Newest {
+	fx.mustApply(factProposal(1, 3, RaiseFormatLevel{Level: level.Newest}))
+	fx.requireLevel(level.Newest)
+	if f := fx.applied[len(fx.applied)-1].Changes[0].What.(*ClusterChangeSummary); f.Level != level.Newest {
 		t.Errorf("%+v", f)
 	}
-	if err := l.machine.Admits(op); err != nil {
+	if err := fx.machine.Admits(op); err != nil {
 		t.Error(err)
 	}
 }
 
 func TestLevelNeverGoesDown(t *testing.T) {
-	l := newFixtureWithGenesis(t)
-	l.mustApply(factProposal(1, 3, RaiseFormatLevel{Level: level.Newest}))
-	l.mustApply(factProposal(1, 4, RaiseFormatLevel{Level: level.First}))
-	l.requireLevel(level.Newest)
-	l.reopen()
-	l.requireLevel(level.Newest)
+	fx := newFixtureWithGenesis(t)
+	fx.mustApply(factProposal(1, 3, RaiseFormatLevel{Level: level.Newest}))
+	fx.mustApply(factProposal(1, 4, RaiseFormatLevel{Level: level.First}))
+	fx.requireLevel(level.Newest)
+	fx.reopen()
+	fx.requireLevel(level.Newest)
 
-	s, err := l.machine.Snapshot()
+	s, err := fx.machine.Snapshot()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -112,25 +112,25 @@ func TestLevelNeverGoesDown(t *testing.T) {
 }
 
 func TestStateOfLaterLevelIsRefused(t *testing.T) {
-	l := newFixtureWithGenesis(t)
-	tx := l.kv.Begin(l.machine.Applied() + 1)
+	fx := newFixtureWithGenesis(t)
+	tx := fx.kv.Begin(fx.machine.Applied() + 1)
 	defer tx.Close()
 	if err := errors.Join(tx.Set(levelKey, Encode(RaiseFormatLevel{Level: level.Newest + 1})[2:]),
 		tx.Commit()); err != nil {
 		t.Fatal(err)
 	}
 
-	l.index++
-	if _, err := l.machine.Apply(l.index+1, []raft.Proposal{scriptProposal(1, 3, 1, "sx")}); err != nil {
+	fx.index++
+	if _, err := fx.machine.Apply(fx.index+1, []raft.Proposal{scriptProposal(1, 3, 1, "sx")}); err != nil {
 		t.Fatal(err)
 	}
 
-	_, err := New(l.kv, Options{})
+	_, err := New(fx.kv, Options{})
 	if !errors.Is(err, fault.Unsupported) || !strings.Contains(err.Error(), "update it") || fault.NextStep(err) == "" {
 		t.Errorf("opened: %v", err)
 	}
 
-	s, err := l.machine.Snapshot()
+	s, err := fx.machine.Snapshot()
 	if err != nil {
 		t.Fatal(err)
 	}

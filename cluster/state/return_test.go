@@ -8,13 +8,13 @@ import (
 )
 
 func TestDeadUserMayDeclareItselfAlive(t *testing.T) {
-	l := newFixtureWithRoles(t)
+	fx := newFixtureWithRoles(t)
 	user := newMember(2, "").ID
-	back := SetMember{ID: user, Mask: SetState, State: cluster.Alive}
-	l.mustApply(factProposal(1, 7, SetMember{ID: user, Mask: SetState, State: cluster.Dead}))
-	l.requireResults([]string{"permission denied"}, factProposal(2, 2, back)) // as in the logs of earlier versions
-	l.mustApply(factProposal(1, 8, RaiseFormatLevel{Level: level.Safety}))
-	l.mustApply(factProposal(2, 3, back))
-	l.mustApply(factProposal(1, 9, SetMember{ID: user, Mask: SetState, State: cluster.Draining}))
-	l.requireResults([]string{"permission denied"}, factProposal(2, 4, back))
+	declareAlive := SetMember{ID: user, Mask: SetState, State: cluster.Alive}
+	fx.mustApply(factProposal(1, 7, SetMember{ID: user, Mask: SetState, State: cluster.Dead}))
+	fx.requireResults([]string{"permission denied"}, factProposal(2, 2, declareAlive)) // as in earlier versions' logs
+	fx.mustApply(factProposal(1, 8, RaiseFormatLevel{Level: level.Safety}))
+	fx.mustApply(factProposal(2, 3, declareAlive))
+	fx.mustApply(factProposal(1, 9, SetMember{ID: user, Mask: SetState, State: cluster.Draining}))
+	fx.requireResults([]string{"permission denied"}, factProposal(2, 4, declareAlive))
 }

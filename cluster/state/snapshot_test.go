@@ -20,9 +20,9 @@ import (
 // newLargeSnapshot returns a fixture with a large state, the chunks of its snapshot, and the snapshot's index.
 func newLargeSnapshot(t *testing.T) (*machineFixture, [][]byte, uint64) {
 	t.Helper()
-	l := newFixtureWithGenesis(t)
+	fx := newFixtureWithGenesis(t)
 	for i := range uint64(4) {
-		tx := l.kv.Begin(l.index + 1 + i)
+		tx := fx.kv.Begin(fx.index + 1 + i)
 		for k := range 20 {
 			if err := tx.Set(fmt.Appendf([]byte{TagMeta}, "big%d.%d", i, k),
 				bytes.Repeat([]byte{byte(k)}, 60<<10)); err != nil {
@@ -34,14 +34,14 @@ func newLargeSnapshot(t *testing.T) (*machineFixture, [][]byte, uint64) {
 		}
 	}
 
-	l.index += 5
-	l.mustApply(scriptProposal(1, 3, 1, "sx"))
-	s, err := l.machine.Snapshot()
+	fx.index += 5
+	fx.mustApply(scriptProposal(1, 3, 1, "sx"))
+	s, err := fx.machine.Snapshot()
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer s.Close()
-	l.mustApply(scriptProposal(1, 4, 1, "sy")) // the snapshot must not contain later entries
+	fx.mustApply(scriptProposal(1, 4, 1, "sy")) // the snapshot must not contain later entries
 
 	var chunks [][]byte
 	for {
@@ -60,7 +60,7 @@ func newLargeSnapshot(t *testing.T) (*machineFixture, [][]byte, uint64) {
 	if len(chunks) < 4 {
 		t.Fatalf("%d chunks", len(chunks))
 	}
-	return l, chunks, s.Index()
+	return fx, chunks, s.Index()
 }
 
 func chunkSource(chunks [][]byte) func() ([]byte, error) {
@@ -75,23 +75,23 @@ func chunkSource(chunks [][]byte) func() ([]byte, error) {
 }
 
 func TestRestoredSnapshotGivesEqualState(t *testing.T) {
-	l, chunks, index := newLargeSnapshot(t)
-	o := newFixture(t)
-	o.mustApply(factProposal(5, 1, OpenSession{})) // Restore must remove the old state
-	if err := o.machine.Restore(index, chunkSource(chunks)); err != nil {
+	fx, chunks, index := newLargeSnapshot(t)
+	target := newFixture(t)
+	target.mustApply(factProposal(5, 1, OpenSession{})) // Restore must remove the old state
+	if err := target.machine.Restore(index, chunkSource(chunks)); err != nil {
 		t.Fatal(err)
 	}
-	if o.machine.Applied() != index || !slices.Equal(o.resets, []uint64{index}) {
-		t.Fatal(o.machine.Applied(), o.resets)
+	if target.machine.Applied() != index || !slices.Equal(target.resets, []uint64{index}) {
+		t.Fatal(target.machine.Applied(), target.resets)
 	}
-	if !bytes.Equal(dumpStore(t, o.kv), dumpStore(t, l.kv.CloneAt(index))) {
+	if !bytes.Equal(dumpStore(t, target.kv), dumpStore(t, fx.kv.CloneAt(index))) {
 		t.Fatal("the states differ")
 	}
 
-	o.reopen()
-	o.index = index
-	o.mustApply(scriptProposal(1, 4, 1, "sy"))
-	if !bytes.Equal(dumpStore(t, o.kv), dumpStore(t, l.kv)) {
+	target.reopen()
+	target.index = index
+	target.mustApply(scriptProposal(1, 4, 1, "sy"))
+	if !bytes.Equal(dumpStore(t, target.kv), dumpStore(t, fx.kv)) {
 		t.Fatal("the states differ after one more entry")
 	}
 }
@@ -99,8 +99,8 @@ func TestRestoredSnapshotGivesEqualState(t *testing.T) {
 // A snapshot of an early index may have fewer versions than chunks.
 func TestRestoreAcceptsMoreChunksThanVersions(t *testing.T) {
 	for index := uint64(1); index < 4; index++ {
-		kvs := mem.New()
-		tx := kvs.Begin(index)
+		store := mem.New()
+		tx := store.Begin(index)
 		for k := range 80 {
 			_ = tx.Set(fmt.Appendf([]byte{TagMeta}, "big%d", k), bytes.Repeat([]byte{byte(k)}, 60<<10))
 		}
@@ -109,7 +109,7 @@ func TestRestoreAcceptsMoreChunksThanVersions(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		m, err := New(kvs, Options{})
+		m, err := New(store, Options{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -118,12 +118,12 @@ func TestRestoreAcceptsMoreChunksThanVersions(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		o := newFixture(t)
-		if err := o.machine.Restore(index, s.Next); err != nil {
+		target := newFixture(t)
+		if err := target.machine.Restore(index, s.Next); err != nil {
 			t.Fatal(err)
 		}
 		s.Close()
-		if !bytes.Equal(dumpStore(t, o.kv), dumpStore(t, kvs)) || o.kv.Newest() != index {
+		if !bytes.Equal(dumpStore(t, target.kv), dumpStore(t, store)) || target.kv.Newest() != index {
 			t.Fatal("the states differ")
 		}
 	}
@@ -131,23 +131,23 @@ func TestRestoreAcceptsMoreChunksThanVersions(t *testing.T) {
 
 // New detects a restore that was cut off after any chunk. A second restore repairs it.
 func TestInterruptedRestoreIsDetected(t *testing.T) {
-	l, chunks, index := newLargeSnapshot(t)
+	fx, chunks, index := newLargeSnapshot(t)
 	for n := range chunks {
-		o := newFixture(t)
-		cut := append(slices.Clone(chunks[:n]), nil)
-		if err := o.machine.Restore(index, chunkSource(cut)); !errors.Is(err, fault.Invalid) {
+		target := newFixture(t)
+		truncated := append(slices.Clone(chunks[:n]), nil)
+		if err := target.machine.Restore(index, chunkSource(truncated)); !errors.Is(err, fault.Invalid) {
 			t.Fatalf("cut after %d chunks: %v", n, err)
 		}
-		_, err := New(o.kv, Options{})
+		_, err := New(target.kv, Options{})
 		if n > 0 && !errors.Is(err, fault.Corrupt) {
 			t.Fatalf("cut after %d chunks, and it opens: %v", n, err)
 		}
 
-		if err := o.machine.Restore(index, chunkSource(chunks)); err != nil {
+		if err := target.machine.Restore(index, chunkSource(chunks)); err != nil {
 			t.Fatal(err)
 		}
-		o.reopen()
-		if !bytes.Equal(dumpStore(t, o.kv), dumpStore(t, l.kv.CloneAt(index))) {
+		target.reopen()
+		if !bytes.Equal(dumpStore(t, target.kv), dumpStore(t, fx.kv.CloneAt(index))) {
 			t.Fatal("the states differ")
 		}
 	}
@@ -155,24 +155,24 @@ func TestInterruptedRestoreIsDetected(t *testing.T) {
 
 func TestBadChunksAreRefused(t *testing.T) {
 	_, chunks, index := newLargeSnapshot(t)
-	flip := func(i int) [][]byte {
-		c := slices.Clone(chunks)
-		c[1] = slices.Clone(c[1])
-		c[1][i] ^= 1
-		return c
+	flipBitAt := func(i int) [][]byte {
+		damaged := slices.Clone(chunks)
+		damaged[1] = slices.Clone(damaged[1])
+		damaged[1][i] ^= 1
+		return damaged
 	}
 
-	for what, c := range map[string][][]byte{
-		"a flipped bit":    flip(len(chunks[1]) / 2),
-		"a flipped sum":    flip(0),
+	for name, damaged := range map[string][][]byte{
+		"a flipped bit":    flipBitAt(len(chunks[1]) / 2),
+		"a flipped sum":    flipBitAt(0),
 		"a missing chunk":  append(slices.Clone(chunks[:1]), chunks[2:]...),
 		"a repeated chunk": append(slices.Clone(chunks[:1]), chunks...),
 		"one too many":     append(slices.Clone(chunks), chunks[0]),
 		"a short chunk":    {{1, 2}},
 	} {
-		o := newFixture(t)
-		if err := o.machine.Restore(index, chunkSource(c)); err == nil {
-			t.Errorf("%s was taken", what)
+		target := newFixture(t)
+		if err := target.machine.Restore(index, chunkSource(damaged)); err == nil {
+			t.Errorf("%s was taken", name)
 		}
 	}
 
@@ -196,36 +196,36 @@ func FuzzChunk(f *testing.F) {
 
 // Reads and scans of the overlay return the same as those of a map with the same writes.
 func TestOverlayBehavesLikeMap(t *testing.T) {
-	r := rand.New(rand.NewPCG(4, 4))
-	key := func() []byte { return []byte{'k', byte('a' + r.IntN(3)), byte('a' + r.IntN(6))} }
+	rng := rand.New(rand.NewPCG(4, 4))
+	randomKey := func() []byte { return []byte{'k', byte('a' + rng.IntN(3)), byte('a' + rng.IntN(6))} }
 	for round := range 200 {
-		kvs := mem.New()
-		tx := kvs.Begin(1)
+		store := mem.New()
+		tx := store.Begin(1)
 		want := map[string]string{}
 		for i := range 8 {
-			k := key()
+			k := randomKey()
 			want[string(k)] = fmt.Sprint(i)
 			_ = tx.Set(k, fmt.Append(nil, i))
 		}
 
-		o := newProposalWriteOverlay(tx)
+		overlay := newProposalWriteOverlay(tx)
 		for i := range 12 {
-			k := key()
-			if r.IntN(2) == 0 {
+			k := randomKey()
+			if rng.IntN(2) == 0 {
 				delete(want, string(k))
-				_ = o.Delete(k)
+				_ = overlay.Delete(k)
 			} else {
 				want[string(k)] = fmt.Sprint("o", i)
-				_ = o.Set(k, fmt.Append(nil, "o", i))
+				_ = overlay.Set(k, fmt.Append(nil, "o", i))
 			}
 
-			prefix, from := key()[:1+r.IntN(2)], key()
-			if r.IntN(2) == 0 {
+			prefix, from := randomKey()[:1+rng.IntN(2)], randomKey()
+			if rng.IntN(2) == 0 {
 				from = nil
 			}
-			limit := r.IntN(9)
-			var got, exp []string
-			if err := o.Scan(prefix, from, func(k, v []byte) bool {
+			limit := rng.IntN(9)
+			var got, wantPairs []string
+			if err := overlay.Scan(prefix, from, func(k, v []byte) bool {
 				got = append(got, string(k)+"="+string(v))
 				return len(got) < limit
 			}); err != nil {
@@ -234,28 +234,28 @@ func TestOverlayBehavesLikeMap(t *testing.T) {
 
 			for k, v := range want {
 				if bytes.HasPrefix([]byte(k), prefix) && k >= string(from) {
-					exp = append(exp, k+"="+v)
+					wantPairs = append(wantPairs, k+"="+v)
 				}
 			}
-			slices.Sort(exp)
-			if exp = exp[:min(len(exp), max(limit, 1))]; !slices.Equal(got, exp) {
-				t.Fatalf("round %d: scan of %q from %q: %q, want %q", round, prefix, from, got, exp)
+			slices.Sort(wantPairs)
+			if wantPairs = wantPairs[:min(len(wantPairs), max(limit, 1))]; !slices.Equal(got, wantPairs) {
+				t.Fatalf("round %d: scan of %q from %q: %q, want %q", round, prefix, from, got, wantPairs)
 			}
 
-			v, ok, _ := o.Get(k)
-			if w, there := want[string(k)]; ok != there || string(v) != w {
+			v, ok, _ := overlay.Get(k)
+			if wantValue, exists := want[string(k)]; ok != exists || string(v) != wantValue {
 				t.Fatalf("get %q: %q %v", k, v, ok)
 			}
 		}
 
-		if err := o.flush(); err != nil {
+		if err := overlay.flush(); err != nil {
 			t.Fatal(err)
 		}
 		_ = tx.Commit()
 
-		rd := kvs.At(1)
+		reader := store.At(1)
 		n := 0
-		_ = rd.Scan(nil, nil, func(k, v []byte) bool {
+		_ = reader.Scan(nil, nil, func(k, v []byte) bool {
 			n++
 			if want[string(k)] != string(v) {
 				t.Fatalf("%q is %q", k, v)
@@ -265,47 +265,47 @@ func TestOverlayBehavesLikeMap(t *testing.T) {
 		if n != len(want) {
 			t.Fatalf("%d keys, want %d", n, len(want))
 		}
-		rd.Close()
+		reader.Close()
 	}
 }
 
 // Entries after the latest proposals may carry none. A snapshot covers them too, and the index stays after a restart.
 func TestRestoreCoversEntriesWithoutProposals(t *testing.T) {
 	_, chunks, index := newLargeSnapshot(t)
-	o := newFixture(t)
-	if err := o.machine.Restore(index+2, chunkSource(chunks)); err != nil {
+	target := newFixture(t)
+	if err := target.machine.Restore(index+2, chunkSource(chunks)); err != nil {
 		t.Fatal(err)
 	}
-	if o.machine.Applied() != index+2 {
-		t.Fatal(o.machine.Applied())
+	if target.machine.Applied() != index+2 {
+		t.Fatal(target.machine.Applied())
 	}
 
-	again, err := New(o.kv, Options{})
-	if err != nil || again.Applied() != index+2 {
-		t.Fatal(again.Applied(), err)
+	reopened, err := New(target.kv, Options{})
+	if err != nil || reopened.Applied() != index+2 {
+		t.Fatal(reopened.Applied(), err)
 	}
 }
 
 // A reader must be able to tell a state from none, because other code acts on missing data. While a snapshot is
 // installed, readers see no state, and never an index without its data.
 func TestReadersSeeWholeStateOrNone(t *testing.T) {
-	o, chunks, index := newLargeSnapshot(t)
-	old := o.machine.Applied()
+	fx, chunks, index := newLargeSnapshot(t)
+	oldIndex := fx.machine.Applied()
 	var stop atomic.Bool
-	var looks sync.WaitGroup
+	var readers sync.WaitGroup
 
-	looks.Go(func() {
+	readers.Go(func() {
 		for !stop.Load() {
-			r, at := o.machine.At(0)
-			ms, err := NewView(r).Members()
+			r, readIndex := fx.machine.At(0)
+			members, err := NewView(r).Members()
 			r.Close()
 			switch {
 			case err != nil:
 				t.Error(err)
-			case (at == 0) != (len(ms) == 0):
-				t.Errorf("at index %d there are %d members", at, len(ms))
-			case at != 0 && at != old && at != index:
-				t.Errorf("read at index %d", at)
+			case (readIndex == 0) != (len(members) == 0):
+				t.Errorf("at index %d there are %d members", readIndex, len(members))
+			case readIndex != 0 && readIndex != oldIndex && readIndex != index:
+				t.Errorf("read at index %d", readIndex)
 			default:
 				continue
 			}
@@ -314,18 +314,18 @@ func TestReadersSeeWholeStateOrNone(t *testing.T) {
 	})
 
 	for range 20 {
-		if err := o.machine.Restore(index, chunkSource(chunks)); err != nil {
+		if err := fx.machine.Restore(index, chunkSource(chunks)); err != nil {
 			t.Fatal(err)
 		}
 	}
 	stop.Store(true)
-	looks.Wait()
+	readers.Wait()
 }
 
 // A chunk may hold tens of thousands of small pairs. A store on disk must accept them.
 func TestRestoreOnDiskAcceptsManySmallPairs(t *testing.T) {
-	o := newFixtureWithGenesis(t)
-	tx := o.kv.Begin(o.index + 1)
+	source := newFixtureWithGenesis(t)
+	tx := source.kv.Begin(source.index + 1)
 	for i := range 60_000 {
 		if err := tx.Set(fmt.Appendf([]byte{TagMeta}, "small%06d", i), nil); err != nil {
 			t.Fatal(err)
@@ -335,9 +335,9 @@ func TestRestoreOnDiskAcceptsManySmallPairs(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	o.index += 20
-	o.mustApply(scriptProposal(1, 3, 1, "sx"))
-	s, err := o.machine.Snapshot()
+	source.index += 20
+	source.mustApply(scriptProposal(1, 3, 1, "sx"))
+	s, err := source.machine.Snapshot()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -74,37 +74,37 @@ type machineFixture struct {
 	resets   []uint64
 }
 
-func (l *machineFixture) Applied(a AppliedEntry)  { l.applied = append(l.applied, a) }
-func (l *machineFixture) Prepared(a AppliedEntry) { l.prepared = append(l.prepared, a) }
-func (l *machineFixture) Reset(index uint64)      { l.resets = append(l.resets, index) }
+func (fx *machineFixture) Applied(a AppliedEntry)  { fx.applied = append(fx.applied, a) }
+func (fx *machineFixture) Prepared(a AppliedEntry) { fx.prepared = append(fx.prepared, a) }
+func (fx *machineFixture) Reset(index uint64)      { fx.resets = append(fx.resets, index) }
 
 func newFixture(t *testing.T) *machineFixture {
-	l := &machineFixture{t: t, kv: mem.New()}
-	l.reopen()
-	return l
+	fx := &machineFixture{t: t, kv: mem.New()}
+	fx.reopen()
+	return fx
 }
 
 // reopen opens the machine again, as after a restart.
-func (l *machineFixture) reopen() {
-	l.t.Helper()
-	m, err := New(l.kv, Options{Parts: map[byte]SubStateMachine{TagMeta: scriptMachine{}}})
+func (fx *machineFixture) reopen() {
+	fx.t.Helper()
+	m, err := New(fx.kv, Options{Parts: map[byte]SubStateMachine{TagMeta: scriptMachine{}}})
 	if err != nil {
-		l.t.Fatal(err)
+		fx.t.Fatal(err)
 	}
-	l.machine = m
-	m.Subscribe(l)
+	fx.machine = m
+	m.Subscribe(fx)
 }
 
-func (l *machineFixture) applyEntry(ps ...raft.Proposal) []string {
-	l.t.Helper()
-	l.index++
-	rs, err := l.machine.Apply(l.index, ps)
+func (fx *machineFixture) applyEntry(proposals ...raft.Proposal) []string {
+	fx.t.Helper()
+	fx.index++
+	results, err := fx.machine.Apply(fx.index, proposals)
 	if err != nil {
-		l.t.Fatal(err)
+		fx.t.Fatal(err)
 	}
 
 	var out []string
-	for _, r := range rs {
+	for _, r := range results {
 		if b, err := DecodeResult(r); err != nil {
 			out = append(out, fault.KindOf(err).String())
 		} else {
@@ -114,25 +114,25 @@ func (l *machineFixture) applyEntry(ps ...raft.Proposal) []string {
 	return out
 }
 
-func (l *machineFixture) requireResults(want []string, ps ...raft.Proposal) {
-	l.t.Helper()
-	if got := l.applyEntry(ps...); !slices.Equal(got, want) {
-		l.t.Fatalf("%q, want %q", got, want)
+func (fx *machineFixture) requireResults(want []string, proposals ...raft.Proposal) {
+	fx.t.Helper()
+	if got := fx.applyEntry(proposals...); !slices.Equal(got, want) {
+		fx.t.Fatalf("%q, want %q", got, want)
 	}
 }
 
-func (l *machineFixture) mustApply(ps ...raft.Proposal) {
-	l.t.Helper()
-	for i, r := range l.applyEntry(ps...) {
+func (fx *machineFixture) mustApply(proposals ...raft.Proposal) {
+	fx.t.Helper()
+	for i, r := range fx.applyEntry(proposals...) {
 		if r[:2] != "ok" {
-			l.t.Fatalf("proposal %d: %s", i, r)
+			fx.t.Fatalf("proposal %d: %s", i, r)
 		}
 	}
 }
 
-func (l *machineFixture) view() View {
-	r, _ := l.machine.At(0)
-	l.t.Cleanup(r.Close)
+func (fx *machineFixture) view() View {
+	r, _ := fx.machine.At(0)
+	fx.t.Cleanup(r.Close)
 	return NewView(r)
 }
 
@@ -169,30 +169,30 @@ func newGenesis() Genesis {
 
 // newFixtureWithGenesis returns a state with an open session 1 and a first member.
 func newFixtureWithGenesis(t *testing.T) *machineFixture {
-	l := newFixture(t)
-	l.mustApply(factProposal(1, 1, OpenSession{Peer: newMember(1, "").ID}), factProposal(1, 2, newGenesis()))
-	return l
+	fx := newFixture(t)
+	fx.mustApply(factProposal(1, 1, OpenSession{Peer: newMember(1, "").ID}), factProposal(1, 2, newGenesis()))
+	return fx
 }
 
 func TestProposalsAreAppliedExactlyOnce(t *testing.T) {
-	l := newFixtureWithGenesis(t)
-	l.requireResults([]string{"okfalse"}, scriptProposal(1, 3, 1, "gxsx"))
-	l.requireResults([]string{"okfalse"}, scriptProposal(1, 3, 1, "gxsx"))
-	l.requireResults([]string{"oktrue2", "okfalse", "oktrue2"},
+	fx := newFixtureWithGenesis(t)
+	fx.requireResults([]string{"okfalse"}, scriptProposal(1, 3, 1, "gxsx"))
+	fx.requireResults([]string{"okfalse"}, scriptProposal(1, 3, 1, "gxsx"))
+	fx.requireResults([]string{"oktrue2", "okfalse", "oktrue2"},
 		scriptProposal(1, 4, 1, "gx"), scriptProposal(1, 5, 1, "gysy"), scriptProposal(1, 4, 1, "gx"))
 
-	l.reopen() // the window survives a restart
-	l.requireResults([]string{"okfalse", "okfalse"}, scriptProposal(1, 3, 1, "gxsx"), scriptProposal(1, 5, 1, "gysy"))
-	l.requireResults([]string{"ok"}, scriptProposal(1, 6, 5, "dx"))
-	l.requireResults([]string{"stale", "stale", "okfalse"},
+	fx.reopen() // the window survives a restart
+	fx.requireResults([]string{"okfalse", "okfalse"}, scriptProposal(1, 3, 1, "gxsx"), scriptProposal(1, 5, 1, "gysy"))
+	fx.requireResults([]string{"ok"}, scriptProposal(1, 6, 5, "dx"))
+	fx.requireResults([]string{"stale", "stale", "okfalse"},
 		scriptProposal(1, 3, 1, "sx"), scriptProposal(1, 4, 4, "sx"), scriptProposal(1, 5, 5, "sx"))
 
-	l.requireResults([]string{"exists"}, scriptProposal(1, 7, 5, "f\x03"))
-	l.requireResults([]string{"exists"}, scriptProposal(1, 7, 5, "sx")) // results of failures are kept too
-	l.requireResults([]string{"okfalse"}, scriptProposal(1, 8, 8, "gx"))
+	fx.requireResults([]string{"exists"}, scriptProposal(1, 7, 5, "f\x03"))
+	fx.requireResults([]string{"exists"}, scriptProposal(1, 7, 5, "sx")) // results of failures are kept too
+	fx.requireResults([]string{"okfalse"}, scriptProposal(1, 8, 8, "gx"))
 
 	n := 0
-	r, _ := l.machine.At(0)
+	r, _ := fx.machine.At(0)
 	defer r.Close()
 	_ = r.Scan(resultPrefix(1), nil, func(_, _ []byte) bool { n++; return true })
 	if n != 1 {
@@ -201,28 +201,28 @@ func TestProposalsAreAppliedExactlyOnce(t *testing.T) {
 }
 
 func TestProposalBeyondResultWindowIsInvalid(t *testing.T) {
-	l := newFixtureWithGenesis(t)
-	l.requireResults([]string{"invalid", "ok", "invalid"},
+	fx := newFixtureWithGenesis(t)
+	fx.requireResults([]string{"invalid", "ok", "invalid"},
 		scriptProposal(1, ResultWindow+1, 1, "sx"),
 		scriptProposal(1, ResultWindow, 1, "sy"),
 		scriptProposal(1, 20, 21, "sx"))
-	l.requireResults([]string{"ok"}, scriptProposal(1, ResultWindow+100, 101, "sx"))
+	fx.requireResults([]string{"ok"}, scriptProposal(1, ResultWindow+100, 101, "sx"))
 }
 
 func TestUnknownSessionsChangeNothing(t *testing.T) {
-	l := newFixtureWithGenesis(t)
-	before := dumpStore(t, l.kv)
-	l.requireResults([]string{"the session has ended", "the session has ended"},
+	fx := newFixtureWithGenesis(t)
+	before := dumpStore(t, fx.kv)
+	fx.requireResults([]string{"the session has ended", "the session has ended"},
 		scriptProposal(77, 1, 1, "sx"), scriptProposal(0, 1, 1, "sx"))
 
-	strip := func(b []byte) string { // removes the applied index, which differs
+	withoutIndex := func(b []byte) string { // removes the applied index, which differs
 		_, rest, _ := strings.Cut(string(b), "\n")
 		return rest
 	}
-	if after := dumpStore(t, l.kv); strip(after) != strip(before) {
+	if after := dumpStore(t, fx.kv); withoutIndex(after) != withoutIndex(before) {
 		t.Fatal("something changed")
 	}
-	l.requireResults([]string{"refused"}, factProposal(77, 1, OpenSession{Peer: cluster.PeerID{9}}))
+	fx.requireResults([]string{"refused"}, factProposal(77, 1, OpenSession{Peer: cluster.PeerID{9}}))
 }
 
 func dumpStore(t *testing.T, s *mem.Store) []byte {
@@ -241,47 +241,47 @@ func dumpStore(t *testing.T, s *mem.Store) []byte {
 
 // A failing proposal leaves no writes, wherever it fails. The other proposals of its entry are applied.
 func TestFailuresUndoTheirWrites(t *testing.T) {
-	l := newFixtureWithGenesis(t)
-	l.requireResults([]string{"ok", "exists", "oktrue2false"},
+	fx := newFixtureWithGenesis(t)
+	fx.requireResults([]string{"ok", "exists", "oktrue2false"},
 		scriptProposal(1, 3, 1, "sx"), scriptProposal(1, 4, 1, "sydxszf\x03"), scriptProposal(1, 5, 1, "gxgy"))
-	l.requireResults([]string{"invalid", "invalid"}, raft.Proposal{Session: 1, Seq: 6, Low: 1},
+	fx.requireResults([]string{"invalid", "invalid"}, raft.Proposal{Session: 1, Seq: 6, Low: 1},
 		raft.Proposal{Session: 1, Seq: 7, Low: 1, Body: []byte{TagFacts}})
 }
 
 // An entry accepts proposals as long as they fit into its transaction. The others get fault.Busy.
 func TestProposalsBeyondEntryLimitAreBusy(t *testing.T) {
-	l := newFixtureWithGenesis(t)
-	l.requireResults([]string{"too big"}, scriptProposal(1, 3, 1, "w\x0d"))
-	l.requireResults([]string{"ok", "busy", "busy", "ok"},
+	fx := newFixtureWithGenesis(t)
+	fx.requireResults([]string{"too big"}, scriptProposal(1, 3, 1, "w\x0d"))
+	fx.requireResults([]string{"ok", "busy", "busy", "ok"},
 		scriptProposal(1, 4, 1, "w\x08"), scriptProposal(1, 5, 1, "w\x01"),
 		scriptProposal(1, 6, 1, "w\x05"), scriptProposal(1, 7, 1, "sx"))
-	l.requireResults([]string{"ok"}, scriptProposal(1, 8, 1, "w\x01"))
+	fx.requireResults([]string{"ok"}, scriptProposal(1, 8, 1, "w\x01"))
 }
 
 func TestSubscribersReceiveAllChangesInOrder(t *testing.T) {
-	l := newFixtureWithGenesis(t)
-	l.applied = nil
-	l.mustApply(scriptProposal(1, 3, 1, "sx"), scriptProposal(1, 4, 1, ""), scriptProposal(1, 5, 1, "sy"))
-	l.applyEntry() // raft's own entries have no proposals and cause no callback
-	l.requireResults([]string{"exists"}, scriptProposal(1, 6, 1, "f\x03"))
-	if len(l.applied) != 2 || l.applied[0].Index != 2 || l.applied[1].Index != 4 || len(l.applied[1].Changes) != 0 {
-		t.Fatalf("%+v", l.applied)
+	fx := newFixtureWithGenesis(t)
+	fx.applied = nil
+	fx.mustApply(scriptProposal(1, 3, 1, "sx"), scriptProposal(1, 4, 1, ""), scriptProposal(1, 5, 1, "sy"))
+	fx.applyEntry() // raft's own entries have no proposals and cause no callback
+	fx.requireResults([]string{"exists"}, scriptProposal(1, 6, 1, "f\x03"))
+	if len(fx.applied) != 2 || fx.applied[0].Index != 2 || fx.applied[1].Index != 4 || len(fx.applied[1].Changes) != 0 {
+		t.Fatalf("%+v", fx.applied)
 	}
 
-	ch := l.applied[0].Changes
-	if len(ch) != 2 || ch[0].Session != 1 || ch[0].Seq != 3 || ch[1].Seq != 5 || ch[0].Tag != TagMeta ||
-		string(ch[0].What.([]byte)) != "sx" {
-		t.Fatalf("%+v", ch)
+	changes := fx.applied[0].Changes
+	if len(changes) != 2 || changes[0].Session != 1 || changes[0].Seq != 3 || changes[1].Seq != 5 ||
+		changes[0].Tag != TagMeta || string(changes[0].What.([]byte)) != "sx" {
+		t.Fatalf("%+v", changes)
 	}
-	if l.machine.Applied() != 4 {
-		t.Fatal(l.machine.Applied())
+	if fx.machine.Applied() != 4 {
+		t.Fatal(fx.machine.Applied())
 	}
 
-	l.reopen()
-	if l.machine.Applied() != 4 {
-		t.Fatal("after a restart:", l.machine.Applied())
+	fx.reopen()
+	if fx.machine.Applied() != 4 {
+		t.Fatal("after a restart:", fx.machine.Applied())
 	}
-	if _, err := l.machine.Apply(4, nil); !errors.Is(err, fault.Invalid) {
+	if _, err := fx.machine.Apply(4, nil); !errors.Is(err, fault.Invalid) {
 		t.Fatal("an entry was applied twice:", err)
 	}
 }
@@ -289,55 +289,55 @@ func TestSubscribersReceiveAllChangesInOrder(t *testing.T) {
 // A prepared entry is invisible until it is applied, gives the same state as an unprepared one, and can be replaced
 // by any other entry.
 func TestPreparedEntryIsInvisibleAndReplaceable(t *testing.T) {
-	with, without := newFixtureWithGenesis(t), newFixtureWithGenesis(t)
+	preparing, plain := newFixtureWithGenesis(t), newFixtureWithGenesis(t)
 	entries := [][]raft.Proposal{
 		{scriptProposal(1, 3, 1, "sagagb"), scriptProposal(1, 4, 1, "sbf\x03")},
 		{scriptProposal(1, 5, 2, "scda")},
 		{scriptProposal(1, 5, 2, "scda"), scriptProposal(1, 6, 5, "sdga")},
 	}
 
-	for i, ps := range entries {
-		before := dumpStore(t, with.kv)
-		for _, wrong := range entries {
-			if err := with.machine.Prepare(with.index+1, wrong); err != nil {
+	for i, proposals := range entries {
+		before := dumpStore(t, preparing.kv)
+		for _, otherEntry := range entries {
+			if err := preparing.machine.Prepare(preparing.index+1, otherEntry); err != nil {
 				t.Fatal(err)
 			}
 		}
 		if i != len(entries)-1 { // the last entry equals the one prepared last in the loop above
-			if err := with.machine.Prepare(with.index+1, ps); err != nil {
+			if err := preparing.machine.Prepare(preparing.index+1, proposals); err != nil {
 				t.Fatal(err)
 			}
 		}
 		if i == 1 {
-			with.machine.Unprepare()
+			preparing.machine.Unprepare()
 		}
 
-		if with.machine.Applied() != with.index || !bytes.Equal(dumpStore(t, with.kv), before) {
+		if preparing.machine.Applied() != preparing.index || !bytes.Equal(dumpStore(t, preparing.kv), before) {
 			t.Fatal("the prepared entry is visible")
 		}
 
-		foreseen := with.prepared[len(with.prepared)-1]
-		if got, want := with.applyEntry(ps...), without.applyEntry(ps...); !slices.Equal(got, want) {
+		predicted := preparing.prepared[len(preparing.prepared)-1]
+		if got, want := preparing.applyEntry(proposals...), plain.applyEntry(proposals...); !slices.Equal(got, want) {
 			t.Fatalf("%q, unprepared %q", got, want)
 		}
-		if !bytes.Equal(dumpStore(t, with.kv), dumpStore(t, without.kv)) {
+		if !bytes.Equal(dumpStore(t, preparing.kv), dumpStore(t, plain.kv)) {
 			t.Fatal("the states differ")
 		}
-		if did := with.applied[len(with.applied)-1]; !reflect.DeepEqual(did, foreseen) {
-			t.Fatalf("foreseen %+v, came to be %+v", foreseen, did)
+		if actual := preparing.applied[len(preparing.applied)-1]; !reflect.DeepEqual(actual, predicted) {
+			t.Fatalf("foreseen %+v, came to be %+v", predicted, actual)
 		}
 	}
 
-	if err := with.machine.Prepare(with.index+1, entries[0]); err != nil {
+	if err := preparing.machine.Prepare(preparing.index+1, entries[0]); err != nil {
 		t.Fatal(err)
 	}
-	if err := with.machine.Prepare(with.index, entries[0]); !errors.Is(err, fault.Invalid) {
+	if err := preparing.machine.Prepare(preparing.index, entries[0]); !errors.Is(err, fault.Invalid) {
 		t.Fatal("an entry of the past was prepared:", err)
 	}
 
 	other := scriptProposal(1, 7, 7, "sega")
-	if got, want := with.applyEntry(other), without.applyEntry(other); !slices.Equal(got, want) ||
-		!bytes.Equal(dumpStore(t, with.kv), dumpStore(t, without.kv)) {
+	if got, want := preparing.applyEntry(other), plain.applyEntry(other); !slices.Equal(got, want) ||
+		!bytes.Equal(dumpStore(t, preparing.kv), dumpStore(t, plain.kv)) {
 		t.Fatalf("another entry than the prepared one: %q, want %q", got, want)
 	}
 }

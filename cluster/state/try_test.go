@@ -11,29 +11,29 @@ func TestTryKeepsWritesOnlyOfSuccess(t *testing.T) {
 	txn := mem.New().Begin(1)
 	defer txn.Close()
 	tx := newProposalWriteOverlay(txn)
-	failed := errors.New("failed")
-	put := func(end func() error) func(Tx) error {
+	failErr := errors.New("failed")
+	writeThen := func(finish func() error) func(Tx) error {
 		return func(tx Tx) error {
 			if err := tx.Set([]byte("k"), []byte("v")); err != nil {
 				return err
 			}
-			return end()
+			return finish()
 		}
 	}
 
-	if err := Try(tx, put(func() error { return failed })); err != failed {
+	if err := Try(tx, writeThen(func() error { return failErr })); err != failErr {
 		t.Fatal(err)
 	}
-	var p *PanicError
-	if err := Try(tx, put(func() error { panic("bug") })); !errors.As(err, &p) || p.Value != "bug" ||
-		len(p.Stack) == 0 {
+	var panicErr *PanicError
+	if err := Try(tx, writeThen(func() error { panic("bug") })); !errors.As(err, &panicErr) ||
+		panicErr.Value != "bug" || len(panicErr.Stack) == 0 {
 		t.Fatal(err)
 	}
 	if _, ok, _ := tx.Get([]byte("k")); ok || len(tx.writes) > 0 {
 		t.Fatal("writes of a failed call are kept")
 	}
 
-	if err := Try(tx, put(func() error { return nil })); err != nil {
+	if err := Try(tx, writeThen(func() error { return nil })); err != nil {
 		t.Fatal(err)
 	}
 	if v, ok, _ := tx.Get([]byte("k")); !ok || string(v) != "v" {

@@ -14,36 +14,36 @@ import (
 
 func TestWaitReturnsOnlyForReleasedIndexes(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		g := &ReleaseTracker{}
+		tracker := &ReleaseTracker{}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		ended := map[uint64]error{}
+		waitErrs := map[uint64]error{}
 
 		for _, index := range []uint64{5, 7, 9} {
 			go func() {
-				err := g.Wait(ctx, index)
-				g.mu.Lock()
-				defer g.mu.Unlock()
-				ended[index] = err
+				err := tracker.Wait(ctx, index)
+				tracker.mu.Lock()
+				defer tracker.mu.Unlock()
+				waitErrs[index] = err
 			}()
 		}
 		synctest.Wait()
-		if len(ended) != 0 {
-			t.Fatal(ended)
+		if len(waitErrs) != 0 {
+			t.Fatal(waitErrs)
 		}
 
-		g.Set(lease.NewLogIndexSet(5, []uint64{7}))
+		tracker.Set(lease.NewLogIndexSet(5, []uint64{7}))
 		synctest.Wait()
-		if len(ended) != 2 || ended[5] != nil || ended[7] != nil || g.Prefix() != 5 {
-			t.Fatal(ended)
+		if len(waitErrs) != 2 || waitErrs[5] != nil || waitErrs[7] != nil || tracker.Prefix() != 5 {
+			t.Fatal(waitErrs)
 		}
-		if g.WaitUpTo(ctx, 5) != nil || !errors.Is(g.WaitUpTo(ctx, 7), fault.Timeout) {
+		if tracker.WaitUpTo(ctx, 5) != nil || !errors.Is(tracker.WaitUpTo(ctx, 7), fault.Timeout) {
 			t.Fatal("all indexes up to 5 are released, but 6 is not")
 		}
 
 		synctest.Wait()
-		if !errors.Is(ended[9], fault.Timeout) {
-			t.Fatal(ended)
+		if !errors.Is(waitErrs[9], fault.Timeout) {
+			t.Fatal(waitErrs)
 		}
 	})
 }

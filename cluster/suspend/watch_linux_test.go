@@ -14,12 +14,12 @@ import (
 // channelSleeper sends each step to the test, and blocks until the test has received it.
 type channelSleeper chan string
 
-func (r channelSleeper) Sleep(context.Context) {
-	r <- "falls asleep"
-	r <- "sleeps"
+func (s channelSleeper) Sleep(context.Context) {
+	s <- "falls asleep"
+	s <- "sleeps"
 }
 
-func (r channelSleeper) Wake() { r <- "wakes" }
+func (s channelSleeper) Wake() { s <- "wakes" }
 
 func receive[T any](t *testing.T, c <-chan T) T {
 	t.Helper()
@@ -34,38 +34,38 @@ func receive[T any](t *testing.T, c <-chan T) T {
 
 // The machine falls asleep only after the others were told, and that works again after it woke. Only logind counts.
 func TestSuspensionWaitsForTheSleeper(t *testing.T) {
-	l := suspendtest.Start(t)
-	t.Setenv("DBUS_SYSTEM_BUS_ADDRESS", l.Address)
+	logind := suspendtest.Start(t)
+	t.Setenv("DBUS_SYSTEM_BUS_ADDRESS", logind.Address)
 	ctx, cancel := context.WithCancel(t.Context())
-	steps, ended := make(channelSleeper), make(chan error, 1)
-	go func() { ended <- Watch(ctx, steps) }()
+	steps, watchErr := make(channelSleeper), make(chan error, 1)
+	go func() { watchErr <- Watch(ctx, steps) }()
 
-	expect := func(want string) {
+	expectStep := func(want string) {
 		t.Helper()
-		if what := receive(t, steps); what != want {
-			t.Fatalf("the machine %s, want: it %s", what, want)
+		if step := receive(t, steps); step != want {
+			t.Fatalf("the machine %s, want: it %s", step, want)
 		}
 	}
 
 	for range 2 {
-		held := l.NextLock()
-		sendForeignWakeSignal(t, l.Address)
-		l.Announce(true)
-		expect("falls asleep")
-		if held.Released(10 * time.Millisecond) {
+		lock := logind.NextLock()
+		sendForeignWakeSignal(t, logind.Address)
+		logind.Announce(true)
+		expectStep("falls asleep")
+		if lock.Released(10 * time.Millisecond) {
 			t.Fatal("the machine sleeps before the others were told")
 		}
-		expect("sleeps")
-		if !held.Released(30 * time.Second) {
+		expectStep("sleeps")
+		if !lock.Released(30 * time.Second) {
 			t.Fatal("the lock is not released")
 		}
-		l.Announce(false)
-		expect("wakes")
+		logind.Announce(false)
+		expectStep("wakes")
 	}
 
-	l.NextLock()
+	logind.NextLock()
 	cancel()
-	if err := receive(t, ended); err != nil {
+	if err := receive(t, watchErr); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -75,32 +75,32 @@ func TestNetworkStaysUntilTheSleeperIsReady(t *testing.T) {
 	if _, err := exec.LookPath("busctl"); err != nil {
 		t.Skip("busctl is missing: apt-get install systemd")
 	}
-	l := suspendtest.Start(t)
-	t.Setenv("DBUS_SYSTEM_BUS_ADDRESS", l.Address)
-	steps, ended := make(channelSleeper), make(chan error, 1)
+	logind := suspendtest.Start(t)
+	t.Setenv("DBUS_SYSTEM_BUS_ADDRESS", logind.Address)
+	steps, scriptErr := make(channelSleeper), make(chan error, 1)
 	go Watch(t.Context(), steps)
-	l.NextLock()
+	logind.NextLock()
 
-	script := func() { ended <- exec.CommandContext(t.Context(), "sh", "-c", NetworkScript).Run() }
-	script()
-	if receive(t, ended) != nil || l.Lists() > 0 {
+	runScript := func() { scriptErr <- exec.CommandContext(t.Context(), "sh", "-c", NetworkScript).Run() }
+	runScript()
+	if receive(t, scriptErr) != nil || logind.Lists() > 0 {
 		t.Fatal("the script fails or waits, although the machine stays awake")
 	}
 
-	l.Announce(true)
+	logind.Announce(true)
 	receive(t, steps)
-	go script()
-	for l.Lists() < 3 {
+	go runScript()
+	for logind.Lists() < 3 {
 		select {
-		case err := <-ended:
+		case err := <-scriptErr:
 			t.Fatalf("the network goes first: %v", err)
 		case <-time.After(10 * time.Millisecond):
 		}
 	}
 
 	receive(t, steps)
-	if err := receive(t, ended); err != nil || l.Lists() >= 50 {
-		t.Errorf("the script has asked %d times: %v", l.Lists(), err)
+	if err := receive(t, scriptErr); err != nil || logind.Lists() >= 50 {
+		t.Errorf("the script has asked %d times: %v", logind.Lists(), err)
 	}
 }
 

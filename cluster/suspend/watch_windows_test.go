@@ -10,19 +10,19 @@ import (
 
 type recordingSleeper []string
 
-func (d *recordingSleeper) Sleep(context.Context) { *d = append(*d, "sleep") }
-func (d *recordingSleeper) Wake()                 { *d = append(*d, "wake") }
+func (s *recordingSleeper) Sleep(context.Context) { *s = append(*s, "sleep") }
+func (s *recordingSleeper) Wake()                 { *s = append(*s, "wake") }
 
 // The test calls the callback as Windows does, because it cannot suspend the machine.
 func TestSleepIsNoticedOnWindows(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
-	var told recordingSleeper
-	ended := make(chan error)
-	number := lastWatcher.Load() + 1
-	go func() { ended <- Watch(ctx, &told) }()
-	for _, ok := watchers.Load(number); !ok; _, ok = watchers.Load(number) {
+	var sleeper recordingSleeper
+	watchErr := make(chan error)
+	watcherID := lastWatcher.Load() + 1
+	go func() { watchErr <- Watch(ctx, &sleeper) }()
+	for _, ok := watchers.Load(watcherID); !ok; _, ok = watchers.Load(watcherID) {
 		select {
-		case err := <-ended:
+		case err := <-watchErr:
 			t.Fatal(err)
 		case <-time.After(time.Millisecond):
 		}
@@ -30,13 +30,13 @@ func TestSleepIsNoticedOnWindows(t *testing.T) {
 
 	const userIsBack = 0x7 // PBT_APMRESUMESUSPEND
 	for _, event := range []uintptr{eventSuspend, eventResume, userIsBack} {
-		syscall.SyscallN(callback, number, event, 0)
+		syscall.SyscallN(callback, watcherID, event, 0)
 	}
 
 	cancel()
-	err := <-ended
-	syscall.SyscallN(callback, number, eventSuspend, 0)
-	if err != nil || !slices.Equal(told, recordingSleeper{"sleep", "wake"}) {
-		t.Errorf("told %v, then %v", told, err)
+	err := <-watchErr
+	syscall.SyscallN(callback, watcherID, eventSuspend, 0)
+	if err != nil || !slices.Equal(sleeper, recordingSleeper{"sleep", "wake"}) {
+		t.Errorf("told %v, then %v", sleeper, err)
 	}
 }

@@ -20,16 +20,16 @@ func peerIDs(ns ...byte) (ids []cluster.PeerID) {
 // Members are numbered in the order in which they joined.
 func TestPlanVoters(t *testing.T) {
 	for _, c := range []struct {
-		name    string
-		members []byte
-		dead    []byte // seen as dead
-		away    []byte // and for long
-		lost    []byte // declared dead
-		lags    []byte
-		users   []byte // without the role admin
-		votes   []byte // now
-		self    byte   // is the leader
-		want    []byte
+		name       string
+		members    []byte
+		dead       []byte // seen as dead
+		longAbsent []byte // and for long
+		lost       []byte // declared dead
+		lagging    []byte
+		users      []byte // without the role admin
+		votes      []byte // now
+		self       byte   // is the leader
+		want       []byte
 	}{
 		{name: "one", members: []byte{1}, votes: []byte{1}, self: 1, want: []byte{1}},
 		{name: "two: one votes", members: []byte{1, 2}, votes: []byte{1}, self: 1, want: []byte{1}},
@@ -85,7 +85,7 @@ func TestPlanVoters(t *testing.T) {
 		{
 			name:    "three, one candidate lags: not two",
 			members: []byte{1, 2, 3},
-			lags:    []byte{2},
+			lagging: []byte{2},
 			votes:   []byte{1},
 			self:    1,
 			want:    []byte{1},
@@ -101,7 +101,7 @@ func TestPlanVoters(t *testing.T) {
 		{
 			name:    "five, one candidate lags: not four",
 			members: []byte{1, 2, 3, 4, 5},
-			lags:    []byte{5},
+			lagging: []byte{5},
 			votes:   []byte{1, 2, 3},
 			self:    1,
 			want:    []byte{1, 2, 3},
@@ -115,50 +115,50 @@ func TestPlanVoters(t *testing.T) {
 			want:    []byte{1, 2, 3},
 		},
 		{
-			name:    "one that has been away for long is replaced",
-			members: []byte{1, 2, 3, 4},
-			dead:    []byte{3},
-			away:    []byte{3},
-			votes:   []byte{1, 2, 3},
-			self:    1,
-			want:    []byte{1, 2, 4},
+			name:       "one that has been away for long is replaced",
+			members:    []byte{1, 2, 3, 4},
+			dead:       []byte{3},
+			longAbsent: []byte{3},
+			votes:      []byte{1, 2, 3},
+			self:       1,
+			want:       []byte{1, 2, 4},
 		},
 		{
-			name:    "away for long, and nobody to replace it",
-			members: []byte{1, 2, 3},
-			dead:    []byte{3},
-			away:    []byte{3},
-			votes:   []byte{1, 2, 3},
-			self:    1,
-			want:    []byte{1, 2, 3},
+			name:       "away for long, and nobody to replace it",
+			members:    []byte{1, 2, 3},
+			dead:       []byte{3},
+			longAbsent: []byte{3},
+			votes:      []byte{1, 2, 3},
+			self:       1,
+			want:       []byte{1, 2, 3},
 		},
 		{
-			name:    "away for long, and the other is away too",
-			members: []byte{1, 2, 3, 4},
-			dead:    []byte{3, 4},
-			away:    []byte{3},
-			votes:   []byte{1, 2, 3},
-			self:    1,
-			want:    []byte{1, 2, 3},
+			name:       "away for long, and the other is away too",
+			members:    []byte{1, 2, 3, 4},
+			dead:       []byte{3, 4},
+			longAbsent: []byte{3},
+			votes:      []byte{1, 2, 3},
+			self:       1,
+			want:       []byte{1, 2, 3},
 		},
 		{
-			name:    "away for long, and the other lags",
-			members: []byte{1, 2, 3, 4},
-			dead:    []byte{3},
-			away:    []byte{3},
-			lags:    []byte{4},
-			votes:   []byte{1, 2, 3},
-			self:    1,
-			want:    []byte{1, 2, 3},
+			name:       "away for long, and the other lags",
+			members:    []byte{1, 2, 3, 4},
+			dead:       []byte{3},
+			longAbsent: []byte{3},
+			lagging:    []byte{4},
+			votes:      []byte{1, 2, 3},
+			self:       1,
+			want:       []byte{1, 2, 3},
 		},
 		{
-			name:    "two of five away for long, one can replace",
-			members: []byte{1, 2, 3, 4, 5, 6},
-			dead:    []byte{4, 5},
-			away:    []byte{4, 5},
-			votes:   []byte{1, 2, 3, 4, 5},
-			self:    1,
-			want:    []byte{1, 2, 3, 6, 5},
+			name:       "two of five away for long, one can replace",
+			members:    []byte{1, 2, 3, 4, 5, 6},
+			dead:       []byte{4, 5},
+			longAbsent: []byte{4, 5},
+			votes:      []byte{1, 2, 3, 4, 5},
+			self:       1,
+			want:       []byte{1, 2, 3, 6, 5},
 		},
 		{
 			name:    "a lost voter is replaced",
@@ -196,7 +196,7 @@ func TestPlanVoters(t *testing.T) {
 			name:    "a lost leader stays where nobody can take over",
 			members: []byte{1, 2},
 			lost:    []byte{1},
-			lags:    []byte{2},
+			lagging: []byte{2},
 			votes:   []byte{1},
 			self:    1,
 			want:    nil,
@@ -277,13 +277,13 @@ func TestPlanVoters(t *testing.T) {
 		var peers []cluster.Peer
 		for _, n := range c.members {
 			p := cluster.Peer{Member: cluster.Member{ID: peerID(n), Joined: uint64(n)}}
-			m := raft.ReplicaProgress{Match: 5000, Recent: true}
-			if slices.Contains(c.lags, n) {
-				m.Match = 5000 - LagMax - 1
+			progress := raft.ReplicaProgress{Match: 5000, Recent: true}
+			if slices.Contains(c.lagging, n) {
+				progress.Match = 5000 - LagMax - 1
 			}
 			if slices.Contains(c.dead, n) {
 				p.Seen = cluster.Dead
-				m.Recent = false
+				progress.Recent = false
 			}
 			if slices.Contains(c.users, n) {
 				p.Role = cluster.User
@@ -292,10 +292,10 @@ func TestPlanVoters(t *testing.T) {
 				p.State = cluster.Lost
 			}
 			peers = append([]cluster.Peer{p}, peers...)
-			st.Match[peerID(n)] = m
+			st.Match[peerID(n)] = progress
 		}
 
-		voters, learners := planVoters(peers, st, peerIDs(c.away...), nil)
+		voters, learners := planVoters(peers, st, peerIDs(c.longAbsent...), nil)
 		if !SameSet(voters, peerIDs(c.want...)) {
 			t.Errorf("%s: %v vote", c.name, voters)
 		}
@@ -339,25 +339,25 @@ func TestPlansKeepLiveMajorityAndLeader(t *testing.T) {
 			t.Fatalf("%015b: %v of %v", bits, voters, st.Voters)
 		}
 
-		away := func(id cluster.PeerID) bool { return id != st.Self && !st.Match[id].Recent }
-		if there := slices.DeleteFunc(slices.Clone(voters), away); !SameSet(voters, st.Voters) && len(voters) > 0 &&
-			2*len(there) <= len(voters) {
-			t.Fatalf("%015b: %v of %v, of whom only %v are there", bits, voters, st.Voters, there)
+		isAbsent := func(id cluster.PeerID) bool { return id != st.Self && !st.Match[id].Recent }
+		if present := slices.DeleteFunc(slices.Clone(voters), isAbsent); !SameSet(voters, st.Voters) &&
+			len(voters) > 0 && 2*len(present) <= len(voters) {
+			t.Fatalf("%015b: %v of %v, of whom only %v are there", bits, voters, st.Voters, present)
 		}
 		if i := slices.IndexFunc(peers, func(p cluster.Peer) bool { return p.ID == st.Self }); i >= 0 &&
 			peers[i].State != cluster.Lost && !slices.Contains(voters, st.Self) {
 			t.Fatalf("%015b: the leader is dropped: %v", bits, voters)
 		}
 
-		if again, _ := planVoters(peers,
+		if replanned, _ := planVoters(peers,
 			raft.Status{
 				Self:     st.Self,
 				Voters:   voters,
 				Learners: learners,
 				Commit:   st.Commit,
 				Match:    st.Match,
-			}, nil, nil); len(voters) > 0 && !SameSet(again, voters) {
-			t.Fatalf("%015b: %v, then %v", bits, voters, again)
+			}, nil, nil); len(voters) > 0 && !SameSet(replanned, voters) {
+			t.Fatalf("%015b: %v, then %v", bits, voters, replanned)
 		}
 	}
 }

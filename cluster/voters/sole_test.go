@@ -13,7 +13,7 @@ import (
 // parseLeaderView returns members m1, m2, ... with the --vote auto, yes, spare or no. w is a witness, l a laptop, and u
 // a spare that is no admin. Capitals are silent. The first voter leads.
 func parseLeaderView(members string, votes ...byte) LeaderView {
-	s := LeaderView{Well: func(*cluster.Peer) bool { return true }, Log: raft.Status{
+	view := LeaderView{Well: func(*cluster.Peer) bool { return true }, Log: raft.Status{
 		Self:   peerID(votes[0]),
 		Voters: peerIDs(votes...),
 		Commit: 10,
@@ -29,24 +29,24 @@ func parseLeaderView(members string, votes ...byte) LeaderView {
 		}}
 		p.Vote = cluster.Vote(strings.IndexRune("aysnlwu", kind) % 4)
 
-		p.Voter = slices.Contains(s.Log.Voters, p.ID)
+		p.Voter = slices.Contains(view.Log.Voters, p.ID)
 		if kind == 'u' {
 			p.Role = cluster.User
 		}
 		if kind != letter {
 			p.Seen = cluster.Dead
 		}
-		s.Peers = append(s.Peers, p)
-		s.Log.Match[p.ID] = raft.ReplicaProgress{Match: 10, Recent: kind == letter}
+		view.Peers = append(view.Peers, p)
+		view.Log.Match[p.ID] = raft.ReplicaProgress{Match: 10, Recent: kind == letter}
 	}
-	return s
+	return view
 }
 
 func TestPlanFollowsVoteSettings(t *testing.T) {
 	for _, c := range []struct {
 		name, members     string
 		votes, away, want []byte
-		left              uint64
+		leftAt            uint64
 	}{
 		{name: "a witness", members: "aaw", votes: []byte{1}, want: []byte{1, 2, 3}},
 		{name: "a witness beside one server", members: "wa", votes: []byte{1}, want: []byte{2}},
@@ -54,33 +54,35 @@ func TestPlanFollowsVoteSettings(t *testing.T) {
 		{name: "desktops beside a server", members: "nna", votes: []byte{1, 2, 3}, want: []byte{3}},
 		{name: "nobody else can", members: "nnn", votes: []byte{2}, want: []byte{2}},
 		{name: "the holder stays", members: "as", votes: []byte{1}, want: []byte{1}},
-		{name: "the holder leaves", members: "as", votes: []byte{1}, left: 10, want: []byte{2}},
-		{name: "the network went first", members: "as", votes: []byte{1}, left: 11, want: []byte{1}},
-		{name: "the spare is off", members: "aSn", votes: []byte{1}, left: 10, want: []byte{1}},
-		{name: "no spare", members: "ya", votes: []byte{1}, left: 10, want: []byte{1}},
-		{name: "only admins", members: "yu", votes: []byte{1}, left: 10, want: []byte{1}},
-		{name: "both leave", members: "as", votes: []byte{2, 1}, away: []byte{1, 2}, left: 10, want: []byte{2}},
+		{name: "the holder leaves", members: "as", votes: []byte{1}, leftAt: 10, want: []byte{2}},
+		{name: "the network went first", members: "as", votes: []byte{1}, leftAt: 11, want: []byte{1}},
+		{name: "the spare is off", members: "aSn", votes: []byte{1}, leftAt: 10, want: []byte{1}},
+		{name: "no spare", members: "ya", votes: []byte{1}, leftAt: 10, want: []byte{1}},
+		{name: "only admins", members: "yu", votes: []byte{1}, leftAt: 10, want: []byte{1}},
+		{name: "both leave", members: "as", votes: []byte{2, 1}, away: []byte{1, 2}, leftAt: 10, want: []byte{2}},
 		{name: "the heir goes on", members: "as", votes: []byte{2, 1}, away: []byte{1}, want: []byte{2}},
 		{name: "the vote goes back", members: "as", votes: []byte{2}, want: []byte{1}},
-		{name: "spares alone", members: "sSs", votes: []byte{1}, left: 10, want: []byte{3}},
+		{name: "spares alone", members: "sSs", votes: []byte{1}, leftAt: 10, want: []byte{3}},
 		{name: "silence gives a spare no vote", members: "aaAs", votes: []byte{1, 2, 3}, want: []byte{1, 2, 3}},
 	} {
-		s := parseLeaderView(c.members, c.votes...)
-		s.Away = peerIDs(c.away...)
-		s.Left = c.left
-		voters, learners := new(Planner).Plan(s)
-		if !SameSet(voters, peerIDs(c.want...)) || len(voters)+len(learners) != len(s.Peers) {
+		view := parseLeaderView(c.members, c.votes...)
+		view.Away = peerIDs(c.away...)
+		view.Left = c.leftAt
+		voters, learners := new(Planner).Plan(view)
+		if !SameSet(voters, peerIDs(c.want...)) || len(voters)+len(learners) != len(view.Peers) {
 			t.Errorf("%s: %v vote, and %v learn", c.name, voters, learners)
 		}
 	}
 }
 
 func TestAdviceSuggestsSpareOrThirdVoter(t *testing.T) {
-	const spare = "to keep the drive going while m1 is stopped or asleep, run on m2: dfsd config set vote spare"
-	const yes = "if m3 is always on, any one machine may fail once you run there: dfsd config set vote yes"
+	const spareAdvice = "to keep the drive going while m1 is stopped or asleep, run on m2: dfsd config set vote spare"
+	const thirdVoterAdvice = "if m3 is always on, any one machine may fail once you run there: dfsd config set vote yes"
 	for members, want := range map[string]string{
 		"a": "", "al": "", "as": "", "an": "", "au": "", "aaa": "", "aaw": "", "awl": "",
-		"aa": spare, "aaL": spare, "aal": yes + "\notherwise, " + spare, "aas": yes, "aws": yes,
+		"aa": spareAdvice, "aaL": spareAdvice,
+		"aal": thirdVoterAdvice + "\notherwise, " + spareAdvice,
+		"aas": thirdVoterAdvice, "aws": thirdVoterAdvice,
 	} {
 		if got := Advice(parseLeaderView(members, 1).Peers); got != want {
 			t.Errorf("%s: %q", members, got)

@@ -22,7 +22,7 @@ type fakeLeader struct {
 
 // newLeaderInZones takes the members in the order of joining, each as ZONE or ZONE/HOST.
 func newLeaderInZones(members string, self byte, votes ...byte) *fakeLeader {
-	l := &fakeLeader{LeaderView: LeaderView{
+	leader := &fakeLeader{LeaderView: LeaderView{
 		Grace: Grace,
 		Well:  func(p *cluster.Peer) bool { return p.Trouble == "" },
 		Log: raft.Status{
@@ -33,16 +33,16 @@ func newLeaderInZones(members string, self byte, votes ...byte) *fakeLeader {
 	}}
 	for i, place := range strings.Fields(members) {
 		zone, host, _ := strings.Cut(place, "/")
-		l.Peers = append(l.Peers, cluster.Peer{
+		leader.Peers = append(leader.Peers, cluster.Peer{
 			Member: cluster.Member{ID: peerID(byte(i + 1)), Joined: uint64(i), Zone: zone, Host: host}})
-		l.setSeen(byte(i+1), cluster.Alive)
+		leader.setSeen(byte(i+1), cluster.Alive)
 	}
-	return l
+	return leader
 }
 
-func (l *fakeLeader) setSeen(n byte, as cluster.State) {
-	l.Peers[n-1].Seen = as
-	l.Log.Match[peerID(n)] = raft.ReplicaProgress{Recent: as == cluster.Alive}
+func (l *fakeLeader) setSeen(n byte, seen cluster.State) {
+	l.Peers[n-1].Seen = seen
+	l.Log.Match[peerID(n)] = raft.ReplicaProgress{Recent: seen == cluster.Alive}
 }
 
 // advance lets d pass in ten steps, and applies the plan of each step.
@@ -85,54 +85,54 @@ func TestVotersSpreadAcrossZonesAndHosts(t *testing.T) {
 		{"a a a a a b b c", 1, []byte{1, 2, 3, 4, 5}, []byte{1, 2, 6, 7, 8}, 3},
 		{"a/x a/x b/t b/u b/v c/w", 1, []byte{1, 3, 4, 5, 6}, []byte{1, 2, 3, 4, 6}, 1},
 	} {
-		l := newLeaderInZones(c.members, c.self, c.votes...)
-		l.advance(time.Minute)
-		l.checkVoters(t, c.members, c.changes, c.want...)
+		leader := newLeaderInZones(c.members, c.self, c.votes...)
+		leader.advance(time.Minute)
+		leader.checkVoters(t, c.members, c.changes, c.want...)
 	}
 }
 
 func TestSpreadingWaitsUntilMembersAreHealthy(t *testing.T) {
-	l := newLeaderInZones("house house garage office", 1, 1, 2, 3)
-	l.advance(steadyAfter / 2)
-	l.checkVoters(t, "the office has just come", 0, 1, 2, 3)
+	leader := newLeaderInZones("house house garage office", 1, 1, 2, 3)
+	leader.advance(steadyAfter / 2)
+	leader.checkVoters(t, "the office has just come", 0, 1, 2, 3)
 
-	l.Peers[3].Trouble = "its disk is nearly full"
-	l.advance(time.Minute)
-	l.checkVoters(t, "the office has a problem", 0, 1, 2, 3)
+	leader.Peers[3].Trouble = "its disk is nearly full"
+	leader.advance(time.Minute)
+	leader.checkVoters(t, "the office has a problem", 0, 1, 2, 3)
 
-	l.Peers[3].Trouble = ""
-	l.setSeen(3, cluster.Dead)
-	l.advance(time.Minute)
-	l.checkVoters(t, "a voter is away", 0, 1, 2, 3)
+	leader.Peers[3].Trouble = ""
+	leader.setSeen(3, cluster.Dead)
+	leader.advance(time.Minute)
+	leader.checkVoters(t, "a voter is away", 0, 1, 2, 3)
 
-	l.setSeen(3, cluster.Alive)
-	l.advance(time.Minute)
-	l.checkVoters(t, "all is well", 1, 1, 3, 4)
+	leader.setSeen(3, cluster.Alive)
+	leader.advance(time.Minute)
+	leader.checkVoters(t, "all is well", 1, 1, 3, 4)
 }
 
 func TestLaptopDoesNotMoveAVoteWithEachVisit(t *testing.T) {
-	l := newLeaderInZones("house house garage laptop", 1, 1, 3, 4)
+	leader := newLeaderInZones("house house garage laptop", 1, 1, 3, 4)
 	for range 5 {
-		l.setSeen(4, cluster.Dead)
-		l.advance(2 * Grace)
-		l.setSeen(4, cluster.Alive)
-		l.advance(trustedAfter / 2)
+		leader.setSeen(4, cluster.Dead)
+		leader.advance(2 * Grace)
+		leader.setSeen(4, cluster.Alive)
+		leader.advance(trustedAfter / 2)
 	}
-	l.checkVoters(t, "it comes and goes", 1, 1, 2, 3)
-	l.advance(trustedAfter)
-	l.checkVoters(t, "it stays", 2, 1, 3, 4)
+	leader.checkVoters(t, "it comes and goes", 1, 1, 2, 3)
+	leader.advance(trustedAfter)
+	leader.checkVoters(t, "it stays", 2, 1, 3, 4)
 }
 
 func TestVoterWithAStalledDiskIsReplacedAfterTheGrace(t *testing.T) {
-	l := newLeaderInZones("a a a a", 1, 1, 2, 3)
-	l.Peers[1].Stalled = true
-	l.advance(Grace / 2)
+	leader := newLeaderInZones("a a a a", 1, 1, 2, 3)
+	leader.Peers[1].Stalled = true
+	leader.advance(Grace / 2)
 
-	l.Began = l.Now // a new term
-	l.advance(Grace * 3 / 4)
-	l.checkVoters(t, "within the grace", 0, 1, 2, 3)
-	l.advance(Grace)
-	l.checkVoters(t, "after it", 1, 1, 3, 4)
+	leader.Began = leader.Now // a new term
+	leader.advance(Grace * 3 / 4)
+	leader.checkVoters(t, "within the grace", 0, 1, 2, 3)
+	leader.advance(Grace)
+	leader.checkVoters(t, "after it", 1, 1, 3, 4)
 }
 
 // Under changing leaders, votes move one at a time and come to rest. Then the voters survive the loss of any zone, if
@@ -141,37 +141,37 @@ func TestSpreadingConvergesUnderChangingLeaders(t *testing.T) {
 	for seed := range testenv.Seeds(t, 300) {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		var members string
-		sizes := map[int]int{}
+		zoneSizes := map[int]int{}
 		n := 3 + rng.IntN(7)
 		for range n {
 			zone := rng.IntN(4)
 			members += fmt.Sprint(" ", zone)
-			sizes[zone]++
+			zoneSizes[zone]++
 		}
 
-		count := cluster.VotersFor(n)
-		l := newLeaderInZones(members, 1, []byte{1, 2, 3, 4, 5}[:count]...)
+		voterCount := cluster.VotersFor(n)
+		leader := newLeaderInZones(members, 1, []byte{1, 2, 3, 4, 5}[:voterCount]...)
 		for step := range 30 {
-			l.Now = l.Now.Add(time.Minute)
-			l.Log.Self = l.Log.Voters[rng.IntN(count)]
-			next, _ := l.Plan(l.LeaderView)
-			if moved := len(without(next, l.Log.Voters...)); len(next) != count || moved > 1 ||
+			leader.Now = leader.Now.Add(time.Minute)
+			leader.Log.Self = leader.Log.Voters[rng.IntN(voterCount)]
+			next, _ := leader.Plan(leader.LeaderView)
+			if moved := len(without(next, leader.Log.Voters...)); len(next) != voterCount || moved > 1 ||
 				(moved > 0 && step > 5) ||
-				!slices.Contains(next, l.Log.Self) {
-				t.Fatalf("seed %d, step %d: %v became %v", seed, step, l.Log.Voters, next)
+				!slices.Contains(next, leader.Log.Self) {
+				t.Fatalf("seed %d, step %d: %v became %v", seed, step, leader.Log.Voters, next)
 			}
-			l.Log.Voters = next
+			leader.Log.Voters = next
 		}
 
-		places := 0
-		votes := map[string]int{}
-		for _, size := range sizes {
-			places += min(size, count/2)
+		safeSeats := 0
+		votesByZone := map[string]int{}
+		for _, size := range zoneSizes {
+			safeSeats += min(size, voterCount/2)
 		}
-		for _, id := range l.Log.Voters {
-			zone := l.Peers[id[0]-1].Zone
-			votes[zone]++
-			if places >= count && votes[zone] > count/2 {
+		for _, id := range leader.Log.Voters {
+			zone := leader.Peers[id[0]-1].Zone
+			votesByZone[zone]++
+			if safeSeats >= voterCount && votesByZone[zone] > voterCount/2 {
 				t.Fatalf("seed %d: zone %s has a majority among%s", seed, zone, members)
 			}
 		}

@@ -9,116 +9,116 @@ import (
 // newContendedCore returns an old kernel's mount on which a first conflict in dirD has ended, and the time.
 func newContendedCore(t *testing.T) (*Core, time.Duration) {
 	t.Helper()
-	m := newLeasedCore(ownSession, 0)
-	m.RecordCachedName(dirD, NameValidity)
-	m.Hold(dirD)
-	m.Apply(createChange(1, otherSession, "a"))
-	completeAllNotifies(m, dirD)
+	core := newLeasedCore(ownSession, 0)
+	core.RecordCachedName(dirD, NameValidity)
+	core.Hold(dirD)
+	core.Apply(createChange(1, otherSession, "a"))
+	completeAllNotifies(core, dirD)
 
 	now := time.Duration(0)
-	for ; !m.Acked().Has(1); now += pollInterval {
-		m.Tick(now)
-		m.Sweep(now)
+	for ; !core.Acked().Has(1); now += pollInterval {
+		core.Tick(now)
+		core.Sweep(now)
 	}
 	if now < NameValidity+DeliverySlack {
 		t.Fatalf("acknowledged after %v, while a name is cached", now)
 	}
-	m.Unhold(dirD)
-	return m, now
+	core.Unhold(dirD)
+	return core, now
 }
 
 func TestOnlyTheFirstConflictWaits(t *testing.T) {
-	m, _ := newContendedCore(t)
-	m.Hold(dirD)
-	m.Apply(createChange(2, otherSession, "b"))
-	if sent := completeAllNotifies(m, dirD); len(sent) != 1 || !m.Acked().Has(2) {
-		t.Fatalf("a change of a locked directory: notifies %v, acknowledged %v", sent, m.Acked())
+	core, _ := newContendedCore(t)
+	core.Hold(dirD)
+	core.Apply(createChange(2, otherSession, "b"))
+	if sent := completeAllNotifies(core, dirD); len(sent) != 1 || !core.Acked().Has(2) {
+		t.Fatalf("a change of a locked directory: notifies %v, acknowledged %v", sent, core.Acked())
 	}
 
-	m.Unhold(dirD)
-	m.Apply(createChange(3, otherSession, "c"))
-	completeAllNotifies(m, dirD)
-	if m.Acked().Has(3) {
+	core.Unhold(dirD)
+	core.Apply(createChange(3, otherSession, "c"))
+	completeAllNotifies(core, dirD)
+	if core.Acked().Has(3) {
 		t.Fatal("did not wait for a notify that can get the lock")
 	}
-	if !m.Hold(dirD) || !m.Acked().Has(3) {
-		t.Fatalf("a lock after the change: acknowledged %v", m.Acked())
+	if !core.Hold(dirD) || !core.Acked().Has(3) {
+		t.Fatalf("a lock after the change: acknowledged %v", core.Acked())
 	}
 
-	m.Unhold(dirD)
-	m.Apply(acquireChange(4, otherSession))
-	completeDueNotifies(m)
-	if !m.Acked().Has(4) {
+	core.Unhold(dirD)
+	core.Apply(acquireChange(4, otherSession))
+	completeDueNotifies(core)
+	if !core.Acked().Has(4) {
 		t.Fatal("a delegation waits for names that are not cached")
 	}
 }
 
 func TestNamesAreCachedAgainAfterTheConflicts(t *testing.T) {
-	m, now := newContendedCore(t)
-	if m.MayCacheNames(dirD) || !m.MayCacheNames(dirE) {
+	core, now := newContendedCore(t)
+	if core.MayCacheNames(dirD) || !core.MayCacheNames(dirE) {
 		t.Fatal("only the contended directory must be uncached")
 	}
 
 	now += contendedFor / 2
-	m.Hold(dirD)
-	m.Apply(createChange(2, otherSession, "b"))
-	m.Unhold(dirD)
-	m.Sweep(now)
-	m.Sweep(now + contendedFor)
-	if m.MayCacheNames(dirD) {
+	core.Hold(dirD)
+	core.Apply(createChange(2, otherSession, "b"))
+	core.Unhold(dirD)
+	core.Sweep(now)
+	core.Sweep(now + contendedFor)
+	if core.MayCacheNames(dirD) {
 		t.Fatal("the second conflict did not count")
 	}
 
-	m.Sweep(now + contendedFor + 1)
-	if !m.MayCacheNames(dirD) || len(m.dirs) > 0 {
-		t.Fatalf("still contended: %v", m.dirs)
+	core.Sweep(now + contendedFor + 1)
+	if !core.MayCacheNames(dirD) || len(core.dirs) > 0 {
+		t.Fatalf("still contended: %v", core.dirs)
 	}
 }
 
 func TestChangesOfOthersAloneAreNoConflict(t *testing.T) {
-	m := newLeasedCore(ownSession, 0)
-	m.Apply(createChange(1, otherSession, "a"))
-	completeAllNotifies(m)
-	if !m.MayCacheNames(dirD) {
+	core := newLeasedCore(ownSession, 0)
+	core.Apply(createChange(1, otherSession, "a"))
+	completeAllNotifies(core)
+	if !core.MayCacheNames(dirD) {
 		t.Fatal("a mount that only reads caches no names")
 	}
 }
 
 func TestConflictWaitsForNamesFromBeforeASnapshot(t *testing.T) {
-	m := newLeasedCore(ownSession, 0)
-	m.RecordCachedName(dirD, NameValidity)
-	m.Reset(0)
-	m.Sweep(NameValidity)
+	core := newLeasedCore(ownSession, 0)
+	core.RecordCachedName(dirD, NameValidity)
+	core.Reset(0)
+	core.Sweep(NameValidity)
 
-	m.Hold(dirD)
-	m.Apply(createChange(1, otherSession, "a"))
-	completeAllNotifies(m, dirD)
-	if m.Acked().Has(1) {
+	core.Hold(dirD)
+	core.Apply(createChange(1, otherSession, "a"))
+	completeAllNotifies(core, dirD)
+	if core.Acked().Has(1) {
 		t.Error("acknowledged while a name is cached")
 	}
 }
 
 // No time passes here. The change is reported although its notify is stuck.
 func TestDriverReportsAnUncachedConflictAtOnce(t *testing.T) {
-	runWithDriver(t, Options{}, false, func(b *driverFixture) {
-		b.grantLease(2 * time.Second)
-		b.fakeKernel.stuck["name 10 a"] = make(chan struct{})
-		b.Applied(createChange(5, otherSession, "a"))
+	runWithDriver(t, Options{}, false, func(fx *driverFixture) {
+		fx.grantLease(2 * time.Second)
+		fx.fakeKernel.stuck["name 10 a"] = make(chan struct{})
+		fx.Applied(createChange(5, otherSession, "a"))
 		synctest.Wait()
 
-		end := b.Hold(true, dirD)
+		unhold := fx.Hold(true, dirD)
 		synctest.Wait()
-		b.reportMu.Lock()
-		reported := b.reportedAcks
-		b.reportMu.Unlock()
+		fx.reportMu.Lock()
+		reported := fx.reportedAcks
+		fx.reportMu.Unlock()
 		if !reported.Has(5) {
 			t.Errorf("reported %v", reported)
 		}
 
-		end()
-		close(b.fakeKernel.stuck["name 10 a"])
-		if a := b.requireAnswer(b.startRead(Entry(dirD, "b"), 0)); a.valid != 0 {
-			t.Errorf("a name of the contended directory is valid for %v", a.valid)
+		unhold()
+		close(fx.fakeKernel.stuck["name 10 a"])
+		if result := fx.requireAnswer(fx.startRead(Entry(dirD, "b"), 0)); result.valid != 0 {
+			t.Errorf("a name of the contended directory is valid for %v", result.valid)
 		}
 	})
 }

@@ -27,248 +27,258 @@ func createChange(index, session uint64, name string) meta.Change {
 
 // newLeasedCore returns a mount that has a lease.
 func newLeasedCore(session, applied uint64) *Core {
-	m := NewCore(session, applied)
-	m.LeaseGranted()
-	return m
+	core := NewCore(session, applied)
+	core.LeaseGranted()
+	return core
 }
 
 // completeAllNotifies completes every notify of m, except name notifies in the stuck directories. Those are returned.
-func completeAllNotifies(m *Core, stuck ...meta.Ino) (held []Notify) {
+func completeAllNotifies(core *Core, stuck ...meta.Ino) (blocked []Notify) {
 	for {
-		ns := m.TakeNotifies()
-		if len(ns) == 0 {
-			return held
+		notifies := core.TakeNotifies()
+		if len(notifies) == 0 {
+			return blocked
 		}
-		for _, n := range ns {
-			m.NotifyBegun(n.ID)
+		for _, n := range notifies {
+			core.NotifyBegun(n.ID)
 			if n.Kind == InvalEntry && len(stuck) > 0 && n.Ino == stuck[0] {
-				held = append(held, n)
+				blocked = append(blocked, n)
 				continue
 			}
-			m.NotifyDone(n.ID)
+			core.NotifyDone(n.ID)
 		}
 	}
 }
 
 func TestReadShowsChangeOnlyAfterRelease(t *testing.T) {
-	m := newLeasedCore(ownSession, 4)
-	m.Release(lease.NewLogIndexSet(4, nil))
+	core := newLeasedCore(ownSession, 4)
+	core.Release(lease.NewLogIndexSet(4, nil))
 	obj := Entry(dirD, "a")
-	if d := m.Read(obj); d != (ReadDecision{At: 4, Cache: true}) {
-		t.Fatalf("quiet: %+v", d)
+	if decision := core.Read(obj); decision != (ReadDecision{At: 4, Cache: true}) {
+		t.Fatalf("quiet: %+v", decision)
 	}
 
-	m.Apply(createChange(5, otherSession, "a"))
-	if d := m.Read(obj); d != (ReadDecision{At: 4}) {
-		t.Fatalf("applied, not acknowledged: %+v, want the old state, not to be cached", d)
+	core.Apply(createChange(5, otherSession, "a"))
+	if decision := core.Read(obj); decision != (ReadDecision{At: 4}) {
+		t.Fatalf("applied, not acknowledged: %+v, want the old state, not to be cached", decision)
 	}
 
-	completeAllNotifies(m)
-	if d := m.Read(obj); d != (ReadDecision{Wait: true}) {
-		t.Fatalf("acknowledged, not released: %+v, want a wait", d)
+	completeAllNotifies(core)
+	if decision := core.Read(obj); decision != (ReadDecision{Wait: true}) {
+		t.Fatalf("acknowledged, not released: %+v, want a wait", decision)
 	}
-	if d := m.Read(Entry(dirD, "b")); d != (ReadDecision{At: 5, Cache: true}) {
-		t.Fatalf("another name: %+v", d)
+	if decision := core.Read(Entry(dirD, "b")); decision != (ReadDecision{At: 5, Cache: true}) {
+		t.Fatalf("another name: %+v", decision)
 	}
 
-	m.Release(lease.NewLogIndexSet(5, nil))
-	if d := m.Read(obj); d != (ReadDecision{At: 5, Cache: true}) {
-		t.Fatalf("released: %+v", d)
+	core.Release(lease.NewLogIndexSet(5, nil))
+	if decision := core.Read(obj); decision != (ReadDecision{At: 5, Cache: true}) {
+		t.Fatalf("released: %+v", decision)
 	}
 }
 
 func TestLockedDirectoryWithoutNamesDelaysNothing(t *testing.T) {
 	for _, holdFirst := range []bool{true, false} {
-		m := newLeasedCore(ownSession, 0)
+		core := newLeasedCore(ownSession, 0)
 		if holdFirst {
-			m.Hold(dirD)
+			core.Hold(dirD)
 		}
 
-		m.Apply(createChange(1, otherSession, "a"))
-		stuck := completeAllNotifies(m, dirD)
+		core.Apply(createChange(1, otherSession, "a"))
+		stuck := completeAllNotifies(core, dirD)
 		if !holdFirst {
-			if m.Acked().Has(1) {
+			if core.Acked().Has(1) {
 				t.Fatal("acknowledged before its notify was done")
 			}
-			m.Hold(dirD)
-			completeAllNotifies(m, dirD)
+			core.Hold(dirD)
+			completeAllNotifies(core, dirD)
 		}
-		if !m.Acked().Has(1) {
+		if !core.Acked().Has(1) {
 			t.Fatalf("holdFirst=%v: the change waits for the directory", holdFirst)
 		}
 
 		for _, n := range stuck {
-			m.NotifyDone(n.ID)
+			core.NotifyDone(n.ID)
 		}
-		m.Unhold(dirD)
+		core.Unhold(dirD)
 	}
 }
 
 func TestConflictWaitsUntilCachedNamesExpire(t *testing.T) {
-	m := newLeasedCore(ownSession, 0)
-	m.RecordCachedName(dirD, 250*time.Millisecond)
-	m.Hold(dirD)
-	m.Apply(createChange(1, otherSession, "a"))
-	completeAllNotifies(m, dirD)
+	core := newLeasedCore(ownSession, 0)
+	core.RecordCachedName(dirD, 250*time.Millisecond)
+	core.Hold(dirD)
+	core.Apply(createChange(1, otherSession, "a"))
+	completeAllNotifies(core, dirD)
 
-	m.Tick(100 * time.Millisecond)
-	m.Tick(250 * time.Millisecond)
-	if m.Acked().Has(1) {
-		t.Fatalf("acknowledged %v before the validity was over", m.Acked())
+	core.Tick(100 * time.Millisecond)
+	core.Tick(250 * time.Millisecond)
+	if core.Acked().Has(1) {
+		t.Fatalf("acknowledged %v before the validity was over", core.Acked())
 	}
-	m.Tick(250*time.Millisecond + DeliverySlack + 1)
-	if !m.Acked().Has(1) {
+	core.Tick(250*time.Millisecond + DeliverySlack + 1)
+	if !core.Acked().Has(1) {
 		t.Fatal("the validity is over and the change still waits")
 	}
 }
 
 func TestRenameMovesTheValidity(t *testing.T) {
-	m := newLeasedCore(ownSession, 0)
-	m.RecordCachedName(dirD, 250*time.Millisecond)
-	m.Hold(dirD, dirE)
-	m.Apply(meta.Change{
+	core := newLeasedCore(ownSession, 0)
+	core.RecordCachedName(dirD, 250*time.Millisecond)
+	core.Hold(dirD, dirE)
+	core.Apply(meta.Change{
 		Index:   1,
 		Session: ownSession,
 		Names:   []meta.NameChange{{Dir: dirD, Name: "a"}, {Dir: dirE, Name: "a"}},
 	})
-	m.Apply(meta.Change{Index: 2, Session: otherSession, Names: []meta.NameChange{{Dir: dirE, Name: "a"}}})
-	completeAllNotifies(m, dirE)
+	core.Apply(meta.Change{Index: 2, Session: otherSession, Names: []meta.NameChange{{Dir: dirE, Name: "a"}}})
+	completeAllNotifies(core, dirE)
 
-	m.Tick(0)
-	m.Tick(250 * time.Millisecond)
-	if m.Acked().Has(2) {
+	core.Tick(0)
+	core.Tick(250 * time.Millisecond)
+	if core.Acked().Has(2) {
 		t.Fatal("acknowledged while the renamed entry is valid")
 	}
 }
 
 func TestNotifyThatDoesNotReturnIsGivenUp(t *testing.T) {
-	m := newLeasedCore(ownSession, 0)
-	m.Apply(createChange(1, otherSession, "a"))
-	completeAllNotifies(m, dirD)
+	core := newLeasedCore(ownSession, 0)
+	core.Apply(createChange(1, otherSession, "a"))
+	completeAllNotifies(core, dirD)
 
-	m.Tick(0)
-	m.Tick(DeliverySlack)
-	if m.Acked().Has(1) {
+	core.Tick(0)
+	core.Tick(DeliverySlack)
+	if core.Acked().Has(1) {
 		t.Fatal("acknowledged while the reply to a listing may be in flight")
 	}
 
-	m.Tick(DeliverySlack + 1)
-	completeAllNotifies(m, dirD)
-	if !m.Acked().Has(1) {
+	core.Tick(DeliverySlack + 1)
+	completeAllNotifies(core, dirD)
+	if !core.Acked().Has(1) {
 		t.Fatal("the change waits for a lock that may never be released")
 	}
 }
 
 func TestChangesOfOneObjectAreAckedInOrder(t *testing.T) {
-	m := newLeasedCore(ownSession, 0)
-	m.Apply(createChange(1, otherSession, "a"))
-	first := m.TakeNotifies()
-	m.Apply(createChange(2, otherSession, "b"))
-	completeAllNotifies(m)
-	if m.Acked().Has(2) {
+	core := newLeasedCore(ownSession, 0)
+	core.Apply(createChange(1, otherSession, "a"))
+	first := core.TakeNotifies()
+	core.Apply(createChange(2, otherSession, "b"))
+	completeAllNotifies(core)
+	if core.Acked().Has(2) {
 		t.Fatal("the second change of a directory overtook the first")
 	}
 
-	m.Apply(meta.Change{Index: 3, Session: otherSession, Attrs: []meta.Ino{fileF}})
-	completeAllNotifies(m)
-	if got := m.Acked(); !got.Has(3) || got.Prefix != 0 {
+	core.Apply(meta.Change{Index: 3, Session: otherSession, Attrs: []meta.Ino{fileF}})
+	completeAllNotifies(core)
+	if got := core.Acked(); !got.Has(3) || got.Prefix != 0 {
 		t.Fatalf("acknowledged %+v: a change elsewhere must not wait", got)
 	}
 
 	for _, n := range first {
-		m.NotifyDone(n.ID)
+		core.NotifyDone(n.ID)
 	}
-	if m.Acked().Prefix != 3 {
-		t.Fatalf("acknowledged %+v", m.Acked())
+	if core.Acked().Prefix != 3 {
+		t.Fatalf("acknowledged %+v", core.Acked())
 	}
 }
 
 func TestOldBytesReadDuringInvalidationAreDroppedAgain(t *testing.T) {
-	m := newLeasedCore(ownSession, 0)
-	m.Apply(meta.Change{
+	core := newLeasedCore(ownSession, 0)
+	core.Apply(meta.Change{
 		Index:   1,
 		Session: otherSession,
 		Data:    []meta.DataChange{{Ino: fileF}},
 		Attrs:   []meta.Ino{fileF},
 	})
-	n := m.TakeNotifies()[0]
-	m.NotifyBegun(n.ID)
-	if d := m.Read(Bytes(fileF)); d.At != 0 || d.Wait {
-		t.Fatalf("%+v", d)
+	n := core.TakeNotifies()[0]
+	core.NotifyBegun(n.ID)
+	if decision := core.Read(Bytes(fileF)); decision.At != 0 || decision.Wait {
+		t.Fatalf("%+v", decision)
 	}
 
-	m.NotifyDone(n.ID)
-	if m.Acked().Has(1) {
+	core.NotifyDone(n.ID)
+	if core.Acked().Has(1) {
 		t.Fatal("acknowledged although old bytes were read meanwhile")
 	}
 
-	completeAllNotifies(m)
-	if !m.Acked().Has(1) {
+	completeAllNotifies(core)
+	if !core.Acked().Has(1) {
 		t.Fatal("never acknowledged")
 	}
 }
 
 func TestOldBytesReadAfterInvalidationAreDroppedAgain(t *testing.T) {
-	m := newLeasedCore(ownSession, 0)
-	m.Apply(createChange(1, otherSession, "a"))
-	held := m.TakeNotifies()
-	m.Apply(meta.Change{
+	core := newLeasedCore(ownSession, 0)
+	core.Apply(createChange(1, otherSession, "a"))
+	pending := core.TakeNotifies()
+	core.Apply(meta.Change{
 		Index:   2,
 		Session: otherSession,
 		Data:    []meta.DataChange{{Ino: fileF}},
 		Attrs:   []meta.Ino{fileF, dirD},
 	})
-	completeAllNotifies(m)
-	if d := m.Read(Bytes(fileF)); d.At != 1 || d.Wait {
-		t.Fatalf("%+v", d)
+	completeAllNotifies(core)
+	if decision := core.Read(Bytes(fileF)); decision.At != 1 || decision.Wait {
+		t.Fatalf("%+v", decision)
 	}
 
-	for _, n := range held {
-		m.NotifyDone(n.ID)
+	for _, n := range pending {
+		core.NotifyDone(n.ID)
 	}
-	if m.Acked().Has(2) {
+	if core.Acked().Has(2) {
 		t.Fatal("acknowledged although old bytes were read after their invalidation")
 	}
 
-	completeAllNotifies(m)
-	if !m.Acked().Has(2) {
+	completeAllNotifies(core)
+	if !core.Acked().Has(2) {
 		t.Fatal("never acknowledged")
 	}
 }
 
 // An answer is older than every change from the first one on that is not acknowledged.
 func TestOldBytesBehindAnOwnChangeAreDroppedAgain(t *testing.T) {
-	m := newLeasedCore(ownSession, 0)
-	m.Apply(meta.Change{Index: 1, Session: ownSession, Data: []meta.DataChange{{Ino: fileF}}, Attrs: []meta.Ino{fileF}})
-	own := m.TakeNotifies()[0]
-	m.Apply(meta.Change{
+	core := newLeasedCore(ownSession, 0)
+	core.Apply(meta.Change{
+		Index:   1,
+		Session: ownSession,
+		Data:    []meta.DataChange{{Ino: fileF}},
+		Attrs:   []meta.Ino{fileF},
+	})
+	own := core.TakeNotifies()[0]
+	core.Apply(meta.Change{
 		Index:   2,
 		Session: otherSession,
 		Data:    []meta.DataChange{{Ino: fileF, Merged: true}},
 		Attrs:   []meta.Ino{fileF},
 	})
-	completeAllNotifies(m)
-	if d := m.Read(Bytes(fileF)); d.At != 0 || d.Wait {
-		t.Fatalf("%+v", d)
+	completeAllNotifies(core)
+	if decision := core.Read(Bytes(fileF)); decision.At != 0 || decision.Wait {
+		t.Fatalf("%+v", decision)
 	}
 
-	m.NotifyDone(own.ID)
-	if m.Acked().Has(2) {
+	core.NotifyDone(own.ID)
+	if core.Acked().Has(2) {
 		t.Fatal("acknowledged although old bytes were read after their invalidation")
 	}
 
-	completeAllNotifies(m)
-	if !m.Acked().Has(2) {
+	completeAllNotifies(core)
+	if !core.Acked().Has(2) {
 		t.Fatal("never acknowledged")
 	}
 }
 
 func TestOwnChangesDropNoNamesOrPages(t *testing.T) {
-	m := newLeasedCore(ownSession, 0)
-	m.Hold(dirD)
-	m.Apply(createChange(1, ownSession, "a"))
-	m.Apply(meta.Change{Index: 2, Session: ownSession, Data: []meta.DataChange{{Ino: fileF}}, Attrs: []meta.Ino{fileF}})
-	for _, n := range m.TakeNotifies() {
+	core := newLeasedCore(ownSession, 0)
+	core.Hold(dirD)
+	core.Apply(createChange(1, ownSession, "a"))
+	core.Apply(meta.Change{
+		Index:   2,
+		Session: ownSession,
+		Data:    []meta.DataChange{{Ino: fileF}},
+		Attrs:   []meta.Ino{fileF},
+	})
+	for _, n := range core.TakeNotifies() {
 		if n.Kind != InvalAttr {
 			t.Fatalf("notify %+v for our own change", n)
 		}
@@ -276,162 +286,162 @@ func TestOwnChangesDropNoNamesOrPages(t *testing.T) {
 }
 
 func TestNoAnswerUntilAResetIsReleased(t *testing.T) {
-	m := newLeasedCore(ownSession, 0)
-	m.Reset(9)
-	if d := m.Read(Attr(fileF)); !d.Wait {
-		t.Fatalf("%+v", d)
+	core := newLeasedCore(ownSession, 0)
+	core.Reset(9)
+	if decision := core.Read(Attr(fileF)); !decision.Wait {
+		t.Fatalf("%+v", decision)
 	}
 
-	m.Release(lease.NewLogIndexSet(9, nil))
-	if d := m.Read(Attr(fileF)); d.Wait || d.At != 9 {
-		t.Fatalf("%+v", d)
+	core.Release(lease.NewLogIndexSet(9, nil))
+	if decision := core.Read(Attr(fileF)); decision.Wait || decision.At != 9 {
+		t.Fatalf("%+v", decision)
 	}
 }
 
 func TestFloorIsTheLowestReadableIndex(t *testing.T) {
-	m := newLeasedCore(ownSession, 3)
-	m.Apply(createChange(4, otherSession, "a"))
-	m.Apply(createChange(5, otherSession, "b"))
-	if f := m.Floor(); f != 3 {
-		t.Fatalf("floor %d", f)
+	core := newLeasedCore(ownSession, 3)
+	core.Apply(createChange(4, otherSession, "a"))
+	core.Apply(createChange(5, otherSession, "b"))
+	if floor := core.Floor(); floor != 3 {
+		t.Fatalf("floor %d", floor)
 	}
 
-	completeAllNotifies(m)
-	if f := m.Floor(); f != 3 {
-		t.Fatalf("floor %d before anything is released: an earlier request may still read that state", f)
+	completeAllNotifies(core)
+	if floor := core.Floor(); floor != 3 {
+		t.Fatalf("floor %d before anything is released: an earlier request may still read that state", floor)
 	}
-	m.Release(lease.NewLogIndexSet(5, nil))
-	if f := m.Floor(); f != 5 {
-		t.Fatalf("floor %d after all is acknowledged and released", f)
+	core.Release(lease.NewLogIndexSet(5, nil))
+	if floor := core.Floor(); floor != 5 {
+		t.Fatalf("floor %d after all is acknowledged and released", floor)
 	}
 }
 
 func TestNoNotifiesWithoutALease(t *testing.T) {
-	m := NewCore(ownSession, 0)
-	m.Apply(createChange(1, otherSession, "a"))
-	if ns := m.TakeNotifies(); len(ns) > 0 || !m.Acked().Has(1) {
-		t.Fatalf("notifies %v before there is a lease; acknowledged %v", ns, m.Acked())
+	core := NewCore(ownSession, 0)
+	core.Apply(createChange(1, otherSession, "a"))
+	if notifies := core.TakeNotifies(); len(notifies) > 0 || !core.Acked().Has(1) {
+		t.Fatalf("notifies %v before there is a lease; acknowledged %v", notifies, core.Acked())
 	}
 
-	m.LeaseGranted()
-	m.Apply(createChange(2, otherSession, "b"))
-	m.CachesDropped()
-	m.Apply(createChange(3, otherSession, "c"))
-	if ns := m.TakeNotifies(); len(ns) > 0 || m.Acked().Prefix != 3 {
-		t.Fatalf("notifies %v after the caches were dropped; acknowledged %v", ns, m.Acked())
+	core.LeaseGranted()
+	core.Apply(createChange(2, otherSession, "b"))
+	core.CachesDropped()
+	core.Apply(createChange(3, otherSession, "c"))
+	if notifies := core.TakeNotifies(); len(notifies) > 0 || core.Acked().Prefix != 3 {
+		t.Fatalf("notifies %v after the caches were dropped; acknowledged %v", notifies, core.Acked())
 	}
 }
 
 // A prepared entry is acknowledged like a change. Nothing is answered about its objects until its fate is known.
 func TestPreparedEntryIsAckedEarly(t *testing.T) {
-	m := newLeasedCore(ownSession, 4)
-	m.Release(lease.NewLogIndexSet(4, nil))
+	core := newLeasedCore(ownSession, 4)
+	core.Release(lease.NewLogIndexSet(4, nil))
 	obj := Entry(dirD, "a")
-	m.Prepare(createChange(5, otherSession, "a"))
-	if d := m.Read(obj); d != (ReadDecision{At: 4}) || m.AckedPrepared() {
-		t.Fatalf("prepared, not acknowledged: %+v, want the old state, not to be cached", d)
+	core.Prepare(createChange(5, otherSession, "a"))
+	if decision := core.Read(obj); decision != (ReadDecision{At: 4}) || core.AckedPrepared() {
+		t.Fatalf("prepared, not acknowledged: %+v, want the old state, not to be cached", decision)
 	}
 
-	completeAllNotifies(m)
-	if !m.AckedPrepared() || m.Acked().Prefix != 4 || m.Applied() != 4 {
-		t.Fatalf("acknowledged early: %v, %+v, applied %d", m.AckedPrepared(), m.Acked(), m.Applied())
+	completeAllNotifies(core)
+	if !core.AckedPrepared() || core.Acked().Prefix != 4 || core.Applied() != 4 {
+		t.Fatalf("acknowledged early: %v, %+v, applied %d", core.AckedPrepared(), core.Acked(), core.Applied())
 	}
-	if d := m.Read(obj); !d.Wait {
-		t.Fatalf("acknowledged, fate unknown: %+v", d)
+	if decision := core.Read(obj); !decision.Wait {
+		t.Fatalf("acknowledged, fate unknown: %+v", decision)
 	}
-	if d := m.Read(Attr(fileF)); d != (ReadDecision{At: 4, Cache: true}) {
-		t.Fatalf("another object: %+v", d)
-	}
-
-	m.Release(lease.NewLogIndexSet(5, nil)) // the leader's report comes before the entry is applied here
-	if d := m.Read(obj); !d.Wait {
-		t.Fatalf("released, not applied: %+v", d)
+	if decision := core.Read(Attr(fileF)); decision != (ReadDecision{At: 4, Cache: true}) {
+		t.Fatalf("another object: %+v", decision)
 	}
 
-	m.Apply(createChange(5, otherSession, "a"))
-	if d := m.Read(obj); d != (ReadDecision{At: 5, Cache: true}) ||
-		m.Acked().Prefix != 5 || m.AckedPrepared() || len(m.TakeNotifies()) > 0 {
-		t.Fatalf("applied: %+v, acknowledged %+v", d, m.Acked())
+	core.Release(lease.NewLogIndexSet(5, nil)) // the leader's report comes before the entry is applied here
+	if decision := core.Read(obj); !decision.Wait {
+		t.Fatalf("released, not applied: %+v", decision)
 	}
-	if !m.IsClean(obj) || len(m.changes) > 0 {
+
+	core.Apply(createChange(5, otherSession, "a"))
+	if decision := core.Read(obj); decision != (ReadDecision{At: 5, Cache: true}) ||
+		core.Acked().Prefix != 5 || core.AckedPrepared() || len(core.TakeNotifies()) > 0 {
+		t.Fatalf("applied: %+v, acknowledged %+v", decision, core.Acked())
+	}
+	if !core.IsClean(obj) || len(core.changes) > 0 {
 		t.Fatal("the op was not removed")
 	}
 }
 
 func TestUnprepareRemovesTheEntry(t *testing.T) {
-	m := newLeasedCore(ownSession, 4)
-	m.Release(lease.NewLogIndexSet(4, nil))
-	m.Prepare(meta.Change{
+	core := newLeasedCore(ownSession, 4)
+	core.Release(lease.NewLogIndexSet(4, nil))
+	core.Prepare(meta.Change{
 		Index:   5,
 		Session: otherSession,
 		Attrs:   []meta.Ino{fileF},
 		Names:   []meta.NameChange{{Dir: dirD, Name: "a"}},
 	}, meta.Change{Index: 5, ShowsEarlier: true})
-	late := completeAllNotifies(m, dirD)
+	blocked := completeAllNotifies(core, dirD)
 
-	m.Unprepare()
-	for _, n := range late {
-		m.NotifyDone(n.ID)
+	core.Unprepare()
+	for _, n := range blocked {
+		core.NotifyDone(n.ID)
 	}
 	for _, obj := range []CachedObject{Entry(dirD, "a"), Attr(fileF), List(dirD)} {
-		if d := m.Read(obj); d != (ReadDecision{At: 4, Cache: true}) || !m.IsClean(obj) {
-			t.Fatalf("%v: %+v", obj, d)
+		if decision := core.Read(obj); decision != (ReadDecision{At: 4, Cache: true}) || !core.IsClean(obj) {
+			t.Fatalf("%v: %+v", obj, decision)
 		}
 	}
-	if len(m.changes)+len(m.order)+len(m.revealingChanges)+len(m.dirs) > 0 {
-		t.Fatalf("left: %+v", m)
+	if len(core.changes)+len(core.order)+len(core.revealingChanges)+len(core.dirs) > 0 {
+		t.Fatalf("left: %+v", core)
 	}
 
-	m.Prepare(createChange(9, otherSession, "c"))
-	if m.prepared != nil {
+	core.Prepare(createChange(9, otherSession, "c"))
+	if core.prepared != nil {
 		t.Fatal("prepared an entry that is not the next one")
 	}
 
-	m.Apply(createChange(5, otherSession, "b"))
-	completeAllNotifies(m)
-	if m.Acked().Prefix != 5 {
-		t.Fatalf("acknowledged %+v", m.Acked())
+	core.Apply(createChange(5, otherSession, "b"))
+	completeAllNotifies(core)
+	if core.Acked().Prefix != 5 {
+		t.Fatalf("acknowledged %+v", core.Acked())
 	}
 }
 
 // If another entry takes the place of the prepared one, the prepared one is forgotten.
 func TestAppliedEntryReplacesThePreparedOne(t *testing.T) {
-	m := newLeasedCore(ownSession, 4)
-	m.Release(lease.NewLogIndexSet(4, nil))
-	m.Prepare(createChange(5, otherSession, "a"))
-	completeAllNotifies(m)
+	core := newLeasedCore(ownSession, 4)
+	core.Release(lease.NewLogIndexSet(4, nil))
+	core.Prepare(createChange(5, otherSession, "a"))
+	completeAllNotifies(core)
 
-	m.Unprepare()
-	m.Prepare(createChange(5, ownSession, "b"))
-	if m.AckedPrepared() {
+	core.Unprepare()
+	core.Prepare(createChange(5, ownSession, "b"))
+	if core.AckedPrepared() {
 		t.Fatal("the notifies of the replaced entry count for the new one")
 	}
 
-	completeAllNotifies(m)
-	m.Apply(createChange(5, ownSession, "b"))
-	m.Release(lease.NewLogIndexSet(5, nil))
-	if d := m.Read(Entry(dirD, "a")); d != (ReadDecision{At: 5, Cache: true}) {
-		t.Fatalf("%+v", d)
+	completeAllNotifies(core)
+	core.Apply(createChange(5, ownSession, "b"))
+	core.Release(lease.NewLogIndexSet(5, nil))
+	if decision := core.Read(Entry(dirD, "a")); decision != (ReadDecision{At: 5, Cache: true}) {
+		t.Fatalf("%+v", decision)
 	}
 }
 
 func TestMoveNotifySurvivesCacheDrop(t *testing.T) {
-	m := newLeasedCore(ownSession, 4)
-	m.Apply(meta.Change{
+	core := newLeasedCore(ownSession, 4)
+	core.Apply(meta.Change{
 		Index:   5,
 		Session: otherSession,
 		Attrs:   []meta.Ino{dirD},
 		Names:   []meta.NameChange{{Dir: dirD, Name: "job", Child: fileF}, {Dir: dirD, Name: "taken", Child: fileF}},
 	})
-	m.CachesDropped()
-	ns := m.TakeNotifies()
-	if len(ns) != 1 || ns[0].Kind != Moved || ns[0].Ino != fileF || m.Acked().Has(5) {
-		t.Fatalf("notifies %v, acknowledged %v; want the rename to wait for its move alone", ns, m.Acked())
+	core.CachesDropped()
+	notifies := core.TakeNotifies()
+	if len(notifies) != 1 || notifies[0].Kind != Moved || notifies[0].Ino != fileF || core.Acked().Has(5) {
+		t.Fatalf("notifies %v, acknowledged %v; want the rename to wait for its move alone", notifies, core.Acked())
 	}
 
-	m.NotifyBegun(ns[0].ID)
-	m.NotifyDone(ns[0].ID)
-	if !m.Acked().Has(5) {
+	core.NotifyBegun(notifies[0].ID)
+	core.NotifyDone(notifies[0].ID)
+	if !core.Acked().Has(5) {
 		t.Error("the rename is not acknowledged")
 	}
 }

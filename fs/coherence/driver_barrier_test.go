@@ -9,40 +9,42 @@ import (
 )
 
 func TestGateWaitsForTheNamesOfALateListing(t *testing.T) {
-	for name, outdate := range map[string]func(*driverFixture){
-		"lost lease":     func(b *driverFixture) { b.SetLease(0) },
-		"blocked notify": func(b *driverFixture) { b.Applied(createChange(5, otherSession, "a")) },
-		"next daemon":    func(b *driverFixture) { b.InheritListings([]meta.Ino{dirD}) },
+	for name, outdateListing := range map[string]func(*driverFixture){
+		"lost lease":     func(fx *driverFixture) { fx.SetLease(0) },
+		"blocked notify": func(fx *driverFixture) { fx.Applied(createChange(5, otherSession, "a")) },
+		"next daemon":    func(fx *driverFixture) { fx.InheritListings([]meta.Ino{dirD}) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			runWithDriver(t, Options{}, false, func(b *driverFixture) {
-				locked := make(chan struct{})
-				defer close(locked)
-				b.fakeKernel.stuck["name 10 a"] = locked
-				b.grantLease(time.Minute)
-				b.requireAnswer(b.startRead(List(dirD), 0))
-				endLookup := b.Hold(false, dirD)
-				outdate(b)
+			runWithDriver(t, Options{}, false, func(fx *driverFixture) {
+				unlocked := make(chan struct{})
+				defer close(unlocked)
+				fx.fakeKernel.stuck["name 10 a"] = unlocked
+				fx.grantLease(time.Minute)
+				fx.requireAnswer(fx.startRead(List(dirD), 0))
+				endLookup := fx.Hold(false, dirD)
+				outdateListing(fx)
 				time.Sleep(time.Second)
-				b.grantLease(time.Minute)
-				b.Released(lease.NewLogIndexSet(5, nil))
+				fx.grantLease(time.Minute)
+				fx.Released(lease.NewLogIndexSet(5, nil))
 
-				mode := make(chan readResult, 1)
+				permissionCheck := make(chan readResult, 1)
 				go func() {
-					_, err := b.Read(pageCheckContext{b.t.Context()}, Attr(dirD), func(meta.View) error { return nil })
-					mode <- readResult{err: err}
+					_, err := fx.Read(pageCheckContext{fx.t.Context()}, Attr(dirD),
+						func(meta.View) error { return nil })
+					permissionCheck <- readResult{err: err}
 				}()
-				if a := b.requireAnswer(b.startRead(Attr(dirD), 0)); a.valid > 0 || b.IsClean(Attr(dirD)) {
-					b.t.Error("a reply about the parent may let programs pass the gate")
+				if result := fx.requireAnswer(fx.startRead(Attr(dirD), 0)); result.valid > 0 || fx.IsClean(Attr(dirD)) {
+					fx.t.Error("a reply about the parent may let programs pass the gate")
 				}
 
 				time.Sleep(time.Second)
 				endLookup()
 				time.Sleep(NameValidity + DeliverySlack)
-				b.requirePending(mode, "the names are still valid")
+				fx.requirePending(permissionCheck, "the names are still valid")
 				time.Sleep(4 * pollInterval)
-				if a := b.requireAnswer(mode); a.err != nil || b.requireAnswer(b.startRead(Attr(dirD), 0)).valid == 0 {
-					b.t.Error("the gate stays closed", a.err)
+				if result := fx.requireAnswer(permissionCheck); result.err != nil ||
+					fx.requireAnswer(fx.startRead(Attr(dirD), 0)).valid == 0 {
+					fx.t.Error("the gate stays closed", result.err)
 				}
 			})
 		})
@@ -50,16 +52,16 @@ func TestGateWaitsForTheNamesOfALateListing(t *testing.T) {
 }
 
 func TestInodesOfALateListingAreAwaitedTogether(t *testing.T) {
-	runWithDriver(t, Options{}, false, func(b *driverFixture) {
-		late := make(chan struct{})
-		defer close(late)
-		b.fakeKernel.knownInodes = []meta.Ino{20, 21}
-		b.fakeKernel.stuck["attr 20"] = late
-		b.fakeKernel.stuck["attr 21"] = late
-		b.grantLease(time.Second)
+	runWithDriver(t, Options{}, false, func(fx *driverFixture) {
+		unblocked := make(chan struct{})
+		defer close(unblocked)
+		fx.fakeKernel.knownInodes = []meta.Ino{20, 21}
+		fx.fakeKernel.stuck["attr 20"] = unblocked
+		fx.fakeKernel.stuck["attr 21"] = unblocked
+		fx.grantLease(time.Second)
 		time.Sleep(2 * time.Second)
-		if got := b.fakeKernel.takeNotifies(); len(got) != 2 {
-			b.t.Errorf("the kernel was told %q", got)
+		if got := fx.fakeKernel.takeNotifies(); len(got) != 2 {
+			fx.t.Errorf("the kernel was told %q", got)
 		}
 	})
 }

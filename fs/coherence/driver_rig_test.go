@@ -20,23 +20,23 @@ type fakeKernel struct {
 	mu           sync.Mutex
 	notifies     []string
 	stuck        map[string]chan struct{} // by recorded notify
-	fails        map[string]bool
+	failing      map[string]bool
 	knownInodes  []meta.Ino
 	knowsNothing bool // it knows no inode
-	moved        []meta.Ino
+	renamed      []meta.Ino
 }
 
 func (k *fakeKernel) recordNotify(format string, args ...any) error {
-	what := fmt.Sprintf(format, args...)
+	notify := fmt.Sprintf(format, args...)
 	k.mu.Lock()
-	k.notifies = append(k.notifies, what)
-	wait := k.stuck[what]
-	fails := k.fails[what]
+	k.notifies = append(k.notifies, notify)
+	unblocked := k.stuck[notify]
+	mustFail := k.failing[notify]
 	k.mu.Unlock()
-	if wait != nil {
-		<-wait
+	if unblocked != nil {
+		<-unblocked
 	}
-	if fails {
+	if mustFail {
 		return fault.New("notify", fault.Other, "no")
 	}
 	return nil
@@ -54,21 +54,21 @@ func (k *fakeKernel) InvalEntry(dir meta.Ino, name string) error {
 func (k *fakeKernel) Has(meta.Ino) bool { return !k.knowsNothing }
 func (k *fakeKernel) InvalAttrNow(ino meta.Ino) bool {
 	k.mu.Lock()
-	waits := k.stuck[fmt.Sprintf("attr %d", ino)] != nil
+	isStuck := k.stuck[fmt.Sprintf("attr %d", ino)] != nil
 	k.mu.Unlock()
-	return !waits && k.InvalInode(ino, -1, 0) == nil
+	return !isStuck && k.InvalInode(ino, -1, 0) == nil
 }
 func (k *fakeKernel) ExpireNames() error       { return k.recordNotify("expire") }
-func (k *fakeKernel) NoteRenamed(ino meta.Ino) { k.moved = append(k.moved, ino) }
+func (k *fakeKernel) NoteRenamed(ino meta.Ino) { k.renamed = append(k.renamed, ino) }
 func (k *fakeKernel) KnownInodes() []meta.Ino  { return k.knownInodes }
 
 // takeNotifies returns the notifies since the last call.
 func (k *fakeKernel) takeNotifies() []string {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	told := k.notifies
+	notifies := k.notifies
 	k.notifies = nil
-	return told
+	return notifies
 }
 
 // fakeView is a fake meta.View that only has an index.
@@ -93,48 +93,48 @@ type driverFixture struct {
 }
 
 // runWithDriver runs test with a driver at index 4 that has no lease yet.
-func runWithDriver(t *testing.T, opts Options, epoch bool, test func(*driverFixture)) {
+func runWithDriver(t *testing.T, opts Options, canExpire bool, test func(*driverFixture)) {
 	clocktest.Run(t, func(t *testing.T) {
-		b := &driverFixture{
+		fx := &driverFixture{
 			t:          t,
 			start:      time.Now(),
-			fakeKernel: &fakeKernel{stuck: map[string]chan struct{}{}, fails: map[string]bool{}},
+			fakeKernel: &fakeKernel{stuck: map[string]chan struct{}{}, failing: map[string]bool{}},
 		}
 		opts.Session = ownSession
 		opts.Views = func(index uint64) (meta.View, error) {
-			if floor := b.core.Floor(); index < floor {
+			if floor := fx.core.Floor(); index < floor {
 				t.Errorf("asked for index %d below the floor %d", index, floor)
 			}
 			return fakeView{index: index}, nil
 		}
-		opts.Now = b.now
-		opts.Rejoin = func() { b.rejoins++ }
-		opts.Acked = func(s lease.LogIndexSet) { b.acked = append(b.acked, s) }
+		opts.Now = fx.now
+		opts.Rejoin = func() { fx.rejoins++ }
+		opts.Acked = func(s lease.LogIndexSet) { fx.acked = append(fx.acked, s) }
 
-		b.Driver = NewDriver(4, opts)
-		b.Released(lease.NewLogIndexSet(4, nil))
-		b.Attach(b.fakeKernel, epoch, nil)
+		fx.Driver = NewDriver(4, opts)
+		fx.Released(lease.NewLogIndexSet(4, nil))
+		fx.Attach(fx.fakeKernel, canExpire, nil)
 
 		ctx, cancel := context.WithCancel(t.Context())
-		ended := make(chan error, 1)
-		go func() { ended <- b.Run(ctx) }()
-		b.stop = sync.OnceFunc(func() {
+		runErr := make(chan error, 1)
+		go func() { runErr <- fx.Run(ctx) }()
+		fx.stop = sync.OnceFunc(func() {
 			cancel()
-			if err := <-ended; err != nil {
+			if err := <-runErr; err != nil {
 				t.Error(err)
 			}
 		})
-		defer b.stop()
-		test(b)
+		defer fx.stop()
+		test(fx)
 	})
 }
 
-func (b *driverFixture) now() time.Duration {
-	return time.Since(b.start) + time.Duration(b.stoppedFor.Load())
+func (fx *driverFixture) now() time.Duration {
+	return time.Since(fx.start) + time.Duration(fx.stoppedFor.Load())
 }
 
 // grantLease grants a lease that ends after d.
-func (b *driverFixture) grantLease(d time.Duration) { b.SetLease(b.now() + d) }
+func (fx *driverFixture) grantLease(d time.Duration) { fx.SetLease(fx.now() + d) }
 
 // readResult is the result of a Read.
 type readResult struct {
@@ -145,44 +145,44 @@ type readResult struct {
 }
 
 // startRead reads obj in the background. Each run of the read function takes the given time.
-func (b *driverFixture) startRead(obj CachedObject, takes time.Duration) <-chan readResult {
+func (fx *driverFixture) startRead(obj CachedObject, readTime time.Duration) <-chan readResult {
 	ch := make(chan readResult, 1)
 	go func() {
-		var a readResult
-		ctx, cancel := context.WithTimeout(b.t.Context(), time.Minute)
+		var result readResult
+		ctx, cancel := context.WithTimeout(fx.t.Context(), time.Minute)
 		defer cancel()
-		a.valid, a.err = b.Read(ctx, obj, func(v meta.View) error {
-			a.index = v.Index()
-			a.runs++
-			time.Sleep(takes)
+		result.valid, result.err = fx.Read(ctx, obj, func(v meta.View) error {
+			result.index = v.Index()
+			result.runs++
+			time.Sleep(readTime)
 			return nil
 		})
-		ch <- a
+		ch <- result
 	}()
 	synctest.Wait()
 	return ch
 }
 
 // requirePending fails the test if the answer has come already.
-func (b *driverFixture) requirePending(ch <-chan readResult, why string) {
-	b.t.Helper()
+func (fx *driverFixture) requirePending(ch <-chan readResult, why string) {
+	fx.t.Helper()
 	synctest.Wait()
 	select {
-	case a := <-ch:
-		b.t.Fatalf("answered %+v: %s", a, why)
+	case result := <-ch:
+		fx.t.Fatalf("answered %+v: %s", result, why)
 	default:
 	}
 }
 
 // requireAnswer fails the test unless the answer has come.
-func (b *driverFixture) requireAnswer(ch <-chan readResult) readResult {
-	b.t.Helper()
+func (fx *driverFixture) requireAnswer(ch <-chan readResult) readResult {
+	fx.t.Helper()
 	synctest.Wait()
 	select {
-	case a := <-ch:
-		return a
+	case result := <-ch:
+		return result
 	default:
-		b.t.Fatal("no answer")
+		fx.t.Fatal("no answer")
 		return readResult{}
 	}
 }

@@ -12,95 +12,99 @@ import (
 )
 
 func TestReadWaitsForLease(t *testing.T) {
-	runWithDriver(t, Options{}, true, func(b *driverFixture) {
-		ch := b.startRead(Attr(fileF), 0)
-		b.requirePending(ch, "answered without a lease")
+	runWithDriver(t, Options{}, true, func(fx *driverFixture) {
+		read := fx.startRead(Attr(fileF), 0)
+		fx.requirePending(read, "answered without a lease")
 
 		time.Sleep(time.Second)
-		b.grantLease(2 * time.Second)
-		if a := b.requireAnswer(ch); a != (readResult{index: 4, valid: 2*time.Second - DeliverySlack, runs: 1}) {
-			t.Fatalf("%+v", a)
+		fx.grantLease(2 * time.Second)
+		if result := fx.requireAnswer(read); result != (readResult{
+			index: 4,
+			valid: 2*time.Second - DeliverySlack,
+			runs:  1,
+		}) {
+			t.Fatalf("%+v", result)
 		}
 	})
 }
 
 func TestReadWaitsForRelease(t *testing.T) {
-	runWithDriver(t, Options{}, true, func(b *driverFixture) {
-		b.grantLease(2 * time.Second)
-		b.Applied(createChange(5, otherSession, "a"))
+	runWithDriver(t, Options{}, true, func(fx *driverFixture) {
+		fx.grantLease(2 * time.Second)
+		fx.Applied(createChange(5, otherSession, "a"))
 		synctest.Wait()
-		if acked := b.Acked(); acked.Prefix != 5 || !slices.Contains(b.fakeKernel.takeNotifies(), "name 10 a") {
+		if acked := fx.Acked(); acked.Prefix != 5 || !slices.Contains(fx.fakeKernel.takeNotifies(), "name 10 a") {
 			t.Fatalf("acknowledged %+v", acked)
 		}
-		if len(b.acked) == 0 || b.acked[len(b.acked)-1].Prefix != 5 {
-			t.Fatalf("reported to the leader: %+v", b.acked)
+		if len(fx.acked) == 0 || fx.acked[len(fx.acked)-1].Prefix != 5 {
+			t.Fatalf("reported to the leader: %+v", fx.acked)
 		}
 
-		ch := b.startRead(Entry(dirD, "a"), 0)
-		b.requirePending(ch, "the change is not released")
-		if a := b.requireAnswer(b.startRead(Attr(fileF), 0)); a.index != 5 || a.valid == 0 {
-			t.Fatalf("another object: %+v", a)
+		read := fx.startRead(Entry(dirD, "a"), 0)
+		fx.requirePending(read, "the change is not released")
+		if result := fx.requireAnswer(fx.startRead(Attr(fileF), 0)); result.index != 5 || result.valid == 0 {
+			t.Fatalf("another object: %+v", result)
 		}
 
-		b.Released(lease.NewLogIndexSet(5, nil))
-		if a := b.requireAnswer(ch); a.index != 5 || a.valid != NameValidity {
-			t.Fatalf("%+v", a)
+		fx.Released(lease.NewLogIndexSet(5, nil))
+		if result := fx.requireAnswer(read); result.index != 5 || result.valid != NameValidity {
+			t.Fatalf("%+v", result)
 		}
 	})
 }
 
 func TestUnknownInodesNeedNoNotify(t *testing.T) {
-	runWithDriver(t, Options{}, true, func(b *driverFixture) {
-		b.grantLease(2 * time.Second)
-		b.fakeKernel.knowsNothing = true
-		b.fakeKernel.takeNotifies()
-		b.Applied(createChange(5, otherSession, "a"))
-		if acked := b.Acked(); acked.Prefix != 5 || len(b.acked) == 0 || b.acked[len(b.acked)-1].Prefix != 5 {
-			t.Fatalf("acknowledged %+v, reported %+v: waited for a kernel that knows no inode", acked, b.acked)
+	runWithDriver(t, Options{}, true, func(fx *driverFixture) {
+		fx.grantLease(2 * time.Second)
+		fx.fakeKernel.knowsNothing = true
+		fx.fakeKernel.takeNotifies()
+		fx.Applied(createChange(5, otherSession, "a"))
+		if acked := fx.Acked(); acked.Prefix != 5 || len(fx.acked) == 0 || fx.acked[len(fx.acked)-1].Prefix != 5 {
+			t.Fatalf("acknowledged %+v, reported %+v: waited for a kernel that knows no inode", acked, fx.acked)
 		}
 
 		synctest.Wait()
-		if len(b.fakeKernel.takeNotifies()) > 0 {
+		if len(fx.fakeKernel.takeNotifies()) > 0 {
 			t.Fatal("the kernel got a notify about an inode that it does not know")
 		}
-		b.requirePending(b.startRead(Entry(dirD, "a"), 0), "the change is not released")
-		b.Released(lease.NewLogIndexSet(5, nil))
+		fx.requirePending(fx.startRead(Entry(dirD, "a"), 0), "the change is not released")
+		fx.Released(lease.NewLogIndexSet(5, nil))
 	})
 }
 
 // A rename by another mount is reported even if the kernel does not know the inode yet: a rename here may look it up
 // next, under its old and its new name.
 func TestRenamesOfUnknownInodesAreReported(t *testing.T) {
-	runWithDriver(t, Options{}, true, func(b *driverFixture) {
-		b.grantLease(time.Minute)
-		b.fakeKernel.knowsNothing = true
+	runWithDriver(t, Options{}, true, func(fx *driverFixture) {
+		fx.grantLease(time.Minute)
+		fx.fakeKernel.knowsNothing = true
 		names := []meta.NameChange{{Dir: 7, Name: "a", Child: 9}, {Dir: 7, Name: "b", Child: 9}}
-		b.Applied(meta.Change{Index: 5, Names: names})
+		fx.Applied(meta.Change{Index: 5, Names: names})
 		synctest.Wait()
-		if !slices.Equal(b.fakeKernel.moved, []meta.Ino{9}) {
-			t.Errorf("reported: %v", b.fakeKernel.moved)
+		if !slices.Equal(fx.fakeKernel.renamed, []meta.Ino{9}) {
+			t.Errorf("reported: %v", fx.fakeKernel.renamed)
 		}
 	})
 }
 
 func TestAnswerFromBeforeAChangeIsNotCached(t *testing.T) {
-	runWithDriver(t, Options{}, true, func(b *driverFixture) {
-		b.grantLease(2 * time.Second)
-		b.fakeKernel.stuck["name 10 a"] = make(chan struct{})
-		b.Applied(createChange(5, otherSession, "a"))
+	runWithDriver(t, Options{}, true, func(fx *driverFixture) {
+		fx.grantLease(2 * time.Second)
+		fx.fakeKernel.stuck["name 10 a"] = make(chan struct{})
+		fx.Applied(createChange(5, otherSession, "a"))
 		synctest.Wait()
-		if a := b.requireAnswer(b.startRead(Entry(dirD, "a"), 0)); a.index != 4 || a.valid != 0 {
-			t.Fatalf("%+v", a)
+		if result := fx.requireAnswer(fx.startRead(Entry(dirD, "a"), 0)); result.index != 4 || result.valid != 0 {
+			t.Fatalf("%+v", result)
 		}
-		if f := b.Floor(); f != 4 {
-			t.Fatalf("floor %d", f)
+		if floor := fx.Floor(); floor != 4 {
+			t.Fatalf("floor %d", floor)
 		}
 
-		close(b.fakeKernel.stuck["name 10 a"])
+		close(fx.fakeKernel.stuck["name 10 a"])
 		synctest.Wait()
-		b.Released(lease.NewLogIndexSet(5, nil))
-		if f := b.Floor(); f != 5 {
-			t.Fatalf("floor %d", f)
+		fx.Released(lease.NewLogIndexSet(5, nil))
+		if floor := fx.Floor(); floor != 5 {
+			t.Fatalf("floor %d", floor)
 		}
 	})
 }
@@ -108,39 +112,39 @@ func TestAnswerFromBeforeAChangeIsNotCached(t *testing.T) {
 // A listing waits for the changes that were applied when it was asked, however many follow. Its remainder waits only
 // for changes that its beginning contains.
 func TestListingOfABusyDirectoryEnds(t *testing.T) {
-	runWithDriver(t, Options{}, true, func(b *driverFixture) {
-		b.grantLease(2 * time.Second)
-		b.Applied(createChange(5, otherSession, "a"))
+	runWithDriver(t, Options{}, true, func(fx *driverFixture) {
+		fx.grantLease(2 * time.Second)
+		fx.Applied(createChange(5, otherSession, "a"))
 		synctest.Wait()
 
-		ch := b.startRead(List(dirD), 0)
-		b.requirePending(ch, "a change is not released")
-		if a := b.requireAnswer(b.startRead(ListRest(dirD, 4), 0)); a.index != 4 || a.valid != 0 {
-			t.Fatalf("the rest of a listing: %+v", a)
+		read := fx.startRead(List(dirD), 0)
+		fx.requirePending(read, "a change is not released")
+		if result := fx.requireAnswer(fx.startRead(ListRest(dirD, 4), 0)); result.index != 4 || result.valid != 0 {
+			t.Fatalf("the rest of a listing: %+v", result)
 		}
 
-		later := b.startRead(ListRest(dirD, 5), 0)
-		b.requirePending(later, "the beginning contains an unreleased change")
-		b.Applied(createChange(6, otherSession, "b"))
+		restRead := fx.startRead(ListRest(dirD, 5), 0)
+		fx.requirePending(restRead, "the beginning contains an unreleased change")
+		fx.Applied(createChange(6, otherSession, "b"))
 		synctest.Wait()
-		b.Released(lease.NewLogIndexSet(5, nil))
-		for _, ch := range []<-chan readResult{ch, later} {
-			if a := b.requireAnswer(ch); a.index != 5 || a.valid != 0 {
-				t.Fatalf("%+v", a)
+		fx.Released(lease.NewLogIndexSet(5, nil))
+		for _, read := range []<-chan readResult{read, restRead} {
+			if result := fx.requireAnswer(read); result.index != 5 || result.valid != 0 {
+				t.Fatalf("%+v", result)
 			}
 		}
 
-		b.fakeKernel.stuck["name 10 c"] = make(chan struct{})
-		b.Applied(createChange(7, otherSession, "c"))
+		fx.fakeKernel.stuck["name 10 c"] = make(chan struct{})
+		fx.Applied(createChange(7, otherSession, "c"))
 		synctest.Wait()
-		ch = b.startRead(ListRest(dirD, 7), 0)
-		b.requirePending(ch, "a change in the beginning is not acknowledged")
+		read = fx.startRead(ListRest(dirD, 7), 0)
+		fx.requirePending(read, "a change in the beginning is not acknowledged")
 
-		close(b.fakeKernel.stuck["name 10 c"])
+		close(fx.fakeKernel.stuck["name 10 c"])
 		synctest.Wait()
-		b.Released(lease.NewLogIndexSet(7, nil))
-		if a := b.requireAnswer(ch); a.index != 7 {
-			t.Fatalf("%+v", a)
+		fx.Released(lease.NewLogIndexSet(7, nil))
+		if result := fx.requireAnswer(read); result.index != 7 {
+			t.Fatalf("%+v", result)
 		}
 	})
 }
@@ -149,14 +153,14 @@ func TestListingOfABusyDirectoryEnds(t *testing.T) {
 // every change that is there when the lease begins.
 func TestRequestWithoutLeaseWaitsForLaterChanges(t *testing.T) {
 	for _, obj := range []CachedObject{List(dirD), Attr(dirD)} {
-		runWithDriver(t, Options{}, true, func(b *driverFixture) {
-			ch := b.startRead(obj, 0)
-			b.Applied(createChange(5, otherSession, "a"))
-			b.grantLease(2 * time.Second)
-			b.requirePending(ch, "the author may have got its result before the request")
-			b.Released(lease.NewLogIndexSet(5, nil))
-			if a := b.requireAnswer(ch); a.index != 5 {
-				t.Fatalf("%v: %+v", obj, a)
+		runWithDriver(t, Options{}, true, func(fx *driverFixture) {
+			read := fx.startRead(obj, 0)
+			fx.Applied(createChange(5, otherSession, "a"))
+			fx.grantLease(2 * time.Second)
+			fx.requirePending(read, "the author may have got its result before the request")
+			fx.Released(lease.NewLogIndexSet(5, nil))
+			if result := fx.requireAnswer(read); result.index != 5 {
+				t.Fatalf("%v: %+v", obj, result)
 			}
 		})
 	}
@@ -164,43 +168,44 @@ func TestRequestWithoutLeaseWaitsForLaterChanges(t *testing.T) {
 
 // A change during the read sets the answer's validity to 0.
 func TestChangeDuringReadEndsValidity(t *testing.T) {
-	runWithDriver(t, Options{}, true, func(b *driverFixture) {
-		b.grantLease(2 * time.Second)
-		ch := b.startRead(Attr(fileF), 100*time.Millisecond)
-		b.Applied(meta.Change{Index: 5, Session: otherSession, Attrs: []meta.Ino{fileF}})
+	runWithDriver(t, Options{}, true, func(fx *driverFixture) {
+		fx.grantLease(2 * time.Second)
+		read := fx.startRead(Attr(fileF), 100*time.Millisecond)
+		fx.Applied(meta.Change{Index: 5, Session: otherSession, Attrs: []meta.Ino{fileF}})
 		time.Sleep(100 * time.Millisecond)
-		if a := b.requireAnswer(ch); a.index != 4 || a.valid != 0 {
-			t.Fatalf("%+v", a)
+		if result := fx.requireAnswer(read); result.index != 4 || result.valid != 0 {
+			t.Fatalf("%+v", result)
 		}
 	})
 }
 
 func TestValidityNeverOutlivesTheLease(t *testing.T) {
-	runWithDriver(t, Options{}, true, func(b *driverFixture) {
-		b.grantLease(2 * time.Second)
-		for _, takes := range []time.Duration{0, 300, 700, 900} {
-			ch := b.startRead(Attr(fileF), takes*time.Millisecond)
-			time.Sleep(takes * time.Millisecond)
-			if a, left := b.requireAnswer(ch), b.leaseEnd-b.now(); a.valid != left-DeliverySlack || a.runs != 1 {
-				t.Fatalf("%+v, the lease has %v left", a, left)
+	runWithDriver(t, Options{}, true, func(fx *driverFixture) {
+		fx.grantLease(2 * time.Second)
+		for _, readMillis := range []time.Duration{0, 300, 700, 900} {
+			read := fx.startRead(Attr(fileF), readMillis*time.Millisecond)
+			time.Sleep(readMillis * time.Millisecond)
+			if result, left := fx.requireAnswer(read), fx.leaseEnd-fx.now(); result.valid != left-DeliverySlack ||
+				result.runs != 1 {
+				t.Fatalf("%+v, the lease has %v left", result, left)
 			}
 		}
 
 		// The lease ends during the read: the answer is dropped, and read again under the next lease.
-		ch := b.startRead(Attr(fileF), 300*time.Millisecond)
+		read := fx.startRead(Attr(fileF), 300*time.Millisecond)
 		time.Sleep(time.Second)
-		b.requirePending(ch, "answered without a lease")
-		b.grantLease(time.Second)
+		fx.requirePending(read, "answered without a lease")
+		fx.grantLease(time.Second)
 		time.Sleep(300 * time.Millisecond)
-		if a := b.requireAnswer(ch); a.runs != 2 || a.valid != 700*time.Millisecond-DeliverySlack {
-			t.Fatalf("%+v", a)
+		if result := fx.requireAnswer(read); result.runs != 2 || result.valid != 700*time.Millisecond-DeliverySlack {
+			t.Fatalf("%+v", result)
 		}
 	})
 }
 
 func TestNamesAreCachedBriefly(t *testing.T) {
-	runWithDriver(t, Options{}, false, func(b *driverFixture) {
-		b.grantLease(2 * time.Second)
+	runWithDriver(t, Options{}, false, func(fx *driverFixture) {
+		fx.grantLease(2 * time.Second)
 		for _, c := range []struct {
 			obj  CachedObject
 			want time.Duration
@@ -210,8 +215,8 @@ func TestNamesAreCachedBriefly(t *testing.T) {
 			{Attr(fileF), 2*time.Second - DeliverySlack},
 			{Bytes(fileF), 2*time.Second - DeliverySlack},
 		} {
-			if a := b.requireAnswer(b.startRead(c.obj, 0)); a.valid != c.want {
-				t.Errorf("%v: valid %v, want %v", c.obj, a.valid, c.want)
+			if result := fx.requireAnswer(fx.startRead(c.obj, 0)); result.valid != c.want {
+				t.Errorf("%v: valid %v, want %v", c.obj, result.valid, c.want)
 			}
 		}
 	})
@@ -220,93 +225,93 @@ func TestNamesAreCachedBriefly(t *testing.T) {
 // A locked directory with more changed names than there are sender goroutines delays neither other objects nor the
 // tick that frees it.
 func TestStuckNotifiesDelayNoOthers(t *testing.T) {
-	runWithDriver(t, Options{}, false, func(b *driverFixture) {
-		b.grantLease(2 * time.Second)
+	runWithDriver(t, Options{}, false, func(fx *driverFixture) {
+		fx.grantLease(2 * time.Second)
 		stuck := make(chan struct{})
 		index := uint64(4)
 		for i := range notifyMax + 50 {
-			b.fakeKernel.stuck[fmt.Sprint("name 12 ", i)] = stuck
+			fx.fakeKernel.stuck[fmt.Sprint("name 12 ", i)] = stuck
 		}
 
 		for i := range notifyMax + 50 {
 			index++
 			name := fmt.Sprint(i)
-			b.Applied(meta.Change{
+			fx.Applied(meta.Change{
 				Index:   index,
 				Session: otherSession,
 				Names:   []meta.NameChange{{Dir: dirE, Name: name}},
 			})
 		}
-		b.startRead(Entry(dirE, "x"), 0) // the kernel must not cache names of this directory meanwhile
+		fx.startRead(Entry(dirE, "x"), 0) // the kernel must not cache names of this directory meanwhile
 		index++
-		b.Applied(meta.Change{Index: index, Session: otherSession, Attrs: []meta.Ino{fileF}})
+		fx.Applied(meta.Change{Index: index, Session: otherSession, Attrs: []meta.Ino{fileF}})
 		synctest.Wait()
-		if acked := b.Acked(); !acked.Has(index) || acked.Has(5) {
+		if acked := fx.Acked(); !acked.Has(index) || acked.Has(5) {
 			t.Fatalf("acknowledged %d and %d exceptions", acked.Prefix, len(acked.Above))
 		}
 
 		time.Sleep(NameValidity + DeliverySlack + 3*pollInterval) // all validities have passed
 		synctest.Wait()
-		if acked := b.Acked(); acked.Prefix != index {
+		if acked := fx.Acked(); acked.Prefix != index {
 			t.Fatalf("acknowledged %d of %d", acked.Prefix, index)
 		}
 
 		close(stuck)
-		b.stop()
+		fx.stop()
 	})
 }
 
 // A failed notify is not acknowledged. The lease ends, and that drops everything.
 func TestFailedNotifyIsNotAcknowledged(t *testing.T) {
-	runWithDriver(t, Options{}, true, func(b *driverFixture) {
-		b.grantLease(time.Second)
-		b.fakeKernel.fails["bytes 11"] = true
-		b.Applied(meta.Change{Index: 5, Session: otherSession, Data: []meta.DataChange{{Ino: fileF}}})
+	runWithDriver(t, Options{}, true, func(fx *driverFixture) {
+		fx.grantLease(time.Second)
+		fx.fakeKernel.failing["bytes 11"] = true
+		fx.Applied(meta.Change{Index: 5, Session: otherSession, Data: []meta.DataChange{{Ino: fileF}}})
 		synctest.Wait()
-		if b.Acked().Has(5) {
+		if fx.Acked().Has(5) {
 			t.Fatal("acknowledged after a failed notify")
 		}
 
 		time.Sleep(time.Second + DeliverySlack + 2*pollInterval)
 		synctest.Wait()
-		if b.Acked().Prefix != 5 || b.rejoins != 1 {
-			t.Fatalf("acknowledged %+v, %d rejoins", b.Acked(), b.rejoins)
+		if fx.Acked().Prefix != 5 || fx.rejoins != 1 {
+			t.Fatalf("acknowledged %+v, %d rejoins", fx.Acked(), fx.rejoins)
 		}
 	})
 }
 
 func TestRunReturnsAfterTheLastNotify(t *testing.T) {
-	runWithDriver(t, Options{}, true, func(b *driverFixture) {
-		b.grantLease(time.Second)
-		b.fakeKernel.stuck["bytes 11"] = make(chan struct{})
-		b.Applied(meta.Change{Index: 5, Session: otherSession, Data: []meta.DataChange{{Ino: fileF}}})
+	runWithDriver(t, Options{}, true, func(fx *driverFixture) {
+		fx.grantLease(time.Second)
+		fx.fakeKernel.stuck["bytes 11"] = make(chan struct{})
+		fx.Applied(meta.Change{Index: 5, Session: otherSession, Data: []meta.DataChange{{Ino: fileF}}})
 		synctest.Wait()
 
-		ended := make(chan struct{})
-		go func() { b.stop(); close(ended) }()
+		stopped := make(chan struct{})
+		go func() { fx.stop(); close(stopped) }()
 		synctest.Wait()
 		select {
-		case <-ended:
+		case <-stopped:
 			t.Fatal("Run returned before a notify did")
 		default:
 		}
 
-		close(b.fakeKernel.stuck["bytes 11"])
-		<-ended
+		close(fx.fakeKernel.stuck["bytes 11"])
+		<-stopped
 	})
 }
 
 // Without a kernel every change is acknowledged at once, and no answer may be cached.
 func TestDriverWithoutKernelAcksAtOnceAndCachesNothing(t *testing.T) {
-	runWithDriver(t, Options{}, true, func(b *driverFixture) {
-		b.Driver.Attach(nil, true, nil)
-		b.grantLease(time.Second)
-		b.Applied(createChange(5, otherSession, "a"))
-		b.Released(lease.NewLogIndexSet(5, nil))
+	runWithDriver(t, Options{}, true, func(fx *driverFixture) {
+		fx.Driver.Attach(nil, true, nil)
+		fx.grantLease(time.Second)
+		fx.Applied(createChange(5, otherSession, "a"))
+		fx.Released(lease.NewLogIndexSet(5, nil))
 		synctest.Wait()
-		if a := b.requireAnswer(b.startRead(Entry(dirD, "a"), 0)); b.Acked().Prefix != 5 ||
-			a.index != 5 || a.valid != 0 {
-			t.Fatalf("acknowledged %+v, %+v", b.Acked(), a)
+		if result := fx.requireAnswer(fx.startRead(Entry(dirD, "a"), 0)); fx.Acked().Prefix != 5 ||
+			result.index != 5 || result.valid != 0 {
+			t.Fatalf("acknowledged %+v, %+v", fx.Acked(), result)
 		}
 	})
 }

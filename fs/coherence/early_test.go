@@ -16,37 +16,37 @@ func TestNoLeaseCountsBeforeServe(t *testing.T) {
 		WhenCutOff:  Fail,
 		CutOffAfter: 5 * time.Second,
 		Early:       true,
-	}, true, func(b *driverFixture) {
-		b.grantLease(2 * time.Second)
-		ch := b.startRead(Attr(fileF), 0)
-		b.requirePending(ch, "the mount is not served yet")
-		if _, held := b.LeaseUntil(); held {
+	}, true, func(fx *driverFixture) {
+		fx.grantLease(2 * time.Second)
+		read := fx.startRead(Attr(fileF), 0)
+		fx.requirePending(read, "the mount is not served yet")
+		if _, held := fx.LeaseUntil(); held {
 			t.Fatal("a lease counts before Serve")
 		}
 
-		b.Serve()
-		if a := b.requireAnswer(ch); a.err != nil || a.valid != 2*time.Second-DeliverySlack {
-			t.Fatalf("served: %+v", a)
+		fx.Serve()
+		if result := fx.requireAnswer(read); result.err != nil || result.valid != 2*time.Second-DeliverySlack {
+			t.Fatalf("served: %+v", result)
 		}
 	})
 }
 
 // A lease that was lost or ended before Serve does not count after it.
 func TestServeIgnoresEndedLeases(t *testing.T) {
-	for _, lose := range []func(*driverFixture){
-		func(b *driverFixture) { b.SetLease(0) },
-		func(b *driverFixture) { time.Sleep(3 * time.Second) },
+	for _, loseLease := range []func(*driverFixture){
+		func(fx *driverFixture) { fx.SetLease(0) },
+		func(fx *driverFixture) { time.Sleep(3 * time.Second) },
 	} {
-		runWithDriver(t, Options{WhenCutOff: Wait, Early: true}, true, func(b *driverFixture) {
-			b.grantLease(2 * time.Second)
+		runWithDriver(t, Options{WhenCutOff: Wait, Early: true}, true, func(fx *driverFixture) {
+			fx.grantLease(2 * time.Second)
 
-			lose(b)
-			b.Serve()
-			ch := b.startRead(Attr(fileF), 0)
-			b.requirePending(ch, "answered without a lease")
-			b.grantLease(2 * time.Second)
-			if a := b.requireAnswer(ch); a.err != nil {
-				t.Fatalf("%+v", a)
+			loseLease(fx)
+			fx.Serve()
+			read := fx.startRead(Attr(fileF), 0)
+			fx.requirePending(read, "answered without a lease")
+			fx.grantLease(2 * time.Second)
+			if result := fx.requireAnswer(read); result.err != nil {
+				t.Fatalf("%+v", result)
 			}
 		})
 	}
@@ -58,16 +58,16 @@ func TestEarlyMountWaitsOnlyOnceBeforeItFails(t *testing.T) {
 		WhenCutOff:  Fail,
 		CutOffAfter: 5 * time.Second,
 		Early:       true,
-	}, true, func(b *driverFixture) {
-		first := b.startRead(Attr(fileF), 0)
+	}, true, func(fx *driverFixture) {
+		first := fx.startRead(Attr(fileF), 0)
 		time.Sleep(4 * time.Second)
-		b.grantLease(2 * time.Second) // the cluster answers, but this peer is not ready
-		second := b.startRead(Attr(fileF), 0)
-		b.requirePending(first, "it must wait for 5 s")
+		fx.grantLease(2 * time.Second) // the cluster answers, but this peer is not ready
+		second := fx.startRead(Attr(fileF), 0)
+		fx.requirePending(first, "it must wait for 5 s")
 		time.Sleep(1100 * time.Millisecond)
-		for _, ch := range []<-chan readResult{first, second, b.startRead(Attr(fileF), 0)} {
-			if a := b.requireAnswer(ch); !errors.Is(a.err, fault.CutOff) {
-				t.Fatalf("%+v", a)
+		for _, read := range []<-chan readResult{first, second, fx.startRead(Attr(fileF), 0)} {
+			if result := fx.requireAnswer(read); !errors.Is(result.err, fault.CutOff) {
+				t.Fatalf("%+v", result)
 			}
 		}
 	})
@@ -79,35 +79,36 @@ func TestServeMakesReadsWaitForLeaseAgain(t *testing.T) {
 		WhenCutOff:  Fail,
 		CutOffAfter: 5 * time.Second,
 		Early:       true,
-	}, true, func(b *driverFixture) {
+	}, true, func(fx *driverFixture) {
 		time.Sleep(time.Minute)
-		if a := b.requireAnswer(b.startRead(Attr(fileF), 0)); !errors.Is(a.err, fault.CutOff) {
-			t.Fatalf("%+v", a)
+		if result := fx.requireAnswer(fx.startRead(Attr(fileF), 0)); !errors.Is(result.err, fault.CutOff) {
+			t.Fatalf("%+v", result)
 		}
 
-		b.Serve()
-		ch := b.startRead(Attr(fileF), 0)
-		b.requirePending(ch, "the lease is on its way")
-		b.grantLease(2 * time.Second)
-		if a := b.requireAnswer(ch); a.err != nil {
-			t.Fatalf("%+v", a)
+		fx.Serve()
+		read := fx.startRead(Attr(fileF), 0)
+		fx.requirePending(read, "the lease is on its way")
+		fx.grantLease(2 * time.Second)
+		if result := fx.requireAnswer(read); result.err != nil {
+			t.Fatalf("%+v", result)
 		}
 	})
 }
 
 // A peer that has just joined has no state. It must not show an empty drive as the last known state.
 func TestPeerWithoutStateReadsNothing(t *testing.T) {
-	runWithDriver(t, Options{WhenCutOff: Read, CutOffAfter: time.Second, Early: true}, true, func(b *driverFixture) {
-		b.Driver.core = NewCore(ownSession, 0)
-		ch := b.startRead(Attr(meta.Root), 0)
+	runWithDriver(t, Options{WhenCutOff: Read, CutOffAfter: time.Second, Early: true}, true, func(fx *driverFixture) {
+		fx.Driver.core = NewCore(ownSession, 0)
+		read := fx.startRead(Attr(meta.Root), 0)
 		time.Sleep(1100 * time.Millisecond)
-		if a := b.requireAnswer(ch); !errors.Is(a.err, fault.CutOff) || a.runs != 0 {
-			t.Fatalf("%+v", a)
+		if result := fx.requireAnswer(read); !errors.Is(result.err, fault.CutOff) || result.runs != 0 {
+			t.Fatalf("%+v", result)
 		}
 
-		b.Applied(meta.Change{Index: 1})
-		if a := b.requireAnswer(b.startRead(Attr(meta.Root), 0)); a.err != nil || a.index != 1 || a.valid != 0 {
-			t.Fatalf("%+v", a)
+		fx.Applied(meta.Change{Index: 1})
+		if result := fx.requireAnswer(fx.startRead(Attr(meta.Root), 0)); result.err != nil ||
+			result.index != 1 || result.valid != 0 {
+			t.Fatalf("%+v", result)
 		}
 	})
 }

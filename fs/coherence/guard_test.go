@@ -15,7 +15,7 @@ func TestNextGuardStep(t *testing.T) {
 	const lease = time.Hour
 	begin := lease - GuardMargin
 	for _, c := range []struct {
-		what   string
+		name   string
 		now    time.Duration
 		lease  time.Duration
 		expire bool
@@ -29,7 +29,7 @@ func TestNextGuardStep(t *testing.T) {
 		{"every validity has ended", lease + GuardedValidity + deliveryTimeMax + 1, lease, false, guardPollInterval},
 	} {
 		if expire, wait := NextGuardStep(c.now, c.lease); expire != c.expire || wait != c.wait {
-			t.Errorf("%s: %v, %v", c.what, expire, wait)
+			t.Errorf("%s: %v, %v", c.name, expire, wait)
 		}
 	}
 }
@@ -71,20 +71,20 @@ func (g *fakeGuard) watchedLease() time.Duration {
 // runWithGuard runs test with a driver whose kernel has a guard and the inode fileF open.
 func runWithGuard(t *testing.T, test func(*driverFixture, *fakeGuard)) {
 	opts := Options{Open: func() []meta.Ino { return []meta.Ino{fileF} }}
-	runWithDriver(t, opts, true, func(b *driverFixture) {
-		g := &fakeGuard{}
-		g.working.Store(true)
-		b.Attach(b.fakeKernel, true, g)
-		b.fakeKernel.knownInodes = []meta.Ino{fileF}
-		test(b, g)
+	runWithDriver(t, opts, true, func(fx *driverFixture) {
+		guard := &fakeGuard{}
+		guard.working.Store(true)
+		fx.Attach(fx.fakeKernel, true, guard)
+		fx.fakeKernel.knownInodes = []meta.Ino{fileF}
+		test(fx, guard)
 	})
 }
 
 func TestValidityOutlastsTheLeaseUnderAGuard(t *testing.T) {
-	runWithGuard(t, func(b *driverFixture, g *fakeGuard) {
-		b.grantLease(time.Second)
-		if g.watchedLease() != b.now()+time.Second {
-			t.Fatalf("the guard watches %v", g.watchedLease())
+	runWithGuard(t, func(fx *driverFixture, guard *fakeGuard) {
+		fx.grantLease(time.Second)
+		if guard.watchedLease() != fx.now()+time.Second {
+			t.Fatalf("the guard watches %v", guard.watchedLease())
 		}
 		for obj, want := range map[CachedObject]time.Duration{
 			Attr(fileF):      GuardedValidity,
@@ -92,19 +92,19 @@ func TestValidityOutlastsTheLeaseUnderAGuard(t *testing.T) {
 			List(dirD):       NameValidity,
 			Attr(meta.Root):  time.Second - DeliverySlack,
 		} {
-			if a := b.requireAnswer(b.startRead(obj, 0)); a.valid != want {
-				t.Errorf("%v is valid for %v", obj, a.valid)
+			if result := fx.requireAnswer(fx.startRead(obj, 0)); result.valid != want {
+				t.Errorf("%v is valid for %v", obj, result.valid)
 			}
 		}
 
 		time.Sleep(time.Second - GuardMargin - DeliverySlack)
-		if a := b.requireAnswer(b.startRead(List(dirD), 0)); a.valid != GuardMargin {
-			t.Errorf("a listing that may arrive after the guard has acted is valid for %v", a.valid)
+		if result := fx.requireAnswer(fx.startRead(List(dirD), 0)); result.valid != GuardMargin {
+			t.Errorf("a listing that may arrive after the guard has acted is valid for %v", result.valid)
 		}
 
 		time.Sleep(DeliverySlack)
-		if a := b.requireAnswer(b.startRead(Attr(fileF), 0)); a.valid != GuardMargin-DeliverySlack {
-			t.Errorf("valid for %v within the guard's margin", a.valid)
+		if result := fx.requireAnswer(fx.startRead(Attr(fileF), 0)); result.valid != GuardMargin-DeliverySlack {
+			t.Errorf("valid for %v within the guard's margin", result.valid)
 		}
 	})
 }
@@ -112,31 +112,31 @@ func TestValidityOutlastsTheLeaseUnderAGuard(t *testing.T) {
 // Names, and attributes of open files, are revoked before the lease ends, and everything else after it. A second round
 // catches replies that were in flight.
 func TestLongValiditiesAreRevokedInTime(t *testing.T) {
-	runWithGuard(t, func(b *driverFixture, _ *fakeGuard) {
-		b.grantLease(time.Second)
+	runWithGuard(t, func(fx *driverFixture, _ *fakeGuard) {
+		fx.grantLease(time.Second)
 		time.Sleep(800 * time.Millisecond)
-		b.grantLease(time.Second)
-		if notifies := b.fakeKernel.takeNotifies(); len(notifies) > 0 {
+		fx.grantLease(time.Second)
+		if notifies := fx.fakeKernel.takeNotifies(); len(notifies) > 0 {
 			t.Fatalf("notifies during a renewed lease: %q", notifies)
 		}
 
 		time.Sleep(time.Second - GuardMargin + pollInterval)
 		synctest.Wait()
-		if notifies := b.fakeKernel.takeNotifies(); !slices.Equal(notifies, []string{"expire", "attr 11"}) {
+		if notifies := fx.fakeKernel.takeNotifies(); !slices.Equal(notifies, []string{"expire", "attr 11"}) {
 			t.Fatalf("notifies before the end of the lease: %q", notifies)
 		}
 
 		time.Sleep(GuardMargin + DeliverySlack + pollInterval)
 		synctest.Wait()
-		if notifies := b.fakeKernel.takeNotifies(); !slices.Equal(notifies, []string{
+		if notifies := fx.fakeKernel.takeNotifies(); !slices.Equal(notifies, []string{
 			"expire", "attr 11", "expire", "attr 11", "bytes 11",
-		}) || b.rejoins != 1 {
+		}) || fx.rejoins != 1 {
 			t.Fatalf("notifies after it: %q", notifies)
 		}
 
 		time.Sleep(deliveryTimeMax + pollInterval)
 		synctest.Wait()
-		if notifies := b.fakeKernel.takeNotifies(); !slices.Equal(notifies, []string{"expire", "attr 11"}) {
+		if notifies := fx.fakeKernel.takeNotifies(); !slices.Equal(notifies, []string{"expire", "attr 11"}) {
 			t.Fatalf("notifies a while after it: %q", notifies)
 		}
 	})
@@ -145,12 +145,12 @@ func TestLongValiditiesAreRevokedInTime(t *testing.T) {
 // A program reaches a working directory without a name, like an open file. But only the kernel knows working
 // directories.
 func TestAttributesOfUnopenedInodesAreRevokedToo(t *testing.T) {
-	runWithGuard(t, func(b *driverFixture, _ *fakeGuard) {
-		b.fakeKernel.knownInodes = []meta.Ino{fileF, dirD}
-		b.grantLease(time.Second)
+	runWithGuard(t, func(fx *driverFixture, _ *fakeGuard) {
+		fx.fakeKernel.knownInodes = []meta.Ino{fileF, dirD}
+		fx.grantLease(time.Second)
 		time.Sleep(time.Second - GuardMargin + pollInterval)
 		synctest.Wait()
-		if notifies := b.fakeKernel.takeNotifies(); !slices.Equal(notifies, []string{"expire", "attr 11", "attr 10"}) {
+		if notifies := fx.fakeKernel.takeNotifies(); !slices.Equal(notifies, []string{"expire", "attr 11", "attr 10"}) {
 			t.Fatalf("notifies before the end of the lease: %q", notifies)
 		}
 	})
@@ -158,77 +158,77 @@ func TestAttributesOfUnopenedInodesAreRevokedToo(t *testing.T) {
 
 // An inode whose first reply is in flight does not delay the revocation of the others.
 func TestReplyInFlightDelaysNoRevocation(t *testing.T) {
-	runWithGuard(t, func(b *driverFixture, _ *fakeGuard) {
-		b.fakeKernel.knownInodes = []meta.Ino{fileF, dirD}
-		b.fakeKernel.stuck["attr 11"] = make(chan struct{})
-		b.grantLease(time.Second)
+	runWithGuard(t, func(fx *driverFixture, _ *fakeGuard) {
+		fx.fakeKernel.knownInodes = []meta.Ino{fileF, dirD}
+		fx.fakeKernel.stuck["attr 11"] = make(chan struct{})
+		fx.grantLease(time.Second)
 		time.Sleep(time.Second + pollInterval)
 		synctest.Wait()
-		if notifies := b.fakeKernel.takeNotifies(); !slices.Equal(notifies, []string{
+		if notifies := fx.fakeKernel.takeNotifies(); !slices.Equal(notifies, []string{
 			"expire", "attr 10", "expire", "attr 10", "attr 11",
 		}) {
 			t.Errorf("notifies %q", notifies)
 		}
-		close(b.fakeKernel.stuck["attr 11"])
+		close(fx.fakeKernel.stuck["attr 11"])
 	})
 }
 
 // A process may be stopped with a reply in its hands. It sends the reply when it continues, and the validity begins
 // then.
 func TestReplyOfAStoppedProcessIsRevoked(t *testing.T) {
-	runWithGuard(t, func(b *driverFixture, _ *fakeGuard) {
-		b.grantLease(time.Second)
-		b.stoppedFor.Add(int64(3 * GuardedValidity))
+	runWithGuard(t, func(fx *driverFixture, _ *fakeGuard) {
+		fx.grantLease(time.Second)
+		fx.stoppedFor.Add(int64(3 * GuardedValidity))
 		time.Sleep(DeliverySlack + 2*pollInterval)
 		synctest.Wait()
-		b.fakeKernel.takeNotifies()
-		if b.rejoins != 1 {
-			t.Fatalf("the driver asked for %d leases", b.rejoins)
+		fx.fakeKernel.takeNotifies()
+		if fx.rejoins != 1 {
+			t.Fatalf("the driver asked for %d leases", fx.rejoins)
 		}
 
 		time.Sleep(deliveryTimeMax + pollInterval)
 		synctest.Wait()
-		if notifies := b.fakeKernel.takeNotifies(); !slices.Equal(notifies, []string{"expire", "attr 11"}) {
+		if notifies := fx.fakeKernel.takeNotifies(); !slices.Equal(notifies, []string{"expire", "attr 11"}) {
 			t.Fatalf("notifies a while after it: %q", notifies)
 		}
 	})
 }
 
 func TestNoLongValidityWithoutAGuard(t *testing.T) {
-	runWithGuard(t, func(b *driverFixture, g *fakeGuard) {
-		b.grantLease(time.Minute)
-		g.working.Store(false)
+	runWithGuard(t, func(fx *driverFixture, guard *fakeGuard) {
+		fx.grantLease(time.Minute)
+		guard.working.Store(false)
 		time.Sleep(2 * pollInterval)
 		synctest.Wait()
-		if notifies := b.fakeKernel.takeNotifies(); !slices.Equal(notifies, []string{"expire", "attr 11"}) {
+		if notifies := fx.fakeKernel.takeNotifies(); !slices.Equal(notifies, []string{"expire", "attr 11"}) {
 			t.Fatalf("notifies %q", notifies)
 		}
 
-		b.grantLease(time.Second)
-		if a := b.requireAnswer(b.startRead(Attr(fileF), 0)); a.valid != time.Second-DeliverySlack {
-			t.Fatalf("valid for %v", a.valid)
+		fx.grantLease(time.Second)
+		if result := fx.requireAnswer(fx.startRead(Attr(fileF), 0)); result.valid != time.Second-DeliverySlack {
+			t.Fatalf("valid for %v", result.valid)
 		}
-		if g.watchedLease() != b.leaseEnd {
-			t.Fatalf("the next guard gets the lease %v, want %v", g.watchedLease(), b.leaseEnd)
+		if guard.watchedLease() != fx.leaseEnd {
+			t.Fatalf("the next guard gets the lease %v, want %v", guard.watchedLease(), fx.leaseEnd)
 		}
 
-		g.working.Store(true)
+		guard.working.Store(true)
 		time.Sleep(2 * pollInterval)
-		if a := b.requireAnswer(b.startRead(Attr(fileF), 0)); a.valid != GuardedValidity {
-			t.Fatalf("with another guard it is valid for %v", a.valid)
+		if result := fx.requireAnswer(fx.startRead(Attr(fileF), 0)); result.valid != GuardedValidity {
+			t.Fatalf("with another guard it is valid for %v", result.valid)
 		}
 
-		b.grantLease(2 * deliveryTimeMax)
+		fx.grantLease(2 * deliveryTimeMax)
 		time.Sleep(deliveryTimeMax)
 		synctest.Wait()
 		// For replies that were in flight when there was no guard.
-		if notifies := b.fakeKernel.takeNotifies(); !slices.Equal(notifies, []string{"expire", "attr 11"}) {
+		if notifies := fx.fakeKernel.takeNotifies(); !slices.Equal(notifies, []string{"expire", "attr 11"}) {
 			t.Fatalf("notifies a while after it: %q", notifies)
 		}
 
 		time.Sleep(deliveryTimeMax - GuardMargin + pollInterval)
 		synctest.Wait()
-		if notifies := b.fakeKernel.takeNotifies(); !slices.Equal(notifies, []string{"expire", "attr 11"}) {
+		if notifies := fx.fakeKernel.takeNotifies(); !slices.Equal(notifies, []string{"expire", "attr 11"}) {
 			t.Fatalf("notifies before the end of the lease: %q", notifies)
 		}
 	})
@@ -236,51 +236,51 @@ func TestNoLongValidityWithoutAGuard(t *testing.T) {
 
 // While something is mounted inside the drive, expiring names would detach it. So the guard soon has no work.
 func TestInnerMountDisablesGuardAndLongValidity(t *testing.T) {
-	runWithGuard(t, func(b *driverFixture, g *fakeGuard) {
-		b.grantLease(time.Second)
-		b.SetCanExpire(false)
-		if a := b.requireAnswer(b.startRead(Attr(fileF), 0)); a.valid != time.Second-DeliverySlack {
-			t.Fatalf("valid for %v", a.valid)
+	runWithGuard(t, func(fx *driverFixture, guard *fakeGuard) {
+		fx.grantLease(time.Second)
+		fx.SetCanExpire(false)
+		if result := fx.requireAnswer(fx.startRead(Attr(fileF), 0)); result.valid != time.Second-DeliverySlack {
+			t.Fatalf("valid for %v", result.valid)
 		}
 
 		synctest.Wait()
-		if notifies := b.fakeKernel.takeNotifies(); !slices.Equal(notifies, []string{"attr 11"}) {
+		if notifies := fx.fakeKernel.takeNotifies(); !slices.Equal(notifies, []string{"attr 11"}) {
 			t.Fatalf("notifies: %q", notifies)
 		}
 
-		b.grantLease(time.Second)
-		if g.watchedLease() != 0 {
-			t.Fatalf("still watches %v at %v", g.watchedLease(), b.now())
+		fx.grantLease(time.Second)
+		if guard.watchedLease() != 0 {
+			t.Fatalf("still watches %v at %v", guard.watchedLease(), fx.now())
 		}
 
-		b.SetCanExpire(true)
-		if a := b.requireAnswer(b.startRead(Attr(fileF), 0)); a.valid != GuardedValidity ||
-			g.watchedLease() != b.leaseEnd {
-			t.Fatalf("valid for %v, and the guard watches %v of %v", a.valid, g.watchedLease(), b.leaseEnd)
+		fx.SetCanExpire(true)
+		if result := fx.requireAnswer(fx.startRead(Attr(fileF), 0)); result.valid != GuardedValidity ||
+			guard.watchedLease() != fx.leaseEnd {
+			t.Fatalf("valid for %v, and the guard watches %v of %v", result.valid, guard.watchedLease(), fx.leaseEnd)
 		}
 	})
 }
 
 // Names that can no longer be expired must have timed out before the next lease.
 func TestInnerMountDelaysNextLease(t *testing.T) {
-	runWithGuard(t, func(b *driverFixture, _ *fakeGuard) {
-		b.grantLease(time.Second)
-		b.SetLease(0)
+	runWithGuard(t, func(fx *driverFixture, _ *fakeGuard) {
+		fx.grantLease(time.Second)
+		fx.SetLease(0)
 		synctest.Wait()
-		b.fakeKernel.takeNotifies()
+		fx.fakeKernel.takeNotifies()
 
-		b.SetCanExpire(false)
+		fx.SetCanExpire(false)
 		for _, c := range []struct {
 			pause  time.Duration
 			serves bool
 		}{{NameValidity, false}, {time.Second, true}} {
 			time.Sleep(c.pause)
-			b.grantLease(time.Second)
-			if b.Serves() != c.serves {
-				t.Fatalf("serves at %v: %v", b.now(), !c.serves)
+			fx.grantLease(time.Second)
+			if fx.Serves() != c.serves {
+				t.Fatalf("serves at %v: %v", fx.now(), !c.serves)
 			}
 		}
-		if notifies := b.fakeKernel.takeNotifies(); slices.Contains(notifies, "expire") {
+		if notifies := fx.fakeKernel.takeNotifies(); slices.Contains(notifies, "expire") {
 			t.Fatalf("notifies: %q", notifies)
 		}
 	})
@@ -289,22 +289,22 @@ func TestInnerMountDelaysNextLease(t *testing.T) {
 // An expiry would break getcwd. So changes wait for the names of their directory, even under a guard.
 func TestConflictsExpireNoNames(t *testing.T) {
 	for _, change := range []meta.Change{createChange(5, otherSession, "a"), acquireChange(5, otherSession)} {
-		runWithGuard(t, func(b *driverFixture, _ *fakeGuard) {
-			b.grantLease(2 * time.Second)
-			valid := b.requireAnswer(b.startRead(Entry(dirD, "a"), 0)).valid
-			b.fakeKernel.stuck["name 10 a"] = make(chan struct{})
-			defer close(b.fakeKernel.stuck["name 10 a"])
-			defer b.Hold(true, dirD)()
+		runWithGuard(t, func(fx *driverFixture, _ *fakeGuard) {
+			fx.grantLease(2 * time.Second)
+			valid := fx.requireAnswer(fx.startRead(Entry(dirD, "a"), 0)).valid
+			fx.fakeKernel.stuck["name 10 a"] = make(chan struct{})
+			defer close(fx.fakeKernel.stuck["name 10 a"])
+			defer fx.Hold(true, dirD)()
 
-			b.Applied(change)
+			fx.Applied(change)
 			time.Sleep(valid)
-			if b.Acked().Has(5) {
+			if fx.Acked().Has(5) {
 				t.Error("acknowledged while the name is cached")
 			}
 
 			time.Sleep(DeliverySlack + 2*pollInterval)
-			if notifies := b.fakeKernel.takeNotifies(); !b.Acked().Has(5) || slices.Contains(notifies, "expire") {
-				t.Errorf("acknowledged %+v after the notifies %q", b.Acked(), notifies)
+			if notifies := fx.fakeKernel.takeNotifies(); !fx.Acked().Has(5) || slices.Contains(notifies, "expire") {
+				t.Errorf("acknowledged %+v after the notifies %q", fx.Acked(), notifies)
 			}
 		})
 	}

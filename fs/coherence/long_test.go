@@ -20,26 +20,26 @@ func removalChange(session uint64) meta.Change {
 }
 
 func TestNameThatMayHaveChangedStaysShort(t *testing.T) {
-	for what, meanwhile := range map[string]func(*Core){
-		"a change":          func(m *Core) { m.Apply(removalChange(otherSession)) },
-		"a running request": func(m *Core) { m.BeginNameChange(nameA) },
-		"a request under a delegation": func(m *Core) {
-			m.BeginNameChange(nameA)
-			m.EndNameChange(nameA)
+	for name, changeName := range map[string]func(*Core){
+		"a change":          func(core *Core) { core.Apply(removalChange(otherSession)) },
+		"a running request": func(core *Core) { core.BeginNameChange(nameA) },
+		"a request under a delegation": func(core *Core) {
+			core.BeginNameChange(nameA)
+			core.EndNameChange(nameA)
 		},
 	} {
-		m := newLeasedCore(ownSession, 4)
-		changes := m.NameChanges()
-		meanwhile(m)
-		if m.GrantLongName(fileF, nameA, changes, 0) || m.marks.Any() {
-			t.Errorf("the name became long after %s", what)
+		core := newLeasedCore(ownSession, 4)
+		changes := core.NameChanges()
+		changeName(core)
+		if core.GrantLongName(fileF, nameA, changes, 0) || core.marks.Any() {
+			t.Errorf("the name became long after %s", name)
 		}
 	}
 }
 
 func TestLongNameChangeUnknownToKernelNeedsNotify(t *testing.T) {
 	for _, c := range []struct {
-		what           string
+		name           string
 		session        uint64
 		local, batched bool
 		requested      meta.NameInDir
@@ -51,18 +51,19 @@ func TestLongNameChangeUnknownToKernelNeedsNotify(t *testing.T) {
 		{"an own change beside a request", ownSession, false, false, nameB, true},
 		{"the same under a delegation", ownSession, true, false, nameB, true},
 	} {
-		m := newLeasedCore(ownSession, 4)
-		m.GrantLongName(fileF, nameA, 0, 0)
-		m.Hold(dirD)
-		m.RecordCachedName(dirD, NameValidity)
-		m.BeginNameChange(c.requested)
+		core := newLeasedCore(ownSession, 4)
+		core.GrantLongName(fileF, nameA, 0, 0)
+		core.Hold(dirD)
+		core.RecordCachedName(dirD, NameValidity)
+		core.BeginNameChange(c.requested)
 
 		change := removalChange(c.session)
 		change.Local = c.local
 		change.Batched = c.batched
-		m.Apply(change)
-		if blocked := completeAllNotifies(m, dirD); (len(blocked) > 0) != c.notified || m.Acked().Has(5) == c.notified {
-			t.Errorf("%s: notifies %v, acknowledged %v", c.what, blocked, m.Acked())
+		core.Apply(change)
+		if blocked := completeAllNotifies(core, dirD); (len(blocked) > 0) != c.notified ||
+			core.Acked().Has(5) == c.notified {
+			t.Errorf("%s: notifies %v, acknowledged %v", c.name, blocked, core.Acked())
 		}
 	}
 }
@@ -70,30 +71,30 @@ func TestLongNameChangeUnknownToKernelNeedsNotify(t *testing.T) {
 // This mount has removed a long name, but its kernel does not have the reply yet. Another mount creates that name.
 func TestChangeEvictsTheFileOfAnUnansweredRequest(t *testing.T) {
 	for _, delegated := range []bool{false, true} {
-		m := newLeasedCore(ownSession, 4)
-		m.GrantLongName(fileF, nameA, 0, 0)
-		m.BeginNameChange(nameA)
-		m.Hold(dirD)
-		m.Apply(removalChange(ownSession))
+		core := newLeasedCore(ownSession, 4)
+		core.GrantLongName(fileF, nameA, 0, 0)
+		core.BeginNameChange(nameA)
+		core.Hold(dirD)
+		core.Apply(removalChange(ownSession))
 		later := createChange(6, otherSession, nameA.Name)
 		later.Local = delegated
-		m.Apply(later)
+		core.Apply(later)
 
 		var evicts []Notify
-		for _, n := range m.TakeNotifies() {
+		for _, n := range core.TakeNotifies() {
 			if n.Kind == Evict {
 				evicts = append(evicts, n)
 			} else if !n.Kind.needsDirLock() {
-				m.NotifyDone(n.ID)
+				core.NotifyDone(n.ID)
 			}
 		}
-		if len(evicts) != 1 || evicts[0].Ino != fileF || m.Acked().Has(6) {
-			t.Fatalf("delegated %v: evicts %v, acknowledged %v", delegated, evicts, m.Acked())
+		if len(evicts) != 1 || evicts[0].Ino != fileF || core.Acked().Has(6) {
+			t.Fatalf("delegated %v: evicts %v, acknowledged %v", delegated, evicts, core.Acked())
 		}
 
-		m.NotifyDone(evicts[0].ID)
-		if !m.Acked().Has(6) {
-			t.Errorf("delegated %v: acknowledged only %v after the eviction", delegated, m.Acked())
+		core.NotifyDone(evicts[0].ID)
+		if !core.Acked().Has(6) {
+			t.Errorf("delegated %v: acknowledged only %v after the eviction", delegated, core.Acked())
 		}
 	}
 }
@@ -111,16 +112,16 @@ func (p *fakePruningKernel) ShortenName(meta.NameChange) bool                   
 
 // runWithLongName runs test with a guarded driver whose kernel has the long name nameA of fileF.
 func runWithLongName(t *testing.T, test func(*driverFixture, *fakePruningKernel, *fakeGuard)) {
-	runWithDriver(t, Options{}, true, func(b *driverFixture) {
-		p := &fakePruningKernel{fakeKernel: b.fakeKernel}
-		g := &fakeGuard{}
-		g.working.Store(true)
-		b.Attach(p, true, g)
-		b.grantLease(24 * time.Hour)
-		if !b.GrantLongName(fileF, nameA, b.NameChanges()) {
+	runWithDriver(t, Options{}, true, func(fx *driverFixture) {
+		kernel := &fakePruningKernel{fakeKernel: fx.fakeKernel}
+		guard := &fakeGuard{}
+		guard.working.Store(true)
+		fx.Attach(kernel, true, guard)
+		fx.grantLease(24 * time.Hour)
+		if !fx.GrantLongName(fileF, nameA, fx.NameChanges()) {
 			t.Fatal("the name stays short")
 		}
-		test(b, p, g)
+		test(fx, kernel, guard)
 	})
 }
 
@@ -130,16 +131,16 @@ func advanceClock(d time.Duration) {
 }
 
 func TestLongNamesNeedAGuardThatCanExpireThem(t *testing.T) {
-	for what, spoil := range map[string]func(*driverFixture, *fakeGuard){
-		"without a guard":       func(_ *driverFixture, g *fakeGuard) { g.working.Store(false) },
-		"with an inner mount":   func(b *driverFixture, _ *fakeGuard) { b.SetCanExpire(false) },
-		"at the end of a lease": func(b *driverFixture, _ *fakeGuard) { b.grantLease(time.Second + GuardMargin) },
+	for name, disableExpiry := range map[string]func(*driverFixture, *fakeGuard){
+		"without a guard":       func(_ *driverFixture, guard *fakeGuard) { guard.working.Store(false) },
+		"with an inner mount":   func(fx *driverFixture, _ *fakeGuard) { fx.SetCanExpire(false) },
+		"at the end of a lease": func(fx *driverFixture, _ *fakeGuard) { fx.grantLease(time.Second + GuardMargin) },
 	} {
-		runWithLongName(t, func(b *driverFixture, _ *fakePruningKernel, g *fakeGuard) {
-			spoil(b, g)
+		runWithLongName(t, func(fx *driverFixture, _ *fakePruningKernel, guard *fakeGuard) {
+			disableExpiry(fx, guard)
 			advanceClock(time.Second)
-			if b.GrantLongName(fileF, nameA, b.NameChanges()) {
-				t.Errorf("a name became long %s", what)
+			if fx.GrantLongName(fileF, nameA, fx.NameChanges()) {
+				t.Errorf("a name became long %s", name)
 			}
 		})
 	}
@@ -151,75 +152,75 @@ func TestExpiryIsTheLastResortOfAConflict(t *testing.T) {
 		{returns: true, acked: true},
 		{nested: true},
 	} {
-		runWithLongName(t, func(b *driverFixture, p *fakePruningKernel, _ *fakeGuard) {
+		runWithLongName(t, func(fx *driverFixture, kernel *fakePruningKernel, _ *fakeGuard) {
 			lock := make(chan struct{})
 			defer close(lock)
-			b.fakeKernel.stuck["name 10 a"] = lock
-			p.locked.Store(true)
-			b.SetCanExpire(!c.nested)
+			fx.fakeKernel.stuck["name 10 a"] = lock
+			kernel.locked.Store(true)
+			fx.SetCanExpire(!c.nested)
 
-			b.Hold(true, dirD)
-			b.Applied(removalChange(otherSession))
+			fx.Hold(true, dirD)
+			fx.Applied(removalChange(otherSession))
 			advanceClock(EvictTimeout / 2)
 
 			if c.returns {
 				lock <- struct{}{}
 			}
 			advanceClock(time.Second)
-			if notifies := b.fakeKernel.takeNotifies(); slices.Contains(notifies, "expire") != c.expires ||
-				b.Acked().Has(5) != c.acked {
-				t.Errorf("%+v: notifies %q, acknowledged %v", c, notifies, b.Acked())
+			if notifies := fx.fakeKernel.takeNotifies(); slices.Contains(notifies, "expire") != c.expires ||
+				fx.Acked().Has(5) != c.acked {
+				t.Errorf("%+v: notifies %q, acknowledged %v", c, notifies, fx.Acked())
 			}
 		})
 	}
 }
 
 func TestNewLeaseWaitsForLongNamesThatCannotBeExpired(t *testing.T) {
-	runWithLongName(t, func(b *driverFixture, p *fakePruningKernel, _ *fakeGuard) {
-		p.locked.Store(true)
-		b.SetCanExpire(false)
-		b.SetLease(0)
+	runWithLongName(t, func(fx *driverFixture, kernel *fakePruningKernel, _ *fakeGuard) {
+		kernel.locked.Store(true)
+		fx.SetCanExpire(false)
+		fx.SetLease(0)
 		advanceClock(time.Minute)
-		if b.rejoins != 0 {
+		if fx.rejoins != 0 {
 			t.Fatal("the mount asks for a lease although its kernel has a long name")
 		}
 
-		p.locked.Store(false)
+		kernel.locked.Store(false)
 		advanceClock(3 * time.Second)
-		if b.rejoins != 1 {
+		if fx.rejoins != 1 {
 			t.Error("the long name was not ended")
 		}
 	})
 }
 
 func TestMarkOutlastsItsNameAndASuspension(t *testing.T) {
-	runWithLongName(t, func(b *driverFixture, p *fakePruningKernel, _ *fakeGuard) {
-		b.stoppedFor.Add(int64(time.Hour))
+	runWithLongName(t, func(fx *driverFixture, kernel *fakePruningKernel, _ *fakeGuard) {
+		fx.stoppedFor.Add(int64(time.Hour))
 		advanceClock(LongValidity + IdleAfterMin)
-		if !p.marks.Has(fileF) {
+		if !kernel.marks.Has(fileF) {
 			t.Error("the mark has ended before its name")
 		}
 
 		advanceClock(LongValidity)
-		if p.marks.Any() || len(p.marks.names) > 0 {
+		if kernel.marks.Any() || len(kernel.marks.names) > 0 {
 			t.Error("the mark has not ended")
 		}
 	})
 }
 
 func TestMarkStaysIfItsNameEscapesTheExpiry(t *testing.T) {
-	for what, escape := range map[string]func(*LongTTLDentryTable){
-		"a rename":    func(m *LongTTLDentryTable) { m.Renamed(nameA, nameB, false) },
-		"an exchange": func(m *LongTTLDentryTable) { m.Renamed(nameB, nameA, true) },
-		"a new grant": func(m *LongTTLDentryTable) { m.set(fileF, nameB, 0) },
+	for name, escapeExpiry := range map[string]func(*LongTTLDentryTable){
+		"a rename":    func(marks *LongTTLDentryTable) { marks.Renamed(nameA, nameB, false) },
+		"an exchange": func(marks *LongTTLDentryTable) { marks.Renamed(nameB, nameA, true) },
+		"a new grant": func(marks *LongTTLDentryTable) { marks.set(fileF, nameB, 0) },
 	} {
-		var m LongTTLDentryTable
-		m.set(fileF, nameA, 0)
-		m.beginEnding(m.All())
-		escape(&m)
-		m.finishEnding(fileF)
-		if left := m.beginEnding(m.All()); len(left) != 1 || left[0].Name != nameB.Name {
-			t.Errorf("after %s the long names are %v", what, left)
+		var marks LongTTLDentryTable
+		marks.set(fileF, nameA, 0)
+		marks.beginEnding(marks.All())
+		escapeExpiry(&marks)
+		marks.finishEnding(fileF)
+		if remaining := marks.beginEnding(marks.All()); len(remaining) != 1 || remaining[0].Name != nameB.Name {
+			t.Errorf("after %s the long names are %v", name, remaining)
 		}
 	}
 }

@@ -20,9 +20,9 @@ func (k fakeStoringKernel) Store(ino meta.Ino, off int64, p []byte) error {
 
 // runWithStoringKernel runs test with a driver whose kernel is a fakeStoringKernel.
 func runWithStoringKernel(t *testing.T, test func(*driverFixture)) {
-	runWithDriver(t, Options{}, true, func(b *driverFixture) {
-		b.Attach(fakeStoringKernel{b.fakeKernel}, true, nil)
-		test(b)
+	runWithDriver(t, Options{}, true, func(fx *driverFixture) {
+		fx.Attach(fakeStoringKernel{fx.fakeKernel}, true, nil)
+		test(fx)
 	})
 }
 
@@ -38,12 +38,12 @@ func dataChange(index uint64) meta.Change {
 }
 
 func TestPushStoresPagesInTheKernel(t *testing.T) {
-	runWithStoringKernel(t, func(b *driverFixture) {
-		b.grantLease(2 * time.Second)
-		if err := b.Push(fileF, samplePage); err != nil {
+	runWithStoringKernel(t, func(fx *driverFixture) {
+		fx.grantLease(2 * time.Second)
+		if err := fx.Push(fileF, samplePage); err != nil {
 			t.Fatal(err)
 		}
-		if notifies := b.fakeKernel.takeNotifies(); len(notifies) != 1 || notifies[0] != "store 11 at 4096: page" {
+		if notifies := fx.fakeKernel.takeNotifies(); len(notifies) != 1 || notifies[0] != "store 11 at 4096: page" {
 			t.Fatalf("the kernel got %q", notifies)
 		}
 	})
@@ -51,34 +51,34 @@ func TestPushStoresPagesInTheKernel(t *testing.T) {
 
 // Bytes that were read before a change must not reach the kernel after it has dropped the file's pages.
 func TestOvertakenPushIsDropped(t *testing.T) {
-	for name, overtake := range map[string]func(*driverFixture){
-		"a change, released": func(b *driverFixture) {
-			b.Applied(dataChange(5))
+	for name, overtakePush := range map[string]func(*driverFixture){
+		"a change, released": func(fx *driverFixture) {
+			fx.Applied(dataChange(5))
 			synctest.Wait()
-			b.Released(lease.NewLogIndexSet(5, nil))
+			fx.Released(lease.NewLogIndexSet(5, nil))
 		},
-		"a change under way": func(b *driverFixture) { b.Prepared(1, dataChange(5)) },
-		"the lease's end":    func(b *driverFixture) { b.SetLease(0) },
-		"another state":      func(b *driverFixture) { b.Reset(9) },
-		"a lease lost and back": func(b *driverFixture) {
-			b.SetLease(0)
+		"a change under way": func(fx *driverFixture) { fx.Prepared(1, dataChange(5)) },
+		"the lease's end":    func(fx *driverFixture) { fx.SetLease(0) },
+		"another state":      func(fx *driverFixture) { fx.Reset(9) },
+		"a lease lost and back": func(fx *driverFixture) {
+			fx.SetLease(0)
 			time.Sleep(time.Second)
-			b.grantLease(2 * time.Second)
+			fx.grantLease(2 * time.Second)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			runWithStoringKernel(t, func(b *driverFixture) {
-				b.grantLease(2 * time.Second)
-				err := b.Push(fileF, func() (int64, []byte, error) {
-					overtake(b)
+			runWithStoringKernel(t, func(fx *driverFixture) {
+				fx.grantLease(2 * time.Second)
+				err := fx.Push(fileF, func() (int64, []byte, error) {
+					overtakePush(fx)
 					return samplePage()
 				})
 				if err != nil {
 					t.Fatal(err)
 				}
 
-				for _, what := range b.fakeKernel.takeNotifies() {
-					if what == "store 11 at 4096: page" {
+				for _, notify := range fx.fakeKernel.takeNotifies() {
+					if notify == "store 11 at 4096: page" {
 						t.Fatal("the kernel got old bytes")
 					}
 				}
@@ -89,37 +89,37 @@ func TestOvertakenPushIsDropped(t *testing.T) {
 
 // If pages change while they are in flight to the kernel, it is told to drop them after it has them, not before.
 func TestPagesInFlightAreDroppedToo(t *testing.T) {
-	runWithStoringKernel(t, func(b *driverFixture) {
-		b.grantLease(2 * time.Second)
-		busy := make(chan struct{})
-		b.fakeKernel.stuck["store 11 at 4096: page"] = busy
-		ended := make(chan error, 1)
-		go func() { ended <- b.Push(fileF, samplePage) }()
+	runWithStoringKernel(t, func(fx *driverFixture) {
+		fx.grantLease(2 * time.Second)
+		storeDone := make(chan struct{})
+		fx.fakeKernel.stuck["store 11 at 4096: page"] = storeDone
+		pushErr := make(chan error, 1)
+		go func() { pushErr <- fx.Push(fileF, samplePage) }()
 		synctest.Wait()
-		b.fakeKernel.takeNotifies()
+		fx.fakeKernel.takeNotifies()
 
-		b.Applied(dataChange(5))
+		fx.Applied(dataChange(5))
 		synctest.Wait()
-		if notifies := b.fakeKernel.takeNotifies(); len(notifies) > 0 || b.Acked().Has(5) {
-			t.Fatalf("notifies %q while pages are in flight, acknowledged up to %v", notifies, b.Acked())
+		if notifies := fx.fakeKernel.takeNotifies(); len(notifies) > 0 || fx.Acked().Has(5) {
+			t.Fatalf("notifies %q while pages are in flight, acknowledged up to %v", notifies, fx.Acked())
 		}
 
-		close(busy)
+		close(storeDone)
 		synctest.Wait()
-		if notifies := b.fakeKernel.takeNotifies(); len(notifies) != 1 || notifies[0] != "bytes 11" ||
-			!b.Acked().Has(5) {
-			t.Fatalf("notifies %q afterwards, acknowledged up to %v", notifies, b.Acked())
+		if notifies := fx.fakeKernel.takeNotifies(); len(notifies) != 1 || notifies[0] != "bytes 11" ||
+			!fx.Acked().Has(5) {
+			t.Fatalf("notifies %q afterwards, acknowledged up to %v", notifies, fx.Acked())
 		}
-		if err := <-ended; err != nil {
+		if err := <-pushErr; err != nil {
 			t.Fatal(err)
 		}
 	})
 }
 
 func TestPushIsUnsupportedIfKernelCannotStore(t *testing.T) {
-	runWithDriver(t, Options{}, true, func(b *driverFixture) {
-		b.grantLease(2 * time.Second)
-		if err := b.Push(fileF, samplePage); fault.KindOf(err) != fault.Unsupported {
+	runWithDriver(t, Options{}, true, func(fx *driverFixture) {
+		fx.grantLease(2 * time.Second)
+		if err := fx.Push(fileF, samplePage); fault.KindOf(err) != fault.Unsupported {
 			t.Fatal(err)
 		}
 	})
@@ -129,47 +129,49 @@ func TestPushIsUnsupportedIfKernelCannotStore(t *testing.T) {
 // are then old. Until the kernel has dropped them, nobody gets the file's attributes, and without those the kernel
 // answers no read.
 func TestPagesThatLandAfterTheLeaseAreNeverRead(t *testing.T) {
-	for _, bare := range []bool{false, true} { // the kernel may have forgotten the file itself and asked for it again
-		runWithStoringKernel(t, func(b *driverFixture) {
-			b.grantLease(2 * time.Second)
-			if !bare {
-				b.fakeKernel.knownInodes = []meta.Ino{fileF}
+	// The kernel may have forgotten the file itself and asked for it again.
+	for _, inodeUnknown := range []bool{false, true} {
+		runWithStoringKernel(t, func(fx *driverFixture) {
+			fx.grantLease(2 * time.Second)
+			if !inodeUnknown {
+				fx.fakeKernel.knownInodes = []meta.Ino{fileF}
 			}
 
-			busy := make(chan struct{})
-			b.fakeKernel.stuck["store 11 at 4096: page"] = busy
-			ended := make(chan error, 1)
-			go func() { ended <- b.Push(fileF, samplePage) }()
+			storeDone := make(chan struct{})
+			fx.fakeKernel.stuck["store 11 at 4096: page"] = storeDone
+			pushErr := make(chan error, 1)
+			go func() { pushErr <- fx.Push(fileF, samplePage) }()
 			synctest.Wait()
 
-			b.SetLease(0)
-			b.Applied(dataChange(5))
-			b.Released(lease.NewLogIndexSet(5, nil))
+			fx.SetLease(0)
+			fx.Applied(dataChange(5))
+			fx.Released(lease.NewLogIndexSet(5, nil))
 			time.Sleep(time.Second)
 			synctest.Wait()
-			if b.rejoins != 1 {
-				t.Fatalf("rejoined %d times", b.rejoins)
+			if fx.rejoins != 1 {
+				t.Fatalf("rejoined %d times", fx.rejoins)
 			}
 
-			b.grantLease(2 * time.Second)
-			if a := b.requireAnswer(b.startRead(Bytes(fileF), 0)); a.index != 5 {
-				t.Fatalf("the read: %+v", a)
+			fx.grantLease(2 * time.Second)
+			if result := fx.requireAnswer(fx.startRead(Bytes(fileF), 0)); result.index != 5 {
+				t.Fatalf("the read: %+v", result)
 			}
-			ch := b.startRead(Attr(fileF), 0)
-			b.requirePending(ch, "the kernel is still getting old pages")
-			if b.IsClean(Attr(fileF)) {
+			read := fx.startRead(Attr(fileF), 0)
+			fx.requirePending(read, "the kernel is still getting old pages")
+			if fx.IsClean(Attr(fileF)) {
 				t.Error("clean")
 			}
 
-			b.fakeKernel.takeNotifies()
-			close(busy)
-			if a := b.requireAnswer(ch); a.index != 5 || b.requireAnswer(b.startRead(Attr(fileF), 0)).valid == 0 {
-				t.Fatalf("%+v", a)
+			fx.fakeKernel.takeNotifies()
+			close(storeDone)
+			if result := fx.requireAnswer(read); result.index != 5 ||
+				fx.requireAnswer(fx.startRead(Attr(fileF), 0)).valid == 0 {
+				t.Fatalf("%+v", result)
 			}
-			if notifies := b.fakeKernel.takeNotifies(); !slices.Contains(notifies, "bytes 11") {
+			if notifies := fx.fakeKernel.takeNotifies(); !slices.Contains(notifies, "bytes 11") {
 				t.Fatalf("the kernel got %q", notifies)
 			}
-			if err := <-ended; err != nil {
+			if err := <-pushErr; err != nil {
 				t.Fatal(err)
 			}
 		})

@@ -13,55 +13,55 @@ import (
 
 func TestSpaceAlarmFiresEarlyAndIsRateLimited(t *testing.T) {
 	clocktest.RunFor(t, 7*clock.Day, func(t *testing.T) {
-		r := newDriveFixture(t)
+		drive := newDriveFixture(t)
 		events := 0
-		p := cluster.Peer{
-			Member: cluster.Member{ID: r.Peers()[0], State: cluster.Alive, Capacity: 100 << 20},
+		peer := cluster.Peer{
+			Member: cluster.Member{ID: drive.Peers()[0], State: cluster.Alive, Capacity: 100 << 20},
 			Seen:   cluster.Alive,
 		}
 		alarm := (&SpaceAlarm{
 			View: func() (*meta.MaintenanceQueryView, error) {
-				return meta.NewView(r.Machine().At(0)), nil
+				return meta.NewView(drive.Machine().At(0)), nil
 			},
-			Members: func() cluster.View { return cluster.View{Peers: []cluster.Peer{p}} },
+			Members: func() cluster.View { return cluster.View{Peers: []cluster.Peer{peer}} },
 			Cramped: func() bool { return false },
 			Size:    &SizeEstimator{},
 			Event:   func(string, string, ...any) { events++ },
 		}).Job()
 
-		expect := func(percent int64, minutes, want int) {
+		expectEvents := func(percent int64, minutes, want int) {
 			t.Helper()
-			p.Stored = percent << 20
+			peer.Stored = percent << 20
 			events = 0
 			for range minutes {
 				time.Sleep(time.Minute)
 				_, err := alarm.Step(t.Context())
-				r.must(err)
+				drive.must(err)
 			}
 			if events != want {
 				t.Errorf("%d events at %d %%, want %d", events, percent, want)
 			}
 		}
 
-		expect(99, 1, 0) // one outdated report
-		expect(89, 5, 0)
-		expect(91, 5, 1)
-		expect(89, 5, 0)
-		expect(91, 60, 0)
-		expect(91, 24*60, 1)
-		expect(50, 15, 0)
-		expect(91, 5, 1)
+		expectEvents(99, 1, 0) // one outdated report
+		expectEvents(89, 5, 0)
+		expectEvents(91, 5, 1)
+		expectEvents(89, 5, 0)
+		expectEvents(91, 60, 0)
+		expectEvents(91, 24*60, 1)
+		expectEvents(50, 15, 0)
+		expectEvents(91, 5, 1)
 
-		r.createWithSize("/f", 50)
-		r.remove("/f")
-		expect(99, 25*60, 0) // the trash will give way
+		drive.createWithSize("/f", 50)
+		drive.remove("/f")
+		expectEvents(99, 25*60, 0) // the trash will give way
 	})
 }
 
 func TestShortageNoteCoversLayoutsOfSnapshotSchedules(t *testing.T) {
-	r := newDriveFixture(t)
+	drive := newDriveFixture(t)
 	var members cluster.View
-	for i, id := range r.Peers() { // only the last is nearly full
+	for i, id := range drive.Peers() { // only the last is nearly full
 		members.Peers = append(members.Peers, cluster.Peer{
 			Seen:   cluster.Alive,
 			Stored: int64(i) * 48 << 20,
@@ -69,14 +69,14 @@ func TestShortageNoteCoversLayoutsOfSnapshotSchedules(t *testing.T) {
 		})
 	}
 
-	r.create(0, 0o755, "/photos/")
-	dir := r.stat("/photos").Ino
-	r.mustApply(meta.SetAttr{Ino: meta.Root, Mask: meta.SetLayout, Layout: placement.Layout{Copies: 2}})
-	r.mustApply(meta.SetAttr{Ino: dir, Mask: meta.SetLayout, Layout: placement.Layout{Copies: 3}})
+	drive.create(0, 0o755, "/photos/")
+	dir := drive.stat("/photos").Ino
+	drive.mustApply(meta.SetAttr{Ino: meta.Root, Mask: meta.SetLayout, Layout: placement.Layout{Copies: 2}})
+	drive.mustApply(meta.SetAttr{Ino: dir, Mask: meta.SetLayout, Layout: placement.Layout{Copies: 3}})
 
-	before := new(SizeEstimator).ShortageNote(r.view(), members, false)
-	r.mustApply(meta.SnapshotSchedule{Dir: dir, Keep: meta.SnapshotRetention{1}})
-	if after := new(SizeEstimator).ShortageNote(r.view(), members, false); before != "" || after == "" {
+	before := new(SizeEstimator).ShortageNote(drive.view(), members, false)
+	drive.mustApply(meta.SnapshotSchedule{Dir: dir, Keep: meta.SnapshotRetention{1}})
+	if after := new(SizeEstimator).ShortageNote(drive.view(), members, false); before != "" || after == "" {
 		t.Errorf("the notes are %q and %q", before, after)
 	}
 }

@@ -8,52 +8,52 @@ import (
 	"dfs/fs/meta"
 )
 
-func (r *driveFixture) beginSave(p string) {
-	r.mustApply(meta.SetAttr{Ino: r.stat(p).Ino, Mask: meta.SetSize | meta.KeepOld | meta.Saving, Time: r.metaTime()})
+func (f *driveFixture) beginSave(p string) {
+	f.mustApply(meta.SetAttr{Ino: f.stat(p).Ino, Mask: meta.SetSize | meta.KeepOld | meta.Saving, Time: f.metaTime()})
 }
 
 // endSave ends a save after which the file has so many bytes.
-func (r *driveFixture) endSave(p string, size int64, state meta.FileSaveProgress) {
-	ino := r.stat(p).Ino
-	r.mustApply(meta.SetAttr{Ino: ino, Mask: meta.SetSize, Size: size, Time: r.metaTime()})
-	r.reportSave(p, state)
+func (f *driveFixture) endSave(p string, size int64, state meta.FileSaveProgress) {
+	ino := f.stat(p).Ino
+	f.mustApply(meta.SetAttr{Ino: ino, Mask: meta.SetSize, Size: size, Time: f.metaTime()})
+	f.reportSave(p, state)
 }
 
-func (r *driveFixture) reportSave(p string, state meta.FileSaveProgress) {
-	r.mustApply(meta.ReportFileSaveOutcomes{
-		Saves: []meta.FileSaveOutcome{{File: r.stat(p).Ino, State: state}},
-		Seen:  r.Index(),
-		Time:  r.metaTime(),
+func (f *driveFixture) reportSave(p string, state meta.FileSaveProgress) {
+	f.mustApply(meta.ReportFileSaveOutcomes{
+		Saves: []meta.FileSaveOutcome{{File: f.stat(p).Ino, State: state}},
+		Seen:  f.Index(),
+		Time:  f.metaTime(),
 	})
 }
 
 func TestFallbackOfRunningSaveIsNeverEvicted(t *testing.T) {
-	r := newPurgerFixture(t)
-	r.createWithSize("/doc", 8)
-	before := r.Index()
-	r.beginSave("/doc")
-	r.mustApply(meta.ReportFileSaveOutcomes{
-		Saves: []meta.FileSaveOutcome{{File: r.stat("/doc").Ino, State: meta.SaveClosed}},
+	drive := newPurgerFixture(t)
+	drive.createWithSize("/doc", 8)
+	before := drive.Index()
+	drive.beginSave("/doc")
+	drive.mustApply(meta.ReportFileSaveOutcomes{
+		Saves: []meta.FileSaveOutcome{{File: drive.stat("/doc").Ino, State: meta.SaveClosed}},
 		Seen:  before,
 	})
-	r.createAndRemove(8, "/photo")
+	drive.createAndRemove(8, "/photo")
 
-	r.causeShortage(4)
-	r.checkPurgeLeaves("/doc")
-	r.must(ProposeFunc(r.Apply).Drop(t.Context(), []meta.TrashEntry{r.entriesAt("/doc")[0].TrashEntry}, meta.GaveWay,
-		r.metaTime()))
-	r.checkTrashPaths(root, "/", "/doc")
+	drive.causeShortage(4)
+	drive.checkPurgeLeaves("/doc")
+	drive.must(ProposeFunc(drive.Apply).Drop(t.Context(),
+		[]meta.TrashEntry{drive.entriesAt("/doc")[0].TrashEntry}, meta.GaveWay, drive.metaTime()))
+	drive.checkTrashPaths(root, "/", "/doc")
 
-	r.emptyAs(0, "/doc")
-	r.checkTrashPaths(root, "/", "")
-	r.must(r.view().EachFallback(func(f *meta.VersionBeforeUnfinishedSave) { t.Errorf("%+v has no entry", f) }))
+	drive.emptyAs(0, "/doc")
+	drive.checkTrashPaths(root, "/", "")
+	drive.must(drive.view().EachFallback(func(f *meta.VersionBeforeUnfinishedSave) { t.Errorf("%+v has no entry", f) }))
 }
 
 func TestFallbackOfIncompleteSaveCountsAsRemovedFile(t *testing.T) {
 	for name, c := range map[string]struct {
 		size  int64
 		state meta.FileSaveProgress
-		left  string
+		want  string
 	}{
 		"complete": {8 * mib, meta.SaveClosed, "/photo"},
 		"shorter":  {mib, meta.SaveClosed, "/doc"},
@@ -61,89 +61,89 @@ func TestFallbackOfIncompleteSaveCountsAsRemovedFile(t *testing.T) {
 		"failed":   {9 * mib, meta.SaveFailed, "/doc"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newPurgerFixture(t)
+			drive := newPurgerFixture(t)
 			for i := range 3 {
-				r.peer(i).Capacity = 80 * mib // the version exceeds its share
+				drive.peer(i).Capacity = 80 * mib // the version exceeds its share
 			}
-			r.createAndRemove(8, "/photo")
-			r.createWithSize("/doc", 8)
-			r.beginSave("/doc")
-			r.endSave("/doc", c.size, c.state)
-			r.checkTrashAfter(killedSaveGrace, "/doc /photo")
+			drive.createAndRemove(8, "/photo")
+			drive.createWithSize("/doc", 8)
+			drive.beginSave("/doc")
+			drive.endSave("/doc", c.size, c.state)
+			drive.checkTrashAfter(killedSaveGrace, "/doc /photo")
 
-			r.causeShortage(4)
-			r.checkPurgeLeaves(c.left)
+			drive.causeShortage(4)
+			drive.checkPurgeLeaves(c.want)
 		})
 	}
 }
 
 func TestFallbackIsNotEvictedForItsRefusedWrite(t *testing.T) {
-	r := newPurgerFixture(t)
-	r.createWithSize("/doc", 8)
-	r.beginSave("/doc")
-	r.causeShortage(4)
-	r.endSave("/doc", 0, meta.SaveFailed)
-	r.checkPurgeLeaves("/doc")
-	r.checkPurgeLeaves("/doc")
-	r.causeShortage(4)
-	r.checkPurgeLeaves("/doc")
+	drive := newPurgerFixture(t)
+	drive.createWithSize("/doc", 8)
+	drive.beginSave("/doc")
+	drive.causeShortage(4)
+	drive.endSave("/doc", 0, meta.SaveFailed)
+	drive.checkPurgeLeaves("/doc")
+	drive.checkPurgeLeaves("/doc")
+	drive.causeShortage(4)
+	drive.checkPurgeLeaves("/doc")
 }
 
 func TestFallbackOfKilledSaveIsEvictedOnlyForLaterWrites(t *testing.T) {
-	r := newPurgerFixture(t)
-	r.createWithSize("/doc", 8)
-	r.beginSave("/doc")
-	r.causeShortage(4)
-	r.checkTrashAfter(time.Millisecond, "/doc")
-	r.endSave("/doc", mib, meta.SaveClosed)
-	r.checkPurgeLeaves("/doc")
-	r.causeShortage(4)
-	r.checkPurgeLeaves("")
+	drive := newPurgerFixture(t)
+	drive.createWithSize("/doc", 8)
+	drive.beginSave("/doc")
+	drive.causeShortage(4)
+	drive.checkTrashAfter(time.Millisecond, "/doc")
+	drive.endSave("/doc", mib, meta.SaveClosed)
+	drive.checkPurgeLeaves("/doc")
+	drive.causeShortage(4)
+	drive.checkPurgeLeaves("")
 }
 
 func TestSaveAfterKilledSaveKeepsBothFallbacks(t *testing.T) {
-	r := newPurgerFixture(t)
-	r.createWithSize("/doc", 8)
-	r.beginSave("/doc")
-	r.endSave("/doc", mib, meta.SaveClosed)
+	drive := newPurgerFixture(t)
+	drive.createWithSize("/doc", 8)
+	drive.beginSave("/doc")
+	drive.endSave("/doc", mib, meta.SaveClosed)
 
-	r.beginSave("/doc")
-	r.causeShortage(4)
-	r.checkPurgeLeaves("/doc /doc")
-	r.endSave("/doc", mib, meta.SaveClosed)
-	r.causeShortage(4)
-	r.checkPurgeLeaves("/doc")
+	drive.beginSave("/doc")
+	drive.causeShortage(4)
+	drive.checkPurgeLeaves("/doc /doc")
+	drive.endSave("/doc", mib, meta.SaveClosed)
+	drive.causeShortage(4)
+	drive.checkPurgeLeaves("/doc")
 }
 
 func TestFallbackOfFailedSaveGetsFullRetention(t *testing.T) {
-	r := newPurgerFixture(t)
+	drive := newPurgerFixture(t)
 	for p, state := range map[string]meta.FileSaveProgress{"/failed": meta.SaveFailed, "/saved": meta.SaveClosed} {
-		r.createWithSize(p, 1)
-		r.beginSave(p)
-		r.endSave(p, mib, state)
+		drive.createWithSize(p, 1)
+		drive.beginSave(p)
+		drive.endSave(p, mib, state)
 	}
 
-	due := []meta.TrashEntry{r.entriesAt("/failed")[0].TrashEntry, r.entriesAt("/saved")[0].TrashEntry}
-	r.must(ProposeFunc(r.Apply).Drop(t.Context(), due, meta.Expired, r.metaTime()))
-	r.checkTrashAfter(time.Hour, "/failed")
-	r.checkTrashAfter(DefaultRetention.Duration(), "")
+	due := []meta.TrashEntry{drive.entriesAt("/failed")[0].TrashEntry, drive.entriesAt("/saved")[0].TrashEntry}
+	drive.must(ProposeFunc(drive.Apply).Drop(t.Context(), due, meta.Expired, drive.metaTime()))
+	drive.checkTrashAfter(time.Hour, "/failed")
+	drive.checkTrashAfter(DefaultRetention.Duration(), "")
 }
 
 func TestVersionsAreEvictedForSaveIfAllowanceIsUsed(t *testing.T) {
-	r := newPurgerFixture(t)
-	r.createWithSize("/doc", 8)
-	r.truncate("/doc")
+	drive := newPurgerFixture(t)
+	drive.createWithSize("/doc", 8)
+	drive.truncate("/doc")
 	for i := range 3 {
-		r.peer(i).Allowance = 32 * mib
+		drive.peer(i).Allowance = 32 * mib
 	}
 
-	r.leaveRoom(-32, -32, -32)
-	r.requestEviction(2, 4)
-	r.checkPurgeLeaves("/doc")
-	r.mustApply(meta.RequestTrashEviction{
+	drive.leaveRoom(-32, -32, -32)
+	drive.requestEviction(2, 4)
+	drive.checkPurgeLeaves("/doc")
+	drive.mustApply(meta.RequestTrashEviction{
 		Layout: placement.Layout{Copies: 2},
-		Time:   r.metaTime(),
+		Time:   drive.metaTime(),
 		Loan:   placement.WholeAllowance,
 	})
-	r.checkPurgeLeaves("")
+	drive.checkPurgeLeaves("")
 }

@@ -12,14 +12,14 @@ import (
 )
 
 // scatterExtents lets the extents that exist now lie in segments that no deletion makes worth a compaction.
-func (r *purgerFixture) scatterExtents() {
-	last := r.extents
-	r.purger.Gain = func(_ context.Context, _ cluster.PeerID, spans []blockstore.Span) (int64, []bool, error) {
+func (f *purgerFixture) scatterExtents() {
+	lastScattered := f.lastExtentID
+	f.purger.Gain = func(_ context.Context, _ cluster.PeerID, spans []blockstore.Span) (int64, []bool, error) {
 		var bytes int64
 		var useful []bool
 		for _, s := range spans {
-			useful = append(useful, s.Extent[0] > last)
-			if s.Extent[0] > last {
+			useful = append(useful, s.Extent[0] > lastScattered)
+			if s.Extent[0] > lastScattered {
 				bytes += s.Bytes()
 			}
 		}
@@ -28,42 +28,42 @@ func (r *purgerFixture) scatterExtents() {
 }
 
 func TestEvictionSkipsFilesThatCompactionCannotFree(t *testing.T) {
-	r := newTrashWithFiveFiles(t)
-	r.scatterExtents()
-	r.causeShortage(4)
-	r.checkPurgeLeaves(fivePaths)
+	drive := newTrashWithFiveFiles(t)
+	drive.scatterExtents()
+	drive.causeShortage(4)
+	drive.checkPurgeLeaves(fivePaths)
 
-	r.createAndRemove(20, "/film", "/more")
-	r.causeShortage(4)
-	r.checkPurgeLeaves(fivePaths + " /more")
+	drive.createAndRemove(20, "/film", "/more")
+	drive.causeShortage(4)
+	drive.checkPurgeLeaves(fivePaths + " /more")
 }
 
 func TestAllBytesCountOnAPeerThatDoesNotAnswer(t *testing.T) {
-	r := newTrashWithFiveFiles(t)
-	r.purger.Gain = func(context.Context, cluster.PeerID, []blockstore.Span) (int64, []bool, error) {
+	drive := newTrashWithFiveFiles(t)
+	drive.purger.Gain = func(context.Context, cluster.PeerID, []blockstore.Span) (int64, []bool, error) {
 		return 0, nil, fault.Unsupported
 	}
-	r.causeShortage(4)
-	r.checkPurgeLeaves("/2 /3 /4 /5")
+	drive.causeShortage(4)
+	drive.checkPurgeLeaves("/2 /3 /4 /5")
 }
 
 func TestWriteFailsSoonIfEvictionCannotHelp(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := newTrashWithFiveFiles(t)
-		r.scatterExtents()
-		r.leaveRoom(0, 0, 0)
-		refusal := &FailedEvictionCache{}
+		drive := newTrashWithFiveFiles(t)
+		drive.scatterExtents()
+		drive.leaveRoom(0, 0, 0)
+		cache := &FailedEvictionCache{}
 		measureWait := func() time.Duration {
-			began := time.Now()
-			w := RoomWaiter{View: r.purger.View, Propose: r.Apply, Refusal: refusal, Bytes: mib}
-			for w.Await(t.Context()) {
-				r.now = time.Now()
-				r.checkTrashAfter(awaitPoll, fivePaths)
+			start := time.Now()
+			waiter := RoomWaiter{View: drive.purger.View, Propose: drive.Apply, Refusal: cache, Bytes: mib}
+			for waiter.Await(t.Context()) {
+				drive.now = time.Now()
+				drive.checkTrashAfter(awaitPoll, fivePaths)
 			}
-			return time.Since(began)
+			return time.Since(start)
 		}
-		if first, like := measureWait(), measureWait(); first > awaitIdleTimeout/3 || like > 0 {
-			t.Errorf("the writes have waited for %v and %v", first, like)
+		if first, similar := measureWait(), measureWait(); first > awaitIdleTimeout/3 || similar > 0 {
+			t.Errorf("the writes have waited for %v and %v", first, similar)
 		}
 
 		time.Sleep(denialTTL)
@@ -75,20 +75,20 @@ func TestWriteFailsSoonIfEvictionCannotHelp(t *testing.T) {
 
 func TestWriteFailsSoonAfterTrashIsEmptied(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := newTrashWithFiveFiles(t)
-		r.now = time.Now()
-		r.emptyAs(0, "/")
-		r.reapOrphans()
-		r.leaveRoom(0, 0, 0) // other writes have taken the room
+		drive := newTrashWithFiveFiles(t)
+		drive.now = time.Now()
+		drive.emptyAs(0, "/")
+		drive.reapOrphans()
+		drive.leaveRoom(0, 0, 0) // other writes have taken the room
 
-		began := time.Now()
-		w := RoomWaiter{View: r.purger.View, Propose: r.Apply, Refusal: &FailedEvictionCache{}, Bytes: mib}
-		for w.Await(t.Context()) {
-			r.now = time.Now()
-			r.checkTrashAfter(awaitPoll, "")
+		start := time.Now()
+		waiter := RoomWaiter{View: drive.purger.View, Propose: drive.Apply, Refusal: &FailedEvictionCache{}, Bytes: mib}
+		for waiter.Await(t.Context()) {
+			drive.now = time.Now()
+			drive.checkTrashAfter(awaitPoll, "")
 		}
-		if took := time.Since(began); took > awaitIdleTimeout/3 {
-			t.Errorf("it has waited for %v", took)
+		if elapsed := time.Since(start); elapsed > awaitIdleTimeout/3 {
+			t.Errorf("it has waited for %v", elapsed)
 		}
 	})
 }

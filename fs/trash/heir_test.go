@@ -8,93 +8,95 @@ import (
 	"dfs/fs/meta"
 )
 
-func (r *driveFixture) exchange(first, second string) {
-	dir := r.stat("/d").Ino
-	r.mustApply(meta.Rename{
+func (f *driveFixture) exchange(first, second string) {
+	dir := f.stat("/d").Ino
+	f.mustApply(meta.Rename{
 		OldDir:  dir,
 		OldName: first,
 		NewDir:  dir,
 		NewName: second,
 		Flags:   meta.RenameExchange,
-		Time:    r.metaTime(),
+		Time:    f.metaTime(),
 	})
 }
 
 // replacements put a new file of so many MiB in the place of /d/doc.
-var replacements = map[string]func(r *driveFixture, size int){
-	"rename": func(r *driveFixture, size int) {
-		r.createWithSize("/d/new", size)
-		r.move("/d/new", "/d/doc")
+var replacements = map[string]func(drive *driveFixture, size int){
+	"rename": func(drive *driveFixture, size int) {
+		drive.createWithSize("/d/new", size)
+		drive.move("/d/new", "/d/doc")
 	},
-	"bytes after the rename": func(r *driveFixture, size int) {
-		r.create(0, 0o644, "/d/new")
-		r.move("/d/new", "/d/doc")
-		r.write("/d/doc", size)
+	"bytes after the rename": func(drive *driveFixture, size int) {
+		drive.create(0, 0o644, "/d/new")
+		drive.move("/d/new", "/d/doc")
+		drive.write("/d/doc", size)
 	},
-	"backup": func(r *driveFixture, size int) {
-		r.move("/d/doc", "/d/doc~")
-		r.create(1, 0o644, "/d/doc")
-		r.write("/d/doc", size)
-		r.remove("/d/doc~")
+	"backup": func(drive *driveFixture, size int) {
+		drive.move("/d/doc", "/d/doc~")
+		drive.create(1, 0o644, "/d/doc")
+		drive.write("/d/doc", size)
+		drive.remove("/d/doc~")
 	},
-	"backups that stay for a while": func(r *driveFixture, size int) {
+	"backups that stay for a while": func(drive *driveFixture, size int) {
 		for range 2 {
-			r.createWithSize("/d/new", size)
-			r.move("/d/doc", "/d/doc.bak")
-			r.move("/d/new", "/d/doc")
-			r.now = r.now.Add(2 * time.Minute)
+			drive.createWithSize("/d/new", size)
+			drive.move("/d/doc", "/d/doc.bak")
+			drive.move("/d/new", "/d/doc")
+			drive.now = drive.now.Add(2 * time.Minute)
 		}
-		r.remove("/d/doc.bak")
+		drive.remove("/d/doc.bak")
 	},
-	"exchange": func(r *driveFixture, size int) {
-		r.createWithSize("/d/new", size)
-		r.exchange("new", "doc")
-		r.remove("/d/new")
+	"exchange": func(drive *driveFixture, size int) {
+		drive.createWithSize("/d/new", size)
+		drive.exchange("new", "doc")
+		drive.remove("/d/new")
 	},
-	"exchange with the old name first": func(r *driveFixture, size int) {
-		r.createWithSize("/d/new", size)
-		r.exchange("doc", "new")
-		r.remove("/d/new")
+	"exchange with the old name first": func(drive *driveFixture, size int) {
+		drive.createWithSize("/d/new", size)
+		drive.exchange("doc", "new")
+		drive.remove("/d/new")
 	},
 }
 
 // requireHold checks that only the file at p has a hold, and that text is its first one.
-func (r *driveFixture) requireHold(p string, text meta.TrashKey) {
-	r.t.Helper()
-	saves, err := r.view().FailedSaves()
-	if err != nil || len(saves) != 1 || saves[0].File.Ino != r.stat(p).Ino || saves[0].Texts[0].Key.Compare(text) != 0 {
-		r.t.Fatalf("%s should hold %v, but the failed saves are %+v (%v)", p, text, saves, err)
+func (f *driveFixture) requireHold(p string, text meta.TrashKey) {
+	f.t.Helper()
+	saves, err := f.view().FailedSaves()
+	if err != nil || len(saves) != 1 || saves[0].File.Ino != f.stat(p).Ino || saves[0].Texts[0].Key.Compare(text) != 0 {
+		f.t.Fatalf("%s should hold %v, but the failed saves are %+v (%v)", p, text, saves, err)
 	}
 }
 
-func (r *driveFixture) requireNoHold() {
-	r.t.Helper()
-	if saves, err := r.view().FailedSaves(); err != nil || len(saves) > 0 {
-		r.t.Fatalf("the failed saves are %+v (%v)", saves, err)
+func (f *driveFixture) requireNoHold() {
+	f.t.Helper()
+	if saves, err := f.view().FailedSaves(); err != nil || len(saves) > 0 {
+		f.t.Fatalf("the failed saves are %+v (%v)", saves, err)
 	}
 }
 
 func TestShorterReplacementInheritsHold(t *testing.T) {
 	for name, replace := range replacements {
 		t.Run(name, func(t *testing.T) {
-			r := newTrashWithHeldText(t)
-			original := r.firstHeld().Key
+			drive := newTrashWithHeldText(t)
+			original := drive.firstHeld().Key
 
-			replace(r.driveFixture, 1)
-			replace(r.driveFixture, 7)
-			r.saveOfSize("/d/doc", 100)
-			replace(r.driveFixture, 1)
-			r.emptyAs(0, "/d")
-			r.causeShortage(4)
+			replace(drive.driveFixture, 1)
+			replace(drive.driveFixture, 7)
+			drive.saveOfSize("/d/doc", 100)
+			replace(drive.driveFixture, 1)
+			drive.emptyAs(0, "/d")
+			drive.causeShortage(4)
 
-			r.checkPurgeLeaves("/d/doc")
-			r.requireHold("/d/doc", original)
+			drive.checkPurgeLeaves("/d/doc")
+			drive.requireHold("/d/doc", original)
 
-			r.move("/d/doc", "/d/renamed")
-			r.emptyAs(0, "/d/renamed")
+			drive.move("/d/doc", "/d/renamed")
+			drive.emptyAs(0, "/d/renamed")
 
-			r.requireNoHold()
-			r.must(r.view().EachFallback(func(f *meta.VersionBeforeUnfinishedSave) { t.Errorf("%+v is left", f) }))
+			drive.requireNoHold()
+			drive.must(drive.view().EachFallback(func(f *meta.VersionBeforeUnfinishedSave) {
+				t.Errorf("%+v is left", f)
+			}))
 		})
 	}
 }
@@ -103,16 +105,16 @@ func TestLongEnoughReplacementEndsHoldForGood(t *testing.T) {
 	for name, replace := range replacements {
 		t.Run(name, func(t *testing.T) {
 			for _, shorten := range []func(*driveFixture){
-				func(r *driveFixture) { replace(r, 1) },
-				func(r *driveFixture) { r.saveOfSize("/d/doc", 100) },
+				func(drive *driveFixture) { replace(drive, 1) },
+				func(drive *driveFixture) { drive.saveOfSize("/d/doc", 100) },
 			} {
-				r := newTrashWithHeldText(t)
+				drive := newTrashWithHeldText(t)
 
-				replace(r.driveFixture, 8)
-				r.requireNoHold()
+				replace(drive.driveFixture, 8)
+				drive.requireNoHold()
 
-				shorten(r.driveFixture)
-				r.requireNoHold()
+				shorten(drive.driveFixture)
+				drive.requireNoHold()
 			}
 		})
 	}
@@ -121,83 +123,83 @@ func TestLongEnoughReplacementEndsHoldForGood(t *testing.T) {
 func TestShorterReplacementEndsHoldAtOlderFormatLevel(t *testing.T) {
 	for name, replace := range replacements {
 		t.Run(name, func(t *testing.T) {
-			r := newDriveFixtureAtLevel(t, level.WayBack)
-			r.create(0, 0o755, "/d/")
-			r.createWithSize("/d/doc", 8)
-			r.failSave("/d/doc", 0)
+			drive := newDriveFixtureAtLevel(t, level.WayBack)
+			drive.create(0, 0o755, "/d/")
+			drive.createWithSize("/d/doc", 8)
+			drive.failSave("/d/doc", 0)
 
-			replace(r, 1)
+			replace(drive, 1)
 
-			r.requireNoHold()
+			drive.requireNoHold()
 		})
 	}
 }
 
 func TestHoldSurvivesEditorMovingBackupBack(t *testing.T) {
-	r := newTrashWithHeldText(t)
-	original := r.firstHeld().Key
+	drive := newTrashWithHeldText(t)
+	original := drive.firstHeld().Key
 
-	r.move("/d/doc", "/d/doc~")
-	r.create(1, 0o644, "/d/doc")
-	r.remove("/d/doc")
-	r.move("/d/doc~", "/d/doc")
+	drive.move("/d/doc", "/d/doc~")
+	drive.create(1, 0o644, "/d/doc")
+	drive.remove("/d/doc")
+	drive.move("/d/doc~", "/d/doc")
 
-	r.requireHold("/d/doc", original)
+	drive.requireHold("/d/doc", original)
 }
 
 func TestHardLinkedFileKeepsItsHold(t *testing.T) {
-	r := newTrashWithHeldText(t)
-	original := r.firstHeld().Key
-	r.mustApply(meta.Link{Ino: r.stat("/d/doc").Ino, Dir: meta.Root, Name: "link", Time: r.metaTime()})
+	drive := newTrashWithHeldText(t)
+	original := drive.firstHeld().Key
+	drive.mustApply(meta.Link{Ino: drive.stat("/d/doc").Ino, Dir: meta.Root, Name: "link", Time: drive.metaTime()})
 
-	replacements["rename"](r.driveFixture, 9)
+	replacements["rename"](drive.driveFixture, 9)
 
-	r.requireHold("/link", original)
+	drive.requireHold("/link", original)
 }
 
 func TestRenameOfFailedSaveDoesNotEndHold(t *testing.T) {
-	r := newTrashWithHeldText(t)
-	original := r.firstHeld().Key
-	r.createWithSize("/d/new", 1)
-	r.failSave("/d/new", 9*mib)
+	drive := newTrashWithHeldText(t)
+	original := drive.firstHeld().Key
+	drive.createWithSize("/d/new", 1)
+	drive.failSave("/d/new", 9*mib)
 
-	r.move("/d/new", "/d/doc")
+	drive.move("/d/new", "/d/doc")
 
-	r.requireHold("/d/doc", original)
-	if saves, _ := r.view().FailedSaves(); len(saves[0].Texts) != 2 {
+	drive.requireHold("/d/doc", original)
+	if saves, _ := drive.view().FailedSaves(); len(saves[0].Texts) != 2 {
 		t.Errorf("the heir has lost its own text: %+v", saves)
 	}
 }
 
 func TestInheritedHoldSurvivesProlongedRetention(t *testing.T) {
-	r := newPurgerFixture(t)
-	r.create(0, 0o755, "/d/")
-	r.createWithSize("/d/doc", 8)
-	r.failSave("/d/doc", 0)
-	original := r.firstHeld().Key
+	drive := newPurgerFixture(t)
+	drive.create(0, 0o755, "/d/")
+	drive.createWithSize("/d/doc", 8)
+	drive.failSave("/d/doc", 0)
+	original := drive.firstHeld().Key
 
-	replacements["rename"](r.driveFixture, 1)
-	r.checkTrashAfter(time.Hour, "/d/doc /d/doc") // the text and the fragment
+	replacements["rename"](drive.driveFixture, 1)
+	drive.checkTrashAfter(time.Hour, "/d/doc /d/doc") // the text and the fragment
 
-	r.requireHold("/d/doc", original)
-	if keep := r.firstHeld().Key.Keep; original.Keep != meta.BriefRetention || keep != DefaultRetention {
+	drive.requireHold("/d/doc", original)
+	if keep := drive.firstHeld().Key.Keep; original.Keep != meta.BriefRetention || keep != DefaultRetention {
 		t.Errorf("the time to keep has gone from %d to %d seconds", original.Keep, keep)
 	}
 }
 
 func TestOwnerOfReplacementGetsNoRightsToHeldText(t *testing.T) {
-	r := newPurgerFixture(t)
-	r.create(0, 0o777, "/d/")
-	r.createWithSize("/d/doc", 8)
-	r.setMode("/d/doc", 0o600)
-	r.failSave("/d/doc", 0)
-	original := r.firstHeld().Key
+	drive := newPurgerFixture(t)
+	drive.create(0, 0o777, "/d/")
+	drive.createWithSize("/d/doc", 8)
+	drive.setMode("/d/doc", 0o600)
+	drive.failSave("/d/doc", 0)
+	original := drive.firstHeld().Key
 
-	r.saveByRename("/d/doc")
-	r.emptyAs(1, "/d/doc")
+	drive.saveByRename("/d/doc")
+	drive.emptyAs(1, "/d/doc")
 
-	r.requireHold("/d/doc", original)
-	if path, ok := HeldTextPath(t.Context(), r.view(), user(1), r.firstHeld()); ok {
+	drive.requireHold("/d/doc", original)
+	if path, ok := HeldTextPath(t.Context(), drive.view(), user(1), drive.firstHeld()); ok {
 		t.Errorf("the new owner may read %s", path)
 	}
 }

@@ -11,56 +11,56 @@ import (
 )
 
 // listAllPages reads all pages of a list. It returns the names with their older versions, and the counts.
-func (r *driveFixture) listAllPages(who acl.Subject, q ListQuery) string {
+func (f *driveFixture) listAllPages(subject acl.Subject, query ListQuery) string {
 	var text strings.Builder
 	for {
-		l, err := r.trashOf(who).List(r.t.Context(), q)
-		r.must(err)
-		if len(l.Rows) > q.Limit {
-			r.t.Errorf("%+v: %d rows", q, len(l.Rows))
+		page, err := f.trashOf(subject).List(f.t.Context(), query)
+		f.must(err)
+		if len(page.Rows) > query.Limit {
+			f.t.Errorf("%+v: %d rows", query, len(page.Rows))
 		}
-		for _, row := range l.Rows {
+		for _, row := range page.Rows {
 			fmt.Fprintf(&text, "%s%s ", row.Name, strings.Repeat("+", row.Older))
-			q.Before = row.Key
+			query.Before = row.Key
 		}
-		if !l.More {
-			return fmt.Sprintf("%s(%d rows, %d temporary, %d older)", &text, l.Total, l.Temporary, l.Older)
+		if !page.More {
+			return fmt.Sprintf("%s(%d rows, %d temporary, %d older)", &text, page.Total, page.Temporary, page.Older)
 		}
 	}
 }
 
 func TestBriefListHidesTemporaryFilesAndOlderVersions(t *testing.T) {
-	r := newDriveFixture(t)
-	r.create(0, 0o700, "/d/")
-	dir := r.stat("/d").Ino
-	remove := func(name string, mib int, kind meta.RemovalCause) {
-		r.createWithSize("/d/"+name, mib)
-		r.mustApply(meta.Unlink{
+	drive := newDriveFixture(t)
+	drive.create(0, 0o700, "/d/")
+	dir := drive.stat("/d").Ino
+	createAndUnlink := func(name string, mib int, kind meta.RemovalCause) {
+		drive.createWithSize("/d/"+name, mib)
+		drive.mustApply(meta.Unlink{
 			Dir:    dir,
 			Name:   name,
-			Time:   r.metaTime(),
+			Time:   drive.metaTime(),
 			Origin: meta.RemovalOrigin{Removal: 1, Kind: kind},
 		})
 	}
-	save := func() {
-		r.createWithSize("/d/new", 1)
-		r.mustApply(meta.Rename{OldDir: dir, OldName: "new", NewDir: dir, NewName: "busy", Time: r.metaTime()})
+	saveBusyFile := func() {
+		drive.createWithSize("/d/new", 1)
+		drive.mustApply(meta.Rename{OldDir: dir, OldName: "new", NewDir: dir, NewName: "busy", Time: drive.metaTime()})
 	}
 
-	remove("photo", 1, meta.Deliberate)
-	save()
-	save()
-	remove("photo", 0, meta.Deliberate)
-	save()
-	remove("lock", 0, meta.OwnFile)
-	save()
-	remove("draft", 1, meta.OwnFile)
-	remove("journal", 1, meta.SideFile)
+	createAndUnlink("photo", 1, meta.Deliberate)
+	saveBusyFile()
+	saveBusyFile()
+	createAndUnlink("photo", 0, meta.Deliberate)
+	saveBusyFile()
+	createAndUnlink("lock", 0, meta.OwnFile)
+	saveBusyFile()
+	createAndUnlink("draft", 1, meta.OwnFile)
+	createAndUnlink("journal", 1, meta.SideFile)
 
 	for _, c := range []struct {
-		who  acl.Subject
-		q    ListQuery
-		want string
+		subject acl.Subject
+		query   ListQuery
+		want    string
 	}{
 		{root, ListQuery{Path: "/"}, "journal draft busy lock busy photo busy photo (8 rows, 0 temporary, 0 older)"},
 		{root, ListQuery{Path: "/", Brief: true}, "draft busy++ photo photo (4 rows, 2 temporary, 2 older)"},
@@ -69,25 +69,25 @@ func TestBriefListHidesTemporaryFilesAndOlderVersions(t *testing.T) {
 		{root, ListQuery{Path: "/", Brief: true, Shallow: true}, "(0 rows, 0 temporary, 0 older)"},
 		{user(7), ListQuery{Path: "/", Brief: true}, "(0 rows, 0 temporary, 0 older)"},
 	} {
-		for _, c.q.Limit = range []int{1, 3, 100} {
-			if got := r.listAllPages(c.who, c.q); got != c.want {
-				t.Errorf("user %d, %+v: %s, want %s", c.who.UID, c.q, got, c.want)
+		for _, c.query.Limit = range []int{1, 3, 100} {
+			if got := drive.listAllPages(c.subject, c.query); got != c.want {
+				t.Errorf("user %d, %+v: %s, want %s", c.subject.UID, c.query, got, c.want)
 			}
 		}
 	}
 }
 
 func TestBriefListShowsOldFileRemovedAsSideFile(t *testing.T) {
-	r := newDriveFixture(t)
-	r.createWithSize("/doc", 1)
-	r.now = r.now.Add(time.Hour)
-	r.mustApply(meta.Unlink{
+	drive := newDriveFixture(t)
+	drive.createWithSize("/doc", 1)
+	drive.now = drive.now.Add(time.Hour)
+	drive.mustApply(meta.Unlink{
 		Dir:    meta.Root,
 		Name:   "doc",
-		Time:   r.metaTime(),
+		Time:   drive.metaTime(),
 		Origin: meta.RemovalOrigin{Kind: meta.SideFile},
 	})
-	if got := r.listAllPages(root,
+	if got := drive.listAllPages(root,
 		ListQuery{Path: "/", Brief: true, Limit: 1}); got != "doc (1 rows, 0 temporary, 0 older)" {
 		t.Error(got)
 	}

@@ -21,9 +21,9 @@ import (
 // driveFixture is a drive with the default trash and a clock of its own.
 type driveFixture struct {
 	*metatest.Local
-	t       *testing.T
-	now     time.Time
-	extents byte
+	t            *testing.T
+	now          time.Time
+	lastExtentID byte
 }
 
 var root = acl.Subject{}
@@ -35,134 +35,134 @@ func user(uid uint32) acl.Subject {
 func newDriveFixture(t *testing.T) *driveFixture { return newDriveFixtureAtLevel(t, level.Newest) }
 
 func newDriveFixtureAtLevel(t *testing.T, formatLevel uint32) *driveFixture {
-	r := &driveFixture{t: t, now: time.Unix(1e9, 0)}
+	drive := &driveFixture{t: t, now: time.Unix(1e9, 0)}
 	var err error
-	r.Local, err = metatest.NewLocal(mem.New(), metatest.LocalOptions{Peers: 3})
-	r.must(err)
-	_, err = r.Propose(state.Encode(state.RaiseFormatLevel{Level: formatLevel}))
-	r.must(err)
-	r.mustApply(meta.SetTrashRetention{Dir: meta.Root, Keep: DefaultRetention})
-	return r
+	drive.Local, err = metatest.NewLocal(mem.New(), metatest.LocalOptions{Peers: 3})
+	drive.must(err)
+	_, err = drive.Propose(state.Encode(state.RaiseFormatLevel{Level: formatLevel}))
+	drive.must(err)
+	drive.mustApply(meta.SetTrashRetention{Dir: meta.Root, Keep: DefaultRetention})
+	return drive
 }
 
-func (r *driveFixture) must(err error) {
-	r.t.Helper()
+func (f *driveFixture) must(err error) {
+	f.t.Helper()
 	if err != nil {
-		r.t.Fatal(err)
+		f.t.Fatal(err)
 	}
 }
 
-func (r *driveFixture) mustApply(op meta.Op) meta.Inode {
-	r.t.Helper()
-	res, err := r.Apply(r.t.Context(), op)
-	r.must(err)
+func (f *driveFixture) mustApply(op meta.Op) meta.Inode {
+	f.t.Helper()
+	res, err := f.Apply(f.t.Context(), op)
+	f.must(err)
 	return res.Inode
 }
 
-func (r *driveFixture) metaTime() meta.Time { return meta.Time(r.now.UnixNano()) }
+func (f *driveFixture) metaTime() meta.Time { return meta.Time(f.now.UnixNano()) }
 
-func (r *driveFixture) view() *meta.MaintenanceQueryView {
-	v := meta.NewView(r.Machine().At(0))
-	r.t.Cleanup(v.Close)
+func (f *driveFixture) view() *meta.MaintenanceQueryView {
+	v := meta.NewView(f.Machine().At(0))
+	f.t.Cleanup(v.Close)
 	return v
 }
 
 // stat returns the inode at a path, or an empty one.
-func (r *driveFixture) stat(p string) meta.Inode {
+func (f *driveFixture) stat(p string) meta.Inode {
 	if p == "/" {
 		return meta.Inode{Ino: meta.Root}
 	}
-	st, _ := r.view().Lookup(r.stat(path.Dir(p)).Ino, path.Base(p))
+	st, _ := f.view().Lookup(f.stat(path.Dir(p)).Ino, path.Base(p))
 	return st
 }
 
 // create creates files, and directories for the paths that end with a slash.
-func (r *driveFixture) create(uid, mode uint32, paths ...string) {
-	r.t.Helper()
+func (f *driveFixture) create(uid, mode uint32, paths ...string) {
+	f.t.Helper()
 	for _, p := range paths {
 		op := meta.Create{
-			Dir:  r.stat(path.Dir(path.Clean(p))).Ino,
+			Dir:  f.stat(path.Dir(path.Clean(p))).Ino,
 			Name: path.Base(p),
 			Type: meta.File,
 			Mode: mode,
 			UID:  uid,
 			GID:  uid,
-			Time: r.metaTime(),
+			Time: f.metaTime(),
 		}
 		if strings.HasSuffix(p, "/") {
 			op.Type = meta.Dir
 		}
-		r.mustApply(op)
+		f.mustApply(op)
 	}
 }
 
 // createWithSize creates a file of so many MiB.
-func (r *driveFixture) createWithSize(p string, mib int) {
-	r.t.Helper()
-	r.create(0, 0o644, p)
-	r.write(p, mib)
+func (f *driveFixture) createWithSize(p string, mib int) {
+	f.t.Helper()
+	f.create(0, 0o644, p)
+	f.write(p, mib)
 }
 
-func (r *driveFixture) write(p string, mib int) {
-	r.t.Helper()
-	op := meta.Commit{Ino: r.stat(p).Ino, TruncGen: r.stat(p).TruncGen, End: int64(mib) << 20, Synced: true}
+func (f *driveFixture) write(p string, mib int) {
+	f.t.Helper()
+	op := meta.Commit{Ino: f.stat(p).Ino, TruncGen: f.stat(p).TruncGen, End: int64(mib) << 20, Synced: true}
 	for i := range int64(mib) {
-		r.extents++
+		f.lastExtentID++
 		op.Extents = append(op.Extents, extent.Extent{
 			Off:      i << 20,
-			Span:     blockstore.Span{Extent: blockstore.ID{r.extents}, Count: 2048},
-			Location: placement.ExtentLocation{Data: 1, Peers: r.Peers()[:2]},
+			Span:     blockstore.Span{Extent: blockstore.ID{f.lastExtentID}, Count: 2048},
+			Location: placement.ExtentLocation{Data: 1, Peers: f.Peers()[:2]},
 		})
 	}
-	r.mustApply(op)
+	f.mustApply(op)
 }
 
 // remove is rm -r.
-func (r *driveFixture) remove(paths ...string) {
-	r.t.Helper()
+func (f *driveFixture) remove(paths ...string) {
+	f.t.Helper()
 	for _, p := range paths {
-		st, dir := r.stat(p), r.stat(path.Dir(p)).Ino
+		st, dir := f.stat(p), f.stat(path.Dir(p)).Ino
 		if st.Type != meta.Dir {
-			r.mustApply(meta.Unlink{Dir: dir, Name: path.Base(p), Time: r.metaTime()})
+			f.mustApply(meta.Unlink{Dir: dir, Name: path.Base(p), Time: f.metaTime()})
 			continue
 		}
-		list, err := r.view().List(st.Ino, 0, 1<<20)
-		r.must(err)
+		list, err := f.view().List(st.Ino, 0, 1<<20)
+		f.must(err)
 		for _, e := range list {
-			r.remove(p + "/" + e.Name)
+			f.remove(p + "/" + e.Name)
 		}
-		r.mustApply(meta.Rmdir{Dir: dir, Name: path.Base(p), Time: r.metaTime()})
+		f.mustApply(meta.Rmdir{Dir: dir, Name: path.Base(p), Time: f.metaTime()})
 	}
 }
 
-func (r *driveFixture) trashOf(who acl.Subject) *UserView {
-	b, err := Open(r.t.Context(), r.view(), who)
-	r.must(err)
-	return b
+func (f *driveFixture) trashOf(subject acl.Subject) *UserView {
+	view, err := Open(f.t.Context(), f.view(), subject)
+	f.must(err)
+	return view
 }
 
 // checkTrashPaths checks the paths that a user sees below a directory. want has them sorted, with spaces between.
-func (r *driveFixture) checkTrashPaths(who acl.Subject, dir, want string) {
-	r.t.Helper()
+func (f *driveFixture) checkTrashPaths(subject acl.Subject, dir, want string) {
+	f.t.Helper()
 	var paths []string
-	r.must(r.trashOf(who).Each(r.t.Context(), dir, func(it PathEntry) error {
-		paths = append(paths, it.Path)
+	f.must(f.trashOf(subject).Each(f.t.Context(), dir, func(entry PathEntry) error {
+		paths = append(paths, entry.Path)
 		return nil
 	}))
 	slices.Sort(paths)
 	if strings.Join(paths, " ") != want {
-		r.t.Errorf("user %d sees %q in %s, want %q", who.UID, paths, dir, want)
+		f.t.Errorf("user %d sees %q in %s, want %q", subject.UID, paths, dir, want)
 	}
 }
 
 // restore makes a plan and carries it out.
-func (r *driveFixture) restore(who acl.Subject, ask RestoreRequest) (RestorePlan, error) {
-	p, err := r.trashOf(who).PlanRestore(r.t.Context(), ask)
-	if err == nil && p.Narrowing != nil {
-		r.mustApply(*p.Narrowing)
+func (f *driveFixture) restore(subject acl.Subject, request RestoreRequest) (RestorePlan, error) {
+	plan, err := f.trashOf(subject).PlanRestore(f.t.Context(), request)
+	if err == nil && plan.Narrowing != nil {
+		f.mustApply(*plan.Narrowing)
 	}
-	for i := 0; err == nil && i < len(p.Steps); i++ {
-		r.mustApply(meta.RestoreFromTrash{Names: []meta.RestoreTarget{{Key: p.Steps[i].Key, To: p.Steps[i].To}}})
+	for i := 0; err == nil && i < len(plan.Steps); i++ {
+		f.mustApply(meta.RestoreFromTrash{Names: []meta.RestoreTarget{{Key: plan.Steps[i].Key, To: plan.Steps[i].To}}})
 	}
-	return p, err
+	return plan, err
 }

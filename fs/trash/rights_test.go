@@ -6,7 +6,7 @@ func TestOnlyWritersAndOwnersMayReadEntries(t *testing.T) {
 	const other, me = 1, 2
 	for name, c := range map[string]struct {
 		dirOwner, fileOwner uint32
-		then, now           uint32 // modes of the directory
+		oldMode, newMode    uint32 // modes of the directory
 		want                bool
 	}{
 		"reader":                 {other, other, 0o755, 0o755, false},
@@ -19,27 +19,27 @@ func TestOnlyWritersAndOwnersMayReadEntries(t *testing.T) {
 		"owner who is shut out":  {other, me, 0o755, 0o700, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newDriveFixture(t)
-			r.create(c.dirOwner, c.then, "/d/")
-			for file, end := range map[string]func(string){
-				"/d/overwritten": r.saveInPlace,
-				"/d/vim":         r.saveLikeVim,
-				"/d/replaced":    r.saveByRename,
-				"/d/removed":     func(p string) { r.remove(p) },
+			drive := newDriveFixture(t)
+			drive.create(c.dirOwner, c.oldMode, "/d/")
+			for file, moveToTrash := range map[string]func(string){
+				"/d/overwritten": drive.saveInPlace,
+				"/d/vim":         drive.saveLikeVim,
+				"/d/replaced":    drive.saveByRename,
+				"/d/removed":     func(p string) { drive.remove(p) },
 			} {
-				r.create(c.fileOwner, 0o644, file)
-				r.saveInPlace(file)
-				end(file)
+				drive.create(c.fileOwner, 0o644, file)
+				drive.saveInPlace(file)
+				moveToTrash(file)
 			}
 
-			r.setMode("/d", c.now)
-			r.checkTrashPaths(root, "/d", "/d/overwritten /d/removed /d/replaced /d/vim")
-			b := r.trashOf(user(me))
-			for _, e := range r.entriesAt("/d") {
-				it, err := b.newEntry(e.TrashEntry)
-				r.must(err)
-				if got, err := b.MayRead(t.Context(), it); err != nil || got != c.want {
-					t.Errorf("%s may be read: %v, %v", it.Path, got, err)
+			drive.setMode("/d", c.newMode)
+			drive.checkTrashPaths(root, "/d", "/d/overwritten /d/removed /d/replaced /d/vim")
+			view := drive.trashOf(user(me))
+			for _, e := range drive.entriesAt("/d") {
+				entry, err := view.newEntry(e.TrashEntry)
+				drive.must(err)
+				if got, err := view.MayRead(t.Context(), entry); err != nil || got != c.want {
+					t.Errorf("%s may be read: %v, %v", entry.Path, got, err)
 				}
 			}
 		})

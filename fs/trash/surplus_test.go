@@ -10,7 +10,7 @@ import (
 func TestSnapshotsOverQuotaAreEvictedBeforeOthersTrash(t *testing.T) {
 	for name, c := range map[string]struct {
 		keep             string // Ann's trash
-		quota, lack      int64
+		quota, shortage  int64
 		removed          bool // the directory of the snapshots
 		trash, snapshots string
 	}{
@@ -22,34 +22,34 @@ func TestSnapshotsOverQuotaAreEvictedBeforeOthersTrash(t *testing.T) {
 		"also in the trash": {"7d", 10, 5, false, "/ann/d/2 /ann/d/3 /thesis", "2 3 "},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newPurgerFixture(t)
-			r.createAndRemove(10, "/thesis")
-			r.create(1000, 0o755, "/ann/")
+			drive := newPurgerFixture(t)
+			drive.createAndRemove(10, "/thesis")
+			drive.create(1000, 0o755, "/ann/")
 			keep, err := ParseRetention(c.keep)
-			r.must(err)
-			r.mustApply(meta.SetTrashRetention{Dir: r.stat("/ann").Ino, Keep: keep})
-			r.mustApply(meta.SetQuota{Dir: r.stat("/ann").Ino, MaxBytes: c.quota * mib, MaxFiles: meta.NoLimit})
+			drive.must(err)
+			drive.mustApply(meta.SetTrashRetention{Dir: drive.stat("/ann").Ino, Keep: keep})
+			drive.mustApply(meta.SetQuota{Dir: drive.stat("/ann").Ino, MaxBytes: c.quota * mib, MaxFiles: meta.NoLimit})
 
-			r.create(1000, 0o755, "/ann/d/")
+			drive.create(1000, 0o755, "/ann/d/")
 			for _, film := range []string{"1", "2", "3"} {
-				r.createWithSize("/ann/d/"+film, 10)
-				r.mustApply(meta.TakeSnapshot{Dir: r.stat("/ann/d").Ino, Name: film, Owner: 1000})
-				r.remove("/ann/d/" + film)
+				drive.createWithSize("/ann/d/"+film, 10)
+				drive.mustApply(meta.TakeSnapshot{Dir: drive.stat("/ann/d").Ino, Name: film, Owner: 1000})
+				drive.remove("/ann/d/" + film)
 			}
 			if c.removed {
-				r.remove("/ann/d")
+				drive.remove("/ann/d")
 			}
 
-			r.reapOrphans()
-			r.causeShortage(c.lack)
-			r.checkPurgeLeaves(c.trash)
+			drive.reapOrphans()
+			drive.causeShortage(c.shortage)
+			drive.checkPurgeLeaves(c.trash)
 
-			all, err := r.view().Snapshots()
+			remaining, err := drive.view().Snapshots()
 			got := ""
-			for _, s := range all {
+			for _, s := range remaining {
 				got += s.Name + " "
 			}
-			r.must(err)
+			drive.must(err)
 			if got != c.snapshots {
 				t.Errorf("the snapshots %q are left, want %q", got, c.snapshots)
 			}

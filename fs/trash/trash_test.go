@@ -12,85 +12,85 @@ import (
 )
 
 func TestTreeRestoreKeepsLinksOwnersAndModes(t *testing.T) {
-	r := newDriveFixture(t)
-	r.create(7, 0o750, "/a/", "/a/b/", "/a/b/f", "/a/g", "/ab")
-	r.remove("/a/g")
-	r.create(7, 0o600, "/a/g")
-	r.mustApply(meta.Link{Ino: r.stat("/a/g").Ino, Dir: r.stat("/a/b").Ino, Name: "link"})
-	g := r.stat("/a/g")
-	r.remove("/a", "/ab")
-	r.checkTrashPaths(root, "/a", "/a /a/b /a/b/f /a/b/link /a/g /a/g")
+	drive := newDriveFixture(t)
+	drive.create(7, 0o750, "/a/", "/a/b/", "/a/b/f", "/a/g", "/ab")
+	drive.remove("/a/g")
+	drive.create(7, 0o600, "/a/g")
+	drive.mustApply(meta.Link{Ino: drive.stat("/a/g").Ino, Dir: drive.stat("/a/b").Ino, Name: "link"})
+	g := drive.stat("/a/g")
+	drive.remove("/a", "/ab")
+	drive.checkTrashPaths(root, "/a", "/a /a/b /a/b/f /a/b/link /a/g /a/g")
 
-	_, err := r.restore(root, RestoreRequest{Path: "/a/b/f"})
-	r.must(err)
-	r.checkTrashPaths(root, "/", "/a/b/link /a/g /a/g /ab")
-	_, err = r.restore(root, RestoreRequest{Path: "/a"})
-	r.must(err)
-	if a, b := r.stat("/a/g"), r.stat("/a/b/link"); a.Ino != g.Ino || b.Ino != g.Ino || a.Nlink != 2 {
+	_, err := drive.restore(root, RestoreRequest{Path: "/a/b/f"})
+	drive.must(err)
+	drive.checkTrashPaths(root, "/", "/a/b/link /a/g /a/g /ab")
+	_, err = drive.restore(root, RestoreRequest{Path: "/a"})
+	drive.must(err)
+	if a, b := drive.stat("/a/g"), drive.stat("/a/b/link"); a.Ino != g.Ino || b.Ino != g.Ino || a.Nlink != 2 {
 		t.Errorf("%+v and %+v, want %+v", a, b, g)
 	}
-	if st := r.stat("/a/b"); st.UID != 7 || st.Mode != 0o750 {
+	if st := drive.stat("/a/b"); st.UID != 7 || st.Mode != 0o750 {
 		t.Errorf("%+v", st)
 	}
 
-	r.mustApply(meta.Rename{OldDir: meta.Root, OldName: "a", NewDir: meta.Root, NewName: "moved"})
-	r.checkTrashPaths(root, "/moved", "/moved/g")
+	drive.mustApply(meta.Rename{OldDir: meta.Root, OldName: "a", NewDir: meta.Root, NewName: "moved"})
+	drive.checkTrashPaths(root, "/moved", "/moved/g")
 }
 
 func TestRestoringNeverOverwrites(t *testing.T) {
-	r := newDriveFixture(t)
-	r.create(0, 0o755, "/d/", "/d/f", "/d/g", "/into/")
-	first := r.stat("/d/f").Ino
-	r.remove("/d")
-	r.create(0, 0o755, "/d/", "/d/f")
+	drive := newDriveFixture(t)
+	drive.create(0, 0o755, "/d/", "/d/f", "/d/g", "/into/")
+	firstIno := drive.stat("/d/f").Ino
+	drive.remove("/d")
+	drive.create(0, 0o755, "/d/", "/d/f")
 
 	for _, c := range []struct {
-		ask  RestoreRequest
-		kind fault.Kind
-		path string
+		request RestoreRequest
+		kind    fault.Kind
+		path    string
 	}{
 		{RestoreRequest{Path: "/d"}, fault.Exist, ""},
 		{RestoreRequest{Path: "/d/f"}, fault.Exist, ""},
 		{RestoreRequest{Path: "/d/g", To: "/d/f"}, fault.Exist, ""},
 		{RestoreRequest{Path: "/d/g", To: "/no/g"}, fault.NotExist, ""},
 		{RestoreRequest{Path: "/d/g", ID: "1.1"}, fault.NotExist, ""},
-		{RestoreRequest{Path: "/d/g", Since: r.metaTime() + 1}, fault.NotExist, ""},
+		{RestoreRequest{Path: "/d/g", Since: drive.metaTime() + 1}, fault.NotExist, ""},
 		{RestoreRequest{Path: "/d/h"}, fault.NotExist, ""},
 		{RestoreRequest{Path: "/d/g"}, 0, "/d/g"},
 		{RestoreRequest{Path: "/d", To: "/into"}, 0, "/into/d"},
 	} {
-		p, err := r.restore(root, c.ask)
-		if (c.kind == 0 && (err != nil || p.Path != c.path || r.stat(c.path).Ino == 0)) ||
+		plan, err := drive.restore(root, c.request)
+		if (c.kind == 0 && (err != nil || plan.Path != c.path || drive.stat(c.path).Ino == 0)) ||
 			(c.kind != 0 && !errors.Is(err, c.kind)) {
-			t.Errorf("%+v: %+v, %v", c.ask, p, err)
+			t.Errorf("%+v: %+v, %v", c.request, plan, err)
 		}
 	}
-	if r.stat("/into/d/f").Ino != first {
+	if drive.stat("/into/d/f").Ino != firstIno {
 		t.Error("the directory came without its file")
 	}
 
-	r.remove("/d/f")
-	r.create(0, 0o644, "/d/f")
-	if p, err := r.restore(root, RestoreRequest{Path: "/d"}); err != nil ||
-		!slices.Equal(p.Left, []SkippedEntry{{"/d/f", fault.Exist}}) {
-		t.Errorf("%+v, %v", p, err)
+	drive.remove("/d/f")
+	drive.create(0, 0o644, "/d/f")
+	if plan, err := drive.restore(root, RestoreRequest{Path: "/d"}); err != nil ||
+		!slices.Equal(plan.Left, []SkippedEntry{{"/d/f", fault.Exist}}) {
+		t.Errorf("%+v, %v", plan, err)
 	}
 }
 
 func TestListRestoreAndEmptyRespectPermissions(t *testing.T) {
-	r := newDriveFixture(t)
-	r.create(0, 0o1777, "/tmp/")
-	r.create(0, 0o1733, "/box/")
-	r.create(7, 0o700, "/private/", "/opened/")
-	r.create(7, 0o755, "/public/", "/private/in/", "/private/in/f", "/opened/f", "/public/f", "/tmp/7", "/box/7")
-	r.create(8, 0o755, "/tmp/8", "/box/8", "/eight/")
-	r.create(8, 0o1777, "/tmp/both/", "/tmp/both/8")
-	r.create(0, 0o700, "/tmp/both/root/", "/tmp/both/root/f")
-	r.remove("/private/in", "/opened/f", "/public/f", "/tmp/7", "/tmp/8", "/box/7", "/box/8", "/tmp/both")
-	r.mustApply(meta.SetAttr{Ino: r.stat("/opened").Ino, Mask: meta.SetMode, Mode: 0o777})
-	r.checkTrashPaths(user(8), "/", "/box/8 /public/f /tmp/7 /tmp/8 /tmp/both /tmp/both/8 /tmp/both/root")
+	drive := newDriveFixture(t)
+	drive.create(0, 0o1777, "/tmp/")
+	drive.create(0, 0o1733, "/box/")
+	drive.create(7, 0o700, "/private/", "/opened/")
+	drive.create(7, 0o755, "/public/", "/private/in/", "/private/in/f", "/opened/f", "/public/f", "/tmp/7", "/box/7")
+	drive.create(8, 0o755, "/tmp/8", "/box/8", "/eight/")
+	drive.create(8, 0o1777, "/tmp/both/", "/tmp/both/8")
+	drive.create(0, 0o700, "/tmp/both/root/", "/tmp/both/root/f")
+	drive.remove("/private/in", "/opened/f", "/public/f", "/tmp/7", "/tmp/8", "/box/7", "/box/8", "/tmp/both")
+	drive.mustApply(meta.SetAttr{Ino: drive.stat("/opened").Ino, Mask: meta.SetMode, Mode: 0o777})
+	drive.checkTrashPaths(user(8), "/", "/box/8 /public/f /tmp/7 /tmp/8 /tmp/both /tmp/both/8 /tmp/both/root")
 
-	for ask, kind := range map[RestoreRequest]fault.Kind{
+	for request, kind := range map[RestoreRequest]fault.Kind{
 		{Path: "/private/in/f"}:            fault.NotExist,
 		{Path: "/opened/f"}:                fault.NotExist,
 		{Path: "/box/7"}:                   fault.NotExist,
@@ -100,37 +100,37 @@ func TestListRestoreAndEmptyRespectPermissions(t *testing.T) {
 		{Path: "/tmp/8", To: "/public"}:    fault.Permission,
 		{Path: "/tmp/8", To: "/private/x"}: fault.Permission,
 	} {
-		if _, err := r.restore(user(8), ask); !errors.Is(err, kind) {
-			t.Errorf("%+v: %v, want %v", ask, err, kind)
+		if _, err := drive.restore(user(8), request); !errors.Is(err, kind) {
+			t.Errorf("%+v: %v, want %v", request, err, kind)
 		}
 	}
-	_, err := r.restore(user(8), RestoreRequest{Path: "/tmp/8", To: "/eight"})
-	r.must(err)
+	_, err := drive.restore(user(8), RestoreRequest{Path: "/tmp/8", To: "/eight"})
+	drive.must(err)
 
-	plan, err := r.trashOf(user(8)).PlanEmpty(t.Context(), "/")
-	r.must(errors.Join(err, ProposeFunc(r.Apply).Drop(t.Context(), plan.Drop, meta.Emptied, r.metaTime())))
+	plan, err := drive.trashOf(user(8)).PlanEmpty(t.Context(), "/")
+	drive.must(errors.Join(err, ProposeFunc(drive.Apply).Drop(t.Context(), plan.Drop, meta.Emptied, drive.metaTime())))
 	if plan.Left != 4 {
 		t.Errorf("%d entries are left", plan.Left)
 	}
-	r.checkTrashPaths(root, "/tmp", "/tmp/7 /tmp/both /tmp/both/root /tmp/both/root/f")
-	r.checkTrashPaths(root, "/box", "/box/7")
+	drive.checkTrashPaths(root, "/tmp", "/tmp/7 /tmp/both /tmp/both/root /tmp/both/root/f")
+	drive.checkTrashPaths(root, "/box", "/box/7")
 }
 
 func TestEntriesComeInTheOrderOfTheirRemoval(t *testing.T) {
-	r := newDriveFixture(t)
+	drive := newDriveFixture(t)
 	var want, got []string
 	for i := range 3 * pageSize {
 		want = append(want, fmt.Sprint("/", i))
-		r.create(0, 0o644, want[i])
-		r.now = r.now.Add(time.Duration(i%2) * time.Hour)
-		r.remove(want[i])
+		drive.create(0, 0o644, want[i])
+		drive.now = drive.now.Add(time.Duration(i%2) * time.Hour)
+		drive.remove(want[i])
 	}
 
-	r.must(r.trashOf(root).Each(t.Context(), "/", func(it PathEntry) error {
-		key, err := ParseID(ID(it.Key))
-		got = append(got, it.Path)
-		if key.Compare(it.Key) != 0 {
-			t.Errorf("%+v became %+v", it.Key, key)
+	drive.must(drive.trashOf(root).Each(t.Context(), "/", func(entry PathEntry) error {
+		key, err := ParseID(ID(entry.Key))
+		got = append(got, entry.Path)
+		if key.Compare(entry.Key) != 0 {
+			t.Errorf("%+v became %+v", entry.Key, key)
 		}
 		return err
 	}))

@@ -9,76 +9,76 @@ import (
 	"dfs/net/fault"
 )
 
-func (l *fileFixture) setAttrs(s meta.SetAttr) {
-	l.Helper()
-	at := l.now()
-	s.Ino = l.file.Ino
-	s.Time = at.time()
-	if !l.file.SetAttrs(at, s) {
-		l.Fatal("the file is not delegated")
+func (fx *fileFixture) setAttrs(op meta.SetAttr) {
+	fx.Helper()
+	event := fx.nextEvent()
+	op.Ino = fx.file.Ino
+	op.Time = event.time()
+	if !fx.file.SetAttrs(event, op) {
+		fx.Fatal("the file is not delegated")
 	}
 }
 
 // refuseNextOp answers the next op with err, and does not apply it.
-func (l *fileFixture) refuseNextOp(err error) {
-	size := l.committedSize
-	l.rewriteResult = func(a ActionResult) ActionResult {
-		if _, ok := a.(ProposeResult); !ok {
-			return a
+func (fx *fileFixture) refuseNextOp(err error) {
+	size := fx.committedSize
+	fx.rewriteResult = func(result ActionResult) ActionResult {
+		if _, ok := result.(ProposeResult); !ok {
+			return result
 		}
-		l.rewriteResult = nil
-		l.ops = nil
-		l.committedSize = size
+		fx.rewriteResult = nil
+		fx.ops = nil
+		fx.committedSize = size
 		return ProposeResult{Err: err}
 	}
 }
 
 // failFlush starts a flush, calls the function "meanwhile", and then lets the flush fail.
-func (l *fileFixture) failFlush(meanwhile func()) {
-	l.Helper()
-	fl := l.file.TakeFlush(FlushOptions{})
-	meanwhile()
-	l.refuseNextOp(fault.Timeout)
-	if l.runFlush(fl) == nil {
-		l.Fatal("the flush has succeeded")
+func (fx *fileFixture) failFlush(duringFlush func()) {
+	fx.Helper()
+	flush := fx.file.TakeFlush(FlushOptions{})
+	duringFlush()
+	fx.refuseNextOp(fault.Timeout)
+	if fx.runFlush(flush) == nil {
+		fx.Fatal("the flush has succeeded")
 	}
 }
 
-func (l *fileFixture) flushAll() {
-	l.Helper()
-	for l.file.Pending() {
-		if err := l.flush(FlushOptions{}); err != nil {
-			l.Fatal(err)
+func (fx *fileFixture) flushAll() {
+	fx.Helper()
+	for fx.file.Pending() {
+		if err := fx.flush(FlushOptions{}); err != nil {
+			fx.Fatal(err)
 		}
 	}
 }
 
 // splitCommitCases has the cases in which writes need two commits. Each calls "after" when it has written all bytes.
-var splitCommitCases = map[string]func(l *fileFixture, after func()){
-	"an op is too big": func(l *fileFixture, after func()) {
-		l.write(0, strings.Repeat("a", sharedExtentBelow))
-		l.write(1<<20, strings.Repeat("b", sharedExtentBelow))
-		after()
-		l.refuseNextOp(fault.TooBig)
+var splitCommitCases = map[string]func(fx *fileFixture, afterWrites func()){
+	"an op is too big": func(fx *fileFixture, afterWrites func()) {
+		fx.write(0, strings.Repeat("a", sharedExtentBelow))
+		fx.write(1<<20, strings.Repeat("b", sharedExtentBelow))
+		afterWrites()
+		fx.refuseNextOp(fault.TooBig)
 	},
-	"a window is full": func(l *fileFixture, after func()) {
-		l.write(0, strings.Repeat("a", WindowBytes+1))
-		after()
-		if err := l.runFlush(l.file.TakeFullWindow(1 << 30)); err != nil {
-			l.Fatal(err)
+	"a window is full": func(fx *fileFixture, afterWrites func()) {
+		fx.write(0, strings.Repeat("a", WindowBytes+1))
+		afterWrites()
+		if err := fx.runFlush(fx.file.TakeFullWindow(1 << 30)); err != nil {
+			fx.Fatal(err)
 		}
 	},
-	"the delegation ends after an append": func(l *fileFixture, after func()) {
-		l.write(0, "a")
-		l.file.Append(l.now(), []byte("b"))
-		after()
-		l.file.EndDelegation()
+	"the delegation ends after an append": func(fx *fileFixture, afterWrites func()) {
+		fx.write(0, "a")
+		fx.file.Append(fx.nextEvent(), []byte("b"))
+		afterWrites()
+		fx.file.EndDelegation()
 	},
-	"the delegation ends during a flush that fails": func(l *fileFixture, after func()) {
-		l.write(0, "a")
-		l.file.Append(l.now(), []byte("b"))
-		after()
-		l.failFlush(l.file.EndDelegation)
+	"the delegation ends during a flush that fails": func(fx *fileFixture, afterWrites func()) {
+		fx.write(0, "a")
+		fx.file.Append(fx.nextEvent(), []byte("b"))
+		afterWrites()
+		fx.failFlush(fx.file.EndDelegation)
 	},
 }
 
@@ -86,33 +86,34 @@ var splitCommitCases = map[string]func(l *fileFixture, after func()){
 // written.
 func TestEachCommitCarriesModeOfItsWrites(t *testing.T) {
 	chmod := func(mode uint32) func(*fileFixture) {
-		return func(l *fileFixture) { l.setAttrs(meta.SetAttr{Mask: meta.SetMode, Mode: mode}) }
+		return func(fx *fileFixture) { fx.setAttrs(meta.SetAttr{Mask: meta.SetMode, Mode: mode}) }
 	}
-	nothing := func(*fileFixture) {}
+	doNothing := func(*fileFixture) {}
 	for _, c := range []struct {
 		name          string
 		before, after func(*fileFixture)
 		want          []uint32
 	}{
-		{"chmod before", chmod(0o600), nothing, []uint32{0o600, 0o600}},
-		{"chmod after", nothing, chmod(0o644), []uint32{0o4755, 0o644}},
+		{"chmod before", chmod(0o600), doNothing, []uint32{0o600, 0o600}},
+		{"chmod after", doNothing, chmod(0o644), []uint32{0o4755, 0o644}},
 		{"chmod before and after", chmod(0o600), chmod(0o644), []uint32{0o600, 0o644}},
-		{"setuid is cleared", func(l *fileFixture) { l.file.KillPriv(l.now()) }, nothing, []uint32{0o755, 0o755}},
-		{"setuid is cleared and set", func(l *fileFixture) { l.file.KillPriv(l.now()) },
+		{"setuid is cleared", func(fx *fileFixture) { fx.file.KillPriv(fx.nextEvent()) },
+			doNothing, []uint32{0o755, 0o755}},
+		{"setuid is cleared and set", func(fx *fileFixture) { fx.file.KillPriv(fx.nextEvent()) },
 			chmod(0o4755), []uint32{0o755, 0o4755}},
 	} {
-		for name, split := range splitCommitCases {
+		for name, splitCommit := range splitCommitCases {
 			t.Run(c.name+"/"+name, func(t *testing.T) {
-				l := newFileFixture(t)
-				l.file.Delegate(0)
-				c.before(l)
+				fx := newFileFixture(t)
+				fx.file.Delegate(0)
+				c.before(fx)
 
-				split(l, func() { c.after(l) })
-				l.flushAll()
+				splitCommit(fx, func() { c.after(fx) })
+				fx.flushAll()
 
 				st := meta.Inode{Mode: 0o4755}
 				var got []uint32
-				for _, op := range l.ops {
+				for _, op := range fx.ops {
 					op.Attrs.ApplyTo(&st)
 					got = append(got, st.Mode)
 				}
@@ -126,70 +127,70 @@ func TestEachCommitCarriesModeOfItsWrites(t *testing.T) {
 
 // After a failed flush, the later one of a write and a call of utimes still decides the mtime.
 func TestLaterChangeDecidesMtimeAfterFailedFlush(t *testing.T) {
-	write := func(l *fileFixture) { l.write(0, "a") }
-	utimes := func(l *fileFixture) { l.setAttrs(meta.SetAttr{Mask: meta.SetMtime, Mtime: 5}) }
+	write := func(fx *fileFixture) { fx.write(0, "a") }
+	utimes := func(fx *fileFixture) { fx.setAttrs(meta.SetAttr{Mask: meta.SetMtime, Mtime: 5}) }
 	for _, c := range []struct {
 		first, second func(*fileFixture)
-		set           bool
+		utimesWins    bool
 	}{{write, utimes, true}, {utimes, write, false}} {
-		l := newFileFixture(t)
-		l.file.Delegate(0)
-		c.first(l)
-		l.failFlush(func() { c.second(l) })
+		fx := newFileFixture(t)
+		fx.file.Delegate(0)
+		c.first(fx)
+		fx.failFlush(func() { c.second(fx) })
 
-		l.flushAll()
-		if op := l.ops[0]; (op.Attrs.Mask&meta.SetMtime != 0) != c.set || (op.Mtime == 0) != c.set {
-			t.Errorf("utimes is last: %v; the op is %+v", c.set, op)
+		fx.flushAll()
+		if op := fx.ops[0]; (op.Attrs.Mask&meta.SetMtime != 0) != c.utimesWins || (op.Mtime == 0) != c.utimesWins {
+			t.Errorf("utimes is last: %v; the op is %+v", c.utimesWins, op)
 		}
 	}
 }
 
 // A truncation through the log is newer than the attributes that wait for a flush.
 func TestTruncationOvertakesPendingAttributes(t *testing.T) {
-	l := newFileFixture(t)
-	l.committedSize = 5000
-	l.file.Delegate(l.committedSize)
-	l.setAttrs(meta.SetAttr{Mask: meta.SetMode | meta.SetMtime, Mode: 0o4755, Mtime: 5})
+	fx := newFileFixture(t)
+	fx.committedSize = 5000
+	fx.file.Delegate(fx.committedSize)
+	fx.setAttrs(meta.SetAttr{Mask: meta.SetMode | meta.SetMtime, Mode: 0o4755, Mtime: 5})
 
-	at := l.now()
-	if l.file.Truncate(at, 10) {
+	event := fx.nextEvent()
+	if fx.file.Truncate(event, 10) {
 		t.Fatal("committed bytes were cut off without an op")
 	}
-	op := meta.SetAttr{Ino: l.file.Ino, Mask: meta.SetSize | meta.KillPriv, Size: 10, Time: at.time()}
-	l.file.Truncated(at, op, 0)
-	l.committedSize = 10
-	l.flushAll()
+	op := meta.SetAttr{Ino: fx.file.Ino, Mask: meta.SetSize | meta.KillPriv, Size: 10, Time: event.time()}
+	fx.file.Truncated(event, op, 0)
+	fx.committedSize = 10
+	fx.flushAll()
 
-	st := meta.Inode{Mode: 0o644, Mtime: at.time()}
-	set := l.ops[0].Attrs
-	set.ApplyTo(&st)
-	if st.Mode != 0o755 || st.Mtime != at.time() || set.Mask&meta.SetSize != 0 {
-		t.Errorf("mode %o and mtime %d after %+v", st.Mode, st.Mtime, set)
+	st := meta.Inode{Mode: 0o644, Mtime: event.time()}
+	attrs := fx.ops[0].Attrs
+	attrs.ApplyTo(&st)
+	if st.Mode != 0o755 || st.Mtime != event.time() || attrs.Mask&meta.SetSize != 0 {
+		t.Errorf("mode %o and mtime %d after %+v", st.Mode, st.Mtime, attrs)
 	}
 }
 
 // A truncation clears setuid for the first commit of a series, too. It adds no attribute to the next commit.
 func TestTruncationClearsSetuidForAllSplitCommits(t *testing.T) {
-	l := newFileFixture(t)
-	l.committedSize = 8 << 20
-	l.file.Delegate(l.committedSize)
-	l.setAttrs(meta.SetAttr{Mask: meta.SetMode, Mode: 0o4755})
-	splitCommitCases["an op is too big"](l, func() {
-		l.committedSize = 4 << 20
+	fx := newFileFixture(t)
+	fx.committedSize = 8 << 20
+	fx.file.Delegate(fx.committedSize)
+	fx.setAttrs(meta.SetAttr{Mask: meta.SetMode, Mode: 0o4755})
+	splitCommitCases["an op is too big"](fx, func() {
+		fx.committedSize = 4 << 20
 		op := meta.SetAttr{
-			Ino:   l.file.Ino,
+			Ino:   fx.file.Ino,
 			Mask:  meta.SetSize | meta.SetMtime | meta.SetUID,
-			Size:  l.committedSize,
+			Size:  fx.committedSize,
 			Mtime: 5,
 		}
-		l.file.Truncated(l.now(), op, 0)
+		fx.file.Truncated(fx.nextEvent(), op, 0)
 	})
 
-	l.flushAll()
-	if len(l.ops) != 2 {
-		t.Fatalf("%d ops", len(l.ops))
+	fx.flushAll()
+	if len(fx.ops) != 2 {
+		t.Fatalf("%d ops", len(fx.ops))
 	}
-	for _, op := range l.ops {
+	for _, op := range fx.ops {
 		if op.Attrs.Mask != meta.SetMode|meta.KillPriv || op.Attrs.Mode != 0o755 {
 			t.Errorf("a commit sets %+v", op.Attrs)
 		}

@@ -11,40 +11,40 @@ import (
 // Random writes, truncations and takes are compared with a byte array and a map of the dirty bytes.
 func TestWriteBufferMatchesByteArrayModel(t *testing.T) {
 	for seed := range testenv.Seeds(t, 30) {
-		r := rand.New(rand.NewPCG(seed, 1))
+		rng := rand.New(rand.NewPCG(seed, 1))
 		const size = WindowBytes + 4096 // across a window's border
 		base := int64(WindowBytes - 4096)
-		var d writeBuffer
-		model, is := make([]byte, size), make([]bool, size)
+		var buffer writeBuffer
+		model, dirty := make([]byte, size), make([]bool, size)
 
 		for step := range 300 {
-			off := base + r.Int64N(8000)
-			switch r.IntN(12) {
+			off := base + rng.Int64N(8000)
+			switch rng.IntN(12) {
 			case 0:
-				d.truncate(off)
+				buffer.truncate(off)
 				clear(model[off:])
-				clear(is[off:])
+				clear(dirty[off:])
 			case 1:
-				runs := d.allRuns()
-				d = writeBuffer{}
-				checkPieces(t, runs, model, is)
-				for _, x := range runs {
-					d.write(x.off, x.data)
+				runs := buffer.allRuns()
+				buffer = writeBuffer{}
+				checkPieces(t, runs, model, dirty)
+				for _, run := range runs {
+					buffer.write(run.off, run.data)
 				}
 			default:
-				p := make([]byte, 1+r.IntN(700))
+				p := make([]byte, 1+rng.IntN(700))
 				for i := range p {
-					p[i] = byte(r.Uint32())
+					p[i] = byte(rng.Uint32())
 				}
-				d.write(off, p)
+				buffer.write(off, p)
 				for i := range min(int64(len(p)), size-off) {
 					model[off+i] = p[i]
-					is[off+i] = true
+					dirty[off+i] = true
 				}
-				d.truncate(size)
+				buffer.truncate(size)
 			}
 
-			checkBuffer(t, &d, model, is, base)
+			checkBuffer(t, &buffer, model, dirty, base)
 			if t.Failed() {
 				t.Fatalf("seed %d, step %d", seed, step)
 			}
@@ -53,56 +53,56 @@ func TestWriteBufferMatchesByteArrayModel(t *testing.T) {
 }
 
 // checkBuffer checks the buffer's invariants and compares it with the model.
-func checkBuffer(t *testing.T, d *writeBuffer, model []byte, is []bool, base int64) {
+func checkBuffer(t *testing.T, buffer *writeBuffer, model []byte, dirty []bool, base int64) {
 	t.Helper()
 	cost := int64(0)
-	last := base
+	lastEnd := base
 	var runs []byteRun
-	d.forEachIn(base, int64(len(model)), func(r byteRun) { runs = append(runs, r) })
+	buffer.forEachIn(base, int64(len(model)), func(r byteRun) { runs = append(runs, r) })
 	for _, r := range runs {
-		if r.off < last || len(r.data) == 0 || r.off/WindowBytes != (r.end()-1)/WindowBytes {
-			t.Errorf("run [%d, %d) after %d", r.off, r.end(), last)
+		if r.off < lastEnd || len(r.data) == 0 || r.off/WindowBytes != (r.end()-1)/WindowBytes {
+			t.Errorf("run [%d, %d) after %d", r.off, r.end(), lastEnd)
 			return
 		}
 
-		for at := last; at < r.off; at++ {
-			if is[at] {
-				t.Errorf("byte %d was lost", at)
+		for pos := lastEnd; pos < r.off; pos++ {
+			if dirty[pos] {
+				t.Errorf("byte %d was lost", pos)
 				return
 			}
 		}
 		for i, c := range r.data {
-			if at := r.off + int64(i); !is[at] || model[at] != c {
-				t.Errorf("byte %d is %d, want %d (%v)", at, c, model[at], is[at])
+			if pos := r.off + int64(i); !dirty[pos] || model[pos] != c {
+				t.Errorf("byte %d is %d, want %d (%v)", pos, c, model[pos], dirty[pos])
 				return
 			}
 		}
 		cost += int64(len(r.data)) + RunCost
-		last = r.end()
+		lastEnd = r.end()
 	}
-	if cost != d.cost || last != max(base, d.end()) {
-		t.Errorf("cost %d, counted %d; end %d, found %d", d.cost, cost, d.end(), last)
+	if cost != buffer.cost || lastEnd != max(base, buffer.end()) {
+		t.Errorf("cost %d, counted %d; end %d, found %d", buffer.cost, cost, buffer.end(), lastEnd)
 	}
 }
 
 // checkPieces checks that cutIntoPieces returns whole blocks in order, filled with the old and the written bytes.
-func checkPieces(t *testing.T, runs []byteRun, model []byte, is []bool) {
+func checkPieces(t *testing.T, runs []byteRun, model []byte, isDirty []bool) {
 	t.Helper()
-	var last int64
+	var lastEnd int64
 	for _, p := range cutIntoPieces(runs) {
-		if p.off%512 != 0 || p.size%512 != 0 || p.off < last || p.size > WindowBytes {
-			t.Fatalf("piece [%d, +%d) after %d", p.off, p.size, last)
+		if p.off%512 != 0 || p.size%512 != 0 || p.off < lastEnd || p.size > WindowBytes {
+			t.Fatalf("piece [%d, +%d) after %d", p.off, p.size, lastEnd)
 		}
-		last = p.off + p.size
+		lastEnd = p.off + p.size
 		old := map[int64][]byte{}
 		for _, off := range p.partialOffsets() {
 			old[off] = bytes.Repeat([]byte{0xee}, 512)
 		}
 		for i, c := range p.fill(old) {
-			at := p.off + int64(i)
-			dirty := at < int64(len(is)) && is[at]
-			if (dirty && c != model[at]) || (!dirty && c != 0xee) {
-				t.Fatalf("byte %d of piece [%d, +%d): %d, dirty %v", at, p.off, p.size, c, dirty)
+			pos := p.off + int64(i)
+			dirty := pos < int64(len(isDirty)) && isDirty[pos]
+			if (dirty && c != model[pos]) || (!dirty && c != 0xee) {
+				t.Fatalf("byte %d of piece [%d, +%d): %d, dirty %v", pos, p.off, p.size, c, dirty)
 			}
 		}
 	}

@@ -21,7 +21,7 @@ var storagePeer = cluster.PeerID{1}
 type fileFixture struct {
 	*testing.T
 	file          File
-	at            EventContext
+	event         EventContext
 	committedSize int64                           // of the file in the log
 	rewriteResult func(ActionResult) ActionResult // changes an answer; nil: none
 	ops           []meta.Commit
@@ -29,54 +29,54 @@ type fileFixture struct {
 }
 
 func newFileFixture(t *testing.T) *fileFixture {
-	l := &fileFixture{T: t, at: EventContext{Now: time.Unix(1, 0), Session: 1}}
-	l.file.Ino = 7
-	return l
+	fx := &fileFixture{T: t, event: EventContext{Now: time.Unix(1, 0), Session: 1}}
+	fx.file.Ino = 7
+	return fx
 }
 
-// now returns the next moment.
-func (l *fileFixture) now() EventContext {
-	l.at.Now = l.at.Now.Add(time.Millisecond)
-	l.at.Record++
-	return l.at
+// nextEvent returns the next moment.
+func (fx *fileFixture) nextEvent() EventContext {
+	fx.event.Now = fx.event.Now.Add(time.Millisecond)
+	fx.event.Record++
+	return fx.event
 }
 
-func (l *fileFixture) write(off int64, s string) {
-	l.Helper()
-	if !l.file.Write(l.now(), off, []byte(s)) {
-		l.Fatal("something must be flushed first")
+func (fx *fileFixture) write(off int64, s string) {
+	fx.Helper()
+	if !fx.file.Write(fx.nextEvent(), off, []byte(s)) {
+		fx.Fatal("something must be flushed first")
 	}
 }
 
 // flush starts one flush and runs it to its end.
-func (l *fileFixture) flush(h FlushOptions) error {
-	l.Helper()
-	return l.runFlush(l.file.TakeFlush(h))
+func (fx *fileFixture) flush(opts FlushOptions) error {
+	fx.Helper()
+	return fx.runFlush(fx.file.TakeFlush(opts))
 }
 
-func (l *fileFixture) runFlush(fl *Flush) error {
-	l.Helper()
-	if fl == nil {
-		l.Fatal("nothing to flush")
+func (fx *fileFixture) runFlush(flush *Flush) error {
+	fx.Helper()
+	if flush == nil {
+		fx.Fatal("nothing to flush")
 	}
 
-	var a ActionResult
+	var result ActionResult
 	for range 100 {
-		action := l.file.Step(l.now(), fl, a)
+		action := fx.file.Step(fx.nextEvent(), flush, result)
 		if end, ok := action.(EndFlush); ok {
 			return end.Err
 		}
-		a = l.performAction(action)
-		if l.rewriteResult != nil {
-			a = l.rewriteResult(a)
+		result = fx.performAction(action)
+		if fx.rewriteResult != nil {
+			result = fx.rewriteResult(result)
 		}
 	}
-	l.Fatal("the flush does not end")
+	fx.Fatal("the flush does not end")
 	return nil
 }
 
-func (l *fileFixture) performAction(a FlushAction) ActionResult {
-	switch a := a.(type) {
+func (fx *fileFixture) performAction(action FlushAction) ActionResult {
+	switch a := action.(type) {
 	case QueryCommitOutcome:
 		happened, index, err := a.Commit.Outcome(context.Background())
 		return CommitOutcomeResult{happened, index, err}
@@ -85,15 +85,15 @@ func (l *fileFixture) performAction(a FlushAction) ActionResult {
 	case ReadFileState:
 		return FileStateResult{
 			Index:  1,
-			Inode:  meta.Inode{Size: l.committedSize},
-			Blocks: make([]extent.Extent, len(a.PartialBlocks(l.committedSize))),
+			Inode:  meta.Inode{Size: fx.committedSize},
+			Blocks: make([]extent.Extent, len(a.PartialBlocks(fx.committedSize))),
 		}
 	case PlacePayloads:
 		p := PayloadPlacementResult{Since: 1}
 		for _, payload := range a.Payloads {
-			l.lastExtentID++
+			fx.lastExtentID++
 			span := blockstore.Span{
-				Extent: blockstore.ID{l.lastExtentID},
+				Extent: blockstore.ID{fx.lastExtentID},
 				Count:  uint32(len(payload.Bytes()) / blockstore.Size),
 			}
 			layout := placement.ExtentLocation{Data: 1, Peers: []cluster.PeerID{storagePeer}}
@@ -104,163 +104,165 @@ func (l *fileFixture) performAction(a FlushAction) ActionResult {
 	case SyncExtents:
 		return SyncResult{}
 	case ProposeCommit:
-		if a.Op.Appends() && a.Op.AppendAt != l.committedSize {
+		if a.Op.Appends() && a.Op.AppendAt != fx.committedSize {
 			return ProposeResult{Err: fault.Conflict}
 		}
-		l.ops = append(l.ops, a.Op)
-		l.committedSize = max(l.committedSize, a.Op.End)
+		fx.ops = append(fx.ops, a.Op)
+		fx.committedSize = max(fx.committedSize, a.Op.End)
 		return ProposeResult{
-			Result: meta.Result{Index: uint64(len(l.ops)) + 1, Inode: meta.Inode{Size: l.committedSize}},
+			Result: meta.Result{Index: uint64(len(fx.ops)) + 1, Inode: meta.Inode{Size: fx.committedSize}},
 		}
 	}
-	l.Fatalf("nobody can do %T here", a)
+	fx.Fatalf("nobody can do %T here", action)
 	return nil
 }
 
 // loseProposeResult replaces the answer to the next op: it happens, and this mount does not hear of it.
-func (l *fileFixture) loseProposeResult(a ActionResult) ActionResult {
-	if _, ok := a.(ProposeResult); !ok {
-		return a
+func (fx *fileFixture) loseProposeResult(result ActionResult) ActionResult {
+	if _, ok := result.(ProposeResult); !ok {
+		return result
 	}
-	l.rewriteResult = nil
+	fx.rewriteResult = nil
 	return ProposeResult{Err: fault.Timeout}
 }
 
 // An op whose answer was lost may have made the file longer than this mount knows. A truncation then goes through the
 // log: cut here only, the old bytes would come back.
 func TestTruncationAfterUnknownOutcomeGoesThroughLog(t *testing.T) {
-	l := newFileFixture(t)
-	l.file.Delegate(0)
-	l.write(0, strings.Repeat("x", 1000))
-	l.rewriteResult = l.loseProposeResult
-	if err := l.flush(FlushOptions{}); !errors.Is(err, fault.Timeout) {
+	fx := newFileFixture(t)
+	fx.file.Delegate(0)
+	fx.write(0, strings.Repeat("x", 1000))
+	fx.rewriteResult = fx.loseProposeResult
+	if err := fx.flush(FlushOptions{}); !errors.Is(err, fault.Timeout) {
 		t.Fatal(err)
 	}
 
-	if l.file.Truncate(l.now(), 10) {
+	if fx.file.Truncate(fx.nextEvent(), 10) {
 		t.Error("the truncation stays here, and the log may have 1000 bytes")
 	}
-	if !l.file.Truncate(l.now(), 2000) {
+	if !fx.file.Truncate(fx.nextEvent(), 2000) {
 		t.Error("a file that only this mount changes cannot grow here")
 	}
 }
 
 // A truncation changes what a closed file owes. The journal has the new size in the same event.
 func TestJournalRecordsTruncationOfClosedFile(t *testing.T) {
-	l := newFileFixture(t)
-	l.file.Delegate(0)
-	l.write(4000, "gone")
-	if !l.file.DelayFlush(l.now()) {
+	fx := newFileFixture(t)
+	fx.file.Delegate(0)
+	fx.write(4000, "gone")
+	if !fx.file.DelayFlush(fx.nextEvent()) {
 		t.Fatal("the close is not delayed")
 	}
 
-	l.file.TakeJournal()
-	if !l.file.Truncate(l.now(), 3000) {
+	fx.file.TakeJournal()
+	if !fx.file.Truncate(fx.nextEvent(), 3000) {
 		t.Fatal("the truncation does not stay here")
 	}
-	rs := l.file.TakeJournal()
-	if len(rs) != 2 || rs[0].Kind != KindChanges || rs[1].Kind != KindRevoke || rs[0].Number <= rs[1].Number {
-		t.Fatalf("%+v", rs)
+	records := fx.file.TakeJournal()
+	if len(records) != 2 || records[0].Kind != KindChanges || records[1].Kind != KindRevoke ||
+		records[0].Number <= records[1].Number {
+		t.Fatalf("%+v", records)
 	}
 
 	var body []byte
-	for _, p := range rs[0].Parts {
+	for _, p := range records[0].Parts {
 		body = append(body, p...)
 	}
-	r, err := ReadChanges(body)
+	changes, err := ReadChanges(body)
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	next := File{Ino: 7}
-	next.Replay(l.now(), r)
+	replayed := File{Ino: 7}
+	replayed.Replay(fx.nextEvent(), changes)
 	var st meta.Inode
-	next.Stat(0, &st)
-	if st.Size != 3000 || next.Cost() != 0 {
-		t.Errorf("the next daemon has %d bytes of a file of %d", next.Cost(), st.Size)
+	replayed.Stat(0, &st)
+	if st.Size != 3000 || replayed.Cost() != 0 {
+		t.Errorf("the next daemon has %d bytes of a file of %d", replayed.Cost(), st.Size)
 	}
 }
 
 // An append is committed after earlier writes, also if a flush fails and the delegation ends meanwhile.
 func TestAppendIsCommittedAfterEarlierBytes(t *testing.T) {
-	l := newFileFixture(t)
-	l.file.Delegate(0)
-	l.write(100, "first")
-	fl := l.file.TakeFlush(FlushOptions{})
-	if !l.file.Append(l.now(), []byte("second")) {
+	fx := newFileFixture(t)
+	fx.file.Delegate(0)
+	fx.write(100, "first")
+	flush := fx.file.TakeFlush(FlushOptions{})
+	if !fx.file.Append(fx.nextEvent(), []byte("second")) {
 		t.Fatal("not appended")
 	}
 
-	l.file.EndDelegation()
-	l.rewriteResult = func(a ActionResult) ActionResult {
-		l.rewriteResult = nil
+	fx.file.EndDelegation()
+	fx.rewriteResult = func(result ActionResult) ActionResult {
+		fx.rewriteResult = nil
 		return ActionStopped{Err: fault.NoSpace}
 	}
-	if err := l.runFlush(fl); !errors.Is(err, fault.NoSpace) {
+	if err := fx.runFlush(flush); !errors.Is(err, fault.NoSpace) {
 		t.Fatal(err)
 	}
 
 	var st meta.Inode
-	l.file.Stat(0, &st)
+	fx.file.Stat(0, &st)
 	if st.Size != 111 {
 		t.Errorf("the file has %d bytes while nothing takes them", st.Size)
 	}
 
-	for l.file.Pending() {
-		if err := l.flush(FlushOptions{}); err != nil {
+	for fx.file.Pending() {
+		if err := fx.flush(FlushOptions{}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if len(l.ops) != 2 || l.ops[0].End != 105 || !l.ops[1].Append || l.ops[1].AppendAt != 105 || l.ops[1].End != 111 {
-		t.Errorf("%+v", l.ops)
+	if len(fx.ops) != 2 || fx.ops[0].End != 105 ||
+		!fx.ops[1].Append || fx.ops[1].AppendAt != 105 || fx.ops[1].End != 111 {
+		t.Errorf("%+v", fx.ops)
 	}
 }
 
 // An append whose answer was lost is not made again. This mount reads it although its view is older.
 func TestCommittedAppendWithLostAnswerIsNotRepeated(t *testing.T) {
-	l := newFileFixture(t)
-	if !l.file.Append(l.now(), []byte("once")) {
+	fx := newFileFixture(t)
+	if !fx.file.Append(fx.nextEvent(), []byte("once")) {
 		t.Fatal("not appended")
 	}
 
-	l.rewriteResult = func(a ActionResult) ActionResult {
-		if _, ok := a.(ProposeResult); !ok {
-			return a
+	fx.rewriteResult = func(result ActionResult) ActionResult {
+		if _, ok := result.(ProposeResult); !ok {
+			return result
 		}
-		l.rewriteResult = nil
+		fx.rewriteResult = nil
 		outcome := func(context.Context) (bool, uint64, error) { return true, 5, nil }
 		return ProposeResult{Err: &meta.UnknownOutcome{Err: fault.CutOff, Outcome: outcome}}
 	}
 
-	if err := l.flush(FlushOptions{}); !errors.Is(err, fault.CutOff) {
+	if err := fx.flush(FlushOptions{}); !errors.Is(err, fault.CutOff) {
 		t.Fatal(err)
 	}
-	if err := l.flush(FlushOptions{}); err != nil {
+	if err := fx.flush(FlushOptions{}); err != nil {
 		t.Fatal(err)
 	}
 
-	for _, op := range l.ops[1:] {
+	for _, op := range fx.ops[1:] {
 		if len(op.Extents) > 0 {
 			t.Errorf("appended again: %+v", op)
 		}
 	}
 
-	over, ok := l.file.Overlay(4, meta.Inode{}, 0, 100)
-	if !ok || over.End != 4 || len(over.Committed) != 1 {
-		t.Errorf("a view without the append is covered by %+v, %v", over, ok)
+	overlay, ok := fx.file.Overlay(4, meta.Inode{}, 0, 100)
+	if !ok || overlay.End != 4 || len(overlay.Committed) != 1 {
+		t.Errorf("a view without the append is covered by %+v, %v", overlay, ok)
 	}
 }
 
 // The first op of a series has happened without an answer. Only the rest is committed again.
 func TestCommittedPartWithLostAnswerIsNotRepeated(t *testing.T) {
-	l := newFileFixture(t)
-	l.write(0, strings.Repeat("a", sharedExtentBelow))
-	l.write(1<<20, strings.Repeat("b", sharedExtentBelow))
+	fx := newFileFixture(t)
+	fx.write(0, strings.Repeat("a", sharedExtentBelow))
+	fx.write(1<<20, strings.Repeat("b", sharedExtentBelow))
 
 	answers := 0
-	l.rewriteResult = func(a ActionResult) ActionResult {
-		if _, ok := a.(ProposeResult); !ok {
-			return a
+	fx.rewriteResult = func(result ActionResult) ActionResult {
+		if _, ok := result.(ProposeResult); !ok {
+			return result
 		}
 		answers++
 		switch answers {
@@ -270,147 +272,147 @@ func TestCommittedPartWithLostAnswerIsNotRepeated(t *testing.T) {
 			outcome := func(context.Context) (bool, uint64, error) { return true, 5, nil }
 			return ProposeResult{Err: &meta.UnknownOutcome{Err: fault.CutOff, Outcome: outcome}}
 		}
-		return a
+		return result
 	}
 
-	if err := l.flush(FlushOptions{}); !errors.Is(err, fault.CutOff) {
+	if err := fx.flush(FlushOptions{}); !errors.Is(err, fault.CutOff) {
 		t.Fatal(err)
 	}
 
-	l.write(2<<20, "later")
-	for l.file.Pending() {
-		if err := l.flush(FlushOptions{}); err != nil {
+	fx.write(2<<20, "later")
+	for fx.file.Pending() {
+		if err := fx.flush(FlushOptions{}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if len(l.ops) != 4 || l.ops[2].Extents[0].Off != 1<<20 || l.ops[3].Extents[0].Off != 2<<20 {
-		t.Errorf("%+v", l.ops)
+	if len(fx.ops) != 4 || fx.ops[2].Extents[0].Off != 1<<20 || fx.ops[3].Extents[0].Off != 2<<20 {
+		t.Errorf("%+v", fx.ops)
 	}
 }
 
 // A mount was away for so long that the outcome of its commit is unknown. If it has happened, defragmentation or
 // conversion may have freed the extents meanwhile. So the next commit names new ones.
 func TestExtentsOfAnUnknownOutcomeAreNeverProposedAgain(t *testing.T) {
-	l := newFileFixture(t)
-	l.write(0, strings.Repeat("a", sharedExtentBelow))
+	fx := newFileFixture(t)
+	fx.write(0, strings.Repeat("a", sharedExtentBelow))
 
-	l.rewriteResult = func(a ActionResult) ActionResult {
-		if _, ok := a.(ProposeResult); !ok {
-			return a
+	fx.rewriteResult = func(result ActionResult) ActionResult {
+		if _, ok := result.(ProposeResult); !ok {
+			return result
 		}
-		l.rewriteResult = nil
+		fx.rewriteResult = nil
 		outcome := func(context.Context) (bool, uint64, error) { return false, 0, fault.Ended }
 		return ProposeResult{Err: &meta.UnknownOutcome{Err: fault.CutOff, Outcome: outcome}}
 	}
 
 	for _, want := range []error{fault.CutOff, fault.Ended, nil} {
-		if err := l.flush(FlushOptions{}); !errors.Is(err, want) {
+		if err := fx.flush(FlushOptions{}); !errors.Is(err, want) {
 			t.Fatalf("%v, want %v", err, want)
 		}
 	}
-	if len(l.ops) != 2 || l.ops[0].Extents[0].Span.Extent == l.ops[1].Extents[0].Span.Extent {
-		t.Errorf("%+v", l.ops)
+	if len(fx.ops) != 2 || fx.ops[0].Extents[0].Span.Extent == fx.ops[1].Extents[0].Span.Extent {
+		t.Errorf("%+v", fx.ops)
 	}
 }
 
 // A peer that has restarted before it synced may have lost what it was given. It is placed again, and synced then.
 func TestExtentsArePlacedAgainIfPeerRestartsUnsynced(t *testing.T) {
-	l := newFileFixture(t)
-	l.write(0, strings.Repeat("a", sharedExtentBelow))
-	l.write(1<<20, strings.Repeat("b", sharedExtentBelow)) // an extent of its own: the sync is a request of its own
+	fx := newFileFixture(t)
+	fx.write(0, strings.Repeat("a", sharedExtentBelow))
+	fx.write(1<<20, strings.Repeat("b", sharedExtentBelow)) // an extent of its own: the sync is a request of its own
 
 	restarts := 0
-	l.rewriteResult = func(a ActionResult) ActionResult {
-		if _, ok := a.(SyncResult); !ok || restarts == 1 {
-			return a
+	fx.rewriteResult = func(result ActionResult) ActionResult {
+		if _, ok := result.(SyncResult); !ok || restarts == 1 {
+			return result
 		}
 		restarts++
 		return SyncResult{SyncOutcome{Restarted: []cluster.PeerID{storagePeer}}}
 	}
 
-	if err := l.flush(FlushOptions{Sync: true}); err != nil {
+	if err := fx.flush(FlushOptions{Sync: true}); err != nil {
 		t.Fatal(err)
 	}
-	if restarts != 1 || len(l.ops) != 1 || !l.ops[0].Synced || l.ops[0].Extents[0].Span.Extent[0] != 3 {
-		t.Errorf("%d restarts, %+v", restarts, l.ops)
+	if restarts != 1 || len(fx.ops) != 1 || !fx.ops[0].Synced || fx.ops[0].Extents[0].Span.Extent[0] != 3 {
+		t.Errorf("%d restarts, %+v", restarts, fx.ops)
 	}
 }
 
 // Flushes are placed at the same time and committed in their order. If one fails, the later ones do, and everything can
 // be written again.
 func TestFlushesAreCommittedInOrder(t *testing.T) {
-	l := newFileFixture(t)
+	fx := newFileFixture(t)
 	block := strings.Repeat("x", blockstore.Size)
-	l.write(0, block)
-	first := l.file.TakeFlush(FlushOptions{})
-	l.write(blockstore.Size, block)
-	second := l.file.TakeFlush(FlushOptions{})
+	fx.write(0, block)
+	first := fx.file.TakeFlush(FlushOptions{})
+	fx.write(blockstore.Size, block)
+	second := fx.file.TakeFlush(FlushOptions{})
 
-	var a ActionResult
+	var result ActionResult
 	for range 2 { // looks, and is placed
-		a = l.performAction(l.file.Step(l.now(), second, a))
+		result = fx.performAction(fx.file.Step(fx.nextEvent(), second, result))
 	}
-	if action, ok := l.file.Step(l.now(), second, a).(AwaitFlush); !ok {
+	if action, ok := fx.file.Step(fx.nextEvent(), second, result).(AwaitFlush); !ok {
 		t.Fatalf("the second flush overtakes the first: %+v", action)
 	}
 
-	if _, ok := l.file.Step(l.now(), first, ActionStopped{Err: fault.NoSpace}).(EndFlush); !ok {
+	if _, ok := fx.file.Step(fx.nextEvent(), first, ActionStopped{Err: fault.NoSpace}).(EndFlush); !ok {
 		t.Fatal("the first flush does not end")
 	}
-	if end, ok := l.file.Step(l.now(), second, nil).(EndFlush); !ok || !errors.Is(end.Err, fault.NoSpace) ||
+	if end, ok := fx.file.Step(fx.nextEvent(), second, nil).(EndFlush); !ok || !errors.Is(end.Err, fault.NoSpace) ||
 		len(end.Discard) != 1 {
 		t.Fatalf("the second flush ends with %+v", end)
 	}
 
-	if l.file.Flushing() || !l.file.Pending() {
+	if fx.file.Flushing() || !fx.file.Pending() {
 		t.Fatal("the bytes are not owed again")
 	}
-	if err := l.flush(FlushOptions{}); err != nil || l.file.Cost() != 0 || len(l.ops) != 1 ||
-		l.ops[0].End != 2*blockstore.Size {
-		t.Errorf("%v, %d bytes, %+v", err, l.file.Cost(), l.ops)
+	if err := fx.flush(FlushOptions{}); err != nil || fx.file.Cost() != 0 || len(fx.ops) != 1 ||
+		fx.ops[0].End != 2*blockstore.Size {
+		t.Errorf("%v, %d bytes, %+v", err, fx.file.Cost(), fx.ops)
 	}
 }
 
 // Writes under lost locks stay dropped, also if their flush had failed while another one was under way.
 func TestWritesUnderLostLocksStayDroppedAfterFailedFlush(t *testing.T) {
-	l := newFileFixture(t)
-	l.write(0, strings.Repeat("x", 512))
-	first := l.file.TakeFlush(FlushOptions{})
-	l.write(512, strings.Repeat("y", 512))
-	second := l.file.TakeFlush(FlushOptions{})
+	fx := newFileFixture(t)
+	fx.write(0, strings.Repeat("x", 512))
+	first := fx.file.TakeFlush(FlushOptions{})
+	fx.write(512, strings.Repeat("y", 512))
+	second := fx.file.TakeFlush(FlushOptions{})
 
-	l.file.Step(l.now(), first, nil)
-	look := l.file.Step(l.now(), second, nil)
-	l.file.Step(l.now(), first, ActionStopped{Err: fault.CutOff}) // ends; the second is still under way
-	l.file.LoseLocks(fault.Ended)
-	l.file.Step(l.now(), second, l.performAction(look))
-	if l.file.Pending() {
-		t.Errorf("%d bytes written under lost locks will be committed", l.file.Cost())
+	fx.file.Step(fx.nextEvent(), first, nil)
+	readState := fx.file.Step(fx.nextEvent(), second, nil)
+	fx.file.Step(fx.nextEvent(), first, ActionStopped{Err: fault.CutOff}) // ends; the second is still under way
+	fx.file.LoseLocks(fault.Ended)
+	fx.file.Step(fx.nextEvent(), second, fx.performAction(readState))
+	if fx.file.Pending() {
+		t.Errorf("%d bytes written under lost locks will be committed", fx.file.Cost())
 	}
 }
 
 // One extent may replace more pieces than an op can keep for a snapshot.
 func TestExtentTooBigForOneOpIsHalved(t *testing.T) {
-	l := newFileFixture(t)
-	l.write(0, strings.Repeat("a", 64*512))
+	fx := newFileFixture(t)
+	fx.write(0, strings.Repeat("a", 64*512))
 
 	var committed extent.Map
-	l.rewriteResult = func(a ActionResult) ActionResult {
-		if _, ok := a.(ProposeResult); !ok {
-			return a
+	fx.rewriteResult = func(result ActionResult) ActionResult {
+		if _, ok := result.(ProposeResult); !ok {
+			return result
 		}
-		es := extent.Map(l.ops[len(l.ops)-1].Extents)
-		if es.Bytes() > 16*512 {
+		extents := extent.Map(fx.ops[len(fx.ops)-1].Extents)
+		if extents.Bytes() > 16*512 {
 			return ProposeResult{Err: fault.TooBig}
 		}
-		committed = append(committed, es...)
-		return a
+		committed = append(committed, extents...)
+		return result
 	}
 
-	if err := l.flush(FlushOptions{}); err != nil {
+	if err := fx.flush(FlushOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	if committed.Check() != nil || committed.Bytes() != 64*512 || l.file.Pending() {
+	if committed.Check() != nil || committed.Bytes() != 64*512 || fx.file.Pending() {
 		t.Errorf("%+v", committed)
 	}
 }
@@ -420,39 +422,39 @@ func TestExtentTooBigForOneOpIsHalved(t *testing.T) {
 func TestAppendMovesToEndIfLeaseIsLostDuringFlush(t *testing.T) {
 	for name, steps := range map[string]int{"before it looks": 0, "before it proposes": 2} {
 		t.Run(name, func(t *testing.T) {
-			l := newFileFixture(t)
-			l.committedSize = 10
-			l.file.Delegate(10)
-			l.write(0, "HEAD")
-			if !l.file.Append(l.now(), []byte("tail")) {
+			fx := newFileFixture(t)
+			fx.committedSize = 10
+			fx.file.Delegate(10)
+			fx.write(0, "HEAD")
+			if !fx.file.Append(fx.nextEvent(), []byte("tail")) {
 				t.Fatal("not appended")
 			}
-			l.write(20, "beyond")
+			fx.write(20, "beyond")
 
-			fl := l.file.TakeFlush(FlushOptions{})
-			var a ActionResult
+			flush := fx.file.TakeFlush(FlushOptions{})
+			var result ActionResult
 			for range steps {
-				a = l.performAction(l.file.Step(l.now(), fl, a))
+				result = fx.performAction(fx.file.Step(fx.nextEvent(), flush, result))
 			}
 
-			l.file.EndDelegation()
-			l.committedSize = 14
+			fx.file.EndDelegation()
+			fx.committedSize = 14
 			if steps > 0 {
-				a = l.performAction(l.file.Step(l.now(), fl, a))
+				result = fx.performAction(fx.file.Step(fx.nextEvent(), flush, result))
 			}
-			for end := false; !end; {
-				action := l.file.Step(l.now(), fl, a)
-				if _, end = action.(EndFlush); !end {
-					a = l.performAction(action)
+			for ended := false; !ended; {
+				action := fx.file.Step(fx.nextEvent(), flush, result)
+				if _, ended = action.(EndFlush); !ended {
+					result = fx.performAction(action)
 				}
 			}
 
-			if len(l.ops) != 2 || l.ops[0].Appends() || l.ops[0].End != 26 || l.ops[1].AppendAt != 26 ||
-				l.ops[1].End != 30 {
-				t.Errorf("%+v", l.ops)
+			if len(fx.ops) != 2 || fx.ops[0].Appends() || fx.ops[0].End != 26 || fx.ops[1].AppendAt != 26 ||
+				fx.ops[1].End != 30 {
+				t.Errorf("%+v", fx.ops)
 			}
-			if l.file.Unflushed() || l.file.Cost() != 0 {
-				t.Errorf("%d bytes are left", l.file.Cost())
+			if fx.file.Unflushed() || fx.file.Cost() != 0 {
+				t.Errorf("%d bytes are left", fx.file.Cost())
 			}
 		})
 	}
@@ -460,15 +462,15 @@ func TestAppendMovesToEndIfLeaseIsLostDuringFlush(t *testing.T) {
 
 // When the delegation of a file ends, exactly the appended bytes lose their offset.
 func TestOnlyAppendsLoseOffsetWhenDelegationEnds(t *testing.T) {
-	head := func(l *fileFixture) { l.write(0, "HEAD") }
-	tail := func(l *fileFixture) {
-		if !l.file.Append(l.now(), []byte("tail")) {
-			l.Fatal("not appended")
+	writeHead := func(fx *fileFixture) { fx.write(0, "HEAD") }
+	addTail := func(fx *fileFixture) {
+		if !fx.file.Append(fx.nextEvent(), []byte("tail")) {
+			fx.Fatal("not appended")
 		}
 	}
-	cut := func(l *fileFixture) {
-		if !l.file.Truncate(l.now(), 12) {
-			l.Fatal("the truncation does not stay here")
+	truncate := func(fx *fileFixture) {
+		if !fx.file.Truncate(fx.nextEvent(), 12) {
+			fx.Fatal("the truncation does not stay here")
 		}
 	}
 
@@ -476,26 +478,28 @@ func TestOnlyAppendsLoseOffsetWhenDelegationEnds(t *testing.T) {
 		events []func(*fileFixture)
 		tail   int
 	}{
-		"appended only":      {[]func(*fileFixture){tail, tail}, 8},
-		"then written":       {[]func(*fileFixture){tail, tail, head}, 8},
-		"written before":     {[]func(*fileFixture){head, tail, tail}, 8},
-		"written between":    {[]func(*fileFixture){tail, head, tail}, 8},
-		"overwritten":        {[]func(*fileFixture){tail, func(l *fileFixture) { l.write(8, "xxx") }}, 4},
-		"cut":                {[]func(*fileFixture){head, tail, cut}, 2},
-		"cut and more":       {[]func(*fileFixture){head, tail, cut, tail}, 6},
-		"written, cut, more": {[]func(*fileFixture){func(l *fileFixture) { l.write(10, "xxxx") }, tail, cut, tail}, 4},
+		"appended only":   {[]func(*fileFixture){addTail, addTail}, 8},
+		"then written":    {[]func(*fileFixture){addTail, addTail, writeHead}, 8},
+		"written before":  {[]func(*fileFixture){writeHead, addTail, addTail}, 8},
+		"written between": {[]func(*fileFixture){addTail, writeHead, addTail}, 8},
+		"overwritten":     {[]func(*fileFixture){addTail, func(fx *fileFixture) { fx.write(8, "xxx") }}, 4},
+		"cut":             {[]func(*fileFixture){writeHead, addTail, truncate}, 2},
+		"cut and more":    {[]func(*fileFixture){writeHead, addTail, truncate, addTail}, 6},
+		"written, cut, more": {[]func(*fileFixture){
+			func(fx *fileFixture) { fx.write(10, "xxxx") }, addTail, truncate, addTail,
+		}, 4},
 	} {
 		t.Run(name, func(t *testing.T) {
-			l := newFileFixture(t)
-			l.committedSize = 10
-			l.file.Delegate(10)
+			fx := newFileFixture(t)
+			fx.committedSize = 10
+			fx.file.Delegate(10)
 
 			for _, event := range tc.events {
-				event(l)
+				event(fx)
 			}
-			l.file.EndDelegation()
+			fx.file.EndDelegation()
 
-			if n := len(l.file.buffered.tail); n != tc.tail {
+			if n := len(fx.file.buffered.tail); n != tc.tail {
 				t.Errorf("%d bytes have no offset, want %d", n, tc.tail)
 			}
 		})

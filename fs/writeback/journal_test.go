@@ -30,17 +30,17 @@ func unhex(t *testing.T, s string) []byte {
 
 // A daemon replays the journal that the first release has left.
 func TestJournalOfFirstReleaseIsReplayed(t *testing.T) {
-	r, err := ReadChanges(unhex(t, firstReleaseChanges))
+	changes, err := ReadChanges(unhex(t, firstReleaseChanges))
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	f := File{Ino: r.Ino}
-	f.Replay(EventContext{Now: time.Unix(2000, 0), Session: 2, Record: 1}, r)
+	f := File{Ino: changes.Ino}
+	f.Replay(EventContext{Now: time.Unix(2000, 0), Session: 2, Record: 1}, changes)
 	var st meta.Inode
 	f.Stat(0, &st)
-	if r.Ino != 2 || r.Writer != 1 || st.Size != 5<<20 || st.Mode != 0o600 || st.Mtime != 1000_000_000_007 {
-		t.Errorf("%+v by %d: %+v", r.Ino, r.Writer, st)
+	if changes.Ino != 2 || changes.Writer != 1 || st.Size != 5<<20 || st.Mode != 0o600 || st.Mtime != 1000_000_000_007 {
+		t.Errorf("%+v by %d: %+v", changes.Ino, changes.Writer, st)
 	}
 	for off, want := range map[int64]string{3: "hello", 4 << 20: "far"} {
 		if got := make([]byte, len(want)); !f.Read(off, got) || string(got) != want {
@@ -48,9 +48,10 @@ func TestJournalOfFirstReleaseIsReplayed(t *testing.T) {
 		}
 	}
 
-	p, err := ReadIntent(unhex(t, firstReleaseIntent))
-	if err != nil || p.Ino != 2 || p.Off != 4<<20 || p.Span.First != 1 || p.Span.Extent == (blockstore.ID{}) {
-		t.Errorf("%+v, %v", p, err)
+	intent, err := ReadIntent(unhex(t, firstReleaseIntent))
+	if err != nil || intent.Ino != 2 || intent.Off != 4<<20 ||
+		intent.Span.First != 1 || intent.Span.Extent == (blockstore.ID{}) {
+		t.Errorf("%+v, %v", intent, err)
 	}
 
 	number := uint64(0)
@@ -66,17 +67,17 @@ func TestJournalOfFirstReleaseIsReplayed(t *testing.T) {
 // An older daemon can replay what this one writes: the records are the same.
 func TestJournalRecordEncodingIsUnchanged(t *testing.T) {
 	old := unhex(t, firstReleaseChanges)
-	r, err := ReadChanges(old)
+	changes, err := ReadChanges(old)
 	if err != nil {
 		t.Fatal(err)
 	}
 	_, number, _ := ReadNumbers(old)
 
-	f := File{Ino: r.Ino}
-	if !f.Replay(EventContext{Now: time.Unix(2000, 0), Session: r.Writer, Record: number}, r) {
+	f := File{Ino: changes.Ino}
+	if !f.Replay(EventContext{Now: time.Unix(2000, 0), Session: changes.Writer, Record: number}, changes) {
 		t.Fatal("no record")
 	}
-	if rs := f.TakeJournal(); len(rs) != 1 || !bytes.Equal(bytes.Join(rs[0].Parts, nil), old) {
-		t.Errorf("%+v", rs)
+	if records := f.TakeJournal(); len(records) != 1 || !bytes.Equal(bytes.Join(records[0].Parts, nil), old) {
+		t.Errorf("%+v", records)
 	}
 }

@@ -10,35 +10,36 @@ import (
 
 // Another mount keeps writing, so that the log refuses one try after the other.
 func TestOnlyTimelyCommitPassesOverOtherWrites(t *testing.T) {
-	for _, at := range []uint32{level.Programs, level.Newest} {
+	for _, formatLevel := range []uint32{level.Programs, level.Newest} {
 		for _, late := range []bool{false, true} {
-			l := newFileFixture(t)
-			l.write(0, "draft")
+			fx := newFileFixture(t)
+			fx.write(0, "draft")
 			if late {
-				l.file.MarkLate()
+				fx.file.MarkLate()
 			}
 
-			l.rewriteResult = func(a ActionResult) ActionResult {
-				switch a := a.(type) {
+			fx.rewriteResult = func(result ActionResult) ActionResult {
+				switch a := result.(type) {
 				case FileStateResult:
-					a.Level = at
+					a.Level = formatLevel
 					a.Inode.Ctime = 5
 					a.Inode.DataGen = a.Index
 					return a
 				case ProposeResult:
-					if len(l.ops) < 2*yieldTries {
+					if len(fx.ops) < 2*yieldTries {
 						return ProposeResult{Err: fault.Conflict}
 					}
 				}
-				return a
+				return result
 			}
 
-			if err := l.flush(FlushOptions{}); err != nil {
+			if err := fx.flush(FlushOptions{}); err != nil {
 				t.Fatal(err)
 			}
-			passes := func(op meta.Commit) bool { return op.Races != 0 || op.YieldsFrom != 2 }
-			if first, last := passes(l.ops[0]), passes(l.ops[len(l.ops)-1]); first || last == late {
-				t.Errorf("level %d, late %v: the first try passes over writes: %v, the last: %v", at, late, first, last)
+			passesOver := func(op meta.Commit) bool { return op.Races != 0 || op.YieldsFrom != 2 }
+			if first, last := passesOver(fx.ops[0]), passesOver(fx.ops[len(fx.ops)-1]); first || last == late {
+				t.Errorf("level %d, late %v: the first try passes over writes: %v, the last: %v",
+					formatLevel, late, first, last)
 			}
 		}
 	}
@@ -54,14 +55,14 @@ func TestOvertakenLateBytesGoIntoConflictCopy(t *testing.T) {
 		{"other bytes", meta.WrittenRanges{Ranges: []Range{{Off: 5, End: 9}}}, false},
 		{"a truncation", meta.WrittenRanges{TruncGen: 1}, true},
 	} {
-		l := newFileFixture(t)
-		l.write(0, "draft")
-		l.file.NoteOtherWrite(2, c.other)
-		if l.file.Diverting() {
+		fx := newFileFixture(t)
+		fx.write(0, "draft")
+		fx.file.NoteOtherWrite(2, c.other)
+		if fx.file.Diverting() {
 			t.Errorf("%s: bytes that are not late go into a conflict copy", c.name)
 		}
-		l.file.MarkLate()
-		if got := l.file.Diverting(); got != c.overtakes {
+		fx.file.MarkLate()
+		if got := fx.file.Diverting(); got != c.overtakes {
 			t.Errorf("%s: late bytes go into a conflict copy: %v", c.name, got)
 		}
 	}

@@ -4,17 +4,17 @@ import "testing"
 
 func TestWindowsShareOneSync(t *testing.T) {
 	for _, size := range []int64{0, 1, 9 * WindowBytes} {
-		l := newFileFixture(t)
+		fx := newFileFixture(t)
 		syncs := 0
-		l.committedSize = size
-		l.rewriteResult = func(a ActionResult) ActionResult {
-			if _, is := a.(SyncResult); is {
+		fx.committedSize = size
+		fx.rewriteResult = func(result ActionResult) ActionResult {
+			if _, isSync := result.(SyncResult); isSync {
 				syncs++
 			}
-			return a
+			return result
 		}
-		if err := l.runFlush(l.gatherWindows(7)); err != nil || len(l.ops) != 1 || syncs != 1 || !l.ops[0].Synced {
-			t.Errorf("over %d bytes: %d commits, %d syncs, %v", size, len(l.ops), syncs, err)
+		if err := fx.runFlush(fx.gatherWindows(7)); err != nil || len(fx.ops) != 1 || syncs != 1 || !fx.ops[0].Synced {
+			t.Errorf("over %d bytes: %d commits, %d syncs, %v", size, len(fx.ops), syncs, err)
 		}
 	}
 }

@@ -17,16 +17,16 @@ import (
 type Fake struct {
 	Stub // refuses the remaining methods, as an older daemon does
 
-	mu        sync.Mutex
-	status    admin.Status
-	tokens    []admin.Token
-	layout    admin.Layout
-	durable   bool
-	unmounted bool
-	left      bool
-	created   int
-	scrub     string
-	damaged   []admin.DamagedFile
+	mu            sync.Mutex
+	status        admin.Status
+	tokens        []admin.Token
+	layout        admin.Layout
+	durable       bool
+	unmounted     bool
+	hasLeft       bool
+	tokensCreated int
+	lastScrubVerb string
+	damaged       []admin.DamagedFile
 }
 
 var _ admin.ManagedPeer = (*Fake)(nil)
@@ -101,7 +101,7 @@ func (f *Fake) SetDurable(ok bool) {
 // Unmounted and Left report whether Unmount and Leave were called.
 func (f *Fake) Unmounted() bool { f.mu.Lock(); defer f.mu.Unlock(); return f.unmounted }
 
-func (f *Fake) Left() bool { f.mu.Lock(); defer f.mu.Unlock(); return f.left }
+func (f *Fake) Left() bool { f.mu.Lock(); defer f.mu.Unlock(); return f.hasLeft }
 
 func (f *Fake) Status(context.Context) (admin.Status, error) {
 	f.mu.Lock()
@@ -166,10 +166,10 @@ func (f *Fake) SetLayout(_ context.Context, path, text string) (admin.Layout, er
 func (f *Fake) CreateToken(_ context.Context, req admin.TokenAsk) (admin.Token, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.created++
+	f.tokensCreated++
 	t := admin.Token{
-		ID:      fmt.Sprintf("t%d", f.created),
-		Text:    fmt.Sprintf("dfs1secret%d", f.created),
+		ID:      fmt.Sprintf("t%d", f.tokensCreated),
+		Text:    fmt.Sprintf("dfs1secret%d", f.tokensCreated),
 		Expires: time.Unix(0, 0).Add(req.TTL).UTC(),
 		Uses:    req.Uses,
 	}
@@ -210,14 +210,14 @@ func (f *Fake) Unmount(context.Context) error {
 func (f *Fake) Leave(context.Context) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.left = true
+	f.hasLeft = true
 	return nil
 }
 
 func (f *Fake) Scrub(_ context.Context, verb string) (admin.Scrub, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.scrub = verb
+	f.lastScrubVerb = verb
 	state := map[string]string{admin.ScrubStart: "running", admin.ScrubPause: "paused"}[verb]
 	return admin.Scrub{Peers: []admin.ScrubPeer{{
 		Peer:    f.status.Self.ID,
@@ -234,7 +234,7 @@ func (f *Fake) Scrub(_ context.Context, verb string) (admin.Scrub, error) {
 }
 
 // Scrubbed returns the last verb passed to Scrub.
-func (f *Fake) Scrubbed() string { f.mu.Lock(); defer f.mu.Unlock(); return f.scrub }
+func (f *Fake) Scrubbed() string { f.mu.Lock(); defer f.mu.Unlock(); return f.lastScrubVerb }
 
 // SetDamaged sets the files that Fsck reports.
 func (f *Fake) SetDamaged(files ...admin.DamagedFile) {

@@ -13,7 +13,7 @@ type Stub func(method string, doc any, args ...any) error
 
 var _ admin.ManagedPeer = Stub(nil)
 
-func result[D any](s Stub, method string, args ...any) (doc D, err error) {
+func callStub[D any](s Stub, method string, args ...any) (doc D, err error) {
 	err = s(method, &doc, args...)
 	return doc, err
 }
@@ -29,109 +29,109 @@ func (Stub) RemovedErr() error                    { return nil }
 func (Stub) SnapshotStatus() admin.SnapshotStatus { return admin.SnapshotStatus{} }
 
 func (s Stub) AcceptShortened(_ context.Context, path string, yes bool) (admin.Shortened, error) {
-	return result[admin.Shortened](s, "AcceptShortened", path, yes)
+	return callStub[admin.Shortened](s, "AcceptShortened", path, yes)
 }
 
 func (s Stub) Activity(_ context.Context, day bool) (admin.Activity, error) {
-	return result[admin.Activity](s, "Activity", day)
+	return callStub[admin.Activity](s, "Activity", day)
 }
 
 func (s Stub) AddDisk(_ context.Context, ask admin.DiskAsk) (admin.Disk, error) {
-	return result[admin.Disk](s, "AddDisk", ask)
+	return callStub[admin.Disk](s, "AddDisk", ask)
 }
 
 func (s Stub) ApplyLayouts(_ context.Context, path string) (admin.Conversion, error) {
-	return result[admin.Conversion](s, "ApplyLayouts", path)
+	return callStub[admin.Conversion](s, "ApplyLayouts", path)
 }
 
-func (s Stub) Audit(_ context.Context) (admin.Audit, error) { return result[admin.Audit](s, "Audit") }
+func (s Stub) Audit(_ context.Context) (admin.Audit, error) { return callStub[admin.Audit](s, "Audit") }
 
 func (s Stub) BackupAccess(_ context.Context, id string) (admin.BackupAccess, error) {
-	return result[admin.BackupAccess](s, "BackupAccess", id)
+	return callStub[admin.BackupAccess](s, "BackupAccess", id)
 }
 
 func (s Stub) Backups(_ context.Context) (admin.Backups, error) {
-	return result[admin.Backups](s, "Backups")
+	return callStub[admin.Backups](s, "Backups")
 }
 
 func (s Stub) CompareLogins(_ context.Context) (admin.Logins, error) {
-	return result[admin.Logins](s, "CompareLogins")
+	return callStub[admin.Logins](s, "CompareLogins")
 }
 
 func (s Stub) Conversion(_ context.Context, path string) (admin.Conversion, error) {
-	return result[admin.Conversion](s, "Conversion", path)
+	return callStub[admin.Conversion](s, "Conversion", path)
 }
 
 func (s Stub) ConvertLayout(_ context.Context, path string) (admin.Conversion, error) {
-	return result[admin.Conversion](s, "ConvertLayout", path)
+	return callStub[admin.Conversion](s, "ConvertLayout", path)
 }
 
 func (s Stub) CreateSnapshot(_ context.Context, dir, name string, replace bool) (admin.SnapshotTaken, error) {
-	return result[admin.SnapshotTaken](s, "CreateSnapshot", dir, name, replace)
+	return callStub[admin.SnapshotTaken](s, "CreateSnapshot", dir, name, replace)
 }
 
 func (s Stub) CreateToken(_ context.Context, ask admin.TokenAsk) (admin.Token, error) {
-	return result[admin.Token](s, "CreateToken", ask)
+	return callStub[admin.Token](s, "CreateToken", ask)
 }
 
 func (s Stub) DeleteSnapshots(
 	_ context.Context, dir string, names []string, dryRun bool,
 ) (admin.SnapshotsDeleted, error) {
-	return result[admin.SnapshotsDeleted](s, "DeleteSnapshots", dir, names, dryRun)
+	return callStub[admin.SnapshotsDeleted](s, "DeleteSnapshots", dir, names, dryRun)
 }
 
 func (s Stub) DiffSnapshots(_ context.Context, path, a, b string, after *admin.Path) (admin.SnapshotDiff, error) {
-	return result[admin.SnapshotDiff](s, "DiffSnapshots", path, a, b, after)
+	return callStub[admin.SnapshotDiff](s, "DiffSnapshots", path, a, b, after)
 }
 
 func (s Stub) Disks(_ context.Context, here bool) (admin.Disks, error) {
-	return result[admin.Disks](s, "Disks", here)
+	return callStub[admin.Disks](s, "Disks", here)
 }
 
 func (s Stub) DrainPeer(_ context.Context, ask admin.Drain) (admin.Drain, error) {
-	return result[admin.Drain](s, "DrainPeer", ask)
+	return callStub[admin.Drain](s, "DrainPeer", ask)
 }
 
 func (s Stub) DropFarState(_ context.Context, ask admin.DropStateAsk) (admin.StateDropped, error) {
-	return result[admin.StateDropped](s, "DropFarState", ask)
+	return callStub[admin.StateDropped](s, "DropFarState", ask)
 }
 
 func (s Stub) Durable(_ context.Context, path string) (bool, error) {
-	return result[bool](s, "Durable", path)
+	return callStub[bool](s, "Durable", path)
 }
 
 func (s Stub) EmptyTrash(_ context.Context, ask admin.TrashAsk) (admin.Emptied, error) {
-	return result[admin.Emptied](s, "EmptyTrash", ask)
+	return callStub[admin.Emptied](s, "EmptyTrash", ask)
 }
 
 func (s Stub) Encrypt(_ context.Context, rotate bool) (admin.Encryption, error) {
-	return result[admin.Encryption](s, "Encrypt", rotate)
+	return callStub[admin.Encryption](s, "Encrypt", rotate)
 }
 
 func (s Stub) Events(_ context.Context, after uint64) (admin.Events, error) {
-	return result[admin.Events](s, "Events", after)
+	return callStub[admin.Events](s, "Events", after)
 }
 
 func (s Stub) EvictSession(_ context.Context, id string, yes bool) (admin.Session, error) {
-	return result[admin.Session](s, "EvictSession", id, yes)
+	return callStub[admin.Session](s, "EvictSession", id, yes)
 }
 
 func (s Stub) ExcludeFromSchedules(_ context.Context, dir string, undo bool) (admin.SnapshotExclusion, error) {
-	return result[admin.SnapshotExclusion](s, "ExcludeFromSchedules", dir, undo)
+	return callStub[admin.SnapshotExclusion](s, "ExcludeFromSchedules", dir, undo)
 }
 
 func (s Stub) FindInSnapshot(_ context.Context, path, name string) (admin.Version, error) {
-	return result[admin.Version](s, "FindInSnapshot", path, name)
+	return callStub[admin.Version](s, "FindInSnapshot", path, name)
 }
 
 func (s Stub) FindMembers(_ context.Context, addrs []string) ([]admin.Found, error) {
-	return result[[]admin.Found](s, "FindMembers", addrs)
+	return callStub[[]admin.Found](s, "FindMembers", addrs)
 }
 
 func (s Stub) ForgetPerson(_ context.Context, name string) error { return s("ForgetPerson", nil, name) }
 
 func (s Stub) Fsck(_ context.Context, path string, quick bool) (admin.Fsck, error) {
-	return result[admin.Fsck](s, "Fsck", path, quick)
+	return callStub[admin.Fsck](s, "Fsck", path, quick)
 }
 
 func (s Stub) FsckParts(_ context.Context, path string, quick bool, _ func(admin.FsckPart) error) error {
@@ -143,21 +143,21 @@ func (s Stub) GetFile(_ context.Context, ask admin.FileAsk, _ admin.FileStream, 
 }
 
 func (s Stub) Layout(_ context.Context, path string) (admin.Layout, error) {
-	return result[admin.Layout](s, "Layout", path)
+	return callStub[admin.Layout](s, "Layout", path)
 }
 
 func (s Stub) Leave(_ context.Context) error { return s("Leave", nil) }
 
 func (s Stub) ListFiles(_ context.Context, path string) ([]admin.FileEntry, error) {
-	return result[[]admin.FileEntry](s, "ListFiles", path)
+	return callStub[[]admin.FileEntry](s, "ListFiles", path)
 }
 
 func (s Stub) ListTrash(_ context.Context, ask admin.TrashAsk) (admin.TrashList, error) {
-	return result[admin.TrashList](s, "ListTrash", ask)
+	return callStub[admin.TrashList](s, "ListTrash", ask)
 }
 
 func (s Stub) Locks(_ context.Context, path string) (admin.Locks, error) {
-	return result[admin.Locks](s, "Locks", path)
+	return callStub[admin.Locks](s, "Locks", path)
 }
 
 func (s Stub) MakePrivateDir(_ context.Context, path string) error {
@@ -165,27 +165,27 @@ func (s Stub) MakePrivateDir(_ context.Context, path string) error {
 }
 
 func (s Stub) MaintainPeer(_ context.Context, ask admin.Maintenance) (admin.Maintenance, error) {
-	return result[admin.Maintenance](s, "MaintainPeer", ask)
+	return callStub[admin.Maintenance](s, "MaintainPeer", ask)
 }
 
 func (s Stub) Nearby(_ context.Context) (admin.Nearby, error) {
-	return result[admin.Nearby](s, "Nearby")
+	return callStub[admin.Nearby](s, "Nearby")
 }
 
 func (s Stub) PeerInfo(_ context.Context, peer string) (admin.PeerInfo, error) {
-	return result[admin.PeerInfo](s, "PeerInfo", peer)
+	return callStub[admin.PeerInfo](s, "PeerInfo", peer)
 }
 
 func (s Stub) People(_ context.Context) (admin.People, error) {
-	return result[admin.People](s, "People")
+	return callStub[admin.People](s, "People")
 }
 
 func (s Stub) Pin(_ context.Context, ask admin.PinAsk) (admin.Pins, error) {
-	return result[admin.Pins](s, "Pin", ask)
+	return callStub[admin.Pins](s, "Pin", ask)
 }
 
 func (s Stub) PlanLayout(_ context.Context, path, text string) (admin.LayoutPlan, error) {
-	return result[admin.LayoutPlan](s, "PlanLayout", path, text)
+	return callStub[admin.LayoutPlan](s, "PlanLayout", path, text)
 }
 
 func (s Stub) PutFile(_ context.Context, ask admin.FileAsk, _ admin.FileStream) error {
@@ -193,11 +193,11 @@ func (s Stub) PutFile(_ context.Context, ask admin.FileAsk, _ admin.FileStream) 
 }
 
 func (s Stub) QuotaHistory(context.Context, func(admin.HistoryProgress)) (admin.QuotaHistory, error) {
-	return result[admin.QuotaHistory](s, "QuotaHistory")
+	return callStub[admin.QuotaHistory](s, "QuotaHistory")
 }
 
 func (s Stub) Quotas(_ context.Context, path string) (admin.DirQuotas, error) {
-	return result[admin.DirQuotas](s, "Quotas", path)
+	return callStub[admin.DirQuotas](s, "Quotas", path)
 }
 
 func (s Stub) RaiseCapacity(_ context.Context, bytes int64) error {
@@ -205,19 +205,19 @@ func (s Stub) RaiseCapacity(_ context.Context, bytes int64) error {
 }
 
 func (s Stub) ReadVersion(_ context.Context, ask admin.VersionAsk) (admin.VersionPart, error) {
-	return result[admin.VersionPart](s, "ReadVersion", ask)
+	return callStub[admin.VersionPart](s, "ReadVersion", ask)
 }
 
 func (s Stub) Rebalance(_ context.Context, verb string) (admin.Rebalance, error) {
-	return result[admin.Rebalance](s, "Rebalance", verb)
+	return callStub[admin.Rebalance](s, "Rebalance", verb)
 }
 
 func (s Stub) Recover(_ context.Context, yes bool) (admin.Recovery, error) {
-	return result[admin.Recovery](s, "Recover", yes)
+	return callStub[admin.Recovery](s, "Recover", yes)
 }
 
 func (s Stub) Rejoin(_ context.Context, epoch string, yes bool) (admin.Rejoin, error) {
-	return result[admin.Rejoin](s, "Rejoin", epoch, yes)
+	return callStub[admin.Rejoin](s, "Rejoin", epoch, yes)
 }
 
 func (s Stub) RememberPeople(_ context.Context, all []admin.Person) error {
@@ -227,13 +227,13 @@ func (s Stub) RememberPeople(_ context.Context, all []admin.Person) error {
 func (s Stub) RemoveBackup(_ context.Context, id string) error { return s("RemoveBackup", nil, id) }
 
 func (s Stub) RemoveDisk(_ context.Context, ask admin.DiskAsk) (admin.Disk, error) {
-	return result[admin.Disk](s, "RemoveDisk", ask)
+	return callStub[admin.Disk](s, "RemoveDisk", ask)
 }
 
 func (s Stub) RemoveFile(_ context.Context, path string) error { return s("RemoveFile", nil, path) }
 
 func (s Stub) RemovePeer(_ context.Context, ask admin.RemoveAsk) (admin.Removal, error) {
-	return result[admin.Removal](s, "RemovePeer", ask)
+	return callStub[admin.Removal](s, "RemovePeer", ask)
 }
 
 func (s Stub) ReportBackup(_ context.Context, r admin.BackupReport) error {
@@ -241,117 +241,117 @@ func (s Stub) ReportBackup(_ context.Context, r admin.BackupReport) error {
 }
 
 func (s Stub) RestoreTrash(_ context.Context, ask admin.TrashAsk) (admin.Restored, error) {
-	return result[admin.Restored](s, "RestoreTrash", ask)
+	return callStub[admin.Restored](s, "RestoreTrash", ask)
 }
 
 func (s Stub) RestoreVersions(_ context.Context, ask admin.VersionAsk) (admin.VersionsRestored, error) {
-	return result[admin.VersionsRestored](s, "RestoreVersions", ask)
+	return callStub[admin.VersionsRestored](s, "RestoreVersions", ask)
 }
 
 func (s Stub) RevokeToken(_ context.Context, id string) error { return s("RevokeToken", nil, id) }
 
 func (s Stub) ScheduleSnapshots(_ context.Context, dir, keep string) (admin.SnapshotSchedule, error) {
-	return result[admin.SnapshotSchedule](s, "ScheduleSnapshots", dir, keep)
+	return callStub[admin.SnapshotSchedule](s, "ScheduleSnapshots", dir, keep)
 }
 
 func (s Stub) Scrub(_ context.Context, verb string) (admin.Scrub, error) {
-	return result[admin.Scrub](s, "Scrub", verb)
+	return callStub[admin.Scrub](s, "Scrub", verb)
 }
 
 func (s Stub) SentAlerts(_ context.Context) (admin.SentAlerts, error) {
-	return result[admin.SentAlerts](s, "SentAlerts")
+	return callStub[admin.SentAlerts](s, "SentAlerts")
 }
 
 func (s Stub) Sessions(_ context.Context) (admin.Sessions, error) {
-	return result[admin.Sessions](s, "Sessions")
+	return callStub[admin.Sessions](s, "Sessions")
 }
 
 func (s Stub) SetBackup(_ context.Context, plan admin.BackupPlan) (admin.Backup, error) {
-	return result[admin.Backup](s, "SetBackup", plan)
+	return callStub[admin.Backup](s, "SetBackup", plan)
 }
 
 func (s Stub) UnmetLayouts(_ context.Context, limit time.Duration) (admin.UnmetLayouts, error) {
-	return result[admin.UnmetLayouts](s, "UnmetLayouts", limit)
+	return callStub[admin.UnmetLayouts](s, "UnmetLayouts", limit)
 }
 
 func (s Stub) FitLayouts(_ context.Context, yes bool) (admin.UnmetLayouts, error) {
-	return result[admin.UnmetLayouts](s, "FitLayouts", yes)
+	return callStub[admin.UnmetLayouts](s, "FitLayouts", yes)
 }
 
 func (s Stub) SetLayout(_ context.Context, path, text string) (admin.Layout, error) {
-	return result[admin.Layout](s, "SetLayout", path, text)
+	return callStub[admin.Layout](s, "SetLayout", path, text)
 }
 
 func (s Stub) SetQuota(_ context.Context, path string, l admin.QuotaLimits) (admin.DirQuotas, error) {
-	return result[admin.DirQuotas](s, "SetQuota", path, l)
+	return callStub[admin.DirQuotas](s, "SetQuota", path, l)
 }
 
 func (s Stub) SetRole(_ context.Context, ask admin.PeerRole) (admin.PeerRole, error) {
-	return result[admin.PeerRole](s, "SetRole", ask)
+	return callStub[admin.PeerRole](s, "SetRole", ask)
 }
 
 func (s Stub) Share(_ context.Context, path string, ask admin.ShareAsk) (admin.Sharing, error) {
-	return result[admin.Sharing](s, "Share", path, ask)
+	return callStub[admin.Sharing](s, "Share", path, ask)
 }
 
 func (s Stub) SharedFolders(_ context.Context) (admin.SharedFolders, error) {
-	return result[admin.SharedFolders](s, "SharedFolders")
+	return callStub[admin.SharedFolders](s, "SharedFolders")
 }
 
 func (s Stub) Sizes(_ context.Context, path string, top int) (admin.Sizes, error) {
-	return result[admin.Sizes](s, "Sizes", path, top)
+	return callStub[admin.Sizes](s, "Sizes", path, top)
 }
 
 func (s Stub) Snapshots(_ context.Context, path string) (admin.Snapshots, error) {
-	return result[admin.Snapshots](s, "Snapshots", path)
+	return callStub[admin.Snapshots](s, "Snapshots", path)
 }
 
 func (s Stub) Sources(_ context.Context, ask admin.VersionAsk) (admin.Sources, error) {
-	return result[admin.Sources](s, "Sources", ask)
+	return callStub[admin.Sources](s, "Sources", ask)
 }
 
 func (s Stub) Stat(_ context.Context, path string) (admin.FileStat, error) {
-	return result[admin.FileStat](s, "Stat", path)
+	return callStub[admin.FileStat](s, "Stat", path)
 }
 
 func (s Stub) Status(_ context.Context) (admin.Status, error) {
-	return result[admin.Status](s, "Status")
+	return callStub[admin.Status](s, "Status")
 }
 
 func (s Stub) Tokens(_ context.Context) ([]admin.Token, error) {
-	return result[[]admin.Token](s, "Tokens")
+	return callStub[[]admin.Token](s, "Tokens")
 }
 
 func (s Stub) TreeSettings(_ context.Context, path string, onlyTop bool) (admin.TreeSettings, error) {
-	return result[admin.TreeSettings](s, "TreeSettings", path, onlyTop)
+	return callStub[admin.TreeSettings](s, "TreeSettings", path, onlyTop)
 }
 
 func (s Stub) Unmount(_ context.Context) error { return s("Unmount", nil) }
 
 func (s Stub) UnsentFiles(_ context.Context) (admin.UnsentFiles, error) {
-	return result[admin.UnsentFiles](s, "UnsentFiles")
+	return callStub[admin.UnsentFiles](s, "UnsentFiles")
 }
 
 func (s Stub) Users(_ context.Context, path string) (admin.Users, error) {
-	return result[admin.Users](s, "Users", path)
+	return callStub[admin.Users](s, "Users", path)
 }
 
 func (s Stub) Versions(_ context.Context, ask admin.VersionAsk) (admin.FileVersions, error) {
-	return result[admin.FileVersions](s, "Versions", ask)
+	return callStub[admin.FileVersions](s, "Versions", ask)
 }
 
 func (s Stub) Watch(_ context.Context, ask admin.WatchAsk) (admin.FileEvents, error) {
-	return result[admin.FileEvents](s, "Watch", ask)
+	return callStub[admin.FileEvents](s, "Watch", ask)
 }
 
 func (s Stub) WhereFrom(_ context.Context, path string, from int64) (admin.Where, error) {
-	return result[admin.Where](s, "WhereFrom", path, from)
+	return callStub[admin.Where](s, "WhereFrom", path, from)
 }
 
 func (s Stub) CloneSource(_ context.Context, from, to string) (admin.CloneSource, error) {
-	return result[admin.CloneSource](s, "CloneSource", from, to)
+	return callStub[admin.CloneSource](s, "CloneSource", from, to)
 }
 
 func (s Stub) Writers(_ context.Context, paths []string) ([]admin.Writing, error) {
-	return result[[]admin.Writing](s, "Writers", paths)
+	return callStub[[]admin.Writing](s, "Writers", paths)
 }

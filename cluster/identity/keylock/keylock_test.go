@@ -15,58 +15,58 @@ var cheapCost = Argon2Cost{Passes: 1, KiB: 8, Threads: 1}
 
 // Each way opens the slots, whether its secret ends with a line break or not, and no other secret does.
 func TestEachUnlockMethodOpensSlots(t *testing.T) {
-	k := NewKey()
+	key := NewKey()
 	now := time.Now()
-	var s Slots
-	s = s.With(k, Passphrase, []byte("first"), cheapCost, now)
-	s = s.With(k, KeyFile, []byte{0, 1, 2, '\r', '\n', 3}, cheapCost, now)
-	s = s.With(k, Passphrase, []byte("second\n"), cheapCost, now)
+	var slots Slots
+	slots = slots.With(key, Passphrase, []byte("first"), cheapCost, now)
+	slots = slots.With(key, KeyFile, []byte{0, 1, 2, '\r', '\n', 3}, cheapCost, now)
+	slots = slots.With(key, Passphrase, []byte("second\n"), cheapCost, now)
 
-	s, err := Decode(s.Encode())
-	if err != nil || !slices.Equal(s.Methods(), []UnlockMethod{KeyFile, Passphrase}) {
-		t.Fatalf("the ways are %v, %v", s.Methods(), err)
+	slots, err := Decode(slots.Encode())
+	if err != nil || !slices.Equal(slots.Methods(), []UnlockMethod{KeyFile, Passphrase}) {
+		t.Fatalf("the ways are %v, %v", slots.Methods(), err)
 	}
 
 	for _, good := range []string{"second", "second\n", "second\r\n", "\x00\x01\x02\r\n\x03",
 		"\x00\x01\x02\r\n\x03\n"} {
-		if got, err := s.Open([]byte(good)); got != k || err != nil {
+		if got, err := slots.Open([]byte(good)); got != key || err != nil {
 			t.Errorf("%q does not open the slots: %v", good, err)
 		}
 	}
 	for _, bad := range []string{"first", "", "second ", " second", "second\n\n", "\x00\x01\x02"} {
-		if got, err := s.Open([]byte(bad)); !got.IsZero() || !errors.Is(err, fault.Refused) {
+		if got, err := slots.Open([]byte(bad)); !got.IsZero() || !errors.Is(err, fault.Refused) {
 			t.Errorf("%q opens the slots: %v", bad, err)
 		}
 	}
-	if _, err := s.Without(Passphrase).Open([]byte("second")); !errors.Is(err, fault.Refused) {
+	if _, err := slots.Without(Passphrase).Open([]byte("second")); !errors.Is(err, fault.Refused) {
 		t.Errorf("a removed passphrase: %v", err)
 	}
 }
 
 func TestFilesAreBoundToNameAndKey(t *testing.T) {
-	k := NewKey()
+	key := NewKey()
 	plain := []byte("contents")
-	sealed := k.Seal("a", plain)
-	if got, err := k.Open("a", sealed); err != nil || !bytes.Equal(got, plain) {
+	sealed := key.Seal("a", plain)
+	if got, err := key.Open("a", sealed); err != nil || !bytes.Equal(got, plain) {
 		t.Fatalf("%q, %v", got, err)
 	}
-	if bytes.Contains(sealed, plain) || bytes.Equal(sealed, k.Seal("a", plain)) {
+	if bytes.Contains(sealed, plain) || bytes.Equal(sealed, key.Seal("a", plain)) {
 		t.Error("the contents can be seen, or compared")
 	}
 
 	changed := bytes.Clone(sealed)
 	changed[len(changed)-1] ^= 1
 	for name, err := range map[string]error{
-		"another name":  errorOf(k.Open("b", sealed)),
+		"another name":  errorOf(key.Open("b", sealed)),
 		"another key":   errorOf(NewKey().Open("a", sealed)),
-		"changed bytes": errorOf(k.Open("a", changed)),
-		"a short file":  errorOf(k.Open("a", sealed[:5])),
+		"changed bytes": errorOf(key.Open("a", changed)),
+		"a short file":  errorOf(key.Open("a", sealed[:5])),
 	} {
 		if !errors.Is(err, fault.Corrupt) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	if text := fmt.Sprintf("%v %+v %#v %s", k, k, k, k); text != "redacted redacted redacted redacted" {
+	if text := fmt.Sprintf("%v %+v %#v %s", key, key, key, key); text != "redacted redacted redacted redacted" {
 		t.Errorf("a key is printed: %s", text)
 	}
 }
@@ -90,12 +90,12 @@ func TestDecodeRefusesDamagedSlots(t *testing.T) {
 
 // The format must not change: disks have it.
 func TestStoredSlotFormatStillOpens(t *testing.T) {
-	s, err := Decode([]byte(storedSlots))
+	slots, err := Decode([]byte(storedSlots))
 	if err != nil {
 		t.Fatal(err)
 	}
-	k, err := s.Open([]byte("correct horse"))
-	if err != nil || k != (Key{1, 2, 3}) {
+	key, err := slots.Open([]byte("correct horse"))
+	if err != nil || key != (Key{1, 2, 3}) {
 		t.Errorf("the stored slots do not open: %v", err)
 	}
 }

@@ -41,26 +41,26 @@ type opSample struct {
 
 // Check fails the test unless this version reads and writes all samples like the earlier versions, and there are
 // samples of every op and field that it knows.
-func Check(t *testing.T, o OpCodec) {
+func Check(t *testing.T, codec OpCodec) {
 	t.Helper()
 	byNumber := map[byte][]*opSample{}
 	for n := level.First; n <= level.Newest; n++ {
 		for _, s := range readSamples(t, n) {
-			o.check(t, s)
+			codec.check(t, s)
 			byNumber[s.body[1]] = append(byNumber[s.body[1]], s)
 		}
-		if n == level.First && len(byNumber) != o.First {
-			t.Errorf("level-1 has %d kinds of ops, want %d: new ones belong to a new level", len(byNumber), o.First)
+		if n == level.First && len(byNumber) != codec.First {
+			t.Errorf("level-1 has %d kinds of ops, want %d: new ones belong to a new level", len(byNumber), codec.First)
 		}
 	}
 
 	for n := range 256 {
-		if len(byNumber[byte(n)]) == 0 && o.Knows([]byte{o.Tag, byte(n)}) {
+		if len(byNumber[byte(n)]) == 0 && codec.Knows([]byte{codec.Tag, byte(n)}) {
 			t.Errorf("op %d has no sample: add one to the file of its level", n)
 		}
 	}
-	for n, all := range byNumber {
-		for path := range unsampledFields(all) {
+	for n, samples := range byNumber {
+		for path := range unsampledFields(samples) {
 			t.Errorf("field %s of op %d is new: add a sample that has it to the file of its level", path, n)
 		}
 	}
@@ -85,8 +85,8 @@ func (o OpCodec) check(t *testing.T, s *opSample) {
 			s.decoded)
 	}
 
-	if again := o.Encode(op); !bytes.Equal(again, s.body) {
-		t.Errorf("%T was written as %x, and is now %x", op, s.body, again)
+	if encoded := o.Encode(op); !bytes.Equal(encoded, s.body) {
+		t.Errorf("%T was written as %x, and is now %x", op, s.body, encoded)
 	}
 	if n := o.LevelOf(s.body); n != s.level {
 		t.Errorf("%x is an op of level %d, and says that it needs %d", s.body, s.level, n)
@@ -94,7 +94,7 @@ func (o OpCodec) check(t *testing.T, s *opSample) {
 }
 
 // readSamples returns the samples of a level. There are none if the level adds nothing to this part.
-func readSamples(t *testing.T, n uint32) (all []*opSample) {
+func readSamples(t *testing.T, n uint32) (samples []*opSample) {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join("testdata", fmt.Sprintf("level-%d", n)))
 	if os.IsNotExist(err) && n > level.First {
@@ -117,9 +117,9 @@ func readSamples(t *testing.T, n uint32) (all []*opSample) {
 		if err != nil || len(s.body) < 2 {
 			t.Fatalf("level %d: %q: %v", n, body, err)
 		}
-		all = append(all, s)
+		samples = append(samples, s)
 	}
-	return all
+	return samples
 }
 
 func parseJSON(t *testing.T, text []byte) (v any) {
@@ -136,14 +136,14 @@ func parseJSON(t *testing.T, text []byte) (v any) {
 func sameMeaning(was, now any) bool {
 	switch was := was.(type) {
 	case map[string]any:
-		is, ok := now.(map[string]any)
+		current, ok := now.(map[string]any)
 		for k := range was {
-			if _, there := is[k]; !there {
+			if _, found := current[k]; !found {
 				return false
 			}
 		}
-		for k, v := range is {
-			if old, there := was[k]; ok && there {
+		for k, v := range current {
+			if old, found := was[k]; ok && found {
 				ok = sameMeaning(old, v)
 			} else {
 				ok = ok && isZero(v)
@@ -151,12 +151,12 @@ func sameMeaning(was, now any) bool {
 		}
 		return ok
 	case []any:
-		is, ok := now.([]any)
-		if !ok || len(is) != len(was) {
+		current, ok := now.([]any)
+		if !ok || len(current) != len(was) {
 			return false
 		}
-		for i := range is {
-			if !sameMeaning(was[i], is[i]) {
+		for i := range current {
+			if !sameMeaning(was[i], current[i]) {
 				return false
 			}
 		}
@@ -181,12 +181,12 @@ func isZero(v any) bool {
 }
 
 // unsampledFields returns the fields that are missing in some sample, and for which no later sample has a value.
-func unsampledFields(all []*opSample) map[string]bool {
+func unsampledFields(samples []*opSample) map[string]bool {
 	missing := map[string]bool{}
-	for _, s := range all {
+	for _, s := range samples {
 		addNewFields("", s.written, s.decoded, missing)
 	}
-	for _, s := range all {
+	for _, s := range samples {
 		if s.level > level.First {
 			removeSetFields("", s.decoded, missing)
 		}
@@ -195,38 +195,38 @@ func unsampledFields(all []*opSample) map[string]bool {
 }
 
 // addNewFields adds the paths of fields that are in now and not in was.
-func addNewFields(path string, was, now any, to map[string]bool) {
+func addNewFields(path string, was, now any, paths map[string]bool) {
 	switch now := now.(type) {
 	case map[string]any:
 		old, _ := was.(map[string]any)
 		for k, v := range now {
-			if _, there := old[k]; !there {
-				to[path+"."+k] = true
+			if _, found := old[k]; !found {
+				paths[path+"."+k] = true
 			} else {
-				addNewFields(path+"."+k, old[k], v, to)
+				addNewFields(path+"."+k, old[k], v, paths)
 			}
 		}
 	case []any:
 		old, _ := was.([]any)
 		for i := range min(len(old), len(now)) {
-			addNewFields(path, old[i], now[i], to)
+			addNewFields(path, old[i], now[i], paths)
 		}
 	}
 }
 
 // removeSetFields removes the paths of fields that have a value in v.
-func removeSetFields(path string, v any, from map[string]bool) {
+func removeSetFields(path string, v any, paths map[string]bool) {
 	if !isZero(v) {
-		delete(from, path)
+		delete(paths, path)
 	}
 	switch v := v.(type) {
 	case map[string]any:
 		for k, x := range v {
-			removeSetFields(path+"."+k, x, from)
+			removeSetFields(path+"."+k, x, paths)
 		}
 	case []any:
 		for _, x := range v {
-			removeSetFields(path, x, from)
+			removeSetFields(path, x, paths)
 		}
 	}
 }

@@ -25,8 +25,8 @@ func TestLookupFindsNamesKnownOnlyToGetent(t *testing.T) {
 		}
 		self, _ := os.Executable()
 
-		again := exec.Command("unshare", "-m", "sh", "-ec", extraUsersScript, "sh", self, "-test.run="+t.Name())
-		if out, err := again.CombinedOutput(); err != nil {
+		child := exec.Command("unshare", "-m", "sh", "-ec", extraUsersScript, "sh", self, "-test.run="+t.Name())
+		if out, err := child.CombinedOutput(); err != nil {
 			t.Fatalf("%v: %s", err, out)
 		}
 		return

@@ -21,23 +21,23 @@ func (r *Replica) SetDelay(id cluster.PeerID, d time.Duration) { r.delays[id] = 
 // the network, and replicas disagree: no measurement may endanger a promise. Most of the time a majority is fast, so
 // that elections end while long leases still last.
 func (c *Cluster) VaryDelays() {
-	if c.Quiet {
+	if c.FaultsEnded {
 		return
 	}
-	c.After(c.Between(time.Second, 8*time.Second), c.VaryDelays)
+	c.After(c.RandomDuration(time.Second, 8*time.Second), c.VaryDelays)
 	slow := c.Replicas[c.Rand.IntN(len(c.Replicas))]
-	calm := c.Rand.IntN(4) == 0
+	noDelays := c.Rand.IntN(4) == 0
 
 	for _, r := range c.Replicas {
 		if state, until := r.lease(); state == lease.Held && until-r.Clock() > lease.Length {
 			c.Counts.LongLeases++
 		}
 		clear(r.delays)
-		if !calm && r != slow && c.Rand.IntN(4) > 0 {
-			r.SetDelay(slow.ID, c.Between(0, latency.ScaleMax*latency.Usual))
+		if !noDelays && r != slow && c.Rand.IntN(4) > 0 {
+			r.SetDelay(slow.ID, c.RandomDuration(0, latency.ScaleMax*latency.Usual))
 		}
-		if !calm && c.Rand.IntN(10) == 0 {
-			r.SetDelay(c.Replicas[c.Rand.IntN(len(c.Replicas))].ID, c.Between(0, 3*latency.Usual))
+		if !noDelays && c.Rand.IntN(10) == 0 {
+			r.SetDelay(c.Replicas[c.Rand.IntN(len(c.Replicas))].ID, c.RandomDuration(0, 3*latency.Usual))
 		}
 	}
 }

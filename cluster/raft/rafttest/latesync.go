@@ -21,12 +21,12 @@ const (
 
 // syncLate carries out PendingIOActions.Sync. The writes between the sync and its report stay unsynced.
 func (r *Replica) syncLate() {
-	c := r.c
-	r.After(c.Between(0, 300*time.Millisecond), func() {
+	c := r.cluster
+	r.After(c.RandomDuration(0, 300*time.Millisecond), func() {
 		if c.Break != SkipSync {
-			r.succeeded("sync", r.log.Sync())
+			r.checkNoError("sync", r.log.Sync())
 		}
-		r.After(c.Between(0, 300*time.Millisecond), func() { r.Core.Synced(r.Clock()) })
+		r.After(c.RandomDuration(0, 300*time.Millisecond), func() { r.Core.Synced(r.Clock()) })
 	})
 }
 
@@ -34,38 +34,38 @@ func (r *Replica) syncLate() {
 func (r *Replica) batchToSave(w *raft.LogWrite) wal.Batch {
 	b := w.Batch
 	if b.SyncLater {
-		r.c.Counts.LateWrites++
-		r.wasLate = true
-		if old := r.hard; b.Hard != nil && (b.Hard.Term != old.Term || b.Hard.Vote != old.Vote) {
-			r.c.failf("replica %d syncs a term or a vote late", r.N)
+		r.cluster.Counts.LateWrites++
+		r.hadLateWrite = true
+		if old := r.hardState; b.Hard != nil && (b.Hard.Term != old.Term || b.Hard.Vote != old.Vote) {
+			r.cluster.failf("replica %d syncs a term or a vote late", r.N)
 		}
 	}
 	if b.Hard != nil {
-		r.hard = *b.Hard
+		r.hardState = *b.Hard
 	}
 
 	switch {
-	case !r.wasLate:
-	case r.c.Break == LateProposer && r.Core.Status(r.Clock()).Window > 0,
-		r.c.Break == LatePromoted && slices.Contains(r.Core.Status(r.Clock()).Voters, r.ID):
+	case !r.hadLateWrite:
+	case r.cluster.Break == LateProposer && r.Core.Status(r.Clock()).Window > 0,
+		r.cluster.Break == LatePromoted && slices.Contains(r.Core.Status(r.Clock()).Voters, r.ID):
 		b.SyncLater = true
 	}
 	return b
 }
 
 // checkUnsynced checks that nothing counts on entries which a power cut could take from this replica now.
-func (r *Replica) checkUnsynced(e raft.PendingIOActions) {
-	c := r.c
+func (r *Replica) checkUnsynced(actions raft.PendingIOActions) {
+	c := r.cluster
 	first := r.log.FirstUnsynced()
 	if first == wal.AllSynced {
 		return
 	}
 
-	own := r.Core.Status(r.Clock())
-	if !r.StoresNothing || own.Joint || len(own.Voters) < 3 || slices.Contains(own.Voters, r.ID) {
+	status := r.Core.Status(r.Clock())
+	if !r.StoresNothing || status.Joint || len(status.Voters) < 3 || slices.Contains(status.Voters, r.ID) {
 		c.failf("replica %d is no bystander, and has not synced entry %d", r.N, first)
 	}
-	for _, out := range e.Applied {
+	for _, out := range actions.Applied {
 		if out.Index >= first {
 			c.failf("replica %d has not synced its own proposal in entry %d", r.N, out.Index)
 		}
@@ -73,11 +73,11 @@ func (r *Replica) checkUnsynced(e raft.PendingIOActions) {
 
 	term, _ := r.log.Term(first)
 	for _, other := range c.Replicas {
-		if other.Core == nil || other.Epoch != r.Epoch || other.ID != own.Leader {
+		if other.Core == nil || other.Epoch != r.Epoch || other.ID != status.Leader {
 			continue
 		}
 		if leader := other.Core.Status(other.Clock()); leader.Leading && leader.Term == term {
-			r.checkLeader(leader, first, e.Send)
+			r.checkLeader(leader, first, actions.Send)
 		}
 	}
 }
@@ -85,12 +85,12 @@ func (r *Replica) checkUnsynced(e raft.PendingIOActions) {
 // checkLeader checks that neither the leader nor a shortcut counts this replica's entries from first on.
 func (r *Replica) checkLeader(leader raft.Status, first uint64, sent []raft.OutgoingMessage) {
 	if leader.Match[r.ID].Match >= first {
-		r.c.failf("the leader counts on entry %d, which replica %d has not synced", first, r.N)
+		r.cluster.failf("the leader counts on entry %d, which replica %d has not synced", first, r.N)
 	}
 	for _, out := range sent {
-		p, is := out.Message.(*lease.EarlyInvalidationAck)
-		if is && p.Index >= first && leader.Applied+1 == p.Index && slices.Contains(leader.Voters, r.ID) {
-			r.c.failf("replica %d votes, and has prepared entry %d without a sync", r.N, p.Index)
+		ack, isAck := out.Message.(*lease.EarlyInvalidationAck)
+		if isAck && ack.Index >= first && leader.Applied+1 == ack.Index && slices.Contains(leader.Voters, r.ID) {
+			r.cluster.failf("replica %d votes, and has prepared entry %d without a sync", r.N, ack.Index)
 		}
 	}
 }
@@ -98,26 +98,26 @@ func (r *Replica) checkLeader(leader raft.Status, first uint64, sent []raft.Outg
 // checkRestart checks the state that a replica finds. Only a snapshot may be ahead of the log.
 func (r *Replica) checkRestart() {
 	last := r.log.Last()
-	if r.atRisk > last {
-		r.c.Counts.LostTails++
+	if r.unsyncedAtCrash > last {
+		r.cluster.Counts.LostTails++
 		if applied := r.machine.Applied(); applied > max(last, r.snapshotIndex) {
-			r.c.failf("replica %d has the state of entry %d, and its log ends at %d", r.N, applied, last)
+			r.cluster.failf("replica %d has the state of entry %d, and its log ends at %d", r.N, applied, last)
 		}
 	}
-	r.atRisk = 0
+	r.unsyncedAtCrash = 0
 }
 
 // HasUnsynced reports whether the replica runs, and has applied an entry that its log has not synced.
-func (r *Replica) HasUnsynced() bool { return r.Core != nil && r.Through >= r.log.FirstUnsynced() }
+func (r *Replica) HasUnsynced() bool { return r.Core != nil && r.LastApplied >= r.log.FirstUnsynced() }
 
-// CutBystanders cuts the power of replicas that have applied unsynced entries, again and again until Calm.
-func (c *Cluster) CutBystanders() {
-	if c.Quiet {
+// CutPowerOfUnsynced cuts the power of replicas that have applied unsynced entries, again and again until Calm.
+func (c *Cluster) CutPowerOfUnsynced() {
+	if c.FaultsEnded {
 		return
 	}
-	c.After(c.Between(0, 500*time.Millisecond), c.CutBystanders)
+	c.After(c.RandomDuration(0, 500*time.Millisecond), c.CutPowerOfUnsynced)
 	if r := c.Replicas[c.Rand.IntN(len(c.Replicas))]; r.HasUnsynced() {
 		r.Crash(true)
-		c.After(c.Between(0, 500*time.Millisecond), r.Start)
+		c.After(c.RandomDuration(0, 500*time.Millisecond), r.Start)
 	}
 }

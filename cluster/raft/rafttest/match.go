@@ -7,7 +7,7 @@ func (r *Replica) PassesMatches() bool { return true }
 // returns the number of replicas compared. No replica may have lost its log.
 func (r *Replica) CheckMatches() (compared int) {
 	s := r.Core.Status(r.Clock())
-	for _, other := range r.c.Replicas {
+	for _, other := range r.cluster.Replicas {
 		index := min(r.Core.Match(other.ID), s.Applied)
 		if s.Leading || other.Core == nil || index < max(1, s.First, other.log.First()) {
 			continue
@@ -15,7 +15,7 @@ func (r *Replica) CheckMatches() (compared int) {
 		compared++
 		want, _ := r.log.Term(index)
 		if got, err := other.log.Term(index); err != nil || got != want {
-			r.c.failf("replica %d counts on entry %d of term %d at replica %d: %d, %v",
+			r.cluster.failf("replica %d counts on entry %d of term %d at replica %d: %d, %v",
 				r.N, index, want, other.N, got, err)
 		}
 	}

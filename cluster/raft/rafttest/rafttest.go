@@ -25,46 +25,46 @@ import (
 
 // Cluster is the replicas, their network and the clock. It is not safe for concurrent use.
 type Cluster struct {
-	Rand     *rand.Rand
-	Net      *simnet.VirtualNet
-	Now      time.Duration
-	Replicas []*Replica
-	History  map[uint64]string // the Bodies of every entry that some replica has applied
-	Counts   Counts
-	Quiet    bool            // Calm was called
-	Rests    raft.IdlePolicy // for replicas that start from now on; may be nil
-	Break    BrokenRule
+	Rand        *rand.Rand
+	Net         *simnet.VirtualNet
+	Now         time.Duration
+	Replicas    []*Replica
+	History     map[uint64]string // the Bodies of every entry that some replica has applied
+	Counts      Counts
+	FaultsEnded bool            // Calm was called
+	IdlePolicy  raft.IdlePolicy // for replicas that start from now on; may be nil
+	Break       BrokenRule
 
 	fail           func(format string, args ...any)
 	failed         bool
 	snapshotWeight int64 // weight of a snapshot
-	far            bool  // proposals take shortcuts
+	useShortcuts   bool  // proposals take shortcuts
 	events         agenda.Queue[func()]
 	trace          hash.Hash
 }
 
 // Counts tells what has happened in a run.
 type Counts struct {
-	Crashes, Cuts, Partitions, Snapshots, Cheaper, Rebuilt, Elections, LostLeases, LongLeases, Events int
+	Crashes, PowerCuts, Partitions, Snapshots, CheapSnapshots, Rebuilds, Elections, LostLeases, LongLeases, Events int
 
 	LateWrites int
 	LostTails  int // power cuts that took applied entries from a log
 }
 
 // Add adds the counts of another run.
-func (a *Counts) Add(b Counts) {
-	a.Crashes += b.Crashes
-	a.Cuts += b.Cuts
-	a.Partitions += b.Partitions
-	a.Snapshots += b.Snapshots
-	a.Cheaper += b.Cheaper
-	a.Rebuilt += b.Rebuilt
-	a.Elections += b.Elections
-	a.LostLeases += b.LostLeases
-	a.LongLeases += b.LongLeases
-	a.Events += b.Events
-	a.LateWrites += b.LateWrites
-	a.LostTails += b.LostTails
+func (c *Counts) Add(other Counts) {
+	c.Crashes += other.Crashes
+	c.PowerCuts += other.PowerCuts
+	c.Partitions += other.Partitions
+	c.Snapshots += other.Snapshots
+	c.CheapSnapshots += other.CheapSnapshots
+	c.Rebuilds += other.Rebuilds
+	c.Elections += other.Elections
+	c.LostLeases += other.LostLeases
+	c.LongLeases += other.LongLeases
+	c.Events += other.Events
+	c.LateWrites += other.LateWrites
+	c.LostTails += other.LostTails
 }
 
 // New returns a cluster without replicas. It reports a broken rule to fail, and runs no event after that.
@@ -77,7 +77,7 @@ func New(rng *rand.Rand, fail func(format string, args ...any)) *Cluster {
 		trace:   sha256.New(),
 	}
 	c.snapshotWeight = []int64{16 << 20, 400 << 10, 80 << 10, 1}[rng.IntN(4)] // as heavy as 2000, 50, 10 and no entries
-	c.far = rng.IntN(3) != 0
+	c.useShortcuts = rng.IntN(3) != 0
 	c.Net.SetConditions(simnet.LinkConditions{Min: 200 * time.Microsecond, Max: 20 * time.Millisecond, Loss: 0.01})
 	return c
 }
@@ -86,7 +86,7 @@ func New(rng *rand.Rand, fail func(format string, args ...any)) *Cluster {
 func (c *Cluster) Add(id cluster.PeerID, h Host) *Replica {
 	n := len(c.Replicas)
 	r := &Replica{
-		c:       c,
+		cluster: c,
 		host:    h,
 		N:       n,
 		ID:      id,
@@ -107,8 +107,8 @@ func (c *Cluster) replica(id cluster.PeerID) *Replica {
 // After runs fn when d has passed.
 func (c *Cluster) After(d time.Duration, fn func()) { c.events.Add(c.Now+d, fn) }
 
-// Between returns a random time from lo up to hi.
-func (c *Cluster) Between(lo, hi time.Duration) time.Duration {
+// RandomDuration returns a random time from lo up to hi.
+func (c *Cluster) RandomDuration(lo, hi time.Duration) time.Duration {
 	return lo + time.Duration(c.Rand.Int64N(int64(hi-lo)))
 }
 
@@ -153,17 +153,17 @@ func (c *Cluster) deliver() {
 	if err := to.Core.Receive(to.Clock(), e.From, e.Kind, e.Body); err != nil {
 		c.failf("message from %d to %d: %v", from.N, to.N, err)
 	}
-	to.Work()
+	to.RunEffects()
 }
 
-// Disturb causes a fault now, and further ones until Calm: crashes, power cuts, partitions, slow or lossy links, and
-// transfers of the leadership.
-func (c *Cluster) Disturb() {
-	if c.Quiet {
+// InjectFaults causes a fault now, and further ones until Calm: crashes, power cuts, partitions, slow or lossy links,
+// and transfers of the leadership.
+func (c *Cluster) InjectFaults() {
+	if c.FaultsEnded {
 		return
 	}
 
-	c.After(c.Between(300*time.Millisecond, 3*time.Second), c.Disturb)
+	c.After(c.RandomDuration(300*time.Millisecond, 3*time.Second), c.InjectFaults)
 	r := c.Replicas[c.Rand.IntN(len(c.Replicas))]
 	other := c.Replicas[c.Rand.IntN(len(c.Replicas))]
 
@@ -173,7 +173,7 @@ func (c *Cluster) Disturb() {
 			return
 		}
 		r.Crash(c.Rand.IntN(2) == 0)
-		c.After(c.Between(0, 4*time.Second), r.Start)
+		c.After(c.RandomDuration(0, 4*time.Second), r.Start)
 	case 3:
 		c.Counts.Partitions++
 		c.Net.Cut(r.ID, other.ID)
@@ -190,12 +190,12 @@ func (c *Cluster) Disturb() {
 	case 6:
 		c.Net.SetConditions(simnet.LinkConditions{
 			Min:  100 * time.Microsecond,
-			Max:  c.Between(time.Millisecond, 60*time.Millisecond),
+			Max:  c.RandomDuration(time.Millisecond, 60*time.Millisecond),
 			Loss: c.Rand.Float64() / 15,
 		})
 	case 7:
 		if r.Core != nil && r.Core.Transfer(r.Clock(), other.ID) == nil {
-			r.Work()
+			r.RunEffects()
 		}
 	}
 
@@ -204,9 +204,9 @@ func (c *Cluster) Disturb() {
 	}
 }
 
-// Calm ends all faults, and starts the replicas that are stopped.
-func (c *Cluster) Calm() {
-	c.Quiet = true
+// EndFaults ends all faults, and starts the replicas that are stopped.
+func (c *Cluster) EndFaults() {
+	c.FaultsEnded = true
 	c.Net.Heal()
 	c.Net.SetConditions(simnet.LinkConditions{Min: time.Millisecond, Max: 2 * time.Millisecond})
 	for _, r := range c.Replicas {

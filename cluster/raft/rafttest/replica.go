@@ -36,57 +36,57 @@ type Mount interface {
 	Applied(e *raft.Entry)                   // the machine has e; perhaps it had it before
 	Reset(index uint64)                      // a snapshot has replaced the state
 	DropCaches()                             // the lease is lost; the replica asks for another one afterwards
-	Worked(e raft.PendingIOActions)          // the Core has returned e
+	HandleEffects(e raft.PendingIOActions)   // the Core has returned e
 }
 
 // Replica is one peer. It carries out the effects of its Core, as raft.Group does.
 type Replica struct {
-	N       int // its index in Cluster.Replicas
-	ID      cluster.PeerID
-	Epoch   int // replicas of different epochs exchange no messages
-	Disk    *disktest.Memory
-	Core    *raft.Core // nil while the replica is stopped
-	Session uint64
-	Through uint64 // the newest entry that was applied or installed
+	N           int // its index in Cluster.Replicas
+	ID          cluster.PeerID
+	Epoch       int // replicas of different epochs exchange no messages
+	Disk        *disktest.Memory
+	Core        *raft.Core // nil while the replica is stopped
+	Session     uint64
+	LastApplied uint64 // the newest entry that was applied or installed
 
 	StoresNothing bool // as a learner it may sync late
 
-	c             *Cluster
-	host          Host
-	machine       raft.Machine
-	durable       uint64        // the machine's index at its last Flush
-	snapshotIndex uint64        // the index of the last snapshot
-	atRisk        uint64        // the newest applied entry, if it was not synced at the last crash
-	wasLate       bool          // it has had a write with SyncLater
-	hard          wal.HardState // of the newest write
-	log           *wal.Log
-	era           int // counts starts; events of an earlier era are void
-	writes        []*raft.LogWrite
-	writing       bool
-	jobs          []func() // for the machine, in order
-	wake          time.Duration
-	leaseLost     bool
-	delays        map[cluster.PeerID]time.Duration // see SetDelay
-	skew          float64
-	offset        time.Duration
-	term          uint64        // the newest term that this replica led
-	resting       bool          // the core was calm at its last tick
-	tickDeferred  bool          // a tick was put off
-	skipped       time.Duration // time since the last tick of a resting core
+	cluster         *Cluster
+	host            Host
+	machine         raft.Machine
+	durable         uint64        // the machine's index at its last Flush
+	snapshotIndex   uint64        // the index of the last snapshot
+	unsyncedAtCrash uint64        // the newest applied entry, if it was not synced at the last crash
+	hadLateWrite    bool          // it has had a write with SyncLater
+	hardState       wal.HardState // of the newest write
+	log             *wal.Log
+	startCount      int // counts starts; events of an earlier era are void
+	writes          []*raft.LogWrite
+	writing         bool
+	jobs            []func() // for the machine, in order
+	wakeAt          time.Duration
+	leaseLost       bool
+	delays          map[cluster.PeerID]time.Duration // see SetDelay
+	skew            float64
+	offset          time.Duration
+	term            uint64        // the newest term that this replica led
+	maySkipTick     bool          // the core was calm at its last tick
+	tickDeferred    bool          // a tick was put off
+	sinceSlowTick   time.Duration // time since the last tick of a resting core
 }
 
 // Clock returns the time on this replica's machine.
 func (r *Replica) Clock() time.Duration {
-	return r.offset + time.Duration(float64(r.c.Now)*r.skew)
+	return r.offset + time.Duration(float64(r.cluster.Now)*r.skew)
 }
 
 // After runs fn and then Work when d has passed, unless the replica was stopped by then.
 func (r *Replica) After(d time.Duration, fn func()) {
-	era := r.era
-	r.c.After(d, func() {
-		if r.era == era && r.Core != nil {
+	startCount := r.startCount
+	r.cluster.After(d, func() {
+		if r.startCount == startCount && r.Core != nil {
 			fn()
-			r.Work()
+			r.RunEffects()
 		}
 	})
 }
@@ -100,10 +100,10 @@ func (r *Replica) OpenLog() (*wal.Log, error) {
 	return wal.Open(r.Disk, "sim", opts)
 }
 
-// succeeded reports whether err is nil. Otherwise the run fails.
-func (r *Replica) succeeded(what string, err error) bool {
+// checkNoError reports whether err is nil. Otherwise the run fails.
+func (r *Replica) checkNoError(what string, err error) bool {
 	if err != nil {
-		r.c.failf("replica %d: %s: %v", r.N, what, err)
+		r.cluster.failf("replica %d: %s: %v", r.N, what, err)
 	}
 	return err == nil
 }
@@ -115,22 +115,22 @@ func (r *Replica) Start() {
 		return
 	}
 
-	c := r.c
-	r.era++
+	c := r.cluster
+	r.startCount++
 	r.Session++
 	r.writes = nil
 	r.jobs = nil
 	r.writing = false
 	r.leaseLost = false
-	r.wake = 0
+	r.wakeAt = 0
 	r.term = 0
 
 	log, err := r.OpenLog()
-	if !r.succeeded("open", err) {
+	if !r.checkNoError("open", err) {
 		return
 	}
 	r.log = log
-	r.hard = log.Hard()
+	r.hardState = log.Hard()
 	if r.N == 0 && r.Epoch == 0 && log.Last() == 0 {
 		entry, conf := raft.Bootstrap(r.ID)
 		r.save(wal.Batch{
@@ -143,7 +143,7 @@ func (r *Replica) Start() {
 	if !r.restore() {
 		log.Close()
 		r.Disk.Cut(nil)
-		c.After(c.Between(100*time.Millisecond, time.Second), r.Start)
+		c.After(c.RandomDuration(100*time.Millisecond, time.Second), r.Start)
 		return
 	}
 
@@ -154,20 +154,20 @@ func (r *Replica) Start() {
 		Mounted:        true,
 		Lease:          r.Session << 8,
 		SnapshotWeight: c.snapshotWeight,
-		Far:            func(cluster.PeerID) bool { return c.far },
+		Far:            func(cluster.PeerID) bool { return c.useShortcuts },
 		Delays:         r,
-		Rests:          c.Rests,
+		Rests:          c.IdlePolicy,
 		StoresNothing:  func() bool { return r.StoresNothing },
 	}, log, r.Clock())
-	if !r.succeeded("start", err) {
+	if !r.checkNoError("start", err) {
 		return
 	}
 
-	r.Through = max(r.machine.Applied(), log.Conf().Index)
+	r.LastApplied = max(r.machine.Applied(), log.Conf().Index)
 	c.Net.Up(r.ID)
-	r.After(c.Between(0, raft.Tick), r.tick)
+	r.After(c.RandomDuration(0, raft.Tick), r.tick)
 	r.host.Started()
-	r.Work()
+	r.RunEffects()
 }
 
 // restore opens the machine, and brings it to the index at which the Core begins. It reports whether that is possible.
@@ -176,7 +176,7 @@ func (r *Replica) restore() bool {
 	r.machine = r.host.Open()
 	r.durable = 0
 	r.checkRestart()
-	if a := r.machine.Applied(); a+1 < log.First() || a > log.Last() {
+	if applied := r.machine.Applied(); applied+1 < log.First() || applied > log.Last() {
 		r.host.Wipe()
 		r.machine = r.host.Open()
 	}
@@ -185,32 +185,32 @@ func (r *Replica) restore() bool {
 	}
 
 	for i := max(r.machine.Applied()+1, log.First()); i <= log.Conf().Index && i <= log.Last(); i++ {
-		r.succeeded("replay", raft.Replay(log, i, r.machine))
+		r.checkNoError("replay", raft.Replay(log, i, r.machine))
 	}
 	return true
 }
 
-func (r *Replica) save(b ...wal.Batch) { r.succeeded("save", r.log.Save(b...)) }
+func (r *Replica) save(b ...wal.Batch) { r.checkNoError("save", r.log.Save(b...)) }
 
 // rebuild copies the state of any other running replica.
 func (r *Replica) rebuild() bool {
-	for _, from := range r.c.Replicas {
-		if from.Core == nil || from == r || from.Epoch != r.Epoch || from.Through+1 < r.log.First() {
+	for _, from := range r.cluster.Replicas {
+		if from.Core == nil || from == r || from.Epoch != r.Epoch || from.LastApplied+1 < r.log.First() {
 			continue
 		}
-		term, err := from.log.Term(from.Through)
-		if err != nil || from.machine.Applied() > from.Through { // its snapshot was newer than its log
+		term, err := from.log.Term(from.LastApplied)
+		if err != nil || from.machine.Applied() > from.LastApplied { // its snapshot was newer than its log
 			continue
 		}
 		conf := from.Core.Conf()
-		if conf.Index < from.Through { // it has just started, and its configuration is still older than its state
+		if conf.Index < from.LastApplied { // it has just started, and its configuration is still older than its state
 			continue
 		}
 		r.copyState(from)
-		if from.Through > r.log.Last() {
-			r.save(wal.Batch{Base: &wal.LogPosition{Index: from.Through, Term: term}, Conf: &conf})
+		if from.LastApplied > r.log.Last() {
+			r.save(wal.Batch{Base: &wal.LogPosition{Index: from.LastApplied, Term: term}, Conf: &conf})
 		}
-		r.c.Counts.Rebuilt++
+		r.cluster.Counts.Rebuilds++
 		return true
 	}
 	return false
@@ -219,18 +219,18 @@ func (r *Replica) rebuild() bool {
 // copyState replaces the state with a snapshot of another replica.
 func (r *Replica) copyState(from *Replica) {
 	s, err := from.machine.Snapshot()
-	if !r.succeeded("snapshot", err) {
+	if !r.checkNoError("snapshot", err) {
 		return
 	}
 	defer s.Close()
-	r.succeeded("restore", r.machine.Restore(max(from.Through, s.Index()), s.Next))
+	r.checkNoError("restore", r.machine.Restore(max(from.LastApplied, s.Index()), s.Next))
 	r.snapshotIndex = r.machine.Applied()
 	r.flush()
 }
 
 func (r *Replica) flush() {
-	if r.c.Break != FlushAhead {
-		r.succeeded("sync", r.log.SyncUpTo(r.machine.Applied()))
+	if r.cluster.Break != FlushAhead {
+		r.checkNoError("sync", r.log.SyncUpTo(r.machine.Applied()))
 	}
 	r.host.Flush()
 	r.durable = r.machine.Applied()
@@ -239,18 +239,18 @@ func (r *Replica) flush() {
 func (r *Replica) tick() {
 	r.After(raft.Tick, r.tick)
 	if pause := r.Core.TickInterval(); pause != raft.Tick {
-		r.skipped += raft.Tick
-		if r.skipped >= pause {
-			r.resting = false
+		r.sinceSlowTick += raft.Tick
+		if r.sinceSlowTick >= pause {
+			r.maySkipTick = false
 			r.tickDeferred = false
-			r.skipped = 0
+			r.sinceSlowTick = 0
 			r.Core.SlowTick(r.Clock())
 		}
 		return
 	}
 
 	// Like raft.Group, a calm replica puts off every other tick.
-	if r.resting && !r.tickDeferred {
+	if r.maySkipTick && !r.tickDeferred {
 		r.tickDeferred = true
 		return
 	}
@@ -258,77 +258,78 @@ func (r *Replica) tick() {
 		r.Core.Tick(r.Clock())
 	}
 	r.Core.Tick(r.Clock())
-	r.resting = r.Core.MaySkipTick()
+	r.maySkipTick = r.Core.MaySkipTick()
 	r.tickDeferred = false
 
 	if st := r.Core.Status(r.Clock()); st.Leading && st.Term != r.term {
-		r.c.Counts.Elections++
+		r.cluster.Counts.Elections++
 		r.term = st.Term
 	}
 
-	if r.c.Rand.IntN(10) == 0 && (!r.HasUnsynced() || r.c.Rand.IntN(4) == 0) { // leave most syncs to the Core
+	// Leave most syncs to the Core.
+	if r.cluster.Rand.IntN(10) == 0 && (!r.HasUnsynced() || r.cluster.Rand.IntN(4) == 0) {
 		r.flush()
 	}
-	if r.c.Rand.IntN(20) == 0 && !r.writing {
+	if r.cluster.Rand.IntN(20) == 0 && !r.writing {
 		conf := r.Core.Conf()
 		if to := min(r.durable, conf.Index); to > 30 {
-			r.succeeded("compact", r.log.Compact(to-30, conf))
+			r.checkNoError("compact", r.log.Compact(to-30, conf))
 		}
 	}
 }
 
-// Work carries out the Core's effects. Call it after passing an event to the Core.
-func (r *Replica) Work() {
-	c := r.c
-	e := r.Core.Next()
-	r.checkUnsynced(e)
-	for _, l := range e.Send {
-		c.Net.Send(c.Now, r.ID, l.To, l.Message)
+// RunEffects carries out the Core's effects. Call it after passing an event to the Core.
+func (r *Replica) RunEffects() {
+	c := r.cluster
+	actions := r.Core.Next()
+	r.checkUnsynced(actions)
+	for _, out := range actions.Send {
+		c.Net.Send(c.Now, r.ID, out.To, out.Message)
 	}
 
-	r.writes = append(r.writes, e.Write...)
+	r.writes = append(r.writes, actions.Write...)
 	r.startWrites()
-	if e.Sync {
+	if actions.Sync {
 		r.syncLate()
 	}
 
-	if e.Drop {
+	if actions.Drop {
 		r.enqueue(r.host.Unprepared)
 	}
-	for _, a := range e.Apply {
+	for _, a := range actions.Apply {
 		r.enqueue(func() { r.apply(a) })
 	}
-	if p := e.Prepare; p != nil {
+	if p := actions.Prepare; p != nil {
 		r.enqueue(func() {
-			if p.Index == r.Through+1 {
+			if p.Index == r.LastApplied+1 {
 				r.host.Prepared(p)
 			}
 		})
 	}
 
-	if e.Wake != 0 && r.wake == 0 {
-		r.wake = e.Wake
-		r.After(max(e.Wake-r.Clock(), 0), func() {
-			r.wake = 0
+	if actions.Wake != 0 && r.wakeAt == 0 {
+		r.wakeAt = actions.Wake
+		r.After(max(actions.Wake-r.Clock(), 0), func() {
+			r.wakeAt = 0
 			r.Core.Flush(r.Clock())
 		})
 	}
-	if e.Snapshot {
+	if actions.Snapshot {
 		r.enqueue(func() {
-			if r.Through == r.Core.Conf().Index {
-				r.Core.SnapshotOpened(r.Clock(), r.Through)
+			if r.LastApplied == r.Core.Conf().Index {
+				r.Core.SnapshotOpened(r.Clock(), r.LastApplied)
 			}
 		})
 	}
 
-	r.host.Worked(e)
+	r.host.HandleEffects(actions)
 	r.watchLease()
 }
 
 // enqueue runs a job for the machine a moment later, after all earlier jobs.
 func (r *Replica) enqueue(job func()) {
 	r.jobs = append(r.jobs, job)
-	r.After(r.c.Between(0, 5*time.Millisecond), func() {
+	r.After(r.cluster.RandomDuration(0, 5*time.Millisecond), func() {
 		next := r.jobs[0]
 		r.jobs = r.jobs[1:]
 		next()
@@ -337,11 +338,11 @@ func (r *Replica) enqueue(job func()) {
 
 // watchLease asks for a new lease a while after one was lost.
 func (r *Replica) watchLease() {
-	c := r.c
+	c := r.cluster
 	if state, _ := r.Core.Lease(r.Clock()); state == lease.Lost && !r.leaseLost {
 		c.Counts.LostLeases++
 		r.leaseLost = true
-		r.After(c.Between(0, 50*time.Millisecond), func() {
+		r.After(c.RandomDuration(0, 50*time.Millisecond), func() {
 			r.leaseLost = false
 			r.host.DropCaches()
 			r.Core.Rejoin(r.Clock())
@@ -355,109 +356,109 @@ func (r *Replica) startWrites() {
 		return
 	}
 	r.writing = true
-	r.After(r.c.Between(50*time.Microsecond, 10*time.Millisecond), r.finishWrites)
+	r.After(r.cluster.RandomDuration(50*time.Microsecond, 10*time.Millisecond), r.finishWrites)
 }
 
 func (r *Replica) finishWrites() {
-	ws := r.writes
-	if in := ws[0].Install; in != nil {
-		ws = ws[:1]
+	writes := r.writes
+	if install := writes[0].Install; install != nil {
+		writes = writes[:1]
 		if len(r.jobs) > 0 { // they come first
 			r.After(time.Millisecond, r.finishWrites)
 			return
 		}
-		if !r.install(in) {
+		if !r.install(install) {
 			r.After(100*time.Millisecond, r.finishWrites)
 			return
 		}
-	} else if n := slices.IndexFunc(ws, func(w *raft.LogWrite) bool { return w.Install != nil }); n > 0 {
-		ws = ws[:n]
+	} else if n := slices.IndexFunc(writes, func(w *raft.LogWrite) bool { return w.Install != nil }); n > 0 {
+		writes = writes[:n]
 	}
 
-	r.writes = r.writes[len(ws):]
+	r.writes = r.writes[len(writes):]
 	var batches []wal.Batch
-	for _, w := range ws {
+	for _, w := range writes {
 		batches = append(batches, r.batchToSave(w))
 	}
 	r.save(batches...)
 
-	for _, w := range ws {
+	for _, w := range writes {
 		r.Core.Persisted(r.Clock(), w)
 	}
 	r.writing = false
 }
 
 // install copies the state of the sender, or of another replica that has applied enough entries.
-func (r *Replica) install(in *raft.SnapshotInstall) bool {
-	c := r.c
-	for _, from := range append([]*Replica{c.replica(in.From)}, c.Replicas...) {
-		if from == r || from.Epoch != r.Epoch || from.Core == nil || from.Through < in.Index ||
+func (r *Replica) install(snapshot *raft.SnapshotInstall) bool {
+	c := r.cluster
+	for _, from := range append([]*Replica{c.replica(snapshot.From)}, c.Replicas...) {
+		if from == r || from.Epoch != r.Epoch || from.Core == nil || from.LastApplied < snapshot.Index ||
 			!c.Net.IsOpen(from.ID, r.ID) || !c.Net.IsOpen(r.ID, from.ID) {
 			continue
 		}
 		r.host.Unprepared()
 		r.copyState(from)
-		r.Through = max(in.Index, r.Through)
+		r.LastApplied = max(snapshot.Index, r.LastApplied)
 		r.host.Reset(r.machine.Applied())
 		c.Counts.Snapshots++
 		if from.log.First() <= r.log.Last()+1 { // the log would have been enough
-			c.Counts.Cheaper++
+			c.Counts.CheapSnapshots++
 		}
 		return true
 	}
 	return false
 }
 
-func (r *Replica) apply(a *raft.ApplyBatch) {
-	for i := range a.Entries {
-		e := &a.Entries[i]
+func (r *Replica) apply(batch *raft.ApplyBatch) {
+	for i := range batch.Entries {
+		e := &batch.Entries[i]
 		bodies := Bodies(e.Proposals)
 
-		if was, known := r.c.History[e.Index]; known && was != bodies {
-			r.c.failf("entry %d is %q on replica %d and %q elsewhere", e.Index, bodies, r.N, was)
+		if earlier, known := r.cluster.History[e.Index]; known && earlier != bodies {
+			r.cluster.failf("entry %d is %q on replica %d and %q elsewhere", e.Index, bodies, r.N, earlier)
 		}
-		r.c.History[e.Index] = bodies
+		r.cluster.History[e.Index] = bodies
 		if len(e.Proposals) > 0 && e.Index > r.machine.Applied() {
 			var err error
 			e.Results, err = r.machine.Apply(e.Index, e.Proposals)
-			if !r.succeeded("apply", err) {
+			if !r.checkNoError("apply", err) {
 				return
 			}
 		}
-		r.Through = e.Index
+		r.LastApplied = e.Index
 		r.host.Applied(e)
 	}
-	r.Core.Applied(r.Clock(), a)
+	r.Core.Applied(r.Clock(), batch)
 }
 
 // Bodies returns the contents of an entry as one text.
-func Bodies(ps []raft.Proposal) string {
+func Bodies(proposals []raft.Proposal) string {
 	var bodies []string
-	for _, p := range ps {
+	for _, p := range proposals {
 		bodies = append(bodies, string(p.Body))
 	}
 	return strings.Join(bodies, ",")
 }
 
 // Crash ends the replica's daemon. A power cut also loses writes that were not synced.
-func (r *Replica) Crash(power bool) {
-	c := r.c
+func (r *Replica) Crash(powerCut bool) {
+	c := r.cluster
 	if r.HasUnsynced() {
-		r.atRisk = r.Through
+		r.unsyncedAtCrash = r.LastApplied
 	}
 
 	r.Core = nil
-	r.resting = false
+	r.maySkipTick = false
 	r.tickDeferred = false
 	c.Net.Forget(r.ID)
 	c.Net.Down(r.ID)
 
-	if power {
-		c.Counts.Cuts++
+	if powerCut {
+		c.Counts.PowerCuts++
 		r.Disk.Cut(c.Rand)
 	} else {
 		c.Counts.Crashes++
 		r.Disk.Cut(nil)
 	}
-	r.host.Crashed(power)
+	r.host.Crashed(powerCut)
 }

@@ -11,8 +11,8 @@ import (
 
 // A peer makes promises about the log that it has found, even if its predecessor has synced nothing.
 func TestOpenAndDiscardSurvivePowerCut(t *testing.T) {
-	m := disktest.Attach(t, t.TempDir())
-	d := disk.Dir(m.Root())
+	model := disktest.Attach(t, t.TempDir())
+	d := disk.Dir(model.Root())
 	must := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -22,34 +22,34 @@ func TestOpenAndDiscardSurvivePowerCut(t *testing.T) {
 	reopen := func() {
 		t.Helper()
 		l := mustOpen(t, d)
-		m.MustBeDurable()
+		model.MustBeDurable()
 		must(l.Close())
-		m.Settle() // the mark of a clean end needs no sync
+		model.Settle() // the mark of a clean end needs no sync
 	}
 
-	m.CutEverywhere(reopen, func(left string, _ bool) { must(mustOpen(t, disk.Dir(left)).Close()) })
-	m.Unsync()
+	model.CutEverywhere(reopen, func(crashDir string, _ bool) { must(mustOpen(t, disk.Dir(crashDir)).Close()) })
+	model.Unsync()
 	reopen()
 
-	first := filepath.Join(m.Root(), segmentName(1))
-	torn, err := os.ReadFile(first)
+	firstSegment := filepath.Join(model.Root(), segmentName(1))
+	torn, err := os.ReadFile(firstSegment)
 	must(err)
 	torn[len(torn)-1]++
-	must(os.WriteFile(first, torn, 0))
+	must(os.WriteFile(firstSegment, torn, 0))
 	reopen()
 
 	must(Discard(d))
-	m.MustBeDurable()
+	model.MustBeDurable()
 }
 
 // Without the name of its owner, a log with a segment is refused.
 func TestPowerCutLeavesNoSegmentWithoutAnOwner(t *testing.T) {
-	m := disktest.Attach(t, t.TempDir())
-	m.Before(func(c disk.Syscall) error {
+	model := disktest.Attach(t, t.TempDir())
+	model.Before(func(c disk.Syscall) error {
 		if c.Op == disk.OpOpen && filepath.Base(c.Path) == segmentName(1) {
-			m.MustBeDurable()
+			model.MustBeDurable()
 		}
 		return nil
 	})
-	mustOpen(t, disk.Dir(m.Root())).Close()
+	mustOpen(t, disk.Dir(model.Root())).Close()
 }

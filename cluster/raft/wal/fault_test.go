@@ -16,9 +16,9 @@ import (
 func runWorkload(l *Log) (promised []Entry, term uint64, err error) {
 	for i := uint64(1); i < 200; i += 5 {
 		term++
-		es := makeEntries(i, i+5, term)
+		entries := makeEntries(i, i+5, term)
 		hard := HardState{Term: term, Vote: 1, Commit: i}
-		b := Batch{Entries: es, Hard: &hard}
+		b := Batch{Entries: entries, Hard: &hard}
 		if i%35 == 1 && i > 1 { // a leader that never received the last two entries
 			b.Entries = makeEntries(i-2, i+5, term)
 			promised = promised[:len(promised)-2]
@@ -68,7 +68,7 @@ func checkPromisedEntries(l *Log, promised []Entry, term uint64) error {
 // must hold if the power fails too.
 func TestFailureOfAnyDiskCallLosesNoSavedEntry(t *testing.T) {
 	for _, errno := range []syscall.Errno{syscall.EIO, syscall.ENOSPC} {
-		swept := 0
+		failedCalls := 0
 		for n := 1; ; n++ {
 			done, err := runWithFailingCall(n, errno)
 			if err != nil {
@@ -77,19 +77,19 @@ func TestFailureOfAnyDiskCallLosesNoSavedEntry(t *testing.T) {
 			if done {
 				break
 			}
-			swept = n
+			failedCalls = n
 		}
-		if swept < 150 {
-			t.Errorf("only %d calls were failed", swept)
+		if failedCalls < 150 {
+			t.Errorf("only %d calls were failed", failedCalls)
 		}
 	}
 }
 
 // runWithFailingCall fails call n. The result done means that there were fewer calls.
 func runWithFailingCall(n int, errno syscall.Errno) (done bool, err error) {
-	m := disktest.NewMemory()
+	memory := disktest.NewMemory()
 	calls := 0
-	d := disktest.Faulty(m, func(disktest.Op, string) error {
+	d := disktest.Faulty(memory, func(disktest.Op, string) error {
 		calls++
 		if calls == n {
 			return errno
@@ -107,8 +107,8 @@ func runWithFailingCall(n int, errno syscall.Errno) (done bool, err error) {
 			if errno == syscall.ENOSPC && fault.KindOf(err) != fault.NoSpace {
 				return false, fmt.Errorf("a full disk is called %w", err)
 			}
-			if again := l.Save(Batch{Entries: makeEntries(500, 501, 9)}); !errors.Is(again, errno) {
-				return false, fmt.Errorf("after a failed save: %v", again)
+			if retry := l.Save(Batch{Entries: makeEntries(500, 501, 9)}); !errors.Is(retry, errno) {
+				return false, fmt.Errorf("after a failed save: %v", retry)
 			}
 		} else if err := l.Close(); calls < n {
 			return true, err
@@ -118,10 +118,10 @@ func runWithFailingCall(n int, errno syscall.Errno) (done bool, err error) {
 		return false, err
 	}
 
-	for again := range 3 { // the repaired log must be durable, too
-		m.Cut(nil)
-		if again == 2 {
-			m.Cut(rand.New(rand.NewPCG(uint64(n), 7)))
+	for retry := range 3 { // the repaired log must be durable, too
+		memory.Cut(nil)
+		if retry == 2 {
+			memory.Cut(rand.New(rand.NewPCG(uint64(n), 7)))
 		}
 		l, err := Open(d, "me", opts)
 		if err != nil {

@@ -50,7 +50,7 @@ func TestFailedLateSyncEndsTheLog(t *testing.T) {
 }
 
 func TestSegmentStaysOpenDuringItsSync(t *testing.T) {
-	for name, closes := range map[string]func(*Log) error{
+	for name, closeSegment := range map[string]func(*Log) error{
 		"close": (*Log).Close,
 		"close after a failure": func(l *Log) error {
 			_ = l.Save(lateSyncBatch(9)) // a gap
@@ -67,7 +67,7 @@ func TestSegmentStaysOpenDuringItsSync(t *testing.T) {
 
 			go func() { results <- l.Sync() }()
 			synctest.Wait()
-			go func() { results <- closes(l) }()
+			go func() { results <- closeSegment(l) }()
 			synctest.Wait()
 			if len(results) > 0 {
 				t.Errorf("a %s does not wait for the sync", name)

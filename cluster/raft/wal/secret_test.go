@@ -17,7 +17,7 @@ import (
 func TestPlainLogContinuesEncrypted(t *testing.T) {
 	d := disktest.NewMemory()
 	opts := Options{SegmentBytes: 4 << 10, CacheBytes: 1, Cipher: crypt.NewLocalCipher(crypt.Key{1})}
-	open := func() *Log {
+	openLog := func() *Log {
 		t.Helper()
 		l, err := Open(d, "me", opts)
 		if err != nil {
@@ -35,7 +35,7 @@ func TestPlainLogContinuesEncrypted(t *testing.T) {
 		{4, 3, 0, []byte{}},
 	}
 
-	l := open()
+	l := openLog()
 	mustSave(t, l, batchOf(1, 0, "an old name"))
 	opts.Cipher.Enable()
 	mustSave(t, l, batchOf(2, 0, "a new name"), batchOf(3, 1, "a member"), batchOf(4, 0, ""))
@@ -51,28 +51,28 @@ func TestPlainLogContinuesEncrypted(t *testing.T) {
 	}
 
 	var found []Entry
-	left, err := Salvage(d, func(e Entry) { found = append(found, e) })
+	salvaged, err := Salvage(d, func(e Entry) { found = append(found, e) })
 	want[1].Data = nil
-	if err != nil || left.Last != 4 || left.Term != 3 || left.Hole || !sameEntries(found, want) {
-		t.Errorf("salvage: %+v, %v, %v", left, found, err)
+	if err != nil || salvaged.Last != 4 || salvaged.Term != 3 || salvaged.Hole || !sameEntries(found, want) {
+		t.Errorf("salvage: %+v, %v, %v", salvaged, found, err)
 	}
 	want[1].Data = []byte("a new name")
 	if err := Verify(d); err != nil {
 		t.Errorf("verify: %v", err)
 	}
 
-	for name, other := range map[string]*crypt.LocalCipher{
+	for name, cipher := range map[string]*crypt.LocalCipher{
 		"another key": crypt.NewLocalCipher(crypt.Key{2}),
 		"no key":      nil,
 	} {
-		if _, err := Open(d, "me", Options{Cipher: other}); !errors.Is(err, fault.Refused) ||
+		if _, err := Open(d, "me", Options{Cipher: cipher}); !errors.Is(err, fault.Refused) ||
 			errors.Is(err, fault.Corrupt) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
 
 	opts.Cipher = crypt.NewLocalCipher(crypt.Key{1})
-	l = open()
+	l = openLog()
 	defer func() { l.Close() }()
 	if got := readAllEntries(t, l); !sameEntries(got, want) {
 		t.Errorf("after the restart: %v", got)
@@ -100,7 +100,7 @@ func TestPlainLogContinuesEncrypted(t *testing.T) {
 			t.Errorf("the rest of the log: %v", got)
 		}
 		l.Close()
-		l = open()
+		l = openLog()
 	}
 }
 

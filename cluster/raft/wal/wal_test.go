@@ -15,16 +15,16 @@ import (
 )
 
 func makeEntries(lo, hi, term uint64) []Entry {
-	var es []Entry
+	var entries []Entry
 	for i := lo; i < hi; i++ {
-		es = append(es, Entry{
+		entries = append(entries, Entry{
 			Index: i,
 			Term:  term,
 			Kind:  uint8(i % 3),
 			Data:  fmt.Appendf(nil, "entry %d of term %d", i, term),
 		})
 	}
-	return es
+	return entries
 }
 
 // smallOptions are the options of logs with many segments. A third of the entries is encrypted, see entries.
@@ -57,11 +57,11 @@ func readAllEntries(t *testing.T, l *Log) []Entry {
 	if l.First() > l.Last() {
 		return nil
 	}
-	es, err := l.Entries(l.First(), l.Last()+1, 1<<40)
+	entries, err := l.Entries(l.First(), l.Last()+1, 1<<40)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return es
+	return entries
 }
 
 func sameEntries(a, b []Entry) bool {
@@ -146,29 +146,29 @@ func TestRandomPowerCutsLoseNoSavedEntry(t *testing.T) {
 
 func runPowerCutHistory(t *testing.T, seed uint64) error {
 	rng := rand.New(rand.NewPCG(seed, 1))
-	m := disktest.NewMemory()
-	left := 0
-	cut := errors.New("power cut")
-	d := disktest.Faulty(m, func(op disktest.Op, _ string) error {
+	memory := disktest.NewMemory()
+	callsLeft := 0
+	cutErr := errors.New("power cut")
+	d := disktest.Faulty(memory, func(op disktest.Op, _ string) error {
 		if !op.Changes() {
 			return nil
 		}
-		left--
-		if left < 0 {
-			return cut
+		callsLeft--
+		if callsLeft < 0 {
+			return cutErr
 		}
 		return nil
 	})
 
 	var base LogPosition
-	var log []Entry // confirmed entries
+	var confirmed []Entry // confirmed entries
 	term := uint64(1)
 	hard := HardState{}
 	conf := EncodedMembership{}
 	var l *Log
 
 	for range 12 {
-		left = rng.IntN(60)
+		callsLeft = rng.IntN(60)
 		var err error
 		if l == nil {
 			var opened *Log
@@ -179,14 +179,14 @@ func runPowerCutHistory(t *testing.T, seed uint64) error {
 				l = opened
 				base = LogPosition{l.First() - 1, 0}
 				got := readAllEntries(t, l)
-				if len(log) > 0 {
-					last := log[len(log)-1].Index
+				if len(confirmed) > 0 {
+					last := confirmed[len(confirmed)-1].Index
 					if l.First() > last+1 {
 						return fmt.Errorf("first is %d, promised up to %d", l.First(), last)
 					}
-					i := slices.IndexFunc(log, func(e Entry) bool { return e.Index == l.First() })
-					if i >= 0 && (len(got) < len(log)-i || !sameEntries(got[:len(log)-i], log[i:])) {
-						return fmt.Errorf("promised %d to %d, there is %d to %d", log[i].Index, last, l.First(),
+					i := slices.IndexFunc(confirmed, func(e Entry) bool { return e.Index == l.First() })
+					if i >= 0 && (len(got) < len(confirmed)-i || !sameEntries(got[:len(confirmed)-i], confirmed[i:])) {
+						return fmt.Errorf("promised %d to %d, there is %d to %d", confirmed[i].Index, last, l.First(),
 							l.Last())
 					}
 				}
@@ -195,14 +195,14 @@ func runPowerCutHistory(t *testing.T, seed uint64) error {
 						conf.Index)
 				}
 
-				log = got
+				confirmed = got
 				hard = l.Hard()
 				conf = l.Conf()
 				term = max(term, l.Hard().Term) + 1
 			}
 		}
 
-		for err == nil && left > -1 {
+		for err == nil && callsLeft > -1 {
 			next := l.Last() + 1
 			var b Batch
 			switch rng.IntN(12) {
@@ -218,7 +218,7 @@ func runPowerCutHistory(t *testing.T, seed uint64) error {
 				}
 				continue
 			case 2:
-				if len(log) > 0 {
+				if len(confirmed) > 0 {
 					c := EncodedMembership{Index: l.Last(), Data: []byte("conf")}
 					b.Conf = &c
 				}
@@ -233,10 +233,12 @@ func runPowerCutHistory(t *testing.T, seed uint64) error {
 			h := HardState{Term: term, Vote: rng.Uint64N(5)}
 			b.Hard = &h
 			b.Entries = makeEntries(next, next+rng.Uint64N(20), term)
-			if len(b.Entries) > 0 && len(log) > 0 {
+			if len(b.Entries) > 0 && len(confirmed) > 0 {
 				// From now on the replaced entries may be missing.
 				if b.Base == nil {
-					log = slices.DeleteFunc(slices.Clone(log), func(e Entry) bool { return e.Index >= next })
+					confirmed = slices.DeleteFunc(slices.Clone(confirmed), func(e Entry) bool {
+						return e.Index >= next
+					})
 				}
 			}
 
@@ -244,14 +246,14 @@ func runPowerCutHistory(t *testing.T, seed uint64) error {
 				err = l.Save(b)
 				if err != nil {
 					// Either state is valid; the next open shows which one it is.
-					log = nil
+					confirmed = nil
 					base = LogPosition{}
 					break
 				}
 				base = *b.Base
-				log = slices.Clone(b.Entries)
+				confirmed = slices.Clone(b.Entries)
 			} else if err = l.Save(b); err == nil {
-				log = append(log, b.Entries...)
+				confirmed = append(confirmed, b.Entries...)
 			}
 
 			if err == nil {
@@ -259,24 +261,24 @@ func runPowerCutHistory(t *testing.T, seed uint64) error {
 				if b.Conf != nil {
 					conf = *b.Conf
 				}
-				if i := slices.IndexFunc(log, func(e Entry) bool { return e.Index > l.First()-1 }); i > 0 {
-					log = log[i:]
+				if i := slices.IndexFunc(confirmed, func(e Entry) bool { return e.Index > l.First()-1 }); i > 0 {
+					confirmed = confirmed[i:]
 				}
-				if got := readAllEntries(t, l); !sameEntries(got, log) {
-					return fmt.Errorf("running: want %d entries after %v, have %d to %d", len(log), base, l.First(),
-						l.Last())
+				if got := readAllEntries(t, l); !sameEntries(got, confirmed) {
+					return fmt.Errorf("running: want %d entries after %v, have %d to %d",
+						len(confirmed), base, l.First(), l.Last())
 				}
 			}
 		}
 
-		if err != nil && !errors.Is(err, cut) {
+		if err != nil && !errors.Is(err, cutErr) {
 			return err
 		}
 		l = nil
 		if rng.IntN(5) == 0 {
-			m.Cut(nil)
+			memory.Cut(nil)
 		} else {
-			m.Cut(rng)
+			memory.Cut(rng)
 		}
 	}
 	return nil
@@ -289,7 +291,7 @@ func TestBitFlipIsNotMistakenForTornTail(t *testing.T) {
 	want := makeEntries(1, 150, 1)
 	names, _ := d.Names()
 
-	var refused, fine int
+	var refused, opened int
 	for _, name := range names {
 		f, err := d.Open(name, false)
 		if err != nil {
@@ -298,15 +300,15 @@ func TestBitFlipIsNotMistakenForTornTail(t *testing.T) {
 		size, _ := f.Size()
 		for bit := 0; bit < int(size)*8; bit += testenv.ByTier(181, 37, 37) {
 			d.Flip(name, int64(bit/8), uint(bit%8))
-			damaged := Verify(d)
-			left, err := Salvage(d, nil)
-			if err != nil || left.Last < 148 || left.Term != 1 || (left.Last == 148 && !left.Hole) {
-				t.Fatalf("%s bit %d: %+v, %v", name, bit, left, err)
+			verifyErr := Verify(d)
+			salvaged, err := Salvage(d, nil)
+			if err != nil || salvaged.Last < 148 || salvaged.Term != 1 || (salvaged.Last == 148 && !salvaged.Hole) {
+				t.Fatalf("%s bit %d: %+v, %v", name, bit, salvaged, err)
 			}
 
 			l, err := Open(d, "me", smallOptions)
-			if errors.Is(damaged, fault.Corrupt) != errors.Is(err, fault.Corrupt) {
-				t.Fatalf("%s bit %d: Verify says %v, Open %v", name, bit, damaged, err)
+			if errors.Is(verifyErr, fault.Corrupt) != errors.Is(err, fault.Corrupt) {
+				t.Fatalf("%s bit %d: Verify says %v, Open %v", name, bit, verifyErr, err)
 			}
 			switch {
 			case errors.Is(err, fault.Corrupt):
@@ -320,14 +322,14 @@ func TestBitFlipIsNotMistakenForTornTail(t *testing.T) {
 				if !sameEntries(got, want) {
 					t.Fatalf("%s bit %d: %d of %d entries", name, bit, len(got), len(want))
 				}
-				fine++
+				opened++
 				d = newDiskWithLog(t) // opening has removed the flipped bit
 			}
 		}
 	}
 
-	if refused == 0 || fine == 0 {
-		t.Fatal(refused, fine)
+	if refused == 0 || opened == 0 {
+		t.Fatal(refused, opened)
 	}
 }
 
@@ -434,9 +436,9 @@ func FuzzRecord(f *testing.F) {
 			}
 			readHead(rec.payload)
 			if e, err := readEntry(rec.payload); err == nil {
-				again, err := readEntry(appendEntry(nil, e))
-				if err != nil || again.Index != e.Index || string(again.Data) != string(e.Data) {
-					t.Fatal(again, e, err)
+				decoded, err := readEntry(appendEntry(nil, e))
+				if err != nil || decoded.Index != e.Index || string(decoded.Data) != string(e.Data) {
+					t.Fatal(decoded, e, err)
 				}
 			}
 		}

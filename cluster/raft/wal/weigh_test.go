@@ -15,7 +15,7 @@ func TestWeightFollowsAppendsCompactionAndReopen(t *testing.T) {
 	}
 
 	sizes := map[uint64]int{}
-	save := func(first, last uint64, size int) {
+	saveEntries := func(first, last uint64, size int) {
 		t.Helper()
 		for i := first; i <= last; i++ {
 			sizes[i] = size + int(i%7)
@@ -29,37 +29,37 @@ func TestWeightFollowsAppendsCompactionAndReopen(t *testing.T) {
 		}
 	}
 
-	check := func(when string) {
+	checkWeights := func(when string) {
 		t.Helper()
-		const each = 10
+		const entryOverhead = 10
 		want := int64(0)
 		for i := l.Last(); ; i-- {
-			if got := l.Weight(i, each); got != want {
+			if got := l.Weight(i, entryOverhead); got != want {
 				t.Fatalf("%s: after %d of %d to %d: %d, want %d", when, i, l.First(), l.Last(), got, want)
 			}
-			if got := l.OldestWithin(want, each); got != i {
+			if got := l.OldestWithin(want, entryOverhead); got != i {
 				t.Fatalf("%s: within %d: after %d, want %d", when, want, got, i)
 			}
 			if i < l.First() {
 				break
 			}
-			want += int64(sizes[i]) + each
+			want += int64(sizes[i]) + entryOverhead
 		}
-		if got := l.Weight(0, each); got != want {
+		if got := l.Weight(0, entryOverhead); got != want {
 			t.Fatalf("%s: all weigh %d, want %d", when, got, want)
 		}
 	}
 
-	check("empty")
-	save(1, 60, 20)
-	check("grown")
-	save(41, 80, 30)
-	check("replaced")
+	checkWeights("empty")
+	saveEntries(1, 60, 20)
+	checkWeights("grown")
+	saveEntries(41, 80, 30)
+	checkWeights("replaced")
 
 	if err := l.Compact(50, EncodedMembership{Index: 50}); err != nil || l.First() == 1 {
 		t.Fatal(l.First(), err)
 	}
-	check("cut")
+	checkWeights("cut")
 
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
@@ -68,7 +68,7 @@ func TestWeightFollowsAppendsCompactionAndReopen(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	check("opened")
-	save(81, 90, 5)
-	check("grown again")
+	checkWeights("opened")
+	saveEntries(81, 90, 5)
+	checkWeights("grown again")
 }

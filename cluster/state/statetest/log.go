@@ -73,8 +73,8 @@ func Member(i int) cluster.Member {
 
 // Join returns the same log for the daemon of another member, with a session of its own.
 func (l *Log) Join(session uint64, member int) (*Log, error) {
-	j := &Log{sharedLog: l.sharedLog, session: session}
-	return j, j.proposeFacts(state.OpenSession{Peer: l.peers[member], Incarnation: session})
+	joined := &Log{sharedLog: l.sharedLog, session: session}
+	return joined, joined.proposeFacts(state.OpenSession{Peer: l.peers[member], Incarnation: session})
 }
 
 func (l *Log) proposeFacts(facts ...state.ClusterFactOp) error {

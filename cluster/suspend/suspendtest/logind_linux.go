@@ -14,23 +14,23 @@ import (
 )
 
 const (
-	name    = "org.freedesktop.login1"
-	manager = name + ".Manager"
-	object  = "/org/freedesktop/login1"
+	busName          = "org.freedesktop.login1"
+	managerInterface = busName + ".Manager"
+	objectPath       = "/org/freedesktop/login1"
 )
 
 // Logind hands out locks, and notices when they are closed.
 type Logind struct {
 	Address string // for DBUS_SYSTEM_BUS_ADDRESS
 
-	t    *testing.T
-	conn *dbus.Conn
-	held chan InhibitorLock
+	t        *testing.T
+	conn     *dbus.Conn
+	newLocks chan InhibitorLock
 
 	mu        sync.Mutex
 	preparing bool
 	locks     map[InhibitorLock]inhibitor
-	lists     int
+	listCalls int
 }
 
 // inhibitor is an entry of ListInhibitors, see org.freedesktop.login1(5).
@@ -45,7 +45,7 @@ type InhibitorLock struct{ ours, theirs *os.File }
 // Start starts a Logind that ends with the test.
 func Start(t *testing.T) *Logind {
 	t.Helper()
-	l := &Logind{Address: Bus(t), t: t, held: make(chan InhibitorLock, 16), locks: map[InhibitorLock]inhibitor{}}
+	l := &Logind{Address: Bus(t), t: t, newLocks: make(chan InhibitorLock, 16), locks: map[InhibitorLock]inhibitor{}}
 	var err error
 	l.conn, err = dbus.Connect(l.Address)
 	if err != nil {
@@ -54,12 +54,13 @@ func Start(t *testing.T) *Logind {
 	t.Cleanup(func() { l.conn.Close() })
 
 	if err := errors.Join(
-		l.conn.ExportMethodTable(map[string]any{"Inhibit": l.inhibit, "ListInhibitors": l.list}, object, manager),
-		l.conn.ExportMethodTable(map[string]any{"Get": l.property}, object, "org.freedesktop.DBus.Properties"),
+		l.conn.ExportMethodTable(map[string]any{"Inhibit": l.inhibit, "ListInhibitors": l.listInhibitors},
+			objectPath, managerInterface),
+		l.conn.ExportMethodTable(map[string]any{"Get": l.getProperty}, objectPath, "org.freedesktop.DBus.Properties"),
 	); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := l.conn.RequestName(name, 0); err != nil {
+	if _, err := l.conn.RequestName(busName, 0); err != nil {
 		t.Fatal(err)
 	}
 	return l
@@ -102,31 +103,31 @@ func (l *Logind) inhibit(what, who, why, mode string) (dbus.UnixFD, *dbus.Error)
 	l.mu.Lock()
 	l.locks[InhibitorLock{ours, theirs}] = inhibitor{What: what, Who: who, Why: why, Mode: mode}
 	l.mu.Unlock()
-	l.held <- InhibitorLock{ours, theirs}
+	l.newLocks <- InhibitorLock{ours, theirs}
 	return fd, nil
 }
 
-func (l *Logind) list() (all []inhibitor, _ *dbus.Error) {
+func (l *Logind) listInhibitors() (inhibitors []inhibitor, _ *dbus.Error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.lists++
+	l.listCalls++
 	for lock, i := range l.locks {
 		if !lock.Released(time.Millisecond) {
-			all = append(all, i)
+			inhibitors = append(inhibitors, i)
 		}
 	}
-	return all, nil
+	return inhibitors, nil
 }
 
 // Lists counts the calls of ListInhibitors.
 func (l *Logind) Lists() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.lists
+	return l.listCalls
 }
 
-func (l *Logind) property(of, name string) (dbus.Variant, *dbus.Error) {
-	if of != manager || name != "PreparingForSleep" {
+func (l *Logind) getProperty(iface, name string) (dbus.Variant, *dbus.Error) {
+	if iface != managerInterface || name != "PreparingForSleep" {
 		return dbus.Variant{}, dbus.MakeFailedError(os.ErrInvalid)
 	}
 	l.mu.Lock()
@@ -135,14 +136,14 @@ func (l *Logind) property(of, name string) (dbus.Variant, *dbus.Error) {
 }
 
 // NextLock waits until a watcher takes a lock, which it does at its start and after it has woken.
-func (l *Logind) NextLock() (held InhibitorLock) {
+func (l *Logind) NextLock() (lock InhibitorLock) {
 	l.t.Helper()
 	select {
-	case held = <-l.held:
+	case lock = <-l.newLocks:
 	case <-time.After(time.Minute):
 		l.t.Fatal("nobody takes a lock")
 	}
-	return held
+	return lock
 }
 
 // Announce tells the watchers that the machine falls asleep, or that it is awake.
@@ -151,7 +152,7 @@ func (l *Logind) Announce(sleep bool) {
 	l.mu.Lock()
 	l.preparing = sleep
 	l.mu.Unlock()
-	if err := l.conn.Emit(object, manager+".PrepareForSleep", sleep); err != nil {
+	if err := l.conn.Emit(objectPath, managerInterface+".PrepareForSleep", sleep); err != nil {
 		l.t.Fatal(err)
 	}
 }

@@ -14,10 +14,10 @@ import (
 type SingleMount struct{ Store meta.Store }
 
 // Read runs fn on the newest state. valid is 0.
-func (a SingleMount) Read(
+func (m SingleMount) Read(
 	_ context.Context, _ coherence.CachedObject, fn func(meta.View) error,
 ) (time.Duration, error) {
-	v, err := a.Store.At(0)
+	v, err := m.Store.At(0)
 	if err != nil {
 		return 0, err
 	}

@@ -21,7 +21,7 @@ var logBytes, logAttr = coherence.Bytes(logIno), coherence.Attr(logIno)
 const logIno = firstIno // with Options.Appends
 
 // The kernel does not put appended bytes into its pages. So the writer's own pages are as old as those of any other
-// mount, and must be dropped, too (Data.Merged of an append). KeepOwn breaks this rule.
+// mount, and must be dropped, too (Data.Merged of an append). KeepOwnPages breaks this rule.
 
 // appendRecord is one block of the file.
 type appendRecord struct {
@@ -32,7 +32,7 @@ type appendRecord struct {
 // recordList is the content of the file.
 type recordList []*appendRecord
 
-func (l recordList) String() string { return fmt.Sprintf("%d records", len(l)) }
+func (call recordList) String() string { return fmt.Sprintf("%d records", len(call)) }
 
 // pendingAppends is the records of one mount that are not committed yet.
 type pendingAppends struct {
@@ -42,41 +42,41 @@ type pendingAppends struct {
 }
 
 // applyAppend puts records at the end that the proposer saw, if that is still the end.
-func (h *stateHistory) applyAppend(a *logEntry) {
-	c := a.change
-	index := a.effect.Index
-	old := h.at(logAttr, index).text
-	if len(old) != c.at && !c.blind {
-		a.failed = true
+func (h *stateHistory) applyAppend(entry *logEntry) {
+	c := entry.change
+	index := entry.effect.Index
+	old := h.versionAt(logAttr, index).records
+	if len(old) != c.expectedEnd && !c.blind {
+		entry.failed = true
 		return
 	}
 
-	now := append(old[:c.at:c.at], c.records...) // a copy
-	if len(now) < len(old) {
-		now = append(now, old[len(now):]...)
+	records := append(old[:c.expectedEnd:c.expectedEnd], c.records...) // a copy
+	if len(records) < len(old) {
+		records = append(records, old[len(records):]...)
 	}
 	for _, r := range c.records {
 		r.index = index
 	}
-	h.order = append(h.order, c.records...)
+	h.appendOrder = append(h.appendOrder, c.records...)
 
-	last := h.writer[logIno]
-	a.effect.Data = append(a.effect.Data, meta.DataChange{
+	lastWriter := h.lastWriter[logIno]
+	entry.effect.Data = append(entry.effect.Data, meta.DataChange{
 		Ino:    logIno,
-		Merged: !h.keepOwnPages || (last != 0 && last != c.session),
+		Merged: !h.keepOwnPages || (lastWriter != 0 && lastWriter != c.session),
 	})
-	a.effect.Attrs = append(a.effect.Attrs, logIno)
-	h.writer[logIno] = c.session
-	h.addVersion(blockKey{logIno, 0}, objectVersion{index: index, text: now})
-	h.addVersion(logAttr, objectVersion{index: index, mtime: index, text: now})
-	a.objects = append(a.objects, logBytes, logAttr)
+	entry.effect.Attrs = append(entry.effect.Attrs, logIno)
+	h.lastWriter[logIno] = c.session
+	h.addVersion(blockKey{logIno, 0}, objectVersion{index: index, records: records})
+	h.addVersion(logAttr, objectVersion{index: index, mtime: index, records: records})
+	entry.objects = append(entry.objects, logBytes, logAttr)
 }
 
 // appendOp converts a change to an op.
 func (m *realMachine) appendOp(c *change, now meta.Time) meta.Op {
 	var id blockstore.ID
 	binary.BigEndian.PutUint64(id[:], m.index+1)
-	off := int64(c.at) * blockstore.Size
+	off := int64(c.expectedEnd) * blockstore.Size
 	n := len(c.records)
 	e := extent.Extent{Off: off, Span: blockstore.Span{Extent: id, Count: uint32(n)}}
 	e.Location = placement.ExtentLocation{Data: 1, Peers: []cluster.PeerID{m.peer}}
@@ -99,91 +99,91 @@ func (p *peer) append(r *appendRecord) {
 
 // flushTail commits all waiting records of this mount at the end of the file. If another mount was faster, it tries
 // again.
-func (p *peer) flushTail() (a *logEntry) {
+func (p *peer) flushTail() (entry *logEntry) {
 	p.waitWhileFrozen()
-	t := &p.tail
-	for t.busy {
-		p.s.wait(&t.done)
+	tail := &p.tail
+	for tail.busy {
+		p.sim.wait(&tail.done)
 	}
-	if len(t.records) == 0 {
+	if len(tail.records) == 0 {
 		return nil
 	}
 
-	t.busy = true
-	records := t.records
-	t.records = nil
-	for a == nil || a.failed {
-		end := len(p.s.world.at(logAttr, p.applied).text)
-		a = p.propose(&change{
-			kind:    opAppend,
-			ino:     logIno,
-			at:      end,
-			records: records,
-			blind:   p.s.opts.Break == BlindAppend,
+	tail.busy = true
+	records := tail.records
+	tail.records = nil
+	for entry == nil || entry.failed {
+		end := len(p.sim.history.versionAt(logAttr, p.applied).records)
+		entry = p.propose(&change{
+			kind:        opAppend,
+			ino:         logIno,
+			expectedEnd: end,
+			records:     records,
+			blind:       p.sim.opts.Break == BlindAppend,
 		})
 	}
 
-	t.busy = false
-	p.s.wakeAll(&t.done)
-	return a
+	tail.busy = false
+	p.sim.wakeAll(&tail.done)
+	return entry
 }
 
 // append writes through a descriptor with O_APPEND and FOPEN_DIRECT_IO, and closes it.
 func (c *client) append() {
-	l := c.begin("append")
-	k := c.k
-	n := c.k.inodes[logIno]
-	c.orders++
-	r := &appendRecord{number: c.orders}
+	call := c.begin("append")
+	k := c.kernel
+	n := c.kernel.inodes[logIno]
+	c.lastWriteNumber++
+	r := &appendRecord{number: c.lastWriteNumber}
 
 	k.sleepInTransit()
-	k.p.append(r)
+	k.peer.append(r)
 	k.sleepInTransit()
 	k.version++
-	n.taken = k.version
+	n.attrVersion = k.version
 	n.invalid = true
 	if c.chance(3) {
 		c.sleep(c.between(0, 5*time.Millisecond))
 	}
 
 	k.sleepInTransit()
-	did := k.p.flushTail()
+	entry := k.peer.flushTail()
 	k.sleepInTransit()
-	c.end(l, did)
+	c.end(call, entry)
 	if r.index == 0 {
-		c.checker.fail("%v: closed, and not committed", l)
+		c.checker.fail("%v: closed, and not committed", call)
 	}
-	c.checker.raise(logBytes, r.index)
+	c.checker.raiseFloor(logBytes, r.index)
 }
 
 // readLog reads all records through the page cache. Bytes between the end of the page and the end of the file are
 // zeros.
 func (c *client) readLog() {
-	l := c.begin("read all records")
-	v, _ := c.k.attr(logIno)
-	got, _ := c.k.read(logIno)
-	text := got[0].text
-	order := c.world.order
-	size := len(c.world.at(logAttr, v).text)
-	if size > len(text) {
-		c.checker.fail("%v: %d records and then zeros up to %d", l, len(text), size)
-		size = len(text)
+	call := c.begin("read all records")
+	version, _ := c.kernel.attr(logIno)
+	got, _ := c.kernel.read(logIno)
+	records := got[0].records
+	order := c.history.appendOrder
+	size := len(c.history.versionAt(logAttr, version).records)
+	if size > len(records) {
+		c.checker.fail("%v: %d records and then zeros up to %d", call, len(records), size)
+		size = len(records)
 	}
 
 	seen := map[uint64]bool{}
-	for i, r := range text[:size] {
+	for i, r := range records[:size] {
 		if i >= len(order) || order[i] != r || seen[r.number] {
-			c.checker.fail("%v: record %d is number %d, which was not committed there, or twice", l, i, r.number)
+			c.checker.fail("%v: record %d is number %d, which was not committed there, or twice", call, i, r.number)
 			break
 		}
 		seen[r.number] = true
 	}
 
 	if size > 0 {
-		l.saw = append(l.saw, observation{logBytes, text[size-1].index, nil})
-		if size < len(order) && order[size].index == text[size-1].index {
-			c.checker.fail("%v: ends in the middle of a flush", l)
+		call.observations = append(call.observations, observation{logBytes, records[size-1].index, nil})
+		if size < len(order) && order[size].index == records[size-1].index {
+			c.checker.fail("%v: ends in the middle of a flush", call)
 		}
 	}
-	c.end(l, nil)
+	c.end(call, nil)
 }

@@ -16,7 +16,7 @@ var brokenRuleCases = []struct {
 }{
 	{ReadApplied, Options{}, 50, 0},
 	{KeepListings, Options{Listings: true}, 20, 0},
-	{KeepSpoiled, Options{Listings: true}, 20, 0},
+	{KeepStaleListing, Options{Listings: true}, 20, 0},
 	{ClaimLate, Options{Listings: true}, 50, 0},
 	{CacheOld, Options{}, 20, 0},
 	{NoWait, Options{}, 20, 0},
@@ -25,43 +25,43 @@ var brokenRuleCases = []struct {
 	{NoReleaseWait, Options{}, 10, 0},
 	{KeepAttrs, Options{}, 50, 0},
 	{OverlayLong, Options{}, 100, 0},
-	{NeverAgain, Options{Explicit: true}, 100, 0},
-	{ForgetParents, Options{Machine: true}, 20, 0},
+	{KeepOldPages, Options{NoAutoInval: true}, 100, 0},
+	{ForgetParents, Options{RealMachine: true}, 20, 0},
 	{CountLate, Options{}, 100, 0},
 	{LookAhead, Options{}, 100, 0},
 	{AnswerRefusals, Options{}, 100, 0},
 	{NoHold, Options{}, 20, 0},
-	{KeepOwn, Options{Appends: true}, 50, 0},
+	{KeepOwnPages, Options{Appends: true}, 50, 0},
 	{BlindAppend, Options{Appends: true}, 20, 0},
 	{WaitForLocks, Options{}, 100, 0},
-	{LongValidity, Options{Rough: true}, 100, 0},
-	{IgnoreLease, Options{Rough: true}, 100, 0},
-	{NoHoldOff, Options{Rough: true}, 100, 0},
-	{ShortHoldOff, Options{Rough: true, Long: true}, 100, 0},
-	{RestWithPages, Options{Rests: true, Explicit: true}, 100, 0},
-	{RestDespiteUse, Options{Rests: true, Guard: true}, 100, 0},
+	{LongValidity, Options{InjectFaults: true}, 100, 0},
+	{IgnoreLease, Options{InjectFaults: true}, 100, 0},
+	{NoHoldOff, Options{InjectFaults: true}, 100, 0},
+	{ShortHoldOff, Options{InjectFaults: true, VaryLeases: true}, 100, 0},
+	{RestWithPages, Options{IdleMounts: true, NoAutoInval: true}, 100, 0},
+	{RestDespiteUse, Options{IdleMounts: true, Guard: true}, 100, 0},
 	{ShowPrepared, Options{Prepare: true}, 20, 0},
 	{HideMoves, Options{}, 60, 130},
-	{OutlastLease, Options{Rough: true, Straddle: true}, 60, 0},
+	{OutlastLease, Options{InjectFaults: true, SnapshotInListing: true}, 60, 0},
 	{CacheContended, Options{OldKernel: true}, 50, 0},
 }
 
 // TestSimNoticesBrokenRules switches off one rule at a time, and expects a broken promise within a few histories.
 func TestSimNoticesBrokenRules(t *testing.T) {
 	testenv.NeedAll(t, "tests the simulator itself")
-	for _, b := range brokenRuleCases {
-		t.Run(string(b.rule), func(t *testing.T) {
+	for _, tc := range brokenRuleCases {
+		t.Run(string(tc.rule), func(t *testing.T) {
 			t.Parallel()
-			for i := range b.seeds {
-				opts := b.opts
-				opts.Break = b.rule
-				opts.Seed = max(b.first, 1) + uint64(i)
+			for i := range tc.seeds {
+				opts := tc.opts
+				opts.Break = tc.rule
+				opts.Seed = max(tc.first, 1) + uint64(i)
 				if r := Run(opts); len(r.Faults) > 0 {
 					t.Logf("seed %d: %s", opts.Seed, r.Faults[0])
 					return
 				}
 			}
-			t.Errorf("%d histories kept every promise", b.seeds)
+			t.Errorf("%d histories kept every promise", tc.seeds)
 		})
 	}
 }

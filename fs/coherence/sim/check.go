@@ -11,19 +11,19 @@ import (
 type observation struct {
 	key   any
 	index uint64      // of the last change; 0 if the object never changed
-	w     *blockWrite // for a block, the write that the answer showed
+	write *blockWrite // for a block, the write that the answer showed
 }
 
 // freshnessChecker is the state of the checker. For each object it knows the oldest version that an answer may show,
 // from which moment on. A moment is the number of calls begun or ended so far, so no two are equal.
 type freshnessChecker struct {
-	moment   uint64
-	byView   map[mountView][]versionFloor
-	answered map[uint64]bool // changes whose authors have their result
-	author   func(index uint64) (mount int)
-	local    map[localKey]*blockWrite // the last returned write of a block, by mount
-	faults   []string
-	shown    int // number of checked versions
+	moment          uint64
+	byView          map[mountView][]versionFloor
+	answered        map[uint64]bool // changes whose authors have their result
+	author          func(index uint64) (mount int)
+	lastLocalWrite  map[localKey]*blockWrite // the last returned write of a block, by mount
+	faults          []string
+	versionsChecked int // number of checked versions
 }
 
 type versionFloor struct{ moment, index uint64 }
@@ -41,11 +41,11 @@ type localKey struct {
 	block blockKey
 }
 
-func newFloors() *freshnessChecker {
+func newFreshnessChecker() *freshnessChecker {
 	return &freshnessChecker{
-		byView:   map[mountView][]versionFloor{},
-		answered: map[uint64]bool{},
-		local:    map[localKey]*blockWrite{},
+		byView:         map[mountView][]versionFloor{},
+		answered:       map[uint64]bool{},
+		lastLocalWrite: map[localKey]*blockWrite{},
 	}
 }
 
@@ -57,8 +57,8 @@ func (f *freshnessChecker) begin() uint64 {
 
 // floorAt returns the oldest version of key that a call on a mount may show if it began at the given moment.
 func (f *freshnessChecker) floorAt(key any, mount int, begun uint64) uint64 {
-	all := f.byView[mountView{key, mount}]
-	n, _ := slices.BinarySearchFunc(all, begun, func(a versionFloor, m uint64) int {
+	floors := f.byView[mountView{key, mount}]
+	n, _ := slices.BinarySearchFunc(floors, begun, func(a versionFloor, m uint64) int {
 		if a.moment < m {
 			return -1
 		}
@@ -67,12 +67,12 @@ func (f *freshnessChecker) floorAt(key any, mount int, begun uint64) uint64 {
 	if n == 0 {
 		return 0
 	}
-	return all[n-1].index
+	return floors[n-1].index
 }
 
-// raise notes that from now on no answer may show an older version. There is one exception. While a mount changes a
-// name, its own programs may see the old version until their kernel has the reply.
-func (f *freshnessChecker) raise(key any, index uint64) {
+// raiseFloor notes that from now on no answer may show an older version. There is one exception. While a mount changes
+// a name, its own programs may see the old version until their kernel has the reply.
+func (f *freshnessChecker) raiseFloor(key any, index uint64) {
 	if index == 0 {
 		return
 	}
@@ -82,9 +82,9 @@ func (f *freshnessChecker) raise(key any, index uint64) {
 			continue
 		}
 		v := mountView{key, m}
-		all := f.byView[v]
-		if n := len(all); n == 0 || all[n-1].index < index {
-			f.byView[v] = append(all, versionFloor{f.moment, index})
+		floors := f.byView[v]
+		if n := len(floors); n == 0 || floors[n-1].index < index {
+			f.byView[v] = append(floors, versionFloor{f.moment, index})
 		}
 	}
 }
@@ -92,53 +92,53 @@ func (f *freshnessChecker) raise(key any, index uint64) {
 // checkCall checks what a call has shown and changed. changed lists the objects whose newest version has the given
 // index.
 func (f *freshnessChecker) checkCall(
-	l *systemCall, mount int, begun, committed uint64, saw []observation, changed []any, index uint64,
+	call *systemCall, mount int, begun, committed uint64, observations []observation, changed []any, index uint64,
 ) {
-	for _, s := range saw {
-		f.shown++
-		if s.w != nil && s.w.index == 0 {
-			if s.w.mount != mount {
-				f.fail("%v: %v shows mount %d's write before it was flushed", l, keyName(s.key), s.w.mount)
+	for _, seen := range observations {
+		f.versionsChecked++
+		if seen.write != nil && seen.write.index == 0 {
+			if seen.write.mount != mount {
+				f.fail("%v: %v shows mount %d's write before it was flushed", call, keyName(seen.key), seen.write.mount)
 			}
 			continue
 		}
-		if s.w != nil {
-			s.index = s.w.index
+		if seen.write != nil {
+			seen.index = seen.write.index
 		}
-		if least := f.floorAt(s.key, mount, begun); s.index < least {
+		if floor := f.floorAt(seen.key, mount, begun); seen.index < floor {
 			f.fail("%v: %v shows version %d, but version %d was there before the call began",
-				l, keyName(s.key), s.index, least)
+				call, keyName(seen.key), seen.index, floor)
 		}
-		if s.index > committed {
-			f.fail("%v: %v shows version %d, which is not committed", l, keyName(s.key), s.index)
+		if seen.index > committed {
+			f.fail("%v: %v shows version %d, which is not committed", call, keyName(seen.key), seen.index)
 		}
 	}
 
 	f.moment++
 	f.answered[index] = true
-	for _, s := range saw {
-		if s.w == nil {
-			f.raise(s.key, s.index)
+	for _, seen := range observations {
+		if seen.write == nil {
+			f.raiseFloor(seen.key, seen.index)
 			// A mount sees its own writes before others do.
-		} else if s.w.index != 0 && (s.w.mount != mount || f.answered[s.w.index]) {
-			f.raise(s.key, s.w.index)
+		} else if seen.write.index != 0 && (seen.write.mount != mount || f.answered[seen.write.index]) {
+			f.raiseFloor(seen.key, seen.write.index)
 		}
 	}
 	for _, key := range changed {
-		f.raise(key, index)
+		f.raiseFloor(key, index)
 	}
 }
 
 // checkOwnWrites checks that a read of a block shows the mount's own writes. first is the last write that had returned
 // when the read began.
-func (f *freshnessChecker) checkOwnWrites(l *systemCall, mount int, s observation, first *blockWrite) {
+func (f *freshnessChecker) checkOwnWrites(call *systemCall, mount int, seen observation, first *blockWrite) {
 	first = first.last()
 	switch {
 	case first == nil:
-	case s.w != nil && s.w.mount == mount && s.w.order >= first.order:
-	case first.index != 0 && s.w != nil && s.w.index > first.index:
+	case seen.write != nil && seen.write.mount == mount && seen.write.order >= first.order:
+	case first.index != 0 && seen.write != nil && seen.write.index > first.index:
 	default:
-		f.fail("%v: %v does not show an earlier write of the same mount", l, keyName(s.key))
+		f.fail("%v: %v does not show an earlier write of the same mount", call, keyName(seen.key))
 	}
 }
 
@@ -157,8 +157,8 @@ func keyName(key any) string {
 }
 
 func (o observation) String() string {
-	if o.w != nil {
-		return fmt.Sprintf("%s@%d by %d.%d", keyName(o.key), o.w.index, o.w.mount, o.w.order)
+	if o.write != nil {
+		return fmt.Sprintf("%s@%d by %d.%d", keyName(o.key), o.write.index, o.write.mount, o.write.order)
 	}
 	return fmt.Sprintf("%s@%d", keyName(o.key), o.index)
 }

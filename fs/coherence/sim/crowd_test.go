@@ -14,15 +14,19 @@ func TestSimOfHundredMountsStaysCoherent(t *testing.T) {
 		n = testenv.ByTier(1, 1, 10)
 	}
 	for i := range uint64(n) {
-		for _, opts := range []Options{{}, {Rough: true, Guard: true, Prepare: true}, {Rough: true, Rests: true}} {
+		for _, opts := range []Options{
+			{},
+			{InjectFaults: true, Guard: true, Prepare: true},
+			{InjectFaults: true, IdleMounts: true},
+		} {
 			opts.Seed = *seed + i
-			opts.Crowd = 97
+			opts.ExtraPeers = 97
 			r := Run(opts)
 			if len(r.Faults) > 0 || r.Commits == 0 {
 				t.Fatalf("%+v: %d changes, %v", opts, r.Commits, r.Faults)
 			}
 			t.Logf("seed %d: %d calls, %d changes, %d leaders, %d leases lost", opts.Seed, r.Calls, r.Commits, r.Terms,
-				r.Losses)
+				r.LostLeases)
 		}
 	}
 }

@@ -25,7 +25,7 @@ type nameReply struct {
 	version uint64
 	valid   time.Duration
 	attr    attrReply
-	did     *logEntry // of a change
+	entry   *logEntry // of a change
 }
 
 type listReply struct {
@@ -43,8 +43,8 @@ type listEntry struct {
 
 // unflushedFile is the writes of one inode that other mounts cannot see yet.
 type unflushedFile struct {
-	dirty    [blocks]*blockWrite
-	flushing [blocks]*blockWrite // being committed
+	dirty    [blocksPerFile]*blockWrite
+	flushing [blocksPerFile]*blockWrite // being committed
 	busy     bool
 	done     waitQueue
 }
@@ -52,9 +52,9 @@ type unflushedFile struct {
 // readVisible is Driver.Read. It runs fn on the state that may be shown now, and returns until when the kernel may
 // cache the answer; 0 forbids it.
 func (p *peer) readVisible(obj coherence.CachedObject, fn func(at uint64)) (until time.Duration) {
-	q := coherence.NewRetriableObjectRead(obj)
+	read := coherence.NewRetriableObjectRead(obj)
 	for {
-		at, cache := p.awaitView(obj, q)
+		at, cache := p.awaitView(obj, read)
 		fn(at)
 		p.spendTime()
 		if until, ok := p.validity(obj, cache); ok {
@@ -63,24 +63,25 @@ func (p *peer) readVisible(obj coherence.CachedObject, fn func(at uint64)) (unti
 	}
 }
 
-func (p *peer) awaitView(obj coherence.CachedObject, q *coherence.RetriableObjectRead) (at uint64, cache bool) {
+func (p *peer) awaitView(obj coherence.CachedObject, read *coherence.RetriableObjectRead) (at uint64, cache bool) {
 	for {
 		p.markUsed()
-		if (p.held && p.clock() < p.until) || p.s.opts.Break == IgnoreLease {
-			switch d := p.mount.Answer(q); {
-			case p.s.opts.Break == ReadApplied:
+		if (p.hasLease && p.clock() < p.leaseEnd) || p.sim.opts.Break == IgnoreLease {
+			switch decision := p.mount.Answer(read); {
+			case p.sim.opts.Break == ReadApplied:
 				return p.applied, true
-			case d.Wait && (p.s.opts.Break == NoWait || (p.s.opts.Break == ShowPrepared && p.prepared != nil)):
+			case decision.Wait &&
+				(p.sim.opts.Break == NoWait || (p.sim.opts.Break == ShowPrepared && p.prepared != nil)):
 				return p.applied, false
-			case !d.Wait:
-				if d.At > p.applied || d.At < p.mount.Floor() {
-					p.s.checker.fail("peer %d reads %v at %d, outside of %d to %d",
-						p.n, obj, d.At, p.mount.Floor(), p.applied)
+			case !decision.Wait:
+				if decision.At > p.applied || decision.At < p.mount.Floor() {
+					p.sim.checker.fail("peer %d reads %v at %d, outside of %d to %d",
+						p.number, obj, decision.At, p.mount.Floor(), p.applied)
 				}
-				return d.At, d.Cache || p.s.opts.Break == CacheOld
+				return decision.At, decision.Cache || p.sim.opts.Break == CacheOld
 			}
 		}
-		p.s.waitFor(&p.readers, time.Second)
+		p.sim.waitFor(&p.readers, time.Second)
 		p.waitWhileFrozen()
 	}
 }
@@ -88,55 +89,55 @@ func (p *peer) awaitView(obj coherence.CachedObject, q *coherence.RetriableObjec
 func (p *peer) validity(obj coherence.CachedObject, cache bool) (until time.Duration, ok bool) {
 	p.markUsed()
 	now := p.clock()
-	if p.s.opts.Break == IgnoreLease {
+	if p.sim.opts.Break == IgnoreLease {
 		return now + 10*time.Second, true
 	}
 
-	if !p.held || now >= p.until {
+	if !p.hasLease || now >= p.leaseEnd {
 		return 0, false
 	}
-	if !cache || (!p.mount.IsClean(obj) && p.s.opts.Break != CacheOld && p.s.opts.Break != ReadApplied) {
+	if !cache || (!p.mount.IsClean(obj) && p.sim.opts.Break != CacheOld && p.sim.opts.Break != ReadApplied) {
 		return 0, true
 	}
 	if (obj.IsAttr() && p.hasOldPages(obj.Ino())) || p.isGateClosed(obj) {
 		return 0, true
 	}
 
-	until = p.until
-	if p.s.opts.Guard && (!isNameless(obj) || p.s.opts.Break == NoGuard) {
-		until = max(until, now+coherence.Validity(obj, now, p.until, true))
+	until = p.leaseEnd
+	if p.sim.opts.Guard && (!isNameless(obj) || p.sim.opts.Break == NoGuard) {
+		until = max(until, now+coherence.Validity(obj, now, p.leaseEnd, true))
 	}
 
 	if dir, ok := dirOf(obj); ok {
-		may := p.mount.MayCacheNames(dir)
-		if !may && p.s.opts.Break != CacheContended {
+		mayCache := p.mount.MayCacheNames(dir)
+		if !mayCache && p.sim.opts.Break != CacheContended {
 			return 0, true
 		}
-		if !p.s.opts.SlowNames {
+		if !p.sim.opts.SlowNames {
 			until = min(until, now+coherence.NameValidity)
 		}
-		if may {
+		if mayCache {
 			p.mount.RecordCachedName(dir, until)
 		}
-		if may && obj == coherence.List(dir) {
+		if mayCache && obj == coherence.List(dir) {
 			p.mount.RecordListing(dir, now)
 		}
 	}
 
-	if p.s.opts.Break == LongValidity {
+	if p.sim.opts.Break == LongValidity {
 		until += 5 * time.Second
 	}
 	return until, true
 }
 
 func (p *peer) isGateClosed(obj coherence.CachedObject) bool {
-	return p.mount.IsBarrierClosed(obj) && p.s.opts.Break != NoGate
+	return p.mount.IsBarrierClosed(obj) && p.sim.opts.Break != NoGate
 }
 
 // replyValidity returns until when the kernel may cache an answer in the reply to a change; 0 forbids it. It never
 // waits, because the kernel has locked the caller's directory.
 func (p *peer) replyValidity(obj coherence.CachedObject) time.Duration {
-	if !p.held || p.clock() >= p.until {
+	if !p.hasLease || p.clock() >= p.leaseEnd {
 		return 0
 	}
 	d := p.mount.Read(obj)
@@ -152,43 +153,43 @@ func (p *peer) timeLeft(until time.Duration) time.Duration { return max(0, until
 
 // timeLeftInLease is formatTimeLeft for an answer that was read under a lease, which may have ended since.
 func (p *peer) timeLeftInLease(lease int, until time.Duration) time.Duration {
-	if p.leases != lease && p.s.opts.Break != OutlastLease {
+	if p.endedLeases != lease && p.sim.opts.Break != OutlastLease {
 		return 0
 	}
 	return p.timeLeft(until)
 }
 
 // lookup returns the inode under a name. A rename gets a fake inode number for an inode that others have just renamed.
-func (p *peer) lookup(dir meta.Ino, name string, w lookupPurpose) (r nameReply) {
-	asked := p.clock()
+func (p *peer) lookup(dir meta.Ino, name string, purpose lookupPurpose) (r nameReply) {
+	askedAt := p.clock()
 	p.waitWhileFrozen()
 	p.mount.BeginLookup(dir)
 	defer p.mount.EndLookup(dir, p.clock)
 
 	var v objectVersion
-	lease := p.leases
+	lease := p.endedLeases
 	changes := p.mount.NameChanges()
 	until := p.readVisible(coherence.Entry(dir, name), func(at uint64) {
-		v = p.s.world.at(coherence.Entry(dir, name), at)
+		v = p.sim.history.versionAt(coherence.Entry(dir, name), at)
 	})
 	r.ino, r.version = v.ino, v.index
 	r.valid = p.timeLeft(until)
 	if r.ino != 0 {
-		if p.s.opts.Break != CountLate {
+		if p.sim.opts.Break != CountLate {
 			// Count it before its attributes are read: a later invalidation then waits until the kernel knows it.
 			p.lookups[r.ino]++
 		}
-		r.attr = p.attrs(r.ino, p.s.opts.Break == ValidTooEarly)
-		if p.s.opts.Break == ValidTooEarly {
-			p.sleep(p.s.between(0, 100*time.Millisecond))
+		r.attr = p.attrs(r.ino, p.sim.opts.Break == ValidTooEarly)
+		if p.sim.opts.Break == ValidTooEarly {
+			p.sleep(p.sim.between(0, 100*time.Millisecond))
 		}
-		if p.s.opts.Break == CountLate {
-			p.sleep(p.s.between(0, 3*time.Millisecond))
+		if p.sim.opts.Break == CountLate {
+			p.sleep(p.sim.between(0, 3*time.Millisecond))
 			p.lookups[r.ino]++
 		}
 	}
 
-	if p.s.opts.Break != ValidTooEarly {
+	if p.sim.opts.Break != ValidTooEarly {
 		r.valid = p.timeLeftInLease(lease, until)
 	}
 	if p.mayWaitForPages(r.ino) {
@@ -196,7 +197,8 @@ func (p *peer) lookup(dir meta.Ino, name string, w lookupPurpose) (r nameReply) 
 	}
 
 	// With a count of one, the kernel knows no other name of the inode.
-	if r.ino != 0 && w == forRename && asked < max(p.moved[0], p.moved[r.ino]) && p.lookups[r.ino] > 1 {
+	if r.ino != 0 && purpose == forRename && askedAt < max(p.movedUntil[0], p.movedUntil[r.ino]) &&
+		p.lookups[r.ino] > 1 {
 		p.lookups[r.ino]--
 		p.lastFake++
 		r.ino = p.lastFake
@@ -211,7 +213,7 @@ func (p *peer) lookup(dir meta.Ino, name string, w lookupPurpose) (r nameReply) 
 // mayWaitForPages reports whether a file is open, so that new attributes may make the kernel wait for its page.
 func (p *peer) mayWaitForPages(ino meta.Ino) bool {
 	n := p.kernel.inodes[ino]
-	return n != nil && n.opens > 0 && p.s.opts.Break != NameOpenFiles
+	return n != nil && n.opens > 0 && p.sim.opts.Break != NameOpenFiles
 }
 
 func (p *peer) getattr(ino meta.Ino) attrReply {
@@ -227,24 +229,24 @@ func (p *peer) getattr(ino meta.Ino) attrReply {
 // they get the attributes without validity, so that the kernel asks again before it shows them.
 func (p *peer) attrs(ino meta.Ino, wait bool) (r attrReply) {
 	obj := coherence.Attr(ino)
-	if !wait && p.held && p.mount.Read(obj).Wait {
-		v := p.s.world.at(obj, p.applied)
+	if !wait && p.hasLease && p.mount.Read(obj).Wait {
+		v := p.sim.history.versionAt(obj, p.applied)
 		return attrReply{version: v.index, mtime: v.mtime}
 	}
 
 	var v objectVersion
-	until := p.readVisible(obj, func(at uint64) { v = p.s.world.at(obj, at) })
+	until := p.readVisible(obj, func(at uint64) { v = p.sim.history.versionAt(obj, at) })
 	return attrReply{v.index, v.mtime, p.timeLeft(until)}
 }
 
 func (p *peer) readdirplus(dir meta.Ino) (r listReply) {
 	p.waitWhileFrozen()
-	lease := p.leases
+	lease := p.endedLeases
 	until := p.readVisible(coherence.List(dir), func(at uint64) {
-		r.version = p.s.world.at(coherence.List(dir), at).index
+		r.version = p.sim.history.versionAt(coherence.List(dir), at).index
 		r.entries = nil
 		for _, name := range names {
-			if v := p.s.world.at(coherence.Entry(dir, name), at); v.ino != 0 {
+			if v := p.sim.history.versionAt(coherence.Entry(dir, name), at); v.ino != 0 {
 				r.entries = append(r.entries, listEntry{name: name, ino: v.ino, version: v.index})
 			}
 		}
@@ -259,10 +261,10 @@ func (p *peer) readdirplus(dir meta.Ino) (r listReply) {
 		p.lookups[r.entries[i].ino]++
 	}
 
-	if p.s.opts.Straddle && until > 0 && len(r.entries) > 0 {
-		p.s.tracef("peer %d will need a snapshot", p.n)
-		p.behind = true
-		p.sleep(p.s.between(0, coherence.DeliverySlack))
+	if p.sim.opts.SnapshotInListing && until > 0 && len(r.entries) > 0 {
+		p.sim.tracef("peer %d will need a snapshot", p.number)
+		p.needsSnapshot = true
+		p.sleep(p.sim.between(0, coherence.DeliverySlack))
 	}
 
 	for i := range r.entries {
@@ -273,11 +275,11 @@ func (p *peer) readdirplus(dir meta.Ino) (r listReply) {
 	}
 
 	r.entries = slices.DeleteFunc(r.entries, func(e listEntry) bool {
-		open := p.mayWaitForPages(e.ino)
-		if open {
+		isOpen := p.mayWaitForPages(e.ino)
+		if isOpen {
 			p.lookups[e.ino]--
 		}
-		return open
+		return isOpen
 	})
 	return r
 }
@@ -287,20 +289,20 @@ func (p *peer) read(ino meta.Ino) (got page) {
 	p.waitWhileFrozen()
 	p.readVisible(coherence.Bytes(ino), func(at uint64) {
 		f := p.files[ino]
-		for b := range blocks {
-			got[b] = p.s.world.at(blockKey{ino, b}, at)
+		for b := range blocksPerFile {
+			got[b] = p.sim.history.versionAt(blockKey{ino, b}, at)
 			if f == nil {
 				continue
 			}
-			if w := f.flushing[b]; w != nil && (w.index == 0 || w.index > at || p.s.opts.Break == OverlayLong) {
-				got[b] = objectVersion{w: w}
+			if w := f.flushing[b]; w != nil && (w.index == 0 || w.index > at || p.sim.opts.Break == OverlayLong) {
+				got[b] = objectVersion{write: w}
 			}
 			if w := f.dirty[b]; w != nil {
-				got[b] = objectVersion{w: w}
+				got[b] = objectVersion{write: w}
 			}
 		}
 	})
-	p.s.tracef("mount %d: page of %d is %v", p.n, ino, got)
+	p.sim.tracef("mount %d: page of %d is %v", p.number, ino, got)
 	return got
 }
 
@@ -327,15 +329,15 @@ func (p *peer) flush(ino meta.Ino) *logEntry {
 		return nil
 	}
 	for f.busy {
-		p.s.wait(&f.done)
+		p.sim.wait(&f.done)
 	}
-	if f.dirty == [blocks]*blockWrite{} {
+	if f.dirty == [blocksPerFile]*blockWrite{} {
 		return nil
 	}
 
 	f.busy = true
 	f.flushing = f.dirty
-	f.dirty = [blocks]*blockWrite{}
+	f.dirty = [blocksPerFile]*blockWrite{}
 	c := &change{kind: opCommit, ino: ino}
 	for _, w := range f.flushing {
 		if w != nil {
@@ -343,60 +345,60 @@ func (p *peer) flush(ino meta.Ino) *logEntry {
 		}
 	}
 
-	a := p.propose(c)
-	if p.s.opts.Break == OverlayLong {
+	entry := p.propose(c)
+	if p.sim.opts.Break == OverlayLong {
 		p.sleep(20 * time.Millisecond)
 	}
 
 	f.busy = false
-	f.flushing = [blocks]*blockWrite{}
-	if f.dirty == [blocks]*blockWrite{} {
+	f.flushing = [blocksPerFile]*blockWrite{}
+	if f.dirty == [blocksPerFile]*blockWrite{} {
 		delete(p.files, ino)
 	}
-	p.s.wakeAll(&f.done)
-	return a
+	p.sim.wakeAll(&f.done)
+	return entry
 }
 
 // hold notes that the daemon has a request for which the kernel locks directories.
 func (p *peer) hold(dirs ...meta.Ino) (end func()) {
-	if p.s.opts.Break == NoHold {
+	if p.sim.opts.Break == NoHold {
 		return func() {}
 	}
 	p.markUsed()
 	dirs = slices.Compact(slices.Sorted(slices.Values(dirs)))
 	p.mount.Hold(dirs...)
-	p.s.wakeAll(&p.work)
+	p.sim.wakeAll(&p.work)
 	return func() { p.mount.Unhold(dirs...) }
 }
 
 // proposeAndReply proposes a change of names or attributes, and returns the reply when the change is released.
 func (p *peer) proposeAndReply(c *change) (r nameReply) {
 	p.waitWhileFrozen()
-	var held []meta.Ino
+	var heldDirs []meta.Ino
 	switch {
 	case c.kind == opRename:
-		held = []meta.Ino{c.dir, c.dir2}
+		heldDirs = []meta.Ino{c.dir, c.dir2}
 	case c.kind != opChmod:
-		held = []meta.Ino{c.dir}
+		heldDirs = []meta.Ino{c.dir}
 	case c.ino < firstIno:
-		held = []meta.Ino{c.ino}
+		heldDirs = []meta.Ino{c.ino}
 	}
 
-	defer p.hold(held...)()
+	defer p.hold(heldDirs...)()
 	p.mount.BeginNameChange(c.entries()...)
 	defer p.mount.EndNameChange(c.entries()...)
-	if here := coherence.Entry(c.dir, c.name); c.kind == opRename && p.s.opts.Break == LookAhead {
-		if v := p.s.world.at(here, p.applied); v.ino == 0 {
+	if nameObj := coherence.Entry(c.dir, c.name); c.kind == opRename && p.sim.opts.Break == LookAhead {
+		if v := p.sim.history.versionAt(nameObj, p.applied); v.ino == 0 {
 			return nameReply{
 				failed: true,
-				did:    &logEntry{change: c, failed: true, seen: []observation{{here, v.index, nil}}},
+				entry:  &logEntry{change: c, failed: true, observations: []observation{{nameObj, v.index, nil}}},
 			}
 		}
 	}
 
-	a := p.propose(c)
-	r.did = a
-	r.failed = a.failed
+	entry := p.propose(c)
+	r.entry = entry
+	r.failed = entry.failed
 	if r.failed {
 		return r
 	}
@@ -406,24 +408,24 @@ func (p *peer) proposeAndReply(c *change) (r nameReply) {
 
 	var until time.Duration
 	if c.kind == opCreate || c.kind == opLink {
-		here := coherence.Entry(c.dir, c.name)
-		p.lookups[a.ino]++
-		v := p.s.world.at(here, p.applied)
-		r.ino, r.version = a.ino, a.effect.Index
+		nameObj := coherence.Entry(c.dir, c.name)
+		p.lookups[entry.ino]++
+		v := p.sim.history.versionAt(nameObj, p.applied)
+		r.ino, r.version = entry.ino, entry.effect.Index
 
-		if v.index == a.effect.Index && !p.mayWaitForPages(a.ino) {
-			until = p.replyValidity(here)
+		if v.index == entry.effect.Index && !p.mayWaitForPages(entry.ino) {
+			until = p.replyValidity(nameObj)
 		}
 	}
 
-	if a.ino != 0 || c.kind == opChmod {
-		v := p.s.world.at(coherence.Attr(max(a.ino, c.ino)), a.effect.Index)
+	if entry.ino != 0 || c.kind == opChmod {
+		v := p.sim.history.versionAt(coherence.Attr(max(entry.ino, c.ino)), entry.effect.Index)
 		r.attr = attrReply{version: v.index, mtime: v.mtime}
 		if c.kind == opCreate {
-			r.attr = p.createdAttrs(a)
+			r.attr = p.createdAttrs(entry)
 		}
-		if p.s.opts.Break == KeepAttrs {
-			r.attr.valid = p.timeLeft(p.until)
+		if p.sim.opts.Break == KeepAttrs {
+			r.attr.valid = p.timeLeft(p.leaseEnd)
 		}
 	}
 	r.valid = p.timeLeft(until)
@@ -434,9 +436,9 @@ func (p *peer) proposeAndReply(c *change) (r nameReply) {
 // if it does not know the inode, because an invalidation then waits. But it may know a changed inode by another name.
 func (p *peer) createdAttrs(create *logEntry) attrReply {
 	obj := coherence.Attr(create.ino)
-	v := p.s.world.at(obj, p.applied)
+	v := p.sim.history.versionAt(obj, p.applied)
 	r := attrReply{version: v.index, mtime: v.mtime}
-	if v.index == create.effect.Index || p.s.opts.Break == AlwaysFresh {
+	if v.index == create.effect.Index || p.sim.opts.Break == AlwaysFresh {
 		r.valid = p.timeLeft(p.replyValidity(obj))
 	}
 	return r
@@ -448,41 +450,41 @@ func (p *peer) propose(c *change) *logEntry {
 	seq := p.seq
 	c.session = p.session
 	c.seq = seq
-	p.calls[seq] = nil
+	p.proposals[seq] = nil
 	c.low = seq
-	for other := range p.calls {
+	for other := range p.proposals {
 		c.low = min(c.low, other)
 	}
 
-	retryAt := p.s.now
+	retryAt := p.sim.now
 	for {
-		a := p.calls[seq]
-		if a == nil && p.s.now >= retryAt {
-			retryAt = p.s.now + retryPropose
+		outcome := p.proposals[seq]
+		if outcome == nil && p.sim.now >= retryAt {
+			retryAt = p.sim.now + retryPropose
 			p.send(c)
 		}
-		if a != nil && p.isReleased(a) {
-			delete(p.calls, seq)
-			return a.did
+		if outcome != nil && p.isReleased(outcome) {
+			delete(p.proposals, seq)
+			return outcome.entry
 		}
-		p.s.waitFor(&p.readers, retryPropose)
+		p.sim.waitFor(&p.readers, retryPropose)
 		p.waitWhileFrozen()
 	}
 }
 
-func (p *peer) isReleased(a *proposalOutcome) bool {
+func (p *peer) isReleased(outcome *proposalOutcome) bool {
 	released := p.holder.Released()
-	return released.Has(a.index) || p.s.opts.Break == NoReleaseWait
+	return released.Has(outcome.index) || p.sim.opts.Break == NoReleaseWait
 }
 
 func (p *peer) send(c *change) {
 	if p.leader < 0 {
 		return
 	}
-	to := p.s.peers[p.leader]
-	p.s.network.send(p.n, to.n, func() {
-		if to.leads != nil {
-			p.s.append(to.leads, c)
+	to := p.sim.peers[p.leader]
+	p.sim.network.send(p.number, to.number, func() {
+		if to.leadership != nil {
+			p.sim.append(to.leadership, c)
 		}
 	})
 }

@@ -13,30 +13,30 @@ func TestSimWithIdleMountsStaysCoherent(t *testing.T) {
 		n = testenv.ByTier(1, 2, 1000)
 	}
 	for name, opts := range map[string]Options{
-		"CalmExplicit":          {Explicit: true},
+		"CalmExplicit":          {NoAutoInval: true},
 		"CalmGuardedEarly":      {Guard: true, Prepare: true, Listings: true},
-		"RoughGuardedEarly":     {Guard: true, Prepare: true, Rough: true, Listings: true},
-		"RoughOldFilesMachine":  {OldFiles: true, Guard: true, Machine: true, Rough: true},
-		"RoughLongOldKernel":    {Long: true, OldKernel: true, Rough: true},
-		"RoughMachineAndAppend": {Machine: true, Appends: true, Rough: true},
+		"RoughGuardedEarly":     {Guard: true, Prepare: true, InjectFaults: true, Listings: true},
+		"RoughOldFilesMachine":  {OldFiles: true, Guard: true, RealMachine: true, InjectFaults: true},
+		"RoughLongOldKernel":    {VaryLeases: true, OldKernel: true, InjectFaults: true},
+		"RoughMachineAndAppend": {RealMachine: true, Appends: true, InjectFaults: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			rests := 0
+			idlePeriods := 0
 			for i := range n {
-				opts.Rests = true
+				opts.IdleMounts = true
 				opts.Seed = *seed + uint64(i)
 				if *runs == 1 {
 					opts.Trace = func(line string) { t.Log(line) }
 				}
 				r := Run(opts)
-				rests += r.Rests
+				idlePeriods += r.IdlePeriods
 				if len(r.Faults) > 0 {
 					t.Fatalf("seed %d: %v", opts.Seed, r.Faults[0])
 				}
 			}
-			t.Logf("%d histories, %d rests", n, rests)
-			if rests == 0 && n > 1 {
+			t.Logf("%d histories, %d rests", n, idlePeriods)
+			if idlePeriods == 0 && n > 1 {
 				t.Error("no mount has rested")
 			}
 		})

@@ -11,15 +11,15 @@ import (
 // replies and notifies. It answers from its caches as long as their validity lasts, even if the daemon is frozen.
 type kernel struct {
 	*sim
-	p       *peer
-	version uint64 // counts received attributes and invalidations, like fuse_conn.attr_version
-	evicted uint64 // counts evictions, like fuse_conn.evict_ctr since Linux 6.13
-	epoch   uint64
-	names   map[entryKey]*dentry
-	lookups map[entryKey]*waitQueue // look-ups under a shared lock; a second one of the same name waits
-	inodes  map[meta.Ino]*inode
-	dirs    map[meta.Ino]*rwSemaphore
-	renames rwSemaphore
+	peer       *peer
+	version    uint64 // counts received attributes and invalidations, like fuse_conn.attr_version
+	evictions  uint64 // counts evictions, like fuse_conn.evict_ctr since Linux 6.13
+	epoch      uint64
+	names      map[entryKey]*dentry
+	lookups    map[entryKey]*waitQueue // look-ups under a shared lock; a second one of the same name waits
+	inodes     map[meta.Ino]*inode
+	dirLocks   map[meta.Ino]*rwSemaphore
+	renameLock rwSemaphore
 
 	listings coherence.KernelListingValidator // belongs to the daemon
 }
@@ -39,17 +39,17 @@ type dentry struct {
 
 // inode is a cached inode with its page.
 type inode struct {
-	lookups int
-	taken   uint64 // kernel.version when the attributes were received or invalidated
-	until   time.Duration
-	invalid bool
-	version uint64
-	mtime   uint64
-	page    *page // nil if it is not cached
-	folio   rwSemaphore
-	used    int // number of calls on an open file
-	opens   int // those of them that read or write
-	list    listCache
+	lookups     int
+	attrVersion uint64 // kernel.version when the attributes were received or invalidated
+	until       time.Duration
+	invalid     bool
+	version     uint64
+	mtime       uint64
+	page        *page // nil if it is not cached
+	folio       rwSemaphore
+	used        int // number of calls on an open file
+	opens       int // those of them that read or write
+	list        listCache
 }
 
 // open counts the file as open until release is called.
@@ -62,24 +62,24 @@ func (n *inode) open() (release func()) {
 	}
 }
 
-type page [blocks]objectVersion
+type page [blocksPerFile]objectVersion
 
 func newKernel(p *peer) *kernel {
 	k := &kernel{
-		sim:     p.s,
-		p:       p,
-		version: 1,
-		names:   map[entryKey]*dentry{},
-		lookups: map[entryKey]*waitQueue{},
-		inodes:  map[meta.Ino]*inode{},
-		dirs:    map[meta.Ino]*rwSemaphore{},
+		sim:      p.sim,
+		peer:     p,
+		version:  1,
+		names:    map[entryKey]*dentry{},
+		lookups:  map[entryKey]*waitQueue{},
+		inodes:   map[meta.Ino]*inode{},
+		dirLocks: map[meta.Ino]*rwSemaphore{},
 	}
 	for _, d := range directories {
-		k.dirs[d] = &rwSemaphore{}
+		k.dirLocks[d] = &rwSemaphore{}
 		k.inodes[d] = &inode{lookups: 1, invalid: true}
 		p.lookups[d] = 1
 	}
-	if p.s.opts.Appends {
+	if p.sim.opts.Appends {
 		k.inodes[logIno] = &inode{lookups: 1, invalid: true, used: 1}
 		p.lookups[logIno] = 1
 	}
@@ -113,22 +113,22 @@ func (k *kernel) checkPermission(dirs ...meta.Ino) {
 }
 
 // walk looks up a name. The returned dentry may have been dropped since.
-func (k *kernel) walk(dir meta.Ino, name string, w lookupPurpose) *dentry {
+func (k *kernel) walk(dir meta.Ino, name string, purpose lookupPurpose) *dentry {
 	at := entryKey{dir, name}
-	if d := k.revalidate(at, w); d != nil {
+	if d := k.revalidate(at, purpose); d != nil {
 		return d
 	}
 
-	if w == forPath {
-		k.lock(k.dirs[dir], false)
-		defer k.unlock(k.dirs[dir], false)
+	if purpose == forPath {
+		k.lock(k.dirLocks[dir], false)
+		defer k.unlock(k.dirLocks[dir], false)
 	}
 	for {
-		if g := k.lookups[at]; g != nil {
-			k.wait(g)
+		if waiters := k.lookups[at]; waiters != nil {
+			k.wait(waiters)
 			continue
 		}
-		if d := k.revalidate(at, w); d != nil {
+		if d := k.revalidate(at, purpose); d != nil {
 			return d
 		}
 		if k.lookups[at] == nil {
@@ -136,27 +136,27 @@ func (k *kernel) walk(dir meta.Ino, name string, w lookupPurpose) *dentry {
 		}
 	}
 
-	g := &waitQueue{}
-	k.lookups[at] = g
+	waiters := &waitQueue{}
+	k.lookups[at] = waiters
 	epoch := k.epoch
-	asked := k.stamp()
+	stamp := k.stamp()
 	k.sleepInTransit()
-	r := k.p.lookup(dir, name, w)
+	r := k.peer.lookup(dir, name, purpose)
 	k.sleepInTransit()
 	if r.ino != 0 {
-		k.addLookup(r.ino, r.attr, asked)
+		k.addLookup(r.ino, r.attr, stamp)
 	}
 
-	d := &dentry{ino: r.ino, version: r.version, until: k.p.clock() + r.valid, epoch: epoch}
+	d := &dentry{ino: r.ino, version: r.version, until: k.peer.clock() + r.valid, epoch: epoch}
 	k.names[at] = d
 	delete(k.lookups, at)
-	k.wakeAll(g)
+	k.wakeAll(waiters)
 	return d
 }
 
 // revalidate returns the cached name if it may be used. If its validity has ended, it asks the daemon again, without a
 // lock.
-func (k *kernel) revalidate(at entryKey, w lookupPurpose) *dentry {
+func (k *kernel) revalidate(at entryKey, purpose lookupPurpose) *dentry {
 	d := k.names[at]
 	if d == nil {
 		return nil
@@ -165,7 +165,7 @@ func (k *kernel) revalidate(at entryKey, w lookupPurpose) *dentry {
 		k.drop(at, d)
 		return nil
 	}
-	if k.p.clock() < d.until {
+	if k.peer.clock() < d.until {
 		return d
 	}
 	if d.ino == 0 {
@@ -173,9 +173,9 @@ func (k *kernel) revalidate(at entryKey, w lookupPurpose) *dentry {
 		return nil
 	}
 
-	asked := k.stamp()
+	stamp := k.stamp()
 	k.sleepInTransit()
-	r := k.p.lookup(at.dir, at.name, w)
+	r := k.peer.lookup(at.dir, at.name, purpose)
 	k.sleepInTransit()
 	if r.ino != d.ino {
 		if r.ino != 0 {
@@ -185,8 +185,8 @@ func (k *kernel) revalidate(at entryKey, w lookupPurpose) *dentry {
 		return nil
 	}
 
-	k.addLookup(r.ino, r.attr, asked)
-	d.until = k.p.clock() + r.valid
+	k.addLookup(r.ino, r.attr, stamp)
+	d.until = k.peer.clock() + r.valid
 	if k.names[at] != d { // a rename has moved it meanwhile
 		return &dentry{ino: d.ino, version: r.version}
 	}
@@ -205,35 +205,35 @@ func (k *kernel) drop(at entryKey, d *dentry) {
 // accepted.
 type requestStamp struct{ version, evicted uint64 }
 
-func (k *kernel) stamp() requestStamp { return requestStamp{k.version, k.evicted} }
+func (k *kernel) stamp() requestStamp { return requestStamp{k.version, k.evictions} }
 
 // addLookup counts a look-up of an inode and stores its attributes, which were requested at the moment asked.
-func (k *kernel) addLookup(ino meta.Ino, a attrReply, asked requestStamp) {
+func (k *kernel) addLookup(ino meta.Ino, attrs attrReply, stamp requestStamp) {
 	n := k.inodes[ino]
 	if n == nil {
-		n = &inode{mtime: a.mtime}
+		n = &inode{mtime: attrs.mtime}
 		k.inodes[ino] = n
 	}
 	n.lookups++
-	k.storeAttrs(n, a, asked)
+	k.storeAttrs(n, attrs, stamp)
 }
 
 // storeAttrs stores attributes, unless the inode was invalidated since they were requested.
-func (k *kernel) storeAttrs(n *inode, a attrReply, asked requestStamp) {
-	if asked.version != 0 && n.taken > asked.version {
+func (k *kernel) storeAttrs(n *inode, attrs attrReply, stamp requestStamp) {
+	if stamp.version != 0 && n.attrVersion > stamp.version {
 		return
 	}
-	changed := n.mtime != a.mtime
-	n.version = a.version
-	n.mtime = a.mtime
-	n.until = k.p.clock() + a.valid
+	changed := n.mtime != attrs.mtime
+	n.version = attrs.version
+	n.mtime = attrs.mtime
+	n.until = k.peer.clock() + attrs.valid
 	n.invalid = false
-	if asked.version != 0 && asked.evicted != k.evicted && k.opts.Break != NoEvictions {
+	if stamp.version != 0 && stamp.evicted != k.evictions && k.opts.Break != NoEvictions {
 		n.invalid = true // the inode may have been evicted and cached again since
 	}
 	k.version++
-	n.taken = k.version
-	if changed && !k.opts.Explicit {
+	n.attrVersion = k.version
+	if changed && !k.opts.NoAutoInval {
 		k.dropPages(n)
 	}
 }
@@ -252,11 +252,11 @@ func (k *kernel) dropPages(n *inode) {
 func (k *kernel) forget(ino meta.Ino, n int) {
 	k.start(func() {
 		k.sleepInTransit()
-		k.p.waitWhileFrozen()
-		k.p.lookups[ino] -= n
-		if k.p.lookups[ino] == 0 {
-			delete(k.p.lookups, ino)
-			k.p.marks.Forget(ino)
+		k.peer.waitWhileFrozen()
+		k.peer.lookups[ino] -= n
+		if k.peer.lookups[ino] == 0 {
+			delete(k.peer.lookups, ino)
+			k.peer.marks.Forget(ino)
 		}
 	})
 }
@@ -277,7 +277,7 @@ func (k *kernel) evict(ino meta.Ino) {
 	}
 
 	delete(k.inodes, ino)
-	k.evicted++
+	k.evictions++
 	k.forget(ino, n.lookups)
 }
 
@@ -287,17 +287,17 @@ func (k *kernel) attr(ino meta.Ino) (uint64, bool) {
 	if n == nil {
 		return 0, false
 	}
-	if !n.invalid && k.p.clock() < n.until {
+	if !n.invalid && k.peer.clock() < n.until {
 		return n.version, true
 	}
 
 	n.used++
 	defer func() { n.used-- }()
-	asked := k.stamp()
+	stamp := k.stamp()
 	k.sleepInTransit()
-	r := k.p.getattr(ino)
+	r := k.peer.getattr(ino)
 	k.sleepInTransit()
-	k.storeAttrs(n, r, asked)
+	k.storeAttrs(n, r, stamp)
 	return r.version, true
 }
 
@@ -308,7 +308,7 @@ func (k *kernel) read(ino meta.Ino) (page, bool) {
 		return page{}, false
 	}
 	defer n.open()()
-	if !k.opts.Explicit {
+	if !k.opts.NoAutoInval {
 		k.attr(ino) // AUTO_INVAL_DATA
 	}
 	if n.page != nil {
@@ -318,7 +318,7 @@ func (k *kernel) read(ino meta.Ino) (page, bool) {
 	k.lock(&n.folio, true)
 	if n.page == nil {
 		k.sleepInTransit()
-		got := k.p.read(ino)
+		got := k.peer.read(ino)
 		k.sleepInTransit()
 		n.page = &got
 	}
@@ -338,33 +338,33 @@ func (k *kernel) write(w *blockWrite) bool {
 
 	k.lock(&n.folio, true)
 	if n.page != nil {
-		n.page[w.block] = objectVersion{w: w}
+		n.page[w.block] = objectVersion{write: w}
 	}
 	k.sleepInTransit()
-	k.p.write(w)
+	k.peer.write(w)
 	k.sleepInTransit()
 	k.unlock(&n.folio, true)
 
 	k.version++
-	n.taken = k.version
+	n.attrVersion = k.version
 	n.invalid = true
 	return true
 }
 
 // list reads a directory with the attributes of its entries, and caches them.
 func (k *kernel) list(dir meta.Ino) uint64 {
-	k.lock(k.dirs[dir], false)
-	defer k.unlock(k.dirs[dir], false)
-	asked := k.stamp()
+	k.lock(k.dirLocks[dir], false)
+	defer k.unlock(k.dirLocks[dir], false)
+	stamp := k.stamp()
 	k.sleepInTransit()
-	r := k.p.readdirplus(dir)
+	r := k.peer.readdirplus(dir)
 	k.sleepInTransit()
-	k.cacheEntries(dir, r, asked)
+	k.cacheEntries(dir, r, stamp)
 	return r.version
 }
 
 // cacheEntries caches the entries of a listing. It waits for the look-ups of their names, like fuse_direntplus_link.
-func (k *kernel) cacheEntries(dir meta.Ino, r listReply, asked requestStamp) {
+func (k *kernel) cacheEntries(dir meta.Ino, r listReply, stamp requestStamp) {
 	for _, e := range r.entries {
 		at, epoch := entryKey{dir, e.name}, k.epoch // the current epoch, not that of the request
 		for k.lookups[at] != nil {
@@ -376,9 +376,9 @@ func (k *kernel) cacheEntries(dir meta.Ino, r listReply, asked requestStamp) {
 			k.names[at] = d
 		}
 		d.version = e.version
-		d.until = k.p.clock() + e.valid
+		d.until = k.peer.clock() + e.valid
 		d.epoch = epoch
-		k.addLookup(e.ino, e.attr, asked)
+		k.addLookup(e.ino, e.attr, stamp)
 	}
 }
 
@@ -398,7 +398,7 @@ func (k *kernel) invalInode(ino meta.Ino, pages bool) bool {
 		return false
 	}
 	k.version++
-	n.taken = k.version
+	n.attrVersion = k.version
 	n.invalid = true
 	k.invalListing(ino, pages)
 	if pages {
@@ -409,13 +409,13 @@ func (k *kernel) invalInode(ino meta.Ino, pages bool) bool {
 
 // invalEntry is FUSE_NOTIFY_INVAL_ENTRY.
 func (k *kernel) invalEntry(dir meta.Ino, name string) {
-	k.lock(k.dirs[dir], true)
+	k.lock(k.dirLocks[dir], true)
 	at := entryKey{dir, name}
 	if d := k.names[at]; d != nil {
 		k.invalidateAttrs(dir)
 		k.drop(at, d)
 	}
-	k.unlock(k.dirs[dir], true)
+	k.unlock(k.dirLocks[dir], true)
 }
 
 // handleNotify processes a notify.

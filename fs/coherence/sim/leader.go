@@ -13,13 +13,13 @@ import (
 
 // leader is one peer's time as leader of a term. It may continue after another leader was elected.
 type leader struct {
-	p     *peer
-	term  uint64
-	table *lease.HolderTable
-	own   uint64 // index of the first entry of the term; 0 if it is not committed
-	busy  time.Duration
-	taken map[proposalID]bool // proposals of this term that are committed or being appended
-	offer *logEntry           // the newest committed change, until its proposer has got a shortcut
+	peer          *peer
+	term          uint64
+	table         *lease.HolderTable
+	firstIndex    uint64 // index of the first entry of the term; 0 if it is not committed
+	busyUntil     time.Duration
+	accepted      map[proposalID]bool // proposals of this term that are committed or being appended
+	shortcutEntry *logEntry           // the newest committed change, until its proposer has got a shortcut
 }
 
 // proposalID identifies an op for ever.
@@ -37,8 +37,8 @@ const (
 func (s *sim) hasMajority(p *peer, term uint64) bool {
 	n := 0
 	for _, q := range s.peers {
-		both := q == p || (s.reaches(p.n, q.n) && s.reaches(q.n, p.n))
-		if both && !q.inbox.frozen && q.term <= term {
+		connected := q == p || (s.reaches(p.number, q.number) && s.reaches(q.number, p.number))
+		if connected && !q.inbox.frozen && q.term <= term {
 			n++
 		}
 	}
@@ -54,7 +54,7 @@ func (s *sim) elect(p *peer) {
 
 	s.term = term
 	for _, q := range s.peers {
-		if q == p || (s.reaches(p.n, q.n) && s.reaches(q.n, p.n) && !q.inbox.frozen) {
+		if q == p || (s.reaches(p.number, q.number) && s.reaches(q.number, p.number) && !q.inbox.frozen) {
 			q.observeTerm(term, -1)
 		}
 	}
@@ -63,15 +63,15 @@ func (s *sim) elect(p *peer) {
 	for _, q := range s.peers {
 		members = append(members, q.id)
 	}
-	l := &leader{p: p, term: term, taken: map[proposalID]bool{}}
+	l := &leader{peer: p, term: term, accepted: map[proposalID]bool{}}
 	l.table = lease.NewHolderTable(p.clock(), members, false)
 	if s.opts.Break == NoHoldOff {
 		l.table = lease.NewHolderTable(p.clock(), nil, false)
 	}
 
-	p.leads = l
-	p.observeTerm(term, p.n)
-	s.tracef("peer %d leads term %d", p.n, term)
+	p.leadership = l
+	p.observeTerm(term, p.number)
+	s.tracef("peer %d leads term %d", p.number, term)
 	s.append(l, &change{kind: opNone})
 	s.start(func() { l.run() })
 }
@@ -80,175 +80,176 @@ func (s *sim) elect(p *peer) {
 func (s *sim) append(l *leader, c *change) {
 	id := proposalID{c.session, c.seq}
 	if c.kind != opNone {
-		if l.taken[id] || (s.done[id] && !s.opts.Machine) { // with Machine, the machine recognises repeats
+		// The real machine recognises repeats.
+		if l.accepted[id] || (s.committedProposals[id] && !s.opts.RealMachine) {
 			return
 		}
-		l.taken[id] = true
+		l.accepted[id] = true
 	}
 
-	l.busy = max(l.busy, s.now) + s.between(200*time.Microsecond, s.commitDelayMax)
+	l.busyUntil = max(l.busyUntil, s.now) + s.between(200*time.Microsecond, s.commitDelayMax)
 	// The entry is on the disks of a majority before any peer knows that.
-	at := l.busy
-	lead := time.Duration(0)
+	at := l.busyUntil
+	prepareLead := time.Duration(0)
 	if s.opts.Prepare {
-		lead = s.between(200*time.Microsecond, s.commitDelayMax)
-		l.busy += lead
+		prepareLead = s.between(200*time.Microsecond, s.commitDelayMax)
+		l.busyUntil += prepareLead
 	}
 
 	s.after(at-s.now, func() {
-		if l.term != s.term || !s.hasMajority(l.p, l.term) || l.p.inbox.frozen {
-			delete(l.taken, id)
+		if l.term != s.term || !s.hasMajority(l.peer, l.term) || l.peer.inbox.frozen {
+			delete(l.accepted, id)
 			// Only after a new term: within one term an index belongs to one entry.
-			if s.opts.Prepare && c.kind != opNone && !l.p.inbox.frozen && l.term != s.term {
+			if s.opts.Prepare && c.kind != opNone && !l.peer.inbox.frozen && l.term != s.term {
 				l.prepare(phantomChange(c, s.committed+1))
 			}
 			return
 		}
 
 		if c.kind != opNone {
-			s.done[id] = true
+			s.committedProposals[id] = true
 		}
-		a := s.world.apply(c)
-		if s.world.differs != nil {
-			s.checker.fail("the machine differs from the world: %v", s.world.differs)
+		entry := s.history.apply(c)
+		if s.history.mismatchErr != nil {
+			s.checker.fail("the machine differs from the world: %v", s.history.mismatchErr)
 			return
 		}
-		if s.opts.Machine {
-			delete(l.taken, id)
+		if s.opts.RealMachine {
+			delete(l.accepted, id)
 		}
 
-		index := a.effect.Index
-		s.tracef("%d: %v by %d, failed %v", index, c, c.session, a.failed)
+		index := entry.effect.Index
+		s.tracef("%d: %v by %d, failed %v", index, c, c.session, entry.failed)
 		if !s.opts.Prepare {
-			s.commit(l, a)
+			s.commit(l, entry)
 			return
 		}
-		l.prepare(a)
-		s.after(lead, func() { s.commit(l, a) })
+		l.prepare(entry)
+		s.after(prepareLead, func() { s.commit(l, entry) })
 	})
 }
 
 // commit makes it known that a is committed.
-func (s *sim) commit(l *leader, a *logEntry) {
-	index := a.effect.Index
+func (s *sim) commit(l *leader, entry *logEntry) {
+	index := entry.effect.Index
 	s.committed = max(s.committed, index)
 	if l.term != s.term {
 		return // the next leader has the entry and reports it
 	}
-	if a.change.kind == opNone {
-		l.own = index
+	if entry.change.kind == opNone {
+		l.firstIndex = index
 		l.learnLimit()
 	}
-	l.table.Committed(l.p.clock(), index, l.own)
-	l.offer = a
+	l.table.Committed(l.peer.clock(), index, l.firstIndex)
+	l.shortcutEntry = entry
 	for _, q := range s.peers {
-		s.send(l.p.n, q.n, func() { q.deliver(index) })
+		s.send(l.peer.number, q.number, func() { q.deliver(index) })
 	}
 	l.sendLeaseMessages()
 }
 
 // prepare sends an entry to the other peers, most of which can prepare it.
-func (l *leader) prepare(a *logEntry) {
-	s := l.p.s
+func (l *leader) prepare(entry *logEntry) {
+	s := l.peer.sim
 	for _, q := range s.peers {
-		if q != l.p && a.change.kind != opNone && !s.chance(5) {
-			s.send(l.p.n, q.n, func() { q.prepare(l, a) })
+		if q != l.peer && entry.change.kind != opNone && !s.chance(5) {
+			s.send(l.peer.number, q.number, func() { q.prepare(l, entry) })
 		}
 	}
 }
 
 // phantomChange is a change that is prepared but never committed, because its leader is no longer the leader.
 func phantomChange(c *change, index uint64) *logEntry {
-	a := &logEntry{change: c, effect: meta.Change{Index: index, Session: c.session}}
+	entry := &logEntry{change: c, effect: meta.Change{Index: index, Session: c.session}}
 	if c.ino != 0 {
-		a.effect.Attrs = append(a.effect.Attrs, c.ino)
+		entry.effect.Attrs = append(entry.effect.Attrs, c.ino)
 	}
 	for _, n := range []meta.NameChange{{Dir: c.dir, Name: c.name}, {Dir: c.dir2, Name: c.name2}} {
 		if n.Dir != 0 {
-			a.effect.Attrs = append(a.effect.Attrs, n.Dir)
-			a.effect.Names = append(a.effect.Names, n)
+			entry.effect.Attrs = append(entry.effect.Attrs, n.Dir)
+			entry.effect.Names = append(entry.effect.Names, n)
 		}
 	}
-	return a
+	return entry
 }
 
 // run is the leader's loop. It ends when the peer has heard of a later term.
 func (l *leader) run() {
-	s := l.p.s
-	var beat time.Duration
-	for l.p.leads == l {
-		l.table.Tick(l.p.clock())
+	s := l.peer.sim
+	var nextHeartbeat time.Duration
+	for l.peer.leadership == l {
+		l.table.Tick(l.peer.clock())
 		l.varyLeases()
 		l.sendLeaseMessages()
 
-		if s.now >= beat {
-			beat = s.now + heartbeat
+		if s.now >= nextHeartbeat {
+			nextHeartbeat = s.now + heartbeat
 			commit := s.committed
 			if l.term != s.term {
 				commit = 0 // an old leader does not know the newest entries
 			}
 			for _, q := range s.peers {
-				s.send(l.p.n, q.n, func() {
-					q.observeTerm(l.term, l.p.n)
+				s.send(l.peer.number, q.number, func() {
+					q.observeTerm(l.term, l.peer.number)
 					q.deliver(commit)
 					if term := q.term; term > l.term {
-						s.send(q.n, l.p.n, func() { l.p.observeTerm(term, -1) })
+						s.send(q.number, l.peer.number, func() { l.peer.observeTerm(term, -1) })
 					}
 				})
 			}
 		}
-		l.p.sleep(10 * time.Millisecond)
+		l.peer.sleep(10 * time.Millisecond)
 	}
 }
 
 // sendLeaseMessages sends the messages of the lease table.
 func (l *leader) sendLeaseMessages() {
-	s := l.p.s
-	if l.p.leads != l || l.p.inbox.frozen {
+	s := l.peer.sim
+	if l.peer.leadership != l || l.peer.inbox.frozen {
 		return
 	}
 
-	if n, wanted := l.table.NextRound(l.p.clock()); wanted {
+	if n, wanted := l.table.NextRound(l.peer.clock()); wanted {
 		l.startQuorumRound(n)
 	}
-	for _, letter := range l.table.TakeGrants() {
-		g := letter.Grant
-		to := s.peerByID(letter.To)
-		s.send(l.p.n, to.n, func() { to.handleGrant(g) })
+	for _, outgoing := range l.table.TakeGrants() {
+		g := outgoing.Grant
+		to := s.peerByID(outgoing.To)
+		s.send(l.peer.number, to.number, func() { to.handleGrant(g) })
 	}
 	l.offerShortcut()
-	if seen, grown := l.table.Released(); grown {
+	if released, grown := l.table.Released(); grown {
 		for _, q := range s.peers {
-			s.send(l.p.n, q.n, func() { q.release(seen) })
+			s.send(l.peer.number, q.number, func() { q.release(released) })
 		}
 	}
 }
 
 // startQuorumRound asks all peers whether l is still the leader.
-func (l *leader) startQuorumRound(n uint64) {
-	s := l.p.s
+func (l *leader) startQuorumRound(round uint64) {
+	s := l.peer.sim
 	commit := s.committed
 	if l.term != s.term {
-		commit = l.own
+		commit = l.firstIndex
 	}
 	if s.opts.Break == NoQuorumRound {
-		l.table.RoundConfirmed(l.p.clock(), n, commit)
+		l.table.RoundConfirmed(l.peer.clock(), round, commit)
 		return
 	}
 
-	yes := 1
+	confirmations := 1
 	for _, q := range s.peers {
-		if q == l.p {
+		if q == l.peer {
 			continue
 		}
-		s.send(l.p.n, q.n, func() {
+		s.send(l.peer.number, q.number, func() {
 			if q.term > l.term {
 				return
 			}
-			s.send(q.n, l.p.n, func() {
-				yes++
-				if yes == len(s.peers)/2+1 && l.p.leads == l {
-					l.table.RoundConfirmed(l.p.clock(), n, commit)
+			s.send(q.number, l.peer.number, func() {
+				confirmations++
+				if confirmations == len(s.peers)/2+1 && l.peer.leadership == l {
+					l.table.RoundConfirmed(l.peer.clock(), round, commit)
 					l.sendLeaseMessages()
 				}
 			})
@@ -258,16 +259,16 @@ func (l *leader) startQuorumRound(n uint64) {
 
 // watchLeader elects another leader when the current one was not heard for long.
 func (s *sim) watchLeader() {
-	lost := s.now
+	lastHeard := s.now
 	timeout := s.between(electionLo, electionHi)
 	for {
 		s.sleep(50 * time.Millisecond)
 		for _, p := range s.peers {
-			if l := p.leads; l != nil && l.term == s.term && !p.inbox.frozen && s.hasMajority(p, l.term) {
-				lost = s.now
+			if l := p.leadership; l != nil && l.term == s.term && !p.inbox.frozen && s.hasMajority(p, l.term) {
+				lastHeard = s.now
 			}
 		}
-		if s.now-lost > timeout {
+		if s.now-lastHeard > timeout {
 			s.elect(s.peers[s.rng.IntN(len(s.peers))])
 			timeout = s.between(electionLo, electionHi)
 		}

@@ -10,19 +10,19 @@ import (
 
 // learnLimit tells the table the limit of earlier terms, some time after the leader's first entry was committed.
 func (l *leader) learnLimit() {
-	s := l.p.s
-	limit := max(s.limit, lease.Length)
-	if !s.opts.Long || s.opts.Break == ShortHoldOff {
-		l.table.LimitApplied(l.p.clock(), lease.Length)
+	s := l.peer.sim
+	limit := max(s.leaseLimit, lease.Length)
+	if !s.opts.VaryLeases || s.opts.Break == ShortHoldOff {
+		l.table.LimitApplied(l.peer.clock(), lease.Length)
 		return
 	}
-	s.after(s.between(0, 300*time.Millisecond), func() { l.table.LimitApplied(l.p.clock(), limit) })
+	s.after(s.between(0, 300*time.Millisecond), func() { l.table.LimitApplied(l.peer.clock(), limit) })
 }
 
 // varyLeases changes the length that some mount needs now and then, and logs the limits that the table asks for.
 func (l *leader) varyLeases() {
-	s := l.p.s
-	if !s.opts.Long {
+	s := l.peer.sim
+	if !s.opts.VaryLeases {
 		return
 	}
 
@@ -31,17 +31,17 @@ func (l *leader) varyLeases() {
 			s.between(0, lease.LengthMax)*time.Duration(s.rng.IntN(2)))
 	}
 
-	limit, wanted := l.table.NextLimit(l.p.clock())
+	limit, wanted := l.table.NextLimit(l.peer.clock())
 	if !wanted {
 		return
 	}
 	l.table.LimitProposed(limit)
 	s.after(s.between(0, s.commitDelayMax), func() {
-		if l.term != s.term || !s.hasMajority(l.p, l.term) {
+		if l.term != s.term || !s.hasMajority(l.peer, l.term) {
 			return
 		}
-		s.limit = limit
+		s.leaseLimit = limit
 		s.tracef("leases are limited to %v", limit)
-		s.after(s.between(0, s.commitDelayMax), func() { l.table.LimitApplied(l.p.clock(), limit) })
+		s.after(s.between(0, s.commitDelayMax), func() { l.table.LimitApplied(l.peer.clock(), limit) })
 	})
 }

@@ -15,9 +15,9 @@ const listParts = 2
 // listCache is the cached listing of a directory, like fuse_inode.rdc with the inode's pages. The kernel's comparison
 // of mtimes is left out, because programs can set an mtime back.
 type listCache struct {
-	filled int // parts
-	whole  bool
-	pages  [listParts]*uint64 // nil: dropped
+	filled   int // parts
+	complete bool
+	pages    [listParts]*uint64 // nil: dropped
 }
 
 // openDir is an open directory.
@@ -29,9 +29,9 @@ type openDir struct {
 
 // listOpen opens a directory and lists it one to three times, sometimes only in part.
 func (c *client) listOpen(dir meta.Ino) {
-	k := c.k
+	k := c.kernel
 	k.sleepInTransit()
-	h, keep := k.p.opendir(dir)
+	h, keep := k.peer.opendir(dir)
 	k.sleepInTransit()
 	if !keep {
 		k.inodes[dir].list.pages = [listParts]*uint64{}
@@ -41,18 +41,18 @@ func (c *client) listOpen(dir meta.Ino) {
 		if c.chance(2) {
 			c.sleep(c.between(0, 30*time.Millisecond))
 		}
-		l := c.begin("list open %d", dir)
+		call := c.begin("list open %d", dir)
 		for part := 0; part <= listParts && !c.chance(12); part++ {
 			if version := k.getdents(h, part); part < listParts {
-				l.saw = append(l.saw, observation{coherence.List(dir), version, nil})
+				call.observations = append(call.observations, observation{coherence.List(dir), version, nil})
 			}
 		}
-		c.end(l, nil)
+		c.end(call, nil)
 	}
 
 	c.start(func() {
 		k.sleepInTransit()
-		k.p.waitWhileFrozen()
+		k.peer.waitWhileFrozen()
 		if h.claim != nil {
 			h.claim.Close()
 		}
@@ -61,32 +61,32 @@ func (c *client) listOpen(dir meta.Ino) {
 
 // getdents returns the version of one part of a listing. The part after the last one is the end.
 func (k *kernel) getdents(h *openDir, part int) (version uint64) {
-	k.lock(k.dirs[h.dir], false)
-	defer k.unlock(k.dirs[h.dir], false)
+	k.lock(k.dirLocks[h.dir], false)
+	defer k.unlock(k.dirLocks[h.dir], false)
 	if part == 0 {
 		k.attr(h.dir) // AUTO_INVAL_DATA
 	}
 
 	cache := &k.inodes[h.dir].list
-	if h.claim != nil && cache.whole {
+	if h.claim != nil && cache.complete {
 		if part == listParts {
 			return 0
 		}
 		if cache.pages[0] != nil && cache.pages[part] != nil {
-			k.fromCache++
+			k.cachedListParts++
 			return *cache.pages[part]
 		}
 		cache.filled = 0
-		cache.whole = false
+		cache.complete = false
 	}
 
 	k.sleepInTransit()
-	version = k.p.readdir(h, part)
+	version = k.peer.readdir(h, part)
 	k.sleepInTransit()
 	switch {
-	case h.claim == nil || cache.whole || part != cache.filled:
+	case h.claim == nil || cache.complete || part != cache.filled:
 	case part == listParts:
-		cache.whole = true
+		cache.complete = true
 	default:
 		cache.pages[part] = &version
 		cache.filled++
@@ -98,16 +98,16 @@ func (k *kernel) getdents(h *openDir, part int) (version uint64) {
 func (p *peer) opendir(dir meta.Ino) (h *openDir, keep bool) {
 	p.waitWhileFrozen()
 	h = &openDir{dir: dir}
-	if p.s.opts.Break != ClaimLate {
+	if p.sim.opts.Break != ClaimLate {
 		h.claim = p.kernel.listings.Claim(dir)
 	}
 
-	state := coherence.DirVersion{Lease: uint64(p.leases)}
+	state := coherence.DirVersion{Lease: uint64(p.endedLeases)}
 	until := p.readVisible(coherence.Attr(dir), func(at uint64) {
-		state.Ctime = meta.Time(p.s.world.at(coherence.Attr(dir), at).index)
+		state.Ctime = meta.Time(p.sim.history.versionAt(coherence.Attr(dir), at).index)
 	})
-	if p.s.opts.Break == ClaimLate {
-		p.sleep(p.s.between(0, 30*time.Millisecond))
+	if p.sim.opts.Break == ClaimLate {
+		p.sleep(p.sim.between(0, 30*time.Millisecond))
 		h.claim = p.kernel.listings.Claim(dir)
 	}
 
@@ -129,20 +129,22 @@ func (p *peer) readdir(h *openDir, part int) (version uint64) {
 	if part > 0 {
 		obj = coherence.ListRest(h.dir, h.seen)
 	}
-	p.readVisible(obj, func(at uint64) { h.seen, version = at, p.s.world.at(coherence.List(h.dir), at).index })
+	p.readVisible(obj, func(at uint64) {
+		h.seen, version = at, p.sim.history.versionAt(coherence.List(h.dir), at).index
+	})
 	if part != listParts || h.claim == nil {
 		return version
 	}
 
 	drop := h.claim.End()
-	if !drop && p.s.opts.OldFiles {
+	if !drop && p.sim.opts.OldFiles {
 		h.claim.Keep(p.clock() + coherence.LongValidity)
 	}
-	if drop && p.s.opts.Break != KeepSpoiled {
-		p.s.sleepInTransit()
+	if drop && p.sim.opts.Break != KeepStaleListing {
+		p.sim.sleepInTransit()
 		p.kernel.inodes[h.dir].list.pages = [listParts]*uint64{}
 		p.kernel.invalInode(h.dir, false)
-		p.s.sleepInTransit()
+		p.sim.sleepInTransit()
 		p.waitWhileFrozen()
 	}
 	return version

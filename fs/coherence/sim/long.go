@@ -12,13 +12,13 @@ import (
 
 // grantLongName gives a long name in the reply to a look-up. changes is Core.NameChanges from before the name was read.
 func (p *peer) grantLongName(r *nameReply, at entryKey, changes uint64) {
-	if !p.s.opts.OldFiles || r.ino == 0 || r.valid == 0 || p.until-p.clock() <= coherence.GuardMargin {
+	if !p.sim.opts.OldFiles || r.ino == 0 || r.valid == 0 || p.leaseEnd-p.clock() <= coherence.GuardMargin {
 		return
 	}
 	if !p.mount.GrantLongName(r.ino, meta.NameInDir{Dir: at.dir, Name: at.name}, changes, p.clock()) {
 		return
 	}
-	p.s.longNames++
+	p.sim.longNames++
 	r.valid = coherence.LongValidity
 	if r.attr.valid > 0 {
 		r.attr.valid = coherence.LongValidity
@@ -39,7 +39,7 @@ func (c *change) entries() []meta.NameInDir {
 // prune is Driver.pruneMarkedFile.
 func (p *peer) prune(ino meta.Ino) (gone bool) {
 	for end := p.clock() + coherence.EvictTimeout; p.marks.Has(ino) && p.clock() < end; {
-		p.s.sleepInTransit()
+		p.sim.sleepInTransit()
 		p.kernel.evict(ino)
 		p.sleep(2 * time.Millisecond)
 	}
@@ -48,15 +48,15 @@ func (p *peer) prune(ino meta.Ino) (gone bool) {
 
 // evict is Driver.evict.
 func (p *peer) evict(n coherence.Notify) {
-	if p.s.opts.Break == NoEvict || p.prune(n.Ino) {
+	if p.sim.opts.Break == NoEvict || p.prune(n.Ino) {
 		return
 	}
-	if p.mount.IsBlocked(n) && p.s.opts.Break != KeepUsedNames {
+	if p.mount.IsBlocked(n) && p.sim.opts.Break != KeepUsedNames {
 		p.kernel.epoch++
 	}
 }
 
 // isLong reports whether a cached name is a long one, and may still be used.
 func (k *kernel) isLong(d *dentry) bool {
-	return d.epoch == k.epoch && d.until-k.p.clock() > coherence.LongValidity/2
+	return d.epoch == k.epoch && d.until-k.peer.clock() > coherence.LongValidity/2
 }

@@ -30,7 +30,7 @@ type realMachine struct {
 }
 
 // Applied implements state.Subscriber.
-func (m *realMachine) Applied(a state.AppliedEntry) { m.lastApplied = a }
+func (m *realMachine) Applied(applied state.AppliedEntry) { m.lastApplied = applied }
 
 // Reset implements state.Subscriber.
 func (m *realMachine) Reset(uint64) {}
@@ -106,7 +106,7 @@ func (m *realMachine) toOp(c *change) meta.Op {
 	}
 
 	op := meta.Commit{Ino: c.ino, Mtime: now, Time: now}
-	for b := range blocks {
+	for b := range blocksPerFile {
 		for _, w := range c.writes {
 			if w.block != b {
 				continue
@@ -125,8 +125,8 @@ func (m *realMachine) toOp(c *change) meta.Op {
 
 // applyAndCompare applies a change and stores the result in a. It returns an error if the result differs from that of
 // the world.
-func (m *realMachine) applyAndCompare(a *logEntry) error {
-	c := a.change
+func (m *realMachine) applyAndCompare(entry *logEntry) error {
+	c := entry.change
 	if c.kind == opNone {
 		m.index++
 		_, err := m.Apply(m.index, nil)
@@ -139,36 +139,40 @@ func (m *realMachine) applyAndCompare(a *logEntry) error {
 		Low:     c.low + seqsUsed,
 		Body:    meta.Encode(m.toOp(c)),
 	})
-	if a.repeat != nil {
-		if err == nil && a.repeat.failed && c.kind != opRename {
-			return fmt.Errorf("%v: the repeat of a change that failed at %d succeeded", c, a.repeat.effect.Index)
+	if entry.repeat != nil {
+		if err == nil && entry.repeat.failed && c.kind != opRename {
+			return fmt.Errorf("%v: the repeat of a change that failed at %d succeeded", c, entry.repeat.effect.Index)
 		}
-		a.effect = meta.Change{Index: a.effect.Index, Session: c.session, ShowsEarlier: m.lastApplied.ShowsEarlier}
+		entry.effect = meta.Change{
+			Index:        entry.effect.Index,
+			Session:      c.session,
+			ShowsEarlier: m.lastApplied.ShowsEarlier,
+		}
 		if len(m.lastApplied.Changes) > 0 {
-			return fmt.Errorf("%v: the repeat of %d had an effect", c, a.repeat.effect.Index)
+			return fmt.Errorf("%v: the repeat of %d had an effect", c, entry.repeat.effect.Index)
 		}
 		return nil
 	}
 
-	idle := err == nil && a.failed && c.kind == opRename // renaming between two names of one file does nothing
-	if (err != nil) != a.failed && !idle {
-		return fmt.Errorf("%v: %v, expected failure: %v", c, err, a.failed)
+	isNoOp := err == nil && entry.failed && c.kind == opRename // renaming between two names of one file does nothing
+	if (err != nil) != entry.failed && !isNoOp {
+		return fmt.Errorf("%v: %v, expected failure: %v", c, err, entry.failed)
 	}
 	if err != nil && !errors.Is(err, fault.Exist) && !errors.Is(err, fault.NotExist) &&
 		!(c.kind == opAppend && errors.Is(err, fault.Conflict)) {
 		return err
 	}
-	if c.kind == opCreate && err == nil && res.Inode.Ino != a.ino {
-		return fmt.Errorf("%v: created inode %d, expected %d", c, res.Inode.Ino, a.ino)
+	if c.kind == opCreate && err == nil && res.Inode.Ino != entry.ino {
+		return fmt.Errorf("%v: created inode %d, expected %d", c, res.Inode.Ino, entry.ino)
 	}
-	if size := int64(c.at+len(c.records)) * blockstore.Size; c.kind == opAppend && err == nil &&
+	if size := int64(c.expectedEnd+len(c.records)) * blockstore.Size; c.kind == opAppend && err == nil &&
 		res.Inode.Size != size {
 		return fmt.Errorf("%v: the file ends at %d, expected %d", c, res.Inode.Size, size)
 	}
 
-	index := a.effect.Index
-	a.effect = meta.ChangeOf(m.lastApplied)
-	a.effect.Index = index
-	a.effect.Session = c.session
+	index := entry.effect.Index
+	entry.effect = meta.ChangeOf(m.lastApplied)
+	entry.effect.Index = index
+	entry.effect.Session = c.session
 	return nil
 }

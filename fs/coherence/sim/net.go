@@ -24,19 +24,19 @@ func (n *network) reaches(from, to int) bool { return !n.cut[directedLink{from, 
 
 // send calls deliver at the other peer, or never.
 func (n *network) send(from, to int, deliver func()) {
-	w := directedLink{from, to}
-	if n.cut[w] {
+	link := directedLink{from, to}
+	if n.cut[link] {
 		return
 	}
 
-	at := max(n.now+n.between(50*time.Microsecond, n.delayMax), n.last[w])
+	at := max(n.now+n.between(50*time.Microsecond, n.delayMax), n.last[link])
 	if from == to {
 		at = n.now
 	}
 
-	n.last[w] = at
+	n.last[link] = at
 	n.after(at-n.now, func() {
-		if n.cut[w] {
+		if n.cut[link] {
 			return
 		}
 		if box := n.inboxOf(to); box.frozen {
@@ -48,11 +48,11 @@ func (n *network) send(from, to int, deliver func()) {
 }
 
 // isolate cuts one peer off from all others, in one or both directions.
-func (n *network) isolate(peers, one int, in, out bool) {
+func (n *network) isolate(peers, isolated int, in, out bool) {
 	for p := range peers {
-		if p != one {
-			n.cut[directedLink{p, one}] = in
-			n.cut[directedLink{one, p}] = out
+		if p != isolated {
+			n.cut[directedLink{p, isolated}] = in
+			n.cut[directedLink{isolated, p}] = out
 		}
 	}
 }

@@ -14,8 +14,8 @@ import (
 // peer is one machine: a replica that follows the log, its side of the lease, and, if it has a mount, the daemon behind
 // a kernel. All decisions are those of the real lease.Holder and coherence.Core.
 type peer struct {
-	s       *sim
-	n       int
+	sim     *sim
+	number  int
 	id      cluster.PeerID
 	session uint64
 	rate    float64 // speed of this machine's clock
@@ -23,61 +23,61 @@ type peer struct {
 	inbox   inbox // messages while the process is frozen
 	thaw    waitQueue
 
-	term      uint64
-	leader    int // -1 if it is unknown
-	leads     *leader
-	applied   uint64
-	known     uint64    // highest index known to be committed
-	committed waitQueue // known has grown
-	behind    bool      // no peer has the missing part of the log any more
+	term          uint64
+	leader        int // -1 if it is unknown
+	leadership    *leader
+	applied       uint64
+	knownCommit   uint64    // highest index known to be committed
+	committed     waitQueue // known has grown
+	needsSnapshot bool      // no peer has the missing part of the log any more
 
 	prepared         *logEntry // the prepared entry
 	preparedBy       *leader
 	preparedReported bool // the leader knows that prepared is acknowledged
 	shortcut         releaseShortcut
 
-	holder   *lease.Holder
-	mount    *coherence.Core // nil if there is no mount
-	kernel   *kernel
-	readers  waitQueue // wakes waiting readers
-	work     waitQueue
-	held     bool
-	drop     bool
-	oldPages []meta.Ino    // their attributes are dropped, and their pages are being dropped
-	dropAt   time.Duration // time at which the caches are dropped
-	until    time.Duration
-	watched  time.Duration    // newest end of a lease that the guard knows
-	lookups  map[meta.Ino]int // look-ups that were answered or are being answered
-	marks    coherence.LongTTLDentryTable
-	files    map[meta.Ino]*unflushedFile
-	calls    map[uint64]*proposalOutcome // current proposals with their outcome; nil if it is unknown
-	seq      uint64
-	tail     pendingAppends
-	rests    idleTracker
-	// moved is until when an inode counts as just renamed by others; the entry 0 is for any inode.
-	moved    map[meta.Ino]time.Duration
-	lastFake meta.Ino                    // the last fake inode number that was given to a rename
-	losses   int                         // number of leases that ran out
-	leases   int                         // number of leases that have ended for any reason
-	sent     map[uint64]coherence.Notify // notifies that have not returned
+	holder          *lease.Holder
+	mount           *coherence.Core // nil if there is no mount
+	kernel          *kernel
+	readers         waitQueue // wakes waiting readers
+	work            waitQueue
+	hasLease        bool
+	mustDropCaches  bool
+	oldPages        []meta.Ino    // their attributes are dropped, and their pages are being dropped
+	dropAt          time.Duration // time at which the caches are dropped
+	leaseEnd        time.Duration
+	guardedLeaseEnd time.Duration    // newest end of a lease that the guard knows
+	lookups         map[meta.Ino]int // look-ups that were answered or are being answered
+	marks           coherence.LongTTLDentryTable
+	files           map[meta.Ino]*unflushedFile
+	proposals       map[uint64]*proposalOutcome // current proposals with their outcome; nil if it is unknown
+	seq             uint64
+	tail            pendingAppends
+	idle            idleTracker
+	// movedUntil is until when an inode counts as just renamed by others; the entry 0 is for any inode.
+	movedUntil      map[meta.Ino]time.Duration
+	lastFake        meta.Ino                    // the last fake inode number that was given to a rename
+	lostLeases      int                         // number of leases that ran out
+	endedLeases     int                         // number of leases that have ended for any reason
+	pendingNotifies map[uint64]coherence.Notify // notifies that have not returned
 }
 
 func newPeer(s *sim, n int, mounted bool) *peer {
 	p := &peer{
-		s:        s,
-		n:        n,
-		id:       cluster.PeerID{byte(n + 1)},
-		session:  uint64(n + 1),
-		leader:   -1,
-		rate:     1 + (s.rng.Float64()-0.5)*0.045,
-		offset:   s.between(0, time.Hour),
-		holder:   lease.NewHolder(mounted, uint64(n)*1000+1),
-		moved:    map[meta.Ino]time.Duration{},
-		lastFake: 1 << 32,
-		lookups:  map[meta.Ino]int{},
-		files:    map[meta.Ino]*unflushedFile{},
-		calls:    map[uint64]*proposalOutcome{},
-		sent:     map[uint64]coherence.Notify{},
+		sim:             s,
+		number:          n,
+		id:              cluster.PeerID{byte(n + 1)},
+		session:         uint64(n + 1),
+		leader:          -1,
+		rate:            1 + (s.rng.Float64()-0.5)*0.045,
+		offset:          s.between(0, time.Hour),
+		holder:          lease.NewHolder(mounted, uint64(n)*1000+1),
+		movedUntil:      map[meta.Ino]time.Duration{},
+		lastFake:        1 << 32,
+		lookups:         map[meta.Ino]int{},
+		files:           map[meta.Ino]*unflushedFile{},
+		proposals:       map[uint64]*proposalOutcome{},
+		pendingNotifies: map[uint64]coherence.Notify{},
 	}
 	if mounted {
 		p.mount = coherence.NewCore(p.session, 0)
@@ -89,33 +89,33 @@ func newPeer(s *sim, n int, mounted bool) *peer {
 
 // clock is the CLOCK_BOOTTIME of this machine.
 func (p *peer) clock() time.Duration {
-	return p.offset + time.Duration(float64(p.s.now)*p.rate)
+	return p.offset + time.Duration(float64(p.sim.now)*p.rate)
 }
 
 // waitWhileFrozen suspends a process of the daemon while the daemon is frozen.
 func (p *peer) waitWhileFrozen() {
 	for p.inbox.frozen {
-		p.s.wait(&p.thaw)
+		p.sim.wait(&p.thaw)
 	}
 }
 
 // sleep is a sleep inside the daemon.
 func (p *peer) sleep(d time.Duration) {
-	p.s.sleep(d)
+	p.sim.sleep(d)
 	p.waitWhileFrozen()
 }
 
 // spendTime is a mostly short piece of work of the daemon.
 func (p *peer) spendTime() {
-	d := p.s.between(0, 50*time.Microsecond)
-	if p.s.chance(16) {
-		d = p.s.between(0, 5*time.Millisecond)
+	d := p.sim.between(0, 50*time.Microsecond)
+	if p.sim.chance(16) {
+		d = p.sim.between(0, 5*time.Millisecond)
 	}
 	p.sleep(d)
 }
 
 func (p *peer) freeze() {
-	p.s.tracef("peer %d freezes", p.n)
+	p.sim.tracef("peer %d freezes", p.number)
 	p.inbox.frozen = true
 }
 
@@ -123,13 +123,13 @@ func (p *peer) unfreeze() {
 	if !p.inbox.frozen {
 		return
 	}
-	p.s.tracef("peer %d goes on", p.n)
+	p.sim.tracef("peer %d goes on", p.number)
 	p.inbox.frozen = false
-	p.s.wakeAll(&p.thaw)
-	kept := p.inbox.held
+	p.sim.wakeAll(&p.thaw)
+	held := p.inbox.held
 	p.inbox.held = nil
-	for _, take := range kept {
-		take()
+	for _, deliver := range held {
+		deliver()
 	}
 }
 
@@ -141,77 +141,80 @@ func (p *peer) observeTerm(term uint64, leader int) {
 	if term > p.term {
 		p.term = term
 		p.leader = -1
-		if p.leads != nil && p.leads.term < term {
-			p.leads = nil
+		if p.leadership != nil && p.leadership.term < term {
+			p.leadership = nil
 		}
 	}
 	if leader >= 0 && leader != p.leader {
 		p.leader = leader
 		p.holder.LeaderChanged()
-		p.s.wakeAll(&p.work)
+		p.sim.wakeAll(&p.work)
 	}
 }
 
 // deliver reports that the log is committed up to index.
 func (p *peer) deliver(index uint64) {
-	if index > p.known {
-		p.known = index
-		p.s.wakeAll(&p.committed)
+	if index > p.knownCommit {
+		p.knownCommit = index
+		p.sim.wakeAll(&p.committed)
 	}
 }
 
 // applyLog applies the log.
 func (p *peer) applyLog() {
 	for {
-		for p.applied >= p.known {
-			p.s.wait(&p.committed)
+		for p.applied >= p.knownCommit {
+			p.sim.wait(&p.committed)
 			p.waitWhileFrozen()
 		}
 
 		p.spendTime()
-		if p.behind && p.known > p.applied+1 {
+		if p.needsSnapshot && p.knownCommit > p.applied+1 {
 			p.installSnapshot()
 		}
-		if p.applied >= p.known {
+		if p.applied >= p.knownCommit {
 			continue
 		}
 
-		a := p.s.world.log[p.applied]
-		if p.prepared != nil && p.prepared != a {
+		entry := p.sim.history.log[p.applied]
+		if p.prepared != nil && p.prepared != entry {
 			p.mount.Unprepare()
-			p.s.wakeAll(&p.readers)
+			p.sim.wakeAll(&p.readers)
 		}
 		p.prepared = nil
 		p.applied++
-		p.recordOutcome(a)
+		p.recordOutcome(entry)
 
 		if p.mount != nil {
-			did := a.effect
-			did.ShowsEarlier = did.ShowsEarlier && p.s.opts.Break != AnswerRefusals
-			if p.s.opts.Break == ForgetParents {
-				did.Attrs = slices.DeleteFunc(slices.Clone(did.Attrs), func(i meta.Ino) bool { return i < firstIno })
+			effect := entry.effect
+			effect.ShowsEarlier = effect.ShowsEarlier && p.sim.opts.Break != AnswerRefusals
+			if p.sim.opts.Break == ForgetParents {
+				effect.Attrs = slices.DeleteFunc(slices.Clone(effect.Attrs), func(i meta.Ino) bool {
+					return i < firstIno
+				})
 			}
-			p.s.tracef("mount %d applies %d, acknowledged %v", p.n, p.applied, p.mount.Acked())
-			p.mount.Apply(did)
+			p.sim.tracef("mount %d applies %d, acknowledged %v", p.number, p.applied, p.mount.Acked())
+			p.mount.Apply(effect)
 		}
 
-		p.s.wakeAll(&p.readers)
-		p.s.wakeAll(&p.work)
+		p.sim.wakeAll(&p.readers)
+		p.sim.wakeAll(&p.work)
 	}
 }
 
 // prepare prepares an entry that may never be committed.
-func (p *peer) prepare(l *leader, a *logEntry) {
-	if p.mount == nil || p.term != l.term || p.behind || a.effect.Index != p.applied+1 || p.known > p.applied {
+func (p *peer) prepare(l *leader, entry *logEntry) {
+	if p.mount == nil || p.term != l.term || p.needsSnapshot || entry.effect.Index != p.applied+1 ||
+		p.knownCommit > p.applied {
 		return
 	}
-	p.prepared = a
+	p.prepared = entry
 	p.preparedBy = l
 	p.preparedReported = false
-	p.s.tracef("mount %d prepares %d", p.n, a.effect.Index)
-	p.mount.Prepare(a.effect)
-	p.s.wakeAll(&p.readers)
-	p.s.wakeAll(&p.work)
+	p.sim.tracef("mount %d prepares %d", p.number, entry.effect.Index)
+	p.mount.Prepare(entry.effect)
+	p.sim.wakeAll(&p.readers)
+	p.sim.wakeAll(&p.work)
 }
 
 // reportPrepared reports to the leader that the prepared entry is acknowledged.
@@ -225,9 +228,9 @@ func (p *peer) reportPrepared() {
 		return
 	}
 	l := p.preparedBy
-	p.s.send(p.n, l.p.n, func() {
-		if l.p.leads == l {
-			l.table.HandlePrepareAck(l.p.clock(), p.id, e)
+	p.sim.send(p.number, l.peer.number, func() {
+		if l.peer.leadership == l {
+			l.table.HandlePrepareAck(l.peer.clock(), p.id, e)
 			l.sendLeaseMessages()
 		}
 	})
@@ -235,34 +238,34 @@ func (p *peer) reportPrepared() {
 
 // proposalOutcome is the result of a proposal. index is the entry from which it is known, which may be a repeat.
 type proposalOutcome struct {
-	did   *logEntry
+	entry *logEntry
 	index uint64
 }
 
 // recordOutcome stores the result of an entry that was proposed here.
-func (p *peer) recordOutcome(a *logEntry) {
-	if known, mine := p.calls[a.seq]; !mine || known != nil || a.session != p.session {
+func (p *peer) recordOutcome(entry *logEntry) {
+	if outcome, isOwn := p.proposals[entry.seq]; !isOwn || outcome != nil || entry.session != p.session {
 		return
 	}
-	if a.repeat != nil {
-		p.calls[a.seq] = &proposalOutcome{a.repeat, a.effect.Index}
+	if entry.repeat != nil {
+		p.proposals[entry.seq] = &proposalOutcome{entry.repeat, entry.effect.Index}
 	} else {
-		p.calls[a.seq] = &proposalOutcome{a, a.effect.Index}
+		p.proposals[entry.seq] = &proposalOutcome{entry, entry.effect.Index}
 	}
 }
 
 // installSnapshot replaces the state by a snapshot of all entries that this peer knows to be committed.
 func (p *peer) installSnapshot() {
-	p.behind = false
-	p.s.tracef("peer %d installs a snapshot of %d", p.n, p.known)
+	p.needsSnapshot = false
+	p.sim.tracef("peer %d installs a snapshot of %d", p.number, p.knownCommit)
 
-	for _, a := range p.s.world.log[p.applied:p.known] {
-		if !p.s.opts.Machine { // with Machine, the peer proposes again
-			p.recordOutcome(a)
+	for _, entry := range p.sim.history.log[p.applied:p.knownCommit] {
+		if !p.sim.opts.RealMachine { // with Machine, the peer proposes again
+			p.recordOutcome(entry)
 		}
 	}
 
-	p.applied = p.known
+	p.applied = p.knownCommit
 	p.holder.SnapshotInstalled(p.applied)
 	p.prepared = nil
 	if p.mount != nil {
@@ -270,7 +273,7 @@ func (p *peer) installSnapshot() {
 		p.markMoved(0)
 		p.loseLease()
 	}
-	p.s.wakeAll(&p.readers)
+	p.sim.wakeAll(&p.readers)
 }
 
 // handleGrant processes the leader's reply to a renewal.
@@ -287,23 +290,23 @@ func (p *peer) checkLease() {
 	}
 	switch p.holder.State(p.clock()) {
 	case lease.Held:
-		if !p.drop {
-			p.held = true
-			p.until = p.holder.Until()
-			p.watched = p.holder.Until()
+		if !p.mustDropCaches {
+			p.hasLease = true
+			p.leaseEnd = p.holder.Until()
+			p.guardedLeaseEnd = p.holder.Until()
 			p.mount.LeaseGranted()
-			p.s.wakeAll(&p.readers)
+			p.sim.wakeAll(&p.readers)
 		}
 	case lease.Lost:
-		if p.held || !p.drop {
-			p.s.tracef("peer %d lost its lease; open notifies %v; acknowledged %v of %d",
-				p.n, p.openNotifies(), p.mount.Acked(), p.applied)
-			for _, c := range p.s.clients {
+		if p.hasLease || !p.mustDropCaches {
+			p.sim.tracef("peer %d lost its lease; open notifies %v; acknowledged %v of %d",
+				p.number, p.openNotifies(), p.mount.Acked(), p.applied)
+			for _, c := range p.sim.clients {
 				if c.current != nil {
-					p.s.tracef("%v, so far %v", c.current, c.current.saw)
+					p.sim.tracef("%v, so far %v", c.current, c.current.observations)
 				}
 			}
-			p.losses++
+			p.lostLeases++
 			p.loseLease()
 		}
 	}
@@ -311,40 +314,40 @@ func (p *peer) checkLease() {
 
 // loseLease stops the answers. Replies in flight must land before the caches are dropped, or they would survive that.
 func (p *peer) loseLease() {
-	p.held = false
-	p.until = 0
-	p.drop = true
-	p.leases++
+	p.hasLease = false
+	p.leaseEnd = 0
+	p.mustDropCaches = true
+	p.endedLeases++
 	p.dropAt = p.clock() + coherence.DeliverySlack
-	if p.s.opts.OldKernel {
+	if p.sim.opts.OldKernel {
 		p.dropAt += coherence.NameValidity
 	}
-	if p.s.opts.Break == DropAtOnce {
+	if p.sim.opts.Break == DropAtOnce {
 		p.dropAt = 0
 	}
-	p.s.wakeAll(&p.work)
+	p.sim.wakeAll(&p.work)
 }
 
-func (p *peer) release(seen lease.LogIndexSet) {
-	p.holder.HandleRelease(lease.AllAckedChangesNotice{Released: seen})
+func (p *peer) release(released lease.LogIndexSet) {
+	p.holder.HandleRelease(lease.AllAckedChangesNotice{Released: released})
 	if p.mount != nil {
 		p.mount.Release(p.holder.Released())
 	}
-	p.s.wakeAll(&p.readers)
+	p.sim.wakeAll(&p.readers)
 }
 
 // run is the loop of Driver.Run and of the replica's reports.
 func (p *peer) run() {
 	var reported lease.LogIndexSet
 	for {
-		p.s.waitFor(&p.work, 20*time.Millisecond)
+		p.sim.waitFor(&p.work, 20*time.Millisecond)
 		p.waitWhileFrozen()
 
 		now := p.clock()
-		seen := lease.NewLogIndexSet(p.applied, nil)
+		acked := lease.NewLogIndexSet(p.applied, nil)
 		if p.mount != nil {
 			p.checkLease()
-			if p.s.opts.Break != NoHold && p.s.opts.Break != WaitForLocks {
+			if p.sim.opts.Break != NoHold && p.sim.opts.Break != WaitForLocks {
 				p.mount.Tick(now)
 			}
 			p.mount.Sweep(now)
@@ -355,18 +358,18 @@ func (p *peer) run() {
 					p.mount.NotifyBegun(n.ID)
 					p.markMoved(n.Ino)
 					p.mount.NotifyDone(n.ID)
-					p.s.wakeAll(&p.work)
+					p.sim.wakeAll(&p.work)
 					continue
 				}
-				p.s.start(func() { p.notify(n) })
+				p.sim.start(func() { p.notify(n) })
 			}
-			seen = p.mount.Acked()
+			acked = p.mount.Acked()
 			p.reportPrepared()
 		}
 
-		if seen.Prefix != reported.Prefix || !slices.Equal(seen.Above, reported.Above) {
-			reported = seen
-			p.holder.SetAcked(seen, nil)
+		if acked.Prefix != reported.Prefix || !slices.Equal(acked.Above, reported.Above) {
+			reported = acked
+			p.holder.SetAcked(acked, nil)
 		}
 
 		p.takeShortcut()
@@ -374,9 +377,9 @@ func (p *peer) run() {
 			continue
 		}
 		if r, due := p.holder.NextReport(p.clock()); due {
-			to := p.s.peers[p.leader]
-			p.s.send(p.n, to.n, func() {
-				if l := to.leads; l != nil {
+			to := p.sim.peers[p.leader]
+			p.sim.send(p.number, to.number, func() {
+				if l := to.leadership; l != nil {
 					l.table.HandleReport(to.clock(), p.id, r)
 					l.sendLeaseMessages()
 				}
@@ -387,8 +390,8 @@ func (p *peer) run() {
 
 // markMoved is Moved of coherence.Kernel.
 func (p *peer) markMoved(ino meta.Ino) {
-	if p.s.opts.Break != HideMoves {
-		p.moved[ino] = p.clock() + 10*time.Second
+	if p.sim.opts.Break != HideMoves {
+		p.movedUntil[ino] = p.clock() + 10*time.Second
 	}
 }
 
@@ -396,26 +399,26 @@ func (p *peer) markMoved(ino meta.Ino) {
 // it may be in flight.
 func (p *peer) notify(n coherence.Notify) {
 	p.spendTime()
-	if p.s.opts.Break != NeverAgain {
+	if p.sim.opts.Break != KeepOldPages {
 		p.mount.NotifyBegun(n.ID)
 	}
-	if p.s.opts.Break == AcknowledgeAtOnce {
+	if p.sim.opts.Break == AcknowledgeAtOnce {
 		p.mount.NotifyDone(n.ID)
 	}
-	if p.s.opts.Break == ExpireAlways && n.Kind == coherence.InvalEntry && !p.s.opts.OldKernel {
+	if p.sim.opts.Break == ExpireAlways && n.Kind == coherence.InvalEntry && !p.sim.opts.OldKernel {
 		p.kernel.epoch++
 		p.mount.NotifyDone(n.ID)
-		p.s.wakeAll(&p.work)
+		p.sim.wakeAll(&p.work)
 		return
 	}
 
-	p.sent[n.ID] = n
-	p.s.tracef("mount %d: notify %v", p.n, n)
+	p.pendingNotifies[n.ID] = n
+	p.sim.tracef("mount %d: notify %v", p.number, n)
 	p.deliverNotify(n)
-	p.s.tracef("mount %d: notify %d is back", p.n, n.ID)
-	delete(p.sent, n.ID)
+	p.sim.tracef("mount %d: notify %d is back", p.number, n.ID)
+	delete(p.pendingNotifies, n.ID)
 	p.mount.NotifyDone(n.ID)
-	p.s.wakeAll(&p.work)
+	p.sim.wakeAll(&p.work)
 }
 
 func (p *peer) deliverNotify(n coherence.Notify) {
@@ -424,11 +427,11 @@ func (p *peer) deliverNotify(n coherence.Notify) {
 		return
 	}
 	for {
-		p.s.sleepInTransit()
+		p.sim.sleepInTransit()
 		known := p.kernel.handleNotify(n)
-		p.s.sleepInTransit()
+		p.sim.sleepInTransit()
 		p.waitWhileFrozen()
-		if known || p.s.opts.Break == NoRetry {
+		if known || p.sim.opts.Break == NoRetry {
 			return
 		}
 		if p.lookups[n.Ino] == 0 {
@@ -440,11 +443,11 @@ func (p *peer) deliverNotify(n coherence.Notify) {
 
 // dropCaches makes the kernel forget everything after the lease was lost, and asks for a new lease.
 func (p *peer) dropCaches() {
-	if !p.drop || p.clock() < p.dropAt {
+	if !p.mustDropCaches || p.clock() < p.dropAt {
 		return
 	}
 
-	if !p.s.opts.OldKernel {
+	if !p.sim.opts.OldKernel {
 		p.kernel.epoch++
 	}
 	inos := slices.Sorted(maps.Keys(p.lookups))
@@ -453,9 +456,9 @@ func (p *peer) dropCaches() {
 	}
 
 	p.oldPages = append(p.oldPages, inos...)
-	p.s.start(func() {
+	p.sim.start(func() {
 		for _, ino := range inos {
-			p.s.sleep(p.s.between(0, 20*time.Millisecond))
+			p.sim.sleep(p.sim.between(0, 20*time.Millisecond))
 			p.waitWhileFrozen()
 			p.kernel.invalInode(ino, true)
 			i := slices.Index(p.oldPages, ino)
@@ -463,7 +466,7 @@ func (p *peer) dropCaches() {
 		}
 	})
 
-	p.drop = false
+	p.mustDropCaches = false
 	p.mount.CachesDropped()
 	p.holder.State(p.clock())
 	p.holder.Rejoin()
@@ -471,21 +474,23 @@ func (p *peer) dropCaches() {
 
 // hasOldPages reports whether the kernel may have pages of a file from an earlier lease. All files count as open.
 func (p *peer) hasOldPages(ino meta.Ino) bool {
-	return ino >= firstIno && slices.Contains(p.oldPages, ino) && p.s.opts.Break != TrustMtime
+	return ino >= firstIno && slices.Contains(p.oldPages, ino) && p.sim.opts.Break != TrustMtime
 }
 
 // guard is a process of its own, which continues while the daemon is frozen. It may be woken late.
 func (p *peer) guard() {
 	for {
-		expire, wait := coherence.NextGuardStep(p.clock(), p.watched)
+		expire, wait := coherence.NextGuardStep(p.clock(), p.guardedLeaseEnd)
 		if expire {
 			p.kernel.epoch++
 		}
-		p.s.sleep(wait + p.s.between(0, coherence.GuardMargin/2))
+		p.sim.sleep(wait + p.sim.between(0, coherence.GuardMargin/2))
 	}
 }
 
 // openNotifies returns the notifies that have not returned.
 func (p *peer) openNotifies() []coherence.Notify {
-	return slices.SortedFunc(maps.Values(p.sent), func(a, b coherence.Notify) int { return int(int64(a.ID - b.ID)) })
+	return slices.SortedFunc(maps.Values(p.pendingNotifies), func(a, b coherence.Notify) int {
+		return int(int64(a.ID - b.ID))
+	})
 }

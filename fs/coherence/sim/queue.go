@@ -12,17 +12,17 @@ import (
 // eventLoop is virtual time: ordered events, and processes that sleep and wait. Only one process runs at a time, and
 // all random numbers come from one source. So a seed determines the history.
 type eventLoop struct {
-	now    time.Duration
-	rng    *rand.Rand
-	events agenda.Queue[func()]
-	cur    *process
-	all    []*process
-	idle   []*process // their bodies have returned
-	hash   uint64     // hash of the history
-	trace  func(string)
+	now       time.Duration
+	rng       *rand.Rand
+	events    agenda.Queue[func()]
+	current   *process
+	processes []*process
+	idle      []*process // their bodies have returned
+	hash      uint64     // hash of the history
+	trace     func(string)
 }
 
-func newQueue(seed uint64) *eventLoop {
+func newEventLoop(seed uint64) *eventLoop {
 	return &eventLoop{rng: rand.New(rand.NewPCG(seed, 0x5eed)), hash: 14695981039346656037}
 }
 
@@ -93,35 +93,35 @@ func (el *eventLoop) newProcess() *process {
 			el.park()
 		}
 	})
-	el.all = append(el.all, p)
+	el.processes = append(el.processes, p)
 	return p
 }
 
 func (el *eventLoop) resume(p *process) {
-	el.cur = p
+	el.current = p
 	p.next()
-	el.cur = nil
+	el.current = nil
 }
 
 // park suspends the running process until another one resumes it.
 func (el *eventLoop) park() {
-	if !el.cur.yield(struct{}{}) {
+	if !el.current.yield(struct{}{}) {
 		panic(killSignal{})
 	}
 }
 
 func (el *eventLoop) sleep(d time.Duration) {
-	p := el.cur
+	p := el.current
 	el.after(d, func() { el.resume(p) })
 	el.park()
 }
 
 // end stops all remaining processes.
 func (el *eventLoop) end() {
-	for _, p := range el.all {
+	for _, p := range el.processes {
 		p.stop()
 	}
-	el.all = nil
+	el.processes = nil
 	el.idle = nil
 }
 
@@ -134,15 +134,15 @@ type waiter struct {
 }
 
 // wait suspends the running process until wakeAll is called for g.
-func (el *eventLoop) wait(g *waitQueue) {
-	g.waiting = append(g.waiting, &waiter{p: el.cur})
+func (el *eventLoop) wait(queue *waitQueue) {
+	queue.waiting = append(queue.waiting, &waiter{p: el.current})
 	el.park()
 }
 
 // waitFor is wait with a limit of d.
-func (el *eventLoop) waitFor(g *waitQueue, d time.Duration) {
-	w := &waiter{p: el.cur}
-	g.waiting = append(g.waiting, w)
+func (el *eventLoop) waitFor(queue *waitQueue, d time.Duration) {
+	w := &waiter{p: el.current}
+	queue.waiting = append(queue.waiting, w)
 	el.after(d, func() { el.wake(w) })
 	el.park()
 }
@@ -156,11 +156,11 @@ func (el *eventLoop) wake(w *waiter) {
 }
 
 // wakeAll wakes all processes that wait now.
-func (el *eventLoop) wakeAll(g *waitQueue) {
-	for _, w := range g.waiting {
+func (el *eventLoop) wakeAll(queue *waitQueue) {
+	for _, w := range queue.waiting {
 		el.after(0, func() { el.wake(w) })
 	}
-	g.waiting = nil
+	queue.waiting = nil
 }
 
 // rwSemaphore is a read-write semaphore of the kernel. It is granted in order of arrival. So a process that waits for
@@ -193,7 +193,7 @@ func (el *eventLoop) lock(l *rwSemaphore, exclusive bool) {
 		l.take(exclusive)
 		return
 	}
-	l.queue = append(l.queue, lockWaiter{el.cur, exclusive})
+	l.queue = append(l.queue, lockWaiter{el.current, exclusive})
 	el.park()
 }
 

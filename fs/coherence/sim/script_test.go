@@ -29,19 +29,19 @@ var raceScripts = []struct {
 	{ValidTooEarly, Options{OldKernel: true}, raceFixture.lookupAcrossLeases},
 	{NoEvict, Options{Guard: true, OldFiles: true}, raceFixture.removalBehindLock},
 	{KeepUsedNames, Options{Guard: true, OldFiles: true}, raceFixture.removalOfOpenFile},
-	{RestWithNames, Options{Guard: true, OldFiles: true, Rests: true}, raceFixture.removalDuringRest},
+	{RestWithNames, Options{Guard: true, OldFiles: true, IdleMounts: true}, raceFixture.removalDuringRest},
 }
 
 func TestScriptedRacesFailOnlyWithBrokenRule(t *testing.T) {
 	for _, script := range raceScripts {
 		t.Run(string(script.rule), func(t *testing.T) {
 			opts := script.opts
-			opts.Rough = true
+			opts.InjectFaults = true
 			opts.Length = time.Second
 			opts.script = func(s *sim) { runRaceScript(s, script.play) }
 
 			for opts.Seed = range 20 {
-				opts.Break = Nothing
+				opts.Break = NoBrokenRule
 				if r := Run(opts); len(r.Faults) > 0 {
 					t.Fatalf("seed %d, with the rule: %v", opts.Seed, r.Faults)
 				}
@@ -59,217 +59,217 @@ func TestScriptedRacesFailOnlyWithBrokenRule(t *testing.T) {
 // raceFixture has two files in one directory, which the mount of the peer p has not used yet.
 type raceFixture struct {
 	*kernel       // of p
-	here, other   *client
+	local, remote *client
 	first, second entryKey
 }
 
-func runRaceScript(s *sim, play func(raceFixture)) {
-	s.busy++
+func runRaceScript(s *sim, race func(raceFixture)) {
+	s.runningCalls++
 	k := s.peers[0].kernel
 	dir := directories[1]
-	c := raceFixture{
+	f := raceFixture{
 		k,
-		&client{sim: s, k: k},
-		&client{sim: s, k: s.peers[1].kernel},
+		&client{sim: s, kernel: k},
+		&client{sim: s, kernel: s.peers[1].kernel},
 		entryKey{dir, "a"},
 		entryKey{dir, "b"},
 	}
 
-	c.other.create(c.first)
-	c.other.create(c.second)
+	f.remote.create(f.first)
+	f.remote.create(f.second)
 	s.sleep(time.Second)
-	play(c)
-	s.busy--
+	race(f)
+	s.runningCalls--
 }
 
-func (c raceFixture) waitUntil(done func() bool) {
+func (f raceFixture) waitUntil(done func() bool) {
 	for !done() {
-		c.sleep(time.Millisecond)
+		f.sleep(time.Millisecond)
 	}
 }
 
 // startInBackground starts fn, and returns a function that waits for its end.
-func (c raceFixture) startInBackground(fn func()) (wait func()) {
+func (f raceFixture) startInBackground(fn func()) (wait func()) {
 	done := false
-	c.start(func() { fn(); done = true })
-	return func() { c.waitUntil(func() bool { return done }) }
+	f.start(func() { fn(); done = true })
+	return func() { f.waitUntil(func() bool { return done }) }
 }
 
 // removeWhileCutOff cuts the peer off while the other mount removes the second file. That causes no notify.
-func (c raceFixture) removeWhileCutOff() {
-	c.isolate(len(c.peers), c.p.n, true, true)
-	c.start(func() {
-		c.other.unlink(c.second)
-		c.p.unfreeze()
-		c.sleep(time.Second)
-		clear(c.cut)
+func (f raceFixture) removeWhileCutOff() {
+	f.isolate(len(f.peers), f.peer.number, true, true)
+	f.start(func() {
+		f.remote.unlink(f.second)
+		f.peer.unfreeze()
+		f.sleep(time.Second)
+		clear(f.cut)
 	})
 }
 
 // The daemon freezes between a listing and a look-up of its first name. The kernel enters the second name only under
 // the next lease.
-func (c raceFixture) lateListing() {
-	dir := c.first.dir
-	c.checkPermission(dir)
-	c.lock(c.dirs[dir], false)
-	asked := c.stamp()
-	reply := c.p.readdirplus(dir)
+func (f raceFixture) lateListing() {
+	dir := f.first.dir
+	f.checkPermission(dir)
+	f.lock(f.dirLocks[dir], false)
+	stamp := f.stamp()
+	reply := f.peer.readdirplus(dir)
 
-	c.p.freeze()
-	c.removeWhileCutOff()
-	c.start(func() { c.here.stat(c.first) })
-	c.sleep(time.Millisecond)
-	c.cacheEntries(dir, reply, asked)
-	c.unlock(c.dirs[dir], false)
-	c.here.write(c.second)
+	f.peer.freeze()
+	f.removeWhileCutOff()
+	f.start(func() { f.local.stat(f.first) })
+	f.sleep(time.Millisecond)
+	f.cacheEntries(dir, reply, stamp)
+	f.unlock(f.dirLocks[dir], false)
+	f.local.write(f.second)
 }
 
 // runBehindLockedPage calls ask while a file has a new mtime and a page that stays locked until the next lease.
-func (c raceFixture) runBehindLockedPage(at entryKey, ask func()) {
-	c.here.write(at)
-	n := c.inodes[c.names[at].ino]
+func (f raceFixture) runBehindLockedPage(at entryKey, request func()) {
+	f.local.write(at)
+	n := f.inodes[f.names[at].ino]
 	defer n.open()()
 
-	c.sleep(time.Second)
-	c.lock(&n.folio, true)
-	wait := c.startInBackground(ask)
-	c.sleep(coherence.DeliverySlack)
+	f.sleep(time.Second)
+	f.lock(&n.folio, true)
+	wait := f.startInBackground(request)
+	f.sleep(coherence.DeliverySlack)
 
-	c.removeWhileCutOff()
-	c.waitUntil(func() bool { return c.p.losses > 0 && c.p.held })
-	c.unlock(&n.folio, true)
+	f.removeWhileCutOff()
+	f.waitUntil(func() bool { return f.peer.lostLeases > 0 && f.peer.hasLease })
+	f.unlock(&n.folio, true)
 	wait()
-	c.here.stat(c.second)
+	f.local.stat(f.second)
 }
 
-func (c raceFixture) listingBehindPage() {
-	c.runBehindLockedPage(c.first, func() { c.here.list(c.first.dir) })
+func (f raceFixture) listingBehindPage() {
+	f.runBehindLockedPage(f.first, func() { f.local.list(f.first.dir) })
 }
 
-func (c raceFixture) lookupBehindPage() {
-	c.runBehindLockedPage(c.second, func() { c.here.stat(c.second) })
+func (f raceFixture) lookupBehindPage() {
+	f.runBehindLockedPage(f.second, func() { f.local.stat(f.second) })
 }
 
 // A leader is cut off, and does not learn of its successor.
-func (c raceFixture) statAtOldLeader() {
-	c.elect(c.p)
-	c.sleep(time.Second)
-	c.isolate(len(c.peers), c.p.n, true, true)
-	c.other.unlink(c.first)
-	c.after(time.Second, func() { clear(c.cut) })
-	c.here.stat(c.first)
+func (f raceFixture) statAtOldLeader() {
+	f.elect(f.peer)
+	f.sleep(time.Second)
+	f.isolate(len(f.peers), f.peer.number, true, true)
+	f.remote.unlink(f.first)
+	f.after(time.Second, func() { clear(f.cut) })
+	f.local.stat(f.first)
 }
 
-func (c raceFixture) statWhileFrozen() {
-	c.here.stat(c.first)
-	c.p.freeze()
-	c.other.unlink(c.first)
-	c.after(time.Second, c.p.unfreeze)
-	c.here.stat(c.first)
+func (f raceFixture) statWhileFrozen() {
+	f.local.stat(f.first)
+	f.peer.freeze()
+	f.remote.unlink(f.first)
+	f.after(time.Second, f.peer.unfreeze)
+	f.local.stat(f.first)
 }
 
-func (c raceFixture) readAfterSnapshot() {
-	c.other.write(c.first)
-	c.here.read(c.first)
-	c.p.freeze()
-	c.p.behind = true
-	c.other.write(c.first)
-	c.other.write(c.first)
-	c.p.unfreeze()
-	c.here.read(c.first)
+func (f raceFixture) readAfterSnapshot() {
+	f.remote.write(f.first)
+	f.local.read(f.first)
+	f.peer.freeze()
+	f.peer.needsSnapshot = true
+	f.remote.write(f.first)
+	f.remote.write(f.first)
+	f.peer.unfreeze()
+	f.local.read(f.first)
 }
 
-func (c raceFixture) statAfterSnapshot() {
-	c.here.stat(c.first)
-	c.p.freeze()
-	c.p.behind = true
-	c.after(coherence.DeliverySlack, c.p.unfreeze)
-	c.start(func() { c.other.chmodDir(directories[0]) })
-	c.other.unlink(c.first)
-	c.here.stat(c.first)
+func (f raceFixture) statAfterSnapshot() {
+	f.local.stat(f.first)
+	f.peer.freeze()
+	f.peer.needsSnapshot = true
+	f.after(coherence.DeliverySlack, f.peer.unfreeze)
+	f.start(func() { f.remote.chmodDir(directories[0]) })
+	f.remote.unlink(f.first)
+	f.local.stat(f.first)
 }
 
 // slowLookup looks up the first file, and calls meanwhile before the kernel gets the reply.
-func (c raceFixture) slowLookup(meanwhile func(nameReply)) {
-	asked := c.stamp()
-	r := c.p.lookup(c.first.dir, c.first.name, forPath)
-	meanwhile(r)
-	c.addLookup(r.ino, r.attr, asked)
-	c.names[c.first] = &dentry{ino: r.ino, version: r.version, until: c.p.clock() + r.valid, epoch: c.epoch}
+func (f raceFixture) slowLookup(beforeReply func(nameReply)) {
+	stamp := f.stamp()
+	r := f.peer.lookup(f.first.dir, f.first.name, forPath)
+	beforeReply(r)
+	f.addLookup(r.ino, r.attr, stamp)
+	f.names[f.first] = &dentry{ino: r.ino, version: r.version, until: f.peer.clock() + r.valid, epoch: f.epoch}
 }
 
-func (c raceFixture) notifyBeforeReply() {
-	wait := c.startInBackground(func() { c.other.chmod(c.first) })
-	c.slowLookup(func(nameReply) { c.sleep(coherence.DeliverySlack) })
+func (f raceFixture) notifyBeforeReply() {
+	wait := f.startInBackground(func() { f.remote.chmod(f.first) })
+	f.slowLookup(func(nameReply) { f.sleep(coherence.DeliverySlack) })
 	wait()
-	c.here.stat(c.first)
+	f.local.stat(f.first)
 }
 
-func (c raceFixture) evictionBeforeReply() {
-	c.slowLookup(func(r nameReply) {
-		c.here.stat(c.first)
-		c.other.chmod(c.first)
-		c.evict(r.ino)
+func (f raceFixture) evictionBeforeReply() {
+	f.slowLookup(func(r nameReply) {
+		f.local.stat(f.first)
+		f.remote.chmod(f.first)
+		f.evict(r.ino)
 	})
-	c.here.stat(c.first)
+	f.local.stat(f.first)
 }
 
 // The kernel learns of a new file by a second name, which is gone when the daemon answers the create. Then a notify
 // overtakes that reply.
-func (c raceFixture) knownBeforeCreated() {
-	at, former := entryKey{directories[0], "c"}, entryKey{directories[1], "c"}
-	c.lock(c.dirs[at.dir], true)
-	free := c.p.hold(at.dir)
-	did := c.p.propose(&change{kind: opCreate, dir: at.dir, name: at.name})
+func (f raceFixture) knownBeforeCreated() {
+	at, secondName := entryKey{directories[0], "c"}, entryKey{directories[1], "c"}
+	f.lock(f.dirLocks[at.dir], true)
+	unhold := f.peer.hold(at.dir)
+	entry := f.peer.propose(&change{kind: opCreate, dir: at.dir, name: at.name})
 
-	c.other.link(at, former)
-	c.here.stat(former)
-	c.other.unlink(former)
-	c.waitUntil(func() bool { return c.p.mount.IsClean(coherence.Attr(did.ino)) })
-	c.p.lookups[did.ino]++
-	attr := c.p.createdAttrs(did)
-	until := c.p.replyValidity(coherence.Entry(at.dir, at.name))
-	free()
+	f.remote.link(at, secondName)
+	f.local.stat(secondName)
+	f.remote.unlink(secondName)
+	f.waitUntil(func() bool { return f.peer.mount.IsClean(coherence.Attr(entry.ino)) })
+	f.peer.lookups[entry.ino]++
+	attr := f.peer.createdAttrs(entry)
+	until := f.peer.replyValidity(coherence.Entry(at.dir, at.name))
+	unhold()
 
-	c.other.chmod(at)
-	c.addLookup(did.ino, attr, requestStamp{})
-	c.names[at] = &dentry{ino: did.ino, version: did.effect.Index, until: until, epoch: c.epoch}
-	c.unlock(c.dirs[at.dir], true)
-	c.here.stat(at)
+	f.remote.chmod(at)
+	f.addLookup(entry.ino, attr, requestStamp{})
+	f.names[at] = &dentry{ino: entry.ino, version: entry.effect.Index, until: until, epoch: f.epoch}
+	f.unlock(f.dirLocks[at.dir], true)
+	f.local.stat(at)
 }
 
 // A look-up has read the name, and waits for the attributes until the next lease.
-func (c raceFixture) lookupAcrossLeases() {
-	ino := c.world.at(coherence.Entry(c.second.dir, c.second.name), c.p.applied).ino
-	c.checkPermission(c.second.dir)
-	applied := c.p.applied
-	c.start(func() { c.other.chmod(c.second) })
-	c.waitUntil(func() bool { return c.p.applied > applied })
-	c.removeWhileCutOff()
-	c.waitUntil(func() bool { return c.p.mount.Read(coherence.Attr(ino)).At != applied })
-	c.here.stat(c.second)
-	c.here.stat(c.second)
+func (f raceFixture) lookupAcrossLeases() {
+	ino := f.history.versionAt(coherence.Entry(f.second.dir, f.second.name), f.peer.applied).ino
+	f.checkPermission(f.second.dir)
+	applied := f.peer.applied
+	f.start(func() { f.remote.chmod(f.second) })
+	f.waitUntil(func() bool { return f.peer.applied > applied })
+	f.removeWhileCutOff()
+	f.waitUntil(func() bool { return f.peer.mount.Read(coherence.Attr(ino)).At != applied })
+	f.local.stat(f.second)
+	f.local.stat(f.second)
 }
 
 // The other mount removes a long name, whose notify cannot get the lock of the directory.
-func (c raceFixture) removalBehindLock() {
-	c.here.stat(c.first)
-	lock := c.dirs[c.first.dir]
-	c.lock(lock, true)
-	c.other.unlink(c.first)
-	c.after(time.Second, func() { c.unlock(lock, true) })
-	c.here.stat(c.first)
+func (f raceFixture) removalBehindLock() {
+	f.local.stat(f.first)
+	lock := f.dirLocks[f.first.dir]
+	f.lock(lock, true)
+	f.remote.unlink(f.first)
+	f.after(time.Second, func() { f.unlock(lock, true) })
+	f.local.stat(f.first)
 }
 
-func (c raceFixture) removalOfOpenFile() {
-	c.here.stat(c.first)
-	defer c.inodes[c.names[c.first].ino].open()()
-	c.removalBehindLock()
+func (f raceFixture) removalOfOpenFile() {
+	f.local.stat(f.first)
+	defer f.inodes[f.names[f.first].ino].open()()
+	f.removalBehindLock()
 }
 
-func (c raceFixture) removalDuringRest() {
-	c.here.stat(c.first)
-	c.waitUntil(func() bool { return !c.p.held })
-	c.other.unlink(c.first)
-	c.here.stat(c.first)
+func (f raceFixture) removalDuringRest() {
+	f.local.stat(f.first)
+	f.waitUntil(func() bool { return !f.peer.hasLease })
+	f.remote.unlink(f.first)
+	f.local.stat(f.first)
 }

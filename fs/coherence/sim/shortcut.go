@@ -7,28 +7,29 @@ type releaseShortcut struct{ index, lease uint64 }
 
 // offerShortcut tells a proposer that the release of its change waits for no other mount.
 func (l *leader) offerShortcut() {
-	s := l.p.s
-	a := l.offer
-	if !s.opts.Shortcuts || a == nil {
+	s := l.peer.sim
+	entry := l.shortcutEntry
+	if !s.opts.Shortcuts || entry == nil {
 		return
 	}
-	holders, _ := l.table.AllowShortcut(a.effect.Index)
+	holders, _ := l.table.AllowShortcut(entry.effect.Index)
 	if len(holders) != 1 {
 		return
 	}
-	l.offer = nil
-	if q := s.peerByID(holders[0].Peer); q.session == a.session {
-		s.send(l.p.n, q.n, func() {
-			q.shortcut = releaseShortcut{a.effect.Index, holders[0].Lease}
+	l.shortcutEntry = nil
+	if q := s.peerByID(holders[0].Peer); q.session == entry.session {
+		s.send(l.peer.number, q.number, func() {
+			q.shortcut = releaseShortcut{entry.effect.Index, holders[0].Lease}
 			q.takeShortcut()
 		})
 	}
 }
 
 func (p *peer) takeShortcut() {
-	if t := p.shortcut; t.index > 0 && p.holder.HasAcknowledged(p.clock(), t.lease, t.index) {
-		p.s.tracef("mount %d releases %d by a shortcut", p.n, t.index)
+	if shortcut := p.shortcut; shortcut.index > 0 &&
+		p.holder.HasAcknowledged(p.clock(), shortcut.lease, shortcut.index) {
+		p.sim.tracef("mount %d releases %d by a shortcut", p.number, shortcut.index)
 		p.shortcut = releaseShortcut{}
-		p.release(lease.NewLogIndexSet(t.index, nil))
+		p.release(lease.NewLogIndexSet(shortcut.index, nil))
 	}
 }

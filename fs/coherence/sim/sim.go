@@ -45,7 +45,7 @@ import (
 type BrokenRule string
 
 const (
-	Nothing           BrokenRule = ""
+	NoBrokenRule      BrokenRule = ""
 	ReadApplied       BrokenRule = "answers come from the newest state applied"
 	CacheOld          BrokenRule = "the kernel may cache old answers"
 	NoWait            BrokenRule = "answers do not wait for a release"
@@ -59,7 +59,7 @@ const (
 	ExpireAlways      BrokenRule = "names are expired although no change is held"
 	AcknowledgeAtOnce BrokenRule = "a notify counts as done when it is sent"
 	NoReleaseWait     BrokenRule = "a change answers before its release"
-	NeverAgain        BrokenRule = "old pages read during an invalidation stay"
+	KeepOldPages      BrokenRule = "old pages read during an invalidation stay"
 	KeepAttrs         BrokenRule = "replies to changes carry valid attributes"
 	AlwaysFresh       BrokenRule = "the reply to a create is cached although the inode has had another name"
 	OverlayLong       BrokenRule = "a mount's own write hides a later one of another"
@@ -73,7 +73,7 @@ const (
 	WaitForLocks      BrokenRule = "the mount waits for name notifies that do not return"
 	DropAtOnce        BrokenRule = "caches are dropped while replies are in flight"
 	AnswerRefusals    BrokenRule = "a refused change does not wait for earlier ones"
-	KeepOwn           BrokenRule = "a mount's own append does not drop its kernel's pages"
+	KeepOwnPages      BrokenRule = "a mount's own append does not drop its kernel's pages"
 	ShowPrepared      BrokenRule = "answers do not wait for prepared changes"
 	HideMoves         BrokenRule = "a rename gets no fake number for a renamed inode"
 	OutlastLease      BrokenRule = "an answer is cached although its lease ended while it waited"
@@ -82,7 +82,7 @@ const (
 	RestDespiteUse    BrokenRule = "a mount rests although it answered while its cache was emptied"
 	BlindAppend       BrokenRule = "the offset of an append is fixed before its commit applies"
 	KeepListings      BrokenRule = "a notify does not drop the listing of an open directory"
-	KeepSpoiled       BrokenRule = "a listing that was read during a change stays in the cache"
+	KeepStaleListing  BrokenRule = "a listing that was read during a change stays in the cache"
 	ClaimLate         BrokenRule = "a directory counts as open after its attributes were read"
 	NoGate            BrokenRule = "programs may use the names of a listing that has waited for a look-up"
 	NameOpenFiles     BrokenRule = "names are cached although their reply may wait for a page"
@@ -93,91 +93,96 @@ const (
 
 // Options are the options of a run. The zero value is a history without faults from seed 0.
 type Options struct {
-	Seed      uint64
-	Mounts    int           // 0: random, 2 or 3; there are always three peers
-	Crowd     int           // further peers, with mounts that no program uses
-	Rough     bool          // with faults
-	SlowNames bool          // names last as long as attributes, which shows rare faults; conflicts then cost leases
-	Straddle  bool          // with Rough: snapshots end leases between the names and the attributes of listings
-	OldKernel bool          // names cannot be expired without a lock
-	Guard     bool          // validities outlast leases, and a guard ends them
-	OldFiles  bool          // with Guard: look-ups give long names
-	Explicit  bool          // the kernel has no AUTO_INVAL_DATA
-	Machine   bool          // the mounts follow the real machine, which also recognises repeats
-	Appends   bool          // all mounts append to one file
-	Prepare   bool          // changes are prepared before they are committed, and some are never committed
-	Shortcuts bool          // proposers release their committed changes themselves
-	Listings  bool          // the kernel caches listings
-	Long      bool          // the lengths of leases vary
-	Rests     bool          // unused mounts give up their leases
-	Break     BrokenRule    // a rule that is switched off
-	Length    time.Duration // virtual; default 3 s, 9 s if rough
-	Trace     func(string)  // gets every event
+	Seed              uint64
+	Mounts            int           // 0: random, 2 or 3; there are always three peers
+	ExtraPeers        int           // further peers, with mounts that no program uses
+	InjectFaults      bool          // with faults
+	SlowNames         bool          // names last as long as attributes: rare faults show, and conflicts cost leases
+	SnapshotInListing bool          // with Rough: snapshots end leases between the names and the attributes of listings
+	OldKernel         bool          // names cannot be expired without a lock
+	Guard             bool          // validities outlast leases, and a guard ends them
+	OldFiles          bool          // with Guard: look-ups give long names
+	NoAutoInval       bool          // the kernel has no AUTO_INVAL_DATA
+	RealMachine       bool          // the mounts follow the real machine, which also recognises repeats
+	Appends           bool          // all mounts append to one file
+	Prepare           bool          // changes are prepared before they are committed, and some are never committed
+	Shortcuts         bool          // proposers release their committed changes themselves
+	Listings          bool          // the kernel caches listings
+	VaryLeases        bool          // the lengths of leases vary
+	IdleMounts        bool          // unused mounts give up their leases
+	Break             BrokenRule    // a rule that is switched off
+	Length            time.Duration // virtual; default 3 s, 9 s if rough
+	Trace             func(string)  // gets every event
 
 	script func(*sim) // runs in place of the programs
 }
 
 // Report is the result of a run.
 type Report struct {
-	Faults  []string // broken promises; empty if there are none
-	Hash    uint64   // of the history
-	Calls   int
-	Shown   int           // number of checked versions
-	Cached  int           // parts of listings that came from a kernel's cache
-	Long    int           // long names given
-	Commits int           // length of the log
-	Losses  int           // leases lost
-	Rests   int           // leases given up
-	Terms   uint64        // leaders elected
-	Longest time.Duration // the longest call
+	Faults          []string // broken promises; empty if there are none
+	Hash            uint64   // of the history
+	Calls           int
+	VersionsChecked int           // number of checked versions
+	CachedListParts int           // parts of listings that came from a kernel's cache
+	LongNames       int           // long names given
+	Commits         int           // length of the log
+	LostLeases      int           // leases lost
+	IdlePeriods     int           // leases given up
+	Terms           uint64        // leaders elected
+	LongestCall     time.Duration // the longest call
 }
 
 const (
-	calmLength    = 3 * time.Second
-	roughLength   = 9 * time.Second
-	settleTimeout = 20 * time.Second        // after the last fault every call must end within this time
-	programs      = 4                       // on each mount
-	calmMax       = 2500 * time.Millisecond // longest call in a history without faults; a conflict takes 0.3 s
+	faultFreeLength  = 3 * time.Second
+	faultyLength     = 9 * time.Second
+	settleTimeout    = 20 * time.Second        // after the last fault every call must end within this time
+	programsPerMount = 4                       // on each mount
+	faultFreeCallMax = 2500 * time.Millisecond // longest call in a history without faults; a conflict takes 0.3 s
 )
 
 type sim struct {
 	network
-	opts           Options
-	peers          []*peer
-	world          *stateHistory
-	checker        *freshnessChecker
-	term           uint64
-	done           map[proposalID]bool
-	committed      uint64
-	limit          time.Duration // of leases, in the log
-	lag            time.Duration // longest time for a request, reply or notify
-	commitDelayMax time.Duration
+	opts               Options
+	peers              []*peer
+	history            *stateHistory
+	checker            *freshnessChecker
+	term               uint64
+	committedProposals map[proposalID]bool
+	committed          uint64
+	leaseLimit         time.Duration // of leases, in the log
+	lag                time.Duration // longest time for a request, reply or notify
+	commitDelayMax     time.Duration
 
 	clients          []*client
 	callWeights      []int // frequencies of the calls
 	callsPerEviction int   // average number of calls between evictions of an inode
 	stopping         bool
-	busy             int // number of current calls
+	runningCalls     int // number of current calls
 	calls            int
-	fromCache        int
+	cachedListParts  int
 	longNames        int
-	orders           uint64
-	longest          time.Duration
+	lastWriteNumber  uint64
+	longestCall      time.Duration
 }
 
 func (s *sim) peerByID(id cluster.PeerID) *peer { return s.peers[int(id[0])-1] }
 
 // Run runs one history.
 func Run(opts Options) Report {
-	s := &sim{opts: opts, world: newWorld(), checker: newFloors(), done: map[proposalID]bool{}}
-	if opts.Appends {
-		s.world.nextIno++
+	s := &sim{
+		opts:               opts,
+		history:            newStateHistory(),
+		checker:            newFreshnessChecker(),
+		committedProposals: map[proposalID]bool{},
 	}
-	s.world.sameMtime = opts.Break == TrustMtime
-	s.world.keepOwnPages = opts.Break == KeepOwn
-	s.checker.author = func(index uint64) int { return int(s.world.log[index-1].session) - 1 }
+	if opts.Appends {
+		s.history.nextIno++
+	}
+	s.history.sameMtime = opts.Break == TrustMtime
+	s.history.keepOwnPages = opts.Break == KeepOwnPages
+	s.checker.author = func(index uint64) int { return int(s.history.log[index-1].session) - 1 }
 	s.network = network{
-		eventLoop: newQueue(opts.Seed),
+		eventLoop: newEventLoop(opts.Seed),
 		cut:       map[directedLink]bool{},
 		last:      map[directedLink]time.Duration{},
 	}
@@ -186,21 +191,21 @@ func Run(opts Options) Report {
 
 	length := opts.Length
 	if length == 0 {
-		length = calmLength
-		if opts.Rough {
-			length = roughLength
+		length = faultFreeLength
+		if opts.InjectFaults {
+			length = faultyLength
 		}
 	}
 
 	for i, w := range callWeights {
 		s.callWeights = append(s.callWeights, w*(s.rng.IntN(4)+i%2))
 	}
-	if opts.Machine {
+	if opts.RealMachine {
 		m, err := newMachine(3, opts.Appends)
 		if err != nil {
 			return Report{Faults: []string{err.Error()}}
 		}
-		s.world.real = m
+		s.history.machine = m
 	}
 
 	s.delayMax = s.between(300*time.Microsecond, 8*time.Millisecond)
@@ -212,13 +217,13 @@ func Run(opts Options) Report {
 		mounts = 2 + s.rng.IntN(2)
 	}
 
-	for n := range mountsMax + opts.Crowd {
+	for n := range mountsMax + opts.ExtraPeers {
 		s.peers = append(s.peers, newPeer(s, n, n < mounts || n >= mountsMax))
 	}
 	for _, p := range s.peers {
 		s.start(p.applyLog)
 		s.start(p.run)
-		if opts.Rests && p.mount != nil {
+		if opts.IdleMounts && p.mount != nil {
 			s.start(p.runPauses)
 		}
 		if opts.Guard && p.mount != nil && opts.Break != NoGuard {
@@ -234,14 +239,14 @@ func Run(opts Options) Report {
 			return
 		}
 		for _, p := range s.peers[:mounts] {
-			for n := range programs {
-				c := &client{sim: s, k: p.kernel, number: n}
+			for n := range programsPerMount {
+				c := &client{sim: s, kernel: p.kernel, number: n}
 				s.clients = append(s.clients, c)
 				s.start(c.run)
 			}
 		}
 	})
-	if opts.Rough && opts.script == nil {
+	if opts.InjectFaults && opts.script == nil {
 		s.start(func() { s.injectFaults(length) })
 	}
 
@@ -249,27 +254,27 @@ func Run(opts Options) Report {
 	s.end()
 
 	r := Report{
-		Faults:  s.checker.faults,
-		Hash:    s.hash,
-		Calls:   s.calls,
-		Shown:   s.checker.shown,
-		Commits: len(s.world.log),
-		Terms:   s.term,
-		Longest: s.longest,
-		Cached:  s.fromCache,
-		Long:    s.longNames,
+		Faults:          s.checker.faults,
+		Hash:            s.hash,
+		Calls:           s.calls,
+		VersionsChecked: s.checker.versionsChecked,
+		Commits:         len(s.history.log),
+		Terms:           s.term,
+		LongestCall:     s.longestCall,
+		CachedListParts: s.cachedListParts,
+		LongNames:       s.longNames,
 	}
 	for _, p := range s.peers {
-		r.Losses += p.losses
-		r.Rests += p.rests.count
+		r.LostLeases += p.lostLeases
+		r.IdlePeriods += p.idle.count
 	}
 
-	if !opts.Rough {
-		if r.Losses > 0 {
-			r.Faults = append(r.Faults, fmt.Sprintf("%d leases lost without a fault", r.Losses))
+	if !opts.InjectFaults {
+		if r.LostLeases > 0 {
+			r.Faults = append(r.Faults, fmt.Sprintf("%d leases lost without a fault", r.LostLeases))
 		}
-		if r.Longest > calmMax {
-			r.Faults = append(r.Faults, fmt.Sprintf("a call took %v without a fault", r.Longest))
+		if r.LongestCall > faultFreeCallMax {
+			r.Faults = append(r.Faults, fmt.Sprintf("a call took %v without a fault", r.LongestCall))
 		}
 	}
 	return r
@@ -280,16 +285,16 @@ func (s *sim) runUntilDone(length time.Duration) {
 	for len(s.checker.faults) == 0 && s.step(length) {
 	}
 	s.stopping = true
-	for len(s.checker.faults) == 0 && s.busy > 0 && s.step(length+settleTimeout) {
+	for len(s.checker.faults) == 0 && s.runningCalls > 0 && s.step(length+settleTimeout) {
 	}
-	if s.busy > 0 && len(s.checker.faults) == 0 {
-		s.checker.fail("%d calls have not ended %v after the last fault", s.busy, settleTimeout)
+	if s.runningCalls > 0 && len(s.checker.faults) == 0 {
+		s.checker.fail("%d calls have not ended %v after the last fault", s.runningCalls, settleTimeout)
 		for _, p := range s.peers {
 			state := p.holder.State(p.clock())
 			s.tracef("peer %d: term %d, leader %d, applied %d of %d, lease %v, released %v",
-				p.n, p.term, p.leader, p.applied, len(s.world.log), state, p.holder.Released())
+				p.number, p.term, p.leader, p.applied, len(s.history.log), state, p.holder.Released())
 			if p.mount != nil {
-				s.tracef("peer %d: acknowledged %v, floor %d", p.n, p.mount.Acked(), p.mount.Floor())
+				s.tracef("peer %d: acknowledged %v, floor %d", p.number, p.mount.Acked(), p.mount.Floor())
 			}
 		}
 	}
@@ -303,20 +308,20 @@ func (s *sim) injectFaults(length time.Duration) {
 		duration := s.between(50*time.Millisecond, 5*time.Second)
 		switch s.rng.IntN(7) {
 		case 0, 1:
-			s.tracef("peer %d is cut off", p.n)
-			s.isolate(len(s.peers), p.n, true, true)
+			s.tracef("peer %d is cut off", p.number)
+			s.isolate(len(s.peers), p.number, true, true)
 		case 2:
-			s.tracef("peer %d is not heard", p.n)
-			s.isolate(len(s.peers), p.n, false, true)
+			s.tracef("peer %d is not heard", p.number)
+			s.isolate(len(s.peers), p.number, false, true)
 		case 3, 4:
 			p.freeze()
 		case 5:
 			s.elect(p)
 			duration = s.between(0, 500*time.Millisecond)
 		case 6:
-			s.tracef("peer %d hears nothing, and will need a snapshot", p.n)
-			s.isolate(len(s.peers), p.n, true, false)
-			p.behind = true
+			s.tracef("peer %d hears nothing, and will need a snapshot", p.number)
+			s.isolate(len(s.peers), p.number, true, false)
+			p.needsSnapshot = true
 			duration = s.between(50*time.Millisecond, time.Second)
 		}
 

@@ -19,27 +19,28 @@ var historyKinds = []struct {
 }{
 	{"Calm", Options{}},
 	{"CalmOldKernel", Options{OldKernel: true}},
-	{"CalmExplicit", Options{Explicit: true}},
-	{"Rough", Options{Rough: true}},
-	{"CalmMachine", Options{Machine: true}},
-	{"RoughMachine", Options{Machine: true, Rough: true}},
-	{"RoughAppends", Options{Appends: true, Rough: true}},
-	{"CalmMachineAppends", Options{Appends: true, Machine: true}},
+	{"CalmExplicit", Options{NoAutoInval: true}},
+	{"Rough", Options{InjectFaults: true}},
+	{"CalmMachine", Options{RealMachine: true}},
+	{"RoughMachine", Options{RealMachine: true, InjectFaults: true}},
+	{"RoughAppends", Options{Appends: true, InjectFaults: true}},
+	{"CalmMachineAppends", Options{Appends: true, RealMachine: true}},
 	{"CalmEarly", Options{Prepare: true}},
-	{"RoughEarly", Options{Prepare: true, Rough: true}},
+	{"RoughEarly", Options{Prepare: true, InjectFaults: true}},
 	{"CalmShortcuts", Options{Shortcuts: true, Prepare: true}},
-	{"RoughShortcuts", Options{Shortcuts: true, Prepare: true, Guard: true, Rough: true}},
+	{"RoughShortcuts", Options{Shortcuts: true, Prepare: true, Guard: true, InjectFaults: true}},
 	{"CalmEarlyOldKernel", Options{Prepare: true, OldKernel: true}},
-	{"RoughEarlyMachine", Options{Prepare: true, Machine: true, Rough: true}},
+	{"RoughEarlyMachine", Options{Prepare: true, RealMachine: true, InjectFaults: true}},
 	{"CalmGuarded", Options{Guard: true, Listings: true}},
-	{"RoughGuarded", Options{Guard: true, Rough: true, SlowNames: true}},
-	{"RoughStraddling", Options{Rough: true, Straddle: true}},
-	{"RoughGuardedEarlyMachine", Options{Guard: true, Prepare: true, Machine: true, Rough: true}},
-	{"RoughLongGuardedEarly", Options{Long: true, Guard: true, Prepare: true, Rough: true, Listings: true}},
-	{"RoughLongOldKernel", Options{Long: true, OldKernel: true, Rough: true, Listings: true}},
-	{"RoughOldKernel", Options{Rough: true, OldKernel: true}},
+	{"RoughGuarded", Options{Guard: true, InjectFaults: true, SlowNames: true}},
+	{"RoughStraddling", Options{InjectFaults: true, SnapshotInListing: true}},
+	{"RoughGuardedEarlyMachine", Options{Guard: true, Prepare: true, RealMachine: true, InjectFaults: true}},
+	{"RoughLongGuardedEarly",
+		Options{VaryLeases: true, Guard: true, Prepare: true, InjectFaults: true, Listings: true}},
+	{"RoughLongOldKernel", Options{VaryLeases: true, OldKernel: true, InjectFaults: true, Listings: true}},
+	{"RoughOldKernel", Options{InjectFaults: true, OldKernel: true}},
 	{"CalmOldFiles", Options{OldFiles: true, Guard: true, Listings: true}},
-	{"RoughOldFiles", Options{OldFiles: true, Guard: true, Prepare: true, Rough: true, Listings: true}},
+	{"RoughOldFiles", Options{OldFiles: true, Guard: true, Prepare: true, InjectFaults: true, Listings: true}},
 }
 
 // TestSim runs histories and expects that no promise is broken.
@@ -48,18 +49,18 @@ func TestSim(t *testing.T) {
 	if n == 0 {
 		n = testenv.ByTier(1, 30, 2000)
 	}
-	for _, w := range historyKinds {
-		t.Run(w.name, func(t *testing.T) {
+	for _, kind := range historyKinds {
+		t.Run(kind.name, func(t *testing.T) {
 			t.Parallel()
 			calls := 0
-			shown := 0
-			losses := 0
-			cached := 0
-			long := 0
-			failed := 0
+			versionsChecked := 0
+			lostLeases := 0
+			cachedParts := 0
+			longNames := 0
+			failures := 0
 
 			for i := range n {
-				opts := w.opts
+				opts := kind.opts
 				opts.Seed = *seed + uint64(i)
 				if *runs == 1 {
 					opts.Trace = func(line string) { t.Log(line) }
@@ -67,33 +68,33 @@ func TestSim(t *testing.T) {
 
 				r := Run(opts)
 				calls += r.Calls
-				shown += r.Shown
-				losses += r.Losses
-				cached += r.Cached
-				long += r.Long
+				versionsChecked += r.VersionsChecked
+				lostLeases += r.LostLeases
+				cachedParts += r.CachedListParts
+				longNames += r.LongNames
 
 				if len(r.Faults) > 0 {
 					t.Errorf("seed %d: %v\n\tgo test ./fs/coherence/sim -run Sim$/%s$ -sim.seed=%d -sim.runs=1 -v",
-						opts.Seed, r.Faults[0], w.name, opts.Seed)
-					failed++
-					if failed == 3 {
+						opts.Seed, r.Faults[0], kind.name, opts.Seed)
+					failures++
+					if failures == 3 {
 						break
 					}
 				}
 				if i%50 == 0 && *runs != 1 {
-					if again := Run(opts); again.Hash != r.Hash {
+					if rerun := Run(opts); rerun.Hash != r.Hash {
 						t.Fatalf("seed %d: two runs of the same seed differ", opts.Seed)
 					}
 				}
 			}
 
-			if w.opts.Listings && cached == 0 {
+			if kind.opts.Listings && cachedParts == 0 {
 				t.Error("no listing came from a cache")
 			}
-			if w.opts.OldFiles && long == 0 {
+			if kind.opts.OldFiles && longNames == 0 {
 				t.Error("no name was long")
 			}
-			t.Logf("%d histories: %d calls, %d versions judged, %d leases lost", n, calls, shown, losses)
+			t.Logf("%d histories: %d calls, %d versions judged, %d leases lost", n, calls, versionsChecked, lostLeases)
 		})
 	}
 }

@@ -10,8 +10,8 @@ import (
 
 // The world is small, so that the programs conflict all the time.
 const (
-	blocks   = 2           // of a file; they share a page
-	firstIno = meta.Ino(3) // lower numbers are directories
+	blocksPerFile = 2           // of a file; they share a page
+	firstIno      = meta.Ino(3) // lower numbers are directories
 )
 
 var (
@@ -39,19 +39,19 @@ func (k changeKind) String() string {
 
 // change is an op that is proposed to the log.
 type change struct {
-	kind    changeKind
-	dir     meta.Ino
-	name    string
-	dir2    meta.Ino // of rename: the target directory
-	name2   string
-	ino     meta.Ino        // of link, chmod, commit
-	writes  []*blockWrite   // of commit
-	records []*appendRecord // of append
-	at      int             // of append: the expected end, in records
-	blind   bool            // of append: write there, whatever the end is
-	session uint64
-	seq     uint64
-	low     uint64 // all lower ones have been answered
+	kind        changeKind
+	dir         meta.Ino
+	name        string
+	dir2        meta.Ino // of rename: the target directory
+	name2       string
+	ino         meta.Ino        // of link, chmod, commit
+	writes      []*blockWrite   // of commit
+	records     []*appendRecord // of append
+	expectedEnd int             // of append: the expected end, in records
+	blind       bool            // of append: write there, whatever the end is
+	session     uint64
+	seq         uint64
+	low         uint64 // all lower ones have been answered
 }
 
 func (c *change) String() string {
@@ -87,21 +87,21 @@ func (w *blockWrite) last() *blockWrite {
 // logEntry is an entry of the log and its effect.
 type logEntry struct {
 	*change
-	failed  bool
-	repeat  *logEntry                // the entry that this one repeats; nil if there is none
-	ino     meta.Ino                 // of a create, link, unlink or rename: the file
-	objects []coherence.CachedObject // changed objects
-	seen    []observation            // the versions that a failure shows
-	effect  meta.Change
+	failed       bool
+	repeat       *logEntry                // the entry that this one repeats; nil if there is none
+	ino          meta.Ino                 // of a create, link, unlink or rename: the file
+	objects      []coherence.CachedObject // changed objects
+	observations []observation            // the versions that a failure shows
+	effect       meta.Change
 }
 
 // objectVersion is the state of an object after an index.
 type objectVersion struct {
-	index uint64
-	ino   meta.Ino    // of an entry
-	w     *blockWrite // of a block
-	text  recordList  // of the file for appends
-	mtime uint64      // of attributes: the index of the last change of the content, or of a directory's names
+	index   uint64
+	ino     meta.Ino    // of an entry
+	write   *blockWrite // of a block
+	records recordList  // of the file for appends
+	mtime   uint64      // of attributes: the index of the last change of the content, or of a directory's names
 }
 
 type blockKey struct {
@@ -113,32 +113,32 @@ type blockKey struct {
 // a blockKey.
 type stateHistory struct {
 	log          []*logEntry // log[i] has index i+1
-	past         map[any][]objectVersion
+	versions     map[any][]objectVersion
 	nextIno      meta.Ino
-	writer       map[meta.Ino]uint64 // the session that last wrote to a file
+	lastWriter   map[meta.Ino]uint64 // the session that last wrote to a file
 	links        map[meta.Ino]int
-	first        map[proposalID]*logEntry
-	real         *realMachine    // lists the changes; if it is nil, the world does
-	differs      error           // a difference between the two
-	order        []*appendRecord // in the order of their commits
+	firstEntry   map[proposalID]*logEntry
+	machine      *realMachine    // lists the changes; if it is nil, the world does
+	mismatchErr  error           // a difference between the two
+	appendOrder  []*appendRecord // in the order of their commits
 	sameMtime    bool            // the second change of a file has the same time as its first (TrustMtime)
-	keepOwnPages bool            // the mount's own appends do not drop its pages (KeepOwn)
+	keepOwnPages bool            // the mount's own appends do not drop its pages (KeepOwnPages)
 }
 
-func newWorld() *stateHistory {
+func newStateHistory() *stateHistory {
 	return &stateHistory{
-		past:    map[any][]objectVersion{},
-		nextIno: firstIno,
-		writer:  map[meta.Ino]uint64{},
-		links:   map[meta.Ino]int{},
-		first:   map[proposalID]*logEntry{},
+		versions:   map[any][]objectVersion{},
+		nextIno:    firstIno,
+		lastWriter: map[meta.Ino]uint64{},
+		links:      map[meta.Ino]int{},
+		firstEntry: map[proposalID]*logEntry{},
 	}
 }
 
-// at returns the version of an object as of index.
-func (h *stateHistory) at(key any, index uint64) objectVersion {
-	all := h.past[key]
-	n, _ := slices.BinarySearchFunc(all, index+1, func(v objectVersion, i uint64) int {
+// versionAt returns the version of an object as of index.
+func (h *stateHistory) versionAt(key any, index uint64) objectVersion {
+	versions := h.versions[key]
+	n, _ := slices.BinarySearchFunc(versions, index+1, func(v objectVersion, i uint64) int {
 		if v.index < i {
 			return -1
 		}
@@ -147,101 +147,104 @@ func (h *stateHistory) at(key any, index uint64) objectVersion {
 	if n == 0 {
 		return objectVersion{}
 	}
-	return all[n-1]
+	return versions[n-1]
 }
 
 // apply appends a change to the log and to the history.
 func (h *stateHistory) apply(c *change) *logEntry {
 	index := uint64(len(h.log) + 1)
-	a := &logEntry{change: c, effect: meta.Change{Index: index, Session: c.session}}
-	h.log = append(h.log, a)
+	entry := &logEntry{change: c, effect: meta.Change{Index: index, Session: c.session}}
+	h.log = append(h.log, entry)
 	if c.kind != opNone {
 		id := proposalID{c.session, c.seq}
-		a.repeat = h.first[id]
-		if a.repeat == nil {
-			h.first[id] = a
+		entry.repeat = h.firstEntry[id]
+		if entry.repeat == nil {
+			h.firstEntry[id] = entry
 		}
 	}
 
-	if a.repeat == nil {
-		h.applyChange(a)
+	if entry.repeat == nil {
+		h.applyChange(entry)
 	}
-	a.effect.ShowsEarlier = a.failed || a.repeat != nil
-	if h.real != nil && h.differs == nil {
-		h.differs = h.real.applyAndCompare(a)
+	entry.effect.ShowsEarlier = entry.failed || entry.repeat != nil
+	if h.machine != nil && h.mismatchErr == nil {
+		h.mismatchErr = h.machine.applyAndCompare(entry)
 	}
-	return a
+	return entry
 }
 
 // applyChange applies a change to the world.
-func (h *stateHistory) applyChange(a *logEntry) {
-	c := a.change
-	index := a.effect.Index
-	here := coherence.Entry(c.dir, c.name)
-	old := h.at(here, index)
+func (h *stateHistory) applyChange(entry *logEntry) {
+	c := entry.change
+	index := entry.effect.Index
+	nameObj := coherence.Entry(c.dir, c.name)
+	old := h.versionAt(nameObj, index)
 
 	switch c.kind {
 	case opCreate, opLink:
 		if old.ino != 0 {
-			a.fail(here, old)
+			entry.fail(nameObj, old)
 			break
 		}
 
-		a.ino = c.ino
+		entry.ino = c.ino
 		if c.kind == opCreate {
-			a.ino = h.nextIno
+			entry.ino = h.nextIno
 			h.nextIno++
-		} else if gone := h.at(coherence.Attr(c.ino), index); h.links[c.ino] == 0 {
-			a.fail(coherence.Attr(c.ino), gone)
+		} else if attrs := h.versionAt(coherence.Attr(c.ino), index); h.links[c.ino] == 0 {
+			entry.fail(coherence.Attr(c.ino), attrs)
 			break
 		}
 
-		h.links[a.ino]++
-		h.setName(a, c.dir, c.name, a.ino)
-		h.touchAttrs(a, a.ino)
+		h.links[entry.ino]++
+		h.setName(entry, c.dir, c.name, entry.ino)
+		h.touchAttrs(entry, entry.ino)
 	case opUnlink:
 		if old.ino == 0 {
-			a.fail(here, old)
+			entry.fail(nameObj, old)
 			break
 		}
-		a.ino = old.ino
-		h.links[a.ino]--
-		h.setName(a, c.dir, c.name, 0)
-		h.touchAttrs(a, a.ino)
+		entry.ino = old.ino
+		h.links[entry.ino]--
+		h.setName(entry, c.dir, c.name, 0)
+		h.touchAttrs(entry, entry.ino)
 	case opRename:
-		target := h.at(coherence.Entry(c.dir2, c.name2), index)
+		target := h.versionAt(coherence.Entry(c.dir2, c.name2), index)
 		if old.ino == 0 {
-			a.fail(here, old)
+			entry.fail(nameObj, old)
 			break
 		}
-		a.ino = old.ino
+		entry.ino = old.ino
 		if target.ino == old.ino { // renaming between two names of one file does nothing
-			a.seen = append(a.seen, observation{here, old.index, nil},
+			entry.observations = append(entry.observations, observation{nameObj, old.index, nil},
 				observation{coherence.Entry(c.dir2, c.name2), target.index, nil})
-			a.failed = true
+			entry.failed = true
 			break
 		}
 
-		h.setName(a, c.dir, c.name, 0)
-		h.setName(a, c.dir2, c.name2, old.ino)
-		h.touchAttrs(a, old.ino)
+		h.setName(entry, c.dir, c.name, 0)
+		h.setName(entry, c.dir2, c.name2, old.ino)
+		h.touchAttrs(entry, old.ino)
 		if target.ino != 0 {
 			h.links[target.ino]--
-			h.touchAttrs(a, target.ino)
+			h.touchAttrs(entry, target.ino)
 		}
 	case opChmod:
-		h.touchAttrs(a, c.ino)
+		h.touchAttrs(entry, c.ino)
 	case opAppend:
-		h.applyAppend(a)
+		h.applyAppend(entry)
 	case opCommit:
-		last := h.writer[c.ino]
-		a.effect.Data = append(a.effect.Data, meta.DataChange{Ino: c.ino, Merged: last != 0 && last != c.session})
-		h.writer[c.ino] = c.session
-		a.objects = append(a.objects, coherence.Bytes(c.ino))
+		lastWriter := h.lastWriter[c.ino]
+		entry.effect.Data = append(entry.effect.Data, meta.DataChange{
+			Ino:    c.ino,
+			Merged: lastWriter != 0 && lastWriter != c.session,
+		})
+		h.lastWriter[c.ino] = c.session
+		entry.objects = append(entry.objects, coherence.Bytes(c.ino))
 
-		for _, one := range c.writes {
-			one.index = index
-			h.addVersion(blockKey{c.ino, one.block}, objectVersion{index: index, w: one})
+		for _, write := range c.writes {
+			write.index = index
+			h.addVersion(blockKey{c.ino, write.block}, objectVersion{index: index, write: write})
 		}
 
 		mtime := index
@@ -249,39 +252,41 @@ func (h *stateHistory) applyChange(a *logEntry) {
 			mtime = 1
 		}
 		h.addVersion(coherence.Attr(c.ino), objectVersion{index: index, mtime: mtime})
-		a.objects = append(a.objects, coherence.Attr(c.ino))
-		a.effect.Attrs = append(a.effect.Attrs, c.ino)
+		entry.objects = append(entry.objects, coherence.Attr(c.ino))
+		entry.effect.Attrs = append(entry.effect.Attrs, c.ino)
 	}
 }
 
 // fail notes that an op changed nothing because of one version of one object.
 func (e *logEntry) fail(key coherence.CachedObject, v objectVersion) {
 	e.failed = true
-	e.seen = append(e.seen, observation{key, v.index, nil})
+	e.observations = append(e.observations, observation{key, v.index, nil})
 }
 
-func (h *stateHistory) addVersion(key any, v objectVersion) { h.past[key] = append(h.past[key], v) }
+func (h *stateHistory) addVersion(key any, v objectVersion) {
+	h.versions[key] = append(h.versions[key], v)
+}
 
-func (h *stateHistory) setName(a *logEntry, dir meta.Ino, name string, ino meta.Ino) {
-	index := a.effect.Index
-	child := h.at(coherence.Entry(dir, name), index).ino
+func (h *stateHistory) setName(entry *logEntry, dir meta.Ino, name string, ino meta.Ino) {
+	index := entry.effect.Index
+	child := h.versionAt(coherence.Entry(dir, name), index).ino
 	if child == 0 {
 		child = ino
 	}
 	h.addVersion(coherence.Entry(dir, name), objectVersion{index: index, ino: ino})
-	a.objects = append(a.objects, coherence.Entry(dir, name))
-	if len(a.effect.Names) == 0 || a.effect.Names[0].Dir != dir {
+	entry.objects = append(entry.objects, coherence.Entry(dir, name))
+	if len(entry.effect.Names) == 0 || entry.effect.Names[0].Dir != dir {
 		h.addVersion(coherence.List(dir), objectVersion{index: index})
 		h.addVersion(coherence.Attr(dir), objectVersion{index: index, mtime: index})
-		a.objects = append(a.objects, coherence.List(dir), coherence.Attr(dir))
-		a.effect.Attrs = append(a.effect.Attrs, dir)
+		entry.objects = append(entry.objects, coherence.List(dir), coherence.Attr(dir))
+		entry.effect.Attrs = append(entry.effect.Attrs, dir)
 	}
-	a.effect.Names = append(a.effect.Names, meta.NameChange{Dir: dir, Name: name, Child: child})
+	entry.effect.Names = append(entry.effect.Names, meta.NameChange{Dir: dir, Name: name, Child: child})
 }
 
-func (h *stateHistory) touchAttrs(a *logEntry, ino meta.Ino) {
-	index := a.effect.Index
-	h.addVersion(coherence.Attr(ino), objectVersion{index: index, mtime: h.at(coherence.Attr(ino), index).mtime})
-	a.objects = append(a.objects, coherence.Attr(ino))
-	a.effect.Attrs = append(a.effect.Attrs, ino)
+func (h *stateHistory) touchAttrs(entry *logEntry, ino meta.Ino) {
+	index := entry.effect.Index
+	h.addVersion(coherence.Attr(ino), objectVersion{index: index, mtime: h.versionAt(coherence.Attr(ino), index).mtime})
+	entry.objects = append(entry.objects, coherence.Attr(ino))
+	entry.effect.Attrs = append(entry.effect.Attrs, ino)
 }

@@ -22,7 +22,7 @@ func (m *mount) leaveUnsynced(op *meta.Commit) {
 		st.TruncGen == 0 {
 		op.Grows = true
 		op.Synced = false
-		m.disk.markExtents(*op, func(x *storedExtent) { x.synced = x.named })
+		m.disk.markExtents(*op, func(stored *storedExtent) { stored.synced = stored.referenced })
 	}
 }
 
@@ -43,20 +43,20 @@ func (m *mount) settleCommits() {
 // blackout cuts the power while m has the file.
 func (m *mount) blackout() {
 	m.tracef("blackout")
-	for _, each := range m.mounts {
-		each.journal = nil
-		each.kill()
+	for _, other := range m.mounts {
+		other.journal = nil
+		other.kill()
 	}
 
 	m.refreshView()
 	committed, _ := m.read()
-	if !m.opts.Older {
+	if !m.opts.OldMounts {
 		m.model.syncedSize = committed.size
 	}
 
-	m.disk.syncSome(m.r.Uint64() & m.r.Uint64())
+	m.disk.syncSome(m.rng.Uint64() & m.rng.Uint64())
 	m.disk.cutPower()
-	ends := repair.LostFileTailChecker{
+	checker := repair.LostFileTailChecker{
 		Self:    onlyPeer[0],
 		Store:   m.disk,
 		Whole:   func() bool { return true },
@@ -65,10 +65,10 @@ func (m *mount) blackout() {
 			return meta.NewView(m.log.Machine().At(0)), nil
 		},
 	}
-	if err := ends.BeginChecks(bg); err != nil {
+	if err := checker.BeginChecks(bg); err != nil {
 		m.fail("begin the check: %v", err)
 	}
-	shortened, err := ends.ContinueChecks(bg)
+	shortened, err := checker.ContinueChecks(bg)
 	m.report.Shortened += len(shortened)
 
 	m.refreshView()
@@ -82,8 +82,8 @@ func (m *mount) blackout() {
 
 // syncSome syncs the extents that the bits select.
 func (es *extentStore) syncSome(bits uint64) {
-	for id, x := range es.extents {
-		x.synced = x.synced || bits>>(id[7]%64)&1 == 1
+	for id, stored := range es.extents {
+		stored.synced = stored.synced || bits>>(id[7]%64)&1 == 1
 	}
 }
 

@@ -15,7 +15,7 @@ import (
 // daemon is killed before it. Only a close promises that the whole write survives.
 func TestSplitWriteSurvivesKillWholeOnlyIfClosed(t *testing.T) {
 	for closed, size := range map[bool]int64{false: 500, true: 600} {
-		s := &sim{r: rand.New(rand.NewPCG(0, 0)), disk: newDisk(), hash: func(string) {}}
+		s := &sim{rng: rand.New(rand.NewPCG(0, 0)), disk: newExtentStore(), hash: func(string) {}}
 		if err := s.begin(); err != nil {
 			t.Fatal(err)
 		}
@@ -23,14 +23,14 @@ func TestSplitWriteSurvivesKillWholeOnlyIfClosed(t *testing.T) {
 
 		old := bytes.Repeat([]byte("o"), 500)
 		appended := make([]byte, 100)
-		both := bytes.Repeat([]byte("n"), 100)
+		overlapping := bytes.Repeat([]byte("n"), 100)
 		m.file.Write(s.eventContext(m), 0, old)
 		m.finishFlushes()
 		s.model.restart(s.model.newest().write(0, old))
 		m.file.Append(s.eventContext(m), appended)
 		s.model.change(func(c fileContent) fileContent { return c.write(500, appended) })
-		m.file.Write(s.eventContext(m), 450, both)
-		s.model.change(func(c fileContent) fileContent { return c.write(450, both) })
+		m.file.Write(s.eventContext(m), 450, overlapping)
+		s.model.change(func(c fileContent) fileContent { return c.write(450, overlapping) })
 		if closed {
 			m.close(true)
 		}
@@ -39,8 +39,8 @@ func TestSplitWriteSurvivesKillWholeOnlyIfClosed(t *testing.T) {
 		m.appendedInPlace = true
 		m.renewSession()
 		m.file.EndDelegation()
-		for x := m.flush(writeback.FlushOptions{}); !x.ended; {
-			m.stepFlush(x)
+		for flush := m.flush(writeback.FlushOptions{}); !flush.ended; {
+			m.stepFlush(flush)
 		}
 
 		m.killAndCompare()
@@ -53,7 +53,7 @@ func TestSplitWriteSurvivesKillWholeOnlyIfClosed(t *testing.T) {
 // A closed file is overwritten, and the answer to that commit is lost. A third write waits while the commit is
 // repeated. The next daemon must not replay the journal's older bytes over the committed ones.
 func TestReplayAfterRepeatedCommitKeepsNewerBytes(t *testing.T) {
-	s := &sim{r: rand.New(rand.NewPCG(0, 0)), disk: newDisk(), hash: func(string) {}}
+	s := &sim{rng: rand.New(rand.NewPCG(0, 0)), disk: newExtentStore(), hash: func(string) {}}
 	if err := s.begin(); err != nil {
 		t.Fatal(err)
 	}
@@ -68,20 +68,20 @@ func TestReplayAfterRepeatedCommitKeepsNewerBytes(t *testing.T) {
 	write(3, "committed")
 	want := s.model.newest()
 
-	never := func(context.Context) (bool, uint64, error) { return false, 0, nil }
-	for x := m.flush(writeback.FlushOptions{}); !x.ended; m.stepFlush(x) {
-		if _, ok := x.action.(writeback.ProposeCommit); ok {
-			x.answer = writeback.ProposeResult{Err: &meta.UnknownOutcome{Err: fault.Timeout, Outcome: never}}
+	notHappened := func(context.Context) (bool, uint64, error) { return false, 0, nil }
+	for flush := m.flush(writeback.FlushOptions{}); !flush.ended; m.stepFlush(flush) {
+		if _, ok := flush.action.(writeback.ProposeCommit); ok {
+			flush.result = writeback.ProposeResult{Err: &meta.UnknownOutcome{Err: fault.Timeout, Outcome: notHappened}}
 		}
 	}
 
-	x := m.flush(writeback.FlushOptions{})
+	flush := m.flush(writeback.FlushOptions{})
 	write(20, "waiting")
-	m.stepFlush(x)
-	x.answer = writeback.CommitOutcomeResult{Err: fault.Timeout}
-	m.stepFlush(x)
-	for x = m.flush(writeback.FlushOptions{}); !x.ended; {
-		m.stepFlush(x)
+	m.stepFlush(flush)
+	flush.result = writeback.CommitOutcomeResult{Err: fault.Timeout}
+	m.stepFlush(flush)
+	for flush = m.flush(writeback.FlushOptions{}); !flush.ended; {
+		m.stepFlush(flush)
 	}
 
 	m.killAndCompare()

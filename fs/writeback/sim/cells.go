@@ -36,11 +36,11 @@ func (c *cellVersions) promise(n int) { c.floor = max(c.floor, n) }
 
 // mountCoherence is a mount's part in the coherence of the drive.
 type mountCoherence struct {
-	core       *coherence.Core
-	nextChange int                // the first change in sim.changes that this replica does not have
-	sent       []coherence.Notify // to the kernel
-	begun      map[uint64]bool    // those that it is carrying out
-	released   lease.LogIndexSet  // as far as this mount knows
+	core            *coherence.Core
+	nextChange      int                // the first change in sim.changes that this replica does not have
+	pendingNotifies []coherence.Notify // to the kernel
+	begunNotifies   map[uint64]bool    // those that it is carrying out
+	released        lease.LogIndexSet  // as far as this mount knows
 }
 
 // Applied implements state.Subscriber.
@@ -56,15 +56,15 @@ func (s *sim) setUpShared() {
 	first.finishFlushes()
 
 	s.cells = make([]cellVersions, s.size()/cellBytes)
-	l := first.log
-	l.Machine().Subscribe(s)
-	at := first.view.Index()
+	log := first.log
+	log.Machine().Subscribe(s)
+	index := first.view.Index()
 	for _, m := range s.mounts {
 		m.refreshView()
 		m.mountCoherence = &mountCoherence{
-			core:     coherence.NewCore(m.session, at),
-			begun:    map[uint64]bool{},
-			released: lease.NewLogIndexSet(at, nil),
+			core:          coherence.NewCore(m.session, index),
+			begunNotifies: map[uint64]bool{},
+			released:      lease.NewLogIndexSet(index, nil),
 		}
 		m.core.LeaseGranted()
 		m.core.Release(m.released)
@@ -89,8 +89,8 @@ func (m *mount) viewAt(index uint64) meta.View {
 	return v
 }
 
-// answer updates the view to the state that coherence permits for q. It returns false if q must wait.
-func (m *mount) answer(q *coherence.RetriableObjectRead) bool {
+// updateView updates the view to the state that coherence permits for q. It returns false if q must wait.
+func (m *mount) updateView(q *coherence.RetriableObjectRead) bool {
 	if m.daemon != nil && !m.daemon.hasLease() {
 		return false
 	}
@@ -118,15 +118,15 @@ func (m *mount) applyNext() bool {
 	m.core.Apply(m.changes[m.nextChange])
 	m.receiveChanges(m.changes[m.nextChange])
 	m.nextChange++
-	m.sent = append(m.sent, m.core.TakeNotifies()...)
+	m.pendingNotifies = append(m.pendingNotifies, m.core.TakeNotifies()...)
 	return true
 }
 
 // stepReplica does one step of this mount's replica, of its kernel or of its lease. It returns false if there is none.
 func (m *mount) stepReplica() bool {
-	order := m.r.Perm(3)
-	return slices.ContainsFunc(order, func(what int) bool {
-		switch what {
+	order := m.rng.Perm(3)
+	return slices.ContainsFunc(order, func(kind int) bool {
+		switch kind {
 		case 0:
 			return m.applyNext()
 		case 1:
@@ -138,24 +138,24 @@ func (m *mount) stepReplica() bool {
 
 // notifyNext lets the kernel begin or end one notify.
 func (m *mount) notifyNext() bool {
-	if len(m.sent) == 0 {
+	if len(m.pendingNotifies) == 0 {
 		return false
 	}
-	i := m.r.IntN(len(m.sent))
-	id := m.sent[i].ID
-	if !m.begun[id] {
-		m.begun[id] = true
+	i := m.rng.IntN(len(m.pendingNotifies))
+	id := m.pendingNotifies[i].ID
+	if !m.begunNotifies[id] {
+		m.begunNotifies[id] = true
 		m.core.NotifyBegun(id)
-		if m.daemon != nil && m.sent[i].Kind == coherence.InvalBytes {
+		if m.daemon != nil && m.pendingNotifies[i].Kind == coherence.InvalBytes {
 			m.daemon.pages = nil
 		}
 		return true
 	}
 
-	delete(m.begun, id)
-	m.sent = slices.Delete(m.sent, i, i+1)
+	delete(m.begunNotifies, id)
+	m.pendingNotifies = slices.Delete(m.pendingNotifies, i, i+1)
 	m.core.NotifyDone(id)
-	m.sent = append(m.sent, m.core.TakeNotifies()...)
+	m.pendingNotifies = append(m.pendingNotifies, m.core.TakeNotifies()...)
 	return true
 }
 
@@ -173,20 +173,20 @@ func (m *mount) receiveRelease() bool {
 
 // sharedProgram returns a program that writes, closes and reads on m.
 func (s *sim) sharedProgram(m *mount) func() {
-	var now pendingCall
+	var call pendingCall
 	return func() {
-		if now != nil && !now() {
+		if call != nil && !call() {
 			return
 		}
-		switch k := s.r.IntN(6); {
-		case m.n > 1: // the third mount of Options.Raft has no cells
-			now = m.readShared()
+		switch k := s.rng.IntN(6); {
+		case m.number > 1: // the third mount of Options.Raft has no cells
+			call = m.readShared()
 		case k < 3:
-			now = m.writeCell(2*s.r.IntN(len(s.cells)/2) + m.n)
+			call = m.writeCell(2*s.rng.IntN(len(s.cells)/2) + m.number)
 		case k == 3:
-			now = m.closeShared()
+			call = m.closeShared()
 		default:
-			now = m.readShared()
+			call = m.readShared()
 		}
 	}
 }
@@ -210,28 +210,28 @@ func (m *mount) writeCell(i int) pendingCall {
 
 // closeShared flushes, and returns when the other mount sees the bytes.
 func (m *mount) closeShared() pendingCall {
-	state := slices.Clone(m.cells)
+	atStart := slices.Clone(m.cells)
 	fences := m.fences
-	x := m.flushAll()
+	flush := m.flushAll()
 	return func() bool {
 		switch {
-		case x != nil && !x.ended:
+		case flush != nil && !flush.ended:
 			return false
-		case x != nil && x.err != nil, m.fences != fences:
+		case flush != nil && flush.err != nil, m.fences != fences:
 			return true // the program gets an error
 		case m.file.Unflushed(): // a flush takes only a part after earlier ones have failed
-			x = m.flushAll()
+			flush = m.flushAll()
 			return false
 		}
 
 		if !m.allReleased() {
 			return false
 		}
-		for i := m.n; i < len(state); i += 2 {
-			m.cells[i].promise(state[i].own)
+		for i := m.number; i < len(atStart); i += 2 {
+			m.cells[i].promise(atStart[i].own)
 		}
 		m.markClosed()
-		m.tracef("mount %d: closed", m.n)
+		m.tracef("mount %d: closed", m.number)
 		return true
 	}
 }
@@ -244,15 +244,15 @@ func (m *mount) allReleased() bool {
 
 // readShared reads the file and checks what it shows.
 func (m *mount) readShared() pendingCall {
-	q := coherence.NewRetriableObjectRead(coherence.Bytes(m.ino))
-	least := slices.Clone(m.cells) // when the read begins
+	read := coherence.NewRetriableObjectRead(coherence.Bytes(m.ino))
+	atStart := slices.Clone(m.cells) // when the read begins
 	return func() bool {
-		data, ok := m.readPages(q)
+		data, ok := m.readPages(read)
 		if !ok {
 			return false
 		}
 		for i := range m.cells {
-			m.checkCell(i, least[i].floor, data[i*cellBytes:(i+1)*cellBytes])
+			m.checkCell(i, atStart[i].floor, data[i*cellBytes:(i+1)*cellBytes])
 		}
 		return true
 	}
@@ -262,10 +262,10 @@ func (m *mount) readShared() pendingCall {
 func (m *mount) readPages(q *coherence.RetriableObjectRead) (data string, ok bool) {
 	d := m.daemon
 	if d != nil && d.pages != nil && d.Clock() < d.leaseUntil {
-		m.report.Cached++
+		m.report.CachedReads++
 		return string(d.pages), true
 	}
-	if !m.answer(q) {
+	if !m.updateView(q) {
 		return "", false
 	}
 	got, ok := m.read()
@@ -276,24 +276,24 @@ func (m *mount) readPages(q *coherence.RetriableObjectRead) (data string, ok boo
 	return got.data, ok
 }
 
-func (m *mount) checkCell(i, least int, data string) {
+func (m *mount) checkCell(i, floor int, data string) {
 	c := &m.cells[i]
-	if i%2 == m.n {
-		least = max(least, c.own)
+	if i%2 == m.number {
+		floor = max(floor, c.own)
 	}
-	for n := c.newest; n >= least; n-- {
+	for n := c.newest; n >= floor; n-- {
 		want := byte(0)
 		if n > 0 {
 			want = byte(n%valuesMax + 1)
 		}
 		if strings.Count(data, string([]byte{want})) == cellBytes {
-			if i%2 != m.n { // its own writes may not be committed yet
+			if i%2 != m.number { // its own writes may not be committed yet
 				c.promise(n)
 			}
 			return
 		}
 	}
-	m.fail("mount %d reads %x... in cell %d, which has contents %d to %d", m.n, data[:4], i, least, c.newest)
+	m.fail("mount %d reads %x... in cell %d, which has contents %d to %d", m.number, data[:4], i, floor, c.newest)
 }
 
 // settleShared completes all remaining work without faults. Then both mounts must read the newest contents.
@@ -310,8 +310,8 @@ func (s *sim) settleShared() {
 			if m.file.Unflushed() && len(m.flushes) == 0 {
 				m.flush(writeback.FlushOptions{})
 			}
-			for _, x := range slices.Clone(m.flushes) {
-				m.stepFlush(x)
+			for _, flush := range slices.Clone(m.flushes) {
+				m.stepFlush(flush)
 				busy = true
 			}
 		}
@@ -325,7 +325,7 @@ func (s *sim) settleShared() {
 	}
 	for _, m := range s.mounts {
 		if s.fault == "" && !m.readShared()() {
-			s.fail("at the end mount %d cannot read", m.n)
+			s.fail("at the end mount %d cannot read", m.number)
 		}
 	}
 }

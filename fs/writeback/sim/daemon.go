@@ -19,19 +19,19 @@ import (
 // daemon connects a mount to its raft.Core, as cmd/dfsd/node does. See Options.Raft.
 type daemon struct {
 	*rafttest.Replica
-	m            *mount
-	store        *mem.Store
-	flushedStore *mem.Store // the store after a power cut
-	machine      *state.Machine
-	entry        []meta.Change // of the entry that the machine has just applied or prepared
-	ended        []uint64      // sessions that this entry ends
+	mount         *mount
+	store         *mem.Store
+	flushedStore  *mem.Store // the store after a power cut
+	machine       *state.Machine
+	entryChanges  []meta.Change // of the entry that the machine has just applied or prepared
+	endedSessions []uint64      // sessions that this entry ends
 
-	prepared  uint64 // ID of the prepared entry
-	reported  lease.LogIndexSet
-	proposals map[uint64]*proposal // by Seq, until their outcome is known
-	opening   *proposal            // of the session
-	skips     int                  // installed snapshots
-	program   func()
+	prepared         uint64 // ID of the prepared entry
+	reported         lease.LogIndexSet
+	proposals        map[uint64]*proposal // by Seq, until their outcome is known
+	opening          *proposal            // of the session
+	snapshotInstalls int                  // installed snapshots
+	program          func()
 
 	pages      []byte        // the kernel's cache of the file; nil: empty
 	leaseUntil time.Duration // the kernel uses its cache until then
@@ -44,11 +44,11 @@ var (
 
 // proposal is an op on its way through the log.
 type proposal struct {
-	seq    uint64
-	done   bool
-	result []byte
-	skips  int           // daemon.skips when it was proposed
-	giveUp time.Duration // when its caller stops waiting
+	seq              uint64
+	done             bool
+	result           []byte
+	snapshotInstalls int           // daemon.skips when it was proposed
+	deadline         time.Duration // when its caller stops waiting
 }
 
 // Open implements rafttest.Storage.
@@ -74,13 +74,13 @@ func (d *daemon) Wipe() {
 
 // Crashed implements rafttest.Storage.
 func (d *daemon) Crashed(power bool) {
-	m := d.m
-	m.tracef("mount %d: killed; power cut: %v", m.n, power)
+	m := d.mount
+	m.tracef("mount %d: killed; power cut: %v", m.number, power)
 	m.report.Crashes++
 	d.Unprepared()
 	if power {
 		d.store = d.flushedStore.Clone()
-		if m.opts.Cuts {
+		if m.opts.PowerCuts {
 			m.disk.cutPower()
 		}
 	}
@@ -90,15 +90,15 @@ func (d *daemon) Crashed(power bool) {
 
 // Started implements rafttest.Mount.
 func (d *daemon) Started() {
-	m := d.m
+	m := d.mount
 	m.file = &writeback.File{Ino: m.ino}
 	m.mountCoherence = &mountCoherence{
-		core:  coherence.NewCore(d.Session, d.machine.Applied()),
-		begun: map[uint64]bool{},
+		core:          coherence.NewCore(d.Session, d.machine.Applied()),
+		begunNotifies: map[uint64]bool{},
 	}
 
-	d.entry = nil
-	d.ended = nil
+	d.entryChanges = nil
+	d.endedSessions = nil
 	d.reported = lease.LogIndexSet{}
 	d.pages = nil
 	d.leaseUntil = 0
@@ -116,16 +116,16 @@ func (d *daemon) Started() {
 func (d *daemon) keepSession() {
 	d.After(20*time.Millisecond, d.keepSession)
 	switch {
-	case d.N > 0 && d.m.ino == 0: // it is no member yet
+	case d.N > 0 && d.mount.ino == 0: // it is no member yet
 		return
 	case d.opening == nil:
 	case !d.opening.done || d.hasSession():
 		return
 	default:
 		d.Session++
-		d.m.session = d.Session
-		d.m.tracef("mount %d: its session has ended", d.N)
-		d.m.file.MarkLate()
+		d.mount.session = d.Session
+		d.mount.tracef("mount %d: its session has ended", d.N)
+		d.mount.file.MarkLate()
 		d.Core.RenewSession(d.Clock(), d.Session)
 	}
 	d.opening = d.propose(state.Encode(state.OpenSession{Peer: d.ID, Incarnation: d.Session}))
@@ -145,10 +145,10 @@ type stateSubscriber struct{ d *daemon }
 func (s stateSubscriber) Reset(uint64) {}
 
 func (s stateSubscriber) Prepared(a state.AppliedEntry) {
-	s.d.entry = []meta.Change{{Index: a.Index, ShowsEarlier: a.ShowsEarlier}}
+	s.d.entryChanges = []meta.Change{{Index: a.Index, ShowsEarlier: a.ShowsEarlier}}
 	for _, c := range a.Changes {
-		if what, ok := c.What.(*meta.Change); ok {
-			s.d.entry = append(s.d.entry, *what)
+		if change, ok := c.What.(*meta.Change); ok {
+			s.d.entryChanges = append(s.d.entryChanges, *change)
 		}
 	}
 }
@@ -157,7 +157,7 @@ func (s stateSubscriber) Applied(a state.AppliedEntry) {
 	s.Prepared(a)
 	for _, c := range a.Changes {
 		if facts, ok := c.What.(*state.ClusterChangeSummary); ok {
-			s.d.ended = append(s.d.ended, facts.Ended...)
+			s.d.endedSessions = append(s.d.endedSessions, facts.Ended...)
 		}
 	}
 }
@@ -167,9 +167,9 @@ func (d *daemon) Prepared(p *raft.EarlyCacheInvalidation) {
 	if d.machine.Prepare(p.Index, p.Proposals) != nil {
 		return // the machine has the entry from a snapshot
 	}
-	d.m.report.Prepared++
-	d.m.core.Prepare(d.entry...)
-	d.entry = nil
+	d.mount.report.Prepared++
+	d.mount.core.Prepare(d.entryChanges...)
+	d.entryChanges = nil
 	d.prepared = p.ID
 	d.acknowledge()
 }
@@ -177,53 +177,53 @@ func (d *daemon) Prepared(p *raft.EarlyCacheInvalidation) {
 // Unprepared implements rafttest.Mount.
 func (d *daemon) Unprepared() {
 	d.machine.Unprepare()
-	d.m.core.Unprepare()
+	d.mount.core.Unprepare()
 }
 
 // Applied implements rafttest.Mount.
 func (d *daemon) Applied(e *raft.Entry) {
-	m := d.m
+	m := d.mount
 	for i, raw := range e.Results {
 		m.recordCommit(e.Proposals[i], raw)
 	}
-	for _, session := range d.ended {
+	for _, session := range d.endedSessions {
 		m.disk.sweep(session)
 	}
-	if d.entry == nil {
-		d.entry = []meta.Change{{Index: e.Index}}
+	if d.entryChanges == nil {
+		d.entryChanges = []meta.Change{{Index: e.Index}}
 	}
 	if e.Index > m.core.Applied() {
-		m.core.Apply(d.entry...)
-		m.receiveChanges(d.entry...)
+		m.core.Apply(d.entryChanges...)
+		m.receiveChanges(d.entryChanges...)
 	}
-	d.entry = nil
-	d.ended = nil
+	d.entryChanges = nil
+	d.endedSessions = nil
 	d.acknowledge()
 }
 
 // Reset implements rafttest.Mount.
 func (d *daemon) Reset(index uint64) {
-	d.skips++
-	d.m.blind = d.m.unclosed && !d.m.opts.Appends
-	d.m.tracef("mount %d: a snapshot hides the entries after %d up to %d", d.N, d.m.heardTo, index)
-	d.m.heardFrom, d.m.heardTo = index, index
-	d.m.core.Reset(index)
-	d.m.sent = nil
+	d.snapshotInstalls++
+	d.mount.logHidden = d.mount.unclosed && !d.mount.opts.Appends
+	d.mount.tracef("mount %d: a snapshot hides the entries after %d up to %d", d.N, d.mount.heardTo, index)
+	d.mount.heardFrom, d.mount.heardTo = index, index
+	d.mount.core.Reset(index)
+	d.mount.pendingNotifies = nil
 }
 
 // DropCaches implements rafttest.Mount.
 func (d *daemon) DropCaches() {
 	d.pages = nil
-	d.m.sent = nil
-	d.m.core.CachesDropped()
-	d.m.loseLease()
+	d.mount.pendingNotifies = nil
+	d.mount.core.CachesDropped()
+	d.mount.loseLease()
 	d.acknowledge()
 }
 
 // acknowledge gives the kernel its new notifies, and tells the Core what the kernel has acknowledged.
 func (d *daemon) acknowledge() {
-	m := d.m
-	m.sent = append(m.sent, m.core.TakeNotifies()...)
+	m := d.mount
+	m.pendingNotifies = append(m.pendingNotifies, m.core.TakeNotifies()...)
 	acked := m.core.Acked()
 	if m.opts.Break == AckEarly {
 		acked = lease.NewLogIndexSet(m.core.Applied(), nil)
@@ -238,10 +238,10 @@ func (d *daemon) acknowledge() {
 	}
 }
 
-// Worked implements rafttest.Mount.
-func (d *daemon) Worked(e raft.PendingIOActions) {
-	m := d.m
-	for _, out := range e.Applied {
+// HandleEffects implements rafttest.Mount.
+func (d *daemon) HandleEffects(actions raft.PendingIOActions) {
+	m := d.mount
+	for _, out := range actions.Applied {
 		p := d.proposals[out.Seq]
 		delete(d.proposals, out.Seq)
 		p.done = true
@@ -263,23 +263,23 @@ func (d *daemon) Worked(e raft.PendingIOActions) {
 // hasLease reports whether the mount may answer.
 func (d *daemon) hasLease() bool {
 	st, _ := d.Core.Lease(d.Clock())
-	return st == lease.Held || d.m.opts.Break == IgnoreLease
+	return st == lease.Held || d.mount.opts.Break == IgnoreLease
 }
 
 // propose sends a body to the log.
 func (d *daemon) propose(body []byte) *proposal {
-	seq, err := d.Core.Propose(d.Clock(), d.m.clock().UnixNano(), body)
+	seq, err := d.Core.Propose(d.Clock(), d.mount.clock().UnixNano(), body)
 	if err != nil {
-		d.m.fail("propose: %v", err)
+		d.mount.fail("propose: %v", err)
 	}
-	p := &proposal{seq: seq, skips: d.skips}
+	p := &proposal{seq: seq, snapshotInstalls: d.snapshotInstalls}
 	d.proposals[seq] = p
 	return p
 }
 
 // commit carries out the Propose of a flush. It returns nil while the flush waits for the outcome.
 func (d *daemon) commit(x *runningFlush, a writeback.ProposeCommit) writeback.ActionResult {
-	m := d.m
+	m := d.mount
 	if x.proposal == nil {
 		if a.Session != d.Session {
 			return writeback.ProposeResult{Err: fault.Conflict}
@@ -289,27 +289,27 @@ func (d *daemon) commit(x *runningFlush, a writeback.ProposeCommit) writeback.Ac
 		}
 		x.proposal = d.propose(meta.Encode(a.Op))
 		m.commits[[2]uint64{d.Session, x.proposal.seq}] = a.Op
-		x.proposal.giveUp = m.now + 2*time.Second
-		if m.unlucky(6) {
-			x.proposal.giveUp = m.now + m.cluster.Between(0, 50*time.Millisecond)
+		x.proposal.deadline = m.now + 2*time.Second
+		if m.faultOccurs(6) {
+			x.proposal.deadline = m.now + m.cluster.RandomDuration(0, 50*time.Millisecond)
 		}
 	}
 
 	p := x.proposal
-	if !p.done && m.now < p.giveUp {
+	if !p.done && m.now < p.deadline {
 		return nil
 	}
 
 	x.proposal = nil
 	if !p.done {
-		m.report.Unknown++
+		m.report.UnknownOutcomes++
 		return writeback.ProposeResult{Err: d.unknownOutcome(p, a.Op)}
 	}
 
 	res, err := meta.DecodeResult(p.result)
 	switch {
-	case errors.Is(err, fault.Ended) && p.skips != d.skips:
-		m.disk.markExtents(a.Op, func(x *storedExtent) { x.unknown = true })
+	case errors.Is(err, fault.Ended) && p.snapshotInstalls != d.snapshotInstalls:
+		m.disk.markExtents(a.Op, func(x *storedExtent) { x.outcomeUnknown = true })
 		err = fault.New("propose", fault.Other, "the op may be in a snapshot")
 	case errors.Is(err, fault.Ended):
 		err = fault.Conflict
@@ -319,17 +319,17 @@ func (d *daemon) commit(x *runningFlush, a writeback.ProposeCommit) writeback.Ac
 
 // unknownOutcome returns the error for a flush that has stopped waiting for p.
 func (d *daemon) unknownOutcome(p *proposal, op meta.Commit) error {
-	d.m.disk.markExtents(op, func(x *storedExtent) { x.unknown = true })
-	late := fault.New("propose", fault.Timeout, "no answer yet")
-	if op.Appends() && d.m.opts.Break == AppendTwice {
-		return late
+	d.mount.disk.markExtents(op, func(stored *storedExtent) { stored.outcomeUnknown = true })
+	timeoutErr := fault.New("propose", fault.Timeout, "no answer yet")
+	if op.Appends() && d.mount.opts.Break == AppendTwice {
+		return timeoutErr
 	}
-	return &meta.UnknownOutcome{Err: late, Outcome: func(context.Context) (bool, uint64, error) {
+	return &meta.UnknownOutcome{Err: timeoutErr, Outcome: func(context.Context) (bool, uint64, error) {
 		if !p.done {
-			return false, 0, late
+			return false, 0, timeoutErr
 		}
 		res, err := meta.DecodeResult(p.result)
-		if errors.Is(err, fault.Ended) && p.skips != d.skips {
+		if errors.Is(err, fault.Ended) && p.snapshotInstalls != d.snapshotInstalls {
 			return false, 0, err
 		}
 		return err == nil, res.Index, nil
@@ -339,10 +339,10 @@ func (d *daemon) unknownOutcome(p *proposal, op meta.Commit) error {
 // recordCommit records the result of a proposal if it is a commit, and no other replica has applied it before.
 func (s *sim) recordCommit(p raft.Proposal, result []byte) {
 	key := [2]uint64{p.Session, p.Seq}
-	op, first := s.commits[key]
+	op, isFirst := s.commits[key]
 	delete(s.commits, key)
-	if res, err := meta.DecodeResult(result); first && err == nil {
-		s.committed(op)
+	if res, err := meta.DecodeResult(result); isFirst && err == nil {
+		s.recordApplied(op)
 		s.tracef("session %x: commit %d at %d", p.Session, len(op.Extents), res.Index)
 	}
 }

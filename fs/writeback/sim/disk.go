@@ -14,44 +14,44 @@ import (
 // extentStore represents all peers that store extents.
 type extentStore struct {
 	extents  map[blockstore.ID]*storedExtent
-	ids      uint64
+	lastID   uint64
 	restarts uint64
 }
 
 type storedExtent struct {
-	data    []byte
-	session uint64
-	synced  bool
-	named   bool // a file has had it
-	unknown bool // an op with it may have happened
+	data           []byte
+	session        uint64
+	synced         bool
+	referenced     bool // a file has had it
+	outcomeUnknown bool // an op with it may have happened
 }
 
-func newDisk() *extentStore { return &extentStore{extents: map[blockstore.ID]*storedExtent{}} }
+func newExtentStore() *extentStore { return &extentStore{extents: map[blockstore.ID]*storedExtent{}} }
 
 func (es *extentStore) newID() (id blockstore.ID) {
-	es.ids++
-	binary.BigEndian.PutUint64(id[:], es.ids)
+	es.lastID++
+	binary.BigEndian.PutUint64(id[:], es.lastID)
 	return id
 }
 
 // seal returns data as a logged extent, which the disk does not have. Zeros at its end stand for the tags.
 func (es *extentStore) seal(data []byte) (*blockstore.Extent, extent.Extent) {
 	n := uint32(len(data) / blockstore.Size)
-	x := &blockstore.Extent{ID: es.newID(), Data: make([]byte, blockstore.SealedBytes(n)), Key: 1}
-	copy(x.Data, data)
-	x.Sums = blockstore.SumsOf(x.Data, n, true)
-	at := placement.ExtentLocation{Data: 1, Peers: onlyPeer, Key: x.Key, Blocks: n}
-	return x, extent.Extent{Span: blockstore.Span{Extent: x.ID, Count: n}, Location: at}
+	stored := &blockstore.Extent{ID: es.newID(), Data: make([]byte, blockstore.SealedBytes(n)), Key: 1}
+	copy(stored.Data, data)
+	stored.Sums = blockstore.SumsOf(stored.Data, n, true)
+	location := placement.ExtentLocation{Data: 1, Peers: onlyPeer, Key: stored.Key, Blocks: n}
+	return stored, extent.Extent{Span: blockstore.Span{Extent: stored.ID, Count: n}, Location: location}
 }
 
 // store adds an extent that a commit has carried. The log keeps it through a power cut.
-func (es *extentStore) store(x *blockstore.Extent) {
-	es.extents[x.ID] = &storedExtent{data: x.Data, synced: true}
+func (es *extentStore) store(stored *blockstore.Extent) {
+	es.extents[stored.ID] = &storedExtent{data: stored.Data, synced: true}
 }
 
-func (es *extentStore) put(data []byte, session uint64, hard bool) []extent.Extent {
+func (es *extentStore) put(data []byte, session uint64, synced bool) []extent.Extent {
 	id := es.newID()
-	es.extents[id] = &storedExtent{data: slices.Clone(data), session: session, synced: hard}
+	es.extents[id] = &storedExtent{data: slices.Clone(data), session: session, synced: synced}
 	span := blockstore.Span{Extent: id, Count: uint32(len(data) / blockstore.Size)}
 	return []extent.Extent{{Span: span, Location: placement.ExtentLocation{Data: 1, Peers: onlyPeer}}}
 }
@@ -64,24 +64,24 @@ func (es *extentStore) bytesOf(e extent.Extent) []byte {
 		e.CopyInline(0, block)
 		return block
 	}
-	x := es.extents[s.Extent]
-	if x == nil {
+	stored := es.extents[s.Extent]
+	if stored == nil {
 		return nil
 	}
-	return x.data[s.First*blockstore.Size : (s.First+s.Count)*blockstore.Size]
+	return stored.data[s.First*blockstore.Size : (s.First+s.Count)*blockstore.Size]
 }
 
 func (es *extentStore) sync() {
-	for _, x := range es.extents {
-		x.synced = true
+	for _, stored := range es.extents {
+		stored.synced = true
 	}
 }
 
 // cutPower is a power cut. Extents that are not synced are lost.
 func (es *extentStore) cutPower() {
 	es.restarts++
-	for id, x := range es.extents {
-		if !x.synced {
+	for id, stored := range es.extents {
+		if !stored.synced {
 			delete(es.extents, id)
 		}
 	}
@@ -89,8 +89,8 @@ func (es *extentStore) cutPower() {
 
 // sweep deletes the extents that a session has placed and no file names. The session has ended.
 func (es *extentStore) sweep(session uint64) {
-	for id, x := range es.extents {
-		if x.session == session && !x.named {
+	for id, stored := range es.extents {
+		if stored.session == session && !stored.referenced {
 			delete(es.extents, id)
 		}
 	}
@@ -105,17 +105,17 @@ func (es *extentStore) discard(list []writeback.StoredExtent) {
 // markExtents marks the extents that an op names.
 func (es *extentStore) markExtents(op meta.Commit, mark func(*storedExtent)) {
 	for _, e := range op.Extents {
-		if x := es.extents[e.Span.Extent]; x != nil {
-			mark(x)
+		if stored := es.extents[e.Span.Extent]; stored != nil {
+			mark(stored)
 		}
 	}
 }
 
-// orphans returns the number of extents that no file has had and that no later op may name. Extents of other sessions
-// are swept.
-func (es *extentStore) orphans(sessions ...uint64) (n int) {
-	for _, x := range es.extents {
-		if !x.named && !x.unknown && slices.Contains(sessions, x.session) {
+// countOrphans returns the number of extents that no file has had and that no later op may name. Extents of other
+// sessions are swept.
+func (es *extentStore) countOrphans(sessions ...uint64) (n int) {
+	for _, stored := range es.extents {
+		if !stored.referenced && !stored.outcomeUnknown && slices.Contains(sessions, stored.session) {
 			n++
 		}
 	}

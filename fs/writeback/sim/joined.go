@@ -27,17 +27,17 @@ const (
 
 // runWithRaft simulates a history with Options.Raft.
 func (s *sim) runWithRaft() {
-	s.calm = true
+	s.faultsEnded = true
 	s.startCluster()
-	s.calm = false
+	s.faultsEnded = false
 
 	if s.opts.Crashes {
-		s.cluster.After(s.cluster.Between(0, time.Second), s.cluster.Disturb)
+		s.cluster.After(s.cluster.RandomDuration(0, time.Second), s.cluster.InjectFaults)
 	}
-	if s.opts.Late {
-		s.cluster.CutBystanders()
+	if s.opts.LateSyncs {
+		s.cluster.CutPowerOfUnsynced()
 	}
-	if s.opts.Long {
+	if s.opts.VaryLeases {
 		s.cluster.VaryDelays()
 	}
 
@@ -48,13 +48,13 @@ func (s *sim) runWithRaft() {
 			}
 			m.daemon.program()
 		})
-		if s.opts.Ends && s.chance(1500) {
+		if s.opts.SessionEnds && s.chance(1500) {
 			s.endSession()
 		}
 	}
 
-	s.calm = true
-	s.cluster.Calm()
+	s.faultsEnded = true
+	s.cluster.EndFaults()
 	s.settleCluster()
 	s.report.Raft = s.cluster.Counts
 }
@@ -71,21 +71,21 @@ func (s *sim) programOf(m *mount) func() {
 
 // startCluster starts the cluster and creates the file.
 func (s *sim) startCluster() {
-	s.cluster = rafttest.New(s.r, s.fail)
+	s.cluster = rafttest.New(s.rng, s.fail)
 	s.commits = map[[2]uint64]meta.Commit{}
 	var ids []cluster.PeerID
 	peers := raftPeers
-	if s.opts.Late {
+	if s.opts.LateSyncs {
 		peers++
 	}
 
 	for n := range peers {
-		m := &mount{sim: s, n: n}
-		m.daemon = &daemon{m: m}
+		m := &mount{sim: s, number: n}
+		m.daemon = &daemon{mount: m}
 		m.daemon.Wipe()
 		ids = append(ids, statetest.Member(n).ID)
 		m.daemon.Replica = s.cluster.Add(ids[n], m.daemon)
-		m.daemon.StoresNothing = s.opts.Late
+		m.daemon.StoresNothing = s.opts.LateSyncs
 		s.mounts = append(s.mounts, m)
 		m.daemon.Start()
 	}
@@ -94,17 +94,17 @@ func (s *sim) startCluster() {
 	d := first.daemon
 	s.await("the first session", nil, d.hasSession)
 	voters := raftPeers
-	if s.opts.Sole {
+	if s.opts.SoleVoter {
 		voters = 1
 	}
-	if s.opts.Late && s.opts.Seed%2 == 1 { // the learner is one of the two mounts that always write
+	if s.opts.LateSyncs && s.opts.Seed%2 == 1 { // the learner is one of the two mounts that always write
 		ids[1], ids[voters] = ids[voters], ids[1]
 	}
 	if _, err := d.Core.SetMembers(d.Clock(), ids[:voters], ids[voters:]); err != nil {
 		s.fail("set members: %v", err)
 	}
 
-	apply := func(body []byte) []byte {
+	mustApply := func(body []byte) []byte {
 		p := d.propose(body)
 		s.await("an op of the beginning", nil, func() bool { return p.done })
 		if _, err := state.DecodeResult(p.result); err != nil {
@@ -114,21 +114,26 @@ func (s *sim) startCluster() {
 	}
 
 	token := state.JoinToken{ID: state.JoinTokenID{1}, Uses: raftPeers + 1}
-	apply(state.Encode(state.Genesis{First: statetest.Member(0)}))
-	apply(state.Encode(state.CreateJoinToken{Token: token}))
+	mustApply(state.Encode(state.Genesis{First: statetest.Member(0)}))
+	mustApply(state.Encode(state.CreateJoinToken{Token: token}))
 	for n := 1; n < peers; n++ {
-		apply(state.Encode(state.AdmitMember{Token: token.ID, Member: statetest.Member(n)}))
+		mustApply(state.Encode(state.AdmitMember{Token: token.ID, Member: statetest.Member(n)}))
 	}
-	apply(meta.Encode(meta.FormatDrive{Mode: 0o755, Time: 1}))
-	res, _ := meta.DecodeResult(apply(meta.Encode(meta.Create{Dir: meta.Root, Name: "f", Type: meta.File, Time: 1})))
+	mustApply(meta.Encode(meta.FormatDrive{Mode: 0o755, Time: 1}))
+	res, _ := meta.DecodeResult(mustApply(meta.Encode(meta.Create{
+		Dir:  meta.Root,
+		Name: "f",
+		Type: meta.File,
+		Time: 1,
+	})))
 
 	s.ino = res.Inode.Ino
 	s.region.End = 2 << 10
-	if s.opts.Tiny {
+	if s.opts.TinyFile {
 		s.region.End = 600
 	}
-	s.turn = first
-	s.model = newModel(s.size(), res.Inode.Mode)
+	s.activeMount = first
+	s.model = newFileModel(s.size(), res.Inode.Mode)
 	for _, m := range s.mounts {
 		m.file.Ino = s.ino
 	}
@@ -145,7 +150,7 @@ func (s *sim) startCluster() {
 
 // stepCluster lets a moment pass. Then each running mount continues its program, one of its flushes, or its kernel.
 func (s *sim) stepCluster(program func(*mount)) {
-	s.cluster.RunUntil(s.now + s.cluster.Between(0, 3*time.Millisecond))
+	s.cluster.RunUntil(s.now + s.cluster.RandomDuration(0, 3*time.Millisecond))
 	s.now = s.cluster.Now
 
 	for _, m := range s.mounts {
@@ -153,7 +158,7 @@ func (s *sim) stepCluster(program func(*mount)) {
 		if d.Core == nil || s.fault != "" {
 			continue
 		}
-		switch k := s.r.IntN(8); {
+		switch k := s.rng.IntN(8); {
 		case k < 2 && program != nil:
 			if d.opening != nil && d.opening.done {
 				program(m)
@@ -163,10 +168,10 @@ func (s *sim) stepCluster(program func(*mount)) {
 				d.acknowledge()
 			}
 		case len(m.flushes) > 0:
-			m.stepFlush(m.flushes[s.r.IntN(len(m.flushes))])
+			m.stepFlush(m.flushes[s.rng.IntN(len(m.flushes))])
 		}
 		if d.Core != nil { // a program may have let time pass
-			d.Work()
+			d.RunEffects()
 		}
 	}
 }
@@ -182,20 +187,21 @@ func (s *sim) await(what string, program func(*mount), done func() bool) {
 
 // endSession lets one peer end the session of another, as a leader does with a silent peer.
 func (s *sim) endSession() {
-	by, target := s.mounts[s.r.IntN(len(s.mounts))].daemon, s.mounts[s.r.IntN(len(s.mounts))].daemon
-	if by != target && by.Core != nil && by.hasSession() && target.opening != nil && target.opening.done {
-		by.propose(state.Encode(state.EndSession{Session: target.Session}))
+	proposer, target := s.mounts[s.rng.IntN(len(s.mounts))].daemon, s.mounts[s.rng.IntN(len(s.mounts))].daemon
+	if proposer != target && proposer.Core != nil && proposer.hasSession() &&
+		target.opening != nil && target.opening.done {
+		proposer.propose(state.Encode(state.EndSession{Session: target.Session}))
 	}
 }
 
 // commitAll returns when all mounts have a session, and all their changes are committed and released.
 func (s *sim) commitAll() {
-	flush := func(m *mount) {
+	startFlush := func(m *mount) {
 		if len(m.flushes) == 0 {
 			m.flush(writeback.FlushOptions{})
 		}
 	}
-	s.await("the last flush", flush, func() bool {
+	s.await("the last flush", startFlush, func() bool {
 		return !slices.ContainsFunc(s.mounts, func(m *mount) bool {
 			d := m.daemon
 			return d.Core == nil || !d.hasSession() || len(d.proposals) > 0 || !m.file.Idle()
@@ -210,7 +216,7 @@ func (s *sim) settleCluster() {
 		s.cells[i].promise(s.cells[i].own)
 	}
 	if !s.opts.Shared && !s.opts.Appends {
-		s.await("the first read of a daemon", nil, func() bool { return !s.killed || s.turn.resume() })
+		s.await("the first read of a daemon", nil, func() bool { return !s.killed || s.activeMount.resume() })
 		s.model.promise(s.model.newestNumber())
 	}
 
@@ -221,7 +227,7 @@ func (s *sim) settleCluster() {
 		case s.opts.Shared:
 			read = m.readShared()
 		case s.opts.Appends:
-			read = func() bool { return m.answer(coherence.NewRetriableObjectRead(coherence.Bytes(s.ino))) }
+			read = func() bool { return m.updateView(coherence.NewRetriableObjectRead(coherence.Bytes(s.ino))) }
 		}
 		s.await("the last read", nil, read)
 		if s.opts.Appends && s.fault == "" {
@@ -230,21 +236,21 @@ func (s *sim) settleCluster() {
 		sessions = append(sessions, m.session)
 	}
 
-	if n := s.disk.orphans(sessions...); n > 0 {
+	if n := s.disk.countOrphans(sessions...); n > 0 {
 		s.fail("%d extents are stored that no file needs", n)
 	}
 }
 
 // mayLoseUnclosed tells the model that this mount's daemon has ended.
 func (m *mount) mayLoseUnclosed() {
-	m.killed = m.killed || m == m.turn
+	m.killed = m.killed || m == m.activeMount
 	for i := range m.cells {
-		if i%2 == m.n {
+		if i%2 == m.number {
 			m.cells[i].own = 0
 		}
 	}
-	for i := range m.model.records[m.n] {
-		r := &m.model.records[m.n][i]
-		r.unsure = r.unsure || !r.closed
+	for i := range m.model.records[m.number] {
+		r := &m.model.records[m.number][i]
+		r.mayBeLost = r.mayBeLost || !r.closed
 	}
 }

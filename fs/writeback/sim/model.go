@@ -59,12 +59,12 @@ type fileModel struct {
 
 // appendRecord is the bytes of one append.
 type appendRecord struct {
-	text   string
-	closed bool // a close has succeeded since
-	unsure bool // its daemon ended before such a close, so it may be missing
+	text      string
+	closed    bool // a close has succeeded since
+	mayBeLost bool // its daemon ended before such a close, so it may be missing
 }
 
-func newModel(region int64, mode uint32) fileModel {
+func newFileModel(region int64, mode uint32) fileModel {
 	return fileModel{states: []fileContent{{data: string(make([]byte, region)), mode: mode}}}
 }
 
@@ -106,14 +106,14 @@ func (m *fileModel) restart(c fileContent) {
 
 // isMixOfStates reports whether the size, the mode and each byte of c are those of some state.
 func (m *fileModel) isMixOfStates(c fileContent) bool {
-	some := func(fits func(fileContent) bool) bool { return slices.ContainsFunc(m.states, fits) }
+	anyState := func(matches func(fileContent) bool) bool { return slices.ContainsFunc(m.states, matches) }
 	for i := range len(c.data) {
-		if !some(func(s fileContent) bool { return s.data[i] == c.data[i] }) {
+		if !anyState(func(s fileContent) bool { return s.data[i] == c.data[i] }) {
 			return false
 		}
 	}
-	return some(func(s fileContent) bool { return s.size == c.size }) &&
-		some(func(s fileContent) bool { return s.mode == c.mode })
+	return anyState(func(s fileContent) bool { return s.size == c.size }) &&
+		anyState(func(s fileContent) bool { return s.mode == c.mode })
 }
 
 // acceptFound records that a daemon without earlier knowledge has read c. It reports whether the file may have that

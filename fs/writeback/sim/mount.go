@@ -23,20 +23,20 @@ var (
 // mount is one mount with its daemon.
 type mount struct {
 	*sim
-	n       int
-	log     *metatest.Local // nil with Options.Raft
-	daemon  *daemon         // nil without Options.Raft
-	session uint64
-	file    *writeback.File
-	view    meta.View // the state that this mount may show; older than the log
-	flushes []*runningFlush
-	journal []journalEntry // survives the daemon
-	split   bool           // a flush became a series of ops, and has not succeeded yet
+	number        int
+	log           *metatest.Local // nil with Options.Raft
+	daemon        *daemon         // nil without Options.Raft
+	session       uint64
+	file          *writeback.File
+	view          meta.View // the state that this mount may show; older than the log
+	flushes       []*runningFlush
+	journal       []journalEntry // survives the daemon
+	flushWasSplit bool           // a flush became a series of ops, and has not succeeded yet
 	// appendedInPlace says that uncommitted bytes may have been appended under a delegation.
 	appendedInPlace bool
 	*mountCoherence
 	writeKnowledge
-	late func() // an op whose caller has ended: it is applied before this mount's next op, or never
+	delayedOp func() // an op whose caller has ended: it is applied before this mount's next op, or never
 }
 
 // journalEntry is a record in the journal.
@@ -48,12 +48,12 @@ type journalEntry struct {
 
 // runningFlush is a running flush.
 type runningFlush struct {
-	fl     *writeback.Flush
+	flush  *writeback.Flush
 	state  int // number of the model's state that the flush contains
 	sync   bool
 	action writeback.FlushAction
-	answer writeback.ActionResult
-	looks  int       // one for each try
+	result writeback.ActionResult
+	tries  int       // one for each try
 	ctime  meta.Time // of the file at its last ReadFileState
 	begun  bool
 	ended  bool
@@ -93,57 +93,57 @@ func (m *mount) releaseOverlays() {
 }
 
 // flush starts a flush of all changes. It returns nil if there are none.
-func (m *mount) flush(h writeback.FlushOptions) *runningFlush {
-	fl := m.file.TakeFlush(h)
+func (m *mount) flush(opts writeback.FlushOptions) *runningFlush {
+	fl := m.file.TakeFlush(opts)
 	if fl == nil {
 		return nil
 	}
-	x := m.trackFlush(fl)
-	x.sync = h.Sync
-	return x
+	flush := m.trackFlush(fl)
+	flush.sync = opts.Sync
+	return flush
 }
 
 func (m *mount) trackFlush(fl *writeback.Flush) *runningFlush {
-	x := &runningFlush{fl: fl, state: m.model.newestNumber()}
-	m.flushes = append(m.flushes, x)
-	return x
+	flush := &runningFlush{flush: fl, state: m.model.newestNumber()}
+	m.flushes = append(m.flushes, flush)
+	return flush
 }
 
 // stepFlush continues a flush: its next action is carried out, or gets its answer.
-func (m *mount) stepFlush(x *runningFlush) {
-	if x.begun && x.answer == nil {
-		if _, waits := x.action.(writeback.AwaitFlush); !waits {
-			x.answer = m.performAction(x)
+func (m *mount) stepFlush(flush *runningFlush) {
+	if flush.begun && flush.result == nil {
+		if _, waits := flush.action.(writeback.AwaitFlush); !waits {
+			flush.result = m.performAction(flush)
 			return
 		}
 	}
 
-	x.begun = true
-	if _, is := x.answer.(writeback.FenceResult); is {
+	flush.begun = true
+	if _, ok := flush.result.(writeback.FenceResult); ok {
 		m.recordFence()
 	}
-	x.action = m.file.Step(m.eventContext(m), x.fl, x.answer)
-	x.answer = nil
+	flush.action = m.file.Step(m.eventContext(m), flush.flush, flush.result)
+	flush.result = nil
 	m.writeJournal()
-	m.tracef("mount %d: %T", m.n, x.action)
-	if a, is := x.action.(writeback.ProposeCommit); is && m.opts.Rivals {
-		m.excuseIfStarved(x, a.Op)
+	m.tracef("mount %d: %T", m.number, flush.action)
+	if a, ok := flush.action.(writeback.ProposeCommit); ok && m.opts.Rivals {
+		m.excuseIfStarved(flush, a.Op)
 	}
 
-	end, ok := x.action.(writeback.EndFlush)
+	end, ok := flush.action.(writeback.EndFlush)
 	if !ok {
 		return
 	}
 
-	x.ended = true
-	x.err = end.Err
+	flush.ended = true
+	flush.err = end.Err
 	if end.Err != nil {
 		m.markWritesLate()
 	} else {
 		m.markFlushed()
 	}
 
-	m.flushes = slices.DeleteFunc(m.flushes, func(o *runningFlush) bool { return o == x })
+	m.flushes = slices.DeleteFunc(m.flushes, func(o *runningFlush) bool { return o == flush })
 	m.disk.discard(end.Discard)
 	if !m.opts.Blackouts {
 		m.disk.sync() // as peers do by themselves
@@ -154,8 +154,8 @@ func (m *mount) stepFlush(x *runningFlush) {
 }
 
 // performAction carries out the action of a flush. It returns nil if the flush must wait.
-func (m *mount) performAction(x *runningFlush) writeback.ActionResult {
-	switch a := x.action.(type) {
+func (m *mount) performAction(flush *runningFlush) writeback.ActionResult {
+	switch a := flush.action.(type) {
 	case writeback.QueryCommitOutcome:
 		happened, index, err := a.Commit.Outcome(bg)
 		if errors.Is(err, fault.Timeout) && !m.chance(50) {
@@ -165,16 +165,16 @@ func (m *mount) performAction(x *runningFlush) writeback.ActionResult {
 	case writeback.ReadFileState:
 		v := m.newestView()
 		defer v.Close()
-		l := writeback.FileStateResult{Index: v.Index()}
-		x.looks++
-		l.Inode, _ = v.Stat(m.ino)
-		x.ctime = l.Inode.Ctime
-		m.describeWriters(a, v, &l)
-		for _, off := range a.PartialBlocks(l.Inode.Size) {
+		state := writeback.FileStateResult{Index: v.Index()}
+		flush.tries++
+		state.Inode, _ = v.Stat(m.ino)
+		flush.ctime = state.Inode.Ctime
+		m.describeWriters(a, v, &state)
+		for _, off := range a.PartialBlocks(state.Inode.Size) {
 			list, _ := v.Extents(m.ino, off, blockstore.Size)
-			l.Blocks = append(l.Blocks, blockAt(list, off))
+			state.Blocks = append(state.Blocks, blockAt(list, off))
 		}
-		return l
+		return state
 	case writeback.FenceHandles:
 		return writeback.FenceResult{}
 	case writeback.DivertToConflictCopy:
@@ -182,7 +182,7 @@ func (m *mount) performAction(x *runningFlush) writeback.ActionResult {
 	case writeback.FetchBlocks:
 		var missed []int64
 		for _, b := range a.Blocks {
-			if m.unlucky(8) {
+			if m.faultOccurs(8) {
 				missed = append(missed, b.Off)
 				continue
 			}
@@ -197,20 +197,20 @@ func (m *mount) performAction(x *runningFlush) writeback.ActionResult {
 	case writeback.PlacePayloads:
 		return m.place(a)
 	case writeback.SyncExtents:
-		var o writeback.SyncOutcome
+		var outcome writeback.SyncOutcome
 		if a.Since <= m.disk.restarts {
-			o.Restarted = onlyPeer
+			outcome.Restarted = onlyPeer
 		}
 		m.disk.sync()
-		return writeback.SyncResult{Outcome: o}
+		return writeback.SyncResult{Outcome: outcome}
 	case writeback.ProposeCommit:
 		if m.opts.Break == RaceAlways {
-			a.Op.Races = x.ctime
+			a.Op.Races = flush.ctime
 		}
 		if m.daemon != nil {
-			return m.daemon.commit(x, a)
+			return m.daemon.commit(flush, a)
 		}
-		if m.opts.Older && !x.sync {
+		if m.opts.OldMounts && !flush.sync {
 			m.leaveUnsynced(&a.Op)
 		}
 		return m.propose(a)
@@ -220,43 +220,43 @@ func (m *mount) performAction(x *runningFlush) writeback.ActionResult {
 
 func blockAt(list extent.Map, off int64) extent.Extent {
 	for _, e := range list {
-		if one, ok := e.Clip(off, off+1); ok {
-			return one
+		if block, ok := e.Clip(off, off+1); ok {
+			return block
 		}
 	}
 	return extent.Extent{}
 }
 
-func (m *mount) place(a writeback.PlacePayloads) writeback.ActionResult {
+func (m *mount) place(action writeback.PlacePayloads) writeback.ActionResult {
 	p := writeback.PayloadPlacementResult{Since: m.disk.restarts + 1}
-	if m.opts.Tiny && a.Size <= extent.InlineMax {
-		e := extent.NewInline(m.r.Uint32(), string(a.Payloads[0].Bytes()[:a.Size]))
+	if m.opts.TinyFile && action.Size <= extent.InlineMax {
+		e := extent.NewInline(m.rng.Uint32(), string(action.Payloads[0].Bytes()[:action.Size]))
 		p.Payloads = [][]extent.Extent{{e}}
 		p.Notes = make([]blockstore.ExtentOwner, 1)
 		m.report.Inline++
 		return p
 	}
 
-	if m.opts.Logs && a.MayLog && !m.chance(4) {
+	if m.opts.LoggedExtents && action.MayLog && !m.chance(4) {
 		var e extent.Extent
-		p.Logged, e = m.disk.seal(a.Payloads[0].Bytes())
+		p.Logged, e = m.disk.seal(action.Payloads[0].Bytes())
 		p.Payloads = [][]extent.Extent{{e}}
 		p.Notes = make([]blockstore.ExtentOwner, 1)
 		return p
 	}
 
-	for _, l := range a.Payloads {
-		p.Notes = append(p.Notes, blockstore.ExtentOwner{Off: l.Off()})
-		if m.unlucky(8) {
+	for _, payload := range action.Payloads {
+		p.Notes = append(p.Notes, blockstore.ExtentOwner{Off: payload.Off()})
+		if m.faultOccurs(8) {
 			p.Err = fault.NoSpace
 			p.Payloads = append(p.Payloads, nil)
 			continue
 		}
-		session := a.Session
-		if m.opts.Break == KeepPlaces {
+		session := action.Session
+		if m.opts.Break == KeepSessionExtents {
 			session = m.session
 		}
-		p.Payloads = append(p.Payloads, m.disk.put(l.Bytes(), session, a.Hard && m.opts.Break != SkipSync))
+		p.Payloads = append(p.Payloads, m.disk.put(payload.Bytes(), session, action.Hard && m.opts.Break != SkipSync))
 	}
 	return p
 }
@@ -264,22 +264,22 @@ func (m *mount) place(a writeback.PlacePayloads) writeback.ActionResult {
 // propose lets the log apply an op. Its answer may be lost. Then the op is applied before this mount's next op, or
 // never.
 func (m *mount) propose(a writeback.ProposeCommit) writeback.ActionResult {
-	if m.late != nil && m.chance(2) {
-		m.late()
+	if m.delayedOp != nil && m.chance(2) {
+		m.delayedOp()
 	}
-	m.late = nil
-	if a.Session != m.session && m.opts.Break != KeepPlaces {
+	m.delayedOp = nil
+	if a.Session != m.session && m.opts.Break != KeepSessionExtents {
 		return writeback.ProposeResult{Err: fault.Conflict}
 	}
 
 	switch {
 	case len(a.Op.Extents) > 1 && !a.Op.Append && !m.opts.Crashes &&
-		m.unlucky(4): // after a crash, a series of ops may be incomplete
-		m.split = true
+		m.faultOccurs(4): // after a crash, a series of ops may be incomplete
+		m.flushWasSplit = true
 		return writeback.ProposeResult{Err: fault.TooBig}
-	case m.unlucky(12):
+	case m.faultOccurs(12):
 		return writeback.ProposeResult{Err: fault.Conflict}
-	case m.unlucky(12):
+	case m.faultOccurs(12):
 		return m.loseAnswer(a.Op)
 	}
 
@@ -291,20 +291,20 @@ func (m *mount) apply(op meta.Commit) (meta.Result, error) {
 	res, err := m.log.Apply(bg, op)
 	m.catchUp(res.Index)
 	if err == nil {
-		m.committed(op)
-		m.tracef("mount %d: commit %d at %d", m.n, len(op.Extents), res.Index)
+		m.recordApplied(op)
+		m.tracef("mount %d: commit %d at %d", m.number, len(op.Extents), res.Index)
 	}
 	return res, err
 }
 
-// committed records that the log has applied op.
-func (s *sim) committed(op meta.Commit) {
+// recordApplied records that the log has applied op.
+func (s *sim) recordApplied(op meta.Commit) {
 	s.report.Commits++
 	if op.Logged != nil {
 		s.report.Logged++
 		s.disk.store(op.Logged)
 	}
-	s.disk.markExtents(op, func(x *storedExtent) { x.named = true })
+	s.disk.markExtents(op, func(stored *storedExtent) { stored.referenced = true })
 	if s.opts.Rivals {
 		s.checkRivals(op)
 	}
@@ -312,32 +312,32 @@ func (s *sim) committed(op meta.Commit) {
 
 // loseAnswer loses the answer of an op.
 func (m *mount) loseAnswer(op meta.Commit) writeback.ActionResult {
-	m.disk.markExtents(op, func(x *storedExtent) { x.unknown = true })
+	m.disk.markExtents(op, func(stored *storedExtent) { stored.outcomeUnknown = true })
 
 	happened := false
 	index := uint64(0)
-	happen := func() {
+	applyOp := func() {
 		res, err := m.apply(op)
 		happened, index = err == nil, res.Index
 	}
 	if m.chance(2) {
-		happen()
+		applyOp()
 	} else if !op.Appends() {
-		m.late = happen
+		m.delayedOp = applyOp
 	}
 
-	lost := fault.New("propose", fault.Timeout, "the answer is lost")
+	lostErr := fault.New("propose", fault.Timeout, "the answer is lost")
 	if op.Appends() && m.opts.Break == AppendTwice {
-		return writeback.ProposeResult{Err: lost}
+		return writeback.ProposeResult{Err: lostErr}
 	}
 	outcome := func(context.Context) (bool, uint64, error) {
-		if m.late != nil && m.chance(2) {
-			m.late()
+		if m.delayedOp != nil && m.chance(2) {
+			m.delayedOp()
 		}
-		m.late = nil // it never happens after its outcome is known
+		m.delayedOp = nil // it never happens after its outcome is known
 		return happened, index, nil
 	}
-	return writeback.ProposeResult{Err: &meta.UnknownOutcome{Err: lost, Outcome: outcome}}
+	return writeback.ProposeResult{Err: &meta.UnknownOutcome{Err: lostErr, Outcome: outcome}}
 }
 
 // writeJournal writes the file's new records to the journal.
@@ -352,15 +352,15 @@ func (m *mount) writeJournal() {
 
 // kill ends the daemon. The next one has another session, and replays the journal.
 func (m *mount) kill() {
-	m.tracef("mount %d: killed", m.n)
+	m.tracef("mount %d: killed", m.number)
 	m.report.Crashes++
-	if m.late != nil && m.chance(2) {
-		m.late()
+	if m.delayedOp != nil && m.chance(2) {
+		m.delayedOp()
 	}
 
 	m.renewSession()
 	m.restart()
-	old := m.journal
+	journal := m.journal
 	m.journal = nil
 
 	v, _ := m.log.At(0)
@@ -371,14 +371,14 @@ func (m *mount) kill() {
 	}
 
 	revoked := uint64(0)
-	for _, e := range old {
+	for _, e := range journal {
 		if e.kind == writeback.KindRevoke ||
 			(m.opts.Break != ForgetRevoke && writeback.IsRecordCompleted(st, e.number)) {
 			revoked = max(revoked, e.number)
 		}
 	}
 
-	for _, e := range old {
+	for _, e := range journal {
 		if e.kind != writeback.KindChanges || e.number <= revoked {
 			continue
 		}
@@ -396,11 +396,11 @@ func (m *mount) kill() {
 
 // renewSession gives the mount its next session. The last one's uncommitted extents are deleted.
 func (m *mount) renewSession() {
-	m.late = nil
+	m.delayedOp = nil
 	m.disk.sweep(m.session)
 	m.session += 2
 	m.file.MarkLate()
-	next, err := m.log.Join(m.session, m.n)
+	next, err := m.log.Join(m.session, m.number)
 	if err != nil {
 		m.fail("join: %v", err)
 		return
@@ -410,19 +410,19 @@ func (m *mount) renewSession() {
 
 // finishFlushes commits all remaining changes of this mount, without faults.
 func (m *mount) finishFlushes() {
-	wasCalm := m.calm
-	m.calm = true
+	wereEnded := m.faultsEnded
+	m.faultsEnded = true
 	for tries := 0; m.fault == "" && (m.file.Unflushed() || len(m.flushes) > 0); tries++ {
 		if len(m.flushes) == 0 {
 			m.flush(writeback.FlushOptions{})
 		} else {
-			m.stepFlush(m.flushes[m.r.IntN(len(m.flushes))])
+			m.stepFlush(m.flushes[m.rng.IntN(len(m.flushes))])
 		}
 		if tries > 10000 {
 			m.fail("a flush without faults does not end")
 		}
 	}
-	m.calm = wasCalm
+	m.faultsEnded = wereEnded
 	m.refreshView()
 }
 
@@ -433,7 +433,7 @@ func (m *mount) read() (c fileContent, ok bool) {
 		return c, false
 	}
 	committed := st.Size
-	over, ok := m.file.Overlay(m.view.Index(), st, m.region.Off, m.size())
+	overlay, ok := m.file.Overlay(m.view.Index(), st, m.region.Off, m.size())
 	if !ok {
 		return c, false
 	}
@@ -446,11 +446,11 @@ func (m *mount) read() (c fileContent, ok bool) {
 			Extent: e,
 		})
 	}
-	for _, p := range over.Committed {
+	for _, p := range overlay.Committed {
 		m.copyPiece(data, p)
 	}
 
-	over.CopyUncommitted(m.region.Off, data)
+	overlay.CopyUncommitted(m.region.Off, data)
 	m.file.Stat(m.view.Index(), &st)
 	m.report.Reads++
 	return fileContent{max(0, st.Size-m.region.Off), string(data), st.Mode}, true

@@ -18,17 +18,17 @@ type pendingCall func() bool
 // writerProgram returns the only program that changes the file. Each call continues its system call.
 func (s *sim) writerProgram() func() {
 	m := s.mounts[0]
-	var now pendingCall
+	var call pendingCall
 	return func() {
-		if now != nil && !now() {
+		if call != nil && !call() {
 			return
 		}
-		now = nil
+		call = nil
 		if s.chance(40) {
 			m = s.handOver(m)
 			return
 		}
-		now = s.nextCall(m)
+		call = s.nextCall(m)
 	}
 }
 
@@ -36,7 +36,7 @@ func (s *sim) writerProgram() func() {
 func (s *sim) nextCall(m *mount) pendingCall {
 	m.appendedInPlace = m.appendedInPlace && m.file.Unflushed()
 
-	off := s.r.Int64N(s.size())
+	off := s.rng.Int64N(s.size())
 	if end := extent.Ceil(s.model.newest().size); s.opts.Blackouts && end < s.size() && s.chance(2) {
 		off = end
 	}
@@ -44,31 +44,31 @@ func (s *sim) nextCall(m *mount) pendingCall {
 		off = off / blockstore.Size * blockstore.Size
 	}
 	base := s.region.Off
-	p := []byte(strings.Repeat(string(rune('a'+s.r.IntN(26))), 1+s.r.IntN(int(min(1500, s.size()-off)))))
+	p := []byte(strings.Repeat(string(rune('a'+s.rng.IntN(26))), 1+s.rng.IntN(int(min(1500, s.size()-off)))))
 
-	switch k := s.r.IntN(20); {
+	switch k := s.rng.IntN(20); {
 	case k < 6:
-		return m.change(func(at writeback.EventContext) bool { return m.file.Write(at, base+off, p) },
+		return m.change(func(event writeback.EventContext) bool { return m.file.Write(event, base+off, p) },
 			func(c fileContent) fileContent {
 				return c.write(off, p)
 			})
 	case k < 8 && s.model.newest().size+int64(len(p)) <= s.size() && s.model.newest().size > 0:
 		m.appendedInPlace = m.appendedInPlace || m.file.Delegated()
-		return m.change(func(at writeback.EventContext) bool {
-			return m.file.Append(at, p)
+		return m.change(func(event writeback.EventContext) bool {
+			return m.file.Append(event, p)
 		}, func(c fileContent) fileContent {
 			return c.write(c.size, p)
 		})
 	case k < 10:
 		return m.truncate(base+off, off)
 	case k == 10 && s.chance(2):
-		return m.change(func(at writeback.EventContext) bool { return m.file.Grow(at, base+off, false) },
+		return m.change(func(event writeback.EventContext) bool { return m.file.Grow(event, base+off, false) },
 			func(c fileContent) fileContent {
 				c.size = max(c.size, off)
 				return c
 			})
 	case k == 10:
-		return m.chmod(uint32(s.r.IntN(0o1000)))
+		return m.chmod(uint32(s.rng.IntN(0o1000)))
 	case k < 13:
 		return m.close(s.chance(2) && s.opts.Crashes && !s.opts.Raft)
 	case m.daemon != nil: // its faults come from outside
@@ -77,14 +77,14 @@ func (s *sim) nextCall(m *mount) pendingCall {
 		m.refreshView()
 	case k == 14 && s.opts.Crashes && s.chance(2):
 		m.killAndCompare()
-	case k == 15 && s.opts.Ends && s.chance(2):
-		s.tracef("mount %d: its session ends", m.n)
+	case k == 15 && s.opts.SessionEnds && s.chance(2):
+		s.tracef("mount %d: its session ends", m.number)
 		m.renewSession()
-		if m.opts.Break == KeepPlaces {
+		if m.opts.Break == KeepSessionExtents {
 			return nil
 		}
 		// The program had a lock since its last close. Of a series of ops the first ones may be in the log.
-		if !s.opts.Crashes && !m.split && s.chance(3) {
+		if !s.opts.Crashes && !m.flushWasSplit && s.chance(3) {
 			apart := m.commitsApart()
 			m.file.LoseLocks(fault.Ended)
 			m.file.EndDelegation()
@@ -94,7 +94,7 @@ func (s *sim) nextCall(m *mount) pendingCall {
 			return nil
 		}
 		m.file.EndDelegation()
-	case k == 16 && s.opts.Cuts:
+	case k == 16 && s.opts.PowerCuts:
 		s.tracef("power cut")
 		s.disk.cutPower()
 	case (k == 17 || k == 18) && s.opts.Blackouts:
@@ -110,22 +110,22 @@ func (s *sim) nextCall(m *mount) pendingCall {
 // checkRead reads the file and expects the newest state. Appended bytes get their offset first, unless that is
 // impossible.
 func (m *mount) checkRead() pendingCall {
-	var first *runningFlush
+	var awaited *runningFlush
 	fences := m.fences
 	return func() bool {
-		if first != nil && !first.ended {
+		if awaited != nil && !awaited.ended {
 			return false
 		}
 		if m.fences != fences {
 			return true // the handle has failed
 		}
-		if m.file.Appending() && (first == nil || first.err == nil) {
-			first = m.flushAll()
+		if m.file.Appending() && (awaited == nil || awaited.err == nil) {
+			awaited = m.flushAll()
 			return false
 		}
 		got, ok := m.readAnswered()
 		if ok && got != m.model.newest() {
-			m.fail("mount %d reads\n\t%v, want\n\t%v", m.n, got, m.model.newest())
+			m.fail("mount %d reads\n\t%v, want\n\t%v", m.number, got, m.model.newest())
 		}
 		return ok
 	}
@@ -133,32 +133,32 @@ func (m *mount) checkRead() pendingCall {
 
 // flushAll starts a flush of all changes, or returns the running one.
 func (m *mount) flushAll() *runningFlush {
-	if x := m.flush(writeback.FlushOptions{}); x != nil || len(m.flushes) == 0 {
-		return x
+	if flush := m.flush(writeback.FlushOptions{}); flush != nil || len(m.flushes) == 0 {
+		return flush
 	}
 	return m.flushes[len(m.flushes)-1]
 }
 
 // change carries out an event that may have to wait for a flush, and records it in the model.
-func (m *mount) change(event func(writeback.EventContext) bool, fn func(fileContent) fileContent) pendingCall {
-	var first *runningFlush
+func (m *mount) change(event func(writeback.EventContext) bool, update func(fileContent) fileContent) pendingCall {
+	var awaited *runningFlush
 	fences := m.fences
 	return func() bool {
-		if first != nil && !first.ended {
+		if awaited != nil && !awaited.ended {
 			return false
 		}
 		if m.fences != fences {
 			return true // the handle has failed
 		}
 		if !event(m.eventContext(m)) {
-			first = m.flushAll()
+			awaited = m.flushAll()
 			return false
 		}
 
 		m.writeJournal()
-		m.model.change(fn)
+		m.model.change(update)
 		m.unclosed = true
-		m.tracef("mount %d: written: %v", m.n, m.model.newest())
+		m.tracef("mount %d: written: %v", m.number, m.model.newest())
 		if m.chance(6) {
 			m.flush(writeback.FlushOptions{}) // in the background
 		}
@@ -168,24 +168,24 @@ func (m *mount) change(event func(writeback.EventContext) bool, fn func(fileCont
 
 // truncate sets the size to size, which is off in the region.
 func (m *mount) truncate(size, off int64) pendingCall {
-	var before *runningFlush
+	var priorFlush *runningFlush
 	return func() bool {
 		if m.file.Flushing() || len(m.flushes) > 0 {
 			return false
 		}
-		if before != nil && before.err != nil {
+		if priorFlush != nil && priorFlush.err != nil {
 			return true // the program gets the error
 		}
 		if fl := m.file.BeforeTruncate(size); fl != nil {
-			before = m.trackFlush(fl)
+			priorFlush = m.trackFlush(fl)
 			return false
 		}
 
-		fn := func(c fileContent) fileContent { return c.truncate(off) }
+		update := func(c fileContent) fileContent { return c.truncate(off) }
 		if m.file.Truncate(m.eventContext(m), size) {
 			m.writeJournal()
-			m.model.change(fn)
-			m.tracef("mount %d: truncated here: %v", m.n, m.model.newest())
+			m.model.change(update)
+			m.tracef("mount %d: truncated here: %v", m.number, m.model.newest())
 			return true
 		}
 
@@ -193,7 +193,7 @@ func (m *mount) truncate(size, off int64) pendingCall {
 		op := meta.SetAttr{Ino: m.ino, Mask: meta.SetSize, Size: size, Time: 1}
 		_, err := m.setattr(op)
 		if errors.Is(err, errKilled) {
-			m.model.mayCommit(fn)
+			m.model.mayCommit(update)
 			return false
 		}
 		if err != nil {
@@ -203,60 +203,60 @@ func (m *mount) truncate(size, off int64) pendingCall {
 		m.model.syncedSize = min(m.model.syncedSize, off)
 		m.file.Truncated(m.eventContext(m), op, cutTail)
 		m.writeJournal()
-		m.model.commit(fn)
-		m.tracef("mount %d: truncated: %v", m.n, m.model.newest())
+		m.model.commit(update)
+		m.tracef("mount %d: truncated: %v", m.number, m.model.newest())
 		return true
 	}
 }
 
 // setattr changes attributes through the log, and returns the previous ones.
-func (m *mount) setattr(op meta.SetAttr) (was meta.Inode, err error) {
+func (m *mount) setattr(op meta.SetAttr) (previous meta.Inode, err error) {
 	if m.daemon != nil {
 		return m.daemon.setattr(op)
 	}
-	if m.late != nil && m.chance(2) {
-		m.late()
+	if m.delayedOp != nil && m.chance(2) {
+		m.delayedOp()
 	}
-	m.late = nil
+	m.delayedOp = nil
 	v, _ := m.log.At(0)
-	was, err = v.Stat(m.ino)
+	previous, err = v.Stat(m.ino)
 	v.Close()
 	if err == nil {
 		_, err = m.log.Apply(bg, op)
 	}
 	m.refreshView()
-	return was, err
+	return previous, err
 }
 
 // chmod sets the mode.
 func (m *mount) chmod(mode uint32) pendingCall {
 	op := meta.SetAttr{Ino: m.ino, Mask: meta.SetMode, Mode: mode, Time: 1}
-	fn := func(c fileContent) fileContent {
+	update := func(c fileContent) fileContent {
 		c.mode = mode
 		return c
 	}
-	var first *runningFlush
+	var awaited *runningFlush
 	return func() bool {
 		switch {
-		case first != nil && !first.ended:
+		case awaited != nil && !awaited.ended:
 			return false
 		case m.file.SetAttrs(m.eventContext(m), op):
-			m.model.change(fn)
+			m.model.change(update)
 			return true
 		case m.file.MustFlushBefore(op):
-			first = m.flushAll()
+			awaited = m.flushAll()
 			return false
 		}
 
 		_, err := m.setattr(op)
 		if errors.Is(err, errKilled) {
-			m.model.mayCommit(fn)
+			m.model.mayCommit(update)
 			return false
 		}
 		if err != nil {
 			m.fail("chmod: %v", err)
 		}
-		m.model.commit(fn)
+		m.model.commit(update)
 		return true
 	}
 }
@@ -272,28 +272,28 @@ func (m *mount) close(delayed bool) pendingCall {
 		}
 		m.writeJournal()
 		m.model.promise(state)
-		m.tracef("mount %d: closed, state %d is in the journal", m.n, state)
+		m.tracef("mount %d: closed, state %d is in the journal", m.number, state)
 		return nil
 	}
 
-	x := m.flush(writeback.FlushOptions{Sync: m.chance(3)})
-	if x == nil && len(m.flushes) > 0 {
-		x = m.flushes[len(m.flushes)-1]
+	flush := m.flush(writeback.FlushOptions{Sync: m.chance(3)})
+	if flush == nil && len(m.flushes) > 0 {
+		flush = m.flushes[len(m.flushes)-1]
 	}
 	return func() bool {
-		if x != nil && !x.ended {
+		if flush != nil && !flush.ended {
 			return false
 		}
 		if m.daemon != nil && !m.allReleased() {
 			return false
 		}
-		if m.fences == fences && (x == nil || (x.err == nil && !m.file.Pending())) {
+		if m.fences == fences && (flush == nil || (flush.err == nil && !m.file.Pending())) {
 			m.model.promise(state)
-			for i := range m.model.records[m.n] {
-				m.model.records[m.n][i].closed = true
+			for i := range m.model.records[m.number] {
+				m.model.records[m.number][i].closed = true
 			}
 			m.markClosed()
-			m.tracef("mount %d: closed, state %d is committed", m.n, state)
+			m.tracef("mount %d: closed, state %d is committed", m.number, state)
 		}
 		return true
 	}
@@ -310,9 +310,9 @@ func (s *sim) handOver(m *mount) *mount {
 	}
 
 	s.model.promise(s.model.newestNumber())
-	next := s.mounts[1-m.n]
+	next := s.mounts[1-m.number]
 	next.refreshView()
-	s.tracef("mount %d has the file", next.n)
+	s.tracef("mount %d has the file", next.number)
 	s.compare(next)
 	return next
 }
@@ -320,7 +320,7 @@ func (s *sim) handOver(m *mount) *mount {
 // compare expects that a mount without earlier knowledge finds a state that the file may have.
 func (s *sim) compare(m *mount) {
 	if got, ok := m.read(); s.fault == "" && (!ok || !s.model.acceptFound(got)) {
-		s.fail("mount %d finds\n\t%v, want one of\n\t%v", m.n, got, s.model.states)
+		s.fail("mount %d finds\n\t%v, want one of\n\t%v", m.number, got, s.model.states)
 	}
 }
 
@@ -344,31 +344,32 @@ func (s *sim) compareParts(m *mount, apart bool) {
 // appendProgram returns a program that appends records to the file through m, and sometimes closes it. While the file
 // is delegated to the first mount, the second program waits. The first one also writes the header of the file.
 func (s *sim) appendProgram(m *mount) func() {
-	var now pendingCall
+	var call pendingCall
 	return func() {
-		if (m.n == 1 && s.mounts[0].file.Delegated()) || (now != nil && !now()) {
+		if (m.number == 1 && s.mounts[0].file.Delegated()) || (call != nil && !call()) {
 			return
 		}
-		now = nil
+		call = nil
 		switch {
 		case s.chance(3):
-			now = m.close(false)
+			call = m.close(false)
 			return
-		case m.n == 0 && m.file.Delegated() && s.chance(8):
+		case m.number == 0 && m.file.Delegated() && s.chance(8):
 			s.tracef("mount 0: its lease is lost")
 			m.file.MarkLate()
 			m.file.EndDelegation()
 			return
-		case m.n == 0 && len(s.model.header) > 0 && s.chance(4):
-			now = m.writeHeader()
+		case m.number == 0 && len(s.model.header) > 0 && s.chance(4):
+			call = m.writeHeader()
 			return
 		}
 
-		text := fmt.Sprintf("<%d %d %s>", m.n, len(s.model.records[m.n])+1, strings.Repeat("x", s.r.IntN(700)))
-		now = m.untilDone(func() bool {
+		text := fmt.Sprintf("<%d %d %s>",
+			m.number, len(s.model.records[m.number])+1, strings.Repeat("x", s.rng.IntN(700)))
+		call = m.untilDone(func() bool {
 			done := m.file.Append(m.eventContext(m), []byte(text))
 			if done {
-				s.model.records[m.n] = append(s.model.records[m.n], appendRecord{text: text})
+				s.model.records[m.number] = append(s.model.records[m.number], appendRecord{text: text})
 			}
 			return done
 		})
@@ -377,7 +378,7 @@ func (s *sim) appendProgram(m *mount) func() {
 
 // writeHeader writes another header.
 func (m *mount) writeHeader() pendingCall {
-	text := strings.Repeat(string(rune('a'+m.r.IntN(26))), len(m.model.header))
+	text := strings.Repeat(string(rune('a'+m.rng.IntN(26))), len(m.model.header))
 	return m.untilDone(func() bool {
 		done := m.file.Write(m.eventContext(m), 0, []byte(text))
 		if done {
@@ -389,14 +390,14 @@ func (m *mount) writeHeader() pendingCall {
 
 // untilDone repeats an event after a flush until it returns true.
 func (m *mount) untilDone(event func() bool) pendingCall {
-	var first *runningFlush
+	var awaited *runningFlush
 	return func() bool {
-		if first != nil && !first.ended {
+		if awaited != nil && !awaited.ended {
 			return false
 		}
 		done := event()
 		if !done {
-			first = m.flushAll()
+			awaited = m.flushAll()
 		}
 		return done
 	}
@@ -411,25 +412,25 @@ func (s *sim) compareRecords(m *mount) {
 		copy(data[e.Off:min(e.ValidEnd(), st.Size)], s.disk.bytesOf(e))
 	}
 
-	got, headed := strings.CutPrefix(string(data), s.model.header)
-	if !headed {
+	got, hasHeader := strings.CutPrefix(string(data), s.model.header)
+	if !hasHeader {
 		s.fail("the file begins with %.12q, want %.12q", got, s.model.header)
 		return
 	}
 
 	want := 0
 	for n, records := range s.model.records {
-		at := 0
+		pos := 0
 		for _, r := range records {
-			i := strings.Index(got[at:], r.text)
-			if i < 0 && r.unsure {
+			i := strings.Index(got[pos:], r.text)
+			if i < 0 && r.mayBeLost {
 				continue
 			}
 			if i < 0 {
 				s.fail("record %.12s of mount %d is missing or out of order", r.text, n)
 				return
 			}
-			at += i + len(r.text)
+			pos += i + len(r.text)
 			want += len(r.text)
 		}
 	}

@@ -29,7 +29,7 @@ const (
 
 // rivalWrite is one write of a rival.
 type rivalWrite struct {
-	by          *mount
+	writer      *mount
 	slot        int64
 	number      uint32
 	late, ended bool
@@ -46,7 +46,7 @@ type writeKnowledge struct {
 	sessions           []uint64
 	fences             int  // times that its handles have failed
 	unclosed           bool // its program has written since its last close
-	blind              bool // a snapshot has hidden the log from it meanwhile
+	logHidden          bool // a snapshot has hidden the log from it meanwhile
 }
 
 // changeBroadcaster passes each change to all mounts at once.
@@ -64,14 +64,14 @@ func (b changeBroadcaster) Applied(a state.AppliedEntry) {
 	}
 }
 
-func (m *mount) receiveChanges(cs ...meta.Change) {
-	for _, c := range cs {
+func (m *mount) receiveChanges(changes ...meta.Change) {
+	for _, c := range changes {
 		m.heardTo = c.Index
 		for _, w := range c.Writes {
-			if m.opts.Break == HearNoCuts {
+			if m.opts.Break == IgnoreTruncations {
 				w.TruncGen = 0
 			}
-			if m.isForeign(c.Session) && m.opts.Break != HearNothing {
+			if m.isForeign(c.Session) && m.opts.Break != IgnoreOtherWrites {
 				m.file.NoteOtherWrite(c.Index, w)
 			}
 		}
@@ -83,18 +83,18 @@ func (m *mount) isForeign(session uint64) bool {
 }
 
 // describeWriters completes the answer to a ReadFileState.
-func (m *mount) describeWriters(a writeback.ReadFileState, v meta.View, l *writeback.FileStateResult) {
-	l.Level = level.Newest
-	l.Writers = writeback.ForeignWriteKnowledge{Foreign: m.isForeign(l.Inode.Writer), HeardFrom: m.heardFrom}
-	l.Under, _ = a.ReplacedBlocks(v, l.Inode)
+func (m *mount) describeWriters(action writeback.ReadFileState, v meta.View, result *writeback.FileStateResult) {
+	result.Level = level.Newest
+	result.Writers = writeback.ForeignWriteKnowledge{Foreign: m.isForeign(result.Inode.Writer), HeardFrom: m.heardFrom}
+	result.Under, _ = action.ReplacedBlocks(v, result.Inode)
 }
 
 // recordFence tells the model that the mount's unclosed bytes will not reach the file.
 func (m *mount) recordFence() {
-	if !m.blind && !m.hasConflict() {
-		m.fail("mount %d makes a conflict copy without a conflict", m.n)
+	if !m.logHidden && !m.hasConflict() {
+		m.fail("mount %d makes a conflict copy without a conflict", m.number)
 	}
-	m.blind = false
+	m.logHidden = false
 	m.fences++
 	m.report.Conflicts++
 	m.mayLoseUnclosed()
@@ -104,7 +104,7 @@ func (m *mount) recordFence() {
 func (m *mount) hasConflict() bool {
 	var late, crossed bool
 	for _, w := range m.rivalWrites {
-		if w.by == m && !w.flushed {
+		if w.writer == m && !w.flushed {
 			late = late || w.late
 			crossed = crossed || w.crossed
 		}
@@ -115,11 +115,11 @@ func (m *mount) hasConflict() bool {
 // markClosed tells the model that a close has succeeded, or that the daemon is new.
 func (k *writeKnowledge) markClosed() {
 	k.unclosed = false
-	k.blind = false
+	k.logHidden = false
 }
 
 func (m *mount) divert(a writeback.DivertToConflictCopy) writeback.ActionResult {
-	if m.unlucky(4) {
+	if m.faultOccurs(4) {
 		return writeback.ActionStopped{Err: fault.NoSpace}
 	}
 	a.Changes.Each(func(_ int64, data []byte) {
@@ -133,9 +133,13 @@ func (m *mount) divert(a writeback.DivertToConflictCopy) writeback.ActionResult 
 // rivalProgram returns a program that writes to any slot through m.
 func (s *sim) rivalProgram(m *mount) func() {
 	return func() {
-		switch k := s.r.IntN(16); {
+		switch k := s.rng.IntN(16); {
 		case k < 5:
-			w := &rivalWrite{by: m, slot: s.r.Int64N(s.size() / slotBytes), number: uint32(len(s.rivalWrites) + 1)}
+			w := &rivalWrite{
+				writer: m,
+				slot:   s.rng.Int64N(s.size() / slotBytes),
+				number: uint32(len(s.rivalWrites) + 1),
+			}
 			s.rivalWrites = append(s.rivalWrites, w)
 			p := make([]byte, slotBytes)
 			binary.BigEndian.PutUint32(p, w.number)
@@ -146,7 +150,7 @@ func (s *sim) rivalProgram(m *mount) func() {
 			m.loseLease()
 		case k == 10 && s.opts.Seed%4 >= 2 && s.chance(4):
 			m.finishFlushes()
-			m.truncateAsRival(s.r.Int64N(s.size() / slotBytes))
+			m.truncateAsRival(s.rng.Int64N(s.size() / slotBytes))
 		}
 	}
 }
@@ -162,13 +166,13 @@ func (m *mount) loseLease() {
 // markFlushed is called when a flush has succeeded.
 func (m *mount) markFlushed() {
 	for _, w := range m.rivalWrites {
-		w.flushed = w.flushed || (w.by == m && w.ended)
+		w.flushed = w.flushed || (w.writer == m && w.ended)
 	}
 }
 
 func (m *mount) markWritesLate() {
 	for _, w := range m.rivalWrites {
-		w.late = w.late || w.by == m
+		w.late = w.late || w.writer == m
 	}
 }
 
@@ -179,7 +183,7 @@ func (m *mount) truncateAsRival(slot int64) {
 		return
 	}
 
-	m.tracef("mount %d: truncates at slot %d", m.n, slot)
+	m.tracef("mount %d: truncates at slot %d", m.number, slot)
 	if _, err := m.log.Apply(bg, op); err != nil {
 		m.fail("truncate: %v", err)
 	}
@@ -199,7 +203,7 @@ func (m *mount) stat() meta.Inode {
 
 // markCrossed notes that a mount has changed the slot of w, or truncated the file.
 func (w *rivalWrite) markCrossed(by *mount) {
-	if by != w.by {
+	if by != w.writer {
 		w.crossed = true
 		w.overtaken = w.overtaken || w.late
 	}
@@ -208,26 +212,26 @@ func (w *rivalWrite) markCrossed(by *mount) {
 // markEnded notes that a write has landed or is in a copy. So have the earlier writes of its mount to that slot.
 func (s *sim) markEnded(last *rivalWrite) {
 	for _, w := range s.rivalWrites[:last.number] {
-		w.ended = w.ended || (w.by == last.by && w.slot == last.slot)
+		w.ended = w.ended || (w.writer == last.writer && w.slot == last.slot)
 	}
 }
 
 // writesIn returns the writes that land with op.
-func (s *sim) writesIn(op meta.Commit) (all []*rivalWrite) {
+func (s *sim) writesIn(op meta.Commit) (writes []*rivalWrite) {
 	for _, e := range op.Extents {
 		for data := range slices.Chunk(s.disk.bytesOf(e), slotBytes) {
 			if n := binary.BigEndian.Uint32(data); n > 0 && !s.rivalWrites[n-1].ended {
-				all = append(all, s.rivalWrites[n-1])
+				writes = append(writes, s.rivalWrites[n-1])
 			}
 		}
 	}
-	return all
+	return writes
 }
 
 // excuseIfStarved is called when a flush has made a commit.
-func (s *sim) excuseIfStarved(x *runningFlush, op meta.Commit) {
+func (s *sim) excuseIfStarved(flush *runningFlush, op meta.Commit) {
 	writes := s.writesIn(op)
-	if x.looks >= starvedAfter && len(writes) > 0 && !slices.ContainsFunc(writes, (*rivalWrite).isLate) {
+	if flush.tries >= starvedAfter && len(writes) > 0 && !slices.ContainsFunc(writes, (*rivalWrite).isLate) {
 		s.starved = append(s.starved, &op.Extents[0])
 	}
 }
@@ -241,7 +245,7 @@ func (s *sim) checkRivals(op meta.Commit) {
 		}
 		for _, w := range s.rivalWrites {
 			if w.slot == landed.slot {
-				w.markCrossed(landed.by)
+				w.markCrossed(landed.writer)
 			}
 		}
 	}

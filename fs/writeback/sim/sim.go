@@ -54,45 +54,45 @@ import (
 type BrokenRule string
 
 const (
-	Nothing       BrokenRule = ""
-	ReleaseEarly  BrokenRule = "overlays are dropped before the view has their commits"
-	ForgetRecords BrokenRule = "a delayed close writes no journal record"
-	ForgetRevoke  BrokenRule = "nothing revokes the journal records of a flush"
-	KeepPlaces    BrokenRule = "extents of an ended session are committed"
-	AppendTwice   BrokenRule = "an append with an unknown outcome is taken for refused"
-	AckEarly      BrokenRule = "a mount acknowledges a change before its kernel has dropped the old bytes"
-	CloseEarly    BrokenRule = "a close returns before its commit is released"
-	SkipSync      BrokenRule = "bytes are committed before they are synced"
-	HearNothing   BrokenRule = "a mount does not hear what others write"
-	RaceAlways    BrokenRule = "every commit passes over newer writes"
-	HearNoCuts    BrokenRule = "a mount does not hear that others truncate"
-	CopyAlways    BrokenRule = "all late bytes go into a conflict copy"
-	IgnoreLease   BrokenRule = "a mount answers without a lease"
+	NoBrokenRule       BrokenRule = ""
+	ReleaseEarly       BrokenRule = "overlays are dropped before the view has their commits"
+	ForgetRecords      BrokenRule = "a delayed close writes no journal record"
+	ForgetRevoke       BrokenRule = "nothing revokes the journal records of a flush"
+	KeepSessionExtents BrokenRule = "extents of an ended session are committed"
+	AppendTwice        BrokenRule = "an append with an unknown outcome is taken for refused"
+	AckEarly           BrokenRule = "a mount acknowledges a change before its kernel has dropped the old bytes"
+	CloseEarly         BrokenRule = "a close returns before its commit is released"
+	SkipSync           BrokenRule = "bytes are committed before they are synced"
+	IgnoreOtherWrites  BrokenRule = "a mount does not hear what others write"
+	RaceAlways         BrokenRule = "every commit passes over newer writes"
+	IgnoreTruncations  BrokenRule = "a mount does not hear that others truncate"
+	CopyAlways         BrokenRule = "all late bytes go into a conflict copy"
+	IgnoreLease        BrokenRule = "a mount answers without a lease"
 )
 
 // Options are the options of a run. The zero value is a history without faults from seed 0.
 type Options struct {
-	Seed      uint64
-	Faults    bool // there is no space for bytes, ops are refused, answers are lost
-	Crashes   bool // daemons are killed
-	Ends      bool // sessions end
-	Cuts      bool // peers lose power
-	Blackouts bool // all machines lose power; see blackout.go
-	Older     bool // mounts commit the ends of files unsynced, as those of 0.5.0 do
-	Appends   bool // both mounts append, and nothing else happens
-	Shared    bool // both mounts write to the file, see cells.go
-	Rivals    bool // both mounts write to the same bytes, see rivals.go
+	Seed        uint64
+	Faults      bool // there is no space for bytes, ops are refused, answers are lost
+	Crashes     bool // daemons are killed
+	SessionEnds bool // sessions end
+	PowerCuts   bool // peers lose power
+	Blackouts   bool // all machines lose power; see blackout.go
+	OldMounts   bool // mounts commit the ends of files unsynced, as those of 0.5.0 do
+	Appends     bool // both mounts append, and nothing else happens
+	Shared      bool // both mounts write to the file, see cells.go
+	Rivals      bool // both mounts write to the same bytes, see rivals.go
 	// The log is real, see joined.go. Crashes then causes all faults of package rafttest.
 	// A seed repeats only if the caller fixes the election timeouts, see raft.Core.
-	Raft  bool
-	Long  bool // with Raft: the lengths of leases vary
-	Sole  bool // with Raft: only the first peer votes
-	Late  bool // with Raft: there is a fourth peer, and one peer has no vote and syncs its log late
-	Tiny  bool // the file is often so small that it lives in its inode
-	Logs  bool // small synced writes often travel in their commits
-	Break BrokenRule
-	Steps int          // default 400; with Raft 6000
-	Trace func(string) // receives every event
+	Raft          bool
+	VaryLeases    bool // with Raft: the lengths of leases vary
+	SoleVoter     bool // with Raft: only the first peer votes
+	LateSyncs     bool // with Raft: there is a fourth peer, and one peer has no vote and syncs its log late
+	TinyFile      bool // the file is often so small that it lives in its inode
+	LoggedExtents bool // small synced writes often travel in their commits
+	Break         BrokenRule
+	Steps         int          // default 400; with Raft 6000
+	Trace         func(string) // receives every event
 }
 
 // Report is the result of a run.
@@ -109,17 +109,17 @@ type Report struct {
 	Logged      int // commits that carried an extent
 
 	// With Options.Raft:
-	Raft     rafttest.Counts
-	Prepared int // entries that a mount has prepared
-	Unknown  int // commits for which a flush has stopped waiting
-	Cached   int // reads that a kernel has answered
+	Raft            rafttest.Counts
+	Prepared        int // entries that a mount has prepared
+	UnknownOutcomes int // commits for which a flush has stopped waiting
+	CachedReads     int // reads that a kernel has answered
 }
 
 type sim struct {
 	opts        Options
-	r           *rand.Rand
+	rng         *rand.Rand
 	now         time.Duration
-	record      uint64
+	lastRecord  uint64
 	disk        *extentStore
 	mounts      []*mount
 	ino         meta.Ino
@@ -129,15 +129,15 @@ type sim struct {
 	rivalWrites []*rivalWrite    // see Options.Rivals
 	starved     []*extent.Extent // the first extent of each commit that may pass over newer writes
 	changes     []meta.Change    // of the log since then
-	calm        bool             // there are no more faults
+	faultsEnded bool             // there are no more faults
 	fault       string
 	report      Report
 	hash        func(string)
 
-	turn    *mount                    // it writes, see turns.go
-	killed  bool                      // it has lost its unclosed bytes, and has not read the file since
-	cluster *rafttest.Cluster         // see Options.Raft
-	commits map[[2]uint64]meta.Commit // proposed and not applied anywhere, by session and Seq
+	activeMount *mount                    // it writes, see turns.go
+	killed      bool                      // it has lost its unclosed bytes, and has not read the file since
+	cluster     *rafttest.Cluster         // see Options.Raft
+	commits     map[[2]uint64]meta.Commit // proposed and not applied anywhere, by session and Seq
 }
 
 // Run simulates one history.
@@ -149,7 +149,7 @@ func Run(opts Options) Report {
 		}
 	}
 
-	s := &sim{opts: opts, r: rand.New(rand.NewPCG(opts.Seed, 0x5eed)), disk: newDisk()}
+	s := &sim{opts: opts, rng: rand.New(rand.NewPCG(opts.Seed, 0x5eed)), disk: newExtentStore()}
 	h := fnv.New64a()
 	s.hash = func(line string) { h.Write([]byte(line)) }
 
@@ -191,7 +191,7 @@ func (s *sim) run() {
 		s.step(programs)
 	}
 
-	s.calm = true
+	s.faultsEnded = true
 	if opts.Shared {
 		s.settleShared()
 	} else {
@@ -201,21 +201,21 @@ func (s *sim) run() {
 
 // begin creates the log and the file.
 func (s *sim) begin() error {
-	l, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{Peers: 2, Now: s.clock})
+	log, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{Peers: 2, Now: s.clock})
 	if err != nil {
 		return err
 	}
-	if _, err := l.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Newest})); err != nil {
+	if _, err := log.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Newest})); err != nil {
 		return err
 	}
 
-	second, err := l.Join(2, 1)
+	second, err := log.Join(2, 1)
 	if err != nil {
 		return err
 	}
-	s.mounts = []*mount{{sim: s, n: 0, log: l, session: 1}, {sim: s, n: 1, log: second, session: 2}}
+	s.mounts = []*mount{{sim: s, number: 0, log: log, session: 1}, {sim: s, number: 1, log: second, session: 2}}
 
-	res, err := l.Apply(bg, meta.Create{
+	res, err := log.Apply(bg, meta.Create{
 		Dir:      meta.Root,
 		Name:     "f",
 		Type:     meta.File,
@@ -231,25 +231,25 @@ func (s *sim) begin() error {
 		m.restart()
 	}
 
-	l.Machine().Subscribe(changeBroadcaster{s})
+	log.Machine().Subscribe(changeBroadcaster{s})
 	if !s.opts.Shared && !s.opts.Rivals && (!s.opts.Appends || s.opts.Seed%2 == 1) {
 		s.mounts[0].file.Delegate(0)
 	}
 
 	s.region.End = 8 << 10
-	if s.opts.Tiny {
+	if s.opts.TinyFile {
 		s.region.End = 600
 	} else if s.opts.Seed%2 == 1 && !s.opts.Shared { // around the border between two windows
 		s.region.Off = writeback.WindowBytes - s.region.End/2
 		s.region.End += s.region.Off
 	}
 
-	s.model = newModel(s.size(), res.Inode.Mode)
+	s.model = newFileModel(s.size(), res.Inode.Mode)
 	if s.opts.Shared {
 		s.setUpShared()
 	}
 	if s.opts.Appends && s.opts.Seed%2 == 1 {
-		s.model.header = strings.Repeat("-", 1+s.r.IntN(1000))
+		s.model.header = strings.Repeat("-", 1+s.rng.IntN(1000))
 		s.mounts[0].file.Write(s.eventContext(s.mounts[0]), 0, []byte(s.model.header))
 		s.mounts[0].finishFlushes()
 	}
@@ -261,40 +261,44 @@ func (s *sim) size() int64 { return s.region.End - s.region.Off }
 // step continues a program or a flush by one step.
 func (s *sim) step(programs []func()) {
 	s.now += time.Millisecond
-	if s.unlucky(10) {
+	if s.faultOccurs(10) {
 		s.defragment()
 	}
 
 	var ready []func()
 	ready = append(ready, programs...)
 	for _, m := range s.mounts {
-		for _, x := range m.flushes {
-			ready = append(ready, func() { m.stepFlush(x) })
+		for _, flush := range m.flushes {
+			ready = append(ready, func() { m.stepFlush(flush) })
 		}
 	}
-	ready[s.r.IntN(len(ready))]()
+	ready[s.rng.IntN(len(ready))]()
 }
 
 // defragment moves an extent of the file, as defragmentation and repair do.
 func (s *sim) defragment() {
-	l := s.mounts[0].log
-	v, _ := l.At(0)
+	log := s.mounts[0].log
+	v, _ := log.At(0)
 	defer v.Close()
 	list, _ := v.Extents(s.ino, 0, s.region.End)
 	if st, _ := v.Stat(s.ino); len(list) == 0 || st.DelegatedTo != 0 {
 		return
 	}
-	old := list[s.r.IntN(len(list))]
+	old := list[s.rng.IntN(len(list))]
 	if old.Inline != "" {
 		return
 	}
 
-	now := s.disk.put(s.disk.bytesOf(old), 0, true)[0]
-	now.Off, now.Tail = old.Off, old.Tail
-	if _, err := l.Apply(bg, meta.ReplaceExtents{Ino: s.ino, Old: extent.Map{old}, New: extent.Map{now}}); err != nil {
+	moved := s.disk.put(s.disk.bytesOf(old), 0, true)[0]
+	moved.Off, moved.Tail = old.Off, old.Tail
+	if _, err := log.Apply(bg, meta.ReplaceExtents{
+		Ino: s.ino,
+		Old: extent.Map{old},
+		New: extent.Map{moved},
+	}); err != nil {
 		s.fail("defragment: %v", err)
 	}
-	s.disk.extents[now.Span.Extent].named = true
+	s.disk.extents[moved.Span.Extent].referenced = true
 	s.tracef("defragmented at %d", old.Off)
 }
 
@@ -303,7 +307,7 @@ func (s *sim) settle() {
 	for _, m := range s.mounts {
 		for tries := 0; s.fault == "" && (m.file.Unflushed() || len(m.flushes) > 0); tries++ {
 			if tries > 10000 {
-				s.fail("mount %d still owes a commit", m.n)
+				s.fail("mount %d still owes a commit", m.number)
 			}
 			if len(m.flushes) == 0 {
 				m.flush(writeback.FlushOptions{EndDelegation: true})
@@ -329,14 +333,14 @@ func (s *sim) settle() {
 
 	for _, m := range s.mounts {
 		if got, ok := m.read(); !ok || got != s.model.newest() {
-			s.fail("at the end mount %d reads %v, want %v", m.n, got, s.model.newest())
+			s.fail("at the end mount %d reads %v, want %v", m.number, got, s.model.newest())
 		}
 		if cost := m.file.Cost(); cost != 0 {
-			s.fail("mount %d has committed everything and holds %d bytes", m.n, cost)
+			s.fail("mount %d has committed everything and holds %d bytes", m.number, cost)
 		}
 	}
 
-	if n := s.disk.orphans(s.mounts[0].session, s.mounts[1].session); n > 0 {
+	if n := s.disk.countOrphans(s.mounts[0].session, s.mounts[1].session); n > 0 {
 		s.fail("%d extents are stored that no file needs", n)
 	}
 }
@@ -344,23 +348,23 @@ func (s *sim) settle() {
 func (s *sim) clock() time.Time { return time.Unix(1000, 0).Add(s.now) }
 
 func (s *sim) eventContext(m *mount) writeback.EventContext {
-	s.record++
-	skew := time.Duration(m.n) * time.Duration(int(s.opts.Seed%3)-1) * 5 * time.Second
-	at := writeback.EventContext{Now: s.clock().Add(skew), Session: m.session, Record: s.record, Numbered: true}
-	at.Applied = m.heardTo
+	s.lastRecord++
+	skew := time.Duration(m.number) * time.Duration(int(s.opts.Seed%3)-1) * 5 * time.Second
+	event := writeback.EventContext{Now: s.clock().Add(skew), Session: m.session, Record: s.lastRecord, Numbered: true}
+	event.Applied = m.heardTo
 	if !slices.Contains(m.sessions, m.session) {
 		m.sessions = append(m.sessions, m.session)
 	}
-	if s.opts.Break == KeepPlaces {
-		at.Session = 1
+	if s.opts.Break == KeepSessionExtents {
+		event.Session = 1
 	}
-	return at
+	return event
 }
 
-func (s *sim) chance(n int) bool { return s.r.IntN(n) == 0 }
+func (s *sim) chance(n int) bool { return s.rng.IntN(n) == 0 }
 
-// unlucky is the probability of a fault.
-func (s *sim) unlucky(n int) bool { return s.opts.Faults && !s.calm && s.chance(n) }
+// faultOccurs is the probability of a fault.
+func (s *sim) faultOccurs(n int) bool { return s.opts.Faults && !s.faultsEnded && s.chance(n) }
 
 func (s *sim) fail(format string, args ...any) {
 	if s.fault == "" {

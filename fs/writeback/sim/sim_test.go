@@ -22,17 +22,17 @@ var historyKinds = []struct {
 	{"Faults", Options{Faults: true}},
 	{"Crashes", Options{Crashes: true}},
 	{"CrashesAndFaults", Options{Crashes: true, Faults: true}},
-	{"Sessions", Options{Ends: true}},
-	{"SessionsAndFaults", Options{Ends: true, Faults: true}},
-	{"PowerCuts", Options{Cuts: true}},
-	{"Blackouts", Options{Blackouts: true, Logs: true}},
-	{"BlackoutsOfOlderMounts", Options{Blackouts: true, Older: true, Logs: true, Faults: true}},
-	{"BlackoutsAndFaults", Options{Blackouts: true, Crashes: true, Ends: true, Faults: true}},
-	{"Everything", Options{Cuts: true, Crashes: true, Ends: true, Faults: true}},
-	{"Tiny", Options{Tiny: true, Faults: true}},
-	{"TinyAndCrashes", Options{Tiny: true, Crashes: true, Ends: true, Faults: true, Cuts: true}},
-	{"Logged", Options{Logs: true, Cuts: true, Crashes: true, Ends: true, Faults: true}},
-	{"LoggedAppends", Options{Logs: true, Cuts: true, Appends: true, Faults: true}},
+	{"Sessions", Options{SessionEnds: true}},
+	{"SessionsAndFaults", Options{SessionEnds: true, Faults: true}},
+	{"PowerCuts", Options{PowerCuts: true}},
+	{"Blackouts", Options{Blackouts: true, LoggedExtents: true}},
+	{"BlackoutsOfOlderMounts", Options{Blackouts: true, OldMounts: true, LoggedExtents: true, Faults: true}},
+	{"BlackoutsAndFaults", Options{Blackouts: true, Crashes: true, SessionEnds: true, Faults: true}},
+	{"Everything", Options{PowerCuts: true, Crashes: true, SessionEnds: true, Faults: true}},
+	{"Tiny", Options{TinyFile: true, Faults: true}},
+	{"TinyAndCrashes", Options{TinyFile: true, Crashes: true, SessionEnds: true, Faults: true, PowerCuts: true}},
+	{"Logged", Options{LoggedExtents: true, PowerCuts: true, Crashes: true, SessionEnds: true, Faults: true}},
+	{"LoggedAppends", Options{LoggedExtents: true, PowerCuts: true, Appends: true, Faults: true}},
 	{"Shared", Options{Shared: true}},
 	{"SharedAndFaults", Options{Shared: true, Faults: true}},
 	{"Rivals", Options{Rivals: true, Faults: true}},
@@ -40,15 +40,33 @@ var historyKinds = []struct {
 	{"AppendsAndFaults", Options{Appends: true, Faults: true}},
 	{"Raft", Options{Raft: true, Faults: true}},
 	{"RaftShared", Options{Raft: true, Shared: true, Crashes: true}},
-	{"RaftEverything", Options{Raft: true, Shared: true, Crashes: true, Faults: true, Ends: true, Cuts: true}},
-	{"RaftLogged", Options{Raft: true, Logs: true, Shared: true, Crashes: true, Faults: true, Cuts: true}},
-	{"RaftSole", Options{Raft: true, Sole: true, Logs: true, Shared: true, Crashes: true, Faults: true, Cuts: true}},
-	{"RaftLate", Options{Raft: true, Late: true, Logs: true, Shared: true, Crashes: true, Faults: true, Cuts: true}},
+	{"RaftEverything",
+		Options{Raft: true, Shared: true, Crashes: true, Faults: true, SessionEnds: true, PowerCuts: true}},
+	{"RaftLogged",
+		Options{Raft: true, LoggedExtents: true, Shared: true, Crashes: true, Faults: true, PowerCuts: true}},
+	{"RaftSole", Options{
+		Raft:          true,
+		SoleVoter:     true,
+		LoggedExtents: true,
+		Shared:        true,
+		Crashes:       true,
+		Faults:        true,
+		PowerCuts:     true,
+	}},
+	{"RaftLate", Options{
+		Raft:          true,
+		LateSyncs:     true,
+		LoggedExtents: true,
+		Shared:        true,
+		Crashes:       true,
+		Faults:        true,
+		PowerCuts:     true,
+	}},
 	// Without Ends: an append may be repeated if its session ends while a snapshot hides its outcome.
-	{"RaftLongLeases", Options{Raft: true, Long: true, Shared: true, Crashes: true}},
-	{"RaftCrashes", Options{Raft: true, Crashes: true, Faults: true, Cuts: true}},
-	{"RaftTiny", Options{Raft: true, Tiny: true, Crashes: true, Faults: true}},
-	{"RaftAppends", Options{Raft: true, Appends: true, Crashes: true, Faults: true, Cuts: true}},
+	{"RaftLongLeases", Options{Raft: true, VaryLeases: true, Shared: true, Crashes: true}},
+	{"RaftCrashes", Options{Raft: true, Crashes: true, Faults: true, PowerCuts: true}},
+	{"RaftTiny", Options{Raft: true, TinyFile: true, Crashes: true, Faults: true}},
+	{"RaftAppends", Options{Raft: true, Appends: true, Crashes: true, Faults: true, PowerCuts: true}},
 }
 
 // runSeeded is Run with election timeouts that depend on the seed. They come from a source of the whole process, so
@@ -73,17 +91,17 @@ func historyCount(opts Options) int {
 
 // TestSim simulates histories and expects that no promise is broken.
 func TestSim(t *testing.T) {
-	for _, k := range historyKinds {
-		t.Run(k.name, func(t *testing.T) {
-			if !k.opts.Raft {
+	for _, kind := range historyKinds {
+		t.Run(kind.name, func(t *testing.T) {
+			if !kind.opts.Raft {
 				t.Parallel()
 			}
 
-			n := historyCount(k.opts)
+			n := historyCount(kind.opts)
 			var sum Report
-			failed := 0
+			failures := 0
 			for i := range n {
-				opts := k.opts
+				opts := kind.opts
 				opts.Seed = *seed + uint64(i)
 				if *runs == 1 {
 					opts.Trace = func(line string) { t.Log(line) }
@@ -94,9 +112,9 @@ func TestSim(t *testing.T) {
 				sum.Reads += r.Reads
 				sum.Crashes += r.Crashes
 				sum.Inline += r.Inline
-				sum.Cached += r.Cached
+				sum.CachedReads += r.CachedReads
 				sum.Prepared += r.Prepared
-				sum.Unknown += r.Unknown
+				sum.UnknownOutcomes += r.UnknownOutcomes
 				sum.Logged += r.Logged
 				sum.Shortened += r.Shortened
 				sum.Conflicts += r.Conflicts
@@ -105,9 +123,9 @@ func TestSim(t *testing.T) {
 
 				if r.Fault != "" {
 					t.Errorf("seed %d: %s\n\tgo test ./fs/writeback/sim -run TestSim/%s$ -sim.seed=%d -sim.runs=1 -v",
-						opts.Seed, r.Fault, k.name, opts.Seed)
-					failed++
-					if failed == 3 {
+						opts.Seed, r.Fault, kind.name, opts.Seed)
+					failures++
+					if failures == 3 {
 						break
 					}
 				}
@@ -116,26 +134,26 @@ func TestSim(t *testing.T) {
 				}
 			}
 
-			if k.opts.Tiny && n > 1 && sum.Inline < n {
+			if kind.opts.TinyFile && n > 1 && sum.Inline < n {
 				t.Errorf("the file was in its inode only %d times", sum.Inline)
 			}
-			if k.opts.Older && n >= 200 && sum.Shortened == 0 {
+			if kind.opts.OldMounts && n >= 200 && sum.Shortened == 0 {
 				t.Error("no blackout has shortened the file")
 			}
-			if k.opts.Rivals && n > 1 && sum.Conflicts == 0 {
+			if kind.opts.Rivals && n > 1 && sum.Conflicts == 0 {
 				t.Error("there was no conflict")
 			}
-			if k.opts.Rivals && n >= 25 && sum.Truncations == 0 {
+			if kind.opts.Rivals && n >= 25 && sum.Truncations == 0 {
 				t.Error("no rival has truncated the file")
 			}
-			if k.opts.Logs && sum.Logged < n {
+			if kind.opts.LoggedExtents && sum.Logged < n {
 				t.Errorf("only %d commits carried an extent", sum.Logged)
 			}
 
 			t.Logf("%d histories: %d commits, %d states compared, %d crashes, %d ends lost", n, sum.Commits, sum.Reads,
 				sum.Crashes, sum.Shortened)
-			if k.opts.Raft {
-				checkReached(t, k.opts, n, sum)
+			if kind.opts.Raft {
+				checkReached(t, kind.opts, n, sum)
 			}
 		})
 	}
@@ -143,16 +161,18 @@ func TestSim(t *testing.T) {
 
 // checkReached expects that n histories with Options.Raft have reached the states for which they exist.
 func checkReached(t *testing.T, opts Options, n int, sum Report) {
-	c := sum.Raft
-	t.Logf("%d prepared, %d unknown, %d reads from a cache; %+v", sum.Prepared, sum.Unknown, sum.Cached, c)
-	if sum.Commits < 10*n || sum.Prepared == 0 || (opts.Shared && sum.Cached == 0) {
+	counts := sum.Raft
+	t.Logf("%d prepared, %d unknown, %d reads from a cache; %+v",
+		sum.Prepared, sum.UnknownOutcomes, sum.CachedReads, counts)
+	if sum.Commits < 10*n || sum.Prepared == 0 || (opts.Shared && sum.CachedReads == 0) {
 		t.Error("the mounts did too little")
 	}
-	if opts.Late && n >= 20 && c.LostTails == 0 {
+	if opts.LateSyncs && n >= 20 && counts.LostTails == 0 {
 		t.Error("no power cut has taken an applied entry")
 	}
-	if opts.Crashes && n >= 40 && (c.Elections <= n || c.Crashes == 0 || c.Cuts == 0 || c.Partitions == 0 ||
-		c.LostLeases == 0 || c.Snapshots == 0 || sum.Unknown == 0) {
+	if opts.Crashes && n >= 40 && (counts.Elections <= n || counts.Crashes == 0 || counts.PowerCuts == 0 ||
+		counts.Partitions == 0 || counts.LostLeases == 0 || counts.Snapshots == 0 ||
+		sum.UnknownOutcomes == 0) {
 		t.Error("a state that must be reached was not")
 	}
 }

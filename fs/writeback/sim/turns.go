@@ -16,20 +16,20 @@ var errKilled = errors.New("the daemon has ended")
 
 // turnProgram returns the program of m.
 func (s *sim) turnProgram(m *mount) func() {
-	var now pendingCall
+	var call pendingCall
 	return func() {
-		if now != nil && !now() {
+		if call != nil && !call() {
 			return
 		}
 		switch {
-		case m != s.turn:
-			now = m.observe()
+		case m != s.activeMount:
+			call = m.observe()
 		case s.killed:
-			now = m.resume
+			call = m.resume
 		case s.chance(40):
-			now = m.passTurn()
+			call = m.passTurn()
 		default:
-			now = s.nextCall(m)
+			call = s.nextCall(m)
 		}
 	}
 }
@@ -37,7 +37,7 @@ func (s *sim) turnProgram(m *mount) func() {
 // readAnswered reads the file in the state that coherence permits for its attributes, which every op changes. ok is
 // false if the read must wait.
 func (m *mount) readAnswered() (c fileContent, ok bool) {
-	if m.daemon != nil && !m.answer(coherence.NewRetriableObjectRead(coherence.Attr(m.ino))) {
+	if m.daemon != nil && !m.updateView(coherence.NewRetriableObjectRead(coherence.Attr(m.ino))) {
 		return c, false
 	}
 	return m.read()
@@ -48,7 +48,7 @@ func (m *mount) observe() pendingCall {
 	return func() bool {
 		got, ok := m.readAnswered()
 		if ok && !slices.Contains(m.model.states, got) {
-			m.fail("mount %d finds\n\t%v, want one of\n\t%v", m.n, got, m.model.states)
+			m.fail("mount %d finds\n\t%v, want one of\n\t%v", m.number, got, m.model.states)
 		}
 		return ok
 	}
@@ -85,22 +85,22 @@ func (m *mount) passTurn() pendingCall {
 		}
 		m.model.promise(m.model.newestNumber())
 		m.markClosed()
-		m.turn = m.mounts[m.r.IntN(len(m.mounts))]
-		m.tracef("mount %d has the file", m.turn.n)
+		m.activeMount = m.mounts[m.rng.IntN(len(m.mounts))]
+		m.tracef("mount %d has the file", m.activeMount.number)
 		return true
 	}
 }
 
 // setattr changes attributes through the log, and returns the previous ones when the change is released. Meanwhile
 // everything goes on but the programs.
-func (d *daemon) setattr(op meta.SetAttr) (was meta.Inode, err error) {
-	m := d.m
+func (d *daemon) setattr(op meta.SetAttr) (previous meta.Inode, err error) {
+	m := d.mount
 	core := d.Core
 	v := m.newestView()
-	was, err = v.Stat(m.ino)
+	previous, err = v.Stat(m.ino)
 	v.Close()
 	if err != nil {
-		return was, err
+		return previous, err
 	}
 
 	p := d.propose(meta.Encode(op))
@@ -113,5 +113,5 @@ func (d *daemon) setattr(op meta.SetAttr) (was meta.Inode, err error) {
 		res, err = meta.DecodeResult(p.result)
 		return p.done && (err != nil || m.released.Has(res.Index))
 	})
-	return was, err
+	return previous, err
 }
