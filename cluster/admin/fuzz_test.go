@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// FuzzQuestion sends arbitrary questions to the control socket. Each must get an answer, or a refusal that states its
+// FuzzQuestion sends arbitrary requests to the control socket. Each must get an answer, or a refusal that states its
 // kind.
 func FuzzQuestion(f *testing.F) {
 	f.Add("where", `{"path":"/a"}`)

@@ -19,7 +19,7 @@ import (
 
 var update = flag.Bool("update", false, "write the effects in testdata/verbs.txt anew")
 
-// The users who ask. All files belong to owner.
+// The users who send requests. All files belong to owner.
 const root, owner, other = 0, 54321, 54322
 
 // recordingPeer is a ready and healthy ManagedPeer that records its calls and its audit records, in their order.
@@ -70,7 +70,7 @@ type reply struct {
 	Detail, Next string
 }
 
-// requestAs sends a user's question, such as `stat {"path":"/d"}`, to the public socket of n.
+// requestAs sends a user's request, such as `stat {"path":"/d"}`, to the public socket of peer.
 func requestAs(t *testing.T, peer admin.ManagedPeer, user uint32, request string) reply {
 	verb, body, _ := strings.Cut(request, " ")
 	ctx := admin.WithCaller(t.Context(), admin.CallerCredentials{UID: user})
@@ -87,14 +87,14 @@ func requestAs(t *testing.T, peer admin.ManagedPeer, user uint32, request string
 	return r
 }
 
-// describeEffects describes what happens when root asks an admin.
+// describeEffects describes the calls and the reply when root sends the request to an admin peer.
 func describeEffects(t *testing.T, request string) string {
 	peer := newRecordingPeer("admin")
 	r := requestAs(t, peer, root, request)
 	return strings.TrimSpace(strings.Join(append(peer.calls, fmt.Sprint(r.code, " ", r.Detail)), "; "))
 }
 
-// describeRights describes who may ask a peer of each role, and whose question is recorded.
+// describeRights lists, for each role of a peer, the users who may send the request. A star marks an audit record.
 func describeRights(t *testing.T, request string) string {
 	var roles []string
 	for _, role := range []string{"admin", "user", "reader"} {

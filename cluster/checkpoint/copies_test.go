@@ -51,7 +51,7 @@ func TestCopiesAreHourlyInUseAndOtherwiseDaily(t *testing.T) {
 		{applyIndex: 1, want: 1, usesDisk: true},
 		{after: 59 * time.Minute, applyIndex: 2, blocksChange: true, want: 1},
 		{after: time.Minute, want: 2, usesDisk: true},
-		{blocksChange: true, want: 2}, // by compaction
+		{blocksChange: true, want: 2}, // a compaction changes blocks
 		{after: time.Hour, want: 2},
 		{after: 25 * time.Hour, applyIndex: 3, newDay: true, want: 2},
 		{after: time.Hour, windowOpen: true, want: 3, usesDisk: true},

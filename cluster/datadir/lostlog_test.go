@@ -8,7 +8,7 @@ import (
 	"dfs/blockstore/disk"
 )
 
-// Until a recovery, other peers were to replace the damaged parts. Afterwards nothing has their later changes.
+// Before a recovery, other peers can replace damaged parts. Afterwards these parts may have the only copy of a change.
 func TestRecoveryKeepsDamagedParts(t *testing.T) {
 	d := &Dir{Path: t.TempDir()}
 	parts := []string{"log", "state", CheckpointDir}

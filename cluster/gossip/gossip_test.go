@@ -157,7 +157,7 @@ func (tc *testCluster) startPeer(i byte, options ...func(*Options)) *testPeer {
 	return p
 }
 
-// waitForHint waits for a hint of c about another peer to satisfy ok.
+// waitForHint waits until p has a matching hint about the other peer. step names the wait in a failure.
 func (p *testPeer) waitForHint(t *testing.T, step string, other *testPeer, matches func(PeerLivenessHint) bool) {
 	t.Helper()
 	limit := time.After(20 * time.Second)

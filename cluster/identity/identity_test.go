@@ -75,7 +75,7 @@ func issueCert(t testing.TB, ca *identity.CA, key ed25519.PublicKey, now time.Ti
 	return cert
 }
 
-// issueCertValidFrom returns a certificate that is not valid before then.
+// issueCertValidFrom returns a certificate whose validity begins at notBefore.
 func issueCertValidFrom(t testing.TB, ca *identity.CA, key ed25519.PublicKey, notBefore time.Time) *x509.Certificate {
 	t.Helper()
 	template := *issueCert(t, ca, key, notBefore)

@@ -14,7 +14,7 @@ import (
 	"dfs/net/fault"
 )
 
-// A change of the lock may end after any file. Then the key opens what is locked, and the next change, in either
+// A change of the lock may end after any file. Then the key opens the locked files, and the next change, in either
 // direction, finishes.
 func TestInterruptedRelockCanBeFinished(t *testing.T) {
 	c := newTestCluster(t)

@@ -25,7 +25,8 @@ func advanceLeader(table *HolderTable, now time.Duration, commit uint64) {
 
 func peerID(n byte) cluster.PeerID { return cluster.PeerID{n} }
 
-// renewLease plays one renewal of h through tab, including the quorum round, and returns the leader's answer.
+// renewLease runs one renewal of the holder through the table, including the quorum round, and returns the leader's
+// answer.
 func renewLease(
 	t *testing.T, table *HolderTable, holder *Holder, id cluster.PeerID, now time.Duration, commit uint64,
 ) []OutgoingGrant {

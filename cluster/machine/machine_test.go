@@ -14,7 +14,7 @@ func TestFreeMemoryAndBusyTimeArePlausible(t *testing.T) {
 	}
 
 	before := BusyTime()
-	for end := time.Now().Add(time.Minute); BusyTime() <= before; { // this is work
+	for end := time.Now().Add(time.Minute); BusyTime() <= before; { // the loop itself keeps a CPU busy
 		if time.Now().After(end) {
 			t.Fatalf("the busy time stays at %v", before)
 		}

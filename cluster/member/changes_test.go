@@ -28,7 +28,7 @@ func TestMembershipChangesProduceNotices(t *testing.T) {
 		downtimes map[cluster.PeerID]state.MemberDowntime
 		want      []membershipNotice
 	}{
-		{[]cluster.Peer{newPeer("a"), newPeer("b")}, downtimes(false, "b"), nil}, // another leader told that
+		{[]cluster.Peer{newPeer("a"), newPeer("b")}, downtimes(false, "b"), nil}, // an earlier leader has reported this
 		{[]cluster.Peer{newPeer("a"), newPeer("b"), newPeer("c")}, nil,
 			[]membershipNotice{{"peer back", "b answers again"}, {"peer joined", "c is a member now"}}},
 		{[]cluster.Peer{newPeer("a"), newPeer("b"), newPeer("c")}, downtimes(false, "b"),

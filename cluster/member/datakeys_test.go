@@ -55,7 +55,7 @@ func TestOlderDataKeysGetAWrappingKey(t *testing.T) {
 	applyFact(dueKeysFact(ident, currentView()))
 	requireNothingDue()
 
-	ident.Secret = identity.NewClusterSecret() // it opens nothing any more
+	ident.Secret = identity.NewClusterSecret() // the keys no longer depend on the secret
 	if after, err := keyring.DataKeys(ident, currentView()); err != nil || len(before) != 2 ||
 		!maps.Equal(before, after) {
 		t.Errorf("%d keys became %d other ones: %v", len(before), len(after), err)

@@ -15,8 +15,8 @@ import (
 )
 
 // failLeader makes a component under the leader fail after a number of successful calls. The replica must end with
-// that error. The others continue, and acknowledged ops are there when the leader returns. The function arm connects
-// the component to call.
+// that error. The others continue, and acknowledged ops are there when the leader returns. installFault makes the
+// component return the errors of nextFault.
 func failLeader(
 	t *testing.T, okCalls int, errno syscall.Errno, installFault func(leader *replica, nextFault func() error),
 ) error {

@@ -40,7 +40,7 @@ func TestShortcutsSaveMessageDelays(t *testing.T) {
 	for _, c := range []struct {
 		peers, voters     int
 		far               bool
-		applied, released time.Duration // in ways
+		applied, released time.Duration // in multiples of oneWay
 	}{
 		{3, 3, false, 4, 4},
 		{3, 3, true, 2, 3},

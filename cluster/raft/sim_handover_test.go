@@ -12,7 +12,7 @@ import (
 	"dfs/net/testenv"
 )
 
-// giveOnlyVote asks each leader again and again to make the replica that to returns the only voter.
+// giveOnlyVote asks each leader again and again to make the replica at voterIndex the only voter.
 func (s *simulation) giveOnlyVote(voterIndex func() int) {
 	var ids []cluster.PeerID
 	for i := range s.replicas {
@@ -104,7 +104,7 @@ func TestSimulationOfHandOverMovesVoteDespiteFaults(t *testing.T) {
 	}
 }
 
-// The heir leads alone after a power cut, although no entry has followed the hand-over.
+// The new voter leads alone after a power cut, although no entry has followed the hand-over.
 func TestNewSoleVoterLeadsAfterPowerLoss(t *testing.T) {
 	s := beginHandOver(t, *simSeed)
 	s.FaultsEnded = true

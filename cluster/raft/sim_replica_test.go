@@ -55,7 +55,7 @@ func (r *simReplica) propose() {
 		return
 	}
 
-	slowdown := time.Duration(max(1, len(s.replicas)/5)) // it proposes as much as five replicas
+	slowdown := time.Duration(max(1, len(s.replicas)/5)) // a large cluster proposes as much as five replicas
 	r.After(s.RandomDuration(0, slowdown*200*time.Millisecond), r.propose)
 	if r.leaseState() == lease.Idle && s.Rand.IntN(20) != 0 { // background work still proposes
 		return

@@ -93,7 +93,7 @@ type simulation struct {
 
 func newSim(t *testing.T, seed uint64) *simulation { return newSimOfSize(t, seed, 3) }
 
-// newSimOfSize returns a simulation of least replicas, or up to two more.
+// newSimOfSize returns a simulation of minReplicas replicas, or up to two more.
 func newSimOfSize(t *testing.T, seed uint64, minReplicas int) *simulation {
 	s := &simulation{t: t, acknowledged: map[string]uint64{}}
 	s.Cluster = rafttest.New(rand.New(rand.NewPCG(seed, 99)), s.failf)
@@ -141,7 +141,7 @@ func (s *simulation) shuffleMembers() {
 	}
 }
 
-// requestMembers asks the leader of each epoch for its peers as members, with up to wish voters.
+// requestMembers asks the leader of each epoch for its peers as members, with up to wantVoters voters.
 func (s *simulation) requestMembers(peers map[int][]cluster.PeerID, wantVoters int) {
 	for _, r := range s.replicas {
 		if r.Core == nil {

@@ -39,7 +39,7 @@ func TestStalledLeaderHandsOverToHealthyVoter(t *testing.T) {
 		term := leader.Status().Term
 		others := slices.DeleteFunc(slices.Clone(c.replicas), func(r *replica) bool { return r == leader })
 
-		stalls.ids.Store(others[3].id, true) // among equal logs the choice would fall on it
+		stalls.ids.Store(others[3].id, true) // the leader would pick this one among equal logs
 		stalls.ids.Store(leader.id, true)
 		time.Sleep(10 * time.Second)
 		if s := c.waitForLeader().Status(); stalls.Stalled(s.Self) || s.Term != term+1 {

@@ -12,8 +12,9 @@ import (
 	"dfs/net/cluster"
 )
 
-// parseHistory returns a peer's history and its greeting. text has a letter for each entry: "applied/committed/logged".
-// The letter l begins a chapter. Capitals are entries of a later term. With cut, the log lacks the applied entries.
+// parseHistory returns a peer's history and its handshake. text has a letter for each entry:
+// "applied/committed/logged". The letter l begins a chapter. Capitals are entries of a later term. A compacted log
+// lacks the applied entries.
 func parseHistory(t *testing.T, text string, compacted bool) (*ownHistory, logHistoryHandshake) {
 	m, err := state.New(mem.New(), state.Options{})
 	if err != nil {

@@ -49,7 +49,7 @@ func simulateWithChecks(t *testing.T, config SimulationConfig) SimulationResult 
 		t.Fatal(err)
 	}
 
-	var fullBefore []cluster.PeerID // it was fuller than that before
+	var fullBefore []cluster.PeerID // peers that were more than nine tenths full at the last check
 	events := 0
 	sim.afterEvent = func() {
 		events++

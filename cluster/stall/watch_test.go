@@ -17,7 +17,7 @@ import (
 type fakeDisk struct {
 	mu         sync.Mutex
 	hangsUntil time.Time     // probes wait for this moment
-	frozen     bool          // so does AwaitThaw
+	frozen     bool          // AwaitThaw waits for hangsUntil too
 	writeSince time.Time     // an ordinary write waits since then; zero: none
 	probeTime  time.Duration // for each probe
 	worksUntil time.Time     // it completes other requests until then
@@ -174,7 +174,7 @@ func TestDiskVerdictDependsOnOtherPeersDisks(t *testing.T) {
 		peers    int
 		level    uint32
 		fault    func(*monitorCluster)
-		want     DiskHealthVerdict // between two times Well
+		want     DiskHealthVerdict // the verdict before the disk is Well again
 		deadline time.Duration
 	}{
 		{"the log hangs", 3, level.Safety, hangFirstLog, Stalled, 3 * s / 2},

@@ -8,8 +8,8 @@ import (
 )
 
 func TestChaptersTellHistoriesApart(t *testing.T) {
-	// play applies one entry for each letter: l sets the level, o and p open sessions, w comes after a long wait, and
-	// other letters are ordinary ops.
+	// applyHistory applies one entry for each letter: l sets the level, o and p open sessions, w comes after a long
+	// wait, and other letters are ordinary ops.
 	applyHistory := func(history string) View {
 		fx := newFixture(t)
 		fx.mustApply(factProposal(1, 1, OpenSession{Peer: newMember(1, "a").ID}))

@@ -29,7 +29,7 @@ func (fx *machineFixture) requireRole(n byte, want cluster.Role) {
 func TestMembersHaveTheRoleOfTheirToken(t *testing.T) {
 	fx := newFixtureWithRoles(t)
 	impostor := newMember(4, "host-d")
-	impostor.Role = cluster.Admin // what a joiner says does not count
+	impostor.Role = cluster.Admin // the role that a joiner claims is ignored
 	fx.mustApply(factProposal(1, 7, AdmitMember{Token: JoinTokenID{1}, Member: impostor}),
 		factProposal(1, 8, CreateJoinToken{JoinToken{ID: JoinTokenID{3}, Uses: 1}}),
 		factProposal(1, 9, AdmitMember{Token: JoinTokenID{3}, Member: newMember(2, "host-b")}))

@@ -23,11 +23,11 @@ func TestPlanVoters(t *testing.T) {
 		name       string
 		members    []byte
 		dead       []byte // seen as dead
-		longAbsent []byte // and for long
+		longAbsent []byte // seen as dead for longer than the grace time
 		lost       []byte // declared dead
 		lagging    []byte
 		users      []byte // without the role admin
-		votes      []byte // now
+		votes      []byte // the present voters
 		self       byte   // is the leader
 		want       []byte
 	}{

@@ -32,7 +32,8 @@ func newLeasedCore(session, applied uint64) *Core {
 	return core
 }
 
-// completeAllNotifies completes every notify of m, except name notifies in the stuck directories. Those are returned.
+// completeAllNotifies completes every notify of the core, except name notifies in the stuck directories. Those are
+// returned.
 func completeAllNotifies(core *Core, stuck ...meta.Ino) (blocked []Notify) {
 	for {
 		notifies := core.TakeNotifies()
@@ -332,7 +333,7 @@ func TestNoNotifiesWithoutALease(t *testing.T) {
 	}
 }
 
-// A prepared entry is acknowledged like a change. Nothing is answered about its objects until its fate is known.
+// A prepared entry is acknowledged like a change. Nothing is answered about its objects until its outcome is known.
 func TestPreparedEntryIsAckedEarly(t *testing.T) {
 	core := newLeasedCore(ownSession, 4)
 	core.Release(lease.NewLogIndexSet(4, nil))

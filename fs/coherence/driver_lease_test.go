@@ -114,7 +114,7 @@ func TestCutOffModeWaitBlocksReads(t *testing.T) {
 		time.Sleep(30 * time.Second)
 
 		fx.requirePending(read, "operations must wait for ever")
-		time.Sleep(31 * time.Second) // the asker's patience
+		time.Sleep(31 * time.Second) // past the timeout of startRead
 		if result := fx.requireAnswer(read); !errors.Is(result.err, fault.Timeout) || result.runs != 0 {
 			t.Fatalf("%+v", result)
 		}
@@ -200,7 +200,8 @@ func TestLostLeaseDropsEveryCache(t *testing.T) {
 			time.Sleep(slack - time.Millisecond)
 			synctest.Wait()
 
-			// Notifies that need no waiting are sent at once, in case this daemon was frozen with a reply in its hands.
+			// Notifies that need no waiting are sent at once, in case this daemon was frozen just before it sent a
+			// reply.
 			notifies := fx.fakeKernel.takeNotifies()
 			for _, want := range []string{"attr 10", "attr 11"} {
 				if !slices.Contains(notifies, want) {

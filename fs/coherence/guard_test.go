@@ -173,7 +173,7 @@ func TestReplyInFlightDelaysNoRevocation(t *testing.T) {
 	})
 }
 
-// A process may be stopped with a reply in its hands. It sends the reply when it continues, and the validity begins
+// A process may be stopped just before it sends a reply. It sends the reply when it continues, and the validity begins
 // then.
 func TestReplyOfAStoppedProcessIsRevoked(t *testing.T) {
 	runWithGuard(t, func(fx *driverFixture, _ *fakeGuard) {

@@ -103,7 +103,7 @@ func TestChangeEvictsTheFileOfAnUnansweredRequest(t *testing.T) {
 type fakePruningKernel struct {
 	*fakeKernel
 	marks  LongTTLDentryTable
-	locked atomic.Bool // Shorten fails
+	locked atomic.Bool // ShortenName fails
 }
 
 func (p *fakePruningKernel) UseLongNames(LongTTLDentryGranter) *LongTTLDentryTable { return &p.marks }

@@ -54,7 +54,7 @@ func TestSpaceAlarmFiresEarlyAndIsRateLimited(t *testing.T) {
 
 		drive.createWithSize("/f", 50)
 		drive.remove("/f")
-		expectEvents(99, 25*60, 0) // the trash will give way
+		expectEvents(99, 25*60, 0) // the trash can be evicted
 	})
 }
 

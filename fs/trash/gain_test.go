@@ -11,7 +11,7 @@ import (
 	"dfs/net/fault"
 )
 
-// scatterExtents lets the extents that exist now lie in segments that no deletion makes worth a compaction.
+// scatterExtents makes the peers report that a deletion of the present extents would not lead to a compaction.
 func (f *purgerFixture) scatterExtents() {
 	lastScattered := f.lastExtentID
 	f.purger.Gain = func(_ context.Context, _ cluster.PeerID, spans []blockstore.Span) (int64, []bool, error) {

@@ -33,7 +33,7 @@ func (fx *fileFixture) refuseNextOp(err error) {
 	}
 }
 
-// failFlush starts a flush, calls the function "meanwhile", and then lets the flush fail.
+// failFlush starts a flush, calls duringFlush, and then lets the flush fail.
 func (fx *fileFixture) failFlush(duringFlush func()) {
 	fx.Helper()
 	flush := fx.file.TakeFlush(FlushOptions{})
@@ -53,7 +53,8 @@ func (fx *fileFixture) flushAll() {
 	}
 }
 
-// splitCommitCases has the cases in which writes need two commits. Each calls "after" when it has written all bytes.
+// splitCommitCases has the cases in which writes need two commits. Each calls afterWrites when it has written all
+// bytes.
 var splitCommitCases = map[string]func(fx *fileFixture, afterWrites func()){
 	"an op is too big": func(fx *fileFixture, afterWrites func()) {
 		fx.write(0, strings.Repeat("a", sharedExtentBelow))

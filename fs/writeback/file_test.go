@@ -34,7 +34,7 @@ func newFileFixture(t *testing.T) *fileFixture {
 	return fx
 }
 
-// nextEvent returns the next moment.
+// nextEvent returns the context of the next event.
 func (fx *fileFixture) nextEvent() EventContext {
 	fx.event.Now = fx.event.Now.Add(time.Millisecond)
 	fx.event.Record++
@@ -145,7 +145,7 @@ func TestTruncationAfterUnknownOutcomeGoesThroughLog(t *testing.T) {
 	}
 }
 
-// A truncation changes what a closed file owes. The journal has the new size in the same event.
+// A truncation changes the delayed flush of a closed file. The journal has the new size in the same event.
 func TestJournalRecordsTruncationOfClosedFile(t *testing.T) {
 	fx := newFileFixture(t)
 	fx.file.Delegate(0)
@@ -315,7 +315,7 @@ func TestExtentsOfAnUnknownOutcomeAreNeverProposedAgain(t *testing.T) {
 	}
 }
 
-// A peer that has restarted before it synced may have lost what it was given. It is placed again, and synced then.
+// A peer that has restarted before it synced may have lost its extents. They are placed again, and then synced.
 func TestExtentsArePlacedAgainIfPeerRestartsUnsynced(t *testing.T) {
 	fx := newFileFixture(t)
 	fx.write(0, strings.Repeat("a", sharedExtentBelow))
@@ -349,7 +349,7 @@ func TestFlushesAreCommittedInOrder(t *testing.T) {
 	second := fx.file.TakeFlush(FlushOptions{})
 
 	var result ActionResult
-	for range 2 { // looks, and is placed
+	for range 2 { // it reads the state, and places its payloads
 		result = fx.performAction(fx.file.Step(fx.nextEvent(), second, result))
 	}
 	if action, ok := fx.file.Step(fx.nextEvent(), second, result).(AwaitFlush); !ok {

@@ -64,7 +64,7 @@ func TestJournalOfFirstReleaseIsReplayed(t *testing.T) {
 	}
 }
 
-// An older daemon can replay what this one writes: the records are the same.
+// An older daemon can replay the journal of this one, because the records are encoded alike.
 func TestJournalRecordEncodingIsUnchanged(t *testing.T) {
 	old := unhex(t, firstReleaseChanges)
 	changes, err := ReadChanges(old)

@@ -13,7 +13,7 @@ import (
 
 var cheapCost = Argon2Cost{Passes: 1, KiB: 8, Threads: 1}
 
-// Each way opens the slots, whether its secret ends with a line break or not, and no other secret does.
+// Each method opens the slots, whether its secret ends with a line break or not, and no other secret does.
 func TestEachUnlockMethodOpensSlots(t *testing.T) {
 	key := NewKey()
 	now := time.Now()

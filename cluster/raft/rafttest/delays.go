@@ -17,9 +17,9 @@ func (r *Replica) LongLeases() bool { return true }
 // SetDelay sets the delay that the replica has measured for a peer. The network does not change.
 func (r *Replica) SetDelay(id cluster.PeerID, d time.Duration) { r.delays[id] = d }
 
-// VaryDelays changes the delays that replicas have measured, again and again until Calm. They have nothing to do with
-// the network, and replicas disagree: no measurement may endanger a promise. Most of the time a majority is fast, so
-// that elections end while long leases still last.
+// VaryDelays changes the delays that replicas have measured, again and again until EndFaults. They have nothing to do
+// with the network, and replicas disagree: no measurement may endanger a promise. Most of the time a majority is fast,
+// so that elections end while long leases still last.
 func (c *Cluster) VaryDelays() {
 	if c.FaultsEnded {
 		return

@@ -110,7 +110,7 @@ func (r *Replica) checkRestart() {
 // HasUnsynced reports whether the replica runs, and has applied an entry that its log has not synced.
 func (r *Replica) HasUnsynced() bool { return r.Core != nil && r.LastApplied >= r.log.FirstUnsynced() }
 
-// CutPowerOfUnsynced cuts the power of replicas that have applied unsynced entries, again and again until Calm.
+// CutPowerOfUnsynced cuts the power of replicas that have applied unsynced entries, again and again until EndFaults.
 func (c *Cluster) CutPowerOfUnsynced() {
 	if c.FaultsEnded {
 		return

@@ -31,7 +31,7 @@ type Cluster struct {
 	Replicas    []*Replica
 	History     map[uint64]string // the Bodies of every entry that some replica has applied
 	Counts      Counts
-	FaultsEnded bool            // Calm was called
+	FaultsEnded bool            // EndFaults was called
 	IdlePolicy  raft.IdlePolicy // for replicas that start from now on; may be nil
 	Break       BrokenRule
 
@@ -43,7 +43,7 @@ type Cluster struct {
 	trace          hash.Hash
 }
 
-// Counts tells what has happened in a run.
+// Counts has the numbers of events in a run. CheapSnapshots were sent although the log would have been enough.
 type Counts struct {
 	Crashes, PowerCuts, Partitions, Snapshots, CheapSnapshots, Rebuilds, Elections, LostLeases, LongLeases, Events int
 
@@ -156,8 +156,8 @@ func (c *Cluster) deliver() {
 	to.RunEffects()
 }
 
-// InjectFaults causes a fault now, and further ones until Calm: crashes, power cuts, partitions, slow or lossy links,
-// and transfers of the leadership.
+// InjectFaults causes a fault now, and further ones until EndFaults: crashes, power cuts, partitions, slow or lossy
+// links, and transfers of the leadership.
 func (c *Cluster) InjectFaults() {
 	if c.FaultsEnded {
 		return

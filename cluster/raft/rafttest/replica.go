@@ -14,7 +14,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// Host is the rest of a replica's daemon. Its methods may pass events to the Core, but must not call Work.
+// Host is the rest of a replica's daemon. Its methods may pass events to the Core, but must not call RunEffects.
 type Host interface {
 	Storage
 	Mount
@@ -36,7 +36,7 @@ type Mount interface {
 	Applied(e *raft.Entry)                   // the machine has e; perhaps it had it before
 	Reset(index uint64)                      // a snapshot has replaced the state
 	DropCaches()                             // the lease is lost; the replica asks for another one afterwards
-	HandleEffects(e raft.PendingIOActions)   // the Core has returned e
+	HandleEffects(e raft.PendingIOActions)   // the Core has returned these effects
 }
 
 // Replica is one peer. It carries out the effects of its Core, as raft.Group does.
@@ -60,7 +60,7 @@ type Replica struct {
 	hadLateWrite    bool          // it has had a write with SyncLater
 	hardState       wal.HardState // of the newest write
 	log             *wal.Log
-	startCount      int // counts starts; events of an earlier era are void
+	startCount      int // counts starts; events of an earlier start are dropped
 	writes          []*raft.LogWrite
 	writing         bool
 	jobs            []func() // for the machine, in order
@@ -70,9 +70,9 @@ type Replica struct {
 	skew            float64
 	offset          time.Duration
 	term            uint64        // the newest term that this replica led
-	maySkipTick     bool          // the core was calm at its last tick
+	maySkipTick     bool          // the core was steady at its last tick
 	tickDeferred    bool          // a tick was put off
-	sinceSlowTick   time.Duration // time since the last tick of a resting core
+	sinceSlowTick   time.Duration // time since the last tick of an idle core
 }
 
 // Clock returns the time on this replica's machine.
@@ -80,7 +80,7 @@ func (r *Replica) Clock() time.Duration {
 	return r.offset + time.Duration(float64(r.cluster.Now)*r.skew)
 }
 
-// After runs fn and then Work when d has passed, unless the replica was stopped by then.
+// After runs fn and then RunEffects when d has passed, unless the replica was stopped by then.
 func (r *Replica) After(d time.Duration, fn func()) {
 	startCount := r.startCount
 	r.cluster.After(d, func() {
@@ -249,7 +249,7 @@ func (r *Replica) tick() {
 		return
 	}
 
-	// Like raft.Group, a calm replica puts off every other tick.
+	// Like raft.Group, a steady replica puts off every other tick.
 	if r.maySkipTick && !r.tickDeferred {
 		r.tickDeferred = true
 		return

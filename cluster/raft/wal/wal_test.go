@@ -27,7 +27,7 @@ func makeEntries(lo, hi, term uint64) []Entry {
 	return entries
 }
 
-// smallOptions are the options of logs with many segments. A third of the entries is encrypted, see entries.
+// smallOptions are the options of logs with many segments. A third of the entries is encrypted, see makeEntries.
 var smallOptions = Options{SegmentBytes: 4 << 10, CacheBytes: 2 << 10, Cipher: newEnabledCipher(1), Secret: 1}
 
 func newEnabledCipher(key byte) *crypt.LocalCipher {
@@ -161,7 +161,7 @@ func runPowerCutHistory(t *testing.T, seed uint64) error {
 	})
 
 	var base LogPosition
-	var confirmed []Entry // confirmed entries
+	var confirmed []Entry // entries whose Save has succeeded
 	term := uint64(1)
 	hard := HardState{}
 	conf := EncodedMembership{}

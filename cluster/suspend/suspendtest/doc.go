@@ -1,2 +1,2 @@
-// Package suspendtest plays systemd-logind on a private D-Bus. It announces suspensions, and suspends nothing.
+// Package suspendtest fakes systemd-logind on a private D-Bus. It announces suspensions, and suspends nothing.
 package suspendtest

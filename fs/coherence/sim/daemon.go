@@ -9,7 +9,7 @@ import (
 )
 
 // The handlers of a mount's requests. They behave like the FUSE front end, vfs and coherence.Driver together. They run
-// between two travels of the calling kernel.
+// between the transit of a request and that of its reply.
 
 // attrReply is attributes in a reply to the kernel.
 type attrReply struct {
@@ -151,7 +151,7 @@ func (p *peer) replyValidity(obj coherence.CachedObject) time.Duration {
 // timeLeft converts a time to a validity. Call it as late as possible.
 func (p *peer) timeLeft(until time.Duration) time.Duration { return max(0, until-p.clock()) }
 
-// timeLeftInLease is formatTimeLeft for an answer that was read under a lease, which may have ended since.
+// timeLeftInLease is timeLeft for an answer that was read under a lease, which may have ended since.
 func (p *peer) timeLeftInLease(lease int, until time.Duration) time.Duration {
 	if p.endedLeases != lease && p.sim.opts.Break != OutlastLease {
 		return 0
@@ -284,7 +284,7 @@ func (p *peer) readdirplus(dir meta.Ino) (r listReply) {
 	return r
 }
 
-// read returns a page. It lays the mount's own writes over the state until the state contains them.
+// read returns a page. The mount's own writes are an overlay until the state contains them.
 func (p *peer) read(ino meta.Ino) (got page) {
 	p.waitWhileFrozen()
 	p.readVisible(coherence.Bytes(ino), func(at uint64) {

@@ -11,7 +11,7 @@ import (
 	"dfs/fs/meta"
 )
 
-// With Options.Rests the programs of a mount pause together, and the mount then rests as in the driver's
+// With Options.IdleMounts the programs of a mount pause together, and the mount then rests as in the driver's
 // driver_idle.go. It does so after the shortest time that is safe, so that calls often arrive in the middle of it.
 
 // idleAfter lets replies arrive, and the names of an old kernel time out.
@@ -23,7 +23,7 @@ const pauseWithin = 400 * time.Millisecond
 // idleTracker is the part of a peer that lets its mount rest.
 type idleTracker struct {
 	pausedUntil time.Duration // the programs begin no call before this time
-	used        bool          // there was a request after the time "since"
+	used        bool          // there was a request after lastUse
 	lastUse     time.Duration
 	lastCheck   time.Duration // last call of watchUse
 	emptying    bool
@@ -67,7 +67,7 @@ func (p *peer) wake() {
 	}
 }
 
-// keepOpen sometimes lets a program idle with the file that call l has opened, until a pause of the mount is over. It
+// keepOpen sometimes lets a program idle with the file that call has opened, until a pause of the mount is over. It
 // returns the call that goes on.
 func (c *client) keepOpen(call *systemCall, ino meta.Ino) *systemCall {
 	n := c.kernel.inodes[ino]

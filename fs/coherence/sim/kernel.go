@@ -207,7 +207,7 @@ type requestStamp struct{ version, evicted uint64 }
 
 func (k *kernel) stamp() requestStamp { return requestStamp{k.version, k.evictions} }
 
-// addLookup counts a look-up of an inode and stores its attributes, which were requested at the moment asked.
+// addLookup counts a look-up of an inode and stores its attributes, whose request has the given stamp.
 func (k *kernel) addLookup(ino meta.Ino, attrs attrReply, stamp requestStamp) {
 	n := k.inodes[ino]
 	if n == nil {

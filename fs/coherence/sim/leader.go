@@ -129,7 +129,7 @@ func (s *sim) append(l *leader, c *change) {
 	})
 }
 
-// commit makes it known that a is committed.
+// commit tells the peers that entry is committed.
 func (s *sim) commit(l *leader, entry *logEntry) {
 	index := entry.effect.Index
 	s.committed = max(s.committed, index)

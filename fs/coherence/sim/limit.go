@@ -6,7 +6,7 @@ import (
 	"dfs/cluster/lease"
 )
 
-// With Options.Long, leaders want leases of random lengths, and keep their limit in the idealised log.
+// With Options.VaryLeases, leaders want leases of random lengths, and keep their limit in the idealised log.
 
 // learnLimit tells the table the limit of earlier terms, some time after the leader's first entry was committed.
 func (l *leader) learnLimit() {

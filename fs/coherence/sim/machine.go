@@ -18,8 +18,8 @@ import (
 )
 
 // realMachine is the real state machine behind the log: cluster/state with fs/meta, on a map in memory. With it the
-// mounts follow its list of changes, while the checker still uses the small world. So a change that the machine does
-// not list shows as a stale answer. The results of the machine are compared with those of the world.
+// mounts follow its list of changes, while the checker still uses the stateHistory. So a change that the machine does
+// not list shows as a stale answer. The results of the machine are compared with those of the history.
 type realMachine struct {
 	*state.Machine
 	index       uint64 // of the last entry
@@ -123,8 +123,8 @@ func (m *realMachine) toOp(c *change) meta.Op {
 	return op
 }
 
-// applyAndCompare applies a change and stores the result in a. It returns an error if the result differs from that of
-// the world.
+// applyAndCompare applies a change and stores the result in entry. It returns an error if the result differs from that
+// of the history.
 func (m *realMachine) applyAndCompare(entry *logEntry) error {
 	c := entry.change
 	if c.kind == opNone {

@@ -28,7 +28,7 @@ type peer struct {
 	leadership    *leader
 	applied       uint64
 	knownCommit   uint64    // highest index known to be committed
-	committed     waitQueue // known has grown
+	committed     waitQueue // knownCommit has grown
 	needsSnapshot bool      // no peer has the missing part of the log any more
 
 	prepared         *logEntry // the prepared entry
@@ -54,7 +54,7 @@ type peer struct {
 	seq             uint64
 	tail            pendingAppends
 	idle            idleTracker
-	// movedUntil is until when an inode counts as just renamed by others; the entry 0 is for any inode.
+	// movedUntil is the time until which an inode counts as just renamed by others; the entry 0 is for any inode.
 	movedUntil      map[meta.Ino]time.Duration
 	lastFake        meta.Ino                    // the last fake inode number that was given to a rename
 	lostLeases      int                         // number of leases that ran out
@@ -260,7 +260,7 @@ func (p *peer) installSnapshot() {
 	p.sim.tracef("peer %d installs a snapshot of %d", p.number, p.knownCommit)
 
 	for _, entry := range p.sim.history.log[p.applied:p.knownCommit] {
-		if !p.sim.opts.RealMachine { // with Machine, the peer proposes again
+		if !p.sim.opts.RealMachine { // with RealMachine, the peer proposes again
 			p.recordOutcome(entry)
 		}
 	}

@@ -133,7 +133,7 @@ type waiter struct {
 	woken bool
 }
 
-// wait suspends the running process until wakeAll is called for g.
+// wait suspends the running process until wakeAll is called for the queue.
 func (el *eventLoop) wait(queue *waitQueue) {
 	queue.waiting = append(queue.waiting, &waiter{p: el.current})
 	el.park()

@@ -56,9 +56,9 @@ func TestScriptedRacesFailOnlyWithBrokenRule(t *testing.T) {
 	}
 }
 
-// raceFixture has two files in one directory, which the mount of the peer p has not used yet.
+// raceFixture has two files in one directory, which the local mount has not used yet.
 type raceFixture struct {
-	*kernel       // of p
+	*kernel       // of the local mount
 	local, remote *client
 	first, second entryKey
 }
@@ -124,7 +124,7 @@ func (f raceFixture) lateListing() {
 	f.local.write(f.second)
 }
 
-// runBehindLockedPage calls ask while a file has a new mtime and a page that stays locked until the next lease.
+// runBehindLockedPage calls request while a file has a new mtime and a page that stays locked until the next lease.
 func (f raceFixture) runBehindLockedPage(at entryKey, request func()) {
 	f.local.write(at)
 	n := f.inodes[f.names[at].ino]
@@ -189,7 +189,7 @@ func (f raceFixture) statAfterSnapshot() {
 	f.local.stat(f.first)
 }
 
-// slowLookup looks up the first file, and calls meanwhile before the kernel gets the reply.
+// slowLookup looks up the first file, and calls beforeReply before the kernel gets the reply.
 func (f raceFixture) slowLookup(beforeReply func(nameReply)) {
 	stamp := f.stamp()
 	r := f.peer.lookup(f.first.dir, f.first.name, forPath)

@@ -20,7 +20,7 @@
 // The checker also expects that a mount sees its own writes at once, that every call ends, and that no mount loses its
 // lease in a history without faults. A deadlock between locks and releases would show as a lost lease.
 //
-// The small world stores every version of every object for the checker. With Options.Machine the mounts follow the
+// The stateHistory stores every version of every object for the checker. With Options.RealMachine the mounts follow the
 // changes listed by the real cluster/state and fs/meta, which apply the same ops. Then a change that is missing in the
 // list shows as a stale answer, and proposals are sent twice. One rule is added to that list, see append.go.
 //
@@ -98,7 +98,7 @@ type Options struct {
 	ExtraPeers        int           // further peers, with mounts that no program uses
 	InjectFaults      bool          // with faults
 	SlowNames         bool          // names last as long as attributes: rare faults show, and conflicts cost leases
-	SnapshotInListing bool          // with Rough: snapshots end leases between the names and the attributes of listings
+	SnapshotInListing bool          // with InjectFaults: snapshots end leases between names and attributes of listings
 	OldKernel         bool          // names cannot be expired without a lock
 	Guard             bool          // validities outlast leases, and a guard ends them
 	OldFiles          bool          // with Guard: look-ups give long names
@@ -111,7 +111,7 @@ type Options struct {
 	VaryLeases        bool          // the lengths of leases vary
 	IdleMounts        bool          // unused mounts give up their leases
 	Break             BrokenRule    // a rule that is switched off
-	Length            time.Duration // virtual; default 3 s, 9 s if rough
+	Length            time.Duration // virtual; default 3 s, 9 s with InjectFaults
 	Trace             func(string)  // gets every event
 
 	script func(*sim) // runs in place of the programs

@@ -118,7 +118,7 @@ type stateHistory struct {
 	lastWriter   map[meta.Ino]uint64 // the session that last wrote to a file
 	links        map[meta.Ino]int
 	firstEntry   map[proposalID]*logEntry
-	machine      *realMachine    // lists the changes; if it is nil, the world does
+	machine      *realMachine    // lists the changes; if it is nil, the history does
 	mismatchErr  error           // a difference between the two
 	appendOrder  []*appendRecord // in the order of their commits
 	sameMtime    bool            // the second change of a file has the same time as its first (TrustMtime)
@@ -173,7 +173,7 @@ func (h *stateHistory) apply(c *change) *logEntry {
 	return entry
 }
 
-// applyChange applies a change to the world.
+// applyChange applies a change to the history.
 func (h *stateHistory) applyChange(entry *logEntry) {
 	c := entry.change
 	index := entry.effect.Index

@@ -11,7 +11,7 @@ import (
 
 // With Options.Blackouts all machines lose power at once, and with it any of the unsynced extents. The real
 // repair.LostFileTailChecker runs afterwards. Then the file must be readable, and must be its last committed state.
-// With Options.Older it may be a beginning of that, which has at least the bytes from before the peers last synced.
+// With Options.OldMounts it may be a beginning of that, which has at least the bytes from before the peers last synced.
 
 // leaveUnsynced undoes the sync of a commit that only extends the file.
 func (m *mount) leaveUnsynced(op *meta.Commit) {

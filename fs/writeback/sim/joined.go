@@ -17,7 +17,7 @@ import (
 // a real coherence.Core, and a mount whose kernel caches the file. Ops, acknowledgements and releases
 // travel as messages, see package rafttest.
 //
-// The file is not delegated, so a crash may lose what its mount has written since the last close, and nothing else.
+// The file is not delegated, so a crash may lose its mount's writes since the last close, and nothing else.
 
 const (
 	raftPeers     = 3

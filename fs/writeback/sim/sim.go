@@ -1,4 +1,4 @@
-// Package sim simulates what happens to written bytes: two or three mounts, one log, one file, and a simple model of
+// Package sim simulates the path of written bytes: two or three mounts, one log, one file, and a simple model of
 // the file. A seed determines the whole history.
 //
 // The decisions are those of the real writeback.File, and the log applies its ops to the real fs/meta. Everything
@@ -134,8 +134,8 @@ type sim struct {
 	report      Report
 	hash        func(string)
 
-	activeMount *mount                    // it writes, see turns.go
-	killed      bool                      // it has lost its unclosed bytes, and has not read the file since
+	activeMount *mount                    // the mount that writes, see turns.go
+	killed      bool                      // activeMount has lost its unclosed bytes, and has not read since
 	cluster     *rafttest.Cluster         // see Options.Raft
 	commits     map[[2]uint64]meta.Commit // proposed and not applied anywhere, by session and Seq
 }
@@ -363,7 +363,7 @@ func (s *sim) eventContext(m *mount) writeback.EventContext {
 
 func (s *sim) chance(n int) bool { return s.rng.IntN(n) == 0 }
 
-// faultOccurs is the probability of a fault.
+// faultOccurs returns true once in n calls, on average, while faults are on.
 func (s *sim) faultOccurs(n int) bool { return s.opts.Faults && !s.faultsEnded && s.chance(n) }
 
 func (s *sim) fail(format string, args ...any) {

@@ -62,7 +62,7 @@ var historyKinds = []struct {
 		Faults:        true,
 		PowerCuts:     true,
 	}},
-	// Without Ends: an append may be repeated if its session ends while a snapshot hides its outcome.
+	// Without SessionEnds: an append may be repeated if its session ends while a snapshot hides its outcome.
 	{"RaftLongLeases", Options{Raft: true, VaryLeases: true, Shared: true, Crashes: true}},
 	{"RaftCrashes", Options{Raft: true, Crashes: true, Faults: true, PowerCuts: true}},
 	{"RaftTiny", Options{Raft: true, TinyFile: true, Crashes: true, Faults: true}},
