@@ -148,7 +148,6 @@ func TestControlSocketWorksInLongDataPath(t *testing.T) {
 	if err := os.MkdirAll(data, 0o700); err != nil {
 		t.Fatal(err)
 	}
-
 	if runtime.GOOS != "linux" {
 		t.Skip("long socket paths need Linux")
 	}

@@ -186,7 +186,6 @@ func TestUnsuitablePeerIsNoMoveTarget(t *testing.T) {
 
 		c.peers[0].Stored = 800 * mib
 		c.peers[1].Stored = 600 * mib
-
 		c.peers[2].Stored = 600 * mib
 		extent := MoveCandidate{
 			Bytes:   400 * mib,

@@ -111,7 +111,6 @@ func TestStuckMountIsNotRenewed(t *testing.T) {
 	renewLease(t, table, holder, peerID(1), 0, 1)
 
 	table.Committed(0, 2, 1)
-
 	now := time.Duration(0)
 	for ; now < 2*(Length+ClockSlack+AckBudget); now += RenewInterval {
 		renewLease(t, table, holder, peerID(1), now, 2)

@@ -55,7 +55,6 @@ func newMachineLogins(t *testing.T, name, pairs string, users ...string) Machine
 	passwd := ""
 	for i, user := range users {
 		passwd += fmt.Sprintf("%s:x:%d:100::/:/bin/sh\n", user, 1000+i)
-
 		pairs = strings.ReplaceAll(pairs, user+"=", fmt.Sprint(1000+i, "="))
 	}
 	return MachineLogins{

@@ -443,7 +443,6 @@ func (c *testCluster) waitForAgreement() []string {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 		index, err := leader.ReadIndex(ctx)
 		cancel()
-
 		if err == nil {
 			want = leader.machine.appliedOps()
 			agreed := true

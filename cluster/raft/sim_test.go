@@ -148,7 +148,6 @@ func (s *simulation) requestMembers(peers map[int][]cluster.PeerID, wantVoters i
 			continue
 		}
 		members := peers[r.Epoch]
-
 		voters := min(wantVoters, len(members)-1+len(members)%2)
 		if _, err := r.Core.SetMembers(r.Clock(), members[:voters], members[voters:]); err == nil {
 			s.counts.MemberChanges++

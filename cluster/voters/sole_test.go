@@ -28,7 +28,6 @@ func parseLeaderView(members string, votes ...byte) LeaderView {
 			NoStore: kind == 'w' || kind == 'l',
 		}}
 		p.Vote = cluster.Vote(strings.IndexRune("aysnlwu", kind) % 4)
-
 		p.Voter = slices.Contains(view.Log.Voters, p.ID)
 		if kind == 'u' {
 			p.Role = cluster.User

@@ -112,7 +112,6 @@ func TestCutOffModeWaitBlocksReads(t *testing.T) {
 	runWithDriver(t, Options{WhenCutOff: Wait, CutOffAfter: time.Second}, true, func(fx *driverFixture) {
 		read := fx.startRead(Attr(fileF), 0)
 		time.Sleep(30 * time.Second)
-
 		fx.requirePending(read, "operations must wait for ever")
 		time.Sleep(31 * time.Second) // past the timeout of startRead
 		if result := fx.requireAnswer(read); !errors.Is(result.err, fault.Timeout) || result.runs != 0 {

@@ -162,7 +162,6 @@ func TestExpiryIsTheLastResortOfAConflict(t *testing.T) {
 			fx.Hold(true, dirD)
 			fx.Applied(removalChange(otherSession))
 			advanceClock(EvictTimeout / 2)
-
 			if c.returns {
 				lock <- struct{}{}
 			}

@@ -198,7 +198,6 @@ func TestTrashIsEvictedForDrainOnlyIfItThenFits(t *testing.T) {
 		drive.peer(1).State = cluster.Draining
 		drive.stuck = true
 		drive.leaveRoom(200, 200, room)
-
 		drive.requestEviction(0, 1)
 		drive.checkPurgeLeaves(want)
 	}
@@ -246,7 +245,6 @@ func TestFileIsEvictedWithItsScheduledSnapshot(t *testing.T) {
 	drive.checkPurgeLeaves("/f")
 
 	takeSnapshot("after")
-
 	drive.causeShortage(5)
 	drive.checkPurgeLeaves("")
 	if snapshots, _ := drive.view().Snapshots(); len(snapshots) != 2 ||

@@ -23,8 +23,8 @@ func TestLookupFindsNamesKnownOnlyToGetent(t *testing.T) {
 		if _, err := os.Stat("/var/lib/extrausers"); err != nil {
 			t.Skip("needs libnss-extrausers")
 		}
-		self, _ := os.Executable()
 
+		self, _ := os.Executable()
 		child := exec.Command("unshare", "-m", "sh", "-ec", extraUsersScript, "sh", self, "-test.run="+t.Name())
 		if out, err := child.CombinedOutput(); err != nil {
 			t.Fatalf("%v: %s", err, out)

@@ -413,7 +413,6 @@ func (r *Replica) apply(batch *raft.ApplyBatch) {
 	for i := range batch.Entries {
 		e := &batch.Entries[i]
 		bodies := Bodies(e.Proposals)
-
 		if earlier, known := r.cluster.History[e.Index]; known && earlier != bodies {
 			r.cluster.failf("entry %d is %q on replica %d and %q elsewhere", e.Index, bodies, r.N, earlier)
 		}

@@ -96,7 +96,6 @@ func (l *Log) Propose(body []byte) ([]byte, error) {
 	defer l.mu.Unlock()
 	l.index++
 	l.seq++
-
 	p := raft.Proposal{Session: l.session, Seq: l.seq, Low: l.seq, Time: l.now().UnixNano(), Body: body}
 	results, err := l.machine.Apply(l.index, []raft.Proposal{p})
 	if err != nil {

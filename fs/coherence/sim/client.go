@@ -404,7 +404,6 @@ func (c *client) write(at entryKey) {
 			block: c.rng.IntN(blocksPerFile),
 			order: c.lastWriteNumber,
 		}
-
 		writes = append(writes, w)
 		c.kernel.write(w)
 		c.checker.lastLocalWrite[localKey{w.mount, blockKey{ino, w.block}}] = w

@@ -412,7 +412,6 @@ func (p *peer) proposeAndReply(c *change) (r nameReply) {
 		p.lookups[entry.ino]++
 		v := p.sim.history.versionAt(nameObj, p.applied)
 		r.ino, r.version = entry.ino, entry.effect.Index
-
 		if v.index == entry.effect.Index && !p.mayWaitForPages(entry.ino) {
 			until = p.replyValidity(nameObj)
 		}

@@ -129,7 +129,6 @@ func (f raceFixture) runBehindLockedPage(at entryKey, request func()) {
 	f.local.write(at)
 	n := f.inodes[f.names[at].ino]
 	defer n.open()()
-
 	f.sleep(time.Second)
 	f.lock(&n.folio, true)
 	wait := f.startInBackground(request)
