@@ -92,8 +92,7 @@ func TestCollectorFillsStripesOfOneLayout(t *testing.T) {
 
 func TestRemainingSkipsTooSmallStripes(t *testing.T) {
 	for _, c := range []struct {
-		blocks uint32
-
+		blocks     uint32
 		awaited    bool
 		wantStripe bool
 	}{
