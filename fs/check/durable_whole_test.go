@@ -32,6 +32,7 @@ func TestDurableCoversSnapshotsAndTrash(t *testing.T) {
 			if name == "snapshot" { // here no leader deletes a removed file, which would hand its bytes over
 				err = errors.Join(err, tree.Truncate("photo", 0))
 			}
+
 			if err := errors.Join(err, tree.Remove("photo")); err != nil {
 				t.Fatal(err)
 			}

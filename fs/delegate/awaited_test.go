@@ -157,6 +157,7 @@ func TestAwaitedRenameNeverShowsBothNames(t *testing.T) {
 		r.log.afterBatch = func() { names, _ = tree.List("") }
 		defer r.manager.WriteThrough()()
 		_, err := r.manager.Apply(t.Context(), renameOp(dir, "a", "b"))
+
 		slices.Sort(names)
 		if err != nil || !slices.Equal(names, []string{"b", "first"}) {
 			t.Errorf("%q, %v", names, err)
@@ -284,6 +285,7 @@ func TestCloseBesideALockReachesTheLog(t *testing.T) {
 			closed := make(chan error, 1)
 			go func() { closed <- r.fs.Flush(ctx, counter.Handle) }()
 			synctest.Wait()
+
 			if early := len(closed) > 0; early == waits {
 				t.Errorf("with a lock on %s, the close was answered early: %v", locked, early)
 			}

@@ -86,6 +86,7 @@ func checkLateChmods(t *testing.T, skew time.Duration, crash bool) {
 			t.Errorf("%s has mode %o, want %o (%v)", name, st.Perm, want, err)
 		}
 	}
+
 	if got := readText(t, other, "written"); len(got) != 9 {
 		t.Errorf("the late write is lost: %q", got)
 	}

@@ -48,11 +48,13 @@ func (s lateMount) deliverLate(t *testing.T, meanwhile func(other fstest.Tree, l
 	fs := newPlainFS(two, s.blocks, vfs.Options{})
 	other := subtree{fstest.Paths(fs), "own"}
 	meanwhile(other, two)
+
 	if s.crash {
 		next := s.startSuccessor(s.dir)
 		replayJournal(t, next, next.leftovers)
 		return other
 	}
+
 	s.log.setPaused(false)
 	_ = s.manager.WaitLogged(ctx) // it may report the refusals
 	s.files.LoseDelegations()

@@ -25,11 +25,13 @@ func TestIdleDelegationsStay(t *testing.T) {
 		tree := r.newDelegatedTree()
 		writeFile(t, tree, "f", "text")
 		time.Sleep(time.Hour)
+
 		r.log.mu.Lock()
 		before := r.log.directOps
 		r.log.mu.Unlock()
 		must(t, tree.Rename("f", "g"))
 		must(t, tree.Remove("g"))
+
 		if n := r.log.directOps - before; n != 0 {
 			t.Errorf("%d ops went to the log without a batch", n)
 		}
@@ -159,6 +161,7 @@ func TestRecallKeepsBusySubdirectoryDelegated(t *testing.T) {
 		quiet, busy := mkdir(t, tree, "quiet"), mkdir(t, tree, "busy")
 		time.Sleep(2 * time.Second)
 		writeFile(t, tree, "busy/f", "")
+
 		must(t, r.fs.AnswerRecall(t.Context(), inoOf(t, tree, ".")))
 		if r.manager.Delegated(inoOf(t, tree, quiet)) {
 			t.Error("the quiet directory is still delegated")

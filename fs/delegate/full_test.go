@@ -63,10 +63,12 @@ func TestReplayWithoutRoomKeepsItsRecords(t *testing.T) {
 	r := newMount(t, dir)
 	r.blocks.OnWrite = func([]byte) error { return fault.NoSpace }
 	writeFile(t, r.startJournaledTree(t), "f", "the only copy")
+
 	next := r.startSuccessor(dir)
 	next.journal.Disable()
 	replayJournal(t, next, next.leftovers)
 	must(t, next.journal.Forget())
+
 	left, err := next.journal.ReadUnsealed(r.log.Session())
 	must(t, err)
 	if files, err := next.manager.UnsentFilesIn(left, next.fs); err != nil || len(files) != 1 {

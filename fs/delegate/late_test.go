@@ -216,11 +216,13 @@ func TestLateChangesSpareWrittenFiles(t *testing.T) {
 		forEachLateMount(t, name, func(t *testing.T, s lateMount) {
 			op := c.change(makeDoc(t, s))
 			s.files.FlushAll(t.Context())
+
 			s.log.freeze()
 			must(t, applyBriefly(t, s.manager, op))
 			other := s.deliverLate(t, func(other fstest.Tree, _ meta.Store) {
 				overwriteFile(t, other, "doc", "newer", 0)
 			})
+
 			if doc, draft := readText(t, other, "doc"), readText(t, other, "draft"); doc != "newer" ||
 				draft != "draft" {
 				t.Errorf("doc has %q, and draft %q", doc, draft)

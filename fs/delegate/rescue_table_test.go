@@ -117,15 +117,18 @@ func (s rescueScenario) causeConflict(t *testing.T, r *mountFixture, refuse func
 		writeFile(t, tree, "f", "")
 		r.fs.FlushAll(t.Context())
 	}
+
 	r.log.freeze()
 	if s.cause == "refused" { // the other mount will take the name
 		writeFile(t, tree, "f", "")
 	}
+
 	if !s.queued {
 		refuse(fault.Unreachable)
 	}
 	overwriteFile(t, tree, "f", confirmedText, 0)
 	time.Sleep(300 * time.Millisecond) // the delayed flush
+
 	top, _ := r.joinRival(t)
 	if s.cause == "removed" {
 		must(t, top.Remove("own/f"))

@@ -126,6 +126,7 @@ func (l *fakeLog) ApplyBatch(ctx context.Context, b meta.Batch) ([]meta.BatchFai
 			}
 			return failures, err
 		}
+
 		dead := l.dead
 		l.mu.Unlock()
 		if dead {

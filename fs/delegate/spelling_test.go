@@ -17,12 +17,14 @@ func TestLookupSpellingSeesQueuedNames(t *testing.T) {
 	if err := errors.Join(err, r.manager.WaitLogged(t.Context())); err != nil {
 		t.Fatal(err)
 	}
+
 	r.log.freeze()
 	defer r.log.setPaused(false)
 	writeFile(t, tree, "Été", "")
 	if err := tree.Rename("Before", "After"); err != nil {
 		t.Fatal(err)
 	}
+
 	for name, want := range map[string]string{"éTÉ": "Été", "AFTER": "After", "BEFORE": ""} {
 		got, err := r.fs.LookupSpelling(t.Context(), own.Ino, name)
 		if got != want || (want == "") != errors.Is(err, fault.NotExist) {

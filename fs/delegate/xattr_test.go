@@ -112,6 +112,7 @@ func TestSetxattrCopiesItsValue(t *testing.T) {
 	if err := r.fs.Setxattr(ctx, vfs.Caller{}, own.Inode.Ino, meta.SetXattr{Name: "user.a", Value: value}); err != nil {
 		t.Fatal(err)
 	}
+
 	copy(value, "next")
 	if err := r.manager.WaitLogged(ctx); err != nil {
 		t.Fatal(err)

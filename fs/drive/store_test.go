@@ -51,6 +51,7 @@ func TestInterruptedAppendReportsItsLaterOutcome(t *testing.T) {
 	if !errors.As(err, &u) || !errors.Is(err, fault.Canceled) {
 		t.Fatal(err)
 	}
+
 	for what, c := range map[string]struct {
 		raw      []byte
 		end      error
@@ -99,11 +100,13 @@ func TestNearlyFullDisksRefuseOnlyOpsThatGrowMetadata(t *testing.T) {
 			false}, {meta.Unlink{}, false}, {meta.Commit{}, false}, {meta.Rename{}, false}, {meta.ReapOrphans{}, false},
 		{meta.TakeSnapshot{}, true}, {meta.TakeSnapshot{Scheduled: true}, false}, {meta.DropSnapshot{}, false},
 	}
+
 	for _, o := range ops {
 		if err := s.checkRoom(o.op); err != nil {
 			t.Errorf("%T with room: %v", o.op, err)
 		}
 	}
+
 	s.Cramped.Store(true)
 	for _, o := range ops {
 		if err := s.checkRoom(o.op); errors.Is(err, fault.NoSpace) != o.grow || (!o.grow && err != nil) {

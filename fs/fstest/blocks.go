@@ -54,6 +54,7 @@ func (b *Blocks) Write(
 			return nil, err
 		}
 	}
+
 	unit := int(w.UnitBlocks)
 	unit = cmp.Or(unit, blockstore.MaxBlocks)
 

@@ -105,12 +105,14 @@ func checkOverwrite(t *testing.T, fs Tree, at int) {
 	for _, n := range []int{1, 511, 512, 513, 5000} {
 		data := Bytes(1, 20000)
 		writeFile(t, fs, "f", data)
+
 		f, err := fs.Open("f", Update)
 		must(t, "open", err)
 		patch := Bytes(2, n)
 		_, err = f.WriteAt(patch, int64(at))
 		must(t, "write", err)
 		must(t, "close", f.Close())
+
 		copy(data[at:], patch)
 		wantBytes(t, fmt.Sprintf("%d bytes at %d", n, at), readFile(t, fs, "f"), data)
 	}
@@ -213,6 +215,7 @@ func testTwoHandles(t *testing.T, fs Tree) {
 	b, err := fs.Open("f", Update)
 	must(t, "open", err)
 	defer b.Close()
+
 	_, err = a.WriteAt([]byte("bb"), 2)
 	must(t, "write", err)
 	wantBytes(t, "from the other handle", readAll(t, b), []byte("aabbaa"))
@@ -309,6 +312,7 @@ func testBeyondEnd(t *testing.T, fs Tree) {
 	f, err := fs.Open("f", ReadOnly)
 	must(t, "open", err)
 	defer f.Close()
+
 	p := make([]byte, 10)
 	if n, err := f.ReadAt(p, 5); n != 0 || err != io.EOF {
 		t.Fatalf("at the end: %d, %v", n, err)

@@ -56,6 +56,7 @@ func testNames(t *testing.T, fs Tree) {
 	for _, n := range names {
 		writeFile(t, fs, n, []byte(n))
 	}
+
 	got, err := fs.List("")
 	must(t, "list", err)
 	slices.Sort(names)
@@ -193,6 +194,7 @@ func testSymlinks(t *testing.T, fs Tree) {
 		}
 		must(t, "remove", fs.Remove("l"))
 	}
+
 	writeFile(t, fs, "f", nil)
 	_, err := fs.Readlink("f")
 	wantKind(t, "readlink of a file", err, fault.Invalid)
@@ -239,6 +241,7 @@ func testListingChanges(t *testing.T, fs Tree) {
 	for i := range 300 {
 		must(t, "symlink", fs.Symlink("t", fmt.Sprintf("d/%d", i)))
 	}
+
 	for left := 300; left > 0; {
 		got, err := fs.List("d")
 		must(t, "list", err)

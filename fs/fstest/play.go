@@ -355,6 +355,7 @@ func (r *scriptRunner) runScript(s Script) (err error) {
 			f.close()
 		}
 	}()
+
 	for i, st := range s.steps {
 		if err := r.step(st); err != nil {
 			return fmt.Errorf("step %d, %s: %w", i+1, shorten(st.text), err)
@@ -378,10 +379,12 @@ func (r *scriptRunner) step(st scriptStep) (err error) {
 	if !ok || len(st.args) < v.args {
 		return errUsage("unknown call, or too few arguments")
 	}
+
 	before, err := r.statMarked(st.marks, func(m timestampMark) string { return m.before })
 	if err != nil {
 		return err
 	}
+
 	if st.as != nil {
 		back, err := r.switchUser(st.as)
 		if err != nil {

@@ -123,6 +123,7 @@ func (r *randomRun) run() error {
 			_ = m.closeAll()
 		}
 	}()
+
 	left := 0
 	for n := range r.Ops {
 		left--
@@ -473,6 +474,7 @@ func (r *randomRun) rename(m *modelFile, name string, note func(string, ...any))
 	if to == name {
 		return nil
 	}
+
 	delete(r.files, name)
 	if old := r.files[to]; old != nil {
 		if err := old.closeAll(); err != nil {

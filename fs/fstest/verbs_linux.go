@@ -386,6 +386,7 @@ func callEvents(fd int, _ []string) (any, error) {
 	if err == unix.EAGAIN {
 		return "", nil
 	}
+
 	var words []string
 	for buf = buf[:max(n, 0)]; len(buf) > 0; {
 		e := (*unix.InotifyEvent)(unsafe.Pointer(&buf[0]))

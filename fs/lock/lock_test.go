@@ -343,6 +343,7 @@ func FuzzDecode(f *testing.F) {
 		if err != nil || !reflect.DeepEqual(again, tab) {
 			t.Fatalf("%+v became %+v, %v", tab, again, err)
 		}
+
 		tab.TryLock(sharedLock(1, 2, 50))
 		tab.Release(Owner{1, 1}, false, 10, 20)
 		tab.DropSession(2)

@@ -136,6 +136,7 @@ func TestNamesFindsAllHardLinksInRangeOfTruncatedBacklink(t *testing.T) {
 		d.applyFact(state.RaiseFormatLevel{Level: level.Safety})
 		d.createFile("abC")
 		ino := d.createFile(names[first])
+
 		left := slices.Clone(names)
 		for _, name := range slices.Delete(slices.Clone(names), first, first+1) {
 			d.mustApply(Link{Ino: ino, Dir: Root, Name: name})

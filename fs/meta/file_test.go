@@ -41,6 +41,7 @@ func TestTruncationIsImmediate(t *testing.T) {
 	d := newDrive(t, 1)
 	f := d.createFile("f")
 	d.fillWithExtents(f, 5000)
+
 	d.mustApply(SetAttr{Ino: f, Mask: SetSize, Size: 100 * 512})
 	if m := d.extents(f); len(m) != 100 || d.stat(f).Blocks != 100 {
 		t.Fatalf("%d extents are visible, %d blocks", len(m), d.stat(f).Blocks)
@@ -515,6 +516,7 @@ func TestReplaceExtentsMovesReplicasAndChecksRanges(t *testing.T) {
 	f := d.createFile("f")
 	e := d.newExtent(0, 4, 1)
 	d.write(f, e)
+
 	if u := d.belowTarget(); u.Extents != 1 || u.Blocks != 4 {
 		t.Fatalf("%+v", u)
 	}

@@ -199,10 +199,12 @@ func TestSetAttrSetsFlagsAndBirthTime(t *testing.T) {
 	if n := d.stat(f); n.Flags != Hidden|ReadOnly || n.Btime != 12345 || n.Ctime != 9 {
 		t.Fatalf("%+v", n)
 	}
+
 	d.mustApply(SetAttr{Ino: f, Mask: SetMode, Mode: 0o600, Time: 10})
 	if n := d.stat(f); n.Flags != Hidden|ReadOnly || n.Btime != 12345 {
 		t.Fatalf("%+v", n)
 	}
+
 	d.mustApply(SetAttr{Ino: f, Mask: SetFlags, Time: 11})
 	if n := d.stat(f); n.Flags != 0 || n.Btime != 12345 {
 		t.Fatalf("%+v", n)

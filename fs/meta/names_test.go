@@ -162,6 +162,7 @@ func TestNewFilesInheritFromTheirDirectory(t *testing.T) {
 	if f.GID != 50 || f.Mode != 0o664 || s.GID != 50 || s.Mode != 0o2755 {
 		t.Fatalf("%+v\n%+v", f, s)
 	}
+
 	layout := f.Layout
 	layout.Copies = 3
 	d.mustApply(SetAttr{Ino: shared, Mask: SetLayout, Layout: layout})
@@ -276,10 +277,12 @@ func TestTooManyNamesWithOneHashAreRefused(t *testing.T) {
 	was := hashName
 	hashName = func(bool, string) uint64 { return 5 << 40 }
 	defer func() { hashName = was }()
+
 	d := newDrive(t, 1)
 	for i := range 256 {
 		d.createFile(fmt.Sprint(i))
 	}
+
 	d.requireRefused(fault.NoSpace, Create{Dir: Root, Name: "one more", Type: File})
 	d.mustApply(Unlink{Dir: Root, Name: "100"})
 	d.mustApply(Create{Dir: Root, Name: "one more", Type: File})

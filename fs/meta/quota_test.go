@@ -101,6 +101,7 @@ func TestQuotaRefusesGrowth(t *testing.T) {
 	d.requireRefused(fault.Quota, CloneRange{Src: big, Dst: in, DstOff: 4 * 512, N: 7 * 512})
 	d.mustApply(Rename{OldDir: Root, OldName: "small", NewDir: top, NewName: "small"})
 	d.requireQuotaUsage(top, 10, 2)
+
 	for _, typ := range []InodeType{File, Dir, Fifo} {
 		d.requireRefused(fault.Quota, Create{Dir: top, Name: "more", Type: typ})
 	}
@@ -164,6 +165,7 @@ func TestOuterQuotaCountsAndLimitsInnerTree(t *testing.T) {
 	d.mustApply(SetQuota{Dir: inner, MaxBytes: NoLimit, MaxFiles: 100})
 	d.mustApply(SetQuota{Dir: outer, MaxBytes: NoLimit, MaxFiles: 3})
 	d.finishQuotaWalks()
+
 	d.requireQuotaUsage(inner, 5, 1)
 	d.requireQuotaUsage(outer, 5, 3)
 	d.requireRefused(fault.Quota, Create{Dir: inner, Name: "g", Type: File})
@@ -182,11 +184,13 @@ func TestQuotaCountsSurviveSwapOfNestedTrees(t *testing.T) {
 		d.mustApply(SetQuota{Dir: dir, MaxBytes: NoLimit, MaxFiles: 100})
 		d.finishQuotaWalks()
 	}
+
 	err := errors.Join(d.applyBatched(Rename{OldDir: a, OldName: "between", NewDir: Root, NewName: "between"}),
 		d.applyBatched(Rename{OldDir: Root, OldName: "a", NewDir: b, NewName: "a"}))
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	d.finishQuotaWalks()
 	d.requireQuotaUsage(a, 0, 0)
 	d.requireQuotaUsage(b, 5, 2)

@@ -96,11 +96,13 @@ func TestUpdateReplicaGoalsChangesOnlyTheGoals(t *testing.T) {
 	for _, ino := range []Ino{f, g} {
 		d.setLayout(ino, placement.Layout{Copies: 1}) // each extent has one replica, and two are wanted so far
 	}
+
 	below := func() uint64 { return d.belowTarget().Extents }
 	d.mustApply(UpdateReplicaGoals{Spots: []FileOffset{{Ino: f, Off: 90 * 512}, {Ino: g}}})
 	if n := below(); n != 105 {
 		t.Fatalf("%d extents are below their target after one op", n)
 	}
+
 	d.mustApply(UpdateReplicaGoals{Spots: []FileOffset{{Ino: f}, {Ino: g}}})
 	d.mustApply(UpdateReplicaGoals{Spots: []FileOffset{{Ino: f, Off: DropMax * 512}, {Ino: g}, {Ino: 4711}}})
 	if n := below(); n != 0 {
@@ -139,6 +141,7 @@ func TestPendingLayoutDoesNotWeakenALaterChoice(t *testing.T) {
 					t.Errorf("depth %d, after %d steps: inode %d has %v", depth, steps, ino, got)
 				}
 			}
+
 			v := d.view()
 			if list, err := v.scanInos(keyPrefix('n'), nil, 10, 1); len(list) > 0 || err != nil {
 				t.Errorf("notes remain for %v: %v", list, err)

@@ -62,6 +62,7 @@ func TestSharedFolderHandlesChangesBegunBeforeSharing(t *testing.T) {
 	held := d.mustApply(Create{Dir: top, Name: "held", Type: File, Delegate: true}).Inode.Ino
 	d.setSharingStage(top, SharingBegins)
 	d.requireRefused(fault.Delegated, ApplyFolderSharingToFiles{Entries: []NameChange{{top, "held", held}}})
+
 	d.requireRefused(fault.Cross, Link{Ino: outside, Dir: top, Name: "draft"})
 	d.mustApply(Link{Ino: inside, Dir: top, Name: "draft"})
 	d.checkSharedRights(inside, top, familyGID, 0o660)

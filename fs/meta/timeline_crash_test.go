@@ -39,6 +39,7 @@ func (w *snapshotWorkload) sweep() {
 	if SweepKeeps(v, w.newExtent(0, 1, 1).Span, blockstore.ExtentOwner{Ino: uint64(w.randomFile())}) {
 		w.t.Fatal("the sweep keeps an orphaned extent")
 	}
+
 	for id, data := range w.blocks {
 		note, known := w.owners[id]
 		if !known {

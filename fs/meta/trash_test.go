@@ -85,6 +85,7 @@ func TestTrashAddsOneKeyPerBatchOfRemovals(t *testing.T) {
 		}
 		return n
 	}
+
 	if with, without := changed(3600), changed(0); with != without+1 {
 		t.Errorf("%d keys are set with the trash, and %d without", with, without)
 	}

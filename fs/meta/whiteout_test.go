@@ -39,6 +39,7 @@ func TestUsersMayCreateWhiteoutsButNoDevices(t *testing.T) {
 		t.Fatal(err)
 	}
 	checkAllowed("a whiteout", create, true)
+
 	create.Name = "device"
 	create.Rdev = 0x103
 	checkAllowed("a device", create, false)

@@ -294,6 +294,7 @@ func TestPinFollowsRewrittenData(t *testing.T) {
 
 	r.mustApply(meta.ReplaceExtents{Ino: ino, Old: []extent.Extent{old()}, New: []extent.Extent{r.newExtent(0)}})
 	r.requireState("defragmented", Complete)
+
 	pack := r.newExtent(0)
 	r.mustApply(meta.PackSmallFiles{
 		Span:     pack.Span,
@@ -301,6 +302,7 @@ func TestPinFollowsRewrittenData(t *testing.T) {
 		Pieces:   []meta.PackedPiece{{Ino: ino, Span: old().Span}},
 	})
 	r.requireState("packed", Complete)
+
 	r.mustApply(meta.MakeStripe{
 		Stripe: meta.Stripe{ID: blockstore.ID{0xee}, Data: 2, Parity: 1, Blocks: 1, Peers: r.Peers()},
 		Pieces: []meta.PackedPiece{{Ino: ino, Span: old().Span}},

@@ -47,6 +47,7 @@ func TestOversizedPinYieldsCacheToPinsThatFit(t *testing.T) {
 	r.createFiles(c, 5)
 	r.waitForAllPins()
 	r.requireState("a smaller pin has outgrown the rest", Complete)
+
 	r.offline.Store(true)
 	r.restart(7 * extentRoom)
 	r.requireState("a smaller cache", Complete)

@@ -101,6 +101,7 @@ func TestReturningMemberDeletesFreedBlocks(t *testing.T) {
 	ino := r.createFile("f", twoCopies)
 	r.mustWrite(ino, 0, testBlocks(5, 1))
 	r.runUntilIdle()
+
 	r.setMemberState(r.ids[1], cluster.Dead)
 	r.mustWrite(ino, 0, testBlocks(5, 2))
 	r.setMemberState(r.ids[1], cluster.Alive)

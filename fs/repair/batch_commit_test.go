@@ -65,6 +65,7 @@ func TestDrainOfSingleBlocksTakesFewOpsAndRequests(t *testing.T) {
 	if r.proposalCount() != 2*n/recordsPerOp || asked.requests.Load() != 2 {
 		t.Errorf("%d ops, %d requests", r.proposalCount(), asked.requests.Load())
 	}
+
 	r.runUntilIdle()
 	r.checkStoresMatchMaps(ino)
 	r.requireContent(ino, testBlocks(n, 1))

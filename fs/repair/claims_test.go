@@ -76,6 +76,7 @@ func TestPeerRechecksAllReplicasAfterSkippedEntries(t *testing.T) {
 	if lost := r.checkReplicas(1); lost != 0 {
 		t.Fatalf("%d lost: extents were checked twice", lost)
 	}
+
 	r.detectors[1].Reset()
 	if lost := r.checkReplicas(1); lost != 1 {
 		t.Errorf("%d lost", lost)

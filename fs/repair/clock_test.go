@@ -26,6 +26,7 @@ func TestDataWithFutureTimestampIsConverted(t *testing.T) {
 	})
 	ino := r.createFile("f", twoPlusOneStripe)
 	r.mustWrite(ino, 0, testBlocks(8, 1))
+
 	r.settle()
 	done, err := r.Convert(ctx,
 		rewrite.ConvertOptions{Before: time.Now().Add(-time.Hour), Rate: 1 << 40, Files: []meta.Ino{ino}})

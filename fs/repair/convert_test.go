@@ -215,6 +215,7 @@ func TestLostShardIsRebuilt(t *testing.T) {
 	inos, want := r.createErasureCodedFiles(20)
 	r.convert(inos...)
 	r.runUntilIdle()
+
 	for range 2 {
 		now := r.extents(inos[0])[0].Location.Peers
 		// The first peer keeps the session.
@@ -236,6 +237,7 @@ func TestLostShardIsRebuilt(t *testing.T) {
 			t.Fatalf("shards are on %v", now)
 		}
 	}
+
 	// One more peer may be away now.
 	r.setAway(true, r.extents(inos[0])[0].Location.Peers[0])
 	r.requireContents(want)

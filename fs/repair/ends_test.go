@@ -107,6 +107,7 @@ func TestLostTailIsNotCutBelowFsyncedSize(t *testing.T) {
 	fsync := meta.RecordFsync{Ino: r.ino, Size: r.stat(r.ino).Size}
 	r.mustApply(r.appendOp())
 	r.mustApply(fsync)
+
 	r.cutPower()
 	r.checkTailsOn(0, true)
 	r.checkTailsOn(1, true)
@@ -186,6 +187,7 @@ func TestDurableAppendPreventsCutOfEarlierTail(t *testing.T) {
 	later.Extents[0].Location.Peers = r.ids[:1]
 	r.mustApply(later)
 	r.mustApply(meta.MarkCommitsDurable{Marks: []meta.PeerSyncedIndex{{Peer: r.ids[0], Index: r.logIndex()}}})
+
 	r.cutPower()
 	r.checkTailsOn(0, true)
 	r.checkTailsOn(1, true)
@@ -201,6 +203,7 @@ func TestFilledHoleIsCutWithLostTail(t *testing.T) {
 	r.mustApply(meta.SetAttr{Ino: r.ino, Mask: meta.SetSize, Size: filling.End})
 	r.mustApply(r.appendOp())
 	r.mustApply(filling)
+
 	r.cutPower()
 	r.checkTailsOn(0, true)
 	r.checkTailsOn(1, true)

@@ -186,6 +186,7 @@ func TestSealForLogRefusesUnsuitableWrites(t *testing.T) {
 	}
 
 	expect("unit=512", placement.Layout{UnitBlocks: 1})
+
 	r.setAway(true, r.ids[1])
 	expect("too few peers", placement.Layout{Copies: 5})
 	for i := range r.members {

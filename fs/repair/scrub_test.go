@@ -152,11 +152,13 @@ func TestScheduledScrubPausesResumesAndRepeats(t *testing.T) {
 			if st := scrub.State(); !st.Paused || st.Passes != 0 {
 				t.Errorf("paused over a restart: %+v", st)
 			}
+
 			scrub.Start()
 			time.Sleep(time.Minute)
 			if st := scrub.State(); st.Passes != 1 || st.Looked != blocksInAll*512 {
 				t.Errorf("continued: %+v", st)
 			}
+
 			time.Sleep(15 * 24 * time.Hour)
 			if st := scrub.State(); st.Passes != 2 {
 				t.Errorf("two weeks later: %+v", st)

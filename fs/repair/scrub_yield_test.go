@@ -71,9 +71,11 @@ func newScrubOnDisks(t *testing.T, h *simulatedDisks, disks, extents int) *scrub
 			pieces = nil
 		}
 	}
+
 	for range disks {
 		h.turns = append(h.turns, make(chan struct{}, 1))
 	}
+
 	scrub := newScrubFixture(r, repair.ScrubState{})
 	scrub.Store = h
 	scrub.Disks = h

@@ -59,6 +59,7 @@ func TestDrainedPeersKeepCopiesThatCannotBeReplaced(t *testing.T) {
 				r := newRig(t, 3)
 				ino, data := write(r)
 				r.runUntilIdle()
+
 				r.setMemberState(r.ids[(stays+1)%3], cluster.Draining)
 				r.setMemberState(r.ids[(stays+2)%3], cluster.Draining)
 				r.restoreCopies()

@@ -121,6 +121,7 @@ func TestChangesOnlyInJournalAreSalvaged(t *testing.T) {
 	c.appendToJournal(createFileOp("temporary", ino))
 	c.journalWrite(ino, 2, "new")
 	c.appendToJournal(meta.Rename{OldDir: meta.Root, OldName: "temporary", NewDir: meta.Root, NewName: "renamed"})
+
 	old := c.applyToLog(createFileOp("old", 0))
 	c.commitText(old, "some bytes", c.now.Add(-time.Second))
 	c.journalWrite(old, 5, "more bytes")

@@ -232,6 +232,7 @@ func TestOnlyWhenFullDeleteSchedulesLoseSnapshots(t *testing.T) {
 	r.setSchedule(r.createDirWithSnapshots("usual", 1, 2), "daily=9")
 	r.setSchedule(r.createDirWithSnapshots("ended", 1, 2), "off")
 	r.createDirWithSnapshots("yields", 1, 2)
+
 	r.free = neededBytes - 3<<20
 	r.writeIsWaiting = true
 	for range 3 {
@@ -249,6 +250,7 @@ func TestFullDriveDropsOnlySnapshotsThatFreeSpace(t *testing.T) {
 	r.writeIsWaiting = true
 	r.advance(time.Minute, time.Second)
 	r.requireSnapshots("thesis0 thesis1 thesis2 video1 video2")
+
 	r.prune()
 	r.free = 0
 	r.advance(time.Minute, time.Second)

@@ -22,8 +22,10 @@ func TestExamineManyErrorAffectsOnlyItsOwnExtent(t *testing.T) {
 		}
 		return rotten, nil
 	}
+
 	ask := examineManyRequest{extents: []blockstore.ID{{1}, {2}, {3}}}
 	sent := examineManyReply{examineUntilLimit(t.Context(), ask, examine)}
+
 	var got examineManyReply
 	b := sent.Append(nil)
 	if err := got.Decode(b); err != nil || !reflect.DeepEqual(got.answers, []*ExamineReply{rotten, nil, rotten}) {

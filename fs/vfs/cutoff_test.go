@@ -75,6 +75,7 @@ func TestLeavingMountRefusesChangesButFlushes(t *testing.T) {
 			!errors.Is(serr, fault.ReadOnly) {
 			t.Errorf("write: %v, truncate: %v", err, serr)
 		}
+
 		if !d.FS.AnyUnflushed() {
 			t.Error("nothing is owed")
 		}
@@ -111,6 +112,7 @@ func TestCutOffMountShowsCommittedStateOfDelegatedFile(t *testing.T) {
 			return fault.Unreachable
 		},
 	})
+
 	a, err := other.Getattr(bg, ino)
 	if err != nil || a.Inode.Size != 0 || a.Until != 0 || asked != 1 {
 		t.Fatalf("%+v, %v after %d questions", a, err, asked)

@@ -19,6 +19,7 @@ func TestLookupSpellingIgnoresCase(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	for name, want := range map[string]string{"ONE": "One", "One": "One", "Two": "Two", "two": "two", "three": ""} {
 		real, err := f.LookupSpelling(ctx, meta.Root, name)
 		if real != want || (want == "") != errors.Is(err, fault.NotExist) {

@@ -46,6 +46,7 @@ func TestReaderOfGrowingFileSeesOnlyWrittenBytes(t *testing.T) {
 		}
 		seen = a.Inode.Size
 	}
+
 	store.onApplied = func(op meta.Op) { look("an op is applied") }
 	at := int64(0)
 	for _, n := range []int64{1, 511, 513, 4096, 100_000, 4 << 20, 1, 4 << 20} {

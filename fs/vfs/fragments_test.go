@@ -14,6 +14,7 @@ func TestFragmentedWindowsAreReported(t *testing.T) {
 	one := func(off int64) []int64 {
 		return n.countFragmentsLocked([]extent.Extent{{Off: off, Span: blockstore.Span{Count: 1}}}, 10)
 	}
+
 	named := map[int64]int{}
 	for i := range int64(33) {
 		for _, w := range append(one(i*4096), one(writeback.WindowBytes+i/2*512)...) {

@@ -124,6 +124,7 @@ func TestSmallFsyncNeedsOneRequest(t *testing.T) {
 	must(t, d.FS.Fsync(bg, h))
 	syncs := 0
 	d.Blocks.OnSync = func([]placement.ExtentLocation) { syncs++ }
+
 	hard := d.Blocks.SyncedWrites()
 	for i := range 5 {
 		writeString(t, d.FS, h, int64(i)*4096, "b")

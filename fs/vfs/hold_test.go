@@ -82,8 +82,10 @@ func TestLogDecidesWhetherANameExists(t *testing.T) {
 	must(t, err)
 	before := v.Index()
 	v.Close()
+
 	ino, _ := createFile(t, d.FS, "f")
 	fs := d.Remount(&laggingStore{d.Meta, before}, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{})
+
 	must(t, fs.Rename(bg, meta.Root, "f", meta.Root, "g", 0))
 	_, err = fs.Setattr(bg, ino, meta.SetAttr{Mask: meta.SetSize, Size: 700, Time: 1})
 	must(t, err)

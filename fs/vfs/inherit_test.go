@@ -26,6 +26,7 @@ func TestUnreportedErrorSurvivesACrash(t *testing.T) {
 	must(t, err)
 	d.FS.NoteRefused(ino, fault.Quota)
 	requireKind(t, d.FS.Flush(bg, reported), fault.Quota)
+
 	d.Crash(t)
 	must(t, d.FS.Flush(bg, reported))
 	requireKind(t, d.FS.Flush(bg, unreported.Handle), fault.Ended)

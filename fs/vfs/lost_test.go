@@ -476,6 +476,7 @@ func TestAppendFollowsOthersAfterALostLease(t *testing.T) {
 	e, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appendMode, nil)
 	must(t, err)
 	writeString(t, d.FS, o.Handle, 0, "one ")
+
 	loseLeaseToAppender(t, d, other, e.Inode.Ino)
 	must(t, d.FS.Flush(bg, o.Handle))
 	if got := readContent(t, other, e.Inode.Ino); got != "other one " {

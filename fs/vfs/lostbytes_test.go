@@ -126,11 +126,13 @@ func TestFsyncSucceedsAfterAPeerRestart(t *testing.T) {
 func TestFullOverwriteRepairsLostBytes(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	ino, h := createUnsynced(t, d, "f", strings.Repeat("old", 300))
+
 	d.Blocks.CutPower()
 	writeString(t, d.FS, h, 0, strings.Repeat("n", 899))
 	if err := d.FS.Flush(bg, h); !errors.Is(err, fault.Damaged) {
 		t.Fatalf("one byte is missing: %v", err)
 	}
+
 	writeString(t, d.FS, h, 899, "!")
 	must(t, d.FS.Flush(bg, h))
 	if got := readContent(t, d.FS, ino); got != strings.Repeat("n", 899)+"!" {

@@ -85,6 +85,7 @@ func TestDelegationDoesNotHoldARemovedFile(t *testing.T) {
 	writeString(t, d.FS, h, 0, strings.Repeat("a", blockstore.Size))
 	must(t, d.FS.Flush(bg, h))
 	must(t, d.FS.Unlink(bg, meta.Root, "f"))
+
 	if held := d.FS.OpenOrphans(); len(held) != 1 || held[0] != ino {
 		t.Fatalf("while the file is open, the mount holds %v", held)
 	}
@@ -103,6 +104,7 @@ func TestClosedFilesInAnAcquiredDirectoryAreForgotten(t *testing.T) {
 		_, h := createFile(t, d.FS, "closed")
 		writeString(t, d.FS, h, 0, "bytes")
 		must(t, d.FS.Flush(bg, h))
+
 		d.FS.Release(h)
 		time.Sleep(time.Minute)
 		if tracked := d.FS.TrackedFiles(); len(tracked) != 1 || tracked[0] != open {

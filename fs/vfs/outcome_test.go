@@ -37,6 +37,7 @@ func TestAppendWithForeverUnknownOutcomeIsKept(t *testing.T) {
 	d.Remount(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{})
 	e, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appendMode, nil)
 	must(t, err)
+
 	writeString(t, d.FS, o.Handle, 0, "one ")
 	for _, want := range []error{fault.CutOff, fault.Ended, nil} {
 		if err := d.FS.Fsync(bg, o.Handle); !errors.Is(err, want) {

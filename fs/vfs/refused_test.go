@@ -30,8 +30,10 @@ func TestFsyncOfADirectoryReportsRefusedChanges(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	fs := d.Remount(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta},
 		vfs.Options{Delegations: noDelegations{}})
+
 	h, err := fs.Opendir(bg, meta.Root)
 	must(t, err)
+
 	must(t, fs.Fsyncdir(bg, h))
 	fs.NoteRefused(meta.Root, fault.Exist)
 	if err := fs.Fsyncdir(bg, h); !errors.Is(err, fault.Exist) {

@@ -199,6 +199,7 @@ func TestFlushOnStaleStateWaitsForTheLease(t *testing.T) {
 	writeString(t, fs, h, 0, "old bytes")
 	must(t, fs.Fsync(bg, h))
 	writeString(t, fs, h, 0, "new")
+
 	r.hasLease = false
 	must(t, fs.Fsync(bg, h))
 	if got := readContent(t, fs, ino); got != "new bytes" {

@@ -84,6 +84,7 @@ func TestRescueCanBeRetriedAfterItsDraftIsReaped(t *testing.T) {
 	changes := []writeback.JournaledChange{
 		{Op: meta.Commit{Ino: gone, End: 4, Extents: []extent.Extent{extent.NewInline(1, "text")}}},
 	}
+
 	_, _, err := d.FS.Rescue(bg, gone, meta.LastKnownFileAttrs{Name: "f"}, changes)
 	requireKind(t, err, fault.Busy)
 	copy, _, err := d.FS.Rescue(bg, gone, meta.LastKnownFileAttrs{Name: "f"}, changes)

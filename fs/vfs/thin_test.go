@@ -45,6 +45,7 @@ func TestLargeFileIsStoredOverASlowLink(t *testing.T) {
 		s := &slowLinkBlocks{Blocks: d.Blocks, turn: make(chan struct{}, 1), rate: 100 << 10}
 		fs := d.Remount(d.Meta, s, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{})
 		runInBackground(t, fs)
+
 		_, h := createFile(t, fs, "f")
 		for n := range int64(64) {
 			writeString(t, fs, h, n<<20, strings.Repeat("x", 1<<20))

@@ -34,6 +34,7 @@ func newRig(t *testing.T) *watchRig {
 	}
 	r := &watchRig{Local: l, t: t}
 	r.ring.Reset(l.Index())
+
 	l.Machine().Subscribe(&r.ring)
 	return r
 }
@@ -57,6 +58,7 @@ func (r *watchRig) eventsSince(f Filter, from uint64) (all []Event) {
 	r.t.Helper()
 	v := meta.NewView(r.Machine().At(0))
 	defer v.Close()
+
 	for from <= v.Index() {
 		events, whole := r.ring.Between(from, v.Index())
 		page, next, err := f.Page(r.t.Context(), v, events)
@@ -73,6 +75,7 @@ func (r *watchRig) eventsSince(f Filter, from uint64) (all []Event) {
 func (r *watchRig) listTree() map[string]meta.Ino {
 	v := meta.NewView(r.Machine().At(0))
 	defer v.Close()
+
 	all := map[string]meta.Ino{}
 	var add func(string, meta.Ino)
 	add = func(path string, dir meta.Ino) {
@@ -85,6 +88,7 @@ func (r *watchRig) listTree() map[string]meta.Ino {
 			add(path+"/"+e.Name, e.Inode.Ino)
 		}
 	}
+
 	add("", meta.Root)
 	return all
 }
@@ -100,6 +104,7 @@ func randomOp(rnd *rand.Rand, tree map[string]meta.Ino) meta.Op {
 	ino := func() meta.Ino { return inos[rnd.IntN(len(inos))] }
 	name := func() string { return string(rune('a' + rnd.IntN(3))) }
 	mode := []uint32{0o755, 0o755, 0o755, 0o711, 0o700}[rnd.IntN(5)]
+
 	switch rnd.IntN(12) {
 	case 0, 1:
 		typ := []meta.InodeType{meta.File, meta.Dir, meta.Dir}[rnd.IntN(3)]
@@ -288,6 +293,7 @@ func TestPagingLosesNoEventsOfLargeEntries(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+
 	if n := len(r.eventsSince(Filter{"/", rootAccess}, from)); n != 5000 {
 		t.Errorf("%d events", n)
 	}

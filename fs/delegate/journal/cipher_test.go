@@ -81,11 +81,13 @@ func TestPurgeWaitsForRescue(t *testing.T) {
 	dir := t.TempDir()
 	j, _ := mustOpen(t, dir, 7, Options{Boot: fixedBoot("last")})
 	mustAppend(t, j, 1, "an old name")
+
 	j, _ = mustOpen(t, dir, 8, Options{Boot: fixedBoot("this")})
 	forgot := j.Forget()
 	if left, err := j.Purge(); !left || errors.Join(forgot, err) != nil {
 		t.Errorf("before the rescue, left: %v; %v, %v", left, forgot, err)
 	}
+
 	forgot = j.ForgetUnsealed(7)
 	if left, err := j.Purge(); left || errors.Join(forgot, err) != nil {
 		t.Errorf("after the rescue, left: %v; %v, %v", left, forgot, err)

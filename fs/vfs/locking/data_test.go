@@ -194,9 +194,11 @@ func TestFormerDataFileOutlivesTheLock(t *testing.T) {
 		_, shared := createInNewDir(t, d, "db-shm")
 		former, h := createInNewDir(t, d, "db-wal")
 		must(t, d.FS.Locks().Lock(bg, shared, presenceLock(sharedLock(1)), false, nil))
+
 		must(t, d.FS.Rename(bg, dir.Inode.Ino, "db-wal", meta.Root, "kept", 0))
 		createInNewDir(t, d, "db-wal")
 		must(t, d.FS.Locks().Lock(bg, shared, presenceLock(sharedLock(1)), false, nil))
+
 		writeString(t, d.FS, h, 0, sampleText)
 		d.FS.Locks().RevokeAll()
 		must(t, d.FS.Fsync(bg, h))
@@ -213,9 +215,11 @@ func TestRevokedDatabaseLosesOnlyUnclosedBytes(t *testing.T) {
 		_, shared := createInNewDir(t, d, "db-shm")
 		ino, log := createInNewDir(t, d, "db-wal")
 		must(t, d.FS.Locks().Lock(bg, shared, presenceLock(sharedLock(1)), false, nil))
+
 		writeString(t, d.FS, log, 0, sampleText)
 		must(t, d.FS.Flush(bg, log))
 		writeString(t, d.FS, log, 0, "unclosed")
+
 		d.FS.Locks().RevokeAll()
 		requireKind(t, d.FS.Fsync(bg, log), fault.Ended)
 		d.FS.FlushAll(bg)

@@ -67,6 +67,7 @@ func TestRevokedLockFailsItsHandleAtOnce(t *testing.T) {
 
 	next, err := m.MetaA.Join(vfstest.SessionOfB+1, 1)
 	must(t, err)
+
 	m.B.Locks().RevokeAll()
 
 	_, err = m.B.Read(bg, b, 0, make([]byte, 10))
@@ -92,6 +93,7 @@ func TestLockLostBeforeItsAnswerIsRequestedAgain(t *testing.T) {
 		m.B.RenewSession(vfstest.SessionOfB + 1)
 		return nil
 	}))
+
 	must(t, m.B.Locks().Lock(bg, b, exclusiveLock(1), false, nil))
 	if held := m.LockTable(t, ino).Held; len(held) != 1 || held[0].Owner.Session != vfstest.SessionOfB+1 {
 		t.Fatalf("%+v", held)
@@ -111,6 +113,7 @@ func TestLockWithUnknownOutcomeIsReleased(t *testing.T) {
 	if tab := m.LockTable(t, ino); len(tab.Held) != 1 {
 		t.Fatalf("%+v", tab)
 	}
+
 	m.AnswerWith.Store(nil)
 	runInBackground(t, m.B)
 	for !hasNoLocks(m, t, ino) {
@@ -183,6 +186,7 @@ func TestWaiterFindsItsGrantAfterASnapshot(t *testing.T) {
 	must(t, m.A.Locks().Lock(bg, a, exclusiveLock(1), false, nil))
 	got := startAsync(func() error { return m.B.Locks().Lock(bg, b, exclusiveLock(1), true, nil) })
 	m.AwaitQueue(t, ino, 1)
+
 	m.MuteChanges.Store(true)
 	must(t, m.A.Locks().Unlock(bg, a, exclusiveLock(1)))
 	m.B.Reset()

@@ -162,6 +162,7 @@ func (m *fenceFixture) saveFile(fs *vfs.FS, ctx context.Context, dir meta.Ino, n
 	if err != nil {
 		return err
 	}
+
 	defer fs.Release(o.Handle)
 	_, err = fs.Write(ctx, o.Handle, 0, []byte("saved"), false)
 	return errors.Join(err, fs.Flush(ctx, o.Handle))
@@ -310,6 +311,7 @@ func TestFenceSeesARemovalBehindAQueuedCommit(t *testing.T) {
 	ino, log := m.open(m.db, "log")
 	before, err := m.A.Getattr(bg, ino)
 	must(t, err)
+
 	must(t, m.B.Unlink(bg, m.db, "log"))
 	m.queued = before.Inode
 	m.A.Locks().RevokeAll()

@@ -74,6 +74,7 @@ func TestInterruptCancelsOnlyTheWait(t *testing.T) {
 	stop := make(chan struct{})
 	got := startAsync(func() error { return m.B.Locks().Lock(bg, b, exclusiveLock(1), true, stop) })
 	m.AwaitQueue(t, ino, 1)
+
 	close(stop)
 	requireKind(t, <-got, fault.Canceled)
 	if tab := m.LockTable(t, ino); len(tab.Waits) != 0 {
@@ -91,6 +92,7 @@ func TestLockGrantedBeforeAnInterruptIsKept(t *testing.T) {
 	stop := make(chan struct{})
 	got := startAsync(func() error { return m.B.Locks().Lock(bg, b, exclusiveLock(1), true, stop) })
 	m.AwaitQueue(t, ino, 1)
+
 	must(t, m.A.Locks().Unlock(bg, a, exclusiveLock(1)))
 	close(stop)
 	must(t, <-got)
@@ -150,6 +152,7 @@ func TestDeadlockAcrossMountsIsDetected(t *testing.T) {
 	two, a2, b2 := m.OpenOnBoth(t, "g")
 	must(t, m.A.Locks().Lock(bg, a1, exclusiveLock(1), false, nil))
 	must(t, m.B.Locks().Lock(bg, b2, exclusiveLock(1), false, nil))
+
 	got := startAsync(func() error { return m.A.Locks().Lock(bg, a2, exclusiveLock(1), true, nil) })
 	m.AwaitQueue(t, two, 1)
 	requireKind(t, m.B.Locks().Lock(bg, b1, exclusiveLock(1), true, nil), fault.Deadlock)
@@ -231,6 +234,7 @@ func TestLateReleaseKeepsLocksOfAnotherOpen(t *testing.T) {
 	old, err := m.A.Open(bg, ino, vfs.OpenMode{Read: true, PID: 1001})
 	must(t, err)
 	must(t, m.A.Locks().Lock(bg, old.Handle, sharedLock(1), false, nil)) // and closed, which is not told
+
 	must(t, m.A.Locks().Lock(bg, a, exclusiveLock(1), false, nil))
 	m.A.Release(old.Handle)
 	requireKind(t, m.B.Locks().Lock(bg, b, exclusiveLock(1), false, nil), fault.Locked)

@@ -75,6 +75,7 @@ func TestJournalUnlinkFailsAfterALostLock(t *testing.T) {
 	must(t, m.A.Locks().Lock(bg, h, exclusiveLock(1), false, nil))
 	m.A.Locks().RevokeAll()
 	m.OpenOnBoth(t, "db-journal")
+
 	requireKind(t, m.A.Unlink(bg, meta.Root, "db-journal"), fault.Ended)
 	_, err := m.A.Open(bg, ino, readWrite)
 	must(t, err)
@@ -98,6 +99,7 @@ func TestBrokenMappingRefusesNewPresenceLocks(t *testing.T) {
 			t.Errorf("after a loss in %s, the newcomer is told of %+v, %v", loser, held, err)
 		}
 		requireKind(t, m.A.Locks().Lock(bg, next.Handle, presenceLock(sharedLock(2)), false, nil), fault.Locked)
+
 		m.A.Release(idle)
 		// It may have seen that one.
 		requireKind(t, m.A.Locks().Lock(bg, next.Handle, presenceLock(sharedLock(2)), false, nil), fault.Locked)

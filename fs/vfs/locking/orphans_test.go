@@ -18,6 +18,7 @@ func TestUnknownProcessGetsNoOrphanedLock(t *testing.T) {
 	held.PID = 0
 	wanted.PID = 0
 	must(t, d.FS.Locks().Lock(bg, h, held, false, nil))
+
 	d.MountAnew(t)
 	again, err := d.FS.Open(bg, ino, readWrite)
 	must(t, err)

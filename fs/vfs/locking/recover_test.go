@@ -42,6 +42,7 @@ func TestLocksMissingFromTheLogAreLostInACrash(t *testing.T) {
 	_, other := createFile(t, d.FS, "other")
 	must(t, d.FS.Locks().Lock(bg, h, rangeLock(1, 0, 20, true), false, nil))
 	d.ApplyInFlight(t, meta.Lock{Ino: ino, ID: 1, Lock: rangeLock(1, 0, 20, false)})
+
 	d.Crash(t)
 	_, err := d.FS.Write(bg, h, 0, []byte("x"), false)
 	requireKind(t, err, fault.Ended)

@@ -186,6 +186,7 @@ func TestLockRecallsManySharedReservationsInTime(t *testing.T) {
 			mounts[store.Session()] = fs
 			return fs
 		}
+
 		writer := mount(first)
 		ino, h := createFile(t, writer, "f")
 		must(t, writer.Flush(bg, h))
@@ -250,6 +251,7 @@ func TestDeadlockThroughEarnedReservationIsDetected(t *testing.T) {
 		earnReservation(t, m.A, gOnA, exclusiveLock(2))
 		must(t, cmp.Or(m.B.Locks().Lock(bg, fOnB, exclusiveLock(1), false, nil),
 			m.A.Locks().Lock(bg, gOnA, exclusiveLock(2), false, nil)))
+
 		got := startAsync(func() error { return m.B.Locks().Lock(bg, gOnB, exclusiveLock(1), true, nil) })
 		synctest.Wait()
 		requireKind(t, m.A.Locks().Lock(bg, fOnA, exclusiveLock(2), true, nil), fault.Deadlock)
@@ -266,6 +268,7 @@ func TestUnknownOutcomeOfEarningKeepsTheOldLock(t *testing.T) {
 			for range streak {
 				must(t, m.B.Locks().Lock(bg, b, sharedLock(1), false, nil))
 			}
+
 			m.AnswerWith.Store(new(func() error { return fault.Timeout }))
 			requireKind(t, m.B.Locks().Lock(bg, b, exclusiveLock(1), false, nil), fault.Timeout)
 			m.AnswerWith.Store(nil)

@@ -111,6 +111,7 @@ func TestDeadlockAmongLocalLocksIsDetected(t *testing.T) {
 	two, g := createFile(t, m.B, "g")
 	must(t, m.B.Locks().Lock(bg, f, exclusiveLock(1), false, nil))
 	must(t, m.B.Locks().Lock(bg, g, exclusiveLock(2), false, nil))
+
 	got := startAsync(func() error { return m.B.Locks().Lock(bg, g, exclusiveLock(1), true, nil) })
 	m.AwaitQueue(t, two, 1)
 	requireKind(t, m.B.Locks().Lock(bg, f, exclusiveLock(2), true, nil), fault.Deadlock)
@@ -209,6 +210,7 @@ func TestLocalLocksMatchLoggedLocks(t *testing.T) {
 				(here == nil) != (there == nil) {
 				t.Fatalf("step %d, %+v: %v here, %v in the log", n, q, here, there)
 			}
+
 			a, err := m.B.Locks().Table(delegated)
 			must(t, err)
 			if b := m.LockTable(t, shared); !slices.Equal(a.Held, b.Held) {

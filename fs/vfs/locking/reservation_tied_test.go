@@ -194,6 +194,7 @@ func TestUnknownOutcomeOfTyingKeepsTheOldLock(t *testing.T) {
 	runWithTies(t, func(t *testing.T, m *vfstest.MountPair) {
 		ino, _, b := m.OpenOnBoth(t, "f")
 		must(t, m.B.Locks().Lock(bg, b, exclusiveRange(1, 0, 1), false, nil))
+
 		m.AnswerWith.Store(new(func() error { return fault.Timeout }))
 		requireKind(t, m.B.Locks().Lock(bg, b, exclusiveLock(1), false, nil), fault.Timeout)
 		m.AnswerWith.Store(nil)

@@ -118,6 +118,7 @@ func TestWriteFollowsAMappedWriteOfARefilledPage(t *testing.T) {
 		f.BeginRead(other, 0, 8)()
 		began := time.Now()
 		time.AfterFunc(time.Second, f.BeginMappedWrite(0, []byte("oooooooo")))
+
 		f.BeginWrite(t.Context(), NonMmapWrite{Thread: writer, Off: 2, Data: []byte("new")}, nil)
 		if waited := time.Since(began); waited != time.Second {
 			t.Errorf("the write has begun after %v", waited)
@@ -133,6 +134,7 @@ func TestFsyncAwaitsALateDrop(t *testing.T) {
 		done := make(chan struct{})
 		time.AfterFunc(time.Second, func() { close(done) })
 		drop := func(_, _ int64) <-chan struct{} { return done }
+
 		f.BeginWrite(t.Context(), NonMmapWrite{Thread: writer, Data: []byte("new")}, drop)(3)
 		f.AwaitDrops(t.Context())
 		if waited := time.Since(began); waited != time.Second {
@@ -164,6 +166,7 @@ func TestOnlyRefilledPagesGetTheWrittenBytes(t *testing.T) {
 	f.BeginWrite(t.Context(), NonMmapWrite{Thread: writer, Off: 2, Data: []byte("abcdefgh")}, nil)
 	f.BeginRead(other, 0, 4)()
 	f.BeginRead(other, 8, 8)()
+
 	for off, want := range map[int64]string{0: "ooab", 4: "oooo", 8: "ghoo", 12: "oooo"} {
 		p := []byte("oooo")
 		f.BeginMappedWrite(off, p)()

@@ -105,6 +105,7 @@ func (s hookedStore) Apply(ctx context.Context, op meta.Op) (meta.Result, error)
 	if s.m.BeforeOp != nil {
 		s.m.BeforeOp(op)
 	}
+
 	r, err := s.Local.Apply(ctx, op)
 	if f := s.m.AnswerWith.Load(); f != nil && err == nil {
 		err = (*f)()
