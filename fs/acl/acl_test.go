@@ -35,32 +35,32 @@ func TestACLSurvivesEncodingRoundTrip(t *testing.T) {
 }
 
 func TestParseRejectsInvalidACLs(t *testing.T) {
-	u := entry(acl.UserObj, 7)
-	g := entry(acl.GroupObj, 7)
-	o := entry(acl.Other, 7)
-	m := entry(acl.Mask, 7)
+	owner := entry(acl.UserObj, 7)
+	group := entry(acl.GroupObj, 7)
+	other := entry(acl.Other, 7)
+	mask := entry(acl.Mask, 7)
 	for name, a := range map[string]acl.ACL{
 		"empty":             {},
-		"no owner":          {g, o},
-		"no group":          {u, o},
-		"no other":          {u, g},
-		"two owners":        {u, u, g, o},
-		"not sorted":        {g, u, o},
-		"a user, no mask":   {u, entry(acl.User, 7, 1), g, o},
-		"a group, no mask":  {u, g, entry(acl.Group, 7, 1), o},
-		"too many bits":     {entry(acl.UserObj, 8), g, o},
-		"an unknown tag":    {u, g, entry(3, 1), o},
-		"a late tag":        {u, g, o, entry(0x40, 1)},
-		"user without ID":   {u, entry(acl.User, 7), g, m, o},
-		"user behind group": {u, g, entry(acl.User, 7, 1), m, o},
+		"no owner":          {group, other},
+		"no group":          {owner, other},
+		"no other":          {owner, group},
+		"two owners":        {owner, owner, group, other},
+		"not sorted":        {group, owner, other},
+		"a user, no mask":   {owner, entry(acl.User, 7, 1), group, other},
+		"a group, no mask":  {owner, group, entry(acl.Group, 7, 1), other},
+		"too many bits":     {entry(acl.UserObj, 8), group, other},
+		"an unknown tag":    {owner, group, entry(3, 1), other},
+		"a late tag":        {owner, group, other, entry(0x40, 1)},
+		"user without ID":   {owner, entry(acl.User, 7), group, mask, other},
+		"user behind group": {owner, group, entry(acl.User, 7, 1), mask, other},
 	} {
 		if got, err := acl.Parse(a.Append(nil)); !errors.Is(err, fault.Invalid) {
 			t.Errorf("%s: %v, %v", name, got, err)
 		}
 	}
 
-	good := trivialACL.Append(nil)
-	for _, b := range [][]byte{nil, good[:3], good[:len(good)-1], append([]byte{1}, good[1:]...)} {
+	valid := trivialACL.Append(nil)
+	for _, b := range [][]byte{nil, valid[:3], valid[:len(valid)-1], append([]byte{1}, valid[1:]...)} {
 		if _, err := acl.Parse(b); !errors.Is(err, fault.Invalid) {
 			t.Errorf("%x: %v", b, err)
 		}
@@ -107,15 +107,15 @@ func FuzzACL(f *testing.F) {
 		if err != nil {
 			return
 		}
-		again, err := acl.Parse(a.Append(nil))
-		if err != nil || !bytes.Equal(again.Append(nil), a.Append(nil)) {
-			t.Fatalf("%v became %v: %v", a, again, err)
+		reparsed, err := acl.Parse(a.Append(nil))
+		if err != nil || !bytes.Equal(reparsed.Append(nil), a.Append(nil)) {
+			t.Fatalf("%v became %v: %v", a, reparsed, err)
 		}
-		if c := a.Chmod(a.Mode()); !reflect.DeepEqual(c, a) {
-			t.Fatalf("%v became %v", a, c)
+		if changed := a.Chmod(a.Mode()); !reflect.DeepEqual(changed, a) {
+			t.Fatalf("%v became %v", a, changed)
 		}
-		if i, mode := a.Inherit(0o777); i.Mode() != mode || mode != a.Mode() {
-			t.Fatalf("%v inherits %v, %o", a, i, mode)
+		if inherited, mode := a.Inherit(0o777); inherited.Mode() != mode || mode != a.Mode() {
+			t.Fatalf("%v inherits %v, %o", a, inherited, mode)
 		}
 	})
 }

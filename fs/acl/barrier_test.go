@@ -43,17 +43,17 @@ func TestRightHolderSubsetsAgreeWithAccessChecks(t *testing.T) {
 	files := allReadPermissions()
 	for _, exempt := range []uint32{1, 5} {
 		users := slices.DeleteFunc([]uint32{5, 6}, func(uid uint32) bool { return uid == exempt })
-		var audiences []rightHolders
+		var holders []rightHolders
 		var readers []int
 		for _, f := range files {
-			audiences = append(audiences, f.holdersOf(MayRead))
+			holders = append(holders, f.holdersOf(MayRead))
 			readers = append(readers, readersOf(f, users))
 		}
 
 		for a := range files {
 			for b := range files {
 				want := readers[a]&^readers[b] == 0
-				if audiences[a].isSubsetOf(audiences[b], exempt) != want {
+				if holders[a].isSubsetOf(holders[b], exempt) != want {
 					t.Fatalf("%+v within %+v, apart from user %d: want %v", files[a], files[b], exempt, want)
 				}
 			}

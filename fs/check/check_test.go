@@ -11,14 +11,14 @@ import (
 
 func TestOnlyNearCopiesReplaceAFormerMember(t *testing.T) {
 	// Each letter is a peer: f is far, and x has left.
-	ids := func(letters string) (list []cluster.PeerID) {
+	parsePeerIDs := func(letters string) (list []cluster.PeerID) {
 		for _, letter := range []byte(letters) {
 			list = append(list, cluster.PeerID{letter})
 		}
 		return list
 	}
 
-	for _, c := range []struct{ members, layout, holders, want string }{
+	for _, tc := range []struct{ members, layout, holders, want string }{
 		{"a", "unit=64K", "ax", "a"},
 		{"a", "copies=2", "ax", "ax"},
 		{"ab", "unit=64K", "ax", "ax"},
@@ -34,22 +34,22 @@ func TestOnlyNearCopiesReplaceAFormerMember(t *testing.T) {
 		{"f", "unit=64K", "x", "x"},
 	} {
 		var members cluster.View
-		for _, id := range ids(c.members) {
+		for _, id := range parsePeerIDs(tc.members) {
 			m := cluster.Member{ID: id}
 			if id[0] == 'f' {
 				m.CopyLater = 1 << 20
 			}
 			members.Peers = append(members.Peers, cluster.Peer{Member: m})
 		}
-		layout, err := placement.ParseLayout(c.layout)
+		layout, err := placement.ParseLayout(tc.layout)
 		if err != nil {
 			t.Fatal(err)
 		}
 
-		e := extent.Extent{Location: placement.ExtentLocation{Data: 1, Peers: ids(c.holders)}}
+		e := extent.Extent{Location: placement.ExtentLocation{Data: 1, Peers: parsePeerIDs(tc.holders)}}
 		got := NewReplicaFilter(members).WithoutReplaced(e, layout).Location.Peers
-		if !slices.Equal(got, ids(c.want)) {
-			t.Errorf("%+v: got %v", c, got)
+		if !slices.Equal(got, parsePeerIDs(tc.want)) {
+			t.Errorf("%+v: got %v", tc, got)
 		}
 	}
 }

@@ -11,12 +11,12 @@ import (
 func TestCloneMustMatchAFreshCopy(t *testing.T) {
 	replicas := placement.ExtentLocation{Data: 1}
 	stripe := placement.ExtentLocation{Data: 2, Parity: 1}
-	for _, x := range []struct {
-		name            string
-		at              placement.ExtentLocation
-		copies          uint8
-		holders, silent []cluster.PeerID
-		want            bool
+	for _, tc := range []struct {
+		name               string
+		location           placement.ExtentLocation
+		copies             uint8
+		holders, deadPeers []cluster.PeerID
+		want               bool
 	}{
 		{"all is well", replicas, 2, peerIDs(1, 3), nil, true},
 		{"a replica is missing", replicas, 2, peerIDs(1), nil, false},
@@ -33,13 +33,14 @@ func TestCloneMustMatchAFreshCopy(t *testing.T) {
 		var view cluster.View
 		for i, zone := range []string{"house", "house", "garage"} {
 			p := cluster.Peer{Member: cluster.Member{ID: peerID(byte(i + 1)), Zone: zone}}
-			if slices.Contains(x.silent, p.ID) {
+			if slices.Contains(tc.deadPeers, p.ID) {
 				p.Seen = cluster.Dead
 			}
 			view.Peers = append(view.Peers, p)
 		}
-		if matchesFreshCopy(checkerForPresent(view), placement.Layout{Copies: x.copies}, x.at, x.holders) != x.want {
-			t.Errorf("%s: want %v", x.name, x.want)
+		if matchesFreshCopy(checkerForPresent(view), placement.Layout{Copies: tc.copies},
+			tc.location, tc.holders) != tc.want {
+			t.Errorf("%s: want %v", tc.name, tc.want)
 		}
 	}
 }

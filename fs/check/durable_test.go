@@ -22,11 +22,11 @@ func TestWhyUnsafeNamesTheMissingRedundancy(t *testing.T) {
 		{ID: peerID(1), Zone: "house"}, {ID: peerID(2), Zone: "house"}, {ID: peerID(3), Zone: "garage"},
 		{ID: peerID(4), State: cluster.Lost},
 	})
-	for _, x := range []struct {
-		at      placement.ExtentLocation
-		copies  uint8
-		lacking cluster.PeerID
-		want    string
+	for _, tc := range []struct {
+		location    placement.ExtentLocation
+		copies      uint8
+		lackingPeer cluster.PeerID
+		want        string
 	}{
 		{placement.ExtentLocation{Data: 1, Peers: peerIDs(1, 3)}, 2, peerID(0), ""},
 		{placement.ExtentLocation{Data: 1, Peers: peerIDs(1, 3)}, 2, peerID(3), "has 1 of 2 copies"},
@@ -39,10 +39,10 @@ func TestWhyUnsafeNamesTheMissingRedundancy(t *testing.T) {
 		{placement.ExtentLocation{Data: 2, Parity: 1, Peers: peerIDs(1, 2, 3)}, 3, peerID(0),
 			"is in a stripe with less parity than the layout asks for"},
 	} {
-		has := func(k int) bool { return x.at.Peers[k] != x.lacking }
-		got := whyUnsafe(checker, placement.Layout{Copies: x.copies}, extent.Extent{Location: x.at}, has)
-		if got != x.want {
-			t.Errorf("%+v without %v: %q", x.at, x.lacking.Short(), got)
+		hasPiece := func(k int) bool { return tc.location.Peers[k] != tc.lackingPeer }
+		got := whyUnsafe(checker, placement.Layout{Copies: tc.copies}, extent.Extent{Location: tc.location}, hasPiece)
+		if got != tc.want {
+			t.Errorf("%+v without %v: %q", tc.location, tc.lackingPeer.Short(), got)
 		}
 	}
 }

@@ -20,29 +20,29 @@ func (u uniformPeers) ExamineAt(
 }
 
 func TestVerifiedCacheIsPerPeerAndRechecksDamage(t *testing.T) {
-	var v verifiedCache
-	whole := uniformPeers{Live: blockset.Of(0, 16)}
-	rotten := uniformPeers{Live: whole.Live, Bad: blockset.Of(8, 2)}
-	for i, c := range []struct {
-		answer         uniformPeers
-		peer           byte
-		first, lacking uint32
-	}{{whole, 1, 0, 0}, {rotten, 2, 0, 0}, {rotten, 2, 8, 2}, {whole, 2, 8, 0}, {uniformPeers{}, 3, 0, 8}} {
-		s := blockstore.Span{First: c.first, Count: 8}
-		got, err := v.missingBlocks(t.Context(), c.answer, cluster.PeerID{c.peer}, s, false)
-		if err != nil || got.Len() != c.lacking {
+	var cache verifiedCache
+	intact := uniformPeers{Live: blockset.Of(0, 16)}
+	damaged := uniformPeers{Live: intact.Live, Bad: blockset.Of(8, 2)}
+	for i, step := range []struct {
+		answer             uniformPeers
+		peer               byte
+		first, wantMissing uint32
+	}{{intact, 1, 0, 0}, {damaged, 2, 0, 0}, {damaged, 2, 8, 2}, {intact, 2, 8, 0}, {uniformPeers{}, 3, 0, 8}} {
+		span := blockstore.Span{First: step.first, Count: 8}
+		got, err := cache.missingBlocks(t.Context(), step.answer, cluster.PeerID{step.peer}, span, false)
+		if err != nil || got.Len() != step.wantMissing {
 			t.Errorf("step %d: %v, %v", i, got, err)
 		}
 	}
 }
 
 func TestVerifiedCacheIsBounded(t *testing.T) {
-	var v verifiedCache
-	large := make(blockset.Set, 0, verifiedBytes/runBytes/10)
+	var cache verifiedCache
+	largeSet := make(blockset.Set, 0, verifiedBytes/runBytes/10)
 	for i := range byte(100) {
-		v.remember(replicaKey{extent: blockstore.ID{i}}, large)
+		cache.remember(replicaKey{extent: blockstore.ID{i}}, largeSet)
 	}
-	if n := len(v.young) + len(v.old); n > 20 {
+	if n := len(cache.young) + len(cache.old); n > 20 {
 		t.Errorf("%d answers are kept", n)
 	}
 }

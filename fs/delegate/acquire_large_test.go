@@ -11,13 +11,13 @@ import (
 )
 
 // removeInOrder removes the first files of the directory "old", and returns how many removals waited for the log.
-func removeInOrder(t *testing.T, p *simulatedMount, count int) (waited int) {
+func removeInOrder(t *testing.T, mount *simulatedMount, count int) (waited int) {
 	t.Helper()
-	tree := subtree{fstest.Paths(p.fs), "old"}
+	tree := subtree{fstest.Paths(mount.fs), "old"}
 	for i := range count {
-		began := time.Now()
+		start := time.Now()
 		must(t, tree.Remove(fmt.Sprint(i)))
-		if time.Since(began) > 0 {
+		if time.Since(start) > 0 {
 			waited++
 		}
 	}

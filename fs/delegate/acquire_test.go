@@ -19,28 +19,28 @@ import (
 // start runs the mounts and the leader until the end of the test.
 func (c *simulatedCluster) start() {
 	ctx, cancel := context.WithCancel(context.Background())
-	var all sync.WaitGroup
-	all.Go(func() { c.runLeader(ctx) })
-	for _, p := range c.mounts {
-		all.Go(func() { _ = p.driver.Run(ctx) })
-		all.Go(func() { _ = p.manager.Run(ctx) })
-		all.Go(func() { _ = p.fs.Run(ctx) })
+	var wg sync.WaitGroup
+	wg.Go(func() { c.runLeader(ctx) })
+	for _, mount := range c.mounts {
+		wg.Go(func() { _ = mount.driver.Run(ctx) })
+		wg.Go(func() { _ = mount.manager.Run(ctx) })
+		wg.Go(func() { _ = mount.fs.Run(ctx) })
 	}
 	c.t.Cleanup(func() {
-		for _, p := range c.mounts {
-			p.setIsolated(false)
+		for _, mount := range c.mounts {
+			mount.setIsolated(false)
 		}
 		cancel()
-		all.Wait()
+		wg.Wait()
 	})
 	time.Sleep(time.Second)
 }
 
 // setIsolated cuts a mount off from the others.
-func (p *simulatedMount) setIsolated(cut bool) {
-	p.cluster.mu.Lock()
-	defer p.cluster.mu.Unlock()
-	p.cut = cut
+func (m *simulatedMount) setIsolated(isolated bool) {
+	m.cluster.mu.Lock()
+	defer m.cluster.mu.Unlock()
+	m.isolated = isolated
 }
 
 // makeExistingDir makes a directory with n empty files that is not delegated.
@@ -64,37 +64,37 @@ func TestRemovalsAcquireAnExistingDirectory(t *testing.T) {
 		sim := newSimulatedCluster(t, 1, 2)
 		sim.start()
 		a, b := sim.mounts[0], sim.mounts[1]
-		d := makeExistingDir(t, a.log, 30)
+		dir := makeExistingDir(t, a.log, 30)
 		tree := subtree{fstest.Paths(a.fs), "old"}
 
 		for i := range 4 {
 			must(t, tree.Remove(fmt.Sprint(i)))
 		}
 		time.Sleep(time.Second)
-		if !a.manager.Delegated(d) {
+		if !a.manager.Delegated(dir) {
 			t.Fatal("the directory is not delegated after some changes")
 		}
 
 		a.setIsolated(true) // its lease is valid for some seconds
-		began := time.Now()
+		start := time.Now()
 		for i := range 20 {
 			must(t, tree.Remove(fmt.Sprint(10+i)))
 		}
-		if took := time.Since(began); took > 0 {
+		if took := time.Since(start); took > 0 {
 			t.Errorf("the removals waited for %v", took)
 		}
 
-		short, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
+		shortCtx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
 		defer cancel()
-		if _, err := a.fs.Mkdir(short, vfs.Caller{}, d, "sub", 0o755, nil); !errors.Is(err, fault.Timeout) {
+		if _, err := a.fs.Mkdir(shortCtx, vfs.Caller{}, dir, "sub", 0o755, nil); !errors.Is(err, fault.Timeout) {
 			t.Errorf("mkdir returned before it was in the log: %v", err)
 		}
 
 		a.setIsolated(false)
-		if n, err := fstest.Paths(b.fs).List("old"); err != nil || len(n) != 7 {
-			t.Errorf("another mount sees %d entries, %v", len(n), err)
+		if names, err := fstest.Paths(b.fs).List("old"); err != nil || len(names) != 7 {
+			t.Errorf("another mount sees %d entries, %v", len(names), err)
 		}
-		if a.manager.Delegated(d) {
+		if a.manager.Delegated(dir) {
 			t.Error("the directory is still delegated after another mount has looked")
 		}
 
@@ -102,7 +102,7 @@ func TestRemovalsAcquireAnExistingDirectory(t *testing.T) {
 			must(t, tree.Symlink("x", fmt.Sprint("s", i)))
 		}
 		time.Sleep(time.Second)
-		if a.manager.Delegated(d) {
+		if a.manager.Delegated(dir) {
 			t.Error("the directory was acquired back at once")
 		}
 
@@ -111,7 +111,7 @@ func TestRemovalsAcquireAnExistingDirectory(t *testing.T) {
 			must(t, tree.Remove(fmt.Sprint("s", i)))
 		}
 		time.Sleep(time.Second)
-		if !a.manager.Delegated(d) {
+		if !a.manager.Delegated(dir) {
 			t.Error("the directory was not acquired again after a minute")
 		}
 	})
@@ -124,53 +124,53 @@ func TestAcquiredFileStaysUsableWhereItIsOpen(t *testing.T) {
 		sim := newSimulatedCluster(t, 2, 2)
 		sim.start()
 		a, b := sim.mounts[0], sim.mounts[1]
-		d := makeExistingDir(t, a.log, 28)
-		ours, theirs := fstest.Paths(a.fs), fstest.Paths(b.fs)
+		dir := makeExistingDir(t, a.log, 28)
+		treeA, treeB := fstest.Paths(a.fs), fstest.Paths(b.fs)
 
-		writeFile(t, theirs, "old/open", "bytes")
-		must(t, theirs.Link("old/open", "second"))
-		f, err := theirs.Open("old/open", fstest.Flags{Read: true, Write: true})
+		writeFile(t, treeB, "old/open", "bytes")
+		must(t, treeB.Link("old/open", "second"))
+		linkedFile, err := treeB.Open("old/open", fstest.Flags{Read: true, Write: true})
 		must(t, err)
-		ino := inoOf(t, theirs, "second")
-		writeFile(t, theirs, "old/written", "bytes")
-		g, err := theirs.Open("old/written", fstest.Flags{Write: true})
+		ino := inoOf(t, treeB, "second")
+		writeFile(t, treeB, "old/written", "bytes")
+		writtenFile, err := treeB.Open("old/written", fstest.Flags{Write: true})
 		must(t, err)
 
 		removed := 0
-		acquire := func() {
+		acquireDir := func() {
 			time.Sleep(time.Minute)
 			for range 10 {
-				must(t, ours.Remove(fmt.Sprint("old/", removed)))
+				must(t, treeA.Remove(fmt.Sprint("old/", removed)))
 				removed++
 			}
 			time.Sleep(time.Second)
-			if !a.manager.Delegated(d) || !a.manager.Delegated(ino) {
+			if !a.manager.Delegated(dir) || !a.manager.Delegated(ino) {
 				t.Fatal("the directory or its file is not delegated")
 			}
 		}
 
-		acquire()
-		_, err = g.WriteAt([]byte("B"), 0)
+		acquireDir()
+		_, err = writtenFile.WriteAt([]byte("B"), 0)
 		must(t, err)
-		must(t, g.Close())
-		if got := readText(t, ours, "old/written"); got != "Bytes" {
+		must(t, writtenFile.Close())
+		if got := readText(t, treeA, "old/written"); got != "Bytes" {
 			t.Errorf("bytes written through an open file: %q", got)
 		}
 
-		acquire()
-		must(t, ours.Remove("old/open"))
+		acquireDir()
+		must(t, treeA.Remove("old/open"))
 		if st, err := b.fs.Getattr(t.Context(), ino); err != nil || st.Inode.Nlink != 1 {
 			t.Errorf("after the removal the open file has %d links, %v", st.Inode.Nlink, err)
 		}
-		p := make([]byte, 5)
-		if _, err := f.ReadAt(p, 0); err != nil || string(p) != "bytes" {
-			t.Errorf("%q, %v", p, err)
+		buf := make([]byte, 5)
+		if _, err := linkedFile.ReadAt(buf, 0); err != nil || string(buf) != "bytes" {
+			t.Errorf("%q, %v", buf, err)
 		}
 
-		_, err = f.WriteAt([]byte("B"), 0)
+		_, err = linkedFile.WriteAt([]byte("B"), 0)
 		must(t, err)
-		must(t, f.Close())
-		if got := readText(t, ours, "second"); got != "Bytes" {
+		must(t, linkedFile.Close())
+		if got := readText(t, treeA, "second"); got != "Bytes" {
 			t.Errorf("the second name has %q", got)
 		}
 	})
@@ -180,26 +180,26 @@ func TestAcquiredFileStaysUsableWhereItIsOpen(t *testing.T) {
 func TestRemovalsSurviveACrash(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		dir := t.TempDir()
-		r := newMount(t, dir)
-		must(t, r.manager.BeginJournal(t.Context(), r.log.Session()))
-		d := makeExistingDir(t, r.log.Local, 25)
-		tree := fstest.Paths(r.fs)
-		for i := 0; !r.manager.Delegated(d); i++ {
+		mount := newMount(t, dir)
+		must(t, mount.manager.BeginJournal(t.Context(), mount.log.Session()))
+		existingDir := makeExistingDir(t, mount.log.Local, 25)
+		tree := fstest.Paths(mount.fs)
+		for i := 0; !mount.manager.Delegated(existingDir); i++ {
 			must(t, tree.Remove(fmt.Sprint("old/", i)))
 			time.Sleep(10 * time.Millisecond)
 		}
 
-		r.log.freeze()
+		mount.log.freeze()
 		names, err := tree.List("old")
 		must(t, err)
 		for _, n := range names {
 			must(t, tree.Remove("old/"+n))
 		}
 
-		next := r.startSuccessor("")
-		replayJournal(t, next, r.readLeftovers(dir))
-		if left, err := fstest.Paths(next.fs).List("old"); err != nil || len(left) != 0 {
-			t.Errorf("%d of %d files are back, %v", len(left), len(names), err)
+		successor := mount.startSuccessor("")
+		replayJournal(t, successor, mount.readLeftovers(dir))
+		if remaining, err := fstest.Paths(successor.fs).List("old"); err != nil || len(remaining) != 0 {
+			t.Errorf("%d of %d files are back, %v", len(remaining), len(names), err)
 		}
 	})
 }
@@ -218,54 +218,54 @@ func TestMountsAgreeWithLogAfterLostLeases(t *testing.T) {
 func runLeaseLossStorm(t *testing.T, seed uint64) {
 	sim := newSimulatedCluster(t, seed, 3)
 	sim.start()
-	d := makeExistingDir(t, sim.mounts[0].log, 0)
+	dir := makeExistingDir(t, sim.mounts[0].log, 0)
 
-	over := make(chan struct{})
-	var storm, running sync.WaitGroup
+	programsDone := make(chan struct{})
+	var storm, programs sync.WaitGroup
 	storm.Go(func() {
 		for {
 			select {
-			case <-over:
+			case <-programsDone:
 				return
 			case <-time.After(time.Second):
 			}
-			p := sim.mounts[int(sim.randomInt(3))]
-			p.setIsolated(true)
+			mount := sim.mounts[int(sim.randomInt(3))]
+			mount.setIsolated(true)
 			sim.sleepUpTo(8 * time.Second)
-			p.setIsolated(false)
+			mount.setIsolated(false)
 			sim.clearBackoffs()
 		}
 	})
 
-	for i, p := range sim.mounts {
-		running.Go(func() { p.runProgram(t.Context(), sim.programRandom(seed, i), d, 10) })
+	for i, mount := range sim.mounts {
+		programs.Go(func() { mount.runProgram(t.Context(), sim.programRandom(seed, i), dir, 10) })
 	}
-	running.Wait()
-	close(over)
+	programs.Wait()
+	close(programsDone)
 	storm.Wait()
 	time.Sleep(10 * time.Second)
 
 	v, err := sim.local.At(0)
 	must(t, err)
 	defer v.Close()
-	list, err := v.List(d, 0, 10)
+	entries, err := v.List(dir, 0, 10)
 	must(t, err)
 
-	for i, p := range sim.mounts {
-		if q := p.manager.Status().Queue; q != 0 {
-			t.Errorf("mount %d: %d ops wait", i, q)
+	for i, mount := range sim.mounts {
+		if queued := mount.manager.Status().Queue; queued != 0 {
+			t.Errorf("mount %d: %d ops wait", i, queued)
 		}
 		for _, name := range candidateNames {
-			c := historyCall{Do: statName, Name: name}
-			must(t, p.runCall(t.Context(), d, &c))
+			call := historyCall{Kind: statName, Name: name}
+			must(t, mount.runCall(t.Context(), dir, &call))
 			want := uint64(0)
-			for _, e := range list {
+			for _, e := range entries {
 				if e.Name == name {
 					want = uint64(e.Inode.Ino)
 				}
 			}
-			if c.Ino != want {
-				t.Errorf("mount %d: %s is inode %d, and %d in the log", i, name, c.Ino, want)
+			if call.Ino != want {
+				t.Errorf("mount %d: %s is inode %d, and %d in the log", i, name, call.Ino, want)
 			}
 		}
 	}
@@ -278,7 +278,7 @@ func TestAlternatingMountsStopAcquiringADirectory(t *testing.T) {
 		sim.start()
 		makeExistingDir(t, sim.mounts[0].log, 30)
 
-		began := time.Now()
+		start := time.Now()
 		for i := range testenv.ByTier(150, 500, 500) {
 			tree := subtree{fstest.Paths(sim.mounts[i%2].fs), "old"}
 			for k := range 3 {
@@ -290,7 +290,7 @@ func TestAlternatingMountsStopAcquiringADirectory(t *testing.T) {
 		}
 
 		if sim.acquires > 6 {
-			t.Errorf("%d acquires in %v", sim.acquires, time.Since(began))
+			t.Errorf("%d acquires in %v", sim.acquires, time.Since(start))
 		}
 	})
 }

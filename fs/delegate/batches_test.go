@@ -16,29 +16,31 @@ import (
 // A program that never pauses always has ops in the queue. They still gather, unless somebody waits for them.
 func TestSteadyOpsShareBatches(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		const round = 3 * time.Millisecond
+		const roundTrip = 3 * time.Millisecond
 		local, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{})
 		if err != nil {
 			t.Fatal(err)
 		}
-		l := &fakeLog{Local: local, afterBatch: func() { time.Sleep(round) }}
-		m := delegate.New(l, alwaysLeased{coherencetest.SingleMount{Store: l}}, delegate.Options{Session: l.Session()})
-		l.Machine().Subscribe(changeForwarder{m})
-		go func() { _ = m.Run(t.Context()) }()
+		l := &fakeLog{Local: local, afterBatch: func() { time.Sleep(roundTrip) }}
+		manager := delegate.New(l, alwaysLeased{coherencetest.SingleMount{Store: l}},
+			delegate.Options{Session: l.Session()})
+		l.Machine().Subscribe(changeForwarder{manager})
+		go func() { _ = manager.Run(t.Context()) }()
 
 		dir := meta.Root
 		for i := range 1000 {
-			r, err := m.Apply(t.Context(), meta.Create{Dir: dir, Name: fmt.Sprint(i), Type: meta.Dir, Delegate: true})
+			result, err := manager.Apply(t.Context(),
+				meta.Create{Dir: dir, Name: fmt.Sprint(i), Type: meta.Dir, Delegate: true})
 			if err != nil {
 				t.Fatal(err)
 			}
-			dir = r.Inode.Ino
+			dir = result.Inode.Ino
 			time.Sleep(time.Millisecond)
 		}
 
-		began := time.Now()
-		if err := m.WaitLogged(t.Context()); err != nil || time.Since(began) > 2*round {
-			t.Errorf("the wait for the log took %v: %v", time.Since(began), err)
+		start := time.Now()
+		if err := manager.WaitLogged(t.Context()); err != nil || time.Since(start) > 2*roundTrip {
+			t.Errorf("the wait for the log took %v: %v", time.Since(start), err)
 		}
 		if l.batches < 9 || l.batches > 11 {
 			t.Errorf("%d batches in a second", l.batches)

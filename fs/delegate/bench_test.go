@@ -15,30 +15,31 @@ func BenchmarkSmallFiles(b *testing.B) {
 }
 
 func benchmarkSmallFiles(b *testing.B, limit int64) {
-	r := newMount(b, b.TempDir())
-	bg := b.Context()
-	dir, err := r.fs.Mkdir(bg, vfs.Caller{}, meta.Root, "own", 0o755, nil)
+	mount := newMount(b, b.TempDir())
+	ctx := b.Context()
+	dir, err := mount.fs.Mkdir(ctx, vfs.Caller{}, meta.Root, "own", 0o755, nil)
 	if err != nil {
 		b.Fatal(err)
 	}
-	r.setQuota(limit, limit)
+	mount.setQuota(limit, limit)
 
 	data := make([]byte, 4096)
 	b.ReportAllocs()
 	b.ResetTimer()
 	for i := range b.N {
-		_, o, err := r.fs.Create(bg, vfs.Caller{}, dir.Inode.Ino, fmt.Sprint(i), 0o644, vfs.OpenMode{Write: true}, nil)
+		_, opened, err := mount.fs.Create(ctx, vfs.Caller{}, dir.Inode.Ino, fmt.Sprint(i), 0o644,
+			vfs.OpenMode{Write: true}, nil)
 		if err == nil {
-			_, err = r.fs.Write(bg, o.Handle, 0, data, false)
+			_, err = mount.fs.Write(ctx, opened.Handle, 0, data, false)
 		}
 		if err == nil {
-			err = r.fs.Flush(bg, o.Handle)
+			err = mount.fs.Flush(ctx, opened.Handle)
 		}
 		if err != nil {
 			b.Fatal(err)
 		}
-		r.fs.Release(o.Handle)
+		mount.fs.Release(opened.Handle)
 	}
 
-	r.fs.FlushAll(bg)
+	mount.fs.FlushAll(ctx)
 }

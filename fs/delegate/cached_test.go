@@ -18,7 +18,7 @@ type invalidationRecorder struct {
 	inos []meta.Ino
 }
 
-func (d *invalidationRecorder) InvalidateAttrs(ino meta.Ino) { d.inos = append(d.inos, ino) }
+func (r *invalidationRecorder) InvalidateAttrs(ino meta.Ino) { r.inos = append(r.inos, ino) }
 
 // The kernel may keep the attributes of a delegated directory while names are made in it, and drops them with each.
 func TestKernelKeepsAttributesOfDirectoryInUse(t *testing.T) {
@@ -27,13 +27,13 @@ func TestKernelKeepsAttributesOfDirectoryInUse(t *testing.T) {
 		t.Fatal(err)
 	}
 	l := &fakeLog{Local: local}
-	d := &invalidationRecorder{alwaysLeased: alwaysLeased{coherencetest.SingleMount{Store: l}}}
-	m := delegate.New(l, d, delegate.Options{Session: l.Session()})
-	l.Machine().Subscribe(changeForwarder{m})
+	recorder := &invalidationRecorder{alwaysLeased: alwaysLeased{coherencetest.SingleMount{Store: l}}}
+	manager := delegate.New(l, recorder, delegate.Options{Session: l.Session()})
+	l.Machine().Subscribe(changeForwarder{manager})
 
-	create := func(dir meta.Ino, name string, kind meta.InodeType) meta.Inode {
+	createInode := func(dir meta.Ino, name string, kind meta.InodeType) meta.Inode {
 		t.Helper()
-		r, err := m.Apply(t.Context(), meta.Create{
+		result, err := manager.Apply(t.Context(), meta.Create{
 			Dir:      dir,
 			Name:     name,
 			Type:     kind,
@@ -44,24 +44,24 @@ func TestKernelKeepsAttributesOfDirectoryInUse(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return r.Inode
+		return result.Inode
 	}
 
-	dir := create(meta.Root, "dir", meta.Dir).Ino
+	dir := createInode(meta.Root, "dir", meta.Dir).Ino
 	for _, name := range []string{"a", "b", "c"} { // the log gets none of them
-		d.inos = nil
-		create(dir, name, meta.File)
-		if asked := name != "a"; slices.Contains(d.inos, dir) != asked {
-			t.Errorf("%s: the kernel dropped the attributes of %v", name, d.inos)
+		recorder.inos = nil
+		createInode(dir, name, meta.File)
+		if wantDropped := name != "a"; slices.Contains(recorder.inos, dir) != wantDropped {
+			t.Errorf("%s: the kernel dropped the attributes of %v", name, recorder.inos)
 		}
 
 		var st meta.Inode
-		valid, err := m.Read(t.Context(), coherence.Attr(dir), func(v meta.View) (err error) {
+		validity, err := manager.Read(t.Context(), coherence.Attr(dir), func(v meta.View) (err error) {
 			st, err = v.Stat(dir)
 			return err
 		})
-		if err != nil || valid <= 0 || st.Size != int64(name[0]-'a'+1) {
-			t.Errorf("%s: %d names, valid for %v, %v", name, st.Size, valid, err)
+		if err != nil || validity <= 0 || st.Size != int64(name[0]-'a'+1) {
+			t.Errorf("%s: %d names, valid for %v, %v", name, st.Size, validity, err)
 		}
 	}
 }

@@ -25,37 +25,37 @@ func TestLateChmodsIgnoreClockSkew(t *testing.T) {
 func checkLateChmods(t *testing.T, skew time.Duration, crash bool) {
 	dir := t.TempDir()
 	ctx := t.Context()
-	r := newMount(t, dir)
-	tree := r.startJournaledTree(t)
+	mount := newMount(t, dir)
+	tree := mount.startJournaledTree(t)
 	names := []string{"secret", "written", "renamed", "plain"}
 	must(t, tree.Mkdir("dir"))
 	for _, name := range names {
 		writeFile(t, tree, name, "old")
 	}
-	r.fs.FlushAll(ctx)
+	mount.fs.FlushAll(ctx)
 
-	r.log.freeze()
-	written := inoOf(t, tree, "written")
+	mount.log.freeze()
+	writtenIno := inoOf(t, tree, "written")
 	now := meta.Time(time.Now().UnixNano())
-	_, err := r.manager.Apply(ctx, meta.Commit{
-		Ino:   written,
+	_, err := mount.manager.Apply(ctx, meta.Commit{
+		Ino:   writtenIno,
 		End:   9,
 		Time:  now,
-		Attrs: meta.SetAttr{Ino: written, Mask: meta.SetMode, Mode: 0o664, Time: now},
+		Attrs: meta.SetAttr{Ino: writtenIno, Mask: meta.SetMode, Mode: 0o664, Time: now},
 	})
 	must(t, err)
 	for _, name := range append(names, "dir") {
 		must(t, tree.Chmod(name, 0o640))
 	}
 
-	_, err = r.log.Local.Apply(ctx, meta.EndDelegation{Session: r.log.Session()})
+	_, err = mount.log.Local.Apply(ctx, meta.EndDelegation{Session: mount.log.Session()})
 	must(t, err)
-	two, err := r.log.Local.Join(77, 1)
+	otherLog, err := mount.log.Local.Join(77, 1)
 	must(t, err)
-	other := subtree{fstest.Paths(newPlainFS(two, r.blocks,
+	other := subtree{fstest.Paths(newPlainFS(otherLog, mount.blocks,
 		vfs.Options{Now: func() time.Time { return time.Now().Add(skew) }})), "own"}
 	for name, mode := range map[string]uint32{"secret": 0o600, "written": 0o600, "dir": 0o700} {
-		_, err := two.Apply(ctx, meta.SetAttr{
+		_, err := otherLog.Apply(ctx, meta.SetAttr{
 			Ino:  inoOf(t, other, name),
 			Mask: meta.SetMode,
 			Mode: mode,
@@ -66,13 +66,13 @@ func checkLateChmods(t *testing.T, skew time.Duration, crash bool) {
 	must(t, other.Rename("renamed", "moved"))
 
 	if crash {
-		next := r.startSuccessor(dir)
-		replayJournal(t, next, next.leftovers)
+		successor := mount.startSuccessor(dir)
+		replayJournal(t, successor, successor.leftovers)
 	} else {
-		r.log.setPaused(false)
-		r.fs.LoseDelegations()
-		r.fs.FlushAll(ctx)
-		_ = r.manager.WaitLogged(ctx) // it may report the refusals
+		mount.log.setPaused(false)
+		mount.fs.LoseDelegations()
+		mount.fs.FlushAll(ctx)
+		_ = mount.manager.WaitLogged(ctx) // it may report the refusals
 	}
 
 	for name, want := range map[string]uint32{
@@ -94,34 +94,34 @@ func checkLateChmods(t *testing.T, skew time.Duration, crash bool) {
 
 // Changes from before a mount has acquired a file do not count against it, but those of a later holder do.
 func TestLateChmodYieldsOnlyToALaterHolder(t *testing.T) {
-	r := newMount(t, "")
-	one := r.log.Local
-	two, err := one.Join(77, 1)
+	mount := newMount(t, "")
+	firstLog := mount.log.Local
+	secondLog, err := firstLog.Join(77, 1)
 	must(t, err)
-	do := func(l meta.Store, ops ...meta.Op) (res meta.Result) {
+	applyOps := func(l meta.Store, ops ...meta.Op) (res meta.Result) {
 		for _, op := range ops {
 			res, err = l.Apply(t.Context(), op)
 			must(t, err)
 		}
 		return res
 	}
-	ino := do(two, meta.Create{Dir: meta.Root, Name: "f", Type: meta.File, Time: 1}).Inode.Ino
+	ino := applyOps(secondLog, meta.Create{Dir: meta.Root, Name: "f", Type: meta.File, Time: 1}).Inode.Ino
 	acquire := meta.AcquireDelegations{Inos: []meta.Ino{ino}}
 	chmod := meta.SetAttr{Ino: ino, Mask: meta.SetMode, Time: 1}
 
-	late := func(n uint64, refused int) {
+	applyLateChmod := func(n uint64, wantRefused int) {
 		t.Helper()
-		failures, err := two.ApplyBatch(meta.Batch{For: 77, Upto: n, Ops: []meta.Op{chmod}})
-		if err != nil || len(failures) != refused {
-			t.Errorf("%v, %v; want %d refusals", failures, err, refused)
+		failures, err := secondLog.ApplyBatch(meta.Batch{For: 77, Upto: n, Ops: []meta.Op{chmod}})
+		if err != nil || len(failures) != wantRefused {
+			t.Errorf("%v, %v; want %d refusals", failures, err, wantRefused)
 		}
 	}
 
-	do(one, chmod)
-	do(two, acquire, meta.EndDelegation{Session: 77})
-	late(1, 0)
-	do(one, acquire, chmod, meta.EndDelegation{Session: one.Session()})
-	late(2, 1)
+	applyOps(firstLog, chmod)
+	applyOps(secondLog, acquire, meta.EndDelegation{Session: 77})
+	applyLateChmod(1, 0)
+	applyOps(firstLog, acquire, chmod, meta.EndDelegation{Session: firstLog.Session()})
+	applyLateChmod(2, 1)
 }
 
 // The daemon dies between a commit and the revocation of the record that it completes.
@@ -129,34 +129,34 @@ func TestReplaySkipsRecordSupersededByACommit(t *testing.T) {
 	for _, format := range []uint32{level.Safety, level.Homes} {
 		dir := t.TempDir()
 		ctx := t.Context()
-		r := newMountAtLevel(t, dir, format)
-		r.startJournaledTree(t)
-		fs := r.newFS() // without flushes in the background
+		mount := newMountAtLevel(t, dir, format)
+		mount.startJournaledTree(t)
+		fs := mount.newFS() // without flushes in the background
 		tree := subtree{fstest.Paths(fs), "own"}
 
-		later := strings.Repeat("later", 200)
+		laterText := strings.Repeat("later", 200)
 		writeFile(t, tree, "f", "closed")
 		ino := inoOf(t, tree, "f")
-		o, err := fs.Open(ctx, ino, vfs.OpenMode{Write: true})
+		opened, err := fs.Open(ctx, ino, vfs.OpenMode{Write: true})
 		must(t, err)
-		_, err = fs.Write(ctx, o.Handle, 0, []byte(later), false)
+		_, err = fs.Write(ctx, opened.Handle, 0, []byte(laterText), false)
 		must(t, err)
 
-		r.manager.MarkEnding(ino) // so the commit is not journaled
-		var left []journal.Leftover
-		r.log.mu.Lock()
-		r.log.afterOp = func(op meta.Op) {
-			if c, is := op.(meta.Commit); is && c.Ino == ino {
-				left = r.readLeftovers(dir)
+		mount.manager.MarkEnding(ino) // so the commit is not journaled
+		var leftovers []journal.Leftover
+		mount.log.mu.Lock()
+		mount.log.afterOp = func(op meta.Op) {
+			if c, ok := op.(meta.Commit); ok && c.Ino == ino {
+				leftovers = mount.readLeftovers(dir)
 			}
 		}
-		r.log.mu.Unlock()
+		mount.log.mu.Unlock()
 
-		must(t, fs.Flush(ctx, o.Handle))
-		replayJournal(t, r.startSuccessor(""), left)
+		must(t, fs.Flush(ctx, opened.Handle))
+		replayJournal(t, mount.startSuccessor(""), leftovers)
 
-		if got := readText(t, r.otherMount(), "f"); left == nil || got != later {
-			t.Errorf("level %d: %.20q after the replay of %d journals", format, got, len(left))
+		if got := readText(t, mount.otherMount(), "f"); leftovers == nil || got != laterText {
+			t.Errorf("level %d: %.20q after the replay of %d journals", format, got, len(leftovers))
 		}
 	}
 }

@@ -17,11 +17,11 @@ import (
 
 // historyCall is an operation of a program with its answer.
 type historyCall struct {
-	Do           callKind
-	Name, To     string
-	Call, Return int64
-	There        bool   // the name existed; for a create: it did not
-	Ino          uint64 // of a stat or create
+	Kind       callKind
+	Name, To   string
+	Start, End int64
+	Found      bool   // the name existed; for a create: it did not
+	Ino        uint64 // of a stat or create
 }
 
 type callKind string
@@ -39,70 +39,71 @@ var candidateNames = []string{"a", "b", "c"}
 type directoryModel [3]uint64
 
 // step returns the state after c, and whether c can have its answer in s.
-func (s directoryModel) step(c historyCall) (directoryModel, bool) {
+func (m directoryModel) step(c historyCall) (directoryModel, bool) {
 	i := slices.Index(candidateNames, c.Name)
-	there := s[i] != 0
-	switch c.Do {
+	exists := m[i] != 0
+	switch c.Kind {
 	case statName:
-		return s, s[i] == c.Ino
+		return m, m[i] == c.Ino
 	case createName:
-		if c.There {
-			s[i] = c.Ino
+		if c.Found {
+			m[i] = c.Ino
 		}
-		return s, there != c.There
+		return m, exists != c.Found
 	case renameName:
-		if there {
-			s[slices.Index(candidateNames, c.To)] = s[i]
-			s[i] = 0
+		if exists {
+			m[slices.Index(candidateNames, c.To)] = m[i]
+			m[i] = 0
 		}
 	case unlinkName:
-		s[i] = 0
+		m[i] = 0
 	}
-	return s, there == c.There
+	return m, exists == c.Found
 }
 
 // findLinearization looks for an order of all calls in which each one takes effect between its begin and its end, and
 // every answer is right. If there is none, it returns where the longest order ends.
-func findLinearization(programs [][]historyCall) (stuck string) {
+func findLinearization(programs [][]historyCall) (deadEnd string) {
 	longest := 0
-	type at struct {
+	type searchNode struct {
 		done  [4]int
 		state directoryModel
 	}
 
-	seen := map[at]bool{}
-	for todo := []at{{}}; len(todo) > 0; {
-		now := todo[len(todo)-1]
+	seen := map[searchNode]bool{}
+	for todo := []searchNode{{}}; len(todo) > 0; {
+		node := todo[len(todo)-1]
 		todo = todo[:len(todo)-1]
 		// The first end of a call that is not done.
-		first := int64(math.MaxInt64)
-		left := false
-		for i, p := range programs {
-			if now.done[i] < len(p) {
-				first = min(first, p[now.done[i]].Return)
-				left = true
+		earliestEnd := int64(math.MaxInt64)
+		callsRemain := false
+		for i, program := range programs {
+			if node.done[i] < len(program) {
+				earliestEnd = min(earliestEnd, program[node.done[i]].End)
+				callsRemain = true
 			}
 		}
-		if !left {
+		if !callsRemain {
 			return ""
 		}
 
-		if n := now.done[0] + now.done[1] + now.done[2]; n > longest {
+		if n := node.done[0] + node.done[1] + node.done[2]; n > longest {
 			longest = n
-			stuck = fmt.Sprint("names: ", now.state)
-			for i, p := range programs {
-				d := now.done[i]
-				stuck += fmt.Sprintf("\n%d: %+v | %+v", i, p[max(0, d-3):d], p[d:min(d+3, len(p))])
+			deadEnd = fmt.Sprint("names: ", node.state)
+			for i, program := range programs {
+				doneCount := node.done[i]
+				deadEnd += fmt.Sprintf("\n%d: %+v | %+v", i, program[max(0, doneCount-3):doneCount],
+					program[doneCount:min(doneCount+3, len(program))])
 			}
 		}
 
-		for i, p := range programs {
-			if now.done[i] == len(p) || p[now.done[i]].Call > first {
+		for i, program := range programs {
+			if node.done[i] == len(program) || program[node.done[i]].Start > earliestEnd {
 				continue
 			}
-			next := now
+			next := node
 			var ok bool
-			next.state, ok = now.state.step(p[now.done[i]])
+			next.state, ok = node.state.step(program[node.done[i]])
 			next.done[i]++
 			if ok && !seen[next] {
 				seen[next] = true
@@ -110,41 +111,43 @@ func findLinearization(programs [][]historyCall) (stuck string) {
 			}
 		}
 	}
-	return stuck
+	return deadEnd
 }
 
 // runProgram makes operations in bursts, so that its mount acquires the directory.
-func (p *simulatedMount) runProgram(ctx context.Context, r *rand.Rand, dir meta.Ino, bursts int) (ops []historyCall) {
-	p.Add(dir)
+func (m *simulatedMount) runProgram(
+	ctx context.Context, random *rand.Rand, dir meta.Ino, bursts int,
+) (calls []historyCall) {
+	m.Add(dir)
 	for range bursts {
-		time.Sleep(time.Duration(r.Int64N(int64(3 * time.Second))))
-		for range 4 + r.IntN(16) {
-			o := historyCall{Name: candidateNames[r.IntN(3)], Call: int64(p.cluster.now())}
-			switch r.IntN(10) {
+		time.Sleep(time.Duration(random.Int64N(int64(3 * time.Second))))
+		for range 4 + random.IntN(16) {
+			call := historyCall{Name: candidateNames[random.IntN(3)], Start: int64(m.cluster.now())}
+			switch random.IntN(10) {
 			case 0, 1, 2:
-				o.Do = statName
+				call.Kind = statName
 			case 3, 4, 5, 6:
-				o.Do = createName
+				call.Kind = createName
 			case 7, 8:
-				o.Do = unlinkName
+				call.Kind = unlinkName
 			case 9:
-				o.Do = renameName
-				for o.To = o.Name; o.To == o.Name; {
-					o.To = candidateNames[r.IntN(3)]
+				call.Kind = renameName
+				for call.To = call.Name; call.To == call.Name; {
+					call.To = candidateNames[random.IntN(3)]
 				}
 			}
-			if err := p.runCall(ctx, dir, &o); err == nil {
-				o.Return = int64(p.cluster.now())
-			} else if o.Do == statName {
+			if err := m.runCall(ctx, dir, &call); err == nil {
+				call.End = int64(m.cluster.now())
+			} else if call.Kind == statName {
 				continue
 			} else if ctx.Err() == nil {
-				p.cluster.t.Errorf("%s %s: %v", o.Do, o.Name, err)
+				m.cluster.t.Errorf("%s %s: %v", call.Kind, call.Name, err)
 			}
-			ops = append(ops, o)
-			time.Sleep(time.Duration(r.Int64N(int64(20 * time.Millisecond))))
+			calls = append(calls, call)
+			time.Sleep(time.Duration(random.Int64N(int64(20 * time.Millisecond))))
 		}
 	}
-	return ops
+	return calls
 }
 
 // seedCount returns the number of histories.
@@ -164,20 +167,20 @@ func TestAcquiredDirectoriesAreLinearizable(t *testing.T) {
 func checkLinearizable(t *testing.T, seed uint64) int {
 	sim := newSimulatedCluster(t, seed, 2+int(seed%2))
 	sim.start()
-	d := makeExistingDir(t, sim.mounts[0].log, 0)
+	dir := makeExistingDir(t, sim.mounts[0].log, 0)
 
 	programs := make([][]historyCall, len(sim.mounts))
-	var running sync.WaitGroup
-	for i, p := range sim.mounts {
-		running.Go(func() { programs[i] = p.runProgram(t.Context(), sim.programRandom(seed, i), d, 12) })
+	var programsRunning sync.WaitGroup
+	for i, mount := range sim.mounts {
+		programsRunning.Go(func() { programs[i] = mount.runProgram(t.Context(), sim.programRandom(seed, i), dir, 12) })
 	}
 
-	over := make(chan struct{})
-	var looks sync.WaitGroup
-	looks.Go(func() {
+	programsDone := make(chan struct{})
+	var backoffClearer sync.WaitGroup
+	backoffClearer.Go(func() {
 		for {
 			select {
-			case <-over:
+			case <-programsDone:
 				return
 			case <-time.After(500 * time.Millisecond):
 			}
@@ -185,11 +188,11 @@ func checkLinearizable(t *testing.T, seed uint64) int {
 		}
 	})
 
-	running.Wait()
-	close(over)
-	looks.Wait()
-	if stuck := findLinearization(programs); stuck != "" {
-		t.Errorf("seed %d: no order explains all answers: %s", seed, stuck)
+	programsRunning.Wait()
+	close(programsDone)
+	backoffClearer.Wait()
+	if deadEnd := findLinearization(programs); deadEnd != "" {
+		t.Errorf("seed %d: no order explains all answers: %s", seed, deadEnd)
 	}
 	return sim.acquires
 }

@@ -91,21 +91,21 @@ func (k *fakeKernel) ExpireNames() error {
 	return nil
 }
 
-func (k *fakeKernel) cached(p dentryKey) (dentry, bool) {
+func (k *fakeKernel) cached(key dentryKey) (dentry, bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	d, there := k.names[p]
-	return d, there && d.epoch == k.epoch && k.cluster.now() < d.until
+	d, found := k.names[key]
+	return d, found && d.epoch == k.epoch && k.cluster.now() < d.until
 }
 
 // cacheReply stores a reply after its way to the kernel. A validity begins only then.
-func (k *fakeKernel) cacheReply(p dentryKey, e vfs.Entry, epoch int) dentry {
-	left := k.fs.Remaining(e.EntryUntil)
+func (k *fakeKernel) cacheReply(key dentryKey, e vfs.Entry, epoch int) dentry {
+	validity := k.fs.Remaining(e.EntryUntil)
 	k.cluster.sleepUpTo(2 * time.Millisecond)
-	d := dentry{e.Inode.Ino, k.cluster.now() + left, epoch}
+	d := dentry{e.Inode.Ino, k.cluster.now() + validity, epoch}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.names[p] = d
+	k.names[key] = d
 	return d
 }
 
@@ -116,87 +116,88 @@ func (k *fakeKernel) currentEpoch() int {
 }
 
 // lookup looks a name up. The caller has locked the directory.
-func (k *fakeKernel) lookup(ctx context.Context, p dentryKey) (meta.Ino, error) {
-	if d, ok := k.cached(p); ok {
+func (k *fakeKernel) lookup(ctx context.Context, key dentryKey) (meta.Ino, error) {
+	if d, ok := k.cached(key); ok {
 		return d.ino, nil
 	}
 	epoch := k.currentEpoch()
-	e, err := k.fs.Lookup(ctx, p.dir, p.name, k)
+	e, err := k.fs.Lookup(ctx, key.dir, key.name, k)
 	if err != nil {
 		return 0, err
 	}
-	return k.cacheReply(p, e, epoch).ino, nil
+	return k.cacheReply(key, e, epoch).ino, nil
 }
 
 func (k *fakeKernel) forget(names ...dentryKey) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	for _, p := range names {
-		delete(k.names, p)
+	for _, key := range names {
+		delete(k.names, key)
 	}
 }
 
 // runCall carries out an operation of a program on a directory. An error means that the outcome is unknown.
-func (k *fakeKernel) runCall(ctx context.Context, dir meta.Ino, o *historyCall) error {
-	p := dentryKey{dir, o.Name}
-	if o.Do == statName {
-		if d, ok := k.cached(p); ok { // without a lock
-			o.There = d.ino != 0
-			o.Ino = uint64(d.ino)
+func (k *fakeKernel) runCall(ctx context.Context, dir meta.Ino, call *historyCall) error {
+	key := dentryKey{dir, call.Name}
+	if call.Kind == statName {
+		if d, ok := k.cached(key); ok { // without a lock
+			call.Found = d.ino != 0
+			call.Ino = uint64(d.ino)
 			return nil
 		}
 	}
 
 	defer k.lock(dir)()
-	ino, err := k.lookup(ctx, p)
+	ino, err := k.lookup(ctx, key)
 	if err != nil {
 		return err
 	}
 
-	o.There = ino != 0
+	call.Found = ino != 0
 	switch {
-	case o.Do == statName:
-		o.Ino = uint64(ino)
-	case o.Do == createName:
-		o.There = ino == 0
-		if !o.There {
+	case call.Kind == statName:
+		call.Ino = uint64(ino)
+	case call.Kind == createName:
+		call.Found = ino == 0
+		if !call.Found {
 			return nil
 		}
 
 		epoch := k.currentEpoch()
-		e, opened, err := k.fs.Create(ctx, vfs.Caller{}, dir, o.Name, 0o644, vfs.OpenMode{Write: true, Excl: true}, k)
+		e, opened, err := k.fs.Create(ctx, vfs.Caller{}, dir, call.Name, 0o644,
+			vfs.OpenMode{Write: true, Excl: true}, k)
 		if errors.Is(err, fault.Exist) {
-			o.There = false
-			k.forget(p)
+			call.Found = false
+			k.forget(key)
 			return nil
 		}
 		if err != nil {
 			return err
 		}
 
-		o.Ino = uint64(e.Inode.Ino)
-		k.cacheReply(p, e, epoch)
+		call.Ino = uint64(e.Inode.Ino)
+		k.cacheReply(key, e, epoch)
 		_, _ = k.fs.Write(ctx, opened.Handle, 0, make([]byte, 1000), false)
 		_ = k.fs.Flush(ctx, opened.Handle)
 		k.fs.Release(opened.Handle)
 	case ino == 0:
-	case o.Do == unlinkName:
-		err := k.fs.Unlink(ctx, dir, o.Name)
-		o.There = err == nil
-		if !o.There && !errors.Is(err, fault.NotExist) {
+	case call.Kind == unlinkName:
+		err := k.fs.Unlink(ctx, dir, call.Name)
+		call.Found = err == nil
+		if !call.Found && !errors.Is(err, fault.NotExist) {
 			return err
 		}
-		k.forget(p)
-	case o.Do == renameName:
-		to := dentryKey{dir, o.To}
+		k.forget(key)
+	case call.Kind == renameName:
+		to := dentryKey{dir, call.To}
 		if _, err := k.lookup(ctx, to); err != nil {
 			return err
 		}
 
-		err := k.fs.Rename(ctx, dir, o.Name, dir, o.To, 0)
-		o.There = err == nil
-		if !o.There {
-			k.forget(p, to)
+		err := k.fs.Rename(ctx, dir, call.Name, dir, call.To, 0)
+		call.Found = err == nil
+		if !call.Found {
+			k.forget(key, to)
 			if !errors.Is(err, fault.NotExist) {
 				return err
 			}
@@ -205,8 +206,8 @@ func (k *fakeKernel) runCall(ctx context.Context, dir meta.Ino, o *historyCall) 
 
 		k.mu.Lock()
 		defer k.mu.Unlock()
-		k.names[to] = k.names[p]
-		delete(k.names, p)
+		k.names[to] = k.names[key]
+		delete(k.names, key)
 	}
 	return nil
 }

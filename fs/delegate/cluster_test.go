@@ -46,7 +46,7 @@ type simulatedMount struct {
 	// Guarded by cluster.mu.
 	inWaitSet bool // the leader waits for it
 	leaseEnd  time.Duration
-	cut       bool // it is cut off from all other peers
+	isolated  bool // it is cut off from all other peers
 }
 
 func (c *simulatedCluster) now() time.Duration { return time.Since(c.startTime) + time.Hour }
@@ -69,8 +69,8 @@ func (c *simulatedCluster) programRandom(seed uint64, mount int) *rand.Rand {
 
 // clearBackoffs lets all mounts acquire again the directories that others have just recalled.
 func (c *simulatedCluster) clearBackoffs() {
-	for _, p := range c.mounts {
-		p.manager.ForgetLooks()
+	for _, mount := range c.mounts {
+		mount.manager.ClearBackoff()
 	}
 }
 
@@ -84,14 +84,14 @@ func (c *simulatedCluster) index() uint64 {
 func (c *simulatedCluster) release() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	least := c.index()
-	for _, p := range c.mounts {
-		if p.inWaitSet {
-			least = min(least, p.driver.Acked().Prefix)
+	lowestAcked := c.index()
+	for _, mount := range c.mounts {
+		if mount.inWaitSet {
+			lowestAcked = min(lowestAcked, mount.driver.Acked().Prefix)
 		}
 	}
-	if least > c.released {
-		c.released = least
+	if lowestAcked > c.released {
+		c.released = lowestAcked
 		close(c.changed)
 		c.changed = make(chan struct{})
 	}
@@ -104,20 +104,20 @@ type simulatedLog struct {
 }
 
 func (l *simulatedLog) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
-	r, err := l.ApplyEarly(ctx, op)
-	if _, take := op.(meta.AcquireDelegations); take && err == nil {
+	result, err := l.ApplyEarly(ctx, op)
+	if _, isAcquire := op.(meta.AcquireDelegations); isAcquire && err == nil {
 		l.mount.cluster.mu.Lock()
 		l.mount.cluster.acquires++
 		l.mount.cluster.mu.Unlock()
 	}
-	index := r.Index
+	index := result.Index
 	if err != nil { // a refusal shows earlier changes
 		index = l.mount.cluster.index()
 	}
-	if late := l.Released(ctx, index); err == nil {
-		err = late
+	if releaseErr := l.Released(ctx, index); err == nil {
+		err = releaseErr
 	}
-	return r, err
+	return result, err
 }
 
 func (l *simulatedLog) ApplyEarly(ctx context.Context, op meta.Op) (meta.Result, error) {
@@ -139,11 +139,11 @@ func (l *simulatedLog) ApplyBatch(ctx context.Context, b meta.Batch) ([]meta.Bat
 }
 
 func (l *simulatedLog) Released(ctx context.Context, index uint64) error {
-	for w := l.mount.cluster; ; {
-		w.mu.Lock()
-		done := w.released >= index
-		changed := w.changed
-		w.mu.Unlock()
+	for sim := l.mount.cluster; ; {
+		sim.mu.Lock()
+		done := sim.released >= index
+		changed := sim.changed
+		sim.mu.Unlock()
 		if done {
 			return nil
 		}
@@ -157,19 +157,19 @@ func (l *simulatedLog) Released(ctx context.Context, index uint64) error {
 
 // reachLeader returns when a request has reached the leader.
 func (l *simulatedLog) reachLeader(ctx context.Context) error {
-	for w := l.mount.cluster; ; {
-		w.sleepUpTo(5 * time.Millisecond)
-		w.mu.Lock()
-		slow := w.random.IntN(10) == 0
-		cut := l.mount.cut
-		w.mu.Unlock()
+	for sim := l.mount.cluster; ; {
+		sim.sleepUpTo(5 * time.Millisecond)
+		sim.mu.Lock()
+		slow := sim.random.IntN(10) == 0
+		isolated := l.mount.isolated
+		sim.mu.Unlock()
 		if ctx.Err() != nil {
 			return fault.WrapKind("propose", fault.Timeout, ctx.Err())
 		}
 		if slow {
-			w.sleepUpTo(200 * time.Millisecond)
+			sim.sleepUpTo(200 * time.Millisecond)
 		}
-		if !cut {
+		if !isolated {
 			return nil
 		}
 	}
@@ -204,9 +204,9 @@ func newSimulatedCluster(t *testing.T, seed uint64, mounts int) *simulatedCluste
 	for i := range mounts {
 		l, err := local.Join(uint64(100+i), i)
 		must(t, err)
-		p := &simulatedMount{cluster: sim, inWaitSet: true}
-		p.log = &simulatedLog{&fakeLog{Local: l}, p}
-		p.driver = coherence.NewDriver(sim.index(), coherence.Options{
+		mount := &simulatedMount{cluster: sim, inWaitSet: true}
+		mount.log = &simulatedLog{&fakeLog{Local: l}, mount}
+		mount.driver = coherence.NewDriver(sim.index(), coherence.Options{
 			Session:    l.Session(),
 			Views:      l.At,
 			Now:        sim.now,
@@ -217,37 +217,37 @@ func newSimulatedCluster(t *testing.T, seed uint64, mounts int) *simulatedCluste
 
 		j, _, err := journal.Open(t.TempDir(), l.Session(), journal.Options{Boot: fixedBoot("this")})
 		must(t, err)
-		p.manager = delegate.New(p.log, p.driver, delegate.Options{
+		mount.manager = delegate.New(mount.log, mount.driver, delegate.Options{
 			Session:     l.Session(),
 			Peer:        l.Peers()[i],
 			Recall:      sim.recall,
 			Journal:     j,
-			InUse:       func(ino meta.Ino) bool { return p.fs.InUse(ino) },
-			FlushClosed: func() { p.fs.FlushClosed() },
+			InUse:       func(ino meta.Ino) bool { return mount.fs.InUse(ino) },
+			FlushClosed: func() { mount.fs.FlushClosed() },
 		})
 
-		opts := fsOptions(p.manager, l.Session(), j)
+		opts := fsOptions(mount.manager, l.Session(), j)
 		if skew := time.Duration(l.Session()%3) * 5 * time.Second; seed%4 != 0 {
 			opts.Now = func() time.Time { return time.Now().Add(skew) }
 		}
 		opts.Boot = sim.now
 		opts.Recall = sim.recall
-		fs := fstest.NewFS(l.Machine(), p.manager, blocks, p.manager, opts)
+		fs := fstest.NewFS(l.Machine(), mount.manager, blocks, mount.manager, opts)
 
-		p.fakeKernel = newFakeKernel(sim, fs)
+		mount.fakeKernel = newFakeKernel(sim, fs)
 		switch seed % 4 {
 		case 0: // an old kernel
-			p.driver.Attach(p.fakeKernel, false, nil)
+			mount.driver.Attach(mount.fakeKernel, false, nil)
 		case 1:
-			p.driver.Attach(p.fakeKernel, true, nil)
+			mount.driver.Attach(mount.fakeKernel, true, nil)
 		default:
-			p.driver.Attach(p.fakeKernel, true, idleGuard{})
+			mount.driver.Attach(mount.fakeKernel, true, idleGuard{})
 		}
-		sim.mounts = append(sim.mounts, p)
+		sim.mounts = append(sim.mounts, mount)
 	}
 
-	for _, p := range sim.mounts {
-		local.Machine().Subscribe(entryForwarder{p})
+	for _, mount := range sim.mounts {
+		local.Machine().Subscribe(entryForwarder{mount})
 	}
 	return sim
 }
@@ -262,15 +262,15 @@ func (idleGuard) Working() bool       { return true }
 // recall asks the mount of a session for an inode.
 func (c *simulatedCluster) recall(ctx context.Context, session uint64, ino meta.Ino) error {
 	c.sleepUpTo(3 * time.Millisecond)
-	p := c.mounts[session-100]
+	mount := c.mounts[session-100]
 	c.mu.Lock()
-	cut := p.cut
+	isolated := mount.isolated
 	c.mu.Unlock()
-	if cut {
+	if isolated {
 		<-ctx.Done()
 		return ctx.Err()
 	}
-	return p.fs.AnswerRecall(ctx, ino)
+	return mount.fs.AnswerRecall(ctx, ino)
 }
 
 // runLeader renews leases, releases changes, and ends the delegations of mounts without a lease.
@@ -278,50 +278,50 @@ func (c *simulatedCluster) runLeader(ctx context.Context) {
 	for ctx.Err() == nil {
 		time.Sleep(2 * time.Millisecond)
 		now := c.now()
-		for i, p := range c.mounts {
+		for i, mount := range c.mounts {
 			c.mu.Lock()
-			cut := p.cut
-			holds := p.inWaitSet
-			over := p.leaseEnd != 0 && now > p.leaseEnd+lease.ClockSlack
-			if over {
-				p.inWaitSet = false
-				p.leaseEnd = 0
+			isolated := mount.isolated
+			inWaitSet := mount.inWaitSet
+			leaseExpired := mount.leaseEnd != 0 && now > mount.leaseEnd+lease.ClockSlack
+			if leaseExpired {
+				mount.inWaitSet = false
+				mount.leaseEnd = 0
 			}
 			c.mu.Unlock()
 
-			if over {
-				if _, err := p.log.Local.Apply(ctx, meta.EndDelegation{Session: uint64(100 + i)}); err != nil {
+			if leaseExpired {
+				if _, err := mount.log.Local.Apply(ctx, meta.EndDelegation{Session: uint64(100 + i)}); err != nil {
 					panic(err)
 				}
 			}
-			if cut || over {
+			if isolated || leaseExpired {
 				continue
 			}
 
-			if !holds { // it enters the wait set, and gets a lease when it has caught up
+			if !inWaitSet { // it enters the wait set, and gets a lease when it has caught up
 				c.mu.Lock()
-				p.inWaitSet = true
+				mount.inWaitSet = true
 				c.mu.Unlock()
 				continue
 			}
-			if p.driver.Acked().Prefix < c.index() && p.leaseEnd == 0 {
+			if mount.driver.Acked().Prefix < c.index() && mount.leaseEnd == 0 {
 				continue
 			}
 
 			c.mu.Lock()
-			p.leaseEnd = now + lease.Length
+			mount.leaseEnd = now + lease.Length
 			c.mu.Unlock()
-			p.driver.SetLease(now + lease.Length)
+			mount.driver.SetLease(now + lease.Length)
 		}
 
 		c.release()
-		for _, p := range c.mounts {
+		for _, mount := range c.mounts {
 			c.mu.Lock()
-			cut := p.cut
-			upto := c.released
+			isolated := mount.isolated
+			released := c.released
 			c.mu.Unlock()
-			if !cut {
-				p.driver.Released(lease.NewLogIndexSet(upto, nil))
+			if !isolated {
+				mount.driver.Released(lease.NewLogIndexSet(released, nil))
 			}
 		}
 	}

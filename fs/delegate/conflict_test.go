@@ -18,9 +18,9 @@ import (
 type lateMount struct {
 	*mountFixture
 	fstest.Tree
-	files *vfs.FS // without flushes in the background
-	dir   string
-	crash bool // its daemon dies, and the next one replays the journal
+	manualFS *vfs.FS // without flushes in the background
+	dir      string
+	crash    bool // its daemon dies, and the next one replays the journal
 }
 
 func forEachLateMount(t *testing.T, name string, test func(*testing.T, lateMount)) {
@@ -28,82 +28,84 @@ func forEachLateMount(t *testing.T, name string, test func(*testing.T, lateMount
 		t.Run(fmt.Sprint(name, ", crash ", crash), func(t *testing.T) {
 			clocktest.Run(t, func(t *testing.T) {
 				dir := t.TempDir()
-				r := newMount(t, dir)
+				mount := newMount(t, dir)
 				synctest.Wait() // until its goroutines run
-				r.startJournaledTree(t)
-				fs := r.newFS()
-				test(t, lateMount{r, subtree{fstest.Paths(fs), "own"}, fs, dir, crash})
+				mount.startJournaledTree(t)
+				fs := mount.newFS()
+				test(t, lateMount{mount, subtree{fstest.Paths(fs), "own"}, fs, dir, crash})
 			})
 		})
 	}
 }
 
 // deliverLate ends the delegations, lets another mount work, and then sends the changes. It returns the other mount.
-func (s lateMount) deliverLate(t *testing.T, meanwhile func(other fstest.Tree, log meta.Store)) fstest.Tree {
+func (m lateMount) deliverLate(t *testing.T, meanwhile func(other fstest.Tree, log meta.Store)) fstest.Tree {
 	ctx := t.Context()
-	_, err := s.log.Local.Apply(ctx, meta.EndDelegation{Session: s.log.Session()})
+	_, err := m.log.Local.Apply(ctx, meta.EndDelegation{Session: m.log.Session()})
 	must(t, err)
-	two, err := s.log.Local.Join(77, 1)
+	otherLog, err := m.log.Local.Join(77, 1)
 	must(t, err)
-	fs := newPlainFS(two, s.blocks, vfs.Options{})
+	fs := newPlainFS(otherLog, m.blocks, vfs.Options{})
 	other := subtree{fstest.Paths(fs), "own"}
-	meanwhile(other, two)
+	meanwhile(other, otherLog)
 
-	if s.crash {
-		next := s.startSuccessor(s.dir)
-		replayJournal(t, next, next.leftovers)
+	if m.crash {
+		successor := m.startSuccessor(m.dir)
+		replayJournal(t, successor, successor.leftovers)
 		return other
 	}
 
-	s.log.setPaused(false)
-	_ = s.manager.WaitLogged(ctx) // it may report the refusals
-	s.files.LoseDelegations()
-	s.files.FlushAll(ctx)
+	m.log.setPaused(false)
+	_ = m.manager.WaitLogged(ctx) // it may report the refusals
+	m.manualFS.LoseDelegations()
+	m.manualFS.FlushAll(ctx)
 	// A copy that begins while the overlay still has the refused batch fails, and is repeated after a second.
 	time.Sleep(1500 * time.Millisecond)
-	s.stop() // waits for the conflict copies
+	m.stop() // waits for the conflict copies
 	return other
 }
 
 // Two machines write one file. Both versions stay, however far the earlier one had come.
 func TestOvertakenFileGetsAConflictCopy(t *testing.T) {
 	for _, unsent := range []string{"bytes", "commit", "name and bytes", "name and commit"} {
-		forEachLateMount(t, unsent, func(t *testing.T, s lateMount) {
-			older := strings.Repeat("older", 400)
-			named := !strings.HasPrefix(unsent, "name")
-			writeFile(t, s, "f.conflict-1.txt", "taken")
-			if named {
-				writeFile(t, s, "f.txt", "")
+		forEachLateMount(t, unsent, func(t *testing.T, mount lateMount) {
+			olderText := strings.Repeat("older", 400)
+			nameLogged := !strings.HasPrefix(unsent, "name")
+			writeFile(t, mount, "f.conflict-1.txt", "taken")
+			if nameLogged {
+				writeFile(t, mount, "f.txt", "")
 			}
-			s.files.FlushAll(t.Context())
+			mount.manualFS.FlushAll(t.Context())
 
-			s.log.freeze()
-			if named {
-				overwriteFile(t, s, "f.txt", older, 0)
+			mount.log.freeze()
+			if nameLogged {
+				overwriteFile(t, mount, "f.txt", olderText, 0)
 			} else {
-				writeFile(t, s, "f.txt", older)
+				writeFile(t, mount, "f.txt", olderText)
 			}
-			must(t, s.Chmod("f.txt", 0o600))
+			must(t, mount.Chmod("f.txt", 0o600))
 			if strings.HasSuffix(unsent, "commit") {
-				ended, cancel := context.WithCancel(t.Context())
+				canceledCtx, cancel := context.WithCancel(t.Context())
 				cancel()
-				s.files.FlushAll(ended) // does not wait for the log
-				if ino := inoOf(t, s, "f.txt"); s.files.Unflushed(ino) {
+				mount.manualFS.FlushAll(canceledCtx) // does not wait for the log
+				if ino := inoOf(t, mount, "f.txt"); mount.manualFS.Unflushed(ino) {
 					t.Fatal("the commit is not queued")
 				}
 			}
 
-			other := s.deliverLate(t, func(other fstest.Tree, _ meta.Store) { writeFile(t, other, "f.txt", "newer") })
+			other := mount.deliverLate(t, func(other fstest.Tree, _ meta.Store) {
+				writeFile(t, other, "f.txt", "newer")
+			})
 			for name, want := range map[string]string{
 				"f.txt":            "newer",
 				"f.conflict-1.txt": "taken",
-				"f.conflict-2.txt": older,
+				"f.conflict-2.txt": olderText,
 			} {
 				if got := readText(t, other, name); got != want {
 					t.Errorf("%s has %.20q, want %.20q", name, got, want)
 				}
 			}
-			for name, private := range map[string]bool{"f.txt": named, "f.conflict-2.txt": true} {
+			for name, private := range map[string]bool{"f.txt": nameLogged, "f.conflict-2.txt": true} {
 				if st, err := other.Stat(name); err != nil || (st.Perm == 0o600) != private {
 					t.Errorf("%s has mode %o (%v)", name, st.Perm, err)
 				}
@@ -114,26 +116,26 @@ func TestOvertakenFileGetsAConflictCopy(t *testing.T) {
 
 // A late chmod yields only to other rights. Bytes of others never become setuid.
 func TestLateChmodOutlastsOtherChanges(t *testing.T) {
-	forEachLateMount(t, "chmod", func(t *testing.T, s lateMount) {
+	forEachLateMount(t, "chmod", func(t *testing.T, mount lateMount) {
 		modes := map[string]uint32{"written": 0o700, "touched": 0o4700, "delayed": 0o4700, "set": 0o400}
 		for _, name := range []string{"written", "touched", "set"} {
-			writeFile(t, s, name, "old")
+			writeFile(t, mount, name, "old")
 		}
-		s.files.FlushAll(t.Context())
-		writeFile(t, s, "delayed", "old")
-		must(t, s.manager.WaitLogged(t.Context()))
+		mount.manualFS.FlushAll(t.Context())
+		writeFile(t, mount, "delayed", "old")
+		must(t, mount.manager.WaitLogged(t.Context()))
 
-		s.log.freeze()
+		mount.log.freeze()
 		for name := range modes {
-			var mount fstest.Tree = subtree{fstest.Paths(s.fs), "own"} // has no closed files, so it queues ops
+			var tree fstest.Tree = subtree{fstest.Paths(mount.fs), "own"} // has no closed files, so it queues ops
 			if name == "delayed" {
-				mount = s
+				tree = mount
 			}
-			must(t, mount.Chmod(name, 0o640))
-			must(t, mount.Chmod(name, 0o4700))
+			must(t, tree.Chmod(name, 0o640))
+			must(t, tree.Chmod(name, 0o4700))
 		}
 
-		other := s.deliverLate(t, func(other fstest.Tree, log meta.Store) {
+		other := mount.deliverLate(t, func(other fstest.Tree, log meta.Store) {
 			overwriteFile(t, other, "written", "new", 0)
 			must(t, other.Chmod("set", 0o400))
 			for name := range modes {
@@ -153,18 +155,18 @@ func TestLateChmodOutlastsOtherChanges(t *testing.T) {
 // The late commit has stored extents, and its file is gone or has no name.
 func TestCommitOfARemovedFileIsRescued(t *testing.T) {
 	for _, reaped := range []bool{false, true} {
-		forEachLateMount(t, fmt.Sprint("reaped ", reaped), func(t *testing.T, s lateMount) {
-			late := strings.Repeat("late", 4000)
-			writeFile(t, s, "f", "")
-			s.files.FlushAll(t.Context())
+		forEachLateMount(t, fmt.Sprint("reaped ", reaped), func(t *testing.T, mount lateMount) {
+			lateText := strings.Repeat("late", 4000)
+			writeFile(t, mount, "f", "")
+			mount.manualFS.FlushAll(t.Context())
 
-			s.log.freeze()
-			overwriteFile(t, s, "f", late, 0)
-			ended, cancel := context.WithCancel(t.Context())
+			mount.log.freeze()
+			overwriteFile(t, mount, "f", lateText, 0)
+			canceledCtx, cancel := context.WithCancel(t.Context())
 			cancel()
-			s.files.FlushAll(ended) // queues the commit
+			mount.manualFS.FlushAll(canceledCtx) // queues the commit
 
-			other := s.deliverLate(t, func(other fstest.Tree, log meta.Store) {
+			other := mount.deliverLate(t, func(other fstest.Tree, log meta.Store) {
 				ino := inoOf(t, other, "f")
 				must(t, other.Remove("f"))
 				if reaped {
@@ -173,7 +175,7 @@ func TestCommitOfARemovedFileIsRescued(t *testing.T) {
 				}
 			})
 
-			if got := readText(t, other.(subtree).Tree, fstest.LostFound+"/f"); got != late {
+			if got := readText(t, other.(subtree).Tree, fstest.LostFound+"/f"); got != lateText {
 				t.Errorf("the copy has %.20q", got)
 			}
 		})

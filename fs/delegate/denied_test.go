@@ -29,16 +29,17 @@ func runRequestsToHolder(t *testing.T, answer func(giveUp func() error) error, c
 			clocktest.Run(t, func(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 				defer cancel()
-				d := fstest.NewDrive(t, vfs.Options{})
-				dir, err := d.Meta.Apply(ctx, meta.Create{Dir: meta.Root, Name: "d", Type: meta.Dir, Delegate: true})
+				drive := fstest.NewDrive(t, vfs.Options{})
+				dir, err := drive.Meta.Apply(ctx,
+					meta.Create{Dir: meta.Root, Name: "d", Type: meta.Dir, Delegate: true})
 				if err != nil {
 					t.Fatal(err)
 				}
 
 				recall := func(ctx context.Context, _ uint64, ino meta.Ino) error {
-					return answer(func() error { return d.FS.AnswerRecall(ctx, ino) })
+					return answer(func() error { return drive.FS.AnswerRecall(ctx, ino) })
 				}
-				check(t, request(ctx, d.Join(vfs.Options{Recall: recall, RecallWait: time.Hour}), dir.Inode.Ino))
+				check(t, request(ctx, drive.Join(vfs.Options{Recall: recall, RecallWait: time.Hour}), dir.Inode.Ino))
 			})
 		})
 	}

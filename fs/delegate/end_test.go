@@ -20,19 +20,19 @@ import (
 // A delegation does not end because nobody uses it.
 func TestIdleDelegationsStay(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := newMount(t, "")
-		defer r.stop()
-		tree := r.newDelegatedTree()
+		mount := newMount(t, "")
+		defer mount.stop()
+		tree := mount.newDelegatedTree()
 		writeFile(t, tree, "f", "text")
 		time.Sleep(time.Hour)
 
-		r.log.mu.Lock()
-		before := r.log.directOps
-		r.log.mu.Unlock()
+		mount.log.mu.Lock()
+		before := mount.log.directOps
+		mount.log.mu.Unlock()
 		must(t, tree.Rename("f", "g"))
 		must(t, tree.Remove("g"))
 
-		if n := r.log.directOps - before; n != 0 {
+		if n := mount.log.directOps - before; n != 0 {
 			t.Errorf("%d ops went to the log without a batch", n)
 		}
 	})
@@ -40,11 +40,11 @@ func TestIdleDelegationsStay(t *testing.T) {
 
 // recallTree lists a tree with attributes as another mount does: it recalls each delegated inode that it meets. It
 // returns the number of recalls.
-func recallTree(t *testing.T, r *mountFixture, dir meta.Ino) (recalls int) {
+func recallTree(t *testing.T, mount *mountFixture, dir meta.Ino) (recalls int) {
 	t.Helper()
-	stat := func(ino meta.Ino) meta.Inode {
+	statWithRecalls := func(ino meta.Ino) meta.Inode {
 		for try := 0; ; try++ {
-			v, err := r.log.At(0)
+			v, err := mount.log.At(0)
 			must(t, err)
 			st, err := v.Stat(ino)
 			v.Close()
@@ -56,24 +56,24 @@ func recallTree(t *testing.T, r *mountFixture, dir meta.Ino) (recalls int) {
 				t.Fatalf("inode %d is still delegated after its recall", ino)
 			}
 			recalls++
-			must(t, r.fs.AnswerRecall(t.Context(), ino))
+			must(t, mount.fs.AnswerRecall(t.Context(), ino))
 			synctest.Wait() // the answer's way back; else the count depends on which goroutine gets a processor
 		}
 	}
 
-	stat(dir)
-	v, err := r.log.At(0)
+	statWithRecalls(dir)
+	v, err := mount.log.At(0)
 	must(t, err)
 	defer v.Close()
-	list, err := v.List(dir, 0, 1<<20)
+	entries, err := v.List(dir, 0, 1<<20)
 	must(t, err)
 
-	for _, e := range list {
-		stat(e.Inode.Ino)
+	for _, e := range entries {
+		statWithRecalls(e.Inode.Ino)
 	}
-	for _, e := range list {
+	for _, e := range entries {
 		if e.Inode.Type == meta.Dir {
-			recalls += recallTree(t, r, e.Inode.Ino)
+			recalls += recallTree(t, mount, e.Inode.Ino)
 		}
 	}
 	return recalls
@@ -83,9 +83,9 @@ func recallTree(t *testing.T, r *mountFixture, dir meta.Ino) (recalls int) {
 func TestRecallEndsSubtreeDelegationsInBulk(t *testing.T) {
 	testenv.NeedAll(t, "it creates thousands of files")
 	clocktest.Run(t, func(t *testing.T) {
-		r := newMount(t, "")
-		defer r.stop()
-		tree := r.newDelegatedTree()
+		mount := newMount(t, "")
+		defer mount.stop()
+		tree := mount.newDelegatedTree()
 		inodes := 0
 		for d := range 30 {
 			dir := mkdir(t, tree, fmt.Sprint("d", d))
@@ -95,17 +95,17 @@ func TestRecallEndsSubtreeDelegationsInBulk(t *testing.T) {
 			inodes += 51
 		}
 
-		many := mkdir(t, tree, "many")
+		linkDir := mkdir(t, tree, "many")
 		for i := range 2500 {
-			must(t, tree.Symlink("x", fmt.Sprint(many, "/", i)))
+			must(t, tree.Symlink("x", fmt.Sprint(linkDir, "/", i)))
 		}
 		inodes += 2501
 
 		time.Sleep(2 * time.Second)
-		if n, most := recallTree(t, r, inoOf(t, tree, ".")), inodes/100; n > most {
-			t.Errorf("%d recalls for %d inodes, want %d at most", n, inodes, most)
+		if n, maxRecalls := recallTree(t, mount, inoOf(t, tree, ".")), inodes/100; n > maxRecalls {
+			t.Errorf("%d recalls for %d inodes, want %d at most", n, inodes, maxRecalls)
 		}
-		if s := r.manager.Status(); s.Held != 0 {
+		if s := mount.manager.Status(); s.Held != 0 {
 			t.Errorf("%d inodes are still delegated", s.Held)
 		}
 	})
@@ -114,39 +114,39 @@ func TestRecallEndsSubtreeDelegationsInBulk(t *testing.T) {
 // The end of a delegation takes so long that the other mount asks again. That adds no work.
 func TestRepeatedRecallWaitsForTheFirst(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := newMount(t, "")
-		defer r.stop()
-		tree := r.newDelegatedTree()
+		mount := newMount(t, "")
+		defer mount.stop()
+		tree := mount.newDelegatedTree()
 		for i := range 10 {
 			must(t, tree.Symlink("x", fmt.Sprint(i)))
 		}
 		time.Sleep(2 * time.Second)
 
-		var ends atomic.Int32
-		r.log.beforeOp = func(op meta.Op) {
+		var endOps atomic.Int32
+		mount.log.beforeOp = func(op meta.Op) {
 			if _, ok := op.(meta.EndDelegation); ok {
-				ends.Add(1)
+				endOps.Add(1)
 				time.Sleep(time.Second)
 			}
 		}
 
-		var first sync.WaitGroup
-		defer first.Wait()
+		var firstRecall sync.WaitGroup
+		defer firstRecall.Wait()
 		ino := inoOf(t, tree, ".")
-		first.Go(func() { must(t, r.manager.GiveUp(t.Context(), ino)) })
+		firstRecall.Go(func() { must(t, mount.manager.GiveUp(t.Context(), ino)) })
 		synctest.Wait()
 
-		short, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+		shortCtx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 		defer cancel()
-		if err := r.manager.GiveUp(short, ino); !errors.Is(err, fault.Timeout) {
+		if err := mount.manager.GiveUp(shortCtx, ino); !errors.Is(err, fault.Timeout) {
 			t.Errorf("the second recall returned %v", err)
 		}
 
-		must(t, r.manager.GiveUp(t.Context(), ino))
-		if r.manager.Delegated(ino) {
+		must(t, mount.manager.GiveUp(t.Context(), ino))
+		if mount.manager.Delegated(ino) {
 			t.Error("still delegated")
 		}
-		if n := ends.Load(); n != 1 {
+		if n := endOps.Load(); n != 1 {
 			t.Errorf("%d ops ended the delegation", n)
 		}
 	})
@@ -155,18 +155,18 @@ func TestRepeatedRecallWaitsForTheFirst(t *testing.T) {
 // Another mount looks at a directory while a program here works in one below. The program does not slow down.
 func TestRecallKeepsBusySubdirectoryDelegated(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := newMount(t, "")
-		defer r.stop()
-		tree := r.newDelegatedTree()
-		quiet, busy := mkdir(t, tree, "quiet"), mkdir(t, tree, "busy")
+		mount := newMount(t, "")
+		defer mount.stop()
+		tree := mount.newDelegatedTree()
+		quietDir, busyDir := mkdir(t, tree, "quiet"), mkdir(t, tree, "busy")
 		time.Sleep(2 * time.Second)
 		writeFile(t, tree, "busy/f", "")
 
-		must(t, r.fs.AnswerRecall(t.Context(), inoOf(t, tree, ".")))
-		if r.manager.Delegated(inoOf(t, tree, quiet)) {
+		must(t, mount.fs.AnswerRecall(t.Context(), inoOf(t, tree, ".")))
+		if mount.manager.Delegated(inoOf(t, tree, quietDir)) {
 			t.Error("the quiet directory is still delegated")
 		}
-		if !r.manager.Delegated(inoOf(t, tree, busy)) || !r.manager.Delegated(inoOf(t, tree, "busy/f")) {
+		if !mount.manager.Delegated(inoOf(t, tree, busyDir)) || !mount.manager.Delegated(inoOf(t, tree, "busy/f")) {
 			t.Error("the directory in use is not delegated any more")
 		}
 	})
@@ -175,16 +175,16 @@ func TestRecallKeepsBusySubdirectoryDelegated(t *testing.T) {
 // Before there are too many delegations, those end that were not touched for longest.
 func TestLeastRecentlyUsedDelegationsEndAtTheLimit(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		_, m, _, _, tree := startCustomMount(t, plainCoherence, delegate.Options{DelegatedMax: 64}, 0)
+		_, manager, _, _, tree := startCustomMount(t, plainCoherence, delegate.Options{DelegatedMax: 64}, 0)
 		for i := range 200 {
 			must(t, tree.Symlink("x", fmt.Sprint(i)))
 			time.Sleep(50 * time.Millisecond)
-			if n := m.Status().Held; n > 64 {
+			if n := manager.Status().Held; n > 64 {
 				t.Fatalf("%d delegations", n)
 			}
 		}
 		for name, want := range map[string]bool{".": true, "199": true, "0": false} {
-			if got := m.Delegated(inoOf(t, tree, name)); got != want {
+			if got := manager.Delegated(inoOf(t, tree, name)); got != want {
 				t.Errorf("%q is delegated: %t", name, got)
 			}
 		}

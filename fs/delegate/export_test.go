@@ -11,8 +11,8 @@ func (m *Manager) EndAll(ctx context.Context, inos []meta.Ino) error {
 	return m.endDelegations(ctx, inos)
 }
 
-// ForgetLooks lets the mount take directories that others have just recalled.
-func (m *Manager) ForgetLooks() {
+// ClearBackoff lets the mount take directories that others have just recalled.
+func (m *Manager) ClearBackoff() {
 	m.lock()
 	defer m.mu.Unlock()
 	m.acquirePlanner.backoff = nil

@@ -14,12 +14,12 @@ import (
 )
 
 // joinRival ends the delegations of r, and returns another mount.
-func (r *mountFixture) joinRival(t *testing.T) (fstest.Tree, meta.Store) {
-	_, err := r.log.Local.Apply(t.Context(), meta.EndDelegation{Session: r.log.Session()})
+func (m *mountFixture) joinRival(t *testing.T) (fstest.Tree, meta.Store) {
+	_, err := m.log.Local.Apply(t.Context(), meta.EndDelegation{Session: m.log.Session()})
 	must(t, err)
-	two, err := r.log.Local.Join(77, 1)
+	otherLog, err := m.log.Local.Join(77, 1)
 	must(t, err)
-	return fstest.Paths(newPlainFS(two, r.blocks, vfs.Options{})), two
+	return fstest.Paths(newPlainFS(otherLog, m.blocks, vfs.Options{})), otherLog
 }
 
 // The daemon dies after each of the entries that it proposes, from a late batch to the end of the rescue.
@@ -43,76 +43,76 @@ func TestCrashAfterARefusalKeepsTheBytes(t *testing.T) {
 func crashInRescue(t *testing.T, rivalAction string, entries int) {
 	ctx := t.Context()
 	dir := t.TempDir()
-	late := strings.Repeat("late", 4000)
-	r := newMount(t, dir)
+	lateText := strings.Repeat("late", 4000)
+	mount := newMount(t, dir)
 	synctest.Wait()
-	r.startJournaledTree(t)
-	files := r.newFS() // without flushes in the background
-	tree := subtree{fstest.Paths(files), "own"}
+	mount.startJournaledTree(t)
+	manualFS := mount.newFS() // without flushes in the background
+	tree := subtree{fstest.Paths(manualFS), "own"}
 
 	if rivalAction == "name taken" {
-		r.log.freeze()
-		writeFile(t, tree, "f", late)
+		mount.log.freeze()
+		writeFile(t, tree, "f", lateText)
 	} else {
 		writeFile(t, tree, "f", "")
-		files.FlushAll(ctx)
-		r.log.freeze()
-		overwriteFile(t, tree, "f", late, 0)
+		manualFS.FlushAll(ctx)
+		mount.log.freeze()
+		overwriteFile(t, tree, "f", lateText, 0)
 	}
 
-	ended, cancel := context.WithCancel(ctx)
+	canceledCtx, cancel := context.WithCancel(ctx)
 	cancel()
 	queued := rivalAction != "removed before the flush"
 	if queued {
-		files.FlushAll(ended)
+		manualFS.FlushAll(canceledCtx)
 	}
-	r.fs.Run(ended) // this daemon makes no copies
+	mount.fs.Run(canceledCtx) // this daemon makes no copies
 
-	top, two := r.joinRival(t)
+	root, otherLog := mount.joinRival(t)
 	written := rivalAction == "written" || rivalAction == "name taken"
 	if written {
-		writeFile(t, top, "own/f", "newer")
+		writeFile(t, root, "own/f", "newer")
 	} else {
-		ino := inoOf(t, top, "own/f")
-		must(t, top.Remove("own/f"))
+		ino := inoOf(t, root, "own/f")
+		must(t, root.Remove("own/f"))
 		if rivalAction == "reaped" {
-			_, err := two.Apply(ctx, meta.ReapOrphans{Inos: []meta.Ino{ino}})
+			_, err := otherLog.Apply(ctx, meta.ReapOrphans{Inos: []meta.Ino{ino}})
 			must(t, err)
 		}
 	}
 
-	dead := make(chan struct{})
-	step := func() {
+	crashed := make(chan struct{})
+	countEntry := func() {
 		entries--
 		if entries == 0 {
-			close(dead)
+			close(crashed)
 			<-ctx.Done()
 		}
 	}
 
-	r.log.mu.Lock()
-	r.log.afterBatch = step
-	r.log.afterOp = func(meta.Op) { step() }
-	r.log.paused = false
-	r.log.mu.Unlock()
+	mount.log.mu.Lock()
+	mount.log.afterBatch = countEntry
+	mount.log.afterOp = func(meta.Op) { countEntry() }
+	mount.log.paused = false
+	mount.log.mu.Unlock()
 	if !queued {
 		go func() {
-			files.LoseDelegations()
-			files.FlushAll(ctx)
+			manualFS.LoseDelegations()
+			manualFS.FlushAll(ctx)
 		}()
 	}
-	<-dead
+	<-crashed
 
-	next := r.startSuccessor(dir)
-	replayJournal(t, next, next.leftovers)
+	successor := mount.startSuccessor(dir)
+	replayJournal(t, successor, successor.leftovers)
 
-	if written && readText(t, top, "own/f") != "newer" {
+	if written && readText(t, root, "own/f") != "newer" {
 		t.Error("the newer bytes are gone")
 	}
 	for _, dir := range []string{"own", fstest.LostFound} {
-		names, _ := top.List(dir) // it may not exist
+		names, _ := root.List(dir) // it may not exist
 		for _, name := range names {
-			if readText(t, top, dir+"/"+name) == late {
+			if readText(t, root, dir+"/"+name) == lateText {
 				return
 			}
 		}
@@ -125,32 +125,33 @@ func TestReplayedConflictOutlastsASecondCrash(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		ctx := t.Context()
 		dir := t.TempDir()
-		r := newMount(t, dir)
+		mount := newMount(t, dir)
 		synctest.Wait()
-		r.startJournaledTree(t)
-		files := r.newFS() // without flushes in the background
-		writeFile(t, fstest.Paths(files), "own/f", "")
-		files.FlushAll(ctx)
+		mount.startJournaledTree(t)
+		manualFS := mount.newFS() // without flushes in the background
+		writeFile(t, fstest.Paths(manualFS), "own/f", "")
+		manualFS.FlushAll(ctx)
 
-		r.log.freeze()
-		overwriteFile(t, fstest.Paths(files), "own/f", "older", 0)
-		top, _ := r.joinRival(t)
-		writeFile(t, top, "own/f", "newer")
+		mount.log.freeze()
+		overwriteFile(t, fstest.Paths(manualFS), "own/f", "older", 0)
+		root, _ := mount.joinRival(t)
+		writeFile(t, root, "own/f", "newer")
 
-		second := r.startSuccessor(dir)
+		second := mount.startSuccessor(dir)
 		synctest.Wait()
 		second.log.full = true
 		must(t, second.manager.BeginJournal(ctx, second.log.Session()))
 		replayJournal(t, second, second.leftovers)
 		must(t, second.journal.Forget())
-		if _, err := top.Stat("own/f.conflict-1"); err == nil {
+		if _, err := root.Stat("own/f.conflict-1"); err == nil {
 			t.Fatal("the copy was made without room")
 		}
 
 		third := second.startSuccessor(dir)
 		replayJournal(t, third, third.leftovers)
-		if f, kept := readText(t, top, "own/f"), readText(t, top, "own/f.conflict-1"); f != "newer" || kept != "older" {
-			t.Errorf("the file has %q, and its copy %q", f, kept)
+		if f, conflictCopy := readText(t, root, "own/f"), readText(t, root, "own/f.conflict-1"); f != "newer" ||
+			conflictCopy != "older" {
+			t.Errorf("the file has %q, and its copy %q", f, conflictCopy)
 		}
 	})
 }
@@ -158,10 +159,14 @@ func TestReplayedConflictOutlastsASecondCrash(t *testing.T) {
 // The answer to a batch may be lost with its session. Until the batch is settled, a repetition gets the same one.
 func TestRepeatedBatchReportsItsRefusals(t *testing.T) {
 	l := newMount(t, "").log.Local
-	gone := meta.Unlink{Dir: meta.Root, Name: "gone"}
+	unlinkMissing := meta.Unlink{Dir: meta.Root, Name: "gone"}
 	for i, step := range []struct{ upto, ops, failures int }{{1, 1, 1}, {1, 1, 1}, {2, 2, 2}, {2, 0, 0}, {2, 2, 0}} {
-		b := meta.Batch{For: l.Session(), Upto: uint64(step.upto), Ops: []meta.Op{gone, gone}[:step.ops]}
-		if failures, err := l.ApplyBatch(b); err != nil || len(failures) != step.failures {
+		batch := meta.Batch{
+			For:  l.Session(),
+			Upto: uint64(step.upto),
+			Ops:  []meta.Op{unlinkMissing, unlinkMissing}[:step.ops],
+		}
+		if failures, err := l.ApplyBatch(batch); err != nil || len(failures) != step.failures {
 			t.Errorf("batch %d has the failures %v, want %d (%v)", i, failures, step.failures, err)
 		}
 	}

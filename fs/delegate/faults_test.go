@@ -67,71 +67,71 @@ func overwriteFile(t *testing.T, tree fstest.Tree, p, text string, off int64) {
 }
 
 // otherMount returns the directory as another mount sees it, from the log.
-func (r *mountFixture) otherMount() fstest.Tree {
-	if r.next != nil { // the session of r has ended
-		return r.next.otherMount()
+func (m *mountFixture) otherMount() fstest.Tree {
+	if m.next != nil { // the session of r has ended
+		return m.next.otherMount()
 	}
-	return subtree{fstest.Paths(newPlainFS(r.log.Local, r.blocks, vfs.Options{})), "own"}
+	return subtree{fstest.Paths(newPlainFS(m.log.Local, m.blocks, vfs.Options{})), "own"}
 }
 
-func (r *mountFixture) startJournaledTree(t *testing.T) fstest.Tree {
+func (m *mountFixture) startJournaledTree(t *testing.T) fstest.Tree {
 	t.Helper()
-	tree := r.newDelegatedTree()
+	tree := m.newDelegatedTree()
 	writeFile(t, tree, "first", "")
-	if err := r.manager.BeginJournal(t.Context(), r.log.Session()); err != nil {
+	if err := m.manager.BeginJournal(t.Context(), m.log.Session()); err != nil {
 		t.Fatal(err)
 	}
-	if err := r.manager.WaitLogged(t.Context()); err != nil {
+	if err := m.manager.WaitLogged(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	return tree
 }
 
 // renewSession gives the mount another session, as after a long absence of its peer.
-func (r *mountFixture) renewSession(session uint64) {
-	r.t.Helper()
-	next, err := r.log.Local.Join(session, 0)
+func (m *mountFixture) renewSession(session uint64) {
+	m.t.Helper()
+	next, err := m.log.Local.Join(session, 0)
 	if err != nil {
-		r.t.Fatal(err)
+		m.t.Fatal(err)
 	}
-	r.log.mu.Lock()
-	r.log.Local = next
-	r.log.mu.Unlock()
-	r.fs.RenewSession(session)
-	r.manager.SetSession(session)
-	if err := r.manager.BeginJournal(r.t.Context(), session); err != nil {
-		r.t.Fatal(err)
+	m.log.mu.Lock()
+	m.log.Local = next
+	m.log.mu.Unlock()
+	m.fs.RenewSession(session)
+	m.manager.SetSession(session)
+	if err := m.manager.BeginJournal(m.t.Context(), session); err != nil {
+		m.t.Fatal(err)
 	}
 }
 
 // A daemon may have several sessions, one after the other, if its peer was suspended. Its writes in one session must
 // not cause a refusal of its ops in the next.
 func TestSessionsOfOneDaemonDoNotConflict(t *testing.T) {
-	begin := func(t *testing.T, dir string) (*mountFixture, fstest.Tree) {
-		r := newMount(t, dir)
-		r.startJournaledTree(t)
-		r.renewSession(2)
-		tree := subtree{fstest.Paths(r.fs), "own/second"}
-		mkdir(t, fstest.Paths(r.fs), "own/second")
+	queueCommitInSecondSession := func(t *testing.T, dir string) (*mountFixture, fstest.Tree) {
+		mount := newMount(t, dir)
+		mount.startJournaledTree(t)
+		mount.renewSession(2)
+		tree := subtree{fstest.Paths(mount.fs), "own/second"}
+		mkdir(t, fstest.Paths(mount.fs), "own/second")
 		writeFile(t, tree, "f", "0123456789")
 		writeFile(t, tree, "g", "0123456789")
-		r.fs.FlushAll(t.Context())
-		if err := r.manager.WaitLogged(t.Context()); err != nil {
+		mount.fs.FlushAll(t.Context())
+		if err := mount.manager.WaitLogged(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 
-		r.log.setPaused(true)
+		mount.log.setPaused(true)
 		overwriteFile(t, tree, "f", "ABCDE", 0)
-		r.fs.FlushAll(shortContext(t)) // the commit is queued
-		return r, tree
+		mount.fs.FlushAll(shortContext(t)) // the commit is queued
+		return mount, tree
 	}
 
 	clocktest.Run(t, func(t *testing.T) { // the machine is suspended again
-		r, tree := begin(t, "")
-		defer r.stop()
-		r.log.setPaused(false)
-		r.renewSession(3)
-		if err := r.manager.WaitLogged(t.Context()); err != nil {
+		mount, tree := queueCommitInSecondSession(t, "")
+		defer mount.stop()
+		mount.log.setPaused(false)
+		mount.renewSession(3)
+		if err := mount.manager.WaitLogged(t.Context()); err != nil {
 			t.Error(err)
 		}
 		if got := readText(t, tree, "f"); got != "ABCDE56789" {
@@ -141,22 +141,22 @@ func TestSessionsOfOneDaemonDoNotConflict(t *testing.T) {
 
 	clocktest.Run(t, func(t *testing.T) { // the daemon dies
 		dir := t.TempDir()
-		r, tree := begin(t, dir)
-		defer r.stop()
+		mount, tree := queueCommitInSecondSession(t, dir)
+		defer mount.stop()
 		overwriteFile(t, tree, "g", "FGHIJ", 5) // closed, and not flushed
-		left := r.readLeftovers(dir)
-		r.log.mu.Lock()
-		r.log.dead = true
-		r.log.mu.Unlock()
+		leftovers := mount.readLeftovers(dir)
+		mount.log.mu.Lock()
+		mount.log.dead = true
+		mount.log.mu.Unlock()
 
-		third, err := r.log.Local.Join(3, 0)
+		thirdLog, err := mount.log.Local.Join(3, 0)
 		if err != nil {
 			t.Fatal(err)
 		}
-		next := newMountOn(t, &fakeLog{Local: third}, r.blocks, "")
-		defer next.stop()
-		replayJournal(t, next, left)
-		tree = subtree{fstest.Paths(next.fs), "own/second"}
+		successor := newMountOn(t, &fakeLog{Local: thirdLog}, mount.blocks, "")
+		defer successor.stop()
+		replayJournal(t, successor, leftovers)
+		tree = subtree{fstest.Paths(successor.fs), "own/second"}
 		if f, g := readText(t, tree, "f"), readText(t, tree, "g"); f != "ABCDE56789" || g != "01234FGHIJ" {
 			t.Errorf("f is %q, g is %q", f, g)
 		}
@@ -171,46 +171,46 @@ func shortContext(t *testing.T) context.Context {
 
 // The pieces of a delegated file are not defragmented, because an answered commit may rely on them.
 func TestDelegatedFilesAreNotDefragmented(t *testing.T) {
-	r := newMount(t, "")
-	tree := r.newDelegatedTree()
+	mount := newMount(t, "")
+	tree := mount.newDelegatedTree()
 	writeFile(t, tree, "f", "0123456789")
-	r.fs.FlushAll(t.Context())
-	i := inoOf(t, tree, "f")
+	mount.fs.FlushAll(t.Context())
+	ino := inoOf(t, tree, "f")
 
-	r.log.freeze()
+	mount.log.freeze()
 	overwriteFile(t, tree, "f", "WRITTEN", 3)
 
-	v, _ := r.log.At(0)
-	old, err := v.Extents(i, 0, 512)
+	v, _ := mount.log.At(0)
+	oldExtents, err := v.Extents(ino, 0, 512)
 	v.Close()
-	if err != nil || len(old) != 1 {
-		t.Fatal(old, err)
+	if err != nil || len(oldExtents) != 1 {
+		t.Fatal(oldExtents, err)
 	}
 
 	data := make([]byte, 512)
-	if err := r.blocks.Read(t.Context(), old[0].Span, old[0].Location, data); err != nil {
+	if err := mount.blocks.Read(t.Context(), oldExtents[0].Span, oldExtents[0].Location, data); err != nil {
 		t.Fatal(err)
 	}
-	w, err := r.blocks.Write(t.Context(), data, blockstore.ExtentOwner{}, placement.Layout{}, false)
+	written, err := mount.blocks.Write(t.Context(), data, blockstore.ExtentOwner{}, placement.Layout{}, false)
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	n := old[0]
-	n.Span = w[0].Span
-	if _, err := r.log.Local.Apply(t.Context(), meta.ReplaceExtents{
-		Ino: i,
-		Old: []extent.Extent{old[0]},
-		New: []extent.Extent{n},
+	replacement := oldExtents[0]
+	replacement.Span = written[0].Span
+	if _, err := mount.log.Local.Apply(t.Context(), meta.ReplaceExtents{
+		Ino: ino,
+		Old: []extent.Extent{oldExtents[0]},
+		New: []extent.Extent{replacement},
 	}); fault.KindOf(err) != fault.Conflict {
 		t.Errorf("replaced: %v", err)
 	}
 
-	r.log.setPaused(false)
-	if err := r.manager.WaitLogged(t.Context()); err != nil {
+	mount.log.setPaused(false)
+	if err := mount.manager.WaitLogged(t.Context()); err != nil {
 		t.Error(err)
 	}
-	r.fs.FlushAll(t.Context())
+	mount.fs.FlushAll(t.Context())
 	if got := readText(t, tree, "f"); got != "012WRITTEN" {
 		t.Errorf("f is %q", got)
 	}
@@ -218,22 +218,22 @@ func TestDelegatedFilesAreNotDefragmented(t *testing.T) {
 
 // Closed files are flushed in the order of their closes, however often another file is written meanwhile.
 func TestDelayedFlushIsNotStarvedByABusyFile(t *testing.T) {
-	r := newMount(t, t.TempDir())
-	tree := r.startJournaledTree(t)
+	mount := newMount(t, t.TempDir())
+	tree := mount.startJournaledTree(t)
 	writeFile(t, tree, "status", "0")
 	writeFile(t, tree, "other", "closed")
-	i := inoOf(t, tree, "other")
+	ino := inoOf(t, tree, "other")
 
-	late := time.After(3 * time.Second)
+	deadline := time.After(3 * time.Second)
 	for n := 0; ; n++ {
-		v, _ := r.log.At(0)
-		st, err := v.Stat(i)
+		v, _ := mount.log.At(0)
+		st, err := v.Stat(ino)
 		v.Close()
 		if err == nil && st.Size == 6 {
 			return
 		}
 		select {
-		case <-late:
+		case <-deadline:
 			t.Fatalf("after %d writes of another file the log has %d bytes of the closed one, %v", n, st.Size, err)
 		case <-time.After(20 * time.Millisecond):
 		}
@@ -243,11 +243,11 @@ func TestDelayedFlushIsNotStarvedByABusyFile(t *testing.T) {
 
 // A close waits for bytes in flight to the stores, because no journal has them.
 func TestCloseWaitsForBytesInFlight(t *testing.T) {
-	r := newMount(t, t.TempDir())
-	tree := r.startJournaledTree(t)
+	mount := newMount(t, t.TempDir())
+	tree := mount.startJournaledTree(t)
 	gate := make(chan struct{})
 	var writing atomic.Bool
-	r.blocks.OnWrite = func([]byte) error {
+	mount.blocks.OnWrite = func([]byte) error {
 		writing.Store(true)
 		<-gate
 		return nil
@@ -281,8 +281,8 @@ func TestCloseWaitsForBytesInFlight(t *testing.T) {
 // A delegation may end to make room, and its inode be touched before the end. Nothing blocks then.
 func TestOpDuringDelegationEvictionDoesNotBlock(t *testing.T) {
 	var armed atomic.Bool
-	var m *delegate.Manager
-	fired := make(chan struct{})
+	var manager *delegate.Manager
+	chmodDone := make(chan struct{})
 	l := &fakeLog{}
 	local, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{})
 	if err != nil {
@@ -290,14 +290,14 @@ func TestOpDuringDelegationEvictionDoesNotBlock(t *testing.T) {
 	}
 	l.Local = local
 
-	m = delegate.New(l, alwaysLeased{coherencetest.SingleMount{Store: l}}, delegate.Options{
+	manager = delegate.New(l, alwaysLeased{coherencetest.SingleMount{Store: l}}, delegate.Options{
 		Session:      l.Session(),
 		DelegatedMax: 8,
 		InUse: func(i meta.Ino) bool {
 			if armed.Swap(false) {
 				go func() {
-					defer close(fired)
-					if _, err := m.Apply(context.Background(),
+					defer close(chmodDone)
+					if _, err := manager.Apply(context.Background(),
 						meta.SetAttr{Ino: i, Mask: meta.SetMode, Mode: 0o600}); err != nil {
 						t.Error(err)
 					}
@@ -306,33 +306,33 @@ func TestOpDuringDelegationEvictionDoesNotBlock(t *testing.T) {
 			return false
 		},
 	})
-	l.Machine().Subscribe(changeForwarder{m})
+	l.Machine().Subscribe(changeForwarder{manager})
 
-	res, err := m.Apply(t.Context(), meta.Create{Dir: meta.Root, Name: "d", Type: meta.Dir, Delegate: true})
+	res, err := manager.Apply(t.Context(), meta.Create{Dir: meta.Root, Name: "d", Type: meta.Dir, Delegate: true})
 	if err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	ended := make(chan struct{})
-	go func() { m.Run(ctx); close(ended) }()
-	defer func() { cancel(); <-ended }()
+	runDone := make(chan struct{})
+	go func() { manager.Run(ctx); close(runDone) }()
+	defer func() { cancel(); <-runDone }()
 
 	armed.Store(true)
 	for i := range 8 {
-		if _, err := m.Apply(t.Context(),
+		if _, err := manager.Apply(t.Context(),
 			meta.Create{Dir: res.Inode.Ino, Name: strconv.Itoa(i), Type: meta.Fifo}); err != nil {
 			t.Fatal(err)
 		}
-		if err := m.WaitLogged(t.Context()); err != nil {
+		if err := manager.WaitLogged(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 	}
 
-	<-fired
-	within, cancel2 := context.WithTimeout(t.Context(), 4*time.Second)
-	defer cancel2()
-	if err := m.WaitLogged(within); err != nil {
-		t.Errorf("stuck: %v, %+v", err, m.Status())
+	<-chmodDone
+	waitCtx, cancelWait := context.WithTimeout(t.Context(), 4*time.Second)
+	defer cancelWait()
+	if err := manager.WaitLogged(waitCtx); err != nil {
+		t.Errorf("stuck: %v, %+v", err, manager.Status())
 	}
 }
 
@@ -343,73 +343,74 @@ func TestResetDropsDelegationsThatTheStateEnded(t *testing.T) {
 		t.Fatal(err)
 	}
 	l := &fakeLog{Local: local}
-	m := delegate.New(l, alwaysLeased{coherencetest.SingleMount{Store: l}}, delegate.Options{Session: l.Session()})
+	manager := delegate.New(l, alwaysLeased{coherencetest.SingleMount{Store: l}},
+		delegate.Options{Session: l.Session()})
 
-	res, err := m.Apply(t.Context(), meta.Create{Dir: meta.Root, Name: "d", Type: meta.Dir, Delegate: true})
+	res, err := manager.Apply(t.Context(), meta.Create{Dir: meta.Root, Name: "d", Type: meta.Dir, Delegate: true})
 	if err != nil {
 		t.Fatal(err)
 	}
-	d := res.Inode.Ino
-	m.Applied(meta.Change{Session: l.Session(), Delegated: []meta.Ino{d}})
-	if _, err := m.Apply(t.Context(), meta.Create{Dir: d, Name: "x", Type: meta.Fifo}); err != nil {
+	dir := res.Inode.Ino
+	manager.Applied(meta.Change{Session: l.Session(), Delegated: []meta.Ino{dir}})
+	if _, err := manager.Apply(t.Context(), meta.Create{Dir: dir, Name: "x", Type: meta.Fifo}); err != nil {
 		t.Fatal(err)
 	}
 
 	if _, err := l.Local.Apply(t.Context(), meta.EndDelegation{Session: l.Session()}); err != nil {
 		t.Fatal(err)
 	}
-	if err := m.Reset(); err != nil {
+	if err := manager.Reset(); err != nil {
 		t.Fatal(err)
 	}
 
-	if m.Delegated(d) {
+	if manager.Delegated(dir) {
 		t.Error("the mount still counts the inode as delegated; the state does not")
 	}
 }
 
 // A directory's layout changes to commit=close while ops are queued. An inode created there is then not delegated.
 func TestOnlyTheLogConfirmsADelegation(t *testing.T) {
-	r := newMount(t, "")
-	tree := r.newDelegatedTree()
+	mount := newMount(t, "")
+	tree := mount.newDelegatedTree()
 	writeFile(t, tree, "first", "")
-	if err := r.manager.WaitLogged(t.Context()); err != nil {
+	if err := mount.manager.WaitLogged(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	d := inoOf(t, tree, ".")
+	dir := inoOf(t, tree, ".")
 
-	r.log.freeze()
+	mount.log.freeze()
 	if err := tree.Mkdir("sub"); err != nil {
 		t.Fatal(err)
 	}
-	set := meta.SetAttr{Ino: d, Mask: meta.SetLayout}
-	set.Layout.CommitClose = true
-	if _, err := r.log.Local.Apply(t.Context(), set); err != nil {
+	setLayout := meta.SetAttr{Ino: dir, Mask: meta.SetLayout}
+	setLayout.Layout.CommitClose = true
+	if _, err := mount.log.Local.Apply(t.Context(), setLayout); err != nil {
 		t.Fatal(err)
 	}
 
-	r.log.setPaused(false)
-	if err := r.manager.WaitLogged(t.Context()); err != nil {
+	mount.log.setPaused(false)
+	if err := mount.manager.WaitLogged(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 
 	sub := inoOf(t, tree, "sub")
-	v, _ := r.log.At(0)
+	v, _ := mount.log.At(0)
 	defer v.Close()
 	st, err := v.Stat(sub)
-	if err != nil || r.manager.Delegated(sub) != (st.DelegatedTo != 0) {
-		t.Errorf("delegated here: %v; in the state: %x, %v", r.manager.Delegated(sub), st.DelegatedTo, err)
+	if err != nil || mount.manager.Delegated(sub) != (st.DelegatedTo != 0) {
+		t.Errorf("delegated here: %v; in the state: %x, %v", mount.manager.Delegated(sub), st.DelegatedTo, err)
 	}
 }
 
 // Inodes with long link targets exceed the size of one op long before there are 1024 of them.
 func TestManyLargeInodesEndInSeveralOps(t *testing.T) {
-	r := newMount(t, "")
-	tree := r.newDelegatedTree()
-	d := inoOf(t, tree, ".")
+	mount := newMount(t, "")
+	tree := mount.newDelegatedTree()
+	dir := inoOf(t, tree, ".")
 
 	for i := range 1000 {
-		if _, err := r.manager.Apply(t.Context(), meta.Create{
-			Dir:    d,
+		if _, err := mount.manager.Apply(t.Context(), meta.Create{
+			Dir:    dir,
 			Name:   strconv.Itoa(i),
 			Type:   meta.Symlink,
 			Target: strings.Repeat("x", 4000),
@@ -417,25 +418,25 @@ func TestManyLargeInodesEndInSeveralOps(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := r.manager.WaitLogged(t.Context()); err != nil {
+	if err := mount.manager.WaitLogged(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 
 	var inos []meta.Ino
-	v, _ := r.log.At(0)
-	es, err := v.List(d, 0, 1000)
+	v, _ := mount.log.At(0)
+	entries, err := v.List(dir, 0, 1000)
 	v.Close()
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, e := range es {
+	for _, e := range entries {
 		inos = append(inos, e.Inode.Ino)
 	}
 
-	if err := r.manager.EndAll(t.Context(), inos); err != nil || len(inos) != 1000 {
+	if err := mount.manager.EndAll(t.Context(), inos); err != nil || len(inos) != 1000 {
 		t.Fatal(len(inos), err)
 	}
-	if r.manager.Delegated(inos[0]) || r.manager.Delegated(inos[999]) {
+	if mount.manager.Delegated(inos[0]) || mount.manager.Delegated(inos[999]) {
 		t.Error("still delegated")
 	}
 }
@@ -446,20 +447,20 @@ type observedContext struct {
 	onWait func()
 }
 
-func (w observedContext) Done() <-chan struct{} {
-	w.onWait()
-	return w.Context.Done()
+func (c observedContext) Done() <-chan struct{} {
+	c.onWait()
+	return c.Context.Done()
 }
 
 // WaitLogged returns an error for each refused op, not only for the newest one. Refused was called for the inode before
 // that.
 func TestEachRefusalIsReported(t *testing.T) {
-	var m *delegate.Manager
+	var manager *delegate.Manager
 	reports := 0
-	late := false
-	l, m, fs, _, tree := startCustomMount(t, plainCoherence, delegate.Options{Refused: func(meta.Ino, error) {
+	reportedLate := false
+	l, manager, fs, _, tree := startCustomMount(t, plainCoherence, delegate.Options{Refused: func(meta.Ino, error) {
 		reports++
-		late = late || m.Status().Queue == 0
+		reportedLate = reportedLate || manager.Status().Queue == 0
 	}}, 0)
 
 	writeFile(t, tree, "a", "")
@@ -472,7 +473,9 @@ func TestEachRefusalIsReported(t *testing.T) {
 	}
 
 	isWaiting, done := make(chan struct{}), make(chan error)
-	go func() { done <- m.WaitLogged(observedContext{t.Context(), sync.OnceFunc(func() { close(isWaiting) })}) }()
+	go func() {
+		done <- manager.WaitLogged(observedContext{t.Context(), sync.OnceFunc(func() { close(isWaiting) })})
+	}()
 	<-isWaiting
 	if err := tree.Rename("b", "y"); err != nil {
 		t.Fatal(err)
@@ -489,18 +492,18 @@ func TestEachRefusalIsReported(t *testing.T) {
 	if err := <-done; err == nil {
 		t.Error("the first refusal was not reported")
 	}
-	_ = m.WaitLogged(t.Context()) // the second op may have come in a batch of its own
-	if reports == 0 || late {
-		t.Errorf("%d reports, late: %v", reports, late)
+	_ = manager.WaitLogged(t.Context()) // the second op may have come in a batch of its own
+	if reports == 0 || reportedLate {
+		t.Errorf("%d reports, late: %v", reports, reportedLate)
 	}
 }
 
 // A successfully closed file is not dropped when the drive is full for long afterwards.
 func TestClosedFileOutlastsAFullDrive(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := newMount(t, t.TempDir())
-		tree := r.newDelegatedTree()
-		full := r.fillDrive()
+		mount := newMount(t, t.TempDir())
+		tree := mount.newDelegatedTree()
+		full := mount.fillDrive()
 
 		writeFile(t, tree, "kept", "closed in time")
 		writeFile(t, tree, "gone", "and removed")
@@ -511,16 +514,16 @@ func TestClosedFileOutlastsAFullDrive(t *testing.T) {
 		}
 
 		time.Sleep(time.Minute)
-		if n := r.fs.DirtyBytes(); n > 200 {
+		if n := mount.fs.DirtyBytes(); n > 200 {
 			t.Errorf("%d bytes wait, including those of a removed file", n)
 		}
 
 		full.Store(false)
 		time.Sleep(time.Minute)
-		if got := readText(t, r.otherMount(), "kept"); got != "closed in time" {
+		if got := readText(t, mount.otherMount(), "kept"); got != "closed in time" {
 			t.Errorf("the log has %q", got)
 		}
-		r.stop()
+		mount.stop()
 	})
 }
 

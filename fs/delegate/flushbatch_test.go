@@ -17,9 +17,9 @@ import (
 func TestClosedFilesAreStoredTogether(t *testing.T) {
 	dir := t.TempDir()
 	clocktest.Run(t, func(t *testing.T) {
-		r := newMount(t, dir)
-		tree := r.newDelegatedTree()
-		before, _ := r.blocks.Counts()
+		mount := newMount(t, dir)
+		tree := mount.newDelegatedTree()
+		before, _ := mount.blocks.Counts()
 		const files = 200
 
 		for i := range files {
@@ -28,23 +28,23 @@ func TestClosedFilesAreStoredTogether(t *testing.T) {
 		}
 		time.Sleep(time.Second)
 
-		if r.fs.AnyUnflushed() {
+		if mount.fs.AnyUnflushed() {
 			t.Error("some files are not flushed")
 		}
-		if puts, _ := r.blocks.Counts(); puts-before > files/20 {
+		if puts, _ := mount.blocks.Counts(); puts-before > files/20 {
 			t.Errorf("%d puts for %d files", puts-before, files)
 		}
 
-		if err := r.manager.WaitLogged(t.Context()); err != nil {
+		if err := mount.manager.WaitLogged(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		other := r.otherMount()
+		other := mount.otherMount()
 		for i := range files {
 			if got := readText(t, other, fmt.Sprint("f", i)); got != strings.Repeat(fmt.Sprint(i), 10*i) {
 				t.Errorf("file %d has %d bytes: %.20q", i, len(got), got)
 			}
 		}
-		r.stop()
+		mount.stop()
 	})
 }
 
@@ -52,9 +52,9 @@ func TestClosedFilesAreStoredTogether(t *testing.T) {
 func TestFlushesAreBatchedAgainAfterWaitLogged(t *testing.T) {
 	dir := t.TempDir()
 	clocktest.Run(t, func(t *testing.T) {
-		r := newMount(t, dir)
-		tree := r.newDelegatedTree()
-		r.blocks.OnWrite = func([]byte) error {
+		mount := newMount(t, dir)
+		tree := mount.newDelegatedTree()
+		mount.blocks.OnWrite = func([]byte) error {
 			time.Sleep(300 * time.Microsecond) // so that there is always a closed file that is not stored yet
 			return nil
 		}
@@ -62,22 +62,22 @@ func TestFlushesAreBatchedAgainAfterWaitLogged(t *testing.T) {
 		var puts [2]int
 		for round := range puts {
 			if round == 1 {
-				time.AfterFunc(5*time.Millisecond, func() { _ = r.manager.WaitLogged(t.Context()) })
+				time.AfterFunc(5*time.Millisecond, func() { _ = mount.manager.WaitLogged(t.Context()) })
 			}
-			before, _ := r.blocks.Counts()
+			before, _ := mount.blocks.Counts()
 			for i := range 400 {
 				writeFile(t, tree, fmt.Sprint("f", round, i), strings.Repeat("x", 2000))
 				time.Sleep(time.Millisecond)
 			}
 			time.Sleep(time.Second)
-			after, _ := r.blocks.Counts()
+			after, _ := mount.blocks.Counts()
 			puts[round] = int(after - before)
 		}
 
 		if puts[1] > puts[0]+5 {
 			t.Errorf("%d puts after one wait, %d without", puts[1], puts[0])
 		}
-		r.stop()
+		mount.stop()
 	})
 }
 
@@ -85,11 +85,11 @@ func TestFlushesAreBatchedAgainAfterWaitLogged(t *testing.T) {
 func TestFailedFileDoesNotFailItsFlushBatch(t *testing.T) {
 	dir := t.TempDir()
 	clocktest.Run(t, func(t *testing.T) {
-		r := newMount(t, dir)
-		tree := r.newDelegatedTree()
-		var mended atomic.Bool
-		r.blocks.OnWrite = func(data []byte) error {
-			if !mended.Load() && bytes.HasPrefix(data, []byte("bad")) {
+		mount := newMount(t, dir)
+		tree := mount.newDelegatedTree()
+		var repaired atomic.Bool
+		mount.blocks.OnWrite = func(data []byte) error {
+			if !repaired.Load() && bytes.HasPrefix(data, []byte("bad")) {
 				return fault.Unreachable
 			}
 			return nil
@@ -102,19 +102,19 @@ func TestFailedFileDoesNotFailItsFlushBatch(t *testing.T) {
 		time.Sleep(500 * time.Millisecond)
 
 		for i := range 20 {
-			if ino := inoOf(t, tree, fmt.Sprint("f", i)); r.fs.Unflushed(ino) {
+			if ino := inoOf(t, tree, fmt.Sprint("f", i)); mount.fs.Unflushed(ino) {
 				t.Errorf("file %d is not flushed", i)
 			}
 		}
-		if !r.fs.Unflushed(inoOf(t, tree, "bad")) {
+		if !mount.fs.Unflushed(inoOf(t, tree, "bad")) {
 			t.Error("a file is flushed whose bytes nobody has")
 		}
 
-		mended.Store(true)
+		repaired.Store(true)
 		time.Sleep(time.Minute)
-		if r.fs.AnyUnflushed() {
+		if mount.fs.AnyUnflushed() {
 			t.Error("the file is not flushed although it can be stored again")
 		}
-		r.stop()
+		mount.stop()
 	})
 }

@@ -14,9 +14,9 @@ import (
 func TestFsyncDoesNotOvertakeQueuedOps(t *testing.T) { clocktest.Run(t, checkFsyncOrder) }
 
 func checkFsyncOrder(t *testing.T) {
-	r := newMount(t, t.TempDir())
-	defer r.stop()
-	tree := r.newDelegatedTree()
+	mount := newMount(t, t.TempDir())
+	defer mount.stop()
+	tree := mount.newDelegatedTree()
 	writeFile(t, tree, "f", "first")
 	f, err := tree.Open("f", fstest.Flags{Read: true, Write: true})
 	if err != nil {
@@ -24,13 +24,13 @@ func checkFsyncOrder(t *testing.T) {
 	}
 	defer f.Close()
 
-	there := fstest.Paths(newPlainFS(r.log.Local, r.blocks, vfs.Options{}))
-	sync := func(text string) (throughLog, batches int) {
+	loggedTree := fstest.Paths(newPlainFS(mount.log.Local, mount.blocks, vfs.Options{}))
+	writeAndSync := func(text string) (directOps, batches int) {
 		t.Helper()
-		r.log.mu.Lock()
-		throughLog = r.log.directOps
-		batches = r.log.batches
-		r.log.mu.Unlock()
+		mount.log.mu.Lock()
+		directOps = mount.log.directOps
+		batches = mount.log.batches
+		mount.log.mu.Unlock()
 
 		if _, err := f.WriteAt([]byte(text), 0); err != nil {
 			t.Fatal(err)
@@ -39,35 +39,35 @@ func checkFsyncOrder(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		g, err := there.Open("own/f", fstest.Flags{Read: true})
+		loggedFile, err := loggedTree.Open("own/f", fstest.Flags{Read: true})
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer g.Close()
+		defer loggedFile.Close()
 		got := make([]byte, len(text))
-		if _, err := g.ReadAt(got, 0); err != nil || string(got) != text {
+		if _, err := loggedFile.ReadAt(got, 0); err != nil || string(got) != text {
 			t.Fatalf("the log has %q, %v after fsync of %q", got, err, text)
 		}
 
-		r.log.mu.Lock()
-		defer r.log.mu.Unlock()
-		return r.log.directOps - throughLog, r.log.batches - batches
+		mount.log.mu.Lock()
+		defer mount.log.mu.Unlock()
+		return mount.log.directOps - directOps, mount.log.batches - batches
 	}
 
 	if err := f.Sync(); err != nil { // everything until now
 		t.Fatal(err)
 	}
 	for _, text := range []string{"one", "two!", "three"} {
-		if throughLog, batches := sync(text); throughLog != 1 || batches != 0 {
-			t.Errorf("%s went in %d ops and %d batches", text, throughLog, batches)
+		if directOps, batches := writeAndSync(text); directOps != 1 || batches != 0 {
+			t.Errorf("%s went in %d ops and %d batches", text, directOps, batches)
 		}
 	}
 
 	writeFile(t, tree, "before", "")
-	if throughLog, _ := sync("four..."); throughLog != 0 {
+	if directOps, _ := writeAndSync("four..."); directOps != 0 {
 		t.Errorf("a commit overtook an earlier op")
 	}
-	if _, err := there.Stat("own/before"); err != nil {
+	if _, err := loggedTree.Stat("own/before"); err != nil {
 		t.Errorf("an op before the fsync is not in the log: %v", err)
 	}
 }
@@ -77,9 +77,9 @@ func checkFsyncOrder(t *testing.T) {
 func TestOpsWaitForTheCommitOfAnFsync(t *testing.T) { clocktest.Run(t, checkOpsWaitForCommit) }
 
 func checkOpsWaitForCommit(t *testing.T) {
-	r := newMount(t, t.TempDir())
-	defer r.stop()
-	tree := r.newDelegatedTree()
+	mount := newMount(t, t.TempDir())
+	defer mount.stop()
+	tree := mount.newDelegatedTree()
 	f, err := tree.Open("f", fstest.Flags{Create: true, Read: true, Write: true})
 	if err != nil {
 		t.Fatal(err)
@@ -90,7 +90,7 @@ func checkOpsWaitForCommit(t *testing.T) {
 	}
 
 	writeFile(t, tree, "before", "")
-	r.blocks.OnWrite = func([]byte) error {
+	mount.blocks.OnWrite = func([]byte) error {
 		time.Sleep(200 * time.Millisecond) // the distance
 		return nil
 	}
@@ -98,16 +98,16 @@ func checkOpsWaitForCommit(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	r.log.mu.Lock()
-	before := r.log.batches + r.log.directOps
-	r.log.mu.Unlock()
+	mount.log.mu.Lock()
+	before := mount.log.batches + mount.log.directOps
+	mount.log.mu.Unlock()
 	if err := f.Sync(); err != nil {
 		t.Fatal(err)
 	}
 
-	r.log.mu.Lock()
-	defer r.log.mu.Unlock()
-	if n := r.log.batches + r.log.directOps - before; n != 1 {
+	mount.log.mu.Lock()
+	defer mount.log.mu.Unlock()
+	if n := mount.log.batches + mount.log.directOps - before; n != 1 {
 		t.Errorf("%d entries", n)
 	}
 }

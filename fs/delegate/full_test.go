@@ -20,30 +20,31 @@ type singleCopyBlocks struct {
 }
 
 func (b *singleCopyBlocks) Write(
-	ctx context.Context, data []byte, note blockstore.ExtentOwner, w placement.Layout, hard bool,
+	ctx context.Context, data []byte, owner blockstore.ExtentOwner, layout placement.Layout, synced bool,
 ) ([]extent.Extent, error) {
-	if w.Copies != 1 {
+	if layout.Copies != 1 {
 		return nil, fault.NoSpace
 	}
 	b.stored.Add(1)
-	return b.Blocks.Write(ctx, data, note, w, hard)
+	return b.Blocks.Write(ctx, data, owner, layout, synced)
 }
 
 // The drive fills up after a close has returned. These bytes are kept as one copy, and others are refused.
 func TestClosedFileGetsOneCopyOnAFullDrive(t *testing.T) {
-	r := newMount(t, t.TempDir())
-	r.startJournaledTree(t)
-	b := &singleCopyBlocks{Blocks: r.blocks}
-	fs := fstest.NewFS(r.log.Machine(), r.manager, b, r.manager, fsOptions(r.manager, r.log.Session(), r.journal))
+	mount := newMount(t, t.TempDir())
+	mount.startJournaledTree(t)
+	blocks := &singleCopyBlocks{Blocks: mount.blocks}
+	fs := fstest.NewFS(mount.log.Machine(), mount.manager, blocks, mount.manager,
+		fsOptions(mount.manager, mount.log.Session(), mount.journal))
 	tree := subtree{fstest.Paths(fs), "own"}
 
 	writeFile(t, tree, "closed", "kept")
-	if b.stored.Load() != 0 {
+	if blocks.stored.Load() != 0 {
 		t.Fatal("the flush was not delayed")
 	}
 
 	fs.FlushAll(t.Context())
-	if got := readText(t, r.otherMount(), "closed"); got != "kept" {
+	if got := readText(t, mount.otherMount(), "closed"); got != "kept" {
 		t.Errorf("another mount reads %q", got)
 	}
 
@@ -52,26 +53,26 @@ func TestClosedFileGetsOneCopyOnAFullDrive(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err = f.WriteAt(make([]byte, 13<<20), 0)
-	if err = errors.Join(err, f.Close()); !errors.Is(err, fault.NoSpace) || b.stored.Load() != 1 {
-		t.Errorf("a file that does not fit: %v; %d writes with one copy", err, b.stored.Load())
+	if err = errors.Join(err, f.Close()); !errors.Is(err, fault.NoSpace) || blocks.stored.Load() != 1 {
+		t.Errorf("a file that does not fit: %v; %d writes with one copy", err, blocks.stored.Load())
 	}
 }
 
 // Neither the drive nor the new journal takes the bytes of a replay.
 func TestReplayWithoutRoomKeepsItsRecords(t *testing.T) {
 	dir := t.TempDir()
-	r := newMount(t, dir)
-	r.blocks.OnWrite = func([]byte) error { return fault.NoSpace }
-	writeFile(t, r.startJournaledTree(t), "f", "the only copy")
+	mount := newMount(t, dir)
+	mount.blocks.OnWrite = func([]byte) error { return fault.NoSpace }
+	writeFile(t, mount.startJournaledTree(t), "f", "the only copy")
 
-	next := r.startSuccessor(dir)
-	next.journal.Disable()
-	replayJournal(t, next, next.leftovers)
-	must(t, next.journal.Forget())
+	successor := mount.startSuccessor(dir)
+	successor.journal.Disable()
+	replayJournal(t, successor, successor.leftovers)
+	must(t, successor.journal.Forget())
 
-	left, err := next.journal.ReadUnsealed(r.log.Session())
+	left, err := successor.journal.ReadUnsealed(mount.log.Session())
 	must(t, err)
-	if files, err := next.manager.UnsentFilesIn(left, next.fs); err != nil || len(files) != 1 {
+	if files, err := successor.manager.UnsentFilesIn(left, successor.fs); err != nil || len(files) != 1 {
 		t.Errorf("%d files wait for a rescue: %v", len(files), err)
 	}
 }

@@ -22,34 +22,34 @@ func TestInterruptedCloseOfATinyFileKeepsItsBytes(t *testing.T) {
 			}
 		}
 
-		r := newMount(t, t.TempDir())
-		r.startJournaledTree(t)
-		opts := fsOptions(r.manager, r.log.Session(), r.journal)
+		mount := newMount(t, t.TempDir())
+		mount.startJournaledTree(t)
+		opts := fsOptions(mount.manager, mount.log.Session(), mount.journal)
 		opts.Inline = func() bool { return true }
-		fs := fstest.NewFS(r.log.Machine(), r.manager, r.blocks, r.manager, opts)
+		fs := fstest.NewFS(mount.log.Machine(), mount.manager, mount.blocks, mount.manager, opts)
 		go func() { _ = fs.Run(t.Context()) }()
 
 		dir, err := fs.Lookup(t.Context(), meta.Root, "own", nil)
 		check(err)
-		r.log.setPaused(true)
+		mount.log.setPaused(true)
 		_, f, err := fs.Create(t.Context(), vfs.Caller{}, dir.Inode.Ino, "tiny", 0o644, vfs.OpenMode{Write: true}, nil)
 		check(err)
 		time.Sleep(2 * time.Second) // the queue is too old for further ops
 		_, err = fs.Write(t.Context(), f.Handle, 0, []byte("kept"), false)
 		check(err)
 
-		killed, kill := context.WithCancel(t.Context())
+		killedCtx, kill := context.WithCancel(t.Context())
 		time.AfterFunc(100*time.Millisecond, kill)
-		began := time.Now()
-		if err := fs.Flush(killed, f.Handle); err == nil || time.Since(began) > time.Second {
-			t.Errorf("the close returned %v after %v", err, time.Since(began))
+		start := time.Now()
+		if err := fs.Flush(killedCtx, f.Handle); err == nil || time.Since(start) > time.Second {
+			t.Errorf("the close returned %v after %v", err, time.Since(start))
 		}
 
 		fs.Release(f.Handle)
 		time.Sleep(5 * time.Second)
-		r.log.setPaused(false)
+		mount.log.setPaused(false)
 		time.Sleep(time.Minute)
-		if got := readText(t, r.otherMount(), "tiny"); got != "kept" {
+		if got := readText(t, mount.otherMount(), "tiny"); got != "kept" {
 			t.Errorf("another mount reads %q", got)
 		}
 	})

@@ -16,13 +16,13 @@ import (
 
 // A batch that arrives after its delegations have ended changes nothing that others have changed since.
 func TestLateBatchReplacesNoChanges(t *testing.T) {
-	r := newMount(t, "")
-	tree := r.newDelegatedTree()
+	mount := newMount(t, "")
+	tree := mount.newDelegatedTree()
 	writeFile(t, tree, "tmp", "old")
 	writeFile(t, tree, "data", "old bytes")
-	r.fs.FlushAll(t.Context())
+	mount.fs.FlushAll(t.Context())
 
-	r.log.freeze()
+	mount.log.freeze()
 	if err := tree.Rename("tmp", "x"); err != nil {
 		t.Fatal(err)
 	}
@@ -31,26 +31,26 @@ func TestLateBatchReplacesNoChanges(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	if _, err := r.log.Local.Apply(t.Context(), meta.EndDelegation{Session: r.log.Session()}); err != nil {
+	if _, err := mount.log.Local.Apply(t.Context(), meta.EndDelegation{Session: mount.log.Session()}); err != nil {
 		t.Fatal(err)
 	}
-	other := r.otherMount() // another mount has looked up x, which does not exist
-	const theirs = "synced by the other mount"
-	writeFile(t, other, "x", theirs)
+	other := mount.otherMount() // another mount has looked up x, which does not exist
+	const otherText = "synced by the other mount"
+	writeFile(t, other, "x", otherText)
 
-	v, _ := r.log.At(0)
-	i := inoOf(t, other, "data")
-	st, err := v.Stat(i)
+	v, _ := mount.log.At(0)
+	ino := inoOf(t, other, "data")
+	st, err := v.Stat(ino)
 	v.Close()
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	r.log.setPaused(false)
-	if err := r.manager.WaitLogged(t.Context()); err == nil {
+	mount.log.setPaused(false)
+	if err := mount.manager.WaitLogged(t.Context()); err == nil {
 		t.Error("no refusal was reported")
 	}
-	if got := readText(t, other, "x"); got != theirs {
+	if got := readText(t, other, "x"); got != otherText {
 		t.Errorf("x is %q", got)
 	}
 	if got := readText(t, other, "data"); got != "late" { // no other mount has written there
@@ -60,14 +60,14 @@ func TestLateBatchReplacesNoChanges(t *testing.T) {
 
 // A late batch neither removes nor resets anything that others have changed in place.
 func TestLateBatchUndoesNoChanges(t *testing.T) {
-	r := newMount(t, "")
-	tree := r.newDelegatedTree()
+	mount := newMount(t, "")
+	tree := mount.newDelegatedTree()
 	for _, name := range []string{"removed", "new", "replaced", "secret", "plain"} {
 		writeFile(t, tree, name, "old")
 	}
-	r.fs.FlushAll(t.Context())
+	mount.fs.FlushAll(t.Context())
 
-	r.log.freeze()
+	mount.log.freeze()
 	for _, err := range []error{
 		tree.Remove("removed"), tree.Rename("new", "replaced"), tree.Chmod("secret", 0o644), tree.Chmod("plain", 0o640),
 	} {
@@ -76,23 +76,23 @@ func TestLateBatchUndoesNoChanges(t *testing.T) {
 		}
 	}
 
-	if _, err := r.log.Local.Apply(t.Context(), meta.EndDelegation{Session: r.log.Session()}); err != nil {
+	if _, err := mount.log.Local.Apply(t.Context(), meta.EndDelegation{Session: mount.log.Session()}); err != nil {
 		t.Fatal(err)
 	}
-	two, err := r.log.Local.Join(77, 1)
+	otherLog, err := mount.log.Local.Join(77, 1)
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	other := subtree{fstest.Paths(newPlainFS(two, r.blocks, vfs.Options{})), "own"}
+	other := subtree{fstest.Paths(newPlainFS(otherLog, mount.blocks, vfs.Options{})), "own"}
 	overwriteFile(t, other, "removed", "new", 0)
 	overwriteFile(t, other, "replaced", "new", 0)
 	if err := other.Chmod("secret", 0o600); err != nil {
 		t.Fatal(err)
 	}
 
-	r.log.setPaused(false)
-	if err := r.manager.WaitLogged(t.Context()); err == nil {
+	mount.log.setPaused(false)
+	if err := mount.manager.WaitLogged(t.Context()); err == nil {
 		t.Error("no refusal was reported")
 	}
 
@@ -110,19 +110,19 @@ func TestLateBatchUndoesNoChanges(t *testing.T) {
 
 // A caller that still waits for the log has been promised nothing. Its change happens after those of the other mount.
 func TestAwaitedChangesFollowOtherMounts(t *testing.T) {
-	r := newMount(t, "")
-	tree := r.newDelegatedTree()
+	mount := newMount(t, "")
+	tree := mount.newDelegatedTree()
 	for _, dir := range []string{"a", "b", "c"} { // in one directory, the calls would wait for each other
 		mkdir(t, tree, dir)
 	}
 	for _, name := range []string{"a/source", "b/swapped", "c/written"} {
 		writeFile(t, tree, name, name)
 	}
-	r.fs.FlushAll(t.Context())
-	must(t, r.manager.WaitLogged(t.Context()))
+	mount.fs.FlushAll(t.Context())
+	must(t, mount.manager.WaitLogged(t.Context()))
 
-	r.log.freeze()
-	defer r.manager.WriteThrough()()
+	mount.log.freeze()
+	defer mount.manager.WriteThrough()()
 	changes := []func() error{
 		func() error { return tree.Rename("a/source", "a/target") },
 		func() error { return tree.Remove("b/swapped") },
@@ -132,30 +132,30 @@ func TestAwaitedChangesFollowOtherMounts(t *testing.T) {
 	results := make(chan error)
 	for i, change := range changes {
 		go func() { results <- change() }()
-		for r.manager.Status().Queue <= i {
+		for mount.manager.Status().Queue <= i {
 			time.Sleep(time.Millisecond)
 		}
 	}
 
-	_, err := r.log.Local.Apply(t.Context(), meta.EndDelegation{Session: r.log.Session()})
+	_, err := mount.log.Local.Apply(t.Context(), meta.EndDelegation{Session: mount.log.Session()})
 	must(t, err)
-	two, err := r.log.Local.Join(77, 1)
+	otherLog, err := mount.log.Local.Join(77, 1)
 	must(t, err)
-	other := subtree{fstest.Paths(newPlainFS(two, r.blocks, vfs.Options{})), "own"}
+	other := subtree{fstest.Paths(newPlainFS(otherLog, mount.blocks, vfs.Options{})), "own"}
 
 	writeFile(t, other, "a/target", "theirs")
 	must(t, other.Remove("b/swapped"))
 	writeFile(t, other, "b/swapped", "theirs")
 	overwriteFile(t, other, "c/written", "theirs", 0)
 
-	r.log.setPaused(false)
+	mount.log.setPaused(false)
 	for range changes {
 		if err := <-results; err != nil {
 			t.Error(err)
 		}
 	}
-	if all := describeTree(t, tree, ""); len(all) != 4 || readText(t, other, "a/target") != "a/source" {
-		t.Errorf("%q", all)
+	if description := describeTree(t, tree, ""); len(description) != 4 || readText(t, other, "a/target") != "a/source" {
+		t.Errorf("%q", description)
 	}
 }
 
@@ -163,45 +163,45 @@ func TestAwaitedChangesFollowOtherMounts(t *testing.T) {
 func TestAwaitedRefusalIsReleased(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		ctx := t.Context()
-		r := newMount(t, "")
-		create := meta.Create{Dir: makeExistingDir(t, r.log, 4), Name: "f", Type: meta.File, Mode: 0o644}
+		mount := newMount(t, "")
+		create := meta.Create{Dir: makeExistingDir(t, mount.log, 4), Name: "f", Type: meta.File, Mode: 0o644}
 		for _, name := range []string{"0", "1", "2", "3"} {
-			must(t, fstest.Paths(r.fs).Remove("old/"+name))
+			must(t, fstest.Paths(mount.fs).Remove("old/"+name))
 		}
 		time.Sleep(time.Second)
 
-		r.log.freeze()
+		mount.log.freeze()
 		result := make(chan error)
 		go func() {
-			_, err := r.manager.Apply(ctx, create)
+			_, err := mount.manager.Apply(ctx, create)
 			result <- err
 		}()
 		synctest.Wait()
-		if r.manager.Status().Queue != 1 {
+		if mount.manager.Status().Queue != 1 {
 			t.Fatal("the create is not queued")
 		}
 
-		_, err := r.log.Local.Apply(ctx, meta.EndDelegation{Session: r.log.Session()})
+		_, err := mount.log.Local.Apply(ctx, meta.EndDelegation{Session: mount.log.Session()})
 		must(t, err)
-		two, err := r.log.Local.Join(77, 1)
+		otherLog, err := mount.log.Local.Join(77, 1)
 		must(t, err)
-		_, err = two.Apply(ctx, create)
+		_, err = otherLog.Apply(ctx, create)
 		must(t, err)
 
-		before := r.log.directOps
-		r.log.setPaused(false)
+		before := mount.log.directOps
+		mount.log.setPaused(false)
 		err = <-result
 		synctest.Wait()
-		if fault.KindOf(err) != fault.Exist || r.log.directOps == before {
-			t.Errorf("%v, after %d ops outside a batch", err, r.log.directOps-before)
+		if fault.KindOf(err) != fault.Exist || mount.log.directOps == before {
+			t.Errorf("%v, after %d ops outside a batch", err, mount.log.directOps-before)
 		}
 	})
 }
 
 func TestLateChangesSpareWrittenFiles(t *testing.T) {
-	for name, c := range map[string]struct {
-		change func(dir, doc meta.Ino) meta.Op
-		events []string
+	for name, tc := range map[string]struct {
+		change     func(dir, doc meta.Ino) meta.Op
+		wantEvents []string
 	}{
 		"truncate": {changesOfDoc["truncate"], []string{"/own/doc"}},
 		"unlink":   {changesOfDoc["unlink"], []string{"/own/doc"}},
@@ -213,13 +213,13 @@ func TestLateChangesSpareWrittenFiles(t *testing.T) {
 			return op
 		}, []string{"/own/doc", "/own/draft", "rescued"}},
 	} {
-		forEachLateMount(t, name, func(t *testing.T, s lateMount) {
-			op := c.change(makeDoc(t, s))
-			s.files.FlushAll(t.Context())
+		forEachLateMount(t, name, func(t *testing.T, mount lateMount) {
+			op := tc.change(makeDoc(t, mount))
+			mount.manualFS.FlushAll(t.Context())
 
-			s.log.freeze()
-			must(t, applyBriefly(t, s.manager, op))
-			other := s.deliverLate(t, func(other fstest.Tree, _ meta.Store) {
+			mount.log.freeze()
+			must(t, applyBriefly(t, mount.manager, op))
+			other := mount.deliverLate(t, func(other fstest.Tree, _ meta.Store) {
 				overwriteFile(t, other, "doc", "newer", 0)
 			})
 
@@ -227,18 +227,18 @@ func TestLateChangesSpareWrittenFiles(t *testing.T) {
 				draft != "draft" {
 				t.Errorf("doc has %q, and draft %q", doc, draft)
 			}
-			s.events.expect(t, c.events...)
+			mount.events.expect(t, tc.wantEvents...)
 		})
 	}
 }
 
 // Another mount wrote the files long ago. Only a write after the removal keeps a file.
 func TestLateRemovalSparesOnlyFilesWrittenSince(t *testing.T) {
-	forEachLateMount(t, "unlink", func(t *testing.T, s lateMount) {
+	forEachLateMount(t, "unlink", func(t *testing.T, mount lateMount) {
 		ctx := t.Context()
-		top := fstest.Paths(s.fs)
+		root := fstest.Paths(mount.fs)
 		var author meta.Store
-		author, err := s.log.Local.Join(66, 1)
+		author, err := mount.log.Local.Join(66, 1)
 		must(t, err)
 
 		apply := func(op meta.Op) {
@@ -249,19 +249,19 @@ func TestLateRemovalSparesOnlyFilesWrittenSince(t *testing.T) {
 		dir := makeExistingDir(t, author, 9)
 		var files []meta.Ino
 		for i := range 9 {
-			files = append(files, inoOf(t, top, fmt.Sprint("old/", i)))
+			files = append(files, inoOf(t, root, fmt.Sprint("old/", i)))
 			apply(meta.SetAttr{Ino: files[i], Mask: meta.SetSize, Size: 1})
 		}
 
 		for i := range files {
 			if i == 4 {
 				synctest.Wait() // until the directory is acquired
-				s.log.freeze()
+				mount.log.freeze()
 			}
-			must(t, top.Remove(fmt.Sprint("old/", i)))
+			must(t, root.Remove(fmt.Sprint("old/", i)))
 		}
 
-		other := s.deliverLate(t, func(_ fstest.Tree, log meta.Store) {
+		other := mount.deliverLate(t, func(_ fstest.Tree, log meta.Store) {
 			author = log
 			apply(meta.SetAttr{Ino: files[5], Mask: meta.SetMode, Mode: 0o600})
 			apply(meta.AcquireDelegations{Inos: files[6:7]})
@@ -273,6 +273,6 @@ func TestLateRemovalSparesOnlyFilesWrittenSince(t *testing.T) {
 		if names, err := other.List("../old"); err != nil || strings.Join(names, " ") != "8" {
 			t.Errorf("%q are left, %v", names, err)
 		}
-		s.events.expect(t, "/old/8")
+		mount.events.expect(t, "/old/8")
 	})
 }

@@ -32,7 +32,7 @@ func fixedBoot(b disk.MountID) func(string) disk.MountID {
 
 // startCustomMount returns the parts of a mountFixture with another coherence and other options.
 func startCustomMount(
-	t *testing.T, c func(alwaysLeased) delegate.CoherenceDriver, opts delegate.Options, max int64,
+	t *testing.T, wrapCoherence func(alwaysLeased) delegate.CoherenceDriver, opts delegate.Options, journalMax int64,
 ) (*fakeLog, *delegate.Manager, *vfs.FS, *journal.Journal, fstest.Tree) {
 	t.Helper()
 	local, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{})
@@ -40,23 +40,23 @@ func startCustomMount(
 		t.Fatal(err)
 	}
 	l := &fakeLog{Local: local}
-	b := fstest.NewBlocks()
-	b.Peer = local.Peers()[0]
+	blocks := fstest.NewBlocks()
+	blocks.Peer = local.Peers()[0]
 
-	j, _, err := journal.Open(t.TempDir(), l.Session(), journal.Options{Boot: fixedBoot("this"), Max: max})
+	j, _, err := journal.Open(t.TempDir(), l.Session(), journal.Options{Boot: fixedBoot("this"), Max: journalMax})
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	opts.Session = l.Session()
 	opts.Journal = j
-	m := delegate.New(l, c(alwaysLeased{coherencetest.SingleMount{Store: l}}), opts)
-	l.Machine().Subscribe(changeForwarder{m})
-	fs := fstest.NewFS(l.Machine(), m, b, m, fsOptions(m, l.Session(), j))
+	manager := delegate.New(l, wrapCoherence(alwaysLeased{coherencetest.SingleMount{Store: l}}), opts)
+	l.Machine().Subscribe(changeForwarder{manager})
+	fs := fstest.NewFS(l.Machine(), manager, blocks, manager, fsOptions(manager, l.Session(), j))
 
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{}, 2)
-	go func() { m.Run(ctx); done <- struct{}{} }()
+	go func() { manager.Run(ctx); done <- struct{}{} }()
 	go func() { fs.Run(ctx); done <- struct{}{} }()
 	t.Cleanup(func() {
 		cancel()
@@ -64,11 +64,11 @@ func startCustomMount(
 		<-done
 	})
 
-	top := fstest.Paths(fs)
-	if err := top.Mkdir("own"); err != nil {
+	root := fstest.Paths(fs)
+	if err := root.Mkdir("own"); err != nil {
 		t.Fatal(err)
 	}
-	return l, m, fs, j, subtree{top, "own"}
+	return l, manager, fs, j, subtree{root, "own"}
 }
 
 func plainCoherence(l alwaysLeased) delegate.CoherenceDriver { return l }
@@ -79,26 +79,26 @@ type losableLease struct {
 	lost *atomic.Bool
 }
 
-func (f losableLease) Ready(context.Context) error {
-	if f.lost.Load() {
+func (l losableLease) Ready(context.Context) error {
+	if l.lost.Load() {
 		return fault.CutOff
 	}
 	return nil
 }
 
-func (f losableLease) LeaseUntil() (time.Duration, bool) { return time.Hour, !f.lost.Load() }
+func (l losableLease) LeaseUntil() (time.Duration, bool) { return time.Hour, !l.lost.Load() }
 
 // Without a lease, other mounts may already have the delegated inodes. So a close is not delayed.
 func TestCloseWithoutALeaseCommits(t *testing.T) {
 	var lost atomic.Bool
 	wrap := func(c alwaysLeased) delegate.CoherenceDriver { return losableLease{c, &lost} }
-	l, m, _, _, tree := startCustomMount(t, wrap, delegate.Options{}, 0)
+	l, manager, _, _, tree := startCustomMount(t, wrap, delegate.Options{}, 0)
 
 	f, err := tree.Open("f", fstest.Flags{Write: true, Create: true})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := m.WaitLogged(t.Context()); err != nil {
+	if err := manager.WaitLogged(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := f.WriteAt([]byte("text"), 0); err != nil {
@@ -107,13 +107,13 @@ func TestCloseWithoutALeaseCommits(t *testing.T) {
 
 	lost.Store(true)
 	l.freeze()
-	closed := f.Close()
+	closeErr := f.Close()
 
 	v, _ := l.At(0)
 	defer v.Close()
 	if d, err := v.Lookup(meta.Root, "own"); err != nil {
 		t.Error(err)
-	} else if st, err := v.Lookup(d.Ino, "f"); err != nil || (closed == nil && st.Size != 4) {
+	} else if st, err := v.Lookup(d.Ino, "f"); err != nil || (closeErr == nil && st.Size != 4) {
 		t.Errorf("closed without a lease and without a commit: %d bytes, %v", st.Size, err)
 	}
 
@@ -125,12 +125,12 @@ func TestCloseWithoutALeaseCommits(t *testing.T) {
 // nobody has the bytes any more.
 func TestOverwriteTooLargeForOneOpReachesTheLog(t *testing.T) {
 	testenv.NeedAll(t, "it writes 16,000 extents")
-	r := newMount(t, t.TempDir())
-	tree := r.newDelegatedTree()
-	unit := func(path string, blocks uint32) {
+	mount := newMount(t, t.TempDir())
+	tree := mount.newDelegatedTree()
+	setUnit := func(path string, blocks uint32) {
 		st, err := tree.Stat(path)
 		if err == nil {
-			_, err = r.fs.Setattr(t.Context(), meta.Ino(st.Ino),
+			_, err = mount.fs.Setattr(t.Context(), meta.Ino(st.Ino),
 				meta.SetAttr{Mask: meta.SetLayout, Layout: placement.Layout{UnitBlocks: blocks}})
 		}
 		if err != nil {
@@ -139,10 +139,10 @@ func TestOverwriteTooLargeForOneOpReachesTheLog(t *testing.T) {
 	}
 
 	const size = 4<<20 - 512 // no window is full
-	unit(".", 1)
+	setUnit(".", 1)
 	writeFile(t, tree, "f", strings.Repeat("a", 8<<20))
-	r.fs.FlushAll(t.Context())
-	unit("f", 0)
+	mount.fs.FlushAll(t.Context())
+	setUnit("f", 0)
 
 	f, err := tree.Open("f", fstest.Flags{Write: true})
 	if err != nil {
@@ -157,11 +157,11 @@ func TestOverwriteTooLargeForOneOpReachesTheLog(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	r.fs.FlushAll(t.Context())
-	if err := r.manager.WaitLogged(t.Context()); err != nil {
+	mount.fs.FlushAll(t.Context())
+	if err := mount.manager.WaitLogged(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if got := readText(t, r.otherMount(), "f"); strings.Count(got, "c") != 2*size {
+	if got := readText(t, mount.otherMount(), "f"); strings.Count(got, "c") != 2*size {
 		t.Errorf("%d of %d new bytes are in the log", strings.Count(got, "c"), 2*size)
 	}
 }
@@ -169,21 +169,21 @@ func TestOverwriteTooLargeForOneOpReachesTheLog(t *testing.T) {
 // intermittentLease is a coherence that has no lease while gone is set.
 type intermittentLease struct {
 	alwaysLeased
-	gone *atomic.Bool
+	lost *atomic.Bool
 }
 
-func (b intermittentLease) LeaseUntil() (time.Duration, bool) { return time.Hour, !b.gone.Load() }
+func (l intermittentLease) LeaseUntil() (time.Duration, bool) { return time.Hour, !l.lost.Load() }
 
 // Bytes appended while the lease is lost appear once, however long their outcome is unknown.
 func TestAppendBetweenTwoLeasesHappensOnce(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		var gone atomic.Bool
-		l, m, fs, _, tree := startCustomMount(t,
-			func(c alwaysLeased) delegate.CoherenceDriver { return intermittentLease{c, &gone} },
+		var leaseLost atomic.Bool
+		l, manager, fs, _, tree := startCustomMount(t,
+			func(c alwaysLeased) delegate.CoherenceDriver { return intermittentLease{c, &leaseLost} },
 			delegate.Options{}, 0)
 		writeFile(t, tree, "log", "a")
 		fs.FlushAll(t.Context())
-		if err := m.WaitLogged(t.Context()); err != nil {
+		if err := manager.WaitLogged(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 
@@ -193,7 +193,7 @@ func TestAppendBetweenTwoLeasesHappensOnce(t *testing.T) {
 		}
 		defer f.Close()
 
-		gone.Store(true)
+		leaseLost.Store(true)
 		l.setPaused(true)
 		if err := f.Append([]byte("b")); err != nil {
 			t.Fatal(err)
@@ -201,7 +201,7 @@ func TestAppendBetweenTwoLeasesHappensOnce(t *testing.T) {
 		time.Sleep(2 * time.Minute) // longer than the wait for a flush
 
 		l.setPaused(false)
-		gone.Store(false)
+		leaseLost.Store(false)
 		time.Sleep(2 * time.Minute)
 		fs.FlushAll(t.Context())
 		if got := readText(t, tree, "log"); got != "ab" {
@@ -213,27 +213,27 @@ func TestAppendBetweenTwoLeasesHappensOnce(t *testing.T) {
 // If others have appended meanwhile, an append goes after their bytes. That is no failure, and none is reported.
 func TestMovedAppendIsNoFailure(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		var gone atomic.Bool
+		var leaseLost atomic.Bool
 		var fs *vfs.FS
-		refused := func(ino meta.Ino, err error) { fs.NoteRefused(ino, err) }
-		l, m, own, _, tree := startCustomMount(t,
-			func(c alwaysLeased) delegate.CoherenceDriver { return intermittentLease{c, &gone} },
-			delegate.Options{Refused: refused}, 0)
-		fs = own
+		noteRefused := func(ino meta.Ino, err error) { fs.NoteRefused(ino, err) }
+		l, manager, startedFS, _, tree := startCustomMount(t,
+			func(c alwaysLeased) delegate.CoherenceDriver { return intermittentLease{c, &leaseLost} },
+			delegate.Options{Refused: noteRefused}, 0)
+		fs = startedFS
 
 		writeFile(t, tree, "log", "a")
 		fs.FlushAll(t.Context())
-		if err := m.WaitLogged(t.Context()); err != nil {
+		if err := manager.WaitLogged(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 
-		i := inoOf(t, tree, "log")
+		ino := inoOf(t, tree, "log")
 		f, err := tree.Open("log", fstest.Flags{Write: true, Append: true})
 		if err != nil {
 			t.Fatal(err)
 		}
 
-		gone.Store(true)
+		leaseLost.Store(true)
 		l.setPaused(true)
 		if err := f.Append([]byte("b")); err != nil {
 			t.Fatal(err)
@@ -244,7 +244,7 @@ func TestMovedAppendIsNoFailure(t *testing.T) {
 			t.Fatal(err)
 		}
 		// Another mount adds a byte.
-		if _, err := l.Local.Apply(t.Context(), meta.SetAttr{Ino: i, Mask: meta.SetSize, Size: 2}); err != nil {
+		if _, err := l.Local.Apply(t.Context(), meta.SetAttr{Ino: ino, Mask: meta.SetSize, Size: 2}); err != nil {
 			t.Fatal(err)
 		}
 
@@ -263,7 +263,7 @@ func TestMovedAppendIsNoFailure(t *testing.T) {
 func TestFileClosedDuringARecallReachesTheLog(t *testing.T) {
 	var hook atomic.Pointer[func()]
 	var skew atomic.Int64
-	l, m, fs, _, tree := startCustomMount(t, plainCoherence, delegate.Options{
+	l, manager, fs, _, tree := startCustomMount(t, plainCoherence, delegate.Options{
 		Now: func() time.Time { return time.Now().Add(time.Duration(skew.Load())) },
 		InUse: func(meta.Ino) bool {
 			if h := hook.Swap(nil); h != nil {
@@ -276,23 +276,23 @@ func TestFileClosedDuringARecallReachesTheLog(t *testing.T) {
 	writeFile(t, tree, "quiet", "x")
 	writeFile(t, tree, "f", "before")
 	fs.FlushAll(t.Context())
-	if err := m.WaitLogged(t.Context()); err != nil {
+	if err := manager.WaitLogged(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	i := inoOf(t, tree, "f")
+	ino := inoOf(t, tree, "f")
 
 	skew.Store(int64(2 * time.Second)) // the other file is quiet
 	rewrite := func() { writeFile(t, tree, "f", "closed") }
 	hook.Store(&rewrite)
-	if err := fs.AnswerRecall(t.Context(), i); err != nil {
+	if err := fs.AnswerRecall(t.Context(), ino); err != nil {
 		t.Fatal(err)
 	}
 	if hook.Load() != nil {
 		t.Fatal("the delegation of the quiet file did not end, too")
 	}
 
-	plain := subtree{fstest.Paths(newPlainFS(l.Local, emptyBlocks(fs), vfs.Options{})), "own"}
-	st, err := plain.Stat("f")
+	other := subtree{fstest.Paths(newPlainFS(l.Local, emptyBlocks(fs), vfs.Options{})), "own"}
+	st, err := other.Stat("f")
 	if err != nil || st.Size != 6 {
 		t.Errorf("another mount sees %d bytes of a closed file, %v", st.Size, err)
 	}
@@ -302,31 +302,31 @@ func emptyBlocks(*vfs.FS) vfs.BlockPool { return fstest.NewBlocks() } // the tes
 
 // Closed bytes stay, although another program of this mount loses its lock on the file.
 func TestClosedBytesSurviveALostLock(t *testing.T) {
-	for name, first := range map[string]bool{"locked before": true, "locked after it": false} {
-		t.Run(name, func(t *testing.T) { checkCloseBesideLostLock(t, first) })
+	for name, lockFirst := range map[string]bool{"locked before": true, "locked after it": false} {
+		t.Run(name, func(t *testing.T) { checkCloseBesideLostLock(t, lockFirst) })
 	}
 }
 
 func checkCloseBesideLostLock(t *testing.T, lockFirst bool) {
-	r := newMount(t, t.TempDir())
-	tree := r.newDelegatedTree()
+	mount := newMount(t, t.TempDir())
+	tree := mount.newDelegatedTree()
 	writeFile(t, tree, "f", "old")
-	r.fs.FlushAll(t.Context())
+	mount.fs.FlushAll(t.Context())
 	if !lockFirst {
 		overwriteFile(t, tree, "f", "closed", 0)
 	}
 
 	st, _ := tree.Stat("f")
-	o, err := r.fs.Open(t.Context(), meta.Ino(st.Ino), vfs.OpenMode{Read: true, Write: true})
+	opened, err := mount.fs.Open(t.Context(), meta.Ino(st.Ino), vfs.OpenMode{Read: true, Write: true})
 	must(t, err)
-	l := lock.Lock{Owner: lock.Owner{ID: 1}, Whole: true, Write: true, End: lock.EndOfAll}
-	must(t, r.fs.Locks().Lock(t.Context(), o.Handle, l, false, nil))
+	fileLock := lock.Lock{Owner: lock.Owner{ID: 1}, Whole: true, Write: true, End: lock.EndOfAll}
+	must(t, mount.fs.Locks().Lock(t.Context(), opened.Handle, fileLock, false, nil))
 	if lockFirst {
 		overwriteFile(t, tree, "f", "closed", 0) // another program, without a lock
 	}
 
-	r.fs.RenewSession(r.log.Session())
-	r.fs.FlushAll(t.Context())
+	mount.fs.RenewSession(mount.log.Session())
+	mount.fs.FlushAll(t.Context())
 	if got := readText(t, tree, "f"); got != "closed" {
 		t.Errorf("close succeeded, and the file has %q", got)
 	}
@@ -334,30 +334,30 @@ func checkCloseBesideLostLock(t *testing.T, lockFirst bool) {
 
 // The end of such a lock could drop the closed bytes.
 func TestLockFailsWhileClosedBytesFindNoRoom(t *testing.T) {
-	r := newMount(t, t.TempDir())
-	tree := r.newDelegatedTree()
-	var room atomic.Bool
-	r.blocks.OnWrite = func([]byte) error {
-		if room.Load() {
+	mount := newMount(t, t.TempDir())
+	tree := mount.newDelegatedTree()
+	var hasRoom atomic.Bool
+	mount.blocks.OnWrite = func([]byte) error {
+		if hasRoom.Load() {
 			return nil
 		}
 		return fault.NoSpace
 	}
-	closed := strings.Repeat("closed", 1000)
-	writeFile(t, tree, "f", closed)
+	closedText := strings.Repeat("closed", 1000)
+	writeFile(t, tree, "f", closedText)
 
 	st, _ := tree.Stat("f")
-	o, err := r.fs.Open(t.Context(), meta.Ino(st.Ino), vfs.OpenMode{Read: true, Write: true})
+	opened, err := mount.fs.Open(t.Context(), meta.Ino(st.Ino), vfs.OpenMode{Read: true, Write: true})
 	must(t, err)
-	l := lock.Lock{Owner: lock.Owner{ID: 1}, Whole: true, Write: true, End: lock.EndOfAll}
-	if err := r.fs.Locks().Lock(t.Context(), o.Handle, l, false, nil); !errors.Is(err, fault.NoSpace) {
+	fileLock := lock.Lock{Owner: lock.Owner{ID: 1}, Whole: true, Write: true, End: lock.EndOfAll}
+	if err := mount.fs.Locks().Lock(t.Context(), opened.Handle, fileLock, false, nil); !errors.Is(err, fault.NoSpace) {
 		t.Errorf("the lock gave %v", err)
 	}
 
-	r.fs.Locks().RevokeAll()
-	room.Store(true)
-	must(t, r.fs.Locks().Lock(t.Context(), o.Handle, l, false, nil))
-	if got := readText(t, tree, "f"); got != closed {
+	mount.fs.Locks().RevokeAll()
+	hasRoom.Store(true)
+	must(t, mount.fs.Locks().Lock(t.Context(), opened.Handle, fileLock, false, nil))
+	if got := readText(t, tree, "f"); got != closedText {
 		t.Errorf("close succeeded, and the file has %d bytes", len(got))
 	}
 }

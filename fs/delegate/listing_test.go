@@ -22,15 +22,15 @@ type driverForwarder struct {
 	driver *coherence.Driver
 }
 
-func (b driverForwarder) Applied(e state.AppliedEntry) {
-	b.changeForwarder.Applied(e)
-	cs := []meta.Change{{Index: e.Index}}
+func (f driverForwarder) Applied(e state.AppliedEntry) {
+	f.changeForwarder.Applied(e)
+	changes := []meta.Change{{Index: e.Index}}
 	for _, c := range e.Changes {
-		if ch, ok := c.What.(*meta.Change); ok {
-			cs = append(cs, *ch)
+		if change, ok := c.What.(*meta.Change); ok {
+			changes = append(changes, *change)
 		}
 	}
-	b.driver.Applied(cs...)
+	f.driver.Applied(changes...)
 }
 
 // The delegation of a directory ends in the middle of a listing, while an earlier rename is not released. The beginning
@@ -40,7 +40,7 @@ func TestListingSurvivesTheEndOfADelegation(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	newest := func() uint64 {
+	newestIndex := func() uint64 {
 		v, _ := local.At(0)
 		defer v.Close()
 		return v.Index()
@@ -49,97 +49,97 @@ func TestListingSurvivesTheEndOfADelegation(t *testing.T) {
 	l := &fakeLog{Local: local}
 	var driver *coherence.Driver
 	waits := 0
-	release := func() { driver.Released(lease.NewLogIndexSet(newest(), nil)) }
-	driver = coherence.NewDriver(newest(), coherence.Options{
+	releaseAll := func() { driver.Released(lease.NewLogIndexSet(newestIndex(), nil)) }
+	driver = coherence.NewDriver(newestIndex(), coherence.Options{
 		Session: l.Session(),
 		Views:   local.At,
 		Now:     func() time.Duration { return time.Hour },
 		Acked:   func(lease.LogIndexSet) {},
 		Rejoin:  func() {},
-		Hurry:   func() { waits++; release() },
+		Hurry:   func() { waits++; releaseAll() },
 	})
 	driver.SetLease(2 * time.Hour)
 
-	m := delegate.New(l, driver, delegate.Options{Session: l.Session()})
-	l.Machine().Subscribe(driverForwarder{changeForwarder{m}, driver})
-	fs := fstest.NewFS(l.Machine(), m, fstest.NewBlocks(), m, fsOptions(m, l.Session(), nil))
+	manager := delegate.New(l, driver, delegate.Options{Session: l.Session()})
+	l.Machine().Subscribe(driverForwarder{changeForwarder{manager}, driver})
+	fs := fstest.NewFS(l.Machine(), manager, fstest.NewBlocks(), manager, fsOptions(manager, l.Session(), nil))
 	ctx, cancel := context.WithCancel(context.Background())
-	ended := make(chan error, 1)
-	go func() { ended <- m.Run(ctx) }()
-	defer func() { cancel(); <-ended }()
+	runDone := make(chan error, 1)
+	go func() { runDone <- manager.Run(ctx) }()
+	defer func() { cancel(); <-runDone }()
 
-	top := fstest.Paths(fs)
+	root := fstest.Paths(fs)
 	for _, dir := range []string{"own", "other"} {
-		if err := top.Mkdir(dir); err != nil {
+		if err := root.Mkdir(dir); err != nil {
 			t.Fatal(err)
 		}
 	}
-	writeFile(t, top, "other/x", "")
+	writeFile(t, root, "other/x", "")
 	for i := range 20 {
-		writeFile(t, top, fmt.Sprint("own/", i), "")
+		writeFile(t, root, fmt.Sprint("own/", i), "")
 	}
 
-	dir, other := inoOf(t, top, "own"), inoOf(t, top, "other")
-	if err := fs.AnswerRecall(t.Context(), other); err != nil {
+	dir, otherDir := inoOf(t, root, "own"), inoOf(t, root, "other")
+	if err := fs.AnswerRecall(t.Context(), otherDir); err != nil {
 		t.Fatal(err)
 	}
-	names, err := top.List("own")
+	names, err := root.List("own")
 	if err != nil || len(names) != 20 {
 		t.Fatal(names, err)
 	}
 
-	early, late := names[2], names[17]
-	if err := top.Remove("own/" + late); err != nil {
+	earlyName, lateName := names[2], names[17]
+	if err := root.Remove("own/" + lateName); err != nil {
 		t.Fatal(err)
 	}
-	if err := m.WaitLogged(t.Context()); err != nil {
+	if err := manager.WaitLogged(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	release()
+	releaseAll()
 
 	// The program that asked for this rename was killed, and does not wait for its release.
 	if _, err := local.Apply(t.Context(),
-		meta.Rename{OldDir: other, OldName: "x", NewDir: dir, NewName: "x"}); err != nil {
+		meta.Rename{OldDir: otherDir, OldName: "x", NewDir: dir, NewName: "x"}); err != nil {
 		t.Fatal(err)
 	}
 	waits = 0
-	if err := fs.Rename(t.Context(), dir, early, dir, late, 0); err != nil {
+	if err := fs.Rename(t.Context(), dir, earlyName, dir, lateName, 0); err != nil {
 		t.Fatal(err)
 	}
 
-	h, err := fs.Opendir(t.Context(), dir)
+	handle, err := fs.Opendir(t.Context(), dir)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer fs.Release(h)
+	defer fs.Release(handle)
 
 	seen := map[string]int{}
-	list := func(after meta.DirCursor, n int) (last meta.DirCursor) {
-		ls, err := fs.Readdir(t.Context(), h, after, n, false, nil)
+	listEntries := func(after meta.DirCursor, n int) (last meta.DirCursor) {
+		entries, err := fs.Readdir(t.Context(), handle, after, n, false, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, e := range ls {
+		for _, e := range entries {
 			seen[e.Name]++
 			last = e.Cursor
 		}
 		return last
 	}
 
-	at := list(0, 10)
-	if seen[early] != 0 || seen[late] != 0 {
-		t.Fatalf("%q and %q are not in the order that the test needs: %v", early, late, seen)
+	cursor := listEntries(0, 10)
+	if seen[earlyName] != 0 || seen[lateName] != 0 {
+		t.Fatalf("%q and %q are not in the order that the test needs: %v", earlyName, lateName, seen)
 	}
 
 	if err := fs.AnswerRecall(t.Context(), dir); err != nil {
 		t.Fatal(err)
 	}
-	if m.Delegated(dir) || waits != 0 {
+	if manager.Delegated(dir) || waits != 0 {
 		t.Fatal("the delegation has not ended, or the earlier op is released")
 	}
 
-	list(at, 100)
-	if seen[late] != 1 || len(seen) < 19 {
-		t.Errorf("%q, formerly %q, is listed %d times: %v", late, early, seen[late], seen)
+	listEntries(cursor, 100)
+	if seen[lateName] != 1 || len(seen) < 19 {
+		t.Errorf("%q, formerly %q, is listed %d times: %v", lateName, earlyName, seen[lateName], seen)
 	}
 }

@@ -27,64 +27,64 @@ func TestConflictCopyIsMadeOnceAfterAPeerReturns(t *testing.T) {
 func checkConflictCopyAfter(t *testing.T, event string) {
 	ctx := t.Context()
 	dir := t.TempDir()
-	older := strings.Repeat("older", 4000)
-	r := newMount(t, dir)
+	olderText := strings.Repeat("older", 4000)
+	mount := newMount(t, dir)
 	synctest.Wait()
-	var away atomic.Bool
-	r.blocks.OnRead = func(blockstore.Span) error {
-		if away.Load() {
+	var peerAway atomic.Bool
+	mount.blocks.OnRead = func(blockstore.Span) error {
+		if peerAway.Load() {
 			return fault.Unreachable
 		}
 		return nil
 	}
 
-	r.startJournaledTree(t)
-	files := r.newFS() // without flushes in the background
-	tree := subtree{fstest.Paths(files), "own"}
+	mount.startJournaledTree(t)
+	manualFS := mount.newFS() // without flushes in the background
+	tree := subtree{fstest.Paths(manualFS), "own"}
 	writeFile(t, tree, "f", "")
-	files.FlushAll(ctx)
+	manualFS.FlushAll(ctx)
 
-	r.log.freeze()
-	overwriteFile(t, tree, "f", older, 0)
+	mount.log.freeze()
+	overwriteFile(t, tree, "f", olderText, 0)
 	must(t, tree.Chmod("f", 0o644))
-	ended, cancel := context.WithCancel(ctx)
+	canceledCtx, cancel := context.WithCancel(ctx)
 	cancel()
-	files.FlushAll(ended) // queues the commit
+	manualFS.FlushAll(canceledCtx) // queues the commit
 
-	_, err := r.log.Local.Apply(ctx, meta.EndDelegation{Session: r.log.Session()})
+	_, err := mount.log.Local.Apply(ctx, meta.EndDelegation{Session: mount.log.Session()})
 	must(t, err)
-	two, err := r.log.Local.Join(77, 1)
+	otherLog, err := mount.log.Local.Join(77, 1)
 	must(t, err)
-	fs := newPlainFS(two, r.blocks, vfs.Options{})
+	fs := newPlainFS(otherLog, mount.blocks, vfs.Options{})
 	other := subtree{fstest.Paths(fs), "own"}
 	writeFile(t, other, "f", "newer")
 
-	away.Store(true)
-	r.log.setPaused(false)
-	_ = r.manager.WaitLogged(ctx) // it may report the refusal
+	peerAway.Store(true)
+	mount.log.setPaused(false)
+	_ = mount.manager.WaitLogged(ctx) // it may report the refusal
 	synctest.Wait()
 	must(t, tree.Chmod("f", 0o600))
 
 	if event == "stop" {
-		r.stop()
-		must(t, r.manager.EndJournal(ctx))
-		must(t, r.journal.Close())
-		away.Store(false)
+		mount.stop()
+		must(t, mount.manager.EndJournal(ctx))
+		must(t, mount.journal.Close())
+		peerAway.Store(false)
 	} else {
 		time.Sleep(11 * time.Minute)
-		away.Store(false)
+		peerAway.Store(false)
 		time.Sleep(time.Minute)
-		if n := r.journal.Live(); n != 0 {
+		if n := mount.journal.Live(); n != 0 {
 			t.Errorf("%d records are still live", n)
 		}
 	}
 
-	next := r.startSuccessor(dir)
-	replayJournal(t, next, next.leftovers)
+	successor := mount.startSuccessor(dir)
+	replayJournal(t, successor, successor.leftovers)
 
 	names, err := other.List("")
 	must(t, err)
-	copies := slices.DeleteFunc(names, func(name string) bool { return readText(t, other, name) != older })
+	copies := slices.DeleteFunc(names, func(name string) bool { return readText(t, other, name) != olderText })
 	if got := readText(t, other, "f"); len(copies) != 1 || got != "newer" {
 		t.Errorf("the late bytes are in %q, and f has %.20q", copies, got)
 	}
@@ -95,15 +95,15 @@ func checkConflictCopyAfter(t *testing.T, event string) {
 
 // Two machines use one name for a lock file. A file that was meant to stay under another name keeps its copy.
 func TestRemovedFileGetsNoConflictCopy(t *testing.T) {
-	forEachLateMount(t, "lock", func(t *testing.T, s lateMount) {
-		s.log.freeze()
-		writeFile(t, s, "lock", "")
-		must(t, s.Remove("lock"))
-		writeFile(t, s, "tmp", "ours")
-		must(t, s.Link("tmp", "mail"))
-		must(t, s.Remove("tmp"))
+	forEachLateMount(t, "lock", func(t *testing.T, mount lateMount) {
+		mount.log.freeze()
+		writeFile(t, mount, "lock", "")
+		must(t, mount.Remove("lock"))
+		writeFile(t, mount, "tmp", "ours")
+		must(t, mount.Link("tmp", "mail"))
+		must(t, mount.Remove("tmp"))
 
-		other := s.deliverLate(t, func(other fstest.Tree, _ meta.Store) {
+		other := mount.deliverLate(t, func(other fstest.Tree, _ meta.Store) {
 			for _, name := range []string{"lock", "tmp", "mail"} {
 				writeFile(t, other, name, "theirs")
 			}
@@ -123,32 +123,32 @@ func TestAwaitedCreateGetsNoConflictCopy(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		ctx := t.Context()
 		dir := t.TempDir()
-		r := newMount(t, dir)
-		r.startJournaledTree(t)
-		d := makeExistingDir(t, r.log, 4)
+		mount := newMount(t, dir)
+		mount.startJournaledTree(t)
+		existingDir := makeExistingDir(t, mount.log, 4)
 		for _, name := range []string{"0", "1", "2", "3"} {
-			must(t, fstest.Paths(r.fs).Remove("old/"+name))
+			must(t, fstest.Paths(mount.fs).Remove("old/"+name))
 		}
 		time.Sleep(time.Second)
 
-		r.log.freeze()
-		create := meta.Create{Dir: d, Name: "f", Type: meta.File, Mode: 0o644}
-		go r.manager.Apply(ctx, create)
+		mount.log.freeze()
+		create := meta.Create{Dir: existingDir, Name: "f", Type: meta.File, Mode: 0o644}
+		go mount.manager.Apply(ctx, create)
 		synctest.Wait()
-		if r.manager.Status().Queue != 1 {
+		if mount.manager.Status().Queue != 1 {
 			t.Fatal("the create is not queued")
 		}
 
-		_, err := r.log.Local.Apply(ctx, meta.EndDelegation{Session: r.log.Session()})
+		_, err := mount.log.Local.Apply(ctx, meta.EndDelegation{Session: mount.log.Session()})
 		must(t, err)
-		two, err := r.log.Local.Join(77, 1)
+		otherLog, err := mount.log.Local.Join(77, 1)
 		must(t, err)
-		_, err = two.Apply(ctx, create)
+		_, err = otherLog.Apply(ctx, create)
 		must(t, err)
 
-		next := r.startSuccessor(dir)
-		replayJournal(t, next, next.leftovers)
-		if names, err := fstest.Paths(next.fs).List("old"); err != nil || len(names) != 1 {
+		successor := mount.startSuccessor(dir)
+		replayJournal(t, successor, successor.leftovers)
+		if names, err := fstest.Paths(successor.fs).List("old"); err != nil || len(names) != 1 {
 			t.Errorf("the directory has %q (%v)", names, err)
 		}
 	})

@@ -13,22 +13,22 @@ import (
 // On a slow log, photos share few batches. Each is still in the log within a second, and at once if a caller waits.
 func TestPhotosShareBatches(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := newMount(t, t.TempDir())
-		defer r.stop()
-		tree := r.startJournaledTree(t)
-		const sync, perSecond = 50 * time.Millisecond, 25
+		mount := newMount(t, t.TempDir())
+		defer mount.stop()
+		tree := mount.startJournaledTree(t)
+		const syncTime, perSecond = 50 * time.Millisecond, 25
 		dir := inoOf(t, tree, ".")
 		photo := strings.Repeat("x", 600<<10)
 
 		var batches atomic.Int32
-		r.log.mu.Lock()
-		r.log.afterBatch = func() { batches.Add(1); time.Sleep(sync) }
-		r.log.mu.Unlock()
+		mount.log.mu.Lock()
+		mount.log.afterBatch = func() { batches.Add(1); time.Sleep(syncTime) }
+		mount.log.mu.Unlock()
 
 		for i := range 2 * perSecond {
 			writeFile(t, tree, fmt.Sprint(i), photo)
 			if i >= perSecond {
-				v, err := r.log.Local.At(0)
+				v, err := mount.log.Local.At(0)
 				must(t, err)
 				st, err := v.Lookup(dir, fmt.Sprint(i-perSecond))
 				v.Close()
@@ -40,9 +40,9 @@ func TestPhotosShareBatches(t *testing.T) {
 		}
 
 		time.Sleep(time.Millisecond) // else a batch ends just as a timer flushes files, and the next gets only some
-		began := time.Now()
-		must(t, r.manager.WaitLogged(t.Context()))
-		if took := time.Since(began); took >= 3*sync || batches.Load() > 7 {
+		start := time.Now()
+		must(t, mount.manager.WaitLogged(t.Context()))
+		if took := time.Since(start); took >= 3*syncTime || batches.Load() > 7 {
 			t.Errorf("%d batches, and a caller waited for %v", batches.Load(), took)
 		}
 	})

@@ -19,31 +19,31 @@ import (
 const mib = 1 << 20
 
 // setQuota gives the directory "own" a quota, as the log does when another peer asks for it.
-func (r *mountFixture) setQuota(bytes, files int64) meta.Ino {
-	r.t.Helper()
-	st, err := fstest.Paths(r.fs).Stat("own")
+func (m *mountFixture) setQuota(bytes, files int64) meta.Ino {
+	m.t.Helper()
+	st, err := fstest.Paths(m.fs).Stat("own")
 	if err == nil {
-		_, err = r.log.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Newest}))
+		_, err = m.log.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Newest}))
 	}
 	if err == nil {
 		op := meta.SetQuota{Dir: meta.Ino(st.Ino), MaxBytes: bytes, MaxFiles: files}
-		_, err = r.log.Local.Apply(r.t.Context(), op)
+		_, err = m.log.Local.Apply(m.t.Context(), op)
 	}
 	if err != nil {
-		r.t.Fatal(err)
+		m.t.Fatal(err)
 	}
 	return meta.Ino(st.Ino)
 }
 
 // quotaUsage returns the only quota, with everything that this mount has written.
-func (r *mountFixture) quotaUsage() meta.Quota {
-	r.t.Helper()
-	r.fs.FlushAll(r.t.Context())
-	v := meta.NewView(r.log.Newest())
+func (m *mountFixture) quotaUsage() meta.Quota {
+	m.t.Helper()
+	m.fs.FlushAll(m.t.Context())
+	v := meta.NewView(m.log.Newest())
 	defer v.Close()
 	list, err := v.Quotas()
 	if err != nil || len(list) != 1 {
-		r.t.Fatal(list, err)
+		m.t.Fatal(list, err)
 	}
 	return list[0]
 }
@@ -77,23 +77,23 @@ func requireQuotaError(t *testing.T, what string, err error) {
 
 func TestQueuedCreatesRespectTheFileQuota(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := newMount(t, t.TempDir())
-		own := r.newDelegatedTree()
-		writeFile(t, own, "queued", "before the quota")
-		r.setQuota(meta.NoLimit, 100)
+		mount := newMount(t, t.TempDir())
+		tree := mount.newDelegatedTree()
+		writeFile(t, tree, "queued", "before the quota")
+		mount.setQuota(meta.NoLimit, 100)
 
-		_, err := writeUntilError(own, "f", 1, 512)
+		_, err := writeUntilError(tree, "f", 1, 512)
 		requireQuotaError(t, "create", err)
-		requireQuotaError(t, "mkdir", own.Mkdir("d"))
-		requireQuotaError(t, "symlink", own.Symlink("t", "s"))
+		requireQuotaError(t, "mkdir", tree.Mkdir("d"))
+		requireQuotaError(t, "symlink", tree.Symlink("t", "s"))
 
-		if q := r.quotaUsage(); q.Files != 100 {
+		if q := mount.quotaUsage(); q.Files != 100 {
 			t.Fatalf("%+v", q)
 		}
-		if r.log.directOps > 20 {
-			t.Errorf("%d ops have waited for the log", r.log.directOps)
+		if mount.log.directOps > 20 {
+			t.Errorf("%d ops have waited for the log", mount.log.directOps)
 		}
-		if err := errors.Join(own.Remove("f0"), own.Mkdir("d")); err != nil {
+		if err := errors.Join(tree.Remove("f0"), tree.Mkdir("d")); err != nil {
 			t.Fatal("a queued removal makes no room: ", err)
 		}
 	})
@@ -102,39 +102,40 @@ func TestQueuedCreatesRespectTheFileQuota(t *testing.T) {
 func TestSingleMountRespectsTheByteQuota(t *testing.T) {
 	for _, pieces := range []int{1, 1000} {
 		clocktest.Run(t, func(t *testing.T) {
-			r := newMount(t, t.TempDir())
-			own := r.newDelegatedTree()
-			writeFile(t, own, "queued", "")
-			dir := r.setQuota(mib, meta.NoLimit)
+			mount := newMount(t, t.TempDir())
+			tree := mount.newDelegatedTree()
+			writeFile(t, tree, "queued", "")
+			dir := mount.setQuota(mib, meta.NoLimit)
 
-			accepted, err := writeUntilError(own, "f", pieces, 4096)
+			accepted, err := writeUntilError(tree, "f", pieces, 4096)
 			requireQuotaError(t, "write", err)
-			if q := r.quotaUsage(); q.Bytes != mib || accepted != mib {
+			if q := mount.quotaUsage(); q.Bytes != mib || accepted != mib {
 				t.Fatalf("%+v after %d bytes", q, accepted)
 			}
-			if s, err := r.fs.Statfs(t.Context(), dir); err != nil || s.Total != mib || s.Free != 0 || s.Writable != 0 {
+			if s, err := mount.fs.Statfs(t.Context(), dir); err != nil || s.Total != mib || s.Free != 0 ||
+				s.Writable != 0 {
 				t.Fatalf("%+v %v", s, err)
 			}
 
-			st, _ := own.Stat("f0")
-			o, err := r.fs.Open(t.Context(), meta.Ino(st.Ino), vfs.OpenMode{Write: true})
+			st, _ := tree.Stat("f0")
+			opened, err := mount.fs.Open(t.Context(), meta.Ino(st.Ino), vfs.OpenMode{Write: true})
 			if err != nil {
 				t.Fatal(err)
 			}
-			if _, err := r.fs.Write(t.Context(), o.Handle, 100, make([]byte, 1000), false); err != nil {
+			if _, err := mount.fs.Write(t.Context(), opened.Handle, 100, make([]byte, 1000), false); err != nil {
 				t.Fatal("overwrite: ", err)
 			}
 
-			_, err = r.fs.Write(t.Context(), o.Handle, vfs.AtEnd, []byte("x"), false)
+			_, err = mount.fs.Write(t.Context(), opened.Handle, vfs.AtEnd, []byte("x"), false)
 			requireQuotaError(t, "append", err)
 			requireQuotaError(t, "fallocate",
-				r.fs.Fallocate(t.Context(), o.Handle, vfs.Allocate, 0, 2*mib, false, false))
+				mount.fs.Fallocate(t.Context(), opened.Handle, vfs.Allocate, 0, 2*mib, false, false))
 
-			r.fs.Release(o.Handle)
-			if err := own.Remove("f0"); err != nil {
+			mount.fs.Release(opened.Handle)
+			if err := tree.Remove("f0"); err != nil {
 				t.Fatal(err)
 			}
-			writeFile(t, own, "after", "a queued removal makes room")
+			writeFile(t, tree, "after", "a queued removal makes room")
 		})
 	}
 }
@@ -143,37 +144,37 @@ func TestSingleMountRespectsTheByteQuota(t *testing.T) {
 // room. So it must stop after 64 MiB, however much room it sees. Without the limit it would go on for a second.
 func TestUncountedBytesOfAMountAreBounded(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := newMount(t, "")
-		own := r.newDelegatedTree()
-		writeFile(t, own, "first", "")
-		r.setQuota(100*mib, meta.NoLimit)
-		r.quotaUsage()
+		mount := newMount(t, "")
+		tree := mount.newDelegatedTree()
+		writeFile(t, tree, "first", "")
+		mount.setQuota(100*mib, meta.NoLimit)
+		mount.quotaUsage()
 
-		r.log.setPaused(true)
+		mount.log.setPaused(true)
 		var writer sync.WaitGroup
 		var err error
-		writer.Go(func() { _, err = writeUntilError(own, "f", 1000, mib) })
+		writer.Go(func() { _, err = writeUntilError(tree, "f", 1000, mib) })
 		synctest.Wait()
-		st, _ := own.Stat("f0")
-		r.log.setPaused(false)
+		st, _ := tree.Stat("f0")
+		mount.log.setPaused(false)
 		writer.Wait()
 
 		if st.Size == 0 || st.Size > 64*mib {
 			t.Errorf("%d bytes were accepted that no other mount can know of", st.Size)
 		}
 		requireQuotaError(t, "write", err)
-		if q := r.quotaUsage(); q.Bytes != 100*mib {
+		if q := mount.quotaUsage(); q.Bytes != 100*mib {
 			t.Fatalf("%+v", q)
 		}
 	})
 }
 
 func TestMovingAnUnflushedFileInChecksTheQuota(t *testing.T) {
-	r := newMount(t, "")
-	r.newDelegatedTree()
-	r.setQuota(4096, meta.NoLimit)
-	top := fstest.Paths(r.fs)
-	f, err := top.Open("outside", fstest.Fresh)
+	mount := newMount(t, "")
+	mount.newDelegatedTree()
+	mount.setQuota(4096, meta.NoLimit)
+	root := fstest.Paths(mount.fs)
+	f, err := root.Open("outside", fstest.Fresh)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -181,5 +182,5 @@ func TestMovingAnUnflushedFileInChecksTheQuota(t *testing.T) {
 	if _, err := f.WriteAt(make([]byte, 8192), 0); err != nil {
 		t.Fatal(err)
 	}
-	requireQuotaError(t, "rename", top.Rename("outside", "own/inside"))
+	requireQuotaError(t, "rename", root.Rename("outside", "own/inside"))
 }

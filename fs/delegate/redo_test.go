@@ -25,35 +25,36 @@ import (
 func TestRedoContinuesAfterAFailedFlush(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		dir := t.TempDir()
-		r := newMount(t, dir)
-		tree := r.startJournaledTree(t)
-		r.log.setPaused(true)
-		full := r.fillDrive()
+		mount := newMount(t, dir)
+		tree := mount.startJournaledTree(t)
+		mount.log.setPaused(true)
+		full := mount.fillDrive()
 		writeFile(t, tree, "f", "closed")
 		writeFile(t, tree, "g", "too")
 		mkdir(t, tree, "later")
 
 		for range 2 { // the second daemon is killed, too
-			next := r.startSuccessor(dir)
-			replayJournal(t, next, next.leftovers)
-			if err := next.journal.Forget(); err != nil {
+			successor := mount.startSuccessor(dir)
+			replayJournal(t, successor, successor.leftovers)
+			if err := successor.journal.Forget(); err != nil {
 				t.Fatal(err)
 			}
-			if err := next.manager.BeginJournal(t.Context(), next.log.Session()); err != nil {
+			if err := successor.manager.BeginJournal(t.Context(), successor.log.Session()); err != nil {
 				t.Fatal(err)
 			}
-			if _, err := next.otherMount().Stat("later"); err != nil {
+			if _, err := successor.otherMount().Stat("later"); err != nil {
 				t.Fatal("a later change is missing:", err)
 			}
-			r = next
+			mount = successor
 		}
 
 		full.Store(false)
 		time.Sleep(time.Minute)
-		if f, g := readText(t, r.otherMount(), "f"), readText(t, r.otherMount(), "g"); f != "closed" || g != "too" {
+		if f, g := readText(t, mount.otherMount(), "f"), readText(t, mount.otherMount(), "g"); f != "closed" ||
+			g != "too" {
 			t.Errorf("f is %q, g is %q", f, g)
 		}
-		if n := r.journal.Live(); n != 0 {
+		if n := mount.journal.Live(); n != 0 {
 			t.Errorf("%d records still count", n)
 		}
 	})
@@ -74,23 +75,23 @@ func writeScattered(t *testing.T, tree fstest.Tree, name string) {
 // Changes that exceed one log entry go in several.
 func TestRedoSplitsLargeBatches(t *testing.T) {
 	dir := t.TempDir()
-	r := newMount(t, dir)
-	tree := r.startJournaledTree(t)
+	mount := newMount(t, dir)
+	tree := mount.startJournaledTree(t)
 	const files = 7
 	for i := range files {
 		writeFile(t, tree, strconv.Itoa(i), strings.Repeat("old.", 1000*256))
 	}
-	r.fs.FlushAll(t.Context())
+	mount.fs.FlushAll(t.Context())
 
-	r.log.freeze()
+	mount.log.freeze()
 	for i := range files {
 		writeScattered(t, tree, strconv.Itoa(i))
 	}
 
-	next := r.startSuccessor(dir)
-	replayJournal(t, next, next.leftovers)
+	successor := mount.startSuccessor(dir)
+	replayJournal(t, successor, successor.leftovers)
 	for i := range files {
-		if got := readText(t, r.otherMount(), strconv.Itoa(i)); !strings.HasSuffix(got,
+		if got := readText(t, mount.otherMount(), strconv.Itoa(i)); !strings.HasSuffix(got,
 			"new!"+strings.Repeat("old.", 128)) {
 			t.Errorf("file %d ends with %q", i, got[max(0, len(got)-520):])
 		}
@@ -100,24 +101,24 @@ func TestRedoSplitsLargeBatches(t *testing.T) {
 // An op that the log can never accept is left out. Later ops are not.
 func TestRedoLeavesOutInvalidOps(t *testing.T) {
 	dir := t.TempDir()
-	r := newMount(t, dir)
-	tree := r.startJournaledTree(t)
-	r.log.freeze()
+	mount := newMount(t, dir)
+	tree := mount.startJournaledTree(t)
+	mount.log.freeze()
 	mkdir(t, tree, "before")
 	mkdir(t, tree, "never")
 	mkdir(t, tree, "after")
 
-	next := r.startSuccessor(dir)
-	next.log.mu.Lock()
-	next.log.refuse = func(op meta.Op) bool {
+	successor := mount.startSuccessor(dir)
+	successor.log.mu.Lock()
+	successor.log.refuse = func(op meta.Op) bool {
 		c, ok := op.(meta.Create)
 		return ok && c.Name == "never"
 	}
-	next.log.mu.Unlock()
+	successor.log.mu.Unlock()
 
-	replayJournal(t, next, next.leftovers)
-	for name, there := range map[string]bool{"before": true, "never": false, "after": true} {
-		if _, err := r.otherMount().Stat(name); (err == nil) != there {
+	replayJournal(t, successor, successor.leftovers)
+	for name, wantExists := range map[string]bool{"before": true, "never": false, "after": true} {
+		if _, err := mount.otherMount().Stat(name); (err == nil) != wantExists {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -130,73 +131,73 @@ func TestRedoContinuesAfterAnInterruptedOne(t *testing.T) { clocktest.Run(t, int
 // interruptRedo needs a fake clock, so that no timer flushes g before the first daemon ends.
 func interruptRedo(t *testing.T) {
 	dir := t.TempDir()
-	r := newMount(t, dir)
-	tree := r.startJournaledTree(t)
+	mount := newMount(t, dir)
+	tree := mount.startJournaledTree(t)
 	for _, name := range []string{"f", "g"} {
 		writeFile(t, tree, name, "0123456789")
 	}
-	r.fs.FlushAll(t.Context())
-	if err := r.manager.WaitLogged(t.Context()); err != nil {
+	mount.fs.FlushAll(t.Context())
+	if err := mount.manager.WaitLogged(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 
 	mkdir(t, tree, "calm") // the first batch after a wait may still be urgent, and would flush g
 	time.Sleep(100 * time.Millisecond)
-	g := inoOf(t, tree, "g")
+	inoG := inoOf(t, tree, "g")
 
-	r.log.freeze()
+	mount.log.freeze()
 	const large = 600 << 10 // a file of this size is flushed by its close
 	overwriteFile(t, tree, "f", strings.Repeat("a", large), 0)
 	overwriteFile(t, tree, "g", "CD", 0)
 	overwriteFile(t, tree, "g", "EF", 5)
 	overwriteFile(t, tree, "f", strings.Repeat("b", large), 0)
 
-	next := r.startSuccessor(dir)
+	successor := mount.startSuccessor(dir)
 	ctx, cancel := context.WithCancel(t.Context())
-	next.log.mu.Lock()
-	next.log.afterOp = func(op meta.Op) {
-		if c, ok := op.(meta.Commit); ok && c.Ino == g {
-			next.log.die()
+	successor.log.mu.Lock()
+	successor.log.afterOp = func(op meta.Op) {
+		if c, ok := op.(meta.Commit); ok && c.Ino == inoG {
+			successor.log.die()
 			cancel()
 		}
 	}
-	next.log.mu.Unlock()
+	successor.log.mu.Unlock()
 
-	if err := next.replay(ctx, next.leftovers); err == nil {
+	if err := successor.replay(ctx, successor.leftovers); err == nil {
 		t.Fatal("Redo did not end")
 	}
 	synctest.Wait() // for the flushes that the dead daemon has left
 
-	next = next.startSuccessor(dir)
-	replayJournal(t, next, next.leftovers)
-	if f, g := readText(t, next.otherMount(), "f"),
-		readText(t, next.otherMount(), "g"); f != strings.Repeat("b", large) || g != "CD234EF789" {
-		t.Errorf("f begins with %.4q, g is %q", f, g)
+	successor = successor.startSuccessor(dir)
+	replayJournal(t, successor, successor.leftovers)
+	if f, inoG := readText(t, successor.otherMount(), "f"),
+		readText(t, successor.otherMount(), "g"); f != strings.Repeat("b", large) || inoG != "CD234EF789" {
+		t.Errorf("f begins with %.4q, g is %q", f, inoG)
 	}
 }
 
 // The journal of a session that ended cleanly is not redone, whatever it contains.
 func TestRedoIgnoresCleanlyEndedSession(t *testing.T) {
 	dir := t.TempDir()
-	r := newMount(t, dir)
-	tree := r.startJournaledTree(t)
+	mount := newMount(t, dir)
+	tree := mount.startJournaledTree(t)
 	writeFile(t, tree, "f", "one")
-	r.fs.FlushAll(t.Context())
+	mount.fs.FlushAll(t.Context())
 	if err := tree.Truncate("f", 0); err != nil {
 		t.Fatal(err)
 	}
 	writeFile(t, tree, "f", "precious")
-	r.fs.FlushAll(t.Context())
+	mount.fs.FlushAll(t.Context())
 
-	left := r.readLeftovers(dir)
-	r.stop()
-	if err := r.manager.EndJournal(t.Context()); err != nil {
+	leftovers := mount.readLeftovers(dir)
+	mount.stop()
+	if err := mount.manager.EndJournal(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 
-	next := r.startSuccessor("")
-	replayJournal(t, next, left)
-	if got := readText(t, r.otherMount(), "f"); got != "precious" {
+	successor := mount.startSuccessor("")
+	replayJournal(t, successor, leftovers)
+	if got := readText(t, mount.otherMount(), "f"); got != "precious" {
 		t.Errorf("f is %q", got)
 	}
 }
@@ -204,21 +205,21 @@ func TestRedoIgnoresCleanlyEndedSession(t *testing.T) {
 // Journal records from an earlier run of the machine may have gaps. They must not replace newer, synced bytes.
 func TestJournalOfAnotherBootIsIgnored(t *testing.T) {
 	dir := t.TempDir()
-	r := newMount(t, dir)
-	tree := r.startJournaledTree(t)
+	mount := newMount(t, dir)
+	tree := mount.startJournaledTree(t)
 	writeFile(t, tree, "f", "old-old")
-	_, left, err := journal.Open(dir, 99, journal.Options{Boot: fixedBoot("another")})
+	_, leftovers, err := journal.Open(dir, 99, journal.Options{Boot: fixedBoot("another")})
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	r.fs.FlushAll(t.Context())
+	mount.fs.FlushAll(t.Context())
 	overwriteFile(t, tree, "f", "NEW-NEW", 0)
-	r.fs.FlushAll(t.Context())
+	mount.fs.FlushAll(t.Context())
 
-	next := r.startSuccessor("")
-	replayJournal(t, next, left)
-	if got := readText(t, r.otherMount(), "f"); got != "NEW-NEW" {
+	successor := mount.startSuccessor("")
+	replayJournal(t, successor, leftovers)
+	if got := readText(t, mount.otherMount(), "f"); got != "NEW-NEW" {
 		t.Errorf("f is %q", got)
 	}
 }
@@ -226,26 +227,26 @@ func TestJournalOfAnotherBootIsIgnored(t *testing.T) {
 // A daemon is killed between a commit and the record that revokes the bytes it covers. The commit itself revokes them.
 func TestCommitRevokesEarlierRecords(t *testing.T) {
 	dir := t.TempDir()
-	r := newMount(t, dir)
-	tree := r.startJournaledTree(t)
+	mount := newMount(t, dir)
+	tree := mount.startJournaledTree(t)
 	writeFile(t, tree, "f", "old-old")
 	overwriteFile(t, tree, "f", "NEW-NEW", 0)
-	r.fs.FlushAll(t.Context())
+	mount.fs.FlushAll(t.Context())
 
-	left := r.readLeftovers(dir)
-	for i := range left {
-		var rest []journal.Record
-		for _, rec := range left[i].Records {
+	leftovers := mount.readLeftovers(dir)
+	for i := range leftovers {
+		var withoutRevokes []journal.Record
+		for _, rec := range leftovers[i].Records {
 			if rec.Kind != writeback.KindRevoke {
-				rest = append(rest, rec)
+				withoutRevokes = append(withoutRevokes, rec)
 			}
 		}
-		left[i].Records = rest
+		leftovers[i].Records = withoutRevokes
 	}
 
-	next := r.startSuccessor("")
-	replayJournal(t, next, left)
-	if got := readText(t, r.otherMount(), "f"); got != "NEW-NEW" {
+	successor := mount.startSuccessor("")
+	replayJournal(t, successor, leftovers)
+	if got := readText(t, mount.otherMount(), "f"); got != "NEW-NEW" {
 		t.Errorf("f is %q", got)
 	}
 }
@@ -253,11 +254,11 @@ func TestCommitRevokesEarlierRecords(t *testing.T) {
 // A later commit of other parts of a file does not revoke journaled bytes of a closed file.
 func TestPartialCommitKeepsJournaledBytes(t *testing.T) {
 	dir := t.TempDir()
-	r := newMount(t, dir)
-	r.startJournaledTree(t)
+	mount := newMount(t, dir)
+	mount.startJournaledTree(t)
 	// This file system does not flush in the background.
-	files := r.newFS()
-	tree := subtree{fstest.Paths(files), "own"}
+	manualFS := mount.newFS()
+	tree := subtree{fstest.Paths(manualFS), "own"}
 
 	writeFile(t, tree, "f", "kept")
 	f, err := tree.Open("f", fstest.Flags{Write: true})
@@ -268,10 +269,10 @@ func TestPartialCommitKeepsJournaledBytes(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	left := r.readLeftovers(dir)
-	next := r.startSuccessor("")
-	replayJournal(t, next, left)
-	if got := readText(t, subtree{fstest.Paths(next.fs), "own"}, "f"); !strings.HasPrefix(got, "kept") ||
+	leftovers := mount.readLeftovers(dir)
+	successor := mount.startSuccessor("")
+	replayJournal(t, successor, leftovers)
+	if got := readText(t, subtree{fstest.Paths(successor.fs), "own"}, "f"); !strings.HasPrefix(got, "kept") ||
 		len(got) != 8<<20 {
 		t.Errorf("after the crash %d bytes, %.4q first", len(got), got)
 	}
@@ -281,21 +282,22 @@ func TestPartialCommitKeepsJournaledBytes(t *testing.T) {
 // them.
 func TestJournaledBytesDoNotReplaceSyncedOnes(t *testing.T) {
 	dir := t.TempDir()
-	r := newMount(t, dir)
-	tree := r.startJournaledTree(t)
+	mount := newMount(t, dir)
+	tree := mount.startJournaledTree(t)
 	writeFile(t, tree, "f", "closed")
-	if err := r.manager.WaitLogged(t.Context()); err != nil { // the log has the file; its bytes are only in the journal
+	// The log has the file; its bytes are only in the journal.
+	if err := mount.manager.WaitLogged(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 
-	var left []journal.Leftover
-	r.log.mu.Lock()
-	r.log.afterOp = func(op meta.Op) {
-		if _, ok := op.(meta.Commit); ok && left == nil {
-			left = r.readLeftovers(dir) // the daemon dies here
+	var leftovers []journal.Leftover
+	mount.log.mu.Lock()
+	mount.log.afterOp = func(op meta.Op) {
+		if _, ok := op.(meta.Commit); ok && leftovers == nil {
+			leftovers = mount.readLeftovers(dir) // the daemon dies here
 		}
 	}
-	r.log.mu.Unlock()
+	mount.log.mu.Unlock()
 
 	f, err := tree.Open("f", fstest.Flags{Write: true})
 	if err == nil {
@@ -304,14 +306,14 @@ func TestJournaledBytesDoNotReplaceSyncedOnes(t *testing.T) {
 	if err = errors.Join(err, f.Sync()); err != nil {
 		t.Fatal(err)
 	}
-	if left == nil {
+	if leftovers == nil {
 		t.Fatal("the commit did not come without a batch")
 	}
 
-	r.stop()
-	next := r.startSuccessor("")
-	replayJournal(t, next, left)
-	if got := readText(t, subtree{fstest.Paths(next.fs), "own"}, "f"); got != "SYNCED" {
+	mount.stop()
+	successor := mount.startSuccessor("")
+	replayJournal(t, successor, leftovers)
+	if got := readText(t, subtree{fstest.Paths(successor.fs), "own"}, "f"); got != "SYNCED" {
 		t.Errorf("after the crash %q", got)
 	}
 }
@@ -319,11 +321,11 @@ func TestJournaledBytesDoNotReplaceSyncedOnes(t *testing.T) {
 // Journaled bytes are committed before later changes.
 func TestRedoCommitsBytesBeforeLaterChanges(t *testing.T) {
 	dir := t.TempDir()
-	r := newMount(t, dir)
-	tree := r.startJournaledTree(t)
-	r.log.freeze()
+	mount := newMount(t, dir)
+	tree := mount.startJournaledTree(t)
+	mount.log.freeze()
 	writeFile(t, tree, "f", "0123456789")
-	r.fs.FlushAll(shortContext(t)) // the commit is queued
+	mount.fs.FlushAll(shortContext(t)) // the commit is queued
 	overwriteFile(t, tree, "f", "ABCDEFGHIJ", 0)
 	if err := tree.Truncate("f", 5); err != nil {
 		t.Fatal(err)
@@ -332,19 +334,19 @@ func TestRedoCommitsBytesBeforeLaterChanges(t *testing.T) {
 		t.Fatal(got)
 	}
 
-	left := r.readLeftovers(dir)
-	next := r.startSuccessor("")
-	replayJournal(t, next, left)
-	if got := readText(t, subtree{fstest.Paths(next.fs), "own"}, "f"); got != "ABCDE" {
+	leftovers := mount.readLeftovers(dir)
+	successor := mount.startSuccessor("")
+	replayJournal(t, successor, leftovers)
+	if got := readText(t, subtree{fstest.Paths(successor.fs), "own"}, "f"); got != "ABCDE" {
 		t.Errorf("after the crash %q", got)
 	}
 }
 
 // fillDrive fills the drive while the returned value is true.
-func (r *mountFixture) fillDrive() *atomic.Bool {
+func (m *mountFixture) fillDrive() *atomic.Bool {
 	var full atomic.Bool
 	full.Store(true)
-	r.blocks.OnWrite = func([]byte) error {
+	m.blocks.OnWrite = func([]byte) error {
 		if full.Load() {
 			return fault.NoSpace
 		}
@@ -357,34 +359,34 @@ func (r *mountFixture) fillDrive() *atomic.Bool {
 // Here the journal is from before level.Homes.
 func TestRedoKeepsAttributesSetByAnotherMount(t *testing.T) {
 	dir := t.TempDir()
-	r := newMountAtLevel(t, dir, level.Safety)
-	tree := r.startJournaledTree(t)
+	mount := newMountAtLevel(t, dir, level.Safety)
+	tree := mount.startJournaledTree(t)
 	names := []string{"secret", "plain"}
 	for _, name := range names {
 		writeFile(t, tree, name, "old")
 	}
-	r.fs.FlushAll(t.Context())
+	mount.fs.FlushAll(t.Context())
 
-	r.log.freeze()
+	mount.log.freeze()
 	for _, name := range names {
 		if err := tree.Chmod(name, 0o640); err != nil {
 			t.Fatal(err)
 		}
 	}
 
-	left := r.readLeftovers(dir)       // SIGKILL
-	time.Sleep(200 * time.Millisecond) // less than a lease, after which other mounts can change the files
-	two, err := r.log.Local.Join(77, 1)
+	leftovers := mount.readLeftovers(dir) // SIGKILL
+	time.Sleep(200 * time.Millisecond)    // less than a lease, after which other mounts can change the files
+	otherLog, err := mount.log.Local.Join(77, 1)
 	if err != nil {
 		t.Fatal(err)
 	}
-	other := subtree{fstest.Paths(newPlainFS(two, r.blocks, vfs.Options{})), "own"}
+	other := subtree{fstest.Paths(newPlainFS(otherLog, mount.blocks, vfs.Options{})), "own"}
 	if err := other.Chmod("secret", 0o600); err != nil {
 		t.Fatal(err)
 	}
 
-	raiseFormatLevel(t, two, level.Homes)
-	replayJournal(t, r.startSuccessor(""), left)
+	raiseFormatLevel(t, otherLog, level.Homes)
+	replayJournal(t, mount.startSuccessor(""), leftovers)
 	for name, want := range map[string]uint32{"secret": 0o600, "plain": 0o640} {
 		if st, err := other.Stat(name); err != nil || st.Perm != want {
 			t.Errorf("%s has mode %o, want %o (%v)", name, st.Perm, want, err)
@@ -395,24 +397,24 @@ func TestRedoKeepsAttributesSetByAnotherMount(t *testing.T) {
 // A closed file stays in the journal when it has too many dirty bytes for a new record.
 func TestClosedBytesSurviveTruncationAndCrash(t *testing.T) {
 	dir := t.TempDir()
-	r := newMount(t, dir)
-	tree := r.newDelegatedTree()
+	mount := newMount(t, dir)
+	tree := mount.newDelegatedTree()
 	writeFile(t, tree, "first", "")
-	must(t, r.manager.BeginJournal(t.Context(), r.log.Session()))
+	must(t, mount.manager.BeginJournal(t.Context(), mount.log.Session()))
 
 	writeFile(t, tree, "f", "closed")
 	st, _ := tree.Stat("f")
-	o, err := r.fs.Open(t.Context(), meta.Ino(st.Ino), vfs.OpenMode{Read: true, Write: true})
+	opened, err := mount.fs.Open(t.Context(), meta.Ino(st.Ino), vfs.OpenMode{Read: true, Write: true})
 	must(t, err)
-	_, err = r.fs.Write(t.Context(), o.Handle, 1000, []byte(strings.Repeat("x", 600<<10)), false)
+	_, err = mount.fs.Write(t.Context(), opened.Handle, 1000, []byte(strings.Repeat("x", 600<<10)), false)
 	must(t, err)
-	_, err = r.fs.Fsetattr(t.Context(), o.Handle, meta.SetAttr{Mask: meta.SetSize, Size: 600 << 10})
+	_, err = mount.fs.Fsetattr(t.Context(), opened.Handle, meta.SetAttr{Mask: meta.SetSize, Size: 600 << 10})
 	must(t, err)
 
-	left := r.readLeftovers(dir) // SIGKILL
-	next := r.startSuccessor("")
-	replayJournal(t, next, left)
-	if got := readText(t, subtree{fstest.Paths(next.fs), "own"}, "f"); !strings.HasPrefix(got, "closed") {
+	leftovers := mount.readLeftovers(dir) // SIGKILL
+	successor := mount.startSuccessor("")
+	replayJournal(t, successor, leftovers)
+	if got := readText(t, subtree{fstest.Paths(successor.fs), "own"}, "f"); !strings.HasPrefix(got, "closed") {
 		t.Errorf("after the crash the closed file has %d bytes", len(got))
 	}
 }
@@ -420,30 +422,30 @@ func TestClosedBytesSurviveTruncationAndCrash(t *testing.T) {
 // After a crash a file is as before its truncation, or as after it.
 func TestTruncationIsAtomicAcrossACrash(t *testing.T) {
 	dir := t.TempDir()
-	r := newMount(t, dir)
-	tree := r.newDelegatedTree()
+	mount := newMount(t, dir)
+	tree := mount.newDelegatedTree()
 	writeFile(t, tree, "f", "0123456789")
-	must(t, r.manager.BeginJournal(t.Context(), r.log.Session()))
-	r.fs.FlushAll(t.Context())
-	must(t, r.manager.WaitLogged(t.Context()))
+	must(t, mount.manager.BeginJournal(t.Context(), mount.log.Session()))
+	mount.fs.FlushAll(t.Context())
+	must(t, mount.manager.WaitLogged(t.Context()))
 
 	overwriteFile(t, tree, "f", "tail", 10) // the close is delayed
 	st, _ := tree.Stat("f")
-	r.manager.MarkEnding(meta.Ino(st.Ino)) // as Recall does: another mount looks at the file
+	mount.manager.MarkEnding(meta.Ino(st.Ino)) // as Recall does: another mount looks at the file
 
-	var left []journal.Leftover
-	r.log.mu.Lock()
-	r.log.afterOp = func(op meta.Op) {
-		if s, is := op.(meta.SetAttr); is && s.Mask&meta.SetSize != 0 && left == nil {
-			left = r.readLeftovers(dir) // SIGKILL while the truncation waits for its release
+	var leftovers []journal.Leftover
+	mount.log.mu.Lock()
+	mount.log.afterOp = func(op meta.Op) {
+		if s, ok := op.(meta.SetAttr); ok && s.Mask&meta.SetSize != 0 && leftovers == nil {
+			leftovers = mount.readLeftovers(dir) // SIGKILL while the truncation waits for its release
 		}
 	}
-	r.log.mu.Unlock()
+	mount.log.mu.Unlock()
 
 	must(t, tree.Truncate("f", 0))
-	next := r.startSuccessor("")
-	replayJournal(t, next, left)
-	if got := readText(t, subtree{fstest.Paths(next.fs), "own"}, "f"); got != "" && got != "0123456789tail" {
+	successor := mount.startSuccessor("")
+	replayJournal(t, successor, leftovers)
+	if got := readText(t, subtree{fstest.Paths(successor.fs), "own"}, "f"); got != "" && got != "0123456789tail" {
 		t.Errorf("after the crash %q: neither from before the truncation nor from after it", got)
 	}
 }

@@ -23,53 +23,53 @@ func hasText(t *testing.T, tree fstest.Tree, name, want string) bool {
 	return slices.ContainsFunc(names, func(n string) bool { return hasText(t, tree, path.Join(name, n), want) })
 }
 
-func (s lateMount) queueCommits(t *testing.T) {
-	ended, cancel := context.WithCancel(t.Context())
+func (m lateMount) queueCommits(t *testing.T) {
+	canceledCtx, cancel := context.WithCancel(t.Context())
 	cancel()
-	s.files.FlushAll(ended) // does not wait for the log
+	m.manualFS.FlushAll(canceledCtx) // does not wait for the log
 }
 
 // Editors move a finished file into place with a rename. git and mail servers use a link and an unlink.
 func TestMovedFileSurvivesConflictAtSourceOrTarget(t *testing.T) {
-	late := strings.Repeat("late", 4000)
+	lateText := strings.Repeat("late", 4000)
 	for _, move := range []string{"rename", "link"} {
 		for _, action := range []string{"take new/f", "take tmp/f", "remove new", "remove tmp"} {
 			for _, unsent := range []string{"bytes", "commit", "move"} {
 				if unsent == "move" && strings.Contains(action, "tmp") {
 					continue // the other mount would see the file
 				}
-				forEachLateMount(t, fmt.Sprint(move, ", ", action, ", ", unsent), func(t *testing.T, s lateMount) {
-					must(t, s.Mkdir("tmp"))
-					must(t, s.Mkdir("new"))
+				forEachLateMount(t, fmt.Sprint(move, ", ", action, ", ", unsent), func(t *testing.T, mount lateMount) {
+					must(t, mount.Mkdir("tmp"))
+					must(t, mount.Mkdir("new"))
 					if unsent == "move" {
-						writeFile(t, s, "tmp/f", late)
-						s.files.FlushAll(t.Context())
+						writeFile(t, mount, "tmp/f", lateText)
+						mount.manualFS.FlushAll(t.Context())
 					}
-					must(t, s.manager.WaitLogged(t.Context()))
+					must(t, mount.manager.WaitLogged(t.Context()))
 
-					s.log.freeze()
+					mount.log.freeze()
 					if unsent != "move" {
-						writeFile(t, s, "tmp/f", late)
+						writeFile(t, mount, "tmp/f", lateText)
 					}
 					if unsent == "commit" {
-						s.queueCommits(t)
+						mount.queueCommits(t)
 					}
 
 					if move == "rename" {
-						must(t, s.Rename("tmp/f", "new/f"))
+						must(t, mount.Rename("tmp/f", "new/f"))
 					} else {
-						must(t, s.Link("tmp/f", "new/f"))
-						must(t, s.Remove("tmp/f"))
+						must(t, mount.Link("tmp/f", "new/f"))
+						must(t, mount.Remove("tmp/f"))
 					}
 
-					other := s.deliverLate(t, func(other fstest.Tree, _ meta.Store) {
+					other := mount.deliverLate(t, func(other fstest.Tree, _ meta.Store) {
 						if verb, name, _ := strings.Cut(action, " "); verb == "take" {
 							writeFile(t, other, name, "newer")
 						} else {
 							must(t, other.Rmdir(name))
 						}
 					})
-					if !hasText(t, other.(subtree).Tree, "", late) {
+					if !hasText(t, other.(subtree).Tree, "", lateText) {
 						t.Error("the late bytes have no name")
 					}
 				})
@@ -81,27 +81,27 @@ func TestMovedFileSurvivesConflictAtSourceOrTarget(t *testing.T) {
 // The log takes the creation of a conflict copy. Then it has no room for the commit, or its answer is lost.
 func TestRescueOutlastsAFailedCommit(t *testing.T) {
 	for _, applied := range []bool{false, true} {
-		forEachLateMount(t, fmt.Sprint("applied ", applied), func(t *testing.T, s lateMount) {
-			late := strings.Repeat("late", 4000)
-			s.log.freeze()
-			writeFile(t, s, "f", late)
-			s.queueCommits(t)
+		forEachLateMount(t, fmt.Sprint("applied ", applied), func(t *testing.T, mount lateMount) {
+			lateText := strings.Repeat("late", 4000)
+			mount.log.freeze()
+			writeFile(t, mount, "f", lateText)
+			mount.queueCommits(t)
 
-			s.log.failCommit = func(first meta.Commit) error {
+			mount.log.failCommit = func(first meta.Commit) error {
 				if !applied {
 					return fault.NoSpace
 				}
-				s.log.beforeOp = func(op meta.Op) {
-					if c, is := op.(meta.Commit); is && c.Ino == first.Ino {
+				mount.log.beforeOp = func(op meta.Op) {
+					if c, ok := op.(meta.Commit); ok && c.Ino == first.Ino {
 						t.Error("the same extents are committed twice")
 					}
 				}
-				_, err := s.log.Local.Apply(t.Context(), first)
+				_, err := mount.log.Local.Apply(t.Context(), first)
 				return cmp.Or[error](err, &meta.UnknownOutcome{Err: fault.CutOff})
 			}
 
-			other := s.deliverLate(t, func(other fstest.Tree, _ meta.Store) { writeFile(t, other, "f", "newer") })
-			if !hasText(t, other.(subtree).Tree, "", late) {
+			other := mount.deliverLate(t, func(other fstest.Tree, _ meta.Store) { writeFile(t, other, "f", "newer") })
+			if !hasText(t, other.(subtree).Tree, "", lateText) {
 				t.Error("the late bytes have no name")
 			}
 		})

@@ -80,15 +80,15 @@ func (l *fakeLog) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 	before := l.beforeOp
 	after := l.afterOp
 	full := l.full
-	fail := l.failCommit
-	commit, writes := op.(meta.Commit)
-	if writes {
+	failCommit := l.failCommit
+	commit, isCommit := op.(meta.Commit)
+	if isCommit {
 		l.failCommit = nil
 	}
 	l.mu.Unlock()
 
-	if writes && fail != nil {
-		return meta.Result{}, fail(commit)
+	if isCommit && failCommit != nil {
+		return meta.Result{}, failCommit(commit)
 	}
 	if full {
 		return meta.Result{}, fault.NoSpace
@@ -115,14 +115,14 @@ func (l *fakeLog) ApplyBatch(ctx context.Context, b meta.Batch) ([]meta.BatchFai
 			l.ops += len(b.Ops)
 			refused := (l.refuse != nil && slices.ContainsFunc(b.Ops, l.refuse)) ||
 				(l.maxBatchOps > 0 && len(b.Ops) > l.maxBatchOps)
-			carried := l.afterBatch
+			afterBatch := l.afterBatch
 			l.mu.Unlock()
 			if refused {
 				return nil, fault.TooBig
 			}
 			failures, err := l.Local.ApplyBatch(b)
-			if carried != nil {
-				carried()
+			if afterBatch != nil {
+				afterBatch()
 			}
 			return failures, err
 		}
@@ -182,10 +182,10 @@ func (l *fakeLog) now() time.Time {
 	return time.Now()
 }
 
-func (l *fakeLog) setPaused(closed bool) {
+func (l *fakeLog) setPaused(paused bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.paused = closed
+	l.paused = paused
 }
 
 // alwaysLeased is the coherence of a mount that always has a lease.
@@ -234,10 +234,10 @@ type eventRecorder struct {
 	events []string
 }
 
-func (e *eventRecorder) add(some ...string) {
+func (e *eventRecorder) add(events ...string) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.events = append(e.events, some...)
+	e.events = append(e.events, events...)
 }
 
 func (e *eventRecorder) expect(t *testing.T, want ...string) {
@@ -289,9 +289,9 @@ func fsOptions(m *delegate.Manager, session uint64, j *journal.Journal) vfs.Opti
 }
 
 // newFS returns a file system on the fixture's delegations and journal. It does not run yet.
-func (r *mountFixture) newFS() *vfs.FS {
-	return fstest.NewFS(r.log.Machine(), r.manager, r.blocks, r.manager,
-		fsOptions(r.manager, r.log.Session(), r.journal))
+func (m *mountFixture) newFS() *vfs.FS {
+	return fstest.NewFS(m.log.Machine(), m.manager, m.blocks, m.manager,
+		fsOptions(m.manager, m.log.Session(), m.journal))
 }
 
 // newPlainFS returns a file system without delegated directories, in the session of l. It shows only the log's state:
@@ -305,55 +305,55 @@ func newPlainFS(l *metatest.Local, b vfs.BlockPool, opts vfs.Options) *vfs.FS {
 	return fstest.NewFS(l.Machine(), l, b, coherencetest.SingleMount{Store: l}, opts)
 }
 
-func newMountOn(t testing.TB, l *fakeLog, b *fstest.Blocks, dir string) *mountFixture {
+func newMountOn(t testing.TB, l *fakeLog, blocks *fstest.Blocks, dir string) *mountFixture {
 	t.Helper()
-	r := &mountFixture{t: t, log: l, blocks: b, events: &eventRecorder{}}
+	mount := &mountFixture{t: t, log: l, blocks: blocks, events: &eventRecorder{}}
 	if dir != "" {
-		j, left, err := journal.Open(dir, l.Session(), journal.Options{Boot: fixedBoot("this")})
+		j, leftovers, err := journal.Open(dir, l.Session(), journal.Options{Boot: fixedBoot("this")})
 		if err != nil {
 			t.Fatal(err)
 		}
-		r.journal = j
-		r.leftovers = left
+		mount.journal = j
+		mount.leftovers = leftovers
 	}
 
 	var flushClosed func()
-	r.manager = delegate.New(l, alwaysLeased{coherencetest.SingleMount{Store: l}},
+	mount.manager = delegate.New(l, alwaysLeased{coherencetest.SingleMount{Store: l}},
 		delegate.Options{
 			Session:     l.Session(),
 			Peer:        l.Peers()[0],
-			Journal:     r.journal,
+			Journal:     mount.journal,
 			FlushClosed: func() { flushClosed() },
-			IsTaskFile:  func(ino meta.Ino) bool { return r.fs.IsTaskFile(ino) },
+			IsTaskFile:  func(ino meta.Ino) bool { return mount.fs.IsTaskFile(ino) },
 			Overtaken: func(
 				ctx context.Context, file meta.LastKnownFileAttrs, cs []meta.Commit, wait bool, done func(),
 			) {
-				r.fs.Overtaken(ctx, file, cs, wait, done)
+				mount.fs.Overtaken(ctx, file, cs, wait, done)
 			},
-			LockedIn: func(dir meta.Ino) bool { return r.fs.Locks().LockedIn(dir) },
-			Undone:   func(paths []string) { r.events.add(paths...) },
-			Rescued:  func(meta.Ino, bool) { r.events.add("rescued") },
+			LockedIn: func(dir meta.Ino) bool { return mount.fs.Locks().LockedIn(dir) },
+			Undone:   func(paths []string) { mount.events.add(paths...) },
+			Rescued:  func(meta.Ino, bool) { mount.events.add("rescued") },
 			Now:      l.now,
 		})
-	l.Machine().Subscribe(changeForwarder{r.manager})
+	l.Machine().Subscribe(changeForwarder{mount.manager})
 
-	r.fs = r.newFS()
-	flushClosed = r.fs.FlushClosed
+	mount.fs = mount.newFS()
+	flushClosed = mount.fs.FlushClosed
 
 	ctx, cancel := context.WithCancel(context.Background())
-	var wg sync.WaitGroup
+	var managerDone sync.WaitGroup
 	managerCtx, stopManager := context.WithCancel(context.Background())
-	wg.Go(func() { r.manager.Run(managerCtx) })
-	var files sync.WaitGroup
-	files.Go(func() { r.fs.Run(ctx) })
-	r.stop = sync.OnceFunc(func() {
+	managerDone.Go(func() { mount.manager.Run(managerCtx) })
+	var fsDone sync.WaitGroup
+	fsDone.Go(func() { mount.fs.Run(ctx) })
+	mount.stop = sync.OnceFunc(func() {
 		cancel()
-		files.Wait()
+		fsDone.Wait()
 		stopManager()
-		wg.Wait()
+		managerDone.Wait()
 	})
-	t.Cleanup(r.stop)
-	return r
+	t.Cleanup(mount.stop)
+	return mount
 }
 
 // subtree is a tree inside a directory of another tree.
@@ -362,38 +362,38 @@ type subtree struct {
 	dir string
 }
 
-func (b subtree) Open(p string, f fstest.Flags) (fstest.File, error) {
-	return b.Tree.Open(path.Join(b.dir, p), f)
+func (s subtree) Open(p string, f fstest.Flags) (fstest.File, error) {
+	return s.Tree.Open(path.Join(s.dir, p), f)
 }
-func (b subtree) Mkdir(p string) error              { return b.Tree.Mkdir(path.Join(b.dir, p)) }
-func (b subtree) Symlink(target, p string) error    { return b.Tree.Symlink(target, path.Join(b.dir, p)) }
-func (b subtree) Readlink(p string) (string, error) { return b.Tree.Readlink(path.Join(b.dir, p)) }
-func (b subtree) Link(old, p string) error {
-	return b.Tree.Link(path.Join(b.dir, old), path.Join(b.dir, p))
+func (s subtree) Mkdir(p string) error              { return s.Tree.Mkdir(path.Join(s.dir, p)) }
+func (s subtree) Symlink(target, p string) error    { return s.Tree.Symlink(target, path.Join(s.dir, p)) }
+func (s subtree) Readlink(p string) (string, error) { return s.Tree.Readlink(path.Join(s.dir, p)) }
+func (s subtree) Link(old, p string) error {
+	return s.Tree.Link(path.Join(s.dir, old), path.Join(s.dir, p))
 }
-func (b subtree) Remove(p string) error { return b.Tree.Remove(path.Join(b.dir, p)) }
-func (b subtree) Rmdir(p string) error  { return b.Tree.Rmdir(path.Join(b.dir, p)) }
-func (b subtree) Rename(old, p string) error {
-	return b.Tree.Rename(path.Join(b.dir, old), path.Join(b.dir, p))
+func (s subtree) Remove(p string) error { return s.Tree.Remove(path.Join(s.dir, p)) }
+func (s subtree) Rmdir(p string) error  { return s.Tree.Rmdir(path.Join(s.dir, p)) }
+func (s subtree) Rename(old, p string) error {
+	return s.Tree.Rename(path.Join(s.dir, old), path.Join(s.dir, p))
 }
-func (b subtree) Truncate(p string, size int64) error {
-	return b.Tree.Truncate(path.Join(b.dir, p), size)
+func (s subtree) Truncate(p string, size int64) error {
+	return s.Tree.Truncate(path.Join(s.dir, p), size)
 }
-func (b subtree) Chmod(p string, perm uint32) error { return b.Tree.Chmod(path.Join(b.dir, p), perm) }
-func (b subtree) Chtimes(p string, mtime int64) error {
-	return b.Tree.Chtimes(path.Join(b.dir, p), mtime)
+func (s subtree) Chmod(p string, perm uint32) error { return s.Tree.Chmod(path.Join(s.dir, p), perm) }
+func (s subtree) Chtimes(p string, mtime int64) error {
+	return s.Tree.Chtimes(path.Join(s.dir, p), mtime)
 }
-func (b subtree) Stat(p string) (fstest.Stat, error) { return b.Tree.Stat(path.Join(b.dir, p)) }
-func (b subtree) List(p string) ([]string, error)    { return b.Tree.List(path.Join(b.dir, p)) }
+func (s subtree) Stat(p string) (fstest.Stat, error) { return s.Tree.Stat(path.Join(s.dir, p)) }
+func (s subtree) List(p string) ([]string, error)    { return s.Tree.List(path.Join(s.dir, p)) }
 
 // newDelegatedTree returns a tree inside a delegated directory.
-func (r *mountFixture) newDelegatedTree() fstest.Tree {
-	r.t.Helper()
-	top := fstest.Paths(r.fs)
-	if err := top.Mkdir("own"); err != nil {
-		r.t.Fatal(err)
+func (m *mountFixture) newDelegatedTree() fstest.Tree {
+	m.t.Helper()
+	root := fstest.Paths(m.fs)
+	if err := root.Mkdir("own"); err != nil {
+		m.t.Fatal(err)
 	}
-	return subtree{top, "own"}
+	return subtree{root, "own"}
 }
 
 func writeFile(t *testing.T, tree fstest.Tree, p, text string) {
@@ -452,31 +452,31 @@ func describeTree(t *testing.T, tree fstest.Tree, dir string) []string {
 // applyMixedChanges makes many kinds of changes.
 func applyMixedChanges(t *testing.T, tree fstest.Tree) {
 	t.Helper()
-	do := func(err error) {
+	check := func(err error) {
 		t.Helper()
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
 
-	do(tree.Mkdir("a"))
-	do(tree.Mkdir("a/b"))
+	check(tree.Mkdir("a"))
+	check(tree.Mkdir("a/b"))
 	for i := range 40 {
 		writeFile(t, tree, fmt.Sprintf("a/b/f%d", i), strings.Repeat("x", i*37))
 	}
 
-	do(tree.Rename("a/b/f1", "a/g1"))
-	do(tree.Rename("a/b/f2", "a/b/f3"))
-	do(tree.Link("a/b/f4", "a/l4"))
-	do(tree.Remove("a/b/f4"))
-	do(tree.Remove("a/b/f5"))
-	do(tree.Truncate("a/b/f30", 100))
-	do(tree.Chmod("a/b/f31", 0o600))
+	check(tree.Rename("a/b/f1", "a/g1"))
+	check(tree.Rename("a/b/f2", "a/b/f3"))
+	check(tree.Link("a/b/f4", "a/l4"))
+	check(tree.Remove("a/b/f4"))
+	check(tree.Remove("a/b/f5"))
+	check(tree.Truncate("a/b/f30", 100))
+	check(tree.Chmod("a/b/f31", 0o600))
 	writeFile(t, tree, "a/b/f32", "again")
-	do(tree.Symlink("b/f32", "a/s"))
-	do(tree.Mkdir("a/gone"))
-	do(tree.Rmdir("a/gone"))
-	do(tree.Rename("a/b", "a/c"))
+	check(tree.Symlink("b/f32", "a/s"))
+	check(tree.Mkdir("a/gone"))
+	check(tree.Rmdir("a/gone"))
+	check(tree.Rename("a/b", "a/c"))
 }
 
 func mkdir(t *testing.T, tree fstest.Tree, p string) string {
@@ -488,45 +488,45 @@ func mkdir(t *testing.T, tree fstest.Tree, p string) string {
 }
 
 // startSuccessor returns the next daemon of r's peer. Nothing that r does reaches the log any more.
-func (r *mountFixture) startSuccessor(dir string) *mountFixture {
-	r.t.Helper()
-	r.log.die()
-	next, err := r.log.Local.Join(r.log.Session()+1, 0)
+func (m *mountFixture) startSuccessor(dir string) *mountFixture {
+	m.t.Helper()
+	m.log.die()
+	next, err := m.log.Local.Join(m.log.Session()+1, 0)
 	if err != nil {
-		r.t.Fatal(err)
+		m.t.Fatal(err)
 	}
-	heir := newMountOn(r.t, &fakeLog{Local: next, failCommit: r.log.failCommit}, r.blocks, dir)
-	heir.events = r.events
-	r.next = heir
-	return heir
+	successor := newMountOn(m.t, &fakeLog{Local: next, failCommit: m.log.failCommit}, m.blocks, dir)
+	successor.events = m.events
+	m.next = successor
+	return successor
 }
 
 // replayJournal sends the journal of an earlier daemon, as the next daemon does at its start.
-func replayJournal(t *testing.T, next *mountFixture, left []journal.Leftover) {
+func replayJournal(t *testing.T, successor *mountFixture, leftovers []journal.Leftover) {
 	t.Helper()
-	if err := next.replay(t.Context(), left); err != nil {
+	if err := successor.replay(t.Context(), leftovers); err != nil {
 		t.Fatal(err)
 	}
-	next.fs.FlushAll(t.Context())
+	successor.fs.FlushAll(t.Context())
 }
 
-func (r *mountFixture) replay(ctx context.Context, left []journal.Leftover) error {
-	kv, index := r.log.Newest()
+func (m *mountFixture) replay(ctx context.Context, leftovers []journal.Leftover) error {
+	kv, index := m.log.Newest()
 	v := meta.NewView(kv, index)
-	skip, err := vfs.RevokedRecords(left, v)
+	skip, err := vfs.RevokedRecords(leftovers, v)
 	v.Close()
 	if err != nil {
 		return err
 	}
-	return r.manager.Redo(ctx, left, r.fs, skip)
+	return m.manager.Redo(ctx, leftovers, m.fs, skip)
 }
 
 // readLeftovers reads the journal as the next daemon will.
-func (r *mountFixture) readLeftovers(dir string) []journal.Leftover {
-	r.t.Helper()
-	_, left, err := journal.Open(dir, 99, journal.Options{Boot: fixedBoot("this")})
+func (m *mountFixture) readLeftovers(dir string) []journal.Leftover {
+	m.t.Helper()
+	_, leftovers, err := journal.Open(dir, 99, journal.Options{Boot: fixedBoot("this")})
 	if err != nil {
-		r.t.Fatal(err)
+		m.t.Fatal(err)
 	}
-	return left
+	return leftovers
 }

@@ -17,17 +17,17 @@ import (
 // has the bytes of the file.
 func TestClosedBytesReachTheLogBeforeLaterNames(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r := newMount(t, t.TempDir())
-		defer r.stop()
-		tree := r.startJournaledTree(t)
+		mount := newMount(t, t.TempDir())
+		defer mount.stop()
+		tree := mount.startJournaledTree(t)
 		const files, size = 100, 1000
 		dir := inoOf(t, tree, ".")
 
 		seen := 0
-		r.log.mu.Lock()
-		r.log.maxBatchOps = 7
-		r.log.afterBatch = func() {
-			v, err := r.log.Local.At(0)
+		mount.log.mu.Lock()
+		mount.log.maxBatchOps = 7
+		mount.log.afterBatch = func() {
+			v, err := mount.log.Local.At(0)
 			must(t, err)
 			defer v.Close()
 			for i := range files {
@@ -46,7 +46,7 @@ func TestClosedBytesReachTheLogBeforeLaterNames(t *testing.T) {
 				}
 			}
 		}
-		r.log.mu.Unlock()
+		mount.log.mu.Unlock()
 
 		for i := range files {
 			name := fmt.Sprint("file", i)
@@ -57,15 +57,15 @@ func TestClosedBytesReachTheLogBeforeLaterNames(t *testing.T) {
 			mkdir(t, tree, fmt.Sprint("later", i))
 			time.Sleep(7 * time.Millisecond)
 			if i == files/2 {
-				began := time.Now()
-				must(t, r.manager.WaitLogged(t.Context()))
-				if took := time.Since(began); took > 50*time.Millisecond {
+				start := time.Now()
+				must(t, mount.manager.WaitLogged(t.Context()))
+				if took := time.Since(start); took > 50*time.Millisecond {
 					t.Errorf("a caller waited %v for the flush of closed files", took)
 				}
 			}
 		}
 
-		must(t, r.manager.WaitLogged(t.Context()))
+		must(t, mount.manager.WaitLogged(t.Context()))
 		if seen < files {
 			t.Errorf("only %d names were seen", seen)
 		}
@@ -76,11 +76,11 @@ func TestClosedBytesReachTheLogBeforeLaterNames(t *testing.T) {
 func TestPartlyFilledSlotsSurviveACrash(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		dir := t.TempDir()
-		r := newMount(t, dir)
-		tree := r.startJournaledTree(t)
+		mount := newMount(t, dir)
+		tree := mount.startJournaledTree(t)
 		text := strings.Repeat("x", 1000)
 
-		r.log.setPaused(true)
+		mount.log.setPaused(true)
 		for i := range 20 {
 			writeFile(t, tree, fmt.Sprint("file", i), text)
 			mkdir(t, tree, fmt.Sprint("later", i))
@@ -91,9 +91,9 @@ func TestPartlyFilledSlotsSurviveACrash(t *testing.T) {
 		}
 
 		want := describeTree(t, tree, ".")
-		next := r.startSuccessor("")
-		replayJournal(t, next, r.readLeftovers(dir))
-		if got := describeTree(t, next.otherMount(), "."); !slices.Equal(got, want) {
+		successor := mount.startSuccessor("")
+		replayJournal(t, successor, mount.readLeftovers(dir))
+		if got := describeTree(t, successor.otherMount(), "."); !slices.Equal(got, want) {
 			t.Errorf("after the crash:\n%s\nbefore:\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 		}
 	})
@@ -130,7 +130,7 @@ func TestRecallPromptlyShowsClosedFilesWhole(t *testing.T) {
 					sim.sleepUpTo(10 * time.Millisecond)
 				}
 
-				began := time.Now()
+				start := time.Now()
 				names, err := theirs.List(dir)
 				must(t, err)
 				for _, name := range names {
@@ -138,7 +138,7 @@ func TestRecallPromptlyShowsClosedFilesWhole(t *testing.T) {
 						t.Errorf("seed %d: %s has %d bytes, %v", seed, name, st.Size, err)
 					}
 				}
-				if took := time.Since(began); took > time.Second {
+				if took := time.Since(start); took > time.Second {
 					t.Errorf("seed %d: the look at %d files took %v", seed, len(names), took)
 				}
 			}

@@ -14,35 +14,35 @@ import (
 func TestDelayedFlushKeepsNewerWrites(t *testing.T) {
 	for _, when := range []string{"never", "before the flush", "before the commit"} {
 		t.Run(when, func(t *testing.T) {
-			r := newMount(t, t.TempDir())
+			mount := newMount(t, t.TempDir())
 			ctx := t.Context()
-			r.startJournaledTree(t)
-			fs := r.newFS() // without flushes in the background
+			mount.startJournaledTree(t)
+			fs := mount.newFS() // without flushes in the background
 			tree := subtree{fstest.Paths(fs), "own"}
 
 			want := strings.Repeat("older", 400)
 			writeFile(t, tree, "f", want)
 			ino := inoOf(t, tree, "f")
-			must(t, r.manager.GiveUp(ctx, ino))
+			must(t, mount.manager.GiveUp(ctx, ino))
 			if !fs.Unflushed(ino) {
 				t.Fatal("the flush was not delayed")
 			}
 
-			_, err := r.log.Local.Apply(ctx, meta.EndDelegation{Session: r.log.Session()})
+			_, err := mount.log.Local.Apply(ctx, meta.EndDelegation{Session: mount.log.Session()})
 			must(t, err)
-			two, err := r.log.Local.Join(77, 1)
+			otherLog, err := mount.log.Local.Join(77, 1)
 			must(t, err)
-			other := subtree{fstest.Paths(newPlainFS(two, r.blocks, vfs.Options{})), "own"}
+			other := subtree{fstest.Paths(newPlainFS(otherLog, mount.blocks, vfs.Options{})), "own"}
 			overwrite := sync.OnceFunc(func() { writeFile(t, other, "f", "newer") })
 			if when != "never" {
 				want = "newer"
-				r.log.mu.Lock()
-				r.log.beforeOp = func(op meta.Op) {
-					if _, is := op.(meta.Commit); is {
+				mount.log.mu.Lock()
+				mount.log.beforeOp = func(op meta.Op) {
+					if _, ok := op.(meta.Commit); ok {
 						overwrite()
 					}
 				}
-				r.log.mu.Unlock()
+				mount.log.mu.Unlock()
 			}
 			if when == "before the flush" {
 				overwrite()

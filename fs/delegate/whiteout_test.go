@@ -24,21 +24,21 @@ func TestRefusedWhiteoutIsNotAcknowledged(t *testing.T) {
 	user, err := admin.Join(2, 1)
 	must(t, err)
 
-	r := newMountOn(t, &fakeLog{Local: user}, fstest.NewBlocks(), "")
+	mount := newMountOn(t, &fakeLog{Local: user}, fstest.NewBlocks(), "")
 	ctx := t.Context()
 	caller := vfs.Caller{UID: 7, GID: 7}
-	dir, err := r.fs.Mkdir(ctx, caller, meta.Root, "own", 0o755, nil)
+	dir, err := mount.fs.Mkdir(ctx, caller, meta.Root, "own", 0o755, nil)
 	must(t, err)
 
 	whiteout := meta.Create{Dir: dir.Inode.Ino, Name: "hidden", Type: meta.CharDev, UID: 7, GID: 7}
-	if _, err := r.manager.Apply(ctx, whiteout); !errors.Is(err, fault.Permission) {
-		t.Fatalf("below the level: %v; then the log says: %v", err, r.manager.WaitLogged(ctx))
+	if _, err := mount.manager.Apply(ctx, whiteout); !errors.Is(err, fault.Permission) {
+		t.Fatalf("below the level: %v; then the log says: %v", err, mount.manager.WaitLogged(ctx))
 	}
 
 	_, err = admin.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Safety}))
 	must(t, err)
-	if res, err := r.manager.Apply(ctx, whiteout); err != nil || res.Index != 0 {
+	if res, err := mount.manager.Apply(ctx, whiteout); err != nil || res.Index != 0 {
 		t.Errorf("at the level, a whiteout is no local change: index %d, %v", res.Index, err)
 	}
-	must(t, r.manager.WaitLogged(ctx))
+	must(t, mount.manager.WaitLogged(ctx))
 }

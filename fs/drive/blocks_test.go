@@ -25,8 +25,8 @@ func TestSyncAsksEachHolderAndNamesThoseThatFail(t *testing.T) {
 			Store: func(id cluster.PeerID) blockstore.Store { return stores[id] },
 		})}
 
-		at := []placement.ExtentLocation{{Data: 1, Peers: []cluster.PeerID{good, bad}}}
-		failed, err := blocks.Sync(t.Context(), at, patient)
+		locations := []placement.ExtentLocation{{Data: 1, Peers: []cluster.PeerID{good, bad}}}
+		failed, err := blocks.Sync(t.Context(), locations, patient)
 		syncs := stores[good].Calls(faulty.Sync)
 		if err != nil || syncs != 1 || !slices.Equal(failed, []cluster.PeerID{bad}) {
 			t.Errorf("patient %v: %d syncs of the good holder; %v have failed: %v", patient, syncs, failed, err)

@@ -8,7 +8,7 @@ import (
 )
 
 func TestMajoritiesMeetGoal(t *testing.T) {
-	for _, c := range []struct {
+	for _, tc := range []struct {
 		name         string
 		zones, hosts string // a letter for each member
 		voters, self int    // the first members vote
@@ -30,19 +30,19 @@ func TestMajoritiesMeetGoal(t *testing.T) {
 	} {
 		var members []cluster.Member
 		var ids []cluster.PeerID
-		for i := range c.zones {
+		for i := range tc.zones {
 			ids = append(ids, cluster.PeerID{byte(i + 1)})
-			members = append(members, cluster.Member{ID: ids[i], Zone: c.zones[i : i+1], Host: c.hosts[i : i+1]})
+			members = append(members, cluster.Member{ID: ids[i], Zone: tc.zones[i : i+1], Host: tc.hosts[i : i+1]})
 		}
-		if got := majoritiesMeetGoal(placement.NewRedundancyChecker(members), c.goal, ids[c.self],
-			ids[:c.voters]); got != c.want {
-			t.Errorf("%s: %v", c.name, got)
+		if got := majoritiesMeetGoal(placement.NewRedundancyChecker(members), tc.goal, ids[tc.self],
+			ids[:tc.voters]); got != tc.want {
+			t.Errorf("%s: %v", tc.name, got)
 		}
 	}
 }
 
 func TestTwoLogsMeetLayout(t *testing.T) {
-	for _, c := range []struct {
+	for _, tc := range []struct {
 		name, zones string // a letter for each member, or - if it stores nothing; the first one votes
 		copies      uint8
 		want        bool
@@ -55,14 +55,14 @@ func TestTwoLogsMeetLayout(t *testing.T) {
 		{"the voter's zone may answer first", "aab", 2, false},
 	} {
 		var peers []cluster.Peer
-		for i, zone := range c.zones {
+		for i, zone := range tc.zones {
 			m := cluster.Member{ID: cluster.PeerID{byte(i + 1)}, Zone: string(zone), NoStore: zone == '-'}
 			peers = append(peers, cluster.Peer{Member: m})
 		}
 		voter := peers[0].ID
-		w := placement.Layout{Copies: c.copies}
-		if got := twoLogsMeetLayout(cluster.NewView(voter, 1, peers), w, voter); got != c.want {
-			t.Errorf("%s: %v", c.name, got)
+		layout := placement.Layout{Copies: tc.copies}
+		if got := twoLogsMeetLayout(cluster.NewView(voter, 1, peers), layout, voter); got != tc.want {
+			t.Errorf("%s: %v", tc.name, got)
 		}
 	}
 }

@@ -20,19 +20,19 @@ func TestTimerSealsJournalOfStuckStop(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		d := &Mount{
+		mount := &Mount{
 			Journal:     j,
 			FS:          fstest.NewDrive(t, vfs.Options{Journal: j}).FS,
 			Delegations: delegate.New(nil, nil, delegate.Options{}),
 		}
-		d.Early = &StartupWriteGate{}
+		mount.Early = &StartupWriteGate{}
 		ctx, stop := context.WithCancel(t.Context())
-		defer d.SealInTime(ctx)()
+		defer mount.SealInTime(ctx)()
 
 		time.Sleep(time.Minute)
 		stop()
 		time.Sleep(untilUnmount)
-		if j.Sealed() || d.stop.refusesChanges.Load() {
+		if j.Sealed() || mount.stop.refusesChanges.Load() {
 			t.Fatal("the journal is sealed while programs may still write")
 		}
 
@@ -40,7 +40,7 @@ func TestTimerSealsJournalOfStuckStop(t *testing.T) {
 		if !j.Sealed() {
 			t.Fatal("the journal is not sealed a second before the daemon may be killed")
 		}
-		if d.leavingErr() == nil {
+		if mount.leavingErr() == nil {
 			t.Error("programs may go on changing files")
 		}
 	})

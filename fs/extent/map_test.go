@@ -20,28 +20,28 @@ type blockRef struct {
 	tail  uint16
 }
 
-func (f blockArray) put(e Extent) {
+func (a blockArray) put(e Extent) {
 	for i := range e.Span.Count {
-		s := blockRef{id: e.Span.Extent, block: e.Span.First + i}
+		ref := blockRef{id: e.Span.Extent, block: e.Span.First + i}
 		if i == e.Span.Count-1 {
-			s.tail = e.Tail
+			ref.tail = e.Tail
 		}
-		f[e.Off/blockstore.Size+int64(i)] = s
+		a[e.Off/blockstore.Size+int64(i)] = ref
 	}
 }
 
-func (f blockArray) clear(from, to int64) { clear(f[from:to]) }
+func (a blockArray) clear(from, to int64) { clear(a[from:to]) }
 
 func modelOf(t *testing.T, m Map, blocks int) blockArray {
 	t.Helper()
 	if err := m.Check(); err != nil {
 		t.Fatalf("%v\n%v", err, m)
 	}
-	f := make(blockArray, blocks)
+	model := make(blockArray, blocks)
 	for _, e := range m {
-		f.put(e)
+		model.put(e)
 	}
-	return f
+	return model
 }
 
 func extentID(n uint64) (id blockstore.ID) {
@@ -62,10 +62,10 @@ func randomExtent(r *rand.Rand, n uint64) Extent {
 
 // A map shows the same blocks as an array of blocks after the same random changes.
 func TestMapMatchesBlockArrayModel(t *testing.T) {
-	s := testenv.Seed(t)
-	r := rand.New(rand.NewPCG(s, 1))
+	seed := testenv.Seed(t)
+	r := rand.New(rand.NewPCG(seed, 1))
 	var m Map
-	f := make(blockArray, fileBlocks)
+	model := make(blockArray, fileBlocks)
 
 	for n := uint64(1); n < 4000; n++ {
 		switch r.IntN(4) {
@@ -77,7 +77,7 @@ func TestMapMatchesBlockArrayModel(t *testing.T) {
 			if !slices.EqualFunc(want, Map(removed), Extent.Same) {
 				t.Fatalf("removed %v, want %v", removed, want)
 			}
-			f.clear(off/512, (off+size+511)/512)
+			model.clear(off/512, (off+size+511)/512)
 			m = next
 		case 1:
 			off := r.Int64N(fileBlocks * 512)
@@ -98,12 +98,12 @@ func TestMapMatchesBlockArrayModel(t *testing.T) {
 			if next.Bytes() != m.Bytes()+e.Span.Bytes()-Map(hidden).Bytes() {
 				t.Fatalf("Insert changed the number of bytes wrongly")
 			}
-			f.put(e)
+			model.put(e)
 			m = next
 		}
 
-		if got := modelOf(t, m, fileBlocks); !slices.Equal(got, f) {
-			t.Fatalf("step %d: map shows\n%v\nwant\n%v", n, got, f)
+		if got := modelOf(t, m, fileBlocks); !slices.Equal(got, model) {
+			t.Fatalf("step %d: map shows\n%v\nwant\n%v", n, got, model)
 		}
 	}
 }
@@ -148,13 +148,13 @@ func TestMapMethodsDoNotModifyTheReceiver(t *testing.T) {
 		m, _ = m.Insert(randomExtent(r, n+1))
 	}
 
-	was := slices.Clone(m)
+	original := slices.Clone(m)
 	for n := range uint64(100) {
 		m.Insert(randomExtent(r, n+100))
 		m.Remove(r.Int64N(30000), r.Int64N(9000))
 		m.Split(r.Int64N(30000))
 		m.Slice(r.Int64N(30000), r.Int64N(9000))
-		if !slices.EqualFunc(m, was, Extent.Same) {
+		if !slices.EqualFunc(m, original, Extent.Same) {
 			t.Fatal("the receiver changed")
 		}
 	}

@@ -27,7 +27,7 @@ type Blocks struct {
 	mu           sync.Mutex
 	extents      map[blockstore.ID][]byte
 	unsynced     []blockstore.ID // not synced
-	cuts         uint64          // number of power cuts and restarts of the peer
+	restarts     uint64          // number of power cuts and restarts of the peer
 	writes       int
 	syncedWrites int // number of writes that were synced, too
 	reads        int
@@ -42,7 +42,7 @@ func NewBlocks() *Blocks {
 
 // Write implements vfs.BlockPool.
 func (b *Blocks) Write(
-	ctx context.Context, data []byte, _ blockstore.ExtentOwner, w placement.Layout, hard bool,
+	ctx context.Context, data []byte, _ blockstore.ExtentOwner, layout placement.Layout, synced bool,
 ) ([]extent.Extent, error) {
 	if len(data) == 0 || len(data)%blockstore.Size != 0 {
 		return nil, fault.New("blocks write", fault.Invalid, "%d bytes", len(data))
@@ -55,7 +55,7 @@ func (b *Blocks) Write(
 		}
 	}
 
-	unit := int(w.UnitBlocks)
+	unit := int(layout.UnitBlocks)
 	unit = cmp.Or(unit, blockstore.MaxBlocks)
 
 	b.mu.Lock()
@@ -68,7 +68,7 @@ func (b *Blocks) Write(
 		var id blockstore.ID
 		rand.Read(id[:])
 		b.extents[id] = p
-		if !hard {
+		if !synced {
 			b.unsynced = append(b.unsynced, id)
 		}
 		out = append(out, extent.Extent{
@@ -78,7 +78,7 @@ func (b *Blocks) Write(
 		})
 	}
 
-	if hard {
+	if synced {
 		b.syncedWrites++
 		if b.OnSync != nil {
 			b.OnSync([]placement.ExtentLocation{out[0].Location})
@@ -89,14 +89,14 @@ func (b *Blocks) Write(
 
 // WriteAll implements vfs.BlockPool.
 func (b *Blocks) WriteAll(
-	ctx context.Context, data [][]byte, notes []blockstore.ExtentOwner, w placement.Layout,
+	ctx context.Context, data [][]byte, owners []blockstore.ExtentOwner, layout placement.Layout,
 ) (all [][]extent.Extent, err error) {
 	for i, p := range data {
-		es, err := b.Write(ctx, p, notes[i], w, false)
+		extents, err := b.Write(ctx, p, owners[i], layout, false)
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, es)
+		all = append(all, extents)
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -133,9 +133,9 @@ func (b *Blocks) Discard(s blockstore.Span, _ blockstore.ExtentOwner, _ []cluste
 }
 
 // Sync implements vfs.BlockPool.
-func (b *Blocks) Sync(_ context.Context, at []placement.ExtentLocation, _ bool) ([]cluster.PeerID, error) {
+func (b *Blocks) Sync(_ context.Context, locations []placement.ExtentLocation, _ bool) ([]cluster.PeerID, error) {
 	if b.OnSync != nil {
-		b.OnSync(at)
+		b.OnSync(locations)
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -151,28 +151,28 @@ func (b *Blocks) CutPower() {
 		delete(b.extents, id)
 	}
 	b.unsynced = nil
-	b.cuts++
+	b.restarts++
 }
 
 // Restart simulates a restart of the peer, which loses nothing.
 func (b *Blocks) Restart() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.cuts++
+	b.restarts++
 }
 
 // RestartMark implements vfs.BlockPool.
 func (b *Blocks) RestartMark() uint64 {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.cuts + 1
+	return b.restarts + 1
 }
 
 // RestartedSince implements vfs.BlockPool.
-func (b *Blocks) RestartedSince(_ cluster.PeerID, moment uint64) bool {
+func (b *Blocks) RestartedSince(_ cluster.PeerID, mark uint64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.cuts >= moment
+	return b.restarts >= mark
 }
 
 // Drop deletes an extent, like the freeing of replaced blocks.

@@ -54,7 +54,7 @@ func serveCases(root string, in io.Reader, out io.Writer) error {
 	debug.SetPanicOnFault(true)
 	os.Unsetenv(childVar)
 
-	all, err := Scripts()
+	scripts, err := Scripts()
 	if err != nil {
 		return err
 	}
@@ -68,11 +68,11 @@ func serveCases(root string, in io.Reader, out io.Writer) error {
 		} else if err != nil {
 			return err
 		}
-		var v caseResult
-		if err := runScriptIn(filepath.Join(root, fmt.Sprint("case", i)), all[i]); err != nil {
-			v.Failed = err.Error()
+		var result caseResult
+		if err := runScriptIn(filepath.Join(root, fmt.Sprint("case", i)), scripts[i]); err != nil {
+			result.Failed = err.Error()
 		}
-		if err := results.Encode(v); err != nil {
+		if err := results.Encode(result); err != nil {
 			return err
 		}
 	}
@@ -88,34 +88,34 @@ func runScriptIn(dir string, s Script) error {
 		return err
 	}
 
-	p := &scriptRunner{switchUser: setCredentials, extraVerbs: kernelVerbs}
-	p.systemCalls = kernelCalls{p}
+	runner := &scriptRunner{switchUser: setCredentials, extraVerbs: kernelVerbs}
+	runner.systemCalls = kernelCalls{runner}
 	defer func() {
 		_ = removeSizeLimit()
-		for _, m := range p.maps {
+		for _, m := range runner.maps {
 			_ = unix.Munmap(m)
 		}
 		_ = os.Chdir("/") // the server of this file system may want to unmount it
 	}()
-	return p.runScript(s)
+	return runner.runScript(s)
 }
 
 // RunDir runs the conformance cases in root. place names its file system. The caller's TestMain must call RunIfChild.
 // RunDir omits cases with an exception for place, and cases for which a function of except returns a reason. Without
 // root it skips cases that need another user.
 func RunDir(t *testing.T, place, root string, except ...func(name string) (why string)) {
-	c := &childProcess{root: root}
-	defer c.stop()
+	child := &childProcess{root: root}
+	defer child.stop()
 	for i, s := range mustLoadScripts(t) {
-		excepts := func(why func(string) string) bool { return why(s.Name) != "" }
-		if !s.appliesTo(place) || slices.ContainsFunc(except, excepts) {
+		isExcepted := func(why func(string) string) bool { return why(s.Name) != "" }
+		if !s.appliesTo(place) || slices.ContainsFunc(except, isExcepted) {
 			continue
 		}
 		t.Run(s.Name, func(t *testing.T) {
 			if s.needsRoot() {
 				testenv.Need(t, testenv.OtherUsers)
 			}
-			if err := c.runCase(t, i); err != nil {
+			if err := child.runCase(t, i); err != nil {
 				t.Fatal(err)
 			}
 		})
@@ -151,23 +151,23 @@ func (c *childProcess) runCase(t *testing.T, i int) error {
 		return err
 	}
 
-	wait := time.NewTimer(caseTimeout())
-	defer wait.Stop()
+	timeout := time.NewTimer(caseTimeout())
+	defer timeout.Stop()
 	select {
 	case line, open := <-c.lines:
-		var v caseResult
+		var result caseResult
 		if !open {
 			c.stop()
 			return fmt.Errorf("the child process died")
 		}
-		if err := json.Unmarshal([]byte(line), &v); err != nil {
+		if err := json.Unmarshal([]byte(line), &result); err != nil {
 			return err
 		}
-		if v.Failed != "" {
-			return fmt.Errorf("%s", v.Failed)
+		if result.Failed != "" {
+			return fmt.Errorf("%s", result.Failed)
 		}
 		return nil
-	case <-wait.C:
+	case <-timeout.C:
 		c.cmd.Process.Kill()
 		c.stop()
 		return fmt.Errorf("not done after %v", caseTimeout())

@@ -34,19 +34,19 @@ func RunCopies(t *testing.T, open func(t *testing.T) Tree) {
 
 func openCopyable(t *testing.T, fs Tree, path string, f Flags) CopyableFile {
 	t.Helper()
-	x, can := openSparse(t, fs, path, f).(CopyableFile)
-	if !can {
+	file, ok := openSparse(t, fs, path, f).(CopyableFile)
+	if !ok {
 		t.Fatalf("%s cannot be copied from", path)
 	}
-	return x
+	return file
 }
 
 // copyAll copies a range with as many calls as necessary, as programs do. It returns the number of copied bytes.
 func copyAll(src CopyableFile, dst File, off, at, n int64) (int64, error) {
 	for done := int64(0); ; {
-		k, err := src.CopyTo(dst, off+done, at+done, n-done)
-		done += k
-		if err != nil || k == 0 || done == n {
+		copied, err := src.CopyTo(dst, off+done, at+done, n-done)
+		done += copied
+		if err != nil || copied == 0 || done == n {
 			return done, err
 		}
 	}
@@ -59,9 +59,9 @@ func withCopy(dst, src []byte, off, at, n int64) []byte {
 	if n <= 0 {
 		return dst
 	}
-	from := slices.Clone(src[off : off+n])
+	copied := slices.Clone(src[off : off+n])
 	dst = extendedTo(dst, at+n)
-	copy(dst[at:], from)
+	copy(dst[at:], copied)
 	return dst
 }
 
@@ -73,15 +73,15 @@ func testCopyRanges(t *testing.T, fs Tree) {
 	src := openCopyable(t, fs, "src", ReadOnly)
 	defer src.Close()
 
-	for _, before := range []int{0, 1000, largeSize + 5000} {
+	for _, dstSize := range []int{0, 1000, largeSize + 5000} {
 		for _, c := range [][3]int64{
 			{0, 0, largeSize}, {0, 0, largeSize + 1000}, {0, 0, 1}, {0, 512, 200_000}, {512, 0, 200_000},
 			{100, 100, 250_000}, {100, 612, 250_001}, {1, 0, 200_000}, {4096, 8192, 131072}, {4096, 1 << 20, 262144},
 			{largeSize - 100, 50, 1000}, {largeSize, 0, 10}, {largeSize + 10, 0, 10},
 			{512, 1024, 131072 + 512}, {511, 511, 131072 + 514},
 		} {
-			what := fmt.Sprintf("%d bytes from %d to %d of %d", c[2], c[0], c[1], before)
-			model := Bytes(2, before)
+			what := fmt.Sprintf("%d bytes from %d to %d of %d", c[2], c[0], c[1], dstSize)
+			model := Bytes(2, dstSize)
 			writeFile(t, fs, "dst", model)
 			dst := openCopyable(t, fs, "dst", Update)
 
@@ -92,10 +92,10 @@ func testCopyRanges(t *testing.T, fs Tree) {
 			}
 
 			model = withCopy(model, data, c[0], c[1], c[2])
-			wantBytes(t, what, readAll(t, dst), model)
+			requireBytes(t, what, readAll(t, dst), model)
 			must(t, "close", dst.Close())
-			wantBytes(t, what+", closed", readFile(t, fs, "dst"), model)
-			wantBytes(t, "the source", readFile(t, fs, "src"), data)
+			requireBytes(t, what+", closed", readFile(t, fs, "dst"), model)
+			requireBytes(t, "the source", readFile(t, fs, "src"), data)
 		}
 	}
 }
@@ -113,14 +113,14 @@ func testCopyDirty(t *testing.T, fs Tree) {
 		t.Fatalf("%d, %v", n, err)
 	}
 	want := withCopy(Bytes(2, 2*largeSize), data, 0, 1024, largeSize)
-	wantBytes(t, "at once", readAll(t, dst), want)
+	requireBytes(t, "at once", readAll(t, dst), want)
 
 	_, err = src.WriteAt(Bytes(3, largeSize), 0)
 	must(t, "write", err)
 	must(t, "close", src.Close())
 	must(t, "close", dst.Close())
-	wantBytes(t, "the copy", readFile(t, fs, "dst"), want)
-	wantBytes(t, "the source", readFile(t, fs, "src"), Bytes(3, largeSize))
+	requireBytes(t, "the copy", readFile(t, fs, "dst"), want)
+	requireBytes(t, "the source", readFile(t, fs, "src"), Bytes(3, largeSize))
 }
 
 func testCopyDiverges(t *testing.T, fs Tree) {
@@ -138,7 +138,7 @@ func testCopyDiverges(t *testing.T, fs Tree) {
 	_, err := a.WriteAt([]byte("here"), 100_000)
 	must(t, "write", err)
 	must(t, "sync", a.Sync())
-	wantBytes(t, "b", readAll(t, b), data)
+	requireBytes(t, "b", readAll(t, b), data)
 	must(t, "punch", b.Fallocate(PunchKeep, 4096, 65536))
 	must(t, "truncate", b.Truncate(200_000))
 	must(t, "truncate", b.Truncate(largeSize))
@@ -147,11 +147,11 @@ func testCopyDiverges(t *testing.T, fs Tree) {
 
 	want := slices.Clone(data)
 	copy(want[100_000:], "here")
-	wantBytes(t, "a", readFile(t, fs, "a"), want)
+	requireBytes(t, "a", readFile(t, fs, "a"), want)
 	must(t, "remove", fs.Remove("a"))
-	wantBytes(t, "c", readFile(t, fs, "c"), data)
+	requireBytes(t, "c", readFile(t, fs, "c"), data)
 	want = zeroed(zeroed(data, 4096, 65536), 200_000, largeSize)
-	wantBytes(t, "b", readFile(t, fs, "b"), want)
+	requireBytes(t, "b", readFile(t, fs, "b"), want)
 }
 
 func testCopyHoles(t *testing.T, fs Tree) {
@@ -167,10 +167,10 @@ func testCopyHoles(t *testing.T, fs Tree) {
 		t.Fatalf("%d, %v", n, err)
 	}
 
-	wantBytes(t, "dst", readAll(t, dst), readAll(t, src))
+	requireBytes(t, "dst", readAll(t, dst), readAll(t, src))
 	must(t, "close", src.Close())
 	must(t, "close", dst.Close())
-	wantBytes(t, "dst", readFile(t, fs, "dst"), readFile(t, fs, "src"))
+	requireBytes(t, "dst", readFile(t, fs, "dst"), readFile(t, fs, "src"))
 }
 
 func testCopyWithin(t *testing.T, fs Tree) {
@@ -184,19 +184,19 @@ func testCopyWithin(t *testing.T, fs Tree) {
 	_, err = copyAll(f, f, 4096, 2*largeSize+4096, 200_000)
 	must(t, "copy", err)
 	data = withCopy(data, data, 4096, 2*largeSize+4096, 200_000)
-	wantBytes(t, "f", readAll(t, f), data)
+	requireBytes(t, "f", readAll(t, f), data)
 
 	_, err = f.CopyTo(f, 0, 100, 200)
-	wantKind(t, "a range onto itself", err, fault.Invalid)
+	requireKind(t, "a range onto itself", err, fault.Invalid)
 	must(t, "close", f.Close())
-	wantBytes(t, "f", readFile(t, fs, "f"), data)
+	requireBytes(t, "f", readFile(t, fs, "f"), data)
 }
 
 func testBadCopies(t *testing.T, fs Tree) {
 	writeFile(t, fs, "f", Bytes(1, 1000))
 	f, g := openCopyable(t, fs, "f", ReadOnly), openCopyable(t, fs, "g", Fresh)
 	_, err := f.CopyTo(g, 0, 1<<62, 10)
-	wantKind(t, "beyond the largest file", err, fault.TooBig)
+	requireKind(t, "beyond the largest file", err, fault.TooBig)
 	must(t, "close", f.Close())
 	must(t, "close", g.Close())
 }
@@ -219,10 +219,10 @@ func testModelCopies(t *testing.T, fs Tree) {
 		}
 
 		var err error
-		k := r.IntN(10)
-		history += fmt.Sprintf("%d: %d from %d of %d to %d of %d\n", k, n, off, i, at, j)
+		action := r.IntN(10)
+		history += fmt.Sprintf("%d: %d from %d of %d to %d of %d\n", action, n, off, i, at, j)
 		switch {
-		case k < 5:
+		case action < 5:
 			if i == j { // a longer range would overlap the part by which the file grows
 				n = min(n, int64(len(model[i]))-off)
 			}
@@ -231,15 +231,15 @@ func testModelCopies(t *testing.T, fs Tree) {
 			}
 			_, err = copyAll(f[i], f[j], off, at, n)
 			model[j] = withCopy(model[j], model[i], off, at, n)
-		case k < 7:
+		case action < 7:
 			data := Bytes(r.Uint64(), int(n))
 			model[i] = extendedTo(model[i], off+n)
 			copy(model[i][off:], data)
 			_, err = f[i].WriteAt(data, off)
-		case k < 8:
+		case action < 8:
 			model[i] = zeroed(model[i], off, n)
 			err = f[i].Fallocate(PunchKeep, off, n)
-		case k < 9:
+		case action < 9:
 			if off <= int64(len(model[i])) {
 				model[i] = slices.Clone(model[i][:off])
 			}
@@ -260,6 +260,6 @@ func testModelCopies(t *testing.T, fs Tree) {
 
 	for i := range f {
 		must(t, "close", f[i].Close())
-		wantBytes(t, "at the end", readFile(t, fs, string(rune('a'+i))), model[i])
+		requireBytes(t, "at the end", readFile(t, fs, string(rune('a'+i))), model[i])
 	}
 }

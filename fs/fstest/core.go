@@ -18,14 +18,14 @@ import (
 func RunCore(t *testing.T, fs *vfs.FS) {
 	for i, s := range mustLoadScripts(t) {
 		dir := fmt.Sprint("case", i)
-		p := &scriptRunner{systemCalls: vfsCalls{vfsTree{fs}, dir}}
-		if !s.appliesTo("core") || p.unsupportedVerb(s) != "" ||
-			slices.ContainsFunc(s.steps, func(st scriptStep) bool { return st.as != nil }) {
+		runner := &scriptRunner{systemCalls: vfsCalls{vfsTree{fs}, dir}}
+		if !s.appliesTo("core") || runner.unsupportedVerb(s) != "" ||
+			slices.ContainsFunc(s.steps, func(st scriptStep) bool { return st.credentials != nil }) {
 			continue
 		}
 		t.Run(s.Name, func(t *testing.T) {
 			must(t, "mkdir", vfsTree{fs}.Mkdir(dir))
-			if err := p.runScript(s); err != nil {
+			if err := runner.runScript(s); err != nil {
 				t.Fatal(err)
 			}
 		})
@@ -55,39 +55,39 @@ var typeNames = map[meta.InodeType]string{
 }
 
 func (c vfsCalls) open(p string, flags []string, mode uint32) (openFile, error) {
-	has := func(f string) bool { return slices.Contains(flags, f) }
-	m := vfs.OpenMode{
-		Read:   !has("wronly"),
-		Write:  has("wronly") || has("rdwr"),
-		Append: has("append"),
-		Trunc:  has("trunc"),
-		Excl:   has("excl"),
-		Sync:   has("sync") || has("dsync"),
+	hasFlag := func(f string) bool { return slices.Contains(flags, f) }
+	openMode := vfs.OpenMode{
+		Read:   !hasFlag("wronly"),
+		Write:  hasFlag("wronly") || hasFlag("rdwr"),
+		Append: hasFlag("append"),
+		Trunc:  hasFlag("trunc"),
+		Excl:   hasFlag("excl"),
+		Sync:   hasFlag("sync") || hasFlag("dsync"),
 	}
 
 	st, err := c.walk(c.fullPath(p))
-	if errors.Is(err, fault.NotExist) && has("creat") {
+	if errors.Is(err, fault.NotExist) && hasFlag("creat") {
 		dir, name, err := c.parent(c.fullPath(p))
 		if err != nil {
 			return nil, err
 		}
-		e, o, err := c.fs.Create(ctx, vfs.Caller{}, dir, name, mode, m, nil)
-		return c.file(o, e.Inode.Ino, m), err
+		entry, opened, err := c.fs.Create(ctx, vfs.Caller{}, dir, name, mode, openMode, nil)
+		return c.file(opened, entry.Inode.Ino, openMode), err
 	}
 
 	switch {
 	case err != nil:
 		return nil, err
-	case has("creat") && has("excl"):
+	case hasFlag("creat") && hasFlag("excl"):
 		return nil, fault.New("open", fault.Exist, "%s", p)
-	case st.Type == meta.Dir && (m.Write || has("creat")):
+	case st.Type == meta.Dir && (openMode.Write || hasFlag("creat")):
 		return nil, fault.New("open", fault.IsDir, "%s", p)
-	case st.Type != meta.Dir && has("directory"):
+	case st.Type != meta.Dir && hasFlag("directory"):
 		return nil, fault.New("open", fault.NotDir, "%s", p)
 	}
 
-	o, err := c.fs.Open(ctx, st.Ino, m)
-	return c.file(o, st.Ino, m), err
+	opened, err := c.fs.Open(ctx, st.Ino, openMode)
+	return c.file(opened, st.Ino, openMode), err
 }
 
 func (c vfsCalls) file(o vfs.OpenResult, ino meta.Ino, m vfs.OpenMode) openFile {
@@ -170,17 +170,17 @@ func (c vfsCalls) chown(p string, uid, gid int64) error {
 func (c vfsCalls) utimens(p string, atime, mtime timeArg) error {
 	now := time.Now()
 	var s meta.SetAttr
-	set := func(x timeArg, bit uint32, at *meta.Time) {
-		if x.now {
-			x.at = now
+	setTime := func(arg timeArg, bit uint32, field *meta.Time) {
+		if arg.now {
+			arg.at = now
 		}
-		if !x.omit {
+		if !arg.omit {
 			s.Mask |= bit
-			*at = meta.Time(x.at.UnixNano())
+			*field = meta.Time(arg.at.UnixNano())
 		}
 	}
-	set(atime, meta.SetAtime, &s.Atime)
-	set(mtime, meta.SetMtime, &s.Mtime)
+	setTime(atime, meta.SetAtime, &s.Atime)
+	setTime(mtime, meta.SetMtime, &s.Mtime)
 	s.Time = meta.Time(now.UnixNano())
 	return c.setAttrs(c.fullPath(p), s)
 }
@@ -191,7 +191,7 @@ func (c vfsCalls) stat(p string, _ bool) (statResult, error) {
 }
 
 func attrsOf(st meta.Inode) statResult {
-	at := func(t meta.Time) time.Time { return time.Unix(0, int64(t)) }
+	toTime := func(t meta.Time) time.Time { return time.Unix(0, int64(t)) }
 	return statResult{
 		kind:   typeNames[st.Type],
 		mode:   st.Mode,
@@ -202,10 +202,10 @@ func attrsOf(st meta.Inode) statResult {
 		size:   st.Size,
 		blocks: st.Blocks,
 		ino:    uint64(st.Ino),
-		atime:  at(st.Atime),
-		mtime:  at(st.Mtime),
-		ctime:  at(st.Ctime),
-		btime:  at(st.Btime),
+		atime:  toTime(st.Atime),
+		mtime:  toTime(st.Mtime),
+		ctime:  toTime(st.Ctime),
+		btime:  toTime(st.Btime),
 	}
 }
 
@@ -217,7 +217,7 @@ func (c vfsCalls) tick(after time.Time) {
 // coreFile is a handle of a vfs.FS with a file offset, which a kernel would store.
 type coreFile struct {
 	pathFile
-	at int64
+	offset int64
 }
 
 func (f *coreFile) pread(n int, off int64) ([]byte, error) {
@@ -229,8 +229,8 @@ func (f *coreFile) pread(n int, off int64) ([]byte, error) {
 func (f *coreFile) pwrite(p []byte, off int64) (int, error) { return f.WriteAt(p, off) }
 
 func (f *coreFile) write(p []byte) (int, error) {
-	n, err := f.WriteAt(p, f.at)
-	f.at += int64(n)
+	n, err := f.WriteAt(p, f.offset)
+	f.offset += int64(n)
 	return n, err
 }
 
@@ -253,15 +253,15 @@ func (f *coreFile) seek(off int64, whence string) (int64, error) {
 	case "data", "hole":
 		return f.fs.Seek(ctx, f.h, off, whence == "hole")
 	case "set":
-		f.at = off
+		f.offset = off
 	case "cur":
-		f.at += off
+		f.offset += off
 	case "end":
 		a, err := f.fs.Getattr(ctx, f.ino)
 		if err != nil {
 			return 0, err
 		}
-		f.at = a.Inode.Size + off
+		f.offset = a.Inode.Size + off
 	}
-	return f.at, nil
+	return f.offset, nil
 }

@@ -35,11 +35,11 @@ func (d osDir) Open(p string, f Flags) (File, error) {
 		}
 	}
 
-	x, err := os.OpenFile(d.fullPath(p), flags, 0o644)
+	file, err := os.OpenFile(d.fullPath(p), flags, 0o644)
 	if err != nil {
 		return nil, err
 	}
-	return osFile{x}, nil
+	return osFile{file}, nil
 }
 
 func (d osDir) Mkdir(p string) error                { return os.Mkdir(d.fullPath(p), 0o755) }
@@ -78,12 +78,12 @@ func osStat(fi os.FileInfo) Stat {
 }
 
 func (d osDir) List(p string) ([]string, error) {
-	x, err := os.Open(d.fullPath(p))
+	dir, err := os.Open(d.fullPath(p))
 	if err != nil {
 		return nil, err
 	}
-	defer x.Close()
-	return x.Readdirnames(-1)
+	defer dir.Close()
+	return dir.Readdirnames(-1)
 }
 
 type osFile struct{ *os.File }

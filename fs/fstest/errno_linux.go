@@ -10,8 +10,8 @@ import (
 
 // errnoName returns the name of a system call's error.
 func errnoName(err error) string {
-	if no, ok := errors.AsType[syscall.Errno](err); ok {
-		return unix.ErrnoName(no)
+	if errno, ok := errors.AsType[syscall.Errno](err); ok {
+		return unix.ErrnoName(errno)
 	}
 	return fmt.Sprint(err)
 }

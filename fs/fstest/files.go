@@ -69,8 +69,8 @@ func readAll(t *testing.T, f File) []byte {
 	return data
 }
 
-// wantBytes fails the test if the contents differ, and reports the first difference.
-func wantBytes(t *testing.T, what string, got, want []byte) {
+// requireBytes fails the test if the contents differ, and reports the first difference.
+func requireBytes(t *testing.T, what string, got, want []byte) {
 	t.Helper()
 	if bytes.Equal(got, want) {
 		return
@@ -89,7 +89,7 @@ func testFileSizes(t *testing.T, fs Tree) {
 		name := fmt.Sprintf("f%d", n)
 		data := Bytes(uint64(n), n)
 		writeFile(t, fs, name, data)
-		wantBytes(t, name, readFile(t, fs, name), data)
+		requireBytes(t, name, readFile(t, fs, name), data)
 		st, err := fs.Stat(name)
 		must(t, "stat", err)
 		if st.Size != int64(n) || st.Blocks != uint64(n+511)/512 {
@@ -101,7 +101,7 @@ func testFileSizes(t *testing.T, fs Tree) {
 func testOverwriteHead(t *testing.T, fs Tree)   { checkOverwrite(t, fs, 0) }
 func testOverwriteMiddle(t *testing.T, fs Tree) { checkOverwrite(t, fs, 1000) }
 
-func checkOverwrite(t *testing.T, fs Tree, at int) {
+func checkOverwrite(t *testing.T, fs Tree, off int) {
 	for _, n := range []int{1, 511, 512, 513, 5000} {
 		data := Bytes(1, 20000)
 		writeFile(t, fs, "f", data)
@@ -109,12 +109,12 @@ func checkOverwrite(t *testing.T, fs Tree, at int) {
 		f, err := fs.Open("f", Update)
 		must(t, "open", err)
 		patch := Bytes(2, n)
-		_, err = f.WriteAt(patch, int64(at))
+		_, err = f.WriteAt(patch, int64(off))
 		must(t, "write", err)
 		must(t, "close", f.Close())
 
-		copy(data[at:], patch)
-		wantBytes(t, fmt.Sprintf("%d bytes at %d", n, at), readFile(t, fs, "f"), data)
+		copy(data[off:], patch)
+		requireBytes(t, fmt.Sprintf("%d bytes at %d", n, off), readFile(t, fs, "f"), data)
 	}
 }
 
@@ -122,15 +122,15 @@ func testSmallWrites(t *testing.T, fs Tree) {
 	data := Bytes(3, 10007)
 	f, err := fs.Open("f", Fresh)
 	must(t, "open", err)
-	for at := 0; at < len(data); at += 101 {
-		_, err := f.WriteAt(data[at:min(at+101, len(data))], int64(at))
+	for off := 0; off < len(data); off += 101 {
+		_, err := f.WriteAt(data[off:min(off+101, len(data))], int64(off))
 		must(t, "write", err)
-		if at%1010 == 0 {
+		if off%1010 == 0 {
 			must(t, "sync", f.Sync())
 		}
 	}
 	must(t, "close", f.Close())
-	wantBytes(t, "f", readFile(t, fs, "f"), data)
+	requireBytes(t, "f", readFile(t, fs, "f"), data)
 }
 
 func testSparse(t *testing.T, fs Tree) {
@@ -142,7 +142,7 @@ func testSparse(t *testing.T, fs Tree) {
 
 	want := make([]byte, 10<<20+4)
 	copy(want[10<<20:], "tail")
-	wantBytes(t, "f", readFile(t, fs, "f"), want)
+	requireBytes(t, "f", readFile(t, fs, "f"), want)
 	st, err := fs.Stat("f")
 	must(t, "stat", err)
 	if st.Blocks > 8 {
@@ -151,13 +151,13 @@ func testSparse(t *testing.T, fs Tree) {
 }
 
 func testRegrow(t *testing.T, fs Tree) {
-	for _, cut := range []int64{0, 1, 100, 511, 512, 513, 5000} {
-		for _, how := range []string{"truncate", "write"} {
+	for _, cutSize := range []int64{0, 1, 100, 511, 512, 513, 5000} {
+		for _, growBy := range []string{"truncate", "write"} {
 			data := Bytes(4, 10000)
 			writeFile(t, fs, "f", data)
-			must(t, "cut", fs.Truncate("f", cut))
-			clear(data[cut:])
-			if how == "truncate" {
+			must(t, "cut", fs.Truncate("f", cutSize))
+			clear(data[cutSize:])
+			if growBy == "truncate" {
 				must(t, "grow", fs.Truncate("f", 10000))
 			} else {
 				f, err := fs.Open("f", Update)
@@ -167,7 +167,7 @@ func testRegrow(t *testing.T, fs Tree) {
 				must(t, "close", f.Close())
 				data[9999] = 'x'
 			}
-			wantBytes(t, fmt.Sprintf("cut at %d, grown by %s", cut, how), readFile(t, fs, "f"), data)
+			requireBytes(t, fmt.Sprintf("cut at %d, grown by %s", cutSize, growBy), readFile(t, fs, "f"), data)
 		}
 	}
 }
@@ -175,9 +175,9 @@ func testRegrow(t *testing.T, fs Tree) {
 func testOpenTrunc(t *testing.T, fs Tree) {
 	writeFile(t, fs, "f", Bytes(5, 5000))
 	writeFile(t, fs, "f", []byte("new"))
-	wantBytes(t, "f", readFile(t, fs, "f"), []byte("new"))
+	requireBytes(t, "f", readFile(t, fs, "f"), []byte("new"))
 	writeFile(t, fs, "f", nil)
-	wantBytes(t, "f", readFile(t, fs, "f"), nil)
+	requireBytes(t, "f", readFile(t, fs, "f"), nil)
 }
 
 func testReadOwnWrites(t *testing.T, fs Tree) {
@@ -190,13 +190,13 @@ func testReadOwnWrites(t *testing.T, fs Tree) {
 	_, err = f.WriteAt(Bytes(7, 3000), 700)
 	must(t, "write", err)
 	copy(data[700:], Bytes(7, 3000))
-	wantBytes(t, "before the flush", readAll(t, f), data)
+	requireBytes(t, "before the flush", readAll(t, f), data)
 
 	_, err = f.WriteAt([]byte("end"), 12000)
 	must(t, "write", err)
 	data = append(data, make([]byte, 3000)...)
 	data = append(data, "end"...)
-	wantBytes(t, "grown, before the flush", readAll(t, f), data)
+	requireBytes(t, "grown, before the flush", readAll(t, f), data)
 	st, err := f.Stat()
 	must(t, "stat", err)
 	if st.Size != int64(len(data)) {
@@ -204,7 +204,7 @@ func testReadOwnWrites(t *testing.T, fs Tree) {
 	}
 
 	must(t, "sync", f.Sync())
-	wantBytes(t, "after the flush", readAll(t, f), data)
+	requireBytes(t, "after the flush", readAll(t, f), data)
 }
 
 func testTwoHandles(t *testing.T, fs Tree) {
@@ -218,7 +218,7 @@ func testTwoHandles(t *testing.T, fs Tree) {
 
 	_, err = a.WriteAt([]byte("bb"), 2)
 	must(t, "write", err)
-	wantBytes(t, "from the other handle", readAll(t, b), []byte("aabbaa"))
+	requireBytes(t, "from the other handle", readAll(t, b), []byte("aabbaa"))
 }
 
 func testAppend(t *testing.T, fs Tree) {
@@ -245,7 +245,7 @@ func testAppend(t *testing.T, fs Tree) {
 		}
 		if i == 20 {
 			must(t, "close", a.Close())
-			wantBytes(t, "between", readFile(t, fs, "log"), data)
+			requireBytes(t, "between", readFile(t, fs, "log"), data)
 			a, err = fs.Open("log", Log)
 			must(t, "open", err)
 		}
@@ -253,7 +253,7 @@ func testAppend(t *testing.T, fs Tree) {
 
 	must(t, "close", a.Close())
 	must(t, "close", b.Close())
-	wantBytes(t, "log", readFile(t, fs, "log"), data)
+	requireBytes(t, "log", readFile(t, fs, "log"), data)
 }
 
 func testUnlinkOpen(t *testing.T, fs Tree) {
@@ -264,14 +264,14 @@ func testUnlinkOpen(t *testing.T, fs Tree) {
 
 	must(t, "unlink", fs.Remove("f"))
 	_, err = fs.Stat("f")
-	wantKind(t, "stat of the name", err, fault.NotExist)
-	wantBytes(t, "unlinked", readAll(t, f), data)
+	requireKind(t, "stat of the name", err, fault.NotExist)
+	requireBytes(t, "unlinked", readAll(t, f), data)
 
 	_, err = f.WriteAt([]byte("more"), 3000)
 	must(t, "write", err)
-	wantBytes(t, "unlinked and written", readAll(t, f), append(data, "more"...))
+	requireBytes(t, "unlinked and written", readAll(t, f), append(data, "more"...))
 	must(t, "sync", f.Sync())
-	wantBytes(t, "unlinked and flushed", readAll(t, f), append(data, "more"...))
+	requireBytes(t, "unlinked and flushed", readAll(t, f), append(data, "more"...))
 	st, err := f.Stat()
 	must(t, "stat", err)
 	if st.Nlink != 0 {
@@ -280,7 +280,7 @@ func testUnlinkOpen(t *testing.T, fs Tree) {
 
 	must(t, "close", f.Close())
 	writeFile(t, fs, "f", []byte("another"))
-	wantBytes(t, "the new file", readFile(t, fs, "f"), []byte("another"))
+	requireBytes(t, "the new file", readFile(t, fs, "f"), []byte("another"))
 }
 
 func testAttrsOpen(t *testing.T, fs Tree) {
@@ -291,7 +291,7 @@ func testAttrsOpen(t *testing.T, fs Tree) {
 	must(t, "chmod", fs.Chmod("f", 0o600))
 	must(t, "utimes", fs.Chtimes("f", 1e18))
 
-	check := func(when string) {
+	checkAttrs := func(when string) {
 		t.Helper()
 		st, err := fs.Stat("f")
 		must(t, "stat", err)
@@ -300,11 +300,11 @@ func testAttrsOpen(t *testing.T, fs Tree) {
 		}
 	}
 
-	check("while open")
+	checkAttrs("while open")
 	must(t, "close", f.Close())
-	check("after close")
-	wantBytes(t, "f", readFile(t, fs, "f"), []byte("data"))
-	check("after reading")
+	checkAttrs("after close")
+	requireBytes(t, "f", readFile(t, fs, "f"), []byte("data"))
+	checkAttrs("after reading")
 }
 
 func testBeyondEnd(t *testing.T, fs Tree) {
@@ -328,6 +328,6 @@ func testBeyondEnd(t *testing.T, fs Tree) {
 func testWriteDir(t *testing.T, fs Tree) {
 	must(t, "mkdir", fs.Mkdir("d"))
 	_, err := fs.Open("d", Update)
-	wantKind(t, "open for writing", err, fault.IsDir)
-	wantKind(t, "truncate", fs.Truncate("d", 0), fault.IsDir)
+	requireKind(t, "open for writing", err, fault.IsDir)
+	requireKind(t, "truncate", fs.Truncate("d", 0), fault.IsDir)
 }

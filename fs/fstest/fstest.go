@@ -97,14 +97,14 @@ var errnoKinds = map[syscall.Errno]fault.Kind{
 
 // KindOf returns the kind of an error from any Tree.
 func KindOf(err error) fault.Kind {
-	if no, ok := errors.AsType[syscall.Errno](err); ok {
-		return errnoKinds[no]
+	if errno, ok := errors.AsType[syscall.Errno](err); ok {
+		return errnoKinds[errno]
 	}
 	return fault.KindOf(err)
 }
 
-// wantKind fails the test unless err is of one of the kinds k.
-func wantKind(t *testing.T, what string, err error, k ...fault.Kind) {
+// requireKind fails the test unless err is of one of the kinds k.
+func requireKind(t *testing.T, what string, err error, k ...fault.Kind) {
 	t.Helper()
 	if err == nil {
 		t.Fatalf("%s: no error, want %v", what, k)

@@ -53,9 +53,9 @@ func unshareMounts() error {
 		return err
 	}
 
-	theirs := filepath.Clean(os.TempDir()) + "/"
+	tempPrefix := filepath.Clean(os.TempDir()) + "/"
 	for _, m := range slices.Backward(table) {
-		if strings.HasPrefix(m.Point, theirs) {
+		if strings.HasPrefix(m.Point, tempPrefix) {
 			// If this fails, a test may find the mount busy, and will report it.
 			_ = unix.Unmount(m.Point, unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW)
 		}

@@ -16,8 +16,8 @@ const probeVar = "FSTEST_LOOK"
 
 // printMountVisibility prints whether this process sees a mount at point.
 func printMountVisibility(point string) {
-	at, err := mount.TopMountAt(point)
-	fmt.Println(at != nil, err)
+	top, err := mount.TopMountAt(point)
+	fmt.Println(top != nil, err)
 }
 
 // A program that has called IsolateMounts has no copies of others' mounts, so it does not keep them busy.

@@ -15,12 +15,12 @@ import (
 
 // kernelCalls makes the calls in a directory of this machine. They are plain system calls, relative to the working
 // directory. Only one locked thread may use it, because it changes that thread's credentials and working directory.
-type kernelCalls struct{ p *scriptRunner }
+type kernelCalls struct{ runner *scriptRunner }
 
 var _ systemCalls = kernelCalls{}
 
 // splitPath splits a path. For @NAME/rel it returns the open directory NAME and rel.
-func (k kernelCalls) splitPath(path string) (dir int, rel string) {
+func (k kernelCalls) splitPath(path string) (dirFD int, rel string) {
 	if !strings.HasPrefix(path, "@") {
 		return unix.AT_FDCWD, path
 	}
@@ -31,7 +31,7 @@ func (k kernelCalls) splitPath(path string) (dir int, rel string) {
 // fd returns the descriptor with a name in the script. For a closed one it returns -1, and the kernel reports the
 // error.
 func (k kernelCalls) fd(name string) int {
-	if f, ok := k.p.files[name].(*descriptor); ok {
+	if f, ok := k.runner.files[name].(*descriptor); ok {
 		return f.fd
 	}
 	return -1
@@ -209,8 +209,8 @@ func statx(dir int, rel string, flags int) (statResult, error) {
 		return statResult{}, err
 	}
 
-	at := func(t unix.StatxTimestamp) time.Time { return time.Unix(t.Sec, int64(t.Nsec)) }
-	a := statResult{
+	toTime := func(t unix.StatxTimestamp) time.Time { return time.Unix(t.Sec, int64(t.Nsec)) }
+	result := statResult{
 		mode:   uint32(st.Mode) & 07777,
 		nlink:  uint64(st.Nlink),
 		uid:    st.Uid,
@@ -219,18 +219,18 @@ func statx(dir int, rel string, flags int) (statResult, error) {
 		size:   int64(st.Size),
 		blocks: st.Blocks,
 		ino:    st.Ino,
-		atime:  at(st.Atime),
-		mtime:  at(st.Mtime),
-		ctime:  at(st.Ctime),
-		btime:  at(st.Btime),
+		atime:  toTime(st.Atime),
+		mtime:  toTime(st.Mtime),
+		ctime:  toTime(st.Ctime),
+		btime:  toTime(st.Btime),
 	}
 
-	for name, f := range typeBits {
-		if f != 0 && f == uint32(st.Mode)&unix.S_IFMT && name != "wrong" {
-			a.kind = name
+	for name, bits := range typeBits {
+		if bits != 0 && bits == uint32(st.Mode)&unix.S_IFMT && name != "wrong" {
+			result.kind = name
 		}
 	}
-	return a, nil
+	return result, nil
 }
 
 func (k kernelCalls) list(path string) ([]string, error) {
@@ -365,33 +365,33 @@ func setCredentials(ids []uint32) (restore func(), err error) {
 	}
 
 	groups := slices.Clone(ids[2:])
-	set := func(groups []uint32, uid, gid uint32) error {
+	setIDs := func(groups []uint32, uid, gid uint32) error {
 		// Use the raw calls, because those of the C library and of Go change every thread.
 		ptr := unsafe.Pointer(nil)
 		if len(groups) > 0 {
 			ptr = unsafe.Pointer(&groups[0])
 		}
-		keep := ^uintptr(0)
-		for _, c := range [][4]uintptr{
+		unchanged := ^uintptr(0)
+		for _, call := range [][4]uintptr{
 			{unix.SYS_SETGROUPS, uintptr(len(groups)), uintptr(ptr), 0},
-			{unix.SYS_SETRESGID, keep, uintptr(gid), keep},
-			{unix.SYS_SETRESUID, keep, uintptr(uid), keep},
+			{unix.SYS_SETRESGID, unchanged, uintptr(gid), unchanged},
+			{unix.SYS_SETRESUID, unchanged, uintptr(uid), unchanged},
 		} {
-			if _, _, no := syscall.RawSyscall(c[0], c[1], c[2], c[3]); no != 0 {
-				return no
+			if _, _, errno := syscall.RawSyscall(call[0], call[1], call[2], call[3]); errno != 0 {
+				return errno
 			}
 		}
 		return nil
 	}
 
 	restore = func() {
-		_, _, no := syscall.RawSyscall(unix.SYS_SETRESUID, ^uintptr(0), 0, ^uintptr(0))
-		if no == 0 {
-			err = set(nil, 0, 0)
+		_, _, errno := syscall.RawSyscall(unix.SYS_SETRESUID, ^uintptr(0), 0, ^uintptr(0))
+		if errno == 0 {
+			err = setIDs(nil, 0, 0)
 		}
-		if no != 0 || err != nil {
+		if errno != 0 || err != nil {
 			panic("cannot become root again")
 		}
 	}
-	return restore, set(groups, ids[0], ids[1])
+	return restore, setIDs(groups, ids[0], ids[1])
 }

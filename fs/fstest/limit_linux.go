@@ -10,16 +10,18 @@ import (
 
 // callSetlk is setlk NAME read|write|none set|cur|end START LEN. The lock belongs to this process, so it never
 // conflicts with another one of it.
-func callSetlk(fd int, a []string) (any, error) { return nil, setRecordLock(fd, unix.F_SETLK, 0, a) }
+func callSetlk(fd int, args []string) (any, error) {
+	return nil, setRecordLock(fd, unix.F_SETLK, 0, args)
+}
 
 // callOfdlk is ofdlk, a lock of the open file. It has the arguments of setlk and a PID, which must be 0.
-func callOfdlk(fd int, a []string) (any, error) {
-	return nil, setRecordLock(fd, unix.F_OFD_SETLK, uint32Arg(a, 5), a)
+func callOfdlk(fd int, args []string) (any, error) {
+	return nil, setRecordLock(fd, unix.F_OFD_SETLK, uint32Arg(args, 5), args)
 }
 
 // callFlock is flock NAME sh|ex|un[,nb].
-func callFlock(fd int, a []string) (any, error) {
-	return nil, unix.Flock(fd, sumFlags(flockBits, strings.Split(a[1], ",")))
+func callFlock(fd int, args []string) (any, error) {
+	return nil, unix.Flock(fd, sumFlags(flockBits, strings.Split(args[1], ",")))
 }
 
 var (
@@ -33,12 +35,12 @@ var (
 	}
 )
 
-func setRecordLock(fd, cmd int, pid uint32, a []string) error {
+func setRecordLock(fd, cmd int, pid uint32, args []string) error {
 	return unix.FcntlFlock(uintptr(fd), cmd, &unix.Flock_t{
-		Type:   lockTypes[a[1]],
-		Whence: int16(whences[a[2]]),
-		Start:  intArg(a, 3),
-		Len:    intArg(a, 4),
+		Type:   lockTypes[args[1]],
+		Whence: int16(whences[args[2]]),
+		Start:  intArg(args, 3),
+		Len:    intArg(args, 4),
 		Pid:    int32(pid),
 	})
 }

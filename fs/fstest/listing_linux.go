@@ -11,9 +11,9 @@ import (
 
 // callListing is listing DIR N, for an even N. It lists a directory with files 0 to N-1 (see fill) in small steps, and
 // changes other names between them. It returns "whole" if each file that existed all the time was listed exactly once.
-func callListing(p *scriptRunner, a []string) (any, error) {
-	dir := a[0]
-	n := int(intArg(a, 1))
+func callListing(r *scriptRunner, args []string) (any, error) {
+	dir := args[0]
+	n := int(intArg(args, 1))
 	fd, err := unix.Open(dir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return nil, err
@@ -32,32 +32,32 @@ func callListing(p *scriptRunner, a []string) (any, error) {
 		for _, e := range list {
 			seen[e.name]++
 		}
-		if err := changeOtherNames(p, dir, n, step); err != nil {
+		if err := changeOtherNames(r, dir, n, step); err != nil {
 			return nil, err
 		}
 	}
 
 	for i := range n {
-		k := seen[fmt.Sprint(i)]
-		if stayed := i%2 == 0; (stayed && k != 1) || k > 1 {
-			return fmt.Sprintf("%d was listed %d times", i, k), nil
+		count := seen[fmt.Sprint(i)]
+		if stayed := i%2 == 0; (stayed && count != 1) || count > 1 {
+			return fmt.Sprintf("%d was listed %d times", i, count), nil
 		}
 	}
 	return "whole", nil
 }
 
 // changeOtherNames removes files with odd numbers, creates others, and renames some.
-func changeOtherNames(p *scriptRunner, dir string, n, step int) error {
+func changeOtherNames(r *scriptRunner, dir string, n, step int) error {
 	for i := range 3 {
-		at := func(what string) string { return fmt.Sprintf("%s/%s%d.%d", dir, what, step, i) }
-		if err := p.unlink(fmt.Sprintf("%s/%d", dir, (step*6+2*i+1)%n)); err != nil && err != unix.ENOENT {
+		pathOf := func(what string) string { return fmt.Sprintf("%s/%s%d.%d", dir, what, step, i) }
+		if err := r.unlink(fmt.Sprintf("%s/%d", dir, (step*6+2*i+1)%n)); err != nil && err != unix.ENOENT {
 			return err
 		}
-		stays := 2 * ((step*3 + i) % (n / 2)) // take turns, because the number of links to a file is limited
-		if err := p.link(fmt.Sprintf("%s/%d", dir, stays), at("new")); err != nil {
+		stableName := 2 * ((step*3 + i) % (n / 2)) // take turns, because the number of links to a file is limited
+		if err := r.link(fmt.Sprintf("%s/%d", dir, stableName), pathOf("new")); err != nil {
 			return err
 		}
-		if err := p.rename(at("new"), at("moved"), nil); err != nil {
+		if err := r.rename(pathOf("new"), pathOf("moved"), nil); err != nil {
 			return err
 		}
 	}
@@ -84,15 +84,15 @@ func namesOf(list []dirent) []string {
 }
 
 // callSteps is steps NAME SIZE. It lists an open directory with a buffer of SIZE bytes.
-func callSteps(p *scriptRunner, a []string) (any, error) {
-	list, err := remainingEntries(kernelCalls{p}.fd(a[0]), int(intArg(a, 1)))
+func callSteps(r *scriptRunner, args []string) (any, error) {
+	list, err := remainingEntries(kernelCalls{r}.fd(args[0]), int(intArg(args, 1)))
 	names := namesOf(list)
 	slices.Sort(names)
 	return strings.Join(names, " "), err
 }
 
-// onDir opens a directory for call.
-func onDir(path string, call func(fd int) (any, error)) (any, error) {
+// withOpenDir opens a directory for call.
+func withOpenDir(path string, call func(fd int) (any, error)) (any, error) {
 	fd, err := unix.Open(path, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return nil, err
@@ -103,8 +103,8 @@ func onDir(path string, call func(fd int) (any, error)) (any, error) {
 
 // callSeekdir seeks back to offsets of a listing, beginning with the last. It returns "same" if the same entries follow
 // as before.
-func callSeekdir(_ *scriptRunner, a []string) (any, error) {
-	return onDir(a[0], func(fd int) (any, error) {
+func callSeekdir(_ *scriptRunner, args []string) (any, error) {
+	return withOpenDir(args[0], func(fd int) (any, error) {
 		all, err := remainingEntries(fd, 1024)
 		if err != nil {
 			return nil, err
@@ -138,14 +138,14 @@ var dirTypes = map[byte]string{
 
 // callTypes compares the types and inode numbers of a listing with stat, including "." and "..". It returns "right" if
 // they are equal.
-func callTypes(p *scriptRunner, a []string) (any, error) {
-	return onDir(a[0], func(fd int) (any, error) {
+func callTypes(r *scriptRunner, args []string) (any, error) {
+	return withOpenDir(args[0], func(fd int) (any, error) {
 		all, err := remainingEntries(fd, 1024)
 		if err != nil {
 			return nil, err
 		}
 		for _, e := range all {
-			st, err := p.stat(a[0]+"/"+e.name, false)
+			st, err := r.stat(args[0]+"/"+e.name, false)
 			if err != nil {
 				return nil, err
 			}
@@ -159,8 +159,8 @@ func callTypes(p *scriptRunner, a []string) (any, error) {
 }
 
 // callEmpty removes the files of a directory while it lists them, and returns their number.
-func callEmpty(p *scriptRunner, a []string) (any, error) {
-	return onDir(a[0], func(fd int) (any, error) {
+func callEmpty(r *scriptRunner, args []string) (any, error) {
+	return withOpenDir(args[0], func(fd int) (any, error) {
 		n := 0
 		for {
 			list, err := getdents(fd, 1024)
@@ -171,7 +171,7 @@ func callEmpty(p *scriptRunner, a []string) (any, error) {
 				if e.name == "." || e.name == ".." {
 					continue
 				}
-				if err := p.unlink(a[0] + "/" + e.name); err != nil {
+				if err := r.unlink(args[0] + "/" + e.name); err != nil {
 					return nil, errors.Join(fmt.Errorf("unlink %s", e.name), err)
 				}
 				n++

@@ -32,8 +32,8 @@ func testModelFile(t *testing.T, fs Tree) {
 	history := ""
 	for range *stepsFlag {
 		step := ""
-		switch k := r.IntN(10); {
-		case k < 5:
+		switch action := r.IntN(10); {
+		case action < 5:
 			off, n := randomOffset(r), 1+r.IntN(3000)
 			if r.IntN(20) == 0 {
 				n = 1 + r.IntN(300_000)
@@ -45,7 +45,7 @@ func testModelFile(t *testing.T, fs Tree) {
 			}
 			copy(model[off:], data)
 			_, err = f.WriteAt(data, int64(off))
-		case k < 6:
+		case action < 6:
 			n := randomOffset(r)
 			step = fmt.Sprintf("truncate %d", n)
 			if n <= len(model) {
@@ -54,10 +54,10 @@ func testModelFile(t *testing.T, fs Tree) {
 				model = append(model, make([]byte, n-len(model))...)
 			}
 			err = f.Truncate(int64(n))
-		case k < 7:
+		case action < 7:
 			step = "sync"
 			err = f.Sync()
-		case k < 8:
+		case action < 8:
 			step = "reopen"
 			err = f.Close()
 			if err == nil {
@@ -69,15 +69,15 @@ func testModelFile(t *testing.T, fs Tree) {
 			p := make([]byte, n)
 			got, _ := f.ReadAt(p, int64(off))
 			want := model[min(off, len(model)):min(off+n, len(model))]
-			wantBytes(t, history+step, p[:got], want)
+			requireBytes(t, history+step, p[:got], want)
 		}
 		history += step + "; "
 		must(t, history, err)
 	}
 
-	wantBytes(t, history+"at the end", readAll(t, f), model)
+	requireBytes(t, history+"at the end", readAll(t, f), model)
 	must(t, "close", f.Close())
-	wantBytes(t, history+"after closing", readFile(t, fs, "f"), model)
+	requireBytes(t, history+"after closing", readFile(t, fs, "f"), model)
 }
 
 // randomOffset returns a random offset, often near the border of a block or page.
@@ -101,46 +101,46 @@ func testModelTree(t *testing.T, fs Tree) {
 	for _, d := range dirs {
 		must(t, "mkdir", fs.Mkdir(d))
 	}
-	pick := func() string { return fmt.Sprintf("%s/%d", dirs[r.IntN(len(dirs))], r.IntN(6)) }
+	randomPath := func() string { return fmt.Sprintf("%s/%d", dirs[r.IntN(len(dirs))], r.IntN(6)) }
 
 	for i := range *stepsFlag {
-		p, q := pick(), pick()
-		old, exists := files[p]
+		path, target := randomPath(), randomPath()
+		content, exists := files[path]
 		what := ""
-		expect := true
+		wantSuccess := true
 		var err error
 		switch r.IntN(5) {
 		case 0, 1:
-			what = "write " + p
-			files[p] = fmt.Sprint(i)
-			writeFile(t, fs, p, []byte(files[p]))
+			what = "write " + path
+			files[path] = fmt.Sprint(i)
+			writeFile(t, fs, path, []byte(files[path]))
 		case 2:
-			what = "remove " + p
-			expect = exists
-			err = fs.Remove(p)
-			delete(files, p)
+			what = "remove " + path
+			wantSuccess = exists
+			err = fs.Remove(path)
+			delete(files, path)
 		case 3:
-			what = "rename " + p + " to " + q
-			expect = exists
-			err = fs.Rename(p, q)
+			what = "rename " + path + " to " + target
+			wantSuccess = exists
+			err = fs.Rename(path, target)
 			if exists {
-				delete(files, p)
-				files[q] = old
+				delete(files, path)
+				files[target] = content
 			}
 		case 4:
-			what = "read " + p
+			what = "read " + path
 			if !exists {
-				_, err = fs.Stat(p)
-				expect = false
+				_, err = fs.Stat(path)
+				wantSuccess = false
 			} else {
-				wantBytes(t, what, readFile(t, fs, p), []byte(old))
+				requireBytes(t, what, readFile(t, fs, path), []byte(content))
 			}
 		}
 
-		if expect {
+		if wantSuccess {
 			must(t, what, err)
 		} else {
-			wantKind(t, what, err, fault.NotExist)
+			requireKind(t, what, err, fault.NotExist)
 		}
 	}
 
@@ -149,9 +149,9 @@ func testModelTree(t *testing.T, fs Tree) {
 		names, err := fs.List(d)
 		must(t, "list", err)
 		for _, n := range names {
-			if p := d + "/" + n; p != "a/c" {
-				got = append(got, p)
-				wantBytes(t, p, readFile(t, fs, p), []byte(files[p]))
+			if path := d + "/" + n; path != "a/c" {
+				got = append(got, path)
+				requireBytes(t, path, readFile(t, fs, path), []byte(files[path]))
 			}
 		}
 	}

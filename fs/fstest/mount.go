@@ -66,11 +66,11 @@ func (d *Drive) mount(l localLog, b vfs.BlockPool, c vfs.Coherence, opts vfs.Opt
 	m.fs = NewFS(d.Meta.Machine(), m.delegations, b, m.delegations, opts)
 
 	ctx, cancel := context.WithCancel(context.Background())
-	ended := make(chan error)
-	go func() { ended <- m.delegations.Run(ctx) }()
+	runDone := make(chan error)
+	go func() { runDone <- m.delegations.Run(ctx) }()
 	m.stop = sync.OnceFunc(func() {
 		cancel()
-		d.must(<-ended)
+		d.must(<-runDone)
 		d.must(opts.Journal.Close())
 	})
 	d.t.Cleanup(m.stop)
@@ -108,10 +108,10 @@ type mountTable struct{ sync.Map }
 
 var _ state.Subscriber = (*mountTable)(nil)
 
-func (all *mountTable) Applied(e state.AppliedEntry) {
+func (t *mountTable) Applied(e state.AppliedEntry) {
 	for _, c := range e.Changes {
 		if change, ok := c.What.(*meta.Change); ok {
-			for _, m := range all.Range {
+			for _, m := range t.Range {
 				m.(*sessionMount).delegations.Applied(*change)
 				m.(*sessionMount).fs.Applied(*change)
 			}
@@ -121,8 +121,8 @@ func (all *mountTable) Applied(e state.AppliedEntry) {
 
 func (*mountTable) Reset(uint64) {}
 
-func (all *mountTable) recall(ctx context.Context, session uint64, ino meta.Ino) error {
-	m, ok := all.Load(session)
+func (t *mountTable) recall(ctx context.Context, session uint64, ino meta.Ino) error {
+	m, ok := t.Load(session)
 	if !ok {
 		return fault.New("recall", fault.NotExist, "session %d has no mount", session)
 	}

@@ -27,28 +27,28 @@ var nameCases = []Case{
 func testExcl(t *testing.T, fs Tree) {
 	writeFile(t, fs, "f", nil)
 	_, err := fs.Open("f", Flags{Write: true, Create: true, Excl: true})
-	wantKind(t, "create again", err, fault.Exist)
-	wantKind(t, "mkdir over it", fs.Mkdir("f"), fault.Exist)
-	wantKind(t, "symlink over it", fs.Symlink("x", "f"), fault.Exist)
-	wantKind(t, "link over it", fs.Link("f", "f"), fault.Exist)
+	requireKind(t, "create again", err, fault.Exist)
+	requireKind(t, "mkdir over it", fs.Mkdir("f"), fault.Exist)
+	requireKind(t, "symlink over it", fs.Symlink("x", "f"), fault.Exist)
+	requireKind(t, "link over it", fs.Link("f", "f"), fault.Exist)
 }
 
 func testBadNames(t *testing.T, fs Tree) {
 	writeFile(t, fs, "f", nil)
 	long := strings.Repeat("n", 256)
-	wantKind(t, "mkdir of a long name", fs.Mkdir(long), fault.NameTooLong)
+	requireKind(t, "mkdir of a long name", fs.Mkdir(long), fault.NameTooLong)
 	_, err := fs.Stat(long)
-	wantKind(t, "stat of a long name", err, fault.NameTooLong)
+	requireKind(t, "stat of a long name", err, fault.NameTooLong)
 	must(t, "mkdir of the longest name", fs.Mkdir(long[:255]))
 
 	_, err = fs.Stat("nowhere/f")
-	wantKind(t, "stat below nothing", err, fault.NotExist)
+	requireKind(t, "stat below nothing", err, fault.NotExist)
 	_, err = fs.Stat("f/f")
-	wantKind(t, "stat below a file", err, fault.NotDir)
-	wantKind(t, "remove of nothing", fs.Remove("nothing"), fault.NotExist)
-	wantKind(t, "rmdir of nothing", fs.Rmdir("nothing"), fault.NotExist)
-	wantKind(t, "rmdir of a file", fs.Rmdir("f"), fault.NotDir)
-	wantKind(t, "rename of nothing", fs.Rename("nothing", "x"), fault.NotExist)
+	requireKind(t, "stat below a file", err, fault.NotDir)
+	requireKind(t, "remove of nothing", fs.Remove("nothing"), fault.NotExist)
+	requireKind(t, "rmdir of nothing", fs.Rmdir("nothing"), fault.NotExist)
+	requireKind(t, "rmdir of a file", fs.Rmdir("f"), fault.NotDir)
+	requireKind(t, "rename of nothing", fs.Rename("nothing", "x"), fault.NotExist)
 }
 
 func testNames(t *testing.T, fs Tree) {
@@ -65,19 +65,19 @@ func testNames(t *testing.T, fs Tree) {
 		t.Fatalf("listed %q, want %q", got, names)
 	}
 	for _, n := range names {
-		wantBytes(t, n, readFile(t, fs, n), []byte(n))
+		requireBytes(t, n, readFile(t, fs, n), []byte(n))
 	}
 }
 
 func testRmdir(t *testing.T, fs Tree) {
 	must(t, "mkdir", fs.Mkdir("d"))
 	writeFile(t, fs, "d/f", nil)
-	wantKind(t, "rmdir", fs.Rmdir("d"), fault.NotEmpty)
-	wantKind(t, "unlink of a directory", fs.Remove("d"), fault.IsDir)
+	requireKind(t, "rmdir", fs.Rmdir("d"), fault.NotEmpty)
+	requireKind(t, "unlink of a directory", fs.Remove("d"), fault.IsDir)
 	must(t, "remove", fs.Remove("d/f"))
 	must(t, "rmdir", fs.Rmdir("d"))
 	_, err := fs.Stat("d")
-	wantKind(t, "stat", err, fault.NotExist)
+	requireKind(t, "stat", err, fault.NotExist)
 }
 
 // renameTable lists the expected result of rename for each type of source and target; nil is success.
@@ -106,38 +106,38 @@ var renameTable = []struct {
 }
 
 func testRename(t *testing.T, fs Tree) {
-	for i, r := range renameTable {
+	for i, tc := range renameTable {
 		root := fmt.Sprintf("case%d", i)
 		must(t, "mkdir", fs.Mkdir(root))
-		in := func(p string) string { return root + "/" + p }
+		pathOf := func(p string) string { return root + "/" + p }
 		for _, d := range []string{"dir", "empty", "full"} {
-			must(t, "mkdir", fs.Mkdir(in(d)))
+			must(t, "mkdir", fs.Mkdir(pathOf(d)))
 		}
 		for _, f := range []string{"file", "file2", "full/file"} {
-			writeFile(t, fs, in(f), []byte(f))
+			writeFile(t, fs, pathOf(f), []byte(f))
 		}
-		must(t, "symlink", fs.Symlink("target", in("link")))
-		must(t, "link", fs.Link(in("file"), in("twin")))
+		must(t, "symlink", fs.Symlink("target", pathOf("link")))
+		must(t, "link", fs.Link(pathOf("file"), pathOf("twin")))
 
-		before, _ := fs.Stat(in(r.from))
-		err := fs.Rename(in(r.from), in(r.to))
-		what := fmt.Sprintf("rename %s to %s", r.from, r.to)
-		if r.want != nil {
-			wantKind(t, what, err, r.want...)
+		before, _ := fs.Stat(pathOf(tc.from))
+		err := fs.Rename(pathOf(tc.from), pathOf(tc.to))
+		what := fmt.Sprintf("rename %s to %s", tc.from, tc.to)
+		if tc.want != nil {
+			requireKind(t, what, err, tc.want...)
 			continue
 		}
 		must(t, what, err)
 
-		after, err := fs.Stat(in(r.to))
+		after, err := fs.Stat(pathOf(tc.to))
 		must(t, what+": stat", err)
 		if after.Ino != before.Ino {
 			t.Fatalf("%s: inode %d, was %d", what, after.Ino, before.Ino)
 		}
-		_, err = fs.Stat(in(r.from))
-		if stays := r.from == r.to || r.to == "twin"; stays {
+		_, err = fs.Stat(pathOf(tc.from))
+		if stays := tc.from == tc.to || tc.to == "twin"; stays {
 			must(t, what+": the source stays", err)
 		} else {
-			wantKind(t, what+": the source", err, fault.NotExist)
+			requireKind(t, what+": the source", err, fault.NotExist)
 		}
 	}
 }
@@ -150,10 +150,10 @@ func testRenameOpen(t *testing.T, fs Tree) {
 	defer f.Close()
 
 	must(t, "rename", fs.Rename("new", "old"))
-	wantBytes(t, "by name", readFile(t, fs, "old"), []byte("new"))
-	wantBytes(t, "by the open handle", readAll(t, f), []byte("old"))
+	requireBytes(t, "by name", readFile(t, fs, "old"), []byte("new"))
+	requireBytes(t, "by the open handle", readAll(t, f), []byte("old"))
 	_, err = fs.Stat("new")
-	wantKind(t, "the source", err, fault.NotExist)
+	requireKind(t, "the source", err, fault.NotExist)
 }
 
 func testLinks(t *testing.T, fs Tree) {
@@ -169,14 +169,14 @@ func testLinks(t *testing.T, fs Tree) {
 	}
 
 	writeFile(t, fs, "d/b", []byte("two"))
-	wantBytes(t, "the other name", readFile(t, fs, "a"), []byte("two"))
+	requireBytes(t, "the other name", readFile(t, fs, "a"), []byte("two"))
 	must(t, "remove", fs.Remove("a"))
 	b, err = fs.Stat("d/b")
 	must(t, "stat", err)
 	if b.Nlink != 1 {
 		t.Fatalf("%d links", b.Nlink)
 	}
-	wantKind(t, "link to a directory", fs.Link("d", "e"), fault.Permission, fault.IsDir)
+	requireKind(t, "link to a directory", fs.Link("d", "e"), fault.Permission, fault.IsDir)
 }
 
 func testSymlinks(t *testing.T, fs Tree) {
@@ -197,11 +197,11 @@ func testSymlinks(t *testing.T, fs Tree) {
 
 	writeFile(t, fs, "f", nil)
 	_, err := fs.Readlink("f")
-	wantKind(t, "readlink of a file", err, fault.Invalid)
+	requireKind(t, "readlink of a file", err, fault.Invalid)
 }
 
 func testDirLinks(t *testing.T, fs Tree) {
-	links := func(p string, n uint32) {
+	requireLinks := func(p string, n uint32) {
 		t.Helper()
 		st, err := fs.Stat(p)
 		must(t, "stat", err)
@@ -212,14 +212,14 @@ func testDirLinks(t *testing.T, fs Tree) {
 
 	must(t, "mkdir", fs.Mkdir("d"))
 	must(t, "mkdir", fs.Mkdir("e"))
-	links("d", 2)
+	requireLinks("d", 2)
 	must(t, "mkdir", fs.Mkdir("d/s"))
-	links("d", 3)
+	requireLinks("d", 3)
 	must(t, "rename", fs.Rename("d/s", "e/s"))
-	links("d", 2)
-	links("e", 3)
+	requireLinks("d", 2)
+	requireLinks("e", 3)
 	must(t, "rmdir", fs.Rmdir("e/s"))
-	links("e", 2)
+	requireLinks("e", 2)
 }
 
 func testListing(t *testing.T, fs Tree) {
@@ -242,15 +242,15 @@ func testListingChanges(t *testing.T, fs Tree) {
 		must(t, "symlink", fs.Symlink("t", fmt.Sprintf("d/%d", i)))
 	}
 
-	for left := 300; left > 0; {
+	for remaining := 300; remaining > 0; {
 		got, err := fs.List("d")
 		must(t, "list", err)
-		if len(got) != left {
-			t.Fatalf("%d entries, want %d", len(got), left)
+		if len(got) != remaining {
+			t.Fatalf("%d entries, want %d", len(got), remaining)
 		}
 		for _, name := range got[:100] {
 			must(t, "remove", fs.Remove("d/"+name))
 		}
-		left -= 100
+		remaining -= 100
 	}
 }

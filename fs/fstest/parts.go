@@ -100,8 +100,8 @@ func addSpace(opts *vfs.Options) {
 		opts.WithoutTrash = opts.Space
 	}
 	if opts.ShownSpace == nil {
-		opts.ShownSpace = func(_ context.Context, w placement.Layout) placement.DriveSpace {
-			return opts.WithoutTrash(w)
+		opts.ShownSpace = func(_ context.Context, layout placement.Layout) placement.DriveSpace {
+			return opts.WithoutTrash(layout)
 		}
 	}
 }

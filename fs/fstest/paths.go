@@ -22,23 +22,23 @@ var ctx = context.Background()
 
 // walk returns the inode of p. It does not follow a symbolic link at the end, and refuses one before that.
 func (t vfsTree) walk(p string) (meta.Inode, error) {
-	a, err := t.fs.Getattr(ctx, meta.Root)
-	at := a.Inode
+	attr, err := t.fs.Getattr(ctx, meta.Root)
+	inode := attr.Inode
 	for _, name := range strings.Split(strings.Trim(p, "/"), "/") {
 		if name == "" || err != nil {
 			continue
 		}
-		if at.Type != meta.Dir {
-			return at, fault.New("walk", fault.NotDir, "%s", p)
+		if inode.Type != meta.Dir {
+			return inode, fault.New("walk", fault.NotDir, "%s", p)
 		}
 		var e vfs.Entry
-		e, err = t.fs.Lookup(ctx, at.Ino, name, nil)
+		e, err = t.fs.Lookup(ctx, inode.Ino, name, nil)
 		if err == nil && e.Inode.Ino == 0 {
 			err = fault.New("walk", fault.NotExist, "%s", p)
 		}
-		at = e.Inode
+		inode = e.Inode
 	}
-	return at, err
+	return inode, err
 }
 
 // parent returns the directory of p and its last name.
@@ -199,13 +199,13 @@ func (t vfsTree) List(p string) ([]string, error) {
 	defer t.fs.Release(h)
 
 	var names []string
-	for at := meta.DirCursor(0); ; {
-		ls, err := t.fs.Readdir(ctx, h, at, 100, true, nil)
-		for _, l := range ls {
-			names = append(names, l.Name)
-			at = l.Cursor
+	for cursor := meta.DirCursor(0); ; {
+		entries, err := t.fs.Readdir(ctx, h, cursor, 100, true, nil)
+		for _, entry := range entries {
+			names = append(names, entry.Name)
+			cursor = entry.Cursor
 		}
-		if err != nil || len(ls) < 100 {
+		if err != nil || len(entries) < 100 {
 			return names, err
 		}
 	}

@@ -80,17 +80,17 @@ func stampText(t time.Time) string { return fmt.Sprintf("%d.%09d", t.Unix(), t.N
 // scriptRunner runs scripts on one system.
 type scriptRunner struct {
 	systemCalls
-	switchUser func(ids []uint32) (back func(), err error) // changes the user; nil if that is not supported
-	extraVerbs map[string]scriptVerb                       // verbs of this system, in addition to the common ones
-	files      map[string]openFile
-	notes      map[string]string
-	maps       map[string][]byte // memory mappings
+	switchUser  func(ids []uint32) (back func(), err error) // changes the user; nil if that is not supported
+	extraVerbs  map[string]scriptVerb                       // verbs of this system, in addition to the common ones
+	files       map[string]openFile
+	notedValues map[string]string
+	maps        map[string][]byte // memory mappings
 }
 
 // scriptVerb is a call of a script. It returns nothing, a string, bytes, or named values.
 type scriptVerb struct {
-	args int // minimum number of arguments
-	call func(p *scriptRunner, a []string) (any, error)
+	minArgs int // minimum number of arguments
+	call    func(p *scriptRunner, a []string) (any, error)
 }
 
 // verbs are the calls that every system has. verbs_linux.go has those that need a kernel.
@@ -171,24 +171,24 @@ var verbs = map[string]scriptVerb{
 // errUsage returns the error for an invalid script.
 func errUsage(format string, args ...any) error { return fmt.Errorf("script: "+format, args...) }
 
-func intArg(a []string, i int) int64 {
-	if i >= len(a) {
+func intArg(args []string, i int) int64 {
+	if i >= len(args) {
 		return 0
 	}
-	n, err := strconv.ParseInt(a[i], 0, 64)
+	n, err := strconv.ParseInt(args[i], 0, 64)
 	if err != nil {
 		panic(errUsage("%v", err))
 	}
 	return n
 }
 
-func uint32Arg(a []string, i int) uint32 { return uint32(intArg(a, i)) }
+func uint32Arg(args []string, i int) uint32 { return uint32(intArg(args, i)) }
 
-func octalArg(a []string, i int, otherwise uint32) uint32 {
-	if i >= len(a) {
+func octalArg(args []string, i int, otherwise uint32) uint32 {
+	if i >= len(args) {
 		return otherwise
 	}
-	n, err := strconv.ParseUint(a[i], 8, 32)
+	n, err := strconv.ParseUint(args[i], 8, 32)
 	if err != nil {
 		panic(errUsage("%v", err))
 	}
@@ -196,14 +196,14 @@ func octalArg(a []string, i int, otherwise uint32) uint32 {
 }
 
 // parseTimeArg parses "now", "omit", or seconds.nanoseconds.
-func parseTimeArg(w string) timeArg {
-	if w == "now" || w == "omit" {
-		return timeArg{now: w == "now", omit: w == "omit"}
+func parseTimeArg(word string) timeArg {
+	if word == "now" || word == "omit" {
+		return timeArg{now: word == "now", omit: word == "omit"}
 	}
-	sec, frac, _ := strings.Cut(w, ".")
+	sec, frac, _ := strings.Cut(word, ".")
 	s, err := strconv.ParseInt(sec, 10, 64)
-	ns, err2 := strconv.ParseInt((frac + "000000000")[:9], 10, 64)
-	if err = errors.Join(err, err2); err != nil {
+	ns, fracErr := strconv.ParseInt((frac + "000000000")[:9], 10, 64)
+	if err = errors.Join(err, fracErr); err != nil {
 		panic(errUsage("%v", err))
 	}
 	return timeArg{at: time.Unix(s, ns)}
@@ -224,40 +224,40 @@ func (r *scriptRunner) file(name string) (openFile, error) {
 	return f, nil
 }
 
-func onFile(fn func(f openFile, a []string) (any, error)) func(*scriptRunner, []string) (any, error) {
-	return func(p *scriptRunner, a []string) (any, error) {
-		f, err := p.file(a[0])
+func onFile(fn func(f openFile, args []string) (any, error)) func(*scriptRunner, []string) (any, error) {
+	return func(r *scriptRunner, args []string) (any, error) {
+		f, err := r.file(args[0])
 		if err != nil {
 			return nil, err
 		}
-		return fn(f, a)
+		return fn(f, args)
 	}
 }
 
-func callOpen(p *scriptRunner, a []string) (any, error) {
-	f, err := p.open(a[1], strings.Split(a[2], ","), octalArg(a, 3, 0o644))
+func callOpen(r *scriptRunner, args []string) (any, error) {
+	f, err := r.open(args[1], strings.Split(args[2], ","), octalArg(args, 3, 0o644))
 	if err == nil {
-		p.files[a[0]] = f
+		r.files[args[0]] = f
 	}
 	return nil, err
 }
 
-func callWrite(p *scriptRunner, a []string) (any, error) {
-	f, err := p.open(a[0], []string{"wronly", "creat", "trunc"}, 0o644)
+func callWrite(p *scriptRunner, args []string) (any, error) {
+	f, err := p.open(args[0], []string{"wronly", "creat", "trunc"}, 0o644)
 	if err != nil {
 		return nil, err
 	}
-	if p := expandData(a[1]); len(p) > 0 {
+	if p := expandData(args[1]); len(p) > 0 {
 		_, err = f.pwrite(p, 0)
 	}
 	return nil, errors.Join(err, f.close())
 }
 
-func callRead(p *scriptRunner, a []string) (any, error) { return p.readRange(a[0], 1<<24, 0) }
+func callRead(r *scriptRunner, args []string) (any, error) { return r.readRange(args[0], 1<<24, 0) }
 
 // callPart is part PATH N OFF. It reads from a new open of the file.
-func callPart(p *scriptRunner, a []string) (any, error) {
-	return p.readRange(a[0], int(intArg(a, 1)), intArg(a, 2))
+func callPart(r *scriptRunner, args []string) (any, error) {
+	return r.readRange(args[0], int(intArg(args, 1)), intArg(args, 2))
 }
 
 func (r *scriptRunner) readRange(path string, n int, off int64) ([]byte, error) {
@@ -269,41 +269,41 @@ func (r *scriptRunner) readRange(path string, n int, off int64) ([]byte, error) 
 	return b, errors.Join(err, f.close())
 }
 
-func callRename(p *scriptRunner, a []string) (any, error) {
+func callRename(r *scriptRunner, args []string) (any, error) {
 	var flags []string
-	if len(a) > 2 {
-		flags = strings.Split(a[2], ",")
+	if len(args) > 2 {
+		flags = strings.Split(args[2], ",")
 	}
-	return nil, p.rename(a[0], a[1], flags)
+	return nil, r.rename(args[0], args[1], flags)
 }
 
-func callSame(p *scriptRunner, a []string) (any, error) {
-	x, err := p.stat(a[0], false)
+func callSame(r *scriptRunner, args []string) (any, error) {
+	first, err := r.stat(args[0], false)
 	if err != nil {
 		return nil, err
 	}
-	y, err := p.stat(a[1], false)
-	if err == nil && x.ino != y.ino {
+	second, err := r.stat(args[1], false)
+	if err == nil && first.ino != second.ino {
 		return "different", nil
 	}
 	return "same", err
 }
 
 // callNote is note NAME PATH KEY. It remembers a value of a stat.
-func callNote(p *scriptRunner, a []string) (any, error) {
-	st, err := p.stat(a[1], false)
-	p.notes[a[0]] = st.fields()[a[2]]
+func callNote(r *scriptRunner, args []string) (any, error) {
+	st, err := r.stat(args[1], false)
+	r.notedValues[args[0]] = st.fields()[args[2]]
 	return nil, err
 }
 
 // callNoted is noted NAME PATH KEY. It compares a value with the remembered one, and returns less, equal or greater.
-func callNoted(p *scriptRunner, a []string) (any, error) {
-	st, err := p.stat(a[1], false)
+func callNoted(r *scriptRunner, args []string) (any, error) {
+	st, err := r.stat(args[1], false)
 	if err != nil {
 		return nil, err
 	}
-	now, then := parseNumber(st.fields()[a[2]]), parseNumber(p.notes[a[0]])
-	return map[int]string{-1: "less", 0: "equal", 1: "greater"}[compareNumbers(now, then)], nil
+	current, noted := parseNumber(st.fields()[args[2]]), parseNumber(r.notedValues[args[0]])
+	return map[int]string{-1: "less", 0: "equal", 1: "greater"}[compareNumbers(current, noted)], nil
 }
 
 // parseNumber parses a value for a comparison: seconds and nanoseconds.
@@ -340,7 +340,7 @@ func (s Script) needsRoot() bool {
 		return true
 	}
 	return slices.ContainsFunc(s.steps, func(st scriptStep) bool {
-		return st.as != nil || st.verb == "chown" || st.verb == "fchown" || (st.verb == "mknod" &&
+		return st.credentials != nil || st.verb == "chown" || st.verb == "fchown" || (st.verb == "mknod" &&
 			slices.ContainsFunc(st.args, func(a string) bool { return a == "char" || a == "block" }))
 	})
 }
@@ -348,7 +348,7 @@ func (s Script) needsRoot() bool {
 // runScript runs s and returns the first failed step. Then it closes all files.
 func (r *scriptRunner) runScript(s Script) (err error) {
 	r.files = map[string]openFile{}
-	r.notes = map[string]string{}
+	r.notedValues = map[string]string{}
 	r.maps = map[string][]byte{}
 	defer func() {
 		for _, f := range r.files {
@@ -375,29 +375,29 @@ func (r *scriptRunner) step(st scriptStep) (err error) {
 		}
 	}()
 
-	v, ok := r.verb(st.verb)
-	if !ok || len(st.args) < v.args {
+	verb, ok := r.verb(st.verb)
+	if !ok || len(st.args) < verb.minArgs {
 		return errUsage("unknown call, or too few arguments")
 	}
 
-	before, err := r.statMarked(st.marks, func(m timestampMark) string { return m.before })
+	before, err := r.statMarked(st.timestampMarks, func(m timestampMark) string { return m.before })
 	if err != nil {
 		return err
 	}
 
-	if st.as != nil {
-		back, err := r.switchUser(st.as)
+	if st.credentials != nil {
+		restoreUser, err := r.switchUser(st.credentials)
 		if err != nil {
 			return err
 		}
-		defer back()
+		defer restoreUser()
 	}
 
-	got, err := v.call(r, st.args)
+	got, err := verb.call(r, st.args)
 	if err := checkResult(got, err, st.wants); err != nil {
 		return err
 	}
-	return r.checkMarks(st.marks, before)
+	return r.checkMarks(st.timestampMarks, before)
 }
 
 // statMarked returns the attributes of the marked files, and waits until later changes get later timestamps.
@@ -406,12 +406,12 @@ func (r *scriptRunner) statMarked(
 ) (list []statResult, err error) {
 	var last time.Time
 	for _, m := range marks {
-		a, err := r.stat(name(m), false)
+		st, err := r.stat(name(m), false)
 		if err != nil {
 			return nil, fmt.Errorf("stat of %s for its timestamps: %w", name(m), err)
 		}
-		list = append(list, a)
-		for _, t := range []time.Time{a.atime, a.mtime, a.ctime} {
+		list = append(list, st)
+		for _, t := range []time.Time{st.atime, st.mtime, st.ctime} {
 			if t.After(last) && time.Until(t) < time.Second {
 				last = t
 			}
@@ -425,21 +425,21 @@ func (r *scriptRunner) statMarked(
 
 func (r *scriptRunner) checkMarks(marks []timestampMark, before []statResult) error {
 	for i, m := range marks {
-		a, err := r.stat(m.after, false)
+		st, err := r.stat(m.after, false)
 		if err != nil {
 			return fmt.Errorf("stat of %s for its timestamps: %w", m.after, err)
 		}
-		moved := ""
+		changed := ""
 		for _, t := range []struct {
 			name     string
 			was, now time.Time
-		}{{"a", before[i].atime, a.atime}, {"m", before[i].mtime, a.mtime}, {"c", before[i].ctime, a.ctime}} {
+		}{{"a", before[i].atime, st.atime}, {"m", before[i].mtime, st.mtime}, {"c", before[i].ctime, st.ctime}} {
 			if !t.was.Equal(t.now) {
-				moved += t.name
+				changed += t.name
 			}
 		}
-		if sortLetters(moved) != sortLetters(m.moved) {
-			return fmt.Errorf("%s: timestamps %q changed, want %q", m.after, moved, m.moved)
+		if sortLetters(changed) != sortLetters(m.changed) {
+			return fmt.Errorf("%s: timestamps %q changed, want %q", m.after, changed, m.changed)
 		}
 	}
 	return nil
@@ -495,23 +495,23 @@ func checkResult(got any, err error, wants []string) error {
 func checkFields(got map[string]string, wants []string) error {
 	for _, w := range wants {
 		key, want, _ := strings.Cut(w, ":")
-		have, exists := got[key]
+		value, exists := got[key]
 		if !exists {
 			return errUsage("there is no %q in %v", key, slices.Sorted(maps.Keys(got)))
 		}
-		good := false
+		matches := false
 		switch want[0] {
 		case '<':
-			good = compareNumbers(parseNumber(have), parseNumber(want[1:])) < 0
+			matches = compareNumbers(parseNumber(value), parseNumber(want[1:])) < 0
 		case '>':
-			good = compareNumbers(parseNumber(have), parseNumber(want[1:])) > 0
+			matches = compareNumbers(parseNumber(value), parseNumber(want[1:])) > 0
 		case '!':
-			good = have != want[1:]
+			matches = value != want[1:]
 		default:
-			good = have == want
+			matches = value == want
 		}
-		if !good {
-			return fmt.Errorf("%s is %s, want %s", key, have, want)
+		if !matches {
+			return fmt.Errorf("%s is %s, want %s", key, value, want)
 		}
 	}
 	return nil
@@ -555,9 +555,9 @@ var kindNames = map[fault.Kind][]string{
 }
 
 // callLinkmany is linkmany PATH DIR N. It gives a file the additional names 0 to N-1 in a directory.
-func callLinkmany(p *scriptRunner, a []string) (any, error) {
-	for i := range intArg(a, 2) {
-		if err := p.link(a[0], fmt.Sprint(a[1], "/", i)); err != nil {
+func callLinkmany(r *scriptRunner, args []string) (any, error) {
+	for i := range intArg(args, 2) {
+		if err := r.link(args[0], fmt.Sprint(args[1], "/", i)); err != nil {
 			return nil, err
 		}
 	}

@@ -44,27 +44,27 @@ func RunRandom(t *testing.T, ops int, dirs ...string) {
 	}
 	t.Logf("-fstest.ops=%d", r.Ops)
 
-	begun := time.Now()
-	ended := make(chan error)
+	start := time.Now()
+	results := make(chan error)
 	histories := (r.Ops + historyOps - 1) / historyOps // independent and concurrent, because they mostly wait
 	for n := range histories {
 		h := RandomHistory{Seed: r.Seed + uint64(n), Ops: r.Ops / histories}
-		sub := fmt.Sprintf("history-%d", n)
-		must(t, "mkdir", os.Mkdir(filepath.Join(dirs[0], sub), 0o755))
+		subdir := fmt.Sprintf("history-%d", n)
+		must(t, "mkdir", os.Mkdir(filepath.Join(dirs[0], subdir), 0o755))
 		for _, dir := range dirs {
-			h.Dirs = append(h.Dirs, filepath.Join(dir, sub))
+			h.Dirs = append(h.Dirs, filepath.Join(dir, subdir))
 		}
-		go func() { ended <- h.runInChild() }()
+		go func() { results <- h.runInChild() }()
 	}
 
 	var errs []error
 	for range histories {
-		errs = append(errs, <-ended)
+		errs = append(errs, <-results)
 	}
 	if err := errors.Join(errs...); err != nil {
 		t.Fatal(err)
 	}
-	t.Logf("%d operations in %v", r.Ops, time.Since(begun).Round(time.Millisecond))
+	t.Logf("%d operations in %v", r.Ops, time.Since(start).Round(time.Millisecond))
 }
 
 // historyOps is the length above which RunRandom splits the operations into several histories. An operation mostly
@@ -91,8 +91,8 @@ func randomChild(arg string) error {
 	if err := json.Unmarshal([]byte(arg), &r); err != nil {
 		return err
 	}
-	w := &randomRun{RandomHistory: r, r: rand.New(rand.NewPCG(r.Seed, 1)), files: map[string]*modelFile{}}
-	return w.run()
+	run := &randomRun{RandomHistory: r, rng: rand.New(rand.NewPCG(r.Seed, 1)), files: map[string]*modelFile{}}
+	return run.run()
 }
 
 const (
@@ -104,7 +104,7 @@ const (
 // randomRun is a file system and its expected content.
 type randomRun struct {
 	RandomHistory
-	r          *rand.Rand
+	rng        *rand.Rand
 	currentDir int // index of the current directory
 	files      map[string]*modelFile
 }
@@ -124,11 +124,11 @@ func (r *randomRun) run() error {
 		}
 	}()
 
-	left := 0
+	opsUntilSwitch := 0
 	for n := range r.Ops {
-		left--
-		if left < 0 {
-			left = r.r.IntN(turnMax)
+		opsUntilSwitch--
+		if opsUntilSwitch < 0 {
+			opsUntilSwitch = r.rng.IntN(turnMax)
 			if err := r.switchDir(); err != nil {
 				return fmt.Errorf("seed %d, turn before operation %d: %w", r.Seed, n, err)
 			}
@@ -146,7 +146,7 @@ func (r *randomRun) switchDir() error {
 		return err
 	}
 
-	r.currentDir = r.r.IntN(len(r.Dirs))
+	r.currentDir = r.rng.IntN(len(r.Dirs))
 	entries, err := os.ReadDir(r.Dirs[r.currentDir])
 	if err != nil {
 		return err
@@ -156,7 +156,7 @@ func (r *randomRun) switchDir() error {
 	}
 
 	for name, m := range r.files {
-		if r.r.IntN(3) > 0 {
+		if r.rng.IntN(3) > 0 {
 			continue
 		}
 		fi, err := os.Stat(r.path(name))
@@ -180,10 +180,10 @@ func (r *randomRun) closeWriters() error {
 	errs := make([]error, 0, randomFiles)
 	for _, m := range r.files {
 		errs = append(errs, nil)
-		failed := &errs[len(errs)-1]
+		closeErr := &errs[len(errs)-1]
 		closes.Go(func() {
 			if err := m.close(r.currentDir); err != nil {
-				*failed = m.errorWithHistory("close", err)
+				*closeErr = m.errorWithHistory("close", err)
 			}
 		})
 	}
@@ -221,7 +221,7 @@ func (r *randomRun) handle(m *modelFile, name string) (*os.File, error) {
 // reader returns a handle for reading in the current directory. It may have been opened before others wrote to the
 // file.
 func (r *randomRun) reader(m *modelFile, name string) (f *os.File, err error) {
-	if r.r.IntN(2) == 0 {
+	if r.rng.IntN(2) == 0 {
 		return r.handle(m, name)
 	}
 	if m.readers[r.currentDir] == nil {
@@ -231,9 +231,9 @@ func (r *randomRun) reader(m *modelFile, name string) (f *os.File, err error) {
 }
 
 func (r *randomRun) offset(max int) int {
-	off := randomOffset(r.r)
-	if r.r.IntN(50) == 0 {
-		off = r.r.IntN(randomMax)
+	off := randomOffset(r.rng)
+	if r.rng.IntN(50) == 0 {
+		off = r.rng.IntN(randomMax)
 	}
 	if max > 0 {
 		off %= max
@@ -243,15 +243,15 @@ func (r *randomRun) offset(max int) int {
 
 // length returns the random length of one operation.
 func (r *randomRun) length() int {
-	if r.r.IntN(20) == 0 {
-		return 1 + r.r.IntN(200_000)
+	if r.rng.IntN(20) == 0 {
+		return 1 + r.rng.IntN(200_000)
 	}
-	return 1 + r.r.IntN(6000)
+	return 1 + r.rng.IntN(6000)
 }
 
 // step runs one operation.
 func (r *randomRun) step(n int) error {
-	name := fmt.Sprint("f", r.r.IntN(randomFiles))
+	name := fmt.Sprint("f", r.rng.IntN(randomFiles))
 	m := r.files[name]
 	if m == nil {
 		return r.create(name)
@@ -262,57 +262,57 @@ func (r *randomRun) step(n int) error {
 	}
 
 	off, size := r.offset(0), r.length()
-	note := func(what string, args ...any) {
+	recordOp := func(what string, args ...any) {
 		if len(m.recentOps) > 30 {
 			m.recentOps = m.recentOps[10:]
 		}
 		m.recentOps = append(m.recentOps, fmt.Sprintf("%d@%d ", n, r.currentDir)+fmt.Sprintf(what, args...))
 	}
 
-	switch k := r.r.IntN(100); {
-	case k < 32:
-		note("write %d at %d", size, off)
-		_, err = f.WriteAt(m.writeRandom(r.r.Uint64(), off, size), int64(off))
-	case k < 64:
-		note("read %d at %d", size, off)
+	switch action := r.rng.IntN(100); {
+	case action < 32:
+		recordOp("write %d at %d", size, off)
+		_, err = f.WriteAt(m.writeRandom(r.rng.Uint64(), off, size), int64(off))
+	case action < 64:
+		recordOp("read %d at %d", size, off)
 		return r.read(m, name, off, size)
-	case k < 68:
+	case action < 68:
 		off = r.offset(len(m.data) + 1000)
-		note("truncate %d", off)
+		recordOp("truncate %d", off)
 		m.truncate(off)
 		err = f.Truncate(int64(off))
-	case k < 72:
-		note("append %d", size)
+	case action < 72:
+		recordOp("append %d", size)
 		err = r.append(m, name, size)
-	case k < 82 && len(m.data) > 0:
-		off = r.r.IntN(len(m.data))
+	case action < 82 && len(m.data) > 0:
+		off = r.rng.IntN(len(m.data))
 		size = min(size, len(m.data)-off)
-		note("map and write %d at %d", size, off)
-		p := m.writeRandom(r.r.Uint64(), off, size)
-		err = withMapping(f, off, size, unix.PROT_READ|unix.PROT_WRITE, r.r.IntN(8) == 0, func(at []byte) {
-			copy(at, p)
+		recordOp("map and write %d at %d", size, off)
+		p := m.writeRandom(r.rng.Uint64(), off, size)
+		err = withMapping(f, off, size, unix.PROT_READ|unix.PROT_WRITE, r.rng.IntN(8) == 0, func(mapped []byte) {
+			copy(mapped, p)
 		})
-	case k < 85:
-		note("punch %d at %d", size, off)
+	case action < 85:
+		recordOp("punch %d at %d", size, off)
 		err = m.punch(f, off, size)
-	case k < 88:
-		return r.copy(m, f, note)
-	case k < 89:
-		note("fsync")
+	case action < 88:
+		return r.copy(m, f, recordOp)
+	case action < 89:
+		recordOp("fsync")
 		err = f.Sync()
-	case k < 92:
-		note("reopen")
+	case action < 92:
+		recordOp("reopen")
 		err = m.close(r.currentDir)
-	case k < 93:
-		return r.rename(m, name, note)
-	case k < 94:
-		note("unlink")
+	case action < 93:
+		return r.rename(m, name, recordOp)
+	case action < 94:
+		recordOp("unlink")
 		delete(r.files, name)
 		err = errors.Join(os.Remove(r.path(name)), m.closeAll())
 	default:
-		note("stat")
-		fi, serr := os.Stat(r.path(name))
-		if err = serr; err == nil && fi.Size() != int64(len(m.data)) {
+		recordOp("stat")
+		fi, statErr := os.Stat(r.path(name))
+		if err = statErr; err == nil && fi.Size() != int64(len(m.data)) {
 			err = fmt.Errorf("size %d, want %d", fi.Size(), len(m.data))
 		}
 	}
@@ -378,7 +378,7 @@ func (r *randomRun) read(m *modelFile, name string, off, size int) error {
 		got = got[:k]
 	}
 
-	if len(want) > 0 && r.r.IntN(4) == 0 {
+	if len(want) > 0 && r.rng.IntN(4) == 0 {
 		if err := withMapping(f, off, len(want), unix.PROT_READ, false,
 			func(p []byte) { got = bytes.Clone(p) }); err != nil {
 			return m.errorWithHistory("map", err)
@@ -404,7 +404,7 @@ func (r *randomRun) append(m *modelFile, name string, size int) error {
 	if err != nil {
 		return err
 	}
-	_, err = f.Write(m.writeRandom(r.r.Uint64(), len(m.data), size))
+	_, err = f.Write(m.writeRandom(r.rng.Uint64(), len(m.data), size))
 	return errors.Join(err, f.Close())
 }
 
@@ -433,31 +433,31 @@ func (m *modelFile) punch(f *os.File, off, size int) error {
 }
 
 // copy copies a range from one file to another.
-func (r *randomRun) copy(m *modelFile, f *os.File, note func(string, ...any)) error {
-	to := fmt.Sprint("f", r.r.IntN(randomFiles))
-	t := r.files[to]
-	if t == nil || t == m || len(m.data) == 0 {
+func (r *randomRun) copy(m *modelFile, f *os.File, recordOp func(string, ...any)) error {
+	to := fmt.Sprint("f", r.rng.IntN(randomFiles))
+	target := r.files[to]
+	if target == nil || target == m || len(m.data) == 0 {
 		return nil
 	}
-	g, err := r.handle(t, to)
+	targetFile, err := r.handle(target, to)
 	if err != nil {
-		return t.errorWithHistory("open", err)
+		return target.errorWithHistory("open", err)
 	}
 
-	from, off := int64(r.r.IntN(len(m.data))), int64(r.offset(0))
+	from, off := int64(r.rng.IntN(len(m.data))), int64(r.offset(0))
 	size := min(r.length(), len(m.data)-int(from))
-	note("copy %d at %d to %s at %d", size, from, to, off)
-	t.recentOps = append(t.recentOps, m.recentOps[len(m.recentOps)-1])
+	recordOp("copy %d at %d to %s at %d", size, from, to, off)
+	target.recentOps = append(target.recentOps, m.recentOps[len(m.recentOps)-1])
 	p := slices.Clone(m.data[from:][:size])
-	if grow := int(off) + size - len(t.data); grow > 0 {
-		t.data = append(t.data, make([]byte, grow)...)
+	if grow := int(off) + size - len(target.data); grow > 0 {
+		target.data = append(target.data, make([]byte, grow)...)
 	}
-	copy(t.data[off:], p)
+	copy(target.data[off:], p)
 
 	for size > 0 {
-		n, err := unix.CopyFileRange(int(f.Fd()), &from, int(g.Fd()), &off, size, 0)
+		n, err := unix.CopyFileRange(int(f.Fd()), &from, int(targetFile.Fd()), &off, size, 0)
 		if err != nil || n == 0 {
-			return t.errorWithHistory("copy", errors.Join(err, fmt.Errorf("%d bytes are left", size)))
+			return target.errorWithHistory("copy", errors.Join(err, fmt.Errorf("%d bytes are left", size)))
 		}
 		size -= n
 	}
@@ -465,9 +465,9 @@ func (r *randomRun) copy(m *modelFile, f *os.File, note func(string, ...any)) er
 }
 
 // rename renames a file to a new name or over another file.
-func (r *randomRun) rename(m *modelFile, name string, note func(string, ...any)) error {
-	to := fmt.Sprint("f", r.r.IntN(randomFiles))
-	note("rename %s to %s", name, to)
+func (r *randomRun) rename(m *modelFile, name string, recordOp func(string, ...any)) error {
+	to := fmt.Sprint("f", r.rng.IntN(randomFiles))
+	recordOp("rename %s to %s", name, to)
 	if err := os.Rename(r.path(name), r.path(to)); err != nil {
 		return m.errorWithHistory("rename", err)
 	}

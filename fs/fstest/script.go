@@ -49,16 +49,16 @@ type Script struct {
 
 // scriptStep is one step of a script.
 type scriptStep struct {
-	text  string
-	as    []uint32 // uid, gid, supplementary groups; nil for the current user
-	verb  string
-	args  []string
-	wants []string // nil: success with any result
-	marks []timestampMark
+	text           string
+	credentials    []uint32 // uid, gid, supplementary groups; nil for the current user
+	verb           string
+	args           []string
+	wants          []string // nil: success with any result
+	timestampMarks []timestampMark
 }
 
 // timestampMark lists the timestamps of a file that a step changes.
-type timestampMark struct{ before, after, moved string }
+type timestampMark struct{ before, after, changed string }
 
 //go:embed cases/*.txt
 var caseFiles embed.FS
@@ -96,40 +96,40 @@ func mustLoadScripts(t *testing.T) []Script {
 
 // parseCases reads one file of cases. An exception before the first case applies to all of them.
 func parseCases(group, text string) (list []Script, err error) {
-	general := map[string]string{}
+	commonExceptions := map[string]string{}
 	seen := map[string]bool{}
 
 	for i, line := range strings.Split(text, "\n") {
-		fail := func(format string, args ...any) error {
+		lineError := func(format string, args ...any) error {
 			return fmt.Errorf("cases/%s.txt:%d: %s", group, i+1, fmt.Sprintf(format, args...))
 		}
 		trimmed := strings.TrimSpace(line)
 		switch indented := line != strings.TrimLeft(line, "\t "); {
 		case trimmed == "" || trimmed[0] == '#':
 		case trimmed[0] == '!':
-			where, why, ok := strings.Cut(strings.TrimSpace(trimmed[1:]), ": ")
+			place, why, ok := strings.Cut(strings.TrimSpace(trimmed[1:]), ": ")
 			if !ok {
-				return nil, fail("an exception has the form ! place: reason")
+				return nil, lineError("an exception has the form ! place: reason")
 			}
-			at := general
+			exceptions := commonExceptions
 			if indented && len(list) > 0 {
-				at = list[len(list)-1].Not
+				exceptions = list[len(list)-1].Not
 			}
-			at[where] = why
+			exceptions[place] = why
 		case !indented:
 			if seen[trimmed] {
-				return nil, fail("another case has this name")
+				return nil, lineError("another case has this name")
 			}
 			seen[trimmed] = true
-			not := map[string]string{}
-			maps.Copy(not, general)
-			list = append(list, Script{Name: group + "/" + trimmed, Not: not})
+			caseExceptions := map[string]string{}
+			maps.Copy(caseExceptions, commonExceptions)
+			list = append(list, Script{Name: group + "/" + trimmed, Not: caseExceptions})
 		case len(list) == 0:
-			return nil, fail("a step before the first case")
+			return nil, lineError("a step before the first case")
 		default:
 			steps, err := parseSteps(trimmed)
 			if err != nil {
-				return nil, fail("%v", err)
+				return nil, lineError("%v", err)
 			}
 			s := &list[len(list)-1]
 			s.steps = append(s.steps, steps...)
@@ -167,11 +167,11 @@ func parseStep(words []string) (s scriptStep, err error) {
 			if !ok {
 				return s, fmt.Errorf("%q names no timestamps", w)
 			}
-			before, after, two := strings.Cut(files, ">")
-			if !two {
+			before, after, renamed := strings.Cut(files, ">")
+			if !renamed {
 				after = before
 			}
-			s.marks = append(s.marks, timestampMark{before, after, strings.Trim(moved, "-")})
+			s.timestampMarks = append(s.timestampMarks, timestampMark{before, after, strings.Trim(moved, "-")})
 		}
 		words = words[:i]
 	}
@@ -186,9 +186,9 @@ func parseStep(words []string) (s scriptStep, err error) {
 			if err != nil {
 				return s, err
 			}
-			s.as = append(s.as, uint32(id))
+			s.credentials = append(s.credentials, uint32(id))
 		}
-		if len(s.as) < 2 {
+		if len(s.credentials) < 2 {
 			return s, fmt.Errorf("as needs UID:GID")
 		}
 		words = words[2:]

@@ -40,7 +40,7 @@ func RunSparse(t *testing.T, grain int64, allocates bool, open func(t *testing.T
 }
 
 func sparseCases(grain int64, allocates bool) []Case {
-	exact := func(test func(*testing.T, Tree, int64)) func(*testing.T, Tree) {
+	withGrain := func(test func(*testing.T, Tree, int64)) func(*testing.T, Tree) {
 		return func(t *testing.T, fs Tree) { test(t, fs, grain) }
 	}
 	cases := []Case{
@@ -48,10 +48,10 @@ func sparseCases(grain int64, allocates bool) []Case {
 		{"a range is zeroed exactly, and the file may grow", testZero},
 		{"allocating grows the file, or keeps its size", testAllocate},
 		{"a hole never changes the size", testPunchBeyond},
-		{"holes give back their blocks", exact(testPunchBlocks)},
-		{"blocks are counted once, flushed or not", exact(testBlockCounts)},
-		{"seeking finds data and holes, even unflushed or truncated ones", exact(testSeek)},
-		{"a file of a tebibyte with a block in it", exact(testTebibyte)},
+		{"holes give back their blocks", withGrain(testPunchBlocks)},
+		{"blocks are counted once, flushed or not", withGrain(testBlockCounts)},
+		{"seeking finds data and holes, even unflushed or truncated ones", withGrain(testSeek)},
+		{"a file of a tebibyte with a block in it", withGrain(testTebibyte)},
 		{"changing a range updates the timestamps", testFallocateUpdatesMtime},
 		{"invalid ranges are refused", testBadRanges},
 		{"random holes, writes and truncations match a byte array", testModelSparse},
@@ -65,13 +65,13 @@ func sparseCases(grain int64, allocates bool) []Case {
 // openSparse opens a file as SparseFile.
 func openSparse(t *testing.T, fs Tree, path string, f Flags) SparseFile {
 	t.Helper()
-	x, err := fs.Open(path, f)
+	file, err := fs.Open(path, f)
 	must(t, "open "+path, err)
-	s, can := x.(SparseFile)
-	if !can {
-		t.Fatalf("%T does not support holes", x)
+	sparse, ok := file.(SparseFile)
+	if !ok {
+		t.Fatalf("%T does not support holes", file)
 	}
-	return s
+	return sparse
 }
 
 // edgeRanges are ranges at and around the borders of blocks, for a file of 20,000 bytes.
@@ -114,22 +114,22 @@ var flushStates = []struct {
 // forEachRange changes ranges of a file in every state and compares its bytes with model: at once, after closing it,
 // and through another open. In the short tier, the states take turns.
 func forEachRange(
-	t *testing.T, fs Tree, do func(f SparseFile, off, n int64) error, model func(data []byte, off, n int64) []byte,
+	t *testing.T, fs Tree, change func(f SparseFile, off, n int64) error, model func(data []byte, off, n int64) []byte,
 ) {
 	t.Helper()
 	stride := testenv.ByTier(len(flushStates), 1, 1)
-	for first, s := range flushStates {
+	for first, state := range flushStates {
 		for i := first % stride; i < len(edgeRanges); i += stride {
-			c := edgeRanges[i]
-			what := fmt.Sprintf("%s, %d bytes at %d", s.name, c[1], c[0])
-			data := Bytes(uint64(c[0]*31+c[1]), 20000)
-			f := s.make(t, fs, data)
+			byteRange := edgeRanges[i]
+			what := fmt.Sprintf("%s, %d bytes at %d", state.name, byteRange[1], byteRange[0])
+			data := Bytes(uint64(byteRange[0]*31+byteRange[1]), 20000)
+			f := state.make(t, fs, data)
 
 			before, err := f.Stat()
 			must(t, "stat", err)
-			must(t, what, do(f, c[0], c[1]))
-			data = model(data, c[0], c[1])
-			wantBytes(t, what, readAll(t, f), data)
+			must(t, what, change(f, byteRange[0], byteRange[1]))
+			data = model(data, byteRange[0], byteRange[1])
+			requireBytes(t, what, readAll(t, f), data)
 			after, err := f.Stat()
 			must(t, "stat", err)
 			if after.Size != int64(len(data)) || after.Mtime < before.Mtime {
@@ -137,7 +137,7 @@ func forEachRange(
 			}
 
 			must(t, "close", f.Close())
-			wantBytes(t, what+", closed", readFile(t, fs, "f"), data)
+			requireBytes(t, what+", closed", readFile(t, fs, "f"), data)
 			must(t, "remove", fs.Remove("f"))
 		}
 	}
@@ -185,8 +185,8 @@ func testPunchBeyond(t *testing.T, fs Tree) {
 	must(t, "close", f.Close())
 }
 
-// wantBlocks fails the test unless the file has the wanted number of blocks.
-func wantBlocks(t *testing.T, what string, f File, want int64) {
+// requireBlocks fails the test unless the file has the wanted number of blocks.
+func requireBlocks(t *testing.T, what string, f File, want int64) {
 	t.Helper()
 	st, err := f.Stat()
 	must(t, "stat", err)
@@ -196,69 +196,69 @@ func wantBlocks(t *testing.T, what string, f File, want int64) {
 }
 
 func testPunchBlocks(t *testing.T, fs Tree, grain int64) {
-	per := grain / 512
+	blocksPerGrain := grain / 512
 	f := openSparse(t, fs, "f", Fresh)
 	_, err := f.WriteAt(Bytes(1, int(64*grain)), 0)
 	must(t, "write", err)
 	must(t, "sync", f.Sync())
-	wantBlocks(t, "written", f, 64*per)
+	requireBlocks(t, "written", f, 64*blocksPerGrain)
 
 	must(t, "punch", f.Fallocate(PunchKeep, 8*grain, 16*grain))
-	wantBlocks(t, "punched", f, 48*per)
+	requireBlocks(t, "punched", f, 48*blocksPerGrain)
 	must(t, "punch", f.Fallocate(PunchKeep, 23*grain+1, 2*grain-2))
-	wantBlocks(t, "punched without the edges", f, 48*per)
+	requireBlocks(t, "punched without the edges", f, 48*blocksPerGrain)
 	must(t, "punch", f.Fallocate(PunchKeep, 9*grain+1, 100))
-	wantBlocks(t, "punched in a hole", f, 48*per)
+	requireBlocks(t, "punched in a hole", f, 48*blocksPerGrain)
 
 	_, err = f.WriteAt(Bytes(2, int(2*grain)), 9*grain)
 	must(t, "write", err)
 	must(t, "sync", f.Sync())
-	wantBlocks(t, "written in the hole", f, 50*per)
+	requireBlocks(t, "written in the hole", f, 50*blocksPerGrain)
 
 	must(t, "truncate", f.Truncate(10*grain+1))
 	must(t, "sync", f.Sync())
-	wantBlocks(t, "truncated", f, 10*per)
+	requireBlocks(t, "truncated", f, 10*blocksPerGrain)
 	must(t, "punch", f.Fallocate(PunchKeep, 0, 1<<40))
-	wantBlocks(t, "punched as a whole", f, 0)
+	requireBlocks(t, "punched as a whole", f, 0)
 	must(t, "close", f.Close())
 }
 
 func testBlockCounts(t *testing.T, fs Tree, grain int64) {
-	per := grain / 512
+	blocksPerGrain := grain / 512
 	f := openSparse(t, fs, "f", Fresh)
-	put := func(off, n int64) {
+	write := func(off, n int64) {
 		t.Helper()
 		_, err := f.WriteAt(Bytes(uint64(off), int(n)), off)
 		must(t, "write", err)
 	}
 
-	put(0, 4*grain)
-	put(0, 1)
+	write(0, 4*grain)
+	write(0, 1)
 	must(t, "sync", f.Sync())
-	wantBlocks(t, "four", f, 4*per)
+	requireBlocks(t, "four", f, 4*blocksPerGrain)
 
-	put(grain, grain)
-	put(3*grain, 2*grain)
-	put(100*grain+5, 1)
-	put(100*grain+7, grain-7)
+	write(grain, grain)
+	write(3*grain, 2*grain)
+	write(100*grain+5, 1)
+	write(100*grain+7, grain-7)
 	must(t, "sync", f.Sync())
-	wantBlocks(t, "two more", f, 6*per)
+	requireBlocks(t, "two more", f, 6*blocksPerGrain)
 
 	if grain == 512 { // other file systems allocate blocks later
-		put(2*grain, 2)
-		put(99*grain+100, grain)
-		wantBlocks(t, "not flushed", f, 7*per)
-		put(99*grain, 10*grain)
-		wantBlocks(t, "not flushed", f, 15*per)
+		write(2*grain, 2)
+		write(99*grain+100, grain)
+		requireBlocks(t, "not flushed", f, 7*blocksPerGrain)
+		write(99*grain, 10*grain)
+		requireBlocks(t, "not flushed", f, 15*blocksPerGrain)
 		must(t, "sync", f.Sync())
-		wantBlocks(t, "flushed", f, 15*per)
+		requireBlocks(t, "flushed", f, 15*blocksPerGrain)
 	}
 	must(t, "close", f.Close())
 }
 
 func testSeek(t *testing.T, fs Tree, grain int64) {
 	f := openSparse(t, fs, "f", Fresh)
-	find := func(off int64, hole bool, want int64) {
+	requireFind := func(off int64, hole bool, want int64) {
 		t.Helper()
 		got, err := f.Find(off, hole)
 		if want < 0 && KindOf(err) == fault.NotExist {
@@ -269,32 +269,32 @@ func testSeek(t *testing.T, fs Tree, grain int64) {
 		}
 	}
 
-	find(0, false, -1)
-	find(0, true, -1)
+	requireFind(0, false, -1)
+	requireFind(0, true, -1)
 	_, err := f.WriteAt(Bytes(1, int(4*grain)), 16*grain)
 	must(t, "write", err)
-	find(0, true, 0)
-	find(0, false, 16*grain)
-	find(17*grain+1, false, 17*grain+1)
-	find(16*grain, true, 20*grain)
-	find(20*grain, true, -1)
+	requireFind(0, true, 0)
+	requireFind(0, false, 16*grain)
+	requireFind(17*grain+1, false, 17*grain+1)
+	requireFind(16*grain, true, 20*grain)
+	requireFind(20*grain, true, -1)
 
 	must(t, "sync", f.Sync())
 	must(t, "punch", f.Fallocate(PunchKeep, 17*grain, grain))
-	find(16*grain, true, 17*grain)
-	find(17*grain, false, 18*grain)
+	requireFind(16*grain, true, 17*grain)
+	requireFind(17*grain, false, 18*grain)
 	must(t, "truncate", f.Truncate(19*grain+100))
-	find(18*grain, true, 19*grain+100)
-	find(19*grain+99, false, 19*grain+99)
-	find(19*grain+100, false, -1)
+	requireFind(18*grain, true, 19*grain+100)
+	requireFind(19*grain+99, false, 19*grain+99)
+	requireFind(19*grain+100, false, -1)
 
 	must(t, "truncate", f.Truncate(40*grain))
-	find(20*grain, true, 20*grain)
-	find(20*grain, false, -1)
+	requireFind(20*grain, true, 20*grain)
+	requireFind(20*grain, false, -1)
 	_, err = f.WriteAt([]byte("x"), 30*grain+1)
 	must(t, "write", err)
-	find(20*grain, false, 30*grain)
-	find(30*grain, true, 31*grain)
+	requireFind(20*grain, false, 30*grain)
+	requireFind(30*grain, true, 31*grain)
 	must(t, "close", f.Close())
 }
 
@@ -302,12 +302,12 @@ func testTebibyte(t *testing.T, fs Tree, grain int64) {
 	const size = int64(1) << 40
 	f := openSparse(t, fs, "f", Fresh)
 	must(t, "truncate", f.Truncate(size))
-	wantBlocks(t, "empty", f, 0)
+	requireBlocks(t, "empty", f, 0)
 
 	_, err := f.WriteAt(Bytes(1, int(grain)), size/2)
 	must(t, "write", err)
 	must(t, "sync", f.Sync())
-	wantBlocks(t, "with a block in it", f, grain/512)
+	requireBlocks(t, "with a block in it", f, grain/512)
 	if at, err := f.Find(0, false); err != nil || at != size/2 {
 		t.Fatalf("the data is at %d, %v", at, err)
 	}
@@ -321,7 +321,7 @@ func testTebibyte(t *testing.T, fs Tree, grain int64) {
 	}
 
 	must(t, "punch", f.Fallocate(PunchKeep, 0, size))
-	wantBlocks(t, "punched", f, 0)
+	requireBlocks(t, "punched", f, 0)
 	if _, err := f.Find(0, false); KindOf(err) != fault.NotExist {
 		t.Fatalf("data: %v", err)
 	}
@@ -330,16 +330,16 @@ func testTebibyte(t *testing.T, fs Tree, grain int64) {
 
 func testFallocateUpdatesMtime(t *testing.T, fs Tree) {
 	writeFile(t, fs, "f", Bytes(1, 10000))
-	for _, what := range []AllocMode{PunchKeep, Zero, ZeroKeep, Allocate, AllocateKeep} {
-		for _, c := range [][2]int64{{0, 4096}, {0, 4096}, {100, 50}, {9000, 5000}} {
+	for _, mode := range []AllocMode{PunchKeep, Zero, ZeroKeep, Allocate, AllocateKeep} {
+		for _, byteRange := range [][2]int64{{0, 4096}, {0, 4096}, {100, 50}, {9000, 5000}} {
 			must(t, "utimes", fs.Chtimes("f", 1e9))
 			f := openSparse(t, fs, "f", Update)
-			must(t, "fallocate", f.Fallocate(what, c[0], c[1]))
+			must(t, "fallocate", f.Fallocate(mode, byteRange[0], byteRange[1]))
 			must(t, "close", f.Close())
 			st, err := fs.Stat("f")
 			must(t, "stat", err)
 			if st.Mtime == 1e9 {
-				t.Fatalf("mode %d, %d bytes at %d: the mtime did not change", what, c[1], c[0])
+				t.Fatalf("mode %d, %d bytes at %d: the mtime did not change", mode, byteRange[1], byteRange[0])
 			}
 		}
 	}
@@ -347,11 +347,11 @@ func testFallocateUpdatesMtime(t *testing.T, fs Tree) {
 
 func testBadRanges(t *testing.T, fs Tree) {
 	f := openSparse(t, fs, "f", Fresh)
-	for _, what := range []AllocMode{PunchKeep, Zero, ZeroKeep, Allocate, AllocateKeep} {
-		wantKind(t, "an empty range", f.Fallocate(what, 0, 0), fault.Invalid)
-		wantKind(t, "before the start", f.Fallocate(what, -1, 10), fault.Invalid)
-		wantKind(t, "less than nothing", f.Fallocate(what, 0, -1), fault.Invalid)
-		wantKind(t, "too large", f.Fallocate(what, 1<<62, 1<<62), fault.TooBig)
+	for _, mode := range []AllocMode{PunchKeep, Zero, ZeroKeep, Allocate, AllocateKeep} {
+		requireKind(t, "an empty range", f.Fallocate(mode, 0, 0), fault.Invalid)
+		requireKind(t, "before the start", f.Fallocate(mode, -1, 10), fault.Invalid)
+		requireKind(t, "less than nothing", f.Fallocate(mode, 0, -1), fault.Invalid)
+		requireKind(t, "too large", f.Fallocate(mode, 1<<62, 1<<62), fault.TooBig)
 	}
 	must(t, "close", f.Close())
 }
@@ -362,7 +362,7 @@ func testAllocateFree(t *testing.T, fs Tree) {
 	must(t, "allocate", f.Fallocate(AllocateKeep, 5<<20, 10<<20))
 	must(t, "zero", f.Fallocate(Zero, 5<<20, 10<<20))
 	must(t, "sync", f.Sync())
-	wantBlocks(t, "allocated", f, 0)
+	requireBlocks(t, "allocated", f, 0)
 	must(t, "close", f.Close())
 }
 
@@ -379,39 +379,39 @@ func testModelSparse(t *testing.T, fs Tree) {
 			off, n = off&^511, (n+511)&^511
 		}
 
-		k := r.IntN(12)
+		action := r.IntN(12)
 		switch {
-		case k < 4:
+		case action < 4:
 			data := Bytes(r.Uint64(), int(n))
 			model = extendedTo(model, off+n)
 			copy(model[off:], data)
 			_, err = f.WriteAt(data, off)
-		case k < 5:
+		case action < 5:
 			if off <= int64(len(model)) {
 				model = slices.Clone(model[:off])
 			}
 			model = extendedTo(model, off)
 			err = f.Truncate(off)
-		case k < 7:
+		case action < 7:
 			model = zeroed(model, off, n)
 			err = f.Fallocate(PunchKeep, off, n)
-		case k < 8:
+		case action < 8:
 			model = extendedTo(zeroed(model, off, n), off+n)
 			err = f.Fallocate(Zero, off, n)
-		case k < 9:
+		case action < 9:
 			model = zeroed(model, off, n)
 			err = f.Fallocate(ZeroKeep, off, n)
-		case k < 10:
+		case action < 10:
 			model = extendedTo(model, off+n)
 			err = f.Fallocate(Allocate, off, n)
-		case k < 11:
+		case action < 11:
 			err = f.Sync()
 		default:
 			must(t, "close", f.Close())
 			f = openSparse(t, fs, "f", Update)
 		}
 
-		history += fmt.Sprintf("%d: %d at %d\n", k, n, off)
+		history += fmt.Sprintf("%d: %d at %d\n", action, n, off)
 		if err != nil {
 			t.Fatalf("%v\n%s", err, history)
 		}
@@ -421,20 +421,20 @@ func testModelSparse(t *testing.T, fs Tree) {
 	}
 
 	must(t, "close", f.Close())
-	wantBytes(t, "at the end", readFile(t, fs, "f"), model)
+	requireBytes(t, "at the end", readFile(t, fs, "f"), model)
 }
 
 // Fallocate implements SparseFile.
-func (f *pathFile) Fallocate(what AllocMode, off, n int64) error {
-	how := map[AllocMode]vfs.FallocateMode{
+func (f *pathFile) Fallocate(mode AllocMode, off, n int64) error {
+	vfsModes := map[AllocMode]vfs.FallocateMode{
 		Allocate:     vfs.Allocate,
 		AllocateKeep: vfs.Allocate,
 		PunchKeep:    vfs.Punch,
 		Zero:         vfs.Zero,
 		ZeroKeep:     vfs.Zero,
 	}
-	keep := what == AllocateKeep || what == PunchKeep || what == ZeroKeep
-	return f.fs.Fallocate(ctx, f.h, how[what], off, n, keep, false)
+	keepSize := mode == AllocateKeep || mode == PunchKeep || mode == ZeroKeep
+	return f.fs.Fallocate(ctx, f.h, vfsModes[mode], off, n, keepSize, false)
 }
 
 // Find implements SparseFile.

@@ -11,13 +11,13 @@ import (
 var _ SparseFile = osFile{}
 
 // Fallocate implements SparseFile.
-func (f osFile) Fallocate(what AllocMode, off, n int64) error {
+func (f osFile) Fallocate(allocMode AllocMode, off, n int64) error {
 	mode := map[AllocMode]uint32{
 		AllocateKeep: unix.FALLOC_FL_KEEP_SIZE,
 		PunchKeep:    unix.FALLOC_FL_KEEP_SIZE | unix.FALLOC_FL_PUNCH_HOLE,
 		Zero:         unix.FALLOC_FL_ZERO_RANGE,
 		ZeroKeep:     unix.FALLOC_FL_KEEP_SIZE | unix.FALLOC_FL_ZERO_RANGE,
-	}[what]
+	}[allocMode]
 	for {
 		err := unix.Fallocate(int(f.Fd()), mode, off, n)
 		switch {

@@ -122,9 +122,9 @@ var kernelVerbs = map[string]scriptVerb{
 	"fill":    {2, callFill},
 }
 
-func onFD(call func(fd int, a []string) (any, error)) func(*scriptRunner, []string) (any, error) {
-	return func(p *scriptRunner, a []string) (any, error) {
-		return retryOnEINTR(func() (any, error) { return call(kernelCalls{p}.fd(a[0]), a) })
+func onFD(call func(fd int, args []string) (any, error)) func(*scriptRunner, []string) (any, error) {
+	return func(r *scriptRunner, args []string) (any, error) {
+		return retryOnEINTR(func() (any, error) { return call(kernelCalls{r}.fd(args[0]), args) })
 	}
 }
 
@@ -136,18 +136,18 @@ func callGetcwd(*scriptRunner, []string) (any, error) {
 	return string(b[max(0, bytes.LastIndexByte(b[:max(n-1, 0)], '/')+1):max(n-1, 0)]), err
 }
 
-func callBind(_ *scriptRunner, a []string) (any, error) {
+func callBind(_ *scriptRunner, args []string) (any, error) {
 	fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return nil, err
 	}
 	defer unix.Close(fd)
-	return nil, unix.Bind(fd, &unix.SockaddrUnix{Name: a[0]})
+	return nil, unix.Bind(fd, &unix.SockaddrUnix{Name: args[0]})
 }
 
 // callGetdents is getdents NAME SIZE. It calls getdents64(2) once.
-func callGetdents(p *scriptRunner, a []string) (any, error) {
-	list, err := getdents(kernelCalls{p}.fd(a[0]), int(intArg(a, 1)))
+func callGetdents(r *scriptRunner, args []string) (any, error) {
+	list, err := getdents(kernelCalls{r}.fd(args[0]), int(intArg(args, 1)))
 	var names []string
 	for _, e := range list {
 		names = append(names, e.name)
@@ -156,9 +156,9 @@ func callGetdents(p *scriptRunner, a []string) (any, error) {
 	return strings.Join(names, " "), err
 }
 
-func callStatfs(_ *scriptRunner, a []string) (any, error) {
+func callStatfs(_ *scriptRunner, args []string) (any, error) {
 	var st unix.Statfs_t
-	_, err := retryOnEINTR(func() (int, error) { return 0, unix.Statfs(a[0], &st) })
+	_, err := retryOnEINTR(func() (int, error) { return 0, unix.Statfs(args[0], &st) })
 	return map[string]string{
 		"namelen": fmt.Sprint(st.Namelen),
 		"bsize":   fmt.Sprint(st.Bsize),
@@ -180,23 +180,23 @@ var resolveBits = map[string]int{
 }
 
 // callOpenat2 is openat2 NAME PATH FLAGS RESOLVE [MODE].
-func callOpenat2(p *scriptRunner, a []string) (any, error) {
-	dir, rel := kernelCalls{p}.splitPath(a[1])
+func callOpenat2(r *scriptRunner, args []string) (any, error) {
+	dir, rel := kernelCalls{r}.splitPath(args[1])
 	how := &unix.OpenHow{
-		Flags:   uint64(sumFlags(openFlags, strings.Split(a[2], ","))) | unix.O_CLOEXEC,
-		Mode:    uint64(octalArg(a, 4, 0)),
-		Resolve: uint64(sumFlags(resolveBits, strings.Split(a[3], ","))),
+		Flags:   uint64(sumFlags(openFlags, strings.Split(args[2], ","))) | unix.O_CLOEXEC,
+		Mode:    uint64(octalArg(args, 4, 0)),
+		Resolve: uint64(sumFlags(resolveBits, strings.Split(args[3], ","))),
 	}
 	f, err := newDescriptor(retryOnEINTR(func() (int, error) { return unix.Openat2(dir, rel, how) }))
 	if err == nil {
-		p.files[a[0]] = f
+		r.files[args[0]] = f
 	}
 	return nil, err
 }
 
 // callGet is get NAME N, a read(2).
-func callGet(fd int, a []string) (any, error) {
-	p := alignedBuffer(int(intArg(a, 1)))
+func callGet(fd int, args []string) (any, error) {
+	p := alignedBuffer(int(intArg(args, 1)))
 	n, err := unix.Read(fd, p)
 	return p[:max(n, 0)], err
 }
@@ -210,15 +210,15 @@ func makeBuffers(sizes []string) (list [][]byte) {
 }
 
 // callReadv is readv NAME SIZE SIZE ...
-func callReadv(fd int, a []string) (any, error) {
-	v := makeBuffers(a[1:])
+func callReadv(fd int, args []string) (any, error) {
+	v := makeBuffers(args[1:])
 	n, err := unix.Readv(fd, v)
 	return slices.Concat(v...)[:max(n, 0)], err
 }
 
-func callWritev(fd int, a []string) (any, error) {
+func callWritev(fd int, args []string) (any, error) {
 	var v [][]byte
-	for _, w := range a[1:] {
+	for _, w := range args[1:] {
 		v = append(v, expandData(w))
 	}
 	n, err := unix.Writev(fd, v)
@@ -235,37 +235,37 @@ var rwfBits = map[string]int{
 }
 
 // callPreadv2 is preadv2 NAME OFF FLAGS SIZE ...; OFF -1 is the file's own offset.
-func callPreadv2(fd int, a []string) (any, error) {
-	v := makeBuffers(a[3:])
-	n, err := unix.Preadv2(fd, v, intArg(a, 1), sumFlags(rwfBits, strings.Split(a[2], ",")))
+func callPreadv2(fd int, args []string) (any, error) {
+	v := makeBuffers(args[3:])
+	n, err := unix.Preadv2(fd, v, intArg(args, 1), sumFlags(rwfBits, strings.Split(args[2], ",")))
 	return slices.Concat(v...)[:max(n, 0)], err
 }
 
 // callPwritev2 is pwritev2 NAME OFF FLAGS DATA.
-func callPwritev2(fd int, a []string) (any, error) {
-	p := expandData(a[3])
-	n, err := unix.Pwritev2(fd, [][]byte{p}, intArg(a, 1), sumFlags(rwfBits, strings.Split(a[2], ",")))
+func callPwritev2(fd int, args []string) (any, error) {
+	p := expandData(args[3])
+	n, err := unix.Pwritev2(fd, [][]byte{p}, intArg(args, 1), sumFlags(rwfBits, strings.Split(args[2], ",")))
 	return writeResult(n, len(p), err)
 }
 
 // callMisaligned is pwritemis NAME DATA OFF. It writes from unaligned memory.
-func callMisaligned(fd int, a []string) (any, error) {
-	p := expandData(a[1])
+func callMisaligned(fd int, args []string) (any, error) {
+	p := expandData(args[1])
 	b := alignedBuffer(len(p) + 1)
 	copy(b[1:], p)
-	n, err := unix.Pwrite(fd, b[1:], intArg(a, 2))
+	n, err := unix.Pwrite(fd, b[1:], intArg(args, 2))
 	return writeResult(n, len(p), err)
 }
 
 // callSendfile is sendfile OUT IN OFF N.
-func callSendfile(p *scriptRunner, a []string) (any, error) {
-	off := intArg(a, 2)
-	n, err := unix.Sendfile(kernelCalls{p}.fd(a[0]), kernelCalls{p}.fd(a[1]), &off, int(intArg(a, 3)))
+func callSendfile(r *scriptRunner, args []string) (any, error) {
+	off := intArg(args, 2)
+	n, err := unix.Sendfile(kernelCalls{r}.fd(args[0]), kernelCalls{r}.fd(args[1]), &off, int(intArg(args, 3)))
 	return fmt.Sprint(n), err
 }
 
 // callSplice is splice OUT IN OFF N. It moves N bytes of IN from OFF on through a pipe to the end of OUT.
-func callSplice(p *scriptRunner, a []string) (any, error) {
+func callSplice(r *scriptRunner, args []string) (any, error) {
 	var pipe [2]int
 	if err := unix.Pipe2(pipe[:], unix.O_CLOEXEC); err != nil {
 		return nil, err
@@ -273,24 +273,25 @@ func callSplice(p *scriptRunner, a []string) (any, error) {
 	defer unix.Close(pipe[0])
 	defer unix.Close(pipe[1])
 
-	off, n := intArg(a, 2), int(intArg(a, 3))
-	got, err := unix.Splice(kernelCalls{p}.fd(a[1]), &off, pipe[1], nil, n, 0)
+	off, n := intArg(args, 2), int(intArg(args, 3))
+	spliced, err := unix.Splice(kernelCalls{r}.fd(args[1]), &off, pipe[1], nil, n, 0)
 	if err != nil {
 		return nil, err
 	}
-	put, err := unix.Splice(pipe[0], nil, kernelCalls{p}.fd(a[0]), nil, int(got), 0)
-	return fmt.Sprint(put), err
+	written, err := unix.Splice(pipe[0], nil, kernelCalls{r}.fd(args[0]), nil, int(spliced), 0)
+	return fmt.Sprint(written), err
 }
 
 var mapBits = map[string]int{"r": unix.PROT_READ, "w": unix.PROT_WRITE, "x": unix.PROT_EXEC, "none": 0}
 
 // callMmap is mmap NAME FILE OFF LEN shared|private,r,w,x.
-func callMmap(p *scriptRunner, a []string) (any, error) {
-	how := strings.Split(a[4], ",")
+func callMmap(r *scriptRunner, args []string) (any, error) {
+	how := strings.Split(args[4], ",")
 	flags := map[string]int{"shared": unix.MAP_SHARED, "private": unix.MAP_PRIVATE}[how[0]]
-	m, err := unix.Mmap(kernelCalls{p}.fd(a[1]), intArg(a, 2), int(intArg(a, 3)), sumFlags(mapBits, how[1:]), flags)
+	m, err := unix.Mmap(kernelCalls{r}.fd(args[1]), intArg(args, 2), int(intArg(args, 3)),
+		sumFlags(mapBits, how[1:]), flags)
 	if err == nil {
-		p.maps[a[0]] = m
+		r.maps[args[0]] = m
 	}
 	return nil, err
 }
@@ -298,11 +299,11 @@ func callMmap(p *scriptRunner, a []string) (any, error) {
 // errBus is the error of an access beyond the end of a mapped file.
 var errBus = errors.New("SIGBUS")
 
-func onMap(call func(m []byte, a []string) (any, error)) func(*scriptRunner, []string) (any, error) {
-	return func(p *scriptRunner, a []string) (got any, err error) {
-		m, ok := p.maps[a[0]]
+func onMap(call func(m []byte, args []string) (any, error)) func(*scriptRunner, []string) (any, error) {
+	return func(r *scriptRunner, args []string) (got any, err error) {
+		m, ok := r.maps[args[0]]
 		if !ok {
-			return nil, errUsage("%s is not mapped", a[0])
+			return nil, errUsage("%s is not mapped", args[0])
 		}
 		debug.SetPanicOnFault(true)
 		defer func() {
@@ -313,13 +314,13 @@ func onMap(call func(m []byte, a []string) (any, error)) func(*scriptRunner, []s
 				err = errBus
 			}
 		}()
-		return call(m, a)
+		return call(m, args)
 	}
 }
 
 // callExec runs a program in the directory and returns its output.
-func callExec(_ *scriptRunner, a []string) (any, error) {
-	cmd := exec.Cmd{Path: a[0], Args: a}
+func callExec(_ *scriptRunner, args []string) (any, error) {
+	cmd := exec.Cmd{Path: args[0], Args: args}
 	out, err := cmd.CombinedOutput()
 	if p, ok := errors.AsType[*os.PathError](err); ok {
 		err = p.Err
@@ -328,17 +329,17 @@ func callExec(_ *scriptRunner, a []string) (any, error) {
 }
 
 // callProgram copies a program, a shell, to the directory.
-func callProgram(_ *scriptRunner, a []string) (any, error) {
+func callProgram(_ *scriptRunner, args []string) (any, error) {
 	b, err := os.ReadFile("/bin/sh")
 	if err != nil {
 		return nil, err
 	}
-	return nil, os.WriteFile(a[0], b, 0o755)
+	return nil, os.WriteFile(args[0], b, 0o755)
 }
 
 // callBusy starts a shell from the directory and opens its file for writing while it runs.
-func callBusy(p *scriptRunner, a []string) (any, error) {
-	cmd := exec.Cmd{Path: a[0], Args: []string{a[0], "-c", "read x"}}
+func callBusy(r *scriptRunner, args []string) (any, error) {
+	cmd := exec.Cmd{Path: args[0], Args: []string{args[0], "-c", "read x"}}
 	in, err := cmd.StdinPipe()
 	if err != nil {
 		return nil, err
@@ -347,7 +348,7 @@ func callBusy(p *scriptRunner, a []string) (any, error) {
 		return nil, err
 	}
 
-	f, err := p.open(a[0], []string{"wronly"}, 0)
+	f, err := r.open(args[0], []string{"wronly"}, 0)
 	if err == nil {
 		f.close()
 	}
@@ -369,13 +370,13 @@ var eventBits = map[string]int{
 }
 
 // callWatch is watch NAME PATH EVENTS.
-func callWatch(p *scriptRunner, a []string) (any, error) {
+func callWatch(r *scriptRunner, args []string) (any, error) {
 	fd, err := unix.InotifyInit1(unix.IN_NONBLOCK | unix.IN_CLOEXEC)
 	if err != nil {
 		return nil, err
 	}
-	p.files[a[0]] = &descriptor{fd: fd}
-	_, err = unix.InotifyAddWatch(fd, a[1], uint32(sumFlags(eventBits, strings.Split(a[2], ","))))
+	r.files[args[0]] = &descriptor{fd: fd}
+	_, err = unix.InotifyAddWatch(fd, args[1], uint32(sumFlags(eventBits, strings.Split(args[2], ","))))
 	return nil, err
 }
 
@@ -402,15 +403,15 @@ func callEvents(fd int, _ []string) (any, error) {
 }
 
 // callFill is fill DIR N. It creates the names 0 to N-1 in a directory, for few files.
-func callFill(p *scriptRunner, a []string) (any, error) {
-	const each = 1000 // names of one file, because creating files takes most of the time
-	for i := range intArg(a, 1) {
-		name := fmt.Sprint(a[0], "/", i)
+func callFill(r *scriptRunner, args []string) (any, error) {
+	const linksPerFile = 1000 // names of one file, because creating files takes most of the time
+	for i := range intArg(args, 1) {
+		name := fmt.Sprint(args[0], "/", i)
 		var err error
-		if i%each == 0 {
-			err = p.mknod(name, "file", 0o644, 0)
+		if i%linksPerFile == 0 {
+			err = r.mknod(name, "file", 0o644, 0)
 		} else {
-			err = p.link(fmt.Sprint(a[0], "/", i-i%each), name)
+			err = r.link(fmt.Sprint(args[0], "/", i-i%linksPerFile), name)
 		}
 		if err != nil {
 			return nil, err
@@ -422,9 +423,9 @@ func callFill(p *scriptRunner, a []string) (any, error) {
 // futimens is utimensat(2) without a path. No library has this form of the call.
 func futimens(fd int, atime, mtime unix.Timespec) error {
 	times := [2]unix.Timespec{atime, mtime}
-	if _, _, no := unix.Syscall6(unix.SYS_UTIMENSAT, uintptr(fd), 0, uintptr(unsafe.Pointer(&times)), 0, 0,
-		0); no != 0 {
-		return no
+	if _, _, errno := unix.Syscall6(unix.SYS_UTIMENSAT, uintptr(fd), 0, uintptr(unsafe.Pointer(&times)), 0, 0,
+		0); errno != 0 {
+		return errno
 	}
 	return nil
 }

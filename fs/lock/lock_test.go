@@ -130,8 +130,8 @@ func randomLock(r *rand.Rand) Lock {
 	return l
 }
 
-func idsOf(ws []Waiter) (ids []uint64) {
-	for _, w := range ws {
+func idsOf(waiters []Waiter) (ids []uint64) {
+	for _, w := range waiters {
 		ids = append(ids, w.ID)
 	}
 	slices.Sort(ids)
@@ -142,66 +142,66 @@ func idsOf(ws []Waiter) (ids []uint64) {
 func TestTableMatchesByteModel(t *testing.T) {
 	r := rand.New(rand.NewPCG(testenv.Seed(t), 1))
 	for range 100 {
-		var tab Table
-		m := &byteModel{}
+		var table Table
+		model := &byteModel{}
 		for n := range uint64(150) {
 			l := randomLock(r)
 			var woken []Waiter
 			var want []uint64
 			switch r.IntN(6) {
 			case 0, 1: // at once
-				ok := m.canGrant(l)
+				ok := model.canGrant(l)
 				if ok {
-					m.set(l, modeOf(l))
-					want = m.grantWaiters()
+					model.set(l, modeOf(l))
+					want = model.grantWaiters()
 				}
 				var got bool
-				if got, woken = tab.TryLock(l); got != ok {
+				if got, woken = table.TryLock(l); got != ok {
 					t.Fatalf("take %+v: %v", l, got)
 				}
 			case 2: // waiting
-				w := Waiter{Lock: l, ID: n, Polite: !m.ownerHoldsLock(l)}
+				w := Waiter{Lock: l, ID: n, Polite: !model.ownerHoldsLock(l)}
 				if l.Whole {
-					m.set(l, 0)
+					model.set(l, 0)
 				}
-				m.waits = append(m.waits, w)
-				want = m.grantWaiters()
+				model.waits = append(model.waits, w)
+				want = model.grantWaiters()
 				var ok bool
-				ok, woken = tab.LockOrQueue(w)
+				ok, woken = table.LockOrQueue(w)
 				if ok != slices.Contains(want, n) {
 					t.Fatalf("ask %+v: %v", w, ok)
 				}
 				want = slices.DeleteFunc(want, func(id uint64) bool { return id == n })
 			case 3:
 				id := r.Uint64N(n + 1)
-				it := func(w Waiter) bool { return w.ID == id && w.Owner.Session == l.Owner.Session }
-				was := slices.ContainsFunc(m.waits, it)
-				m.waits = slices.DeleteFunc(m.waits, it)
-				want = m.grantWaiters()
+				isCanceled := func(w Waiter) bool { return w.ID == id && w.Owner.Session == l.Owner.Session }
+				wantWaited := slices.ContainsFunc(model.waits, isCanceled)
+				model.waits = slices.DeleteFunc(model.waits, isCanceled)
+				want = model.grantWaiters()
 				var waited bool
-				if waited, woken = tab.Cancel(l.Owner.Session, id); waited != was {
+				if waited, woken = table.Cancel(l.Owner.Session, id); waited != wantWaited {
 					t.Fatalf("cancel %d: %v", id, waited)
 				}
 			default:
-				m.set(l, 0)
-				want = m.grantWaiters()
-				woken = tab.Release(l.Owner, l.Whole, l.From, l.End)
+				model.set(l, 0)
+				want = model.grantWaiters()
+				woken = table.Release(l.Owner, l.Whole, l.From, l.End)
 			}
 
 			slices.Sort(want)
 			if got := idsOf(woken); !slices.Equal(got, want) {
 				t.Fatalf("woken %v, want %v", got, want)
 			}
-			if want := m.heldLocks(); !slices.Equal(tab.Held, want) {
-				t.Fatalf("held\n%v, want\n%v", tab.Held, want)
+			if want := model.heldLocks(); !slices.Equal(table.Held, want) {
+				t.Fatalf("held\n%v, want\n%v", table.Held, want)
 			}
-			if !slices.EqualFunc(tab.Waits, m.waits, func(a, b Waiter) bool { return a == b }) {
-				t.Fatalf("waits\n%v, want\n%v", tab.Waits, m.waits)
+			if !slices.EqualFunc(table.Waits, model.waits, func(a, b Waiter) bool { return a == b }) {
+				t.Fatalf("waits\n%v, want\n%v", table.Waits, model.waits)
 			}
 
-			again, err := Decode(tab.Append(nil))
-			if err != nil || !slices.Equal(again.Held, tab.Held) || !slices.Equal(again.Waits, tab.Waits) {
-				t.Fatalf("decoded %+v, %v", again, err)
+			decoded, err := Decode(table.Append(nil))
+			if err != nil || !slices.Equal(decoded.Held, table.Held) || !slices.Equal(decoded.Waits, table.Waits) {
+				t.Fatalf("decoded %+v, %v", decoded, err)
 			}
 		}
 	}
@@ -226,32 +226,32 @@ func onOtherMount(l Lock) Lock {
 
 // Later readers on other mounts do not starve a waiting writer, as long as they wait for their locks, too.
 func TestWritersDoNotStarve(t *testing.T) {
-	var tab Table
-	tab.TryLock(sharedLock(1, 0, 10))
-	if ok, _ := tab.LockOrQueue(Waiter{Lock: exclusiveLock(2, 0, 10), ID: 2, Polite: true}); ok {
+	var table Table
+	table.TryLock(sharedLock(1, 0, 10))
+	if ok, _ := table.LockOrQueue(Waiter{Lock: exclusiveLock(2, 0, 10), ID: 2, Polite: true}); ok {
 		t.Fatal("granted beside a reader")
 	}
-	if ok, _ := tab.LockOrQueue(Waiter{Lock: onOtherMount(sharedLock(3, 5, 6)), ID: 3, Polite: true}); ok {
+	if ok, _ := table.LockOrQueue(Waiter{Lock: onOtherMount(sharedLock(3, 5, 6)), ID: 3, Polite: true}); ok {
 		t.Fatal("a reader went ahead of the writer")
 	}
-	if ok, _ := tab.LockOrQueue(Waiter{Lock: sharedLock(4, 20, 30), ID: 4, Polite: true}); !ok {
+	if ok, _ := table.LockOrQueue(Waiter{Lock: sharedLock(4, 20, 30), ID: 4, Polite: true}); !ok {
 		t.Fatal("a lock on other bytes had to wait")
 	}
 
-	if got := idsOf(tab.Release(Owner{1, 1}, false, 0, EndOfAll)); !slices.Equal(got, []uint64{2}) {
+	if got := idsOf(table.Release(Owner{1, 1}, false, 0, EndOfAll)); !slices.Equal(got, []uint64{2}) {
 		t.Fatalf("woken %v", got)
 	}
-	if got := idsOf(tab.Release(Owner{1, 2}, false, 0, EndOfAll)); !slices.Equal(got, []uint64{3}) {
+	if got := idsOf(table.Release(Owner{1, 2}, false, 0, EndOfAll)); !slices.Equal(got, []uint64{3}) {
 		t.Fatalf("woken %v", got)
 	}
 }
 
 // An owner that holds a lock does not wait behind a request that waits for this lock.
 func TestHolderDoesNotWaitBehindItsWaiters(t *testing.T) {
-	var tab Table
-	tab.TryLock(sharedLock(1, 0, 10))
-	tab.LockOrQueue(Waiter{Lock: exclusiveLock(2, 0, 20), ID: 2, Polite: true})
-	if ok, _ := tab.LockOrQueue(Waiter{Lock: exclusiveLock(1, 10, 20), ID: 3}); !ok {
+	var table Table
+	table.TryLock(sharedLock(1, 0, 10))
+	table.LockOrQueue(Waiter{Lock: exclusiveLock(2, 0, 20), ID: 2, Polite: true})
+	if ok, _ := table.LockOrQueue(Waiter{Lock: exclusiveLock(1, 10, 20), ID: 3}); !ok {
 		t.Fatal("the holder waits for a request that waits for it")
 	}
 }
@@ -259,15 +259,15 @@ func TestHolderDoesNotWaitBehindItsWaiters(t *testing.T) {
 // A program that holds a lock may wait for its child, which asks for a lock, too. Neither a request that waits for the
 // program's lock, nor a request behind that one, may block the child.
 func TestChildDoesNotWaitBehindWaitersOfItsParent(t *testing.T) {
-	var tab Table
-	tab.TryLock(sharedLock(1, 0, 10))
-	tab.LockOrQueue(Waiter{Lock: onOtherMount(exclusiveLock(2, 5, 15)), ID: 2, Polite: true})
-	if ok, _ := tab.LockOrQueue(Waiter{Lock: onOtherMount(exclusiveLock(3, 12, 20)), ID: 3, Polite: true}); ok {
+	var table Table
+	table.TryLock(sharedLock(1, 0, 10))
+	table.LockOrQueue(Waiter{Lock: onOtherMount(exclusiveLock(2, 5, 15)), ID: 2, Polite: true})
+	if ok, _ := table.LockOrQueue(Waiter{Lock: onOtherMount(exclusiveLock(3, 12, 20)), ID: 3, Polite: true}); ok {
 		t.Fatal("a request overtook an earlier one")
 	}
 
 	for id, l := range []Lock{sharedLock(4, 0, 10), sharedLock(5, 16, 18)} {
-		if ok, _ := tab.LockOrQueue(Waiter{Lock: l, ID: 4 + uint64(id), Polite: true}); !ok {
+		if ok, _ := table.LockOrQueue(Waiter{Lock: l, ID: 4 + uint64(id), Polite: true}); !ok {
 			t.Fatalf("%+v waits for a request that waits for its parent", l)
 		}
 	}
@@ -275,43 +275,43 @@ func TestChildDoesNotWaitBehindWaitersOfItsParent(t *testing.T) {
 
 // Converting a flock releases it first. The new one is granted after the requests that waited for the old one.
 func TestConvertedFlockQueuesBehindWaiters(t *testing.T) {
-	whole := func(id uint64, write bool) Lock {
+	flock := func(id uint64, write bool) Lock {
 		return Lock{Owner: Owner{1, id}, Whole: true, Write: write, End: EndOfAll}
 	}
-	var tab Table
-	tab.TryLock(whole(1, false))
-	tab.TryLock(whole(2, false))
-	tab.LockOrQueue(Waiter{Lock: whole(3, true), ID: 3, Polite: true})
+	var table Table
+	table.TryLock(flock(1, false))
+	table.TryLock(flock(2, false))
+	table.LockOrQueue(Waiter{Lock: flock(3, true), ID: 3, Polite: true})
 
-	if ok, _ := tab.LockOrQueue(Waiter{Lock: whole(1, true), ID: 4}); ok {
+	if ok, _ := table.LockOrQueue(Waiter{Lock: flock(1, true), ID: 4}); ok {
 		t.Fatal("exclusive lock granted beside the lock of owner 2")
 	}
-	if got := idsOf(tab.Release(Owner{1, 2}, true, 0, EndOfAll)); !slices.Equal(got, []uint64{3}) {
+	if got := idsOf(table.Release(Owner{1, 2}, true, 0, EndOfAll)); !slices.Equal(got, []uint64{3}) {
 		t.Fatalf("woken %v", got)
 	}
-	if got := idsOf(tab.Release(Owner{1, 3}, true, 0, EndOfAll)); !slices.Equal(got, []uint64{4}) {
+	if got := idsOf(table.Release(Owner{1, 3}, true, 0, EndOfAll)); !slices.Equal(got, []uint64{4}) {
 		t.Fatalf("woken %v", got)
 	}
 }
 
 // The end of a session frees all its locks.
 func TestDropSessionFreesItsLocks(t *testing.T) {
-	var tab Table
+	var table Table
 	a, b := exclusiveLock(1, 0, 10), exclusiveLock(1, 0, 10)
 	b.Owner.Session = 2
-	tab.TryLock(a)
-	tab.LockOrQueue(Waiter{Lock: b, ID: 7, Polite: true})
-	if got := tab.DropSession(1); len(got) != 1 || got[0].ID != 7 || !slices.Equal(tab.Held, []Lock{b}) {
-		t.Fatalf("%v, then %+v", got, tab)
+	table.TryLock(a)
+	table.LockOrQueue(Waiter{Lock: b, ID: 7, Polite: true})
+	if got := table.DropSession(1); len(got) != 1 || got[0].ID != 7 || !slices.Equal(table.Held, []Lock{b}) {
+		t.Fatalf("%v, then %+v", got, table)
 	}
-	tab.DropSession(2)
-	if !tab.Empty() {
-		t.Fatalf("%+v", tab)
+	table.DropSession(2)
+	if !table.Empty() {
+		t.Fatalf("%+v", table)
 	}
 }
 
 func TestInvalidTablesAreRefused(t *testing.T) {
-	bad := []Table{
+	invalidTables := []Table{
 		{Held: []Lock{exclusiveLock(1, 5, 5)}},
 		{Held: []Lock{exclusiveLock(1, 0, 5), exclusiveLock(1, 4, 6)}},
 		{Held: []Lock{exclusiveLock(1, 0, 5), exclusiveLock(1, 5, 6)}},
@@ -320,34 +320,34 @@ func TestInvalidTablesAreRefused(t *testing.T) {
 		{Held: []Lock{exclusiveLock(1, 0, EndOfAll+1)}},
 		{Waits: []Waiter{{Lock: exclusiveLock(1, 9, 3)}}},
 	}
-	for _, tab := range bad {
-		if got, err := Decode(tab.Append(nil)); !errors.Is(err, fault.Invalid) {
-			t.Errorf("%+v decoded to %+v, %v", tab, got, err)
+	for _, table := range invalidTables {
+		if got, err := Decode(table.Append(nil)); !errors.Is(err, fault.Invalid) {
+			t.Errorf("%+v decoded to %+v, %v", table, got, err)
 		}
 	}
 }
 
 // A decoded table encodes to the same table, and stays valid after any operation.
 func FuzzDecode(f *testing.F) {
-	var tab Table
-	tab.TryLock(exclusiveLock(1, 3, 9))
-	tab.TryLock(sharedLock(2, 11, EndOfAll))
-	tab.LockOrQueue(Waiter{Lock: exclusiveLock(3, 0, 100), ID: 9, Polite: true})
-	f.Add(tab.Append(nil))
+	var table Table
+	table.TryLock(exclusiveLock(1, 3, 9))
+	table.TryLock(sharedLock(2, 11, EndOfAll))
+	table.LockOrQueue(Waiter{Lock: exclusiveLock(3, 0, 100), ID: 9, Polite: true})
+	f.Add(table.Append(nil))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		tab, err := Decode(b)
+		table, err := Decode(b)
 		if err != nil {
 			return
 		}
-		again, err := Decode(tab.Append(nil))
-		if err != nil || !reflect.DeepEqual(again, tab) {
-			t.Fatalf("%+v became %+v, %v", tab, again, err)
+		decoded, err := Decode(table.Append(nil))
+		if err != nil || !reflect.DeepEqual(decoded, table) {
+			t.Fatalf("%+v became %+v, %v", table, decoded, err)
 		}
 
-		tab.TryLock(sharedLock(1, 2, 50))
-		tab.Release(Owner{1, 1}, false, 10, 20)
-		tab.DropSession(2)
-		if err := tab.check(); err != nil {
+		table.TryLock(sharedLock(1, 2, 50))
+		table.Release(Owner{1, 1}, false, 10, 20)
+		table.DropSession(2)
+		if err := table.check(); err != nil {
 			t.Fatal(err)
 		}
 	})

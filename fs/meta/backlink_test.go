@@ -20,7 +20,7 @@ func (w *randomWorkload) compareNames(v *MaintenanceQueryView) {
 		}
 	}
 
-	all, err := v.AllBacklinked()
+	allBacklinked, err := v.AllBacklinked()
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -28,7 +28,7 @@ func (w *randomWorkload) compareNames(v *MaintenanceQueryView) {
 	keys := 0
 	for ino := range w.model.files {
 		got, complete, err := v.Names(ino)
-		if err != nil || complete != (len(got) == len(want[ino])) || (all && !complete) {
+		if err != nil || complete != (len(got) == len(want[ino])) || (allBacklinked && !complete) {
 			w.t.Fatalf("inode %d has the names %v (complete: %v, %v), want %v", ino, got, complete, err, want[ino])
 		}
 		for i, e := range got {
@@ -45,12 +45,12 @@ func (w *randomWorkload) compareNames(v *MaintenanceQueryView) {
 		if err != nil || (paths[0] == "") != (len(want[ino]) == 0 && ino != Root) {
 			w.t.Fatalf("inode %d with the names %v has the path %q (%v)", ino, want[ino], paths, err)
 		}
-		at := Root
+		resolved := Root
 		for name := range strings.FieldsFuncSeq(paths[0], func(r rune) bool { return r == '/' }) {
-			at = w.model.files[at].names[name]
+			resolved = w.model.files[resolved].names[name]
 		}
-		if paths[0] != "" && at != ino {
-			w.t.Fatalf("inode %d has the path of %d: %q", ino, at, paths[0])
+		if paths[0] != "" && resolved != ino {
+			w.t.Fatalf("inode %d has the path of %d: %q", ino, resolved, paths[0])
 		}
 	}
 	if err := v.r.Scan(keyPrefix('b'), nil, func(_, _ []byte) bool { keys--; return true }); err != nil || keys != 0 {
@@ -61,16 +61,16 @@ func (w *randomWorkload) compareNames(v *MaintenanceQueryView) {
 // The walk takes several ops, however large the inodes are. It finds names that move while it runs.
 func TestOlderNamesGetBacklinks(t *testing.T) {
 	d := newDrive(t, 1)
-	early, late := d.createDir(Root, "early"), d.createDir(Root, "late")
+	earlyDir, lateDir := d.createDir(Root, "early"), d.createDir(Root, "late")
 	want := map[Ino]string{}
 	for i := range 500 {
-		op := Create{Dir: late, Name: fmt.Sprint(i), Type: Symlink, Target: strings.Repeat("x", TargetMax)}
+		op := Create{Dir: lateDir, Name: fmt.Sprint(i), Type: Symlink, Target: strings.Repeat("x", TargetMax)}
 		want[d.mustApply(op).Inode.Ino] = op.Name
 	}
 
-	file := d.mustApply(Create{Dir: late, Name: "file", Type: File}).Inode.Ino
+	file := d.mustApply(Create{Dir: lateDir, Name: "file", Type: File}).Inode.Ino
 	for i := range DropMax {
-		d.mustApply(Link{Ino: file, Dir: late, Name: fmt.Sprint("link", i)})
+		d.mustApply(Link{Ino: file, Dir: lateDir, Name: fmt.Sprint("link", i)})
 	}
 	before := d.stat(file)
 
@@ -80,7 +80,7 @@ func TestOlderNamesGetBacklinks(t *testing.T) {
 	}
 	for _, name := range want {
 		if strings.HasSuffix(name, "7") {
-			d.mustApply(Rename{OldDir: late, OldName: name, NewDir: early, NewName: name})
+			d.mustApply(Rename{OldDir: lateDir, OldName: name, NewDir: earlyDir, NewName: name})
 		}
 	}
 	for d.mustApply(AddBacklinks{}).More {
@@ -88,8 +88,8 @@ func TestOlderNamesGetBacklinks(t *testing.T) {
 
 	v := d.view()
 	defer v.Close()
-	if all, err := v.AllBacklinked(); err != nil || !all {
-		t.Fatal(all, err)
+	if allBacklinked, err := v.AllBacklinked(); err != nil || !allBacklinked {
+		t.Fatal(allBacklinked, err)
 	}
 	for ino, name := range want {
 		dir := "/late/"
@@ -112,9 +112,9 @@ func TestOlderNamesGetBacklinks(t *testing.T) {
 }
 
 func TestBacklinksDistinguishNamesWithOneHash(t *testing.T) {
-	was := hashName
+	originalHash := hashName
 	hashName = func(bool, string) uint64 { return 5 << 40 }
-	defer func() { hashName = was }()
+	defer func() { hashName = originalHash }()
 
 	d := newDrive(t, 1)
 	d.applyFact(state.RaiseFormatLevel{Level: level.Safety})
@@ -137,21 +137,21 @@ func TestNamesFindsAllHardLinksInRangeOfTruncatedBacklink(t *testing.T) {
 		d.createFile("abC")
 		ino := d.createFile(names[first])
 
-		left := slices.Clone(names)
+		remaining := slices.Clone(names)
 		for _, name := range slices.Delete(slices.Clone(names), first, first+1) {
 			d.mustApply(Link{Ino: ino, Dir: Root, Name: name})
 		}
 
-		for ; len(left) > 0; left = left[1:] {
+		for ; len(remaining) > 0; remaining = remaining[1:] {
 			v := d.view()
 			got, complete, err := v.Names(ino)
 			v.Close()
-			if err != nil || !complete || slices.ContainsFunc(left, func(name string) bool {
+			if err != nil || !complete || slices.ContainsFunc(remaining, func(name string) bool {
 				return !slices.Contains(got, NameInDir{Root, name})
 			}) {
-				t.Fatalf("the names are %v (complete: %v, %v), want %v", got, complete, err, left)
+				t.Fatalf("the names are %v (complete: %v, %v), want %v", got, complete, err, remaining)
 			}
-			d.mustApply(Unlink{Dir: Root, Name: left[0]})
+			d.mustApply(Unlink{Dir: Root, Name: remaining[0]})
 		}
 	}
 }

@@ -114,20 +114,20 @@ func BenchmarkScattered(b *testing.B) {
 		b.Fatal(err)
 	}
 
-	made := uint64(0)
-	commit := func(es ...extent.Extent) {
-		made++
-		for i := range es {
-			es[i].Location = placement.ExtentLocation{Data: 1, Peers: l.peers}
-			appendUint64(es[i].Span.Extent[:0], made)
+	commitCount := uint64(0)
+	commit := func(extents ...extent.Extent) {
+		commitCount++
+		for i := range extents {
+			extents[i].Location = placement.ExtentLocation{Data: 1, Peers: l.peers}
+			appendUint64(extents[i].Span.Extent[:0], commitCount)
 		}
 		if _, err := l.Apply(ctx, Commit{
 			Ino:     r.Inode.Ino,
-			Extents: es,
-			End:     es[len(es)-1].End(),
+			Extents: extents,
+			End:     extents[len(extents)-1].End(),
 			Mtime:   1,
 			Synced:  true,
-			Time:    Time(made),
+			Time:    Time(commitCount),
 		}); err != nil {
 			b.Fatal(err)
 		}
@@ -143,11 +143,11 @@ func BenchmarkScattered(b *testing.B) {
 	for b.Loop() {
 		pages := rng.Perm(64 * window / 4096)[:pieces]
 		slices.Sort(pages)
-		es := make([]extent.Extent, pieces)
+		extents := make([]extent.Extent, pieces)
 		for i, p := range pages {
-			es[i] = extent.Extent{Off: int64(p) * 4096, Span: blockstore.Span{First: uint32(i) * 8, Count: 8}}
+			extents[i] = extent.Extent{Off: int64(p) * 4096, Span: blockstore.Span{First: uint32(i) * 8, Count: 8}}
 		}
-		commit(es...)
+		commit(extents...)
 	}
 }
 

@@ -11,19 +11,19 @@ import (
 // After a clock was set back, the next change of an inode gives it the right ctime. Earlier levels keep their result.
 func TestTimesFollowACorrectedClock(t *testing.T) {
 	const now = Time(1000 * 24 * time.Hour)
-	for _, c := range []struct {
-		level   uint32
-		ahead   time.Duration
-		follows bool
+	for _, tc := range []struct {
+		level         uint32
+		ahead         time.Duration
+		wantCorrected bool
 	}{
 		{level.Safety, 30 * 24 * time.Hour, true},
 		{level.Safety, time.Second, false}, // the clocks of peers differ by so much
 		{level.Packs, 30 * 24 * time.Hour, false},
 	} {
 		d := newDrive(t, 2)
-		d.applyFact(state.RaiseFormatLevel{Level: c.level})
+		d.applyFact(state.RaiseFormatLevel{Level: tc.level})
 		d.clock = int64(now)
-		wrong := now + Time(c.ahead)
+		futureTime := now + Time(tc.ahead)
 
 		for name, change := range map[string]func(Ino) Op{
 			"chmod":    func(i Ino) Op { return SetAttr{Ino: i, Mask: SetMode, Mode: 0o600, Time: now} },
@@ -34,20 +34,20 @@ func TestTimesFollowACorrectedClock(t *testing.T) {
 			"create":   func(i Ino) Op { return Create{Dir: i, Name: "f", Type: File, Time: now} },
 			"read":     func(i Ino) Op { return SetAccessTimes{Inos: []Ino{i}, Times: []Time{now}} },
 		} {
-			made := Create{Dir: Root, Name: name, Type: File, Time: wrong}
+			create := Create{Dir: Root, Name: name, Type: File, Time: futureTime}
 			if name == "create" {
-				made.Type = Dir
+				create.Type = Dir
 			}
-			ino := d.mustApply(made).Inode.Ino
-			d.mustApply(SetXattr{Ino: ino, Name: "user.a", Time: wrong})
+			ino := d.mustApply(create).Inode.Ino
+			d.mustApply(SetXattr{Ino: ino, Name: "user.a", Time: futureTime})
 			d.mustApply(change(ino))
 
 			got := d.stat(ino).Ctime
 			if name == "read" {
 				got = d.stat(ino).Atime
 			}
-			if (c.follows && got != now) || (!c.follows && got < wrong) {
-				t.Errorf("%+v: after %s the time is %v ahead", c, name, time.Duration(got-now))
+			if (tc.wantCorrected && got != now) || (!tc.wantCorrected && got < futureTime) {
+				t.Errorf("%+v: after %s the time is %v ahead", tc, name, time.Duration(got-now))
 			}
 		}
 	}
@@ -76,7 +76,7 @@ func TestDataTimeRecordsLastWrite(t *testing.T) {
 		source := d.mustApply(Create{Dir: Root, Name: "source", Type: File, Time: born}).Inode.Ino
 		d.mustApply(Commit{Ino: source, End: 512, Time: born})
 
-		for name, c := range map[string]struct {
+		for name, tc := range map[string]struct {
 			change func(Ino) Op
 			want   Time
 		}{
@@ -92,13 +92,13 @@ func TestDataTimeRecordsLastWrite(t *testing.T) {
 			ino := d.mustApply(Create{Dir: Root, Name: "new", Type: File, Time: born}).Inode.Ino
 			d.mustApply(Commit{Ino: ino, End: 5, Mtime: written, Time: written})
 			d.mustApply(Rename{OldDir: Root, OldName: "new", NewDir: Root, NewName: name, Time: renamed})
-			d.mustApply(c.change(ino))
+			d.mustApply(tc.change(ino))
 
 			if format < level.WayBack {
-				c.want = 0
+				tc.want = 0
 			}
-			if got := d.stat(ino).DataTime; got != c.want {
-				t.Errorf("level %d: after %s the time is %d, want %d", format, name, got, c.want)
+			if got := d.stat(ino).DataTime; got != tc.want {
+				t.Errorf("level %d: after %s the time is %d, want %d", format, name, got, tc.want)
 			}
 		}
 	}
@@ -117,7 +117,7 @@ func TestDataTimeEqualToMtimeOrCtimeTakesNoBytes(t *testing.T) {
 		Ctime:    30,
 		backlink: backlink{1, 1 << 60}.truncated(),
 	}
-	without := len(appendCompactInode(nil, &n))
+	baseLen := len(appendCompactInode(nil, &n))
 
 	for dataTime, extra := range map[Time]int{n.Mtime: 0, n.Ctime: 0, 25: 4} {
 		n.DataTime = dataTime
@@ -125,8 +125,8 @@ func TestDataTimeEqualToMtimeOrCtimeTakesNoBytes(t *testing.T) {
 		if got, err := decodeInode(1, b); err != nil || got != n {
 			t.Errorf("%+v (%v), want %+v", got, err, n)
 		}
-		if len(b) != without+extra {
-			t.Errorf("the time %d takes %d bytes, want %d", dataTime, len(b)-without, extra)
+		if len(b) != baseLen+extra {
+			t.Errorf("the time %d takes %d bytes, want %d", dataTime, len(b)-baseLen, extra)
 		}
 	}
 }

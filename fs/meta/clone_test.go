@@ -17,10 +17,10 @@ import (
 )
 
 // cloneRandomRange clones a random range of file i to another place.
-func (w *randomWorkload) cloneRandomRange(i Ino) {
-	src := w.model.files[i]
-	j := w.randomFile()
-	dst := w.model.files[j]
+func (w *randomWorkload) cloneRandomRange(srcIno Ino) {
+	src := w.model.files[srcIno]
+	dstIno := w.randomFile()
+	dst := w.model.files[dstIno]
 	if src.typ != File || dst.typ != File || len(src.data) == 0 {
 		return
 	}
@@ -31,14 +31,14 @@ func (w *randomWorkload) cloneRandomRange(i Ino) {
 		n = n &^ 511
 	}
 
-	op := CloneRange{Src: i, Dst: j, SrcOff: int64(from), DstOff: int64(to), N: int64(n), Time: Time(w.clock)}
-	apart := max(from-to, to-from)
+	op := CloneRange{Src: srcIno, Dst: dstIno, SrcOff: int64(from), DstOff: int64(to), N: int64(n), Time: Time(w.clock)}
+	distance := max(from-to, to-from)
 	switch {
-	case n == 0 || (i == j && apart < int(extent.Ceil(int64(n)))):
+	case n == 0 || (srcIno == dstIno && distance < int(extent.Ceil(int64(n)))):
 		w.requireRefused(fault.Invalid, op)
 	case n%512 != 0 && to+n < len(dst.data):
 		w.requireRefused(fault.Conflict, op)
-	case from == 0 && to != 0 && w.isInlined(i):
+	case from == 0 && to != 0 && w.isInlined(srcIno):
 		w.requireRefused(fault.Unsupported, op)
 	case w.applyUnlessQuota(op):
 		bytes := slices.Clone(src.data[from : from+n])
@@ -80,50 +80,52 @@ func (w *randomWorkload) replaceRandomExtent() {
 
 	old := m[w.rng.IntN(len(m))]
 	if old.Inline != "" {
-		next := w.newExtent(0, 1, 1)
-		w.requireRefused(fault.Conflict, ReplaceExtents{Ino: i, Old: []extent.Extent{old}, New: []extent.Extent{next}})
+		replacement := w.newExtent(0, 1, 1)
+		w.requireRefused(fault.Conflict,
+			ReplaceExtents{Ino: i, Old: []extent.Extent{old}, New: []extent.Extent{replacement}})
 		w.requireRefused(fault.Unsupported,
-			ReplaceExtents{Ino: i, Old: []extent.Extent{next}, New: []extent.Extent{old}})
+			ReplaceExtents{Ino: i, Old: []extent.Extent{replacement}, New: []extent.Extent{old}})
 		return
 	}
 
-	next := old
+	replacement := old
 	peers := old.Location.Peers
-	how := w.rng.IntN(3)
+	change := w.rng.IntN(3)
 	if old.Location.IsStriped() {
-		how = 2
+		change = 2
 	}
-	switch how {
+	switch change {
 	case 0:
 		if len(peers) == 1 {
 			return
 		}
-		next.Location.Peers = slices.Delete(slices.Clone(peers), 0, 1)
+		replacement.Location.Peers = slices.Delete(slices.Clone(peers), 0, 1)
 	case 1:
-		more := withoutPeers(w.peers, peers)
-		if len(more) == 0 || w.freedBeforeSharing(old.Span, more[0]) {
+		otherPeers := withoutPeers(w.peers, peers)
+		if len(otherPeers) == 0 || w.freedBeforeSharing(old.Span, otherPeers[0]) {
 			return
 		}
-		next.Location.Peers = append(slices.Clone(peers), more[0])
+		replacement.Location.Peers = append(slices.Clone(peers), otherPeers[0])
 	case 2:
 		if w.stat(i).DelegatedTo != 0 {
 			return
 		}
-		next = w.newExtent(old.Off/512, old.Span.Count, 1+w.rng.IntN(3))
-		next.Tail = old.Tail
-		w.blocks[next.Span.Extent] = slices.Clone(w.blocks[old.Span.Extent][old.Span.First*512:][:old.Span.Bytes()])
-		w.owners[next.Span.Extent] = blockstore.ExtentOwner{Ino: uint64(i), Off: next.Off}
+		replacement = w.newExtent(old.Off/512, old.Span.Count, 1+w.rng.IntN(3))
+		replacement.Tail = old.Tail
+		w.blocks[replacement.Span.Extent] = slices.Clone(
+			w.blocks[old.Span.Extent][old.Span.First*512:][:old.Span.Bytes()])
+		w.owners[replacement.Span.Extent] = blockstore.ExtentOwner{Ino: uint64(i), Off: replacement.Off}
 	}
 
 	_, err := w.Apply(context.Background(), ReplaceExtents{
 		Ino: i,
 		Old: []extent.Extent{old},
-		New: []extent.Extent{next},
+		New: []extent.Extent{replacement},
 	})
 	if err == nil {
-		forEachPeerBlock(next.Span, next.Location.Peers, func(h peerBlock) { w.received[h] = true })
-	} else if !errors.Is(err, fault.Conflict) || old.Span != next.Span ||
-		!w.hasRefCount(next.Span.Extent, next.Location.Peers[len(peers)]) {
+		forEachPeerBlock(replacement.Span, replacement.Location.Peers, func(h peerBlock) { w.received[h] = true })
+	} else if !errors.Is(err, fault.Conflict) || old.Span != replacement.Span ||
+		!w.hasRefCount(replacement.Span.Extent, replacement.Location.Peers[len(peers)]) {
 		w.t.Fatal(err) // otherwise the peer has, or had, other blocks of the extent
 	}
 }
@@ -134,9 +136,9 @@ func (w *randomWorkload) hasRefCount(id blockstore.ID, p cluster.PeerID) bool {
 }
 
 // anyBlockFreed reports whether one of the peers has freed a block of s.
-func (w *randomWorkload) anyBlockFreed(s blockstore.Span, peers []cluster.PeerID) (yes bool) {
-	forEachPeerBlock(s, peers, func(h peerBlock) { yes = yes || w.freed[h] })
-	return yes
+func (w *randomWorkload) anyBlockFreed(s blockstore.Span, peers []cluster.PeerID) (freed bool) {
+	forEachPeerBlock(s, peers, func(block peerBlock) { freed = freed || w.freed[block] })
+	return freed
 }
 
 // freedBeforeSharing reports whether a peer was told to delete some of s before it was shared. The reference counts do
@@ -160,51 +162,52 @@ func (w *randomWorkload) isExtentReferenced(key string) bool {
 func TestRefCountsMatchArrayModel(t *testing.T) {
 	r := rand.New(rand.NewPCG(testenv.Seed(t), 9))
 	for range 200 {
-		var ts refCounts
+		var counts refCounts
 		var want [40]uint32
 		for range 30 {
 			first := uint32(r.IntN(40))
 			end := first + 1 + uint32(r.IntN(int(40-first)))
 			if r.IntN(2) == 0 {
-				most := uint32(0)
+				wantMax := uint32(0)
 				for i := first; i < end; i++ {
 					want[i]++
-					most = max(most, want[i])
+					wantMax = max(wantMax, want[i])
 				}
 				var got uint32
-				if ts, got = ts.addRef(first, end); got != most {
-					t.Fatalf("most %d, want %d", got, most)
+				if counts, got = counts.addRef(first, end); got != wantMax {
+					t.Fatalf("most %d, want %d", got, wantMax)
 				}
 			} else {
-				var gone, set blockset.Set
+				var freed, wantFreed blockset.Set
 				for i := first; i < end; i++ {
 					if want[i] == 1 {
-						set = set.Add(blockset.Run{First: i, End: i + 1})
+						wantFreed = wantFreed.Add(blockset.Run{First: i, End: i + 1})
 					}
 					want[i] -= min(want[i], 1)
 				}
-				if ts, gone = ts.dropRef(first, end); !equalRuns(gone, set) {
-					t.Fatalf("gone %v, want %v", gone, set)
+				if counts, freed = counts.dropRef(first, end); !equalRuns(freed, wantFreed) {
+					t.Fatalf("gone %v, want %v", freed, wantFreed)
 				}
 			}
 
 			var got [40]uint32
-			for i, x := range ts {
-				if x.first >= x.end || x.refs == 0 ||
-					(i > 0 && (ts[i-1].end > x.first || (ts[i-1].end == x.first && ts[i-1].refs == x.refs))) {
-					t.Fatalf("%+v", ts)
+			for i, run := range counts {
+				if run.first >= run.end || run.refs == 0 ||
+					(i > 0 && (counts[i-1].end > run.first ||
+						(counts[i-1].end == run.first && counts[i-1].refs == run.refs))) {
+					t.Fatalf("%+v", counts)
 				}
-				for k := x.first; k < x.end; k++ {
-					got[k] = x.refs
+				for k := run.first; k < run.end; k++ {
+					got[k] = run.refs
 				}
 			}
 			if got != want {
 				t.Fatalf("%v, want %v", got, want)
 			}
 
-			again, err := decodeRefCounts(ts.encode())
-			if err != nil || !slices.Equal(again, ts) {
-				t.Fatalf("%v became %v, %v", ts, again, err)
+			decoded, err := decodeRefCounts(counts.encode())
+			if err != nil || !slices.Equal(decoded, counts) {
+				t.Fatalf("%v became %v, %v", counts, decoded, err)
 			}
 		}
 	}
@@ -249,18 +252,18 @@ func TestCloneSharesBlocksUntilLastReferenceIsGone(t *testing.T) {
 	}
 
 	d.mustApply(SetAttr{Ino: a, Mask: SetSize, Size: 0})
-	if f := d.takeFreedBlocks(); len(f) != 0 {
-		t.Fatalf("freed %v while the other file has the blocks", f)
+	if freed := d.takeFreedBlocks(); len(freed) != 0 {
+		t.Fatalf("freed %v while the other file has the blocks", freed)
 	}
 
 	d.mustApply(PunchHole{Ino: b, Off: 512, N: 512})
-	if f := d.takeFreedBlocks(); f[e.Location.Peers[0]] != 1 || f[e.Location.Peers[1]] != 1 {
-		t.Fatalf("freed %v", f)
+	if freed := d.takeFreedBlocks(); freed[e.Location.Peers[0]] != 1 || freed[e.Location.Peers[1]] != 1 {
+		t.Fatalf("freed %v", freed)
 	}
 
 	d.mustApply(SetAttr{Ino: b, Mask: SetSize, Size: 0})
-	if f := d.takeFreedBlocks(); f[e.Location.Peers[0]] != 7 || f[e.Location.Peers[1]] != 7 {
-		t.Fatalf("freed %v", f)
+	if freed := d.takeFreedBlocks(); freed[e.Location.Peers[0]] != 7 || freed[e.Location.Peers[1]] != 7 {
+		t.Fatalf("freed %v", freed)
 	}
 
 	for k := range d.dumpKeys() {
@@ -279,7 +282,7 @@ func TestSharedReplicaIsFreedWhenNoRecordNeedsIt(t *testing.T) {
 	d.write(a, e)
 	d.mustApply(CloneRange{Src: a, Dst: b, N: 8 * 512})
 
-	move := func(f Ino, peers ...cluster.PeerID) error {
+	moveReplicas := func(f Ino, peers ...cluster.PeerID) error {
 		old := d.extents(f)[0]
 		next := old
 		next.Location.Peers = peers
@@ -288,28 +291,28 @@ func TestSharedReplicaIsFreedWhenNoRecordNeedsIt(t *testing.T) {
 		return err
 	}
 
-	p := e.Location.Peers[0]
-	q := e.Location.Peers[1]
-	r := withoutPeers(d.peers, e.Location.Peers)[0]
+	dropped := e.Location.Peers[0]
+	kept := e.Location.Peers[1]
+	added := withoutPeers(d.peers, e.Location.Peers)[0]
 	d.takeFreedBlocks()
-	if err := move(a, q, r); err != nil {
+	if err := moveReplicas(a, kept, added); err != nil {
 		t.Fatal(err)
 	}
 	if f := d.takeFreedBlocks(); len(f) != 0 {
 		t.Fatalf("freed %v on a peer that b needs", f)
 	}
 
-	if err := move(b, q); err != nil {
+	if err := moveReplicas(b, kept); err != nil {
 		t.Fatal(err)
 	}
-	if f := d.takeFreedBlocks(); len(f) != 1 || f[p] != 8 {
+	if f := d.takeFreedBlocks(); len(f) != 1 || f[dropped] != 8 {
 		t.Fatalf("freed %v", f)
 	}
 
-	if err := move(a, q, r, p); !errors.Is(err, fault.Conflict) {
+	if err := moveReplicas(a, kept, added, dropped); !errors.Is(err, fault.Conflict) {
 		t.Fatalf("a replica that is being deleted was used: %v", err)
 	}
-	if err := move(b, q, r); err != nil {
+	if err := moveReplicas(b, kept, added); err != nil {
 		t.Fatal(err)
 	}
 
@@ -320,7 +323,8 @@ func TestSharedReplicaIsFreedWhenNoRecordNeedsIt(t *testing.T) {
 		t.Fatal(list, err)
 	}
 	for _, h := range list {
-		if want := uint32(8); (h.Peer == p && h.Blocks.Len() != 0) || (h.Peer != p && h.Blocks.Len() != want) {
+		if want := uint32(8); (h.Peer == dropped && h.Blocks.Len() != 0) ||
+			(h.Peer != dropped && h.Blocks.Len() != want) {
 			t.Fatalf("%+v", list)
 		}
 	}
@@ -330,26 +334,26 @@ func TestSharedReplicaIsFreedWhenNoRecordNeedsIt(t *testing.T) {
 func TestCloneOfUnsyncedDataDefersFreeing(t *testing.T) {
 	d := newDrive(t, 2)
 	a, b := d.createFile("a"), d.createFile("b")
-	was := d.newExtent(0, 2, 1)
-	d.mustApply(Commit{Ino: b, Extents: []extent.Extent{was}, End: 1024, Synced: true})
+	oldExtent := d.newExtent(0, 2, 1)
+	d.mustApply(Commit{Ino: b, Extents: []extent.Extent{oldExtent}, End: 1024, Synced: true})
 	d.mustApply(Commit{Ino: a, Extents: []extent.Extent{d.newExtent(0, 2, 2)}, End: 1024})
 	d.takeFreedBlocks()
 
-	at := d.mustApply(CloneRange{Src: a, Dst: b, N: 1024}).Index
+	cloneIndex := d.mustApply(CloneRange{Src: a, Dst: b, N: 1024}).Index
 	v := d.view()
-	on, err := v.Unsynced(b)
+	unsyncedPeers, err := v.Unsynced(b)
 	v.Close()
-	if err != nil || len(on) != 2 || len(d.takeFreedBlocks()) != 0 {
-		t.Fatalf("unsynced on %v, %v", on, err)
+	if err != nil || len(unsyncedPeers) != 2 || len(d.takeFreedBlocks()) != 0 {
+		t.Fatalf("unsynced on %v, %v", unsyncedPeers, err)
 	}
 
-	d.mustApply(MarkCommitsDurable{Marks: d.syncMarks(at-1, d.peers...)})
+	d.mustApply(MarkCommitsDurable{Marks: d.syncMarks(cloneIndex-1, d.peers...)})
 	if f := d.takeFreedBlocks(); len(f) != 0 {
 		t.Fatalf("freed %v too early", f)
 	}
 
-	d.mustApply(MarkCommitsDurable{Marks: d.syncMarks(at, d.peers...)})
-	if f := d.takeFreedBlocks(); f[was.Location.Peers[0]] != 2 {
+	d.mustApply(MarkCommitsDurable{Marks: d.syncMarks(cloneIndex, d.peers...)})
+	if f := d.takeFreedBlocks(); f[oldExtent.Location.Peers[0]] != 2 {
 		t.Fatalf("freed %v", f)
 	}
 }
@@ -363,7 +367,7 @@ func TestInvalidClonesAreRefused(t *testing.T) {
 	other := d.createFile("other")
 	d.mustApply(SetAttr{Ino: other, Mask: SetLayout, Layout: placement.Layout{Copies: 3}})
 
-	for _, x := range []struct {
+	for _, tc := range []struct {
 		op   CloneRange
 		want fault.Kind
 	}{
@@ -383,11 +387,11 @@ func TestInvalidClonesAreRefused(t *testing.T) {
 		{CloneRange{Src: b, Dst: a, N: 4096}, 0},
 		{CloneRange{Src: a, Dst: other, N: 512}, fault.Unsupported},
 	} {
-		if x.want != 0 {
-			d.requireRefused(x.want, x.op)
+		if tc.want != 0 {
+			d.requireRefused(tc.want, tc.op)
 			continue
 		}
-		d.mustApply(x.op)
+		d.mustApply(tc.op)
 	}
 }
 
@@ -396,14 +400,14 @@ func TestInvalidClonesAreRefused(t *testing.T) {
 func (d *driveFixture) shareAndReplace(n, copies int) {
 	d.t.Helper()
 	a, b := d.createFile("a"), d.createFile("b")
-	all := func() (es []extent.Extent) {
+	newExtents := func() (extents []extent.Extent) {
 		for i := range n {
-			es = append(es, d.newExtent(int64(i), 1, copies))
+			extents = append(extents, d.newExtent(int64(i), 1, copies))
 		}
-		return es
+		return extents
 	}
 
-	d.write(a, all()...)
+	d.write(a, newExtents()...)
 	for at := 0; at < n; at += CloneMax {
 		d.mustApply(CloneRange{
 			Src:    a,
@@ -418,9 +422,9 @@ func (d *driveFixture) shareAndReplace(n, copies int) {
 	for d.mustApply(TrimTruncated{Ino: a}).More {
 	}
 
-	es := all()
+	extents := newExtents()
 	for at := 0; at < n; at += 1024 {
-		d.write(b, es[at:min(at+1024, n)]...)
+		d.write(b, extents[at:min(at+1024, n)]...)
 	}
 	d.takeFreedBlocks()
 }
@@ -462,11 +466,11 @@ func TestReplacedExtentsWithLongRefCountsAreFreed(t *testing.T) {
 		if k[1] != 's' {
 			continue
 		}
-		ts := refCounts{{0, 1, 1}}
+		counts := refCounts{{0, 1, 1}}
 		for at := uint32(2); at < 4000; at += 2 {
-			ts = append(ts, refCountRun{at, at + 1, 1})
+			counts = append(counts, refCountRun{at, at + 1, 1})
 		}
-		if err := tx.Set([]byte(k), ts.encode()); err != nil {
+		if err := tx.Set([]byte(k), counts.encode()); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -475,8 +479,8 @@ func TestReplacedExtentsWithLongRefCountsAreFreed(t *testing.T) {
 	}
 
 	d.markAllDurable()
-	if f := d.takeFreedBlocks(); f[d.peers[0]] != n {
-		t.Fatalf("%v freed", f)
+	if freed := d.takeFreedBlocks(); freed[d.peers[0]] != n {
+		t.Fatalf("%v freed", freed)
 	}
 }
 

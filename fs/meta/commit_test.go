@@ -29,18 +29,18 @@ func TestScatteredCommitScansFewKeys(t *testing.T) {
 	d := newDrive(t, 2)
 	ino := d.createFile("f")
 	d.fillWithExtents(ino, 4000)
-	for _, c := range []struct{ step, scans, keys int }{{4, 1, 160}, {100, 40, 40}} {
+	for _, tc := range []struct{ step, scans, keys int }{{4, 1, 160}, {100, 40, 40}} {
 		op := Commit{Ino: ino, Synced: true}
 		for i := range 40 {
-			op.Extents = append(op.Extents, d.newExtent(int64(i*c.step), 1, 1))
+			op.Extents = append(op.Extents, d.newExtent(int64(i*tc.step), 1, 1))
 		}
 
 		v := d.view()
 		tx := &scanCountingTx{Tx: &WriteLayer{below: v.r}}
 		_, _, err := applyOne(newOpApplier(tx, state.ProposalContext{Index: 1 << 40}), op)
 		v.Close()
-		if err != nil || tx.scans > c.scans || tx.keys > c.keys {
-			t.Errorf("%+v: %d scans of %d keys (%v)", c, tx.scans, tx.keys, err)
+		if err != nil || tx.scans > tc.scans || tx.keys > tc.keys {
+			t.Errorf("%+v: %d scans of %d keys (%v)", tc, tx.scans, tx.keys, err)
 		}
 	}
 }
@@ -52,8 +52,8 @@ func TestScatteredCommitsFollowAModel(t *testing.T) {
 	ino := d.createFile("f")
 	rng := testenv.PCG(t, 1, 2)
 
-	blocksOf := func(into []blockstore.Span, es []extent.Extent) []blockstore.Span {
-		for _, e := range es {
+	blocksOf := func(into []blockstore.Span, extents []extent.Extent) []blockstore.Span {
+		for _, e := range extents {
 			for off := e.Off; off < e.End(); off += blockstore.Size {
 				into[off/blockstore.Size] = e.Block(off)
 			}
@@ -71,16 +71,16 @@ func TestScatteredCommitsFollowAModel(t *testing.T) {
 			clear(want[end:])
 		}
 
-		var es []extent.Extent
+		var extents []extent.Extent
 		gap, size := 1<<rng.IntN(9), 1<<rng.IntN(7)
-		for at := rng.IntN(gap); at+size <= blocks && len(es) < 500; {
+		for at := rng.IntN(gap); at+size <= blocks && len(extents) < 500; {
 			n := 1 + rng.IntN(size)
-			es = append(es, d.newExtent(int64(at), uint32(n), 2))
+			extents = append(extents, d.newExtent(int64(at), uint32(n), 2))
 			at += n + rng.IntN(gap)
 		}
 
-		d.write(ino, es...)
-		if !slices.Equal(blocksOf(make([]blockstore.Span, blocks), d.extents(ino)), blocksOf(want, es)) {
+		d.write(ino, extents...)
+		if !slices.Equal(blocksOf(make([]blockstore.Span, blocks), d.extents(ino)), blocksOf(want, extents)) {
 			t.Fatalf("round %d: the map differs", round)
 		}
 	}

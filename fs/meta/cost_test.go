@@ -24,30 +24,31 @@ import (
 // TestMetadataCost measures what a map with so many extents costs every peer: the bytes of keys and values, and of
 // badger's tables. DESIGN.md quotes the output of `DFS_ALL=1 go test -v -run TestMetadataCost ./fs/meta`.
 func TestMetadataCost(t *testing.T) {
-	for _, c := range []struct {
-		name   string
-		blocks uint32 // of an extent
-		most   float64
+	for _, tc := range []struct {
+		name     string
+		blocks   uint32 // of an extent
+		maxBytes float64
 	}{{"in one go, 4 MiB", 8192, 110}, {"in steps of 4 KiB", 8, 110}, {"unit=512", 1, 110}} {
 		extents := testenv.ByTier(2<<10, 16<<10, 16<<10)
-		bytes := measureMapBytes(t, mem.New(), c.blocks, extents)
+		bytes := measureMapBytes(t, mem.New(), tc.blocks, extents)
 
 		dir := t.TempDir()
 		s, err := badger.Open(dir, badger.Options{})
 		if err != nil {
 			t.Fatal(err)
 		}
-		measureMapBytes(t, s, c.blocks, extents)
+		measureMapBytes(t, s, tc.blocks, extents)
 		if err := s.Close(); err != nil { // writes the tables
 			t.Fatal(err)
 		}
 
-		perGiB := float64(1<<30) / (float64(c.blocks) * blockstore.Size)
-		one, disk := float64(bytes)/float64(extents), float64(badgerTableBytes(t, dir))/float64(extents)
+		perGiB := float64(1<<30) / (float64(tc.blocks) * blockstore.Size)
+		bytesPerExtent, diskPerExtent := float64(bytes)/float64(extents),
+			float64(badgerTableBytes(t, dir))/float64(extents)
 		t.Logf("%-18s %8.0f extents a GiB: %4.0f bytes an extent, %9.0f a GiB; in badger's tables %4.0f, %9.0f a GiB",
-			c.name, perGiB, one, one*perGiB, disk, disk*perGiB)
-		if one > c.most || disk > 2*c.most {
-			t.Errorf("%s: %.0f bytes an extent, %.0f on disk", c.name, one, disk)
+			tc.name, perGiB, bytesPerExtent, bytesPerExtent*perGiB, diskPerExtent, diskPerExtent*perGiB)
+		if bytesPerExtent > tc.maxBytes || diskPerExtent > 2*tc.maxBytes {
+			t.Errorf("%s: %.0f bytes an extent, %.0f on disk", tc.name, bytesPerExtent, diskPerExtent)
 		}
 	}
 }
@@ -55,10 +56,10 @@ func TestMetadataCost(t *testing.T) {
 // TestTinyFileCost measures what a file of 100 bytes costs every peer, in badger's tables. DESIGN.md quotes the output
 // of `DFS_ALL=1 go test -v -run TestTinyFileCost ./fs/meta`.
 func TestTinyFileCost(t *testing.T) {
-	for _, c := range []struct {
-		name  string
-		level uint32
-		most  float64
+	for _, tc := range []struct {
+		name     string
+		level    uint32
+		maxBytes float64
 	}{
 		{"on peers", level.Sealed, 130},
 		{"in the inode", level.Inline, 185},
@@ -71,21 +72,21 @@ func TestTinyFileCost(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		createTinyFiles(t, s, c.level, files)
+		createTinyFiles(t, s, tc.level, files)
 		if err := s.Close(); err != nil { // writes the tables
 			t.Fatal(err)
 		}
 
-		disk := float64(badgerTableBytes(t, dir)) / float64(files)
-		t.Logf("%-13s %4.0f bytes a file", c.name, disk)
-		if disk > c.most {
-			t.Errorf("%s: %.0f bytes a file", c.name, disk)
+		diskPerFile := float64(badgerTableBytes(t, dir)) / float64(files)
+		t.Logf("%-13s %4.0f bytes a file", tc.name, diskPerFile)
+		if diskPerFile > tc.maxBytes {
+			t.Errorf("%s: %.0f bytes a file", tc.name, diskPerFile)
 		}
 	}
 }
 
 // createTinyFiles creates n files of 100 random bytes like a mount that has the directory delegated.
-func createTinyFiles(t *testing.T, s kv.Store, now uint32, n int) {
+func createTinyFiles(t *testing.T, s kv.Store, formatLevel uint32, n int) {
 	t.Helper()
 	clock := time.Unix(1_800_000_000, 0)
 	l, err := NewLocal(s, LocalOptions{
@@ -96,12 +97,12 @@ func createTinyFiles(t *testing.T, s kv.Store, now uint32, n int) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := l.Propose(state.Encode(state.RaiseFormatLevel{Level: now})); err != nil {
+	if _, err := l.Propose(state.Encode(state.RaiseFormatLevel{Level: formatLevel})); err != nil {
 		t.Fatal(err)
 	}
 
 	ctx := context.Background()
-	first, err := l.Apply(ctx, ReserveInos{Count: uint64(n)})
+	reserved, err := l.Apply(ctx, ReserveInos{Count: uint64(n)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -115,10 +116,10 @@ func createTinyFiles(t *testing.T, s kv.Store, now uint32, n int) {
 		}
 
 		clock = clock.Add(time.Duration(100_000 + r.IntN(100_000)))
-		made := Time(clock.UnixNano())
-		ino := first.Inode.Ino + Ino(i)
+		createdAt := Time(clock.UnixNano())
+		ino := reserved.Inode.Ino + Ino(i)
 		e := extent.NewInline(r.Uint32(), string(data))
-		if now < level.Inline {
+		if formatLevel < level.Inline {
 			id := blockstore.ID{}
 			appendUint64(appendUint64(id[:0], r.Uint64()), r.Uint64())
 			e = extent.Extent{
@@ -134,7 +135,7 @@ func createTinyFiles(t *testing.T, s kv.Store, now uint32, n int) {
 			Mode:     0o644,
 			UID:      1000,
 			GID:      1000,
-			Time:     made,
+			Time:     createdAt,
 			Delegate: true,
 			Ino:      ino,
 		},
@@ -142,8 +143,8 @@ func createTinyFiles(t *testing.T, s kv.Store, now uint32, n int) {
 				Ino:           ino,
 				Extents:       []extent.Extent{e},
 				End:           100,
-				Mtime:         made + 30_000,
-				Time:          made + 30_000,
+				Mtime:         createdAt + 30_000,
+				Time:          createdAt + 30_000,
 				EndDelegation: true,
 				Synced:        true,
 			})

@@ -11,36 +11,36 @@ import (
 func TestRestoreClearsKeepNearMarksBeforeNamingVersion(t *testing.T) {
 	d := newTrashDrive(t)
 	ino := d.createFile("f")
-	var list []extent.Extent
+	var extents []extent.Extent
 	for i := range int64(DropMax + 1) {
-		list = append(list, d.newExtent(i, 1, 2))
+		extents = append(extents, d.newExtent(i, 1, 2))
 	}
-	d.write(ino, list...)
+	d.write(ino, extents...)
 
 	d.createFile("new")
 	d.mustApply(Rename{OldDir: Root, OldName: "new", NewDir: Root, NewName: "f"})
 	key := d.trashEntries()[0].Key
 
-	mark := func() {
-		for some := range slices.Chunk(list, KeepNearMax) {
+	markKeepNear := func() {
+		for chunk := range slices.Chunk(extents, KeepNearMax) {
 			var op KeepVersionsNear
-			for _, e := range some {
+			for _, e := range chunk {
 				op.Records = append(op.Records, TrashedVersionExtentRef{key, e.End()})
 			}
 			d.mustApply(op)
 		}
 	}
 
-	mark()
+	markKeepNear()
 	restore := RestoreFromTrash{Names: []RestoreTarget{{key, NameInDir{Root, "old"}}}}
 	if !d.mustApply(restore).More || d.stat(ino).Nlink > 0 || d.mustApply(restore).More || d.stat(ino).Nlink != 1 {
 		t.Fatal("the restore has not taken two ops")
 	}
 
-	mark() // too late
+	markKeepNear() // too late
 	v := d.view()
 	defer v.Close()
-	for _, e := range list {
+	for _, e := range extents {
 		if must(v.StaysNear(ino, e.End())) {
 			t.Fatalf("%+v gets no far copy", e)
 		}

@@ -17,11 +17,11 @@ import (
 func (d *driveFixture) fillWithExtents(ino Ino, n int64) {
 	d.t.Helper()
 	for at := int64(0); at < n; {
-		var es []extent.Extent
-		for ; at < n && len(es) < 512; at++ {
-			es = append(es, d.newExtent(at, 1, 1))
+		var extents []extent.Extent
+		for ; at < n && len(extents) < 512; at++ {
+			extents = append(extents, d.newExtent(at, 1, 1))
 		}
-		d.mustApply(Commit{Ino: ino, Extents: es, End: at * 512, Synced: true, TruncGen: d.stat(ino).TruncGen})
+		d.mustApply(Commit{Ino: ino, Extents: extents, End: at * 512, Synced: true, TruncGen: d.stat(ino).TruncGen})
 	}
 }
 
@@ -94,8 +94,8 @@ func TestTruncationIsImmediate(t *testing.T) {
 func TestBlockCountIsExactWhileTrimIsPending(t *testing.T) {
 	d := newDrive(t, 1)
 	f := d.createFile("f")
-	const all = 2*doomScanMax + 4*DropMax
-	d.fillWithExtents(f, all)
+	const totalExtents = 2*doomScanMax + 4*DropMax
+	d.fillWithExtents(f, totalExtents)
 
 	requireBlocks := func(want int64) {
 		t.Helper()
@@ -110,7 +110,7 @@ func TestBlockCountIsExactWhileTrimIsPending(t *testing.T) {
 		}
 	}
 
-	size := int64(all / 2)
+	size := int64(totalExtents / 2)
 	truncate := func(to int64) {
 		t.Helper()
 		d.mustApply(SetAttr{Ino: f, Mask: SetSize, Size: to * 512})
@@ -136,8 +136,8 @@ func TestBlockCountIsExactWhileTrimIsPending(t *testing.T) {
 		t.Fatalf("in the end %d blocks, rough: %v", st.Blocks, st.blocksTooHigh)
 	}
 
-	truncate(all)
-	d.write(f, d.newExtent(all-1, 1, 1))
+	truncate(totalExtents)
+	d.write(f, d.newExtent(totalExtents-1, 1, 1))
 	requireBlocks(size - 9)
 }
 
@@ -237,16 +237,16 @@ func TestCommitsMergeAndConflictingOnesAreRefused(t *testing.T) {
 		t.Fatalf("%v", m)
 	}
 
-	edge := ReadModifyWriteBlock{Off: 512, Span: left.Block(512)}
+	partialBlock := ReadModifyWriteBlock{Off: 512, Span: left.Block(512)}
 	d.mustApply(Commit{
 		Ino:     f,
-		Edges:   []ReadModifyWriteBlock{edge},
+		Edges:   []ReadModifyWriteBlock{partialBlock},
 		Extents: []extent.Extent{d.newExtent(1, 1, 1)},
 		End:     1,
 	})
 	d.requireRefused(fault.Conflict, Commit{
 		Ino:     f,
-		Edges:   []ReadModifyWriteBlock{edge},
+		Edges:   []ReadModifyWriteBlock{partialBlock},
 		Extents: []extent.Extent{d.newExtent(1, 1, 1)},
 		End:     1,
 	})
@@ -272,11 +272,11 @@ func TestCommitsMergeAndConflictingOnesAreRefused(t *testing.T) {
 	d.requireRefused(fault.TooBig, Commit{Ino: f, End: SizeMax + 1})
 	d.requireRefused(fault.IsDir, Commit{Ino: Root, End: 5})
 	d.requireRefused(fault.Invalid, Commit{Ino: f, Attrs: SetAttr{Mask: SetSize}})
-	bad := d.newExtent(0, 1, 1)
-	bad.Location.Peers = nil
-	d.requireRefused(fault.Invalid, Commit{Ino: f, Extents: []extent.Extent{bad}, End: 5})
-	bad = d.newExtent(0, 0, 1)
-	d.requireRefused(fault.Invalid, Commit{Ino: f, Extents: []extent.Extent{bad}, End: 5})
+	invalid := d.newExtent(0, 1, 1)
+	invalid.Location.Peers = nil
+	d.requireRefused(fault.Invalid, Commit{Ino: f, Extents: []extent.Extent{invalid}, End: 5})
+	invalid = d.newExtent(0, 0, 1)
+	d.requireRefused(fault.Invalid, Commit{Ino: f, Extents: []extent.Extent{invalid}, End: 5})
 }
 
 // A whole unit of one-block extents that replaces another one fits into one op, and its encoding into a log entry.
@@ -284,11 +284,11 @@ func TestLargestCommitFitsOneLogEntry(t *testing.T) {
 	d := newDrive(t, 2)
 	f := d.createFile("f")
 	for range 2 {
-		var es []extent.Extent
+		var extents []extent.Extent
 		for i := range int64(CommitExtentsMax) {
-			es = append(es, d.newExtent(i, 1, 2))
+			extents = append(extents, d.newExtent(i, 1, 2))
 		}
-		op := Commit{Ino: f, Extents: es, End: CommitExtentsMax * 512}
+		op := Commit{Ino: f, Extents: extents, End: CommitExtentsMax * 512}
 		if n := len(Encode(op)); n > 256<<10 {
 			t.Fatalf("%d bytes", n)
 		}
@@ -322,8 +322,8 @@ func TestReplacedDataIsFreedOnceNewDataIsDurable(t *testing.T) {
 	d := newDrive(t, 3)
 	f := d.createFile("f")
 	d.write(f, d.newExtent(0, 4, 2))
-	at := d.write(f, d.newExtent(1, 1, 2)).Index
-	p := d.peers
+	commitIndex := d.write(f, d.newExtent(1, 1, 2)).Index
+	peers := d.peers
 
 	countFreedBy := func(op MarkCommitsDurable) int {
 		t.Helper()
@@ -340,27 +340,28 @@ func TestReplacedDataIsFreedOnceNewDataIsDurable(t *testing.T) {
 	if got, err := v.Unsynced(f); err != nil || len(got) != 2 {
 		t.Fatal(got, err)
 	}
-	if low, any, err := v.UnsyncedCommits(); err != nil || !any || low != at-1 {
-		t.Fatal(low, any, err)
+	if low, found, err := v.UnsyncedCommits(); err != nil || !found || low != commitIndex-1 {
+		t.Fatal(low, found, err)
 	}
 	v.Close()
 
-	for what, op := range map[string]MarkCommitsDurable{
+	for name, op := range map[string]MarkCommitsDurable{
 		"nobody":                   {},
-		"one of two":               {Marks: d.syncMarks(at, p[0])},
-		"an earlier commit's sync": {Marks: d.syncMarks(at-1, p[:2]...)},
-		"another peer":             {Marks: d.syncMarks(at, p[0], p[2])},
-		"nobody, both absent":      {Absent: p},
+		"one of two":               {Marks: d.syncMarks(commitIndex, peers[0])},
+		"an earlier commit's sync": {Marks: d.syncMarks(commitIndex-1, peers[:2]...)},
+		"another peer":             {Marks: d.syncMarks(commitIndex, peers[0], peers[2])},
+		"nobody, both absent":      {Absent: peers},
 	} {
 		if countFreedBy(op) != 0 {
-			t.Fatalf("freed after %s", what)
+			t.Fatalf("freed after %s", name)
 		}
 	}
 
-	if n := countFreedBy(MarkCommitsDurable{Marks: d.syncMarks(at, p[0]), Absent: p[1:2]}); n != 1 {
+	if n := countFreedBy(MarkCommitsDurable{Marks: d.syncMarks(commitIndex, peers[0]), Absent: peers[1:2]}); n != 1 {
 		t.Fatalf("%d freed", n)
 	}
-	if got := d.lastChange().Freed[0]; got.Span.First != 1 || got.Span.Count != 1 || !slices.Equal(got.Peers, p[:2]) {
+	if got := d.lastChange().Freed[0]; got.Span.First != 1 || got.Span.Count != 1 ||
+		!slices.Equal(got.Peers, peers[:2]) {
 		t.Fatalf("%+v", got)
 	}
 
@@ -368,20 +369,20 @@ func TestReplacedDataIsFreedOnceNewDataIsDurable(t *testing.T) {
 	if got, _ := v.Unsynced(f); len(got) != 0 {
 		t.Fatal(got)
 	}
-	list, err := v.FreedFor(p[1], 0, 10)
+	list, err := v.FreedFor(peers[1], 0, 10)
 	v.Close()
 	if err != nil || len(list) != 1 || list[0].Index != d.lastChange().Index {
 		t.Fatalf("%+v %v", list, err)
 	}
 
-	d.mustApply(ConfirmFreed{Peer: p[1], Index: list[0].Index - 1})
-	d.mustApply(ConfirmFreed{Peer: p[0], Index: list[0].Index})
+	d.mustApply(ConfirmFreed{Peer: peers[1], Index: list[0].Index - 1})
+	d.mustApply(ConfirmFreed{Peer: peers[0], Index: list[0].Index})
 	v = d.view()
 	defer v.Close()
-	if list, _ := v.FreedFor(p[1], 0, 10); len(list) != 1 {
+	if list, _ := v.FreedFor(peers[1], 0, 10); len(list) != 1 {
 		t.Fatalf("%+v", list)
 	}
-	if list, _ := v.FreedFor(p[0], 0, 10); len(list) != 0 {
+	if list, _ := v.FreedFor(peers[0], 0, 10); len(list) != 0 {
 		t.Fatalf("%+v", list)
 	}
 }
@@ -406,12 +407,12 @@ func TestRepeatedCommitFreesNothing(t *testing.T) {
 		t.Fatalf("%+v", c.Freed)
 	}
 
-	whole := d.newExtent(0, 1, 1)
-	whole.Span = e.Span
-	whole.Span.First = 1
-	whole.Span.Count = 1
-	whole.Off = 1024 // names block 1 of e where block 2 was
-	d.mustApply(Commit{Ino: f, Extents: []extent.Extent{whole}, End: 1, Synced: true})
+	shifted := d.newExtent(0, 1, 1)
+	shifted.Span = e.Span
+	shifted.Span.First = 1
+	shifted.Span.Count = 1
+	shifted.Off = 1024 // names block 1 of e where block 2 was
+	d.mustApply(Commit{Ino: f, Extents: []extent.Extent{shifted}, End: 1, Synced: true})
 	if c := d.lastChange(); len(c.Freed) != 1 || c.Freed[0].Span.First != 2 {
 		t.Fatalf("%+v", c.Freed)
 	}
@@ -460,18 +461,18 @@ func TestDelegationEndsByCommitOpOrSessionEnd(t *testing.T) {
 
 	d.mustApply(EndDelegation{Session: d.Session() + 1, Inos: []Ino{c}})
 	v := d.view()
-	if g, err := v.DelegatedTo(d.Session(), 0, 9); err != nil || !slices.Equal(g, []Ino{c, e}) {
-		t.Fatal(g, err)
+	if delegated, err := v.DelegatedTo(d.Session(), 0, 9); err != nil || !slices.Equal(delegated, []Ino{c, e}) {
+		t.Fatal(delegated, err)
 	}
 	v.Close()
 
-	other := raft.Proposal{
+	newIncarnation := raft.Proposal{
 		Session: 99,
 		Seq:     1,
 		Low:     1,
 		Body:    state.Encode(state.OpenSession{Peer: d.peers[0], Incarnation: 9}),
 	}
-	d.applyEntry(other) // a new incarnation: the old session ends, and its delegations with it
+	d.applyEntry(newIncarnation) // a new incarnation: the old session ends, and its delegations with it
 	if ch := d.lastChange(); !slices.Equal(ch.Ended, []Ino{c, e}) {
 		t.Fatalf("%+v", ch)
 	}
@@ -487,25 +488,27 @@ func TestWriteAfterAnotherSessionIsMarkedMerged(t *testing.T) {
 	open := state.Encode(state.OpenSession{Peer: d.peers[1]})
 	d.applyEntry(raft.Proposal{Session: 50, Seq: 1, Low: 1, Body: open})
 
-	write := func(session, seq uint64, merged bool) {
+	commitAndCheck := func(session, seq uint64, wantMerged bool) {
 		t.Helper()
-		body := Encode(Commit{Ino: f, Extents: []extent.Extent{d.newExtent(0, 1, 1)}, End: 512})
-		d.applyEntry(raft.Proposal{Session: session, Seq: seq, Low: seq, Body: body})
+		encodeCommit := Encode(Commit{Ino: f, Extents: []extent.Extent{d.newExtent(0, 1, 1)}, End: 512})
+		d.applyEntry(raft.Proposal{Session: session, Seq: seq, Low: seq, Body: encodeCommit})
 		c := d.lastChange()
-		if len(c.Data) != 1 || c.Data[0] != (DataChange{f, merged}) || c.Session != session {
+		if len(c.Data) != 1 || c.Data[0] != (DataChange{f, wantMerged}) || c.Session != session {
 			t.Fatalf("%+v", c)
 		}
 	}
 
-	write(1, 100, false)
-	write(1, 101, false)
-	write(50, 2, true)
-	write(50, 3, false)
-	write(1, 102, true)
+	commitAndCheck(1, 100, false)
+	commitAndCheck(1, 101, false)
+	commitAndCheck(50, 2, true)
+	commitAndCheck(50, 3, false)
+	commitAndCheck(1, 102, true)
 
-	body := func() []byte { return Encode(Commit{Ino: f, Extents: []extent.Extent{d.newExtent(0, 1, 1)}, End: 512}) }
-	d.applyEntry(raft.Proposal{Session: 1, Seq: 103, Low: 103, Body: body()},
-		raft.Proposal{Session: 50, Seq: 4, Low: 4, Body: body()})
+	encodeCommit := func() []byte {
+		return Encode(Commit{Ino: f, Extents: []extent.Extent{d.newExtent(0, 1, 1)}, End: 512})
+	}
+	d.applyEntry(raft.Proposal{Session: 1, Seq: 103, Low: 103, Body: encodeCommit()},
+		raft.Proposal{Session: 50, Seq: 4, Low: 4, Body: encodeCommit()})
 	if c := d.lastChange(); c.Session != 0 || len(c.Data) != 2 || !c.Data[0].Merged || !c.Data[1].Merged {
 		t.Fatalf("%+v", c)
 	}
@@ -521,10 +524,10 @@ func TestReplaceExtentsMovesReplicasAndChecksRanges(t *testing.T) {
 		t.Fatalf("%+v", u)
 	}
 
-	more := e
-	more.Location.Peers = d.peers[:2]
+	replicated := e
+	replicated.Location.Peers = d.peers[:2]
 	before := d.stat(f)
-	d.mustApply(ReplaceExtents{Ino: f, Old: []extent.Extent{e}, New: []extent.Extent{more}})
+	d.mustApply(ReplaceExtents{Ino: f, Old: []extent.Extent{e}, New: []extent.Extent{replicated}})
 	if c := d.lastChange(); len(c.Freed) != 0 || len(c.Added) != 1 || len(c.Data) != 0 || d.stat(f) != before {
 		t.Fatalf("%+v", c)
 	}
@@ -534,13 +537,13 @@ func TestReplaceExtentsMovesReplicasAndChecksRanges(t *testing.T) {
 
 	moved := e
 	moved.Location.Peers = d.peers[1:]
-	d.mustApply(ReplaceExtents{Ino: f, Old: []extent.Extent{more}, New: []extent.Extent{moved}})
+	d.mustApply(ReplaceExtents{Ino: f, Old: []extent.Extent{replicated}, New: []extent.Extent{moved}})
 	if c := d.lastChange(); len(c.Freed) != 1 || !slices.Equal(c.Freed[0].Peers, d.peers[:1]) ||
 		c.Freed[0].Span != e.Span {
 		t.Fatalf("%+v", c)
 	}
 
-	d.requireRefused(fault.Conflict, ReplaceExtents{Ino: f, Old: []extent.Extent{more}, New: []extent.Extent{e}})
+	d.requireRefused(fault.Conflict, ReplaceExtents{Ino: f, Old: []extent.Extent{replicated}, New: []extent.Extent{e}})
 	parts := []extent.Extent{d.newExtent(0, 1, 2), d.newExtent(1, 3, 2)}
 	d.mustApply(ReplaceExtents{Ino: f, Old: []extent.Extent{moved}, New: parts})
 	whole := d.newExtent(0, 4, 2)
@@ -589,9 +592,9 @@ func TestReplicaTargetsFollowMembership(t *testing.T) {
 	}
 
 	v := d.view()
-	short, _, done, err := v.Repairs(ExtentScanCursor{}, 100)
-	if err != nil || !done || len(short) != 1 || short[0].Want != 2 || short[0].Have != 1 || short[0].Ino != f {
-		t.Fatalf("%+v %v", short, err)
+	repairs, _, done, err := v.Repairs(ExtentScanCursor{}, 100)
+	if err != nil || !done || len(repairs) != 1 || repairs[0].Want != 2 || repairs[0].Have != 1 || repairs[0].Ino != f {
+		t.Fatalf("%+v %v", repairs, err)
 	}
 	held, err := v.BlocksByPeer()
 	v.Close()
@@ -600,9 +603,9 @@ func TestReplicaTargetsFollowMembership(t *testing.T) {
 	}
 
 	e := d.extents(f)[0]
-	two := e
-	two.Location.Peers = []cluster.PeerID{e.Location.Peers[0], second.ID}
-	d.mustApply(ReplaceExtents{Ino: f, Old: []extent.Extent{e}, New: []extent.Extent{two}})
+	replicated := e
+	replicated.Location.Peers = []cluster.PeerID{e.Location.Peers[0], second.ID}
+	d.mustApply(ReplaceExtents{Ino: f, Old: []extent.Extent{e}, New: []extent.Extent{replicated}})
 	if u := d.belowTarget(); u.Extents != 0 {
 		t.Fatalf("%+v", u)
 	}

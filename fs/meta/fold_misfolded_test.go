@@ -12,8 +12,8 @@ const misfoldedName = "Po\ufb06.pdf"
 
 // withGo127Folding runs fn with the keys of a release 0.7.0 that was built with Go 1.27.
 func withGo127Folding(fn func()) {
-	was := hashName
-	defer func() { hashName = was }()
+	originalHash := hashName
+	defer func() { hashName = originalHash }()
 	hashName = func(_ bool, name string) uint64 {
 		return hashFolded(strings.ReplaceAll(FoldCase(name), "\ufb06", "\ufb05"), name)
 	}
@@ -75,14 +75,17 @@ func TestNamesFoldedByEitherGoVersionStayReachable(t *testing.T) {
 			d.requireNameResolves(dir, misfoldedName, next)
 		},
 	}
-	for compiler, as := range map[string]func(func()){"1.26": func(fn func()) { fn() }, "1.27": withGo127Folding} {
+	for compiler, withFolding := range map[string]func(func()){
+		"1.26": func(fn func()) { fn() },
+		"1.27": withGo127Folding,
+	} {
 		for name, change := range changes {
 			t.Run(compiler+" "+name, func(t *testing.T) {
 				d := newTrashDrive(t)
 				dir := d.createDir(Root, "dir")
 				var file Ino
 				var s Snapshot
-				as(func() {
+				withFolding(func() {
 					file = d.createFilledFile(dir, misfoldedName, 1)
 					s = d.takeSnapshot(dir, misfoldedName)
 				})

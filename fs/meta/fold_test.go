@@ -60,11 +60,11 @@ func (d *driveFixture) lookupFold(dir Ino, name string) (Ino, string) {
 	d.t.Helper()
 	v := d.view()
 	defer v.Close()
-	n, real, err := v.LookupFold(dir, name)
+	n, storedName, err := v.LookupFold(dir, name)
 	if err != nil && !errors.Is(err, fault.NotExist) {
 		d.t.Fatal(err)
 	}
-	return n.Ino, real
+	return n.Ino, storedName
 }
 
 func TestLookupFold(t *testing.T) {
@@ -73,27 +73,27 @@ func TestLookupFold(t *testing.T) {
 	for i := range 2000 {
 		d.mustApply(Create{Dir: dir, Name: fmt.Sprint("other-", i), Type: File})
 	}
-	one := d.mustApply(Create{Dir: dir, Name: "ReadMe", Type: File}).Inode.Ino
+	mixedCase := d.mustApply(Create{Dir: dir, Name: "ReadMe", Type: File}).Inode.Ino
 
 	for _, name := range []string{"ReadMe", "readme", "README"} {
-		if ino, real := d.lookupFold(dir, name); ino != one || real != "ReadMe" {
-			t.Errorf("%s: inode %d, %q", name, ino, real)
+		if ino, storedName := d.lookupFold(dir, name); ino != mixedCase || storedName != "ReadMe" {
+			t.Errorf("%s: inode %d, %q", name, ino, storedName)
 		}
 	}
 
-	two := d.mustApply(Create{Dir: dir, Name: "readme", Type: File}).Inode.Ino
-	for name, want := range map[string]Ino{"ReadMe": one, "readme": two} {
-		if ino, real := d.lookupFold(dir, name); ino != want || real != name {
-			t.Errorf("%s: inode %d, %q: an exact name comes first", name, ino, real)
+	lowerCase := d.mustApply(Create{Dir: dir, Name: "readme", Type: File}).Inode.Ino
+	for name, want := range map[string]Ino{"ReadMe": mixedCase, "readme": lowerCase} {
+		if ino, storedName := d.lookupFold(dir, name); ino != want || storedName != name {
+			t.Errorf("%s: inode %d, %q: an exact name comes first", name, ino, storedName)
 		}
 	}
-	if ino, _ := d.lookupFold(dir, "README"); ino != one && ino != two {
+	if ino, _ := d.lookupFold(dir, "README"); ino != mixedCase && ino != lowerCase {
 		t.Errorf("README: inode %d", ino)
 	}
 
 	d.mustApply(Unlink{Dir: dir, Name: "ReadMe"})
-	if ino, real := d.lookupFold(dir, "README"); ino != two || real != "readme" {
-		t.Errorf("README: inode %d, %q", ino, real)
+	if ino, storedName := d.lookupFold(dir, "README"); ino != lowerCase || storedName != "readme" {
+		t.Errorf("README: inode %d, %q", ino, storedName)
 	}
 	if ino, _ := d.lookupFold(dir, "readme2"); ino != 0 {
 		t.Error("readme2 is there")
@@ -101,7 +101,7 @@ func TestLookupFold(t *testing.T) {
 
 	v := d.view()
 	defer v.Close()
-	if _, _, err := v.LookupFold(two, "x"); !errors.Is(err, fault.NotDir) {
+	if _, _, err := v.LookupFold(lowerCase, "x"); !errors.Is(err, fault.NotDir) {
 		t.Error(err)
 	}
 	if _, _, err := v.LookupFold(Root, strings.Repeat("x", 256)); !errors.Is(err, fault.NameTooLong) {
@@ -112,7 +112,7 @@ func TestLookupFold(t *testing.T) {
 // Names that differ only in case do not use up the room for names with one hash.
 func TestCaseVariantsDoNotExhaustHashCollisionSlots(t *testing.T) {
 	d := newDrive(t, 1)
-	spell := func(n int) string {
+	caseVariant := func(n int) string {
 		b := []byte("abcdefghijkl")
 		for i := range b {
 			if n>>i&1 != 0 {
@@ -123,11 +123,11 @@ func TestCaseVariantsDoNotExhaustHashCollisionSlots(t *testing.T) {
 	}
 
 	for n := range 1 << 12 {
-		d.createFile(spell(n))
+		d.createFile(caseVariant(n))
 	}
 	for n := range 1 << 12 {
-		if _, real := d.lookupFold(Root, spell(n)); real != spell(n) {
-			t.Fatalf("%s is %q", spell(n), real)
+		if _, storedName := d.lookupFold(Root, caseVariant(n)); storedName != caseVariant(n) {
+			t.Fatalf("%s is %q", caseVariant(n), storedName)
 		}
 	}
 }
@@ -178,16 +178,16 @@ func TestInodesWithoutFlagsKeepLegacyEncoding(t *testing.T) {
 		}
 		n.Flags = System
 		n.hasFoldedKeys = true
-		if more := appendInode(nil, n); !bytes.Equal(more[:len(b)], b) || len(more) != len(b)+3 {
-			t.Errorf("%x became %x", b, more)
+		if extended := appendInode(nil, n); !bytes.Equal(extended[:len(b)], b) || len(extended) != len(b)+3 {
+			t.Errorf("%x became %x", b, extended)
 		}
 	}
 
-	set := SetAttr{Ino: 3, Mask: SetMode, Mode: 0o600, Time: 4}
-	more := set
-	more.Mask |= SetFlags | SetBtime
+	plain := SetAttr{Ino: 3, Mask: SetMode, Mode: 0o600, Time: 4}
+	extended := plain
+	extended.Mask |= SetFlags | SetBtime
 	// The mask is one byte longer, and flags and time take one each.
-	if a, b := Encode(set), Encode(more); len(b) != len(a)+3 || !bytes.Equal(a[:3], b[:3]) {
+	if a, b := Encode(plain), Encode(extended); len(b) != len(a)+3 || !bytes.Equal(a[:3], b[:3]) {
 		t.Errorf("%x and %x", a, b)
 	}
 }

@@ -12,28 +12,29 @@ import (
 func TestScanFindsEachFragmentedWindowOnce(t *testing.T) {
 	d := newDrive(t, 2)
 	const window = WindowBytes / blockstore.Size
-	put := func(name string, blocks ...int64) Ino {
+	createWithBlocks := func(name string, blocks ...int64) Ino {
 		ino := d.createFile(name)
-		for _, at := range blocks {
+		for _, cursor := range blocks {
 			d.mustApply(Commit{
 				Ino:     ino,
-				Extents: []extent.Extent{d.newExtent(at, 1, 1)},
-				End:     (at + 1) * blockstore.Size,
+				Extents: []extent.Extent{d.newExtent(cursor, 1, 1)},
+				End:     (cursor + 1) * blockstore.Size,
 				Synced:  true,
 			})
 		}
 		return ino
 	}
-	run := func(from, n int64) (blocks []int64) {
+	everyOtherBlock := func(from, n int64) (blocks []int64) {
 		for i := range n {
 			blocks = append(blocks, from+2*i)
 		}
 		return blocks
 	}
 
-	a := put("a", run(0, 10)...)
-	b := put("b", slices.Concat(run(0, 11), run(window, 3), run(2*window-40, 20), run(2*window, 12))...)
-	put("c", run(0, 10)...)
+	a := createWithBlocks("a", everyOtherBlock(0, 10)...)
+	b := createWithBlocks("b", slices.Concat(everyOtherBlock(0, 11), everyOtherBlock(window, 3),
+		everyOtherBlock(2*window-40, 20), everyOtherBlock(2*window, 12))...)
+	createWithBlocks("c", everyOtherBlock(0, 10)...)
 	want := []FragmentedWindow{
 		{Ino: b, Off: 0, Pieces: 11}, {Ino: b, Off: WindowBytes, Pieces: 23},
 		{Ino: b, Off: 2 * WindowBytes, Pieces: 12},
@@ -41,14 +42,14 @@ func TestScanFindsEachFragmentedWindowOnce(t *testing.T) {
 
 	v := d.view()
 	defer v.Close()
-	for _, examine := range []int{24, 25, 30, 47, 1000} {
+	for _, stepSize := range []int{24, 25, 30, 47, 1000} {
 		var got []FragmentedWindow
-		at := ExtentScanCursor{}
+		cursor := ExtentScanCursor{}
 		steps := 0
 		for done := false; !done; steps++ {
-			list, next, end, err := v.FragmentedWindows(at, examine, 10)
-			if err != nil || (!end && next == at) {
-				t.Fatalf("examine %d: stuck at %+v, %v", examine, at, err)
+			list, next, end, err := v.FragmentedWindows(cursor, stepSize, 10)
+			if err != nil || (!end && next == cursor) {
+				t.Fatalf("examine %d: stuck at %+v, %v", stepSize, cursor, err)
 			}
 			for _, c := range list {
 				if c.Newest.IsZero() {
@@ -57,12 +58,12 @@ func TestScanFindsEachFragmentedWindowOnce(t *testing.T) {
 				c.Newest = FragmentedWindow{}.Newest
 				got = append(got, c)
 			}
-			at = next
+			cursor = next
 			done = end
 		}
 
 		if !slices.Equal(got, want) {
-			t.Errorf("examine %d: %+v, want %+v (a is %d)", examine, got, want, a)
+			t.Errorf("examine %d: %+v, want %+v (a is %d)", stepSize, got, want, a)
 		}
 	}
 }

@@ -10,7 +10,7 @@ import (
 )
 
 func TestFileIdentitySurvivesOnlySaveByRename(t *testing.T) {
-	for script, stays := range map[string]bool{
+	for script, wantSame := range map[string]bool{
 		"new t, mv t f":                                true,
 		"new t, swap t f":                              true,
 		"new t, swap f t":                              true,
@@ -44,23 +44,29 @@ func TestFileIdentitySurvivesOnlySaveByRename(t *testing.T) {
 		uid := uint32(0)
 
 		for line := range strings.SplitSeq(script, ", ") {
-			w := append(strings.Fields(line), "", "")
-			move := Rename{OldDir: Root, OldName: w[1], NewDir: Root, NewName: w[2], UID: uid, Time: now}
-			switch w[0] {
+			words := append(strings.Fields(line), "", "")
+			move := Rename{OldDir: Root, OldName: words[1], NewDir: Root, NewName: words[2], UID: uid, Time: now}
+			switch words[0] {
 			case "new":
-				inos[w[1]] = d.mustApply(Create{Dir: Root, Name: w[1], Type: File, UID: uid, Time: now}).Inode.Ino
+				inos[words[1]] = d.mustApply(Create{
+					Dir:  Root,
+					Name: words[1],
+					Type: File,
+					UID:  uid,
+					Time: now,
+				}).Inode.Ino
 			case "sym":
-				d.mustApply(Create{Dir: Root, Name: w[1], Type: Symlink, Target: "x", UID: uid, Time: now})
+				d.mustApply(Create{Dir: Root, Name: words[1], Type: Symlink, Target: "x", UID: uid, Time: now})
 			case "swap":
 				move.Flags = RenameExchange
-				inos[w[1]] = inos[w[2]]
+				inos[words[1]] = inos[words[2]]
 				fallthrough
 			case "mv":
-				inos[w[2]] = d.mustApply(move).Inode.Ino
+				inos[words[2]] = d.mustApply(move).Inode.Ino
 			case "ln":
-				inos[w[2]] = d.mustApply(Link{Ino: inos[w[1]], Dir: Root, Name: w[2], Time: now}).Inode.Ino
+				inos[words[2]] = d.mustApply(Link{Ino: inos[words[1]], Dir: Root, Name: words[2], Time: now}).Inode.Ino
 			case "rm":
-				d.mustApply(Unlink{Dir: Root, Name: w[1], Time: now})
+				d.mustApply(Unlink{Dir: Root, Name: words[1], Time: now})
 			case "wait":
 				now += Time(6 * time.Second)
 			case "su":
@@ -68,7 +74,7 @@ func TestFileIdentitySurvivesOnlySaveByRename(t *testing.T) {
 			}
 		}
 
-		if after := d.stat(inos["f"]); bytes.Equal(after.Identity(&Inode{}), before.Identity(&Inode{})) != stays {
+		if after := d.stat(inos["f"]); bytes.Equal(after.Identity(&Inode{}), before.Identity(&Inode{})) != wantSame {
 			t.Errorf("%s: %v became %v", script, before.identity(), after.identity())
 		}
 	}

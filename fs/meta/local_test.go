@@ -131,12 +131,12 @@ func (d *driveFixture) newExtent(block int64, count uint32, copies int) extent.E
 }
 
 // write commits whole blocks.
-func (d *driveFixture) write(ino Ino, es ...extent.Extent) Result {
+func (d *driveFixture) write(ino Ino, extents ...extent.Extent) Result {
 	d.t.Helper()
 	return d.mustApply(Commit{
 		Ino:      ino,
-		Extents:  es,
-		End:      es[len(es)-1].End(),
+		Extents:  extents,
+		End:      extents[len(extents)-1].End(),
 		TruncGen: d.stat(ino).TruncGen,
 		Time:     5,
 		Mtime:    5,
@@ -167,13 +167,13 @@ func (d *driveFixture) usage() Usage {
 }
 
 // applyEntry applies several proposals as one entry.
-func (d *driveFixture) applyEntry(ps ...raft.Proposal) [][]byte {
+func (d *driveFixture) applyEntry(proposals ...raft.Proposal) [][]byte {
 	d.t.Helper()
-	rs, err := d.machine.Apply(d.Skip(), ps)
+	results, err := d.machine.Apply(d.Skip(), proposals)
 	if err != nil {
 		d.t.Fatal(err)
 	}
-	return rs
+	return results
 }
 
 // applyFact applies an op on the cluster's own state, such as its members or its format level.
@@ -189,11 +189,11 @@ func (d *driveFixture) applyFact(f state.ClusterFactOp) []byte {
 	return raw
 }
 
-func (d *driveFixture) syncMarks(index uint64, peers ...cluster.PeerID) (ms []PeerSyncedIndex) {
+func (d *driveFixture) syncMarks(index uint64, peers ...cluster.PeerID) (marks []PeerSyncedIndex) {
 	for _, p := range peers {
-		ms = append(ms, PeerSyncedIndex{p, index})
+		marks = append(marks, PeerSyncedIndex{p, index})
 	}
-	return ms
+	return marks
 }
 
 func TestLocalDriveStoresFiles(t *testing.T) {

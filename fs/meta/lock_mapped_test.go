@@ -14,9 +14,9 @@ import (
 func TestPresenceLocksOfTwoSessionsConflict(t *testing.T) {
 	shared := func(from, end uint64) lock.Lock { return lock.Lock{Owner: lock.Owner{ID: 1}, From: from, End: end} }
 	reservation := lock.Lock{Owner: lock.Owner{ID: lock.Reservation}, End: lock.EndOfAll}
-	for _, now := range []uint32{level.Homes, level.Programs} {
+	for _, formatLevel := range []uint32{level.Homes, level.Programs} {
 		d := newDrive(t, 3)
-		d.applyFact(state.RaiseFormatLevel{Level: now})
+		d.applyFact(state.RaiseFormatLevel{Level: formatLevel})
 		a, b := d.openSession(10, 1), d.openSession(20, 2)
 
 		for _, tc := range []struct {
@@ -45,7 +45,7 @@ func TestPresenceLocksOfTwoSessionsConflict(t *testing.T) {
 			a.unlock(f, 2, 0, lock.EndOfAll)
 
 			var want error
-			if tc.conflict && now == level.Programs {
+			if tc.conflict && formatLevel == level.Programs {
 				want = fault.Locked
 			}
 			for _, op := range []Op{
@@ -54,7 +54,7 @@ func TestPresenceLocksOfTwoSessionsConflict(t *testing.T) {
 				RegainLocks{Since: math.MaxUint64, Files: []FileLocks{{f, []lock.Lock{tc.wanted}}}},
 			} {
 				if _, err := b.apply(op); !errors.Is(err, want) {
-					t.Errorf("level %d, %s, %+v: %v, want %v", now, tc.name, op, err, want)
+					t.Errorf("level %d, %s, %+v: %v, want %v", formatLevel, tc.name, op, err, want)
 				}
 			}
 		}

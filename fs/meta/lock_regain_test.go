@@ -40,15 +40,16 @@ func TestRegainReplacesAReservationBeforeItsWaiters(t *testing.T) {
 	d.applyFact(state.RaiseFormatLevel{Level: level.Homes})
 	f := d.createFile("f")
 	a, b := d.openSession(10, 1), d.openSession(20, 2)
-	part := func(owner, from, end uint64) lock.Lock {
+	rangeLock := func(owner, from, end uint64) lock.Lock {
 		return lock.Lock{Owner: lock.Owner{ID: owner}, Write: true, From: from, End: end}
 	}
 
-	_, reserved := a.apply(Lock{Ino: f, ID: 1, Lock: part(lock.Reservation, 0, lock.EndOfAll)})
-	_, queued := b.apply(Lock{Ino: f, ID: 1, Lock: part(1, 25, 26), Wait: true})
-	held := []lock.Lock{part(1, 0, 10), part(2, 20, 30)}
+	_, reserveErr := a.apply(Lock{Ino: f, ID: 1, Lock: rangeLock(lock.Reservation, 0, lock.EndOfAll)})
+	_, queueErr := b.apply(Lock{Ino: f, ID: 1, Lock: rangeLock(1, 25, 26), Wait: true})
+	held := []lock.Lock{rangeLock(1, 0, 10), rangeLock(2, 20, 30)}
 	_, err := a.apply(RegainLocks{Since: d.lastChange().Index, Files: []FileLocks{{f, held}}})
-	if now := d.locks(f); errors.Join(reserved, queued, err) != nil || len(now.Held) != 2 || len(now.Waits) != 1 {
-		t.Fatalf("%v, %+v", errors.Join(reserved, queued, err), now)
+	if table := d.locks(f); errors.Join(reserveErr, queueErr, err) != nil || len(table.Held) != 2 ||
+		len(table.Waits) != 1 {
+		t.Fatalf("%v, %+v", errors.Join(reserveErr, queueErr, err), table)
 	}
 }

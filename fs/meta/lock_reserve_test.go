@@ -30,13 +30,13 @@ func TestReserveReplacesOnlyKnownLocksOfItsSession(t *testing.T) {
 		{"awaited", 5, 5, 0, fault.Locked},
 	} {
 		f := d.createFile(tc.name)
-		at := func(off uint64) Lock {
+		lockByte := func(off uint64) Lock {
 			return Lock{Ino: f, ID: 1, Wait: true, Lock: lock.Lock{Write: true, From: off, End: off + 1}}
 		}
 
-		_, err := a.apply(at(tc.own))
+		_, err := a.apply(lockByte(tc.own))
 		if err == nil && tc.other != 0 {
-			_, err = b.apply(at(tc.other))
+			_, err = b.apply(lockByte(tc.other))
 		}
 		if err != nil {
 			t.Fatal(err)

@@ -94,9 +94,9 @@ func TestLocksConflictAndQueueAcrossSessions(t *testing.T) {
 	}
 	b.requireQueued(true)(b.lock(f, 1, 5, 6, true))
 	a.unlock(f, 1, 0, 5)
-	if tab := d.locks(f); len(tab.Held) != 1 ||
-		tab.Held[0].Owner != (lock.Owner{Session: 10, ID: 1}) || len(tab.Waits) != 1 {
-		t.Fatalf("%+v", tab)
+	if table := d.locks(f); len(table.Held) != 1 ||
+		table.Held[0].Owner != (lock.Owner{Session: 10, ID: 1}) || len(table.Waits) != 1 {
+		t.Fatalf("%+v", table)
 	}
 
 	a.unlock(f, 1, 5, 10)
@@ -120,8 +120,8 @@ func TestCancelRemovesQueuedLockRequest(t *testing.T) {
 	a := d.openSession(10, 1)
 	a.requireQueued(false)(a.lock(f, 1, 0, 10, false))
 	a.requireQueued(true)(a.lock(f, 2, 5, 6, true))
-	for _, still := range []bool{true, false} {
-		if r, err := a.apply(Unlock{Ino: f, Owner: 2, Cancel: 6}); err != nil || r.More != still {
+	for _, wasQueued := range []bool{true, false} {
+		if r, err := a.apply(Unlock{Ino: f, Owner: 2, Cancel: 6}); err != nil || r.More != wasQueued {
 			t.Fatal(r, err)
 		}
 	}
@@ -144,18 +144,18 @@ func TestDeadlockIsDetectedAcrossFilesAndSessions(t *testing.T) {
 	if _, err := a.lock(f, 3, 2, 3, true); !errors.Is(err, fault.Deadlock) { // a.3 would wait for a.1
 		t.Fatal(err)
 	}
-	if tab := d.locks(f); len(tab.Waits) != 0 {
-		t.Fatalf("%+v", tab)
+	if table := d.locks(f); len(table.Waits) != 0 {
+		t.Fatalf("%+v", table)
 	}
 
 	a.requireQueued(true)(a.lock(f, 4, 2, 3, true)) // a.4 holds nothing, so there is no circle
-	whole := Lock{Ino: f, Lock: lock.Lock{
+	flock := Lock{Ino: f, Lock: lock.Lock{
 		Owner: lock.Owner{ID: 5},
 		Whole: true,
 		Write: true,
 		End:   lock.EndOfAll,
 	}, Wait: true, ID: 9}
-	a.requireQueued(false)(func() (bool, error) { r, err := a.apply(whole); return r.More, err }())
+	a.requireQueued(false)(func() (bool, error) { r, err := a.apply(flock); return r.More, err }())
 }
 
 // The end of a session frees its locks for waiting requests, in as many ops as necessary.
@@ -173,26 +173,27 @@ func TestLocksEndWithTheirSession(t *testing.T) {
 
 	v := d.view()
 	for session, want := range map[uint64][]uint64{10: {20, 20, 20}, 20: nil, 30: nil} {
-		if w, err := v.WaitersFor(session); err != nil || !slices.Equal(w, want) {
-			t.Errorf("%v wait for session %d, want %v, %v", w, session, want, err)
+		if waiters, err := v.WaitersFor(session); err != nil || !slices.Equal(waiters, want) {
+			t.Errorf("%v wait for session %d, want %v, %v", waiters, session, want, err)
 		}
 	}
 	v.Close()
 
-	again := d.openSession(11, 1) // the next incarnation of a
+	nextSession := d.openSession(11, 1) // the next incarnation of a
 	if c := d.lastChange(); !slices.Equal(c.Woken, []GrantedLockWait{{20, 1}, {20, 1}, {20, 1}}) {
 		t.Fatalf("%+v", c)
 	}
 
 	v = d.view()
-	who, err := v.Lockers()
-	inos, err2 := v.Locked(0, 10)
+	lockers, err := v.Lockers()
+	inos, lockedErr := v.Locked(0, 10)
 	v.Close()
-	if err := errors.Join(err, err2); err != nil || !slices.Equal(who, []uint64{20}) || !slices.Equal(inos, files) {
-		t.Fatal(who, inos, err)
+	if err := errors.Join(err, lockedErr); err != nil || !slices.Equal(lockers, []uint64{20}) ||
+		!slices.Equal(inos, files) {
+		t.Fatal(lockers, inos, err)
 	}
 
-	if r, err := again.apply(ReleaseEndedSessionLocks{Session: 20}); err != nil || r.More {
+	if r, err := nextSession.apply(ReleaseEndedSessionLocks{Session: 20}); err != nil || r.More {
 		t.Fatal(r, err)
 	}
 	d.requireNoLocks()
@@ -205,10 +206,10 @@ func TestManyLocksOfASessionEndInSteps(t *testing.T) {
 		a.requireQueued(false)(a.lock(d.createFile(string(rune('a'+i%26))+string(rune('a'+i/26))), 1, 0, 1, false))
 	}
 
-	again := d.openSession(11, 1)
+	nextSession := d.openSession(11, 1)
 	steps := 0
 	for more := true; more; steps++ {
-		r, err := again.apply(ReleaseEndedSessionLocks{Session: 10})
+		r, err := nextSession.apply(ReleaseEndedSessionLocks{Session: 10})
 		more = r.More
 		if err != nil {
 			t.Fatal(err)

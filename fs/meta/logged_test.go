@@ -41,13 +41,14 @@ func TestLoggedExtentWaitsForAllItsPeers(t *testing.T) {
 	id := op.Logged.ID
 	peers := op.Extents[0].Location.Peers
 
-	expect := func(blocks uint64, waiting ...bool) {
+	requireLogged := func(blocks uint64, waiting ...bool) {
 		t.Helper()
 		v := d.view()
 		defer v.Close()
-		x, err := v.LoggedExtent(id)
-		if err != nil || (x != nil) != (blocks > 0) || (x != nil && !bytes.Equal(x.Data, op.Logged.Data)) {
-			t.Fatalf("the state has %v, %v", x, err)
+		logged, err := v.LoggedExtent(id)
+		if err != nil || (logged != nil) != (blocks > 0) ||
+			(logged != nil && !bytes.Equal(logged.Data, op.Logged.Data)) {
+			t.Fatalf("the state has %v, %v", logged, err)
 		}
 		if n, err := v.LoggedBlocks(); err != nil || n != blocks {
 			t.Fatalf("%d blocks are logged, want %d; %v", n, blocks, err)
@@ -61,14 +62,14 @@ func TestLoggedExtentWaitsForAllItsPeers(t *testing.T) {
 
 	d.mustApply(op)
 	d.mustApply(op) // a repeat counts once
-	expect(blockstore.RunBlocks, true, true)
+	requireLogged(blockstore.RunBlocks, true, true)
 	for range 2 {
 		d.mustApply(ConfirmLoggedExtents{Peer: peers[0], Extents: []blockstore.ID{id, {1}}})
-		expect(blockstore.RunBlocks, false, true)
+		requireLogged(blockstore.RunBlocks, false, true)
 	}
 
 	d.mustApply(ConfirmLoggedExtents{Peer: peers[1], Extents: []blockstore.ID{id}})
-	expect(0, false, false)
+	requireLogged(0, false, false)
 	if n := d.countKeys('L') + d.countKeys('W') + d.countKeys('v'); n != 0 {
 		t.Errorf("%d keys remain", n)
 	}
@@ -80,7 +81,7 @@ func TestLoggedExtentWaitsForAllItsPeers(t *testing.T) {
 func TestInvalidLoggedExtentsAreRefused(t *testing.T) {
 	d := newDriveForSnapshots(t)
 	ino := d.createFile("f")
-	for name, spoil := range map[string]func(*Commit){
+	for name, corrupt := range map[string]func(*Commit){
 		"a flipped bit":  func(c *Commit) { c.Logged.Data[9] ^= 1 },
 		"too few bytes":  func(c *Commit) { c.Logged.Data = c.Logged.Data[:100] },
 		"another extent": func(c *Commit) { c.Logged.ID[0] ^= 1 },
@@ -91,7 +92,7 @@ func TestInvalidLoggedExtentsAreRefused(t *testing.T) {
 		},
 	} {
 		op := commitWithLoggedExtent(ino, d.newExtent(0, 3, 2))
-		spoil(&op)
+		corrupt(&op)
 		t.Log(name)
 		d.requireRefused(fault.Invalid, op)
 	}

@@ -10,25 +10,25 @@ import (
 func (m *treeModel) overwrite(ino Ino, at Time) {
 	f := m.files[ino]
 	if len(f.data) == 0 {
-		f.emptied = at
+		f.emptiedAt = at
 		return
 	}
-	young := at-cmp.Or(f.emptied, f.created) < Time(time.Minute)
-	m.files[m.next] = &modelInode{typ: File, data: slices.Clone(f.data), created: f.created}
+	isRecent := at-cmp.Or(f.emptiedAt, f.createdAt) < Time(time.Minute)
+	m.files[m.nextIno] = &modelInode{typ: File, data: slices.Clone(f.data), createdAt: f.createdAt}
 	for dir, d := range m.files {
 		for name, child := range d.names {
 			if child == ino {
-				m.addToTrash(NameInDir{dir, name}, m.next, at,
-					young && !f.rested && !m.spansFullMinute(cmp.Or(f.emptied, f.created), at))
+				m.addToTrash(NameInDir{dir, name}, m.nextIno, at,
+					isRecent && !f.replacedOldFile && !m.spansFullMinute(cmp.Or(f.emptiedAt, f.createdAt), at))
 			}
 		}
 	}
 
-	if !m.inTrash(m.next) {
-		delete(m.files, m.next)
+	if !m.inTrash(m.nextIno) {
+		delete(m.files, m.nextIno)
 	}
-	f.emptied = at
-	f.rested = !young
+	f.emptiedAt = at
+	f.replacedOldFile = !isRecent
 }
 
 // spansFullMinute reports whether saves are thinned and a new minute of the clock began between from and to.
@@ -37,15 +37,15 @@ func (m *treeModel) spansFullMinute(from, to Time) bool {
 }
 
 func (f *modelInode) markAsReplacing(old *modelInode, at Time) {
-	f.replaces = true
-	f.rested = at-old.created >= Time(time.Minute)
+	f.isReplacement = true
+	f.replacedOldFile = at-old.createdAt >= Time(time.Minute)
 }
 
 // trackReusedName marks an inode as a replacement if its new name e belonged to another file a moment ago.
 func (m *treeModel) trackReusedName(e NameInDir, ino Ino, at Time) {
 	d, f := m.files[e.Dir], m.files[ino]
 	if f.typ == File && d.lastOldUnlink.NameInDir == e && at-d.lastOldUnlink.time < Time(time.Minute) {
-		f.replaces = true
+		f.isReplacement = true
 	}
 
 	var moved *modelInode
@@ -69,7 +69,7 @@ func (m *treeModel) markRename(op Rename, ino, target Ino) {
 	m.trackReusedName(NameInDir{op.NewDir, op.NewName}, ino, op.Time)
 	if t := m.files[target]; t != nil && t.typ == File {
 		f.markAsReplacing(t, op.Time)
-		t.replaces = t.replaces || op.Flags == RenameExchange
+		t.isReplacement = t.isReplacement || op.Flags == RenameExchange
 	}
 	if d := m.files[op.OldDir]; op.Flags != RenameExchange {
 		d.vacatedNames = append(d.vacatedNames,
@@ -80,9 +80,9 @@ func (m *treeModel) markRename(op Rename, ino, target Ino) {
 
 // endedSave reports whether the machine has taken op for the end of a save. The model lacks the ctimes to foresee that.
 func (w *randomWorkload) endedSave(op Op) bool {
-	if _, is := op.(Unlink); !is {
+	if _, ok := op.(Unlink); !ok {
 		return false
 	}
-	all := w.trashEntries()
-	return len(all) > len(w.model.trash) && all[len(all)-1].SavedAs != ""
+	entries := w.trashEntries()
+	return len(entries) > len(w.model.trash) && entries[len(entries)-1].SavedAs != ""
 }

@@ -9,9 +9,9 @@ import (
 
 // treeModel is a simple tree in memory, with the expected state of the machine.
 type treeModel struct {
-	files map[Ino]*modelInode
-	next  Ino
-	trash []modelTrashEntry // the oldest first
+	files   map[Ino]*modelInode
+	nextIno Ino
+	trash   []modelTrashEntry // the oldest first
 
 	marksSaves bool // the level has editorSaveTracking
 	thinsSaves bool // it keeps one of the rapid saves in each minute
@@ -35,18 +35,18 @@ type modelInode struct {
 	gen    uint64
 	xattrs map[string]string
 
-	created          Time
+	createdAt        Time
 	trashRetention   *TrashRetention // of a directory, for the trash; nil: that of its parent
 	longestRetention TrashRetention  // of the names that were removed from a directory
 
-	emptied          Time
-	replaces, rested bool
-	vacatedNames     []modelTrashEntry // of a directory: the names from which files were just moved
-	lastOldUnlink    modelTrashEntry   // of a directory: its last unlink of an old file
+	emptiedAt                      Time
+	isReplacement, replacedOldFile bool
+	vacatedNames                   []modelTrashEntry // of a directory: the names from which files were just moved
+	lastOldUnlink                  modelTrashEntry   // of a directory: its last unlink of an old file
 }
 
 func newModel() *treeModel {
-	return &treeModel{files: map[Ino]*modelInode{Root: {typ: Dir, names: map[string]Ino{}, parent: Root}}, next: 2}
+	return &treeModel{files: map[Ino]*modelInode{Root: {typ: Dir, names: map[string]Ino{}, parent: Root}}, nextIno: 2}
 }
 
 func (m *treeModel) dir(i Ino) (*modelInode, fault.Kind) {
@@ -77,18 +77,24 @@ func (m *treeModel) isAtOrBelow(i, dir Ino) bool {
 func (m *treeModel) apply(op Op) fault.Kind {
 	switch op := op.(type) {
 	case Create:
-		d, k := m.dir(op.Dir)
-		if k != 0 {
-			return k
+		d, errKind := m.dir(op.Dir)
+		if errKind != 0 {
+			return errKind
 		}
 		if _, ok := d.names[op.Name]; ok {
 			return fault.Exist
 		}
 
-		d.names[op.Name] = m.next
-		m.files[m.next] = &modelInode{typ: op.Type, names: map[string]Ino{}, links: 1, parent: op.Dir, created: op.Time}
-		m.trackReusedName(NameInDir{op.Dir, op.Name}, m.next, op.Time)
-		m.next++
+		d.names[op.Name] = m.nextIno
+		m.files[m.nextIno] = &modelInode{
+			typ:       op.Type,
+			names:     map[string]Ino{},
+			links:     1,
+			parent:    op.Dir,
+			createdAt: op.Time,
+		}
+		m.trackReusedName(NameInDir{op.Dir, op.Name}, m.nextIno, op.Time)
+		m.nextIno++
 	case Link:
 		f := m.files[op.Ino]
 		if f == nil || (op.Ino != Root && f.links == 0) {
@@ -98,9 +104,9 @@ func (m *treeModel) apply(op Op) fault.Kind {
 			return fault.IsDir
 		}
 
-		d, k := m.dir(op.Dir)
-		if k != 0 {
-			return k
+		d, errKind := m.dir(op.Dir)
+		if errKind != 0 {
+			return errKind
 		}
 		if _, ok := d.names[op.Name]; ok {
 			return fault.Exist
@@ -137,15 +143,15 @@ func (m *treeModel) apply(op Op) fault.Kind {
 		if f == nil {
 			return fault.Stale
 		}
-		if k := fault.KindOf(checkXattr(f.typ, op.Name)); k != 0 {
-			return k
+		if errKind := fault.KindOf(checkXattr(f.typ, op.Name)); errKind != 0 {
+			return errKind
 		}
 
-		_, there := f.xattrs[op.Name]
+		_, exists := f.xattrs[op.Name]
 		switch {
-		case there && op.Flags == XattrCreate:
+		case exists && op.Flags == XattrCreate:
 			return fault.Exist
-		case !there && op.Flags == XattrReplace:
+		case !exists && op.Flags == XattrReplace:
 			return fault.NotExist
 		case f.xattrs == nil:
 			f.xattrs = map[string]string{}
@@ -156,10 +162,10 @@ func (m *treeModel) apply(op Op) fault.Kind {
 		if f == nil {
 			return fault.Stale
 		}
-		if k := fault.KindOf(checkXattr(f.typ, op.Name)); k != 0 {
-			return k
+		if errKind := fault.KindOf(checkXattr(f.typ, op.Name)); errKind != 0 {
+			return errKind
 		}
-		if _, there := f.xattrs[op.Name]; !there {
+		if _, exists := f.xattrs[op.Name]; !exists {
 			return fault.NotExist
 		}
 		delete(f.xattrs, op.Name)
@@ -170,9 +176,9 @@ func (m *treeModel) apply(op Op) fault.Kind {
 			}
 		}
 	case SetTrashRetention:
-		d, k := m.dir(op.Dir)
-		if k != 0 {
-			return k
+		d, errKind := m.dir(op.Dir)
+		if errKind != 0 {
+			return errKind
 		}
 		d.trashRetention = &op.Keep
 		if op.Inherit {
@@ -190,15 +196,15 @@ func resize(b []byte, n int) []byte {
 }
 
 func (m *treeModel) remove(dir Ino, name string, rmdir bool, at Time) fault.Kind {
-	d, k := m.dir(dir)
-	if k != 0 {
-		return k
+	d, errKind := m.dir(dir)
+	if errKind != 0 {
+		return errKind
 	}
-	i, ok := d.names[name]
+	ino, ok := d.names[name]
 	if !ok {
 		return fault.NotExist
 	}
-	f := m.files[i]
+	f := m.files[ino]
 	switch {
 	case rmdir && f.typ != Dir:
 		return fault.NotDir
@@ -208,7 +214,7 @@ func (m *treeModel) remove(dir Ino, name string, rmdir bool, at Time) fault.Kind
 		return fault.IsDir
 	}
 
-	if m.marksSaves && f.typ == File && at-f.created >= Time(time.Minute) {
+	if m.marksSaves && f.typ == File && at-f.createdAt >= Time(time.Minute) {
 		d.lastOldUnlink = modelTrashEntry{NameInDir: NameInDir{dir, name}, time: at}
 	}
 	m.removeName(NameInDir{dir, name}, at, m.endsSave)
@@ -222,24 +228,25 @@ func (m *treeModel) removeName(e NameInDir, at Time, bySave bool) {
 	f := m.files[ino]
 	delete(d.names, e.Name)
 	f.links--
-	exempt := (bySave && f.rested) || (!bySave && f.replaces)
-	exempt = exempt || (f.typ == File && (bySave || d.lastOldUnlink.NameInDir == e) && m.spansFullMinute(f.created, at))
-	m.addToTrash(e, ino, at, at-f.created < Time(time.Minute) && !exempt)
+	exempt := (bySave && f.replacedOldFile) || (!bySave && f.isReplacement)
+	exempt = exempt ||
+		(f.typ == File && (bySave || d.lastOldUnlink.NameInDir == e) && m.spansFullMinute(f.createdAt, at))
+	m.addToTrash(e, ino, at, at-f.createdAt < Time(time.Minute) && !exempt)
 }
 
 // addToTrash adds an entry to the trash if a rule asks for that.
-func (m *treeModel) addToTrash(e NameInDir, ino Ino, at Time, brief bool) {
+func (m *treeModel) addToTrash(e NameInDir, ino Ino, at Time, shortLived bool) {
 	d, f := m.files[e.Dir], m.files[ino]
-	ruling := d
+	rulingDir := d
 	keep := TrashRetention(0)
-	for ruling.trashRetention == nil && ruling != m.files[Root] {
-		ruling = m.files[ruling.parent]
+	for rulingDir.trashRetention == nil && rulingDir != m.files[Root] {
+		rulingDir = m.files[rulingDir.parent]
 	}
-	if ruling.trashRetention != nil {
-		keep = *ruling.trashRetention
+	if rulingDir.trashRetention != nil {
+		keep = *rulingDir.trashRetention
 	}
 
-	if brief {
+	if shortLived {
 		keep = min(keep, 600)
 	}
 	if keep = max(keep, f.longestRetention); keep > 0 {
@@ -250,8 +257,8 @@ func (m *treeModel) addToTrash(e NameInDir, ino Ino, at Time, brief bool) {
 
 // restore gives the inode of the trash's entry i a name, if the directory is in the tree and the name is free.
 func (m *treeModel) restore(i int, to NameInDir) (done bool) {
-	d, k := m.dir(to.Dir)
-	if k != 0 || d.names[to.Name] != 0 {
+	d, errKind := m.dir(to.Dir)
+	if errKind != 0 || d.names[to.Name] != 0 {
 		return false
 	}
 	ino := m.trash[i].ino
@@ -270,66 +277,66 @@ func (m *treeModel) inTrash(i Ino) bool {
 func (m *treeModel) isOrphan(i Ino) bool { return i != Root && m.files[i].links == 0 && !m.inTrash(i) }
 
 func (m *treeModel) rename(op Rename) fault.Kind {
-	od, k := m.dir(op.OldDir)
-	if k != 0 {
-		return k
+	oldDir, errKind := m.dir(op.OldDir)
+	if errKind != 0 {
+		return errKind
 	}
-	i, ok := od.names[op.OldName]
+	sourceIno, ok := oldDir.names[op.OldName]
 	if !ok {
 		return fault.NotExist
 	}
-	nd, k := m.dir(op.NewDir)
-	if k != 0 {
-		return k
+	newDir, errKind := m.dir(op.NewDir)
+	if errKind != 0 {
+		return errKind
 	}
 
-	f := m.files[i]
-	j, there := nd.names[op.NewName]
+	source := m.files[sourceIno]
+	targetIno, targetExists := newDir.names[op.NewName]
 	switch {
-	case there && op.Flags == RenameNoReplace:
+	case targetExists && op.Flags == RenameNoReplace:
 		return fault.Exist
-	case !there && op.Flags == RenameExchange:
+	case !targetExists && op.Flags == RenameExchange:
 		return fault.NotExist
-	case f.typ == Dir && m.isAtOrBelow(op.NewDir, i):
+	case source.typ == Dir && m.isAtOrBelow(op.NewDir, sourceIno):
 		return fault.Loop
-	case op.Flags == RenameExchange && m.files[j].typ == Dir && m.isAtOrBelow(op.OldDir, j):
+	case op.Flags == RenameExchange && m.files[targetIno].typ == Dir && m.isAtOrBelow(op.OldDir, targetIno):
 		return fault.Loop
-	case there && i == j:
+	case targetExists && sourceIno == targetIno:
 		return 0
 	}
 
-	f.parent = op.NewDir
+	source.parent = op.NewDir
 	if op.Flags == RenameExchange {
-		m.markRename(op, i, j)
-		m.files[j].parent = op.OldDir
-		od.names[op.OldName] = j
-		nd.names[op.NewName] = i
+		m.markRename(op, sourceIno, targetIno)
+		m.files[targetIno].parent = op.OldDir
+		oldDir.names[op.OldName] = targetIno
+		newDir.names[op.NewName] = sourceIno
 		return 0
 	}
 
-	if there {
-		t := m.files[j]
-		var k fault.Kind
+	if targetExists {
+		target := m.files[targetIno]
+		var errKind fault.Kind
 		switch {
-		case f.typ == Dir && t.typ != Dir:
-			k = fault.NotDir
-		case f.typ != Dir && t.typ == Dir:
-			k = fault.IsDir
-		case t.typ == Dir && len(t.names) > 0:
-			k = fault.NotEmpty
+		case source.typ == Dir && target.typ != Dir:
+			errKind = fault.NotDir
+		case source.typ != Dir && target.typ == Dir:
+			errKind = fault.IsDir
+		case target.typ == Dir && len(target.names) > 0:
+			errKind = fault.NotEmpty
 		}
-		if k != 0 {
-			f.parent = op.OldDir
-			return k
+		if errKind != 0 {
+			source.parent = op.OldDir
+			return errKind
 		}
 	}
 
-	m.markRename(op, i, j)
-	if there {
-		m.removeName(NameInDir{op.NewDir, op.NewName}, op.Time, f.typ == File)
+	m.markRename(op, sourceIno, targetIno)
+	if targetExists {
+		m.removeName(NameInDir{op.NewDir, op.NewName}, op.Time, source.typ == File)
 	}
-	delete(od.names, op.OldName)
-	nd.names[op.NewName] = i
+	delete(oldDir.names, op.OldName)
+	newDir.names[op.NewName] = sourceIno
 	if op.Flags == RenameWhiteout {
 		return m.apply(op.whiteout())
 	}

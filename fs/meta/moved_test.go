@@ -10,9 +10,9 @@ import (
 )
 
 // newDriveWithCopyDirs returns a drive with the directories "1", "2" and "3", which ask for so many copies.
-func newDriveWithCopyDirs(t *testing.T, at uint32) (*driveFixture, [4]Ino) {
+func newDriveWithCopyDirs(t *testing.T, formatLevel uint32) (*driveFixture, [4]Ino) {
 	d := newDrive(t, 3)
-	d.applyFact(state.RaiseFormatLevel{Level: at})
+	d.applyFact(state.RaiseFormatLevel{Level: formatLevel})
 	var dirs [4]Ino
 	for n := 1; n <= 3; n++ {
 		dirs[n] = d.createDir(Root, fmt.Sprint(n))
@@ -94,13 +94,13 @@ func TestMovedDirectoryPropagatesLayoutToEntries(t *testing.T) {
 		files = append(files, d.createFileIn(sub, fmt.Sprint(i)))
 	}
 	d.fillWithExtents(files[1], 1)
-	apart := []Ino{own, scratch, d.createFileIn(own, "f"), d.createFileIn(scratch, "f")}
+	withOwnLayout := []Ino{own, scratch, d.createFileIn(own, "f"), d.createFileIn(scratch, "f")}
 
 	d.move(dirs[2], dirs[3], "tree")
 	d.move(dirs[2], dirs[3], "own")
 	d.propagateMovedLayouts()
 	d.requireCopies(3, "inherited", append(files, tree, sub)...)
-	d.requireCopies(1, "set separately", apart...)
+	d.requireCopies(1, "set separately", withOwnLayout...)
 
 	v := d.view()
 	defer v.Close()
@@ -160,7 +160,7 @@ func TestMovesKeepLayoutsAtAnEarlierLevel(t *testing.T) {
 }
 
 func TestLayoutMovedTo(t *testing.T) {
-	for _, c := range []struct {
+	for _, tc := range []struct {
 		own, dir string
 		inherits bool
 		want     string
@@ -183,8 +183,8 @@ func TestLayoutMovedTo(t *testing.T) {
 			}
 			return l
 		}
-		if got := parse(c.own).MovedTo(parse(c.dir), c.inherits); got != parse(c.want) {
-			t.Errorf("%+v: %v", c, got)
+		if got := parse(tc.own).MovedTo(parse(tc.dir), tc.inherits); got != parse(tc.want) {
+			t.Errorf("%+v: %v", tc, got)
 		}
 	}
 }

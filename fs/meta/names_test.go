@@ -19,20 +19,20 @@ import (
 //	e/       empty
 func newRenameDrive(t *testing.T) (*driveFixture, map[string]Ino) {
 	d := newDrive(t, 1)
-	m := map[string]Ino{"f": d.createFile("f"), "g": d.createFile("g")}
-	d.mustApply(Link{Ino: m["f"], Dir: Root, Name: "h", Time: 2})
-	m["h"] = m["f"]
-	m["d"] = d.createDir(Root, "d")
-	m["d/x"] = d.mustApply(Create{Dir: m["d"], Name: "x", Type: File, Time: 2}).Inode.Ino
-	m["d/sub"] = d.createDir(m["d"], "sub")
-	m["e"] = d.createDir(Root, "e")
-	return d, m
+	inos := map[string]Ino{"f": d.createFile("f"), "g": d.createFile("g")}
+	d.mustApply(Link{Ino: inos["f"], Dir: Root, Name: "h", Time: 2})
+	inos["h"] = inos["f"]
+	inos["d"] = d.createDir(Root, "d")
+	inos["d/x"] = d.mustApply(Create{Dir: inos["d"], Name: "x", Type: File, Time: 2}).Inode.Ino
+	inos["d/sub"] = d.createDir(inos["d"], "sub")
+	inos["e"] = d.createDir(Root, "e")
+	return d, inos
 }
 
 // TestRenameFollowsRenameat2Semantics checks rename(2) and renameat2(2) case by case.
 func TestRenameFollowsRenameat2Semantics(t *testing.T) {
-	const no, swap = RenameNoReplace, RenameExchange
-	for _, c := range []struct {
+	const noReplace, swap = RenameNoReplace, RenameExchange
+	for _, tc := range []struct {
 		old, new string
 		flags    uint32
 		want     fault.Kind // 0 if it succeeds
@@ -56,9 +56,9 @@ func TestRenameFollowsRenameat2Semantics(t *testing.T) {
 		{"d", "d/y", 0, fault.Loop, ""},
 		{"d/sub", "d", 0, fault.NotEmpty, ""},
 		{"d", "d", 0, 0, "d=d"},
-		{"f", "g", no, fault.Exist, ""},
-		{"f", "h", no, fault.Exist, ""},
-		{"f", "new", no, 0, "new=f -f"},
+		{"f", "g", noReplace, fault.Exist, ""},
+		{"f", "h", noReplace, fault.Exist, ""},
+		{"f", "new", noReplace, 0, "new=f -f"},
 		{"f", "g", swap, 0, "f=g g=f"},
 		{"f", "h", swap, 0, "f=f h=f"},
 		{"f", "d", swap, 0, "f=d f/x=d/x d=f"},
@@ -68,29 +68,29 @@ func TestRenameFollowsRenameat2Semantics(t *testing.T) {
 		{"d", "d/sub", swap, fault.Loop, ""},
 		{"d/sub", "d", swap, fault.Loop, ""},
 		{"d/sub", "e", swap, 0, "e=d/sub d/sub=e"},
-		{"f", "g", no | swap, fault.Invalid, ""},
+		{"f", "g", noReplace | swap, fault.Invalid, ""},
 		{"f", "g", 8, fault.Invalid, ""},
 		{"f", strings.Repeat("n", 256), 0, fault.NameTooLong, ""},
 		{"f", "g/y", 0, fault.NotDir, ""},
 	} {
-		t.Run(fmt.Sprintf("%.8s to %.8s %d", c.old, c.new, c.flags), func(t *testing.T) {
-			d, was := newRenameDrive(t)
-			oldDir, oldName := splitPath(was, c.old)
-			newDir, newName := splitPath(was, c.new)
-			op := Rename{OldDir: oldDir, OldName: oldName, NewDir: newDir, NewName: newName, Flags: c.flags, Time: 9}
-			if c.want != 0 {
-				d.requireRefused(c.want, op)
+		t.Run(fmt.Sprintf("%.8s to %.8s %d", tc.old, tc.new, tc.flags), func(t *testing.T) {
+			d, inoBefore := newRenameDrive(t)
+			oldDir, oldName := splitPath(inoBefore, tc.old)
+			newDir, newName := splitPath(inoBefore, tc.new)
+			op := Rename{OldDir: oldDir, OldName: oldName, NewDir: newDir, NewName: newName, Flags: tc.flags, Time: 9}
+			if tc.want != 0 {
+				d.requireRefused(tc.want, op)
 				return
 			}
 
 			d.mustApply(op)
-			for _, w := range strings.Fields(c.after) {
-				path, of, there := strings.Cut(w, "=")
+			for _, expectation := range strings.Fields(tc.after) {
+				path, oldPath, wantExists := strings.Cut(expectation, "=")
 				got, err := d.lookupPath(strings.TrimPrefix(path, "-"))
-				if there && (err != nil || got.Ino != was[of]) {
-					t.Errorf("%s is %d (%v), want %s", path, got.Ino, err, of)
+				if wantExists && (err != nil || got.Ino != inoBefore[oldPath]) {
+					t.Errorf("%s is %d (%v), want %s", path, got.Ino, err, oldPath)
 				}
-				if !there && !errors.Is(err, fault.NotExist) {
+				if !wantExists && !errors.Is(err, fault.NotExist) {
 					t.Errorf("%s is still there", path)
 				}
 			}
@@ -98,12 +98,12 @@ func TestRenameFollowsRenameat2Semantics(t *testing.T) {
 	}
 }
 
-func splitPath(m map[string]Ino, path string) (Ino, string) {
+func splitPath(inos map[string]Ino, path string) (Ino, string) {
 	if dir, name, ok := strings.Cut(path, "/"); ok {
 		if dir2, name2, ok := strings.Cut(name, "/"); ok {
-			return m[dir+"/"+dir2], name2
+			return inos[dir+"/"+dir2], name2
 		}
-		return m[dir], name
+		return inos[dir], name
 	}
 	return Root, path
 }
@@ -205,9 +205,9 @@ func TestListingShowsStableNamesOnceDuringChanges(t *testing.T) {
 	for _, collide := range []bool{false, true} {
 		t.Run(fmt.Sprintf("colliding %v", collide), func(t *testing.T) {
 			if collide {
-				was := hashName
+				originalHash := hashName
 				hashName = func(_ bool, name string) uint64 { return uint64(len(name)) << 60 }
-				defer func() { hashName = was }()
+				defer func() { hashName = originalHash }()
 			}
 
 			d := newDrive(t, 1)
@@ -274,9 +274,9 @@ func TestListingShowsStableNamesOnceDuringChanges(t *testing.T) {
 
 // Too many names with one hash are refused, without other effects.
 func TestTooManyNamesWithOneHashAreRefused(t *testing.T) {
-	was := hashName
+	originalHash := hashName
 	hashName = func(bool, string) uint64 { return 5 << 40 }
-	defer func() { hashName = was }()
+	defer func() { hashName = originalHash }()
 
 	d := newDrive(t, 1)
 	for i := range 256 {

@@ -25,7 +25,7 @@ import (
 func sampleOps() []Op {
 	p, q := cluster.PeerID{1, 2}, cluster.PeerID{3}
 	l := placement.ExtentLocation{Data: 1, Peers: []cluster.PeerID{p, q}}
-	es := []extent.Extent{
+	extents := []extent.Extent{
 		{Off: 512, Span: blockstore.Span{Extent: blockstore.ID{9}, First: 3, Count: 4}, Location: l},
 		{Off: 5120, Span: blockstore.Span{Extent: blockstore.ID{8}, Count: 1}, Location: l, Tail: 77},
 		{
@@ -70,9 +70,9 @@ func sampleOps() []Op {
 		set,
 		Commit{
 			Ino:           1,
-			Edges:         []ReadModifyWriteBlock{{Off: 512, Span: es[0].Span}, {Off: 9}},
+			Edges:         []ReadModifyWriteBlock{{Off: 512, Span: extents[0].Span}, {Off: 9}},
 			TruncGen:      2,
-			Extents:       es,
+			Extents:       extents,
 			End:           3,
 			Append:        true,
 			AppendAt:      4,
@@ -88,7 +88,7 @@ func sampleOps() []Op {
 		ReapOrphans{Inos: []Ino{7}},
 		TrimTruncated{Ino: 9},
 		MarkCommitsDurable{Marks: []PeerSyncedIndex{{p, 4}, {q, 5}}, Absent: []cluster.PeerID{q}},
-		ReplaceExtents{Ino: 4, Old: es, New: es[:1]},
+		ReplaceExtents{Ino: 4, Old: extents, New: extents[:1]},
 		ConfirmFreed{Peer: q, Index: 6},
 		FormatDrive{Mode: 0o755, UID: 1, GID: 2, Time: 3},
 		PunchHole{Ino: 4, Off: 512, N: 1024, Mtime: 5, Time: 6},
@@ -111,12 +111,12 @@ func sampleOps() []Op {
 				Blocks: 8,
 				Peers:  []cluster.PeerID{p, q, {4}},
 			},
-			Pieces: []PackedPiece{{Ino: 7, Off: 512, Span: es[0].Span, Tail: 3, At: 5}},
+			Pieces: []PackedPiece{{Ino: 7, Off: 512, Span: extents[0].Span, Tail: 3, At: 5}},
 		},
 		PackSmallFiles{
 			Span:     blockstore.Span{Extent: blockstore.ID{8}, Count: 9},
 			Location: placement.ExtentLocation{Data: 1, Peers: []cluster.PeerID{p, q}, Key: 2, Blocks: 9},
-			Pieces:   []PackedPiece{{Ino: 7, Off: 512, Span: es[0].Span, Tail: 3, At: 5}},
+			Pieces:   []PackedPiece{{Ino: 7, Off: 512, Span: extents[0].Span, Tail: 3, At: 5}},
 		},
 		MoveShard{Shard: blockstore.ID{9, 15: 2}, From: p, To: q},
 	}
@@ -132,21 +132,21 @@ var releasedOps = []byte{1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 
 
 // A field that is missing in an op's codec would be lost on the way to the log.
 func TestOpsEncodeEveryField(t *testing.T) {
-	for _, k := range opsByNumber {
-		if k == nil {
+	for _, kind := range opsByNumber {
+		if kind == nil {
 			continue
 		}
-		op := k.read(wire.NewReader(nil))
-		for _, full := range sampleOps() { // some fields count only together with others
-			if full.kind() == k && !reflect.ValueOf(full).IsZero() {
-				op = full
+		op := kind.read(wire.NewReader(nil))
+		for _, sample := range sampleOps() { // some fields count only together with others
+			if sample.kind() == kind && !reflect.ValueOf(sample).IsZero() {
+				op = sample
 			}
 		}
 
-		if _, is := op.(Batch); is {
+		if _, ok := op.(Batch); ok {
 			op = Batch{Peer: cluster.PeerID{1}}
 		}
-		if _, is := op.(ConditionalOp); is {
+		if _, ok := op.(ConditionalOp); ok {
 			op = ConditionalOp{Op: Unlink{}}
 		}
 
@@ -186,28 +186,28 @@ func changeValue(v reflect.Value) bool {
 
 // Every op has a whole description. Otherwise it would skip a check, such as that of delegations or of a full disk.
 func TestOpsHaveCompleteSpecs(t *testing.T) {
-	for _, k := range opsByNumber {
-		if k == nil {
+	for _, kind := range opsByNumber {
+		if kind == nil {
 			continue
 		}
-		s := reflect.ValueOf(k.spec)
+		spec := reflect.ValueOf(kind.spec)
 		required := []string{"number", "name", "level", "sender", "Effect", "Room", "Route", "fields", "apply"}
-		if k.Effect != Bookkeeping || k.Route == Batched {
+		if kind.Effect != Bookkeeping || kind.Route == Batched {
 			required = append(required, "touches")
 		}
-		if k.sender == users && k.Effect != Bookkeeping && k.Effect != AccessTime {
+		if kind.sender == users && kind.Effect != Bookkeeping && kind.Effect != AccessTime {
 			required = append(required, "userMay")
 		}
 		for _, name := range required {
-			if s.FieldByName(name).IsZero() {
-				t.Errorf("%v lacks %s", s.Type(), name)
+			if spec.FieldByName(name).IsZero() {
+				t.Errorf("%v lacks %s", spec.Type(), name)
 			}
 		}
-		if !slices.Contains(releasedOps, k.number) && uint32(s.FieldByName("level").Uint()) <= releasedLevel {
-			t.Errorf("%v is new, and released versions do not know it: it needs a later level", s.Type())
+		if !slices.Contains(releasedOps, kind.number) && uint32(spec.FieldByName("level").Uint()) <= releasedLevel {
+			t.Errorf("%v is new, and released versions do not know it: it needs a later level", spec.Type())
 		}
-		if !s.FieldByName("fields").IsNil() && k.read(wire.NewReader(nil)).kind() != k {
-			t.Errorf("%v has the method kind of another op", s.Type())
+		if !spec.FieldByName("fields").IsNil() && kind.read(wire.NewReader(nil)).kind() != kind {
+			t.Errorf("%v has the method kind of another op", spec.Type())
 		}
 	}
 }
@@ -235,11 +235,11 @@ func TestOpsSurviveEncodingRoundTrip(t *testing.T) {
 // An op of a later version is not taken for an invalid one, not even in a batch.
 func TestFutureOpsDecodeAsUnknown(t *testing.T) {
 	batch := Encode(Batch{Ops: []Op{Link{Ino: 4, Dir: 5, Name: "n"}}})[1:]
-	later := bytes.Clone(batch)
-	later[bytes.IndexByte(later, linkOp.number)] = 99
+	futureBatch := bytes.Clone(batch)
+	futureBatch[bytes.IndexByte(futureBatch, linkOp.number)] = 99
 	for want, bodies := range map[bool][][]byte{
 		true:  {nil, {trimOp.number}, Encode(TrimTruncated{Ino: 4})[1:], batch},
-		false: {{99}, append(Encode(TrimTruncated{Ino: 4})[1:], 1), later},
+		false: {{99}, append(Encode(TrimTruncated{Ino: 4})[1:], 1), futureBatch},
 	} {
 		for _, b := range bodies {
 			if (FSStateMachine{}).Knows(b) != want {
@@ -410,13 +410,13 @@ func FuzzOp(f *testing.F) {
 		if err != nil {
 			return
 		}
-		c := Encode(op)
-		again, err := Decode(c)
+		encoded := Encode(op)
+		decoded, err := Decode(encoded)
 		if err != nil {
 			t.Fatalf("%T%+v: %v", op, op, err)
 		}
-		if !bytes.Equal(Encode(again), c) {
-			t.Fatalf("%+v became %+v", op, again)
+		if !bytes.Equal(Encode(decoded), encoded) {
+			t.Fatalf("%+v became %+v", op, decoded)
 		}
 	})
 }
@@ -442,14 +442,14 @@ func FuzzApply(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		m := newStateMachine(t, base.Clone())
 		p := raft.Proposal{Session: 1, Seq: l.Proposed() + 1, Low: l.Proposed(), Body: append([]byte{tag}, b...)}
-		rs, err := m.Apply(l.Index()+1, []raft.Proposal{p})
+		results, err := m.Apply(l.Index()+1, []raft.Proposal{p})
 		if (err == nil) != m.Knows(p.Body) {
 			t.Fatal(err)
 		}
 		if err != nil {
 			return
 		}
-		if _, err := DecodeResult(rs[0]); errors.Is(err, fault.Corrupt) {
+		if _, err := DecodeResult(results[0]); errors.Is(err, fault.Corrupt) {
 			t.Fatal(err)
 		}
 	})

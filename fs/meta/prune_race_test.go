@@ -26,16 +26,16 @@ func TestMergeIntoADeletedSnapshotKeepsOlderOnes(t *testing.T) {
 
 	d.mustApply(DropSnapshot{Dir: Root, Name: "newest"})
 	v := d.view()
-	late, _, err := new(HistoryPruner).Next(v)
+	stalePrune, _, err := new(HistoryPruner).Next(v)
 	shadow := must(v.Shadows(f))[1]
 	v.Close()
-	if err != nil || len(late.Shadows) == 0 {
-		t.Fatal(late, err)
+	if err != nil || len(stalePrune.Shadows) == 0 {
+		t.Fatal(stalePrune, err)
 	}
 
 	d.mustApply(DropSnapshot{Dir: Root, Name: "middle"})
 	d.mustApply(ReplaceExtents{Ino: shadow, Old: d.extents(shadow), New: []extent.Extent{d.newExtent(0, 2, 2)}})
-	d.mustApply(late)
+	d.mustApply(stalePrune)
 	d.prune()
 
 	if got := d.extents(oldest.slot.inoOf(f)); len(got) != 1 || got[0].Span != kept.Span {

@@ -99,7 +99,7 @@ func TestInvalidPunchHolesAreRefused(t *testing.T) {
 	d := newDrive(t, 1)
 	f := d.createFile("f")
 	d.mustApply(Create{Dir: Root, Name: "l", Type: Symlink, Target: "t"})
-	for _, x := range []struct {
+	for _, tc := range []struct {
 		op   PunchHole
 		want fault.Kind
 	}{
@@ -113,8 +113,8 @@ func TestInvalidPunchHolesAreRefused(t *testing.T) {
 		{PunchHole{Ino: f, Off: 512, N: -512}, fault.Invalid},
 		{PunchHole{Ino: f, Off: SizeMax, N: 512}, fault.TooBig},
 	} {
-		if _, err := d.Apply(context.Background(), x.op); !errors.Is(err, x.want) {
-			t.Errorf("%+v: %v, want %v", x.op, err, x.want)
+		if _, err := d.Apply(context.Background(), tc.op); !errors.Is(err, tc.want) {
+			t.Errorf("%+v: %v, want %v", tc.op, err, tc.want)
 		}
 	}
 }

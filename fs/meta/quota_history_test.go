@@ -17,16 +17,16 @@ func (d *driveFixture) requireHistoryUsage(when string, total int64, want map[In
 	defer func(old int64) { historyRefsMax = old }(historyRefsMax)
 
 	for _, historyRefsMax = range []int64{historyRefsMax, 1} { // one pass, and many
-		var done, all int64
-		usage := must(v.CountHistory(d.t.Context(), func(n, of int64) { done, all = n, of }))
+		var done, totalWork int64
+		usage := must(v.CountHistory(d.t.Context(), func(n, workTotal int64) { done, totalWork = n, workTotal }))
 		got := map[Ino]int64{0: usage.Outside / 512}
 		for dir, bytes := range usage.ByQuota {
 			got[dir] = bytes / 512
 		}
 		maps.DeleteFunc(got, func(_ Ino, blocks int64) bool { return blocks == 0 })
-		if !maps.Equal(got, want) || usage.Total != total*512 || done != all {
+		if !maps.Equal(got, want) || usage.Total != total*512 || done != totalWork {
 			d.t.Fatalf("%s: %v and %d in all, want %v and %d; progress %d of %d", when, got, usage.Total/512, want,
-				total, done, all)
+				total, done, totalWork)
 		}
 	}
 }
@@ -39,34 +39,34 @@ func (d *driveFixture) createQuotaDir(parent Ino, name string) Ino {
 
 func TestHistoryCountsEachBlockOnce(t *testing.T) {
 	d := newTrashDrive(t)
-	ann := d.createQuotaDir(Root, "ann")
-	file := d.createFilledFile(ann, "file", 8)
+	annDir := d.createQuotaDir(Root, "ann")
+	file := d.createFilledFile(annDir, "file", 8)
 	d.takeSnapshot(Root, "first")
 	d.takeSnapshot(Root, "second")
 	d.requireHistoryUsage("unchanged", 0, nil)
 
 	d.write(file, d.newExtent(0, 3, 2))
-	d.requireHistoryUsage("overwritten in part", 3, map[Ino]int64{ann: 3})
+	d.requireHistoryUsage("overwritten in part", 3, map[Ino]int64{annDir: 3})
 
 	d.mustApply(SetAttr{Ino: file, Mask: SetSize | KeepOld, Time: 1e18})
 	if len(d.trashEntries()) != 1 {
 		t.Fatal("the truncation has left no version")
 	}
-	d.requireHistoryUsage("in a version and in a shadow", 11, map[Ino]int64{ann: 11})
+	d.requireHistoryUsage("in a version and in a shadow", 11, map[Ino]int64{annDir: 11})
 
-	original := d.createFilledFile(ann, "original", 100)
+	original := d.createFilledFile(annDir, "original", 100)
 	d.mustApply(CloneRange{Src: original, Dst: d.createFileIn(Root, "copy"), N: 60 * 512})
-	d.mustApply(Unlink{Dir: ann, Name: "original"})
-	d.requireHistoryUsage("shared with a present file", 51, map[Ino]int64{ann: 51})
+	d.mustApply(Unlink{Dir: annDir, Name: "original"})
+	d.requireHistoryUsage("shared with a present file", 51, map[Ino]int64{annDir: 51})
 
-	d.mustApply(Link{Ino: d.createFilledFile(ann, "a", 1000), Dir: ann, Name: "b"})
-	d.mustApply(Unlink{Dir: ann, Name: "a"})
-	d.requireHistoryUsage("one name is left", 51, map[Ino]int64{ann: 51})
-	d.mustApply(Unlink{Dir: ann, Name: "b"})
-	d.requireHistoryUsage("no name is left", 1051, map[Ino]int64{ann: 1051})
+	d.mustApply(Link{Ino: d.createFilledFile(annDir, "a", 1000), Dir: annDir, Name: "b"})
+	d.mustApply(Unlink{Dir: annDir, Name: "a"})
+	d.requireHistoryUsage("one name is left", 51, map[Ino]int64{annDir: 51})
+	d.mustApply(Unlink{Dir: annDir, Name: "b"})
+	d.requireHistoryUsage("no name is left", 1051, map[Ino]int64{annDir: 1051})
 
 	d.mustApply(Unlink{Dir: Root, Name: "copy"})
-	d.requireHistoryUsage("shared by two histories", 1111, map[Ino]int64{ann: 1051, 0: 60})
+	d.requireHistoryUsage("shared by two histories", 1111, map[Ino]int64{annDir: 1051, 0: 60})
 }
 
 func TestHistoryUsageFollowsMovesAndQuotaChanges(t *testing.T) {
@@ -84,31 +84,31 @@ func TestHistoryUsageFollowsMovesAndQuotaChanges(t *testing.T) {
 			}
 		}
 
-		homes := d.createDir(Root, "homes")
-		ann := d.createQuotaDir(homes, "ann")
-		bob := d.createDir(homes, "bob")
-		sub := d.createDir(bob, "sub")
-		moved := d.createFilledFile(ann, "moved", 1)
+		homesDir := d.createDir(Root, "homes")
+		annDir := d.createQuotaDir(homesDir, "ann")
+		bobDir := d.createDir(homesDir, "bob")
+		sub := d.createDir(bobDir, "sub")
+		moved := d.createFilledFile(annDir, "moved", 1)
 		deep := d.createFilledFile(sub, "deep", 10)
 		d.takeSnapshot(Root, "first")
 
-		d.move(ann, bob, "moved")
+		d.move(annDir, bobDir, "moved")
 		d.write(moved, d.newExtent(0, 1, 2))
 		remove(sub, "deep", deep)
-		remove(bob, "sub", sub)
-		d.requireHistoryUsage("moved and removed", 11, map[Ino]int64{ann: 1, 0: 10})
+		remove(bobDir, "sub", sub)
+		d.requireHistoryUsage("moved and removed", 11, map[Ino]int64{annDir: 1, 0: 10})
 
-		d.mustApply(SetQuota{Dir: bob, MaxBytes: 1 << 30, MaxFiles: NoLimit})
-		d.mustApply(SetQuota{Dir: homes, MaxBytes: NoLimit, MaxFiles: 100})
+		d.mustApply(SetQuota{Dir: bobDir, MaxBytes: 1 << 30, MaxFiles: NoLimit})
+		d.mustApply(SetQuota{Dir: homesDir, MaxBytes: NoLimit, MaxFiles: 100})
 		d.finishQuotaWalks()
-		d.requireHistoryUsage("later quotas", 11, map[Ino]int64{ann: 1, bob: 10, homes: 11})
+		d.requireHistoryUsage("later quotas", 11, map[Ino]int64{annDir: 1, bobDir: 10, homesDir: 11})
 
-		remove(homes, "ann", ann)
-		d.requireHistoryUsage("the top of a quota is removed", 11, map[Ino]int64{bob: 10, homes: 11})
+		remove(homesDir, "ann", annDir)
+		d.requireHistoryUsage("the top of a quota is removed", 11, map[Ino]int64{bobDir: 10, homesDir: 11})
 
-		d.mustApply(SetQuota{Dir: homes, MaxBytes: NoLimit, MaxFiles: NoLimit})
+		d.mustApply(SetQuota{Dir: homesDir, MaxBytes: NoLimit, MaxFiles: NoLimit})
 		d.finishQuotaWalks()
-		d.requireHistoryUsage("a quota is removed", 11, map[Ino]int64{bob: 10, 0: 1})
+		d.requireHistoryUsage("a quota is removed", 11, map[Ino]int64{bobDir: 10, 0: 1})
 	}
 }
 

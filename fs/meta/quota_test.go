@@ -92,13 +92,13 @@ func (d *driveFixture) applyBatched(op Op) error {
 func TestQuotaRefusesGrowth(t *testing.T) {
 	d := newQuotaDrive(t)
 	top := d.createDir(Root, "top")
-	in := d.createFilledFile(top, "in", 4)
+	inside := d.createFilledFile(top, "in", 4)
 	big := d.createFilledFile(Root, "big", 7)
 	small := d.createFilledFile(Root, "small", 6)
 	d.mustApply(SetQuota{Dir: top, MaxBytes: 10 * 512, MaxFiles: 2})
 
 	d.requireRefused(fault.Quota, Rename{OldDir: Root, OldName: "big", NewDir: top, NewName: "big"})
-	d.requireRefused(fault.Quota, CloneRange{Src: big, Dst: in, DstOff: 4 * 512, N: 7 * 512})
+	d.requireRefused(fault.Quota, CloneRange{Src: big, Dst: inside, DstOff: 4 * 512, N: 7 * 512})
 	d.mustApply(Rename{OldDir: Root, OldName: "small", NewDir: top, NewName: "small"})
 	d.requireQuotaUsage(top, 10, 2)
 
@@ -107,8 +107,8 @@ func TestQuotaRefusesGrowth(t *testing.T) {
 	}
 	d.requireRefused(fault.Quota, Rename{OldDir: top, OldName: "in", NewDir: top, NewName: "x", Flags: RenameWhiteout})
 	d.requireRefused(fault.Quota, Link{Ino: d.createFilledFile(top, Nameless, 0), Dir: top, Name: "more"})
-	d.mustApply(Link{Ino: in, Dir: top, Name: "again"})
-	d.mustApply(CloneRange{Src: big, Dst: in, N: 4 * 512})
+	d.mustApply(Link{Ino: inside, Dir: top, Name: "again"})
+	d.mustApply(CloneRange{Src: big, Dst: inside, N: 4 * 512})
 
 	d.write(small, d.newExtent(6, 5, 1))
 	if err := d.applyBatched(Create{Dir: top, Name: "answered", Type: File}); err != nil {
@@ -123,7 +123,7 @@ func TestQuotaRefusesGrowth(t *testing.T) {
 	if got, want := d.quotas(), (Quota{top, 11 * 512, 2, 10 * 512, NoLimit}); len(got) != 1 || got[0] != want {
 		t.Fatalf("%+v, want %+v", got, want)
 	}
-	d.requireRefused(fault.NotDir, SetQuota{Dir: in})
+	d.requireRefused(fault.NotDir, SetQuota{Dir: inside})
 	d.requireRefused(fault.Invalid, SetQuota{Dir: top, MaxBytes: -3})
 }
 
@@ -133,8 +133,8 @@ func TestQuotaBoundaryRefusesLinksAndDirectoryMoves(t *testing.T) {
 	a, b := d.createDir(top, "a"), d.createDir(top, "b")
 	deep := d.createDir(b, "deep")
 	d.createDir(a, "moving")
-	both := d.createFilledFile(Root, "both", 3)
-	d.mustApply(Link{Ino: both, Dir: a, Name: "both"})
+	linkedFile := d.createFilledFile(Root, "both", 3)
+	d.mustApply(Link{Ino: linkedFile, Dir: a, Name: "both"})
 	d.mustApply(SetQuota{Dir: top, MaxBytes: 1 << 20, MaxFiles: NoLimit})
 	if d.stat(deep).Tree == d.stat(a).Tree {
 		t.Fatal("the walk has ended too early for this test")
@@ -145,7 +145,7 @@ func TestQuotaBoundaryRefusesLinksAndDirectoryMoves(t *testing.T) {
 	d.finishQuotaWalks()
 	d.requireQuotaUsage(top, 3, 5)
 
-	d.requireRefused(fault.Cross, Link{Ino: both, Dir: Root, Name: "third"})
+	d.requireRefused(fault.Cross, Link{Ino: linkedFile, Dir: Root, Name: "third"})
 	d.requireRefused(fault.Cross, Link{Ino: d.createFilledFile(Root, "out", 1), Dir: a, Name: "out"})
 	d.requireRefused(fault.Cross, Rename{OldDir: a, OldName: "both", NewDir: Root, NewName: "x"})
 	d.requireRefused(fault.Cross,
@@ -220,34 +220,34 @@ type treeListing struct {
 func (d *driveFixture) listTree() treeListing {
 	v := d.view()
 	defer v.Close()
-	s := treeListing{dirs: []Ino{Root}, inodes: map[Ino]Inode{Root: d.stat(Root)}, parents: map[Ino][]Ino{}}
-	for i := 0; i < len(s.dirs); i++ {
-		list, err := v.List(s.dirs[i], 0, 1<<20)
+	listing := treeListing{dirs: []Ino{Root}, inodes: map[Ino]Inode{Root: d.stat(Root)}, parents: map[Ino][]Ino{}}
+	for i := 0; i < len(listing.dirs); i++ {
+		list, err := v.List(listing.dirs[i], 0, 1<<20)
 		if err != nil {
 			d.t.Fatal(err)
 		}
 		for _, e := range list {
 			ino := e.Inode.Ino
-			s.entries = append(s.entries, NameInDir{s.dirs[i], e.Name})
-			s.inos = append(s.inos, ino)
-			s.inodes[ino] = e.Inode
-			s.parents[ino] = append(s.parents[ino], s.dirs[i])
+			listing.entries = append(listing.entries, NameInDir{listing.dirs[i], e.Name})
+			listing.inos = append(listing.inos, ino)
+			listing.inodes[ino] = e.Inode
+			listing.parents[ino] = append(listing.parents[ino], listing.dirs[i])
 			if e.Inode.Type == Dir {
-				s.dirs = append(s.dirs, ino)
+				listing.dirs = append(listing.dirs, ino)
 			}
 		}
 	}
-	return s
+	return listing
 }
 
 // requireQuotasMatchRecount compares the counters with a plain count of the trees. limited has the directories that
 // were given a quota.
-func (d *driveFixture) requireQuotasMatchRecount(limited map[Ino]bool) {
+func (d *driveFixture) requireQuotasMatchRecount(quotaDirs map[Ino]bool) {
 	d.t.Helper()
-	s := d.listTree()
-	above := func(dir Ino) (tops []Ino) { // the quotas of dir and above, the innermost first
-		for ; ; dir = s.parents[dir][0] {
-			if limited[dir] {
+	listing := d.listTree()
+	quotasAbove := func(dir Ino) (tops []Ino) { // the quotas of dir and above, the innermost first
+		for ; ; dir = listing.parents[dir][0] {
+			if quotaDirs[dir] {
 				tops = append(tops, dir)
 			}
 			if dir == Root {
@@ -257,17 +257,17 @@ func (d *driveFixture) requireQuotasMatchRecount(limited map[Ino]bool) {
 	}
 
 	want := map[Ino]Quota{}
-	for ino, n := range s.inodes {
-		dirs := s.parents[ino]
+	for ino, n := range listing.inodes {
+		dirs := listing.parents[ino]
 		if n.Type == Dir {
 			dirs = []Ino{ino}
 		}
-		i := slices.IndexFunc(dirs, func(dir Ino) bool { return above(dir)[0] == n.Tree })
-		if i < 0 || (n.Tree == 0 && slices.ContainsFunc(dirs, func(dir Ino) bool { return above(dir)[0] != 0 })) {
-			d.t.Fatalf("inode %d counts for %d, and has names in %v; quotas: %v", ino, n.Tree, dirs, limited)
+		i := slices.IndexFunc(dirs, func(dir Ino) bool { return quotasAbove(dir)[0] == n.Tree })
+		if i < 0 || (n.Tree == 0 && slices.ContainsFunc(dirs, func(dir Ino) bool { return quotasAbove(dir)[0] != 0 })) {
+			d.t.Fatalf("inode %d counts for %d, and has names in %v; quotas: %v", ino, n.Tree, dirs, quotaDirs)
 		}
 
-		for _, top := range above(dirs[i]) {
+		for _, top := range quotasAbove(dirs[i]) {
 			q := want[top]
 			if top != ino {
 				q.Bytes += int64(n.Blocks) * 512
@@ -290,18 +290,18 @@ func (d *driveFixture) requireQuotasMatchRecount(limited map[Ino]bool) {
 }
 
 // randomQuotaOp returns an op on the drive that s describes.
-func (d *driveFixture) randomQuotaOp(r *rand.Rand, s treeListing) Op {
-	dir := s.dirs[r.IntN(len(s.dirs))]
+func (d *driveFixture) randomQuotaOp(r *rand.Rand, listing treeListing) Op {
+	dir := listing.dirs[r.IntN(len(listing.dirs))]
 	name := string(rune('a' + r.IntN(5)))
 	n := r.IntN(100)
-	if n < 25 || len(s.entries) == 0 {
+	if n < 25 || len(listing.entries) == 0 {
 		return Create{Dir: dir, Name: name, Type: []InodeType{File, Dir}[r.IntN(2)]}
 	}
 
-	i := r.IntN(len(s.entries))
-	e := s.entries[i]
-	ino := s.inos[i]
-	other := s.inos[r.IntN(len(s.inos))]
+	i := r.IntN(len(listing.entries))
+	e := listing.entries[i]
+	ino := listing.inos[i]
+	other := listing.inos[r.IntN(len(listing.inos))]
 	switch {
 	case n < 33:
 		return Link{Ino: ino, Dir: dir, Name: name}
@@ -318,14 +318,19 @@ func (d *driveFixture) randomQuotaOp(r *rand.Rand, s treeListing) Op {
 			Flags:   []uint32{0, 0, RenameExchange, RenameWhiteout}[r.IntN(4)],
 		}
 	case n < 76:
-		x := d.newExtent(r.Int64N(20), 1+r.Uint32N(8), 1)
-		return Commit{Ino: ino, Extents: []extent.Extent{x}, End: x.End(), TruncGen: s.inodes[ino].TruncGen}
+		written := d.newExtent(r.Int64N(20), 1+r.Uint32N(8), 1)
+		return Commit{
+			Ino:      ino,
+			Extents:  []extent.Extent{written},
+			End:      written.End(),
+			TruncGen: listing.inodes[ino].TruncGen,
+		}
 	case n < 79:
 		return SetAttr{Ino: ino, Mask: SetSize, Size: r.Int64N(20 * blockstore.Size)}
 	case n < 81:
 		return PunchHole{Ino: ino, Off: r.Int64N(20) * 512, N: 2048}
 	case n < 84:
-		return CloneRange{Src: other, Dst: ino, N: extent.Floor(s.inodes[other].Size)}
+		return CloneRange{Src: other, Dst: ino, N: extent.Floor(listing.inodes[other].Size)}
 	case n < 86:
 		v := d.view()
 		defer v.Close()
@@ -334,7 +339,7 @@ func (d *driveFixture) randomQuotaOp(r *rand.Rand, s treeListing) Op {
 	case n < 90:
 		return SetQuota{Dir: dir, MaxBytes: 512 * r.Int64N(200), MaxFiles: r.Int64N(100)}
 	case n < 94:
-		return SetQuota{Dir: max(Root, s.inodes[ino].Tree), MaxBytes: NoLimit, MaxFiles: NoLimit}
+		return SetQuota{Dir: max(Root, listing.inodes[ino].Tree), MaxBytes: NoLimit, MaxFiles: NoLimit}
 	}
 
 	if list := d.dirsAwaitingCount(); len(list) > 0 {
@@ -351,7 +356,7 @@ func TestQuotasAgreeWithARecount(t *testing.T) {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
 			d := newQuotaDrive(t)
 			r := rand.New(rand.NewPCG(seed, i))
-			limited := map[Ino]bool{}
+			quotaDirs := map[Ino]bool{}
 
 			for step := range 500 {
 				op := d.randomQuotaOp(r, d.listTree())
@@ -365,13 +370,13 @@ func TestQuotasAgreeWithARecount(t *testing.T) {
 				}
 
 				if q, ok := op.(SetQuota); ok && err == nil {
-					limited[q.Dir] = q.MaxBytes != NoLimit
+					quotaDirs[q.Dir] = q.MaxBytes != NoLimit
 				}
 				if step%100 == 99 {
 					d.finishQuotaWalks()
 				}
 				if step%5 == 4 && len(d.dirsAwaitingCount()) == 0 {
-					d.requireQuotasMatchRecount(limited)
+					d.requireQuotasMatchRecount(quotaDirs)
 				}
 			}
 

@@ -50,7 +50,7 @@ func newRandomWorkload(t *testing.T, seed, run uint64) *randomWorkload {
 func (w *randomWorkload) storeExtent(ino Ino, e extent.Extent, data []byte) {
 	w.blocks[e.Span.Extent] = slices.Clone(data)
 	w.owners[e.Span.Extent] = blockstore.ExtentOwner{Ino: uint64(ino), Off: e.Off}
-	forEachPeerBlock(e.Span, e.Location.Peers, func(h peerBlock) { w.received[h] = true })
+	forEachPeerBlock(e.Span, e.Location.Peers, func(block peerBlock) { w.received[block] = true })
 }
 
 // peerBlock is one block on one peer.
@@ -72,10 +72,10 @@ func forEachPeerBlock(s blockstore.Span, peers []cluster.PeerID, fn func(peerBlo
 // TestStateMachineMatchesTreeModelUnderRandomOps applies random histories to the machine and the model. Results, trees
 // and bytes must be equal, and no named block may be freed.
 func TestStateMachineMatchesTreeModelUnderRandomOps(t *testing.T) {
-	s := testenv.Seed(t)
+	seed := testenv.Seed(t)
 	for i := range testenv.ByTier[uint64](2, 6, 6) {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
-			w := newRandomWorkload(t, s, i)
+			w := newRandomWorkload(t, seed, i)
 			if i%2 == 0 {
 				w.applyFact(state.RaiseFormatLevel{Level: level.Newest})
 			}
@@ -100,15 +100,15 @@ func (w *randomWorkload) randomEndDelegation() bool {
 
 func (w *randomWorkload) randomIno() Ino {
 	if w.rng.IntN(20) == 0 {
-		return Ino(w.rng.Uint64N(uint64(w.model.next) + 3))
+		return Ino(w.rng.Uint64N(uint64(w.model.nextIno) + 3))
 	}
 	return w.pickInode(func(*modelInode) bool { return true })
 }
 
-func (w *randomWorkload) pickInode(ok func(*modelInode) bool) Ino {
+func (w *randomWorkload) pickInode(accept func(*modelInode) bool) Ino {
 	var list []Ino
 	for i, f := range w.model.files {
-		if ok(f) {
+		if accept(f) {
 			list = append(list, i)
 		}
 	}
@@ -277,8 +277,8 @@ func (w *randomWorkload) applyInBatch(op Op) error {
 
 // writeRandomRange writes random bytes at a random offset, like a file system: in whole blocks, with completed edges.
 func (w *randomWorkload) writeRandomRange() {
-	i := w.randomFile()
-	f := w.model.files[i]
+	ino := w.randomFile()
+	f := w.model.files[ino]
 	if f.typ != File {
 		return
 	}
@@ -297,9 +297,9 @@ func (w *randomWorkload) writeRandomRange() {
 	}
 
 	first, end := int64(off)&^511, extent.Ceil(int64(off+n))
-	buf := w.read(i, first, end-first)
+	buf := w.read(ino, first, end-first)
 	v := w.view()
-	m, _ := v.Extents(i, first, end-first)
+	m, _ := v.Extents(ino, first, end-first)
 	v.Close()
 	var edges []ReadModifyWriteBlock
 	for _, at := range []int64{first, end - 512} {
@@ -322,13 +322,13 @@ func (w *randomWorkload) writeRandomRange() {
 	for at := first; at < end; {
 		c := min(int64(1+w.rng.IntN(4)), (end-at)/512)
 		e := w.newExtent(at/512, uint32(c), 1+w.rng.IntN(3))
-		w.storeExtent(i, e, buf[at-first:][:c*512])
+		w.storeExtent(ino, e, buf[at-first:][:c*512])
 		list = append(list, e)
 		at = e.End()
 	}
 
 	op := Commit{
-		Ino:           i,
+		Ino:           ino,
 		Edges:         edges,
 		TruncGen:      f.gen,
 		Extents:       list,
@@ -339,8 +339,8 @@ func (w *randomWorkload) writeRandomRange() {
 	}
 	w.mustApply(op)
 	if w.rng.IntN(5) == 0 { // proposed again with an unknown outcome, perhaps after others have shared it
-		w.cloneRandomRange(i)
-		if op.TruncGen == f.gen && w.hasExtents(i, list) {
+		w.cloneRandomRange(ino)
+		if op.TruncGen == f.gen && w.hasExtents(ino, list) {
 			op.Edges = nil
 			w.mustApply(op)
 		}
@@ -348,15 +348,15 @@ func (w *randomWorkload) writeRandomRange() {
 }
 
 // read returns the bytes of a file according to its map.
-func (w *randomWorkload) read(i Ino, off, n int64) []byte {
+func (w *randomWorkload) read(ino Ino, off, n int64) []byte {
 	w.t.Helper()
 	v := w.view()
 	defer v.Close()
-	in, err := v.Stat(i)
+	inode, err := v.Stat(ino)
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	m, err := v.Extents(i, off, n)
+	m, err := v.Extents(ino, off, n)
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -375,15 +375,15 @@ func (w *randomWorkload) read(i Ino, off, n int64) []byte {
 		if e.Tail != 0 {
 			clear(data[len(data)-512+int(e.Tail):])
 		}
-		forEachPeerBlock(e.Span, e.Holders(), func(h peerBlock) {
-			if w.freed[h] || w.swept[h.id] || !w.received[h] {
-				w.t.Fatalf("%+v is named by inode %d, and was freed or never there", h, i)
+		forEachPeerBlock(e.Span, e.Holders(), func(block peerBlock) {
+			if w.freed[block] || w.swept[block.id] || !w.received[block] {
+				w.t.Fatalf("%+v is named by inode %d, and was freed or never there", block, ino)
 			}
 		})
 		copy(b[max(0, e.Off-off):], data)
 	}
 
-	if end := in.Size - off; end < n {
+	if end := inode.Size - off; end < n {
 		clear(b[max(0, end):])
 	}
 	return b
@@ -393,11 +393,11 @@ func (w *randomWorkload) read(i Ino, off, n int64) []byte {
 func (w *randomWorkload) recordFreedBlocks() {
 	for _, c := range w.changes {
 		for _, f := range c.Freed {
-			forEachPeerBlock(f.Span, f.Peers, func(h peerBlock) {
-				if w.freed[h] {
-					w.t.Fatalf("%+v freed twice", h)
+			forEachPeerBlock(f.Span, f.Peers, func(block peerBlock) {
+				if w.freed[block] {
+					w.t.Fatalf("%+v freed twice", block)
 				}
-				w.freed[h] = true
+				w.freed[block] = true
 			})
 		}
 	}
@@ -413,50 +413,50 @@ func (w *randomWorkload) compareWithModel() {
 	w.compareTrash(v)
 
 	var blocks, extents uint64
-	for i, f := range w.model.files {
-		n, err := v.Stat(i)
+	for ino, f := range w.model.files {
+		n, err := v.Stat(ino)
 		if err != nil {
 			w.t.Fatal(err)
 		}
 		if n.Type != f.typ {
-			w.t.Fatalf("inode %d has type %d", i, n.Type)
+			w.t.Fatalf("inode %d has type %d", ino, n.Type)
 		}
-		w.compareXattrs(v, i, f)
+		w.compareXattrs(v, ino, f)
 		if f.typ == Dir {
-			w.compareDir(v, i, n, f)
+			w.compareDir(v, ino, n, f)
 			continue
 		}
 
 		if int(n.Nlink) != f.links {
-			w.t.Fatalf("inode %d: %d links, want %d", i, n.Nlink, f.links)
+			w.t.Fatalf("inode %d: %d links, want %d", ino, n.Nlink, f.links)
 		}
 		if f.typ != File {
 			continue
 		}
 		if n.Size != int64(len(f.data)) || n.TruncGen != f.gen {
-			w.t.Fatalf("inode %d: size %d gen %d, want %d and %d", i, n.Size, n.TruncGen, len(f.data), f.gen)
+			w.t.Fatalf("inode %d: size %d gen %d, want %d and %d", ino, n.Size, n.TruncGen, len(f.data), f.gen)
 		}
-		if got := w.read(i, 0, n.Size); string(got) != string(f.data) {
+		if got := w.read(ino, 0, n.Size); string(got) != string(f.data) {
 			for k := range got {
 				if got[k] != f.data[k] {
-					w.t.Fatalf("inode %d differs at %d of %d", i, k, n.Size)
+					w.t.Fatalf("inode %d differs at %d of %d", ino, k, n.Size)
 				}
 			}
 		}
 
-		m, _ := v.Extents(i, 0, SizeMax)
+		m, _ := v.Extents(ino, 0, SizeMax)
 		if uint64(m.Bytes()/512) != n.Blocks {
-			w.t.Fatalf("inode %d says %d blocks and holds %d", i, n.Blocks, m.Bytes()/512)
+			w.t.Fatalf("inode %d says %d blocks and holds %d", ino, n.Blocks, m.Bytes()/512)
 		}
 		if k := len(m); k > 0 && m[k-1].End() > extent.Ceil(n.Size) {
-			w.t.Fatalf("inode %d holds blocks beyond its end", i)
+			w.t.Fatalf("inode %d holds blocks beyond its end", ino)
 		}
 		blocks += n.Blocks
 		extents += uint64(len(m))
 	}
 
-	for _, i := range must(v.AllShadows(0, 1<<20)) {
-		m := w.extents(i)
+	for _, ino := range must(v.AllShadows(0, 1<<20)) {
+		m := w.extents(ino)
 		blocks += uint64(m.Bytes() / 512)
 		extents += uint64(len(m))
 	}
@@ -466,34 +466,36 @@ func (w *randomWorkload) compareWithModel() {
 		w.t.Fatalf("usage %+v %v, want %d inodes %d blocks %d extents", u, err, len(w.model.files), blocks, extents)
 	}
 
-	short, _, done, err := v.Repairs(ExtentScanCursor{}, 1<<20)
-	var below uint64
-	for _, s := range short {
-		below += uint64(s.Extent.Span.Count)
+	repairs, _, done, err := v.Repairs(ExtentScanCursor{}, 1<<20)
+	var blocksBelowTarget uint64
+	for _, s := range repairs {
+		blocksBelowTarget += uint64(s.Extent.Span.Count)
 	}
-	sum, serr := v.Safety()
-	if err != nil || serr != nil || !done || sum.Below != (DataAmount{uint64(len(short)), below}) {
-		w.t.Fatalf("%d extents of %d blocks below target, the sum is %+v (%v, %v)", len(short), below, sum, err, serr)
+	safety, safetyErr := v.Safety()
+	if err != nil || safetyErr != nil || !done ||
+		safety.Below != (DataAmount{uint64(len(repairs)), blocksBelowTarget}) {
+		w.t.Fatalf("%d extents of %d blocks below target, the sum is %+v (%v, %v)", len(repairs), blocksBelowTarget,
+			safety, err, safetyErr)
 	}
 }
 
-func (w *randomWorkload) compareXattrs(v *MaintenanceQueryView, i Ino, f *modelInode) {
+func (w *randomWorkload) compareXattrs(v *MaintenanceQueryView, ino Ino, f *modelInode) {
 	w.t.Helper()
-	names, err := v.Xattrs(i)
+	names, err := v.Xattrs(ino)
 	got := map[string]string{}
 	for _, name := range names {
-		value, err := v.Xattr(i, name)
+		value, err := v.Xattr(ino, name)
 		if err != nil {
 			w.t.Fatal(err)
 		}
 		got[name] = string(value)
 	}
 	if err != nil || !maps.Equal(got, f.xattrs) {
-		w.t.Fatalf("inode %d has %v (%v), want %v", i, got, err, f.xattrs)
+		w.t.Fatalf("inode %d has %v (%v), want %v", ino, got, err, f.xattrs)
 	}
 }
 
-func (w *randomWorkload) compareDir(v *MaintenanceQueryView, i Ino, n Inode, f *modelInode) {
+func (w *randomWorkload) compareDir(v *MaintenanceQueryView, ino Ino, n Inode, f *modelInode) {
 	w.t.Helper()
 	subdirs := 0
 	for _, c := range f.names {
@@ -503,19 +505,19 @@ func (w *randomWorkload) compareDir(v *MaintenanceQueryView, i Ino, n Inode, f *
 	}
 
 	want := 2 + subdirs
-	if i != Root && f.links == 0 {
+	if ino != Root && f.links == 0 {
 		want = 0
 	} else if n.Parent != f.parent {
-		w.t.Fatalf("directory %d has parent %d, want %d", i, n.Parent, f.parent)
+		w.t.Fatalf("directory %d has parent %d, want %d", ino, n.Parent, f.parent)
 	}
 	if int(n.Nlink) != want || n.Size != int64(len(f.names)) {
-		w.t.Fatalf("directory %d: %d links, %d entries, want %d and %d", i, n.Nlink, n.Size, want, len(f.names))
+		w.t.Fatalf("directory %d: %d links, %d entries, want %d and %d", ino, n.Nlink, n.Size, want, len(f.names))
 	}
 
 	got := map[string]Ino{}
 	var after DirCursor
 	for {
-		list, err := v.List(i, after, 3)
+		list, err := v.List(ino, after, 3)
 		if err != nil {
 			w.t.Fatal(err)
 		}
@@ -528,7 +530,7 @@ func (w *randomWorkload) compareDir(v *MaintenanceQueryView, i Ino, n Inode, f *
 		}
 	}
 	if !maps.Equal(got, f.names) {
-		w.t.Fatalf("directory %d lists %v, want %v", i, got, f.names)
+		w.t.Fatalf("directory %d lists %v, want %v", ino, got, f.names)
 	}
 }
 
@@ -578,19 +580,19 @@ func (w *randomWorkload) settleAndCheckLeaks() {
 		}
 	}
 
-	named := map[peerBlock]bool{}
+	referenced := map[peerBlock]bool{}
 	for i, f := range w.model.files {
 		if f.typ != File {
 			continue
 		}
 		for _, e := range w.extents(i) {
-			forEachPeerBlock(e.Span, e.Holders(), func(h peerBlock) { named[h] = true })
+			forEachPeerBlock(e.Span, e.Holders(), func(block peerBlock) { referenced[block] = true })
 		}
 	}
-	w.markShardsReferenced(named)
-	for h := range w.received {
-		if named[h] == w.freed[h] {
-			w.t.Fatalf("%+v: named %v, freed %v", h, named[h], w.freed[h])
+	w.markShardsReferenced(referenced)
+	for block := range w.received {
+		if referenced[block] == w.freed[block] {
+			w.t.Fatalf("%+v: named %v, freed %v", block, referenced[block], w.freed[block])
 		}
 	}
 }

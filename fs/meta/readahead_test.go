@@ -30,35 +30,35 @@ func TestReadAheadChangesNoAnswer(t *testing.T) {
 		}
 	}
 
-	for _, c := range []struct {
+	for _, tc := range []struct {
 		stored, wanted int // of 1,000 keys
-		cheap          bool
+		wantNoGets     bool
 	}{{0, 100, true}, {100, 900, true}, {900, 500, true}, {1000, 40, false}} {
 		plain := mem.New().Begin(1)
-		for _, i := range rng.Perm(1000)[:c.stored] {
+		for _, i := range rng.Perm(1000)[:tc.stored] {
 			check(plain.Set(inodeKey(Ino(i)), make([]byte, i%3)))
 		}
 		var keys [][]byte
-		for _, i := range rng.Perm(1000)[:c.wanted] {
+		for _, i := range rng.Perm(1000)[:tc.wanted] {
 			keys = append(keys, inodeKey(Ino(i)))
 		}
 
-		below := &getCountingTx{Tx: plain}
-		a := newOpApplier(below, state.ProposalContext{})
-		check(a.prefetch(keyPrefix('i'), keys))
-		tx := a.history.Tx
+		counting := &getCountingTx{Tx: plain}
+		applier := newOpApplier(counting, state.ProposalContext{})
+		check(applier.prefetch(keyPrefix('i'), keys))
+		tx := applier.history.Tx
 
-		compare := func() {
+		requireSameAnswers := func() {
 			for _, k := range keys {
-				got, there, err := tx.Get(k)
-				if want, is, _ := plain.Get(k); err != nil || there != is || !bytes.Equal(got, want) {
-					t.Fatalf("%+v: %x is %x, %t (%v), want %x, %t", c, k, got, there, err, want, is)
+				got, exists, err := tx.Get(k)
+				if want, wantExists, _ := plain.Get(k); err != nil || exists != wantExists || !bytes.Equal(got, want) {
+					t.Fatalf("%+v: %x is %x, %t (%v), want %x, %t", tc, k, got, exists, err, want, wantExists)
 				}
 			}
 		}
-		compare()
-		if c.cheap != (below.gets == 0) {
-			t.Errorf("%+v: %d single reads", c, below.gets)
+		requireSameAnswers()
+		if tc.wantNoGets != (counting.gets == 0) {
+			t.Errorf("%+v: %d single reads", tc, counting.gets)
 		}
 
 		for i, k := range keys {
@@ -68,7 +68,7 @@ func TestReadAheadChangesNoAnswer(t *testing.T) {
 				check(tx.Delete(k))
 			}
 		}
-		compare()
+		requireSameAnswers()
 		plain.Close()
 	}
 }
@@ -90,8 +90,9 @@ func TestBulkRestoreCountsNamesAndSkipsTakenOnes(t *testing.T) {
 	op.Names[9].To.Name = "8"
 
 	names, size := d.mustApply(op).RestoreCounts()
-	if left := d.trashEntries(); names != files-2 || size != 512*(files-2) || len(left) != 2 || left[1].Name != "9" {
-		t.Errorf("%d names with %d bytes; left: %+v", names, size, left)
+	if remaining := d.trashEntries(); names != files-2 || size != 512*(files-2) || len(remaining) != 2 ||
+		remaining[1].Name != "9" {
+		t.Errorf("%d names with %d bytes; left: %+v", names, size, remaining)
 	}
 
 	v := NewView(d.machine.At(0))

@@ -9,9 +9,9 @@ import (
 	"dfs/cluster/state"
 )
 
-func (d *driveFixture) setLayout(ino Ino, w placement.Layout) {
+func (d *driveFixture) setLayout(ino Ino, layout placement.Layout) {
 	d.t.Helper()
-	d.mustApply(SetAttr{Ino: ino, Mask: SetLayout, Layout: w})
+	d.mustApply(SetAttr{Ino: ino, Mask: SetLayout, Layout: layout})
 }
 
 // propagateLayouts applies all pending PropagateLayout ops and returns their number.
@@ -38,40 +38,40 @@ func TestNewLayoutPropagatesExceptToExplicitLayouts(t *testing.T) {
 	d.applyFact(state.RaiseFormatLevel{Level: level.Relayouts})
 	dir := d.mustApply(Create{Dir: Root, Name: "dir", Type: Dir}).Inode.Ino
 	sub := d.mustApply(Create{Dir: dir, Name: "sub", Type: Dir}).Inode.Ino
-	own := d.mustApply(Create{Dir: dir, Name: "own", Type: Dir}).Inode.Ino
-	three := placement.Layout{Copies: 3}
-	d.setLayout(own, three)
-	gone := d.mustApply(Create{Dir: dir, Name: "gone", Type: Dir}).Inode.Ino
+	explicitDir := d.mustApply(Create{Dir: dir, Name: "own", Type: Dir}).Inode.Ino
+	threeCopies := placement.Layout{Copies: 3}
+	d.setLayout(explicitDir, threeCopies)
+	removedDir := d.mustApply(Create{Dir: dir, Name: "gone", Type: Dir}).Inode.Ino
 	var files []Ino
 	for i := range DropMax + 10 {
 		files = append(files, d.mustApply(Create{Dir: sub, Name: fmt.Sprint(i), Type: File}).Inode.Ino)
 	}
-	kept := d.mustApply(Create{Dir: own, Name: "kept", Type: File}).Inode.Ino
+	fileInExplicitDir := d.mustApply(Create{Dir: explicitDir, Name: "kept", Type: File}).Inode.Ino
 	old := d.mustApply(Create{Dir: dir, Name: "old", Type: File}).Inode
 	d.propagateLayouts()
 
 	d.setLayout(dir, placement.Layout{Copies: 1}) // replaced before anything has followed
 	d.mustApply(PropagateLayout{Dir: dir})
 	d.setLayout(dir, placement.Layout{Data: 4, Parity: 2, UnitBlocks: 8})
-	d.setLayout(gone, three)
+	d.setLayout(removedDir, threeCopies)
 	d.mustApply(Rmdir{Dir: dir, Name: "gone"})
-	d.mustApply(ReapOrphans{Inos: []Ino{gone}})
+	d.mustApply(ReapOrphans{Inos: []Ino{removedDir}})
 	if ops := d.propagateLayouts(); ops < 4 {
 		t.Errorf("%d ops for a directory of %d files", ops, len(files))
 	}
 
 	want := placement.Redundancy{Data: 4, Parity: 2}
 	for _, ino := range append(files, sub, old.Ino) {
-		if w := d.stat(ino).Layout; w.Redundancy() != want || w.UnitBlocks != 0 {
-			t.Fatalf("inode %d has %v", ino, w)
+		if layout := d.stat(ino).Layout; layout.Redundancy() != want || layout.UnitBlocks != 0 {
+			t.Fatalf("inode %d has %v", ino, layout)
 		}
 	}
-	for _, ino := range []Ino{own, kept} {
-		if w := d.stat(ino).Layout; w != three {
-			t.Fatalf("inode %d has %v", ino, w)
+	for _, ino := range []Ino{explicitDir, fileInExplicitDir} {
+		if layout := d.stat(ino).Layout; layout != threeCopies {
+			t.Fatalf("inode %d has %v", ino, layout)
 		}
 	}
-	if now := d.stat(old.Ino); now.Ctime != old.Ctime {
+	if after := d.stat(old.Ino); after.Ctime != old.Ctime {
 		t.Error("a changed layout has changed a timestamp")
 	}
 }
@@ -97,15 +97,15 @@ func TestUpdateReplicaGoalsChangesOnlyTheGoals(t *testing.T) {
 		d.setLayout(ino, placement.Layout{Copies: 1}) // each extent has one replica, and two are wanted so far
 	}
 
-	below := func() uint64 { return d.belowTarget().Extents }
+	countBelowTarget := func() uint64 { return d.belowTarget().Extents }
 	d.mustApply(UpdateReplicaGoals{Spots: []FileOffset{{Ino: f, Off: 90 * 512}, {Ino: g}}})
-	if n := below(); n != 105 {
+	if n := countBelowTarget(); n != 105 {
 		t.Fatalf("%d extents are below their target after one op", n)
 	}
 
 	d.mustApply(UpdateReplicaGoals{Spots: []FileOffset{{Ino: f}, {Ino: g}}})
 	d.mustApply(UpdateReplicaGoals{Spots: []FileOffset{{Ino: f, Off: DropMax * 512}, {Ino: g}, {Ino: 4711}}})
-	if n := below(); n != 0 {
+	if n := countBelowTarget(); n != 0 {
 		t.Fatalf("%d extents are below their target", n)
 	}
 	if !before.SameSpans(d.extents(f)) {
@@ -115,28 +115,33 @@ func TestUpdateReplicaGoalsChangesOnlyTheGoals(t *testing.T) {
 
 // A directory that is set to the old layout keeps it, although a weaker one is still on its way from above.
 func TestPendingLayoutDoesNotWeakenALaterChoice(t *testing.T) {
-	one, three := placement.Layout{Copies: 1}, placement.Layout{Copies: 3}
+	oneCopy, threeCopies := placement.Layout{Copies: 1}, placement.Layout{Copies: 3}
 	for depth := range 3 {
 		for steps := range depth + 2 {
 			d := newDrive(t, 3)
 			d.applyFact(state.RaiseFormatLevel{Level: level.Homes})
-			d.setLayout(Root, three)
+			d.setLayout(Root, threeCopies)
 			d.propagateLayouts()
-			way := []Ino{Root}
+			dirs := []Ino{Root}
 			for i := range depth + 1 {
-				way = append(way, d.mustApply(Create{Dir: way[i], Name: "dir", Type: Dir}).Inode.Ino)
+				dirs = append(dirs, d.mustApply(Create{Dir: dirs[i], Name: "dir", Type: Dir}).Inode.Ino)
 			}
-			parent, chosen := way[depth], way[depth+1]
+			parent, chosen := dirs[depth], dirs[depth+1]
 			kept := d.mustApply(Create{Dir: chosen, Name: "kept", Type: File}).Inode.Ino
 			other := d.mustApply(Create{Dir: parent, Name: "other", Type: Dir}).Inode.Ino
 
-			d.setLayout(Root, one)
-			for _, dir := range way[:steps] {
+			d.setLayout(Root, oneCopy)
+			for _, dir := range dirs[:steps] {
 				d.mustApply(PropagateLayout{Dir: dir})
 			}
-			d.setLayout(chosen, three)
+			d.setLayout(chosen, threeCopies)
 			d.propagateLayouts()
-			for ino, want := range map[Ino]placement.Layout{parent: one, other: one, chosen: three, kept: three} {
+			for ino, want := range map[Ino]placement.Layout{
+				parent: oneCopy,
+				other:  oneCopy,
+				chosen: threeCopies,
+				kept:   threeCopies,
+			} {
 				if got := d.stat(ino).Layout; got != want {
 					t.Errorf("depth %d, after %d steps: inode %d has %v", depth, steps, ino, got)
 				}

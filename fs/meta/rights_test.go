@@ -45,9 +45,9 @@ func newGuardedDrive(t *testing.T) *guardedDrive {
 		}
 	}
 
-	for _, x := range []struct {
+	for _, tc := range []struct {
 		path      string
-		in        string
+		parent    string
 		mode, uid uint32
 		typ       InodeType
 	}{
@@ -55,21 +55,21 @@ func newGuardedDrive(t *testing.T) *guardedDrive {
 		{"root/f", "root", 0o644, 0, File}, {"root/open", "root", 0o666, 0, File}, {"root/acl", "root", 0o600, 0, File},
 		{"tmp/f", "tmp", 0o644, 0, File}, {"tmp/own", "tmp", 0o600, 7, File}, {"home/f", "home", 0o600, 7, File},
 	} {
-		g.inos[x.path] = g.applyAsAdmin(Create{
-			Dir:  g.inos[x.in],
-			Name: path.Base(x.path),
-			Type: x.typ,
-			Mode: x.mode,
-			UID:  x.uid,
-			GID:  x.uid,
+		g.inos[tc.path] = g.applyAsAdmin(Create{
+			Dir:  g.inos[tc.parent],
+			Name: path.Base(tc.path),
+			Type: tc.typ,
+			Mode: tc.mode,
+			UID:  tc.uid,
+			GID:  tc.uid,
 		}).Inode.Ino
 	}
 
-	list := acl.ACL{{Tag: acl.UserObj, Perm: 6}, {Tag: acl.User, Perm: 6, ID: 7}, {Tag: acl.GroupObj}, {
+	userACL := acl.ACL{{Tag: acl.UserObj, Perm: 6}, {Tag: acl.User, Perm: 6, ID: 7}, {Tag: acl.GroupObj}, {
 		Tag:  acl.Mask,
 		Perm: 6,
 	}, {Tag: acl.Other}}
-	g.applyAsAdmin(SetXattr{Ino: g.inos["root/acl"], Name: AccessACL, Value: list.Append(nil)})
+	g.applyAsAdmin(SetXattr{Ino: g.inos["root/acl"], Name: AccessACL, Value: userACL.Append(nil)})
 	return g
 }
 
@@ -83,77 +83,85 @@ func (g *guardedDrive) applyAsAdmin(op Op) Result {
 }
 
 func TestRolesRestrictOps(t *testing.T) {
-	i := newGuardedDrive(t).inos // the same in each drive
-	held := func(write bool) Lock {
-		return Lock{Ino: i["root/f"], ID: 1, Lock: lock.Lock{Owner: lock.Owner{ID: 1}, Write: write, End: 9}}
+	inos := newGuardedDrive(t).inos // the same in each drive
+	lockOp := func(write bool) Lock {
+		return Lock{Ino: inos["root/f"], ID: 1, Lock: lock.Lock{Owner: lock.Owner{ID: 1}, Write: write, End: 9}}
 	}
 
-	const no, ok = fault.Permission, fault.Kind(0)
-	for _, x := range []struct {
-		what string
+	const denied, allowed = fault.Permission, fault.Kind(0)
+	for _, tc := range []struct {
+		name string
 		op   Op
 		want fault.Kind // for the role user
 	}{
-		{"a file in root's directory", Create{Dir: i["root"], Name: "n", Type: File, UID: 7, GID: 7}, no},
-		{"a file in a directory for all", Create{Dir: i["tmp"], Name: "n", Type: File, UID: 7, GID: 7}, ok},
-		{"a file of root", Create{Dir: i["tmp"], Name: "n", Type: File, GID: 7}, no},
-		{"a file of root's group", Create{Dir: i["tmp"], Name: "n", Type: File, UID: 7}, no},
-		{"a device", Create{Dir: i["tmp"], Name: "n", Type: CharDev, UID: 7, GID: 7}, no},
-		{"a file without a name", Create{Dir: i["tmp"], Name: Nameless, Type: File, UID: 7, GID: 7}, ok},
-		{"a link in root's directory", Link{Ino: i["tmp/own"], Dir: i["root"], Name: "n"}, no},
-		{"a link", Link{Ino: i["tmp/own"], Dir: i["home"], Name: "n"}, ok},
-		{"delete root's file", Unlink{Dir: i["root"], Name: "f"}, no},
-		{"delete root's file in a sticky directory", Unlink{Dir: i["tmp"], Name: "f"}, no},
-		{"delete an own file there", Unlink{Dir: i["tmp"], Name: "own"}, ok},
-		{"rename into root's directory", Rename{OldDir: i["tmp"], OldName: "own", NewDir: i["root"], NewName: "n"}, no},
-		{"rename over root's file", Rename{OldDir: i["tmp"], OldName: "own", NewDir: i["tmp"], NewName: "f"}, no},
-		{"rename", Rename{OldDir: i["tmp"], OldName: "own", NewDir: i["home"], NewName: "n"}, ok},
-		{"chmod of root's file", SetAttr{Ino: i["root/open"], Mask: SetMode, Mode: 0o4777}, no},
-		{"chmod", SetAttr{Ino: i["home/f"], Mask: SetMode, Mode: 0o640}, ok},
-		{"chown to another user", SetAttr{Ino: i["home/f"], Mask: SetUID, UID: 8}, no},
-		{"chown to root", SetAttr{Ino: i["home/f"], Mask: SetUID}, no},
-		{"chgrp to root", SetAttr{Ino: i["home/f"], Mask: SetGID}, no},
-		{"chgrp", SetAttr{Ino: i["home/f"], Mask: SetGID, GID: 9}, ok},
-		{"truncate root's file", SetAttr{Ino: i["root/f"], Mask: SetSize}, no},
-		{"truncate a file for all", SetAttr{Ino: i["root/open"], Mask: SetSize}, ok},
-		{"layout of root's directory", SetAttr{Ino: i["tmp"], Mask: SetLayout, Layout: placement.Layout{Copies: 1}},
-			no},
-		{"layout", SetAttr{Ino: i["home"], Mask: SetLayout, Layout: placement.Layout{Copies: 1}}, ok},
-		{"write to root's file", Commit{Ino: i["root/f"], End: 0}, no},
-		{"write to a file for all", Commit{Ino: i["root/open"]}, ok},
-		{"write to a file that an ACL opens", Commit{Ino: i["root/acl"]}, ok},
-		{"attribute of root's file", SetXattr{Ino: i["root/f"], Name: "user.a"}, no},
-		{"attribute", SetXattr{Ino: i["home/f"], Name: "user.a"}, ok},
-		{"trusted attribute", SetXattr{Ino: i["home/f"], Name: "trusted.a"}, no},
-		{"capability", SetXattr{Ino: i["home/f"], Name: Capability}, no},
-		{"ACL of root's file", RemoveXattr{Ino: i["root/open"], Name: AccessACL}, no},
-		{"ACL", RemoveXattr{Ino: i["home/f"], Name: AccessACL}, ok},
-		{"write lock", held(true), ok},
-		{"read lock", held(false), ok},
-		{"the leader's work", ReapOrphans{}, no},
-		{"another mount's delegations", EndDelegation{Session: 1}, no},
-		{"own delegations", EndDelegation{Session: 2}, ok},
+		{"a file in root's directory", Create{Dir: inos["root"], Name: "n", Type: File, UID: 7, GID: 7}, denied},
+		{"a file in a directory for all", Create{Dir: inos["tmp"], Name: "n", Type: File, UID: 7, GID: 7}, allowed},
+		{"a file of root", Create{Dir: inos["tmp"], Name: "n", Type: File, GID: 7}, denied},
+		{"a file of root's group", Create{Dir: inos["tmp"], Name: "n", Type: File, UID: 7}, denied},
+		{"a device", Create{Dir: inos["tmp"], Name: "n", Type: CharDev, UID: 7, GID: 7}, denied},
+		{"a file without a name", Create{Dir: inos["tmp"], Name: Nameless, Type: File, UID: 7, GID: 7}, allowed},
+		{"a link in root's directory", Link{Ino: inos["tmp/own"], Dir: inos["root"], Name: "n"}, denied},
+		{"a link", Link{Ino: inos["tmp/own"], Dir: inos["home"], Name: "n"}, allowed},
+		{"delete root's file", Unlink{Dir: inos["root"], Name: "f"}, denied},
+		{"delete root's file in a sticky directory", Unlink{Dir: inos["tmp"], Name: "f"}, denied},
+		{"delete an own file there", Unlink{Dir: inos["tmp"], Name: "own"}, allowed},
+		{
+			"rename into root's directory",
+			Rename{OldDir: inos["tmp"], OldName: "own", NewDir: inos["root"], NewName: "n"},
+			denied,
+		},
+		{
+			"rename over root's file",
+			Rename{OldDir: inos["tmp"], OldName: "own", NewDir: inos["tmp"], NewName: "f"},
+			denied,
+		},
+		{"rename", Rename{OldDir: inos["tmp"], OldName: "own", NewDir: inos["home"], NewName: "n"}, allowed},
+		{"chmod of root's file", SetAttr{Ino: inos["root/open"], Mask: SetMode, Mode: 0o4777}, denied},
+		{"chmod", SetAttr{Ino: inos["home/f"], Mask: SetMode, Mode: 0o640}, allowed},
+		{"chown to another user", SetAttr{Ino: inos["home/f"], Mask: SetUID, UID: 8}, denied},
+		{"chown to root", SetAttr{Ino: inos["home/f"], Mask: SetUID}, denied},
+		{"chgrp to root", SetAttr{Ino: inos["home/f"], Mask: SetGID}, denied},
+		{"chgrp", SetAttr{Ino: inos["home/f"], Mask: SetGID, GID: 9}, allowed},
+		{"truncate root's file", SetAttr{Ino: inos["root/f"], Mask: SetSize}, denied},
+		{"truncate a file for all", SetAttr{Ino: inos["root/open"], Mask: SetSize}, allowed},
+		{"layout of root's directory", SetAttr{Ino: inos["tmp"], Mask: SetLayout, Layout: placement.Layout{Copies: 1}},
+			denied},
+		{"layout", SetAttr{Ino: inos["home"], Mask: SetLayout, Layout: placement.Layout{Copies: 1}}, allowed},
+		{"write to root's file", Commit{Ino: inos["root/f"], End: 0}, denied},
+		{"write to a file for all", Commit{Ino: inos["root/open"]}, allowed},
+		{"write to a file that an ACL opens", Commit{Ino: inos["root/acl"]}, allowed},
+		{"attribute of root's file", SetXattr{Ino: inos["root/f"], Name: "user.a"}, denied},
+		{"attribute", SetXattr{Ino: inos["home/f"], Name: "user.a"}, allowed},
+		{"trusted attribute", SetXattr{Ino: inos["home/f"], Name: "trusted.a"}, denied},
+		{"capability", SetXattr{Ino: inos["home/f"], Name: Capability}, denied},
+		{"ACL of root's file", RemoveXattr{Ino: inos["root/open"], Name: AccessACL}, denied},
+		{"ACL", RemoveXattr{Ino: inos["home/f"], Name: AccessACL}, allowed},
+		{"write lock", lockOp(true), allowed},
+		{"read lock", lockOp(false), allowed},
+		{"the leader's work", ReapOrphans{}, denied},
+		{"another mount's delegations", EndDelegation{Session: 1}, denied},
+		{"own delegations", EndDelegation{Session: 2}, allowed},
 	} {
 		for role, want := range map[cluster.Role]fault.Kind{
-			cluster.Admin:  ok,
-			cluster.User:   x.want,
+			cluster.Admin:  allowed,
+			cluster.User:   tc.want,
 			cluster.Reader: fault.ReadOnly,
 		} {
-			if l, is := x.op.(Lock); is && !l.Lock.Write {
-				want = ok
+			if l, ok := tc.op.(Lock); ok && !l.Lock.Write {
+				want = allowed
 			}
 
 			g := newGuardedDrive(t)
-			op := x.op
-			if e, is := op.(EndDelegation); is && x.want == ok && role != cluster.Admin {
+			op := tc.op
+			if e, ok := op.(EndDelegation); ok && tc.want == allowed && role != cluster.Admin {
 				e.Session = g.roles[role].Session()
-				want = ok
+				want = allowed
 				op = e
 			}
 
 			_, err := g.roles[role].Apply(context.Background(), op)
-			if (want == ok && err != nil) || (want != ok && !errors.Is(err, want)) {
-				t.Errorf("%s by %v: %v, want %v", x.what, role, err, want)
+			if (want == allowed && err != nil) || (want != allowed && !errors.Is(err, want)) {
+				t.Errorf("%s by %v: %v, want %v", tc.name, role, err, want)
 			}
 
 			if role == cluster.Admin { // in a batch the answer is the same
@@ -164,8 +172,8 @@ func TestRolesRestrictOps(t *testing.T) {
 				continue
 			}
 			failed, err := g.roles[role].ApplyBatch(Batch{For: g.roles[role].Session(), Upto: 1, Ops: []Op{op}})
-			if err != nil || (len(failed) > 0) != (want != ok) {
-				t.Errorf("%s by %v in a batch: %v, %v", x.what, role, failed, err)
+			if err != nil || (len(failed) > 0) != (want != allowed) {
+				t.Errorf("%s by %v in a batch: %v, %v", tc.name, role, failed, err)
 			}
 		}
 	}
@@ -174,24 +182,27 @@ func TestRolesRestrictOps(t *testing.T) {
 // Every peer says so when its disk has lost a replica, but only that.
 func TestReportsLostReplica(t *testing.T) {
 	a, b := statetest.Member(0).ID, statetest.Member(1).ID
-	was := extent.Extent{Location: placement.ExtentLocation{Peers: []cluster.PeerID{a, b}}}
-	less := was
-	none := was
-	other := was
-	less.Location.Peers = []cluster.PeerID{a}
-	none.Location.Peers = nil
-	other.Location.Peers = []cluster.PeerID{a}
-	other.Off = 4096
-	for _, x := range []struct {
+	original := extent.Extent{Location: placement.ExtentLocation{Peers: []cluster.PeerID{a, b}}}
+	withoutB := original
+	noHolders := original
+	otherRange := original
+	withoutB.Location.Peers = []cluster.PeerID{a}
+	noHolders.Location.Peers = nil
+	otherRange.Location.Peers = []cluster.PeerID{a}
+	otherRange.Off = 4096
+	for _, tc := range []struct {
 		next []extent.Extent
 		want bool
 	}{
-		{[]extent.Extent{less}, true}, {[]extent.Extent{none}, false}, {[]extent.Extent{other}, false}, {nil, false},
+		{[]extent.Extent{withoutB}, true},
+		{[]extent.Extent{noHolders}, false},
+		{[]extent.Extent{otherRange}, false},
+		{nil, false},
 	} {
-		op := ReplaceExtents{Old: []extent.Extent{was}, New: x.next}
+		op := ReplaceExtents{Old: []extent.Extent{original}, New: tc.next}
 		got := reportsLostReplica(op, b)
-		if got != x.want || !slices.Equal(was.Location.Peers, []cluster.PeerID{a, b}) {
-			t.Errorf("%+v: %v", x.next, got)
+		if got != tc.want || !slices.Equal(original.Location.Peers, []cluster.PeerID{a, b}) {
+			t.Errorf("%+v: %v", tc.next, got)
 		}
 	}
 }

@@ -17,17 +17,17 @@ func TestParseSchedule(t *testing.T) {
 		"when-full=delete": "", "off,when-full=delete": "", "daily=1,when-full=": "", "daily=1,when-full=yes": "",
 		"daily=1,when-full=delete,when-full=keep": "", "daily=1when-full=delete": "",
 	} {
-		r, err := ParseSchedule(text)
-		if (want == "" && !errors.Is(err, fault.Invalid)) || (want != "" && (err != nil || r.Text() != want)) {
-			t.Errorf("%q is %v, %v", text, r, err)
+		schedule, err := ParseSchedule(text)
+		if (want == "" && !errors.Is(err, fault.Invalid)) || (want != "" && (err != nil || schedule.Text() != want)) {
+			t.Errorf("%q is %v, %v", text, schedule, err)
 		}
 	}
 }
 
 // checkScheduleRoundTrip checks any text, for FuzzOp.
 func checkScheduleRoundTrip(t *testing.T, text string) {
-	r, _ := ParseSchedule(text)
-	if again, err := ParseSchedule(r.Text()); err != nil || again != r {
-		t.Fatalf("%q is %v, and then %v, %v", text, r, again, err)
+	schedule, _ := ParseSchedule(text)
+	if reparsed, err := ParseSchedule(schedule.Text()); err != nil || reparsed != schedule {
+		t.Fatalf("%q is %v, and then %v, %v", text, schedule, reparsed, err)
 	}
 }

@@ -55,13 +55,13 @@ func TestPartlySharedFolderRefusesMovesAcrossItsBoundary(t *testing.T) {
 func TestSharedFolderHandlesChangesBegunBeforeSharing(t *testing.T) {
 	d := newQuotaDrive(t)
 	top := d.createDir(Root, "top")
-	draft := func(dir Ino) Ino {
+	createNameless := func(dir Ino) Ino {
 		return d.mustApply(Create{Dir: dir, Name: Nameless, Type: File, Mode: 0o600}).Inode.Ino
 	}
-	inside, outside := draft(top), draft(Root)
-	held := d.mustApply(Create{Dir: top, Name: "held", Type: File, Delegate: true}).Inode.Ino
+	inside, outside := createNameless(top), createNameless(Root)
+	delegated := d.mustApply(Create{Dir: top, Name: "held", Type: File, Delegate: true}).Inode.Ino
 	d.setSharingStage(top, SharingBegins)
-	d.requireRefused(fault.Delegated, ApplyFolderSharingToFiles{Entries: []NameChange{{top, "held", held}}})
+	d.requireRefused(fault.Delegated, ApplyFolderSharingToFiles{Entries: []NameChange{{top, "held", delegated}}})
 
 	d.requireRefused(fault.Cross, Link{Ino: outside, Dir: top, Name: "draft"})
 	d.mustApply(Link{Ino: inside, Dir: top, Name: "draft"})

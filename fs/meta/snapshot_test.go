@@ -33,10 +33,10 @@ func (d *driveFixture) takeSnapshot(dir Ino, name string) Snapshot {
 // prune takes a new HistoryPruner through one pass.
 func (d *driveFixture) prune() {
 	d.t.Helper()
-	var p HistoryPruner
+	var pruner HistoryPruner
 	for done := false; !done; {
 		v := d.view()
-		op, last, err := p.Next(v)
+		op, last, err := pruner.Next(v)
 		v.Close()
 		done = last
 		if err != nil {
@@ -62,11 +62,11 @@ func (d *driveFixture) writeFragments(ino Ino, n int) (all []extent.Extent) {
 	for i := range n {
 		all = append(all, d.newExtent(int64(i), 1, 3))
 	}
-	for some := range slices.Chunk(all, 1000) {
+	for chunk := range slices.Chunk(all, 1000) {
 		d.mustApply(Commit{
 			Ino:      ino,
-			Extents:  some,
-			End:      some[len(some)-1].End(),
+			Extents:  chunk,
+			End:      chunk[len(chunk)-1].End(),
 			TruncGen: d.stat(ino).TruncGen,
 			Synced:   true,
 		})
@@ -80,30 +80,34 @@ func TestSnapshotsAreReadOnlyAndUnlisted(t *testing.T) {
 	f := d.mustApply(Create{Dir: dir, Name: "f", Type: File}).Inode.Ino
 	d.write(f, d.newExtent(0, 2, 2))
 	s := d.takeSnapshot(dir, "s")
-	old := s.slot.inoOf(f)
-	shelf := snapshotDirSlot.inoOf(dir)
+	snapshotFile := s.slot.inoOf(f)
+	snapshotsDir := snapshotDirSlot.inoOf(dir)
 	d.write(f, d.newExtent(0, 2, 2))
 
 	v := d.view()
 	defer v.Close()
 	shadow := must(v.Shadows(f))[0]
 	for _, op := range []Op{
-		Create{Dir: s.Root(), Name: "n", Type: File}, Create{Dir: shelf, Name: "n", Type: Dir},
-		Unlink{Dir: s.Root(), Name: "f"}, Rmdir{Dir: shelf, Name: "s"}, Link{Ino: old, Dir: dir, Name: "n"},
+		Create{Dir: s.Root(), Name: "n", Type: File}, Create{Dir: snapshotsDir, Name: "n", Type: Dir},
+		Unlink{Dir: s.Root(), Name: "f"},
+		Rmdir{Dir: snapshotsDir, Name: "s"},
+		Link{Ino: snapshotFile, Dir: dir, Name: "n"},
 		Rename{OldDir: s.Root(), OldName: "f", NewDir: dir, NewName: "n"},
 		Rename{OldDir: dir, OldName: "f", NewDir: s.Root(), NewName: "n"},
-		SetAttr{Ino: old, Mask: SetSize}, Commit{Ino: old, End: 9999}, PunchHole{Ino: old, N: 512},
-		SetXattr{Ino: old, Name: "user.a"}, CloneRange{Src: f, Dst: old, N: 512},
+		SetAttr{Ino: snapshotFile, Mask: SetSize},
+		Commit{Ino: snapshotFile, End: 9999},
+		PunchHole{Ino: snapshotFile, N: 512},
+		SetXattr{Ino: snapshotFile, Name: "user.a"}, CloneRange{Src: f, Dst: snapshotFile, N: 512},
 		TakeSnapshot{Dir: s.Root(), Name: "n"},
 		SetAttr{Ino: shadow, Mask: SetSize}, Link{Ino: shadow, Dir: dir, Name: "n"},
 	} {
 		d.requireRefused(fault.ReadOnly, op)
 	}
 
-	if list := must(v.List(dir, 0, 9)); len(list) != 1 || must(v.Lookup(dir, SnapshotsName)).Ino != shelf {
+	if list := must(v.List(dir, 0, 9)); len(list) != 1 || must(v.Lookup(dir, SnapshotsName)).Ino != snapshotsDir {
 		t.Errorf("the directory lists %v", list)
 	}
-	for _, other := range []Ino{Root, s.Root(), shelf} {
+	for _, other := range []Ino{Root, s.Root(), snapshotsDir} {
 		if _, err := v.Lookup(other, SnapshotsName); !errors.Is(err, fault.NotExist) {
 			t.Errorf("%s in %x: %v", SnapshotsName, other, err)
 		}
@@ -112,10 +116,10 @@ func TestSnapshotsAreReadOnlyAndUnlisted(t *testing.T) {
 		t.Errorf("the shadow has the path %q", got)
 	}
 
-	real := d.createDir(dir, SnapshotsName)
-	now := d.view()
-	defer now.Close()
-	if got := must(now.Lookup(dir, SnapshotsName)).Ino; got != real {
+	realDir := d.createDir(dir, SnapshotsName)
+	laterView := d.view()
+	defer laterView.Close()
+	if got := must(laterView.Lookup(dir, SnapshotsName)).Ino; got != realDir {
 		t.Errorf("the real entry is hidden by %x", got)
 	}
 }
@@ -147,32 +151,32 @@ func TestSnapshotSlotsAreAllocatedRoundRobin(t *testing.T) {
 func TestSnapshotsKeepTheirExtentsAcrossPendingTrim(t *testing.T) {
 	d := newDriveForSnapshots(t)
 	f := d.createFile("f")
-	all := d.writeFragments(f, 3*DropMax)
+	extents := d.writeFragments(f, 3*DropMax)
 	before := d.takeSnapshot(Root, "before")
 	d.mustApply(SetAttr{Ino: f, Mask: SetSize, Size: 5 * 512})
 	d.mustApply(SetAttr{Ino: f, Mask: SetSize, Size: 1 << 30})
 	between := d.takeSnapshot(Root, "between")
 	d.mustApply(SetAttr{Ino: f, Mask: SetSize}) // this cut covers the first one
 
-	check := func(when string) {
+	checkSnapshots := func(when string) {
 		t.Helper()
-		if got := d.extents(before.slot.inoOf(f)); !extent.Map(all).SameSpans(got) {
-			t.Fatalf("%s, the first snapshot has %d of %d pieces", when, len(got), len(all))
+		if got := d.extents(before.slot.inoOf(f)); !extent.Map(extents).SameSpans(got) {
+			t.Fatalf("%s, the first snapshot has %d of %d pieces", when, len(got), len(extents))
 		}
-		if got := d.extents(between.slot.inoOf(f)); !extent.Map(all[:5]).SameSpans(got) {
+		if got := d.extents(between.slot.inoOf(f)); !extent.Map(extents[:5]).SameSpans(got) {
 			t.Fatalf("%s, the second snapshot has %d of 5 pieces", when, len(got))
 		}
 	}
 
-	check("before Trim")
+	checkSnapshots("before Trim")
 	for d.mustApply(TrimTruncated{Ino: f}).More {
 	}
-	check("after Trim")
+	checkSnapshots("after Trim")
 
 	d.mustApply(Unlink{Dir: Root, Name: "f"})
 	d.mustApply(ReapOrphans{Inos: []Ino{f}})
 	d.prune()
-	check("after pruning")
+	checkSnapshots("after pruning")
 	for _, c := range d.changes {
 		if len(c.Freed) > 0 {
 			t.Fatalf("%v was freed", c.Freed[0])
@@ -181,8 +185,8 @@ func TestSnapshotsKeepTheirExtentsAcrossPendingTrim(t *testing.T) {
 
 	d.mustApply(DropSnapshot{Dir: Root, Name: "between"})
 	d.prune()
-	if got := d.extents(before.slot.inoOf(f)); !extent.Map(all).SameSpans(got) || d.countKeys('Y') != 1 {
-		t.Fatalf("the merged shadow has %d of %d pieces", len(got), len(all))
+	if got := d.extents(before.slot.inoOf(f)); !extent.Map(extents).SameSpans(got) || d.countKeys('Y') != 1 {
+		t.Fatalf("the merged shadow has %d of %d pieces", len(got), len(extents))
 	}
 }
 
@@ -270,25 +274,25 @@ func TestTemporaryFilesLeaveNoHistory(t *testing.T) {
 func TestOverlayDoesNotShowInSnapshots(t *testing.T) {
 	d := newDriveForSnapshots(t)
 	f := d.createFile("f")
-	all := d.writeFragments(f, 3*DropMax)
+	extents := d.writeFragments(f, 3*DropMax)
 	s := d.takeSnapshot(Root, "s")
 
-	l := NewWriteLayer(d.kv.At(d.kv.Newest()), WriteSet{})
-	v := NewView(l, 1)
+	layer := NewWriteLayer(d.kv.At(d.kv.Newest()), WriteSet{})
+	v := NewView(layer, 1)
 	defer v.Close()
-	over := Commit{Ino: f, Extents: []extent.Extent{d.newExtent(0, 3*DropMax, 2)}, Synced: true}
-	if _, _, err := TryOp(l, d.Session(), 1, over); !errors.Is(err, fault.TooBig) {
+	overwrite := Commit{Ino: f, Extents: []extent.Extent{d.newExtent(0, 3*DropMax, 2)}, Synced: true}
+	if _, _, err := TryOp(layer, d.Session(), 1, overwrite); !errors.Is(err, fault.TooBig) {
 		t.Errorf("a commit that the log would refuse is tried with %v", err)
 	}
-	d.requireRefused(fault.TooBig, over)
+	d.requireRefused(fault.TooBig, overwrite)
 
 	for i, op := range []Op{SetAttr{Ino: f, Mask: SetSize}, Unlink{Dir: Root, Name: "f"}} {
-		if _, _, err := TryOp(l, d.Session(), uint64(2+i), op); err != nil {
+		if _, _, err := TryOp(layer, d.Session(), uint64(2+i), op); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if m := must(v.Extents(must(v.Lookup(s.Root(), "f")).Ino, 0, SizeMax)); len(m) != len(all) {
-		t.Errorf("the snapshot has %d of %d pieces", len(m), len(all))
+	if m := must(v.Extents(must(v.Lookup(s.Root(), "f")).Ino, 0, SizeMax)); len(m) != len(extents) {
+		t.Errorf("the snapshot has %d of %d pieces", len(m), len(extents))
 	}
 }
 
@@ -297,15 +301,15 @@ func TestShadowsFollowLayouts(t *testing.T) {
 	top := d.createDir(Root, "top")
 	sub := d.createDir(top, "sub")
 	kept := d.mustApply(Create{Dir: top, Name: "kept", Type: File}).Inode.Ino
-	gone := d.mustApply(Create{Dir: sub, Name: "gone", Type: File}).Inode.Ino
+	removed := d.mustApply(Create{Dir: sub, Name: "gone", Type: File}).Inode.Ino
 	d.write(kept, d.newExtent(0, 1, 2))
-	d.write(gone, d.newExtent(0, 1, 2))
+	d.write(removed, d.newExtent(0, 1, 2))
 
 	d.takeSnapshot(top, "s")
 	d.write(kept, d.newExtent(0, 1, 2))
 	d.mustApply(Unlink{Dir: sub, Name: "gone"})
 	d.mustApply(Rmdir{Dir: top, Name: "sub"})
-	d.mustApply(ReapOrphans{Inos: []Ino{gone, sub}})
+	d.mustApply(ReapOrphans{Inos: []Ino{removed, sub}})
 
 	want := placement.Layout{Data: 2, Parity: 1}
 	d.mustApply(SetAttr{Ino: top, Mask: SetLayout, Layout: want})
@@ -314,7 +318,7 @@ func TestShadowsFollowLayouts(t *testing.T) {
 
 	v := d.view()
 	defer v.Close()
-	for _, f := range []Ino{kept, gone} {
+	for _, f := range []Ino{kept, removed} {
 		if got := must(v.Stat(must(v.Shadows(f))[0])).Layout; got != want {
 			t.Errorf("the shadow of %d has the layout %v", f, got)
 		}

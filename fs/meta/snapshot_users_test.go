@@ -9,17 +9,17 @@ import (
 
 func TestUserSnapshotsAreLimitedByOwnerAndCount(t *testing.T) {
 	d := newDriveForSnapshots(t)
-	home := func(user uint32) Ino {
+	createHome := func(user uint32) Ino {
 		return d.mustApply(Create{Dir: Root, Name: fmt.Sprint(user), Type: Dir, UID: user}).Inode.Ino
 	}
 
-	last := home(1000)
-	d.mustApply(TakeSnapshot{Dir: last, Name: "root's"})
-	d.requireRefused(fault.Permission, TakeSnapshot{Dir: last, Name: "root's", Replace: true, Owner: 1000})
-	d.requireRefused(fault.Permission, TakeSnapshot{Dir: last, Name: "new", Owner: 1})
+	lastHome := createHome(1000)
+	d.mustApply(TakeSnapshot{Dir: lastHome, Name: "root's"})
+	d.requireRefused(fault.Permission, TakeSnapshot{Dir: lastHome, Name: "root's", Replace: true, Owner: 1000})
+	d.requireRefused(fault.Permission, TakeSnapshot{Dir: lastHome, Name: "new", Owner: 1})
 
 	for user := uint32(1); user <= allUsersMax/UserSnapshotsMax; user++ {
-		dir := home(user)
+		dir := createHome(user)
 		for i := range UserSnapshotsMax {
 			d.mustApply(TakeSnapshot{Dir: dir, Name: fmt.Sprint(i), Owner: user})
 		}
@@ -27,6 +27,6 @@ func TestUserSnapshotsAreLimitedByOwnerAndCount(t *testing.T) {
 		d.mustApply(TakeSnapshot{Dir: dir, Name: "0", Replace: true, Owner: user})
 	}
 
-	d.requireRefused(fault.TooBig, TakeSnapshot{Dir: last, Name: "new", Owner: 1000})
-	d.mustApply(TakeSnapshot{Dir: last, Name: "new", Scheduled: true})
+	d.requireRefused(fault.TooBig, TakeSnapshot{Dir: lastHome, Name: "new", Owner: 1000})
+	d.mustApply(TakeSnapshot{Dir: lastHome, Name: "new", Scheduled: true})
 }

@@ -20,17 +20,17 @@ func (w *randomWorkload) makeRandomStripe() {
 	var op MakeStripe
 	var data []byte
 	for range 1 + w.rng.IntN(5) {
-		i := w.randomFile()
-		if w.model.files[i].typ != File {
+		ino := w.randomFile()
+		if w.model.files[ino].typ != File {
 			continue
 		}
-		for _, e := range w.extents(i) {
+		for _, e := range w.extents(ino) {
 			if e.Inline != "" || w.rng.IntN(3) == 0 ||
-				slices.ContainsFunc(op.Pieces, func(p PackedPiece) bool { return p.Ino == i && p.Off == e.Off }) {
+				slices.ContainsFunc(op.Pieces, func(p PackedPiece) bool { return p.Ino == ino && p.Off == e.Off }) {
 				continue
 			}
 			op.Pieces = append(op.Pieces,
-				PackedPiece{Ino: i, Off: e.Off, Span: e.Span, Tail: e.Tail, At: uint32(len(data) / 512)})
+				PackedPiece{Ino: ino, Off: e.Off, Span: e.Span, Tail: e.Tail, At: uint32(len(data) / 512)})
 			data = append(data, w.blocks[e.Span.Extent][e.Span.First*512:][:e.Span.Bytes()]...)
 		}
 	}
@@ -39,11 +39,11 @@ func (w *randomWorkload) makeRandomStripe() {
 	}
 
 	w.lastExtentID++
-	shard := uint32((len(data)/512 + 1) / 2)
+	shardBlocks := uint32((len(data)/512 + 1) / 2)
 	id := blockstore.ID{0xee, byte(w.lastExtentID >> 8), byte(w.lastExtentID)}
-	op.Stripe = Stripe{ID: id, Data: 2, Parity: 1, Blocks: shard, Peers: slices.Clone(w.peers[:3])}
+	op.Stripe = Stripe{ID: id, Data: 2, Parity: 1, Blocks: shardBlocks, Peers: slices.Clone(w.peers[:3])}
 	w.rng.Shuffle(3, func(i, j int) { op.Stripe.Peers[i], op.Stripe.Peers[j] = op.Stripe.Peers[j], op.Stripe.Peers[i] })
-	data = append(data, make([]byte, 2*int(shard)*512-len(data))...)
+	data = append(data, make([]byte, 2*int(shardBlocks)*512-len(data))...)
 
 	if _, err := w.Apply(context.Background(), op); errors.Is(err, fault.Conflict) {
 		return // most of the files are delegated or unsynced
@@ -51,12 +51,12 @@ func (w *randomWorkload) makeRandomStripe() {
 		w.t.Fatal(err)
 	}
 
-	for i := range 3 {
-		e := op.Stripe.Shard(i)
-		if i < 2 {
-			w.blocks[e.Span.Extent] = data[i*int(shard)*512:][:shard*512]
+	for shard := range 3 {
+		e := op.Stripe.Shard(shard)
+		if shard < 2 {
+			w.blocks[e.Span.Extent] = data[shard*int(shardBlocks)*512:][:shardBlocks*512]
 		}
-		forEachPeerBlock(e.Span, e.Holders(), func(h peerBlock) { w.received[h] = true })
+		forEachPeerBlock(e.Span, e.Holders(), func(block peerBlock) { w.received[block] = true })
 	}
 }
 
@@ -88,7 +88,7 @@ func (w *randomWorkload) moveRandomShard() {
 }
 
 // markShardsReferenced marks all blocks of all stripes as named, and checks the count of live blocks.
-func (w *randomWorkload) markShardsReferenced(named map[peerBlock]bool) {
+func (w *randomWorkload) markShardsReferenced(referenced map[peerBlock]bool) {
 	w.t.Helper()
 	blocks := map[blockstore.Span]bool{}
 	for i, f := range w.model.files {
@@ -114,7 +114,7 @@ func (w *randomWorkload) markShardsReferenced(named map[peerBlock]bool) {
 		}
 		for i := range s.Peers {
 			e := s.Shard(i)
-			forEachPeerBlock(e.Span, e.Holders(), func(h peerBlock) { named[h] = true })
+			forEachPeerBlock(e.Span, e.Holders(), func(block peerBlock) { referenced[block] = true })
 		}
 	}
 
@@ -200,57 +200,57 @@ func TestSharedStripeIsFreedWithItsLastFile(t *testing.T) {
 
 func TestInvalidStripeOpsAreRefused(t *testing.T) {
 	d := newDrive(t, 4)
-	i := d.createFile("a")
+	ino := d.createFile("a")
 	e := d.newExtent(0, 4, 2)
-	d.mustApply(Commit{Ino: i, Extents: []extent.Extent{e}, End: 2048, Synced: true, Time: 5})
-	good := MakeStripe{
+	d.mustApply(Commit{Ino: ino, Extents: []extent.Extent{e}, End: 2048, Synced: true, Time: 5})
+	valid := MakeStripe{
 		Stripe: Stripe{ID: blockstore.ID{0xee}, Data: 2, Parity: 1, Blocks: 2, Peers: d.peers[:3]},
-		Pieces: []PackedPiece{{Ino: i, Span: e.Span}},
+		Pieces: []PackedPiece{{Ino: ino, Span: e.Span}},
 	}
 
-	change := func(fn func(*MakeStripe)) MakeStripe {
-		op := good
+	changedOp := func(fn func(*MakeStripe)) MakeStripe {
+		op := valid
 		op.Stripe.Peers, op.Pieces = slices.Clone(op.Stripe.Peers), slices.Clone(op.Pieces)
 		fn(&op)
 		return op
 	}
 
-	d.requireRefused(fault.Invalid, change(func(o *MakeStripe) { o.Stripe.Peers[1] = o.Stripe.Peers[0] }))
-	d.requireRefused(fault.Invalid, change(func(o *MakeStripe) { o.Stripe.Peers = o.Stripe.Peers[:2] }))
-	d.requireRefused(fault.Invalid, change(func(o *MakeStripe) { o.Stripe.ID[15] = 1 }))
-	d.requireRefused(fault.Invalid, change(func(o *MakeStripe) { o.Stripe.Blocks = 1 }))
-	d.requireRefused(fault.Invalid, change(func(o *MakeStripe) { o.Pieces = nil }))
-	d.requireRefused(fault.Invalid, change(func(o *MakeStripe) {
+	d.requireRefused(fault.Invalid, changedOp(func(o *MakeStripe) { o.Stripe.Peers[1] = o.Stripe.Peers[0] }))
+	d.requireRefused(fault.Invalid, changedOp(func(o *MakeStripe) { o.Stripe.Peers = o.Stripe.Peers[:2] }))
+	d.requireRefused(fault.Invalid, changedOp(func(o *MakeStripe) { o.Stripe.ID[15] = 1 }))
+	d.requireRefused(fault.Invalid, changedOp(func(o *MakeStripe) { o.Stripe.Blocks = 1 }))
+	d.requireRefused(fault.Invalid, changedOp(func(o *MakeStripe) { o.Pieces = nil }))
+	d.requireRefused(fault.Invalid, changedOp(func(o *MakeStripe) {
 		o.Pieces = append(o.Pieces,
 			PackedPiece{Ino: 9, Span: e.Span, At: 1})
 	}))
-	d.requireRefused(fault.Stale, change(func(o *MakeStripe) { o.Stripe.Peers[1] = cluster.PeerID{77} }))
-	d.requireRefused(fault.Conflict, change(func(o *MakeStripe) { o.Pieces[0].Off = 512 }))
-	d.requireRefused(fault.Conflict, change(func(o *MakeStripe) { o.Pieces[0].Tail = 1 }))
+	d.requireRefused(fault.Stale, changedOp(func(o *MakeStripe) { o.Stripe.Peers[1] = cluster.PeerID{77} }))
+	d.requireRefused(fault.Conflict, changedOp(func(o *MakeStripe) { o.Pieces[0].Off = 512 }))
+	d.requireRefused(fault.Conflict, changedOp(func(o *MakeStripe) { o.Pieces[0].Tail = 1 }))
 
-	d.mustApply(good)
-	d.requireRefused(fault.Exist, good)
-	d.requireRefused(fault.Conflict, MoveShard{Shard: good.Stripe.ID, From: d.peers[1], To: d.peers[3]})
-	d.requireRefused(fault.Conflict, MoveShard{Shard: good.Stripe.ID, From: d.peers[0], To: d.peers[2]})
-	d.requireRefused(fault.Stale, MoveShard{Shard: good.Stripe.ID, From: d.peers[0], To: cluster.PeerID{77}})
+	d.mustApply(valid)
+	d.requireRefused(fault.Exist, valid)
+	d.requireRefused(fault.Conflict, MoveShard{Shard: valid.Stripe.ID, From: d.peers[1], To: d.peers[3]})
+	d.requireRefused(fault.Conflict, MoveShard{Shard: valid.Stripe.ID, From: d.peers[0], To: d.peers[2]})
+	d.requireRefused(fault.Stale, MoveShard{Shard: valid.Stripe.ID, From: d.peers[0], To: cluster.PeerID{77}})
 	d.requireRefused(fault.Conflict,
-		MoveShard{Shard: placement.ShardOf(good.Stripe.ID, 9), From: d.peers[0], To: d.peers[3]})
+		MoveShard{Shard: placement.ShardOf(valid.Stripe.ID, 9), From: d.peers[0], To: d.peers[3]})
 }
 
 // MakeStripe skips a file whose newest bytes may still be lost in a power cut, and a delegated file.
 func TestMakeStripeRefusesUnsyncedAndDelegatedFiles(t *testing.T) {
-	for name, last := range map[string]Commit{"unsynced": {}, "alone": {Synced: true}} {
+	for name, commit := range map[string]Commit{"unsynced": {}, "alone": {Synced: true}} {
 		d := newDrive(t, 3)
-		i := d.mustApply(Create{Dir: Root, Name: "a", Type: File, Time: 1, Delegate: name == "alone"}).Inode.Ino
+		ino := d.mustApply(Create{Dir: Root, Name: "a", Type: File, Time: 1, Delegate: name == "alone"}).Inode.Ino
 		e := d.newExtent(0, 4, 2)
-		last.Ino = i
-		last.Extents = []extent.Extent{e}
-		last.End = 2048
-		last.Time = 5
-		d.mustApply(last)
+		commit.Ino = ino
+		commit.Extents = []extent.Extent{e}
+		commit.End = 2048
+		commit.Time = 5
+		d.mustApply(commit)
 
 		op := MakeStripe{Stripe: Stripe{ID: blockstore.ID{0xee}, Data: 2, Parity: 1, Blocks: 2, Peers: d.peers}}
-		op.Pieces = []PackedPiece{{Ino: i, Span: e.Span}}
+		op.Pieces = []PackedPiece{{Ino: ino, Span: e.Span}}
 		d.requireRefused(fault.Conflict, op)
 		d.mustApply(MarkCommitsDurable{Marks: d.syncMarks(d.Index(), d.peers...)})
 		d.mustApply(EndDelegation{Session: d.Session()})
@@ -262,26 +262,26 @@ func TestEffectOfRemovingPeersCountsStripeShards(t *testing.T) {
 	d, a, b, s := newStripedDrive(t)
 	v := d.view()
 	defer v.Close()
-	for _, c := range []struct {
-		gone             []cluster.PeerID
-		held, only, less uint64
-		homeless         int
+	for _, tc := range []struct {
+		removed                      []cluster.PeerID
+		wantHeld, wantOnly, wantLess uint64
+		wantLost                     int
 	}{
 		{d.peers[3:], 0, 0, 0, 0},
 		{d.peers[2:3], 1, 0, 1, 0},
 		{d.peers[1:3], 2, 2, 0, 1},
 	} {
-		stay := withoutPeers(d.peers, c.gone)
-		p, err := v.EffectOfRemoving(c.gone, stay)
-		if err != nil || p.Held.Extents != c.held || p.Only.Extents != c.only {
-			t.Errorf("without %v: %+v %v", c.gone, p, err)
+		remaining := withoutPeers(d.peers, tc.removed)
+		effect, err := v.EffectOfRemoving(tc.removed, remaining)
+		if err != nil || effect.Held.Extents != tc.wantHeld || effect.Only.Extents != tc.wantOnly {
+			t.Errorf("without %v: %+v %v", tc.removed, effect, err)
 		}
-		if c.less > 0 != (p.Less.Extents > 0) && c.only == 0 {
-			t.Errorf("without %v: %+v", c.gone, p)
+		if tc.wantLess > 0 != (effect.Less.Extents > 0) && tc.wantOnly == 0 {
+			t.Errorf("without %v: %+v", tc.removed, effect)
 		}
-		inos, _, _, err := v.WithoutReplicaOn(stay, ExtentScanCursor{}, 1<<20, 10)
-		if err != nil || len(inos) < c.homeless || (c.homeless == 0 && len(inos) > 0) {
-			t.Errorf("without %v: %v (%v) of %d and %d are lost", c.gone, inos, err, a, b)
+		inos, _, _, err := v.WithoutReplicaOn(remaining, ExtentScanCursor{}, 1<<20, 10)
+		if err != nil || len(inos) < tc.wantLost || (tc.wantLost == 0 && len(inos) > 0) {
+			t.Errorf("without %v: %v (%v) of %d and %d are lost", tc.removed, inos, err, a, b)
 		}
 	}
 
@@ -293,8 +293,8 @@ func TestEffectOfRemovingPeersCountsStripeShards(t *testing.T) {
 
 // A replica of an older version must never receive an op with stripes.
 func TestStripeOpsRequireTheirFormatLevel(t *testing.T) {
-	ec := placement.Layout{Data: 2, Parity: 1}
-	set := SetAttr{Mask: SetLayout, Layout: ec}
+	stripedLayout := placement.Layout{Data: 2, Parity: 1}
+	set := SetAttr{Mask: SetLayout, Layout: stripedLayout}
 	for _, op := range []Op{MakeStripe{}, MoveShard{}, set, Commit{Attrs: set}} {
 		if l := levelOf(op); l != level.Stripes {
 			t.Errorf("%T is of level %d", op, l)

@@ -8,11 +8,11 @@ import (
 )
 
 func init() {
-	meta.SweepKeeps = func(v *meta.MaintenanceQueryView, s blockstore.Span, n blockstore.ExtentOwner) bool {
-		named, err := repair.AreReferenced(v, []pool.OrphanReplica{{Span: s, Note: n}})
+	meta.SweepKeepsExtent = func(v *meta.MaintenanceQueryView, s blockstore.Span, owner blockstore.ExtentOwner) bool {
+		referenced, err := repair.AreReferenced(v, []pool.OrphanReplica{{Span: s, Note: owner}})
 		if err != nil {
 			panic(err)
 		}
-		return named[0]
+		return referenced[0]
 	}
 }

@@ -6,9 +6,9 @@ import (
 	"dfs/blockstore"
 )
 
-// SweepKeeps is the verdict of the real sweep on an extent whose writer is gone. The file sweep_test.go sets it,
+// SweepKeepsExtent is the verdict of the real sweep on an extent whose writer is gone. The file sweep_test.go sets it,
 // because the tests inside this package cannot import fs/repair.
-var SweepKeeps func(*MaintenanceQueryView, blockstore.Span, blockstore.ExtentOwner) bool
+var SweepKeepsExtent func(*MaintenanceQueryView, blockstore.Span, blockstore.ExtentOwner) bool
 
 // crashAndReplay takes the store back to an earlier index, opens it again and replays the log. The state must be the
 // same. The daemon then has a new session, and the leader has forgotten its pruning.
@@ -36,15 +36,16 @@ func (w *snapshotWorkload) crashAndReplay() {
 func (w *snapshotWorkload) sweep() {
 	v := w.view()
 	defer v.Close()
-	if SweepKeeps(v, w.newExtent(0, 1, 1).Span, blockstore.ExtentOwner{Ino: uint64(w.randomFile())}) {
+	if SweepKeepsExtent(v, w.newExtent(0, 1, 1).Span, blockstore.ExtentOwner{Ino: uint64(w.randomFile())}) {
 		w.t.Fatal("the sweep keeps an orphaned extent")
 	}
 
 	for id, data := range w.blocks {
-		note, known := w.owners[id]
+		owner, known := w.owners[id]
 		if !known {
-			note.Ino = uint64(InPack) // a shard belongs to no file either
+			owner.Ino = uint64(InPack) // a shard belongs to no file either
 		}
-		w.swept[id] = w.swept[id] || !SweepKeeps(v, blockstore.Span{Extent: id, Count: uint32(len(data) / 512)}, note)
+		w.swept[id] = w.swept[id] ||
+			!SweepKeepsExtent(v, blockstore.Span{Extent: id, Count: uint32(len(data) / 512)}, owner)
 	}
 }

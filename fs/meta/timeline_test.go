@@ -81,7 +81,7 @@ func TestSnapshotsAndTrashMatchModelUnderRandomOps(t *testing.T) {
 
 func (w *snapshotWorkload) applyRandomStep() {
 	r := w.kv.At(w.kv.Newest())
-	w.model.next = must(readCounters(r)).nextIno // shadows take numbers, too
+	w.model.nextIno = must(readCounters(r)).nextIno // shadows take numbers, too
 	r.Close()
 	w.clock += w.rng.Int64N(int64(3 * time.Second))
 	switch n := w.rng.IntN(200); {
@@ -148,7 +148,8 @@ func (w *snapshotWorkload) quotaStep() {
 		w.quotaDirs[dir] = true
 	default:
 		dir = max(Root, w.stat(dir).Tree)
-		if _, k := w.model.dir(dir); k == 0 { // during a walk, the number may be that of a removed directory
+		// During a walk, the number may be that of a removed directory.
+		if _, errKind := w.model.dir(dir); errKind == 0 {
 			w.mustApply(SetQuota{Dir: dir, MaxBytes: NoLimit, MaxFiles: NoLimit})
 			delete(w.quotaDirs, dir)
 		}
@@ -193,39 +194,41 @@ func (w *snapshotWorkload) takeRandomSnapshot() {
 		Replace:   w.rng.IntN(2) == 0,
 		Scheduled: w.rng.IntN(3) > 0,
 	}
-	old := slices.IndexFunc(w.snapshots, func(c modelSnapshot) bool { return c.Dir == dir && c.Name == op.Name })
-	if old >= 0 && !op.Replace {
+	oldIndex := slices.IndexFunc(w.snapshots, func(snap modelSnapshot) bool {
+		return snap.Dir == dir && snap.Name == op.Name
+	})
+	if oldIndex >= 0 && !op.Replace {
 		w.requireRefused(fault.Exist, op)
 		return
 	}
 	w.mustApply(op)
-	if old >= 0 {
-		w.snapshots = slices.Delete(w.snapshots, old, old+1)
+	if oldIndex >= 0 {
+		w.snapshots = slices.Delete(w.snapshots, oldIndex, oldIndex+1)
 	}
 
 	v := w.view()
 	defer v.Close()
 	all := must(v.Snapshots())
-	c := modelSnapshot{all[len(all)-1], map[Ino]*modelInode{}, map[Ino]string{}}
+	snap := modelSnapshot{all[len(all)-1], map[Ino]*modelInode{}, map[Ino]string{}}
 
-	var add func(Ino, string)
-	add = func(i Ino, at string) {
+	var copySubtree func(Ino, string)
+	copySubtree = func(i Ino, dirPath string) {
 		f := *w.model.files[i]
 		f.names = maps.Clone(f.names)
 		f.xattrs = maps.Clone(f.xattrs)
 		f.data = slices.Clone(f.data)
-		c.files[i] = &f
+		snap.files[i] = &f
 		for name, child := range f.names {
 			if op.Scheduled && w.excluded[child] {
-				c.excludedPaths[child] = path.Join(at, name)
+				snap.excludedPaths[child] = path.Join(dirPath, name)
 				delete(f.names, name)
 			} else {
-				add(child, path.Join(at, name))
+				copySubtree(child, path.Join(dirPath, name))
 			}
 		}
 	}
-	add(dir, "")
-	w.snapshots = append(w.snapshots, c)
+	copySubtree(dir, "")
+	w.snapshots = append(w.snapshots, snap)
 }
 
 func (w *snapshotWorkload) dropRandomSnapshot() {
@@ -270,12 +273,12 @@ func (w *snapshotWorkload) restoreFromSnapshot() {
 	if len(w.snapshots) == 0 || dst == Root {
 		return
 	}
-	c := w.snapshots[w.rng.IntN(len(w.snapshots))]
-	inos := slices.Sorted(maps.Keys(c.files))
+	snap := w.snapshots[w.rng.IntN(len(w.snapshots))]
+	inos := slices.Sorted(maps.Keys(snap.files))
 	src := inos[w.rng.IntN(len(inos))]
-	if data := c.files[src].data; len(data) > 0 {
+	if data := snap.files[src].data; len(data) > 0 {
 		w.applyToBoth(SetAttr{Ino: dst, Mask: SetSize})
-		if w.applyUnlessQuota(CloneRange{Src: c.slot.inoOf(src), Dst: dst, N: int64(len(data))}) {
+		if w.applyUnlessQuota(CloneRange{Src: snap.slot.inoOf(src), Dst: dst, N: int64(len(data))}) {
 			w.model.files[dst].data = slices.Clone(data)
 		}
 	}
@@ -290,11 +293,11 @@ func (w *snapshotWorkload) inodesWithExtents() (list []Ino) {
 
 // rewriteRandomFile joins adjacent pieces of a file or a shadow, as one new extent or in a stripe.
 func (w *snapshotWorkload) rewriteRandomFile() {
-	all := w.inodesWithExtents()
-	if len(all) == 0 {
+	inos := w.inodesWithExtents()
+	if len(inos) == 0 {
 		return
 	}
-	ino := all[w.rng.IntN(len(all))]
+	ino := inos[w.rng.IntN(len(inos))]
 	m := slices.DeleteFunc(w.extents(ino), func(e extent.Extent) bool { return e.Inline != "" })
 	if w.stat(ino).DelegatedTo != 0 {
 		return
@@ -343,12 +346,12 @@ func (w *snapshotWorkload) rewriteRandomFile() {
 
 // packSmall puts pieces of random files and shadows into a pack. The op leaves those that are on other peers.
 func (w *snapshotWorkload) packSmall() {
-	all := w.inodesWithExtents()
+	inos := w.inodesWithExtents()
 	copies := 1 + w.rng.IntN(3)
-	w.rng.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
+	w.rng.Shuffle(len(inos), func(i, j int) { inos[i], inos[j] = inos[j], inos[i] })
 	var data []byte
 	var pieces []PackedPiece
-	for _, ino := range all[:min(len(all), 5)] {
+	for _, ino := range inos[:min(len(inos), 5)] {
 		m := w.extents(ino)
 		if len(m) == 0 { // all its records are doomed
 			continue
@@ -373,13 +376,13 @@ func (w *snapshotWorkload) packSmall() {
 func (w *snapshotWorkload) compareSnapshots() {
 	v := w.view()
 	defer v.Close()
-	for _, c := range w.snapshots {
-		if top := must(v.Lookup(snapshotDirSlot.inoOf(c.Dir), c.Name)); top.Ino != c.Root() {
-			w.t.Fatalf("snapshot %d is at %x", c.Number, top.Ino)
+	for _, snap := range w.snapshots {
+		if top := must(v.Lookup(snapshotDirSlot.inoOf(snap.Dir), snap.Name)); top.Ino != snap.Root() {
+			w.t.Fatalf("snapshot %d is at %x", snap.Number, top.Ino)
 		}
-		w.compareExcluded(v, c)
-		for i, f := range c.files {
-			ino := c.slot.inoOf(i)
+		w.compareExcluded(v, snap)
+		for i, f := range snap.files {
+			ino := snap.slot.inoOf(i)
 			n := must(v.Stat(ino))
 			w.compareXattrs(v, ino, f)
 
@@ -387,79 +390,81 @@ func (w *snapshotWorkload) compareSnapshots() {
 			for _, e := range must(v.Entries(ino, 0, 100)) {
 				names[e.Name] = LiveIno(e.Inode.Ino)
 				if must(v.Lookup(ino, e.Name)).Ino != e.Inode.Ino {
-					w.t.Fatalf("snapshot %d: %q is listed as another inode", c.Number, e.Name)
+					w.t.Fatalf("snapshot %d: %q is listed as another inode", snap.Number, e.Name)
 				}
 			}
 
 			if n.Type != f.typ || !maps.Equal(names, f.names) || (f.typ != Dir && int(n.Nlink) != f.links) {
-				w.t.Fatalf("snapshot %d: inode %d is %+v with %v, want %+v", c.Number, i, n, names, f)
+				w.t.Fatalf("snapshot %d: inode %d is %+v with %v, want %+v", snap.Number, i, n, names, f)
 			}
 			if f.typ == Dir && int(n.Size) != len(names) {
-				w.t.Fatalf("snapshot %d: directory %d counts %d entries, and has %v", c.Number, i, n.Size, names)
+				w.t.Fatalf("snapshot %d: directory %d counts %d entries, and has %v", snap.Number, i, n.Size, names)
 			}
 			if f.typ == File && string(w.read(ino, 0, n.Size)) != string(f.data) {
-				w.t.Fatalf("snapshot %d: the bytes of inode %d differ", c.Number, i)
+				w.t.Fatalf("snapshot %d: the bytes of inode %d differ", snap.Number, i)
 			}
-			w.comparePath(v, c, i)
+			w.comparePath(v, snap, i)
 		}
 	}
 }
 
-func (w *snapshotWorkload) compareExcluded(v *MaintenanceQueryView, c modelSnapshot) {
+func (w *snapshotWorkload) compareExcluded(v *MaintenanceQueryView, snap modelSnapshot) {
 	got := map[Ino]string{}
-	paths := must(v.ExcludedPaths(c.Snapshot))
-	for i, dir := range c.Excluded() {
+	paths := must(v.ExcludedPaths(snap.Snapshot))
+	for i, dir := range snap.Excluded() {
 		got[dir] = paths[i]
 	}
-	if !maps.Equal(got, c.excludedPaths) {
-		w.t.Fatalf("snapshot %d leaves out %v, want %v", c.Number, got, c.excludedPaths)
+	if !maps.Equal(got, snap.excludedPaths) {
+		w.t.Fatalf("snapshot %d leaves out %v, want %v", snap.Number, got, snap.excludedPaths)
 	}
 }
 
-func (w *snapshotWorkload) comparePath(v *MaintenanceQueryView, c modelSnapshot, i Ino) {
+func (w *snapshotWorkload) comparePath(v *MaintenanceQueryView, snap modelSnapshot, target Ino) {
 	var want []string
-	var find func(Ino, string)
-	find = func(at Ino, where string) {
-		if at == i {
-			want = append(want, where)
+	var collectPaths func(Ino, string)
+	collectPaths = func(ino Ino, inoPath string) {
+		if ino == target {
+			want = append(want, inoPath)
 		}
-		for name, child := range c.files[at].names {
-			find(child, path.Join(where, name))
+		for name, child := range snap.files[ino].names {
+			collectPaths(child, path.Join(inoPath, name))
 		}
 	}
-	find(c.Dir, "/top/.snapshots/"+c.Name)
-	if got := must(v.Path(c.slot.inoOf(i))); !slices.Contains(want, got) && (got != "" || c.allBacklinked) {
-		w.t.Fatalf("snapshot %d: inode %d has the path %q, want one of %q", c.Number, i, got, want)
+	collectPaths(snap.Dir, "/top/.snapshots/"+snap.Name)
+	if got := must(v.Path(snap.slot.inoOf(target))); !slices.Contains(want, got) && (got != "" || snap.allBacklinked) {
+		w.t.Fatalf("snapshot %d: inode %d has the path %q, want one of %q", snap.Number, target, got, want)
 	}
 }
 
 // checkShadowsAreMinimal checks that after pruning each block of a shadow is one that a snapshot shows, and that
 // BytesHeldBy predicts the bytes that deleting a snapshot frees.
 func (w *snapshotWorkload) checkShadowsAreMinimal() {
-	for _, c := range slices.Clone(w.snapshots) {
-		if !c.allBacklinked { // it keeps the files whose names are unknown
-			w.mustApply(DropSnapshot{Dir: c.Dir, Name: c.Name})
-			w.snapshots = slices.DeleteFunc(w.snapshots, func(x modelSnapshot) bool { return x.Number == c.Number })
+	for _, snap := range slices.Clone(w.snapshots) {
+		if !snap.allBacklinked { // it keeps the files whose names are unknown
+			w.mustApply(DropSnapshot{Dir: snap.Dir, Name: snap.Name})
+			w.snapshots = slices.DeleteFunc(w.snapshots, func(other modelSnapshot) bool {
+				return other.Number == snap.Number
+			})
 		}
 	}
 	w.pruneAll()
 
-	type place struct {
+	type filePiece struct {
 		file Ino
 		off  int64
 		span blockstore.Span
 	}
-	shown := map[place]bool{}
-	for _, c := range w.snapshots {
-		for i := range c.files {
-			for _, e := range w.extents(c.slot.inoOf(i)) {
-				shown[place{i, e.Off, e.Span}] = true
+	visible := map[filePiece]bool{}
+	for _, snap := range w.snapshots {
+		for i := range snap.files {
+			for _, e := range w.extents(snap.slot.inoOf(i)) {
+				visible[filePiece{i, e.Off, e.Span}] = true
 			}
 		}
 	}
 	for _, ino := range slices.DeleteFunc(w.inodesWithExtents(), func(i Ino) bool { return !i.IsShadow() }) {
 		for _, e := range w.extents(ino) {
-			if file := w.stat(ino).Parent; !shown[place{file, e.Off, e.Span}] {
+			if file := w.stat(ino).Parent; !visible[filePiece{file, e.Off, e.Span}] {
 				w.t.Fatalf("no snapshot shows %+v of inode %d", e, file)
 			}
 		}

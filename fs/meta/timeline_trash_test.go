@@ -63,14 +63,14 @@ func (w *snapshotWorkload) restoreTrash() {
 	if w.rng.IntN(4) > 0 {
 		w.mustApply(EndDelegation{Session: w.Session()})
 	}
-	all := w.trashEntries()
+	entries := w.trashEntries()
 	top := w.rng.IntN(len(w.model.trash))
 	op := RestoreFromTrash{Time: Time(w.clock)}
 
-	var places []int // in the trash, the newest first
+	var trashIndexes []int // in the trash, the newest first
 	dirs := map[Ino]bool{}
 	delegated := false
-	for i, e := range slices.Backward(all[:top+1]) {
+	for i, e := range slices.Backward(entries[:top+1]) {
 		if i < top && !dirs[e.Dir] {
 			continue
 		}
@@ -81,7 +81,7 @@ func (w *snapshotWorkload) restoreTrash() {
 			}
 		}
 		op.Names = append(op.Names, RestoreTarget{e.Key, e.NameInDir})
-		places = append(places, i)
+		trashIndexes = append(trashIndexes, i)
 		dirs[e.Ino] = true
 		delegated = delegated || w.stat(e.Ino).DelegatedTo != 0 || w.stat(e.Dir).DelegatedTo != 0
 	}
@@ -92,7 +92,7 @@ func (w *snapshotWorkload) restoreTrash() {
 	} else if err != nil || r.More {
 		w.t.Fatalf("%+v: %+v, %v", op, r, err)
 	}
-	for k, i := range places {
+	for k, i := range trashIndexes {
 		w.model.restore(i, op.Names[k].To)
 	}
 }

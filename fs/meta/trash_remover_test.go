@@ -66,8 +66,9 @@ func TestFileMovedAsideRecordsItsMover(t *testing.T) {
 		old := d.createFile("f")
 		d.mustApply(Rename{OldDir: Root, OldName: "f", NewDir: Root, NewName: "f~", Time: 2, UID: 7, By: by})
 		d.mustApply(Create{Dir: Root, Name: "f", Type: File, Mode: 0o644, Time: 3, UID: 7})
-		if h := d.stat(old).Aside; h.Former.Name != "f" || h.By.User != by || h.By.Peer.IsZero() {
-			t.Errorf("after a rename by %d: %+v", by, h)
+		if history := d.stat(old).Aside; history.Former.Name != "f" || history.By.User != by ||
+			history.By.Peer.IsZero() {
+			t.Errorf("after a rename by %d: %+v", by, history)
 		}
 	}
 }

@@ -32,11 +32,11 @@ func allTrashEntries(t *testing.T, l *Local) (all []TrashEntry) {
 	t.Helper()
 	v := NewView(l.machine.At(0))
 	defer v.Close()
-	keeps, err := v.TrashRetentions()
-	for _, keep := range keeps {
-		list, failed := v.TrashAfter(TrashKey{Keep: keep}, 1<<20)
+	retentions, err := v.TrashRetentions()
+	for _, keep := range retentions {
+		list, listErr := v.TrashAfter(TrashKey{Keep: keep}, 1<<20)
 		all = append(all, list...)
-		err = errors.Join(err, failed)
+		err = errors.Join(err, listErr)
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -62,7 +62,7 @@ func TestTrashOpsRequireTheirFormatLevel(t *testing.T) {
 // An entry of the trash takes the place of an orphan's key. A whole batch adds one key, the size of the trash.
 func TestTrashAddsOneKeyPerBatchOfRemovals(t *testing.T) {
 	const files = 200
-	changed := func(keep TrashRetention) (n int) {
+	countChangedKeys := func(keep TrashRetention) (n int) {
 		d := newTrashDrive(t)
 		d.mustApply(SetTrashRetention{Dir: Root, Keep: keep})
 		b := Batch{For: d.Session()}
@@ -86,7 +86,7 @@ func TestTrashAddsOneKeyPerBatchOfRemovals(t *testing.T) {
 		return n
 	}
 
-	if with, without := changed(3600), changed(0); with != without+1 {
+	if with, without := countChangedKeys(3600), countChangedKeys(0); with != without+1 {
 		t.Errorf("%d keys are set with the trash, and %d without", with, without)
 	}
 }
@@ -117,10 +117,10 @@ func TestRemovalsInDelegatedDirectoriesStayLocal(t *testing.T) {
 		t.Fatalf("%+v, with the entries %+v", c, entries)
 	}
 
-	back := RestoreFromTrash{Names: []RestoreTarget{{entries[0].Key, entries[0].NameInDir}}}
-	d.requireRefused(fault.Delegated, back)
+	restore := RestoreFromTrash{Names: []RestoreTarget{{entries[0].Key, entries[0].NameInDir}}}
+	d.requireRefused(fault.Delegated, restore)
 	d.mustApply(EndDelegation{Session: d.Session()})
-	d.mustApply(back)
+	d.mustApply(restore)
 	if d.lastChange().Session != 0 || len(d.lastChange().Names) != 1 {
 		t.Errorf("the proposer's kernel is not told of %+v", d.lastChange())
 	}
@@ -139,11 +139,11 @@ func TestLargeInodesAreRestoredAndDroppedInSteps(t *testing.T) {
 	}
 
 	removeAll()
-	var back RestoreFromTrash
+	var restore RestoreFromTrash
 	for _, e := range d.trashEntries() {
-		back.Names = append(back.Names, RestoreTarget{e.Key, e.NameInDir})
+		restore.Names = append(restore.Names, RestoreTarget{e.Key, e.NameInDir})
 	}
-	for d.mustApply(back).More {
+	for d.mustApply(restore).More {
 	}
 
 	removeAll()
@@ -153,8 +153,8 @@ func TestLargeInodesAreRestoredAndDroppedInSteps(t *testing.T) {
 	}
 	for d.mustApply(drop).More {
 	}
-	if left := d.trashEntries(); len(drop.Keys) != RestoreMax || len(left) > 0 {
-		t.Errorf("%d were removed again, and %d are left", len(drop.Keys), len(left))
+	if remaining := d.trashEntries(); len(drop.Keys) != RestoreMax || len(remaining) > 0 {
+		t.Errorf("%d were removed again, and %d are left", len(drop.Keys), len(remaining))
 	}
 }
 
@@ -167,8 +167,11 @@ func TestRestoredTreeTakesASaferLayout(t *testing.T) {
 	d.mustApply(Rmdir{Dir: Root, Name: "d"})
 	d.mustApply(SetAttr{Ino: Root, Mask: SetLayout, Layout: placement.Layout{Copies: 3}})
 
-	e := d.trashEntries()
-	d.mustApply(RestoreFromTrash{Names: []RestoreTarget{{e[1].Key, e[1].NameInDir}, {e[0].Key, e[0].NameInDir}}})
+	entries := d.trashEntries()
+	d.mustApply(RestoreFromTrash{Names: []RestoreTarget{
+		{entries[1].Key, entries[1].NameInDir},
+		{entries[0].Key, entries[0].NameInDir},
+	}})
 	if a, b := d.stat(dir).Layout, d.stat(file).Layout; a.Copies != 3 || b.Copies != 3 {
 		t.Errorf("the layouts are %v and %v", a, b)
 	}
@@ -200,12 +203,15 @@ func TestTrashedFilesCountForQuotaOnlyOnceRestored(t *testing.T) {
 		t.Errorf("%+v after the removal", got)
 	}
 
-	e := d.trashEntries()
-	back := RestoreFromTrash{Names: []RestoreTarget{{e[1].Key, e[1].NameInDir}, {e[0].Key, e[0].NameInDir}}}
+	entries := d.trashEntries()
+	restore := RestoreFromTrash{Names: []RestoreTarget{
+		{entries[1].Key, entries[1].NameInDir},
+		{entries[0].Key, entries[0].NameInDir},
+	}}
 	d.write(d.mustApply(Create{Dir: top, Name: "other", Type: File}).Inode.Ino, d.newExtent(0, 1, 2))
-	d.requireRefused(fault.Quota, back)
+	d.requireRefused(fault.Quota, restore)
 	d.mustApply(Unlink{Dir: top, Name: "other"})
-	d.mustApply(back)
+	d.mustApply(restore)
 	if before[0].Bytes != 4096 || !slices.Equal(quotas(), before) {
 		t.Errorf("%+v, want %+v", quotas(), before)
 	}
@@ -219,26 +225,30 @@ func TestRolesRestrictTrashOps(t *testing.T) {
 	}
 	g.applyAsAdmin(Unlink{Dir: g.inos["tmp"], Name: "own"})
 
-	e := allTrashEntries(t, g.roles[cluster.Admin])
-	back := func(i int, dir string) Op {
-		return RestoreFromTrash{Names: []RestoreTarget{{e[i].Key, NameInDir{g.inos[dir], fmt.Sprint(i)}}}}
+	entries := allTrashEntries(t, g.roles[cluster.Admin])
+	restoreOp := func(i int, dir string) Op {
+		return RestoreFromTrash{Names: []RestoreTarget{{entries[i].Key, NameInDir{g.inos[dir], fmt.Sprint(i)}}}}
 	}
 
-	for _, c := range []struct {
-		op  Op
-		may bool
+	for _, tc := range []struct {
+		op      Op
+		userMay bool
 	}{
 		{SetTrashRetention{Dir: Root}, false}, {SetTrashRetention{Dir: g.inos["home"]}, true},
-		{back(0, "home"), false}, {back(1, "home"), false}, {back(2, "root"), false}, {back(2, "home"), true},
-		{DropTrash{Keys: []TrashKey{e[0].Key}}, false}, {DropTrash{Keys: []TrashKey{e[3].Key}, Cause: GaveWay}, false},
-		{DropTrash{Keys: []TrashKey{e[3].Key}}, true},
+		{restoreOp(0, "home"), false},
+		{restoreOp(1, "home"), false},
+		{restoreOp(2, "root"), false},
+		{restoreOp(2, "home"), true},
+		{DropTrash{Keys: []TrashKey{entries[0].Key}}, false},
+		{DropTrash{Keys: []TrashKey{entries[3].Key}, Cause: GaveWay}, false},
+		{DropTrash{Keys: []TrashKey{entries[3].Key}}, true},
 	} {
-		if _, err := g.roles[cluster.Reader].Apply(t.Context(), c.op); !errors.Is(err, fault.ReadOnly) {
-			t.Errorf("%T%+v of a reader: %v", c.op, c.op, err)
+		if _, err := g.roles[cluster.Reader].Apply(t.Context(), tc.op); !errors.Is(err, fault.ReadOnly) {
+			t.Errorf("%T%+v of a reader: %v", tc.op, tc.op, err)
 		}
-		if _, err := g.roles[cluster.User].Apply(t.Context(), c.op); (c.may && err != nil) ||
-			(!c.may && !errors.Is(err, fault.Permission)) {
-			t.Errorf("%T%+v of a user: %v", c.op, c.op, err)
+		if _, err := g.roles[cluster.User].Apply(t.Context(), tc.op); (tc.userMay && err != nil) ||
+			(!tc.userMay && !errors.Is(err, fault.Permission)) {
+			t.Errorf("%T%+v of a user: %v", tc.op, tc.op, err)
 		}
 	}
 }

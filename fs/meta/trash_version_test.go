@@ -59,10 +59,10 @@ func TestTrashedVersionDoesNotInvolveOtherMounts(t *testing.T) {
 
 func TestSaveByUnlinkAndCreateGetsFullRetention(t *testing.T) {
 	d := newTrashDrive(t)
-	for _, c := range []struct {
-		name          string
-		born, removed Time // in seconds
-		full          bool
+	for _, tc := range []struct {
+		name              string
+		created, removed  Time // in seconds
+		wantFullRetention bool
 	}{
 		{"letter", 1, 1000, true},
 		{"letter", 1000, 1001, true},
@@ -70,11 +70,11 @@ func TestSaveByUnlinkAndCreateGetsFullRetention(t *testing.T) {
 		{"letter", 1030, 1031, true},
 		{"letter", 1070, 1071, false}, // a busy file does not pass the mark on for ever
 	} {
-		ino := d.mustApply(Create{Dir: Root, Name: c.name, Type: File, Time: c.born * Time(time.Second)}).Inode.Ino
-		d.mustApply(Unlink{Dir: Root, Name: c.name, Time: c.removed * Time(time.Second)})
+		ino := d.mustApply(Create{Dir: Root, Name: tc.name, Type: File, Time: tc.created * Time(time.Second)}).Inode.Ino
+		d.mustApply(Unlink{Dir: Root, Name: tc.name, Time: tc.removed * Time(time.Second)})
 		all := d.trashEntries()
-		if e := all[len(all)-1]; e.Ino != ino || (e.Key.Keep > BriefRetention) != c.full {
-			t.Errorf("%+v leaves %+v", c, e)
+		if e := all[len(all)-1]; e.Ino != ino || (e.Key.Keep > BriefRetention) != tc.wantFullRetention {
+			t.Errorf("%+v leaves %+v", tc, e)
 		}
 	}
 }
@@ -111,17 +111,17 @@ func TestLateSaveReportDoesNotEndNextSave(t *testing.T) {
 
 	d.mustApply(SetAttr{Ino: ino, Mask: SetSize | KeepOld | Saving})
 	d.mustApply(report)
-	shortage := DropTrash{Keys: []TrashKey{d.trashEntries()[0].Key}, Cause: GaveWay}
-	d.mustApply(shortage)
+	evict := DropTrash{Keys: []TrashKey{d.trashEntries()[0].Key}, Cause: GaveWay}
+	d.mustApply(evict)
 	if len(d.trashEntries()) == 0 {
 		t.Fatal("the only whole text has given way during the save")
 	}
 
 	report.Seen = d.lastChange().Index
 	d.mustApply(report)
-	d.mustApply(shortage)
-	if left := d.trashEntries(); len(left) > 0 {
-		t.Errorf("after the save, a shortage leaves %v", left)
+	d.mustApply(evict)
+	if remaining := d.trashEntries(); len(remaining) > 0 {
+		t.Errorf("after the save, a shortage leaves %v", remaining)
 	}
 }
 

@@ -53,16 +53,16 @@ func trivialACL(owner, group, other uint16) acl.ACL {
 // TestXattrOpsFollowSetxattrSemantics checks setxattr(2) and removexattr(2) case by case.
 func TestXattrOpsFollowSetxattrSemantics(t *testing.T) {
 	d := newDrive(t, 1)
-	ino := map[InodeType]Ino{File: d.createFile("f"), Dir: d.createDir(Root, "d")}
+	inos := map[InodeType]Ino{File: d.createFile("f"), Dir: d.createDir(Root, "d")}
 	for typ, op := range map[InodeType]Create{Symlink: {Target: "t"}, Fifo: {}, Socket: {}, CharDev: {}} {
 		op.Dir = Root
 		op.Name = fmt.Sprint(typ)
 		op.Type = typ
-		ino[typ] = d.mustApply(op).Inode.Ino
+		inos[typ] = d.mustApply(op).Inode.Ino
 	}
-	d.mustApply(SetXattr{Ino: ino[File], Name: "user.there", Value: []byte("x")})
+	d.mustApply(SetXattr{Ino: inos[File], Name: "user.there", Value: []byte("x")})
 
-	for _, c := range []struct {
+	for _, tc := range []struct {
 		typ   InodeType
 		name  string
 		value string
@@ -104,35 +104,35 @@ func TestXattrOpsFollowSetxattrSemantics(t *testing.T) {
 		{File, DefaultACL, string(aclForUser7(7, 7, 7, 7, 7).Append(nil)), 0, fault.Permission},
 		{Dir, DefaultACL, string(aclForUser7(7, 7, 7, 7, 7).Append(nil)), 0, 0},
 	} {
-		op := SetXattr{Ino: ino[c.typ], Name: c.name, Value: []byte(c.value), Flags: c.flags, Time: 9}
-		if c.want != 0 {
-			before := d.xattr(op.Ino, c.name)
-			d.requireRefused(c.want, op)
-			if after := d.xattr(op.Ino, c.name); after != before {
-				t.Errorf("%+v was refused and made %q of %q", c, after, before)
+		op := SetXattr{Ino: inos[tc.typ], Name: tc.name, Value: []byte(tc.value), Flags: tc.flags, Time: 9}
+		if tc.want != 0 {
+			before := d.xattr(op.Ino, tc.name)
+			d.requireRefused(tc.want, op)
+			if after := d.xattr(op.Ino, tc.name); after != before {
+				t.Errorf("%+v was refused and made %q of %q", tc, after, before)
 			}
 			continue
 		}
 
 		d.mustApply(op)
-		if got := d.xattr(op.Ino, c.name); got != c.value {
-			t.Errorf("%v %q: %d bytes", c.typ, c.name, len(got))
+		if got := d.xattr(op.Ino, tc.name); got != tc.value {
+			t.Errorf("%v %q: %d bytes", tc.typ, tc.name, len(got))
 		}
-		if !slices.Contains(d.xattrs(op.Ino), c.name) || !slices.Contains(d.lastChange().Attrs, op.Ino) {
-			t.Errorf("%v %q: names %q, change %+v", c.typ, c.name, d.xattrs(op.Ino), d.lastChange())
+		if !slices.Contains(d.xattrs(op.Ino), tc.name) || !slices.Contains(d.lastChange().Attrs, op.Ino) {
+			t.Errorf("%v %q: names %q, change %+v", tc.typ, tc.name, d.xattrs(op.Ino), d.lastChange())
 		}
 	}
 
 	d.requireRefused(fault.Stale, SetXattr{Ino: 999, Name: "user.a"})
 	d.requireRefused(fault.Stale, RemoveXattr{Ino: 999, Name: "user.a"})
-	d.requireRefused(fault.NotExist, RemoveXattr{Ino: ino[File], Name: "user.never"})
-	d.requireRefused(fault.Unsupported, RemoveXattr{Ino: ino[File], Name: "nowhere.a"})
-	d.mustApply(RemoveXattr{Ino: ino[File], Name: AccessACL}) // removing an ACL that does not exist is no error
+	d.requireRefused(fault.NotExist, RemoveXattr{Ino: inos[File], Name: "user.never"})
+	d.requireRefused(fault.Unsupported, RemoveXattr{Ino: inos[File], Name: "nowhere.a"})
+	d.mustApply(RemoveXattr{Ino: inos[File], Name: AccessACL}) // removing an ACL that does not exist is no error
 
-	for _, name := range d.xattrs(ino[File]) {
-		d.mustApply(RemoveXattr{Ino: ino[File], Name: name, Time: 10})
+	for _, name := range d.xattrs(inos[File]) {
+		d.mustApply(RemoveXattr{Ino: inos[File], Name: name, Time: 10})
 	}
-	if n := d.stat(ino[File]); n.Xattrs != 0 || n.xattrBytes != 0 || n.Special != 0 || n.Ctime != 10 {
+	if n := d.stat(inos[File]); n.Xattrs != 0 || n.xattrBytes != 0 || n.Special != 0 || n.Ctime != 10 {
 		t.Errorf("without any: %+v", n)
 	}
 }
@@ -193,7 +193,7 @@ func TestXattrsAreReapedWithTheirInode(t *testing.T) {
 func TestAccessACLAndModeStayConsistent(t *testing.T) {
 	d := newDrive(t, 1)
 	f := d.createFile("f")
-	set := func(a acl.ACL) { d.mustApply(SetXattr{Ino: f, Name: AccessACL, Value: a.Append(nil), Time: 5}) }
+	setACL := func(a acl.ACL) { d.mustApply(SetXattr{Ino: f, Name: AccessACL, Value: a.Append(nil), Time: 5}) }
 	checkModeAndACL := func(what string, mode uint32, a acl.ACL) {
 		t.Helper()
 		text := "none"
@@ -206,9 +206,9 @@ func TestAccessACLAndModeStayConsistent(t *testing.T) {
 		}
 	}
 
-	set(trivialACL(7, 5, 1))
+	setACL(trivialACL(7, 5, 1))
 	checkModeAndACL("an ACL that a mode can express", 0o751, nil)
-	set(aclForUser7(6, 7, 4, 5, 0))
+	setACL(aclForUser7(6, 7, 4, 5, 0))
 	checkModeAndACL("an ACL that a mode cannot express", 0o650, aclForUser7(6, 7, 4, 5, 0))
 	d.mustApply(SetAttr{Ino: f, Mask: SetMode, Mode: 0o2731})
 	checkModeAndACL("chmod", 0o2731, aclForUser7(7, 7, 4, 3, 1))
@@ -218,8 +218,8 @@ func TestAccessACLAndModeStayConsistent(t *testing.T) {
 	checkModeAndACL("set without the right to keep setgid", 0o777, aclForUser7(7, 7, 7, 7, 7))
 	d.mustApply(RemoveXattr{Ino: f, Name: AccessACL})
 	checkModeAndACL("removed", 0o777, nil)
-	set(aclForUser7(6, 7, 4, 5, 0))
-	set(trivialACL(6, 4, 0))
+	setACL(aclForUser7(6, 7, 4, 5, 0))
+	setACL(trivialACL(6, 4, 0))
 	checkModeAndACL("replaced by a mode", 0o640, nil)
 }
 
@@ -228,8 +228,8 @@ func TestAccessACLAndModeStayConsistent(t *testing.T) {
 func TestNewFilesInheritDefaultACL(t *testing.T) {
 	d := newDrive(t, 1)
 	dir := d.createDir(Root, "d")
-	def := aclForUser7(7, 6, 5, 7, 0)
-	d.mustApply(SetXattr{Ino: dir, Name: DefaultACL, Value: def.Append(nil)})
+	defaultACL := aclForUser7(7, 6, 5, 7, 0)
+	d.mustApply(SetXattr{Ino: dir, Name: DefaultACL, Value: defaultACL.Append(nil)})
 	if n := d.stat(dir); n.Mode&0o777 != 0o755 {
 		t.Fatalf("a default ACL changed the mode to %o", n.Mode)
 	}
@@ -251,8 +251,8 @@ func TestNewFilesInheritDefaultACL(t *testing.T) {
 	}
 
 	sub := create(Create{Type: Dir, Mode: 0o777})
-	if sub.Mode != 0o770 || d.xattr(sub.Ino, AccessACL) != string(def.Append(nil)) ||
-		d.xattr(sub.Ino, DefaultACL) != string(def.Append(nil)) {
+	if sub.Mode != 0o770 || d.xattr(sub.Ino, AccessACL) != string(defaultACL.Append(nil)) ||
+		d.xattr(sub.Ino, DefaultACL) != string(defaultACL.Append(nil)) {
 		t.Errorf("a directory: %o, %q", sub.Mode, d.xattrs(sub.Ino))
 	}
 	deep := create(Create{Dir: sub.Ino, Type: Fifo, Mode: 0o600})
@@ -278,9 +278,9 @@ func TestNewFilesInheritDefaultACL(t *testing.T) {
 func TestChownAndTruncateDropCapabilities(t *testing.T) {
 	d := newDrive(t, 1)
 	f := d.createFile("f")
-	for what, c := range map[string]struct {
-		op   Op
-		keep bool
+	for name, tc := range map[string]struct {
+		op       Op
+		wantKept bool
 	}{
 		"chown":              {SetAttr{Ino: f, Mask: SetUID, UID: 3}, false},
 		"chgrp":              {SetAttr{Ino: f, Mask: SetGID, GID: 3}, false},
@@ -291,10 +291,10 @@ func TestChownAndTruncateDropCapabilities(t *testing.T) {
 	} {
 		d.mustApply(SetXattr{Ino: f, Name: Capability, Value: []byte("c")})
 		d.mustApply(SetXattr{Ino: f, Name: "user.a", Value: []byte("a")})
-		d.mustApply(c.op)
-		if has := d.stat(f).Special&HasCapability != 0; has != c.keep ||
-			(d.xattr(f, Capability) == "c") != c.keep || d.xattr(f, "user.a") != "a" {
-			t.Errorf("%s: %q", what, d.xattrs(f))
+		d.mustApply(tc.op)
+		if hasCapability := d.stat(f).Special&HasCapability != 0; hasCapability != tc.wantKept ||
+			(d.xattr(f, Capability) == "c") != tc.wantKept || d.xattr(f, "user.a") != "a" {
+			t.Errorf("%s: %q", name, d.xattrs(f))
 		}
 	}
 }

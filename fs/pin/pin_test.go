@@ -42,8 +42,8 @@ type pinRig struct {
 	stop        func()
 	extentCount uint16
 	offline     atomic.Bool
-	saving      sync.Mutex
-	saved       atomic.Uint64 // the index at the last SaveState
+	saveMu      sync.Mutex
+	savedIndex  atomic.Uint64 // the index at the last SaveState
 }
 
 func newRig(t *testing.T, size int64) *pinRig {
@@ -70,9 +70,9 @@ func (r *pinRig) view() (*meta.MaintenanceQueryView, error) {
 }
 
 func (r *pinRig) saveState(context.Context) error {
-	r.saving.Lock()
-	defer r.saving.Unlock()
-	r.saved.Store(r.Machine().Applied())
+	r.saveMu.Lock()
+	defer r.saveMu.Unlock()
+	r.savedIndex.Store(r.Machine().Applied())
 	return nil
 }
 
@@ -213,8 +213,8 @@ func (r *pinRig) requireFullyCached(s Status) {
 	if s.Files != files || s.FilesHere != files || s.Denied != denied || (s.State == Partial) != (denied > 0) {
 		r.t.Fatalf("%+v, and the tree has %d files, and %d that are denied", s, files, denied)
 	}
-	if r.saved.Load() != v.Index() {
-		r.t.Fatalf("%s, but a crash could lose the entries after %d", s.State, r.saved.Load())
+	if r.savedIndex.Load() != v.Index() {
+		r.t.Fatalf("%s, but a crash could lose the entries after %d", s.State, r.savedIndex.Load())
 	}
 }
 
@@ -229,28 +229,44 @@ func (r *pinRig) requireState(what string, want State) Status {
 
 func TestPinFollowsRandomChanges(t *testing.T) {
 	r := newRig(t, 1<<30)
-	rnd := rand.New(rand.NewPCG(testenv.Seed(t), 0))
+	rng := rand.New(rand.NewPCG(testenv.Seed(t), 0))
 	dirs := []meta.Ino{meta.Root, r.mkdir(meta.Root, "top")}
 	files := []meta.Ino{r.createFile(meta.Root, "a")}
 	must(t, r.Add(t.Context(), Pin{Path: "/top"}))
-	dir := func() meta.Ino { return dirs[rnd.IntN(len(dirs))] }
-	file := func() meta.Ino { return files[rnd.IntN(len(files))] }
-	name := func() string { return string(rune('a' + rnd.IntN(3))) }
+	randomDir := func() meta.Ino { return dirs[rng.IntN(len(dirs))] }
+	randomFile := func() meta.Ino { return files[rng.IntN(len(files))] }
+	randomName := func() string { return string(rune('a' + rng.IntN(3))) }
 
 	for range 60 {
-		for range 1 + rnd.IntN(30) {
+		for range 1 + rng.IntN(30) {
 			ops := []meta.Op{
-				meta.Create{Dir: dir(), Name: name(), Type: meta.File, Mode: 0o644},
-				meta.Create{Dir: dirs[rnd.IntN(min(4, len(dirs)))], Name: name() + "d", Type: meta.Dir, Mode: 0o755},
-				meta.Link{Ino: file(), Dir: dir(), Name: name()},
-				meta.Unlink{Dir: dir(), Name: name()},
-				meta.Rename{OldDir: dir(), OldName: name(), NewDir: dir(), NewName: name(), Flags: rnd.Uint32N(3)},
-				meta.Rename{OldDir: dir(), OldName: name() + "d", NewDir: dir(), NewName: name() + "d"},
-				meta.SetAttr{Ino: file(), Mask: meta.SetMode, Mode: []uint32{0o644, 0o644, 0o600}[rnd.IntN(3)]},
-				r.commitOp(file(), 512*rnd.Int64N(4)),
+				meta.Create{Dir: randomDir(), Name: randomName(), Type: meta.File, Mode: 0o644},
+				meta.Create{
+					Dir:  dirs[rng.IntN(min(4, len(dirs)))],
+					Name: randomName() + "d",
+					Type: meta.Dir,
+					Mode: 0o755,
+				},
+				meta.Link{Ino: randomFile(), Dir: randomDir(), Name: randomName()},
+				meta.Unlink{Dir: randomDir(), Name: randomName()},
+				meta.Rename{
+					OldDir:  randomDir(),
+					OldName: randomName(),
+					NewDir:  randomDir(),
+					NewName: randomName(),
+					Flags:   rng.Uint32N(3),
+				},
+				meta.Rename{
+					OldDir:  randomDir(),
+					OldName: randomName() + "d",
+					NewDir:  randomDir(),
+					NewName: randomName() + "d",
+				},
+				meta.SetAttr{Ino: randomFile(), Mask: meta.SetMode, Mode: []uint32{0o644, 0o644, 0o600}[rng.IntN(3)]},
+				r.commitOp(randomFile(), 512*rng.Int64N(4)),
 			}
 
-			op := ops[rnd.IntN(len(ops))]
+			op := ops[rng.IntN(len(ops))]
 			res, err := r.Apply(t.Context(), op)
 			if c, ok := op.(meta.Create); ok && err == nil && c.Type == meta.Dir {
 				dirs = append(dirs, res.Inode.Ino)
@@ -284,7 +300,7 @@ func TestPinFollowsRewrittenData(t *testing.T) {
 	must(t, r.Add(t.Context(), Pin{Path: "/a"}))
 	r.requireState("at first", Complete)
 
-	old := func() extent.Extent {
+	currentExtent := func() extent.Extent {
 		v, _ := r.view()
 		defer v.Close()
 		m, err := v.Extents(ino, 0, 1024)
@@ -292,20 +308,24 @@ func TestPinFollowsRewrittenData(t *testing.T) {
 		return m[0]
 	}
 
-	r.mustApply(meta.ReplaceExtents{Ino: ino, Old: []extent.Extent{old()}, New: []extent.Extent{r.newExtent(0)}})
+	r.mustApply(meta.ReplaceExtents{
+		Ino: ino,
+		Old: []extent.Extent{currentExtent()},
+		New: []extent.Extent{r.newExtent(0)},
+	})
 	r.requireState("defragmented", Complete)
 
 	pack := r.newExtent(0)
 	r.mustApply(meta.PackSmallFiles{
 		Span:     pack.Span,
 		Location: pack.Location,
-		Pieces:   []meta.PackedPiece{{Ino: ino, Span: old().Span}},
+		Pieces:   []meta.PackedPiece{{Ino: ino, Span: currentExtent().Span}},
 	})
 	r.requireState("packed", Complete)
 
 	r.mustApply(meta.MakeStripe{
 		Stripe: meta.Stripe{ID: blockstore.ID{0xee}, Data: 2, Parity: 1, Blocks: 1, Peers: r.Peers()},
-		Pieces: []meta.PackedPiece{{Ino: ino, Span: old().Span}},
+		Pieces: []meta.PackedPiece{{Ino: ino, Span: currentExtent().Span}},
 	})
 	r.requireState("striped", Complete)
 	if r.opts.Cache.Usage().Held != 2*extentRoom {

@@ -22,21 +22,21 @@ func alwaysContinue() error { return nil }
 
 // newInterruptedMoveRig returns a rig whose leader died after one file of some shared extents had moved to a new peer,
 // and before the others followed. Each extent of 10 blocks belongs to two files and should have two replicas.
-func newInterruptedMoveRig(t *testing.T) (r *repairRig, inos []meta.Ino, contents [][]byte, to cluster.PeerID) {
+func newInterruptedMoveRig(t *testing.T) (r *repairRig, inos []meta.Ino, contents [][]byte, newPeer cluster.PeerID) {
 	t.Helper()
 	r = newRig(t, 3)
 	for i := range 12 {
 		ino := r.createFile(fmt.Sprint("a", i), twoCopies)
-		twin := r.createFile(fmt.Sprint("b", i), twoCopies)
+		clone := r.createFile(fmt.Sprint("b", i), twoCopies)
 		data := testBlocks(10, byte(i))
 		r.mustWrite(ino, 0, data)
-		r.mustApply(meta.CloneRange{Src: ino, Dst: twin, N: int64(len(data))})
-		inos = append(inos, ino, twin)
+		r.mustApply(meta.CloneRange{Src: ino, Dst: clone, N: int64(len(data))})
+		inos = append(inos, ino, clone)
 		contents = append(contents, data, data)
 	}
 
 	r.runUntilIdle()
-	to = r.addMember()
+	newPeer = r.addMember()
 	shared := rewrite.MovedSharedExtents{}
 	if err := r.Balance(ctx, rewrite.BalanceOptions{
 		Plan:   balance.NewPlan(r.viewWithCapacity(1000), 0),
@@ -55,7 +55,7 @@ func newInterruptedMoveRig(t *testing.T) (r *repairRig, inos []meta.Ino, content
 	if r.totalBlocks() <= 240 {
 		t.Fatalf("%v blocks: no copy is left over", r.blocksPerMember())
 	}
-	return r, inos, contents, to
+	return r, inos, contents, newPeer
 }
 
 // totalBlocks returns the number of blocks in all stores.
@@ -69,8 +69,8 @@ func (r *repairRig) totalBlocks() (sum int64) {
 func TestNewLeaderFreesCopiesOfInterruptedMove(t *testing.T) {
 	r, inos, contents, _ := newInterruptedMoveRig(t)
 	extra := int(r.totalBlocks()-240) / 10
-	if n, left, err := r.AlignReplicas(ctx, alwaysContinue); n != extra || left != 0 || err != nil {
-		t.Errorf("%d aligned for %d copies, %d left, %v", n, extra, left, err)
+	if n, remaining, err := r.AlignReplicas(ctx, alwaysContinue); n != extra || remaining != 0 || err != nil {
+		t.Errorf("%d aligned for %d copies, %d left, %v", n, extra, remaining, err)
 	}
 
 	r.runUntilIdle()
@@ -85,8 +85,8 @@ func TestNewLeaderFreesCopiesOfInterruptedMove(t *testing.T) {
 	}
 	r.checkStoresMatchMaps(inos...)
 
-	if n, left, err := r.AlignReplicas(ctx, alwaysContinue); n != 0 || left != 0 || err != nil {
-		t.Errorf("again: %d, %d, %v", n, left, err)
+	if n, remaining, err := r.AlignReplicas(ctx, alwaysContinue); n != 0 || remaining != 0 || err != nil {
+		t.Errorf("again: %d, %d, %v", n, remaining, err)
 	}
 }
 
@@ -96,14 +96,14 @@ func TestAlignKeepsCopiesWhileOthersAreNotVerified(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r, inos, contents, _ := newInterruptedMoveRig(t)
 			before := r.blocksPerMember()
-			for _, f := range r.faults {
+			for _, f := range r.faultyStores {
 				f.Set(faulty.Rule{Method: method, Err: errors.New("broken")})
 			}
 
-			if n, left, err := r.AlignReplicas(ctx, alwaysContinue); n != 0 || left == 0 || err != nil {
-				t.Errorf("%d aligned, %d left, %v", n, left, err)
+			if n, remaining, err := r.AlignReplicas(ctx, alwaysContinue); n != 0 || remaining == 0 || err != nil {
+				t.Errorf("%d aligned, %d left, %v", n, remaining, err)
 			}
-			for _, f := range r.faults {
+			for _, f := range r.faultyStores {
 				f.Set()
 			}
 
@@ -121,45 +121,45 @@ func TestAlignKeepsCopiesWhileOthersAreNotVerified(t *testing.T) {
 // While AlignReplicas reads copies back, a file is overwritten, or another leader moves the rest of an extent.
 func TestAlignToleratesConcurrentChanges(t *testing.T) {
 	r, inos, contents, _ := newInterruptedMoveRig(t)
-	spoiled := map[meta.Ino]bool{}
+	disturbed := map[meta.Ino]bool{}
 	wantPeers := map[meta.Ino][]cluster.PeerID{} // set by the hook, because AlignReplicas may move either clone
 	r.beforeOp = oneAtATime(func(op meta.Op) {
-		o, ok := op.(meta.ReplaceExtents)
+		replace, ok := op.(meta.ReplaceExtents)
 		if !ok {
 			return
 		}
-		i := slices.Index(inos, o.Ino)
-		twin := inos[i^1]
-		wantPeers[o.Ino], wantPeers[twin] = o.New[0].Location.Peers, o.New[0].Location.Peers
-		if len(spoiled) == 4 {
+		i := slices.Index(inos, replace.Ino)
+		clone := inos[i^1]
+		wantPeers[replace.Ino], wantPeers[clone] = replace.New[0].Location.Peers, replace.New[0].Location.Peers
+		if len(disturbed) == 4 {
 			return
 		}
 
-		spoiled[o.Ino] = true
-		if len(spoiled)%2 == 0 {
-			delete(wantPeers, o.Ino)
+		disturbed[replace.Ino] = true
+		if len(disturbed)%2 == 0 {
+			delete(wantPeers, replace.Ino)
 			contents[i] = testBlocks(10, 99)
-			r.mustWrite(o.Ino, 0, contents[i])
+			r.mustWrite(replace.Ino, 0, contents[i])
 			return
 		}
 
 		// The twin leaves the replica that this file is about to name, which is freed.
-		wantPeers[o.Ino], wantPeers[twin] = o.Old[0].Location.Peers, o.Old[0].Location.Peers
-		e := r.extents(twin)[0]
+		wantPeers[replace.Ino], wantPeers[clone] = replace.Old[0].Location.Peers, replace.Old[0].Location.Peers
+		e := r.extents(clone)[0]
 		next := e
-		next.Location.Peers = slices.Clone(o.Old[0].Location.Peers)
-		r.mustApply(meta.ReplaceExtents{Ino: twin, Old: []extent.Extent{e}, New: []extent.Extent{next}})
+		next.Location.Peers = slices.Clone(replace.Old[0].Location.Peers)
+		r.mustApply(meta.ReplaceExtents{Ino: clone, Old: []extent.Extent{e}, New: []extent.Extent{next}})
 	})
 
-	_, left, err := r.AlignReplicas(ctx, alwaysContinue)
-	if err != nil || left != 4 || len(spoiled) != 4 {
-		t.Errorf("%d left after %d changes, %v", left, len(spoiled), err)
+	_, remaining, err := r.AlignReplicas(ctx, alwaysContinue)
+	if err != nil || remaining != 4 || len(disturbed) != 4 {
+		t.Errorf("%d left after %d changes, %v", remaining, len(disturbed), err)
 	}
 
 	r.beforeOp = nil
 	r.runUntilIdle()
-	if _, left, err = r.AlignReplicas(ctx, alwaysContinue); err != nil || left != 0 {
-		t.Errorf("%d left, %v", left, err)
+	if _, remaining, err = r.AlignReplicas(ctx, alwaysContinue); err != nil || remaining != 0 {
+		t.Errorf("%d left, %v", remaining, err)
 	}
 
 	r.runUntilIdle()
@@ -194,8 +194,8 @@ func TestAlignKeepsReplicaCountOfEachFile(t *testing.T) {
 	for i := 1; i < len(inos); i += 2 { // move a replica to the only peer without one
 		e := r.extents(inos[i])[0]
 		next := e
-		three := r.extents(inos[i-1])[0].Location.Peers
-		to := r.ids[slices.IndexFunc(r.ids, func(id cluster.PeerID) bool { return !slices.Contains(three, id) })]
+		holders := r.extents(inos[i-1])[0].Location.Peers
+		to := r.ids[slices.IndexFunc(r.ids, func(id cluster.PeerID) bool { return !slices.Contains(holders, id) })]
 		if err := r.pool.Copy(ctx, e.Span, blockstore.ExtentOwner{Ino: uint64(inos[i])}, e.Location, to); err != nil {
 			t.Fatal(err)
 		}
@@ -208,8 +208,8 @@ func TestAlignKeepsReplicaCountOfEachFile(t *testing.T) {
 		t.Fatalf("%v blocks", r.blocksPerMember())
 	}
 
-	if _, left, err := r.AlignReplicas(ctx, alwaysContinue); left != 0 || err != nil {
-		t.Errorf("%d left, %v", left, err)
+	if _, remaining, err := r.AlignReplicas(ctx, alwaysContinue); remaining != 0 || err != nil {
+		t.Errorf("%d left, %v", remaining, err)
 	}
 	r.runUntilIdle()
 
@@ -228,8 +228,8 @@ func TestAlignKeepsReplicaCountOfEachFile(t *testing.T) {
 func TestAlignStopsWhenItsCheckFails(t *testing.T) {
 	r, _, _, _ := newInterruptedMoveRig(t)
 	before := r.proposalCount()
-	stop := errors.New("data moves")
-	if n, _, err := r.AlignReplicas(ctx, func() error { return stop }); n != 0 || !errors.Is(err, stop) ||
+	stopErr := errors.New("data moves")
+	if n, _, err := r.AlignReplicas(ctx, func() error { return stopErr }); n != 0 || !errors.Is(err, stopErr) ||
 		r.proposalCount() != before {
 		t.Errorf("%d aligned, %v", n, err)
 	}

@@ -34,8 +34,8 @@ func TestDeadMemberIsReplacedAndSurplusDroppedOnReturn(t *testing.T) {
 		t.Fatalf("%d below", r.extentsBelowTarget())
 	}
 
-	if raised, left := r.restoreCopies(); raised != 1 || left != 0 || r.extentsBelowTarget() != 0 {
-		t.Fatalf("raised %d, left %d, below %d", raised, left, r.extentsBelowTarget())
+	if restored, remaining := r.restoreCopies(); restored != 1 || remaining != 0 || r.extentsBelowTarget() != 0 {
+		t.Fatalf("raised %d, left %d, below %d", restored, remaining, r.extentsBelowTarget())
 	}
 	r.requireContent(ino, data)
 
@@ -64,12 +64,12 @@ func TestSurplusReplicaStaysWhileHoldersAreAway(t *testing.T) {
 	r := newRig(t, 3)
 	ino := r.createFile("f", twoCopies)
 	r.mustWrite(ino, 0, testBlocks(3, 2))
-	on := r.extents(ino)[0].Location.Peers
+	holders := r.extents(ino)[0].Location.Peers
 
-	r.setMemberState(on[0], cluster.Dead)
+	r.setMemberState(holders[0], cluster.Dead)
 	r.restoreCopies()
-	r.setMemberState(on[0], cluster.Alive)
-	r.setAway(true, on[0], on[1])
+	r.setMemberState(holders[0], cluster.Alive)
+	r.setAway(true, holders[0], holders[1])
 	if n, err := r.DropSurplus(t.Context()); err != nil || n != 0 || len(r.extents(ino)[0].Location.Peers) != 3 {
 		t.Fatalf("%d, %v", n, err)
 	}
@@ -112,16 +112,16 @@ func TestReturningMemberDeletesFreedBlocks(t *testing.T) {
 
 func TestRepairCopiesMostEndangeredExtentFirst(t *testing.T) {
 	r := newRig(t, 5)
-	three := placement.Layout{Copies: 3}
-	safe := r.createFile("a", three)
-	r.mustWrite(safe, 0, testBlocks(3, 1))
-	on := r.extents(safe)[0].Location.Peers
-	r.setAway(true, slices.DeleteFunc(slices.Clone(r.ids), func(id cluster.PeerID) bool { return id == on[0] })...)
-	risky := r.createFile("b", three)
-	r.mustWrite(risky, 0, testBlocks(3, 1))
+	threeCopies := placement.Layout{Copies: 3}
+	saferFile := r.createFile("a", threeCopies)
+	r.mustWrite(saferFile, 0, testBlocks(3, 1))
+	holders := r.extents(saferFile)[0].Location.Peers
+	r.setAway(true, slices.DeleteFunc(slices.Clone(r.ids), func(id cluster.PeerID) bool { return id == holders[0] })...)
+	riskyFile := r.createFile("b", threeCopies)
+	r.mustWrite(riskyFile, 0, testBlocks(3, 1))
 	r.setAway(false, r.ids...)
 
-	r.setMemberState(on[1], cluster.Dead)
+	r.setMemberState(holders[1], cluster.Dead)
 	v := r.metaView()
 	s, err := v.Safety()
 	v.Close()
@@ -131,11 +131,12 @@ func TestRepairCopiesMostEndangeredExtentFirst(t *testing.T) {
 
 	order := &repairOrderRecorder{}
 	r.machine.Subscribe(order)
-	if raised, left := r.restoreCopies(); raised != 2 || left != 0 {
-		t.Fatalf("raised %d, left %d", raised, left)
+	if restored, remaining := r.restoreCopies(); restored != 2 || remaining != 0 {
+		t.Fatalf("raised %d, left %d", restored, remaining)
 	}
-	if !slices.Equal(order.inos, []meta.Ino{risky, risky, safe}) && !slices.Equal(order.inos, []meta.Ino{risky, safe}) {
-		t.Errorf("copied in the order %v, and %d had one copy", order.inos, risky)
+	if !slices.Equal(order.inos, []meta.Ino{riskyFile, riskyFile, saferFile}) &&
+		!slices.Equal(order.inos, []meta.Ino{riskyFile, saferFile}) {
+		t.Errorf("copied in the order %v, and %d had one copy", order.inos, riskyFile)
 	}
 }
 
@@ -151,11 +152,11 @@ func TestSecondFailureReordersRunningRepair(t *testing.T) {
 
 	three := placement.Layout{Copies: 3, UnitBlocks: 1}
 	setPresentPeers(0, 1, 3)
-	many := r.createFile("many", three)
-	r.mustWrite(many, 0, testBlocks(1100, 1)) // more than a batch
+	largeFile := r.createFile("many", three)
+	r.mustWrite(largeFile, 0, testBlocks(1100, 1)) // more than a batch
 	setPresentPeers(0, 1, 2)
-	risky := r.createFile("risky", three)
-	r.mustWrite(risky, 0, testBlocks(1, 2))
+	riskyFile := r.createFile("risky", three)
+	r.mustWrite(riskyFile, 0, testBlocks(1, 2))
 
 	setPresentPeers(0, 2, 3, 4, 5)
 	r.setMemberState(r.ids[1], cluster.Dead)
@@ -167,8 +168,8 @@ func TestSecondFailureReordersRunningRepair(t *testing.T) {
 	order := &repairOrderRecorder{}
 	r.machine.Subscribe(order)
 	r.restoreCopies()
-	if at := slices.Index(order.inos, risky); at != 1024 {
-		t.Errorf("it was copied as number %d of %d, not after the first batch", at, len(order.inos))
+	if position := slices.Index(order.inos, riskyFile); position != 1024 {
+		t.Errorf("it was copied as number %d of %d, not after the first batch", position, len(order.inos))
 	}
 }
 
@@ -191,28 +192,28 @@ func TestReplacingDeadMemberLeavesTenthOfCapacityFree(t *testing.T) {
 	r := newRig(t, 3)
 	ino := r.createFile("f", twoCopies)
 	r.mustWrite(ino, 0, testBlocks(30, 2))
-	on := r.extents(ino)[0].Location.Peers
-	third := slices.IndexFunc(r.ids, func(id cluster.PeerID) bool { return !slices.Contains(on, id) })
+	holders := r.extents(ino)[0].Location.Peers
+	third := slices.IndexFunc(r.ids, func(id cluster.PeerID) bool { return !slices.Contains(holders, id) })
 
-	r.setMemberState(on[0], cluster.Dead)
-	r.setAway(true, on[0])
+	r.setMemberState(holders[0], cluster.Dead)
+	r.setAway(true, holders[0])
 	r.mu.Lock()
 	r.members[third].Capacity = 32 * blockstore.Size
 	r.mu.Unlock()
-	if raised, left := r.restoreCopies(); raised != 0 || left != 1 {
-		t.Fatalf("30 blocks of 32: raised %d, left %d", raised, left)
+	if restored, remaining := r.restoreCopies(); restored != 0 || remaining != 1 {
+		t.Fatalf("30 blocks of 32: raised %d, left %d", restored, remaining)
 	}
 
 	r.mu.Lock()
 	r.members[third].Capacity = 34 * blockstore.Size
 	r.mu.Unlock()
-	if raised, left := r.restoreCopies(); raised != 1 || left != 0 {
-		t.Fatalf("30 blocks of 34: raised %d, left %d", raised, left)
+	if restored, remaining := r.restoreCopies(); restored != 1 || remaining != 0 {
+		t.Fatalf("30 blocks of 34: raised %d, left %d", restored, remaining)
 	}
 }
 
 func TestObstacleWithoutExplainsBlockedRepair(t *testing.T) {
-	for _, c := range []struct {
+	for _, tc := range []struct {
 		layout placement.Layout
 		peers  int
 		full   bool
@@ -226,25 +227,25 @@ func TestObstacleWithoutExplainsBlockedRepair(t *testing.T) {
 		{placement.Layout{Data: 2, Parity: 1}, 3, false, meta.NoObstacle},
 		{placement.Layout{Data: 2, Parity: 1}, 4, true, meta.NoRoom},
 	} {
-		r := newRig(t, c.peers)
-		ino := r.createFile("f", c.layout)
+		r := newRig(t, tc.peers)
+		ino := r.createFile("f", tc.layout)
 		r.mustWrite(ino, 0, testBlocks(2048, 2))
-		if c.layout.IsStriped() {
+		if tc.layout.IsStriped() {
 			r.convert(ino)
 		}
 		r.runUntilIdle()
 
 		lost := r.extents(ino)[0].Location.Peers[0]
 		r.setMemberState(lost, cluster.Dead)
-		stay := slices.DeleteFunc(slices.Clone(r.ids), func(id cluster.PeerID) bool { return id == lost })
+		survivors := slices.DeleteFunc(slices.Clone(r.ids), func(id cluster.PeerID) bool { return id == lost })
 		var full []cluster.PeerID
-		if c.full {
-			full = stay
+		if tc.full {
+			full = survivors
 		}
 
 		v := r.metaView()
-		if got, err := v.ObstacleWithout(lost, stay, full); got != c.want || err != nil {
-			t.Errorf("%+v: %v, %v", c, got, err)
+		if got, err := v.ObstacleWithout(lost, survivors, full); got != tc.want || err != nil {
+			t.Errorf("%+v: %v, %v", tc, got, err)
 		}
 		v.Close()
 	}

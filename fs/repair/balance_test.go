@@ -140,13 +140,13 @@ func TestBalanceMovesSharedExtentsForAllClones(t *testing.T) {
 	var inos []meta.Ino
 	var contents [][]byte
 	for i := range 40 {
-		ino, twin, half := r.createFile(fmt.Sprint("a", i), twoCopies), r.createFile(fmt.Sprint("b", i), twoCopies),
-			r.createFile(fmt.Sprint("c", i), twoCopies)
+		ino, clone, halfClone := r.createFile(fmt.Sprint("a", i), twoCopies),
+			r.createFile(fmt.Sprint("b", i), twoCopies), r.createFile(fmt.Sprint("c", i), twoCopies)
 		data := testBlocks(10, byte(i))
 		r.mustWrite(ino, 0, data)
-		r.mustApply(meta.CloneRange{Src: ino, Dst: twin, N: int64(len(data))})
-		r.mustApply(meta.CloneRange{Src: ino, Dst: half, N: int64(len(data)) / 2})
-		inos = append(inos, ino, twin, half)
+		r.mustApply(meta.CloneRange{Src: ino, Dst: clone, N: int64(len(data))})
+		r.mustApply(meta.CloneRange{Src: ino, Dst: halfClone, N: int64(len(data)) / 2})
+		inos = append(inos, ino, clone, halfClone)
 		contents = append(contents, data, data, data[:len(data)/2])
 	}
 
@@ -173,7 +173,7 @@ func TestBalanceMovesSharedExtentsForAllClones(t *testing.T) {
 
 // Whatever goes wrong between the copy and the op, the old replica stays until the new one is named.
 func TestFailedMoveLosesNoData(t *testing.T) {
-	for name, spoil := range map[string]func(r *repairRig, f *meta.Inode, to cluster.PeerID) (data []byte){
+	for name, disturb := range map[string]func(r *repairRig, f *meta.Inode, to cluster.PeerID) (data []byte){
 		"the file is overwritten": func(r *repairRig, f *meta.Inode, _ cluster.PeerID) []byte {
 			r.mustWrite(f.Ino, 0, testBlocks(10, 99))
 			return testBlocks(10, 99)
@@ -198,19 +198,19 @@ func TestFailedMoveLosesNoData(t *testing.T) {
 			r.settle()
 
 			to := r.addMember()
-			spoiled := false
+			disturbed := false
 			r.beforeOp = oneAtATime(func(op meta.Op) {
-				if op, moves := op.(meta.ReplaceExtents); moves && !spoiled {
-					spoiled = true
+				if op, isMove := op.(meta.ReplaceExtents); isMove && !disturbed {
+					disturbed = true
 					file := r.stat(op.Ino)
-					if next := spoil(r, &file, to); next != nil {
+					if next := disturb(r, &file, to); next != nil {
 						data[op.Ino] = next
 					}
 				}
 			})
 
 			r.balanceOnce(100)
-			if !spoiled {
+			if !disturbed {
 				t.Fatal("nothing was to move")
 			}
 
@@ -240,15 +240,15 @@ func TestBalanceDoesNotCommitUnreadableReplica(t *testing.T) {
 		Plan:   balance.NewPlan(r.viewWithCapacity(100), 0),
 		Shared: &rewrite.MovedSharedExtents{},
 		Go: func(context.Context) error {
-			r.faults[slices.Index(r.ids, to)].Set(faulty.Rule{Method: faulty.Get, Err: errors.New("unreadable")})
+			r.faultyStores[slices.Index(r.ids, to)].Set(faulty.Rule{Method: faulty.Get, Err: errors.New("unreadable")})
 			return nil
 		},
 		Moved: func(_, _ cluster.PeerID, _ int64) { t.Error("it moved") },
 	})
 
-	tried := r.faults[slices.Index(r.ids, to)].Calls(faulty.Get)
-	if err != nil || r.proposalCount() != before || tried == 0 {
-		t.Errorf("%d ops after %d tries, %v", r.proposalCount()-before, tried, err)
+	reads := r.faultyStores[slices.Index(r.ids, to)].Calls(faulty.Get)
+	if err != nil || r.proposalCount() != before || reads == 0 {
+		t.Errorf("%d ops after %d tries, %v", r.proposalCount()-before, reads, err)
 	}
 }
 

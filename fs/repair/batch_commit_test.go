@@ -49,21 +49,21 @@ func newSingleBlockRig(t *testing.T, n int) (*repairRig, meta.Ino) {
 func TestDrainOfSingleBlocksTakesFewOpsAndRequests(t *testing.T) {
 	const n = 768
 	r, ino := newSingleBlockRig(t, n)
-	gate := r.newDropCheck()
-	asked := &countingHolders{rigHolders: rigHolders{r}}
-	gate.Holders = asked
-	r.electLeaderWith(gate)
+	dropCheck := r.newDropCheck()
+	holders := &countingHolders{rigHolders: rigHolders{r}}
+	dropCheck.Holders = holders
+	r.electLeaderWith(dropCheck)
 	r.setMemberState(r.ids[1], cluster.Draining)
 
 	restored, _ := r.restoreCopies()
-	thinned, err := r.EmptyDrained(ctx)
+	emptied, err := r.EmptyDrained(ctx)
 
-	if restored != n || thinned != n || err != nil {
-		t.Fatalf("%d restored, %d thinned (%v)", restored, thinned, err)
+	if restored != n || emptied != n || err != nil {
+		t.Fatalf("%d restored, %d thinned (%v)", restored, emptied, err)
 	}
 	const recordsPerOp = 256
-	if r.proposalCount() != 2*n/recordsPerOp || asked.requests.Load() != 2 {
-		t.Errorf("%d ops, %d requests", r.proposalCount(), asked.requests.Load())
+	if r.proposalCount() != 2*n/recordsPerOp || holders.requests.Load() != 2 {
+		t.Errorf("%d ops, %d requests", r.proposalCount(), holders.requests.Load())
 	}
 
 	r.runUntilIdle()
@@ -72,18 +72,18 @@ func TestDrainOfSingleBlocksTakesFewOpsAndRequests(t *testing.T) {
 }
 
 func TestOneBadBlockAmongManyKeepsOnlyItsDrainedCopy(t *testing.T) {
-	const n, rotten = 100, 37
+	const n, corruptBlock = 100, 37
 	r, ino := newSingleBlockRig(t, n)
 	r.setMemberState(r.ids[1], cluster.Draining)
 	r.restoreCopies()
-	r.stores[2].Rot(r.extents(ino)[rotten].Span.Extent, 0)
+	r.stores[2].Rot(r.extents(ino)[corruptBlock].Span.Extent, 0)
 
 	if _, err := r.EmptyDrained(ctx); err != nil {
 		t.Fatal(err)
 	}
 
 	for i, e := range r.extents(ino) {
-		if kept := slices.Contains(e.Location.Peers, r.ids[1]); kept != (i == rotten) {
+		if kept := slices.Contains(e.Location.Peers, r.ids[1]); kept != (i == corruptBlock) {
 			t.Errorf("block %d is on the drained peer: %v", i, kept)
 		}
 	}
@@ -132,17 +132,17 @@ func (r *piecesRig) overwrite(block int) {
 }
 
 // restoreThrough repairs the pieces, and passes their ops to propose.
-func (r *piecesRig) restoreThrough(propose func(meta.ReplaceExtents) error) (restored, left int) {
+func (r *piecesRig) restoreThrough(propose func(meta.ReplaceExtents) error) (restored, remaining int) {
 	opts := r.Options()
 	opts.Pool = r.recorder
 	opts.ProposeUnder = func(_ context.Context, _ uint64, op meta.Op) (meta.Result, error) {
 		return meta.Result{}, propose(op.(meta.ReplaceExtents))
 	}
-	restored, left, err := repair.New(opts).RestoreCopies(ctx)
+	restored, remaining, err := repair.New(opts).RestoreCopies(ctx)
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	return restored, left
+	return restored, remaining
 }
 
 func TestRefusedBatchDiscardsOnlyTheChangedPiece(t *testing.T) {
@@ -150,7 +150,7 @@ func TestRefusedBatchDiscardsOnlyTheChangedPiece(t *testing.T) {
 	r := newPiecesRig(t)
 	var batch meta.ReplaceExtents
 
-	restored, left := r.restoreThrough(func(op meta.ReplaceExtents) error {
+	restored, remaining := r.restoreThrough(func(op meta.ReplaceExtents) error {
 		if len(op.Old) == lackingPieces {
 			batch = op
 			r.overwrite(2*changed + 1)
@@ -159,8 +159,8 @@ func TestRefusedBatchDiscardsOnlyTheChangedPiece(t *testing.T) {
 		return err
 	})
 
-	if restored != lackingPieces-1 || left != 1 {
-		t.Fatalf("%d restored, %d left", restored, left)
+	if restored != lackingPieces-1 || remaining != 1 {
+		t.Fatalf("%d restored, %d left", restored, remaining)
 	}
 	if !slices.Equal(r.recorder.discarded, []blockstore.ID{batch.New[changed].Span.Extent}) {
 		t.Errorf("discarded: %v", r.recorder.discarded)
@@ -172,7 +172,7 @@ func TestRefusedBatchDiscardsOnlyTheChangedPiece(t *testing.T) {
 }
 
 func TestBatchWithUnknownOutcomeDiscardsNothing(t *testing.T) {
-	for _, lostAnswer := range []error{fault.Timeout, fault.Unreachable, fault.Other, context.Canceled} {
+	for _, answerErr := range []error{fault.Timeout, fault.Unreachable, fault.Other, context.Canceled} {
 		r := newPiecesRig(t)
 		var ops atomic.Int64
 
@@ -181,14 +181,14 @@ func TestBatchWithUnknownOutcomeDiscardsNothing(t *testing.T) {
 			if _, err := r.apply(op); err != nil {
 				return err
 			}
-			return lostAnswer
+			return answerErr
 		})
 
 		if restored != 0 || ops.Load() != 1 || len(r.recorder.discarded) > 0 {
-			t.Errorf("%v: %d restored, %d ops, discarded: %v", lostAnswer, restored, ops.Load(), r.recorder.discarded)
+			t.Errorf("%v: %d restored, %d ops, discarded: %v", answerErr, restored, ops.Load(), r.recorder.discarded)
 		}
 		if n := r.extentsBelowTarget(); n != 0 {
-			t.Errorf("%v: %d extents lack copies", lostAnswer, n)
+			t.Errorf("%v: %d extents lack copies", answerErr, n)
 		}
 		r.requireContent(r.ino, r.want)
 	}

@@ -15,21 +15,21 @@ import (
 
 func TestBatchesAreBoundedAndFailPieceByPiece(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		const files, each, changed = 10, 300, 330
+		const files, piecesPerFile, changedPiece = 10, 300, 330
 		var pieces []meta.InodeExtentPair
-		for i := range int64(files * each) {
+		for i := range int64(files * piecesPerFile) {
 			e := extent.Extent{Off: i * blockstore.Size, Span: blockstore.Span{Count: 1}}
-			pieces = append(pieces, meta.InodeExtentPair{Ino: meta.Ino(i / each), Extent: e})
+			pieces = append(pieces, meta.InodeExtentPair{Ino: meta.Ino(i / piecesPerFile), Extent: e})
 		}
-		isChanged := func(k meta.InodeExtentPair) bool { return k.Extent.Off == changed*blockstore.Size }
+		isChanged := func(k meta.InodeExtentPair) bool { return k.Extent.Off == changedPiece*blockstore.Size }
 
-		var flying, ops atomic.Int64
+		var inFlight, ops atomic.Int64
 		errs := proposeInBatches(pieces, func(first, end int) error {
 			part := pieces[first:end]
-			if n := flying.Add(int64(len(part))); n > inFlightPiecesMax || part[0].Ino != part[len(part)-1].Ino {
+			if n := inFlight.Add(int64(len(part))); n > inFlightPiecesMax || part[0].Ino != part[len(part)-1].Ino {
 				t.Errorf("%d pieces at once, of the files %d to %d", n, part[0].Ino, part[len(part)-1].Ino)
 			}
-			defer flying.Add(-int64(len(part)))
+			defer inFlight.Add(-int64(len(part)))
 			ops.Add(1)
 			time.Sleep(time.Millisecond)
 			if slices.ContainsFunc(part, isChanged) {
@@ -39,7 +39,7 @@ func TestBatchesAreBoundedAndFailPieceByPiece(t *testing.T) {
 		})
 
 		for i, err := range errs {
-			if (err != nil) != (i == changed) {
+			if (err != nil) != (i == changedPiece) {
 				t.Errorf("piece %d: %v", i, err)
 			}
 		}

@@ -22,26 +22,29 @@ func TestDropCheckEventuallyAcceptsLargeLoss(t *testing.T) {
 	r := newRig(t, 2)
 	ino := r.createFile("f", placement.Layout{Copies: 2, UnitBlocks: 8})
 	r.mustWrite(ino, 0, testBlocks(8*12, 1))
-	var left []*repair.DropRequest
+	var pending []*repair.DropRequest
 	for _, e := range r.extents(ino) {
 		r.stores[0].Lose(e.Span.Extent)
 		r.stores[1].Lose(e.Span.Extent)
-		left = append(left, repair.NewDropRequest(e, r.ids[0]))
+		pending = append(pending, repair.NewDropRequest(e, r.ids[0]))
 	}
 
-	g := r.newDropCheck()
-	g.Confirm = time.Minute
+	dropCheck := r.newDropCheck()
+	dropCheck.Confirm = time.Minute
 	clocktest.Run(t, func(t *testing.T) {
 		for pass := range 8 {
-			left = slices.DeleteFunc(left, func(x *repair.DropRequest) bool { g.Check(ctx, x); return x.Err == nil })
-			if pass == 0 && len(left) != 12 {
+			pending = slices.DeleteFunc(pending, func(request *repair.DropRequest) bool {
+				dropCheck.Check(ctx, request)
+				return request.Err == nil
+			})
+			if pass == 0 && len(pending) != 12 {
 				t.Fatal("a single finding was believed")
 			}
-			time.Sleep(g.Confirm)
+			time.Sleep(dropCheck.Confirm)
 		}
 	})
-	if len(left) > 0 {
-		t.Fatalf("%d never pass: %v", len(left), left[0].Err)
+	if len(pending) > 0 {
+		t.Fatalf("%d never pass: %v", len(pending), pending[0].Err)
 	}
 }
 
@@ -56,27 +59,27 @@ func TestNewCommitsDoNotWaitForWithdrawals(t *testing.T) {
 	}
 	r.detectors[0].RequestSurvey()
 
-	for _, arrives := range []bool{true, false} {
-		fresh := r.createFile(fmt.Sprint(arrives), twoCopies)
-		if !arrives {
+	for _, wantDone := range []bool{true, false} {
+		fresh := r.createFile(fmt.Sprint(wantDone), twoCopies)
+		if !wantDone {
 			r.mustWrite(fresh, 0, testBlocks(8, 2))
 			r.stores[0].Lose(r.extents(fresh)[0].Span.Extent)
 		}
-		if lost, done, err := r.detectors[0].CheckPending(ctx); lost == 0 || done != arrives || err != nil {
-			t.Fatalf("new extents arrive: %v; %d withdrawn, done: %v, %v", arrives, lost, done, err)
+		if lost, done, err := r.detectors[0].CheckPending(ctx); lost == 0 || done != wantDone || err != nil {
+			t.Fatalf("new extents arrive: %v; %d withdrawn, done: %v, %v", wantDone, lost, done, err)
 		}
 	}
 }
 
 // createClonedFiles creates files, and then clones the first blocks of each. It returns all of them.
-func (r *repairRig) createClonedFiles(n int, w placement.Layout, cloned int64) []meta.Ino {
+func (r *repairRig) createClonedFiles(n int, layout placement.Layout, cloned int64) []meta.Ino {
 	var inos, clones []meta.Ino
 	for i := range n {
-		inos = append(inos, r.createFile(fmt.Sprint("a", r.logIndex()), w))
+		inos = append(inos, r.createFile(fmt.Sprint("a", r.logIndex()), layout))
 		r.mustWrite(inos[i], 0, testBlocks(10, byte(i)))
 	}
 	for i, ino := range inos {
-		clones = append(clones, r.createFile(fmt.Sprint("b", r.logIndex()), w))
+		clones = append(clones, r.createFile(fmt.Sprint("b", r.logIndex()), layout))
 		r.mustApply(meta.CloneRange{Src: ino, Dst: clones[i], N: cloned * 512})
 	}
 	return append(inos, clones...)
@@ -84,18 +87,22 @@ func (r *repairRig) createClonedFiles(n int, w placement.Layout, cloned int64) [
 
 func TestConversionReachesAllClones(t *testing.T) {
 	r := newRig(t, 3)
-	stay, inos := r.createClonedFiles(6, twoPlusOneStripe, 5), r.createClonedFiles(10, twoPlusOneStripe, 10)
+	partialClones, inos := r.createClonedFiles(6, twoPlusOneStripe, 5), r.createClonedFiles(10, twoPlusOneStripe, 10)
 	r.runUntilIdle()
 	caps.Shrink(t)
 
-	opts := rewrite.ConvertOptions{Before: time.Now().Add(time.Hour), Rate: 1 << 40, Files: append(stay, inos...)}
+	opts := rewrite.ConvertOptions{
+		Before: time.Now().Add(time.Hour),
+		Rate:   1 << 40,
+		Files:  append(partialClones, inos...),
+	}
 	for more := true; more; {
-		done, err := r.Convert(ctx, opts)
+		result, err := r.Convert(ctx, opts)
 		if err != nil {
 			t.Fatal(err)
 		}
-		opts.From = done.Next
-		more = done.Partial()
+		opts.From = result.Next
+		more = result.Partial()
 	}
 
 	for i, ino := range inos {
@@ -142,9 +149,9 @@ func testOneRunBalancesManyClones(t *testing.T) {
 func TestAlignFreesMoreCopiesThanItsTableHas(t *testing.T) {
 	r, _, _, _ := newInterruptedMoveRig(t)
 	caps.Shrink(t)
-	if _, left, err := r.AlignReplicas(ctx, alwaysContinue); left != 0 || err != nil ||
+	if _, remaining, err := r.AlignReplicas(ctx, alwaysContinue); remaining != 0 || err != nil ||
 		!caps.Reached()["shared extents that move"] {
-		t.Fatal(left, err, caps.Reached())
+		t.Fatal(remaining, err, caps.Reached())
 	}
 	r.runUntilIdle()
 	if r.totalBlocks() != 240 {

@@ -22,38 +22,38 @@ var threeCopies = placement.Layout{Copies: 3}
 
 func TestConversionVisitsOnlyChangedFiles(t *testing.T) {
 	runWithRig(t, 3, func(r *repairRig) {
-		s := newSmallFilesRig(r, 0, twoCopies)
+		files := newSmallFilesRig(r, 0, twoCopies)
 		var changes rewrite.DirtyFileTracker
 
-		walk := func(calm time.Duration, want int) {
+		convertAndCheck := func(minAge time.Duration, want int) {
 			t.Helper()
-			s.settle()
+			files.settle()
 			time.Sleep(time.Second)
-			done, err := s.Convert(ctx,
-				rewrite.ConvertOptions{Before: time.Now().Add(-calm), Rate: 1 << 40, Pack: true, Changes: &changes})
-			if err != nil || done.Packed != want {
-				t.Fatalf("%+v %v, want %d packed", done, err, want)
+			result, err := files.Convert(ctx,
+				rewrite.ConvertOptions{Before: time.Now().Add(-minAge), Rate: 1 << 40, Pack: true, Changes: &changes})
+			if err != nil || result.Packed != want {
+				t.Fatalf("%+v %v, want %d packed", result, err, want)
 			}
 		}
-		add := func(n int) (inos []meta.Ino) {
+		addFiles := func(n int) (inos []meta.Ino) {
 			for range n {
-				inos = append(inos, s.create(threeCopies))
-				s.writeAt(inos[len(inos)-1], 0, testBlocks(8, 1))
+				inos = append(inos, files.create(threeCopies))
+				files.writeAt(inos[len(inos)-1], 0, testBlocks(8, 1))
 			}
 			return inos
 		}
 
-		walk(0, 0)
-		add(20) // unheard: they show which walks cover the whole drive
+		convertAndCheck(0, 0)
+		addFiles(20) // unheard: they show which walks cover the whole drive
 		r.machine.Subscribe(&changes)
-		walk(0, 0)
-		add(10)
-		walk(0, 0) // too few for a pack
-		add(10)
-		walk(time.Hour, 0)
-		walk(0, 20) // without a further change
-		walk(0, 20) // shared blocks have changed
-		s.requireContents(s.want)
+		convertAndCheck(0, 0)
+		addFiles(10)
+		convertAndCheck(0, 0) // too few for a pack
+		addFiles(10)
+		convertAndCheck(time.Hour, 0)
+		convertAndCheck(0, 20) // without a further change
+		convertAndCheck(0, 20) // shared blocks have changed
+		files.requireContents(files.want)
 	})
 }
 
@@ -78,26 +78,26 @@ func (r *repairRig) scanCountingView(kind byte, scans *int) *meta.MaintenanceQue
 
 func TestRedundancySummaryRescansOnlyAfterRelevantChanges(t *testing.T) {
 	r := newRig(t, 3)
-	var c meta.RedundancySummaryCache
-	r.machine.Subscribe(&c)
-	there := r.ids
+	var cache meta.RedundancySummaryCache
+	r.machine.Subscribe(&cache)
+	present := r.ids
 
 	checkRescans := func(what string, wantSafety, wantExposure bool) {
 		t.Helper()
 		var scans int
 		v := r.scanCountingView('h', &scans)
 		defer v.Close()
-		got, err := c.Safety(v)
-		bySafety := scans
-		e, eerr := c.Exposure(v, there, r.ids)
-		if bySafety > 0 != wantSafety || scans > bySafety != wantExposure {
-			t.Errorf("%s: %d scans for the safety, %d for the exposure", what, bySafety, scans-bySafety)
+		got, err := cache.Safety(v)
+		safetyScans := scans
+		exposure, exposureErr := cache.Exposure(v, present, r.ids)
+		if safetyScans > 0 != wantSafety || scans > safetyScans != wantExposure {
+			t.Errorf("%s: %d scans for the safety, %d for the exposure", what, safetyScans, scans-safetyScans)
 		}
 
 		want, _ := v.Safety()
-		fresh, _ := new(meta.RedundancySummaryCache).Exposure(v, there, r.ids)
-		if err != nil || eerr != nil || !reflect.DeepEqual(got, want) || !reflect.DeepEqual(e, fresh) {
-			t.Errorf("%s: %+v, %+v, want %+v, %+v (%v, %v)", what, got, e, want, fresh, err, eerr)
+		uncached, _ := new(meta.RedundancySummaryCache).Exposure(v, present, r.ids)
+		if err != nil || exposureErr != nil || !reflect.DeepEqual(got, want) || !reflect.DeepEqual(exposure, uncached) {
+			t.Errorf("%s: %+v, %+v, want %+v, %+v (%v, %v)", what, got, exposure, want, uncached, err, exposureErr)
 		}
 	}
 
@@ -108,7 +108,7 @@ func TestRedundancySummaryRescansOnlyAfterRelevantChanges(t *testing.T) {
 	checkRescans("a name", false, false)
 	r.mustWrite(ino, 0, testBlocks(4, 1))
 	checkRescans("safe data", false, true)
-	there = []cluster.PeerID{r.ids[0]}
+	present = []cluster.PeerID{r.ids[0]}
 	checkRescans("silent peers", false, true)
 
 	r.setAway(true, r.ids[2])
@@ -121,55 +121,55 @@ func TestRedundancySummaryRescansOnlyAfterRelevantChanges(t *testing.T) {
 
 	r.drain(r.ids[2])
 	checkRescans("a drained member", true, true)
-	c.Reset(r.logIndex() + 1)
+	cache.Reset(r.logIndex() + 1)
 	r.createFile("later", twoCopies)
 	checkRescans("a snapshot", true, true)
 }
 
 func TestSnapshotTrackerCountsOnlySnapshotChanges(t *testing.T) {
 	r := newSnapshotRig(newRig(t, 3))
-	var h meta.SnapshotChangeTracker
-	r.machine.Subscribe(&h)
+	var tracker meta.SnapshotChangeTracker
+	r.machine.Subscribe(&tracker)
 
-	after := func(what string, want bool, do func()) {
+	checkCounted := func(what string, want bool, change func()) {
 		t.Helper()
-		before := h.Count()
-		do()
-		if h.Count() > before != want {
-			t.Errorf("%s: counted %d", what, h.Count()-before)
+		before := tracker.Count()
+		change()
+		if tracker.Count() > before != want {
+			t.Errorf("%s: counted %d", what, tracker.Count()-before)
 		}
 	}
 
 	old := r.createFile("old", twoCopies)
-	after("a write", false, func() { r.mustWrite(old, 0, testBlocks(8, 1)) })
-	after("a snapshot", true, func() { r.mustApply(meta.TakeSnapshot{Dir: meta.Root, Name: "s"}) })
-	after("an overwrite", true, func() { r.mustWrite(old, 0, testBlocks(1, 2)) })
-	after("a longer shadow", true, func() { r.mustWrite(old, 1024, testBlocks(1, 2)) })
+	checkCounted("a write", false, func() { r.mustWrite(old, 0, testBlocks(8, 1)) })
+	checkCounted("a snapshot", true, func() { r.mustApply(meta.TakeSnapshot{Dir: meta.Root, Name: "s"}) })
+	checkCounted("an overwrite", true, func() { r.mustWrite(old, 0, testBlocks(1, 2)) })
+	checkCounted("a longer shadow", true, func() { r.mustWrite(old, 1024, testBlocks(1, 2)) })
 	young := r.createFile("young", twoCopies)
-	after("a file that no snapshot has", false, func() { r.mustWrite(young, 0, testBlocks(1, 3)) })
+	checkCounted("a file that no snapshot has", false, func() { r.mustWrite(young, 0, testBlocks(1, 3)) })
 }
 
 func TestSnapshotTrackerCountsLayoutChanges(t *testing.T) {
 	r := newSnapshotRig(newRig(t, 3))
-	var h meta.SnapshotChangeTracker
-	r.machine.Subscribe(&h)
+	var tracker meta.SnapshotChangeTracker
+	r.machine.Subscribe(&tracker)
 
-	after := func(what string, want bool, op meta.Op) {
+	checkCounted := func(what string, want bool, op meta.Op) {
 		t.Helper()
-		before := h.Layouts()
+		before := tracker.Layouts()
 		r.mustApply(op)
-		if h.Layouts() > before != want {
-			t.Errorf("%s: counted %d", what, h.Layouts()-before)
+		if tracker.Layouts() > before != want {
+			t.Errorf("%s: counted %d", what, tracker.Layouts()-before)
 		}
 	}
 
 	ino := r.createFile("f", twoCopies)
 	dir := r.mustApply(meta.Create{Dir: meta.Root, Name: "d", Type: meta.Dir}).Inode.Ino
-	after("a mode", false, meta.SetAttr{Ino: ino, Mask: meta.SetMode})
-	after("a file", true, meta.SetAttr{Ino: ino, Mask: meta.SetLayout, Layout: placement.Layout{Copies: 1}})
-	after("a directory", true, meta.SetAttr{Ino: dir, Mask: meta.SetLayout, Layout: threeCopies})
-	after("its entries", true, meta.PropagateLayout{Dir: dir})
-	after("a further name in it", true, meta.Link{Ino: ino, Dir: dir, Name: "f"})
+	checkCounted("a mode", false, meta.SetAttr{Ino: ino, Mask: meta.SetMode})
+	checkCounted("a file", true, meta.SetAttr{Ino: ino, Mask: meta.SetLayout, Layout: placement.Layout{Copies: 1}})
+	checkCounted("a directory", true, meta.SetAttr{Ino: dir, Mask: meta.SetLayout, Layout: threeCopies})
+	checkCounted("its entries", true, meta.PropagateLayout{Dir: dir})
+	checkCounted("a further name in it", true, meta.Link{Ino: ino, Dir: dir, Name: "f"})
 }
 
 func TestWaitingOrphansAreNotReadAgain(t *testing.T) {
@@ -179,7 +179,7 @@ func TestWaitingOrphansAreNotReadAgain(t *testing.T) {
 		r.createFile(fmt.Sprint(i), twoCopies)
 	}
 
-	unseen := r.logIndex() + 1
+	firstUnseenIndex := r.logIndex() + 1
 	for i := range waiting {
 		r.mustApply(meta.Unlink{Dir: meta.Root, Name: fmt.Sprint(i)})
 	}
@@ -187,35 +187,35 @@ func TestWaitingOrphansAreNotReadAgain(t *testing.T) {
 	var reads int
 	opts := r.Options()
 	opts.View = func() (*meta.MaintenanceQueryView, error) { return metatest.CountingView(r.machine, &reads), nil }
-	var failure error
+	var proposeErr error
 	opts.Propose = func(ctx context.Context, op meta.Op) (meta.Result, error) {
-		if failure != nil {
-			return meta.Result{}, failure
+		if proposeErr != nil {
+			return meta.Result{}, proposeErr
 		}
 		return r.propose(ctx, op)
 	}
 
-	k := repair.New(opts)
-	r.machine.Subscribe(repair.UnlinkedInodeWatcher{Repairer: k, Leading: func() bool { return true }})
-	absent := []repair.AbsentSession{{Session: 7, Unseen: unseen}}
-	away := repair.PeerSyncWatermarks{Session: 7, Acked: unseen - 1}
+	repairer := repair.New(opts)
+	r.machine.Subscribe(repair.UnlinkedInodeWatcher{Repairer: repairer, Leading: func() bool { return true }})
+	absent := []repair.AbsentSession{{Session: 7, Unseen: firstUnseenIndex}}
+	absentReport := repair.PeerSyncWatermarks{Session: 7, Acked: firstUnseenIndex - 1}
 
-	requireOrphansAfterPasses := func(what string, left int, held ...meta.Ino) {
+	requireOrphansAfterPasses := func(what string, wantOrphans int, held ...meta.Ino) {
 		t.Helper()
 		for range 3 {
-			reports := []repair.PeerSyncWatermarks{{Session: 1, Acked: r.logIndex(), Held: held}, away}
-			if err := k.ReapOrphans(ctx, reports, []uint64{1, 7}, absent...); err != nil && failure == nil {
+			reports := []repair.PeerSyncWatermarks{{Session: 1, Acked: r.logIndex(), Held: held}, absentReport}
+			if err := repairer.ReapOrphans(ctx, reports, []uint64{1, 7}, absent...); err != nil && proposeErr == nil {
 				t.Fatal(err)
 			}
 		}
-		if n := len(r.orphans()); n != left {
-			t.Fatalf("%s: %d orphans are left, want %d", what, n, left)
+		if n := len(r.orphans()); n != wantOrphans {
+			t.Fatalf("%s: %d orphans are left, want %d", what, n, wantOrphans)
 		}
 	}
 
 	createYoungOrphan := func() meta.Ino { // the absent mount cannot know it
 		ino := r.createFile("young", twoCopies)
-		k.Applied(&meta.Change{Index: r.logIndex(), Session: 1, Delegated: []meta.Ino{ino}})
+		repairer.Applied(&meta.Change{Index: r.logIndex(), Session: 1, Delegated: []meta.Ino{ino}})
 		r.mustApply(meta.Unlink{Dir: meta.Root, Name: "young"})
 		return ino
 	}
@@ -226,15 +226,15 @@ func TestWaitingOrphansAreNotReadAgain(t *testing.T) {
 	requireOrphansAfterPasses("a closed file", waiting)
 	requireOrphansAfterPasses("an open file", waiting+1, createYoungOrphan())
 
-	failure = errors.New("no quorum")
+	proposeErr = errors.New("no quorum")
 	requireOrphansAfterPasses("the Reap fails", waiting+1)
-	failure = nil
+	proposeErr = nil
 	requireOrphansAfterPasses("it is closed", waiting)
 	if reads > waiting/10 {
 		t.Errorf("%d keys were read", reads)
 	}
 
 	absent = nil
-	away.Acked = math.MaxUint64
+	absentReport.Acked = math.MaxUint64
 	requireOrphansAfterPasses("the mount is back", 0)
 }

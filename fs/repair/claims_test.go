@@ -65,14 +65,14 @@ func TestOnlyCopyLostToPowerCutIsReportedAsDamaged(t *testing.T) {
 // After a snapshot, or after more entries than it can remember, a peer checks all extents that it should hold.
 func TestPeerRechecksAllReplicasAfterSkippedEntries(t *testing.T) {
 	r := newRig(t, 2)
-	ino, gone := r.createFile("f", placement.Layout{}), r.createFile("gone", placement.Layout{})
+	ino, lostFile := r.createFile("f", placement.Layout{}), r.createFile("gone", placement.Layout{})
 	r.mustWrite(ino, 0, testBlocks(5, 1))
-	r.mustWrite(gone, 0, testBlocks(3, 2))
+	r.mustWrite(lostFile, 0, testBlocks(3, 2))
 	if lost := r.checkReplicas(1); lost != 0 {
 		t.Fatalf("%d lost", lost)
 	}
 
-	r.stores[1].Lose(r.extents(gone)[0].Span.Extent)
+	r.stores[1].Lose(r.extents(lostFile)[0].Span.Extent)
 	if lost := r.checkReplicas(1); lost != 0 {
 		t.Fatalf("%d lost: extents were checked twice", lost)
 	}
@@ -83,7 +83,7 @@ func TestPeerRechecksAllReplicasAfterSkippedEntries(t *testing.T) {
 	}
 
 	r.runUntilIdle()
-	r.checkStoresMatchMaps(ino, gone)
+	r.checkStoresMatchMaps(ino, lostFile)
 }
 
 // A survey finds replicas that a disk lost while its peer was off. A replica is given up only if another peer has it.
@@ -95,20 +95,21 @@ func TestSurveyFindsLostReplicas(t *testing.T) {
 	r.runUntilIdle()
 
 	r.stores[1].Lose(r.extents(ino)[0].Span.Extent)
-	c := r.detectors[1]
-	elsewhere := false
-	c.Elsewhere = func(context.Context, extent.Extent) bool { return elsewhere }
-	c.RequestSurvey()
-	if !c.IsSurveying() {
+	detector := r.detectors[1]
+	existsElsewhere := false
+	detector.Elsewhere = func(context.Context, extent.Extent) bool { return existsElsewhere }
+	detector.RequestSurvey()
+	if !detector.IsSurveying() {
 		t.Fatal("the store counts as checked before the survey")
 	}
-	if lost := r.checkReplicas(1); lost != 0 || len(r.damaged) != 1 || r.extentsBelowTarget() != 0 || c.IsSurveying() {
+	if lost := r.checkReplicas(1); lost != 0 || len(r.damaged) != 1 || r.extentsBelowTarget() != 0 ||
+		detector.IsSurveying() {
 		t.Fatalf("without another replica: %d lost, damaged %v, %d below", lost, r.damaged, r.extentsBelowTarget())
 	}
 
-	elsewhere = true
-	c.RequestSurvey()
-	if lost := r.checkReplicas(1); lost != 1 || r.extentsBelowTarget() != 1 || c.IsSurveying() {
+	existsElsewhere = true
+	detector.RequestSurvey()
+	if lost := r.checkReplicas(1); lost != 1 || r.extentsBelowTarget() != 1 || detector.IsSurveying() {
 		t.Fatalf("with another replica: %d lost, %d below", lost, r.extentsBelowTarget())
 	}
 
@@ -125,16 +126,17 @@ func TestSurveyWaitsForADisk(t *testing.T) {
 	r.runUntilIdle()
 
 	r.stores[1].Lose(r.extents(ino)[0].Span.Extent)
-	c := r.detectors[1]
-	waits := true
-	c.Wait = func() bool { return waits }
-	c.RequestSurvey()
-	if lost := r.checkReplicas(1); lost != 0 || r.extentsBelowTarget() != 0 || !c.IsSurveying() || c.IsWalking() {
+	detector := r.detectors[1]
+	diskAwaited := true
+	detector.Wait = func() bool { return diskAwaited }
+	detector.RequestSurvey()
+	if lost := r.checkReplicas(1); lost != 0 || r.extentsBelowTarget() != 0 || !detector.IsSurveying() ||
+		detector.IsWalking() {
 		t.Fatalf("while it waits: %d lost, %d below", lost, r.extentsBelowTarget())
 	}
 
-	waits = false
-	if lost := r.checkReplicas(1); lost != 1 || r.extentsBelowTarget() != 1 || c.IsSurveying() {
+	diskAwaited = false
+	if lost := r.checkReplicas(1); lost != 1 || r.extentsBelowTarget() != 1 || detector.IsSurveying() {
 		t.Fatalf("afterwards: %d lost, %d below", lost, r.extentsBelowTarget())
 	}
 }

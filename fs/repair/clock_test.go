@@ -28,10 +28,10 @@ func TestDataWithFutureTimestampIsConverted(t *testing.T) {
 	r.mustWrite(ino, 0, testBlocks(8, 1))
 
 	r.settle()
-	done, err := r.Convert(ctx,
+	result, err := r.Convert(ctx,
 		rewrite.ConvertOptions{Before: time.Now().Add(-time.Hour), Rate: 1 << 40, Files: []meta.Ino{ino}})
-	if err != nil || done.Stripes != 1 {
-		t.Errorf("%+v %v", done, err)
+	if err != nil || result.Stripes != 1 {
+		t.Errorf("%+v %v", result, err)
 	}
 }
 

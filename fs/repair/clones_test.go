@@ -24,13 +24,13 @@ func TestRepairKeepsClonesSharingTheirExtent(t *testing.T) {
 		r.mustApply(meta.CloneRange{Src: a, Dst: b, N: int64(len(data))})
 
 		r.addMember()
-		if raised, left := r.restoreCopies(); raised != 2 || left != 0 {
-			t.Fatalf("%d raised, %d left", raised, left)
+		if restored, remaining := r.restoreCopies(); restored != 2 || remaining != 0 {
+			t.Fatalf("%d raised, %d left", restored, remaining)
 		}
-		x, y := r.extents(a), r.extents(b)
-		if len(x) != 1 || len(y) != 1 || x[0].Span != y[0].Span ||
-			len(x[0].Location.Peers) != 2 || len(y[0].Location.Peers) != 2 {
-			t.Fatalf("%+v and %+v", x, y)
+		extentsA, extentsB := r.extents(a), r.extents(b)
+		if len(extentsA) != 1 || len(extentsB) != 1 || extentsA[0].Span != extentsB[0].Span ||
+			len(extentsA[0].Location.Peers) != 2 || len(extentsB[0].Location.Peers) != 2 {
+			t.Fatalf("%+v and %+v", extentsA, extentsB)
 		}
 
 		r.mustApply(meta.Unlink{Dir: meta.Root, Name: "a"})
@@ -51,7 +51,7 @@ func TestRepairRestoresPartlySharedExtent(t *testing.T) {
 
 		r.addMember()
 		for r.extentsBelowTarget() > 0 {
-			if raised, _ := r.restoreCopies(); raised == 0 {
+			if restored, _ := r.restoreCopies(); restored == 0 {
 				t.Fatal("nothing was raised")
 			}
 		}
@@ -117,13 +117,13 @@ func TestSharedReplicasAreHealed(t *testing.T) {
 	healer.requireReadable(c)
 
 	r.stores[0].Rot(id, 10)
-	healer.store.kind = fault.NoSpace
+	healer.store.failKind = fault.NoSpace
 	healer.Suspect(id, 0)
 	healer.advanceUntilIdle(0)
 	healer.requireEvents(repair.Rotten, repair.Healed, repair.Rotten, repair.Retired)
 	for _, ino := range []meta.Ino{b, c} {
-		if at := r.extents(ino)[0].Location.Peers; !slices.Equal(at, r.ids[1:]) {
-			t.Fatalf("inode %d is at %v", ino, at)
+		if holders := r.extents(ino)[0].Location.Peers; !slices.Equal(holders, r.ids[1:]) {
+			t.Fatalf("inode %d is at %v", ino, holders)
 		}
 	}
 	r.requireContent(b, data[8*blockstore.Size:24*blockstore.Size])

@@ -29,11 +29,11 @@ func (r *repairRig) convert(inos ...meta.Ino) rewrite.ConvertResult {
 	r.t.Helper()
 	r.settle()
 	time.Sleep(2 * time.Millisecond) // IDs have a resolution of milliseconds
-	done, err := r.Convert(ctx, rewrite.ConvertOptions{Before: time.Now(), Rate: 1 << 40, Files: inos})
-	if err != nil || done.Left > 0 {
-		r.t.Fatalf("%+v %v", done, err)
+	result, err := r.Convert(ctx, rewrite.ConvertOptions{Before: time.Now(), Rate: 1 << 40, Files: inos})
+	if err != nil || result.Left > 0 {
+		r.t.Fatalf("%+v %v", result, err)
 	}
-	return done
+	return result
 }
 
 // createErasureCodedFiles creates small and large files with an erasure-coded layout.
@@ -74,18 +74,18 @@ func TestConversionTurnsReplicasIntoStripes(t *testing.T) {
 
 	r.runUntilIdle()
 	r.checkStoresMatchMaps(inos...) // the replicas are gone
-	held := int64(0)
-	all := int64(0)
+	storedBlocks := int64(0)
+	logicalBlocks := int64(0)
 	for i := range r.ids {
 		for _, n := range r.storedBlocks(i) {
-			held += int64(n)
+			storedBlocks += int64(n)
 		}
 	}
 	for _, b := range want {
-		all += int64(len(b)) / blockstore.Size
+		logicalBlocks += int64(len(b)) / blockstore.Size
 	}
-	if held > all*3/2+3 {
-		t.Errorf("%d blocks are stored for %d", held, all)
+	if storedBlocks > logicalBlocks*3/2+3 {
+		t.Errorf("%d blocks are stored for %d", storedBlocks, logicalBlocks)
 	}
 
 	for _, id := range r.ids {
@@ -99,47 +99,47 @@ func TestConversionTurnsReplicasIntoStripes(t *testing.T) {
 // replicated.
 func TestConversionSkipsRecentAndReplicatedFiles(t *testing.T) {
 	r := newRig(t, 4)
-	plain, ec := r.createFile("plain", placement.Layout{Copies: 2}), r.createFile("ec", twoPlusOneStripe)
-	r.mustWrite(plain, 0, testBlocks(8, 1))
-	r.mustWrite(ec, 0, testBlocks(8, 2))
+	replicated, striped := r.createFile("plain", placement.Layout{Copies: 2}), r.createFile("ec", twoPlusOneStripe)
+	r.mustWrite(replicated, 0, testBlocks(8, 1))
+	r.mustWrite(striped, 0, testBlocks(8, 2))
 	r.settle()
 
-	done, err := r.Convert(ctx, rewrite.ConvertOptions{
+	result, err := r.Convert(ctx, rewrite.ConvertOptions{
 		Before: time.Now().Add(-time.Hour),
 		Rate:   1 << 40,
-		Files:  []meta.Ino{plain, ec},
+		Files:  []meta.Ino{replicated, striped},
 	})
-	if err != nil || done.Stripes != 0 || !done.Young {
-		t.Fatalf("%+v %v", done, err)
+	if err != nil || result.Stripes != 0 || !result.Young {
+		t.Fatalf("%+v %v", result, err)
 	}
-	if done, err = r.Convert(ctx, rewrite.ConvertOptions{Before: time.Now(), Rate: 1 << 40}); err != nil ||
-		done.Stripes != 0 {
-		t.Fatalf("a stripe for 4 KiB: %+v %v", done, err)
+	if result, err = r.Convert(ctx, rewrite.ConvertOptions{Before: time.Now(), Rate: 1 << 40}); err != nil ||
+		result.Stripes != 0 {
+		t.Fatalf("a stripe for 4 KiB: %+v %v", result, err)
 	}
 
-	r.convert(plain, ec)
-	if r.extents(plain)[0].Location.IsStriped() || !r.extents(ec)[0].Location.IsStriped() {
+	r.convert(replicated, striped)
+	if r.extents(replicated)[0].Location.IsStriped() || !r.extents(striped)[0].Location.IsStriped() {
 		t.Fatal("the wrong file was converted")
 	}
 }
 
 // A conversion that fails at any step keeps the old data, and nothing else remains in the end.
 func TestFailedConversionKeepsReplicas(t *testing.T) {
-	for name, breaks := range map[string]func(r *repairRig){
+	for name, injectFailure := range map[string]func(r *repairRig){
 		"a peer dies": func(r *repairRig) { r.setAway(true, r.ids[0], r.ids[1]) },
 		"the leader's session ends before the op": func(r *repairRig) {
 			r.beforeOp = func(op meta.Op) {
-				if _, is := op.(meta.MakeStripe); is {
+				if _, ok := op.(meta.MakeStripe); ok {
 					r.session = 99
 				}
 			}
 		},
 		"all is overwritten before the op": func(r *repairRig) {
 			r.beforeOp = func(op meta.Op) {
-				if p, is := op.(meta.MakeStripe); is {
+				if stripeOp, ok := op.(meta.MakeStripe); ok {
 					r.beforeOp = nil
-					for _, x := range p.Pieces {
-						r.mustWrite(x.Ino, x.Off, testBlocks(int(x.Span.Count), 77))
+					for _, piece := range stripeOp.Pieces {
+						r.mustWrite(piece.Ino, piece.Off, testBlocks(int(piece.Span.Count), 77))
 					}
 				}
 			}
@@ -151,10 +151,10 @@ func TestFailedConversionKeepsReplicas(t *testing.T) {
 			r.settle()
 			time.Sleep(2 * time.Millisecond)
 
-			breaks(r)
-			done, err := r.Convert(ctx, rewrite.ConvertOptions{Before: time.Now(), Rate: 1 << 40, Files: inos})
-			if done.Stripes != 0 || done.Left == 0 {
-				t.Fatalf("%+v %v", done, err)
+			injectFailure(r)
+			result, err := r.Convert(ctx, rewrite.ConvertOptions{Before: time.Now(), Rate: 1 << 40, Files: inos})
+			if result.Stripes != 0 || result.Left == 0 {
+				t.Fatalf("%+v %v", result, err)
 			}
 
 			r.beforeOp = nil
@@ -180,20 +180,20 @@ func TestConcurrentConversionsWasteNoSpace(t *testing.T) {
 	r.settle()
 
 	opts := r.Options()
-	puts := r.faults[0].Calls(faulty.Put)
+	puts := r.faultyStores[0].Calls(faulty.Put)
 	overtaken := false
 	opts.View = func() (*meta.MaintenanceQueryView, error) {
-		if !overtaken && r.faults[0].Calls(faulty.Put) > puts { // the shards are written
+		if !overtaken && r.faultyStores[0].Calls(faulty.Put) > puts { // the shards are written
 			overtaken = true
 			r.convert(inos[:10]...)
 		}
 		return r.newestView()
 	}
 
-	all := rewrite.ConvertOptions{Before: time.Now().Add(time.Minute), Rate: 1 << 40, Files: inos}
-	done, err := rewrite.New(repair.New(opts)).Convert(ctx, all)
-	if err != nil || done.Err != nil || done.Stripes != 0 || done.Left == 0 {
-		t.Fatalf("%+v %v", done, err)
+	convertAll := rewrite.ConvertOptions{Before: time.Now().Add(time.Minute), Rate: 1 << 40, Files: inos}
+	result, err := rewrite.New(repair.New(opts)).Convert(ctx, convertAll)
+	if err != nil || result.Err != nil || result.Stripes != 0 || result.Left == 0 {
+		t.Fatalf("%+v %v", result, err)
 	}
 
 	r.convert(inos...)
@@ -217,24 +217,24 @@ func TestLostShardIsRebuilt(t *testing.T) {
 	r.runUntilIdle()
 
 	for range 2 {
-		now := r.extents(inos[0])[0].Location.Peers
+		holders := r.extents(inos[0])[0].Location.Peers
 		// The first peer keeps the session.
-		gone := now[slices.IndexFunc(now, func(id cluster.PeerID) bool { return id != r.ids[0] })]
-		r.removeMember(gone)
+		removedPeer := holders[slices.IndexFunc(holders, func(id cluster.PeerID) bool { return id != r.ids[0] })]
+		r.removeMember(removedPeer)
 		if r.extentsBelowTarget() == 0 {
 			t.Fatal("a stripe lacks a shard, but is not listed for repair")
 		}
 		r.requireContents(want)
-		if raised, left := r.restoreCopies(); raised == 0 || left > 0 {
-			t.Fatalf("raised %d, left %d", raised, left)
+		if restored, remaining := r.restoreCopies(); restored == 0 || remaining > 0 {
+			t.Fatalf("raised %d, left %d", restored, remaining)
 		}
 		if n := r.extentsBelowTarget(); n != 0 {
 			t.Fatalf("%d are below their target after repair", n)
 		}
 		r.requireContents(want)
-		now = r.extents(inos[0])[0].Location.Peers
-		if slices.Contains(now, gone) || len(now) != 3 {
-			t.Fatalf("shards are on %v", now)
+		holders = r.extents(inos[0])[0].Location.Peers
+		if slices.Contains(holders, removedPeer) || len(holders) != 3 {
+			t.Fatalf("shards are on %v", holders)
 		}
 	}
 
@@ -254,10 +254,10 @@ func TestStripeBecomesReplicasWhenPeersAreTooFew(t *testing.T) {
 	r.runUntilIdle()
 
 	v := r.metaView()
-	p, err := v.EffectOfRemoving(r.ids[2:], r.ids[:2])
+	effect, err := v.EffectOfRemoving(r.ids[2:], r.ids[:2])
 	v.Close()
-	if err != nil || p.Less.Extents == 0 || p.Only.Extents != 0 {
-		t.Fatalf("%+v %v", p, err)
+	if err != nil || effect.Less.Extents == 0 || effect.Only.Extents != 0 {
+		t.Fatalf("%+v %v", effect, err)
 	}
 
 	r.removeMember(r.ids[2])
@@ -324,23 +324,23 @@ func TestHealerRebuildsRottenAndMissingShards(t *testing.T) {
 	}
 
 	for i, p := range s.Peers {
-		at := slices.Index(r.ids, p)
+		holderIndex := slices.Index(r.ids, p)
 		shard := s.Shard(i).Span
-		before, err := readStored(r.stores[at], s.Shard(i))
+		before, err := readStored(r.stores[holderIndex], s.Shard(i))
 		if err != nil {
 			t.Fatal(err)
 		}
 
 		if i%2 == 0 {
-			r.stores[at].Rot(shard.Extent, 3)
+			r.stores[holderIndex].Rot(shard.Extent, 3)
 		} else {
-			r.stores[at].Lose(shard.Extent)
+			r.stores[holderIndex].Lose(shard.Extent)
 		}
 		r.requireContents(want)
-		healer := newHealer(r, at)
+		healer := newHealer(r, holderIndex)
 		healer.Suspect(shard.Extent, 0)
 		healer.advanceUntilIdle(0)
-		if after, err := readStored(r.stores[at], s.Shard(i)); err != nil || !bytes.Equal(before, after) {
+		if after, err := readStored(r.stores[holderIndex], s.Shard(i)); err != nil || !bytes.Equal(before, after) {
 			t.Fatalf("shard %d was not healed: %v", i, err)
 		}
 	}
@@ -351,9 +351,9 @@ func TestConversionFailsWithoutEnoughPeers(t *testing.T) {
 	inos, want := r.createErasureCodedFiles(3)
 	r.settle()
 	time.Sleep(2 * time.Millisecond)
-	done, err := r.Convert(ctx, rewrite.ConvertOptions{Before: time.Now(), Rate: 1 << 40, Files: inos})
-	if !errors.Is(err, fault.NoSpace) || done.Stripes != 0 {
-		t.Fatalf("%+v %v", done, err)
+	result, err := r.Convert(ctx, rewrite.ConvertOptions{Before: time.Now(), Rate: 1 << 40, Files: inos})
+	if !errors.Is(err, fault.NoSpace) || result.Stripes != 0 {
+		t.Fatalf("%+v %v", result, err)
 	}
 	r.requireContents(want)
 }
@@ -405,18 +405,18 @@ func TestConversionSurvivesPeerFailuresAtEveryStep(t *testing.T) {
 		time.Sleep(2 * time.Millisecond)
 
 		var calls atomic.Int32
-		die := func() {
+		failPeers := func() {
 			if calls.Add(1) == int32(1+step*3) {
 				r.setAway(true, r.ids[1+step%6], r.ids[1+(step+2)%6])
 			}
 		}
-		for _, s := range r.faults {
-			s.Set(faulty.Rule{Method: faulty.Get, First: die}, faulty.Rule{Method: faulty.Put, First: die},
-				faulty.Rule{Method: faulty.Sync, First: die})
+		for _, s := range r.faultyStores {
+			s.Set(faulty.Rule{Method: faulty.Get, First: failPeers}, faulty.Rule{Method: faulty.Put, First: failPeers},
+				faulty.Rule{Method: faulty.Sync, First: failPeers})
 		}
 
-		done, err := r.Convert(ctx, rewrite.ConvertOptions{Before: time.Now(), Rate: 1 << 40, Files: inos})
-		for _, s := range r.faults {
+		result, err := r.Convert(ctx, rewrite.ConvertOptions{Before: time.Now(), Rate: 1 << 40, Files: inos})
+		for _, s := range r.faultyStores {
 			s.Set()
 		}
 
@@ -424,6 +424,6 @@ func TestConversionSurvivesPeerFailuresAtEveryStep(t *testing.T) {
 		r.setAway(false, r.ids...)
 		r.runUntilIdle()
 		r.requireContents(want)
-		t.Logf("step %d: %+v %v", step, done, err)
+		t.Logf("step %d: %+v %v", step, result, err)
 	}
 }

@@ -18,7 +18,7 @@ func testRepairBacksOffWhilePeersAreFull(t *testing.T) {
 	r.mustWrite(r.createFile("f", twoCopies), 0, testBlocks(10, 1))
 	r.addMember()
 	slowView := func() (*meta.MaintenanceQueryView, error) { time.Sleep(time.Second); return r.newestView() }
-	j := repair.NewJobs(repair.New(repair.Options{
+	jobs := repair.NewJobs(repair.New(repair.Options{
 		Session:      1,
 		View:         slowView,
 		Propose:      r.propose,
@@ -31,10 +31,10 @@ func testRepairBacksOffWhilePeersAreFull(t *testing.T) {
 	}), repair.ClusterHooks{})
 
 	for _, step := range []struct {
-		what         string
-		after        time.Duration
-		stored       int64
-		raised, left int
+		name                        string
+		pause                       time.Duration
+		stored                      int64
+		wantRestored, wantRemaining int
 	}{
 		{"the first walk", 0, 1 << 60, 0, 1},
 		{"no walk soon after it", time.Minute, 1 << 60, 0, 0},
@@ -42,10 +42,10 @@ func testRepairBacksOffWhilePeersAreFull(t *testing.T) {
 		{"room ends the rest", time.Second, 0, 1, 0},
 	} {
 		r.storedBytes = step.stored
-		time.Sleep(step.after)
-		raised, left, err := repair.RestoreUnlessFull(j, ctx)
-		if raised != step.raised || left != step.left || err != nil {
-			t.Errorf("%s: %d raised, %d left, %v", step.what, raised, left, err)
+		time.Sleep(step.pause)
+		restored, remaining, err := repair.RestoreUnlessFull(jobs, ctx)
+		if restored != step.wantRestored || remaining != step.wantRemaining || err != nil {
+			t.Errorf("%s: %d raised, %d left, %v", step.name, restored, remaining, err)
 		}
 	}
 }

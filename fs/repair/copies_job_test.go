@@ -16,9 +16,9 @@ func TestOnlyRepairsAfterMemberLossReportTheirEnd(t *testing.T) {
 	}
 
 	const alive, dead, drained = cluster.Alive, cluster.Dead, cluster.Draining
-	var r repairEpisode
+	var episode repairEpisode
 	for _, step := range []struct {
-		what     string
+		name     string
 		members  []cluster.Peer
 		copied   int
 		complete bool
@@ -34,17 +34,17 @@ func TestOnlyRepairsAfterMemberLossReportTheirEnd(t *testing.T) {
 		{"it is removed", members(alive, alive), 0, false, 0},
 		{"its data is copied", members(alive, alive), 7, true, 7},
 	} {
-		r.copiedExtents += step.copied
-		if got := r.pollEnd(step.members, func() bool { return step.complete }); got != step.want {
-			t.Errorf("%s: %d, want %d", step.what, got, step.want)
+		episode.copiedExtents += step.copied
+		if got := episode.pollEnd(step.members, func() bool { return step.complete }); got != step.want {
+			t.Errorf("%s: %d, want %d", step.name, got, step.want)
 		}
 	}
 }
 
 func TestStuckRepairIsReportedOnce(t *testing.T) {
-	r := repairEpisode{isActive: true}
-	for i, raised := range []int{0, 0, 5, 0, 0, 0, 0, 0} {
-		if got := r.recordWalk(raised); got != (i == 5) {
+	episode := repairEpisode{isActive: true}
+	for i, restored := range []int{0, 0, 5, 0, 0, 0, 0, 0} {
+		if got := episode.recordWalk(restored); got != (i == 5) {
 			t.Errorf("walk %d: %v", i, got)
 		}
 	}
@@ -52,13 +52,13 @@ func TestStuckRepairIsReportedOnce(t *testing.T) {
 
 func TestRepairWithMissingCopiesIsReportedAsStuck(t *testing.T) {
 	var kinds []string
-	j := NewJobs(New(Options{}), ClusterHooks{
+	jobs := NewJobs(New(Options{}), ClusterHooks{
 		Roster: func() cluster.View { return cluster.View{} },
 		Safety: func() meta.SafetySummary { return meta.SafetySummary{Below: meta.DataAmount{Extents: 1, Blocks: 1}} },
 		Event:  func(kind, _ string, _ ...any) { kinds = append(kinds, kind) },
 	})
-	j.episode = repairEpisode{isActive: true, copiedExtents: 3}
-	if _, err := j.reportEnd(t.Context()); err != nil || len(kinds) != 1 || kinds[0] != "repair stuck" {
+	jobs.episode = repairEpisode{isActive: true, copiedExtents: 3}
+	if _, err := jobs.reportEnd(t.Context()); err != nil || len(kinds) != 1 || kinds[0] != "repair stuck" {
 		t.Errorf("%q, %v", kinds, err)
 	}
 }

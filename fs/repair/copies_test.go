@@ -37,8 +37,8 @@ func TestRepairRestoresSecondCopy(t *testing.T) {
 	}
 
 	r.setAway(false, r.ids[1])
-	if raised, left := r.restoreCopies(); raised != 1 || left != 0 {
-		t.Fatalf("raised %d, left %d", raised, left)
+	if restored, remaining := r.restoreCopies(); restored != 1 || remaining != 0 {
+		t.Fatalf("raised %d, left %d", restored, remaining)
 	}
 	if r.extentsBelowTarget() != 0 || len(r.extents(ino)[0].Location.Peers) != 2 || r.stat(ino).Mtime != mtime {
 		t.Fatalf("%+v", r.extents(ino))
@@ -50,43 +50,43 @@ func TestRepairRestoresSecondCopy(t *testing.T) {
 	r.runUntilIdle()
 	r.checkStoresMatchMaps(ino)
 
-	note, blocks, err := r.stores[1].OwnerOf(ctx, r.extents(ino)[0].Span.Extent)
-	if err != nil || note.Ino != uint64(ino) || blocks != 9 {
-		t.Fatalf("the copy is noted as %+v, %d blocks, %v", note, blocks, err)
+	owner, blocks, err := r.stores[1].OwnerOf(ctx, r.extents(ino)[0].Span.Extent)
+	if err != nil || owner.Ino != uint64(ino) || blocks != 9 {
+		t.Fatalf("the copy is noted as %+v, %d blocks, %v", owner, blocks, err)
 	}
 }
 
 // Many small extents are copied at once, with one sync for all of them. Of large extents only so many are copied that
 // they fit into memory.
 func TestRepairCopiesExtentsInBoundedBatches(t *testing.T) {
-	for _, c := range []struct{ extents, blocks, together int }{{100, 1, 64}, {6, blockstore.MaxBlocks, 4}} {
+	for _, tc := range []struct{ extents, blocks, wantParallel int }{{100, 1, 64}, {6, blockstore.MaxBlocks, 4}} {
 		clocktest.Run(t, func(t *testing.T) {
 			r := newRig(t, 2)
 			ino := r.createFile("f", twoCopies)
 			r.setAway(true, r.ids[1])
-			for i := range c.extents {
-				r.mustWrite(ino, int64(i*c.blocks)*blockstore.Size, make([]byte, c.blocks*blockstore.Size))
+			for i := range tc.extents {
+				r.mustWrite(ino, int64(i*tc.blocks)*blockstore.Size, make([]byte, tc.blocks*blockstore.Size))
 			}
-			if n := len(r.extents(ino)); n != c.extents {
+			if n := len(r.extents(ino)); n != tc.extents {
 				t.Fatalf("%d extents", n)
 			}
 
 			r.setAway(false, r.ids[1])
 			gate := make(chan struct{})
-			r.faults[1].Set(faulty.Rule{Method: faulty.Put, Delay: gate})
-			done := make(chan int)
+			r.faultyStores[1].Set(faulty.Rule{Method: faulty.Put, Delay: gate})
+			restoredCount := make(chan int)
 			go func() {
-				raised, _ := r.restoreCopies()
-				done <- raised
+				restored, _ := r.restoreCopies()
+				restoredCount <- restored
 			}()
 
 			synctest.Wait()
-			if n := r.faults[1].Calls(faulty.Put); n != c.together {
-				t.Errorf("%d copies of %d blocks at once", n, c.blocks)
+			if n := r.faultyStores[1].Calls(faulty.Put); n != tc.wantParallel {
+				t.Errorf("%d copies of %d blocks at once", n, tc.blocks)
 			}
 			close(gate)
-			if raised := <-done; raised != c.extents || r.faults[1].Calls(faulty.Sync) != 1 {
-				t.Errorf("raised %d, with %d syncs", raised, r.faults[1].Calls(faulty.Sync))
+			if restored := <-restoredCount; restored != tc.extents || r.faultyStores[1].Calls(faulty.Sync) != 1 {
+				t.Errorf("raised %d, with %d syncs", restored, r.faultyStores[1].Calls(faulty.Sync))
 			}
 		})
 	}
@@ -105,13 +105,13 @@ func TestRepairSyncsBeforeItCommits(t *testing.T) {
 func TestUnsyncedCopyDoesNotCount(t *testing.T) {
 	r, ino, data := newOneCopyRig(t, 4)
 	r.setAway(false, r.ids[1])
-	r.faults[1].Set(faulty.Rule{Method: faulty.Sync, Err: fault.New("sync", fault.ReadOnly, "no")})
-	if raised, left := r.restoreCopies(); raised != 0 || left != 1 || r.extentsBelowTarget() != 1 {
-		t.Fatalf("raised %d, left %d", raised, left)
+	r.faultyStores[1].Set(faulty.Rule{Method: faulty.Sync, Err: fault.New("sync", fault.ReadOnly, "no")})
+	if restored, remaining := r.restoreCopies(); restored != 0 || remaining != 1 || r.extentsBelowTarget() != 1 {
+		t.Fatalf("raised %d, left %d", restored, remaining)
 	}
 
-	r.faults[1].Set()
-	if raised, _ := r.restoreCopies(); raised != 1 {
+	r.faultyStores[1].Set()
+	if restored, _ := r.restoreCopies(); restored != 1 {
 		t.Fatal("not raised although the peer works again")
 	}
 	r.requireContent(ino, data)
@@ -121,8 +121,8 @@ func TestUnsyncedCopyDoesNotCount(t *testing.T) {
 
 func TestRepairNeedsAnAvailablePeer(t *testing.T) {
 	r, ino, data := newOneCopyRig(t, 4)
-	if raised, left := r.restoreCopies(); raised != 0 || left != 1 {
-		t.Fatalf("raised %d, left %d", raised, left)
+	if restored, remaining := r.restoreCopies(); restored != 0 || remaining != 1 {
+		t.Fatalf("raised %d, left %d", restored, remaining)
 	}
 	if r.proposalCount() != 0 {
 		t.Fatal("an op was proposed")
@@ -136,17 +136,17 @@ func TestAbsenceCausesNoCopies(t *testing.T) {
 	ino := r.createFile("f", twoCopies)
 	data := testBlocks(30, 2)
 	r.mustWrite(ino, 0, data)
-	on := r.extents(ino)[0].Location
+	before := r.extents(ino)[0].Location
 
-	r.setAway(true, on.Peers[0])
-	if raised, left := r.restoreCopies(); raised != 0 || left != 0 || r.proposalCount() != 0 {
-		t.Errorf("raised %d, left %d, %d ops", raised, left, r.proposalCount())
+	r.setAway(true, before.Peers[0])
+	if restored, remaining := r.restoreCopies(); restored != 0 || remaining != 0 || r.proposalCount() != 0 {
+		t.Errorf("raised %d, left %d, %d ops", restored, remaining, r.proposalCount())
 	}
 
-	r.setAway(false, on.Peers[0])
+	r.setAway(false, before.Peers[0])
 	r.runUntilIdle()
-	if now := r.extents(ino)[0].Location; !slices.Equal(now.Peers, on.Peers) {
-		t.Errorf("the file was on %v and is on %v", on, now)
+	if after := r.extents(ino)[0].Location; !slices.Equal(after.Peers, before.Peers) {
+		t.Errorf("the file was on %v and is on %v", before, after)
 	}
 	r.checkStoresMatchMaps(ino)
 	r.requireContent(ino, data)
@@ -158,17 +158,17 @@ func TestRemovedMemberIsReplaced(t *testing.T) {
 	data := testBlocks(30, 2)
 	r.mustWrite(ino, 0, data)
 
-	gone := r.extents(ino)[0].Location.Peers[0]
-	r.setAway(true, gone)
-	r.markLost(gone)
-	if raised, left := r.restoreCopies(); raised != 1 || left != 0 {
-		t.Fatalf("raised %d, left %d", raised, left)
+	lostPeer := r.extents(ino)[0].Location.Peers[0]
+	r.setAway(true, lostPeer)
+	r.markLost(lostPeer)
+	if restored, remaining := r.restoreCopies(); restored != 1 || remaining != 0 {
+		t.Fatalf("raised %d, left %d", restored, remaining)
 	}
 
 	r.requireContent(ino, data)
-	on := r.extents(ino)[0].Location.Peers
-	if len(slices.DeleteFunc(slices.Clone(on), func(id cluster.PeerID) bool { return id == gone })) != 2 {
-		t.Fatalf("%v", on)
+	holders := r.extents(ino)[0].Location.Peers
+	if len(slices.DeleteFunc(slices.Clone(holders), func(id cluster.PeerID) bool { return id == lostPeer })) != 2 {
+		t.Fatalf("%v", holders)
 	}
 }
 
@@ -184,8 +184,8 @@ func TestRepairRewritesPartialExtents(t *testing.T) {
 	}
 
 	r.setAway(false, r.ids[1])
-	if raised, left := r.restoreCopies(); raised != 3 || left != 0 {
-		t.Fatalf("raised %d, left %d", raised, left)
+	if restored, remaining := r.restoreCopies(); restored != 3 || remaining != 0 {
+		t.Fatalf("raised %d, left %d", restored, remaining)
 	}
 
 	r.requireContent(ino, data)
@@ -222,8 +222,8 @@ func TestRepairRewritesPartialExtentsOfOpenFile(t *testing.T) {
 	}
 
 	r.setAway(false, r.ids[1])
-	if raised, left := r.restoreCopies(); raised != 3 || left != 0 {
-		t.Fatalf("raised %d, left %d", raised, left)
+	if restored, remaining := r.restoreCopies(); restored != 3 || remaining != 0 {
+		t.Fatalf("raised %d, left %d", restored, remaining)
 	}
 
 	r.setAway(true, r.ids[0])
@@ -247,8 +247,8 @@ func TestRepairKeepsTailOfTruncatedBlock(t *testing.T) {
 		clear(data[5*512+77:])
 
 		r.setAway(false, r.ids[1])
-		if _, left := r.restoreCopies(); left != 0 || r.extentsBelowTarget() != 0 {
-			t.Fatalf("left %d", left)
+		if _, remaining := r.restoreCopies(); remaining != 0 || r.extentsBelowTarget() != 0 {
+			t.Fatalf("left %d", remaining)
 		}
 
 		m := r.extents(ino)
@@ -263,10 +263,10 @@ func TestRepairKeepsTailOfTruncatedBlock(t *testing.T) {
 
 // If a write comes between the copy and the commit, it wins. The useless copy is deleted.
 func TestWriteDuringRepairLeavesNoOrphanedCopies(t *testing.T) {
-	for _, pieces := range []bool{false, true} {
+	for _, splitExtent := range []bool{false, true} {
 		clocktest.Run(t, func(t *testing.T) {
 			r, ino, data := newOneCopyRig(t, 8)
-			if pieces {
+			if splitExtent {
 				r.mustWrite(ino, 512, data[512:1024])
 			}
 
@@ -283,8 +283,8 @@ func TestWriteDuringRepairLeavesNoOrphanedCopies(t *testing.T) {
 				})
 			}
 
-			if raised, left := r.restoreCopies(); raised != 0 || left == 0 {
-				t.Fatalf("raised %d, left %d", raised, left)
+			if restored, remaining := r.restoreCopies(); restored != 0 || remaining == 0 {
+				t.Fatalf("raised %d, left %d", restored, remaining)
 			}
 			r.requireContent(ino, data)
 			r.runUntilIdle()
@@ -309,9 +309,9 @@ func TestUselessRewriteIsDeleted(t *testing.T) {
 		r.mustWrite(ino, 3*512, testBlocks(1, 5))
 
 		r.setAway(false, r.ids[1])
-		r.faults[1].Set(faulty.Rule{Method: faulty.Put, Err: fault.New("put", fault.NoSpace, "no")})
-		if raised, left := r.restoreCopies(); raised != 0 || left != 3 {
-			t.Fatalf("raised %d, left %d", raised, left)
+		r.faultyStores[1].Set(faulty.Rule{Method: faulty.Put, Err: fault.New("put", fault.NoSpace, "no")})
+		if restored, remaining := r.restoreCopies(); restored != 0 || remaining != 3 {
+			t.Fatalf("raised %d, left %d", restored, remaining)
 		}
 
 		time.Sleep(time.Minute)
@@ -332,8 +332,8 @@ func TestRepairSucceedsDespiteLongerLeftoverCopy(t *testing.T) {
 	}
 
 	r.mustApply(meta.SetAttr{Ino: ino, Mask: meta.SetSize, Size: 3 * 512})
-	if raised, left := r.restoreCopies(); raised != 1 || left != 0 {
-		t.Fatalf("raised %d, left %d", raised, left)
+	if restored, remaining := r.restoreCopies(); restored != 1 || remaining != 0 {
+		t.Fatalf("raised %d, left %d", restored, remaining)
 	}
 
 	r.requireContent(ino, data[:3*512])
@@ -347,18 +347,18 @@ func TestCopyOnARestartedPeerDoesNotCount(t *testing.T) {
 	r, ino, data := newOneCopyRig(t, 4)
 	r.setAway(false, r.ids[1])
 	r.pool.RecordStart(r.ids[1], 1)
-	r.faults[1].Set(faulty.Rule{Method: faulty.Sync, First: func() {
+	r.faultyStores[1].Set(faulty.Rule{Method: faulty.Sync, First: func() {
 		r.stores[1].Crash()
 		r.pool.RecordStart(r.ids[1], 2)
 	}})
 
-	if raised, left := r.restoreCopies(); raised != 0 || left != 1 {
-		t.Fatalf("raised %d, left %d", raised, left)
+	if restored, remaining := r.restoreCopies(); restored != 0 || remaining != 1 {
+		t.Fatalf("raised %d, left %d", restored, remaining)
 	}
 
-	r.faults[1].Set()
-	if raised, left := r.restoreCopies(); raised != 1 || left != 0 {
-		t.Fatalf("then raised %d, left %d", raised, left)
+	r.faultyStores[1].Set()
+	if restored, remaining := r.restoreCopies(); restored != 1 || remaining != 0 {
+		t.Fatalf("then raised %d, left %d", restored, remaining)
 	}
 	r.setAway(true, r.ids[0])
 	r.requireContent(ino, data)

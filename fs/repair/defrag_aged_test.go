@@ -89,10 +89,10 @@ func TestRecordsAreJoinedOnceTheirSnapshotIsDropped(t *testing.T) {
 }
 
 func TestDefragmentationUnderSnapshotsLeavesRoom(t *testing.T) {
-	for name, c := range map[string]struct {
-		blocks       int
-		clone        bool
-		waits, works int64 // percent of the capacity
+	for name, tc := range map[string]struct {
+		blocks                       int
+		clone                        bool
+		tooFullPercent, roomyPercent int64 // percent of the capacity
 	}{
 		"whole runs":    {8, false, 91, 85},
 		"parts of runs": {1, false, 51, 45},
@@ -100,22 +100,22 @@ func TestDefragmentationUnderSnapshotsLeavesRoom(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, ino := newImageRig(t)
-			if c.clone {
-				twin := s.createFile("twin", twoCopies)
-				s.mustApply(meta.CloneRange{Src: ino, Dst: twin, N: int64(len(s.want[ino]))})
-				s.want[twin] = s.want[ino]
+			if tc.clone {
+				clone := s.createFile("twin", twoCopies)
+				s.mustApply(meta.CloneRange{Src: ino, Dst: clone, N: int64(len(s.want[ino]))})
+				s.want[clone] = s.want[ino]
 			}
 
 			s.takeSnapshot("s")
-			s.patchImage(40, c.blocks)
+			s.patchImage(40, tc.blocks)
 			s.checkAgainstModel()
 
 			var changes rewrite.DirtyFileTracker
-			for _, percent := range []int64{c.waits, c.works} {
+			for _, percent := range []int64{tc.tooFullPercent, tc.roomyPercent} {
 				s.storedBytes = s.members[0].Capacity * percent / 100
 				before := len(s.storedBlocks(0))
 				bytes, _, err := s.Defragment(ctx, &changes, 0, unlimitedRate)
-				if want := percent == c.works; err != nil || bytes > 0 != want ||
+				if want := percent == tc.roomyPercent; err != nil || bytes > 0 != want ||
 					len(s.storedBlocks(0)) > before != want {
 					t.Errorf("%d%% full: %d bytes were rewritten, %v", percent, bytes, err)
 				}
@@ -126,7 +126,7 @@ func TestDefragmentationUnderSnapshotsLeavesRoom(t *testing.T) {
 }
 
 func TestRemovedFilesAreNotDefragmented(t *testing.T) {
-	for until, use := range map[string]func(*snapshotRig, meta.Ino){
+	for event, useFile := range map[string]func(*snapshotRig, meta.Ino){
 		"a restore": func(s *snapshotRig, _ meta.Ino) { s.undelete() },
 		"a write":   func(s *snapshotRig, ino meta.Ino) { s.mustWrite(ino, 0, s.want[ino][:blockstore.Size]) },
 	} {
@@ -144,9 +144,9 @@ func TestRemovedFilesAreNotDefragmented(t *testing.T) {
 			t.Errorf("%d bytes were rewritten, young %v, %v", bytes, young, err)
 		}
 
-		use(s, ino)
+		useFile(s, ino)
 		if _, _, err := s.Defragment(ctx, &changes, 0, unlimitedRate); err != nil || len(s.extents(ino)) != 1 {
-			t.Errorf("%d pieces after %s, %v", len(s.extents(ino)), until, err)
+			t.Errorf("%d pieces after %s, %v", len(s.extents(ino)), event, err)
 		}
 		s.checkAgainstModel()
 	}
@@ -170,27 +170,27 @@ func TestConcurrentDefragmentationsWasteFewReads(t *testing.T) {
 		clocktest.Run(t, func(t *testing.T) {
 			r, ino, data := newFragmentedRig(t, twoCopies, 300, 200)
 			opts := r.Options()
-			most := int64(len(r.extents(ino)))
-			reads := &slowReadPool{BlockDataPlane: opts.Pool}
-			opts.Pool = reads
-			slow := rewrite.New(repair.New(opts))
-			rival := slow
+			maxReads := int64(len(r.extents(ino)))
+			slowPool := &slowReadPool{BlockDataPlane: opts.Pool}
+			opts.Pool = slowPool
+			slowRewriter := rewrite.New(repair.New(opts))
+			rival := slowRewriter
 			if !onePeer {
 				rival = r.Rewriter
-				most = 4
+				maxReads = 4
 			}
 
-			var first sync.WaitGroup
-			first.Go(func() { _, _ = slow.DefragmentWindow(ctx, ino, 0) }) // it may lose
+			var firstRewrite sync.WaitGroup
+			firstRewrite.Go(func() { _, _ = slowRewriter.DefragmentWindow(ctx, ino, 0) }) // it may lose
 			synctest.Wait()
 			if _, err := rival.DefragmentWindow(ctx, ino, 0); err != nil {
 				t.Error(err)
 			}
 			r.runUntilIdle()
-			first.Wait()
+			firstRewrite.Wait()
 
-			if reads.count.Load() > most || len(r.extents(ino)) != 1 {
-				t.Errorf("%d reads instead of %d left %d pieces", reads.count.Load(), most, len(r.extents(ino)))
+			if slowPool.count.Load() > maxReads || len(r.extents(ino)) != 1 {
+				t.Errorf("%d reads instead of %d left %d pieces", slowPool.count.Load(), maxReads, len(r.extents(ino)))
 			}
 			r.requireContent(ino, data)
 		})

@@ -22,9 +22,9 @@ import (
 
 const unlimitedRate = 1 << 40 // bytes a second
 
-func (r *repairRig) defragment(calm time.Duration) (bytes int64, young bool) {
+func (r *repairRig) defragment(minAge time.Duration) (bytes int64, young bool) {
 	r.t.Helper()
-	bytes, young, err := r.Defragment(ctx, new(rewrite.DirtyFileTracker), calm, unlimitedRate)
+	bytes, young, err := r.Defragment(ctx, new(rewrite.DirtyFileTracker), minAge, unlimitedRate)
 	if err != nil {
 		r.t.Fatal(err)
 	}
@@ -32,10 +32,10 @@ func (r *repairRig) defragment(calm time.Duration) (bytes int64, young bool) {
 }
 
 // newFragmentedRig returns a rig with a file of n blocks that was overwritten by many small writes.
-func newFragmentedRig(t *testing.T, w placement.Layout, n, writes int) (*repairRig, meta.Ino, []byte) {
+func newFragmentedRig(t *testing.T, layout placement.Layout, n, writes int) (*repairRig, meta.Ino, []byte) {
 	t.Helper()
 	r := newRig(t, 3)
-	ino := r.createFile("f", w)
+	ino := r.createFile("f", layout)
 	return r, ino, r.writeFragmented(ino, n, writes)
 }
 
@@ -58,7 +58,7 @@ func (r *repairRig) writeFragmented(ino meta.Ino, n, writes int) []byte {
 func TestFragmentedWindowIsRewritten(t *testing.T) {
 	r, ino, data := newFragmentedRig(t, twoCopies, 1000, 300)
 	before := len(r.extents(ino))
-	was := r.stat(ino)
+	oldStat := r.stat(ino)
 
 	if bytes, young := r.defragment(0); bytes != int64(len(data)) || young {
 		t.Errorf("%d bytes of %d, young %v", bytes, len(data), young)
@@ -67,9 +67,9 @@ func TestFragmentedWindowIsRewritten(t *testing.T) {
 	if before < 300 || len(m) != 1 || len(m[0].Location.Peers) != 2 {
 		t.Errorf("%d pieces became %d", before, len(m))
 	}
-	if now := r.stat(ino); now.Mtime != was.Mtime || now.Ctime != was.Ctime ||
-		now.Changed != was.Changed || now.DataGen != was.DataGen || now.Blocks != was.Blocks {
-		t.Errorf("%+v became %+v", was, now)
+	if newStat := r.stat(ino); newStat.Mtime != oldStat.Mtime || newStat.Ctime != oldStat.Ctime ||
+		newStat.Changed != oldStat.Changed || newStat.DataGen != oldStat.DataGen || newStat.Blocks != oldStat.Blocks {
+		t.Errorf("%+v became %+v", oldStat, newStat)
 	}
 
 	r.requireContent(ino, data)
@@ -81,8 +81,8 @@ func TestFragmentedWindowIsRewritten(t *testing.T) {
 	r.runUntilIdle()
 	r.requireContent(ino, data)
 	r.checkStoresMatchMaps(ino)
-	n := r.proposalCount()
-	if bytes, _ := r.defragment(0); bytes != 0 || r.proposalCount() != n {
+	proposals := r.proposalCount()
+	if bytes, _ := r.defragment(0); bytes != 0 || r.proposalCount() != proposals {
 		t.Error("the window was rewritten twice")
 	}
 }
@@ -90,31 +90,31 @@ func TestFragmentedWindowIsRewritten(t *testing.T) {
 func TestDefragmentationVisitsOnlyChangedFiles(t *testing.T) {
 	r := newRig(t, 3)
 	var changes rewrite.DirtyFileTracker
-	unheard, a, b := r.createFile("unheard", twoCopies), r.createFile("a", twoCopies), r.createFile("b", twoCopies)
+	untracked, a, b := r.createFile("unheard", twoCopies), r.createFile("a", twoCopies), r.createFile("b", twoCopies)
 
-	walk := func(calm time.Duration, whole ...meta.Ino) {
+	defragmentAndCheck := func(minAge time.Duration, wantJoined ...meta.Ino) {
 		t.Helper()
-		if _, _, err := r.Defragment(ctx, &changes, calm, unlimitedRate); err != nil {
+		if _, _, err := r.Defragment(ctx, &changes, minAge, unlimitedRate); err != nil {
 			t.Fatal(err)
 		}
-		for _, ino := range []meta.Ino{unheard, a, b} {
-			if n := len(r.extents(ino)); (n == 1) != slices.Contains(whole, ino) {
-				t.Fatalf("inode %d has %d pieces; only %v should have one", ino, n, whole)
+		for _, ino := range []meta.Ino{untracked, a, b} {
+			if n := len(r.extents(ino)); (n == 1) != slices.Contains(wantJoined, ino) {
+				t.Fatalf("inode %d has %d pieces; only %v should have one", ino, n, wantJoined)
 			}
 		}
 	}
 
-	walk(0)
-	r.writeFragmented(unheard, 300, 100) // shows which walks cover the whole drive
+	defragmentAndCheck(0)
+	r.writeFragmented(untracked, 300, 100) // shows which walks cover the whole drive
 	r.machine.Subscribe(&changes)
-	walk(0)
+	defragmentAndCheck(0)
 	r.writeFragmented(a, 300, 100)
 	data := r.writeFragmented(b, 300, 100)
-	walk(time.Hour)
-	walk(0, a, b) // without a further change
+	defragmentAndCheck(time.Hour)
+	defragmentAndCheck(0, a, b) // without a further change
 	r.requireContent(b, data)
 	changes.Reset(0)
-	walk(0, unheard, a, b)
+	defragmentAndCheck(0, untracked, a, b)
 }
 
 // An open file may be delegated to its mount. Defragmentation requests it, together with the bytes that the mount has
@@ -278,16 +278,16 @@ func TestDefragmentationKeepsCopiesBesideDegradedPiece(t *testing.T) {
 func TestDefragmentationKeepsToItsRate(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		r, _, data := newFragmentedRig(t, twoCopies, 300, 200)
-		for i := range r.faults {
-			r.faults[i].Set(faulty.Rule{Method: faulty.Sync, Err: fault.New("sync", fault.ReadOnly, "no")})
+		for i := range r.faultyStores {
+			r.faultyStores[i].Set(faulty.Rule{Method: faulty.Sync, Err: fault.New("sync", fault.ReadOnly, "no")})
 		}
 
-		began := time.Now()
+		start := time.Now()
 		if bytes, _, err := r.Defragment(ctx, new(rewrite.DirtyFileTracker), 0, int64(len(data)/10)); bytes != 0 ||
 			err != nil {
 			t.Errorf("%d bytes rewritten, %v", bytes, err)
 		}
-		if took := time.Since(began); took < 10*time.Second {
+		if took := time.Since(start); took < 10*time.Second {
 			t.Errorf("it took %v", took)
 		}
 	})
@@ -326,11 +326,11 @@ func TestRewriteOfAnEndedSessionIsNotCommitted(t *testing.T) {
 // syncHookPool is a pool that calls a function after each sync.
 type syncHookPool struct {
 	repair.BlockDataPlane
-	then func()
+	afterSync func()
 }
 
 func (p syncHookPool) SyncEach(ctx context.Context, peers []cluster.PeerID) []error {
-	defer p.then()
+	defer p.afterSync()
 	return p.BlockDataPlane.SyncEach(ctx, peers)
 }
 
@@ -341,15 +341,16 @@ func TestRewriteInterruptedByTermEndLeavesNoExtents(t *testing.T) {
 		defer r.startPool()()
 		r.runUntilIdle()
 
-		term, end := context.WithCancel(ctx)
-		defer end()
+		termCtx, endTerm := context.WithCancel(ctx)
+		defer endTerm()
 		opts := r.Options()
-		opts.Pool = syncHookPool{opts.Pool, end}
+		opts.Pool = syncHookPool{opts.Pool, endTerm}
 		opts.ProposeUnder = func(ctx context.Context, _ uint64, _ meta.Op) (meta.Result, error) {
 			return meta.Result{}, ctx.Err()
 		}
 
-		if _, err := rewrite.New(repair.New(opts)).DefragmentWindow(term, ino, 0); !errors.Is(err, context.Canceled) {
+		if _, err := rewrite.New(repair.New(opts)).
+			DefragmentWindow(termCtx, ino, 0); !errors.Is(err, context.Canceled) {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Minute)

@@ -41,13 +41,13 @@ func (h rigHolders) IntactBlocks(ctx context.Context, p cluster.PeerID, id block
 	if h.pool.AwaitsLoggedExtent(id, p) {
 		return blockset.Of(0, meta.LoggedExtentBlocksMax), nil
 	}
-	c, err := h.storeOf(p).Examine(ctx, id)
-	good := c.Live.Minus(c.Bad)
-	if len(good) > 0 { // one read, to which the store's faults apply
-		l := placement.ExtentLocation{Data: 1, Key: c.Key, Blocks: c.Blocks}
-		err = h.pool.Verify(ctx, blockstore.Span{Extent: id, First: good[0].First, Count: 1}, l, p)
+	health, err := h.storeOf(p).Examine(ctx, id)
+	intact := health.Live.Minus(health.Bad)
+	if len(intact) > 0 { // one read, to which the store's faults apply
+		location := placement.ExtentLocation{Data: 1, Key: health.Key, Blocks: health.Blocks}
+		err = h.pool.Verify(ctx, blockstore.Span{Extent: id, First: intact[0].First, Count: 1}, location, p)
 	}
-	return good, err
+	return intact, err
 }
 
 func (h rigHolders) IntactBlocksOfMany(
@@ -55,8 +55,8 @@ func (h rigHolders) IntactBlocksOfMany(
 ) (map[blockstore.ID]blockset.Set, error) {
 	answers := map[blockstore.ID]blockset.Set{}
 	for _, id := range ids {
-		if good, err := h.IntactBlocks(ctx, p, id); err == nil {
-			answers[id] = good
+		if intact, err := h.IntactBlocks(ctx, p, id); err == nil {
+			answers[id] = intact
 		}
 	}
 	return answers, h.CheckAllDisks(ctx, p)
@@ -91,67 +91,67 @@ func (missingDiskHolders) CheckAllDisks(context.Context, cluster.PeerID) error {
 }
 
 func TestDropCheckAcceptsOnlyConfirmedDamage(t *testing.T) {
-	sealed := crypt.NewKeyRing(func() (map[uint32]crypt.Key, error) { return map[uint32]crypt.Key{1: {1}}, nil })
-	for name, c := range map[string]struct {
-		rotten uint32 // in the copy that is to go; the other has block 2 rotten
-		change func(*repairRig, *repair.ReplicaDropSafetyCheck)
-		passes bool
+	keyRing := crypt.NewKeyRing(func() (map[uint32]crypt.Key, error) { return map[uint32]crypt.Key{1: {1}}, nil })
+	for name, tc := range map[string]struct {
+		corruptBlock uint32 // in the copy that is to go; the other has block 2 rotten
+		change       func(*repairRig, *repair.ReplicaDropSafetyCheck)
+		wantAccepted bool
 	}{
 		"the same block":          {2, func(*repairRig, *repair.ReplicaDropSafetyCheck) {}, true},
 		"another in the same run": {3, func(*repairRig, *repair.ReplicaDropSafetyCheck) {}, false},
-		"found only once": {2, func(_ *repairRig, g *repair.ReplicaDropSafetyCheck) {
-			g.Confirm = time.Hour
+		"found only once": {2, func(_ *repairRig, dropCheck *repair.ReplicaDropSafetyCheck) {
+			dropCheck.Confirm = time.Hour
 		}, false},
-		"a disk is away": {2, func(r *repairRig, g *repair.ReplicaDropSafetyCheck) {
-			g.Holders = missingDiskHolders{rigHolders{r}}
+		"a disk is away": {2, func(r *repairRig, dropCheck *repair.ReplicaDropSafetyCheck) {
+			dropCheck.Holders = missingDiskHolders{rigHolders{r}}
 		}, false},
 		"the holder is away": {2, func(r *repairRig, _ *repair.ReplicaDropSafetyCheck) {
 			r.setAway(true, r.ids[1])
 		}, false},
 	} {
-		r := newRigWith(t, 2, sealed)
+		r := newRigWith(t, 2, keyRing)
 		ino := r.createFile("f", twoCopies)
 		r.mustWrite(ino, 0, testBlocks(100, 1))
 		e := r.extents(ino)[0]
-		g := r.newDropCheck()
+		dropCheck := r.newDropCheck()
 
 		r.stores[0].Rot(e.Span.Extent, 2)
-		r.stores[1].Rot(e.Span.Extent, c.rotten)
-		c.change(r, g)
+		r.stores[1].Rot(e.Span.Extent, tc.corruptBlock)
+		tc.change(r, dropCheck)
 
-		release := repair.NewDropRequest(e, r.ids[0])
-		g.Check(ctx, release)
-		if (release.Err == nil) != c.passes {
-			t.Errorf("%s: %v", name, release.Err)
+		request := repair.NewDropRequest(e, r.ids[0])
+		dropCheck.Check(ctx, request)
+		if (request.Err == nil) != tc.wantAccepted {
+			t.Errorf("%s: %v", name, request.Err)
 		}
 	}
 }
 
 // Several files of a pack are damaged, and its only holder is drained.
 func TestDamagedPackLeavesADrainedPeer(t *testing.T) {
-	for _, all := range []map[uint32]crypt.Key{nil, {1: {1}}} {
-		r := newRigWith(t, 1, crypt.NewKeyRing(func() (map[uint32]crypt.Key, error) { return all, nil }))
-		s := newSmallFilesRig(r, 64, placement.Layout{Copies: 1})
+	for _, keys := range []map[uint32]crypt.Key{nil, {1: {1}}} {
+		r := newRigWith(t, 1, crypt.NewKeyRing(func() (map[uint32]crypt.Key, error) { return keys, nil }))
+		files := newSmallFilesRig(r, 64, placement.Layout{Copies: 1})
 		r.runUntilIdle()
-		done, err := r.Convert(ctx, rewrite.ConvertOptions{
+		result, err := r.Convert(ctx, rewrite.ConvertOptions{
 			Before: time.Now().Add(time.Hour),
 			Rate:   1 << 40,
 			Pack:   true,
 		})
-		if err != nil || done.Packed != 64 {
-			t.Fatalf("%+v, %v", done, err)
+		if err != nil || result.Packed != 64 {
+			t.Fatalf("%+v, %v", result, err)
 		}
 
-		pack := r.extents(s.inos()[0])[0].Span.Extent
+		pack := r.extents(files.inos()[0])[0].Span.Extent
 		r.stores[0].Rot(pack, 40)
 		r.stores[0].Rot(pack, 140)
-		readable := func() (blocks int) {
-			for _, ino := range s.inos() {
+		countReadable := func() (blocks int) {
+			for _, ino := range files.inos() {
 				e := r.extents(ino)[0]
 				b := make([]byte, blockstore.Size)
 				for i := range e.Span.Count {
-					one := blockstore.Span{Extent: e.Span.Extent, First: e.Span.First + i, Count: 1}
-					if r.pool.Read(ctx, one, e.Location, b) == nil {
+					block := blockstore.Span{Extent: e.Span.Extent, First: e.Span.First + i, Count: 1}
+					if r.pool.Read(ctx, block, e.Location, b) == nil {
 						blocks++
 					}
 				}
@@ -159,7 +159,7 @@ func TestDamagedPackLeavesADrainedPeer(t *testing.T) {
 			return blocks
 		}
 
-		before := readable()
+		before := countReadable()
 		r.addMember()
 		// The daemon asks other peers about suspects in the same way.
 		r.detectors[1].Elsewhere = func(ctx context.Context, e extent.Extent) bool {
@@ -172,8 +172,8 @@ func TestDamagedPackLeavesADrainedPeer(t *testing.T) {
 			t.Fatal(err)
 		}
 		r.runUntilIdle()
-		if len(r.storedBlocks(0)) > 0 || readable() != before {
-			t.Errorf("the peer still has %v; %d of %d blocks are readable", r.storedBlocks(0), readable(), before)
+		if len(r.storedBlocks(0)) > 0 || countReadable() != before {
+			t.Errorf("the peer still has %v; %d of %d blocks are readable", r.storedBlocks(0), countReadable(), before)
 		}
 	}
 }
@@ -187,15 +187,15 @@ type returnedStore struct {
 func (returnedStore) CancelDeletes(context.Context, ...blockstore.ID) error { return nil }
 
 func TestOutdatedCopiesGoOnlyIfRepairNeedsTheirRoom(t *testing.T) {
-	for _, c := range []struct {
-		needed         int64
-		rot, away      bool // the other copy
-		drops, holders int
+	for _, tc := range []struct {
+		needed                 int64
+		corrupt, away          bool // the other copy
+		wantDrops, wantHolders int
 	}{
-		{needed: 0, holders: 1},
-		{needed: 1, drops: 1, holders: 1},
-		{needed: 1, away: true, holders: 1},
-		{needed: 1, rot: true, holders: 2},
+		{needed: 0, wantHolders: 1},
+		{needed: 1, wantDrops: 1, wantHolders: 1},
+		{needed: 1, away: true, wantHolders: 1},
+		{needed: 1, corrupt: true, wantHolders: 2},
 	} {
 		r := newRig(t, 2)
 		ino := r.createFile("f", twoCopies)
@@ -209,12 +209,12 @@ func TestOutdatedCopiesGoOnlyIfRepairNeedsTheirRoom(t *testing.T) {
 		r.settle()
 		r.settle()
 
-		r.setAway(c.away, r.ids[0])
-		if c.rot {
+		r.setAway(tc.away, r.ids[0])
+		if tc.corrupt {
 			r.stores[0].Rot(e.Span.Extent, 2)
 		}
 
-		o := repair.OutdatedCopyPruner{
+		pruner := repair.OutdatedCopyPruner{
 			Gate: r.newDropCheck(),
 			Latest: func(context.Context) (*meta.MaintenanceQueryView, error) {
 				return r.newestView()
@@ -228,12 +228,13 @@ func TestOutdatedCopiesGoOnlyIfRepairNeedsTheirRoom(t *testing.T) {
 		}
 
 		drops := 0
-		_, err := o.Prune(ctx, []blockstore.Span{e.Span}, c.needed, func(list []blockstore.Span) error {
+		_, err := pruner.Prune(ctx, []blockstore.Span{e.Span}, tc.needed, func(list []blockstore.Span) error {
 			drops += len(list)
 			return nil
 		})
-		if holders := len(r.extents(ino)[0].Holders()); err != nil || drops != c.drops || holders != c.holders {
-			t.Errorf("%+v: %d spans dropped, %d holders, %v", c, drops, holders, err)
+		if holders := len(r.extents(ino)[0].Holders()); err != nil || drops != tc.wantDrops ||
+			holders != tc.wantHolders {
+			t.Errorf("%+v: %d spans dropped, %d holders, %v", tc, drops, holders, err)
 		}
 	}
 }
@@ -243,19 +244,19 @@ func TestCleanDropCheckClearsEarlierDamageFinding(t *testing.T) {
 	ino := r.createFile("f", placement.Layout{Copies: 3})
 	r.mustWrite(ino, 0, testBlocks(100, 1))
 	e := r.extents(ino)[0]
-	g := r.newDropCheck()
+	dropCheck := r.newDropCheck()
 	r.stores[0].Rot(e.Span.Extent, 2)
 	r.stores[1].Rot(e.Span.Extent, 2)
 
 	clocktest.Run(t, func(t *testing.T) {
-		g.Confirm = time.Minute
-		for i, stay := range []int{0, 2, 0} {
-			release := &repair.DropRequest{Extent: e, Going: r.ids[1:2], Stay: r.ids[stay : stay+1]}
-			g.Check(ctx, release)
-			if (release.Err == nil) != (stay == 2) {
-				t.Errorf("check %d: %v", i, release.Err)
+		dropCheck.Confirm = time.Minute
+		for i, keptPeer := range []int{0, 2, 0} {
+			request := &repair.DropRequest{Extent: e, Going: r.ids[1:2], Stay: r.ids[keptPeer : keptPeer+1]}
+			dropCheck.Check(ctx, request)
+			if (request.Err == nil) != (keptPeer == 2) {
+				t.Errorf("check %d: %v", i, request.Err)
 			}
-			time.Sleep(g.Confirm)
+			time.Sleep(dropCheck.Confirm)
 		}
 	})
 }
@@ -277,8 +278,8 @@ func (r *repairRig) unreadableOffsets(ino meta.Ino, want []byte) (lost []int64) 
 }
 
 func TestDamagedStripeBecomesReplicas(t *testing.T) {
-	for _, all := range []map[uint32]crypt.Key{nil, {1: {1}}} {
-		r := newRigWith(t, 3, crypt.NewKeyRing(func() (map[uint32]crypt.Key, error) { return all, nil }))
+	for _, keys := range []map[uint32]crypt.Key{nil, {1: {1}}} {
+		r := newRigWith(t, 3, crypt.NewKeyRing(func() (map[uint32]crypt.Key, error) { return keys, nil }))
 		ino := r.createFile("f", twoPlusOneStripe)
 		data := testBlocks(1024, 1)
 		r.mustWrite(ino, 0, data)
@@ -286,9 +287,9 @@ func TestDamagedStripeBecomesReplicas(t *testing.T) {
 		r.runUntilIdle()
 
 		e := r.extents(ino)[0]
-		for shard, rotten := range [][]uint32{{0, 200, 300, 511}, {0, 200, 400}, {511}} {
+		for shard, corruptBlocks := range [][]uint32{{0, 200, 300, 511}, {0, 200, 400}, {511}} {
 			store := r.stores[slices.Index(r.ids, e.Location.Peers[shard])]
-			for _, block := range rotten {
+			for _, block := range corruptBlocks {
 				store.Rot(placement.ShardOf(e.Span.Extent, shard), block)
 			}
 		}
@@ -296,32 +297,32 @@ func TestDamagedStripeBecomesReplicas(t *testing.T) {
 		before := r.unreadableOffsets(ino, data)
 		r.setMemberState(r.ids[2], cluster.Draining)
 		for name, change := range map[string]func(*repair.ReplicaDropSafetyCheck){
-			"found only once": func(g *repair.ReplicaDropSafetyCheck) { g.Confirm = time.Hour },
-			"a disk is away": func(g *repair.ReplicaDropSafetyCheck) {
-				g.Holders = missingDiskHolders{rigHolders{r}}
+			"found only once": func(dropCheck *repair.ReplicaDropSafetyCheck) { dropCheck.Confirm = time.Hour },
+			"a disk is away": func(dropCheck *repair.ReplicaDropSafetyCheck) {
+				dropCheck.Holders = missingDiskHolders{rigHolders{r}}
 			},
 			"a holder is away": func(*repair.ReplicaDropSafetyCheck) { r.setAway(true, r.ids[2]) },
 		} {
-			g := r.newDropCheck()
-			change(g)
-			r.electLeaderWith(g)
-			if raised, _ := r.restoreCopies(); raised > 0 {
-				t.Fatalf("%s: %d pieces were replaced", name, raised)
+			dropCheck := r.newDropCheck()
+			change(dropCheck)
+			r.electLeaderWith(dropCheck)
+			if restored, _ := r.restoreCopies(); restored > 0 {
+				t.Fatalf("%s: %d pieces were replaced", name, restored)
 			}
 			r.setAway(false, r.ids[2])
 		}
 
-		for _, c := range r.detectors {
-			c.Elsewhere = func(ctx context.Context, e extent.Extent) bool {
+		for _, detector := range r.detectors {
+			detector.Elsewhere = func(ctx context.Context, e extent.Extent) bool {
 				return r.pool.Read(ctx, e.Span, e.Location, make([]byte, e.Span.Bytes())) == nil
 			}
 		}
 		r.electLeader()
 		r.runUntilIdle()
-		if now := r.unreadableOffsets(ino, data); !slices.Equal(now, before) ||
+		if after := r.unreadableOffsets(ino, data); !slices.Equal(after, before) ||
 			len(r.storedBlocks(2)) > 0 || len(r.damaged) == 0 {
 			t.Errorf("lost %v, before %v; the peer still has %v; %d reports",
-				now, before, r.storedBlocks(2), len(r.damaged))
+				after, before, r.storedBlocks(2), len(r.damaged))
 		}
 	}
 }

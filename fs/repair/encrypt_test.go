@@ -17,18 +17,18 @@ import (
 )
 
 // encrypt walks until nothing is plain, and returns the number of walks.
-func (r *repairRig) encrypt(may func() error) (walks int) {
+func (r *repairRig) encrypt(mayContinue func() error) (walks int) {
 	r.t.Helper()
 	for walks = 1; walks < 10; walks++ {
-		done, err := r.Encrypt(ctx, rewrite.EncryptOptions{May: may, Done: func(int64) {}})
+		result, err := r.Encrypt(ctx, rewrite.EncryptOptions{May: mayContinue, Done: func(int64) {}})
 		if err != nil {
 			r.t.Fatal(err)
 		}
-		if done.Found == 0 {
+		if result.Found == 0 {
 			return walks
 		}
-		if done.Err != nil {
-			r.t.Fatalf("%+v", done)
+		if result.Err != nil {
+			r.t.Fatalf("%+v", result)
 		}
 	}
 	r.t.Fatal("the walks do not end")
@@ -38,9 +38,9 @@ func (r *repairRig) encrypt(may func() error) (walks int) {
 // Everything that was stored before the cluster had a key is encrypted: replicas, pieces, stripes and clones, with the
 // same bytes. Nothing plain is left on any peer, and clones still share their blocks.
 func TestEncryptCoversAllExistingPlainData(t *testing.T) {
-	var sealed atomic.Bool
+	var encrypted atomic.Bool
 	ring := crypt.NewKeyRing(func() (map[uint32]crypt.Key, error) {
-		if !sealed.Load() {
+		if !encrypted.Load() {
 			return nil, nil
 		}
 		return map[uint32]crypt.Key{1: {1}}, nil
@@ -50,8 +50,8 @@ func TestEncryptCoversAllExistingPlainData(t *testing.T) {
 
 	want := map[meta.Ino][]byte{}
 	var inos, striped []meta.Ino
-	add := func(name string, w placement.Layout, data []byte) meta.Ino {
-		ino := r.createFile(name, w)
+	addFile := func(name string, layout placement.Layout, data []byte) meta.Ino {
+		ino := r.createFile(name, layout)
 		r.mustWrite(ino, 0, data)
 		inos = append(inos, ino)
 		want[ino] = data
@@ -59,29 +59,29 @@ func TestEncryptCoversAllExistingPlainData(t *testing.T) {
 	}
 
 	for i := range 12 {
-		ino := add(fmt.Sprint("file", i), placement.Layout{Copies: uint8(1 + i%3)}, testBlocks(1+i*i, byte(i)))
+		ino := addFile(fmt.Sprint("file", i), placement.Layout{Copies: uint8(1 + i%3)}, testBlocks(1+i*i, byte(i)))
 		if i%3 == 2 { // leaves pieces of an extent
 			r.mustWrite(ino, blockstore.Size, testBlocks(2, 99))
 			want[ino] = slices.Concat(want[ino][:blockstore.Size], testBlocks(2, 99), want[ino][3*blockstore.Size:])
 		}
 	}
 	for i := range 5 {
-		striped = append(striped, add(fmt.Sprint("striped", i), twoPlusOneStripe, testBlocks(20+i, byte(40+i))))
+		striped = append(striped, addFile(fmt.Sprint("striped", i), twoPlusOneStripe, testBlocks(20+i, byte(40+i))))
 	}
 
-	whole := add("whole", placement.Layout{Copies: 2}, testBlocks(64, 77))
+	original := addFile("whole", placement.Layout{Copies: 2}, testBlocks(64, 77))
 	r.settle()
 	for i := range 3 {
 		ino := r.createFile(fmt.Sprint("clone", i), placement.Layout{Copies: 2})
 		n := int64(64*blockstore.Size) - int64(i)*100 // the last block is shared in part
-		r.mustApply(meta.CloneRange{Src: whole, Dst: ino, N: n})
+		r.mustApply(meta.CloneRange{Src: original, Dst: ino, N: n})
 		inos = append(inos, ino)
-		want[ino] = want[whole][:n]
+		want[ino] = want[original][:n]
 	}
 
 	r.convert(striped[:3]...) // plain stripes
 	r.runUntilIdle()
-	held := func() (n uint32) {
+	countStoredBlocks := func() (n uint32) {
 		for i := range r.ids {
 			for _, blocks := range r.storedBlocks(i) {
 				n += blocks
@@ -89,23 +89,23 @@ func TestEncryptCoversAllExistingPlainData(t *testing.T) {
 		}
 		return n
 	}
-	before := held()
+	before := countStoredBlocks()
 
-	sealed.Store(true)
+	encrypted.Store(true)
 	ring.Invalidate()
 	if n, err := r.PlainBytes(ctx); err != nil || n == 0 {
 		t.Fatalf("%d bytes are plain, %v", n, err)
 	}
 
-	stop := errors.New("on purpose")
+	stopErr := errors.New("on purpose")
 	calls := 0
 	if _, err := r.Encrypt(ctx, rewrite.EncryptOptions{Done: func(int64) {}, May: func() error {
 		calls++
 		if calls > 2 {
-			return stop
+			return stopErr
 		}
 		return nil
-	}}); !errors.Is(err, stop) {
+	}}); !errors.Is(err, stopErr) {
 		t.Fatalf("an interrupted walk: %v", err)
 	}
 
@@ -125,16 +125,16 @@ func TestEncryptCoversAllExistingPlainData(t *testing.T) {
 	}
 	r.checkStoresMatchMaps(inos...)
 	r.requireContents(want)
-	if after := held(); after > before {
+	if after := countStoredBlocks(); after > before {
 		t.Errorf("%d blocks are stored instead of %d: clones share less", after, before)
 	}
 }
 
 // A shared extent that was freed while its other files were still to follow is not named again.
 func TestEncryptDoesNotReuseFreedSharedExtent(t *testing.T) {
-	var sealed atomic.Bool
+	var encrypted atomic.Bool
 	ring := crypt.NewKeyRing(func() (map[uint32]crypt.Key, error) {
-		return map[bool]map[uint32]crypt.Key{true: {1: {1}}}[sealed.Load()], nil
+		return map[bool]map[uint32]crypt.Key{true: {1: {1}}}[encrypted.Load()], nil
 	})
 	r := newRigWith(t, 2, ring)
 	r.applyFact(state.RaiseFormatLevel{Level: level.Newest})
@@ -145,13 +145,13 @@ func TestEncryptDoesNotReuseFreedSharedExtent(t *testing.T) {
 	r.settle()
 	r.mustApply(meta.CloneRange{Src: a, Dst: b, N: int64(len(data))})
 
-	sealed.Store(true)
+	encrypted.Store(true)
 	ring.Invalidate()
-	var followed atomic.Bool
+	var secondFileSeen atomic.Bool
 	r.beforeOp = func(op meta.Op) {
-		if x, ok := op.(meta.ReplaceSharedExtents); ok && x.Again && !followed.Swap(true) {
+		if replace, ok := op.(meta.ReplaceSharedExtents); ok && replace.Again && !secondFileSeen.Swap(true) {
 			first := a
-			if x.Ino == a {
+			if replace.Ino == a {
 				first = b
 			}
 			r.mustApply(meta.SetAttr{Ino: first, Mask: meta.SetSize, Size: 0})
@@ -161,16 +161,16 @@ func TestEncryptDoesNotReuseFreedSharedExtent(t *testing.T) {
 
 	r.encrypt(func() error { return nil })
 	r.runUntilIdle()
-	if !followed.Load() {
+	if !secondFileSeen.Load() {
 		t.Fatal("the files did not follow each other")
 	}
 
-	left := map[meta.Ino][]byte{a: data, b: data}
-	for ino := range left {
+	want := map[meta.Ino][]byte{a: data, b: data}
+	for ino := range want {
 		if r.stat(ino).Size == 0 {
-			left[ino] = nil
+			want[ino] = nil
 		}
 	}
-	r.requireContents(left)
+	r.requireContents(want)
 	r.checkStoresMatchMaps(a, b)
 }

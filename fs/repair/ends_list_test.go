@@ -48,20 +48,20 @@ func (r lostTailRig) writeFromStart(n int) meta.Op {
 }
 
 func TestLostTailIsListedUntilOverwrittenOrAccepted(t *testing.T) {
-	accept := func(r lostTailRig, upto uint64) meta.Op {
+	acceptOp := func(r lostTailRig, upto uint64) meta.Op {
 		return meta.RecordLostFileTails{Inos: []meta.Ino{r.ino}, Accept: upto}
 	}
-	for name, c := range map[string]struct {
-		op    func(lostTailRig) meta.Op
-		stays bool
+	for name, tc := range map[string]struct {
+		op         func(lostTailRig) meta.Op
+		wantListed bool
 	}{
 		"append":     {func(r lostTailRig) meta.Op { return r.appendOp() }, true},
 		"patch":      {func(r lostTailRig) meta.Op { return r.writeFromStart(1) }, true},
 		"overwrite":  {func(r lostTailRig) meta.Op { return r.writeFromStart(tailBlocks) }, false},
 		"empty":      {func(r lostTailRig) meta.Op { return meta.SetAttr{Ino: r.ino, Mask: meta.SetSize} }, false},
 		"remove":     {func(lostTailRig) meta.Op { return meta.Unlink{Dir: meta.Root, Name: "f"} }, false},
-		"accept":     {func(r lostTailRig) meta.Op { return accept(r, r.logIndex()) }, false},
-		"old accept": {func(r lostTailRig) meta.Op { return accept(r, 1) }, true},
+		"accept":     {func(r lostTailRig) meta.Op { return acceptOp(r, r.logIndex()) }, false},
+		"old accept": {func(r lostTailRig) meta.Op { return acceptOp(r, 1) }, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newLostTailRig(t, twoCopies)
@@ -71,10 +71,10 @@ func TestLostTailIsListedUntilOverwrittenOrAccepted(t *testing.T) {
 				t.Fatal("the file is not named")
 			}
 
-			r.mustApply(c.op(r))
-			r.mustApply(accept(r, 0))
-			if r.isListedAsLost(true) != c.stays {
-				t.Errorf("named: %v", !c.stays)
+			r.mustApply(tc.op(r))
+			r.mustApply(acceptOp(r, 0))
+			if r.isListedAsLost(true) != tc.wantListed {
+				t.Errorf("named: %v", !tc.wantListed)
 			}
 		})
 	}

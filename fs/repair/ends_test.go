@@ -21,10 +21,10 @@ type lostTailRig struct {
 	ino meta.Ino
 }
 
-func newLostTailRig(t *testing.T, w placement.Layout) lostTailRig {
+func newLostTailRig(t *testing.T, layout placement.Layout) lostTailRig {
 	r := lostTailRig{repairRig: newRig(t, 2)}
 	r.applyFact(state.RaiseFormatLevel{Level: level.Programs})
-	r.ino = r.createFile("f", w)
+	r.ino = r.createFile("f", layout)
 	r.session = 2
 	r.applyFact(state.OpenSession{Peer: r.ids[1]})
 	r.mustApply(r.appendOp())
@@ -55,18 +55,18 @@ func (r lostTailRig) cutPower() {
 }
 
 // checkTailsOn runs the LostFileTailChecker of peer i. whole says that all its disks are present.
-func (r lostTailRig) checkTailsOn(i int, whole bool) {
-	c := repair.LostFileTailChecker{
+func (r lostTailRig) checkTailsOn(i int, allDisksPresent bool) {
+	checker := repair.LostFileTailChecker{
 		Self:    r.ids[i],
 		View:    r.newestView,
 		Store:   r.stores[i],
 		Propose: r.propose,
 		Recall:  r.recall,
-		Whole:   func() bool { return whole },
+		Whole:   func() bool { return allDisksPresent },
 	}
-	begun := c.BeginChecks(ctx)
-	if _, err := c.ContinueChecks(ctx); begun != nil || err != nil {
-		r.t.Fatal(begun, err)
+	beginErr := checker.BeginChecks(ctx)
+	if _, err := checker.ContinueChecks(ctx); beginErr != nil || err != nil {
+		r.t.Fatal(beginErr, err)
 	}
 }
 

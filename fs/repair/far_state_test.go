@@ -14,18 +14,18 @@ import (
 
 // The far peer withdraws a copy during each of the three waits for its log, and then during none.
 func TestFarStateIsIncompleteIfCopyIsWithdrawnMeanwhile(t *testing.T) {
-	for at, arrives := range []bool{false, false, false, true} {
+	for lossDuringWait, wantComplete := range []bool{false, false, false, true} {
 		r := newRig(t, 2)
 		ino := r.createFile("f", placement.Layout{Copies: 2})
-		far := r.ids[1]
+		farPeer := r.ids[1]
 		r.mustWrite(ino, 0, testBlocks(8, 1))
 		r.settle()
-		r.applyFact(state.SetMember{ID: far, Mask: state.SetCopyLater, CopyLater: int64(time.Hour)})
+		r.applyFact(state.SetMember{ID: farPeer, Mask: state.SetCopyLater, CopyLater: int64(time.Hour)})
 		r.mustApply(meta.TakeFarSiteSnapshot{Time: 1})
 
 		waits := 0
-		logged := func(context.Context, uint64, func([]cluster.PeerID) bool) (bool, error) {
-			if waits == at {
+		awaitLog := func(context.Context, uint64, func([]cluster.PeerID) bool) (bool, error) {
+			if waits == lossDuringWait {
 				near := r.extents(ino)
 				near[0].Location.Peers = r.ids[:1]
 				r.mustApply(meta.ReplaceExtents{Ino: ino, Old: r.extents(ino), New: near})
@@ -34,12 +34,12 @@ func TestFarStateIsIncompleteIfCopyIsWithdrawnMeanwhile(t *testing.T) {
 			return true, nil
 		}
 
-		if err := repair.RecordFarStateArrival(repair.NewJobs(r.Repairer, repair.ClusterHooks{Logged: logged}), ctx,
-			far); err != nil {
+		if err := repair.RecordFarStateArrival(repair.NewJobs(r.Repairer, repair.ClusterHooks{Logged: awaitLog}), ctx,
+			farPeer); err != nil {
 			t.Fatal(err)
 		}
-		if f, err := r.metaView().FarStates(); err != nil || f.Newest().IsCompleteOn(far) != arrives {
-			t.Errorf("a loss in wait %d: %+v, %v", at, f, err)
+		if f, err := r.metaView().FarStates(); err != nil || f.Newest().IsCompleteOn(farPeer) != wantComplete {
+			t.Errorf("a loss in wait %d: %+v, %v", lossDuringWait, f, err)
 		}
 	}
 }

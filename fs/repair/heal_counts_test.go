@@ -32,13 +32,13 @@ func (u *unpluggableStore) Live(ctx context.Context, id blockstore.ID) (blockset
 }
 
 func TestRotIsRememberedWhileItsDiskIsAway(t *testing.T) {
-	healer, film := newHealerWithLargeFile(t)
+	healer, largeFile := newHealerWithLargeFile(t)
 	disk := &unpluggableStore{HealableStore: healer.store.HealableStore}
 	healer.store.HealableStore = disk
 	healer.rig.setAway(true, healer.rig.ids[1])
-	for _, e := range healer.rig.extents(film) {
+	for _, e := range healer.rig.extents(largeFile) {
 		healer.rig.stores[0].Rot(e.Span.Extent, 0)
-		healer.Suspect(e.Span.Extent, film)
+		healer.Suspect(e.Span.Extent, largeFile)
 	}
 
 	for step, away := range []bool{false, true, false} {
@@ -46,14 +46,14 @@ func TestRotIsRememberedWhileItsDiskIsAway(t *testing.T) {
 		for range 10 {
 			healer.advanceUntilIdle(time.Hour)
 		}
-		if h := healer.Stats(); h.Waiting != manyExtents {
-			t.Fatalf("step %d: %+v", step, h)
+		if stats := healer.Stats(); stats.Waiting != manyExtents {
+			t.Fatalf("step %d: %+v", step, stats)
 		}
 	}
 
 	healer.rig.setAway(false, healer.rig.ids[1])
 	healer.requireDamaged(0)
-	healer.requireReadable(film)
+	healer.requireReadable(largeFile)
 }
 
 // Lost parity counts only in place of a data shard whose peer cannot count it.
@@ -69,33 +69,33 @@ func TestLostParityDoesNotCountAsUnreadableData(t *testing.T) {
 	for _, i := range []int{0, 4, 5} {
 		r.stores[slices.Index(r.ids, s.Peers[i])].Lose(s.Shard(i).Span.Extent)
 	}
-	unreadable := func(i int) int64 {
+	unreadableBytes := func(i int) int64 {
 		healer := newHealer(r, slices.Index(r.ids, s.Peers[i]))
 		healer.Suspect(s.Shard(i).Span.Extent, 0)
 		healer.advanceUntilIdle(0)
 		return healer.Stats().UnreadableBytes
 	}
 
-	if data, parity := unreadable(0), unreadable(4); data != s.Shard(0).Span.Bytes() || parity != 0 {
+	if data, parity := unreadableBytes(0), unreadableBytes(4); data != s.Shard(0).Span.Bytes() || parity != 0 {
 		t.Errorf("%d bytes of data, %d of parity", data, parity)
 	}
 	r.removeMember(s.Peers[0])
-	if unreadable(4) == 0 {
+	if unreadableBytes(4) == 0 {
 		t.Error("nobody counts the shard of a removed peer")
 	}
 }
 
 func TestLossCountsInFullWhileTheOtherHolderIsOff(t *testing.T) {
-	healer, film := newHealerWithLargeFile(t)
+	healer, largeFile := newHealerWithLargeFile(t)
 	healer.rig.setAway(true, healer.rig.ids[1])
 	var lost int64
-	for _, e := range healer.rig.extents(film) {
+	for _, e := range healer.rig.extents(largeFile) {
 		healer.rig.stores[0].Lose(e.Span.Extent)
-		healer.SuspectMissing(meta.InodeExtentPair{Ino: film, Extent: e})
+		healer.SuspectMissing(meta.InodeExtentPair{Ino: largeFile, Extent: e})
 		lost += e.Span.Bytes()
 	}
 	// The two suspects in the table count after their first try.
-	if h := healer.Stats(); h.UnreadableBytes < lost-2*lost/manyExtents || h.UnreadableBytes > lost {
-		t.Errorf("%d bytes are lost: %+v", lost, h)
+	if stats := healer.Stats(); stats.UnreadableBytes < lost-2*lost/manyExtents || stats.UnreadableBytes > lost {
+		t.Errorf("%d bytes are lost: %+v", lost, stats)
 	}
 }

@@ -7,13 +7,13 @@ import (
 )
 
 func TestNewSuspectIsHealedBeforeBacklogOfMissingExtents(t *testing.T) {
-	var h LocalReplicaRepairer
+	var healer LocalReplicaRepairer
 	for i := range 4000 {
-		h.addSuspect(&suspectExtent{id: blockstore.ID{1, byte(i), byte(i >> 8)}, knownMissing: true})
+		healer.addSuspect(&suspectExtent{id: blockstore.ID{1, byte(i), byte(i >> 8)}, knownMissing: true})
 	}
-	photo := blockstore.ID{2}
-	h.Suspect(photo, 0)
-	if list, _ := h.dueSuspects(); len(list) != healBatch || list[0].id != photo {
+	newSuspect := blockstore.ID{2}
+	healer.Suspect(newSuspect, 0)
+	if list, _ := healer.dueSuspects(); len(list) != healBatch || list[0].id != newSuspect {
 		t.Errorf("%d are due, first %v", len(list), list[0].id)
 	}
 }

@@ -26,11 +26,11 @@ func TestShardsWithoutRoomAreNotFetched(t *testing.T) {
 		return r.pool.ReadStored(ctx, s, l, p)
 	}
 	healer.Elsewhere = func(ctx context.Context, e extent.Extent) bool {
-		has, _ := healer.Intact(ctx, e.Holders()[0], e.Span.Extent)
-		return has.Len() > 0
+		intact, _ := healer.Intact(ctx, e.Holders()[0], e.Span.Extent)
+		return intact.Len() > 0
 	}
 
-	healer.store.kind = fault.NoSpace
+	healer.store.failKind = fault.NoSpace
 	for n := range shards {
 		ino := r.createFile(fmt.Sprint(n), twoPlusOneStripe)
 		r.mustWrite(ino, 0, testBlocks(64, byte(n)))
@@ -45,11 +45,11 @@ func TestShardsWithoutRoomAreNotFetched(t *testing.T) {
 		healer.advanceUntilIdle(0)
 	}
 
-	if h := healer.Stats(); reads.Load() != 1 || h.Waiting != shards || h.UnreadableBytes != 0 {
-		t.Fatalf("%d reads: %+v", reads.Load(), h)
+	if stats := healer.Stats(); reads.Load() != 1 || stats.Waiting != shards || stats.UnreadableBytes != 0 {
+		t.Fatalf("%d reads: %+v", reads.Load(), stats)
 	}
 
-	healer.store.kind = fault.Other
+	healer.store.failKind = fault.Other
 	healer.advanceUntilIdle(time.Minute)
 	if healer.Stats().Healed != shards {
 		t.Errorf("with room: %+v", healer.Stats())

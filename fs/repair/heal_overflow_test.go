@@ -33,13 +33,13 @@ func (h *healerFixture) requireDamaged(extents int) {
 }
 
 func TestNoReportOfRotIsForgotten(t *testing.T) {
-	healer, film := newHealerWithLargeFile(t)
-	for _, e := range healer.rig.extents(film) {
+	healer, largeFile := newHealerWithLargeFile(t)
+	for _, e := range healer.rig.extents(largeFile) {
 		healer.rig.stores[0].Rot(e.Span.Extent, 0)
 		healer.Suspect(e.Span.Extent, 0)
 	}
 	healer.requireDamaged(0)
-	healer.requireReadable(film)
+	healer.requireReadable(largeFile)
 	if healer.Stats().Healed != manyExtents || healer.Stats().Rotten != manyExtents {
 		t.Fatalf("%+v", healer.Stats())
 	}
@@ -47,12 +47,12 @@ func TestNoReportOfRotIsForgotten(t *testing.T) {
 
 // Each lost extent counts once, however often it is reported, and until its bytes are overwritten.
 func TestLargeLossIsCountedExactly(t *testing.T) {
-	healer, film := newHealerWithLargeFile(t)
-	for i, e := range healer.rig.extents(film) {
+	healer, largeFile := newHealerWithLargeFile(t)
+	for i, e := range healer.rig.extents(largeFile) {
 		healer.rig.stores[1].Lose(e.Span.Extent)
 		if i%2 == 0 {
 			healer.rig.stores[0].Lose(e.Span.Extent)
-			healer.SuspectMissing(meta.InodeExtentPair{Ino: film, Extent: e})
+			healer.SuspectMissing(meta.InodeExtentPair{Ino: largeFile, Extent: e})
 			continue
 		}
 		for b := range e.Span.Count {
@@ -60,12 +60,12 @@ func TestLargeLossIsCountedExactly(t *testing.T) {
 		}
 	}
 
-	if h := healer.Stats(); h.Waiting != manyExtents/2 || h.UnreadableBytes < (manyExtents/2-2)*8*512/2 {
-		t.Fatalf("before any check: %+v", h)
+	if stats := healer.Stats(); stats.Waiting != manyExtents/2 || stats.UnreadableBytes < (manyExtents/2-2)*8*512/2 {
+		t.Fatalf("before any check: %+v", stats)
 	}
 
 	for _, pause := range []bool{false, true, false} {
-		for _, e := range healer.rig.extents(film) {
+		for _, e := range healer.rig.extents(largeFile) {
 			healer.Suspect(e.Span.Extent, 0)
 			if pause {
 				healer.advanceUntilIdle(0)
@@ -73,12 +73,12 @@ func TestLargeLossIsCountedExactly(t *testing.T) {
 		}
 		healer.requireDamaged(manyExtents)
 	}
-	if h := healer.Stats(); h.Rotten != manyExtents/2 || h.Missing != manyExtents/2 {
-		t.Fatalf("%+v", h)
+	if stats := healer.Stats(); stats.Rotten != manyExtents/2 || stats.Missing != manyExtents/2 {
+		t.Fatalf("%+v", stats)
 	}
 
-	healer.rig.mustWrite(film, 0, testBlocks(8*(manyExtents-7), 2))
+	healer.rig.mustWrite(largeFile, 0, testBlocks(8*(manyExtents-7), 2))
 	healer.requireDamaged(7)
-	healer.rig.mustWrite(film, 0, testBlocks(8*manyExtents, 3))
+	healer.rig.mustWrite(largeFile, 0, testBlocks(8*manyExtents, 3))
 	healer.requireDamaged(0)
 }

@@ -21,13 +21,13 @@ import (
 // fullStore is a store that accepts no patches.
 type fullStore struct {
 	repair.HealableStore
-	mu   sync.Mutex
-	kind fault.Kind // the error; Other means that it accepts them
+	mu       sync.Mutex
+	failKind fault.Kind // the error; Other means that it accepts them
 }
 
 func (f *fullStore) Mend(ctx context.Context, p blockstore.RepairPatch) error {
 	f.mu.Lock()
-	kind := f.kind
+	kind := f.failKind
 	f.mu.Unlock()
 	if kind != fault.Other {
 		return fault.New("mend", kind, "full")
@@ -43,15 +43,15 @@ type healerFixture struct {
 
 	mu      sync.Mutex
 	events  []repair.BadReplicaEvent
-	time    time.Time
+	now     time.Time
 	wakeups chan chan time.Time // the healer waits here
 }
 
 func newHealer(r *repairRig, peer int) *healerFixture {
 	healer := &healerFixture{
 		rig:     r,
-		store:   &fullStore{HealableStore: r.stores[peer], kind: fault.Other},
-		time:    time.Unix(1, 0),
+		store:   &fullStore{HealableStore: r.stores[peer], failKind: fault.Other},
+		now:     time.Unix(1, 0),
 		wakeups: make(chan chan time.Time),
 	}
 	healer.LocalReplicaRepairer = &repair.LocalReplicaRepairer{
@@ -63,12 +63,12 @@ func newHealer(r *repairRig, peer int) *healerFixture {
 		Intact:    rigHolders{r}.IntactBlocks,
 		Members:   r.clusterView,
 		Latest:    func(context.Context) (*meta.MaintenanceQueryView, error) { return r.newestView() },
-		Now:       func() time.Time { healer.mu.Lock(); defer healer.mu.Unlock(); return healer.time },
+		Now:       func() time.Time { healer.mu.Lock(); defer healer.mu.Unlock(); return healer.now },
 		After:     func(time.Duration) <-chan time.Time { c := make(chan time.Time, 1); healer.wakeups <- c; return c },
-		Told: func(f repair.BadReplicaEvent) {
+		Told: func(event repair.BadReplicaEvent) {
 			healer.mu.Lock()
 			defer healer.mu.Unlock()
-			healer.events = append(healer.events, f)
+			healer.events = append(healer.events, event)
 		},
 	}
 
@@ -91,21 +91,21 @@ func newHealer(r *repairRig, peer int) *healerFixture {
 // advanceUntilIdle advances the clock by d and returns when the healer has no more work.
 func (h *healerFixture) advanceUntilIdle(d time.Duration) {
 	h.mu.Lock()
-	h.time = h.time.Add(d)
+	h.now = h.now.Add(d)
 	h.mu.Unlock()
 	for range 2 { // a turn from before the clock was set does not count
-		c := <-h.wakeups
-		c <- time.Time{}
+		wakeup := <-h.wakeups
+		wakeup <- time.Time{}
 	}
-	c := <-h.wakeups
-	c <- time.Time{}
+	wakeup := <-h.wakeups
+	wakeup <- time.Time{}
 }
 
 func (h *healerFixture) states() (all []repair.BadReplicaState) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	for _, f := range h.events {
-		all = append(all, f.State)
+	for _, event := range h.events {
+		all = append(all, event.State)
 	}
 	return all
 }
@@ -154,8 +154,9 @@ func TestRottenAndMissingReplicasAreHealed(t *testing.T) {
 
 	r.requireContent(ino, data)
 	healer.requireReadable(ino)
-	if h := healer.Stats(); h.Healed != h.Rotten+h.Missing || h.Healed == 0 || h.Waiting != 0 || h.Damaged != 0 {
-		t.Fatalf("%+v", h)
+	if stats := healer.Stats(); stats.Healed != stats.Rotten+stats.Missing || stats.Healed == 0 || stats.Waiting != 0 ||
+		stats.Damaged != 0 {
+		t.Fatalf("%+v", stats)
 	}
 	if healer.Pending() != 0 || r.proposalCount() != ops {
 		t.Fatal(healer.Pending(), r.proposalCount()-ops)
@@ -200,35 +201,35 @@ func TestHealerSavesGoodBlocksAndReportsDamageOnce(t *testing.T) {
 	r.mustWrite(ino, 0, data)
 	r.settle()
 	e := r.extents(ino)[0]
-	mine := slices.Index(r.ids, e.Location.Peers[0])
+	self := slices.Index(r.ids, e.Location.Peers[0])
 	other := slices.Index(r.ids, e.Location.Peers[1])
 	id := e.Span.Extent
 	// An encrypted run is lost as a whole.
 	lost := e.Location.StoredSpan(blockstore.Span{Extent: id, First: 9, Count: 1})
 
-	healer := newHealer(r, mine)
-	r.stores[mine].Rot(id, 3)
-	r.stores[mine].Rot(id, 9)
+	healer := newHealer(r, self)
+	r.stores[self].Rot(id, 3)
+	r.stores[self].Rot(id, 9)
 	r.stores[other].Rot(id, 9)
 
 	healer.Suspect(id, 0)
 	healer.advanceUntilIdle(0)
 	healer.requireEvents(repair.Rotten, repair.Damaged)
-	if c, err := r.stores[mine].Examine(ctx, id); err != nil ||
-		!slices.Equal(c.Bad, blockset.Of(lost.First, lost.Count)) {
-		t.Fatalf("%+v, %v", c, err)
+	if health, err := r.stores[self].Examine(ctx, id); err != nil ||
+		!slices.Equal(health.Bad, blockset.Of(lost.First, lost.Count)) {
+		t.Fatalf("%+v, %v", health, err)
 	}
 
 	healer.advanceUntilIdle(time.Hour)
 	healer.requireEvents(repair.Rotten, repair.Damaged)
-	if h := healer.Stats(); h.Damaged != 1 || h.Waiting != 1 || healer.Pending() != 0 {
-		t.Fatalf("%+v", h)
+	if stats := healer.Stats(); stats.Damaged != 1 || stats.Waiting != 1 || healer.Pending() != 0 {
+		t.Fatalf("%+v", stats)
 	}
 
 	r.mustWrite(ino, int64(lost.First)*512, data[lost.First*512:][:lost.Bytes()]) // overwriting heals
 	healer.advanceUntilIdle(time.Hour)
-	if h := healer.Stats(); h.Damaged != 0 || h.Waiting != 0 {
-		t.Fatalf("%+v", h)
+	if stats := healer.Stats(); stats.Damaged != 0 || stats.Waiting != 0 {
+		t.Fatalf("%+v", stats)
 	}
 	r.requireContent(ino, data)
 }
@@ -260,20 +261,20 @@ func TestFullStoreRetiresItsRottenReplica(t *testing.T) {
 	r.mustWrite(ino, 0, data)
 	r.settle()
 	e := r.extents(ino)[0]
-	mine := slices.Index(r.ids, e.Location.Peers[0])
+	self := slices.Index(r.ids, e.Location.Peers[0])
 	other := slices.Index(r.ids, e.Location.Peers[1])
 
-	healer := newHealer(r, mine)
-	healer.store.kind = fault.NoSpace
-	r.stores[mine].Rot(e.Span.Extent, 0)
-	r.faults[other].Set(faulty.Rule{Method: faulty.Get, From: 2, Err: fault.New("get", fault.Unreachable, "")})
+	healer := newHealer(r, self)
+	healer.store.failKind = fault.NoSpace
+	r.stores[self].Rot(e.Span.Extent, 0)
+	r.faultyStores[other].Set(faulty.Rule{Method: faulty.Get, From: 2, Err: fault.New("get", fault.Unreachable, "")})
 	healer.Suspect(e.Span.Extent, ino)
 	healer.advanceUntilIdle(0)
 	if !slices.Equal(r.extents(ino)[0].Location.Peers, e.Location.Peers) {
 		t.Fatal("the replica was given up after one block was read elsewhere")
 	}
 
-	r.faults[other].Set()
+	r.faultyStores[other].Set()
 	r.beforeOp = func(meta.Op) { // another writer changes the file at this moment
 		r.beforeOp = nil
 		r.mustWrite(ino, 2*512, data[2*512:3*512])
@@ -308,7 +309,7 @@ func TestHealingRestoresAllReplicasUnderRandomDamage(t *testing.T) {
 			r.mustWrite(ino, 0, want[ino])
 		}
 
-		wards := []*healerFixture{newHealer(r, 0), newHealer(r, 1), newHealer(r, 2)}
+		healers := []*healerFixture{newHealer(r, 0), newHealer(r, 1), newHealer(r, 2)}
 		for range 60 {
 			ino := inos[rng.IntN(len(inos))]
 			m := r.extents(ino)
@@ -323,14 +324,15 @@ func TestHealingRestoresAllReplicasUnderRandomDamage(t *testing.T) {
 				r.settle()
 			case 1:
 				r.stores[peer].Lose(e.Span.Extent)
-				wards[peer].Suspect(e.Span.Extent, 0)
+				healers[peer].Suspect(e.Span.Extent, 0)
 			default:
-				if c, _ := r.stores[peer].Examine(ctx, e.Span.Extent); len(c.Live) > 0 && len(c.Bad) == 0 {
+				if health, _ := r.stores[peer].Examine(ctx, e.Span.Extent); len(health.Live) > 0 &&
+					len(health.Bad) == 0 {
 					r.stores[peer].Rot(e.Span.Extent, e.Span.First+rng.Uint32N(e.Span.Count))
 				}
-				wards[peer].Suspect(e.Span.Extent, 0)
+				healers[peer].Suspect(e.Span.Extent, 0)
 			}
-			wards[peer].advanceUntilIdle(time.Minute) // before the other replica is healed
+			healers[peer].advanceUntilIdle(time.Minute) // before the other replica is healed
 		}
 
 		for _, ino := range inos {
@@ -338,10 +340,10 @@ func TestHealingRestoresAllReplicasUnderRandomDamage(t *testing.T) {
 		}
 
 		r.runUntilIdle()
-		for _, w := range wards {
-			w.advanceUntilIdle(time.Hour)
-			if h := w.Stats(); h.Waiting != 0 || h.Damaged != 0 {
-				t.Fatalf("seed %d: %+v", seed, h)
+		for _, healer := range healers {
+			healer.advanceUntilIdle(time.Hour)
+			if stats := healer.Stats(); stats.Waiting != 0 || stats.Damaged != 0 {
+				t.Fatalf("seed %d: %+v", seed, stats)
 			}
 		}
 		r.checkStoresMatchMaps(inos...)

@@ -19,8 +19,8 @@ import (
 // removedFilesRig is a drive whose files are all removed. Only the trash or a snapshot holds their bytes.
 type removedFilesRig struct {
 	*snapshotRig
-	ring   *crypt.KeyRing
-	sealed atomic.Bool
+	ring      *crypt.KeyRing
+	encrypted atomic.Bool
 }
 
 // requireAllExtents fails the test unless every piece is as fn wants it.
@@ -41,50 +41,50 @@ func TestBackgroundWorkCoversRemovedFiles(t *testing.T) {
 	for _, holder := range []string{"trash", "snapshot"} {
 		t.Run(holder, func(t *testing.T) {
 			clocktest.Run(t, func(t *testing.T) {
-				x := &removedFilesRig{}
-				x.ring = crypt.NewKeyRing(func() (map[uint32]crypt.Key, error) {
-					return map[bool]map[uint32]crypt.Key{true: {1: {1}}}[x.sealed.Load()], nil
+				r := &removedFilesRig{}
+				r.ring = crypt.NewKeyRing(func() (map[uint32]crypt.Key, error) {
+					return map[bool]map[uint32]crypt.Key{true: {1: {1}}}[r.encrypted.Load()], nil
 				})
-				x.snapshotRig = newSnapshotRig(newRigWith(t, 3, x.ring))
+				r.snapshotRig = newSnapshotRig(newRigWith(t, 3, r.ring))
 
 				const files = 44
 				for i := range files {
 					switch name := fmt.Sprint(i); {
 					case i < 20: // enough for a pack
-						x.writeFile(name, placement.Layout{Copies: 3}, 0, testBlocks(2, byte(i)))
+						r.writeFile(name, placement.Layout{Copies: 3}, 0, testBlocks(2, byte(i)))
 					case i < 40:
-						x.writeFile(name, twoCopies, 0, testBlocks(40, byte(i)))
+						r.writeFile(name, twoCopies, 0, testBlocks(40, byte(i)))
 					default: // enough for a stripe
-						x.writeFile(name, twoPlusOneStripe, 0, testBlocks(520, byte(i)))
+						r.writeFile(name, twoPlusOneStripe, 0, testBlocks(520, byte(i)))
 					}
 				}
 
-				release := x.emptyTrash
+				release := r.emptyTrash
 				if holder == "trash" {
-					x.startTrash()
+					r.startTrash()
 				} else {
-					inos := x.takeSnapshot("s")
-					release = func() { x.dropSnapshot("s", inos) }
+					inos := r.takeSnapshot("s")
+					release = func() { r.dropSnapshot("s", inos) }
 				}
 
 				for i := range files {
-					x.unlink(fmt.Sprint(i))
+					r.unlink(fmt.Sprint(i))
 				}
-				x.checkAgainstModel()
-				if len(x.want) != files {
-					t.Fatalf("%d files are held", len(x.want))
+				r.checkAgainstModel()
+				if len(r.want) != files {
+					t.Fatalf("%d files are held", len(r.want))
 				}
 
-				x.checkConversion()
-				x.checkEncryption()
-				x.checkScrub()
-				x.checkRebalance()
-				x.checkDrainAndRepair()
+				r.checkConversion()
+				r.checkEncryption()
+				r.checkScrub()
+				r.checkRebalance()
+				r.checkDrainAndRepair()
 
 				release()
-				x.checkAgainstModel()
-				if x.totalBlocks() != 0 {
-					t.Errorf("%d blocks are left", x.totalBlocks())
+				r.checkAgainstModel()
+				if r.totalBlocks() != 0 {
+					t.Errorf("%d blocks are left", r.totalBlocks())
 				}
 			})
 		})
@@ -92,7 +92,7 @@ func TestBackgroundWorkCoversRemovedFiles(t *testing.T) {
 }
 
 func (r *removedFilesRig) checkEncryption() {
-	r.sealed.Store(true)
+	r.encrypted.Store(true)
 	r.ring.Invalidate()
 	r.encrypt(func() error { return nil })
 	r.requireAllExtents("encrypted", func(_ meta.Inode, e extent.Extent) bool { return e.Location.IsSealed() })
@@ -100,22 +100,22 @@ func (r *removedFilesRig) checkEncryption() {
 
 func (r *removedFilesRig) checkConversion() {
 	r.runPackPass()
-	small := map[blockstore.ID]bool{}
+	smallFileExtents := map[blockstore.ID]bool{}
 	r.requireAllExtents("as its layout asks", func(n meta.Inode, e extent.Extent) bool {
 		if n.Blocks <= meta.SmallBlocks {
-			small[e.Span.Extent] = true
+			smallFileExtents[e.Span.Extent] = true
 		}
 		return e.Location.IsStriped() == n.Layout.IsStriped()
 	})
-	if len(small) != 1 {
-		r.t.Errorf("the small files are in %d extents", len(small))
+	if len(smallFileExtents) != 1 {
+		r.t.Errorf("the small files are in %d extents", len(smallFileExtents))
 	}
 }
 
 // checkScrub damages all replicas and shards of a peer. Its scrub must find them, and have them healed.
 func (r *removedFilesRig) checkScrub() {
-	held := r.storedBlocks(0)
-	for id := range held {
+	stored := r.storedBlocks(0)
+	for id := range stored {
 		if id[len(id)-2]%2 == 0 {
 			r.stores[0].Lose(id)
 		} else {
@@ -123,15 +123,15 @@ func (r *removedFilesRig) checkScrub() {
 		}
 	}
 
-	s := newScrubFixture(r.repairRig, repair.ScrubState{Began: time.Now()})
+	scrub := newScrubFixture(r.repairRig, repair.ScrubState{Began: time.Now()})
 	healer := newHealer(r.repairRig, 0)
-	s.Suspect = healer.Suspect
-	s.runDuring(func() {
-		s.Start()
+	scrub.Suspect = healer.Suspect
+	scrub.runDuring(func() {
+		scrub.Start()
 		time.Sleep(time.Minute)
 	})
-	if found := s.saved().Found; found < uint64(len(held)) || found == 0 {
-		r.t.Errorf("the scrub has found %d of %d", found, len(held))
+	if found := scrub.lastSavedState().Found; found < uint64(len(stored)) || found == 0 {
+		r.t.Errorf("the scrub has found %d of %d", found, len(stored))
 	}
 
 	healer.advanceUntilIdle(0)
@@ -151,13 +151,13 @@ func (r *removedFilesRig) checkRebalance() {
 
 func (r *removedFilesRig) checkDrainAndRepair() {
 	for _, drained := range []bool{true, false} {
-		gone := r.ids[1]
+		leavingPeer := r.ids[1]
 		if drained {
-			r.drain(gone)
+			r.drain(leavingPeer)
 			r.runUntilIdle()
 			r.setAway(true, r.ids[2]) // the data must not depend on the drained peer
 		}
-		r.removeMember(gone)
+		r.removeMember(leavingPeer)
 		r.requireContents(r.want)
 		r.setAway(false, r.ids...)
 		r.checkAgainstModel()

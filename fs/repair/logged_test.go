@@ -37,8 +37,8 @@ type liveIndexStore struct {
 }
 
 func (s liveIndexStore) Live(ctx context.Context, id blockstore.ID) (blockset.Set, error) {
-	c, err := s.Examine(ctx, id)
-	return c.Live, err
+	health, err := s.Examine(ctx, id)
+	return health.Live, err
 }
 
 func (s liveIndexStore) Put(ctx context.Context, b ...blockstore.Extent) error {
@@ -50,13 +50,13 @@ func (s liveIndexStore) Put(ctx context.Context, b ...blockstore.Extent) error {
 
 // writeLogged is like write, but the commit carries the bytes if the pool allows that.
 func (r *repairRig) writeLogged(ino meta.Ino, off int64, data []byte) (meta.Result, error) {
-	x, piece := r.pool.SealForLog(data, blockstore.ExtentOwner{Ino: uint64(ino), Off: off, Session: r.session},
+	logged, piece := r.pool.SealForLog(data, blockstore.ExtentOwner{Ino: uint64(ino), Off: off, Session: r.session},
 		r.stat(ino).Layout)
-	if x == nil {
+	if logged == nil {
 		return r.write(ino, off, data)
 	}
 	op := r.commitOp(ino, off, []pool.WrittenExtent{piece})
-	op.Logged = x
+	op.Logged = logged
 	op.Synced = true
 	return r.apply(op)
 }
@@ -93,13 +93,13 @@ func TestLoggedExtentWaitsForAnAbsentPeer(t *testing.T) {
 	r.requireContent(ino, data)
 
 	r.mustWrite(ino, int64(len(data)), testBlocks(1, 2)) // the StartupVerifier looks at files with unsynced commits
-	v := repair.StartupVerifier{
+	verifier := repair.StartupVerifier{
 		Self:    holders[0],
 		View:    r.newestView,
 		Store:   liveIndexStore{Store: r.stores[i]},
 		Propose: r.propose,
 	}
-	if lost, damaged, err := v.Run(ctx); lost+damaged+r.checkReplicas(i) != 0 || err != nil {
+	if lost, damaged, err := verifier.Run(ctx); lost+damaged+r.checkReplicas(i) != 0 || err != nil {
 		t.Fatalf("%d lost, %d damaged, %v", lost, damaged, err)
 	}
 
@@ -178,21 +178,21 @@ func TestLoggedExtentMovesOffFullPeer(t *testing.T) {
 
 func TestSealForLogRefusesUnsuitableWrites(t *testing.T) {
 	r, _, data, _ := newLoggedExtentRig(t)
-	expect := func(why string, w placement.Layout) {
+	requireNotLogged := func(reason string, layout placement.Layout) {
 		t.Helper()
-		if x, _ := r.pool.SealForLog(data[:blockstore.Size], blockstore.ExtentOwner{}, w); x != nil {
-			t.Errorf("logged with %s", why)
+		if logged, _ := r.pool.SealForLog(data[:blockstore.Size], blockstore.ExtentOwner{}, layout); logged != nil {
+			t.Errorf("logged with %s", reason)
 		}
 	}
 
-	expect("unit=512", placement.Layout{UnitBlocks: 1})
+	requireNotLogged("unit=512", placement.Layout{UnitBlocks: 1})
 
 	r.setAway(true, r.ids[1])
-	expect("too few peers", placement.Layout{Copies: 5})
+	requireNotLogged("too few peers", placement.Layout{Copies: 5})
 	for i := range r.members {
 		r.members[i].Capacity = 10 << 20
 	}
-	expect("little room", placement.Layout{})
+	requireNotLogged("little room", placement.Layout{})
 	r = newRigWith(t, 3, nil)
-	expect("no data key", placement.Layout{})
+	requireNotLogged("no data key", placement.Layout{})
 }

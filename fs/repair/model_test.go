@@ -27,9 +27,9 @@ func TestRepairMatchesModelUnderRandomOps(t *testing.T) {
 		first = *seedFlag
 		n = 1
 	}
-	for s := first; s < first+n; s++ {
-		ok := t.Run(fmt.Sprint("seed=", s), func(t *testing.T) {
-			clocktest.Run(t, func(t *testing.T) { runRandomHistory(t, s) })
+	for seed := first; seed < first+n; seed++ {
+		ok := t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
+			clocktest.Run(t, func(t *testing.T) { runRandomHistory(t, seed) })
 		})
 		if !ok {
 			return
@@ -90,21 +90,21 @@ func runRandomHistory(t *testing.T, seed uint64) {
 
 func (h *randomHistory) pickFile() (meta.Ino, bool) {
 	for ino := range h.files {
-		low := ino
+		candidate := ino
 		for other := range h.files {
-			low = min(low, other)
+			candidate = min(candidate, other)
 		}
-		k := h.rng.IntN(len(h.files))
-		for ; k > 0; k-- {
+		steps := h.rng.IntN(len(h.files))
+		for ; steps > 0; steps-- {
 			next := meta.Ino(1 << 60)
 			for other := range h.files {
-				if other > low {
+				if other > candidate {
 					next = min(next, other)
 				}
 			}
-			low = next
+			candidate = next
 		}
-		return low, true
+		return candidate, true
 	}
 	return 0, false
 }
@@ -115,11 +115,11 @@ func (h *randomHistory) applyRandomStep() {
 		if len(h.files) < 4 {
 			h.filesCreated++
 			name := fmt.Sprint(h.filesCreated)
-			w := placement.Layout{Copies: uint8(h.rng.IntN(4)), UnitBlocks: uint32(h.rng.IntN(3) * 3)}
+			layout := placement.Layout{Copies: uint8(h.rng.IntN(4)), UnitBlocks: uint32(h.rng.IntN(3) * 3)}
 			if h.rng.IntN(2) == 0 {
-				w = placement.Layout{Data: 2, Parity: 1}
+				layout = placement.Layout{Data: 2, Parity: 1}
 			}
-			ino := h.createFile(name, w)
+			ino := h.createFile(name, layout)
 			h.files[ino] = nil
 			h.names[ino] = name
 		}
@@ -142,9 +142,9 @@ func (h *randomHistory) applyRandomStep() {
 			h.beforeOp = func(meta.Op) {
 				h.mu.Lock()
 				calls++
-				now := calls == 2
+				isSecondOp := calls == 2
 				h.mu.Unlock()
-				if now {
+				if isSecondOp {
 					h.overwrite()
 				}
 			}
@@ -204,10 +204,10 @@ func (h *randomHistory) removeRandomMember() {
 	h.setAway(false, h.ids...)
 	h.beforeOp = nil
 	h.runUntilIdle()
-	gone := h.ids[1+h.rng.IntN(len(h.ids)-1)]
-	h.drain(gone)
+	leavingPeer := h.ids[1+h.rng.IntN(len(h.ids)-1)]
+	h.drain(leavingPeer)
 	h.runUntilIdle()
-	h.removeMember(gone)
+	h.removeMember(leavingPeer)
 
 	for ino, want := range h.files {
 		h.requireContent(ino, want)
@@ -221,13 +221,13 @@ func (h *randomHistory) removeRandomMember() {
 func (h *randomHistory) withRandomWrite(pass func()) {
 	h.beforeOp = nil
 	if h.rng.IntN(2) == 0 {
-		once := true
+		pending := true
 		h.beforeOp = func(meta.Op) {
 			h.mu.Lock()
-			now := once
-			once = false
+			isFirstOp := pending
+			pending = false
 			h.mu.Unlock()
-			if now {
+			if isFirstOp {
 				h.overwrite()
 			}
 		}
@@ -276,9 +276,9 @@ func (h *randomHistory) clone() {
 	}
 
 	const block = blockstore.Size
-	have := len(h.files[src]) / block
-	from, to := h.rng.IntN(have), h.rng.IntN(24)
-	n := 1 + h.rng.IntN(have-from)
+	srcBlocks := len(h.files[src]) / block
+	from, to := h.rng.IntN(srcBlocks), h.rng.IntN(24)
+	n := 1 + h.rng.IntN(srcBlocks-from)
 	op := meta.CloneRange{
 		Src:    src,
 		Dst:    dst,

@@ -12,14 +12,14 @@ import (
 // The data of moved files, and of the files in a moved directory, gets the copies or the parity of the new directory.
 // Until then the state shows that work is left.
 func TestMovedFilesGetRedundancyOfNewDirectory(t *testing.T) {
-	for _, c := range []struct {
-		from, to string
-		survives int
+	for _, tc := range []struct {
+		from, to      string
+		wantTolerated int
 	}{
 		{"copies=1", "copies=3", 2}, {"copies=1", "ec=2+2", 2}, {"ec=2+1", "copies=3", 2}, {"ec=2+1", "ec=2+2", 2},
 		{"copies=3", "copies=1", 2}, {"ec=2+2", "copies=2", 2}, {"ec=2+1", "ec=8+2", 1}, // too wide for these peers
 	} {
-		t.Run(c.from+" to "+c.to, func(t *testing.T) {
+		t.Run(tc.from+" to "+tc.to, func(t *testing.T) {
 			r := newRig(t, 4)
 			r.applyFact(state.RaiseFormatLevel{Level: level.Safety})
 			create := func(dir meta.Ino, name string, typ meta.InodeType) meta.Ino {
@@ -27,12 +27,12 @@ func TestMovedFilesGetRedundancyOfNewDirectory(t *testing.T) {
 			}
 
 			from, to := create(meta.Root, "from", meta.Dir), create(meta.Root, "to", meta.Dir)
-			for dir, text := range map[meta.Ino]string{from: c.from, to: c.to} {
-				w, err := placement.ParseLayout(text)
+			for dir, text := range map[meta.Ino]string{from: tc.from, to: tc.to} {
+				layout, err := placement.ParseLayout(text)
 				if err != nil {
 					t.Fatal(err)
 				}
-				r.mustApply(meta.SetAttr{Ino: dir, Mask: meta.SetLayout, Layout: w})
+				r.mustApply(meta.SetAttr{Ino: dir, Mask: meta.SetLayout, Layout: layout})
 			}
 
 			deep := create(create(from, "d", meta.Dir), "deep", meta.Dir)
@@ -48,7 +48,7 @@ func TestMovedFilesGetRedundancyOfNewDirectory(t *testing.T) {
 				r.mustApply(meta.Rename{OldDir: from, OldName: name, NewDir: to, NewName: name})
 			}
 
-			survives := func() int {
+			toleratedFailures := func() int {
 				least := placement.MaxCopies
 				for _, ino := range inos {
 					for _, e := range r.extents(ino) {
@@ -73,16 +73,16 @@ func TestMovedFilesGetRedundancyOfNewDirectory(t *testing.T) {
 				func() error { return r.ConvertMoved(ctx, 1<<40) },
 				func() error { r.restoreCopies(); return nil },
 			} {
-				if seemsDone() && survives() < c.survives {
-					t.Fatalf("nothing seems left to do, and the files survive %d failures", survives())
+				if seemsDone() && toleratedFailures() < tc.wantTolerated {
+					t.Fatalf("nothing seems left to do, and the files survive %d failures", toleratedFailures())
 				}
 				if err := step(); err != nil {
 					t.Fatal(err)
 				}
 			}
 
-			if !seemsDone() || survives() != c.survives {
-				t.Fatalf("done: %v; the files survive %d failures", seemsDone(), survives())
+			if !seemsDone() || toleratedFailures() != tc.wantTolerated {
+				t.Fatalf("done: %v; the files survive %d failures", seemsDone(), toleratedFailures())
 			}
 			r.runUntilIdle()
 			r.checkStoresMatchMaps(inos...)

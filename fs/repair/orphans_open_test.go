@@ -30,8 +30,8 @@ func TestOpenFilesAreNotReaped(t *testing.T) {
 		first = *seedFlag
 		n = 1
 	}
-	for s := first; s < first+n; s++ {
-		t.Run(fmt.Sprint("seed=", s), func(t *testing.T) { runRandomReaping(t, rand.New(rand.NewPCG(s, 15))) })
+	for seed := first; seed < first+n; seed++ {
+		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { runRandomReaping(t, rand.New(rand.NewPCG(seed, 15))) })
 	}
 }
 
@@ -39,29 +39,29 @@ func runRandomReaping(t *testing.T, rng *rand.Rand) {
 	r := newRig(t, 1)
 	mounts := []*laggingMount{{open: map[meta.Ino]bool{}}, {open: map[meta.Ino]bool{}}, {open: map[meta.Ino]bool{}}}
 	sessions := []uint64{11, 12, 13}
-	heard := make([]repair.PeerSyncWatermarks, len(mounts))
-	gone := map[meta.Ino]uint64{} // by the index of the unlink
+	lastReports := make([]repair.PeerSyncWatermarks, len(mounts))
+	unlinkedAt := map[meta.Ino]uint64{} // by the index of the unlink
 	names := map[meta.Ino]string{}
 	var files []meta.Ino
 
-	report := func(i int) {
+	queueReport := func(i int) {
 		m := mounts[i]
-		w := repair.PeerSyncWatermarks{Session: sessions[i], Acked: m.acked}
+		watermarks := repair.PeerSyncWatermarks{Session: sessions[i], Acked: m.acked}
 		for ino := range m.open {
-			if at, ok := gone[ino]; ok && at <= m.acked {
-				w.Held = append(w.Held, ino)
+			if unlinkIndex, ok := unlinkedAt[ino]; ok && unlinkIndex <= m.acked {
+				watermarks.Held = append(watermarks.Held, ino)
 			}
 		}
-		m.pendingReports = append(m.pendingReports, w)
+		m.pendingReports = append(m.pendingReports, watermarks)
 	}
-	deliver := func(i int) {
+	deliverReport := func(i int) {
 		if m := mounts[i]; len(m.pendingReports) > 0 {
-			heard[i], m.pendingReports = m.pendingReports[0], m.pendingReports[1:]
+			lastReports[i], m.pendingReports = m.pendingReports[0], m.pendingReports[1:]
 		}
 	}
 
 	reap := func() {
-		if err := r.ReapOrphans(ctx, heard, sessions); err != nil {
+		if err := r.ReapOrphans(ctx, lastReports, sessions); err != nil {
 			t.Fatal(err)
 		}
 		for _, m := range mounts {
@@ -83,16 +83,16 @@ func runRandomReaping(t *testing.T, rng *rand.Rand) {
 		case 1, 2: // opens by a name that the mount still knows
 			if len(files) > 0 {
 				ino := files[rng.IntN(len(files))]
-				if at, ok := gone[ino]; !ok || m.acked < at {
+				if unlinkIndex, ok := unlinkedAt[ino]; !ok || m.acked < unlinkIndex {
 					m.open[ino] = true
 				}
 			}
 		case 3:
 			if len(files) > 0 {
 				ino := files[rng.IntN(len(files))]
-				if _, ok := gone[ino]; !ok {
+				if _, ok := unlinkedAt[ino]; !ok {
 					r.mustApply(meta.Unlink{Dir: meta.Root, Name: names[ino], Time: 1})
-					gone[ino] = r.logIndex()
+					unlinkedAt[ino] = r.logIndex()
 				}
 			}
 		case 4:
@@ -102,9 +102,9 @@ func runRandomReaping(t *testing.T, rng *rand.Rand) {
 			}
 		case 5:
 			m.acked += rng.Uint64N(r.logIndex() - m.acked + 1)
-			report(i)
+			queueReport(i)
 		case 6:
-			deliver(i)
+			deliverReport(i)
 		case 7:
 			reap()
 		}
@@ -115,15 +115,15 @@ func runRandomReaping(t *testing.T, rng *rand.Rand) {
 			clear(m.open)
 			m.acked = r.logIndex()
 			m.pendingReports = nil
-			report(i)
-			deliver(i)
+			queueReport(i)
+			deliverReport(i)
 		}
 		reap()
 	}
 
 	v := r.metaView()
 	defer v.Close()
-	for ino := range gone {
+	for ino := range unlinkedAt {
 		if _, err := v.Stat(ino); !errors.Is(err, fault.NotExist) {
 			t.Fatalf("inode %d is open nowhere and not reaped: %v", ino, err)
 		}

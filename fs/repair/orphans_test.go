@@ -24,34 +24,42 @@ func (r *repairRig) orphans() []meta.Ino {
 // Session 2 is absent. Only the files that it cannot have open are deleted.
 func TestAbsentMountKeepsOnlyFilesItMayKnow(t *testing.T) {
 	r := newRig(t, 2)
-	orphan := func(creator uint64) meta.Ino {
+	createOrphan := func(creator uint64) meta.Ino {
 		ino := r.createFile("f", twoCopies)
 		r.Applied(&meta.Change{Index: r.logIndex(), Session: creator, Delegated: []meta.Ino{ino}})
 		r.mustApply(meta.Unlink{Dir: meta.Root, Name: "f"})
 		return ino
 	}
 
-	older := orphan(1)
+	older := createOrphan(1)
 	absent := repair.AbsentSession{Session: 2, Unseen: r.logIndex()}
-	itsOwn, open, newer := orphan(2), orphan(1), orphan(1)
-	for _, c := range []struct {
-		what   string
-		last   repair.PeerSyncWatermarks
-		absent []repair.AbsentSession
-		want   []meta.Ino
+	createdByAbsent, open, newer := createOrphan(2), createOrphan(1), createOrphan(1)
+	for _, tc := range []struct {
+		name       string
+		lastReport repair.PeerSyncWatermarks
+		absent     []repair.AbsentSession
+		want       []meta.Ino
 	}{
-		{"it has a lease", repair.PeerSyncWatermarks{}, nil, []meta.Ino{older, itsOwn, open, newer}},
-		{"it is absent", repair.PeerSyncWatermarks{}, []repair.AbsentSession{absent}, []meta.Ino{older, itsOwn, open}},
+		{"it has a lease", repair.PeerSyncWatermarks{}, nil, []meta.Ino{older, createdByAbsent, open, newer}},
+		{
+			"it is absent",
+			repair.PeerSyncWatermarks{},
+			[]repair.AbsentSession{absent},
+			[]meta.Ino{older, createdByAbsent, open},
+		},
 		{"it has no mount", repair.PeerSyncWatermarks{Session: 2, NoMount: true}, nil, []meta.Ino{open}},
 	} {
 		for range 2 {
-			reports := []repair.PeerSyncWatermarks{{Session: 1, Acked: r.logIndex(), Held: []meta.Ino{open}}, c.last}
-			if err := r.ReapOrphans(ctx, reports, []uint64{1, 2}, c.absent...); err != nil {
+			reports := []repair.PeerSyncWatermarks{
+				{Session: 1, Acked: r.logIndex(), Held: []meta.Ino{open}},
+				tc.lastReport,
+			}
+			if err := r.ReapOrphans(ctx, reports, []uint64{1, 2}, tc.absent...); err != nil {
 				t.Fatal(err)
 			}
 		}
-		if got := r.orphans(); !slices.Equal(got, c.want) {
-			t.Errorf("%s: the orphans are %v, want %v", c.what, got, c.want)
+		if got := r.orphans(); !slices.Equal(got, tc.want) {
+			t.Errorf("%s: the orphans are %v, want %v", tc.name, got, tc.want)
 		}
 	}
 }
@@ -81,9 +89,9 @@ func TestReapingLargeOrphanOnSlowLogKeepsPassTimeLimit(t *testing.T) {
 		r.beforeOp = func(meta.Op) { time.Sleep(repair.ReapTimeout / 7) }
 
 		for pass := 0; len(r.orphans()) > 0; pass++ {
-			began := time.Now()
+			start := time.Now()
 			r.reapOrphans()
-			if took := time.Since(began); took >= repair.ReapTimeout || pass > 8 {
+			if took := time.Since(start); took >= repair.ReapTimeout || pass > 8 {
 				t.Fatalf("pass %d takes %v", pass, took)
 			}
 		}

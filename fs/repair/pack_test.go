@@ -28,17 +28,17 @@ type smallFilesRig struct {
 	names map[meta.Ino]string
 }
 
-func newSmallFilesRig(r *repairRig, n int, w placement.Layout) *smallFilesRig {
+func newSmallFilesRig(r *repairRig, n int, layout placement.Layout) *smallFilesRig {
 	s := &smallFilesRig{repairRig: r, want: map[meta.Ino][]byte{}, names: map[meta.Ino]string{}}
 	for i := range n {
-		s.writeAt(s.create(w), 0, testBlocks(1+i%meta.SmallBlocks, byte(i)))
+		s.writeAt(s.create(layout), 0, testBlocks(1+i%meta.SmallBlocks, byte(i)))
 	}
 	return s
 }
 
-func (s *smallFilesRig) create(w placement.Layout) meta.Ino {
+func (s *smallFilesRig) create(layout placement.Layout) meta.Ino {
 	name := fmt.Sprint("f", len(s.names))
-	ino := s.createFile(name, w)
+	ino := s.createFile(name, layout)
 	s.want[ino] = nil
 	s.names[ino] = name
 	return ino
@@ -82,11 +82,11 @@ func (s *smallFilesRig) runPackPass() int {
 	s.t.Helper()
 	s.settle()
 	time.Sleep(time.Second) // IDs have a resolution of milliseconds
-	done, err := s.Convert(ctx, rewrite.ConvertOptions{Before: time.Now(), Rate: 1 << 40, Pack: true})
-	if err != nil || done.Left > 0 {
-		s.t.Fatalf("%+v %v", done, err)
+	result, err := s.Convert(ctx, rewrite.ConvertOptions{Before: time.Now(), Rate: 1 << 40, Pack: true})
+	if err != nil || result.Left > 0 {
+		s.t.Fatalf("%+v %v", result, err)
 	}
-	return done.Packed
+	return result.Packed
 }
 
 // checkAgainstModel lets all passes finish, and compares files and stores with the model.
@@ -113,9 +113,9 @@ func TestSmallFilesArePacked(t *testing.T) {
 		first := s.inos()[7]
 		s.truncate(first, 1000)
 		clone := s.clone(first)
-		large, single := s.create(twoCopies), s.create(placement.Layout{Copies: 2, UnitBlocks: 1})
+		large, smallUnitFile := s.create(twoCopies), s.create(placement.Layout{Copies: 2, UnitBlocks: 1})
 		s.writeAt(large, 0, testBlocks(meta.SmallBlocks+1, 1))
-		s.writeAt(single, 0, testBlocks(1, 2))
+		s.writeAt(smallUnitFile, 0, testBlocks(1, 2))
 		s.runUntilIdle()
 
 		before := map[meta.Ino]blockstore.ID{}
@@ -138,7 +138,7 @@ func TestSmallFilesArePacked(t *testing.T) {
 				moved++
 				packs[e.Span.Extent] = true
 			}
-			if (ino == large || ino == single) && e.Span.Extent != before[ino] {
+			if (ino == large || ino == smallUnitFile) && e.Span.Extent != before[ino] {
 				t.Errorf("inode %d was packed", ino)
 			}
 		}
@@ -199,7 +199,7 @@ func TestPackingSkipsFilesThatChangeMeanwhile(t *testing.T) {
 		inos := s.inos()
 
 		s.beforeOp = func(op meta.Op) {
-			if _, is := op.(meta.PackSmallFiles); !is {
+			if _, ok := op.(meta.PackSmallFiles); !ok {
 				return
 			}
 			s.writeAt(inos[0], 0, testBlocks(1, 99))
@@ -225,19 +225,19 @@ func TestPackingSkipsFilesThatChangeMeanwhile(t *testing.T) {
 func TestFailedPacksChangeNothing(t *testing.T) {
 	runWithRig(t, 2, func(r *repairRig) {
 		s := newSmallFilesRig(r, 20, twoCopies)
-		for name, fail := range map[string]func(){
-			"put":     func() { s.faults[1].Set(faulty.Rule{Method: faulty.Put, Err: fault.NoSpace}) },
-			"sync":    func() { s.faults[1].Set(faulty.Rule{Method: faulty.Sync, Err: fault.ReadOnly}) },
+		for name, injectFailure := range map[string]func(){
+			"put":     func() { s.faultyStores[1].Set(faulty.Rule{Method: faulty.Put, Err: fault.NoSpace}) },
+			"sync":    func() { s.faultyStores[1].Set(faulty.Rule{Method: faulty.Sync, Err: fault.ReadOnly}) },
 			"session": func() { s.beforeOp = func(op meta.Op) { s.endSessionBefore(op) } },
 		} {
 			time.Sleep(time.Hour) // the pool forgets the last failure
 			s.settle()
-			fail()
-			done, err := s.Convert(ctx, rewrite.ConvertOptions{Before: time.Now(), Rate: 1 << 40, Pack: true})
-			if err != nil || done.Packed != 0 || !done.Unripe {
-				t.Errorf("%s: %+v, %v", name, done, err)
+			injectFailure()
+			result, err := s.Convert(ctx, rewrite.ConvertOptions{Before: time.Now(), Rate: 1 << 40, Pack: true})
+			if err != nil || result.Packed != 0 || !result.Unripe {
+				t.Errorf("%s: %+v, %v", name, result, err)
 			}
-			s.faults[1].Set()
+			s.faultyStores[1].Set()
 			s.beforeOp = nil
 			s.checkAgainstModel()
 		}
@@ -245,7 +245,7 @@ func TestFailedPacksChangeNothing(t *testing.T) {
 }
 
 func (s *smallFilesRig) endSessionBefore(op meta.Op) {
-	if _, is := op.(meta.PackSmallFiles); is {
+	if _, ok := op.(meta.PackSmallFiles); ok {
 		s.endSession()
 	}
 }
@@ -269,8 +269,8 @@ func TestPacksAreHealed(t *testing.T) {
 		s.settle()
 
 		healer := newHealer(r, 0)
-		for _, harm := range []func(){func() { s.stores[0].Rot(pack, 20) }, func() { s.stores[0].Lose(pack) }} {
-			harm()
+		for _, damage := range []func(){func() { s.stores[0].Rot(pack, 20) }, func() { s.stores[0].Lose(pack) }} {
+			damage()
 			healer.Suspect(pack, inos[0])
 			healer.advanceUntilIdle(time.Minute)
 			healer.advanceUntilIdle(time.Minute)
@@ -321,7 +321,7 @@ func TestPackingMatchesModelUnderRandomOps(t *testing.T) {
 }
 
 func runRandomPacking(s *smallFilesRig, rng *rand.Rand) {
-	change := func() {
+	applyRandomChange := func() {
 		inos := s.inos()
 		switch ino := inos[rng.IntN(len(inos))]; rng.IntN(6) {
 		case 0:
@@ -343,24 +343,24 @@ func runRandomPacking(s *smallFilesRig, rng *rand.Rand) {
 	for range 12 {
 		s.setAway(rng.IntN(4) == 0, s.ids[1+rng.IntN(len(s.ids)-1)])
 		for range 12 {
-			change()
+			applyRandomChange()
 		}
 
 		var once sync.Once
 		s.beforeOp = func(op meta.Op) {
-			if _, is := op.(meta.PackSmallFiles); is {
-				once.Do(func() { change(); change() })
+			if _, ok := op.(meta.PackSmallFiles); ok {
+				once.Do(func() { applyRandomChange(); applyRandomChange() })
 			}
 		}
 		s.settle()
 		time.Sleep(time.Second)
-		done, err := s.Convert(ctx, rewrite.ConvertOptions{
+		result, err := s.Convert(ctx, rewrite.ConvertOptions{
 			Before: time.Now(),
 			Rate:   1 << 40,
 			Pack:   true,
 			Files:  s.inos(),
 		})
-		packed += done.Packed
+		packed += result.Packed
 		if err != nil {
 			s.t.Fatal(err)
 		}

@@ -27,8 +27,8 @@ func (s *deleteIgnoringStore) CancelDeletes(context.Context, ...blockstore.ID) e
 }
 
 func (s *deleteIgnoringStore) Live(ctx context.Context, id blockstore.ID) (blockset.Set, error) {
-	c, err := s.Examine(ctx, id)
-	return c.Live, err
+	health, err := s.Examine(ctx, id)
+	return health.Live, err
 }
 
 // A peer gives up the replicas of a missing disk. The other peer fails, and the disk comes back with the last copies.
@@ -45,42 +45,42 @@ func TestLastCopyOnReturnedDiskIsReclaimed(t *testing.T) {
 		store := &deleteIgnoringStore{Store: r.stores[0]}
 		store.Lose(r.extents(lost)[0].Span.Extent)
 		r.deleters[0].Store = store
-		live := r.detectors[0].Live
+		realLive := r.detectors[0].Live
 		r.detectors[0].Live = func(context.Context, blockstore.ID) (blockset.Set, error) { return nil, nil }
 		r.detectors[0].RequestSurvey()
 		if n := r.checkReplicas(0); n != 2 {
 			t.Fatalf("%d replicas were given up", n)
 		}
 
-		r.detectors[0].Live = live
-		x := repair.ReturnedReplicaRegistrar{
+		r.detectors[0].Live = realLive
+		registrar := repair.ReturnedReplicaRegistrar{
 			Self:    r.ids[0],
 			View:    r.newestView,
 			Members: r.clusterView,
 			Store:   store,
 			Propose: r.propose,
 		}
-		pass := func(when string, want, wantLater int) {
+		runPass := func(when string, want, wantLater int) {
 			t.Helper()
-			n, later, err := x.Pass(ctx)
+			n, later, err := registrar.Pass(ctx)
 			if n != want || later != wantLater || store.cancelCalls != n || err != nil {
 				t.Fatalf("%s: %d reclaimed, %d kept, %d for later, %v", when, n, store.cancelCalls, later, err)
 			}
 		}
 
-		pass("while the other peer is there", 0, 1)
+		runPass("while the other peer is there", 0, 1)
 		r.setAway(true, r.ids[1])
 		if removed {
 			r.removeMember(r.ids[1])
 		}
-		pass("before the delete is confirmed", 0, 1)
+		runPass("before the delete is confirmed", 0, 1)
 
 		r.settle()
 		r.settle()
 		if r.extentsBelowTarget() == 0 {
 			t.Fatal("no copy seems to be missing, so the disk would carry out its deletes")
 		}
-		pass("afterwards", 1, 0)
+		runPass("afterwards", 1, 0)
 		r.requireContent(ino, data)
 	}
 }
@@ -114,17 +114,18 @@ func TestReturnedCopiesAreBatchedAndVerifiedBeforeDrops(t *testing.T) {
 	}
 	r.runUntilIdle()
 
-	x := r.withdrawReplicas(0, ino)
-	rotten := r.extents(ino)[7].Span.Extent
-	r.stores[0].Rot(rotten, 0)
+	registrar := r.withdrawReplicas(0, ino)
+	corruptExtent := r.extents(ino)[7].Span.Extent
+	r.stores[0].Rot(corruptExtent, 0)
 	before := r.proposalCount()
-	if n, _, err := x.Pass(ctx); n != 100 || r.proposalCount()-before != 1 || r.extentsBelowTarget() > 0 || err != nil {
+	if n, _, err := registrar.Pass(ctx); n != 100 || r.proposalCount()-before != 1 || r.extentsBelowTarget() > 0 ||
+		err != nil {
 		t.Fatalf("%d copies were entered with %d ops: %v", n, r.proposalCount()-before, err)
 	}
 
-	release := repair.NewDropRequest(r.extents(ino)[7], r.ids[0])
-	r.newDropCheck().Check(ctx, release)
-	if release.Err == nil {
+	request := repair.NewDropRequest(r.extents(ino)[7], r.ids[0])
+	r.newDropCheck().Check(ctx, request)
+	if request.Err == nil {
 		t.Error("the good copy may go")
 	}
 	r.requireContent(ino, data)
@@ -137,22 +138,22 @@ func TestLeaderCopiesNothingThatAReturningDiskHas(t *testing.T) {
 	r.mustWrite(ino, 10*blockstore.Size, testBlocks(10, 2))
 	r.runUntilIdle()
 
-	x := r.withdrawReplicas(0, ino)
-	g := r.newDropCheck()
+	registrar := r.withdrawReplicas(0, ino)
+	dropCheck := r.newDropCheck()
 	r.stores[0].Lose(r.extents(ino)[1].Span.Extent)
-	g.Members = func() cluster.View {
+	dropCheck.Members = func() cluster.View {
 		v := r.clusterView()
 		v.Find(r.ids[0]).Surveying = true
 		return v
 	}
-	g.Indexed = func(ctx context.Context, _ cluster.PeerID, id blockstore.ID) blockset.Set {
-		live, _ := x.Store.Live(ctx, id)
+	dropCheck.Indexed = func(ctx context.Context, _ cluster.PeerID, id blockstore.ID) blockset.Set {
+		live, _ := registrar.Store.Live(ctx, id)
 		return live
 	}
-	r.electLeaderWith(g)
+	r.electLeaderWith(dropCheck)
 
-	if raised, left := r.restoreCopies(); raised != 1 || left != 1 {
-		t.Errorf("%d extents were copied, and %d left; want only the one that the disk lacks", raised, left)
+	if restored, remaining := r.restoreCopies(); restored != 1 || remaining != 1 {
+		t.Errorf("%d extents were copied, and %d left; want only the one that the disk lacks", restored, remaining)
 	}
 }
 
@@ -161,16 +162,16 @@ func TestReturnedCopyDoesNotDisplaceANewMember(t *testing.T) {
 	ino := r.createFile("f", twoCopies)
 	r.mustWrite(ino, 0, testBlocks(10, 1))
 	r.runUntilIdle()
-	x := r.withdrawReplicas(0, ino)
+	registrar := r.withdrawReplicas(0, ino)
 
 	members := r.clusterView()
 	members = cluster.NewView(r.ids[0], 1, []cluster.Peer{*members.Find(r.ids[0])})
-	x.Members = func() cluster.View { return members }
-	x.View = func() (*meta.MaintenanceQueryView, error) { // the other peer has joined since the pass began
+	registrar.Members = func() cluster.View { return members }
+	registrar.View = func() (*meta.MaintenanceQueryView, error) { // the other peer has joined since the pass began
 		members = r.clusterView()
 		return r.newestView()
 	}
-	if _, _, err := x.Pass(ctx); err != nil || len(r.extents(ino)[0].Holders()) != 2 {
+	if _, _, err := registrar.Pass(ctx); err != nil || len(r.extents(ino)[0].Holders()) != 2 {
 		t.Errorf("the holders are %v: %v", r.extents(ino)[0].Holders(), err)
 	}
 }

@@ -47,26 +47,26 @@ func TestDataIsConvertedToEachNewLayout(t *testing.T) {
 	}
 
 	for _, text := range []string{"ec=2+1", "ec=4+2", "copies=2", "copies=3", "copies=1", "ec=3+2", "copies=auto"} {
-		w, err := placement.ParseLayout(text)
+		layout, err := placement.ParseLayout(text)
 		if err != nil {
 			t.Fatal(err)
 		}
-		r.mustApply(meta.SetAttr{Ino: dir, Mask: meta.SetLayout, Layout: w})
+		r.mustApply(meta.SetAttr{Ino: dir, Mask: meta.SetLayout, Layout: layout})
 		if _, err := r.Relayout(ctx); err != nil {
 			t.Fatal(err)
 		}
 
 		r.convert(inos...)
-		if _, left := r.restoreCopies(); left > 0 {
-			t.Fatalf("%s: %d extents lack replicas", text, left)
+		if _, remaining := r.restoreCopies(); remaining > 0 {
+			t.Fatalf("%s: %d extents lack replicas", text, remaining)
 		}
 		if _, err := r.DropSurplus(ctx); err != nil {
 			t.Fatal(err)
 		}
 		r.runUntilIdle()
 
-		copies := placement.TargetCopies(w, 6)
-		if w.IsStriped() {
+		copies := placement.TargetCopies(layout, 6)
+		if layout.IsStriped() {
 			copies = 0
 		}
 		for _, ino := range inos {
@@ -74,7 +74,7 @@ func TestDataIsConvertedToEachNewLayout(t *testing.T) {
 				t.Fatalf("%s: inode %d has %d to %d replicas, want %d", text, ino, least, most, copies)
 			}
 			for _, e := range r.extents(ino) {
-				if w.IsStriped() && (e.Location.Data != w.Data || e.Location.Parity != w.Parity) {
+				if layout.IsStriped() && (e.Location.Data != layout.Data || e.Location.Parity != layout.Parity) {
 					t.Fatalf("%s: inode %d is in stripes of %d+%d", text, ino, e.Location.Data, e.Location.Parity)
 				}
 			}
@@ -125,14 +125,14 @@ func TestClonesShareAStripe(t *testing.T) {
 		}
 	}
 
-	held := uint32(0)
+	storedBlocks := uint32(0)
 	for i := range r.ids {
 		for _, n := range r.storedBlocks(i) {
-			held += n
+			storedBlocks += n
 		}
 	}
-	if held != 60 {
-		t.Errorf("%d blocks are stored for 40 of 2+1", held)
+	if storedBlocks != 60 {
+		t.Errorf("%d blocks are stored for 40 of 2+1", storedBlocks)
 	}
 	r.requireContents(want)
 	r.checkStoresMatchMaps(inos...)

@@ -35,19 +35,19 @@ var ctx = context.Background()
 type repairRig struct {
 	*repair.Repairer
 	*rewrite.Rewriter
-	t           *testing.T
-	machine     *state.Machine
-	pool        *pool.Pool
-	keys        pool.KeySource
-	ids         []cluster.PeerID
-	members     []cluster.Member
-	stores      []*blockmem.Store
-	faults      []*faulty.Store
-	logFlushers []*repair.RaftLogExtentFlusher
-	deleters    []*repair.FreedBlockDeleter
-	detectors   []*repair.MissingReplicaDetector
-	damaged     []meta.InodeExtentPair // reported by MissingReplicaDetector
-	joined      int                    // number of members that ever joined
+	t            *testing.T
+	machine      *state.Machine
+	pool         *pool.Pool
+	keys         pool.KeySource
+	ids          []cluster.PeerID
+	members      []cluster.Member
+	stores       []*blockmem.Store
+	faultyStores []*faulty.Store
+	logFlushers  []*repair.RaftLogExtentFlusher
+	deleters     []*repair.FreedBlockDeleter
+	detectors    []*repair.MissingReplicaDetector
+	damaged      []meta.InodeExtentPair // reported by MissingReplicaDetector
+	joinCount    int                    // number of members that ever joined
 
 	mu            sync.Mutex
 	index         uint64
@@ -88,10 +88,10 @@ func newRigWith(t *testing.T, peers int, keys pool.KeySource) *repairRig {
 
 // randomKeyRing decides at random whether the drive is encrypted: everything here holds for both.
 func randomKeyRing(t *testing.T) pool.KeySource {
-	sealed := testenv.Seed(t)%2 == 0
-	t.Log("encrypted:", sealed)
+	encrypted := testenv.Seed(t)%2 == 0
+	t.Log("encrypted:", encrypted)
 	return crypt.NewKeyRing(func() (map[uint32]crypt.Key, error) {
-		if !sealed {
+		if !encrypted {
 			return nil, nil
 		}
 		return map[uint32]crypt.Key{1: {1}}, nil
@@ -101,7 +101,7 @@ func randomKeyRing(t *testing.T) pool.KeySource {
 // electLeader replaces the leader. The new one knows nothing but the state.
 func (r *repairRig) electLeader() { r.electLeaderWith(r.newDropCheck()) }
 
-func (r *repairRig) electLeaderWith(g *repair.ReplicaDropSafetyCheck) {
+func (r *repairRig) electLeaderWith(dropCheck *repair.ReplicaDropSafetyCheck) {
 	r.Repairer = repair.New(repair.Options{
 		Session:      1,
 		View:         r.newestView,
@@ -111,7 +111,7 @@ func (r *repairRig) electLeaderWith(g *repair.ReplicaDropSafetyCheck) {
 		Members:      r.pool.View,
 		Pool:         r.pool,
 		Pick:         r.pool.Policy,
-		Gate:         g,
+		Gate:         dropCheck,
 	})
 	r.Rewriter = rewrite.New(r.Repairer)
 }
@@ -119,9 +119,9 @@ func (r *repairRig) electLeaderWith(g *repair.ReplicaDropSafetyCheck) {
 // addMember adds a member with an empty store.
 func (r *repairRig) addMember() cluster.PeerID {
 	key := ed25519.PublicKey(make([]byte, 32))
-	r.joined++
-	key[0] = byte(r.joined)
-	m := cluster.Member{ID: cluster.IDOf(key), Key: key, Host: fmt.Sprint("host", r.joined), Capacity: 1 << 30}
+	r.joinCount++
+	key[0] = byte(r.joinCount)
+	m := cluster.Member{ID: cluster.IDOf(key), Key: key, Host: fmt.Sprint("host", r.joinCount), Capacity: 1 << 30}
 	token := state.JoinToken{ID: state.JoinTokenID{key[0]}, Uses: 1}
 
 	if len(r.ids) == 0 {
@@ -138,21 +138,21 @@ func (r *repairRig) addMember() cluster.PeerID {
 	r.ids = append(r.ids, m.ID)
 	r.members = append(r.members, m)
 	r.stores = append(r.stores, s)
-	r.faults = append(r.faults, faulty.New(s))
+	r.faultyStores = append(r.faultyStores, faulty.New(s))
 	r.deleters = append(r.deleters, &repair.FreedBlockDeleter{Self: m.ID, View: r.newestView, Store: s})
-	storer := &repair.RaftLogExtentFlusher{
+	logFlusher := &repair.RaftLogExtentFlusher{
 		Self:    m.ID,
 		View:    r.newestView,
 		Store:   liveIndexStore{Store: s},
 		Propose: r.propose,
 	}
-	r.logFlushers = append(r.logFlushers, storer)
+	r.logFlushers = append(r.logFlushers, logFlusher)
 	r.detectors = append(r.detectors, &repair.MissingReplicaDetector{
 		Self:    m.ID,
 		View:    r.newestView,
 		Propose: r.propose,
 		Live:    liveIndexStore{Store: s}.Live,
-		Refused: storer.Refused,
+		Refused: logFlusher.Refused,
 		Damaged: func(k meta.InodeExtentPair) { r.damaged = append(r.damaged, k) },
 	})
 	return m.ID
@@ -176,7 +176,7 @@ func (r *repairRig) removeMember(id cluster.PeerID) {
 	defer r.mu.Unlock()
 	i := slices.Index(r.ids, id)
 	r.ids, r.members = slices.Delete(r.ids, i, i+1), slices.Delete(r.members, i, i+1)
-	r.stores, r.faults = slices.Delete(r.stores, i, i+1), slices.Delete(r.faults, i, i+1)
+	r.stores, r.faultyStores = slices.Delete(r.stores, i, i+1), slices.Delete(r.faultyStores, i, i+1)
 	r.deleters, r.detectors = slices.Delete(r.deleters, i, i+1), slices.Delete(r.detectors, i, i+1)
 	r.logFlushers = slices.Delete(r.logFlushers, i, i+1)
 }
@@ -188,8 +188,8 @@ type detectorFeed struct{ *repairRig }
 func (f detectorFeed) Applied(e state.AppliedEntry) {
 	for _, c := range e.Changes {
 		if ch, ok := c.What.(*meta.Change); ok {
-			for _, x := range f.detectors {
-				x.Applied(ch)
+			for _, detector := range f.detectors {
+				detector.Applied(ch)
 			}
 		}
 	}
@@ -216,7 +216,7 @@ func (r *repairRig) store(id cluster.PeerID) blockstore.Store {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if i := slices.Index(r.ids, id); i >= 0 && !r.away[id] {
-		return r.faults[i]
+		return r.faultyStores[i]
 	}
 	return nil
 }
@@ -237,14 +237,14 @@ func (r *repairRig) applyEntry(session uint64, body []byte) ([]byte, error) {
 	defer r.mu.Unlock()
 	r.index++
 	r.seqs[session]++
-	n := r.seqs[session]
-	rs, err := r.machine.Apply(r.index,
-		[]raft.Proposal{{Session: session, Seq: n, Low: n, Time: int64(r.index), Body: body}})
+	seq := r.seqs[session]
+	results, err := r.machine.Apply(r.index,
+		[]raft.Proposal{{Session: session, Seq: seq, Low: seq, Time: int64(r.index), Body: body}})
 	if err != nil {
 		r.t.Error(err)
 		return nil, err
 	}
-	return rs[0], nil
+	return results[0], nil
 }
 
 func (r *repairRig) applyFact(f state.ClusterFactOp) {
@@ -297,9 +297,9 @@ func (r *repairRig) proposeUnder(_ context.Context, session uint64, op meta.Op) 
 
 // recall plays a mount: it flushes its bytes and ends the delegation of the file.
 func (r *repairRig) recall(_ context.Context, session uint64, ino meta.Ino) error {
-	if owed := r.flushOnRecall; owed != nil {
+	if flush := r.flushOnRecall; flush != nil {
 		r.flushOnRecall = nil
-		owed()
+		flush()
 	}
 	_, err := r.apply(meta.EndDelegation{Session: session, Inos: []meta.Ino{ino}})
 	return err
@@ -319,22 +319,22 @@ func (r *repairRig) setAway(away bool, ids ...cluster.PeerID) {
 	}
 }
 
-func (r *repairRig) createFile(name string, w placement.Layout) meta.Ino {
+func (r *repairRig) createFile(name string, layout placement.Layout) meta.Ino {
 	r.t.Helper()
 	ino := r.mustApply(meta.Create{Dir: meta.Root, Name: name, Type: meta.File, Mode: 0o644}).Inode.Ino
-	r.mustApply(meta.SetAttr{Ino: ino, Mask: meta.SetLayout, Layout: w})
+	r.mustApply(meta.SetAttr{Ino: ino, Mask: meta.SetLayout, Layout: layout})
 	return ino
 }
 
 // createOpenFile creates a file that stays open, and so is delegated to its mount.
-func (r *repairRig) createOpenFile(name string, w placement.Layout) meta.Ino {
+func (r *repairRig) createOpenFile(name string, layout placement.Layout) meta.Ino {
 	r.t.Helper()
-	i := r.mustApply(meta.Create{Dir: meta.Root, Name: name, Type: meta.File, Mode: 0o644, Delegate: true}).Inode
-	r.mustApply(meta.SetAttr{Ino: i.Ino, Mask: meta.SetLayout, Layout: w})
-	if i.DelegatedTo != r.session {
-		r.t.Fatalf("the file is delegated to session %d", i.DelegatedTo)
+	inode := r.mustApply(meta.Create{Dir: meta.Root, Name: name, Type: meta.File, Mode: 0o644, Delegate: true}).Inode
+	r.mustApply(meta.SetAttr{Ino: inode.Ino, Mask: meta.SetLayout, Layout: layout})
+	if inode.DelegatedTo != r.session {
+		r.t.Fatalf("the file is delegated to session %d", inode.DelegatedTo)
 	}
-	return i.Ino
+	return inode.Ino
 }
 
 func (r *repairRig) stat(ino meta.Ino) meta.Inode {
@@ -425,13 +425,13 @@ func (r *repairRig) extentsBelowTarget() uint64 {
 	return s.Below.Extents
 }
 
-func (r *repairRig) restoreCopies() (raised, left int) {
+func (r *repairRig) restoreCopies() (restored, remaining int) {
 	r.t.Helper()
-	raised, left, err := r.RestoreCopies(ctx)
+	restored, remaining, err := r.RestoreCopies(ctx)
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	return raised, left
+	return restored, remaining
 }
 
 func (r *repairRig) logIndex() uint64 {
@@ -453,21 +453,21 @@ func (r *repairRig) collectReports() (reports []repair.PeerSyncWatermarks, absen
 		if err != nil {
 			r.t.Fatal(err)
 		}
-		at := r.logIndex()
+		index := r.logIndex()
 		r.checkReplicas(i)
 		if err := r.stores[i].Sync(ctx); err != nil {
 			r.t.Fatal(err)
 		}
-		dropped, err := r.deleters[i].DeleteFreed(ctx, min(at, deletable))
+		dropped, err := r.deleters[i].DeleteFreed(ctx, min(index, deletable))
 		if err != nil {
 			r.t.Fatal(err)
 		}
 
-		w := repair.PeerSyncWatermarks{Peer: id, Acked: at, Synced: at, Dropped: dropped}
+		report := repair.PeerSyncWatermarks{Peer: id, Acked: index, Synced: index, Dropped: dropped}
 		if i == 0 {
-			w.Session = 1
+			report.Session = 1
 		}
-		reports = append(reports, w)
+		reports = append(reports, report)
 	}
 	return reports, absent
 }
@@ -555,14 +555,14 @@ func (r *repairRig) checkStoresMatchMaps(inos ...meta.Ino) {
 				}
 			}
 		}
-		have := r.storedBlocks(i)
-		for x, n := range have {
-			if want[x].Len() != n {
-				r.t.Errorf("peer %d has %d blocks of %v, the maps say %d", i, n, x, want[x].Len())
+		stored := r.storedBlocks(i)
+		for extentID, n := range stored {
+			if want[extentID].Len() != n {
+				r.t.Errorf("peer %d has %d blocks of %v, the maps say %d", i, n, extentID, want[extentID].Len())
 			}
 		}
-		if len(have) < len(want) {
-			r.t.Errorf("peer %d has %d extents of %d", i, len(have), len(want))
+		if len(stored) < len(want) {
+			r.t.Errorf("peer %d has %d extents of %d", i, len(stored), len(want))
 		}
 	}
 }

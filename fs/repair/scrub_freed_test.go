@@ -31,7 +31,7 @@ func TestScrubCountsNoExtentThatIsFreedMeanwhile(t *testing.T) {
 		}
 
 		scrub.runDuring(func() { time.Sleep(time.Hour) })
-		if st := scrub.saved(); st.Passes != 1 || st.Found != 1 || st.Ever != 1 {
+		if st := scrub.lastSavedState(); st.Passes != 1 || st.Found != 1 || st.Ever != 1 {
 			t.Errorf("only the third extent is missing: %+v", st)
 		}
 	})

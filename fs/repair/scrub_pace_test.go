@@ -47,9 +47,10 @@ func TestScrubOfLargeDiskStaysWithinMaintenanceHours(t *testing.T) {
 
 		scrub.runDuring(func() {
 			time.Sleep(clock.Day + 12*time.Hour)
-			rate, left, resumes := scrub.Forecast(scrub.State())
-			if rate > 64<<20 || left < 10*clock.Day || left > 12*clock.Day || time.Until(resumes) != 12*time.Hour {
-				t.Errorf("%d bytes a second from %v on, %v left", rate, resumes, left)
+			rate, remaining, resumes := scrub.Forecast(scrub.State())
+			if rate > 64<<20 || remaining < 10*clock.Day || remaining > 12*clock.Day ||
+				time.Until(resumes) != 12*time.Hour {
+				t.Errorf("%d bytes a second from %v on, %v left", rate, resumes, remaining)
 			}
 		})
 
@@ -59,7 +60,7 @@ func TestScrubOfLargeDiskStaysWithinMaintenanceHours(t *testing.T) {
 			t.Errorf("%d of %d extents were read in two weeks: %+v", len(disk.reads), extents, st)
 		}
 		for _, at := range disk.reads {
-			if began, _ := hours.Around(at); at.Sub(began) > hours.Length+time.Second {
+			if windowStart, _ := hours.Around(at); at.Sub(windowStart) > hours.Length+time.Second {
 				t.Fatalf("a read at %v", at)
 			}
 		}
@@ -76,21 +77,21 @@ func TestScrubOfLargeDiskStaysWithinMaintenanceHours(t *testing.T) {
 
 func TestScrubReadsClonesOnce(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r, w := newRig(t, 1), placement.Layout{Copies: 1, UnitBlocks: 1}
-		first, between, clone := r.createFile("a", w), r.createFile("b", w), r.createFile("c", w)
+		r, layout := newRig(t, 1), placement.Layout{Copies: 1, UnitBlocks: 1}
+		first, between, clone := r.createFile("a", layout), r.createFile("b", layout), r.createFile("c", layout)
 		r.mustWrite(first, 0, testBlocks(8, 1))
 		r.mustWrite(between, 0, testBlocks(600, 2)) // more than one view
 		r.mustApply(meta.CloneRange{Src: first, Dst: clone, N: 8 * blockstore.Size})
 
 		scrub := newScrubFixture(r, repair.ScrubState{})
-		c := readCountingStore{r.stores[0], map[blockstore.ID]int{}}
-		scrub.Store = c
+		store := readCountingStore{r.stores[0], map[blockstore.ID]int{}}
+		scrub.Store = store
 		scrub.runDuring(func() {
 			time.Sleep(time.Minute)
 			scrub.Start()
 			time.Sleep(time.Minute)
 		})
-		if n := c.reads[r.extents(clone)[0].Span.Extent]; n != 2 {
+		if n := store.reads[r.extents(clone)[0].Span.Extent]; n != 2 {
 			t.Errorf("%d reads in two passes", n)
 		}
 	})

@@ -31,10 +31,10 @@ func (f *failOnceStore) Examine(ctx context.Context, id blockstore.ID) (blocksto
 // The first piece of the clone needs no read. Its last piece does, after the read that fails.
 func TestInterruptedScrubStillFindsRotInClone(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		r, w := newRig(t, 1), placement.Layout{Copies: 1}
-		first := r.createFile("a", w)
+		r, layout := newRig(t, 1), placement.Layout{Copies: 1}
+		first := r.createFile("a", layout)
 		between := r.createFile("b", placement.Layout{Copies: 1, UnitBlocks: 1})
-		clone := r.createFile("c", w)
+		clone := r.createFile("c", layout)
 		r.mustWrite(first, 0, testBlocks(64, 1))
 		r.mustWrite(between, 0, testBlocks(600, 2)) // more than one view
 		r.mustApply(meta.CloneRange{Src: first, Dst: clone, N: 64 * blockstore.Size})
@@ -44,7 +44,7 @@ func TestInterruptedScrubStillFindsRotInClone(t *testing.T) {
 		scrub := newScrubFixture(r, repair.ScrubState{})
 		scrub.Store = &failOnceStore{r.stores[0], r.extents(clone)[1].Span.Extent}
 		scrub.runDuring(func() { time.Sleep(time.Hour) })
-		if st := scrub.saved(); st.Passes != 1 || st.Found != 2 {
+		if st := scrub.lastSavedState(); st.Passes != 1 || st.Found != 2 {
 			t.Errorf("%+v", st)
 		}
 	})
@@ -53,15 +53,15 @@ func TestInterruptedScrubStillFindsRotInClone(t *testing.T) {
 func TestInterruptedScrubReadsAllOfAFarCopy(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		r, inos, _ := newStripedRig(t, 6)
-		far := r.addMember()
-		second := placement.ShardOf(r.extents(inos[0])[0].Span.Extent, 1)
-		r.mustApply(meta.AddFarShards{Stripe: placement.ShardOf(second, 0), Peer: far})
+		farPeer := r.addMember()
+		secondShard := placement.ShardOf(r.extents(inos[0])[0].Span.Extent, 1)
+		r.mustApply(meta.AddFarShards{Stripe: placement.ShardOf(secondShard, 0), Peer: farPeer})
 
 		scrub := newScrubFixture(r, repair.ScrubState{})
-		scrub.Self = far
-		scrub.Store = &failOnceStore{r.stores[6], second}
+		scrub.Self = farPeer
+		scrub.Store = &failOnceStore{r.stores[6], secondShard}
 		scrub.runDuring(func() { time.Sleep(time.Hour) })
-		if !slices.Contains(scrub.suspects(), second) {
+		if !slices.Contains(scrub.suspects(), secondShard) {
 			t.Errorf("the second shard is missing, but the scrub has found only %v", scrub.suspects())
 		}
 	})

@@ -27,8 +27,8 @@ type scrubFixture struct {
 	indexErr   error
 }
 
-func newScrubFixture(r *repairRig, kept repair.ScrubState) *scrubFixture {
-	scrub := &scrubFixture{savedState: kept}
+func newScrubFixture(r *repairRig, savedState repair.ScrubState) *scrubFixture {
+	scrub := &scrubFixture{savedState: savedState}
 	scrub.Scrubber = &repair.Scrubber{
 		Self:   r.ids[0],
 		Store:  r.stores[0],
@@ -54,7 +54,7 @@ func newScrubFixture(r *repairRig, kept repair.ScrubState) *scrubFixture {
 	return scrub
 }
 
-func (s *scrubFixture) saved() repair.ScrubState {
+func (s *scrubFixture) lastSavedState() repair.ScrubState {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.savedState
@@ -115,7 +115,7 @@ func TestScrubFindsAllRottenAndMissingReplicas(t *testing.T) {
 		if !slices.Equal(got, want) {
 			t.Fatalf("found %d, want %d", len(got), len(want))
 		}
-		if st := scrub.saved(); st.Passes != 1 || st.Found != uint64(len(want)) ||
+		if st := scrub.lastSavedState(); st.Passes != 1 || st.Found != uint64(len(want)) ||
 			st.Looked < 400*512 || st.Running || st.Ended.IsZero() {
 			t.Fatalf("%+v", st)
 		}
@@ -128,25 +128,25 @@ func TestScheduledScrubPausesResumesAndRepeats(t *testing.T) {
 	clocktest.RunFor(t, 30*clock.Day, func(t *testing.T) {
 		r := newRig(t, 1)
 		ino := r.createFile("f", placement.Layout{Copies: 1, UnitBlocks: 64})
-		const blocksInAll = 20 << 11 // 20 MiB
-		r.mustWrite(ino, 0, testBlocks(blocksInAll, 1))
+		const totalBlocks = 20 << 11 // 20 MiB
+		r.mustWrite(ino, 0, testBlocks(totalBlocks, 1))
 		scrub := newScrubFixture(r, repair.ScrubState{})
-		var half repair.ScrubState
+		var halfway repair.ScrubState
 
 		scrub.runDuring(func() {
 			time.Sleep(10 * time.Second)
-			half = scrub.State()
+			halfway = scrub.State()
 			scrub.Pause()
 			time.Sleep(time.Hour)
-			if st := scrub.State(); st.Looked > half.Looked+64*512 || !st.Paused || !st.Running {
+			if st := scrub.State(); st.Looked > halfway.Looked+64*512 || !st.Paused || !st.Running {
 				t.Errorf("paused: %+v", st)
 			}
 		})
-		if half.Looked < 8<<20 || half.Looked > 12<<20 {
-			t.Errorf("%d bytes in 10 s", half.Looked)
+		if halfway.Looked < 8<<20 || halfway.Looked > 12<<20 {
+			t.Errorf("%d bytes in 10 s", halfway.Looked)
 		}
 
-		scrub = newScrubFixture(r, scrub.saved())
+		scrub = newScrubFixture(r, scrub.lastSavedState())
 		scrub.runDuring(func() {
 			time.Sleep(time.Hour)
 			if st := scrub.State(); !st.Paused || st.Passes != 0 {
@@ -155,7 +155,7 @@ func TestScheduledScrubPausesResumesAndRepeats(t *testing.T) {
 
 			scrub.Start()
 			time.Sleep(time.Minute)
-			if st := scrub.State(); st.Passes != 1 || st.Looked != blocksInAll*512 {
+			if st := scrub.State(); st.Passes != 1 || st.Looked != totalBlocks*512 {
 				t.Errorf("continued: %+v", st)
 			}
 
@@ -175,7 +175,7 @@ func TestScrubStopsAtRottenMaps(t *testing.T) {
 		scrub := newScrubFixture(r, repair.ScrubState{})
 		scrub.indexErr = fault.New("verify", fault.Corrupt, "")
 		scrub.runDuring(func() { time.Sleep(time.Hour) })
-		if st := scrub.saved(); st.Extents != 0 || st.Passes != 0 {
+		if st := scrub.lastSavedState(); st.Extents != 0 || st.Passes != 0 {
 			t.Fatalf("%+v", st)
 		}
 	})
@@ -203,8 +203,8 @@ func TestScrubReadsAFragmentedExtentOnce(t *testing.T) {
 		}
 
 		scrub := newScrubFixture(r, repair.ScrubState{})
-		c := readCountingStore{r.stores[0], map[blockstore.ID]int{}}
-		scrub.Store = c
+		store := readCountingStore{r.stores[0], map[blockstore.ID]int{}}
+		scrub.Store = store
 		scrub.runDuring(func() {
 			scrub.Start()
 			synctest.Wait()
@@ -214,13 +214,13 @@ func TestScrubReadsAFragmentedExtentOnce(t *testing.T) {
 		if st := scrub.State(); st.Passes != 1 || st.Extents != 41 {
 			t.Fatalf("%+v", st)
 		}
-		for id, n := range c.reads {
+		for id, n := range store.reads {
 			if n != 1 {
 				t.Errorf("extent %v was read %d times", id, n)
 			}
 		}
-		if len(c.reads) != 21 {
-			t.Errorf("%d extents were read", len(c.reads))
+		if len(store.reads) != 21 {
+			t.Errorf("%d extents were read", len(store.reads))
 		}
 	})
 }

@@ -27,7 +27,7 @@ func (idleDisk) InUse(int) bool                            { return false }
 // simulatedDisks are hard disks that have every extent, and serve one request at a time.
 type simulatedDisks struct {
 	blockstore.Mender
-	turns                   []chan struct{}
+	diskLocks               []chan struct{}
 	readTime                time.Duration // the time of its read
 	inUse                   bool
 	reads, overlappingReads atomic.Int64 // all reads of the scrub, and those that found their disk busy
@@ -35,27 +35,27 @@ type simulatedDisks struct {
 
 const extentReadTime = 8300*time.Microsecond + fullExtentBytes*time.Second/150e6
 
-func (h *simulatedDisks) UsableCount() int { return len(h.turns) }
-func (h *simulatedDisks) DiskOf(_ context.Context, id blockstore.ID) int {
-	return int(id[2]) % len(h.turns)
+func (s *simulatedDisks) UsableCount() int { return len(s.diskLocks) }
+func (s *simulatedDisks) DiskOf(_ context.Context, id blockstore.ID) int {
+	return int(id[2]) % len(s.diskLocks)
 }
-func (h *simulatedDisks) InUse(int) bool { return h.inUse }
+func (s *simulatedDisks) InUse(int) bool { return s.inUse }
 
-func (h *simulatedDisks) serve(disk int, d time.Duration) {
-	h.turns[disk] <- struct{}{}
+func (s *simulatedDisks) serve(disk int, d time.Duration) {
+	s.diskLocks[disk] <- struct{}{}
 	time.Sleep(d)
-	<-h.turns[disk]
+	<-s.diskLocks[disk]
 }
 
-func (h *simulatedDisks) Examine(ctx context.Context, id blockstore.ID) (blockstore.ExtentHealth, error) {
-	h.reads.Add(1)
-	h.overlappingReads.Add(int64(len(h.turns[h.DiskOf(ctx, id)])))
-	h.serve(h.DiskOf(ctx, id), h.readTime)
+func (s *simulatedDisks) Examine(ctx context.Context, id blockstore.ID) (blockstore.ExtentHealth, error) {
+	s.reads.Add(1)
+	s.overlappingReads.Add(int64(len(s.diskLocks[s.DiskOf(ctx, id)])))
+	s.serve(s.DiskOf(ctx, id), s.readTime)
 	return blockstore.ExtentHealth{Blocks: blockstore.MaxBlocks, Live: blockset.Of(0, blockstore.MaxBlocks)}, nil
 }
 
 // newScrubOnDisks returns a scrubber for so many full extents on so many disks, with the default hours.
-func newScrubOnDisks(t *testing.T, h *simulatedDisks, disks, extents int) *scrubFixture {
+func newScrubOnDisks(t *testing.T, hardDisks *simulatedDisks, disks, extents int) *scrubFixture {
 	r := newRig(t, 1)
 	ino := r.createFile("f", placement.Layout{Copies: 1})
 	var pieces []pool.WrittenExtent
@@ -73,12 +73,12 @@ func newScrubOnDisks(t *testing.T, h *simulatedDisks, disks, extents int) *scrub
 	}
 
 	for range disks {
-		h.turns = append(h.turns, make(chan struct{}, 1))
+		hardDisks.diskLocks = append(hardDisks.diskLocks, make(chan struct{}, 1))
 	}
 
 	scrub := newScrubFixture(r, repair.ScrubState{})
-	scrub.Store = h
-	scrub.Disks = h
+	scrub.Store = hardDisks
+	scrub.Disks = hardDisks
 	scrub.Burst.Hours = upkeep.DefaultHours
 	scrub.Stored = func() int64 { return int64(extents) * fullExtentBytes }
 	return scrub
@@ -89,9 +89,9 @@ func TestScrubYieldsToForegroundReads(t *testing.T) {
 	for _, stored := range []int64{8e12, 20e12} {
 		for _, pause := range []time.Duration{1, 400 * time.Millisecond} {
 			clocktest.Run(t, func(t *testing.T) {
-				const photos, requests, request = 200, 3, 13 * time.Millisecond
-				h := &simulatedDisks{readTime: extentReadTime, inUse: true}
-				scrub := newScrubOnDisks(t, h, 1, 2000)
+				const photos, requests, requestTime = 200, 3, 13 * time.Millisecond
+				disks := &simulatedDisks{readTime: extentReadTime, inUse: true}
+				scrub := newScrubOnDisks(t, disks, 1, 2000)
 				scrub.Stored = func() int64 { return stored }
 				time.Sleep(time.Until(scrub.Burst.Next()))
 
@@ -99,17 +99,17 @@ func TestScrubYieldsToForegroundReads(t *testing.T) {
 				scrub.runDuring(func() {
 					for range photos {
 						time.Sleep(time.Duration(rng.Int64N(int64(pause))))
-						began := time.Now()
+						start := time.Now()
 						for range requests {
-							h.serve(0, request)
+							disks.serve(0, requestTime)
 						}
-						spent += time.Since(began)
+						spent += time.Since(start)
 					}
 				})
 
-				slower := float64(spent) / float64(photos*requests*request)
-				t.Logf("%d bytes: %.2f times slower beside %d reads", stored, slower, h.reads.Load())
-				if slower > 1.5 || h.reads.Load() < 20 {
+				slowdown := float64(spent) / float64(photos*requests*requestTime)
+				t.Logf("%d bytes: %.2f times slower beside %d reads", stored, slowdown, disks.reads.Load())
+				if slowdown > 1.5 || disks.reads.Load() < 20 {
 					t.Fail()
 				}
 			})
@@ -121,14 +121,14 @@ func TestScrubYieldsToForegroundReads(t *testing.T) {
 func TestScrubOfADiskThatIsNeverIdleEndsInTime(t *testing.T) {
 	testenv.NeedAll(t, "it scrubs for weeks")
 	const extents = 12_000
-	for _, all := range []time.Duration{12 * time.Hour, 72 * time.Hour, 200 * time.Hour} {
+	for _, totalReadTime := range []time.Duration{12 * time.Hour, 72 * time.Hour, 200 * time.Hour} {
 		clocktest.RunFor(t, 30*clock.Day, func(t *testing.T) {
-			h := &simulatedDisks{readTime: all / extents, inUse: true}
-			scrub := newScrubOnDisks(t, h, 1, extents)
+			disks := &simulatedDisks{readTime: totalReadTime / extents, inUse: true}
+			scrub := newScrubOnDisks(t, disks, 1, extents)
 			time.Sleep(time.Until(scrub.Burst.Next()))
 			scrub.runDuring(func() { time.Sleep(14*clock.Day - time.Hour) })
-			if st := scrub.State(); st.Passes != 1 || h.reads.Load() != extents {
-				t.Errorf("%v: %d reads: %+v", all, h.reads.Load(), st)
+			if st := scrub.State(); st.Passes != 1 || disks.reads.Load() != extents {
+				t.Errorf("%v: %d reads: %+v", totalReadTime, disks.reads.Load(), st)
 			}
 		})
 	}
@@ -137,14 +137,14 @@ func TestScrubOfADiskThatIsNeverIdleEndsInTime(t *testing.T) {
 func TestScrubReadsDisksInParallel(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		const extents = 2000
-		h := &simulatedDisks{readTime: extentReadTime}
-		scrub := newScrubOnDisks(t, h, 4, extents)
+		disks := &simulatedDisks{readTime: extentReadTime}
+		scrub := newScrubOnDisks(t, disks, 4, extents)
 		scrub.Start()
 		scrub.runDuring(func() { time.Sleep(extents * extentReadTime / 4) })
 		scrub.runDuring(func() { time.Sleep(extents * extentReadTime / 4) })
-		if st := scrub.State(); st.Passes != 1 || st.Extents != extents || h.reads.Load() < extents ||
-			h.overlappingReads.Load() > 0 {
-			t.Errorf("%d reads, %d beside another one: %+v", h.reads.Load(), h.overlappingReads.Load(), st)
+		if st := scrub.State(); st.Passes != 1 || st.Extents != extents || disks.reads.Load() < extents ||
+			disks.overlappingReads.Load() > 0 {
+			t.Errorf("%d reads, %d beside another one: %+v", disks.reads.Load(), disks.overlappingReads.Load(), st)
 		}
 	})
 }

@@ -18,11 +18,11 @@ func (r *repairRig) hasUnsyncedCommits() bool {
 	r.t.Helper()
 	v := r.metaView()
 	defer v.Close()
-	_, any, err := v.UnsyncedCommits()
+	_, found, err := v.UnsyncedCommits()
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	return any
+	return found
 }
 
 // pendingDeletes returns the number of spans that a peer must still delete.
@@ -46,36 +46,36 @@ func TestSettleNeedsTheSyncOfEveryPeer(t *testing.T) {
 	r.mustWrite(ino, 0, testBlocks(1, 1))
 	r.settle()
 	r.mustWrite(ino, 0, testBlocks(1, 2))
-	at := r.logIndex()
+	index := r.logIndex()
 
 	report := func(i int, synced uint64) repair.PeerSyncWatermarks {
 		return repair.PeerSyncWatermarks{Peer: r.ids[i], Synced: synced}
 	}
-	for _, c := range []struct {
-		name   string
-		words  []repair.PeerSyncWatermarks
-		absent []cluster.PeerID
-		synced bool
+	for _, tc := range []struct {
+		name       string
+		reports    []repair.PeerSyncWatermarks
+		absent     []cluster.PeerID
+		wantSynced bool
 	}{
 		{"no reports", nil, nil, false},
-		{"no peer has synced", []repair.PeerSyncWatermarks{report(0, at-1), report(1, at-1)}, nil, false},
-		{"one synced, the other lags", []repair.PeerSyncWatermarks{report(0, at), report(1, at-1)}, nil, false},
-		{"one synced, the other is silent", []repair.PeerSyncWatermarks{report(0, at)}, nil, false},
+		{"no peer has synced", []repair.PeerSyncWatermarks{report(0, index-1), report(1, index-1)}, nil, false},
+		{"one synced, the other lags", []repair.PeerSyncWatermarks{report(0, index), report(1, index-1)}, nil, false},
+		{"one synced, the other is silent", []repair.PeerSyncWatermarks{report(0, index)}, nil, false},
 		{"all are absent", nil, r.ids, false},
-		{"one synced, the other is absent", []repair.PeerSyncWatermarks{report(0, at)}, r.ids[1:], true},
+		{"one synced, the other is absent", []repair.PeerSyncWatermarks{report(0, index)}, r.ids[1:], true},
 	} {
 		before := r.logIndex()
-		if err := r.Settle(ctx, c.words, c.absent); err != nil {
+		if err := r.Settle(ctx, tc.reports, tc.absent); err != nil {
 			t.Fatal(err)
 		}
-		if r.hasUnsyncedCommits() == c.synced {
-			t.Errorf("%s: unsynced is %v", c.name, r.hasUnsyncedCommits())
+		if r.hasUnsyncedCommits() == tc.wantSynced {
+			t.Errorf("%s: unsynced is %v", tc.name, r.hasUnsyncedCommits())
 		}
-		if !c.synced && r.logIndex() != before {
-			t.Errorf("%s: an op that settles nothing was proposed", c.name)
+		if !tc.wantSynced && r.logIndex() != before {
+			t.Errorf("%s: an op that settles nothing was proposed", tc.name)
 		}
-		if !c.synced && r.pendingDeletes(r.ids[0]) != 0 {
-			t.Errorf("%s: the replaced extents were freed", c.name)
+		if !tc.wantSynced && r.pendingDeletes(r.ids[0]) != 0 {
+			t.Errorf("%s: the replaced extents were freed", tc.name)
 		}
 	}
 
@@ -143,37 +143,37 @@ func TestAbsentPeerDeletesFreedBlocksLater(t *testing.T) {
 func TestFreedBlocksAreDeletedOnlyAfterRelease(t *testing.T) {
 	r := newRig(t, 1)
 	ino := r.createFile("f", placement.Layout{Copies: 1})
-	var frees []uint64
+	var freeIndexes []uint64
 	for i := range 4 {
 		r.mustWrite(ino, 0, testBlocks(1, byte(i)))
 		if err := r.Settle(ctx, []repair.PeerSyncWatermarks{{Peer: r.ids[0], Synced: r.logIndex()}}, nil); err != nil {
 			t.Fatal(err)
 		}
-		frees = append(frees, r.logIndex())
+		freeIndexes = append(freeIndexes, r.logIndex())
 	}
 
-	d := r.restartedDeleter(0)
-	for k := 1; k < len(frees); k++ { // the first write replaced nothing
+	deleter := r.restartedDeleter(0)
+	for k := 1; k < len(freeIndexes); k++ { // the first write replaced nothing
 		before := len(r.storedBlocks(0))
-		if done, err := d.DeleteFreed(ctx, frees[k]-1); err != nil || done != frees[k]-1 ||
-			len(r.storedBlocks(0)) != before {
-			t.Fatalf("done %d, %d extents, %v", done, len(r.storedBlocks(0)), err)
+		if deletedUpTo, err := deleter.DeleteFreed(ctx, freeIndexes[k]-1); err != nil ||
+			deletedUpTo != freeIndexes[k]-1 || len(r.storedBlocks(0)) != before {
+			t.Fatalf("done %d, %d extents, %v", deletedUpTo, len(r.storedBlocks(0)), err)
 		}
-		if done, err := d.DeleteFreed(ctx, frees[k]); err != nil || done != frees[k] ||
+		if deletedUpTo, err := deleter.DeleteFreed(ctx, freeIndexes[k]); err != nil || deletedUpTo != freeIndexes[k] ||
 			len(r.storedBlocks(0)) != before-1 {
-			t.Fatalf("done %d, %d extents of %d, %v", done, len(r.storedBlocks(0)), before, err)
+			t.Fatalf("done %d, %d extents of %d, %v", deletedUpTo, len(r.storedBlocks(0)), before, err)
 		}
 	}
 }
 
 // restartedDeleter returns the FreedBlockDeleter of a restarted peer.
 func (r *repairRig) restartedDeleter(i int) *repair.FreedBlockDeleter {
-	return &repair.FreedBlockDeleter{Self: r.ids[i], View: r.newestView, Store: r.faults[i]}
+	return &repair.FreedBlockDeleter{Self: r.ids[i], View: r.newestView, Store: r.faultyStores[i]}
 }
 
 // Deletions that failed, or may not survive a power cut, are not reported as done. A restarted peer begins again.
 func TestFailedDeletionIsRepeated(t *testing.T) {
-	for _, m := range []faulty.Method{faulty.Delete, faulty.Sync} {
+	for _, method := range []faulty.Method{faulty.Delete, faulty.Sync} {
 		r := newRig(t, 1)
 		ino := r.createFile("f", placement.Layout{Copies: 1})
 		r.mustWrite(ino, 0, testBlocks(2, 1))
@@ -182,24 +182,25 @@ func TestFailedDeletionIsRepeated(t *testing.T) {
 		}
 		r.mustApply(meta.Unlink{Dir: meta.Root, Name: "f"})
 		r.mustApply(meta.ReapOrphans{Inos: []meta.Ino{ino}})
-		at := r.logIndex()
+		index := r.logIndex()
 
-		d := r.restartedDeleter(0)
-		r.faults[0].Set(faulty.Rule{Method: m, Count: 1, Err: fault.New("no", fault.Other, "no")})
-		if done, err := d.DeleteFreed(ctx, at); !errors.Is(err, fault.Other) || done >= at {
-			t.Fatalf("%v failed, done %d: %v", m, done, err)
+		deleter := r.restartedDeleter(0)
+		r.faultyStores[0].Set(faulty.Rule{Method: method, Count: 1, Err: fault.New("no", fault.Other, "no")})
+		if deletedUpTo, err := deleter.DeleteFreed(ctx, index); !errors.Is(err, fault.Other) || deletedUpTo >= index {
+			t.Fatalf("%v failed, done %d: %v", method, deletedUpTo, err)
 		}
 
-		if m == faulty.Sync {
+		if method == faulty.Sync {
 			r.stores[0].Crash()
 			if len(r.storedBlocks(0)) != 1 {
 				t.Fatal("the crash undid no deletion")
 			}
-			d = r.restartedDeleter(0)
+			deleter = r.restartedDeleter(0)
 		}
 
-		if done, err := d.DeleteFreed(ctx, at); err != nil || done != at || len(r.storedBlocks(0)) != 0 {
-			t.Fatalf("%v: done %d: %v", m, done, err)
+		if deletedUpTo, err := deleter.DeleteFreed(ctx, index); err != nil || deletedUpTo != index ||
+			len(r.storedBlocks(0)) != 0 {
+			t.Fatalf("%v: done %d: %v", method, deletedUpTo, err)
 		}
 		r.stores[0].Crash()
 		if len(r.storedBlocks(0)) != 0 {
@@ -215,7 +216,7 @@ func TestOrphanIsReapedOnceClosedOnAllMounts(t *testing.T) {
 	r.settle()
 	r.mustApply(meta.Unlink{Dir: meta.Root, Name: "f"})
 
-	exists := func() bool {
+	fileExists := func() bool {
 		v := r.metaView()
 		defer v.Close()
 		_, err := v.Stat(ino)
@@ -223,38 +224,38 @@ func TestOrphanIsReapedOnceClosedOnAllMounts(t *testing.T) {
 	}
 
 	sessions := []uint64{1, 2}
-	reap := func(words ...repair.PeerSyncWatermarks) {
+	reap := func(reports ...repair.PeerSyncWatermarks) {
 		t.Helper()
-		if err := r.ReapOrphans(ctx, words, sessions); err != nil {
+		if err := r.ReapOrphans(ctx, reports, sessions); err != nil {
 			t.Fatal(err)
 		}
 	}
 
-	seen := r.logIndex()
+	seenIndex := r.logIndex()
 	reap() // sees the orphan
-	one := repair.PeerSyncWatermarks{Session: 1, Acked: seen + 9}
-	for _, c := range []struct {
-		name string
-		two  []repair.PeerSyncWatermarks
+	firstReport := repair.PeerSyncWatermarks{Session: 1, Acked: seenIndex + 9}
+	for _, tc := range []struct {
+		name          string
+		secondReports []repair.PeerSyncWatermarks
 	}{
 		{"a session has not reported", nil},
-		{"the report of a session is too old", []repair.PeerSyncWatermarks{{Session: 2, Acked: seen - 1}}},
+		{"the report of a session is too old", []repair.PeerSyncWatermarks{{Session: 2, Acked: seenIndex - 1}}},
 	} {
-		reap(append(c.two, one)...)
-		if !exists() {
-			t.Fatal("reaped although " + c.name)
+		reap(append(tc.secondReports, firstReport)...)
+		if !fileExists() {
+			t.Fatal("reaped although " + tc.name)
 		}
 	}
 
-	reap(one, repair.PeerSyncWatermarks{Session: 2, Acked: seen, Held: []meta.Ino{ino}})
-	if !exists() {
+	reap(firstReport, repair.PeerSyncWatermarks{Session: 2, Acked: seenIndex, Held: []meta.Ino{ino}})
+	if !fileExists() {
 		t.Fatal("reaped although it is open")
 	}
 
 	for range 2 { // seen again, then reaped
-		reap(one, repair.PeerSyncWatermarks{Session: 2, Acked: r.logIndex()})
+		reap(firstReport, repair.PeerSyncWatermarks{Session: 2, Acked: r.logIndex()})
 	}
-	if exists() {
+	if fileExists() {
 		t.Fatal("not reaped")
 	}
 	r.runUntilIdle()

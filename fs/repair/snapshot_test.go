@@ -32,16 +32,16 @@ func newSnapshotRig(r *repairRig) *snapshotRig {
 }
 
 // writeFile overwrites blocks of a file, which it creates if necessary.
-func (s *snapshotRig) writeFile(name string, w placement.Layout, block int, data []byte) {
+func (s *snapshotRig) writeFile(name string, layout placement.Layout, block int, data []byte) {
 	if s.files[name] == 0 {
-		s.files[name] = s.createFile(name, w)
+		s.files[name] = s.createFile(name, layout)
 	}
 	ino := s.files[name]
 	off := block * blockstore.Size
 	s.mustWrite(ino, int64(off), data)
-	all := append(slices.Clone(s.want[ino]), make([]byte, max(0, off+len(data)-len(s.want[ino])))...)
-	copy(all[off:], data)
-	s.want[ino] = all
+	content := append(slices.Clone(s.want[ino]), make([]byte, max(0, off+len(data)-len(s.want[ino])))...)
+	copy(content[off:], data)
+	s.want[ino] = content
 }
 
 func (s *snapshotRig) unlink(name string) {
@@ -75,9 +75,9 @@ func (s *snapshotRig) runPackPass() {
 	s.t.Helper()
 	s.runUntilIdle()
 	time.Sleep(2 * time.Millisecond) // IDs have a resolution of milliseconds
-	done, err := s.Convert(ctx, rewrite.ConvertOptions{Before: time.Now(), Rate: 1 << 40, Pack: true})
-	if err != nil || done.Left > 0 {
-		s.t.Fatalf("%+v %v", done, err)
+	result, err := s.Convert(ctx, rewrite.ConvertOptions{Before: time.Now(), Rate: 1 << 40, Pack: true})
+	if err != nil || result.Left > 0 {
+		s.t.Fatalf("%+v %v", result, err)
 	}
 }
 
@@ -99,10 +99,10 @@ func (s *snapshotRig) defragmentWithShadows(name string) {
 
 // takeSnapshot takes a snapshot, and returns the inodes of its files.
 func (s *snapshotRig) takeSnapshot(name string) (inos []meta.Ino) {
-	shelf := s.mustApply(meta.TakeSnapshot{Dir: meta.Root, Name: name}).Inode.Ino
+	snapshotsDir := s.mustApply(meta.TakeSnapshot{Dir: meta.Root, Name: name}).Inode.Ino
 	v := s.metaView()
 	defer v.Close()
-	top, err := v.Lookup(shelf, name)
+	top, err := v.Lookup(snapshotsDir, name)
 	for _, file := range slices.Sorted(maps.Keys(s.files)) {
 		ino := s.files[file]
 		var old meta.Inode
@@ -269,27 +269,27 @@ func TestDefragmentationAddsNoSpaceToASnapshot(t *testing.T) {
 }
 
 func TestDataOfSnapshotsIsEncryptedAndStriped(t *testing.T) {
-	var sealed atomic.Bool
+	var encrypted atomic.Bool
 	ring := crypt.NewKeyRing(func() (map[uint32]crypt.Key, error) {
-		return map[bool]map[uint32]crypt.Key{true: {1: {1}}}[sealed.Load()], nil
+		return map[bool]map[uint32]crypt.Key{true: {1: {1}}}[encrypted.Load()], nil
 	})
 	s := newSnapshotRig(newRigWith(t, 4, ring))
 	s.writeFile("changed", twoCopies, 0, testBlocks(64, 1))
 	s.writeFile("gone", twoPlusOneStripe, 0, testBlocks(4096, 2))
-	old := s.takeSnapshot("s")
+	snapshotInos := s.takeSnapshot("s")
 
 	s.writeFile("changed", twoCopies, 9, testBlocks(9, 3))
 	s.unlink("gone")
 	s.checkAgainstModel()
 	s.convert()
 
-	sealed.Store(true)
+	encrypted.Store(true)
 	ring.Invalidate()
 	s.encrypt(func() error { return nil })
 	s.convert()
 	s.checkAgainstModel()
 
-	for _, ino := range old {
+	for _, ino := range snapshotInos {
 		for _, e := range s.extents(ino) {
 			if !e.Location.IsSealed() || e.Location.IsStriped() != s.stat(ino).Layout.IsStriped() {
 				t.Errorf("inode %x has %+v", ino, e)
@@ -334,12 +334,12 @@ func TestUnsyncedDataOfASnapshotIsVerified(t *testing.T) {
 
 // An overwrite leaves an extent that is shared in part. A healed replica of it must outlive the sharing.
 func TestHealedReplicasOutliveTheirSharing(t *testing.T) {
-	for _, how := range []string{"snapshot", "clone"} {
+	for _, sharedBy := range []string{"snapshot", "clone"} {
 		s := newSnapshotRig(newRig(t, 2))
 		s.writeFile("f", twoCopies, 0, testBlocks(32, 1))
 		old := s.takeSnapshot("s")
 		s.writeFile("f", twoCopies, 8, testBlocks(8, 2))
-		if how == "clone" {
+		if sharedBy == "clone" {
 			s.dropSnapshot("s", old)
 			s.writeFile("copy", twoCopies, 0, testBlocks(1, 3))
 			s.clone(s.files["f"], "copy")
@@ -350,7 +350,7 @@ func TestHealedReplicasOutliveTheirSharing(t *testing.T) {
 		s.loseAndHeal(1)
 		s.checkAgainstModel()
 
-		if how == "clone" {
+		if sharedBy == "clone" {
 			s.unlink("copy")
 			s.writeFile("f", twoCopies, 0, testBlocks(8, 4))
 		} else {
@@ -362,8 +362,8 @@ func TestHealedReplicasOutliveTheirSharing(t *testing.T) {
 
 // A move copies only the shared part of a plain extent, so the live rest must not follow it.
 func TestBalanceKeepsLivePartOfExtentSharedWithSnapshot(t *testing.T) {
-	plain := crypt.NewKeyRing(func() (map[uint32]crypt.Key, error) { return nil, nil })
-	s := newSnapshotRig(newRigWith(t, 2, plain))
+	noKeys := crypt.NewKeyRing(func() (map[uint32]crypt.Key, error) { return nil, nil })
+	s := newSnapshotRig(newRigWith(t, 2, noKeys))
 	for _, n := range []int{40, 20} {
 		for i := range 8 {
 			s.writeFile(fmt.Sprint("f", i), placement.Layout{Copies: 1}, 0, testBlocks(n, byte(n+i)))

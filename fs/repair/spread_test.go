@@ -31,9 +31,9 @@ func (r *repairRig) setZone(i int, zone string) {
 // requireSurvivesEachZoneLoss reads the files while each zone in turn is away.
 func (r *repairRig) requireSurvivesEachZoneLoss(want map[meta.Ino][]byte) {
 	r.t.Helper()
-	for _, gone := range r.members {
+	for _, lostMember := range r.members {
 		for _, m := range r.members {
-			r.setAway(m.Zone == gone.Zone, m.ID)
+			r.setAway(m.Zone == lostMember.Zone, m.ID)
 		}
 		r.requireContents(want)
 	}
@@ -54,15 +54,16 @@ func (r *repairRig) safety() meta.SafetySummary {
 func TestCopiesReachAZoneThatWasAway(t *testing.T) {
 	r := newZonedRig(t, "house", "house", "house", "garage")
 	r.setAway(true, r.ids[3])
-	w := placement.Layout{Copies: 2, Zones: 2}
-	whole, holed := r.createFile("whole", w), r.createFile("holed", w)
-	want := map[meta.Ino][]byte{whole: testBlocks(30, 1), holed: testBlocks(30, 2)}
+	layout := placement.Layout{Copies: 2, Zones: 2}
+	whole, overwritten := r.createFile("whole", layout), r.createFile("holed", layout)
+	want := map[meta.Ino][]byte{whole: testBlocks(30, 1), overwritten: testBlocks(30, 2)}
 	r.mustWrite(whole, 0, want[whole])
-	r.mustWrite(holed, 0, want[holed])
-	r.mustWrite(holed, 8*512, want[holed][8*512:16*512]) // leaves pieces, which cannot be copied as they are
+	r.mustWrite(overwritten, 0, want[overwritten])
+	// This write leaves pieces, which cannot be copied as they are.
+	r.mustWrite(overwritten, 8*512, want[overwritten][8*512:16*512])
 
-	if raised, left := r.restoreCopies(); raised != 0 || left != 4 || r.safety().Crowded.Extents != 4 {
-		t.Fatalf("while the garage is away: raised %d, left %d, %+v", raised, left, r.safety())
+	if restored, remaining := r.restoreCopies(); restored != 0 || remaining != 4 || r.safety().Crowded.Extents != 4 {
+		t.Fatalf("while the garage is away: raised %d, left %d, %+v", restored, remaining, r.safety())
 	}
 
 	r.setAway(false, r.ids[3])
@@ -85,7 +86,7 @@ func TestCopiesReachAZoneThatWasAway(t *testing.T) {
 		t.Errorf("%d to %d copies, %+v", least, most, r.safety())
 	}
 	r.requireSurvivesEachZoneLoss(want)
-	r.checkStoresMatchMaps(whole, holed)
+	r.checkStoresMatchMaps(whole, overwritten)
 }
 
 func TestExistingFilesFollowTheNumberOfZones(t *testing.T) {
@@ -95,8 +96,8 @@ func TestExistingFilesFollowTheNumberOfZones(t *testing.T) {
 	data := testBlocks(30, 1)
 	r.mustWrite(ino, 0, data)
 	r.setAway(false, r.ids[2])
-	if raised, left := r.restoreCopies(); raised+left != 0 || r.extentsBelowTarget() != 0 {
-		t.Fatalf("one zone is enough, but raised %d, left %d, %+v", raised, left, r.safety())
+	if restored, remaining := r.restoreCopies(); restored+remaining != 0 || r.extentsBelowTarget() != 0 {
+		t.Fatalf("one zone is enough, but raised %d, left %d, %+v", restored, remaining, r.safety())
 	}
 
 	r.mustApply(meta.SetAttr{Ino: ino, Mask: meta.SetLayout, Layout: placement.Layout{Copies: 2, Zones: 2}})
@@ -139,8 +140,9 @@ func TestImpossibleLayoutLeavesRepairIdle(t *testing.T) {
 	r.mustWrite(r.createFile("copies", placement.Layout{Copies: 3}), 0, testBlocks(3, 1))
 	r.mustWrite(r.createFile("zones", placement.Layout{Copies: 2, Zones: 2}), 0, testBlocks(5, 1))
 	s := r.safety()
-	if raised, left := r.restoreCopies(); raised+left != 0 || s.Repairable.Extents != 0 || s.Below.Blocks != 3 {
-		t.Errorf("raised %d, left %d, %+v", raised, left, s)
+	if restored, remaining := r.restoreCopies(); restored+remaining != 0 || s.Repairable.Extents != 0 ||
+		s.Below.Blocks != 3 {
+		t.Errorf("raised %d, left %d, %+v", restored, remaining, s)
 	}
 }
 

@@ -55,19 +55,19 @@ func TestDrainedPeersKeepCopiesThatCannotBeReplaced(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			for stays := range 3 {
+			for keptPeer := range 3 {
 				r := newRig(t, 3)
 				ino, data := write(r)
 				r.runUntilIdle()
 
-				r.setMemberState(r.ids[(stays+1)%3], cluster.Draining)
-				r.setMemberState(r.ids[(stays+2)%3], cluster.Draining)
+				r.setMemberState(r.ids[(keptPeer+1)%3], cluster.Draining)
+				r.setMemberState(r.ids[(keptPeer+2)%3], cluster.Draining)
 				r.restoreCopies()
 				r.defragment(0)
 				if _, err := r.DropSurplus(t.Context()); err != nil {
 					t.Fatal(err)
 				}
-				r.setAway(true, r.ids[stays])
+				r.setAway(true, r.ids[keptPeer])
 				r.requireContent(ino, data)
 			}
 		})

@@ -62,13 +62,13 @@ func (r *repairRig) newSweeper(i int) *repair.OrphanSweeper {
 func (r *repairRig) sweepAll() (n int) {
 	r.t.Helper()
 	for i := range r.stores {
-		s := r.newSweeper(i)
+		sweeper := r.newSweeper(i)
 		for range 2 {
-			k, err := s.Pass(ctx)
+			swept, err := sweeper.Pass(ctx)
 			if err != nil {
 				r.t.Fatal(err)
 			}
-			n += k
+			n += swept
 		}
 	}
 	return n
@@ -88,12 +88,12 @@ func TestExtentsOfADeadWriterAreSwept(t *testing.T) {
 	ino := r.createFile("f", twoCopies)
 	data := testBlocks(6, 1)
 	r.mustWrite(ino, 0, data)
-	gone := r.mustApply(meta.Create{Dir: meta.Root, Name: "gone", Type: meta.File}).Inode.Ino
+	removedFile := r.mustApply(meta.Create{Dir: meta.Root, Name: "gone", Type: meta.File}).Inode.Ino
 	r.settle()
 
 	r.writeOrphanedExtent(ino, 0)
 	r.writeOrphanedExtent(ino, 512)
-	r.writeOrphanedExtent(gone, 0)
+	r.writeOrphanedExtent(removedFile, 0)
 	r.mustApply(meta.Unlink{Dir: meta.Root, Name: "gone"})
 	r.runUntilIdle()
 
@@ -115,14 +115,14 @@ func TestSweepSparesNewSessions(t *testing.T) {
 	ino := r.createFile("f", placement.Layout{Copies: 1})
 	r.session = 2
 	r.writeOrphanedExtent(ino, 0)
-	s := r.newSweeper(0)
+	sweeper := r.newSweeper(0)
 	for i, step := range []struct {
-		living uint64
-		swept  int
+		liveSession uint64
+		wantSwept   int
 	}{{1, 0}, {2, 0}, {3, 0}, {3, 1}} {
-		r.session = step.living
-		if n, err := s.Pass(ctx); n != step.swept || err != nil {
-			t.Errorf("pass %d, while session %d lives: %d swept, %v", i, step.living, n, err)
+		r.session = step.liveSession
+		if n, err := sweeper.Pass(ctx); n != step.wantSwept || err != nil {
+			t.Errorf("pass %d, while session %d lives: %d swept, %v", i, step.liveSession, n, err)
 		}
 	}
 }
@@ -186,29 +186,29 @@ func TestSweepWorksInSteps(t *testing.T) {
 	}
 	r.endSession()
 
-	s := r.newSweeper(0)
-	if n, err := s.Pass(ctx); n != 0 || err != nil {
+	sweeper := r.newSweeper(0)
+	if n, err := sweeper.Pass(ctx); n != 0 || err != nil {
 		t.Fatalf("%d swept in the first pass, %v", n, err)
 	}
 
-	rests := 0
+	pauses := 0
 	waits := 0
-	s.Rest = func(context.Context, time.Duration) error { rests++; return nil }
-	s.Released = func(_ context.Context, index uint64) error {
+	sweeper.Rest = func(context.Context, time.Duration) error { pauses++; return nil }
+	sweeper.Released = func(_ context.Context, index uint64) error {
 		waits++
 		if index != r.logIndex() {
 			t.Errorf("waits for %d at %d", index, r.logIndex())
 		}
 		return nil
 	}
-	if n, err := s.Pass(ctx); n != 1500 || err != nil || rests != 3 || waits == 0 {
-		t.Fatalf("%d swept in %d steps, %d waits, %v", n, rests, waits, err)
+	if n, err := sweeper.Pass(ctx); n != 1500 || err != nil || pauses != 3 || waits == 0 {
+		t.Fatalf("%d swept in %d steps, %d waits, %v", n, pauses, waits, err)
 	}
 	r.checkStoresMatchMaps(ino)
 
-	stop := errors.New("stop")
-	s.Rest = func(context.Context, time.Duration) error { return stop }
-	if _, err := s.Pass(ctx); !errors.Is(err, stop) {
+	stopErr := errors.New("stop")
+	sweeper.Rest = func(context.Context, time.Duration) error { return stopErr }
+	if _, err := sweeper.Pass(ctx); !errors.Is(err, stopErr) {
 		t.Fatal(err)
 	}
 }
@@ -216,24 +216,24 @@ func TestSweepWorksInSteps(t *testing.T) {
 // A pass that takes longer than a daemon runs goes on after each start.
 func TestSweepContinuesAfterARestart(t *testing.T) {
 	r := newRig(t, 1)
-	w := placement.Layout{Copies: 1, UnitBlocks: 1}
-	note := blockstore.ExtentOwner{Ino: uint64(r.createFile("f", w)), Session: 1}
-	if _, err := r.pool.Write(ctx, testBlocks(1500, 2), note, w); err != nil {
+	layout := placement.Layout{Copies: 1, UnitBlocks: 1}
+	owner := blockstore.ExtentOwner{Ino: uint64(r.createFile("f", layout)), Session: 1}
+	if _, err := r.pool.Write(ctx, testBlocks(1500, 2), owner, layout); err != nil {
 		t.Fatal(err)
 	}
 	r.endSession()
 
 	var saved repair.SweepState
 	for run, want := range []int{0, 0, 0, 1024, 476} { // the third run finds the end of the first pass
-		short, stop := context.WithCancel(ctx)
-		s := r.newSweeper(0)
-		s.State = saved
-		s.Rest = func(context.Context, time.Duration) error { stop(); return short.Err() }
-		if n, err := s.Pass(short); n != want {
+		runCtx, stop := context.WithCancel(ctx)
+		sweeper := r.newSweeper(0)
+		sweeper.State = saved
+		sweeper.Rest = func(context.Context, time.Duration) error { stop(); return runCtx.Err() }
+		if n, err := sweeper.Pass(runCtx); n != want {
 			t.Errorf("run %d: %d swept, %v", run, n, err)
 		}
 		stop()
-		saved = s.State
+		saved = sweeper.State
 	}
 }
 
@@ -243,18 +243,18 @@ type unreadableStore struct {
 	listErr, ownerErr error
 }
 
-func (b unreadableStore) List(ctx context.Context, after blockstore.ID, fn func(blockstore.ID, uint32) bool) error {
-	if err := b.SweepableStore.List(ctx, after, fn); err != nil {
+func (s unreadableStore) List(ctx context.Context, after blockstore.ID, fn func(blockstore.ID, uint32) bool) error {
+	if err := s.SweepableStore.List(ctx, after, fn); err != nil {
 		return err
 	}
-	return b.listErr
+	return s.listErr
 }
 
-func (b unreadableStore) OwnerOf(ctx context.Context, id blockstore.ID) (blockstore.ExtentOwner, uint32, error) {
-	if b.ownerErr != nil {
-		return blockstore.ExtentOwner{}, 0, b.ownerErr
+func (s unreadableStore) OwnerOf(ctx context.Context, id blockstore.ID) (blockstore.ExtentOwner, uint32, error) {
+	if s.ownerErr != nil {
+		return blockstore.ExtentOwner{}, 0, s.ownerErr
 	}
-	return b.SweepableStore.OwnerOf(ctx, id)
+	return s.SweepableStore.OwnerOf(ctx, id)
 }
 
 // If a part of the store, or the state, cannot be read, the pass returns an error and deletes nothing.
@@ -266,35 +266,35 @@ func TestSweepDeletesNothingAfterAnError(t *testing.T) {
 	r.writeOrphanedExtent(ino, 512)
 	r.endSession()
 
-	errInjected := errors.New("passes")
-	s := r.newSweeper(0)
-	if _, err := s.Pass(ctx); err != nil {
+	injectedErr := errors.New("passes")
+	sweeper := r.newSweeper(0)
+	if _, err := sweeper.Pass(ctx); err != nil {
 		t.Fatal(err)
 	}
 
-	healthy := *s
-	for what, spoil := range map[string]func(){
+	healthy := *sweeper
+	for name, injectFailure := range map[string]func(){
 		"the listing ends early": func() {
-			s.Store = unreadableStore{SweepableStore: healthy.Store, listErr: errInjected}
+			sweeper.Store = unreadableStore{SweepableStore: healthy.Store, listErr: injectedErr}
 		},
 		"an extent cannot be read": func() {
-			s.Store = unreadableStore{SweepableStore: healthy.Store, ownerErr: errInjected}
+			sweeper.Store = unreadableStore{SweepableStore: healthy.Store, ownerErr: injectedErr}
 		},
 		"the state cannot be read": func() {
-			s.Latest = func(context.Context) ([]uint64, *meta.MaintenanceQueryView, error) {
-				return nil, nil, errInjected
+			sweeper.Latest = func(context.Context) ([]uint64, *meta.MaintenanceQueryView, error) {
+				return nil, nil, injectedErr
 			}
 		},
 	} {
-		*s = healthy
-		spoil()
-		if n, err := s.Pass(ctx); n != 0 || !errors.Is(err, errInjected) || len(r.storedBlocks(0)) != 2 {
-			t.Errorf("%s: %d swept, %d extents left, %v", what, n, len(r.storedBlocks(0)), err)
+		*sweeper = healthy
+		injectFailure()
+		if n, err := sweeper.Pass(ctx); n != 0 || !errors.Is(err, injectedErr) || len(r.storedBlocks(0)) != 2 {
+			t.Errorf("%s: %d swept, %d extents left, %v", name, n, len(r.storedBlocks(0)), err)
 		}
 	}
 
-	*s = healthy
-	if n, err := s.Pass(ctx); n != 1 || err != nil {
+	*sweeper = healthy
+	if n, err := sweeper.Pass(ctx); n != 1 || err != nil {
 		t.Errorf("%d swept, %v", n, err)
 	}
 	r.checkStoresMatchMaps(ino)
@@ -308,9 +308,9 @@ func TestSweepReadsNoHeadersOfCommittedExtents(t *testing.T) {
 		r.mustWrite(ino, i*1000*blockstore.Size, testBlocks(1000, 1))
 	}
 	r.endSession()
-	s := r.newSweeper(0)
-	s.Store = unreadableStore{SweepableStore: s.Store, ownerErr: errors.New("a header was read")}
-	if n, err := s.Pass(ctx); n != 0 || err != nil {
+	sweeper := r.newSweeper(0)
+	sweeper.Store = unreadableStore{SweepableStore: sweeper.Store, ownerErr: errors.New("a header was read")}
+	if n, err := sweeper.Pass(ctx); n != 0 || err != nil {
 		t.Errorf("%d swept, %v", n, err)
 	}
 }

@@ -21,20 +21,20 @@ func TestCopyAtRiskOfPowerCutCannotReplaceAnother(t *testing.T) {
 	ino := r.createFile("f", twoCopies)
 	r.mustWrite(ino, 0, testBlocks(100, 1))
 	e := r.extents(ino)[0]
-	r.faults[0].Set(faulty.Rule{Method: faulty.Sync, Err: fault.ReadOnly})
-	release := repair.NewDropRequest(e, r.ids[0])
-	r.newDropCheck().Check(ctx, release)
-	if release.Err == nil {
+	r.faultyStores[0].Set(faulty.Rule{Method: faulty.Sync, Err: fault.ReadOnly})
+	request := repair.NewDropRequest(e, r.ids[0])
+	r.newDropCheck().Check(ctx, request)
+	if request.Err == nil {
 		t.Error("the gate lets the other copy go")
 	}
 
-	h := repair.LocalReplicaRepairer{
+	healer := repair.LocalReplicaRepairer{
 		Self:   r.ids[0],
 		Store:  syncFailingStore{r.stores[0]},
 		Read:   r.pool.ReadStored,
 		Intact: rigHolders{r}.IntactBlocks,
 	}
-	if err := h.Adopt(ctx, meta.InodeExtentPair{Ino: ino, Extent: e}); !errors.Is(err, fault.ReadOnly) {
+	if err := healer.Adopt(ctx, meta.InodeExtentPair{Ino: ino, Extent: e}); !errors.Is(err, fault.ReadOnly) {
 		t.Errorf("the adoption: %v", err)
 	}
 }

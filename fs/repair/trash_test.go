@@ -35,20 +35,20 @@ func (r *repairRig) emptyTrash() {
 func TestAbsentMountDoesNotKeepOldTrash(t *testing.T) {
 	r := newRig(t, 2)
 	r.startTrash()
-	removed := func() meta.Ino {
+	createAndRemove := func() meta.Ino {
 		ino := r.createFile("f", twoCopies)
 		r.mustApply(meta.Unlink{Dir: meta.Root, Name: "f"})
 		return ino
 	}
 
-	_, open, later := removed(), removed(), r.createFile("later", twoCopies)
-	last := repair.PeerSyncWatermarks{Session: 2, Acked: r.logIndex(), Held: []meta.Ino{open}}
+	_, open, later := createAndRemove(), createAndRemove(), r.createFile("later", twoCopies)
+	lastReport := repair.PeerSyncWatermarks{Session: 2, Acked: r.logIndex(), Held: []meta.Ino{open}}
 	r.mustApply(meta.Unlink{Dir: meta.Root, Name: "later"})
 	r.emptyTrash()
 
 	for range 2 {
-		reports := []repair.PeerSyncWatermarks{{Session: 1, Acked: r.logIndex()}, last}
-		absent := repair.AbsentSession{Session: 2, Unseen: last.Acked + 1}
+		reports := []repair.PeerSyncWatermarks{{Session: 1, Acked: r.logIndex()}, lastReport}
+		absent := repair.AbsentSession{Session: 2, Unseen: lastReport.Acked + 1}
 		if err := r.ReapOrphans(ctx, reports, []uint64{1, 2}, absent); err != nil {
 			t.Fatal(err)
 		}

@@ -15,22 +15,22 @@ import (
 
 func (r *repairRig) runStartupVerifier(i int) (lost, damaged int) {
 	r.t.Helper()
-	told := 0
-	v := repair.StartupVerifier{
+	reports := 0
+	verifier := repair.StartupVerifier{
 		Self:    r.ids[i],
 		View:    r.newestView,
 		Store:   r.stores[i],
 		Propose: r.propose,
 		Damaged: func(meta.InodeExtentPair) {
-			told++
+			reports++
 		},
 	}
-	lost, damaged, err := v.Run(ctx)
+	lost, damaged, err := verifier.Run(ctx)
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	if told != damaged {
-		r.t.Errorf("%d reports of %d damaged extents", told, damaged)
+	if reports != damaged {
+		r.t.Errorf("%d reports of %d damaged extents", reports, damaged)
 	}
 	return lost, damaged
 }
@@ -66,9 +66,9 @@ func TestVerifyReportsExtentsLostInAPowerCut(t *testing.T) {
 		t.Fatalf("the synced file's layout is %v", got)
 	}
 
-	if raised, left := r.restoreCopies(); raised != 0 || left != 1 {
+	if restored, remaining := r.restoreCopies(); restored != 0 || remaining != 1 {
 		t.Errorf("raised %d, left %d: the peer must still delete its old blocks, and would delete the copy",
-			raised, left)
+			restored, remaining)
 	}
 
 	r.runUntilIdle()
@@ -98,21 +98,21 @@ func TestVerifyKeepsTheOnlyReadableReplica(t *testing.T) {
 	r := newRig(t, 2)
 	ino := r.createFile("f", twoCopies)
 	r.mustWrite(ino, 0, testBlocks(9, 1))
-	there := false
-	v := repair.StartupVerifier{
+	existsElsewhere := false
+	verifier := repair.StartupVerifier{
 		Self:      r.ids[1],
 		View:      r.newestView,
 		Store:     blockmem.New(),
 		Propose:   r.propose,
-		Elsewhere: func(context.Context, extent.Extent) bool { return there },
+		Elsewhere: func(context.Context, extent.Extent) bool { return existsElsewhere },
 	}
-	for _, there = range []bool{false, true} {
-		lost, only, err := v.Run(ctx)
-		if err != nil || (lost == 1) != there || (only == 1) == there {
-			t.Errorf("other peer there: %v: %d lost, %d only here, %v", there, lost, only, err)
+	for _, existsElsewhere = range []bool{false, true} {
+		lost, onlyHere, err := verifier.Run(ctx)
+		if err != nil || (lost == 1) != existsElsewhere || (onlyHere == 1) == existsElsewhere {
+			t.Errorf("other peer there: %v: %d lost, %d only here, %v", existsElsewhere, lost, onlyHere, err)
 		}
-		if got := r.extents(ino)[0].Location.Peers; (len(got) == 1) != there {
-			t.Errorf("other peer there: %v: the extent is on %v", there, got)
+		if got := r.extents(ino)[0].Location.Peers; (len(got) == 1) != existsElsewhere {
+			t.Errorf("other peer there: %v: the extent is on %v", existsElsewhere, got)
 		}
 	}
 }
@@ -156,11 +156,11 @@ func TestVerifyReportsExtentLostOnAllPeers(t *testing.T) {
 // The same holds if the others continued without the peer, and the commit was stable before it was back. It also holds
 // for a copy that was made meanwhile.
 func TestVerifyChecksCommitsSettledDuringAbsence(t *testing.T) {
-	for _, cut := range []bool{true, false} {
+	for _, powerCut := range []bool{true, false} {
 		r := newRig(t, 2)
 		ino, copied := r.createFile("f", placement.Layout{}), r.createFile("copy", placement.Layout{})
 		r.mustWrite(ino, 0, testBlocks(5, 1))
-		if cut {
+		if powerCut {
 			r.stores[1].Crash()
 		}
 
@@ -170,8 +170,8 @@ func TestVerifyChecksCommitsSettledDuringAbsence(t *testing.T) {
 		r.settle()
 		r.setAway(false, r.ids[1])
 
-		if lost, damaged := r.runStartupVerifier(1); (lost == 2) != cut || damaged != 0 {
-			t.Errorf("power cut %v: %d lost, %d damaged", cut, lost, damaged)
+		if lost, damaged := r.runStartupVerifier(1); (lost == 2) != powerCut || damaged != 0 {
+			t.Errorf("power cut %v: %d lost, %d damaged", powerCut, lost, damaged)
 		}
 
 		r.runUntilIdle()
@@ -179,7 +179,7 @@ func TestVerifyChecksCommitsSettledDuringAbsence(t *testing.T) {
 		v := r.metaView()
 		defer v.Close()
 		if missed, err := v.Missed(r.ids[1], 0, 2); len(missed) > 0 || err != nil {
-			t.Errorf("power cut %v: %v is checked again (%v)", cut, missed, err)
+			t.Errorf("power cut %v: %v is checked again (%v)", powerCut, missed, err)
 		}
 	}
 }

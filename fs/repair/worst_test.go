@@ -80,18 +80,18 @@ func TestShrinkingBelowStripeWidthKeepsRedundancy(t *testing.T) {
 // and nothing is left behind.
 func TestShardRepairResumesAfterDisksWereFull(t *testing.T) {
 	r, inos, want := newStripedRig(t, 8)
-	now := r.extents(inos[0])[0].Location.Peers
-	r.removeMember(now[slices.IndexFunc(now, func(id cluster.PeerID) bool { return id != r.ids[0] })])
+	holders := r.extents(inos[0])[0].Location.Peers
+	r.removeMember(holders[slices.IndexFunc(holders, func(id cluster.PeerID) bool { return id != r.ids[0] })])
 
-	for _, s := range r.faults {
+	for _, s := range r.faultyStores {
 		s.Set(faulty.Rule{Method: faulty.Put, Err: fault.New("put", fault.NoSpace, "the disk is full")})
 	}
-	if raised, left := r.restoreCopies(); raised > 0 || left == 0 {
-		t.Fatalf("raised %d on full disks, left %d", raised, left)
+	if restored, remaining := r.restoreCopies(); restored > 0 || remaining == 0 {
+		t.Fatalf("raised %d on full disks, left %d", restored, remaining)
 	}
 	r.requireContents(want)
 
-	for _, s := range r.faults {
+	for _, s := range r.faultyStores {
 		s.Set()
 	}
 	r.runUntilIdle()
@@ -138,22 +138,22 @@ func TestConversionToReplicasSurvivesPeerFailures(t *testing.T) {
 		}
 
 		var calls atomic.Int32
-		die := func() {
+		failPeers := func() {
 			if calls.Add(1) == int32(1+step*4) {
 				r.setAway(true, r.ids[1+step%5], r.ids[1+(step+2)%5])
 			}
 		}
-		for _, s := range r.faults {
-			s.Set(faulty.Rule{Method: faulty.Get, First: die}, faulty.Rule{Method: faulty.Put, First: die},
-				faulty.Rule{Method: faulty.Sync, First: die})
+		for _, s := range r.faultyStores {
+			s.Set(faulty.Rule{Method: faulty.Get, First: failPeers}, faulty.Rule{Method: faulty.Put, First: failPeers},
+				faulty.Rule{Method: faulty.Sync, First: failPeers})
 		}
 
-		done, err := r.Convert(ctx, rewrite.ConvertOptions{Before: time.Now(), Rate: 1 << 40, Files: inos})
+		result, err := r.Convert(ctx, rewrite.ConvertOptions{Before: time.Now(), Rate: 1 << 40, Files: inos})
 		if err != nil && !errors.Is(err, fault.NoSpace) {
-			t.Fatalf("step %d: %+v %v", step, done, err)
+			t.Fatalf("step %d: %+v %v", step, result, err)
 		}
 
-		for _, s := range r.faults {
+		for _, s := range r.faultyStores {
 			s.Set()
 		}
 		r.requireContents(want)
@@ -192,7 +192,7 @@ func TestShardOfFailedDiskMovesToAnotherPeer(t *testing.T) {
 	r.stores[failed].Lose(e.Span.Extent)
 
 	healer := newHealer(r, failed)
-	healer.store.kind = fault.ReadOnly
+	healer.store.failKind = fault.ReadOnly
 	healer.Suspect(e.Span.Extent, 0)
 	healer.advanceUntilIdle(0)
 	healer.requireEvents(repair.Missing, repair.Retired)
@@ -211,7 +211,7 @@ func TestReplacingStripesLeavesTenthOfCapacityFree(t *testing.T) {
 	r.setMemberState(r.ids[5], cluster.Dead)
 	r.setAway(true, r.ids[5])
 
-	offer := func(blocks int64, peers ...int) {
+	setCapacity := func(blocks int64, peers ...int) {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		for _, i := range peers {
@@ -221,12 +221,12 @@ func TestReplacingStripesLeavesTenthOfCapacityFree(t *testing.T) {
 
 	r.pool = pool.New(pool.Options{View: r.clusterView, Store: r.store, Keys: r.keys}) // forgets the bytes in flight
 	r.electLeader()
-	offer(32, 0, 1, 2, 3, 4)
-	if raised, left := r.restoreCopies(); raised != 0 || left != 4 {
-		t.Fatalf("30 blocks of 32: raised %d, left %d", raised, left)
+	setCapacity(32, 0, 1, 2, 3, 4)
+	if restored, remaining := r.restoreCopies(); restored != 0 || remaining != 4 {
+		t.Fatalf("30 blocks of 32: raised %d, left %d", restored, remaining)
 	}
 
-	offer(1<<20, 2, 3, 4)
+	setCapacity(1<<20, 2, 3, 4)
 	r.mustApply(meta.SetAttr{
 		Ino:    ino,
 		Mask:   meta.SetLayout,
@@ -237,8 +237,8 @@ func TestReplacingStripesLeavesTenthOfCapacityFree(t *testing.T) {
 	r.runUntilIdle()
 
 	for _, e := range r.extents(ino) {
-		if on := e.Location.Peers; e.Location.IsStriped() || slices.Contains(on, r.ids[0]) {
-			t.Errorf("%v lies on %v, and %v has too little room", e.Span, on, r.ids[0])
+		if holders := e.Location.Peers; e.Location.IsStriped() || slices.Contains(holders, r.ids[0]) {
+			t.Errorf("%v lies on %v, and %v has too little room", e.Span, holders, r.ids[0])
 		}
 	}
 	r.requireContent(ino, testBlocks(120, 1))
@@ -250,7 +250,7 @@ func TestUncommittedShardIsSweptOnceItsStripeIsGone(t *testing.T) {
 	e := r.extents(inos[0])[0]
 	spare := slices.IndexFunc(r.ids, func(id cluster.PeerID) bool { return !slices.Contains(e.Location.Peers, id) })
 
-	r.faults[spare].Set(faulty.Rule{Method: faulty.Sync, Err: fault.New("sync", fault.Timeout, "too busy")})
+	r.faultyStores[spare].Set(faulty.Rule{Method: faulty.Sync, Err: fault.New("sync", fault.Timeout, "too busy")})
 	if err := r.MoveShard(ctx, r.shardAt(e, e.Location.Peers[0])); err == nil || len(r.storedBlocks(spare)) != 1 {
 		t.Fatalf("%v; the spare peer holds %v", err, r.storedBlocks(spare))
 	}
@@ -258,7 +258,7 @@ func TestUncommittedShardIsSweptOnceItsStripeIsGone(t *testing.T) {
 		t.Fatalf("%d shards of a living stripe were swept", n)
 	}
 
-	r.faults[spare].Set()
+	r.faultyStores[spare].Set()
 	for i := range inos {
 		r.mustApply(meta.Unlink{Dir: meta.Root, Name: fmt.Sprint("f", i)})
 	}

@@ -12,21 +12,21 @@ import (
 // The removal of a few files can leave a pack sparse. The daily walk must find it, also if nothing else happens.
 func TestChangeCausesOneFullWalkADayLater(t *testing.T) {
 	clocktest.RunFor(t, 7*clock.Day, func(t *testing.T) {
-		var c DirtyFileTracker
+		var tracker DirtyFileTracker
 
-		walk := func(when string, want bool) {
+		requireFullWalk := func(when string, want bool) {
 			t.Helper()
-			if _, everything := c.takeFiles(1 << 20); everything != want {
-				t.Errorf("%s: the walk covers everything: %v", when, everything)
+			if _, isFull := tracker.takeFiles(1 << 20); isFull != want {
+				t.Errorf("%s: the walk covers everything: %v", when, isFull)
 			}
 		}
 
-		walk("at first", true)
-		c.dirtyFiles.Add(7)
-		walk("after the change", false)
+		requireFullWalk("at first", true)
+		tracker.dirtyFiles.Add(7)
+		requireFullWalk("after the change", false)
 		time.Sleep(job.FullWalkAfter)
-		walk("a day later", true)
+		requireFullWalk("a day later", true)
 		time.Sleep(job.FullWalkAfter)
-		walk("after a day without changes", false)
+		requireFullWalk("after a day without changes", false)
 	})
 }

@@ -13,8 +13,8 @@ import (
 // newRigWithSnapshot returns a drive with a snapshot of so many files, and a function that overwrites one of them.
 func newRigWithSnapshot(t *testing.T, files int) (_ *schedulerRig, _ *meta.SnapshotChangeTracker, overwrite func()) {
 	r := newRig(t)
-	h := &meta.SnapshotChangeTracker{}
-	r.log.Machine().Subscribe(h)
+	tracker := &meta.SnapshotChangeTracker{}
+	r.log.Machine().Subscribe(tracker)
 	r.mustApply(meta.AddBacklinks{})
 	var inos []meta.Ino
 	for i := range files {
@@ -22,7 +22,7 @@ func newRigWithSnapshot(t *testing.T, files int) (_ *schedulerRig, _ *meta.Snaps
 		r.write(inos[i])
 	}
 	r.mustApply(meta.TakeSnapshot{Dir: meta.Root, Name: "s"})
-	return r, h, func() {
+	return r, tracker, func() {
 		r.write(inos[0])
 		inos = inos[1:]
 	}
@@ -30,14 +30,14 @@ func newRigWithSnapshot(t *testing.T, files int) (_ *schedulerRig, _ *meta.Snaps
 
 func TestPruningReadsOnlyNewHistory(t *testing.T) {
 	files := testenv.ByTier(400, 1000, 1000)
-	r, h, overwrite := newRigWithSnapshot(t, files)
-	var p meta.HistoryPruner
+	r, tracker, overwrite := newRigWithSnapshot(t, files)
+	var pruner meta.HistoryPruner
 
-	pass := func() (reads int) {
-		p.Follow(h)
+	runPrunePass := func() (reads int) {
+		pruner.Follow(tracker)
 		for done := false; !done; {
 			v := metatest.CountingView(r.log.Machine(), &reads)
-			op, last, err := p.Next(v)
+			op, last, err := pruner.Next(v)
 			v.Close()
 			r.must(err)
 			r.mustApply(op)
@@ -49,14 +49,14 @@ func TestPruningReadsOnlyNewHistory(t *testing.T) {
 	for range files - 1 {
 		overwrite()
 	}
-	pass()
+	runPrunePass()
 	overwrite()
-	if reads := pass(); reads > files/10 {
+	if reads := runPrunePass(); reads > files/10 {
 		t.Errorf("%d keys were read", reads)
 	}
 
 	r.mustApply(meta.DropSnapshot{Dir: meta.Root, Name: "s"})
-	pass()
+	runPrunePass()
 	r.must(r.Taker.withView(func(v *meta.MaintenanceQueryView) error {
 		return v.EachShadow(0, 1<<63, func(n meta.Inode) { t.Errorf("shadow %d is left", n.Ino) })
 	}))
@@ -65,36 +65,36 @@ func TestPruningReadsOnlyNewHistory(t *testing.T) {
 func TestCounterReadsOnlyChangedShadows(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		const files = 1000
-		r, h, overwrite := newRigWithSnapshot(t, files)
+		r, tracker, overwrite := newRigWithSnapshot(t, files)
 		var reads int
 
-		c := &SizeCounter{
-			Changes: h,
+		counter := &SizeCounter{
+			Changes: tracker,
 			View: func() (*meta.MaintenanceQueryView, error) {
 				return metatest.CountingView(r.log.Machine(), &reads), nil
 			},
 		}
-		count := func(shadows int64) {
+		requireHeldBytes := func(shadows int64) {
 			t.Helper()
 			reads = 0
-			_, err := c.count(t.Context())
+			_, err := counter.count(t.Context())
 			r.must(err)
-			if *c.heldBytes.Load() != shadows*4<<20 {
-				t.Errorf("%d bytes in %d shadows", *c.heldBytes.Load(), shadows)
+			if *counter.heldBytes.Load() != shadows*4<<20 {
+				t.Errorf("%d bytes in %d shadows", *counter.heldBytes.Load(), shadows)
 			}
 		}
 
 		for range files - 1 {
 			overwrite()
 		}
-		count(files - 1)
+		requireHeldBytes(files - 1)
 		overwrite()
-		count(files)
+		requireHeldBytes(files)
 		if reads > groupSize+10 {
 			t.Errorf("%d keys were read", reads)
 		}
 
 		r.mustApply(meta.PruneHistory{Shadows: []meta.SnapshotShadowMergePlan{{File: meta.Root + 1, Number: 1}}})
-		count(files - 1)
+		requireHeldBytes(files - 1)
 	})
 }

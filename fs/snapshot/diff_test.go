@@ -13,21 +13,21 @@ func TestDifferencesAreTheSameForAnyPageSize(t *testing.T) {
 	r := newRig(t)
 	a := r.create(meta.Root, "a", meta.Dir)
 	b := r.create(a, "b", meta.Dir)
-	closed := r.create(meta.Root, "closed", meta.Dir)
+	unlistable := r.create(meta.Root, "closed", meta.Dir)
 	written := r.create(b, "written", meta.File)
-	marked := r.create(meta.Root, "a-marked", meta.File)
-	r.mustApply(meta.SetXattr{Ino: marked, Name: "user.a", Value: []byte("1")})
+	withXattr := r.create(meta.Root, "a-marked", meta.File)
+	r.mustApply(meta.SetXattr{Ino: withXattr, Name: "user.a", Value: []byte("1")})
 	r.create(a, "kind", meta.File)
 	r.create(a, "same", meta.File)
 	r.create(b, "removed", meta.Fifo)
 	r.mustApply(meta.TakeSnapshot{Dir: meta.Root, Name: "s"})
 
 	r.write(written)
-	r.mustApply(meta.SetXattr{Ino: marked, Name: "user.a", Value: []byte("2"), Time: 5})
+	r.mustApply(meta.SetXattr{Ino: withXattr, Name: "user.a", Value: []byte("2"), Time: 5})
 	r.mustApply(meta.Unlink{Dir: b, Name: "removed"})
 	r.mustApply(meta.Unlink{Dir: a, Name: "kind"})
 	r.create(r.create(a, "kind", meta.Dir), "below", meta.File)
-	r.create(closed, "secret", meta.File)
+	r.create(unlistable, "secret", meta.File)
 	for _, dir := range []meta.Ino{meta.Root, b} {
 		r.mustApply(meta.SetAttr{Ino: dir, Mask: meta.SetMode, Mode: 0o700})
 	}
@@ -45,25 +45,25 @@ func TestDifferencesAreTheSameForAnyPageSize(t *testing.T) {
 	v, err := r.Taker.View()
 	r.must(err)
 	defer v.Close()
-	then, err := v.Stat(r.snapshots()[0].Root())
+	snapshotRoot, err := v.Stat(r.snapshots()[0].Root())
 	r.must(err)
-	now, err := v.Stat(meta.Root)
+	liveRoot, err := v.Stat(meta.Root)
 	r.must(err)
 
-	for page := 1; page <= len(want)+1; page++ {
+	for pageSize := 1; pageSize <= len(want)+1; pageSize++ {
 		var got []Difference
-		c := TreeComparison{
+		comparison := TreeComparison{
 			View:    v,
-			MayList: func(n meta.Inode) (bool, error) { return n.Ino != closed, nil },
-			Found:   func(d Difference) bool { got = append(got, d); return len(got)%page != 0 },
+			MayList: func(n meta.Inode) (bool, error) { return n.Ino != unlistable, nil },
+			Found:   func(d Difference) bool { got = append(got, d); return len(got)%pageSize != 0 },
 		}
 		var after *string
-		for had := -1; had < len(got) && len(got) <= len(want); after = &got[len(got)-1].Path {
-			had = len(got)
-			r.must(c.Run(t.Context(), then, now, after))
+		for previousLen := -1; previousLen < len(got) && len(got) <= len(want); after = &got[len(got)-1].Path {
+			previousLen = len(got)
+			r.must(comparison.Run(t.Context(), snapshotRoot, liveRoot, after))
 		}
 		if !slices.Equal(got, want) {
-			t.Errorf("in pages of %d: %v", page, got)
+			t.Errorf("in pages of %d: %v", pageSize, got)
 		}
 	}
 }
@@ -80,18 +80,18 @@ func TestComparisonHasALimitedDepth(t *testing.T) {
 	v, err := r.Taker.View()
 	r.must(err)
 	defer v.Close()
-	then, err := v.Stat(r.snapshots()[0].Root())
+	snapshotRoot, err := v.Stat(r.snapshots()[0].Root())
 	r.must(err)
-	now, err := v.Stat(meta.Root)
+	liveRoot, err := v.Stat(meta.Root)
 	r.must(err)
 
 	var got []Difference
-	c := TreeComparison{
+	comparison := TreeComparison{
 		View:    v,
 		MayList: func(meta.Inode) (bool, error) { return true, nil },
 		Found:   func(d Difference) bool { got = append(got, d); return true },
 	}
-	r.must(c.Run(t.Context(), then, now, nil))
+	r.must(comparison.Run(t.Context(), snapshotRoot, liveRoot, nil))
 	if len(got) != 1 || got[0].Kind != Unreadable || len(got[0].Path) > pathMax+200 {
 		t.Errorf("%.20v", got)
 	}

@@ -64,13 +64,13 @@ func newRig(t *testing.T) *schedulerRig {
 		},
 	}
 
-	no := func() bool { return false }
+	never := func() bool { return false }
 	r.purger = &trash.Purger{
 		View:    r.Taker.View,
 		Propose: r.log.Apply,
 		Members: r.Members,
-		Stuck:   no,
-		Cramped: no,
+		Stuck:   never,
+		Cramped: never,
 		Size:    &trash.SizeEstimator{},
 		Open:    func() map[meta.Ino]bool { return nil },
 		Event:   r.Event,
@@ -155,7 +155,7 @@ func (r *schedulerRig) snapshotNames() (names []string) {
 
 func (r *schedulerRig) totals() Summary {
 	r.Helper()
-	t, err := (&SizeCounter{View: r.Taker.View}).Totals(r.now)
+	summary, err := (&SizeCounter{View: r.Taker.View}).Totals(r.now)
 	r.must(err)
-	return t
+	return summary
 }

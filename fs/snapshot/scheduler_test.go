@@ -140,11 +140,11 @@ func TestDropSparesNewerSnapshotOfSameName(t *testing.T) {
 
 // prune frees the blocks that no snapshot needs, as the leader and the peer would.
 func (r *schedulerRig) prune() {
-	var p meta.HistoryPruner
+	var pruner meta.HistoryPruner
 	for done := false; !done; {
 		var op meta.PruneHistory
 		r.must(r.Taker.withView(func(v *meta.MaintenanceQueryView) (err error) {
-			op, done, err = p.Next(v)
+			op, done, err = pruner.Next(v)
 			return err
 		}))
 		r.mustApply(op)
@@ -168,12 +168,12 @@ func TestNearlyFullDriveDropsOldestScheduledSnapshots(t *testing.T) {
 	trashed := r.create(meta.Root, "trashed", meta.File)
 	r.write(trashed)
 	r.mustApply(meta.Unlink{Dir: meta.Root, Name: "trashed", Time: meta.Time(r.now.UnixNano())})
-	all := strings.Join(r.snapshotNames(), " ")
+	allNames := strings.Join(r.snapshotNames(), " ")
 
 	r.free = neededBytes - 3<<20
 	r.writeIsWaiting = true
 	r.advance(time.Hour, time.Minute)
-	r.requireSnapshots(all) // the trash goes first
+	r.requireSnapshots(allNames) // the trash goes first
 	r.mustApply(meta.ReapOrphans{Inos: []meta.Ino{trashed}})
 	r.prune()
 
@@ -181,10 +181,10 @@ func TestNearlyFullDriveDropsOldestScheduledSnapshots(t *testing.T) {
 	r.advance(5*time.Second, time.Second)
 	r.free = neededBytes - 6<<20
 	r.advance(5*time.Second, time.Second)
-	const rest = "named 2026-03-04T00-00-00Z 2026-03-05T00-00-00Z"
-	r.requireSnapshots(rest)
+	const remainingNames = "named 2026-03-04T00-00-00Z 2026-03-05T00-00-00Z"
+	r.requireSnapshots(remainingNames)
 	r.advance(time.Hour, time.Minute)
-	r.requireSnapshots(rest) // enough is being freed
+	r.requireSnapshots(remainingNames) // enough is being freed
 	if !slices.Equal(r.events, []string{"trash", "snapshots dropped"}) {
 		t.Errorf("events: %q", r.events)
 	}
@@ -195,7 +195,7 @@ func TestNearlyFullDriveDropsOldestScheduledSnapshots(t *testing.T) {
 	r.advance(time.Minute, time.Second)
 	r.free = 0
 	r.advance(time.Minute, time.Second)
-	r.requireSnapshots(rest) // nothing waits
+	r.requireSnapshots(remainingNames) // nothing waits
 
 	r.writeIsWaiting = true
 	r.advance(time.Minute, time.Second)
@@ -209,13 +209,13 @@ func TestNearlyFullDriveDropsOldestScheduledSnapshots(t *testing.T) {
 func (r *schedulerRig) createDirWithSnapshots(name string, files, snapshots int) meta.Ino {
 	dir := r.create(meta.Root, name, meta.Dir)
 	r.setSchedule(dir, "daily=9,when-full=delete")
-	var all []meta.Ino
+	var inos []meta.Ino
 	for i := range files {
-		all = append(all, r.create(dir, fmt.Sprint(i), meta.File))
+		inos = append(inos, r.create(dir, fmt.Sprint(i), meta.File))
 	}
 
 	for i := 0; i <= snapshots; i++ {
-		for _, file := range all {
+		for _, file := range inos {
 			r.write(file)
 		}
 		if i < snapshots {
@@ -283,7 +283,7 @@ func TestSnapshotsStayForSpaceThatIsAboutToBeFreed(t *testing.T) {
 }
 
 func TestDroppedSnapshotsMatchTheMissingSpace(t *testing.T) {
-	for lacking, want := range map[int64]string{
+	for missingMiB, want := range map[int64]string{
 		3:  "small1 large0 large1 large2",
 		30: "small0 small1 large2",
 		50: "small0 small1 large0 large1 large2",
@@ -291,7 +291,7 @@ func TestDroppedSnapshotsMatchTheMissingSpace(t *testing.T) {
 		r := newRig(t)
 		r.createDirWithSnapshots("small", 1, 2)
 		r.createDirWithSnapshots("large", 5, 3)
-		r.free = neededBytes - lacking<<20
+		r.free = neededBytes - missingMiB<<20
 		r.writeIsWaiting = true
 		r.advance(time.Minute, time.Second)
 		r.requireSnapshots(want)

@@ -15,20 +15,21 @@ import (
 )
 
 func TestExamineManyErrorAffectsOnlyItsOwnExtent(t *testing.T) {
-	rotten := &ExamineReply{Live: blockset.Of(0, 9), Bad: blockset.Of(2, 1)}
-	examine := func(_ context.Context, m ExtentHealthRequest) (*ExamineReply, error) {
-		if m.Extent[0] == 2 {
+	damagedReply := &ExamineReply{Live: blockset.Of(0, 9), Bad: blockset.Of(2, 1)}
+	examine := func(_ context.Context, req ExtentHealthRequest) (*ExamineReply, error) {
+		if req.Extent[0] == 2 {
 			return &ExamineReply{}, io.ErrUnexpectedEOF
 		}
-		return rotten, nil
+		return damagedReply, nil
 	}
 
-	ask := examineManyRequest{extents: []blockstore.ID{{1}, {2}, {3}}}
-	sent := examineManyReply{examineUntilLimit(t.Context(), ask, examine)}
+	request := examineManyRequest{extents: []blockstore.ID{{1}, {2}, {3}}}
+	sent := examineManyReply{examineUntilLimit(t.Context(), request, examine)}
 
 	var got examineManyReply
 	b := sent.Append(nil)
-	if err := got.Decode(b); err != nil || !reflect.DeepEqual(got.answers, []*ExamineReply{rotten, nil, rotten}) {
+	if err := got.Decode(b); err != nil ||
+		!reflect.DeepEqual(got.answers, []*ExamineReply{damagedReply, nil, damagedReply}) {
 		t.Errorf("%v (%v)", got, err)
 	}
 	if got.Decode(b[:len(b)-1]) == nil {
@@ -38,21 +39,22 @@ func TestExamineManyErrorAffectsOnlyItsOwnExtent(t *testing.T) {
 
 func TestExamineManyKeepsTimeAndFrameLimits(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		var comb blockset.Set
+		var everyOtherBlock blockset.Set
 		for b := uint32(0); b < blockstore.MaxBlocks; b += 2 {
-			comb = append(comb, blockset.Run{First: b, End: b + 1})
+			everyOtherBlock = append(everyOtherBlock, blockset.Run{First: b, End: b + 1})
 		}
-		ask := &examineManyRequest{extents: make([]blockstore.ID, batchExtentsMax)}
-		for delay, live := range map[time.Duration]blockset.Set{0: comb, time.Second: nil} {
-			began := time.Now()
-			answers := examineUntilLimit(t.Context(), *ask,
+		request := &examineManyRequest{extents: make([]blockstore.ID, batchExtentsMax)}
+		for delay, live := range map[time.Duration]blockset.Set{0: everyOtherBlock, time.Second: nil} {
+			start := time.Now()
+			answers := examineUntilLimit(t.Context(), *request,
 				func(context.Context, ExtentHealthRequest) (*ExamineReply, error) {
 					time.Sleep(delay)
 					return &ExamineReply{Live: live}, nil
 				})
-			size := max(len(ask.Append(nil)), len((&examineManyReply{answers}).Append(nil)))
-			if len(answers) == 0 || size > wire.DefaultLimits(ask.Kind()).Fields || time.Since(began) >= examinePoll {
-				t.Errorf("%d answers in %d bytes after %v", len(answers), size, time.Since(began))
+			size := max(len(request.Append(nil)), len((&examineManyReply{answers}).Append(nil)))
+			if len(answers) == 0 || size > wire.DefaultLimits(request.Kind()).Fields ||
+				time.Since(start) >= examinePoll {
+				t.Errorf("%d answers in %d bytes after %v", len(answers), size, time.Since(start))
 			}
 		}
 	})

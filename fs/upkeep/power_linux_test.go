@@ -24,9 +24,9 @@ import (
 // Once the holders report a commit as synced, the leader frees the bytes that the commit has replaced.
 func TestCommitReportedAsSyncedSurvivesPowerCut(t *testing.T) {
 	ctx := t.Context()
-	m := disktest.Attach(t, t.TempDir())
+	testDisk := disktest.Attach(t, t.TempDir())
 	opts := disks.Options{
-		Data:  m.Root(),
+		Data:  testDisk.Root(),
 		First: segment.Options{Capacity: 256 << 20},
 		Free:  func(string) (int64, error) { return 1 << 40, nil },
 	}
@@ -40,12 +40,12 @@ func TestCommitReportedAsSyncedSurvivesPowerCut(t *testing.T) {
 	id, _, err := identity.Create(ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize)), time.Now)
 	must(t, err)
 	state := &drive.MetaStore{Client: &statelog.Client{Machine: log.Machine()}}
-	u := &StoreMaintainer{Dependencies: Dependencies{ID: id, Store: state}, Blocks: store}
-	if !u.syncLocalExtents(ctx, log.Index()) || u.Synced.Load() != log.Index() {
-		t.Errorf("commits up to %d are reported as synced, want %d", u.Synced.Load(), log.Index())
+	maintainer := &StoreMaintainer{Dependencies: Dependencies{ID: id, Store: state}, Blocks: store}
+	if !maintainer.syncLocalExtents(ctx, log.Index()) || maintainer.Synced.Load() != log.Index() {
+		t.Errorf("commits up to %d are reported as synced, want %d", maintainer.Synced.Load(), log.Index())
 	}
 
-	m.CutPower(func() { must(t, store.Close()) })
+	testDisk.CutPower(func() { must(t, store.Close()) })
 	store, err = disks.Open(opts)
 	must(t, err)
 	defer store.Close()
@@ -58,10 +58,10 @@ func TestCommitReportedAsSyncedSurvivesPowerCut(t *testing.T) {
 func logWithUnsyncedCommit(t *testing.T, span blockstore.Span) *metatest.Local {
 	log, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{Peers: 1})
 	must(t, err)
-	made, err := log.Apply(t.Context(), meta.Create{Dir: meta.Root, Name: "f", Type: meta.File, Mode: 0o644})
+	created, err := log.Apply(t.Context(), meta.Create{Dir: meta.Root, Name: "f", Type: meta.File, Mode: 0o644})
 	must(t, err)
 	e := extent.Extent{Span: span, Location: placement.ExtentLocation{Data: 1, Peers: log.Peers()}}
-	_, err = log.Apply(t.Context(), meta.Commit{Ino: made.Inode.Ino, Extents: []extent.Extent{e}, End: span.Bytes()})
+	_, err = log.Apply(t.Context(), meta.Commit{Ino: created.Inode.Ino, Extents: []extent.Extent{e}, End: span.Bytes()})
 	must(t, err)
 	return log
 }

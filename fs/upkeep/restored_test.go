@@ -31,20 +31,23 @@ func TestSweepIsBlockedWhileStateMayBeRestored(t *testing.T) {
 	}
 
 	confirmed := false
-	goesOn := errors.New("the sweep looks for orphans")
-	u := &StoreMaintainer{Dependencies: Dependencies{Confirmed: func() bool { return confirmed }}, Blocks: store}
-	u.sweeper.Store = store
-	u.sweeper.Latest = u.blockSweepIfRestored(
-		func(context.Context) ([]uint64, *meta.MaintenanceQueryView, error) { return nil, nil, goesOn })
+	sweepRanErr := errors.New("the sweep looks for orphans")
+	maintainer := &StoreMaintainer{
+		Dependencies: Dependencies{Confirmed: func() bool { return confirmed }},
+		Blocks:       store,
+	}
+	maintainer.sweeper.Store = store
+	maintainer.sweeper.Latest = maintainer.blockSweepIfRestored(
+		func(context.Context) ([]uint64, *meta.MaintenanceQueryView, error) { return nil, nil, sweepRanErr })
 
-	expect := func(when string, want error) {
-		if _, err := u.sweeper.Pass(t.Context()); !errors.Is(err, want) {
+	requireSweepErr := func(when string, want error) {
+		if _, err := maintainer.sweeper.Pass(t.Context()); !errors.Is(err, want) {
 			t.Errorf("%s: %v", when, err)
 		}
 	}
-	expect("before the comparison", fault.Busy)
+	requireSweepErr("before the comparison", fault.Busy)
 	confirmed = true
-	expect("after it", goesOn)
+	requireSweepErr("after it", sweepRanErr)
 
 	dir := store.ExtraDisks()[0].Dir()
 	if err := os.WriteFile(checkpoint.Path(dir), nil, 0o600); err != nil {
@@ -53,5 +56,5 @@ func TestSweepIsBlockedWhileStateMayBeRestored(t *testing.T) {
 	if _, err := disk.QuarantineForGood(dir, "state"); err != nil {
 		t.Fatal(err)
 	}
-	expect("with a newer checkpoint", fault.Busy)
+	requireSweepErr("with a newer checkpoint", fault.Busy)
 }

@@ -6,17 +6,17 @@ import (
 )
 
 func TestSweepIsDueAfterSessionAndLogChanges(t *testing.T) {
-	var s sweepSchedule
+	var schedule sweepSchedule
 	var passes []int
 	for hour := range 100 {
 		session, index := uint64(1), uint64(1+min(hour, 20))
 		if hour >= 10 {
 			session = 2
 		}
-		if s.checkDue([]uint64{session}, index) {
+		if schedule.checkDue([]uint64{session}, index) {
 			passes = append(passes, hour)
 			if hour != 10 { // that pass fails
-				s.notePass()
+				schedule.notePass()
 			}
 		}
 	}

@@ -15,51 +15,54 @@ import (
 // An extent is elsewhere only if a live peer confirms that it has the whole extent. A peer that does not answer is
 // asked only once.
 func TestElsewhereNeedsLivePeerWithWholeExtent(t *testing.T) {
-	const self, off, silent, partly, whole = 1, 2, 3, 4, 5
-	id := func(b byte) cluster.PeerID { return cluster.PeerID{b} }
+	const self, dead, silent, partial, complete = 1, 2, 3, 4, 5
+	peerID := func(b byte) cluster.PeerID { return cluster.PeerID{b} }
 	var peers []cluster.Peer
-	for _, b := range []byte{self, off, silent, partly, whole} {
-		p := cluster.Peer{Member: cluster.Member{ID: id(b)}}
-		if b == off {
+	for _, b := range []byte{self, dead, silent, partial, complete} {
+		p := cluster.Peer{Member: cluster.Member{ID: peerID(b)}}
+		if b == dead {
 			p.Seen = cluster.Dead
 		}
 		peers = append(peers, p)
 	}
 
-	asked := map[cluster.PeerID]int{}
-	isElsewhere := newElsewhereCheck(cluster.NewView(id(self), 1, peers),
+	requests := map[cluster.PeerID]int{}
+	isElsewhere := newElsewhereCheck(cluster.NewView(peerID(self), 1, peers),
 		func(_ context.Context, p cluster.PeerID, m ExtentHealthRequest) (*ExamineReply, error) {
-			asked[p]++
+			requests[p]++
 			switch {
-			case p == id(silent):
+			case p == peerID(silent):
 				return nil, fault.New("examine", fault.Unreachable, "no answer")
 			case !m.Quick:
 				t.Error("it has the blocks read")
-			case p == id(partly):
+			case p == peerID(partial):
 				return &ExamineReply{Live: blockset.Of(0, 5)}, nil
 			}
 			return &ExamineReply{Live: blockset.Of(0, 9)}, nil
 		})
 
-	for _, c := range []struct {
-		on   []byte
-		want bool
+	for _, tc := range []struct {
+		holders []byte
+		want    bool
 	}{
-		{[]byte{self}, false}, {[]byte{self, off}, false}, {[]byte{self, silent}, false}, {[]byte{silent, self, partly},
-			false},
-		{[]byte{self, silent, whole}, true}, {[]byte{self, 9}, false},
+		{[]byte{self}, false},
+		{[]byte{self, dead}, false},
+		{[]byte{self, silent}, false},
+		{[]byte{silent, self, partial}, false},
+		{[]byte{self, silent, complete}, true},
+		{[]byte{self, 9}, false},
 	} {
 		e := extent.Extent{Span: blockstore.Span{First: 2, Count: 4}}
 		e.Location = placement.ExtentLocation{Data: 1}
-		for _, b := range c.on {
-			e.Location.Peers = append(e.Location.Peers, id(b))
+		for _, b := range tc.holders {
+			e.Location.Peers = append(e.Location.Peers, peerID(b))
 		}
-		if got := isElsewhere(context.Background(), e); got != c.want {
-			t.Errorf("on %v: %v", c.on, got)
+		if got := isElsewhere(context.Background(), e); got != tc.want {
+			t.Errorf("on %v: %v", tc.holders, got)
 		}
 	}
 
-	if asked[id(self)]+asked[id(off)]+asked[id(9)] > 0 || asked[id(silent)] != 1 {
-		t.Errorf("asked %v", asked)
+	if requests[peerID(self)]+requests[peerID(dead)]+requests[peerID(9)] > 0 || requests[peerID(silent)] != 1 {
+		t.Errorf("asked %v", requests)
 	}
 }

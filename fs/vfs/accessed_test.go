@@ -17,14 +17,14 @@ func TestFirstReadAfterAChangeUpdatesAtime(t *testing.T) {
 	bg := context.Background()
 	d := fstest.NewDrive(t, vfs.Options{})
 	other := d.Bare(vfs.Options{})
-	_, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "f", 0o644, vfs.OpenMode{Read: true, Write: true}, nil)
+	_, opened, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "f", 0o644, vfs.OpenMode{Read: true, Write: true}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := d.FS.Write(bg, o.Handle, 0, []byte("abc"), false); err != nil {
+	if _, err := d.FS.Write(bg, opened.Handle, 0, []byte("abc"), false); err != nil {
 		t.Fatal(err)
 	}
-	if err := d.FS.Flush(bg, o.Handle); err != nil {
+	if err := d.FS.Flush(bg, opened.Handle); err != nil {
 		t.Fatal(err)
 	}
 
@@ -36,7 +36,7 @@ func TestFirstReadAfterAChangeUpdatesAtime(t *testing.T) {
 		return e.Inode
 	}
 	read := func() meta.Inode {
-		if _, err := d.FS.Read(bg, o.Handle, 0, make([]byte, 3)); err != nil {
+		if _, err := d.FS.Read(bg, opened.Handle, 0, make([]byte, 3)); err != nil {
 			t.Fatal(err)
 		}
 		return stat(d.FS)
@@ -47,26 +47,26 @@ func TestFirstReadAfterAChangeUpdatesAtime(t *testing.T) {
 	if first.Atime <= before.Mtime || first.Ctime != before.Ctime || first.Mtime != before.Mtime {
 		t.Fatalf("read: %+v, before %+v", first, before)
 	}
-	if again := read(); again.Atime != first.Atime {
-		t.Fatalf("read again: %d, was %d", again.Atime, first.Atime)
+	if reread := read(); reread.Atime != first.Atime {
+		t.Fatalf("read again: %d, was %d", reread.Atime, first.Atime)
 	}
 
 	d.FS.FlushAll(bg)
-	if there := stat(other); there.Atime != first.Atime || there.Ctime != first.Ctime {
-		t.Fatalf("elsewhere: %+v, want %+v", there, first)
+	if onOtherMount := stat(other); onOtherMount.Atime != first.Atime || onOtherMount.Ctime != first.Ctime {
+		t.Fatalf("elsewhere: %+v, want %+v", onOtherMount, first)
 	}
-	if again := read(); again.Atime != first.Atime {
-		t.Fatalf("read again: %d, was %d", again.Atime, first.Atime)
+	if reread := read(); reread.Atime != first.Atime {
+		t.Fatalf("read again: %d, was %d", reread.Atime, first.Atime)
 	}
 
-	set, err := d.FS.Setattr(bg, first.Ino, meta.SetAttr{Mask: meta.SetAtime, Atime: -5, Time: first.Ctime + 1})
-	if err != nil || set.Inode.Atime != -5 {
-		t.Fatalf("%+v, %v", set, err)
+	attr, err := d.FS.Setattr(bg, first.Ino, meta.SetAttr{Mask: meta.SetAtime, Atime: -5, Time: first.Ctime + 1})
+	if err != nil || attr.Inode.Atime != -5 {
+		t.Fatalf("%+v, %v", attr, err)
 	}
 	if last := read(); last.Atime <= first.Atime {
 		t.Fatalf("after it was set: %+v", last)
 	}
-	d.FS.Release(o.Handle)
+	d.FS.Release(opened.Handle)
 }
 
 // An atime that was set before a read does not replace the read's, although it is committed later.
@@ -75,23 +75,24 @@ func TestUnflushedAtimeDoesNotReplaceALaterRead(t *testing.T) {
 		ctx := t.Context()
 		d := fstest.NewDrive(t, vfs.Options{})
 		go d.FS.Run(ctx)
-		e, o, err := d.FS.Create(ctx, vfs.Caller{}, meta.Root, "f", 0o644, vfs.OpenMode{Read: true, Write: true}, nil)
+		e, opened, err := d.FS.Create(ctx, vfs.Caller{}, meta.Root, "f", 0o644,
+			vfs.OpenMode{Read: true, Write: true}, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer d.FS.Release(o.Handle)
+		defer d.FS.Release(opened.Handle)
 
 		if _, err := d.FS.Setattr(ctx, e.Inode.Ino, meta.SetAttr{Mask: meta.SetAtime, Atime: 5}); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := d.FS.Read(ctx, o.Handle, 0, make([]byte, 3)); err != nil {
+		if _, err := d.FS.Read(ctx, opened.Handle, 0, make([]byte, 3)); err != nil {
 			t.Fatal(err)
 		}
 
 		for range 50 {
 			time.Sleep(100 * time.Millisecond)
-			if a, err := d.FS.Getattr(ctx, e.Inode.Ino); err != nil || a.Inode.Atime < e.Inode.Btime {
-				t.Fatalf("atime %d, %v", a.Inode.Atime, err)
+			if attr, err := d.FS.Getattr(ctx, e.Inode.Ino); err != nil || attr.Inode.Atime < e.Inode.Btime {
+				t.Fatalf("atime %d, %v", attr.Inode.Atime, err)
 			}
 		}
 	})
@@ -101,27 +102,27 @@ func TestUnflushedAtimeDoesNotReplaceALaterRead(t *testing.T) {
 func TestFlushKeepsCtime(t *testing.T) {
 	bg := context.Background()
 	d := fstest.NewDrive(t, vfs.Options{})
-	e, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "f", 0o644, vfs.OpenMode{Read: true, Write: true}, nil)
+	e, opened, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "f", 0o644, vfs.OpenMode{Read: true, Write: true}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := d.FS.Write(bg, o.Handle, 0, []byte("abc"), false); err != nil {
+	if _, err := d.FS.Write(bg, opened.Handle, 0, []byte("abc"), false); err != nil {
 		t.Fatal(err)
 	}
 
-	at := e.Inode.Ctime + 1
-	set, err := d.FS.Setattr(bg, e.Inode.Ino, meta.SetAttr{Mask: meta.SetMtime, Mtime: 5, Time: at})
+	changeTime := e.Inode.Ctime + 1
+	attr, err := d.FS.Setattr(bg, e.Inode.Ino, meta.SetAttr{Mask: meta.SetMtime, Mtime: 5, Time: changeTime})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := d.FS.Flush(bg, o.Handle); err != nil {
+	if err := d.FS.Flush(bg, opened.Handle); err != nil {
 		t.Fatal(err)
 	}
 
 	after, err := d.FS.Lookup(bg, meta.Root, "f", nil)
-	if err != nil || after.Inode.Ctime != set.Inode.Ctime || after.Inode.Mtime != 5 {
+	if err != nil || after.Inode.Ctime != attr.Inode.Ctime || after.Inode.Mtime != 5 {
 		t.Errorf("ctime %d and mtime %d after the flush, want %d and 5 (%v)", after.Inode.Ctime, after.Inode.Mtime,
-			set.Inode.Ctime, err)
+			attr.Inode.Ctime, err)
 	}
-	d.FS.Release(o.Handle)
+	d.FS.Release(opened.Handle)
 }

@@ -16,13 +16,13 @@ import (
 // answerLosingStore applies one commit but loses its answer.
 type answerLosingStore struct {
 	*metatest.Local
-	lose bool
+	loseNextAnswer bool
 }
 
 func (s *answerLosingStore) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 	r, err := s.Local.Apply(ctx, op)
-	if _, ok := op.(meta.Commit); ok && err == nil && s.lose {
-		s.lose = false
+	if _, ok := op.(meta.Commit); ok && err == nil && s.loseNextAnswer {
+		s.loseNextAnswer = false
 		outcome := func(context.Context) (bool, uint64, error) {
 			return true, r.Index, nil
 		}
@@ -34,15 +34,15 @@ func (s *answerLosingStore) Apply(ctx context.Context, op meta.Op) (meta.Result,
 // If a commit was applied but its answer lost, the flush does not replace bytes that another mount has written since.
 func TestCommitWithLostAnswerKeepsNewerBytes(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	s := &answerLosingStore{Local: d.Meta}
-	a := d.Remount(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{})
+	store := &answerLosingStore{Local: d.Meta}
+	a := d.Remount(store, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{})
 	b := d.Join(vfs.Options{})
 	ino, h := createFile(t, a, "f")
 	writeString(t, a, h, 0, strings.Repeat("0", 1024))
 	a.FlushAll(bg)
 
 	writeString(t, a, h, 0, strings.Repeat("1", 512))
-	s.lose = true
+	store.loseNextAnswer = true
 	requireKind(t, a.Flush(bg, h), fault.CutOff)
 
 	if got := readContent(t, b, ino); got != strings.Repeat("1", 512)+strings.Repeat("0", 512) {
@@ -50,10 +50,10 @@ func TestCommitWithLostAnswerKeepsNewerBytes(t *testing.T) {
 	}
 
 	writeString(t, a, h, 512, strings.Repeat("3", 512)) // not committed yet, and in another block
-	o, err := b.Open(bg, ino, readWrite)
+	opened, err := b.Open(bg, ino, readWrite)
 	must(t, err)
-	writeString(t, b, o.Handle, 0, strings.Repeat("2", 512))
-	must(t, b.Fsync(bg, o.Handle))
+	writeString(t, b, opened.Handle, 0, strings.Repeat("2", 512))
+	must(t, b.Fsync(bg, opened.Handle))
 	a.FlushAll(bg) // as Run does by itself
 
 	for _, fs := range []*vfs.FS{a, b} {

@@ -48,24 +48,24 @@ type readAheadFixture struct {
 const fixtureExtentSize = 4 << 20
 
 func newReadAheadFixture(t *testing.T, extents int, aheadBytes int64) *readAheadFixture {
-	l := &readAheadFixture{}
-	l.fs = &FS{blocks: &l.patternPeers}
-	l.fs.opts.Self[0] = 9
-	l.fs.readAhead = newReadAheadCache(&l.patternPeers, aheadBytes, &l.fs.tasks)
-	l.fs.siblings.cache = newReadAheadCache(&l.patternPeers, siblingCacheBytes, &l.fs.tasks)
-	l.fs.files = newOpenFileTable(l.fs)
-	l.fs.pusher.fs = l.fs
-	l.handle = &openHandle{node: l.fs.files.pin(7)}
+	f := &readAheadFixture{}
+	f.fs = &FS{blocks: &f.patternPeers}
+	f.fs.opts.Self[0] = 9
+	f.fs.readAhead = newReadAheadCache(&f.patternPeers, aheadBytes, &f.fs.tasks)
+	f.fs.siblings.cache = newReadAheadCache(&f.patternPeers, siblingCacheBytes, &f.fs.tasks)
+	f.fs.files = newOpenFileTable(f.fs)
+	f.fs.pusher.fs = f.fs
+	f.handle = &openHandle{node: f.fs.files.pin(7)}
 	for i := range extents {
-		l.extents = append(l.extents, extent.Extent{
+		f.extents = append(f.extents, extent.Extent{
 			Off:      int64(i) * fixtureExtentSize,
 			Span:     blockstore.Span{Extent: blockstore.ID{byte(i)}, Count: fixtureExtentSize / blockstore.Size},
 			Location: placement.ExtentLocation{Peers: []cluster.PeerID{{1}}},
 		})
 	}
-	l.fs.tasks.begin()
-	t.Cleanup(l.fs.tasks.end)
-	return l
+	f.fs.tasks.begin()
+	t.Cleanup(f.fs.tasks.end)
+	return f
 }
 
 func (f *readAheadFixture) size() int64 { return int64(len(f.extents)) * fixtureExtentSize }
@@ -73,8 +73,8 @@ func (f *readAheadFixture) size() int64 { return int64(len(f.extents)) * fixture
 // read reads like readMapped does with a map.
 func (f *readAheadFixture) read(t *testing.T, off int64, n int) {
 	t.Helper()
-	sequence, far := f.handle.sequences.noteRead(off, n)
-	end := min(off+int64(n)+far, f.size())
+	sequence, aheadBytes := f.handle.sequences.noteRead(off, n)
+	end := min(off+int64(n)+aheadBytes, f.size())
 	var m extent.Map
 	for _, e := range f.extents {
 		if e.Off < end && e.End() > off {
@@ -110,17 +110,18 @@ func TestSequentialReadFetchesEachByteOnce(t *testing.T) {
 	for name, order := range map[string][]int{"in order": {0, 1, 2, 3}, "as a kernel sends it": {1, 0, 3, 2}} {
 		t.Run(name, func(t *testing.T) {
 			const unit = 128 << 10
-			l := newReadAheadFixture(t, 8, 64<<20)
-			for at := int64(0); at < l.size(); at += 4 * unit {
+			fixture := newReadAheadFixture(t, 8, 64<<20)
+			for at := int64(0); at < fixture.size(); at += 4 * unit {
 				for _, k := range order {
-					l.read(t, at+int64(k)*unit, unit)
+					fixture.read(t, at+int64(k)*unit, unit)
 				}
 			}
-			if sent := l.awaitSentBytes(); sent != l.size() {
-				t.Errorf("%d bytes travelled for %d", sent, l.size())
+			if sent := fixture.awaitSentBytes(); sent != fixture.size() {
+				t.Errorf("%d bytes travelled for %d", sent, fixture.size())
 			}
-			if l.fs.readAhead.bytes != 0 || len(l.fs.readAhead.steps) != 0 || l.fs.readAhead.lru.Len() != 0 {
-				t.Errorf("%d bytes are kept", l.fs.readAhead.bytes)
+			if fixture.fs.readAhead.bytes != 0 || len(fixture.fs.readAhead.steps) != 0 ||
+				fixture.fs.readAhead.lru.Len() != 0 {
+				t.Errorf("%d bytes are kept", fixture.fs.readAhead.bytes)
 			}
 		})
 	}
@@ -130,35 +131,35 @@ func TestSequentialReadFetchesEachByteOnce(t *testing.T) {
 // again (TestScatteredReadsFetchHotSteps).
 func TestRandomReadsReadNothingAhead(t *testing.T) {
 	const reads, unit = 60, 4 << 10
-	l := newReadAheadFixture(t, 2, 64<<20)
+	fixture := newReadAheadFixture(t, 2, 64<<20)
 	r := rand.New(rand.NewPCG(1, 2))
 	for range reads {
-		l.read(t, r.Int64N(l.size()/unit)*unit, unit)
+		fixture.read(t, r.Int64N(fixture.size()/unit)*unit, unit)
 	}
-	if sent := l.awaitSentBytes(); sent != reads*unit {
+	if sent := fixture.awaitSentBytes(); sent != reads*unit {
 		t.Errorf("%d bytes travelled for %d", sent, reads*unit)
 	}
 }
 
 func TestOnlyForwardReadingIsReadAhead(t *testing.T) {
 	const unit = 128 << 10
-	for name, c := range map[string]struct{ first, stride, part int64 }{
+	for name, tc := range map[string]struct{ first, stride, part int64 }{
 		"samples in order":         {1 << 20, 1 << 20, unit},
 		"backwards":                {31 << 20, -1 << 20, 1 << 20},
 		"backwards in small parts": {31 << 20, -2 * unit, 2 * unit},
 		"backwards with a buffer":  {31 << 20, -2 * unit, 1 << 20},
 		"backwards in large parts": {28 << 20, -4 << 20, 4 << 20},
 	} {
-		l := newReadAheadFixture(t, 8, 64<<20)
-		asked := int64(0)
+		fixture := newReadAheadFixture(t, 8, 64<<20)
+		requested := int64(0)
 		for i := range int64(6) {
-			for at := int64(0); at < c.part; at += unit {
-				l.read(t, c.first+i*c.stride+at, unit)
-				asked += unit
+			for at := int64(0); at < tc.part; at += unit {
+				fixture.read(t, tc.first+i*tc.stride+at, unit)
+				requested += unit
 			}
 		}
-		if sent := l.awaitSentBytes(); sent > asked+seekReadAheadBytes {
-			t.Errorf("%s: %d bytes travelled for %d", name, sent, asked)
+		if sent := fixture.awaitSentBytes(); sent > requested+seekReadAheadBytes {
+			t.Errorf("%s: %d bytes travelled for %d", name, sent, requested)
 		}
 	}
 }
@@ -171,8 +172,8 @@ func TestAlternatingStreamsAreReadAhead(t *testing.T) {
 }
 
 func testAlternatingStreams(t *testing.T) {
-	const unit, trip = 128 << 10, 40 * time.Millisecond
-	for name, c := range map[string]struct {
+	const unit, roundTrip = 128 << 10, 40 * time.Millisecond
+	for name, tc := range map[string]struct {
 		starts       []int64 // in MiB
 		length, turn int64
 	}{
@@ -183,23 +184,23 @@ func testAlternatingStreams(t *testing.T) {
 		"far apart":             {[]int64{16, 0}, 16 << 20, 2 * unit},
 		"four streams":          {[]int64{4, 12, 0, 8}, 4 << 20, 2 * unit},
 	} {
-		size := int64(len(c.starts)) * c.length
-		l := newReadAheadFixture(t, int((size+fixtureExtentSize-1)/fixtureExtentSize), 64<<20)
-		l.roundTrip = trip
+		size := int64(len(tc.starts)) * tc.length
+		fixture := newReadAheadFixture(t, int((size+fixtureExtentSize-1)/fixtureExtentSize), 64<<20)
+		fixture.roundTrip = roundTrip
 
-		began := time.Now()
-		for done := int64(0); done < c.length; done += c.turn {
-			for _, start := range c.starts {
-				for at := done; at < done+c.turn; at += unit {
-					l.read(t, start<<20+at, unit)
+		start := time.Now()
+		for done := int64(0); done < tc.length; done += tc.turn {
+			for _, start := range tc.starts {
+				for at := done; at < done+tc.turn; at += unit {
+					fixture.read(t, start<<20+at, unit)
 				}
 			}
 		}
 
-		if trips := int(time.Since(began) / trip); trips > 12*len(c.starts) {
+		if trips := int(time.Since(start) / roundTrip); trips > 12*len(tc.starts) {
 			t.Errorf("%s: %d round trips for %d reads", name, trips, size/unit)
 		}
-		if sent := l.awaitSentBytes(); sent > l.size()+1<<20 {
+		if sent := fixture.awaitSentBytes(); sent > fixture.size()+1<<20 {
 			t.Errorf("%s: %d bytes travelled for %d", name, sent, size)
 		}
 	}
@@ -209,19 +210,19 @@ func testAlternatingStreams(t *testing.T) {
 func TestInterleavedTracksAreReadAhead(t *testing.T) { clocktest.Run(t, testInterleavedTracks) }
 
 func testInterleavedTracks(t *testing.T) {
-	const unit, lead, trip = 128 << 10, 2 << 20, 40 * time.Millisecond
+	const unit, lead, roundTrip = 128 << 10, 2 << 20, 40 * time.Millisecond
 	for _, turn := range []int64{unit, 4 * unit} {
-		l := newReadAheadFixture(t, 2, 64<<20)
-		l.roundTrip = trip
-		began := time.Now()
-		for off := int64(0); off+lead < l.size(); off += 2 * turn {
+		fixture := newReadAheadFixture(t, 2, 64<<20)
+		fixture.roundTrip = roundTrip
+		start := time.Now()
+		for off := int64(0); off+lead < fixture.size(); off += 2 * turn {
 			for _, from := range []int64{off + lead + turn, off} {
 				for at := from; at < from+turn; at += unit {
-					l.read(t, at, unit)
+					fixture.read(t, at, unit)
 				}
 			}
 		}
-		if trips := int(time.Since(began) / trip); trips > 16 {
+		if trips := int(time.Since(start) / roundTrip); trips > 16 {
 			t.Errorf("turns of %d bytes: %d round trips for 48 reads", turn, trips)
 		}
 	}
@@ -231,39 +232,39 @@ func testInterleavedTracks(t *testing.T) {
 func TestInterleavedTracksShareTheirSteps(t *testing.T) {
 	const turn, lead = 128 << 10, 2 << 20
 	var sequences readSequences
-	l := newReadAheadFixture(t, 4, 64<<20)
-	for off := int64(0); off+lead < l.size(); off += 2 * turn {
+	fixture := newReadAheadFixture(t, 4, 64<<20)
+	for off := int64(0); off+lead < fixture.size(); off += 2 * turn {
 		for _, at := range []int64{off + lead + turn, off} {
 			sequence, _ := sequences.noteRead(at, turn)
-			for _, e := range l.extents {
-				if !sequence.requestAhead(l.fs.readAhead, 7, e, false, nil) {
+			for _, e := range fixture.extents {
+				if !sequence.requestAhead(fixture.fs.readAhead, 7, e, false, nil) {
 					break
 				}
 			}
-			l.awaitSentBytes()
-			l.fs.readAhead.dropAll()
+			fixture.awaitSentBytes()
+			fixture.fs.readAhead.dropAll()
 		}
 	}
-	if sent := l.awaitSentBytes(); sent > l.size()+lead {
-		t.Errorf("%d bytes travelled for %d", sent, l.size())
+	if sent := fixture.awaitSentBytes(); sent > fixture.size()+lead {
+		t.Errorf("%d bytes travelled for %d", sent, fixture.size())
 	}
 }
 
 // The kernel's requests overtake each other. One that meets the end of an earlier part is no return to that part.
 func TestReorderedBackwardReadsStartNoReadAhead(t *testing.T) {
 	const unit = 128 << 10
-	l := newReadAheadFixture(t, 8, 64<<20)
+	fixture := newReadAheadFixture(t, 8, 64<<20)
 	for at := range int64(16) {
-		l.read(t, 20<<20+at*unit, unit)
+		fixture.read(t, 20<<20+at*unit, unit)
 	}
 
-	before := l.awaitSentBytes()
-	l.fs.readAhead.dropAll()
+	before := fixture.awaitSentBytes()
+	fixture.fs.readAhead.dropAll()
 	order := []int64{-2, -1, 0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 15, 13, 14}
 	for _, at := range order {
-		l.read(t, 20<<20+at*unit, unit)
+		fixture.read(t, 20<<20+at*unit, unit)
 	}
-	if sent := l.awaitSentBytes() - before; sent > int64(len(order))*unit {
+	if sent := fixture.awaitSentBytes() - before; sent > int64(len(order))*unit {
 		t.Errorf("%d bytes travelled for %d reads", sent, len(order))
 	}
 }
@@ -271,34 +272,34 @@ func TestReorderedBackwardReadsStartNoReadAhead(t *testing.T) {
 // Players look for tags at the end of a file before they play it.
 func TestReadAheadStartsAfterAReadAtTheEnd(t *testing.T) {
 	const unit, played = 128 << 10, 2 << 20
-	l := newReadAheadFixture(t, 2, 64<<20)
-	l.read(t, l.size()-4096, 4096)
+	fixture := newReadAheadFixture(t, 2, 64<<20)
+	fixture.read(t, fixture.size()-4096, 4096)
 	for at := int64(0); at < played; at += unit {
-		l.read(t, at, unit)
+		fixture.read(t, at, unit)
 	}
-	if sent := l.awaitSentBytes(); sent < played+readAheadMin {
+	if sent := fixture.awaitSentBytes(); sent < played+readAheadMin {
 		t.Errorf("only %d bytes were read", sent)
 	}
 }
 
 // The cache drops a file's bytes after its last close, and older bytes when it is full.
 func TestReadAheadIsBounded(t *testing.T) {
-	l := newReadAheadFixture(t, 8, 3<<20)
+	fixture := newReadAheadFixture(t, 8, 3<<20)
 	for at := int64(0); at < 6<<20; at += 64 << 10 {
-		l.read(t, at, 64<<10)
-		if l.fs.readAhead.bytes > 3<<20 {
-			t.Fatalf("%d bytes are kept", l.fs.readAhead.bytes)
+		fixture.read(t, at, 64<<10)
+		if fixture.fs.readAhead.bytes > 3<<20 {
+			t.Fatalf("%d bytes are kept", fixture.fs.readAhead.bytes)
 		}
 	}
 
-	l.awaitSentBytes()
-	if l.fs.readAhead.bytes == 0 {
+	fixture.awaitSentBytes()
+	if fixture.fs.readAhead.bytes == 0 {
 		t.Error("nothing was read ahead")
 	}
 
-	l.fs.files.unpin(l.handle.node)
-	if l.fs.readAhead.bytes != 0 || len(l.fs.readAhead.steps) != 0 {
-		t.Errorf("%d bytes of a closed file are kept", l.fs.readAhead.bytes)
+	fixture.fs.files.unpin(fixture.handle.node)
+	if fixture.fs.readAhead.bytes != 0 || len(fixture.fs.readAhead.steps) != 0 {
+		t.Errorf("%d bytes of a closed file are kept", fixture.fs.readAhead.bytes)
 	}
 }
 
@@ -313,29 +314,29 @@ func testHeaderOfAFilm(t *testing.T) {
 		"user":                  {128, 128, 128, 128, 128, 128, 128, 128, 128, 128},
 	} {
 		for _, holder := range []cluster.PeerID{{1}, {9}} {
-			l := newReadAheadFixture(t, 8, 64<<20)
-			for i := range l.extents {
-				l.extents[i].Location.Peers[0] = holder
+			fixture := newReadAheadFixture(t, 8, 64<<20)
+			for i := range fixture.extents {
+				fixture.extents[i].Location.Peers[0] = holder
 			}
 			at := int64(0)
 			readAll := func() {
 				for _, n := range requests {
-					l.read(t, at, n<<10)
+					fixture.read(t, at, n<<10)
 					at += int64(n) << 10
 				}
 			}
 
 			readAll()
-			if sent := l.awaitSentBytes(); sent > 3<<20-64<<10 {
+			if sent := fixture.awaitSentBytes(); sent > 3<<20-64<<10 {
 				t.Errorf("%s, peer %d: %d bytes were read for a header", name, holder[0], sent)
 			}
 
 			readAll()
-			far := int64(localReadAheadMax)
-			if holder != l.fs.opts.Self {
-				far = 3 * at / 2
+			aheadBytes := int64(localReadAheadMax)
+			if holder != fixture.fs.opts.Self {
+				aheadBytes = 3 * at / 2
 			}
-			if sent := l.awaitSentBytes(); sent < at+far {
+			if sent := fixture.awaitSentBytes(); sent < at+aheadBytes {
 				t.Errorf("%s, peer %d: only %d bytes were read for a reader at %d", name, holder[0], sent, at)
 			}
 		}

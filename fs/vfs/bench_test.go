@@ -17,14 +17,15 @@ import (
 func BenchmarkCreate(b *testing.B) {
 	d := fstest.NewDrive(b, vfs.Options{})
 	for i := range b.N {
-		_, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, strconv.Itoa(i), 0o644, vfs.OpenMode{Write: true}, nil)
+		_, opened, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, strconv.Itoa(i), 0o644,
+			vfs.OpenMode{Write: true}, nil)
 		if err == nil {
-			err = d.FS.Flush(bg, o.Handle)
+			err = d.FS.Flush(bg, opened.Handle)
 		}
 		if err != nil {
 			b.Fatal(err)
 		}
-		d.FS.Release(o.Handle)
+		d.FS.Release(opened.Handle)
 	}
 }
 
@@ -33,36 +34,37 @@ func BenchmarkSmallFiles(b *testing.B) {
 	p := make([]byte, 4096)
 	b.SetBytes(int64(len(p)))
 	for i := range b.N {
-		_, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, strconv.Itoa(i), 0o644, vfs.OpenMode{Write: true}, nil)
+		_, opened, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, strconv.Itoa(i), 0o644,
+			vfs.OpenMode{Write: true}, nil)
 		if err == nil {
-			_, err = d.FS.Write(bg, o.Handle, 0, p, false)
+			_, err = d.FS.Write(bg, opened.Handle, 0, p, false)
 		}
 		if err == nil {
-			err = d.FS.Flush(bg, o.Handle)
+			err = d.FS.Flush(bg, opened.Handle)
 		}
 		if err != nil {
 			b.Fatal(err)
 		}
-		d.FS.Release(o.Handle)
+		d.FS.Release(opened.Handle)
 	}
 }
 
 // benchmarkWrite writes pieces of size bytes at the offsets from next, in a file of 256 MiB.
-func benchmarkWrite(b *testing.B, size int64, next func(i int) int64) {
-	const file = 256 << 20
+func benchmarkWrite(b *testing.B, size int64, nextIndex func(i int) int64) {
+	const fileSize = 256 << 20
 	d := fstest.NewDrive(b, vfs.Options{})
-	_, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "f", 0o644, vfs.OpenMode{Write: true}, nil)
+	_, opened, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "f", 0o644, vfs.OpenMode{Write: true}, nil)
 	if err != nil {
 		b.Fatal(err)
 	}
 	p := make([]byte, size)
 	b.SetBytes(size)
 	for i := range b.N {
-		if _, err := d.FS.Write(bg, o.Handle, next(i)*size%file, p, false); err != nil {
+		if _, err := d.FS.Write(bg, opened.Handle, nextIndex(i)*size%fileSize, p, false); err != nil {
 			b.Fatal(err)
 		}
 	}
-	if err := d.FS.Flush(bg, o.Handle); err != nil {
+	if err := d.FS.Flush(bg, opened.Handle); err != nil {
 		b.Fatal(err)
 	}
 }
@@ -79,13 +81,13 @@ func BenchmarkRandomWrite(b *testing.B) {
 // BenchmarkTinyWrites writes 8 bytes at scattered offsets of a file of 64 MiB. A request for a block takes 50 us.
 func BenchmarkTinyWrites(b *testing.B) {
 	d := fstest.NewDrive(b, vfs.Options{})
-	_, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "f", 0o644, vfs.OpenMode{Write: true}, nil)
+	_, opened, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "f", 0o644, vfs.OpenMode{Write: true}, nil)
 	p := make([]byte, 1<<20)
 	for i := int64(0); err == nil && i < 64; i++ {
-		_, err = d.FS.Write(bg, o.Handle, i<<20, p, false)
+		_, err = d.FS.Write(bg, opened.Handle, i<<20, p, false)
 	}
 	if err == nil {
-		err = d.FS.Flush(bg, o.Handle)
+		err = d.FS.Flush(bg, opened.Handle)
 	}
 	if err != nil {
 		b.Fatal(err)
@@ -99,11 +101,11 @@ func BenchmarkTinyWrites(b *testing.B) {
 	r := rand.New(rand.NewPCG(1, 2))
 	b.ResetTimer()
 	for range b.N {
-		if _, err := d.FS.Write(bg, o.Handle, r.Int64N(64<<20-8), p[:8], false); err != nil {
+		if _, err := d.FS.Write(bg, opened.Handle, r.Int64N(64<<20-8), p[:8], false); err != nil {
 			b.Fatal(err)
 		}
 	}
-	if err := d.FS.Flush(bg, o.Handle); err != nil {
+	if err := d.FS.Flush(bg, opened.Handle); err != nil {
 		b.Fatal(err)
 	}
 }

@@ -53,10 +53,10 @@ func TestBlockCountMatchesModel(t *testing.T) {
 			must(t, err)
 		}
 
-		o, err := fs.Open(bg, ino, vfs.OpenMode{Write: true, Append: true})
+		opened, err := fs.Open(bg, ino, vfs.OpenMode{Write: true, Append: true})
 		must(t, err)
 		want := blockModel{blocks: map[int64]bool{}}
-		var did []string
+		var history []string
 
 		for range 40 {
 			off, n := r.Int64N(12000), 1+r.Int64N(3000)
@@ -64,8 +64,8 @@ func TestBlockCountMatchesModel(t *testing.T) {
 				off, n = off&^511, (n+511)&^511
 			}
 
-			what := ops[r.IntN(len(ops))]
-			switch what {
+			op := ops[r.IntN(len(ops))]
+			switch op {
 			case "truncate":
 				_, err = fs.Setattr(bg, ino, meta.SetAttr{Mask: meta.SetSize, Size: off})
 				want.truncate(off)
@@ -75,7 +75,7 @@ func TestBlockCountMatchesModel(t *testing.T) {
 			case "flush":
 				err = fs.Flush(bg, h)
 			case "append":
-				_, err = fs.Write(bg, o.Handle, 0, make([]byte, n), false)
+				_, err = fs.Write(bg, opened.Handle, 0, make([]byte, n), false)
 				want.write(want.size, n)
 			case "fsync":
 				err = fs.Fsync(bg, h)
@@ -96,23 +96,23 @@ func TestBlockCountMatchesModel(t *testing.T) {
 				want.write(off, n)
 			}
 			must(t, err)
-			did = append(did, fmt.Sprintf("%s %d+%d", what, off, n))
+			history = append(history, fmt.Sprintf("%s %d+%d", op, off, n))
 
-			a, err := fs.Getattr(bg, ino)
+			attr, err := fs.Getattr(bg, ino)
 			must(t, err)
-			if last := want.size / 512; what == "truncate" && want.blocks[last] &&
-				int(a.Inode.Blocks) == len(want.blocks)-1 {
+			if last := want.size / 512; op == "truncate" && want.blocks[last] &&
+				int(attr.Inode.Blocks) == len(want.blocks)-1 {
 				delete(want.blocks, last) // the truncation removed everything that was written
 			}
-			if a.Inode.Blocks != uint64(len(want.blocks)) || a.Inode.Size != want.size {
-				t.Fatalf("seed %d: %d blocks of %d bytes, want %d of %d: %v after %q", seed, a.Inode.Blocks,
-					a.Inode.Size, len(want.blocks), want.size, slices.Sorted(maps.Keys(want.blocks)), did)
+			if attr.Inode.Blocks != uint64(len(want.blocks)) || attr.Inode.Size != want.size {
+				t.Fatalf("seed %d: %d blocks of %d bytes, want %d of %d: %v after %q", seed, attr.Inode.Blocks,
+					attr.Inode.Size, len(want.blocks), want.size, slices.Sorted(maps.Keys(want.blocks)), history)
 			}
 		}
 
 		must(t, fs.Flush(bg, h))
-		if a, err := other.Getattr(bg, ino); err != nil || a.Inode.Blocks != uint64(len(want.blocks)) {
-			t.Fatalf("seed %d: %d blocks on another mount, want %d, %v", seed, a.Inode.Blocks, len(want.blocks), err)
+		if attr, err := other.Getattr(bg, ino); err != nil || attr.Inode.Blocks != uint64(len(want.blocks)) {
+			t.Fatalf("seed %d: %d blocks on another mount, want %d, %v", seed, attr.Inode.Blocks, len(want.blocks), err)
 		}
 	}
 }
@@ -132,8 +132,8 @@ func TestBlockCountIsExactForScatteredWrites(t *testing.T) {
 		for w := range int64(windows) {
 			writeString(t, d.FS, h, w*4<<20+at, "x")
 		}
-		if a, err := d.FS.Getattr(bg, ino); err != nil || a.Inode.Blocks != want {
-			t.Errorf("%s: %d blocks, want %d, %v", state, a.Inode.Blocks, want, err)
+		if attr, err := d.FS.Getattr(bg, ino); err != nil || attr.Inode.Blocks != want {
+			t.Errorf("%s: %d blocks, want %d, %v", state, attr.Inode.Blocks, want, err)
 		}
 		must(t, d.FS.Flush(bg, h))
 	}

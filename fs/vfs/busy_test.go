@@ -12,19 +12,19 @@ import (
 
 // A log that gets a line every half second is committed every few seconds, not line by line.
 func TestBusyFileIsFlushedPeriodically(t *testing.T) {
-	for _, m := range []vfs.OpenMode{{Write: true}, {Write: true, Append: true}} {
+	for _, mode := range []vfs.OpenMode{{Write: true}, {Write: true, Append: true}} {
 		clocktest.Run(t, func(t *testing.T) {
 			d := fstest.NewDrive(t, vfs.Options{})
 			runInBackground(t, d.FS)
 			ino, h := createFile(t, d.FS, "log")
 			must(t, d.FS.Flush(bg, h)) // ends the delegation
-			o, err := d.FS.Open(bg, ino, m)
+			opened, err := d.FS.Open(bg, ino, mode)
 			must(t, err)
 
 			puts := 0
 			d.Blocks.OnWrite = func([]byte) error { puts++; return nil }
 			for i := range int64(40) {
-				writeString(t, d.FS, o.Handle, 100*i, string(make([]byte, 100)))
+				writeString(t, d.FS, opened.Handle, 100*i, string(make([]byte, 100)))
 				time.Sleep(500 * time.Millisecond)
 				synctest.Wait()
 				v, err := d.Meta.At(0)
@@ -32,13 +32,13 @@ func TestBusyFileIsFlushedPeriodically(t *testing.T) {
 				st, err := v.Stat(ino)
 				v.Close()
 				must(t, err)
-				if late := 100*(i+1) - st.Size; late > 1200 {
-					t.Fatalf("%+v: after %d lines %d bytes are not committed", m, i+1, late)
+				if uncommitted := 100*(i+1) - st.Size; uncommitted > 1200 {
+					t.Fatalf("%+v: after %d lines %d bytes are not committed", mode, i+1, uncommitted)
 				}
 			}
 
 			if puts > 5 {
-				t.Errorf("%+v: %d puts in 20 s", m, puts)
+				t.Errorf("%+v: %d puts in 20 s", mode, puts)
 			}
 		})
 	}

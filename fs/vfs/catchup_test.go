@@ -35,25 +35,25 @@ func (d *deadPeer) Read(ctx context.Context, s blockstore.Span, l placement.Exte
 // A leader may commit a new replica, and die with the old one before a mount has learnt of it.
 func TestReadFindsNewlyAddedReplica(t *testing.T) {
 	for _, added := range []bool{false, true} {
-		m, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{Peers: 2})
+		local, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{Peers: 2})
 		must(t, err)
 		blocks := &deadPeer{Blocks: fstest.NewBlocks()}
-		blocks.Peer = m.Peers()[0]
+		blocks.Peer = local.Peers()[0]
 
 		var ino meta.Ino
 		catchUp := func(ctx context.Context) error {
 			if !added {
 				return nil
 			}
-			old := extentMapOf(t, &fstest.Drive{Meta: m}, ino)
+			old := extentMapOf(t, &fstest.Drive{Meta: local}, ino)
 			next := old[0]
-			next.Location.Peers = []cluster.PeerID{m.Peers()[0], m.Peers()[1]}
-			_, err := m.Apply(ctx, meta.ReplaceExtents{Ino: ino, Old: old, New: []extent.Extent{next}})
+			next.Location.Peers = []cluster.PeerID{local.Peers()[0], local.Peers()[1]}
+			_, err := local.Apply(ctx, meta.ReplaceExtents{Ino: ino, Old: old, New: []extent.Extent{next}})
 			return err
 		}
 
-		fs := fstest.NewFS(m.Machine(), m, blocks, coherencetest.SingleMount{Store: m},
-			vfs.Options{Session: m.Session(), CatchUp: catchUp})
+		fs := fstest.NewFS(local.Machine(), local, blocks, coherencetest.SingleMount{Store: local},
+			vfs.Options{Session: local.Session(), CatchUp: catchUp})
 		ino, h := createFile(t, fs, "f")
 		_, err = fs.Write(bg, h, 0, make([]byte, 4096), false)
 		must(t, err)
@@ -83,22 +83,22 @@ func (h *healingBlocks) Read(ctx context.Context, s blockstore.Span, l placement
 
 // While rotten bytes cross a slow link, their replica may be healed and the other holder may leave.
 func TestReadFindsNewlyHealedReplica(t *testing.T) {
-	for rotten, want := range map[int]error{1: nil, 2: fault.Unreachable} {
-		m, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{Peers: 2})
+	for corruptReads, want := range map[int]error{1: nil, 2: fault.Unreachable} {
+		local, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{Peers: 2})
 		must(t, err)
 		blocks := &healingBlocks{Blocks: fstest.NewBlocks()}
-		blocks.Peer = m.Peers()[0]
-		fs := fstest.NewFS(m.Machine(), m, blocks, coherencetest.SingleMount{Store: m},
-			vfs.Options{Session: m.Session(), CatchUp: func(context.Context) error { return nil }})
+		blocks.Peer = local.Peers()[0]
+		fs := fstest.NewFS(local.Machine(), local, blocks, coherencetest.SingleMount{Store: local},
+			vfs.Options{Session: local.Session(), CatchUp: func(context.Context) error { return nil }})
 
 		_, h := createFile(t, fs, "f")
 		_, err = fs.Write(bg, h, 0, make([]byte, 4096), false)
 		must(t, err)
 		must(t, fs.Fsync(bg, h))
 
-		blocks.corruptReads = rotten
+		blocks.corruptReads = corruptReads
 		if _, err := fs.Read(bg, h, 0, make([]byte, 4096)); !errors.Is(err, want) {
-			t.Errorf("after %d rotten answers: %v, want %v", rotten, err, want)
+			t.Errorf("after %d rotten answers: %v, want %v", corruptReads, err, want)
 		}
 	}
 }

@@ -16,11 +16,11 @@ func TestCreateOpensExistingFileOnlyForItsOwner(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	alice, bob := vfs.Caller{UID: 1001, GID: 100}, vfs.Caller{UID: 1002, GID: 100}
 	refs := refCounts{}
-	for name, c := range map[string]struct {
-		by   vfs.Caller
-		perm uint32
-		mode vfs.OpenMode
-		want error
+	for name, tc := range map[string]struct {
+		creator vfs.Caller
+		perm    uint32
+		mode    vfs.OpenMode
+		want    error
 	}{
 		"hers":                  {alice, 0o600, readWrite, nil},
 		"hers to read":          {alice, 0o400, vfs.OpenMode{Read: true}, nil},
@@ -29,15 +29,15 @@ func TestCreateOpensExistingFileOnlyForItsOwner(t *testing.T) {
 		"his":                   {bob, 0o600, readWrite, fault.Stale},
 		"his, but for everyone": {bob, 0o666, readWrite, fault.Stale}, // which the kernel will find
 	} {
-		e, o, err := d.FS.Create(bg, c.by, meta.Root, name, c.perm, readWrite, nil)
+		e, opened, err := d.FS.Create(bg, tc.creator, meta.Root, name, tc.perm, readWrite, nil)
 		must(t, err)
-		d.FS.Release(o.Handle)
+		d.FS.Release(opened.Handle)
 
-		got, _, err := d.FS.Create(bg, alice, meta.Root, name, 0o644, c.mode, refs)
-		if !errors.Is(err, c.want) || (err == nil && got.Inode.Ino != e.Inode.Ino) {
+		got, _, err := d.FS.Create(bg, alice, meta.Root, name, 0o644, tc.mode, refs)
+		if !errors.Is(err, tc.want) || (err == nil && got.Inode.Ino != e.Inode.Ino) {
 			t.Errorf("%s: %v", name, err)
 		}
-		if want := map[bool]int{true: 1}[c.want == nil]; refs[e.Inode.Ino] != want {
+		if want := map[bool]int{true: 1}[tc.want == nil]; refs[e.Inode.Ino] != want {
 			t.Errorf("%s: %d references", name, refs[e.Inode.Ino])
 		}
 	}
@@ -59,18 +59,18 @@ func TestCreateOpensExistingFileOnlyForItsOwner(t *testing.T) {
 func TestCreateSucceedsIfExistingNameVanishes(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	ino, _ := createFile(t, d.FS, "lock")
-	c := &leaseCoherence{}
-	gone := false
+	leases := &leaseCoherence{}
+	unlinked := false
 
-	c.beforeRead = func(o coherence.CachedObject) {
-		if o == coherence.Entry(meta.Root, "lock") && !gone {
-			gone = true
+	leases.beforeRead = func(opened coherence.CachedObject) {
+		if opened == coherence.Entry(meta.Root, "lock") && !unlinked {
+			unlinked = true
 			must(t, d.FS.Unlink(bg, meta.Root, "lock"))
 		}
 	}
 
-	e, o, err := remountWithLease(d, c).Create(bg, vfs.Caller{}, meta.Root, "lock", 0o644, readWrite, nil)
-	if err != nil || e.Inode.Ino == ino || o.Handle == 0 || !gone {
+	e, opened, err := remountWithLease(d, leases).Create(bg, vfs.Caller{}, meta.Root, "lock", 0o644, readWrite, nil)
+	if err != nil || e.Inode.Ino == ino || opened.Handle == 0 || !unlinked {
 		t.Fatalf("%+v, %v", e, err)
 	}
 }

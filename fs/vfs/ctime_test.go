@@ -15,16 +15,16 @@ func TestWriteAdvancesCtimeDespiteASlowClock(t *testing.T) {
 	now := time.Now()
 	fs := d.Bare(vfs.Options{Now: func() time.Time { return now }})
 	ino, h := createFile(t, fs, "f")
-	back := meta.SetAttr{Mask: meta.SetMtime, Mtime: 5, Time: meta.Time(now.Add(time.Second).UnixNano())}
-	before, err := fs.Setattr(bg, ino, back)
+	backdate := meta.SetAttr{Mask: meta.SetMtime, Mtime: 5, Time: meta.Time(now.Add(time.Second).UnixNano())}
+	before, err := fs.Setattr(bg, ino, backdate)
 	must(t, err)
-	back.Time = meta.Time(now.UnixNano())
+	backdate.Time = meta.Time(now.UnixNano())
 
 	for i, text := range []string{"a", "b", "c", "d"} {
 		writeString(t, fs, h, 0, text)
-		after, err := fs.Setattr(bg, ino, back)
+		after, err := fs.Setattr(bg, ino, backdate)
 		must(t, err)
-		if after.Inode.Ctime <= before.Inode.Ctime || after.Inode.Mtime != back.Mtime {
+		if after.Inode.Ctime <= before.Inode.Ctime || after.Inode.Mtime != backdate.Mtime {
 			t.Errorf("round %d: ctime %d after %d, mtime %d", i,
 				after.Inode.Ctime, before.Inode.Ctime, after.Inode.Mtime)
 		}

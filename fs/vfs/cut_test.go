@@ -14,7 +14,7 @@ import (
 // noReleaseStore is a store that reports no releases while it is deaf.
 type noReleaseStore struct {
 	meta.Store
-	deaf bool
+	timesOut bool
 }
 
 func (s *noReleaseStore) ApplyUnreleased(ctx context.Context, op meta.Op) (meta.Result, error) {
@@ -26,7 +26,7 @@ func (s *noReleaseStore) ApplyUnder(ctx context.Context, _ uint64, op meta.Op) (
 }
 
 func (s *noReleaseStore) Released(context.Context, uint64) error {
-	if s.deaf {
+	if s.timesOut {
 		return fault.New("wait for a release", fault.Timeout, "deaf")
 	}
 	return nil
@@ -36,18 +36,18 @@ func (s *noReleaseStore) Released(context.Context, uint64) error {
 // release is unknown.
 func TestUnreleasedTruncationDropsDirtyBytes(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	s := &noReleaseStore{Store: d.Meta}
-	fs := d.Remount(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Proposer: s})
+	store := &noReleaseStore{Store: d.Meta}
+	fs := d.Remount(store, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Proposer: store})
 
 	ino, h := createFile(t, fs, "f")
 	writeString(t, fs, h, 0, "0123456789")
 	must(t, fs.Flush(bg, h))
 	writeString(t, fs, h, 8, "late")
 
-	s.deaf = true
+	store.timesOut = true
 	_, err := fs.Fsetattr(bg, h, meta.SetAttr{Mask: meta.SetSize, Size: 4})
 	requireKind(t, err, fault.Timeout)
-	s.deaf = false
+	store.timesOut = false
 	must(t, fs.Flush(bg, h))
 
 	if got := readContent(t, fs, ino); got != "0123" {
@@ -63,16 +63,16 @@ func TestAppendedFileCanBeEmptiedOnAFullDrive(t *testing.T) {
 	writeString(t, d.FS, h, 0, "old ")
 	must(t, d.FS.Flush(bg, h))
 
-	o, err := d.FS.Open(bg, ino, appendMode)
+	opened, err := d.FS.Open(bg, ino, appendMode)
 	must(t, err)
-	writeString(t, d.FS, o.Handle, 0, "lines ")
+	writeString(t, d.FS, opened.Handle, 0, "lines ")
 
 	d.Blocks.OnWrite = func([]byte) error { return fault.NoSpace }
 	_, err = d.FS.Setattr(bg, ino, meta.SetAttr{Mask: meta.SetSize, Time: 1})
 	must(t, err)
 	d.Blocks.OnWrite = nil
-	writeString(t, d.FS, o.Handle, 0, "new")
-	must(t, d.FS.Flush(bg, o.Handle))
+	writeString(t, d.FS, opened.Handle, 0, "new")
+	must(t, d.FS.Flush(bg, opened.Handle))
 
 	if got := readContent(t, d.FS, ino); got != "new" {
 		t.Fatalf("got %q", got)

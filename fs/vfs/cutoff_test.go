@@ -18,14 +18,14 @@ import (
 // A mount that is cut off refuses every change at once, answers reads, and keeps earlier writes until it can flush
 // them.
 func TestCutOffMountRefusesChanges(t *testing.T) {
-	var cut error
-	d := fstest.NewDrive(t, vfs.Options{CutOff: func() error { return cut }})
+	var cutOffErr error
+	d := fstest.NewDrive(t, vfs.Options{CutOff: func() error { return cutOffErr }})
 	ino, h := createFile(t, d.FS, "f")
 	writeString(t, d.FS, h, 0, "old")
 	must(t, d.FS.Flush(bg, h))
 	writeString(t, d.FS, h, 0, "new")
 
-	cut = fault.ReadOnly
+	cutOffErr = fault.ReadOnly
 	changes := map[string]error{}
 	_, changes["write"] = d.FS.Write(bg, h, 0, []byte("x"), false)
 	_, changes["open to write"] = d.FS.Open(bg, ino, readWrite)
@@ -45,7 +45,7 @@ func TestCutOffMountRefusesChanges(t *testing.T) {
 		t.Errorf("%d bytes free, %v", s.Free, err)
 	}
 
-	cut = nil
+	cutOffErr = nil
 	must(t, d.FS.Flush(bg, h))
 	if got := readContent(t, d.FS, ino); got != "new" {
 		t.Errorf("in the end %q", got)
@@ -55,25 +55,25 @@ func TestCutOffMountRefusesChanges(t *testing.T) {
 // A mount whose peer is leaving refuses changes, but it flushes earlier writes and answers all reads.
 func TestLeavingMountRefusesChangesButFlushes(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		var leaves atomic.Pointer[fault.Error]
+		var leavingErr atomic.Pointer[fault.Error]
 		d := fstest.NewDrive(t, vfs.Options{Leaving: func() error {
-			if err := leaves.Load(); err != nil {
+			if err := leavingErr.Load(); err != nil {
 				return err
 			}
 			return nil
 		}})
 		ctx, stop := context.WithCancel(bg)
-		ended := make(chan error, 1)
-		go func() { ended <- d.FS.Run(ctx) }()
+		runDone := make(chan error, 1)
+		go func() { runDone <- d.FS.Run(ctx) }()
 
 		ino, h := createFile(t, d.FS, "f")
 		writeString(t, d.FS, h, 0, "written before")
 
-		leaves.Store(&fault.Error{Kind: fault.ReadOnly})
+		leavingErr.Store(&fault.Error{Kind: fault.ReadOnly})
 		_, err := d.FS.Write(bg, h, 0, []byte("x"), false)
-		if _, serr := d.FS.Setattr(bg, ino, meta.SetAttr{Mask: meta.SetSize}); !errors.Is(err, fault.ReadOnly) ||
-			!errors.Is(serr, fault.ReadOnly) {
-			t.Errorf("write: %v, truncate: %v", err, serr)
+		if _, truncateErr := d.FS.Setattr(bg, ino, meta.SetAttr{Mask: meta.SetSize}); !errors.Is(err, fault.ReadOnly) ||
+			!errors.Is(truncateErr, fault.ReadOnly) {
+			t.Errorf("write: %v, truncate: %v", err, truncateErr)
 		}
 
 		if !d.FS.AnyUnflushed() {
@@ -85,37 +85,37 @@ func TestLeavingMountRefusesChangesButFlushes(t *testing.T) {
 			t.Error("it is still owed")
 		}
 
-		leaves.Store(nil)
+		leavingErr.Store(nil)
 		writeString(t, d.FS, h, 0, "W")
 		if got := readContent(t, d.FS, ino); got != "Written before" {
 			t.Errorf("%q", got)
 		}
 
 		stop()
-		must(t, <-ended)
+		must(t, <-runDone)
 	})
 }
 
 // A mount that is cut off shows the committed state of files that are delegated to other mounts.
 func TestCutOffMountShowsCommittedStateOfDelegatedFile(t *testing.T) {
-	var cut error
+	var cutOffErr error
 	d := fstest.NewDrive(t, vfs.Options{})
 	ino, h := createFile(t, d.FS, "f")
 	writeString(t, d.FS, h, 0, "kept here")
-	asked := 0
+	recalls := 0
 	other := d.Bare(vfs.Options{
 		Session: d.Meta.Session() + 1,
-		CutOff:  func() error { return cut },
+		CutOff:  func() error { return cutOffErr },
 		Recall: func(context.Context, uint64, meta.Ino) error {
-			asked++
-			cut = fault.ReadOnly // while it asks
+			recalls++
+			cutOffErr = fault.ReadOnly // while it asks
 			return fault.Unreachable
 		},
 	})
 
-	a, err := other.Getattr(bg, ino)
-	if err != nil || a.Inode.Size != 0 || a.Until != 0 || asked != 1 {
-		t.Fatalf("%+v, %v after %d questions", a, err, asked)
+	attr, err := other.Getattr(bg, ino)
+	if err != nil || attr.Inode.Size != 0 || attr.Until != 0 || recalls != 1 {
+		t.Fatalf("%+v, %v after %d questions", attr, err, recalls)
 	}
 }
 
@@ -124,33 +124,33 @@ func TestFlushContinuesAfterItsCallerCancels(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		d := fstest.NewDrive(t, vfs.Options{})
 		ctx, stop := context.WithCancel(bg)
-		ended := make(chan error, 1)
-		go func() { ended <- d.FS.Run(ctx) }()
+		runDone := make(chan error, 1)
+		go func() { runDone <- d.FS.Run(ctx) }()
 		synctest.Wait()
 
 		ino, h := createFile(t, d.FS, "f")
 		writeString(t, d.FS, h, 0, "bytes")
 
-		caller, giveUp := context.WithCancel(bg)
-		goOn := make(chan struct{})
+		callerCtx, cancelCaller := context.WithCancel(bg)
+		proceed := make(chan struct{})
 		d.Blocks.OnWrite = func([]byte) error {
-			giveUp()
-			<-goOn
+			cancelCaller()
+			<-proceed
 			return nil
 		}
 
-		if err := d.FS.Flush(caller, h); !errors.Is(err, fault.Canceled) {
+		if err := d.FS.Flush(callerCtx, h); !errors.Is(err, fault.Canceled) {
 			t.Errorf("flush: %v", err)
 		}
 
-		close(goOn)
+		close(proceed)
 		must(t, d.FS.Flush(bg, h))
 		if n := d.FS.DirtyBytes(); n != 0 {
 			t.Errorf("%d bytes are still charged", n)
 		}
 
 		stop()
-		must(t, <-ended)
+		must(t, <-runDone)
 		if got := readContent(t, d.FS, ino); got != "bytes" {
 			t.Errorf("%q", got)
 		}

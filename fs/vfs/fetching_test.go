@@ -39,7 +39,7 @@ func newFetchingFS(t *testing.T, opts vfs.Options) (*vfs.FS, *fetchingStore) {
 
 // While the state is being fetched, close, fsync and append wait for it, and no file counts as missing.
 func TestFlushesWaitWhileTheStateIsFetched(t *testing.T) {
-	for what, do := range map[string]func(*vfs.FS, vfs.Handle) error{
+	for name, call := range map[string]func(*vfs.FS, vfs.Handle) error{
 		"close": func(fs *vfs.FS, h vfs.Handle) error { return fs.Flush(bg, h) },
 		"fsync": func(fs *vfs.FS, h vfs.Handle) error { return fs.Fsync(bg, h) },
 		"append": func(fs *vfs.FS, h vfs.Handle) error {
@@ -48,24 +48,24 @@ func TestFlushesWaitWhileTheStateIsFetched(t *testing.T) {
 		},
 	} {
 		clocktest.Run(t, func(t *testing.T) {
-			fs, s := newFetchingFS(t, vfs.Options{})
+			fs, store := newFetchingFS(t, vfs.Options{})
 			ino, h := createFile(t, fs, "f")
 			writeString(t, fs, h, 0, "bytes")
 
-			s.empty.Store(true)
-			done := startAsync(func() error { return do(fs, h) })
+			store.empty.Store(true)
+			done := startAsync(func() error { return call(fs, h) })
 			time.Sleep(time.Second)
 			select {
 			case err := <-done:
-				t.Errorf("%s did not wait for the state: %v", what, err)
+				t.Errorf("%s did not wait for the state: %v", name, err)
 				return
 			default:
 			}
 
-			s.empty.Store(false)
+			store.empty.Store(false)
 			must(t, <-done)
 			if got := readContent(t, fs, ino)[:5]; got != "bytes" {
-				t.Errorf("%s: got %q", what, got)
+				t.Errorf("%s: got %q", name, got)
 			}
 		})
 	}
@@ -74,9 +74,9 @@ func TestFlushesWaitWhileTheStateIsFetched(t *testing.T) {
 // If the peer is cut off, calls that wait for the state return, and the written bytes stay in the buffer.
 func TestCutOffDuringStateFetchKeepsDirtyBytes(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		var cut atomic.Bool
-		fs, s := newFetchingFS(t, vfs.Options{CutOff: func() error {
-			if cut.Load() {
+		var cutOff atomic.Bool
+		fs, store := newFetchingFS(t, vfs.Options{CutOff: func() error {
+			if cutOff.Load() {
 				return fault.CutOff
 			}
 			return nil
@@ -85,16 +85,16 @@ func TestCutOffDuringStateFetchKeepsDirtyBytes(t *testing.T) {
 		ino, h := createFile(t, fs, "f")
 		writeString(t, fs, h, 0, "bytes")
 
-		s.empty.Store(true)
+		store.empty.Store(true)
 		done := startAsync(func() error { return fs.Flush(bg, h) })
 		time.Sleep(time.Second)
-		cut.Store(true)
+		cutOff.Store(true)
 		if err := <-done; !errors.Is(err, fault.CutOff) {
 			t.Fatalf("close: %v", err)
 		}
 
-		cut.Store(false)
-		s.empty.Store(false)
+		cutOff.Store(false)
+		store.empty.Store(false)
 		must(t, fs.Flush(bg, h))
 		if got := readContent(t, fs, ino); got != "bytes" {
 			t.Fatalf("got %q", got)
@@ -104,10 +104,10 @@ func TestCutOffDuringStateFetchKeepsDirtyBytes(t *testing.T) {
 
 // While the state is being fetched, every open file counts as held, because it may have no name.
 func TestOpenOrphanIsListedDuringStateFetch(t *testing.T) {
-	fs, s := newFetchingFS(t, vfs.Options{})
+	fs, store := newFetchingFS(t, vfs.Options{})
 	ino, _ := createFile(t, fs, "f")
 	must(t, fs.Unlink(bg, meta.Root, "f"))
-	s.empty.Store(true)
+	store.empty.Store(true)
 	if held := fs.OpenOrphans(); !slices.Equal(held, []meta.Ino{ino}) {
 		t.Fatalf("held: %v", held)
 	}

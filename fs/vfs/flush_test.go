@@ -24,7 +24,7 @@ import (
 func TestFlushErrorIsReportedOncePerHandle(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	ino, h := createFile(t, d.FS, "f")
-	o, err := d.FS.Open(bg, ino, readWrite)
+	opened, err := d.FS.Open(bg, ino, readWrite)
 	must(t, err)
 
 	d.Blocks.OnWrite = func([]byte) error { return fault.NoSpace }
@@ -38,10 +38,10 @@ func TestFlushErrorIsReportedOncePerHandle(t *testing.T) {
 
 	d.Blocks.OnWrite = nil
 	must(t, d.FS.Flush(bg, h)) // told already
-	if err := d.FS.Fsync(bg, o.Handle); !errors.Is(err, fault.NoSpace) {
+	if err := d.FS.Fsync(bg, opened.Handle); !errors.Is(err, fault.NoSpace) {
 		t.Fatalf("the other handle: %v", err)
 	}
-	must(t, d.FS.Fsync(bg, o.Handle))
+	must(t, d.FS.Fsync(bg, opened.Handle))
 	if got := readContent(t, d.FS, ino); got != "pinned" {
 		t.Fatalf("in the end %q", got)
 	}
@@ -59,16 +59,16 @@ func TestConflictingFlushKeepsBothWritersBytes(t *testing.T) {
 	writeString(t, d.FS, h, 0, "aaaaaaaa")
 	must(t, d.FS.Flush(bg, h))
 
-	oo, err := other.Open(bg, ino, readWrite)
+	otherOpened, err := other.Open(bg, ino, readWrite)
 	must(t, err)
 	writeString(t, d.FS, h, 0, "1")
-	writeString(t, other, oo.Handle, 7, "2")
+	writeString(t, other, otherOpened.Handle, 7, "2")
 
-	first := true
+	isFirstWrite := true
 	d.Blocks.OnWrite = func([]byte) error {
-		if first { // the other one commits between this one's look and its commit
-			first = false
-			return other.Flush(bg, oo.Handle)
+		if isFirstWrite { // the other one commits between this one's look and its commit
+			isFirstWrite = false
+			return other.Flush(bg, otherOpened.Handle)
 		}
 		return nil
 	}
@@ -82,7 +82,7 @@ func TestConflictingFlushKeepsBothWritersBytes(t *testing.T) {
 // The appends of two mounts follow each other, each whole, even if they consist of whole blocks.
 func TestAppendsOfTwoMountsStayWhole(t *testing.T) {
 	for _, n := range []int{1, 128} {
-		one, two := strings.Repeat("one ", n), strings.Repeat("two ", n)
+		textA, textB := strings.Repeat("one ", n), strings.Repeat("two ", n)
 		d := fstest.NewDrive(t, vfs.Options{})
 		other := d.Bare(vfs.Options{})
 		ino, h := createFile(t, d.FS, "log")
@@ -90,25 +90,25 @@ func TestAppendsOfTwoMountsStayWhole(t *testing.T) {
 		d.FS.FlushAll(bg)
 
 		mode := vfs.OpenMode{Write: true, Append: true}
-		a, err := d.FS.Open(bg, ino, mode)
+		openedA, err := d.FS.Open(bg, ino, mode)
 		must(t, err)
-		b, err := other.Open(bg, ino, mode)
+		openedB, err := other.Open(bg, ino, mode)
 		must(t, err)
-		writeString(t, d.FS, a.Handle, 0, one)
-		writeString(t, other, b.Handle, 0, two)
+		writeString(t, d.FS, openedA.Handle, 0, textA)
+		writeString(t, other, openedB.Handle, 0, textB)
 
-		first := true
+		isFirstWrite := true
 		d.Blocks.OnWrite = func([]byte) error {
-			if first {
-				first = false
-				return other.Flush(bg, b.Handle)
+			if isFirstWrite {
+				isFirstWrite = false
+				return other.Flush(bg, openedB.Handle)
 			}
 			return nil
 		}
 
-		must(t, d.FS.Flush(bg, a.Handle))
-		if got := readContent(t, other, ino); got != two+one {
-			t.Fatalf("%d bytes each: got %q", len(one), got)
+		must(t, d.FS.Flush(bg, openedA.Handle))
+		if got := readContent(t, other, ino); got != textB+textA {
+			t.Fatalf("%d bytes each: got %q", len(textA), got)
 		}
 	}
 }
@@ -130,10 +130,10 @@ func TestRecallFlushesANewFile(t *testing.T) {
 	_, err := d.FS.Setattr(bg, ino, meta.SetAttr{Mask: meta.SetMode, Mode: 0o600, Time: 1})
 	must(t, err)
 
-	a, err := other.Getattr(bg, ino)
+	attr, err := other.Getattr(bg, ino)
 	must(t, err)
-	if a.Inode.Size != 5 || a.Inode.Mode != 0o600 || a.Inode.DelegatedTo != 0 || recalls != 1 {
-		t.Fatalf("%+v after %d recalls", a.Inode, recalls)
+	if attr.Inode.Size != 5 || attr.Inode.Mode != 0o600 || attr.Inode.DelegatedTo != 0 || recalls != 1 {
+		t.Fatalf("%+v after %d recalls", attr.Inode, recalls)
 	}
 
 	writeString(t, d.FS, h, 5, " more")
@@ -146,21 +146,21 @@ func TestRecallFlushesANewFile(t *testing.T) {
 // On a full drive other mounts can look at and remove a new file whose bytes found no room, while its creator has it
 // open. They see what was committed, with the mode that was set.
 func TestRecallSucceedsOnAFullDrive(t *testing.T) {
-	m := vfstest.NewMountPair(t)
-	ino, h := createFile(t, m.A, "f")
-	writeString(t, m.A, h, 0, "too much")
-	m.Blocks.OnWrite = func([]byte) error { return fault.NoSpace }
-	requireKind(t, m.A.Flush(bg, h), fault.NoSpace)
+	mounts := vfstest.NewMountPair(t)
+	ino, h := createFile(t, mounts.A, "f")
+	writeString(t, mounts.A, h, 0, "too much")
+	mounts.Blocks.OnWrite = func([]byte) error { return fault.NoSpace }
+	requireKind(t, mounts.A.Flush(bg, h), fault.NoSpace)
 
-	_, err := m.A.Setattr(bg, ino, meta.SetAttr{Mask: meta.SetMode, Mode: 0o640})
+	_, err := mounts.A.Setattr(bg, ino, meta.SetAttr{Mask: meta.SetMode, Mode: 0o640})
 	must(t, err)
-	a, err := m.B.Getattr(bg, ino)
-	if err != nil || a.Inode.Size != 0 || a.Inode.Mode != 0o640 {
-		t.Errorf("the other mount sees %+v, %v", a.Inode, err)
+	attr, err := mounts.B.Getattr(bg, ino)
+	if err != nil || attr.Inode.Size != 0 || attr.Inode.Mode != 0o640 {
+		t.Errorf("the other mount sees %+v, %v", attr.Inode, err)
 	}
 
-	must(t, m.B.Unlink(bg, meta.Root, "f"))
-	if e, err := m.A.Lookup(bg, meta.Root, "f", nil); err != nil || e.Inode.Ino != 0 {
+	must(t, mounts.B.Unlink(bg, meta.Root, "f"))
+	if e, err := mounts.A.Lookup(bg, meta.Root, "f", nil); err != nil || e.Inode.Ino != 0 {
 		t.Errorf("it was removed, and is found: %+v, %v", e, err)
 	}
 }
@@ -199,10 +199,10 @@ func TestReadRetriesAfterExtentsAreReplaced(t *testing.T) {
 	writeString(t, d.FS, h, 0, "first")
 	must(t, d.FS.Flush(bg, h))
 
-	first := true
+	isFirstRead := true
 	d.Blocks.OnRead = func(s blockstore.Span) error {
-		if first {
-			first = false
+		if isFirstRead {
+			isFirstRead = false
 			writeString(t, d.FS, h, 0, "again")
 			must(t, d.FS.Flush(bg, h))
 			return fault.NotExist
@@ -210,26 +210,26 @@ func TestReadRetriesAfterExtentsAreReplaced(t *testing.T) {
 		return nil
 	}
 
-	o, err := d.FS.Open(bg, ino, vfs.OpenMode{Read: true})
+	opened, err := d.FS.Open(bg, ino, vfs.OpenMode{Read: true})
 	must(t, err)
-	p := make([]byte, 5)
-	if _, err := d.FS.Read(bg, o.Handle, 0, p); err != nil || !bytes.Equal(p, []byte("again")) {
-		t.Fatalf("%q, %v", p, err)
+	buf := make([]byte, 5)
+	if _, err := d.FS.Read(bg, opened.Handle, 0, buf); err != nil || !bytes.Equal(buf, []byte("again")) {
+		t.Fatalf("%q, %v", buf, err)
 	}
 
 	d.Blocks.OnRead = func(blockstore.Span) error { return fault.Damaged }
-	if _, err := d.FS.Read(bg, o.Handle, 0, p); !errors.Is(err, fault.Damaged) {
+	if _, err := d.FS.Read(bg, opened.Handle, 0, buf); !errors.Is(err, fault.Damaged) {
 		t.Fatalf("damaged: %v", err)
 	}
 }
 
 // Idle files are flushed in the background, and full windows at once.
 func TestIdleFilesAndFullWindowsFlushInBackground(t *testing.T) {
-	var writes atomic.Int64
+	var flushedBytes atomic.Int64
 	wrote := make(chan struct{}, 100)
 	d := fstest.NewDrive(t, vfs.Options{Idle: 20 * time.Millisecond})
 	d.Blocks.OnWrite = func(p []byte) error {
-		writes.Add(int64(len(p)))
+		flushedBytes.Add(int64(len(p)))
 		wrote <- struct{}{}
 		return nil
 	}
@@ -241,7 +241,7 @@ func TestIdleFilesAndFullWindowsFlushInBackground(t *testing.T) {
 
 	<-wrote
 	<-wrote
-	if n := writes.Load(); n != 4<<20+512 {
+	if n := flushedBytes.Load(); n != 4<<20+512 {
 		t.Fatalf("%d bytes were flushed", n)
 	}
 }
@@ -290,63 +290,63 @@ func TestRecallIsRetriedUntilAnswerOrTimeout(t *testing.T) {
 	tries = -1 << 30
 	opts.RecallWait = time.Nanosecond
 	other = d.Bare(opts)
-	if a, err := other.Getattr(bg, ino); !errors.Is(err, fault.CutOff) {
-		t.Fatalf("%+v, %v", a, err)
+	if attr, err := other.Getattr(bg, ino); !errors.Is(err, fault.CutOff) {
+		t.Fatalf("%+v, %v", attr, err)
 	}
 
 	ctx, cancel := context.WithCancel(bg)
 	cancel()
 	opts.RecallWait = time.Hour
 	other = d.Bare(opts)
-	if a, err := other.Getattr(ctx, ino); !errors.Is(err, fault.Timeout) {
-		t.Fatalf("%+v, %v", a, err)
+	if attr, err := other.Getattr(ctx, ino); !errors.Is(err, fault.Timeout) {
+		t.Fatalf("%+v, %v", attr, err)
 	}
 }
 
 // A reader that waits for the outcome of a flush's op is answered as soon as the op is refused.
 func TestRefusedCommitWakesWaitingReaders(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		m := vfstest.NewMountPair(t)
-		ino, h := createFile(t, m.B, "f")
-		writeString(t, m.B, h, 0, strings.Repeat("0", 1024))
-		m.B.FlushAll(bg)
-		writeString(t, m.B, h, 0, "b") // a part of a block
+		mounts := vfstest.NewMountPair(t)
+		ino, h := createFile(t, mounts.B, "f")
+		writeString(t, mounts.B, h, 0, strings.Repeat("0", 1024))
+		mounts.B.FlushAll(bg)
+		writeString(t, mounts.B, h, 0, "b") // a part of a block
 
-		proposed, goOn, slow := make(chan struct{}), make(chan struct{}), make(chan struct{})
-		first := true
-		m.BeforeOp = func(op meta.Op) {
-			if _, ok := op.(meta.Commit); ok && first {
-				first = false
+		proposed, proceed, writeGate := make(chan struct{}), make(chan struct{}), make(chan struct{})
+		isFirstCommit := true
+		mounts.BeforeOp = func(op meta.Op) {
+			if _, ok := op.(meta.Commit); ok && isFirstCommit {
+				isFirstCommit = false
 				close(proposed)
-				<-goOn
+				<-proceed
 			}
 		}
 
-		flushed, read := make(chan error, 1), make(chan error, 2)
-		go func() { flushed <- m.B.Flush(bg, h) }()
+		flushed, readResults := make(chan error, 1), make(chan error, 2)
+		go func() { flushed <- mounts.B.Flush(bg, h) }()
 		<-proposed
 
-		o, err := m.A.Open(bg, ino, readWrite)
+		opened, err := mounts.A.Open(bg, ino, readWrite)
 		must(t, err)
-		writeString(t, m.A, o.Handle, 1, "a")
-		must(t, m.A.Flush(bg, o.Handle)) // comes first: b's op will be refused
-		m.Blocks.OnWrite = func([]byte) error { <-slow; return nil }
-		look := func() { _, err := m.B.Read(bg, h, 0, make([]byte, 1024)); read <- err }
-		go look()
+		writeString(t, mounts.A, opened.Handle, 1, "a")
+		must(t, mounts.A.Flush(bg, opened.Handle)) // comes first: b's op will be refused
+		mounts.Blocks.OnWrite = func([]byte) error { <-writeGate; return nil }
+		readFile := func() { _, err := mounts.B.Read(bg, h, 0, make([]byte, 1024)); readResults <- err }
+		go readFile()
 		synctest.Wait()
-		close(goOn)
+		close(proceed)
 		synctest.Wait() // the next try places its bytes
-		go look()
+		go readFile()
 
 		for i := range 2 {
 			select {
-			case <-read:
+			case <-readResults:
 			case <-time.After(time.Second):
 				t.Errorf("%d of 2 reads are answered: the earlier one still waits", i)
 			}
 		}
 
-		close(slow)
+		close(writeGate)
 		must(t, <-flushed)
 	})
 }
@@ -354,27 +354,27 @@ func TestRefusedCommitWakesWaitingReaders(t *testing.T) {
 // The commit of a full window with new bytes removes the setuid bit.
 func TestCommitOfAFullWindowClearsSetuid(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		m := vfstest.NewMountPair(t)
-		runInBackground(t, m.A)
-		ino, h := createFile(t, m.A, "su")
-		writeString(t, m.A, h, 0, "root's program")
-		must(t, m.A.Flush(bg, h))
-		m.A.Release(h)
-		m.A.FlushAll(bg)
+		mounts := vfstest.NewMountPair(t)
+		runInBackground(t, mounts.A)
+		ino, h := createFile(t, mounts.A, "su")
+		writeString(t, mounts.A, h, 0, "root's program")
+		must(t, mounts.A.Flush(bg, h))
+		mounts.A.Release(h)
+		mounts.A.FlushAll(bg)
 
-		_, err := m.A.Setattr(bg, ino, meta.SetAttr{Mask: meta.SetMode, Mode: 0o4777})
+		_, err := mounts.A.Setattr(bg, ino, meta.SetAttr{Mask: meta.SetMode, Mode: 0o4777})
 		must(t, err)
 
-		o, err := m.A.Open(bg, ino, readWrite)
+		opened, err := mounts.A.Open(bg, ino, readWrite)
 		must(t, err)
-		_, err = m.A.Write(bg, o.Handle, 0, []byte(strings.Repeat("evil", writeback.WindowBytes/4)), true)
+		_, err = mounts.A.Write(bg, opened.Handle, 0, []byte(strings.Repeat("evil", writeback.WindowBytes/4)), true)
 		must(t, err)
 
-		for !strings.HasPrefix(readContent(t, m.B, ino), "evil") {
+		for !strings.HasPrefix(readContent(t, mounts.B, ino), "evil") {
 			time.Sleep(time.Millisecond)
 		}
-		if a, err := m.B.Getattr(bg, ino); err != nil || a.Inode.Mode&0o4000 != 0 {
-			t.Errorf("another mount shows the new bytes with mode %o, %v", a.Inode.Mode, err)
+		if attr, err := mounts.B.Getattr(bg, ino); err != nil || attr.Inode.Mode&0o4000 != 0 {
+			t.Errorf("another mount shows the new bytes with mode %o, %v", attr.Inode.Mode, err)
 		}
 	})
 }

@@ -21,43 +21,43 @@ func TestReaderOfGrowingFileSeesOnlyWrittenBytes(t *testing.T) {
 	rand.NewChaCha8([32]byte{1}).Read(text)
 	ino, h := createFile(t, writer, "log")
 
-	seen := int64(0)
-	look := func(when string) {
-		a, err := d.FS.Getattr(bg, ino)
+	visibleSize := int64(0)
+	checkVisibleBytes := func(when string) {
+		attr, err := d.FS.Getattr(bg, ino)
 		if err != nil {
 			t.Errorf("%s: %v", when, err)
 			return
 		}
 
 		got := make([]byte, len(text))
-		o, err := d.FS.Open(bg, ino, vfs.OpenMode{Read: true})
+		opened, err := d.FS.Open(bg, ino, vfs.OpenMode{Read: true})
 		if err != nil {
 			t.Errorf("%s: %v", when, err)
 			return
 		}
-		defer d.FS.Release(o.Handle)
-		n, err := d.FS.Read(bg, o.Handle, 0, got)
-		if err != nil || int64(n) != a.Inode.Size || !bytes.Equal(got[:n], text[:n]) {
-			t.Errorf("%s: read %d bytes of %d, or others than were written, %v", when, n, a.Inode.Size, err)
+		defer d.FS.Release(opened.Handle)
+		n, err := d.FS.Read(bg, opened.Handle, 0, got)
+		if err != nil || int64(n) != attr.Inode.Size || !bytes.Equal(got[:n], text[:n]) {
+			t.Errorf("%s: read %d bytes of %d, or others than were written, %v", when, n, attr.Inode.Size, err)
 		}
 
-		if a.Inode.Size < seen {
-			t.Errorf("%s: %d bytes after %d", when, a.Inode.Size, seen)
+		if attr.Inode.Size < visibleSize {
+			t.Errorf("%s: %d bytes after %d", when, attr.Inode.Size, visibleSize)
 		}
-		seen = a.Inode.Size
+		visibleSize = attr.Inode.Size
 	}
 
-	store.onApplied = func(op meta.Op) { look("an op is applied") }
-	at := int64(0)
+	store.onApplied = func(op meta.Op) { checkVisibleBytes("an op is applied") }
+	off := int64(0)
 	for _, n := range []int64{1, 511, 513, 4096, 100_000, 4 << 20, 1, 4 << 20} {
-		_, err := writer.Write(bg, h, at, text[at:at+n], false)
+		_, err := writer.Write(bg, h, off, text[off:off+n], false)
 		must(t, err)
-		look("before the flush")
+		checkVisibleBytes("before the flush")
 		must(t, writer.Flush(bg, h))
-		at += n
-		look("after the flush")
-		if seen != at {
-			t.Fatalf("%d bytes of %d are visible after a flush", seen, at)
+		off += n
+		checkVisibleBytes("after the flush")
+		if visibleSize != off {
+			t.Fatalf("%d bytes of %d are visible after a flush", visibleSize, off)
 		}
 	}
 }

@@ -23,26 +23,26 @@ import (
 // mapReadCounter counts the reads of maps in a store.
 type mapReadCounter struct {
 	meta.Store
-	n *atomic.Int64
+	reads *atomic.Int64
 }
 
 type countingView struct {
 	meta.View
-	n *atomic.Int64
+	reads *atomic.Int64
 }
 
 func (s mapReadCounter) At(index uint64) (meta.View, error) {
 	v, err := s.Store.At(index)
-	return countingView{v, s.n}, err
+	return countingView{v, s.reads}, err
 }
 
 func (v countingView) Extents(ino meta.Ino, off, n int64) (extent.Map, error) {
-	v.n.Add(1)
+	v.reads.Add(1)
 	return v.View.Extents(ino, off, n)
 }
 
 func (v countingView) ExtentsFrom(ino meta.Ino, off int64, limit int) (extent.Map, error) {
-	v.n.Add(1)
+	v.reads.Add(1)
 	return v.View.ExtentsFrom(ino, off, limit)
 }
 
@@ -52,16 +52,16 @@ type downPeers struct {
 	down []cluster.PeerID
 }
 
-func (b *downPeers) Sync(
+func (d *downPeers) Sync(
 	ctx context.Context, at []placement.ExtentLocation, patient bool,
 ) (failed []cluster.PeerID, err error) {
 	for _, l := range at {
-		if !slices.ContainsFunc(l.Peers, func(p cluster.PeerID) bool { return !slices.Contains(b.down, p) }) {
-			return b.down, fault.Unreachable
+		if !slices.ContainsFunc(l.Peers, func(p cluster.PeerID) bool { return !slices.Contains(d.down, p) }) {
+			return d.down, fault.Unreachable
 		}
 	}
-	_, err = b.Blocks.Sync(ctx, at, patient)
-	return b.down, err
+	_, err = d.Blocks.Sync(ctx, at, patient)
+	return d.down, err
 }
 
 // An fsync reads the file's map only for unsynced bytes of older mounts. Their holders must sync.
@@ -74,9 +74,9 @@ func TestFsyncReadsTheMapOnlyForUnsyncedBytes(t *testing.T) {
 	writeString(t, fs, h, 0, "bytes")
 	must(t, fs.Flush(bg, h))
 
-	store.n.Store(0)
+	store.reads.Store(0)
 	must(t, fs.Fsync(bg, h))
-	if n := store.n.Load(); n != 0 {
+	if n := store.reads.Load(); n != 0 {
 		t.Errorf("%d reads of the map", n)
 	}
 
@@ -85,15 +85,15 @@ func TestFsyncReadsTheMapOnlyForUnsyncedBytes(t *testing.T) {
 		t.Error("the bytes were not synced")
 	}
 
-	other := cluster.PeerID{9}
-	blocks.down = []cluster.PeerID{other}
+	downPeer := cluster.PeerID{9}
+	blocks.down = []cluster.PeerID{downPeer}
 	v, err := d.Meta.At(0)
 	must(t, err)
 	defer v.Close()
 	m, err := v.Extents(ino, 0, 1)
 	must(t, err)
 	e := m[0]
-	e.Location.Peers = []cluster.PeerID{d.Blocks.Peer, other}
+	e.Location.Peers = []cluster.PeerID{d.Blocks.Peer, downPeer}
 	_, err = d.Meta.Apply(bg, meta.Commit{Ino: ino, Extents: extent.Map{e}})
 	must(t, err)
 	must(t, fs.Fsync(bg, h))
@@ -110,13 +110,13 @@ func TestConcurrentFsyncsShareOneSync(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		d := fstest.NewDrive(t, vfs.Options{})
 		ino, h := createFile(t, d.FS, "f")
-		goOn := make(chan struct{})
-		d.Blocks.OnWrite = func([]byte) error { <-goOn; return nil }
+		proceed := make(chan struct{})
+		d.Blocks.OnWrite = func([]byte) error { <-proceed; return nil }
 
-		var all sync.WaitGroup
+		var fsyncs sync.WaitGroup
 		for i := range int64(8) {
 			writeString(t, d.FS, h, i*4096, "x")
-			all.Go(func() {
+			fsyncs.Go(func() {
 				if err := d.FS.Fsync(bg, h); err != nil {
 					t.Error(err)
 				}
@@ -124,8 +124,8 @@ func TestConcurrentFsyncsShareOneSync(t *testing.T) {
 			synctest.Wait()
 		}
 
-		close(goOn)
-		all.Wait()
+		close(proceed)
+		fsyncs.Wait()
 		if n := d.Blocks.SyncedWrites(); n != 2 {
 			t.Errorf("%d syncs, want 2", n)
 		}

@@ -27,11 +27,11 @@ func extentMapOf(t *testing.T, d *fstest.Drive, ino meta.Ino) extent.Map {
 
 func readBytes(t *testing.T, fs *vfs.FS, ino meta.Ino, size int) []byte {
 	t.Helper()
-	o, err := fs.Open(bg, ino, vfs.OpenMode{Read: true})
+	opened, err := fs.Open(bg, ino, vfs.OpenMode{Read: true})
 	must(t, err)
-	defer fs.Release(o.Handle)
+	defer fs.Release(opened.Handle)
 	p := make([]byte, size)
-	n, err := fs.Read(bg, o.Handle, 0, p)
+	n, err := fs.Read(bg, opened.Handle, 0, p)
 	must(t, err)
 	return p[:n]
 }
@@ -86,18 +86,18 @@ func TestConflictRewritesTheWholeGatheredExtent(t *testing.T) {
 	must(t, err)
 	must(t, d.FS.Flush(bg, h))
 
-	oo, err := other.Open(bg, ino, readWrite)
+	otherOpened, err := other.Open(bg, ino, readWrite)
 	must(t, err)
 	writeString(t, d.FS, h, 0, "1") // ragged
 	_, err = d.FS.Write(bg, h, 8192, bytes.Repeat([]byte{7}, 4096), false)
 	must(t, err)
-	writeString(t, other, oo.Handle, 7, "2")
+	writeString(t, other, otherOpened.Handle, 7, "2")
 
-	first := true
+	isFirstWrite := true
 	d.Blocks.OnWrite = func([]byte) error {
-		if first {
-			first = false
-			return other.Flush(bg, oo.Handle)
+		if isFirstWrite {
+			isFirstWrite = false
+			return other.Flush(bg, otherOpened.Handle)
 		}
 		return nil
 	}
@@ -125,12 +125,12 @@ func TestSmallFsyncNeedsOneRequest(t *testing.T) {
 	syncs := 0
 	d.Blocks.OnSync = func([]placement.ExtentLocation) { syncs++ }
 
-	hard := d.Blocks.SyncedWrites()
+	syncedBefore := d.Blocks.SyncedWrites()
 	for i := range 5 {
 		writeString(t, d.FS, h, int64(i)*4096, "b")
 		must(t, d.FS.Fsync(bg, h))
 	}
-	if n := d.Blocks.SyncedWrites() - hard; n != 5 || syncs != 5 {
+	if n := d.Blocks.SyncedWrites() - syncedBefore; n != 5 || syncs != 5 {
 		t.Errorf("%d puts were synced, with %d syncs in all", n, syncs)
 	}
 }
@@ -138,18 +138,18 @@ func TestSmallFsyncNeedsOneRequest(t *testing.T) {
 // Writes that replace more extents than one op may are committed by several ops.
 func TestFlushReplacesMoreExtentsThanOneOpHolds(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{DirtyBytes: 1 << 30})
-	unit := func(ino meta.Ino, blocks uint32) {
+	setUnit := func(ino meta.Ino, blocks uint32) {
 		_, err := d.FS.Setattr(bg, ino,
 			meta.SetAttr{Mask: meta.SetLayout, Layout: placement.Layout{UnitBlocks: blocks}})
 		must(t, err)
 	}
 
-	unit(meta.Root, 1)
+	setUnit(meta.Root, 1)
 	ino, h := createFile(t, d.FS, "f")
 	writeString(t, d.FS, h, 0, string(make([]byte, 2*windowBytes)))
 	must(t, d.FS.Flush(bg, h))
 	d.FS.FlushAll(bg) // then the file is not delegated, and attributes apply at once
-	unit(ino, 0)
+	setUnit(ino, 0)
 
 	want := make([]byte, 2*windowBytes)
 	for off := 0; off < len(want); off += windowBytes { // no window is full
@@ -159,8 +159,8 @@ func TestFlushReplacesMoreExtentsThanOneOpHolds(t *testing.T) {
 	}
 	must(t, d.FS.Flush(bg, h))
 
-	if k := len(extentMapOf(t, d, ino)); k != 4 {
-		t.Errorf("%d pieces: two new ones, and a block behind each", k)
+	if count := len(extentMapOf(t, d, ino)); count != 4 {
+		t.Errorf("%d pieces: two new ones, and a block behind each", count)
 	}
 	if got := readBytes(t, d.FS, ino, len(want)); !bytes.Equal(got, want) {
 		t.Fatal("it does not read back as written")
@@ -199,20 +199,20 @@ func TestConflictRereadsOnlyTheChangedBlock(t *testing.T) {
 	must(t, err)
 	must(t, d.FS.Flush(bg, h))
 
-	const blocks, apart = 20, 40 << 10 // too far to be read together
+	const blocks, distance = 20, 40 << 10 // too far to be read together
 	for i := range int64(blocks) {
-		writeString(t, d.FS, h, i*apart, "1")
+		writeString(t, d.FS, h, i*distance, "1")
 	}
-	oo, err := other.Open(bg, ino, readWrite)
+	otherOpened, err := other.Open(bg, ino, readWrite)
 	must(t, err)
-	_, err = other.Write(bg, oo.Handle, 3*apart, bytes.Repeat([]byte("2"), blockstore.Size), false)
+	_, err = other.Write(bg, otherOpened.Handle, 3*distance, bytes.Repeat([]byte("2"), blockstore.Size), false)
 	must(t, err)
 
-	first := true
+	isFirstWrite := true
 	d.Blocks.OnWrite = func([]byte) error {
-		if first {
-			first = false
-			return other.Flush(bg, oo.Handle)
+		if isFirstWrite {
+			isFirstWrite = false
+			return other.Flush(bg, otherOpened.Handle)
 		}
 		return nil
 	}
@@ -222,8 +222,8 @@ func TestConflictRereadsOnlyTheChangedBlock(t *testing.T) {
 	if _, after := d.Blocks.Counts(); after-before != blocks+1 {
 		t.Errorf("%d reads, want %d", after-before, blocks+1)
 	}
-	if got := readBytes(t, other, ino, 1<<20); string(got[3*apart:3*apart+3]) != "122" || got[4*apart] != '1' {
-		t.Errorf("got %q %q", got[3*apart:3*apart+3], got[4*apart])
+	if got := readBytes(t, other, ino, 1<<20); string(got[3*distance:3*distance+3]) != "122" || got[4*distance] != '1' {
+		t.Errorf("got %q %q", got[3*distance:3*distance+3], got[4*distance])
 	}
 }
 

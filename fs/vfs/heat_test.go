@@ -20,7 +20,7 @@ func TestScatteredReadsFetchHotSteps(t *testing.T) {
 	src := rand.NewChaCha8([32]byte{1})
 	src.Read(data)
 
-	for _, c := range []struct {
+	for _, tc := range []struct {
 		name         string
 		self         bool
 		stride       int
@@ -47,43 +47,43 @@ func TestScatteredReadsFetchHotSteps(t *testing.T) {
 		must(t, d.FS.Flush(bg, h))
 
 		opts := vfs.Options{Self: cluster.PeerID{99}}
-		if c.self {
+		if tc.self {
 			opts.Self = d.Blocks.Peer
 		}
 		fs := d.Join(opts)
 		runInBackground(t, fs)
-		open, err := fs.Open(bg, ino, vfs.OpenMode{Read: true})
+		opened, err := fs.Open(bg, ino, vfs.OpenMode{Read: true})
 		must(t, err)
 
 		p := make([]byte, chunk)
-		for c.large > 0 && large.Load() == 0 { // until Run has begun
-			_, err := fs.Read(bg, open.Handle, size-chunk, p)
+		for tc.large > 0 && large.Load() == 0 { // until Run has begun
+			_, err := fs.Read(bg, opened.Handle, size-chunk, p)
 			must(t, err)
 		}
-		if c.large > 0 {
-			c.small -= 16
-			c.large--
+		if tc.large > 0 {
+			tc.small -= 16
+			tc.large--
 		}
 
 		small.Store(0)
 		large.Store(0)
 		reads := int64(0)
-		for off := size - chunk; off >= 0; off -= c.stride { // backwards is not in sequence
-			n, err := fs.Read(bg, open.Handle, int64(off), p)
+		for off := size - chunk; off >= 0; off -= tc.stride { // backwards is not in sequence
+			n, err := fs.Read(bg, opened.Handle, int64(off), p)
 			must(t, err)
 			if n != chunk || !bytes.Equal(p, data[off:off+chunk]) {
-				t.Fatalf("%s: other bytes at %d", c.name, off)
+				t.Fatalf("%s: other bytes at %d", tc.name, off)
 			}
 			reads++
 		}
 
-		if c.small == 0 {
-			c.small = reads
+		if tc.small == 0 {
+			tc.small = reads
 		}
-		if small.Load() != c.small || large.Load() != c.large {
-			t.Errorf("%s: %d reads were %d small gets and %d large ones, want %d and %d", c.name, reads, small.Load(),
-				large.Load(), c.small, c.large)
+		if small.Load() != tc.small || large.Load() != tc.large {
+			t.Errorf("%s: %d reads were %d small gets and %d large ones, want %d and %d", tc.name, reads, small.Load(),
+				large.Load(), tc.small, tc.large)
 		}
-		fs.Release(open.Handle)
+		fs.Release(opened.Handle)
 	}
 }

@@ -45,9 +45,9 @@ func (s *hookedCoherence) Read(
 ) (time.Duration, error) {
 	_, err := s.SingleMount.Read(ctx, obj, func(v meta.View) error {
 		err := fn(v)
-		if do := s.afterRead; do != nil && obj == s.obj {
+		if hook := s.afterRead; hook != nil && obj == s.obj {
 			s.afterRead = nil
-			do()
+			hook()
 		}
 		return err
 	})
@@ -63,26 +63,26 @@ func TestReadSeesConcurrentLocalCommit(t *testing.T) {
 		s := indexlessStore{d.Meta}
 		fs := d.Remount(s, d.Blocks, c, vfs.Options{Proposer: s})
 
-		e, o, err := fs.Create(bg, vfs.Caller{}, meta.Root, "f", 0o644, vfs.OpenMode{Read: true, Write: true}, nil)
+		e, opened, err := fs.Create(bg, vfs.Caller{}, meta.Root, "f", 0o644, vfs.OpenMode{Read: true, Write: true}, nil)
 		must(t, err)
 		ino := e.Inode.Ino
 		want := bytes.Repeat([]byte("written "), 100)
-		_, err = fs.Write(bg, o.Handle, 0, want, false)
+		_, err = fs.Write(bg, opened.Handle, 0, want, false)
 		must(t, err)
 
 		c.obj = obj(ino)
-		c.afterRead = func() { must(t, fs.Flush(bg, o.Handle)) }
-		if a, err := fs.Getattr(bg, ino); err != nil || a.Inode.Size != int64(len(want)) {
-			t.Errorf("%v: the file has %d bytes, %v", c.obj, a.Inode.Size, err)
+		c.afterRead = func() { must(t, fs.Flush(bg, opened.Handle)) }
+		if attr, err := fs.Getattr(bg, ino); err != nil || attr.Inode.Size != int64(len(want)) {
+			t.Errorf("%v: the file has %d bytes, %v", c.obj, attr.Inode.Size, err)
 		}
 		got := make([]byte, 2*len(want)) // more than is in the buffer, which would answer by itself
-		if n, err := fs.Read(bg, o.Handle, 0, got); err != nil || !bytes.Equal(got[:n], want) {
+		if n, err := fs.Read(bg, opened.Handle, 0, got); err != nil || !bytes.Equal(got[:n], want) {
 			t.Errorf("%v: %d bytes are read, %v", c.obj, n, err)
 		}
 		if c.afterRead != nil {
 			t.Errorf("%v was not looked at", c.obj)
 		}
-		fs.Release(o.Handle)
+		fs.Release(opened.Handle)
 	}
 }
 
@@ -97,7 +97,7 @@ func TestReadSeesConcurrentlyReleasedCommit(t *testing.T) {
 
 			ino, h := createFile(t, fs, "f")
 			writeString(t, fs, h, 0, "written")
-			o, err := fs.Open(bg, ino, vfs.OpenMode{Read: true})
+			opened, err := fs.Open(bg, ino, vfs.OpenMode{Read: true})
 			must(t, err)
 
 			c.obj, c.afterRead = obj(ino), func() {
@@ -107,10 +107,10 @@ func TestReadSeesConcurrentlyReleasedCommit(t *testing.T) {
 				}
 			}
 
-			if a, err := fs.Getattr(bg, ino); err != nil || a.Inode.Size != 7 {
-				t.Errorf("%v, closed %v: the file has %d bytes, %v", c.obj, closed, a.Inode.Size, err)
+			if attr, err := fs.Getattr(bg, ino); err != nil || attr.Inode.Size != 7 {
+				t.Errorf("%v, closed %v: the file has %d bytes, %v", c.obj, closed, attr.Inode.Size, err)
 			}
-			if got := readHandle(t, fs, o.Handle); got != "written" {
+			if got := readHandle(t, fs, opened.Handle); got != "written" {
 				t.Errorf("%v, closed %v: %q is read", c.obj, closed, got)
 			}
 		}
@@ -120,13 +120,13 @@ func TestReadSeesConcurrentlyReleasedCommit(t *testing.T) {
 // pinnedCoherence shows the state after a fixed index, as while a later change is being acknowledged.
 type pinnedCoherence struct {
 	coherencetest.SingleMount
-	at uint64 // 0: the newest
+	pinnedIndex uint64 // 0: the newest
 }
 
 func (p *pinnedCoherence) Read(
 	_ context.Context, _ coherence.CachedObject, fn func(meta.View) error,
 ) (time.Duration, error) {
-	v, err := p.Store.At(p.at)
+	v, err := p.Store.At(p.pinnedIndex)
 	if err != nil {
 		return 0, err
 	}
@@ -151,10 +151,10 @@ func TestAppendBehindUnacknowledgedOneShowsNoZeros(t *testing.T) {
 	must(t, err)
 	before := v.Index()
 	v.Close()
-	appends := vfs.OpenMode{Read: true, Write: true, Append: true}
-	theirs, err := other.Open(bg, ino, appends)
+	mode := vfs.OpenMode{Read: true, Write: true, Append: true}
+	theirs, err := other.Open(bg, ino, mode)
 	must(t, err)
-	ours, err := fs.Open(bg, ino, appends)
+	ours, err := fs.Open(bg, ino, mode)
 	must(t, err)
 
 	store.holdReleases()
@@ -162,16 +162,16 @@ func TestAppendBehindUnacknowledgedOneShowsNoZeros(t *testing.T) {
 	must(t, other.Flush(bg, theirs.Handle))
 	writeString(t, fs, ours.Handle, vfs.AtEnd, "ours")
 
-	c.at = before
+	c.pinnedIndex = before
 	if got := readHandle(t, fs, ours.Handle); got != "first " {
 		t.Errorf("%q is read while the other's is being acknowledged", got)
 	}
-	if a, err := fs.Getattr(bg, ino); err != nil || a.Inode.Size != int64(len("first ours")) {
-		t.Errorf("%d bytes, %v", a.Inode.Size, err)
+	if attr, err := fs.Getattr(bg, ino); err != nil || attr.Inode.Size != int64(len("first ours")) {
+		t.Errorf("%d bytes, %v", attr.Inode.Size, err)
 	}
 
 	store.allowReleases()
-	c.at = 0
+	c.pinnedIndex = 0
 	if got := readHandle(t, fs, ours.Handle); got != "first theirs ours" {
 		t.Errorf("%q is read afterwards", got)
 	}

@@ -16,7 +16,7 @@ import (
 // holdRecorder is a Coherence that records which directories are held exclusively.
 type holdRecorder struct {
 	coherencetest.SingleMount
-	held, all []meta.Ino
+	held, everHeld []meta.Ino
 }
 
 func (h *holdRecorder) Hold(exclusive bool, dirs ...meta.Ino) func() {
@@ -24,7 +24,7 @@ func (h *holdRecorder) Hold(exclusive bool, dirs ...meta.Ino) func() {
 		return func() {}
 	}
 	h.held = append(h.held, dirs...)
-	h.all = append(h.all, dirs...)
+	h.everHeld = append(h.everHeld, dirs...)
 	return func() { h.held = h.held[:len(h.held)-len(dirs)] }
 }
 
@@ -32,45 +32,45 @@ func (h *holdRecorder) Hold(exclusive bool, dirs ...meta.Ino) func() {
 // changed.
 func TestRequestsHoldAllKernelLockedDirectories(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	h := &holdRecorder{SingleMount: coherencetest.SingleMount{Store: d.Meta}}
-	fs := d.Remount(d.Meta, d.Blocks, h, vfs.Options{})
+	recorder := &holdRecorder{SingleMount: coherencetest.SingleMount{Store: d.Meta}}
+	fs := d.Remount(d.Meta, d.Blocks, recorder, vfs.Options{})
 
-	mkdir := func(in meta.Ino, name string) meta.Ino {
-		e, err := fs.Mkdir(bg, vfs.Caller{}, in, name, 0o755, nil)
+	mkdir := func(parent meta.Ino, name string) meta.Ino {
+		e, err := fs.Mkdir(bg, vfs.Caller{}, parent, name, 0o755, nil)
 		must(t, err)
 		return e.Inode.Ino
 	}
 	a, b := mkdir(meta.Root, "a"), mkdir(meta.Root, "b")
 	moved, replaced := mkdir(a, "x"), mkdir(b, "y")
 
-	check := func(what string, err error, want ...meta.Ino) {
+	requireHeld := func(request string, err error, want ...meta.Ino) {
 		t.Helper()
 		must(t, err)
-		slices.Sort(h.all)
+		slices.Sort(recorder.everHeld)
 		slices.Sort(want)
-		if !slices.Equal(h.all, want) || len(h.held) != 0 {
-			t.Errorf("%s held %v, want %v; still held: %v", what, h.all, want, h.held)
+		if !slices.Equal(recorder.everHeld, want) || len(recorder.held) != 0 {
+			t.Errorf("%s held %v, want %v; still held: %v", request, recorder.everHeld, want, recorder.held)
 		}
-		h.all = nil
+		recorder.everHeld = nil
 	}
 
-	h.all = nil
-	check("rename", fs.Rename(bg, a, "x", b, "y", 0), a, b, moved, replaced)
-	check("rename in place", fs.Rename(bg, b, "y", b, "z", 0), b, moved)
+	recorder.everHeld = nil
+	requireHeld("rename", fs.Rename(bg, a, "x", b, "y", 0), a, b, moved, replaced)
+	requireHeld("rename in place", fs.Rename(bg, b, "y", b, "z", 0), b, moved)
 	_, err := fs.Setattr(bg, a, meta.SetAttr{Mask: meta.SetMode, Mode: 0o700, Time: 1})
-	check("chmod", err, a)
-	check("rmdir", fs.Rmdir(bg, b, "z"), b, moved)
+	requireHeld("chmod", err, a)
+	requireHeld("rmdir", fs.Rmdir(bg, b, "z"), b, moved)
 }
 
 // laggingStore is a store whose newest view is older than the state that ops find.
 type laggingStore struct {
 	*metatest.Local
-	at uint64
+	newestIndex uint64
 }
 
 func (l *laggingStore) At(index uint64) (meta.View, error) {
 	if index == 0 {
-		index = l.at
+		index = l.newestIndex
 	}
 	return l.Local.At(index)
 }

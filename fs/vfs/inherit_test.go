@@ -64,9 +64,9 @@ func TestClosedFilesLeaveTheLedger(t *testing.T) {
 		writeString(t, d.FS, h, 0, "x")
 		must(t, d.FS.Locks().Unlock(bg, h, rangeLock(i+1, 3, 4, true)))
 		d.FS.Release(h)
-		o, err := d.FS.Open(bg, ino, readWrite)
+		opened, err := d.FS.Open(bg, ino, readWrite)
 		must(t, err)
-		h = o.Handle
+		h = opened.Handle
 	}
 	if !ledger.Open(d.Memory).Valid() {
 		t.Error("the ledger is full")
@@ -76,10 +76,10 @@ func TestClosedFilesLeaveTheLedger(t *testing.T) {
 func TestLostFilesSeparatesRefusedFromDropped(t *testing.T) {
 	const dropped, refused, replayed = 100, 101, 102
 	d := vfstest.NewCrashableDrive(t)
-	ended := ledger.Open(d.Memory)
-	vfs.NoteLoss(ended, dropped)
-	vfs.NoteLoss(ended, refused) // a conflict copy leaves the same record
-	vfs.NoteRefusal(ended, refused)
+	oldLedger := ledger.Open(d.Memory)
+	vfs.NoteLoss(oldLedger, dropped)
+	vfs.NoteLoss(oldLedger, refused) // a conflict copy leaves the same record
+	vfs.NoteRefusal(oldLedger, refused)
 	d.MountAnew(t)
 	vfs.NoteLoss(ledger.Open(d.Memory), replayed)
 	lost, late := d.FS.LostFiles()

@@ -18,7 +18,7 @@ func TestTinyFilesAreStoredInline(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{Inline: alwaysTrue})
 	ino, h := createFile(t, d.FS, "f")
 
-	expect := func(what, want string, puts int) {
+	flushAndCheck := func(what, want string, puts int) {
 		t.Helper()
 		before, reads := d.Blocks.Counts()
 		must(t, d.FS.Flush(bg, h))
@@ -26,42 +26,42 @@ func TestTinyFilesAreStoredInline(t *testing.T) {
 		if got := readBytes(t, d.FS, ino, 2000); string(got) != want {
 			t.Errorf("%s: the file is %q, want %q", what, got, want)
 		}
-		after, now := d.Blocks.Counts()
-		if after-before != puts || (puts == 0 && now != reads) {
-			t.Errorf("%s: %d puts and %d reads, want %d puts", what, after-before, now-reads, puts)
+		after, readsAfter := d.Blocks.Counts()
+		if after-before != puts || (puts == 0 && readsAfter != reads) {
+			t.Errorf("%s: %d puts and %d reads, want %d puts", what, after-before, readsAfter-reads, puts)
 		}
 		if m := extentMapOf(t, d, ino); len(m) != 1 || m[0].Inline != "" != (puts == 0) {
 			t.Errorf("%s: the map is %v", what, m)
 		}
 	}
 
-	size := func(n int64) {
+	truncate := func(n int64) {
 		t.Helper()
 		_, err := d.FS.Setattr(bg, ino, meta.SetAttr{Mask: meta.SetSize, Size: n})
 		must(t, err)
 	}
 
 	writeString(t, d.FS, h, 0, "hello")
-	expect("a tiny file", "hello", 0)
+	flushAndCheck("a tiny file", "hello", 0)
 	writeString(t, d.FS, h, 1, "EL")
-	expect("written in the middle", "hELlo", 0)
+	flushAndCheck("written in the middle", "hELlo", 0)
 	writeString(t, d.FS, h, 8, "!")
-	expect("with a gap", "hELlo\x00\x00\x00!", 0)
+	flushAndCheck("with a gap", "hELlo\x00\x00\x00!", 0)
 
-	size(3)
-	expect("truncated", "hEL", 0)
-	size(1000)
-	expect("extended by a hole", "hEL"+strings.Repeat("\x00", 997), 0)
+	truncate(3)
+	flushAndCheck("truncated", "hEL", 0)
+	truncate(1000)
+	flushAndCheck("extended by a hole", "hEL"+strings.Repeat("\x00", 997), 0)
 
-	size(5)
+	truncate(5)
 	writeString(t, d.FS, h, 5, strings.Repeat("x", 251))
-	expect("256 bytes", "hEL\x00\x00"+strings.Repeat("x", 251), 0)
+	flushAndCheck("256 bytes", "hEL\x00\x00"+strings.Repeat("x", 251), 0)
 	writeString(t, d.FS, h, 256, "y")
-	expect("257 bytes", "hEL\x00\x00"+strings.Repeat("x", 251)+"y", 1)
+	flushAndCheck("257 bytes", "hEL\x00\x00"+strings.Repeat("x", 251)+"y", 1)
 
-	size(0)
+	truncate(0)
 	writeString(t, d.FS, h, 0, "new")
-	expect("written again", "new", 0)
+	flushAndCheck("written again", "new", 0)
 	st, err := d.FS.Getattr(bg, ino)
 	must(t, err)
 	if st.Inode.Blocks != 1 {
@@ -85,14 +85,14 @@ func TestInlineHeadSurvivesGrowthAndCopy(t *testing.T) {
 	}
 
 	for _, at := range []int64{0, 512} {
-		to, c := createFile(t, d.FS, "copy"+string(rune('0'+at/512)))
+		copyIno, copyHandle := createFile(t, d.FS, "copy"+string(rune('0'+at/512)))
 		for done := int64(0); done < int64(len(want)); {
-			n, err := d.FS.CopyRange(bg, h, done, c, at+done, int64(len(want))-done, false)
+			n, err := d.FS.CopyRange(bg, h, done, copyHandle, at+done, int64(len(want))-done, false)
 			must(t, err)
 			done += n
 		}
-		must(t, d.FS.Flush(bg, c))
-		if got := readBytes(t, d.FS, to, len(want)+int(at)); !bytes.Equal(got[at:], want) {
+		must(t, d.FS.Flush(bg, copyHandle))
+		if got := readBytes(t, d.FS, copyIno, len(want)+int(at)); !bytes.Equal(got[at:], want) {
 			t.Errorf("the copy at %d has other bytes", at)
 		}
 	}
@@ -100,22 +100,22 @@ func TestInlineHeadSurvivesGrowthAndCopy(t *testing.T) {
 
 // Tiny files stay on peers where each block has an extent of its own, and while older peers are in the cluster.
 func TestTinyFilesStayOnPeersWhenInliningIsOff(t *testing.T) {
-	older := false
-	d := fstest.NewDrive(t, vfs.Options{Inline: func() bool { return !older }})
-	for _, c := range []struct {
+	hasOlderPeers := false
+	d := fstest.NewDrive(t, vfs.Options{Inline: func() bool { return !hasOlderPeers }})
+	for _, tc := range []struct {
 		name   string
 		older  bool
 		layout placement.Layout
 	}{{"unit", false, placement.Layout{UnitBlocks: 1}}, {"older", true, placement.Layout{}}} {
-		older = c.older
-		ino, h := createFile(t, d.FS, c.name)
-		_, err := d.FS.Setattr(bg, ino, meta.SetAttr{Mask: meta.SetLayout, Layout: c.layout})
+		hasOlderPeers = tc.older
+		ino, h := createFile(t, d.FS, tc.name)
+		_, err := d.FS.Setattr(bg, ino, meta.SetAttr{Mask: meta.SetLayout, Layout: tc.layout})
 		must(t, err)
 		must(t, d.FS.Flush(bg, h))
 		writeString(t, d.FS, h, 0, "a")
 		must(t, d.FS.Flush(bg, h))
 		if m := extentMapOf(t, d, ino); len(m) != 1 || len(m[0].Location.Peers) == 0 {
-			t.Errorf("%s: the map is %v", c.name, m)
+			t.Errorf("%s: the map is %v", tc.name, m)
 		}
 	}
 }

@@ -24,21 +24,21 @@ type lateWriteFixture struct {
 }
 
 func newLateWriteFixture(t *testing.T) lateWriteFixture {
-	r := lateWriteFixture{MountPair: vfstest.NewMountPair(t), t: t}
-	_, err := r.MetaA.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Newest}))
+	f := lateWriteFixture{MountPair: vfstest.NewMountPair(t), t: t}
+	_, err := f.MetaA.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Newest}))
 	must(t, err)
-	r.B = fstest.NewFS(r.MetaA.Machine(), r.StoreOfB(), r.Blocks, coherencetest.SingleMount{Store: r.MetaB},
+	f.B = fstest.NewFS(f.MetaA.Machine(), f.StoreOfB(), f.Blocks, coherencetest.SingleMount{Store: f.MetaB},
 		vfs.Options{
 			Session:  vfstest.SessionOfB,
 			Describe: fstest.Describe,
-			HasLease: func() bool { return !r.Leaseless.Load() },
+			HasLease: func() bool { return !f.Leaseless.Load() },
 		})
-	r.ino, r.handleA = createFile(t, r.A, "f")
-	r.saveOnA(0, "....")
-	o, err := r.B.Open(bg, r.ino, readWrite)
+	f.ino, f.handleA = createFile(t, f.A, "f")
+	f.saveOnA(0, "....")
+	opened, err := f.B.Open(bg, f.ino, readWrite)
 	must(t, err)
-	r.handleB = o.Handle
-	return r
+	f.handleB = opened.Handle
+	return f
 }
 
 // saveOnA writes and flushes through mount A.
@@ -72,171 +72,171 @@ func (f lateWriteFixture) closeAndExpect(file, copied string) {
 }
 
 func TestLateBytesGoIntoFileOrConflictCopy(t *testing.T) {
-	changeUnnoticed := func(r lateWriteFixture, change func()) {
-		r.failFlushOnB()
-		r.MuteChanges.Store(true)
+	changeUnnoticed := func(f lateWriteFixture, change func()) {
+		f.failFlushOnB()
+		f.MuteChanges.Store(true)
 		change()
-		r.B.Reset()
-		r.MuteChanges.Store(false)
+		f.B.Reset()
+		f.MuteChanges.Store(false)
 	}
 
 	for name, scenario := range map[string]func(*testing.T, lateWriteFixture){
-		"without trouble the last flush wins": func(t *testing.T, r lateWriteFixture) {
-			writeString(t, r.B, r.handleB, 0, "bb")
-			r.saveOnA(1, "aa")
-			r.closeAndExpect("bba.", "")
+		"without trouble the last flush wins": func(t *testing.T, f lateWriteFixture) {
+			writeString(t, f.B, f.handleB, 0, "bb")
+			f.saveOnA(1, "aa")
+			f.closeAndExpect("bba.", "")
 		},
-		"all changes go together": func(t *testing.T, r lateWriteFixture) {
-			writeString(t, r.B, r.handleB, 0, "bb")
-			r.failFlushOnB()
-			r.saveOnA(0, "a")
-			writeString(t, r.B, r.handleB, 5, "c")
-			r.closeAndExpect("a...", "bb\x00\x00\x00c")
+		"all changes go together": func(t *testing.T, f lateWriteFixture) {
+			writeString(t, f.B, f.handleB, 0, "bb")
+			f.failFlushOnB()
+			f.saveOnA(0, "a")
+			writeString(t, f.B, f.handleB, 5, "c")
+			f.closeAndExpect("a...", "bb\x00\x00\x00c")
 		},
-		"a write that waits for the copy fails": func(t *testing.T, r lateWriteFixture) {
-			writeString(t, r.B, r.handleB, 0, "bb")
-			r.failFlushOnB()
-			r.saveOnA(0, "a")
-			_, err := r.B.Write(bg, r.handleB, vfs.AtEnd, []byte("c"), false)
+		"a write that waits for the copy fails": func(t *testing.T, f lateWriteFixture) {
+			writeString(t, f.B, f.handleB, 0, "bb")
+			f.failFlushOnB()
+			f.saveOnA(0, "a")
+			_, err := f.B.Write(bg, f.handleB, vfs.AtEnd, []byte("c"), false)
 			requireKind(t, err, fault.Ended)
-			r.closeAndExpect("a...", "bb")
+			f.closeAndExpect("a...", "bb")
 		},
-		"so does a truncation": func(t *testing.T, r lateWriteFixture) {
-			writeString(t, r.B, r.handleB, 0, "bb")
-			r.failFlushOnB()
-			r.saveOnA(0, "a")
-			_, err := r.B.Fsetattr(bg, r.handleB, meta.SetAttr{Mask: meta.SetSize, Time: 1})
+		"so does a truncation": func(t *testing.T, f lateWriteFixture) {
+			writeString(t, f.B, f.handleB, 0, "bb")
+			f.failFlushOnB()
+			f.saveOnA(0, "a")
+			_, err := f.B.Fsetattr(bg, f.handleB, meta.SetAttr{Mask: meta.SetSize, Time: 1})
 			requireKind(t, err, fault.Ended)
-			r.closeAndExpect("a...", "bb")
+			f.closeAndExpect("a...", "bb")
 		},
-		"a snapshot hides the range": func(t *testing.T, r lateWriteFixture) {
-			writeString(t, r.B, r.handleB, 2, "b")
-			changeUnnoticed(r, func() { r.saveOnA(0, "a") })
-			r.closeAndExpect("a...", "\x00\x00b")
+		"a snapshot hides the range": func(t *testing.T, f lateWriteFixture) {
+			writeString(t, f.B, f.handleB, 2, "b")
+			changeUnnoticed(f, func() { f.saveOnA(0, "a") })
+			f.closeAndExpect("a...", "\x00\x00b")
 		},
-		"a snapshot hides nothing": func(t *testing.T, r lateWriteFixture) {
-			writeString(t, r.B, r.handleB, 2, "b")
-			changeUnnoticed(r, func() { createFile(t, r.A, "other") })
-			r.closeAndExpect("..b.", "")
+		"a snapshot hides nothing": func(t *testing.T, f lateWriteFixture) {
+			writeString(t, f.B, f.handleB, 2, "b")
+			changeUnnoticed(f, func() { createFile(t, f.A, "other") })
+			f.closeAndExpect("..b.", "")
 		},
-		"a snapshot hides an append": func(t *testing.T, r lateWriteFixture) {
-			writeString(t, r.B, r.handleB, vfs.AtEnd, "b")
-			changeUnnoticed(r, func() { r.saveOnA(vfs.AtEnd, "a") })
-			r.closeAndExpect("....ab", "")
+		"a snapshot hides an append": func(t *testing.T, f lateWriteFixture) {
+			writeString(t, f.B, f.handleB, vfs.AtEnd, "b")
+			changeUnnoticed(f, func() { f.saveOnA(vfs.AtEnd, "a") })
+			f.closeAndExpect("....ab", "")
 		},
-		"a snapshot hides a truncation": func(t *testing.T, r lateWriteFixture) {
-			writeString(t, r.B, r.handleB, vfs.AtEnd, "b")
-			changeUnnoticed(r, func() {
-				_, err := r.A.Setattr(bg, r.ino, meta.SetAttr{Mask: meta.SetSize, Size: 1, Time: 1})
+		"a snapshot hides a truncation": func(t *testing.T, f lateWriteFixture) {
+			writeString(t, f.B, f.handleB, vfs.AtEnd, "b")
+			changeUnnoticed(f, func() {
+				_, err := f.A.Setattr(bg, f.ino, meta.SetAttr{Mask: meta.SetSize, Size: 1, Time: 1})
 				must(t, err)
 			})
-			r.closeAndExpect(".", "b")
+			f.closeAndExpect(".", "b")
 		},
-		"an append misses the truncation of an empty file": func(t *testing.T, r lateWriteFixture) {
+		"an append misses the truncation of an empty file": func(t *testing.T, f lateWriteFixture) {
 			empty := meta.SetAttr{Mask: meta.SetSize, Time: 1}
-			must(t, errorOf(r.A.Setattr(bg, r.ino, empty)))
-			writeString(t, r.B, r.handleB, vfs.AtEnd, "b")
-			r.failFlushOnB()
-			must(t, errorOf(r.A.Setattr(bg, r.ino, empty)))
-			r.saveOnA(0, "a")
-			r.closeAndExpect("a", "b")
+			must(t, errorOf(f.A.Setattr(bg, f.ino, empty)))
+			writeString(t, f.B, f.handleB, vfs.AtEnd, "b")
+			f.failFlushOnB()
+			must(t, errorOf(f.A.Setattr(bg, f.ino, empty)))
+			f.saveOnA(0, "a")
+			f.closeAndExpect("a", "b")
 		},
-		"an append without a lease is late at once": func(t *testing.T, r lateWriteFixture) {
-			r.Leaseless.Store(true)
-			r.B.LoseDelegations()
-			writeString(t, r.B, r.handleB, vfs.AtEnd, "b")
-			must(t, errorOf(r.A.Setattr(bg, r.ino, meta.SetAttr{Mask: meta.SetSize, Size: 1, Time: 1})))
-			r.Leaseless.Store(false)
-			r.closeAndExpect(".", "b")
+		"an append without a lease is late at once": func(t *testing.T, f lateWriteFixture) {
+			f.Leaseless.Store(true)
+			f.B.LoseDelegations()
+			writeString(t, f.B, f.handleB, vfs.AtEnd, "b")
+			must(t, errorOf(f.A.Setattr(bg, f.ino, meta.SetAttr{Mask: meta.SetSize, Size: 1, Time: 1})))
+			f.Leaseless.Store(false)
+			f.closeAndExpect(".", "b")
 		},
-		"an append under the next lease is not late": func(t *testing.T, r lateWriteFixture) {
-			r.B.LoseDelegations()
-			writeString(t, r.B, r.handleB, vfs.AtEnd, "b")
-			must(t, errorOf(r.A.Setattr(bg, r.ino, meta.SetAttr{Mask: meta.SetSize, Size: 1, Time: 1})))
-			r.closeAndExpect(".b", "")
+		"an append under the next lease is not late": func(t *testing.T, f lateWriteFixture) {
+			f.B.LoseDelegations()
+			writeString(t, f.B, f.handleB, vfs.AtEnd, "b")
+			must(t, errorOf(f.A.Setattr(bg, f.ino, meta.SetAttr{Mask: meta.SetSize, Size: 1, Time: 1})))
+			f.closeAndExpect(".b", "")
 		},
-		"a busy writer elsewhere starves nobody": func(t *testing.T, r lateWriteFixture) {
-			writeString(t, r.B, r.handleB, 0, "b")
-			r.failFlushOnB()
-			r.BeforeOp = func(meta.Op) { r.saveOnA(4096, "a") }
-			r.closeAndExpect("b...\x00\x00\x00\x00", "")
+		"a busy writer elsewhere starves nobody": func(t *testing.T, f lateWriteFixture) {
+			writeString(t, f.B, f.handleB, 0, "b")
+			f.failFlushOnB()
+			f.BeforeOp = func(meta.Op) { f.saveOnA(4096, "a") }
+			f.closeAndExpect("b...\x00\x00\x00\x00", "")
 		},
-		"a commit is overtaken on its way": func(t *testing.T, r lateWriteFixture) {
-			r.saveOnA(0, strings.Repeat(".", 512))
-			writeString(t, r.B, r.handleB, 0, strings.Repeat("b", 512))
-			r.BeforeOp = func(meta.Op) {
-				r.BeforeOp = nil
-				r.B.LoseDelegations()
-				r.saveOnA(0, "a")
+		"a commit is overtaken on its way": func(t *testing.T, f lateWriteFixture) {
+			f.saveOnA(0, strings.Repeat(".", 512))
+			writeString(t, f.B, f.handleB, 0, strings.Repeat("b", 512))
+			f.BeforeOp = func(meta.Op) {
+				f.BeforeOp = nil
+				f.B.LoseDelegations()
+				f.saveOnA(0, "a")
 			}
-			r.closeAndExpect("a.......", "bbbbbbbb")
+			f.closeAndExpect("a.......", "bbbbbbbb")
 		},
-		"nobody reads a mixture of the versions": func(t *testing.T, r lateWriteFixture) {
-			writeString(t, r.B, r.handleB, 0, "bb")
-			r.failFlushOnB()
-			r.saveOnA(0, "aaa")
-			requireKind(t, errorOf(r.B.Read(bg, r.handleB, 0, make([]byte, 4))), fault.Ended)
-			if got := readContent(t, r.B, r.ino); got != "aaa." {
+		"nobody reads a mixture of the versions": func(t *testing.T, f lateWriteFixture) {
+			writeString(t, f.B, f.handleB, 0, "bb")
+			f.failFlushOnB()
+			f.saveOnA(0, "aaa")
+			requireKind(t, errorOf(f.B.Read(bg, f.handleB, 0, make([]byte, 4))), fault.Ended)
+			if got := readContent(t, f.B, f.ino); got != "aaa." {
 				t.Errorf("the late mount shows %q", got)
 			}
-			r.closeAndExpect("aaa.", "bb")
+			f.closeAndExpect("aaa.", "bb")
 		},
-		"a later open writes to the newer version": func(t *testing.T, r lateWriteFixture) {
-			writeString(t, r.B, r.handleB, 0, "bb")
-			changeUnnoticed(r, func() { r.saveOnA(0, "a") })
-			o, err := r.B.Open(bg, r.ino, readWrite)
+		"a later open writes to the newer version": func(t *testing.T, f lateWriteFixture) {
+			writeString(t, f.B, f.handleB, 0, "bb")
+			changeUnnoticed(f, func() { f.saveOnA(0, "a") })
+			opened, err := f.B.Open(bg, f.ino, readWrite)
 			must(t, err)
-			writeString(t, r.B, o.Handle, 3, "c")
-			must(t, r.B.Flush(bg, o.Handle))
-			r.closeAndExpect("a..c", "bb")
+			writeString(t, f.B, opened.Handle, 3, "c")
+			must(t, f.B.Flush(bg, opened.Handle))
+			f.closeAndExpect("a..c", "bb")
 		},
-		"a full quota sends the copy to lost+found": func(t *testing.T, r lateWriteFixture) {
-			dir, err := r.A.Mkdir(bg, vfs.Caller{}, meta.Root, "d", 0o755, nil)
+		"a full quota sends the copy to lost+found": func(t *testing.T, f lateWriteFixture) {
+			dir, err := f.A.Mkdir(bg, vfs.Caller{}, meta.Root, "d", 0o755, nil)
 			must(t, err)
-			must(t, errorOf(r.MetaA.Apply(bg, meta.SetQuota{Dir: dir.Inode.Ino, MaxBytes: meta.NoLimit, MaxFiles: 2})))
-			must(t, r.A.Rename(bg, meta.Root, "f", dir.Inode.Ino, "f", 0))
-			must(t, errorOf(r.MetaA.Apply(bg, meta.SetQuota{Dir: dir.Inode.Ino, MaxBytes: meta.NoLimit, MaxFiles: 1})))
+			must(t, errorOf(f.MetaA.Apply(bg, meta.SetQuota{Dir: dir.Inode.Ino, MaxBytes: meta.NoLimit, MaxFiles: 2})))
+			must(t, f.A.Rename(bg, meta.Root, "f", dir.Inode.Ino, "f", 0))
+			must(t, errorOf(f.MetaA.Apply(bg, meta.SetQuota{Dir: dir.Inode.Ino, MaxBytes: meta.NoLimit, MaxFiles: 1})))
 
-			writeString(t, r.B, r.handleB, 0, "bb")
-			r.failFlushOnB()
-			r.saveOnA(0, "a")
-			r.B.FlushAll(bg)
+			writeString(t, f.B, f.handleB, 0, "bb")
+			f.failFlushOnB()
+			f.saveOnA(0, "a")
+			f.B.FlushAll(bg)
 
-			st, err := fstest.Paths(r.A).Stat("lost+found-0/f")
+			st, err := fstest.Paths(f.A).Stat("lost+found-0/f")
 			must(t, err)
-			if readContent(t, r.A, meta.Ino(st.Ino)) != "bb" || readContent(t, r.B, r.ino) != "a..." {
+			if readContent(t, f.A, meta.Ino(st.Ino)) != "bb" || readContent(t, f.B, f.ino) != "a..." {
 				t.Error("the file or its copy has wrong bytes")
 			}
 		},
-		"a busy writer of the same bytes starves nobody": func(t *testing.T, r lateWriteFixture) {
-			writeString(t, r.B, r.handleB, 0, strings.Repeat("b", 512))
-			r.BeforeOp = func(meta.Op) {
+		"a busy writer of the same bytes starves nobody": func(t *testing.T, f lateWriteFixture) {
+			writeString(t, f.B, f.handleB, 0, strings.Repeat("b", 512))
+			f.BeforeOp = func(meta.Op) {
 				for range 40 {
-					r.saveOnA(0, strings.Repeat("a", 512))
+					f.saveOnA(0, strings.Repeat("a", 512))
 				}
 			}
-			r.closeAndExpect("bbbbbbbb", "")
+			f.closeAndExpect("bbbbbbbb", "")
 		},
-		"an outage follows many tries": func(t *testing.T, r lateWriteFixture) {
-			writeString(t, r.B, r.handleB, 0, strings.Repeat("b", 512))
+		"an outage follows many tries": func(t *testing.T, f lateWriteFixture) {
+			writeString(t, f.B, f.handleB, 0, strings.Repeat("b", 512))
 			tries := 0
-			r.BeforeOp = func(meta.Op) {
+			f.BeforeOp = func(meta.Op) {
 				tries++
 				if tries == 5 {
-					r.BeforeOp = nil
-					r.B.LoseDelegations()
-					r.ClockSkew.Add(int64(meta.RaceWindow))
+					f.BeforeOp = nil
+					f.B.LoseDelegations()
+					f.ClockSkew.Add(int64(meta.RaceWindow))
 				}
-				r.saveOnA(0, strings.Repeat("a", 512))
+				f.saveOnA(0, strings.Repeat("a", 512))
 			}
-			r.closeAndExpect("aaaaaaaa", "bbbbbbbb")
+			f.closeAndExpect("aaaaaaaa", "bbbbbbbb")
 		},
-		"the rest follows a refused batch": func(t *testing.T, r lateWriteFixture) {
-			writeString(t, r.B, r.handleB, 6, "b")
-			r.failFlushOnB()
-			refused := meta.Commit{Ino: r.ino, End: 6, Extents: []extent.Extent{extent.NewInline(1, "queued")}}
-			r.B.Overtaken(bg, meta.LastKnownFileAttrs{}, []meta.Commit{refused}, true, func() {})
-			r.closeAndExpect("....", "queuedb")
+		"the rest follows a refused batch": func(t *testing.T, f lateWriteFixture) {
+			writeString(t, f.B, f.handleB, 6, "b")
+			f.failFlushOnB()
+			refused := meta.Commit{Ino: f.ino, End: 6, Extents: []extent.Extent{extent.NewInline(1, "queued")}}
+			f.B.Overtaken(bg, meta.LastKnownFileAttrs{}, []meta.Commit{refused}, true, func() {})
+			f.closeAndExpect("....", "queuedb")
 		},
 	} {
 		t.Run(name, func(t *testing.T) { scenario(t, newLateWriteFixture(t)) })

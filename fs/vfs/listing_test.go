@@ -29,7 +29,7 @@ func TestListingsTakeConstantMemory(t *testing.T) {
 }
 
 // measureListingHeap returns the most heap bytes in use while a directory of n names is listed.
-func measureListingHeap(t *testing.T, n int) (most int64) {
+func measureListingHeap(t *testing.T, n int) (peak int64) {
 	const page = 500
 	d := fstest.NewDrive(t, vfs.Options{})
 	f, err := d.Meta.Apply(bg, meta.Create{Dir: meta.Root, Name: "0", Type: meta.File})
@@ -43,17 +43,17 @@ func measureListingHeap(t *testing.T, n int) (most int64) {
 	dir, err := d.FS.Opendir(bg, meta.Root)
 	must(t, err)
 	seen := 0
-	at := meta.DirCursor(0)
+	cursor := meta.DirCursor(0)
 	for pages := 1; ; pages++ {
-		list, err := d.FS.Readdir(bg, dir, at, page, true, nil)
+		list, err := d.FS.Readdir(bg, dir, cursor, page, true, nil)
 		must(t, err)
 		if len(list) == 0 {
 			break
 		}
 		seen += len(list)
-		at = list[len(list)-1].Cursor
+		cursor = list[len(list)-1].Cursor
 		if pages%(n/page/2) == 0 { // in the middle and at the end
-			most = max(most, heapInUse())
+			peak = max(peak, heapInUse())
 		}
 		runtime.KeepAlive(list)
 	}
@@ -62,7 +62,7 @@ func measureListingHeap(t *testing.T, n int) (most int64) {
 		t.Fatalf("%d names of %d", seen, n)
 	}
 	d.FS.Release(dir)
-	return most - before
+	return peak - before
 }
 
 // heapInUse returns the heap bytes in use.

@@ -26,7 +26,7 @@ var appendMode = vfs.OpenMode{Read: true, Write: true, Append: true}
 
 // Bytes that are written while an append fails are not lost when both are repeated, whoever repeats them.
 func TestWriteDuringAFailedAppendIsKept(t *testing.T) {
-	for name, again := range map[string]func(*vfs.FS, meta.Ino, vfs.Handle) error{
+	for name, retry := range map[string]func(*vfs.FS, meta.Ino, vfs.Handle) error{
 		"fsync": func(fs *vfs.FS, _ meta.Ino, h vfs.Handle) error { return fs.Fsync(bg, h) },
 		"truncate": func(fs *vfs.FS, ino meta.Ino, _ vfs.Handle) error {
 			_, err := fs.Setattr(bg, ino, meta.SetAttr{Mask: meta.SetSize, Size: 8, Time: 1})
@@ -39,24 +39,24 @@ func TestWriteDuringAFailedAppendIsKept(t *testing.T) {
 			writeString(t, d.FS, h, 0, "head")
 			must(t, d.FS.Flush(bg, h))
 
-			a, err := d.FS.Open(bg, ino, appendMode)
+			appender, err := d.FS.Open(bg, ino, appendMode)
 			must(t, err)
-			writeString(t, d.FS, a.Handle, 0, "tail")
+			writeString(t, d.FS, appender.Handle, 0, "tail")
 			d.Blocks.OnWrite = func([]byte) error {
 				writeString(t, d.FS, h, 0, "HEAD")
 				return fault.NoSpace
 			}
 
-			if err := d.FS.Flush(bg, a.Handle); !errors.Is(err, fault.NoSpace) {
+			if err := d.FS.Flush(bg, appender.Handle); !errors.Is(err, fault.NoSpace) {
 				t.Fatalf("close: %v", err)
 			}
 
 			d.Blocks.OnWrite = nil
-			must(t, again(d.FS, ino, a.Handle))
+			must(t, retry(d.FS, ino, appender.Handle))
 			if got := readContent(t, d.FS, ino); got != "HEADtail" {
 				t.Fatalf("got %q", got)
 			}
-			must(t, d.FS.Fsync(bg, a.Handle))
+			must(t, d.FS.Fsync(bg, appender.Handle))
 			if n := d.FS.DirtyBytes(); n != 0 {
 				t.Fatalf("%d bytes are still charged", n)
 			}
@@ -70,41 +70,41 @@ type observedContext struct {
 	onWait func()
 }
 
-func (w observedContext) Done() <-chan struct{} {
-	w.onWait()
-	return w.Context.Done()
+func (c observedContext) Done() <-chan struct{} {
+	c.onWait()
+	return c.Context.Done()
 }
 
 // If a mount appends to a delegated file while another one recalls it, its bytes replace none that the other appends.
 func TestAppendDuringARecallLosesNoBytes(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	other := d.Join(vfs.Options{})
-	e, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appendMode, nil)
+	e, opened, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appendMode, nil)
 	must(t, err)
-	writeString(t, d.FS, o.Handle, 0, "one ")
+	writeString(t, d.FS, opened.Handle, 0, "one ")
 
 	var once sync.Once
 	var wrote <-chan error
 	d.Blocks.OnWrite = func([]byte) error {
 		once.Do(func() {
-			on := make(chan struct{})
-			ctx := observedContext{bg, sync.OnceFunc(func() { close(on) })}
+			writeStarted := make(chan struct{})
+			ctx := observedContext{bg, sync.OnceFunc(func() { close(writeStarted) })}
 			wrote = startAsync(func() error {
-				_, err := d.FS.Write(ctx, o.Handle, 0, []byte("two "), false)
+				_, err := d.FS.Write(ctx, opened.Handle, 0, []byte("two "), false)
 				ctx.onWait()
 				return err
 			})
-			<-on
+			<-writeStarted
 		})
 		return nil
 	}
 
-	b, err := other.Open(bg, e.Inode.Ino, appendMode)
+	otherOpened, err := other.Open(bg, e.Inode.Ino, appendMode)
 	must(t, err)
-	writeString(t, other, b.Handle, 0, "other ")
-	must(t, other.Flush(bg, b.Handle))
+	writeString(t, other, otherOpened.Handle, 0, "other ")
+	must(t, other.Flush(bg, otherOpened.Handle))
 	must(t, <-wrote)
-	must(t, d.FS.Flush(bg, o.Handle))
+	must(t, d.FS.Flush(bg, opened.Handle))
 
 	got := readContent(t, other, e.Inode.Ino)
 	for _, s := range []string{"one ", "two ", "other "} {
@@ -121,9 +121,9 @@ type releaseHookStore struct {
 }
 
 func (s *releaseHookStore) Released(ctx context.Context, index uint64) error {
-	if done := s.onRelease; done != nil {
+	if hook := s.onRelease; hook != nil {
 		s.onRelease = nil
-		done()
+		hook()
 	}
 	return s.gatedStore.Released(ctx, index)
 }
@@ -137,44 +137,44 @@ func TestWriteSucceedsIfAnotherTakesItsBufferRoom(t *testing.T) {
 	fs := d.BareOn(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, opts)
 
 	part := strings.Repeat("x", 7<<10)
-	var hs []vfs.Handle
+	var handles []vfs.Handle
 	for _, name := range []string{"a", "b", "c", "d"} {
 		_, h := createFile(t, fs, name)
-		hs = append(hs, h)
+		handles = append(handles, h)
 	}
 
-	writeString(t, fs, hs[0], 0, part)
-	writeString(t, fs, hs[1], 0, part)
-	s.onRelease = func() { writeString(t, fs, hs[2], 0, part) }
-	writeString(t, fs, hs[3], 0, part)
+	writeString(t, fs, handles[0], 0, part)
+	writeString(t, fs, handles[1], 0, part)
+	s.onRelease = func() { writeString(t, fs, handles[2], 0, part) }
+	writeString(t, fs, handles[3], 0, part)
 }
 
 // A writer that makes room skips files whose flushes fail. It gets an error only if no file can be flushed.
 func TestMakingBufferRoomSkipsFailingFiles(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{DirtyBytes: 16 << 10, FileBytes: 8 << 10})
-	bad := "a"
+	failingFiles := "a"
 	d.Blocks.OnWrite = func(p []byte) error {
-		if strings.Contains(bad, string(p[:1])) {
+		if strings.Contains(failingFiles, string(p[:1])) {
 			return fault.Damaged
 		}
 		return nil
 	}
 
-	part := func(name string, size int) error {
+	createAndWrite := func(name string, size int) error {
 		_, h := createFile(t, d.FS, name)
 		_, err := d.FS.Write(bg, h, 0, []byte(strings.Repeat(name, size)), false)
 		return err
 	}
 
-	must(t, part("a", 7<<10))
-	must(t, part("b", 6<<10))
-	must(t, part("c", 7<<10))
+	must(t, createAndWrite("a", 7<<10))
+	must(t, createAndWrite("b", 6<<10))
+	must(t, createAndWrite("c", 7<<10))
 
-	bad = "ac"
-	if err := part("d", 7<<10); !errors.Is(err, fault.Damaged) {
+	failingFiles = "ac"
+	if err := createAndWrite("d", 7<<10); !errors.Is(err, fault.Damaged) {
 		t.Errorf("where nothing can be flushed: %v", err)
 	}
-	if err := part("e", 7<<10); err == nil || !strings.Contains(err.Error(), fault.Damaged.String()) {
+	if err := createAndWrite("e", 7<<10); err == nil || !strings.Contains(err.Error(), fault.Damaged.String()) {
 		t.Errorf("where nothing could be flushed before: %v, without the cause", err)
 	}
 }
@@ -188,10 +188,10 @@ func TestCommitKeepsALaterChmod(t *testing.T) {
 
 	chmod := func() {
 		t.Helper()
-		a, err := d.FS.Setattr(bg, ino, meta.SetAttr{Mask: meta.SetMode, Mode: 0o4755, Time: 1})
+		attr, err := d.FS.Setattr(bg, ino, meta.SetAttr{Mask: meta.SetMode, Mode: 0o4755, Time: 1})
 		must(t, err)
-		if a.Inode.Mode != 0o4755 {
-			t.Errorf("chmod answers %o", a.Inode.Mode)
+		if attr.Inode.Mode != 0o4755 {
+			t.Errorf("chmod answers %o", attr.Inode.Mode)
 		}
 	}
 
@@ -200,8 +200,8 @@ func TestCommitKeepsALaterChmod(t *testing.T) {
 	must(t, err)
 	chmod()
 	must(t, d.FS.Flush(bg, h))
-	if a, err := d.FS.Getattr(bg, ino); err != nil || a.Inode.Mode != 0o4755 {
-		t.Fatalf("mode %o, %v", a.Inode.Mode, err)
+	if attr, err := d.FS.Getattr(bg, ino); err != nil || attr.Inode.Mode != 0o4755 {
+		t.Fatalf("mode %o, %v", attr.Inode.Mode, err)
 	}
 }
 
@@ -211,19 +211,19 @@ func TestCommitKeepsALaterChmodOfAnotherMount(t *testing.T) {
 	other := d.Join(vfs.Options{})
 	ino, h := createFile(t, d.FS, "tool")
 	must(t, d.FS.Flush(bg, h))
-	for _, set := range []struct{ mode, want uint32 }{{0o6755, 0o755}, {0o600, 0o600}} {
+	for _, tc := range []struct{ mode, want uint32 }{{0o6755, 0o755}, {0o600, 0o600}} {
 		_, err := other.Setattr(bg, ino, meta.SetAttr{Mask: meta.SetMode, Mode: 0o6755, Time: 1})
 		must(t, err)
 		_, err = d.FS.Write(bg, h, 0, []byte("new"), true)
 		must(t, err)
-		_, err = other.Setattr(bg, ino, meta.SetAttr{Mask: meta.SetMode, Mode: set.mode, Time: 1})
+		_, err = other.Setattr(bg, ino, meta.SetAttr{Mask: meta.SetMode, Mode: tc.mode, Time: 1})
 		must(t, err)
-		if a, err := d.FS.Getattr(bg, ino); err != nil || a.Inode.Mode != set.want {
-			t.Errorf("%o before the commit: %o, %v", set.mode, a.Inode.Mode, err)
+		if attr, err := d.FS.Getattr(bg, ino); err != nil || attr.Inode.Mode != tc.want {
+			t.Errorf("%o before the commit: %o, %v", tc.mode, attr.Inode.Mode, err)
 		}
 		must(t, d.FS.Flush(bg, h))
-		if a, err := other.Getattr(bg, ino); err != nil || a.Inode.Mode != set.want {
-			t.Errorf("%o became %o, %v", set.mode, a.Inode.Mode, err)
+		if attr, err := other.Getattr(bg, ino); err != nil || attr.Inode.Mode != tc.want {
+			t.Errorf("%o became %o, %v", tc.mode, attr.Inode.Mode, err)
 		}
 	}
 }
@@ -231,14 +231,14 @@ func TestCommitKeepsALaterChmodOfAnotherMount(t *testing.T) {
 // resizeRefusingStore is a store that refuses changes of size while refuse is set.
 type resizeRefusingStore struct {
 	*metatest.Local
-	refuse error
+	refusalErr error
 }
 
-func (p *resizeRefusingStore) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
-	if s, ok := op.(meta.SetAttr); ok && s.Mask&meta.SetSize != 0 && p.refuse != nil {
-		return meta.Result{}, p.refuse
+func (r *resizeRefusingStore) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
+	if s, ok := op.(meta.SetAttr); ok && s.Mask&meta.SetSize != 0 && r.refusalErr != nil {
+		return meta.Result{}, r.refusalErr
 	}
-	return p.Local.Apply(ctx, op)
+	return r.Local.Apply(ctx, op)
 }
 
 // A refused change of size changes neither the size nor unflushed bytes.
@@ -257,19 +257,19 @@ func TestRefusedSizeChangesNothing(t *testing.T) {
 	must(t, resize(9))
 
 	for _, size := range []int64{2, 100} {
-		s.refuse = fault.NoSpace
+		s.refusalErr = fault.NoSpace
 		if err := resize(size); !errors.Is(err, fault.NoSpace) {
 			t.Fatalf("to %d bytes: %v", size, err)
 		}
-		if a, err := fs.Getattr(bg, ino); err != nil || a.Inode.Size != 9 {
-			t.Errorf("after %d were refused there are %d bytes, %v", size, a.Inode.Size, err)
+		if attr, err := fs.Getattr(bg, ino); err != nil || attr.Inode.Size != 9 {
+			t.Errorf("after %d were refused there are %d bytes, %v", size, attr.Inode.Size, err)
 		}
-		s.refuse = nil
+		s.refusalErr = nil
 		must(t, resize(9))
 	}
 
 	writeString(t, fs, h, 9, " and written")
-	s.refuse = fault.NoSpace
+	s.refusalErr = fault.NoSpace
 	if err := resize(2); !errors.Is(err, fault.NoSpace) {
 		t.Fatal(err)
 	}
@@ -287,32 +287,32 @@ func TestWaitForFlushesDoesNotSpinOnAFailedOne(t *testing.T) {
 		writeString(t, d.FS, h, 0, "committed")
 		must(t, d.FS.Flush(bg, h))
 
-		slow := make(chan struct{})
+		writeGate := make(chan struct{})
 		d.Blocks.OnWrite = func(p []byte) error {
 			if p[0] == 'b' {
 				return fault.NoSpace
 			}
-			<-slow
+			<-writeGate
 			return nil
 		}
 
-		part := func(c string) <-chan error {
+		writeAndFlush := func(c string) <-chan error {
 			writeString(t, d.FS, h, 0, strings.Repeat(c, 512))
 			done := startAsync(func() error { return d.FS.Flush(bg, h) })
 			synctest.Wait()
 			return done
 		}
 
-		first, second := part("a"), part("b")
+		first, second := writeAndFlush("a"), writeAndFlush("b")
 		if err := <-second; !errors.Is(err, fault.NoSpace) {
 			t.Fatal(err)
 		}
 
-		looks := 0
+		waits := 0
 		ctx := observedContext{bg, func() {
-			looks++
-			if looks == 100 {
-				close(slow)
+			waits++
+			if waits == 100 {
+				close(writeGate)
 			}
 		}}
 		done := startAsync(func() error {
@@ -321,10 +321,10 @@ func TestWaitForFlushesDoesNotSpinOnAFailedOne(t *testing.T) {
 		})
 
 		synctest.Wait()
-		if looks >= 100 {
+		if waits >= 100 {
 			t.Error("it looks again and again")
 		} else {
-			close(slow)
+			close(writeGate)
 		}
 
 		must(t, <-first)
@@ -338,11 +338,11 @@ func TestUnstoredAppendIsReadFromMemory(t *testing.T) {
 	ino, h := createFile(t, d.FS, "log")
 	writeString(t, d.FS, h, 0, "one ")
 	must(t, d.FS.Flush(bg, h))
-	a, err := d.FS.Open(bg, ino, appendMode)
+	appender, err := d.FS.Open(bg, ino, appendMode)
 	must(t, err)
 
 	d.Blocks.OnWrite = func([]byte) error { return fault.NoSpace }
-	writeString(t, d.FS, a.Handle, 0, "two ")
+	writeString(t, d.FS, appender.Handle, 0, "two ")
 	for range 2 {
 		if got := readContent(t, d.FS, ino); got != "one two " {
 			t.Fatalf("got %q", got)
@@ -362,16 +362,16 @@ func loseLeaseToAppender(t *testing.T, d *fstest.Drive, other *vfs.FS, ino meta.
 	// As the leader does.
 	_, err := d.Meta.Apply(bg, meta.EndDelegation{Session: d.Meta.Session(), Inos: []meta.Ino{ino}})
 	must(t, err)
-	o, err := other.Open(bg, ino, appendMode)
+	opened, err := other.Open(bg, ino, appendMode)
 	must(t, err)
-	writeString(t, other, o.Handle, 0, "other ")
-	must(t, other.Flush(bg, o.Handle))
+	writeString(t, other, opened.Handle, 0, "other ")
+	must(t, other.Flush(bg, opened.Handle))
 	d.FS.LoseDelegations()
 }
 
 // If the lease is lost while an append of any size is being committed, its bytes replace none that other mounts append.
 func TestInFlightAppendSurvivesALostLease(t *testing.T) {
-	for name, of := range map[string]struct {
+	for name, tc := range map[string]struct {
 		size int
 		unit uint32
 	}{
@@ -384,11 +384,11 @@ func TestInFlightAppendSurvivesALostLease(t *testing.T) {
 			runInBackground(t, d.FS)
 			synctest.Wait() // Run has begun: from now on work is done in the background
 			_, err := d.FS.Setattr(bg, meta.Root,
-				meta.SetAttr{Mask: meta.SetLayout, Layout: placement.Layout{Copies: 1, UnitBlocks: of.unit}})
+				meta.SetAttr{Mask: meta.SetLayout, Layout: placement.Layout{Copies: 1, UnitBlocks: tc.unit}})
 			must(t, err)
 
 			other := d.Join(vfs.Options{})
-			e, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appendMode, nil)
+			e, opened, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appendMode, nil)
 			must(t, err)
 
 			var lost atomic.Bool
@@ -403,19 +403,19 @@ func TestInFlightAppendSurvivesALostLease(t *testing.T) {
 				return nil
 			}
 
-			mine := strings.Repeat("one ", of.size/4)
-			writeString(t, d.FS, o.Handle, 0, mine)
-			must(t, d.FS.Flush(bg, o.Handle))
+			ownText := strings.Repeat("one ", tc.size/4)
+			writeString(t, d.FS, opened.Handle, 0, ownText)
+			must(t, d.FS.Flush(bg, opened.Handle))
 
-			all := make([]byte, len(mine)+100)
-			r, err := other.Open(bg, e.Inode.Ino, vfs.OpenMode{Read: true})
+			buf := make([]byte, len(ownText)+100)
+			reader, err := other.Open(bg, e.Inode.Ino, vfs.OpenMode{Read: true})
 			must(t, err)
-			n, err := other.Read(bg, r.Handle, 0, all)
+			n, err := other.Read(bg, reader.Handle, 0, buf)
 			must(t, err)
 			// The others' bytes follow the windows that were committed before.
-			before, after, _ := strings.Cut(string(all[:n]), "other ")
-			if before+after != mine || n == len(mine) || len(before)%(blockstore.MaxBlocks*blockstore.Size) != 0 {
-				t.Fatalf("%s: %d bytes, the others' after %d, %.60q", name, n, len(before), all)
+			before, after, _ := strings.Cut(string(buf[:n]), "other ")
+			if before+after != ownText || n == len(ownText) || len(before)%(blockstore.MaxBlocks*blockstore.Size) != 0 {
+				t.Fatalf("%s: %d bytes, the others' after %d, %.60q", name, n, len(before), buf)
 			}
 		})
 	}
@@ -423,41 +423,41 @@ func TestInFlightAppendSurvivesALostLease(t *testing.T) {
 
 // An append whose flush fails, before or after the lease is lost, replaces no bytes that other mounts append.
 func TestFailedAppendSurvivesALostLease(t *testing.T) {
-	for name, during := range map[string]bool{"during the flush": true, "after it": false} {
+	for name, duringFlush := range map[string]bool{"during the flush": true, "after it": false} {
 		clocktest.Run(t, func(t *testing.T) {
 			d := fstest.NewDrive(t, vfs.Options{})
 			runInBackground(t, d.FS)
 			synctest.Wait()
 			other := d.Join(vfs.Options{})
-			e, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appendMode, nil)
+			e, opened, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appendMode, nil)
 			must(t, err)
 
-			lose := func() {
+			loseLease := func() {
 				d.Blocks.OnWrite = nil
 				loseLeaseToAppender(t, d, other, e.Inode.Ino)
 			}
 			d.Blocks.OnWrite = func([]byte) error {
-				writeString(t, d.FS, o.Handle, 0, "two ")
-				if during {
-					lose()
+				writeString(t, d.FS, opened.Handle, 0, "two ")
+				if duringFlush {
+					loseLease()
 				}
 				return fault.NoSpace
 			}
 
-			writeString(t, d.FS, o.Handle, 0, "one ")
-			if err := d.FS.Fsync(bg, o.Handle); !errors.Is(err, fault.NoSpace) {
+			writeString(t, d.FS, opened.Handle, 0, "one ")
+			if err := d.FS.Fsync(bg, opened.Handle); !errors.Is(err, fault.NoSpace) {
 				t.Fatal(err)
 			}
-			if !during {
-				lose()
+			if !duringFlush {
+				loseLease()
 			}
 			synctest.Wait()
 
 			// The flush that the lost lease started may have failed behind the first one, after the fsync had returned.
 			// The old handle would report that, too.
-			o, err = d.FS.Open(bg, e.Inode.Ino, appendMode)
+			opened, err = d.FS.Open(bg, e.Inode.Ino, appendMode)
 			must(t, err)
-			must(t, d.FS.Fsync(bg, o.Handle))
+			must(t, d.FS.Fsync(bg, opened.Handle))
 			if got := readContent(t, other, e.Inode.Ino); got != "other one two " {
 				t.Errorf("%s: got %q", name, got)
 			}
@@ -473,12 +473,12 @@ func TestFailedAppendSurvivesALostLease(t *testing.T) {
 func TestAppendFollowsOthersAfterALostLease(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	other := d.Join(vfs.Options{})
-	e, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appendMode, nil)
+	e, opened, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appendMode, nil)
 	must(t, err)
-	writeString(t, d.FS, o.Handle, 0, "one ")
+	writeString(t, d.FS, opened.Handle, 0, "one ")
 
 	loseLeaseToAppender(t, d, other, e.Inode.Ino)
-	must(t, d.FS.Flush(bg, o.Handle))
+	must(t, d.FS.Flush(bg, opened.Handle))
 	if got := readContent(t, other, e.Inode.Ino); got != "other one " {
 		t.Fatalf("got %q", got)
 	}
@@ -487,12 +487,12 @@ func TestAppendFollowsOthersAfterALostLease(t *testing.T) {
 // cutOffStore is a store whose mount is cut off during an append, so its outcome is unknown.
 type cutOffStore struct {
 	*metatest.Local
-	cut, applies bool
+	cutOff, applies bool
 }
 
 func (s *cutOffStore) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 	c, ok := op.(meta.Commit)
-	if !s.cut || !ok || !c.Appends() {
+	if !s.cutOff || !ok || !c.Appends() {
 		return s.Local.Apply(ctx, op)
 	}
 	if s.applies {
@@ -501,7 +501,7 @@ func (s *cutOffStore) Apply(ctx context.Context, op meta.Op) (meta.Result, error
 		}
 	}
 	return meta.Result{}, &meta.UnknownOutcome{Err: fault.CutOff, Outcome: func(context.Context) (bool, uint64, error) {
-		if s.cut {
+		if s.cutOff {
 			return false, 0, fault.CutOff
 		}
 		return s.applies, 0, nil
@@ -511,40 +511,40 @@ func (s *cutOffStore) Apply(ctx context.Context, op meta.Op) (meta.Result, error
 // An append with an unknown outcome is in the file exactly once, whether the log had it or not, and whatever other
 // mounts have appended since.
 func TestAppendWithUnknownOutcomeHappensOnce(t *testing.T) {
-	for _, happens := range []bool{true, false} {
-		for _, own := range []bool{true, false} {
+	for _, applied := range []bool{true, false} {
+		for _, delegated := range []bool{true, false} {
 			d := fstest.NewDrive(t, vfs.Options{})
-			s := &cutOffStore{Local: d.Meta, applies: happens}
+			s := &cutOffStore{Local: d.Meta, applies: applied}
 			d.Remount(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{})
 			other := d.Join(vfs.Options{})
-			e, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appendMode, nil)
+			e, opened, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appendMode, nil)
 			must(t, err)
-			if !own {
+			if !delegated {
 				d.FS.FlushAll(bg)
 			}
 
-			writeString(t, d.FS, o.Handle, 0, "one ")
-			s.cut = true
+			writeString(t, d.FS, opened.Handle, 0, "one ")
+			s.cutOff = true
 			for range 2 {
-				if err := d.FS.Flush(bg, o.Handle); !errors.Is(err, fault.CutOff) {
+				if err := d.FS.Flush(bg, opened.Handle); !errors.Is(err, fault.CutOff) {
 					t.Fatal(err)
 				}
 			}
 
-			writeString(t, d.FS, o.Handle, 0, "two ")
+			writeString(t, d.FS, opened.Handle, 0, "two ")
 			loseLeaseToAppender(t, d, other, e.Inode.Ino)
-			s.cut = false
-			must(t, d.FS.Fsync(bg, o.Handle))
+			s.cutOff = false
+			must(t, d.FS.Fsync(bg, opened.Handle))
 
 			want := "other one two "
-			if happens {
+			if applied {
 				want = "one other two "
 			}
 			if got := readContent(t, other, e.Inode.Ino); got != want {
-				t.Errorf("happens: %v, own: %v: got %q", happens, own, got)
+				t.Errorf("happens: %v, own: %v: got %q", applied, delegated, got)
 			}
 			if n := d.FS.DirtyBytes(); n != 0 {
-				t.Errorf("happens: %v, own: %v: %d bytes are still charged", happens, own, n)
+				t.Errorf("happens: %v, own: %v: %d bytes are still charged", applied, delegated, n)
 			}
 		}
 	}
@@ -570,8 +570,8 @@ func TestRemovedFileDropsDirtyBytesOnAFullDrive(t *testing.T) {
 		if held := d.FS.OpenOrphans(); len(held) != 0 || d.FS.DirtyBytes() != 0 {
 			t.Errorf("held: %v, %d bytes", held, d.FS.DirtyBytes())
 		}
-		if a, err := d.FS.Getattr(bg, ino); err != nil || a.Inode.DelegatedTo != 0 {
-			t.Errorf("%+v, %v", a.Inode, err)
+		if attr, err := d.FS.Getattr(bg, ino); err != nil || attr.Inode.DelegatedTo != 0 {
+			t.Errorf("%+v, %v", attr.Inode, err)
 		}
 	})
 }
@@ -581,41 +581,41 @@ func TestAppendWithLostAnswerIsReadOnce(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	s := &cutOffStore{Local: d.Meta, applies: true}
 	d.Remount(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{})
-	e, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appendMode, nil)
+	e, opened, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appendMode, nil)
 	must(t, err)
 	d.FS.FlushAll(bg) // not delegated
 
-	writeString(t, d.FS, o.Handle, 0, "once ")
-	s.cut = true
-	if err := d.FS.Flush(bg, o.Handle); !errors.Is(err, fault.CutOff) {
+	writeString(t, d.FS, opened.Handle, 0, "once ")
+	s.cutOff = true
+	if err := d.FS.Flush(bg, opened.Handle); !errors.Is(err, fault.CutOff) {
 		t.Fatal(err)
 	}
 
-	a, err := d.FS.Getattr(bg, e.Inode.Ino)
+	attr, err := d.FS.Getattr(bg, e.Inode.Ino)
 	must(t, err)
-	if got := readContent(t, d.FS, e.Inode.Ino); got != "once " || a.Inode.Size != 5 {
-		t.Errorf("stat: %d bytes; read: %q", a.Inode.Size, got)
+	if got := readContent(t, d.FS, e.Inode.Ino); got != "once " || attr.Inode.Size != 5 {
+		t.Errorf("stat: %d bytes; read: %q", attr.Inode.Size, got)
 	}
 }
 
 // Bytes for which there was no room do not replace those that another mount has written since. Their writer got an
 // error.
 func TestBytesWithoutRoomDoNotReplaceNewerOnes(t *testing.T) {
-	m := vfstest.NewMountPair(t)
-	ino, h := createFile(t, m.A, "f")
-	writeString(t, m.A, h, 0, "too much")
-	m.Blocks.OnWrite = func([]byte) error { return fault.NoSpace }
-	requireKind(t, m.A.Flush(bg, h), fault.NoSpace)
-	m.A.Release(h)
+	mounts := vfstest.NewMountPair(t)
+	ino, h := createFile(t, mounts.A, "f")
+	writeString(t, mounts.A, h, 0, "too much")
+	mounts.Blocks.OnWrite = func([]byte) error { return fault.NoSpace }
+	requireKind(t, mounts.A.Flush(bg, h), fault.NoSpace)
+	mounts.A.Release(h)
 
-	o, err := m.B.Open(bg, ino, readWrite) // recalls it
+	opened, err := mounts.B.Open(bg, ino, readWrite) // recalls it
 	must(t, err)
-	m.Blocks.OnWrite = nil // there is room again
-	writeString(t, m.B, o.Handle, 0, "B's bytes")
-	must(t, m.B.Fsync(bg, o.Handle))
-	m.A.FlushAll(bg) // as Run does by itself
+	mounts.Blocks.OnWrite = nil // there is room again
+	writeString(t, mounts.B, opened.Handle, 0, "B's bytes")
+	must(t, mounts.B.Fsync(bg, opened.Handle))
+	mounts.A.FlushAll(bg) // as Run does by itself
 
-	if got := readContent(t, m.B, ino); got != "B's bytes" {
+	if got := readContent(t, mounts.B, ino); got != "B's bytes" {
 		t.Errorf("b has synced its bytes, and reads %q", got)
 	}
 }
@@ -625,18 +625,18 @@ func TestBytesWithoutRoomDoNotReplaceNewerOnes(t *testing.T) {
 func TestAppendAndOverwriteSurviveALostLease(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	other := d.Join(vfs.Options{})
-	e, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appendMode, nil)
+	e, opened, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appendMode, nil)
 	must(t, err)
 
-	writeString(t, d.FS, o.Handle, 0, "one ")
-	must(t, d.FS.Fsync(bg, o.Handle))
-	writeString(t, d.FS, o.Handle, 0, "two ")
-	w, err := d.FS.Open(bg, e.Inode.Ino, readWrite)
+	writeString(t, d.FS, opened.Handle, 0, "one ")
+	must(t, d.FS.Fsync(bg, opened.Handle))
+	writeString(t, d.FS, opened.Handle, 0, "two ")
+	overwriter, err := d.FS.Open(bg, e.Inode.Ino, readWrite)
 	must(t, err)
-	writeString(t, d.FS, w.Handle, 0, "ONE ")
+	writeString(t, d.FS, overwriter.Handle, 0, "ONE ")
 
 	loseLeaseToAppender(t, d, other, e.Inode.Ino)
-	must(t, d.FS.Flush(bg, o.Handle))
+	must(t, d.FS.Flush(bg, opened.Handle))
 	if got := readContent(t, other, e.Inode.Ino); got != "ONE other two " {
 		t.Errorf("got %q", got)
 	}

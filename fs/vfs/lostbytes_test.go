@@ -116,8 +116,8 @@ func TestFsyncSucceedsAfterAPeerRestart(t *testing.T) {
 	writeString(t, d.FS, h, 0, "more")
 	must(t, d.FS.Flush(bg, h))
 	must(t, d.FS.Fsync(bg, h))
-	if _, now := d.Blocks.Counts(); now != reads+1 { // to complete the block
-		t.Errorf("%d reads after the first fsync, want one", now-reads)
+	if _, readsAfter := d.Blocks.Counts(); readsAfter != reads+1 { // to complete the block
+		t.Errorf("%d reads after the first fsync, want one", readsAfter-reads)
 	}
 }
 
@@ -142,7 +142,7 @@ func TestFullOverwriteRepairsLostBytes(t *testing.T) {
 
 // A file with lost bytes cannot replace another one.
 func TestFileWithLostBytesCannotReplaceAnother(t *testing.T) {
-	for kind, lose := range map[fault.Kind]func(*fstest.Drive){
+	for kind, loseBytes := range map[fault.Kind]func(*fstest.Drive){
 		fault.Damaged: func(d *fstest.Drive) {
 			createUnsynced(t, d, "new", "new")
 			d.Blocks.CutPower()
@@ -154,7 +154,7 @@ func TestFileWithLostBytesCannotReplaceAnother(t *testing.T) {
 			d.FS.Locks().RevokeAll()
 		},
 	} {
-		for _, r := range []meta.Rename{
+		for _, rename := range []meta.Rename{
 			{OldName: "new", NewName: "old"},
 			{OldName: "new", NewName: "old", Flags: meta.RenameExchange},
 			{OldName: "old", NewName: "new", Flags: meta.RenameExchange},
@@ -162,8 +162,8 @@ func TestFileWithLostBytesCannotReplaceAnother(t *testing.T) {
 			d := fstest.NewDrive(t, vfs.Options{})
 			_, h := createFile(t, d.FS, "old")
 			must(t, d.FS.Fsync(bg, h))
-			lose(d)
-			requireKind(t, d.FS.Rename(bg, meta.Root, r.OldName, meta.Root, r.NewName, r.Flags), kind)
+			loseBytes(d)
+			requireKind(t, d.FS.Rename(bg, meta.Root, rename.OldName, meta.Root, rename.NewName, rename.Flags), kind)
 		}
 	}
 }

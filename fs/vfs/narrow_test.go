@@ -64,21 +64,21 @@ func runWithStream(t *testing.T, name string, test func(*streamFixture)) {
 
 // readLikeKernel reads n bytes at every stride, unless their last page was pushed. It returns the number of requests
 // and the pushed pages.
-func (s *streamFixture) readLikeKernel(m vfs.OpenMode, n, stride, end int) (requests int, pushed map[int64][]byte) {
-	o, err := s.fs.Open(bg, s.ino, m)
+func (s *streamFixture) readLikeKernel(mode vfs.OpenMode, n, stride, end int) (requests int, pushed map[int64][]byte) {
+	opened, err := s.fs.Open(bg, s.ino, mode)
 	must(s.t, err)
-	s.t.Cleanup(func() { s.fs.Release(o.Handle) })
+	s.t.Cleanup(func() { s.fs.Release(opened.Handle) })
 	pushed = map[int64][]byte{}
 
 	for off := 0; off < end; {
 		p := make([]byte, n)
 		for at := range pushed {
-			if d := int(at) - off; d > 0 && d < len(p) {
-				p = p[:d]
+			if distance := int(at) - off; distance > 0 && distance < len(p) {
+				p = p[:distance]
 			}
 		}
 
-		got, err := s.fs.Read(bg, o.Handle, int64(off), p)
+		got, err := s.fs.Read(bg, opened.Handle, int64(off), p)
 		must(s.t, err)
 		if !bytes.Equal(p[:got], s.data[off:min(off+len(p), len(s.data))]) {
 			s.t.Fatalf("wrong bytes at %d", off)
@@ -114,7 +114,7 @@ func TestNarrowReaderGetsItsPagesPushed(t *testing.T) {
 		}
 	})
 
-	for name, c := range map[string]struct {
+	for name, tc := range map[string]struct {
 		m         vfs.OpenMode
 		n, stride int
 	}{
@@ -124,7 +124,7 @@ func TestNarrowReaderGetsItsPagesPushed(t *testing.T) {
 		"writable": {vfs.OpenMode{Read: true, Write: true}, narrow, narrow},
 	} {
 		runWithStream(t, name, func(s *streamFixture) {
-			if _, pushed := s.readLikeKernel(c.m, c.n, c.stride, len(s.data)); len(pushed) > 0 {
+			if _, pushed := s.readLikeKernel(tc.m, tc.n, tc.stride, len(s.data)); len(pushed) > 0 {
 				s.t.Errorf("pushed at %v", slices.Sorted(maps.Keys(pushed)))
 			}
 		})
@@ -147,10 +147,10 @@ func TestNarrowReaderGetsItsPagesPushed(t *testing.T) {
 			s.kernel.startGate = make(chan struct{})
 			s.readLikeKernel(reading, narrow, narrow, 3<<19)
 
-			o, err := s.writer.Open(bg, s.ino, vfs.OpenMode{Write: true})
+			opened, err := s.writer.Open(bg, s.ino, vfs.OpenMode{Write: true})
 			must(s.t, err)
-			must(s.t, change(s, o.Handle))
-			must(s.t, s.writer.Flush(bg, o.Handle))
+			must(s.t, change(s, opened.Handle))
+			must(s.t, s.writer.Flush(bg, opened.Handle))
 
 			close(s.kernel.startGate)
 			synctest.Wait()

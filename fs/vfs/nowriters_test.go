@@ -11,39 +11,39 @@ import (
 
 func TestOpenForWritingEndsTheNoWritersPromise(t *testing.T) {
 	var promised bool
-	var refusal error
+	var refusalErr error
 	fs := fstest.NewDrive(t, vfs.Options{SetNoWriters: func(_ context.Context, on bool) error {
-		if refusal == nil {
+		if refusalErr == nil {
 			promised = on
 		}
-		return refusal
+		return refusalErr
 	}}).FS
-	promise := func() { must(t, fs.PromiseNoWriters(bg, func() bool { return false })) }
-	expect := func(want bool, after string) {
+	promiseNoWriters := func() { must(t, fs.PromiseNoWriters(bg, func() bool { return false })) }
+	requirePromise := func(want bool, after string) {
 		t.Helper()
 		if promised != want {
 			t.Fatalf("after %s, the promise stands: %v", after, promised)
 		}
 	}
 
-	promise()
+	promiseNoWriters()
 	ino, h := createFile(t, fs, "f")
-	expect(false, "a create")
-	promise()
-	expect(false, "a promise beside a writer")
+	requirePromise(false, "a create")
+	promiseNoWriters()
+	requirePromise(false, "a promise beside a writer")
 	must(t, fs.Flush(bg, h))
 	fs.Release(h)
 
-	promise()
+	promiseNoWriters()
 	_, err := fs.Open(bg, ino, vfs.OpenMode{Read: true})
 	must(t, err)
-	expect(true, "an open for reading")
+	requirePromise(true, "an open for reading")
 
-	refusal = fault.Timeout
+	refusalErr = fault.Timeout
 	_, err = fs.Open(bg, ino, readWrite)
 	requireKind(t, err, fault.Timeout)
-	refusal = nil
+	refusalErr = nil
 	_, err = fs.Open(bg, ino, readWrite)
 	must(t, err)
-	expect(false, "an open for writing")
+	requirePromise(false, "an open for writing")
 }

@@ -15,7 +15,7 @@ import (
 // changingAttrs is a Coherence under which the kernel may cache no attributes.
 type changingAttrs struct {
 	coherencetest.SingleMount
-	others time.Duration
+	otherValidity time.Duration
 }
 
 func (c *changingAttrs) Read(
@@ -24,7 +24,7 @@ func (c *changingAttrs) Read(
 	if _, err := c.SingleMount.Read(ctx, o, fn); err != nil || o.IsAttr() {
 		return 0, err
 	}
-	return c.others, nil
+	return c.otherValidity, nil
 }
 
 func TestPagesOutlastAChangeOfAttributes(t *testing.T) {
@@ -35,20 +35,20 @@ func TestPagesOutlastAChangeOfAttributes(t *testing.T) {
 	c := &changingAttrs{SingleMount: coherencetest.SingleMount{Store: d.Meta}}
 	fs := d.Remount(d.Meta, d.Blocks, c, vfs.Options{})
 
-	keeps := func(when string, want bool) vfs.Handle {
-		o, err := fs.Open(bg, ino, readWrite)
+	openAndCheckKeepCache := func(when string, want bool) vfs.Handle {
+		opened, err := fs.Open(bg, ino, readWrite)
 		must(t, err)
-		if o.KeepCache != want {
-			t.Errorf("%s: KeepCache is %v", when, o.KeepCache)
+		if opened.KeepCache != want {
+			t.Errorf("%s: KeepCache is %v", when, opened.KeepCache)
 		}
-		return o.Handle
+		return opened.Handle
 	}
 
-	keeps("without a lease", false)
-	c.others = time.Hour
-	_, err := fs.Write(bg, keeps("unchanged", true), 0, []byte("new"), false)
+	openAndCheckKeepCache("without a lease", false)
+	c.otherValidity = time.Hour
+	_, err := fs.Write(bg, openAndCheckKeepCache("unchanged", true), 0, []byte("new"), false)
 	must(t, err)
-	keeps("with unflushed bytes", false)
+	openAndCheckKeepCache("with unflushed bytes", false)
 }
 
 // A map could change a cached page of a hole without any request.
@@ -57,16 +57,16 @@ func TestFirstMappableOpenDropsThePagesOfASparseFile(t *testing.T) {
 	ino, h := createFile(t, d.FS, "f")
 	writeString(t, d.FS, h, 1<<20, "end")
 	d.FS.FlushAll(bg)
-	c := &changingAttrs{SingleMount: coherencetest.SingleMount{Store: d.Meta}, others: time.Hour}
+	c := &changingAttrs{SingleMount: coherencetest.SingleMount{Store: d.Meta}, otherValidity: time.Hour}
 	fs := d.Remount(d.Meta, d.Blocks, c, vfs.Options{})
 
-	open := func(m vfs.OpenMode, keeps bool) vfs.Handle {
+	open := func(mode vfs.OpenMode, wantKeepCache bool) vfs.Handle {
 		t.Helper()
-		o, err := fs.Open(bg, ino, m)
-		if err != nil || o.KeepCache != keeps {
-			t.Fatalf("%+v, %v", o, err)
+		opened, err := fs.Open(bg, ino, mode)
+		if err != nil || opened.KeepCache != wantKeepCache {
+			t.Fatalf("%+v, %v", opened, err)
 		}
-		return o.Handle
+		return opened.Handle
 	}
 
 	reader := open(vfs.OpenMode{Read: true}, true)

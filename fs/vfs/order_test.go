@@ -14,22 +14,22 @@ func TestGrowingFileIsCommittedWithoutHoles(t *testing.T) {
 	writeString(t, d.FS, h, 0, string(make([]byte, 1<<20)))
 	must(t, d.FS.Flush(bg, h))
 
-	looks := 0
+	flushes := 0
 	d.Blocks.OnWrite = func([]byte) error {
 		v, err := d.Meta.At(0)
 		must(t, err)
 		defer v.Close()
 		st, err := v.Stat(ino)
 		must(t, err)
-		if there := extentMapOf(t, d, ino).Bytes(); there != st.Size {
-			t.Errorf("%d of %d bytes are there", there, st.Size)
+		if mappedBytes := extentMapOf(t, d, ino).Bytes(); mappedBytes != st.Size {
+			t.Errorf("%d of %d bytes are there", mappedBytes, st.Size)
 		}
-		looks++
+		flushes++
 		return nil
 	}
 
 	writeString(t, d.FS, h, 1<<20, string(make([]byte, 15<<20)))
-	if looks != 4 {
-		t.Errorf("%d flushes of four windows", looks)
+	if flushes != 4 {
+		t.Errorf("%d flushes of four windows", flushes)
 	}
 }

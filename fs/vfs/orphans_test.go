@@ -24,16 +24,16 @@ func TestOvertakenAppendLeavesNoOrphanedExtents(t *testing.T) {
 	must(t, d.FS.AnswerRecall(bg, ino))
 
 	line := strings.Repeat("a", blockstore.Size)
-	first := true
+	isFirstWrite := true
 	d.Blocks.OnWrite = func([]byte) error {
-		if !first {
+		if !isFirstWrite {
 			return nil
 		}
-		first = false
-		o, err := other.Open(bg, ino, appendMode)
+		isFirstWrite = false
+		opened, err := other.Open(bg, ino, appendMode)
 		must(t, err)
-		writeString(t, other, o.Handle, 0, line)
-		return other.Flush(bg, o.Handle)
+		writeString(t, other, opened.Handle, 0, line)
+		return other.Flush(bg, opened.Handle)
 	}
 
 	writeString(t, d.FS, h, vfs.AtEnd, line)

@@ -15,21 +15,21 @@ import (
 func TestOSyncChangesSurvivePowerCut(t *testing.T) {
 	const size = 1 << 20
 	type change func(*vfs.FS, vfs.Handle) error
-	write := func(f *vfs.FS, h vfs.Handle) error {
-		_, err := f.Write(bg, h, size, []byte("more"), false)
+	write := func(fs *vfs.FS, h vfs.Handle) error {
+		_, err := fs.Write(bg, h, size, []byte("more"), false)
 		return err
 	}
 	copyRange := func(bytes int64) change {
-		return func(f *vfs.FS, h vfs.Handle) error {
-			n, err := f.CopyRange(bg, h, 0, h, size, bytes, false)
+		return func(fs *vfs.FS, h vfs.Handle) error {
+			n, err := fs.CopyRange(bg, h, 0, h, size, bytes, false)
 			if n != bytes {
 				t.Errorf("copied %d bytes, want %d", n, bytes)
 			}
 			return err
 		}
 	}
-	fallocate := func(what vfs.FallocateMode) change {
-		return func(f *vfs.FS, h vfs.Handle) error { return f.Fallocate(bg, h, what, size/2, size, false, false) }
+	fallocate := func(mode vfs.FallocateMode) change {
+		return func(fs *vfs.FS, h vfs.Handle) error { return fs.Fallocate(bg, h, mode, size/2, size, false, false) }
 	}
 
 	for name, change := range map[string]change{
@@ -51,11 +51,11 @@ func TestOSyncChangesSurvivePowerCut(t *testing.T) {
 		ino, h := createFile(t, d.FS, "f")
 		writeString(t, d.FS, h, 0, strings.Repeat("x", size))
 		must(t, d.FS.Fsync(bg, h))
-		o, err := d.FS.Open(bg, ino, vfs.OpenMode{Read: true, Write: true, Sync: true})
+		opened, err := d.FS.Open(bg, ino, vfs.OpenMode{Read: true, Write: true, Sync: true})
 		must(t, err)
 
 		before := d.Meta.Index()
-		must(t, change(d.FS, o.Handle))
+		must(t, change(d.FS, opened.Handle))
 		if d.FS.Unflushed(ino) {
 			t.Errorf("%s: the change is not committed", name)
 		}

@@ -35,12 +35,12 @@ func TestAppendWithForeverUnknownOutcomeIsKept(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	s := &outcomeLosingStore{Local: d.Meta}
 	d.Remount(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{})
-	e, o, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appendMode, nil)
+	e, opened, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appendMode, nil)
 	must(t, err)
 
-	writeString(t, d.FS, o.Handle, 0, "one ")
+	writeString(t, d.FS, opened.Handle, 0, "one ")
 	for _, want := range []error{fault.CutOff, fault.Ended, nil} {
-		if err := d.FS.Fsync(bg, o.Handle); !errors.Is(err, want) {
+		if err := d.FS.Fsync(bg, opened.Handle); !errors.Is(err, want) {
 			t.Fatalf("%v, want %v", err, want)
 		}
 	}

@@ -12,10 +12,10 @@ import (
 
 // newFixtureWithSidecar returns a fixture whose late mount has a sidecar, and does not have the file open.
 func newFixtureWithSidecar(t *testing.T) lateWriteFixture {
-	r := newLateWriteFixture(t)
-	r.B.Release(r.handleB)
-	t.Cleanup(r.B.Programs().AddSidecar(fstest.Sidecar))
-	return r
+	f := newLateWriteFixture(t)
+	f.B.Release(f.handleB)
+	t.Cleanup(f.B.Programs().AddSidecar(fstest.Sidecar))
+	return f
 }
 
 func (f lateWriteFixture) openAs(process uint32, mode vfs.OpenMode) vfs.Handle {
@@ -34,9 +34,9 @@ func (f lateWriteFixture) writeAs(process uint32, h vfs.Handle, off int64, text 
 var writeOnly = vfs.OpenMode{Write: true}
 
 func TestFailedFlushIsALossOnlyForFilesOfTasks(t *testing.T) {
-	for name, c := range map[string]struct {
+	for name, tc := range map[string]struct {
 		writer, reader uint32
-		counts         bool
+		wantLoss       bool
 	}{
 		"people":                   {fstest.Person, fstest.Person, false},
 		"the log's writer":         {fstest.LogWriter, fstest.Person, false},
@@ -46,41 +46,41 @@ func TestFailedFlushIsALossOnlyForFilesOfTasks(t *testing.T) {
 		"an unknown program reads": {fstest.Person, fstest.Ended, true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newFixtureWithSidecar(t)
-			r.openAs(c.reader, vfs.OpenMode{Read: true})
-			other := r.openAs(c.writer, writeOnly)
-			r.handleB = r.openAs(c.writer, writeOnly)
-			r.writeAs(c.writer, r.handleB, 0, "bb")
+			f := newFixtureWithSidecar(t)
+			f.openAs(tc.reader, vfs.OpenMode{Read: true})
+			other := f.openAs(tc.writer, writeOnly)
+			f.handleB = f.openAs(tc.writer, writeOnly)
+			f.writeAs(tc.writer, f.handleB, 0, "bb")
 
-			r.failFlushOnB()
+			f.failFlushOnB()
 
-			if got := r.B.Losses(); (got > 0) != c.counts {
+			if got := f.B.Losses(); (got > 0) != tc.wantLoss {
 				t.Errorf("%d losses", got)
 			}
-			requireKind(t, r.B.Flush(bg, other), fault.Unreachable)
+			requireKind(t, f.B.Flush(bg, other), fault.Unreachable)
 		})
 	}
 }
 
 func TestConflictCopyOfAPersonCountsAsLoss(t *testing.T) {
-	r := newFixtureWithSidecar(t)
-	r.handleB = r.openAs(fstest.Person, writeOnly)
-	r.writeAs(fstest.Person, r.handleB, 0, "bb")
-	r.failFlushOnB()
+	f := newFixtureWithSidecar(t)
+	f.handleB = f.openAs(fstest.Person, writeOnly)
+	f.writeAs(fstest.Person, f.handleB, 0, "bb")
+	f.failFlushOnB()
 
-	r.saveOnA(0, "a")
-	r.closeAndExpect("a...", "bb")
+	f.saveOnA(0, "a")
+	f.closeAndExpect("a...", "bb")
 
-	if r.B.Losses() == 0 {
+	if f.B.Losses() == 0 {
 		t.Error("no loss is counted")
 	}
 }
 
 func TestTasksDoNotWaitForStuckFilesOfPeople(t *testing.T) {
-	for name, c := range map[string]struct {
+	for name, tc := range map[string]struct {
 		writer, reader uint32
 		err            fault.Kind
-		waits          bool
+		wantUnsettled  bool
 	}{
 		"a person's stuck file": {fstest.Person, fstest.Person, fault.NoSpace, false},
 		"a person's late file":  {fstest.Person, fstest.Person, fault.Unreachable, true},
@@ -88,15 +88,15 @@ func TestTasksDoNotWaitForStuckFilesOfPeople(t *testing.T) {
 		"a stuck log":           {fstest.LogWriter, fstest.Person, fault.NoSpace, true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newFixtureWithSidecar(t)
-			r.openAs(c.reader, vfs.OpenMode{Read: true})
-			h := r.openAs(c.writer, writeOnly)
-			r.writeAs(c.writer, h, 0, "bb")
+			f := newFixtureWithSidecar(t)
+			f.openAs(tc.reader, vfs.OpenMode{Read: true})
+			h := f.openAs(tc.writer, writeOnly)
+			f.writeAs(tc.writer, h, 0, "bb")
 
-			r.Blocks.OnWrite = func([]byte) error { return c.err }
-			requireKind(t, r.B.Flush(bg, h), c.err)
+			f.Blocks.OnWrite = func([]byte) error { return tc.err }
+			requireKind(t, f.B.Flush(bg, h), tc.err)
 
-			if got := r.B.UnsettledForTasks(); slices.Contains(got, r.ino) != c.waits {
+			if got := f.B.UnsettledForTasks(); slices.Contains(got, f.ino) != tc.wantUnsettled {
 				t.Errorf("the unsettled files are %v", got)
 			}
 		})
@@ -106,16 +106,16 @@ func TestTasksDoNotWaitForStuckFilesOfPeople(t *testing.T) {
 func TestCopyGoesToLostFoundIfOnlyTasksWroteIt(t *testing.T) {
 	const beside, lostFound = "f.conflict-1", "lost+found-0/f"
 	writtenBy := func(processes ...uint32) func(lateWriteFixture) {
-		return func(r lateWriteFixture) {
+		return func(f lateWriteFixture) {
 			for _, p := range processes {
-				r.writeAs(p, r.openAs(p, writeOnly), 0, "bb")
+				f.writeAs(p, f.openAs(p, writeOnly), 0, "bb")
 			}
 		}
 	}
 
-	for name, c := range map[string]struct {
-		write func(lateWriteFixture)
-		place string
+	for name, tc := range map[string]struct {
+		write    func(lateWriteFixture)
+		wantPath string
 	}{
 		"a task":                {writtenBy(fstest.Task), lostFound},
 		"the log's writer":      {writtenBy(fstest.LogWriter), lostFound},
@@ -123,33 +123,34 @@ func TestCopyGoesToLostFoundIfOnlyTasksWroteIt(t *testing.T) {
 		"a person, then a task": {writtenBy(fstest.Person, fstest.Task), beside},
 		"a task, then a person": {writtenBy(fstest.Task, fstest.Person), beside},
 		"an unknown program":    {writtenBy(fstest.Task, fstest.Ended), beside},
-		"a person through a task's handle": {func(r lateWriteFixture) {
-			r.writeAs(fstest.Person, r.openAs(fstest.Task, writeOnly), 0, "bb")
+		"a person through a task's handle": {func(f lateWriteFixture) {
+			f.writeAs(fstest.Person, f.openAs(fstest.Task, writeOnly), 0, "bb")
 		}, beside},
-		"a task after a person's commit": {func(r lateWriteFixture) {
-			writtenBy(fstest.Person)(r)
-			r.B.FlushAll(bg)
-			writtenBy(fstest.Task)(r)
+		"a task after a person's commit": {func(f lateWriteFixture) {
+			writtenBy(fstest.Person)(f)
+			f.B.FlushAll(bg)
+			writtenBy(fstest.Task)(f)
 		}, lostFound},
-		"a task's mapped pages": {func(r lateWriteFixture) {
-			must(r.t, errorOf(r.B.WriteMapped(bg, r.openAs(fstest.Task, readWrite), 0, []byte("bb"), false)))
+		"a task's mapped pages": {func(f lateWriteFixture) {
+			must(f.t, errorOf(f.B.WriteMapped(bg, f.openAs(fstest.Task, readWrite), 0, []byte("bb"), false)))
 		}, lostFound},
-		"pages that a person may have mapped": {func(r lateWriteFixture) {
-			r.openAs(fstest.Person, readWrite)
-			must(r.t, errorOf(r.B.WriteMapped(bg, r.openAs(fstest.Task, readWrite), 0, []byte("bb"), false)))
+		"pages that a person may have mapped": {func(f lateWriteFixture) {
+			f.openAs(fstest.Person, readWrite)
+			must(f.t, errorOf(f.B.WriteMapped(bg, f.openAs(fstest.Task, readWrite), 0, []byte("bb"), false)))
 		}, beside},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newFixtureWithSidecar(t)
-			c.write(r)
+			f := newFixtureWithSidecar(t)
+			tc.write(f)
 
-			r.B.LoseDelegations()
-			r.saveOnA(0, "a")
-			r.B.FlushAll(bg)
+			f.B.LoseDelegations()
+			f.saveOnA(0, "a")
+			f.B.FlushAll(bg)
 
 			for _, place := range []string{beside, lostFound} {
-				st, err := fstest.Paths(r.A).Stat(place)
-				if (err == nil) != (place == c.place) || (err == nil && readContent(t, r.A, meta.Ino(st.Ino)) != "bb") {
+				st, err := fstest.Paths(f.A).Stat(place)
+				if (err == nil) != (place == tc.wantPath) ||
+					(err == nil && readContent(t, f.A, meta.Ino(st.Ino)) != "bb") {
 					t.Errorf("%s: %+v, %v", place, st, err)
 				}
 			}
@@ -158,12 +159,12 @@ func TestCopyGoesToLostFoundIfOnlyTasksWroteIt(t *testing.T) {
 }
 
 func TestLateBytesOfATaskStillGoIntoTheirFile(t *testing.T) {
-	r := newFixtureWithSidecar(t)
-	r.handleB = r.openAs(fstest.Task, writeOnly)
-	r.writeAs(fstest.Task, r.handleB, 2, "bb")
-	r.failFlushOnB()
+	f := newFixtureWithSidecar(t)
+	f.handleB = f.openAs(fstest.Task, writeOnly)
+	f.writeAs(fstest.Task, f.handleB, 2, "bb")
+	f.failFlushOnB()
 
-	r.saveOnA(0, "a")
+	f.saveOnA(0, "a")
 
-	r.closeAndExpect("a.bb", "")
+	f.closeAndExpect("a.bb", "")
 }

@@ -12,22 +12,22 @@ import (
 
 func TestNewNameTriesToPublishItsFile(t *testing.T) {
 	text := strings.Repeat("x", 5000)
-	for call, name := range map[string]func(*vfs.FS, meta.Ino) error{
-		"rename": func(f *vfs.FS, _ meta.Ino) error { return f.Rename(bg, meta.Root, "tmp", meta.Root, "done", 0) },
-		"link":   func(f *vfs.FS, ino meta.Ino) error { return errorOf(f.Link(bg, ino, meta.Root, "done", nil)) },
+	for call, giveName := range map[string]func(*vfs.FS, meta.Ino) error{
+		"rename": func(fs *vfs.FS, _ meta.Ino) error { return fs.Rename(bg, meta.Root, "tmp", meta.Root, "done", 0) },
+		"link":   func(fs *vfs.FS, ino meta.Ino) error { return errorOf(fs.Link(bg, ino, meta.Root, "done", nil)) },
 	} {
-		for _, failure := range []error{nil, fault.NoSpace} {
-			m := vfstest.NewMountPair(t)
-			ino, h, _ := m.OpenOnBoth(t, "tmp")
-			m.Blocks.OnWrite = func([]byte) error { return failure }
-			writeString(t, m.A, h, 0, text)
-			must(t, name(m.A, ino))
-			if failure != nil {
-				m.Blocks.OnWrite = nil
-				m.A.FlushAll(bg)
+		for _, writeErr := range []error{nil, fault.NoSpace} {
+			mounts := vfstest.NewMountPair(t)
+			ino, h, _ := mounts.OpenOnBoth(t, "tmp")
+			mounts.Blocks.OnWrite = func([]byte) error { return writeErr }
+			writeString(t, mounts.A, h, 0, text)
+			must(t, giveName(mounts.A, ino))
+			if writeErr != nil {
+				mounts.Blocks.OnWrite = nil
+				mounts.A.FlushAll(bg)
 			}
-			if got := readContent(t, m.B, ino); got != text {
-				t.Errorf("%s, flush: %v: the other mount reads %d bytes", call, failure, len(got))
+			if got := readContent(t, mounts.B, ino); got != text {
+				t.Errorf("%s, flush: %v: the other mount reads %d bytes", call, writeErr, len(got))
 			}
 		}
 	}

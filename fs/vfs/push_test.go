@@ -27,35 +27,35 @@ type pushRecorder struct {
 	landGate chan struct{}    // not nil: a push waits for it before it lands
 }
 
-func (k *pushRecorder) Push(_ meta.Ino, read func() (int64, []byte, error)) error {
+func (r *pushRecorder) Push(_ meta.Ino, read func() (int64, []byte, error)) error {
 	off, p, err := read()
 	if err != nil {
 		return err
 	}
-	if k.landGate != nil {
-		<-k.landGate
+	if r.landGate != nil {
+		<-r.landGate
 	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.pages[off] = bytes.Clone(p)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.pages[off] = bytes.Clone(p)
 	return nil
 }
 
-func (k *pushRecorder) takePages() map[int64][]byte {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	got := k.pages
-	k.pages = map[int64][]byte{}
+func (r *pushRecorder) takePages() map[int64][]byte {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	got := r.pages
+	r.pages = map[int64][]byte{}
 	return got
 }
 
 // newPushFS returns a file system with a pushRecorder on a drive of newPushDrive. Its pages have the given size.
 func newPushFS(t *testing.T, page int) (*vfs.FS, *pushRecorder, meta.Ino, []byte) {
-	d, k, ino, data := newPushDrive(t)
-	fs := d.Remount(d.Meta, d.Blocks, k, vfs.Options{Self: d.Blocks.Peer, Pusher: k, PageBytes: page})
+	d, kernel, ino, data := newPushDrive(t)
+	fs := d.Remount(d.Meta, d.Blocks, kernel, vfs.Options{Self: d.Blocks.Peer, Pusher: kernel, PageBytes: page})
 	runInBackground(t, fs)
 	synctest.Wait()
-	return fs, k, ino, data
+	return fs, kernel, ino, data
 }
 
 // newPushDrive returns a drive with a file of 3.5 MiB and a little more than a page, and a pushRecorder on it.
@@ -94,29 +94,29 @@ func TestScatteredReadsPushPagesToTheKernel(t *testing.T) {
 
 func checkScatteredReadsPush(t *testing.T, page int) {
 	clocktest.Run(t, func(t *testing.T) {
-		fs, k, ino, data := newPushFS(t, page)
-		o, err := fs.Open(bg, ino, vfs.OpenMode{Read: true})
+		fs, kernel, ino, data := newPushFS(t, page)
+		opened, err := fs.Open(bg, ino, vfs.OpenMode{Read: true})
 		must(t, err)
-		defer fs.Release(o.Handle)
+		defer fs.Release(opened.Handle)
 
-		readPagesOf(t, fs, o.Handle, page, 0, 3)
+		readPagesOf(t, fs, opened.Handle, page, 0, 3)
 		synctest.Wait()
-		if len(k.takePages()) > 0 {
+		if len(kernel.takePages()) > 0 {
 			t.Fatal("given after three reads")
 		}
 
-		readPagesOf(t, fs, o.Handle, page, 3, 1)
+		readPagesOf(t, fs, opened.Handle, page, 3, 1)
 		synctest.Wait()
-		if got := k.takePages(); len(got) != 1 || !bytes.Equal(got[1<<20], data[1<<20:2<<20]) {
+		if got := kernel.takePages(); len(got) != 1 || !bytes.Equal(got[1<<20], data[1<<20:2<<20]) {
 			t.Fatalf("%d pieces given after four reads, or other bytes", len(got))
 		}
 
 		for i := range 4 { // of the last one only whole pages
-			_, err := fs.Read(bg, o.Handle, int64(len(data)-70_000-i*9000), make([]byte, 512))
+			_, err := fs.Read(bg, opened.Handle, int64(len(data)-70_000-i*9000), make([]byte, 512))
 			must(t, err)
 		}
 		synctest.Wait()
-		if got := k.takePages(); len(got) != 1 || !bytes.Equal(got[3<<20], data[3<<20:len(data)&^(page-1)]) {
+		if got := kernel.takePages(); len(got) != 1 || !bytes.Equal(got[3<<20], data[3<<20:len(data)&^(page-1)]) {
 			t.Fatalf("%d pieces given at the end, or other bytes", len(got))
 		}
 	})
@@ -125,26 +125,26 @@ func checkScatteredReadsPush(t *testing.T, page int) {
 // Pages of files that programs here may write are not pushed, because they could replace newly written bytes.
 func TestPushesAndWritersExcludeEachOther(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		fs, k, ino, _ := newPushFS(t, 4096)
-		r, err := fs.Open(bg, ino, vfs.OpenMode{Read: true})
+		fs, kernel, ino, _ := newPushFS(t, 4096)
+		reader, err := fs.Open(bg, ino, vfs.OpenMode{Read: true})
 		must(t, err)
-		defer fs.Release(r.Handle)
-		w, err := fs.Open(bg, ino, vfs.OpenMode{Read: true, Write: true})
+		defer fs.Release(reader.Handle)
+		writer, err := fs.Open(bg, ino, vfs.OpenMode{Read: true, Write: true})
 		must(t, err)
-		readPages(t, fs, r.Handle, 0, 20)
+		readPages(t, fs, reader.Handle, 0, 20)
 		synctest.Wait()
-		if len(k.takePages()) > 0 {
+		if len(kernel.takePages()) > 0 {
 			t.Fatal("given while the file is open for writing")
 		}
-		fs.Release(w.Handle)
+		fs.Release(writer.Handle)
 
-		k.landGate = make(chan struct{})
-		readPages(t, fs, r.Handle, 0, 4)
+		kernel.landGate = make(chan struct{})
+		readPages(t, fs, reader.Handle, 0, 4)
 		synctest.Wait()
 		for name, change := range map[string]func() error{
 			"open to write": func() error {
-				w, err := fs.Open(bg, ino, vfs.OpenMode{Write: true})
-				fs.Release(w.Handle)
+				writer, err := fs.Open(bg, ino, vfs.OpenMode{Write: true})
+				fs.Release(writer.Handle)
 				return err
 			},
 			"truncate": func() error {
@@ -161,19 +161,19 @@ func TestPushesAndWritersExcludeEachOther(t *testing.T) {
 			}
 			defer func() { must(t, <-done) }()
 		}
-		close(k.landGate)
+		close(kernel.landGate)
 	})
 }
 
 func TestUncachedReadsPushNoPages(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		fs, k, ino, _ := newPushFS(t, 4096)
-		o, err := fs.Open(bg, ino, vfs.OpenMode{Read: true, Uncached: true})
+		fs, kernel, ino, _ := newPushFS(t, 4096)
+		opened, err := fs.Open(bg, ino, vfs.OpenMode{Read: true, Uncached: true})
 		must(t, err)
-		defer fs.Release(o.Handle)
-		readPages(t, fs, o.Handle, 0, 20)
+		defer fs.Release(opened.Handle)
+		readPages(t, fs, opened.Handle, 0, 20)
 		synctest.Wait()
-		if len(k.takePages()) > 0 {
+		if len(kernel.takePages()) > 0 {
 			t.Fatal("given")
 		}
 	})
@@ -182,18 +182,18 @@ func TestUncachedReadsPushNoPages(t *testing.T) {
 // A push continues after the reader that caused it has closed the file.
 func TestPushContinuesAfterItsReaderCloses(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		fs, k, ino, _ := newPushFS(t, 4096)
-		r, err := fs.Open(bg, ino, vfs.OpenMode{Read: true})
+		fs, kernel, ino, _ := newPushFS(t, 4096)
+		reader, err := fs.Open(bg, ino, vfs.OpenMode{Read: true})
 		must(t, err)
 
-		k.landGate = make(chan struct{})
-		readPages(t, fs, r.Handle, 0, 4)
+		kernel.landGate = make(chan struct{})
+		readPages(t, fs, reader.Handle, 0, 4)
 		synctest.Wait()
-		fs.Release(r.Handle)
+		fs.Release(reader.Handle)
 
 		opened := startAsync(func() error {
-			w, err := fs.Open(bg, ino, vfs.OpenMode{Write: true})
-			fs.Release(w.Handle)
+			writer, err := fs.Open(bg, ino, vfs.OpenMode{Write: true})
+			fs.Release(writer.Handle)
 			return err
 		})
 		synctest.Wait()
@@ -204,7 +204,7 @@ func TestPushContinuesAfterItsReaderCloses(t *testing.T) {
 		default:
 		}
 
-		close(k.landGate)
+		close(kernel.landGate)
 		must(t, <-opened)
 	})
 }
@@ -212,21 +212,21 @@ func TestPushContinuesAfterItsReaderCloses(t *testing.T) {
 // A request that must wait for pushes stops those that are still reading, perhaps from a peer that does not answer.
 func TestOpenForWritingCancelsAPushThatStillReads(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		d, k, ino, _ := newPushDrive(t)
-		fs := d.Remount(d.Meta, hangingBlocks{d.Blocks}, k, vfs.Options{Self: d.Blocks.Peer, Pusher: k})
+		d, kernel, ino, _ := newPushDrive(t)
+		fs := d.Remount(d.Meta, hangingBlocks{d.Blocks}, kernel, vfs.Options{Self: d.Blocks.Peer, Pusher: kernel})
 		runInBackground(t, fs)
-		r, err := fs.Open(bg, ino, vfs.OpenMode{Read: true})
+		reader, err := fs.Open(bg, ino, vfs.OpenMode{Read: true})
 		must(t, err)
-		defer fs.Release(r.Handle)
+		defer fs.Release(reader.Handle)
 
-		readPages(t, fs, r.Handle, 0, 4)
+		readPages(t, fs, reader.Handle, 0, 4)
 		synctest.Wait()
 
-		begun := time.Now()
-		w, err := fs.Open(bg, ino, vfs.OpenMode{Write: true})
+		start := time.Now()
+		writer, err := fs.Open(bg, ino, vfs.OpenMode{Write: true})
 		must(t, err)
-		defer fs.Release(w.Handle)
-		if waited := time.Since(begun); waited > 0 || len(k.takePages()) > 0 {
+		defer fs.Release(writer.Handle)
+		if waited := time.Since(start); waited > 0 || len(kernel.takePages()) > 0 {
 			t.Fatalf("open to write has waited for %v", waited)
 		}
 	})
@@ -235,14 +235,14 @@ func TestOpenForWritingCancelsAPushThatStillReads(t *testing.T) {
 // A size that arrived after a truncation would undo it in the kernel.
 func TestTruncationWaitsForAPushedSize(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		fs, k, ino, data := newPushFS(t, 4096)
-		w, err := fs.Open(bg, ino, vfs.OpenMode{Write: true})
+		fs, kernel, ino, data := newPushFS(t, 4096)
+		writer, err := fs.Open(bg, ino, vfs.OpenMode{Write: true})
 		must(t, err)
-		defer fs.Release(w.Handle)
-		_, err = fs.Write(bg, w.Handle, vfs.AtEnd, []byte("x"), false)
+		defer fs.Release(writer.Handle)
+		_, err = fs.Write(bg, writer.Handle, vfs.AtEnd, []byte("x"), false)
 		must(t, err)
 
-		k.landGate = make(chan struct{})
+		kernel.landGate = make(chan struct{})
 		go fs.PushSize(bg, ino)
 		synctest.Wait()
 		truncated := make(chan error, 1)
@@ -256,9 +256,9 @@ func TestTruncationWaitsForAPushedSize(t *testing.T) {
 			t.Error("the truncation has overtaken the push")
 		}
 
-		close(k.landGate)
+		close(kernel.landGate)
 		must(t, <-truncated)
-		if p, ok := k.takePages()[int64(len(data))+1]; !ok || len(p) > 0 {
+		if p, ok := kernel.takePages()[int64(len(data))+1]; !ok || len(p) > 0 {
 			t.Error("the kernel has not got the size with the unflushed byte")
 		}
 	})

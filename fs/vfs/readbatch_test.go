@@ -52,25 +52,25 @@ func TestSmallPiecesAreReadInOneBatch(t *testing.T) {
 	}
 	want = want[7 : len(want)-7]
 
-	for _, c := range []struct {
+	for _, tc := range []struct {
 		enabled          bool
 		batches, singles int32
 	}{
 		{true, 1, 3}, // the two partial blocks, and the one that the batch has left out
 		{false, 0, pieces - 1},
 	} {
-		l := newReadAheadFixture(t, 0, 1<<20)
-		blocks := &batchPeers{enabled: c.enabled}
-		l.fs.blocks = blocks
+		fixture := newReadAheadFixture(t, 0, 1<<20)
+		blocks := &batchPeers{enabled: tc.enabled}
+		fixture.fs.blocks = blocks
 		got := bytes.Repeat([]byte{0xff}, len(want))
 
-		err := l.fs.fillFromMap(t.Context(), l.handle, &readSequence{}, m, 7, got, nil)
+		err := fixture.fs.fillFromMap(t.Context(), fixture.handle, &readSequence{}, m, 7, got, nil)
 
 		if err != nil || !bytes.Equal(got, want) {
-			t.Errorf("%+v: wrong bytes, or %v", c, err)
+			t.Errorf("%+v: wrong bytes, or %v", tc, err)
 		}
-		if blocks.batches.Load() != c.batches || blocks.singles.Load() != c.singles {
-			t.Errorf("%+v: %d batches and %d single reads", c, blocks.batches.Load(), blocks.singles.Load())
+		if blocks.batches.Load() != tc.batches || blocks.singles.Load() != tc.singles {
+			t.Errorf("%+v: %d batches and %d single reads", tc, blocks.batches.Load(), blocks.singles.Load())
 		}
 	}
 }

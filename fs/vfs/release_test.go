@@ -86,30 +86,30 @@ func (s *gatedStore) Apply(ctx context.Context, op meta.Op) (meta.Result, error)
 // oldViewCoherence is a Coherence that answers bytes and attributes from an old view while at is not 0.
 type oldViewCoherence struct {
 	coherencetest.SingleMount
-	at    uint64
-	reads chan struct{} // told when bytes are about to be read; may be nil
+	viewIndex uint64
+	reads     chan struct{} // told when bytes are about to be read; may be nil
 }
 
 // pin fixes its view to the present state.
-func (p *oldViewCoherence) pin(t *testing.T) {
+func (c *oldViewCoherence) pin(t *testing.T) {
 	t.Helper()
-	v, err := p.Store.At(0)
+	v, err := c.Store.At(0)
 	must(t, err)
-	p.at = v.Index()
+	c.viewIndex = v.Index()
 	v.Close()
 }
 
-func (p *oldViewCoherence) Read(
+func (c *oldViewCoherence) Read(
 	_ context.Context, o coherence.CachedObject, fn func(meta.View) error,
 ) (time.Duration, error) {
-	v, err := p.Store.At(p.at)
+	v, err := c.Store.At(c.viewIndex)
 	if err != nil {
 		return 0, err
 	}
 	defer v.Close()
 	err = fn(v)
-	if p.reads != nil {
-		p.reads <- struct{}{}
+	if c.reads != nil {
+		c.reads <- struct{}{}
 	}
 	return 0, err
 }
@@ -128,16 +128,16 @@ func newGatedMounts(t *testing.T, opts vfs.Options) (fs, other *vfs.FS, s *gated
 // The kernel locks pages during a WRITE, and another mount's release may need the same pages. So neither a WRITE nor
 // its flushes wait for a release, even while a close does.
 func TestCloseWaitsForReleaseButWriteDoesNot(t *testing.T) {
-	fs, _, s, _ := newGatedMounts(t, vfs.Options{DirtyBytes: 16 << 10, FileBytes: 8 << 10, Idle: time.Millisecond})
+	fs, _, store, _ := newGatedMounts(t, vfs.Options{DirtyBytes: 16 << 10, FileBytes: 8 << 10, Idle: time.Millisecond})
 	_, h := createFile(t, fs, "f")
 
-	s.holdReleases()
+	store.holdReleases()
 	big := make([]byte, 64<<10)
 	writeString(t, fs, h, 0, string(big)) // flushes several times
 	writeString(t, fs, h, 0, "kept")
 
 	closed := startAsync(func() error { return fs.Flush(bg, h) })
-	<-s.waits
+	<-store.waits
 	writeString(t, fs, h, 4, string(big))
 	runInBackground(t, fs) // flushes idle files in the background
 	for fs.DirtyBytes() > 0 {
@@ -149,43 +149,43 @@ func TestCloseWaitsForReleaseButWriteDoesNot(t *testing.T) {
 		t.Fatalf("closed before the release: %v", err)
 	default:
 	}
-	s.allowReleases()
+	store.allowReleases()
 	must(t, <-closed)
 }
 
 // Appends bypass the kernel's cache, because other mounts move the end of the file. They wait for no release either,
 // and can be read where they were committed.
 func TestAppendsWaitForNoRelease(t *testing.T) {
-	fs, other, s, _ := newGatedMounts(t, vfs.Options{})
+	fs, other, store, _ := newGatedMounts(t, vfs.Options{})
 	ino, h := createFile(t, fs, "log")
 	writeString(t, fs, h, 0, "0 ")
 	must(t, fs.Flush(bg, h)) // and the delegation is given up
 
-	log, err := fs.Open(bg, ino, vfs.OpenMode{Read: true, Write: true, Append: true})
+	appender, err := fs.Open(bg, ino, vfs.OpenMode{Read: true, Write: true, Append: true})
 	must(t, err)
-	if o, err := fs.Open(bg, ino, readWrite); !log.Direct || o.Direct || err != nil {
-		t.Fatalf("append %+v, plain %+v, %v", log, o, err)
+	if opened, err := fs.Open(bg, ino, readWrite); !appender.Direct || opened.Direct || err != nil {
+		t.Fatalf("append %+v, plain %+v, %v", appender, opened, err)
 	}
-	o, err := other.Open(bg, ino, vfs.OpenMode{Write: true, Append: true})
+	opened, err := other.Open(bg, ino, vfs.OpenMode{Write: true, Append: true})
 	must(t, err)
 
-	s.holdReleases()
-	writeString(t, fs, log.Handle, 0, "1 ")
-	if got := readHandle(t, fs, log.Handle); got != "0 1 " {
+	store.holdReleases()
+	writeString(t, fs, appender.Handle, 0, "1 ")
+	if got := readHandle(t, fs, appender.Handle); got != "0 1 " {
 		t.Errorf("read %q", got)
 	}
 
-	writeString(t, other, o.Handle, 0, "2 ")
-	must(t, other.Flush(bg, o.Handle))
-	writeString(t, fs, log.Handle, 0, string(make([]byte, 1<<20))) // more than waits in one tail
-	writeString(t, fs, log.Handle, 0, "3 ")
-	if a, err := fs.Getattr(bg, ino); err != nil || a.Inode.Size != 8+1<<20 {
-		t.Errorf("%+v, %v", a.Inode, err)
+	writeString(t, other, opened.Handle, 0, "2 ")
+	must(t, other.Flush(bg, opened.Handle))
+	writeString(t, fs, appender.Handle, 0, string(make([]byte, 1<<20))) // more than waits in one tail
+	writeString(t, fs, appender.Handle, 0, "3 ")
+	if attr, err := fs.Getattr(bg, ino); err != nil || attr.Inode.Size != 8+1<<20 {
+		t.Errorf("%+v, %v", attr.Inode, err)
 	}
 
-	closed := startAsync(func() error { return fs.Flush(bg, log.Handle) })
-	<-s.waits
-	if got := readHandle(t, fs, log.Handle); len(got) != 100 || got[:6] != "0 1 2 " {
+	closed := startAsync(func() error { return fs.Flush(bg, appender.Handle) })
+	<-store.waits
+	if got := readHandle(t, fs, appender.Handle); len(got) != 100 || got[:6] != "0 1 2 " {
 		t.Errorf("read %q", got)
 	}
 	select {
@@ -193,59 +193,59 @@ func TestAppendsWaitForNoRelease(t *testing.T) {
 		t.Errorf("closed before the release: %v", err)
 	default:
 	}
-	s.allowReleases()
+	store.allowReleases()
 	must(t, <-closed)
 }
 
 // The overlay of an applied commit does not hide later commits, even before its release.
 func TestOverlayDoesNotHideLaterCommits(t *testing.T) {
-	fs, other, s, _ := newGatedMounts(t, vfs.Options{})
+	fs, other, store, _ := newGatedMounts(t, vfs.Options{})
 	ino, h := createFile(t, fs, "f")
 	writeString(t, fs, h, 0, "aaaa")
 
-	s.holdReleases()
+	store.holdReleases()
 	closed := startAsync(func() error { return fs.Flush(bg, h) })
-	<-s.waits
+	<-store.waits
 
-	o, err := other.Open(bg, ino, readWrite)
+	opened, err := other.Open(bg, ino, readWrite)
 	must(t, err)
-	writeString(t, other, o.Handle, 0, "b")
-	must(t, other.Flush(bg, o.Handle))
+	writeString(t, other, opened.Handle, 0, "b")
+	must(t, other.Flush(bg, opened.Handle))
 	if got := readHandle(t, fs, h); got != "baaa" {
 		t.Errorf("read %q", got)
 	}
 
 	_, err = other.Setattr(bg, ino, meta.SetAttr{Mask: meta.SetSize | meta.SetMode, Size: 2, Mode: 0o600, Time: 1})
 	must(t, err)
-	if a, err := fs.Getattr(bg, ino); err != nil || a.Inode.Size != 2 || a.Inode.Mode != 0o600 {
-		t.Errorf("%+v, %v", a.Inode, err)
+	if attr, err := fs.Getattr(bg, ino); err != nil || attr.Inode.Size != 2 || attr.Inode.Mode != 0o600 {
+		t.Errorf("%+v, %v", attr.Inode, err)
 	}
 
-	s.allowReleases()
+	store.allowReleases()
 	must(t, <-closed)
 }
 
 // Between the application of an op and its answer it is unknown which of two commits was first. So a reader waits for
 // the answer.
 func TestReaderWaitsForTheOutcomeOfACommit(t *testing.T) {
-	fs, other, s, c := newGatedMounts(t, vfs.Options{})
+	fs, other, store, views := newGatedMounts(t, vfs.Options{})
 	ino, h := createFile(t, fs, "f")
-	o, err := other.Open(bg, ino, readWrite)
+	opened, err := other.Open(bg, ino, readWrite)
 	must(t, err)
 
 	writeString(t, fs, h, 0, "aaaa")
-	c.reads = make(chan struct{}, 10)
+	views.reads = make(chan struct{}, 10)
 	var got string
 	var reader <-chan error
 
-	s.onApplied = func(op meta.Op) {
+	store.onApplied = func(op meta.Op) {
 		if _, ok := op.(meta.Commit); !ok || reader != nil {
 			return
 		}
-		writeString(t, other, o.Handle, 0, "b")
-		must(t, other.Flush(bg, o.Handle))
+		writeString(t, other, opened.Handle, 0, "b")
+		must(t, other.Flush(bg, opened.Handle))
 		reader = startAsync(func() error { got = readHandle(t, fs, h); return nil })
-		<-c.reads
+		<-views.reads
 	}
 
 	must(t, fs.Flush(bg, h))
@@ -258,32 +258,32 @@ func TestReaderWaitsForTheOutcomeOfACommit(t *testing.T) {
 // While another mount's earlier commit is being acknowledged, readers get an older view, and still see this mount's
 // commit.
 func TestOwnCommitOverlaysOlderViews(t *testing.T) {
-	fs, other, s, c := newGatedMounts(t, vfs.Options{})
+	fs, other, store, views := newGatedMounts(t, vfs.Options{})
 	ino, h := createFile(t, fs, "f")
 	writeString(t, fs, h, 0, "aaaa")
 	must(t, fs.Flush(bg, h))
 
-	c.pin(t)
-	o, err := other.Open(bg, ino, readWrite)
+	views.pin(t)
+	opened, err := other.Open(bg, ino, readWrite)
 	must(t, err)
-	writeString(t, other, o.Handle, 0, "bb")
-	must(t, other.Flush(bg, o.Handle))
+	writeString(t, other, opened.Handle, 0, "bb")
+	must(t, other.Flush(bg, opened.Handle))
 	writeString(t, fs, h, 3, "cc")
 
-	s.holdReleases()
+	store.holdReleases()
 	closed := startAsync(func() error { return fs.Flush(bg, h) })
-	<-s.waits
+	<-store.waits
 
 	if got := readHandle(t, fs, h); got != "aaacc" {
 		t.Errorf("the old view with our own bytes: %q", got)
 	}
-	if a, err := fs.Getattr(bg, ino); err != nil || a.Inode.Size != 5 {
-		t.Errorf("%+v, %v", a.Inode, err)
+	if attr, err := fs.Getattr(bg, ino); err != nil || attr.Inode.Size != 5 {
+		t.Errorf("%+v, %v", attr.Inode, err)
 	}
 
-	s.allowReleases()
+	store.allowReleases()
 	must(t, <-closed)
-	c.at = 0
+	views.viewIndex = 0
 	if got := readHandle(t, fs, h); got != "bbacc" {
 		t.Errorf("at last %q", got)
 	}
@@ -291,24 +291,24 @@ func TestOwnCommitOverlaysOlderViews(t *testing.T) {
 
 // SEEK_DATA finds bytes that this mount has just written, even if their commit is not released.
 func TestSeekFindsUnreleasedBytes(t *testing.T) {
-	fs, _, s, c := newGatedMounts(t, vfs.Options{})
+	fs, _, store, views := newGatedMounts(t, vfs.Options{})
 	_, h := createFile(t, fs, "f")
 	writeString(t, fs, h, 0, "aaaa")
 	must(t, fs.Flush(bg, h))
-	c.pin(t)
+	views.pin(t)
 
 	writeString(t, fs, h, 1<<20, "far")
-	s.holdReleases()
+	store.holdReleases()
 	var at int64
 	found := startAsync(func() (err error) { at, err = fs.Seek(bg, h, 512, false); return err })
 	select {
 	case err := <-found:
 		t.Fatalf("not waited for the release: %d, %v", at, err)
-	case <-s.waits:
+	case <-store.waits:
 	}
 
-	c.at = 0
-	s.allowReleases()
+	views.viewIndex = 0
+	store.allowReleases()
 	if err := <-found; err != nil || at != 1<<20 {
 		t.Fatalf("data at %d, %v", at, err)
 	}

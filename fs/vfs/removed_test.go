@@ -13,7 +13,7 @@ import (
 // If the only peer that has the bytes is removed before the commit, they are written to another one, and close and
 // fsync succeed.
 func TestBytesOnARemovedPeerAreWrittenAgain(t *testing.T) {
-	for name, end := range map[string]func(*vfs.FS, vfs.Handle) error{
+	for name, finish := range map[string]func(*vfs.FS, vfs.Handle) error{
 		"close":  func(fs *vfs.FS, h vfs.Handle) error { return fs.Flush(bg, h) },
 		"fsync":  func(fs *vfs.FS, h vfs.Handle) error { return fs.Fsync(bg, h) },
 		"append": func(fs *vfs.FS, h vfs.Handle) error { return fs.Flush(bg, h) },
@@ -22,9 +22,9 @@ func TestBytesOnARemovedPeerAreWrittenAgain(t *testing.T) {
 			d := fstest.NewDrive(t, vfs.Options{})
 			ino, h := createFile(t, d.FS, "f")
 			if name == "append" {
-				a, err := d.FS.Open(bg, ino, appendMode)
+				appender, err := d.FS.Open(bg, ino, appendMode)
 				must(t, err)
-				h = a.Handle
+				h = appender.Handle
 			}
 			writeString(t, d.FS, h, 0, "precious")
 
@@ -39,7 +39,7 @@ func TestBytesOnARemovedPeerAreWrittenAgain(t *testing.T) {
 				return nil
 			}
 
-			must(t, end(d.FS, h))
+			must(t, finish(d.FS, h))
 			v, err := d.Meta.At(0)
 			must(t, err)
 			defer v.Close()

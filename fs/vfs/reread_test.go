@@ -11,30 +11,30 @@ import (
 
 func TestOverwrittenBytesAreNotFetched(t *testing.T) {
 	const size = 64 << 10
-	runWithSiblings(t, vfs.Options{}, func(t *testing.T, a *siblingFixture) {
-		_, files := a.createFolder(1, size)
+	runWithSiblings(t, vfs.Options{}, func(t *testing.T, fixture *siblingFixture) {
+		_, files := fixture.createFolder(1, size)
 		var fetched atomic.Int64
-		a.Blocks.OnRead = func(s blockstore.Span) error {
+		fixture.Blocks.OnRead = func(s blockstore.Span) error {
 			fetched.Add(s.Bytes())
 			return nil
 		}
 
-		o, err := a.FS.Open(bg, files[0], readWrite)
+		opened, err := fixture.FS.Open(bg, files[0], readWrite)
 		must(t, err)
-		want := []byte(a.texts[files[0]])
+		want := []byte(fixture.texts[files[0]])
 
-		for _, c := range []struct{ off, end, fetched int64 }{
+		for _, tc := range []struct{ off, end, fetched int64 }{
 			{30000, 31000, size}, {40000, size, 79 * 512}, {0, 1100, 77 * 512}, {31000, 40000, 57 * 512},
 			{1100, 30000, 0},
 		} {
-			text := strings.Repeat("!", int(c.end-c.off))
-			writeString(t, a.FS, o.Handle, c.off, text)
-			copy(want[c.off:], text)
+			text := strings.Repeat("!", int(tc.end-tc.off))
+			writeString(t, fixture.FS, opened.Handle, tc.off, text)
+			copy(want[tc.off:], text)
 			fetched.Store(0)
 			got := make([]byte, 2*size)
-			n, err := a.FS.Read(bg, o.Handle, 0, got)
-			if right := string(got[:n]) == string(want); err != nil || !right || fetched.Load() != c.fetched {
-				t.Errorf("%+v: right bytes: %v, fetched %d, %v", c, right, fetched.Load(), err)
+			n, err := fixture.FS.Read(bg, opened.Handle, 0, got)
+			if matches := string(got[:n]) == string(want); err != nil || !matches || fetched.Load() != tc.fetched {
+				t.Errorf("%+v: right bytes: %v, fetched %d, %v", tc, matches, fetched.Load(), err)
 			}
 		}
 	})

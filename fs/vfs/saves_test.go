@@ -12,18 +12,18 @@ import (
 
 // createDocument makes a file with sampleText.
 func (d *tightDrive) createDocument(t *testing.T, dir meta.Ino) meta.Ino {
-	e, o, err := d.FS.Create(bg, vfs.Caller{}, dir, "doc", 0o644, vfs.OpenMode{Write: true}, nil)
+	e, opened, err := d.FS.Create(bg, vfs.Caller{}, dir, "doc", 0o644, vfs.OpenMode{Write: true}, nil)
 	must(t, err)
-	writeString(t, d.FS, o.Handle, 0, sampleText)
-	d.closeFile(t, o.Handle)
+	writeString(t, d.FS, opened.Handle, 0, sampleText)
+	d.closeFile(t, opened.Handle)
 	time.Sleep(time.Second)
 	return e.Inode.Ino
 }
 
 func (d *tightDrive) openTruncated(t *testing.T, ino meta.Ino) vfs.Handle {
-	o, err := d.FS.Open(bg, ino, vfs.OpenMode{Write: true, Trunc: true})
+	opened, err := d.FS.Open(bg, ino, vfs.OpenMode{Write: true, Trunc: true})
 	must(t, err)
-	return o.Handle
+	return opened.Handle
 }
 
 func (d *tightDrive) closeFile(t *testing.T, h vfs.Handle) {
@@ -269,21 +269,21 @@ func (d *tightDrive) truncateThroughHandle(t *testing.T, ino meta.Ino, h vfs.Han
 
 func TestSecondSaveThroughOneHandleBorrows(t *testing.T) {
 	runInOldAndNewDir(t, func(t *testing.T, d *tightDrive, dir meta.Ino) {
-		e, o, err := d.FS.Create(bg, vfs.Caller{}, dir, "doc", 0o644, vfs.OpenMode{Write: true}, nil)
+		e, opened, err := d.FS.Create(bg, vfs.Caller{}, dir, "doc", 0o644, vfs.OpenMode{Write: true}, nil)
 		must(t, err)
-		writeString(t, d.FS, o.Handle, 0, sampleText)
-		must(t, d.FS.Flush(bg, o.Handle))
+		writeString(t, d.FS, opened.Handle, 0, sampleText)
+		must(t, d.FS.Flush(bg, opened.Handle))
 		time.Sleep(time.Second)
 
 		d.setRoom(0)
 		d.maxExtentBytes.Store(0)
 		d.allowance.Store(ampleRoom)
 		for range 2 {
-			d.truncateThroughHandle(t, e.Inode.Ino, o.Handle)
-			writeString(t, d.FS, o.Handle, 0, sampleText)
-			must(t, d.FS.Flush(bg, o.Handle))
+			d.truncateThroughHandle(t, e.Inode.Ino, opened.Handle)
+			writeString(t, d.FS, opened.Handle, 0, sampleText)
+			must(t, d.FS.Flush(bg, opened.Handle))
 		}
-		d.closeFile(t, o.Handle)
+		d.closeFile(t, opened.Handle)
 
 		time.Sleep(6 * time.Second)
 		v := meta.NewView(d.Meta.Machine().At(0))

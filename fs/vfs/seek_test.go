@@ -23,7 +23,7 @@ func TestSeekAndFallocateHandleHugeHoles(t *testing.T) {
 
 	must(t, d.FS.Flush(bg, h))
 	must(t, d.FS.Fsync(bg, h))
-	for _, c := range []struct {
+	for _, tc := range []struct {
 		off  int64
 		hole bool
 		want int64
@@ -31,8 +31,8 @@ func TestSeekAndFallocateHandleHugeHoles(t *testing.T) {
 		{0, false, 0}, {0, true, 512}, {512, false, (meta.SizeMax - 8) &^ 511},
 		{meta.SizeMax - 8, true, meta.SizeMax - 5},
 	} {
-		if at, err := d.FS.Seek(bg, h, c.off, c.hole); err != nil || at != c.want {
-			t.Errorf("from %d, a hole: %v: %d, %v, want %d", c.off, c.hole, at, err, c.want)
+		if at, err := d.FS.Seek(bg, h, tc.off, tc.hole); err != nil || at != tc.want {
+			t.Errorf("from %d, a hole: %v: %d, %v, want %d", tc.off, tc.hole, at, err, tc.want)
 		}
 	}
 
@@ -40,8 +40,8 @@ func TestSeekAndFallocateHandleHugeHoles(t *testing.T) {
 	if !errors.Is(err, fault.NoSpace) {
 		t.Errorf("room for 32 PiB: %v", err)
 	}
-	if a, err := d.FS.Getattr(bg, ino); err != nil || a.Inode.Blocks != 2 {
-		t.Errorf("%d blocks, %v", a.Inode.Blocks, err)
+	if attr, err := d.FS.Getattr(bg, ino); err != nil || attr.Inode.Blocks != 2 {
+		t.Errorf("%d blocks, %v", attr.Inode.Blocks, err)
 	}
 }
 

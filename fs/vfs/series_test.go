@@ -20,11 +20,11 @@ import (
 // cut off: it rewrites the file, and deletes the extents that the file no longer uses.
 type interruptingStore struct {
 	meta.Store
-	t       *testing.T
-	drive   *fstest.Drive
-	fs      *vfs.FS
-	next    uint64 // the session that then begins; 0: the present one goes on
-	commits int
+	t           *testing.T
+	drive       *fstest.Drive
+	fs          *vfs.FS
+	nextSession uint64 // the session that then begins; 0: the present one goes on
+	commits     int
 }
 
 func (s *interruptingStore) ApplyUnreleased(ctx context.Context, op meta.Op) (meta.Result, error) {
@@ -39,15 +39,15 @@ func (s *interruptingStore) ApplyUnder(ctx context.Context, _ uint64, op meta.Op
 		return s.Apply(ctx, op)
 	}
 	s.rewrite(c.Ino)
-	if s.next != 0 {
-		s.fs.RenewSession(s.next)
+	if s.nextSession != 0 {
+		s.fs.RenewSession(s.nextSession)
 	}
 	return meta.Result{}, fault.New("commit", fault.Conflict, "refused")
 }
 
 // rewrite replaces every extent of a file by a new one.
 func (s *interruptingStore) rewrite(ino meta.Ino) {
-	var gone []blockstore.ID
+	var replaced []blockstore.ID
 	for _, old := range extentMapOf(s.t, s.drive, ino) {
 		data := make([]byte, old.Span.Bytes())
 		must(s.t, s.drive.Blocks.Read(bg, old.Span, old.Location, data))
@@ -56,9 +56,9 @@ func (s *interruptingStore) rewrite(ino meta.Ino) {
 		list[0].Off = old.Off
 		_, err = s.Apply(bg, meta.ReplaceExtents{Ino: ino, Old: []extent.Extent{old}, New: list})
 		must(s.t, err)
-		gone = append(gone, old.Span.Extent)
+		replaced = append(replaced, old.Span.Extent)
 	}
-	for _, id := range gone {
+	for _, id := range replaced {
 		s.drive.Blocks.Drop(id)
 	}
 }
@@ -67,7 +67,7 @@ func (s *interruptingStore) rewrite(ino meta.Ino) {
 // rest of a series of commits never proposes an extent again of which a part is committed.
 func TestNoExtentIsCommittedTwice(t *testing.T) {
 	const blocks = 2000 // more than one op takes
-	for name, c := range map[string]struct {
+	for name, tc := range map[string]struct {
 		unit, step int
 		next       uint64
 	}{
@@ -77,25 +77,25 @@ func TestNoExtentIsCommittedTwice(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			d := fstest.NewDrive(t, vfs.Options{})
-			s := &interruptingStore{Store: d.Meta, t: t, drive: d, next: c.next}
+			s := &interruptingStore{Store: d.Meta, t: t, drive: d, nextSession: tc.next}
 			s.fs = d.Remount(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Proposer: s})
 
 			ino, h := createFile(t, s.fs, "f")
 			for _, op := range []meta.Op{
 				meta.EndDelegation{Session: d.Meta.Session()}, // others may use the file
-				meta.SetAttr{Ino: ino, Mask: meta.SetLayout, Layout: placement.Layout{UnitBlocks: uint32(c.unit)}},
+				meta.SetAttr{Ino: ino, Mask: meta.SetLayout, Layout: placement.Layout{UnitBlocks: uint32(tc.unit)}},
 			} {
 				_, err := d.Meta.Apply(bg, op)
 				must(t, err)
 			}
 
-			want := make([]byte, blocks*c.step*blockstore.Size)
+			want := make([]byte, blocks*tc.step*blockstore.Size)
 			for i := range blocks {
-				off := i * c.step * blockstore.Size
+				off := i * tc.step * blockstore.Size
 				writeString(t, s.fs, h, int64(off), strings.Repeat(string(rune('a'+i%26)), blockstore.Size))
 				copy(want[off:], bytes.Repeat([]byte{byte('a' + i%26)}, blockstore.Size))
 			}
-			want = want[:len(want)-(c.step-1)*blockstore.Size]
+			want = want[:len(want)-(tc.step-1)*blockstore.Size]
 
 			must(t, s.fs.Flush(bg, h))
 			if s.commits < 3 {

@@ -26,46 +26,46 @@ import (
 func TestLoseDelegationsFlushesDelayedChanges(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	ctx, cancel := context.WithCancel(bg)
-	var run sync.WaitGroup
-	run.Go(func() { _ = d.FS.Run(ctx) })
-	defer run.Wait()
+	var running sync.WaitGroup
+	running.Go(func() { _ = d.FS.Run(ctx) })
+	defer running.Wait()
 	defer cancel()
 
 	other := d.Join(vfs.Options{})
 	ino, _ := createFile(t, d.FS, "f")
-	chmod := func(mode uint32) {
+	chmod := func(modeOnOtherMount uint32) {
 		t.Helper()
-		_, err := d.FS.Setattr(bg, ino, meta.SetAttr{Mask: meta.SetMode, Mode: mode})
+		_, err := d.FS.Setattr(bg, ino, meta.SetAttr{Mask: meta.SetMode, Mode: modeOnOtherMount})
 		must(t, err)
 	}
-	mode := func() uint32 {
+	modeOnOtherMount := func() uint32 {
 		t.Helper()
-		a, err := other.Getattr(bg, ino)
+		attr, err := other.Getattr(bg, ino)
 		must(t, err)
-		return a.Inode.Mode & 0o777
+		return attr.Inode.Mode & 0o777
 	}
 
 	chmod(0o600)
 	if _, err := d.Meta.Apply(bg, meta.EndDelegation{Session: d.Meta.Session()}); err != nil {
 		t.Fatal(err)
 	}
-	if got := mode(); got != 0o644 {
+	if got := modeOnOtherMount(); got != 0o644 {
 		t.Fatalf("mode %o: it was not kept back, so this shows nothing", got)
 	}
 
 	d.FS.LoseDelegations()
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
-	for late := time.After(10 * time.Second); mode() != 0o600; {
+	for deadline := time.After(10 * time.Second); modeOnOtherMount() != 0o600; {
 		select {
 		case <-tick.C:
-		case <-late:
+		case <-deadline:
 			t.Fatal("what was kept back is not handed in")
 		}
 	}
 
 	chmod(0o640)
-	if got := mode(); got != 0o640 {
+	if got := modeOnOtherMount(); got != 0o640 {
 		t.Fatalf("mode %o: still kept back", got)
 	}
 }
@@ -74,8 +74,8 @@ func TestLoseDelegationsFlushesDelayedChanges(t *testing.T) {
 type sessionEndingStore struct {
 	meta.Store
 	fs           *vfs.FS
-	ended        uint64
-	next         uint64
+	endedSession uint64
+	nextSession  uint64
 	sessionsSeen []uint64
 }
 
@@ -87,8 +87,8 @@ func (s *sessionEndingStore) Released(context.Context, uint64) error { return ni
 
 func (s *sessionEndingStore) ApplyUnder(ctx context.Context, session uint64, op meta.Op) (meta.Result, error) {
 	s.sessionsSeen = append(s.sessionsSeen, session)
-	if session == s.ended {
-		s.fs.RenewSession(s.next)
+	if session == s.endedSession {
+		s.fs.RenewSession(s.nextSession)
 		return meta.Result{}, fault.New("change", fault.Conflict, "ended")
 	}
 	return s.Apply(ctx, op)
@@ -113,7 +113,7 @@ func TestChangesUnderLostLocksAreRefused(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			d := fstest.NewDrive(t, vfs.Options{})
-			s := &sessionEndingStore{Store: d.Meta, next: 4711}
+			s := &sessionEndingStore{Store: d.Meta, nextSession: 4711}
 			s.fs = d.Remount(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{
 				Proposer: s,
 				CloneMin: blockstore.Size,
@@ -128,16 +128,16 @@ func TestChangesUnderLostLocksAreRefused(t *testing.T) {
 
 			must(t, s.fs.AnswerRecall(bg, ino)) // its delegation would have ended with the lease
 			must(t, s.fs.Locks().Lock(bg, h, exclusiveLock(1), false, nil))
-			s.ended = d.Meta.Session()
+			s.endedSession = d.Meta.Session()
 			requireKind(t, change(s.fs, h, other), fault.Ended)
 			if got := readContent(t, s.fs, ino); got != strings.Repeat("a", size) {
 				t.Fatalf("%d bytes: %.20q", len(got), got)
 			}
 
-			o, err := s.fs.Open(bg, ino, readWrite) // anew
+			opened, err := s.fs.Open(bg, ino, readWrite) // anew
 			must(t, err)
-			s.ended, s.next = s.next, s.next+1 // a session without locks
-			must(t, change(s.fs, o.Handle, other))
+			s.endedSession, s.nextSession = s.nextSession, s.nextSession+1 // a session without locks
+			must(t, change(s.fs, opened.Handle, other))
 		})
 	}
 }
@@ -154,9 +154,9 @@ func TestReapedFileKeepsAttributesForItsCreator(t *testing.T) {
 		}
 	}
 
-	a, err := d.FS.Getattr(bg, ino)
-	if err != nil || a.Inode.Type != meta.File || a.Inode.Nlink != 0 || a.Until != 0 {
-		t.Fatalf("%+v, %v", a, err)
+	attr, err := d.FS.Getattr(bg, ino)
+	if err != nil || attr.Inode.Type != meta.File || attr.Inode.Nlink != 0 || attr.Until != 0 {
+		t.Fatalf("%+v, %v", attr, err)
 	}
 
 	requireKind(t, d.FS.Flush(bg, h), fault.Ended)
@@ -213,12 +213,12 @@ type sessionRecorder struct {
 	sessionOf map[blockstore.ID]uint64
 }
 
-func (b *sessionRecorder) Write(
-	ctx context.Context, data []byte, note blockstore.ExtentOwner, w placement.Layout, hard bool,
+func (r *sessionRecorder) Write(
+	ctx context.Context, data []byte, owner blockstore.ExtentOwner, layout placement.Layout, synced bool,
 ) ([]extent.Extent, error) {
-	es, err := b.BlockPool.Write(ctx, data, note, w, hard)
+	es, err := r.BlockPool.Write(ctx, data, owner, layout, synced)
 	for _, e := range es {
-		b.sessionOf[e.Span.Extent] = note.Session
+		r.sessionOf[e.Span.Extent] = owner.Session
 	}
 	return es, err
 }
@@ -226,14 +226,14 @@ func (b *sessionRecorder) Write(
 // The extents of an ended session are deleted by a sweep. So a flush writes them again before it commits.
 func TestExtentsOfAnEndedSessionAreNotCommitted(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	s := &sessionEndingStore{Store: d.Meta, ended: d.Meta.Session(), next: 4711}
+	s := &sessionEndingStore{Store: d.Meta, endedSession: d.Meta.Session(), nextSession: 4711}
 	b := &sessionRecorder{BlockPool: d.Blocks, sessionOf: map[blockstore.ID]uint64{}}
-	s.fs = d.BareOn(s, b, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Session: s.ended, Proposer: s})
+	s.fs = d.BareOn(s, b, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Session: s.endedSession, Proposer: s})
 
 	ino, h := createFile(t, s.fs, "f")
 	writeString(t, s.fs, h, 0, "bytes")
 	must(t, s.fs.Fsync(bg, h))
-	if len(s.sessionsSeen) != 2 || s.sessionsSeen[1] != s.next {
+	if len(s.sessionsSeen) != 2 || s.sessionsSeen[1] != s.nextSession {
 		t.Fatalf("committed in sessions %v", s.sessionsSeen)
 	}
 
@@ -242,7 +242,7 @@ func TestExtentsOfAnEndedSessionAreNotCommitted(t *testing.T) {
 	defer v.Close()
 	m, err := v.Extents(ino, 0, 5)
 	must(t, err)
-	if len(m) != 1 || b.sessionOf[m[0].Span.Extent] != s.next {
+	if len(m) != 1 || b.sessionOf[m[0].Span.Extent] != s.nextSession {
 		t.Fatalf("%v of session %d is committed", m, b.sessionOf[m[0].Span.Extent])
 	}
 	if got := readContent(t, s.fs, ino); got != "bytes" {
@@ -254,19 +254,19 @@ func TestExtentsOfAnEndedSessionAreNotCommitted(t *testing.T) {
 func TestTruncationSurvivesTheEndOfASession(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		d := fstest.NewDrive(t, vfs.Options{})
-		s := &sessionEndingStore{Store: d.Meta, next: 4711}
+		s := &sessionEndingStore{Store: d.Meta, nextSession: 4711}
 		s.fs = d.BareOn(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Proposer: s})
 		runInBackground(t, s.fs)
 		synctest.Wait() // Run has begun
 
-		e, o, err := s.fs.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appendMode, nil)
+		e, opened, err := s.fs.Create(bg, vfs.Caller{}, meta.Root, "log", 0o644, appendMode, nil)
 		must(t, err)
-		writeString(t, s.fs, o.Handle, 0, "old 1 ")
-		must(t, s.fs.Fsync(bg, o.Handle))
-		writeString(t, s.fs, o.Handle, 0, "old 2 ")
+		writeString(t, s.fs, opened.Handle, 0, "old 1 ")
+		must(t, s.fs.Fsync(bg, opened.Handle))
+		writeString(t, s.fs, opened.Handle, 0, "old 2 ")
 
-		s.ended = d.Meta.Session()
-		_, err = s.fs.Fsetattr(bg, o.Handle, meta.SetAttr{Mask: meta.SetSize})
+		s.endedSession = d.Meta.Session()
+		_, err = s.fs.Fsetattr(bg, opened.Handle, meta.SetAttr{Mask: meta.SetSize})
 		must(t, err)
 		if got := readContent(t, s.fs, e.Inode.Ino); got != "" {
 			t.Errorf("truncated to 0, it has %q", got)

@@ -40,7 +40,7 @@ func TestStreamSharesCommits(t *testing.T) {
 			synctest.Wait()
 		}
 
-		committed := func() int64 {
+		requireAllCommitted := func() int64 {
 			t.Helper()
 			v, err := d.Meta.At(0)
 			must(t, err)
@@ -51,33 +51,33 @@ func TestStreamSharesCommits(t *testing.T) {
 			return commits.Load()
 		}
 
-		first := committed()
-		began := time.Now()
+		commitsBefore := requireAllCommitted()
+		start := time.Now()
 		write(36)
 		if string(readBytes(t, d.FS, ino, want.Len())) != want.String() {
 			t.Error("the writer reads other bytes")
 		}
 
 		must(t, d.FS.Fsync(bg, h))
-		if n := committed() - first; n != 2 {
+		if n := requireAllCommitted() - commitsBefore; n != 2 {
 			t.Errorf("%d commits for nine windows", n)
 		}
 
 		write(4)
 		must(t, d.FS.Flush(bg, h))
-		committed()
+		requireAllCommitted()
 
 		write(4)
 		_, err := d.FS.Setattr(bg, ino, meta.SetAttr{Ino: ino, Mask: meta.SetSize, Size: int64(want.Len())})
 		must(t, err)
-		if waited := time.Since(began); waited > 0 {
+		if waited := time.Since(start); waited > 0 {
 			t.Errorf("the calls waited for %v", waited)
 		}
 
 		write(8)
 		time.Sleep(time.Second)
 		synctest.Wait()
-		committed()
+		requireAllCommitted()
 		if string(readBytes(t, d.FS, ino, want.Len())) != want.String() {
 			t.Error("other bytes are committed")
 		}

@@ -76,7 +76,7 @@ func TestCopyOfWholeBlocksTransfersNoBytes(t *testing.T) {
 
 // Fallocate and copies of whole blocks return after the release, when every mount sees them.
 func TestFallocateAndCopyWaitForTheRelease(t *testing.T) {
-	fs, other, s, _ := newGatedMounts(t, vfs.Options{})
+	fs, other, store, _ := newGatedMounts(t, vfs.Options{})
 	const size = 256 << 10
 	_, from := createFile(t, fs, "from")
 	writeString(t, fs, from, 0, string(fstest.Bytes(1, size)))
@@ -85,7 +85,7 @@ func TestFallocateAndCopyWaitForTheRelease(t *testing.T) {
 	writeString(t, fs, to, 0, "x")
 	must(t, fs.Flush(bg, to))
 
-	for name, do := range map[string]func() error{
+	for name, call := range map[string]func() error{
 		"punch":    func() error { return fs.Fallocate(bg, to, vfs.Punch, 0, 4096, true, false) },
 		"zero":     func() error { return fs.Fallocate(bg, to, vfs.Zero, 0, 8192, false, false) },
 		"allocate": func() error { return fs.Fallocate(bg, to, vfs.Allocate, 0, 3*size, false, false) },
@@ -96,23 +96,23 @@ func TestFallocateAndCopyWaitForTheRelease(t *testing.T) {
 	} {
 		writeString(t, fs, to, 0, "x")
 		must(t, fs.Flush(bg, to))
-		s.holdReleases()
-		done := startAsync(do)
-		<-s.waits
+		store.holdReleases()
+		done := startAsync(call)
+		<-store.waits
 		select {
 		case err := <-done:
 			t.Fatalf("%s returned before the release: %v", name, err)
 		default:
 		}
-		s.allowReleases()
+		store.allowReleases()
 		must(t, <-done)
-		for len(s.waits) > 0 {
-			<-s.waits
+		for len(store.waits) > 0 {
+			<-store.waits
 		}
 	}
 
-	a, err := other.Getattr(bg, ino)
-	if err != nil || a.Inode.Size != 3*size {
-		t.Fatalf("%+v, %v", a.Inode, err)
+	attr, err := other.Getattr(bg, ino)
+	if err != nil || attr.Inode.Size != 3*size {
+		t.Fatalf("%+v, %v", attr.Inode, err)
 	}
 }

@@ -24,16 +24,16 @@ import (
 // crashingStore is a store whose caller can die just before or after a commit.
 type crashingStore struct {
 	meta.Store
-	dies func() bool
+	shouldDie func() bool
 }
 
 func (s *crashingStore) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 	_, commit := op.(meta.Commit)
-	if commit && s.dies() {
+	if commit && s.shouldDie() {
 		runtime.Goexit()
 	}
 	r, err := s.Store.Apply(ctx, op)
-	if commit && s.dies() {
+	if commit && s.shouldDie() {
 		runtime.Goexit()
 	}
 	return r, err
@@ -45,23 +45,23 @@ func TestSpooledWritesAreReplayedOnceAfterACrash(t *testing.T) {
 	crashes := 0
 	losses := 0
 
-	round := func(t *testing.T) {
+	runRound := func(t *testing.T) {
 		d := fstest.NewDrive(t, vfs.Options{})
 		memory := make([]byte, 2<<20)
 		never := func() bool { return false }
 		store := &crashingStore{d.Meta, never}
-		l := ledger.New(memory, ledger.MountTerms{})
-		start := func() {
-			d.FS = d.BareOn(store, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Ledger: l})
+		mountLedger := ledger.New(memory, ledger.MountTerms{})
+		startDaemon := func() {
+			d.FS = d.BareOn(store, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Ledger: mountLedger})
 			must(t, d.FS.Resume(bg))
 		}
 
-		start()
+		startDaemon()
 		ino, h := createFile(t, d.FS, "f")
 		var want []byte
 		resize := func(size int) { want = append(want, make([]byte, size)...)[:size] }
 
-		for step := 0; step < 40 && l.Valid(); step++ {
+		for step := 0; step < 40 && mountLedger.Valid(); step++ {
 			off := rng.IntN(30000)
 			text := strings.Repeat(string(rune('A'+step)), 1+rng.IntN(1<<rng.IntN(18)))
 			switch rng.IntN(8) {
@@ -77,24 +77,24 @@ func TestSpooledWritesAreReplayedOnceAfterACrash(t *testing.T) {
 				must(t, err)
 				resize(off)
 			case 6:
-				store.dies = func() bool { return rng.IntN(2) == 0 }
+				store.shouldDie = func() bool { return rng.IntN(2) == 0 }
 				done := make(chan struct{})
 				go func() {
 					defer close(done)
 					_ = d.FS.Fsync(bg, h)
 				}()
 				<-done
-				store.dies = never
+				store.shouldDie = never
 				fallthrough
 			default:
 				crashes++
 				memory = slices.Clone(memory)
-				if l = ledger.Open(memory); vfs.HasLostWrites(l) {
+				if mountLedger = ledger.Open(memory); vfs.HasLostWrites(mountLedger) {
 					losses++
-					l.Invalidate()
+					mountLedger.Invalidate()
 				} else {
-					start()
-					if !l.Valid() || !bytes.Equal(readBytes(t, d.FS, ino, len(want)+1), want) {
+					startDaemon()
+					if !mountLedger.Valid() || !bytes.Equal(readBytes(t, d.FS, ino, len(want)+1), want) {
 						t.Fatalf("step %d: the file differs after a crash", step)
 					}
 				}
@@ -103,7 +103,7 @@ func TestSpooledWritesAreReplayedOnceAfterACrash(t *testing.T) {
 	}
 
 	for range testenv.ByTier(12, 200, 5000) {
-		clocktest.Run(t, round) // ends the round's drive and timers, which hold its memory
+		clocktest.Run(t, runRound) // ends the round's drive and timers, which hold its memory
 	}
 	t.Logf("%d losses in %d crashes", losses, crashes)
 	if losses > crashes/3 {
@@ -121,37 +121,37 @@ func TestRepeatedWriteSparesAnAppendOfAnotherMount(t *testing.T) {
 }
 
 func repeatBesideAnAppend(t *testing.T, format uint32, size int) {
-	m := vfstest.NewMountPair(t)
+	mounts := vfstest.NewMountPair(t)
 	memory := make([]byte, 2<<20)
-	theirs := strings.Repeat("t", size)
-	_, err := m.MetaA.Propose(state.Encode(state.RaiseFormatLevel{Level: format}))
+	otherText := strings.Repeat("t", size)
+	_, err := mounts.MetaA.Propose(state.Encode(state.RaiseFormatLevel{Level: format}))
 	must(t, err)
-	ino, h := createFile(t, m.A, "log")
-	must(t, m.A.AnswerRecall(bg, ino))
+	ino, h := createFile(t, mounts.A, "log")
+	must(t, mounts.A.AnswerRecall(bg, ino))
 
-	start := func(l *ledger.Ledger, dies func() bool) *vfs.FS {
-		store := &crashingStore{m.MetaB, dies}
-		fs := fstest.NewFS(m.MetaB.Machine(), store, m.Blocks, coherencetest.SingleMount{Store: m.MetaB},
+	startDaemon := func(l *ledger.Ledger, shouldDie func() bool) *vfs.FS {
+		store := &crashingStore{mounts.MetaB, shouldDie}
+		fs := fstest.NewFS(mounts.MetaB.Machine(), store, mounts.Blocks, coherencetest.SingleMount{Store: mounts.MetaB},
 			vfs.Options{Session: vfstest.SessionOfB, Ledger: l})
 		must(t, fs.Resume(bg))
 		return fs
 	}
 
-	first := start(ledger.New(memory, ledger.MountTerms{}), func() bool { return true })
-	o, err := first.Open(bg, ino, vfs.OpenMode{Write: true, Append: true})
+	first := startDaemon(ledger.New(memory, ledger.MountTerms{}), func() bool { return true })
+	opened, err := first.Open(bg, ino, vfs.OpenMode{Write: true, Append: true})
 	must(t, err)
-	writeString(t, first, o.Handle, vfs.AtEnd, strings.Repeat("m", size))
+	writeString(t, first, opened.Handle, vfs.AtEnd, strings.Repeat("m", size))
 	var dying sync.WaitGroup
-	dying.Go(func() { _ = first.Fsync(bg, o.Handle) })
+	dying.Go(func() { _ = first.Fsync(bg, opened.Handle) })
 	dying.Wait()
 
 	l := ledger.Open(slices.Clone(memory))
-	start(l, sync.OnceValue(func() bool {
-		writeString(t, m.A, h, vfs.AtEnd, theirs)
-		must(t, m.A.Fsync(bg, h))
+	startDaemon(l, sync.OnceValue(func() bool {
+		writeString(t, mounts.A, h, vfs.AtEnd, otherText)
+		must(t, mounts.A.Fsync(bg, h))
 		return false
 	}))
-	if got := string(readBytes(t, m.A, ino, 2*size)); got != theirs || l.Valid() {
+	if got := string(readBytes(t, mounts.A, ino, 2*size)); got != otherText || l.Valid() {
 		t.Errorf("level %d, %d bytes: the file begins with %.5q; the mount goes on: %v", format, size, got, l.Valid())
 	}
 }
@@ -159,34 +159,34 @@ func repeatBesideAnAppend(t *testing.T, format uint32, size int) {
 // Another mount overwrites the same blocks, after the next daemon has looked for other writers.
 func TestRepeatedWriteSparesAnOverwriteOfAnotherMount(t *testing.T) {
 	const size = 4096
-	m := vfstest.NewMountPair(t)
+	mounts := vfstest.NewMountPair(t)
 	memory := make([]byte, 2<<20)
-	theirs := strings.Repeat("t", size)
-	_, err := m.MetaA.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Programs}))
+	otherText := strings.Repeat("t", size)
+	_, err := mounts.MetaA.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Programs}))
 	must(t, err)
-	ino, h := createFile(t, m.A, "f")
-	writeString(t, m.A, h, 0, strings.Repeat("o", size))
-	must(t, m.A.AnswerRecall(bg, ino))
+	ino, h := createFile(t, mounts.A, "f")
+	writeString(t, mounts.A, h, 0, strings.Repeat("o", size))
+	must(t, mounts.A.AnswerRecall(bg, ino))
 
-	start := func(l *ledger.Ledger, atCommit func()) *vfs.FS {
-		store := &crashingStore{m.MetaB, func() bool { atCommit(); return false }}
-		fs := fstest.NewFS(m.MetaB.Machine(), store, m.Blocks, coherencetest.SingleMount{Store: m.MetaB},
+	startDaemon := func(l *ledger.Ledger, atCommit func()) *vfs.FS {
+		store := &crashingStore{mounts.MetaB, func() bool { atCommit(); return false }}
+		fs := fstest.NewFS(mounts.MetaB.Machine(), store, mounts.Blocks, coherencetest.SingleMount{Store: mounts.MetaB},
 			vfs.Options{Session: vfstest.SessionOfB, Ledger: l})
 		must(t, fs.Resume(bg))
 		return fs
 	}
 
-	first := start(ledger.New(memory, ledger.MountTerms{}), func() {})
-	o, err := first.Open(bg, ino, vfs.OpenMode{Write: true})
+	first := startDaemon(ledger.New(memory, ledger.MountTerms{}), func() {})
+	opened, err := first.Open(bg, ino, vfs.OpenMode{Write: true})
 	must(t, err)
-	writeString(t, first, o.Handle, 0, strings.Repeat("m", size))
+	writeString(t, first, opened.Handle, 0, strings.Repeat("m", size))
 
 	l := ledger.Open(slices.Clone(memory))
-	start(l, sync.OnceFunc(func() {
-		writeString(t, m.A, h, 0, theirs)
-		must(t, m.A.Fsync(bg, h))
+	startDaemon(l, sync.OnceFunc(func() {
+		writeString(t, mounts.A, h, 0, otherText)
+		must(t, mounts.A.Fsync(bg, h))
 	}))
-	if got := string(readBytes(t, m.A, ino, size)); got != theirs || l.Valid() {
+	if got := string(readBytes(t, mounts.A, ino, size)); got != otherText || l.Valid() {
 		t.Errorf("the file begins with %.5q; the mount goes on: %v", got, l.Valid())
 	}
 }

@@ -16,7 +16,7 @@ import (
 // Only its bytes show that a file needs no rescue, or that it is the copy of an earlier one.
 func TestRescueComparesBytes(t *testing.T) {
 	const want = "new text"
-	for has, needsCopy := range map[string]bool{
+	for content, needsCopy := range map[string]bool{
 		want:               false,
 		want + " and more": false,
 		"new":              true,
@@ -26,7 +26,7 @@ func TestRescueComparesBytes(t *testing.T) {
 	} {
 		d := fstest.NewDrive(t, vfs.Options{})
 		ino, h := createFile(t, d.FS, "f")
-		writeString(t, d.FS, h, 0, has)
+		writeString(t, d.FS, h, 0, content)
 		must(t, d.FS.Flush(bg, h))
 
 		rescue := func(texts ...string) meta.Ino {
@@ -35,19 +35,19 @@ func TestRescueComparesBytes(t *testing.T) {
 				op := meta.Commit{Ino: ino, End: int64(len(text)), Extents: []extent.Extent{extent.NewInline(1, text)}}
 				changes = append(changes, writeback.JournaledChange{Op: op})
 			}
-			copy, partial, err := d.FS.Rescue(bg, ino, meta.LastKnownFileAttrs{Name: "f"}, changes)
+			copyIno, partial, err := d.FS.Rescue(bg, ino, meta.LastKnownFileAttrs{Name: "f"}, changes)
 			if err != nil || partial {
-				t.Fatalf("beside %q: partial %v, %v", has, partial, err)
+				t.Fatalf("beside %q: partial %v, %v", content, partial, err)
 			}
-			return copy
+			return copyIno
 		}
 
-		other, copy := rescue("any text"), rescue("replaced", want)
-		if (copy != 0) != needsCopy || copy == other || (needsCopy && readContent(t, d.FS, copy) != want) {
-			t.Errorf("beside %q, the copy is inode %d", has, copy)
+		otherCopy, copyIno := rescue("any text"), rescue("replaced", want)
+		if (copyIno != 0) != needsCopy || copyIno == otherCopy || (needsCopy && readContent(t, d.FS, copyIno) != want) {
+			t.Errorf("beside %q, the copy is inode %d", content, copyIno)
 		}
-		if rescue("replaced", want) != copy || readContent(t, d.FS, ino) != has {
-			t.Errorf("beside %q, there is a second copy, or the file has changed", has)
+		if rescue("replaced", want) != copyIno || readContent(t, d.FS, ino) != content {
+			t.Errorf("beside %q, there is a second copy, or the file has changed", content)
 		}
 	}
 }
@@ -55,20 +55,20 @@ func TestRescueComparesBytes(t *testing.T) {
 // A peer answers that it lacks an extent, also if the disk that has it is only unmounted.
 func TestRescueWaitsForAnAbsentDisk(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{DiskAway: func(placement.ExtentLocation) bool { return true }})
-	const gone = 999
+	const missingIno = 999
 	text := sampleText[:blockstore.Size]
 	stored, err := d.Blocks.Write(bg, []byte(text), blockstore.ExtentOwner{}, placement.Layout{}, true)
 	must(t, err)
-	changes := []writeback.JournaledChange{{Op: meta.Commit{Ino: gone, End: blockstore.Size, Extents: stored}}}
+	changes := []writeback.JournaledChange{{Op: meta.Commit{Ino: missingIno, End: blockstore.Size, Extents: stored}}}
 
 	d.Blocks.OnRead = func(blockstore.Span) error { return fault.Damaged }
-	_, _, err = d.FS.Rescue(bg, gone, meta.LastKnownFileAttrs{Name: "f"}, changes)
+	_, _, err = d.FS.Rescue(bg, missingIno, meta.LastKnownFileAttrs{Name: "f"}, changes)
 	requireKind(t, err, fault.Unreachable)
 
 	d.Blocks.OnRead = nil
-	copy, partial, err := d.FS.Rescue(bg, gone, meta.LastKnownFileAttrs{Name: "f"}, changes)
+	copyIno, partial, err := d.FS.Rescue(bg, missingIno, meta.LastKnownFileAttrs{Name: "f"}, changes)
 	must(t, err)
-	if partial || readContent(t, d.FS, copy) != text {
+	if partial || readContent(t, d.FS, copyIno) != text {
 		t.Error("the copy lacks the bytes")
 	}
 }
@@ -80,16 +80,16 @@ func TestRescueCanBeRetriedAfterItsDraftIsReaped(t *testing.T) {
 		d.Blocks.OnWrite = nil
 		return errorOf(d.Meta.Apply(bg, meta.ReapOrphans{Inos: d.FS.OpenOrphans()}))
 	}
-	const gone = 999
+	const missingIno = 999
 	changes := []writeback.JournaledChange{
-		{Op: meta.Commit{Ino: gone, End: 4, Extents: []extent.Extent{extent.NewInline(1, "text")}}},
+		{Op: meta.Commit{Ino: missingIno, End: 4, Extents: []extent.Extent{extent.NewInline(1, "text")}}},
 	}
 
-	_, _, err := d.FS.Rescue(bg, gone, meta.LastKnownFileAttrs{Name: "f"}, changes)
+	_, _, err := d.FS.Rescue(bg, missingIno, meta.LastKnownFileAttrs{Name: "f"}, changes)
 	requireKind(t, err, fault.Busy)
-	copy, _, err := d.FS.Rescue(bg, gone, meta.LastKnownFileAttrs{Name: "f"}, changes)
+	copyIno, _, err := d.FS.Rescue(bg, missingIno, meta.LastKnownFileAttrs{Name: "f"}, changes)
 	must(t, err)
-	if got := readContent(t, d.FS, copy); got != "text" {
+	if got := readContent(t, d.FS, copyIno); got != "text" {
 		t.Errorf("the copy has %q", got)
 	}
 }

@@ -66,8 +66,8 @@ func (d *tightDrive) IsScarce(ctx context.Context, _ placement.Layout, bytes int
 
 func (d *tightDrive) AwaitReports(context.Context, placement.Layout, int64) {}
 
-func (d *tightDrive) AwaitRoom(ctx context.Context, w placement.Layout, bytes int64) error {
-	if d.IsScarce(ctx, w, bytes) {
+func (d *tightDrive) AwaitRoom(ctx context.Context, layout placement.Layout, bytes int64) error {
+	if d.IsScarce(ctx, layout, bytes) {
 		return fault.NoSpace
 	}
 	return nil
@@ -84,16 +84,16 @@ func (d *tightDrive) setRoom(room int64) {
 func (d *tightDrive) writeStuckFile(t *testing.T, dir meta.Ino, name, text string) meta.Ino {
 	t.Helper()
 	d.maxExtentBytes.Store(0)
-	e, o, err := d.FS.Create(bg, vfs.Caller{}, dir, name, 0o644, appendMode, nil)
+	e, opened, err := d.FS.Create(bg, vfs.Caller{}, dir, name, 0o644, appendMode, nil)
 	must(t, err)
-	writeString(t, d.FS, o.Handle, 0, text)
+	writeString(t, d.FS, opened.Handle, 0, text)
 
-	if err := d.FS.Flush(bg, o.Handle); dir == meta.Root {
+	if err := d.FS.Flush(bg, opened.Handle); dir == meta.Root {
 		requireKind(t, err, fault.NoSpace)
 	} else {
 		must(t, err)
 	}
-	d.FS.Release(o.Handle)
+	d.FS.Release(opened.Handle)
 	time.Sleep(time.Second)
 	if !slices.ContainsFunc(d.FS.StuckFiles(), func(f vfs.StuckFile) bool { return f.Ino == e.Inode.Ino }) {
 		t.Fatalf("%s is not listed as stuck", name)
@@ -156,11 +156,11 @@ func TestStuckBytesWaitWithoutLimit(t *testing.T) {
 		ino := d.writeStuckFile(t, dir, "f", sampleText)
 		other := d.Join(vfs.Options{})
 
-		o, err := d.FS.Open(bg, ino, appendMode)
+		opened, err := d.FS.Open(bg, ino, appendMode)
 		must(t, err)
-		_, err = d.FS.Write(bg, o.Handle, 0, []byte("although the peer reports room"), false)
+		_, err = d.FS.Write(bg, opened.Handle, 0, []byte("although the peer reports room"), false)
 		requireKind(t, err, fault.NoSpace)
-		d.FS.Release(o.Handle)
+		d.FS.Release(opened.Handle)
 
 		_, err = other.Getattr(bg, ino) // recalls it
 		must(t, err)
@@ -179,12 +179,12 @@ func TestStuckBytesWaitWithoutLimit(t *testing.T) {
 func TestLaterLockDropsNoStuckBytes(t *testing.T) {
 	runInOldAndNewDir(t, func(t *testing.T, d *tightDrive, dir meta.Ino) {
 		ino := d.writeStuckFile(t, dir, "f", sampleText)
-		o, err := d.FS.Open(bg, ino, appendMode)
+		opened, err := d.FS.Open(bg, ino, appendMode)
 		must(t, err)
-		requireKind(t, d.FS.Locks().Lock(bg, o.Handle, exclusiveLock(1), false, nil), fault.NoSpace)
-		must(t, d.FS.Locks().UnlockOnClose(bg, o.Handle, 1))
+		requireKind(t, d.FS.Locks().Lock(bg, opened.Handle, exclusiveLock(1), false, nil), fault.NoSpace)
+		must(t, d.FS.Locks().UnlockOnClose(bg, opened.Handle, 1))
 		d.setRoom(ampleRoom)
-		must(t, d.FS.Locks().Lock(bg, o.Handle, exclusiveLock(1), false, nil))
+		must(t, d.FS.Locks().Lock(bg, opened.Handle, exclusiveLock(1), false, nil))
 		if readContent(t, d.Join(vfs.Options{}), ino) != sampleText || len(d.dropped) > 0 {
 			t.Error("the bytes have not arrived")
 		}

@@ -19,30 +19,30 @@ import (
 // slowLinkBlocks is a data plane behind a slow link that its requests share.
 type slowLinkBlocks struct {
 	*fstest.Blocks
-	turn chan struct{}
-	rate int64 // bytes a second
+	linkLock chan struct{}
+	rate     int64 // bytes a second
 }
 
 func (s *slowLinkBlocks) Write(
-	ctx context.Context, data []byte, note blockstore.ExtentOwner, w placement.Layout, hard bool,
+	ctx context.Context, data []byte, owner blockstore.ExtentOwner, layout placement.Layout, synced bool,
 ) ([]extent.Extent, error) {
 	const part = 64 << 10
-	for left := len(data); left > 0; left -= part {
+	for remaining := len(data); remaining > 0; remaining -= part {
 		if ctx.Err() != nil {
 			return nil, fault.WrapKind("put", fault.Timeout, ctx.Err())
 		}
-		s.turn <- struct{}{}
+		s.linkLock <- struct{}{}
 		time.Sleep(part * time.Second / time.Duration(s.rate))
-		<-s.turn
+		<-s.linkLock
 	}
-	return s.Blocks.Write(ctx, data, note, w, hard)
+	return s.Blocks.Write(ctx, data, owner, layout, synced)
 }
 
 // A large file is stored over any slow link; its writer only has to wait.
 func TestLargeFileIsStoredOverASlowLink(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		d := fstest.NewDrive(t, vfs.Options{})
-		s := &slowLinkBlocks{Blocks: d.Blocks, turn: make(chan struct{}, 1), rate: 100 << 10}
+		s := &slowLinkBlocks{Blocks: d.Blocks, linkLock: make(chan struct{}, 1), rate: 100 << 10}
 		fs := d.Remount(d.Meta, s, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{})
 		runInBackground(t, fs)
 

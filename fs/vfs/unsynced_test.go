@@ -23,13 +23,13 @@ func TestBytesAfterTruncationByPathAreDurable(t *testing.T) {
 
 		_, err := d.FS.Setattr(bg, ino, meta.SetAttr{Mask: meta.SetSize, Size: size})
 		must(t, err)
-		o, err := d.FS.Open(bg, ino, readWrite)
+		opened, err := d.FS.Open(bg, ino, readWrite)
 		must(t, err)
-		writeString(t, d.FS, o.Handle, size, "new")
-		must(t, d.FS.Flush(bg, o.Handle))
+		writeString(t, d.FS, opened.Handle, size, "new")
+		must(t, d.FS.Flush(bg, opened.Handle))
 
 		d.Blocks.CutPower()
-		if _, err := d.FS.Read(bg, o.Handle, 0, make([]byte, 2000)); err != nil {
+		if _, err := d.FS.Read(bg, opened.Handle, 0, make([]byte, 2000)); err != nil {
 			t.Errorf("truncated to %d, after a power cut: %v", size, err)
 		}
 	}

@@ -64,23 +64,23 @@ func remountWithLease(d *fstest.Drive, c *leaseCoherence) *vfs.FS {
 func TestNameValidityIsNotExtendedByAWait(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	ino, _ := createFile(t, d.FS, "f")
-	c := &leaseCoherence{until: 2 * time.Second}
-	c.beforeRead = func(o coherence.CachedObject) {
+	leases := &leaseCoherence{until: 2 * time.Second}
+	leases.beforeRead = func(o coherence.CachedObject) {
 		if o == coherence.Attr(ino) {
-			c.now = 1500 * time.Millisecond // a wait for a release
+			leases.now = 1500 * time.Millisecond // a wait for a release
 		}
 	}
-	fs := remountWithLease(d, c)
+	fs := remountWithLease(d, leases)
 
 	e, err := fs.Lookup(bg, meta.Root, "f", nil)
 	must(t, err)
-	if left := fs.Remaining(e.EntryUntil); left != 500*time.Millisecond {
-		t.Fatalf("the name may be kept for %v", left)
+	if validity := fs.Remaining(e.EntryUntil); validity != 500*time.Millisecond {
+		t.Fatalf("the name may be kept for %v", validity)
 	}
 
-	c.now = 3 * time.Second
-	if left := fs.Remaining(e.EntryUntil); left != 0 {
-		t.Fatalf("after the lease the name may be kept for %v", left)
+	leases.now = 3 * time.Second
+	if validity := fs.Remaining(e.EntryUntil); validity != 0 {
+		t.Fatalf("after the lease the name may be kept for %v", validity)
 	}
 }
 
@@ -88,18 +88,19 @@ func TestNameValidityIsNotExtendedByAWait(t *testing.T) {
 func TestLookedUpNameIsNotCachedAcrossLeases(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	ino, _ := createFile(t, d.FS, "f")
-	c := &leaseCoherence{until: time.Minute}
-	fs := remountWithLease(d, c)
-	for _, lost := range []uint64{0, 1} {
-		c.beforeRead = func(o coherence.CachedObject) {
+	leases := &leaseCoherence{until: time.Minute}
+	fs := remountWithLease(d, leases)
+	for _, lostLeases := range []uint64{0, 1} {
+		leases.beforeRead = func(o coherence.CachedObject) {
 			if o == coherence.Attr(ino) {
-				c.lease += lost
+				leases.lease += lostLeases
 			}
 		}
 		e, err := fs.Lookup(bg, meta.Root, "f", nil)
 		must(t, err)
-		if kept := fs.Remaining(e.EntryUntil) > 0; kept != (lost == 0) || fs.Remaining(e.AttrUntil) == 0 {
-			t.Errorf("%d leases lost meanwhile: the name may be kept for %v, the attributes for %v", lost,
+		if cacheable := fs.Remaining(e.EntryUntil) > 0; cacheable != (lostLeases == 0) ||
+			fs.Remaining(e.AttrUntil) == 0 {
+			t.Errorf("%d leases lost meanwhile: the name may be kept for %v, the attributes for %v", lostLeases,
 				fs.Remaining(e.EntryUntil), fs.Remaining(e.AttrUntil))
 		}
 	}
@@ -109,25 +110,25 @@ func TestLookedUpNameIsNotCachedAcrossLeases(t *testing.T) {
 func TestNameOpenedByCreateIsNotCachedAcrossLeases(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	ino, _ := createFile(t, d.FS, "f")
-	c := &leaseCoherence{until: time.Minute}
-	fs := remountWithLease(d, c)
-	for _, lost := range []uint64{0, 1} {
-		looks := 0
-		c.beforeRead = func(o coherence.CachedObject) {
-			if o != coherence.Attr(ino) {
+	leases := &leaseCoherence{until: time.Minute}
+	fs := remountWithLease(d, leases)
+	for _, lostLeases := range []uint64{0, 1} {
+		attrReads := 0
+		leases.beforeRead = func(opened coherence.CachedObject) {
+			if opened != coherence.Attr(ino) {
 				return
 			}
-			looks++
-			if looks == 2 { // the first was for the name
-				c.lease += lost
+			attrReads++
+			if attrReads == 2 { // the first was for the name
+				leases.lease += lostLeases
 			}
 		}
 
-		e, o, err := fs.Create(bg, vfs.Caller{}, meta.Root, "f", 0o644, vfs.OpenMode{Read: true}, nil)
+		e, opened, err := fs.Create(bg, vfs.Caller{}, meta.Root, "f", 0o644, vfs.OpenMode{Read: true}, nil)
 		must(t, err)
-		fs.Release(o.Handle)
-		if kept := fs.Remaining(e.EntryUntil) > 0; kept != (lost == 0) || looks < 2 {
-			t.Errorf("%d leases lost meanwhile: the name may be kept for %v", lost, fs.Remaining(e.EntryUntil))
+		fs.Release(opened.Handle)
+		if cacheable := fs.Remaining(e.EntryUntil) > 0; cacheable != (lostLeases == 0) || attrReads < 2 {
+			t.Errorf("%d leases lost meanwhile: the name may be kept for %v", lostLeases, fs.Remaining(e.EntryUntil))
 		}
 	}
 }
@@ -152,12 +153,12 @@ func (s *commitHookStore) Apply(ctx context.Context, op meta.Op) (meta.Result, e
 
 // The name of a new link is not cached across leases. Its reply waits until the file's attributes are known.
 func TestLinkedNameIsNotCachedAcrossLeases(t *testing.T) {
-	for _, lost := range []uint64{0, 1} {
+	for _, lostLeases := range []uint64{0, 1} {
 		clocktest.Run(t, func(t *testing.T) {
 			d := fstest.NewDrive(t, vfs.Options{})
-			c := &leaseCoherence{until: time.Minute, SingleMount: coherencetest.SingleMount{Store: d.Meta}}
+			leases := &leaseCoherence{until: time.Minute, SingleMount: coherencetest.SingleMount{Store: d.Meta}}
 			s := &commitHookStore{Local: d.Meta}
-			fs := d.Remount(s, d.Blocks, c, vfs.Options{Boot: func() time.Duration { return c.now }})
+			fs := d.Remount(s, d.Blocks, leases, vfs.Options{Boot: func() time.Duration { return leases.now }})
 			ino, h := createFile(t, fs, "f")
 
 			var e vfs.Entry
@@ -170,13 +171,14 @@ func TestLinkedNameIsNotCachedAcrossLeases(t *testing.T) {
 			s.onCommit = func() {
 				close(applied)
 				synctest.Wait()
-				c.lease += lost
+				leases.lease += lostLeases
 			}
 
 			must(t, fs.Flush(bg, h))
 			must(t, <-linked)
-			if kept := fs.Remaining(e.EntryUntil) > 0; kept != (lost == 0) {
-				t.Errorf("%d leases lost meanwhile: the name may be kept for %v", lost, fs.Remaining(e.EntryUntil))
+			if cacheable := fs.Remaining(e.EntryUntil) > 0; cacheable != (lostLeases == 0) {
+				t.Errorf("%d leases lost meanwhile: the name may be kept for %v", lostLeases,
+					fs.Remaining(e.EntryUntil))
 			}
 		})
 	}
@@ -187,13 +189,13 @@ func TestLookupCountsReferenceBeforeReadingAttributes(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	ino, _ := createFile(t, d.FS, "f")
 	refs := refCounts{}
-	c := &leaseCoherence{}
-	c.beforeRead = func(o coherence.CachedObject) {
+	leases := &leaseCoherence{}
+	leases.beforeRead = func(o coherence.CachedObject) {
 		if o == coherence.Attr(ino) && refs[ino] == 0 {
 			t.Errorf("no reference while attributes are read")
 		}
 	}
-	fs := remountWithLease(d, c)
+	fs := remountWithLease(d, leases)
 
 	_, err := fs.Lookup(bg, meta.Root, "f", refs)
 	must(t, err)
@@ -221,30 +223,30 @@ func TestLookupCountsReferenceBeforeReadingAttributes(t *testing.T) {
 // inode by another name.
 func TestInodeWithAnotherNameIsNotCached(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	for what, other := range map[string]func(ino meta.Ino) meta.Op{
+	for name, rivalOp := range map[string]func(ino meta.Ino) meta.Op{
 		"alone":  nil,
 		"linked": func(ino meta.Ino) meta.Op { return meta.Link{Ino: ino, Dir: meta.Root, Name: "l", Time: 1} },
 		"renamed": func(meta.Ino) meta.Op {
 			return meta.Rename{OldDir: meta.Root, OldName: "renamed", NewDir: meta.Root, NewName: "r", Time: 1}
 		},
 	} {
-		c := &leaseCoherence{until: time.Minute}
+		leases := &leaseCoherence{until: time.Minute}
 		refs := refCounts{}
-		c.beforeRead = func(o coherence.CachedObject) {
-			if o != coherence.Entry(meta.Root, what) || other == nil {
+		leases.beforeRead = func(o coherence.CachedObject) {
+			if o != coherence.Entry(meta.Root, name) || rivalOp == nil {
 				return
 			}
 			for ino := range refs {
-				_, err := d.Meta.Apply(bg, other(ino))
+				_, err := d.Meta.Apply(bg, rivalOp(ino))
 				must(t, err)
 			}
 		}
 
-		e, _, err := remountWithLease(d, c).Create(bg, vfs.Caller{}, meta.Root, what, 0o644,
+		e, _, err := remountWithLease(d, leases).Create(bg, vfs.Caller{}, meta.Root, name, 0o644,
 			vfs.OpenMode{Write: true}, refs)
 		must(t, err)
-		if kept := e.AttrUntil != 0; kept != (other == nil) {
-			t.Errorf("%s: its attributes may be kept until %v", what, e.AttrUntil)
+		if cacheable := e.AttrUntil != 0; cacheable != (rivalOp == nil) {
+			t.Errorf("%s: its attributes may be kept until %v", name, e.AttrUntil)
 		}
 	}
 }
@@ -264,41 +266,41 @@ func TestInodeWithAFormerNameIsNotCached(t *testing.T) {
 		}
 	}
 
-	file := func(fs *vfs.FS, refs vfs.KernelRefs) (vfs.Entry, error) {
+	createFileEntry := func(fs *vfs.FS, refs vfs.KernelRefs) (vfs.Entry, error) {
 		e, _, err := fs.Create(bg, vfs.Caller{}, meta.Root, "new", 0o644, vfs.OpenMode{Write: true}, refs)
 		return e, err
 	}
-	directory := func(fs *vfs.FS, refs vfs.KernelRefs) (vfs.Entry, error) {
+	createDirEntry := func(fs *vfs.FS, refs vfs.KernelRefs) (vfs.Entry, error) {
 		return fs.Mkdir(bg, vfs.Caller{}, meta.Root, "new", 0o755, refs)
 	}
 
-	for what, race := range map[string]struct {
+	for name, tc := range map[string]struct {
 		create func(*vfs.FS, vfs.KernelRefs) (vfs.Entry, error)
 		others func(meta.Ino) []meta.Op
 	}{
-		"linked file":       {file, linkAndUnlink},
-		"renamed file":      {file, awayAndBack},
-		"renamed directory": {directory, awayAndBack},
+		"linked file":       {createFileEntry, linkAndUnlink},
+		"renamed file":      {createFileEntry, awayAndBack},
+		"renamed directory": {createDirEntry, awayAndBack},
 	} {
 		d := fstest.NewDrive(t, vfs.Options{})
-		c := &leaseCoherence{until: time.Minute}
+		leases := &leaseCoherence{until: time.Minute}
 		refs := refCounts{}
-		c.beforeRead = func(o coherence.CachedObject) {
+		leases.beforeRead = func(o coherence.CachedObject) {
 			if o != coherence.Entry(meta.Root, "new") {
 				return
 			}
 			for ino := range refs {
-				for _, op := range race.others(ino) {
+				for _, op := range tc.others(ino) {
 					_, err := d.Meta.Apply(bg, op)
 					must(t, err)
 				}
 			}
 		}
 
-		e, err := race.create(remountWithLease(d, c), refs)
+		e, err := tc.create(remountWithLease(d, leases), refs)
 		must(t, err)
 		if e.EntryUntil == 0 || e.AttrUntil != 0 {
-			t.Errorf("%s: its name may be kept until %v, its attributes until %v", what, e.EntryUntil, e.AttrUntil)
+			t.Errorf("%s: its name may be kept until %v, its attributes until %v", name, e.EntryUntil, e.AttrUntil)
 		}
 	}
 }
@@ -313,10 +315,10 @@ func TestListingsCarryNoOldAttributes(t *testing.T) {
 
 	v, err := d.Meta.At(0)
 	must(t, err)
-	c := &leaseCoherence{until: time.Minute, listIndex: v.Index()}
+	leases := &leaseCoherence{until: time.Minute, listIndex: v.Index()}
 	v.Close()
 	refs := refCounts{}
-	fs := remountWithLease(d, c)
+	fs := remountWithLease(d, leases)
 
 	_, err = fs.Setattr(bg, ino, meta.SetAttr{Mask: meta.SetMode, Mode: 0o600, Time: 1}) // came and went
 	must(t, err)
@@ -324,14 +326,14 @@ func TestListingsCarryNoOldAttributes(t *testing.T) {
 
 	root, err := fs.Opendir(bg, meta.Root)
 	must(t, err)
-	ls, err := fs.Readdir(bg, root, 0, 10, true, refs)
+	entries, err := fs.Readdir(bg, root, 0, 10, true, refs)
 	must(t, err)
-	i := slices.IndexFunc(ls, func(l vfs.ListedEntry) bool { return l.Name == "f" })
-	if len(ls) != 2 || i < 0 || !ls[i].Full || ls[i].Inode.Mode != 0o600 || ls[1-i].Full {
-		t.Fatalf("%+v", ls)
+	i := slices.IndexFunc(entries, func(l vfs.ListedEntry) bool { return l.Name == "f" })
+	if len(entries) != 2 || i < 0 || !entries[i].Full || entries[i].Inode.Mode != 0o600 || entries[1-i].Full {
+		t.Fatalf("%+v", entries)
 	}
 	for ino, n := range refs {
-		if want := map[bool]int{true: 1}[ino == ls[i].Inode.Ino]; n != want {
+		if want := map[bool]int{true: 1}[ino == entries[i].Inode.Ino]; n != want {
 			t.Errorf("%d references to %d", n, ino)
 		}
 	}
@@ -346,19 +348,19 @@ type transientChange struct {
 	released bool
 }
 
-func (p *transientChange) At(index uint64) (meta.View, error) {
-	p.released = true
-	return p.Store.At(index)
+func (c *transientChange) At(index uint64) (meta.View, error) {
+	c.released = true
+	return c.Store.At(index)
 }
 
-func (p *transientChange) IsClean(o coherence.CachedObject) bool {
-	return p.released || o != coherence.Attr(p.ino)
+func (c *transientChange) IsClean(o coherence.CachedObject) bool {
+	return c.released || o != coherence.Attr(c.ino)
 }
 
-func (p *transientChange) Read(
+func (c *transientChange) Read(
 	ctx context.Context, o coherence.CachedObject, fn func(meta.View) error,
 ) (time.Duration, error) {
-	return p.leaseCoherence.Read(ctx, o, fn)
+	return c.leaseCoherence.Read(ctx, o, fn)
 }
 
 // If attributes change while a listing is read, it does not contain them, because they may be the old ones.
@@ -367,17 +369,17 @@ func TestListingOmitsAttributesThatChangeMeanwhile(t *testing.T) {
 	ino, h := createFile(t, d.FS, "f")
 	must(t, d.FS.Flush(bg, h))
 	d.FS.FlushAll(bg)
-	c := &leaseCoherence{until: time.Minute, SingleMount: coherencetest.SingleMount{Store: d.Meta}}
-	p := &transientChange{leaseCoherence: c, Store: d.Meta, ino: ino}
-	fs := d.Remount(p, d.Blocks, p, vfs.Options{Boot: func() time.Duration { return c.now }})
+	leases := &leaseCoherence{until: time.Minute, SingleMount: coherencetest.SingleMount{Store: d.Meta}}
+	p := &transientChange{leaseCoherence: leases, Store: d.Meta, ino: ino}
+	fs := d.Remount(p, d.Blocks, p, vfs.Options{Boot: func() time.Duration { return leases.now }})
 
 	refs := refCounts{}
 	root, err := fs.Opendir(bg, meta.Root)
 	must(t, err)
-	ls, err := fs.Readdir(bg, root, 0, 10, true, refs)
+	entries, err := fs.Readdir(bg, root, 0, 10, true, refs)
 	must(t, err)
-	if len(ls) != 1 || ls[0].Full || refs[ino] != 0 {
-		t.Fatalf("%+v, %v", ls, refs)
+	if len(entries) != 1 || entries[0].Full || refs[ino] != 0 {
+		t.Fatalf("%+v, %v", entries, refs)
 	}
 }
 
@@ -414,9 +416,9 @@ func TestLookupHoldsNoReferenceWhileItWaits(t *testing.T) {
 	ino, h := createFile(t, d.FS, "f")
 	must(t, d.FS.Flush(bg, h))
 	d.FS.FlushAll(bg)
-	c := &leaseCoherence{until: time.Minute, SingleMount: coherencetest.SingleMount{Store: d.Meta}}
-	p := &pendingChange{leaseCoherence: c, t: t, refs: refCounts{}, ino: ino}
-	fs := d.Remount(d.Meta, d.Blocks, p, vfs.Options{Boot: func() time.Duration { return c.now }})
+	leases := &leaseCoherence{until: time.Minute, SingleMount: coherencetest.SingleMount{Store: d.Meta}}
+	p := &pendingChange{leaseCoherence: leases, t: t, refs: refCounts{}, ino: ino}
+	fs := d.Remount(d.Meta, d.Blocks, p, vfs.Options{Boot: func() time.Duration { return leases.now }})
 	e, err := fs.Lookup(bg, meta.Root, "f", p.refs)
 	if err != nil || e.Inode.Ino != ino || p.refs[ino] != 1 || p.hits != 2 {
 		t.Fatalf("%+v, %v, %v, %d looks", e, err, p.refs, p.hits)
@@ -430,19 +432,19 @@ type volatileAttrs struct {
 	waits int
 }
 
-func (r *volatileAttrs) IsClean(o coherence.CachedObject) bool { return !o.IsAttr() }
+func (c *volatileAttrs) IsClean(o coherence.CachedObject) bool { return !o.IsAttr() }
 
-func (r *volatileAttrs) Read(
+func (c *volatileAttrs) Read(
 	ctx context.Context, o coherence.CachedObject, fn func(meta.View) error,
 ) (time.Duration, error) {
-	r.waits++
-	if r.waits > 100 {
+	c.waits++
+	if c.waits > 100 {
 		return 0, fault.New("read", fault.Other, "asked for ever")
 	}
 	if o.IsAttr() && ctx.Err() != nil {
 		return 0, fault.WrapKind("read", fault.Timeout, ctx.Err())
 	}
-	return r.SingleMount.Read(ctx, o, fn)
+	return c.SingleMount.Read(ctx, o, fn)
 }
 
 func TestLookupOfConstantlyChangingInodeEnds(t *testing.T) {

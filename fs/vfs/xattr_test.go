@@ -25,15 +25,15 @@ var minimalACL = acl.ACL{{Tag: acl.UserObj, Perm: 7, ID: acl.NoID}, {Tag: acl.Gr
 
 // xattrFile is a new file that is open, and so delegated to this mount.
 type xattrFile struct {
-	t   *testing.T
-	fs  *vfs.FS
-	ino meta.Ino
-	h   vfs.Handle
+	t      *testing.T
+	fs     *vfs.FS
+	ino    meta.Ino
+	handle vfs.Handle
 }
 
 func createXattrFile(t *testing.T, fs *vfs.FS) xattrFile {
 	t.Helper()
-	e, o, err := fs.Create(context.Background(), vfs.Caller{Umask: 0o22}, meta.Root, "f", 0o666,
+	e, opened, err := fs.Create(context.Background(), vfs.Caller{Umask: 0o22}, meta.Root, "f", 0o666,
 		vfs.OpenMode{Write: true}, nil)
 	if err != nil {
 		t.Fatal(err)
@@ -41,7 +41,7 @@ func createXattrFile(t *testing.T, fs *vfs.FS) xattrFile {
 	if e.Inode.Mode != 0o644 {
 		t.Errorf("made with mode %o", e.Inode.Mode)
 	}
-	return xattrFile{t, fs, e.Inode.Ino, o.Handle}
+	return xattrFile{t, fs, e.Inode.Ino, opened.Handle}
 }
 
 func (f xattrFile) setXattr(name string, value []byte) {
@@ -63,9 +63,9 @@ func (f xattrFile) setattr(s meta.SetAttr) {
 func (f xattrFile) expectAttrs(what string, mode uint32, want map[string]string) {
 	f.t.Helper()
 	ctx := context.Background()
-	a, err := f.fs.Getattr(ctx, f.ino)
-	if err != nil || a.Inode.Mode != mode {
-		f.t.Errorf("%s: mode %o (%v), want %o", what, a.Inode.Mode, err, mode)
+	attr, err := f.fs.Getattr(ctx, f.ino)
+	if err != nil || attr.Inode.Mode != mode {
+		f.t.Errorf("%s: mode %o (%v), want %o", what, attr.Inode.Mode, err, mode)
 	}
 	names, err := f.fs.Listxattr(ctx, vfs.Caller{}, f.ino)
 	if err != nil || len(names) != len(want) {
@@ -82,70 +82,70 @@ func (f xattrFile) expectAttrs(what string, mode uint32, want map[string]string)
 // for its close or not.
 func TestXattrsAndModesOfANewFileApplyInOrder(t *testing.T) {
 	text := string(extendedACL.Append(nil))
-	for name, c := range map[string]struct {
-		do   func(o xattrFile)
+	for name, tc := range map[string]struct {
+		do   func(file xattrFile)
 		mode uint32
 		want map[string]string
 	}{
-		"a plain ACL": {func(o xattrFile) { o.setXattr(meta.AccessACL, minimalACL.Append(nil)) }, 0o751, nil},
-		"chmod, then an ACL": {func(o xattrFile) {
-			o.setattr(meta.SetAttr{Mask: meta.SetMode, Mode: 0o777})
-			o.setXattr(meta.AccessACL, extendedACL.Append(nil))
+		"a plain ACL": {func(file xattrFile) { file.setXattr(meta.AccessACL, minimalACL.Append(nil)) }, 0o751, nil},
+		"chmod, then an ACL": {func(file xattrFile) {
+			file.setattr(meta.SetAttr{Mask: meta.SetMode, Mode: 0o777})
+			file.setXattr(meta.AccessACL, extendedACL.Append(nil))
 		}, 0o650, map[string]string{meta.AccessACL: text}},
-		"an ACL, then chmod": {func(o xattrFile) {
-			o.setXattr(meta.AccessACL, extendedACL.Append(nil))
-			o.setattr(meta.SetAttr{Mask: meta.SetMode, Mode: 0o777})
+		"an ACL, then chmod": {func(file xattrFile) {
+			file.setXattr(meta.AccessACL, extendedACL.Append(nil))
+			file.setattr(meta.SetAttr{Mask: meta.SetMode, Mode: 0o777})
 		}, 0o777, map[string]string{meta.AccessACL: string(extendedACL.Chmod(0o777).Append(nil))}},
-		"an ACL, then a plain one": {func(o xattrFile) {
-			o.setXattr(meta.AccessACL, extendedACL.Append(nil))
-			o.setXattr(meta.AccessACL, minimalACL.Append(nil))
+		"an ACL, then a plain one": {func(file xattrFile) {
+			file.setXattr(meta.AccessACL, extendedACL.Append(nil))
+			file.setXattr(meta.AccessACL, minimalACL.Append(nil))
 		}, 0o751, nil},
-		"chown, then a capability": {func(o xattrFile) {
-			o.setattr(meta.SetAttr{Mask: meta.SetUID, UID: 5})
-			o.setXattr(meta.Capability, []byte("c"))
+		"chown, then a capability": {func(file xattrFile) {
+			file.setattr(meta.SetAttr{Mask: meta.SetUID, UID: 5})
+			file.setXattr(meta.Capability, []byte("c"))
 		}, 0o644, map[string]string{meta.Capability: "c"}},
-		"setuid, then chown": {func(o xattrFile) {
-			o.setattr(meta.SetAttr{Mask: meta.SetMode, Mode: 0o6755})
-			o.setattr(meta.SetAttr{Mask: meta.SetUID, UID: 5})
+		"setuid, then chown": {func(file xattrFile) {
+			file.setattr(meta.SetAttr{Mask: meta.SetMode, Mode: 0o6755})
+			file.setattr(meta.SetAttr{Mask: meta.SetUID, UID: 5})
 		}, 0o755, nil},
-		"chown, then setuid": {func(o xattrFile) {
-			o.setattr(meta.SetAttr{Mask: meta.SetUID, UID: 5})
-			o.setattr(meta.SetAttr{Mask: meta.SetMode, Mode: 0o6755})
+		"chown, then setuid": {func(file xattrFile) {
+			file.setattr(meta.SetAttr{Mask: meta.SetUID, UID: 5})
+			file.setattr(meta.SetAttr{Mask: meta.SetMode, Mode: 0o6755})
 		}, 0o6755, nil},
-		"bytes around it": {func(o xattrFile) {
-			writeText(o, "hello")
-			o.setXattr("user.a", []byte("1"))
-			writeText(o, "world")
+		"bytes around it": {func(file xattrFile) {
+			writeText(file, "hello")
+			file.setXattr("user.a", []byte("1"))
+			writeText(file, "world")
 		}, 0o644, map[string]string{"user.a": "1"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			d := fstest.NewDrive(t, vfs.Options{})
-			o := createXattrFile(t, d.FS)
-			c.do(o)
-			o.expectAttrs("open", c.mode, c.want)
+			file := createXattrFile(t, d.FS)
+			tc.do(file)
+			file.expectAttrs("open", tc.mode, tc.want)
 
-			if err := o.fs.Flush(context.Background(), o.h); err != nil {
+			if err := file.fs.Flush(context.Background(), file.handle); err != nil {
 				t.Fatal(err)
 			}
-			o.fs.Release(o.h)
-			o.expectAttrs("closed", c.mode, c.want)
+			file.fs.Release(file.handle)
+			file.expectAttrs("closed", tc.mode, tc.want)
 
-			o.fs = d.Join(vfs.Options{})
-			o.expectAttrs("elsewhere", c.mode, c.want)
+			file.fs = d.Join(vfs.Options{})
+			file.expectAttrs("elsewhere", tc.mode, tc.want)
 		})
 	}
 }
 
-func writeText(o xattrFile, text string) {
-	if _, err := o.fs.Write(context.Background(), o.h, 0, []byte(text), false); err != nil {
-		o.t.Fatal(err)
+func writeText(file xattrFile, text string) {
+	if _, err := file.fs.Write(context.Background(), file.handle, 0, []byte(text), false); err != nil {
+		file.t.Fatal(err)
 	}
 }
 
 // Programs get the right errors for impossible names and removed inodes.
 func TestInvalidXattrCallsReturnTheRightErrors(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	o := createXattrFile(t, d.FS)
+	file := createXattrFile(t, d.FS)
 	ctx := context.Background()
 	get := func(ino meta.Ino, name string) error {
 		_, err := d.FS.Getxattr(ctx, ino, name)
@@ -153,21 +153,21 @@ func TestInvalidXattrCallsReturnTheRightErrors(t *testing.T) {
 	}
 
 	_, listErr := d.FS.Listxattr(ctx, vfs.Caller{}, 999)
-	for what, c := range map[string]struct {
+	for name, tc := range map[string]struct {
 		err  error
 		want fault.Kind
 	}{
-		"none of that name":     {get(o.ino, "user.a"), fault.NotExist},
-		"an unknown namespace":  {get(o.ino, "nowhere.a"), fault.Unsupported},
-		"no name":               {get(o.ino, "user."), fault.Invalid},
+		"none of that name":     {get(file.ino, "user.a"), fault.NotExist},
+		"an unknown namespace":  {get(file.ino, "nowhere.a"), fault.Unsupported},
+		"no name":               {get(file.ino, "user."), fault.Invalid},
 		"of what is gone":       {get(999, "user.a"), fault.Stale},
 		"the list of that":      {listErr, fault.Stale},
 		"set of that":           {d.FS.Setxattr(ctx, vfs.Caller{}, 999, meta.SetXattr{Name: "user.a"}), fault.Stale},
 		"removed of that":       {d.FS.Removexattr(ctx, 999, "user.a"), fault.Stale},
 		"an ACL of that":        {d.FS.Removexattr(ctx, 999, meta.AccessACL), fault.Stale},
-		"removed and not there": {d.FS.Removexattr(ctx, o.ino, "user.a"), fault.NotExist},
-		"the layout of a file":  {get(o.ino, vfs.LayoutXattr), fault.NotExist},
-		"a layout for a file": {d.FS.Setxattr(ctx, vfs.Caller{}, o.ino, meta.SetXattr{Name: vfs.LayoutXattr}),
+		"removed and not there": {d.FS.Removexattr(ctx, file.ino, "user.a"), fault.NotExist},
+		"the layout of a file":  {get(file.ino, vfs.LayoutXattr), fault.NotExist},
+		"a layout for a file": {d.FS.Setxattr(ctx, vfs.Caller{}, file.ino, meta.SetXattr{Name: vfs.LayoutXattr}),
 			fault.NotDir},
 		"somebody's directory": {d.FS.Setxattr(ctx, vfs.Caller{UID: 5}, meta.Root,
 			meta.SetXattr{Name: vfs.LayoutXattr}),
@@ -177,16 +177,16 @@ func TestInvalidXattrCallsReturnTheRightErrors(t *testing.T) {
 		"a layout taken away": {d.FS.Removexattr(ctx, meta.Root, vfs.LayoutXattr), fault.Refused},
 		"a name that is ours": {d.FS.Setxattr(ctx, vfs.Caller{}, meta.Root, meta.SetXattr{Name: "user.dfs.x"}),
 			fault.Refused},
-		"an ACL that is none": {d.FS.Setxattr(ctx, vfs.Caller{}, o.ino, meta.SetXattr{Name: meta.AccessACL}),
+		"an ACL that is none": {d.FS.Setxattr(ctx, vfs.Caller{}, file.ino, meta.SetXattr{Name: meta.AccessACL}),
 			fault.Invalid},
-		"a file's default ACL": {d.FS.Setxattr(ctx, vfs.Caller{}, o.ino, meta.SetXattr{
+		"a file's default ACL": {d.FS.Setxattr(ctx, vfs.Caller{}, file.ino, meta.SetXattr{
 			Name:  meta.DefaultACL,
 			Value: minimalACL.Append(nil),
 		}), fault.Permission},
-		"that again, taken away": {d.FS.Removexattr(ctx, o.ino, meta.DefaultACL), 0},
+		"that again, taken away": {d.FS.Removexattr(ctx, file.ino, meta.DefaultACL), 0},
 	} {
-		if got := fault.KindOf(c.err); got != c.want || (c.err == nil) != (c.want == 0) {
-			t.Errorf("%s: %v, want %v", what, c.err, c.want)
+		if got := fault.KindOf(tc.err); got != tc.want || (tc.err == nil) != (tc.want == 0) {
+			t.Errorf("%s: %v, want %v", name, tc.err, tc.want)
 		}
 	}
 }
@@ -194,11 +194,11 @@ func TestInvalidXattrCallsReturnTheRightErrors(t *testing.T) {
 // Only root sees trusted attributes.
 func TestTrustedXattrsAreListedOnlyForRoot(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	o := createXattrFile(t, d.FS)
-	o.setXattr("trusted.a", nil)
-	o.setXattr("user.b", nil)
+	file := createXattrFile(t, d.FS)
+	file.setXattr("trusted.a", nil)
+	file.setXattr("user.b", nil)
 	for uid, want := range map[uint32][]string{0: {"trusted.a", "user.b"}, 5: {"user.b"}} {
-		if got, err := d.FS.Listxattr(context.Background(), vfs.Caller{UID: uid}, o.ino); err != nil ||
+		if got, err := d.FS.Listxattr(context.Background(), vfs.Caller{UID: uid}, file.ino); err != nil ||
 			!slices.Equal(got, want) {
 			t.Errorf("user %d: %q, %v", uid, got, err)
 		}
@@ -211,11 +211,11 @@ type cachingCoherence struct {
 	cacheable bool
 }
 
-func (k cachingCoherence) Read(
+func (c cachingCoherence) Read(
 	ctx context.Context, o coherence.CachedObject, fn func(meta.View) error,
 ) (time.Duration, error) {
-	_, err := k.SingleMount.Read(ctx, o, fn)
-	if !k.cacheable {
+	_, err := c.SingleMount.Read(ctx, o, fn)
+	if !c.cacheable {
 		return 0, err
 	}
 	return time.Minute, err
@@ -227,28 +227,28 @@ type invalidationRecorder struct {
 	inos *[]meta.Ino
 }
 
-func (d invalidationRecorder) InvalidateAttrs(ino meta.Ino) { *d.inos = append(*d.inos, ino) }
+func (r invalidationRecorder) InvalidateAttrs(ino meta.Ino) { *r.inos = append(*r.inos, ino) }
 
 // The kernel caches every ACL that it gets. If it may not, it is told to drop it.
 func TestUncacheableACLsAreInvalidated(t *testing.T) {
-	for _, kept := range []bool{false, true} {
+	for _, cacheable := range []bool{false, true} {
 		d := fstest.NewDrive(t, vfs.Options{})
-		o := createXattrFile(t, d.FS)
-		o.setXattr(meta.AccessACL, extendedACL.Append(nil))
-		if err := d.FS.Flush(context.Background(), o.h); err != nil {
+		file := createXattrFile(t, d.FS)
+		file.setXattr(meta.AccessACL, extendedACL.Append(nil))
+		if err := d.FS.Flush(context.Background(), file.handle); err != nil {
 			t.Fatal(err)
 		}
 
 		var inos []meta.Ino
 		fs := d.Remount(d.Meta, d.Blocks,
-			invalidationRecorder{cachingCoherence{coherencetest.SingleMount{Store: d.Meta}, kept}, &inos},
+			invalidationRecorder{cachingCoherence{coherencetest.SingleMount{Store: d.Meta}, cacheable}, &inos},
 			vfs.Options{})
 		for _, name := range []string{"user.a", meta.AccessACL, meta.DefaultACL} {
-			_, _ = fs.Getxattr(context.Background(), o.ino, name)
+			_, _ = fs.Getxattr(context.Background(), file.ino, name)
 		}
 
-		if want := map[bool]int{false: 2, true: 0}[kept]; len(inos) != want {
-			t.Errorf("may be kept %v: invalidated %v", kept, inos)
+		if want := map[bool]int{false: 2, true: 0}[cacheable]; len(inos) != want {
+			t.Errorf("may be kept %v: invalidated %v", cacheable, inos)
 		}
 	}
 }

@@ -25,17 +25,17 @@ type watchRig struct {
 }
 
 func newRig(t *testing.T) *watchRig {
-	l, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{})
+	store, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{})
 	if err == nil {
-		_, err = l.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Newest}))
+		_, err = store.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Newest}))
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := &watchRig{Local: l, t: t}
-	r.ring.Reset(l.Index())
+	r := &watchRig{Local: store, t: t}
+	r.ring.Reset(store.Index())
 
-	l.Machine().Subscribe(&r.ring)
+	store.Machine().Subscribe(&r.ring)
 	return r
 }
 
@@ -54,16 +54,16 @@ func (r *watchRig) create(dir meta.Ino, name string, typ meta.InodeType, mode ui
 }
 
 // eventsSince returns all selected events from an index on.
-func (r *watchRig) eventsSince(f Filter, from uint64) (all []Event) {
+func (r *watchRig) eventsSince(filter Filter, from uint64) (all []Event) {
 	r.t.Helper()
 	v := meta.NewView(r.Machine().At(0))
 	defer v.Close()
 
 	for from <= v.Index() {
-		events, whole := r.ring.Between(from, v.Index())
-		page, next, err := f.Page(r.t.Context(), v, events)
-		if err != nil || !whole || next <= from {
-			r.t.Fatalf("from %d: whole %v, next %d, %v", from, whole, next, err)
+		events, complete := r.ring.Between(from, v.Index())
+		page, next, err := filter.Page(r.t.Context(), v, events)
+		if err != nil || !complete || next <= from {
+			r.t.Fatalf("from %d: whole %v, next %d, %v", from, complete, next, err)
 		}
 		all = append(all, page...)
 		from = next
@@ -217,28 +217,28 @@ func formatEvents(events []Event) (all []string) {
 func TestUsersSeeOnlyEventsInListableDirectories(t *testing.T) {
 	r := newRig(t)
 	top := r.create(meta.Root, "top", meta.Dir, 0o711)
-	w := r.create(top, "w", meta.Dir, 0o755)
-	secret, blind := r.create(w, "secret", meta.Dir, 0o700), r.create(w, "blind", meta.Dir, 0o711)
+	watched := r.create(top, "w", meta.Dir, 0o755)
+	secret, blind := r.create(watched, "secret", meta.Dir, 0o700), r.create(watched, "blind", meta.Dir, 0o711)
 	below := r.create(blind, "below", meta.Dir, 0o755)
-	group := r.mustApply(meta.Create{Dir: w, Name: "group", Type: meta.Dir, Mode: 0o750, GID: 50})
+	group := r.mustApply(meta.Create{Dir: watched, Name: "group", Type: meta.Dir, Mode: 0o750, GID: 50})
 	from := r.Index() + 1
 
 	r.create(top, "w2", meta.File, 0o644)
 	r.create(below, "hidden", meta.File, 0o644)
-	f := r.create(secret, "hidden", meta.File, 0o644)
+	file := r.create(secret, "hidden", meta.File, 0o644)
 	r.create(group, "g", meta.File, 0o600)
-	r.mustApply(meta.Link{Ino: f, Dir: w, Name: "link"})
-	r.mustApply(meta.SetAttr{Ino: f, Mask: meta.SetSize, Size: 5})
-	r.mustApply(meta.Rename{OldDir: w, OldName: "link", NewDir: secret, NewName: "hidden2"})
-	r.mustApply(meta.Rename{OldDir: secret, OldName: "hidden2", NewDir: w, NewName: "out"})
+	r.mustApply(meta.Link{Ino: file, Dir: watched, Name: "link"})
+	r.mustApply(meta.SetAttr{Ino: file, Mask: meta.SetSize, Size: 5})
+	r.mustApply(meta.Rename{OldDir: watched, OldName: "link", NewDir: secret, NewName: "hidden2"})
+	r.mustApply(meta.Rename{OldDir: secret, OldName: "hidden2", NewDir: watched, NewName: "out"})
 	r.mustApply(meta.Unlink{Dir: secret, Name: "hidden"})
 	list := acl.ACL{{Tag: acl.UserObj, Perm: 7}, {Tag: acl.User, Perm: 5, ID: 1000}, {Tag: acl.GroupObj},
 		{Tag: acl.Mask, Perm: 5}, {Tag: acl.Other}}
 	r.mustApply(meta.SetXattr{Ino: secret, Name: meta.AccessACL, Value: list.Append(nil)})
-	r.mustApply(meta.Rename{OldDir: w, OldName: "out", NewDir: secret, NewName: "shared"})
+	r.mustApply(meta.Rename{OldDir: watched, OldName: "out", NewDir: secret, NewName: "shared"})
 	r.mustApply(meta.Unlink{Dir: secret, Name: "shared"})
-	r.mustApply(meta.Rmdir{Dir: w, Name: "secret"})
-	r.mustApply(meta.ReapOrphans{Inos: []meta.Ino{secret, f}})
+	r.mustApply(meta.Rmdir{Dir: watched, Name: "secret"})
+	r.mustApply(meta.ReapOrphans{Inos: []meta.Ino{secret, file}})
 	r.mustApply(meta.Rename{OldDir: meta.Root, OldName: "top", NewDir: meta.Root, NewName: "elsewhere"})
 
 	want := []string{"create /top/w/group/g", "create /top/w/link", "change /top/w/link", "remove /top/w/link",
@@ -252,10 +252,10 @@ func TestUsersSeeOnlyEventsInListableDirectories(t *testing.T) {
 func TestEventRingReportsOverwrittenAndSkippedEntries(t *testing.T) {
 	r := &watchRig{t: t}
 	r.ring.Reset(10)
-	const each = 1000 // does not divide RingCapacity, so the oldest entry is there only in part
-	events := make([]meta.FileChangeEvent, each)
+	const eventsPerEntry = 1000 // does not divide RingCapacity, so the oldest entry is there only in part
+	events := make([]meta.FileChangeEvent, eventsPerEntry)
 	last := uint64(10)
-	for range 2 * RingCapacity / each {
+	for range 2 * RingCapacity / eventsPerEntry {
 		last++
 		r.ring.Applied(state.AppliedEntry{
 			Index:   last,
@@ -263,20 +263,20 @@ func TestEventRingReportsOverwrittenAndSkippedEntries(t *testing.T) {
 		})
 	}
 
-	first := last - RingCapacity/each + 1
-	list, whole := r.ring.Between(first, last-1)
-	if !whole || len(list) != (RingCapacity/each-1)*each || list[0].Index != first ||
+	first := last - RingCapacity/eventsPerEntry + 1
+	list, complete := r.ring.Between(first, last-1)
+	if !complete || len(list) != (RingCapacity/eventsPerEntry-1)*eventsPerEntry || list[0].Index != first ||
 		list[len(list)-1].Index != last-1 {
-		t.Errorf("%d events, whole: %v", len(list), whole)
+		t.Errorf("%d events, whole: %v", len(list), complete)
 	}
-	if _, whole := r.ring.Between(first-1, last); whole {
+	if _, complete := r.ring.Between(first-1, last); complete {
 		t.Error("an entry with overwritten events counts as whole")
 	}
 
 	added := r.ring.Added()
 	r.ring.Reset(last + 5)
 	<-added
-	if _, whole := r.ring.Between(last+1, last+5); whole {
+	if _, complete := r.ring.Between(last+1, last+5); complete {
 		t.Error("skipped entries count as whole")
 	}
 }

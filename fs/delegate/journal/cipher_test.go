@@ -25,22 +25,23 @@ func TestJournalEncryptsRecordsOnceCipherIsEnabled(t *testing.T) {
 	if err != nil || !bytes.Contains(b, []byte("an old name")) || bytes.Contains(b, []byte("a new name")) {
 		t.Errorf("on disk: %q, %v", b, err)
 	}
-	for name, other := range map[string]*crypt.LocalCipher{
+	for name, wrongCipher := range map[string]*crypt.LocalCipher{
 		"another key": crypt.NewLocalCipher(crypt.Key{2}),
 		"no key":      nil,
 	} {
-		if _, _, err := Open(dir, 8, Options{Boot: fixedBoot("this"), Cipher: other}); !errors.Is(err, fault.Refused) {
+		if _, _, err := Open(dir, 8,
+			Options{Boot: fixedBoot("this"), Cipher: wrongCipher}); !errors.Is(err, fault.Refused) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
 
 	opts.Cipher = crypt.NewLocalCipher(crypt.Key{1})
-	_, left := mustOpen(t, dir, 8, opts)
-	if len(left) != 1 || len(left[0].Records) != 3 {
-		t.Fatalf("left %v", left)
+	_, leftovers := mustOpen(t, dir, 8, opts)
+	if len(leftovers) != 1 || len(leftovers[0].Records) != 3 {
+		t.Fatalf("left %v", leftovers)
 	}
 	for i, want := range []Record{{1, []byte("an old name")}, {2, []byte("a new name")}, {3, nil}} {
-		if r := left[0].Records[i]; r.Kind != want.Kind || !bytes.Equal(r.Body, want.Body) {
+		if r := leftovers[0].Records[i]; r.Kind != want.Kind || !bytes.Equal(r.Body, want.Body) {
 			t.Errorf("record %d is %v", i, r)
 		}
 	}
@@ -51,29 +52,29 @@ func TestPurgeDeletesPlaintextOnceRecordsAreDone(t *testing.T) {
 	dir := t.TempDir()
 	opts := Options{Boot: fixedBoot("this"), Cipher: crypt.NewLocalCipher(crypt.Key{1})}
 	j, _ := mustOpen(t, dir, 7, opts)
-	old := mustAppend(t, j, 1, "an old name")
+	oldTicket := mustAppend(t, j, 1, "an old name")
 	opts.Cipher.Enable()
 
-	purge := func(want bool) {
+	requirePurge := func(want bool) {
 		t.Helper()
-		left, err := j.Purge()
-		b, rerr := os.ReadFile(filepath.Join(dir, "journal.00000000"))
-		if err != nil || rerr != nil || left != want || bytes.Contains(b, []byte("an old name")) != want {
-			t.Errorf("left: %v, want %v; on disk: %q; %v, %v", left, want, b, err, rerr)
+		plaintextLeft, err := j.Purge()
+		b, readErr := os.ReadFile(filepath.Join(dir, "journal.00000000"))
+		if err != nil || readErr != nil || plaintextLeft != want || bytes.Contains(b, []byte("an old name")) != want {
+			t.Errorf("left: %v, want %v; on disk: %q; %v, %v", plaintextLeft, want, b, err, readErr)
 		}
 	}
 
-	purge(true)
-	next := mustAppend(t, j, 2, "a new name")
-	j.Done(old)
-	purge(true)
-	j.Done(next)
-	purge(false)
+	requirePurge(true)
+	newTicket := mustAppend(t, j, 2, "a new name")
+	j.Done(oldTicket)
+	requirePurge(true)
+	j.Done(newTicket)
+	requirePurge(false)
 	mustAppend(t, j, 3, "the last name")
-	purge(false)
-	if _, left := mustOpen(t, dir, 8, opts); len(left) != 1 || len(left[0].Records) != 1 ||
-		left[0].Records[0].Kind != 3 {
-		t.Errorf("left %v", left)
+	requirePurge(false)
+	if _, plaintextLeft := mustOpen(t, dir, 8, opts); len(plaintextLeft) != 1 || len(plaintextLeft[0].Records) != 1 ||
+		plaintextLeft[0].Records[0].Kind != 3 {
+		t.Errorf("left %v", plaintextLeft)
 	}
 }
 
@@ -83,13 +84,13 @@ func TestPurgeWaitsForRescue(t *testing.T) {
 	mustAppend(t, j, 1, "an old name")
 
 	j, _ = mustOpen(t, dir, 8, Options{Boot: fixedBoot("this")})
-	forgot := j.Forget()
-	if left, err := j.Purge(); !left || errors.Join(forgot, err) != nil {
-		t.Errorf("before the rescue, left: %v; %v, %v", left, forgot, err)
+	forgetErr := j.Forget()
+	if plaintextLeft, err := j.Purge(); !plaintextLeft || errors.Join(forgetErr, err) != nil {
+		t.Errorf("before the rescue, left: %v; %v, %v", plaintextLeft, forgetErr, err)
 	}
 
-	forgot = j.ForgetUnsealed(7)
-	if left, err := j.Purge(); left || errors.Join(forgot, err) != nil {
-		t.Errorf("after the rescue, left: %v; %v, %v", left, forgot, err)
+	forgetErr = j.ForgetUnsealed(7)
+	if plaintextLeft, err := j.Purge(); plaintextLeft || errors.Join(forgetErr, err) != nil {
+		t.Errorf("after the rescue, left: %v; %v, %v", plaintextLeft, forgetErr, err)
 	}
 }

@@ -12,7 +12,7 @@ import (
 
 // A file with a damaged header or record is reported and kept. One that only ends in a part of a record is not.
 func TestDamagedFileIsNeverDeleted(t *testing.T) {
-	for what, x := range map[string]struct {
+	for name, tc := range map[string]struct {
 		change  func(b []byte) []byte
 		damaged bool
 	}{
@@ -25,12 +25,12 @@ func TestDamagedFileIsNeverDeleted(t *testing.T) {
 		if err == nil {
 			_, err = j.Append(1, []byte("the only copy"))
 		}
-		b, rerr := os.ReadFile(j.path(0))
-		if err := errors.Join(err, rerr, j.Close()); err != nil {
+		b, readErr := os.ReadFile(j.path(0))
+		if err := errors.Join(err, readErr, j.Close()); err != nil {
 			t.Fatal(err)
 		}
 
-		b = x.change(append(encodeHeader(1, sealedBoot), b[fileHeaderLen:]...))
+		b = tc.change(append(encodeHeader(1, sealedBoot), b[fileHeaderLen:]...))
 		if err := os.WriteFile(j.path(0), b, 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -43,12 +43,12 @@ func TestDamagedFileIsNeverDeleted(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		var kept []byte
-		for _, aside := range disk.QuarantineDirs(dir) {
-			kept, _ = os.ReadFile(filepath.Join(aside, filepath.Base(j.path(0))))
+		var quarantined []byte
+		for _, quarantineDir := range disk.QuarantineDirs(dir) {
+			quarantined, _ = os.ReadFile(filepath.Join(quarantineDir, filepath.Base(j.path(0))))
 		}
-		if reported != x.damaged || bytes.Equal(kept, b) != x.damaged {
-			t.Errorf("%s: reported %v, kept %q", what, reported, kept)
+		if reported != tc.damaged || bytes.Equal(quarantined, b) != tc.damaged {
+			t.Errorf("%s: reported %v, kept %q", name, reported, quarantined)
 		}
 	}
 }

@@ -18,27 +18,27 @@ func fixedBoot(b disk.MountID) func(string) disk.MountID {
 
 func mustOpen(t *testing.T, dir string, session uint64, opts Options) (*Journal, []Leftover) {
 	t.Helper()
-	j, left, err := Open(dir, session, opts)
+	j, leftovers, err := Open(dir, session, opts)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return j, left
+	return j, leftovers
 }
 
 func mustAppend(t *testing.T, j *Journal, kind byte, text string) Ticket {
 	t.Helper()
-	k, err := j.Append(kind, []byte(text))
+	ticket, err := j.Append(kind, []byte(text))
 	if err != nil {
 		t.Fatal(err)
 	}
-	return k
+	return ticket
 }
 
 func TestOpenReturnsLiveRecords(t *testing.T) {
 	dir := t.TempDir()
-	j, left := mustOpen(t, dir, 7, Options{Boot: fixedBoot("this")})
-	if len(left) != 0 {
-		t.Fatalf("an empty directory left %v", left)
+	j, leftovers := mustOpen(t, dir, 7, Options{Boot: fixedBoot("this")})
+	if len(leftovers) != 0 {
+		t.Fatalf("an empty directory left %v", leftovers)
 	}
 
 	mustAppend(t, j, 1, "a")
@@ -46,12 +46,12 @@ func TestOpenReturnsLiveRecords(t *testing.T) {
 	mustAppend(t, j, 1, "ccc")
 
 	// The process dies here without closing the journal.
-	next, left := mustOpen(t, dir, 8, Options{Boot: fixedBoot("this")})
-	if len(left) != 1 || left[0].Session != 7 || len(left[0].Records) != 3 {
-		t.Fatalf("left %v", left)
+	next, leftovers := mustOpen(t, dir, 8, Options{Boot: fixedBoot("this")})
+	if len(leftovers) != 1 || leftovers[0].Session != 7 || len(leftovers[0].Records) != 3 {
+		t.Fatalf("left %v", leftovers)
 	}
 	for i, want := range []Record{{1, []byte("a")}, {2, nil}, {1, []byte("ccc")}} {
-		if r := left[0].Records[i]; r.Kind != want.Kind || !bytes.Equal(r.Body, want.Body) {
+		if r := leftovers[0].Records[i]; r.Kind != want.Kind || !bytes.Equal(r.Body, want.Body) {
 			t.Errorf("record %d is %v", i, r)
 		}
 	}
@@ -60,9 +60,9 @@ func TestOpenReturnsLiveRecords(t *testing.T) {
 	if err := next.Forget(); err != nil {
 		t.Fatal(err)
 	}
-	_, left = mustOpen(t, dir, 9, Options{Boot: fixedBoot("this")})
-	if len(left) != 1 || left[0].Session != 8 || len(left[0].Records) != 1 {
-		t.Fatalf("after Forget: %v", left)
+	_, leftovers = mustOpen(t, dir, 9, Options{Boot: fixedBoot("this")})
+	if len(leftovers) != 1 || leftovers[0].Session != 8 || len(leftovers[0].Records) != 1 {
+		t.Fatalf("after Forget: %v", leftovers)
 	}
 }
 
@@ -81,9 +81,10 @@ func TestClosedJournalSurvivesARestart(t *testing.T) {
 	j, _ = mustOpen(t, dir, 9, Options{Boot: fixedBoot("next")})
 	mustAppend(t, j, 1, "died with the machine")
 	for _, boot := range []disk.MountID{"third", disk.UnknownMount} {
-		_, left := mustOpen(t, dir, 10, Options{Boot: fixedBoot(boot)})
-		if len(left) != 3 || len(left[0].Records) != 1 || len(left[1].Records) != 1 || len(left[2].Records) != 0 {
-			t.Errorf("boot %q: left %v", boot, left)
+		_, leftovers := mustOpen(t, dir, 10, Options{Boot: fixedBoot(boot)})
+		if len(leftovers) != 3 || len(leftovers[0].Records) != 1 || len(leftovers[1].Records) != 1 ||
+			len(leftovers[2].Records) != 0 {
+			t.Errorf("boot %q: left %v", boot, leftovers)
 		}
 	}
 }
@@ -102,8 +103,8 @@ func TestFilesWithoutRecordsAreDeleted(t *testing.T) {
 	if err := j.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if es, _ := os.ReadDir(dir); len(es) != 0 {
-		t.Errorf("files stay: %v", es)
+	if entries, _ := os.ReadDir(dir); len(entries) != 0 {
+		t.Errorf("files stay: %v", entries)
 	}
 }
 
@@ -111,18 +112,18 @@ func TestFilesWithoutRecordsAreDeleted(t *testing.T) {
 func TestFilesAreDeletedInOrder(t *testing.T) {
 	dir := t.TempDir()
 	j, _ := mustOpen(t, dir, 7, Options{Boot: fixedBoot("this")})
-	stays := mustAppend(t, j, 1, "counts")
+	liveTicket := mustAppend(t, j, 1, "counts")
 	text := string(make([]byte, 1<<20))
 	for range 20 {
 		j.Done(mustAppend(t, j, 2, text))
 	}
 
-	_, left := mustOpen(t, dir, 8, Options{Boot: fixedBoot("this")})
-	if len(left) != 1 || len(left[0].Records) != 21 {
-		t.Fatalf("%d records after one that counts", len(left[0].Records))
+	_, leftovers := mustOpen(t, dir, 8, Options{Boot: fixedBoot("this")})
+	if len(leftovers) != 1 || len(leftovers[0].Records) != 21 {
+		t.Fatalf("%d records after one that counts", len(leftovers[0].Records))
 	}
 
-	j.Done(stays)
+	j.Done(liveTicket)
 	if size := j.Size(); size > rotateSize+2<<20 {
 		t.Errorf("%d bytes without records that count", size)
 	}
@@ -139,17 +140,17 @@ func TestTornRecordEndsItsFile(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	whole := len(b) - recordHeaderLen - len("torn")
+	firstRecordEnd := len(b) - recordHeaderLen - len("torn")
 	for n := range len(b) {
-		cutOff := bytes.Clone(b[:n])
+		truncated := bytes.Clone(b[:n])
 		flipped := bytes.Clone(b)
 		flipped[n] ^= 1
-		for _, b := range [][]byte{cutOff, flipped} {
-			_, _, rs, _ := parseFile(b)
+		for _, b := range [][]byte{truncated, flipped} {
+			_, _, records, _ := parseFile(b)
 			switch {
-			case len(rs) > 1, len(rs) == 1 && string(rs[0].Body) != "whole":
-				t.Fatalf("byte %d: read %v", n, rs)
-			case len(rs) == 0 && n >= whole:
+			case len(records) > 1, len(records) == 1 && string(records[0].Body) != "whole":
+				t.Fatalf("byte %d: read %v", n, records)
+			case len(records) == 0 && n >= firstRecordEnd:
 				t.Fatalf("byte %d: an intact record is lost", n)
 			}
 		}
@@ -158,11 +159,11 @@ func TestTornRecordEndsItsFile(t *testing.T) {
 
 func TestJournalIsBounded(t *testing.T) {
 	j, _ := mustOpen(t, t.TempDir(), 7, Options{Max: 1000, Boot: fixedBoot("this")})
-	k := mustAppend(t, j, 1, string(make([]byte, 900)))
+	ticket := mustAppend(t, j, 1, string(make([]byte, 900)))
 	if _, err := j.Append(1, make([]byte, 200)); !errors.Is(err, fault.NoSpace) {
 		t.Fatalf("beyond the bound: %v", err)
 	}
-	j.Done(k)
+	j.Done(ticket)
 }
 
 func FuzzParse(f *testing.F) {
@@ -187,17 +188,17 @@ func TestUnknownBootIgnoresUnclosedFiles(t *testing.T) {
 	dir := t.TempDir()
 	j, _ := mustOpen(t, dir, 7, Options{Boot: fixedBoot(disk.UnknownMount)})
 	mustAppend(t, j, 1, "killed")
-	j, left := mustOpen(t, dir, 8, Options{Boot: fixedBoot(disk.UnknownMount)})
-	if len(left) != 1 || len(left[0].Records) != 0 {
-		t.Errorf("after a kill: %v", left)
+	j, leftovers := mustOpen(t, dir, 8, Options{Boot: fixedBoot(disk.UnknownMount)})
+	if len(leftovers) != 1 || len(leftovers[0].Records) != 0 {
+		t.Errorf("after a kill: %v", leftovers)
 	}
 
 	mustAppend(t, j, 1, "ended")
 	if err := j.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if _, left = mustOpen(t, dir, 9, Options{Boot: fixedBoot(disk.UnknownMount)}); len(left) != 2 ||
-		len(left[1].Records) != 1 {
-		t.Errorf("after a clean stop: %v", left)
+	if _, leftovers = mustOpen(t, dir, 9, Options{Boot: fixedBoot(disk.UnknownMount)}); len(leftovers) != 2 ||
+		len(leftovers[1].Records) != 1 {
+		t.Errorf("after a clean stop: %v", leftovers)
 	}
 }

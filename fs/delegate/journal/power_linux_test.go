@@ -10,14 +10,14 @@ import (
 
 // A part of a journal must never count, because a lost record may revoke an earlier one.
 func TestPowerCutDuringCloseLeavesAllRecordsOrNone(t *testing.T) {
-	m := disktest.Attach(t, t.TempDir())
-	j, _ := mustOpen(t, m.Root(), 7, Options{})
+	testDisk := disktest.Attach(t, t.TempDir())
+	j, _ := mustOpen(t, testDisk.Root(), 7, Options{})
 	mustAppend(t, j, 1, "first")
 	mustAppend(t, j, 1, strings.Repeat("second", 2000))
-	m.CutEverywhere(func() { j.Close() }, func(dir string, done bool) {
+	testDisk.CutEverywhere(func() { j.Close() }, func(dir string, done bool) {
 		var records int
-		if _, left := mustOpen(t, dir, 8, Options{}); len(left) > 0 {
-			records = len(left[0].Records)
+		if _, leftovers := mustOpen(t, dir, 8, Options{}); len(leftovers) > 0 {
+			records = len(leftovers[0].Records)
 		}
 		if records != 2 && (done || records != 0) {
 			t.Fatalf("%d records count; closed: %v", records, done)
@@ -27,11 +27,11 @@ func TestPowerCutDuringCloseLeavesAllRecordsOrNone(t *testing.T) {
 
 // Flushes go on after the seal. A record must not come back without the one that revokes it.
 func TestSealedJournalKeepsLaterRecords(t *testing.T) {
-	for _, early := range []bool{false, true} {
-		m := disktest.Attach(t, t.TempDir())
-		j, _ := mustOpen(t, m.Root(), 7, Options{})
+	for _, recordBeforeSeal := range []bool{false, true} {
+		testDisk := disktest.Attach(t, t.TempDir())
+		j, _ := mustOpen(t, testDisk.Root(), 7, Options{})
 		want := 1
-		if early {
+		if recordBeforeSeal {
 			mustAppend(t, j, 1, "first")
 			want++
 		}
@@ -39,52 +39,55 @@ func TestSealedJournalKeepsLaterRecords(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		m.CutEverywhere(func() { mustAppend(t, j, 1, "later") }, func(dir string, done bool) {
-			if _, left := mustOpen(t, dir, 8, Options{}); done && (len(left) != 1 || len(left[0].Records) != want) {
-				t.Fatalf("%+v, want %d records", left, want)
+		testDisk.CutEverywhere(func() { mustAppend(t, j, 1, "later") }, func(dir string, done bool) {
+			if _, leftovers := mustOpen(t, dir, 8, Options{}); done &&
+				(len(leftovers) != 1 || len(leftovers[0].Records) != want) {
+				t.Fatalf("%+v, want %d records", leftovers, want)
 			}
 		})
-		m.CutEverywhere(j.Disable, func(dir string, done bool) {
-			if _, left := mustOpen(t, dir, 8, Options{}); done && len(left) > 0 {
-				t.Fatalf("a journal that was given up has %+v", left)
+		testDisk.CutEverywhere(j.Disable, func(dir string, done bool) {
+			if _, leftovers := mustOpen(t, dir, 8, Options{}); done && len(leftovers) > 0 {
+				t.Fatalf("a journal that was given up has %+v", leftovers)
 			}
 		})
 	}
 }
 
 func TestSyncedRecordsAreRescuedOnceAndNeverReplayed(t *testing.T) {
-	m := disktest.Attach(t, t.TempDir())
-	j, _ := mustOpen(t, m.Root(), 7, Options{})
+	testDisk := disktest.Attach(t, t.TempDir())
+	j, _ := mustOpen(t, testDisk.Root(), 7, Options{})
 	mustAppend(t, j, 1, "closed")
-	m.CutEverywhere(func() { j.Sync() }, func(dir string, done bool) {
-		next, left := mustOpen(t, dir, 8, Options{})
-		if len(left) > 0 && len(left[0].Records) > 0 {
-			t.Fatalf("%+v would be replayed", left)
+	testDisk.CutEverywhere(func() { j.Sync() }, func(dir string, done bool) {
+		next, leftovers := mustOpen(t, dir, 8, Options{})
+		if len(leftovers) > 0 && len(leftovers[0].Records) > 0 {
+			t.Fatalf("%+v would be replayed", leftovers)
 		}
-		forgot := next.Forget()
-		if kept, err := next.ReadUnsealed(7); cmp.Or(forgot, err) != nil || (done && len(kept.Records) != 1) {
-			t.Fatalf("%+v is kept: %v, %v", kept, forgot, err)
+		forgetErr := next.Forget()
+		if unsealed, err := next.ReadUnsealed(7); cmp.Or(forgetErr, err) != nil ||
+			(done && len(unsealed.Records) != 1) {
+			t.Fatalf("%+v is kept: %v, %v", unsealed, forgetErr, err)
 		}
 	})
 
-	m.CutEverywhere(func() { j.RescueOnce(6, 1, func() error { return nil }) }, func(dir string, done bool) {
+	testDisk.CutEverywhere(func() { j.RescueOnce(6, 1, func() error { return nil }) }, func(dir string, done bool) {
 		next, _ := mustOpen(t, dir, 8, Options{})
-		again := false
-		if err := next.RescueOnce(6, 1, func() error { again = true; return nil }); err != nil || (done && again) {
-			t.Fatalf("rescued again: %v, %v", again, err)
+		rescuedAgain := false
+		if err := next.RescueOnce(6, 1, func() error { rescuedAgain = true; return nil }); err != nil ||
+			(done && rescuedAgain) {
+			t.Fatalf("rescued again: %v, %v", rescuedAgain, err)
 		}
 	})
 }
 
 // A mark may lose its path. But it must not vanish, nor come back for bytes that have been stored since.
 func TestAtRiskMarksSurviveAPowerCut(t *testing.T) {
-	m := disktest.Attach(t, t.TempDir())
-	j, _ := mustOpen(t, m.Root(), 7, Options{})
+	testDisk := disktest.Attach(t, t.TempDir())
+	j, _ := mustOpen(t, testDisk.Root(), 7, Options{})
 	for _, ino := range []uint64{11, 12} {
 		if err := j.SetAtRisk(map[uint64]string{ino: "/letter"}); err != nil {
 			t.Fatal(err)
 		}
-		next, _ := mustOpen(t, m.FilesAfterCut(disktest.SurvivalOdds{}), 8, Options{})
+		next, _ := mustOpen(t, testDisk.FilesAfterCut(disktest.SurvivalOdds{}), 8, Options{})
 		marks, err := next.AtRisk()
 		if _, marked := marks[ino]; err != nil || !marked || len(marks) != 1 {
 			t.Errorf("the marks are %v, want only inode %d: %v", marks, ino, err)

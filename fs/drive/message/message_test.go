@@ -8,26 +8,26 @@ import (
 )
 
 func TestPeerReportSurvivesEncodingRoundTrip(t *testing.T) {
-	for _, n := range []PeerReport{
+	for _, report := range []PeerReport{
 		{},
 		{Session: 1<<64 - 1, Acked: 5, Synced: 7, Confirmed: 9, Mounted: true, Many: true},
 		{Session: 3, Mounted: true, Held: []meta.Ino{1, 1 << 60, 2}},
 		{Held: make([]meta.Ino, HeldMax)},
 		{Session: 3, Mounted: true, Owes: true},
 	} {
-		got, err := DecodePeerReport(n.Encode())
-		if err != nil || !reflect.DeepEqual(got, n) {
-			t.Errorf("%+v became %+v, %v", n, got, err)
+		got, err := DecodePeerReport(report.Encode())
+		if err != nil || !reflect.DeepEqual(got, report) {
+			t.Errorf("%+v became %+v, %v", report, got, err)
 		}
 	}
 
-	long := PeerReport{Held: make([]meta.Ino, HeldMax)}.Encode()
+	largestReport := PeerReport{Held: make([]meta.Ino, HeldMax)}.Encode()
 	if got, err := DecodePeerReport(append(PeerReport{Session: 3, Owes: true}.Encode(), "more"...)); err != nil ||
 		got.Session != 3 || !got.Owes {
 		t.Errorf("a later version's note became %+v, %v", got, err)
 	}
 
-	for _, b := range [][]byte{nil, long[:len(long)-1]} {
+	for _, b := range [][]byte{nil, largestReport[:len(largestReport)-1]} {
 		if _, err := DecodePeerReport(b); err == nil {
 			t.Errorf("%d bytes are no note", len(b))
 		}
@@ -37,12 +37,12 @@ func TestPeerReportSurvivesEncodingRoundTrip(t *testing.T) {
 func FuzzNote(f *testing.F) {
 	f.Add(PeerReport{Session: 3, Mounted: true, Held: []meta.Ino{1, 1 << 60, 2}}.Encode())
 	f.Fuzz(func(t *testing.T, b []byte) {
-		n, err := DecodePeerReport(b)
+		report, err := DecodePeerReport(b)
 		if err != nil {
 			return
 		}
-		if again, err := DecodePeerReport(n.Encode()); err != nil || !reflect.DeepEqual(again, n) {
-			t.Fatalf("%+v became %+v, %v", n, again, err)
+		if decoded, err := DecodePeerReport(report.Encode()); err != nil || !reflect.DeepEqual(decoded, report) {
+			t.Fatalf("%+v became %+v, %v", report, decoded, err)
 		}
 	})
 }
@@ -50,16 +50,16 @@ func FuzzNote(f *testing.F) {
 func FuzzRecall(f *testing.F) {
 	f.Add((&RecallRequest{Session: 3, Ino: 1 << 60}).Append(nil))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		var flush, same FlushRequest
-		if flush.Decode(b) == nil && (same.Decode(flush.Append(nil)) != nil || same != flush) {
-			t.Fatalf("%+v became %+v", flush, same)
+		var flush, decodedFlush FlushRequest
+		if flush.Decode(b) == nil && (decodedFlush.Decode(flush.Append(nil)) != nil || decodedFlush != flush) {
+			t.Fatalf("%+v became %+v", flush, decodedFlush)
 		}
-		var m, again RecallRequest
-		if m.Decode(b) != nil {
+		var recall, decodedRecall RecallRequest
+		if recall.Decode(b) != nil {
 			return
 		}
-		if err := again.Decode(m.Append(nil)); err != nil || again != m {
-			t.Fatalf("%+v became %+v, %v", m, again, err)
+		if err := decodedRecall.Decode(recall.Append(nil)); err != nil || decodedRecall != recall {
+			t.Fatalf("%+v became %+v, %v", recall, decodedRecall, err)
 		}
 	})
 }

@@ -18,17 +18,17 @@ var sampleText = strings.Repeat("essay", 1000)
 func failWithNoSpace([]byte) error { return fault.NoSpace }
 
 func TestRecallPublishesAllSectionsOfAReservation(t *testing.T) {
-	runWithTies(t, func(t *testing.T, m *vfstest.MountPair) {
-		counter, _, c := m.OpenOnBoth(t, "counter")
-		locked, _, h := m.OpenOnBoth(t, "lock")
-		must(t, m.B.Locks().Lock(bg, h, sharedLock(1), false, nil))
+	runWithTies(t, func(t *testing.T, mounts *vfstest.MountPair) {
+		counter, _, counterHandle := mounts.OpenOnBoth(t, "counter")
+		locked, _, lockHandle := mounts.OpenOnBoth(t, "lock")
+		must(t, mounts.B.Locks().Lock(bg, lockHandle, sharedLock(1), false, nil))
 		for _, text := range []string{"1", ""} {
-			must(t, m.B.Locks().Lock(bg, h, exclusiveLock(1), false, nil))
-			writeString(t, m.B, c, 0, text)
-			must(t, m.B.Locks().Lock(bg, h, sharedLock(1), false, nil))
+			must(t, mounts.B.Locks().Lock(bg, lockHandle, exclusiveLock(1), false, nil))
+			writeString(t, mounts.B, counterHandle, 0, text)
+			must(t, mounts.B.Locks().Lock(bg, lockHandle, sharedLock(1), false, nil))
 		}
-		must(t, m.B.AnswerRecall(bg, locked))
-		if got := readContent(t, m.A, counter); got != "1" {
+		must(t, mounts.B.AnswerRecall(bg, locked))
+		if got := readContent(t, mounts.A, counter); got != "1" {
 			t.Errorf("the next holder reads %q", got)
 		}
 	})
@@ -36,20 +36,20 @@ func TestRecallPublishesAllSectionsOfAReservation(t *testing.T) {
 
 func TestBytesOfAFailedUnlockNeverArrive(t *testing.T) {
 	for _, name := range []string{"locked", "db-wal"} {
-		m, _, locked := newMappedDatabase(t)
-		ino, h, _ := m.OpenOnBoth(t, name)
+		mounts, _, locked := newMappedDatabase(t)
+		ino, h, _ := mounts.OpenOnBoth(t, name)
 		if name == "locked" {
 			locked = h
-			must(t, m.A.Locks().Lock(bg, h, exclusiveLock(1), false, nil))
+			must(t, mounts.A.Locks().Lock(bg, h, exclusiveLock(1), false, nil))
 		}
 
-		writeString(t, m.A, h, 0, sampleText)
-		m.Blocks.OnWrite = failWithNoSpace
-		requireKind(t, m.A.Locks().UnlockOnClose(bg, locked, 1), fault.NoSpace)
-		m.Blocks.OnWrite = nil
+		writeString(t, mounts.A, h, 0, sampleText)
+		mounts.Blocks.OnWrite = failWithNoSpace
+		requireKind(t, mounts.A.Locks().UnlockOnClose(bg, locked, 1), fault.NoSpace)
+		mounts.Blocks.OnWrite = nil
 
-		m.A.FlushAll(bg)
-		if readContent(t, m.B, ino) != "" {
+		mounts.A.FlushAll(bg)
+		if readContent(t, mounts.B, ino) != "" {
 			t.Errorf("%s has changed after the unlock", name)
 		}
 	}
@@ -57,23 +57,23 @@ func TestBytesOfAFailedUnlockNeverArrive(t *testing.T) {
 
 // The two writes do not overlap, so only the lost lock tells that they conflict.
 func TestOvertakenBytesGoIntoAConflictCopy(t *testing.T) {
-	m := newFenceFixture(t, false)
-	ino, mine, theirs := m.OpenOnBoth(t, "f")
-	writeString(t, m.A, mine, 6, "mine")
+	f := newFenceFixture(t, false)
+	ino, mine, theirs := f.OpenOnBoth(t, "f")
+	writeString(t, f.A, mine, 6, "mine")
 
-	m.sessionEndIndex = m.MetaA.Machine().Applied() + 1
-	m.A.Locks().SessionEnded(1)
-	writeString(t, m.B, theirs, 0, "theirs")
-	must(t, m.B.Flush(bg, theirs))
-	m.A.Locks().Reclaim(bg)
-	m.A.FlushAll(bg)
+	f.sessionEndIndex = f.MetaA.Machine().Applied() + 1
+	f.A.Locks().SessionEnded(1)
+	writeString(t, f.B, theirs, 0, "theirs")
+	must(t, f.B.Flush(bg, theirs))
+	f.A.Locks().Reclaim(bg)
+	f.A.FlushAll(bg)
 
-	if got := readContent(t, m.B, ino); got != "theirs" {
+	if got := readContent(t, f.B, ino); got != "theirs" {
 		t.Errorf("the file has %q", got)
 	}
-	e, err := m.B.Lookup(bg, meta.Root, "f.conflict-1", nil)
+	e, err := f.B.Lookup(bg, meta.Root, "f.conflict-1", nil)
 	must(t, err)
-	if e.Inode.Ino == 0 || !strings.HasSuffix(readContent(t, m.B, e.Inode.Ino), "mine") {
+	if e.Inode.Ino == 0 || !strings.HasSuffix(readContent(t, f.B, e.Inode.Ino), "mine") {
 		t.Error("no conflict copy has the bytes")
 	}
 }
@@ -81,13 +81,13 @@ func TestOvertakenBytesGoIntoAConflictCopy(t *testing.T) {
 // A close of db-wal has succeeded, but only the journal has its bytes. A second descriptor keeps the handle open.
 func TestClosedBytesSurviveALaterLock(t *testing.T) {
 	var d *fstest.Drive
-	var log, shared vfs.Handle
+	var walHandle, shmHandle vfs.Handle
 	for _, tc := range []struct {
 		name       string
 		lockAndEnd func(*testing.T)
 	}{
 		{"their file loses a lock", func(t *testing.T) {
-			must(t, d.FS.Locks().Lock(bg, log, exclusiveLock(1), false, nil))
+			must(t, d.FS.Locks().Lock(bg, walHandle, exclusiveLock(1), false, nil))
 			d.FS.Locks().RevokeAll()
 		}},
 		{"their writer is fenced", func(t *testing.T) {
@@ -96,7 +96,7 @@ func TestClosedBytesSurviveALaterLock(t *testing.T) {
 			d.FS.Locks().RevokeAll()
 		}},
 		{"their database loses its lock", func(t *testing.T) {
-			must(t, d.FS.Locks().Lock(bg, shared, presenceLock(sharedLock(1)), false, nil))
+			must(t, d.FS.Locks().Lock(bg, shmHandle, presenceLock(sharedLock(1)), false, nil))
 			d.FS.Locks().RevokeAll()
 		}},
 	} {
@@ -104,10 +104,10 @@ func TestClosedBytesSurviveALaterLock(t *testing.T) {
 			d = fstest.NewDrive(t, vfs.Options{})
 			must(t, errorOf(d.FS.Mkdir(bg, vfs.Caller{}, meta.Root, "new", 0o755, nil)))
 			var ino meta.Ino
-			_, shared = createInNewDir(t, d, "db-shm")
-			ino, log = createInNewDir(t, d, "db-wal")
-			writeString(t, d.FS, log, 0, sampleText)
-			must(t, d.FS.Flush(bg, log))
+			_, shmHandle = createInNewDir(t, d, "db-shm")
+			ino, walHandle = createInNewDir(t, d, "db-wal")
+			writeString(t, d.FS, walHandle, 0, sampleText)
+			must(t, d.FS.Flush(bg, walHandle))
 			if !d.FS.Unflushed(ino) {
 				t.Fatal("the flush was not delayed")
 			}
@@ -123,11 +123,11 @@ func TestClosedBytesSurviveALaterLock(t *testing.T) {
 
 // db-wal appears after the presence lock, so nothing keeps its close from delaying the flush.
 func TestClosedBytesOfANewDataFileSurvive(t *testing.T) {
-	ends := map[string]func(*testing.T, *fstest.Drive, vfs.Handle){
+	lockEndings := map[string]func(*testing.T, *fstest.Drive, vfs.Handle){
 		"lost lock": func(_ *testing.T, d *fstest.Drive, _ vfs.Handle) { d.FS.Locks().RevokeAll() },
-		"failed unlock": func(t *testing.T, d *fstest.Drive, shared vfs.Handle) {
+		"failed unlock": func(t *testing.T, d *fstest.Drive, shmHandle vfs.Handle) {
 			d.Blocks.OnWrite = failWithNoSpace
-			requireKind(t, d.FS.Locks().UnlockOnClose(bg, shared, 1), fault.NoSpace)
+			requireKind(t, d.FS.Locks().UnlockOnClose(bg, shmHandle, 1), fault.NoSpace)
 			d.Blocks.OnWrite = nil
 		},
 	}
@@ -143,30 +143,30 @@ func TestClosedBytesOfANewDataFileSurvive(t *testing.T) {
 		{"write", "unclosed", meta.SetAttr{}, "db-wal.conflict-1"},
 		{"ftruncate", "unclosed", meta.SetAttr{Mask: meta.SetSize, Size: 8192}, "db-wal.conflict-1"},
 	} {
-		for name, end := range ends {
-			check := func(t *testing.T) {
+		for name, end := range lockEndings {
+			runCase := func(t *testing.T) {
 				d := fstest.NewDrive(t, vfs.Options{})
 				dir, err := d.FS.Mkdir(bg, vfs.Caller{}, meta.Root, "new", 0o755, nil)
 				must(t, err)
-				_, shared := createInNewDir(t, d, "db-shm")
-				must(t, d.FS.Locks().Lock(bg, shared, presenceLock(sharedLock(1)), false, nil))
+				_, shmHandle := createInNewDir(t, d, "db-shm")
+				must(t, d.FS.Locks().Lock(bg, shmHandle, presenceLock(sharedLock(1)), false, nil))
 
-				ino, log := createInNewDir(t, d, "db-wal")
-				writeString(t, d.FS, log, 0, sampleText)
-				must(t, d.FS.Flush(bg, log))
+				ino, walHandle := createInNewDir(t, d, "db-wal")
+				writeString(t, d.FS, walHandle, 0, sampleText)
+				must(t, d.FS.Flush(bg, walHandle))
 				if !d.FS.Unflushed(ino) {
 					t.Fatal("the flush was not delayed")
 				}
 
 				if tc.unclosed != "" {
-					writeString(t, d.FS, log, int64(len(sampleText)), tc.unclosed)
+					writeString(t, d.FS, walHandle, int64(len(sampleText)), tc.unclosed)
 				}
 				if tc.then.Mask != 0 {
-					must(t, errorOf(d.FS.Fsetattr(bg, log, tc.then)))
+					must(t, errorOf(d.FS.Fsetattr(bg, walHandle, tc.then)))
 				}
 
-				end(t, d, shared)
-				if tc.unclosed != "" && d.FS.Fsync(bg, log) == nil {
+				end(t, d, shmHandle)
+				if tc.unclosed != "" && d.FS.Fsync(bg, walHandle) == nil {
 					t.Error("fsync confirms bytes that the file does not get")
 				}
 
@@ -181,7 +181,7 @@ func TestClosedBytesOfANewDataFileSurvive(t *testing.T) {
 					t.Error("the database has changed after the end of its lock")
 				}
 			}
-			t.Run(name+" after "+tc.name, func(t *testing.T) { clocktest.Run(t, check) })
+			t.Run(name+" after "+tc.name, func(t *testing.T) { clocktest.Run(t, runCase) })
 		}
 	}
 }
@@ -191,13 +191,13 @@ func TestFormerDataFileOutlivesTheLock(t *testing.T) {
 		d := fstest.NewDrive(t, vfs.Options{})
 		dir, err := d.FS.Mkdir(bg, vfs.Caller{}, meta.Root, "new", 0o755, nil)
 		must(t, err)
-		_, shared := createInNewDir(t, d, "db-shm")
+		_, shmHandle := createInNewDir(t, d, "db-shm")
 		former, h := createInNewDir(t, d, "db-wal")
-		must(t, d.FS.Locks().Lock(bg, shared, presenceLock(sharedLock(1)), false, nil))
+		must(t, d.FS.Locks().Lock(bg, shmHandle, presenceLock(sharedLock(1)), false, nil))
 
 		must(t, d.FS.Rename(bg, dir.Inode.Ino, "db-wal", meta.Root, "kept", 0))
 		createInNewDir(t, d, "db-wal")
-		must(t, d.FS.Locks().Lock(bg, shared, presenceLock(sharedLock(1)), false, nil))
+		must(t, d.FS.Locks().Lock(bg, shmHandle, presenceLock(sharedLock(1)), false, nil))
 
 		writeString(t, d.FS, h, 0, sampleText)
 		d.FS.Locks().RevokeAll()
@@ -212,16 +212,16 @@ func TestRevokedDatabaseLosesOnlyUnclosedBytes(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		d := fstest.NewDrive(t, vfs.Options{})
 		must(t, errorOf(d.FS.Mkdir(bg, vfs.Caller{}, meta.Root, "new", 0o755, nil)))
-		_, shared := createInNewDir(t, d, "db-shm")
-		ino, log := createInNewDir(t, d, "db-wal")
-		must(t, d.FS.Locks().Lock(bg, shared, presenceLock(sharedLock(1)), false, nil))
+		_, shmHandle := createInNewDir(t, d, "db-shm")
+		ino, walHandle := createInNewDir(t, d, "db-wal")
+		must(t, d.FS.Locks().Lock(bg, shmHandle, presenceLock(sharedLock(1)), false, nil))
 
-		writeString(t, d.FS, log, 0, sampleText)
-		must(t, d.FS.Flush(bg, log))
-		writeString(t, d.FS, log, 0, "unclosed")
+		writeString(t, d.FS, walHandle, 0, sampleText)
+		must(t, d.FS.Flush(bg, walHandle))
+		writeString(t, d.FS, walHandle, 0, "unclosed")
 
 		d.FS.Locks().RevokeAll()
-		requireKind(t, d.FS.Fsync(bg, log), fault.Ended)
+		requireKind(t, d.FS.Fsync(bg, walHandle), fault.Ended)
 		d.FS.FlushAll(bg)
 		if got := readContent(t, d.FS, ino); got != sampleText {
 			t.Errorf("the log begins with %.10q, and has %d of its %d closed bytes", got, len(got), len(sampleText))
@@ -234,7 +234,7 @@ func createInNewDir(t *testing.T, d *fstest.Drive, name string) (meta.Ino, vfs.H
 	dir, err := d.FS.Lookup(bg, meta.Root, "new", nil)
 	must(t, err)
 	mode := vfs.OpenMode{Read: true, Write: true, PID: lockHolder.thread}
-	e, o, err := d.FS.Create(lockHolder, vfs.Caller{}, dir.Inode.Ino, name, 0o644, mode, nil)
+	e, opened, err := d.FS.Create(lockHolder, vfs.Caller{}, dir.Inode.Ino, name, 0o644, mode, nil)
 	must(t, err)
-	return e.Inode.Ino, o.Handle
+	return e.Inode.Ino, opened.Handle
 }

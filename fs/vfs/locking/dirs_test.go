@@ -9,35 +9,35 @@ import (
 )
 
 func TestLockedInFollowsLocksAndNames(t *testing.T) {
-	m := newFenceFixture(t, false)
-	want := func(when string, dirs ...meta.Ino) {
+	f := newFenceFixture(t, false)
+	requireLockedIn := func(when string, dirs ...meta.Ino) {
 		t.Helper()
-		for _, dir := range []meta.Ino{meta.Root, m.db, m.sub} {
-			if got := m.A.Locks().LockedIn(dir); got != slices.Contains(dirs, dir) {
+		for _, dir := range []meta.Ino{meta.Root, f.db, f.sub} {
+			if got := f.A.Locks().LockedIn(dir); got != slices.Contains(dirs, dir) {
 				t.Errorf("%s: directory %d has a lock: %v", when, dir, got)
 			}
 		}
 	}
 
-	want("shared")
-	ino, _ := m.open(m.db, "LOCK")
+	requireLockedIn("shared")
+	ino, _ := f.open(f.db, "LOCK")
 	l := rangeLock(1, 5, 6, true)
-	must(t, m.A.Locks().Lock(lockHolder, m.lock, l, false, nil))
-	want("exclusive", m.db)
-	must(t, m.B.Rename(bg, m.db, "LOCK", m.sub, "LOCK", 0))
-	want("moved", m.sub)
-	must(t, errorOf(m.B.Link(bg, ino, meta.Root, "link", nil)))
-	want("linked", m.sub, meta.Root)
-	must(t, m.B.Unlink(bg, m.sub, "LOCK"))
-	want("unlinked", meta.Root)
+	must(t, f.A.Locks().Lock(lockHolder, f.lock, l, false, nil))
+	requireLockedIn("exclusive", f.db)
+	must(t, f.B.Rename(bg, f.db, "LOCK", f.sub, "LOCK", 0))
+	requireLockedIn("moved", f.sub)
+	must(t, errorOf(f.B.Link(bg, ino, meta.Root, "link", nil)))
+	requireLockedIn("linked", f.sub, meta.Root)
+	must(t, f.B.Unlink(bg, f.sub, "LOCK"))
+	requireLockedIn("unlinked", meta.Root)
 
-	m.loggedLocks = map[meta.Ino][]lock.Lock{ino: {l}}
-	m.reload()
-	want("inherited", meta.Root)
+	f.loggedLocks = map[meta.Ino][]lock.Lock{ino: {l}}
+	f.reload()
+	requireLockedIn("inherited", meta.Root)
 
-	must(t, m.A.Locks().Unlock(lockHolder, m.lock, l))
-	want("unlocked")
-	must(t, m.A.Locks().Lock(lockHolder, m.lock, l, false, nil))
-	m.A.Locks().RevokeAll()
-	want("lost")
+	must(t, f.A.Locks().Unlock(lockHolder, f.lock, l))
+	requireLockedIn("unlocked")
+	must(t, f.A.Locks().Lock(lockHolder, f.lock, l, false, nil))
+	f.A.Locks().RevokeAll()
+	requireLockedIn("lost")
 }

@@ -12,54 +12,54 @@ import (
 )
 
 // startChild starts a child process of lockHolder.
-func (m *fenceFixture) startChild() callerContext {
-	cmd := exec.CommandContext(m.t.Context(), "sleep", "600")
-	must(m.t, cmd.Start())
-	m.t.Cleanup(func() { cmd.Wait() })
+func (f *fenceFixture) startChild() callerContext {
+	cmd := exec.CommandContext(f.t.Context(), "sleep", "600")
+	must(f.t, cmd.Start())
+	f.t.Cleanup(func() { cmd.Wait() })
 	return callerContext{bg, uint32(cmd.Process.Pid)}
 }
 
 // openFile is open for writing on mount A.
 type openFile struct {
-	ino meta.Ino
-	h   vfs.Handle
+	ino    meta.Ino
+	handle vfs.Handle
 }
 
-func (m *fenceFixture) openAs(who callerContext, dir meta.Ino, name string) openFile {
-	m.t.Helper()
-	if e, _ := m.A.Lookup(bg, dir, name, nil); e.Inode.Ino == 0 {
-		must(m.t, m.saveFile(m.B, bg, dir, name, false))
+func (f *fenceFixture) openAs(caller callerContext, dir meta.Ino, name string) openFile {
+	f.t.Helper()
+	if e, _ := f.A.Lookup(bg, dir, name, nil); e.Inode.Ino == 0 {
+		must(f.t, f.saveFile(f.B, bg, dir, name, false))
 	}
-	e, err := m.A.Lookup(bg, dir, name, nil)
-	must(m.t, err)
-	o, err := m.A.Open(who, e.Inode.Ino, vfs.OpenMode{Write: true, PID: who.thread})
-	must(m.t, err)
-	return openFile{e.Inode.Ino, o.Handle}
+	e, err := f.A.Lookup(bg, dir, name, nil)
+	must(f.t, err)
+	opened, err := f.A.Open(caller, e.Inode.Ino, vfs.OpenMode{Write: true, PID: caller.thread})
+	must(f.t, err)
+	return openFile{e.Inode.Ino, opened.Handle}
 }
 
-func (m *fenceFixture) lockAs(who callerContext, dir meta.Ino, name string) openFile {
-	m.t.Helper()
-	f := m.openAs(who, dir, name)
-	l := exclusiveFlock(uint64(f.h))
-	l.PID = who.thread
-	must(m.t, m.A.Locks().Lock(who, f.h, l, false, nil))
-	return f
+func (f *fenceFixture) lockAs(caller callerContext, dir meta.Ino, name string) openFile {
+	f.t.Helper()
+	file := f.openAs(caller, dir, name)
+	l := exclusiveFlock(uint64(file.handle))
+	l.PID = caller.thread
+	must(f.t, f.A.Locks().Lock(caller, file.handle, l, false, nil))
+	return file
 }
 
-func (m *fenceFixture) write(f openFile) error {
-	return errorOf(m.A.Write(bg, f.h, 0, []byte("mine"), false))
+func (f *fenceFixture) write(file openFile) error {
+	return errorOf(f.A.Write(bg, file.handle, 0, []byte("mine"), false))
 }
 
 // overtakeFromB ends the session of A, and lets B write to a file.
-func (m *fenceFixture) overtakeFromB(dir meta.Ino, name string) {
-	m.sessionEndIndex = m.MetaA.Machine().Applied() + 1
-	m.A.Locks().SessionEnded(1)
-	must(m.t, m.saveFile(m.B, bg, dir, name, false))
+func (f *fenceFixture) overtakeFromB(dir meta.Ino, name string) {
+	f.sessionEndIndex = f.MetaA.Machine().Applied() + 1
+	f.A.Locks().SessionEnded(1)
+	must(f.t, f.saveFile(f.B, bg, dir, name, false))
 }
 
 // One process has locked a file in db, which B overwrites. Another has locked one in sub.
 func TestOvertakenLockHarmsOnlyItsGroup(t *testing.T) {
-	var m *fenceFixture
+	var f *fenceFixture
 	var loser, other callerContext
 	for _, tc := range []struct {
 		name   string
@@ -67,115 +67,115 @@ func TestOvertakenLockHarmsOnlyItsGroup(t *testing.T) {
 		also   func()
 	}{
 		{"unrelated", false, func() {}},
-		{"the loser writes there", true, func() { m.openAs(loser, m.sub, "f") }},
-		{"the other writes here", true, func() { m.openAs(other, m.db, "f") }},
+		{"the loser writes there", true, func() { f.openAs(loser, f.sub, "f") }},
+		{"the other writes here", true, func() { f.openAs(other, f.db, "f") }},
 		{"a third folder", true, func() {
-			m.openAs(loser, meta.Root, "f")
-			m.lockAs(other, meta.Root, "g")
+			f.openAs(loser, meta.Root, "f")
+			f.lockAs(other, meta.Root, "g")
 		}},
-		{"their parent has a lock", true, func() { m.lockAs(lockHolder, meta.Root, "f") }},
+		{"their parent has a lock", true, func() { f.lockAs(lockHolder, meta.Root, "f") }},
 		{"their parent only writes", false, func() {
-			m.openAs(lockHolder, m.db, "f")
-			m.openAs(lockHolder, m.sub, "f")
+			f.openAs(lockHolder, f.db, "f")
+			f.openAs(lockHolder, f.sub, "f")
 		}},
 		{"a hard link", true, func() {
-			must(t, errorOf(m.B.Link(bg, m.openAs(loser, m.db, "f").ino, m.sub, "f", nil)))
+			must(t, errorOf(f.B.Link(bg, f.openAs(loser, f.db, "f").ino, f.sub, "f", nil)))
 		}},
-		{"a holder outside the namespace", true, func() { m.lockAs(callerContext{bg, 0}, meta.Root, "f") }},
-		{"a hidden writer", true, func() { m.openAs(callerContext{bg, 0}, meta.Root, "f") }},
-		{"a log whose opener has ended", false, func() { m.openAs(bystander, meta.Root, "f") }},
-		{"a holder that has ended", true, func() { m.lockAs(bystander, meta.Root, "f") }},
+		{"a holder outside the namespace", true, func() { f.lockAs(callerContext{bg, 0}, meta.Root, "f") }},
+		{"a hidden writer", true, func() { f.openAs(callerContext{bg, 0}, meta.Root, "f") }},
+		{"a log whose opener has ended", false, func() { f.openAs(bystander, meta.Root, "f") }},
+		{"a holder that has ended", true, func() { f.lockAs(bystander, meta.Root, "f") }},
 	} {
-		m = newFenceFixture(t, false)
-		m.A.Release(m.lock)
-		loser, other = m.startChild(), m.startChild()
-		lost, second := m.lockAs(loser, m.db, "lock"), m.lockAs(other, m.sub, "lock")
+		f = newFenceFixture(t, false)
+		f.A.Release(f.lock)
+		loser, other = f.startChild(), f.startChild()
+		lost, second := f.lockAs(loser, f.db, "lock"), f.lockAs(other, f.sub, "lock")
 		tc.also()
-		must(t, m.write(second))
+		must(t, f.write(second))
 
-		m.overtakeFromB(m.db, "lock")
-		files := m.A.Locks().Reclaim(bg).Files
-		requireKind(t, m.write(lost), fault.Ended)
+		f.overtakeFromB(f.db, "lock")
+		files := f.A.Locks().Reclaim(bg).Files
+		requireKind(t, f.write(lost), fault.Ended)
 
-		for what, harmed := range map[string]bool{
+		for harm, harmed := range map[string]bool{
 			"named":   slices.Contains(files, second.ino),
-			"dropped": m.A.Fsync(other, second.h) != nil || readContent(t, m.B, second.ino) != "mined",
-			"fenced":  m.saveFile(m.A, other, m.sub, "new", false) != nil,
+			"dropped": f.A.Fsync(other, second.handle) != nil || readContent(t, f.B, second.ino) != "mined",
+			"fenced":  f.saveFile(f.A, other, f.sub, "new", false) != nil,
 		} {
 			if harmed != tc.joined {
-				t.Errorf("%s: %s: %v", tc.name, what, harmed)
+				t.Errorf("%s: %s: %v", tc.name, harm, harmed)
 			}
 		}
 	}
 }
 
 func TestOvertakenFileOfNoGroupCostsNoLock(t *testing.T) {
-	m := newFenceFixture(t, false)
-	m.A.Release(m.lock)
-	locked := m.lockAs(m.startChild(), m.db, "lock")
-	letter := m.openAs(m.startChild(), m.sub, "letter")
-	must(t, m.write(letter))
-	m.overtakeFromB(m.sub, "letter")
-	must(t, m.A.Locks().Reclaim(bg).Why)
-	must(t, m.write(locked))
-	requireKind(t, m.write(letter), fault.Ended)
+	f := newFenceFixture(t, false)
+	f.A.Release(f.lock)
+	locked := f.lockAs(f.startChild(), f.db, "lock")
+	letter := f.openAs(f.startChild(), f.sub, "letter")
+	must(t, f.write(letter))
+	f.overtakeFromB(f.sub, "letter")
+	must(t, f.A.Locks().Reclaim(bg).Why)
+	must(t, f.write(locked))
+	requireKind(t, f.write(letter), fault.Ended)
 }
 
 // The log fails to answer one of the ops.
 func TestReclaimResumesAfterAFailedOp(t *testing.T) {
 	for answered := range 6 {
-		m := newFenceFixture(t, false)
-		m.A.Release(m.lock)
-		lost := m.lockAs(m.startChild(), m.db, "lock")
+		f := newFenceFixture(t, false)
+		f.A.Release(f.lock)
+		lost := f.lockAs(f.startChild(), f.db, "lock")
 		var kept []openFile
 		for i := range 3 {
-			kept = append(kept, m.lockAs(m.startChild(), m.mkdir(m.db, fmt.Sprint(i)), "lock"))
+			kept = append(kept, f.lockAs(f.startChild(), f.mkdir(f.db, fmt.Sprint(i)), "lock"))
 		}
 
-		m.overtakeFromB(m.db, "lock")
-		m.opsBeforeHook = answered
-		m.onNextOp = func() {}
-		named := slices.Concat(m.A.Locks().Reclaim(bg).Files, m.A.Locks().Reclaim(bg).Files)
+		f.overtakeFromB(f.db, "lock")
+		f.opsBeforeHook = answered
+		f.onNextOp = func() {}
+		named := slices.Concat(f.A.Locks().Reclaim(bg).Files, f.A.Locks().Reclaim(bg).Files)
 
-		if !slices.Equal(named, []meta.Ino{lost.ino}) || m.onNextOp != nil {
+		if !slices.Equal(named, []meta.Ino{lost.ino}) || f.onNextOp != nil {
 			t.Errorf("after %d answers, the locks of %v are lost", answered, named)
 		}
-		for _, f := range kept {
-			must(t, m.write(f))
-			must(t, m.A.Fsync(bg, f.h))
+		for _, file := range kept {
+			must(t, f.write(file))
+			must(t, f.A.Fsync(bg, file.handle))
 		}
 	}
 }
 
 // The daemon cannot see descriptors, as without root.
 func TestFenceCoversChildrenUntilTheyLock(t *testing.T) {
-	m := newFenceFixture(t, true)
-	early := m.startChild()
-	buffered := m.openAs(early, m.db, "log")
-	must(t, m.write(buffered))
+	f := newFenceFixture(t, true)
+	early := f.startChild()
+	buffered := f.openAs(early, f.db, "log")
+	must(t, f.write(buffered))
 
-	m.A.Locks().RevokeAll()
-	requireKind(t, m.A.Fsync(early, buffered.h), fault.Ended)
+	f.A.Locks().RevokeAll()
+	requireKind(t, f.A.Fsync(early, buffered.handle), fault.Ended)
 
-	late := m.startChild()
-	save := func(who callerContext) error { return m.saveFile(m.A, who, m.db, "data", false) }
+	late := f.startChild()
+	save := func(caller callerContext) error { return f.saveFile(f.A, caller, f.db, "data", false) }
 	requireKind(t, save(late), fault.Ended)
-	if len(m.reportedProcesses) != 1 || m.reportedProcesses[0].ID != lockHolder.thread {
-		t.Errorf("the event names %v", m.reportedProcesses)
+	if len(f.reportedProcesses) != 1 || f.reportedProcesses[0].ID != lockHolder.thread {
+		t.Errorf("the event names %v", f.reportedProcesses)
 	}
 
-	for _, who := range []callerContext{late, lockHolder} {
-		m.A.Release(m.lockAs(who, m.db, "LOCK").h)
+	for _, caller := range []callerContext{late, lockHolder} {
+		f.A.Release(f.lockAs(caller, f.db, "LOCK").handle)
 	}
 	for range 2 {
 		must(t, save(late))
 		requireKind(t, save(early), fault.Ended)
 		requireKind(t, save(lockHolder), fault.Ended)
-		m.reload()
+		f.reload()
 	}
 
-	m.reusedPID = late.thread
+	f.reusedPID = late.thread
 	requireKind(t, save(late), fault.Ended)
-	m.reusedPID = lockHolder.thread
+	f.reusedPID = lockHolder.thread
 	must(t, save(early))
 }

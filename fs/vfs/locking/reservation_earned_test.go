@@ -31,11 +31,11 @@ import (
 
 // runWithEarning is runWithTies at a level at which locks earn reservations.
 func runWithEarning(t *testing.T, test func(*testing.T, *vfstest.MountPair)) {
-	runWithTies(t, func(t *testing.T, m *vfstest.MountPair) {
-		_, err := m.MetaA.Propose(state.Encode(state.RaiseFormatLevel{Level: level.WayBack}))
+	runWithTies(t, func(t *testing.T, mounts *vfstest.MountPair) {
+		_, err := mounts.MetaA.Propose(state.Encode(state.RaiseFormatLevel{Level: level.WayBack}))
 		must(t, err)
-		m.MayEarn.Store(true)
-		test(t, m)
+		mounts.MayEarn.Store(true)
+		test(t, mounts)
 	})
 }
 
@@ -48,30 +48,30 @@ func earnReservation(t *testing.T, fs *vfs.FS, h vfs.Handle, l lock.Lock) {
 }
 
 func TestEarnedReservationsMatchModelTable(t *testing.T) {
-	r := rand.New(rand.NewPCG(testenv.Seed(t), 3))
-	runWithEarning(t, func(t *testing.T, m *vfstest.MountPair) {
+	rng := rand.New(rand.NewPCG(testenv.Seed(t), 3))
+	runWithEarning(t, func(t *testing.T, mounts *vfstest.MountPair) {
 		idleReservations := 0
 		for file := range testenv.ByTier(30, 200, 5000) {
-			ino, a, b := m.OpenOnBoth(t, fmt.Sprint("f", file))
+			ino, a, b := mounts.OpenOnBoth(t, fmt.Sprint("f", file))
 			var model lock.Table
 			side := 0
-			writes := r.IntN(4)
+			writes := rng.IntN(4)
 			for step := range 100 {
-				if r.IntN(20) == 0 {
+				if rng.IntN(20) == 0 {
 					side = 1 - side
-					writes = r.IntN(4)
-				} else if r.IntN(30) == 0 {
-					time.Sleep([]time.Duration{700, 1500, 11000}[r.IntN(3)] * time.Millisecond)
+					writes = rng.IntN(4)
+				} else if rng.IntN(30) == 0 {
+					time.Sleep([]time.Duration{700, 1500, 11000}[rng.IntN(3)] * time.Millisecond)
 				}
 
-				fs, h := []*vfs.FS{m.A, m.B}[side], []vfs.Handle{a, b}[side]
-				l := exclusiveRange(1+r.Uint64N(2), r.Uint64N(10), 0)
-				l.End = l.From + 1 + r.Uint64N(6)
-				l.Write = r.IntN(6) < writes
+				fs, h := []*vfs.FS{mounts.A, mounts.B}[side], []vfs.Handle{a, b}[side]
+				l := exclusiveRange(1+rng.Uint64N(2), rng.Uint64N(10), 0)
+				l.End = l.From + 1 + rng.Uint64N(6)
+				l.Write = rng.IntN(6) < writes
 				l.Owner.Session = uint64(side)
 				l.Whole = file%3 == 0
-				action := r.IntN(7)
-				if l.Whole || (action < 3 && r.IntN(4) > 0) {
+				action := rng.IntN(7)
+				if l.Whole || (action < 3 && rng.IntN(4) > 0) {
 					l.From = 0
 					l.End = lock.EndOfAll
 				}
@@ -81,7 +81,7 @@ func TestEarnedReservationsMatchModelTable(t *testing.T) {
 					model.Release(l.Owner, l.Whole, l.From, l.End)
 					must(t, fs.Locks().Unlock(bg, h, l))
 				case 3:
-					l.Write = r.IntN(2) == 0
+					l.Write = rng.IntN(2) == 0
 					_, locked, err := fs.Locks().TestLock(bg, h, l)
 					if err != nil || locked != (len(model.Blockers(l)) > 0) {
 						t.Fatalf("step %d: %+v is locked: %v, %v; the model has %+v", step, l, locked, err, model)
@@ -96,13 +96,13 @@ func TestEarnedReservationsMatchModelTable(t *testing.T) {
 						t.Fatalf("step %d: %+v: %v; the model has %+v", step, l, err, model)
 					}
 				}
-				if model.Empty() && isReserved(t, m, ino) {
+				if model.Empty() && isReserved(t, mounts, ino) {
 					idleReservations++
 				}
 			}
 
 			time.Sleep(1500 * time.Millisecond)
-			if table := m.LockTable(t, ino); isReserved(t, m, ino) || table.Len() != model.Len() {
+			if table := mounts.LockTable(t, ino); isReserved(t, mounts, ino) || table.Len() != model.Len() {
 				t.Fatalf("the log has %+v, and the model %+v", table, model)
 			}
 		}
@@ -114,10 +114,10 @@ func TestEarnedReservationsMatchModelTable(t *testing.T) {
 
 // Reservations are earned, made exclusive and recalled while other requests are on their way.
 func TestEarnedReservationsKeepMutualExclusion(t *testing.T) {
-	runWithEarning(t, func(t *testing.T, m *vfstest.MountPair) {
-		m.BeforeOp = func(meta.Op) { runtime.Gosched() }
+	runWithEarning(t, func(t *testing.T, mounts *vfstest.MountPair) {
+		mounts.BeforeOp = func(meta.Op) { runtime.Gosched() }
 		const writer = 100
-		var inside atomic.Int32
+		var holders atomic.Int32
 		work := func(fs *vfs.FS, h vfs.Handle, l lock.Lock, readsFirst int, wait bool) {
 			for i := range 10 {
 				weight := int32(1)
@@ -126,11 +126,11 @@ func TestEarnedReservationsKeepMutualExclusion(t *testing.T) {
 					weight = writer
 				}
 				if err := fs.Locks().Lock(bg, h, l, wait, nil); err == nil {
-					if inside.Add(weight) > writer {
+					if holders.Add(weight) > writer {
 						t.Error("two programs have the lock")
 					}
 					runtime.Gosched()
-					inside.Add(-weight)
+					holders.Add(-weight)
 				} else if wait || !errors.Is(err, fault.Locked) {
 					t.Error(err)
 				}
@@ -141,20 +141,20 @@ func TestEarnedReservationsKeepMutualExclusion(t *testing.T) {
 		}
 
 		for round := range testenv.ByTier(40, 300, 3000) {
-			ino, a, b := m.OpenOnBoth(t, fmt.Sprint("f", round))
+			ino, a, b := mounts.OpenOnBoth(t, fmt.Sprint("f", round))
 			lockOf := []func(uint64) lock.Lock{exclusiveLock, exclusiveFlock}[round%2]
-			var all sync.WaitGroup
+			var wg sync.WaitGroup
 			for owner := range uint64(1 + round%3) {
-				all.Go(func() { work(m.B, b, lockOf(1+owner), round%11, round%5 < 2) })
+				wg.Go(func() { work(mounts.B, b, lockOf(1+owner), round%11, round%5 < 2) })
 			}
 			for range round % 40 {
 				runtime.Gosched()
 			}
-			work(m.A, a, lockOf(9), round%7, round%4 < 2)
-			all.Wait()
+			work(mounts.A, a, lockOf(9), round%7, round%4 < 2)
+			wg.Wait()
 			time.Sleep(1500 * time.Millisecond)
-			if !hasNoLocks(m, t, ino) {
-				t.Fatalf("round %d has left %+v", round, m.LockTable(t, ino))
+			if !hasNoLocks(mounts, t, ino) {
+				t.Fatalf("round %d has left %+v", round, mounts.LockTable(t, ino))
 			}
 		}
 	})
@@ -209,71 +209,71 @@ func TestLockRecallsManySharedReservationsInTime(t *testing.T) {
 }
 
 func TestReservationIsNotEarnedBelowItsLevel(t *testing.T) {
-	runWithTies(t, func(t *testing.T, m *vfstest.MountPair) {
-		ino, _, b := m.OpenOnBoth(t, "f")
-		earnReservation(t, m.B, b, exclusiveFlock(1))
-		if !hasNoLocks(m, t, ino) || m.Ops.Load() != 12 {
-			t.Fatalf("%d ops: %+v", m.Ops.Load(), m.LockTable(t, ino))
+	runWithTies(t, func(t *testing.T, mounts *vfstest.MountPair) {
+		ino, _, b := mounts.OpenOnBoth(t, "f")
+		earnReservation(t, mounts.B, b, exclusiveFlock(1))
+		if !hasNoLocks(mounts, t, ino) || mounts.Ops.Load() != 12 {
+			t.Fatalf("%d ops: %+v", mounts.Ops.Load(), mounts.LockTable(t, ino))
 		}
 	})
 }
 
 func TestUnlockUnderAnEarnedReservationFlushes(t *testing.T) {
-	runWithEarning(t, func(t *testing.T, m *vfstest.MountPair) {
-		ino, _, b := m.OpenOnBoth(t, "f")
-		other, _, otherOnB := m.OpenOnBoth(t, "other")
-		earnReservation(t, m.B, b, exclusiveFlock(1))
-		must(t, m.B.Locks().Lock(bg, b, exclusiveFlock(1), false, nil))
-		writeString(t, m.B, b, 0, "new")
+	runWithEarning(t, func(t *testing.T, mounts *vfstest.MountPair) {
+		ino, _, b := mounts.OpenOnBoth(t, "f")
+		other, _, otherOnB := mounts.OpenOnBoth(t, "other")
+		earnReservation(t, mounts.B, b, exclusiveFlock(1))
+		must(t, mounts.B.Locks().Lock(bg, b, exclusiveFlock(1), false, nil))
+		writeString(t, mounts.B, b, 0, "new")
 
-		writeString(t, m.B, otherOnB, 0, "new")
-		must(t, m.B.Locks().Unlock(bg, b, exclusiveFlock(1)))
-		if !isReserved(t, m, ino) || m.B.Unflushed(ino) || m.B.Unflushed(other) {
-			t.Fatalf("%+v; unflushed: %v", m.LockTable(t, ino), m.B.AllUnflushed())
+		writeString(t, mounts.B, otherOnB, 0, "new")
+		must(t, mounts.B.Locks().Unlock(bg, b, exclusiveFlock(1)))
+		if !isReserved(t, mounts, ino) || mounts.B.Unflushed(ino) || mounts.B.Unflushed(other) {
+			t.Fatalf("%+v; unflushed: %v", mounts.LockTable(t, ino), mounts.B.AllUnflushed())
 		}
 	})
 }
 
 func TestEarnedReservationGrantsNothingWithoutALease(t *testing.T) {
-	runWithEarning(t, func(t *testing.T, m *vfstest.MountPair) {
-		_, _, b := m.OpenOnBoth(t, "f")
-		earnReservation(t, m.B, b, exclusiveFlock(1))
-		m.Leaseless.Store(true)
-		requireKind(t, m.B.Locks().Lock(bg, b, exclusiveFlock(1), false, nil), fault.CutOff)
+	runWithEarning(t, func(t *testing.T, mounts *vfstest.MountPair) {
+		_, _, b := mounts.OpenOnBoth(t, "f")
+		earnReservation(t, mounts.B, b, exclusiveFlock(1))
+		mounts.Leaseless.Store(true)
+		requireKind(t, mounts.B.Locks().Lock(bg, b, exclusiveFlock(1), false, nil), fault.CutOff)
 	})
 }
 
 func TestDeadlockThroughEarnedReservationIsDetected(t *testing.T) {
-	runWithEarning(t, func(t *testing.T, m *vfstest.MountPair) {
-		_, fOnA, fOnB := m.OpenOnBoth(t, "f")
-		_, gOnA, gOnB := m.OpenOnBoth(t, "g")
-		earnReservation(t, m.B, fOnB, exclusiveLock(1))
-		earnReservation(t, m.A, gOnA, exclusiveLock(2))
-		must(t, cmp.Or(m.B.Locks().Lock(bg, fOnB, exclusiveLock(1), false, nil),
-			m.A.Locks().Lock(bg, gOnA, exclusiveLock(2), false, nil)))
+	runWithEarning(t, func(t *testing.T, mounts *vfstest.MountPair) {
+		_, fOnA, fOnB := mounts.OpenOnBoth(t, "f")
+		_, gOnA, gOnB := mounts.OpenOnBoth(t, "g")
+		earnReservation(t, mounts.B, fOnB, exclusiveLock(1))
+		earnReservation(t, mounts.A, gOnA, exclusiveLock(2))
+		must(t, cmp.Or(mounts.B.Locks().Lock(bg, fOnB, exclusiveLock(1), false, nil),
+			mounts.A.Locks().Lock(bg, gOnA, exclusiveLock(2), false, nil)))
 
-		got := startAsync(func() error { return m.B.Locks().Lock(bg, gOnB, exclusiveLock(1), true, nil) })
+		granted := startAsync(func() error { return mounts.B.Locks().Lock(bg, gOnB, exclusiveLock(1), true, nil) })
 		synctest.Wait()
-		requireKind(t, m.A.Locks().Lock(bg, fOnA, exclusiveLock(2), true, nil), fault.Deadlock)
-		must(t, cmp.Or(m.A.Locks().Unlock(bg, gOnA, exclusiveLock(2)), <-got,
-			m.B.Locks().Unlock(bg, fOnB, exclusiveLock(1))))
+		requireKind(t, mounts.A.Locks().Lock(bg, fOnA, exclusiveLock(2), true, nil), fault.Deadlock)
+		must(t, cmp.Or(mounts.A.Locks().Unlock(bg, gOnA, exclusiveLock(2)), <-granted,
+			mounts.B.Locks().Unlock(bg, fOnB, exclusiveLock(1))))
 	})
 }
 
 // The owner keeps exactly the lock that it had, whether the op made the reservation or made it exclusive.
 func TestUnknownOutcomeOfEarningKeepsTheOldLock(t *testing.T) {
 	for _, streak := range []int{4, 6} {
-		runWithEarning(t, func(t *testing.T, m *vfstest.MountPair) {
-			ino, _, b := m.OpenOnBoth(t, "f")
+		runWithEarning(t, func(t *testing.T, mounts *vfstest.MountPair) {
+			ino, _, b := mounts.OpenOnBoth(t, "f")
 			for range streak {
-				must(t, m.B.Locks().Lock(bg, b, sharedLock(1), false, nil))
+				must(t, mounts.B.Locks().Lock(bg, b, sharedLock(1), false, nil))
 			}
 
-			m.AnswerWith.Store(new(func() error { return fault.Timeout }))
-			requireKind(t, m.B.Locks().Lock(bg, b, exclusiveLock(1), false, nil), fault.Timeout)
-			m.AnswerWith.Store(nil)
+			mounts.AnswerWith.Store(new(func() error { return fault.Timeout }))
+			requireKind(t, mounts.B.Locks().Lock(bg, b, exclusiveLock(1), false, nil), fault.Timeout)
+			mounts.AnswerWith.Store(nil)
 			time.Sleep(time.Second)
-			if held := m.LockTable(t, ino).Held; len(held) != 1 || held[0].Write || isReserved(t, m, ino) {
+			if held := mounts.LockTable(t, ino).Held; len(held) != 1 || held[0].Write || isReserved(t, mounts, ino) {
 				t.Fatalf("%+v", held)
 			}
 		})
@@ -282,31 +282,31 @@ func TestUnknownOutcomeOfEarningKeepsTheOldLock(t *testing.T) {
 
 // The kernel reports a last close late, so the next flock of a loop may come first.
 func TestLateCloseDoesNotEndAnEarnedReservation(t *testing.T) {
-	runWithEarning(t, func(t *testing.T, m *vfstest.MountPair) {
-		ino, _, b := m.OpenOnBoth(t, "f")
-		earnReservation(t, m.B, b, exclusiveFlock(1))
-		must(t, m.B.Locks().Lock(bg, b, exclusiveFlock(1), true, nil))
+	runWithEarning(t, func(t *testing.T, mounts *vfstest.MountPair) {
+		ino, _, b := mounts.OpenOnBoth(t, "f")
+		earnReservation(t, mounts.B, b, exclusiveFlock(1))
+		must(t, mounts.B.Locks().Lock(bg, b, exclusiveFlock(1), true, nil))
 
-		m.B.Locks().SetCloseDrain(func(context.Context, meta.Ino) { m.B.Release(b) })
-		next, err := m.B.Open(bg, ino, readWrite)
+		mounts.B.Locks().SetCloseDrain(func(context.Context, meta.Ino) { mounts.B.Release(b) })
+		next, err := mounts.B.Open(bg, ino, readWrite)
 		must(t, err)
 
-		before := m.Ops.Load()
-		must(t, m.B.Locks().Lock(bg, next.Handle, exclusiveFlock(2), true, nil))
-		if ops := m.Ops.Load() - before; ops > 0 {
+		before := mounts.Ops.Load()
+		must(t, mounts.B.Locks().Lock(bg, next.Handle, exclusiveFlock(2), true, nil))
+		if ops := mounts.Ops.Load() - before; ops > 0 {
 			t.Fatalf("%d ops", ops)
 		}
 	})
 }
 
 func TestPresenceLockEndsAnEarnedReservation(t *testing.T) {
-	runWithEarning(t, func(t *testing.T, m *vfstest.MountPair) {
-		ino, _, b := m.OpenOnBoth(t, "f")
-		earnReservation(t, m.B, b, sharedLock(1))
-		must(t, m.B.Rename(bg, meta.Root, "f", meta.Root, "f-shm", 0))
-		must(t, m.B.Locks().Lock(bg, b, rangeLock(1, 128, 129, false), false, nil))
-		if isReserved(t, m, ino) {
-			t.Fatalf("%+v", m.LockTable(t, ino))
+	runWithEarning(t, func(t *testing.T, mounts *vfstest.MountPair) {
+		ino, _, b := mounts.OpenOnBoth(t, "f")
+		earnReservation(t, mounts.B, b, sharedLock(1))
+		must(t, mounts.B.Rename(bg, meta.Root, "f", meta.Root, "f-shm", 0))
+		must(t, mounts.B.Locks().Lock(bg, b, rangeLock(1, 128, 129, false), false, nil))
+		if isReserved(t, mounts, ino) {
+			t.Fatalf("%+v", mounts.LockTable(t, ino))
 		}
 	})
 }
@@ -315,28 +315,28 @@ func TestPresenceLockEndsAnEarnedReservation(t *testing.T) {
 func TestLocksUnderAnEarnedReservationOutliveTheirDaemon(t *testing.T) {
 	for _, l := range []lock.Lock{exclusiveFlock(1), exclusiveLock(1), sharedLock(1)} {
 		for _, reload := range []bool{false, true} {
-			d := vfstest.NewCrashableDrive(t)
-			ino, h := createFile(t, d.FS, "f")
-			must(t, d.FS.Flush(bg, h))
-			earnReservation(t, d.FS, h, l)
-			must(t, d.FS.Locks().Lock(bg, h, l, false, nil))
-			if held := d.LoggedLocks(t)[ino]; len(held) != 1 || held[0].Owner.ID != lock.Reservation {
+			drive := vfstest.NewCrashableDrive(t)
+			ino, h := createFile(t, drive.FS, "f")
+			must(t, drive.FS.Flush(bg, h))
+			earnReservation(t, drive.FS, h, l)
+			must(t, drive.FS.Locks().Lock(bg, h, l, false, nil))
+			if held := drive.LoggedLocks(t)[ino]; len(held) != 1 || held[0].Owner.ID != lock.Reservation {
 				t.Fatalf("not reserved: %+v", held)
 			}
 
 			if reload {
-				must(t, d.FS.PrepareHandover(bg))
+				must(t, drive.FS.PrepareHandover(bg))
 			}
-			if d.Crash(t) {
+			if drive.Crash(t) {
 				t.Fatalf("%+v is lost", l)
 			}
-			requireKind(t, d.FS.Locks().Lock(bg, h, lock.Lock{
+			requireKind(t, drive.FS.Locks().Lock(bg, h, lock.Lock{
 				Owner: lock.Owner{ID: 2},
 				Whole: l.Whole,
 				Write: true,
 				End:   lock.EndOfAll,
 			}, false, nil), fault.Locked)
-			if held := d.LoggedLocks(t)[ino]; len(held) != 1 || held[0].Owner.ID != 1 || held[0].Write != l.Write {
+			if held := drive.LoggedLocks(t)[ino]; len(held) != 1 || held[0].Owner.ID != 1 || held[0].Write != l.Write {
 				t.Fatalf("the log has %+v instead of %+v", held, l)
 			}
 		}

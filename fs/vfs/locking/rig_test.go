@@ -39,7 +39,7 @@ func exclusiveFlock(owner uint64) lock.Lock {
 	return l
 }
 
-func hasNoLocks(m *vfstest.MountPair, t *testing.T, ino meta.Ino) bool {
-	tab := m.LockTable(t, ino)
-	return tab.Empty()
+func hasNoLocks(mounts *vfstest.MountPair, t *testing.T, ino meta.Ino) bool {
+	table := mounts.LockTable(t, ino)
+	return table.Empty()
 }

@@ -21,73 +21,73 @@ import (
 
 func TestEndOfALockPublishesOtherFiles(t *testing.T) {
 	for name, end := range map[string]func(*vfs.FS, meta.Ino, vfs.Handle) error{
-		"unlock": func(f *vfs.FS, _ meta.Ino, h vfs.Handle) error {
-			return f.Locks().Unlock(bg, h, exclusiveLock(1))
+		"unlock": func(fs *vfs.FS, _ meta.Ino, h vfs.Handle) error {
+			return fs.Locks().Unlock(bg, h, exclusiveLock(1))
 		},
-		"close":     func(f *vfs.FS, _ meta.Ino, h vfs.Handle) error { return f.Locks().UnlockOnClose(bg, h, 1) },
-		"release":   func(f *vfs.FS, _ meta.Ino, h vfs.Handle) error { f.Release(h); return nil },
+		"close":     func(fs *vfs.FS, _ meta.Ino, h vfs.Handle) error { return fs.Locks().UnlockOnClose(bg, h, 1) },
+		"release":   func(fs *vfs.FS, _ meta.Ino, h vfs.Handle) error { fs.Release(h); return nil },
 		"downgrade": downgradeAndRecall,
 	} {
 		for _, reserved := range []bool{false, true} {
-			m := vfstest.NewMountPair(t)
-			m.MayReserve.Store(reserved)
-			locked, lockFile, _ := m.OpenOnBoth(t, "lock")
-			earlier, e, _ := m.OpenOnBoth(t, "earlier")
-			counter, c, _ := m.OpenOnBoth(t, "counter")
+			mounts := vfstest.NewMountPair(t)
+			mounts.MayReserve.Store(reserved)
+			locked, lockFile, _ := mounts.OpenOnBoth(t, "lock")
+			earlier, earlierHandle, _ := mounts.OpenOnBoth(t, "earlier")
+			counter, counterHandle, _ := mounts.OpenOnBoth(t, "counter")
 
-			writeString(t, m.A, e, 0, "unprotected")
-			must(t, m.A.Locks().Lock(bg, lockFile, sharedLock(1), false, nil))
-			must(t, m.A.Locks().Lock(bg, lockFile, exclusiveLock(1), false, nil))
-			writeString(t, m.A, c, 0, "1")
+			writeString(t, mounts.A, earlierHandle, 0, "unprotected")
+			must(t, mounts.A.Locks().Lock(bg, lockFile, sharedLock(1), false, nil))
+			must(t, mounts.A.Locks().Lock(bg, lockFile, exclusiveLock(1), false, nil))
+			writeString(t, mounts.A, counterHandle, 0, "1")
 
-			must(t, end(m.A, locked, lockFile))
-			if got := readContent(t, m.B, counter); got != "1" {
+			must(t, end(mounts.A, locked, lockFile))
+			if got := readContent(t, mounts.B, counter); got != "1" {
 				t.Errorf("%s, reserved: %v: the next holder reads %q", name, reserved, got)
 			}
-			if !m.A.Unflushed(earlier) {
+			if !mounts.A.Unflushed(earlier) {
 				t.Errorf("%s, reserved: %v: it has waited for bytes from before the lock", name, reserved)
 			}
 		}
 	}
 }
 
-func downgradeAndRecall(f *vfs.FS, ino meta.Ino, h vfs.Handle) error {
-	if err := f.Locks().Lock(bg, h, sharedLock(1), false, nil); err != nil {
+func downgradeAndRecall(fs *vfs.FS, ino meta.Ino, h vfs.Handle) error {
+	if err := fs.Locks().Lock(bg, h, sharedLock(1), false, nil); err != nil {
 		return err
 	}
-	return f.AnswerRecall(bg, ino)
+	return fs.AnswerRecall(bg, ino)
 }
 
 func TestUnlockSucceedsIfAnotherFilesFlushFails(t *testing.T) {
-	m := vfstest.NewMountPair(t)
-	_, a, b := m.OpenOnBoth(t, "lock")
-	data, d, _ := m.OpenOnBoth(t, "data")
+	mounts := vfstest.NewMountPair(t)
+	_, a, b := mounts.OpenOnBoth(t, "lock")
+	data, dataHandle, _ := mounts.OpenOnBoth(t, "data")
 	tries := 0
-	m.Blocks.OnWrite = func([]byte) error {
+	mounts.Blocks.OnWrite = func([]byte) error {
 		tries++
 		return fault.NoSpace
 	}
 	text := strings.Repeat("x", 5000)
 
-	must(t, m.A.Locks().Lock(bg, a, exclusiveLock(1), false, nil))
-	writeString(t, m.A, d, 0, text)
-	must(t, m.A.Locks().Unlock(bg, a, exclusiveLock(1)))
-	must(t, m.B.Locks().Lock(bg, b, exclusiveLock(2), false, nil))
+	must(t, mounts.A.Locks().Lock(bg, a, exclusiveLock(1), false, nil))
+	writeString(t, mounts.A, dataHandle, 0, text)
+	must(t, mounts.A.Locks().Unlock(bg, a, exclusiveLock(1)))
+	must(t, mounts.B.Locks().Lock(bg, b, exclusiveLock(2), false, nil))
 	if tries != 1 {
 		t.Errorf("%d tries", tries)
 	}
 
-	m.Blocks.OnWrite = nil
-	m.A.FlushAll(bg)
-	if readContent(t, m.B, data) != text {
+	mounts.Blocks.OnWrite = nil
+	mounts.A.FlushAll(bg)
+	if readContent(t, mounts.B, data) != text {
 		t.Error("the bytes are lost")
 	}
 }
 
 func TestUnlockDoesNotFlushUnrelatedLargeWrites(t *testing.T) {
-	m := newFenceFixture(t, false)
-	first := m.startChild()
-	second := m.startChild()
+	f := newFenceFixture(t, false)
+	first := f.startChild()
+	second := f.startChild()
 	hidden := callerContext{bg, 0}
 
 	for _, tc := range []struct {
@@ -103,11 +103,11 @@ func TestUnlockDoesNotFlushUnrelatedLargeWrites(t *testing.T) {
 		{"a hidden writer", first, hidden, 1 << 20, true},
 		{"a hidden holder", hidden, second, 1 << 20, true},
 	} {
-		data := m.openAs(tc.writer, m.db, tc.name)
-		locked := m.lockAs(tc.holder, m.db, "lock")
-		must(t, errorOf(m.A.Write(tc.writer, data.h, 0, make([]byte, tc.bytes), false)))
-		m.A.Release(locked.h)
-		if flushed := !m.A.Unflushed(data.ino); flushed != tc.flushed {
+		data := f.openAs(tc.writer, f.db, tc.name)
+		locked := f.lockAs(tc.holder, f.db, "lock")
+		must(t, errorOf(f.A.Write(tc.writer, data.handle, 0, make([]byte, tc.bytes), false)))
+		f.A.Release(locked.handle)
+		if flushed := !f.A.Unflushed(data.ino); flushed != tc.flushed {
 			t.Errorf("%s: flushed: %v", tc.name, flushed)
 		}
 	}
@@ -115,24 +115,24 @@ func TestUnlockDoesNotFlushUnrelatedLargeWrites(t *testing.T) {
 
 // Each flush takes longer than a recall waits, and the file gets new bytes all the time.
 func TestRepeatedRecallsShareOneFlush(t *testing.T) {
-	runWithTies(t, func(t *testing.T, m *vfstest.MountPair) {
-		locked, h, _ := m.OpenOnBoth(t, "lock")
-		_, log, _ := m.OpenOnBoth(t, "log")
+	runWithTies(t, func(t *testing.T, mounts *vfstest.MountPair) {
+		locked, h, _ := mounts.OpenOnBoth(t, "lock")
+		_, logHandle, _ := mounts.OpenOnBoth(t, "log")
 
-		m.Blocks.OnWrite = func([]byte) error {
+		mounts.Blocks.OnWrite = func([]byte) error {
 			time.Sleep(250 * time.Millisecond)
 			return nil
 		}
-		must(t, cmp.Or(m.A.Locks().Lock(bg, h, sharedLock(1), false, nil),
-			m.A.Locks().Lock(bg, h, exclusiveLock(1), false, nil),
-			m.A.Locks().Lock(bg, h, sharedLock(1), false, nil)))
+		must(t, cmp.Or(mounts.A.Locks().Lock(bg, h, sharedLock(1), false, nil),
+			mounts.A.Locks().Lock(bg, h, exclusiveLock(1), false, nil),
+			mounts.A.Locks().Lock(bg, h, sharedLock(1), false, nil)))
 
 		for try := range 3 {
-			writeString(t, m.A, log, 0, strings.Repeat("x", 5000))
+			writeString(t, mounts.A, logHandle, 0, strings.Repeat("x", 5000))
 			ctx, cancel := context.WithTimeout(bg, 100*time.Millisecond)
-			err := m.A.AnswerRecall(ctx, locked)
+			err := mounts.A.AnswerRecall(ctx, locked)
 			cancel()
-			if isReserved(t, m, locked) != (try < 2) {
+			if isReserved(t, mounts, locked) != (try < 2) {
 				t.Fatalf("try %d: %v", try, err)
 			}
 		}
@@ -142,30 +142,30 @@ func TestRepeatedRecallsShareOneFlush(t *testing.T) {
 // A database is queried while its mount is cut off and its log has unflushed bytes. The session survives.
 func TestReservedLocksReturnBesideUnflushedBytes(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		m := newFenceFixture(t, false)
+		f := newFenceFixture(t, false)
 		var cutOff error
-		m.A = fstest.NewFS(m.MetaA.Machine(), m.MetaA, m.Blocks, coherencetest.SingleMount{Store: m.MetaA}, vfs.Options{
-			Session:  m.MetaA.Session(),
-			Proposer: m,
+		f.A = fstest.NewFS(f.MetaA.Machine(), f.MetaA, f.Blocks, coherencetest.SingleMount{Store: f.MetaA}, vfs.Options{
+			Session:  f.MetaA.Session(),
+			Proposer: f,
 			CutOff:   func() error { return cutOff },
-			Locks:    locking.Options{History: m, MayReserve: func() bool { return true }},
+			Locks:    locking.Options{History: f, MayReserve: func() bool { return true }},
 		})
 
-		_, h, _ := m.OpenOnBoth(t, "lock")
-		_, log, _ := m.OpenOnBoth(t, "log")
-		must(t, cmp.Or(m.A.Locks().Lock(bg, h, sharedLock(1), false, nil),
-			m.A.Locks().Lock(bg, h, exclusiveLock(1), false, nil)))
-		writeString(t, m.A, log, 0, "record")
-		must(t, m.A.Locks().Lock(bg, h, sharedLock(1), false, nil))
+		_, h, _ := f.OpenOnBoth(t, "lock")
+		_, logHandle, _ := f.OpenOnBoth(t, "log")
+		must(t, cmp.Or(f.A.Locks().Lock(bg, h, sharedLock(1), false, nil),
+			f.A.Locks().Lock(bg, h, exclusiveLock(1), false, nil)))
+		writeString(t, f.A, logHandle, 0, "record")
+		must(t, f.A.Locks().Lock(bg, h, sharedLock(1), false, nil))
 
 		cutOff = fault.ReadOnly
-		must(t, m.A.Locks().Lock(bg, h, sharedLock(2), false, nil))
+		must(t, f.A.Locks().Lock(bg, h, sharedLock(2), false, nil))
 		cutOff = nil
 
-		began := time.Now()
-		must(t, m.A.Locks().Reclaim(bg).Why)
-		must(t, m.A.Fsync(bg, log))
-		if waited := time.Since(began); waited > 0 {
+		start := time.Now()
+		must(t, f.A.Locks().Reclaim(bg).Why)
+		must(t, f.A.Fsync(bg, logHandle))
+		if waited := time.Since(start); waited > 0 {
 			t.Errorf("the locks have returned only after %v", waited)
 		}
 	})
@@ -196,38 +196,38 @@ func TestUnlockFlushesTheHoldersWritesAtAnySize(t *testing.T) {
 		{`1w2b"r`, true},
 	} {
 		for _, reserved := range []bool{false, true} {
-			m := vfstest.NewMountPair(t)
-			_, err := m.MetaA.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Programs}))
+			mounts := vfstest.NewMountPair(t)
+			_, err := mounts.MetaA.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Programs}))
 			must(t, err)
-			m.MayReserve.Store(reserved)
-			locked, lockFile, _ := m.OpenOnBoth(t, "lock")
-			data, dataFile, _ := m.OpenOnBoth(t, "data")
-			must(t, m.A.Locks().Lock(bg, lockFile, rangeLock(3, 3, 4, false), false, nil)) // keeps a reservation
+			mounts.MayReserve.Store(reserved)
+			locked, lockFile, _ := mounts.OpenOnBoth(t, "lock")
+			data, dataFile, _ := mounts.OpenOnBoth(t, "data")
+			must(t, mounts.A.Locks().Lock(bg, lockFile, rangeLock(3, 3, 4, false), false, nil)) // keeps a reservation
 
 			for _, step := range tc.steps {
 				switch step {
 				case 'w':
-					writeString(t, m.A, dataFile, 0, largeText)
+					writeString(t, mounts.A, dataFile, 0, largeText)
 				case 's':
-					writeString(t, m.A, dataFile, 0, largeText[:1<<20])
+					writeString(t, mounts.A, dataFile, 0, largeText[:1<<20])
 				case 'b':
-					writeString(t, m.A, dataFile, 0, "record")
+					writeString(t, mounts.A, dataFile, 0, "record")
 				case 'f':
-					must(t, m.A.Fsync(bg, dataFile))
+					must(t, mounts.A.Fsync(bg, dataFile))
 				case 'r':
-					must(t, m.A.AnswerRecall(bg, locked))
+					must(t, mounts.A.AnswerRecall(bg, locked))
 				case '1', '2':
 					owner := uint64(step - '0')
-					must(t, m.A.Locks().Lock(bg, lockFile, exclusiveRange(owner, owner, owner+1), false, nil))
-					if isReserved(t, m, locked) != reserved {
-						t.Fatalf("%s, reserved: %v: %+v", tc.steps, reserved, m.LockTable(t, locked))
+					must(t, mounts.A.Locks().Lock(bg, lockFile, exclusiveRange(owner, owner, owner+1), false, nil))
+					if isReserved(t, mounts, locked) != reserved {
+						t.Fatalf("%s, reserved: %v: %+v", tc.steps, reserved, mounts.LockTable(t, locked))
 					}
 				default:
 					owner := uint64(step - ' ')
-					must(t, m.A.Locks().Unlock(bg, lockFile, exclusiveRange(owner, owner, owner+1)))
+					must(t, mounts.A.Locks().Unlock(bg, lockFile, exclusiveRange(owner, owner, owner+1)))
 				}
 			}
-			if flushed := !m.A.Unflushed(data); flushed != tc.flushed {
+			if flushed := !mounts.A.Unflushed(data); flushed != tc.flushed {
 				t.Errorf("%s, reserved: %v: flushed: %v", tc.steps, reserved, flushed)
 			}
 		}
@@ -235,29 +235,29 @@ func TestUnlockFlushesTheHoldersWritesAtAnySize(t *testing.T) {
 }
 
 func TestUnlockAndRenamePublishLargeBuffers(t *testing.T) {
-	m := vfstest.NewMountPair(t)
-	_, lockFile, lockFileOnB := m.OpenOnBoth(t, "lock")
-	_, otherFile, otherFileOnB := m.OpenOnBoth(t, "tmp")
+	mounts := vfstest.NewMountPair(t)
+	_, lockFile, lockFileOnB := mounts.OpenOnBoth(t, "lock")
+	_, otherFile, otherFileOnB := mounts.OpenOnBoth(t, "tmp")
 
 	published := func(onB vfs.Handle) bool {
 		end := make([]byte, 10)
-		n, err := m.B.Read(bg, onB, int64(len(largeText)), end)
+		n, err := mounts.B.Read(bg, onB, int64(len(largeText)), end)
 		return err == nil && string(end[:n]) == "end"
 	}
 
 	for _, h := range []vfs.Handle{lockFile, otherFile} {
-		writeString(t, m.A, h, 0, largeText)
+		writeString(t, mounts.A, h, 0, largeText)
 	}
-	must(t, m.A.Locks().Lock(bg, lockFile, exclusiveLock(1), false, nil))
+	must(t, mounts.A.Locks().Lock(bg, lockFile, exclusiveLock(1), false, nil))
 	for _, h := range []vfs.Handle{lockFile, otherFile} {
-		writeString(t, m.A, h, int64(len(largeText)), "end")
+		writeString(t, mounts.A, h, int64(len(largeText)), "end")
 	}
 
-	must(t, m.A.Locks().Unlock(bg, lockFile, exclusiveLock(1)))
+	must(t, mounts.A.Locks().Unlock(bg, lockFile, exclusiveLock(1)))
 	if !published(lockFileOnB) {
 		t.Error("the locked file is not published")
 	}
-	must(t, m.A.Rename(bg, meta.Root, "tmp", meta.Root, "done", 0))
+	must(t, mounts.A.Rename(bg, meta.Root, "tmp", meta.Root, "done", 0))
 	if !published(otherFileOnB) {
 		t.Error("the renamed file is not published")
 	}

@@ -18,7 +18,7 @@ type fakeProcessTable struct {
 }
 
 func newFakeProcessTable() (*fakeProcessTable, *Classifier) {
-	m := &fakeProcessTable{threads: map[uint32]origin.Process{
+	table := &fakeProcessTable{threads: map[uint32]origin.Process{
 		2:       {ID: 2, Name: "kthreadd"},
 		3:       {ID: 3, Parent: 2, Name: "kworker/u4:0"},
 		sidecar: {ID: sidecar, Parent: 1, Name: "dfsplane"},
@@ -35,18 +35,18 @@ func newFakeProcessTable() (*fakeProcessTable, *Classifier) {
 		44:      {ID: 44, Parent: 44, Name: "loop"},
 	}}
 
-	c := NewClassifier(func() time.Time { return m.now }, func(thread uint32) origin.Process {
-		m.reads++
-		return m.threads[thread]
+	c := NewClassifier(func() time.Time { return table.now }, func(thread uint32) origin.Process {
+		table.reads++
+		return table.threads[thread]
 	})
-	return m, c
+	return table, c
 }
 
 func TestKindFollowsTheAncestors(t *testing.T) {
 	_, c := newFakeProcessTable()
 	defer c.AddSidecar(sidecar)()
 
-	for _, x := range []struct {
+	for _, tc := range []struct {
 		who    string
 		thread uint32
 		want   Kind
@@ -64,8 +64,8 @@ func TestKindFollowsTheAncestors(t *testing.T) {
 		{"the child of an invisible process", 43, Unknown},
 		{"a cycle of reused numbers", 44, Unknown},
 	} {
-		if got := c.Kind(x.thread); got != x.want {
-			t.Errorf("%s has the kind %d, want %d", x.who, got, x.want)
+		if got := c.Kind(tc.thread); got != tc.want {
+			t.Errorf("%s has the kind %d, want %d", tc.who, got, tc.want)
 		}
 	}
 }
@@ -86,18 +86,18 @@ func TestKindIsUnknownWithoutASidecar(t *testing.T) {
 }
 
 func TestKindReadsEachProcessOnceUntilItsNumberMayBeReused(t *testing.T) {
-	m, c := newFakeProcessTable()
+	table, c := newFakeProcessTable()
 	defer c.AddSidecar(sidecar)()
 
 	c.Describe(41)
 	c.Kind(41)
 	c.Kind(41)
-	if m.reads != 2 {
-		t.Errorf("%d reads for a process and its parent", m.reads)
+	if table.reads != 2 {
+		t.Errorf("%d reads for a process and its parent", table.reads)
 	}
 
-	m.threads[41] = origin.Process{ID: 41, Parent: 21}
-	m.now = m.now.Add(2 * cacheTime)
+	table.threads[41] = origin.Process{ID: 41, Parent: 21}
+	table.now = table.now.Add(2 * cacheTime)
 	if got := c.Kind(41); got != Task {
 		t.Errorf("the new process has the kind %d", got)
 	}

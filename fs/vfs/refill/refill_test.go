@@ -14,18 +14,18 @@ const writer, other = 7, 8
 func TestWriteDropsRefilledPages(t *testing.T) {
 	page := int(pageBytes)
 	readBy := func(thread uint32) func(*ReadWriteRaceTracker) {
-		return func(f *ReadWriteRaceTracker) { f.BeginRead(thread, 0, 2*page)() }
+		return func(tracker *ReadWriteRaceTracker) { tracker.BeginRead(thread, 0, 2*page)() }
 	}
 	askBy := func(thread uint32) func(*ReadWriteRaceTracker) {
-		return func(f *ReadWriteRaceTracker) { f.AboutToWrite(thread) }
+		return func(tracker *ReadWriteRaceTracker) { tracker.AboutToWrite(thread) }
 	}
-	readElsewhere := func(f *ReadWriteRaceTracker) { f.BeginRead(other, pageBytes, page)() }
-	slowRead := func(f *ReadWriteRaceTracker) { f.BeginRead(other, 0, page) }
+	readElsewhere := func(tracker *ReadWriteRaceTracker) { tracker.BeginRead(other, pageBytes, page)() }
+	slowRead := func(tracker *ReadWriteRaceTracker) { tracker.BeginRead(other, 0, page) }
 
 	type steps []func(*ReadWriteRaceTracker)
 	small := NonMmapWrite{Thread: writer, Off: 16, Data: make([]byte, 8)}
 	itsBytes := []byteRange{{16, 24}}
-	for name, c := range map[string]struct {
+	for name, tc := range map[string]struct {
 		before, during steps
 		write          NonMmapWrite
 		drops          []byteRange
@@ -87,26 +87,26 @@ func TestWriteDropsRefilledPages(t *testing.T) {
 		},
 	} {
 		clocktest.Run(t, func(t *testing.T) {
-			var f ReadWriteRaceTracker
+			var tracker ReadWriteRaceTracker
 			var drops []byteRange
 			drop := func(off, bytes int64) <-chan struct{} {
 				drops = append(drops, byteRange{off, off + bytes})
 				return nil
 			}
 
-			began := time.Now()
-			for _, step := range c.before {
-				step(&f)
+			start := time.Now()
+			for _, step := range tc.before {
+				step(&tracker)
 			}
-			end := f.BeginWrite(t.Context(), c.write, drop)
-			for _, step := range c.during {
-				step(&f)
+			end := tracker.BeginWrite(t.Context(), tc.write, drop)
+			for _, step := range tc.during {
+				step(&tracker)
 			}
-			end(len(c.write.Data))
-			f.BeginWrite(t.Context(), c.write, drop)(len(c.write.Data)) // a second write has nothing to drop
+			end(len(tc.write.Data))
+			tracker.BeginWrite(t.Context(), tc.write, drop)(len(tc.write.Data)) // a second write has nothing to drop
 
-			if waits := time.Since(began); !slices.Equal(drops, c.drops) || waits != c.waits {
-				t.Errorf("%s: dropped %v in %v, want %v in %v", name, drops, waits, c.drops, c.waits)
+			if waits := time.Since(start); !slices.Equal(drops, tc.drops) || waits != tc.waits {
+				t.Errorf("%s: dropped %v in %v, want %v in %v", name, drops, waits, tc.drops, tc.waits)
 			}
 		})
 	}
@@ -114,13 +114,13 @@ func TestWriteDropsRefilledPages(t *testing.T) {
 
 func TestWriteFollowsAMappedWriteOfARefilledPage(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		var f ReadWriteRaceTracker
-		f.BeginRead(other, 0, 8)()
-		began := time.Now()
-		time.AfterFunc(time.Second, f.BeginMappedWrite(0, []byte("oooooooo")))
+		var tracker ReadWriteRaceTracker
+		tracker.BeginRead(other, 0, 8)()
+		start := time.Now()
+		time.AfterFunc(time.Second, tracker.BeginMappedWrite(0, []byte("oooooooo")))
 
-		f.BeginWrite(t.Context(), NonMmapWrite{Thread: writer, Off: 2, Data: []byte("new")}, nil)
-		if waited := time.Since(began); waited != time.Second {
+		tracker.BeginWrite(t.Context(), NonMmapWrite{Thread: writer, Off: 2, Data: []byte("new")}, nil)
+		if waited := time.Since(start); waited != time.Second {
 			t.Errorf("the write has begun after %v", waited)
 		}
 	})
@@ -128,16 +128,16 @@ func TestWriteFollowsAMappedWriteOfARefilledPage(t *testing.T) {
 
 func TestFsyncAwaitsALateDrop(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		var f ReadWriteRaceTracker
-		f.BeginRead(other, 0, 8)()
-		began := time.Now()
+		var tracker ReadWriteRaceTracker
+		tracker.BeginRead(other, 0, 8)()
+		start := time.Now()
 		done := make(chan struct{})
 		time.AfterFunc(time.Second, func() { close(done) })
 		drop := func(_, _ int64) <-chan struct{} { return done }
 
-		f.BeginWrite(t.Context(), NonMmapWrite{Thread: writer, Data: []byte("new")}, drop)(3)
-		f.AwaitDrops(t.Context())
-		if waited := time.Since(began); waited != time.Second {
+		tracker.BeginWrite(t.Context(), NonMmapWrite{Thread: writer, Data: []byte("new")}, drop)(3)
+		tracker.AwaitDrops(t.Context())
+		if waited := time.Since(start); waited != time.Second {
 			t.Errorf("the fsync has gone on after %v", waited)
 		}
 	})
@@ -146,14 +146,14 @@ func TestFsyncAwaitsALateDrop(t *testing.T) {
 func TestDropStoresNoRefusedBytes(t *testing.T) {
 	for written, want := range []string{"ooo", "noo", "neo", "new"} {
 		clocktest.Run(t, func(t *testing.T) {
-			var f ReadWriteRaceTracker
-			f.BeginRead(other, 0, 8)()
+			var tracker ReadWriteRaceTracker
+			tracker.BeginRead(other, 0, 8)()
 			page := []byte("ooo")
 			drop := func(_, _ int64) <-chan struct{} {
-				f.BeginMappedWrite(0, page)()
+				tracker.BeginMappedWrite(0, page)()
 				return nil
 			}
-			f.BeginWrite(t.Context(), NonMmapWrite{Thread: writer, Data: []byte("new")}, drop)(written)
+			tracker.BeginWrite(t.Context(), NonMmapWrite{Thread: writer, Data: []byte("new")}, drop)(written)
 			if string(page) != want {
 				t.Errorf("after a write of %d bytes: %q, want %q", written, page, want)
 			}
@@ -162,16 +162,16 @@ func TestDropStoresNoRefusedBytes(t *testing.T) {
 }
 
 func TestOnlyRefilledPagesGetTheWrittenBytes(t *testing.T) {
-	var f ReadWriteRaceTracker
-	f.BeginWrite(t.Context(), NonMmapWrite{Thread: writer, Off: 2, Data: []byte("abcdefgh")}, nil)
-	f.BeginRead(other, 0, 4)()
-	f.BeginRead(other, 8, 8)()
+	var tracker ReadWriteRaceTracker
+	tracker.BeginWrite(t.Context(), NonMmapWrite{Thread: writer, Off: 2, Data: []byte("abcdefgh")}, nil)
+	tracker.BeginRead(other, 0, 4)()
+	tracker.BeginRead(other, 8, 8)()
 
 	for off, want := range map[int64]string{0: "ooab", 4: "oooo", 8: "ghoo", 12: "oooo"} {
-		p := []byte("oooo")
-		f.BeginMappedWrite(off, p)()
-		if string(p) != want {
-			t.Errorf("at %d: %q, want %q", off, p, want)
+		buf := []byte("oooo")
+		tracker.BeginMappedWrite(off, buf)()
+		if string(buf) != want {
+			t.Errorf("at %d: %q, want %q", off, buf, want)
 		}
 	}
 }

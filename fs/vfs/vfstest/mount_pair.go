@@ -44,24 +44,24 @@ func NewMountPair(t *testing.T) *MountPair { return NewMountPairWith(t, nil) }
 // NewMountPairWith gives B delegations. nil: it has none.
 func NewMountPairWith(t *testing.T, delegations func(*MountPair) vfs.Delegations) *MountPair {
 	t.Helper()
-	am, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{Peers: 3})
+	metaA, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{Peers: 3})
 	Must(t, err)
-	m := &MountPair{MetaA: am}
-	am.Machine().Subscribe(m)
-	m.MetaB, err = am.Join(SessionOfB, 1)
+	m := &MountPair{MetaA: metaA}
+	metaA.Machine().Subscribe(m)
+	m.MetaB, err = metaA.Join(SessionOfB, 1)
 	Must(t, err)
 
 	blocks := fstest.NewBlocks()
-	blocks.Peer = am.Peers()[0]
+	blocks.Peer = metaA.Peers()[0]
 	m.Blocks = blocks
 
 	recall := func(fs **vfs.FS) func(context.Context, uint64, meta.Ino) error {
 		return func(ctx context.Context, _ uint64, ino meta.Ino) error { return (*fs).AnswerRecall(ctx, ino) }
 	}
 	locks := locking.Options{MayReserve: m.MayReserve.Load, MayEarn: m.MayEarn.Load}
-	m.A = fstest.NewFS(am.Machine(), am, blocks, coherencetest.SingleMount{Store: am},
+	m.A = fstest.NewFS(metaA.Machine(), metaA, blocks, coherencetest.SingleMount{Store: metaA},
 		vfs.Options{
-			Session: am.Session(),
+			Session: metaA.Session(),
 			Recall:  recall(&m.B),
 			Locks:   locks,
 			Now:     func() time.Time { return time.Now().Add(time.Duration(m.ClockSkew.Load())) },
@@ -79,11 +79,11 @@ func NewMountPairWith(t *testing.T, delegations func(*MountPair) vfs.Delegations
 // secondCoherence is B's coherence.
 type secondCoherence struct {
 	coherencetest.SingleMount
-	m *MountPair
+	mounts *MountPair
 }
 
 func (c secondCoherence) AwaitFresh(context.Context) error {
-	if c.m.Leaseless.Load() {
+	if c.mounts.Leaseless.Load() {
 		return fault.CutOff
 	}
 	return nil
@@ -94,31 +94,31 @@ func (m *MountPair) StoreOfB() meta.Store { return hookedStore{m.MetaB, m} }
 
 type hookedStore struct {
 	*metatest.Local
-	m *MountPair
+	mounts *MountPair
 }
 
 func (s hookedStore) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 	switch op.(type) {
 	case meta.Lock, meta.Unlock, meta.SwapLocksForReservation, meta.ReserveFile, meta.RegainLocks:
-		s.m.Ops.Add(1)
+		s.mounts.Ops.Add(1)
 	}
-	if s.m.BeforeOp != nil {
-		s.m.BeforeOp(op)
+	if s.mounts.BeforeOp != nil {
+		s.mounts.BeforeOp(op)
 	}
 
-	r, err := s.Local.Apply(ctx, op)
-	if f := s.m.AnswerWith.Load(); f != nil && err == nil {
-		err = (*f)()
+	result, err := s.Local.Apply(ctx, op)
+	if answer := s.mounts.AnswerWith.Load(); answer != nil && err == nil {
+		err = (*answer)()
 	}
-	return r, err
+	return result, err
 }
 
 // Applied implements state.Subscriber.
-func (m *MountPair) Applied(a state.AppliedEntry) {
-	for _, c := range a.Changes {
-		if ch, ok := c.What.(*meta.Change); ok && m.B != nil && !m.MuteChanges.Load() {
-			m.A.Applied(*ch)
-			m.B.Applied(*ch)
+func (m *MountPair) Applied(entry state.AppliedEntry) {
+	for _, c := range entry.Changes {
+		if change, ok := c.What.(*meta.Change); ok && m.B != nil && !m.MuteChanges.Load() {
+			m.A.Applied(*change)
+			m.B.Applied(*change)
 		}
 	}
 }
@@ -134,16 +134,16 @@ func (m *MountPair) OpenOnBoth(t *testing.T, name string) (ino meta.Ino, a, b vf
 	t.Helper()
 	ino, a = Create(t, m.A, name)
 	Must(t, m.A.Flush(bg, a))
-	o, err := m.B.Open(bg, ino, readWrite)
+	opened, err := m.B.Open(bg, ino, readWrite)
 	Must(t, err)
-	return ino, a, o.Handle
+	return ino, a, opened.Handle
 }
 
 // AwaitQueue waits until n requests for locks on ino are waiting.
 func (m *MountPair) AwaitQueue(t *testing.T, ino meta.Ino, n int) {
 	t.Helper()
-	for began := time.Now(); len(m.LockTable(t, ino).Waits) != n; runtime.Gosched() {
-		if time.Since(began) > time.Minute {
+	for start := time.Now(); len(m.LockTable(t, ino).Waits) != n; runtime.Gosched() {
+		if time.Since(start) > time.Minute {
 			t.Fatalf("want %d requests: %+v", n, m.LockTable(t, ino))
 		}
 	}
@@ -155,7 +155,7 @@ func (m *MountPair) LockTable(t *testing.T, ino meta.Ino) lock.Table {
 	v, err := m.MetaA.At(0)
 	Must(t, err)
 	defer v.Close()
-	tab, err := v.Locks(ino)
+	table, err := v.Locks(ino)
 	Must(t, err)
-	return tab
+	return table
 }

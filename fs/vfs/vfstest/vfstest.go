@@ -37,9 +37,9 @@ func WantKind(t *testing.T, err error, k fault.Kind) {
 // Create creates and opens a file in the root.
 func Create(t *testing.T, fs *vfs.FS, name string) (meta.Ino, vfs.Handle) {
 	t.Helper()
-	e, o, err := fs.Create(bg, vfs.Caller{}, meta.Root, name, 0o644, readWrite, nil)
+	entry, opened, err := fs.Create(bg, vfs.Caller{}, meta.Root, name, 0o644, readWrite, nil)
 	Must(t, err)
-	return e.Inode.Ino, o.Handle
+	return entry.Inode.Ino, opened.Handle
 }
 
 // WriteString writes s through a handle.
@@ -52,22 +52,22 @@ func WriteString(t *testing.T, fs *vfs.FS, h vfs.Handle, off int64, s string) {
 // Content returns the first MiB of a file, through a new handle.
 func Content(t *testing.T, fs *vfs.FS, ino meta.Ino) string {
 	t.Helper()
-	o, err := fs.Open(bg, ino, vfs.OpenMode{Read: true})
+	opened, err := fs.Open(bg, ino, vfs.OpenMode{Read: true})
 	Must(t, err)
-	defer fs.Release(o.Handle)
-	p := make([]byte, 1<<20)
-	n, err := fs.Read(bg, o.Handle, 0, p)
+	defer fs.Release(opened.Handle)
+	buf := make([]byte, 1<<20)
+	n, err := fs.Read(bg, opened.Handle, 0, buf)
 	Must(t, err)
-	return string(p[:n])
+	return string(buf[:n])
 }
 
 // Read returns the first 100 bytes of an open file.
 func Read(t *testing.T, fs *vfs.FS, h vfs.Handle) string {
 	t.Helper()
-	p := make([]byte, 100)
-	n, err := fs.Read(bg, h, 0, p)
+	buf := make([]byte, 100)
+	n, err := fs.Read(bg, h, 0, buf)
 	Must(t, err)
-	return string(p[:n])
+	return string(buf[:n])
 }
 
 // StartAsync runs fn in a goroutine and returns a channel with its result.
