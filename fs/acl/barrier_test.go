@@ -27,7 +27,7 @@ func allReadPermissions() (files []FilePerms) {
 	return files
 }
 
-// readersOf has a bit for each combination of groups of each user.
+// readersOf returns a bit for each user and combination of groups that may read f.
 func readersOf(f FilePerms, users []uint32) (bits int) {
 	for i, uid := range users {
 		for groups := range 4 {

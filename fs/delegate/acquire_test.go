@@ -176,7 +176,7 @@ func TestAcquiredFileStaysUsableWhereItIsOpen(t *testing.T) {
 	})
 }
 
-// Removals that the log did not have are made by the next daemon.
+// The next daemon replays the removals that had not reached the log.
 func TestRemovalsSurviveACrash(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		dir := t.TempDir()

@@ -256,7 +256,7 @@ func TestOpsBesideAnExclusiveLockWaitForTheLog(t *testing.T) {
 	}
 }
 
-// As in `flock lock sh -c 'echo 42 > counter'`, just before the link goes.
+// The case is `flock lock sh -c 'echo 42 > counter'`, just before the network link fails.
 func TestCloseBesideALockReachesTheLog(t *testing.T) {
 	for lockedPath, wantWait := range map[string]bool{"lock": true, "counter": true, "other/lock": false} {
 		clocktest.Run(t, func(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 	"dfs/net/clock/clocktest"
 )
 
-// A program that never pauses always has ops in the queue. They still gather, unless somebody waits for them.
+// A program that never pauses always has ops in the queue. They are still batched, unless a caller waits for them.
 func TestSteadyOpsShareBatches(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		const roundTrip = 3 * time.Millisecond

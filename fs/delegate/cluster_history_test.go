@@ -38,7 +38,7 @@ var candidateNames = []string{"a", "b", "c"}
 // directoryModel has the inode of each of the candidateNames.
 type directoryModel [3]uint64
 
-// step returns the state after c, and whether c can have its answer in s.
+// step returns the state after c, and whether c can have its answer in m.
 func (m directoryModel) step(c historyCall) (directoryModel, bool) {
 	i := slices.Index(candidateNames, c.Name)
 	exists := m[i] != 0
@@ -74,7 +74,7 @@ func findLinearization(programs [][]historyCall) (deadEnd string) {
 	for todo := []searchNode{{}}; len(todo) > 0; {
 		node := todo[len(todo)-1]
 		todo = todo[:len(todo)-1]
-		// The first end of a call that is not done.
+		// Find the earliest end among the calls that are not done.
 		earliestEnd := int64(math.MaxInt64)
 		callsRemain := false
 		for i, program := range programs {

@@ -98,7 +98,7 @@ func (k *fakeKernel) cached(key dentryKey) (dentry, bool) {
 	return d, found && d.epoch == k.epoch && k.cluster.now() < d.until
 }
 
-// cacheReply stores a reply after its way to the kernel. A validity begins only then.
+// cacheReply caches a reply after a simulated delay. Its validity begins when the kernel receives it.
 func (k *fakeKernel) cacheReply(key dentryKey, e vfs.Entry, epoch int) dentry {
 	validity := k.fs.Remaining(e.EntryUntil)
 	k.cluster.sleepUpTo(2 * time.Millisecond)

@@ -114,7 +114,7 @@ func TestOvertakenFileGetsAConflictCopy(t *testing.T) {
 	}
 }
 
-// A late chmod yields only to other rights. Bytes of others never become setuid.
+// A late chmod yields only to another chmod. Bytes that another mount wrote never become setuid.
 func TestLateChmodOutlastsOtherChanges(t *testing.T) {
 	forEachLateMount(t, "chmod", func(t *testing.T, mount lateMount) {
 		modes := map[string]uint32{"written": 0o700, "touched": 0o4700, "delayed": 0o4700, "set": 0o400}

@@ -79,7 +79,7 @@ func recallTree(t *testing.T, mount *mountFixture, dir meta.Ino) (recalls int) {
 	return recalls
 }
 
-// Another mount lists a tree that was copied a moment ago. Its recalls are for hundreds of inodes each.
+// Another mount lists a tree that was copied a moment ago. Each recall covers hundreds of inodes.
 func TestRecallEndsSubtreeDelegationsInBulk(t *testing.T) {
 	testenv.NeedAll(t, "it creates thousands of files")
 	clocktest.Run(t, func(t *testing.T) {
@@ -172,7 +172,7 @@ func TestRecallKeepsBusySubdirectoryDelegated(t *testing.T) {
 	})
 }
 
-// Before there are too many delegations, those end that were not touched for longest.
+// At the limit, the least recently used delegations end.
 func TestLeastRecentlyUsedDelegationsEndAtTheLimit(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		_, manager, _, _, tree := startCustomMount(t, plainCoherence, delegate.Options{DelegatedMax: 64}, 0)

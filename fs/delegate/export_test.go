@@ -11,7 +11,7 @@ func (m *Manager) EndAll(ctx context.Context, inos []meta.Ino) error {
 	return m.endDelegations(ctx, inos)
 }
 
-// ClearBackoff lets the mount take directories that others have just recalled.
+// ClearBackoff lets the mount acquire directories that others have just recalled.
 func (m *Manager) ClearBackoff() {
 	m.lock()
 	defer m.mu.Unlock()

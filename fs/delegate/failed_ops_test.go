@@ -13,7 +13,7 @@ import (
 	"dfs/net/clock/clocktest"
 )
 
-// joinRival ends the delegations of r, and returns another mount.
+// joinRival ends the mount's delegations, and returns another mount.
 func (m *mountFixture) joinRival(t *testing.T) (fstest.Tree, meta.Store) {
 	_, err := m.log.Local.Apply(t.Context(), meta.EndDelegation{Session: m.log.Session()})
 	must(t, err)

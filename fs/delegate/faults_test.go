@@ -68,7 +68,7 @@ func overwriteFile(t *testing.T, tree fstest.Tree, p, text string, off int64) {
 
 // otherMount returns the directory as another mount sees it, from the log.
 func (m *mountFixture) otherMount() fstest.Tree {
-	if m.next != nil { // the session of r has ended
+	if m.next != nil { // the session of m has ended
 		return m.next.otherMount()
 	}
 	return subtree{fstest.Paths(newPlainFS(m.log.Local, m.blocks, vfs.Options{})), "own"}

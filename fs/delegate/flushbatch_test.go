@@ -81,7 +81,7 @@ func TestFlushesAreBatchedAgainAfterWaitLogged(t *testing.T) {
 	})
 }
 
-// If one file cannot be stored, the others that were to share its put are.
+// A file that cannot be stored does not fail the other files of its put.
 func TestFailedFileDoesNotFailItsFlushBatch(t *testing.T) {
 	dir := t.TempDir()
 	clocktest.Run(t, func(t *testing.T) {

@@ -72,8 +72,8 @@ func checkFsyncOrder(t *testing.T) {
 	}
 }
 
-// Ops that wait for others also wait for the commit of an fsync that stores its bytes on distant peers. So all are in
-// the log after one round trip.
+// Queued ops wait for the commit of an fsync that stores its bytes on distant peers. So all of them reach the log in
+// one round trip.
 func TestOpsWaitForTheCommitOfAnFsync(t *testing.T) { clocktest.Run(t, checkOpsWaitForCommit) }
 
 func checkOpsWaitForCommit(t *testing.T) {
@@ -91,7 +91,7 @@ func checkOpsWaitForCommit(t *testing.T) {
 
 	writeFile(t, tree, "before", "")
 	mount.blocks.OnWrite = func([]byte) error {
-		time.Sleep(200 * time.Millisecond) // the distance
+		time.Sleep(200 * time.Millisecond) // the latency to distant peers
 		return nil
 	}
 	if _, err := f.WriteAt([]byte("text"), 0); err != nil {

@@ -166,7 +166,7 @@ func TestOverwriteTooLargeForOneOpReachesTheLog(t *testing.T) {
 	}
 }
 
-// intermittentLease is a coherence that has no lease while gone is set.
+// intermittentLease is a coherence that has no lease while lost is set.
 type intermittentLease struct {
 	alwaysLeased
 	lost *atomic.Bool
@@ -332,7 +332,7 @@ func checkCloseBesideLostLock(t *testing.T, lockFirst bool) {
 	}
 }
 
-// The end of such a lock could drop the closed bytes.
+// Closed bytes could be dropped when such a lock ends.
 func TestLockFailsWhileClosedBytesFindNoRoom(t *testing.T) {
 	mount := newMount(t, t.TempDir())
 	tree := mount.newDelegatedTree()

@@ -25,7 +25,7 @@ type rescueScenario struct {
 	refusalTime time.Duration // that time
 }
 
-// Each cause meets a full drive, and a crash after each entry that the rescue adds to the log.
+// Each cause is combined with a full drive, and with a crash after each entry that the rescue adds to the log.
 func TestConfirmedBytesAreRescuedIntoExactlyOneCopy(t *testing.T) {
 	for _, cause := range []string{"overwritten", "removed", "refused", "power cut"} {
 		for _, queued := range []bool{false, true} {
@@ -165,7 +165,8 @@ func copyJournalDir(t *testing.T, dir string) string {
 	return copyDir
 }
 
-// crashAfter opens the log for so many entries. The result then gets the journal as it was at that moment.
+// crashAfter unpauses the log, and crashes the daemon after that many entries. The channel then gets a copy of the
+// journal's directory.
 func crashAfter(t *testing.T, mount *mountFixture, dir string, entries int) <-chan string {
 	crashedJournal := make(chan string, 1)
 	var seen atomic.Int64

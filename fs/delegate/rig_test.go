@@ -487,7 +487,7 @@ func mkdir(t *testing.T, tree fstest.Tree, p string) string {
 	return p
 }
 
-// startSuccessor returns the next daemon of r's peer. Nothing that r does reaches the log any more.
+// startSuccessor returns the next daemon of this peer. The old daemon no longer reaches the log.
 func (m *mountFixture) startSuccessor(dir string) *mountFixture {
 	m.t.Helper()
 	m.log.die()

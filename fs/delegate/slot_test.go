@@ -13,8 +13,8 @@ import (
 	"dfs/net/testenv"
 )
 
-// This machine is lost for good after any batch. Where the log has a name that was made after the close of a file, it
-// has the bytes of the file.
+// The machine may be lost for good after any batch. So if the log has a name that was made after the close of a file,
+// it must have the bytes of that file.
 func TestClosedBytesReachTheLogBeforeLaterNames(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		mount := newMount(t, t.TempDir())

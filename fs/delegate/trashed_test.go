@@ -113,7 +113,8 @@ func TestRemovalsEndTheirDelegations(t *testing.T) {
 	}
 }
 
-// Another machine restores a file without a recall once its delegation has ended. So that waits for all its bytes.
+// Once the delegation has ended, another machine can restore the file without a recall. So the delegation must last
+// until all bytes of the file are in the log.
 func TestRemovalKeepsTheDelegationOfAFileInUse(t *testing.T) {
 	for name, tc := range map[string]struct {
 		prepare   func(fixture *trashFixture)

@@ -48,7 +48,7 @@ func TestUnsentRecordsAreCounted(t *testing.T) {
 
 	mount.log.freeze()
 	full := mount.fillDrive()
-	defer func() { // the end need not wait until it gives up
+	defer func() { // so that the cleanup need not wait for a timeout
 		full.Store(false)
 		mount.log.setPaused(false)
 	}()

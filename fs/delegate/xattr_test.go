@@ -12,7 +12,7 @@ import (
 	"dfs/fs/vfs"
 )
 
-// sampleDefaultACL is a default ACL.
+// sampleDefaultACL gives user 7 all rights.
 var sampleDefaultACL = acl.ACL{{Tag: acl.UserObj, Perm: 7, ID: acl.NoID}, {Tag: acl.User, Perm: 7, ID: 7},
 	{Tag: acl.GroupObj, Perm: 5, ID: acl.NoID}, {Tag: acl.Mask, Perm: 7, ID: acl.NoID},
 	{Tag: acl.Other, Perm: 0, ID: acl.NoID}}

@@ -192,7 +192,7 @@ func (c *childProcess) start() error {
 	}
 
 	lines := make(chan string)
-	go func() { // ends when the child has closed its output; end waits for that
+	go func() { // ends when the child has closed its output; stop waits for that
 		defer close(lines)
 		for in := bufio.NewScanner(out); in.Scan(); {
 			lines <- in.Text()

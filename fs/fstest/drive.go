@@ -33,7 +33,7 @@ type Drive struct {
 // that a kernel lets the tests use them.
 var CurrentUser = vfs.Caller{UID: uint32(max(os.Getuid(), 0)), GID: uint32(max(os.Getgid(), 0))}
 
-// LostFound is the directory into which the late bytes of Me's files are rescued.
+// LostFound is the directory into which the late bytes of CurrentUser's files are rescued.
 var LostFound = fmt.Sprint("lost+found-", CurrentUser.UID)
 
 // NewDrive returns an empty drive. It sets opts.Session to the session of the metadata, and lowers the default of

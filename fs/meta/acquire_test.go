@@ -44,7 +44,7 @@ func TestAcquiredInodesAreChangedByOneSession(t *testing.T) {
 	rival.mustApply(Unlink{Dir: dir, Name: "g"})
 	rival.mustApply(Unlink{Dir: Root, Name: "other"})
 
-	rival.mustApply(AcquireDelegations{Inos: []Ino{dir, file}}) // f has no name any more
+	rival.mustApply(AcquireDelegations{Inos: []Ino{dir, file}}) // the file has no name any more
 	if got := owner.lastChange().Acquired; len(got) != 1 || got[0].Ino != dir {
 		t.Errorf("acquired: %v", got)
 	}

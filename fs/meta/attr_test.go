@@ -7,7 +7,7 @@ import (
 	"dfs/net/testenv"
 )
 
-// A joined change has the same effect as the two changes one after the other.
+// A merged change has the same effect as the two changes one after the other.
 func TestMergedSetAttrEqualsBothInSequence(t *testing.T) {
 	rng := testenv.PCG(t, 1, 2)
 	randomTime := func() Time { return Time(rng.Int64N(100)) }

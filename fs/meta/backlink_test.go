@@ -128,7 +128,7 @@ func TestBacklinksDistinguishNamesWithOneHash(t *testing.T) {
 	}
 }
 
-// All names of a file may lie in the range of its rough backlink, among those of other files.
+// All names of a file may lie in the range of its truncated backlink, among those of other files.
 func TestNamesFindsAllHardLinksInRangeOfTruncatedBacklink(t *testing.T) {
 	names := []string{"abc", "Abc", "aBc", "ABC"} // they differ only in case, so they are adjacent
 	for first := range names {

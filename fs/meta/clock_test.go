@@ -53,7 +53,7 @@ func TestTimesFollowACorrectedClock(t *testing.T) {
 	}
 }
 
-// A change that reaches the log late does not take a right ctime back, nor does a read undo an atime that was set.
+// A change that reaches the log late does not move a correct ctime back, nor does a read undo an atime that was set.
 func TestLateChangesKeepLaterTimes(t *testing.T) {
 	const now = Time(1000 * 24 * time.Hour)
 	d := newDrive(t, 1)

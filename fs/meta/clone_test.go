@@ -16,7 +16,7 @@ import (
 	"dfs/net/testenv"
 )
 
-// cloneRandomRange clones a random range of file i to another place.
+// cloneRandomRange clones a random range of srcIno to another place.
 func (w *randomWorkload) cloneRandomRange(srcIno Ino) {
 	src := w.model.files[srcIno]
 	dstIno := w.randomFile()
@@ -158,7 +158,7 @@ func (w *randomWorkload) isExtentReferenced(key string) bool {
 	return false
 }
 
-// refCounts match an array with one count per block.
+// Reference counts match an array with one count per block.
 func TestRefCountsMatchArrayModel(t *testing.T) {
 	r := rand.New(rand.NewPCG(testenv.Seed(t), 9))
 	for range 200 {

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// overwrite keeps the bytes of a file with one name.
+// overwrite saves the old bytes of a file with one name in the trash.
 func (m *treeModel) overwrite(ino Ino, at Time) {
 	f := m.files[ino]
 	if len(f.data) == 0 {

@@ -9,7 +9,7 @@ import (
 	"dfs/cluster/state"
 )
 
-// newDriveWithCopyDirs returns a drive with the directories "1", "2" and "3", which ask for so many copies.
+// newDriveWithCopyDirs returns a drive with the directories "1", "2" and "3". Each asks for that number of copies.
 func newDriveWithCopyDirs(t *testing.T, formatLevel uint32) (*driveFixture, [4]Ino) {
 	d := newDrive(t, 3)
 	d.applyFact(state.RaiseFormatLevel{Level: formatLevel})

@@ -184,7 +184,7 @@ func changeValue(v reflect.Value) bool {
 	return true
 }
 
-// Every op has a whole description. Otherwise it would skip a check, such as that of delegations or of a full disk.
+// Every op has a complete spec. Otherwise it would skip a check, such as that of delegations or of a full disk.
 func TestOpsHaveCompleteSpecs(t *testing.T) {
 	for _, kind := range opsByNumber {
 		if kind == nil {
@@ -232,7 +232,7 @@ func TestOpsSurviveEncodingRoundTrip(t *testing.T) {
 	}
 }
 
-// An op of a later version is not taken for an invalid one, not even in a batch.
+// An op of a later version is not mistaken for an invalid one, not even in a batch.
 func TestFutureOpsDecodeAsUnknown(t *testing.T) {
 	batch := Encode(Batch{Ops: []Op{Link{Ino: 4, Dir: 5, Name: "n"}}})[1:]
 	futureBatch := bytes.Clone(batch)

@@ -174,7 +174,7 @@ func TestOuterQuotaCountsAndLimitsInnerTree(t *testing.T) {
 	d.requireQuotaUsage(outer, 5, 3)
 }
 
-// Two moves that a mount has answered turn two trees inside out, before the walk has seen the first.
+// Two batched moves swap an outer and an inner quota tree, before the walk has seen the first move.
 func TestQuotaCountsSurviveSwapOfNestedTrees(t *testing.T) {
 	d := newQuotaDrive(t)
 	a := d.createDir(Root, "a")
@@ -240,7 +240,7 @@ func (d *driveFixture) listTree() treeListing {
 	return listing
 }
 
-// requireQuotasMatchRecount compares the counters with a plain count of the trees. limited has the directories that
+// requireQuotasMatchRecount compares the counters with a plain count of the trees. quotaDirs has the directories that
 // were given a quota.
 func (d *driveFixture) requireQuotasMatchRecount(quotaDirs map[Ino]bool) {
 	d.t.Helper()
@@ -289,7 +289,7 @@ func (d *driveFixture) requireQuotasMatchRecount(quotaDirs map[Ino]bool) {
 	}
 }
 
-// randomQuotaOp returns an op on the drive that s describes.
+// randomQuotaOp returns an op on the drive that listing describes.
 func (d *driveFixture) randomQuotaOp(r *rand.Rand, listing treeListing) Op {
 	dir := listing.dirs[r.IntN(len(listing.dirs))]
 	name := string(rune('a' + r.IntN(5)))

@@ -73,7 +73,7 @@ func TestReadAheadChangesNoAnswer(t *testing.T) {
 	}
 }
 
-// A restore of many names says how many it gave, and skips those that are taken.
+// A restore of many names reports how many it restored, and skips those that are taken.
 func TestBulkRestoreCountsNamesAndSkipsTakenOnes(t *testing.T) {
 	d := newTrashDrive(t)
 	const files = 4 * prefetchKeysMin

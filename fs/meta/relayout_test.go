@@ -113,7 +113,7 @@ func TestUpdateReplicaGoalsChangesOnlyTheGoals(t *testing.T) {
 	}
 }
 
-// A directory that is set to the old layout keeps it, although a weaker one is still on its way from above.
+// A directory that is set to the old layout keeps it, although a weaker one is still propagating from above.
 func TestPendingLayoutDoesNotWeakenALaterChoice(t *testing.T) {
 	oneCopy, threeCopies := placement.Layout{Copies: 1}, placement.Layout{Copies: 3}
 	for depth := range 3 {

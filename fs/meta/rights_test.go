@@ -179,7 +179,7 @@ func TestRolesRestrictOps(t *testing.T) {
 	}
 }
 
-// Every peer says so when its disk has lost a replica, but only that.
+// Any peer may report that its own disk has lost a replica, but no other change.
 func TestReportsLostReplica(t *testing.T) {
 	a, b := statetest.Member(0).ID, statetest.Member(1).ID
 	original := extent.Extent{Location: placement.ExtentLocation{Peers: []cluster.PeerID{a, b}}}

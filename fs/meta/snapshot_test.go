@@ -190,7 +190,7 @@ func TestSnapshotsKeepTheirExtentsAcrossPendingTrim(t *testing.T) {
 	}
 }
 
-// The history makes ops write more. The leader repeats a refused ReapOrphans for ever, so it must still fit.
+// With snapshots, ops write more keys. The leader repeats a refused ReapOrphans for ever, so it must still fit.
 func TestReapingWithSnapshotStaysWithinOpLimit(t *testing.T) {
 	d := newDriveForSnapshots(t)
 	var inos []Ino

@@ -87,7 +87,7 @@ func (w *randomWorkload) moveRandomShard() {
 	forEachPeerBlock(e.Span, []cluster.PeerID{to}, func(h peerBlock) { w.received[h] = true })
 }
 
-// markShardsReferenced marks all blocks of all stripes as named, and checks the count of live blocks.
+// markShardsReferenced marks all blocks of all stripes as referenced, and checks the count of live blocks.
 func (w *randomWorkload) markShardsReferenced(referenced map[peerBlock]bool) {
 	w.t.Helper()
 	blocks := map[blockstore.Span]bool{}

@@ -6,7 +6,7 @@ import (
 	"dfs/blockstore"
 )
 
-// SweepKeepsExtent is the verdict of the real sweep on an extent whose writer is gone. The file sweep_test.go sets it,
+// SweepKeepsExtent is the real sweep's verdict on an extent whose writer is gone. The file sweep_test.go sets it,
 // because the tests inside this package cannot import fs/repair.
 var SweepKeepsExtent func(*MaintenanceQueryView, blockstore.Span, blockstore.ExtentOwner) bool
 

@@ -133,7 +133,7 @@ func (r *pinRig) mkdir(dir meta.Ino, name string) meta.Ino {
 	return r.mustApply(meta.Create{Dir: dir, Name: name, Type: meta.Dir, Mode: 0o755})
 }
 
-const extentRoom = 4096 // room for one extent of these tests
+const extentRoom = 4096 // cache space that one extent of these tests takes
 
 func (r *pinRig) newExtent(off int64) extent.Extent {
 	r.extentCount++

@@ -177,7 +177,7 @@ func TestAlignToleratesConcurrentChanges(t *testing.T) {
 	}
 }
 
-// Files that share an extent may ask for different numbers of replicas. Each gets its own, from the same ones.
+// Files that share an extent may ask for different numbers of replicas. Each gets its number from the shared replicas.
 func TestAlignKeepsReplicaCountOfEachFile(t *testing.T) {
 	r, inos, contents, _ := newInterruptedMoveRig(t)
 	for i, ino := range inos {

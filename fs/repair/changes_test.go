@@ -44,7 +44,7 @@ func TestConversionVisitsOnlyChangedFiles(t *testing.T) {
 		}
 
 		convertAndCheck(0, 0)
-		addFiles(20) // unheard: they show which walks cover the whole drive
+		addFiles(20) // the tracker misses these files, so only a walk of the whole drive finds them
 		r.machine.Subscribe(&changes)
 		convertAndCheck(0, 0)
 		addFiles(10)

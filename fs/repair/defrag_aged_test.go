@@ -29,7 +29,7 @@ func newImageRig(t *testing.T) (*snapshotRig, meta.Ino) {
 	return s, s.files["image"]
 }
 
-// patchImage overwrites the first n blocks of so many pages of the image, none next to another.
+// patchImage overwrites the first n blocks of the given number of pages, none next to another.
 func (s *snapshotRig) patchImage(pages, n int) {
 	for i := range pages {
 		s.writeFile("image", twoCopies, (2*i+1)*blockstore.RunBlocks, testBlocks(n, byte(i)))

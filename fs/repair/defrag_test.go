@@ -105,7 +105,7 @@ func TestDefragmentationVisitsOnlyChangedFiles(t *testing.T) {
 	}
 
 	defragmentAndCheck(0)
-	r.writeFragmented(untracked, 300, 100) // shows which walks cover the whole drive
+	r.writeFragmented(untracked, 300, 100) // only a walk of the whole drive finds this file
 	r.machine.Subscribe(&changes)
 	defragmentAndCheck(0)
 	r.writeFragmented(a, 300, 100)

@@ -93,7 +93,7 @@ func (missingDiskHolders) CheckAllDisks(context.Context, cluster.PeerID) error {
 func TestDropCheckAcceptsOnlyConfirmedDamage(t *testing.T) {
 	keyRing := crypt.NewKeyRing(func() (map[uint32]crypt.Key, error) { return map[uint32]crypt.Key{1: {1}}, nil })
 	for name, tc := range map[string]struct {
-		corruptBlock uint32 // in the copy that is to go; the other has block 2 rotten
+		corruptBlock uint32 // in the other copy; the copy that is to be dropped has block 2 corrupt
 		change       func(*repairRig, *repair.ReplicaDropSafetyCheck)
 		wantAccepted bool
 	}{

@@ -54,7 +54,7 @@ func (r lostTailRig) cutPower() {
 	}
 }
 
-// checkTailsOn runs the LostFileTailChecker of peer i. whole says that all its disks are present.
+// checkTailsOn runs the LostFileTailChecker of peer i.
 func (r lostTailRig) checkTailsOn(i int, allDisksPresent bool) {
 	checker := repair.LostFileTailChecker{
 		Self:    r.ids[i],

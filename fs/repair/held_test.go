@@ -23,7 +23,7 @@ type removedFilesRig struct {
 	encrypted atomic.Bool
 }
 
-// requireAllExtents fails the test unless every piece is as fn wants it.
+// requireAllExtents fails the test unless fn accepts every extent.
 func (r *removedFilesRig) requireAllExtents(what string, fn func(meta.Inode, extent.Extent) bool) {
 	r.t.Helper()
 	r.checkAgainstModel()

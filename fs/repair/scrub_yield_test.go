@@ -28,7 +28,7 @@ func (idleDisk) InUse(int) bool                            { return false }
 type simulatedDisks struct {
 	blockstore.Mender
 	diskLocks               []chan struct{}
-	readTime                time.Duration // the time of its read
+	readTime                time.Duration // the time to read one extent
 	inUse                   bool
 	reads, overlappingReads atomic.Int64 // all reads of the scrub, and those that found their disk busy
 }
@@ -54,7 +54,7 @@ func (s *simulatedDisks) Examine(ctx context.Context, id blockstore.ID) (blockst
 	return blockstore.ExtentHealth{Blocks: blockstore.MaxBlocks, Live: blockset.Of(0, blockstore.MaxBlocks)}, nil
 }
 
-// newScrubOnDisks returns a scrubber for so many full extents on so many disks, with the default hours.
+// newScrubOnDisks returns a scrubber for the given numbers of disks and full extents, with the default hours.
 func newScrubOnDisks(t *testing.T, hardDisks *simulatedDisks, disks, extents int) *scrubFixture {
 	r := newRig(t, 1)
 	ino := r.createFile("f", placement.Layout{Copies: 1})

@@ -39,7 +39,7 @@ func (r *repairRig) markLost(id cluster.PeerID) {
 	}
 }
 
-// endSession ends session 1 and continues in session 2, like a restart.
+// endSession ends the current session and continues in the next, like a restart.
 func (r *repairRig) endSession() {
 	r.t.Helper()
 	r.session++
@@ -58,7 +58,7 @@ func (r *repairRig) newSweeper(i int) *repair.OrphanSweeper {
 	}
 }
 
-// sweepAll runs the two passes on every store that an orphan needs.
+// sweepAll sweeps every store twice, because an orphaned extent is deleted only in the second pass.
 func (r *repairRig) sweepAll() (n int) {
 	r.t.Helper()
 	for i := range r.stores {

@@ -153,8 +153,8 @@ func TestVerifyReportsExtentLostOnAllPeers(t *testing.T) {
 	r.requireContent(ino, make([]byte, 3*blockstore.Size))
 }
 
-// The same holds if the others continued without the peer, and the commit was stable before it was back. It also holds
-// for a copy that was made meanwhile.
+// A replica that a power cut has lost is also withdrawn if the commit became stable while the peer was away. That
+// includes a clone that was made meanwhile.
 func TestVerifyChecksCommitsSettledDuringAbsence(t *testing.T) {
 	for _, powerCut := range []bool{true, false} {
 		r := newRig(t, 2)

@@ -22,7 +22,7 @@ import (
 
 var fourPlusTwoStripe = placement.Layout{Data: 4, Parity: 2}
 
-// newStripedRig returns a rig with so many peers and files in stripes of 4+2.
+// newStripedRig returns a rig with the given number of peers, and files in stripes of 4+2.
 func newStripedRig(t *testing.T, peers int) (r *repairRig, inos []meta.Ino, want map[meta.Ino][]byte) {
 	t.Helper()
 	r = newRig(t, peers)
@@ -38,7 +38,7 @@ func newStripedRig(t *testing.T, peers int) (r *repairRig, inos []meta.Ino, want
 	return r, inos, want
 }
 
-// withEachPairAway calls fn while each two peers are away.
+// withEachPairAway calls fn once for each pair of peers, while that pair is away.
 func (r *repairRig) withEachPairAway(fn func()) {
 	for i, a := range r.ids {
 		for _, b := range r.ids[i+1:] {

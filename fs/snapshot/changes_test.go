@@ -10,7 +10,7 @@ import (
 	"dfs/net/testenv"
 )
 
-// newRigWithSnapshot returns a drive with a snapshot of so many files, and a function that overwrites one of them.
+// newRigWithSnapshot returns a drive with a snapshot of its files, and a function that overwrites the next file.
 func newRigWithSnapshot(t *testing.T, files int) (_ *schedulerRig, _ *meta.SnapshotChangeTracker, overwrite func()) {
 	r := newRig(t)
 	tracker := &meta.SnapshotChangeTracker{}

@@ -16,7 +16,7 @@ import (
 
 const (
 	day         = 24 * time.Hour
-	neededBytes = 4 << 20 // by the write that waits in the rig
+	neededBytes = 4 << 20 // the space that the rig's waiting write needs
 )
 
 func (r *schedulerRig) requireSnapshots(names string) {
@@ -204,8 +204,8 @@ func TestNearlyFullDriveDropsOldestScheduledSnapshots(t *testing.T) {
 	r.requireSnapshots("named 2026-03-05T00-00-00Z") // the newest stays
 }
 
-// createDirWithSnapshots creates a directory with so many files, and takes scheduled snapshots that each hold their own
-// version of every file. The schedule lets a full drive drop them.
+// createDirWithSnapshots creates a directory with files, and takes scheduled snapshots that each hold their own version
+// of every file. The schedule lets a full drive drop them.
 func (r *schedulerRig) createDirWithSnapshots(name string, files, snapshots int) meta.Ino {
 	dir := r.create(meta.Root, name, meta.Dir)
 	r.setSchedule(dir, "daily=9,when-full=delete")

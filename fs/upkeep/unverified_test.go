@@ -23,8 +23,8 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// newMaintainerWithLostIndex returns the maintainer of a store whose first disk has lost its index. With away, its
-// second disk is missing.
+// newMaintainerWithLostIndex returns the maintainer of a store whose first disk has lost its index. Its second disk
+// may be missing.
 func newMaintainerWithLostIndex(t *testing.T, secondDiskAway bool) *StoreMaintainer {
 	secondDisk := t.TempDir()
 	opts := disks.Options{
@@ -55,7 +55,7 @@ func newMaintainerWithLostIndex(t *testing.T, secondDiskAway bool) *StoreMaintai
 	}
 }
 
-// unverifiedAt lets u look at a scrub that has reached a state.
+// unverifiedAt gives the maintainer a scrub in the given state, and reports whether the store is still unverified.
 func unverifiedAt(t *testing.T, maintainer *StoreMaintainer, st repair.ScrubState) bool {
 	maintainer.Scrubber = &repair.Scrubber{
 		Disks:  maintainer.Blocks,

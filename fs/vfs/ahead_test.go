@@ -16,7 +16,7 @@ import (
 	"dfs/net/testenv"
 )
 
-// patternPeers serves bytes that tell their position, and counts them.
+// patternPeers serves bytes that depend on their position, and counts them.
 type patternPeers struct {
 	BlockPool
 	mu        sync.Mutex
@@ -37,7 +37,7 @@ func (p *patternPeers) Read(_ context.Context, s blockstore.Span, _ placement.Ex
 
 func byteAt(id blockstore.ID, pos int64) byte { return byte(pos/blockstore.Size) ^ byte(pos) ^ id[0] }
 
-// readAheadFixture is a file on other peers whose bytes tell their position.
+// readAheadFixture is a file on other peers whose bytes depend on their position.
 type readAheadFixture struct {
 	patternPeers
 	fs      *FS

@@ -49,7 +49,7 @@ func BenchmarkSmallFiles(b *testing.B) {
 	}
 }
 
-// benchmarkWrite writes pieces of size bytes at the offsets from next, in a file of 256 MiB.
+// benchmarkWrite writes pieces of size bytes at the offsets from nextIndex, in a file of 256 MiB.
 func benchmarkWrite(b *testing.B, size int64, nextIndex func(i int) int64) {
 	const fileSize = 256 << 20
 	d := fstest.NewDrive(b, vfs.Options{})

@@ -67,7 +67,7 @@ func TestReadFindsNewlyAddedReplica(t *testing.T) {
 	}
 }
 
-// healingBlocks answers so many reads with a rotten replica, while the other holder is away.
+// healingBlocks fails the first corruptReads reads, as if the replica were corrupt and the other holder away.
 type healingBlocks struct {
 	*fstest.Blocks
 	corruptReads int

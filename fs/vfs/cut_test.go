@@ -11,7 +11,7 @@ import (
 	"dfs/net/fault"
 )
 
-// noReleaseStore is a store that reports no releases while it is deaf.
+// noReleaseStore is a store whose waits for a release fail while timesOut is set.
 type noReleaseStore struct {
 	meta.Store
 	timesOut bool

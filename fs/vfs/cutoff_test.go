@@ -80,7 +80,7 @@ func TestLeavingMountRefusesChangesButFlushes(t *testing.T) {
 			t.Error("nothing is owed")
 		}
 
-		time.Sleep(3 * time.Second) // of the bubble's clock
+		time.Sleep(3 * time.Second) // of the fake clock
 		if d.FS.AnyUnflushed() {
 			t.Error("it is still owed")
 		}

@@ -37,7 +37,7 @@ func TestFlushErrorIsReportedOncePerHandle(t *testing.T) {
 	}
 
 	d.Blocks.OnWrite = nil
-	must(t, d.FS.Flush(bg, h)) // told already
+	must(t, d.FS.Flush(bg, h)) // the error was already reported to this handle
 	if err := d.FS.Fsync(bg, opened.Handle); !errors.Is(err, fault.NoSpace) {
 		t.Fatalf("the other handle: %v", err)
 	}
@@ -66,7 +66,7 @@ func TestConflictingFlushKeepsBothWritersBytes(t *testing.T) {
 
 	isFirstWrite := true
 	d.Blocks.OnWrite = func([]byte) error {
-		if isFirstWrite { // the other one commits between this one's look and its commit
+		if isFirstWrite { // the other mount commits between this mount's read of the base and its commit
 			isFirstWrite = false
 			return other.Flush(bg, otherOpened.Handle)
 		}
@@ -261,7 +261,7 @@ func TestOpenOrphansListsUnlinkedFileUntilRelease(t *testing.T) {
 	}
 }
 
-// A recall is repeated until the holder has given up the file; a commit of its is not enough. The inode is not counted
+// A recall is repeated until the holder has given up the file; a commit is not enough. The inode has no reference
 // meanwhile, because the holder waits until this mount has acknowledged its commit.
 func TestRecallIsRetriedUntilAnswerOrTimeout(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
@@ -329,7 +329,7 @@ func TestRefusedCommitWakesWaitingReaders(t *testing.T) {
 		opened, err := mounts.A.Open(bg, ino, readWrite)
 		must(t, err)
 		writeString(t, mounts.A, opened.Handle, 1, "a")
-		must(t, mounts.A.Flush(bg, opened.Handle)) // comes first: b's op will be refused
+		must(t, mounts.A.Flush(bg, opened.Handle)) // comes first: B's op will be refused
 		mounts.Blocks.OnWrite = func([]byte) error { <-writeGate; return nil }
 		readFile := func() { _, err := mounts.B.Read(bg, h, 0, make([]byte, 1024)); readResults <- err }
 		go readFile()

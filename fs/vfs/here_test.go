@@ -86,7 +86,7 @@ func TestReadSeesConcurrentLocalCommit(t *testing.T) {
 	}
 }
 
-// The same holds for a commit that went through the log and was released meanwhile, so that its overlay is gone.
+// A reader also sees a commit that went through the log and was released meanwhile, so that its overlay is gone.
 func TestReadSeesConcurrentlyReleasedCommit(t *testing.T) {
 	for _, obj := range []func(meta.Ino) coherence.CachedObject{coherence.Attr, coherence.Bytes} {
 		for _, closed := range []bool{false, true} {

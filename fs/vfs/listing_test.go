@@ -68,7 +68,7 @@ func measureListingHeap(t *testing.T, n int) (peak int64) {
 // heapInUse returns the heap bytes in use.
 func heapInUse() int64 {
 	runtime.GC()
-	runtime.GC() // pools have forgotten now, too
+	runtime.GC() // the second run empties the sync.Pools, too
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
 	return int64(m.HeapAlloc)

@@ -228,7 +228,7 @@ func TestCommitKeepsALaterChmodOfAnotherMount(t *testing.T) {
 	}
 }
 
-// resizeRefusingStore is a store that refuses changes of size while refuse is set.
+// resizeRefusingStore is a store that refuses changes of size while refusalErr is set.
 type resizeRefusingStore struct {
 	*metatest.Local
 	refusalErr error

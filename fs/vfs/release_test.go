@@ -26,7 +26,7 @@ type gatedStore struct {
 	waits     chan struct{} // gets a value for each caller that waits for a release
 
 	mu   sync.Mutex
-	gate chan struct{} // closed: open
+	gate chan struct{} // closed while releases are allowed
 }
 
 func newGatedStore(l *metatest.Local) *gatedStore {
@@ -83,7 +83,7 @@ func (s *gatedStore) Apply(ctx context.Context, op meta.Op) (meta.Result, error)
 	return res, err
 }
 
-// oldViewCoherence is a Coherence that answers bytes and attributes from an old view while at is not 0.
+// oldViewCoherence is a Coherence that answers bytes and attributes from an old view while viewIndex is not 0.
 type oldViewCoherence struct {
 	coherencetest.SingleMount
 	viewIndex uint64

@@ -29,7 +29,7 @@ func TestSparseFileContract(t *testing.T) {
 	})
 }
 
-// TestCopyRangeContract does the same with the contract for copies.
+// TestCopyRangeContract runs the contract for copies without background work, and on a store that can answer early.
 func TestCopyRangeContract(t *testing.T) {
 	t.Run("plain", func(t *testing.T) {
 		fstest.RunCopies(t, func(t *testing.T) fstest.Tree {

@@ -59,7 +59,7 @@ func (f xattrFile) setattr(s meta.SetAttr) {
 	}
 }
 
-// expectAttrs checks the mode and the attributes on this mount, and after the close on another one.
+// expectAttrs checks the mode and the extended attributes of the file.
 func (f xattrFile) expectAttrs(what string, mode uint32, want map[string]string) {
 	f.t.Helper()
 	ctx := context.Background()

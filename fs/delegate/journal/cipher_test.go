@@ -47,7 +47,7 @@ func TestJournalEncryptsRecordsOnceCipherIsEnabled(t *testing.T) {
 	}
 }
 
-// Plain records leave the disk once they do not count any more, also if nothing else is written.
+// Plaintext records leave the disk once they are no longer live, even if nothing else is written.
 func TestPurgeDeletesPlaintextOnceRecordsAreDone(t *testing.T) {
 	dir := t.TempDir()
 	opts := Options{Boot: fixedBoot("this"), Cipher: crypt.NewLocalCipher(crypt.Key{1})}

@@ -8,7 +8,7 @@ import (
 	"dfs/blockstore/disk/disktest"
 )
 
-// A part of a journal must never count, because a lost record may revoke an earlier one.
+// A partial journal must never be replayed, because a lost record may revoke an earlier one.
 func TestPowerCutDuringCloseLeavesAllRecordsOrNone(t *testing.T) {
 	testDisk := disktest.Attach(t, t.TempDir())
 	j, _ := mustOpen(t, testDisk.Root(), 7, Options{})

@@ -233,7 +233,8 @@ func TestLateReleaseKeepsLocksOfAnotherOpen(t *testing.T) {
 	ino, a, b := mounts.OpenOnBoth(t, "f")
 	old, err := mounts.A.Open(bg, ino, vfs.OpenMode{Read: true, PID: 1001})
 	must(t, err)
-	must(t, mounts.A.Locks().Lock(bg, old.Handle, sharedLock(1), false, nil)) // and closed, which is not told
+	// The program then closes this handle, but the kernel does not report that.
+	must(t, mounts.A.Locks().Lock(bg, old.Handle, sharedLock(1), false, nil))
 
 	must(t, mounts.A.Locks().Lock(bg, a, exclusiveLock(1), false, nil))
 	mounts.A.Release(old.Handle)
@@ -442,7 +443,7 @@ func TestRandomLocksNeverConflictOrLeak(t *testing.T) {
 			}
 		}
 
-		// for Release to give up
+		// This lock is left for Release to give up.
 		l := lock.Lock{Owner: lock.Owner{ID: id}, From: 100 + id, End: 101 + id}
 		return fs.Locks().Lock(bg, opened.Handle, l, false, nil)
 	}

@@ -101,7 +101,7 @@ func TestBrokenMappingRefusesNewPresenceLocks(t *testing.T) {
 		requireKind(t, mounts.A.Locks().Lock(bg, next.Handle, presenceLock(sharedLock(2)), false, nil), fault.Locked)
 
 		mounts.A.Release(idle)
-		// It may have seen that one.
+		// The newcomer may have seen the broken mapping, so it is still refused.
 		requireKind(t, mounts.A.Locks().Lock(bg, next.Handle, presenceLock(sharedLock(2)), false, nil), fault.Locked)
 		must(t, mounts.A.Locks().Lock(bg, next.Handle, presenceLock(exclusiveLock(2)), false, nil))
 		must(t, mounts.A.Locks().Lock(bg, next.Handle, presenceLock(sharedLock(2)), false, nil))

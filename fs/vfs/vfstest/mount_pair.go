@@ -19,7 +19,7 @@ import (
 	"dfs/net/fault"
 )
 
-// MountPair are two mounts of one drive with a session each.
+// MountPair is two mounts of one drive with a session each.
 type MountPair struct {
 	A, B         *vfs.FS
 	MetaA, MetaB *metatest.Local
@@ -28,8 +28,8 @@ type MountPair struct {
 	MuteChanges  atomic.Bool                  // applied changes are not reported
 	MayReserve   atomic.Bool                  // see locking.Options.MayReserve
 	MayEarn      atomic.Bool                  // see locking.Options.MayEarn
-	BeforeOp     func(meta.Op)                // of B's store: comes before each op
-	AnswerWith   atomic.Pointer[func() error] // its ops happen, and this is what is heard of them
+	BeforeOp     func(meta.Op)                // is called before each op of B's store
+	AnswerWith   atomic.Pointer[func() error] // if set, B's ops are applied, but return this function's error
 
 	Leaseless atomic.Bool  // B gets no lease
 	ClockSkew atomic.Int64 // nanoseconds by which A's clock is ahead
@@ -89,7 +89,7 @@ func (c secondCoherence) AwaitFresh(context.Context) error {
 	return nil
 }
 
-// StoreOfB returns the store that obeys Hold and Refuse.
+// StoreOfB returns B's store, which counts Ops and obeys BeforeOp and AnswerWith.
 func (m *MountPair) StoreOfB() meta.Store { return hookedStore{m.MetaB, m} }
 
 type hookedStore struct {
