@@ -39,6 +39,7 @@ func TestExpireNamesSendsFromALockedPage(t *testing.T) {
 	if err := Device(w.Fd()).ExpireNames(); err != nil {
 		t.Fatal(err)
 	}
+
 	got := make([]byte, 100)
 	if n, err := r.Read(got); err != nil || !bytes.Equal(got[:n], expireHeader()) {
 		t.Errorf("sent % x: %v", got[:n], err)

@@ -18,6 +18,7 @@ func TestParsePerson(t *testing.T) {
 			t.Errorf("%q: %v, %v", text, got, err)
 		}
 	}
+
 	for _, text := range []string{"ann", "1000", "1:", ":1", "0:1", "1:2,0", "1:2,", "1:2:3", "-1:2", "4294967295:1"} {
 		if got, err := ParsePerson(text); err == nil || fault.NextStep(err) == "" {
 			t.Errorf("%q: %v, %v", text, got, err)

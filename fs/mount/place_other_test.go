@@ -39,6 +39,7 @@ func TestCheckPointRejectsUnusableMountPoints(t *testing.T) {
 			t.Errorf("%s: %v, want %v", point, err, kind)
 		}
 	}
+
 	if err := CheckPoint(empty); err != nil {
 		t.Errorf("empty directory refused: %v", err)
 	}
@@ -76,6 +77,7 @@ func TestErrorListsFilesAtTheMountPoint(t *testing.T) {
 	if err := errors.Join(MakePoint(point), CheckPoint(point)); err != nil {
 		t.Error(err)
 	}
+
 	if err := os.WriteFile(filepath.Join(point, "later"), nil, 0o644); err != nil {
 		t.Fatal(err)
 	}

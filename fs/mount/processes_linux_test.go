@@ -37,6 +37,7 @@ func TestInspectorFindsStartTimeAndInheritedFiles(t *testing.T) {
 	if text, _ := os.ReadFile("/proc/self/fdinfo/0"); infoField(text, "ino") == "" {
 		t.Skip("needs Linux 5.14")
 	}
+
 	inherited, _ := p.HasOpen(childPID, ino)
 	closed, known := p.HasOpen(uint32(os.Getpid()), ino)
 	elsewhere, _ := ProcessInspector{Point: "/"}.HasOpen(childPID, ino)

@@ -13,6 +13,7 @@ func TestDatabaseWaitsForItsJournal(t *testing.T) {
 			sim := newSimulation(t, 1, "*-journal")
 			sim.writeAndSettle("d/notes", sqliteMagic+"1")
 			sim.drive.write("d/notes"+suffix, sidecarMagic[suffix][0])
+
 			change(sim.a.site)
 			want := sim.a.files()
 
@@ -68,11 +69,13 @@ func injectFaultsAfterRace(
 			calls := 0
 			prepare(sim)
 			file := sim.drive.find(name)
+
 			sim.onceBefore(isRenameOf(name), func(*treeCall) {
 				reach(sim, file)
 				sim.onceBefore(func(*treeCall) bool { calls++; return calls > n },
 					func(c *treeCall) { fault.inject(sim, c) })
 			})
+
 			sim.a.runRound()
 			struck = sim.hook == nil
 			sim.hook = nil

@@ -10,6 +10,7 @@ func TestDriveLossDuringRoundPausesSync(t *testing.T) {
 		sim.drive.era += lossesMark + "1"
 		sim.drive.remove("f")
 	})
+
 	sim.a.requirePause(WentBack)
 	sim.a.chooseKeep()
 	sim.must(sim.a.runRound())

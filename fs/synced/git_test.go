@@ -95,6 +95,7 @@ func TestChangedRepositorySurvivesRemoteRemoval(t *testing.T) {
 		sim := newSimWithFiles(t, "d/r/f", "1")
 		sim.a.commit("d/r/.git", "one")
 		sim.settle()
+
 		sim.drive.remove(removed)
 		sim.a.commit("d/r/.git", "two")
 		want := sim.a.files()
@@ -106,9 +107,11 @@ func TestConflictInTopLevelRepositoryPausesSync(t *testing.T) {
 	sim := newSimWithFiles(t)
 	sim.a.commit(gitDir, "one")
 	sim.settle()
+
 	sim.a.commit(gitDir, "mine")
 	sim.drive.commit(gitDir, "theirs")
 	sim.a.requirePause(RepositoryConflict)
+
 	sim.a.remove(gitDir) // the cure
 	sim.converge()
 	sim.require(sim.a.fsck() == " one theirs", "the drive's repository has not arrived")

@@ -85,6 +85,7 @@ func (h *settingsHistory) roundAndDecide(l *laptop, disruptions []disruption) {
 	h.now = h.now.Add(failureDelayMax)
 	l.runRound()
 	h.hook = nil
+
 	diary := "diary-" + l.name
 	h.require(struck || l.pair.Ignores(diary) || h.drive.files()[diary] == h.diaries[l], "%s waits", diary)
 
@@ -127,6 +128,7 @@ func TestRandomHistoriesWithIgnoresAndPausesConverge(t *testing.T) {
 		h.loneWriter = nil
 		h.loneWriterFiles = nil
 		h.writeAndSettle(slices.Concat(manyFiles("bulk", bulkFiles), manyFiles("videos", 3))...)
+
 		disruptions := pick(h.simulation, [][]disruption{nil, injectedFaults})
 
 		for range 60 {

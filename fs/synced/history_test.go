@@ -112,6 +112,7 @@ func (h *randomHistory) writeAndClose(p *site, file *memInode) {
 	if file.writers == 0 { // a person has removed it, or the program has died
 		return
 	}
+
 	name := ""
 	p.root.walk(".", func(at string, n *memInode) {
 		if n == file {

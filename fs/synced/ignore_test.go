@@ -57,10 +57,12 @@ func TestIgnoredFilesStayWhenARemovedDirectoryMoves(t *testing.T) {
 		sim.writeAndSettle(append(manyFiles("d", files), "d/private", "secret", "other", "1")...)
 		sim.drive.remove("d")
 		sim.settle()
+
 		sim.a.chooseKeep()
 		sim.a.move("d", "new")
 		sim.a.start()
 		sim.settle()
+
 		if sim.drive.find("new") == nil || sim.drive.find("new/private") != nil {
 			t.Errorf("with %d files, the drive has %v", files, sim.drive.files())
 		}
@@ -79,6 +81,7 @@ func TestNewDirectoryWithAnOldInodeIsNotIgnoredSilently(t *testing.T) {
 func TestPreviewShowsEffectOfNewIgnoreList(t *testing.T) {
 	sim := newSimulation(t, 1, "private")
 	sim.writeAndSettle("private/f", "1", "videos/f", "2", "d/a.o", "3", "d/b", "4")
+
 	sim.a.remove("videos")
 	sim.a.write("new", "5")
 	sim.a.ignore = []string{"d", "*.o", "typo"}
@@ -96,8 +99,10 @@ func TestPreviewNamesFilesThatHaveLostTheirPattern(t *testing.T) {
 	sim.writeAndSettle("d/secret", "1", "d/f", "2", "other", "3")
 	sim.a.move("d", "d.bak")
 	sim.settle()
+
 	sim.a.ignore = []string{"d/secret"}
 	sim.a.start()
+
 	v, err := sim.a.pair.PreviewChange(t.Context(), []string{"d/secret", "*.bak"})
 	got := fmt.Sprint(v.Unignored, err)
 	sim.require(got == "[d.bak/f d.bak/secret] <nil>", "%s", got)

@@ -52,6 +52,7 @@ func TestOldVersionWithMismatchedStampIsKept(t *testing.T) {
 	sim.a.write(dir+"f", "2")
 	sim.a.move(dir+"f", dir+"00000002-"+stampOf(sim.a.find(dir+"f").FileInfo)+".f")
 	clear(sim.saved)
+
 	sim.a.start()
 	sim.requireConvergesTo()
 	sim.a.requireOldVersions("1")

@@ -85,6 +85,7 @@ func TestChunkHashesFollowTheirFile(t *testing.T) {
 	sim.a.start()
 	sim.settle()
 	sim.require(len(sim.a.find(chunksDir).children) == 1, "a full scan has not removed just the unused hashes")
+
 	sim.must(sim.a.pair.Detach(context.Background()))
 	sim.require(sim.a.find(chunksDir) == nil, "the hashes have outlasted the pair")
 }

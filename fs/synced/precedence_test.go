@@ -88,10 +88,12 @@ func TestLocalVersionsKeepTheirNamesIfTheDriveWentBack(t *testing.T) {
 
 func TestLaptopOlderThanBackupRevertsNoFile(t *testing.T) {
 	sim := newSimWithFiles(t, "here", "1", "there", "2")
+
 	sim.a.write("here", "3")
 	sim.drive.write("there", "4")
 	sim.drive.copyBack(sim.drive.root, true)
 	sim.drive.era = "new drive"
+
 	sim.a.resumeWithKeep()
 	sim.drive.requireFiles("here", "3", "here.conflict-1", "1", "there", "4", "there.conflict-1", "2")
 }
@@ -108,9 +110,11 @@ func TestFileThatIsWrittenAfterKeepKeepsItsName(t *testing.T) {
 	sim := newSimWithFiles(t, "f", "1")
 	backup := sim.drive.root.clone()
 	sim.writeAndSettle("f", "2")
+
 	sim.drive.restore(backup)
 	sim.a.chooseKeep()
 	sim.drive.write("f", "3")
+
 	sim.a.runRound()
 	sim.drive.requireFiles("f", "3", "f.conflict-1", "2")
 }
@@ -119,8 +123,10 @@ func TestRepositoryKeepsItsNameAsAWhole(t *testing.T) {
 	sim := newSimWithFiles(t, "old/.git/HEAD", "1", "used/.git/HEAD", "2")
 	backup := sim.drive.root.clone()
 	sim.writeAndSettle("old/.git/HEAD", "3", "used/.git/HEAD", "4")
+
 	sim.drive.restore(backup)
 	sim.drive.write("used/f", "5")
+
 	sim.a.resumeWithKeep()
 	for _, p := range []*site{sim.a.site, sim.drive} {
 		p.requireFiles("old/.git/HEAD", "3", "old.conflict-1/.git/HEAD", "1",

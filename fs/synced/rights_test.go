@@ -54,8 +54,10 @@ func TestAddedRightsStayOnTheirSide(t *testing.T) {
 	for _, name := range []string{"d", "d/f", "edited", "renamed"} {
 		sim.a.chmod(name, 0o666)
 	}
+
 	sim.a.write("edited", "4")
 	sim.a.move("renamed", "g")
+
 	sim.converge()
 	for _, name := range []string{"d", "d/f", "edited", "g"} {
 		sim.requireModes(name, 0o666, 0o644, 0o644)

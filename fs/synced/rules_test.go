@@ -88,6 +88,7 @@ func TestPreviewChangesNothing(t *testing.T) {
 	sim.a.write("both", "3")
 	sim.a.write("up", "44")
 	sim.drive.write("down", "555")
+
 	sim.hook = func(c *treeCall) { sim.require(!c.isMutation(), "it calls %s", c.op) }
 	v, err := sim.a.pair.Preview(t.Context())
 	sim.require(err == nil && fmt.Sprint(v) == "{{1 2} {1 3} 1 [both] [] [] [] []}", "%v, %v", v, err)
@@ -98,6 +99,7 @@ func TestDetachLeavesTheFiles(t *testing.T) {
 	sim.a.write("g", "2")
 	sim.onceBefore(isRenameOf("g"), func(c *treeCall) { injectedFaults[0].inject(sim, c) })
 	sim.a.runRound()
+
 	sim.must(sim.a.pair.Detach(t.Context()))
 	sim.drive.requireFiles("f", "1")
 	sim.a.requireFiles("f", "1", "g", "2")
@@ -118,6 +120,7 @@ func TestRenamedFolderMovesNoBytes(t *testing.T) {
 	sim.a.ensureInode("new", Dir)
 	sim.a.move("d", "new/name")
 	sim.a.move("new/name/e", "e")
+
 	sim.hook = func(c *treeCall) {
 		sim.require(c.op != "read" || c.path == c.by.pair.markerName(), "it reads %s", c.path)
 	}
@@ -128,6 +131,7 @@ func TestRenamedFolderMovesNoBytes(t *testing.T) {
 func TestRenameAcrossQuotasCopies(t *testing.T) {
 	sim := newSimWithFiles(t, "d/f", "1")
 	sim.a.move("d", "e")
+
 	sim.hook = func(c *treeCall) {
 		if c.op == "rename" && c.path[0] != c.to[0] {
 			c.err = syscall.EXDEV
@@ -143,6 +147,7 @@ func TestModeAndMtimeAreSynced(t *testing.T) {
 	for name, perm := range want {
 		sim.a.setAttrs(name, perm, 42)
 	}
+
 	sim.converge()
 	for name, perm := range want {
 		sim.require(sim.b.find(name).Perm == perm && sim.b.find(name).Mtime == 42,
@@ -519,6 +524,7 @@ func TestRenameWaitsForASilentPeer(t *testing.T) {
 func TestRenameOfALargeFolderNeedsFewItems(t *testing.T) {
 	sim := newSimWithFiles(t, manyFiles("d", 30)...)
 	sim.b.move("d", "e")
+
 	sim.must(sim.b.pair.withTrees(t.Context(), func(r *syncRound) error {
 		s := r.newDiffScanner(r.base)
 		s.mayUseOutline = true

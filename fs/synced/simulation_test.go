@@ -188,6 +188,7 @@ func (sim *simulation) converge() map[string]string {
 	for _, l := range sim.laptops() {
 		sim.require(l.pair.Report().State == Equal && maps.Equal(l.files(), files), "%s is not equal", l.name)
 	}
+
 	named := slices.Collect(maps.Values(files))
 	for data := range sim.saved {
 		sim.require(slices.Contains(named, data), "%q is lost", data)

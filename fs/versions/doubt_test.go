@@ -146,6 +146,7 @@ func (s *scenario) requirePlanAfter(story, want string) {
 			s.t.Fatal(event)
 		}
 	}
+
 	s.requirePlan(teacher, ask, want)
 }
 

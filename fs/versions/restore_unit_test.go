@@ -131,6 +131,7 @@ func TestNewDatabaseGetsNoOldJournal(t *testing.T) {
 	s := newScenario(t)
 	plan := s.planDatabase()
 	s.save("/a.db", "new")
+
 	s.restore(plan, func(meta.Op) { s.expectNoJournal() })
 	s.expectNoJournal()
 	s.expectAllSkipped(plan, Changed)

@@ -205,6 +205,7 @@ func TestSnapshotVersionNeedsReadPermission(t *testing.T) {
 				s.snapshot()
 				then := s.tick()
 				discard("/f")
+
 				s.expectVersionAccess(teacher, "/f", then, true)
 				s.expectVersionAccess(pupil, "/f", then, want)
 			})
@@ -217,6 +218,7 @@ func TestPlanRevealsNothingAboutUnreadableContents(t *testing.T) {
 	s.save("/guessed", "42")
 	s.create("/pages", meta.File, 0o644)
 	s.mustApply(meta.SetAttr{Ino: s.stat("/pages").Ino, Mask: meta.SetSize, Size: 4096, Time: s.tick()})
+
 	then := s.tick()
 	s.save("/guessed", "42")
 	s.remove("/pages")

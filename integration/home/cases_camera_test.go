@@ -27,6 +27,7 @@ func runCameraCase(t *testing.T, play func(*homeFixture)) {
 		})
 		c.Must(c.recordFilm(0))
 		c.setSnapshotSchedule("/", "hourly=24,daily=7,monthly=12")
+
 		c.waitUntil("there is a snapshot", func() bool { return len(c.snapshots().Snapshots) == 1 })
 		play(c)
 	})

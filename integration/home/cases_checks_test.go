@@ -51,6 +51,7 @@ func TestFsckReportsEveryDamagedFile(t *testing.T) {
 				}
 			}
 		}
+
 		h.Must(errUnless(len(want) > 2)) // by chance, the first disk takes one file in seventeen
 		h.Must(m.Use(func(d Mount) error { return cmp.Or(d.Unlink(path(0)), d.Unlink(path(1)), d.SyncDir("/1")) }))
 
@@ -138,6 +139,7 @@ func TestDurableScanAgreesWithWalk(t *testing.T) {
 					return n.CreateSnapshot(ctx, dir, "s", false)
 				})
 			}
+
 			use(func(d Mount) error { return d.Truncate(f, pick(c.rng, 0, 600, miB)) })
 			compare()
 			use(func(d Mount) error { return cmp.Or(d.Unlink(f), d.SyncDir(dir)) })

@@ -51,6 +51,7 @@ func runDiskFixture(t *testing.T, nasLeads bool, play func(diskFixture)) {
 		for i := range 20 {
 			c.save(c.first, fmt.Sprint("/photo", i), 200*kiB)
 		}
+
 		c.Must(c.first.Use(func(d Mount) error { return d.CopyFile("/photo0", "/clone") }))
 		c.saved["/clone"] = c.saved["/photo0"]
 		mustCtl(c.first, func(ctx context.Context, n *node.Node) (any, error) {

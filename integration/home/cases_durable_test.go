@@ -125,6 +125,7 @@ func (c *homeFixture) requireUnsafeWithoutMount(m *Machine) {
 	m.Start()
 	time.Sleep(10 * time.Second)
 	defer m.daemon.Store(m.daemon.Swap(m.newest.Load())) // usually its mount lets requests in
+
 	if why := mustStatus(m).Cluster.Reason; !strings.Contains(why, "--mount") ||
 		isDurable(c.first, "/") || isDurable(m, "/") {
 		c.Failf("the journal is overlooked: %q", why)

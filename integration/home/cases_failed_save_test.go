@@ -64,6 +64,7 @@ func TestFailedSavesKeepOldContentsRestorable(t *testing.T) {
 		if emptied.Entries != 1 || emptied.Held.Count != docs {
 			h.Failf("emptying gave %+v", emptied)
 		}
+
 		h.Must(laptop.Use(func(d Mount) error { return d.Unlink("/film") }))
 		writeUntilFull(laptop)
 

@@ -44,6 +44,7 @@ func (c *homeFixture) loseHomeAndCheck(files map[string][]byte) string {
 	top := c.loseHomeSiteWithLag(peerStatus(c.first, c.membersWhere((*Machine).Far)[0]).Far.BehindBytes > 0)
 	c.first = c.members[0]
 	c.first.Move(0)
+
 	c.saved = map[string][]byte{}
 	for path, data := range files {
 		c.saved[top+path] = data
@@ -126,6 +127,7 @@ func TestFarStateAdvancesUnderSteadyWrites(t *testing.T) {
 		second := maps.Clone(c.saved)
 		c.saved["/database"] = slices.Clone(second["/database"])
 		time.Sleep(3 * time.Second) // the state is taken
+
 		for i := range 30 {
 			c.overwriteScattered("/database", 1+i%4)
 			c.save(c.first, fmt.Sprint("/recording", i), miB)
@@ -263,6 +265,7 @@ func TestFullFarPeerResumesAfterDropState(t *testing.T) {
 		time.Sleep(time.Hour) // the next state has both films
 		c.startAll()
 		time.Sleep(10 * time.Second)
+
 		c.waitUntil("the status names the command", func() bool {
 			return strings.Contains(fmt.Sprint(c.first.Healthy()), "dfsctl peer drop-state "+far.Name)
 		})

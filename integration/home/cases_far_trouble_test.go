@@ -34,6 +34,7 @@ func TestCorruptFarStateIsNotReportedComplete(t *testing.T) {
 		mustCtl(far, func(ctx context.Context, n *node.Node) (admin.Scrub, error) {
 			return n.Scrub(ctx, admin.ScrubStart)
 		})
+
 		c.waitUntil("the rot is known", func() bool { s, _ := c.first.Status(); return s.Repair.DamagedReplicas > 0 })
 
 		if s := peerStatus(c.first, far).Far; s.State != nil {
@@ -94,6 +95,7 @@ func TestDurableAsksForStateOfNewFarPeer(t *testing.T) {
 		c.save(c.first, "/note", 100)
 		c.save(c.first, "/film", miB)
 		c.awaitHealth()
+
 		c.discardFile("/film")
 		c.waitUntil("the room is free", func() bool { return c.storedAtHome() == 0 })
 		c.join(officeHardware)
@@ -129,11 +131,13 @@ func TestLostFileBlocksNextFarState(t *testing.T) {
 		c.awaitHealth()
 		c.save(c.first, "/too late", 100*kiB)
 		time.Sleep(2 * time.Second)
+
 		c.loseHomeAndCheck(nil)
 		next := c.join(officeHardware)
 		if why := peerStatus(c.first, next).Far.NoState; !strings.Contains(why, "lost") {
 			c.Failf("the status says %q", why)
 		}
+
 		c.discardFile("/too late")
 		c.awaitHealth()
 	})

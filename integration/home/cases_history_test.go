@@ -113,10 +113,12 @@ func TestDryRunPromisesNoBytesThatACloneKeeps(t *testing.T) {
 	runWithServers(t, 1, func(c *homeFixture) {
 		c.save(c.first, "/0", 2*miB)
 		c.save(c.first, "/1", 2*miB)
+
 		c.Must(c.first.Use(func(d Mount) error { return d.CopyFile("/0", "/clone") }))
 		mustCtl(c.first, func(ctx context.Context, n *node.Node) (any, error) {
 			return n.CreateSnapshot(ctx, "/", "s", false)
 		})
+
 		c.Must(c.overwritePhotos(0, 2))
 		if freed := *c.dryRunSnapshotRemoval("s").FreedBytes; freed != miB {
 			c.Failf("the dry run promises %d bytes", freed)

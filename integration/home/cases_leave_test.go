@@ -140,6 +140,7 @@ func (c *homeFixture) checkRescued(laptop *Machine, want ...string) {
 		left, err := filepath.Glob(filepath.Join(laptop.dir, "data", "journal", "unsealed.*"))
 		return err == nil && len(left) == 0
 	})
+
 	c.checkSaved(c.first)
 	c.Must(c.first.Use(func(d Mount) error {
 		names, err := d.List(lostFound)

@@ -83,6 +83,7 @@ func TestTightLoopKeepsItsFirstAndLastSaves(t *testing.T) {
 		for _, v := range slices.Backward(list.Versions) {
 			sizes = append(sizes, v.Size)
 		}
+
 		n := len(sizes)
 		if n < first || n > saves/2 || sizes[first-1] != first || sizes[n-2] < 2*first || sizes[n-1] != saves {
 			h.Failf("the saves %v are kept; want the first %d, a few later ones, and the last", sizes, first)

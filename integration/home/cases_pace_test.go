@@ -95,6 +95,7 @@ func TestWaitDurableEndsBatchingOfFsyncs(t *testing.T) {
 		if isDurable(c.laptop, "/note") {
 			c.Failf("the servers have not paused")
 		}
+
 		time.Sleep(time.Second)
 		if !isDurable(c.laptop, "/note") {
 			c.Failf("the servers still pause")
@@ -106,6 +107,7 @@ func TestTrickleDoesNotHoldBackFreedSpace(t *testing.T) {
 	runDuringFsyncBatching(t, func(c *oneVoterFixture) {
 		store := c.voter.daemon.Load().node.FileAdminService.Upkeep.Blocks
 		before := store.Usage().Live
+
 		c.Must(c.voter.Use(func(d Mount) error { return d.Truncate("/large", 1) })) // 0 would leave a version
 		time.Sleep(time.Second)
 		if after := store.Usage().Live; after >= before/10 {

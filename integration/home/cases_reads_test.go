@@ -243,6 +243,7 @@ func TestFsckFindsDamageInAFileThatChanges(t *testing.T) {
 		}
 		time.Sleep(5 * time.Second)
 		h.Must(errUnless(pc.Rot(extentsOf(pc, "/image")[0].ID)))
+
 		defer pc.SystemDisk().OnRequest(func(c disk.Syscall) error {
 			if c.Op == disk.OpRead {
 				time.Sleep(remoteRoundTrip)
@@ -255,6 +256,7 @@ func TestFsckFindsDamageInAFileThatChanges(t *testing.T) {
 		found := mustCtl(laptop, func(ctx context.Context, n *node.Node) (admin.Fsck, error) {
 			return n.Fsck(ctx, "/image", false)
 		})
+
 		if len(written) == 0 {
 			t.Error("fsck ended too early for this test")
 		}

@@ -217,6 +217,7 @@ func TestUnannouncedSleepKeepsReservationUntilExpiry(t *testing.T) {
 				time.Sleep(100 * time.Millisecond)
 				c.repeat(1, c.one, flockStep(false, true), path)
 			}
+
 			wake = c.one.Sleep(false, time.Second)
 			c.Must(try(false, path))
 			if err := try(true, path); !errors.Is(err, fault.Locked) {

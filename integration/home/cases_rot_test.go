@@ -50,6 +50,7 @@ func leaveAfterRotAndRemoval(h *Home, servers, holders, rotten int) {
 		s.Must(err)
 		byID[status.Self.ID] = m
 	}
+
 	holder := func(shard int) *Machine { return byID[extent.Replicas[shard].Peer] }
 	if !holder(rotten).Rot(extent.ID[:len(extent.ID)-2]) { // the last byte is the number of a shard
 		s.Failf("%s lacks the extent", holder(rotten))

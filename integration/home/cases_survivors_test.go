@@ -311,6 +311,7 @@ func (b *recoveryFixture) givenUpByName() {
 	if next := fault.NextStep(b.removeServer(b.desktop.Name)); !strings.Contains(next, "--force-lost") {
 		b.Failf("the advice is %q", next)
 	}
+
 	b.laptop.Stop()
 	b.laptop.Start()
 	b.desktop.Start()
@@ -321,6 +322,7 @@ func (b *recoveryFixture) serverIsBack() {
 	b.recoverWhileDesktopIsOff()
 	b.server.Start()
 	b.requireRejoinBlocked(b.server, "it was given up")
+
 	b.desktop.Start()
 	b.requireRejoinDoubted(b.desktop, "still runs")
 	b.rejoin(b.server, "", true)

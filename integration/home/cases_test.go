@@ -108,6 +108,7 @@ func TestCommandFindsNewDirectoryOfAnotherPeer(t *testing.T) {
 		a := h.Add(serverHardware, nil)
 		others := []*Machine{h.Add(serverHardware, a), h.Add(serverHardware, a)}
 		h.Await("the drive is healthy", a.Healthy)
+
 		for i := range 40 {
 			dir := fmt.Sprint("/", i)
 			h.Must(a.Use(func(d Mount) error { return d.Mkdir(dir) }))

@@ -63,6 +63,7 @@ func TestVoteMovesBeforeSleep(t *testing.T) {
 		if took := time.Since(began); took >= stage.CheckInterval {
 			h.Failf("it took %v, so a step has waited for the leader's next round", took)
 		}
+
 		h.Must(spare.Use(saveNote))
 
 		spare.Stop()

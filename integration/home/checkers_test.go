@@ -167,6 +167,7 @@ func (s *scenario) checkNotStale(m *Machine, f *folderModel) error {
 	} else if errors.Is(err, fs.ErrNotExist) {
 		s.Failf("a stale read: %s lists a name that it does not find: %v", m, err)
 	}
+
 	if wrong := seen.checkExplainedBy(states...); err == nil && wrong != nil {
 		s.Failf("a stale read: %s on %s: %v", f.path, m, wrong)
 	}
@@ -198,6 +199,7 @@ func (p *simulatedUser) checkDurableIsTrue(m *Machine, path string, born time.Ti
 	if len(p.knownServers()) > 1 && alone() && isDurable(m, path) && alone() {
 		p.Failf("%s calls %s durable, which only one server can have", m, path)
 	}
+
 	for _, far := range p.machines {
 		if off := p.offSince(born); far.Far() && off(far) && isDurable(m, path) && off(far) {
 			p.Failf("%s calls %s durable, which %s cannot have", m, path, far)
@@ -231,6 +233,7 @@ func (s *scenario) checkAllIsFreed() {
 	for _, plan := range s.snapshots().Schedules {
 		s.setSnapshotSchedule(string(plan.Dir), "off")
 	}
+
 	for _, snapshot := range s.snapshots().Snapshots {
 		mustCtl(m, func(ctx context.Context, n *node.Node) (admin.SnapshotsDeleted, error) {
 			return n.DeleteSnapshots(ctx, string(snapshot.Dir), []string{snapshot.Name}, false)

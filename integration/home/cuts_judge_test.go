@@ -173,11 +173,13 @@ func (a cutOutcome) judgeEvents() error {
 			return fmt.Errorf("no event names %s", name)
 		}
 	}
+
 	for name := range a.lostAndFound {
 		if !a.eventNames(lostFound, name) {
 			return fmt.Errorf("no event names %s in lost+found", name)
 		}
 	}
+
 	for i, c := range a.calls[:a.early] {
 		if c.is("truncate") && a.meanwhile == serverReplaces {
 			continue // it concerns only the replaced file
@@ -216,6 +218,7 @@ func (a cutOutcome) judgeDatabase() error {
 		}
 		allowed = []string{rows}
 	}
+
 	if !slices.Contains(allowed, a.end[dbName]) {
 		return fmt.Errorf("the rows must be %q", allowed)
 	}

@@ -216,6 +216,7 @@ func (p savingProcess) query() (rows string, err error) {
 	if err := cmp.Or(p.runCalls("lock db"), p.readTree("", t)); err != nil {
 		return "", err
 	}
+
 	rows = t[dbJournal]
 	if rows == "" {
 		return t[dbName], nil

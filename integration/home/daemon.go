@@ -74,6 +74,7 @@ func (d *daemon) serve(request func(context.Context) error) error {
 		return ErrOff
 	}
 	defer d.requests.Done()
+
 	ctx, cancel := context.WithTimeout(d.mounted, AwaitTimeout)
 	defer cancel()
 	if err := request(ctx); !d.killed.Load() {

@@ -160,6 +160,7 @@ func (e folderEditor) remove(name string) error {
 		}
 		e.removed = append(e.removed, trashedFile{f, name, time.Now().Add(keep)})
 	}
+
 	if !slices.Contains(e.newFor, e.machine) {
 		e.early = append(e.early, earlyChange{e.machine, len(e.earlier), name})
 	}

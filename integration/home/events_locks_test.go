@@ -210,6 +210,7 @@ func (f *lockedFile) useLock(d randomSource, file, copied File, write bool) erro
 	} else if err != nil {
 		return err
 	}
+
 	f.judgeGrant(claim)
 
 	time.Sleep(f.drawHoldTime(d))
@@ -274,6 +275,7 @@ func (f *lockedFile) runRound(accident outageFunc) {
 			runtime.Goexit()
 		}
 	}()
+
 	start := func(ctx context.Context, m *Machine) {
 		rng := f.rng.fork()
 		writes := pick(rng, 0, 0, 1, 4)

@@ -28,11 +28,13 @@ func leaveMachine(s *scenario) {
 func leaveWithOnlyGoodCopy(s *scenario) {
 	m := pick(s.rng, s.servers()...)
 	data := s.rng.bytes(50 * kiB)
+
 	var path string
 	s.Must(s.newGuest().editFolder(m, s.album, true, func(e folderEditor) error {
 		path = e.newFile(data)
 		return e.drive.SaveFile(path, data)
 	}))
+
 	s.members = s.membersExcept(m)
 	s.fastestServer().Rot(extentsOf(m, path)[0].ID)
 	s.leaveCluster(m)
@@ -54,9 +56,11 @@ func (s *scenario) destroy(m *Machine) {
 		s.trouble.begin()
 		s.pickVictim([]*Machine{m}).Crash()
 	})
+
 	s.Logf("%s will not come back", m)
 	s.members = s.membersExcept(m)
 	s.allowLossOfEarlyChanges(m)
+
 	if alone {
 		s.allowLossOfUnsyncedChanges()
 		s.recoverFrom(s.members)

@@ -57,6 +57,7 @@ func partitionMachine(s *scenario, among []*Machine) (*Machine, func()) {
 	if len(among) > 3 {
 		apart = append(apart, pick(s.rng, among...))
 	}
+
 	move := func(side int) {
 		for _, m := range apart {
 			m.Move(side)
@@ -115,6 +116,7 @@ func overlapTwoOutages(s *scenario) {
 	s.runUnderLoad(func() {
 		s.trouble.begin()
 		m, endFirst := pick(s.rng, crashMachine, stopMachine, suspendMachine, partitionMachine)(s, s.members)
+
 		time.Sleep(s.randomAbsence())
 		_, endSecond := pick(s.rng, crashMachine, stopMachine, suspendMachine)(s, s.membersExcept(m))
 		time.Sleep(s.rng.upTo(5 * time.Second))
@@ -161,6 +163,7 @@ func crashAfterClose(s *scenario) {
 		return cmp.Or(e.create(""), e.randomChange(), e.randomChange(),
 			e.drive.Create(e.newFile(data), func(f File) error { return f.WriteAt(data, 0) }))
 	}))
+
 	s.trouble.begin()
 	m.Crash()
 	m.Start()

@@ -68,6 +68,7 @@ func (p *overlappingOutages) beginOutage() {
 	m := pick(p.rng, p.healthy...)
 	p.excludeFromOutages(m)
 	time.Sleep(time.Until(m.online))
+
 	_, end := pick(p.rng, crashMachine, crashMachine, stopMachine, suspendMachine, partitionMachine)(
 		p.scenario, []*Machine{m})
 	p.ends = append(p.ends, func() { end(); p.healthy = append(p.healthy, m) })
@@ -115,6 +116,7 @@ func (p *overlappingOutages) leave() {
 	m := pick(p.rng, p.healthy...)
 	p.excludeFromOutages(m)
 	p.members = p.membersExcept(m)
+
 	p.left.Store(m, true)
 	p.commands.Go(func() {
 		p.retryCommand(m, "leave", func(ctx context.Context, n *node.Node) error { return n.Leave(ctx) })

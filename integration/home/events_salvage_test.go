@@ -38,6 +38,7 @@ func salvageAllDisks(s *scenario) {
 	s.Logf("salvage, with the metadata of %s", cmp.Or(opts.MetadataFrom, "all"))
 	report, err := salvage.Run(context.Background(), opts)
 	s.Must(err)
+
 	// Without a log, unequal clocks and writes that a crash has cut off can cast doubt on a file. It must be whole.
 	for _, file := range report.Missing {
 		if opts.MetadataFrom == "" || !strings.HasPrefix(file.Cause, "by the clocks") {

@@ -174,11 +174,13 @@ func removeAndRestoreFolder(s *scenario) {
 	f := s.fullestFolder()
 	m := s.randomMember()
 	s.Logf("%s: rm -r %s, and trash restore", m, f.path)
+
 	s.Must(m.Use(func(d Mount) error {
 		err := cmp.Or(d.SaveFile(f.pathOf("journal"), []byte("undo")), d.Unlink(f.pathOf("journal")))
 		time.Sleep(20 * time.Second) // the daemon cannot tell these programs apart, because they are no processes
 		return cmp.Or(err, removeBelow(d, f.path), d.Rmdir(f.path))
 	}))
+
 	mustCtl(s.randomMember(), func(ctx context.Context, n *node.Node) (admin.Restored, error) {
 		return n.RestoreTrash(ctx, admin.TrashAsk{Path: admin.Path(f.path)})
 	})

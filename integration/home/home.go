@@ -59,6 +59,7 @@ func (h *Home) end() {
 		all.Go(func() { m.halt(); m.disks.Settle() })
 	}
 	all.Wait()
+
 	if h.t.Failed() || *printHistory {
 		h.print(h.t.Output())
 	}

@@ -214,6 +214,7 @@ func corruptManyFiles(s *scenario) {
 	if found := s.fsck().Damaged; len(found) != len(paths) {
 		s.Failf("fsck names %+v", found)
 	}
+
 	s.leaveCluster(s.members[2])
 	s.discardDir(dir)
 }

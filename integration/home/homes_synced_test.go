@@ -151,6 +151,7 @@ func (s *scenario) appendOnDrive(m *Machine, d randomSource) {
 			return cmp.Or(f.WriteAt([]byte("\n"+line), len(old)), f.Sync()) // the last append may be torn
 		})
 	})
+
 	s.Logf("    %s: append %s to %s: %v", m, strings.Fields(line), name, err)
 	if err == nil && s.trouble.noneSince(phase) {
 		s.syncedFolders.wanted.LoadOrStore(line, true)

@@ -65,6 +65,7 @@ func (w *officeWorkload) readNewest(m *Machine, n int) {
 	paths := w.saved[max(0, len(w.saved)-n):]
 	w.reads += len(paths)
 	w.mu.Unlock()
+
 	w.Must(m.Use(func(d Mount) error {
 		for _, path := range paths {
 			if got, err := d.ReadFile(path); err != nil || !bytes.Equal(got, documentAt(path)) {
@@ -85,6 +86,7 @@ func (w *officeWorkload) runDuring(machines []*Machine, meanwhile func()) {
 		people.Wait()
 	}
 	defer finish() // meanwhile may fail the test
+
 	for _, m := range machines {
 		people.Go(func() { w.runOn(ctx, m) })
 	}
@@ -252,6 +254,7 @@ func TestServersTakeOverFromDesktopsWithoutErrors(t *testing.T) {
 		w.Must(errUnless(!peerStatus(servers[0], servers[2]).Voter))
 		w.switchOn(servers[2])
 		time.Sleep(10 * time.Second)
+
 		w.runDuring(servers, func() {
 			runInParallel(desks, (*Machine).Stop)
 			time.Sleep(voters.Grace + time.Minute)
@@ -277,6 +280,7 @@ func TestLabShutdownAndRestartCauseNoErrors(t *testing.T) {
 			l.CutPower(unplugged...)
 			time.Sleep(testenv.ByTier(0, 20*time.Second, AwaitTimeout)) // the longest time lets them be declared dead
 		})
+
 		for _, m := range servers {
 			w.runDuring(late, func() { l.CutPower(m) })
 			w.runDuring(late, func() { w.switchOn(m) })

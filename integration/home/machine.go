@@ -136,6 +136,7 @@ func (m *Machine) awaitRestart(ctx context.Context, err error) bool {
 	if errors.Is(err, fault.NoSpace) && m.disks.Free(m.SystemDisk().dir) < datadir.StartReserve {
 		return clock.Sleep(ctx, time.Second) // the service is started again until there is room
 	}
+
 	again := errors.Is(err, recovery.ErrRestart) || (err != nil && m.newest.Load().mayFail.Load())
 	return again && clock.Sleep(ctx, 100*time.Millisecond)
 }

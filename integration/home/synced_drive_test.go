@@ -66,6 +66,7 @@ func (t driveTree) Stat(p string) (synced.FileInfo, error) {
 	if err != nil {
 		return synced.FileInfo{Kind: synced.Unknown}, treeError(err)
 	}
+
 	info := synced.FileInfo{
 		Kind:  synced.File,
 		Ino:   uint64(st.Ino),

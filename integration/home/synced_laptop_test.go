@@ -125,6 +125,7 @@ func (l *syncedFolder) edit(d randomSource) {
 	name, other := d.documentPath(dir), d.documentPath(dir)
 	old, err := os.ReadFile(l.localPath(name))
 	l.Must(ignoreErr(err, fs.ErrNotExist))
+
 	switch exists := err == nil; {
 	case exists && d.oneIn(5):
 		l.Logf("    %s removes %s", l.name, name)

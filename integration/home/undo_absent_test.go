@@ -44,6 +44,7 @@ func TestAbsentWriterDoesNotBlockRestore(t *testing.T) {
 					return nil
 				})
 			})
+
 			c.Logf("the close returns %v", err)
 			c.first.mustHave(name, []byte("good"))
 			c.first.mustHave(lostFound+name, []byte("unflushed"))

@@ -70,11 +70,13 @@ func (s *undoFixture) hideOrPublish() {
 	s.takeSnapshot()
 	s.pause()
 	s.save(p, saveStyles[slices.IndexFunc(saveStyles, func(how saveStyle) bool { return how.fate == changedInPlace })])
+
 	p.private = !p.private
 	if p.private {
 		into = path.Dir(s.fileNamed("diary").path)
 	}
 	s.moveFolder(p, into)
+
 	s.checkTrackedFiles()
 }
 

@@ -285,6 +285,7 @@ func (s *undoFixture) restoreAt(uid uint32, path string, at time.Time, papers ..
 		i := slices.IndexFunc(done.Skips, func(f admin.SkippedFile) bool { return string(f.Path) == p.path })
 		named := i >= 0
 		temporary := named && done.Directory && done.Skips[i].Cause == "temporary"
+
 		switch {
 		case temporary && exact != nil && exact.fate == unlinked: // by its own writer, so it must be asked for by name
 			s.restoreAt(uid, p.path, at, p)

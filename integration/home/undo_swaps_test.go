@@ -69,6 +69,7 @@ func (s *undoFixture) swapAndRestore(how swapMethod) {
 			return cmp.Or(err, m.As(annID).SaveFile(prepared, next.data))
 		})
 	}
+
 	snapshot := func() {
 		s.Must(s.activeMachine.Ctl(func(ctx context.Context, n *node.Node) error {
 			_, err := n.CreateSnapshot(ctx, top, "before", false)

@@ -273,6 +273,7 @@ func (s *undoFixture) overwriteBeyondCapacity() {
 			return m.overwrite("/busy", func(f File) error { return f.WriteAt(make([]byte, size), 0) })
 		})
 	}
+
 	for _, p := range s.trackedFiles {
 		p.allowEviction(truncated, renamedOver, movedAside)
 	}
@@ -287,6 +288,7 @@ func (s *undoFixture) fillDrive() {
 	for _, p := range s.trackedFiles {
 		p.allowEviction(trashEnds...)
 	}
+
 	s.checkTrackedFiles()
 	s.restoreByID()
 	s.checkTrackedFiles()

@@ -67,6 +67,7 @@ func TestQueueRemembersALookupUntilTheLastEventOfItsName(t *testing.T) {
 		expect(true, true)
 		q.finish(e, e.latest)
 	}
+
 	expect(false, false)
 	if len(q.names)+len(q.nameEventCounts) > 0 {
 		t.Errorf("left: %v, %v", q.names, q.nameEventCounts)

@@ -154,6 +154,7 @@ func TestReplayerRepeatsOnlyWatchedEventsThenIdles(t *testing.T) {
 		r.expectSteps("close g", r.appendToFile("g"))
 		r.expectSteps("touch g", r.Chmod("g", 0o755))
 		r.expectSteps("remove g", r.Remove("g"))
+
 		r.replayer.postponedDirs = nil // each pass sets it
 		r.wait(24 * time.Hour)
 		if r.replayer.postponedDirs != nil || len(r.replayer.Queue.events) > 1 {
@@ -247,6 +248,7 @@ func TestCloseIsReplayedOnlyAfterTheWriterCloses(t *testing.T) {
 		r.expectSteps("create f, touch f", r.appendToFile("f"))
 		reportOpen(fault.Timeout)
 		r.expectSteps("")
+
 		r.onClosedFiles = func() (bool, error) { // the next writer begins while the answer is on its way
 			reportOpen(nil)
 			return true, r.appendToFile("f")
@@ -254,6 +256,7 @@ func TestCloseIsReplayedOnlyAfterTheWriterCloses(t *testing.T) {
 		r.expectSteps("touch f")
 		r.onClosedFiles = nil
 		r.expectSteps("close f")
+
 		reportOpen(fault.Ended)
 		r.expectSteps("touch f", r.appendToFile("f"))
 		r.onClosedFiles = nil
@@ -291,6 +294,7 @@ func TestRefusedStepsFallBackToWeakerEvents(t *testing.T) {
 		r.expectSteps("touch ., touch c", r.Rename("b", "c"))
 		r.refusals = map[CallKind]error{Remove: errForbidden}
 		r.expectSteps("touch .", r.Rmdir("c"))
+
 		r.refusals = map[CallKind]error{Close: InUse}
 		r.expectSteps("create f, touch f", r.appendToFile("f"))
 		r.refusals = map[CallKind]error{Touch: errForbidden}
@@ -305,6 +309,7 @@ func TestGapTouchesWatchedDirectories(t *testing.T) {
 		r.expectSteps("touch .")
 		r.refusals = map[CallKind]error{Create: fault.Timeout}
 		r.expectSteps("touch .", r.Mkdir("d"))
+
 		r.watched = nil
 		r.replayer.Queue.NoteLoss()
 		r.expectSteps("")

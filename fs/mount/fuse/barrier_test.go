@@ -181,6 +181,7 @@ func checkRequestBehindLockedPage(t *testing.T, opts Options, ask func(dir int, 
 	var programs sync.WaitGroup
 	programs.Go(func() { _, _ = unix.Read(file, make([]byte, 1)) })
 	<-driver.arrived
+
 	_, err = d.FS.Setattr(ctx, ino, meta.SetAttr{Mask: meta.SetMtime, Mtime: 1, Time: 1})
 	must(err)
 	var answered atomic.Bool

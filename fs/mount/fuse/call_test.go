@@ -179,6 +179,7 @@ func stillWaitsForReply(t *testing.T, s *Server, pid int) bool {
 			return false
 		}
 	}
+
 	for range 1000 { // the kernel may need this long to act on the signal
 		var st unix.Statfs_t
 		if err := unix.Statfs(s.Point(), &st); err != nil {

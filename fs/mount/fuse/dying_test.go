@@ -102,6 +102,7 @@ func killStuckDaemon(t *testing.T, old bool) {
 			t.Error(err)
 		}
 	})
+
 	for at, _ := mount.TopMountAt(point); at == nil; at, _ = mount.TopMountAt(point) {
 		time.Sleep(time.Millisecond)
 	}
@@ -115,6 +116,7 @@ func killStuckDaemon(t *testing.T, old bool) {
 	if err := cmd.Process.Kill(); err != nil {
 		t.Fatal(err)
 	}
+
 	late := time.After(30 * time.Second)
 	for range 2 {
 		select {

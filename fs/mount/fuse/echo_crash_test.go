@@ -178,6 +178,7 @@ func (l daemonPlan) endDuringStep(r *echoRig, step echo.Step) {
 	defer cancel()
 	result, handedOver := make(chan error, 1), make(chan error, 1)
 	begin := sync.OnceFunc(func() { go func() { result <- r.Repeat(ctx, step) }() })
+
 	if l.At > 0 {
 		begin()
 		select {

@@ -95,6 +95,7 @@ func TestEchoWaitsForProgramsThatNeedNoLookUp(t *testing.T) {
 	r.must(err, shell.Start())
 	_, err = entered.Read(make([]byte, 1))
 	r.expectError(r.repeat(echo.Create, "", "d/dir"), echo.Busy)
+
 	r.must(err, shell.Process.Kill())
 	_ = shell.Wait()
 	r.must(r.repeatOnceVacant(echo.Create, "", "d/dir"))

@@ -199,6 +199,7 @@ func (r *echoRig) watchLogGrowth() (check func()) {
 		defer v.Close()
 		return v.Index()
 	}
+
 	before := index()
 	return func() {
 		r.t.Helper()

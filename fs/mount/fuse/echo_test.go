@@ -255,8 +255,10 @@ func TestEchoClosesNoFileThatIsWrittenAgain(t *testing.T) {
 	closeAfter := func(fn func()) error {
 		return r.repeatWithHeldReply(r.newStep(echo.Close, "", "d/file"), opStatfs, fn)
 	}
+
 	r.expectError(closeAfter(func() { writeFile(t, r.remoteFS, "d/file", "ha") }), echo.Outdated)
 	r.expectError(closeAfter(func() { r.open("d/file", os.O_WRONLY) }), echo.InUse)
+
 	writeFile(t, r.remoteFS, "d/empty", "")
 	r.expectError(r.repeat(echo.Close, "", "d/empty"), echo.InUse)
 	expect("")
@@ -310,6 +312,7 @@ func TestEchoLosesNoDirtyPage(t *testing.T) {
 		_, err = unix.Readlink("/proc/self/root", page)
 		r.must(err)
 	}))
+
 	r.must(unix.Msync(page, unix.MS_SYNC), unix.Munmap(page), r.InvalInode(r.inode("d/file").Ino, 0, 0))
 	if got, err := os.ReadFile(r.path("d/file")); string(got) != "/hole" {
 		t.Errorf("read %q: %v", got, err)

@@ -140,6 +140,7 @@ func TestCleanStopExpiresNamesFirst(t *testing.T) {
 			t.Error(err)
 		}
 	}
+
 	if expired.Load() == 0 {
 		t.Error("names were not expired before the connection ended")
 	}

@@ -50,6 +50,7 @@ func TestFaultKindsMapToErrnos(t *testing.T) {
 			t.Errorf("%v is %v, want %v", k, got, no)
 		}
 	}
+
 	if toStatus(nil) != fuse.OK || toStatus(errors.New("other")) != fuse.EIO {
 		t.Error("no error, or an error without a kind, has the wrong status")
 	}
@@ -264,6 +265,7 @@ func TestInvalEntryAndExpireNamesDropCachedNames(t *testing.T) {
 	if !s.CanExpire() {
 		t.Skip("the rest needs Linux 6.16")
 	}
+
 	if err := other.Unlink(context.Background(), meta.Root, "f"); err != nil {
 		t.Fatal(err)
 	}
@@ -390,6 +392,7 @@ func TestDeadMountIsDetectedAndReplaced(t *testing.T) {
 			t.Fatalf("a dead mount: %v, %v", dead, err)
 		}
 	}
+
 	attach(mount.Attach)
 	t.Cleanup(func() { _ = mount.Detach(point, true) })
 
@@ -429,6 +432,7 @@ func TestDeadMountIsDetectedAndReplaced(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	n := 0
 	for _, at := range table {
 		if at.Point == point {
@@ -448,9 +452,11 @@ func TestUnmountSucceedsDespiteOpenFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer f.Close()
+
 	if err := s.Unmount(); err != nil {
 		t.Fatal(err)
 	}
+
 	if _, err := f.Write([]byte("x")); err == nil {
 		t.Fatal("a write after the end of the mount succeeded")
 	}

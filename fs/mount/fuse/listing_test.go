@@ -160,8 +160,10 @@ func TestNotifyDropsTheListingOfAnOpenDirectory(t *testing.T) {
 	l.changeEntries("a", "")
 	f := l.open()
 	l.expectListing(f, false, "a")
+
 	l.changeEntries("b", "a")
 	l.expectListing(f, true, "a")
+
 	l.notify()
 	l.expectListing(f, false, "b")
 	l.changeEntries("c", "b") // as if the last listing had come from the state before the notified change
@@ -214,6 +216,7 @@ func TestListingsExpireWhenTheConnectionEnds(t *testing.T) {
 	f := l.open()
 	l.expectListing(f, false, "a")
 	l.expectListing(f, true, "a")
+
 	_, err := f.Seek(0, io.SeekStart)
 	if err = errors.Join(err, l.s.Unmount()); err != nil {
 		t.Fatal(err)
@@ -233,6 +236,7 @@ func TestDirectoryWithoutRoomInTheGuardIsNotCached(t *testing.T) {
 			t.Fatal("a closed directory is still in the set")
 		}
 	}
+
 	f := l.open()
 	l.expectListing(f, false, "a")
 	l.expectListing(f, false, "a")

@@ -199,6 +199,7 @@ func TestFileLocksFollowPosixAcrossProcesses(t *testing.T) {
 		b.requireResult("ok", "posix f w 10 0") // to the end of the file
 		a.requireResult(fmt.Sprint("w 10 0 ", b.cmd.Process.Pid), "get f r 5 1000")
 		b.requireResult(fmt.Sprint("w 0 4 ", a.cmd.Process.Pid), "get f w 0 4")
+
 		a.requireResult("EAGAIN", "posix f w 4 1")
 		b.requireResult("ok", "posix f u 0 0")
 		a.requireResult("ok", "posix f w 4 2") // the parts merge again
@@ -215,6 +216,7 @@ func TestFileLocksFollowPosixAcrossProcesses(t *testing.T) {
 		a.requireResult("ok", "close h") // closing any descriptor of the file ends its POSIX locks
 		b.requireResult("ok", "posix f w 0 10")
 		b.requireResult("ok", "posix f u 0 0")
+
 		a.requireResult("ok", "posix g r 0 10") // its close sends no FLUSH
 		b.requireResult("EAGAIN", "posix f w 0 10")
 		a.requireResult("ok", "close g")
@@ -238,6 +240,7 @@ func TestFileLocksFollowPosixAcrossProcesses(t *testing.T) {
 		b.requireResult("EAGAIN", "posix f r 9 1")
 		a.requireResult("ok", "close g") // another open of the file, which holds no lock
 		b.requireResult("EAGAIN", "ofd f r 9 1")
+
 		b.send("ofd f r 9 1 wait")
 		a.requireResult("ok", "close f")
 		if got := b.receive(); got != "ok" {
@@ -251,12 +254,14 @@ func TestFileLocksFollowPosixAcrossProcesses(t *testing.T) {
 		b.requireResult("ok", "flock f r")
 		c.requireResult("EAGAIN", "flock f w")
 		c.requireResult("ok", "posix f w 0 0") // the two kinds are independent
+
 		c.sendAndAwaitQueued(d, "flock", "flock f w wait")
 		a.requireResult("ok", "flock f u")
 		b.stop() // without an explicit unlock
 		if got := c.receive(); got != "ok" {
 			t.Fatal(got)
 		}
+
 		a.requireResult("EAGAIN", "flock f r")
 		c.stop()
 		a.requireResult("ok", "flock f w wait")
@@ -267,6 +272,7 @@ func TestFileLocksFollowPosixAcrossProcesses(t *testing.T) {
 		a.requireResult("ok", "posix f w 0 10")
 		b.sendAndAwaitQueued(d, "wait", "posix f w 0 1 wait")
 		c.sendAndAwaitQueued(d, "wait", "posix f w 0 1 wait")
+
 		for range 5 { // Go's runtime handles it, like a program with SA_RESTART
 			b.cmd.Process.Signal(unix.SIGURG)
 		}
@@ -274,6 +280,7 @@ func TestFileLocksFollowPosixAcrossProcesses(t *testing.T) {
 		for countLockWaiters(t, d, "wait") != 1 {
 			time.Sleep(time.Millisecond)
 		}
+
 		a.requireResult("ok", "posix f u 0 0")
 		if got := b.receive(); got != "ok" {
 			t.Fatal(got)

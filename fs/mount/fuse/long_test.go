@@ -172,6 +172,7 @@ func (m *longNameMount) countRequests(kind string, use func()) uint64 {
 		}
 		return 0
 	}
+
 	time.Sleep(coherence.NameValidity + coherence.DeliverySlack)
 	before := count()
 	use()
@@ -221,6 +222,7 @@ func TestOnlyOldClosedFilesGetLongNameValidity(t *testing.T) {
 	if !isCached(func() bool { return m.isLong("a") }) {
 		t.Error("the old file is looked up again")
 	}
+
 	for _, name := range []string{"young", "linked", "symlink", "open", "absent"} {
 		_ = m.stat(name)
 		marked := m.s.raw.refs.longNames.All()
@@ -264,9 +266,11 @@ func (m *longNameMount) removeInConflict() {
 	defer finish()
 	m.must(m.other.Unlink(m.t.Context(), meta.Root, "a"))
 	names := []meta.NameChange{{Dir: meta.Root, Name: "a", Child: m.oldFile}}
+
 	m.Applied(meta.Change{Index: driverStartIndex + 1, Session: 2, Names: names})
 	waitUntil(m.t, "the acknowledgement", func() bool { return m.Acked().Has(driverStartIndex + 1) })
 	m.Released(m.Acked())
+
 	time.AfterFunc(coherence.NameValidity, finish)
 	if err := m.stat("a"); err != unix.ENOENT {
 		m.t.Errorf("the stat of a removed name returned %v", err)
@@ -308,10 +312,12 @@ func TestStuckReadPreventsShorteningALongName(t *testing.T) {
 	m := newLongNameMount(t, Options{})
 	fd := m.open("a", 0)
 	defer unix.Close(fd)
+
 	finish := m.startStalledCall(func() { _, _ = unix.Read(fd, make([]byte, 1)) })
 	defer finish()
 	waitUntil(t, "the read", func() bool { return len(m.s.raw.waitingRequests.all()) > 0 })
 	time.Sleep(settleTime)
+
 	if m.s.ShortenName(meta.NameChange{Dir: meta.Root, Name: "a", Child: m.oldFile}) {
 		t.Error("the name counts as ended")
 	}
@@ -342,6 +348,7 @@ func TestSquashedRootLosesTheLongNamesOfAClosedDirectory(t *testing.T) {
 		if inUse {
 			defer unix.Close(m.open("a", unix.O_PATH))
 		}
+
 		_, err := m.other.Setattr(t.Context(), meta.Root, meta.SetAttr{Mask: meta.SetMode, Mode: 0o700})
 		m.must(cmp.Or(err, m.s.InvalInode(meta.Root, -1, 0)))
 		if inUse {

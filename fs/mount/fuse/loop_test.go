@@ -72,6 +72,7 @@ func TestRefusedReplyIsLoggedOnceForEachKind(t *testing.T) {
 	l.logRefusedReply(opLookup, unix.EINVAL)
 	l.logRefusedReply(opLookup, unix.EINVAL)
 	l.logRefusedReply(opCreate, unix.EINVAL)
+
 	if got := log.String(); strings.Count(got, "level=ERROR") != 2 || !strings.Contains(got, "opcode=35") {
 		t.Errorf("the log has:\n%s", got)
 	}

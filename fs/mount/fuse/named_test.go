@@ -84,6 +84,7 @@ func TestNameChangeOfKilledProgramBecomesVisible(t *testing.T) {
 		_, err := os.Stat(filepath.Join(point, name))
 		return err == nil
 	}
+
 	for _, c := range []struct {
 		args []string
 		gone string

@@ -59,6 +59,7 @@ func TestPanicInARequestEndsTheDaemon(t *testing.T) {
 		t.Errorf("the daemon has answered statfs: %v", err)
 		cmd.Process.Kill()
 	}
+
 	cmd.Wait()
 	if cmd.ProcessState.ExitCode() != 2 {
 		t.Errorf("the daemon ended with %v", cmd.ProcessState)

@@ -279,10 +279,12 @@ func TestOpenOfRemotelyCreatedFileChecksPermission(t *testing.T) {
 		alice stat f                    -> ENOENT          # which the kernel keeps
 		alice stat l                    -> ENOENT
 	`).run(t, s.Point())
+
 	writeFile(t, other, "f", "root's")
 	if _, err := other.Symlink(context.Background(), vfs.Caller{}, meta.Root, "l", "new", nil); err != nil {
 		t.Fatal(err)
 	}
+
 	script(`
 		alice open f 644                -> EACCES
 		alice read f

@@ -84,6 +84,7 @@ func TestSerialModeDependsOnOriginAndLatency(t *testing.T) {
 		if next := w.serveQuickRequests(2 * serialStreakMin); next != stepPoll || w.idle != 1 {
 			t.Fatalf("after quick requests: step %d, %d workers", next, w.idle)
 		}
+
 		alone, _ := w.serveRequest(c.from, c.took)
 		w.serveQuickRequests(2)
 		if goesOn, _ := w.serveRequest(requestOrigin{thread: 7}, 0); alone != c.alone || goesOn != c.goesOn {
@@ -153,6 +154,7 @@ func TestSimultaneousWaitsStallTheMountOnlyOnce(t *testing.T) {
 	for i := range uint32(2 * serialStreakMin * threads) {
 		w.serveRequest(requestOrigin{thread: 1 + i%threads}, 0)
 	}
+
 	stalls := 0
 	for i := range uint32(threads) {
 		w.receiveRequest(requestOrigin{thread: 1 + i})
@@ -162,6 +164,7 @@ func TestSimultaneousWaitsStallTheMountOnlyOnce(t *testing.T) {
 			w.tick()
 		}
 	}
+
 	if stalls != 1 {
 		t.Errorf("%d stalls", stalls)
 	}
@@ -177,6 +180,7 @@ func TestUnsuccessfulPollsBackOff(t *testing.T) {
 		}
 		return n
 	}
+
 	w := newSimulatedWorkers(2)
 	if n := polls(w, false); n > 25 {
 		t.Errorf("%d polls in vain", n)
@@ -195,6 +199,7 @@ func TestSchedulerRestoresAReaderWithinTwoChecks(t *testing.T) {
 		rng := rand.New(rand.NewPCG(seed, 0))
 		w := newSimulatedWorkers(1 + rng.IntN(20))
 		rare := 2 + rng.IntN(60)
+
 		for range rng.IntN(300) {
 			switch odd := rng.IntN(rare) == 0; {
 			case rng.IntN(10) == 0:
@@ -210,11 +215,13 @@ func TestSchedulerRestoresAReaderWithinTwoChecks(t *testing.T) {
 				t.Fatalf("seed %d: %d workers read and %d answer", seed, w.idle, w.busy)
 			}
 		}
+
 		w.tick()
 		w.tick()
 		if w.idle == 0 || w.timer {
 			t.Fatalf("seed %d: after two checks %d workers read; timer: %v", seed, w.idle, w.timer)
 		}
+
 		for w.busy > 0 {
 			w.reply(requestOrigin{}, 0)
 		}

@@ -85,6 +85,7 @@ os.posix_fadvise(f, 0, 0, os.POSIX_FADV_DONTNEED)
 	read := start("read", "try: os.pread(f, 1, 0); sys.exit(1)\nexcept OSError as e: assert e.errno == 5")
 	waitUntil(t, "the end of the read", func() bool { s.EndWaits(time.Now()); return len(read) > 0 })
 	back()
+
 	if read, mapped := <-read, <-mapped; read != nil || mapped != nil {
 		t.Errorf("read: %v; mapped: %v", read, mapped)
 	}

@@ -30,6 +30,7 @@ func TestRealFilenameXattrResolvesCaseForSamba(t *testing.T) {
 		root set d glusterfs.get_real_filename:a A          -> ENOTSUP
 		alice get d glusterfs.get_real_filename:éTÉ         -> EACCES
 	`).run(t, srv.Point())
+
 	squashed.Store(true)
 	script(`root get d glusterfs.get_real_filename:éTÉ -> EACCES`).run(t, srv.Point())
 }

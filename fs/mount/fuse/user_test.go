@@ -34,6 +34,7 @@ func TestUnmountTestsPassAsUnprivilegedUser(t *testing.T) {
 	if _, err := exec.LookPath("fusermount3"); err != nil {
 		t.Skip("needs fusermount3")
 	}
+
 	for control, tests := range map[string][]string{
 		"fusectl": {
 			"TestDeadMountIsDetectedAndReplaced",

@@ -164,6 +164,7 @@ func TestStartProcessRefusesAProgramThatIsNoGuard(t *testing.T) {
 		if err := g.StartProcess(t.Context()); err == nil || g.Working() {
 			t.Errorf("%s was accepted as a guard", program)
 		}
+
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
 		g.Run(ctx)
@@ -225,10 +226,12 @@ func TestBrokenSocketIsNotTheEndOfTheDaemon(t *testing.T) {
 	if _, ended, err := awaitSocket(pair[0], 0); ended || err != nil {
 		t.Errorf("socket open: %v, %v", ended, err)
 	}
+
 	unix.Close(pair[1])
 	if _, ended, err := awaitSocket(pair[0], time.Minute); !ended || err != nil {
 		t.Errorf("socket closed: %v, %v", ended, err)
 	}
+
 	unix.Close(pair[0])
 	if _, ended, err := awaitSocket(1<<20, time.Minute); ended || err == nil { // no such descriptor
 		t.Errorf("descriptor closed: %v, %v", ended, err)

@@ -72,6 +72,7 @@ func TestNamesOfADyingDaemonExpireBeforeTheAbort(t *testing.T) {
 		&k); err != nil {
 		t.Error(err)
 	}
+
 	if !slices.Equal(k.calls, []string{"expire", "abort"}) {
 		t.Errorf("calls %q", k.calls)
 	}
@@ -86,6 +87,7 @@ func TestNamesExpireWhenTheDaemonHasEnded(t *testing.T) {
 		&k); err != nil {
 		t.Error(err)
 	}
+
 	if !slices.Equal(k.calls, []string{"expire"}) {
 		t.Errorf("calls %q", k.calls)
 	}

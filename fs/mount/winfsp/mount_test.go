@@ -33,6 +33,7 @@ func TestMain(m *testing.M) {
 		f.Close()
 		os.Exit(0)
 	}
+
 	fstest.IsolateMounts()
 	os.Exit(m.Run())
 }
@@ -53,6 +54,7 @@ func disableKernelPoll(t *testing.T, point string, fs *vfs.FS) {
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("touch %s: %v: %s", point, err, out)
 	}
+
 	if err := fs.Unlink(ctx, meta.Root, ".touch"); err != nil {
 		t.Fatal(err)
 	}
@@ -187,6 +189,7 @@ func TestLibfuseArgumentsHaveSanitizedLabel(t *testing.T) {
 	if want := "my drive a" + strings.Repeat("x", 22); opts.Label != want {
 		t.Errorf("label %q, want %q", opts.Label, want)
 	}
+
 	if args := opts.arguments(true); !slices.Contains(args, "volname="+opts.Label) ||
 		!slices.Contains(args, "FileInfoTimeout=0") {
 		t.Errorf("%q", args)

@@ -85,6 +85,7 @@ func FuzzNames(f *testing.F) {
 		if back, ok := fromWindows(shown); !ok || back != s {
 			t.Fatalf("%q became %q, and that became %q, %v", s, shown, back, ok)
 		}
+
 		units := utf16.Encode([]rune(shown))
 		if !utf8.ValidString(shown) || len(units) > 255 || strings.ContainsAny(shown, "<>:\"\\|?*") ||
 			strings.HasSuffix(shown, ".") || strings.HasSuffix(shown, " ") || isDeviceName(shown) {
@@ -94,6 +95,7 @@ func FuzzNames(f *testing.F) {
 		if name, ok := fromWindows(s); ok && toWindows(name) != escape(s, false) {
 			t.Fatalf("%q became %q, and that became %q", s, name, toWindows(name))
 		}
+
 		// WinFsp restores reserved and control characters.
 		winfsp := strings.Map(func(r rune) rune {
 			if c := r - privateUseFirst; privateUseFirst <= r && r <= privateUseLast &&
@@ -102,6 +104,7 @@ func FuzzNames(f *testing.F) {
 			}
 			return r
 		}, shown)
+
 		if back, ok := fromWindows(winfsp); !ok || back != s {
 			t.Fatalf("%q became %q, WinFsp returned %q, and that became %q, %v", s, shown, winfsp, back, ok)
 		}

@@ -57,6 +57,7 @@ func TestPathsOfWatchedDirectoriesAreKept(t *testing.T) {
 	fh, err := f.opendir("/dir")
 	f.must("opendir", err)
 	defer f.release(fh)
+
 	f.listNames("/dir")
 	if got, _ := f.paths.path(other.attrs("/Dir/File").Ino); got != "/Dir/File" {
 		t.Errorf("a listed file is at %q", got)
@@ -75,6 +76,7 @@ func TestChangesOfKnownPathsAreQueued(t *testing.T) {
 	f.writeFile("/f", "")
 	ino := f.attrs("/f").Ino
 	n := newChangeNotifier(f.pathFS, nil)
+
 	n.enqueueChange(&meta.Change{
 		Attrs: []meta.Ino{1 << 40, ino},
 		Names: []meta.NameChange{{Dir: 1 << 40}, {Dir: meta.Root, Name: "g"}},
@@ -130,6 +132,7 @@ func TestDeletionThroughARenamedHandleKeepsTheNewFile(t *testing.T) {
 	if got := f.listNames("/"); !slices.Equal(got, []string{"doc"}) {
 		t.Fatalf("listed %q", got)
 	}
+
 	other.writeFile("/backup", "another")
 	f.requireKind("unlink of a replaced file", f.unlink("/doc"), fault.Stale)
 }
@@ -140,6 +143,7 @@ func TestMappedPagesAreWrittenThroughAReadersHandle(t *testing.T) {
 	fh, _, err := f.open("/f", vfs.OpenMode{Read: true})
 	f.must("open", err)
 	defer f.release(fh)
+
 	_, err = f.writeAt(fh, 0, []byte("new"), true)
 	f.must("write", err)
 	if got := f.readFile("/f"); got != "new" {

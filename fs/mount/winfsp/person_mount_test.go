@@ -27,6 +27,7 @@ func mountLinuxDrive(t *testing.T) (string, *fstest.Drive) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	ended := make(chan error, 2)
 	go func() { ended <- d.FS.Run(t.Context()) }()
 	go func() { ended <- s.Run(t.Context()) }()
@@ -168,6 +169,7 @@ func TestLibfusePersonPermissionsMatchLinux(t *testing.T) {
 	testenv.Need(t, testenv.OtherUsers)
 	s, d := mountDrive(t, Options{Windows: true, Person: annIdentity})
 	got := collectPermissionResults(t, s.Point(), d, false)
+
 	point, d := mountLinuxDrive(t)
 	for i, want := range collectPermissionResults(t, point, d, true) {
 		if got[i] != want {

@@ -47,6 +47,7 @@ func TestMoveFromAnotherDirectoryAddsNoReaders(t *testing.T) {
 		f.createRemotely("/doc", meta.File, c.before)
 		f.createRemotely("/ann", meta.Dir, ownedBy(ann, ann, 0o700))
 		f.setACL("/ann", meta.DefaultACL, aclOf(acl.FilePerms{Mode: c.defaults}))
+
 		f.person = annIdentity
 		f.writeFile("/ann/diary", "")
 		f.move("/ann/diary", "/doc")

@@ -77,6 +77,7 @@ func TestSaveKeepsXattrs(t *testing.T) {
 			x := meta.SetXattr{Name: name, Value: []byte("red")}
 			f.must("tag", f.fs.Setxattr(f.ctx, vfs.Caller{}, f.attrs("/doc").Ino, x))
 		}
+
 		saveStrategies[way](f)
 		for name, want := range map[string]string{"user.tag": "red", "trusted.tag": ""} {
 			if got, err := f.fs.Getxattr(f.ctx, f.attrs("/doc").Ino, name); string(got) != want {

@@ -190,6 +190,7 @@ func TestReservedNamesAreReachableOnWindows(t *testing.T) {
 	if got := other.readFile("/made?"); got != "x" {
 		t.Fatalf("read %q", got)
 	}
+
 	f.requireKind("unlink of an invalid name", f.unlink("/\uf041"), fault.NotExist)
 	f.requireKind("mkdir with an invalid name", f.mkdir(vfs.Caller{}, "/\uf041", 0), fault.Invalid)
 }
@@ -221,6 +222,7 @@ func TestNewFilesOnWindowsInheritDirectoryOwner(t *testing.T) {
 	f.must("mkdir", other.mkdir(vfs.Caller{UID: 1000, GID: 100}, "/home", 0o700))
 	f.writeFile("/home/f", "x")
 	f.must("mkdir", f.mkdir(vfs.Caller{UID: 197609}, "/home/d", 0))
+
 	for path, mode := range map[string]uint32{"/home/f": 0o644, "/home/d": 0o755} {
 		st, err := f.stat(path, noHandle)
 		if err != nil || st.UID != 1000 || st.GID != 100 || st.Mode != mode {
@@ -249,6 +251,7 @@ func TestUnlinkedOpenFileKeepsItsAttributes(t *testing.T) {
 	f.release(fh)
 	f.requireKind("truncate a directory", f.truncate("/", noHandle, 1, false), fault.IsDir)
 	_, err = f.stat("/f", noHandle)
+
 	f.requireKind("stat", err, fault.NotExist)
 	if n := len(f.openByHandle); n != 0 {
 		t.Fatalf("%d handles are still open", n)
@@ -375,6 +378,7 @@ func TestPathCacheIsBoundedAndKeepsNewestPaths(t *testing.T) {
 	for i := range 5 * pathCacheMax {
 		s.add(meta.Ino(i), fmt.Sprint(i))
 	}
+
 	if n := s.len(); n > 2*pathCacheMax {
 		t.Fatalf("%d paths", n)
 	}

@@ -116,6 +116,7 @@ func TestNoLinkIsFollowed(t *testing.T) {
 	tree, err := Local(r.dir + "/a")(t.Context())
 	r.must(err)
 	defer tree.Close()
+
 	_, listed := tree.List("link")
 	for i, err := range []error{listed, tree.Unlink("link/f"), tree.WriteAt("f", []byte("2"), 0),
 		tree.SetAttrs("f", 0, 0), tree.Create("link/e", synced.FileInfo{Kind: synced.Dir}, "", nil)} {

@@ -30,6 +30,7 @@ func TestFetchIsNotMixedWithPruning(t *testing.T) {
 	r.sh(initOrigin +
 		"git clone --template= up a/r; git -C up commit --allow-empty -m news; git -C a/r fetch ../../up")
 	r.syncTo(synced.Equal)
+
 	r.sh("git -C a/r prune; git -C b/r fetch")
 	r.syncTo(synced.Equal)
 	r.sh("for r in a/* b/*; do git -C $r fsck; done")
@@ -44,6 +45,7 @@ func TestWorkTreeInBareRepositorySyncsAsPlainFiles(t *testing.T) {
 	log, err := os.Create(r.dir + "/a/r.git/main/log")
 	r.must(err)
 	defer log.Close()
+
 	r.syncTo(synced.Waiting)
 	r.requireOutput("ls a; cat a/r.git/main/other; cd b/r.git/main; cat Cargo.lock; ls -A",
 		"r.git 3 2 .git Cargo.lock other")
@@ -59,8 +61,10 @@ func TestLinkedWorkTreeIsRepairedAfterAConflict(t *testing.T) {
 	r := newPairFixture(t, "git")
 	r.sh(initOrigin + "git clone --template= up a/r; git -C a/r worktree add ../linked")
 	r.syncTo(synced.Equal)
+
 	r.sh("git -C a/linked commit --allow-empty -m mine; git -C b/r commit --allow-empty -m theirs")
 	r.syncTo(synced.Equal)
+
 	r.sh("git -C a/r.conflict-1 worktree repair")
 	r.requireOutput("git -C a/linked log --format=%s", "mine one")
 }
