@@ -36,8 +36,8 @@ func TestAppArmorProfileDecidesAllowedMountPoints(t *testing.T) {
 		t.Error("a profile without rules for mounts bars them")
 	}
 
-	const own = "mount fstype=@{fuse_types} options=(nosuid,nodev) options in (ro,rw) -> /dfs/, umount /dfs/,\n"
-	if !profileAllows(ubuntuProfile+own, "/dfs", "/home/ann", 1000) {
+	const advice = "mount fstype=@{fuse_types} options=(nosuid,nodev) options in (ro,rw) -> /dfs/, umount /dfs/,\n"
+	if !profileAllows(ubuntuProfile+advice, "/dfs", "/home/ann", 1000) {
 		t.Error("the rule that the advice adds has no effect")
 	}
 }

@@ -16,16 +16,16 @@ func TestExpireNamesSendsFromALockedPage(t *testing.T) {
 	if err := unix.Getrlimit(unix.RLIMIT_MEMLOCK, &limit); err != nil || limit.Cur < uint64(os.Getpagesize()) {
 		t.Skip("this process may lock no memory: ", err)
 	}
-	at := uintptr(unsafe.Pointer(unsafe.SliceData(expireMessage)))
-	if at%uintptr(os.Getpagesize()) != 0 {
-		t.Errorf("the message begins inside a page: %#x", at)
+	address := uintptr(unsafe.Pointer(unsafe.SliceData(expireMessage)))
+	if address%uintptr(os.Getpagesize()) != 0 {
+		t.Errorf("the message begins inside a page: %#x", address)
 	}
 
-	maps, err := os.ReadFile("/proc/self/smaps")
+	smaps, err := os.ReadFile("/proc/self/smaps")
 	if err != nil {
 		t.Fatal(err)
 	}
-	area := regexp.MustCompile(fmt.Sprintf(`(?s)\n%08x-.*?\nLocked: +(\d+) kB`, at)).FindSubmatch(maps)
+	area := regexp.MustCompile(fmt.Sprintf(`(?s)\n%08x-.*?\nLocked: +(\d+) kB`, address)).FindSubmatch(smaps)
 	if area == nil || string(area[1]) != fmt.Sprint(os.Getpagesize()>>10) {
 		t.Errorf("the page of the message is not locked: %s", area)
 	}

@@ -12,8 +12,8 @@ import (
 func TestNestedMountsOnTheDriveAreFound(t *testing.T) {
 	const drives = "2 1 0:9 / /dfs rw - fuse.dfs d rw\n3 1 0:9 /a/b /vol rw - fuse.dfs d rw\n"
 	for _, c := range []struct {
-		line, names string
-		any         bool
+		line, wantNames string
+		wantAny         bool
 	}{
 		{"4 1 0:5 / /volume rw - tmpfs t rw", "", false},
 		{"4 2 0:5 / /dfs rw - tmpfs t rw", "", false},
@@ -25,7 +25,8 @@ func TestNestedMountsOnTheDriveAreFound(t *testing.T) {
 		table, err := mountinfo.Parse(drives + c.line)
 		found := NestedMounts{Names: map[string]bool{}, Bound: map[string]bool{}}
 		NewNestedMountFinder("/dfs", "0:9").collect(&found, table)
-		if err != nil || found.Any != c.any || strings.Join(slices.Sorted(maps.Keys(found.Names)), " ") != c.names {
+		if err != nil || found.Any != c.wantAny ||
+			strings.Join(slices.Sorted(maps.Keys(found.Names)), " ") != c.wantNames {
 			t.Errorf("%s: %+v, %v", c.line, found, err)
 		}
 	}

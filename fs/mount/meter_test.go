@@ -12,9 +12,9 @@ func TestMeterSumsRequestKindsWithTheSameName(t *testing.T) {
 	for number := range uint32(4) {
 		m.RecordLatency(number, time.Duration(number)*time.Second)
 	}
-	k := m.Stats().Kinds
-	if len(k) != 2 || k[1].Name != "rename" || k[1].Count() != 2 || k[1].Spent != 4*time.Second {
-		t.Errorf("%+v", k)
+	kinds := m.Stats().Kinds
+	if len(kinds) != 2 || kinds[1].Name != "rename" || kinds[1].Count() != 2 || kinds[1].Spent != 4*time.Second {
+		t.Errorf("%+v", kinds)
 	}
 }
 

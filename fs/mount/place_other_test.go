@@ -57,7 +57,7 @@ func TestErrorListsFilesAtTheMountPoint(t *testing.T) {
 		if !errors.Is(err, fault.NotEmpty) {
 			t.Fatalf("%d files: %v", i+1, err)
 		}
-		if more := strings.HasSuffix(fault.WithoutAdvice(err).Error(), " and more: not empty"); more != (i == 3) {
+		if cut := strings.HasSuffix(fault.WithoutAdvice(err).Error(), " and more: not empty"); cut != (i == 3) {
 			t.Errorf("%d files: %v", i+1, err)
 		}
 		if i == 2 && !strings.Contains(err.Error(), `"a", "b\n", "c"`) {
@@ -65,8 +65,8 @@ func TestErrorListsFilesAtTheMountPoint(t *testing.T) {
 		}
 	}
 
-	next := fault.NextStep(CheckPoint(point))
-	command, _, _ := strings.Cut(next, ", start again")
+	nextStep := fault.NextStep(CheckPoint(point))
+	command, _, _ := strings.Cut(nextStep, ", start again")
 	if out, err := exec.Command("sh", "-c", command).CombinedOutput(); err != nil {
 		t.Fatalf("%s: %v\n%s", command, err, out)
 	}
@@ -81,16 +81,16 @@ func TestErrorListsFilesAtTheMountPoint(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(point, "later"), nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
-	if next := fault.NextStep(CheckPoint(point)); !strings.Contains(next, "my drive.saved2'") {
-		t.Errorf("the next step would overwrite the saved files: %s", next)
+	if nextStep := fault.NextStep(CheckPoint(point)); !strings.Contains(nextStep, "my drive.saved2'") {
+		t.Errorf("the next step would overwrite the saved files: %s", nextStep)
 	}
 }
 
 // An app that starts before the drive makes its directories at the mount point.
 func TestEmptyDirectoriesLeaveAMountPointFree(t *testing.T) {
 	point := t.TempDir()
-	deep := filepath.Join(point, "app", "data", "cache")
-	if err := errors.Join(os.MkdirAll(deep, 0o755), os.Mkdir(point+"/idle", 0o755), CheckPoint(point)); err != nil {
+	deepDir := filepath.Join(point, "app", "data", "cache")
+	if err := errors.Join(os.MkdirAll(deepDir, 0o755), os.Mkdir(point+"/idle", 0o755), CheckPoint(point)); err != nil {
 		t.Fatal(err)
 	}
 
@@ -98,12 +98,12 @@ func TestEmptyDirectoriesLeaveAMountPointFree(t *testing.T) {
 		"file": func(path string) error { return os.WriteFile(path, nil, 0o644) },
 		"link": func(path string) error { return os.Symlink(point+"/idle", path) },
 	} {
-		if err := create(deep + "/x"); err != nil {
+		if err := create(deepDir + "/x"); err != nil {
 			t.Fatal(err)
 		}
 		if err := CheckPoint(point); !errors.Is(err, fault.NotEmpty) || !strings.Contains(err.Error(), `hide: "app":`) {
 			t.Errorf("with a %s: %v", kind, err)
 		}
-		os.Remove(deep + "/x")
+		os.Remove(deepDir + "/x")
 	}
 }

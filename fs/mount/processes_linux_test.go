@@ -28,20 +28,21 @@ func TestInspectorFindsStartTimeAndInheritedFiles(t *testing.T) {
 	defer child.Process.Kill()
 	f.Close()
 
-	p := ProcessInspector{Point: "/proc"}
+	inspector := ProcessInspector{Point: "/proc"}
 	childPID := uint32(child.Process.Pid)
-	if at := p.StartTime(childPID); at < before-10*time.Millisecond || at > clock.Boot() {
-		t.Errorf("it began at %v, not just after %v", at, before)
+	if startTime := inspector.StartTime(childPID); startTime < before-10*time.Millisecond || startTime > clock.Boot() {
+		t.Errorf("it began at %v, not just after %v", startTime, before)
 	}
 
 	if text, _ := os.ReadFile("/proc/self/fdinfo/0"); infoField(text, "ino") == "" {
 		t.Skip("needs Linux 5.14")
 	}
 
-	inherited, _ := p.HasOpen(childPID, ino)
-	closed, known := p.HasOpen(uint32(os.Getpid()), ino)
-	elsewhere, _ := ProcessInspector{Point: "/"}.HasOpen(childPID, ino)
-	if !inherited || closed || !known || elsewhere {
-		t.Errorf("inherited: %v, closed: %v (known: %v), on another mount: %v", inherited, closed, known, elsewhere)
+	inherited, _ := inspector.HasOpen(childPID, ino)
+	openInParent, known := inspector.HasOpen(uint32(os.Getpid()), ino)
+	onOtherMount, _ := ProcessInspector{Point: "/"}.HasOpen(childPID, ino)
+	if !inherited || openInParent || !known || onOtherMount {
+		t.Errorf("inherited: %v, closed: %v (known: %v), on another mount: %v",
+			inherited, openInParent, known, onOtherMount)
 	}
 }

@@ -27,11 +27,11 @@ func TestCheckReadyReportsMissingAccessToDevFuse(t *testing.T) {
 	result := make(chan error)
 	go func() {
 		runtime.LockOSThread() // never unlocked: the thread ends with this goroutine, and its user with it
-		const same, nobody = ^uintptr(0), 65534
+		const unchanged, nobody = ^uintptr(0), 65534
 		for _, call := range [][4]uintptr{
 			{unix.SYS_SETGROUPS, 0, 0, 0},
-			{unix.SYS_SETRESGID, same, nobody, same},
-			{unix.SYS_SETRESUID, same, nobody, same},
+			{unix.SYS_SETRESGID, unchanged, nobody, unchanged},
+			{unix.SYS_SETRESUID, unchanged, nobody, unchanged},
 		} {
 			if _, _, errno := unix.RawSyscall(call[0], call[1], call[2], call[3]); errno != 0 {
 				result <- errno

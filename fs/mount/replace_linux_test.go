@@ -26,8 +26,8 @@ func TestNewMountCoversADeadOne(t *testing.T) {
 				t.Error(err)
 			}
 		}
-		if at, err := TopMountAt(point); at != nil || err != nil {
-			t.Errorf("still mounted: %+v, %v", at, err)
+		if topMount, err := TopMountAt(point); topMount != nil || err != nil {
+			t.Errorf("still mounted: %+v, %v", topMount, err)
 		}
 	})
 
@@ -37,11 +37,11 @@ func TestNewMountCoversADeadOne(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		at, err := TopMountAt(point)
-		if err != nil || at == nil {
-			t.Fatalf("%+v, %v", at, err)
+		topMount, err := TopMountAt(point)
+		if err != nil || topMount == nil {
+			t.Fatalf("%+v, %v", topMount, err)
 		}
-		devices = append(devices, at.Device)
+		devices = append(devices, topMount.Device)
 		unix.Close(fd)
 		if dead, err := IsDead(point, opts.Subtype); !dead || err != nil {
 			t.Fatalf("%v, %v", dead, err)

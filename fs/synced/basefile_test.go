@@ -9,18 +9,18 @@ import (
 
 func TestOnlyTheLastRecordMayBeTorn(t *testing.T) {
 	sim := newSimWithFiles(t, "f", "1")
-	sound := sim.a.find(basePath).data
-	whole := sound + string(baselineLogRecord{changes: []baselinePathUpdate{{path: "f"}}}.encode())
+	intact := sim.a.find(basePath).data
+	extended := intact + string(baselineLogRecord{changes: []baselinePathUpdate{{path: "f"}}}.encode())
 
-	for i := range len(whole) {
-		flipped := []byte(whole)
+	for i := range len(extended) {
+		flipped := []byte(extended)
 		flipped[i] ^= 1
-		if i < len(sound) {
+		if i < len(intact) {
 			_, err := readBase(bytes.NewReader(flipped))
 			sim.require(errors.Is(err, errDamaged), "byte %d: %v", i, err)
 			continue
 		}
-		for _, torn := range []string{whole[:i], string(flipped)} {
+		for _, torn := range []string{extended[:i], string(flipped)} {
 			b, err := readBase(strings.NewReader(torn))
 			sim.require(err == nil && b.fileCount == 1, "byte %d: %v", i, err)
 		}
@@ -32,18 +32,18 @@ func TestDamagedBaselineMergesBothSides(t *testing.T) {
 	sim.a.remove("f")
 	sim.drive.remove("g")
 	sim.a.WriteAt(basePath, []byte("rot"), 20)
-	sim.a.start()
+	sim.a.restart()
 	sim.requireConvergesTo("f", "1", "g", "2")
 }
 
 func TestCompactionSurvivesFaults(t *testing.T) {
 	injectAtCalls(t, 1, longStride, injectedFaults, func(sim *simulation) {
-		sim.writeAndSettle("d/f", "1", "g", "2")
+		sim.writeAndSync("d/f", "1", "g", "2")
 		sim.a.pair.base.file.changeCount = 1 << 20
 		sim.a.write("g", "3")
 	}, func(sim *simulation) {
 		sim.a.cutPower(nil)
-		sim.a.start()
+		sim.a.restart()
 		sim.a.remove("d")
 		sim.a.write("g", "4")
 		sim.requireConvergesTo("g", "4")

@@ -5,19 +5,19 @@ import "testing"
 func TestDatabaseWaitsForItsJournal(t *testing.T) {
 	for _, suffix := range []string{"-wal", "-journal"} {
 		for _, change := range []func(*site){
-			func(p *site) { p.write("d/notes", sqliteMagic+"2") },
-			func(p *site) { p.move("d/notes", "d/other") },
-			func(p *site) { p.move("d", "e") },
-			func(p *site) { p.remove("d/notes") },
+			func(s *site) { s.write("d/notes", sqliteMagic+"2") },
+			func(s *site) { s.move("d/notes", "d/other") },
+			func(s *site) { s.move("d", "e") },
+			func(s *site) { s.remove("d/notes") },
 		} {
 			sim := newSimulation(t, 1, "*-journal")
-			sim.writeAndSettle("d/notes", sqliteMagic+"1")
+			sim.writeAndSync("d/notes", sqliteMagic+"1")
 			sim.drive.write("d/notes"+suffix, sidecarMagic[suffix][0])
 
 			change(sim.a.site)
 			want := sim.a.files()
 
-			sim.settle()
+			sim.syncUntilIdle()
 			sim.require(sim.drive.files()["d/notes"] == sqliteMagic+"1", "the database has changed")
 			sim.require(sim.b.find("d/notes"+suffix) == nil, "the journal has travelled")
 			sim.a.requireStuck("d/notes", "Do not delete")
@@ -35,24 +35,24 @@ func TestOnlySQLiteSidecarFilesAreNotSynced(t *testing.T) {
 }
 
 func TestDatabaseThatIsOpenedAtAnyCallKeepsItsJournal(t *testing.T) {
-	var opened *memInode
-	open := disruption{"an open", func(sim *simulation, _ *treeCall) {
-		opened = sim.drive.find("db")
-		opened.writers++
+	var openDB *memInode
+	openDatabase := disruption{"an open", func(sim *simulation, _ *treeCall) {
+		openDB = sim.drive.find("db")
+		openDB.writers++
 		sim.drive.write("db-wal", sidecarMagic["-wal"][0])
 	}}
 
-	injectAtEveryCall(t, 1, []disruption{open}, func(sim *simulation) {
-		sim.writeAndSettle("db", sqliteMagic+"1")
+	injectAtEveryCall(t, 1, []disruption{openDatabase}, func(sim *simulation) {
+		sim.writeAndSync("db", sqliteMagic+"1")
 		sim.a.write("db", sqliteMagic+"2")
-		opened = nil
+		openDB = nil
 	}, func(sim *simulation) {
-		sim.settle()
-		if opened != nil {
-			sim.require(sim.drive.find("db") == opened, "the journal is beside another database")
-			sim.drive.writeTo(opened, "db", sqliteMagic+"3")
+		sim.syncUntilIdle()
+		if openDB != nil {
+			sim.require(sim.drive.find("db") == openDB, "the journal is beside another database")
+			sim.drive.writeTo(openDB, "db", sqliteMagic+"3")
 			sim.drive.remove("db-wal")
-			opened.writers--
+			openDB.writers--
 		}
 		sim.converge()
 	})
@@ -61,25 +61,25 @@ func TestDatabaseThatIsOpenedAtAnyCallKeepsItsJournal(t *testing.T) {
 // injectFaultsAfterRace lets a program reach a file of the drive right before its displacement. Then each fault strikes
 // at each later call. In the short tier, the faults take turns.
 func injectFaultsAfterRace(
-	t *testing.T, name string, prepare func(*simulation), reach, check func(*simulation, *memInode),
+	t *testing.T, name string, prepare func(*simulation), touchFile, check func(*simulation, *memInode),
 ) {
 	for i, fault := range injectedFaults {
-		for n, struck := i%longStride, true; struck; n += longStride {
+		for n, injected := i%longStride, true; injected; n += longStride {
 			sim := newSimulation(t, uint64(n))
 			calls := 0
 			prepare(sim)
 			file := sim.drive.find(name)
 
 			sim.onceBefore(isRenameOf(name), func(*treeCall) {
-				reach(sim, file)
+				touchFile(sim, file)
 				sim.onceBefore(func(*treeCall) bool { calls++; return calls > n },
 					func(c *treeCall) { fault.inject(sim, c) })
 			})
 
 			sim.a.runRound()
-			struck = sim.hook == nil
+			injected = sim.hook == nil
 			sim.hook = nil
-			sim.settle()
+			sim.syncUntilIdle()
 			check(sim, file)
 		}
 	}
@@ -88,12 +88,12 @@ func injectFaultsAfterRace(
 func TestDisplacedDatabaseKeepsItsJournalAfterAFault(t *testing.T) {
 	journal := sidecarMagic["-wal"][0]
 	for _, change := range []func(*site){
-		func(p *site) { p.write("db", sqliteMagic+"2") },
-		func(p *site) { p.remove("db") },
+		func(s *site) { s.write("db", sqliteMagic+"2") },
+		func(s *site) { s.remove("db") },
 	} {
 		for writers := range 2 {
 			injectFaultsAfterRace(t, "db", func(sim *simulation) {
-				sim.writeAndSettle("db", sqliteMagic+"1")
+				sim.writeAndSync("db", sqliteMagic+"1")
 				change(sim.a.site)
 			}, func(sim *simulation, db *memInode) {
 				db.writers = writers

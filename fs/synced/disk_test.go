@@ -14,14 +14,14 @@ import (
 // memDisk is a file system in memory that can lose power. Changes of names become durable in their order, as with a
 // journal. The bytes of each file become durable on their own. Numbers of inodes are used again.
 type memDisk struct {
-	root    *memInode
-	era     string
-	tick    int64
-	lastIno uint64
-	free    []uint64
-	journal []nameChange // not yet durable
-	shared  []string
-	size    int64
+	root          *memInode
+	era           string
+	tick          int64
+	lastIno       uint64
+	freeInos      []uint64
+	journal       []nameChange // not yet durable
+	sharedFolders []string
+	capacity      int64
 }
 
 type memInode struct {
@@ -40,9 +40,9 @@ type inodeContents struct {
 
 // dirEntry is a name with its inode, or with nil.
 type dirEntry struct {
-	dir  *memInode
-	name string
-	to   *memInode
+	dir   *memInode
+	name  string
+	inode *memInode
 }
 
 // nameChange has the links as they were before one atomic change.
@@ -51,7 +51,7 @@ type nameChange []dirEntry
 var _ Tree = (*memDisk)(nil)
 
 func newMemDisk(clock int64) *memDisk {
-	d := &memDisk{tick: clock, size: 1 << 40}
+	d := &memDisk{tick: clock, capacity: 1 << 40}
 	d.root = d.newInode(FileInfo{Kind: Dir, Perm: 0o755})
 	return d
 }
@@ -61,18 +61,18 @@ func (d *memDisk) now() int64 {
 	return d.tick
 }
 
-func (d *memDisk) newInode(as FileInfo) *memInode {
+func (d *memDisk) newInode(info FileInfo) *memInode {
 	n := &memInode{inodeContents: inodeContents{
-		FileInfo: FileInfo{Kind: as.Kind, Perm: as.Perm, Mtime: d.now(), Ctime: d.now()},
+		FileInfo: FileInfo{Kind: info.Kind, Perm: info.Perm, Mtime: d.now(), Ctime: d.now()},
 	}}
-	if len(d.free) > 0 {
-		n.Ino, d.free = d.free[0], d.free[1:]
+	if len(d.freeInos) > 0 {
+		n.Ino, d.freeInos = d.freeInos[0], d.freeInos[1:]
 	} else {
 		d.lastIno++
 		n.Ino = d.lastIno
 	}
 	n.durable = n.inodeContents
-	if as.Kind == Dir {
+	if info.Kind == Dir {
 		n.children = map[string]*memInode{}
 	}
 	return n
@@ -99,19 +99,19 @@ func (d *memDisk) lookupEntry(p string) (dirEntry, error) {
 	return dirEntry{dir, path.Base(p), dir.children[path.Base(p)]}, nil
 }
 
-func (l dirEntry) set(n *memInode) {
-	delete(l.dir.children, l.name)
+func (e dirEntry) set(n *memInode) {
+	delete(e.dir.children, e.name)
 	if n != nil {
-		l.dir.children[l.name] = n
+		e.dir.children[e.name] = n
 	}
 }
 
-func (d *memDisk) changeEntries(links nameChange, to ...*memInode) {
-	d.journal = append(d.journal, links)
-	for i, l := range links {
-		l.set(to[i])
-		if to[i] != nil {
-			to[i].Ctime = d.now()
+func (d *memDisk) changeEntries(entries nameChange, inodes ...*memInode) {
+	d.journal = append(d.journal, entries)
+	for i, entry := range entries {
+		entry.set(inodes[i])
+		if inodes[i] != nil {
+			inodes[i].Ctime = d.now()
 		}
 	}
 }
@@ -135,14 +135,14 @@ func (n *memInode) walk(p string, visit func(string, *memInode)) {
 
 // cutPower drops a part of the unsynced state, or all of it without rng.
 func (d *memDisk) cutPower(rng *rand.Rand) {
-	kept := 0
+	keptChanges := 0
 	if rng != nil {
-		kept = rng.IntN(len(d.journal) + 1)
+		keptChanges = rng.IntN(len(d.journal) + 1)
 	}
 
-	for _, links := range slices.Backward(d.journal[kept:]) {
-		for _, l := range links {
-			l.set(l.to)
+	for _, entries := range slices.Backward(d.journal[keptChanges:]) {
+		for _, entry := range entries {
+			entry.set(entry.inode)
 		}
 	}
 	d.journal = nil
@@ -163,8 +163,8 @@ func (d *memDisk) cutPower(rng *rand.Rand) {
 // clone returns a backup.
 func (n *memInode) clone() *memInode {
 	c := &memInode{inodeContents: n.inodeContents, durable: n.inodeContents, children: maps.Clone(n.children)}
-	for name, kid := range c.children {
-		c.children[name] = kid.clone()
+	for name, child := range c.children {
+		c.children[name] = child.clone()
 	}
 	return c
 }
@@ -172,18 +172,18 @@ func (n *memInode) clone() *memInode {
 func (d *memDisk) restore(backup *memInode) {
 	d.root = backup.clone()
 	d.journal = nil
-	d.free = nil
+	d.freeInos = nil
 }
 
 func (d *memDisk) Era() string  { return d.era }
 func (d *memDisk) Close() error { return nil }
 
-func (d *memDisk) SharedFolders() ([]string, error) { return d.shared, nil }
+func (d *memDisk) SharedFolders() ([]string, error) { return d.sharedFolders, nil }
 
 func (d *memDisk) Denied(string) (uint16, error) { return 0, nil }
 
 func (d *memDisk) Free() (int64, error) {
-	free := d.size
+	free := d.capacity
 	d.root.walk(".", func(_ string, n *memInode) { free -= n.Size })
 	return free, nil
 }
@@ -233,7 +233,7 @@ func (d *memDisk) Read(p string, use func(io.Reader) error) error {
 	})
 }
 
-func forEach(paths []string, call func(string) error) (errs []error) {
+func callForEachPath(paths []string, call func(string) error) (errs []error) {
 	for _, p := range paths {
 		errs = append(errs, call(p))
 	}
@@ -252,8 +252,8 @@ func (d *memDisk) checkNoWriter(p string) error {
 func (d *memDisk) sync(p string) error {
 	return d.withInode(p, func(n *memInode) error {
 		n.durable = n.inodeContents
-		for i, links := range slices.Backward(d.journal) {
-			if slices.ContainsFunc(links, func(l dirEntry) bool { return l.dir == n }) {
+		for i, entries := range slices.Backward(d.journal) {
+			if slices.ContainsFunc(entries, func(entry dirEntry) bool { return entry.dir == n }) {
 				d.journal = d.journal[i+1:]
 				break
 			}
@@ -262,31 +262,31 @@ func (d *memDisk) sync(p string) error {
 	})
 }
 
-func (d *memDisk) Writers(paths []string) []error { return forEach(paths, d.checkNoWriter) }
-func (d *memDisk) Sync(paths []string) []error    { return forEach(paths, d.sync) }
+func (d *memDisk) Writers(paths []string) []error { return callForEachPath(paths, d.checkNoWriter) }
+func (d *memDisk) Sync(paths []string) []error    { return callForEachPath(paths, d.sync) }
 
-func (d *memDisk) Create(p string, as FileInfo, replaces string, content io.Reader) error {
-	l, err := d.lookupEntry(p)
+func (d *memDisk) Create(p string, info FileInfo, replaces string, content io.Reader) error {
+	entry, err := d.lookupEntry(p)
 	if err != nil {
 		return err
 	}
-	if l.to != nil {
+	if entry.inode != nil {
 		return fs.ErrExist
 	}
 
 	if old := d.find(replaces); old != nil {
-		as.Perm = WithExecutable(old.Perm, as)
+		info.Perm = WithExecutable(old.Perm, info)
 	}
-	n := d.newInode(as)
-	d.changeEntries(nameChange{l}, n)
+	n := d.newInode(info)
+	d.changeEntries(nameChange{entry}, n)
 
-	if !as.hasBytes() {
+	if !info.hasBytes() {
 		return nil
 	}
 
 	data, err := io.ReadAll(content)
 	d.setData(n, string(data))
-	n.Mtime = as.Mtime
+	n.Mtime = info.Mtime
 	return err
 }
 
@@ -313,22 +313,22 @@ func (d *memDisk) SetAttrs(p string, perm uint16, mtime int64) error {
 	})
 }
 
-func (d *memDisk) Rename(from, to string, how RenameMode) error {
-	a, _ := d.lookupEntry(from)
-	b, err := d.lookupEntry(to)
+func (d *memDisk) Rename(from, to string, mode RenameMode) error {
+	source, _ := d.lookupEntry(from)
+	target, err := d.lookupEntry(to)
 	switch {
 	case err != nil:
 		return err
-	case a.to == nil, how == Exchange && b.to == nil:
+	case source.inode == nil, mode == Exchange && target.inode == nil:
 		return fs.ErrNotExist
-	case how == NoReplace && b.to != nil:
+	case mode == NoReplace && target.inode != nil:
 		return fs.ErrExist
 	case strings.HasPrefix(to+"/", from+"/"):
 		return fs.ErrInvalid
-	case how == Exchange:
-		d.changeEntries(nameChange{a, b}, b.to, a.to)
+	case mode == Exchange:
+		d.changeEntries(nameChange{source, target}, target.inode, source.inode)
 	default:
-		d.changeEntries(nameChange{a, b}, nil, a.to)
+		d.changeEntries(nameChange{source, target}, nil, source.inode)
 	}
 	return nil
 }
@@ -336,16 +336,16 @@ func (d *memDisk) Rename(from, to string, how RenameMode) error {
 func (d *memDisk) Unlink(p string) error { return d.removeName(p, false) }
 func (d *memDisk) Rmdir(p string) error  { return d.removeName(p, true) }
 
-func (d *memDisk) removeName(p string, dir bool) error {
-	switch l, _ := d.lookupEntry(p); {
-	case l.to == nil:
+func (d *memDisk) removeName(p string, isDir bool) error {
+	switch entry, _ := d.lookupEntry(p); {
+	case entry.inode == nil:
 		return fs.ErrNotExist
-	case (l.to.Kind == Dir) != dir:
+	case (entry.inode.Kind == Dir) != isDir:
 		return fs.ErrInvalid
-	case len(l.to.children) > 0:
+	case len(entry.inode.children) > 0:
 		return fs.ErrExist
 	default:
-		d.changeEntries(nameChange{l}, nil)
+		d.changeEntries(nameChange{entry}, nil)
 		return nil
 	}
 }

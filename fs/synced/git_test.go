@@ -10,30 +10,30 @@ import (
 
 const mainBranchRef = "/refs/heads/main"
 
-func (p *site) commit(git, id string) {
-	if p.find(git) == nil {
-		p.write(git+"/HEAD", "ref")
+func (s *site) commit(repo, id string) {
+	if s.find(repo) == nil {
+		s.write(repo+"/HEAD", "ref")
 	}
-	p.write(git+"/objects/ab/"+id, id)
-	p.write(git+mainBranchRef, p.files()[git+mainBranchRef]+" "+id)
+	s.write(repo+"/objects/ab/"+id, id)
+	s.write(repo+mainBranchRef, s.files()[repo+mainBranchRef]+" "+id)
 }
 
-func (p *site) repack(git string) {
-	p.write(git+"/objects/pack/pack-1.pack", p.files()[git+mainBranchRef])
-	p.write(git+"/objects/pack/pack-1.idx", "index")
-	p.remove(git + "/objects/ab")
+func (s *site) repack(repo string) {
+	s.write(repo+"/objects/pack/pack-1.pack", s.files()[repo+mainBranchRef])
+	s.write(repo+"/objects/pack/pack-1.idx", "index")
+	s.remove(repo + "/objects/ab")
 }
 
 // fsck returns the commits of all branches.
-func (p *site) fsck() (commits string) {
-	files := p.files()
-	for name, list := range files {
-		git, _, is := strings.Cut(name, mainBranchRef)
-		for id := range strings.FieldsSeq(list) {
-			pack := git + "/objects/pack/pack-1"
+func (s *site) fsck() (commits string) {
+	files := s.files()
+	for name, content := range files {
+		repo, _, isBranch := strings.Cut(name, mainBranchRef)
+		for id := range strings.FieldsSeq(content) {
+			pack := repo + "/objects/pack/pack-1"
 			packed := files[pack+".idx"] != "" && strings.Contains(files[pack+".pack"], id)
-			p.sim.require(!is || packed || files[git+"/objects/ab/"+id] == id, "%s lacks %s", p.name, id)
-			if is {
+			s.sim.require(!isBranch || packed || files[repo+"/objects/ab/"+id] == id, "%s lacks %s", s.name, id)
+			if isBranch {
 				commits += " " + id
 			}
 		}
@@ -46,11 +46,11 @@ func TestRepositoryIsSoundAtEveryCall(t *testing.T) {
 	injectAtCalls(t, 1, longStride, append([]disruption{{"another round", runOtherLaptop}}, injectedFaults[2:4]...),
 		func(sim *simulation) {
 			sim.a.commit("bare", "one")
-			sim.settle()
+			sim.syncUntilIdle()
 			sim.a.commit("bare", "two")
 			sim.a.repack("bare")
 			sim.a.commit("bare", "three")
-			clear(sim.saved)
+			clear(sim.mustSurvive)
 		}, func(sim *simulation) {
 			sim.drive.fsck()
 			sim.b.fsck()
@@ -60,28 +60,28 @@ func TestRepositoryIsSoundAtEveryCall(t *testing.T) {
 }
 
 func TestCommitAtAnyCallIsKept(t *testing.T) {
-	const git = "r/.git"
+	const repo = "r/.git"
 	locked := false
-	begin := disruption{"git locks the branch", func(sim *simulation, _ *treeCall) {
-		sim.drive.write(git+"/objects/ab/theirs", "theirs")
-		sim.drive.write(git+mainBranchRef+".lock", sim.drive.find(git+mainBranchRef).data+" theirs")
+	lockBranch := disruption{"git locks the branch", func(sim *simulation, _ *treeCall) {
+		sim.drive.write(repo+"/objects/ab/theirs", "theirs")
+		sim.drive.write(repo+mainBranchRef+".lock", sim.drive.find(repo+mainBranchRef).data+" theirs")
 		locked = true
 	}}
 
-	injectAtCalls(t, 1, longStride, []disruption{begin}, func(sim *simulation) {
-		sim.a.commit(git, "one")
-		sim.settle()
-		sim.a.commit(git, "mine")
+	injectAtCalls(t, 1, longStride, []disruption{lockBranch}, func(sim *simulation) {
+		sim.a.commit(repo, "one")
+		sim.syncUntilIdle()
+		sim.a.commit(repo, "mine")
 		locked = false
 	}, func(sim *simulation) {
-		sim.settle()
+		sim.syncUntilIdle()
 		if !locked {
 			return
 		}
 
 		sim.a.requireStuck("r", "lock file")
-		sim.drive.remove(git + mainBranchRef)
-		sim.drive.move(git+mainBranchRef+".lock", git+mainBranchRef)
+		sim.drive.remove(repo + mainBranchRef)
+		sim.drive.move(repo+mainBranchRef+".lock", repo+mainBranchRef)
 
 		sim.converge()
 		commits := sim.b.fsck()
@@ -94,7 +94,7 @@ func TestChangedRepositorySurvivesRemoteRemoval(t *testing.T) {
 	for _, removed := range []string{"d", "d/r/.git"} {
 		sim := newSimWithFiles(t, "d/r/f", "1")
 		sim.a.commit("d/r/.git", "one")
-		sim.settle()
+		sim.syncUntilIdle()
 
 		sim.drive.remove(removed)
 		sim.a.commit("d/r/.git", "two")
@@ -106,7 +106,7 @@ func TestChangedRepositorySurvivesRemoteRemoval(t *testing.T) {
 func TestConflictInTopLevelRepositoryPausesSync(t *testing.T) {
 	sim := newSimWithFiles(t)
 	sim.a.commit(gitDir, "one")
-	sim.settle()
+	sim.syncUntilIdle()
 
 	sim.a.commit(gitDir, "mine")
 	sim.drive.commit(gitDir, "theirs")
@@ -119,7 +119,7 @@ func TestConflictInTopLevelRepositoryPausesSync(t *testing.T) {
 
 func TestRepackingIsNoMassRemoval(t *testing.T) {
 	sim := newSimWithFiles(t, manyFiles(".git/objects/ab", 2*guardedFilesMin)...)
-	sim.writeAndSettle(".git/objects/pack/pack-1.idx", "index")
+	sim.writeAndSync(".git/objects/pack/pack-1.idx", "index")
 	sim.a.remove(".git/objects/ab")
 	sim.converge()
 }
@@ -134,7 +134,7 @@ func FuzzHashIndex(f *testing.F) {
 func TestRepositoryThatChangesDuringTheCopyIsNotMixed(t *testing.T) {
 	sim := newSimWithFiles(t, "r/f", "1")
 	sim.a.commit("r/.git", "one")
-	sim.settle()
+	sim.syncUntilIdle()
 
 	sim.a.write("r/f", "2")
 	sim.a.commit("r/.git", "mine")
@@ -148,14 +148,14 @@ func TestRepositoryThatChangesDuringTheCopyIsNotMixed(t *testing.T) {
 }
 
 func TestDisplacedBranchComesBackAfterAFault(t *testing.T) {
-	const git = "r/.git"
-	injectFaultsAfterRace(t, git+mainBranchRef, func(sim *simulation) {
-		sim.a.commit(git, "one")
-		sim.settle()
-		sim.a.commit(git, "mine")
-	}, func(sim *simulation, _ *memInode) { sim.drive.commit(git, "theirs") }, func(sim *simulation, _ *memInode) {
+	const repo = "r/.git"
+	injectFaultsAfterRace(t, repo+mainBranchRef, func(sim *simulation) {
+		sim.a.commit(repo, "one")
+		sim.syncUntilIdle()
+		sim.a.commit(repo, "mine")
+	}, func(sim *simulation, _ *memInode) { sim.drive.commit(repo, "theirs") }, func(sim *simulation, _ *memInode) {
 		files := sim.converge()
-		sim.require(files[git+mainBranchRef] == " one theirs" &&
+		sim.require(files[repo+mainBranchRef] == " one theirs" &&
 			files["r.conflict-1/.git"+mainBranchRef] == " one mine", "it is mixed")
 		sim.b.fsck()
 	})

@@ -20,15 +20,15 @@ import (
 //	…/secret always ignored, in directories that move; they never reach the drive, unless moved out of sight
 type settingsHistory struct {
 	*randomHistory
-	diaries map[*laptop]string
-	unseen  []string // bytes of the secrets whose directory was moved to an ignored path
+	diaries       map[*laptop]string
+	hiddenSecrets []string // bytes of the secrets whose directory was moved to an ignored path
 }
 
 const bulkFiles = 40
 
 var secretPatterns = []string{"d/secret", "**/e/secret"}
 
-func (h *settingsHistory) step(disruptions []disruption) {
+func (h *settingsHistory) runRandomEvent(disruptions []disruption) {
 	h.now = h.now.Add(time.Duration(h.rng.IntN(30)) * time.Second)
 	switch l, event := pick(h.simulation, h.laptops()), h.rng.IntN(24); {
 	case event < 5:
@@ -51,21 +51,21 @@ func (h *settingsHistory) step(disruptions []disruption) {
 			l.write(dir+"/secret", "secret"+h.newBytes())
 		}
 	default:
-		h.roundAndDecide(l, disruptions)
+		h.runRoundAndAnswerPause(l, disruptions)
 	}
-	h.check()
+	h.checkSecretsAndDiaries()
 }
 
-func (h *settingsHistory) removeByMistake(p *site, name string) {
-	saved := maps.Clone(h.saved)
-	p.remove(name)
-	h.saved = saved
+func (h *settingsHistory) removeByMistake(s *site, name string) {
+	saved := maps.Clone(h.mustSurvive)
+	s.remove(name)
+	h.mustSurvive = saved
 }
 
 func (h *settingsHistory) removeBulk() {
-	for _, p := range h.sites() {
+	for _, s := range h.sites() {
 		for i := range bulkFiles {
-			if p.find(fmt.Sprint("bulk/", i)) == nil {
+			if s.find(fmt.Sprint("bulk/", i)) == nil {
 				return
 			}
 		}
@@ -73,11 +73,11 @@ func (h *settingsHistory) removeBulk() {
 	h.removeByMistake(h.randomSite(), "bulk")
 }
 
-func (h *settingsHistory) roundAndDecide(l *laptop, disruptions []disruption) {
-	struck := false
+func (h *settingsHistory) runRoundAndAnswerPause(l *laptop, disruptions []disruption) {
+	injected := false
 	h.hook = func(c *treeCall) {
 		if disruptions != nil && h.rng.IntN(150) == 0 {
-			struck = true
+			injected = true
 			pick(h.simulation, disruptions).inject(h.simulation, c)
 		}
 	}
@@ -87,31 +87,31 @@ func (h *settingsHistory) roundAndDecide(l *laptop, disruptions []disruption) {
 	h.hook = nil
 
 	diary := "diary-" + l.name
-	h.require(struck || l.pair.Ignores(diary) || h.drive.files()[diary] == h.diaries[l], "%s waits", diary)
+	h.require(injected || l.pair.Ignores(diary) || h.drive.files()[diary] == h.diaries[l], "%s waits", diary)
 
 	switch answer := h.rng.IntN(8); {
 	case l.pair.Report().Cause != TooManyRemovals:
 	case answer == 0:
 		h.record(l.name, "allows the removals")
-		maps.DeleteFunc(h.saved, func(data string, _ bool) bool { return strings.HasPrefix(data, "bulk") })
+		maps.DeleteFunc(h.mustSurvive, func(data string, _ bool) bool { return strings.HasPrefix(data, "bulk") })
 		h.must(l.pair.AllowRemovals())
 	case answer < 4:
 		l.chooseKeep()
 	}
 }
 
-func (h *settingsHistory) check() {
+func (h *settingsHistory) checkSecretsAndDiaries() {
 	for _, l := range h.laptops() {
 		rules := slices.Concat(l.pair.ignore, l.pair.notes.Carried)
 		for name, data := range l.files() {
 			if path.Base(name) == "secret" && !rules.match(name) && rules.covers(path.Dir(name)) {
-				h.unseen = append(h.unseen, data)
+				h.hiddenSecrets = append(h.hiddenSecrets, data)
 			}
 		}
 	}
 
 	for name, data := range h.drive.files() {
-		h.require(path.Base(name) != "secret" || slices.Contains(h.unseen, data), "%s has travelled", name)
+		h.require(path.Base(name) != "secret" || slices.Contains(h.hiddenSecrets, data), "%s has travelled", name)
 	}
 	for l, text := range h.diaries {
 		h.require(l.find("diary-"+l.name).data == text, "the diary of %s is set back", l.name)
@@ -127,18 +127,18 @@ func TestRandomHistoriesWithIgnoresAndPausesConverge(t *testing.T) {
 		}
 		h.loneWriter = nil
 		h.loneWriterFiles = nil
-		h.writeAndSettle(slices.Concat(manyFiles("bulk", bulkFiles), manyFiles("videos", 3))...)
+		h.writeAndSync(slices.Concat(manyFiles("bulk", bulkFiles), manyFiles("videos", 3))...)
 
 		disruptions := pick(h.simulation, [][]disruption{nil, injectedFaults})
 
 		for range 60 {
-			h.step(disruptions)
+			h.runRandomEvent(disruptions)
 		}
 
-		h.settle()
-		h.check()
-		for _, finish := range h.pendingCloses {
-			finish()
+		h.syncUntilIdle()
+		h.checkSecretsAndDiaries()
+		for _, closeFile := range h.pendingCloses {
+			closeFile()
 		}
 
 		for _, l := range slices.Repeat(h.laptops(), 2) {

@@ -19,11 +19,11 @@ type randomHistory struct {
 	loneWriterFiles map[string]string // its files after their last action
 	pendingCloses   []func()          // each writes to an open file, and closes it
 	backup          *memInode         // of the drive
-	large           bool              // files have chunks, and get small edits
+	largeFiles      bool              // files have chunks, and get small edits
 }
 
 func newRandomHistory(sim *simulation) *randomHistory {
-	h := &randomHistory{simulation: sim, large: sim.rng.IntN(3) == 0}
+	h := &randomHistory{simulation: sim, largeFiles: sim.rng.IntN(3) == 0}
 	if sim.rng.IntN(3) == 0 {
 		h.loneWriter = pick(sim, sim.sites())
 	}
@@ -54,7 +54,7 @@ func (sim *simulation) newBytes() string {
 // nextBytes returns the bytes for a save of a file, which may be nil.
 func (h *randomHistory) nextBytes(old *memInode) string {
 	switch {
-	case !h.large:
+	case !h.largeFiles:
 		return h.newBytes()
 	case old == nil || old.Size < tinyChunks.cloneMin:
 		return h.largeBytes()
@@ -63,8 +63,8 @@ func (h *randomHistory) nextBytes(old *memInode) string {
 }
 
 // usedPath prefers paths that exist.
-func (h *randomHistory) usedPath(p *site) string {
-	name := pick(h.simulation, append(sortedKeys(p.files()), h.randomPath()))
+func (h *randomHistory) usedPath(s *site) string {
+	name := pick(h.simulation, append(sortedKeys(s.files()), h.randomPath()))
 	if h.rng.IntN(4) == 0 {
 		return path.Dir(name)
 	}
@@ -72,57 +72,57 @@ func (h *randomHistory) usedPath(p *site) string {
 }
 
 // doRandomAction does one thing to a path.
-func (h *randomHistory) doRandomAction(p *site, name string) {
+func (h *randomHistory) doRandomAction(s *site, name string) {
 	if name == "." || strings.Contains(name, StateDir) {
 		name = h.randomPath()
 	}
 
 	h.checkLoneWriter()
-	switch n, action := p.find(name), h.rng.IntN(14); {
+	switch n, action := s.find(name), h.rng.IntN(14); {
 	case action == 0:
-		p.ensureInode(h.randomPath(), Dir)
+		s.ensureInode(h.randomPath(), Dir)
 	case action == 1:
-		p.writeTo(p.ensureInode(name, Symlink), name, h.newBytes())
+		s.writeTo(s.ensureInode(name, Symlink), name, h.newBytes())
 	case action == 2:
-		p.write(h.randomPath(), h.newBytes())
+		s.write(h.randomPath(), h.newBytes())
 	case action <= 4:
-		p.remove(name)
+		s.remove(name)
 	case action <= 7:
-		p.move(name, h.randomPath())
+		s.move(name, h.randomPath())
 	case n == nil || n.Kind != File || action <= 9:
-		p.write(name, h.nextBytes(n))
+		s.write(name, h.nextBytes(n))
 	case action == 10: // as an editor saves
-		p.write("new", h.nextBytes(n))
-		p.remove(name)
-		p.move("new", name)
+		s.write("new", h.nextBytes(n))
+		s.remove(name)
+		s.move("new", name)
 	case action == 11:
-		p.setAttrs(name, n.Perm^pick(h.simulation, []uint16{0, 0o111}), p.memDisk.now())
+		s.setAttrs(name, n.Perm^pick(h.simulation, []uint16{0, 0o111}), s.memDisk.now())
 	default:
-		h.record("user of", p.name, "opens", name)
+		h.record("user of", s.name, "opens", name)
 		n.writers++
-		p.journal = nil
-		h.pendingCloses = append(h.pendingCloses, func() { h.writeAndClose(p, n) })
+		s.journal = nil
+		h.pendingCloses = append(h.pendingCloses, func() { h.writeAndClose(s, n) })
 	}
 
-	h.maybeChmod(p, name)
+	h.maybeChmod(s, name)
 	h.recordLoneWriter()
 }
 
-func (h *randomHistory) writeAndClose(p *site, file *memInode) {
+func (h *randomHistory) writeAndClose(s *site, file *memInode) {
 	if file.writers == 0 { // a person has removed it, or the program has died
 		return
 	}
 
 	name := ""
-	p.root.walk(".", func(at string, n *memInode) {
+	s.root.walk(".", func(walked string, n *memInode) {
 		if n == file {
-			name = at
+			name = walked
 		}
 	})
 
 	h.checkLoneWriter()
 	file.writers--
-	p.writeTo(file, name, h.nextBytes(file))
+	s.writeTo(file, name, h.nextBytes(file))
 	h.recordLoneWriter()
 }
 
@@ -140,13 +140,13 @@ func (h *randomHistory) checkLoneWriter() {
 // raceWithCall works on the path of a call, or nearby.
 func (h *randomHistory) raceWithCall(_ *simulation, c *treeCall) {
 	name := c.path
-	if of, tags := parseStaged(name); tags != nil {
-		name = of
+	if stagedFor, tags := parseStaged(name); tags != nil {
+		name = stagedFor
 	} else if strings.Contains(name, StateDir) && c.to != "" {
 		name = c.to
 	}
-	here := [...]*site{c.by.site, h.drive}[c.side]
-	h.doRandomAction(cmp.Or(h.loneWriter, pick(h.simulation, []*site{here, here, h.randomSite()})), name)
+	callSite := [...]*site{c.caller.site, h.drive}[c.side]
+	h.doRandomAction(cmp.Or(h.loneWriter, pick(h.simulation, []*site{callSite, callSite, h.randomSite()})), name)
 }
 
 // runOtherLaptop lets the other laptop run a whole round between two calls.
@@ -154,7 +154,7 @@ func runOtherLaptop(sim *simulation, c *treeCall) {
 	hook := sim.hook
 	sim.hook = nil
 	for _, l := range sim.laptops() {
-		if l != c.by {
+		if l != c.caller {
 			l.runRound()
 		}
 	}
@@ -166,8 +166,8 @@ func (h *randomHistory) runEvents(events int, disruptions []disruption) {
 		h.now = h.now.Add(time.Duration(h.rng.IntN(3)) * time.Second)
 		switch event := h.rng.IntN(30); {
 		case event < 14:
-			p := h.randomSite()
-			h.doRandomAction(p, h.usedPath(p))
+			s := h.randomSite()
+			h.doRandomAction(s, h.usedPath(s))
 		case event < 17 && len(h.pendingCloses) > 0:
 			h.pendingCloses[0]()
 			h.pendingCloses = h.pendingCloses[1:]
@@ -178,7 +178,7 @@ func (h *randomHistory) runEvents(events int, disruptions []disruption) {
 			h.cutDrivePower()
 			for _, l := range h.laptops() {
 				l.cutPower(h.rng)
-				l.start()
+				l.restart()
 			}
 		default:
 			h.runDisruptedRound(pick(h.simulation, h.laptops()), disruptions)
@@ -187,9 +187,10 @@ func (h *randomHistory) runEvents(events int, disruptions []disruption) {
 }
 
 func (h *randomHistory) runDisruptedRound(l *laptop, disruptions []disruption) {
-	rarity := pick(h.simulation, []int{30, 100, 1000})
+	callsPerFault := pick(h.simulation, []int{30, 100, 1000})
 	h.hook = func(c *treeCall) {
-		if disruptions != nil && (h.rng.IntN(rarity) == 0 || (c.op == "rename" && h.rng.IntN(rarity/10) == 0)) {
+		if disruptions != nil &&
+			(h.rng.IntN(callsPerFault) == 0 || (c.op == "rename" && h.rng.IntN(callsPerFault/10) == 0)) {
 			pick(h.simulation, disruptions).inject(h.simulation, c)
 		}
 	}
@@ -219,19 +220,19 @@ func (h *randomHistory) backUpOrRestore() {
 	h.cutDrivePower()
 	h.drive.restore(h.backup)
 
-	left := map[string]bool{}
+	onLaptops := map[string]bool{}
 	for _, l := range h.laptops() {
 		l.journal = nil
 		for name, data := range l.files() {
-			left[data] = left[data] || !strings.Contains(name, StateDir)
+			onLaptops[data] = onLaptops[data] || !strings.Contains(name, StateDir)
 		}
 	}
-	maps.DeleteFunc(h.saved, func(data string, _ bool) bool { return !left[data] })
+	maps.DeleteFunc(h.mustSurvive, func(data string, _ bool) bool { return !onLaptops[data] })
 }
 
 func (h *randomHistory) finishAndVerify() {
-	for _, finish := range h.pendingCloses {
-		finish()
+	for _, closeFile := range h.pendingCloses {
+		closeFile()
 	}
 	for _, l := range h.laptops() {
 		h.runDisruptedRound(l, nil)
@@ -243,10 +244,12 @@ func (h *randomHistory) finishAndVerify() {
 	for name := range files {
 		h.require(!strings.Contains(name, StateDir), "%s is left", name)
 		for _, l := range h.laptops() {
-			here := l.find(name)
-			there := h.drive.find(name)
-			h.require(here.Kind == there.Kind && (here.Kind != File || (here.executable() == there.executable() &&
-				here.Mtime == there.Mtime)), "%s differs on %s: %+v, %+v", name, l.name, here.FileInfo, there.FileInfo)
+			onLaptop := l.find(name)
+			onDrive := h.drive.find(name)
+			h.require(onLaptop.Kind == onDrive.Kind &&
+				(onLaptop.Kind != File || (onLaptop.executable() == onDrive.executable() &&
+					onLaptop.Mtime == onDrive.Mtime)),
+				"%s differs on %s: %+v, %+v", name, l.name, onLaptop.FileInfo, onDrive.FileInfo)
 		}
 	}
 }
@@ -264,8 +267,9 @@ func TestRandomHistoriesConvergeDespiteFaults(t *testing.T) {
 	t.Parallel()
 	for seed := range testenv.Seeds(t, testenv.ByTier(60, 4000, 100_000)) {
 		h := newRandomHistory(newSimulation(t, seed))
-		rival := disruption{"a rival", h.raceWithCall}
-		h.runEvents(40, append([]disruption{rival, rival, rival, {"another round", runOtherLaptop}}, injectedFaults...))
+		racingUser := disruption{"a rival", h.raceWithCall}
+		h.runEvents(40, append([]disruption{racingUser, racingUser, racingUser, {"another round", runOtherLaptop}},
+			injectedFaults...))
 		h.finishAndVerify()
 	}
 }
@@ -280,10 +284,10 @@ func TestRandomHistoriesConvergeWithFaultAtEveryCall(t *testing.T) {
 	for seed := range testenv.Seeds(t, testenv.ByTier(1, 5, 200)) {
 		injectAtCalls(t, seed, longStride, disruptions, func(sim *simulation) {
 			h = newRandomHistory(sim)
-			sim.settle()
+			sim.syncUntilIdle()
 			for range 6 {
-				p := h.randomSite()
-				h.doRandomAction(p, h.usedPath(p))
+				s := h.randomSite()
+				h.doRandomAction(s, h.usedPath(s))
 			}
 		}, func(*simulation) {
 			h.runEvents(3, nil)

@@ -9,22 +9,22 @@ import (
 // requireDurable cuts the power of laptop a and of the drive. Only leftovers may differ afterwards.
 func (sim *simulation) requireDurable() {
 	sim.t.Helper()
-	state := func() map[string]string {
-		all := map[string]string{}
-		for _, p := range []*site{sim.a.site, sim.drive} {
-			p.root.walk(".", func(name string, n *memInode) {
+	readFiles := func() map[string]string {
+		files := map[string]string{}
+		for _, s := range []*site{sim.a.site, sim.drive} {
+			s.root.walk(".", func(name string, n *memInode) {
 				if name == basePath || name == sim.a.pair.markerName() || !strings.Contains(name, StateDir) {
-					all[join(p.name, name)] = n.data
+					files[join(s.name, name)] = n.data
 				}
 			})
 		}
-		return all
+		return files
 	}
 
-	before := state()
+	before := readFiles()
 	sim.a.cutPower(nil)
 	sim.drive.cutPower(nil)
-	sim.require(maps.Equal(state(), before), "before the power cut: %q", before)
+	sim.require(maps.Equal(readFiles(), before), "before the power cut: %q", before)
 }
 
 func TestInitialStateSurvivesPowerCut(t *testing.T) { newSimulation(t, 1).requireDurable() }
@@ -49,7 +49,7 @@ func TestJournalCopySurvivesPowerCutBeforeDatabaseRename(t *testing.T) {
 
 	sim.onceBefore(isRenameOf("db"), func(*treeCall) {
 		sim.drive.write("db-wal", journal)
-		sim.hook = func(c *treeCall) { c.by.failure = [2]error{errMachineOff, errMachineOff} }
+		sim.hook = func(c *treeCall) { c.caller.failure = [2]error{errMachineOff, errMachineOff} }
 	})
 	sim.a.runRound()
 

@@ -8,13 +8,13 @@ import (
 const farFuture = int64(1000 * time.Hour)
 
 // copyBack puts a backup back an hour later, as cp -r or cp -a would. Each file takes 25 seconds.
-func (p *site) copyBack(backup *memInode, keepMtimes bool) {
-	p.restore(backup)
-	p.tick += int64(time.Hour)
-	p.root.walk(".", func(_ string, n *memInode) {
-		p.tick += int64(25 * time.Second)
+func (s *site) copyBack(backup *memInode, keepMtimes bool) {
+	s.restore(backup)
+	s.tick += int64(time.Hour)
+	s.root.walk(".", func(_ string, n *memInode) {
+		s.tick += int64(25 * time.Second)
 		n.Ino += 1000
-		n.Ctime = p.memDisk.now()
+		n.Ctime = s.memDisk.now()
 		if !keepMtimes {
 			n.Mtime = n.Ctime
 		}
@@ -24,11 +24,11 @@ func (p *site) copyBack(backup *memInode, keepMtimes bool) {
 
 // resumeWithKeep answers a pause with Keep, whose decision must outlast a restart.
 func (l *laptop) resumeWithKeep() {
-	l.start()
+	l.restart()
 	l.runRound()
 	l.sim.require(l.pair.Report().State == Paused, "there is no pause")
 	l.chooseKeep()
-	l.start()
+	l.restart()
 	l.sim.must(l.runRound())
 }
 
@@ -37,8 +37,8 @@ func TestRestoredLocalFolderYieldsNamesToDrive(t *testing.T) {
 		for _, era := range []string{"", "recovered"} {
 			sim := newSimWithFiles(t, "f", "1")
 			backup := sim.a.root.clone()
-			sim.writeAndSettle("f", "2")
-			sim.writeAndSettle("f", "3")
+			sim.writeAndSync("f", "2")
+			sim.writeAndSync("f", "3")
 
 			sim.a.copyBack(backup, false)
 			if inPlace {
@@ -53,26 +53,26 @@ func TestRestoredLocalFolderYieldsNamesToDrive(t *testing.T) {
 }
 
 func TestLocalVersionsKeepTheirNamesIfTheDriveWentBack(t *testing.T) {
-	for name, goBack := range map[string]func(*site, *memInode){
-		"recovery": func(p *site, backup *memInode) {
-			p.restore(backup)
-			p.era = "recovered"
+	for name, rollBackDrive := range map[string]func(*site, *memInode){
+		"recovery": func(s *site, backup *memInode) {
+			s.restore(backup)
+			s.era = "recovered"
 		},
-		"restore": func(p *site, backup *memInode) { p.copyBack(backup, true) },
-		"cp -r": func(p *site, backup *memInode) {
-			p.copyBack(backup, false)
-			p.tick += 2 * restoreGap
+		"restore": func(s *site, backup *memInode) { s.copyBack(backup, true) },
+		"cp -r": func(s *site, backup *memInode) {
+			s.copyBack(backup, false)
+			s.tick += 2 * restoreGap
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			sim := newSimWithFiles(t, "mine", "1", "bobs", "2", "since", "3", "copied", "4")
 			sim.drive.setAttrs("mine", 0o644, farFuture)
-			sim.settle()
+			sim.syncUntilIdle()
 			backup := sim.drive.root.clone()
 
-			sim.writeAndSettle("mine", "5", "bobs", "6", "since", "7", "copied", "8")
+			sim.writeAndSync("mine", "5", "bobs", "6", "since", "7", "copied", "8")
 			sim.a.setAttrs("since", 0o644, farFuture)
-			goBack(sim.drive, backup)
+			rollBackDrive(sim.drive, backup)
 			sim.drive.find("bobs").Foreign = true
 			sim.drive.write("since", "9")
 			sim.drive.tick += 2 * restoreGap
@@ -109,7 +109,7 @@ func TestUnrelatedFolderOnTheDriveKeepsItsNames(t *testing.T) {
 func TestFileThatIsWrittenAfterKeepKeepsItsName(t *testing.T) {
 	sim := newSimWithFiles(t, "f", "1")
 	backup := sim.drive.root.clone()
-	sim.writeAndSettle("f", "2")
+	sim.writeAndSync("f", "2")
 
 	sim.drive.restore(backup)
 	sim.a.chooseKeep()
@@ -122,14 +122,14 @@ func TestFileThatIsWrittenAfterKeepKeepsItsName(t *testing.T) {
 func TestRepositoryKeepsItsNameAsAWhole(t *testing.T) {
 	sim := newSimWithFiles(t, "old/.git/HEAD", "1", "used/.git/HEAD", "2")
 	backup := sim.drive.root.clone()
-	sim.writeAndSettle("old/.git/HEAD", "3", "used/.git/HEAD", "4")
+	sim.writeAndSync("old/.git/HEAD", "3", "used/.git/HEAD", "4")
 
 	sim.drive.restore(backup)
 	sim.drive.write("used/f", "5")
 
 	sim.a.resumeWithKeep()
-	for _, p := range []*site{sim.a.site, sim.drive} {
-		p.requireFiles("old/.git/HEAD", "3", "old.conflict-1/.git/HEAD", "1",
+	for _, s := range []*site{sim.a.site, sim.drive} {
+		s.requireFiles("old/.git/HEAD", "3", "old.conflict-1/.git/HEAD", "1",
 			"used/.git/HEAD", "2", "used/f", "5", "used.conflict-1/.git/HEAD", "4")
 	}
 }
@@ -140,7 +140,7 @@ func TestOldVersionHasNoMoreReadersThanTheLocalOne(t *testing.T) {
 	sim.a.chmod("f", 0o600)
 	sim.a.chmod("d", 0o700)
 	sim.a.chmod("r/f", 0o600)
-	sim.writeAndSettle("f", "6", "d/f", "7", "r/.git/HEAD", "8", "open", "9")
+	sim.writeAndSync("f", "6", "d/f", "7", "r/.git/HEAD", "8", "open", "9")
 
 	sim.drive.restore(backup)
 	sim.a.resumeWithKeep()

@@ -9,20 +9,20 @@ import (
 func TestOnlyRemovalsWaitInAPause(t *testing.T) {
 	sim := newSimWithFiles(t, append(manyFiles("modules", 30), "mine", "1", "theirs", "2", "emptied", "3")...)
 	sim.a.ensureInode("modules/empty", Dir)
-	sim.settle()
+	sim.syncUntilIdle()
 
 	sim.a.remove("modules")
 	sim.drive.write("emptied", "")
 	sim.a.requirePause(TooManyRemovals)
 
 	sim.drive.write("theirs", "4")
-	sim.writeAndSettle(append(manyFiles("new", 40), "mine", "5")...) // now less than half is missing
+	sim.writeAndSync(append(manyFiles("new", 40), "mine", "5")...) // now less than half is missing
 	sim.a.requirePause(TooManyRemovals)
 	sim.require(sim.drive.find("mine").data == "5" && sim.a.find("theirs").data == "4", "edits wait")
 
 	sim.a.write("mine", "6")
 	sim.a.chooseKeep()
-	delete(sim.saved, "")
+	delete(sim.mustSurvive, "")
 	files := sim.converge()
 	sim.require(len(files) == 74 && files["mine"] == "6" && files["emptied"] == "3", "not all is back")
 
@@ -34,23 +34,23 @@ func TestPauseEndsWhenTheFilesAreBack(t *testing.T) {
 	sim := newSimWithFiles(t, manyFiles("d", 30)...)
 	sim.a.remove("d")
 	sim.a.requirePause(TooManyRemovals)
-	sim.writeAndSettle(manyFiles("d", 30)...)
+	sim.writeAndSync(manyFiles("d", 30)...)
 	sim.a.remove("d/1")
 	sim.require(len(sim.converge()) == 29, "removals do not travel again")
 }
 
 func TestPauseCoversAllOfASlowRemoval(t *testing.T) {
 	sim := newSimWithFiles(t, manyFiles("d", 60)...)
-	gone := 0
+	removedCount := 0
 
 	sim.onSleep = func() {
 		for range 2 {
-			sim.drive.remove(fmt.Sprint("d/", gone))
-			gone++
+			sim.drive.remove(fmt.Sprint("d/", removedCount))
+			removedCount++
 		}
 	}
 
-	for sim.onSleep(); gone < 60; {
+	for sim.onSleep(); removedCount < 60; {
 		sim.a.runRound()
 	}
 
@@ -60,28 +60,28 @@ func TestPauseCoversAllOfASlowRemoval(t *testing.T) {
 }
 
 func TestRemovalsOfSeveralRoundsAddUp(t *testing.T) {
-	for gap, left := range map[time.Duration]int{10 * time.Second: 15, time.Hour: 0} {
+	for gap, wantFiles := range map[time.Duration]int{10 * time.Second: 15, time.Hour: 0} {
 		sim := newSimWithFiles(t, append(manyFiles("d", 29), "f", "1")...)
 		for _, name := range sortedKeys(sim.drive.files()) {
 			sim.drive.remove(name)
 			sim.a.runRound()
 			sim.now = sim.now.Add(gap)
 		}
-		sim.require(sim.a.pair.Report().Files == left, "%d files should be left", left)
+		sim.require(sim.a.pair.Report().Files == wantFiles, "%d files should be left", wantFiles)
 	}
 }
 
 func TestRotatingFilesCauseNoPause(t *testing.T) {
 	sim := newSimWithFiles(t, manyFiles("d", 20)...)
-	n := 0
+	rotations := 0
 
 	sim.onSleep = func() {
-		sim.a.write(fmt.Sprint("d/", n+20), sim.newBytes())
-		sim.a.remove(fmt.Sprint("d/", n))
-		n++
+		sim.a.write(fmt.Sprint("d/", rotations+20), sim.newBytes())
+		sim.a.remove(fmt.Sprint("d/", rotations))
+		rotations++
 	}
 
-	for sim.onSleep(); n < 60; {
+	for sim.onSleep(); rotations < 60; {
 		sim.a.runRound()
 	}
 	sim.require(sim.a.pair.Report().State != Paused && sim.drive.find("d/40") == nil, "removals wait")
@@ -109,7 +109,7 @@ func TestRepositoriesStayWholeInAPause(t *testing.T) {
 func TestRestoredDriveRevertsNoFile(t *testing.T) {
 	sim := newSimWithFiles(t, "f", "1")
 	backup := sim.drive.root.clone()
-	sim.writeAndSettle("f", "2")
+	sim.writeAndSync("f", "2")
 
 	sim.drive.restore(backup)
 	sim.drive.find("f").Perm = 0o600
@@ -128,11 +128,11 @@ func TestCopiedHomeBecomesAPairOfItsOwn(t *testing.T) {
 	sim.b.name = sim.a.name // and so its id
 	sim.b.restore(sim.a.root)
 	sim.b.root.Ino = 99
-	sim.b.start()
+	sim.b.restart()
 
 	sim.b.requirePause(RootReplaced)
 	sim.b.chooseKeep()
-	sim.b.start()
+	sim.b.restart()
 
 	sim.a.write("g", "2")
 	sim.b.write("h", "3")

@@ -6,20 +6,20 @@ import (
 	"testing"
 )
 
-func (p *site) chmod(name string, perm uint16) {
-	n := p.find(name)
+func (s *site) chmod(name string, perm uint16) {
+	n := s.find(name)
 	n.Perm = perm
-	n.Ctime = p.memDisk.now()
-	p.sync(name)
-	p.recordUserAction("changes the mode of", name)
+	n.Ctime = s.memDisk.now()
+	s.sync(name)
+	s.recordUserAction("changes the mode of", name)
 }
 
 // requireModes compares the modes of a path on laptop a, the drive and laptop b.
 func (sim *simulation) requireModes(name string, want ...uint16) {
 	sim.t.Helper()
 	var got []uint16
-	for _, p := range sim.sites() {
-		got = append(got, p.find(name).Perm)
+	for _, s := range sim.sites() {
+		got = append(got, s.find(name).Perm)
 	}
 	sim.require(slices.Equal(got, want), "%s has the modes %o, not %o", name, got, want)
 }
@@ -45,7 +45,7 @@ func TestRenameByCopyAddsNoReaders(t *testing.T) {
 	sim.drive.chmod("f", 0o600)
 	sim.a.move("f", "g")
 	sim.onceBefore(isRenameOf("f"), func(c *treeCall) { c.err = syscall.EXDEV })
-	sim.settle()
+	sim.syncUntilIdle()
 	sim.requireModes("g", 0o644, 0o600, 0o600)
 }
 
@@ -94,7 +94,7 @@ func TestNewFilesOfPrivateDirectoryArrivePrivate(t *testing.T) {
 	sim.require(slices.Equal(sim.a.pair.Report().ClosedHere, []string{"d"}), "the report does not name it")
 
 	sim.drive.chmod("d", 0o600)
-	sim.settle()
+	sim.syncUntilIdle()
 	sim.require(len(sim.a.pair.Report().ClosedHere) == 0, "the report still names it")
 }
 
@@ -116,7 +116,7 @@ func TestEachVersionOfAConflictKeepsItsRights(t *testing.T) {
 
 func TestNoRightIsRemovedInASharedFolder(t *testing.T) {
 	sim := newSimWithFiles(t, "family/f", "1", "own", "2")
-	sim.drive.shared = []string{"family"}
+	sim.drive.sharedFolders = []string{"family"}
 
 	for _, name := range []string{"family", "family/f", "own"} {
 		sim.a.chmod(name, 0o600)
@@ -130,18 +130,18 @@ func TestNoRightIsRemovedInASharedFolder(t *testing.T) {
 
 // Pairs also get such different modes when they begin.
 func TestPathPrivateOnlyOnDriveStaysPrivate(t *testing.T) {
-	keep := func(sim *simulation) {
+	removeThenKeep := func(sim *simulation) {
 		sim.drive.remove("d")
 		sim.drive.remove("many")
 		sim.a.requirePause(TooManyRemovals)
 		sim.a.chooseKeep()
 	}
 	for _, c := range []struct {
-		name, closed, after string
-		act                 func(*simulation)
+		name, privatePath, finalPath string
+		change                       func(*simulation)
 	}{
-		{"kept file", "d/f", "d/f", keep},
-		{"kept directory", "d", "d", keep},
+		{"kept file", "d/f", "d/f", removeThenKeep},
+		{"kept directory", "d", "d", removeThenKeep},
 		{"edit against a removal", "d", "d", func(sim *simulation) { sim.drive.remove("d"); sim.a.write("d/f", "4") }},
 		{"rename and edit", "d/f", "g", func(sim *simulation) { sim.a.move("d/f", "g"); sim.a.write("g", "4") }},
 		{"conflict", "d/f", "d/f.conflict-1", func(sim *simulation) {
@@ -155,14 +155,14 @@ func TestPathPrivateOnlyOnDriveStaysPrivate(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			sim := newSimWithFiles(t, append(manyFiles("many", 20), "d/f", "1", "r/.git/HEAD", "2")...)
-			sim.drive.chmod(c.closed, 0o600)
-			sim.settle()
-			sim.a.chmod(c.closed, 0o644)
-			sim.settle()
+			sim.drive.chmod(c.privatePath, 0o600)
+			sim.syncUntilIdle()
+			sim.a.chmod(c.privatePath, 0o644)
+			sim.syncUntilIdle()
 
-			c.act(sim)
+			c.change(sim)
 			sim.converge()
-			sim.require(sim.drive.find(c.after).private(), "others can read %s", c.after)
+			sim.require(sim.drive.find(c.finalPath).private(), "others can read %s", c.finalPath)
 		})
 	}
 }
@@ -174,7 +174,7 @@ func TestRecreatedRootGetsItsOldMode(t *testing.T) {
 		sim.a.runRound()
 
 		sim.drive.restore(sim.drive.newInode(FileInfo{Kind: Dir, Perm: 0o755}))
-		sim.a.start()
+		sim.a.restart()
 		sim.a.requirePause(RootReplaced)
 		sim.a.chooseKeep()
 		sim.a.runRound()
@@ -187,19 +187,19 @@ func TestRecreatedRootGetsItsOldMode(t *testing.T) {
 func TestOwnerWriteBitSyncsBothWays(t *testing.T) {
 	for i := range 3 {
 		sim := newSimWithFiles(t, "f", "1", "edited", "2", "renamed", "3")
-		p := sim.sites()[i]
+		s := sim.sites()[i]
 
-		for name := range p.files() {
+		for name := range s.files() {
 			sim.a.chmod(name, 0o444)
 		}
 		sim.converge()
 		sim.requireModes("f", 0o444, 0o444, 0o444)
 
-		for name := range p.files() {
-			p.chmod(name, 0o666)
+		for name := range s.files() {
+			s.chmod(name, 0o666)
 		}
-		p.write("edited", "4")
-		p.move("renamed", "g")
+		s.write("edited", "4")
+		s.move("renamed", "g")
 		want := []uint16{0o644, 0o644, 0o644}
 		want[i] = 0o666
 		for name := range sim.converge() {
@@ -221,16 +221,16 @@ func TestReportNamesPrivateFilesThatAreOpenOnTheDrive(t *testing.T) {
 		sim.a.chmod(name, 0o600)
 	}
 
-	names := func(want ...string) {
+	requireReported := func(want ...string) {
 		sim.converge()
 		sim.require(slices.Equal(sim.a.pair.Report().PrivateFiles, want), "the report should name %q", want)
 	}
 
-	names("before", "bobs")
+	requireReported("before", "bobs")
 	sim.a.write("bobs", "filled in")
-	names("before", "bobs")
+	requireReported("before", "bobs")
 
 	sim.drive.chmod("before", 0o600)
 	sim.a.chmod("bobs", 0o640)
-	names()
+	requireReported()
 }

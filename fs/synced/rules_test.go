@@ -14,15 +14,15 @@ import (
 // newSimWithFiles returns a simulation in which all sides have the files, given as pairs of paths and bytes.
 func newSimWithFiles(t *testing.T, pairs ...string) *simulation {
 	sim := newSimulation(t, 1)
-	sim.writeAndSettle(pairs...)
+	sim.writeAndSync(pairs...)
 	return sim
 }
 
-func (sim *simulation) writeAndSettle(pairs ...string) {
+func (sim *simulation) writeAndSync(pairs ...string) {
 	for pair := range slices.Chunk(pairs, 2) {
 		sim.a.write(pair[0], pair[1])
 	}
-	sim.settle()
+	sim.syncUntilIdle()
 }
 
 func manyFiles(dir string, n int) (pairs []string) {
@@ -33,11 +33,11 @@ func manyFiles(dir string, n int) (pairs []string) {
 }
 
 // onceBefore runs act before the first call that passes the test.
-func (sim *simulation) onceBefore(test func(*treeCall) bool, act func(*treeCall)) {
+func (sim *simulation) onceBefore(matches func(*treeCall) bool, action func(*treeCall)) {
 	sim.hook = func(c *treeCall) {
-		if test(c) {
+		if matches(c) {
 			sim.hook = nil
-			act(c)
+			action(c)
 		}
 	}
 }
@@ -58,7 +58,7 @@ func (l *laptop) requirePause(cause PauseCause) {
 	for range 2 {
 		l.runRound()
 		l.sim.require(l.pair.Report().Cause == cause, "%s should pause with %s", l.name, cause)
-		l.start()
+		l.restart()
 	}
 	l.runRound()
 }
@@ -66,9 +66,9 @@ func (l *laptop) requirePause(cause PauseCause) {
 func TestChangesOnBothSidesMergeOrConflict(t *testing.T) {
 	sim := newSimWithFiles(t, "same", "1", "both.txt", "2", "d/kept", "3", "d/gone", "4")
 
-	for _, p := range []*site{sim.a.site, sim.drive} {
-		p.write("same", "equal")
-		p.write("both.txt", "of "+p.name)
+	for _, s := range []*site{sim.a.site, sim.drive} {
+		s.write("same", "equal")
+		s.write("both.txt", "of "+s.name)
 	}
 	sim.a.write("kind/file", "5")
 	sim.drive.write("kind", "6")
@@ -79,7 +79,7 @@ func TestChangesOnBothSidesMergeOrConflict(t *testing.T) {
 		"kind.conflict-1/file", "5", "d/kept", "7")
 
 	sim.a.remove("kind.conflict-1")
-	sim.settle()
+	sim.syncUntilIdle()
 	sim.require(slices.Equal(sim.b.pair.Report().Conflicts, []string{"both.conflict-1.txt"}), "one conflict is left")
 }
 
@@ -90,8 +90,8 @@ func TestPreviewChangesNothing(t *testing.T) {
 	sim.drive.write("down", "555")
 
 	sim.hook = func(c *treeCall) { sim.require(!c.isMutation(), "it calls %s", c.op) }
-	v, err := sim.a.pair.Preview(t.Context())
-	sim.require(err == nil && fmt.Sprint(v) == "{{1 2} {1 3} 1 [both] [] [] [] []}", "%v, %v", v, err)
+	preview, err := sim.a.pair.Preview(t.Context())
+	sim.require(err == nil && fmt.Sprint(preview) == "{{1 2} {1 3} 1 [both] [] [] [] []}", "%v, %v", preview, err)
 }
 
 func TestDetachLeavesTheFiles(t *testing.T) {
@@ -111,7 +111,7 @@ func TestDetachLeavesTheFiles(t *testing.T) {
 func TestConflictCopyOfADraftIsRemoved(t *testing.T) {
 	sim := newSimWithFiles(t, "d/f", "1")
 	sim.drive.write(sim.a.pair.draftPath("d/g")+".conflict-1", "half")
-	sim.settle()
+	sim.syncUntilIdle()
 	sim.drive.requireFiles("d/f", "1")
 }
 
@@ -122,9 +122,9 @@ func TestRenamedFolderMovesNoBytes(t *testing.T) {
 	sim.a.move("new/name/e", "e")
 
 	sim.hook = func(c *treeCall) {
-		sim.require(c.op != "read" || c.path == c.by.pair.markerName(), "it reads %s", c.path)
+		sim.require(c.op != "read" || c.path == c.caller.pair.markerName(), "it reads %s", c.path)
 	}
-	sim.settle()
+	sim.syncUntilIdle()
 	sim.require(len(sim.converge()) == 31, "files are missing")
 }
 
@@ -156,7 +156,7 @@ func TestModeAndMtimeAreSynced(t *testing.T) {
 }
 
 func TestCostDoesNotGrowWithTheTree(t *testing.T) {
-	cost := func(files int) (calls int, written int64) {
+	measureCost := func(files int) (calls int, written int64) {
 		sim := newSimWithFiles(t, manyFiles("d", files)...)
 
 		sim.hook = func(c *treeCall) {
@@ -174,8 +174,8 @@ func TestCostDoesNotGrowWithTheTree(t *testing.T) {
 		return calls, sim.a.find(basePath).Size - size
 	}
 
-	calls, written := cost(10)
-	if moreCalls, moreWritten := cost(2 * batchFiles); moreCalls != calls || moreWritten > written+32 {
+	calls, written := measureCost(10)
+	if moreCalls, moreWritten := measureCost(2 * batchFiles); moreCalls != calls || moreWritten > written+32 {
 		t.Errorf("%d calls and %d bytes became %d and %d", calls, written, moreCalls, moreWritten)
 	}
 }
@@ -192,7 +192,7 @@ func TestDailyScanFindsChangesWithoutEvents(t *testing.T) {
 func TestUnscannedPathsAreNotTreatedAsRemoved(t *testing.T) {
 	sim := newSimWithFiles(t, "unreadable/f", "1", "mount/f", "2", "ignored/f", "3", "d/f", "4")
 	sim.a.ignore = []string{"ignored/"}
-	sim.a.start()
+	sim.a.restart()
 	sim.a.remove("ignored")
 	sim.a.ensureInode("mount", Mount)
 	sim.a.remove("d")
@@ -216,7 +216,7 @@ func TestUnscannedPathsAreNotTreatedAsRemoved(t *testing.T) {
 }
 
 func TestIgnorePatternsMatchOrAreRefused(t *testing.T) {
-	ps, _ := parsePatterns([]string{"*.o", "logs/", "/top", "./photos/raw", "**/.env", "a/**/z", "all/**",
+	patterns, _ := parsePatterns([]string{"*.o", "logs/", "/top", "./photos/raw", "**/.env", "a/**/z", "all/**",
 		"/home/[a]/own", "x/[^/]y"}, "/home/[a]")
 	for name, want := range map[string]bool{
 		"d/a.o":            true,
@@ -240,14 +240,14 @@ func TestIgnorePatternsMatchOrAreRefused(t *testing.T) {
 		"home/a/own":       true,
 		"x/yy":             true,
 	} {
-		if ps.covers(name) != want {
+		if patterns.covers(name) != want {
 			t.Errorf("%s: ignored is not %v", name, want)
 		}
 	}
 
-	for _, bad := range []string{"", "[", "/", "../x"} {
-		if _, err := parsePatterns([]string{bad}); err == nil {
-			t.Errorf("%q is accepted", bad)
+	for _, invalid := range []string{"", "[", "/", "../x"} {
+		if _, err := parsePatterns([]string{invalid}); err == nil {
+			t.Errorf("%q is accepted", invalid)
 		}
 	}
 }
@@ -285,10 +285,10 @@ func TestOnlyClosedAndQuietFilesAreSynced(t *testing.T) {
 	sim.a.find("open here").writers++
 	sim.drive.find("open there").writers++
 
-	began := sim.now
+	start := sim.now
 	sim.onSleep = func() { sim.a.write("busy", "newer") }
 	sim.a.runRound()
-	sim.require(sim.now.Sub(began) == quietTime, "it waited for %v", sim.now.Sub(began))
+	sim.require(sim.now.Sub(start) == quietTime, "it waited for %v", sim.now.Sub(start))
 
 	sim.onSleep = nil
 	sim.onceBefore(func(c *treeCall) bool { return c.op == "create" }, func(*treeCall) { sim.a.write("busy", "again") })
@@ -307,11 +307,11 @@ func TestFirstCopyDraftsEarlyAndPublishesQuietFiles(t *testing.T) {
 	sim.a.write("calm", "1")
 	sim.a.write("busy", "2")
 
-	began := sim.now
+	start := sim.now
 	drafted := false
 	sim.onceBefore(func(c *treeCall) bool { return c.op == "create" }, func(*treeCall) { drafted = true })
 	sim.onSleep = func() {
-		if sim.now.Sub(began) >= quietTime {
+		if sim.now.Sub(start) >= quietTime {
 			sim.require(drafted, "no draft was written during the wait")
 			sim.a.write("busy", "newer")
 		}
@@ -334,7 +334,7 @@ func TestRenameIntoPathRenamedByOtherSideConverges(t *testing.T) {
 }
 
 func TestWriteToDisplacedFileBecomesAConflictCopy(t *testing.T) {
-	for name, moment := range map[string]func(*simulation, *treeCall) bool{
+	for name, isRaceCall := range map[string]func(*simulation, *treeCall) bool{
 		"after the check": func(_ *simulation, c *treeCall) bool { return isRenameOf("f")(c) },
 		"after the first look": func(sim *simulation, c *treeCall) bool {
 			return c.path == basePath && sim.drive.find("f").data == "mine"
@@ -344,7 +344,7 @@ func TestWriteToDisplacedFileBecomesAConflictCopy(t *testing.T) {
 			sim := newSimWithFiles(t, "f", "1")
 			file := sim.drive.find("f")
 			sim.a.write("f", "mine")
-			sim.onceBefore(func(c *treeCall) bool { return moment(sim, c) },
+			sim.onceBefore(func(c *treeCall) bool { return isRaceCall(sim, c) },
 				func(*treeCall) { sim.drive.writeTo(file, "f", "2") })
 			sim.a.runRound()
 			sim.requireConvergesTo("f", "mine", "f.conflict-1", "2")
@@ -353,27 +353,27 @@ func TestWriteToDisplacedFileBecomesAConflictCopy(t *testing.T) {
 }
 
 func TestOldVersionsStayForSevenDays(t *testing.T) {
-	long := strings.Repeat("ä", 125) + ".txt"
-	sim := newSimWithFiles(t, long, "1", "d/removed", "2", "late", "3")
-	late := sim.a.find("late")
+	longName := strings.Repeat("ä", 125) + ".txt"
+	sim := newSimWithFiles(t, longName, "1", "d/removed", "2", "late", "3")
+	lateFile := sim.a.find("late")
 
-	sim.drive.write(long, "4")
+	sim.drive.write(longName, "4")
 	sim.drive.write("late", "5")
 	sim.drive.remove("d")
-	sim.settle()
+	sim.syncUntilIdle()
 
-	keeps := func(after time.Duration, want string) {
-		sim.now = sim.now.Add(after)
-		sim.settle()
+	requireKeptAfter := func(elapsed time.Duration, want string) {
+		sim.now = sim.now.Add(elapsed)
+		sim.syncUntilIdle()
 		got := ""
 		sim.a.find(oldDir).walk(".", func(_ string, n *memInode) { got += n.data })
 		sim.require(string(slices.Sorted(slices.Values([]byte(got)))) == want, "it keeps %q, not %q", got, want)
 	}
 
-	keeps(oldVersionRetention-time.Hour, "123")
-	sim.a.writeTo(late, "", "6")
-	keeps(26*time.Hour, "")
-	sim.requireConvergesTo(long, "4", "late", "5", "late.conflict-1", "6")
+	requireKeptAfter(oldVersionRetention-time.Hour, "123")
+	sim.a.writeTo(lateFile, "", "6")
+	requireKeptAfter(26*time.Hour, "")
+	sim.requireConvergesTo(longName, "4", "late", "5", "late.conflict-1", "6")
 }
 
 func TestPowerCutAfterARoundUndoesNothing(t *testing.T) {
@@ -385,19 +385,19 @@ func TestPowerCutAfterARoundUndoesNothing(t *testing.T) {
 	}
 	sim.a.WriteAt("changed", []byte("5"), 0)
 	sim.a.Unlink("d/removed")
-	clear(sim.saved)
+	clear(sim.mustSurvive)
 	sim.drive.notify(".")
 
 	sim.a.runRound()
 	sim.a.cutPower(nil)
 	sim.drive.cutPower(nil)
-	sim.a.start()
+	sim.a.restart()
 
 	sim.requireConvergesTo("changed", "5", "d", "/", "same", "4")
 }
 
 func TestMassRemovalPausesUntilKeptOrAllowed(t *testing.T) {
-	paused := func() *simulation {
+	newPausedSim := func() *simulation {
 		sim := newSimWithFiles(t, append(manyFiles("d", 10), manyFiles("e", 10)...)...)
 		sim.a.remove("d")
 		sim.a.write("e/0", "")
@@ -406,12 +406,12 @@ func TestMassRemovalPausesUntilKeptOrAllowed(t *testing.T) {
 		return sim
 	}
 
-	sim := paused()
+	sim := newPausedSim()
 	sim.a.chooseKeep()
-	delete(sim.saved, "")
+	delete(sim.mustSurvive, "")
 	sim.require(len(sim.converge()) == 20, "the files are not back")
 
-	sim = paused()
+	sim = newPausedSim()
 	sim.must(sim.a.pair.AllowRemovals())
 	sim.must(sim.a.runRound())
 	sim.require(len(sim.drive.files()) == 10, "the files stay")
@@ -440,7 +440,7 @@ func TestReplacedOrRestoredSidePausesSync(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			sim := newSimWithFiles(t)
 			backups := [2]*memInode{sim.a.root.clone(), sim.drive.root.clone()}
-			sim.writeAndSettle("f", "1", "d/g", "2")
+			sim.writeAndSync("f", "1", "d/g", "2")
 
 			c.change(sim, backups)
 			sim.a.notify(".")
@@ -517,7 +517,7 @@ func TestRenameWaitsForASilentPeer(t *testing.T) {
 		}
 	}
 
-	sim.settle()
+	sim.syncUntilIdle()
 	sim.requireConvergesTo("e/f", "1", "h", "2")
 }
 
@@ -526,19 +526,19 @@ func TestRenameOfALargeFolderNeedsFewItems(t *testing.T) {
 	sim.b.move("d", "e")
 
 	sim.must(sim.b.pair.withTrees(t.Context(), func(r *syncRound) error {
-		s := r.newDiffScanner(r.base)
-		s.mayUseOutline = true
-		top := s.scan(nil)
-		p, err := makePlan(top, nil)
+		scanner := r.newDiffScanner(r.base)
+		scanner.mayUseOutline = true
+		top := scanner.scan(nil)
+		plan, err := makePlan(top, nil)
 		items := len(slices.Collect(top.subtree()))
-		sim.require(items == 5 && len(p.renamesOfDirs()[stageMove]) == 1, "%d items, and the plan %v", items, p)
+		sim.require(items == 5 && len(plan.renamesOfDirs()[stageMove]) == 1, "%d items, and the plan %v", items, plan)
 		return err
 	}))
 }
 
 func TestDirectoryBecomesPrivateBeforeNewFilesSync(t *testing.T) {
 	injectAtEveryCall(t, 1, injectedFaults, func(sim *simulation) {
-		sim.writeAndSettle("d/f", "1")
+		sim.writeAndSync("d/f", "1")
 		sim.a.setAttrs("d", 0o700, 0)
 		sim.a.write("d/secret", "2")
 	}, func(sim *simulation) {

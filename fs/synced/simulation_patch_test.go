@@ -14,12 +14,12 @@ var tinyChunks = chunkRules{bytesMin: 4, bytesMax: 8, countMax: 24, cloneMin: 12
 
 // cloneState is a simulation's record of clones.
 type cloneState struct {
-	everWritten  map[string]bool // by people
-	oldDaemon    bool            // it does not know the question for the source of a clone
-	lateClone    func()          // has failed, and takes effect after the next write to its draft
-	formerHashes []string        // all files of hashes that were seen
-	patched      int             // published drafts that began as clones
-	sentBytes    int             // into drafts on the drive
+	everWritten     map[string]bool // by people
+	oldDaemon       bool            // it does not know the question for the source of a clone
+	lateClone       func()          // has failed, and takes effect after the next write to its draft
+	formerHashes    []string        // all files of hashes that were seen
+	publishedClones int             // published drafts that began as clones
+	sentBytes       int             // into drafts on the drive
 }
 
 func (d *memDisk) CloneSource(p, _ string) ContentID {
@@ -43,15 +43,15 @@ func (t hookedTree) CloneSource(p, draft string) (id ContentID) {
 	return id
 }
 
-func (t hookedTree) CreateInParts(p string, as FileInfo, replaces string, fill func(Draft) error) error {
-	if err := t.Create(p, as, replaces, strings.NewReader("")); err != nil {
+func (t hookedTree) CreateInParts(p string, info FileInfo, replaces string, fill func(Draft) error) error {
+	if err := t.Create(p, info, replaces, strings.NewReader("")); err != nil {
 		return err
 	}
 	n := t.find(p)
 	n.writers++
 	err := fill(hookedDraft{t, n, p, replaces})
 	n.writers = 0
-	n.Mtime = as.Mtime
+	n.Mtime = info.Mtime
 	return err
 }
 
@@ -106,18 +106,18 @@ func (d hookedDraft) Clone(ino uint64, off, bytes int64) error {
 func (t hookedTree) checkDraft(p string) {
 	if n := t.find(p); n != nil && n.cloned {
 		n.cloned = false
-		t.sim.patched++
-		t.sim.require(t.sim.everWritten[n.data], "%s publishes %q, which nobody has saved", t.by.name, n.data)
+		t.sim.publishedClones++
+		t.sim.require(t.sim.everWritten[n.data], "%s publishes %q, which nobody has saved", t.caller.name, n.data)
 		_, tags := parseStaged(p)
 		t.sim.require(fileHash(sha256.Sum256([]byte(n.data))).tag() == tags[1], "%q is not the source", n.data)
 	}
 }
 
 // liveFile shows the writes that happen while it is read.
-type liveFile struct{ n *memInode }
+type liveFile struct{ inode *memInode }
 
 func (f liveFile) ReadAt(p []byte, off int64) (int, error) {
-	return strings.NewReader(f.n.data).ReadAt(p, off)
+	return strings.NewReader(f.inode.data).ReadAt(p, off)
 }
 
 // largeBytes are unique. Their chunks often equal those of other files. A blank start might pass for a journal.
@@ -131,21 +131,21 @@ func (sim *simulation) editedBytes(old string) string {
 		sim.saves++
 		stamp := fmt.Sprintf("<%d>", sim.saves)
 		data := old
-		at := sim.rng.IntN(len(data) + 1)
+		offset := sim.rng.IntN(len(data) + 1)
 		switch sim.rng.IntN(8) {
 		case 0:
-			at = len(data)
+			offset = len(data)
 		case 1:
 			data += strings.Repeat("+", sim.rng.IntN(40))
 		case 2:
 			data = data[:len(data)-sim.rng.IntN(len(data)/2+1)]
-			at = min(at, len(data))
+			offset = min(offset, len(data))
 		case 3:
-			data = data[:at] + "^" + data[at:]
+			data = data[:offset] + "^" + data[offset:]
 		case 4: // a return to earlier bytes is the case in which stale hashes do harm
 			data = overwritten(data, sim.rng.IntN(len(data)+1), "............")
 		}
-		if data = overwritten(data, at, stamp); !sim.everWritten[data] {
+		if data = overwritten(data, offset, stamp); !sim.everWritten[data] {
 			return data
 		}
 	}
@@ -153,14 +153,15 @@ func (sim *simulation) editedBytes(old string) string {
 
 // corruptHashes damages a file of hashes, or gives it the contents of an earlier one.
 func corruptHashes(sim *simulation, c *treeCall) {
-	dir := c.by.find(chunksDir)
+	dir := c.caller.find(chunksDir)
 	if dir == nil || len(dir.children) == 0 {
 		return
 	}
 	n := dir.children[pick(sim, sortedKeys(dir.children))]
 	sim.formerHashes = append(sim.formerHashes, n.data)
-	at := sim.rng.IntN(len(n.data) + 1)
-	c.by.setData(n, pick(sim, []string{n.data[:at], overwritten(n.data, at, "?"), pick(sim, sim.formerHashes)}))
+	offset := sim.rng.IntN(len(n.data) + 1)
+	c.caller.setData(n,
+		pick(sim, []string{n.data[:offset], overwritten(n.data, offset, "?"), pick(sim, sim.formerHashes)}))
 }
 
 // dropUnsyncedDrafts loses the last writes to closed drafts, without an error for anybody.

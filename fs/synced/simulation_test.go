@@ -19,16 +19,16 @@ import (
 
 // simulation is a drive and two laptops, on a clock of their own. Everything runs in one goroutine, so a seed repeats.
 type simulation struct {
-	t       testing.TB
-	rng     *rand.Rand
-	now     time.Time
-	drive   *site
-	a, b    *laptop
-	hook    func(*treeCall) // runs before each call of a laptop
-	onSleep func()
-	trace   [][]any         // for a failure
-	saved   map[string]bool // bytes that somebody has saved, and nobody has overwritten or removed
-	saves   int
+	t           testing.TB
+	rng         *rand.Rand
+	now         time.Time
+	drive       *site
+	a, b        *laptop
+	hook        func(*treeCall) // runs before each call of a laptop
+	onSleep     func()
+	trace       [][]any         // for a failure
+	mustSurvive map[string]bool // bytes that somebody has saved, and nobody has overwritten or removed
+	saves       int
 	cloneState
 }
 
@@ -49,7 +49,7 @@ type laptop struct {
 
 // treeCall is a call of a Tree that a hook may let fail.
 type treeCall struct {
-	by          *laptop
+	caller      *laptop
 	side        pairSide
 	op, path    string
 	to          string
@@ -60,7 +60,12 @@ type treeCall struct {
 var errMachineOff = errors.New("the machine is off")
 
 func newSimulation(t testing.TB, seed uint64, ignore ...string) *simulation {
-	sim := &simulation{t: t, rng: rand.New(rand.NewPCG(seed, 1)), now: time.Unix(2e9, 0), saved: map[string]bool{}}
+	sim := &simulation{
+		t:           t,
+		rng:         rand.New(rand.NewPCG(seed, 1)),
+		now:         time.Unix(2e9, 0),
+		mustSurvive: map[string]bool{},
+	}
 	sim.everWritten = map[string]bool{}
 	sim.record("seed", seed)
 
@@ -69,7 +74,7 @@ func newSimulation(t testing.TB, seed uint64, ignore ...string) *simulation {
 	sim.b = &laptop{site: &site{memDisk: newMemDisk(3e6), sim: sim, name: "b"}, ignore: ignore}
 
 	for _, l := range sim.laptops() {
-		l.start()
+		l.restart()
 		l.watchers, sim.drive.watchers = []*laptop{l}, append(sim.drive.watchers, l)
 		l.unite()
 	}
@@ -86,15 +91,15 @@ func (sim *simulation) require(ok bool, format string, args ...any) {
 	}
 	sim.t.Helper()
 
-	var story strings.Builder
+	var report strings.Builder
 	for _, words := range sim.trace[max(1, len(sim.trace)-200):] {
-		fmt.Fprintln(&story, words...)
+		fmt.Fprintln(&report, words...)
 	}
-	for _, p := range sim.sites() {
-		fmt.Fprintf(&story, "%s: %q\n", p.name, p.files())
+	for _, s := range sim.sites() {
+		fmt.Fprintf(&report, "%s: %q\n", s.name, s.files())
 	}
 
-	sim.t.Fatalf("%v: %s\n%s%+v\n%+v", sim.trace[0], fmt.Sprintf(format, args...), &story,
+	sim.t.Fatalf("%v: %s\n%s%+v\n%+v", sim.trace[0], fmt.Sprintf(format, args...), &report,
 		sim.a.pair.Report(), sim.b.pair.Report())
 }
 
@@ -105,11 +110,11 @@ func (sim *simulation) must(err error) {
 	}
 }
 
-func (l *laptop) start() {
+func (l *laptop) restart() {
 	sim := l.sim
-	open := func(s pairSide, p *site) TreeOpener {
+	openerFor := func(side pairSide, p *site) TreeOpener {
 		return func(context.Context) (Tree, error) {
-			t := hookedTree{p, l, s}
+			t := hookedTree{p, l, side}
 			return t, t.intercept("open", ".", "", func() error { return nil })
 		}
 	}
@@ -119,8 +124,8 @@ func (l *laptop) start() {
 	var err error
 	l.pair, err = New(Options{
 		ID:      strings.Repeat(l.name, 8),
-		Local:   open(local, l.site),
-		Drive:   open(drive, sim.drive),
+		Local:   openerFor(local, l.site),
+		Drive:   openerFor(drive, sim.drive),
 		Ignore:  l.ignore,
 		Workers: 1,
 		Now:     func() time.Time { return sim.now },
@@ -152,7 +157,7 @@ func (l *laptop) setIgnore(list ...string) {
 	l.sim.record(l.name, "ignores", list)
 	l.sim.must(l.pair.DropPatterns(context.Background(), list))
 	l.ignore = list
-	l.start()
+	l.restart()
 }
 
 // runRound runs a round, and then clears the injected failures.
@@ -160,14 +165,14 @@ func (l *laptop) runRound() error {
 	l.sim.record("round of", l.name)
 	err := l.pair.Round(context.Background())
 	if l.failure[local] == errMachineOff {
-		l.start()
+		l.restart()
 	}
 	l.failure = [2]error{}
 	return err
 }
 
-// settle runs rounds until both laptops are idle, or only stuck files can be left.
-func (sim *simulation) settle() {
+// syncUntilIdle runs rounds until both laptops are idle, or only stuck files can be left.
+func (sim *simulation) syncUntilIdle() {
 	for range 8 {
 		sim.now = sim.now.Add(failureDelayMax)
 		sim.a.runRound()
@@ -182,25 +187,25 @@ func (sim *simulation) settle() {
 func (sim *simulation) converge() map[string]string {
 	sim.t.Helper()
 	sim.hook, sim.onSleep = nil, nil
-	sim.settle()
+	sim.syncUntilIdle()
 
 	files := sim.drive.files()
 	for _, l := range sim.laptops() {
 		sim.require(l.pair.Report().State == Equal && maps.Equal(l.files(), files), "%s is not equal", l.name)
 	}
 
-	named := slices.Collect(maps.Values(files))
-	for data := range sim.saved {
-		sim.require(slices.Contains(named, data), "%q is lost", data)
+	contents := slices.Collect(maps.Values(files))
+	for data := range sim.mustSurvive {
+		sim.require(slices.Contains(contents, data), "%q is lost", data)
 	}
 
 	sim.hook = func(c *treeCall) {
-		sim.require(!c.isMutation() || c.path == c.by.pair.markerName() || strings.HasPrefix(c.path, basePath) ||
+		sim.require(!c.isMutation() || c.path == c.caller.pair.markerName() || strings.HasPrefix(c.path, basePath) ||
 			(c.op == "unlink" && path.Dir(c.path) == chunksDir),
-			"a further round of %s calls %s %s", c.by.name, c.op, c.path)
+			"a further round of %s calls %s %s", c.caller.name, c.op, c.path)
 	}
 	for _, l := range sim.laptops() {
-		l.start()
+		l.restart()
 		sim.must(l.runRound())
 	}
 	sim.hook = nil
@@ -215,20 +220,20 @@ func (sim *simulation) requireConvergesTo(pairs ...string) {
 }
 
 // requireFiles compares all files with pairs of paths and bytes. Only empty directories are listed, as "/".
-func (p *site) requireFiles(pairs ...string) {
-	p.sim.t.Helper()
+func (s *site) requireFiles(pairs ...string) {
+	s.sim.t.Helper()
 	want := map[string]string{}
 	for pair := range slices.Chunk(pairs, 2) {
 		want[pair[0]] = pair[1]
 	}
-	p.sim.require(maps.Equal(p.files(), want), "%s should have %q", p.name, want)
+	s.sim.require(maps.Equal(s.files(), want), "%s should have %q", s.name, want)
 }
 
 // files includes drafts and staged files.
-func (p *site) files() map[string]string {
+func (s *site) files() map[string]string {
 	files := map[string]string{}
-	for top, n := range p.root.children {
-		if top == StateDir || (strings.HasPrefix(top, StateDir) && len(top) == len(p.sim.a.pair.markerName())) {
+	for top, n := range s.root.children {
+		if top == StateDir || (strings.HasPrefix(top, StateDir) && len(top) == len(s.sim.a.pair.markerName())) {
 			continue
 		}
 		n.walk(top, func(name string, n *memInode) {
@@ -242,8 +247,8 @@ func (p *site) files() map[string]string {
 	return files
 }
 
-func (p *site) notify(paths ...string) {
-	for _, l := range p.watchers {
+func (s *site) notify(paths ...string) {
+	for _, l := range s.watchers {
 		for _, name := range paths {
 			if name != "" {
 				l.pair.Hint(name)
@@ -252,76 +257,76 @@ func (p *site) notify(paths ...string) {
 	}
 }
 
-func (p *site) recordUserAction(what string, paths ...string) {
-	p.sim.record("user of", p.name, what, paths)
-	p.journal = nil
-	p.notify(paths...)
+func (s *site) recordUserAction(action string, paths ...string) {
+	s.sim.record("user of", s.name, action, paths)
+	s.journal = nil
+	s.notify(paths...)
 }
 
 // ensureInode returns the inode of a path. It removes whatever is in its way.
-func (p *site) ensureInode(name string, kind FileKind) *memInode {
-	if n := p.find(name); n != nil && n.Kind == kind && kind != Symlink {
+func (s *site) ensureInode(name string, kind FileKind) *memInode {
+	if n := s.find(name); n != nil && n.Kind == kind && kind != Symlink {
 		return n
 	}
-	p.ensureInode(path.Dir(name), Dir)
-	p.remove(name)
-	p.sim.must(p.Create(name, FileInfo{Kind: kind, Perm: 0o644}, "", strings.NewReader("")))
-	p.recordUserAction("makes", name)
-	return p.find(name)
+	s.ensureInode(path.Dir(name), Dir)
+	s.remove(name)
+	s.sim.must(s.Create(name, FileInfo{Kind: kind, Perm: 0o644}, "", strings.NewReader("")))
+	s.recordUserAction("makes", name)
+	return s.find(name)
 }
 
-func (p *site) write(name, data string) { p.writeTo(p.ensureInode(name, File), name, data) }
+func (s *site) write(name, data string) { s.writeTo(s.ensureInode(name, File), name, data) }
 
-func (p *site) writeTo(n *memInode, name, data string) {
-	delete(p.sim.saved, n.data)
-	p.setData(n, data)
+func (s *site) writeTo(n *memInode, name, data string) {
+	delete(s.sim.mustSurvive, n.data)
+	s.setData(n, data)
 	n.durable = n.inodeContents
-	p.sim.saved[data] = true
-	p.sim.everWritten[data] = true
-	p.recordUserAction("writes "+data, name)
+	s.sim.mustSurvive[data] = true
+	s.sim.everWritten[data] = true
+	s.recordUserAction("writes "+data, name)
 }
 
-func (p *site) remove(name string) {
-	if l, _ := p.lookupEntry(name); l.to != nil {
-		l.to.walk(name, func(_ string, n *memInode) {
-			delete(p.sim.saved, n.data)
-			p.free = append(p.free, n.Ino)
+func (s *site) remove(name string) {
+	if entry, _ := s.lookupEntry(name); entry.inode != nil {
+		entry.inode.walk(name, func(_ string, n *memInode) {
+			delete(s.sim.mustSurvive, n.data)
+			s.freeInos = append(s.freeInos, n.Ino)
 			n.writers = 0
 		})
-		l.set(nil)
-		p.recordUserAction("removes", name)
+		entry.set(nil)
+		s.recordUserAction("removes", name)
 	}
 }
 
-func (p *site) move(from, to string) {
-	if p.Rename(from, to, NoReplace) == nil {
-		p.recordUserAction("renames", from, to)
+func (s *site) move(from, to string) {
+	if s.Rename(from, to, NoReplace) == nil {
+		s.recordUserAction("renames", from, to)
 	}
 }
 
-func (p *site) setAttrs(name string, perm uint16, mtime int64) {
-	p.SetAttrs(name, perm, mtime)
-	p.sync(name)
-	p.recordUserAction("sets attributes of", name)
+func (s *site) setAttrs(name string, perm uint16, mtime int64) {
+	s.SetAttrs(name, perm, mtime)
+	s.sync(name)
+	s.recordUserAction("sets attributes of", name)
 }
 
 // hookedTree is a site as a laptop's pair sees it.
 type hookedTree struct {
 	*site
-	by   *laptop
-	side pairSide
+	caller *laptop
+	side   pairSide
 }
 
 func (c *treeCall) isMutation() bool {
 	return !slices.Contains([]string{"open", "stat", "list", "read", "writers", "source", "sync"}, c.op)
 }
 
-func (t hookedTree) intercept(op, name, to string, act func() error) error {
-	c := &treeCall{by: t.by, side: t.side, op: op, path: name, to: to}
-	if t.sim.hook != nil && t.by.failure[t.side] == nil {
+func (t hookedTree) intercept(op, name, to string, perform func() error) error {
+	c := &treeCall{caller: t.caller, side: t.side, op: op, path: name, to: to}
+	if t.sim.hook != nil && t.caller.failure[t.side] == nil {
 		t.sim.hook(c)
 	}
-	if err := t.by.failure[t.side]; err != nil {
+	if err := t.caller.failure[t.side]; err != nil {
 		return err
 	}
 
@@ -329,9 +334,9 @@ func (t hookedTree) intercept(op, name, to string, act func() error) error {
 		return c.err
 	}
 
-	err := act()
+	err := perform()
 	if c.isMutation() && op != "write" && !strings.HasPrefix(name, StateDir+"/") {
-		t.sim.record("   ", t.by.name, op, name, to, t.side, err)
+		t.sim.record("   ", t.caller.name, op, name, to, t.side, err)
 		t.notify(name, to)
 	}
 	if c.err != nil {
@@ -354,8 +359,10 @@ func (t hookedTree) Read(p string, use func(io.Reader) error) error {
 	return t.intercept("read", p, "", func() error { return t.memDisk.Read(p, use) })
 }
 
-func (t hookedTree) interceptEach(op string, paths []string, act func(string) error) []error {
-	return forEach(paths, func(p string) error { return t.intercept(op, p, "", func() error { return act(p) }) })
+func (t hookedTree) interceptEach(op string, paths []string, perform func(string) error) []error {
+	return callForEachPath(paths, func(p string) error {
+		return t.intercept(op, p, "", func() error { return perform(p) })
+	})
 }
 
 func (t hookedTree) Writers(paths []string) []error {
@@ -369,9 +376,9 @@ func (t hookedTree) Rmdir(p string) error {
 	return t.interceptEach("rmdir", []string{p}, t.memDisk.Rmdir)[0]
 }
 
-func (t hookedTree) Create(p string, as FileInfo, replaces string, content io.Reader) error {
+func (t hookedTree) Create(p string, info FileInfo, replaces string, content io.Reader) error {
 	return t.intercept("create", p, "", func() error {
-		err := t.memDisk.Create(p, as, replaces, content)
+		err := t.memDisk.Create(p, info, replaces, content)
 		if err == nil && t.side == drive {
 			t.sim.sentBytes += len(t.find(p).data)
 		}
@@ -387,24 +394,24 @@ func (t hookedTree) SetAttrs(p string, perm uint16, mtime int64) error {
 	return t.intercept("setattrs", p, "", func() error { return t.memDisk.SetAttrs(p, perm, mtime) })
 }
 
-func (t hookedTree) Rename(from, to string, how RenameMode) error {
+func (t hookedTree) Rename(from, to string, mode RenameMode) error {
 	return t.intercept("rename", from, to, func() error {
-		if how == Exchange {
+		if mode == Exchange {
 			t.checkDraft(from)
 		}
-		return t.memDisk.Rename(from, to, how)
+		return t.memDisk.Rename(from, to, mode)
 	})
 }
 
 // disruption is a fault or a concurrent change that is injected right before a call.
 type disruption struct {
-	name string
-	act  func(*simulation, *treeCall)
+	name  string
+	apply func(*simulation, *treeCall)
 }
 
-func (a disruption) inject(sim *simulation, c *treeCall) {
-	sim.record("!", a.name, "before", c.by.name, c.op, c.path, c.side)
-	a.act(sim, c)
+func (d disruption) inject(sim *simulation, c *treeCall) {
+	sim.record("!", d.name, "before", c.caller.name, c.op, c.path, c.side)
+	d.apply(sim, c)
 }
 
 func (sim *simulation) cutDrivePower() {
@@ -413,13 +420,13 @@ func (sim *simulation) cutDrivePower() {
 }
 
 var injectedFaults = []disruption{
-	{"a crash", func(_ *simulation, c *treeCall) { c.by.failure = [2]error{errMachineOff, errMachineOff} }},
+	{"a crash", func(_ *simulation, c *treeCall) { c.caller.failure = [2]error{errMachineOff, errMachineOff} }},
 	{"a power cut of the laptop", func(sim *simulation, c *treeCall) {
-		c.by.failure = [2]error{errMachineOff, errMachineOff}
-		c.by.cutPower(sim.rng)
+		c.caller.failure = [2]error{errMachineOff, errMachineOff}
+		c.caller.cutPower(sim.rng)
 	}},
 	{"a power cut of the drive", func(sim *simulation, c *treeCall) {
-		c.by.failure[drive] = errMachineOff
+		c.caller.failure[drive] = errMachineOff
 		sim.cutDrivePower()
 	}},
 	{"an error", func(_ *simulation, c *treeCall) { c.err = syscall.EIO }},
@@ -439,8 +446,8 @@ var longStride = testenv.ByTier(5, 1, 1)
 
 // injectAtCalls is injectAtEveryCall for one call in stride. The disruptions begin at different calls.
 func injectAtCalls(t *testing.T, seed uint64, stride int, disruptions []disruption, prepare, check func(*simulation)) {
-	for i, a := range disruptions {
-		for n, struck := i%stride, true; struck; n += stride {
+	for i, d := range disruptions {
+		for n, injected := i%stride, true; injected; n += stride {
 			sim := newSimulation(t, seed)
 			calls := 0
 			prepare(sim)
@@ -450,12 +457,12 @@ func injectAtCalls(t *testing.T, seed uint64, stride int, disruptions []disrupti
 				calls++
 				if calls > n {
 					sim.hook = nil
-					a.inject(sim, c)
+					d.inject(sim, c)
 				}
 			}
 
 			sim.a.runRound()
-			struck = sim.hook == nil
+			injected = sim.hook == nil
 			sim.hook = nil
 			check(sim)
 		}

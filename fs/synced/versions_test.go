@@ -7,27 +7,27 @@ func (t hookedTree) Versions(paths []string) (versions []uint64) {
 	return versions
 }
 
-func (sim *simulation) settleWithoutTransfers() {
+func (sim *simulation) syncWithoutTransfers() {
 	sim.hook = func(c *treeCall) {
-		moves := c.op == "create" || (c.op == "read" && c.side == drive && c.path != c.by.pair.markerName())
-		sim.require(!moves, "%s calls %s %s", c.by.name, c.op, c.path)
+		transfers := c.op == "create" || (c.op == "read" && c.side == drive && c.path != c.caller.pair.markerName())
+		sim.require(!transfers, "%s calls %s %s", c.caller.name, c.op, c.path)
 	}
-	sim.settle()
+	sim.syncUntilIdle()
 }
 
 func TestRenameTouchAndChmodMoveNoBytes(t *testing.T) {
 	sim := newSimWithFiles(t, "f", "1")
 	name := "f"
 
-	for i, p := range sim.sites() {
-		sim.a.start()
-		p.move(name, p.name)
-		name = p.name
-		sim.settleWithoutTransfers()
-		p.setAttrs(name, p.find(name).Perm, int64(i))
-		sim.settleWithoutTransfers()
-		p.chmod(name, []uint16{0o640, 0o600, 0o700}[i])
-		sim.settleWithoutTransfers()
+	for i, s := range sim.sites() {
+		sim.a.restart()
+		s.move(name, s.name)
+		name = s.name
+		sim.syncWithoutTransfers()
+		s.setAttrs(name, s.find(name).Perm, int64(i))
+		sim.syncWithoutTransfers()
+		s.chmod(name, []uint16{0o640, 0o600, 0o700}[i])
+		sim.syncWithoutTransfers()
 	}
 
 	mtime := sim.drive.find(name).Mtime
@@ -43,10 +43,10 @@ func TestBaselineWithoutVersionsIsUpgraded(t *testing.T) {
 	sim.require(sim.a.find(basePath).data[headBytes] == plainFormat, "dfs 0.5.0 could not read it")
 
 	sim.drive.write("edited", "3")
-	sim.a.start()
-	sim.settle()
+	sim.a.restart()
+	sim.syncUntilIdle()
 
 	sim.drive.move("f", "g")
-	sim.settleWithoutTransfers()
+	sim.syncWithoutTransfers()
 	sim.requireConvergesTo("g", "1", "edited", "3")
 }

@@ -28,112 +28,112 @@ var (
 // benchFixture is the metadata of one peer, encrypted and on disk as in a daemon, with a fake clock.
 type benchFixture struct {
 	*metatest.Local
-	b     *testing.B
-	store *badger.Store
-	now   time.Time
-	saves uint64
-	sent  uint64 // ops in batches
+	b       *testing.B
+	store   *badger.Store
+	now     time.Time
+	saves   uint64
+	sentOps uint64 // ops in batches
 }
 
 func newBenchFixture(b *testing.B) *benchFixture {
-	r := &benchFixture{b: b, now: time.Unix(1e9, 0)}
+	f := &benchFixture{b: b, now: time.Unix(1e9, 0)}
 	var err error
-	r.store, err = badger.Open(b.TempDir(), badger.Options{Key: &[32]byte{1}, Encrypt: func() bool { return true }})
-	r.must(err)
-	b.Cleanup(func() { r.store.Close() })
+	f.store, err = badger.Open(b.TempDir(), badger.Options{Key: &[32]byte{1}, Encrypt: func() bool { return true }})
+	f.must(err)
+	b.Cleanup(func() { f.store.Close() })
 
-	r.Local, err = metatest.NewLocal(r.store, metatest.LocalOptions{Peers: 2, Now: r.clock})
-	r.must(err)
-	_, err = r.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Newest}))
-	r.must(err)
-	r.mustApply(meta.SetTrashRetention{Dir: meta.Root, Keep: trash.DefaultRetention})
-	return r
+	f.Local, err = metatest.NewLocal(f.store, metatest.LocalOptions{Peers: 2, Now: f.clock})
+	f.must(err)
+	_, err = f.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Newest}))
+	f.must(err)
+	f.mustApply(meta.SetTrashRetention{Dir: meta.Root, Keep: trash.DefaultRetention})
+	return f
 }
 
-func (r *benchFixture) must(err error) {
+func (f *benchFixture) must(err error) {
 	if err != nil {
-		r.b.Helper()
-		r.b.Fatal(err)
+		f.b.Helper()
+		f.b.Fatal(err)
 	}
 }
 
-func (r *benchFixture) clock() time.Time                 { return r.now }
-func (r *benchFixture) time() meta.Time                  { return meta.Time(r.now.UnixNano()) }
-func (r *benchFixture) view() *meta.MaintenanceQueryView { return meta.NewView(r.Machine().At(0)) }
+func (f *benchFixture) clock() time.Time                 { return f.now }
+func (f *benchFixture) metaTime() meta.Time              { return meta.Time(f.now.UnixNano()) }
+func (f *benchFixture) view() *meta.MaintenanceQueryView { return meta.NewView(f.Machine().At(0)) }
 
-func (r *benchFixture) mustApply(op meta.Op) meta.Inode {
-	res, err := r.Apply(r.b.Context(), op)
-	r.must(err)
-	r.Machine().SetFloor(r.Machine().Applied())
+func (f *benchFixture) mustApply(op meta.Op) meta.Inode {
+	res, err := f.Apply(f.b.Context(), op)
+	f.must(err)
+	f.Machine().SetFloor(f.Machine().Applied())
 	return res.Inode
 }
 
-func (r *benchFixture) create(name string, typ meta.InodeType) meta.Ino {
-	return r.mustApply(meta.Create{Dir: meta.Root, Name: name, Type: typ, Mode: 0o755, Time: r.time()}).Ino
+func (f *benchFixture) create(name string, typ meta.InodeType) meta.Ino {
+	return f.mustApply(meta.Create{Dir: meta.Root, Name: name, Type: typ, Mode: 0o755, Time: f.metaTime()}).Ino
 }
 
-func (r *benchFixture) applyBatch(ops []meta.Op) {
-	r.sent += uint64(len(ops))
-	refused, err := r.ApplyBatch(meta.Batch{For: 1, Upto: r.sent, Ops: ops})
+func (f *benchFixture) applyBatch(ops []meta.Op) {
+	f.sentOps += uint64(len(ops))
+	refused, err := f.ApplyBatch(meta.Batch{For: 1, Upto: f.sentOps, Ops: ops})
 	if err != nil || len(refused) > 0 {
-		r.b.Fatal(err, refused)
+		f.b.Fatal(err, refused)
 	}
-	r.Machine().SetFloor(r.Machine().Applied())
+	f.Machine().SetFloor(f.Machine().Applied())
 }
 
 // save overwrites the fixture's only file with 4 KiB, after each of some pauses. All its ops form one batch.
-func (r *benchFixture) save(file meta.Ino, times int, pause time.Duration) {
+func (f *benchFixture) save(file meta.Ino, times int, pause time.Duration) {
 	const blocks = 8
 	e := extent.Extent{
 		Span:     blockstore.Span{Count: blocks},
-		Location: placement.ExtentLocation{Data: 1, Peers: r.Peers()},
+		Location: placement.ExtentLocation{Data: 1, Peers: f.Peers()},
 	}
 
 	var ops []meta.Op
 	for range times {
-		r.now = r.now.Add(pause)
-		binary.BigEndian.PutUint64(e.Span.Extent[:], r.saves+1)
-		ops = append(ops, meta.SetAttr{Ino: file, Mask: meta.SetSize | meta.KeepOld, Time: r.time()},
+		f.now = f.now.Add(pause)
+		binary.BigEndian.PutUint64(e.Span.Extent[:], f.saves+1)
+		ops = append(ops, meta.SetAttr{Ino: file, Mask: meta.SetSize | meta.KeepOld, Time: f.metaTime()},
 			meta.Commit{
 				Ino:      file,
-				TruncGen: r.saves,
+				TruncGen: f.saves,
 				Extents:  []extent.Extent{e},
 				End:      blocks * blockstore.Size,
 				Synced:   true,
-				Mtime:    r.time(),
-				Time:     r.time(),
+				Mtime:    f.metaTime(),
+				Time:     f.metaTime(),
 			})
-		r.saves++
+		f.saves++
 	}
-	r.applyBatch(ops)
+	f.applyBatch(ops)
 }
 
 // fillTrash fills the trash with empty files from many directories.
-func (r *benchFixture) fillTrash(files int) {
+func (f *benchFixture) fillTrash(files int) {
 	const perDir = 250
 	for d := range files / perDir {
-		dir := r.create(fmt.Sprint("folder-", d), meta.Dir)
-		first := r.mustApply(meta.ReserveInos{Count: perDir}).Ino
+		dir := f.create(fmt.Sprint("folder-", d), meta.Dir)
+		first := f.mustApply(meta.ReserveInos{Count: perDir}).Ino
 		var ops []meta.Op
 		for i := range meta.Ino(perDir) {
 			name := fmt.Sprintf("photo-%d.jpg", i)
-			ops = append(ops, meta.Create{Dir: dir, Name: name, Ino: first + i, Type: meta.File, Time: r.time()},
-				meta.Unlink{Dir: dir, Name: name, Time: r.time()})
+			ops = append(ops, meta.Create{Dir: dir, Name: name, Ino: first + i, Type: meta.File, Time: f.metaTime()},
+				meta.Unlink{Dir: dir, Name: name, Time: f.metaTime()})
 		}
-		r.applyBatch(ops)
+		f.applyBatch(ops)
 	}
 }
 
 // BenchmarkList lists five versions of a file beside a large trash.
 func BenchmarkList(b *testing.B) {
 	const versions = 5
-	r := newBenchFixture(b)
-	r.fillTrash(*benchEntries)
-	file := r.create("letter", meta.File)
-	r.save(file, versions+1, time.Hour)
-	r.must(r.store.Flush(b.Context()))
+	f := newBenchFixture(b)
+	f.fillTrash(*benchEntries)
+	file := f.create("letter", meta.File)
+	f.save(file, versions+1, time.Hour)
+	f.must(f.store.Flush(b.Context()))
 
-	v := r.view()
+	v := f.view()
 	defer v.Close()
 	for b.Loop() {
 		h := &FileHistory{View: v}
@@ -142,92 +142,92 @@ func BenchmarkList(b *testing.B) {
 		}
 	}
 
-	t, err := v.Trash()
-	r.must(err)
-	b.ReportMetric(float64(t.Entries), "entries")
+	trashStats, err := v.Trash()
+	f.must(err)
+	b.ReportMetric(float64(trashStats.Entries), "entries")
 }
 
 // BenchmarkStatusFile reports the most that the versions of one file take. Run it with -benchtime 1x.
 func BenchmarkStatusFile(b *testing.B) {
-	for _, every := range []time.Duration{time.Second, time.Minute} {
-		b.Run(every.String(), func(b *testing.B) {
+	for _, interval := range []time.Duration{time.Second, time.Minute} {
+		b.Run(interval.String(), func(b *testing.B) {
 			for b.Loop() {
-				newBenchFixture(b).rewritePeriodically(every)
+				newBenchFixture(b).rewritePeriodically(interval)
 			}
 		})
 	}
 }
 
-func (r *benchFixture) rewritePeriodically(every time.Duration) {
-	file := r.create("status", meta.File)
-	began := r.now
+func (f *benchFixture) rewritePeriodically(interval time.Duration) {
+	file := f.create("status", meta.File)
+	start := f.now
 
 	purger := &trash.Purger{
-		Propose: r.Apply,
-		Now:     r.clock,
+		Propose: f.Apply,
+		Now:     f.clock,
 		Changes: &trash.LateWriteCandidates{},
 		Size:    &trash.SizeEstimator{},
-		View:    func() (*meta.MaintenanceQueryView, error) { return r.view(), nil },
+		View:    func() (*meta.MaintenanceQueryView, error) { return f.view(), nil },
 		Members: func() cluster.View { return cluster.View{} },
 		Open:    func() map[meta.Ino]bool { return nil },
 		Stuck:   func() bool { return false },
 		Cramped: func() bool { return false },
-		Running: func() time.Duration { return r.now.Sub(began) },
+		Running: func() time.Duration { return f.now.Sub(start) },
 	}
-	r.Machine().Subscribe(purger.Changes)
+	f.Machine().Subscribe(purger.Changes)
 
 	peaks := map[string]float64{}
 	for minute := range *benchPeriod / time.Minute {
-		r.save(file, int(time.Minute/every), every)
-		if minute%61 == 0 || r.now.Sub(began) == *benchPeriod { // 61 meets each phase of the expiry
-			for unit, n := range r.costs() {
+		f.save(file, int(time.Minute/interval), interval)
+		if minute%61 == 0 || f.now.Sub(start) == *benchPeriod { // 61 meets each phase of the expiry
+			for unit, n := range f.measureCosts() {
 				peaks[unit] = max(peaks[unit], n)
 			}
 		}
-		_, err := purger.Step(r.b.Context())
-		r.must(err)
-		r.reap()
+		_, err := purger.Step(f.b.Context())
+		f.must(err)
+		f.reapOrphans()
 	}
 
 	for unit, n := range peaks {
-		r.b.ReportMetric(n, unit)
+		f.b.ReportMetric(n, unit)
 	}
 }
 
-// reap does the work of the leader and the peers for expired versions.
-func (r *benchFixture) reap() {
-	v := r.view()
+// reapOrphans does the work of the leader and the peers for expired versions.
+func (f *benchFixture) reapOrphans() {
+	v := f.view()
 	defer v.Close()
 	orphans, err := v.Orphans(0, meta.ListMax)
-	r.must(err)
+	f.must(err)
 	if len(orphans) == 0 {
 		return
 	}
 
-	for some := range slices.Chunk(orphans, 100) {
-		r.mustApply(meta.ReapOrphans{Inos: some})
+	for batch := range slices.Chunk(orphans, 100) {
+		f.mustApply(meta.ReapOrphans{Inos: batch})
 	}
-	for _, id := range r.Peers() {
-		r.mustApply(meta.ConfirmFreed{Peer: id, Index: r.Machine().Applied()})
+	for _, id := range f.Peers() {
+		f.mustApply(meta.ConfirmFreed{Peer: id, Index: f.Machine().Applied()})
 	}
 }
 
-func (r *benchFixture) costs() map[string]float64 {
-	keys, index := r.Machine().At(0)
+func (f *benchFixture) measureCosts() map[string]float64 {
+	keys, index := f.Machine().At(0)
 	v := meta.NewView(keys, index)
 	defer v.Close()
-	t, err := v.Trash()
-	r.must(err)
+	trashStats, err := v.Trash()
+	f.must(err)
 
-	live := 0
-	r.must(keys.Scan(nil, nil, func(key, value []byte) bool {
-		live += len(key) + len(value)
+	keyBytes := 0
+	f.must(keys.Scan(nil, nil, func(key, value []byte) bool {
+		keyBytes += len(key) + len(value)
 		return true
 	}))
 	return map[string]float64{
-		"entries":   float64(t.Entries),
-		"MB-blocks": float64(t.Bytes()) / 1e6,
-		"MB-keys":   float64(live) / 1e6,
-		"MB-tables": float64(r.store.Size()) / 1e6,
+		"entries":   float64(trashStats.Entries),
+		"MB-blocks": float64(trashStats.Bytes()) / 1e6,
+		"MB-keys":   float64(keyBytes) / 1e6,
+		"MB-tables": float64(f.store.Size()) / 1e6,
 	}
 }

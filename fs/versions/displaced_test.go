@@ -13,15 +13,15 @@ import (
 )
 
 // runScript runs commands that commas divide, and returns the time of the command "then".
-func (s *scenario) runScript(story string) (then meta.Time) {
-	for i, command := range strings.Split(story, ",") {
+func (s *scenario) runScript(script string) (restoreTime meta.Time) {
+	for i, command := range strings.Split(script, ",") {
 		words := strings.Fields(command)
 		args := strings.Join(words[1:], " ")
 		text := strings.Repeat("later", 1+i)
 
 		switch words[0] {
 		case "then":
-			then = s.tick()
+			restoreTime = s.tick()
 		case "snapshot":
 			s.snapshot()
 		case "snapshot-of":
@@ -65,39 +65,39 @@ func (s *scenario) runScript(story string) (then meta.Time) {
 			s.t.Fatal(command)
 		}
 	}
-	return then
+	return restoreTime
 }
 
 func TestSnapshotIdentifiesDisplacedFile(t *testing.T) {
 	const (
-		dated     = "/d/f@1"
-		undated   = "/d/f@1 /d/f:other-time"
-		onlyNamed = "/d/f:other-time"
+		exactPlan       = "/d/f@1"
+		flaggedPlan     = "/d/f@1 /d/f:other-time"
+		warningOnlyPlan = "/d/f:other-time"
 	)
 	for _, c := range []struct {
-		story, want string
-		aside       bool
+		script, want string
+		wantAside    bool
 	}{
-		{"snapshot, then, swap /d", undated, true},
-		{"snapshot, then, swap /d/f", undated, true},
-		{"snapshot, then, quick-swap /d/f", dated, true},
+		{"snapshot, then, swap /d", flaggedPlan, true},
+		{"snapshot, then, swap /d/f", flaggedPlan, true},
+		{"snapshot, then, quick-swap /d/f", exactPlan, true},
 		{"snapshot, then, snapshot, swap /d", "/d/f@2", true},
 		{"snapshot, edit /d/f, then, snapshot, swap /d/f", "/d/f@2", true},
-		{"snapshot, then, swap /d, save /d/f", undated, true},
-		{"snapshot, then, swap /d/f, save /d/f", undated, true},
-		{"snapshot, then, swap /d, sed /d/f", undated, false},
-		{"snapshot, then, swap /d, rm /d/f", undated, false},
-		{"snapshot, then, swap /d, snapshot", undated, true},
-		{"snapshot, then, swap /d, rm /d.old/ /d.old/f /d.old/f.new, drop /", undated, true},
+		{"snapshot, then, swap /d, save /d/f", flaggedPlan, true},
+		{"snapshot, then, swap /d/f, save /d/f", flaggedPlan, true},
+		{"snapshot, then, swap /d, sed /d/f", flaggedPlan, false},
+		{"snapshot, then, swap /d, rm /d/f", flaggedPlan, false},
+		{"snapshot, then, swap /d, snapshot", flaggedPlan, true},
+		{"snapshot, then, swap /d, rm /d.old/ /d.old/f /d.old/f.new, drop /", flaggedPlan, true},
 		{"snapshot, then, rm /d/ /d/f /d/f.new, mv /d.new /d", "/d/f", true},
-		{"snapshot, then, rm /d/ /d/f /d/f.new, drop /d/f, mv /d.new /d", undated, true},
-		{"snapshot, save /d/f.new, then, swap /d/f", undated, true},
-		{"snapshot, sed /d/f, then, swap /d/f", undated, true},
-		{"snapshot, save /d/f, then, swap /d/f", undated, true},
-		{"snapshot, new /e/, save /e/f, then, mv /d /d.old, mv /e /d", undated, true},
-		{"snapshot, then, mv /d /d.old, new /d/, mv /d.new/f /d/f", undated, true},
-		{"snapshot-of /d, then, swap /d", undated, true},
-		{"snapshot, snapshot-of /d.new, then, swap /d", undated, true},
+		{"snapshot, then, rm /d/ /d/f /d/f.new, drop /d/f, mv /d.new /d", flaggedPlan, true},
+		{"snapshot, save /d/f.new, then, swap /d/f", flaggedPlan, true},
+		{"snapshot, sed /d/f, then, swap /d/f", flaggedPlan, true},
+		{"snapshot, save /d/f, then, swap /d/f", flaggedPlan, true},
+		{"snapshot, new /e/, save /e/f, then, mv /d /d.old, mv /e /d", flaggedPlan, true},
+		{"snapshot, then, mv /d /d.old, new /d/, mv /d.new/f /d/f", flaggedPlan, true},
+		{"snapshot-of /d, then, swap /d", flaggedPlan, true},
+		{"snapshot, snapshot-of /d.new, then, swap /d", flaggedPlan, true},
 
 		// The present file came before the time.
 		{"snapshot, swap /d, then", "", false},
@@ -105,10 +105,10 @@ func TestSnapshotIdentifiesDisplacedFile(t *testing.T) {
 		{"snapshot, swap /d, then, snapshot, new /d/x /d.old/x /x", "", false},
 		{"snapshot-of /d, swap /d, then, new /d/x /x", "", false},
 		{"snapshot, swap /d/f, then, new /d/x, chmod /d/f.old", "", false},
-		{"snapshot, swap /d/f, then, chmod /d/f, chmod /d/f.old", onlyNamed, false},
-		{"snapshot, quick-swap /d/f, then, chmod /d/f, chmod /d/f.old, new /d/x", onlyNamed, false},
-		{"snapshot, mv /d/f.new /d/f, then, chmod /d/f, new /d/x", onlyNamed, false},
-		{"snapshot, sed /d/f, drop /, then, chmod /d/f, new /d/x", onlyNamed, false},
+		{"snapshot, swap /d/f, then, chmod /d/f, chmod /d/f.old", warningOnlyPlan, false},
+		{"snapshot, quick-swap /d/f, then, chmod /d/f, chmod /d/f.old, new /d/x", warningOnlyPlan, false},
+		{"snapshot, mv /d/f.new /d/f, then, chmod /d/f, new /d/x", warningOnlyPlan, false},
+		{"snapshot, sed /d/f, drop /, then, chmod /d/f, new /d/x", warningOnlyPlan, false},
 		{"snapshot, swap /d/f, then, save /d/f", "/d/f", false},
 		{"snapshot, sed /d/f, then, sed /d/f", "/d/f", false},
 		{"snapshot, save /d/f, sed /d/f, sed /d/f, then, rm /d/f", "/d/f", false},
@@ -118,26 +118,26 @@ func TestSnapshotIdentifiesDisplacedFile(t *testing.T) {
 		{"then, swap /d", "", false},
 		{"mv /d /e, snapshot, then, mv /e /d", "", false},
 		{"rm /d/f, snapshot, then, swap /d", "", false},
-		{"mv /d/f /d/g, snapshot, then, mv /d/g /d/f", onlyNamed, false},
+		{"mv /d/f /d/g, snapshot, then, mv /d/g /d/f", warningOnlyPlan, false},
 	} {
-		t.Run(c.story, func(t *testing.T) {
+		t.Run(c.script, func(t *testing.T) {
 			s := newScenario(t)
 			s.createTree("/d/ /d/f /d.new/")
 			s.save("/d/f.new", "second")
 			s.save("/d.new/f", "another")
-			then := s.runScript(c.story)
+			restoreTime := s.runScript(c.script)
 
-			plan := s.requirePlan(teacher, RestoreRequest{Path: "/d/f", At: then}, c.want)
+			plan := s.requirePlan(teacher, RestoreRequest{Path: "/d/f", At: restoreTime}, c.want)
 
-			if len(plan.Steps) > 0 && plan.Steps[0].movedHere != c.aside {
-				t.Errorf("the present file stays aside: %v", !c.aside)
+			if len(plan.Steps) > 0 && plan.Steps[0].movedHere != c.wantAside {
+				t.Errorf("the present file stays aside: %v", !c.wantAside)
 			}
 		})
 	}
 }
 
 func TestAncestorCtimesDateFolderSwap(t *testing.T) {
-	for story, want := range map[string]string{
+	for script, want := range map[string]string{
 		"new /d/sub.new/ /d/sub.new/f, snapshot, swap /d/sub, then, new /d/sub/x /d/sub.old/x": "",
 
 		"snapshot-of /d/sub, then, swap /d":                   "/d/sub/f@1 /d/sub/f:other-time",
@@ -147,25 +147,25 @@ func TestAncestorCtimesDateFolderSwap(t *testing.T) {
 		s.createTree("/d/ /d/sub/ /d/sub/f /d.new/ /d.new/sub/")
 		s.save("/d.new/sub/f", "another")
 
-		s.requirePlan(teacher, RestoreRequest{Path: "/d/sub/f", At: s.runScript(story)}, want)
+		s.requirePlan(teacher, RestoreRequest{Path: "/d/sub/f", At: s.runScript(script)}, want)
 	}
 }
 
 func TestSwappedFolderIsReportedAsMoved(t *testing.T) {
 	s := newScenario(t)
 	s.createTree("/d/ /d/f /d/only-old /d.new/ /d.new/only-new")
-	then := s.runScript("save /d.new/f, snapshot, then, swap /d")
+	restoreTime := s.runScript("save /d.new/f, snapshot, then, swap /d")
 
-	s.requirePlan(teacher, RestoreRequest{Path: "/d", At: then}, "/d/f@1 /d:moved /d/f:other-time")
-	s.requirePlan(teacher, RestoreRequest{Path: "/d/only-old", At: then}, "/d:moved")
+	s.requirePlan(teacher, RestoreRequest{Path: "/d", At: restoreTime}, "/d/f@1 /d:moved /d/f:other-time")
+	s.requirePlan(teacher, RestoreRequest{Path: "/d/only-old", At: restoreTime}, "/d:moved")
 }
 
 func TestFolderInPlaceOfFileIsReported(t *testing.T) {
-	const named = "/f:type"
-	for story, want := range map[string]string{
-		"snapshot, then, swap /f":                             named,
-		"snapshot, then, mv /f /g, new /f/":                   named,
-		"then, rm /f, mv /f.new /f":                           named,
+	const typeConflictPlan = "/f:type"
+	for script, want := range map[string]string{
+		"snapshot, then, swap /f":                             typeConflictPlan,
+		"snapshot, then, mv /f /g, new /f/":                   typeConflictPlan,
+		"then, rm /f, mv /f.new /f":                           typeConflictPlan,
 		"snapshot, swap /f, then":                             "",
 		"snapshot, swap /f, then, new /f/x":                   "",
 		"snapshot, rm /f, mv /f.new /f, then, new /f/x /x":    "",
@@ -173,60 +173,63 @@ func TestFolderInPlaceOfFileIsReported(t *testing.T) {
 		"rm /f, then, new /f, rm /f, new /f/":                 "",
 		"then, swap /f":                                       "",
 	} {
-		t.Run(story, func(t *testing.T) {
+		t.Run(script, func(t *testing.T) {
 			s := newScenario(t)
 			s.createTree("/f /f.new/ /f.new/inside")
 
-			s.requirePlan(teacher, RestoreRequest{Path: "/f", At: s.runScript(story)}, want)
+			s.requirePlan(teacher, RestoreRequest{Path: "/f", At: s.runScript(script)}, want)
 		})
 	}
 }
 
 func TestUnknownPathErrorSuggestsMove(t *testing.T) {
-	for _, story := range []string{"then, mv /d /d.old, new /d/", "then, mv /d /d.old, new /d/ /d/f"} {
+	for _, script := range []string{"then, mv /d /d.old, new /d/", "then, mv /d /d.old, new /d/ /d/f"} {
 		s := newScenario(t)
 		s.createTree("/d/ /d/f")
-		then := s.runScript(story)
+		restoreTime := s.runScript(script)
 
-		_, err := s.historyFor(teacher).PlanRestore(t.Context(), RestoreRequest{Path: "/d/f", At: then})
+		_, err := s.historyFor(teacher).PlanRestore(t.Context(), RestoreRequest{Path: "/d/f", At: restoreTime})
 
 		if !errors.Is(err, fault.NotExist) || !strings.Contains(err.Error(), "may have been moved") {
-			t.Errorf("%s: %v", story, err)
+			t.Errorf("%s: %v", script, err)
 		}
 	}
 }
 
 func TestContentsAreRestorableAfterAttributeChange(t *testing.T) {
 	const (
-		present   = "/out/f /out/f:other-time"
-		noVersion = "/f:no-version"
+		currentFilePlan = "/out/f /out/f:other-time"
+		noVersionPlan   = "/f:no-version"
 	)
-	for story, want := range map[string]struct{ now, belowWayBack string }{
-		"then, chmod /f":                               {present, present},
-		"then, ln /f":                                  {present, present},
-		"then, xattr /f":                               {present, present},
-		"then, touch /f":                               {present, noVersion},
-		"then, mv /f /g, mv /g /f":                     {present, present},
-		"then, edit /f, chmod /f":                      {noVersion, noVersion},
-		"new /f.new, then, quick-swap /f":              {noVersion, present},
+	for script, want := range map[string]struct{ newest, belowWayBack string }{
+		"then, chmod /f":                               {currentFilePlan, currentFilePlan},
+		"then, ln /f":                                  {currentFilePlan, currentFilePlan},
+		"then, xattr /f":                               {currentFilePlan, currentFilePlan},
+		"then, touch /f":                               {currentFilePlan, noVersionPlan},
+		"then, mv /f /g, mv /g /f":                     {currentFilePlan, currentFilePlan},
+		"then, edit /f, chmod /f":                      {noVersionPlan, noVersionPlan},
+		"new /f.new, then, quick-swap /f":              {noVersionPlan, currentFilePlan},
 		"snapshot, then, chmod /f":                     {"/out/f@1", "/out/f@1"},
-		"snapshot, edit /f, then, touch /f":            {present, "/out/f@1 /out/f:other-time"},
+		"snapshot, edit /f, then, touch /f":            {currentFilePlan, "/out/f@1 /out/f:other-time"},
 		"then, chmod /f, snapshot, edit /f":            {"/out/f@1 /out/f:other-time", "/out/f@1 /out/f:other-time"},
 		"then, ln /f, snapshot, rm /f /f.link, drop /": {"/out/f@1 /out/f:other-time", "/out/f@1 /out/f:other-time"},
 	} {
-		t.Run(story, func(t *testing.T) {
-			for format, want := range map[uint32]string{level.Newest: want.now, level.WayBack - 1: want.belowWayBack} {
+		t.Run(script, func(t *testing.T) {
+			for format, want := range map[uint32]string{
+				level.Newest:      want.newest,
+				level.WayBack - 1: want.belowWayBack,
+			} {
 				s := newScenarioAtLevel(t, format)
 				s.createTree("/f")
 
-				s.requirePlan(teacher, RestoreRequest{Path: "/f", At: s.runScript(story), To: "/out/f"}, want)
+				s.requirePlan(teacher, RestoreRequest{Path: "/f", At: s.runScript(script), To: "/out/f"}, want)
 			}
 		})
 	}
 }
 
 func TestCopyOfTouchedOrDisplacedFileAddsNoReaders(t *testing.T) {
-	for _, story := range []string{
+	for _, script := range []string{
 		"then, chmod /d/f",
 		"then, touch /d/f, chmod /d",
 		"chmod /d, snapshot, then, swap /d",
@@ -235,14 +238,14 @@ func TestCopyOfTouchedOrDisplacedFileAddsNoReaders(t *testing.T) {
 		s := newScenario(t)
 		s.createTree("/d/ /d/f /d.new/")
 		s.save("/d.new/f", "another")
-		ask := RestoreRequest{Path: "/d/f", At: s.runScript(story), To: "/out/f"}
+		request := RestoreRequest{Path: "/d/f", At: s.runScript(script), To: "/out/f"}
 
-		plan, err := s.historyFor(teacher).PlanRestore(t.Context(), ask)
+		plan, err := s.historyFor(teacher).PlanRestore(t.Context(), request)
 		s.must(err)
 		s.restore(plan, func(meta.Op) {})
 
 		if s.stat("/out/f").Ino == 0 || s.pupilCanRead("/out/f") {
-			t.Errorf("%s: the copy is missing or open: %+v", story, plan.Skips)
+			t.Errorf("%s: the copy is missing or open: %+v", script, plan.Skips)
 		}
 	}
 }

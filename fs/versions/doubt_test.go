@@ -12,12 +12,12 @@ import (
 // otherTimePlan is the plan that restores /f, and warns that its contents may be of another time.
 const otherTimePlan = "/f /f:other-time"
 
-func (s *scenario) setMtime(at string, mtime meta.Time) {
-	s.mustApply(meta.SetAttr{Ino: s.stat(at).Ino, Mask: meta.SetMtime, Mtime: mtime, Time: s.now})
+func (s *scenario) setMtime(name string, mtime meta.Time) {
+	s.mustApply(meta.SetAttr{Ino: s.stat(name).Ino, Mask: meta.SetMtime, Mtime: mtime, Time: s.now})
 }
 
 func TestVersionNewerThanRequestedTimeIsFlagged(t *testing.T) {
-	for story, want := range map[string]string{
+	for script, want := range map[string]string{
 		"then edit backdate save":                 otherTimePlan,
 		"then edit backdate rm":                   otherTimePlan,
 		"then edit backdate replace":              otherTimePlan,
@@ -36,15 +36,15 @@ func TestVersionNewerThanRequestedTimeIsFlagged(t *testing.T) {
 		"backdate replace-backdated then replace": "/f",
 		"backdate just-before rm":                 "/f",
 	} {
-		t.Run(story, func(t *testing.T) {
-			newScenario(t).requirePlanAfter(story, want)
-			newScenarioAtLevel(t, level.WayBack-1).requirePlanAfter(story, want)
+		t.Run(script, func(t *testing.T) {
+			newScenario(t).requirePlanAfter(script, want)
+			newScenarioAtLevel(t, level.WayBack-1).requirePlanAfter(script, want)
 		})
 	}
 }
 
 func TestVersionIsDatedByLastWrite(t *testing.T) {
-	for story, want := range map[string]struct{ now, belowWayBack string }{
+	for script, want := range map[string]struct{ newest, belowWayBack string }{
 		"then retag rm":                 {otherTimePlan, "/f"},
 		"then retag replace":            {otherTimePlan, "/f"},
 		"then shorten rm":               {otherTimePlan, "/f"},
@@ -55,15 +55,15 @@ func TestVersionIsDatedByLastWrite(t *testing.T) {
 		"then chmod delayed-flush save": {"/f", otherTimePlan},
 		"then touch rm":                 {"/f", "/f:no-version"},
 	} {
-		t.Run(story, func(t *testing.T) {
-			newScenario(t).requirePlanAfter(story, want.now)
-			newScenarioAtLevel(t, level.WayBack-1).requirePlanAfter(story, want.belowWayBack)
+		t.Run(script, func(t *testing.T) {
+			newScenario(t).requirePlanAfter(script, want.newest)
+			newScenarioAtLevel(t, level.WayBack-1).requirePlanAfter(script, want.belowWayBack)
 		})
 	}
 }
 
 func TestFileThatTookNameLaterIsNoVersion(t *testing.T) {
-	for story, want := range map[string]string{
+	for script, want := range map[string]string{
 		"then switch rm":          "/f:no-version",
 		"then switch save":        "/f:no-version",
 		"then switch replace":     "/f:no-version",
@@ -71,23 +71,23 @@ func TestFileThatTookNameLaterIsNoVersion(t *testing.T) {
 		"switch then rm":          "/f",
 		"switch then save":        "/f",
 	} {
-		t.Run(story, func(t *testing.T) { newScenario(t).requirePlanAfter(story, want) })
+		t.Run(script, func(t *testing.T) { newScenario(t).requirePlanAfter(script, want) })
 	}
 }
 
 // requirePlanAfter plays the events of a story on /f, and checks the plan of a restore to the event "then".
-func (s *scenario) requirePlanAfter(story, want string) {
-	ask := RestoreRequest{Path: "/f"}
+func (s *scenario) requirePlanAfter(script, want string) {
+	request := RestoreRequest{Path: "/f"}
 	s.createTree("/f /other")
 	longAgo := s.now - meta.Time(1000*time.Hour)
 
-	for i, event := range strings.Fields(story) {
+	for i, event := range strings.Fields(script) {
 		text := strings.Repeat("later", 1+i)
 		switch event {
 		case "then":
-			ask.At = s.tick()
+			request.At = s.tick()
 		case "just-before":
-			ask.At = s.now + meta.Time(time.Minute) - 1
+			request.At = s.now + meta.Time(time.Minute) - 1
 		case "snapshot":
 			s.snapshot()
 		case "edit":
@@ -115,16 +115,28 @@ func (s *scenario) requirePlanAfter(story, want string) {
 		case "other":
 			s.save("/other", text)
 		case "late":
-			s.mustApply(meta.Unlink{Dir: meta.Root, Name: "other", Time: ask.At - 1})
+			s.mustApply(meta.Unlink{Dir: meta.Root, Name: "other", Time: request.At - 1})
 		case "touch":
 			s.setMtime("/f", s.tick())
 		case "rename":
 			s.mustApply(meta.Rename{OldDir: meta.Root, OldName: "f", NewDir: meta.Root, NewName: "g", Time: s.tick()})
 			s.mustApply(meta.Rename{OldDir: meta.Root, OldName: "g", NewDir: meta.Root, NewName: "f", Time: s.tick()})
 		case "switch":
-			at := s.tick()
-			s.mustApply(meta.Rename{OldDir: meta.Root, OldName: "f", NewDir: meta.Root, NewName: "old", Time: at})
-			s.mustApply(meta.Rename{OldDir: meta.Root, OldName: "other", NewDir: meta.Root, NewName: "f", Time: at + 1})
+			switchTime := s.tick()
+			s.mustApply(meta.Rename{
+				OldDir:  meta.Root,
+				OldName: "f",
+				NewDir:  meta.Root,
+				NewName: "old",
+				Time:    switchTime,
+			})
+			s.mustApply(meta.Rename{
+				OldDir:  meta.Root,
+				OldName: "other",
+				NewDir:  meta.Root,
+				NewName: "f",
+				Time:    switchTime + 1,
+			})
 		case "shorten":
 			s.mustApply(meta.SetAttr{
 				Ino:   s.stat("/f").Ino,
@@ -135,7 +147,7 @@ func (s *scenario) requirePlanAfter(story, want string) {
 			})
 		case "delayed-flush":
 			now := s.now
-			s.now = ask.At - meta.Time(90*time.Second)
+			s.now = request.At - meta.Time(90*time.Second)
 			s.edit("/f", text)
 			s.now = now
 		case "chmod":
@@ -147,7 +159,7 @@ func (s *scenario) requirePlanAfter(story, want string) {
 		}
 	}
 
-	s.requirePlan(teacher, ask, want)
+	s.requirePlan(teacher, request, want)
 }
 
 func TestModifiedBackupIsNoVersionDespiteOldMtime(t *testing.T) {
@@ -158,5 +170,5 @@ func TestModifiedBackupIsNoVersionDespiteOldMtime(t *testing.T) {
 	s.setMtime("/p/x.bak", mtime)
 	s.unlink("/p/x.bak")
 
-	s.requirePlan(teacher, RestoreRequest{Path: "/p/x", At: s.moments[0]}, "/p/x:no-version")
+	s.requirePlan(teacher, RestoreRequest{Path: "/p/x", At: s.saveTimes[0]}, "/p/x:no-version")
 }

@@ -16,14 +16,14 @@ import (
 // editorScenario is a scenario with a faster clock, in which programs save /p/x.
 type editorScenario struct {
 	*scenario
-	files   []meta.Ino  // one for each save
-	moments []meta.Time // one after each save
+	savedFiles []meta.Ino  // one for each save
+	saveTimes  []meta.Time // one after each save
 }
 
 func newEditorScenario(t *testing.T, format uint32) *editorScenario {
 	s := &editorScenario{scenario: newScenarioAtLevel(t, format)}
 	s.createTree("/p/ /p/x")
-	s.pause(time.Hour)
+	s.recordSaveAndWait(time.Hour)
 	return s
 }
 
@@ -32,15 +32,15 @@ func (s *editorScenario) tickMillisecond() meta.Time {
 	return s.now
 }
 
-// pause follows a save.
-func (s *editorScenario) pause(d time.Duration) {
-	s.files = append(s.files, s.stat("/p/x").Ino)
-	s.moments = append(s.moments, s.now+meta.Time(d/2))
+// recordSaveAndWait follows a save.
+func (s *editorScenario) recordSaveAndWait(d time.Duration) {
+	s.savedFiles = append(s.savedFiles, s.stat("/p/x").Ino)
+	s.saveTimes = append(s.saveTimes, s.now+meta.Time(d/2))
 	s.now += meta.Time(d)
 }
 
-func (s *editorScenario) write(at, text string) {
-	file := s.stat(at)
+func (s *editorScenario) write(name, text string) {
+	file := s.stat(name)
 	now := s.tickMillisecond()
 	s.mustApply(meta.Commit{
 		Ino:      file.Ino,
@@ -52,17 +52,17 @@ func (s *editorScenario) write(at, text string) {
 	})
 }
 
-func (s *editorScenario) writeNew(at string) {
+func (s *editorScenario) writeNew(name string) {
 	s.mustApply(meta.Create{
-		Dir:  s.stat(path.Dir(at)).Ino,
-		Name: path.Base(at),
+		Dir:  s.stat(path.Dir(name)).Ino,
+		Name: path.Base(name),
 		Type: meta.File,
 		Mode: 0o644,
 		UID:  teacher,
 		GID:  teacher,
 		Time: s.tickMillisecond(),
 	})
-	s.write(at, fmt.Sprint("save ", len(s.files)))
+	s.write(name, fmt.Sprint("save ", len(s.savedFiles)))
 }
 
 // rename ignores a missing file, as does unlink.
@@ -79,11 +79,11 @@ func (s *editorScenario) rename(from, to string) {
 	}
 }
 
-func (s *editorScenario) unlink(at string) {
-	if s.stat(at).Ino != 0 {
+func (s *editorScenario) unlink(name string) {
+	if s.stat(name).Ino != 0 {
 		s.mustApply(meta.Unlink{
-			Dir:    s.stat(path.Dir(at)).Ino,
-			Name:   path.Base(at),
+			Dir:    s.stat(path.Dir(name)).Ino,
+			Name:   path.Base(name),
 			Time:   s.tickMillisecond(),
 			Origin: meta.RemovalOrigin{Kind: meta.Deliberate},
 		})
@@ -96,8 +96,8 @@ func (s *editorScenario) saveWithBackup(backup string) {
 	s.rename("/p/new", "/p/x")
 }
 
-func (s *editorScenario) versionsOf(uid uint32, at string) (files []meta.Ino) {
-	_, earlier, err := s.historyFor(uid).List(s.t.Context(), at)
+func (s *editorScenario) versionsOf(uid uint32, name string) (files []meta.Ino) {
+	_, earlier, err := s.historyFor(uid).List(s.t.Context(), name)
 	s.must(err)
 	for _, v := range slices.Backward(earlier) {
 		files = append(files, v.Ino)
@@ -105,8 +105,8 @@ func (s *editorScenario) versionsOf(uid uint32, at string) (files []meta.Ino) {
 	return files
 }
 
-// restoredAt returns the file whose contents /p/x gets by a restore of a path, or 0.
-func (s *editorScenario) restoredAt(top string, at meta.Time) meta.Ino {
+// restoredInode returns the file whose contents /p/x gets by a restore of a path, or 0.
+func (s *editorScenario) restoredInode(top string, at meta.Time) meta.Ino {
 	plan, err := s.historyFor(teacher).PlanRestore(s.t.Context(), RestoreRequest{Path: top, At: at})
 	s.must(err)
 	for _, step := range plan.Steps {
@@ -142,18 +142,18 @@ func TestBackupsAreVersionsUntilTheirSuccessorsArrive(t *testing.T) {
 				s := newEditorScenario(t, level.Newest)
 				for range saves {
 					save(s)
-					s.pause(pause)
+					s.recordSaveAndWait(pause)
 				}
 				for _, backup := range []string{"/p/x1", "/p/x2", "/p/x.bak", "/p/x~"} {
 					s.unlink(backup)
 				}
 
-				if got := s.versionsOf(teacher, "/p/x"); !slices.Equal(got, s.files[:saves]) {
-					t.Errorf("the versions are %v, want %v", got, s.files[:saves])
+				if got := s.versionsOf(teacher, "/p/x"); !slices.Equal(got, s.savedFiles[:saves]) {
+					t.Errorf("the versions are %v, want %v", got, s.savedFiles[:saves])
 				}
-				for i, want := range s.files[:saves] {
+				for i, want := range s.savedFiles[:saves] {
 					for _, top := range []string{"/p/x", "/p"} {
-						if got := s.restoredAt(top, s.moments[i]); got != want {
+						if got := s.restoredInode(top, s.saveTimes[i]); got != want {
 							t.Errorf("%s after save %d: file %d, want %d", top, i, got, want)
 						}
 					}
@@ -166,20 +166,21 @@ func TestBackupsAreVersionsUntilTheirSuccessorsArrive(t *testing.T) {
 func TestRemovedBackupKeepsItsOwnTrashEntry(t *testing.T) {
 	s := newEditorScenario(t, level.Newest)
 	s.saveWithBackup("/p/x.bak")
-	s.pause(time.Hour)
+	s.recordSaveAndWait(time.Hour)
 	s.unlink("/p/x.bak")
 
 	sources, err := s.historyFor(teacher).Sources(t.Context(), "/p/x.bak")
 	s.must(err)
-	e := sources.InTrash.Entry
-	removed := sources.InTrash.Replaced
-	if e == nil || e.Name != "x.bak" || e.IsVersion() || removed != s.now || e.Key.Keep != trash.DefaultRetention {
-		t.Fatalf("the trash has %+v", e)
+	entry := sources.InTrash.Entry
+	removedAt := sources.InTrash.Replaced
+	if entry == nil || entry.Name != "x.bak" || entry.IsVersion() || removedAt != s.now ||
+		entry.Key.Keep != trash.DefaultRetention {
+		t.Fatalf("the trash has %+v", entry)
 	}
 
-	s.requirePlan(teacher, RestoreRequest{Path: "/p", At: s.moments[0]}, "/p/x")
-	s.requirePlan(teacher, RestoreRequest{Path: "/p", At: s.moments[1]}, "/p/x.bak")
-	s.requirePlan(teacher, RestoreRequest{Path: "/p/x", ID: trash.ID(e.Key)}, "/p/x")
+	s.requirePlan(teacher, RestoreRequest{Path: "/p", At: s.saveTimes[0]}, "/p/x")
+	s.requirePlan(teacher, RestoreRequest{Path: "/p", At: s.saveTimes[1]}, "/p/x.bak")
+	s.requirePlan(teacher, RestoreRequest{Path: "/p/x", ID: trash.ID(entry.Key)}, "/p/x")
 
 	s.chmod("/p", 0o777)
 	s.chmod("/p/x", 0o600)
@@ -191,22 +192,22 @@ func TestRemovedBackupKeepsItsOwnTrashEntry(t *testing.T) {
 func TestQuickSaveIsListedAtItsOwnTime(t *testing.T) {
 	s := newEditorScenario(t, level.Newest)
 	s.saveWithBackup("/p/x1")
-	s.pause(30 * time.Second)
+	s.recordSaveAndWait(30 * time.Second)
 	s.unlink("/p/x1")
 
 	sources, err := s.historyFor(teacher).Sources(t.Context(), "/p")
 	s.must(err)
-	if got := s.restoredAt("/p", sources.Changes[0].Began-1); got != s.files[0] {
-		t.Errorf("undoing %+v gives file %d, want %d", sources.Changes[0], got, s.files[0])
+	if got := s.restoredInode("/p", sources.Changes[0].Began-1); got != s.savedFiles[0] {
+		t.Errorf("undoing %+v gives file %d, want %d", sources.Changes[0], got, s.savedFiles[0])
 	}
 }
 
 func TestOnlyUnchangedBackupInSameFolderIsVersion(t *testing.T) {
 	for name, c := range map[string]struct {
-		backup    string
-		meanwhile func(*editorScenario)
-		format    uint32
-		offered   bool
+		backup       string
+		changeBackup func(*editorScenario)
+		format       uint32
+		wantVersion  bool
 	}{
 		"chmod":               {"/p/x1", func(s *editorScenario) { s.chmod("/p/x1", 0o600) }, level.Newest, true},
 		"written":             {"/p/x1", func(s *editorScenario) { s.write("/p/x1", "other") }, level.Newest, false},
@@ -218,13 +219,13 @@ func TestOnlyUnchangedBackupInSameFolderIsVersion(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := newEditorScenario(t, c.format)
 			s.saveWithBackup(c.backup)
-			s.pause(time.Hour)
-			c.meanwhile(s)
+			s.recordSaveAndWait(time.Hour)
+			c.changeBackup(s)
 			s.unlink(c.backup)
 
 			listed := len(s.versionsOf(teacher, "/p/x")) > 0
-			restored := s.restoredAt("/p/x", s.moments[0]) != 0
-			if listed != c.offered || restored != c.offered {
+			restored := s.restoredInode("/p/x", s.saveTimes[0]) != 0
+			if listed != c.wantVersion || restored != c.wantVersion {
 				t.Errorf("listed: %v, restored: %v", listed, restored)
 			}
 		})
@@ -234,14 +235,14 @@ func TestOnlyUnchangedBackupInSameFolderIsVersion(t *testing.T) {
 func TestLateRemovedBackupDoesNotHideLaterSave(t *testing.T) {
 	s := newEditorScenario(t, level.Newest)
 	s.saveWithBackup("/p/x.bak")
-	s.pause(time.Hour)
+	s.recordSaveAndWait(time.Hour)
 	s.snapshot()
 	s.save("/p/x", "third")
 	s.unlink("/p/x.bak")
-	then := s.tick()
+	restoreTime := s.tick()
 	s.write("/p/x", "fourth")
 
-	s.requirePlan(teacher, RestoreRequest{Path: "/p/x", At: then}, "/p/x:no-version")
+	s.requirePlan(teacher, RestoreRequest{Path: "/p/x", At: restoreTime}, "/p/x:no-version")
 }
 
 func TestFileWithExistingBackupIsNotTreatedAsNew(t *testing.T) {
@@ -249,22 +250,22 @@ func TestFileWithExistingBackupIsNotTreatedAsNew(t *testing.T) {
 	s.saveWithBackup("/p/x.bak")
 	s.save("/p/x", "third")
 
-	s.requirePlan(teacher, RestoreRequest{Path: "/p", At: s.moments[0]}, "/p/x:no-version /p/x.bak:no-version")
+	s.requirePlan(teacher, RestoreRequest{Path: "/p", At: s.saveTimes[0]}, "/p/x:no-version /p/x.bak:no-version")
 }
 
 func TestBackupMovedBackIsDatedByLastSave(t *testing.T) {
 	s := newEditorScenario(t, level.Newest)
 	s.saveWithBackup("/p/x1")
-	s.pause(time.Hour)
+	s.recordSaveAndWait(time.Hour)
 	s.rename("/p/x1", "/p/x")
-	s.pause(time.Hour)
+	s.recordSaveAndWait(time.Hour)
 	s.saveWithBackup("/p/x1")
-	s.pause(time.Hour)
+	s.recordSaveAndWait(time.Hour)
 	s.unlink("/p/x1")
 
 	for _, i := range []int{1, 2} {
-		if got := s.restoredAt("/p/x", s.moments[i]); got != s.files[i] {
-			t.Errorf("after save %d: file %d, want %d", i, got, s.files[i])
+		if got := s.restoredInode("/p/x", s.saveTimes[i]); got != s.savedFiles[i] {
+			t.Errorf("after save %d: file %d, want %d", i, got, s.savedFiles[i])
 		}
 	}
 }
@@ -274,19 +275,19 @@ func TestQuickSavesThroughOneDraftNameKeepTheirTimes(t *testing.T) {
 	for _, draft := range []string{"/p/x.new", "/p/.x.tmp", "/p/draft"} {
 		s := newEditorScenario(t, level.Newest)
 		s.unlink("/p/x")
-		s.pause(time.Hour)
+		s.recordSaveAndWait(time.Hour)
 		for range 3 {
 			s.writeNew(draft)
 			s.rename(draft, "/p/x")
-			s.pause(2 * time.Second)
+			s.recordSaveAndWait(2 * time.Second)
 		}
 
 		for i := 1; i < 3; i++ {
-			if got := s.restoredAt("/p/x", s.moments[1+i]); got != s.files[1+i] {
-				t.Errorf("through %s, after save %d: file %d, want %d", draft, i, got, s.files[1+i])
+			if got := s.restoredInode("/p/x", s.saveTimes[1+i]); got != s.savedFiles[1+i] {
+				t.Errorf("through %s, after save %d: file %d, want %d", draft, i, got, s.savedFiles[1+i])
 			}
 			if draft != "/p/draft" {
-				s.requirePlan(teacher, RestoreRequest{Path: "/p", At: s.moments[1+i]}, "/p/x")
+				s.requirePlan(teacher, RestoreRequest{Path: "/p", At: s.saveTimes[1+i]}, "/p/x")
 			}
 		}
 	}
@@ -294,7 +295,7 @@ func TestQuickSavesThroughOneDraftNameKeepTheirTimes(t *testing.T) {
 
 func TestSnapshotOfFileRenamedToBackupIsNotTrusted(t *testing.T) {
 	for name, c := range map[string]struct {
-		slow, chmod, replaces bool
+		slow, chmod, wantSteps bool
 	}{
 		"quick successor":        {false, false, false},
 		"quick successor, chmod": {false, true, false},
@@ -309,15 +310,15 @@ func TestSnapshotOfFileRenamedToBackupIsNotTrusted(t *testing.T) {
 				s.tick()
 			}
 			s.writeNew("/p/x")
-			then := s.tick()
+			restoreTime := s.tick()
 			s.write("/p/x", "in place")
 			if c.chmod {
 				s.chmod("/p/x.bak", 0o640)
 			}
 
-			plan, err := s.historyFor(teacher).PlanRestore(t.Context(), RestoreRequest{Path: "/p/x", At: then})
+			plan, err := s.historyFor(teacher).PlanRestore(t.Context(), RestoreRequest{Path: "/p/x", At: restoreTime})
 			s.must(err)
-			if len(plan.Shortfalls()) != 1 || (len(plan.Steps) > 0) != c.replaces {
+			if len(plan.Shortfalls()) != 1 || (len(plan.Steps) > 0) != c.wantSteps {
 				t.Errorf("%d steps, and the shortfalls %v", len(plan.Steps), plan.Shortfalls())
 			}
 		})

@@ -16,11 +16,11 @@ import (
 
 // createTree creates some paths. Those of directories end with a slash.
 func (s *scenario) createTree(paths string) {
-	for at := range strings.FieldsSeq(paths) {
-		if dir, is := strings.CutSuffix(at, "/"); is {
+	for name := range strings.FieldsSeq(paths) {
+		if dir, isDir := strings.CutSuffix(name, "/"); isDir {
 			s.create(dir, meta.Dir, 0o755)
 		} else {
-			s.save(at, "first")
+			s.save(name, "first")
 		}
 	}
 }
@@ -28,10 +28,10 @@ func (s *scenario) createTree(paths string) {
 // removeTree undoes createTree in one removal.
 func (s *scenario) removeTree(paths string) {
 	origin := meta.RemovalOrigin{Removal: 1, Kind: meta.Deliberate}
-	for _, at := range slices.Backward(strings.Fields(paths)) {
-		dir := s.stat(path.Dir(path.Clean(at))).Ino
-		name := path.Base(at)
-		if strings.HasSuffix(at, "/") {
+	for _, entry := range slices.Backward(strings.Fields(paths)) {
+		dir := s.stat(path.Dir(path.Clean(entry))).Ino
+		name := path.Base(entry)
+		if strings.HasSuffix(entry, "/") {
 			s.mustApply(meta.Rmdir{Dir: dir, Name: name, Time: s.tick(), Origin: origin})
 		} else {
 			s.mustApply(meta.Unlink{Dir: dir, Name: name, Time: s.tick(), Origin: origin})
@@ -39,13 +39,13 @@ func (s *scenario) removeTree(paths string) {
 	}
 }
 
-func (s *scenario) dropFromTrash(at string) {
+func (s *scenario) dropFromTrash(name string) {
 	h := s.historyFor(0)
 	bin, err := trash.Open(s.t.Context(), h.View, h.Who)
 	s.must(err)
 	op := meta.DropTrash{Time: s.tick()}
-	s.must(bin.Each(s.t.Context(), at, func(it trash.PathEntry) error {
-		op.Keys = append(op.Keys, it.Key)
+	s.must(bin.Each(s.t.Context(), name, func(entry trash.PathEntry) error {
+		op.Keys = append(op.Keys, entry.Key)
 		return nil
 	}))
 	s.mustApply(op)
@@ -60,9 +60,9 @@ func TestRepositoryOrDatabaseIsRestoredFromOneSource(t *testing.T) {
 		fromSnapshot := "/p " + strings.Join(strings.Fields(fromTrash)[1:], "@1 ") + "@1"
 		otherTime := " " + unit.top + ":other-time"
 		skipped := "/p " + unit.top + ":" + unit.cause
-		lacking := map[string]string{"git": skipped, "database": skipped + " /p:dropped"}[unit.cause]
+		incomplete := map[string]string{"git": skipped, "database": skipped + " /p:dropped"}[unit.cause]
 
-		for story, want := range map[string]string{
+		for script, want := range map[string]string{
 			"then rm":                       fromTrash,
 			"snapshot write then rm":        fromTrash,
 			"then write rm":                 fromTrash + otherTime,
@@ -71,18 +71,18 @@ func TestRepositoryOrDatabaseIsRestoredFromOneSource(t *testing.T) {
 			"snapshot write then write rm":  fromTrash + otherTime,
 			"snapshot then rm drop":         fromSnapshot + otherTime,
 			"then write snapshot rm drop":   fromSnapshot + otherTime,
-			"then rm drop":                  lacking,
+			"then rm drop":                  incomplete,
 			"then write-during-the-removal": skipped,
 		} {
-			t.Run(unit.cause+" "+story, func(t *testing.T) {
+			t.Run(unit.cause+" "+script, func(t *testing.T) {
 				s := newScenario(t)
-				ask := RestoreRequest{Path: "/p"}
+				request := RestoreRequest{Path: "/p"}
 				s.createTree(unit.tree)
 
-				for event := range strings.FieldsSeq(story) {
+				for event := range strings.FieldsSeq(script) {
 					switch event {
 					case "then":
-						ask.At = s.tick()
+						request.At = s.tick()
 					case "snapshot":
 						s.snapshot()
 					case "write":
@@ -99,7 +99,7 @@ func TestRepositoryOrDatabaseIsRestoredFromOneSource(t *testing.T) {
 					}
 				}
 
-				s.requirePlan(teacher, ask, want)
+				s.requirePlan(teacher, request, want)
 			})
 		}
 	}
@@ -110,42 +110,42 @@ func TestDroppedNamesAreCountedUnlessASnapshotHasThem(t *testing.T) {
 	s.createTree("/p/ /p/d/ /p/d/old")
 	s.snapshot()
 	s.createTree("/p/new")
-	ask := RestoreRequest{Path: "/p", At: s.tick()}
+	request := RestoreRequest{Path: "/p", At: s.tick()}
 	s.removeTree("/p/ /p/d/ /p/d/old /p/new")
 
 	s.dropFromTrash("/p/d")
-	s.requirePlan(teacher, ask, "/p /p/d@1 /p/d/old@1 /p/new /p/d/old:other-time")
+	s.requirePlan(teacher, request, "/p /p/d@1 /p/d/old@1 /p/new /p/d/old:other-time")
 
 	s.dropFromTrash("/p/new")
-	s.requirePlan(teacher, ask, "/p /p/d@1 /p/d/old@1 /p:dropped /p/d/old:other-time")
+	s.requirePlan(teacher, request, "/p /p/d@1 /p/d/old@1 /p:dropped /p/d/old:other-time")
 }
 
 func TestDroppedFilesCreatedLaterAreNotReported(t *testing.T) {
 	const project, scratch = "/p/ /p/.git/ /p/.git/HEAD /p/a.db /p/f", "/p/tmp /p/.git/tmp"
 	s := newScenario(t)
 	s.createTree(project)
-	ask := RestoreRequest{Path: "/p", At: s.tick()}
+	request := RestoreRequest{Path: "/p", At: s.tick()}
 	s.createTree(scratch)
 	s.removeTree(project + " " + scratch)
 
 	s.dropFromTrash("/p/tmp")
 	s.dropFromTrash("/p/.git/tmp")
-	s.requirePlan(teacher, ask, "/p /p/.git /p/.git/HEAD /p/a.db /p/f")
+	s.requirePlan(teacher, request, "/p /p/.git /p/.git/HEAD /p/a.db /p/f")
 
 	s.dropFromTrash("/p/.git/HEAD")
-	s.requirePlan(teacher, ask, "/p /p/a.db /p/f /p/.git:git")
+	s.requirePlan(teacher, request, "/p /p/a.db /p/f /p/.git:git")
 }
 
 func TestDroppedLaterSaveIsReported(t *testing.T) {
 	s := newScenario(t)
 	s.createTree("/p/ /p/f")
-	ask := RestoreRequest{Path: "/p", At: s.tick()}
+	request := RestoreRequest{Path: "/p", At: s.tick()}
 	s.createTree("/p/new")
 	s.move("/p/new", "/p/f")
 	s.removeTree("/p/ /p/f")
 
 	s.dropFromTrash("/p/f")
-	s.requirePlan(teacher, ask, "/p /p:dropped")
+	s.requirePlan(teacher, request, "/p /p:dropped")
 }
 
 func TestDatabaseRestoreIncludesItsJournal(t *testing.T) {
@@ -154,20 +154,20 @@ func TestDatabaseRestoreIncludesItsJournal(t *testing.T) {
 	s.createTree(files)
 	s.snapshot()
 	s.save("/a.db", "later")
-	between := s.tick()
+	betweenSaves := s.tick()
 	s.save("/a.db-wal", "last")
-	last := s.tick()
+	afterSaves := s.tick()
 	s.removeTree(files)
 
-	s.requirePlan(teacher, RestoreRequest{Path: "/a.db", At: last}, "/a.db /a.db-wal")
-	s.requirePlan(teacher, RestoreRequest{Path: "/a.db", At: last, To: "/b.db"}, "/b.db /b.db-wal")
-	s.requirePlan(teacher, RestoreRequest{Path: "/a.db", At: between}, "/a.db /a.db-wal /a.db:other-time")
+	s.requirePlan(teacher, RestoreRequest{Path: "/a.db", At: afterSaves}, "/a.db /a.db-wal")
+	s.requirePlan(teacher, RestoreRequest{Path: "/a.db", At: afterSaves, To: "/b.db"}, "/b.db /b.db-wal")
+	s.requirePlan(teacher, RestoreRequest{Path: "/a.db", At: betweenSaves}, "/a.db /a.db-wal /a.db:other-time")
 	s.requirePlan(teacher, RestoreRequest{Path: "/a.db", Newest: true}, "/a.db@1 /a.db-wal@1")
-	s.requirePlan(teacher, RestoreRequest{Path: "/travel", At: last}, "/travel")
+	s.requirePlan(teacher, RestoreRequest{Path: "/travel", At: afterSaves}, "/travel")
 
 	s.createTree("/a.db-wal")
 	if _, err := s.historyFor(teacher).PlanRestore(t.Context(),
-		RestoreRequest{Path: "/a.db", At: last}); !errors.Is(err, fault.Refused) {
+		RestoreRequest{Path: "/a.db", At: afterSaves}); !errors.Is(err, fault.Refused) {
 		t.Errorf("beside a newer journal: %v", err)
 	}
 }
@@ -177,10 +177,10 @@ func TestDatabaseNewerThanItsJournalIsRestoredAlone(t *testing.T) {
 	s.createTree("/a.db /a.db-wal")
 	s.removeTree("/a.db-wal")
 	s.save("/a.db", "later")
-	last := s.tick()
+	afterSave := s.tick()
 	s.removeTree("/a.db")
 
-	s.requirePlan(teacher, RestoreRequest{Path: "/a.db", At: last}, "/a.db")
+	s.requirePlan(teacher, RestoreRequest{Path: "/a.db", At: afterSave}, "/a.db")
 }
 
 func TestBackupRemovedLastDoesNotHideItsFile(t *testing.T) {
@@ -188,24 +188,24 @@ func TestBackupRemovedLastDoesNotHideItsFile(t *testing.T) {
 	s.createTree("/p/ /p/f")
 	s.move("/p/f", "/p/f~")
 	s.save("/p/f", "later")
-	then := s.tick()
+	restoreTime := s.tick()
 	s.removeTree("/p/ /p/f~ /p/f")
 
-	s.requirePlan(teacher, RestoreRequest{Path: "/p", At: then}, "/p /p/f")
+	s.requirePlan(teacher, RestoreRequest{Path: "/p", At: restoreTime}, "/p /p/f")
 }
 
 func TestSnapshotRestoreAddsNoPartialRepoOrReaders(t *testing.T) {
-	const all = "/home/p/ /home/p/.git/ /home/p/.git/a /home/p/.git/b /home/p/f"
+	const project = "/home/p/ /home/p/.git/ /home/p/.git/a /home/p/.git/b /home/p/f"
 	s := newScenario(t)
 	s.mustApply(meta.SetTrashRetention{Dir: meta.Root})
-	s.createTree("/home/ " + all)
+	s.createTree("/home/ " + project)
 	s.chmod("/home/p/.git/b", 0o600)
 	s.snapshot()
 
 	s.removeTree("/home/p/.git/a")
 	s.requirePlan(teacher, RestoreRequest{Path: "/home/p/.git/a", Newest: true}, "/home/p/.git/a:git")
 	s.createTree("/home/p/.git/a")
-	s.removeTree(all)
+	s.removeTree(project)
 
 	s.requirePlan(pupil, RestoreRequest{Path: "/home/p", Newest: true, To: "/out/p"},
 		"/out/p@1 /out/p/f@1 /home/p/.git:denied")
@@ -226,7 +226,7 @@ func TestSnapshotRestoreAddsNoPartialRepoOrReaders(t *testing.T) {
 func TestDropsAtOlderFormatLevelAreAlwaysReported(t *testing.T) {
 	s := newScenarioAtLevel(t, level.Everyday-1)
 	s.createTree("/p/")
-	ask := RestoreRequest{Path: "/p", At: s.tick()}
+	request := RestoreRequest{Path: "/p", At: s.tick()}
 	s.createTree("/p/a /p/b")
 	s.removeTree("/p/ /p/a /p/b")
 
@@ -235,5 +235,5 @@ func TestDropsAtOlderFormatLevelAreAlwaysReported(t *testing.T) {
 	s.must(err)
 	s.dropFromTrash("/p/b")
 
-	s.requirePlan(teacher, ask, "/p /p:dropped")
+	s.requirePlan(teacher, request, "/p /p:dropped")
 }

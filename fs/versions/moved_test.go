@@ -23,9 +23,9 @@ func (s *scenario) move(from, to string) {
 
 // requirePlan compares a plan with a text that has PATH for an entry of the trash, PATH@N for a snapshot, and
 // PATH:CAUSE.
-func (s *scenario) requirePlan(uid uint32, ask RestoreRequest, want string) *RestorePlan {
+func (s *scenario) requirePlan(uid uint32, request RestoreRequest, want string) *RestorePlan {
 	s.t.Helper()
-	plan, err := s.historyFor(uid).PlanRestore(s.t.Context(), ask)
+	plan, err := s.historyFor(uid).PlanRestore(s.t.Context(), request)
 	s.must(err)
 
 	var got []string
@@ -41,7 +41,7 @@ func (s *scenario) requirePlan(uid uint32, ask RestoreRequest, want string) *Res
 		got = append(got, fmt.Sprint(skip.Path, ":", string(skip.Cause)))
 	}
 	if strings.Join(got, " ") != want {
-		s.t.Fatalf("%+v: %v, want %s; %+v", ask, got, want, plan.Skips)
+		s.t.Fatalf("%+v: %v, want %s; %+v", request, got, want, plan.Skips)
 	}
 	return plan
 }
@@ -54,14 +54,14 @@ func TestSnapshotsFollowAFolderWithTheRightsOfItsOldPath(t *testing.T) {
 			s.create("/home/exam", meta.Dir, 0o755)
 			s.save("/home/exam/f", "answers")
 			s.snapshot()
-			then := s.tick()
+			restoreTime := s.tick()
 
 			discard("/home/exam/f")
 			s.move("/home/exam", "/out/final")
 			s.chmod("/home", 0o755)
 
-			s.expectVersionAccess(teacher, "/out/final/f", then, true)
-			plan := s.requirePlan(teacher, RestoreRequest{Path: "/out/final", At: then},
+			s.expectVersionAccess(teacher, "/out/final/f", restoreTime, true)
+			plan := s.requirePlan(teacher, RestoreRequest{Path: "/out/final", At: restoreTime},
 				"/out/final/f@1 /out/final/f:other-time")
 			if plan.Steps[0].Narrowed == want {
 				s.t.Errorf("a version from a home with the mode %o gets %o", mode, plan.Steps[0].attributes.Mode)
@@ -84,11 +84,11 @@ func TestMovedFoldersAreReported(t *testing.T) {
 	s.createTree("/a/ /a/sub/ /a/sub/f /a/g /home/")
 	s.chmod("/home", 0o711)
 	s.snapshot()
-	then := s.tick()
+	restoreTime := s.tick()
 
 	s.move("/a/sub", "/home/secret")
 	for uid, want := range map[uint32]string{teacher: "/home/secret", pupil: ""} {
-		if plan := s.requirePlan(uid, RestoreRequest{Path: "/a", At: then},
+		if plan := s.requirePlan(uid, RestoreRequest{Path: "/a", At: restoreTime},
 			"/a/sub:moved"); plan.Skips[0].Move.To != want {
 			t.Errorf("user %d: %+v", uid, plan.Skips)
 		}
@@ -96,9 +96,9 @@ func TestMovedFoldersAreReported(t *testing.T) {
 	s.requirePlan(teacher, RestoreRequest{Path: "/a", At: s.tick()}, "")
 
 	s.move("/a", "/b")
-	s.requirePlan(teacher, RestoreRequest{Path: "/a", At: then}, "/a:moved")
-	s.requirePlan(teacher, RestoreRequest{Path: "/a/g", At: then}, "/a:moved")
-	s.requirePlan(teacher, RestoreRequest{Path: "/b", At: then}, "/b/sub:moved")
+	s.requirePlan(teacher, RestoreRequest{Path: "/a", At: restoreTime}, "/a:moved")
+	s.requirePlan(teacher, RestoreRequest{Path: "/a/g", At: restoreTime}, "/a:moved")
+	s.requirePlan(teacher, RestoreRequest{Path: "/b", At: restoreTime}, "/b/sub:moved")
 }
 
 func TestRestoreHandlesFolderRenamedToUsedName(t *testing.T) {
@@ -110,7 +110,7 @@ func TestRestoreHandlesFolderRenamedToUsedName(t *testing.T) {
 		s.mustApply(meta.SetTrashRetention{Dir: meta.Root})
 		s.createTree("/a/ /a/f /b/ /b/g")
 		s.snapshot()
-		then := s.tick()
+		restoreTime := s.tick()
 
 		if removed {
 			s.removeTree("/a/ /a/f")
@@ -120,7 +120,7 @@ func TestRestoreHandlesFolderRenamedToUsedName(t *testing.T) {
 		s.move("/b", "/a")
 		s.remove("/a/g")
 
-		s.requirePlan(teacher, RestoreRequest{Path: "/a", At: then}, want)
+		s.requirePlan(teacher, RestoreRequest{Path: "/a", At: restoreTime}, want)
 	}
 }
 

@@ -9,8 +9,8 @@ import (
 )
 
 // edit writes in place, which leaves no version.
-func (s *scenario) edit(at, text string) {
-	file := s.stat(at)
+func (s *scenario) edit(name, text string) {
+	file := s.stat(name)
 	now := s.tick()
 	s.mustApply(meta.Commit{
 		Ino:      file.Ino,
@@ -30,7 +30,7 @@ func TestOnlyMissingOptionSkipsExistingFiles(t *testing.T) {
 	s.createTree("/p/early")
 	s.snapshot()
 	s.edit("/p/log", "first second")
-	then := s.tick()
+	restoreTime := s.tick()
 
 	s.removeTree(removed)
 	s.createTree("/p/d/ /p/same")
@@ -39,32 +39,33 @@ func TestOnlyMissingOptionSkipsExistingFiles(t *testing.T) {
 	s.save("/p/early", "later")
 	s.edit("/p/log", "first second third")
 
-	s.requirePlan(teacher, RestoreRequest{Path: "/p", At: then, OnlyMissing: true}, "/p/d/f /p/gone /p/taken:taken")
-	s.requirePlan(teacher, RestoreRequest{Path: "/p", At: then},
+	s.requirePlan(teacher, RestoreRequest{Path: "/p", At: restoreTime, OnlyMissing: true},
+		"/p/d/f /p/gone /p/taken:taken")
+	s.requirePlan(teacher, RestoreRequest{Path: "/p", At: restoreTime},
 		"/p/d/f /p/early /p/gone /p/letter /p/log@1 /p/taken /p/log:other-time")
 }
 
 func TestVersionOlderThanRequestedTimeIsFlagged(t *testing.T) {
-	const named = "/f@1 /f:other-time"
-	for story, want := range map[string]string{
-		"snapshot edit then edit":                   named,
-		"snapshot edit then rm drop":                named,
+	const flaggedPlan = "/f@1 /f:other-time"
+	for script, want := range map[string]string{
+		"snapshot edit then edit":                   flaggedPlan,
+		"snapshot edit then rm drop":                flaggedPlan,
 		"snapshot edit then edit restore":           "/f:other-time",
 		"snapshot then chmod":                       "",
 		"snapshot then chmod snapshot edit":         "/f@1",
 		"snapshot then save":                        "/f",
 		"edit then snapshot edit":                   "/f@1",
-		"snapshot edit then edit snapshot chmod rm": named,
+		"snapshot edit then edit snapshot chmod rm": flaggedPlan,
 	} {
-		t.Run(story, func(t *testing.T) {
+		t.Run(script, func(t *testing.T) {
 			s := newScenario(t)
-			ask := RestoreRequest{Path: "/f"}
+			request := RestoreRequest{Path: "/f"}
 			s.createTree("/f")
 
-			for i, event := range strings.Fields(story) {
+			for i, event := range strings.Fields(script) {
 				switch event {
 				case "then":
-					ask.At = s.tick()
+					request.At = s.tick()
 				case "snapshot":
 					s.snapshot()
 				case "edit":
@@ -78,11 +79,11 @@ func TestVersionOlderThanRequestedTimeIsFlagged(t *testing.T) {
 				case "drop":
 					s.dropFromTrash("/f")
 				case "restore":
-					s.restore(s.requirePlan(teacher, ask, named), func(meta.Op) {})
+					s.restore(s.requirePlan(teacher, request, flaggedPlan), func(meta.Op) {})
 				}
 			}
 
-			s.requirePlan(teacher, ask, want)
+			s.requirePlan(teacher, request, want)
 		})
 	}
 }

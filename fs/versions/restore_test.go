@@ -26,11 +26,11 @@ func TestReplacementNeedsOnlyQuotaDifference(t *testing.T) {
 			s.createTree("/q/")
 			s.mustApply(meta.SetQuota{Dir: s.stat("/q").Ino, MaxBytes: 512 * c.files, MaxFiles: c.files})
 			s.createTree("/q/f")
-			ask := RestoreRequest{Path: "/q/f", At: s.tick()}
+			request := RestoreRequest{Path: "/q/f", At: s.tick()}
 			s.save("/q/f", "the later text")
-			undo := RestoreRequest{Path: "/q/f", At: s.tick()}
+			undoRequest := RestoreRequest{Path: "/q/f", At: s.tick()}
 
-			plan := s.requirePlan(teacher, ask, "/q/f")
+			plan := s.requirePlan(teacher, request, "/q/f")
 			plan.Steps[0].Aside = c.aside
 			s.tick()
 			s.restore(plan, func(meta.Op) {})
@@ -42,8 +42,8 @@ func TestReplacementNeedsOnlyQuotaDifference(t *testing.T) {
 				s.expectAllSkipped(plan, NoRoom)
 				return
 			}
-			s.requirePlan(teacher, ask, "")
-			s.requirePlan(teacher, undo, "/q/f")
+			s.requirePlan(teacher, request, "")
+			s.requirePlan(teacher, undoRequest, "/q/f")
 		})
 	}
 }
@@ -53,15 +53,15 @@ func TestReplacementOverQuotaChangesNothing(t *testing.T) {
 	s.createTree("/q/")
 	s.mustApply(meta.SetQuota{Dir: s.stat("/q").Ino, MaxBytes: 512, MaxFiles: meta.NoLimit})
 	s.createTree("/q/f")
-	ask := RestoreRequest{Path: "/q/f", At: s.tick()}
+	request := RestoreRequest{Path: "/q/f", At: s.tick()}
 	s.mustApply(meta.SetAttr{Ino: s.stat("/q/f").Ino, Mask: meta.SetSize | meta.KeepOld, Time: s.tick()})
 	s.createTree("/q/other")
-	empty := s.stat("/q/f").Ino
+	emptyIno := s.stat("/q/f").Ino
 
-	plan := s.requirePlan(teacher, ask, "/q/f")
+	plan := s.requirePlan(teacher, request, "/q/f")
 	s.restore(plan, func(meta.Op) {})
 	s.expectAllSkipped(plan, NoRoom)
-	if s.stat("/q/f").Ino != empty || s.stat("/q").Size != 2 {
+	if s.stat("/q/f").Ino != emptyIno || s.stat("/q").Size != 2 {
 		t.Errorf("the file is %+v, and its folder %+v", s.stat("/q/f"), s.stat("/q"))
 	}
 }
@@ -72,14 +72,14 @@ func TestRetriedYoungFileIsNotReportedAsChanged(t *testing.T) {
 	s.createTree("/q/")
 	s.mustApply(meta.SetQuota{Dir: s.stat("/q").Ino, MaxBytes: 1024, MaxFiles: meta.NoLimit})
 	s.createTree(files)
-	ask := RestoreRequest{Path: "/q", At: s.tick()}
+	request := RestoreRequest{Path: "/q", At: s.tick()}
 
 	for name := range strings.FieldsSeq(files) {
 		s.mustApply(meta.SetAttr{Ino: s.stat(name).Ino, Mask: meta.SetSize | meta.KeepOld, Time: s.tick()})
 	}
 	s.createTree("/q/x /q/y")
 
-	plan := s.requirePlan(teacher, ask, files)
+	plan := s.requirePlan(teacher, request, files)
 	for _, step := range plan.Steps {
 		step.Over.Btime = s.tick()
 	}

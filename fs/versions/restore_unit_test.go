@@ -12,14 +12,14 @@ import (
 )
 
 // restore carries out a plan, and calls before ahead of each op.
-func (s *scenario) restore(plan *RestorePlan, before func(meta.Op)) {
+func (s *scenario) restore(plan *RestorePlan, beforeOp func(meta.Op)) {
 	s.t.Helper()
-	r := Restorer{
+	restorer := Restorer{
 		FS: fstest.NewFS(s.Machine(), s.Local, fstest.NewBlocks(), coherencetest.SingleMount{Store: s.Local},
 			vfs.Options{Session: s.Session()}),
 		View: func() (*meta.MaintenanceQueryView, error) { return meta.NewView(s.Machine().At(0)), nil },
 		Apply: func(ctx context.Context, op meta.Op) (meta.Result, error) {
-			before(op)
+			beforeOp(op)
 			return s.Apply(ctx, op)
 		},
 		Level:      s.Machine(),
@@ -29,16 +29,16 @@ func (s *scenario) restore(plan *RestorePlan, before func(meta.Op)) {
 			return nil, nil, nil
 		},
 	}
-	s.must(r.Run(s.t.Context(), plan))
+	s.must(restorer.Run(s.t.Context(), plan))
 }
 
-// planDatabase removes a database with its journal, and plans their restore.
-func (s *scenario) planDatabase() *RestorePlan {
+// planDatabaseRestore removes a database with its journal, and plans their restore.
+func (s *scenario) planDatabaseRestore() *RestorePlan {
 	const files = "/a.db /a.db-wal"
 	s.createTree(files)
-	ask := RestoreRequest{Path: "/a.db", At: s.tick()}
+	request := RestoreRequest{Path: "/a.db", At: s.tick()}
 	s.removeTree(files)
-	return s.requirePlan(teacher, ask, files)
+	return s.requirePlan(teacher, request, files)
 }
 
 func (s *scenario) expectAllSkipped(plan *RestorePlan, want SkipCause) {
@@ -56,13 +56,13 @@ func (s *scenario) expectNoJournal() {
 }
 
 func isRenameToDatabase(op meta.Op) bool {
-	rename, is := op.(meta.Rename)
-	return is && rename.NewName == "a.db"
+	rename, ok := op.(meta.Rename)
+	return ok && rename.NewName == "a.db"
 }
 
 func TestDatabaseIsRestoredAfterItsJournal(t *testing.T) {
 	s := newScenario(t)
-	plan := s.planDatabase()
+	plan := s.planDatabaseRestore()
 	var journal meta.Inode
 
 	s.restore(plan, func(op meta.Op) {
@@ -78,7 +78,7 @@ func TestDatabaseIsRestoredAfterItsJournal(t *testing.T) {
 
 func TestDatabaseRestoreNeverReplacesNewFile(t *testing.T) {
 	s := newScenario(t)
-	plan := s.planDatabase()
+	plan := s.planDatabaseRestore()
 	var created meta.Ino
 
 	s.restore(plan, func(op meta.Op) {
@@ -98,19 +98,19 @@ func TestDatabaseRestoreNeverReplacesNewFile(t *testing.T) {
 // SQLite removes a log that lies beside an empty database, and makes its own.
 func TestDatabaseRestoreKeepsNewJournalAndNoDraft(t *testing.T) {
 	s := newScenario(t)
-	plan := s.planDatabase()
-	var own meta.Ino
+	plan := s.planDatabaseRestore()
+	var newJournal meta.Ino
 
 	s.restore(plan, func(op meta.Op) {
 		if isRenameToDatabase(op) {
 			s.save("/a.db", "new")
 			s.removeTree("/a.db-wal")
 			s.save("/a.db-wal", "own")
-			own = s.stat("/a.db-wal").Ino
+			newJournal = s.stat("/a.db-wal").Ino
 		}
 	})
 
-	if s.stat("/a.db-wal").Ino != own {
+	if s.stat("/a.db-wal").Ino != newJournal {
 		t.Error("the new journal is gone")
 	}
 
@@ -129,7 +129,7 @@ func TestDatabaseRestoreKeepsNewJournalAndNoDraft(t *testing.T) {
 
 func TestNewDatabaseGetsNoOldJournal(t *testing.T) {
 	s := newScenario(t)
-	plan := s.planDatabase()
+	plan := s.planDatabaseRestore()
 	s.save("/a.db", "new")
 
 	s.restore(plan, func(meta.Op) { s.expectNoJournal() })

@@ -69,27 +69,27 @@ func (s *scenario) historyFor(uid uint32) *FileHistory {
 		Who:    acl.Subject{UID: uid, In: func(gid uint32) bool { return gid == uid }},
 	}
 	s.t.Cleanup(h.View.Close)
-	all, err := h.View.Snapshots()
+	snapshots, err := h.View.Snapshots()
 	s.must(err)
-	for _, taken := range all {
-		h.Snapshots = append(h.Snapshots, SnapshotAtPath{Snapshot: taken, Top: taken.Path})
-		if now, err := h.View.Path(taken.Dir); err == nil && now != taken.Path {
-			h.Snapshots = append(h.Snapshots, SnapshotAtPath{Snapshot: taken, Top: now})
+	for _, snapshot := range snapshots {
+		h.Snapshots = append(h.Snapshots, SnapshotAtPath{Snapshot: snapshot, Top: snapshot.Path})
+		if currentPath, err := h.View.Path(snapshot.Dir); err == nil && currentPath != snapshot.Path {
+			h.Snapshots = append(h.Snapshots, SnapshotAtPath{Snapshot: snapshot, Top: currentPath})
 		}
 	}
 	return h
 }
 
-func (s *scenario) stat(at string) meta.Inode {
-	p, err := s.historyFor(0).historyOf(at)
+func (s *scenario) stat(name string) meta.Inode {
+	history, err := s.historyFor(0).historyOf(name)
 	s.must(err)
-	return p.current.Inode
+	return history.current.Inode
 }
 
-func (s *scenario) create(at string, typ meta.InodeType, mode uint32) {
+func (s *scenario) create(name string, typ meta.InodeType, mode uint32) {
 	s.mustApply(meta.Create{
-		Dir:  s.stat(path.Dir(at)).Ino,
-		Name: path.Base(at),
+		Dir:  s.stat(path.Dir(name)).Ino,
+		Name: path.Base(name),
 		Type: typ,
 		Mode: mode,
 		UID:  teacher,
@@ -99,12 +99,12 @@ func (s *scenario) create(at string, typ meta.InodeType, mode uint32) {
 }
 
 // save truncates and writes a file, as the shell's > does.
-func (s *scenario) save(at, text string) {
-	if s.stat(at).Ino == 0 {
-		s.create(at, meta.File, 0o644)
+func (s *scenario) save(name, text string) {
+	if s.stat(name).Ino == 0 {
+		s.create(name, meta.File, 0o644)
 	}
-	s.mustApply(meta.SetAttr{Ino: s.stat(at).Ino, Mask: meta.SetSize | meta.KeepOld, Time: s.tick()})
-	file := s.stat(at)
+	s.mustApply(meta.SetAttr{Ino: s.stat(name).Ino, Mask: meta.SetSize | meta.KeepOld, Time: s.tick()})
+	file := s.stat(name)
 	size := int64(len(text))
 	s.mustApply(meta.Commit{
 		Ino:      file.Ino,
@@ -116,12 +116,12 @@ func (s *scenario) save(at, text string) {
 	})
 }
 
-func (s *scenario) chmod(at string, mode uint32) {
-	s.mustApply(meta.SetAttr{Ino: s.stat(at).Ino, Mask: meta.SetMode, Mode: mode, Time: s.tick()})
+func (s *scenario) chmod(name string, mode uint32) {
+	s.mustApply(meta.SetAttr{Ino: s.stat(name).Ino, Mask: meta.SetMode, Mode: mode, Time: s.tick()})
 }
 
-func (s *scenario) remove(at string) {
-	s.mustApply(meta.Unlink{Dir: s.stat(path.Dir(at)).Ino, Name: path.Base(at), Time: s.tick()})
+func (s *scenario) remove(name string) {
+	s.mustApply(meta.Unlink{Dir: s.stat(path.Dir(name)).Ino, Name: path.Base(name), Time: s.tick()})
 }
 
 func (s *scenario) snapshot() {
@@ -134,40 +134,44 @@ func (s *scenario) snapshot() {
 func (s *scenario) expectVersionAccess(uid uint32, file string, at meta.Time, want bool) {
 	s.t.Helper()
 	ctx := s.t.Context()
-	_, all, err := s.historyFor(0).List(ctx, file)
-	if err != nil || len(all) != 1 {
-		s.t.Fatalf("root has %d versions: %v", len(all), err)
+	_, rootVersions, err := s.historyFor(0).List(ctx, file)
+	if err != nil || len(rootVersions) != 1 {
+		s.t.Fatalf("root has %d versions: %v", len(rootVersions), err)
 	}
 
-	check := func(route any, got bool, err error) {
+	checkRoute := func(route any, got bool, err error) {
 		s.t.Helper()
 		if got != want || (err != nil && !errors.Is(err, fault.Permission)) {
 			s.t.Errorf("user %d gets %s by %+v: %v, %v", uid, file, route, got, err)
 		}
 	}
 
-	_, own, err := s.historyFor(uid).List(ctx, file)
-	check("List", len(own) > 0, err)
-	id := append(own, all...)[0].ID()
+	_, userVersions, err := s.historyFor(uid).List(ctx, file)
+	checkRoute("List", len(userVersions) > 0, err)
+	id := append(userVersions, rootVersions...)[0].ID()
 	_, err = s.historyFor(uid).Find(ctx, file, id)
-	check("Find", err == nil, err)
+	checkRoute("Find", err == nil, err)
 
-	for _, ask := range []RestoreRequest{{Path: file, ID: id}, {Path: file, At: at}, {Path: path.Dir(file), At: at}} {
-		ask.To = "/out/copy"
-		plan, err := s.historyFor(uid).PlanRestore(ctx, ask)
-		check(ask, err == nil && len(plan.Steps) > 0, err)
+	for _, request := range []RestoreRequest{
+		{Path: file, ID: id},
+		{Path: file, At: at},
+		{Path: path.Dir(file), At: at},
+	} {
+		request.To = "/out/copy"
+		plan, err := s.historyFor(uid).PlanRestore(ctx, request)
+		checkRoute(request, err == nil && len(plan.Steps) > 0, err)
 	}
 }
 
 // runWithSaveAndRemoval runs a test with both ways in which contents get into the trash.
-func runWithSaveAndRemoval(t *testing.T, play func(s *scenario, discard func(string))) {
+func runWithSaveAndRemoval(t *testing.T, test func(s *scenario, discard func(string))) {
 	t.Run("save", func(t *testing.T) {
 		s := newScenario(t)
-		play(s, func(at string) { s.save(at, "questions") })
+		test(s, func(name string) { s.save(name, "questions") })
 	})
 	t.Run("removal", func(t *testing.T) {
 		s := newScenario(t)
-		play(s, s.remove)
+		test(s, s.remove)
 	})
 }
 
@@ -177,7 +181,7 @@ func TestPublishedFolderKeepsOldVersionsPrivate(t *testing.T) {
 		s.create("/home/exam", meta.Dir, 0o755)
 		s.save("/home/exam/f", "answers")
 		s.snapshot()
-		then := s.tick()
+		restoreTime := s.tick()
 
 		discard("/home/exam/f")
 		s.mustApply(meta.Rename{
@@ -188,26 +192,26 @@ func TestPublishedFolderKeepsOldVersionsPrivate(t *testing.T) {
 			Time:    s.tick(),
 		})
 
-		s.expectVersionAccess(teacher, "/exam/f", then, true)
-		s.expectVersionAccess(pupil, "/exam/f", then, false)
+		s.expectVersionAccess(teacher, "/exam/f", restoreTime, true)
+		s.expectVersionAccess(pupil, "/exam/f", restoreTime, false)
 	})
 }
 
 func TestSnapshotVersionNeedsReadPermission(t *testing.T) {
 	for mode, want := range map[uint32]bool{0o644: true, 0o640: false} {
-		for _, keep := range []bool{true, false} {
+		for _, trashEnabled := range []bool{true, false} {
 			runWithSaveAndRemoval(t, func(s *scenario, discard func(string)) {
-				if !keep {
+				if !trashEnabled {
 					s.mustApply(meta.SetTrashRetention{Dir: meta.Root})
 				}
 				s.save("/f", "answers")
 				s.chmod("/f", mode)
 				s.snapshot()
-				then := s.tick()
+				restoreTime := s.tick()
 				discard("/f")
 
-				s.expectVersionAccess(teacher, "/f", then, true)
-				s.expectVersionAccess(pupil, "/f", then, want)
+				s.expectVersionAccess(teacher, "/f", restoreTime, true)
+				s.expectVersionAccess(pupil, "/f", restoreTime, want)
 			})
 		}
 	}
@@ -219,13 +223,13 @@ func TestPlanRevealsNothingAboutUnreadableContents(t *testing.T) {
 	s.create("/pages", meta.File, 0o644)
 	s.mustApply(meta.SetAttr{Ino: s.stat("/pages").Ino, Mask: meta.SetSize, Size: 4096, Time: s.tick()})
 
-	then := s.tick()
+	restoreTime := s.tick()
 	s.save("/guessed", "42")
 	s.remove("/pages")
 
 	h := s.historyFor(pupil)
 	h.Read = func(context.Context, meta.Inode, int64, int64) ([]byte, error) { return []byte(sqliteMagic), nil }
-	plan, err := h.PlanRestore(t.Context(), RestoreRequest{Path: "/", At: then})
+	plan, err := h.PlanRestore(t.Context(), RestoreRequest{Path: "/", At: restoreTime})
 	s.must(err)
 
 	if len(plan.Skips) != 2 || plan.Skips[0].Cause != Denied || plan.Skips[1].Cause != Denied {

@@ -27,20 +27,21 @@ func TestSourcesOfferStartOfSlowMassChange(t *testing.T) {
 				s.now += meta.Time(pause) * meta.Time(2+i%2) / 2
 			}
 
-			found, err := s.historyFor(teacher).Sources(t.Context(), "/p")
+			sources, err := s.historyFor(teacher).Sources(t.Context(), "/p")
 			s.must(err)
-			undoesTheRun := func(c ChangeBurst) bool {
+			undoesMassChange := func(c ChangeBurst) bool {
 				plan, err := s.historyFor(teacher).PlanRestore(t.Context(), RestoreRequest{Path: "/p", At: c.Began - 1})
 				s.must(err)
 				return len(plan.Steps) == files && plan.Unchanged == 1
 			}
 
 			changes := 0
-			for _, c := range found.Changes {
+			for _, c := range sources.Changes {
 				changes += 1 + c.Joined
 			}
-			if !slices.ContainsFunc(found.Changes, undoesTheRun) || len(found.Changes) > 15 || changes != files+20 {
-				t.Errorf("%d files with pauses of %v: %+v", files, pause, found.Changes)
+			if !slices.ContainsFunc(sources.Changes, undoesMassChange) || len(sources.Changes) > 15 ||
+				changes != files+20 {
+				t.Errorf("%d files with pauses of %v: %+v", files, pause, sources.Changes)
 			}
 		}
 	}

@@ -15,15 +15,15 @@ func TestFileSetAsideReturnsFromTrash(t *testing.T) {
 		s := newScenario(h, newRandomSource(1), plainServer)
 		s.runEvent(openingEvents[0])
 		f := s.fullestFolder()
-		p := s.newGuest()
+		u := s.newGuest()
 		m := s.randomMember()
 
-		s.Must(p.editFolder(m, f, true, func(e folderEditor) error {
+		s.Must(u.editFolder(m, f, true, func(e folderEditor) error {
 			original := e.files.names()[0]
 			restore := func(id string) error {
 				copied := e.files[original]
 				copied.id = id
-				copied.born = time.Now()
+				copied.createdAt = time.Now()
 				return cmp.Or(copyWithMode(e.drive, e.pathOf(original), e.pathOf(id)),
 					e.moveIntoPlace(e.pathOf(id), "letter", copied))
 			}
@@ -32,15 +32,15 @@ func TestFileSetAsideReturnsFromTrash(t *testing.T) {
 
 		f.trash = nil
 		aside := f.files.names()[0] // "before-restore" sorts first
-		s.Must(p.editFolder(m, f, true, func(e folderEditor) error { return e.remove(aside) }))
+		s.Must(u.editFolder(m, f, true, func(e folderEditor) error { return e.remove(aside) }))
 
 		s.checkTrashLasts()
 		if versions := s.trashAt(f.pathOf("letter")); len(versions) != 1 || !versions[0].Replaced {
 			s.Failf("the letter has the versions %+v, want the removed file", versions)
 		}
 
-		s.Must(p.restoreFromTrash(m, f))
-		if _, back := f.files[aside]; !back {
+		s.Must(u.restoreFromTrash(m, f))
+		if _, restored := f.files[aside]; !restored {
 			s.Failf("nobody has tried to restore %s", aside)
 		}
 		s.checkFilesMatchModel()

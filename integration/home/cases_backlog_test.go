@@ -17,11 +17,11 @@ import (
 func TestSmallSavesOvertakeLargeFiles(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
 	for _, tc := range []struct{ servers, photos, size int }{{1, 1, 10 * miB}, {1, 9, 4 * miB}, {2, 2, 10 * miB}} {
-		runWithServers(t, tc.servers, func(c *homeFixture) {
-			laptop := c.join(slowLaptop)
-			c.awaitHealth()
+		runWithServers(t, tc.servers, func(h *homeFixture) {
+			laptop := h.join(slowLaptop)
+			h.awaitHealth()
 
-			photo := c.rng.bytes(tc.size)
+			photo := h.rng.bytes(tc.size)
 			var copies sync.WaitGroup
 			var copied atomic.Bool
 			copyPhoto := func(i int) {
@@ -31,21 +31,21 @@ func TestSmallSavesOvertakeLargeFiles(t *testing.T) {
 				copied.Store(true)
 			}
 
-			c.Must(laptop.Use(func(d Mount) error {
-				c.Must(cmp.Or(d.Mkdir("/photos"), d.Mkdir("/letters")))
-				c.writeWithoutSync(d, "/letters/before", 3000)
+			h.Must(laptop.Use(func(d Mount) error {
+				h.Must(cmp.Or(d.Mkdir("/photos"), d.Mkdir("/letters")))
+				h.writeWithoutSync(d, "/letters/before", 3000)
 				for i := range tc.photos {
 					copies.Go(func() { copyPhoto(i) })
 				}
 
 				time.Sleep(time.Second)
 				for i, size := range []int{3000, 3000, 100_000} {
-					began := time.Now()
-					c.writeWithoutSync(d, fmt.Sprint("/letters/", i), size)
-					t.Logf("%+v: %d bytes took %v", tc, size, time.Since(began))
+					start := time.Now()
+					h.writeWithoutSync(d, fmt.Sprint("/letters/", i), size)
+					t.Logf("%+v: %d bytes took %v", tc, size, time.Since(start))
 				}
 
-				c.writeWithoutSync(d, "/in an old folder", 50_000)
+				h.writeWithoutSync(d, "/in an old folder", 50_000)
 				time.Sleep(time.Second)
 				if copied.Load() {
 					t.Errorf("%+v: the letters have waited for a photo", tc)
@@ -53,9 +53,9 @@ func TestSmallSavesOvertakeLargeFiles(t *testing.T) {
 				return nil
 			}))
 
-			c.CutPower(laptop)
+			h.CutPower(laptop)
 			copies.Wait()
-			c.checkSaved(c.first)
+			h.checkSaved(h.first)
 		})
 	}
 }

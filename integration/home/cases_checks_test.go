@@ -55,104 +55,110 @@ func TestFsckReportsEveryDamagedFile(t *testing.T) {
 		h.Must(errUnless(len(want) > 2)) // by chance, the first disk takes one file in seventeen
 		h.Must(m.Use(func(d Mount) error { return cmp.Or(d.Unlink(path(0)), d.Unlink(path(1)), d.SyncDir("/1")) }))
 
-		for _, tiny := range []bool{false, true} {
-			var all admin.Fsck
-			var last admin.FsckPart
+		for _, tinyCaps := range []bool{false, true} {
+			var report admin.Fsck
+			var lastPart admin.FsckPart
 			h.Must(m.Ctl(func(ctx context.Context, n *node.Node) error {
 				return n.FsckParts(ctx, "/", false, func(p admin.FsckPart) error {
-					last = p
-					all.Add(p, files)
+					lastPart = p
+					report.Add(p, files)
 					return nil
 				})
 			}))
 
 			got := map[string]int{}
-			for _, f := range all.Damaged {
+			for _, f := range report.Damaged {
 				got[f.Path] = len(f.Ranges)
 			}
-			if int(all.DamagedFiles) != len(want) || all.More || all.Extents != files*blocks ||
+			if int(report.DamagedFiles) != len(want) || report.More || report.Extents != files*blocks ||
 				!reflect.DeepEqual(got, want) {
-				t.Errorf("%d files, %d extents: %v, want %v", all.DamagedFiles, all.Extents, got, want)
+				t.Errorf("%d files, %d extents: %v, want %v", report.DamagedFiles, report.Extents, got, want)
 			}
-			if last.Checked != all.Bytes || (tiny && len(last.Damaged) > 1) {
-				t.Errorf("the last part has %d files, at %d of %d bytes", len(last.Damaged), last.Checked, all.Bytes)
+			if lastPart.Checked != report.Bytes || (tinyCaps && len(lastPart.Damaged) > 1) {
+				t.Errorf("the last part has %d files, at %d of %d bytes",
+					len(lastPart.Damaged), lastPart.Checked, report.Bytes)
 			}
 			caps.Shrink(t)
 		}
 	})
 }
 
-// scanAndWalk returns whether the drive is durable, and fails if the scan and the walk disagree about one view.
-func scanAndWalk(m *Machine) bool {
+// isDurableByScanAndWalk returns whether the drive is durable, and fails if the scan and the walk disagree about one view.
+func isDurableByScanAndWalk(m *Machine) bool {
 	return mustCtl(m, func(ctx context.Context, n *node.Node) (bool, error) {
-		in := n.FileAdminService
-		c := check.Checker{Store: in.Store, Roster: in.Roster, Upkeep: in.Upkeep, Logs: in.Logs}
+		service := n.FileAdminService
+		checker := check.Checker{
+			Store:  service.Store,
+			Roster: service.Roster,
+			Upkeep: service.Upkeep,
+			Logs:   service.Logs,
+		}
 		mounts := check.UnflushedChangeProbes{
-			Unflushed:   in.FS.Unflushed,
-			Current:     func(i meta.Inode) bool { return i.DelegatedTo == in.Session.ID.Load() },
+			Unflushed:   service.FS.Unflushed,
+			Current:     func(i meta.Inode) bool { return i.DelegatedTo == service.Session.ID.Load() },
 			RecallBelow: func(context.Context, meta.Inode) error { return nil },
 		}
-		v := in.Store.FullView(0)
+		v := service.Store.FullView(0)
 		defer v.Close()
 		root, err := v.Stat(meta.Root)
-		before, err1 := c.DurableByWalk(ctx, v, root, mounts)
-		scan, err2 := c.Durable(ctx, v, root, mounts)
-		after, err3 := c.DurableByWalk(ctx, v, root, mounts) // the peers go on meanwhile
+		before, beforeErr := checker.DurableByWalk(ctx, v, root, mounts)
+		scan, scanErr := checker.Durable(ctx, v, root, mounts)
+		after, afterErr := checker.DurableByWalk(ctx, v, root, mounts) // the peers go on meanwhile
 		if scan != before && scan != after {
 			err = fmt.Errorf("the scan says %v, unlike the walk", scan)
 		}
-		return scan, cmp.Or(err, err1, err2, err3)
+		return scan, cmp.Or(err, beforeErr, scanErr, afterErr)
 	})
 }
 
 // One file at a time asks for more copies than there are peers, and takes a random way out of the drive.
 func TestDurableScanAgreesWithWalk(t *testing.T) {
 	testenv.NeedAll(t, "it simulates a long scenario")
-	runWithServers(t, 2, func(c *homeFixture) {
-		use := func(program func(Mount) error) { c.Must(c.first.Use(program)) }
-		use(func(d Mount) (err error) {
+	runWithServers(t, 2, func(h *homeFixture) {
+		runProgram := func(program func(Mount) error) { h.Must(h.first.Use(program)) }
+		runProgram(func(d Mount) (err error) {
 			for i := 0; i < 250 && err == nil; i++ { // the further files lie around the end of a page of the scan
-				err = d.SaveFile(fmt.Sprint("/", i), c.rng.bytes(pick(c.rng, 0, 100, kiB)))
+				err = d.SaveFile(fmt.Sprint("/", i), h.rng.bytes(pick(h.rng, 0, 100, kiB)))
 			}
 			return err
 		})
 
 		answers := map[bool]int{}
 		compare := func() {
-			time.Sleep(pick(c.rng, 0, 0, 3*time.Second))
-			answers[scanAndWalk(pick(c.rng, c.members...))]++
+			time.Sleep(pick(h.rng, 0, 0, 3*time.Second))
+			answers[isDurableByScanAndWalk(pick(h.rng, h.members...))]++
 		}
 
 		for range testenv.ByTier(30, 60, 300) {
-			dir := c.newName("/d")
-			f := dir + "/f"
-			snapshot := pick(c.rng, true, false)
-			use(func(d Mount) error { return d.Mkdir(dir) })
-			c.Must(setLayoutOn(c.first, dir, pick(c.rng, "copies=1", "copies=2", "copies=3", "copies=3")))
-			use(func(d Mount) error { return d.SaveFile(f, c.rng.bytes(pick(c.rng, 0, 100, kiB, 40*kiB))) })
+			dir := h.newName("/d")
+			path := dir + "/f"
+			withSnapshot := pick(h.rng, true, false)
+			runProgram(func(d Mount) error { return d.Mkdir(dir) })
+			h.Must(setLayoutOn(h.first, dir, pick(h.rng, "copies=1", "copies=2", "copies=3", "copies=3")))
+			runProgram(func(d Mount) error { return d.SaveFile(path, h.rng.bytes(pick(h.rng, 0, 100, kiB, 40*kiB))) })
 			compare()
 
-			c.Must(setLayoutOn(c.first, dir, pick(c.rng, "copies=2", "copies=3")))
+			h.Must(setLayoutOn(h.first, dir, pick(h.rng, "copies=2", "copies=3")))
 			compare()
-			if snapshot {
-				mustCtl(c.first, func(ctx context.Context, n *node.Node) (admin.SnapshotTaken, error) {
+			if withSnapshot {
+				mustCtl(h.first, func(ctx context.Context, n *node.Node) (admin.SnapshotTaken, error) {
 					return n.CreateSnapshot(ctx, dir, "s", false)
 				})
 			}
 
-			use(func(d Mount) error { return d.Truncate(f, pick(c.rng, 0, 600, miB)) })
+			runProgram(func(d Mount) error { return d.Truncate(path, pick(h.rng, 0, 600, miB)) })
 			compare()
-			use(func(d Mount) error { return cmp.Or(d.Unlink(f), d.SyncDir(dir)) })
+			runProgram(func(d Mount) error { return cmp.Or(d.Unlink(path), d.SyncDir(dir)) })
 			compare()
-			emptyTrash(c.first, dir)
+			emptyTrash(h.first, dir)
 			compare()
 
-			if snapshot {
-				mustCtl(c.first, func(ctx context.Context, n *node.Node) (admin.SnapshotsDeleted, error) {
+			if withSnapshot {
+				mustCtl(h.first, func(ctx context.Context, n *node.Node) (admin.SnapshotsDeleted, error) {
 					return n.DeleteSnapshots(ctx, dir, []string{"s"}, false)
 				})
 			}
-			c.Await("the drive is durable", func() error { return errUnless(scanAndWalk(c.first)) })
+			h.Await("the drive is durable", func() error { return errUnless(isDurableByScanAndWalk(h.first)) })
 		}
 
 		t.Log(answers)
@@ -164,38 +170,38 @@ func TestDurableScanAgreesWithWalk(t *testing.T) {
 
 func TestDurableCountsNoCopyOnAnAbsentDisk(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
-	runWithServers(t, 1, func(c *homeFixture) {
-		b := c.join(extraDiskServer)
-		c.awaitHealth()
-		c.Must(setLayoutOn(c.first, "/", "unit=512"))
-		c.Must(c.first.Use(func(d Mount) error { return d.SaveFile("/f", c.rng.bytes(40*kiB)) }))
-		c.Await("the drive is durable", func() error { return errUnless(scanAndWalk(c.first)) })
+	runWithServers(t, 1, func(h *homeFixture) {
+		b := h.join(extraDiskServer)
+		h.awaitHealth()
+		h.Must(setLayoutOn(h.first, "/", "unit=512"))
+		h.Must(h.first.Use(func(d Mount) error { return d.SaveFile("/f", h.rng.bytes(40*kiB)) }))
+		h.Await("the drive is durable", func() error { return errUnless(isDurableByScanAndWalk(h.first)) })
 
 		plugIn := b.UnplugDisk()
 		time.Sleep(noticedWithin)
-		if scanAndWalk(c.first) || scanAndWalk(b) {
-			c.Failf("the drive is durable without the disk")
+		if isDurableByScanAndWalk(h.first) || isDurableByScanAndWalk(b) {
+			h.Failf("the drive is durable without the disk")
 		}
 
 		plugIn()
-		c.Await("the drive is durable again", func() error { return errUnless(scanAndWalk(c.first)) })
+		h.Await("the drive is durable again", func() error { return errUnless(isDurableByScanAndWalk(h.first)) })
 	})
 }
 
 func TestDurableScanAccountsForStripesAndAbsentPeers(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
-	runWithServers(t, 3, func(c *homeFixture) {
-		c.Must(c.first.Use(func(d Mount) error { return d.SaveFile("/film", c.rng.bytes(miB)) }))
-		c.convertToStripes("/")
-		c.Await("the stripes are durable", func() error {
-			return errUnless(len(extentsOf(c.first, "/film")[0].Replicas) == 3 && scanAndWalk(c.first))
+	runWithServers(t, 3, func(h *homeFixture) {
+		h.Must(h.first.Use(func(d Mount) error { return d.SaveFile("/film", h.rng.bytes(miB)) }))
+		h.convertToStripes("/")
+		h.Await("the stripes are durable", func() error {
+			return errUnless(len(extentsOf(h.first, "/film")[0].Replicas) == 3 && isDurableByScanAndWalk(h.first))
 		})
 
-		for i, m := range c.members[1:] {
+		for i, m := range h.members[1:] {
 			m.Crash()
 			time.Sleep(noticedWithin)
-			if scanAndWalk(c.first) != (i == 0) {
-				c.Failf("a wrong answer without %d peers", i+1)
+			if isDurableByScanAndWalk(h.first) != (i == 0) {
+				h.Failf("a wrong answer without %d peers", i+1)
 			}
 		}
 	})

@@ -18,43 +18,43 @@ import (
 
 // Another machine holds many delegations, of which no recall ends a second one: the files are open.
 func TestDurableRecallsAllDelegationsAtOnce(t *testing.T) {
-	runWithServers(t, 2, func(c *homeFixture) {
-		var hold func(d Mount, files int) error
-		hold = func(d Mount, files int) error {
+	runWithServers(t, 2, func(h *homeFixture) {
+		var holdFilesOpen func(d Mount, files int) error
+		holdFilesOpen = func(d Mount, files int) error {
 			if files > 0 {
-				return d.Create(fmt.Sprint("/scans/", files), func(File) error { return hold(d, files-1) })
+				return d.Create(fmt.Sprint("/scans/", files), func(File) error { return holdFilesOpen(d, files-1) })
 			}
 			time.Sleep(time.Second) // the names reach both logs
-			isDurable(c.first, "/scans")
+			isDurable(h.first, "/scans")
 			time.Sleep(time.Second)
-			if !isDurable(c.first, "/scans") {
-				c.Failf("one question has not ended all delegations")
+			if !isDurable(h.first, "/scans") {
+				h.Failf("one question has not ended all delegations")
 			}
 			return nil
 		}
 
-		c.Must(c.members[1].Use(func(d Mount) error {
-			c.Must(d.Mkdir("/scans"))
-			return hold(d, 40)
+		h.Must(h.members[1].Use(func(d Mount) error {
+			h.Must(d.Mkdir("/scans"))
+			return holdFilesOpen(d, 40)
 		}))
 	})
 }
 
 // The other machine has a closed file and an open one in a delegated directory, and the log has the bytes of neither.
 func TestDurableDoesNotRecallIdleDelegations(t *testing.T) {
-	runWithServers(t, 2, func(c *homeFixture) {
-		logged := func(dir string) meta.Inode { return inodeInLog(c.first, dir, "f") }
-		c.Must(c.members[1].Use(func(d Mount) error {
+	runWithServers(t, 2, func(h *homeFixture) {
+		loggedInode := func(dir string) meta.Inode { return inodeInLog(h.first, dir, "f") }
+		h.Must(h.members[1].Use(func(d Mount) error {
 			return cmp.Or(d.Mkdir("/open"), d.Mkdir("/closed"), d.Create("/open/f", func(f File) error {
-				c.Must(f.WriteAt([]byte("open"), 0))
-				c.Must(d.Create("/closed/f", func(f File) error { return f.WriteAt([]byte("closed"), 0) }))
-				isDurable(c.first, "/")
-				if open, closed := logged("open"), logged("closed"); open.Size != 4 || closed.Size != 6 {
-					c.Failf("after one question, the log has %d and %d bytes", open.Size, closed.Size)
+				h.Must(f.WriteAt([]byte("open"), 0))
+				h.Must(d.Create("/closed/f", func(f File) error { return f.WriteAt([]byte("closed"), 0) }))
+				isDurable(h.first, "/")
+				if open, closed := loggedInode("open"), loggedInode("closed"); open.Size != 4 || closed.Size != 6 {
+					h.Failf("after one question, the log has %d and %d bytes", open.Size, closed.Size)
 				}
-				c.Await("the drive is durable", func() error { return errUnless(isDurable(c.first, "/")) })
-				if logged("closed").DelegatedTo == 0 {
-					c.Failf("the closed file was recalled")
+				h.Await("the drive is durable", func() error { return errUnless(isDurable(h.first, "/")) })
+				if loggedInode("closed").DelegatedTo == 0 {
+					h.Failf("the closed file was recalled")
 				}
 				return nil
 			}))
@@ -67,50 +67,50 @@ func TestDurableAwaitsTheJournalOfAReturnedWriter(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
 	for _, name := range []string{"crash", "crash, asked there", "crash, no mount", "cut"} {
 		t.Run(name, func(t *testing.T) {
-			runWithServers(t, 2, func(c *homeFixture) {
+			runWithServers(t, 2, func(h *homeFixture) {
 				const files = 30
-				b := c.members[1]
-				asker := c.first
-				c.Must(b.Use(func(d Mount) error {
-					c.Must(cmp.Or(d.Mkdir("/new"), d.SaveFile("/new/first", nil), d.SyncDir("/new")))
+				writer := h.members[1]
+				asker := h.first
+				h.Must(writer.Use(func(d Mount) error {
+					h.Must(cmp.Or(d.Mkdir("/new"), d.SaveFile("/new/first", nil), d.SyncDir("/new")))
 					time.Sleep(time.Second) // the mount gets numbers for further files
-					b.Move(1)
+					writer.SetSide(1)
 					for i := range files {
-						data := c.rng.bytes(4 * kiB)
-						c.Must(d.Create(fmt.Sprint("/new/", i), func(f File) error { return f.WriteAt(data, 0) }))
+						data := h.rng.bytes(4 * kiB)
+						h.Must(d.Create(fmt.Sprint("/new/", i), func(f File) error { return f.WriteAt(data, 0) }))
 					}
 					return nil
 				}))
 
 				if name != "cut" {
-					b.Crash()
+					writer.Crash()
 				}
 				time.Sleep(10 * time.Second)
 				if name == "cut" { // an error would end a wait
-					c.Must(errUnless(!mustCtl(b, func(ctx context.Context, n *node.Node) (bool, error) {
+					h.Must(errUnless(!mustCtl(writer, func(ctx context.Context, n *node.Node) (bool, error) {
 						return n.Durable(ctx, "/new")
 					})))
 				}
 
-				b.Move(0)
+				writer.SetSide(0)
 				if name == "crash, no mount" {
-					c.requireUnsafeWithoutMount(b)
+					h.requireUnsafeWithoutMount(writer)
 				}
 				if name != "cut" {
-					b.Start()
+					writer.Start()
 				}
 				if name == "crash, asked there" {
-					asker = b
+					asker = writer
 				}
 
 				for end := time.Now().Add(time.Minute); !isDurable(asker, "/new"); time.Sleep(5 * time.Millisecond) {
 					if time.Now().After(end) {
-						c.Failf("the files never become durable")
+						h.Failf("the files never become durable")
 					}
 				}
 				for i := range files {
-					if size := inodeInLog(c.first, "new", fmt.Sprint(i)).Size; size != 4*kiB {
-						c.Failf("durable, but the log has %d bytes of file %d", size, i)
+					if size := inodeInLog(h.first, "new", fmt.Sprint(i)).Size; size != 4*kiB {
+						h.Failf("durable, but the log has %d bytes of file %d", size, i)
 					}
 				}
 			})
@@ -119,19 +119,19 @@ func TestDurableAwaitsTheJournalOfAReturnedWriter(t *testing.T) {
 }
 
 // requireUnsafeWithoutMount runs a machine with unsent files for a while, without its mount.
-func (c *homeFixture) requireUnsafeWithoutMount(m *Machine) {
-	usual := m.Configure
+func (h *homeFixture) requireUnsafeWithoutMount(m *Machine) {
+	oldConfigure := m.Configure
 	m.Configure = func(cfg *node.Config) { cfg.Mount = "" }
 	m.Start()
 	time.Sleep(10 * time.Second)
-	defer m.daemon.Store(m.daemon.Swap(m.newest.Load())) // usually its mount lets requests in
+	defer m.daemon.Store(m.daemon.Swap(m.newestDaemon.Load())) // usually its mount lets requests in
 
-	if why := mustStatus(m).Cluster.Reason; !strings.Contains(why, "--mount") ||
-		isDurable(c.first, "/") || isDurable(m, "/") {
-		c.Failf("the journal is overlooked: %q", why)
+	if reason := mustStatus(m).Cluster.Reason; !strings.Contains(reason, "--mount") ||
+		isDurable(h.first, "/") || isDurable(m, "/") {
+		h.Failf("the journal is overlooked: %q", reason)
 	}
 	m.Stop()
-	m.Configure = usual
+	m.Configure = oldConfigure
 }
 
 // inodeInLog returns a file as m's state has it, without a recall.
@@ -157,31 +157,31 @@ func (s slowWalk) Err() error {
 
 // A file is flushed during the walk, whose view still shows it as empty. The other machine cannot have its bytes.
 func TestDurableNoticesFlushDuringItsWalk(t *testing.T) {
-	runWithServers(t, 2, func(c *homeFixture) {
-		var question sync.WaitGroup
-		var claimed bool
-		var asked error
+	runWithServers(t, 2, func(h *homeFixture) {
+		var query sync.WaitGroup
+		var durable bool
+		var queryErr error
 
-		c.Must(c.first.Use(func(d Mount) error {
+		h.Must(h.first.Use(func(d Mount) error {
 			return cmp.Or(d.Mkdir("/new"), d.Create("/new/f", func(f File) error {
 				time.Sleep(time.Second) // the name reaches both logs
-				c.Must(f.WriteAt([]byte("only here"), 0))
-				question.Go(func() {
-					asked = c.first.Ctl(func(ctx context.Context, n *node.Node) (err error) {
-						claimed, err = n.Durable(slowWalk{ctx}, "/")
+				h.Must(f.WriteAt([]byte("only here"), 0))
+				query.Go(func() {
+					queryErr = h.first.Ctl(func(ctx context.Context, n *node.Node) (err error) {
+						durable, err = n.Durable(slowWalk{ctx}, "/")
 						return err
 					})
 				})
 				time.Sleep(300 * time.Millisecond) // the walk has passed the root
-				c.members[1].Move(1)
+				h.members[1].SetSide(1)
 				return nil
 			}))
 		}))
 
-		question.Wait()
-		if claimed || asked != nil {
-			c.Failf("durable: %v (%v)", claimed, asked)
+		query.Wait()
+		if durable || queryErr != nil {
+			h.Failf("durable: %v (%v)", durable, queryErr)
 		}
-		c.members[1].Move(0)
+		h.members[1].SetSide(0)
 	})
 }

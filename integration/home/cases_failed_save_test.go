@@ -28,24 +28,24 @@ func expectBytes(m *Machine, path string, want []byte) {
 func TestFailedSavesKeepOldContentsRestorable(t *testing.T) {
 	const docs = 3
 	Run(t, func(h *Home) {
-		a := h.Add(Hardware{Capacity: 60 * miB, Link: serverHardware.Link}, nil)
-		laptop := h.Add(Hardware{Link: serverHardware.Link}, a)
-		text := func(i int) []byte { return bytes.Repeat([]byte{byte('a' + i)}, 100*kiB) }
-		h.Must(laptop.Use(func(d Mount) error { return d.SaveFile("/note", text(docs)) }))
+		server := h.Add(Hardware{Capacity: 60 * miB, Link: serverHardware.Link}, nil)
+		laptop := h.Add(Hardware{Link: serverHardware.Link}, server)
+		contentOf := func(i int) []byte { return bytes.Repeat([]byte{byte('a' + i)}, 100*kiB) }
+		h.Must(laptop.Use(func(d Mount) error { return d.SaveFile("/note", contentOf(docs)) }))
 		for i := range docs {
-			h.Must(laptop.Use(func(d Mount) error { return d.SaveFile(fmt.Sprint("/doc", i), text(i)) }))
+			h.Must(laptop.Use(func(d Mount) error { return d.SaveFile(fmt.Sprint("/doc", i), contentOf(i)) }))
 		}
 
 		writeUntilFull(laptop)
 		h.Must(laptop.Use(func(d Mount) error { return d.Unlink("/note") })) // too small for a compaction
 
 		for i := range docs {
-			began := time.Now()
+			start := time.Now()
 			err := laptop.Use(func(d Mount) error {
 				write := func(f File) error { return f.WriteAt(make([]byte, 2*miB), 0) }
 				return d.overwrite(fmt.Sprint("/doc", i), write)
 			})
-			if took := time.Since(began); !errors.Is(err, fault.NoSpace) || took > 10*time.Second {
+			if took := time.Since(start); !errors.Is(err, fault.NoSpace) || took > 10*time.Second {
 				h.Failf("a hopeless save gave %v after %v", err, took)
 			}
 		}
@@ -58,7 +58,7 @@ func TestFailedSavesKeepOldContentsRestorable(t *testing.T) {
 			h.Failf("no event tells of the saves")
 		}
 
-		emptied := mustCtl(a, func(ctx context.Context, n *node.Node) (admin.Emptied, error) {
+		emptied := mustCtl(server, func(ctx context.Context, n *node.Node) (admin.Emptied, error) {
 			return n.EmptyTrash(ctx, admin.TrashAsk{Path: "/", Yes: true})
 		})
 		if emptied.Entries != 1 || emptied.Held.Count != docs {
@@ -68,24 +68,24 @@ func TestFailedSavesKeepOldContentsRestorable(t *testing.T) {
 		h.Must(laptop.Use(func(d Mount) error { return d.Unlink("/film") }))
 		writeUntilFull(laptop)
 
-		s, err := a.Status()
+		s, err := server.Status()
 		if err != nil || len(s.FailedSaves.Files) != docs {
 			h.Failf("the status has %+v (%v)", s.FailedSaves, err)
 		}
 
 		for _, f := range s.FailedSaves.Files {
-			done := mustCtl(laptop, func(ctx context.Context, n *node.Node) (admin.VersionsRestored, error) {
+			result := mustCtl(laptop, func(ctx context.Context, n *node.Node) (admin.VersionsRestored, error) {
 				return n.RestoreVersions(ctx, admin.VersionAsk{Path: f.Path, ID: f.ID})
 			})
-			if len(done.Files) != 1 || done.Files[0].Aside != "" {
-				h.Failf("the restore over an empty file gave %+v", done)
+			if len(result.Files) != 1 || result.Files[0].Aside != "" {
+				h.Failf("the restore over an empty file gave %+v", result)
 			}
 		}
 
 		for i := range docs {
-			expectBytes(a, fmt.Sprint("/doc", i), text(i))
+			expectBytes(server, fmt.Sprint("/doc", i), contentOf(i))
 		}
-		if s, err := a.Status(); err != nil || s.FailedSaves.Count > 0 {
+		if s, err := server.Status(); err != nil || s.FailedSaves.Count > 0 {
 			h.Failf("after the restores, the status has %+v (%v)", s.FailedSaves, err)
 		}
 	})

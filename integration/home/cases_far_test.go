@@ -33,38 +33,38 @@ type homeFixture struct {
 	saved map[string][]byte
 }
 
-func runWithServers(t *testing.T, servers int, play func(*homeFixture)) {
+func runWithServers(t *testing.T, servers int, test func(*homeFixture)) {
 	rng := newRandomSource(testenv.Seed(t))
 	Run(t, func(h *Home) {
 		a := h.Add(serverHardware, nil)
-		c := &homeFixture{&scenario{Home: h, rng: rng, members: []*Machine{a}}, a, map[string][]byte{}}
-		for len(c.members) < servers {
-			c.join(serverHardware)
+		fx := &homeFixture{&scenario{Home: h, rng: rng, members: []*Machine{a}}, a, map[string][]byte{}}
+		for len(fx.members) < servers {
+			fx.join(serverHardware)
 		}
-		c.awaitHealth()
-		play(c)
+		fx.awaitHealth()
+		test(fx)
 	})
 }
 
-func (c *homeFixture) join(w Hardware) *Machine {
-	m := c.Add(w, c.first)
-	c.members = append(c.members, m)
+func (h *homeFixture) join(hw Hardware) *Machine {
+	m := h.Add(hw, h.first)
+	h.members = append(h.members, m)
 	return m
 }
 
-func (c *homeFixture) save(m *Machine, path string, size int) {
-	c.saved[path] = c.rng.bytes(size)
-	c.Must(m.Use(func(d Mount) error { return d.SaveFile(path, c.saved[path]) }))
+func (h *homeFixture) save(m *Machine, path string, size int) {
+	h.saved[path] = h.rng.bytes(size)
+	h.Must(m.Use(func(d Mount) error { return d.SaveFile(path, h.saved[path]) }))
 }
 
 // overwriteScattered overwrites some parts of a file, which leaves pieces of its extent.
-func (c *homeFixture) overwriteScattered(path string, parts int) {
-	c.Must(c.first.Use(func(d Mount) error {
+func (h *homeFixture) overwriteScattered(path string, parts int) {
+	h.Must(h.first.Use(func(d Mount) error {
 		return d.Edit(path, func(f File) (err error) {
 			for i := range parts {
 				off := (2*i + 1) * 4 * kiB
-				data := c.rng.bytes(4 * kiB)
-				copy(c.saved[path][off:], data)
+				data := h.rng.bytes(4 * kiB)
+				copy(h.saved[path][off:], data)
 				err = cmp.Or(err, f.WriteAt(data, off), f.Sync())
 			}
 			return err
@@ -72,9 +72,9 @@ func (c *homeFixture) overwriteScattered(path string, parts int) {
 	}))
 }
 
-func (c *homeFixture) checkSaved(m *Machine) {
-	c.Must(m.Use(func(d Mount) error {
-		for path, want := range c.saved {
+func (h *homeFixture) checkSaved(m *Machine) {
+	h.Must(m.Use(func(d Mount) error {
+		for path, want := range h.saved {
 			if got, err := d.ReadFile(path); err != nil || !bytes.Equal(got, want) {
 				return fmt.Errorf("%s reads other bytes in %s: %v", m, path, err)
 			}
@@ -83,13 +83,13 @@ func (c *homeFixture) checkSaved(m *Machine) {
 	}))
 }
 
-func (c *homeFixture) waitUntil(what string, is func() bool) {
-	c.t.Helper()
-	c.Await(what, func() error { return errUnless(is()) })
+func (h *homeFixture) waitUntil(what string, condition func() bool) {
+	h.t.Helper()
+	h.Await(what, func() error { return errUnless(condition()) })
 }
 
 // replicaCount returns the number of replicas of the first extent of a file.
-func (c *homeFixture) replicaCount(path string) int { return len(extentsOf(c.first, path)[0].Replicas) }
+func (h *homeFixture) replicaCount(path string) int { return len(extentsOf(h.first, path)[0].Replicas) }
 
 func errUnless(ok bool) error {
 	if !ok {
@@ -125,176 +125,176 @@ func TestFarPeerDoesNotDelaySaves(t *testing.T) {
 	}
 }
 
-func checkFarPeerDelaysNoSave(c *homeFixture) {
-	c.save(c.first, "/film", 16*miB)
-	laptop := c.join(Hardware{Link: serverHardware.Link})
-	began := time.Now()
-	far := c.join(farHardware)
-	c.waitUntil("the far mount rests", func() bool { s, _ := far.Status(); return s.Self.Resting })
+func checkFarPeerDelaysNoSave(h *homeFixture) {
+	h.save(h.first, "/film", 16*miB)
+	laptop := h.join(Hardware{Link: serverHardware.Link})
+	start := time.Now()
+	far := h.join(farHardware)
+	h.waitUntil("the far mount rests", func() bool { s, _ := far.Status(); return s.Self.Resting })
 	time.Sleep(time.Second)
 
-	work := func(m *Machine, copies int) {
+	checkSavesAreFast := func(m *Machine, copies int) {
 		for _, size := range []int{100, 8 * kiB, 64 * kiB} {
-			path := c.newName("/note")
-			began := time.Now()
-			c.save(m, path, size)
-			if took := time.Since(began); took >= 2*farHardware.Link.Delay {
-				c.Failf("%s took %v to save %d bytes", m, took, size)
+			path := h.newName("/note")
+			start := time.Now()
+			h.save(m, path, size)
+			if took := time.Since(start); took >= 2*farHardware.Link.Delay {
+				h.Failf("%s took %v to save %d bytes", m, took, size)
 			}
-			if size > kiB && c.replicaCount(path) != copies {
-				c.Failf("%s is synced with %d copies", path, c.replicaCount(path))
+			if size > kiB && h.replicaCount(path) != copies {
+				h.Failf("%s is synced with %d copies", path, h.replicaCount(path))
 			}
 		}
 	}
 
-	for _, m := range c.membersExcept(far) {
-		work(m, c.promisedCopies())
+	for _, m := range h.membersExcept(far) {
+		checkSavesAreFast(m, h.promisedCopies())
 	}
 	if p := peerStatus(laptop, far); p.Voter || p.Far.BehindBytes == 0 || isDurable(laptop, "/film") {
-		c.Failf("the far peer votes, or seems to have the film: %+v", p)
+		h.Failf("the far peer votes, or seems to have the film: %+v", p)
 	}
 
-	for peerStatus(c.first, far).Far.BehindBytes > 0 {
+	for peerStatus(h.first, far).Far.BehindBytes > 0 {
 		before := linkTraffic(far, "received")
 		time.Sleep(time.Second)
 		// The line carries 2.4 times the rate.
 		if n := linkTraffic(far, "received") - before; n > farHardware.CopyLater*3/2 {
-			c.Failf("the far peer has received %d bytes in a second", n)
+			h.Failf("the far peer has received %d bytes in a second", n)
 		}
-		c.Must(cmp.Or(c.first.Healthy(), errUnless(time.Since(began) < 2*time.Minute)))
+		h.Must(cmp.Or(h.first.Healthy(), errUnless(time.Since(start) < 2*time.Minute)))
 	}
 	if n := linkTraffic(far, "received"); n < 16*miB || n > 18*miB {
-		c.Failf("the far peer has received %d bytes in all", n)
+		h.Failf("the far peer has received %d bytes in all", n)
 	}
 
 	before := linkTraffic(far, "sent")
-	c.checkSaved(laptop)
+	h.checkSaved(laptop)
 	if linkTraffic(far, "sent")-before >= 64*kiB {
-		c.Failf("the laptop has read from the far peer")
+		h.Failf("the laptop has read from the far peer")
 	}
 
-	if len(c.servers()) == 2 {
-		c.members[1].Stop()
+	if len(h.servers()) == 2 {
+		h.members[1].Stop()
 		time.Sleep(10 * time.Second)
-		work(c.first, 1)
+		checkSavesAreFast(h.first, 1)
 	}
 }
 
 // Defragmenting, packing and repair replace extents by new ones. No byte may leave the far peer meanwhile.
 func TestFarCopySurvivesDefragmentPackAndRepair(t *testing.T) {
 	testenv.NeedAll(t, "it simulates a long scenario")
-	runWithServers(t, 3, func(c *homeFixture) {
-		for _, m := range c.members { // idle minutes are costly
-			m.Configure = func(c *node.Config) {
-				c.Calm = 30 * time.Second
-				c.StripeAfter = 30 * time.Second
+	runWithServers(t, 3, func(h *homeFixture) {
+		for _, m := range h.members { // idle minutes are costly
+			m.Configure = func(cfg *node.Config) {
+				cfg.Calm = 30 * time.Second
+				cfg.StripeAfter = 30 * time.Second
 			}
 		}
-		restartAllOvernight(c.scenario)
-		c.awaitHealth()
+		restartAllOvernight(h.scenario)
+		h.awaitHealth()
 
 		const smallFiles = 64
 		for i := range smallFiles {
-			c.save(c.first, fmt.Sprint("/small", i), kiB)
+			h.save(h.first, fmt.Sprint("/small", i), kiB)
 		}
 		for i := range 4 {
 			path := fmt.Sprint("/edited", i)
-			c.save(c.members[i%3], path, 300*kiB)
-			c.overwriteScattered(path, 1)
+			h.save(h.members[i%3], path, 300*kiB)
+			h.overwriteScattered(path, 1)
 		}
 
-		far := c.join(farHardware)
-		c.save(c.first, "/tiny", 100)
-		c.save(far, "/visit", 100*kiB)
-		if n := c.replicaCount("/visit"); n != 3 {
-			c.Failf("the far peer has written %d copies", n)
+		far := h.join(farHardware)
+		h.save(h.first, "/tiny", 100)
+		h.save(far, "/visit", 100*kiB)
+		if n := h.replicaCount("/visit"); n != 3 {
+			h.Failf("the far peer has written %d copies", n)
 		}
 
-		c.save(c.first, "/database", miB)
-		c.awaitHealth()
-		c.Must(c.first.Use(func(d Mount) error { return d.CopyFile("/visit", "/clone") }))
-		c.saved["/clone"] = c.saved["/visit"]
-		c.overwriteScattered("/database", 60)
-		c.awaitHealth()
+		h.save(h.first, "/database", miB)
+		h.awaitHealth()
+		h.Must(h.first.Use(func(d Mount) error { return d.CopyFile("/visit", "/clone") }))
+		h.saved["/clone"] = h.saved["/visit"]
+		h.overwriteScattered("/database", 60)
+		h.awaitHealth()
 
-		staysUntil := func(what string, is func() bool) {
-			for began := time.Now(); !is(); time.Sleep(time.Second / 2) {
-				if n := peerStatus(c.first, far).Far.BehindBytes; n > 0 || time.Since(began) > 3*time.Minute {
-					c.Failf("%d bytes have left the far peer before %s", n, what)
+		requireFarCopyUntil := func(what string, condition func() bool) {
+			for start := time.Now(); !condition(); time.Sleep(time.Second / 2) {
+				if n := peerStatus(h.first, far).Far.BehindBytes; n > 0 || time.Since(start) > 3*time.Minute {
+					h.Failf("%d bytes have left the far peer before %s", n, what)
 				}
 			}
 		}
 
-		if len(extentsOf(c.first, "/database")) == 1 {
-			c.Failf("the database was defragmented too early for this test")
+		if len(extentsOf(h.first, "/database")) == 1 {
+			h.Failf("the database was defragmented too early for this test")
 		}
-		staysUntil("defragmenting", func() bool { return len(extentsOf(c.first, "/database")) == 1 })
-		staysUntil("packing", func() bool {
+		requireFarCopyUntil("defragmenting", func() bool { return len(extentsOf(h.first, "/database")) == 1 })
+		requireFarCopyUntil("packing", func() bool {
 			ids := map[string]bool{}
 			for i := range smallFiles {
-				ids[extentsOf(c.first, fmt.Sprint("/small", i))[0].ID] = true
+				ids[extentsOf(h.first, fmt.Sprint("/small", i))[0].ID] = true
 			}
 			return len(ids) < smallFiles
 		})
 
-		dead := c.members[2]
+		dead := h.members[2]
 		dead.Crash()
-		c.members = c.membersExcept(dead)
-		c.removePeer(admin.RemoveAsk{Peer: dead.Name})
-		staysUntil("the repair", func() bool { return c.first.Healthy() == nil && isDurable(c.first, "/") })
+		h.members = h.membersExcept(dead)
+		h.removePeer(admin.RemoveAsk{Peer: dead.Name})
+		requireFarCopyUntil("the repair", func() bool { return h.first.Healthy() == nil && isDurable(h.first, "/") })
 
-		c.loseHomeSite()
-		c.checkSaved(far)
+		h.loseHomeSite()
+		h.checkSaved(far)
 	})
 }
 
 func TestLaggingFarPeerIsReportedInStatus(t *testing.T) {
 	testenv.NeedAll(t, "it simulates a long scenario")
-	runWithServers(t, 2, func(c *homeFixture) {
-		far := c.join(farHardware)
+	runWithServers(t, 2, func(h *homeFixture) {
+		far := h.join(farHardware)
 		far.Stop()
-		c.save(c.first, "/tiny", 100)
-		c.save(c.first, "/film", 12*miB)
-		c.waitUntil("the wait is recorded", func() bool { return peerStatus(c.members[1], far).Far.BehindSince != nil })
+		h.save(h.first, "/tiny", 100)
+		h.save(h.first, "/film", 12*miB)
+		h.waitUntil("the wait is recorded", func() bool { return peerStatus(h.members[1], far).Far.BehindSince != nil })
 
-		if isDurable(c.first, "/tiny") {
-			c.Failf("a file that the far peer does not know is called durable")
+		if isDurable(h.first, "/tiny") {
+			h.Failf("a file that the far peer does not know is called durable")
 		}
 
-		c.members[1].Stop()
-		c.first.Stop()
+		h.members[1].Stop()
+		h.first.Stop()
 		time.Sleep(25 * time.Hour)
-		c.startAll()
-		c.waitUntil("the status warns", func() bool {
-			return strings.Contains(fmt.Sprint(c.members[1].Healthy()), "more than a day")
+		h.startAll()
+		h.waitUntil("the status warns", func() bool {
+			return strings.Contains(fmt.Sprint(h.members[1].Healthy()), "more than a day")
 		})
-		c.awaitHealth()
+		h.awaitHealth()
 
-		c.save(c.first, "/too late", 100*kiB)
-		delete(c.saved, "/too late")
+		h.save(h.first, "/too late", 100*kiB)
+		delete(h.saved, "/too late")
 		time.Sleep(time.Second)
 
-		c.first.Crash()
-		c.members[1].Crash()
-		c.members = []*Machine{far}
-		c.recoverFrom(c.members)
+		h.first.Crash()
+		h.members[1].Crash()
+		h.members = []*Machine{far}
+		h.recoverFrom(h.members)
 
-		c.save(far, "/afterwards", 100*kiB)
-		c.checkSaved(far)
+		h.save(far, "/afterwards", 100*kiB)
+		h.checkSaved(far)
 		if s, _ := far.Status(); s.Repair.UnreadableBytes != 100*kiB {
-			c.Failf("the status does not tell of the lost file: %+v", s.Repair)
+			h.Failf("the status does not tell of the lost file: %+v", s.Repair)
 		}
 	})
 }
 
 func TestVoteAndCopiesFollowLeaderSwitchingToFarAndBack(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
-	runWithServers(t, 3, func(c *homeFixture) {
-		far := c.first
-		c.first = c.members[1]
+	runWithServers(t, 3, func(h *homeFixture) {
+		far := h.first
+		h.first = h.members[1]
 
 		setLayout := func(text string) {
-			mustCtl(c.first, func(ctx context.Context, n *node.Node) (admin.Conversion, error) {
+			mustCtl(h.first, func(ctx context.Context, n *node.Node) (admin.Conversion, error) {
 				if _, err := n.SetLayout(ctx, "/scratch", text); err != nil {
 					return admin.Conversion{}, err
 				}
@@ -305,81 +305,83 @@ func TestVoteAndCopiesFollowLeaderSwitchingToFarAndBack(t *testing.T) {
 		restart := func(rate int64) {
 			far.Zone = farHardware.Zone
 			far.CopyLater = rate
-			for _, m := range c.members {
-				m.Configure = func(c *node.Config) { c.SurplusAfter = time.Second }
+			for _, m := range h.members {
+				m.Configure = func(cfg *node.Config) { cfg.SurplusAfter = time.Second }
 			}
-			restartAllOvernight(c.scenario)
-			c.awaitHealth()
+			restartAllOvernight(h.scenario)
+			h.awaitHealth()
 		}
-		c.Must(c.first.Use(func(d Mount) error { return cmp.Or(d.Mkdir("/scratch"), d.SyncDir("/")) }))
+		h.Must(h.first.Use(func(d Mount) error { return cmp.Or(d.Mkdir("/scratch"), d.SyncDir("/")) }))
 		setLayout("copies=1,policy=local-first")
-		c.save(far, "/scratch/file", 100*kiB)
-		c.save(far, "/letter", 200*kiB)
+		h.save(far, "/scratch/file", 100*kiB)
+		h.save(far, "/letter", 200*kiB)
 
 		restart(miB)
-		c.waitUntil("the single copy has moved", func() bool { return c.replicaCount("/scratch/file") == 1 })
-		p := peerStatus(c.first, far)
-		if p.Voter || p.Far.ExcludedBytes != 100*kiB || c.replicaCount("/letter") != 3 ||
-			extentsOf(c.first, "/scratch/file")[0].Replicas[0].Peer == p.ID {
-			c.Failf("%+v with %+v, and %d copies", p, p.Far, c.replicaCount("/letter"))
+		h.waitUntil("the single copy has moved", func() bool { return h.replicaCount("/scratch/file") == 1 })
+		p := peerStatus(h.first, far)
+		if p.Voter || p.Far.ExcludedBytes != 100*kiB || h.replicaCount("/letter") != 3 ||
+			extentsOf(h.first, "/scratch/file")[0].Replicas[0].Peer == p.ID {
+			h.Failf("%+v with %+v, and %d copies", p, p.Far, h.replicaCount("/letter"))
 		}
 
 		setLayout("copies=2")
-		c.waitUntil("the new layout is met", func() bool { return c.replicaCount("/scratch/file") == 3 })
+		h.waitUntil("the new layout is met", func() bool { return h.replicaCount("/scratch/file") == 3 })
 
 		restart(0)
-		c.waitUntil("the third copy is gone", func() bool { return c.replicaCount("/letter") == 2 })
-		if p := peerStatus(c.first, far); !p.Voter || p.Far != nil {
-			c.Failf("it is still far: %+v", p)
+		h.waitUntil("the third copy is gone", func() bool { return h.replicaCount("/letter") == 2 })
+		if p := peerStatus(h.first, far); !p.Voter || p.Far != nil {
+			h.Failf("it is still far: %+v", p)
 		}
-		c.checkSaved(c.first)
+		h.checkSaved(h.first)
 	})
 }
 
 // With one server, the far peer has the second copy. So a drained server must keep its own until that is made.
 func TestDrainWaitsForFarCopy(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
-	runWithServers(t, 2, func(c *homeFixture) {
-		far := c.join(farHardware)
+	runWithServers(t, 2, func(h *homeFixture) {
+		far := h.join(farHardware)
 		far.Stop()
-		c.save(c.first, "/letter", 100*kiB)
+		h.save(h.first, "/letter", 100*kiB)
 
-		b := c.members[1]
-		b.Stop()
-		b.Capacity = 0
-		b.Start()
+		drained := h.members[1]
+		drained.Stop()
+		drained.Capacity = 0
+		drained.Start()
 		time.Sleep(time.Minute)
 
-		if c.replicaCount("/letter") != 2 {
-			c.Failf("only one copy is left")
+		if h.replicaCount("/letter") != 2 {
+			h.Failf("only one copy is left")
 		}
 
 		far.Start()
-		c.awaitHealth()
-		c.waitUntil("the drained copy is gone", func() bool { return c.replicaCount("/letter") == 2 })
-		c.loseHomeSite()
-		c.checkSaved(far)
+		h.awaitHealth()
+		h.waitUntil("the drained copy is gone", func() bool { return h.replicaCount("/letter") == 2 })
+		h.loseHomeSite()
+		h.checkSaved(far)
 	})
 }
 
 func TestSlowFarPeerDoesNotDelayOtherFarPeer(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
-	runWithServers(t, 1, func(c *homeFixture) {
-		first := c.join(farHardware)
+	runWithServers(t, 1, func(h *homeFixture) {
+		fastPeer := h.join(farHardware)
 		for i := range 16 {
-			c.save(c.first, fmt.Sprint("/photo", i), 400*kiB)
+			h.save(h.first, fmt.Sprint("/photo", i), 400*kiB)
 		}
-		c.awaitHealth()
+		h.awaitHealth()
 
-		slow := farHardware
-		slow.Zone = "office"
-		slow.CopyLater = 64 * kiB
-		second := c.join(slow)
-		c.save(c.first, "/letter", 100*kiB)
+		slowHardware := farHardware
+		slowHardware.Zone = "office"
+		slowHardware.CopyLater = 64 * kiB
+		slowPeer := h.join(slowHardware)
+		h.save(h.first, "/letter", 100*kiB)
 
-		c.waitUntil("the first has the letter", func() bool { return peerStatus(c.first, first).Far.BehindBytes == 0 })
-		if peerStatus(c.first, second).Far.BehindBytes < miB {
-			c.Failf("the letter has waited for the photos of the second peer")
+		h.waitUntil("the first has the letter", func() bool {
+			return peerStatus(h.first, fastPeer).Far.BehindBytes == 0
+		})
+		if peerStatus(h.first, slowPeer).Far.BehindBytes < miB {
+			h.Failf("the letter has waited for the photos of the second peer")
 		}
 	})
 }
@@ -387,20 +389,20 @@ func TestSlowFarPeerDoesNotDelayOtherFarPeer(t *testing.T) {
 // The third server has no room, so the second one has a copy that nobody at home can replace.
 func TestFarCopyDoesNotPermitServerToLeave(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
-	runWithServers(t, 2, func(c *homeFixture) {
-		c.save(c.first, "/film", 2*miB)
-		c.join(Hardware{Capacity: miB, Link: serverHardware.Link})
-		c.join(farHardware)
-		c.waitUntil("the far peer has the film", func() bool { return c.replicaCount("/film") == 3 })
+	runWithServers(t, 2, func(h *homeFixture) {
+		h.save(h.first, "/film", 2*miB)
+		h.join(Hardware{Capacity: miB, Link: serverHardware.Link})
+		h.join(farHardware)
+		h.waitUntil("the far peer has the film", func() bool { return h.replicaCount("/film") == 3 })
 
-		b := c.members[1]
-		left := mustCtl(b, func(ctx context.Context, n *node.Node) (bool, error) {
+		leaver := h.members[1]
+		hasLeft := mustCtl(leaver, func(ctx context.Context, n *node.Node) (bool, error) {
 			ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 			defer cancel()
 			return n.Leave(ctx) == nil, nil
 		})
-		if left {
-			c.Failf("%s has left, and one copy stays at home", b)
+		if hasLeft {
+			h.Failf("%s has left, and one copy stays at home", leaver)
 		}
 	})
 }
@@ -408,34 +410,34 @@ func TestFarCopyDoesNotPermitServerToLeave(t *testing.T) {
 // Pieces of extents are repaired by writing them anew, for which the far peer has no room.
 func TestFullFarPeerDoesNotBlockRepair(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
-	runWithServers(t, 2, func(c *homeFixture) {
-		far := c.join(farHardware)
-		c.save(c.first, "/edited", 2*miB)
-		c.awaitHealth()
-		c.overwriteScattered("/edited", 1)
-		c.awaitHealth()
+	runWithServers(t, 2, func(h *homeFixture) {
+		far := h.join(farHardware)
+		h.save(h.first, "/edited", 2*miB)
+		h.awaitHealth()
+		h.overwriteScattered("/edited", 1)
+		h.awaitHealth()
 
 		far.Stop()
 		far.Capacity = miB
 		far.Start()
-		dead := c.members[1]
-		third := c.join(serverHardware)
-		c.waitUntil("the new server votes", func() bool { return peerStatus(c.first, third).Voter })
+		dead := h.members[1]
+		third := h.join(serverHardware)
+		h.waitUntil("the new server votes", func() bool { return peerStatus(h.first, third).Voter })
 
 		dead.Crash()
-		c.members = c.membersExcept(dead)
-		c.removePeer(admin.RemoveAsk{Peer: dead.Name})
-		c.waitUntil("the new server has the file", func() bool {
-			return peerStatus(c.first, third).StoredBytes >= 2*miB
+		h.members = h.membersExcept(dead)
+		h.removePeer(admin.RemoveAsk{Peer: dead.Name})
+		h.waitUntil("the new server has the file", func() bool {
+			return peerStatus(h.first, third).StoredBytes >= 2*miB
 		})
-		c.checkSaved(third)
+		h.checkSaved(third)
 
-		c.waitUntil("the status claims no whole state", func() bool {
-			return strings.Contains(peerStatus(c.first, far).Far.NoState, "gaps")
+		h.waitUntil("the status claims no whole state", func() bool {
+			return strings.Contains(peerStatus(h.first, far).Far.NoState, "gaps")
 		})
-		c.save(c.first, "/film", 2*miB)
-		c.waitUntil("the status warns", func() bool {
-			return strings.Contains(fmt.Sprint(c.first.Healthy()), "is full and gets no more copies")
+		h.save(h.first, "/film", 2*miB)
+		h.waitUntil("the status warns", func() bool {
+			return strings.Contains(fmt.Sprint(h.first.Healthy()), "is full and gets no more copies")
 		})
 	})
 }

@@ -22,148 +22,148 @@ var officeHardware = Hardware{
 
 func TestCorruptFarStateIsNotReportedComplete(t *testing.T) {
 	testenv.NeedAll(t, "it plays minutes of a home")
-	runWithServers(t, 1, func(c *homeFixture) {
-		far := c.join(farHardware)
-		c.save(c.first, "/thesis", 200*kiB)
-		c.awaitHealth()
+	runWithServers(t, 1, func(h *homeFixture) {
+		far := h.join(farHardware)
+		h.save(h.first, "/thesis", 200*kiB)
+		h.awaitHealth()
 
-		old := extentsOf(c.first, "/thesis")[0].ID
-		c.discardFile("/thesis")
-		c.waitUntil("the old bytes have left the home", func() bool { return c.storedAtHome() == 0 })
-		c.Must(errUnless(far.Rot(old)))
+		oldExtent := extentsOf(h.first, "/thesis")[0].ID
+		h.discardFile("/thesis")
+		h.waitUntil("the old bytes have left the home", func() bool { return h.bytesStoredAtHome() == 0 })
+		h.Must(errUnless(far.CorruptExtent(oldExtent)))
 		mustCtl(far, func(ctx context.Context, n *node.Node) (admin.Scrub, error) {
 			return n.Scrub(ctx, admin.ScrubStart)
 		})
 
-		c.waitUntil("the rot is known", func() bool { s, _ := c.first.Status(); return s.Repair.DamagedReplicas > 0 })
+		h.waitUntil("the rot is known", func() bool { s, _ := h.first.Status(); return s.Repair.DamagedReplicas > 0 })
 
-		if s := peerStatus(c.first, far).Far; s.State != nil {
-			c.Failf("the status claims a whole state: %+v", s)
+		if s := peerStatus(h.first, far).Far; s.State != nil {
+			h.Failf("the status claims a whole state: %+v", s)
 		}
-		c.waitUntil("the next state has arrived", func() bool { return isDurable(c.first, "/") })
-		c.waitUntil("it is called whole", func() bool { return peerStatus(c.first, far).Far.StateCurrent })
+		h.waitUntil("the next state has arrived", func() bool { return isDurable(h.first, "/") })
+		h.waitUntil("it is called whole", func() bool { return peerStatus(h.first, far).Far.StateCurrent })
 	})
 }
 
 // Nobody waits for "durable" here, which would ask for the next state.
 func TestDamagedFarStateIsReplacedEarly(t *testing.T) {
 	testenv.NeedAll(t, "it plays minutes of a home")
-	runWithServers(t, 1, func(c *homeFixture) {
-		far := c.join(farHardware)
-		c.save(c.first, "/thesis", 200*kiB)
-		c.awaitHealth()
+	runWithServers(t, 1, func(h *homeFixture) {
+		far := h.join(farHardware)
+		h.save(h.first, "/thesis", 200*kiB)
+		h.awaitHealth()
 
-		id := extentsOf(c.first, "/thesis")[0].ID
-		c.Must(errUnless(c.first.Rot(id) && far.Rot(id) && len(c.fsck().Damaged) == 1))
-		c.waitUntil("the rot is known", func() bool { s, _ := c.first.Status(); return s.Repair.DamagedReplicas == 2 })
-		c.discardFile("/thesis")
+		id := extentsOf(h.first, "/thesis")[0].ID
+		h.Must(errUnless(h.first.CorruptExtent(id) && far.CorruptExtent(id) && len(h.fsck().Damaged) == 1))
+		h.waitUntil("the rot is known", func() bool { s, _ := h.first.Status(); return s.Repair.DamagedReplicas == 2 })
+		h.discardFile("/thesis")
 
-		c.waitUntil("the next state is whole", func() bool { return peerStatus(c.first, far).Far.StateCurrent })
-		c.Await("the drive is healthy", c.first.Healthy)
+		h.waitUntil("the next state is whole", func() bool { return peerStatus(h.first, far).Far.StateCurrent })
+		h.Await("the drive is healthy", h.first.Healthy)
 	})
 }
 
 func TestDeletedFileDoesNotBlockRemovalOfDeadFarDisk(t *testing.T) {
 	testenv.NeedAll(t, "it plays minutes of a home")
-	runWithServers(t, 1, func(c *homeFixture) {
+	runWithServers(t, 1, func(h *homeFixture) {
 		withDisk := farHardware
 		withDisk.Capacity = 3 * miB / 2 // the film must not land on the first disk
 		withDisk.Disk = 2 << 30
-		far := c.join(withDisk)
+		far := h.join(withDisk)
 
-		c.save(c.first, "/thesis", 200*kiB)
-		c.save(c.first, "/film", 2*miB)
-		c.awaitHealth()
+		h.save(h.first, "/thesis", 200*kiB)
+		h.save(h.first, "/film", 2*miB)
+		h.awaitHealth()
 
-		c.discardFile("/film")
-		c.waitUntil("the old bytes have left the home", func() bool { return c.storedAtHome() < miB })
+		h.discardFile("/film")
+		h.waitUntil("the old bytes have left the home", func() bool { return h.bytesStoredAtHome() < miB })
 		far.UnplugDisk()
-		c.waitUntil("the disk is missed", func() bool { return peerStatus(c.first, far).DiskTrouble != "" })
+		h.waitUntil("the disk is missed", func() bool { return peerStatus(h.first, far).DiskTrouble != "" })
 		far.RemoveDisk()
 
-		c.waitUntil("the next state is whole", func() bool { return peerStatus(c.first, far).Far.StateCurrent })
-		c.Await("the drive is healthy", c.first.Healthy)
-		c.loseHomeAndCheck(c.saved)
+		h.waitUntil("the next state is whole", func() bool { return peerStatus(h.first, far).Far.StateCurrent })
+		h.Await("the drive is healthy", h.first.Healthy)
+		h.loseHomeAndCheck(h.saved)
 	})
 }
 
 // The new peer cannot get the present state, because its old bytes have left the home.
 func TestDurableAsksForStateOfNewFarPeer(t *testing.T) {
 	testenv.NeedAll(t, "it plays minutes of a home")
-	runWithServers(t, 1, func(c *homeFixture) {
-		c.join(farHardware)
-		c.save(c.first, "/note", 100)
-		c.save(c.first, "/film", miB)
-		c.awaitHealth()
+	runWithServers(t, 1, func(h *homeFixture) {
+		h.join(farHardware)
+		h.save(h.first, "/note", 100)
+		h.save(h.first, "/film", miB)
+		h.awaitHealth()
 
-		c.discardFile("/film")
-		c.waitUntil("the room is free", func() bool { return c.storedAtHome() == 0 })
-		c.join(officeHardware)
-		c.waitUntil("the note is durable", func() bool { return isDurable(c.first, "/note") })
+		h.discardFile("/film")
+		h.waitUntil("the room is free", func() bool { return h.bytesStoredAtHome() == 0 })
+		h.join(officeHardware)
+		h.waitUntil("the note is durable", func() bool { return isDurable(h.first, "/note") })
 	})
 }
 
 // One far peer has a state with a film, for which the other has no room.
 func TestDeletionUnblocksTheFullOneOfTwoFarPeers(t *testing.T) {
 	testenv.NeedAll(t, "it plays minutes of a home")
-	runWithServers(t, 1, func(c *homeFixture) {
-		small := farHardware
-		small.Capacity = miB
-		c.join(small)
-		large := c.join(officeHardware)
-		c.awaitHealth()
+	runWithServers(t, 1, func(h *homeFixture) {
+		smallHardware := farHardware
+		smallHardware.Capacity = miB
+		h.join(smallHardware)
+		large := h.join(officeHardware)
+		h.awaitHealth()
 
-		c.save(c.first, "/film", 2*miB)
-		c.save(c.first, "/note", 100)
-		c.waitUntil("the large peer has the state", func() bool {
-			return !isDurable(c.first, "/note") && peerStatus(c.first, large).Far.StateCurrent
+		h.save(h.first, "/film", 2*miB)
+		h.save(h.first, "/note", 100)
+		h.waitUntil("the large peer has the state", func() bool {
+			return !isDurable(h.first, "/note") && peerStatus(h.first, large).Far.StateCurrent
 		})
 
-		c.discardFile("/film")
-		c.waitUntil("both have the next state", func() bool { return isDurable(c.first, "/") })
+		h.discardFile("/film")
+		h.waitUntil("both have the next state", func() bool { return isDurable(h.first, "/") })
 	})
 }
 
 func TestLostFileBlocksNextFarState(t *testing.T) {
 	testenv.NeedAll(t, "it plays minutes of a home")
-	runWithServers(t, 1, func(c *homeFixture) {
-		c.join(farHardware)
-		c.awaitHealth()
-		c.save(c.first, "/too late", 100*kiB)
+	runWithServers(t, 1, func(h *homeFixture) {
+		h.join(farHardware)
+		h.awaitHealth()
+		h.save(h.first, "/too late", 100*kiB)
 		time.Sleep(2 * time.Second)
 
-		c.loseHomeAndCheck(nil)
-		next := c.join(officeHardware)
-		if why := peerStatus(c.first, next).Far.NoState; !strings.Contains(why, "lost") {
-			c.Failf("the status says %q", why)
+		h.loseHomeAndCheck(nil)
+		newPeer := h.join(officeHardware)
+		if reason := peerStatus(h.first, newPeer).Far.NoState; !strings.Contains(reason, "lost") {
+			h.Failf("the status says %q", reason)
 		}
 
-		c.discardFile("/too late")
-		c.awaitHealth()
+		h.discardFile("/too late")
+		h.awaitHealth()
 	})
 }
 
 // The far peer never gets the entry of the log after which the status names the state.
 func TestFarStateIsRecoverableOnceStatusShowsIt(t *testing.T) {
 	testenv.NeedAll(t, "it plays minutes of a home")
-	runWithServers(t, 1, func(c *homeFixture) {
-		far := c.join(farHardware)
-		c.awaitHealth()
+	runWithServers(t, 1, func(h *homeFixture) {
+		far := h.join(farHardware)
+		h.awaitHealth()
 
-		c.save(c.first, "/note", 100)
-		isDurable(c.first, "/note") // asks for a state
-		for began := time.Now(); !peerStatus(c.first, far).Far.StateCurrent; time.Sleep(farHardware.Link.Delay / 4) {
-			c.Must(errUnless(time.Since(began) < time.Minute))
+		h.save(h.first, "/note", 100)
+		isDurable(h.first, "/note") // asks for a state
+		for start := time.Now(); !peerStatus(h.first, far).Far.StateCurrent; time.Sleep(farHardware.Link.Delay / 4) {
+			h.Must(errUnless(time.Since(start) < time.Minute))
 		}
 
-		far.Move(1)
+		far.SetSide(1)
 		far.Crash()
 		far.Start()
-		named := peerStatus(c.first, far).Far.State.Format("/.snapshots/far-2006-01-02T15-04-05Z")
+		statePath := peerStatus(h.first, far).Far.State.Format("/.snapshots/far-2006-01-02T15-04-05Z")
 
-		c.loseHomeSite()
-		c.Await(named+" is offered", func() error {
-			return far.Use(func(d Mount) error { _, err := d.ReadFile(named + "/note"); return err })
+		h.loseHomeSite()
+		h.Await(statePath+" is offered", func() error {
+			return far.Use(func(d Mount) error { _, err := d.ReadFile(statePath + "/note"); return err })
 		})
 	})
 }

@@ -13,14 +13,14 @@ import (
 	"dfs/net/testenv"
 )
 
-const paperSize = 512 * kiB
+const versionBytes = 512 * kiB
 
-// saveOver saves a file again and again, by turns with a rename and a truncation.
-func (c *homeFixture) saveOver(path string, times int) {
+// saveRepeatedly saves a file again and again, by turns with a rename and a truncation.
+func (h *homeFixture) saveRepeatedly(path string, times int) {
 	for i := range times {
-		data := c.rng.bytes(paperSize)
-		c.saved[path] = data
-		c.Must(c.first.Use(func(d Mount) error {
+		data := h.rng.bytes(versionBytes)
+		h.saved[path] = data
+		h.Must(h.first.Use(func(d Mount) error {
 			if i%2 == 0 {
 				return cmp.Or(d.SaveFile(path+".new", data), d.Rename(path+".new", path, 0))
 			}
@@ -32,63 +32,63 @@ func (c *homeFixture) saveOver(path string, times int) {
 
 func TestVersionsAreNotCopiedToFarPeer(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
-	runWithServers(t, 1, func(c *homeFixture) {
-		far := c.join(farHardware)
-		c.saveOver("/paper", 1)
-		c.awaitHealth()
+	runWithServers(t, 1, func(h *homeFixture) {
+		far := h.join(farHardware)
+		h.saveRepeatedly("/paper", 1)
+		h.awaitHealth()
 
-		c.saveOver("/paper", 2)
-		c.saved["/.snapshots/s/paper"] = c.saved["/paper"]
-		c.Must(c.first.Ctl(func(ctx context.Context, n *node.Node) error {
+		h.saveRepeatedly("/paper", 2)
+		h.saved["/.snapshots/s/paper"] = h.saved["/paper"]
+		h.Must(h.first.Ctl(func(ctx context.Context, n *node.Node) error {
 			_, err := n.CreateSnapshot(ctx, "/", "s", false)
 			return err
 		}))
 
-		c.saveOver("/paper", 8)
-		c.saved["/restored"] = c.saved["/paper"]
-		c.saveOver("/paper", 1)
-		c.awaitHealth()
+		h.saveRepeatedly("/paper", 8)
+		h.saved["/restored"] = h.saved["/paper"]
+		h.saveRepeatedly("/paper", 1)
+		h.awaitHealth()
 
-		if got, s := linkTraffic(far, "received"), peerStatus(c.first, far).Far; got > 5*paperSize ||
+		if got, s := linkTraffic(far, "received"), peerStatus(h.first, far).Far; got > 5*versionBytes ||
 			s.BehindBytes > 0 {
-			c.Failf("the far peer has received %d bytes for three texts, and lacks %d", got, s.BehindBytes)
+			h.Failf("the far peer has received %d bytes for three texts, and lacks %d", got, s.BehindBytes)
 		}
 
-		c.Must(c.first.Ctl(func(ctx context.Context, n *node.Node) error {
+		h.Must(h.first.Ctl(func(ctx context.Context, n *node.Node) error {
 			_, err := n.RestoreTrash(ctx, admin.TrashAsk{Path: "/paper", To: "/restored"})
 			return err
 		}))
-		c.awaitHealth()
+		h.awaitHealth()
 
-		c.loseHomeSite()
-		far.Move(0)
-		c.checkSaved(far)
-		c.awaitHealth()
+		h.loseHomeSite()
+		far.SetSide(0)
+		h.checkSaved(far)
+		h.awaitHealth()
 	})
 }
 
 func TestVersionsWithoutFarCopyDoNotBlockPeerRemoval(t *testing.T) {
 	testenv.NeedAll(t, "it plays a minute of a home")
-	runWithServers(t, 2, func(c *homeFixture) {
-		c.join(farHardware)
-		c.saveOver("/paper", 4)
-		c.awaitHealth()
-		c.removePeer(admin.RemoveAsk{Peer: c.members[1].Name, Yes: true})
+	runWithServers(t, 2, func(h *homeFixture) {
+		h.join(farHardware)
+		h.saveRepeatedly("/paper", 4)
+		h.awaitHealth()
+		h.removePeer(admin.RemoveAsk{Peer: h.members[1].Name, Yes: true})
 	})
 }
 
 // The maps go on naming a server that has left. No copy of a version takes its place, and none is missing.
 func TestFsckExpectsNoFarCopyOfVersions(t *testing.T) {
 	testenv.NeedAll(t, "it plays a minute of a home")
-	runWithServers(t, 2, func(c *homeFixture) {
-		c.join(farHardware)
-		c.saveOver("/paper", 4)
-		c.awaitHealth()
+	runWithServers(t, 2, func(h *homeFixture) {
+		h.join(farHardware)
+		h.saveRepeatedly("/paper", 4)
+		h.awaitHealth()
 
-		c.leaveCluster(c.members[1])
-		c.awaitHealth()
-		if found := c.fsck(); found.Bad > 0 || len(found.Damaged) > 0 {
-			c.Failf("all is well, but fsck finds %+v", found)
+		h.leaveCluster(h.members[1])
+		h.awaitHealth()
+		if report := h.fsck(); report.Bad > 0 || len(report.Damaged) > 0 {
+			h.Failf("all is well, but fsck finds %+v", report)
 		}
 	})
 }

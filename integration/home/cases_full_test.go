@@ -33,8 +33,8 @@ func writeUntilFull(m *Machine) {
 	}))
 }
 
-// strandPages leaves a closed file whose mapped pages wait for room.
-func strandPages(m *Machine, path string, pages []byte) {
+// leavePendingPages leaves a closed file whose mapped pages wait for room.
+func leavePendingPages(m *Machine, path string, pages []byte) {
 	err := m.Use(func(d Mount) error {
 		return d.Create(path, func(f File) error {
 			_, err := d.enterKernel().fs.WriteMapped(d.ctx, f.handle, 0, pages, false)
@@ -48,8 +48,8 @@ func strandPages(m *Machine, path string, pages []byte) {
 }
 
 func lostWrites(m *Machine) (paths []string) {
-	doc := mustCtl(m, func(ctx context.Context, n *node.Node) (admin.Events, error) { return n.Events(ctx, 0) })
-	for _, e := range doc.Events {
+	eventLog := mustCtl(m, func(ctx context.Context, n *node.Node) (admin.Events, error) { return n.Events(ctx, 0) })
+	for _, e := range eventLog.Events {
 		if e.Kind == admin.WritesLost && e.With["file"] != "" {
 			paths = append(paths, e.With["file"])
 		}
@@ -60,15 +60,15 @@ func lostWrites(m *Machine) (paths []string) {
 func TestAcceptedWritesWaitForFreeSpace(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
 	Run(t, func(h *Home) {
-		a := h.Add(Hardware{Capacity: 30 * miB, Link: serverHardware.Link}, nil)
-		laptop := h.Add(Hardware{Link: serverHardware.Link}, a)
+		server := h.Add(Hardware{Capacity: 30 * miB, Link: serverHardware.Link}, nil)
+		laptop := h.Add(Hardware{Link: serverHardware.Link}, server)
 		pages := bytes.Repeat([]byte("ab"), miB)
 
 		writeUntilFull(laptop)
-		strandPages(laptop, "/notes", pages)
+		leavePendingPages(laptop, "/notes", pages)
 		time.Sleep(5 * time.Minute)
 
-		for m, want := range map[*Machine]string{laptop: "writes to a file", a: laptop.Name + " has writes"} {
+		for m, want := range map[*Machine]string{laptop: "writes to a file", server: laptop.Name + " has writes"} {
 			s, err := m.Status()
 			if err != nil || s.Cluster.Health != admin.Degraded || !strings.Contains(s.Cluster.Reason, want) {
 				h.Failf("%s is %s: %s (%v)", m, s.Cluster.Health, s.Cluster.Reason, err)
@@ -78,9 +78,9 @@ func TestAcceptedWritesWaitForFreeSpace(t *testing.T) {
 			h.Failf("the status names %q", s.StuckFiles)
 		}
 
-		h.Must(a.Use(func(d Mount) error { return d.Unlink("/film") }))
+		h.Must(server.Use(func(d Mount) error { return d.Unlink("/film") }))
 		h.Await("the trash has given way", laptop.Healthy)
-		h.Must(a.Use(func(d Mount) error {
+		h.Must(server.Use(func(d Mount) error {
 			if got, err := d.ReadFile("/notes"); !bytes.Equal(got, pages) {
 				return fmt.Errorf("%d bytes have arrived (%v)", len(got), err)
 			}
@@ -100,15 +100,15 @@ func TestWritesLostAtStopOrCrashAreReported(t *testing.T) {
 	Run(t, func(h *Home) {
 		m := h.Add(Hardware{Capacity: 30 * miB, Link: serverHardware.Link}, nil)
 		writeUntilFull(m)
-		m.Luck = 0
+		m.SurvivalChance = 0
 		cutPower := func() { h.CutPower(m) }
 		var want []string
 
-		for i, end := range []func(){m.Stop, m.Crash, cutPower} {
+		for i, endDaemon := range []func(){m.Stop, m.Crash, cutPower} {
 			path := fmt.Sprint("/notes", i)
-			strandPages(m, path, make([]byte, 2*miB))
+			leavePendingPages(m, path, make([]byte, 2*miB))
 			time.Sleep(2 * time.Second)
-			end()
+			endDaemon()
 			m.Start()
 			h.Await("it is back", m.Ready)
 			time.Sleep(2 * time.Second) // the earlier events return from the log
@@ -126,27 +126,27 @@ func TestAbsentServerIsNotReportedAsFullDrive(t *testing.T) {
 			h.Add(Hardware{Capacity: 30 * miB, Link: serverHardware.Link}, nil))
 		err := laptop.Use(func(d Mount) error {
 			return d.Create("/notes", func(f File) error {
-				laptop.Move(1)
+				laptop.SetSide(1)
 				return f.WriteAt(make([]byte, 100*kiB), 0)
 			})
 		})
 		if err == nil || errors.Is(err, fault.NoSpace) {
 			h.Failf("a save without the server gave %v", err)
 		}
-		laptop.Move(0)
+		laptop.SetSide(0)
 		h.Await("it is back", laptop.Healthy)
 	})
 }
 
 func TestLostWritesOfARemovedFileKeepItsPath(t *testing.T) {
 	Run(t, func(h *Home) {
-		a := h.Add(Hardware{Capacity: 30 * miB, Link: serverHardware.Link}, nil)
-		laptop := h.Add(Hardware{Link: serverHardware.Link}, a)
-		writeUntilFull(a)
-		strandPages(laptop, "/notes", make([]byte, 2*miB))
+		server := h.Add(Hardware{Capacity: 30 * miB, Link: serverHardware.Link}, nil)
+		laptop := h.Add(Hardware{Link: serverHardware.Link}, server)
+		writeUntilFull(server)
+		leavePendingPages(laptop, "/notes", make([]byte, 2*miB))
 
 		laptop.Stop()
-		h.Must(a.Use(func(d Mount) error { return d.Unlink("/notes") }))
+		h.Must(server.Use(func(d Mount) error { return d.Unlink("/notes") }))
 		laptop.Start()
 		h.Await("it is back", laptop.Ready)
 		if lost := lostWrites(laptop); !slices.Equal(lost, []string{"/notes"}) {

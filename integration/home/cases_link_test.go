@@ -21,9 +21,9 @@ import (
 // linkBytes returns how many bytes m has "sent" or "received".
 func linkBytes(m *Machine, direction string) (sum float64) {
 	metrics := func(_ context.Context, n *node.Node) ([]admin.Metric, error) { return n.Metrics(), nil }
-	for _, x := range mustCtl(m, metrics) {
-		if x.Name == "dfs_link_"+direction+"_bytes_total" {
-			sum += x.Value
+	for _, metric := range mustCtl(m, metrics) {
+		if metric.Name == "dfs_link_"+direction+"_bytes_total" {
+			sum += metric.Value
 		}
 	}
 	return sum
@@ -38,29 +38,29 @@ func TestBytesCrossLinkOfLaptopOnce(t *testing.T) {
 		h.Await("the drive is healthy", laptop.Healthy)
 		film := newRandomSource(1).bytes(24 * miB)
 
-		once := func(direction string, program func(Mount) error) {
+		expectSentOnce := func(direction string, program func(Mount) error) {
 			before := linkBytes(laptop, direction)
 			h.Must(laptop.Use(program))
-			each := (linkBytes(laptop, direction) - before) / float64(len(film))
-			if each < 1 || each > 1.05 {
-				t.Errorf("the laptop has %s %.2f bytes for each byte", direction, each)
+			ratio := (linkBytes(laptop, direction) - before) / float64(len(film))
+			if ratio < 1 || ratio > 1.05 {
+				t.Errorf("the laptop has %s %.2f bytes for each byte", direction, ratio)
 			}
 		}
 
-		once("sent", func(d Mount) error {
+		expectSentOnce("sent", func(d Mount) error {
 			for i := range 8 {
 				h.Must(d.SaveFile(fmt.Sprint("/photo", i), film[:len(film)/8]))
 			}
 			return nil
 		})
-		once("sent", func(d Mount) error { return d.SaveFile("/film", film) })
+		expectSentOnce("sent", func(d Mount) error { return d.SaveFile("/film", film) })
 		for _, e := range extentsOf(laptop, "/film") {
 			if len(e.Replicas) != 2 || !e.Safe {
 				h.Failf("after the close: %+v", e)
 			}
 		}
 
-		once("received", func(d Mount) error {
+		expectSentOnce("received", func(d Mount) error {
 			got, err := d.ReadFile("/film")
 			if err == nil && !bytes.Equal(got, film) {
 				h.Failf("the laptop reads other bytes")
@@ -78,24 +78,26 @@ func TestSaveSurvivesCrashOfForwardingPeer(t *testing.T) {
 		laptop := h.Add(Hardware{Link: memnet.Link{Rate: 10 * mbit}}, a)
 		h.Await("the drive is healthy", laptop.Healthy)
 
-		saved := make(chan error, 1)
+		saveResult := make(chan error, 1)
 		go func() {
-			saved <- laptop.Use(func(d Mount) error { return d.SaveFile("/photo", newRandomSource(1).bytes(4*miB)) })
+			saveResult <- laptop.Use(func(d Mount) error {
+				return d.SaveFile("/photo", newRandomSource(1).bytes(4*miB))
+			})
 		}()
 
-		var first *Machine
-		for first == nil || linkBytes(first, "sent") < miB {
+		var forwarder *Machine
+		for forwarder == nil || linkBytes(forwarder, "sent") < miB {
 			time.Sleep(100 * time.Millisecond)
-			if len(saved) > 0 {
-				h.Failf("no holder has forwarded: %v", <-saved)
+			if len(saveResult) > 0 {
+				h.Failf("no holder has forwarded: %v", <-saveResult)
 			}
-			first = slices.MaxFunc(servers, func(a, b *Machine) int {
+			forwarder = slices.MaxFunc(servers, func(a, b *Machine) int {
 				return cmp.Compare(linkBytes(a, "sent"), linkBytes(b, "sent"))
 			})
 		}
 
-		first.Crash()
-		h.Must(<-saved)
+		forwarder.Crash()
+		h.Must(<-saveResult)
 		for _, e := range extentsOf(laptop, "/photo") {
 			if len(e.Replicas) != 2 || e.Replicas[0].State != "ok" || e.Replicas[1].State != "ok" {
 				h.Failf("after the close: %+v", e)
@@ -108,21 +110,22 @@ func TestWritesAvoidPeerOnSlowLink(t *testing.T) {
 	testenv.NeedAll(t, "it simulates a long scenario")
 	for _, rate := range []int64{100 * mbit, 1000 * mbit} {
 		Run(t, func(h *Home) {
-			fast, thin := serverHardware, serverHardware
-			fast.Link.Rate, thin.Link.Rate = rate, rate/10
-			a := h.Add(fast, nil)
-			h.Add(fast, a)
-			slow := h.Add(thin, a)
-			its, err := slow.Status()
+			fastHardware, slowHardware := serverHardware, serverHardware
+			fastHardware.Link.Rate, slowHardware.Link.Rate = rate, rate/10
+			a := h.Add(fastHardware, nil)
+			h.Add(fastHardware, a)
+			slow := h.Add(slowHardware, a)
+			slowStatus, err := slow.Status()
 			h.Must(err)
-			laptop := h.Add(Hardware{Link: fast.Link}, a)
+			laptop := h.Add(Hardware{Link: fastHardware.Link}, a)
 
 			for _, writer := range []*Machine{a, laptop} {
 				h.Await("the drive is healthy", writer.Healthy)
 				path := "/" + writer.Name
 				h.Must(writer.Use(func(d Mount) error { return d.SaveFile(path, newRandomSource(1).bytes(16*miB)) }))
 				for _, e := range extentsOf(writer, path) {
-					if r := e.Replicas; len(r) != 2 || r[0].Peer == its.Self.ID || r[1].Peer == its.Self.ID {
+					if r := e.Replicas; len(r) != 2 || r[0].Peer == slowStatus.Self.ID ||
+						r[1].Peer == slowStatus.Self.ID {
 						t.Errorf("%d Mbit: %s has written %+v", rate/mbit, writer, e)
 					}
 				}
@@ -139,10 +142,10 @@ func TestWritesAvoidPeerOnSlowLink(t *testing.T) {
 func TestLeaveCompletesWithSlowRestartedReceiver(t *testing.T) {
 	testenv.NeedAll(t, "it simulates a long scenario")
 	Run(t, func(h *Home) {
-		thin := serverHardware
-		thin.Link.Rate = 2 * mbit
+		slowHardware := serverHardware
+		slowHardware.Link.Rate = 2 * mbit
 		leader := h.Add(serverHardware, nil)
-		slow := h.Add(thin, leader)
+		slow := h.Add(slowHardware, leader)
 		s := &scenario{Home: h, rng: newRandomSource(1), members: []*Machine{leader, slow}}
 		save := func(path string, size int) {
 			s.Must(leader.Use(func(d Mount) error { return d.SaveFile(path, s.rng.bytes(size)) }))
@@ -171,30 +174,30 @@ func TestFsyncGetsAllCopiesDuringFirstBurst(t *testing.T) {
 	for _, size := range []int{400 << 10, miB} {
 		for phase := time.Duration(0); phase < 100*time.Millisecond; phase += 25 * time.Millisecond {
 			Run(t, func(h *Home) {
-				thin := serverHardware
-				thin.Link = memnet.Link{Rate: 2 * mbit, Delay: 10 * time.Millisecond}
-				a := h.Add(thin, nil)
+				slowHardware := serverHardware
+				slowHardware.Link = memnet.Link{Rate: 2 * mbit, Delay: 10 * time.Millisecond}
+				a := h.Add(slowHardware, nil)
 				for range 3 {
-					h.Add(thin, a)
+					h.Add(slowHardware, a)
 				}
 				h.Await("the drive is healthy", a.Healthy)
 
-				save := func(path string, size int, after time.Duration) {
+				save := func(path string, size int, delay time.Duration) {
 					err := a.Use(func(d Mount) error {
 						return d.Create(path, func(f File) error {
-							time.Sleep(after)
+							time.Sleep(delay)
 							return cmp.Or(f.WriteAt(newRandomSource(1).bytes(size), 0), f.Sync())
 						})
 					})
 					if extents := extentsOf(a, path); err != nil || len(extents[0].Replicas) != 2 {
-						t.Errorf("%d bytes at %v: %v, %+v", size, after, err, extents)
+						t.Errorf("%d bytes at %v: %v, %+v", size, delay, err, extents)
 					}
 				}
 
-				var both sync.WaitGroup
-				both.Go(func() { save("/photo", size, phase) })
+				var background sync.WaitGroup
+				background.Go(func() { save("/photo", size, phase) })
 				save("/letter", 40_000, phase+600*time.Millisecond)
-				both.Wait()
+				background.Wait()
 			})
 		}
 	}
@@ -213,11 +216,11 @@ func TestWhenCutOffWaitSurvivesLongNetworkOutage(t *testing.T) {
 		save := func(d Mount) error { return d.SaveFile("/film", newRandomSource(1).bytes(4*miB)) }
 		read := func(d Mount) error { _, err := d.ReadFile("/film"); return err }
 		for i, program := range []func(Mount) error{save, read} {
-			began := time.Now()
+			start := time.Now()
 			time.AfterFunc(500*time.Millisecond, func() { laptop.host.Move(memnet.Unplugged) })
 			time.AfterFunc(90*time.Second, func() { laptop.host.Move(0) })
-			if err := laptop.Use(program); err != nil || time.Since(began) < 90*time.Second {
-				h.Failf("program %d has ended after %v: %v", i, time.Since(began), err)
+			if err := laptop.Use(program); err != nil || time.Since(start) < 90*time.Second {
+				h.Failf("program %d has ended after %v: %v", i, time.Since(start), err)
 			}
 			h.Await("the drive is healthy", laptop.Healthy)
 		}

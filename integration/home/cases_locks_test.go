@@ -23,8 +23,8 @@ func overwrite(d Mount, path string) error {
 }
 
 // locksInLog counts the locks of all sessions. With evict it ends the sessions that have some.
-func (c *homeFixture) locksInLog(evict bool) (locks uint64) {
-	c.Must(c.first.Ctl(func(ctx context.Context, n *node.Node) error {
+func (h *homeFixture) locksInLog(evict bool) (locks uint64) {
+	h.Must(h.first.Ctl(func(ctx context.Context, n *node.Node) error {
 		doc, err := n.Sessions(ctx)
 		for _, s := range doc.Sessions {
 			locks += s.Locks
@@ -37,9 +37,9 @@ func (c *homeFixture) locksInLog(evict bool) (locks uint64) {
 	return locks
 }
 
-func (c *homeFixture) requireLockCount(when string, want uint64) {
-	if got := c.locksInLog(false); got != want {
-		c.Failf("%s: the log has %d locks, want %d", when, got, want)
+func (h *homeFixture) requireLockCount(when string, want uint64) {
+	if got := h.locksInLog(false); got != want {
+		h.Failf("%s: the log has %d locks, want %d", when, got, want)
 	}
 }
 
@@ -48,10 +48,10 @@ func TestLocksAreRestoredAllOrNoneAfterSleep(t *testing.T) {
 	testenv.NeedAll(t, "it simulates a long scenario")
 	read := func(d Mount, path string) error { _, err := d.ReadFile(path); return err }
 	cases := []struct {
-		name, file   string
-		after        time.Duration
-		meanwhile    func(Mount, string) error // nil: the session is evicted
-		first, third string                    // their bytes in the end
+		name, file           string
+		delay                time.Duration
+		remoteAction         func(Mount, string) error // nil: the session is evicted
+		wantFirst, wantThird string                    // their bytes in the end
 	}{
 		{"read", "second", 40 * time.Second, read, "own", "own"},
 		{"another file is locked", "other", 40 * time.Second, lockBriefly, "own", "own"},
@@ -64,41 +64,41 @@ func TestLocksAreRestoredAllOrNoneAfterSleep(t *testing.T) {
 		{"evicted", "", time.Second, nil, "old", "own"},
 	}
 
-	runWithServers(t, 1, func(c *homeFixture) {
-		laptop := c.join(Hardware{Link: serverHardware.Link})
+	runWithServers(t, 1, func(h *homeFixture) {
+		laptop := h.join(Hardware{Link: serverHardware.Link})
 		for _, tc := range cases {
 			path := func(file string) string { return "/" + tc.name + " " + file }
 			for _, file := range []string{"first", "second", "third", "other"} {
-				c.Must(c.first.Use(func(d Mount) error { return d.SaveFile(path(file), []byte("old")) }))
+				h.Must(h.first.Use(func(d Mount) error { return d.SaveFile(path(file), []byte("old")) }))
 			}
 
-			nap := func() {
+			sleepThroughChange := func() {
 				defer laptop.Sleep(false, 2*time.Second)()
-				time.Sleep(tc.after)
-				if tc.meanwhile == nil {
-					c.locksInLog(true)
+				time.Sleep(tc.delay)
+				if tc.remoteAction == nil {
+					h.locksInLog(true)
 				} else {
-					c.Must(c.first.Use(func(d Mount) error { return tc.meanwhile(d, path(tc.file)) }))
+					h.Must(h.first.Use(func(d Mount) error { return tc.remoteAction(d, path(tc.file)) }))
 				}
 				time.Sleep(10 * time.Second)
-				c.requireLockCount(tc.name+", asleep", 0)
+				h.requireLockCount(tc.name+", asleep", 0)
 			}
 
 			program := func(first, second, third File) error {
-				own := []byte("own")
-				c.Must(cmp.Or(first.Lock(), second.Lock(), first.WriteAt(own, 0), third.WriteAt(own, 0)))
-				c.Must(first.Lock()) // so this file is reserved
-				nap()
-				c.Must(second.UnlockAt(0)) // before the laptop knows that its session has ended
+				ownBytes := []byte("own")
+				h.Must(cmp.Or(first.Lock(), second.Lock(), first.WriteAt(ownBytes, 0), third.WriteAt(ownBytes, 0)))
+				h.Must(first.Lock()) // so this file is reserved
+				sleepThroughChange()
+				h.Must(second.UnlockAt(0)) // before the laptop knows that its session has ended
 				time.Sleep(5 * time.Second)
-				if _, err := second.ReadAll(); (err == nil) != (tc.first == "own") {
-					c.Failf("%s: a read under the rest of the lock ends with %v", tc.name, err)
+				if _, err := second.ReadAll(); (err == nil) != (tc.wantFirst == "own") {
+					h.Failf("%s: a read under the rest of the lock ends with %v", tc.name, err)
 				}
 				if err := first.Sync(); err != nil {
-					c.requireLockCount(tc.name, 0)
+					h.requireLockCount(tc.name, 0)
 					return err
 				}
-				c.requireLockCount(tc.name, 2)
+				h.requireLockCount(tc.name, 2)
 				return nil
 			}
 
@@ -109,16 +109,16 @@ func TestLocksAreRestoredAllOrNoneAfterSleep(t *testing.T) {
 					})
 				})
 			})
-			if (tc.first == "own" && err != nil) || (tc.first != "own" && !errors.Is(err, fault.Ended)) {
-				c.Failf("%s: the program ends with %v", tc.name, err)
+			if (tc.wantFirst == "own" && err != nil) || (tc.wantFirst != "own" && !errors.Is(err, fault.Ended)) {
+				h.Failf("%s: the program ends with %v", tc.name, err)
 			}
 
-			c.saved = map[string][]byte{path("first"): []byte(tc.first), path("third"): []byte(tc.third)}
-			if tc.third == "new" {
-				c.saved[path("third.conflict-1")] = []byte("own")
+			h.saved = map[string][]byte{path("first"): []byte(tc.wantFirst), path("third"): []byte(tc.wantThird)}
+			if tc.wantThird == "new" {
+				h.saved[path("third.conflict-1")] = []byte("own")
 			}
-			c.checkSaved(c.first)
-			c.requireLockCount(tc.name+", closed", 0)
+			h.checkSaved(h.first)
+			h.requireLockCount(tc.name+", closed", 0)
 		}
 	})
 }
@@ -126,12 +126,12 @@ func TestLocksAreRestoredAllOrNoneAfterSleep(t *testing.T) {
 // The drive deletes a temporary file when the session of its machine ends. That costs no other lock.
 func TestLocksAreRestoredDespiteDeletedTemporaryFile(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
-	runWithServers(t, 1, func(c *homeFixture) {
-		laptop := c.join(Hardware{Link: serverHardware.Link})
-		c.Must(laptop.Use(func(d Mount) error {
+	runWithServers(t, 1, func(h *homeFixture) {
+		laptop := h.join(Hardware{Link: serverHardware.Link})
+		h.Must(laptop.Use(func(d Mount) error {
 			return d.Create("/kept", func(kept File) error {
 				return d.Create("/temporary", func(temporary File) error {
-					c.Must(cmp.Or(kept.Lock(), temporary.Lock(), d.Unlink("/temporary")))
+					h.Must(cmp.Or(kept.Lock(), temporary.Lock(), d.Unlink("/temporary")))
 					time.Sleep(5 * time.Second)
 					wake := laptop.Sleep(false, 0)
 					time.Sleep(2 * time.Minute)
@@ -146,8 +146,8 @@ func TestLocksAreRestoredDespiteDeletedTemporaryFile(t *testing.T) {
 // A laptop that is cut off grants shared locks. It keeps them on its return unless another machine has used the file.
 func TestOfflineSharedLocksLastUnlessFileIsUsed(t *testing.T) {
 	testenv.NeedAll(t, "it simulates a long scenario")
-	runWithServers(t, 1, func(c *homeFixture) {
-		laptop := c.join(Hardware{Link: serverHardware.Link})
+	runWithServers(t, 1, func(h *homeFixture) {
+		laptop := h.join(Hardware{Link: serverHardware.Link})
 		laptop.Stop()
 		laptop.Configure = func(cfg *node.Config) {
 			cfg.WhenCutOff = "read"
@@ -155,53 +155,53 @@ func TestOfflineSharedLocksLastUnlessFileIsUsed(t *testing.T) {
 		}
 		laptop.Start()
 
-		for i, meanwhile := range []func(Mount, string) error{nil, overwrite, lockBriefly} {
+		for i, remoteAction := range []func(Mount, string) error{nil, overwrite, lockBriefly} {
 			path := fmt.Sprint("/f", i)
-			c.awaitHealth()
-			c.save(c.first, path, 10)
-			c.checkSaved(laptop)
-			clear(c.saved)
+			h.awaitHealth()
+			h.save(h.first, path, 10)
+			h.checkSaved(laptop)
+			clear(h.saved)
 
-			last := path + ".d/last"
-			c.saved[last] = c.rng.bytes(5 * kiB)
-			c.Must(laptop.Use(func(d Mount) error { // its flush is delayed, and the network goes first
-				return cmp.Or(d.Mkdir(path+".d"), d.Create(last, func(f File) error {
-					return cmp.Or(d.SyncDir(path+".d"), f.WriteAt(c.saved[last], 0))
+			lastSaved := path + ".d/last"
+			h.saved[lastSaved] = h.rng.bytes(5 * kiB)
+			h.Must(laptop.Use(func(d Mount) error { // its flush is delayed, and the network goes first
+				return cmp.Or(d.Mkdir(path+".d"), d.Create(lastSaved, func(f File) error {
+					return cmp.Or(d.SyncDir(path+".d"), f.WriteAt(h.saved[lastSaved], 0))
 				}))
 			}))
 
-			laptop.Move(memnet.Unplugged)
+			laptop.SetSide(memnet.Unplugged)
 			time.Sleep(40 * time.Second)
 			err := laptop.Use(func(d Mount) error {
 				return d.Open(path, func(f File) error {
 					if err := f.Lock(); !errors.Is(err, fault.ReadOnly) {
-						c.Failf("an exclusive lock: %v", err)
+						h.Failf("an exclusive lock: %v", err)
 					}
 
-					c.Must(cmp.Or(d.Open(path, File.LockShared), f.LockShared()))
+					h.Must(cmp.Or(d.Open(path, File.LockShared), f.LockShared()))
 					_, err := f.ReadAll()
-					c.Must(err)
-					if meanwhile != nil {
-						c.Must(c.first.Use(func(d Mount) error { return meanwhile(d, path) }))
+					h.Must(err)
+					if remoteAction != nil {
+						h.Must(h.first.Use(func(d Mount) error { return remoteAction(d, path) }))
 					}
 
-					c.Must(d.Open(last, func(saved File) error {
+					h.Must(d.Open(lastSaved, func(saved File) error {
 						defer time.Sleep(30 * time.Second)
-						defer laptop.Move(0)
+						defer laptop.SetSide(0)
 						return saved.LockShared()
 					}))
 					if _, err = f.ReadAll(); err == nil {
-						c.requireLockCount("back", 1)
+						h.requireLockCount("back", 1)
 					}
 					return err
 				})
 			})
 
-			if (meanwhile == nil && err != nil) || (meanwhile != nil && !errors.Is(err, fault.Ended)) {
-				c.Failf("case %d: the reader ends with %v", i, err)
+			if (remoteAction == nil && err != nil) || (remoteAction != nil && !errors.Is(err, fault.Ended)) {
+				h.Failf("case %d: the reader ends with %v", i, err)
 			}
-			c.requireLockCount("closed", 0)
-			c.checkSaved(c.first)
+			h.requireLockCount("closed", 0)
+			h.checkSaved(h.first)
 		}
 	})
 }

@@ -17,16 +17,16 @@ import (
 
 // runLargeLoss plays a scenario with a server and a desktop. A film with two copies has more extents than a healer's
 // table. Only long runs have the time for the shipped caps.
-func runLargeLoss(t *testing.T, play func(s *scenario, nas, desktop *Machine)) {
+func runLargeLoss(t *testing.T, test func(s *scenario, nas, desktop *Machine)) {
 	extents := testenv.ByTier(300, 300, 80_000)
 	if extents < 1000 {
 		caps.Shrink(t)
 	}
 	Run(t, func(h *Home) {
-		w := serverHardware
-		w.Capacity = 8 * miB
-		w.Disk = vastCapacity
-		s := newScenario(h, newRandomSource(1), w, serverHardware)
+		hw := serverHardware
+		hw.Capacity = 8 * miB
+		hw.Disk = vastCapacity
+		s := newScenario(h, newRandomSource(1), hw, serverHardware)
 		nas := s.members[0]
 
 		s.Must(nas.Use(func(d Mount) error { return cmp.Or(d.Mkdir("/films"), d.Mkdir("/single")) }))
@@ -34,7 +34,7 @@ func runLargeLoss(t *testing.T, play func(s *scenario, nas, desktop *Machine)) {
 		s.mustSetLayout("/single", "copies=1")
 		s.Must(nas.Use(func(d Mount) error { return d.SaveFile("/films/film", s.rng.bytes(extents*512)) }))
 		s.awaitHealth()
-		play(s, nas, s.members[1])
+		test(s, nas, s.members[1])
 	})
 }
 
@@ -92,14 +92,14 @@ func TestRotHealsAfterLargeLoss(t *testing.T) {
 		s.members = s.membersExcept(desktop)
 		s.removePeer(admin.RemoveAsk{Peer: desktop.Name, ForceLost: true})
 		mustCtl(nas, func(ctx context.Context, n *node.Node) (admin.Disk, error) {
-			return n.RemoveDisk(ctx, admin.DiskAsk{Path: nas.furtherDiskDir(), ForceLost: true})
+			return n.RemoveDisk(ctx, admin.DiskAsk{Path: nas.extraDiskDir(), ForceLost: true})
 		})
 
 		s.Add(serverHardware, nas)
 		s.Must(nas.Use(func(d Mount) error { return d.SaveFile("/photo", s.rng.bytes(100*kiB)) }))
 		s.Await("the photo is durable", func() error { return errUnless(isDurable(nas, "/photo")) })
 
-		s.Must(errUnless(nas.Rot(extentsOf(nas, "/photo")[0].ID)))
+		s.Must(errUnless(nas.CorruptExtent(extentsOf(nas, "/photo")[0].ID)))
 		s.fsck()
 		s.Await("the photo is healed", func() error {
 			status, err := nas.Status()

@@ -16,7 +16,7 @@ import (
 	"dfs/net/testenv"
 )
 
-// saveOver is cp onto a file that exists.
+// saveRepeatedly is cp onto a file that exists.
 func saveOver(m *Machine, path string, data []byte) {
 	m.home.Must(m.Use(func(d Mount) error {
 		return d.open(path, vfs.OpenMode{Write: true, Trunc: true}, func(f File) error { return f.WriteAt(data, 0) })
@@ -62,7 +62,7 @@ func TestQuickSavesInANewFolderAreKept(t *testing.T) {
 }
 
 func TestTightLoopKeepsItsFirstAndLastSaves(t *testing.T) {
-	const saves, first = 150, 10
+	const saves, firstKept = 150, 10
 	Run(t, func(h *Home) {
 		laptop := h.Add(Hardware{Link: serverHardware.Link}, h.Add(serverHardware, nil))
 		h.Must(laptop.Use(func(d Mount) error { return d.Mkdir("/d") }))
@@ -85,8 +85,9 @@ func TestTightLoopKeepsItsFirstAndLastSaves(t *testing.T) {
 		}
 
 		n := len(sizes)
-		if n < first || n > saves/2 || sizes[first-1] != first || sizes[n-2] < 2*first || sizes[n-1] != saves {
-			h.Failf("the saves %v are kept; want the first %d, a few later ones, and the last", sizes, first)
+		if n < firstKept || n > saves/2 || sizes[firstKept-1] != firstKept ||
+			sizes[n-2] < 2*firstKept || sizes[n-1] != saves {
+			h.Failf("the saves %v are kept; want the first %d, a few later ones, and the last", sizes, firstKept)
 		}
 	})
 }

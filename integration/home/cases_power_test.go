@@ -127,21 +127,21 @@ func (m Mount) appendUnsynced(path string, n int) error {
 	if err != nil {
 		return err
 	}
-	defer m.d.attrs.drop(st.Ino)
-	peer := m.d.node.FileAdminService
-	m.d.fs.FlushAll(m.ctx)
+	defer m.daemon.attrs.drop(st.Ino)
+	service := m.daemon.node.FileAdminService
+	m.daemon.fs.FlushAll(m.ctx)
 
-	note := blockstore.ExtentOwner{Ino: uint64(st.Ino), Off: st.Size, Session: peer.Session.ID.Load()}
+	owner := blockstore.ExtentOwner{Ino: uint64(st.Ino), Off: st.Size, Session: service.Session.ID.Load()}
 	data := make([]byte, extent.Ceil(int64(n)))
 	copy(data, newBytes(n))
-	stored, err := drive.BlockPoolAdapter{Pool: peer.Upkeep.Pool, Store: peer.Store}.Write(m.ctx, data, note, st.Layout,
-		false)
+	stored, err := drive.BlockPoolAdapter{Pool: service.Upkeep.Pool, Store: service.Store}.Write(
+		m.ctx, data, owner, st.Layout, false)
 	if err != nil {
 		return err
 	}
 
 	stored[0].Off = st.Size
-	_, err = peer.Delegations.Apply(m.ctx, meta.Commit{
+	_, err = service.Delegations.Apply(m.ctx, meta.Commit{
 		Ino:      st.Ino,
 		TruncGen: st.TruncGen,
 		Extents:  stored,
@@ -248,16 +248,16 @@ func TestLostTailOfFileInUseBecomesAHole(t *testing.T) {
 	const n, file = 64 * kiB, "/file"
 	old := oldBytes(n)
 	hole := make([]byte, n)
-	appends := func(d Mount) error { return d.Edit(file, writeNewBytes(2*n, n)) }
+	appendBytes := func(d Mount) error { return d.Edit(file, writeNewBytes(2*n, n)) }
 
 	for name, c := range map[string]struct {
-		use  func(Mount) error
-		away time.Duration
-		want []byte
+		program func(Mount) error
+		absence time.Duration
+		want    []byte
 	}{
 		"snapshot alone":      {func(Mount) error { return nil }, 0, old},
-		"append":              {appends, 3 * time.Minute, slices.Concat(old, hole, newBytes(n))},
-		"append, a short gap": {appends, 0, slices.Concat(old, hole, newBytes(n))},
+		"append":              {appendBytes, 3 * time.Minute, slices.Concat(old, hole, newBytes(n))},
+		"append, a short gap": {appendBytes, 0, slices.Concat(old, hole, newBytes(n))},
 		"overwrite": {func(d Mount) error { return d.Edit(file, writeNewBytes(n+n/4, n/4)) }, 0,
 			slices.Concat(old, hole[:n/4], newBytes(n/4), hole[:n/2])},
 		"overwrite and fsync": {func(d Mount) error {
@@ -277,8 +277,8 @@ func TestLostTailOfFileInUseBecomesAHole(t *testing.T) {
 				mustCtl(a, func(ctx context.Context, n *node.Node) (any, error) {
 					return n.CreateSnapshot(ctx, "/", "hourly", false)
 				})
-				h.Must(a.Use(c.use))
-				time.Sleep(c.away)
+				h.Must(a.Use(c.program))
+				time.Sleep(c.absence)
 				a.mustFailToRead("/.snapshots/hourly/file")
 
 				startAndAwaitReady(h, b)

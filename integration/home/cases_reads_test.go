@@ -71,14 +71,14 @@ func TestSequentialSmallFileReadsShareRoundTrips(t *testing.T) {
 		h.Must(laptop.Use(func(d Mount) error {
 			listed, err := d.List("/letters")
 			for i, names := range [][]string{created, listed, slices.Sorted(slices.Values(listed))} {
-				began := time.Now()
+				start := time.Now()
 				for _, name := range names {
 					if got, err := d.ReadFile("/letters/" + name); err != nil ||
 						!bytes.Equal(got, letterContent(name)) {
 						h.Failf("%s has other bytes: %v", name, err)
 					}
 				}
-				trips := float64(time.Since(began)) / float64(remoteRoundTrip) / float64(len(names))
+				trips := float64(time.Since(start)) / float64(remoteRoundTrip) / float64(len(names))
 				t.Logf("order %d: %.3f round trips for each file", i, trips)
 				if trips > 0.15 {
 					t.Fail()
@@ -97,32 +97,35 @@ func TestReadAheadFitsTheLink(t *testing.T) {
 			pc, laptop := startRemoteLaptopHome(h, rate)
 			h.Must(pc.Use(func(d Mount) error { return d.SaveFile("/film", make([]byte, 64*miB)) }))
 			part := make([]byte, 128<<10)
-			onLink := func(n int) time.Duration { return time.Duration(n) * 8 * time.Second / time.Duration(rate) }
+			transferTime := func(n int) time.Duration {
+				return time.Duration(n) * 8 * time.Second / time.Duration(rate)
+			}
 
-			play := func(f File, off, size int, mayWait time.Duration) {
-				began := time.Now()
-				for at := off; at < off+size; at += len(part) {
-					_, err := f.ReadAt(part, at)
+			checkRead := func(f File, off, size int, maxWait time.Duration) {
+				start := time.Now()
+				for pos := off; pos < off+size; pos += len(part) {
+					_, err := f.ReadAt(part, pos)
 					h.Must(err)
 				}
-				waited := time.Since(began) - onLink(size)
+				waited := time.Since(start) - transferTime(size)
 				t.Logf("%d Mbit: %d KiB took %v more than the link", rate/mbit, size>>10, waited)
-				if waited > mayWait {
+				if waited > maxWait {
 					t.Fail()
 				}
 			}
 
 			h.Must(laptop.Use(func(d Mount) error {
 				return d.Open("/film", func(f File) error {
-					play(f, 63*miB, len(part), time.Second) // opens the connections
+					checkRead(f, 63*miB, len(part), time.Second) // opens the connections
 					for _, off := range []int{48, 58, 53} {
-						play(f, off*miB, 4*len(part), 5*remoteRoundTrip)
+						checkRead(f, off*miB, 4*len(part), 5*remoteRoundTrip)
 					}
 					before := linkBytes(laptop, "received")
-					play(f, 0, 40*miB, 15*remoteRoundTrip+onLink(5*miB)) // bytes beyond its end share the link
+					// bytes beyond its end share the link
+					checkRead(f, 0, 40*miB, 15*remoteRoundTrip+transferTime(5*miB))
 					time.Sleep(5 * time.Second)
-					if more := linkBytes(laptop, "received") - before - 40*miB; more > float64(rate/8) {
-						t.Errorf("%.0f further bytes were on their way, which take more than a second", more)
+					if extraBytes := linkBytes(laptop, "received") - before - 40*miB; extraBytes > float64(rate/8) {
+						t.Errorf("%.0f further bytes were on their way, which take more than a second", extraBytes)
 					}
 					return nil
 				})
@@ -136,26 +139,26 @@ func TestChecksReadEachExtentOnce(t *testing.T) {
 		m := h.Add(serverHardware, nil)
 		s := &scenario{Home: h, members: []*Machine{m}}
 
-		var read atomic.Int64
+		var bytesRead atomic.Int64
 		defer m.SystemDisk().OnRequest(func(c disk.Syscall) error {
 			if c.Op == disk.OpRead {
-				read.Add(c.N)
+				bytesRead.Add(c.N)
 			}
 			return nil
 		})()
 
-		once := func(what string, size int, check func()) {
-			read.Store(0)
+		expectReadOnce := func(what string, size int, check func()) {
+			bytesRead.Store(0)
 			check()
-			each := float64(read.Load()) / float64(size)
-			t.Logf("%s: %.2f bytes for each byte", what, each)
-			if each < 1 || each > 1.1 {
+			ratio := float64(bytesRead.Load()) / float64(size)
+			t.Logf("%s: %.2f bytes for each byte", what, ratio)
+			if ratio < 1 || ratio > 1.1 {
 				t.Fail()
 			}
 		}
 
 		letters := writePackedLetters(m, 100)
-		once("fsck of a pack", len(letters)*letterBytes, func() { s.fsck() })
+		expectReadOnce("fsck of a pack", len(letters)*letterBytes, func() { s.fsck() })
 
 		h.Must(m.Use(func(d Mount) error {
 			h.Must(d.SaveFile("/image", make([]byte, 4*miB)))
@@ -166,13 +169,13 @@ func TestChecksReadEachExtentOnce(t *testing.T) {
 				return f.Sync()
 			})
 		}))
-		once("fsck", 4*miB+len(letters)*letterBytes, func() { s.fsck() })
-		once("where", 4*miB, func() { extentsOf(m, "/image") })
+		expectReadOnce("fsck", 4*miB+len(letters)*letterBytes, func() { s.fsck() })
+		expectReadOnce("where", 4*miB, func() { extentsOf(m, "/image") })
 
-		m.Rot(extentsOf(m, "/image")[0].ID)
-		m.Rot(extentsOf(m, "/letters/"+letters[0])[0].ID)
-		if found := s.fsck().Damaged; len(found) != 2 {
-			t.Errorf("fsck names %+v", found)
+		m.CorruptExtent(extentsOf(m, "/image")[0].ID)
+		m.CorruptExtent(extentsOf(m, "/letters/"+letters[0])[0].ID)
+		if damaged := s.fsck().Damaged; len(damaged) != 2 {
+			t.Errorf("fsck names %+v", damaged)
 		}
 		for i, e := range extentsOf(m, "/image") {
 			if (e.Replicas[0].State == "ok") == (i == 0) {
@@ -186,13 +189,13 @@ func TestWritersAvoidAESForAMemberThatIsOff(t *testing.T) {
 	Run(t, func(h *Home) {
 		pc := h.Add(serverHardware, nil)
 
-		expect := func(path string, chaCha bool) {
+		expectCipher := func(path string, chaCha bool) {
 			h.Must(pc.Use(func(d Mount) error { return d.SaveFile(path, letterContent(path)) }))
 			h.Must(pc.Ctl(func(ctx context.Context, n *node.Node) error {
 				return n.WithInode(ctx, path, func(v *meta.MaintenanceQueryView, st meta.Inode) error {
-					m, err := v.Extents(st.Ino, 0, st.Size)
-					if err == nil && (m[0].Location.Key%2 == 1) != chaCha {
-						t.Errorf("%s has the key %d", path, m[0].Location.Key)
+					extents, err := v.Extents(st.Ino, 0, st.Size)
+					if err == nil && (extents[0].Location.Key%2 == 1) != chaCha {
+						t.Errorf("%s has the key %d", path, extents[0].Location.Key)
 					}
 					return err
 				})
@@ -200,22 +203,22 @@ func TestWritersAvoidAESForAMemberThatIsOff(t *testing.T) {
 		}
 
 		board := h.Build(serverHardware, pc)
-		start := func(noAES bool) {
+		startBoard := func(noAES bool) {
 			board.Configure = func(c *node.Config) { c.Machine.NoAES = noAES }
 			board.Start()
 			h.Await("the drive is healthy", board.Healthy)
 			time.Sleep(time.Second)
 		}
 
-		start(true)
+		startBoard(true)
 		board.Stop()
 		pc.Stop()
 		pc.Start()
 		h.Await("the PC serves", pc.Ready)
 
-		expect("/for the board", true)
-		start(false)
-		expect("/for its successor", !crypt.HasAES())
+		expectCipher("/for the board", true)
+		startBoard(false)
+		expectCipher("/for its successor", !crypt.HasAES())
 	})
 }
 
@@ -242,7 +245,7 @@ func TestFsckFindsDamageInAFileThatChanges(t *testing.T) {
 			h.Must(overwrite(i, i+1))
 		}
 		time.Sleep(5 * time.Second)
-		h.Must(errUnless(pc.Rot(extentsOf(pc, "/image")[0].ID)))
+		h.Must(errUnless(pc.CorruptExtent(extentsOf(pc, "/image")[0].ID)))
 
 		defer pc.SystemDisk().OnRequest(func(c disk.Syscall) error {
 			if c.Op == disk.OpRead {
@@ -251,18 +254,18 @@ func TestFsckFindsDamageInAFileThatChanges(t *testing.T) {
 			return nil
 		})()
 
-		written := make(chan error, 1)
-		time.AfterFunc(10*remoteRoundTrip, func() { written <- overwrite(0, 40) }) // also divides the damaged piece
-		found := mustCtl(laptop, func(ctx context.Context, n *node.Node) (admin.Fsck, error) {
+		writeResult := make(chan error, 1)
+		time.AfterFunc(10*remoteRoundTrip, func() { writeResult <- overwrite(0, 40) }) // also divides the damaged piece
+		report := mustCtl(laptop, func(ctx context.Context, n *node.Node) (admin.Fsck, error) {
 			return n.Fsck(ctx, "/image", false)
 		})
 
-		if len(written) == 0 {
+		if len(writeResult) == 0 {
 			t.Error("fsck ended too early for this test")
 		}
-		h.Must(<-written)
-		if d := found.Damaged; found.Bad != 1 || len(d) != 1 || len(d[0].Ranges) != 1 || d[0].Ranges[0].Offset != 0 {
-			t.Errorf("fsck finds %+v", found)
+		h.Must(<-writeResult)
+		if d := report.Damaged; report.Bad != 1 || len(d) != 1 || len(d[0].Ranges) != 1 || d[0].Ranges[0].Offset != 0 {
+			t.Errorf("fsck finds %+v", report)
 		}
 	})
 }

@@ -18,26 +18,26 @@ import (
 )
 
 // recoverWithout cuts a survivor off, recovers the drive there, and removes the others, which still run.
-func (c *homeFixture) recoverWithout(survivor *Machine, others ...*Machine) {
-	survivor.Move(1)
-	c.members = []*Machine{survivor}
-	c.recoverFrom(c.members)
+func (h *homeFixture) recoverWithout(survivor *Machine, others ...*Machine) {
+	survivor.SetSide(1)
+	h.members = []*Machine{survivor}
+	h.recoverFrom(h.members)
 	for _, m := range others {
-		c.removePeerFrom(survivor, m)
+		h.removePeerFrom(survivor, m)
 	}
 }
 
-func (c *homeFixture) removePeerFrom(by, m *Machine) {
-	c.Await(by.Name+" removes "+m.Name, func() error {
-		return by.Ctl(func(ctx context.Context, n *node.Node) error {
+func (h *homeFixture) removePeerFrom(remover, m *Machine) {
+	h.Await(remover.Name+" removes "+m.Name, func() error {
+		return remover.Ctl(func(ctx context.Context, n *node.Node) error {
 			_, err := n.RemovePeer(ctx, admin.RemoveAsk{Peer: m.Name})
 			return err
 		})
 	})
 }
 
-func (c *homeFixture) awaitReason(m *Machine, text string) {
-	c.Await(m.Name+" says "+text, func() error {
+func (h *homeFixture) awaitReason(m *Machine, text string) {
+	h.Await(m.Name+" says "+text, func() error {
 		s, err := m.Status()
 		if err == nil && !strings.Contains(s.Cluster.Reason, text) {
 			return errors.New(s.Cluster.Reason)
@@ -46,12 +46,12 @@ func (c *homeFixture) awaitReason(m *Machine, text string) {
 	})
 }
 
-func (c *homeFixture) checkUnsentFiles(m *Machine, want ...string) {
-	c.Must(m.Ctl(func(ctx context.Context, n *node.Node) error {
-		u, err := n.UnsentFiles(ctx)
-		slices.Sort(u.Paths)
-		if err == nil && !slices.Equal(u.Paths, want) {
-			c.Failf("the unsent files are %+v, want %q", u, want)
+func (h *homeFixture) checkUnsentFiles(m *Machine, want ...string) {
+	h.Must(m.Ctl(func(ctx context.Context, n *node.Node) error {
+		unsent, err := n.UnsentFiles(ctx)
+		slices.Sort(unsent.Paths)
+		if err == nil && !slices.Equal(unsent.Paths, want) {
+			h.Failf("the unsent files are %+v, want %q", unsent, want)
 		}
 		return err
 	}))
@@ -59,88 +59,88 @@ func (c *homeFixture) checkUnsentFiles(m *Machine, want ...string) {
 
 func TestRemovedServerBecomesReadOnly(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
-	runWithServers(t, 2, func(c *homeFixture) {
-		old := c.first
-		desktop := c.members[1]
-		c.save(old, "/before", 10*kiB)
+	runWithServers(t, 2, func(h *homeFixture) {
+		removed := h.first
+		desktop := h.members[1]
+		h.save(removed, "/before", 10*kiB)
 
-		c.recoverWithout(desktop, old)
-		c.save(old, "/apart", 10*kiB)
-		desktop.Move(0)
-		c.awaitReason(old, "has removed this peer")
+		h.recoverWithout(desktop, removed)
+		h.save(removed, "/apart", 10*kiB)
+		desktop.SetSide(0)
+		h.awaitReason(removed, "has removed this peer")
 
-		check := func() {
-			c.Must(old.Use(func(d Mount) error {
+		checkReadOnly := func() {
+			h.Must(removed.Use(func(d Mount) error {
 				for _, err := range []error{d.Mkdir("/new"), d.SaveFile("/new", nil), d.SaveFile("/apart", nil)} {
 					if !errors.Is(err, fault.ReadOnly) {
-						c.Failf("a change on the removed server: %v", err)
+						h.Failf("a change on the removed server: %v", err)
 					}
 				}
 				return nil
 			}))
-			if s, _ := old.Status(); s.Self.Ready || !s.Self.Removed || !strings.Contains(s.Self.Next, ": dfsd ") {
-				c.Failf("its status is %+v", s.Self)
+			if s, _ := removed.Status(); s.Self.Ready || !s.Self.Removed || !strings.Contains(s.Self.Next, ": dfsd ") {
+				h.Failf("its status is %+v", s.Self)
 			}
-			c.checkSaved(old)
-			c.checkUnsentFiles(old, "/apart")
+			h.checkSaved(removed)
+			h.checkUnsentFiles(removed, "/apart")
 		}
 
-		check()
+		checkReadOnly()
 
-		desktop.Move(1)
-		c.CutPower(old)
-		old.Start()
+		desktop.SetSide(1)
+		h.CutPower(removed)
+		removed.Start()
 		time.Sleep(20 * time.Second)
-		check()
+		checkReadOnly()
 
-		c.removePeerFrom(old, desktop) // its owner wants two drives
-		c.Await("it serves again", old.Ready)
-		c.save(old, "/own", kiB)
+		h.removePeerFrom(removed, desktop) // its owner wants two drives
+		h.Await("it serves again", removed.Ready)
+		h.save(removed, "/own", kiB)
 	})
 }
 
 func TestRemovedVotersServeOnlyWhileTheyHaveQuorum(t *testing.T) {
 	testenv.NeedAll(t, "it simulates a long scenario")
-	runWithServers(t, 3, func(c *homeFixture) {
-		second, third := c.members[1], c.members[2]
-		c.recoverWithout(third, c.first, second)
-		third.Move(0)
-		c.awaitReason(c.first, "has removed this peer")
+	runWithServers(t, 3, func(h *homeFixture) {
+		second, third := h.members[1], h.members[2]
+		h.recoverWithout(third, h.first, second)
+		third.SetSide(0)
+		h.awaitReason(h.first, "has removed this peer")
 		time.Sleep(20 * time.Second)
-		c.save(c.first, "/a", kiB)
-		c.save(second, "/b", kiB)
+		h.save(h.first, "/a", kiB)
+		h.save(second, "/b", kiB)
 
-		second.Move(2)
-		c.awaitReason(c.first, "takes no more changes")
+		second.SetSide(2)
+		h.awaitReason(h.first, "takes no more changes")
 
-		second.Move(0)
-		c.Await("it serves again", c.first.Ready)
-		c.save(c.first, "/c", kiB)
+		second.SetSide(0)
+		h.Await("it serves again", h.first.Ready)
+		h.save(h.first, "/c", kiB)
 	})
 }
 
 func TestUnsentFilesAreListedWhileCutOff(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
-	runWithServers(t, 1, func(c *homeFixture) {
-		laptop := c.join(slowLaptop)
-		c.awaitHealth()
+	runWithServers(t, 1, func(h *homeFixture) {
+		laptop := h.join(slowLaptop)
+		h.awaitHealth()
 
-		c.Must(laptop.Use(func(d Mount) error {
-			c.Must(cmp.Or(d.Mkdir("/new"), d.SaveFile("/new/sent", []byte("sent"))))
-			c.checkUnsentFiles(laptop)
-			laptop.Move(1)
-			c.Must(d.Mkdir("/new/deep"))
-			c.writeWithoutSync(d, "/new/deep/letter", 20_000)
-			c.writeWithoutSync(d, "/new/note", 10)
+		h.Must(laptop.Use(func(d Mount) error {
+			h.Must(cmp.Or(d.Mkdir("/new"), d.SaveFile("/new/sent", []byte("sent"))))
+			h.checkUnsentFiles(laptop)
+			laptop.SetSide(1)
+			h.Must(d.Mkdir("/new/deep"))
+			h.writeWithoutSync(d, "/new/deep/letter", 20_000)
+			h.writeWithoutSync(d, "/new/note", 10)
 			return nil
 		}))
 
 		time.Sleep(20 * time.Second)
-		c.checkUnsentFiles(laptop, "/new/deep/letter", "/new/note")
+		h.checkUnsentFiles(laptop, "/new/deep/letter", "/new/note")
 
 		laptop.Stop()
 		laptop.Start()
 		time.Sleep(20 * time.Second)
-		c.checkUnsentFiles(laptop, "/new/deep/letter", "/new/note")
+		h.checkUnsentFiles(laptop, "/new/deep/letter", "/new/note")
 	})
 }

@@ -22,11 +22,11 @@ func TestDiskRemovalEvictsOnlyPartOfTheTrash(t *testing.T) {
 			h.Must(m.Use(func(d Mount) error { return cmp.Or(d.SaveFile(name, make([]byte, 1<<20)), d.Unlink(name)) }))
 		}
 
-		began := time.Now()
+		start := time.Now()
 		m.RemoveDisk()
 		s := mustCtl(m, func(ctx context.Context, n *node.Node) (admin.Status, error) { return n.Status(ctx) })
 		if s.Trash.Entries < 15 {
-			h.Failf("%d entries are left after %v", s.Trash.Entries, time.Since(began))
+			h.Failf("%d entries are left after %v", s.Trash.Entries, time.Since(start))
 		}
 	})
 }

@@ -23,7 +23,7 @@ func TestLastHolderCanLeaveAfterCorruptionAndRemoval(t *testing.T) {
 	}
 }
 
-func leaveAfterRotAndRemoval(h *Home, servers, holders, rotten int) {
+func leaveAfterRotAndRemoval(h *Home, servers, holders, corruptShard int) {
 	s := &scenario{Home: h, rng: newRandomSource(1), members: []*Machine{h.Add(serverHardware, nil)}}
 	for len(s.members) < servers {
 		s.members = append(s.members, h.Add(serverHardware, s.members[0]))
@@ -52,8 +52,8 @@ func leaveAfterRotAndRemoval(h *Home, servers, holders, rotten int) {
 	}
 
 	holder := func(shard int) *Machine { return byID[extent.Replicas[shard].Peer] }
-	if !holder(rotten).Rot(extent.ID[:len(extent.ID)-2]) { // the last byte is the number of a shard
-		s.Failf("%s lacks the extent", holder(rotten))
+	if !holder(corruptShard).CorruptExtent(extent.ID[:len(extent.ID)-2]) { // the last byte is the number of a shard
+		s.Failf("%s lacks the extent", holder(corruptShard))
 	}
 
 	holder(0).Crash()
@@ -70,8 +70,8 @@ func leaveAfterRotAndRemoval(h *Home, servers, holders, rotten int) {
 
 // checkLosesOneBlock: fsck names the file, whose other bytes can be read.
 func (s *scenario) checkLosesOneBlock(path string, data []byte) {
-	if found := s.fsck().Damaged; len(found) != 1 {
-		s.Failf("fsck names %+v", found)
+	if damaged := s.fsck().Damaged; len(damaged) != 1 {
+		s.Failf("fsck names %+v", damaged)
 	}
 
 	lost := 0

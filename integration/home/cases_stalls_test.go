@@ -38,10 +38,10 @@ func awaitAllHealthy(h *Home) {
 // The leader's disk stalls, and later that of a follower. Programs on the other machines go on.
 func TestStalledDiskIsAvoided(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
-	const promised = 2 * time.Second
+	const maxWait = 2 * time.Second
 	Run(t, func(h *Home) {
 		first := h.Add(serverHardware, nil)
-		all := []*Machine{first, h.Add(serverHardware, first), h.Add(serverHardware, first)}
+		servers := []*Machine{first, h.Add(serverHardware, first), h.Add(serverHardware, first)}
 		saved := new(savedFiles)
 		h.Await("all vote", func() error {
 			if slices.ContainsFunc(mustStatus(first).Peers, func(p admin.PeerStatus) bool { return !p.Voter }) {
@@ -50,42 +50,42 @@ func TestStalledDiskIsAvoided(t *testing.T) {
 			return nil
 		})
 
-		for _, leads := range []bool{true, false} {
+		for _, isLeader := range []bool{true, false} {
 			awaitAllHealthy(h)
-			i := slices.IndexFunc(all, func(m *Machine) bool {
+			i := slices.IndexFunc(servers, func(m *Machine) bool {
 				s := mustStatus(m)
-				return leads == (s.Cluster.Leader == s.Self.ID)
+				return isLeader == (s.Cluster.Leader == s.Self.ID)
 			})
-			sick := all[i]
-			well := slices.Delete(slices.Clone(all), i, i+1)
-			saved.save(sick, 100*kiB)
+			stalled := servers[i]
+			others := slices.Delete(slices.Clone(servers), i, i+1)
+			saved.save(stalled, 100*kiB)
 
-			answer := sick.SystemDisk().Hang()
-			defer answer()
+			resumeDisk := stalled.SystemDisk().Hang()
+			defer resumeDisk()
 			for n := range 8 {
-				began := time.Now()
-				saved.save(well[n%2], 100*kiB)
-				if time.Since(began) > promised {
-					h.Failf("a program has waited for %v", time.Since(began))
+				start := time.Now()
+				saved.save(others[n%2], 100*kiB)
+				if time.Since(start) > maxWait {
+					h.Failf("a program has waited for %v", time.Since(start))
 				}
 			}
 
-			for _, m := range all {
+			for _, m := range servers {
 				h.Await(m.Name+" reports the disk", func() error {
 					c := mustStatus(m).Cluster
 					if c.Health == admin.Healthy || !strings.Contains(c.Reason, datadir.NoAnswer) ||
-						c.Leader == "" || c.Leader == mustStatus(sick).Self.ID {
+						c.Leader == "" || c.Leader == mustStatus(stalled).Self.ID {
 						return fmt.Errorf("%+v", c)
 					}
 					return nil
 				})
 			}
-			h.Must(checkFilesReadable(well[0], saved.list()))
+			h.Must(checkFilesReadable(others[0], saved.list()))
 
-			answer()
+			resumeDisk()
 			awaitAllHealthy(h)
-			h.Must(checkFilesReadable(sick, saved.list()))
-			saved.save(sick, 100*kiB)
+			h.Must(checkFilesReadable(stalled, saved.list()))
+			saved.save(stalled, 100*kiB)
 		}
 	})
 }
@@ -97,14 +97,14 @@ func TestHangingExtraDiskIsAvoidedThenReused(t *testing.T) {
 		a := h.Add(Hardware{Capacity: roomyCapacity, Disk: 1 << 30, Link: serverHardware.Link}, nil)
 		b := h.Add(serverHardware, a)
 		saved := new(savedFiles)
-		state := func() string { return mustStatus(a).Self.Disks[1].State }
+		diskState := func() string { return mustStatus(a).Self.Disks[1].State }
 		saved.save(a, 100*kiB, 100*kiB, 100*kiB)
 
-		answer := a.FurtherDisk().Hang()
-		defer answer()
+		resumeDisk := a.ExtraDisk().Hang()
+		defer resumeDisk()
 		h.Await("the disk is out of use", func() error {
 			saved.save(a, 100*kiB)
-			if state() == admin.DiskOK {
+			if diskState() == admin.DiskOK {
 				return errors.New("it is in use")
 			}
 			return nil
@@ -116,37 +116,37 @@ func TestHangingExtraDiskIsAvoidedThenReused(t *testing.T) {
 		}
 		h.Must(checkFilesReadable(b, saved.list()))
 
-		answer()
+		resumeDisk()
 		awaitAllHealthy(h)
-		if state() != admin.DiskOK {
-			h.Failf("the disk is %s", state())
+		if diskState() != admin.DiskOK {
+			h.Failf("the disk is %s", diskState())
 		}
 
-		found := mustCtl(a, func(ctx context.Context, n *node.Node) (admin.Fsck, error) {
+		report := mustCtl(a, func(ctx context.Context, n *node.Node) (admin.Fsck, error) {
 			return n.Fsck(ctx, "/", false)
 		})
-		if found.Bad > 0 || len(found.Damaged) > 0 {
-			h.Failf("fsck finds %+v", found)
+		if report.Bad > 0 || len(report.Damaged) > 0 {
+			h.Failf("fsck finds %+v", report)
 		}
 	})
 }
 
 // sleepingDisk counts requests, and needs ten seconds to spin up.
 type sleepingDisk struct {
-	start                   sync.Once
-	up                      time.Time
+	spinUp                  sync.Once
+	readyAt                 time.Time
 	requests, read, written atomic.Int64
 }
 
-func (m *sleepingDisk) request(c disk.Syscall) error {
-	m.start.Do(func() { m.up = time.Now().Add(10 * time.Second) })
-	m.requests.Add(1)
+func (d *sleepingDisk) serveRequest(c disk.Syscall) error {
+	d.spinUp.Do(func() { d.readyAt = time.Now().Add(10 * time.Second) })
+	d.requests.Add(1)
 	if c.Op == disk.OpRead {
-		m.read.Add(c.N)
+		d.read.Add(c.N)
 	} else {
-		m.written.Add(c.N)
+		d.written.Add(c.N)
 	}
-	time.Sleep(time.Until(m.up))
+	time.Sleep(time.Until(d.readyAt))
 	return nil
 }
 
@@ -161,18 +161,18 @@ func TestIdleExtraDisksSleepAndWakeWithoutErrors(t *testing.T) {
 		saved := new(savedFiles)
 		awaitAllHealthy(h)
 		saved.save(laptop, miB)
-		old := saved.list()
+		oldFiles := saved.list()
 
 		time.Sleep(150 * time.Second)
-		for m, motor := range servers {
-			m.FurtherDisk().OnRequest(motor.request)
+		for m, extraDisk := range servers {
+			m.ExtraDisk().OnRequest(extraDisk.serveRequest)
 		}
 
 		laptop.Stop()
 		laptop.Start()
 		awaitAllHealthy(h)
-		for m, motor := range servers {
-			if motor.requests.Load() > 0 {
+		for m, extraDisk := range servers {
+			if extraDisk.requests.Load() > 0 {
 				h.Failf("the laptop has woken the disk of %s", m)
 			}
 		}
@@ -180,12 +180,12 @@ func TestIdleExtraDisksSleepAndWakeWithoutErrors(t *testing.T) {
 		var programs sync.WaitGroup
 		for _, m := range h.machines {
 			programs.Go(func() { saved.save(m, miB) })
-			programs.Go(func() { h.Must(checkFilesReadable(m, old)) })
+			programs.Go(func() { h.Must(checkFilesReadable(m, oldFiles)) })
 		}
 		programs.Wait()
 
-		for m, motor := range servers {
-			if read, written := motor.read.Load(), motor.written.Load(); read == 0 || written < 3*miB {
+		for m, extraDisk := range servers {
+			if read, written := extraDisk.read.Load(), extraDisk.written.Load(); read == 0 || written < 3*miB {
 				h.Failf("the disk of %s was left out: it has read %d bytes, and written %d", m, read, written)
 			}
 		}

@@ -28,30 +28,30 @@ type recoveryFixture struct {
 	saved                   savedFiles
 }
 
-func runRecoveryFixture(t *testing.T, play func(*recoveryFixture)) {
+func runRecoveryFixture(t *testing.T, test func(*recoveryFixture)) {
 	Run(t, func(h *Home) {
-		b := &recoveryFixture{server: h.Add(serverHardware, nil)}
-		b.desktop = h.Add(Hardware{Capacity: serverHardware.Capacity, Link: serverHardware.Link, Vote: cluster.VoteNo},
-			b.server)
-		b.laptop = h.Add(Hardware{Link: serverHardware.Link, Vote: cluster.VoteNo}, b.server)
-		b.scenario = &scenario{Home: h, members: slices.Clone(h.machines)}
+		fx := &recoveryFixture{server: h.Add(serverHardware, nil)}
+		fx.desktop = h.Add(Hardware{Capacity: serverHardware.Capacity, Link: serverHardware.Link, Vote: cluster.VoteNo},
+			fx.server)
+		fx.laptop = h.Add(Hardware{Link: serverHardware.Link, Vote: cluster.VoteNo}, fx.server)
+		fx.scenario = &scenario{Home: h, members: slices.Clone(h.machines)}
 
-		b.awaitHealth()
-		b.saved.save(b.desktop, 100*kiB)
-		b.Must(b.desktop.Use(func(d Mount) error {
+		fx.awaitHealth()
+		fx.saved.save(fx.desktop, 100*kiB)
+		fx.Must(fx.desktop.Use(func(d Mount) error {
 			return errors.Join(d.Mkdir("/sent"), d.SaveFile("/sent/letter", []byte("sent")))
 		}))
 		time.Sleep(2 * time.Second)
-		play(b)
+		test(fx)
 	})
 }
 
 // awaitRecovery repeats dfsctl cluster recover until its answer is the wanted one.
-func (b *recoveryFixture) awaitRecovery(m *Machine, yes bool, wanted func(admin.Recovery) bool) {
-	b.Await("the answer of "+m.Name, func() error {
+func (h *recoveryFixture) awaitRecovery(m *Machine, confirm bool, isWanted func(admin.Recovery) bool) {
+	h.Await("the answer of "+m.Name, func() error {
 		return m.Ctl(func(ctx context.Context, n *node.Node) error {
-			r, err := n.Recover(ctx, yes)
-			if err == nil && !wanted(r) {
+			r, err := n.Recover(ctx, confirm)
+			if err == nil && !isWanted(r) {
 				return fmt.Errorf("%+v", r)
 			}
 			return err
@@ -59,21 +59,21 @@ func (b *recoveryFixture) awaitRecovery(m *Machine, yes bool, wanted func(admin.
 	})
 }
 
-func (b *recoveryFixture) recoverOn(m *Machine) {
-	b.awaitRecovery(m, true, func(r admin.Recovery) bool { return r.Begun })
-	b.awaitRecovered(m)
+func (h *recoveryFixture) recoverOn(m *Machine) {
+	h.awaitRecovery(m, true, func(r admin.Recovery) bool { return r.Begun })
+	h.awaitRecovered(m)
 }
 
 // recoverWhileDesktopIsOff recovers on the laptop, which was on later than the desktop. The desktop stays off.
-func (b *recoveryFixture) recoverWhileDesktopIsOff() {
-	b.desktop.Stop()
-	b.saved.save(b.laptop, 100)
-	b.CutPower(b.server)
-	b.recoverOn(b.laptop)
+func (h *recoveryFixture) recoverWhileDesktopIsOff() {
+	h.desktop.Stop()
+	h.saved.save(h.laptop, 100)
+	h.CutPower(h.server)
+	h.recoverOn(h.laptop)
 }
 
-func (b *recoveryFixture) awaitRecovered(m *Machine) {
-	b.Await(m.Name+" serves the recovered drive", func() error {
+func (h *recoveryFixture) awaitRecovered(m *Machine) {
+	h.Await(m.Name+" serves the recovered drive", func() error {
 		s, err := m.Status()
 		if err == nil && (s.Cluster.Epoch == "0" || !s.Self.Ready) {
 			return fmt.Errorf("epoch %s: %s", s.Cluster.Epoch, s.Self.Reason)
@@ -82,91 +82,91 @@ func (b *recoveryFixture) awaitRecovered(m *Machine) {
 	})
 }
 
-func (b *recoveryFixture) awaitFiles() {
-	for _, m := range []*Machine{b.desktop, b.laptop} {
-		b.awaitRecovered(m)
-		b.Await("the files are back", func() error { return checkFilesReadable(m, b.saved.list()) })
+func (h *recoveryFixture) awaitFiles() {
+	for _, m := range []*Machine{h.desktop, h.laptop} {
+		h.awaitRecovered(m)
+		h.Await("the files are back", func() error { return checkFilesReadable(m, h.saved.list()) })
 	}
 }
 
-func (b *recoveryFixture) rejoin(m *Machine, epoch string, yes bool) admin.Rejoin {
+func (h *recoveryFixture) rejoin(m *Machine, epoch string, confirm bool) admin.Rejoin {
 	return mustCtl(m, func(ctx context.Context, n *node.Node) (admin.Rejoin, error) {
-		return n.Rejoin(ctx, epoch, yes)
+		return n.Rejoin(ctx, epoch, confirm)
 	})
 }
 
 // requireRejoinBlocked requires that m stays on the old drive, and says why.
-func (b *recoveryFixture) requireRejoinBlocked(m *Machine, why string) {
+func (h *recoveryFixture) requireRejoinBlocked(m *Machine, reason string) {
 	time.Sleep(30 * time.Second)
-	if r := b.rejoin(m, "", false); r.Epoch != "0" || !strings.Contains(r.Obstacle, why) {
-		b.Failf("%s should wait, because of %q: %+v", m, why, r)
+	if r := h.rejoin(m, "", false); r.Epoch != "0" || !strings.Contains(r.Obstacle, reason) {
+		h.Failf("%s should wait, because of %q: %+v", m, reason, r)
 	}
 }
 
 // requireRejoinDoubted is requireRejoinBlocked for a reason that also keeps setup from proposing the rejoin.
-func (b *recoveryFixture) requireRejoinDoubted(m *Machine, why string) {
-	b.requireRejoinBlocked(m, why)
-	if r := b.rejoin(m, "", false); !strings.Contains(r.Doubt, why) {
-		b.Failf("%s should doubt the recovered drive, because of %q: %+v", m, why, r)
+func (h *recoveryFixture) requireRejoinDoubted(m *Machine, reason string) {
+	h.requireRejoinBlocked(m, reason)
+	if r := h.rejoin(m, "", false); !strings.Contains(r.Doubt, reason) {
+		h.Failf("%s should doubt the recovered drive, because of %q: %+v", m, reason, r)
 	}
 }
 
-func (b *recoveryFixture) removeServer(alsoLost ...string) error {
-	return b.laptop.Ctl(func(ctx context.Context, n *node.Node) error {
-		_, err := n.RemovePeer(ctx, admin.RemoveAsk{Peer: b.server.Name, AlsoLost: alsoLost})
+func (h *recoveryFixture) removeServer(alsoLost ...string) error {
+	return h.laptop.Ctl(func(ctx context.Context, n *node.Node) error {
+		_, err := n.RemovePeer(ctx, admin.RemoveAsk{Peer: h.server.Name, AlsoLost: alsoLost})
 		return err
 	})
 }
 
 func TestRecoveryOnNewestSurvivorBringsOthersAlong(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
-	runRecoveryFixture(t, func(b *recoveryFixture) {
-		b.desktop.Stop()
-		b.saved.save(b.laptop, 100)
-		b.CutPower(b.server)
-		b.desktop.Start()
+	runRecoveryFixture(t, func(h *recoveryFixture) {
+		h.desktop.Stop()
+		h.saved.save(h.laptop, 100)
+		h.CutPower(h.server)
+		h.desktop.Start()
 
-		b.awaitRecovery(b.desktop, false, func(r admin.Recovery) bool { return r.Newest == b.laptop.Name })
-		b.recoverOn(b.laptop)
-		b.awaitFiles()
+		h.awaitRecovery(h.desktop, false, func(r admin.Recovery) bool { return r.Newest == h.laptop.Name })
+		h.recoverOn(h.laptop)
+		h.awaitFiles()
 
-		b.Await("the server is removed", func() error { return b.removeServer() })
-		if r := b.rejoin(b.desktop, "", true); !r.Already || r.Begun {
-			b.Failf("a further rejoin: %+v", r)
+		h.Await("the server is removed", func() error { return h.removeServer() })
+		if r := h.rejoin(h.desktop, "", true); !r.Already || r.Begun {
+			h.Failf("a further rejoin: %+v", r)
 		}
 	})
 }
 
 func TestSurvivorRejoinsRecoveredDriveAutomatically(t *testing.T) {
 	testenv.NeedAll(t, "starts many daemons")
-	for name, play := range map[string]func(*recoveryFixture){
-		"while it runs": func(b *recoveryFixture) {
-			b.saved.save(b.laptop, 100)
-			b.CutPower(b.server)
-			b.recoverOn(b.laptop)
+	for name, runCase := range map[string]func(*recoveryFixture){
+		"while it runs": func(h *recoveryFixture) {
+			h.saved.save(h.laptop, 100)
+			h.CutPower(h.server)
+			h.recoverOn(h.laptop)
 		},
-		"after a power cut": func(b *recoveryFixture) {
+		"after a power cut": func(h *recoveryFixture) {
 			time.Sleep(time.Minute)
-			b.CutPower(b.desktop)
-			b.saved.save(b.laptop, 100)
-			b.CutPower(b.server)
-			b.recoverOn(b.laptop)
-			b.desktop.Start()
+			h.CutPower(h.desktop)
+			h.saved.save(h.laptop, 100)
+			h.CutPower(h.server)
+			h.recoverOn(h.laptop)
+			h.desktop.Start()
 		},
-		"and nothing is called lost before": func(b *recoveryFixture) {
-			b.recoverWhileDesktopIsOff()
+		"and nothing is called lost before": func(h *recoveryFixture) {
+			h.recoverWhileDesktopIsOff()
 			time.Sleep(30 * time.Second)
-			next := fault.NextStep(b.removeServer())
-			if !strings.Contains(next, "start "+b.desktop.Name) || strings.Contains(next, "--force-lost") {
-				b.Failf("the advice is %q", next)
+			next := fault.NextStep(h.removeServer())
+			if !strings.Contains(next, "start "+h.desktop.Name) || strings.Contains(next, "--force-lost") {
+				h.Failf("the advice is %q", next)
 			}
-			b.desktop.Start()
+			h.desktop.Start()
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			runRecoveryFixture(t, func(b *recoveryFixture) {
-				play(b)
-				b.awaitFiles()
+			runRecoveryFixture(t, func(h *recoveryFixture) {
+				runCase(h)
+				h.awaitFiles()
 			})
 		})
 	}
@@ -174,202 +174,202 @@ func TestSurvivorRejoinsRecoveredDriveAutomatically(t *testing.T) {
 
 func TestUnsafeRejoinWaitsForOperator(t *testing.T) {
 	testenv.NeedAll(t, "starts many daemons")
-	for name, play := range map[string]func(*recoveryFixture){
-		"newer changes":      (*recoveryFixture).newerChanges,
-		"another history":    (*recoveryFixture).anotherHistory,
-		"unsent bytes":       (*recoveryFixture).unsentBytes,
-		"a sealed journal":   (*recoveryFixture).sealedJournal,
-		"no admin":           (*recoveryFixture).noAdmin,
-		"never an admin":     (*recoveryFixture).neverAnAdmin,
-		"given up by name":   (*recoveryFixture).givenUpByName,
-		"the server is back": (*recoveryFixture).serverIsBack,
-		"undone by hand":     (*recoveryFixture).undoneByHand,
-		"undone by a rejoin": (*recoveryFixture).undoneByARejoin,
+	for name, runCase := range map[string]func(*recoveryFixture){
+		"newer changes":      (*recoveryFixture).checkNewerChangesBlock,
+		"another history":    (*recoveryFixture).checkOtherHistoryBlocks,
+		"unsent bytes":       (*recoveryFixture).checkUnsentBytesBlock,
+		"a sealed journal":   (*recoveryFixture).checkSealedJournalBlocks,
+		"no admin":           (*recoveryFixture).checkDemotedAdminBlocks,
+		"never an admin":     (*recoveryFixture).checkNonAdminBlocks,
+		"given up by name":   (*recoveryFixture).checkGivenUpPeerWaits,
+		"the server is back": (*recoveryFixture).checkReturnedServerBlocks,
+		"undone by hand":     (*recoveryFixture).checkManualUndoBlocks,
+		"undone by a rejoin": (*recoveryFixture).checkUndoByRejoinBlocks,
 	} {
-		t.Run(name, func(t *testing.T) { runRecoveryFixture(t, play) })
+		t.Run(name, func(t *testing.T) { runRecoveryFixture(t, runCase) })
 	}
 }
 
-func (b *recoveryFixture) newerChanges() {
-	b.laptop.Stop()
-	b.Must(b.desktop.Use(func(d Mount) error { return d.SaveFile("/newer", []byte("newer")) }))
-	b.CutPower(b.server)
-	b.desktop.Move(1)
-	b.laptop.Start()
+func (h *recoveryFixture) checkNewerChangesBlock() {
+	h.laptop.Stop()
+	h.Must(h.desktop.Use(func(d Mount) error { return d.SaveFile("/newer", []byte("newer")) }))
+	h.CutPower(h.server)
+	h.desktop.SetSide(1)
+	h.laptop.Start()
 
-	b.recoverOn(b.laptop)
-	b.desktop.Move(0)
-	b.requireRejoinBlocked(b.desktop, "changes that the recovered drive lacks")
-	b.awaitRecovery(b.desktop, true, func(r admin.Recovery) bool {
+	h.recoverOn(h.laptop)
+	h.desktop.SetSide(0)
+	h.requireRejoinBlocked(h.desktop, "changes that the recovered drive lacks")
+	h.awaitRecovery(h.desktop, true, func(r admin.Recovery) bool {
 		return strings.Contains(r.Refused, "recovered already")
 	})
 
-	b.rejoin(b.desktop, "", true)
-	b.awaitFiles()
+	h.rejoin(h.desktop, "", true)
+	h.awaitFiles()
 }
 
-// anotherHistory sets the server back, so that the desktop only seems to be behind.
-func (b *recoveryFixture) anotherHistory() {
-	b.laptop.Stop()
-	earlier := b.server.Backup()
-	b.saved.save(b.desktop, 100)
+// checkOtherHistoryBlocks sets the server back, so that the desktop only seems to be behind.
+func (h *recoveryFixture) checkOtherHistoryBlocks() {
+	h.laptop.Stop()
+	backup := h.server.Backup()
+	h.saved.save(h.desktop, 100)
 
-	b.desktop.Stop()
-	b.server.Stop()
-	b.server.Restore(earlier)
-	b.server.Start()
-	b.laptop.Start()
-	b.Await("it serves", b.laptop.Ready)
+	h.desktop.Stop()
+	h.server.Stop()
+	h.server.Restore(backup)
+	h.server.Start()
+	h.laptop.Start()
+	h.Await("it serves", h.laptop.Ready)
 
-	b.saved.save(b.laptop, slices.Repeat([]int{100}, 20)...)
-	b.CutPower(b.server)
-	b.recoverOn(b.laptop)
-	b.desktop.Start()
+	h.saved.save(h.laptop, slices.Repeat([]int{100}, 20)...)
+	h.CutPower(h.server)
+	h.recoverOn(h.laptop)
+	h.desktop.Start()
 
-	b.requireRejoinBlocked(b.desktop, "changes that the recovered drive lacks")
-	if r := b.rejoin(b.desktop, "", false); r.Entries > 0 {
-		b.Failf("its log is longer: %+v", r)
+	h.requireRejoinBlocked(h.desktop, "changes that the recovered drive lacks")
+	if r := h.rejoin(h.desktop, "", false); r.Entries > 0 {
+		h.Failf("its log is longer: %+v", r)
 	}
 }
 
-func (b *recoveryFixture) unsentBytes() {
+func (h *recoveryFixture) checkUnsentBytesBlock() {
 	waited := false
-	err := b.desktop.Use(func(d Mount) error {
+	err := h.desktop.Use(func(d Mount) error {
 		return d.Create("/open", func(f File) error {
-			b.saved.save(b.laptop, 100)
-			b.Must(f.WriteAt([]byte("only in memory"), 0))
-			b.CutPower(b.server)
-			b.recoverOn(b.laptop)
-			b.requireRejoinBlocked(b.desktop, "not sent yet")
-			if r := b.rejoin(b.desktop, "", false); !slices.Equal(r.Open, []string{"/open"}) {
-				b.Failf("the preview names %q", r.Open)
+			h.saved.save(h.laptop, 100)
+			h.Must(f.WriteAt([]byte("only in memory"), 0))
+			h.CutPower(h.server)
+			h.recoverOn(h.laptop)
+			h.requireRejoinBlocked(h.desktop, "not sent yet")
+			if r := h.rejoin(h.desktop, "", false); !slices.Equal(r.Open, []string{"/open"}) {
+				h.Failf("the preview names %q", r.Open)
 			}
 			waited = true
 			return nil
 		})
 	})
 	if !waited {
-		b.Must(err)
+		h.Must(err)
 	}
 }
 
-func (b *recoveryFixture) sealedJournal() {
-	b.Must(b.desktop.Use(func(d Mount) error {
-		b.Must(errors.Join(d.Mkdir("/new"), d.SaveFile("/new/first", []byte("sent"))))
-		b.desktop.Move(1)
+func (h *recoveryFixture) checkSealedJournalBlocks() {
+	h.Must(h.desktop.Use(func(d Mount) error {
+		h.Must(errors.Join(d.Mkdir("/new"), d.SaveFile("/new/first", []byte("sent"))))
+		h.desktop.SetSide(1)
 		return d.Create("/new/second", func(f File) error { return f.WriteAt([]byte("unsent"), 0) })
 	}))
 
-	b.recoverWhileDesktopIsOff()
-	b.desktop.Move(0)
-	b.desktop.Start()
-	b.requireRejoinBlocked(b.desktop, "not sent yet")
+	h.recoverWhileDesktopIsOff()
+	h.desktop.SetSide(0)
+	h.desktop.Start()
+	h.requireRejoinBlocked(h.desktop, "not sent yet")
 }
 
-// noAdmin cuts the desktop's power, so that only its log may know the laptop's role.
-func (b *recoveryFixture) noAdmin() {
-	b.desktop.Stop()
-	b.desktop.Start()
-	b.awaitHealth()
+// checkDemotedAdminBlocks cuts the desktop's power, so that only its log may know the laptop's role.
+func (h *recoveryFixture) checkDemotedAdminBlocks() {
+	h.desktop.Stop()
+	h.desktop.Start()
+	h.awaitHealth()
 
-	mustCtl(b.server, func(ctx context.Context, n *node.Node) (admin.PeerRole, error) {
-		return n.SetRole(ctx, admin.PeerRole{Peer: b.laptop.Name, Role: "user"})
+	mustCtl(h.server, func(ctx context.Context, n *node.Node) (admin.PeerRole, error) {
+		return n.SetRole(ctx, admin.PeerRole{Peer: h.laptop.Name, Role: "user"})
 	})
-	b.recoverAsUser(b.laptop)
+	h.recoverAsUser(h.laptop)
 }
 
-func (b *recoveryFixture) neverAnAdmin() {
-	b.laptop.Stop()
+func (h *recoveryFixture) checkNonAdminBlocks() {
+	h.laptop.Stop()
 
-	guest := b.Build(Hardware{Link: serverHardware.Link}, b.server)
-	guest.token = mustCtl(b.server, func(ctx context.Context, n *node.Node) (string, error) {
+	guest := h.Build(Hardware{Link: serverHardware.Link}, h.server)
+	guest.token = mustCtl(h.server, func(ctx context.Context, n *node.Node) (string, error) {
 		t, err := n.CreateToken(ctx, admin.TokenAsk{Uses: 1, Role: "user"})
 		return t.Text, err
 	})
 
 	guest.Start()
-	b.Await("it serves", guest.Ready)
+	h.Await("it serves", guest.Ready)
 	time.Sleep(time.Minute)
-	b.recoverAsUser(guest)
+	h.recoverAsUser(guest)
 }
 
-func (b *recoveryFixture) recoverAsUser(m *Machine) {
-	b.saved.save(b.server, 100, 100)
-	b.CutPower(b.desktop)
-	b.saved.save(b.server, 100)
+func (h *recoveryFixture) recoverAsUser(m *Machine) {
+	h.saved.save(h.server, 100, 100)
+	h.CutPower(h.desktop)
+	h.saved.save(h.server, 100)
 	time.Sleep(10 * time.Second)
 
-	b.CutPower(b.server)
-	b.recoverOn(m)
-	b.desktop.Start()
-	b.requireRejoinDoubted(b.desktop, "admin")
+	h.CutPower(h.server)
+	h.recoverOn(m)
+	h.desktop.Start()
+	h.requireRejoinDoubted(h.desktop, "admin")
 }
 
-func (b *recoveryFixture) givenUpByName() {
-	b.recoverWhileDesktopIsOff()
+func (h *recoveryFixture) checkGivenUpPeerWaits() {
+	h.recoverWhileDesktopIsOff()
 	time.Sleep(30 * time.Second)
-	if next := fault.NextStep(b.removeServer(b.desktop.Name)); !strings.Contains(next, "--force-lost") {
-		b.Failf("the advice is %q", next)
+	if next := fault.NextStep(h.removeServer(h.desktop.Name)); !strings.Contains(next, "--force-lost") {
+		h.Failf("the advice is %q", next)
 	}
 
-	b.laptop.Stop()
-	b.laptop.Start()
-	b.desktop.Start()
-	b.requireRejoinBlocked(b.desktop, "it was given up")
+	h.laptop.Stop()
+	h.laptop.Start()
+	h.desktop.Start()
+	h.requireRejoinBlocked(h.desktop, "it was given up")
 }
 
-func (b *recoveryFixture) serverIsBack() {
-	b.recoverWhileDesktopIsOff()
-	b.server.Start()
-	b.requireRejoinBlocked(b.server, "it was given up")
+func (h *recoveryFixture) checkReturnedServerBlocks() {
+	h.recoverWhileDesktopIsOff()
+	h.server.Start()
+	h.requireRejoinBlocked(h.server, "it was given up")
 
-	b.desktop.Start()
-	b.requireRejoinDoubted(b.desktop, "still runs")
-	b.rejoin(b.server, "", true)
-	b.awaitFiles()
+	h.desktop.Start()
+	h.requireRejoinDoubted(h.desktop, "still runs")
+	h.rejoin(h.server, "", true)
+	h.awaitFiles()
 }
 
-// undoneByHand follows cluster/recovery/DESIGN.md.
-func (b *recoveryFixture) undoneByHand() {
-	b.recoverWhileDesktopIsOff()
-	b.desktop.Start()
-	b.awaitFiles()
+// checkManualUndoBlocks follows cluster/recovery/DESIGN.md.
+func (h *recoveryFixture) checkManualUndoBlocks() {
+	h.recoverWhileDesktopIsOff()
+	h.desktop.Start()
+	h.awaitFiles()
 
-	b.desktop.Stop()
-	disks := b.desktop.Backup()
-	data := filepath.Join(disks.dir, "data")
+	h.desktop.Stop()
+	backup := h.desktop.Backup()
+	data := filepath.Join(backup.dir, "data")
 	for _, part := range []string{"log", "state", "checkpoint", "journal"} {
-		b.Must(os.RemoveAll(filepath.Join(data, part)))
+		h.Must(os.RemoveAll(filepath.Join(data, part)))
 		err := os.Rename(filepath.Join(recovery.AsideDirs(data)[0], part), filepath.Join(data, part))
 		if !os.IsNotExist(err) {
-			b.Must(err)
+			h.Must(err)
 		}
 	}
-	b.Must(os.Remove(filepath.Join(data, "identity", "epoch.json")))
+	h.Must(os.Remove(filepath.Join(data, "identity", "epoch.json")))
 
-	b.desktop.Restore(disks)
-	b.desktop.RemoveAside()
-	b.desktop.Start()
-	b.requireRejoinDoubted(b.desktop, "undone")
+	h.desktop.Restore(backup)
+	h.desktop.RemoveAside()
+	h.desktop.Start()
+	h.requireRejoinDoubted(h.desktop, "undone")
 }
 
-func (b *recoveryFixture) undoneByARejoin() {
-	b.saved.save(b.laptop, 100)
-	b.server.Move(1)
-	b.recoverOn(b.laptop)
-	b.awaitFiles()
+func (h *recoveryFixture) checkUndoByRejoinBlocks() {
+	h.saved.save(h.laptop, 100)
+	h.server.SetSide(1)
+	h.recoverOn(h.laptop)
+	h.awaitFiles()
 
-	b.server.Move(0)
-	b.requireRejoinBlocked(b.server, "it was given up")
-	if r := b.rejoin(b.desktop, "0", true); !slices.Equal(r.Followers, []string{b.laptop.Name}) {
-		b.Failf("it waits for %q", r.Followers)
+	h.server.SetSide(0)
+	h.requireRejoinBlocked(h.server, "it was given up")
+	if r := h.rejoin(h.desktop, "0", true); !slices.Equal(r.Followers, []string{h.laptop.Name}) {
+		h.Failf("it waits for %q", r.Followers)
 	}
 
-	b.requireRejoinDoubted(b.desktop, "undone")
-	if s, err := b.desktop.Status(); err != nil || !strings.Contains(s.Self.Reason, "--epoch 0") {
-		b.Failf("its status says %q, %v", s.Self.Reason, err)
+	h.requireRejoinDoubted(h.desktop, "undone")
+	if s, err := h.desktop.Status(); err != nil || !strings.Contains(s.Self.Reason, "--epoch 0") {
+		h.Failf("its status says %q, %v", s.Self.Reason, err)
 	}
 
-	b.rejoin(b.laptop, "", true)
-	b.Await("the old drive works", func() error { return checkFilesReadable(b.desktop, b.saved.list()) })
+	h.rejoin(h.laptop, "", true)
+	h.Await("the old drive works", func() error { return checkFilesReadable(h.desktop, h.saved.list()) })
 }

@@ -19,9 +19,9 @@ import (
 
 // savedFiles lists the files whose fsync has returned. It is safe for concurrent use.
 type savedFiles struct {
-	names atomic.Uint64
-	mu    sync.Mutex
-	all   []savedFile
+	nameCounter atomic.Uint64
+	mu          sync.Mutex
+	files       []savedFile
 }
 
 type savedFile struct {
@@ -32,11 +32,11 @@ type savedFile struct {
 // save writes and syncs a new file of each size.
 func (s *savedFiles) save(m *Machine, sizes ...int) {
 	for _, size := range sizes {
-		n := s.names.Add(1)
+		n := s.nameCounter.Add(1)
 		f := savedFile{fmt.Sprint("/saved", n), newRandomSource(n).bytes(size)}
 		m.home.Must(m.Use(func(d Mount) error { return d.SaveFile(f.path, f.data) }))
 		s.mu.Lock()
-		s.all = append(s.all, f)
+		s.files = append(s.files, f)
 		s.mu.Unlock()
 	}
 }
@@ -44,7 +44,7 @@ func (s *savedFiles) save(m *Machine, sizes ...int) {
 func (s *savedFiles) list() []savedFile {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.Clone(s.all)
+	return slices.Clone(s.files)
 }
 
 func checkFilesReadable(m *Machine, files []savedFile) error {
@@ -67,30 +67,32 @@ type powerCutPoint struct {
 
 // recordPowerCutPoints plays a scenario, and returns the moments before each sync and at the end. Those in between add
 // nothing: with some luck, the next one leaves the same disks.
-func recordPowerCutPoints(h *Home, saved *savedFiles, lucks func() []float64, action func()) (all []powerCutPoint) {
+func recordPowerCutPoints(
+	h *Home, saved *savedFiles, chances func() []float64, action func(),
+) (points []powerCutPoint) {
 	var mu sync.Mutex // holds the syncs of the other machines
-	note := func(name string, lucks func() []float64) {
+	recordPoint := func(name string, chances func() []float64) {
 		mu.Lock()
 		defer mu.Unlock()
-		for _, luck := range lucks() {
-			at := powerCutPoint{name: fmt.Sprintf("%s, with a luck of %v", name, luck), saved: saved.list()}
+		for _, chance := range chances() {
+			point := powerCutPoint{name: fmt.Sprintf("%s, with a luck of %v", name, chance), saved: saved.list()}
 			for _, m := range h.machines {
-				at.disks = append(at.disks, m.AfterPowerCut(luck))
+				point.disks = append(point.disks, m.ImageAfterPowerCut(chance))
 			}
-			all = append(all, at)
+			points = append(points, point)
 		}
 	}
 
 	for _, m := range h.machines {
 		defer m.BeforeCalls(func(c disk.Syscall) {
 			if isSync(c) {
-				note(fmt.Sprintf("before %s on %s", m.describeCall(c), m), lucks)
+				recordPoint(fmt.Sprintf("before %s on %s", m.describeCall(c), m), chances)
 			}
 		})()
 	}
 
 	action()
-	note("at the end", everyCutPoint)
+	recordPoint("at the end", everyCutPoint)
 	return
 }
 
@@ -99,30 +101,30 @@ func everyCutPoint() []float64 { return []float64{0, 0.5, 0.9, 1}[:testenv.ByTie
 
 // someCutPoints is everyCutPoint for a long scenario. Only a long run tries all its moments.
 func someCutPoints(t *testing.T) func() []float64 {
-	d := newRandomSource(testenv.Seed(t))
+	rng := newRandomSource(testenv.Seed(t))
 	return func() []float64 {
-		if !d.oneIn(testenv.ByTier(5, 5, 1)) {
+		if !rng.oneIn(testenv.ByTier(5, 5, 1)) {
 			return nil
 		}
-		return []float64{d.survivalChance()}
+		return []float64{rng.survivalChance()}
 	}
 }
 
 // cutPowerAtEachSync starts the machines from each moment of a scenario. They must become healthy, with all saved
 // files.
-func cutPowerAtEachSync(h *Home, saved *savedFiles, lucks func() []float64, action func()) {
+func cutPowerAtEachSync(h *Home, saved *savedFiles, chances func() []float64, action func()) {
 	tokens := map[*Machine]string{}
 	for _, m := range h.machines {
 		tokens[m] = m.token
 	}
 
-	for i, at := range recordPowerCutPoints(h, saved, lucks, action) {
-		h.Logf("======== moment %d: the power fails %s", i, at.name)
+	for i, point := range recordPowerCutPoints(h, saved, chances, action) {
+		h.Logf("======== moment %d: the power fails %s", i, point.name)
 		for _, m := range slices.Backward(h.machines) {
 			m.halt()
 		}
 		for i, m := range h.machines {
-			m.prepareRestart(at.disks[i])
+			m.prepareRestart(point.disks[i])
 			m.token = tokens[m]
 		}
 
@@ -131,7 +133,7 @@ func cutPowerAtEachSync(h *Home, saved *savedFiles, lucks func() []float64, acti
 			h.Await(m.Name+" serves", m.Ready)
 		}
 		for _, m := range h.machines {
-			h.Must(checkFilesReadable(m, at.saved))
+			h.Must(checkFilesReadable(m, point.saved))
 			m.RemoveAside()
 		}
 		awaitAllHealthy(h)
@@ -232,7 +234,7 @@ func TestPowerCutAfterLeaveKeepsSyncedFiles(t *testing.T) {
 // A file that was only closed outlasts a power cut as soon as anything has promised that.
 func TestPowerCutKeepsFileReportedDurable(t *testing.T) {
 	testenv.NeedAll(t, "starts many daemons")
-	for name, promise := range map[string]func(m *Machine, path string){
+	for name, makeDurable := range map[string]func(m *Machine, path string){
 		"a later fsync": func(m *Machine, path string) {
 			m.home.Must(m.Use(func(d Mount) error { return d.Edit(path, File.Sync) }))
 		},
@@ -243,8 +245,8 @@ func TestPowerCutKeepsFileReportedDurable(t *testing.T) {
 			}))
 		},
 		"wait durable": func(m *Machine, path string) {
-			for end := time.Now().Add(time.Minute); !isDurable(m, path); time.Sleep(10 * time.Millisecond) {
-				if time.Now().After(end) {
+			for deadline := time.Now().Add(time.Minute); !isDurable(m, path); time.Sleep(10 * time.Millisecond) {
+				if time.Now().After(deadline) {
 					m.home.Failf("%s does not become durable", path)
 				}
 			}
@@ -257,12 +259,12 @@ func TestPowerCutKeepsFileReportedDurable(t *testing.T) {
 				f := savedFile{"/closed", newRandomSource(1).bytes(100 * kiB)}
 				awaitAllHealthy(h)
 
-				end := a.FurtherDisk().Slow(3 * time.Second) // or a regular sync could come first
+				deadline := a.ExtraDisk().SlowDown(3 * time.Second) // or a regular sync could come first
 				h.Must(laptop.Use(func(d Mount) error {
 					return d.Create(f.path, func(file File) error { return file.WriteAt(f.data, 0) })
 				}))
-				promise(laptop, f.path)
-				end()
+				makeDurable(laptop, f.path)
+				deadline()
 
 				h.CutPower(laptop, a)
 				a.Start()

@@ -59,27 +59,27 @@ func stopJustAfterLossOfVoter(t *testing.T, whenCutOff string) {
 
 		h.Must(other.Use(func(d Mount) error { return d.SaveFile("/letter", nil) }))
 		h.Must(voter.Use(func(d Mount) error { return d.Chmod("/letter", 0o600) })) // ends the delegation
-		written := make(chan error)
+		writeResult := make(chan error)
 		go other.Use(func(d Mount) error {
 			return d.Edit("/letter", func(f File) error {
-				voter.Move(1)
-				written <- f.WriteAt([]byte("dear all"), 0)
+				voter.SetSide(1)
+				writeResult <- f.WriteAt([]byte("dear all"), 0)
 				return nil
 			})
 		})
-		h.Must(<-written)
+		h.Must(<-writeResult)
 
-		began := time.Now()
+		start := time.Now()
 		other.Stop()
-		if time.Since(began) > stopTimeout/2 {
-			h.Failf("the stop took %v", time.Since(began))
+		if time.Since(start) > stopTimeout/2 {
+			h.Failf("the stop took %v", time.Since(start))
 		}
 	})
 }
 
 // Neither an access time nor the end of a delegation is worth the wait for an absent voter.
 func TestStopIsPromptAfterVoterHasStopped(t *testing.T) {
-	for name, last := range map[string]func(Mount) error{
+	for name, lastCall := range map[string]func(Mount) error{
 		"read":   func(d Mount) error { _, err := d.ReadFile("/letter"); return err },
 		"create": func(d Mount) error { return d.Create("/empty", func(File) error { return nil }) },
 	} {
@@ -88,14 +88,14 @@ func TestStopIsPromptAfterVoterHasStopped(t *testing.T) {
 				voter := h.Add(serverHardware, nil)
 				other := h.Add(serverHardware, voter)
 				h.Must(voter.Use(func(d Mount) error { return d.SaveFile("/letter", []byte("dear all")) }))
-				h.Must(other.Use(last))
+				h.Must(other.Use(lastCall))
 
-				voter.Move(1)
+				voter.SetSide(1)
 				voter.Stop()
-				began := time.Now()
+				start := time.Now()
 				other.Stop()
-				if time.Since(began) > 8*time.Second {
-					h.Failf("the stop took %v", time.Since(began))
+				if time.Since(start) > 8*time.Second {
+					h.Failf("the stop took %v", time.Since(start))
 				}
 			})
 		})

@@ -28,43 +28,43 @@ type oneVoterFixture struct {
 	saved                 savedFiles
 }
 
-func runWithOneVoter(t *testing.T, play func(*oneVoterFixture)) {
+func runWithOneVoter(t *testing.T, test func(*oneVoterFixture)) {
 	Run(t, func(h *Home) {
-		w := Hardware{Capacity: serverHardware.Capacity, Link: memnet.Link{Delay: 50 * time.Microsecond}}
-		c := &oneVoterFixture{voter: h.Add(w, nil)}
-		w.Vote = cluster.VoteSpare
-		c.second = h.Add(w, c.voter)
-		c.laptop = h.Add(Hardware{Link: memnet.Link{Delay: laptopRoundTrip / 2}}, c.voter)
-		c.scenario = &scenario{Home: h, members: slices.Clone(h.machines)}
-		c.awaitHealth()
-		play(c)
+		hw := Hardware{Capacity: serverHardware.Capacity, Link: memnet.Link{Delay: 50 * time.Microsecond}}
+		fx := &oneVoterFixture{voter: h.Add(hw, nil)}
+		hw.Vote = cluster.VoteSpare
+		fx.second = h.Add(hw, fx.voter)
+		fx.laptop = h.Add(Hardware{Link: memnet.Link{Delay: laptopRoundTrip / 2}}, fx.voter)
+		fx.scenario = &scenario{Home: h, members: slices.Clone(h.machines)}
+		fx.awaitHealth()
+		test(fx)
 	})
 }
 
 // restServers lets the mounts of the servers give up their leases, so that no release waits for their logs.
-func (c *oneVoterFixture) restServers() {
-	for _, m := range []*Machine{c.voter, c.second} {
+func (h *oneVoterFixture) restServers() {
+	for _, m := range []*Machine{h.voter, h.second} {
 		m.Configure = func(cfg *node.Config) { cfg.RestAfter = time.Second }
 		m.Stop()
 		m.Start()
-		c.awaitHealth()
+		h.awaitHealth()
 	}
 	time.Sleep(5 * time.Second)
 }
 
 // checkTrips repeats a step. The clock is fake, so its time counts round trips. The count is a little low, because
 // bytes join those that are already in transit.
-func (c *oneVoterFixture) checkTrips(what string, most float64, step func() error) {
+func (h *oneVoterFixture) checkTrips(what string, maxTrips float64, step func() error) {
 	const times = 30
-	c.Must(step())
-	began := time.Now()
+	h.Must(step())
+	start := time.Now()
 	for range times {
-		c.Must(step())
+		h.Must(step())
 	}
-	trips := float64(time.Since(began)) / float64(times*laptopRoundTrip)
-	c.t.Logf("%s: %.2f round trips", what, trips)
-	if trips > most {
-		c.t.Errorf("%s may take %v round trips", what, most)
+	trips := float64(time.Since(start)) / float64(times*laptopRoundTrip)
+	h.t.Logf("%s: %.2f round trips", what, trips)
+	if trips > maxTrips {
+		h.t.Errorf("%s may take %v round trips", what, maxTrips)
 	}
 }
 
@@ -74,22 +74,22 @@ func writeAndSync(f File, size int) error {
 
 func TestSavesWithOneVoterNeedFewRoundTrips(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
-	runWithOneVoter(t, func(c *oneVoterFixture) {
-		c.Must(c.voter.Use(saveNote))
-		defer c.voter.SystemDisk().Slow(time.Millisecond)()
-		defer c.second.SystemDisk().Slow(2 * time.Millisecond)()
+	runWithOneVoter(t, func(h *oneVoterFixture) {
+		h.Must(h.voter.Use(saveNote))
+		defer h.voter.SystemDisk().SlowDown(time.Millisecond)()
+		defer h.second.SystemDisk().SlowDown(2 * time.Millisecond)()
 
 		for _, servers := range []string{"awake", "resting"} {
 			if servers == "resting" {
-				c.restServers()
+				h.restServers()
 			}
-			c.Must(c.laptop.Use(func(d Mount) error {
-				c.checkTrips("a save in place, servers "+servers, 3.3, func() error {
-					c.Must(d.Truncate("/note", 0))
+			h.Must(h.laptop.Use(func(d Mount) error {
+				h.checkTrips("a save in place, servers "+servers, 3.3, func() error {
+					h.Must(d.Truncate("/note", 0))
 					return d.Edit("/note", func(f File) error { return writeAndSync(f, 40*kiB) })
 				})
 				return d.Edit("/note", func(f File) error {
-					c.checkTrips("a small fsync, servers "+servers, 1.3, func() error { return writeAndSync(f, 4120) })
+					h.checkTrips("a small fsync, servers "+servers, 1.3, func() error { return writeAndSync(f, 4120) })
 					return nil
 				})
 			}))
@@ -99,18 +99,18 @@ func TestSavesWithOneVoterNeedFewRoundTrips(t *testing.T) {
 
 func TestSmallFsyncOfTheOnlyVoterSyncsOnce(t *testing.T) {
 	const times = 50
-	runWithOneVoter(t, func(c *oneVoterFixture) {
-		c.Must(c.voter.Use(saveNote))
+	runWithOneVoter(t, func(h *oneVoterFixture) {
+		h.Must(h.voter.Use(saveNote))
 
 		var syncs atomic.Int64
-		defer c.voter.BeforeCalls(func(call disk.Syscall) {
+		defer h.voter.BeforeCalls(func(call disk.Syscall) {
 			if isSync(call) {
 				syncs.Add(1)
 			}
 		})()
 
 		for range times {
-			c.Must(c.voter.Use(func(d Mount) error {
+			h.Must(h.voter.Use(func(d Mount) error {
 				return d.Edit("/note", func(f File) error { return writeAndSync(f, 4120) })
 			}))
 		}
@@ -125,34 +125,34 @@ func TestSmallFsyncOfTheOnlyVoterSyncsOnce(t *testing.T) {
 // The power fails as a small fsync returns, and only one server comes back. It has the slower disk.
 func TestSmallFsyncSurvivesLossOfEitherServer(t *testing.T) {
 	testenv.NeedAll(t, "starts many daemons")
-	for name, roles := range map[string]func(*oneVoterFixture) (writer, survivor *Machine){
-		"from laptop to voter":  func(c *oneVoterFixture) (_, _ *Machine) { return c.laptop, c.voter },
-		"from laptop to second": func(c *oneVoterFixture) (_, _ *Machine) { return c.laptop, c.second },
-		"from voter to second":  func(c *oneVoterFixture) (_, _ *Machine) { return c.voter, c.second },
+	for name, pickRoles := range map[string]func(*oneVoterFixture) (writer, survivor *Machine){
+		"from laptop to voter":  func(h *oneVoterFixture) (_, _ *Machine) { return h.laptop, h.voter },
+		"from laptop to second": func(h *oneVoterFixture) (_, _ *Machine) { return h.laptop, h.second },
+		"from voter to second":  func(h *oneVoterFixture) (_, _ *Machine) { return h.voter, h.second },
 	} {
 		t.Run(name, func(t *testing.T) {
-			runWithOneVoter(t, func(c *oneVoterFixture) {
-				writer, survivor := roles(c)
-				c.Must(c.voter.Use(saveNote))
-				c.restServers()
+			runWithOneVoter(t, func(h *oneVoterFixture) {
+				writer, survivor := pickRoles(h)
+				h.Must(h.voter.Use(saveNote))
+				h.restServers()
 
-				end := survivor.SystemDisk().Slow(300 * time.Millisecond)
-				c.Must(writer.Use(func(d Mount) error {
+				endSlowdown := survivor.SystemDisk().SlowDown(300 * time.Millisecond)
+				h.Must(writer.Use(func(d Mount) error {
 					return d.Edit("/note", func(f File) error { return writeAndSync(f, 10*kiB) })
 				}))
-				disks := survivor.AfterPowerCut(0)
-				end()
+				image := survivor.ImageAfterPowerCut(0)
+				endSlowdown()
 
-				c.CutPower(c.members...)
-				survivor.prepareRestart(disks)
+				h.CutPower(h.members...)
+				survivor.prepareRestart(image)
 				survivor.Start()
-				c.members = []*Machine{survivor}
-				if survivor != c.voter {
-					c.recoverFrom(c.members)
+				h.members = []*Machine{survivor}
+				if survivor != h.voter {
+					h.recoverFrom(h.members)
 				}
 
-				c.Await("it serves", survivor.Ready)
-				c.Must(checkFilesReadable(survivor, []savedFile{{"/note", newRandomSource(1).bytes(10 * kiB)}}))
+				h.Await("it serves", survivor.Ready)
+				h.Must(checkFilesReadable(survivor, []savedFile{{"/note", newRandomSource(1).bytes(10 * kiB)}}))
 			})
 		})
 	}
@@ -160,10 +160,10 @@ func TestSmallFsyncSurvivesLossOfEitherServer(t *testing.T) {
 
 func TestPowerCutKeepsSmallFsyncsWithOneVoter(t *testing.T) {
 	testenv.NeedAll(t, "starts many daemons")
-	runWithOneVoter(t, func(c *oneVoterFixture) {
-		cutPowerAtEachSync(c.Home, &c.saved, someCutPoints(t), func() {
-			c.saved.save(c.laptop, 10*kiB)
-			c.saved.save(c.voter, 10*kiB)
+	runWithOneVoter(t, func(h *oneVoterFixture) {
+		cutPowerAtEachSync(h.Home, &h.saved, someCutPoints(t), func() {
+			h.saved.save(h.laptop, 10*kiB)
+			h.saved.save(h.voter, 10*kiB)
 			time.Sleep(2 * time.Second)
 		})
 	})
@@ -171,51 +171,51 @@ func TestPowerCutKeepsSmallFsyncsWithOneVoter(t *testing.T) {
 
 func TestSmallFsyncsSurviveVoteHandOver(t *testing.T) {
 	testenv.NeedAll(t, "starts many daemons")
-	runWithOneVoter(t, func(c *oneVoterFixture) {
-		var stop sync.WaitGroup
-		stop.Go(func() {
+	runWithOneVoter(t, func(h *oneVoterFixture) {
+		var stopping sync.WaitGroup
+		stopping.Go(func() {
 			time.Sleep(10 * laptopRoundTrip)
-			c.voter.Stop()
+			h.voter.Stop()
 		})
-		c.saved.save(c.laptop, slices.Repeat([]int{10 * kiB}, 20)...)
-		stop.Wait()
+		h.saved.save(h.laptop, slices.Repeat([]int{10 * kiB}, 20)...)
+		stopping.Wait()
 
-		c.CutPower(c.laptop, c.second)
-		c.second.Start()
-		c.Await("the heir serves", c.second.Ready)
-		c.Must(checkFilesReadable(c.second, c.saved.list()))
+		h.CutPower(h.laptop, h.second)
+		h.second.Start()
+		h.Await("the heir serves", h.second.Ready)
+		h.Must(checkFilesReadable(h.second, h.saved.list()))
 	})
 }
 
 // The second server is chosen for a logged extent, which never reaches its disk.
 func TestLoggedCopyCountsOnlyOnceItHasArrived(t *testing.T) {
 	testenv.NeedAll(t, "starts many daemons")
-	for name, trouble := range map[string]func(*Machine) (end func()){
+	for name, beginFault := range map[string]func(*Machine) (endFault func()){
 		"hanging disk": func(m *Machine) func() { return m.SystemDisk().Hang() },
-		"no network":   func(m *Machine) func() { m.Move(1); return func() { m.Move(0) } },
+		"no network":   func(m *Machine) func() { m.SetSide(1); return func() { m.SetSide(0) } },
 	} {
 		t.Run(name, func(t *testing.T) {
-			runWithOneVoter(t, func(c *oneVoterFixture) {
-				c.Must(c.voter.Use(saveNote))
-				end := trouble(c.second)
-				defer end()
+			runWithOneVoter(t, func(h *oneVoterFixture) {
+				h.Must(h.voter.Use(saveNote))
+				endFault := beginFault(h.second)
+				defer endFault()
 
-				c.Must(c.voter.Use(func(d Mount) error {
+				h.Must(h.voter.Use(func(d Mount) error {
 					return d.Edit("/note", func(f File) error { return writeAndSync(f, 10*kiB) })
 				}))
 
-				if e := extentsOf(c.voter, "/note")[0]; e.Safe || isDurable(c.voter, "/note") {
-					c.Failf("one copy passes for two: %+v", e)
+				if e := extentsOf(h.voter, "/note")[0]; e.Safe || isDurable(h.voter, "/note") {
+					h.Failf("one copy passes for two: %+v", e)
 				}
-				c.Await("status names the risk", func() error {
-					if s := mustStatus(c.voter).Cluster; !strings.Contains(s.NextFailure, "kB has no other copy") {
+				h.Await("status names the risk", func() error {
+					if s := mustStatus(h.voter).Cluster; !strings.Contains(s.NextFailure, "kB has no other copy") {
 						return fmt.Errorf("%+v", s)
 					}
 					return nil
 				})
 
-				end()
-				c.awaitHealth()
+				endFault()
+				h.awaitHealth()
 			})
 		})
 	}

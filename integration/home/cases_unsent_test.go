@@ -17,12 +17,12 @@ import (
 )
 
 // stopWithUnsentFile closes /new/letter on a laptop without a network, and stops that laptop.
-func (c *homeFixture) stopWithUnsentFile(laptop *Machine) (letter []byte) {
-	c.awaitHealth()
-	letter = c.rng.bytes(200 * kiB)
-	c.Must(laptop.Use(func(d Mount) error {
-		c.Must(cmp.Or(d.Mkdir("/new"), d.SaveFile("/new/letter", nil)))
-		laptop.Move(1)
+func (h *homeFixture) stopWithUnsentFile(laptop *Machine) (letter []byte) {
+	h.awaitHealth()
+	letter = h.rng.bytes(200 * kiB)
+	h.Must(laptop.Use(func(d Mount) error {
+		h.Must(cmp.Or(d.Mkdir("/new"), d.SaveFile("/new/letter", nil)))
+		laptop.SetSide(1)
 		return d.Edit("/new/letter", func(f File) error { return f.WriteAt(letter, 0) })
 	}))
 	laptop.Stop()
@@ -31,12 +31,12 @@ func (c *homeFixture) stopWithUnsentFile(laptop *Machine) (letter []byte) {
 
 // The laptop stores the bytes itself, so its journal has only their commit.
 func TestStopCountsBytesOfQueuedCommits(t *testing.T) {
-	runWithServers(t, 1, func(c *homeFixture) {
-		laptop := c.join(serverHardware)
-		letter := c.stopWithUnsentFile(laptop)
+	runWithServers(t, 1, func(h *homeFixture) {
+		laptop := h.join(serverHardware)
+		letter := h.stopWithUnsentFile(laptop)
 		for stop := range 2 {
-			if r := laptop.newest.Load().node.UnsentAtStop(); !r.Sealed || r.Bytes != int64(len(letter)) {
-				c.Failf("stop %d leaves %+v", stop, r)
+			if r := laptop.newestDaemon.Load().node.UnsentAtStop(); !r.Sealed || r.Bytes != int64(len(letter)) {
+				h.Failf("stop %d leaves %+v", stop, r)
 			}
 			laptop.Start()
 			time.Sleep(time.Second)
@@ -48,24 +48,24 @@ func TestStopCountsBytesOfQueuedCommits(t *testing.T) {
 // The bytes of a small fsync travel in their commit, so no store has them when the log refuses it.
 func TestRefusedInlineCommitBecomesConflictCopy(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
-	runWithOneVoter(t, func(c *oneVoterFixture) {
-		c.Must(c.laptop.Use(func(d Mount) error {
-			c.Must(cmp.Or(d.Mkdir("/new"), d.SaveFile("/new/letter", nil), d.SyncDir("/new")))
-			c.laptop.Move(1)
-			c.Must(d.Mkdir("/new/sub")) // the commit must queue behind it
+	runWithOneVoter(t, func(h *oneVoterFixture) {
+		h.Must(h.laptop.Use(func(d Mount) error {
+			h.Must(cmp.Or(d.Mkdir("/new"), d.SaveFile("/new/letter", nil), d.SyncDir("/new")))
+			h.laptop.SetSide(1)
+			h.Must(d.Mkdir("/new/sub")) // the commit must queue behind it
 			return errUnless(d.Edit("/new/letter", func(f File) error { return writeAndSync(f, 3*kiB) }) != nil)
 		}))
 
-		c.laptop.Stop()
-		c.Must(c.voter.Use(func(d Mount) error {
+		h.laptop.Stop()
+		h.Must(h.voter.Use(func(d Mount) error {
 			return d.Edit("/new/letter", func(f File) error { return f.WriteAt([]byte("newer"), 0) })
 		}))
 
-		c.laptop.Move(0)
-		c.laptop.Start()
-		c.awaitHealth()
+		h.laptop.SetSide(0)
+		h.laptop.Start()
+		h.awaitHealth()
 
-		c.Must(c.voter.Use(func(d Mount) error {
+		h.Must(h.voter.Use(func(d Mount) error {
 			got, err := d.ReadFile("/new/letter.conflict-1")
 			return cmp.Or(err, errUnless(bytes.Equal(got, newRandomSource(1).bytes(3*kiB))))
 		}))
@@ -74,34 +74,34 @@ func TestRefusedInlineCommitBecomesConflictCopy(t *testing.T) {
 
 func TestConflictCopyWithoutRoomKeepsPeerFromLeaving(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
-	runWithServers(t, 1, func(c *homeFixture) {
-		laptop := c.join(Hardware{Link: serverHardware.Link})
-		c.saved["/new/letter.conflict-1"] = c.stopWithUnsentFile(laptop)
-		c.Must(c.first.Use(func(d Mount) error {
+	runWithServers(t, 1, func(h *homeFixture) {
+		laptop := h.join(Hardware{Link: serverHardware.Link})
+		h.saved["/new/letter.conflict-1"] = h.stopWithUnsentFile(laptop)
+		h.Must(h.first.Use(func(d Mount) error {
 			return d.Edit("/new/letter", func(f File) error { return f.WriteAt([]byte("newer"), 0) })
 		}))
 
-		c.fillWithFilms()
-		laptop.Move(0)
+		h.fillWithFilms()
+		laptop.SetSide(0)
 		laptop.Start()
-		c.Await("the laptop serves", laptop.Ready)
+		h.Await("the laptop serves", laptop.Ready)
 
 		leave := func(ctx context.Context, n *node.Node) error { return n.Leave(ctx) }
 		err := laptop.Ctl(leave)
 		s, _ := laptop.Status()
 		if !errors.Is(err, fault.Refused) || !strings.Contains(s.Cluster.Reason, "only on this machine") {
-			c.Failf("leave: %v; status: %s %s", err, s.Cluster.Health, s.Cluster.Reason)
+			h.Failf("leave: %v; status: %s %s", err, s.Cluster.Health, s.Cluster.Reason)
 		}
 
-		c.Must(laptop.Ctl(func(ctx context.Context, n *node.Node) error {
+		h.Must(laptop.Ctl(func(ctx context.Context, n *node.Node) error {
 			ok, err := n.Durable(ctx, "/new")
 			return errUnless(!ok && errors.Is(err, fault.Busy) && strings.Contains(err.Error(), "have room"))
 		}))
 
-		c.Must(c.first.Use(func(d Mount) error { return removeBelow(d, "/films") }))
-		emptyTrash(c.first, "/")
-		c.awaitHealth()
-		c.Must(laptop.Ctl(leave))
-		c.checkSaved(c.first)
+		h.Must(h.first.Use(func(d Mount) error { return removeBelow(d, "/films") }))
+		emptyTrash(h.first, "/")
+		h.awaitHealth()
+		h.Must(laptop.Ctl(leave))
+		h.checkSaved(h.first)
 	})
 }

@@ -16,10 +16,10 @@ import (
 )
 
 func startServerAndSpare(h *Home) (s *scenario, holder, spare *Machine) {
-	w := serverHardware
-	w.Vote = cluster.VoteSpare
+	hw := serverHardware
+	hw.Vote = cluster.VoteSpare
 	holder = h.Add(serverHardware, nil)
-	spare = h.Add(w, holder)
+	spare = h.Add(hw, holder)
 	s = &scenario{Home: h, members: []*Machine{holder, spare}}
 	s.awaitHealth()
 	return s, holder, spare
@@ -47,7 +47,7 @@ func TestSpareDoesNotTakeVoteOfSilentServer(t *testing.T) {
 		holder.Start()
 		s.awaitHealth()
 
-		holder.Move(1) // the network goes first
+		holder.SetSide(1) // the network goes first
 		holder.Stop()
 		holder.Start()
 		h.Await("the holder serves alone", holder.Ready)
@@ -58,9 +58,9 @@ func TestSpareDoesNotTakeVoteOfSilentServer(t *testing.T) {
 func TestVoteMovesBeforeSleep(t *testing.T) {
 	Run(t, func(h *Home) {
 		s, holder, spare := startServerAndSpare(h)
-		began := time.Now()
+		start := time.Now()
 		wake := holder.Sleep(true, 0)
-		if took := time.Since(began); took >= stage.CheckInterval {
+		if took := time.Since(start); took >= stage.CheckInterval {
 			h.Failf("it took %v, so a step has waited for the leader's next round", took)
 		}
 
@@ -84,29 +84,29 @@ func TestOnlyVoteMovesOnlyToPeersTheServerKnows(t *testing.T) {
 	Run(t, func(h *Home) {
 		s, holder, spare := startServerAndSpare(h)
 		holder.Stop()
-		stranger := h.Add(serverHardware, spare)
-		s.members = append(s.members, stranger)
+		newcomer := h.Add(serverHardware, spare)
+		s.members = append(s.members, newcomer)
 
 		spare.Crash() // it forgets how far the server's log goes
 		spare.Start()
 		time.Sleep(noticedWithin)
-		if st, _ := stranger.Status(); !s.isOnlyVoter(spare) || !strings.Contains(st.Cluster.VoteAdvice, holder.Name) {
+		if st, _ := newcomer.Status(); !s.isOnlyVoter(spare) || !strings.Contains(st.Cluster.VoteAdvice, holder.Name) {
 			h.Failf("the spare votes: %v; advice: %q", s.isOnlyVoter(spare), st.Cluster.VoteAdvice)
 		}
 
 		spare.Stop()
-		stranger.Stop()
+		newcomer.Stop()
 		holder.Start()
 		s.checkWaitsForVoter(holder, spare, noticedWithin)
 
 		spare.Start()
 		h.Await("the machine that the server has named is enough", holder.Ready)
-		stranger.Start()
+		newcomer.Start()
 		s.awaitHealth()
 
 		holder.Stop() // now they know each other
 		spare.Stop()
-		h.Must(stranger.Use(saveNote))
+		h.Must(newcomer.Use(saveNote))
 		holder.Start()
 		h.Await("the server finds the vote", holder.Ready)
 	})
@@ -118,13 +118,13 @@ func TestOverlappingStopsLeaveExactlyOneVoter(t *testing.T) {
 	Run(t, func(h *Home) {
 		s, holder, spare := startServerAndSpare(h)
 		for pause := time.Duration(0); pause < 600*time.Millisecond; pause += 61 * time.Millisecond {
-			var both sync.WaitGroup
-			both.Go(holder.Stop)
+			var stopping sync.WaitGroup
+			stopping.Go(holder.Stop)
 			time.Sleep(pause)
 			spare.Stop()
-			both.Wait()
+			stopping.Wait()
 
-			spare.Move(1)
+			spare.SetSide(1)
 			holder.Start()
 			spare.Start()
 			time.Sleep(15 * time.Second)
@@ -132,7 +132,7 @@ func TestOverlappingStopsLeaveExactlyOneVoter(t *testing.T) {
 			if (holder.Ready() == nil) == (spare.Ready() == nil) {
 				h.Failf("after a pause of %v: %v, and %v", pause, holder.Ready(), spare.Ready())
 			}
-			spare.Move(0)
+			spare.SetSide(0)
 			s.awaitHealth()
 		}
 	})

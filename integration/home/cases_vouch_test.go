@@ -27,7 +27,7 @@ var durabilityCalls = map[string]func(d Mount, dir string) (path string, err err
 	},
 	"clone": func(d Mount, dir string) (string, error) { return dir + "/copy", d.CopyFile(dir+"/new", dir+"/copy") },
 	"snapshot": func(d Mount, dir string) (string, error) {
-		return dir + "/.snapshots/s/new", d.d.machine.Ctl(func(ctx context.Context, n *node.Node) error {
+		return dir + "/.snapshots/s/new", d.daemon.machine.Ctl(func(ctx context.Context, n *node.Node) error {
 			_, err := n.CreateSnapshot(ctx, dir, "s", false)
 			return err
 		})
@@ -38,14 +38,14 @@ var durabilityCalls = map[string]func(d Mount, dir string) (path string, err err
 func TestCallsAroundAPowerCutFailOrKeepTheirBytes(t *testing.T) {
 	const size = 1100 * kiB // large enough for a clone
 	for _, moment := range []string{"before", "during", "after"} {
-		for _, who := range []string{"writer", "other"} {
-			t.Run(who+" "+moment, func(t *testing.T) {
+		for _, role := range []string{"writer", "other"} {
+			t.Run(role+" "+moment, func(t *testing.T) {
 				testenv.NeedAll(t, "cuts the power six times")
 				Run(t, func(h *Home) {
 					a, b := startTwoServers(h)
 					writer := h.Add(Hardware{}, a)
 					caller := writer
-					if who == "other" {
+					if role == "other" {
 						caller = h.Add(Hardware{}, a)
 					}
 
@@ -59,7 +59,7 @@ func TestCallsAroundAPowerCutFailOrKeepTheirBytes(t *testing.T) {
 
 						var path string
 						var err error
-						aroundPowerCut(moment, []*Machine{a, b}, func() {
+						callAroundPowerCut(moment, []*Machine{a, b}, func() {
 							err = caller.Use(func(d Mount) (err error) { path, err = call(d, dir); return err })
 						})
 
@@ -76,22 +76,22 @@ func TestCallsAroundAPowerCutFailOrKeepTheirBytes(t *testing.T) {
 	}
 }
 
-// aroundPowerCut lets the servers be off for ten seconds, and makes a call before, during or after that.
-func aroundPowerCut(moment string, servers []*Machine, call func()) {
+// callAroundPowerCut lets the servers be off for ten seconds, and makes a call before, during or after that.
+func callAroundPowerCut(moment string, servers []*Machine, call func()) {
 	h := servers[0].home
 	if moment == "before" {
 		call()
 	}
 
 	h.CutPower(servers...)
-	var during sync.WaitGroup
+	var calling sync.WaitGroup
 	if moment == "during" {
-		during.Go(call)
+		calling.Go(call)
 	}
 
 	time.Sleep(10 * time.Second)
 	startAndAwaitReady(h, servers...)
-	during.Wait()
+	calling.Wait()
 	for _, m := range h.machines {
 		h.Await(m.Name+" is back", func() error { return cmp.Or(m.Ready(), m.Healthy()) })
 	}

@@ -24,13 +24,13 @@ func TestWitnessStoresTwoCopiesAfterBothServersReturn(t *testing.T) {
 
 		letter := make([]byte, 100_000)
 		var opened, writers sync.WaitGroup
-		var dead atomic.Bool
+		var stopWriting atomic.Bool
 		for i := range 4 {
 			opened.Add(1)
 			writers.Go(func() { // errors are right while no server runs
 				witness.Use(func(d Mount) error {
 					return d.Create(fmt.Sprint("/busy", i), func(f File) error {
-						for opened.Done(); !dead.Load(); time.Sleep(100 * time.Millisecond) {
+						for opened.Done(); !stopWriting.Load(); time.Sleep(100 * time.Millisecond) {
 							f.WriteAt(letter, 0)
 							f.Sync()
 						}
@@ -43,7 +43,7 @@ func TestWitnessStoresTwoCopiesAfterBothServersReturn(t *testing.T) {
 
 		h.CutPower(a, b)
 		time.Sleep(time.Second)
-		dead.Store(true)
+		stopWriting.Store(true)
 		a.Start()
 		writers.Wait()
 		h.Await("the witness serves", witness.Ready)

@@ -35,7 +35,7 @@ func (s *scenario) checkFilesMatchModel() {
 		seen, err := readDirFiles(m, f.path)
 		s.Must(err)
 		err = f.checkFinalState(seen)
-		if f.unsure {
+		if f.uncertain {
 			f.files = seen
 		}
 		if f.unordered {
@@ -70,7 +70,7 @@ func (s *scenario) checkMountsAgree() {
 			if other := s.longListing(m, f.path); other != first {
 				s.Failf("mounts disagree about %s:\n%s:\n%s%s:\n%s", f.path, s.members[0], first, m, other)
 			}
-			f.newFor = nil
+			f.createdBy = nil
 		}
 	}
 }
@@ -80,9 +80,9 @@ func (s *scenario) checkReplicaCounts() {
 	for _, f := range s.folders() {
 		for name := range f.files {
 			for _, e := range extentsOf(s.fastestServer(), f.pathOf(name)) {
-				good := slices.DeleteFunc(slices.Clone(e.Replicas),
+				okReplicas := slices.DeleteFunc(slices.Clone(e.Replicas),
 					func(r admin.Replica) bool { return r.State != "ok" })
-				if len(e.Replicas) > 0 && len(good) < s.promisedCopies() {
+				if len(e.Replicas) > 0 && len(okReplicas) < s.promisedCopies() {
 					s.Failf("the drive is called healthy and durable, but %s has %+v", f.pathOf(name), e)
 				}
 			}
@@ -104,21 +104,21 @@ func (s *scenario) checkLocksExclude() {
 // checkTrashLasts: removed files are found by their paths until they expire. People restore some, which checks their
 // bytes. The list of the whole drive may show a file that was moved aside as a version of its successor.
 func (s *scenario) checkTrashLasts() {
-	all := s.trashAt("/")
+	wholeTrash := s.trashAt("/")
 	for _, f := range s.folders() {
 		f.expireTrash()
-		for _, t := range f.trash {
-			path := f.pathOf(t.name)
+		for _, removed := range f.trash {
+			path := f.pathOf(removed.name)
 			found := s.trashAt(path)
 			i := slices.IndexFunc(found, func(e admin.TrashEntry) bool { return e.Path == path })
 			if i < 0 {
 				s.Failf("the trash has lost %s, although there was room", path)
 			}
 			_, moved := s.movedTo.Load(path)
-			same := func(e admin.TrashEntry) bool {
+			isSameEntry := func(e admin.TrashEntry) bool {
 				return e.ID == found[i].ID && (e.Path == path || (moved && e.Replaced))
 			}
-			if !slices.ContainsFunc(all, same) {
+			if !slices.ContainsFunc(wholeTrash, isSameEntry) {
 				s.Failf("the list of the whole trash lacks %+v", found[i])
 			}
 		}
@@ -148,12 +148,12 @@ func (s *scenario) checkSnapshotsLast() {
 			present = append(present, snapshot.ID)
 		}
 	}
-	for _, id := range s.scheduled {
+	for _, id := range s.scheduledSnapshots {
 		if !slices.Contains(present, id) {
 			s.Failf("the scheduled snapshot %s is gone", id)
 		}
 	}
-	s.scheduled = present
+	s.scheduledSnapshots = present
 }
 
 // checkNotStale runs after programs: a mount that answers shows the last change. Only during trouble may it lack
@@ -163,53 +163,53 @@ func (s *scenario) checkNotStale(m *Machine, f *folderModel) error {
 	seen, err := readDirFiles(m, f.path)
 	states := []dirContents{f.files}
 	if !s.isCertain(f) {
-		states = append(f.earlier, f.files)
+		states = append(f.earlierStates, f.files)
 	} else if errors.Is(err, fs.ErrNotExist) {
 		s.Failf("a stale read: %s lists a name that it does not find: %v", m, err)
 	}
 
-	if wrong := seen.checkExplainedBy(states...); err == nil && wrong != nil {
-		s.Failf("a stale read: %s on %s: %v", f.path, m, wrong)
+	if mismatchErr := seen.checkExplainedBy(states...); err == nil && mismatchErr != nil {
+		s.Failf("a stale read: %s on %s: %v", f.path, m, mismatchErr)
 	}
 	return err
 }
 
 // checkSyncedHasCopies runs after the sync of a new file: without trouble it has its copies, however slow the links.
-func (p *simulatedUser) checkSyncedHasCopies(m *Machine, path string, phase int64) {
-	if !p.trouble.noneSince(phase) {
+func (u *simulatedUser) checkSyncedHasCopies(m *Machine, path string, phase int64) {
+	if !u.trouble.noneSince(phase) {
 		return
 	}
 	err := m.Ctl(func(ctx context.Context, n *node.Node) error {
-		w, err := n.Where(ctx, path)
-		for _, e := range w.Extents {
-			if len(e.Replicas) == 1 && len(p.knownServers()) > 1 {
+		location, err := n.Where(ctx, path)
+		for _, e := range location.Extents {
+			if len(e.Replicas) == 1 && len(u.knownServers()) > 1 {
 				return fmt.Errorf("%s is synced with one copy: %+v", path, e)
 			}
 		}
 		return err
 	})
-	if p.trouble.noneSince(phase) {
-		p.Must(err)
+	if u.trouble.noneSince(phase) {
+		u.Must(err)
 	}
 }
 
 // checkDurableIsTrue runs then too: the file is not durable if only one of several servers has run since its birth.
-func (p *simulatedUser) checkDurableIsTrue(m *Machine, path string, born time.Time) {
-	alone := func() bool { return len(slices.DeleteFunc(p.knownServers(), p.offSince(born))) < 2 }
-	if len(p.knownServers()) > 1 && alone() && isDurable(m, path) && alone() {
-		p.Failf("%s calls %s durable, which only one server can have", m, path)
+func (u *simulatedUser) checkDurableIsTrue(m *Machine, path string, createdAt time.Time) {
+	onlyOneServerRan := func() bool { return len(slices.DeleteFunc(u.knownServers(), u.offSince(createdAt))) < 2 }
+	if len(u.knownServers()) > 1 && onlyOneServerRan() && isDurable(m, path) && onlyOneServerRan() {
+		u.Failf("%s calls %s durable, which only one server can have", m, path)
 	}
 
-	for _, far := range p.machines {
-		if off := p.offSince(born); far.Far() && off(far) && isDurable(m, path) && off(far) {
-			p.Failf("%s calls %s durable, which %s cannot have", m, path, far)
+	for _, far := range u.machines {
+		if wasOff := u.offSince(createdAt); far.IsFar() && wasOff(far) && isDurable(m, path) && wasOff(far) {
+			u.Failf("%s calls %s durable, which %s cannot have", m, path, far)
 		}
 	}
 }
 
 func (s *scenario) offSince(t time.Time) func(*Machine) bool {
 	return func(m *Machine) bool {
-		since, off := s.off.Load(m)
+		since, off := s.offTimes.Load(m)
 		return off && since.(time.Time).Before(t)
 	}
 }
@@ -242,7 +242,7 @@ func (s *scenario) checkAllIsFreed() {
 
 	s.Must(m.Use(func(d Mount) error { return cmp.Or(removeBelow(d, "/"), d.SyncDir("/")) }))
 	emptyTrash(m, "/")
-	if len(s.membersWhere((*Machine).Far)) > 0 {
+	if len(s.membersWhere((*Machine).IsFar)) > 0 {
 		s.awaitHealth() // asks for a far state without the files
 	}
 	if s.freesAllWithin(15 * time.Second) {
@@ -261,7 +261,7 @@ func (s *scenario) checkAllIsFreed() {
 }
 
 func (s *scenario) freesAllWithin(limit time.Duration) bool {
-	for end := time.Now().Add(limit); len(s.disksInUse()) > 0 && time.Now().Before(end); {
+	for deadline := time.Now().Add(limit); len(s.disksInUse()) > 0 && time.Now().Before(deadline); {
 		time.Sleep(time.Second)
 	}
 	return len(s.disksInUse()) == 0

@@ -27,18 +27,18 @@ func TestConversionFillsTheLink(t *testing.T) {
 		h.Must(a.Use(func(d Mount) error { return d.SaveFile("/film", film) }))
 		time.Sleep(10 * time.Second)
 
-		began := time.Now()
+		start := time.Now()
 		h.Must(a.Ctl(func(ctx context.Context, n *node.Node) error {
 			_, err := n.SetLayout(ctx, "/", "ec=2+1")
 			h.Must(err)
-			done, err := n.ConvertLayout(ctx, "/")
-			for ; err == nil && done.Running; done, err = n.Conversion(ctx, "/") {
+			progress, err := n.ConvertLayout(ctx, "/")
+			for ; err == nil && progress.Running; progress, err = n.Conversion(ctx, "/") {
 				time.Sleep(10 * time.Millisecond)
 			}
-			share := float64(done.Bytes*8) / time.Since(began).Seconds() / float64(serverHardware.Link.Rate)
+			share := float64(progress.Bytes*8) / time.Since(start).Seconds() / float64(serverHardware.Link.Rate)
 			t.Logf("%.2f of the link", share)
-			if done.Bytes != int64(len(film)) || share < 0.8 {
-				h.Failf("%+v", done)
+			if progress.Bytes != int64(len(film)) || share < 0.8 {
+				h.Failf("%+v", progress)
 			}
 			return err
 		}))

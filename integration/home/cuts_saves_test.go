@@ -96,15 +96,15 @@ func (t treeContents) pathsWith(word string) []string {
 // stateAfter returns the folder that a local disk shows after the first n calls.
 func (s saveSequence) stateAfter(n int) treeContents {
 	t := maps.Clone(s.before)
-	kept := treeContents{}
+	appendBase := treeContents{}
 	for _, c := range s.calls[:n] {
 		switch c.verb {
 		case "create", "truncate":
 			t[c.name] = ""
 		case "extend":
-			kept[c.name] = t[c.name] + " "
+			appendBase[c.name] = t[c.name] + " "
 		case "write":
-			t[c.name] = kept[c.name] + c.arg
+			t[c.name] = appendBase[c.name] + c.arg
 		case "rename":
 			t[c.arg] = t[c.name]
 			delete(t, c.name)
@@ -147,10 +147,10 @@ func (p savingProcess) runCalls(text string) error {
 }
 
 func (p savingProcess) runCall(c fileCall) error {
-	at := path.Join(p.dir, c.name)
+	fullPath := path.Join(p.dir, c.name)
 	switch c.verb {
 	case "create", "truncate", "extend", "lock":
-		return p.open(c, at)
+		return p.open(c, fullPath)
 	case "write":
 		return p.files[c.name].WriteAt(encodeWords(c.arg), 0)
 	case "fsync":
@@ -159,22 +159,22 @@ func (p savingProcess) runCall(c fileCall) error {
 		defer delete(p.files, c.name)
 		return p.files[c.name].close()
 	case "rename":
-		return p.drive.Rename(at, path.Join(p.dir, c.arg), 0)
+		return p.drive.Rename(fullPath, path.Join(p.dir, c.arg), 0)
 	case "unlink":
-		return p.drive.Unlink(at)
+		return p.drive.Unlink(fullPath)
 	case "mkdir":
-		return p.drive.Mkdir(at)
+		return p.drive.Mkdir(fullPath)
 	case "rmdir":
-		return p.drive.Rmdir(at)
+		return p.drive.Rmdir(fullPath)
 	}
 	panic("unknown call " + c.verb)
 }
 
-func (p savingProcess) open(c fileCall, at string) error {
+func (p savingProcess) open(c fileCall, fullPath string) error {
 	mode := vfs.OpenMode{Read: true, Write: true, Trunc: c.is("truncate"), Append: c.is("extend")}
-	f, err := p.drive.openFile(at, mode)
+	f, err := p.drive.openFile(fullPath, mode)
 	if errors.Is(err, fs.ErrNotExist) {
-		f, err = p.drive.createFile(at, mode)
+		f, err = p.drive.createFile(fullPath, mode)
 	}
 	if err != nil {
 		return err
@@ -198,13 +198,13 @@ func (p savingProcess) saveInPlace(name, text string) error {
 
 // readTree adds the files below the folder's subdirectory sub to t.
 func (p savingProcess) readTree(sub string, t treeContents) error {
-	return forEachEntry(p.drive, path.Join(p.dir, sub), func(at string, st meta.Inode) error {
-		name := sub + path.Base(at)
+	return forEachEntry(p.drive, path.Join(p.dir, sub), func(fullPath string, st meta.Inode) error {
+		name := sub + path.Base(fullPath)
 		if st.Type == meta.Dir {
 			t[name+"/"] = ""
 			return p.readTree(name+"/", t)
 		}
-		data, err := p.drive.ReadFile(at)
+		data, err := p.drive.ReadFile(fullPath)
 		t[name] = decodeWords(data)
 		return err
 	})

@@ -28,11 +28,11 @@ var cutFilter = flag.String("cuts", "", "play the cuts whose names match this re
 // linkCut is one way in which a laptop loses its link during a save.
 type linkCut struct {
 	saveSequence
-	folder    string
-	moment    string
-	at        int // the index of the call
-	meanwhile string
-	back      string
+	folder       string
+	moment       string
+	callIndex    int // the index of the call
+	serverAction string
+	returnMode   string
 }
 
 const (
@@ -60,9 +60,9 @@ const (
 )
 
 func (c linkCut) String() string {
-	at := c.calls[c.at]
+	call := c.calls[c.callIndex]
 	return fmt.Sprintf("%s,%s,%s-%s-%s,%s,%s",
-		c.name, c.folder, c.moment, at.verb, path.Base(at.name), c.meanwhile, c.back)
+		c.name, c.folder, c.moment, call.verb, path.Base(call.name), c.serverAction, c.returnMode)
 }
 
 // sampleCuts are played in every tier. Together they need each rule of the queue of delegated changes.
@@ -86,27 +86,27 @@ var sampleCuts = []string{
 }
 
 // cutsOf returns the cuts of a save in a folder that this run plays.
-func cutsOf(s saveSequence, folder string) (all []linkCut) {
-	for at := range s.calls {
+func cutsOf(s saveSequence, folder string) (cuts []linkCut) {
+	for callIndex := range s.calls {
 		for _, moment := range []string{beforeCall, duringCall, afterCall} {
-			for _, meanwhile := range []string{serverIdles, serverReads, serverSaves, serverReplaces} {
-				for _, back := range []string{backSoon, backLate, backStopped} {
-					all = append(all, linkCut{s, folder, moment, at, meanwhile, back})
+			for _, action := range []string{serverIdles, serverReads, serverSaves, serverReplaces} {
+				for _, returnMode := range []string{backSoon, backLate, backStopped} {
+					cuts = append(cuts, linkCut{s, folder, moment, callIndex, action, returnMode})
 				}
 			}
 		}
 	}
 
 	wanted := regexp.MustCompile(*cutFilter)
-	return slices.DeleteFunc(all, func(c linkCut) bool {
+	return slices.DeleteFunc(cuts, func(c linkCut) bool {
 		switch {
-		case c.target == dbName && c.meanwhile == serverReplaces:
+		case c.target == dbName && c.serverAction == serverReplaces:
 			return true
 		case *cutFilter != "":
 			return !wanted.MatchString(c.String())
 		}
-		basic := folder != editedFolder && c.moment != duringCall && c.meanwhile != serverReplaces &&
-			c.back != backSoon
+		basic := folder != editedFolder && c.moment != duringCall && c.serverAction != serverReplaces &&
+			c.returnMode != backSoon
 		return !slices.Contains(sampleCuts, c.String()) && !testenv.ByTier(false, basic, true)
 	})
 }
@@ -125,11 +125,11 @@ func TestLinkLossDuringSavesKeepsFilesConsistent(t *testing.T) {
 
 func runCuts(t *testing.T, cuts []linkCut) {
 	Run(t, func(h *Home) {
-		big := serverHardware
-		big.Capacity = vastCapacity
-		a := h.Add(big, nil)
-		b := h.Add(Hardware{Link: serverHardware.Link}, a)
-		s := &scenario{Home: h, members: []*Machine{a, b}}
+		serverSpec := serverHardware
+		serverSpec.Capacity = vastCapacity
+		server := h.Add(serverSpec, nil)
+		laptop := h.Add(Hardware{Link: serverHardware.Link}, server)
+		s := &scenario{Home: h, members: []*Machine{server, laptop}}
 		s.awaitHealth()
 
 		var failures []error // a home that has failed does not go on
@@ -140,13 +140,18 @@ func runCuts(t *testing.T, cuts []linkCut) {
 		}()
 
 		for _, c := range cuts {
-			p := cutRunner{s: s, server: a, laptop: b, cutOutcome: cutOutcome{linkCut: c, dir: s.newName("/cut")}}
-			h.Logf("======== %v in %s", c, p.dir)
-			p.run()
-			if err := p.judge(); err != nil {
+			r := cutRunner{
+				scenario:   s,
+				server:     server,
+				laptop:     laptop,
+				cutOutcome: cutOutcome{linkCut: c, dir: s.newName("/cut")},
+			}
+			h.Logf("======== %v in %s", c, r.dir)
+			r.run()
+			if err := r.check(); err != nil {
 				h.Logf("FAILURE: %v", err)
 				failures = append(failures, fmt.Errorf("-cuts %v: %w (%d calls succeeded; seen %v; end %v)",
-					c, err, p.succeeded, p.seen, p.end))
+					c, err, r.succeeded, r.serverView, r.finalTree))
 			}
 		}
 	})
@@ -155,10 +160,10 @@ func runCuts(t *testing.T, cuts []linkCut) {
 // cutRunner runs a cut, and records its outcome.
 type cutRunner struct {
 	cutOutcome
-	s              *scenario
+	scenario       *scenario
 	server, laptop *Machine
-	began          time.Time
-	returned       atomic.Bool
+	startedAt      time.Time
+	linkIsBack     atomic.Bool
 }
 
 const (
@@ -166,165 +171,167 @@ const (
 	shortestCut = 8 * time.Second         // ends a session, but fails no call
 )
 
-func (p *cutRunner) run() {
-	p.began = time.Now()
-	p.prepare()
+func (r *cutRunner) run() {
+	r.startedAt = time.Now()
+	r.prepare()
 
-	gone := make(chan struct{})
+	linkLost := make(chan struct{})
 	var program sync.WaitGroup
 	program.Go(func() {
-		p.saveOnLaptop(sync.OnceFunc(func() {
-			p.laptop.Move(1)
-			close(gone)
+		r.saveOnLaptop(sync.OnceFunc(func() {
+			r.laptop.SetSide(1)
+			close(linkLost)
 		}))
 	})
 
-	<-gone
-	earliest := time.After(shortestCut)
-	p.s.Must(runSaver(p.server, p.dir, p.useServer))
-	<-earliest
-	if p.back != backSoon {
+	<-linkLost
+	minimumWait := time.After(shortestCut)
+	r.scenario.Must(runSaver(r.server, r.dir, r.useServer))
+	<-minimumWait
+	if r.returnMode != backSoon {
 		program.Wait()
 	}
-	if p.back == backStopped {
-		p.laptop.Stop()
-		p.laptop.Start()
+	if r.returnMode == backStopped {
+		r.laptop.Stop()
+		r.laptop.Start()
 	}
 
-	p.returned.Store(true)
-	p.laptop.Move(0)
+	r.linkIsBack.Store(true)
+	r.laptop.SetSide(0)
 	program.Wait()
-	p.s.awaitHealth()
-	p.recordOutcome()
+	r.scenario.awaitHealth()
+	r.recordOutcome()
 }
 
 // prepare makes the folder, and checks that it is of the wanted kind.
-func (p *cutRunner) prepare() {
-	fill := func(s savingProcess) (err error) {
-		for _, name := range p.before.pathsWith("old") {
-			err = cmp.Or(err, s.saveInPlace(name, p.before[name]))
+func (r *cutRunner) prepare() {
+	writeOldFiles := func(s savingProcess) (err error) {
+		for _, name := range r.before.pathsWith("old") {
+			err = cmp.Or(err, s.saveInPlace(name, r.before[name]))
 		}
 		return err
 	}
 
-	if p.folder == newFolder {
-		p.s.Must(p.laptop.Use(func(d Mount) error { return d.Mkdir(p.dir) }))
+	if r.folder == newFolder {
+		r.scenario.Must(r.laptop.Use(func(d Mount) error { return d.Mkdir(r.dir) }))
 	} else {
-		p.s.Must(p.server.Use(func(d Mount) error { return d.Mkdir(p.dir) }))
-		p.s.Must(runSaver(p.server, p.dir, fill))
-		p.readFolder(p.laptop)
+		r.scenario.Must(r.server.Use(func(d Mount) error { return d.Mkdir(r.dir) }))
+		r.scenario.Must(runSaver(r.server, r.dir, writeOldFiles))
+		r.readFolder(r.laptop)
 	}
-	if p.folder == newFolder || p.folder == editedFolder {
-		p.s.Must(runSaver(p.laptop, p.dir, fill))
+	if r.folder == newFolder || r.folder == editedFolder {
+		r.scenario.Must(runSaver(r.laptop, r.dir, writeOldFiles))
 	}
 
-	p.s.Await("the folder is "+p.folder, func() error {
-		return runSaver(p.laptop, p.dir, func(s savingProcess) error {
-			if p.folder == acquiredFolder || p.folder == editedFolder {
-				p.s.Must(s.runCalls("mkdir a; rename a b; rename b c"))
+	r.scenario.Await("the folder is "+r.folder, func() error {
+		return runSaver(r.laptop, r.dir, func(s savingProcess) error {
+			if r.folder == acquiredFolder || r.folder == editedFolder {
+				r.scenario.Must(s.runCalls("mkdir a; rename a b; rename b c"))
 				time.Sleep(sentWithin)
-				p.s.Must(s.runCalls("rmdir c")) // the first change under a delegation needs the log
+				r.scenario.Must(s.runCalls("rmdir c")) // the first change under a delegation needs the log
 			}
-			p.s.Must(s.drive.SyncDir(p.dir))
-			return s.drive.withInode(path.Join(p.dir, p.target), func(ino meta.Ino) error {
-				st, err := s.drive.d.fs.Getattr(s.drive.ctx, ino)
-				return cmp.Or(err, errUnless((st.Inode.DelegatedTo == 0) == (p.folder == oldFolder)))
+			r.scenario.Must(s.drive.SyncDir(r.dir))
+			return s.drive.withInode(path.Join(r.dir, r.target), func(ino meta.Ino) error {
+				st, err := s.drive.daemon.fs.Getattr(s.drive.ctx, ino)
+				return cmp.Or(err, errUnless((st.Inode.DelegatedTo == 0) == (r.folder == oldFolder)))
 			})
 		})
 	})
 }
 
 // saveOnLaptop makes the calls until one fails.
-func (p *cutRunner) saveOnLaptop(cutLink func()) {
+func (r *cutRunner) saveOnLaptop(cutLink func()) {
 	defer cutLink()
-	err := runSaver(p.laptop, p.dir, func(s savingProcess) error {
-		for i, c := range p.calls {
+	err := runSaver(r.laptop, r.dir, func(s savingProcess) error {
+		for i, c := range r.calls {
 			switch {
-			case i == p.at && p.moment == beforeCall:
+			case i == r.callIndex && r.moment == beforeCall:
 				time.Sleep(sentWithin)
 				cutLink()
-			case i == p.at && p.moment == duringCall:
+			case i == r.callIndex && r.moment == duringCall:
 				time.AfterFunc(3*serverHardware.Link.Delay, cutLink)
 			}
 			err := s.runCall(c)
-			p.s.Logf("    %s: %s %s: %v", p.laptop, c.verb, c.name, err)
+			r.scenario.Logf("    %s: %s %s: %v", r.laptop, c.verb, c.name, err)
 			if err != nil {
 				return err
 			}
-			p.succeeded++
-			if !p.returned.Load() {
-				p.early++
+			r.succeeded++
+			if !r.linkIsBack.Load() {
+				r.succeededDuringCut++
 			}
-			if i == p.at {
+			if i == r.callIndex {
 				cutLink()
 			}
-			if c.is("lock") && p.returned.Load() && p.meanwhile == serverSaves {
+			if c.is("lock") && r.linkIsBack.Load() && r.serverAction == serverSaves {
 				return errors.New("the calls do not fit the new rows")
 			}
 		}
 		return nil
 	})
-	p.s.Logf("    %s: the program has ended: %v", p.laptop, err)
+	r.scenario.Logf("    %s: the program has ended: %v", r.laptop, err)
 }
 
-func (p *cutRunner) useServer(s savingProcess) (err error) {
-	if p.meanwhile == serverIdles {
+func (r *cutRunner) useServer(s savingProcess) (err error) {
+	if r.serverAction == serverIdles {
 		return nil
 	}
 	time.Sleep(time.Second) // the last packets arrive
-	p.seen, err = p.readContents(s)
-	p.s.Logf("    %s: sees %v, and %s", p.server, p.seen, p.meanwhile)
+	r.serverView, err = r.readContents(s)
+	r.scenario.Logf("    %s: sees %v, and %s", r.server, r.serverView, r.serverAction)
 	switch {
-	case err != nil || p.meanwhile == serverReads:
+	case err != nil || r.serverAction == serverReads:
 		return err
-	case p.target == dbName:
-		return s.runCalls(commitCalls(p.seen[dbName], "theirs"))
-	case p.meanwhile == serverSaves:
-		return s.saveInPlace(p.target, "theirs")
+	case r.target == dbName:
+		return s.runCalls(commitCalls(r.serverView[dbName], "theirs"))
+	case r.serverAction == serverSaves:
+		return s.saveInPlace(r.target, "theirs")
 	}
-	return cmp.Or(s.saveInPlace(p.target+".new", "theirs"), s.runCall(fileCall{"rename", p.target + ".new", p.target}))
+	return cmp.Or(s.saveInPlace(r.target+".new", "theirs"), s.runCall(fileCall{"rename", r.target + ".new", r.target}))
 }
 
 // readContents returns the files of the folder, or the rows of its database.
-func (p *cutRunner) readContents(s savingProcess) (t treeContents, err error) {
+func (r *cutRunner) readContents(s savingProcess) (t treeContents, err error) {
 	t = treeContents{}
-	if p.target == dbName {
+	if r.target == dbName {
 		t[dbName], err = s.query()
 		return t, err
 	}
 	return t, s.readTree("", t)
 }
 
-func (p *cutRunner) readFolder(m *Machine) treeContents {
+func (r *cutRunner) readFolder(m *Machine) treeContents {
 	t := treeContents{}
-	p.s.Must(runSaver(m, p.dir, func(s savingProcess) error { return s.readTree("", t) }))
+	r.scenario.Must(runSaver(m, r.dir, func(s savingProcess) error { return s.readTree("", t) }))
 	return t
 }
 
 // recordOutcome records the end, and empties lost+found for the next cut.
-func (p *cutRunner) recordOutcome() {
+func (r *cutRunner) recordOutcome() {
 	time.Sleep(sentWithin)
-	if here, there := p.readFolder(p.laptop), p.readFolder(p.server); here.String() != there.String() {
-		p.s.Failf("-cuts %v: the laptop shows %v, and the server %v", p.linkCut, here, there)
+	if onLaptop, onServer := r.readFolder(r.laptop), r.readFolder(r.server); onLaptop.String() != onServer.String() {
+		r.scenario.Failf("-cuts %v: the laptop shows %v, and the server %v", r.linkCut, onLaptop, onServer)
 	}
 
-	p.s.Must(runSaver(p.server, p.dir, func(s savingProcess) (err error) {
-		p.end, err = p.readContents(s)
+	r.scenario.Must(runSaver(r.server, r.dir, func(s savingProcess) (err error) {
+		r.finalTree, err = r.readContents(s)
 		return err
 	}))
 
-	p.lostAndFound = treeContents{}
-	p.s.Must(runSaver(p.server, lostFound, func(s savingProcess) error {
+	r.lostAndFound = treeContents{}
+	r.scenario.Must(runSaver(r.server, lostFound, func(s savingProcess) error {
 		if _, err := s.drive.Stat(lostFound); errors.Is(err, fs.ErrNotExist) {
 			return nil
 		}
-		return cmp.Or(s.readTree("", p.lostAndFound), removeBelow(s.drive, lostFound))
+		return cmp.Or(s.readTree("", r.lostAndFound), removeBelow(s.drive, lostFound))
 	}))
 
-	doc := mustCtl(p.laptop, func(ctx context.Context, n *node.Node) (admin.Events, error) { return n.Events(ctx, 0) })
-	for _, e := range doc.Events {
-		if e.Time.After(p.began) {
-			p.events += fmt.Sprintln(e.Text, e.With)
+	eventLog := mustCtl(r.laptop, func(ctx context.Context, n *node.Node) (admin.Events, error) {
+		return n.Events(ctx, 0)
+	})
+	for _, e := range eventLog.Events {
+		if e.Time.After(r.startedAt) {
+			r.events += fmt.Sprintln(e.Text, e.With)
 		}
 	}
 }

@@ -23,7 +23,7 @@ type daemon struct {
 	node    *node.Node
 	mounted context.Context
 	unmount context.CancelFunc
-	end     context.CancelFunc
+	stop    context.CancelFunc
 	killed  atomic.Bool
 	mayFail atomic.Bool // a disk has given it an error
 
@@ -70,7 +70,7 @@ func (d *daemon) kill() { d.killed.Store(true) }
 
 // serve runs a request. d may be nil.
 func (d *daemon) serve(request func(context.Context) error) error {
-	if d == nil || !d.enter() {
+	if d == nil || !d.admitRequest() {
 		return ErrOff
 	}
 	defer d.requests.Done()
@@ -83,7 +83,7 @@ func (d *daemon) serve(request func(context.Context) error) error {
 	return ErrOff
 }
 
-func (d *daemon) enter() bool {
+func (d *daemon) admitRequest() bool {
 	d.admitMu.Lock()
 	defer d.admitMu.Unlock()
 	if d.mounted.Err() != nil || d.killed.Load() || d.machine.programs.Frozen() {

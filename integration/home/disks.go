@@ -19,15 +19,15 @@ import (
 	"dfs/cmd/dfsd/node"
 )
 
-func (m *Machine) furtherDiskDir() string { return filepath.Join(m.dir, "disk") }
+func (m *Machine) extraDiskDir() string { return filepath.Join(m.dir, "disk") }
 
 // UnplugDisk takes the further disk away.
 func (m *Machine) UnplugDisk() (plugIn func()) {
 	m.home.Logf("the further disk of %s vanishes", m)
-	m.home.Must(os.Rename(m.furtherDiskDir(), m.furtherDiskDir()+".away"))
+	m.home.Must(os.Rename(m.extraDiskDir(), m.extraDiskDir()+".away"))
 	return func() {
 		m.home.Logf("the further disk of %s is back", m)
-		m.home.Must(os.Rename(m.furtherDiskDir()+".away", m.furtherDiskDir()))
+		m.home.Must(os.Rename(m.extraDiskDir()+".away", m.extraDiskDir()))
 	}
 }
 
@@ -40,7 +40,7 @@ func (m *Machine) RemoveDisk() {
 			if s, err := n.Status(ctx); err != nil || len(s.Self.Disks) == 1 {
 				return err
 			}
-			disk, err := n.RemoveDisk(ctx, admin.DiskAsk{Path: m.furtherDiskDir()})
+			disk, err := n.RemoveDisk(ctx, admin.DiskAsk{Path: m.extraDiskDir()})
 			return errors.Join(err, fmt.Errorf("%s %s", disk.State, disk.Problem))
 		})
 	})
@@ -48,17 +48,17 @@ func (m *Machine) RemoveDisk() {
 
 // Layout of a record, see blockstore/segment. Its runs and a checksum for each block follow the header.
 const (
-	recordMagic  = "dfs["
-	recordID     = 48
-	recordBlocks = 100
-	recordRuns   = 104
-	recordHeader = 128
-	recordAlign  = 64
+	recordMagic        = "dfs["
+	recordIDOffset     = 48
+	recordBlocksOffset = 100
+	recordRunsOffset   = 104
+	recordHeaderBytes  = 128
+	recordAlign        = 64
 )
 
-// Rot changes a byte in the first block of an extent, which is named as by dfsctl where. It reports whether the machine
+// CorruptExtent changes a byte in the first block of an extent, which is named as by dfsctl where. It reports whether the machine
 // has the extent.
-func (m *Machine) Rot(extent string) (found bool) {
+func (m *Machine) CorruptExtent(extent string) (found bool) {
 	id, err := hex.DecodeString(extent)
 	m.home.Must(err)
 	synctest.Wait()
@@ -79,13 +79,13 @@ func (m *Machine) Rot(extent string) (found bool) {
 }
 
 func corruptRecord(segment, id []byte) (found bool) {
-	for record := segment; len(record) > recordHeader; record = record[recordAlign:] {
-		if !bytes.HasPrefix(record, []byte(recordMagic)) || !bytes.HasPrefix(record[recordID:], id) {
+	for record := segment; len(record) > recordHeaderBytes; record = record[recordAlign:] {
+		if !bytes.HasPrefix(record, []byte(recordMagic)) || !bytes.HasPrefix(record[recordIDOffset:], id) {
 			continue
 		}
-		runs := binary.LittleEndian.Uint32(record[recordRuns:])
-		if blocks := binary.LittleEndian.Uint32(record[recordBlocks:]); blocks > 0 {
-			record[recordHeader+8*runs+4*blocks+100]++
+		runs := binary.LittleEndian.Uint32(record[recordRunsOffset:])
+		if blocks := binary.LittleEndian.Uint32(record[recordBlocksOffset:]); blocks > 0 {
+			record[recordHeaderBytes+8*runs+4*blocks+100]++
 			found = true
 		}
 	}
@@ -105,10 +105,10 @@ func (m *Machine) Backup() DiskImage {
 }
 
 // copyDisks may run in a goroutine of the daemon, which Failf must not end.
-func (m *Machine) copyDisks(luck float64) (dir string) {
+func (m *Machine) copyDisks(survivalShare float64) (dir string) {
 	dir, err := os.MkdirTemp(m.home.dir, "backup")
 	if err == nil {
-		err = m.disks.Copy(dir, disktest.SurvivalOdds{Share: luck, Rand: m.chance})
+		err = m.disks.Copy(dir, disktest.SurvivalOdds{Share: survivalShare, Rand: m.rng})
 	}
 	if err != nil {
 		m.home.t.Error(err)
@@ -117,10 +117,10 @@ func (m *Machine) copyDisks(luck float64) (dir string) {
 }
 
 // Restore replaces the disks of a machine that is off. It uses the backup up.
-func (m *Machine) Restore(b DiskImage) {
-	m.home.Must(errors.Join(os.RemoveAll(m.dir), os.Rename(b.dir, m.dir)))
+func (m *Machine) Restore(image DiskImage) {
+	m.home.Must(errors.Join(os.RemoveAll(m.dir), os.Rename(image.dir, m.dir)))
 	m.disks.Settle()
-	if b.rebooted {
+	if image.rebooted {
 		m.disks.Reboot()
 		m.boots.Add(1)
 	}

@@ -33,11 +33,11 @@ func (e folderEditor) randomChange() error {
 
 // confirm notes that the program has seen its changes succeed, unless there is an error, which it returns.
 func (e folderEditor) confirm(err error) error {
-	if err == nil && !e.drive.d.killed.Load() {
-		if slices.Contains(e.newFor, e.machine) && e.confirmed < len(e.earlier) {
-			e.early = append(e.early, earlyChange{by: e.machine, state: e.confirmed})
+	if err == nil && !e.drive.daemon.killed.Load() {
+		if slices.Contains(e.createdBy, e.machine) && e.confirmed < len(e.earlierStates) {
+			e.earlyChanges = append(e.earlyChanges, earlyChange{machine: e.machine, state: e.confirmed})
 		}
-		e.confirmed = len(e.earlier)
+		e.confirmed = len(e.earlierStates)
 	}
 	return err
 }
@@ -50,10 +50,10 @@ func (e folderEditor) log(format string, args ...any) {
 // Large files end after a while, so that the smallest drive has room for everything.
 func (e folderEditor) randomContent() []byte {
 	size := 1 + e.rng.IntN(pick(e.rng, 256, 4*kiB, 4*kiB, 32*kiB, 200*kiB))
-	if e.written.Load() < 3*miB && e.rng.oneIn(20) {
+	if e.writtenBytes.Load() < 3*miB && e.rng.oneIn(20) {
 		size = pick(e.rng, miB, miB, 4*miB) + size
 	}
-	e.written.Add(int64(size))
+	e.writtenBytes.Add(int64(size))
 	return e.rng.bytes(size)
 }
 
@@ -61,20 +61,20 @@ func (e folderEditor) mkdir() error {
 	e.log("mkdir %s", e.path)
 	e.pushState()
 	e.files = dirContents{}
-	e.newFor = []*Machine{e.machine}
+	e.createdBy = []*Machine{e.machine}
 	return e.drive.Mkdir(e.path)
 }
 
-// newFile enters a file into the model, and returns its path.
-func (e folderEditor) newFile(data []byte) string {
+// addFileToModel enters a file into the model, and returns its path.
+func (e folderEditor) addFileToModel(data []byte) string {
 	name := e.newName("f")
-	e.pushState()[name] = fileModel{id: name, mode: NewMode, born: time.Now()}
+	e.pushState()[name] = fileModel{id: name, mode: NewFileMode, createdAt: time.Now()}
 	e.update(name, func(f *fileModel) { f.data = data })
 	return e.pathOf(name)
 }
 
-// writer returns the use of an open file that writes data, and sometimes syncs before the close.
-func (e folderEditor) writer(data []byte, off int) func(File) error {
+// writeAndMaybeSync returns the use of an open file that writes data, and sometimes syncs before the close.
+func (e folderEditor) writeAndMaybeSync(data []byte, off int) func(File) error {
 	return func(f File) error {
 		if err := f.WriteAt(data, off); err != nil || !e.rng.oneIn(3) {
 			return err
@@ -86,9 +86,9 @@ func (e folderEditor) writer(data []byte, off int) func(File) error {
 func (e folderEditor) create(string) error { return e.createWith(e.randomContent()) }
 
 func (e folderEditor) createWith(data []byte) error {
-	path := e.newFile(data)
+	path := e.addFileToModel(data)
 	e.log("create %s with %d bytes", path, len(data))
-	return e.drive.Create(path, e.writer(data, 0))
+	return e.drive.Create(path, e.writeAndMaybeSync(data, 0))
 }
 
 func (e folderEditor) overwrite(name string) error {
@@ -99,7 +99,7 @@ func (e folderEditor) overwrite(name string) error {
 		f.data = resized(f.data, max(len(f.data), off+len(data)))
 		copy(f.data[off:], data)
 	})
-	return e.drive.Edit(e.pathOf(name), e.writer(data, off))
+	return e.drive.Edit(e.pathOf(name), e.writeAndMaybeSync(data, off))
 }
 
 func (e folderEditor) truncate(name string) error {
@@ -110,9 +110,9 @@ func (e folderEditor) truncate(name string) error {
 }
 
 func resized(data []byte, size int) []byte {
-	other := make([]byte, size)
-	copy(other, data)
-	return other
+	result := make([]byte, size)
+	copy(result, data)
+	return result
 }
 
 func (e folderEditor) chmod(name string) error {
@@ -145,7 +145,7 @@ func (e folderEditor) rename(name string) error {
 }
 
 func (e folderEditor) copy(name string) error {
-	to := e.newFile(e.files[name].data)
+	to := e.addFileToModel(e.files[name].data)
 	e.log("copy %s to %s", e.pathOf(name), to)
 	return e.drive.CopyFile(e.pathOf(name), to)
 }
@@ -153,16 +153,17 @@ func (e folderEditor) copy(name string) error {
 func (e folderEditor) remove(name string) error {
 	f := e.files[name]
 	e.log("remove %s", e.pathOf(name))
-	if len(e.earlier) == 0 && e.files.links(f.id) == 1 { // the trash need not have bytes that were never stored
-		keep := 8 * time.Minute // these times are those of docs/backup.md, with a margin for the clocks
-		if time.Since(f.born) > time.Hour {
-			keep = 6 * 24 * time.Hour
+	// the trash need not have bytes that were never stored
+	if len(e.earlierStates) == 0 && e.files.linkCount(f.id) == 1 {
+		retention := 8 * time.Minute // these times are those of docs/backup.md, with a margin for the clocks
+		if time.Since(f.createdAt) > time.Hour {
+			retention = 6 * 24 * time.Hour
 		}
-		e.removed = append(e.removed, trashedFile{f, name, time.Now().Add(keep)})
+		e.removed = append(e.removed, trashedFile{f, name, time.Now().Add(retention)})
 	}
 
-	if !slices.Contains(e.newFor, e.machine) {
-		e.early = append(e.early, earlyChange{e.machine, len(e.earlier), name})
+	if !slices.Contains(e.createdBy, e.machine) {
+		e.earlyChanges = append(e.earlyChanges, earlyChange{e.machine, len(e.earlierStates), name})
 	}
 	delete(e.pushState(), name)
 	return e.drive.Unlink(e.pathOf(name))

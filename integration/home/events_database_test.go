@@ -36,9 +36,9 @@ func transact(f File) error {
 		f.UnlockAt(writerByte), f.UnlockAt(readerByte))
 }
 
-// databaseChangesHands takes a machine away that grants the locks of a database by itself. If another machine gets the
+// handOverDatabase takes a machine away that grants the locks of a database by itself. If another machine gets the
 // database meanwhile, the first must grant no further lock.
-func databaseChangesHands(s *scenario) {
+func handOverDatabase(s *scenario) {
 	m := s.randomMember()
 	dir := s.newName("/data")
 	other := pick(s.rng, s.membersExcept(m)...)
@@ -52,10 +52,10 @@ func databaseChangesHands(s *scenario) {
 		}
 
 		s.trouble.begin()
-		_, end := pick(s.rng, suspendMachine, partitionMachine)(s, []*Machine{m})
+		_, endOutage := pick(s.rng, suspendMachine, partitionMachine)(s, []*Machine{m})
 		time.Sleep(s.randomAbsence())
 		taken := useDatabase(other, path, transact) == nil
-		end()
+		endOutage()
 		err := transact(f)
 		if taken && err == nil {
 			s.Failf("%s goes on with the database after %s has used it", m, other)
@@ -72,43 +72,43 @@ func databaseChangesHands(s *scenario) {
 // The fake clock advances with each round trip. The locks of an open database need none, and nothing outlasts them.
 func TestDatabaseLocksNeedNoRoundTrip(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
-	runWithServers(t, 2, func(c *homeFixture) {
+	runWithServers(t, 2, func(h *homeFixture) {
 		const path = "/db-shm"
-		laptop := c.join(Hardware{Link: serverHardware.Link})
-		c.save(c.first, path, 10)
+		laptop := h.join(Hardware{Link: serverHardware.Link})
+		h.save(h.first, path, 10)
 
-		c.Must(useDatabase(laptop, path, func(f File) error {
-			check := func(when string) {
-				began := time.Now()
-				c.Must(transact(f))
-				if time.Since(began) > 0 {
-					c.Failf("%s: the locks of a transaction take %v", when, time.Since(began))
+		h.Must(useDatabase(laptop, path, func(f File) error {
+			expectInstantLocks := func(when string) {
+				start := time.Now()
+				h.Must(transact(f))
+				if time.Since(start) > 0 {
+					h.Failf("%s: the locks of a transaction take %v", when, time.Since(start))
 				}
 			}
 
-			check("at first")
+			expectInstantLocks("at first")
 			time.Sleep(15 * time.Second)
-			check("after a pause")
+			expectInstantLocks("after a pause")
 
 			wake := laptop.Sleep(false, 0)
 			time.Sleep(time.Second)
-			doc := mustCtl(c.first, func(ctx context.Context, n *node.Node) (admin.Locks, error) {
+			locks := mustCtl(h.first, func(ctx context.Context, n *node.Node) (admin.Locks, error) {
 				return n.Locks(ctx, path)
 			})
-			if len(doc.Files[0].Held) != 1 {
-				c.Failf("the sleeper is not listed: %+v", doc)
+			if len(locks.Files[0].Held) != 1 {
+				h.Failf("the sleeper is not listed: %+v", locks)
 			}
-			c.requireLockCount("listed", 1)
+			h.requireLockCount("listed", 1)
 
 			time.Sleep(40 * time.Second)
 			wake()
 			time.Sleep(15 * time.Second)
-			c.Must(transact(f))
-			check("after a sleep")
+			h.Must(transact(f))
+			expectInstantLocks("after a sleep")
 			return nil
 		}))
 
 		defer laptop.Sleep(false, 0)()
-		c.Must(useDatabase(c.first, path, transact))
+		h.Must(useDatabase(h.first, path, transact))
 	})
 }

@@ -17,7 +17,7 @@ func (s *scenario) membersWithSpareDisk() []*Machine {
 	return s.membersWhere(func(m *Machine) bool { return m.Disk > 0 && m.Capacity >= roomyCapacity })
 }
 
-func diskDies(s *scenario) {
+func failExtraDisk(s *scenario) {
 	m := pick(s.rng, s.membersWithSpareDisk()...)
 	s.runUnderLoad(func() {
 		s.trouble.begin()
@@ -27,16 +27,18 @@ func diskDies(s *scenario) {
 	})
 }
 
-func diskIsRemoved(s *scenario) { s.runUnderLoad(pick(s.rng, s.membersWithSpareDisk()...).RemoveDisk) }
+func removeExtraDisk(s *scenario) {
+	s.runUnderLoad(pick(s.rng, s.membersWithSpareDisk()...).RemoveDisk)
+}
 
 // corruptSomeExtents damages some of a machine's extents.
 func (s *scenario) corruptSomeExtents(m *Machine) {
-	rotten := map[string]bool{}
+	corrupted := map[string]bool{}
 	for _, f := range s.folders() {
 		for _, name := range f.files.names() {
 			for _, e := range extentsOf(m, f.pathOf(name)) {
-				if len(rotten) < 4 && len(e.Replicas) > 0 && !rotten[e.ID] && m.Rot(e.ID) {
-					rotten[e.ID] = true
+				if len(corrupted) < 4 && len(e.Replicas) > 0 && !corrupted[e.ID] && m.CorruptExtent(e.ID) {
+					corrupted[e.ID] = true
 				}
 			}
 		}
@@ -46,11 +48,11 @@ func (s *scenario) corruptSomeExtents(m *Machine) {
 // awaitCorruptionHealed finds all rot, as the scrub would within two weeks, and waits until it is healed.
 func (s *scenario) awaitCorruptionHealed() {
 	s.Await("all rot is healed", func() error {
-		switch found := s.fsck(); {
-		case len(found.Damaged) > 0:
-			s.Failf("the rot of one copy has damaged files: %+v", found.Damaged)
-		case found.Bad > 0:
-			return fmt.Errorf("%d replicas are bad", found.Bad)
+		switch report := s.fsck(); {
+		case len(report.Damaged) > 0:
+			s.Failf("the rot of one copy has damaged files: %+v", report.Damaged)
+		case report.Bad > 0:
+			return fmt.Errorf("%d replicas are bad", report.Bad)
 		}
 		return nil
 	})
@@ -72,7 +74,7 @@ func corruptAllCopies(s *scenario) {
 	s.awaitHealth()
 	extent := extentsOf(s.fastestServer(), path)[0].ID
 	for _, m := range s.membersWhere((*Machine).Stores) {
-		m.Rot(extent)
+		m.CorruptExtent(extent)
 	}
 
 	for _, m := range s.members {
@@ -81,8 +83,8 @@ func corruptAllCopies(s *scenario) {
 		}
 	}
 
-	if found := s.fsck().Damaged; len(found) != 1 || found[0].Path != path {
-		s.Failf("fsck does not name %s, but %+v", path, found)
+	if damaged := s.fsck().Damaged; len(damaged) != 1 || damaged[0].Path != path {
+		s.Failf("fsck does not name %s, but %+v", path, damaged)
 	}
 	time.Sleep(noticedWithin)
 	s.checkStatusWarns(s.members)
@@ -139,12 +141,12 @@ func fillDisksExternally(s *scenario) {
 	m := pick(s.rng, s.servers()...)
 	s.trouble.begin()
 	s.Logf("a download fills the disks of %s", m)
-	emptySystem := m.disks.Fill(m.SystemDisk().dir, 120*miB) // with less than 96 MiB, the daemon stops
-	emptyFurther := m.disks.Fill(m.FurtherDisk().dir, pick[int64](s.rng, 0, miB, 100*miB))
+	freeSystemDisk := m.disks.Fill(m.SystemDisk().dir, 120*miB) // with less than 96 MiB, the daemon stops
+	freeExtraDisk := m.disks.Fill(m.ExtraDisk().dir, pick[int64](s.rng, 0, miB, 100*miB))
 	time.Sleep(pick(s.rng, 10*time.Second, noticedWithin))
 
 	s.Logf("the download is deleted")
-	emptySystem()
-	emptyFurther()
+	freeSystemDisk()
+	freeExtraDisk()
 	s.awaitRoom()
 }

@@ -8,21 +8,21 @@ import "time"
 func (s *scenario) randomDisk() Disk {
 	m := s.randomMember()
 	if m.Disk > 0 && s.rng.oneIn(2) {
-		return m.FurtherDisk()
+		return m.ExtraDisk()
 	}
 	return m.SystemDisk()
 }
 
-// disksAreSlow is no trouble: programs only wait.
-func disksAreSlow(s *scenario) {
+// slowAllDisks is no trouble: programs only wait.
+func slowAllDisks(s *scenario) {
 	for _, m := range s.members {
-		defer m.SystemDisk().Slow(s.rng.upTo(100 * time.Millisecond))()
-		defer m.FurtherDisk().Slow(s.rng.upTo(500 * time.Millisecond))()
+		defer m.SystemDisk().SlowDown(s.rng.upTo(100 * time.Millisecond))()
+		defer m.ExtraDisk().SlowDown(s.rng.upTo(500 * time.Millisecond))()
 	}
 	runNormalLoad(s)
 }
 
-func diskHangs(s *scenario) {
+func hangRandomDisk(s *scenario) {
 	s.runUnderLoad(func() {
 		s.trouble.begin()
 		defer s.randomDisk().Hang()()
@@ -30,15 +30,15 @@ func diskHangs(s *scenario) {
 	})
 }
 
-// syncFails ends with a restart, because a daemon does not write to such a disk again.
-func syncFails(s *scenario) {
+// failDiskSync ends with a restart, because a daemon does not write to such a disk again.
+func failDiskSync(s *scenario) {
 	d := s.randomDisk()
 	s.runUnderLoad(func() {
 		s.trouble.begin()
-		end := d.FailSync(1 + s.rng.IntN(8))
+		stopFailing := d.FailSync(1 + s.rng.IntN(8))
 		time.Sleep(10 * time.Second)
-		end()
-		d.m.Stop()
-		d.m.Start()
+		stopFailing()
+		d.machine.Stop()
+		d.machine.Start()
 	})
 }

@@ -24,13 +24,13 @@ import (
 // its cells has a counter. An exclusive holder raises it, and copies it into a second file that nobody locks.
 type lockedFile struct {
 	*scenario
-	path  string
-	whole bool // programs use flock
+	path      string
+	usesFlock bool // programs use flock
 
-	mu     sync.Mutex
-	backAt time.Time // the end of an outage; locks of the last half second before it are held beyond it
-	claims []*lockClaim
-	counts [lockedCells]struct{ written, confirmed uint64 }
+	mu        sync.Mutex
+	outageEnd time.Time // the end of an outage; locks of the last half second before it are held beyond it
+	claims    []*lockClaim
+	counts    [lockedCells]struct{ written, confirmed uint64 }
 }
 
 const lockedCells, cellBytes = 2, 8
@@ -44,8 +44,8 @@ type lockClaim struct {
 	overtaken bool      // another machine has got the lock during an absence
 }
 
-func (s *scenario) newLockedFile(dir string, whole bool) *lockedFile {
-	f := &lockedFile{scenario: s, path: s.newName(dir + "/f"), whole: whole}
+func (s *scenario) newLockedFile(dir string, usesFlock bool) *lockedFile {
+	f := &lockedFile{scenario: s, path: s.newName(dir + "/f"), usesFlock: usesFlock}
 	zeros := make([]byte, lockedCells*cellBytes)
 	s.Must(s.fastestServer().Use(func(d Mount) error {
 		return cmp.Or(d.SaveFile(f.path, zeros), d.SaveFile(f.path+".copy", zeros))
@@ -59,7 +59,7 @@ func (s *scenario) newLockedFile(dir string, whole bool) *lockedFile {
 func (f *lockedFile) beginClaim(d Mount, l lock.Lock) *lockClaim {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	l.Owner.Session = uint64(slices.Index(f.machines, d.d.machine))
+	l.Owner.Session = uint64(slices.Index(f.machines, d.daemon.machine))
 	claim := &lockClaim{drive: d, lock: l}
 	for _, other := range f.claims {
 		if other.lock.ConflictsWith(l) {
@@ -77,13 +77,13 @@ func (f *lockedFile) endClaim(claim *lockClaim) {
 	f.claims = slices.DeleteFunc(f.claims, func(c *lockClaim) bool { return c == claim })
 }
 
-func (f *lockedFile) isCalm() bool { return f.trouble.noneSince(f.trouble.phase()) }
+func (f *lockedFile) isTroubleFree() bool { return f.trouble.noneSince(f.trouble.phase()) }
 
 // hasEnded reports whether the daemon of a claim has crashed or stops.
-func (c *lockClaim) hasEnded() bool { return c.drive.d.killed.Load() || c.drive.ctx.Err() != nil }
+func (c *lockClaim) hasEnded() bool { return c.drive.daemon.killed.Load() || c.drive.ctx.Err() != nil }
 
-// judgeGrant checks that nobody else has the lock. Only an absence of seconds costs a holder its lock.
-func (f *lockedFile) judgeGrant(claim *lockClaim) {
+// checkGrant checks that nobody else has the lock. Only an absence of seconds costs a holder its lock.
+func (f *lockedFile) checkGrant(claim *lockClaim) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, other := range f.claims {
@@ -91,44 +91,44 @@ func (f *lockedFile) judgeGrant(claim *lockClaim) {
 			other.overtaken {
 			continue
 		}
-		if f.isCalm() || time.Since(other.heldSince) < 2*time.Second {
-			f.Failf("%s: %s gets %+v, but %s has %+v", f.path, claim.drive.d.machine, claim.lock,
-				other.drive.d.machine, other.lock)
+		if f.isTroubleFree() || time.Since(other.heldSince) < 2*time.Second {
+			f.Failf("%s: %s gets %+v, but %s has %+v", f.path, claim.drive.daemon.machine, claim.lock,
+				other.drive.daemon.machine, other.lock)
 		}
 		other.overtaken = true
 	}
 	claim.heldSince = time.Now()
 }
 
-// judgeRefusal checks that a program had a reason to see the lock as taken.
-func (f *lockedFile) judgeRefusal(claim *lockClaim) {
+// checkRefusal checks that a program had a reason to see the lock as taken.
+func (f *lockedFile) checkRefusal(claim *lockClaim) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if !claim.contested && f.isCalm() {
-		f.Failf("%s: %s is told that the free %+v is taken", f.path, claim.drive.d.machine, claim.lock)
+	if !claim.contested && f.isTroubleFree() {
+		f.Failf("%s: %s is told that the free %+v is taken", f.path, claim.drive.daemon.machine, claim.lock)
 	}
 }
 
-// probe checks the answer of F_GETLK.
-func (f *lockedFile) probe(file File, l lock.Lock) error {
-	claim := f.beginClaim(file.m, l)
+// checkGetLock checks the answer of F_GETLK.
+func (f *lockedFile) checkGetLock(file File, l lock.Lock) error {
+	claim := f.beginClaim(file.mount, l)
 	defer f.endClaim(claim)
-	began := time.Now()
+	start := time.Now()
 	locked, err := file.TestLock(l)
 	if err != nil {
 		return err
 	}
 	if locked {
-		f.judgeRefusal(claim)
+		f.checkRefusal(claim)
 		return nil
 	}
 
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, other := range f.claims {
-		if !other.heldSince.IsZero() && other.heldSince.Before(began) && other.lock.ConflictsWith(claim.lock) &&
-			f.isCalm() {
-			f.Failf("%s: %s does not see %+v", f.path, file.m.d.machine, other.lock)
+		if !other.heldSince.IsZero() && other.heldSince.Before(start) && other.lock.ConflictsWith(claim.lock) &&
+			f.isTroubleFree() {
+			f.Failf("%s: %s does not see %+v", f.path, file.mount.daemon.machine, other.lock)
 		}
 	}
 	return nil
@@ -144,8 +144,8 @@ func writeCell(f File, cell, count uint64) error {
 	return f.WriteAt(binary.BigEndian.AppendUint64(nil, count), int(cell*cellBytes))
 }
 
-// count reads a cell under its lock, and raises it if the lock is exclusive. It returns the new count.
-func (f *lockedFile) count(claim *lockClaim, file, copied File, cell uint64) (uint64, error) {
+// checkAndIncrement reads a cell under its lock, and raises it if the lock is exclusive. It returns the new count.
+func (f *lockedFile) checkAndIncrement(claim *lockClaim, file, copied File, cell uint64) (uint64, error) {
 	count, err := readCell(file, cell)
 	countCopy, copyErr := readCell(copied, cell)
 	if err != nil || copyErr != nil {
@@ -160,9 +160,9 @@ func (f *lockedFile) count(claim *lockClaim, file, copied File, cell uint64) (ui
 	}
 	f.mu.Unlock()
 
-	stale := count < want.confirmed || (f.isCalm() && (count != want.written || countCopy != count))
+	stale := count < want.confirmed || (f.isTroubleFree() && (count != want.written || countCopy != count))
 	if stale && !overtaken && !claim.hasEnded() {
-		f.Failf("%s: %s reads %d and the copy %d, want %+v", f.path, file.m.d.machine, count, countCopy, want)
+		f.Failf("%s: %s reads %d and the copy %d, want %+v", f.path, file.mount.daemon.machine, count, countCopy, want)
 	}
 	if !claim.lock.Write {
 		return count, nil
@@ -171,51 +171,51 @@ func (f *lockedFile) count(claim *lockClaim, file, copied File, cell uint64) (ui
 	err = cmp.Or(writeCell(file, cell, count+1), writeCell(copied, cell, count+1))
 	if overtaken && err == nil {
 		if err = file.Sync(); err == nil && !claim.hasEnded() {
-			f.Failf("%s: %s writes under a lock that another machine has got", f.path, file.m.d.machine)
+			f.Failf("%s: %s writes under a lock that another machine has got", f.path, file.mount.daemon.machine)
 		}
 	}
 	return count + 1, err
 }
 
-func (f *lockedFile) drawHoldTime(d randomSource) time.Duration {
+func (f *lockedFile) drawHoldTime(rng randomSource) time.Duration {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if left := time.Until(f.backAt); left > 0 && left < 500*time.Millisecond {
+	if remaining := time.Until(f.outageEnd); remaining > 0 && remaining < 500*time.Millisecond {
 		return time.Second
 	}
-	if d.oneIn(30) {
-		return d.upTo(1500 * time.Millisecond)
+	if rng.oneIn(30) {
+		return rng.upTo(1500 * time.Millisecond)
 	}
-	return d.upTo(20 * time.Millisecond)
+	return rng.upTo(20 * time.Millisecond)
 }
 
 // useLock takes one lock, works under it, and gives it up.
-func (f *lockedFile) useLock(d randomSource, file, copied File, write bool) error {
-	cell := d.Uint64N(lockedCells)
+func (f *lockedFile) useLock(rng randomSource, file, copied File, write bool) error {
+	cell := rng.Uint64N(lockedCells)
 	l := file.rangeLock(cell*cellBytes, (cell+1)*cellBytes, write)
-	if f.whole {
+	if f.usesFlock {
 		l = file.flock(write)
-	} else if d.oneIn(3) {
-		if err := f.probe(file, file.rangeLock(l.From, l.End, write || d.oneIn(2))); err != nil {
+	} else if rng.oneIn(3) {
+		if err := f.checkGetLock(file, file.rangeLock(l.From, l.End, write || rng.oneIn(2))); err != nil {
 			return err
 		}
 	}
 
-	claim := f.beginClaim(file.m, l)
+	claim := f.beginClaim(file.mount, l)
 	defer f.endClaim(claim)
-	wait := d.oneIn(2)
+	wait := rng.oneIn(2)
 	if err := file.SetLock(l, wait); !wait && errors.Is(err, fault.Locked) {
-		f.judgeRefusal(claim)
+		f.checkRefusal(claim)
 		return nil
 	} else if err != nil {
 		return err
 	}
 
-	f.judgeGrant(claim)
+	f.checkGrant(claim)
 
-	time.Sleep(f.drawHoldTime(d))
-	file.m.enterKernel()
-	count, err := f.count(claim, file, copied, cell)
+	time.Sleep(f.drawHoldTime(rng))
+	file.mount.enterKernel()
+	count, err := f.checkAndIncrement(claim, file, copied, cell)
 
 	f.mu.Lock()
 	claim.heldSince = time.Time{}
@@ -231,13 +231,13 @@ func (f *lockedFile) useLock(d randomSource, file, copied File, write bool) erro
 }
 
 // runLocker runs a program until ctx ends. It asks for an exclusive lock in writes of four times.
-func (f *lockedFile) runLocker(ctx context.Context, d randomSource, m *Machine, writes int) {
+func (f *lockedFile) runLocker(ctx context.Context, rng randomSource, m *Machine, writes int) {
 	program := func(file, copied File) error {
-		for range 1 + d.IntN(8) {
-			if err := f.useLock(d, file, copied, d.IntN(4) < writes); err != nil {
+		for range 1 + rng.IntN(8) {
+			if err := f.useLock(rng, file, copied, rng.IntN(4) < writes); err != nil {
 				return err
 			}
-			if !clock.Sleep(ctx, d.upTo(pick(d, 10*time.Millisecond, 150*time.Millisecond))) {
+			if !clock.Sleep(ctx, rng.upTo(pick(rng, 10*time.Millisecond, 150*time.Millisecond))) {
 				break
 			}
 		}
@@ -253,7 +253,7 @@ func (f *lockedFile) runLocker(ctx context.Context, d randomSource, m *Machine, 
 		if err == nil {
 			continue
 		}
-		if f.isCalm() {
+		if f.isTroubleFree() {
 			f.Failf("%s: a program on %s fails: %v", f.path, m, err)
 		}
 		f.Logf("    %s: %s: %v", m, f.path, err)
@@ -262,7 +262,7 @@ func (f *lockedFile) runLocker(ctx context.Context, d randomSource, m *Machine, 
 }
 
 // runRound lets one machine lock the file alone for a while. Then others join, perhaps after an outage.
-func (f *lockedFile) runRound(accident outageFunc) {
+func (f *lockedFile) runRound(outage outageFunc) {
 	ctx, stop := context.WithCancel(context.Background())
 	var programs sync.WaitGroup
 	defer func() {
@@ -276,19 +276,19 @@ func (f *lockedFile) runRound(accident outageFunc) {
 		}
 	}()
 
-	start := func(ctx context.Context, m *Machine) {
+	startLocker := func(ctx context.Context, m *Machine) {
 		rng := f.rng.fork()
 		writes := pick(rng, 0, 0, 1, 4)
-		f.Logf("%s locks %s, flock: %v, %d of 4 exclusively", m, f.path, f.whole, writes)
+		f.Logf("%s locks %s, flock: %v, %d of 4 exclusively", m, f.path, f.usesFlock, writes)
 		programs.Go(func() { f.runLocker(ctx, rng, m, writes) })
 	}
 
 	first := f.randomMember()
 	firstCtx, stopFirst := context.WithCancel(ctx)
 	defer stopFirst()
-	start(firstCtx, first)
+	startLocker(firstCtx, first)
 	if f.rng.oneIn(3) {
-		start(firstCtx, f.randomMember())
+		startLocker(firstCtx, f.randomMember())
 	}
 	time.Sleep(time.Second + f.rng.upTo(2*time.Second))
 	if f.rng.oneIn(4) {
@@ -296,48 +296,48 @@ func (f *lockedFile) runRound(accident outageFunc) {
 		time.Sleep(f.rng.upTo(1500 * time.Millisecond))
 	}
 
-	end := func() {}
-	away := time.Duration(0)
-	if accident != nil {
+	endOutage := func() {}
+	absence := time.Duration(0)
+	if outage != nil {
 		f.trouble.begin()
-		_, end = accident(f.scenario, []*Machine{first})
-		away = pick(f.rng, f.rng.upTo(2*time.Second), 8*time.Second, 8*time.Second, noticedWithin)
+		_, endOutage = outage(f.scenario, []*Machine{first})
+		absence = pick(f.rng, f.rng.upTo(2*time.Second), 8*time.Second, 8*time.Second, noticedWithin)
 	}
 
 	for range 1 + f.rng.IntN(2) {
-		start(ctx, pick(f.rng, f.membersExcept(first)...))
+		startLocker(ctx, pick(f.rng, f.membersExcept(first)...))
 		time.Sleep(f.rng.upTo(time.Second))
 	}
 
 	f.mu.Lock()
-	f.backAt = time.Now().Add(away)
+	f.outageEnd = time.Now().Add(absence)
 	f.mu.Unlock()
-	time.Sleep(away)
-	end()
-	if accident != nil {
+	time.Sleep(absence)
+	endOutage()
+	if outage != nil {
 		time.Sleep(4 * time.Second)
 	}
 	time.Sleep(time.Second)
 }
 
 // freezeMachine is a sleep without notice, which leaves the reservations in the log.
-func freezeMachine(s *scenario, among []*Machine) (*Machine, func()) {
-	m := pick(s.rng, among...)
+func freezeMachine(s *scenario, candidates []*Machine) (*Machine, func()) {
+	m := pick(s.rng, candidates...)
 	return m, m.Sleep(false, s.rng.upTo(time.Second))
 }
 
-// locksChangeHands plays some calm rounds, and one with an outage. Afterwards the log must have no lock on their files.
-func locksChangeHands(s *scenario) {
+// handOverLocks plays some calm rounds, and one with an outage. Afterwards the log must have no lock on their files.
+func handOverLocks(s *scenario) {
 	dir := s.newName("/locks")
 	s.Must(s.fastestServer().Use(func(d Mount) error { return d.Mkdir(dir) }))
 	var files []*lockedFile
-	for _, accident := range []outageFunc{
+	for _, outage := range []outageFunc{
 		nil, nil, nil,
 		pick(s.rng, crashMachine, stopMachine, suspendMachine, partitionMachine, freezeMachine, freezeMachine),
 	} {
 		f := s.newLockedFile(dir, s.rng.oneIn(2))
 		files = append(files, f)
-		f.runRound(accident)
+		f.runRound(outage)
 	}
 
 	s.awaitHealth()
@@ -345,7 +345,7 @@ func locksChangeHands(s *scenario) {
 		s.Await(f.path+" has no locks", func() error {
 			return s.fastestServer().Use(func(d Mount) error {
 				return d.Open(f.path, func(file File) error {
-					if table, err := d.d.fs.Locks().Table(file.ino); err != nil || !table.Empty() {
+					if table, err := d.daemon.fs.Locks().Table(file.ino); err != nil || !table.Empty() {
 						return fmt.Errorf("%+v, %v", table, err)
 					}
 					return nil
@@ -356,7 +356,7 @@ func locksChangeHands(s *scenario) {
 	s.discardDir(dir)
 }
 
-// TestLocksStayExclusiveUnderRandomOutages plays only locksChangeHands, in homes of two to four machines.
+// TestLocksStayExclusiveUnderRandomOutages plays only handOverLocks, in homes of two to four machines.
 func TestLocksStayExclusiveUnderRandomOutages(t *testing.T) {
 	testenv.NeedAll(t, "it simulates a long scenario")
 	rng := newRandomSource(testenv.Seed(t))
@@ -366,7 +366,7 @@ func TestLocksStayExclusiveUnderRandomOutages(t *testing.T) {
 			Run(t, func(h *Home) {
 				s := newRandomScenario(h, rng, 2+i%3)
 				for range 4 {
-					locksChangeHands(s)
+					handOverLocks(s)
 					s.awaitHealth()
 					s.trouble.clear()
 				}

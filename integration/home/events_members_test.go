@@ -31,12 +31,12 @@ func leaveWithOnlyGoodCopy(s *scenario) {
 
 	var path string
 	s.Must(s.newGuest().editFolder(m, s.album, true, func(e folderEditor) error {
-		path = e.newFile(data)
+		path = e.addFileToModel(data)
 		return e.drive.SaveFile(path, data)
 	}))
 
 	s.members = s.membersExcept(m)
-	s.fastestServer().Rot(extentsOf(m, path)[0].ID)
+	s.fastestServer().CorruptExtent(extentsOf(m, path)[0].ID)
 	s.leaveCluster(m)
 }
 
@@ -51,7 +51,7 @@ func destroyRandomMachine(s *scenario) { s.destroy(s.randomMember()) }
 
 // destroy ends a machine with its disks.
 func (s *scenario) destroy(m *Machine) {
-	alone := s.isOnlyVoter(m)
+	onlyVoter := s.isOnlyVoter(m)
 	s.runUnderLoad(func() {
 		s.trouble.begin()
 		s.pickVictim([]*Machine{m}).Crash()
@@ -61,7 +61,7 @@ func (s *scenario) destroy(m *Machine) {
 	s.members = s.membersExcept(m)
 	s.allowLossOfEarlyChanges(m)
 
-	if alone {
+	if onlyVoter {
 		s.allowLossOfUnsyncedChanges()
 		s.recoverFrom(s.members)
 	}
@@ -77,8 +77,8 @@ func restartFromBackup(s *scenario) {
 	runNormalLoad(s)
 	s.settleAndCheck()
 
-	alone := s.isOnlyVoter(m)
-	if alone {
+	onlyVoter := s.isOnlyVoter(m)
+	if onlyVoter {
 		for _, other := range others {
 			other.Stop()
 		}
@@ -88,7 +88,7 @@ func restartFromBackup(s *scenario) {
 	s.Logf("%s is restored from its backup", m)
 	m.Restore(backup)
 	m.Start()
-	if !alone {
+	if !onlyVoter {
 		return
 	}
 

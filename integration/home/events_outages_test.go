@@ -14,14 +14,14 @@ import (
 type outageFunc func(s *scenario, among []*Machine) (victim *Machine, end func())
 
 // pickVictim chooses a machine and a moment: often in the middle of its changes, or just after them.
-func (s *scenario) pickVictim(among []*Machine) *Machine {
-	m := pick(s.rng, among...)
-	editor := s.rng.oneIn(2)
+func (s *scenario) pickVictim(candidates []*Machine) *Machine {
+	m := pick(s.rng, candidates...)
+	preferEditor := s.rng.oneIn(2)
 	pause := s.rng.upTo(pick(s.rng, 3*time.Millisecond, 30*time.Millisecond, 300*time.Millisecond))
 	select {
-	case on := <-s.editing:
-		if editor && slices.Contains(among, on) {
-			m = on
+	case editingMachine := <-s.editing:
+		if preferEditor && slices.Contains(candidates, editingMachine) {
+			m = editingMachine
 		}
 	case <-time.After(3 * time.Second):
 	}
@@ -29,42 +29,42 @@ func (s *scenario) pickVictim(among []*Machine) *Machine {
 	return m
 }
 
-func crashMachine(s *scenario, among []*Machine) (*Machine, func()) {
-	m := s.pickVictim(among)
+func crashMachine(s *scenario, candidates []*Machine) (*Machine, func()) {
+	m := s.pickVictim(candidates)
 	m.Crash()
 	return m, s.markOff(m, m.Start)
 }
 
-func stopMachine(s *scenario, among []*Machine) (*Machine, func()) {
-	m := s.pickVictim(among)
+func stopMachine(s *scenario, candidates []*Machine) (*Machine, func()) {
+	m := s.pickVictim(candidates)
 	m.Stop()
 	return m, s.markOff(m, m.Start)
 }
 
-func suspendMachine(s *scenario, among []*Machine) (*Machine, func()) {
-	m := s.pickVictim(among)
+func suspendMachine(s *scenario, candidates []*Machine) (*Machine, func()) {
+	m := s.pickVictim(candidates)
 	return m, s.suspend(m)
 }
 
 // markOff notes that a machine is off until the result is called.
 func (s *scenario) markOff(m *Machine, start func()) func() {
-	s.off.Store(m, time.Now())
-	return func() { s.off.Delete(m); start() }
+	s.offTimes.Store(m, time.Now())
+	return func() { s.offTimes.Delete(m); start() }
 }
 
-func partitionMachine(s *scenario, among []*Machine) (*Machine, func()) {
-	apart := []*Machine{s.pickVictim(among)}
-	if len(among) > 3 {
-		apart = append(apart, pick(s.rng, among...))
+func partitionMachine(s *scenario, candidates []*Machine) (*Machine, func()) {
+	isolated := []*Machine{s.pickVictim(candidates)}
+	if len(candidates) > 3 {
+		isolated = append(isolated, pick(s.rng, candidates...))
 	}
 
-	move := func(side int) {
-		for _, m := range apart {
-			m.Move(side)
+	moveToSide := func(side int) {
+		for _, m := range isolated {
+			m.SetSide(side)
 		}
 	}
-	move(1)
-	return apart[0], func() { move(0) }
+	moveToSide(1)
+	return isolated[0], func() { moveToSide(0) }
 }
 
 func unplugDisk(s *scenario, _ []*Machine) (*Machine, func()) {
@@ -82,19 +82,19 @@ func (s *scenario) randomAbsence() time.Duration {
 }
 
 // withOutage lets an outage last for a while.
-func withOutage(begin outageFunc) func(*scenario) {
+func withOutage(beginOutage outageFunc) func(*scenario) {
 	return func(s *scenario) {
 		s.runUnderLoad(func() {
 			s.trouble.begin()
-			m, end := begin(s, s.members)
-			away := s.randomAbsence()
-			time.Sleep(away)
-			if m.Stores() && away >= noticedWithin {
+			m, endOutage := beginOutage(s, s.members)
+			absence := s.randomAbsence()
+			time.Sleep(absence)
+			if m.Stores() && absence >= noticedWithin {
 				s.checkStatusWarns(s.membersWhere(func(o *Machine) bool {
 					return o != m && (m.side == 0 || o.side == 0)
 				}))
 			}
-			end()
+			endOutage()
 			time.Sleep(3 * time.Second)
 		})
 	}
@@ -103,12 +103,12 @@ func withOutage(begin outageFunc) func(*scenario) {
 // saveWhileServerIsOff saves a tiny file and a larger one, while the server without the vote is off.
 func saveWhileServerIsOff(s *scenario) {
 	s.trouble.begin()
-	off, end := stopMachine(s, slices.DeleteFunc(s.servers(), s.isOnlyVoter))
+	stopped, restart := stopMachine(s, slices.DeleteFunc(s.servers(), s.isOnlyVoter))
 	time.Sleep(time.Second + s.randomAbsence())
-	s.Must(s.newGuest().editFolder(pick(s.rng, s.membersExcept(off)...), s.album, true, func(e folderEditor) error {
+	s.Must(s.newGuest().editFolder(pick(s.rng, s.membersExcept(stopped)...), s.album, true, func(e folderEditor) error {
 		return cmp.Or(e.createWith([]byte("buy milk")), e.createWith(e.rng.bytes(50*kiB)))
 	}))
-	end()
+	restart()
 }
 
 // overlapTwoOutages lets two outages overlap. Files may be out of reach then, but none is lost.
@@ -126,7 +126,7 @@ func overlapTwoOutages(s *scenario) {
 	})
 }
 
-func allCrash(s *scenario) {
+func crashAllMachines(s *scenario) {
 	s.runUnderLoad(func() {
 		s.trouble.begin()
 		for _, i := range s.rng.Perm(len(s.members)) {
@@ -140,7 +140,7 @@ func allCrash(s *scenario) {
 func chmodBeforeReplay(s *scenario) {
 	m := pick(s.rng, s.membersWhere(func(m *Machine) bool { return !s.isOnlyVoter(m) })...)
 	other := slices.MinFunc(s.membersExcept(m), func(a, b *Machine) int { return cmp.Compare(a.Skew, b.Skew) })
-	f := s.people[0].newFolder()
+	f := s.users[0].newFolder()
 	data := s.rng.bytes(kiB)
 	path := f.pathOf("secret")
 
@@ -150,18 +150,18 @@ func chmodBeforeReplay(s *scenario) {
 		return other.Use(func(d Mount) error { return d.Chmod(path, 0o600) })
 	})
 
-	f.files = dirContents{"secret": {id: path, data: data, mode: 0o600, born: time.Now()}}
+	f.files = dirContents{"secret": {id: path, data: data, mode: 0o600, createdAt: time.Now()}}
 	m.Start()
 }
 
 // crashAfterClose kills a daemon whose journal alone has some changes.
 func crashAfterClose(s *scenario) {
 	m := s.randomMember()
-	f := s.people[0].newFolder()
+	f := s.users[0].newFolder()
 	s.Must(s.newGuest().editFolder(m, f, false, func(e folderEditor) error {
 		data := e.rng.bytes(5 * kiB)
 		return cmp.Or(e.create(""), e.randomChange(), e.randomChange(),
-			e.drive.Create(e.newFile(data), func(f File) error { return f.WriteAt(data, 0) }))
+			e.drive.Create(e.addFileToModel(data), func(f File) error { return f.WriteAt(data, 0) }))
 	}))
 
 	s.trouble.begin()

@@ -18,23 +18,23 @@ import (
 // between.
 type overlappingOutages struct {
 	*scenario
-	healthy  []*Machine // they run, and may have the next outage
-	ends     []func()   // of the outages that last
-	commands sync.WaitGroup
+	healthy      []*Machine // they run, and may have the next outage
+	outageEnders []func()   // of the outages that last
+	commands     sync.WaitGroup
 }
 
 // adminCommands are the commands of admins. Each does nothing if it does not fit the home.
 var adminCommands = []func(*overlappingOutages){
-	(*overlappingOutages).join,
-	(*overlappingOutages).leave,
+	(*overlappingOutages).joinMachine,
+	(*overlappingOutages).leaveMachine,
 	(*overlappingOutages).removeDisk,
-	(*overlappingOutages).convert,
+	(*overlappingOutages).convertAlbum,
 	(*overlappingOutages).dropSnapshots,
 }
 
 // runOverlappingOutages lets outages overlap with each other, with their recovery, and with one admin command.
 func runOverlappingOutages(s *scenario) {
-	p := &overlappingOutages{scenario: s, healthy: slices.Clone(s.members)}
+	o := &overlappingOutages{scenario: s, healthy: slices.Clone(s.members)}
 	steps := []func(*overlappingOutages){
 		(*overlappingOutages).beginOutage, (*overlappingOutages).beginOutage, (*overlappingOutages).beginOutage,
 		(*overlappingOutages).endOutage, (*overlappingOutages).endOutage,
@@ -44,13 +44,13 @@ func runOverlappingOutages(s *scenario) {
 
 	s.runUnderLoad(func() {
 		s.trouble.begin()
-		defer p.commands.Wait()
+		defer o.commands.Wait()
 		for _, step := range steps {
-			step(p)
+			step(o)
 			time.Sleep(s.rng.upTo(pick(s.rng, 100*time.Millisecond, 3*time.Second, 15*time.Second)))
 		}
-		for len(p.ends) > 0 {
-			p.endOutage()
+		for len(o.outageEnders) > 0 {
+			o.endOutage()
 		}
 	})
 
@@ -61,86 +61,86 @@ func runOverlappingOutages(s *scenario) {
 	}
 }
 
-func (p *overlappingOutages) beginOutage() {
-	if len(p.healthy) == 0 {
+func (o *overlappingOutages) beginOutage() {
+	if len(o.healthy) == 0 {
 		return
 	}
-	m := pick(p.rng, p.healthy...)
-	p.excludeFromOutages(m)
-	time.Sleep(time.Until(m.online))
+	m := pick(o.rng, o.healthy...)
+	o.excludeFromOutages(m)
+	time.Sleep(time.Until(m.onlineAt))
 
-	_, end := pick(p.rng, crashMachine, crashMachine, stopMachine, suspendMachine, partitionMachine)(
-		p.scenario, []*Machine{m})
-	p.ends = append(p.ends, func() { end(); p.healthy = append(p.healthy, m) })
+	_, end := pick(o.rng, crashMachine, crashMachine, stopMachine, suspendMachine, partitionMachine)(
+		o.scenario, []*Machine{m})
+	o.outageEnders = append(o.outageEnders, func() { end(); o.healthy = append(o.healthy, m) })
 }
 
 // excludeFromOutages keeps further outages from a machine.
-func (p *overlappingOutages) excludeFromOutages(m *Machine) {
-	p.healthy = slices.DeleteFunc(p.healthy, func(other *Machine) bool { return other == m })
+func (o *overlappingOutages) excludeFromOutages(m *Machine) {
+	o.healthy = slices.DeleteFunc(o.healthy, func(other *Machine) bool { return other == m })
 }
 
-func (p *overlappingOutages) endOutage() {
-	if len(p.ends) > 0 {
-		i := p.rng.IntN(len(p.ends))
-		p.ends[i]()
-		p.ends = slices.Delete(p.ends, i, i+1)
+func (o *overlappingOutages) endOutage() {
+	if len(o.outageEnders) > 0 {
+		i := o.rng.IntN(len(o.outageEnders))
+		o.outageEnders[i]()
+		o.outageEnders = slices.Delete(o.outageEnders, i, i+1)
 	}
 }
 
 // retryCommand repeats a command until it succeeds.
-func (p *overlappingOutages) retryCommand(m *Machine, what string, command func(context.Context, *node.Node) error) {
-	p.Logf("%s: %s", m, what)
-	p.Await(what+" has succeeded", func() error { return m.Ctl(command) })
+func (o *overlappingOutages) retryCommand(m *Machine, what string, command func(context.Context, *node.Node) error) {
+	o.Logf("%s: %s", m, what)
+	o.Await(what+" has succeeded", func() error { return m.Ctl(command) })
 }
 
-// join needs a machine that can change the drive.
-func (p *overlappingOutages) join() {
-	for _, m := range p.healthy {
+// joinMachine needs a machine that can change the drive.
+func (o *overlappingOutages) joinMachine() {
+	for _, m := range o.healthy {
 		err := m.Ctl(func(ctx context.Context, n *node.Node) error {
 			_, err := n.CreateToken(ctx, admin.TokenAsk{})
 			return err
 		})
-		if err == nil && len(p.members) < 5 {
-			added := p.Add(p.rng.newcomerHardware(), m)
-			p.members = append(p.members, added)
-			p.healthy = append(p.healthy, added)
+		if err == nil && len(o.members) < 5 {
+			added := o.Add(o.rng.newcomerHardware(), m)
+			o.members = append(o.members, added)
+			o.healthy = append(o.healthy, added)
 			return
 		}
 	}
 }
 
-func (p *overlappingOutages) leave() {
-	if !hasSpareServer(p.scenario) || len(p.healthy) == 0 {
+func (o *overlappingOutages) leaveMachine() {
+	if !hasSpareServer(o.scenario) || len(o.healthy) == 0 {
 		return
 	}
-	m := pick(p.rng, p.healthy...)
-	p.excludeFromOutages(m)
-	p.members = p.membersExcept(m)
+	m := pick(o.rng, o.healthy...)
+	o.excludeFromOutages(m)
+	o.members = o.membersExcept(m)
 
-	p.left.Store(m, true)
-	p.commands.Go(func() {
-		p.retryCommand(m, "leave", func(ctx context.Context, n *node.Node) error { return n.Leave(ctx) })
+	o.leavers.Store(m, true)
+	o.commands.Go(func() {
+		o.retryCommand(m, "leave", func(ctx context.Context, n *node.Node) error { return n.Leave(ctx) })
 		m.Stop()
 	})
 }
 
-func (p *overlappingOutages) removeDisk() {
-	if all := p.membersWithSpareDisk(); len(all) > 0 {
-		p.commands.Go(pick(p.rng, all...).RemoveDisk)
+func (o *overlappingOutages) removeDisk() {
+	if candidates := o.membersWithSpareDisk(); len(candidates) > 0 {
+		o.commands.Go(pick(o.rng, candidates...).RemoveDisk)
 	}
 }
 
-func (p *overlappingOutages) convert() {
-	if len(p.servers()) < 3 {
+func (o *overlappingOutages) convertAlbum() {
+	if len(o.servers()) < 3 {
 		return
 	}
-	m := p.randomMember()
-	p.striped = true
-	p.commands.Go(func() {
-		p.retryCommand(m, "layout set and convert", func(ctx context.Context, n *node.Node) error {
-			_, err := n.SetLayout(ctx, p.album.path, "ec=2+1")
+	m := o.randomMember()
+	o.striped = true
+	o.commands.Go(func() {
+		o.retryCommand(m, "layout set and convert", func(ctx context.Context, n *node.Node) error {
+			_, err := n.SetLayout(ctx, o.album.path, "ec=2+1")
 			if err == nil {
-				_, err = n.ConvertLayout(ctx, p.album.path)
+				_, err = n.ConvertLayout(ctx, o.album.path)
 			}
 			return err
 		})
@@ -148,17 +148,17 @@ func (p *overlappingOutages) convert() {
 }
 
 // dropSnapshots replaces a snapshot of the whole drive some times, so that history is pruned.
-func (p *overlappingOutages) dropSnapshots() {
-	m := p.randomMember()
-	p.commands.Go(func() {
+func (o *overlappingOutages) dropSnapshots() {
+	m := o.randomMember()
+	o.commands.Go(func() {
 		for range 4 {
-			p.retryCommand(m, "snapshot create --replace", func(ctx context.Context, n *node.Node) error {
+			o.retryCommand(m, "snapshot create --replace", func(ctx context.Context, n *node.Node) error {
 				_, err := n.CreateSnapshot(ctx, "/", "latest", true)
 				return err
 			})
 			time.Sleep(3 * time.Second)
 		}
-		p.retryCommand(m, "snapshot delete", func(ctx context.Context, n *node.Node) error {
+		o.retryCommand(m, "snapshot delete", func(ctx context.Context, n *node.Node) error {
 			_, err := n.DeleteSnapshots(ctx, "/", []string{"latest"}, false)
 			return ignoreErr(err, fault.NotExist)
 		})

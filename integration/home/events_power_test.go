@@ -17,7 +17,7 @@ import (
 // journal.
 func cutPowerOfOneMachine(s *scenario) {
 	m := s.randomMember()
-	m.Luck = s.rng.survivalChance()
+	m.SurvivalChance = s.rng.survivalChance()
 	s.runUnderLoad(func() {
 		s.trouble.begin()
 		s.pickVictim([]*Machine{m})
@@ -35,9 +35,9 @@ func cutAllPowerAfterClose(s *scenario) {
 	m := s.randomMember()
 	dir := s.newName("/unsaved")
 	data := s.rng.bytes(50 * kiB)
-	maker := s.randomMember()
+	dirCreator := s.randomMember()
 	path := dir + "/file"
-	s.Must(maker.Use(func(d Mount) error { return cmp.Or(d.Mkdir(dir), d.SyncDir(dir)) }))
+	s.Must(dirCreator.Use(func(d Mount) error { return cmp.Or(d.Mkdir(dir), d.SyncDir(dir)) }))
 
 	create := func(e folderEditor) error { return e.createWith(e.rng.bytes(50 * kiB)) }
 	for range 3 {
@@ -45,10 +45,10 @@ func cutAllPowerAfterClose(s *scenario) {
 	}
 
 	s.Must(m.Use(func(d Mount) error { return d.Create(path, func(f File) error { return f.WriteAt(data, 0) }) }))
-	safe := maker != m
-	if !safe && s.rng.oneIn(2) {
+	mustBeWhole := dirCreator != m
+	if !mustBeWhole && s.rng.oneIn(2) {
 		time.Sleep(5 * time.Second) // "about a second", on a thin link that may be busy
-		safe = true
+		mustBeWhole = true
 	}
 
 	s.cutAllPower()
@@ -61,7 +61,7 @@ func cutAllPowerAfterClose(s *scenario) {
 		if err == nil && !bytes.HasPrefix(data, seen["file"].data) {
 			s.Failf("%s has bytes that were never written", path)
 		}
-		if err == nil && safe && len(seen["file"].data) < len(data) {
+		if err == nil && mustBeWhole && len(seen["file"].data) < len(data) {
 			s.Failf("the closed file %s has only %d of its %d bytes", path, len(seen["file"].data), len(data))
 		}
 		return err
@@ -70,12 +70,12 @@ func cutAllPowerAfterClose(s *scenario) {
 }
 
 // survivalChance draws the chance of unsynced sectors and names.
-func (d randomSource) survivalChance() float64 { return pick(d, 0, 0, 0.5, 0.9) }
+func (rng randomSource) survivalChance() float64 { return pick(rng, 0, 0, 0.5, 0.9) }
 
 // cutPowerDuring lets a machine lose power at some call to its disks while an event goes on. It starts again by itself.
-func (s *scenario) cutPowerDuring(m *Machine, play func(*scenario)) {
+func (s *scenario) cutPowerDuring(m *Machine, test func(*scenario)) {
 	calls := s.rng.IntN(pick(s.rng, 20, 60, 150))
-	m.Luck = s.rng.survivalChance()
+	m.SurvivalChance = s.rng.survivalChance()
 	s.trouble.begin()
 	disarm := m.CutPowerAt(func(c disk.Syscall) bool {
 		if c.Op != disk.OpRead {
@@ -83,24 +83,24 @@ func (s *scenario) cutPowerDuring(m *Machine, play func(*scenario)) {
 		}
 		return calls < 0
 	}, s.rng.upTo(6*time.Second))
-	play(s)
+	test(s)
 	if disarm() {
 		s.allowLossOfEarlyChanges(m)
 	}
 }
 
-// powerFailsDuring adds a power cut to an event, which must repeat the commands that fail.
-func powerFailsDuring(play func(*scenario)) func(*scenario) {
-	return func(s *scenario) { s.cutPowerDuring(s.randomMember(), play) }
+// withPowerCut adds a power cut to an event, which must repeat the commands that fail.
+func withPowerCut(test func(*scenario)) func(*scenario) {
+	return func(s *scenario) { s.cutPowerDuring(s.randomMember(), test) }
 }
 
-func powerFailsDuringRemoval(s *scenario) {
+func cutPowerDuringDiskRemoval(s *scenario) {
 	m := pick(s.rng, s.membersWithSpareDisk()...)
 	s.cutPowerDuring(m, func(*scenario) { m.RemoveDisk() })
 }
 
-// powerFailsDuringLeave hits a server that stays.
-func powerFailsDuringLeave(s *scenario) {
+// cutPowerDuringLeave hits a server that stays.
+func cutPowerDuringLeave(s *scenario) {
 	m := s.randomMember()
 	s.Logf("%s leaves", m)
 	s.members = s.membersExcept(m)
@@ -127,7 +127,7 @@ func cutAllPowerUnderLoad(s *scenario) {
 
 func (s *scenario) cutAllPower() {
 	for _, m := range s.members {
-		m.Luck = s.rng.survivalChance()
+		m.SurvivalChance = s.rng.survivalChance()
 	}
 	s.CutPower(s.members...)
 	s.startAll()
@@ -139,13 +139,13 @@ func hasOnlyOneOrTwoServers(s *scenario) bool {
 	return len(s.members) <= 2 && len(s.servers()) == len(s.members)
 }
 
-func powerFailsDuringTrouble(s *scenario) {
-	troubles := []func(*scenario){
+func cutPowerDuringOutage(s *scenario) {
+	outages := []func(*scenario){
 		withOutage(crashMachine), withOutage(stopMachine), withOutage(suspendMachine),
-		allCrash, disksAreSlow, diskHangs, fillDisksExternally,
+		crashAllMachines, slowAllDisks, hangRandomDisk, fillDisksExternally,
 	}
 	if hasSeveralMachines(s) {
-		troubles = append(troubles, withOutage(partitionMachine), overlapTwoOutages)
+		outages = append(outages, withOutage(partitionMachine), overlapTwoOutages)
 	}
-	s.cutPowerDuring(s.randomMember(), pick(s.rng, troubles...))
+	s.cutPowerDuring(s.randomMember(), pick(s.rng, outages...))
 }

@@ -24,15 +24,15 @@ import (
 func runTwoWriters(s *scenario) {
 	first := s.randomMember()
 	dir := s.newName("/shared")
-	both := []*Machine{first, pick(s.rng, s.membersExcept(first)...)}
+	machines := []*Machine{first, pick(s.rng, s.membersExcept(first)...)}
 	s.Must(first.Use(func(d Mount) error { return d.Mkdir(dir) }))
 
 	s.trouble.begin()
-	ctx, done := context.WithCancel(context.Background())
-	defer done()
+	ctx, stopWriters := context.WithCancel(context.Background())
+	defer stopWriters()
 	var writers sync.WaitGroup
-	var closed [2][][]byte
-	for i, m := range both {
+	var closedContents [2][][]byte
+	for i, m := range machines {
 		rng := s.rng.fork()
 		writers.Go(func() {
 			time.Sleep(time.Duration(i) * rng.upTo(6*time.Second)) // until then the folder stays delegated
@@ -42,7 +42,7 @@ func runTwoWriters(s *scenario) {
 				err := m.Use(func(d Mount) error { return createWithoutSync(d, path, data) })
 				s.Logf("    %s: create %s with %v: %v", m, path, fileModel{data: data}, err)
 				if err == nil {
-					closed[i] = append(closed[i], data)
+					closedContents[i] = append(closedContents[i], data)
 					s.announceEditing(m)
 				}
 			}
@@ -50,14 +50,14 @@ func runTwoWriters(s *scenario) {
 	}
 
 	time.Sleep(s.rng.upTo(3 * time.Second))
-	_, end := pick(s.rng, crashMachine, stopMachine, suspendMachine, partitionMachine)(s, both)
+	_, endOutage := pick(s.rng, crashMachine, stopMachine, suspendMachine, partitionMachine)(s, machines)
 	time.Sleep(s.randomAbsence())
-	end()
+	endOutage()
 	time.Sleep(3 * time.Second)
-	done()
+	stopWriters()
 	writers.Wait()
 
-	s.awaitFilesWithContents(slices.Concat(closed[:]...)...)
+	s.awaitFilesWithContents(slices.Concat(closedContents[:]...)...)
 	s.discardDir(dir)
 }
 
@@ -85,37 +85,38 @@ func conflictWithJournaledFile(s *scenario) {
 	m := pick(s.rng, s.membersWhere(func(m *Machine) bool { return !s.isOnlyVoter(m) })...)
 	dir := s.newName("/desk")
 	rival := pick(s.rng, s.membersExcept(m)...)
-	work := dir + "/work"
+	workDir := dir + "/work"
 	data := s.rng.bytes(pick(s.rng, 100, 3*kiB, 100*kiB))
-	s.Must(m.Use(func(d Mount) error { return cmp.Or(d.Mkdir(dir), d.Mkdir(work), d.SyncDir(work)) }))
+	s.Must(m.Use(func(d Mount) error { return cmp.Or(d.Mkdir(dir), d.Mkdir(workDir), d.SyncDir(workDir)) }))
 
 	s.trouble.begin()
 	err := m.Use(func(d Mount) error {
-		return d.Create(work+"/letter", func(f File) error {
+		return d.Create(workDir+"/letter", func(f File) error {
 			time.Sleep(pick(s.rng, 0, 500*time.Millisecond)) // the name may reach the log
-			m.Move(1)
+			m.SetSide(1)
 			return f.WriteAt(data, 0)
 		})
 	})
-	s.Logf("%s has closed %s/letter with %v: %v", m, work, fileModel{data: data}, err)
+	s.Logf("%s has closed %s/letter with %v: %v", m, workDir, fileModel{data: data}, err)
 
-	back := m.Start
+	bringBack := m.Start
 	if s.rng.oneIn(2) {
 		m.Crash()
-		m.Move(0)
+		m.SetSide(0)
 	} else {
-		m.Move(0)
-		back = m.Sleep(false, 0)
+		m.SetSide(0)
+		bringBack = m.Sleep(false, 0)
 	}
 
-	deed := pick(s.rng, slices.Sorted(maps.Keys(conflictingChanges))...)
-	s.Logf("%s %s", rival, deed)
-	s.Await(rival.Name+" "+deed, func() error {
-		return ignoreErr(rival.Use(func(d Mount) error { return conflictingChanges[deed](d, work) }), fs.ErrNotExist)
+	change := pick(s.rng, slices.Sorted(maps.Keys(conflictingChanges))...)
+	s.Logf("%s %s", rival, change)
+	s.Await(rival.Name+" "+change, func() error {
+		return ignoreErr(rival.Use(func(d Mount) error { return conflictingChanges[change](d, workDir) }),
+			fs.ErrNotExist)
 	})
 
 	time.Sleep(s.randomAbsence())
-	back()
+	bringBack()
 	if err == nil {
 		s.awaitFilesWithContents(data)
 	}

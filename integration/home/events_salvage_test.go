@@ -30,8 +30,8 @@ func salvageAllDisks(s *scenario) {
 	for _, m := range s.servers() {
 		opts.Data = append(opts.Data, filepath.Join(m.dir, "data"))
 		if m.Disk > 0 {
-			opts.Data = append(opts.Data, m.furtherDiskDir())
-			opts.MetadataFrom = pick(s.rng, opts.MetadataFrom, m.furtherDiskDir(), m.furtherDiskDir())
+			opts.Data = append(opts.Data, m.extraDiskDir())
+			opts.MetadataFrom = pick(s.rng, opts.MetadataFrom, m.extraDiskDir(), m.extraDiskDir())
 		}
 	}
 

@@ -21,10 +21,10 @@ func (s *scenario) suspend(m *Machine) (wake func()) {
 // the draft.
 func suspendWithOpenFiles(s *scenario) {
 	m := s.randomMember()
-	p := s.newGuest()
+	u := s.newGuest()
 	other := pick(s.rng, s.membersExcept(m)...)
 	dir := s.newName("/desk")
-	alone := s.isOnlyVoter(m)
+	onlyVoter := s.isOnlyVoter(m)
 	text := s.rng.bytes(5 * kiB)
 	s.Must(other.Use(func(d Mount) error { return cmp.Or(d.Mkdir(dir), d.SaveFile(dir+"/page", text)) }))
 
@@ -36,11 +36,11 @@ func suspendWithOpenFiles(s *scenario) {
 		return err
 	}
 
-	nap := func() {
+	suspendAndRewrite := func() {
 		s.trouble.begin()
 		defer s.suspend(m)()
 		time.Sleep(s.randomAbsence())
-		if alone {
+		if onlyVoter {
 			return
 		}
 		text = s.rng.bytes(pick(s.rng, 5*kiB, 6*kiB))
@@ -49,16 +49,16 @@ func suspendWithOpenFiles(s *scenario) {
 				return d.Edit(dir+"/page", func(f File) error { return cmp.Or(f.WriteAt(text, 0), f.Sync()) })
 			})
 		})
-		s.Await(other.Name+" has counted", func() error { return p.incrementCounter(other, nil) })
+		s.Await(other.Name+" has counted", func() error { return u.incrementCounter(other, nil) })
 	}
 
-	s.Must(p.editFolder(m, s.album, true, func(e folderEditor) error {
+	s.Must(u.editFolder(m, s.album, true, func(e folderEditor) error {
 		data := e.randomContent()
 		return e.drive.Open(dir+"/page", func(page File) error {
-			return e.drive.Create(e.newFile(data), func(draft File) error {
-				err := p.incrementCounterAfter(m, func() {
+			return e.drive.Create(e.addFileToModel(data), func(draft File) error {
+				err := u.incrementCounterAfter(m, func() {
 					s.Must(cmp.Or(checkPage(page), draft.WriteAt(data, 0)))
-					nap()
+					suspendAndRewrite()
 					e.log("the first read: %v", checkPage(page))
 				})
 				e.log("the count: %v", err)

@@ -17,9 +17,9 @@ import (
 // scenarioEvent is something that happens in a home. It begins with a healthy drive, and ends with all members running.
 // Programs must not notice it, unless it calls trouble.begin.
 type scenarioEvent struct {
-	name string
-	fits func(*scenario) bool
-	run  func(*scenario)
+	name         string
+	isApplicable func(*scenario) bool
+	run          func(*scenario)
 }
 
 // openingEvents begin each scenario. They leave files in the trash that must stay for days.
@@ -36,8 +36,8 @@ var endingEvent = scenarioEvent{
 	leaveWithOnlyGoodCopy,
 }
 
-// events are drawn in between.
-var events = []scenarioEvent{
+// randomEvents are drawn in between.
+var randomEvents = []scenarioEvent{
 	{"a night", always, restartAllOvernight},
 	{"a crash", always, withOutage(crashMachine)},
 	{"a stop", always, withOutage(stopMachine)},
@@ -57,34 +57,34 @@ var events = []scenarioEvent{
 	{"a salvage is tried", always, salvageAllDisks},
 	{"two writers share a folder", hasSeveralMachines, runTwoWriters},
 	{"a letter comes late", hasSeveralMachines, conflictWithJournaledFile},
-	{"a database changes hands", hasSeveralMachines, databaseChangesHands},
-	{"locks change hands", hasSeveralMachines, locksChangeHands},
-	{"all crash", hasSeveralMachines, allCrash},
+	{"a database changes hands", hasSeveralMachines, handOverDatabase},
+	{"locks change hands", hasSeveralMachines, handOverLocks},
+	{"all crash", hasSeveralMachines, crashAllMachines},
 	{"a chmod before a replay", hasSeveralMachines, chmodBeforeReplay},
 	{"a machine joins", func(s *scenario) bool { return len(s.members) < 5 }, joinMachine},
 	{"a machine leaves", hasSpareServer, leaveMachine},
 	{"a machine dies", hasSpareServer, destroyRandomMachine},
-	{"a vote is changed", hasSeveralMachines, voteIsChanged},
-	{"the vote moves", hasVoterAndSpare, voteMoves},
+	{"a vote is changed", hasSeveralMachines, changeRandomVote},
+	{"the vote moves", hasVoterAndSpare, moveVoteToSpare},
 	{"a move of the vote is disturbed", hasVoterAndSpare, disturbVoteHandOver},
 	{"an older copy", hasSeveralServers, restartFromBackup},
 	{"a disk dies", func(s *scenario) bool {
 		return hasSeveralServers(s) && len(s.membersWithSpareDisk()) > 0
-	}, diskDies},
-	{"a disk is removed", hasSpareDisk, diskIsRemoved},
-	{"disks are slow", always, disksAreSlow},
-	{"a disk hangs", always, diskHangs},
-	{"a sync fails", hasSeveralServers, syncFails},
-	{"the power fails during work", hasSeveralServers, powerFailsDuring(runNormalLoad)},
-	{"the power fails during other trouble", hasOnlyOneOrTwoServers, powerFailsDuringTrouble},
-	{"the power fails during a stop or a start", always, powerFailsDuring(restartAllOvernight)},
-	{"the power fails while a disk is removed", hasSpareDisk, powerFailsDuringRemoval},
-	{"the power fails while a machine leaves", hasSpareServer, powerFailsDuringLeave},
+	}, failExtraDisk},
+	{"a disk is removed", hasSpareDisk, removeExtraDisk},
+	{"disks are slow", always, slowAllDisks},
+	{"a disk hangs", always, hangRandomDisk},
+	{"a sync fails", hasSeveralServers, failDiskSync},
+	{"the power fails during work", hasSeveralServers, withPowerCut(runNormalLoad)},
+	{"the power fails during other trouble", hasOnlyOneOrTwoServers, cutPowerDuringOutage},
+	{"the power fails during a stop or a start", always, withPowerCut(restartAllOvernight)},
+	{"the power fails while a disk is removed", hasSpareDisk, cutPowerDuringDiskRemoval},
+	{"the power fails while a machine leaves", hasSpareServer, cutPowerDuringLeave},
 	{"one copy rots", hasSeveralServers, corruptOneCopy},
 	{"all copies rot", always, corruptAllCopies},
 	{"the drive fills", isCheapToFill, fillUntilFull},
 	{"a folder is removed by mistake", hasFiles, removeAndRestoreFolder},
-	{"a folder is restored from a snapshot", hasFiles, folderIsRestored},
+	{"a folder is restored from a snapshot", hasFiles, restoreFolderFromSnapshot},
 	{"a folder becomes stripes", func(s *scenario) bool { return len(s.servers()) > 2 }, convertDuringCrash},
 	{"snapshots are scheduled", always, scheduleSnapshots},
 }
@@ -111,16 +111,16 @@ func isCheapToFill(s *scenario) bool {
 
 // drawEvent returns one of the fitting events that this home has seen least often.
 func (s *scenario) drawEvent(wanted *regexp.Regexp) scenarioEvent {
-	var fitting []scenarioEvent
-	for _, i := range s.rng.Perm(len(events)) {
-		if e := events[i]; e.fits(s) && wanted.MatchString(e.name) {
-			fitting = append(fitting, e)
+	var applicable []scenarioEvent
+	for _, i := range s.rng.Perm(len(randomEvents)) {
+		if e := randomEvents[i]; e.isApplicable(s) && wanted.MatchString(e.name) {
+			applicable = append(applicable, e)
 		}
 	}
-	if len(fitting) == 0 {
+	if len(applicable) == 0 {
 		return scenarioEvent{"an ordinary day", always, runNormalLoad}
 	}
-	return slices.MinFunc(fitting, func(a, b scenarioEvent) int {
+	return slices.MinFunc(applicable, func(a, b scenarioEvent) int {
 		return s.eventCounts[a.name] - s.eventCounts[b.name]
 	})
 }
@@ -129,10 +129,10 @@ func runNormalLoad(s *scenario) { s.runUnderLoad(func() { time.Sleep(10 * time.S
 
 // copyAlbumIn copies an album to the drive, over the slowest link.
 func copyAlbumIn(s *scenario) {
-	p := s.newGuest()
-	s.album = p.newFolder()
+	u := s.newGuest()
+	s.album = u.newFolder()
 	s.runUnderLoad(func() {
-		s.Must(p.editFolder(slices.MinFunc(s.members, byRate), s.album, true, func(e folderEditor) error {
+		s.Must(u.editFolder(slices.MinFunc(s.members, byRate), s.album, true, func(e folderEditor) error {
 			return cmp.Or(e.createWith(e.rng.bytes(3*miB)), e.createWith(e.rng.bytes(100)), e.create(""))
 		}))
 		time.Sleep(5 * time.Second)
@@ -141,9 +141,9 @@ func copyAlbumIn(s *scenario) {
 
 // removeAlbumFiles removes the files of the album.
 func removeAlbumFiles(s *scenario) {
-	p := s.newGuest()
+	u := s.newGuest()
 	for _, name := range s.album.files.names() {
-		s.Must(p.editFolder(s.randomMember(), s.album, true, func(e folderEditor) error { return e.remove(name) }))
+		s.Must(u.editFolder(s.randomMember(), s.album, true, func(e folderEditor) error { return e.remove(name) }))
 	}
 }
 

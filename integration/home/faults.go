@@ -17,42 +17,42 @@ import (
 
 // Disk is one disk of a machine.
 type Disk struct {
-	m   *Machine
-	dir string
+	machine *Machine
+	dir     string
 }
 
 // SystemDisk returns the disk with the data directory.
 func (m *Machine) SystemDisk() Disk { return Disk{m, filepath.Join(m.dir, "data")} }
 
-// FurtherDisk returns the disk of Hardware.Disk.
-func (m *Machine) FurtherDisk() Disk { return Disk{m, m.furtherDiskDir()} }
+// ExtraDisk returns the disk of Hardware.Disk.
+func (m *Machine) ExtraDisk() Disk { return Disk{m, m.extraDiskDir()} }
 
-func (d Disk) String() string { return d.m.Name + "/" + filepath.Base(d.dir) }
+func (d Disk) String() string { return d.machine.Name + "/" + filepath.Base(d.dir) }
 
-// neverWaits matches the files of badger and the journal. Their locks are hot, and would stop the fake clock.
-var neverWaits = regexp.MustCompile(`/(state|index|journal)(/|$)`)
+// undelayedPaths matches the files of badger and the journal. Their locks are hot, and would stop the fake clock.
+var undelayedPaths = regexp.MustCompile(`/(state|index|journal)(/|$)`)
 
 func isSync(c disk.Syscall) bool { return c.Op == disk.OpSync || c.Op == disk.OpSyncDir }
 
 // OnRequest runs hook before the calls that need the device: syncs, and the reads and writes of blocks. It may wait.
 func (d Disk) OnRequest(hook disktest.Hook) (end func()) {
-	return d.m.disks.Before(func(c disk.Syscall) error {
-		blocks := (c.Op == disk.OpRead || c.Op == disk.OpWrite) && filepath.Ext(c.Path) == ".seg"
-		if !disktest.Within(c.Path, d.dir) || (!isSync(c) && !blocks) ||
-			neverWaits.MatchString(strings.TrimPrefix(c.Path, d.dir)) {
+	return d.machine.disks.Before(func(c disk.Syscall) error {
+		isBlockIO := (c.Op == disk.OpRead || c.Op == disk.OpWrite) && filepath.Ext(c.Path) == ".seg"
+		if !disktest.Within(c.Path, d.dir) || (!isSync(c) && !isBlockIO) ||
+			undelayedPaths.MatchString(strings.TrimPrefix(c.Path, d.dir)) {
 			return nil
 		}
 		return hook(c)
 	})
 }
 
-// Slow lets each sync take some time, and blocks pass at 20 MB/s.
-func (d Disk) Slow(sync time.Duration) (end func()) {
-	d.m.home.Logf("a sync of %s takes %v", d, sync)
+// SlowDown lets each sync take some time, and blocks pass at 20 MB/s.
+func (d Disk) SlowDown(syncDelay time.Duration) (end func()) {
+	d.machine.home.Logf("a sync of %s takes %v", d, syncDelay)
 	return d.OnRequest(func(c disk.Syscall) error {
 		time.Sleep(time.Duration(c.N) * time.Second / 20e6)
 		if isSync(c) {
-			time.Sleep(sync)
+			time.Sleep(syncDelay)
 		}
 		return nil
 	})
@@ -60,13 +60,13 @@ func (d Disk) Slow(sync time.Duration) (end func()) {
 
 // Hang holds all requests. The daemon cannot end meanwhile, so defer end, which may be called twice.
 func (d Disk) Hang() (end func()) {
-	d.m.home.Logf("%s hangs", d)
-	over := make(chan struct{})
-	remove := d.OnRequest(func(disk.Syscall) error { <-over; return nil })
+	d.machine.home.Logf("%s hangs", d)
+	released := make(chan struct{})
+	removeHook := d.OnRequest(func(disk.Syscall) error { <-released; return nil })
 	return sync.OnceFunc(func() {
-		d.m.home.Logf("%s answers again", d)
-		remove()
-		close(over)
+		d.machine.home.Logf("%s answers again", d)
+		removeHook()
+		close(released)
 	})
 }
 
@@ -77,8 +77,8 @@ func (d Disk) FailSync(nth int) (end func()) {
 		if !isSync(c) || syncs.Add(1) != int64(nth) {
 			return nil
 		}
-		d.m.home.Logf("%s fails on %s", d.m.describeCall(c), d.m)
-		d.m.newest.Load().mayFail.Store(true)
+		d.machine.home.Logf("%s fails on %s", d.machine.describeCall(c), d.machine)
+		d.machine.newestDaemon.Load().mayFail.Store(true)
 		return syscall.EIO
 	})
 }

@@ -84,15 +84,15 @@ const stuckAfter = 4 * time.Minute
 func (h *Home) watchClock(test string) (stop func()) {
 	done := make(chan struct{})
 	go func() {
-		for seen, grew := 0, time.Now(); time.Since(grew) < stuckAfter; {
+		for lastLength, lastGrowth := 0, time.Now(); time.Since(lastGrowth) < stuckAfter; {
 			select {
 			case <-done:
 				return
 			case <-time.After(time.Second):
 			}
-			if n := h.length(); n > seen {
-				seen = n
-				grew = time.Now()
+			if n := h.length(); n > lastLength {
+				lastLength = n
+				lastGrowth = time.Now()
 			}
 		}
 

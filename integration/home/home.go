@@ -40,25 +40,25 @@ type Home struct {
 }
 
 // Run calls play with an empty home, on a fake clock. If the test fails, it prints the history.
-func Run(t *testing.T, play func(*Home)) {
+func Run(t *testing.T, test func(*Home)) {
 	h := &Home{dir: scratchDir(t)}
 	defer h.watchClock(t.Name())()
 	clocktest.RunFor(t, 2*365*clock.Day, func(t *testing.T) {
 		h.t = t
-		defer h.end()
+		defer h.shutDown()
 		var director sync.WaitGroup // a goroutine of its own, which Failf can end
-		director.Go(func() { play(h) })
+		director.Go(func() { test(h) })
 		director.Wait()
 	})
 }
 
-func (h *Home) end() {
+func (h *Home) shutDown() {
 	h.Logf("the end")
-	var all sync.WaitGroup
+	var halting sync.WaitGroup
 	for _, m := range h.machines {
-		all.Go(func() { m.halt(); m.disks.Settle() })
+		halting.Go(func() { m.halt(); m.disks.Settle() })
 	}
-	all.Wait()
+	halting.Wait()
 
 	if h.t.Failed() || *printHistory {
 		h.print(h.t.Output())
@@ -91,13 +91,13 @@ const AwaitTimeout = 15 * time.Minute
 // Await repeats try until it succeeds.
 func (h *Home) Await(what string, try func() error) {
 	h.t.Helper()
-	for began := time.Now(); ; time.Sleep(100*time.Millisecond + time.Since(began)/8) {
+	for start := time.Now(); ; time.Sleep(100*time.Millisecond + time.Since(start)/8) {
 		switch err := try(); {
 		case err == nil:
 			return
 		case h.Failed():
 			runtime.Goexit()
-		case time.Since(began) > AwaitTimeout:
+		case time.Since(start) > AwaitTimeout:
 			h.Failf("waited in vain until %s: %v", what, err)
 		}
 	}
@@ -105,10 +105,10 @@ func (h *Home) Await(what string, try func() error) {
 
 // scratchDir returns a directory for the disks. It prefers memory, where a sync takes no real time.
 func scratchDir(t *testing.T) string {
-	const memory, needed = "/dev/shm", 4 << 30
-	var fs unix.Statfs_t
-	if unix.Statfs(memory, &fs) == nil && fs.Bavail*uint64(fs.Bsize) >= needed {
-		if dir, err := os.MkdirTemp(memory, "dfs-home-"); err == nil {
+	const memoryDir, neededBytes = "/dev/shm", 4 << 30
+	var stat unix.Statfs_t
+	if unix.Statfs(memoryDir, &stat) == nil && stat.Bavail*uint64(stat.Bsize) >= neededBytes {
+		if dir, err := os.MkdirTemp(memoryDir, "dfs-home-"); err == nil {
 			t.Cleanup(func() { os.RemoveAll(dir) })
 			return dir
 		}

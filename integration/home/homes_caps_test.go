@@ -29,10 +29,10 @@ func TestRandomHomesReachEveryCap(t *testing.T) {
 					cfg.SweepEvery = time.Minute
 				}
 
-				w := plainServer
-				w.Capacity = 8 * miB
-				w.Disk = roomyCapacity
-				s := newScenario(h, rng, w, w)
+				hw := plainServer
+				hw.Capacity = 8 * miB
+				hw.Disk = roomyCapacity
+				s := newScenario(h, rng, hw, hw)
 
 				s.runEvent(openingEvents[0])
 				for _, e := range capOverflowEvents {
@@ -54,10 +54,10 @@ func TestRandomHomesReachEveryCap(t *testing.T) {
 }
 
 var capOverflowEvents = []scenarioEvent{
-	{"a full disk goes and returns", always, fullDiskReturns}, // first, while new copies mostly go to that disk
+	{"a full disk goes and returns", always, unplugAndReturnFullDisk}, // first, while new copies mostly go to that disk
 	{"the drive fills over a large trash", always, fillOverTrash},
-	{"many files expire", always, manyFilesExpire},
-	{"many clones move", always, manyClonesMove},
+	{"many files expire", always, expireManyFiles},
+	{"many clones move", always, moveManyClones},
 	{"many files rot", always, corruptManyFiles},
 }
 
@@ -102,25 +102,25 @@ func fillOverTrashOnce(s *scenario) {
 	s.trouble.begin()
 	s.saveUntilFull(dir, s.rng.bytes(miB))
 	s.Must(s.fastestServer().Use(func(d Mount) error { return removeBelow(d, dir) }))
-	endSlowness := s.members[1].FurtherDisk().Slow(3 * time.Second) // longer than the pause between two batches
+	endSlowness := s.members[1].ExtraDisk().SlowDown(3 * time.Second) // longer than the pause between two batches
 	fillUntilFull(s)
 	endSlowness()
 	s.discardDir(dir)
 }
 
-// saveOnFurtherDisk saves a file in many pieces, and returns its new directory. The pieces share one extent, whose
+// saveOnExtraDisk saves a file in many pieces, and returns its new directory. The pieces share one extent, whose
 // random ID chooses the disk. So it tries again until the first member has them on its further disk.
-func (s *scenario) saveOnFurtherDisk(data []byte) (dir string) {
-	stored := func() int64 {
+func (s *scenario) saveOnExtraDisk(data []byte) (dir string) {
+	storedBytes := func() int64 {
 		status, err := s.members[0].Status()
 		s.Must(err)
 		return status.Self.Disks[1].StoredBytes
 	}
 
 	for range 20 {
-		before := stored()
+		before := storedBytes()
 		dir, _ = s.saveMany("unit=512", 1, data)
-		if stored()-before >= int64(len(data)) {
+		if storedBytes()-before >= int64(len(data)) {
 			return dir
 		}
 		s.discardDir(dir)
@@ -129,10 +129,10 @@ func (s *scenario) saveOnFurtherDisk(data []byte) (dir string) {
 	return ""
 }
 
-func fullDiskReturns(s *scenario) {
+func unplugAndReturnFullDisk(s *scenario) {
 	data := s.rng.bytes(40 * kiB)
-	kept := s.saveOnFurtherDisk(data)
-	removed := s.saveOnFurtherDisk(data)
+	kept := s.saveOnExtraDisk(data)
+	removed := s.saveOnExtraDisk(data)
 
 	s.trouble.begin()
 	s.members[1].Stop()
@@ -150,7 +150,7 @@ func fullDiskReturns(s *scenario) {
 	s.discardDir(kept)
 }
 
-func manyFilesExpire(s *scenario) {
+func expireManyFiles(s *scenario) {
 	dir, _ := s.saveMany("copies=2", 12, s.rng.bytes(40*kiB))
 	s.Must(s.randomMember().Use(func(d Mount) error { return removeBelow(d, dir) }))
 	s.fsck()
@@ -166,16 +166,16 @@ func manyFilesExpire(s *scenario) {
 
 	s.awaitHealth()
 	time.Sleep(11 * time.Minute) // the ten minutes of short-lived files count only while the drive runs
-	left := mustCtl(s.fastestServer(), func(ctx context.Context, n *node.Node) (admin.TrashList, error) {
+	remaining := mustCtl(s.fastestServer(), func(ctx context.Context, n *node.Node) (admin.TrashList, error) {
 		return n.ListTrash(ctx, admin.TrashAsk{Path: admin.Path(dir)})
 	})
-	if len(left.Entries) > 0 {
-		s.Failf("these entries have not expired: %+v", left.Entries)
+	if len(remaining.Entries) > 0 {
+		s.Failf("these entries have not expired: %+v", remaining.Entries)
 	}
 	s.discardDir(dir)
 }
 
-func manyClonesMove(s *scenario) {
+func moveManyClones(s *scenario) {
 	data := s.rng.bytes(miB + kiB) // a smaller copy shares no blocks
 	dir, paths := s.saveMany("copies=2", 10, data)
 	for _, path := range paths {
@@ -206,13 +206,13 @@ func corruptManyFiles(s *scenario) {
 	for _, path := range paths {
 		id := extentsOf(s.members[0], path)[0].ID
 		for _, m := range s.members {
-			s.Must(errUnless(m.Rot(id)))
+			s.Must(errUnless(m.CorruptExtent(id)))
 		}
 		s.Must(errUnless(s.members[1].Use(func(d Mount) error { _, err := d.ReadFile(path); return err }) != nil))
 	}
 
-	if found := s.fsck().Damaged; len(found) != len(paths) {
-		s.Failf("fsck names %+v", found)
+	if damaged := s.fsck().Damaged; len(damaged) != len(paths) {
+		s.Failf("fsck names %+v", damaged)
 	}
 
 	s.leaveCluster(s.members[2])

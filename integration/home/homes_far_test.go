@@ -35,11 +35,11 @@ func TestRandomHomesWithFarPeerSurviveSiteLoss(t *testing.T) {
 					s.runEvent(s.drawEvent(wanted))
 				}
 
-				if siteLoss.fits(s) && i%3 == 1 {
+				if siteLoss.isApplicable(s) && i%3 == 1 {
 					loseSiteWhileFarPeerLags(s)
 					return
 				}
-				if siteLoss.fits(s) {
+				if siteLoss.isApplicable(s) {
 					s.runEvent(siteLoss)
 				}
 				s.checkAllIsFreed()
@@ -72,7 +72,7 @@ var siteLoss = scenarioEvent{"a fire", hasFarPeer, func(s *scenario) {
 	}
 
 	if s.striped { // such a layout asks for two copies at least, so one machine stays degraded
-		s.members[0].Move(0)
+		s.members[0].SetSide(0)
 		s.members = append(s.members, s.Add(serverHardware, s.members[0]))
 	}
 }}
@@ -99,9 +99,9 @@ func loseSiteWhileFarPeerLags(s *scenario) {
 	}
 	time.Sleep(s.rng.upTo(pick(s.rng, 3*time.Second, 40*time.Second)))
 
-	offered := s.loseHomeSiteWithLag(true)
+	statePath := s.loseHomeSiteWithLag(true)
 	for f, want := range durable {
-		if seen, err := readDirFiles(s.fastestServer(), offered+f.path); err != nil ||
+		if seen, err := readDirFiles(s.fastestServer(), statePath+f.path); err != nil ||
 			!maps.EqualFunc(seen, want, sameContent) {
 			s.Failf("%s differs between the last durable state and the far state: %v", f.path, err)
 		}
@@ -110,19 +110,19 @@ func loseSiteWhileFarPeerLags(s *scenario) {
 
 func sameContent(a, b fileModel) bool { return a.mode == b.mode && bytes.Equal(a.data, b.data) }
 
-func hasFarPeer(s *scenario) bool { return len(s.membersWhere((*Machine).Far)) > 0 }
+func hasFarPeer(s *scenario) bool { return len(s.membersWhere((*Machine).IsFar)) > 0 }
 
 // loseHomeSite follows docs/network.md after the loss of all near machines.
 func (s *scenario) loseHomeSite() { s.loseHomeSiteWithLag(false) }
 
 // loseHomeSiteWithLag is loseHomeSite, but accepts the loss of data if the far peer is behind. It returns the path of
 // the far state.
-func (s *scenario) loseHomeSiteWithLag(behind bool) (offered string) {
-	far := s.membersWhere((*Machine).Far)[0]
+func (s *scenario) loseHomeSiteWithLag(behind bool) (statePath string) {
+	far := s.membersWhere((*Machine).IsFar)[0]
 	lost := s.membersExcept(far)
 	before := s.snapshots().Snapshots // an earlier recovery may have offered a state too
 
-	far.Move(1)
+	far.SetSide(1)
 	for _, m := range lost {
 		m.Crash()
 	}
@@ -140,25 +140,25 @@ func (s *scenario) loseHomeSiteWithLag(behind bool) (offered string) {
 		for _, snapshot := range s.snapshots().Snapshots {
 			old := slices.ContainsFunc(before, func(b admin.Snapshot) bool { return b.ID == snapshot.ID })
 			if strings.HasPrefix(snapshot.Name, "far-") && !old {
-				offered = "/.snapshots/" + snapshot.Name
+				statePath = "/.snapshots/" + snapshot.Name
 			}
 		}
-		return errUnless(offered != "")
+		return errUnless(statePath != "")
 	})
-	return offered
+	return statePath
 }
 
 // checkFarPeerHasAllData: a far peer has all replicated data, beside the copies at home, and has no vote.
 func (s *scenario) checkFarPeerHasAllData() {
-	for _, far := range s.membersWhere((*Machine).Far) {
+	for _, far := range s.membersWhere((*Machine).IsFar) {
 		p := peerStatus(s.fastestServer(), far)
 		s.Await(far.Name+" has no vote", func() error { return errUnless(!peerStatus(s.fastestServer(), far).Voter) })
 		for _, f := range s.folders() {
 			for name := range f.files {
 				for _, e := range extentsOf(s.fastestServer(), f.pathOf(name)) {
-					stripe := s.striped && len(e.Replicas) == 3
-					has := slices.Contains(e.Replicas, admin.Replica{Peer: p.ID, State: "ok"})
-					if len(e.Replicas) > 0 && !stripe && (!has || len(e.Replicas) <= s.promisedCopies()) {
+					isStripe := s.striped && len(e.Replicas) == 3
+					onFarPeer := slices.Contains(e.Replicas, admin.Replica{Peer: p.ID, State: "ok"})
+					if len(e.Replicas) > 0 && !isStripe && (!onFarPeer || len(e.Replicas) <= s.promisedCopies()) {
 						s.Failf("the drive is called durable with %s, but %s has %+v", far, f.pathOf(name), e)
 					}
 				}

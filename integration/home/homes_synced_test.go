@@ -54,7 +54,7 @@ func TestRandomHomesKeepSyncedFoldersEqual(t *testing.T) {
 					s.runEvent(powerFailsDuringSync)
 				}
 
-				if voterDies.fits(s) {
+				if voterDies.isApplicable(s) {
 					s.runEvent(voterDies)
 				} else {
 					s.runEvent(driveIsRolledBack)
@@ -67,14 +67,14 @@ func TestRandomHomesKeepSyncedFoldersEqual(t *testing.T) {
 
 // checkOpenFileStays checks that a laptop does not replace a file while a program writes it through a mount.
 func (s *scenario) checkOpenFileStays() {
-	l := s.syncedFolders.folders[0]
-	l.save("held", "held", "x\n")
+	folder := s.syncedFolders.folders[0]
+	folder.save("held", "held", "x\n")
 	s.checkFoldersSync()
 	s.Must(s.members[0].Use(func(d Mount) error {
 		return d.Edit(syncedPath("held"), func(File) error {
-			l.save("held", "held", "x\ny\n")
-			waits := l.syncRound() != nil
-			return errUnless(waits && s.documentsOnDrive()["held"] == "x\n")
+			folder.save("held", "held", "x\ny\n")
+			roundFailed := folder.syncRound() != nil
+			return errUnless(roundFailed && s.documentsOnDrive()["held"] == "x\n")
 		})
 	}))
 	s.checkFoldersSync()
@@ -82,34 +82,34 @@ func (s *scenario) checkOpenFileStays() {
 
 // syncedFolderState tracks the synced folders. Documents consist of lines, each of which is written only once.
 type syncedFolderState struct {
-	folders  []*syncedFolder
-	wanted   sync.Map // true for a line that was saved, and false once a user has overwritten or removed it
-	wentBack bool     // the drive was restored since the last check
+	folders     []*syncedFolder
+	wantedLines sync.Map // true for a line that was saved, and false once a user has overwritten or removed it
+	rolledBack  bool     // the drive was restored since the last check
 }
 
-func (s *scenario) newLine(d randomSource) string {
-	return s.newName("line") + strings.Repeat(" ", pick(d, 0, 2*kiB, 40*kiB)) + "\n"
+func (s *scenario) newLine(rng randomSource) string {
+	return s.newName("line") + strings.Repeat(" ", pick(rng, 0, 2*kiB, 40*kiB)) + "\n"
 }
 
 // newLongLine is long enough to be cloned, and differs from others in few chunks.
-func (s *scenario) newLongLine(d randomSource) string {
-	before := pick(d, 0, 100, 500, 1100) * kiB
-	after := pick(d, 1150, 1150, 1200, 1280)*kiB - before
+func (s *scenario) newLongLine(rng randomSource) string {
+	before := pick(rng, 0, 100, 500, 1100) * kiB
+	after := pick(rng, 1150, 1150, 1200, 1280)*kiB - before
 	return s.newName("line") + strings.Repeat(" ", before) + "\t" + strings.Repeat(" ", after) + "\n"
 }
 
 // checkLargeFileIsPatched saves a large file twice without any trouble, so that the later events meet a clone.
 func (s *scenario) checkLargeFileIsPatched() {
-	l := s.syncedFolders.folders[0]
-	clones := l.clones.Load()
+	folder := s.syncedFolders.folders[0]
+	clones := folder.clones.Load()
 	for range 2 {
 		line := s.newName("line") + strings.Repeat(" ", 1200*kiB) + "\n"
-		l.save("large", "large", line)
-		s.syncedFolders.wanted.Delete(line) // all sides must still end equal
+		folder.save("large", "large", line)
+		s.syncedFolders.wantedLines.Delete(line) // all sides must still end equal
 		s.checkFoldersSync()
 	}
-	if l.clones.Load() == clones {
-		s.Failf("%s has uploaded a large file whole after a small edit", l.name)
+	if folder.clones.Load() == clones {
+		s.Failf("%s has uploaded a large file whole after a small edit", folder.name)
 	}
 }
 
@@ -118,17 +118,17 @@ func (s *scenario) startSyncedFolderUsers(ctx context.Context, programs *sync.Wa
 	if len(s.syncedFolders.folders) == 0 {
 		return
 	}
-	for _, l := range s.syncedFolders.folders {
-		syncs, edits := s.rng.fork(), s.rng.fork()
-		programs.Go(func() { l.keepSyncing(ctx, syncs) })
-		programs.Go(func() { l.keepEditing(ctx, edits) })
+	for _, f := range s.syncedFolders.folders {
+		syncRng, editRng := s.rng.fork(), s.rng.fork()
+		programs.Go(func() { f.keepSyncing(ctx, syncRng) })
+		programs.Go(func() { f.keepEditing(ctx, editRng) })
 	}
 
 	m := s.randomMember()
-	d := s.rng.fork()
+	rng := s.rng.fork()
 	programs.Go(func() {
-		for began := time.Now(); clock.Sleep(ctx, d.upTo(2*time.Second+time.Since(began)/4)); {
-			s.appendOnDrive(m, d)
+		for start := time.Now(); clock.Sleep(ctx, rng.upTo(2*time.Second+time.Since(start)/4)); {
+			s.appendOnDrive(m, rng)
 		}
 	})
 	time.Sleep(2 * time.Second) // nothing travels earlier
@@ -136,14 +136,14 @@ func (s *scenario) startSyncedFolderUsers(ctx context.Context, programs *sync.Wa
 
 // appendOnDrive keeps a document open for a while before it writes. During trouble its machine may count as absent, and
 // then the line may reach only a file in the trash.
-func (s *scenario) appendOnDrive(m *Machine, d randomSource) {
-	name := d.documentPath("both")
-	line := s.newLine(d)
+func (s *scenario) appendOnDrive(m *Machine, rng randomSource) {
+	name := rng.documentPath("both")
+	line := s.newLine(rng)
 	phase := s.trouble.phase()
 	err := m.Use(func(drive Mount) error {
 		return drive.Edit(syncedPath(name), func(f File) error {
 			s.Logf("    %s: open %s", m, name)
-			clock.Sleep(drive.ctx, d.upTo(8*time.Second))
+			clock.Sleep(drive.ctx, rng.upTo(8*time.Second))
 			old, err := f.ReadAll()
 			if err != nil {
 				return err
@@ -154,7 +154,7 @@ func (s *scenario) appendOnDrive(m *Machine, d randomSource) {
 
 	s.Logf("    %s: append %s to %s: %v", m, strings.Fields(line), name, err)
 	if err == nil && s.trouble.noneSince(phase) {
-		s.syncedFolders.wanted.LoadOrStore(line, true)
+		s.syncedFolders.wantedLines.LoadOrStore(line, true)
 	}
 }
 
@@ -198,7 +198,7 @@ var driveIsRolledBack = scenarioEvent{"the drive goes back in time", always, fun
 		m.Stop()
 		m.Restore(backups[i])
 	}
-	s.syncedFolders.wentBack = true
+	s.syncedFolders.rolledBack = true
 	s.startAll()
 }}
 
@@ -211,18 +211,18 @@ func (s *scenario) checkFoldersSync() {
 
 	united := false
 	var agreed documents
-	for _, l := range s.syncedFolders.folders {
-		if !slices.Contains(s.members, l.machine) {
-			l.machine = s.randomMember() // she takes her disk along
-			l.restart()
+	for _, f := range s.syncedFolders.folders {
+		if !slices.Contains(s.members, f.machine) {
+			f.machine = s.randomMember() // she takes her disk along
+			f.restart()
 		}
 	}
 
 	s.Await("further rounds change nothing", func() (err error) {
-		for _, l := range s.syncedFolders.folders {
-			err = cmp.Or(err, l.syncRound())
-			if l.pair.Report().State == synced.Paused {
-				l.resume()
+		for _, f := range s.syncedFolders.folders {
+			err = cmp.Or(err, f.syncRound())
+			if f.pair.Report().State == synced.Paused {
+				f.resume()
 				united = true
 			}
 		}
@@ -234,69 +234,69 @@ func (s *scenario) checkFoldersSync() {
 		return cmp.Or(err, errUnless(before != nil && maps.Equal(before, agreed)))
 	})
 
-	for _, l := range s.syncedFolders.folders {
-		if local := l.documents(); !maps.Equal(local, agreed) {
-			s.Failf("%s's folder is called equal, but has:%v\nand the drive:%v", l.name, local, agreed)
+	for _, f := range s.syncedFolders.folders {
+		if local := f.documents(); !maps.Equal(local, agreed) {
+			s.Failf("%s's folder is called equal, but has:%v\nand the drive:%v", f.name, local, agreed)
 		}
-		if own := agreed.filesBelow(l.name); united {
-			l.own = own
-		} else if !maps.Equal(own, l.own) {
-			s.Failf("only %s has changed her directory, to:%v\nbut it has:%v", l.name, l.own, own)
+		if own := agreed.filesBelow(f.name); united {
+			f.ownDocuments = own
+		} else if !maps.Equal(own, f.ownDocuments) {
+			s.Failf("only %s has changed her directory, to:%v\nbut it has:%v", f.name, f.ownDocuments, own)
 		}
 	}
 
-	all := strings.Join(slices.Collect(maps.Values(agreed)), "")
-	for line, wanted := range s.syncedFolders.wanted.Range {
-		if wanted.(bool) && !strings.Contains(all, line.(string)) {
+	allText := strings.Join(slices.Collect(maps.Values(agreed)), "")
+	for line, wanted := range s.syncedFolders.wantedLines.Range {
+		if wanted.(bool) && !strings.Contains(allText, line.(string)) {
 			s.Failf("%s was saved, and is in no document:%v", strings.Fields(line.(string)), agreed)
 		}
 	}
 
-	s.syncedFolders.wentBack = false
+	s.syncedFolders.rolledBack = false
 	s.awaitHealth()
 }
 
 // resume is dfsctl sync resume --keep. No crash or power cut may make it necessary.
-func (l *syncedFolder) resume() {
-	status, err := l.machine.Status()
-	l.Must(err)
-	if r := l.pair.Report(); r.Cause != synced.TooManyRemovals && !l.syncedFolders.wentBack &&
-		status.Cluster.Epoch == l.epoch {
-		l.Failf("%s's folder pauses without need: %s", l.name, r.Reason)
+func (f *syncedFolder) resume() {
+	status, err := f.machine.Status()
+	f.Must(err)
+	if r := f.pair.Report(); r.Cause != synced.TooManyRemovals && !f.syncedFolders.rolledBack &&
+		status.Cluster.Epoch == f.epoch {
+		f.Failf("%s's folder pauses without need: %s", f.name, r.Reason)
 	}
-	l.Logf("%s: sync resume --keep", l.name)
-	l.Must(l.unite())
+	f.Logf("%s: sync resume --keep", f.name)
+	f.Must(f.unite())
 }
 
 func (s *scenario) documentsOnDrive() documents {
 	found := documents{}
-	s.Must(s.fastestServer().Use(func(d Mount) error { return found.read(driveTree{m: d}, ".") }))
+	s.Must(s.fastestServer().Use(func(d Mount) error { return found.readTree(driveTree{mount: d}, ".") }))
 	return found
 }
 
-func (l *syncedFolder) documents() documents {
+func (f *syncedFolder) documents() documents {
 	found := documents{}
-	t, err := l.openLocal(context.Background())
-	l.Must(err)
-	l.Must(cmp.Or(found.read(t, "."), t.Close()))
+	t, err := f.openLocal(context.Background())
+	f.Must(err)
+	f.Must(cmp.Or(found.readTree(t, "."), t.Close()))
 	return found
 }
 
 // syncState matches the base and the markers, but not drafts, which must not remain.
 var syncState = regexp.MustCompile(`^\.dfs-sync(-.{8})?$`)
 
-func (ds documents) read(t synced.TreeReader, dir string) error {
+func (d documents) readTree(t synced.TreeReader, dir string) error {
 	entries, err := t.List(dir)
 	for name, info := range entries {
 		name = path.Join(dir, name)
 		switch {
 		case err != nil, syncState.MatchString(name):
 		case info.Kind == synced.Dir:
-			ds[name], err = "/", ds.read(t, name)
+			d[name], err = "/", d.readTree(t, name)
 		default:
 			err = t.Read(name, func(r io.Reader) error {
 				text, err := io.ReadAll(r)
-				ds[name] = string(text)
+				d[name] = string(text)
 				return err
 			})
 		}

@@ -40,7 +40,7 @@ func TestRandomHomesKeepInvariants(t *testing.T) {
 					s.runEvent(s.drawEvent(wanted))
 				}
 
-				if endingEvent.fits(s) && rng.oneIn(3) {
+				if endingEvent.isApplicable(s) && rng.oneIn(3) {
 					s.runEvent(endingEvent)
 				}
 				s.checkAllIsFreed()
@@ -58,7 +58,7 @@ func TestEachEventKeepsInvariants(t *testing.T) {
 	withDisk.Disk = roomyCapacity
 	spare.Vote = cluster.VoteSpare
 
-	for _, e := range events {
+	for _, e := range randomEvents {
 		if _, done := eventsRun.Load(e.name); done {
 			continue
 		}
@@ -68,14 +68,14 @@ func TestEachEventKeepsInvariants(t *testing.T) {
 				s := newScenario(h, rng, withDisk)
 				s.runEvent(openingEvents[0])
 
-				for _, w := range []Hardware{spare, plainServer} {
-					if !e.fits(s) {
-						s.members = append(s.members, s.Add(w, s.members[0]))
+				for _, hw := range []Hardware{spare, plainServer} {
+					if !e.isApplicable(s) {
+						s.members = append(s.members, s.Add(hw, s.members[0]))
 						s.settleAndCheck()
 					}
 				}
 
-				if !e.fits(s) {
+				if !e.isApplicable(s) {
 					s.Failf("the event fits none of the homes")
 				}
 				s.runEvent(e)
@@ -97,21 +97,21 @@ const (
 )
 
 // hardware draws a machine.
-func (d randomSource) hardware(stores bool) Hardware {
-	w := Hardware{
+func (rng randomSource) hardware(stores bool) Hardware {
+	hw := Hardware{
 		Link: memnet.Link{
-			Rate:  pick[int64](d, 2*mbit, 10*mbit, 40*mbit, 100*mbit, 1000*mbit),
-			Delay: pick(d, 100*time.Microsecond, 100*time.Microsecond, 2*time.Millisecond, 10*time.Millisecond),
+			Rate:  pick[int64](rng, 2*mbit, 10*mbit, 40*mbit, 100*mbit, 1000*mbit),
+			Delay: pick(rng, 100*time.Microsecond, 100*time.Microsecond, 2*time.Millisecond, 10*time.Millisecond),
 		},
-		Skew: pick(d, 0, 0, 5*time.Second, -5*time.Second, 25*time.Second),
+		Skew: pick(rng, 0, 0, 5*time.Second, -5*time.Second, 25*time.Second),
 	}
 	if stores {
-		w.Capacity = pick[int64](d, roomyCapacity, 64*miB, vastCapacity, vastCapacity)
-		if d.oneIn(2) {
-			w.Capacity, w.Disk = pick[int64](d, 8*miB, 11*miB, roomyCapacity, roomyCapacity), w.Capacity
+		hw.Capacity = pick[int64](rng, roomyCapacity, 64*miB, vastCapacity, vastCapacity)
+		if rng.oneIn(2) {
+			hw.Capacity, hw.Disk = pick[int64](rng, 8*miB, 11*miB, roomyCapacity, roomyCapacity), hw.Capacity
 		}
 	}
-	return w
+	return hw
 }
 
 // randomSource makes the choices of one goroutine.
@@ -120,20 +120,20 @@ type randomSource struct{ *rand.Rand }
 func newRandomSource(seed uint64) randomSource { return randomSource{rand.New(rand.NewPCG(seed, 0))} }
 
 // fork returns a source whose use does not change the later choices of d.
-func (d randomSource) fork() randomSource { return newRandomSource(d.Uint64()) }
+func (rng randomSource) fork() randomSource { return newRandomSource(rng.Uint64()) }
 
-func (d randomSource) oneIn(n int) bool { return d.IntN(n) == 0 }
+func (rng randomSource) oneIn(n int) bool { return rng.IntN(n) == 0 }
 
-func (d randomSource) upTo(most time.Duration) time.Duration {
-	return time.Duration(d.Int64N(int64(most)))
+func (rng randomSource) upTo(limit time.Duration) time.Duration {
+	return time.Duration(rng.Int64N(int64(limit)))
 }
 
-func (d randomSource) bytes(n int) []byte {
+func (rng randomSource) bytes(n int) []byte {
 	var seed [32]byte
-	copy(seed[:], fmt.Sprint(d.Uint64()))
+	copy(seed[:], fmt.Sprint(rng.Uint64()))
 	p := make([]byte, n)
 	rand.NewChaCha8(seed).Read(p)
 	return p
 }
 
-func pick[T any](d randomSource, from ...T) T { return from[d.IntN(len(from))] }
+func pick[T any](rng randomSource, from ...T) T { return from[rng.IntN(len(from))] }

@@ -39,8 +39,8 @@ func TestRandomHomesWithVoteSettingsKeepInvariants(t *testing.T) {
 }
 
 // newScenarioWithVotes has a machine for each word, which is "witness" or its --vote.
-func newScenarioWithVotes(h *Home, d randomSource, words string) *scenario {
-	s := newRandomScenario(h, d, 1)
+func newScenarioWithVotes(h *Home, rng randomSource, words string) *scenario {
+	s := newRandomScenario(h, rng, 1)
 	for i, word := range strings.Fields(words) {
 		vote, err := cluster.ParseVote(strings.Replace(word, "witness", "yes", 1))
 		h.Must(err)
@@ -48,9 +48,9 @@ func newScenarioWithVotes(h *Home, d randomSource, words string) *scenario {
 			s.setVote(s.members[0], vote)
 			continue
 		}
-		w := d.hardware(word != "witness")
-		w.Vote = vote
-		s.members = append(s.members, s.Add(w, s.members[0]))
+		hw := rng.hardware(word != "witness")
+		hw.Vote = vote
+		s.members = append(s.members, s.Add(hw, s.members[0]))
 	}
 	s.awaitHealth()
 	return s
@@ -64,7 +64,7 @@ func (s *scenario) setVote(m *Machine, vote cluster.Vote) {
 	s.Await(m.Name+" serves", m.Ready)
 }
 
-func voteIsChanged(s *scenario) {
+func changeRandomVote(s *scenario) {
 	s.runUnderLoad(func() {
 		s.trouble.begin()
 		s.setVote(s.randomMember(), pick(s.rng, cluster.VoteAuto, cluster.VoteYes, cluster.VoteSpare, cluster.VoteNo))
@@ -89,7 +89,7 @@ func hasVoterAndSpare(s *scenario) bool {
 }
 
 // switchOff stops a machine, or lets it sleep with notice.
-func (s *scenario) switchOff(m *Machine, sleeps bool) (on func()) {
+func (s *scenario) switchOff(m *Machine, sleeps bool) (switchOn func()) {
 	if sleeps {
 		return m.Sleep(true, 0)
 	}
@@ -97,11 +97,11 @@ func (s *scenario) switchOff(m *Machine, sleeps bool) (on func()) {
 	return s.markOff(m, m.Start)
 }
 
-// voteMoves switches the only voter off. The spare must take a new file without an error, also after its own crash.
-func voteMoves(s *scenario) {
+// moveVoteToSpare switches the only voter off. The spare must take a new file without an error, also after its own crash.
+func moveVoteToSpare(s *scenario) {
 	holder, spare := s.voterAndSpare()
 	s.trouble.begin()
-	on := s.switchOff(holder, s.rng.oneIn(2))
+	switchOn := s.switchOff(holder, s.rng.oneIn(2))
 
 	if s.rng.oneIn(2) {
 		spare.Crash()
@@ -112,7 +112,7 @@ func voteMoves(s *scenario) {
 	time.Sleep(s.randomAbsence())
 	create := func(e folderEditor) error { return e.createWith(e.rng.bytes(50 * kiB)) }
 	s.Must(s.newGuest().editFolder(spare, s.album, true, create))
-	on()
+	switchOn()
 }
 
 // disturbVoteHandOver takes the spare away while the vote moves to it, or back.
@@ -121,34 +121,34 @@ func disturbVoteHandOver(s *scenario) {
 	s.runUnderLoad(func() {
 		s.trouble.begin()
 
-		var on func()
-		var going sync.WaitGroup
-		defer going.Wait()
-		sleeps, back := s.rng.oneIn(2), s.rng.oneIn(3)
-		going.Go(func() { on = s.switchOff(holder, sleeps) })
-		if back {
-			going.Wait()
-			on()
+		var switchOn func()
+		var switchingOff sync.WaitGroup
+		defer switchingOff.Wait()
+		sleeps, disturbReturn := s.rng.oneIn(2), s.rng.oneIn(3)
+		switchingOff.Go(func() { switchOn = s.switchOff(holder, sleeps) })
+		if disturbReturn {
+			switchingOff.Wait()
+			switchOn()
 			s.Await(holder.Name+" serves", holder.Ready)
 		}
 
 		time.Sleep(s.rng.upTo(700 * time.Millisecond))
-		end := spare.Start
+		bringBackSpare := spare.Start
 		switch s.rng.IntN(3) {
 		case 0:
 			spare.Crash()
 		case 1:
 			spare.Stop()
 		default:
-			spare.Move(1)
-			end = func() { spare.Move(0) }
+			spare.SetSide(1)
+			bringBackSpare = func() { spare.SetSide(0) }
 		}
 
-		going.Wait()
+		switchingOff.Wait()
 		time.Sleep(s.rng.upTo(6 * time.Second))
-		end()
-		if !back {
-			on()
+		bringBackSpare()
+		if !disturbReturn {
+			switchOn()
 		}
 	})
 }

@@ -26,27 +26,27 @@ type jobWorkload struct {
 	run     func(*scenario)
 }
 
-var chores = []jobWorkload{
-	{"files are removed", 1, []string{"size of the trash", "trash", "orphans"}, filesExpire},
-	{"snapshots come and go", 1, []string{"snapshots", "size of snapshots", "history"}, snapshotsComeAndGo},
+var jobWorkloads = []jobWorkload{
+	{"files are removed", 1, []string{"size of the trash", "trash", "orphans"}, expireAlbumFiles},
+	{"snapshots come and go", 1, []string{"snapshots", "size of snapshots", "history"}, createAndDeleteSnapshots},
 	{"the drive fills", 1, []string{"alerts about room"}, func(s *scenario) { scheduleSnapshots(s); fillUntilFull(s) }},
-	{"a quota is set", 1, []string{"quotas"}, quotaIsSet},
-	{"a file is patched", 1, []string{"fragmented windows", "defragmentation"}, fileIsPatched},
-	{"a backup is forgotten", 2, []string{"overdue backups", "passwords of backups"}, backupIsForgotten},
+	{"a quota is set", 1, []string{"quotas"}, setQuotaOnLargeTree},
+	{"a file is patched", 1, []string{"fragmented windows", "defragmentation"}, fragmentFiles},
+	{"a backup is forgotten", 2, []string{"overdue backups", "passwords of backups"}, letBackupBecomeOverdue},
 	{"a server is lost", 2, []string{"missing copies", "logged extents", "progress of repair", "end of a repair"},
-		serverIsLost},
-	{"a server is added", 2, []string{"balancing"}, serverIsAdded},
-	{"copies change", 3, []string{"moved files", "surplus copies"}, copiesChange},
-	{"stripes change", 4, []string{"requested conversions", "conversion", "moved stripes"}, stripesChange},
+		loseServer},
+	{"a server is added", 2, []string{"balancing"}, addServer},
+	{"copies change", 3, []string{"moved files", "surplus copies"}, changeCopyCount},
+	{"stripes change", 4, []string{"requested conversions", "conversion", "moved stripes"}, changeStripeLayout},
 	{"a far peer lags", 1, []string{"late copies", "age of late copies", "far states", "old bytes of far states"},
-		farPeerLags},
-	{"an old drive is encrypted", 0, []string{"backlinks", "encryption"}, oldDriveIsEncrypted},
+		addLaggingFarPeer},
+	{"an old drive is encrypted", 0, []string{"backlinks", "encryption"}, encryptOldDrive},
 }
 
 // TestEachBackgroundJobDoesWork plays each workload until its jobs have worked. Then all checkers must pass.
 func TestEachBackgroundJobDoesWork(t *testing.T) {
 	testenv.NeedAll(t, "it plays a home for each chore")
-	for _, c := range chores {
+	for _, c := range jobWorkloads {
 		t.Run(c.name, func(t *testing.T) {
 			rng := newRandomSource(testenv.Seed(t))
 			Run(t, func(h *Home) {
@@ -75,9 +75,9 @@ func TestEachBackgroundJobDoesWork(t *testing.T) {
 func TestCrashAfterCloseReplaysJournaledFiles(t *testing.T) {
 	rng := newRandomSource(testenv.Seed(t))
 	Run(t, func(h *Home) {
-		w := plainServer
-		w.Capacity = vastCapacity
-		s := newScenario(h, rng, w, w)
+		hw := plainServer
+		hw.Capacity = vastCapacity
+		s := newScenario(h, rng, hw, hw)
 		s.album = s.newGuest().newFolder()
 
 		s.runEvent(scenarioEvent{"a crash after a close", always, crashAfterClose})
@@ -92,7 +92,7 @@ func TestCrashAfterCloseReplaysJournaledFiles(t *testing.T) {
 func TestEachBackgroundJobHasAWorkload(t *testing.T) {
 	Run(t, func(h *Home) {
 		work := newScenario(h, newRandomSource(0), plainServer).jobWork()
-		for _, c := range chores {
+		for _, c := range jobWorkloads {
 			for _, name := range c.jobs {
 				if _, ok := work[name]; !ok {
 					h.Failf("there is no job %q", name)
@@ -153,14 +153,14 @@ func (s *scenario) moveAlbumBelow(layout string) {
 	s.Must(s.randomMember().Use(func(d Mount) error { return d.Rename(from, s.album.path, 0) }))
 }
 
-func filesExpire(s *scenario) {
+func expireAlbumFiles(s *scenario) {
 	s.editAlbum(func(e folderEditor) error { return e.remove(e.files.names()[0]) })
 	restartAllOvernight(s)
 	s.awaitHealth()
 	s.editAlbum(func(e folderEditor) error { return e.remove(e.files.names()[0]) })
 }
 
-func snapshotsComeAndGo(s *scenario) {
+func createAndDeleteSnapshots(s *scenario) {
 	for _, name := range []string{"kept", "deleted"} {
 		s.Must(s.newGuest().takeNamedSnapshot(s.randomMember(), s.album, name))
 		s.editAlbum(func(e folderEditor) error { return e.overwrite(e.files.names()[0]) })
@@ -172,8 +172,8 @@ func snapshotsComeAndGo(s *scenario) {
 	scheduleSnapshots(s)
 }
 
-// quotaIsSet limits a tree that is too large for one op.
-func quotaIsSet(s *scenario) {
+// setQuotaOnLargeTree limits a tree that is too large for one op.
+func setQuotaOnLargeTree(s *scenario) {
 	s.Must(s.randomMember().Use(func(d Mount) error {
 		err := d.Mkdir("/tree")
 		for i := 0; i < 1500 && err == nil; i++ {
@@ -186,8 +186,8 @@ func quotaIsSet(s *scenario) {
 	})
 }
 
-// fileIsPatched changes every other block of one file, and fewer of a second one, which only the leader's walk finds.
-func fileIsPatched(s *scenario) {
+// fragmentFiles changes every other block of one file, and fewer of a second one, which only the leader's walk finds.
+func fragmentFiles(s *scenario) {
 	for _, patches := range []int{1500, 300} {
 		s.editAlbum(func(e folderEditor) error {
 			old := e.rng.bytes(patches * kiB)
@@ -195,7 +195,7 @@ func fileIsPatched(s *scenario) {
 			for i := range patches {
 				patched[i*kiB]++
 			}
-			path := e.newFile(patched)
+			path := e.addFileToModel(patched)
 			return cmp.Or(e.drive.SaveFile(path, old), e.drive.Edit(path, func(f File) (err error) {
 				for off := 0; off < len(patched) && err == nil; off += kiB {
 					err = f.WriteAt(patched[off:off+512], off)
@@ -206,7 +206,7 @@ func fileIsPatched(s *scenario) {
 	}
 }
 
-func backupIsForgotten(s *scenario) {
+func letBackupBecomeOverdue(s *scenario) {
 	b := mustCtl(s.members[0], func(ctx context.Context, n *node.Node) (admin.Backup, error) {
 		return n.SetBackup(ctx, admin.BackupPlan{Path: "/", Repository: "/usb", Every: time.Second})
 	})
@@ -214,8 +214,8 @@ func backupIsForgotten(s *scenario) {
 	s.Must(s.members[1].Ctl(func(ctx context.Context, n *node.Node) error { return n.RemoveBackup(ctx, b.ID) }))
 }
 
-// serverIsLost destroys a machine that has not stored the last small files yet.
-func serverIsLost(s *scenario) {
+// loseServer destroys a machine that has not stored the last small files yet.
+func loseServer(s *scenario) {
 	large := plainServer
 	large.Capacity = 1024 * miB // it gets a copy of each new file
 	m := s.Add(large, s.members[0])
@@ -228,20 +228,20 @@ func serverIsLost(s *scenario) {
 	s.removePeer(admin.RemoveAsk{Peer: m.Name})
 }
 
-func serverIsAdded(s *scenario) {
+func addServer(s *scenario) {
 	s.addToAlbum(12, 512*kiB)
 	s.members = append(s.members, s.Add(plainServer, s.members[0]))
 	s.runUnderLoad(func() { s.awaitJobWork("balancing") })
 }
 
-func copiesChange(s *scenario) {
+func changeCopyCount(s *scenario) {
 	s.moveAlbumBelow("copies=3")
 	s.awaitJobWork("moved files")
 	s.settleAndCheck()
 	s.mustSetLayout(s.album.path, "copies=2")
 }
 
-func stripesChange(s *scenario) {
+func changeStripeLayout(s *scenario) {
 	s.convertToStripes("/")
 	s.awaitJobWork("requested conversions")
 	time.Sleep(10 * time.Second) // the request ends, and leaves the next files to the leader's walk
@@ -250,17 +250,17 @@ func stripesChange(s *scenario) {
 	s.moveAlbumBelow("ec=2+2")
 }
 
-func farPeerLags(s *scenario) {
-	w := plainServer
-	w.Zone = farHardware.Zone
-	w.CopyLater = 64 * kiB
-	s.members = append(s.members, s.Add(w, s.members[0]))
+func addLaggingFarPeer(s *scenario) {
+	hw := plainServer
+	hw.Zone = farHardware.Zone
+	hw.CopyLater = 64 * kiB
+	s.members = append(s.members, s.Add(hw, s.members[0]))
 	s.settleAndCheck()
 	s.editAlbum(func(e folderEditor) error { return e.truncate(e.files.names()[0]) })
 	s.editAlbum(func(e folderEditor) error { return e.overwrite(e.files.names()[1]) })
 }
 
-func oldDriveIsEncrypted(s *scenario) {
+func encryptOldDrive(s *scenario) {
 	s.awaitJobWork("backlinks")
 	mustCtl(s.randomMember(), func(ctx context.Context, n *node.Node) (admin.Encryption, error) {
 		return n.Encrypt(ctx, false)

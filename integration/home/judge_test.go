@@ -14,9 +14,9 @@ import (
 
 // checkFinalState returns an error unless a settled drive may show these files in the folder.
 func (f *folderModel) checkFinalState(seen dirContents) error {
-	states := append(slices.Clip(f.earlier), f.files)
+	states := append(slices.Clip(f.earlierStates), f.files)
 	switch {
-	case !f.unsure:
+	case !f.uncertain:
 		return seen.checkIsOneOf(f.files)
 	case f.unordered:
 		return errors.Join(seen.checkExplainedBy(states...), seen.checkKeepsFilesOf(states))
@@ -36,11 +36,11 @@ func (f *folderModel) checkFinalState(seen dirContents) error {
 
 // checkIsOneOf returns an error unless the names and hard links are those of one state. Each file may have its own
 // bytes and mode from other states, because a disk writes names and contents independently.
-func (fs dirContents) checkIsOneOf(states ...dirContents) error {
-	err := fmt.Errorf("the names %q never existed; the last were %q", fs.names(), states[len(states)-1].names())
+func (c dirContents) checkIsOneOf(states ...dirContents) error {
+	err := fmt.Errorf("the names %q never existed; the last were %q", c.names(), states[len(states)-1].names())
 	for _, state := range states {
-		if (fs == nil) == (state == nil) && slices.Equal(fs.names(), state.names()) {
-			if err = fs.checkHasFilesOf(state, states); err == nil {
+		if (c == nil) == (state == nil) && slices.Equal(c.names(), state.names()) {
+			if err = c.checkHasFilesOf(state, states); err == nil {
 				break
 			}
 		}
@@ -48,13 +48,13 @@ func (fs dirContents) checkIsOneOf(states ...dirContents) error {
 	return err
 }
 
-func (fs dirContents) checkHasFilesOf(state dirContents, states []dirContents) error {
-	for name, f := range fs {
+func (c dirContents) checkHasFilesOf(state dirContents, states []dirContents) error {
+	for name, f := range c {
 		id := state[name].id
-		if all := versionsOf(id, states); !f.isMixOf(all) {
-			return fmt.Errorf("%s is %v, and should be of %v", name, f, all)
+		if versions := versionsOf(id, states); !f.isMixOf(versions) {
+			return fmt.Errorf("%s is %v, and should be of %v", name, f, versions)
 		}
-		if got, want := fs.links(f.id), state.links(id); got != want {
+		if got, want := c.linkCount(f.id), state.linkCount(id); got != want {
 			return fmt.Errorf("%s has %d names instead of %d", name, got, want)
 		}
 	}
@@ -63,17 +63,17 @@ func (fs dirContents) checkHasFilesOf(state dirContents, states []dirContents) e
 
 // checkExplainedBy judges each name alone, for changes without an order and for reads during changes. It returns an
 // error unless each name leads to one file that had this name, or to a conflict copy of one.
-func (fs dirContents) checkExplainedBy(states ...dirContents) error {
-	if fs == nil && states[0] != nil {
+func (c dirContents) checkExplainedBy(states ...dirContents) error {
+	if c == nil && states[0] != nil {
 		return errors.New("the directory is missing")
 	}
 	for name := range states[0] {
 		lacks := func(state dirContents) bool { return state[name].id == "" }
-		if lacks(fs) && !slices.ContainsFunc(states, lacks) {
+		if lacks(c) && !slices.ContainsFunc(states, lacks) {
 			return fmt.Errorf("%s is missing", name)
 		}
 	}
-	for name, f := range fs {
+	for name, f := range c {
 		if len(f.origins(name, states)) == 0 {
 			return fmt.Errorf("%s is %v, which no file of that name was: %v", name, f, states)
 		}
@@ -82,13 +82,13 @@ func (fs dirContents) checkExplainedBy(states ...dirContents) error {
 }
 
 // checkKeepsFilesOf returns an error if a file that all states have is under none of its names.
-func (fs dirContents) checkKeepsFilesOf(states []dirContents) error {
+func (c dirContents) checkKeepsFilesOf(states []dirContents) error {
 	var present []string
-	for name, f := range fs {
+	for name, f := range c {
 		present = append(present, f.origins(name, states)...)
 	}
 	for name, f := range states[0] {
-		removed := slices.ContainsFunc(states, func(state dirContents) bool { return state.links(f.id) == 0 })
+		removed := slices.ContainsFunc(states, func(state dirContents) bool { return state.linkCount(f.id) == 0 })
 		if !removed && !slices.Contains(present, f.id) {
 			return fmt.Errorf("the file that was %s has lost all its names", name)
 		}
@@ -101,11 +101,11 @@ func (f fileModel) origins(name string, states []dirContents) (ids []string) {
 	const mark = ".conflict-"
 	stem, _, isCopy := strings.Cut(name, mark)
 	for _, state := range states {
-		for at, was := range state {
-			copied := isCopy && len(states) > 1 && (at == stem || strings.HasPrefix(at, stem+mark))
-			if (at == name && f.isMixOf(versionsOf(was.id, states))) ||
-				(copied && f.isPartOf(versionsOf(was.id, states))) {
-				ids = append(ids, was.id)
+		for stateName, stateFile := range state {
+			copied := isCopy && len(states) > 1 && (stateName == stem || strings.HasPrefix(stateName, stem+mark))
+			if (stateName == name && f.isMixOf(versionsOf(stateFile.id, states))) ||
+				(copied && f.isPartOf(versionsOf(stateFile.id, states))) {
+				ids = append(ids, stateFile.id)
 			}
 		}
 	}
@@ -127,22 +127,22 @@ func versionsOf(id string, states []dirContents) (all []fileModel) {
 
 // isMixOf reports whether f is one of the versions, or can come from a write between them that is partly done.
 func (f fileModel) isMixOf(versions []fileModel) bool {
-	some := func(fits func(v fileModel) bool) bool { return slices.ContainsFunc(versions, fits) }
-	if !some(func(v fileModel) bool { return v.mode == f.mode }) {
+	anyVersion := func(matches func(v fileModel) bool) bool { return slices.ContainsFunc(versions, matches) }
+	if !anyVersion(func(v fileModel) bool { return v.mode == f.mode }) {
 		return false
 	}
-	if some(func(v fileModel) bool { return bytes.Equal(v.data, f.data) }) {
+	if anyVersion(func(v fileModel) bool { return bytes.Equal(v.data, f.data) }) {
 		return true
 	}
 	for i, b := range f.data {
-		if !some(func(v fileModel) bool {
+		if !anyVersion(func(v fileModel) bool {
 			return (i < len(v.data) && v.data[i] == b) || (i >= len(v.data) && b == 0)
 		}) {
 			return false
 		}
 	}
-	return some(func(v fileModel) bool { return len(v.data) <= len(f.data) }) &&
-		some(func(v fileModel) bool { return len(v.data) >= len(f.data) })
+	return anyVersion(func(v fileModel) bool { return len(v.data) <= len(f.data) }) &&
+		anyVersion(func(v fileModel) bool { return len(v.data) >= len(f.data) })
 }
 
 // isPartOf is isMixOf for a conflict copy, which has its own mode, and zeros for the bytes that came in time.
@@ -152,16 +152,16 @@ func (f fileModel) isPartOf(versions []fileModel) bool {
 
 // parseFiles reads words of the form NAME=BYTES. A dot is a zero, and the first letter tells which file it is.
 func parseFiles(text string) dirContents {
-	fs := dirContents{}
+	files := dirContents{}
 	for word := range strings.FieldsSeq(text) {
 		name, data, _ := strings.Cut(word, "=")
-		fs[name] = fileModel{id: strings.ToLower(data[:1]), data: []byte(strings.ReplaceAll(data, ".", "\x00"))}
+		files[name] = fileModel{id: strings.ToLower(data[:1]), data: []byte(strings.ReplaceAll(data, ".", "\x00"))}
 	}
-	return fs
+	return files
 }
 
 func TestFolderModelAcceptsOnlyPossibleOutcomes(t *testing.T) {
-	doubts := map[string]folderModel{"failed": {confirmed: 1}, "lost": {}, "crossed": {unordered: true}}
+	models := map[string]folderModel{"failed": {confirmed: 1}, "lost": {}, "crossed": {unordered: true}}
 	for _, c := range []struct{ name, states, seen, acceptedIf string }{
 		{"a rename is done", "x=aa > y=aa", "y=aa", "crossed failed lost"},
 		{"a confirmed rename is undone", "x=aa > y=aa", "x=aa", "crossed lost"},
@@ -178,16 +178,16 @@ func TestFolderModelAcceptsOnlyPossibleOutcomes(t *testing.T) {
 		{"a copy has no original", "x=aa > x=aA", "x=aa z.conflict-1=.A", ""},
 	} {
 		var accepted []string
-		for _, doubt := range slices.Sorted(maps.Keys(doubts)) {
-			f := doubts[doubt]
+		for _, kind := range slices.Sorted(maps.Keys(models)) {
+			f := models[kind]
 			for state := range strings.SplitSeq(c.states, ">") {
 				f.pushState()
 				f.files = parseFiles(state)
 			}
-			f.earlier = f.earlier[1:]
-			f.unsure = true
+			f.earlierStates = f.earlierStates[1:]
+			f.uncertain = true
 			if f.checkFinalState(parseFiles(c.seen)) == nil {
-				accepted = append(accepted, doubt)
+				accepted = append(accepted, kind)
 			}
 		}
 
@@ -200,13 +200,13 @@ func TestFolderModelAcceptsOnlyPossibleOutcomes(t *testing.T) {
 // A machine has removed x, and then overwritten y.
 func TestFolderModelLimitsLossesOfPowerCuts(t *testing.T) {
 	writer, other := &Machine{}, &Machine{}
-	inOldDir, inNewDir := earlyChange{by: writer, removed: "x"}, earlyChange{by: writer}
+	inOldDir, inNewDir := earlyChange{machine: writer, removed: "x"}, earlyChange{machine: writer}
 	for _, c := range []struct {
-		name         string
-		early        earlyChange
-		reader, dark *Machine
-		seen         string
-		accepted     bool
+		name              string
+		early             earlyChange
+		reader, unpowered *Machine
+		seen              string
+		accepted          bool
 	}{
 		{"a removal is lost", inOldDir, writer, writer, "x=aa y=BB", true},
 		{"the name returns with other bytes", inOldDir, writer, writer, "x=a. y=BB", false},
@@ -216,13 +216,13 @@ func TestFolderModelLimitsLossesOfPowerCuts(t *testing.T) {
 		{"another machine has seen the close", inNewDir, other, writer, "y=bb", false},
 	} {
 		f := folderModel{
-			earlier:   []dirContents{parseFiles("x=aa y=bb"), parseFiles("y=bb")},
-			files:     parseFiles("y=BB"),
-			confirmed: 2,
-			early:     []earlyChange{c.early},
+			earlierStates: []dirContents{parseFiles("x=aa y=bb"), parseFiles("y=bb")},
+			files:         parseFiles("y=BB"),
+			confirmed:     2,
+			earlyChanges:  []earlyChange{c.early},
 		}
 		f.markSeenBy(c.reader)
-		f.allowLossOfEarlyChanges(c.dark)
+		f.allowLossOfEarlyChanges(c.unpowered)
 		if err := f.checkFinalState(parseFiles(c.seen)); (err == nil) != c.accepted {
 			t.Errorf("%s: the verdict is %v", c.name, err)
 		}

@@ -33,9 +33,9 @@ type dirent struct {
 func newKernel(fs *vfs.FS) *kernel { return &kernel{fs: fs, refs: map[meta.Ino]int{meta.Root: 1}} }
 
 // lookup returns the inode of a name, or 0.
-func (k *kernel) lookup(ctx context.Context, at dirent) (meta.Ino, error) {
-	return k.names.get(at, func() (meta.Ino, time.Duration, error) {
-		e, err := k.fs.Lookup(ctx, at.dir, at.name, k)
+func (k *kernel) lookup(ctx context.Context, entry dirent) (meta.Ino, error) {
+	return k.names.get(entry, func() (meta.Ino, time.Duration, error) {
+		e, err := k.fs.Lookup(ctx, entry.dir, entry.name, k)
 		return e.Inode.Ino, k.fs.Remaining(e.EntryUntil), err
 	})
 }
@@ -47,11 +47,11 @@ func (k *kernel) getattr(ctx context.Context, ino meta.Ino) (meta.Inode, error) 
 	})
 }
 
-func (k *kernel) Add(ino meta.Ino)      { k.count(ino, 1) }
-func (k *kernel) Drop(ino meta.Ino)     { k.count(ino, -1) }
-func (k *kernel) Has(ino meta.Ino) bool { return k.count(ino, 0) > 0 }
+func (k *kernel) Add(ino meta.Ino)      { k.adjustRefs(ino, 1) }
+func (k *kernel) Drop(ino meta.Ino)     { k.adjustRefs(ino, -1) }
+func (k *kernel) Has(ino meta.Ino) bool { return k.adjustRefs(ino, 0) > 0 }
 
-func (k *kernel) count(ino meta.Ino, delta int) int {
+func (k *kernel) adjustRefs(ino meta.Ino, delta int) int {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.refs[ino] += delta
@@ -106,10 +106,10 @@ func (c *answerCache[K, V]) get(key K, fetch func() (V, time.Duration, error)) (
 	c.answers[key] = a
 
 	c.mu.Unlock()
-	value, valid, err := fetch()
+	value, validity, err := fetch()
 	c.mu.Lock()
 	if err == nil {
-		*a = cachedAnswer[V]{value, time.Now().Add(valid)}
+		*a = cachedAnswer[V]{value, time.Now().Add(validity)}
 	}
 	return value, err
 }

@@ -35,11 +35,11 @@ func (l *labFixture) leadingServer() *Machine {
 func (l *labFixture) timeSaves(n int, pause time.Duration) (times []time.Duration) {
 	for i := range n {
 		name := l.newName("/doc")
-		began := time.Now()
+		start := time.Now()
 		l.Must(l.workstations[i%2].Use(func(d Mount) error {
 			return cmp.Or(d.SaveFile(name+".tmp", newRandomSource(1).bytes(saveBytes)), d.Rename(name+".tmp", name, 0))
 		}))
-		times = append(times, time.Since(began))
+		times = append(times, time.Since(start))
 		time.Sleep(pause)
 	}
 	slices.Sort(times)
@@ -60,12 +60,12 @@ func TestLabSavesAreCheapDespiteSlowWorkstation(t *testing.T) {
 			t.Error("the leader has too much traffic")
 		}
 
-		defer l.workstations[2].SystemDisk().Slow(slowSync)()
+		defer l.workstations[2].SystemDisk().SlowDown(slowSync)()
 		for _, pause := range []time.Duration{25 * time.Millisecond, 0} {
-			began := time.Now()
+			start := time.Now()
 			times = l.timeSaves(saves, pause)
 			t.Logf("beside a slow disk, with pauses of %v: median %v, mean %v, longest %v", pause, times[saves/2],
-				time.Since(began)/saves-pause, times[saves-1])
+				time.Since(start)/saves-pause, times[saves-1])
 			if times[saves/2] > 10*time.Millisecond {
 				t.Error("saves wait for the disk")
 			}
@@ -93,9 +93,9 @@ func TestPowerCutLetsNonVoterCatchUp(t *testing.T) {
 		m := l.workstations[2]
 		ctx := context.Background()
 		for _, c := range []struct {
-			before string
-			keeps  bool // the log has all applied entries afterwards
-			do     func() error
+			name         string
+			keepsApplied bool // the log has all applied entries afterwards
+			beforeCut    func() error
 		}{
 			{"nothing", false, func() error { return nil }},
 			{"a pause", true, func() error { time.Sleep(2 * time.Second); return nil }},
@@ -106,17 +106,17 @@ func TestPowerCutLetsNonVoterCatchUp(t *testing.T) {
 			{"a stop", true, func() error { m.Stop(); return nil }},
 		} {
 			applied := l.saveUntilUnsyncedOn(m)
-			l.Must(c.do())
+			l.Must(c.beforeCut())
 			l.CutPower(m)
-			left, err := raft.Salvage(filepath.Join(m.SystemDisk().dir, "log"))
-			if err != nil || c.keeps != (left.Last >= applied) {
-				l.Failf("after %s the log ends at %d, and %d was applied: %v", c.before, left.Last, applied, err)
+			salvaged, err := raft.Salvage(filepath.Join(m.SystemDisk().dir, "log"))
+			if err != nil || c.keepsApplied != (salvaged.Last >= applied) {
+				l.Failf("after %s the log ends at %d, and %d was applied: %v", c.name, salvaged.Last, applied, err)
 			}
 
 			m.Start()
 			l.Await("it serves again", m.Ready)
 			if got, want := l.longListing(m, "/"), l.longListing(l.members[0], "/"); got != want {
-				l.Failf("after %s it lists\n%sinstead of\n%s", c.before, got, want)
+				l.Failf("after %s it lists\n%sinstead of\n%s", c.name, got, want)
 			}
 		}
 	})
@@ -152,7 +152,7 @@ func TestRecoveryFromNonVoterWarns(t *testing.T) {
 func TestStatusNamesASlowMount(t *testing.T) {
 	testenv.NeedAll(t, "starts many daemons")
 	runLab(t, 3, func(l *labFixture) {
-		expect := func(want string) {
+		expectSlowMount := func(want string) {
 			l.timeSaves(40, 200*time.Millisecond)
 			for _, m := range l.members {
 				if got := mustStatus(m).Cluster.SlowMount; got != want {
@@ -161,18 +161,18 @@ func TestStatusNamesASlowMount(t *testing.T) {
 			}
 		}
 
-		defer l.workstations[2].SystemDisk().Slow(slowSync)()
-		expect("")
+		defer l.workstations[2].SystemDisk().SlowDown(slowSync)()
+		expectSlowMount("")
 
 		follower := l.membersExcept(l.leadingServer())[0]
-		end := follower.SystemDisk().Slow(100 * time.Millisecond)
-		expect(follower.Name)
-		end()
-		expect("")
+		endSlowdown := follower.SystemDisk().SlowDown(100 * time.Millisecond)
+		expectSlowMount(follower.Name)
+		endSlowdown()
+		expectSlowMount("")
 
 		distant := l.Add(Hardware{Link: memnet.Link{Delay: laptopRoundTrip / 2}}, follower)
-		expect(distant.Name)
+		expectSlowMount(distant.Name)
 		distant.Stop()
-		expect("")
+		expectSlowMount("")
 	})
 }

@@ -22,9 +22,9 @@ import (
 type officeWorkload struct {
 	*Home
 
-	mu           sync.Mutex
-	begun, reads int
-	saved        []string
+	mu                  sync.Mutex
+	savesStarted, reads int
+	saved               []string
 }
 
 // documentAt returns the contents of a file: 20 kB, or 100 kB, which are too many for the log.
@@ -39,8 +39,8 @@ func documentAt(path string) []byte {
 // save saves a new file as an editor does.
 func (w *officeWorkload) save(m *Machine) {
 	w.mu.Lock()
-	path := fmt.Sprint("/document-", w.begun)
-	w.begun++
+	path := fmt.Sprint("/document-", w.savesStarted)
+	w.savesStarted++
 	w.mu.Unlock()
 
 	w.Logf("    %s saves %s", m, path)
@@ -78,19 +78,19 @@ func (w *officeWorkload) readNewest(m *Machine, n int) {
 
 // runDuring saves and reads on the machines until meanwhile has returned. Then each saves again, and one reads all
 // files.
-func (w *officeWorkload) runDuring(machines []*Machine, meanwhile func()) {
+func (w *officeWorkload) runDuring(machines []*Machine, action func()) {
 	ctx, stop := context.WithCancel(context.Background())
-	var people sync.WaitGroup
+	var users sync.WaitGroup
 	finish := func() {
 		stop()
-		people.Wait()
+		users.Wait()
 	}
 	defer finish() // meanwhile may fail the test
 
 	for _, m := range machines {
-		people.Go(func() { w.runOn(ctx, m) })
+		users.Go(func() { w.runOn(ctx, m) })
 	}
-	meanwhile()
+	action()
 	finish()
 	w.readNewest(machines[len(machines)-1], len(w.saved))
 }
@@ -105,12 +105,12 @@ func (w *officeWorkload) runOn(ctx context.Context, m *Machine) {
 	w.save(m)
 }
 
-func runInParallel(machines []*Machine, do func(*Machine)) {
-	var all sync.WaitGroup
+func runInParallel(machines []*Machine, action func(*Machine)) {
+	var running sync.WaitGroup
 	for _, m := range machines {
-		all.Go(func() { do(m) })
+		running.Go(func() { action(m) })
 	}
-	all.Wait()
+	running.Wait()
 }
 
 func (w *officeWorkload) switchOn(machines ...*Machine) {

@@ -31,26 +31,26 @@ type labFixture struct {
 }
 
 // runLab calls play with a healthy lab.
-func runLab(t *testing.T, workstations int, play func(*labFixture)) {
+func runLab(t *testing.T, workstations int, test func(*labFixture)) {
 	Run(t, func(h *Home) {
 		first := h.Add(labServer, nil)
 		for range labServers - 1 {
 			h.Add(labServer, first)
 		}
 		l := &labFixture{scenario: &scenario{Home: h, members: slices.Clone(h.machines)}}
-		l.Await("the servers vote", l.serversVote)
+		l.Await("the servers vote", l.checkServersVote)
 
 		for range workstations {
 			l.workstations = append(l.workstations, h.Add(labWorkstation, first))
 		}
 		l.members = slices.Clone(h.machines)
 		l.awaitHealth()
-		play(l)
+		test(l)
 	})
 }
 
-// serversVote returns nil if all servers have a vote.
-func (l *labFixture) serversVote() error {
+// checkServersVote returns nil if all servers have a vote.
+func (l *labFixture) checkServersVote() error {
 	if s := l.members[0].daemon.Load().node.ClusterStatusReporter.Store.Group.Status(); len(s.Voters) != labServers ||
 		s.Joint {
 		return fmt.Errorf("%d voters", len(s.Voters))

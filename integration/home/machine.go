@@ -45,48 +45,48 @@ type Hardware struct {
 // Machine is a computer that runs dfsd up.
 type Machine struct {
 	Hardware
-	Name      string
-	Configure func(*node.Config) // changes the defaults from the next start on; may be nil
-	Luck      float64            // the chance of an unsynced sector or name to survive a power cut
+	Name           string
+	Configure      func(*node.Config) // changes the defaults from the next start on; may be nil
+	SurvivalChance float64            // the chance of an unsynced sector or name to survive a power cut
 
-	home    *Home
-	dir     string // has all its disks
-	host    *memnet.Host
-	side    int // of a partition
-	token   string
-	stop    context.CancelFunc
-	stopped chan struct{}
-	daemon  atomic.Pointer[daemon] // the last one that has mounted the drive
-	sleeper atomic.Value           // the suspend.SleepWakeListener of the last daemon
+	home          *Home
+	dir           string // has all its disks
+	host          *memnet.Host
+	side          int // of a partition
+	token         string
+	stop          context.CancelFunc
+	stopped       chan struct{}
+	daemon        atomic.Pointer[daemon] // the last one that has mounted the drive
+	sleepListener atomic.Value           // the suspend.SleepWakeListener of the last daemon
 
 	programs, loops clock.SuspendSimulator // frozen during a sleep
-	online          time.Time              // the end of the last waking
+	onlineAt        time.Time              // the end of the last waking
 
-	disks    *disktest.Driver
-	chance   *rand.Rand                    // for Luck
-	boots    atomic.Int64                  // power cuts so far
-	newest   atomic.Pointer[daemon]        // the last one that was started
-	powerCut atomic.Pointer[briefPowerCut] // a power cut that is ending the newest daemon
+	disks        *disktest.Driver
+	rng          *rand.Rand                    // for Luck
+	boots        atomic.Int64                  // power cuts so far
+	newestDaemon atomic.Pointer[daemon]        // the last one that was started
+	powerCut     atomic.Pointer[briefPowerCut] // a power cut that is ending the newest daemon
 }
 
 // Add starts a new machine and waits until it serves. It joins with a token of sponsor, or creates the drive if that is
 // nil.
-func (h *Home) Add(w Hardware, sponsor *Machine) *Machine {
-	m := h.Build(w, sponsor)
+func (h *Home) Add(hw Hardware, sponsor *Machine) *Machine {
+	m := h.Build(hw, sponsor)
 	m.Start()
 	h.Await(m.Name+" serves", m.Ready)
 	return m
 }
 
 // Build is Add without the Start, which must follow.
-func (h *Home) Build(w Hardware, sponsor *Machine) *Machine {
+func (h *Home) Build(hw Hardware, sponsor *Machine) *Machine {
 	name := fmt.Sprint("m", len(h.machines)+1)
-	m := &Machine{Hardware: w, Name: name, home: h, dir: filepath.Join(h.dir, name), host: h.network.Add(w.Link)}
-	h.Logf("%s is new: %s, a further disk of %s, %d Mbit with %v, a clock %v ahead", m, cluster.FormatBytes(w.Capacity),
-		cluster.FormatBytes(w.Disk), w.Link.Rate/1e6, w.Link.Delay, w.Skew)
-	h.Must(os.MkdirAll(m.furtherDiskDir(), 0o700))
+	m := &Machine{Hardware: hw, Name: name, home: h, dir: filepath.Join(h.dir, name), host: h.network.Add(hw.Link)}
+	h.Logf("%s is new: %s, a further disk of %s, %d Mbit with %v, a clock %v ahead",
+		m, cluster.FormatBytes(hw.Capacity), cluster.FormatBytes(hw.Disk), hw.Link.Rate/1e6, hw.Link.Delay, hw.Skew)
+	h.Must(os.MkdirAll(m.extraDiskDir(), 0o700))
 	m.disks = disktest.NewDriver(m.dir)
-	m.chance = rand.New(rand.NewPCG(testenv.FirstSeed(), uint64(len(h.machines))))
+	m.rng = rand.New(rand.NewPCG(testenv.FirstSeed(), uint64(len(h.machines))))
 
 	if sponsor != nil {
 		h.Must(sponsor.Ctl(func(ctx context.Context, n *node.Node) error {
@@ -106,8 +106,8 @@ func (m *Machine) String() string { return m.Name }
 // Stores reports whether the machine holds replicas.
 func (m *Machine) Stores() bool { return m.Capacity > 0 }
 
-// Far reports whether the machine gets its replicas later.
-func (m *Machine) Far() bool { return m.CopyLater > 0 }
+// IsFar reports whether the machine gets its replicas later.
+func (m *Machine) IsFar() bool { return m.CopyLater > 0 }
 
 // Start starts the daemon, and does not wait for it. The test fails if the daemon ends with an error by itself.
 func (m *Machine) Start() {
@@ -129,24 +129,24 @@ func (m *Machine) Start() {
 
 // awaitRestart reports whether another daemon follows one that has ended with err, and waits until its time has come.
 func (m *Machine) awaitRestart(ctx context.Context, err error) bool {
-	if f := m.powerCut.Swap(nil); f != nil {
-		m.prepareRestart(f.left)
-		return clock.Sleep(ctx, f.off)
+	if cut := m.powerCut.Swap(nil); cut != nil {
+		m.prepareRestart(cut.image)
+		return clock.Sleep(ctx, cut.downtime)
 	}
 	if errors.Is(err, fault.NoSpace) && m.disks.Free(m.SystemDisk().dir) < datadir.StartReserve {
 		return clock.Sleep(ctx, time.Second) // the service is started again until there is room
 	}
 
-	again := errors.Is(err, recovery.ErrRestart) || (err != nil && m.newest.Load().mayFail.Load())
-	return again && clock.Sleep(ctx, 100*time.Millisecond)
+	restart := errors.Is(err, recovery.ErrRestart) || (err != nil && m.newestDaemon.Load().mayFail.Load())
+	return restart && clock.Sleep(ctx, 100*time.Millisecond)
 }
 
 // run runs one daemon.
 func (m *Machine) run(ctx context.Context) (err error) {
 	d := newDaemon(m)
-	ctx, d.end = context.WithCancel(ctx)
-	defer d.end()
-	m.newest.Store(d)
+	ctx, d.stop = context.WithCancel(ctx)
+	defer d.stop()
+	m.newestDaemon.Store(d)
 
 	cfg := node.Config{
 		Name:      m.Name,
@@ -170,12 +170,15 @@ func (m *Machine) run(ctx context.Context) (err error) {
 			Disks:       m.disks,
 			Committing:  m.home.checkSynced,
 			FollowAddrs: func(context.Context, func([]netip.Addr)) {},
-			WatchSleep:  func(_ context.Context, s suspend.SleepWakeListener) error { m.sleeper.Store(s); return nil },
+			WatchSleep: func(_ context.Context, s suspend.SleepWakeListener) error {
+				m.sleepListener.Store(s)
+				return nil
+			},
 			ListenLocal: func(_, _ string) (net.Listener, error) { return m.host.Listen(m.host.Addr(0)) },
 		},
 	}
 	if m.Disk > 0 {
-		cfg.Disks = []disks.DiskSpec{{Path: m.furtherDiskDir(), Limit: m.Disk}}
+		cfg.Disks = []disks.DiskSpec{{Path: m.extraDiskDir(), Limit: m.Disk}}
 	}
 	if m.Configure != nil {
 		m.Configure(&cfg)
@@ -218,28 +221,28 @@ func (m *Machine) halt() {
 func (m *Machine) Crash() {
 	synctest.Wait()
 	m.home.Logf("%s crashes", m)
-	files := m.Backup()
+	image := m.Backup()
 	m.isolate()
-	m.haltAndRestore(files)
+	m.haltAndRestore(image)
 }
 
 // isolate cuts the daemon off from programs and peers. Goroutines cannot be killed, so it must still end.
 func (m *Machine) isolate() {
-	m.newest.Load().kill()
+	m.newestDaemon.Load().kill()
 	m.host.Move(memnet.Unplugged)
 }
 
 // haltAndRestore lets an isolated daemon end, and puts its files back as they were.
-func (m *Machine) haltAndRestore(files DiskImage) {
+func (m *Machine) haltAndRestore(image DiskImage) {
 	m.halt()
-	m.prepareRestart(files)
+	m.prepareRestart(image)
 }
 
 // prepareRestart prepares the machine for the successor of an isolated daemon.
-func (m *Machine) prepareRestart(files DiskImage) {
+func (m *Machine) prepareRestart(image DiskImage) {
 	m.host.Reset()
 	m.host.Move(m.side)
-	m.Restore(files)
+	m.Restore(image)
 }
 
 // Sleep suspends the machine, which tells the daemon beforehand if announced is set. Programs stop at their next calls,
@@ -248,9 +251,9 @@ func (m *Machine) prepareRestart(files DiskImage) {
 func (m *Machine) Sleep(announced bool, offline time.Duration) (wake func()) {
 	m.home.Logf("%s falls asleep, announced: %v", m, announced)
 
-	s := m.sleeper.Load().(suspend.SleepWakeListener)
+	listener := m.sleepListener.Load().(suspend.SleepWakeListener)
 	if announced {
-		s.Sleep(context.Background())
+		listener.Sleep(context.Background())
 	}
 	m.programs.Freeze()
 	m.loops.Freeze()
@@ -262,15 +265,15 @@ func (m *Machine) Sleep(announced bool, offline time.Duration) (wake func()) {
 		time.AfterFunc(time.Millisecond, m.loops.Thaw)
 		side := m.side
 		time.AfterFunc(offline, func() { m.host.Move(side) })
-		m.online = time.Now().Add(offline + time.Millisecond)
+		m.onlineAt = time.Now().Add(offline + time.Millisecond)
 		if announced {
-			s.Wake()
+			listener.Wake()
 		}
 	}
 }
 
-// Move puts the machine on a side of a partition. All begin on side 0.
-func (m *Machine) Move(side int) {
+// SetSide puts the machine on a side of a partition. All begin on side 0.
+func (m *Machine) SetSide(side int) {
 	m.home.Logf("%s is on side %d of the network", m, side)
 	m.side = side
 	m.host.Move(side)

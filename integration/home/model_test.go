@@ -16,10 +16,10 @@ type folderModel struct {
 	files dirContents // after the last change
 
 	// Changes that are not synced.
-	earlier []dirContents // the states since the last sync; a mount may show them during trouble
-	since   int64         // the trouble phase at the first of these changes
-	unsure  bool          // a change has failed, or a machine is lost: earlier states may stay for good
-	removed []trashedFile
+	earlierStates    []dirContents // the states since the last sync; a mount may show them during trouble
+	firstChangePhase int64         // the trouble phase at the first of these changes
+	uncertain        bool          // a change has failed, or a machine is lost: earlier states may stay for good
+	removed          []trashedFile
 
 	// These say which earlier states may stay.
 	confirmed int      // so many changes have succeeded, and must survive
@@ -27,8 +27,8 @@ type folderModel struct {
 	unordered bool     // a machine may have made changes without knowing the earlier ones
 
 	// These say which confirmed changes a machine can lose with its power, according to docs/files.md.
-	newFor []*Machine // they have made the directory or one in it, and no other machine has looked since
-	early  []earlyChange
+	createdBy    []*Machine // they have made the directory or one in it, and no other machine has looked since
+	earlyChanges []earlyChange
 
 	trash     []trashedFile
 	snapshots map[string]dirContents
@@ -36,7 +36,7 @@ type folderModel struct {
 
 // earlyChange is a change whose call need not wait for the log.
 type earlyChange struct {
-	by      *Machine
+	machine *Machine
 	state   int    // the index of the state before it
 	removed string // its name, if it is a removal in an older directory
 }
@@ -46,10 +46,10 @@ type dirContents map[string]fileModel
 
 // fileModel is never changed in place.
 type fileModel struct {
-	id   string // the same for hard links
-	data []byte
-	mode uint32
-	born time.Time
+	id        string // the same for hard links
+	data      []byte
+	mode      uint32
+	createdAt time.Time
 }
 
 // trashedFile is a file that the trash must have until some time.
@@ -63,7 +63,7 @@ func (f *folderModel) pathOf(name string) string { return f.path + "/" + name }
 
 // pushState keeps the present state as an earlier one, and returns a copy to change.
 func (f *folderModel) pushState() dirContents {
-	f.earlier = append(f.earlier, f.files)
+	f.earlierStates = append(f.earlierStates, f.files)
 	f.files = maps.Clone(f.files)
 	return f.files
 }
@@ -81,31 +81,31 @@ func (f *folderModel) update(name string, change func(*fileModel)) {
 
 // markSynced forgets the earlier states.
 func (f *folderModel) markSynced() {
-	if !f.unsure {
+	if !f.uncertain {
 		f.trash = append(f.trash, f.removed...)
 	}
-	f.earlier = nil
+	f.earlierStates = nil
 	f.removed = nil
-	f.unsure = false
+	f.uncertain = false
 	f.confirmed = 0
 	f.revivable = nil
 	f.unordered = false
-	f.early = nil
+	f.earlyChanges = nil
 }
 
 // markSeenBy notes that a machine has seen the last state of all files. So the log has the changes of the others.
 func (f *folderModel) markSeenBy(m *Machine) {
-	f.newFor = slices.DeleteFunc(f.newFor, func(maker *Machine) bool { return maker != m })
-	f.early = slices.DeleteFunc(f.early, func(c earlyChange) bool { return c.by != m })
+	f.createdBy = slices.DeleteFunc(f.createdBy, func(creator *Machine) bool { return creator != m })
+	f.earlyChanges = slices.DeleteFunc(f.earlyChanges, func(c earlyChange) bool { return c.machine != m })
 }
 
 // allowLossOfEarlyChanges allows that the early changes of these machines are lost for good.
 func (f *folderModel) allowLossOfEarlyChanges(machines ...*Machine) {
-	for _, c := range f.early {
-		if !slices.Contains(machines, c.by) {
+	for _, c := range f.earlyChanges {
+		if !slices.Contains(machines, c.machine) {
 			continue
 		}
-		f.unsure = true
+		f.uncertain = true
 		if c.removed == "" {
 			f.confirmed = min(f.confirmed, c.state)
 		} else if c.state < f.confirmed {
@@ -114,10 +114,10 @@ func (f *folderModel) allowLossOfEarlyChanges(machines ...*Machine) {
 	}
 }
 
-func (fs dirContents) names() []string { return slices.Sorted(maps.Keys(fs)) }
+func (c dirContents) names() []string { return slices.Sorted(maps.Keys(c)) }
 
-func (fs dirContents) links(id string) (n int) {
-	for _, f := range fs {
+func (c dirContents) linkCount(id string) (n int) {
+	for _, f := range c {
 		if f.id == id {
 			n++
 		}

@@ -19,8 +19,8 @@ import (
 // Mount is the drive as one program sees it. Paths begin with a slash. A name that is missing gives fs.ErrNotExist;
 // other errors are those of fs/vfs.
 type Mount struct {
-	ctx context.Context
-	d   *daemon
+	ctx    context.Context
+	daemon *daemon
 }
 
 // Use runs a program on the machine. If the daemon crashes meanwhile, Use returns ErrOff, and nothing that the program
@@ -31,7 +31,7 @@ func (m *Machine) Use(program func(Mount) error) error {
 }
 
 // AsProcess returns the mount for a process with this id. Otherwise the daemon does not learn who makes a call.
-func (m Mount) AsProcess(id uint32) Mount { return Mount{processContext{m.ctx, id}, m.d} }
+func (m Mount) AsProcess(id uint32) Mount { return Mount{processContext{m.ctx, id}, m.daemon} }
 
 type processContext struct {
 	context.Context
@@ -49,21 +49,21 @@ func (m Mount) processID() uint32 {
 
 // enterKernel begins a system call, as soon as the machine is awake.
 func (m Mount) enterKernel() *kernel {
-	m.d.machine.programs.Wait()
-	return m.d.kernel
+	m.daemon.machine.programs.Wait()
+	return m.daemon.kernel
 }
 
 var currentUser = vfs.Caller{UID: uint32(os.Getuid()), GID: uint32(os.Getgid())}
 
 type userKey struct{}
 
-// As returns a mount that creates and renames as another user. No rights are checked.
-func (m Mount) As(uid uint32) Mount {
-	return Mount{context.WithValue(m.ctx, userKey{}, vfs.Caller{UID: uid, GID: uid}), m.d}
+// AsUser returns a mount that creates and renames as another user. No rights are checked.
+func (m Mount) AsUser(uid uint32) Mount {
+	return Mount{context.WithValue(m.ctx, userKey{}, vfs.Caller{UID: uid, GID: uid}), m.daemon}
 }
 
 func (m Mount) caller() vfs.Caller {
-	if c, is := m.ctx.Value(userKey{}).(vfs.Caller); is {
+	if c, ok := m.ctx.Value(userKey{}).(vfs.Caller); ok {
 		return c
 	}
 	return currentUser
@@ -83,8 +83,8 @@ func (m Mount) withInode(p string, fn func(meta.Ino) error) (err error) {
 // changeName calls fn with the directory and the last name of a path. A kernel invalidates its own changes itself.
 func (m Mount) changeName(p string, fn func(dir meta.Ino, name string) error) error {
 	return m.withInode(path.Dir(p), func(dir meta.Ino) error {
-		defer m.d.names.drop(dirent{dir, path.Base(p)})
-		defer m.d.attrs.drop(dir)
+		defer m.daemon.names.drop(dirent{dir, path.Base(p)})
+		defer m.daemon.attrs.drop(dir)
 		return fn(dir, path.Base(p))
 	})
 }
@@ -101,7 +101,7 @@ func (m Mount) Stat(p string) (st meta.Inode, err error) {
 // Mkdir is mkdir(2).
 func (m Mount) Mkdir(p string) error {
 	return m.changeName(p, func(dir meta.Ino, name string) error {
-		_, err := m.enterKernel().fs.Mkdir(m.ctx, m.caller(), dir, name, 0o755, m.d)
+		_, err := m.enterKernel().fs.Mkdir(m.ctx, m.caller(), dir, name, 0o755, m.daemon)
 		return err
 	})
 }
@@ -124,7 +124,7 @@ func (m Mount) Unlink(p string) error {
 func (m Mount) Link(from, to string) error {
 	return m.withInode(from, func(ino meta.Ino) error {
 		return m.changeName(to, func(dir meta.Ino, name string) error {
-			_, err := m.enterKernel().fs.Link(m.ctx, ino, dir, name, m.d)
+			_, err := m.enterKernel().fs.Link(m.ctx, ino, dir, name, m.daemon)
 			return err
 		})
 	})
@@ -149,11 +149,11 @@ func (m Mount) Truncate(p string, size int) error {
 	return m.setattr(p, meta.SetAttr{Mask: meta.SetSize, Size: int64(size)})
 }
 
-func (m Mount) setattr(p string, s meta.SetAttr) error {
+func (m Mount) setattr(p string, attrs meta.SetAttr) error {
 	return m.withInode(p, func(ino meta.Ino) error {
-		defer m.d.attrs.drop(ino)
-		s.Time = meta.Time(m.d.machine.Now().UnixNano())
-		_, err := m.enterKernel().fs.Setattr(m.ctx, ino, s)
+		defer m.daemon.attrs.drop(ino)
+		attrs.Time = meta.Time(m.daemon.machine.Now().UnixNano())
+		_, err := m.enterKernel().fs.Setattr(m.ctx, ino, attrs)
 		return err
 	})
 }
@@ -164,7 +164,7 @@ func (m Mount) openDir(p string, use func(vfs.Handle) error) error {
 		if err != nil {
 			return err
 		}
-		defer m.d.fs.Release(h)
+		defer m.daemon.fs.Release(h)
 		return use(h)
 	})
 }
@@ -174,7 +174,7 @@ func (m Mount) List(p string) (names []string, err error) {
 	err = m.openDir(p, func(h vfs.Handle) error {
 		var after meta.DirCursor
 		for {
-			page, err := m.enterKernel().fs.Readdir(m.ctx, h, after, 64, false, m.d)
+			page, err := m.enterKernel().fs.Readdir(m.ctx, h, after, 64, false, m.daemon)
 			if err != nil || len(page) == 0 {
 				return err
 			}
@@ -194,13 +194,13 @@ func (m Mount) SyncDir(p string) error {
 
 // File is an open file.
 type File struct {
-	m      Mount
+	mount  Mount
 	ino    meta.Ino
 	handle vfs.Handle
 }
 
-// NewMode is the mode of a file that Create has made.
-const NewMode = 0o644
+// NewFileMode is the mode of a file that Create has made.
+const NewFileMode = 0o644
 
 // Create makes a new file, lets use work with it, and closes it.
 func (m Mount) Create(p string, use func(File) error) error {
@@ -214,7 +214,7 @@ func (m Mount) Create(p string, use func(File) error) error {
 func (m Mount) createFile(p string, mode vfs.OpenMode) (f File, err error) {
 	mode.PID = m.processID()
 	err = m.changeName(p, func(dir meta.Ino, name string) error {
-		e, o, err := m.enterKernel().fs.Create(m.ctx, m.caller(), dir, name, NewMode, mode, m.d)
+		e, o, err := m.enterKernel().fs.Create(m.ctx, m.caller(), dir, name, NewFileMode, mode, m.daemon)
 		f = File{m, e.Inode.Ino, o.Handle}
 		return err
 	})
@@ -243,7 +243,7 @@ func (m Mount) openFile(p string, mode vfs.OpenMode) (f File, err error) {
 	mode.PID = m.processID()
 	err = m.withInode(p, func(ino meta.Ino) error {
 		if mode.Trunc {
-			defer m.d.attrs.drop(ino)
+			defer m.daemon.attrs.drop(ino)
 		}
 		o, err := m.enterKernel().fs.Open(m.ctx, ino, mode)
 		f = File{m, ino, o.Handle}
@@ -277,7 +277,7 @@ const requestBytes = 1 << 20 // of one read or write, at most
 
 // ReadAll reads up to the size that the kernel knows.
 func (f File) ReadAll() ([]byte, error) {
-	st, err := f.m.enterKernel().getattr(f.m.ctx, f.ino)
+	st, err := f.mount.enterKernel().getattr(f.mount.ctx, f.ino)
 	data := make([]byte, st.Size)
 	for off, n := 0, 0; off < len(data) && err == nil; off += n {
 		part := data[off:min(off+requestBytes, len(data))]
@@ -290,23 +290,24 @@ func (f File) ReadAll() ([]byte, error) {
 
 // ReadAt is pread(2).
 func (f File) ReadAt(part []byte, off int) (int, error) {
-	return f.m.enterKernel().fs.Read(f.m.ctx, f.handle, int64(off), part)
+	return f.mount.enterKernel().fs.Read(f.mount.ctx, f.handle, int64(off), part)
 }
 
 // WriteAt is pwrite(2).
 func (f File) WriteAt(data []byte, off int) (err error) {
-	defer f.m.d.attrs.drop(f.ino)
+	defer f.mount.daemon.attrs.drop(f.ino)
 	for n := 0; len(data) > 0 && err == nil; data, off = data[n:], off+n {
-		n, err = f.m.enterKernel().fs.Write(f.m.ctx, f.handle, int64(off), data[:min(len(data), requestBytes)], false)
+		n, err = f.mount.enterKernel().fs.Write(f.mount.ctx, f.handle, int64(off),
+			data[:min(len(data), requestBytes)], false)
 	}
 	return err
 }
 
 // CopyFrom copies all bytes of another file with copy_file_range(2).
 func (f File) CopyFrom(from File) error {
-	defer f.m.d.attrs.drop(f.ino)
+	defer f.mount.daemon.attrs.drop(f.ino)
 	for off := int64(0); ; {
-		n, err := f.m.enterKernel().fs.CopyRange(f.m.ctx, from.handle, off, f.handle, off, 1<<30, false)
+		n, err := f.mount.enterKernel().fs.CopyRange(f.mount.ctx, from.handle, off, f.handle, off, 1<<30, false)
 		off += n
 		if n == 0 || err != nil {
 			return err
@@ -315,7 +316,7 @@ func (f File) CopyFrom(from File) error {
 }
 
 // Sync is fsync(2).
-func (f File) Sync() error { return f.m.enterKernel().fs.Fsync(f.m.ctx, f.handle) }
+func (f File) Sync() error { return f.mount.enterKernel().fs.Fsync(f.mount.ctx, f.handle) }
 
 // Lock waits for an exclusive lock on all bytes, which lasts until the file is closed.
 func (f File) Lock() error { return f.lock(true) }
@@ -330,17 +331,17 @@ func (f File) UnlockAt(off uint64) error { return f.Unlock(f.rangeLock(off, off+
 
 // SetLock is flock(2), F_SETLK or F_SETLKW.
 func (f File) SetLock(l lock.Lock, wait bool) error {
-	return f.m.enterKernel().fs.Locks().Lock(f.m.ctx, f.handle, l, wait, nil)
+	return f.mount.enterKernel().fs.Locks().Lock(f.mount.ctx, f.handle, l, wait, nil)
 }
 
 // Unlock gives up the locks on the bytes of l.
 func (f File) Unlock(l lock.Lock) error {
-	return f.m.enterKernel().fs.Locks().Unlock(f.m.ctx, f.handle, l)
+	return f.mount.enterKernel().fs.Locks().Unlock(f.mount.ctx, f.handle, l)
 }
 
 // TestLock is F_GETLK.
 func (f File) TestLock(l lock.Lock) (locked bool, err error) {
-	_, locked, err = f.m.enterKernel().fs.Locks().TestLock(f.m.ctx, f.handle, l)
+	_, locked, err = f.mount.enterKernel().fs.Locks().TestLock(f.mount.ctx, f.handle, l)
 	return locked, err
 }
 
@@ -356,12 +357,17 @@ func (f File) flock(write bool) lock.Lock {
 func (f File) LockShared() error { return f.lock(false) }
 
 func (f File) lock(write bool) error {
-	all := lock.Lock{Owner: lock.Owner{ID: uint64(f.handle)}, Write: write, End: math.MaxInt64, PID: f.m.processID()}
+	all := lock.Lock{
+		Owner: lock.Owner{ID: uint64(f.handle)},
+		Write: write,
+		End:   math.MaxInt64,
+		PID:   f.mount.processID(),
+	}
 	return f.SetLock(all, true)
 }
 
 func (f File) close() error {
-	defer f.m.d.fs.Release(f.handle)
-	err := f.m.enterKernel().fs.Flush(f.m.ctx, f.handle)
-	return cmp.Or(err, f.m.enterKernel().fs.Locks().UnlockOnClose(f.m.ctx, f.handle, uint64(f.handle)))
+	defer f.mount.daemon.fs.Release(f.handle)
+	err := f.mount.enterKernel().fs.Flush(f.mount.ctx, f.handle)
+	return cmp.Or(err, f.mount.enterKernel().fs.Locks().UnlockOnClose(f.mount.ctx, f.handle, uint64(f.handle)))
 }

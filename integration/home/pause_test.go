@@ -27,10 +27,10 @@ func TestClosedFileIsWholeAfterPause(t *testing.T) {
 					return f.WriteAt(letter, 0)
 				})
 			}))
-			writer.Move(1)
+			writer.SetSide(1)
 		}
 
-		read := func(dir string) (got []byte) {
+		readLetter := func(dir string) (got []byte) {
 			h.Must(reader.Use(func(d Mount) (err error) {
 				got, err = d.ReadFile(dir + "/letter")
 				return err
@@ -40,30 +40,30 @@ func TestClosedFileIsWholeAfterPause(t *testing.T) {
 
 		closeAndVanish("/pause")
 		time.AfterFunc(2*lease.Length, func() { writer.host.Move(0) })
-		if got := read("/pause"); !bytes.Equal(got, letter) {
+		if got := readLetter("/pause"); !bytes.Equal(got, letter) {
 			h.Failf("a closed file has %d of %d bytes", len(got), len(letter))
 		}
 
 		closeAndVanish("/gone")
-		began := time.Now()
-		read("/gone")
-		if time.Since(began) > 4*time.Second {
-			h.Failf("a machine that is gone has held up a reader for %v", time.Since(began))
+		start := time.Now()
+		readLetter("/gone")
+		if time.Since(start) > 4*time.Second {
+			h.Failf("a machine that is gone has held up a reader for %v", time.Since(start))
 		}
-		writer.Move(0)
+		writer.SetSide(0)
 	})
 }
 
 // A machine is cut off for long just after two closes. Another one writes the same files.
 func TestBothVersionsStayAfterAbsence(t *testing.T) {
 	Run(t, func(h *Home) {
-		stays := h.Add(serverHardware, nil)
-		goes := h.Add(serverHardware, stays)
-		h.Await("the drive is healthy", stays.Healthy)
+		server := h.Add(serverHardware, nil)
+		absent := h.Add(serverHardware, server)
+		h.Await("the drive is healthy", server.Healthy)
 
 		older := bytes.Repeat([]byte("older "), 200)
 		newer := []byte("newer")
-		h.Must(goes.Use(func(d Mount) error {
+		h.Must(absent.Use(func(d Mount) error {
 			h.Must(d.Mkdir("/d"))
 			h.Must(d.Create("/d/known", func(f File) error {
 				h.Must(d.SyncDir("/d"))
@@ -72,15 +72,15 @@ func TestBothVersionsStayAfterAbsence(t *testing.T) {
 			return d.Create("/d/unknown", func(f File) error { return f.WriteAt(older, 0) })
 		}))
 
-		goes.Move(1)
-		h.Must(stays.Use(func(d Mount) error {
+		absent.SetSide(1)
+		h.Must(server.Use(func(d Mount) error {
 			h.Must(d.Edit("/d/known", func(f File) error { return f.WriteAt(newer, 0) }))
 			return d.SaveFile("/d/unknown", newer)
 		}))
 
 		time.Sleep(time.Minute)
-		goes.Move(0)
-		for _, m := range []*Machine{stays, goes} {
+		absent.SetSide(0)
+		for _, m := range []*Machine{server, absent} {
 			for name, want := range map[string][]byte{
 				"known":              newer,
 				"unknown":            newer,

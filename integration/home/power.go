@@ -15,26 +15,26 @@ import (
 	"dfs/net/cluster"
 )
 
-// AfterPowerCut returns the disks that a power cut would leave at this moment. Each unsynced sector and name survives
+// ImageAfterPowerCut returns the disks that a power cut would leave at this moment. Each unsynced sector and name survives
 // with the chance luck. The machine goes on.
-func (m *Machine) AfterPowerCut(luck float64) DiskImage {
-	return DiskImage{dir: m.copyDisks(luck), rebooted: true}
+func (m *Machine) ImageAfterPowerCut(survivalChance float64) DiskImage {
+	return DiskImage{dir: m.copyDisks(survivalChance), rebooted: true}
 }
 
 // CutPower switches the machines off at one moment. Their Luck says how much they lose.
 func (h *Home) CutPower(machines ...*Machine) {
 	synctest.Wait()
-	var left []DiskImage
+	var images []DiskImage
 	for _, m := range machines {
-		h.Logf("%s loses power, with a luck of %v", m, m.Luck)
+		h.Logf("%s loses power, with a luck of %v", m, m.SurvivalChance)
 		m.isolate()
 	}
 
 	for _, m := range machines {
-		left = append(left, m.AfterPowerCut(m.Luck))
+		images = append(images, m.ImageAfterPowerCut(m.SurvivalChance))
 	}
 	for i, m := range machines {
-		m.haltAndRestore(left[i])
+		m.haltAndRestore(images[i])
 	}
 }
 
@@ -66,24 +66,24 @@ func (m *Machine) describeCall(c disk.Syscall) string {
 
 // briefPowerCut is a power cut after which a machine starts by itself.
 type briefPowerCut struct {
-	left DiskImage
-	off  time.Duration
+	image    DiskImage
+	downtime time.Duration
 }
 
 // CutPowerAt lets the power fail before the first call to a disk that due accepts, whatever else happens then. The
 // machine starts again after the time off, unless it was told to stop. disarm reports whether the power has failed.
-func (m *Machine) CutPowerAt(due func(disk.Syscall) bool, off time.Duration) (disarm func() bool) {
+func (m *Machine) CutPowerAt(isTrigger func(disk.Syscall) bool, downtime time.Duration) (disarm func() bool) {
 	var failed bool
 	stop := m.BeforeCalls(func(c disk.Syscall) {
-		d := m.newest.Load()
-		if failed || d.killed.Load() || m.programs.Frozen() || !due(c) {
+		d := m.newestDaemon.Load()
+		if failed || d.killed.Load() || m.programs.Frozen() || !isTrigger(c) {
 			return
 		}
 		failed = true
-		m.home.Logf("%s loses power before %s, with a luck of %v", m, m.describeCall(c), m.Luck)
+		m.home.Logf("%s loses power before %s, with a luck of %v", m, m.describeCall(c), m.SurvivalChance)
 		m.isolate()
-		m.powerCut.Store(&briefPowerCut{m.AfterPowerCut(m.Luck), off})
-		d.end()
+		m.powerCut.Store(&briefPowerCut{m.ImageAfterPowerCut(m.SurvivalChance), downtime})
+		d.stop()
 	})
 	return func() bool { stop(); return failed }
 }
@@ -94,16 +94,16 @@ func (h *Home) checkSynced(op meta.Commit) {
 	for _, e := range op.Extents {
 		id := e.Span.Extent
 		mayHaveSynced := func(holder cluster.PeerID) bool {
-			known, _ := h.daemons.Load(holder)
-			d, _ := known.(*daemon)
-			if d == nil || !d.enter() {
+			value, _ := h.daemons.Load(holder)
+			d, _ := value.(*daemon)
+			if d == nil || !d.admitRequest() {
 				return true
 			}
 			defer d.requests.Done()
 			store := d.node.FileAdminService.Upkeep.Blocks
 			live, _ := store.Live(context.Background(), id)
-			safe, err := store.DurableBlocks(context.Background(), id)
-			return err != nil || len(live) == 0 || len(safe) > 0
+			durable, err := store.DurableBlocks(context.Background(), id)
+			return err != nil || len(live) == 0 || len(durable) > 0
 		}
 		inLog := e.Inline != "" || (op.Logged != nil && op.Logged.ID == id)
 		if !inLog && !slices.ContainsFunc(e.Location.Peers, mayHaveSynced) {

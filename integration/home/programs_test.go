@@ -32,64 +32,64 @@ var userPrograms = []userProgram{
 }
 
 // runPrograms runs programs until ctx ends. Its pauses grow, so that a long event costs little more than a short one.
-func (p *simulatedUser) runPrograms(ctx context.Context) {
-	for began := time.Now(); !p.Failed() && clock.Sleep(ctx, p.rng.upTo(time.Second+time.Since(began)/2)); {
-		phase := p.trouble.phase()
-		m := pick(p.rng, p.machines...)
-		f := p.chooseFolder()
-		run := pick(p.rng, userPrograms...)
+func (u *simulatedUser) runPrograms(ctx context.Context) {
+	for start := time.Now(); !u.Failed() && clock.Sleep(ctx, u.rng.upTo(time.Second+time.Since(start)/2)); {
+		phase := u.trouble.phase()
+		m := pick(u.rng, u.machines...)
+		f := u.chooseFolder()
+		run := pick(u.rng, userPrograms...)
 		if f.files == nil {
 			run = (*simulatedUser).edit
 		}
-		if p.hasLeft(m) {
+		if u.hasLeft(m) {
 			continue
 		}
 
-		err := run(p, m, f)
-		if err == nil && !p.rng.oneIn(3) { // otherwise the folder may stay delegated
-			m = pick(p.rng, p.machines...)
-			err = p.checkNotStale(m, f)
-			if err == nil && p.isCertain(f) {
+		err := run(u, m, f)
+		if err == nil && !u.rng.oneIn(3) { // otherwise the folder may stay delegated
+			m = pick(u.rng, u.machines...)
+			err = u.checkNotStale(m, f)
+			if err == nil && u.isCertain(f) {
 				f.markSeenBy(m)
 			}
 		}
-		if err != nil && p.trouble.noneSince(phase) {
-			p.Failf("%s: %s: an error without any trouble: %v", m, f.path, err)
+		if err != nil && u.trouble.noneSince(phase) {
+			u.Failf("%s: %s: an error without any trouble: %v", m, f.path, err)
 		} else if err != nil {
-			p.Logf("    %s: %s: %v", m, f.path, err)
+			u.Logf("    %s: %s: %v", m, f.path, err)
 		}
 	}
 }
 
 // knownServers returns the servers among the machines that the person uses.
-func (p *simulatedUser) knownServers() []*Machine {
-	return slices.DeleteFunc(slices.Clone(p.machines), func(m *Machine) bool { return !isServer(m) || p.hasLeft(m) })
+func (u *simulatedUser) knownServers() []*Machine {
+	return slices.DeleteFunc(slices.Clone(u.machines), func(m *Machine) bool { return !isServer(m) || u.hasLeft(m) })
 }
 
 // chooseFolder returns a folder whose contents are certain, or a new one.
-func (p *simulatedUser) chooseFolder() *folderModel {
-	usable := slices.DeleteFunc(slices.Clone(p.folders), func(f *folderModel) bool { return !p.isCertain(f) })
-	if len(usable) > 0 && !p.rng.oneIn(8) {
-		return pick(p.rng, usable...)
+func (u *simulatedUser) chooseFolder() *folderModel {
+	usable := slices.DeleteFunc(slices.Clone(u.folders), func(f *folderModel) bool { return !u.isCertain(f) })
+	if len(usable) > 0 && !u.rng.oneIn(8) {
+		return pick(u.rng, usable...)
 	}
-	return p.newFolder()
+	return u.newFolder()
 }
 
-func (p *simulatedUser) newFolder() *folderModel {
-	f := &folderModel{path: p.newName("/d"), snapshots: map[string]dirContents{}}
-	p.folders = append(p.folders, f)
+func (u *simulatedUser) newFolder() *folderModel {
+	f := &folderModel{path: u.newName("/d"), snapshots: map[string]dirContents{}}
+	u.folders = append(u.folders, f)
 	return f
 }
 
 // isCertain reports whether all mounts must show the last state of a folder.
 func (s *scenario) isCertain(f *folderModel) bool {
-	return len(f.earlier) == 0 || (!f.unsure && s.trouble.noneSince(f.since))
+	return len(f.earlierStates) == 0 || (!f.uncertain && s.trouble.noneSince(f.firstChangePhase))
 }
 
 // edit makes some changes, and usually syncs them.
-func (p *simulatedUser) edit(m *Machine, f *folderModel) error {
-	return p.editFolder(m, f, !p.rng.oneIn(3), func(e folderEditor) (err error) {
-		for n := 1 + p.rng.IntN(3); n > 0 && err == nil; n-- {
+func (u *simulatedUser) edit(m *Machine, f *folderModel) error {
+	return u.editFolder(m, f, !u.rng.oneIn(3), func(e folderEditor) (err error) {
+		for n := 1 + u.rng.IntN(3); n > 0 && err == nil; n-- {
 			err = e.confirm(e.randomChange())
 		}
 		return err
@@ -97,16 +97,16 @@ func (p *simulatedUser) edit(m *Machine, f *folderModel) error {
 }
 
 // editFolder changes a folder on one machine, and tells the model how certain the outcome is.
-func (p *simulatedUser) editFolder(m *Machine, f *folderModel, sync bool, change func(folderEditor) error) error {
-	began := time.Now()
-	if len(f.earlier) == 0 {
-		f.since = p.trouble.phase()
+func (u *simulatedUser) editFolder(m *Machine, f *folderModel, sync bool, change func(folderEditor) error) error {
+	start := time.Now()
+	if len(f.earlierStates) == 0 {
+		f.firstChangePhase = u.trouble.phase()
 	}
-	p.announceEditing(m)
-	inherits := len(f.earlier) > 0 // changes that another machine may not have sent yet
+	u.announceEditing(m)
+	hasUnsyncedChanges := len(f.earlierStates) > 0 // changes that another machine may not have sent yet
 
 	err := m.Use(func(d Mount) (err error) {
-		e := folderEditor{p, f, d, m}
+		e := folderEditor{u, f, d, m}
 		if f.files == nil {
 			err = e.confirm(e.mkdir())
 		}
@@ -119,56 +119,56 @@ func (p *simulatedUser) editFolder(m *Machine, f *folderModel, sync bool, change
 		return err
 	})
 
-	f.unordered = f.unordered || (inherits && !p.isCertain(f))
+	f.unordered = f.unordered || (hasUnsyncedChanges && !u.isCertain(f))
 	switch {
 	case err != nil, f.unordered:
-		f.unsure = len(f.earlier) > 0
+		f.uncertain = len(f.earlierStates) > 0
 	case sync:
-		p.Logf("    %s: %s is synced", m, f.path)
+		u.Logf("    %s: %s is synced", m, f.path)
 		f.markSynced()
 		for name, file := range f.files {
-			if !file.born.Before(began) {
-				p.checkSyncedHasCopies(m, f.pathOf(name), f.since)
-				p.checkDurableIsTrue(m, f.pathOf(name), began)
+			if !file.createdAt.Before(start) {
+				u.checkSyncedHasCopies(m, f.pathOf(name), f.firstChangePhase)
+				u.checkDurableIsTrue(m, f.pathOf(name), start)
 			}
 		}
 	}
 	return err
 }
 
-func (p *simulatedUser) takeSnapshot(m *Machine, f *folderModel) error {
-	return p.takeNamedSnapshot(m, f, p.newName("s"))
+func (u *simulatedUser) takeSnapshot(m *Machine, f *folderModel) error {
+	return u.takeNamedSnapshot(m, f, u.newName("s"))
 }
 
-func (p *simulatedUser) takeNamedSnapshot(m *Machine, f *folderModel, name string) error {
-	p.Logf("    %s: snapshot %s of %s", m, name, f.path)
+func (u *simulatedUser) takeNamedSnapshot(m *Machine, f *folderModel, name string) error {
+	u.Logf("    %s: snapshot %s of %s", m, name, f.path)
 	err := m.Ctl(func(ctx context.Context, n *node.Node) error {
 		_, err := n.CreateSnapshot(ctx, f.path, name, false)
 		return err
 	})
-	if err == nil && p.isCertain(f) {
+	if err == nil && u.isCertain(f) {
 		f.snapshots[name] = f.files
 	}
 	return err
 }
 
-func (p *simulatedUser) restoreFromTrash(m *Machine, f *folderModel) error {
+func (u *simulatedUser) restoreFromTrash(m *Machine, f *folderModel) error {
 	f.expireTrash()
-	if len(f.trash) == 0 || len(f.earlier) > 0 {
+	if len(f.trash) == 0 || len(f.earlierStates) > 0 {
 		return nil
 	}
 
-	t := f.trash[0]
-	p.Logf("    %s: trash restore %s", m, f.pathOf(t.name))
+	trashed := f.trash[0]
+	u.Logf("    %s: trash restore %s", m, f.pathOf(trashed.name))
 	f.trash = f.trash[1:]
-	f.since = p.trouble.phase()
-	f.pushState()[t.name] = t.fileModel
+	f.firstChangePhase = u.trouble.phase()
+	f.pushState()[trashed.name] = trashed.fileModel
 	err := m.Ctl(func(ctx context.Context, n *node.Node) error {
-		_, err := n.RestoreTrash(ctx, admin.TrashAsk{Path: admin.Path(f.pathOf(t.name))})
+		_, err := n.RestoreTrash(ctx, admin.TrashAsk{Path: admin.Path(f.pathOf(trashed.name))})
 		return err
 	})
 
-	f.unsure = err != nil
+	f.uncertain = err != nil
 	return err
 }
 
@@ -181,13 +181,13 @@ type lockedCounter struct{ synced atomic.Int64 }
 
 const counterPath = "/counter"
 
-func (p *simulatedUser) incrementCounter(m *Machine, _ *folderModel) error {
-	return p.incrementCounterAfter(m, func() { time.Sleep(p.rng.upTo(time.Second)) })
+func (u *simulatedUser) incrementCounter(m *Machine, _ *folderModel) error {
+	return u.incrementCounterAfter(m, func() { time.Sleep(u.rng.upTo(time.Second)) })
 }
 
 // incrementCounterAfter calls pause between reading and writing the counter.
-func (p *simulatedUser) incrementCounterAfter(m *Machine, pause func()) error {
-	p.Logf("    %s: count under a lock", m)
+func (u *simulatedUser) incrementCounterAfter(m *Machine, pause func()) error {
+	u.Logf("    %s: count under a lock", m)
 	var seen []byte
 
 	err := m.Use(func(d Mount) error {
@@ -204,8 +204,8 @@ func (p *simulatedUser) incrementCounterAfter(m *Machine, pause func()) error {
 	})
 
 	if err == nil {
-		p.Logf("    %s: has counted to %d", m, len(seen)+1)
-		p.counter.synced.Add(1)
+		u.Logf("    %s: has counted to %d", m, len(seen)+1)
+		u.counter.synced.Add(1)
 	}
 	return err
 }

@@ -45,9 +45,9 @@ func (e folderEditor) restore(name string) error {
 
 	old := e.folderModel.snapshots[snapshot][name]
 	old.id = stage
-	old.born = time.Now()
+	old.createdAt = time.Now()
 	e.forgetRemoved(name)
-	e.newFor = append(e.newFor, e.machine)
+	e.createdBy = append(e.createdBy, e.machine)
 
 	err := e.drive.Mkdir(stage)
 	if err == nil {
@@ -63,17 +63,17 @@ func (e folderEditor) restore(name string) error {
 }
 
 // moveIntoPlace gives a name to the file f, which is at the path made.
-func (e folderEditor) moveIntoPlace(made, name string, f fileModel) error {
+func (e folderEditor) moveIntoPlace(stagedPath, name string, f fileModel) error {
 	present, taken := e.files[name]
 	if !taken {
 		e.pushState()[name] = f
-		return e.drive.Rename(made, e.pathOf(name), meta.RenameNoReplace)
+		return e.drive.Rename(stagedPath, e.pathOf(name), meta.RenameNoReplace)
 	}
 
 	aside := e.newName("before-restore")
 	e.movedTo.Store(e.pathOf(aside), true)
 	e.pushState()[aside] = f
-	if err := e.drive.Rename(made, e.pathOf(aside), meta.RenameNoReplace); err != nil {
+	if err := e.drive.Rename(stagedPath, e.pathOf(aside), meta.RenameNoReplace); err != nil {
 		return err
 	}
 
@@ -85,8 +85,8 @@ func (e folderEditor) moveIntoPlace(made, name string, f fileModel) error {
 
 // forgetRemoved expects no file of that name from the trash any more, because its place is taken.
 func (f *folderModel) forgetRemoved(name string) {
-	named := func(t trashedFile) bool { return t.name == name }
-	f.trash, f.removed = slices.DeleteFunc(f.trash, named), slices.DeleteFunc(f.removed, named)
+	hasName := func(t trashedFile) bool { return t.name == name }
+	f.trash, f.removed = slices.DeleteFunc(f.trash, hasName), slices.DeleteFunc(f.removed, hasName)
 }
 
 // restoreDirFromSnapshot gives a directory the files of its snapshot, and moves the present ones to a new directory.
@@ -107,41 +107,41 @@ func restoreDirFromSnapshot(d Mount, dir, snapshot, stage, aside string) error {
 		return copyWithMode(d, p, to)
 	}
 
-	inside := dir + "/before-restore-dir"
-	return cmp.Or(d.Mkdir(stage), forEachFile(d, dir+"/.snapshots/"+snapshot, copyOne), d.Mkdir(inside),
-		moveAll(dir, inside), moveAll(stage, dir), d.Rmdir(stage), d.Rename(inside, aside, meta.RenameNoReplace))
+	innerDir := dir + "/before-restore-dir"
+	return cmp.Or(d.Mkdir(stage), forEachFile(d, dir+"/.snapshots/"+snapshot, copyOne), d.Mkdir(innerDir),
+		moveAll(dir, innerDir), moveAll(stage, dir), d.Rmdir(stage), d.Rename(innerDir, aside, meta.RenameNoReplace))
 }
 
-// folderIsRestored spoils a folder, and restores it from a snapshot after a crash. Then the snapshot and the spoilt
+// restoreFolderFromSnapshot spoils a folder, and restores it from a snapshot after a crash. Then the snapshot and the spoilt
 // files go, which must not free the blocks that the restored files share with them.
-func folderIsRestored(s *scenario) {
+func restoreFolderFromSnapshot(s *scenario) {
 	f := s.fullestFolder()
-	p := s.newGuest()
+	u := s.newGuest()
 	name := s.newName("s")
 
-	s.Must(p.takeNamedSnapshot(s.randomMember(), f, name))
-	s.Must(p.editFolder(s.randomMember(), f, true, func(e folderEditor) error {
+	s.Must(u.takeNamedSnapshot(s.randomMember(), f, name))
+	s.Must(u.editFolder(s.randomMember(), f, true, func(e folderEditor) error {
 		return cmp.Or(e.overwrite(pick(e.rng, e.files.names()...)), e.randomChange(), e.randomChange())
 	}))
 
 	withOutage(crashMachine)(s)
 	s.settleAndCheck()
 
-	spoilt := &folderModel{path: s.newName(f.path + ".before-restore-"), files: f.files}
-	s.Must(p.editFolder(s.randomMember(), f, true, func(e folderEditor) error {
+	damaged := &folderModel{path: s.newName(f.path + ".before-restore-"), files: f.files}
+	s.Must(u.editFolder(s.randomMember(), f, true, func(e folderEditor) error {
 		e.log("snapshot restore %s %s", f.path, name)
 		clear(e.pushState())
-		for at, old := range f.snapshots[name] {
+		for fileName, old := range f.snapshots[name] {
 			old.id = name + "/" + old.id
-			old.born = time.Now()
-			f.files[at] = old
-			f.forgetRemoved(at)
+			old.createdAt = time.Now()
+			f.files[fileName] = old
+			f.forgetRemoved(fileName)
 		}
-		return restoreDirFromSnapshot(e.drive, f.path, name, f.pathOf(s.newName(cluster.RestorePrefix)), spoilt.path)
+		return restoreDirFromSnapshot(e.drive, f.path, name, f.pathOf(s.newName(cluster.RestorePrefix)), damaged.path)
 	}))
 
-	s.Must(s.checkNotStale(s.randomMember(), spoilt))
-	s.discardDir(spoilt.path)
+	s.Must(s.checkNotStale(s.randomMember(), damaged))
+	s.discardDir(damaged.path)
 	delete(f.snapshots, name)
 	mustCtl(s.randomMember(), func(ctx context.Context, n *node.Node) (admin.SnapshotsDeleted, error) {
 		return n.DeleteSnapshots(ctx, f.path, []string{name}, false)

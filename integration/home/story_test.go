@@ -23,46 +23,46 @@ type scenario struct {
 	members     []*Machine
 	eventCounts map[string]int // events, by their names
 
-	people        []*simulatedUser
-	album         *folderModel // belongs to none of them
-	counter       lockedCounter
-	syncedFolders syncedFolderState
-	scheduled     []string     // snapshots that a schedule has taken
-	striped       bool         // a folder has a layout with parity
-	nameCounter   atomic.Int64 // given out so far
-	written       atomic.Int64 // bytes
-	movedTo       sync.Map     // has the paths to which people have moved files
+	users              []*simulatedUser
+	album              *folderModel // belongs to none of them
+	counter            lockedCounter
+	syncedFolders      syncedFolderState
+	scheduledSnapshots []string     // snapshots that a schedule has taken
+	striped            bool         // a folder has a layout with parity
+	nameCounter        atomic.Int64 // given out so far
+	writtenBytes       atomic.Int64 // bytes
+	movedTo            sync.Map     // has the paths to which people have moved files
 
-	editing chan *Machine // gets the machine on which changes begin, if somebody waits for that
-	trouble troubleTracker
-	off     sync.Map // since when a Machine has been off
-	left    sync.Map // has the machines that began to leave while people used them
+	editing  chan *Machine // gets the machine on which changes begin, if somebody waits for that
+	trouble  troubleTracker
+	offTimes sync.Map // since when a Machine has been off
+	leavers  sync.Map // has the machines that began to leave while people used them
 }
 
 // newRandomScenario draws the machines of a home.
-func newRandomScenario(h *Home, d randomSource, machines int) *scenario {
-	all := []Hardware{d.hardware(true)}
-	for len(all) < machines {
-		all = append(all, d.newcomerHardware())
+func newRandomScenario(h *Home, rng randomSource, machines int) *scenario {
+	hardware := []Hardware{rng.hardware(true)}
+	for len(hardware) < machines {
+		hardware = append(hardware, rng.newcomerHardware())
 	}
-	return newScenario(h, d, all...)
+	return newScenario(h, rng, hardware...)
 }
 
-func newScenario(h *Home, d randomSource, machines ...Hardware) *scenario {
-	s := &scenario{Home: h, rng: d, eventCounts: map[string]int{}, editing: make(chan *Machine)}
+func newScenario(h *Home, rng randomSource, machines ...Hardware) *scenario {
+	s := &scenario{Home: h, rng: rng, eventCounts: map[string]int{}, editing: make(chan *Machine)}
 	s.members = []*Machine{h.Add(machines[0], nil)}
-	for _, w := range machines[1:] {
-		s.members = append(s.members, h.Add(w, s.members[0]))
+	for _, hw := range machines[1:] {
+		s.members = append(s.members, h.Add(hw, s.members[0]))
 	}
 
-	s.people = []*simulatedUser{{scenario: s}, {scenario: s}}
+	s.users = []*simulatedUser{{scenario: s}, {scenario: s}}
 	s.awaitHealth()
-	s.Must(s.members[0].Use(func(d Mount) error { return d.SaveFile(counterPath, nil) }))
+	s.Must(s.members[0].Use(func(rng Mount) error { return rng.SaveFile(counterPath, nil) }))
 	return s
 }
 
 // newcomerHardware draws a further machine. One in four is a laptop that stores nothing.
-func (d randomSource) newcomerHardware() Hardware { return d.hardware(!d.oneIn(4)) }
+func (rng randomSource) newcomerHardware() Hardware { return rng.hardware(!rng.oneIn(4)) }
 
 // addRandomMachine lets a machine join.
 func (s *scenario) addRandomMachine() {
@@ -113,7 +113,7 @@ func (s *scenario) consumeDroppedBytesErrors() {
 
 func (s *scenario) awaitHealth() {
 	for _, m := range s.members {
-		time.Sleep(time.Until(m.online))
+		time.Sleep(time.Until(m.onlineAt))
 	}
 	s.Await("the drive is healthy and durable", func() error {
 		for _, m := range s.members {
@@ -129,7 +129,7 @@ func (s *scenario) awaitHealth() {
 }
 
 // runUnderLoad lets the people use all machines, from a moment before meanwhile until it has returned.
-func (s *scenario) runUnderLoad(meanwhile func()) {
+func (s *scenario) runUnderLoad(action func()) {
 	ctx, stop := context.WithCancel(context.Background())
 	var programs sync.WaitGroup
 	defer func() {
@@ -143,14 +143,14 @@ func (s *scenario) runUnderLoad(meanwhile func()) {
 		}
 	}()
 
-	for _, p := range s.people {
-		p.rng = s.rng.fork()
-		p.machines = s.members
-		programs.Go(func() { p.runPrograms(ctx) })
+	for _, u := range s.users {
+		u.rng = s.rng.fork()
+		u.machines = s.members
+		programs.Go(func() { u.runPrograms(ctx) })
 	}
 	s.startSyncedFolderUsers(ctx, &programs)
 	time.Sleep(s.rng.upTo(3 * time.Second))
-	meanwhile()
+	action()
 }
 
 // announceEditing tells an outage that waits in pickVictim that a machine makes changes.
@@ -162,7 +162,7 @@ func (s *scenario) announceEditing(m *Machine) {
 }
 
 func (s *scenario) hasLeft(m *Machine) bool {
-	_, left := s.left.Load(m)
+	_, left := s.leavers.Load(m)
 	return left
 }
 
@@ -174,8 +174,8 @@ func (s *scenario) newGuest() *simulatedUser {
 func (s *scenario) newName(prefix string) string { return fmt.Sprint(prefix, s.nameCounter.Add(1)) }
 
 func (s *scenario) folders() (all []*folderModel) {
-	for _, p := range s.people {
-		all = append(all, p.folders...)
+	for _, u := range s.users {
+		all = append(all, u.folders...)
 	}
 	return append(all, s.album)
 }
@@ -190,25 +190,25 @@ func (s *scenario) allowLossOfEarlyChanges(machines ...*Machine) {
 // allowLossOfUnsyncedChanges follows the death of the only voter, which may take the end of the log with it.
 func (s *scenario) allowLossOfUnsyncedChanges() {
 	for _, f := range s.folders() {
-		f.unsure = len(f.earlier) > 0
+		f.uncertain = len(f.earlierStates) > 0
 		f.confirmed = 0
 	}
 }
 
-func (s *scenario) membersWhere(fit func(*Machine) bool) []*Machine {
-	return slices.DeleteFunc(slices.Clone(s.members), func(m *Machine) bool { return !fit(m) })
+func (s *scenario) membersWhere(matches func(*Machine) bool) []*Machine {
+	return slices.DeleteFunc(slices.Clone(s.members), func(m *Machine) bool { return !matches(m) })
 }
 
 // isServer reports whether a machine stores at home.
-func isServer(m *Machine) bool { return m.Stores() && !m.Far() }
+func isServer(m *Machine) bool { return m.Stores() && !m.IsFar() }
 
 func (s *scenario) randomMember() *Machine { return pick(s.rng, s.members...) }
 func (s *scenario) servers() []*Machine    { return s.membersWhere(isServer) }
 func (s *scenario) membersWithExtraDisk() []*Machine {
 	return s.membersWhere(func(m *Machine) bool { return m.Disk > 0 })
 }
-func (s *scenario) membersExcept(x *Machine) []*Machine {
-	return s.membersWhere(func(m *Machine) bool { return m != x })
+func (s *scenario) membersExcept(excluded *Machine) []*Machine {
+	return s.membersWhere(func(m *Machine) bool { return m != excluded })
 }
 
 // promisedCopies returns the number of copies that the default layout promises.
@@ -225,12 +225,12 @@ func mustCtl[T any](m *Machine, request func(context.Context, *node.Node) (T, er
 }
 
 // isDurable reports whether dfsctl wait durable would return at once.
-func isDurable(m *Machine, path string) (yes bool) {
+func isDurable(m *Machine, path string) (durable bool) {
 	err := m.Ctl(func(ctx context.Context, n *node.Node) (err error) {
-		yes, err = n.Durable(ctx, path)
+		durable, err = n.Durable(ctx, path)
 		return err
 	})
-	return yes && err == nil
+	return durable && err == nil
 }
 
 // troubleTracker says whether programs may get errors. It is safe for concurrent use.
@@ -239,11 +239,11 @@ type troubleTracker struct {
 }
 
 // begin allows errors until the scenario has settled.
-func (w *troubleTracker) begin() { w.counter.Or(1) }
+func (t *troubleTracker) begin() { t.counter.Or(1) }
 
-func (w *troubleTracker) clear() { w.counter.Add(w.phase() & 1) }
+func (t *troubleTracker) clear() { t.counter.Add(t.phase() & 1) }
 
-func (w *troubleTracker) phase() int64 { return w.counter.Load() }
+func (t *troubleTracker) phase() int64 { return t.counter.Load() }
 
 // noneSince reports whether there was no trouble at or after an earlier call of phase.
-func (w *troubleTracker) noneSince(then int64) bool { return then&1 == 0 && then == w.phase() }
+func (t *troubleTracker) noneSince(phase int64) bool { return phase&1 == 0 && phase == t.phase() }

@@ -24,21 +24,21 @@ const syncedDir = "/documents"
 
 // driveTree makes the system calls of folder.Drive on a Mount. It knows only files and directories.
 type driveTree struct {
-	m        Mount
-	era      string
-	changing func() // is called before each rename
-	clones   *atomic.Int64
+	mount        Mount
+	era          string
+	beforeRename func() // is called before each rename
+	clones       *atomic.Int64
 }
 
 var _ synced.Tree = driveTree{}
 
-func (l *syncedFolder) openDrive(ctx context.Context) (synced.Tree, error) {
-	status, err := l.mount.d.machine.Status()
+func (f *syncedFolder) openDrive(ctx context.Context) (synced.Tree, error) {
+	status, err := f.mount.daemon.machine.Status()
 	if err == nil && !status.Self.Ready {
 		err = errors.New(status.Self.Reason)
 	}
 	era := synced.Era(status.Cluster.ID, status.Cluster.Epoch, status.Cluster.Losses)
-	return driveTree{Mount{ctx, l.mount.d}, era, func() { l.announceEditing(l.machine) }, &l.clones}, err
+	return driveTree{Mount{ctx, f.mount.daemon}, era, func() { f.announceEditing(f.machine) }, &f.clones}, err
 }
 
 func (driveTree) Denied(string) (uint16, error) { return 0, nil } // these files have no ACLs
@@ -58,11 +58,11 @@ func treeError(err error) error {
 
 func (t driveTree) Era() string           { return t.era }
 func (t driveTree) Close() error          { return nil }
-func (t driveTree) Unlink(p string) error { return treeError(t.m.Unlink(syncedPath(p))) }
-func (t driveTree) Rmdir(p string) error  { return treeError(t.m.Rmdir(syncedPath(p))) }
+func (t driveTree) Unlink(p string) error { return treeError(t.mount.Unlink(syncedPath(p))) }
+func (t driveTree) Rmdir(p string) error  { return treeError(t.mount.Rmdir(syncedPath(p))) }
 
 func (t driveTree) Stat(p string) (synced.FileInfo, error) {
-	st, err := t.m.Stat(syncedPath(p))
+	st, err := t.mount.Stat(syncedPath(p))
 	if err != nil {
 		return synced.FileInfo{Kind: synced.Unknown}, treeError(err)
 	}
@@ -82,7 +82,7 @@ func (t driveTree) Stat(p string) (synced.FileInfo, error) {
 }
 
 func (t driveTree) List(dir string) (map[string]synced.FileInfo, error) {
-	names, err := t.m.List(syncedPath(dir))
+	names, err := t.mount.List(syncedPath(dir))
 	if err != nil {
 		return nil, treeError(err)
 	}
@@ -94,7 +94,7 @@ func (t driveTree) List(dir string) (map[string]synced.FileInfo, error) {
 }
 
 func (t driveTree) Read(p string, use func(io.Reader) error) error {
-	data, err := t.m.ReadFile(syncedPath(p))
+	data, err := t.mount.ReadFile(syncedPath(p))
 	if err != nil {
 		return treeError(err)
 	}
@@ -105,24 +105,24 @@ func (driveTree) SharedFolders() ([]string, error) { return nil, nil }
 func (driveTree) Free() (int64, error)             { return 0, errors.ErrUnsupported }
 
 func (t driveTree) Versions(paths []string) (versions []uint64) {
-	answers, _ := t.askWriters(paths)
+	answers, _ := t.queryWriters(paths)
 	for _, a := range answers {
 		versions = append(versions, a.Written)
 	}
 	return versions
 }
 
-func (t driveTree) askWriters(paths []string) ([]admin.Writing, error) {
-	var whole []string
+func (t driveTree) queryWriters(paths []string) ([]admin.Writing, error) {
+	var fullPaths []string
 	for _, p := range paths {
-		whole = append(whole, syncedPath(p))
+		fullPaths = append(fullPaths, syncedPath(p))
 	}
-	t.m.enterKernel()
-	return t.m.d.node.Writers(t.m.ctx, whole)
+	t.mount.enterKernel()
+	return t.mount.daemon.node.Writers(t.mount.ctx, fullPaths)
 }
 
 func (t driveTree) Writers(paths []string) []error {
-	answers, err := t.askWriters(paths)
+	answers, err := t.queryWriters(paths)
 	errs := slices.Repeat([]error{err}, len(paths))
 	for i, a := range answers {
 		switch a.State {
@@ -138,20 +138,20 @@ func (t driveTree) Writers(paths []string) []error {
 	return errs
 }
 
-func (t driveTree) Create(p string, as synced.FileInfo, _ string, content io.Reader) error {
-	if as.Kind == synced.Dir {
-		return treeError(t.m.Mkdir(syncedPath(p)))
+func (t driveTree) Create(p string, info synced.FileInfo, _ string, content io.Reader) error {
+	if info.Kind == synced.Dir {
+		return treeError(t.mount.Mkdir(syncedPath(p)))
 	}
-	return treeError(t.m.Create(syncedPath(p), func(f File) error {
+	return treeError(t.mount.Create(syncedPath(p), func(f File) error {
 		data, err := io.ReadAll(content)
-		return cmp.Or(err, f.WriteAt(data, 0), t.SetAttrs(p, as.Perm, as.Mtime))
+		return cmp.Or(err, f.WriteAt(data, 0), t.SetAttrs(p, info.Perm, info.Mtime))
 	}))
 }
 
 func (t driveTree) CloneSource(p, draft string) synced.ContentID {
-	t.m.enterKernel()
-	source, err := t.m.d.node.CloneSource(t.m.ctx, syncedPath(p), syncedPath(draft))
-	status, statusErr := t.m.d.machine.Status()
+	t.mount.enterKernel()
+	source, err := t.mount.daemon.node.CloneSource(t.mount.ctx, syncedPath(p), syncedPath(draft))
+	status, statusErr := t.mount.daemon.machine.Status()
 	if err != nil || statusErr != nil || source.Written == 0 {
 		return synced.ContentID{}
 	}
@@ -159,9 +159,9 @@ func (t driveTree) CloneSource(p, draft string) synced.ContentID {
 	return synced.ContentID{Era: era, Ino: source.Ino, Version: source.Written}
 }
 
-func (t driveTree) CreateInParts(p string, as synced.FileInfo, replaces string, fill func(synced.Draft) error) error {
-	return treeError(t.m.Create(syncedPath(p), func(f File) error {
-		return cmp.Or(fill(driveDraft{f, syncedPath(replaces), t.clones}), t.SetAttrs(p, as.Perm, as.Mtime))
+func (t driveTree) CreateInParts(p string, info synced.FileInfo, replaces string, fill func(synced.Draft) error) error {
+	return treeError(t.mount.Create(syncedPath(p), func(f File) error {
+		return cmp.Or(fill(driveDraft{f, syncedPath(replaces), t.clones}), t.SetAttrs(p, info.Perm, info.Mtime))
 	}))
 }
 
@@ -178,8 +178,8 @@ func (d driveDraft) WriteAt(data []byte, off int64) (int, error) {
 func (d driveDraft) Sync() error { return d.file.Sync() }
 
 func (d driveDraft) Clone(ino uint64, off, bytes int64) error {
-	m := d.file.m
-	defer m.d.attrs.drop(d.file.ino)
+	m := d.file.mount
+	defer m.daemon.attrs.drop(d.file.ino)
 	return m.Open(d.replaces, func(old File) error {
 		if uint64(old.ino) != ino {
 			return errors.New("it is another file")
@@ -192,18 +192,18 @@ func (d driveDraft) Clone(ino uint64, off, bytes int64) error {
 			off += n
 		}
 		d.clones.Add(1)
-		m.d.machine.home.Logf("    %s: sync has cloned %s", m.d.machine, d.replaces)
+		m.daemon.machine.home.Logf("    %s: sync has cloned %s", m.daemon.machine, d.replaces)
 		return nil
 	})
 }
 
 func (t driveTree) WriteAt(p string, data []byte, off int64) error {
-	return treeError(t.m.Edit(syncedPath(p), func(f File) error { return f.WriteAt(data, int(off)) }))
+	return treeError(t.mount.Edit(syncedPath(p), func(f File) error { return f.WriteAt(data, int(off)) }))
 }
 
 func (t driveTree) SetAttrs(p string, perm uint16, mtime int64) error {
 	attrs := meta.SetAttr{Mask: meta.SetMode | meta.SetMtime, Mode: uint32(perm), Mtime: meta.Time(mtime)}
-	return treeError(t.m.setattr(syncedPath(p), attrs))
+	return treeError(t.mount.setattr(syncedPath(p), attrs))
 }
 
 func (t driveTree) Sync(paths []string) []error {
@@ -212,19 +212,19 @@ func (t driveTree) Sync(paths []string) []error {
 		info, err := t.Stat(paths[i])
 		switch info.Kind {
 		case synced.Dir:
-			err = t.m.SyncDir(syncedPath(paths[i]))
+			err = t.mount.SyncDir(syncedPath(paths[i]))
 		case synced.File:
-			err = t.m.Open(syncedPath(paths[i]), File.Sync)
+			err = t.mount.Open(syncedPath(paths[i]), File.Sync)
 		}
 		errs[i] = treeError(err)
 	})
 	return errs
 }
 
-func (t driveTree) Rename(from, to string, how synced.RenameMode) error {
-	t.changing()
-	defer t.m.d.attrs.dropAll() // a kernel knows that the ctimes have moved
-	err := t.m.Rename(syncedPath(from), syncedPath(to), uint32(how))
-	t.m.d.machine.home.Logf("    %s: sync renames %s to %s: %v", t.m.d.machine, from, to, err)
+func (t driveTree) Rename(from, to string, mode synced.RenameMode) error {
+	t.beforeRename()
+	defer t.mount.daemon.attrs.dropAll() // a kernel knows that the ctimes have moved
+	err := t.mount.Rename(syncedPath(from), syncedPath(to), uint32(mode))
+	t.mount.daemon.machine.home.Logf("    %s: sync renames %s to %s: %v", t.mount.daemon.machine, from, to, err)
 	return treeError(err)
 }

@@ -25,9 +25,9 @@ import (
 // one that has her name.
 type syncedFolder struct {
 	*scenario
-	name, path string
-	machine    *Machine
-	own        documents // the model of her directory
+	name, path   string
+	machine      *Machine
+	ownDocuments documents // the model of her directory
 
 	id       string
 	pair     *synced.FolderPair
@@ -39,142 +39,142 @@ type syncedFolder struct {
 }
 
 func (s *scenario) addSyncedFolder(name string, m *Machine) {
-	l := &syncedFolder{
-		scenario: s,
-		name:     name,
-		path:     filepath.Join(s.dir, name),
-		machine:  m,
-		own:      documents{},
-		id:       synced.NewID(),
+	f := &syncedFolder{
+		scenario:     s,
+		name:         name,
+		path:         filepath.Join(s.dir, name),
+		machine:      m,
+		ownDocuments: documents{},
+		id:           synced.NewID(),
 	}
-	s.Must(os.Mkdir(l.path, 0o755))
-	l.restart()
-	s.Must(l.unite())
-	s.syncedFolders.folders = append(s.syncedFolders.folders, l)
+	s.Must(os.Mkdir(f.path, 0o755))
+	f.restart()
+	s.Must(f.unite())
+	s.syncedFolders.folders = append(s.syncedFolders.folders, f)
 }
 
-func (l *syncedFolder) localPath(name string) string { return filepath.Join(l.path, name) }
+func (f *syncedFolder) localPath(name string) string { return filepath.Join(f.path, name) }
 
 // restart begins a new process after a power cut.
-func (l *syncedFolder) restart() {
-	l.Logf("%s's sync starts on %s", l.name, l.machine)
-	l.loseUnsynced()
-	pair, err := synced.New(synced.Options{ID: l.id, Local: l.openLocal, Drive: l.openDrive, Now: l.machine.Now})
-	l.Must(err)
-	l.pair = pair
-	l.boot = l.machine.boots.Load()
+func (f *syncedFolder) restart() {
+	f.Logf("%s's sync starts on %s", f.name, f.machine)
+	f.loseUnsynced()
+	pair, err := synced.New(synced.Options{ID: f.id, Local: f.openLocal, Drive: f.openDrive, Now: f.machine.Now})
+	f.Must(err)
+	f.pair = pair
+	f.boot = f.machine.boots.Load()
 }
 
 // callPair calls a method of the pair.
-func (l *syncedFolder) callPair(method func(*synced.FolderPair, context.Context) error) error {
-	return l.machine.Use(func(d Mount) error {
-		l.mount = d
-		if l.boot != l.machine.boots.Load() {
-			l.restart()
+func (f *syncedFolder) callPair(method func(*synced.FolderPair, context.Context) error) error {
+	return f.machine.Use(func(d Mount) error {
+		f.mount = d
+		if f.boot != f.machine.boots.Load() {
+			f.restart()
 		}
-		return method(l.pair, d.ctx)
+		return method(f.pair, d.ctx)
 	})
 }
 
-func (l *syncedFolder) unite() error {
-	status, err := l.machine.Status()
-	if err = cmp.Or(err, l.callPair((*synced.FolderPair).Unite)); err == nil {
-		l.epoch = status.Cluster.Epoch
+func (f *syncedFolder) unite() error {
+	status, err := f.machine.Status()
+	if err = cmp.Or(err, f.callPair((*synced.FolderPair).Unite)); err == nil {
+		f.epoch = status.Cluster.Epoch
 	}
 	return err
 }
 
 // syncRound scans everything. It fails unless the pair calls itself equal.
-func (l *syncedFolder) syncRound() error {
-	l.pair.Hint(".")
-	err := l.callPair((*synced.FolderPair).Round)
-	r := l.pair.Report()
-	l.Logf("    %s: %s's round: %v, %+v", l.machine, l.name, err, r)
+func (f *syncedFolder) syncRound() error {
+	f.pair.Hint(".")
+	err := f.callPair((*synced.FolderPair).Round)
+	r := f.pair.Report()
+	f.Logf("    %s: %s's round: %v, %+v", f.machine, f.name, err, r)
 	if err == nil && r.State != synced.Equal {
-		return errors.New(l.name + "'s folder is " + string(r.State))
+		return errors.New(f.name + "'s folder is " + string(r.State))
 	}
 	return err
 }
 
-func (l *syncedFolder) keepSyncing(ctx context.Context, d randomSource) {
-	for began := time.Now(); clock.Sleep(ctx, d.upTo(time.Second+time.Since(began)/8)); {
-		_ = l.syncRound() // the checker demands that it succeeds in the end
+func (f *syncedFolder) keepSyncing(ctx context.Context, rng randomSource) {
+	for start := time.Now(); clock.Sleep(ctx, rng.upTo(time.Second+time.Since(start)/8)); {
+		_ = f.syncRound() // the checker demands that it succeeds in the end
 	}
 }
 
 // keepEditing goes on without the drive. No fake time passes in an edit, so the pair's calls come before or after it.
-func (l *syncedFolder) keepEditing(ctx context.Context, d randomSource) {
-	for began := time.Now(); clock.Sleep(ctx, d.upTo(time.Second+time.Since(began)/4)); {
-		l.edit(d)
+func (f *syncedFolder) keepEditing(ctx context.Context, rng randomSource) {
+	for start := time.Now(); clock.Sleep(ctx, rng.upTo(time.Second+time.Since(start)/4)); {
+		f.edit(rng)
 	}
 }
 
-func (d randomSource) documentPath(dir string) string {
-	return path.Join(dir, pick(d, "a", "b", "c.txt", "old/a", "old/b"))
+func (rng randomSource) documentPath(dir string) string {
+	return path.Join(dir, pick(rng, "a", "b", "c.txt", "old/a", "old/b"))
 }
 
 // edit changes a document, and syncs the change.
-func (l *syncedFolder) edit(d randomSource) {
-	dir := l.name
-	model := l.own
-	if d.oneIn(2) {
+func (f *syncedFolder) edit(rng randomSource) {
+	dir := f.name
+	model := f.ownDocuments
+	if rng.oneIn(2) {
 		dir = "both"
 		model = documents{}
 	}
 
-	name, other := d.documentPath(dir), d.documentPath(dir)
-	old, err := os.ReadFile(l.localPath(name))
-	l.Must(ignoreErr(err, fs.ErrNotExist))
+	name, other := rng.documentPath(dir), rng.documentPath(dir)
+	old, err := os.ReadFile(f.localPath(name))
+	f.Must(ignoreErr(err, fs.ErrNotExist))
 
 	switch exists := err == nil; {
-	case exists && d.oneIn(5):
-		l.Logf("    %s removes %s", l.name, name)
-		l.Must(os.Remove(l.localPath(name)))
-		_ = os.Remove(l.localPath(dir + "/old")) // if it is empty
+	case exists && rng.oneIn(5):
+		f.Logf("    %s removes %s", f.name, name)
+		f.Must(os.Remove(f.localPath(name)))
+		_ = os.Remove(f.localPath(dir + "/old")) // if it is empty
 		delete(model, name)
-	case exists && d.oneIn(3) && inodeOf(l.localPath(other)) == 0:
-		l.Logf("    %s renames %s to %s", l.name, name, other)
-		l.Must(cmp.Or(os.MkdirAll(path.Dir(l.localPath(other)), 0o755),
-			os.Rename(l.localPath(name), l.localPath(other))))
+	case exists && rng.oneIn(3) && inodeOf(f.localPath(other)) == 0:
+		f.Logf("    %s renames %s to %s", f.name, name, other)
+		f.Must(cmp.Or(os.MkdirAll(path.Dir(f.localPath(other)), 0o755),
+			os.Rename(f.localPath(name), f.localPath(other))))
 		model[other] = model[name]
 		delete(model, name)
 		return
 	default:
-		model[name] = l.newLine(d)
+		model[name] = f.newLine(rng)
 		if path.Base(name) == "c.txt" {
-			model[name] = l.newLongLine(d)
+			model[name] = f.newLongLine(rng)
 		}
-		l.save(name, pick(d, name, name+".new"), model[name])
+		f.save(name, pick(rng, name, name+".new"), model[name])
 	}
 
 	for line := range strings.Lines(string(old)) {
-		l.syncedFolders.wanted.Store(line, false)
+		f.syncedFolders.wantedLines.Store(line, false)
 	}
 }
 
 // save writes to a draft and renames it, or in place if both names are the same.
-func (l *syncedFolder) save(name, draft, line string) {
-	l.Logf("    %s saves %s in %s", l.name, strings.Fields(line), draft)
-	draft = l.localPath(draft)
-	now := l.machine.Now()
-	l.Must(cmp.Or(os.MkdirAll(path.Dir(draft), 0o755), os.WriteFile(draft, []byte(line), 0o644),
-		os.Chtimes(draft, now, now), os.Rename(draft, l.localPath(name))))
-	l.unsynced.Delete(inodeOf(l.localPath(name)))
-	l.syncedFolders.wanted.Store(line, true)
+func (f *syncedFolder) save(name, draft, line string) {
+	f.Logf("    %s saves %s in %s", f.name, strings.Fields(line), draft)
+	draft = f.localPath(draft)
+	now := f.machine.Now()
+	f.Must(cmp.Or(os.MkdirAll(path.Dir(draft), 0o755), os.WriteFile(draft, []byte(line), 0o644),
+		os.Chtimes(draft, now, now), os.Rename(draft, f.localPath(name))))
+	f.unsynced.Delete(inodeOf(f.localPath(name)))
+	f.syncedFolders.wantedLines.Store(line, true)
 }
 
 // documents are the texts of files by their paths. A directory has the text "/".
 type documents map[string]string
 
-func (ds documents) String() (text string) {
-	for _, name := range slices.Sorted(maps.Keys(ds)) {
-		text += "\n\t" + name + ": " + strings.Join(strings.Fields(ds[name]), " ")
+func (d documents) String() (text string) {
+	for _, name := range slices.Sorted(maps.Keys(d)) {
+		text += "\n\t" + name + ": " + strings.Join(strings.Fields(d[name]), " ")
 	}
 	return text
 }
 
-func (ds documents) filesBelow(dir string) documents {
-	ds = maps.Clone(ds)
-	maps.DeleteFunc(ds, func(name, text string) bool { return text == "/" || !strings.HasPrefix(name, dir+"/") })
-	return ds
+func (d documents) filesBelow(dir string) documents {
+	d = maps.Clone(d)
+	maps.DeleteFunc(d, func(name, text string) bool { return text == "/" || !strings.HasPrefix(name, dir+"/") })
+	return d
 }

@@ -58,7 +58,7 @@ func readDirFiles(m *Machine, dir string) (seen dirContents, err error) {
 			if err != nil {
 				return fmt.Errorf("read %s on %s: %w", p, m, err)
 			}
-			seen[path.Base(p)] = fileModel{id: fmt.Sprint(st.Ino), data: data, mode: st.Mode, born: time.Now()}
+			seen[path.Base(p)] = fileModel{id: fmt.Sprint(st.Ino), data: data, mode: st.Mode, createdAt: time.Now()}
 			return nil
 		})
 	})
@@ -136,10 +136,10 @@ func (s *scenario) convertToStripes(dir string) {
 	})
 }
 
-func (s *scenario) removePeer(who admin.RemoveAsk) {
-	s.Await(who.Peer+" is removed", func() error {
+func (s *scenario) removePeer(request admin.RemoveAsk) {
+	s.Await(request.Peer+" is removed", func() error {
 		return s.fastestServer().Ctl(func(ctx context.Context, n *node.Node) error {
-			_, err := n.RemovePeer(ctx, who)
+			_, err := n.RemovePeer(ctx, request)
 			return err
 		})
 	})
@@ -155,7 +155,7 @@ func (s *scenario) isOnlyVoter(m *Machine) bool {
 // recoverFrom follows docs/recovery.md: the first of the survivors that may recovers the drive, and all others rejoin.
 func (s *scenario) recoverFrom(survivors []*Machine) {
 	var first *Machine
-	s.Await("a survivor recovers the drive", func() (refusals error) {
+	s.Await("a survivor recovers the drive", func() (refusalErr error) {
 		for _, first = range survivors {
 			err := first.Ctl(func(ctx context.Context, n *node.Node) error {
 				r, err := n.Recover(ctx, true)
@@ -167,9 +167,9 @@ func (s *scenario) recoverFrom(survivors []*Machine) {
 			if err == nil {
 				return nil
 			}
-			refusals = errors.Join(refusals, err)
+			refusalErr = errors.Join(refusalErr, err)
 		}
-		return refusals
+		return refusalErr
 	})
 
 	s.Logf("%s recovers the drive", first)

@@ -12,48 +12,48 @@ import (
 
 // This file has the programs of undoFixture that keep the previous contents beside the file.
 
-func (p *trackedFile) backupPath() string { return p.path + ".bak" }
+func (f *trackedFile) backupPath() string { return f.path + ".bak" }
 
 // moveAside saves like sed -i.bak.
-func (s saveOperation) moveAside() error {
-	return cmp.Or(s.create(s.path+"@"), s.Rename(s.path, s.backupPath(), 0), s.Rename(s.path+"@", s.path, 0))
+func (op saveOperation) moveAside() error {
+	return cmp.Or(op.create(op.path+"@"), op.Rename(op.path, op.backupPath(), 0), op.Rename(op.path+"@", op.path, 0))
 }
 
 var blenderStyle = saveStyle{"Blender", movedAside, func(s saveOperation) error {
 	return cmp.Or(ignoreErr(s.Unlink(s.backupPath()), fs.ErrNotExist), s.moveAside())
 }}
 
-func (s *undoFixture) removeBackup(p *trackedFile) {
-	s.Logf("%s: rm", p.backupPath())
-	p.endBackup(s.runProgram(func(m Mount) error { return ignoreErr(m.Unlink(p.backupPath()), fs.ErrNotExist) }))
+func (u *undoFixture) removeBackup(f *trackedFile) {
+	u.Logf("%s: rm", f.backupPath())
+	f.endBackup(u.runProgram(func(m Mount) error { return ignoreErr(m.Unlink(f.backupPath()), fs.ErrNotExist) }))
 }
 
 // saveLikeBlender saves four times in Blender's way, and returns to one of the first saves.
-func (s *undoFixture) saveLikeBlender(between time.Duration) {
-	p := s.pickExistingFile()
+func (u *undoFixture) saveLikeBlender(interval time.Duration) {
+	f := u.pickExistingFile()
 	var moments []time.Time
 	for range 4 {
-		s.saveSmallDraft(p, blenderStyle)
+		u.saveSmallDraft(f, blenderStyle)
 		moments = append(moments, time.Now())
-		s.idle(between)
+		u.idle(interval)
 	}
 
-	s.checkTrackedFiles()
-	s.restoreAt(p.owner, p.path, pick(s.rng, moments[:2]...), p)
+	u.checkTrackedFiles()
+	u.restoreAt(f.owner, f.path, pick(u.rng, moments[:2]...), f)
 }
 
 // noteRestoredBackup follows the restore of a folder, which treats a backup like any other file.
-func (s *undoFixture) noteRestoredBackup(p *trackedFile, f admin.RestoredFile, during timeSpan) {
-	_, data := s.statAndRead(p.backupPath())
-	stranger := annID + bobID - p.owner
-	if s.canRead(stranger, p.backupPath()) && !p.everShowed(stranger, data) {
-		s.reportMismatch("%s: user %d can read %s now", f.Path, stranger, describeBytes(data))
+func (u *undoFixture) noteRestoredBackup(file *trackedFile, f admin.RestoredFile, during timeSpan) {
+	_, data := u.statAndRead(file.backupPath())
+	otherUser := annID + bobID - file.owner
+	if u.canRead(otherUser, file.backupPath()) && !file.everShowed(otherUser, data) {
+		u.reportMismatch("%s: user %d can read %s now", f.Path, otherUser, describeBytes(data))
 	}
 
 	if f.Aside == "" {
-		p.endBackup(during)
+		file.endBackup(during)
 		return
 	}
-	p.backup = nil
-	s.moveOutOfFolder(p, string(f.Aside))
+	file.backup = nil
+	u.moveOutOfFolder(file, string(f.Aside))
 }

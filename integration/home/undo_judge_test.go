@@ -19,23 +19,23 @@ import (
 	"dfs/net/fault"
 )
 
-// shownVersion is a version with its bytes.
-type shownVersion struct {
+// listedVersion is a version with its bytes.
+type listedVersion struct {
 	admin.FileVersion
 	data []byte
 }
 
 // reportMismatch notes a broken promise. The scenario goes on, so that one run shows all of them.
-func (s *undoFixture) reportMismatch(format string, args ...any) {
-	if text := fmt.Sprintf(format, args...); !slices.Contains(s.mismatches, text) {
-		s.Logf("MISMATCH: %s", text)
-		s.mismatches = append(s.mismatches, text)
+func (u *undoFixture) reportMismatch(format string, args ...any) {
+	if text := fmt.Sprintf(format, args...); !slices.Contains(u.mismatches, text) {
+		u.Logf("MISMATCH: %s", text)
+		u.mismatches = append(u.mismatches, text)
 	}
 }
 
 // runCommand is dfsctl, typed by a user on any machine.
-func (s *undoFixture) runCommand(uid uint32, request func(context.Context, *node.Node) error) error {
-	return pick(s.rng, s.members...).Ctl(func(ctx context.Context, n *node.Node) error {
+func (u *undoFixture) runCommand(uid uint32, request func(context.Context, *node.Node) error) error {
+	return pick(u.rng, u.members...).Ctl(func(ctx context.Context, n *node.Node) error {
 		return request(admin.WithCaller(ctx, admin.CallerCredentials{UID: uid, Groups: []uint32{uid, teamID}}), n)
 	})
 }
@@ -44,9 +44,9 @@ func ignoreDenied(err error) error {
 	return ignoreErr(ignoreErr(err, fault.NotExist), fault.Permission)
 }
 
-func (s *undoFixture) readVersion(uid uint32, p *trackedFile, id string) (data []byte, err error) {
-	err = s.runCommand(uid, func(ctx context.Context, n *node.Node) error {
-		r, _, err := admin.OpenVersion(ctx, n, admin.VersionAsk{Path: admin.Path(p.path), ID: id, Within: "/"})
+func (u *undoFixture) readVersion(uid uint32, f *trackedFile, id string) (data []byte, err error) {
+	err = u.runCommand(uid, func(ctx context.Context, n *node.Node) error {
+		r, _, err := admin.OpenVersion(ctx, n, admin.VersionAsk{Path: admin.Path(f.path), ID: id, Within: "/"})
 		if err == nil {
 			data, err = io.ReadAll(r)
 		}
@@ -55,27 +55,27 @@ func (s *undoFixture) readVersion(uid uint32, p *trackedFile, id string) (data [
 	return data, err
 }
 
-func (s *undoFixture) versions(uid uint32, p *trackedFile) (shown []shownVersion) {
+func (u *undoFixture) listVersions(uid uint32, f *trackedFile) (listed []listedVersion) {
 	var list admin.FileVersions
-	s.Must(ignoreDenied(s.runCommand(uid, func(ctx context.Context, n *node.Node) (err error) {
-		list, err = n.Versions(ctx, admin.VersionAsk{Path: admin.Path(p.path), Within: "/"})
+	u.Must(ignoreDenied(u.runCommand(uid, func(ctx context.Context, n *node.Node) (err error) {
+		list, err = n.Versions(ctx, admin.VersionAsk{Path: admin.Path(f.path), Within: "/"})
 		return err
 	})))
 
 	for _, v := range list.Versions {
-		data, err := s.readVersion(uid, p, v.ID)
+		data, err := u.readVersion(uid, f, v.ID)
 		if errors.Is(err, fault.NotExist) && !v.Expires.IsZero() && v.Expires.Before(time.Now()) {
 			continue
 		}
-		s.Must(err)
-		shown = append(shown, shownVersion{v, data})
+		u.Must(err)
+		listed = append(listed, listedVersion{v, data})
 	}
-	return shown
+	return listed
 }
 
 // statAndRead returns a file as it is now. Its inode is zero if it is gone.
-func (s *undoFixture) statAndRead(path string) (st meta.Inode, data []byte) {
-	s.Must(ignoreErr(pick(s.rng, s.members...).Use(func(m Mount) (err error) {
+func (u *undoFixture) statAndRead(path string) (st meta.Inode, data []byte) {
+	u.Must(ignoreErr(pick(u.rng, u.members...).Use(func(m Mount) (err error) {
 		if st, err = m.Stat(path); err == nil {
 			data, err = m.ReadFile(path)
 		}
@@ -84,244 +84,250 @@ func (s *undoFixture) statAndRead(path string) (st meta.Inode, data []byte) {
 	return st, data
 }
 
-func (s *undoFixture) checkTrackedFiles() {
-	for _, p := range s.trackedFiles {
-		stranger := annID + bobID - p.owner
-		all := s.checkVersions(p.owner, p)
-		s.checkVersions(stranger, p)
-		for _, v := range all {
-			if p.mayShowBytes(stranger, v.data) {
+func (u *undoFixture) checkTrackedFiles() {
+	for _, f := range u.trackedFiles {
+		otherUser := annID + bobID - f.owner
+		ownersVersions := u.checkVersions(f.owner, f)
+		u.checkVersions(otherUser, f)
+		for _, v := range ownersVersions {
+			if f.mayShowBytes(otherUser, v.data) {
 				continue
 			}
-			if _, err := s.readVersion(stranger, p, v.ID); err == nil {
-				s.reportMismatch("%s: user %d reads %s by its id", p.path, stranger, describeBytes(v.data))
+			if _, err := u.readVersion(otherUser, f, v.ID); err == nil {
+				u.reportMismatch("%s: user %d reads %s by its id", f.path, otherUser, describeBytes(v.data))
 			}
 		}
-		s.checkPresent(p)
+		u.checkCurrentContent(f)
 	}
 }
 
-func (p *trackedFile) mayShowBytes(uid uint32, data []byte) bool {
-	return slices.ContainsFunc(p.draftsWith(data), func(d *contentDraft) bool { return p.mayShow(uid, d) })
+func (f *trackedFile) mayShowBytes(uid uint32, data []byte) bool {
+	return slices.ContainsFunc(f.draftsWith(data), func(d *contentDraft) bool { return f.mayShow(uid, d) })
 }
 
-func (p *trackedFile) hasContent(data []byte) bool {
-	return p.currentDraft() != nil && bytes.Equal(p.currentDraft().data, data)
+func (f *trackedFile) hasContent(data []byte) bool {
+	return f.currentDraft() != nil && bytes.Equal(f.currentDraft().data, data)
 }
 
-func (s *undoFixture) checkPresent(p *trackedFile) {
-	st, data := s.statAndRead(p.path)
-	if st.Ino == 0 && p.currentDraft() == nil {
+func (u *undoFixture) checkCurrentContent(f *trackedFile) {
+	st, data := u.statAndRead(f.path)
+	if st.Ino == 0 && f.currentDraft() == nil {
 		return
 	}
-	if st.Ino == 0 || !p.hasContent(data) || st.UID != p.owner || st.Mode != p.currentDraft().mode {
-		s.Failf("%s is inode %d of %d, mode %o, %s; want %v", p.path, st.Ino, st.UID, st.Mode, describeBytes(data),
-			p.currentDraft())
+	if st.Ino == 0 || !f.hasContent(data) || st.UID != f.owner || st.Mode != f.currentDraft().mode {
+		u.Failf("%s is inode %d of %d, mode %o, %s; want %v", f.path, st.Ino, st.UID, st.Mode, describeBytes(data),
+			f.currentDraft())
 	}
 }
 
-func (s *undoFixture) checkVersions(uid uint32, p *trackedFile) []shownVersion {
-	shown := s.versions(uid, p)
-	with := func(data []byte) []shownVersion {
-		return slices.DeleteFunc(slices.Clone(shown), func(v shownVersion) bool { return !bytes.Equal(v.data, data) })
+func (u *undoFixture) checkVersions(uid uint32, f *trackedFile) []listedVersion {
+	listed := u.listVersions(uid, f)
+	versionsWith := func(data []byte) []listedVersion {
+		return slices.DeleteFunc(slices.Clone(listed), func(v listedVersion) bool { return !bytes.Equal(v.data, data) })
 	}
 
-	for _, v := range shown {
-		saves := slices.DeleteFunc(p.draftsWith(v.data), func(d *contentDraft) bool { return d.restored })
-		dates := func(d *contentDraft) bool { return d.datedBy(v.Saved) }
+	for _, v := range listed {
+		saves := slices.DeleteFunc(f.draftsWith(v.data), func(d *contentDraft) bool { return d.restored })
+		matchesDate := func(d *contentDraft) bool { return d.datedBy(v.Saved) }
 		switch {
-		case !p.mayShowBytes(uid, v.data):
-			s.reportMismatch("%s: user %d must not get %s: %+v", p.path, uid, describeBytes(v.data), v.FileVersion)
-		case len(with(v.data)) > len(saves):
-			s.reportMismatch("%s: %s is listed too often: %+v", p.path, describeBytes(v.data), v.FileVersion)
-		case !slices.ContainsFunc(p.draftsWith(v.data), dates):
-			s.reportMismatch("%s: %s has a wrong date: %+v", p.path, describeBytes(v.data), v.FileVersion)
+		case !f.mayShowBytes(uid, v.data):
+			u.reportMismatch("%s: user %d must not get %s: %+v", f.path, uid, describeBytes(v.data), v.FileVersion)
+		case len(versionsWith(v.data)) > len(saves):
+			u.reportMismatch("%s: %s is listed too often: %+v", f.path, describeBytes(v.data), v.FileVersion)
+		case !slices.ContainsFunc(f.draftsWith(v.data), matchesDate):
+			u.reportMismatch("%s: %s has a wrong date: %+v", f.path, describeBytes(v.data), v.FileVersion)
 		}
 	}
 
-	for _, d := range p.drafts {
-		if !p.mustShow(uid, d) || p.hasContent(d.data) {
+	for _, d := range f.drafts {
+		if !f.mustShow(uid, d) || f.hasContent(d.data) {
 			continue
 		}
-		found := with(d.data)
+		found := versionsWith(d.data)
 		if len(found) == 0 {
-			s.reportMismatch("%s: user %d misses %v", p.path, uid, d)
+			u.reportMismatch("%s: user %d misses %v", f.path, uid, d)
 			continue
 		}
-		lasts := func(v shownVersion) bool { return !v.Expires.Before(d.promised) }
-		if p.trashMustShow(uid, d) && !slices.ContainsFunc(found, lasts) {
-			s.reportMismatch("%s: %v must stay until %v: %+v", p.path, d, d.promised, found[0].FileVersion)
+		lastsLongEnough := func(v listedVersion) bool { return !v.Expires.Before(d.keptUntil) }
+		if f.trashMustShow(uid, d) && !slices.ContainsFunc(found, lastsLongEnough) {
+			u.reportMismatch("%s: %v must stay until %v: %+v", f.path, d, d.keptUntil, found[0].FileVersion)
 		}
 	}
-	return shown
+	return listed
 }
 
 // restore runs the command, and enters the files that it names into the model. All others must be as before.
-func (s *undoFixture) restore(uid uint32, ask admin.VersionAsk) (done admin.VersionsRestored) {
-	ask.Within = "/"
-	began := time.Now()
-	err := s.runCommand(uid, func(ctx context.Context, n *node.Node) (err error) {
-		done, err = n.RestoreVersions(ctx, ask)
+func (u *undoFixture) restore(uid uint32, request admin.VersionAsk) (result admin.VersionsRestored) {
+	request.Within = "/"
+	start := time.Now()
+	err := u.runCommand(uid, func(ctx context.Context, n *node.Node) (err error) {
+		result, err = n.RestoreVersions(ctx, request)
 		return err
 	})
 
-	during := timeSpan{began, time.Now()}
-	s.Logf("%s: user %d restores %q or %s: %d restored, %d unchanged, %d newer, skipped %v (%v)", ask.Path, uid, ask.ID,
-		ask.At.UTC().Format("15:04:05.000"), done.Restored, done.Unchanged, done.Newer, done.Skips, err)
-	s.Must(ignoreDenied(err))
+	during := timeSpan{start, time.Now()}
+	u.Logf("%s: user %d restores %q or %s: %d restored, %d unchanged, %d newer, skipped %v (%v)",
+		request.Path, uid, request.ID,
+		request.At.UTC().Format("15:04:05.000"), result.Restored, result.Unchanged, result.Newer, result.Skips, err)
+	u.Must(ignoreDenied(err))
 
-	for _, p := range s.trackedFiles {
-		for _, f := range done.Files {
-			if string(f.Path) == p.path && !ask.DryRun {
-				s.noteRestored(uid, p, f, during)
+	for _, file := range u.trackedFiles {
+		for _, f := range result.Files {
+			if string(f.Path) == file.path && !request.DryRun {
+				u.noteRestored(uid, file, f, during)
 			}
-			if string(f.Path) == p.backupPath() && !ask.DryRun {
-				s.noteRestoredBackup(p, f, during)
+			if string(f.Path) == file.backupPath() && !request.DryRun {
+				u.noteRestoredBackup(file, f, during)
 			}
 		}
-		s.checkPresent(p)
+		u.checkCurrentContent(file)
 	}
-	return done
+	return result
 }
 
-func (s *undoFixture) noteRestored(uid uint32, p *trackedFile, f admin.RestoredFile, during timeSpan) {
-	st, data := s.statAndRead(p.path)
-	s.Logf("%s: has %s again", p.path, describeBytes(data))
-	if !p.mayShowBytes(uid, data) {
-		s.reportMismatch("%s: user %d must not get that", p.path, uid)
+func (u *undoFixture) noteRestored(uid uint32, file *trackedFile, f admin.RestoredFile, during timeSpan) {
+	st, data := u.statAndRead(file.path)
+	u.Logf("%s: has %s again", file.path, describeBytes(data))
+	if !file.mayShowBytes(uid, data) {
+		u.reportMismatch("%s: user %d must not get that", file.path, uid)
 	}
 
-	stranger := annID + bobID - p.owner
-	addsReader := p.allows(stranger, st.Mode) && !(p.allowsNow(stranger) && p.mayPublish(stranger, data))
+	otherUser := annID + bobID - file.owner
+	addsReader := file.allows(otherUser, st.Mode) && !(file.allowsNow(otherUser) && file.mayPublish(otherUser, data))
 	if addsReader || st.Mode&0o600 != 0o600 {
-		s.reportMismatch("%s has the mode %o now", p.path, st.Mode)
+		u.reportMismatch("%s has the mode %o now", file.path, st.Mode)
 	}
-	s.checkReaders(p, p.path, data)
+	u.checkReaders(file, file.path, data)
 
-	old := p.currentDraft()
-	if n := len(p.drafts); n > 1 && p.drafts[n-2].fate == swappedOut && f.Aside == "" {
-		s.reportMismatch("%s: %v is no later save, and must stay beside it", p.path, old)
+	old := file.currentDraft()
+	if n := len(file.drafts); n > 1 && file.drafts[n-2].endKind == swappedOut && f.Aside == "" {
+		u.reportMismatch("%s: %v is no later save, and must stay beside it", file.path, old)
 	}
-	p.save(&contentDraft{data: data, mode: st.Mode, saved: during, restored: true}, restoredOver)
+	file.save(&contentDraft{data: data, mode: st.Mode, saved: during, restored: true}, restoredOver)
 	if f.Aside != "" {
-		if _, aside := s.statAndRead(string(f.Aside)); !bytes.Equal(aside, old.data) {
-			s.reportMismatch("%s has %s, want %v", f.Aside, describeBytes(aside), old)
+		if _, aside := u.statAndRead(string(f.Aside)); !bytes.Equal(aside, old.data) {
+			u.reportMismatch("%s has %s, want %v", f.Aside, describeBytes(aside), old)
 		}
-		old.promised = time.Time{}
-		s.moveOutOfFolder(p, string(f.Aside))
+		old.keptUntil = time.Time{}
+		u.moveOutOfFolder(file, string(f.Aside))
 	}
 }
 
 // moveOutOfFolder takes a file that a restore has set aside out of the file's folder.
-func (s *undoFixture) moveOutOfFolder(p *trackedFile, file string) {
+func (u *undoFixture) moveOutOfFolder(f *trackedFile, file string) {
 	to := "/aside"
-	if p.shared {
+	if f.shared {
 		to = teamCopies + "/aside"
 	}
-	s.runProgram(func(m Mount) error { return m.Rename(file, to, 0) })
+	u.runProgram(func(m Mount) error { return m.Rename(file, to, 0) })
 }
 
 // claimsSuccess reports whether a restore would end with exit code 0 if p were its only file.
-func claimsSuccess(done admin.VersionsRestored, p *trackedFile) bool {
-	concernsPaper := func(f admin.SkippedFile) bool { return strings.HasPrefix(p.path+"/", string(f.Path)+"/") }
-	return done.Path != "" && !slices.ContainsFunc(done.Skips, concernsPaper)
+func claimsSuccess(result admin.VersionsRestored, file *trackedFile) bool {
+	concernsFile := func(f admin.SkippedFile) bool { return strings.HasPrefix(file.path+"/", string(f.Path)+"/") }
+	return result.Path != "" && !slices.ContainsFunc(result.Skips, concernsFile)
 }
 
-func (s *undoFixture) restoreByID() {
-	p := pick(s.rng, s.trackedFiles...)
-	shown := s.versions(p.owner, p)
-	if len(shown) == 0 {
+func (u *undoFixture) restoreByID() {
+	f := pick(u.rng, u.trackedFiles...)
+	listed := u.listVersions(f.owner, f)
+	if len(listed) == 0 {
 		return
 	}
 
-	v := pick(s.rng, shown...)
-	ask := admin.VersionAsk{Path: admin.Path(p.path), ID: v.ID}
-	if done := s.restore(annID+bobID-p.owner, ask); done.Restored > 0 && !done.Files[0].New {
-		s.reportMismatch("%s: a user who may not write it has changed it", p.path)
+	v := pick(u.rng, listed...)
+	request := admin.VersionAsk{Path: admin.Path(f.path), ID: v.ID}
+	if result := u.restore(annID+bobID-f.owner, request); result.Restored > 0 && !result.Files[0].New {
+		u.reportMismatch("%s: a user who may not write it has changed it", f.path)
 	}
 
-	s.restore(p.owner, ask)
-	if !p.hasContent(v.data) && (v.Expires.IsZero() || v.Expires.After(time.Now())) {
-		s.reportMismatch("%s has %v, want %s", p.path, p.currentDraft(), describeBytes(v.data))
-	}
-}
-
-func (s *undoFixture) randomMoment() time.Time {
-	return pick(s.rng, s.moments[max(0, len(s.moments)-pick(s.rng, 10, 1000)):]...)
-}
-
-func (s *undoFixture) restoreFile() {
-	p := pick(s.rng, s.trackedFiles...)
-	s.restoreAt(p.owner, p.path, s.randomMoment(), p)
-}
-
-func (s *undoFixture) restoreFolder() {
-	at := s.randomMoment()
-	s.restore(0, admin.VersionAsk{Path: "/study", At: at, DryRun: true})
-	s.pause()
-	before := s.moments[len(s.moments)-1]
-	s.restoreAt(0, "/study", at, s.trackedFiles...)
-	if s.rng.oneIn(2) {
-		s.pause()
-		s.restoreAt(0, "/study", before, s.trackedFiles...)
+	u.restore(f.owner, request)
+	if !f.hasContent(v.data) && (v.Expires.IsZero() || v.Expires.After(time.Now())) {
+		u.reportMismatch("%s has %v, want %s", f.path, f.currentDraft(), describeBytes(v.data))
 	}
 }
 
-func (s *undoFixture) restoreAt(uid uint32, path string, at time.Time, papers ...*trackedFile) {
+func (u *undoFixture) randomMoment() time.Time {
+	return pick(u.rng, u.moments[max(0, len(u.moments)-pick(u.rng, 10, 1000)):]...)
+}
+
+func (u *undoFixture) restoreFile() {
+	f := pick(u.rng, u.trackedFiles...)
+	u.restoreAt(f.owner, f.path, u.randomMoment(), f)
+}
+
+func (u *undoFixture) restoreFolder() {
+	at := u.randomMoment()
+	u.restore(0, admin.VersionAsk{Path: "/study", At: at, DryRun: true})
+	u.pause()
+	before := u.moments[len(u.moments)-1]
+	u.restoreAt(0, "/study", at, u.trackedFiles...)
+	if u.rng.oneIn(2) {
+		u.pause()
+		u.restoreAt(0, "/study", before, u.trackedFiles...)
+	}
+}
+
+func (u *undoFixture) restoreAt(uid uint32, path string, at time.Time, files ...*trackedFile) {
 	before := map[*trackedFile]*contentDraft{}
-	for _, p := range papers {
-		before[p] = p.currentDraft()
+	for _, file := range files {
+		before[file] = file.currentDraft()
 	}
 
-	done := s.restore(uid, admin.VersionAsk{Path: admin.Path(path), At: at})
-	for _, p := range papers {
-		exact, alike := p.draftAt(at)
-		changed := p.currentDraft() != before[p]
-		fits := slices.ContainsFunc(alike, func(d *contentDraft) bool { return p.hasContent(d.data) })
-		if d := p.lastSnapshotted(at); d != nil && !time.Now().Before(d.promised) && p.hasContent(d.data) {
-			fits = true // nothing may tell any more that it had ended
+	result := u.restore(uid, admin.VersionAsk{Path: admin.Path(path), At: at})
+	for _, file := range files {
+		exact, equivalent := file.draftAt(at)
+		changed := file.currentDraft() != before[file]
+		acceptable := slices.ContainsFunc(equivalent, func(d *contentDraft) bool { return file.hasContent(d.data) })
+		if d := file.lastSnapshotted(at); d != nil && !time.Now().Before(d.keptUntil) && file.hasContent(d.data) {
+			acceptable = true // nothing may tell any more that it had ended
 		}
 
-		i := slices.IndexFunc(done.Skips, func(f admin.SkippedFile) bool { return string(f.Path) == p.path })
-		named := i >= 0
-		temporary := named && done.Directory && done.Skips[i].Cause == "temporary"
+		i := slices.IndexFunc(result.Skips, func(f admin.SkippedFile) bool { return string(f.Path) == file.path })
+		skipped := i >= 0
+		temporary := skipped && result.Directory && result.Skips[i].Cause == "temporary"
 
 		switch {
-		case temporary && exact != nil && exact.fate == unlinked: // by its own writer, so it must be asked for by name
-			s.restoreAt(uid, p.path, at, p)
-		case changed && (!fits || (exact != nil && exact == before[p])),
-			exact != nil && p.trashMustShow(uid, exact) && !p.hasContent(exact.data),
-			exact != nil && exact.fate == swappedOut && p.snapshotShows(uid, exact) && !p.hasContent(exact.data):
-			s.reportMismatch("%s has %v, but had %v at that time", p.path, p.currentDraft(), exact)
-		case done.Directory && p.currentDraft() != nil && p.born.Before(at) && !fits && !named:
-			s.reportMismatch("%s had %v at that time, and is skipped in silence", p.path, exact)
-		case claimsSuccess(done, p) && exact != nil && !p.hasContent(exact.data):
-			s.reportMismatch("%s has %v with exit code 0, but had %v at that time", p.path, p.currentDraft(), exact)
-		case claimsSuccess(done, p) && exact == nil && changed:
-			s.reportMismatch("%s has %v with exit code 0, but did not exist at that time", p.path, p.currentDraft())
+		// by its own writer, so it must be asked for by name
+		case temporary && exact != nil && exact.endKind == unlinked:
+			u.restoreAt(uid, file.path, at, file)
+		case changed && (!acceptable || (exact != nil && exact == before[file])),
+			exact != nil && file.trashMustShow(uid, exact) && !file.hasContent(exact.data),
+			exact != nil && exact.endKind == swappedOut && file.snapshotShows(uid, exact) &&
+				!file.hasContent(exact.data):
+			u.reportMismatch("%s has %v, but had %v at that time", file.path, file.currentDraft(), exact)
+		case result.Directory && file.currentDraft() != nil && file.pathCreated.Before(at) && !acceptable && !skipped:
+			u.reportMismatch("%s had %v at that time, and is skipped in silence", file.path, exact)
+		case claimsSuccess(result, file) && exact != nil && !file.hasContent(exact.data):
+			u.reportMismatch("%s has %v with exit code 0, but had %v at that time",
+				file.path, file.currentDraft(), exact)
+		case claimsSuccess(result, file) && exact == nil && changed:
+			u.reportMismatch("%s has %v with exit code 0, but did not exist at that time",
+				file.path, file.currentDraft())
 		}
 	}
 }
 
 // restoreInUse tries to restore a file that is open for writing, and one with a further name.
-func (s *undoFixture) restoreInUse() {
-	p := s.pickExistingFile()
-	shown := slices.DeleteFunc(s.versions(p.owner, p), func(v shownVersion) bool { return p.hasContent(v.data) })
-	if len(shown) == 0 {
+func (u *undoFixture) restoreInUse() {
+	f := u.pickExistingFile()
+	listed := slices.DeleteFunc(u.listVersions(f.owner, f), func(v listedVersion) bool { return f.hasContent(v.data) })
+	if len(listed) == 0 {
 		return
 	}
 
-	skips := func(why string) {
-		if done := s.restore(p.owner, admin.VersionAsk{Path: admin.Path(p.path), ID: shown[0].ID}); done.Restored > 0 {
-			s.reportMismatch("%s is restored although it is %s", p.path, why)
+	expectSkipped := func(state string) {
+		if result := u.restore(f.owner,
+			admin.VersionAsk{Path: admin.Path(f.path), ID: listed[0].ID}); result.Restored > 0 {
+			u.reportMismatch("%s is restored although it is %s", f.path, state)
 		}
 	}
 
-	s.runProgram(func(m Mount) error {
-		return m.Edit(p.path, func(File) error {
-			skips("open")
+	u.runProgram(func(m Mount) error {
+		return m.Edit(f.path, func(File) error {
+			expectSkipped("open")
 			return nil
 		})
 	})
-	s.whileLinked(p, func() { skips("linked") })
+	u.whileLinked(f, func() { expectSkipped("linked") })
 }

@@ -22,9 +22,9 @@ type saveOperation struct {
 
 // saveStyle is the way in which a program saves a file that exists.
 type saveStyle struct {
-	name string
-	fate draftEnd
-	save func(saveOperation) error
+	name    string
+	endKind draftEnd
+	save    func(saveOperation) error
 }
 
 var saveStyles = []saveStyle{
@@ -40,8 +40,8 @@ var saveStyles = []saveStyle{
 		return s.redirect()
 	}},
 	{"cp -p", truncated, func(s saveOperation) error {
-		s.next.stamp = time.Now().Add(-1000 * time.Hour)
-		stamp := meta.SetAttr{Mask: meta.SetMtime, Mtime: meta.Time(s.next.stamp.UnixNano())}
+		s.next.explicitMtime = time.Now().Add(-1000 * time.Hour)
+		stamp := meta.SetAttr{Mask: meta.SetMtime, Mtime: meta.Time(s.next.explicitMtime.UnixNano())}
 		return cmp.Or(s.redirect(), s.setattr(s.path, stamp))
 	}},
 	{"cp within the drive", truncated, func(s saveOperation) error {
@@ -76,7 +76,7 @@ var tagEditorStyle = saveStyle{"a tag editor", changedInPlace, func(s saveOperat
 		return err
 	}
 
-	s.next.stamp = time.Unix(0, int64(before.Mtime))
+	s.next.explicitMtime = time.Unix(0, int64(before.Mtime))
 	stamp := meta.SetAttr{Mask: meta.SetMtime, Mtime: before.Mtime}
 	return cmp.Or(s.patch(0), s.setattr(s.path, stamp))
 }}
@@ -87,16 +87,16 @@ func (m Mount) overwrite(p string, use func(File) error) error {
 	return m.open(p, vfs.OpenMode{Write: true, Trunc: true}, use)
 }
 
-func (s saveOperation) write(f File) error { return f.WriteAt(s.next.data, 0) }
-func (s saveOperation) redirect() error    { return s.overwrite(s.path, s.write) }
+func (op saveOperation) write(f File) error { return f.WriteAt(op.next.data, 0) }
+func (op saveOperation) redirect() error    { return op.overwrite(op.path, op.write) }
 
-func (s saveOperation) create(p string) error {
-	return s.Create(p, func(f File) error { return cmp.Or(s.Chmod(p, s.next.mode), s.write(f)) })
+func (op saveOperation) create(p string) error {
+	return op.Create(p, func(f File) error { return cmp.Or(op.Chmod(p, op.next.mode), op.write(f)) })
 }
 
-func (s saveOperation) patch(off int) error {
-	old := s.currentDraft().data
-	part := s.next.data[:min(len(s.next.data), 5000)]
-	s.next.data = slices.Concat(old[:off], part, old[min(len(old), off+len(part)):])
-	return s.Edit(s.path, func(f File) error { return f.WriteAt(part, off) })
+func (op saveOperation) patch(off int) error {
+	old := op.currentDraft().data
+	part := op.next.data[:min(len(op.next.data), 5000)]
+	op.next.data = slices.Concat(old[:off], part, old[min(len(old), off+len(part)):])
+	return op.Edit(op.path, func(f File) error { return f.WriteAt(part, off) })
 }

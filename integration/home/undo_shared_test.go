@@ -25,20 +25,20 @@ const (
 )
 
 // addPayroll adds a file in a shared folder. Only the ACL of its directory keeps Bob out.
-func (s *undoFixture) addPayroll() {
-	p := &trackedFile{path: teamFolder + "/hr/pay", owner: annID, private: true, shared: true}
-	s.trackedFiles = append(s.trackedFiles, p)
-	s.runProgram(func(m Mount) error {
-		return cmp.Or(m.As(annID).Mkdir(teamFolder), m.Mkdir("/copies"), m.Chmod("/copies", 0o777))
+func (u *undoFixture) addPayroll() {
+	f := &trackedFile{path: teamFolder + "/hr/pay", owner: annID, private: true, shared: true}
+	u.trackedFiles = append(u.trackedFiles, f)
+	u.runProgram(func(m Mount) error {
+		return cmp.Or(m.AsUser(annID).Mkdir(teamFolder), m.Mkdir("/copies"), m.Chmod("/copies", 0o777))
 	})
 
-	mustCtl(s.activeMachine, func(ctx context.Context, n *node.Node) (admin.Sharing, error) {
+	mustCtl(u.activeMachine, func(ctx context.Context, n *node.Node) (admin.Sharing, error) {
 		return n.Share(ctx, teamFolder, admin.ShareAsk{GID: teamID, Yes: true})
 	})
 
-	hr := path.Dir(p.path)
-	s.runProgram(func(m Mount) error {
-		return cmp.Or(m.As(annID).Mkdir(teamCopies), m.As(annID).Mkdir(hr), m.denyByACL(bobID, hr))
+	hrDir := path.Dir(f.path)
+	u.runProgram(func(m Mount) error {
+		return cmp.Or(m.AsUser(annID).Mkdir(teamCopies), m.AsUser(annID).Mkdir(hrDir), m.denyByACL(bobID, hrDir))
 	})
 }
 
@@ -57,135 +57,136 @@ func (m Mount) denyByACL(uid uint32, p string) error {
 		{Tag: acl.Other, ID: acl.NoID},
 	}
 	op := meta.SetXattr{Name: meta.AccessACL, Value: list.Chmod(st.Mode).Append(nil)}
-	defer m.d.attrs.drop(st.Ino)
+	defer m.daemon.attrs.drop(st.Ino)
 	return m.enterKernel().fs.Setxattr(m.ctx, m.caller(), st.Ino, op)
 }
 
-func (m Mount) access(p string) (acl.FilePerms, error) {
+func (m Mount) permsOf(p string) (acl.FilePerms, error) {
 	st, err := m.Stat(p)
-	f := acl.FilePerms{UID: st.UID, GID: st.GID, Mode: st.Mode}
+	perms := acl.FilePerms{UID: st.UID, GID: st.GID, Mode: st.Mode}
 	if err != nil || st.Special&meta.HasAccessACL == 0 {
-		return f, err
+		return perms, err
 	}
 
 	value, err := m.enterKernel().fs.Getxattr(m.ctx, st.Ino, meta.AccessACL)
 	if err != nil {
-		return f, err
+		return perms, err
 	}
-	f.List, err = acl.Parse(value)
-	return f, err
+	perms.List, err = acl.Parse(value)
+	return perms, err
 }
 
 // canRead checks the modes and ACLs on the way to a file, as a kernel would.
-func (s *undoFixture) canRead(uid uint32, file string) bool {
-	who := acl.Subject{UID: uid, In: func(gid uint32) bool { return gid == uid || gid == teamID }}
-	can := true
-	s.runProgram(func(m Mount) error {
+func (u *undoFixture) canRead(uid uint32, file string) bool {
+	subject := acl.Subject{UID: uid, In: func(gid uint32) bool { return gid == uid || gid == teamID }}
+	allowed := true
+	u.runProgram(func(m Mount) error {
 		right := uint32(acl.MayRead)
-		for at := file; at != "/" && can; at = path.Dir(at) {
-			f, err := m.access(at)
+		for current := file; current != "/" && allowed; current = path.Dir(current) {
+			perms, err := m.permsOf(current)
 			if err != nil {
 				return err
 			}
-			can = f.May(who, right)
+			allowed = perms.May(subject, right)
 			right = acl.MaySearch
 		}
 		return nil
 	})
-	return can
+	return allowed
 }
 
 // checkReaders follows the restore of contents of p to a path. The model does not have that restore yet.
-func (s *undoFixture) checkReaders(p *trackedFile, restored string, data []byte) {
-	stranger := annID + bobID - p.owner
-	couldRead := p.allowsNow(stranger) && (p.hasContent(data) || p.mayPublish(stranger, data))
-	if s.canRead(stranger, restored) && !couldRead {
-		s.reportMismatch("%s: user %d can read %s of %s now", restored, stranger, describeBytes(data), p.path)
+func (u *undoFixture) checkReaders(f *trackedFile, restored string, data []byte) {
+	otherUser := annID + bobID - f.owner
+	couldRead := f.allowsNow(otherUser) && (f.hasContent(data) || f.mayPublish(otherUser, data))
+	if u.canRead(otherUser, restored) && !couldRead {
+		u.reportMismatch("%s: user %d can read %s of %s now", restored, otherUser, describeBytes(data), f.path)
 	}
 }
 
 // restoreCopy restores a file, or its folder, into a folder that both users can read.
-func (s *undoFixture) restoreCopy(p *trackedFile, into string, withFolder bool) {
-	s.save(p, saveStyles[0])
-	s.pause()
-	then := time.Now()
-	s.pause()
-	s.save(p, s.versioningStyle())
-	s.pause()
+func (u *undoFixture) restoreCopy(tracked *trackedFile, into string, withFolder bool) {
+	u.save(tracked, saveStyles[0])
+	u.pause()
+	restoreTime := time.Now()
+	u.pause()
+	u.save(tracked, u.versioningStyle())
+	u.pause()
 
-	from, to := p.path, s.newName(into+"/copy")
+	from, to := tracked.path, u.newName(into+"/copy")
 	file := to
 	if withFolder {
-		from = path.Dir(p.path)
-		file = path.Join(to, path.Base(p.path))
+		from = path.Dir(tracked.path)
+		file = path.Join(to, path.Base(tracked.path))
 	}
-	done := s.restore(p.owner, admin.VersionAsk{Path: admin.Path(from), At: then, To: admin.Path(to)})
+	result := u.restore(tracked.owner, admin.VersionAsk{Path: admin.Path(from), At: restoreTime, To: admin.Path(to)})
 
-	st, data := s.statAndRead(file)
+	st, data := u.statAndRead(file)
 	if st.Ino != 0 {
-		s.checkReaders(p, file, data)
+		u.checkReaders(tracked, file, data)
 	}
-	if exact, _ := p.draftAt(then); claimsSuccess(done, p) && !bytes.Equal(data, exact.data) {
-		s.reportMismatch("%s has %s with exit code 0, but %s had %v", file, describeBytes(data), p.path, exact)
+	if exact, _ := tracked.draftAt(restoreTime); claimsSuccess(result, tracked) && !bytes.Equal(data, exact.data) {
+		u.reportMismatch("%s has %s with exit code 0, but %s had %v", file, describeBytes(data), tracked.path, exact)
 	}
 
-	for _, f := range done.Files {
-		s.runProgram(func(m Mount) error { return m.Unlink(string(f.Path)) })
+	for _, f := range result.Files {
+		u.runProgram(func(m Mount) error { return m.Unlink(string(f.Path)) })
 	}
 	if withFolder {
-		s.runProgram(func(m Mount) error { return ignoreErr(m.Rmdir(to), fs.ErrNotExist) })
+		u.runProgram(func(m Mount) error { return ignoreErr(m.Rmdir(to), fs.ErrNotExist) })
 	}
-	emptyTrash(s.activeMachine, to)
+	emptyTrash(u.activeMachine, to)
 }
 
-func (s *undoFixture) copyAnyFile() {
-	s.restoreCopy(pick(s.rng, s.trackedFiles...), pick(s.rng, "/copies", teamCopies), false)
+func (u *undoFixture) copyAnyFile() {
+	u.restoreCopy(pick(u.rng, u.trackedFiles...), pick(u.rng, "/copies", teamCopies), false)
 }
 
-func (s *undoFixture) copyPayroll()       { s.restoreCopy(s.fileNamed("pay"), teamCopies, false) }
-func (s *undoFixture) copyPayrollFolder() { s.restoreCopy(s.fileNamed("pay"), teamCopies, true) }
+func (u *undoFixture) copyPayroll()       { u.restoreCopy(u.fileNamed("pay"), teamCopies, false) }
+func (u *undoFixture) copyPayrollFolder() { u.restoreCopy(u.fileNamed("pay"), teamCopies, true) }
 
 // renewPayrollFolder removes the folder of the payroll, and restores the payroll into a new one that has no ACL yet.
-func (s *undoFixture) renewPayrollFolder() {
-	p := s.fileNamed("pay")
-	hr := path.Dir(p.path)
-	s.save(p, saveStyles[0])
-	s.idle(time.Second)
-	then := time.Now()
-	s.pause()
+func (u *undoFixture) renewPayrollFolder() {
+	f := u.fileNamed("pay")
+	hrDir := path.Dir(f.path)
+	u.save(f, saveStyles[0])
+	u.idle(time.Second)
+	restoreTime := time.Now()
+	u.pause()
 
-	s.removeBackup(p)
-	s.Logf("%s: rm -r, and mkdir", hr)
-	p.endDraft(unlinked, s.runProgram(func(m Mount) error {
-		return cmp.Or(m.Unlink(p.path), m.Rmdir(hr), m.As(annID).Mkdir(hr))
+	u.removeBackup(f)
+	u.Logf("%s: rm -r, and mkdir", hrDir)
+	f.endDraft(unlinked, u.runProgram(func(m Mount) error {
+		return cmp.Or(m.Unlink(f.path), m.Rmdir(hrDir), m.AsUser(annID).Mkdir(hrDir))
 	}))
-	s.restore(annID, admin.VersionAsk{Path: admin.Path(p.path), At: then})
+	u.restore(annID, admin.VersionAsk{Path: admin.Path(f.path), At: restoreTime})
 
-	s.runProgram(func(m Mount) error { return m.denyByACL(bobID, hr) })
-	s.pause()
-	s.restoreAt(annID, p.path, then, p)
+	u.runProgram(func(m Mount) error { return m.denyByACL(bobID, hrDir) })
+	u.pause()
+	u.restoreAt(annID, f.path, restoreTime, f)
 }
 
 // restoreClosedMemo restores a file that only its own ACL closes to Bob, after a save has lost that ACL.
-func (s *undoFixture) restoreClosedMemo() {
-	memo := s.newName(teamCopies + "/memo")
-	s.runProgram(func(m Mount) error {
-		return cmp.Or(m.As(annID).SaveFile(memo, []byte("secret")), m.denyByACL(bobID, memo))
+func (u *undoFixture) restoreClosedMemo() {
+	memo := u.newName(teamCopies + "/memo")
+	u.runProgram(func(m Mount) error {
+		return cmp.Or(m.AsUser(annID).SaveFile(memo, []byte("secret")), m.denyByACL(bobID, memo))
 	})
-	s.idle(time.Second)
-	then := time.Now()
-	s.idle(time.Second)
-	s.runProgram(func(m Mount) error {
-		return cmp.Or(m.As(annID).SaveFile(memo+".new", []byte("public")), m.As(annID).Rename(memo+".new", memo, 0))
+	u.idle(time.Second)
+	restoreTime := time.Now()
+	u.idle(time.Second)
+	u.runProgram(func(m Mount) error {
+		return cmp.Or(m.AsUser(annID).SaveFile(memo+".new", []byte("public")),
+			m.AsUser(annID).Rename(memo+".new", memo, 0))
 	})
 
 	for _, to := range []string{memo + ".copy", ""} {
-		s.restore(annID, admin.VersionAsk{Path: admin.Path(memo), At: then, To: admin.Path(to)})
+		u.restore(annID, admin.VersionAsk{Path: admin.Path(memo), At: restoreTime, To: admin.Path(to)})
 		file := cmp.Or(to, memo)
-		if _, data := s.statAndRead(file); string(data) == "secret" && s.canRead(bobID, file) {
-			s.reportMismatch("%s: Bob can read it now", file)
+		if _, data := u.statAndRead(file); string(data) == "secret" && u.canRead(bobID, file) {
+			u.reportMismatch("%s: Bob can read it now", file)
 		}
-		s.runProgram(func(m Mount) error { return ignoreErr(m.Unlink(file), fs.ErrNotExist) })
+		u.runProgram(func(m Mount) error { return ignoreErr(m.Unlink(file), fs.ErrNotExist) })
 	}
-	emptyTrash(s.activeMachine, teamCopies)
+	emptyTrash(u.activeMachine, teamCopies)
 }

@@ -27,9 +27,9 @@ type swapMethod struct {
 var swapMethods = []swapMethod{
 	{"two renames", false, renameTwice(0)},
 	{"two slow renames", false, renameTwice(7 * time.Second)},
-	{"an exchange", false, exchange},
+	{"an exchange", false, swapByExchange},
 	{"two renames", true, renameTwice(0)},
-	{"an exchange", true, exchange},
+	{"an exchange", true, swapByExchange},
 }
 
 func renameTwice(pause time.Duration) func(Mount, string) error {
@@ -40,87 +40,88 @@ func renameTwice(pause time.Duration) func(Mount, string) error {
 	}
 }
 
-func exchange(m Mount, name string) error {
+func swapByExchange(m Mount, name string) error {
 	return cmp.Or(m.Rename(name+".new", name, meta.RenameExchange), m.Rename(name+".new", name+".old", 0))
 }
 
 // swapAndRestore swaps a file or its folder after a snapshot, and returns to the times after and before the swap.
-func (s *undoFixture) swapAndRestore(how swapMethod) {
-	top := s.newName("/web")
-	p := &trackedFile{path: top + "/site/index", owner: annID}
-	name, prepared := p.path, p.path+".new"
-	if how.folder {
+func (u *undoFixture) swapAndRestore(method swapMethod) {
+	top := u.newName("/web")
+	f := &trackedFile{path: top + "/site/index", owner: annID}
+	name, prepared := f.path, f.path+".new"
+	if method.folder {
 		name, prepared = top+"/site", top+"/site.new/index"
 	}
 
-	others := s.trackedFiles
-	s.trackedFiles = []*trackedFile{p}
-	defer func() { s.trackedFiles = others }()
+	others := u.trackedFiles
+	u.trackedFiles = []*trackedFile{f}
+	defer func() { u.trackedFiles = others }()
 
-	s.runProgram(func(m Mount) error {
-		return cmp.Or(m.Mkdir(top), m.Chmod(top, 0o777), m.As(annID).Mkdir(top+"/site"))
+	u.runProgram(func(m Mount) error {
+		return cmp.Or(m.Mkdir(top), m.Chmod(top, 0o777), m.AsUser(annID).Mkdir(top+"/site"))
 	})
-	s.saveSmallDraft(p, firstSave)
+	u.saveSmallDraft(f, firstSave)
 
-	next := &contentDraft{data: s.rng.bytes(3000), mode: NewMode}
-	prepare := func() {
-		s.runProgram(func(m Mount) error {
-			err := ignoreErr(m.As(annID).Mkdir(path.Dir(prepared)), fault.Exist)
-			return cmp.Or(err, m.As(annID).SaveFile(prepared, next.data))
+	next := &contentDraft{data: u.rng.bytes(3000), mode: NewFileMode}
+	prepareReplacement := func() {
+		u.runProgram(func(m Mount) error {
+			err := ignoreErr(m.AsUser(annID).Mkdir(path.Dir(prepared)), fault.Exist)
+			return cmp.Or(err, m.AsUser(annID).SaveFile(prepared, next.data))
 		})
 	}
 
-	snapshot := func() {
-		s.Must(s.activeMachine.Ctl(func(ctx context.Context, n *node.Node) error {
+	takeSnapshot := func() {
+		u.Must(u.activeMachine.Ctl(func(ctx context.Context, n *node.Node) error {
 			_, err := n.CreateSnapshot(ctx, top, "before", false)
 			return err
 		}))
-		p.currentDraft().snapshots["before"] = NewMode
+		f.currentDraft().snapshots["before"] = NewFileMode
 	}
-	for _, step := range pick(s.rng, []func(){prepare, snapshot}, []func(){snapshot, prepare}) {
+	for _, step := range pick(u.rng,
+		[]func(){prepareReplacement, takeSnapshot}, []func(){takeSnapshot, prepareReplacement}) {
 		step()
-		s.pause()
+		u.pause()
 	}
 
-	before := s.markMoment()
-	s.Logf("%s: %s put %v in place", name, how.name, next)
-	next.saved = s.runProgram(func(m Mount) error { return how.run(m.As(annID), name) })
-	p.save(next, swappedOut)
-	after := s.markMoment()
-	if s.rng.oneIn(2) {
-		s.flipMode(p)
-		s.pause()
+	before := u.markMoment()
+	u.Logf("%s: %s put %v in place", name, method.name, next)
+	next.saved = u.runProgram(func(m Mount) error { return method.run(m.AsUser(annID), name) })
+	f.save(next, swappedOut)
+	after := u.markMoment()
+	if u.rng.oneIn(2) {
+		u.flipMode(f)
+		u.pause()
 	}
 
-	target := pick(s.rng, p.path, path.Dir(p.path), top)
-	s.restoreAt(annID, target, after, p)
-	s.restoreAt(annID, target, before, p)
+	target := pick(u.rng, f.path, path.Dir(f.path), top)
+	u.restoreAt(annID, target, after, f)
+	u.restoreAt(annID, target, before, f)
 
-	mustCtl(s.activeMachine, func(ctx context.Context, n *node.Node) (admin.SnapshotsDeleted, error) {
+	mustCtl(u.activeMachine, func(ctx context.Context, n *node.Node) (admin.SnapshotsDeleted, error) {
 		return n.DeleteSnapshots(ctx, top, []string{"before"}, false)
 	})
 }
 
 // markMoment returns a time between two programs.
-func (s *undoFixture) markMoment() time.Time {
-	s.pause()
-	return s.moments[len(s.moments)-1]
+func (u *undoFixture) markMoment() time.Time {
+	u.pause()
+	return u.moments[len(u.moments)-1]
 }
 
-func (s *undoFixture) setMtime(p *trackedFile) {
-	s.Logf("%s: touch", p.path)
+func (u *undoFixture) setMtime(f *trackedFile) {
+	u.Logf("%s: touch", f.path)
 	now := time.Now()
-	s.touch(p, func(m Mount) error {
-		return m.setattr(p.path, meta.SetAttr{Mask: meta.SetMtime, Mtime: meta.Time(now.UnixNano())})
+	u.changeAttrs(f, func(m Mount) error {
+		return m.setattr(f.path, meta.SetAttr{Mask: meta.SetMtime, Mtime: meta.Time(now.UnixNano())})
 	})
-	p.currentDraft().stamp = cmp.Or(p.currentDraft().stamp, now)
+	f.currentDraft().explicitMtime = cmp.Or(f.currentDraft().explicitMtime, now)
 }
 
-func (s *undoFixture) setXattr(p *trackedFile) {
-	s.Logf("%s: setfattr", p.path)
-	s.touch(p, func(m Mount) error {
-		return m.withInode(p.path, func(ino meta.Ino) error {
-			defer m.d.attrs.drop(ino)
+func (u *undoFixture) setXattr(f *trackedFile) {
+	u.Logf("%s: setfattr", f.path)
+	u.changeAttrs(f, func(m Mount) error {
+		return m.withInode(f.path, func(ino meta.Ino) error {
+			defer m.daemon.attrs.drop(ino)
 			op := meta.SetXattr{Name: "user.tag", Value: []byte("red")}
 			return m.enterKernel().fs.Setxattr(m.ctx, m.caller(), ino, op)
 		})
@@ -128,37 +129,37 @@ func (s *undoFixture) setXattr(p *trackedFile) {
 }
 
 // whileLinked gives a file a further name for the time of a call.
-func (s *undoFixture) whileLinked(p *trackedFile, call func()) {
+func (u *undoFixture) whileLinked(f *trackedFile, call func()) {
 	link := "/link"
-	if p.shared {
+	if f.shared {
 		link = teamCopies + "/link"
 	}
 
-	s.Logf("%s: ln", p.path)
-	s.touch(p, func(m Mount) error { return m.Link(p.path, link) })
+	u.Logf("%s: ln", f.path)
+	u.changeAttrs(f, func(m Mount) error { return m.Link(f.path, link) })
 	call()
-	s.touch(p, func(m Mount) error { return m.Unlink(link) })
-	emptyTrash(s.activeMachine, link)
+	u.changeAttrs(f, func(m Mount) error { return m.Unlink(link) })
+	emptyTrash(u.activeMachine, link)
 }
 
-func (s *undoFixture) linkBriefly(p *trackedFile) { s.whileLinked(p, func() {}) }
+func (u *undoFixture) linkBriefly(f *trackedFile) { u.whileLinked(f, func() {}) }
 
 // copyAfterChange changes the attributes of a file, and asks for a copy of the time before. That must have its bytes.
-func (s *undoFixture) copyAfterChange(change func(*trackedFile)) {
-	p := s.pickExistingFile()
-	then := s.markMoment()
-	change(p)
-	s.pause()
+func (u *undoFixture) copyAfterChange(change func(*trackedFile)) {
+	f := u.pickExistingFile()
+	restoreTime := u.markMoment()
+	change(f)
+	u.pause()
 
-	to := s.newName("/copies/copy")
-	s.restore(p.owner, admin.VersionAsk{Path: admin.Path(p.path), At: then, To: admin.Path(to)})
+	to := u.newName("/copies/copy")
+	u.restore(f.owner, admin.VersionAsk{Path: admin.Path(f.path), At: restoreTime, To: admin.Path(to)})
 
-	st, data := s.statAndRead(to)
-	if st.Ino == 0 || !bytes.Equal(data, p.currentDraft().data) {
-		s.reportMismatch("%s has %s, but %s had %v", to, describeBytes(data), p.path, p.currentDraft())
+	st, data := u.statAndRead(to)
+	if st.Ino == 0 || !bytes.Equal(data, f.currentDraft().data) {
+		u.reportMismatch("%s has %s, but %s had %v", to, describeBytes(data), f.path, f.currentDraft())
 		return
 	}
-	s.checkReaders(p, to, data)
-	s.runProgram(func(m Mount) error { return m.Unlink(to) })
-	emptyTrash(s.activeMachine, to)
+	u.checkReaders(f, to, data)
+	u.runProgram(func(m Mount) error { return m.Unlink(to) })
+	emptyTrash(u.activeMachine, to)
 }

@@ -55,250 +55,253 @@ func TestEverySaveCanBeUndone(t *testing.T) {
 	}
 }
 
-func newUndoFixture(h *Home, d randomSource, capacity int64) *undoFixture {
+func newUndoFixture(h *Home, rng randomSource, capacity int64) *undoFixture {
 	h.Configure = func(c *node.Config) { c.SweepEvery = 10 * time.Second }
 	first := Hardware{Capacity: capacity, Link: serverHardware.Link}
-	second := Hardware{Capacity: pick(d, 0, capacity), Link: serverHardware.Link}
-	s := &undoFixture{scenario: newScenario(h, d, first, second), trackedFiles: []*trackedFile{
+	second := Hardware{Capacity: pick(rng, 0, capacity), Link: serverHardware.Link}
+	u := &undoFixture{scenario: newScenario(h, rng, first, second), trackedFiles: []*trackedFile{
 		{path: "/study/letter", owner: annID},
 		{path: "/study/list", owner: bobID},
 		{path: "/study/ann/diary", owner: annID, private: true},
 	}}
 
-	s.switchActiveMachine()
-	s.runProgram(func(m Mount) error {
+	u.switchActiveMachine()
+	u.runProgram(func(m Mount) error {
 		return cmp.Or(m.Mkdir("/study"), m.Chmod("/study", 0o777),
-			m.As(annID).Mkdir("/study/ann"), m.Chmod("/study/ann", 0o700))
+			m.AsUser(annID).Mkdir("/study/ann"), m.Chmod("/study/ann", 0o700))
 	})
-	s.addReadOnlyFolder()
-	s.addPayroll()
-	s.pause()
+	u.addReadOnlyFolder()
+	u.addPayroll()
+	u.pause()
 
 	for _, style := range saveStyles[:3] { // while the directory is new
-		s.save(s.trackedFiles[0], style)
-		s.pause()
+		u.save(u.trackedFiles[0], style)
+		u.pause()
 	}
-	return s
+	return u
 }
 
 // shuffledSteps has every kind of step, so that none depends on being drawn.
-func (s *undoFixture) shuffledSteps() (steps []func()) {
-	add := func(times int, some ...func()) { steps = append(steps, slices.Repeat(some, times)...) }
+func (u *undoFixture) shuffledSteps() (steps []func()) {
+	add := func(times int, newSteps ...func()) { steps = append(steps, slices.Repeat(newSteps, times)...) }
 
 	for _, style := range saveStyles {
-		add(5, func() { s.save(pick(s.rng, s.trackedFiles...), style) })
+		add(5, func() { u.save(pick(u.rng, u.trackedFiles...), style) })
 	}
-	for _, how := range swapMethods {
-		add(1, func() { s.swapAndRestore(how) })
+	for _, method := range swapMethods {
+		add(1, func() { u.swapAndRestore(method) })
 	}
-	for _, change := range []func(*trackedFile){s.flipMode, s.setMtime, s.setXattr, s.linkBriefly} {
-		add(2, func() { s.copyAfterChange(change) })
+	for _, change := range []func(*trackedFile){u.flipMode, u.setMtime, u.setXattr, u.linkBriefly} {
+		add(2, func() { u.copyAfterChange(change) })
 	}
 
-	add(3, s.renameFolder, s.hideOrPublish, s.restoreAsReader)
-	add(6, s.restoreByID, s.restoreFile, s.restoreFolder, s.chmod, s.switchActiveMachine)
-	add(4, s.remove, s.takeSnapshot)
-	add(2, s.dropSnapshot, s.restart, s.restoreInUse, func() { s.idle(settledAge) })
-	add(2, s.copyAnyFile, func() { s.removeBackup(pick(s.rng, s.trackedFiles...)) })
-	add(1, s.emptyTrashOfFile, s.autosave)
+	add(3, u.renameFolder, u.hideOrPublish, u.restoreAsReader)
+	add(6, u.restoreByID, u.restoreFile, u.restoreFolder, u.chmod, u.switchActiveMachine)
+	add(4, u.remove, u.takeSnapshot)
+	add(2, u.dropSnapshot, u.restart, u.restoreInUse, func() { u.idle(settledAge) })
+	add(2, u.copyAnyFile, func() { u.removeBackup(pick(u.rng, u.trackedFiles...)) })
+	add(1, u.emptyTrashOfFile, u.autosave)
 	add(1,
-		func() { s.editKeepingMtime(s.removeFile) },
-		func() { s.editKeepingMtime(func(p *trackedFile) { s.save(p, sedInPlace) }) })
-	add(1, func() { s.saveLikeBlender(2 * time.Second) }, func() { s.saveLikeBlender(settledAge + 2*time.Second) })
-	add(1, s.copyPayroll, s.copyPayrollFolder, s.renewPayrollFolder, s.restoreClosedMemo)
+		func() { u.editKeepingMtime(u.removeFile) },
+		func() { u.editKeepingMtime(func(f *trackedFile) { u.save(f, sedInPlace) }) })
+	add(1, func() { u.saveLikeBlender(2 * time.Second) }, func() { u.saveLikeBlender(settledAge + 2*time.Second) })
+	add(1, u.copyPayroll, u.copyPayrollFolder, u.renewPayrollFolder, u.restoreClosedMemo)
 
-	if s.members[0].Capacity == roomyCapacity {
-		add(1, s.overwriteBeyondCapacity, s.fillDrive, s.saveAmidTrash, s.overwriteTwice, s.failToSave)
+	if u.members[0].Capacity == roomyCapacity {
+		add(1, u.overwriteBeyondCapacity, u.fillDrive, u.saveAmidTrash, u.overwriteTwice, u.failToSave)
 	} else {
-		add(1, func() { s.idle(briefRetention + settledAge) })
+		add(1, func() { u.idle(briefRetention + settledAge) })
 	}
 
-	s.rng.Shuffle(len(steps), func(i, j int) { steps[i], steps[j] = steps[j], steps[i] })
+	u.rng.Shuffle(len(steps), func(i, j int) { steps[i], steps[j] = steps[j], steps[i] })
 	return steps
 }
 
-func (s *undoFixture) pause() {
-	half := pick(s.rng, time.Millisecond, 20*time.Millisecond, 600*time.Millisecond)
+func (u *undoFixture) pause() {
+	half := pick(u.rng, time.Millisecond, 20*time.Millisecond, 600*time.Millisecond)
 	time.Sleep(half)
-	s.moments = append(s.moments, time.Now())
+	u.moments = append(u.moments, time.Now())
 	time.Sleep(half)
 }
 
-func (s *undoFixture) idle(d time.Duration) {
-	s.Logf("%v pass", d)
+func (u *undoFixture) idle(d time.Duration) {
+	u.Logf("%v pass", d)
 	time.Sleep(d)
 }
 
-func (s *undoFixture) runProgram(calls func(Mount) error) timeSpan {
-	s.t.Helper()
-	began := time.Now()
-	s.Must(s.activeMachine.Use(calls))
-	return timeSpan{began, time.Now()}
+func (u *undoFixture) runProgram(calls func(Mount) error) timeSpan {
+	u.t.Helper()
+	start := time.Now()
+	u.Must(u.activeMachine.Use(calls))
+	return timeSpan{start, time.Now()}
 }
 
-// touch runs a program that changes only the attributes of p.
-func (s *undoFixture) touch(p *trackedFile, calls func(Mount) error) {
-	d := p.currentDraft()
-	d.touched = append(d.touched, s.runProgram(calls))
+// changeAttrs runs a program that changes only the attributes of p.
+func (u *undoFixture) changeAttrs(f *trackedFile, calls func(Mount) error) {
+	d := f.currentDraft()
+	d.touched = append(d.touched, u.runProgram(calls))
 }
 
-func (s *undoFixture) switchActiveMachine() {
-	s.activeMachine = pick(s.rng, s.members...)
-	s.Logf("programs run on %s", s.activeMachine)
+func (u *undoFixture) switchActiveMachine() {
+	u.activeMachine = pick(u.rng, u.members...)
+	u.Logf("programs run on %s", u.activeMachine)
 }
 
 // pickExistingFile draws a file, and creates it if it is gone.
-func (s *undoFixture) pickExistingFile() *trackedFile {
-	p := pick(s.rng, s.trackedFiles...)
-	if p.currentDraft() == nil {
-		s.save(p, firstSave)
-		s.pause()
+func (u *undoFixture) pickExistingFile() *trackedFile {
+	f := pick(u.rng, u.trackedFiles...)
+	if f.currentDraft() == nil {
+		u.save(f, firstSave)
+		u.pause()
 	}
-	return p
+	return f
 }
 
-func (s *undoFixture) save(p *trackedFile, how saveStyle) {
-	size := pick(s.rng, 20, 20, 3000, 3000, 70*kiB, 70*kiB, miB) // in the inode, in the log, stored, and cloned
-	next := &contentDraft{data: s.rng.bytes(size + s.rng.IntN(200)), mode: p.modeOfNextSave()}
-	if p.currentDraft() == nil {
-		how = firstSave
+func (u *undoFixture) save(f *trackedFile, style saveStyle) {
+	size := pick(u.rng, 20, 20, 3000, 3000, 70*kiB, 70*kiB, miB) // in the inode, in the log, stored, and cloned
+	next := &contentDraft{data: u.rng.bytes(size + u.rng.IntN(200)), mode: f.modeOfNextSave()}
+	if f.currentDraft() == nil {
+		style = firstSave
 	}
 
-	other := p
-	for _, q := range s.trackedFiles {
-		if q != p && q.currentDraft() != nil && (other == p || len(q.currentDraft().data) >= miB) {
-			other = q
+	other := f
+	for _, candidate := range u.trackedFiles {
+		if candidate != f && candidate.currentDraft() != nil &&
+			(other == f || len(candidate.currentDraft().data) >= miB) {
+			other = candidate
 		}
 	}
 
-	next.saved = s.runProgram(func(m Mount) error { return how.save(saveOperation{m.As(p.owner), p, next, other}) })
-	s.Logf("%s: %s saves %v", p.path, how.name, next)
-	p.save(next, how.fate)
+	next.saved = u.runProgram(func(m Mount) error {
+		return style.save(saveOperation{m.AsUser(f.owner), f, next, other})
+	})
+	u.Logf("%s: %s saves %v", f.path, style.name, next)
+	f.save(next, style.endKind)
 }
 
 // editKeepingMtime changes a file without a trace in its mtime, and returns to the time before that. In between, end
 // takes the file's name, which overwrites its ctime.
-func (s *undoFixture) editKeepingMtime(end func(*trackedFile)) {
-	p := s.pickExistingFile()
-	s.save(p, sedInPlace)
-	s.idle(time.Second)
+func (u *undoFixture) editKeepingMtime(displace func(*trackedFile)) {
+	f := u.pickExistingFile()
+	u.save(f, sedInPlace)
+	u.idle(time.Second)
 	before := time.Now()
-	s.pause()
+	u.pause()
 
-	s.save(p, tagEditorStyle)
-	s.pause()
-	end(p)
-	s.pause()
-	s.restoreAt(p.owner, p.path, before, p)
+	u.save(f, tagEditorStyle)
+	u.pause()
+	displace(f)
+	u.pause()
+	u.restoreAt(f.owner, f.path, before, f)
 }
 
-func (s *undoFixture) remove() { s.removeFile(s.pickExistingFile()) }
+func (u *undoFixture) remove() { u.removeFile(u.pickExistingFile()) }
 
-func (s *undoFixture) removeFile(p *trackedFile) {
-	s.Logf("%s: rm", p.path)
-	p.endDraft(unlinked, s.runProgram(func(m Mount) error { return m.Unlink(p.path) }))
+func (u *undoFixture) removeFile(f *trackedFile) {
+	u.Logf("%s: rm", f.path)
+	f.endDraft(unlinked, u.runProgram(func(m Mount) error { return m.Unlink(f.path) }))
 }
 
-func (s *undoFixture) chmod() { s.flipMode(s.pickExistingFile()) }
+func (u *undoFixture) chmod() { u.flipMode(u.pickExistingFile()) }
 
-func (s *undoFixture) flipMode(p *trackedFile) {
-	p.currentDraft().mode ^= 0o044
-	if p.shared {
-		p.currentDraft().mode |= 0o040
+func (u *undoFixture) flipMode(f *trackedFile) {
+	f.currentDraft().mode ^= 0o044
+	if f.shared {
+		f.currentDraft().mode |= 0o040
 	}
-	s.Logf("%s: chmod %o", p.path, p.currentDraft().mode)
-	s.touch(p, func(m Mount) error { return m.Chmod(p.path, p.currentDraft().mode) })
+	u.Logf("%s: chmod %o", f.path, f.currentDraft().mode)
+	u.changeAttrs(f, func(m Mount) error { return m.Chmod(f.path, f.currentDraft().mode) })
 }
 
 // emptyTrashOfFile empties the trash for a file.
-func (s *undoFixture) emptyTrashOfFile() {
-	p := s.pickExistingFile()
-	s.Logf("%s: trash empty", p.path)
-	emptyTrash(s.activeMachine, p.path)
-	emptyTrash(s.activeMachine, p.backupPath())
-	p.forgetTrash()
+func (u *undoFixture) emptyTrashOfFile() {
+	f := u.pickExistingFile()
+	u.Logf("%s: trash empty", f.path)
+	emptyTrash(u.activeMachine, f.path)
+	emptyTrash(u.activeMachine, f.backupPath())
+	f.forgetTrash()
 }
 
-func (s *undoFixture) takeSnapshot() {
-	name := fmt.Sprint("s", s.nameCounter.Add(1))
-	s.Logf("snapshot create %s", name)
-	s.Must(s.activeMachine.Ctl(func(ctx context.Context, n *node.Node) error {
+func (u *undoFixture) takeSnapshot() {
+	name := fmt.Sprint("s", u.nameCounter.Add(1))
+	u.Logf("snapshot create %s", name)
+	u.Must(u.activeMachine.Ctl(func(ctx context.Context, n *node.Node) error {
 		_, err := n.CreateSnapshot(ctx, "/study", name, false)
 		return err
 	}))
 
-	s.snapshotNames = append(s.snapshotNames, name)
-	for _, p := range s.trackedFiles {
-		if d := p.currentDraft(); d != nil {
-			d.snapshots[name] = p.modeOnPath(d.mode)
+	u.snapshotNames = append(u.snapshotNames, name)
+	for _, f := range u.trackedFiles {
+		if d := f.currentDraft(); d != nil {
+			d.snapshots[name] = f.modeOnPath(d.mode)
 		}
 	}
 }
 
-func (s *undoFixture) dropSnapshot() {
-	if len(s.snapshotNames) == 0 {
+func (u *undoFixture) dropSnapshot() {
+	if len(u.snapshotNames) == 0 {
 		return
 	}
 
-	i := s.rng.IntN(len(s.snapshotNames))
-	name := s.snapshotNames[i]
-	s.snapshotNames = slices.Delete(s.snapshotNames, i, i+1)
-	s.Logf("snapshot remove %s", name)
-	mustCtl(s.activeMachine, func(ctx context.Context, n *node.Node) (admin.SnapshotsDeleted, error) {
+	i := u.rng.IntN(len(u.snapshotNames))
+	name := u.snapshotNames[i]
+	u.snapshotNames = slices.Delete(u.snapshotNames, i, i+1)
+	u.Logf("snapshot remove %s", name)
+	mustCtl(u.activeMachine, func(ctx context.Context, n *node.Node) (admin.SnapshotsDeleted, error) {
 		return n.DeleteSnapshots(ctx, "/study", []string{name}, false)
 	})
 
-	for _, p := range s.trackedFiles {
-		for _, d := range p.drafts {
+	for _, f := range u.trackedFiles {
+		for _, d := range f.drafts {
 			delete(d.snapshots, name)
 		}
 	}
 }
 
-func (s *undoFixture) restart() {
-	m := pick(s.rng, s.members...)
-	pick(s.rng, m.Stop, m.Crash)()
+func (u *undoFixture) restart() {
+	m := pick(u.rng, u.members...)
+	pick(u.rng, m.Stop, m.Crash)()
 	m.Start()
-	s.awaitHealth()
+	u.awaitHealth()
 }
 
 // overwriteBeyondCapacity overwrites one file with more than the drive holds. No save may fail, and no removed file may
 // go for it.
-func (s *undoFixture) overwriteBeyondCapacity() {
+func (u *undoFixture) overwriteBeyondCapacity() {
 	const size = 2 * miB
-	s.Logf("versions fill the drive")
-	s.runProgram(func(m Mount) error { return m.SaveFile("/busy", nil) })
+	u.Logf("versions fill the drive")
+	u.runProgram(func(m Mount) error { return m.SaveFile("/busy", nil) })
 	for range roomyCapacity/size + 2 {
-		s.runProgram(func(m Mount) error {
+		u.runProgram(func(m Mount) error {
 			return m.overwrite("/busy", func(f File) error { return f.WriteAt(make([]byte, size), 0) })
 		})
 	}
 
-	for _, p := range s.trackedFiles {
-		p.allowEviction(truncated, renamedOver, movedAside)
+	for _, file := range u.trackedFiles {
+		file.allowEviction(truncated, renamedOver, movedAside)
 	}
-	s.makeRoom("/busy")
+	u.makeRoom("/busy")
 }
 
 // fillDrive takes all room from the trash, and restores on the full drive.
-func (s *undoFixture) fillDrive() {
-	s.Logf("a film fills the drive")
-	writeUntilFull(s.activeMachine)
-	s.idle(15 * time.Second) // no write waits any more
-	for _, p := range s.trackedFiles {
-		p.allowEviction(trashEnds...)
+func (u *undoFixture) fillDrive() {
+	u.Logf("a film fills the drive")
+	writeUntilFull(u.activeMachine)
+	u.idle(15 * time.Second) // no write waits any more
+	for _, f := range u.trackedFiles {
+		f.allowEviction(trashEnds...)
 	}
 
-	s.checkTrackedFiles()
-	s.restoreByID()
-	s.checkTrackedFiles()
-	s.makeRoom("/film")
+	u.checkTrackedFiles()
+	u.restoreByID()
+	u.checkTrackedFiles()
+	u.makeRoom("/film")
 }
 
-func (s *undoFixture) makeRoom(paths ...string) {
+func (u *undoFixture) makeRoom(paths ...string) {
 	for _, path := range paths {
-		s.runProgram(func(m Mount) error { return m.Unlink(path) })
-		emptyTrash(s.activeMachine, path)
+		u.runProgram(func(m Mount) error { return m.Unlink(path) })
+		emptyTrash(u.activeMachine, path)
 	}
-	s.idle(10 * time.Second)
+	u.idle(10 * time.Second)
 }

@@ -49,26 +49,26 @@ func TestQueueCoalescesChangesOfOneInode(t *testing.T) {
 func TestQueueRemembersALookupUntilTheLastEventOfItsName(t *testing.T) {
 	q := NewQueue()
 	entry := meta.NameInDir{Dir: meta.Root, Name: "f"}
-	expect := func(wantWaits, wantSeen bool) {
+	expectPending := func(wantPending, wantSeen bool) {
 		t.Helper()
-		if waits, seen := q.IsNamePending(entry); waits != wantWaits || seen != wantSeen {
-			t.Errorf("waits: %v, seen: %v", waits, seen)
+		if pending, seen := q.IsNamePending(entry); pending != wantPending || seen != wantSeen {
+			t.Errorf("waits: %v, seen: %v", pending, seen)
 		}
 	}
 
 	q.startAccepting(false)
 	q.NoteLookup(entry)
 	q.Add(&meta.Change{Events: []meta.FileChangeEvent{{Kind: meta.EventRemove, Ino: 7, From: entry}}})
-	expect(true, false)
+	expectPending(true, false)
 
 	q.NoteLookup(entry)
 	q.Add(&meta.Change{Events: []meta.FileChangeEvent{{Kind: meta.EventCreate, Ino: 8, To: entry}}})
 	for _, e := range q.events {
-		expect(true, true)
+		expectPending(true, true)
 		q.finish(e, e.latest)
 	}
 
-	expect(false, false)
+	expectPending(false, false)
 	if len(q.names)+len(q.nameEventCounts) > 0 {
 		t.Errorf("left: %v, %v", q.names, q.nameEventCounts)
 	}
@@ -76,7 +76,7 @@ func TestQueueRemembersALookupUntilTheLastEventOfItsName(t *testing.T) {
 
 func TestQueueReportsEachLossOnce(t *testing.T) {
 	q := NewQueue()
-	expect := func(want int, wantLost bool) {
+	expectEvents := func(want int, wantLost bool) {
 		t.Helper()
 		if events, lost := q.pendingEvents(); len(events) != want || lost != wantLost {
 			t.Errorf("%d events, lost: %v", len(events), lost)
@@ -85,17 +85,17 @@ func TestQueueReportsEachLossOnce(t *testing.T) {
 
 	q.Add(newWriteChange(1, 1, 1))
 	q.NoteLoss()
-	expect(0, false)
+	expectEvents(0, false)
 	q.startAccepting(true)
-	expect(0, true)
+	expectEvents(0, true)
 
 	for ino := range meta.Ino(queueMax) {
 		q.Add(newWriteChange(ino, 1, 1))
 	}
 	q.Add(newWriteChange(1, 2, 1))
-	expect(queueMax, false)
+	expectEvents(queueMax, false)
 
 	q.Add(newWriteChange(queueMax, 3, 1))
-	expect(queueMax, true)
-	expect(queueMax, false)
+	expectEvents(queueMax, true)
+	expectEvents(queueMax, false)
 }

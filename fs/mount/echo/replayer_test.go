@@ -111,12 +111,12 @@ func (r *replayFixture) Repeat(_ context.Context, s Step) error {
 	time.Sleep(cost)
 	defer r.lock()()
 
-	calls := map[CallKind]string{Create: "create", Remove: "remove", Move: "move", Touch: "touch", Close: "close"}
+	callNames := map[CallKind]string{Create: "create", Remove: "remove", Move: "move", Touch: "touch", Close: "close"}
 	if s.To.Name == "passing" {
 		return Outdated
 	}
 	if r.refusals[s.Call] == nil {
-		r.steps = append(r.steps, calls[s.Call]+" "+strings.TrimSpace(s.From.Name+" "+s.To.Name))
+		r.steps = append(r.steps, callNames[s.Call]+" "+strings.TrimSpace(s.From.Name+" "+s.To.Name))
 	}
 	return r.refusals[s.Call]
 }
@@ -183,7 +183,7 @@ func TestWatchSearchesStayWithinTimeBudget(t *testing.T) {
 		r.watched = nil
 		r.searchCost = 20 * time.Millisecond
 
-		began := time.Now()
+		start := time.Now()
 		for i := range 500 {
 			if err := r.Mkdir(fmt.Sprint(i)); err != nil {
 				t.Fatal(err)
@@ -192,7 +192,7 @@ func TestWatchSearchesStayWithinTimeBudget(t *testing.T) {
 		}
 
 		used := time.Duration(r.searches-1) * r.searchCost
-		share := time.Since(began) / searchTimeDivisor
+		share := time.Since(start) / searchTimeDivisor
 		if used < share || used > share+searchBurst {
 			t.Errorf("searches took %v, and their share is %v", used, share)
 		}
@@ -213,10 +213,10 @@ func TestEventFloodIsThrottledAndReplayedLater(t *testing.T) {
 			}
 		}
 
-		during := len(r.steps)
+		stepsDuringFlood := len(r.steps)
 		r.wait(floodWindow + events*r.stepCost)
-		if during == 0 || during > 2*chunkSize || len(r.steps) != events {
-			t.Errorf("%d steps during the flood, and %d after it", during, len(r.steps))
+		if stepsDuringFlood == 0 || stepsDuringFlood > 2*chunkSize || len(r.steps) != events {
+			t.Errorf("%d steps during the flood, and %d after it", stepsDuringFlood, len(r.steps))
 		}
 	})
 }
@@ -328,8 +328,8 @@ func (r *replayFixture) expectGaps(want uint64) {
 
 func TestEventsWaitForABusyDirectory(t *testing.T) {
 	runWithReplayer(t, func(r *replayFixture) {
-		busy := map[CallKind]error{Create: Busy, Move: Busy}
-		r.refusals = busy
+		busyRefusals := map[CallKind]error{Create: Busy, Move: Busy}
+		r.refusals = busyRefusals
 		err := r.Mkdir("a")
 		r.wait(gapTimeout / 2)
 		r.refusals = nil
@@ -337,7 +337,7 @@ func TestEventsWaitForABusyDirectory(t *testing.T) {
 		r.expectGaps(0)
 
 		for wait, want := range map[time.Duration]string{0: "move a b", busyTimeout: ""} {
-			r.refusals = busy
+			r.refusals = busyRefusals
 			r.expectSteps("touch ., touch b", r.Rename("a", "b"))
 			r.wait(wait)
 			r.refusals = nil

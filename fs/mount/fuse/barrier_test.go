@@ -28,17 +28,17 @@ type blockingLookupDriver struct {
 	arrived, proceed chan struct{}
 }
 
-func (s blockingLookupDriver) Hold(exclusive bool, dirs ...meta.Ino) func() {
-	end := s.Driver.Hold(exclusive, dirs...)
-	clock.Wake(s.arrived)
-	<-s.proceed
-	return end
+func (d blockingLookupDriver) Hold(exclusive bool, dirs ...meta.Ino) func() {
+	release := d.Driver.Hold(exclusive, dirs...)
+	clock.Wake(d.arrived)
+	<-d.proceed
+	return release
 }
 
 // The kernel enters the names of a listing only after a look-up of the first one. The lease is lost in between.
 func TestListingAcrossLeaseLossLeavesNoStaleNames(t *testing.T) {
 	mounttest.NeedFUSE(t)
-	for _, old := range []bool{false, true} {
+	for _, noExpiry := range []bool{false, true} {
 		ctx, cancel := context.WithCancel(t.Context())
 		var running sync.WaitGroup
 		defer running.Wait()
@@ -65,11 +65,11 @@ func TestListingAcrossLeaseLossLeavesNoStaleNames(t *testing.T) {
 			Rejoin: func() { clock.Wake(rejoined) },
 			Now:    clock.Boot,
 		}), make(chan struct{}, 1), make(chan struct{})}
-		proceed := sync.OnceFunc(func() { close(driver.proceed) })
-		defer proceed()
+		unblockLookup := sync.OnceFunc(func() { close(driver.proceed) })
+		defer unblockLookup()
 		fs := d.BareOn(d.Meta, d.Blocks, driver, vfs.Options{})
 
-		s, err := Mount(ctx, t.TempDir(), fs, Options{NoExpiry: old})
+		s, err := Mount(ctx, t.TempDir(), fs, Options{NoExpiry: noExpiry})
 		must(err)
 		driver.Attach(s, s.CanExpire(), nil)
 		driver.SetLease(clock.Boot() + time.Hour)
@@ -83,18 +83,20 @@ func TestListingAcrossLeaseLossLeavesNoStaleNames(t *testing.T) {
 		must(err)
 		defer unix.Close(dir)
 		programs.Go(func() { _, _ = unix.Getdents(dir, make([]byte, 4096)) })
-		waitUntil(t, "the listing", func() bool { return (&listingFixture{s: s}).countRequests("readdirplus") > 0 })
+		waitUntil(t, "the listing", func() bool {
+			return (&listingFixture{server: s}).countRequests("readdirplus") > 0
+		})
 
 		driver.SetLease(0)
 		<-rejoined
 		must(d.FS.Unlink(ctx, meta.Root, names[1].Name))
 		driver.SetLease(clock.Boot() + time.Hour)
-		proceed()
+		unblockLookup()
 		programs.Wait()
 
 		if fd, err := unix.Openat(dir, names[1].Name, unix.O_PATH|unix.O_CLOEXEC, 0); err != unix.ENOENT {
 			unix.Close(fd)
-			t.Errorf("without expiry %v: the open of a removed name returned %v", old, err)
+			t.Errorf("without expiry %v: the open of a removed name returned %v", noExpiry, err)
 		}
 	}
 }
@@ -106,14 +108,14 @@ type blockingReadDriver struct {
 	arrived, proceed chan struct{}
 }
 
-func (s blockingReadDriver) Read(
+func (d blockingReadDriver) Read(
 	ctx context.Context, o coherence.CachedObject, fn func(meta.View) error,
 ) (time.Duration, error) {
-	if o == coherence.Bytes(s.file) {
-		clock.Wake(s.arrived)
-		<-s.proceed
+	if o == coherence.Bytes(d.file) {
+		clock.Wake(d.arrived)
+		<-d.proceed
 	}
-	return s.Driver.Read(ctx, o, fn)
+	return d.Driver.Read(ctx, o, fn)
 }
 
 // A reply with a new mtime makes the kernel wait for a page that a read has locked. The lease is lost meanwhile.
@@ -133,7 +135,7 @@ func TestReplyDelayedByLockedPageLeavesNoStaleNames(t *testing.T) {
 
 // checkRequestBehindLockedPage reads a file by its first name, and calls ask with its second name, which it then
 // removes.
-func checkRequestBehindLockedPage(t *testing.T, opts Options, ask func(dir int, name string)) {
+func checkRequestBehindLockedPage(t *testing.T, opts Options, sendRequest func(dir int, name string)) {
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup
 	defer running.Wait()
@@ -175,8 +177,8 @@ func checkRequestBehindLockedPage(t *testing.T, opts Options, ask func(dir int, 
 	file, err := unix.Openat(dir, names[0].Name, unix.O_CLOEXEC, 0)
 	must(err)
 	defer unix.Close(file)
-	proceed := sync.OnceFunc(func() { close(driver.proceed) })
-	defer proceed()
+	unblockRead := sync.OnceFunc(func() { close(driver.proceed) })
+	defer unblockRead()
 
 	var programs sync.WaitGroup
 	programs.Go(func() { _, _ = unix.Read(file, make([]byte, 1)) })
@@ -186,7 +188,7 @@ func checkRequestBehindLockedPage(t *testing.T, opts Options, ask func(dir int, 
 	must(err)
 	var answered atomic.Bool
 	programs.Go(func() {
-		ask(dir, names[1].Name)
+		sendRequest(dir, names[1].Name)
 		answered.Store(true)
 	})
 
@@ -201,7 +203,7 @@ func checkRequestBehindLockedPage(t *testing.T, opts Options, ask func(dir int, 
 	must(d.FS.Unlink(ctx, meta.Root, names[1].Name))
 	driver.SetLease(clock.Boot() + time.Hour)
 	must(unix.Fstat(dir, new(unix.Stat_t))) // waits at the gate
-	proceed()
+	unblockRead()
 	programs.Wait()
 
 	if fd, err := unix.Openat(dir, names[1].Name, unix.O_PATH|unix.O_CLOEXEC, 0); err != unix.ENOENT {

@@ -21,17 +21,17 @@ import (
 )
 
 func TestDyingThreadIsDetectedFromProcStatus(t *testing.T) {
-	const lives = "Name:\tcp\nState:\tD (disk sleep)\nPPid:\t77\nKthread:\t0\n" +
+	const statusFormat = "Name:\tcp\nState:\tD (disk sleep)\nPPid:\t77\nKthread:\t0\n" +
 		"VmSize:\t 12 kB\nSigPnd:\t%s\nShdPnd:\t%s\n"
 	const none, kill, interrupt = "0000000000000000", "0000000000000100", "0000000000000002"
 	for _, c := range []struct {
 		text           string
 		killed, ending bool
 	}{
-		{fmt.Sprintf(lives, none, none), false, false},
-		{fmt.Sprintf(lives, kill, none), true, false},
-		{fmt.Sprintf(lives, none, kill), true, false},
-		{fmt.Sprintf(lives, interrupt, interrupt), false, false}, // the program has a handler
+		{fmt.Sprintf(statusFormat, none, none), false, false},
+		{fmt.Sprintf(statusFormat, kill, none), true, false},
+		{fmt.Sprintf(statusFormat, none, kill), true, false},
+		{fmt.Sprintf(statusFormat, interrupt, interrupt), false, false}, // the program has a handler
 		{"Name:\tcp\nPPid:\t77\nSigPnd:\t" + none + "\n", false, true},
 		{"Name:\tnfsd\nPPid:\t2\nSigPnd:\t" + none + "\n", false, false},
 		{"Name:\tnfsd\nPPid:\t77\nKthread:\t1\nSigPnd:\t" + none + "\n", false, false},
@@ -49,74 +49,74 @@ func TestDyingThreadIsDetectedFromProcStatus(t *testing.T) {
 
 // Contexts derived from a call end with it. An answered call leaves nothing behind.
 func TestRequestContextCancelsChildrenAndUnregisters(t *testing.T) {
-	r := newRawFS(nil)
-	c := r.newRequestCtx(&fuse.InHeader{Caller: fuse.Caller{Pid: 1}})
-	if c.Err() != nil || len(r.waitingRequests.all()) != 0 {
+	raw := newRawFS(nil)
+	requestCtx := raw.newRequestCtx(&fuse.InHeader{Caller: fuse.Caller{Pid: 1}})
+	if requestCtx.Err() != nil || len(raw.waitingRequests.all()) != 0 {
 		t.Error("a call is recorded although no caller waits")
 	}
 
-	derived, cancel := context.WithTimeout(c, time.Hour)
+	derived, cancel := context.WithTimeout(requestCtx, time.Hour)
 	defer cancel()
-	if len(r.waitingRequests.all()) != 1 {
+	if len(raw.waitingRequests.all()) != 1 {
 		t.Error("a call with a waiting caller is not recorded")
 	}
 
-	c.stop()
+	requestCtx.stop()
 	<-derived.Done()
-	if c.Err() != context.Canceled {
-		t.Error(c.Err())
+	if requestCtx.Err() != context.Canceled {
+		t.Error(requestCtx.Err())
 	}
 
-	c.end()
-	if len(r.waitingRequests.all()) != 0 {
+	requestCtx.end()
+	if len(raw.waitingRequests.all()) != 0 {
 		t.Error("an answered call is still recorded")
 	}
 }
 
 // Ctrl-C ends a program whose request waits for ever. A signal with a handler does not make the call fail.
 func TestSIGINTEndsWaitingProgramUnlessHandled(t *testing.T) {
-	asked, answer := make(chan struct{}, 1), make(chan struct{})
-	release := sync.OnceFunc(func() { close(answer) })
-	defer release()
+	writeStarted, writeAllowed := make(chan struct{}, 1), make(chan struct{})
+	releaseWrites := sync.OnceFunc(func() { close(writeAllowed) })
+	defer releaseWrites()
 	s, _ := mountDriveWith(t, Options{}, func(d *fstest.Drive) {
 		d.Blocks.OnWrite = func([]byte) error {
 			select {
-			case asked <- struct{}{}:
+			case writeStarted <- struct{}{}:
 			default:
 			}
-			<-answer
+			<-writeAllowed
 			return nil
 		}
 	})
 
 	// Its write waits when it closes the file.
-	start := func(script string) (*exec.Cmd, chan error) {
+	startWriter := func(script string) (*exec.Cmd, chan error) {
 		cmd := exec.Command("sh", "-c", script, "sh", filepath.Join(s.Point(), "f"))
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
 		}
-		ended := make(chan error, 1)
-		go func() { ended <- cmd.Wait() }()
-		return cmd, ended
+		exited := make(chan error, 1)
+		go func() { exited <- cmd.Wait() }()
+		return cmd, exited
 	}
 
-	killed, ended := start(`exec cp /proc/self/stat "$1"`)
-	<-asked
-	killed.Process.Signal(syscall.SIGINT)
-	<-ended
-	if st := killed.ProcessState.Sys().(syscall.WaitStatus); !st.Signaled() {
-		t.Errorf("interrupted: %v", killed.ProcessState)
+	plainWriter, exited := startWriter(`exec cp /proc/self/stat "$1"`)
+	<-writeStarted
+	plainWriter.Process.Signal(syscall.SIGINT)
+	<-exited
+	if st := plainWriter.ProcessState.Sys().(syscall.WaitStatus); !st.Signaled() {
+		t.Errorf("interrupted: %v", plainWriter.ProcessState)
 	}
 
-	waits, ended := start(`trap : INT; echo hello >"$1"x`)
-	<-asked
-	waits.Process.Signal(syscall.SIGINT)
-	if !stillWaitsForReply(t, s, waits.Process.Pid) {
+	trappingWriter, exited := startWriter(`trap : INT; echo hello >"$1"x`)
+	<-writeStarted
+	trappingWriter.Process.Signal(syscall.SIGINT)
+	if !stillWaitsForReply(t, s, trappingWriter.Process.Pid) {
 		t.Error("with a handler: close returned before the bytes were written")
 	}
 
-	release()
-	if err := <-ended; err != nil {
+	releaseWrites()
+	if err := <-exited; err != nil {
 		t.Errorf("with a handler: %v", err)
 	}
 	if got, err := os.ReadFile(filepath.Join(s.Point(), "fx")); err != nil || string(got) != "hello\n" {
@@ -127,39 +127,39 @@ func TestSIGINTEndsWaitingProgramUnlessHandled(t *testing.T) {
 // A program that exits without closing its file waits for its bytes, as it would in close(2). A killed program does not
 // wait.
 func TestExitWaitsForWrittenFiles(t *testing.T) {
-	asked, answer := make(chan struct{}, 2), make(chan struct{})
-	release := sync.OnceFunc(func() { close(answer) })
-	defer release()
+	writeStarted, writeAllowed := make(chan struct{}, 2), make(chan struct{})
+	releaseWrites := sync.OnceFunc(func() { close(writeAllowed) })
+	defer releaseWrites()
 	s, _ := mountDriveWith(t, Options{}, func(d *fstest.Drive) {
 		d.Blocks.OnWrite = func([]byte) error {
-			asked <- struct{}{}
-			<-answer
+			writeStarted <- struct{}{}
+			<-writeAllowed
 			return nil
 		}
 	})
 
-	start := func(name, last string) chan error {
-		cmd := exec.Command("sh", "-c", `exec >"$1"; echo hello; `+last, "sh", filepath.Join(s.Point(), name))
+	startWriter := func(name, lastCommand string) chan error {
+		cmd := exec.Command("sh", "-c", `exec >"$1"; echo hello; `+lastCommand, "sh", filepath.Join(s.Point(), name))
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
 		}
-		ended := make(chan error, 1)
-		go func() { ended <- cmd.Wait() }()
-		<-asked
-		return ended
+		exited := make(chan error, 1)
+		go func() { exited <- cmd.Wait() }()
+		<-writeStarted
+		return exited
 	}
 
-	if err := <-start("killed", "kill -9 $$"); err == nil {
+	if err := <-startWriter("killed", "kill -9 $$"); err == nil {
 		t.Error("the killed program reported success")
 	}
 
-	ended := start("done", "")
+	exited := startWriter("done", "")
 	select {
-	case err := <-ended:
+	case err := <-exited:
 		t.Errorf("the program ended (%v) before its bytes were written", err)
 	case <-time.After(4 * dyingPollInterval): // long enough for some checks
-		release()
-		if err := <-ended; err != nil {
+		releaseWrites()
+		if err := <-exited; err != nil {
 			t.Error(err)
 		}
 	}
@@ -169,13 +169,13 @@ func TestExitWaitsForWrittenFiles(t *testing.T) {
 // After a signal the process waits for nothing else, and the kernel sends INTERRUPT before other requests.
 func stillWaitsForReply(t *testing.T, s *Server, pid int) bool {
 	t.Helper()
-	processState := func() (yes, gone bool) {
+	processState := func() (waiting, exited bool) {
 		text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 		return strings.Contains(string(text), "State:\tD"), err != nil || strings.Contains(string(text), "State:\tZ")
 	}
 
-	for yes, gone := processState(); !yes; yes, gone = processState() {
-		if gone {
+	for waiting, exited := processState(); !waiting; waiting, exited = processState() {
+		if exited {
 			return false
 		}
 	}
@@ -186,6 +186,6 @@ func stillWaitsForReply(t *testing.T, s *Server, pid int) bool {
 			t.Fatal(err)
 		}
 	}
-	yes, _ := processState()
-	return yes
+	waiting, _ := processState()
+	return waiting
 }

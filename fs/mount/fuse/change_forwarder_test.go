@@ -9,7 +9,7 @@ import (
 )
 
 // changeForwarder passes applied changes on to the file system of a drive.
-type changeForwarder struct{ d *fstest.Drive }
+type changeForwarder struct{ drive *fstest.Drive }
 
-func (h changeForwarder) Applied(a state.AppliedEntry) { h.d.FS.Applied(meta.ChangeOf(a)) }
-func (h changeForwarder) Reset(uint64)                 { h.d.FS.Reset() }
+func (f changeForwarder) Applied(a state.AppliedEntry) { f.drive.FS.Applied(meta.ChangeOf(a)) }
+func (f changeForwarder) Reset(uint64)                 { f.drive.FS.Reset() }

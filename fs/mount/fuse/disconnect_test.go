@@ -31,8 +31,8 @@ func TestDisconnectedMountStaysInPlace(t *testing.T) {
 		}
 
 		ctx, cancel := context.WithCancel(context.Background())
-		ended := make(chan error, 1)
-		go func() { ended <- s.Run(ctx) }()
+		runResult := make(chan error, 1)
+		go func() { runResult <- s.Run(ctx) }()
 		if _, err := os.Stat(point); err != nil {
 			t.Error(err)
 		}
@@ -41,14 +41,14 @@ func TestDisconnectedMountStaysInPlace(t *testing.T) {
 			t.Error(err)
 		}
 		cancel()
-		if err := <-ended; err != nil {
+		if err := <-runResult; err != nil {
 			t.Error(err)
 		}
 
 		err = os.WriteFile(filepath.Join(point, "beneath"), nil, 0o644)
-		at, _ := mount.TopMountAt(point)
-		if at == nil || (!errors.Is(err, unix.ENOTCONN) && !errors.Is(err, unix.ECONNABORTED)) {
-			t.Fatalf("mounted: %v; a write there: %v", at != nil, err)
+		topMount, _ := mount.TopMountAt(point)
+		if topMount == nil || (!errors.Is(err, unix.ENOTCONN) && !errors.Is(err, unix.ECONNABORTED)) {
+			t.Fatalf("mounted: %v; a write there: %v", topMount != nil, err)
 		}
 		if err := mount.Detach(point, true); err != nil {
 			t.Fatal(err)

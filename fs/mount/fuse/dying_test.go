@@ -24,22 +24,22 @@ import (
 )
 
 const (
-	dyingVar     = "DYING_DAEMON"
-	oldKernelVar = "DYING_ON_OLD_KERNEL"
+	dyingDaemonEnv = "DYING_DAEMON"
+	oldKernelEnv   = "DYING_ON_OLD_KERNEL"
 )
 
 // hangingCreateStore is metadata that never creates anything.
 type hangingCreateStore struct {
 	meta.Store
-	asked chan struct{}
+	createStarted chan struct{}
 }
 
-func (d hangingCreateStore) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
+func (s hangingCreateStore) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 	if _, ok := op.(meta.Create); ok {
-		close(d.asked)
+		close(s.createStarted)
 		<-ctx.Done()
 	}
-	return d.Store.Apply(ctx, op)
+	return s.Store.Apply(ctx, op)
 }
 
 // runDeadlockingDaemon serves a drive at point. When a request creates a directory there, the daemon makes the kernel
@@ -54,13 +54,13 @@ func runDeadlockingDaemon(point string) error {
 		vfs.Options{Session: m.Session()})
 
 	s, err := Mount(context.Background(), point, fs,
-		Options{Guard: []string{"/proc/self/exe", guardArg}, NoExpiry: os.Getenv(oldKernelVar) == "true"})
+		Options{Guard: []string{"/proc/self/exe", guardArg}, NoExpiry: os.Getenv(oldKernelEnv) == "true"})
 	if err != nil {
 		return err
 	}
 
 	go func() {
-		<-store.asked
+		<-store.createStarted
 		_ = s.InvalEntry(meta.Root, "name")
 	}()
 	return s.Run(context.Background())
@@ -69,8 +69,8 @@ func runDeadlockingDaemon(point string) error {
 // isStuckInInvalidation reports whether a thread of the process waits for a lock in the kernel to drop a name.
 func isStuckInInvalidation(pid int) bool {
 	tasks, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/wchan", pid))
-	for _, t := range tasks {
-		if at, err := os.ReadFile(t); err == nil && string(at) == "fuse_reverse_inval_entry" {
+	for _, task := range tasks {
+		if waitChannel, err := os.ReadFile(task); err == nil && string(waitChannel) == "fuse_reverse_inval_entry" {
 			return true
 		}
 	}
@@ -85,30 +85,31 @@ func TestKilledDaemonExitsDespiteKernelDeadlock(t *testing.T) {
 	t.Run("old kernel", func(t *testing.T) { killStuckDaemon(t, true) })
 }
 
-func killStuckDaemon(t *testing.T, old bool) {
+func killStuckDaemon(t *testing.T, oldKernel bool) {
 	skipUnlessAbortable(t)
 	point := t.TempDir()
 	cmd := exec.Command(os.Args[0])
-	cmd.Env = append(os.Environ(), dyingVar+"="+point, fmt.Sprintf("%s=%v", oldKernelVar, old), "TMPDIR="+t.TempDir())
+	cmd.Env = append(os.Environ(), dyingDaemonEnv+"="+point, fmt.Sprintf("%s=%v", oldKernelEnv, oldKernel),
+		"TMPDIR="+t.TempDir())
 	cmd.Stderr = os.Stderr
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
 
-	ended := make(chan error, 1)
-	go func() { ended <- cmd.Wait() }()
+	daemonExited := make(chan error, 1)
+	go func() { daemonExited <- cmd.Wait() }()
 	t.Cleanup(func() {
 		if err := mount.Detach(point, true); err != nil {
 			t.Error(err)
 		}
 	})
 
-	for at, _ := mount.TopMountAt(point); at == nil; at, _ = mount.TopMountAt(point) {
+	for topMount, _ := mount.TopMountAt(point); topMount == nil; topMount, _ = mount.TopMountAt(point) {
 		time.Sleep(time.Millisecond)
 	}
 
-	made := make(chan error, 1)
-	go func() { made <- exec.Command("mkdir", filepath.Join(point, "d")).Run() }()
+	mkdirResult := make(chan error, 1)
+	go func() { mkdirResult <- exec.Command("mkdir", filepath.Join(point, "d")).Run() }()
 	for !isStuckInInvalidation(cmd.Process.Pid) {
 		time.Sleep(time.Millisecond)
 	}
@@ -117,15 +118,15 @@ func killStuckDaemon(t *testing.T, old bool) {
 		t.Fatal(err)
 	}
 
-	late := time.After(30 * time.Second)
+	timeout := time.After(30 * time.Second)
 	for range 2 {
 		select {
-		case <-ended:
-		case err := <-made:
+		case <-daemonExited:
+		case err := <-mkdirResult:
 			if err == nil {
 				t.Error("mkdir succeeded without a daemon")
 			}
-		case <-late:
+		case <-timeout:
 			t.Fatal("the killed daemon does not end")
 		}
 	}

@@ -28,24 +28,24 @@ import (
 	"dfs/net/testenv"
 )
 
-// daemonPlanVar has the daemonPlan of a process that is a daemon.
-const daemonPlanVar = "ECHO_LIFE"
+// daemonPlanEnv has the daemonPlan of a process that is a daemon.
+const daemonPlanEnv = "ECHO_LIFE"
 
 // daemonPlan is the plan of one daemon. It outlives the dfs-echo of the last daemon, and then ends within a step.
 type daemonPlan struct {
-	Point  string
-	Call   int    // in echoCalls
-	Orphan uint32 // the thread of that dfs-echo; 0: the mount is new
-	On     bool   // the setting; this daemon then repeats calls while the orphan does
-	End    string // "": it unmounts instead
-	At     int32  // the request of the step, from 1; 0: before the first
+	Point        string
+	Call         int    // in echoCalls
+	OrphanThread uint32 // the thread of that dfs-echo; 0: the mount is new
+	EchoEnabled  bool   // the setting; this daemon then repeats calls while the orphan does
+	End          string // "": it unmounts instead
+	AtRequest    int32  // the request of the step, from 1; 0: before the first
 }
 
 // The ways in which a daemon ends.
 const (
-	killedBefore = "killed before the reply"
-	killedAfter  = "killed after the reply" // the next request stays unread
-	reloaded     = "reloaded"               // that begins before the reply, and leaves the next request unread
+	killedBeforeReply = "killed before the reply"
+	killedAfterReply  = "killed after the reply" // the next request stays unread
+	reloaded          = "reloaded"               // that begins before the reply, and leaves the next request unread
 )
 
 // Lines that a daemon prints.
@@ -58,7 +58,7 @@ const (
 // Rule 1.
 func TestEchoChangesNothingWhenItsDaemonEnds(t *testing.T) {
 	var plan daemonPlan
-	if json.Unmarshal([]byte(os.Getenv(daemonPlanVar)), &plan) == nil {
+	if json.Unmarshal([]byte(os.Getenv(daemonPlanEnv)), &plan) == nil {
 		plan.runDaemon(newEchoRig(t))
 		return
 	}
@@ -80,16 +80,20 @@ func endDaemonAtEachRequest(t *testing.T, call int) {
 	defer h.Drop()
 
 	for _, round := range []daemonPlan{
-		{End: killedBefore, At: 1}, {End: killedAfter}, {End: killedAfter, On: true}, {End: reloaded},
+		{End: killedBeforeReply, AtRequest: 1},
+		{End: killedAfterReply},
+		{End: killedAfterReply, EchoEnabled: true},
+		{End: reloaded},
 	} {
 		var out string
-		for plan.End, plan.On, plan.At = round.End, round.On, round.At; !strings.Contains(out, pastEndLine); plan.At++ {
+		for plan.End, plan.EchoEnabled, plan.AtRequest =
+			round.End, round.EchoEnabled, round.AtRequest; !strings.Contains(out, pastEndLine); plan.AtRequest++ {
 			out += plan.spawnDaemon(t, h)
 			if plan.End != reloaded && h.Format() == ledger.Format {
 				t.Fatal("0.4.0 would take the mount over")
 			}
 		}
-		if plan.End == killedAfter &&
+		if plan.End == killedAfterReply &&
 			!strings.Contains(out, fmt.Sprintf(orphanRequestLine, echoCalls[call].opcode)) {
 			t.Errorf("no daemon has inherited the change:\n%s", out)
 		}
@@ -100,89 +104,90 @@ func endDaemonAtEachRequest(t *testing.T, call int) {
 }
 
 // spawnDaemon returns the output of a daemon that has ended as planned, and notes its orphan.
-func (l *daemonPlan) spawnDaemon(t *testing.T, h *holder.Holder) string {
-	plan, _ := json.Marshal(l)
+func (p *daemonPlan) spawnDaemon(t *testing.T, h *holder.Holder) string {
+	plan, _ := json.Marshal(p)
 	test, _, _ := strings.Cut(t.Name(), "/")
 	cmd := exec.Command(os.Args[0], "-test.run=^"+test+"$", "-test.timeout=2m")
-	cmd.Env = append(os.Environ(), daemonPlanVar+"="+string(plan), "TMPDIR="+t.TempDir())
+	cmd.Env = append(os.Environ(), daemonPlanEnv+"="+string(plan), "TMPDIR="+t.TempDir())
 
 	defer h.Connect(cmd)()
 	out, err := cmd.CombinedOutput()
 	if err != nil && cmd.ProcessState.String() != "signal: killed" {
-		t.Fatalf("%+v: %v\n%s", *l, err, out)
+		t.Fatalf("%+v: %v\n%s", *p, err, out)
 	}
 	for line := range strings.Lines(string(out)) {
-		_, _ = fmt.Sscanf(line, threadLine, &l.Orphan) // one line matches
+		_, _ = fmt.Sscanf(line, threadLine, &p.OrphanThread) // one line matches
 	}
 	return string(out)
 }
 
 // runDaemon is the daemon. All daemons build the same drive.
-func (l daemonPlan) runDaemon(r *echoRig) {
-	c := echoCalls[l.Call]
+func (p daemonPlan) runDaemon(r *echoRig) {
+	c := echoCalls[p.Call]
 	step := r.newStep(c.call, c.from, c.to)
 	redo := r.undoEchoCalls()
-	check := r.watchLogGrowth()
+	checkLogUnchanged := r.watchLogGrowth()
 
-	r.mount(l.Point, Options{Holder: holder.Dial()})
-	if r.Ledger().Inherited() != (l.Orphan != 0) {
+	r.mount(p.Point, Options{Holder: holder.Dial()})
+	if r.Ledger().Inherited() != (p.OrphanThread != 0) {
 		r.t.Fatal("the mount has ended")
 	}
 	d := r.drive
 	d.FS = d.Bare(vfs.Options{Ledger: r.Ledger()})
 	r.SetFS(d.FS)
 
-	r.setHook(func(x *requestBuffer) []byte {
-		if h := requestAs[fuse.InHeader](x); h.Pid == l.Orphan && h.Pid != 0 {
+	r.setHook(func(req *requestBuffer) []byte {
+		if h := requestAs[fuse.InHeader](req); h.Pid == p.OrphanThread && h.Pid != 0 {
 			fmt.Printf(orphanRequestLine, h.Opcode)
 		}
-		return r.intercept(x)
+		return r.intercept(req)
 	})
 
-	if l.On {
+	if p.EchoEnabled {
 		r.openQueue()
 	}
 	defer r.serve()()
 
-	if l.On && r.Repeat(r.t.Context(), step) == nil {
+	if p.EchoEnabled && r.Repeat(r.t.Context(), step) == nil {
 		r.t.Fatal("an outdated step has succeeded")
 	}
-	waitForThreadExit(r.t, l.Orphan)
-	check()
-	if l.End == "" {
+	waitForThreadExit(r.t, p.OrphanThread)
+	checkLogUnchanged()
+	if p.End == "" {
 		waitUntil(r.t, "a ledger without threads", func() bool { return !r.Ledger().Any(ledger.Echo) })
 		return
 	}
 
 	redo()
-	r.must(r.repeat(echo.Touch, "", "."))
+	r.must(r.repeatCall(echo.Touch, "", "."))
 	fmt.Printf(threadLine, r.thread.Load())
-	l.endDuringStep(r, step)
+	p.endDuringStep(r, step)
 }
 
-func (l daemonPlan) endDuringStep(r *echoRig, step echo.Step) {
-	check := r.watchLogGrowth()
-	reached := make(chan struct{})
-	reply := make(chan struct{})
-	var requests, held atomic.Int32
-	r.setHook(func(x *requestBuffer) []byte {
-		if requestAs[fuse.InHeader](x).Pid == r.thread.Load() && !isClose(x.request) && requests.Add(1) == l.At {
-			held.Store(1)
-			close(reached)
-			<-reply
+func (p daemonPlan) endDuringStep(r *echoRig, step echo.Step) {
+	checkLogUnchanged := r.watchLogGrowth()
+	requestReached := make(chan struct{})
+	replyAllowed := make(chan struct{})
+	var requests, heldRequests atomic.Int32
+	r.setHook(func(req *requestBuffer) []byte {
+		if requestAs[fuse.InHeader](req).Pid == r.thread.Load() && !isClose(req.request) &&
+			requests.Add(1) == p.AtRequest {
+			heldRequests.Store(1)
+			close(requestReached)
+			<-replyAllowed
 		}
-		return r.intercept(x)
+		return r.intercept(req)
 	})
 
 	ctx, cancel := context.WithCancel(r.t.Context())
 	defer cancel()
 	result, handedOver := make(chan error, 1), make(chan error, 1)
-	begin := sync.OnceFunc(func() { go func() { result <- r.Repeat(ctx, step) }() })
+	startStep := sync.OnceFunc(func() { go func() { result <- r.Repeat(ctx, step) }() })
 
-	if l.At > 0 {
-		begin()
+	if p.AtRequest > 0 {
+		startStep()
 		select {
-		case <-reached:
+		case <-requestReached:
 		case err := <-result:
 			r.must(err)
 			result <- nil
@@ -190,32 +195,32 @@ func (l daemonPlan) endDuringStep(r *echoRig, step echo.Step) {
 		}
 	}
 
-	if l.End == reloaded {
+	if p.End == reloaded {
 		go func() { handedOver <- r.HandOver(ctx, func(context.Context) error { return nil }) }()
 	} else {
 		_, err := r.loop.halt()
 		r.must(err)
 	}
-	r.awaitHalt(held.Load())
-	if l.End != killedBefore {
-		close(reply)
+	r.awaitHalt(heldRequests.Load())
+	if p.End != killedBeforeReply {
+		close(replyAllowed)
 		r.awaitHalt(0)
-		begin()
+		startStep()
 		waitUntil(r.t, "the next request", func() bool { return r.loop.hasPending() || len(result) > 0 })
 	}
 
-	check()
-	if l.End != reloaded {
+	checkLogUnchanged()
+	if p.End != reloaded {
 		r.must(unix.Kill(os.Getpid(), unix.SIGKILL))
 	}
 	r.must(<-handedOver)
 }
 
 // awaitHalt waits until no worker reads, and only so many have a request.
-func (r *echoRig) awaitHalt(busy int32) {
+func (r *echoRig) awaitHalt(busyWorkers int32) {
 	waitUntil(r.t, "the workers to halt", func() bool {
-		h := r.loop.pauseGate.Load()
-		return h != nil && int(h.parkedWorkers.Load()+busy) == r.loop.workers.count()
+		gate := r.loop.pauseGate.Load()
+		return gate != nil && int(gate.parkedWorkers.Load()+busyWorkers) == r.loop.workers.count()
 	})
 }
 
@@ -232,14 +237,14 @@ func TestEchoChangesNothingWhenItsMountEnds(t *testing.T) {
 	defer stop()
 
 	ctx, cancel := context.WithCancel(t.Context())
-	delayed, proceed := context.WithCancel(t.Context())
-	defer proceed()
-	r.setHook(func(x *requestBuffer) []byte {
-		if requestAs[fuse.InHeader](x).Opcode == opUnlink {
+	delayCtx, releaseUnlink := context.WithCancel(t.Context())
+	defer releaseUnlink()
+	r.setHook(func(req *requestBuffer) []byte {
+		if requestAs[fuse.InHeader](req).Opcode == opUnlink {
 			cancel()
-			<-delayed.Done()
+			<-delayCtx.Done()
 		}
-		return r.intercept(x)
+		return r.intercept(req)
 	})
 
 	r.expectError(r.Repeat(ctx, r.newStep(echo.Remove, "d/old", "")), os.ErrClosed)
@@ -252,6 +257,6 @@ func TestEchoChangesNothingWhenItsMountEnds(t *testing.T) {
 		return !strings.Contains(string(stacks[:runtime.Stack(stacks, true)]), "(*HelperRunner).launch")
 	})
 
-	proceed()
+	releaseUnlink()
 	stop()
 }

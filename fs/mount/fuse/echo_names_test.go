@@ -27,7 +27,7 @@ import (
 
 func (r *echoRig) repeatOnceVacant(call echo.CallKind, from, to string) (err error) {
 	waitUntil(r.t, "a vacant directory", func() bool {
-		err = r.repeat(call, from, to)
+		err = r.repeatCall(call, from, to)
 		return err != echo.Busy
 	})
 	return err
@@ -35,13 +35,13 @@ func (r *echoRig) repeatOnceVacant(call echo.CallKind, from, to string) (err err
 
 // hideDescriptor keeps a descriptor in a socket, where /proc does not show it, until the returned function is called.
 func (r *echoRig) hideDescriptor(f *os.File) func() *os.File {
-	ends, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
+	sockets, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
 	r.must(err)
 	rights := unix.UnixRights(int(f.Fd()))
-	r.must(unix.Sendmsg(ends[0], nil, rights, nil, 0), f.Close(), unix.Close(ends[0]))
-	r.t.Cleanup(func() { unix.Close(ends[1]); f.Close() })
+	r.must(unix.Sendmsg(sockets[0], nil, rights, nil, 0), f.Close(), unix.Close(sockets[0]))
+	r.t.Cleanup(func() { unix.Close(sockets[1]); f.Close() })
 	return func() *os.File {
-		_, _, _, _, err := unix.Recvmsg(ends[1], nil, rights, unix.MSG_CMSG_CLOEXEC)
+		_, _, _, _, err := unix.Recvmsg(sockets[1], nil, rights, unix.MSG_CMSG_CLOEXEC)
 		r.must(err)
 		f = os.NewFile(uintptr(binary.NativeEndian.Uint32(rights[unix.CmsgLen(0):])), f.Name())
 		return f
@@ -52,29 +52,29 @@ func (r *echoRig) hideDescriptor(f *os.File) func() *os.File {
 func TestEchoWaitsOnlyForProgramsInTheDirectory(t *testing.T) {
 	r := startEchoRig(t, Options{})
 	r.queueCreateEvent("d/dir")
-	expect := r.watchEvents(r.path("d"), r.path("d/dir"))
-	place := r.hideDescriptor(r.open("d/dir", unix.O_PATH))
+	expectEvents := r.watchEvents(r.path("d"), r.path("d/dir"))
+	recoverDescriptor := r.hideDescriptor(r.open("d/dir", unix.O_PATH))
 
 	shell := exec.CommandContext(t.Context(), "sh", "-c", `cd "$0"; echo; exec sleep 600`, r.path("d/dir"))
-	entered, err := shell.StdoutPipe()
+	shellOut, err := shell.StdoutPipe()
 	r.must(err, shell.Start())
-	_, err = entered.Read(make([]byte, 1))
-	r.expectError(r.repeat(echo.Create, "", "d/dir"), echo.Busy)
+	_, err = shellOut.Read(make([]byte, 1))
+	r.expectError(r.repeatCall(echo.Create, "", "d/dir"), echo.Busy)
 	r.must(err, shell.Process.Kill())
 	_ = shell.Wait()
 
 	r.must(r.repeatOnceVacant(echo.Create, "", "d/dir"), r.repeatOnceVacant(echo.Move, "d/olddir", "d/dir"))
-	expect("CREATE dir/, FROM olddir/, TO dir/")
-	r.expectNameKept(place())
+	expectEvents("CREATE dir/, FROM olddir/, TO dir/")
+	r.expectNameKept(recoverDescriptor())
 
-	r.setHook(func(x *requestBuffer) []byte { // as for a program outside the daemon's container
-		if h := requestAs[fuse.InHeader](x); h.Pid != r.thread.Load() {
+	r.setHook(func(req *requestBuffer) []byte { // as for a program outside the daemon's container
+		if h := requestAs[fuse.InHeader](req); h.Pid != r.thread.Load() {
 			h.Pid = 0
 		}
-		return r.intercept(x)
+		return r.intercept(req)
 	})
 	r.must(unix.Access(r.path("d/dir"), unix.F_OK))
-	r.expectError(r.repeat(echo.Create, "", "d/dir"), echo.InUse)
+	r.expectError(r.repeatCall(echo.Create, "", "d/dir"), echo.InUse)
 }
 
 // Rule 5. Neither fchdir nor "cd .." asks the daemon for the name.
@@ -86,15 +86,15 @@ func TestEchoWaitsForProgramsThatNeedNoLookUp(t *testing.T) {
 
 	for _, name := range []string{"d/dir", "d/dir/sub"} {
 		f := r.open(name, unix.O_PATH)
-		r.expectError(r.repeat(echo.Create, "", "d/dir"), echo.Busy)
+		r.expectError(r.repeatCall(echo.Create, "", "d/dir"), echo.Busy)
 		r.must(f.Close())
 	}
 
 	shell := exec.CommandContext(t.Context(), "sh", "-c", `cd "$0"; echo; exec sleep 600`, r.path("d/dir/sub"))
-	entered, err := shell.StdoutPipe()
+	shellOut, err := shell.StdoutPipe()
 	r.must(err, shell.Start())
-	_, err = entered.Read(make([]byte, 1))
-	r.expectError(r.repeat(echo.Create, "", "d/dir"), echo.Busy)
+	_, err = shellOut.Read(make([]byte, 1))
+	r.expectError(r.repeatCall(echo.Create, "", "d/dir"), echo.Busy)
 
 	r.must(err, shell.Process.Kill())
 	_ = shell.Wait()
@@ -105,10 +105,10 @@ func TestEchoWaitsForProgramsThatNeedNoLookUp(t *testing.T) {
 func TestEchoKeepsWorkingDirectoryOfEnteringProgram(t *testing.T) {
 	r := startEchoRig(t, Options{})
 	r.queueCreateEvent("d/dir")
-	var wrong strings.Builder
+	var complaints strings.Builder
 	shell := exec.CommandContext(t.Context(), "sh", "-c",
 		`while cd -P "$0"; do [ "$PWD" = "$0" ] || echo "in $PWD"; cd /; done`, r.path("d/dir"))
-	shell.Stdout, shell.Stderr = &wrong, &wrong
+	shell.Stdout, shell.Stderr = &complaints, &complaints
 	r.must(shell.Start())
 
 	for range testenv.ByTier(10, 20, 500) {
@@ -117,31 +117,31 @@ func TestEchoKeepsWorkingDirectoryOfEnteringProgram(t *testing.T) {
 
 	r.must(shell.Process.Kill())
 	_ = shell.Wait()
-	if wrong.Len() > 0 {
-		t.Error(&wrong)
+	if complaints.Len() > 0 {
+		t.Error(&complaints)
 	}
 }
 
 // Rule 7.
 func TestEchoClosesExecutableFilesThatAreNoPrograms(t *testing.T) {
 	r := startEchoRig(t, Options{})
-	zip := "PK\x03\x04" + string(make([]byte, 26))
+	zipHeader := "PK\x03\x04" + string(make([]byte, 26))
 	r.must(r.remote.Chmod("d/file", 0o755))
 
 	for head, want := range map[string]error{
 		"ID3\x04":                  nil,
 		"%PDF-1.7":                 nil,
 		"\x00\x00\x00\x20ftypM4A ": nil,
-		zip + "mimetype":           nil,
+		zipHeader + "mimetype":     nil,
 		"\x7fELF":                  echo.InUse,
 		"MZ":                       echo.InUse,
 		"cat ftypes":               echo.InUse,
-		zip + "META-INF/":          echo.InUse,
+		zipHeader + "META-INF/":    echo.InUse,
 	} {
 		writeFile(t, r.remoteFS, "d/file", head)
-		check := r.watchLogGrowth()
-		r.expectError(r.repeat(echo.Close, "", "d/file"), want)
-		check()
+		checkLogUnchanged := r.watchLogGrowth()
+		r.expectError(r.repeatCall(echo.Close, "", "d/file"), want)
+		checkLogUnchanged()
 	}
 }
 
@@ -151,35 +151,35 @@ type stallingDriver struct {
 	stalled *atomic.Bool
 }
 
-func (c stallingDriver) Read(
+func (d stallingDriver) Read(
 	ctx context.Context, o coherence.CachedObject, fn func(meta.View) error,
 ) (time.Duration, error) {
-	if c.stalled.Load() {
+	if d.stalled.Load() {
 		<-ctx.Done()
 		return 0, fault.Canceled
 	}
-	return c.SingleMount.Read(ctx, o, fn)
+	return d.SingleMount.Read(ctx, o, fn)
 }
 
 // Rule 8.
 func TestWaitingEchoDoesNotBlockReload(t *testing.T) {
 	mounttest.NeedFUSE(t)
 	r := newEchoRig(t)
-	cut := new(atomic.Bool)
+	stalled := new(atomic.Bool)
 	d := r.drive
-	d.FS = d.BareOn(d.Meta, d.Blocks, stallingDriver{coherencetest.SingleMount{Store: d.Meta}, cut}, vfs.Options{})
+	d.FS = d.BareOn(d.Meta, d.Blocks, stallingDriver{coherencetest.SingleMount{Store: d.Meta}, stalled}, vfs.Options{})
 
 	r.mount(t.TempDir(), Options{})
 	defer r.serve()()
-	defer cut.Store(false)
+	defer stalled.Store(false)
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
 
-	r.must(r.repeat(echo.Touch, "", "."))
-	cut.Store(true)
+	r.must(r.repeatCall(echo.Touch, "", "."))
+	stalled.Store(true)
 	go r.Repeat(ctx, r.newStep(echo.Create, "", "d/dir"))
 	waitUntil(t, "the step to wait", func() bool { return len(r.raw.waitingRequests.all()) > 0 })
 
-	quiet := os.ErrProcessDone // ends the hand-over when no request is left
-	r.expectError(r.HandOver(ctx, func(context.Context) error { return quiet }), quiet)
+	drainedErr := os.ErrProcessDone // ends the hand-over when no request is left
+	r.expectError(r.HandOver(ctx, func(context.Context) error { return drainedErr }), drainedErr)
 }

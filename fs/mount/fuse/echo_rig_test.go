@@ -49,7 +49,7 @@ func startEchoRig(t *testing.T, opts Options) *echoRig {
 	r.openQueue()
 	t.Cleanup(r.serve())
 	disableKernelPoll(t, r.point, r.drive.FS)
-	r.must(r.repeat(echo.Touch, "", "."))
+	r.must(r.repeatCall(echo.Touch, "", "."))
 	return r
 }
 
@@ -69,24 +69,24 @@ func (r *echoRig) mount(point string, opts Options) {
 	r.must(err)
 	r.Server = s
 
-	s.loop.intercept = func(x *requestBuffer) []byte {
-		if thread := requestAs[fuse.InHeader](x).Pid; s.echoRunner.ActiveStepOf(thread) != nil {
+	s.loop.intercept = func(req *requestBuffer) []byte {
+		if thread := requestAs[fuse.InHeader](req).Pid; s.echoRunner.ActiveStepOf(thread) != nil {
 			r.thread.Store(thread)
 		}
 		if hook := r.hook.Load(); hook != nil {
-			return (*hook)(x)
+			return (*hook)(req)
 		}
-		return s.intercept(x)
+		return s.intercept(req)
 	}
 }
 
 func (r *echoRig) serve() (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
-	ended := make(chan error)
-	go func() { ended <- r.Run(ctx) }()
+	runResult := make(chan error)
+	go func() { runResult <- r.Run(ctx) }()
 	return func() {
 		cancel()
-		r.must(<-ended)
+		r.must(<-runResult)
 	}
 }
 
@@ -140,43 +140,43 @@ func (r *echoRig) inode(name string) meta.Inode {
 
 // newStep describes a change that has led to the present state. The names of directories end with "dir".
 func (r *echoRig) newStep(call echo.CallKind, from, to string) echo.Step {
-	place := func(name string) echo.StepLocation {
+	locate := func(name string) echo.StepLocation {
 		dir := path.Dir(name)
 		return echo.StepLocation{NameInDir: meta.NameInDir{Dir: r.inode(dir).Ino, Name: path.Base(name)}, Path: dir}
 	}
 
 	s := echo.Step{Call: call, Dir: strings.HasSuffix(from+to, "dir")}
 	if from != "" {
-		s.From = place(from)
+		s.From = locate(from)
 	}
 	if to != "" {
 		n := r.inode(to)
-		s.To = place(to)
+		s.To = locate(to)
 		s.Ino = n.Ino
 		s.DataGen = n.DataGen
 	}
 	return s
 }
 
-func (r *echoRig) repeat(call echo.CallKind, from, to string) error {
+func (r *echoRig) repeatCall(call echo.CallKind, from, to string) error {
 	return r.Repeat(r.t.Context(), r.newStep(call, from, to))
 }
 
 func (r *echoRig) setHook(hook func(*requestBuffer) []byte) { r.hook.Store(&hook) }
 
 // repeatWithHeldReply runs a step, and calls fn while the reply to its first request with this code is held back.
-func (r *echoRig) repeatWithHeldReply(s echo.Step, opcode uint32, fn func()) error {
+func (r *echoRig) repeatWithHeldReply(s echo.Step, opcode uint32, whileHeld func()) error {
 	r.t.Helper()
 	held, result := make(chan struct{}), make(chan error, 1)
-	holding, release := context.WithCancel(r.t.Context())
+	holdCtx, release := context.WithCancel(r.t.Context())
 	defer release()
-	hold := sync.OnceFunc(func() { close(held); <-holding.Done() })
+	holdReply := sync.OnceFunc(func() { close(held); <-holdCtx.Done() })
 
-	r.setHook(func(x *requestBuffer) []byte {
-		if h := requestAs[fuse.InHeader](x); h.Opcode == opcode && h.Pid == r.thread.Load() {
-			defer hold()
+	r.setHook(func(req *requestBuffer) []byte {
+		if h := requestAs[fuse.InHeader](req); h.Opcode == opcode && h.Pid == r.thread.Load() {
+			defer holdReply()
 		}
-		return r.intercept(x)
+		return r.intercept(req)
 	})
 
 	go func() { result <- r.Repeat(r.t.Context(), s) }()
@@ -186,24 +186,24 @@ func (r *echoRig) repeatWithHeldReply(s echo.Step, opcode uint32, fn func()) err
 	case <-held:
 	}
 
-	fn()
+	whileHeld()
 	release()
 	return <-result
 }
 
 // watchLogGrowth returns a check that the drive's log has not grown since this call.
 func (r *echoRig) watchLogGrowth() (check func()) {
-	index := func() uint64 {
+	flushedIndex := func() uint64 {
 		r.drive.FS.FlushAll(context.Background())
 		v, _ := r.drive.Meta.At(0)
 		defer v.Close()
 		return v.Index()
 	}
 
-	before := index()
+	before := flushedIndex()
 	return func() {
 		r.t.Helper()
-		if now := index(); now != before {
+		if now := flushedIndex(); now != before {
 			r.t.Fatalf("the drive has got %d changes", now-before)
 		}
 	}
@@ -222,7 +222,7 @@ var eventNames = map[uint32]string{
 }
 
 // watchEvents returns a check of the events since the last check. A slash marks directories.
-func (r *echoRig) watchEvents(paths ...string) (expect func(events string)) {
+func (r *echoRig) watchEvents(paths ...string) (expectEvents func(events string)) {
 	fd, err := unix.InotifyInit1(unix.IN_NONBLOCK | unix.IN_CLOEXEC)
 	r.must(err)
 	r.t.Cleanup(func() { unix.Close(fd) })
@@ -255,9 +255,9 @@ func (r *echoRig) watchEvents(paths ...string) (expect func(events string)) {
 }
 
 // bindMount mounts a directory or file over another one.
-func (r *echoRig) bindMount(point, with string) {
+func (r *echoRig) bindMount(point, source string) {
 	testenv.Need(r.t, testenv.Mounts)
-	r.must(unix.Mount(with, point, "", unix.MS_BIND, ""))
+	r.must(unix.Mount(source, point, "", unix.MS_BIND, ""))
 	r.t.Cleanup(func() { _ = unix.Unmount(point, unix.MNT_DETACH) }) // a failed test may have detached it
 }
 

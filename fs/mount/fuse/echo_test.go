@@ -29,10 +29,10 @@ import (
 
 func (r *echoRig) repeatEachCall() {
 	defer r.watchLogGrowth()()
-	expect := r.watchEvents(r.path("d"), r.path("e"))
+	expectEvents := r.watchEvents(r.path("d"), r.path("e"))
 	for _, c := range echoCalls {
-		r.must(r.repeat(c.call, c.from, c.to))
-		expect(c.events)
+		r.must(r.repeatCall(c.call, c.from, c.to))
+		expectEvents(c.events)
 	}
 }
 
@@ -43,11 +43,11 @@ func TestEchoCausesEventsAndNoChange(t *testing.T) {
 		t.Errorf("the watches are %v", got)
 	}
 
-	expect := r.watchEvents(r.point)
+	expectEvents := r.watchEvents(r.point)
 	for _, name := range []string{phantomName, "a\n\xff b", strings.Repeat("n", 255)} {
 		writeFile(t, r.remoteFS, name, "x")
-		r.must(r.repeat(echo.Create, "", name), r.repeat(echo.Touch, "", name))
-		expect("CREATE " + name + ", ATTRIB " + name)
+		r.must(r.repeatCall(echo.Create, "", name), r.repeatCall(echo.Touch, "", name))
+		expectEvents("CREATE " + name + ", ATTRIB " + name)
 	}
 }
 
@@ -63,31 +63,32 @@ func TestEchoOpensNothingForASquashedRoot(t *testing.T) {
 func TestEchoCannotMakeOtherChanges(t *testing.T) {
 	r := startEchoRig(t, Options{})
 	writeFile(t, r.remoteFS, "d/own", "bytes")
-	own, dir, free := r.path("d/own"), r.path("d/owndir"), r.path("d/free")
-	r.must(unix.Mkdir(dir, 0o755), unix.Setxattr(own, "user.a", nil, 0))
+	file, dir, unusedPath := r.path("d/own"), r.path("d/owndir"), r.path("d/free")
+	r.must(unix.Mkdir(dir, 0o755), unix.Setxattr(file, "user.a", nil, 0))
 	fd := int(r.open("d/own", os.O_RDWR).Fd())
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
-	self := uint32(unix.Gettid())
+	testThread := uint32(unix.Gettid())
 	onlyError := func(_ int, err error) error { return err }
 
 	tryChanges := func() {
 		defer r.watchLogGrowth()()
 		defer r.hook.Store(nil)
-		r.setHook(func(x *requestBuffer) []byte {
-			if h := requestAs[fuse.InHeader](x); h.Pid == self && h.Opcode != opLookup {
+		r.setHook(func(req *requestBuffer) []byte {
+			if h := requestAs[fuse.InHeader](req); h.Pid == testThread && h.Opcode != opLookup {
 				h.Pid = r.thread.Load()
 			}
-			return r.intercept(x)
+			return r.intercept(req)
 		})
 
 		for i, err := range []error{
-			unix.Chmod(own, 0o600), unix.Truncate(own, 1), unix.Utimes(own, nil), unix.Fallocate(fd, 0, 0, 99),
-			unix.Setxattr(own, "user.b", nil, 0), unix.Removexattr(own, "user.a"),
-			onlyError(unix.Write(fd, []byte("x"))), openAndWrite(own, unix.O_WRONLY|unix.O_TRUNC, 0, ""),
-			openAndWrite(free, unix.O_CREAT, 0o644, ""), unix.Mkfifo(free, 0o644), unix.Mkdir(free, 0o755),
-			unix.Symlink("x", free), unix.Link(own, free), unix.Rename(own, free),
-			unix.Renameat2(0, own, 0, dir, unix.RENAME_EXCHANGE), unix.Unlink(own), unix.Rmdir(dir),
+			unix.Chmod(file, 0o600), unix.Truncate(file, 1), unix.Utimes(file, nil), unix.Fallocate(fd, 0, 0, 99),
+			unix.Setxattr(file, "user.b", nil, 0), unix.Removexattr(file, "user.a"),
+			onlyError(unix.Write(fd, []byte("x"))), openAndWrite(file, unix.O_WRONLY|unix.O_TRUNC, 0, ""),
+			openAndWrite(unusedPath, unix.O_CREAT, 0o644, ""),
+			unix.Mkfifo(unusedPath, 0o644), unix.Mkdir(unusedPath, 0o755),
+			unix.Symlink("x", unusedPath), unix.Link(file, unusedPath), unix.Rename(file, unusedPath),
+			unix.Renameat2(0, file, 0, dir, unix.RENAME_EXCHANGE), unix.Unlink(file), unix.Rmdir(dir),
 		} {
 			if err == nil {
 				t.Errorf("change %d has succeeded", i)
@@ -103,7 +104,7 @@ func TestEchoCannotMakeOtherChanges(t *testing.T) {
 
 // Rule 2.
 func TestEchoReachesNoOtherFileSystem(t *testing.T) {
-	for name, divert := range map[string]func(r *echoRig, to string){
+	for name, divertPath := range map[string]func(r *echoRig, to string){
 		"over the mount": func(r *echoRig, to string) { r.bindMount(r.point, to) },
 		"inside":         func(r *echoRig, to string) { r.bindMount(r.path("d"), to+"/d") },
 		"behind a link": func(r *echoRig, to string) {
@@ -111,23 +112,23 @@ func TestEchoReachesNoOtherFileSystem(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			newer, _ := mountDrive(t, Options{})
-			for _, outside := range []string{t.TempDir(), newer.point} {
+			newerMount, _ := mountDrive(t, Options{})
+			for _, outsideDir := range []string{t.TempDir(), newerMount.point} {
 				r := startEchoRig(t, Options{})
-				r.must(os.Mkdir(outside+"/d", 0o755), os.WriteFile(outside+"/d/old", nil, 0o644),
-					os.WriteFile(outside+"/d/file", nil, 0o644))
+				r.must(os.Mkdir(outsideDir+"/d", 0o755), os.WriteFile(outsideDir+"/d/old", nil, 0o644),
+					os.WriteFile(outsideDir+"/d/file", nil, 0o644))
 
 				steps := []echo.Step{r.newStep(echo.Create, "", "d/dir"), r.newStep(echo.Move, "d/file", "d/dir"),
 					r.newStep(echo.Remove, "d/old", ""), r.newStep(echo.Close, "", "d/file")}
-				expect := r.watchEvents(outside + "/d")
+				expectEvents := r.watchEvents(outsideDir + "/d")
 
-				divert(r, outside)
+				divertPath(r, outsideDir)
 				for _, s := range steps {
 					if r.Repeat(t.Context(), s) == nil {
 						t.Errorf("%+v has succeeded", s)
 					}
 				}
-				expect("")
+				expectEvents("")
 			}
 		})
 	}
@@ -135,24 +136,24 @@ func TestEchoReachesNoOtherFileSystem(t *testing.T) {
 
 func TestEchoTouchesALinkAndNotItsTarget(t *testing.T) {
 	r := startEchoRig(t, Options{})
-	expect := r.watchEvents(r.path("d"), r.path("e"))
-	r.must(r.remote.Symlink("../d/file", "e/link"), r.repeat(echo.Touch, "", "e/link"))
-	r.expectError(r.repeat(echo.Close, "", "e/link"), echo.InUse)
-	expect("ATTRIB link")
+	expectEvents := r.watchEvents(r.path("d"), r.path("e"))
+	r.must(r.remote.Symlink("../d/file", "e/link"), r.repeatCall(echo.Touch, "", "e/link"))
+	r.expectError(r.repeatCall(echo.Close, "", "e/link"), echo.InUse)
+	expectEvents("ATTRIB link")
 }
 
 // Rule 3. The kernel still has the old name of a directory.
 func TestEchoRemovesAndRenamesNoRealEntry(t *testing.T) {
 	r := startEchoRig(t, Options{})
 	writeFile(t, r.remoteFS, "d/dir/inside", "x")
-	dir, expect := r.open("d/dir", os.O_RDONLY), r.watchEvents(r.path("d"), r.path("d/dir"))
+	dir, expectEvents := r.open("d/dir", os.O_RDONLY), r.watchEvents(r.path("d"), r.path("d/dir"))
 	r.must(r.remote.Rename("d/dir", "d/newdir"))
 	r.queueCreateEvent("d/newdir")
 
-	r.expectError(r.repeat(echo.Remove, "d/dir", ""), unix.EAGAIN)
-	r.expectError(r.repeat(echo.Move, "d/dir", "d/newdir"), unix.EAGAIN)
-	r.must(r.InvalEntry(r.inode("d").Ino, "dir"), r.repeat(echo.Remove, "d/dir", ""))
-	expect("DELETE dir/")
+	r.expectError(r.repeatCall(echo.Remove, "d/dir", ""), unix.EAGAIN)
+	r.expectError(r.repeatCall(echo.Move, "d/dir", "d/newdir"), unix.EAGAIN)
+	r.must(r.InvalEntry(r.inode("d").Ino, "dir"), r.repeatCall(echo.Remove, "d/dir", ""))
+	expectEvents("DELETE dir/")
 	if names, err := dir.Readdirnames(0); len(names) != 1 {
 		t.Errorf("the living directory has %v: %v", names, err)
 	}
@@ -161,7 +162,7 @@ func TestEchoRemovesAndRenamesNoRealEntry(t *testing.T) {
 // Rule 4. The drive changes when the daemon has already agreed to the step.
 func TestEchoReportsOnlyTrueEvents(t *testing.T) {
 	r := startEchoRig(t, Options{})
-	expect := r.watchEvents(r.path("d"), r.path("e"))
+	expectEvents := r.watchEvents(r.path("d"), r.path("e"))
 	for _, c := range echoCalls {
 		if c.call != echo.Touch && c.call != echo.Close {
 			var redo func()
@@ -172,14 +173,14 @@ func TestEchoReportsOnlyTrueEvents(t *testing.T) {
 		}
 	}
 
-	create, move := r.newStep(echo.Create, "", "d/dir"), r.newStep(echo.Move, "d/olddir", "d/dir")
+	createStep, moveStep := r.newStep(echo.Create, "", "d/dir"), r.newStep(echo.Move, "d/olddir", "d/dir")
 	r.must(r.remote.Rmdir("d/dir"), r.remote.Mkdir("d/dir"))
 	successor := r.open("d/dir", os.O_RDONLY)
 
-	r.expectError(r.Repeat(t.Context(), create), echo.Outdated)
-	r.expectError(r.Repeat(t.Context(), move), echo.Outdated)
+	r.expectError(r.Repeat(t.Context(), createStep), echo.Outdated)
+	r.expectError(r.Repeat(t.Context(), moveStep), echo.Outdated)
 	r.expectNameKept(successor)
-	expect("")
+	expectEvents("")
 }
 
 // Rule 4. A program here uses a removed name again, so the kernel caches it, and sends no look-up.
@@ -231,8 +232,8 @@ func TestEchoDropsNoNameInUse(t *testing.T) {
 			}
 
 			f := r.open(name, os.O_RDONLY)
-			r.expectError(r.repeat(echo.Create, "", name), want)
-			r.expectError(r.repeat(echo.Move, "e/old", name), want)
+			r.expectError(r.repeatCall(echo.Create, "", name), want)
+			r.expectError(r.repeatCall(echo.Move, "e/old", name), want)
 			r.expectNameKept(f)
 		})
 	}
@@ -244,14 +245,14 @@ func TestEchoOfADirectorySurvivesListingsAndStepsBelow(t *testing.T) {
 	if names, err := os.ReadDir(r.path("d")); len(names) != 2 {
 		t.Errorf("the listing is %v: %v", names, err)
 	}
-	r.expectError(r.repeat(echo.Remove, "d/dir/old", ""), echo.Early)
-	r.must(r.repeat(echo.Create, "", "d/dir"))
+	r.expectError(r.repeatCall(echo.Remove, "d/dir/old", ""), echo.Early)
+	r.must(r.repeatCall(echo.Create, "", "d/dir"))
 }
 
 // Rule 6, as far as this mount can tell.
 func TestEchoClosesNoFileThatIsWrittenAgain(t *testing.T) {
 	r := startEchoRig(t, Options{})
-	expect := r.watchEvents(r.path("d"))
+	expectEvents := r.watchEvents(r.path("d"))
 	closeAfter := func(fn func()) error {
 		return r.repeatWithHeldReply(r.newStep(echo.Close, "", "d/file"), opStatfs, fn)
 	}
@@ -260,8 +261,8 @@ func TestEchoClosesNoFileThatIsWrittenAgain(t *testing.T) {
 	r.expectError(closeAfter(func() { r.open("d/file", os.O_WRONLY) }), echo.InUse)
 
 	writeFile(t, r.remoteFS, "d/empty", "")
-	r.expectError(r.repeat(echo.Close, "", "d/empty"), echo.InUse)
-	expect("")
+	r.expectError(r.repeatCall(echo.Close, "", "d/empty"), echo.InUse)
+	expectEvents("")
 }
 
 // Rule 7. The program starts at each request of the step.
@@ -270,15 +271,15 @@ func TestEchoNeverBlocksTheStartOfAProgram(t *testing.T) {
 	writeFile(t, r.remoteFS, "d/file", "#!/bin/sh\n")
 	r.must(r.remote.Chmod("d/file", 0o755), unix.Access(r.path("d/file"), unix.X_OK))
 
-	r.setHook(func(x *requestBuffer) []byte {
-		if h := requestAs[fuse.InHeader](x); h.Pid == r.thread.Load() && h.Opcode != opLookup { // that locks the name
+	r.setHook(func(req *requestBuffer) []byte {
+		if h := requestAs[fuse.InHeader](req); h.Pid == r.thread.Load() && h.Opcode != opLookup { // that locks the name
 			if out, err := exec.Command("env", r.path("d/file")).CombinedOutput(); err != nil {
 				t.Errorf("at request %d: %v: %s", h.Opcode, err, out)
 			}
 		}
-		return r.intercept(x)
+		return r.intercept(req)
 	})
-	r.expectError(r.repeat(echo.Close, "", "d/file"), echo.InUse)
+	r.expectError(r.repeatCall(echo.Close, "", "d/file"), echo.InUse)
 }
 
 func TestEchoLeavesCachedPagesAlone(t *testing.T) {
@@ -287,14 +288,14 @@ func TestEchoLeavesCachedPagesAlone(t *testing.T) {
 	got := make([]byte, 5)
 	_, err := f.ReadAt(got, 0)
 
-	r.setHook(func(x *requestBuffer) []byte {
-		if requestAs[fuse.InHeader](x).Opcode == opRead {
+	r.setHook(func(req *requestBuffer) []byte {
+		if requestAs[fuse.InHeader](req).Opcode == opRead {
 			t.Error("the kernel has dropped the page")
 		}
-		return r.intercept(x)
+		return r.intercept(req)
 	})
 
-	r.must(err, r.repeat(echo.Close, "", "d/file"))
+	r.must(err, r.repeatCall(echo.Close, "", "d/file"))
 	if _, err := f.ReadAt(got, 0); string(got) != "whole" || err != nil {
 		t.Errorf("read %q: %v", got, err)
 	}
@@ -328,19 +329,19 @@ func TestEchoIsInvisibleToConcurrentPrograms(t *testing.T) {
 	r.queueCreateEvent("e/olddir")
 	redo()
 	r.queueCreateEvent("d/dir")
-	program := r.newStep(echo.Close, "", "d/dir/program")
-	program.Insist = true
+	closeStep := r.newStep(echo.Close, "", "d/dir/program")
+	closeStep.Insist = true
 
 	ctx, stop := context.WithCancel(t.Context())
 	var programs sync.WaitGroup
 	defer programs.Wait()
 	defer stop()
-	loop := func(want string, look func() (any, error)) (rounds *atomic.Int32) {
+	startObserver := func(want string, observe func() (any, error)) (rounds *atomic.Int32) {
 		rounds = new(atomic.Int32)
-		_, _ = look() // the first read changes the access time
+		_, _ = observe() // the first read changes the access time
 		programs.Go(func() {
 			for ; ctx.Err() == nil; rounds.Add(1) {
-				if got, err := look(); fmt.Sprintf("%s", got) != want || err != nil {
+				if got, err := observe(); fmt.Sprintf("%s", got) != want || err != nil {
 					t.Errorf("a program has got %s, want %s: %v", got, want, err)
 					stop()
 				}
@@ -349,41 +350,41 @@ func TestEchoIsInvisibleToConcurrentPrograms(t *testing.T) {
 		return rounds
 	}
 
-	loop("whole", func() (any, error) { return os.ReadFile(r.path("d/file")) })
-	loop("[d dir/ - file]", func() (any, error) { return os.ReadDir(r.path("d")) })
+	startObserver("whole", func() (any, error) { return os.ReadFile(r.path("d/file")) })
+	startObserver("[d dir/ - file]", func() (any, error) { return os.ReadDir(r.path("d")) })
 	for _, name := range []string{"d/old", "e/olddir"} {
-		loop(unix.ENOENT.Error(), func() (any, error) { return unix.Stat(r.path(name), &unix.Stat_t{}), nil })
+		startObserver(unix.ENOENT.Error(), func() (any, error) { return unix.Stat(r.path(name), &unix.Stat_t{}), nil })
 	}
-	starts := loop(r.path("d/dir")+"\n", func() (any, error) {
+	programStarts := startObserver(r.path("d/dir")+"\n", func() (any, error) {
 		return exec.Command("sh", "-c", `cd "$0" && exec ./program`, r.path("d/dir")).CombinedOutput()
 	})
 
 	defer r.watchLogGrowth()()
-	for i := 0; ctx.Err() == nil && (i < testenv.ByTier(4, 10, 300) || starts.Load() < 10); i++ {
+	for i := 0; ctx.Err() == nil && (i < testenv.ByTier(4, 10, 300) || programStarts.Load() < 10); i++ {
 		for _, c := range echoCalls {
-			if err := r.repeat(c.call, c.from, c.to); c.to != "d/dir" || err != echo.Busy {
+			if err := r.repeatCall(c.call, c.from, c.to); c.to != "d/dir" || err != echo.Busy {
 				r.must(err)
 			}
 		}
-		r.expectError(r.Repeat(t.Context(), program), echo.InUse)
+		r.expectError(r.Repeat(t.Context(), closeStep), echo.InUse)
 	}
 }
 
 func TestEchoProcessIsReusedAndReplacedAfterKill(t *testing.T) {
 	r := startEchoRig(t, Options{})
-	first := r.thread.Load()
+	firstThread := r.thread.Load()
 
-	long := echo.Step{Call: echo.Touch, To: echo.StepLocation{Path: strings.Repeat("n", 1<<20)}}
+	overlongStep := echo.Step{Call: echo.Touch, To: echo.StepLocation{Path: strings.Repeat("n", 1<<20)}}
 	for range 8 { // enough garbage for several collections
-		r.expectError(r.Repeat(t.Context(), long), unix.ENAMETOOLONG)
+		r.expectError(r.Repeat(t.Context(), overlongStep), unix.ENAMETOOLONG)
 	}
 
 	r.repeatEachCall()
-	if r.thread.Load() != first {
+	if r.thread.Load() != firstThread {
 		t.Error("dfs-echo has changed its thread")
 	}
 
-	fds, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", first))
+	fds, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", firstThread))
 	for _, fd := range fds {
 		if file, _ := os.Readlink(fd); file == "/dev/fuse" || strings.HasPrefix(file, r.point) {
 			t.Errorf("dfs-echo keeps %s open", file)
@@ -392,12 +393,12 @@ func TestEchoProcessIsReusedAndReplacedAfterKill(t *testing.T) {
 
 	defer r.watchLogGrowth()()
 	err := r.repeatWithHeldReply(r.newStep(echo.Close, "", "d/file"), opOpen, func() {
-		r.must(unix.Kill(int(first), unix.SIGKILL))
+		r.must(unix.Kill(int(firstThread), unix.SIGKILL))
 	})
 	if !errors.Is(err, io.EOF) {
 		t.Errorf("the step of a killed process: %v", err)
 	}
 
-	r.must(r.repeat(echo.Remove, "d/old", ""))
-	waitUntil(t, "the old thread to be forgotten", func() bool { return !r.echoRunner.Threads.Has(first) })
+	r.must(r.repeatCall(echo.Remove, "d/old", ""))
+	waitUntil(t, "the old thread to be forgotten", func() bool { return !r.echoRunner.Threads.Has(firstThread) })
 }

@@ -39,44 +39,44 @@ func (s strictKernelConn) ExpireNames() error {
 func runOnBothKernels(t *testing.T, test func(t *testing.T, opts Options)) {
 	t.Run("this kernel", func(t *testing.T) { test(t, Options{}) })
 	t.Run("Linux 7", func(t *testing.T) {
-		test(t, Options{wrapConn: func(l kernelConn) kernelConn { return strictKernelConn{l, func() {}} }})
+		test(t, Options{wrapConn: func(conn kernelConn) kernelConn { return strictKernelConn{conn, func() {}} }})
 	})
 }
 
 // openMountRoot keeps a working directory inside the mount. The returned function looks a name up there.
-func openMountRoot(t *testing.T, s *Server) (look func(name string) error) {
+func openMountRoot(t *testing.T, s *Server) (lookUpName func(name string) error) {
 	t.Helper()
 	if !s.CanExpire() {
 		t.Skip("needs Linux 6.16")
 	}
-	inside, err := unix.Open(s.Point(), unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+	rootFD, err := unix.Open(s.Point(), unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { unix.Close(inside) })
+	t.Cleanup(func() { unix.Close(rootFD) })
 	return func(name string) error {
 		var st unix.Stat_t
-		return unix.Fstatat(inside, name, &st, 0)
+		return unix.Fstatat(rootFD, name, &st, 0)
 	}
 }
 
 // The kernel answers from its cache even after the connection has ended. So names must be expired at the end.
 func TestNamesExpireWhenTheConnectionEnds(t *testing.T) {
 	skipUnlessAbortable(t)
-	for name, end := range map[string]func(*Server) error{
+	for name, endConnection := range map[string]func(*Server) error{
 		"unmounted":    (*Server).Unmount,
 		"disconnected": (*Server).Disconnect,
 	} {
 		t.Run(name, func(t *testing.T) {
 			runOnBothKernels(t, func(t *testing.T, opts Options) {
-				s, other := mountCached(t, opts)
+				s, remoteFS := mountCached(t, opts)
 				t.Cleanup(func() { _ = mount.Detach(s.Point(), true) }) // Disconnect leaves the mount in place
-				look := openMountRoot(t, s)
-				writeFile(t, other, "f", "x")
-				if err := errors.Join(look("f"), end(s)); err != nil {
+				lookUpName := openMountRoot(t, s)
+				writeFile(t, remoteFS, "f", "x")
+				if err := errors.Join(lookUpName("f"), endConnection(s)); err != nil {
 					t.Fatal(err)
 				}
-				if look("f") == nil {
+				if lookUpName("f") == nil {
 					t.Fatal("the name is valid after the end of the connection")
 				}
 			})
@@ -97,22 +97,23 @@ func TestCleanStopExpiresNamesFirst(t *testing.T) {
 	writeFile(t, d.FS, "f", "x")
 
 	var s *Server
-	answer := func() (entry, attr time.Duration) {
-		var e fuse.EntryOut
-		var a fuse.AttrOut
-		st := s.raw.Lookup(nil, &fuse.InHeader{NodeId: uint64(meta.Root)}, "f", &e)
-		if at := s.raw.GetAttr(nil, &fuse.GetAttrIn{InHeader: fuse.InHeader{NodeId: e.NodeId}}, &a); !st.Ok() ||
-			!at.Ok() {
-			t.Errorf("no answer: %v, %v", st, at)
+	queryValidities := func() (entry, attr time.Duration) {
+		var entryOut fuse.EntryOut
+		var attrOut fuse.AttrOut
+		lookupStatus := s.raw.Lookup(nil, &fuse.InHeader{NodeId: uint64(meta.Root)}, "f", &entryOut)
+		if attrStatus := s.raw.GetAttr(nil,
+			&fuse.GetAttrIn{InHeader: fuse.InHeader{NodeId: entryOut.NodeId}}, &attrOut); !lookupStatus.Ok() ||
+			!attrStatus.Ok() {
+			t.Errorf("no answer: %v, %v", lookupStatus, attrStatus)
 		}
-		return e.EntryTimeout(), max(e.AttrTimeout(), a.Timeout())
+		return entryOut.EntryTimeout(), max(entryOut.AttrTimeout(), attrOut.Timeout())
 	}
 
-	var expired atomic.Int32
-	s, err := Mount(t.Context(), point, d.FS, Options{wrapConn: func(l kernelConn) kernelConn {
-		return strictKernelConn{l, func() {
-			expired.Add(1)
-			if entry, attr := answer(); entry != 0 || attr != 0 {
+	var expiries atomic.Int32
+	s, err := Mount(t.Context(), point, d.FS, Options{wrapConn: func(conn kernelConn) kernelConn {
+		return strictKernelConn{conn, func() {
+			expiries.Add(1)
+			if entry, attr := queryValidities(); entry != 0 || attr != 0 {
 				t.Errorf("valid for %v and %v when names are expired", entry, attr)
 			}
 		}}
@@ -122,29 +123,29 @@ func TestCleanStopExpiresNamesFirst(t *testing.T) {
 	}
 
 	ctx, cancel := context.WithCancel(t.Context())
-	ended := make(chan error, 2)
-	go func() { ended <- d.FS.Run(ctx) }()
-	go func() { ended <- s.Run(ctx) }()
+	runResults := make(chan error, 2)
+	go func() { runResults <- d.FS.Run(ctx) }()
+	go func() { runResults <- s.Run(ctx) }()
 
-	look := openMountRoot(t, s)
-	if err := look("f"); err != nil {
+	lookUpName := openMountRoot(t, s)
+	if err := lookUpName("f"); err != nil {
 		t.Error(err)
 	}
-	if entry, attr := answer(); entry == 0 || attr == 0 {
+	if entry, attr := queryValidities(); entry == 0 || attr == 0 {
 		t.Errorf("valid for %v and %v before the end", entry, attr)
 	}
 
 	cancel()
 	for range 2 {
-		if err := <-ended; err != nil {
+		if err := <-runResults; err != nil {
 			t.Error(err)
 		}
 	}
 
-	if expired.Load() == 0 {
+	if expiries.Load() == 0 {
 		t.Error("names were not expired before the connection ended")
 	}
-	if look("f") == nil {
+	if lookUpName("f") == nil {
 		t.Error("the name is valid after the end of the connection")
 	}
 }
@@ -153,9 +154,9 @@ func TestCleanStopExpiresNamesFirst(t *testing.T) {
 func TestRefusedNotifyIsNoErrorAfterUnmount(t *testing.T) {
 	s, _ := mountDrive(t, Options{})
 	refusals := []error{unix.ENOSYS, unix.EINVAL}
-	for _, st := range refusals {
-		if s.wrapNotifyErr("x", st) == nil {
-			t.Errorf("%v is no error on a live mount", st)
+	for _, refusal := range refusals {
+		if s.wrapNotifyErr("x", refusal) == nil {
+			t.Errorf("%v is no error on a live mount", refusal)
 		}
 	}
 
@@ -168,8 +169,8 @@ func TestRefusedNotifyIsNoErrorAfterUnmount(t *testing.T) {
 		}
 	}
 
-	for _, st := range refusals {
-		if err := s.wrapNotifyErr("x", st); err != nil {
+	for _, refusal := range refusals {
+		if err := s.wrapNotifyErr("x", refusal); err != nil {
 			t.Errorf("after the end: %v", err)
 		}
 	}

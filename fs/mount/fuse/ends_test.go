@@ -21,18 +21,18 @@ import (
 func TestReadBeyondRemoteTruncationReturnsNoZeros(t *testing.T) {
 	for name, off := range map[string]int64{"bytes": 0, "attributes": -1} {
 		t.Run(name, func(t *testing.T) {
-			st := &stallingCoherence{
-				obj:  make(chan coherence.CachedObject, 1),
-				read: make(chan struct{}),
-				pass: make(chan struct{}),
+			staller := &stallingCoherence{
+				target:    make(chan coherence.CachedObject, 1),
+				stateRead: make(chan struct{}),
+				release:   make(chan struct{}),
 			}
 			s, d := mountDriveWith(t, Options{}, func(d *fstest.Drive) {
-				st.cachingCoherence = cachingCoherence{coherencetest.SingleMount{Store: d.Meta}}
-				d.FS = d.BareOn(d.Meta, d.Blocks, st, vfs.Options{})
+				staller.cachingCoherence = cachingCoherence{coherencetest.SingleMount{Store: d.Meta}}
+				d.FS = d.BareOn(d.Meta, d.Blocks, staller, vfs.Options{})
 			})
 
-			other := d.Bare(vfs.Options{})
-			ino := writeFile(t, other, "f", strings.Repeat("old", 1000))
+			remoteFS := d.Bare(vfs.Options{})
+			ino := writeFile(t, remoteFS, "f", strings.Repeat("old", 1000))
 			f, err := os.Open(filepath.Join(s.Point(), "f"))
 			if err != nil {
 				t.Fatal(err)
@@ -47,32 +47,33 @@ func TestReadBeyondRemoteTruncationReturnsNoZeros(t *testing.T) {
 				t.Fatal(fi, err)
 			}
 
-			if err := fstest.Paths(other).Truncate("f", 0); err != nil {
+			if err := fstest.Paths(remoteFS).Truncate("f", 0); err != nil {
 				t.Fatal(err)
 			}
-			other.FlushAll(context.Background())
+			remoteFS.FlushAll(context.Background())
 
-			st.obj <- coherence.Bytes(ino)
-			got, notified := make(chan string, 1), make(chan error, 1)
+			staller.target <- coherence.Bytes(ino)
+			got, notifyResult := make(chan string, 1), make(chan error, 1)
 			go func() {
 				p := make([]byte, 5000)
 				n, err := f.ReadAt(p, 0)
 				got <- fmt.Sprintf("%q, %v", p[:n], err)
 			}()
 			select {
-			case <-st.read:
+			case <-staller.stateRead:
 			case got := <-got:
 				t.Fatalf("read %s without a request", got)
 			}
 
-			go func() { notified <- s.InvalInode(ino, off, 0) }()
-			for len(notified) == 0 && countBlockedThreads() < 2 { // the read, and the notify that waits for its page
+			go func() { notifyResult <- s.InvalInode(ino, off, 0) }()
+			// the read, and the notify that waits for its page
+			for len(notifyResult) == 0 && countBlockedThreads() < 2 {
 			}
-			close(st.pass)
+			close(staller.release)
 			if got := <-got; got != `"", EOF` {
 				t.Errorf("read %s", got)
 			}
-			if err := <-notified; err != nil {
+			if err := <-notifyResult; err != nil {
 				t.Error(err)
 			}
 		})
@@ -81,8 +82,8 @@ func TestReadBeyondRemoteTruncationReturnsNoZeros(t *testing.T) {
 
 // countBlockedThreads returns the number of threads of this process that wait in the kernel for an event.
 func countBlockedThreads() (n int) {
-	all, _ := filepath.Glob("/proc/self/task/*/status")
-	for _, path := range all {
+	statusFiles, _ := filepath.Glob("/proc/self/task/*/status")
+	for _, path := range statusFiles {
 		if text, err := os.ReadFile(path); err == nil && strings.Contains(string(text), "State:\tD") {
 			n++
 		}

@@ -29,34 +29,35 @@ func TestUnansweredReleaseSurvivesDaemonCrash(t *testing.T) {
 		binary.NativeEndian.PutUint32(request[4:], op)
 		binary.NativeEndian.PutUint64(request[40:], uint64(7+i))
 		kernel.Write(request)
-		if x := newRequestBuffer(); x.read(int(device.Fd()), l) != nil || string(x.request) != string(request) {
-			t.Fatalf("read %x", x.request)
+		if buffer := newRequestBuffer(); buffer.read(int(device.Fd()), l) != nil ||
+			string(buffer.request) != string(request) {
+			t.Fatalf("read %x", buffer.request)
 		}
 	}
 
 	l = ledger.Open(memory)
 	recordUnfinishedInboxes(l)
-	var closed []uint64
+	var closedHandles []uint64
 	for _, e := range l.All(ledger.Closed) {
-		closed = append(closed, e.ID)
+		closedHandles = append(closedHandles, e.ID)
 	}
 
-	if len(closed) != 1 || closed[0] != 7 {
-		t.Errorf("closed: %v", closed)
+	if len(closedHandles) != 1 || closedHandles[0] != 7 {
+		t.Errorf("closed: %v", closedHandles)
 	}
 }
 
 func TestUnrecoverableLostRequestsInvalidateLedger(t *testing.T) {
 	for name, c := range map[string]struct {
-		op, flags  uint32
-		open       int
-		done, ends bool
+		op, flags             uint32
+		requests              int
+		finished, wantInvalid bool
 	}{
-		"a write":                   {op: opWrite, open: 1},
-		"mapped pages":              {op: opWrite, flags: fuse.WRITE_CACHE, open: 1, ends: true},
-		"mapped pages, carried out": {op: opWrite, flags: fuse.WRITE_CACHE, open: 65, done: true},
-		"closes":                    {op: opFlush, open: 64},
-		"a close without an inbox":  {op: opFlush, open: 65, ends: true},
+		"a write":                   {op: opWrite, requests: 1},
+		"mapped pages":              {op: opWrite, flags: fuse.WRITE_CACHE, requests: 1, wantInvalid: true},
+		"mapped pages, carried out": {op: opWrite, flags: fuse.WRITE_CACHE, requests: 65, finished: true},
+		"closes":                    {op: opFlush, requests: 64},
+		"a close without an inbox":  {op: opFlush, requests: 65, wantInvalid: true},
 	} {
 		device, kernel, err := os.Pipe()
 		if err != nil {
@@ -71,21 +72,21 @@ func TestUnrecoverableLostRequestsInvalidateLedger(t *testing.T) {
 		binary.NativeEndian.PutUint32(request[4:], c.op)
 		binary.NativeEndian.PutUint32(request[60:], c.flags)
 
-		open := make([]requestBuffer, c.open)
-		for i := range open {
+		buffers := make([]requestBuffer, c.requests)
+		for i := range buffers {
 			kernel.Write(request)
-			if err := open[i].read(int(device.Fd()), l); err != nil {
+			if err := buffers[i].read(int(device.Fd()), l); err != nil {
 				t.Fatal(err)
 			}
 		}
-		for i := 0; c.done && i < len(open); i++ {
-			open[i].dropRequest()
+		for i := 0; c.finished && i < len(buffers); i++ {
+			buffers[i].dropRequest()
 		}
 
 		ledger.Open(memory) // by a daemon that dies at once
 		l = ledger.Open(memory)
 		recordUnfinishedInboxes(l)
-		if l.Valid() == c.ends {
+		if l.Valid() == c.wantInvalid {
 			t.Errorf("%s: the mount goes on: %v", name, l.Valid())
 		}
 	}
@@ -106,25 +107,25 @@ func TestInterruptedUnlockFailsItsHandle(t *testing.T) {
 	for id, kind := range []uint32{interrupted: syscall.F_UNLCK, finished: syscall.F_UNLCK, locking: syscall.F_RDLCK} {
 		request := fuse.LkIn{InHeader: fuse.InHeader{Opcode: opSetLk}, Fh: uint64(id), Lk: fuse.FileLock{Typ: kind}}
 		binary.Write(kernel, binary.NativeEndian, request)
-		var x requestBuffer
-		if err := x.read(int(device.Fd()), l); err != nil {
+		var buffer requestBuffer
+		if err := buffer.read(int(device.Fd()), l); err != nil {
 			t.Fatal(err)
 		}
 		if id == finished {
-			x.dropRequest()
+			buffer.dropRequest()
 		}
 	}
 
 	l = ledger.Open(memory)
 	recordUnfinishedInboxes(l)
-	var failing []uint64
+	var failedHandles []uint64
 	for _, e := range l.All(ledger.Closed) {
 		if e.Flags == unlockOnly {
-			failing = append(failing, e.ID)
+			failedHandles = append(failedHandles, e.ID)
 		}
 	}
 
-	if len(failing) != 1 || failing[0] != interrupted || !l.Valid() {
-		t.Errorf("the handles %v fail; the mount goes on: %v", failing, l.Valid())
+	if len(failedHandles) != 1 || failedHandles[0] != interrupted || !l.Valid() {
+		t.Errorf("the handles %v fail; the mount goes on: %v", failedHandles, l.Valid())
 	}
 }

@@ -32,19 +32,19 @@ func TestFileHandlesOutliveTheKernelCache(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	at, err := unix.Open(s.Point(), unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+	mountFD, err := unix.Open(s.Point(), unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer unix.Close(at)
-	forget := func() { // a remount drops the unused names and inodes of this file system alone
+	defer unix.Close(mountFD)
+	dropKernelCaches := func() { // a remount drops the unused names and inodes of this file system alone
 		if err := unix.Mount("", s.Point(), "", unix.MS_REMOUNT|unix.MS_NOSUID|unix.MS_NODEV, ""); err != nil {
 			t.Skip("the kernel's caches cannot be dropped: ", err)
 		}
 	}
 
-	forget()
-	fd, err := unix.OpenByHandleAt(at, handle, unix.O_RDONLY|unix.O_CLOEXEC)
+	dropKernelCaches()
+	fd, err := unix.OpenByHandleAt(mountFD, handle, unix.O_RDONLY|unix.O_CLOEXEC)
 	if err != nil {
 		t.Fatalf("a file that is there: %v", err)
 	}
@@ -54,21 +54,21 @@ func TestFileHandlesOutliveTheKernelCache(t *testing.T) {
 	}
 	unix.Close(fd)
 
-	forget()
-	if fd, err = unix.OpenByHandleAt(at, dirHandle, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC); err != nil {
+	dropKernelCaches()
+	if fd, err = unix.OpenByHandleAt(mountFD, dirHandle, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC); err != nil {
 		t.Fatalf("a directory that is there: %v", err)
 	}
 	// The kernel finds the way from the root by "..", and the names by listing.
-	if where, err := os.Readlink("/proc/self/fd/" + strconv.Itoa(fd)); err != nil || where != dir {
-		t.Errorf("the directory is at %q, not %q: %v", where, dir, err)
+	if gotPath, err := os.Readlink("/proc/self/fd/" + strconv.Itoa(fd)); err != nil || gotPath != dir {
+		t.Errorf("the directory is at %q, not %q: %v", gotPath, dir, err)
 	}
 	unix.Close(fd)
 
 	if err := os.Remove(path); err != nil {
 		t.Fatal(err)
 	}
-	forget()
-	if _, err := unix.OpenByHandleAt(at, handle, unix.O_RDONLY); err != unix.ESTALE {
+	dropKernelCaches()
+	if _, err := unix.OpenByHandleAt(mountFD, handle, unix.O_RDONLY); err != unix.ESTALE {
 		t.Errorf("a file that is deleted: %v", err)
 	}
 }

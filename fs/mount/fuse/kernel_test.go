@@ -42,12 +42,12 @@ func TestFaultKindsMapToErrnos(t *testing.T) {
 	}
 
 	for k := fault.Other; k <= fault.TooManyLocks; k++ {
-		no, known := want[k]
+		errno, known := want[k]
 		if !known {
-			no = syscall.EIO
+			errno = syscall.EIO
 		}
-		if got := toStatus(fault.New("x", k, "")); got != fuse.Status(no) {
-			t.Errorf("%v is %v, want %v", k, got, no)
+		if got := toStatus(fault.New("x", k, "")); got != fuse.Status(errno) {
+			t.Errorf("%v is %v, want %v", k, got, errno)
 		}
 	}
 
@@ -60,10 +60,10 @@ func TestFaultKindsMapToErrnos(t *testing.T) {
 // after a notify.
 type cachingCoherence struct{ coherencetest.SingleMount }
 
-func (k cachingCoherence) Read(
+func (c cachingCoherence) Read(
 	ctx context.Context, o coherence.CachedObject, fn func(meta.View) error,
 ) (time.Duration, error) {
-	_, err := k.SingleMount.Read(ctx, o, fn)
+	_, err := c.SingleMount.Read(ctx, o, fn)
 	return time.Minute, err
 }
 
@@ -91,8 +91,8 @@ func writeFile(t *testing.T, fs *vfs.FS, name, data string) meta.Ino {
 		_, err = f.WriteAt([]byte(data), 0)
 		err = errors.Join(err, f.Close())
 	}
-	st, serr := tree.Stat(name)
-	if err = errors.Join(err, serr); err != nil {
+	st, statErr := tree.Stat(name)
+	if err = errors.Join(err, statErr); err != nil {
 		t.Fatal(err)
 	}
 	fs.FlushAll(context.Background())
@@ -101,8 +101,8 @@ func writeFile(t *testing.T, fs *vfs.FS, name, data string) meta.Ino {
 
 // The kernel caches attributes and pages until a notify drops them.
 func TestInvalInodeDropsCachedAttributesAndPages(t *testing.T) {
-	s, other := mountCached(t, Options{})
-	ino := writeFile(t, other, "f", "old")
+	s, remoteFS := mountCached(t, Options{})
+	ino := writeFile(t, remoteFS, "f", "old")
 	path := filepath.Join(s.Point(), "f")
 	f, err := os.Open(path)
 	if err != nil {
@@ -110,7 +110,7 @@ func TestInvalInodeDropsCachedAttributesAndPages(t *testing.T) {
 	}
 	defer f.Close()
 
-	look := func() (int64, string) {
+	statAndRead := func() (int64, string) {
 		fi, err := os.Stat(path)
 		p := make([]byte, 10)
 		n, _ := f.ReadAt(p, 0)
@@ -120,17 +120,17 @@ func TestInvalInodeDropsCachedAttributesAndPages(t *testing.T) {
 		return fi.Size(), string(p[:n])
 	}
 
-	look()
-	look() // reading pages has made the kernel distrust the access time
-	writeFile(t, other, "f", "newer")
-	if size, data := look(); size != 3 || data != "old" {
+	statAndRead()
+	statAndRead() // reading pages has made the kernel distrust the access time
+	writeFile(t, remoteFS, "f", "newer")
+	if size, data := statAndRead(); size != 3 || data != "old" {
 		t.Fatalf("the kernel cached nothing: %d, %q", size, data)
 	}
 
 	if err := s.InvalInode(ino, 0, 0); err != nil {
 		t.Fatal(err)
 	}
-	if size, data := look(); size != 5 || data != "newer" {
+	if size, data := statAndRead(); size != 5 || data != "newer" {
 		t.Fatalf("after the notify: %d, %q", size, data)
 	}
 
@@ -141,11 +141,11 @@ func TestInvalInodeDropsCachedAttributesAndPages(t *testing.T) {
 
 // Opening a file again finds its pages in the kernel's cache until they are invalidated.
 func TestReopenKeepsCachedPagesUntilInvalidation(t *testing.T) {
-	s, other := mountCached(t, Options{})
-	ino := writeFile(t, other, "f", "old")
+	s, remoteFS := mountCached(t, Options{})
+	ino := writeFile(t, remoteFS, "f", "old")
 	path := filepath.Join(s.Point(), "f")
 
-	look := func() string {
+	readContent := func() string {
 		b, err := os.ReadFile(path)
 		if err != nil {
 			t.Fatal(err)
@@ -153,17 +153,17 @@ func TestReopenKeepsCachedPagesUntilInvalidation(t *testing.T) {
 		return string(b)
 	}
 
-	look()
-	look() // reading pages has made the kernel distrust the access time
-	writeFile(t, other, "f", "new")
-	if got := look(); got != "old" {
+	readContent()
+	readContent() // reading pages has made the kernel distrust the access time
+	writeFile(t, remoteFS, "f", "new")
+	if got := readContent(); got != "old" {
 		t.Fatalf("the kernel cached nothing: %q", got)
 	}
 
 	if err := s.InvalInode(ino, 0, 0); err != nil {
 		t.Fatal(err)
 	}
-	if got := look(); got != "new" {
+	if got := readContent(); got != "new" {
 		t.Fatalf("after the notify: %q", got)
 	}
 }
@@ -171,60 +171,60 @@ func TestReopenKeepsCachedPagesUntilInvalidation(t *testing.T) {
 // stallingCoherence is cachingCoherence, but holds back one answer about one object after the state was read.
 type stallingCoherence struct {
 	cachingCoherence
-	obj  chan coherence.CachedObject // the object; received once
-	read chan struct{}               // closed when the state has been read
-	pass chan struct{}               // close it to release the answer
+	target    chan coherence.CachedObject // the object; received once
+	stateRead chan struct{}               // closed when the state has been read
+	release   chan struct{}               // close it to release the answer
 }
 
 func (s *stallingCoherence) Read(
 	ctx context.Context, o coherence.CachedObject, fn func(meta.View) error,
 ) (time.Duration, error) {
-	valid, err := s.cachingCoherence.Read(ctx, o, fn)
+	validity, err := s.cachingCoherence.Read(ctx, o, fn)
 	select {
-	case x := <-s.obj:
-		if x != o {
-			s.obj <- x
+	case target := <-s.target:
+		if target != o {
+			s.target <- target
 			break
 		}
-		close(s.read)
-		<-s.pass
+		close(s.stateRead)
+		<-s.release
 	default:
 	}
-	return valid, err
+	return validity, err
 }
 
 // A notify does not return before the kernel has taken an earlier reply that is in flight. Then it drops that reply's
 // content.
 func TestInvalInodeWaitsForReplyInFlight(t *testing.T) {
-	st := &stallingCoherence{
-		obj:  make(chan coherence.CachedObject, 1),
-		read: make(chan struct{}),
-		pass: make(chan struct{}),
+	staller := &stallingCoherence{
+		target:    make(chan coherence.CachedObject, 1),
+		stateRead: make(chan struct{}),
+		release:   make(chan struct{}),
 	}
 	s, d := mountDriveWith(t, Options{}, func(d *fstest.Drive) {
-		st.cachingCoherence = cachingCoherence{coherencetest.SingleMount{Store: d.Meta}}
-		d.FS = d.BareOn(d.Meta, d.Blocks, st, vfs.Options{})
+		staller.cachingCoherence = cachingCoherence{coherencetest.SingleMount{Store: d.Meta}}
+		d.FS = d.BareOn(d.Meta, d.Blocks, staller, vfs.Options{})
 	})
 
-	other := d.Bare(vfs.Options{})
-	ino := writeFile(t, other, "f", "old")
+	remoteFS := d.Bare(vfs.Options{})
+	ino := writeFile(t, remoteFS, "f", "old")
 	path := filepath.Join(s.Point(), "f")
 
-	st.obj <- coherence.Attr(ino)
-	looked, notified := make(chan error, 1), make(chan error, 1)
-	go func() { _, err := os.Stat(path); looked <- err }()
-	<-st.read
+	staller.target <- coherence.Attr(ino)
+	statResult, notifyResult := make(chan error, 1), make(chan error, 1)
+	go func() { _, err := os.Stat(path); statResult <- err }()
+	<-staller.stateRead
 
-	writeFile(t, other, "f", "newer")
-	go func() { notified <- s.InvalInode(ino, -1, 0) }()
+	writeFile(t, remoteFS, "f", "newer")
+	go func() { notifyResult <- s.InvalInode(ino, -1, 0) }()
 	select {
-	case <-notified:
+	case <-notifyResult:
 		t.Error("the notify returned before the reply was sent")
 	case <-time.After(20 * time.Millisecond):
 	}
 
-	close(st.pass)
-	if err := errors.Join(<-looked, <-notified); err != nil {
+	close(staller.release)
+	if err := errors.Join(<-statResult, <-notifyResult); err != nil {
 		t.Fatal(err)
 	}
 	if fi, err := os.Stat(path); err != nil || fi.Size() != 5 {
@@ -234,7 +234,7 @@ func TestInvalInodeWaitsForReplyInFlight(t *testing.T) {
 
 // Cached names, and cached absences, are dropped by a notify and by ExpireNames.
 func TestInvalEntryAndExpireNamesDropCachedNames(t *testing.T) {
-	s, other := mountCached(t, Options{})
+	s, remoteFS := mountCached(t, Options{})
 	exists := func(name string) bool {
 		_, err := os.Stat(filepath.Join(s.Point(), name))
 		return err == nil
@@ -243,7 +243,7 @@ func TestInvalEntryAndExpireNamesDropCachedNames(t *testing.T) {
 	if exists("f") {
 		t.Fatal("the file exists too early")
 	}
-	writeFile(t, other, "f", "x")
+	writeFile(t, remoteFS, "f", "x")
 	if exists("f") {
 		t.Fatal("the kernel did not cache the absence")
 	}
@@ -266,7 +266,7 @@ func TestInvalEntryAndExpireNamesDropCachedNames(t *testing.T) {
 		t.Skip("the rest needs Linux 6.16")
 	}
 
-	if err := other.Unlink(context.Background(), meta.Root, "f"); err != nil {
+	if err := remoteFS.Unlink(context.Background(), meta.Root, "f"); err != nil {
 		t.Fatal(err)
 	}
 	if !exists("f") {
@@ -318,10 +318,10 @@ func TestForgetShrinksTheInodeTable(t *testing.T) {
 
 // A listing counts one reference for each entry that the kernel got, and none for entries that did not fit.
 func TestListedInodesAreForgotten(t *testing.T) {
-	s, other := mountCached(t, Options{})
+	s, remoteFS := mountCached(t, Options{})
 	before := s.InodeCount()
 	for i := range 300 {
-		writeFile(t, other, fmt.Sprintf("%03d%s", i, strings.Repeat("x", i%60)), "")
+		writeFile(t, remoteFS, fmt.Sprintf("%03d%s", i, strings.Repeat("x", i%60)), "")
 	}
 
 	var names []os.DirEntry
@@ -381,7 +381,7 @@ func TestDeadMountIsDetectedAndReplaced(t *testing.T) {
 	}
 
 	point := t.TempDir()
-	attach := func(attach func(string, mount.AttachOptions) (int, error)) {
+	attachAndDie := func(attach func(string, mount.AttachOptions) (int, error)) {
 		t.Helper()
 		fd, err := attach(point, mount.AttachOptions{Source: "dead", Subtype: Subtype, MaxRead: requestBytesMax})
 		if err != nil {
@@ -393,39 +393,39 @@ func TestDeadMountIsDetectedAndReplaced(t *testing.T) {
 		}
 	}
 
-	attach(mount.Attach)
+	attachAndDie(mount.Attach)
 	t.Cleanup(func() { _ = mount.Detach(point, true) })
 
 	stop := make(chan struct{})
-	var looks sync.WaitGroup
-	saw := false
-	looks.Go(func() {
-		for !saw {
+	var prober sync.WaitGroup
+	wroteBelow := false
+	prober.Go(func() {
+		for !wroteBelow {
 			select {
 			case <-stop:
 				return
 			default:
 			}
-			saw = os.Symlink("anywhere", filepath.Join(point, "beneath")) == nil
+			wroteBelow = os.Symlink("anywhere", filepath.Join(point, "beneath")) == nil
 		}
 	})
 
-	var landed string
-	replace := func(point string, opts mount.AttachOptions) (fd int, err error) {
+	var reportedFiles string
+	replaceMount := func(point string, opts mount.AttachOptions) (fd int, err error) {
 		fd, below, err := mount.Replace(point, nil, opts)
 		defer below.Close()
-		landed, _ = below.HiddenFilesProblem()
+		reportedFiles, _ = below.HiddenFilesProblem()
 		return fd, err
 	}
 	for range 100 {
-		attach(replace)
+		attachAndDie(replaceMount)
 	}
 
 	close(stop)
-	looks.Wait()
-	attach(replace) // the call may have ended after the last one
-	if (saw && os.Geteuid() == 0) || saw != (len(landed) > 0) {
-		t.Errorf("a program saw the directory below the mount: %v; reported: %q", saw, landed)
+	prober.Wait()
+	attachAndDie(replaceMount) // the call may have ended after the last one
+	if (wroteBelow && os.Geteuid() == 0) || wroteBelow != (len(reportedFiles) > 0) {
+		t.Errorf("a program saw the directory below the mount: %v; reported: %q", wroteBelow, reportedFiles)
 	}
 
 	table, err := mount.Table()
@@ -433,14 +433,14 @@ func TestDeadMountIsDetectedAndReplaced(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	n := 0
-	for _, at := range table {
-		if at.Point == point {
-			n++
+	stacked := 0
+	for _, entry := range table {
+		if entry.Point == point {
+			stacked++
 		}
 	}
-	if n != 1 {
-		t.Errorf("%d mounts are stacked", n)
+	if stacked != 1 {
+		t.Errorf("%d mounts are stacked", stacked)
 	}
 }
 
@@ -466,63 +466,64 @@ func TestUnmountSucceedsDespiteOpenFile(t *testing.T) {
 // finds the same file under the new one. Two names of one file are left alone, so without help it would report a
 // successful rename.
 func TestRenameAlreadyDoneByAnotherMountFails(t *testing.T) {
-	for _, over := range []bool{false, true} { // replace an existing file
-		s, other := mountCached(t, Options{})
-		ino := writeFile(t, other, "job", "x")
-		at := func(name string) string { return filepath.Join(s.Point(), name) }
-		if over {
-			writeFile(t, other, "taken", "before")
-			if _, err := os.Stat(at("taken")); err != nil {
+	for _, replace := range []bool{false, true} { // replace an existing file
+		s, remoteFS := mountCached(t, Options{})
+		ino := writeFile(t, remoteFS, "job", "x")
+		pathOf := func(name string) string { return filepath.Join(s.Point(), name) }
+		if replace {
+			writeFile(t, remoteFS, "taken", "before")
+			if _, err := os.Stat(pathOf("taken")); err != nil {
 				t.Fatal(err)
 			}
 		}
 
-		if _, err := os.Stat(at("job")); err != nil {
+		if _, err := os.Stat(pathOf("job")); err != nil {
 			t.Fatal(err)
 		}
 
-		if err := fstest.Paths(other).Rename("job", "taken"); err != nil {
+		if err := fstest.Paths(remoteFS).Rename("job", "taken"); err != nil {
 			t.Fatal(err)
 		}
 		s.NoteRenamed(ino)
 
-		if err := unix.Rename(at("job"), at("taken")); err != unix.ENOENT { // os.Rename looks at the target first
-			t.Errorf("replace=%v: renamed a second time: %v", over, err)
+		// os.Rename looks at the target first
+		if err := unix.Rename(pathOf("job"), pathOf("taken")); err != unix.ENOENT {
+			t.Errorf("replace=%v: renamed a second time: %v", replace, err)
 		}
-		if info, err := os.Stat(at("taken")); err != nil || info.Size() != 1 {
-			t.Errorf("replace=%v: %v, %v", over, info, err)
+		if info, err := os.Stat(pathOf("taken")); err != nil || info.Size() != 1 {
+			t.Errorf("replace=%v: %v, %v", replace, info, err)
 		}
 	}
 }
 
 // A file that others have renamed can be renamed again at once, repeatedly. It keeps its inode number.
 func TestRenameAfterRemoteRenameKeepsInode(t *testing.T) {
-	s, other := mountCached(t, Options{})
-	tree := fstest.Paths(other)
-	at := func(name string) string { return filepath.Join(s.Point(), name) }
+	s, remoteFS := mountCached(t, Options{})
+	tree := fstest.Paths(remoteFS)
+	pathOf := func(name string) string { return filepath.Join(s.Point(), name) }
 	if err := tree.Mkdir("dir"); err != nil {
 		t.Fatal(err)
 	}
-	writeFile(t, other, "file", "x")
+	writeFile(t, remoteFS, "file", "x")
 
 	for _, kind := range []string{"file", "dir"} {
-		ino := inoOf(t, at(kind))
+		ino := inoOf(t, pathOf(kind))
 		if err := tree.Rename(kind, kind+"1"); err != nil {
 			t.Fatal(err)
 		}
 		s.NoteRenamed(ino)
-		f, err := os.Open(at(kind + "1"))
+		f, err := os.Open(pathOf(kind + "1"))
 		if err != nil {
 			t.Fatal(err)
 		}
 
 		for _, names := range [][2]string{{"1", "2"}, {"2", "3"}, {"3", ""}} {
-			if err := unix.Rename(at(kind+names[0]), at(kind+names[1])); err != nil {
+			if err := unix.Rename(pathOf(kind+names[0]), pathOf(kind+names[1])); err != nil {
 				t.Fatalf("%s: %v", kind, err)
 			}
 		}
 
-		if got := inoOf(t, at(kind)); got != ino {
+		if got := inoOf(t, pathOf(kind)); got != ino {
 			t.Errorf("%s: inode %d, not %d", kind, got, ino)
 		}
 		var st unix.Stat_t
@@ -536,20 +537,20 @@ func TestRenameAfterRemoteRenameKeepsInode(t *testing.T) {
 // Opening a file shows all bytes that others had appended before, even if they go on appending. The kernel ignores a
 // reply with attributes that the next notify overtakes, and would use its old size.
 func TestOpenSeesAllEarlierRemoteAppends(t *testing.T) {
-	s, other := mountCached(t, Options{})
+	s, remoteFS := mountCached(t, Options{})
 	if !s.raw.canMapDirect {
 		t.Skip("needs Linux 6.6, to map files that are read with direct I/O")
 	}
 
-	ino := writeFile(t, other, "log", "x")
-	f, err := fstest.Paths(other).Open("log", fstest.Flags{Write: true})
+	ino := writeFile(t, remoteFS, "log", "x")
+	f, err := fstest.Paths(remoteFS).Open("log", fstest.Flags{Write: true})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer f.Close()
 
 	size := testenv.ByTier[int64](600, 3000, 3000)
-	var notified atomic.Int64 // bytes of which every kernel got a notify
+	var notifiedSize atomic.Int64 // bytes of which every kernel got a notify
 	var writing sync.WaitGroup
 	writing.Go(func() {
 		for end := int64(1); end < size; end++ {
@@ -557,35 +558,35 @@ func TestOpenSeesAllEarlierRemoteAppends(t *testing.T) {
 				t.Error(err)
 				return
 			}
-			other.FlushAll(context.Background())
+			remoteFS.FlushAll(context.Background())
 			if err := s.InvalInode(ino, 0, 0); err != nil {
 				t.Error(err)
 				return
 			}
-			notified.Store(end + 1)
+			notifiedSize.Store(end + 1)
 		}
 	})
 	defer writing.Wait()
 
-	for have := int64(0); have < size && !t.Failed(); {
-		have = notified.Load()
-		if b, err := os.ReadFile(filepath.Join(s.Point(), "log")); err != nil || int64(len(b)) < have {
-			t.Fatalf("%d bytes, want the %d from before the open: %v", len(b), have, err)
+	for wantSize := int64(0); wantSize < size && !t.Failed(); {
+		wantSize = notifiedSize.Load()
+		if b, err := os.ReadFile(filepath.Join(s.Point(), "log")); err != nil || int64(len(b)) < wantSize {
+			t.Fatalf("%d bytes, want the %d from before the open: %v", len(b), wantSize, err)
 		}
 	}
 }
 
 // A rename finds its path through directories that others have just renamed.
 func TestRenameWorksBelowRemotelyRenamedDirectory(t *testing.T) {
-	s, other := mountCached(t, Options{})
-	tree := fstest.Paths(other)
-	at := func(name string) string { return filepath.Join(s.Point(), name) }
+	s, remoteFS := mountCached(t, Options{})
+	tree := fstest.Paths(remoteFS)
+	pathOf := func(name string) string { return filepath.Join(s.Point(), name) }
 	if err := tree.Mkdir("d"); err != nil {
 		t.Fatal(err)
 	}
-	writeFile(t, other, "d/f", "x")
+	writeFile(t, remoteFS, "d/f", "x")
 
-	f, err := os.Open(at("d/f"))
+	f, err := os.Open(pathOf("d/f"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -596,30 +597,30 @@ func TestRenameWorksBelowRemotelyRenamedDirectory(t *testing.T) {
 	}
 	s.NoteRenamed(0)
 
-	if err := unix.Rename(at("e/f"), at("e/g")); err != nil {
+	if err := unix.Rename(pathOf("e/f"), pathOf("e/g")); err != nil {
 		t.Error(err)
 	}
-	inoOf(t, at("e/g"))
+	inoOf(t, pathOf("e/g"))
 }
 
 // A rename between two names of one file does nothing, even if others have just created one of the names.
 func TestRenameBetweenLinksDoesNothing(t *testing.T) {
-	s, other := mountCached(t, Options{})
-	tree := fstest.Paths(other)
-	at := func(name string) string { return filepath.Join(s.Point(), name) }
-	ino := writeFile(t, other, "a", "x")
+	s, remoteFS := mountCached(t, Options{})
+	tree := fstest.Paths(remoteFS)
+	pathOf := func(name string) string { return filepath.Join(s.Point(), name) }
+	ino := writeFile(t, remoteFS, "a", "x")
 	if err := errors.Join(tree.Link("a", "b"), tree.Rename("b", "c")); err != nil {
 		t.Fatal(err)
 	}
 
-	inoOf(t, at("a"))
+	inoOf(t, pathOf("a"))
 	s.NoteRenamed(ino)
-	if err := unix.Rename(at("a"), at("c")); err != nil {
+	if err := unix.Rename(pathOf("a"), pathOf("c")); err != nil {
 		t.Fatal(err)
 	}
 
 	for _, name := range []string{"a", "c"} {
-		if got := inoOf(t, at(name)); got != ino {
+		if got := inoOf(t, pathOf(name)); got != ino {
 			t.Errorf("%s is inode %d, not %d", name, got, ino)
 		}
 	}
@@ -636,16 +637,16 @@ func inoOf(t *testing.T, path string) meta.Ino {
 
 // A path is found after others have just renamed all its parts.
 func TestLookupFindsFullyRenamedPath(t *testing.T) {
-	s, other := mountCached(t, Options{})
-	tree := fstest.Paths(other)
+	s, remoteFS := mountCached(t, Options{})
+	tree := fstest.Paths(remoteFS)
 	for _, dir := range []string{"a", "a/b"} {
 		if err := tree.Mkdir(dir); err != nil {
 			t.Fatal(err)
 		}
 	}
-	writeFile(t, other, "a/b/f", "x")
-	at := func(path string) string { return filepath.Join(s.Point(), path) }
-	a, b, f := inoOf(t, at("a")), inoOf(t, at("a/b")), inoOf(t, at("a/b/f"))
+	writeFile(t, remoteFS, "a/b/f", "x")
+	pathOf := func(path string) string { return filepath.Join(s.Point(), path) }
+	a, b, f := inoOf(t, pathOf("a")), inoOf(t, pathOf("a/b")), inoOf(t, pathOf("a/b/f"))
 
 	for _, move := range [][2]string{{"a/b/f", "a/b/g"}, {"a/b", "a/c"}, {"a", "d"}} {
 		if err := tree.Rename(move[0], move[1]); err != nil {
@@ -656,7 +657,7 @@ func TestLookupFindsFullyRenamedPath(t *testing.T) {
 	s.NoteRenamed(b)
 	s.NoteRenamed(f)
 
-	if got := inoOf(t, at("d/c/g")); got != f {
+	if got := inoOf(t, pathOf("d/c/g")); got != f {
 		t.Errorf("inode %d, not %d", got, f)
 	}
 }

@@ -26,26 +26,26 @@ import (
 // listingFixture is a directory on a mount whose kernel caches all replies.
 type listingFixture struct {
 	*testing.T
-	s     *Server
-	other *vfs.FS
-	dir   meta.Ino
-	now   *atomic.Int64 // the clock of the daemon
+	server   *Server
+	remoteFS *vfs.FS
+	dir      meta.Ino
+	now      *atomic.Int64 // the clock of the daemon
 }
 
 func newListingFixture(t *testing.T) *listingFixture {
 	now := new(atomic.Int64)
 	// On new kernels, an expiry of names would also drop the listings.
-	s, other := mountCachedWithClock(t, Options{NoExpiry: true}, func() time.Duration {
+	s, remoteFS := mountCachedWithClock(t, Options{NoExpiry: true}, func() time.Duration {
 		return time.Duration(now.Load())
 	})
 	if !s.raw.cachesListings {
 		t.Skip("Linux 6.9 to 6.13 cache no listings")
 	}
-	e, err := other.Mkdir(context.Background(), fstest.CurrentUser, meta.Root, "d", 0o755, nil)
+	e, err := remoteFS.Mkdir(context.Background(), fstest.CurrentUser, meta.Root, "d", 0o755, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &listingFixture{t, s, other, e.Inode.Ino, now}
+	return &listingFixture{t, s, remoteFS, e.Inode.Ino, now}
 }
 
 // changeEntries adds and removes a name, unless it is empty, and sets the directory's mtime back. The kernel gets no
@@ -55,30 +55,30 @@ func (l *listingFixture) changeEntries(add, remove string) {
 	ctx := context.Background()
 	var errs [3]error
 	if add != "" {
-		_, errs[0] = l.other.Symlink(ctx, fstest.CurrentUser, l.dir, add, "target", nil)
+		_, errs[0] = l.remoteFS.Symlink(ctx, fstest.CurrentUser, l.dir, add, "target", nil)
 	}
 	if remove != "" {
-		errs[1] = l.other.Unlink(ctx, l.dir, remove)
+		errs[1] = l.remoteFS.Unlink(ctx, l.dir, remove)
 	}
-	_, errs[2] = l.other.Setattr(ctx, l.dir, meta.SetAttr{Mask: meta.SetMtime, Mtime: 1e9})
+	_, errs[2] = l.remoteFS.Setattr(ctx, l.dir, meta.SetAttr{Mask: meta.SetMtime, Mtime: 1e9})
 	if err := errors.Join(errs[:]...); err != nil {
 		l.Fatal(err)
 	}
 }
 
-// notify does what coherence.Driver does after a change of the directory.
-func (l *listingFixture) notify() {
+// notifyKernel does what coherence.Driver does after a change of the directory.
+func (l *listingFixture) notifyKernel() {
 	l.Helper()
-	if !l.s.InvalAttrNow(l.dir) {
-		if err := l.s.InvalInode(l.dir, -1, 0); err != nil {
+	if !l.server.InvalAttrNow(l.dir) {
+		if err := l.server.InvalInode(l.dir, -1, 0); err != nil {
 			l.Fatal(err)
 		}
 	}
 }
 
-func (l *listingFixture) open() *os.File {
+func (l *listingFixture) openDir() *os.File {
 	l.Helper()
-	f, err := os.Open(filepath.Join(l.s.Point(), "d"))
+	f, err := os.Open(filepath.Join(l.server.Point(), "d"))
 	if err != nil {
 		l.Fatal(err)
 	}
@@ -86,23 +86,23 @@ func (l *listingFixture) open() *os.File {
 	return f
 }
 
-// close returns when the daemon knows of the close, which the kernel reports in the background.
-func (l *listingFixture) close(f *os.File) {
+// closeDir returns when the daemon knows of the close, which the kernel reports in the background.
+func (l *listingFixture) closeDir(f *os.File) {
 	l.Helper()
 	f.Close()
-	for end := time.Now().Add(time.Minute); ; time.Sleep(time.Millisecond) {
-		if claim := l.s.raw.listings.Claim(l.dir); claim != nil {
+	for deadline := time.Now().Add(time.Minute); ; time.Sleep(time.Millisecond) {
+		if claim := l.server.raw.listings.Claim(l.dir); claim != nil {
 			claim.Close()
 			return
 		}
-		if time.Now().After(end) {
+		if time.Now().After(deadline) {
 			l.Fatal("the directory stays open")
 		}
 	}
 }
 
 func (l *listingFixture) countRequests(kind string) (n uint64) {
-	for _, k := range l.s.RequestStats().Kinds {
+	for _, k := range l.server.RequestStats().Kinds {
 		if k.Name == kind {
 			n += k.Count()
 		}
@@ -115,13 +115,13 @@ func (l *listingFixture) expectListing(f *os.File, fromCache bool, want ...strin
 	l.Helper()
 	before := l.countRequests("readdirplus")
 	_, err := f.Seek(0, io.SeekStart)
-	got, err2 := f.Readdirnames(0)
+	got, readErr := f.Readdirnames(0)
 	slices.Sort(got)
-	if !slices.Equal(got, want) || err != nil || err2 != nil {
-		l.Fatalf("the listing is %q, want %q: %v, %v", got, want, err, err2)
+	if !slices.Equal(got, want) || err != nil || readErr != nil {
+		l.Fatalf("the listing is %q, want %q: %v, %v", got, want, err, readErr)
 	}
-	if asked := l.countRequests("readdirplus") - before; fromCache != (asked == 0) {
-		l.Fatalf("the listing %q took %d requests", want, asked)
+	if requests := l.countRequests("readdirplus") - before; fromCache != (requests == 0) {
+		l.Fatalf("the listing %q took %d requests", want, requests)
 	}
 }
 
@@ -129,16 +129,16 @@ func TestOpenKeepsOnlyTheCurrentListing(t *testing.T) {
 	l := newListingFixture(t)
 	l.changeEntries("a", "")
 	for _, fromCache := range []bool{false, true, true} {
-		f := l.open()
+		f := l.openDir()
 		l.expectListing(f, fromCache, "a")
-		l.close(f)
+		l.closeDir(f)
 	}
 
 	l.changeEntries("b", "a")
-	l.notify()
-	f := l.open()
+	l.notifyKernel()
+	f := l.openDir()
 	l.expectListing(f, false, "b")
-	second := l.open()
+	second := l.openDir()
 	l.expectListing(second, false, "b")
 	l.expectListing(f, true, "b")
 }
@@ -148,9 +148,9 @@ func TestCachedListingExpiresWithItsNames(t *testing.T) {
 	l := newListingFixture(t)
 	l.changeEntries("a", "")
 	for range 2 {
-		f := l.open()
+		f := l.openDir()
 		l.expectListing(f, false, "a")
-		l.close(f)
+		l.closeDir(f)
 		l.now.Add(int64(coherence.NameValidity))
 	}
 }
@@ -158,13 +158,13 @@ func TestCachedListingExpiresWithItsNames(t *testing.T) {
 func TestNotifyDropsTheListingOfAnOpenDirectory(t *testing.T) {
 	l := newListingFixture(t)
 	l.changeEntries("a", "")
-	f := l.open()
+	f := l.openDir()
 	l.expectListing(f, false, "a")
 
 	l.changeEntries("b", "a")
 	l.expectListing(f, true, "a")
 
-	l.notify()
+	l.notifyKernel()
 	l.expectListing(f, false, "b")
 	l.changeEntries("c", "b") // as if the last listing had come from the state before the notified change
 	l.expectListing(f, false, "c")
@@ -178,30 +178,30 @@ func TestListingContinuesAfterARemovedEntry(t *testing.T) {
 		l.changeEntries(fmt.Sprint(i), "")
 	}
 
-	const dirent = 24 // the size of each entry in the buffer
+	const direntSize = 24 // the size of each entry in the buffer
 	buf := make([]byte, 8192)
-	f := l.open()
-	if n, err := unix.Getdents(int(f.Fd()), buf); n < 3*dirent {
+	f := l.openDir()
+	if n, err := unix.Getdents(int(f.Fd()), buf); n < 3*direntSize {
 		t.Fatal(n, err)
 	}
 	if _, err := f.Readdirnames(0); err != nil {
 		t.Fatal(err)
 	}
 
-	third := buf[2*dirent:]
-	next := int64(binary.NativeEndian.Uint64(third[8:]))
-	l.changeEntries("", unix.ByteSliceToString(third[19:]))
-	l.notify()
-	l.close(f)
+	thirdEntry := buf[2*direntSize:]
+	nextOffset := int64(binary.NativeEndian.Uint64(thirdEntry[8:]))
+	l.changeEntries("", unix.ByteSliceToString(thirdEntry[19:]))
+	l.notifyKernel()
+	l.closeDir(f)
 
-	f = l.open()
+	f = l.openDir()
 	if all, err := f.Readdirnames(0); len(all) != 126 {
 		t.Fatal(len(all), err)
 	}
-	l.close(f)
+	l.closeDir(f)
 
-	f = l.open()
-	if _, err := unix.Seek(int(f.Fd()), next, io.SeekStart); err != nil {
+	f = l.openDir()
+	if _, err := unix.Seek(int(f.Fd()), nextOffset, io.SeekStart); err != nil {
 		t.Fatal(err)
 	}
 	if rest, err := f.Readdirnames(0); len(rest) != 126 {
@@ -213,12 +213,12 @@ func TestListingContinuesAfterARemovedEntry(t *testing.T) {
 func TestListingsExpireWhenTheConnectionEnds(t *testing.T) {
 	l := newListingFixture(t)
 	l.changeEntries("a", "")
-	f := l.open()
+	f := l.openDir()
 	l.expectListing(f, false, "a")
 	l.expectListing(f, true, "a")
 
 	_, err := f.Seek(0, io.SeekStart)
-	if err = errors.Join(err, l.s.Unmount()); err != nil {
+	if err = errors.Join(err, l.server.Unmount()); err != nil {
 		t.Fatal(err)
 	}
 	if names, err := f.Readdirnames(0); err == nil {
@@ -230,14 +230,14 @@ func TestListingsExpireWhenTheConnectionEnds(t *testing.T) {
 func TestDirectoryWithoutRoomInTheGuardIsNotCached(t *testing.T) {
 	l := newListingFixture(t)
 	l.changeEntries("a", "")
-	l.close(l.open())
-	for i := range l.s.raw.kernelCachedDirs {
-		if !l.s.raw.kernelCachedDirs[i].CompareAndSwap(0, 1<<39) {
+	l.closeDir(l.openDir())
+	for i := range l.server.raw.kernelCachedDirs {
+		if !l.server.raw.kernelCachedDirs[i].CompareAndSwap(0, 1<<39) {
 			t.Fatal("a closed directory is still in the set")
 		}
 	}
 
-	f := l.open()
+	f := l.openDir()
 	l.expectListing(f, false, "a")
 	l.expectListing(f, false, "a")
 }
@@ -257,8 +257,8 @@ func TestKernelCachesSymlinkTargets(t *testing.T) {
 	l := newListingFixture(t)
 	l.changeEntries("a", "")
 	for range 3 {
-		if to, err := os.Readlink(filepath.Join(l.s.Point(), "d", "a")); to != "target" {
-			t.Fatal(to, err)
+		if target, err := os.Readlink(filepath.Join(l.server.Point(), "d", "a")); target != "target" {
+			t.Fatal(target, err)
 		}
 	}
 	if n := l.countRequests("readlink"); n != 1 {

@@ -32,57 +32,57 @@ type lockClient struct {
 // startLockClient starts a lockClient whose working directory is dir.
 func startLockClient(t *testing.T, dir string) *lockClient {
 	t.Helper()
-	p := &lockClient{t: t, cmd: exec.Command(os.Args[0])}
-	p.cmd.Env = append(os.Environ(), "LOCK_PROGRAM="+dir)
-	p.cmd.Stderr = os.Stderr
+	c := &lockClient{t: t, cmd: exec.Command(os.Args[0])}
+	c.cmd.Env = append(os.Environ(), "LOCK_PROGRAM="+dir)
+	c.cmd.Stderr = os.Stderr
 
 	var err error
-	p.in, err = p.cmd.StdinPipe()
+	c.in, err = c.cmd.StdinPipe()
 	if err != nil {
 		t.Fatal(err)
 	}
-	out, err := p.cmd.StdoutPipe()
+	out, err := c.cmd.StdoutPipe()
 	if err == nil {
-		err = p.cmd.Start()
+		err = c.cmd.Start()
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	p.out = bufio.NewReader(out)
-	t.Cleanup(p.stop)
-	return p
+	c.out = bufio.NewReader(out)
+	t.Cleanup(c.stop)
+	return c
 }
 
 // stop lets the process exit by itself.
-func (p *lockClient) stop() {
-	p.in.Close()
-	p.cmd.Wait()
+func (c *lockClient) stop() {
+	c.in.Close()
+	c.cmd.Wait()
 }
 
 // send sends a command; receive returns the result.
-func (p *lockClient) send(line string, a ...any) {
-	p.t.Helper()
-	if _, err := fmt.Fprintf(p.in, line+"\n", a...); err != nil {
-		p.t.Fatal(err)
+func (c *lockClient) send(line string, a ...any) {
+	c.t.Helper()
+	if _, err := fmt.Fprintf(c.in, line+"\n", a...); err != nil {
+		c.t.Fatal(err)
 	}
 }
 
-func (p *lockClient) receive() string {
-	p.t.Helper()
-	s, err := p.out.ReadString('\n')
+func (c *lockClient) receive() string {
+	c.t.Helper()
+	s, err := c.out.ReadString('\n')
 	if err != nil {
-		p.t.Fatal(err)
+		c.t.Fatal(err)
 	}
 	return strings.TrimSpace(s)
 }
 
 // requireResult carries out a line and fails the test unless the result is want.
-func (p *lockClient) requireResult(want, line string, a ...any) {
-	p.t.Helper()
-	p.send(line, a...)
-	if got := p.receive(); got != want {
-		p.t.Fatalf("%s: %s, want %s", fmt.Sprintf(line, a...), got, want)
+func (c *lockClient) requireResult(want, line string, a ...any) {
+	c.t.Helper()
+	c.send(line, a...)
+	if got := c.receive(); got != want {
+		c.t.Fatalf("%s: %s, want %s", fmt.Sprintf(line, a...), got, want)
 	}
 }
 
@@ -103,14 +103,14 @@ func runLockClient(dir string) {
 
 var inheritedFiles []*os.File
 
-func runLockCommand(fds map[string]int, w []string) string {
-	fd := fds[w[1]]
-	wait := w[len(w)-1] == "wait"
+func runLockCommand(fds map[string]int, words []string) string {
+	fd := fds[words[1]]
+	wait := words[len(words)-1] == "wait"
 	var err error
-	switch w[0] {
+	switch words[0] {
 	case "open":
-		flags := map[string]int{"r": unix.O_RDONLY, "rw": unix.O_RDWR}[w[3]]
-		fds[w[1]], err = unix.Open(w[2], flags|unix.O_CREAT|unix.O_CLOEXEC, 0o644)
+		flags := map[string]int{"r": unix.O_RDONLY, "rw": unix.O_RDWR}[words[3]]
+		fds[words[1]], err = unix.Open(words[2], flags|unix.O_CREAT|unix.O_CLOEXEC, 0o644)
 	case "close":
 		err = unix.Close(fd)
 	case "fork": // a child that also has the descriptor, until its input ends with this program
@@ -121,25 +121,26 @@ func runLockCommand(fds map[string]int, w []string) string {
 			err = cmd.Start()
 		}
 	case "flock":
-		how := map[string]int{"r": unix.LOCK_SH, "w": unix.LOCK_EX, "u": unix.LOCK_UN}[w[2]]
+		how := map[string]int{"r": unix.LOCK_SH, "w": unix.LOCK_EX, "u": unix.LOCK_UN}[words[2]]
 		if !wait {
 			how |= unix.LOCK_NB
 		}
 		err = unix.Flock(fd, how)
 	default:
-		l := unix.Flock_t{
-			Type:   map[string]int16{"r": unix.F_RDLCK, "w": unix.F_WRLCK, "u": unix.F_UNLCK}[w[2]],
+		lock := unix.Flock_t{
+			Type:   map[string]int16{"r": unix.F_RDLCK, "w": unix.F_WRLCK, "u": unix.F_UNLCK}[words[2]],
 			Whence: io.SeekStart,
 		}
-		fmt.Sscan(w[3], &l.Start)
-		fmt.Sscan(w[4], &l.Len)
-		cmd := map[string]int{"posix": unix.F_SETLK, "ofd": unix.F_OFD_SETLK, "get": unix.F_GETLK}[w[0]]
+		fmt.Sscan(words[3], &lock.Start)
+		fmt.Sscan(words[4], &lock.Len)
+		cmd := map[string]int{"posix": unix.F_SETLK, "ofd": unix.F_OFD_SETLK, "get": unix.F_GETLK}[words[0]]
 		if wait {
 			cmd++ // F_SETLKW, F_OFD_SETLKW
 		}
-		if err = unix.FcntlFlock(uintptr(fd), cmd, &l); err == nil && w[0] == "get" && l.Type != unix.F_UNLCK {
+		if err = unix.FcntlFlock(uintptr(fd), cmd, &lock); err == nil &&
+			words[0] == "get" && lock.Type != unix.F_UNLCK {
 			return fmt.Sprintf("%s %d %d %d",
-				map[int16]string{unix.F_RDLCK: "r", unix.F_WRLCK: "w"}[l.Type], l.Start, l.Len, l.Pid)
+				map[int16]string{unix.F_RDLCK: "r", unix.F_WRLCK: "w"}[lock.Type], lock.Start, lock.Len, lock.Pid)
 		}
 	}
 
@@ -161,19 +162,19 @@ func countLockWaiters(t *testing.T, d *fstest.Drive, name string) int {
 	if err != nil {
 		t.Fatal(err)
 	}
-	tab, err := v.Locks(st.Ino)
+	locks, err := v.Locks(st.Ino)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return len(tab.Waits)
+	return len(locks.Waits)
 }
 
 // sendAndAwaitQueued sends p a line that must wait, and returns when its request is queued.
-func (p *lockClient) sendAndAwaitQueued(d *fstest.Drive, name, line string) {
-	p.t.Helper()
-	n := countLockWaiters(p.t, d, name)
-	p.send(line)
-	for countLockWaiters(p.t, d, name) == n {
+func (c *lockClient) sendAndAwaitQueued(d *fstest.Drive, name, line string) {
+	c.t.Helper()
+	n := countLockWaiters(c.t, d, name)
+	c.send(line)
+	for countLockWaiters(c.t, d, name) == n {
 		time.Sleep(time.Millisecond)
 	}
 }
@@ -184,8 +185,8 @@ func TestFileLocksFollowPosixAcrossProcesses(t *testing.T) {
 		a = startLockClient(t, s.Point())
 		b = startLockClient(t, s.Point())
 		c = startLockClient(t, s.Point())
-		for _, p := range []*lockClient{a, b, c} {
-			p.requireResult("ok", "open f %s rw", name)
+		for _, client := range []*lockClient{a, b, c} {
+			client.requireResult("ok", "open f %s rw", name)
 		}
 		return a, b, c
 	}
@@ -290,11 +291,11 @@ func TestFileLocksFollowPosixAcrossProcesses(t *testing.T) {
 	t.Run("interrupt", func(t *testing.T) {
 		a, _, _ := startClients(t, "interrupt")
 		a.requireResult("ok", "flock f w")
-		began := time.Now()
+		start := time.Now()
 		// The alarm of flock ends its wait.
 		err := exec.Command("flock", "-w", "0.1", filepath.Join(s.Point(), "interrupt"), "true").Run()
 		if exit, ok := err.(*exec.ExitError); !ok || exit.ExitCode() != 1 {
-			t.Fatalf("%v after %v", err, time.Since(began))
+			t.Fatalf("%v after %v", err, time.Since(start))
 		}
 		if n := countLockWaiters(t, d, "interrupt"); n != 0 {
 			t.Fatalf("%d requests still wait", n)

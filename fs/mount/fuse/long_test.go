@@ -30,13 +30,13 @@ import (
 // the driver, and keeps calls waiting while stall is set.
 type longNameMount struct {
 	*coherence.Driver
-	t       *testing.T
-	s       *Server
-	other   *vfs.FS // its changes cause no notifies
-	oldFile meta.Ino
+	t        *testing.T
+	server   *Server
+	remoteFS *vfs.FS // its changes cause no notifies
+	oldFile  meta.Ino
 
 	expiries         atomic.Int32
-	stall            atomic.Bool
+	stallArmed       atomic.Bool
 	stalled, proceed chan struct{}
 }
 
@@ -57,7 +57,7 @@ func (c expiryCountingConn) ExpireNames() error {
 func newLongNameMount(t *testing.T, opts Options) *longNameMount {
 	mounttest.NeedFUSE(t)
 	d := fstest.NewDrive(t, vfs.Options{})
-	m := &longNameMount{t: t, other: d.FS, stalled: make(chan struct{}), proceed: make(chan struct{})}
+	m := &longNameMount{t: t, remoteFS: d.FS, stalled: make(chan struct{}), proceed: make(chan struct{})}
 	m.oldFile = m.backdate(writeFile(t, d.FS, "a", "x"))
 
 	var fs *vfs.FS
@@ -75,10 +75,10 @@ func newLongNameMount(t *testing.T, opts Options) *longNameMount {
 	fs = d.BareOn(d.Meta, d.Blocks, m, vfs.Options{})
 
 	opts.Guard = []string{"/proc/self/exe", guardArg}
-	opts.wrapConn = func(l kernelConn) kernelConn { return expiryCountingConn{l, &m.expiries} }
+	opts.wrapConn = func(conn kernelConn) kernelConn { return expiryCountingConn{conn, &m.expiries} }
 	s, err := Mount(t.Context(), t.TempDir(), fs, opts)
 	m.must(err)
-	m.s = s
+	m.server = s
 	m.Attach(s, s.CanExpire(), s.Guard())
 	m.SetLease(clock.Boot() + time.Hour)
 
@@ -101,11 +101,11 @@ func (m *longNameMount) must(err error) {
 
 // Hold stalls changes of names, for which the kernel has locked the directory.
 func (m *longNameMount) Hold(exclusive bool, dirs ...meta.Ino) func() {
-	end := m.Driver.Hold(exclusive, dirs...)
+	release := m.Driver.Hold(exclusive, dirs...)
 	if exclusive {
 		m.stallIfArmed(m.t.Context())
 	}
-	return end
+	return release
 }
 
 // Read stalls reads of the old file.
@@ -119,7 +119,7 @@ func (m *longNameMount) Read(
 }
 
 func (m *longNameMount) stallIfArmed(ctx context.Context) {
-	if m.stall.Swap(false) {
+	if m.stallArmed.Swap(false) {
 		close(m.stalled)
 		select {
 		case <-m.proceed:
@@ -130,7 +130,7 @@ func (m *longNameMount) stallIfArmed(ctx context.Context) {
 
 // startStalledCall starts a call, and keeps it waiting in the daemon until finish is called.
 func (m *longNameMount) startStalledCall(call func()) (finish func()) {
-	m.stall.Store(true)
+	m.stallArmed.Store(true)
 	var calling sync.WaitGroup
 	calling.Go(call)
 	<-m.stalled
@@ -142,14 +142,14 @@ func (m *longNameMount) startStalledCall(call func()) (finish func()) {
 
 // backdate makes an inode old.
 func (m *longNameMount) backdate(ino meta.Ino) meta.Ino {
-	_, err := m.other.Setattr(m.t.Context(), ino, meta.SetAttr{Mask: meta.SetCtime, Ctime: 1, Time: 1})
+	_, err := m.remoteFS.Setattr(m.t.Context(), ino, meta.SetAttr{Mask: meta.SetCtime, Ctime: 1, Time: 1})
 	m.must(err)
 	return ino
 }
 
-func (m *longNameMount) path(name string) string { return filepath.Join(m.s.Point(), name) }
+func (m *longNameMount) path(name string) string { return filepath.Join(m.server.Point(), name) }
 func (m *longNameMount) stat(name string) error  { return unix.Lstat(m.path(name), new(unix.Stat_t)) }
-func (m *longNameMount) hasLongNameMark() bool   { return m.s.raw.refs.longNames.Has(m.oldFile) }
+func (m *longNameMount) hasLongNameMark() bool   { return m.server.raw.refs.longNames.Has(m.oldFile) }
 
 func (m *longNameMount) open(name string, flags int) (fd int) {
 	fd, err := unix.Open(m.path(name), flags|unix.O_CLOEXEC, 0)
@@ -163,9 +163,9 @@ func (m *longNameMount) waitForLongName() {
 }
 
 // countRequests counts the requests of one kind that use causes, after the short names have timed out.
-func (m *longNameMount) countRequests(kind string, use func()) uint64 {
+func (m *longNameMount) countRequests(kind string, action func()) uint64 {
 	count := func() uint64 {
-		for _, k := range m.s.RequestStats().Kinds {
+		for _, k := range m.server.RequestStats().Kinds {
 			if k.Name == kind {
 				return k.Count()
 			}
@@ -175,11 +175,11 @@ func (m *longNameMount) countRequests(kind string, use func()) uint64 {
 
 	time.Sleep(coherence.NameValidity + coherence.DeliverySlack)
 	before := count()
-	use()
+	action()
 	return count() - before
 }
 
-func (m *longNameMount) isLong(name string) bool {
+func (m *longNameMount) hasLongValidity(name string) bool {
 	return m.countRequests("lookup", func() { _ = m.stat(name) }) == 0
 }
 
@@ -201,32 +201,32 @@ func (m *longNameMount) listRoot() {
 		n, _ = unix.Getdents(fd, make([]byte, 4096))
 	}
 	unix.Close(fd)
-	waitUntil(m.t, "the close", func() bool { return len(m.s.raw.fs.OpenInodes()) == 0 })
+	waitUntil(m.t, "the close", func() bool { return len(m.server.raw.fs.OpenInodes()) == 0 })
 }
 
 func TestOnlyOldClosedFilesGetLongNameValidity(t *testing.T) {
 	m := newLongNameMount(t, Options{})
 	ctx := t.Context()
-	writeFile(t, m.other, "young", "x")
-	linked, err := m.other.Link(ctx, writeFile(t, m.other, "first", "x"), meta.Root, "linked", nil)
+	writeFile(t, m.remoteFS, "young", "x")
+	linked, err := m.remoteFS.Link(ctx, writeFile(t, m.remoteFS, "first", "x"), meta.Root, "linked", nil)
 	m.must(err)
 	m.backdate(linked.Inode.Ino)
-	symlink, err := m.other.Symlink(ctx, fstest.CurrentUser, meta.Root, "symlink", "a", nil)
+	symlink, err := m.remoteFS.Symlink(ctx, fstest.CurrentUser, meta.Root, "symlink", "a", nil)
 	m.must(err)
 	m.backdate(symlink.Inode.Ino)
-	open := writeFile(t, m.other, "open", "x")
+	openIno := writeFile(t, m.remoteFS, "open", "x")
 	defer unix.Close(m.open("open", 0))
-	m.backdate(open)
+	m.backdate(openIno)
 
 	m.waitForLongName()
-	if !isCached(func() bool { return m.isLong("a") }) {
+	if !isCached(func() bool { return m.hasLongValidity("a") }) {
 		t.Error("the old file is looked up again")
 	}
 
 	for _, name := range []string{"young", "linked", "symlink", "open", "absent"} {
 		_ = m.stat(name)
-		marked := m.s.raw.refs.longNames.All()
-		if slices.ContainsFunc(marked, func(ino meta.Ino) bool { return ino != m.oldFile }) || m.isLong(name) {
+		marked := m.server.raw.refs.longNames.All()
+		if slices.ContainsFunc(marked, func(ino meta.Ino) bool { return ino != m.oldFile }) || m.hasLongValidity(name) {
 			t.Fatalf("%q is a long name; the marked files are %v", name, marked)
 		}
 	}
@@ -240,18 +240,18 @@ func TestListingOfOnlyLongNamesStaysCached(t *testing.T) {
 	}
 
 	m.waitForLongName()
-	longAfterListing := func() bool {
+	isLongAfterListing := func() bool {
 		m.listRoot()
-		return m.isLong("a")
+		return m.hasLongValidity("a")
 	}
-	if !isCached(longAfterListing) {
+	if !isCached(isLongAfterListing) {
 		t.Error("the listing has shortened the name")
 	}
 	if !isCached(func() bool { return m.countRequests("readdirplus", m.listRoot) == 0 }) {
 		t.Error("a listing of long names is not kept")
 	}
 
-	writeFile(t, m.other, "young", "x")
+	writeFile(t, m.remoteFS, "young", "x")
 	for range 2 {
 		if m.countRequests("readdirplus", m.listRoot) == 0 {
 			t.Error("a listing with a new file is kept")
@@ -264,7 +264,7 @@ func TestListingOfOnlyLongNamesStaysCached(t *testing.T) {
 func (m *longNameMount) removeInConflict() {
 	finish := m.startStalledCall(func() { _ = unix.Mkdir(m.path("dir"), 0o755) })
 	defer finish()
-	m.must(m.other.Unlink(m.t.Context(), meta.Root, "a"))
+	m.must(m.remoteFS.Unlink(m.t.Context(), meta.Root, "a"))
 	names := []meta.NameChange{{Dir: meta.Root, Name: "a", Child: m.oldFile}}
 
 	m.Applied(meta.Change{Index: driverStartIndex + 1, Session: 2, Names: names})
@@ -302,7 +302,7 @@ func TestOpenFileLosesItsLongName(t *testing.T) {
 	m.must(os.Rename(m.path("a"), m.path("b")))
 	defer unix.Close(m.open("b", 0))
 	waitUntil(t, "the end of the mark", func() bool { return !m.hasLongNameMark() })
-	if m.isLong("b") || m.expiries.Load() > 0 {
+	if m.hasLongValidity("b") || m.expiries.Load() > 0 {
 		t.Error("the name is still long, or all names were expired")
 	}
 }
@@ -315,10 +315,10 @@ func TestStuckReadPreventsShorteningALongName(t *testing.T) {
 
 	finish := m.startStalledCall(func() { _, _ = unix.Read(fd, make([]byte, 1)) })
 	defer finish()
-	waitUntil(t, "the read", func() bool { return len(m.s.raw.waitingRequests.all()) > 0 })
+	waitUntil(t, "the read", func() bool { return len(m.server.raw.waitingRequests.all()) > 0 })
 	time.Sleep(settleTime)
 
-	if m.s.ShortenName(meta.NameChange{Dir: meta.Root, Name: "a", Child: m.oldFile}) {
+	if m.server.ShortenName(meta.NameChange{Dir: meta.Root, Name: "a", Child: m.oldFile}) {
 		t.Error("the name counts as ended")
 	}
 }
@@ -333,7 +333,7 @@ func TestLockWaitDoesNotKeepALongName(t *testing.T) {
 	var waiting sync.WaitGroup
 	defer waiting.Wait()
 	defer unix.Close(holder)
-	defer m.s.Unmount() // ends the wait, because this mount hears of no unlock
+	defer m.server.Unmount() // ends the wait, because this mount hears of no unlock
 
 	m.must(unix.Flock(holder, unix.LOCK_EX))
 	waiting.Go(func() { _ = unix.Flock(waiter, unix.LOCK_EX) })
@@ -349,8 +349,8 @@ func TestSquashedRootLosesTheLongNamesOfAClosedDirectory(t *testing.T) {
 			defer unix.Close(m.open("a", unix.O_PATH))
 		}
 
-		_, err := m.other.Setattr(t.Context(), meta.Root, meta.SetAttr{Mask: meta.SetMode, Mode: 0o700})
-		m.must(cmp.Or(err, m.s.InvalInode(meta.Root, -1, 0)))
+		_, err := m.remoteFS.Setattr(t.Context(), meta.Root, meta.SetAttr{Mask: meta.SetMode, Mode: 0o700})
+		m.must(cmp.Or(err, m.server.InvalInode(meta.Root, -1, 0)))
 		if inUse {
 			waitUntil(t, "the refusal", func() bool { return m.stat("a") == unix.EACCES })
 		} else if err := m.stat("a"); err != unix.EACCES {

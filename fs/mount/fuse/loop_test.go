@@ -19,28 +19,29 @@ import (
 func TestNameOfThePhantomFileIsOrdinary(t *testing.T) {
 	var squashed atomic.Bool
 	s, _ := mountDrive(t, Options{Squash: squashed.Load})
-	name, other := filepath.Join(s.Point(), phantomName), filepath.Join(s.Point(), "other")
-	err := errors.Join(os.Chmod(s.Point(), 0o777), os.WriteFile(other, nil, 0o666), os.Chmod(other, 0o666))
+	phantomPath, otherPath := filepath.Join(s.Point(), phantomName), filepath.Join(s.Point(), "other")
+	err := errors.Join(os.Chmod(s.Point(), 0o777), os.WriteFile(otherPath, nil, 0o666), os.Chmod(otherPath, 0o666))
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	for _, squash := range []bool{false, true} {
 		squashed.Store(squash)
-		for what, create := range map[string]func() error{
-			"create":  func() error { return os.WriteFile(name, []byte("x"), 0o644) },
-			"mkdir":   func() error { return os.Mkdir(name, 0o755) },
-			"mknod":   func() error { return unix.Mkfifo(name, 0o644) },
-			"symlink": func() error { return os.Symlink("other", name) },
-			"link":    func() error { return os.Link(other, name) },
+		for call, create := range map[string]func() error{
+			"create":  func() error { return os.WriteFile(phantomPath, []byte("x"), 0o644) },
+			"mkdir":   func() error { return os.Mkdir(phantomPath, 0o755) },
+			"mknod":   func() error { return unix.Mkfifo(phantomPath, 0o644) },
+			"symlink": func() error { return os.Symlink("other", phantomPath) },
+			"link":    func() error { return os.Link(otherPath, phantomPath) },
 		} {
-			if _, err := os.Lstat(name); !errors.Is(err, fs.ErrNotExist) {
-				t.Fatalf("before %s: %v", what, err)
+			if _, err := os.Lstat(phantomPath); !errors.Is(err, fs.ErrNotExist) {
+				t.Fatalf("before %s: %v", call, err)
 			}
-			err := errors.Join(create(), os.Rename(name, name+"2"),
-				unix.Renameat2(unix.AT_FDCWD, name+"2", unix.AT_FDCWD, name, unix.RENAME_NOREPLACE), os.Remove(name))
+			err := errors.Join(create(), os.Rename(phantomPath, phantomPath+"2"),
+				unix.Renameat2(unix.AT_FDCWD, phantomPath+"2", unix.AT_FDCWD, phantomPath, unix.RENAME_NOREPLACE),
+				os.Remove(phantomPath))
 			if err != nil {
-				t.Fatalf("%s: %v", what, err)
+				t.Fatalf("%s: %v", call, err)
 			}
 		}
 	}

@@ -32,15 +32,15 @@ func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && os.Args[1] == echoArg {
 		exitHelper(echo.Main())
 	}
-	if point := os.Getenv(dyingVar); point != "" {
+	if point := os.Getenv(dyingDaemonEnv); point != "" {
 		exitHelper(runDeadlockingDaemon(point))
 	}
 	if dir := os.Getenv("LOCK_PROGRAM"); dir != "" {
 		runLockClient(dir)
 		os.Exit(0)
 	}
-	if at := os.Getenv("TOUCH_MOUNT"); at != "" {
-		f, err := os.Open(at)
+	if path := os.Getenv("TOUCH_MOUNT"); path != "" {
+		f, err := os.Open(path)
 		if err != nil {
 			os.Exit(1)
 		}
@@ -68,11 +68,11 @@ func exitHelper(err error) {
 func disableKernelPoll(t *testing.T, point string, fs *vfs.FS) {
 	t.Helper()
 	ctx := context.Background()
-	_, o, err := fs.Create(ctx, vfs.Caller{}, meta.Root, ".touch", 0o644, vfs.OpenMode{Write: true}, nil)
+	_, opened, err := fs.Create(ctx, vfs.Caller{}, meta.Root, ".touch", 0o644, vfs.OpenMode{Write: true}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	fs.Release(o.Handle)
+	fs.Release(opened.Handle)
 
 	cmd := exec.Command(os.Args[0])
 	cmd.Env = append(os.Environ(), "TOUCH_MOUNT="+filepath.Join(point, ".touch"))
@@ -89,7 +89,7 @@ func disableKernelPoll(t *testing.T, point string, fs *vfs.FS) {
 func skipUnlessAbortable(t *testing.T) {
 	t.Helper()
 	mounttest.NeedFUSE(t)
-	if at, _ := mount.TopMountAt("/sys/fs/fuse/connections"); at == nil || at.Type != "fusectl" {
+	if topMount, _ := mount.TopMountAt("/sys/fs/fuse/connections"); topMount == nil || topMount.Type != "fusectl" {
 		testenv.Need(t, testenv.Mounts)
 	}
 }
@@ -102,7 +102,7 @@ func mountDrive(t *testing.T, opts Options) (*Server, *fstest.Drive) {
 }
 
 // mountDriveWith is mountDrive, but lets change modify the drive first.
-func mountDriveWith(t *testing.T, opts Options, change func(*fstest.Drive)) (*Server, *fstest.Drive) {
+func mountDriveWith(t *testing.T, opts Options, configure func(*fstest.Drive)) (*Server, *fstest.Drive) {
 	t.Helper()
 	mounttest.NeedFUSE(t)
 	point := filepath.Join(t.TempDir(), "drive")
@@ -111,25 +111,25 @@ func mountDriveWith(t *testing.T, opts Options, change func(*fstest.Drive)) (*Se
 	}
 
 	d := fstest.NewDrive(t, vfs.Options{})
-	change(d)
+	configure(d)
 	s, err := Mount(context.Background(), point, d.FS, opts)
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	ctx, cancel := context.WithCancel(context.Background())
-	ended := make(chan error, 2)
-	go func() { ended <- d.FS.Run(ctx) }()
-	go func() { ended <- s.Run(ctx) }()
+	runResults := make(chan error, 2)
+	go func() { runResults <- d.FS.Run(ctx) }()
+	go func() { runResults <- s.Run(ctx) }()
 	t.Cleanup(func() {
 		cancel()
 		for range 2 {
-			if err := <-ended; err != nil {
+			if err := <-runResults; err != nil {
 				t.Error(err)
 			}
 		}
-		if at, _ := mount.TopMountAt(point); at != nil {
-			t.Errorf("still mounted: %+v", at)
+		if topMount, _ := mount.TopMountAt(point); topMount != nil {
+			t.Errorf("still mounted: %+v", topMount)
 		}
 	})
 

@@ -26,15 +26,15 @@ import (
 // neverReleasingStore is metadata that applies ops, but returns only after the caller's context has ended.
 type neverReleasingStore struct {
 	meta.Store
-	done chan meta.Op
+	applied chan meta.Op
 }
 
-func (u neverReleasingStore) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
-	r, err := u.Store.Apply(ctx, op)
+func (s neverReleasingStore) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
+	r, err := s.Store.Apply(ctx, op)
 	if err != nil || ctx.Done() == nil {
 		return r, err
 	}
-	u.done <- op
+	s.applied <- op
 	<-ctx.Done()
 	return meta.Result{}, fault.WrapKind("change", fault.Canceled, ctx.Err())
 }
@@ -42,10 +42,10 @@ func (u neverReleasingStore) Apply(ctx context.Context, op meta.Op) (meta.Result
 // hourCachingCoherence gives every answer a long validity.
 type hourCachingCoherence struct{ coherencetest.SingleMount }
 
-func (k hourCachingCoherence) Read(
+func (c hourCachingCoherence) Read(
 	ctx context.Context, obj coherence.CachedObject, fn func(meta.View) error,
 ) (time.Duration, error) {
-	_, err := k.SingleMount.Read(ctx, obj, fn)
+	_, err := c.SingleMount.Read(ctx, obj, fn)
 	return time.Hour, err
 }
 
@@ -68,15 +68,15 @@ func TestNameChangeOfKilledProgramBecomesVisible(t *testing.T) {
 	}
 
 	ctx, cancel := context.WithCancel(context.Background())
-	ended := make(chan error, 1)
-	go func() { ended <- s.Run(ctx) }()
+	runResult := make(chan error, 1)
+	go func() { runResult <- s.Run(ctx) }()
 	t.Cleanup(func() {
 		cancel()
-		if err := <-ended; err != nil {
+		if err := <-runResult; err != nil {
 			t.Error(err)
 		}
-		if at, _ := mount.TopMountAt(point); at != nil {
-			t.Errorf("still mounted: %+v", at)
+		if topMount, _ := mount.TopMountAt(point); topMount != nil {
+			t.Errorf("still mounted: %+v", topMount)
 		}
 	})
 
@@ -86,13 +86,13 @@ func TestNameChangeOfKilledProgramBecomesVisible(t *testing.T) {
 	}
 
 	for _, c := range []struct {
-		args []string
-		gone string
-		made string
+		args    []string
+		removed string
+		created string
 	}{
-		{args: []string{"mkdir", "a"}, made: "a"},
-		{args: []string{"mv", "-T", "a", "b"}, gone: "a", made: "b"},
-		{args: []string{"rmdir", "b"}, gone: "b"},
+		{args: []string{"mkdir", "a"}, created: "a"},
+		{args: []string{"mv", "-T", "a", "b"}, removed: "a", created: "b"},
+		{args: []string{"rmdir", "b"}, removed: "b"},
 	} {
 		exists("a") // so that the kernel caches it
 		exists("b")
@@ -102,20 +102,20 @@ func TestNameChangeOfKilledProgramBecomesVisible(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		over := make(chan error, 1)
-		go func() { over <- cmd.Wait() }()
+		exited := make(chan error, 1)
+		go func() { exited <- cmd.Wait() }()
 		select {
-		case <-store.done:
-		case err := <-over:
+		case <-store.applied:
+		case err := <-exited:
 			t.Fatalf("%v changed nothing: %v", c.args, err)
 		}
 
 		if err := cmd.Process.Kill(); err != nil {
 			t.Fatal(err)
 		}
-		<-over
+		<-exited
 		waitUntil(t, fmt.Sprint("the names show ", c.args), func() bool { // the kernel would keep them for an hour
-			return (c.made == "" || exists(c.made)) && (c.gone == "" || !exists(c.gone))
+			return (c.created == "" || exists(c.created)) && (c.removed == "" || !exists(c.removed))
 		})
 	}
 }

@@ -16,9 +16,9 @@ import (
 
 func TestWhiteoutMarksTheMountWhileItsDirectoryIsKnown(t *testing.T) {
 	s, _ := mountDrive(t, Options{})
-	work := filepath.Join(s.Point(), "work")
-	a, b := filepath.Join(work, "a"), filepath.Join(work, "b")
-	if err := errors.Join(os.Mkdir(work, 0o755), os.WriteFile(b, nil, 0o644), os.Rename(b, a)); err != nil {
+	workDir := filepath.Join(s.Point(), "work")
+	a, b := filepath.Join(workDir, "a"), filepath.Join(workDir, "b")
+	if err := errors.Join(os.Mkdir(workDir, 0o755), os.WriteFile(b, nil, 0o644), os.Rename(b, a)); err != nil {
 		t.Fatal(err)
 	}
 
@@ -30,11 +30,11 @@ func TestWhiteoutMarksTheMountWhileItsDirectoryIsKnown(t *testing.T) {
 		t.Fatalf("overlaid: %v, %v", s.IsOverlayUpper(), err)
 	}
 
-	if err := os.RemoveAll(work); err != nil {
+	if err := os.RemoveAll(workDir); err != nil {
 		t.Fatal(err)
 	}
-	for end := time.Now().Add(time.Minute); s.IsOverlayUpper(); time.Sleep(time.Millisecond) {
-		if time.Now().After(end) {
+	for deadline := time.Now().Add(time.Minute); s.IsOverlayUpper(); time.Sleep(time.Millisecond) {
+		if time.Now().After(deadline) {
 			t.Fatal("still overlaid after the directory was removed")
 		}
 	}
@@ -42,13 +42,13 @@ func TestWhiteoutMarksTheMountWhileItsDirectoryIsKnown(t *testing.T) {
 
 // IsOverlayUpper is never called on a kernel that cannot expire names.
 func TestForgottenDirectoriesOfWhiteoutsDoNotPileUp(t *testing.T) {
-	const work = meta.Root + 1
+	const workDir = meta.Root + 1
 	r := newRawFS(nil)
-	r.refs.Add(work)
+	r.refs.Add(workDir)
 	for dir := range meta.Ino(1000) {
-		r.overlays.add(work+dir, &r.refs)
+		r.overlays.add(workDir+dir, &r.refs)
 	}
-	if dirs := r.overlays.dirs; !dirs[work] || len(dirs) > 10 {
-		t.Errorf("%d directories are recorded; the one that the kernel knows: %v", len(dirs), dirs[work])
+	if dirs := r.overlays.dirs; !dirs[workDir] || len(dirs) > 10 {
+		t.Errorf("%d directories are recorded; the one that the kernel knows: %v", len(dirs), dirs[workDir])
 	}
 }

@@ -22,13 +22,13 @@ import (
 	"dfs/fs/vfs"
 )
 
-const panicVar = "PANICKING_DAEMON"
+const panickingDaemonEnv = "PANICKING_DAEMON"
 
 func buggyStatfs(placement.Layout) placement.DriveSpace { panic("a bug") }
 
 // The daemon ends, so that its supervisor starts another one, and it leaves the cause and the stack.
 func TestPanicInARequestEndsTheDaemon(t *testing.T) {
-	if point := os.Getenv(panicVar); point != "" {
+	if point := os.Getenv(panickingDaemonEnv); point != "" {
 		s, err := Mount(context.Background(), point, fstest.NewDrive(t, vfs.Options{Space: buggyStatfs}).FS,
 			Options{Log: slog.New(slog.NewTextHandler(os.Stderr, nil))})
 		if err != nil {
@@ -41,7 +41,7 @@ func TestPanicInARequestEndsTheDaemon(t *testing.T) {
 	mounttest.NeedFUSE(t)
 	point := t.TempDir()
 	cmd := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$")
-	cmd.Env = append(os.Environ(), panicVar+"="+point, "TMPDIR="+t.TempDir())
+	cmd.Env = append(os.Environ(), panickingDaemonEnv+"="+point, "TMPDIR="+t.TempDir())
 	var log bytes.Buffer
 	cmd.Stderr = &log
 

@@ -15,44 +15,44 @@ import (
 // parentModel is a directory with the kernel's cache of its attributes. Threads stat it and change names in it.
 type parentModel struct {
 	dirReplyTracker
-	now                     time.Time
-	state                   int // counts the changes
-	answered                int // the last change that the kernel has the reply to
-	locked                  bool
-	version                 int // like fuse_inode.attr_version
-	modeCached, timesCached bool
-	shown                   int // the state that the cached times show
-	skips, checks           int
-	stale                   bool
+	now                        time.Time
+	changes                    int // counts the changes
+	lastAnswered               int // the last change that the kernel has the reply to
+	locked                     bool
+	version                    int // like fuse_inode.attr_version
+	modeCached, timesCached    bool
+	cachedChanges              int // the state that the cached times show
+	skippedNotifies, cacheHits int
+	stale                      bool
 }
 
 // getattr asks for the attributes. Other threads run at each call of pause.
 func (m *parentModel) getattr(thread uint32, pause func()) {
 	version := m.version
 	pause()
-	to := requestStamp{thread, m.now}
+	stamp := requestStamp{thread, m.now}
 	pause()
-	state := m.state
+	changes := m.changes
 	pause()
-	valid := m.noteReply(to, m.now)
+	valid := m.noteReply(stamp, m.now)
 	pause()
 	if m.version == version {
 		m.version++
 		m.modeCached = valid
 		m.timesCached = valid
-		m.shown = state
+		m.cachedChanges = changes
 	}
 }
 
 // runSyscall is one system call.
-func (m *parentModel) runSyscall(thread uint32, change bool, pause func()) {
-	if !change {
+func (m *parentModel) runSyscall(thread uint32, changesName bool, pause func()) {
+	if !changesName {
 		if !m.timesCached {
 			m.getattr(thread, pause)
 			return
 		}
-		m.checks++
-		if m.shown < m.answered {
+		m.cacheHits++
+		if m.cachedChanges < m.lastAnswered {
 			m.stale = true
 		}
 		return
@@ -67,7 +67,7 @@ func (m *parentModel) runSyscall(thread uint32, change bool, pause func()) {
 	}
 
 	pause()
-	m.state++
+	m.changes++
 	pause()
 	if m.noteChange(thread, m.now) {
 		pause()
@@ -75,19 +75,19 @@ func (m *parentModel) runSyscall(thread uint32, change bool, pause func()) {
 		m.modeCached = false
 		m.timesCached = false
 	} else {
-		m.skips++
+		m.skippedNotifies++
 	}
 
 	pause()
 	m.timesCached = false
-	m.answered = m.state
+	m.lastAnswered = m.changes
 	m.locked = false
 }
 
 // runThreads runs the threads in a random order.
 func (m *parentModel) runThreads(seed uint64, threads int) {
 	rng := rand.New(rand.NewPCG(seed, 0))
-	var next []func() (struct{}, bool)
+	var runnable []func() (struct{}, bool)
 	for i := range threads {
 		resume, stop := iter.Pull(func(yield func(struct{}) bool) {
 			for range 30 {
@@ -96,15 +96,15 @@ func (m *parentModel) runThreads(seed uint64, threads int) {
 			}
 		})
 		defer stop()
-		next = append(next, resume)
+		runnable = append(runnable, resume)
 	}
 
-	for len(next) > 0 {
-		i := rng.IntN(len(next))
+	for len(runnable) > 0 {
+		i := rng.IntN(len(runnable))
 		for range 1 + rng.IntN(8) {
 			m.now = m.now.Add(time.Microsecond)
-			if _, more := next[i](); !more {
-				next = slices.Delete(next, i, i+1)
+			if _, more := runnable[i](); !more {
+				runnable = slices.Delete(runnable, i, i+1)
 				break
 			}
 		}
@@ -113,22 +113,23 @@ func (m *parentModel) runThreads(seed uint64, threads int) {
 
 func TestSkippedParentNotifyLeavesNoStaleTimes(t *testing.T) {
 	for threads := 1; threads <= 4; threads++ {
-		skips := 0
-		checks := 0
+		skippedNotifies := 0
+		cacheHits := 0
 		for seed := range testenv.Seeds(t, 200) {
 			var m parentModel
 			m.runThreads(seed, threads)
 			if m.stale {
 				t.Fatalf("%d threads, seed %d: stat shows the times from before a change", threads, seed)
 			}
-			if threads == 1 && m.skips != m.state {
-				t.Fatalf("seed %d: a single thread needed %d notifies", seed, m.state-m.skips)
+			if threads == 1 && m.skippedNotifies != m.changes {
+				t.Fatalf("seed %d: a single thread needed %d notifies", seed, m.changes-m.skippedNotifies)
 			}
-			skips += m.skips
-			checks += m.checks
+			skippedNotifies += m.skippedNotifies
+			cacheHits += m.cacheHits
 		}
-		if skips == 0 || checks == 0 {
-			t.Errorf("%d threads: %d changes without a notify, %d answers from the cache", threads, skips, checks)
+		if skippedNotifies == 0 || cacheHits == 0 {
+			t.Errorf("%d threads: %d changes without a notify, %d answers from the cache",
+				threads, skippedNotifies, cacheHits)
 		}
 	}
 }

@@ -272,7 +272,7 @@ func TestStickyDirectoryProtectsFilesOfOtherUsers(t *testing.T) {
 // it has the permission.
 func TestOpenOfRemotelyCreatedFileChecksPermission(t *testing.T) {
 	testenv.Need(t, testenv.OtherUsers)
-	s, other := mountCached(t, Options{AllowOther: true})
+	s, remoteFS := mountCached(t, Options{AllowOther: true})
 	makeReachable(t, s.Point())
 	script(`
 		root chmod . 777
@@ -280,8 +280,8 @@ func TestOpenOfRemotelyCreatedFileChecksPermission(t *testing.T) {
 		alice stat l                    -> ENOENT
 	`).run(t, s.Point())
 
-	writeFile(t, other, "f", "root's")
-	if _, err := other.Symlink(context.Background(), vfs.Caller{}, meta.Root, "l", "new", nil); err != nil {
+	writeFile(t, remoteFS, "f", "root's")
+	if _, err := remoteFS.Symlink(context.Background(), vfs.Caller{}, meta.Root, "l", "new", nil); err != nil {
 		t.Fatal(err)
 	}
 

@@ -14,7 +14,7 @@ func TestProtocolMatchesReleasedVersions(t *testing.T) {
 }
 
 func TestTermsSumCoversProtocolButNotTuning(t *testing.T) {
-	sum := func(change func(*fuse.MountOptions)) [32]byte {
+	termsSumWith := func(change func(*fuse.MountOptions)) [32]byte {
 		in := fuse.InitIn{Major: 7, Minor: 40, MaxReadAhead: 128 << 10, Flags: fuse.CAP_POSIX_LOCKS}
 		in.Opcode, in.Length = opInit, uint32(len(bytesOf(&in)))
 		var s Server
@@ -27,15 +27,15 @@ func TestTermsSumCoversProtocolButNotTuning(t *testing.T) {
 		return s.termsSum(bytesOf(&in), reply[:n])
 	}
 
-	usual := sum(func(*fuse.MountOptions) {})
-	if sum(func(opts *fuse.MountOptions) {
+	defaultSum := termsSumWith(func(*fuse.MountOptions) {})
+	if termsSumWith(func(opts *fuse.MountOptions) {
 		opts.MaxBackground = 128
 		opts.MaxReadAhead = 4096
-	}) != usual {
+	}) != defaultSum {
 		t.Error("other tuning ends the mount")
 	}
-	if sum(func(opts *fuse.MountOptions) { opts.EnableLocks = false }) == usual ||
-		sum(func(opts *fuse.MountOptions) { opts.MaxWrite /= 2 }) == usual {
+	if termsSumWith(func(opts *fuse.MountOptions) { opts.EnableLocks = false }) == defaultSum ||
+		termsSumWith(func(opts *fuse.MountOptions) { opts.MaxWrite /= 2 }) == defaultSum {
 		t.Error("a mount with another protocol is taken over")
 	}
 }

@@ -14,7 +14,7 @@ import (
 type simulatedWorkers struct {
 	*workerScheduler
 	idle, busy int  // workers that read; workers that answer
-	timer      bool // a check is due
+	timerArmed bool // a check is due
 	now        time.Time
 }
 
@@ -22,57 +22,59 @@ func newSimulatedWorkers(processors int) *simulatedWorkers {
 	return &simulatedWorkers{workerScheduler: newWorkerScheduler(processors), idle: 1}
 }
 
-func (c *simulatedWorkers) applyDecision(another, check bool) {
-	if another {
-		c.idle++
+func (w *simulatedWorkers) applyDecision(startWorker, armTimer bool) {
+	if startWorker {
+		w.idle++
 	}
-	c.timer = c.timer || check
+	w.timerArmed = w.timerArmed || armTimer
 }
 
-func (c *simulatedWorkers) receiveRequest(from requestOrigin) {
-	c.idle--
-	c.busy++
-	c.applyDecision(c.noteReceived(from))
+func (w *simulatedWorkers) receiveRequest(from requestOrigin) {
+	w.idle--
+	w.busy++
+	w.applyDecision(w.noteReceived(from))
 }
 
-func (c *simulatedWorkers) reply(from requestOrigin, took time.Duration) workerNextReadMode {
-	c.busy--
-	c.now = c.now.Add(took)
-	next := c.noteAnswered(from, c.now.Add(-took), c.now)
+func (w *simulatedWorkers) reply(from requestOrigin, latency time.Duration) workerNextReadMode {
+	w.busy--
+	w.now = w.now.Add(latency)
+	next := w.noteAnswered(from, w.now.Add(-latency), w.now)
 	if next != stepEnd {
-		c.idle++
+		w.idle++
 	}
 	return next
 }
 
-func (c *simulatedWorkers) tick() {
-	if c.timer {
-		c.timer = false
-		c.applyDecision(c.checkStall())
+func (w *simulatedWorkers) tick() {
+	if w.timerArmed {
+		w.timerArmed = false
+		w.applyDecision(w.checkStall())
 	}
 }
 
 // serveRequest simulates one request with its reply. It reports whether the worker answered without another one
 // reading.
-func (c *simulatedWorkers) serveRequest(from requestOrigin, took time.Duration) (alone bool, next workerNextReadMode) {
-	c.receiveRequest(from)
-	alone = c.idle == 0
-	return alone, c.reply(from, took)
+func (w *simulatedWorkers) serveRequest(
+	from requestOrigin, latency time.Duration,
+) (serial bool, next workerNextReadMode) {
+	w.receiveRequest(from)
+	serial = w.idle == 0
+	return serial, w.reply(from, latency)
 }
 
 // serveQuickRequests simulates n quick requests of thread 7, and returns the step after the last.
-func (c *simulatedWorkers) serveQuickRequests(n int) (next workerNextReadMode) {
+func (w *simulatedWorkers) serveQuickRequests(n int) (next workerNextReadMode) {
 	for range n {
-		_, next = c.serveRequest(requestOrigin{thread: 7}, 0)
+		_, next = w.serveRequest(requestOrigin{thread: 7}, 0)
 	}
 	return next
 }
 
 func TestSerialModeDependsOnOriginAndLatency(t *testing.T) {
 	for name, c := range map[string]struct {
-		from          requestOrigin
-		took          time.Duration
-		alone, goesOn bool // the request; the next request of thread 7, once spare workers have ended
+		from                        requestOrigin
+		latency                     time.Duration
+		wantSerial, wantSerialAfter bool // the request; the next request of thread 7, once spare workers have ended
 	}{
 		"the same thread": {requestOrigin{thread: 7}, quickAnswerMax, true, true},
 		"the kernel":      {requestOrigin{}, 0, true, true},
@@ -85,26 +87,28 @@ func TestSerialModeDependsOnOriginAndLatency(t *testing.T) {
 			t.Fatalf("after quick requests: step %d, %d workers", next, w.idle)
 		}
 
-		alone, _ := w.serveRequest(c.from, c.took)
+		serial, _ := w.serveRequest(c.from, c.latency)
 		w.serveQuickRequests(2)
-		if goesOn, _ := w.serveRequest(requestOrigin{thread: 7}, 0); alone != c.alone || goesOn != c.goesOn {
-			t.Errorf("%s: alone %v, afterwards %v", name, alone, goesOn)
+		if serialAfter, _ := w.serveRequest(requestOrigin{thread: 7}, 0); serial != c.wantSerial ||
+			serialAfter != c.wantSerialAfter {
+			t.Errorf("%s: alone %v, afterwards %v", name, serial, serialAfter)
 		}
 	}
 }
 
 func TestOnlyOverloadNeedsSeveralWorkers(t *testing.T) {
-	const took = 20 * time.Microsecond
+	const latency = 20 * time.Microsecond
 	w := newSimulatedWorkers(8)
 	for _, c := range []struct {
-		threads uint32
-		pause   time.Duration
-		alone   bool
-	}{{8, took, true}, {8, took / 4, false}, {1, 0, true}, {2, 0, false}, {2, 10 * took, true}} {
+		threads    uint32
+		pause      time.Duration
+		wantSerial bool
+	}{{8, latency, true}, {8, latency / 4, false}, {1, 0, true}, {2, 0, false}, {2, 10 * latency, true}} {
 		for i := range uint32(3000) {
 			w.now = w.now.Add(c.pause)
-			if alone, _ := w.serveRequest(requestOrigin{thread: 1 + i%c.threads}, took); i > 2000 && alone != c.alone {
-				t.Fatalf("%+v: request %d was answered alone: %v", c, i, alone)
+			if serial, _ := w.serveRequest(requestOrigin{thread: 1 + i%c.threads}, latency); i > 2000 &&
+				serial != c.wantSerial {
+				t.Fatalf("%+v: request %d was answered alone: %v", c, i, serial)
 			}
 		}
 	}
@@ -114,10 +118,10 @@ func TestChangesOfOneDirectoryNeedOneWorker(t *testing.T) {
 	for _, dirs := range []uint32{1, 2} {
 		w := newSimulatedWorkers(8)
 		for i := range uint32(3000) {
-			alone, _ := w.serveRequest(requestOrigin{thread: 1 + i%8, lockedDir: uint64(1 + i%dirs)},
+			serial, _ := w.serveRequest(requestOrigin{thread: 1 + i%8, lockedDir: uint64(1 + i%dirs)},
 				20*time.Microsecond)
-			if i > 2000 && alone != (dirs == 1) {
-				t.Fatalf("%d directories: request %d was answered alone: %v", dirs, i, alone)
+			if i > 2000 && serial != (dirs == 1) {
+				t.Fatalf("%d directories: request %d was answered alone: %v", dirs, i, serial)
 			}
 		}
 	}
@@ -127,8 +131,8 @@ func TestOneSlowAnswerKeepsSerialMode(t *testing.T) {
 	w := newSimulatedWorkers(2)
 	w.serveQuickRequests(trustedStreak)
 	for i, want := range []bool{true, true, false} {
-		if alone, _ := w.serveRequest(requestOrigin{thread: 7}, quickAnswerMax+1); alone != want {
-			t.Errorf("after %d slow answers: alone %v", i, alone)
+		if serial, _ := w.serveRequest(requestOrigin{thread: 7}, quickAnswerMax+1); serial != want {
+			t.Errorf("after %d slow answers: alone %v", i, serial)
 		}
 	}
 }
@@ -171,7 +175,7 @@ func TestSimultaneousWaitsStallTheMountOnlyOnce(t *testing.T) {
 }
 
 func TestUnsuccessfulPollsBackOff(t *testing.T) {
-	polls := func(w *simulatedWorkers, found bool) (n int) {
+	countPolls := func(w *simulatedWorkers, found bool) (n int) {
 		for range 1000 {
 			if w.serveQuickRequests(1) == stepPoll {
 				w.notePoll(found)
@@ -182,13 +186,13 @@ func TestUnsuccessfulPollsBackOff(t *testing.T) {
 	}
 
 	w := newSimulatedWorkers(2)
-	if n := polls(w, false); n > 25 {
+	if n := countPolls(w, false); n > 25 {
 		t.Errorf("%d polls in vain", n)
 	}
-	if n := polls(w, true); n < 1000-pauseMax {
+	if n := countPolls(w, true); n < 1000-pauseMax {
 		t.Errorf("%d polls after they began to succeed", n)
 	}
-	if n := polls(newSimulatedWorkers(1), true); n > 0 {
+	if n := countPolls(newSimulatedWorkers(1), true); n > 0 {
 		t.Errorf("%d polls on one processor", n)
 	}
 }
@@ -198,15 +202,15 @@ func TestSchedulerRestoresAReaderWithinTwoChecks(t *testing.T) {
 	for seed := range testenv.Seeds(t, 500) {
 		rng := rand.New(rand.NewPCG(seed, 0))
 		w := newSimulatedWorkers(1 + rng.IntN(20))
-		rare := 2 + rng.IntN(60)
+		outlierPeriod := 2 + rng.IntN(60)
 
 		for range rng.IntN(300) {
-			switch odd := rng.IntN(rare) == 0; {
+			switch outlier := rng.IntN(outlierPeriod) == 0; {
 			case rng.IntN(10) == 0:
 				w.tick()
 			case w.idle > 0 && (w.busy == 0 || rng.IntN(3) == 0):
-				w.receiveRequest(requestOrigin{thread: 6 + rng.Uint32N(2), parallel: odd})
-			case odd:
+				w.receiveRequest(requestOrigin{thread: 6 + rng.Uint32N(2), parallel: outlier})
+			case outlier:
 				w.reply(requestOrigin{thread: 7}, time.Second)
 			default:
 				w.reply(requestOrigin{thread: 6 + rng.Uint32N(2)}, 0)
@@ -218,8 +222,8 @@ func TestSchedulerRestoresAReaderWithinTwoChecks(t *testing.T) {
 
 		w.tick()
 		w.tick()
-		if w.idle == 0 || w.timer {
-			t.Fatalf("seed %d: after two checks %d workers read; timer: %v", seed, w.idle, w.timer)
+		if w.idle == 0 || w.timerArmed {
+			t.Fatalf("seed %d: after two checks %d workers read; timer: %v", seed, w.idle, w.timerArmed)
 		}
 
 		for w.busy > 0 {

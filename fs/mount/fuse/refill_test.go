@@ -45,14 +45,14 @@ for line in sys.stdin:
 // While a write waits in the daemon, its pages are dropped and another process uses them. So LMDB could build a
 // transaction on an old root page.
 func TestMapShowsAWriteWhosePagesWereRefilled(t *testing.T) {
-	page := os.Getpagesize()
+	pageSize := os.Getpagesize()
 	for name, c := range map[string]struct {
 		off, bytes int
 		marks      int // that the other process writes through its map, in front of off
 	}{
 		"a part of a page":     {off: 16, bytes: 100},
-		"a whole page":         {off: page, bytes: page},
-		"several pages":        {off: 16, bytes: 2 * page},
+		"a whole page":         {off: pageSize, bytes: pageSize},
+		"several pages":        {off: 16, bytes: 2 * pageSize},
 		"beside a mapped byte": {off: 16, bytes: 100, marks: 1},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -73,28 +73,28 @@ func TestMapShowsAWriteWhosePagesWereRefilled(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer f.Close()
-			if _, err := f.WriteString(strings.Repeat("o", 3*page)); err != nil {
+			if _, err := f.WriteString(strings.Repeat("o", 3*pageSize)); err != nil {
 				t.Fatal(err)
 			}
 
-			const count = `m[:].count(b"n"), m[:].count(b"!")`
+			const countExpr = `m[:].count(b"n"), m[:].count(b"!")`
 			eval := mapFile(t, f.Name())
-			eval(count) // caches the pages, so that the write locks none
-			refill := func() {
+			eval(countExpr) // caches the pages, so that the write locks none
+			refillPages := func() {
 				for _, ino := range s.raw.fs.OpenInodes() {
 					s.dropInode(ino, 0)
 				}
-				if got := eval(count); got != "(0, 0)" {
+				if got := eval(countExpr); got != "(0, 0)" {
 					t.Errorf("the pages were not refilled: %s", got)
 				}
 				eval(fmt.Sprintf(`m.write(b"!" * %d)`, c.marks))
 			}
 
-			duringWrite.Store(&refill)
+			duringWrite.Store(&refillPages)
 			if _, err := f.WriteAt([]byte(strings.Repeat("n", c.bytes)), int64(c.off)); err != nil {
 				t.Fatal(err)
 			}
-			if got, want := eval(count), fmt.Sprintf("(%d, %d)", c.bytes, c.marks); got != want {
+			if got, want := eval(countExpr), fmt.Sprintf("(%d, %d)", c.bytes, c.marks); got != want {
 				t.Errorf("the map shows %s new bytes and marks, want %s", got, want)
 			}
 		})

@@ -23,40 +23,40 @@ func TestRequestsTimeOutUntilFileSystemIsSet(t *testing.T) {
 	mounttest.NeedFUSE(t)
 	const patience = 500 * time.Millisecond
 	point := t.TempDir()
-	began := time.Now()
+	start := time.Now()
 	s, err := Mount(t.Context(), point, nil, Options{Patience: patience})
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	killed := exec.Command("stat", point)
-	if err := killed.Start(); err != nil {
+	statCmd := exec.Command("stat", point)
+	if err := statCmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(killed.Process.Signal(os.Interrupt), ignoreExitStatus(killed.Wait())); err != nil {
+	if err := errors.Join(statCmd.Process.Signal(os.Interrupt), ignoreExitStatus(statCmd.Wait())); err != nil {
 		t.Error(err)
 	}
-	if took := time.Since(began); took >= patience {
-		t.Logf("slow machine: a program ended after %v", took)
+	if elapsed := time.Since(start); elapsed >= patience {
+		t.Logf("slow machine: a program ended after %v", elapsed)
 	}
 
 	for i := range 1000 {
 		if err := os.Mkdir(filepath.Join(point, "d"), 0o755); !errors.Is(err, unix.EIO) {
 			t.Fatalf("request %d: %v", i, err)
 		}
-		if took := time.Since(began); i == 0 && took < patience {
-			t.Errorf("refused after %v", took)
+		if elapsed := time.Since(start); i == 0 && elapsed < patience {
+			t.Errorf("refused after %v", elapsed)
 		}
 	}
 
 	d := fstest.NewDrive(t, vfs.Options{})
 	s.SetFS(d.FS)
 	ctx, cancel := context.WithCancel(context.Background())
-	ended := make(chan error, 1)
-	go func() { ended <- s.Run(ctx) }()
+	runResult := make(chan error, 1)
+	go func() { runResult <- s.Run(ctx) }()
 	defer func() {
 		cancel()
-		if err := <-ended; err != nil {
+		if err := <-runResult; err != nil {
 			t.Error(err)
 		}
 	}()
@@ -66,7 +66,7 @@ func TestRequestsTimeOutUntilFileSystemIsSet(t *testing.T) {
 		if err == nil {
 			break
 		}
-		if !errors.Is(err, unix.EIO) || time.Since(began) > time.Minute {
+		if !errors.Is(err, unix.EIO) || time.Since(start) > time.Minute {
 			t.Fatal(err)
 		}
 	}

@@ -23,16 +23,16 @@ func TestSizeIsCachedOnlyAfterItSettles(t *testing.T) {
 		},
 		"unknown threads": {{0, ms}, {0, 2 * ms}, {0, 3 * ms}, {0, settleTime}, {0, 2 * settleTime}},
 	} {
-		zero := time.Unix(1000, 0)
+		start := time.Unix(1000, 0)
 		var tracker kernelFileSizeTracker
 		tracker.notifyBegins()
-		if tracker.mustSkipNotify(zero) || tracker.noteReply(requestStamp{7, zero}, zero) {
+		if tracker.mustSkipNotify(start) || tracker.noteReply(requestStamp{7, start}, start) {
 			t.Errorf("%s: during the notify, another one is skipped or a reply is cached", name)
 		}
-		tracker.notifyEnded(zero)
+		tracker.notifyEnded(start)
 
 		for i, r := range requests {
-			now := zero.Add(r.at)
+			now := start.Add(r.at)
 			last := i == len(requests)-1
 			if cached := tracker.noteReply(requestStamp{r.thread, now}, now); cached != last {
 				t.Errorf("%s: reply %d is cached: %v", name, i, cached)
@@ -45,14 +45,14 @@ func TestSizeIsCachedOnlyAfterItSettles(t *testing.T) {
 }
 
 func TestReplyFromBeforeASkippedNotifyIsNotCached(t *testing.T) {
-	at := func(seconds int64) time.Time { return time.Unix(seconds, 0) }
+	timeAt := func(seconds int64) time.Time { return time.Unix(seconds, 0) }
 	var tracker kernelFileSizeTracker
 	tracker.notifyBegins()
-	tracker.notifyEnded(at(10))
-	tracker.noteReply(requestStamp{7, at(20)}, at(20))
-	tracker.mustSkipNotify(at(22))
-	if !tracker.noteReply(requestStamp{7, at(23)}, at(23)) ||
-		tracker.noteReply(requestStamp{8, at(21)}, at(24)) {
+	tracker.notifyEnded(timeAt(10))
+	tracker.noteReply(requestStamp{7, timeAt(20)}, timeAt(20))
+	tracker.mustSkipNotify(timeAt(22))
+	if !tracker.noteReply(requestStamp{7, timeAt(23)}, timeAt(23)) ||
+		tracker.noteReply(requestStamp{8, timeAt(21)}, timeAt(24)) {
 		t.Errorf("%+v", tracker)
 	}
 }

@@ -35,13 +35,13 @@ var scriptUsers = map[string]scriptUser{
 }
 
 // runAs runs fn on a thread of its own with exactly the identity of u, and with umask.
-func (u scriptUser) runAs(umask int, fn func() string) (answer string) {
+func (u scriptUser) runAs(umask int, fn func() string) (result string) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		runtime.LockOSThread() // never unlocked, so that the thread ends with the goroutine
 		if err := unix.Unshare(unix.CLONE_FS); err != nil {
-			answer = "unshare: " + err.Error()
+			result = "unshare: " + err.Error()
 			return
 		}
 		unix.Umask(umask)
@@ -56,15 +56,15 @@ func (u scriptUser) runAs(umask int, fn func() string) (answer string) {
 			{unix.SYS_SETRESGID, uintptr(u.gid), uintptr(u.gid), uintptr(u.gid)},
 			{unix.SYS_SETRESUID, uintptr(u.uid), uintptr(u.uid), uintptr(u.uid)},
 		} {
-			if _, _, no := unix.RawSyscall(call[0], call[1], call[2], call[3]); no != 0 {
-				answer = "change the user: " + no.Error()
+			if _, _, errno := unix.RawSyscall(call[0], call[1], call[2], call[3]); errno != 0 {
+				result = "change the user: " + errno.Error()
 				return
 			}
 		}
-		answer = fn()
+		result = fn()
 	}()
 	<-done
-	return answer
+	return result
 }
 
 // script is a list of steps in the form "user verb path arguments". The expected result follows an arrow; the default
@@ -90,7 +90,7 @@ func (s script) run(t *testing.T, dir string) {
 }
 
 // runWithHook is run, but calls before with the user of each step.
-func (s script) runWithHook(t *testing.T, dir string, before func(who string)) {
+func (s script) runWithHook(t *testing.T, dir string, beforeStep func(user string)) {
 	t.Helper()
 	umask := 0o022
 	for line := range strings.Lines(string(s)) {
@@ -114,7 +114,7 @@ func (s script) runWithHook(t *testing.T, dir string, before func(who string)) {
 			t.Fatalf("invalid step: %q", line)
 		}
 
-		before(words[0])
+		beforeStep(words[0])
 		if got := u.runAs(umask, func() string { return runStep(dir, words[1], words[2], words[3:]) }); got != want {
 			t.Errorf("%s: %s", line, got)
 		}
@@ -139,8 +139,8 @@ func parseInt(s string) int {
 
 // formatResult returns the result of a step: the name of an errno, or text.
 func formatResult(text string, err error) string {
-	if no, ok := err.(syscall.Errno); ok {
-		return unix.ErrnoName(no)
+	if errno, ok := err.(syscall.Errno); ok {
+		return unix.ErrnoName(errno)
 	}
 	if err != nil {
 		return err.Error()
@@ -160,16 +160,16 @@ func openAndWrite(path string, flags int, mode uint32, data string) error {
 	if data != "" {
 		_, err = unix.Write(fd, []byte(data))
 	}
-	if cerr := unix.Close(fd); err == nil {
-		err = cerr
+	if closeErr := unix.Close(fd); err == nil {
+		err = closeErr
 	}
 	return err
 }
 
-func runStep(dir, what, name string, args []string) string {
+func runStep(dir, verb, name string, args []string) string {
 	path := filepath.Join(dir, name)
 	arg := func(i int) string { return slices.Concat(args, make([]string, i+1))[i] }
-	switch what {
+	switch verb {
 	case "create":
 		return formatResult("",
 			openAndWrite(path, unix.O_CREAT|unix.O_EXCL|unix.O_WRONLY, uint32(parseOctal(arg(0))), ""))
@@ -220,13 +220,13 @@ func runStep(dir, what, name string, args []string) string {
 		return formatResult("", unix.Access(path, mode))
 	}
 
-	return runXattrStep(path, what, arg)
+	return runXattrStep(path, verb, arg)
 }
 
-func runXattrStep(path, what string, arg func(int) string) string {
+func runXattrStep(path, verb string, arg func(int) string) string {
 	value := make([]byte, 1<<17)
 	flags := map[string]int{"": 0, "new": unix.XATTR_CREATE, "old": unix.XATTR_REPLACE}
-	switch what {
+	switch verb {
 	case "setcap": // to bind low ports
 		return formatResult("",
 			unix.Setxattr(path, "security.capability", append([]byte{0, 0, 0, 2, 0, 4}, make([]byte, 14)...), 0))
@@ -248,7 +248,7 @@ func runXattrStep(path, what string, arg func(int) string) string {
 	case "remove":
 		return formatResult("", unix.Removexattr(path, arg(0)))
 	case "acl", "default":
-		name := map[string]string{"acl": "system.posix_acl_access", "default": "system.posix_acl_default"}[what]
+		name := map[string]string{"acl": "system.posix_acl_access", "default": "system.posix_acl_default"}[verb]
 		if arg(0) == "none" {
 			return formatResult("", unix.Removexattr(path, name))
 		}
@@ -277,13 +277,13 @@ var aclTags = map[string][2]acl.Tag{
 // parseACL reads a list such as u::rwx,u:5:r--,g::---,m::rwx,o::---.
 func parseACL(text string) (a acl.ACL) {
 	for part := range strings.SplitSeq(text, ",") {
-		f := strings.Split(part, ":")
-		e := acl.Entry{Tag: aclTags[f[0]][0], ID: acl.NoID}
-		if f[1] != "" {
-			e.Tag = aclTags[f[0]][1]
-			e.ID = uint32(parseInt(f[1]))
+		fields := strings.Split(part, ":")
+		e := acl.Entry{Tag: aclTags[fields[0]][0], ID: acl.NoID}
+		if fields[1] != "" {
+			e.Tag = aclTags[fields[0]][1]
+			e.ID = uint32(parseInt(fields[1]))
 		}
-		for i, c := range f[2] {
+		for i, c := range fields[2] {
 			if c != '-' {
 				e.Perm |= 4 >> i
 			}
@@ -296,8 +296,8 @@ func parseACL(text string) (a acl.ACL) {
 func formatACL(a acl.ACL) string {
 	var parts []string
 	for _, e := range a {
-		for letter, t := range aclTags {
-			if e.Tag != t[0] && e.Tag != t[1] {
+		for letter, tags := range aclTags {
+			if e.Tag != tags[0] && e.Tag != tags[1] {
 				continue
 			}
 			id := ""
@@ -329,10 +329,10 @@ func (s script) runOnMountAndHost(t *testing.T) {
 
 	// The same holds for users on a machine whose root has no rights. Here root keeps them, to prepare the files.
 	t.Run("squash", func(t *testing.T) {
-		var on atomic.Bool
-		srv, _ := mountDrive(t, Options{AllowOther: true, Squash: on.Load})
+		var squash atomic.Bool
+		srv, _ := mountDrive(t, Options{AllowOther: true, Squash: squash.Load})
 		makeReachable(t, srv.Point())
-		s.runWithHook(t, srv.Point(), func(who string) { on.Store(who != "root") })
+		s.runWithHook(t, srv.Point(), func(user string) { squash.Store(user != "root") })
 	})
 
 	t.Run("judge", func(t *testing.T) {

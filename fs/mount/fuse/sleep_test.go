@@ -58,35 +58,35 @@ func TestEndWaitsSparesPageFaults(t *testing.T) {
 	var running sync.WaitGroup
 	t.Cleanup(running.Wait)
 	running.Go(func() { _ = s.Run(t.Context()) })
-	back := sync.OnceFunc(func() { close(blocks.resume) })
-	defer back()
+	resumeReads := sync.OnceFunc(func() { close(blocks.resume) })
+	defer resumeReads()
 
-	start := func(name, use string) chan error {
-		ended := make(chan error, 1)
+	startReader := func(name, readCode string) chan error {
+		exited := make(chan error, 1)
 		cmd := exec.Command("python3", "-c", `import mmap, os, sys
 f = os.open(sys.argv[1], os.O_RDWR | os.O_CREAT)
 os.write(f, b"x" * 4096)
 os.fsync(f)
 os.posix_fadvise(f, 0, 0, os.POSIX_FADV_DONTNEED)
-`+use, filepath.Join(s.Point(), name))
+`+readCode, filepath.Join(s.Point(), name))
 		cmd.Stderr = os.Stderr
 
 		before := s.raw.waitingRequests.all()
-		go func() { ended <- cmd.Run() }()
+		go func() { exited <- cmd.Run() }()
 		waitUntil(t, "the read", func() bool {
 			return slices.ContainsFunc(s.raw.waitingRequests.all(), func(c *requestCtx) bool {
 				return c.opcode == opRead && !slices.Contains(before, c)
 			})
 		})
-		return ended
+		return exited
 	}
 
-	mapped := start("mapped", "assert mmap.mmap(f, 0)[0] == 120")
-	read := start("read", "try: os.pread(f, 1, 0); sys.exit(1)\nexcept OSError as e: assert e.errno == 5")
-	waitUntil(t, "the end of the read", func() bool { s.EndWaits(time.Now()); return len(read) > 0 })
-	back()
+	mappedResult := startReader("mapped", "assert mmap.mmap(f, 0)[0] == 120")
+	readResult := startReader("read", "try: os.pread(f, 1, 0); sys.exit(1)\nexcept OSError as e: assert e.errno == 5")
+	waitUntil(t, "the end of the read", func() bool { s.EndWaits(time.Now()); return len(readResult) > 0 })
+	resumeReads()
 
-	if read, mapped := <-read, <-mapped; read != nil || mapped != nil {
-		t.Errorf("read: %v; mapped: %v", read, mapped)
+	if readResult, mappedResult := <-readResult, <-mappedResult; readResult != nil || mappedResult != nil {
+		t.Errorf("read: %v; mapped: %v", readResult, mappedResult)
 	}
 }

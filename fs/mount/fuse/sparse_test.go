@@ -73,12 +73,12 @@ func TestCpReadsAndWritesNoBlocks(t *testing.T) {
 	}
 
 	got := make([]byte, len(piece))
-	b, err := os.Open(filepath.Join(s.Point(), "b"))
+	copied, err := os.Open(filepath.Join(s.Point(), "b"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer b.Close()
-	if _, err := b.ReadAt(got, size/2); err != nil || !bytes.Equal(got, piece) {
+	defer copied.Close()
+	if _, err := copied.ReadAt(got, size/2); err != nil || !bytes.Equal(got, piece) {
 		t.Errorf("the copy has other bytes, %v", err)
 	}
 }
@@ -114,10 +114,10 @@ func fallocateCall(flags int, mode uint32, off, n int64) func(string) error {
 	}
 }
 
-func copyRangeCall(flags int, off, at int64, n, how int) func(string) error {
+func copyRangeCall(flags int, srcOffset, dstOffset int64, n, copyFlags int) func(string) error {
 	return func(dir string) error {
 		return withOpenFile(dir, "f", flags, func(fd int) error {
-			_, err := unix.CopyFileRange(fd, &off, fd, &at, n, how)
+			_, err := unix.CopyFileRange(fd, &srcOffset, fd, &dstOffset, n, copyFlags)
 			return err
 		})
 	}
@@ -183,7 +183,7 @@ var errnoCases = []errnoCase{
 // those of ext4.
 func TestFallocateAndCopyRangeReturnExpectedErrnos(t *testing.T) {
 	s, _ := mountDrive(t, Options{})
-	checkErrnoCases(t, s.Point(), func(r errnoCase) unix.Errno { return r.want })
+	checkErrnoCases(t, s.Point(), func(tc errnoCase) unix.Errno { return tc.want })
 
 	hostDir := t.TempDir()
 	var st unix.Statfs_t
@@ -191,27 +191,27 @@ func TestFallocateAndCopyRangeReturnExpectedErrnos(t *testing.T) {
 		t.Logf("%s is not on ext4: no comparison", hostDir)
 		return
 	}
-	checkErrnoCases(t, hostDir, func(r errnoCase) unix.Errno {
-		if r.ext4 != 0 {
-			return r.ext4
+	checkErrnoCases(t, hostDir, func(tc errnoCase) unix.Errno {
+		if tc.ext4 != 0 {
+			return tc.ext4
 		}
-		return r.want
+		return tc.want
 	})
 }
 
 func checkErrnoCases(t *testing.T, root string, want func(errnoCase) unix.Errno) {
-	for i, r := range errnoCases {
+	for i, tc := range errnoCases {
 		dir := filepath.Join(root, string(rune('a'+i)))
 		if err := os.Mkdir(dir, 0o755); err != nil {
 			t.Fatal(err)
 		}
-		err := r.call(dir)
+		err := tc.call(dir)
 		got := noErrno
 		if err != nil && !errors.As(err, &got) {
-			t.Errorf("%s: %v", r.name, err)
+			t.Errorf("%s: %v", tc.name, err)
 		}
-		if got != want(r) {
-			t.Errorf("%s in %s: %v, want %v", r.name, root, err, want(r))
+		if got != want(tc) {
+			t.Errorf("%s in %s: %v, want %v", tc.name, root, err, want(tc))
 		}
 	}
 }
@@ -220,8 +220,8 @@ func checkErrnoCases(t *testing.T, root string, want func(errnoCase) unix.Errno)
 func TestRangeCallsRemoveSetuid(t *testing.T) {
 	testenv.Need(t, testenv.OtherUsers)
 	s, d := mountDrive(t, Options{})
-	const copies = 1 << 31
-	for i, mode := range []uint32{0, keepSize, punchHole | keepSize, zeroRange, copies} {
+	const copyRangeMode = 1 << 31
+	for i, mode := range []uint32{0, keepSize, punchHole | keepSize, zeroRange, copyRangeMode} {
 		name := string(rune('a' + i))
 		ino := writeFile(t, d.FS, name, "data")
 		path := filepath.Join(s.Point(), name)
@@ -235,11 +235,11 @@ func TestRangeCallsRemoveSetuid(t *testing.T) {
 		}
 
 		runAsNobody(t, func() error {
-			if mode != copies {
+			if mode != copyRangeMode {
 				return unix.Fallocate(fd, mode, 0, 2)
 			}
-			var off, at int64 = 0, 2
-			_, err := unix.CopyFileRange(fd, &off, fd, &at, 2, 0)
+			var srcOffset, dstOffset int64 = 0, 2
+			_, err := unix.CopyFileRange(fd, &srcOffset, fd, &dstOffset, 2, 0)
 			return err
 		})
 
@@ -257,9 +257,9 @@ func runAsNobody(t *testing.T, fn func() error) {
 	done := make(chan error)
 	go func() {
 		runtime.LockOSThread() // never unlocked, so that the thread ends with the goroutine
-		_, _, no := unix.RawSyscall(unix.SYS_SETRESUID, 65534, 65534, 65534)
-		if no != 0 {
-			done <- no
+		_, _, errno := unix.RawSyscall(unix.SYS_SETRESUID, 65534, 65534, 65534)
+		if errno != 0 {
+			done <- errno
 			return
 		}
 		done <- fn()

@@ -14,8 +14,8 @@ import (
 // Where root is squashed it is an ordinary user without a group: capabilities open nothing, and its files are nobody's.
 func TestSquashedRootActsAsNobody(t *testing.T) {
 	testenv.Need(t, testenv.OtherUsers)
-	var on atomic.Bool
-	srv, _ := mountDrive(t, Options{AllowOther: true, Squash: on.Load})
+	var squashed atomic.Bool
+	srv, _ := mountDrive(t, Options{AllowOther: true, Squash: squashed.Load})
 	makeReachable(t, srv.Point())
 
 	script(`
@@ -34,7 +34,7 @@ func TestSquashedRootActsAsNobody(t *testing.T) {
 		alice set tmp/open user.a 1
 	`).run(t, srv.Point())
 
-	on.Store(true)
+	squashed.Store(true)
 	script(`
 		root umask 0
 		alice read home/f                                  # now the kernel knows the name
@@ -78,10 +78,10 @@ func TestSquashedRootActsAsNobody(t *testing.T) {
 		alice unlink tmp/hers
 	`).run(t, srv.Point())
 
-	device := scriptUsers["root"].runAs(0, func() string {
+	mknodResult := scriptUsers["root"].runAs(0, func() string {
 		return formatResult("", unix.Mknod(srv.Point()+"/open/null", unix.S_IFCHR|0o666, int(unix.Mkdev(1, 3))))
 	})
-	if device != "EPERM" {
-		t.Errorf("a device was made: %s", device)
+	if mknodResult != "EPERM" {
+		t.Errorf("a device was made: %s", mknodResult)
 	}
 }

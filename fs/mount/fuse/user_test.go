@@ -35,7 +35,7 @@ func TestUnmountTestsPassAsUnprivilegedUser(t *testing.T) {
 		t.Skip("needs fusermount3")
 	}
 
-	for control, tests := range map[string][]string{
+	for controlFSType, tests := range map[string][]string{
 		"fusectl": {
 			"TestDeadMountIsDetectedAndReplaced",
 			"TestUnmountSucceedsDespiteOpenFile",
@@ -53,9 +53,9 @@ func TestUnmountTestsPassAsUnprivilegedUser(t *testing.T) {
 			"TestListingsExpireWhenTheConnectionEnds",
 		},
 	} {
-		t.Run(control, func(t *testing.T) {
+		t.Run(controlFSType, func(t *testing.T) {
 			out, err := exec.Command("unshare", "--mount", "--propagation", "private", "sh", "-ec", runAsUserScript,
-				os.Args[0], control, "^("+strings.Join(tests, "|")+")$").CombinedOutput()
+				os.Args[0], controlFSType, "^("+strings.Join(tests, "|")+")$").CombinedOutput()
 			if err != nil || !strings.Contains(string(out), "--- PASS: TestUnmountSucceedsDespiteOpenFile") ||
 				strings.Count(string(out), "\n--- ") != len(tests) {
 				t.Errorf("%v\n%s", err, out)

@@ -21,9 +21,9 @@ import (
 
 // startLockWaiters holds a lock on a new file, and starts n calls that wait for it. Each gives the lock back at once.
 // It returns when the mount has all their requests.
-func startLockWaiters(t *testing.T, s *Server, n int) (holder int, ended chan error) {
+func startLockWaiters(t *testing.T, s *Server, n int) (holder int, results chan error) {
 	t.Helper()
-	open := func() int {
+	openLockFile := func() int {
 		fd, err := unix.Open(filepath.Join(s.Point(), "locked"), unix.O_CREAT|unix.O_RDWR|unix.O_CLOEXEC, 0o644)
 		if err != nil {
 			t.Fatal(err)
@@ -32,14 +32,14 @@ func startLockWaiters(t *testing.T, s *Server, n int) (holder int, ended chan er
 		return fd
 	}
 
-	holder = open()
-	ended = make(chan error, n)
+	holder = openLockFile()
+	results = make(chan error, n)
 	if err := unix.Flock(holder, unix.LOCK_EX); err != nil {
 		t.Fatal(err)
 	}
 
 	for range n {
-		fd := open()
+		fd := openLockFile()
 		go func() {
 			err := unix.Flock(fd, unix.LOCK_EX)
 			for err == unix.EINTR {
@@ -48,11 +48,11 @@ func startLockWaiters(t *testing.T, s *Server, n int) (holder int, ended chan er
 			if err == nil {
 				err = unix.Flock(fd, unix.LOCK_UN)
 			}
-			ended <- err
+			results <- err
 		}()
 	}
 	awaitLockWaiters(t, n)
-	return holder, ended
+	return holder, results
 }
 
 // awaitLockWaiters returns when the mount has n requests that wait for a lock.
@@ -66,8 +66,8 @@ func awaitLockWaiters(t *testing.T, n int) {
 
 func waitUntil(t *testing.T, what string, done func() bool) {
 	t.Helper()
-	for began := time.Now(); !done(); time.Sleep(time.Millisecond) {
-		if time.Since(began) > time.Minute {
+	for start := time.Now(); !done(); time.Sleep(time.Millisecond) {
+		if time.Since(start) > time.Minute {
 			t.Fatal("waited in vain for " + what)
 		}
 	}
@@ -80,7 +80,7 @@ func TestWaitingRequestsDoNotBlockOthers(t *testing.T) {
 
 	const n = 100
 	s, _ := mountDriveWith(t, Options{}, func(d *fstest.Drive) { d.Meta.Machine().Subscribe(changeForwarder{d}) })
-	holder, ended := startLockWaiters(t, s, n)
+	holder, waiterResults := startLockWaiters(t, s, n)
 
 	if err := os.WriteFile(filepath.Join(s.Point(), "other"), make([]byte, 3<<20), 0o644); err != nil {
 		t.Error(err)
@@ -89,7 +89,7 @@ func TestWaitingRequestsDoNotBlockOthers(t *testing.T) {
 		t.Fatal(err)
 	}
 	for range n {
-		if err := <-ended; err != nil {
+		if err := <-waiterResults; err != nil {
 			t.Error(err)
 		}
 	}
@@ -109,7 +109,7 @@ func TestWaitingRequestInSerialModeBlocksNoOthers(t *testing.T) {
 	}
 	defer unix.Close(waiter)
 
-	locked, unlocked := make(chan error, 1), make(chan error, 1)
+	lockResult, unlockResult := make(chan error, 1), make(chan error, 1)
 	go func() {
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
@@ -120,14 +120,14 @@ func TestWaitingRequestInSerialModeBlocksNoOthers(t *testing.T) {
 		for err == unix.EINTR {
 			err = unix.Flock(waiter, unix.LOCK_EX)
 		}
-		locked <- err
+		lockResult <- err
 	}()
 
 	awaitLockWaiters(t, 1)
-	go func() { unlocked <- unix.Flock(holder, unix.LOCK_UN) }()
+	go func() { unlockResult <- unix.Flock(holder, unix.LOCK_UN) }()
 	defer s.Unmount() // frees both calls if the test fails
-	waitUntil(t, "the lock", func() bool { return len(locked) > 0 })
-	if err := errors.Join(<-unlocked, <-locked); err != nil {
+	waitUntil(t, "the lock", func() bool { return len(lockResult) > 0 })
+	if err := errors.Join(<-unlockResult, <-lockResult); err != nil {
 		t.Error(err)
 	}
 }
@@ -145,20 +145,20 @@ func TestMountEndsWhileALockIsAwaited(t *testing.T) {
 	}
 	defer s.Unmount()
 
-	served := make(chan error, 1)
-	go func() { served <- s.Run(context.Background()) }()
-	_, ended := startLockWaiters(t, s, 3)
+	runResult := make(chan error, 1)
+	go func() { runResult <- s.Run(context.Background()) }()
+	_, waiterResults := startLockWaiters(t, s, 3)
 
 	if err := s.Unmount(); err != nil {
 		t.Fatal(err)
 	}
 
-	waitUntil(t, "the end of Run", func() bool { return len(served) > 0 })
-	if err := <-served; err != nil {
+	waitUntil(t, "the end of Run", func() bool { return len(runResult) > 0 })
+	if err := <-runResult; err != nil {
 		t.Error(err)
 	}
 	for range 3 {
-		if <-ended == nil {
+		if <-waiterResults == nil {
 			t.Error("a lock was granted twice")
 		}
 	}

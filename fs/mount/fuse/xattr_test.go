@@ -63,18 +63,18 @@ func TestXattrSizeLimitsAreEnforced(t *testing.T) {
 		}
 	}
 
-	big := bytes.Repeat([]byte("x"), meta.XattrValueMax)
-	expectErr("a value of 64 KiB", unix.Setxattr(path, "user.big", big, 0), nil)
-	expectErr("a larger value", unix.Setxattr(path, "user.bigger", append(big, 1), 0), unix.E2BIG)
+	maxValue := bytes.Repeat([]byte("x"), meta.XattrValueMax)
+	expectErr("a value of 64 KiB", unix.Setxattr(path, "user.big", maxValue, 0), nil)
+	expectErr("a larger value", unix.Setxattr(path, "user.bigger", append(maxValue, 1), 0), unix.E2BIG)
 	expectErr("a name of 255 bytes", unix.Setxattr(path, "user."+strings.Repeat("n", 250), nil, 0), nil)
 	expectErr("a longer name", unix.Setxattr(path, "user."+strings.Repeat("n", 251), nil, 0), unix.ERANGE)
 	expectErr("no name", unix.Setxattr(path, "", nil, 0), unix.ERANGE)
 
 	buf := make([]byte, meta.XattrValueMax)
-	if n, err := unix.Getxattr(path, "user.big", buf); n != len(big) || !bytes.Equal(buf, big) {
+	if n, err := unix.Getxattr(path, "user.big", buf); n != len(maxValue) || !bytes.Equal(buf, maxValue) {
 		t.Errorf("read back: %d, %v", n, err)
 	}
-	if n, err := unix.Getxattr(path, "user.big", nil); n != len(big) || err != nil {
+	if n, err := unix.Getxattr(path, "user.big", nil); n != len(maxValue) || err != nil {
 		t.Errorf("size of the value: %d, %v", n, err)
 	}
 	_, err := unix.Getxattr(path, "user.big", buf[:100])
@@ -89,11 +89,11 @@ func TestXattrSizeLimitsAreEnforced(t *testing.T) {
 		t.Errorf("an empty value: %d, %v", n, err)
 	}
 
-	full := error(nil)
-	for i := 0; full == nil; i++ {
-		full = unix.Setxattr(path, fmt.Sprintf("user.%d", i), big, 0)
+	fullErr := error(nil)
+	for i := 0; fullErr == nil; i++ {
+		fullErr = unix.Setxattr(path, fmt.Sprintf("user.%d", i), maxValue, 0)
 	}
-	expectErr("more attributes than fit", full, unix.ENOSPC)
+	expectErr("more attributes than fit", fullErr, unix.ENOSPC)
 }
 
 // A directory's layout is an attribute. It is read and set in the syntax of dfsctl, and not listed.
@@ -104,7 +104,7 @@ func TestLayoutXattrReadsAndSetsDirectoryLayout(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	get := func() string {
+	readLayout := func() string {
 		buf := make([]byte, 200)
 		n, err := unix.Getxattr(dir, "user.dfs.layout", buf)
 		if err != nil {
@@ -113,13 +113,13 @@ func TestLayoutXattrReadsAndSetsDirectoryLayout(t *testing.T) {
 		return string(buf[:n])
 	}
 
-	if got := get(); got != "copies=auto,policy=balanced,unit=4M" {
+	if got := readLayout(); got != "copies=auto,policy=balanced,unit=4M" {
 		t.Errorf("by default: %q", got)
 	}
 	if err := unix.Setxattr(dir, "user.dfs.layout", []byte("copies=3,unit=64K\n"), 0); err != nil {
 		t.Fatal(err)
 	}
-	if got := get(); got != "copies=3,policy=balanced,unit=64K" {
+	if got := readLayout(); got != "copies=3,policy=balanced,unit=64K" {
 		t.Errorf("after it was set: %q", got)
 	}
 
@@ -127,9 +127,9 @@ func TestLayoutXattrReadsAndSetsDirectoryLayout(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	a, err := d.FS.Getattr(context.Background(), meta.Ino(st.Sys().(*syscall.Stat_t).Ino))
-	if err != nil || a.Inode.Layout.Copies != 3 {
-		t.Errorf("%+v, %v", a.Inode.Layout, err)
+	attr, err := d.FS.Getattr(context.Background(), meta.Ino(st.Sys().(*syscall.Stat_t).Ino))
+	if err != nil || attr.Inode.Layout.Copies != 3 {
+		t.Errorf("%+v, %v", attr.Inode.Layout, err)
 	}
 	if n, err := unix.Listxattr(dir, nil); n != 0 || err != nil {
 		t.Errorf("the layout is listed: %d, %v", n, err)
@@ -138,11 +138,11 @@ func TestLayoutXattrReadsAndSetsDirectoryLayout(t *testing.T) {
 	if err := unix.Setxattr(dir, "user.dfs.layout", []byte("ec=4+2"), 0); err != nil {
 		t.Fatal(err)
 	}
-	if got := get(); got != "ec=4+2,policy=balanced,unit=64K" {
+	if got := readLayout(); got != "ec=4+2,policy=balanced,unit=64K" {
 		t.Errorf("after erasure coding was set: %q", got)
 	}
 
-	for what, c := range map[string]struct {
+	for name, c := range map[string]struct {
 		err  error
 		want error
 	}{
@@ -152,7 +152,7 @@ func TestLayoutXattrReadsAndSetsDirectoryLayout(t *testing.T) {
 		"removing it":     {unix.Removexattr(dir, "user.dfs.layout"), unix.EPERM},
 	} {
 		if !errors.Is(c.err, c.want) {
-			t.Errorf("%s: %v, want %v", what, c.err, c.want)
+			t.Errorf("%s: %v, want %v", name, c.err, c.want)
 		}
 	}
 
@@ -164,26 +164,26 @@ func TestLayoutXattrReadsAndSetsDirectoryLayout(t *testing.T) {
 // The kernel caches an ACL until a notify about the inode's attributes.
 func TestInvalInodeDropsCachedACL(t *testing.T) {
 	testenv.Need(t, testenv.OtherUsers)
-	s, other := mountCached(t, Options{AllowOther: true})
+	s, remoteFS := mountCached(t, Options{AllowOther: true})
 	makeReachable(t, s.Point())
-	ino := writeFile(t, other, "f", "x")
+	ino := writeFile(t, remoteFS, "f", "x")
 
-	set := func(text string) {
+	setRemoteACL := func(text string) {
 		t.Helper()
 		op := meta.SetXattr{Name: meta.AccessACL, Value: parseACL(text).Append(nil)}
-		if err := other.Setxattr(context.Background(), vfs.Caller{}, ino, op); err != nil {
+		if err := remoteFS.Setxattr(context.Background(), vfs.Caller{}, ino, op); err != nil {
 			t.Fatal(err)
 		}
 	}
 
-	set("u::rw-,u:1002:rw-,g::---,m::rw-,o::---")
+	setRemoteACL("u::rw-,u:1002:rw-,g::---,m::rw-,o::---")
 	script(`
 		bob may f rw
 		carol may f r -> EACCES
 	`).run(t, s.Point())
 
-	set("u::rw-,u:1003:rw-,g::---,m::rw-,o::---") // the same mode: only the ACL differs
-	script("bob may f rw").run(t, s.Point())      // the kernel caches it
+	setRemoteACL("u::rw-,u:1003:rw-,g::---,m::rw-,o::---") // the same mode: only the ACL differs
+	script("bob may f rw").run(t, s.Point())               // the kernel caches it
 
 	if err := s.InvalInode(ino, -1, 0); err != nil {
 		t.Fatal(err)
@@ -197,8 +197,8 @@ func TestInvalInodeDropsCachedACL(t *testing.T) {
 
 // requestCounter counts requests by name. It reads the log of a mount that logs every request.
 type requestCounter struct {
-	mu sync.Mutex
-	n  map[string]int
+	mu     sync.Mutex
+	counts map[string]int
 }
 
 var requestLogPattern = regexp.MustCompile(`rx \d+: ([A-Z_]+) `)
@@ -207,26 +207,26 @@ func (c *requestCounter) Write(p []byte) (int, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, m := range requestLogPattern.FindAllSubmatch(p, -1) {
-		c.n[string(m[1])]++
+		c.counts[string(m[1])]++
 	}
 	return len(p), nil
 }
 
-func (c *requestCounter) take() map[string]int {
+func (c *requestCounter) takeCounts() map[string]int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	n := c.n
-	c.n = map[string]int{}
-	return n
+	counts := c.counts
+	c.counts = map[string]int{}
+	return counts
 }
 
 // Extended attributes and ACLs cost no requests where there are none, except one for capabilities before the first
 // write to a file.
 func TestAbsentXattrsCauseNoRepeatedRequests(t *testing.T) {
-	c := &requestCounter{n: map[string]int{}}
+	counter := &requestCounter{counts: map[string]int{}}
 	s, _ := mountCached(t, Options{
 		Debug: true,
-		Log:   slog.New(slog.NewTextHandler(c, &slog.HandlerOptions{Level: slog.LevelDebug})),
+		Log:   slog.New(slog.NewTextHandler(counter, &slog.HandlerOptions{Level: slog.LevelDebug})),
 	})
 
 	path := filepath.Join(s.Point(), "f")
@@ -236,14 +236,14 @@ func TestAbsentXattrsCauseNoRepeatedRequests(t *testing.T) {
 	}
 	defer f.Close()
 
-	c.take()
+	counter.takeCounts()
 	for range 100 {
 		if _, err := f.WriteAt([]byte("x"), 0); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if n := c.take(); n["GETXATTR"] > 1 || n["WRITE"] != 100 {
-		t.Errorf("writing: %v", n)
+	if counts := counter.takeCounts(); counts["GETXATTR"] > 1 || counts["WRITE"] != 100 {
+		t.Errorf("writing: %v", counts)
 	}
 
 	for range 100 {
@@ -251,24 +251,24 @@ func TestAbsentXattrsCauseNoRepeatedRequests(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if n := c.take(); n["GETXATTR"]+n["LISTXATTR"]+n["SETXATTR"] > 0 {
-		t.Errorf("requests of access and chmod: %v", n)
+	if counts := counter.takeCounts(); counts["GETXATTR"]+counts["LISTXATTR"]+counts["SETXATTR"] > 0 {
+		t.Errorf("requests of access and chmod: %v", counts)
 	}
 
-	acl := func() {
+	readMissingACL := func() {
 		if _, err := unix.Getxattr(path, "system.posix_acl_access", nil); err != unix.ENODATA {
 			t.Fatal(err)
 		}
 	}
 
 	os.Stat(path)
-	acl()
-	c.take()
+	readMissingACL()
+	counter.takeCounts()
 	for range 100 {
-		acl()
+		readMissingACL()
 	}
-	if n := c.take(); n["GETXATTR"] > 0 {
-		t.Errorf("requests of repeated ACL reads: %v", n)
+	if counts := counter.takeCounts(); counts["GETXATTR"] > 0 {
+		t.Errorf("requests of repeated ACL reads: %v", counts)
 	}
 }
 
@@ -293,14 +293,14 @@ func TestCopyKeepsAttributes(t *testing.T) {
 		root set from/d user.c 2
 	`).run(t, s.Point())
 
-	for _, how := range [][]string{{"cp", "-a"}, {"rsync", "-aHAX"}} {
-		t.Run(how[0], func(t *testing.T) {
-			if _, err := exec.LookPath(how[0]); err != nil {
-				t.Skipf("%s is not installed", how[0])
+	for _, command := range [][]string{{"cp", "-a"}, {"rsync", "-aHAX"}} {
+		t.Run(command[0], func(t *testing.T) {
+			if _, err := exec.LookPath(command[0]); err != nil {
+				t.Skipf("%s is not installed", command[0])
 			}
-			to := how[0]
-			args := append(slices.Clone(how[1:]), from+"/.", filepath.Join(s.Point(), to))
-			if out, err := exec.Command(how[0], args...).CombinedOutput(); err != nil {
+			to := command[0]
+			args := append(slices.Clone(command[1:]), from+"/.", filepath.Join(s.Point(), to))
+			if out, err := exec.Command(command[0], args...).CombinedOutput(); err != nil {
 				t.Fatalf("%v: %s", err, out)
 			}
 

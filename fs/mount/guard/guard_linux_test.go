@@ -37,7 +37,7 @@ func TestMain(m *testing.M) {
 }
 
 // newFakeDevice replaces a FUSE device by a socket. The test reads the guard's writes from the other end.
-func newFakeDevice(t *testing.T) (guards int, read func(within time.Duration) bool) {
+func newFakeDevice(t *testing.T) (guardFD int, awaitExpiry func(within time.Duration) bool) {
 	t.Helper()
 	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
@@ -45,12 +45,12 @@ func newFakeDevice(t *testing.T) (guards int, read func(within time.Duration) bo
 	}
 	t.Cleanup(func() { unix.Close(pair[1]) })
 	return pair[0], func(within time.Duration) bool {
-		end := time.Now().Add(within)
+		deadline := time.Now().Add(within)
 		n := 0
 		err := error(unix.EINTR)
 		for err == unix.EINTR { // by a signal of Go's scheduler
-			ts := unix.NsecToTimespec(int64(max(0, time.Until(end))))
-			n, err = unix.Ppoll([]unix.PollFd{{Fd: int32(pair[1]), Events: unix.POLLIN}}, &ts, nil)
+			timeout := unix.NsecToTimespec(int64(max(0, time.Until(deadline))))
+			n, err = unix.Ppoll([]unix.PollFd{{Fd: int32(pair[1]), Events: unix.POLLIN}}, &timeout, nil)
 		}
 		if err != nil {
 			t.Fatal(err)
@@ -107,32 +107,32 @@ func startGuard(t *testing.T, m GuardedMount, args ...string) (g *Guard, stop fu
 }
 
 func TestGuardExpiresNamesBeforeTheLeaseEnds(t *testing.T) {
-	fd, expired := newFakeDevice(t)
+	fd, expiresWithin := newFakeDevice(t)
 	defer unix.Close(fd)
 	g, _ := startGuard(t, GuardedMount{Device: fd, Names: true})
-	if expired(2 * coherence.GuardMargin) {
+	if expiresWithin(2 * coherence.GuardMargin) {
 		t.Fatal("names were expired without a lease")
 	}
 
-	end := bootTimeNow(t) + 3*coherence.GuardMargin
-	g.Watch(end)
-	if !expired(time.Minute) {
+	leaseEnd := bootTimeNow(t) + 3*coherence.GuardMargin
+	g.Watch(leaseEnd)
+	if !expiresWithin(time.Minute) {
 		t.Fatal("names were not expired")
 	}
-	if at := bootTimeNow(t); at < end-coherence.GuardMargin {
-		t.Fatalf("names were expired %v before the end of the lease", end-at)
+	if now := bootTimeNow(t); now < leaseEnd-coherence.GuardMargin {
+		t.Fatalf("names were expired %v before the end of the lease", leaseEnd-now)
 	}
-	if !expired(time.Minute) {
+	if !expiresWithin(time.Minute) {
 		t.Fatal("names were expired only once")
 	}
 
 	g.Watch(bootTimeNow(t) + time.Hour)
-	for expired(4 * coherence.DeliverySlack) { // replies in flight
+	for expiresWithin(4 * coherence.DeliverySlack) { // replies in flight
 	}
 }
 
 func TestGuardEndsWithTheDaemon(t *testing.T) {
-	fd, expired := newFakeDevice(t)
+	fd, expiresWithin := newFakeDevice(t)
 	g, stop := startGuard(t, GuardedMount{Device: fd, Names: true})
 	if !g.Working() {
 		t.Fatal("the guard does not work")
@@ -144,10 +144,10 @@ func TestGuardEndsWithTheDaemon(t *testing.T) {
 	}
 
 	unix.Close(fd)
-	if !expired(time.Minute) {
+	if !expiresWithin(time.Minute) {
 		t.Fatal("the daemon ended, and its names were not expired")
 	}
-	if began := time.Now(); expired(time.Minute) || time.Since(began) > 30*time.Second {
+	if start := time.Now(); expiresWithin(time.Minute) || time.Since(start) > 30*time.Second {
 		t.Fatal("the guard process still has the device open")
 	}
 	g.Watch(bootTimeNow(t)) // late, but harmless
@@ -174,46 +174,47 @@ func TestStartProcessRefusesAProgramThatIsNoGuard(t *testing.T) {
 // The garbage collector must not close the guard's descriptors. poll(2) would then report an error for the socket to
 // the daemon, which must not be taken for the end of the daemon.
 func TestGuardSurvivesGarbageCollections(t *testing.T) {
-	fd, expired := newFakeDevice(t)
+	fd, expiresWithin := newFakeDevice(t)
 	defer unix.Close(fd)
 	g, _ := startGuard(t, GuardedMount{Device: fd, Names: true}, collectGarbageArg)
-	first := g.pid.Load()
-	if expired(time.Second) {
+	firstPID := g.pid.Load()
+	if expiresWithin(time.Second) {
 		t.Error("names were expired without a lease")
 	}
-	if g.pid.Load() != first {
+	if g.pid.Load() != firstPID {
 		t.Fatal("the guard ended by itself")
 	}
 
 	g.Watch(bootTimeNow(t))
-	if !expired(time.Minute) {
+	if !expiresWithin(time.Minute) {
 		t.Error("names were not expired")
 	}
 }
 
 // A killed guard is replaced. The new one knows the lease without another call of Watch.
 func TestKilledGuardIsReplaced(t *testing.T) {
-	fd, expired := newFakeDevice(t)
+	fd, expiresWithin := newFakeDevice(t)
 	defer unix.Close(fd)
 	g, _ := startGuard(t, GuardedMount{Device: fd, Names: true})
-	first := g.pid.Load()
-	end := bootTimeNow(t) + 2*time.Second
-	g.Watch(end)
+	firstPID := g.pid.Load()
+	leaseEnd := bootTimeNow(t) + 2*time.Second
+	g.Watch(leaseEnd)
 
-	if err := unix.Kill(int(first), unix.SIGKILL); err != nil {
+	if err := unix.Kill(int(firstPID), unix.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
-	for deadline := time.Now().Add(time.Minute); g.pid.Load() == first || !g.Working(); time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(time.Minute); g.pid.Load() == firstPID ||
+		!g.Working(); time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatal("no other guard was started")
 		}
 	}
 
-	if !expired(time.Minute) {
+	if !expiresWithin(time.Minute) {
 		t.Error("the new guard does not expire names")
 	}
-	if at := bootTimeNow(t); at < end-coherence.GuardMargin {
-		t.Errorf("names were expired %v before the end of the lease", end-at)
+	if now := bootTimeNow(t); now < leaseEnd-coherence.GuardMargin {
+		t.Errorf("names were expired %v before the end of the lease", leaseEnd-now)
 	}
 }
 

@@ -42,7 +42,7 @@ func (s *strictConn) Abort() error {
 }
 
 // newLifeSocket returns the two ends of a socket between a daemon and its guard.
-func newLifeSocket(t *testing.T) (daemons, guards int) {
+func newLifeSocket(t *testing.T) (daemonFD, guardFD int) {
 	t.Helper()
 	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
@@ -67,14 +67,14 @@ func TestNamesOfADyingDaemonExpireBeforeTheAbort(t *testing.T) {
 
 	daemon, guard := newLifeSocket(t)
 	defer unix.Close(daemon)
-	var k strictConn
+	var conn strictConn
 	if err := watchLease(new(atomic.Int64), guardedDaemon{cmd.Process.Pid, GuardedMount{Names: true}}, guard,
-		&k); err != nil {
+		&conn); err != nil {
 		t.Error(err)
 	}
 
-	if !slices.Equal(k.calls, []string{"expire", "abort"}) {
-		t.Errorf("calls %q", k.calls)
+	if !slices.Equal(conn.calls, []string{"expire", "abort"}) {
+		t.Errorf("calls %q", conn.calls)
 	}
 }
 
@@ -82,14 +82,14 @@ func TestNamesOfADyingDaemonExpireBeforeTheAbort(t *testing.T) {
 func TestNamesExpireWhenTheDaemonHasEnded(t *testing.T) {
 	daemon, guard := newLifeSocket(t)
 	unix.Close(daemon)
-	var k strictConn
+	var conn strictConn
 	if err := watchLease(new(atomic.Int64), guardedDaemon{os.Getpid(), GuardedMount{Names: true}}, guard,
-		&k); err != nil {
+		&conn); err != nil {
 		t.Error(err)
 	}
 
-	if !slices.Equal(k.calls, []string{"expire"}) {
-		t.Errorf("calls %q", k.calls)
+	if !slices.Equal(conn.calls, []string{"expire"}) {
+		t.Errorf("calls %q", conn.calls)
 	}
 }
 
@@ -97,7 +97,7 @@ func TestNamesExpireWhenTheDaemonHasEnded(t *testing.T) {
 func TestGuardEndsWithTheConnection(t *testing.T) {
 	daemon, guard := newLifeSocket(t)
 	defer unix.Close(daemon)
-	k := strictConn{ended: true}
+	conn := strictConn{ended: true}
 	var lease atomic.Int64
 	now, err := boottime()
 	if err != nil {
@@ -105,7 +105,7 @@ func TestGuardEndsWithTheConnection(t *testing.T) {
 	}
 	lease.Store(int64(now))
 
-	if err := watchLease(&lease, guardedDaemon{os.Getpid(), GuardedMount{Names: true}}, guard, &k); err != nil {
+	if err := watchLease(&lease, guardedDaemon{os.Getpid(), GuardedMount{Names: true}}, guard, &conn); err != nil {
 		t.Error(err)
 	}
 }
@@ -140,10 +140,10 @@ func TestGuardExpiresTheListingsOfOpenDirectories(t *testing.T) {
 	defer kernel.Close()
 
 	g, stop := startGuard(t, GuardedMount{Device: pair[0], Names: true})
-	const open = mount.ListedDirsMax - 1
-	closed := g.CachedDirs().Add(open + mount.ListedDirsMax)
-	g.CachedDirs().Add(open)
-	closed.Store(0)
+	const openDir = mount.ListedDirsMax - 1
+	closedSlot := g.CachedDirs().Add(openDir + mount.ListedDirsMax)
+	g.CachedDirs().Add(openDir)
+	closedSlot.Store(0)
 	stop()
 
 	if err := kernel.SetReadDeadline(time.Now().Add(time.Minute)); err != nil {
@@ -158,7 +158,7 @@ func TestGuardExpiresTheListingsOfOpenDirectories(t *testing.T) {
 
 	ino := binary.NativeEndian.Uint64(msg[16:])
 	off := int64(binary.NativeEndian.Uint64(msg[24:]))
-	if ino != open || off >= 0 {
+	if ino != openDir || off >= 0 {
 		t.Errorf("inode %d from offset %d", ino, off)
 	}
 }

@@ -9,38 +9,38 @@ import (
 
 // Each daemon finds exactly the records that the last one has left, and uses the free ones again.
 func TestRecordsOutliveTheirDaemon(t *testing.T) {
-	const room = 50
+	const capacity = 50
 	rng := testenv.PCG(t, 1, 1)
-	memory := make([]byte, SizeFor(room))
+	memory := make([]byte, SizeFor(capacity))
 	l := New(memory, MountTerms{Sum: [32]byte{7}})
 	want := map[*Record]RecordContent{}
 
 	for range 100 {
-		for r, e := range l.All(Lock) {
-			e.Count = rng.Uint64()
-			if e.Count%3 == 0 {
-				l.Remove(r)
-				delete(want, r)
+		for record, content := range l.All(Lock) {
+			content.Count = rng.Uint64()
+			if content.Count%3 == 0 {
+				l.Remove(record)
+				delete(want, record)
 				continue
 			}
-			on, off := RecordFlags(rng.Uint32()), RecordFlags(rng.Uint32())
-			r.SetCount(e.Count)
-			r.SetFlags(on, true)
-			r.SetFlags(off, false)
-			e.Flags = (e.Flags | on) &^ off
-			want[r] = e
+			setFlags, clearFlags := RecordFlags(rng.Uint32()), RecordFlags(rng.Uint32())
+			record.SetCount(content.Count)
+			record.SetFlags(setFlags, true)
+			record.SetFlags(clearFlags, false)
+			content.Flags = (content.Flags | setFlags) &^ clearFlags
+			want[record] = content
 		}
 
-		first := l.FirstNumber()
-		if l = Open(memory); !maps.Equal(maps.Collect(l.All(Lock)), want) || l.FirstNumber() <= first ||
+		firstNumber := l.FirstNumber()
+		if l = Open(memory); !maps.Equal(maps.Collect(l.All(Lock)), want) || l.FirstNumber() <= firstNumber ||
 			l.Terms().Sum[0] != 7 {
 			t.Fatalf("%v, want %v", maps.Collect(l.All(Lock)), want)
 		}
 
-		for len(want) < room {
-			e := RecordContent{Lock, RecordFlags(rng.Uint32()), rng.Uint32(), rng.Uint64(), rng.Uint64(), rng.Uint64(),
-				rng.Uint64()}
-			want[l.Add(e)] = e
+		for len(want) < capacity {
+			content := RecordContent{Lock, RecordFlags(rng.Uint32()), rng.Uint32(),
+				rng.Uint64(), rng.Uint64(), rng.Uint64(), rng.Uint64()}
+			want[l.Add(content)] = content
 		}
 	}
 
@@ -56,7 +56,7 @@ func TestInboxIsLentToOneBorrowerAtATime(t *testing.T) {
 		loans[inbox] = loan
 	}
 	l.ReturnInbox(loans[&l.inboxes[5]])
-	if again, _ := l.BorrowInbox(); len(loans) != inboxCount || again != &l.inboxes[5] {
+	if reborrowed, _ := l.BorrowInbox(); len(loans) != inboxCount || reborrowed != &l.inboxes[5] {
 		t.Errorf("%d loans", len(loans))
 	}
 }

@@ -12,14 +12,14 @@ import (
 
 // integration/wine tries these options with a stand-in for WinFsp.
 func TestOptionsBecomeWinFspArguments(t *testing.T) {
-	const list = "D:P(A;;FA;;;SY)(A;;FA;;;BA)"
+	const baseDACL = "D:P(A;;FA;;;SY)(A;;FA;;;BA)"
 	for want, opts := range map[string]Options{
-		"FileSecurity=O:BAG:BA" + list:                                  {},
-		"FileSecurity=O:S-1-5-21-7G:BA" + list + "(A;;FA;;;S-1-5-21-7)": {Users: []string{"S-1-5-21-7"}},
-		"FileSecurity=O:BAG:BA" + list + "(A;;FA;;;AU)":                 {AllowOther: true},
-		"VolumeSerialNumber=abc":                                        {Serial: 0xabc},
-		"volname=a b":                                                   {Label: "a, b"},
-		"ThreadCount=64":                                                {},
+		"FileSecurity=O:BAG:BA" + baseDACL:                                  {},
+		"FileSecurity=O:S-1-5-21-7G:BA" + baseDACL + "(A;;FA;;;S-1-5-21-7)": {Users: []string{"S-1-5-21-7"}},
+		"FileSecurity=O:BAG:BA" + baseDACL + "(A;;FA;;;AU)":                 {AllowOther: true},
+		"VolumeSerialNumber=abc":                                            {Serial: 0xabc},
+		"volname=a b":                                                       {Label: "a, b"},
+		"ThreadCount=64":                                                    {},
 	} {
 		opts.setDefaults()
 		if args := opts.arguments(true); !slices.Contains(args, want) {
@@ -42,11 +42,11 @@ func (f pathFixture) attrs(path string) *meta.Inode {
 
 func TestNewFileModeFollowsDirectoryMode(t *testing.T) {
 	f := newPathFixture(t, true)
-	for dir, want := range map[uint32]uint32{0o755: 0o644, 0o770: 0o664, 0o777: 0o666, 0o1777: 0o644} {
-		f.chmod("/", dir)
+	for dirMode, want := range map[uint32]uint32{0o755: 0o644, 0o770: 0o664, 0o777: 0o666, 0o1777: 0o644} {
+		f.chmod("/", dirMode)
 		f.writeFile("/f", "")
 		if got := f.attrs("/f").Mode; got != want {
-			t.Errorf("in a directory with mode %o: %o, want %o", dir, got, want)
+			t.Errorf("in a directory with mode %o: %o, want %o", dirMode, got, want)
 		}
 		f.must("unlink", f.unlink("/f"))
 	}
@@ -70,22 +70,22 @@ func TestProtectedFilesAreReadOnly(t *testing.T) {
 
 func TestOnlyAdminsHaveTheRightsOfRoot(t *testing.T) {
 	f := newPathFixture(t, true)
-	other := pathFixture{newPathFS(f.ctx, f.fs, false), t}
-	other.writeFile("/secret", "x") // mode 600
-	other.must("mkdir", other.mkdir(vfs.Caller{}, "/root", 0o700))
-	other.must("mkdir", other.mkdir(vfs.Caller{}, "/tmp", 0o1777))
-	other.must("mkdir", other.mkdir(vfs.Caller{UID: 1000, GID: 100}, "/home", 0o700))
+	linux := pathFixture{newPathFS(f.ctx, f.fs, false), t}
+	linux.writeFile("/secret", "x") // mode 600
+	linux.must("mkdir", linux.mkdir(vfs.Caller{}, "/root", 0o700))
+	linux.must("mkdir", linux.mkdir(vfs.Caller{}, "/tmp", 0o1777))
+	linux.must("mkdir", linux.mkdir(vfs.Caller{UID: 1000, GID: 100}, "/home", 0o700))
 	f.writeFile("/root/f", "x")
 	f.writeFile("/public", "x")
 	f.writeFile("/tmp/root's", "x")
 
 	f.squash = func() bool { return true }
-	for path, m := range map[string]vfs.OpenMode{
+	for path, mode := range map[string]vfs.OpenMode{
 		"/secret": {Read: true},
 		"/root/f": {Read: true},
 		"/public": {Write: true},
 	} {
-		_, _, err := f.open(path, m)
+		_, _, err := f.open(path, mode)
 		f.requireKind("open "+path, err, fault.Permission)
 	}
 	_, err := f.opendir("/root")
@@ -104,11 +104,11 @@ func TestOnlyAdminsHaveTheRightsOfRoot(t *testing.T) {
 
 func TestNormalizePathUppercasesDirectories(t *testing.T) {
 	f := newPathFixture(t, true)
-	other := pathFixture{newPathFS(f.ctx, f.fs, false), t}
+	linux := pathFixture{newPathFS(f.ctx, f.fs, false), t}
 	for _, dir := range []string{"/Über", "/Über/Sub", "/twin", "/TWIN"} {
-		other.must("mkdir", other.mkdir(vfs.Caller{}, dir, 0o755))
+		linux.must("mkdir", linux.mkdir(vfs.Caller{}, dir, 0o755))
 	}
-	other.writeFile("/Über/Sub/File", "")
+	linux.writeFile("/Über/Sub/File", "")
 
 	for _, c := range []struct {
 		path string

@@ -25,8 +25,8 @@ import (
 // TestMain also runs the helper process of disableKernelPoll.
 func TestMain(m *testing.M) {
 	fstest.RunIfChild()
-	if at := os.Getenv("TOUCH_MOUNT"); at != "" {
-		f, err := os.Open(at)
+	if path := os.Getenv("TOUCH_MOUNT"); path != "" {
+		f, err := os.Open(path)
 		if err != nil {
 			os.Exit(1)
 		}
@@ -43,11 +43,11 @@ func TestMain(m *testing.M) {
 func disableKernelPoll(t *testing.T, point string, fs *vfs.FS) {
 	t.Helper()
 	ctx := context.Background()
-	_, o, err := fs.Create(ctx, vfs.Caller{}, meta.Root, ".touch", 0o644, vfs.OpenMode{Write: true}, nil)
+	_, opened, err := fs.Create(ctx, vfs.Caller{}, meta.Root, ".touch", 0o644, vfs.OpenMode{Write: true}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	fs.Release(o.Handle)
+	fs.Release(opened.Handle)
 
 	cmd := exec.Command(os.Args[0])
 	cmd.Env = append(os.Environ(), "TOUCH_MOUNT="+filepath.Join(point, ".touch"))
@@ -76,18 +76,18 @@ func mountDrive(t *testing.T, opts Options) (*Server, *fstest.Drive) {
 	}
 
 	ctx, cancel := context.WithCancel(context.Background())
-	ended := make(chan error, 2)
-	go func() { ended <- d.FS.Run(ctx) }()
-	go func() { ended <- s.Run(ctx) }()
+	runResults := make(chan error, 2)
+	go func() { runResults <- d.FS.Run(ctx) }()
+	go func() { runResults <- s.Run(ctx) }()
 	t.Cleanup(func() {
 		cancel()
 		for range 2 {
-			if err := <-ended; err != nil {
+			if err := <-runResults; err != nil {
 				t.Error(err)
 			}
 		}
-		if at, _ := mount.TopMountAt(point); at != nil {
-			t.Errorf("still mounted: %+v", at)
+		if topMount, _ := mount.TopMountAt(point); topMount != nil {
+			t.Errorf("still mounted: %+v", topMount)
 		}
 	})
 
@@ -141,7 +141,7 @@ var conformanceExceptions = []struct{ part, why string }{
 // programs spell them.
 func TestLibfuseMountAppliesWindowsNameRules(t *testing.T) {
 	s, _ := mountDrive(t, Options{Windows: true})
-	at := func(p string) string { return filepath.Join(s.Point(), p) }
+	pathOf := func(p string) string { return filepath.Join(s.Point(), p) }
 	must := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -149,27 +149,27 @@ func TestLibfuseMountAppliesWindowsNameRules(t *testing.T) {
 		}
 	}
 
-	must(os.Mkdir(at("Dir"), 0o755))
-	must(os.WriteFile(at("DIR/File\uf03aname"), []byte("text"), 0o644))
-	got, err := os.ReadFile(at("dir/FILE:NAME"))
+	must(os.Mkdir(pathOf("Dir"), 0o755))
+	must(os.WriteFile(pathOf("DIR/File\uf03aname"), []byte("text"), 0o644))
+	got, err := os.ReadFile(pathOf("dir/FILE:NAME"))
 	must(err)
 	if string(got) != "text" {
 		t.Fatalf("read %q", got)
 	}
 
-	ls, err := os.ReadDir(at("dIR"))
+	entries, err := os.ReadDir(pathOf("dIR"))
 	must(err)
-	if len(ls) != 1 || ls[0].Name() != "File\uf03aname" {
-		t.Fatalf("listed %v", ls)
+	if len(entries) != 1 || entries[0].Name() != "File\uf03aname" {
+		t.Fatalf("listed %v", entries)
 	}
 
-	must(os.Rename(at("dir/file:name"), at("DIR/Other")))
-	must(os.Remove(at("dir/OTHER")))
-	must(os.Remove(at("DIR")))
-	ls, err = os.ReadDir(s.Point())
+	must(os.Rename(pathOf("dir/file:name"), pathOf("DIR/Other")))
+	must(os.Remove(pathOf("dir/OTHER")))
+	must(os.Remove(pathOf("DIR")))
+	entries, err = os.ReadDir(s.Point())
 	must(err)
-	if len(ls) != 0 {
-		t.Fatalf("left: %v", ls)
+	if len(entries) != 0 {
+		t.Fatalf("left: %v", entries)
 	}
 }
 
@@ -199,46 +199,46 @@ func TestLibfuseArgumentsHaveSanitizedLabel(t *testing.T) {
 // Windows asks whether a file may be deleted when a program marks it for deletion with its last handle. The error of
 // the removal itself reaches nobody.
 func TestLibfuseDeleteOnCloseFailsAtAccessCheck(t *testing.T) {
-	var cut error
-	d := fstest.NewDrive(t, vfs.Options{CutOff: func() error { return cut }})
-	h := &cgofuseHost{pathFS: newPathFS(context.Background(), d.FS, true)}
-	pathFixture{h.pathFS, t}.writeFile("/File", "text")
-	no, fh := h.Open("/file", fuse.O_RDONLY)
-	if no != 0 {
-		t.Fatal(no)
+	var cutOffErr error
+	d := fstest.NewDrive(t, vfs.Options{CutOff: func() error { return cutOffErr }})
+	host := &cgofuseHost{pathFS: newPathFS(context.Background(), d.FS, true)}
+	pathFixture{host.pathFS, t}.writeFile("/File", "text")
+	errno, fh := host.Open("/file", fuse.O_RDONLY)
+	if errno != 0 {
+		t.Fatal(errno)
 	}
 
-	if no := h.Access("/file", unix.R_OK); no != -fuse.ENOSYS { // Access is not used to check permissions
-		t.Errorf("access for reading: %d", no)
+	if errno := host.Access("/file", unix.R_OK); errno != -fuse.ENOSYS { // Access is not used to check permissions
+		t.Errorf("access for reading: %d", errno)
 	}
 
 	for _, kind := range []fault.Kind{fault.ReadOnly, fault.CutOff} {
-		cut = kind
-		if no := h.Access("/file", fuse.DELETE_OK); no != errc(kind) || no == 0 {
-			t.Errorf("%v: access for deletion: %d", kind, no)
+		cutOffErr = kind
+		if errno := host.Access("/file", fuse.DELETE_OK); errno != errc(kind) || errno == 0 {
+			t.Errorf("%v: access for deletion: %d", kind, errno)
 		}
 	}
 
-	cut = nil
-	if no := h.Access("/file", fuse.DELETE_OK); no != 0 {
-		t.Errorf("access for deletion: %d", no)
+	cutOffErr = nil
+	if errno := host.Access("/file", fuse.DELETE_OK); errno != 0 {
+		t.Errorf("access for deletion: %d", errno)
 	}
-	if gone, closed := h.Unlink("/FILE"), h.Release("/file", fh); gone != 0 || closed != 0 {
-		t.Errorf("unlink: %d, then close: %d", gone, closed)
+	if unlinkErrno, closeErrno := host.Unlink("/FILE"), host.Release("/file", fh); unlinkErrno != 0 || closeErrno != 0 {
+		t.Errorf("unlink: %d, then close: %d", unlinkErrno, closeErrno)
 	}
-	if no := h.Getattr("/file", &fuse.Stat_t{}, noHandle); no != -fuse.ENOENT {
-		t.Errorf("the file still exists: %d", no)
+	if errno := host.Getattr("/file", &fuse.Stat_t{}, noHandle); errno != -fuse.ENOENT {
+		t.Errorf("the file still exists: %d", errno)
 	}
 }
 
 // Requests are counted in the same way as on Linux.
 func TestLibfuseMountCountsRequestsAndBytes(t *testing.T) {
 	s, _ := mountDrive(t, Options{})
-	f := filepath.Join(s.Point(), "f")
-	if err := os.WriteFile(f, []byte("hello"), 0o644); err != nil {
+	path := filepath.Join(s.Point(), "f")
+	if err := os.WriteFile(path, []byte("hello"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	if text, err := os.ReadFile(f); err != nil || string(text) != "hello" {
+	if text, err := os.ReadFile(path); err != nil || string(text) != "hello" {
 		t.Fatalf("%q, %v", text, err)
 	}
 
@@ -260,36 +260,36 @@ func TestLibfuseMountCountsRequestsAndBytes(t *testing.T) {
 
 func TestLibfuseMountSupportsXattrs(t *testing.T) {
 	s, _ := mountDrive(t, Options{})
-	f := filepath.Join(s.Point(), "f")
-	if err := os.WriteFile(f, nil, 0o644); err != nil {
+	path := filepath.Join(s.Point(), "f")
+	if err := os.WriteFile(path, nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
 
 	for name, value := range map[string]string{"user.one": "1", "user.two": ""} {
-		if err := unix.Setxattr(f, name, []byte(value), unix.XATTR_CREATE); err != nil {
+		if err := unix.Setxattr(path, name, []byte(value), unix.XATTR_CREATE); err != nil {
 			t.Fatal(err)
 		}
-		if err := unix.Setxattr(f, name, nil, unix.XATTR_CREATE); err != unix.EEXIST {
+		if err := unix.Setxattr(path, name, nil, unix.XATTR_CREATE); err != unix.EEXIST {
 			t.Errorf("create %s again: %v", name, err)
 		}
 	}
 
-	b := make([]byte, 100)
-	if n, err := unix.Getxattr(f, "user.one", b); err != nil || string(b[:n]) != "1" {
-		t.Errorf("user.one is %q, %v", b[:n], err)
+	buf := make([]byte, 100)
+	if n, err := unix.Getxattr(path, "user.one", buf); err != nil || string(buf[:n]) != "1" {
+		t.Errorf("user.one is %q, %v", buf[:n], err)
 	}
-	if n, err := unix.Listxattr(f, b); err != nil ||
-		!slices.Contains(strings.Split(string(b[:n]), "\x00"), "user.two") {
-		t.Errorf("listed %q, %v", b[:n], err)
+	if n, err := unix.Listxattr(path, buf); err != nil ||
+		!slices.Contains(strings.Split(string(buf[:n]), "\x00"), "user.two") {
+		t.Errorf("listed %q, %v", buf[:n], err)
 	}
-	if _, err := unix.Listxattr(f, b[:3]); err != unix.ERANGE {
+	if _, err := unix.Listxattr(path, buf[:3]); err != unix.ERANGE {
 		t.Errorf("a list in a small buffer: %v", err)
 	}
 
-	if err := unix.Removexattr(f, "user.one"); err != nil {
+	if err := unix.Removexattr(path, "user.one"); err != nil {
 		t.Error(err)
 	}
-	if _, err := unix.Getxattr(f, "user.one", b); err != unix.ENODATA {
+	if _, err := unix.Getxattr(path, "user.one", buf); err != unix.ENODATA {
 		t.Errorf("removed: %v", err)
 	}
 }

@@ -42,8 +42,8 @@ func TestNamesRoundTripThroughWindowsEscaping(t *testing.T) {
 		if got != want {
 			t.Errorf("%q became %q, want %q", name, got, want)
 		}
-		if back, ok := fromWindows(got); !ok || back != name {
-			t.Errorf("%q came back as %q, %v", name, back, ok)
+		if decoded, ok := fromWindows(got); !ok || decoded != name {
+			t.Errorf("%q came back as %q, %v", name, decoded, ok)
 		}
 	}
 }
@@ -51,14 +51,14 @@ func TestNamesRoundTripThroughWindowsEscaping(t *testing.T) {
 // WinFsp restores replaced characters itself, and with \\?\ a program may ask for any name.
 func TestFromWindowsAcceptsUnescapedNames(t *testing.T) {
 	for _, name := range []string{"a:b", "what?", "CON", "trailing.", "trailing ", "con:x?", "tab\t"} {
-		if back, ok := fromWindows(name); !ok || back != name {
-			t.Errorf("%q became %q, %v", name, back, ok)
+		if decoded, ok := fromWindows(name); !ok || decoded != name {
+			t.Errorf("%q became %q, %v", name, decoded, ok)
 		}
 	}
 }
 
 func TestFromWindowsRejectsNeedlessEscapes(t *testing.T) {
-	for _, shown := range []string{
+	for _, escaped := range []string{
 		"\uf041",       // an A needs no replacement
 		"\uf000",       // a zero byte
 		"a\uf02fb",     // a slash
@@ -67,8 +67,8 @@ func TestFromWindowsRejectsNeedlessEscapes(t *testing.T) {
 		"x\uf043ON",    // not a device
 		"\uf0c3\uf0a4", // two bytes that are an ä
 	} {
-		if name, ok := fromWindows(shown); ok {
-			t.Errorf("%q became %q", shown, name)
+		if name, ok := fromWindows(escaped); ok {
+			t.Errorf("%q became %q", escaped, name)
 		}
 	}
 }
@@ -81,15 +81,15 @@ func FuzzNames(f *testing.F) {
 		if s == "" || len(s) > 255 || strings.ContainsAny(s, "/\x00") {
 			return
 		}
-		shown := toWindows(s)
-		if back, ok := fromWindows(shown); !ok || back != s {
-			t.Fatalf("%q became %q, and that became %q, %v", s, shown, back, ok)
+		escaped := toWindows(s)
+		if decoded, ok := fromWindows(escaped); !ok || decoded != s {
+			t.Fatalf("%q became %q, and that became %q, %v", s, escaped, decoded, ok)
 		}
 
-		units := utf16.Encode([]rune(shown))
-		if !utf8.ValidString(shown) || len(units) > 255 || strings.ContainsAny(shown, "<>:\"\\|?*") ||
-			strings.HasSuffix(shown, ".") || strings.HasSuffix(shown, " ") || isDeviceName(shown) {
-			t.Fatalf("%q became %q, which Windows does not allow", s, shown)
+		units := utf16.Encode([]rune(escaped))
+		if !utf8.ValidString(escaped) || len(units) > 255 || strings.ContainsAny(escaped, "<>:\"\\|?*") ||
+			strings.HasSuffix(escaped, ".") || strings.HasSuffix(escaped, " ") || isDeviceName(escaped) {
+			t.Fatalf("%q became %q, which Windows does not allow", s, escaped)
 		}
 		// The other direction: a valid name on Windows becomes the same name again.
 		if name, ok := fromWindows(s); ok && toWindows(name) != escape(s, false) {
@@ -97,16 +97,16 @@ func FuzzNames(f *testing.F) {
 		}
 
 		// WinFsp restores reserved and control characters.
-		winfsp := strings.Map(func(r rune) rune {
+		fromWinFsp := strings.Map(func(r rune) rune {
 			if c := r - privateUseFirst; privateUseFirst <= r && r <= privateUseLast &&
 				((0 < c && c < ' ') || (c < 0x80 && c > 0 && strings.ContainsRune(reservedChars, c))) {
 				return c
 			}
 			return r
-		}, shown)
+		}, escaped)
 
-		if back, ok := fromWindows(winfsp); !ok || back != s {
-			t.Fatalf("%q became %q, WinFsp returned %q, and that became %q, %v", s, shown, winfsp, back, ok)
+		if decoded, ok := fromWindows(fromWinFsp); !ok || decoded != s {
+			t.Fatalf("%q became %q, WinFsp returned %q, and that became %q, %v", s, escaped, fromWinFsp, decoded, ok)
 		}
 	})
 }

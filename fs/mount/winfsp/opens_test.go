@@ -14,15 +14,15 @@ import (
 
 func TestRequestsByPathFollowTheOpenFile(t *testing.T) {
 	f := newPathFixture(t, true)
-	other := pathFixture{newPathFS(f.ctx, f.fs, false), t}
+	linux := pathFixture{newPathFS(f.ctx, f.fs, false), t}
 	f.writeFile("/a", "open")
 	fh, _, err := f.open("/a", vfs.OpenMode{Read: true})
 	f.must("open", err)
 
 	f.must("rename", f.rename(vfs.Caller{}, "/a", "/b", meta.RenameNoReplace))
-	other.writeFile("/a", "new")
+	linux.writeFile("/a", "new")
 	f.must("hide", f.setFlags("/a", meta.Hidden))
-	if other.attrs("/a").Flags != 0 || other.attrs("/b").Flags != meta.Hidden {
+	if linux.attrs("/a").Flags != 0 || linux.attrs("/b").Flags != meta.Hidden {
 		t.Error("the wrong file was hidden")
 	}
 
@@ -33,17 +33,17 @@ func TestRequestsByPathFollowTheOpenFile(t *testing.T) {
 		t.Fatalf("listed %q", got)
 	}
 
-	other.writeFile("/c", "new, too")
+	linux.writeFile("/c", "new, too")
 	f.requireKind("unlink of a replaced file", f.unlink("/a"), fault.Stale)
 	f.requireKind("rename of a replaced file", f.rename(vfs.Caller{}, "/a", "/d", 0), fault.Stale)
 
-	second, _, err := f.open("/a", vfs.OpenMode{Read: true})
+	secondHandle, _, err := f.open("/a", vfs.OpenMode{Read: true})
 	f.must("open", err)
 	f.must("unlink of the file that has the name", f.unlink("/a"))
 	f.requireKind("two files were opened under the path", f.setFlags("/a", 0), fault.Stale)
 
 	f.release(fh)
-	f.release(second)
+	f.release(secondHandle)
 	if len(f.openByPath)+len(f.paths.openPaths) != 0 {
 		t.Errorf("left behind: %v, %v", f.openByPath, f.paths.openPaths)
 	}
@@ -51,22 +51,22 @@ func TestRequestsByPathFollowTheOpenFile(t *testing.T) {
 
 func TestPathsOfWatchedDirectoriesAreKept(t *testing.T) {
 	f := newPathFixture(t, true)
-	other := pathFixture{newPathFS(f.ctx, f.fs, false), t}
-	other.must("mkdir", other.mkdir(vfs.Caller{}, "/Dir", 0o755))
-	other.writeFile("/Dir/File", "")
+	linux := pathFixture{newPathFS(f.ctx, f.fs, false), t}
+	linux.must("mkdir", linux.mkdir(vfs.Caller{}, "/Dir", 0o755))
+	linux.writeFile("/Dir/File", "")
 	fh, err := f.opendir("/dir")
 	f.must("opendir", err)
 	defer f.release(fh)
 
 	f.listNames("/dir")
-	if got, _ := f.paths.path(other.attrs("/Dir/File").Ino); got != "/Dir/File" {
+	if got, _ := f.paths.path(linux.attrs("/Dir/File").Ino); got != "/Dir/File" {
 		t.Errorf("a listed file is at %q", got)
 	}
 
 	for i := range 2 * pathCacheMax {
 		f.paths.add(meta.Ino(1<<40+i), fmt.Sprint(i))
 	}
-	if got, _ := f.paths.path(other.attrs("/Dir").Ino); got != "/Dir" {
+	if got, _ := f.paths.path(linux.attrs("/Dir").Ino); got != "/Dir" {
 		t.Errorf("an open directory is at %q", got)
 	}
 }
@@ -75,13 +75,14 @@ func TestChangesOfKnownPathsAreQueued(t *testing.T) {
 	f := newPathFixture(t, true)
 	f.writeFile("/f", "")
 	ino := f.attrs("/f").Ino
-	n := newChangeNotifier(f.pathFS, nil)
+	notifier := newChangeNotifier(f.pathFS, nil)
 
-	n.enqueueChange(&meta.Change{
+	notifier.enqueueChange(&meta.Change{
 		Attrs: []meta.Ino{1 << 40, ino},
 		Names: []meta.NameChange{{Dir: 1 << 40}, {Dir: meta.Root, Name: "g"}},
 	})
-	if len(n.events) != 2 || <-n.events != (changeEvent{meta.Root, "g"}) || <-n.events != (changeEvent{ino: ino}) {
+	if len(notifier.events) != 2 || <-notifier.events != (changeEvent{meta.Root, "g"}) ||
+		<-notifier.events != (changeEvent{ino: ino}) {
 		t.Error("other events were queued")
 	}
 }
@@ -92,8 +93,8 @@ func TestDriverRequestYieldsOpenAndRenameFlags(t *testing.T) {
 		[...]uintptr{4, 16, 48} {
 		t.Errorf("offsets %v differ from those in WinFsp's fsctl.h", got)
 	}
-	if at, size := unsafe.Offsetof(r.nameOffset), unsafe.Sizeof(r); at != 80 || size != 88 {
-		t.Errorf("the name at %d and the buffer at %d differ from WinFsp's fsctl.h", at, size)
+	if nameOffset, size := unsafe.Offsetof(r.nameOffset), unsafe.Sizeof(r); nameOffset != 80 || size != 88 {
+		t.Errorf("the name at %d and the buffer at %d differ from WinFsp's fsctl.h", nameOffset, size)
 	}
 
 	for r, want := range map[driverRequest]vfs.OpenMode{
@@ -118,7 +119,7 @@ func TestDriverRequestYieldsOpenAndRenameFlags(t *testing.T) {
 // virus scanner has opened the new one.
 func TestDeletionThroughARenamedHandleKeepsTheNewFile(t *testing.T) {
 	f := newPathFixture(t, true)
-	other := pathFixture{newPathFS(f.ctx, f.fs, false), t}
+	linux := pathFixture{newPathFS(f.ctx, f.fs, false), t}
 	f.writeFile("/doc", "old")
 	_, _, err := f.open("/doc", vfs.OpenMode{Read: true})
 	f.must("open", err)
@@ -133,7 +134,7 @@ func TestDeletionThroughARenamedHandleKeepsTheNewFile(t *testing.T) {
 		t.Fatalf("listed %q", got)
 	}
 
-	other.writeFile("/backup", "another")
+	linux.writeFile("/backup", "another")
 	f.requireKind("unlink of a replaced file", f.unlink("/doc"), fault.Stale)
 }
 
@@ -152,23 +153,23 @@ func TestMappedPagesAreWrittenThroughAReadersHandle(t *testing.T) {
 }
 
 func TestDriverRequestYieldsItsPath(t *testing.T) {
-	var sent struct {
+	var request struct {
 		driverRequest
-		behind [16]uint16
+		buffer [16]uint16
 	}
 	name := utf16.Encode([]rune(`\Büro\a.txt` + "\x00"))
-	copy(sent.behind[2:], name)
-	sent.nameOffset = 4
-	sent.nameBytes = uint16(2 * len(name))
+	copy(request.buffer[2:], name)
+	request.nameOffset = 4
+	request.nameBytes = uint16(2 * len(name))
 
 	for kind, want := range map[uint32]string{
 		cleanupRequest: "/Büro/a.txt",
 		setInfoRequest: "/Büro/a.txt",
 		openRequest:    "",
 	} {
-		sent.kind = kind
-		if sent.path() != want {
-			t.Errorf("request of kind %d: %q, want %q", kind, sent.path(), want)
+		request.kind = kind
+		if request.path() != want {
+			t.Errorf("request of kind %d: %q, want %q", kind, request.path(), want)
 		}
 	}
 }

@@ -28,12 +28,12 @@ func mountLinuxDrive(t *testing.T) (string, *fstest.Drive) {
 		t.Fatal(err)
 	}
 
-	ended := make(chan error, 2)
-	go func() { ended <- d.FS.Run(t.Context()) }()
-	go func() { ended <- s.Run(t.Context()) }()
+	runResults := make(chan error, 2)
+	go func() { runResults <- d.FS.Run(t.Context()) }()
+	go func() { runResults <- s.Run(t.Context()) }()
 	t.Cleanup(func() {
 		for range 2 {
-			if err := <-ended; err != nil {
+			if err := <-runResults; err != nil {
 				t.Error(err)
 			}
 		}
@@ -42,8 +42,8 @@ func mountLinuxDrive(t *testing.T) (string, *fstest.Drive) {
 }
 
 // runInThread runs do in a thread that works in dir, as Ann or as root. The thread ends with it.
-func runInThread(dir string, asAnn bool, do func()) error {
-	prepare := func() error {
+func runInThread(dir string, asAnn bool, action func()) error {
+	prepareThread := func() error {
 		if err := unix.Unshare(unix.CLONE_FS); err != nil {
 			return err
 		}
@@ -53,38 +53,38 @@ func runInThread(dir string, asAnn bool, do func()) error {
 		}
 
 		groups := annIdentity.Groups
-		_, _, no := unix.RawSyscall(unix.SYS_SETGROUPS, uintptr(len(groups)), uintptr(unsafe.Pointer(&groups[0])), 0)
+		_, _, errno := unix.RawSyscall(unix.SYS_SETGROUPS, uintptr(len(groups)), uintptr(unsafe.Pointer(&groups[0])), 0)
 		for _, call := range []uintptr{unix.SYS_SETRESGID, unix.SYS_SETRESUID} {
-			if no == 0 {
-				_, _, no = unix.RawSyscall(call, ann, ann, ann)
+			if errno == 0 {
+				_, _, errno = unix.RawSyscall(call, ann, ann, ann)
 			}
 		}
-		if no != 0 {
-			return no
+		if errno != 0 {
+			return errno
 		}
 		return nil
 	}
 
-	ended := make(chan error)
+	result := make(chan error)
 	go func() {
 		runtime.LockOSThread()
 		if unix.Gettid() == unix.Getpid() { // the main thread never ends
 			defer runtime.UnlockOSThread()
-			ended <- runInThread(dir, asAnn, do)
+			result <- runInThread(dir, asAnn, action)
 			return
 		}
-		err := prepare()
+		err := prepareThread()
 		if err == nil {
-			do()
+			action()
 			err = unix.Chdir("/")
 		}
-		ended <- err
+		result <- err
 	}()
-	return <-ended
+	return <-result
 }
 
 // tryAllCalls makes each kind of call in a directory of collectPermissionResults.
-func tryAllCalls(dir string, note func(call string, answer any)) {
+func tryAllCalls(dir string, recordResult func(call string, result any)) {
 	open := func(path string, flags int) error {
 		fd, err := unix.Open(path, flags, 0o666)
 		if err != nil {
@@ -94,29 +94,29 @@ func tryAllCalls(dir string, note func(call string, answer any)) {
 	}
 
 	var st unix.Stat_t
-	note("stat", unix.Stat(dir+"/file", &st))
-	note("stat a missing name", unix.Stat(dir+"/none", &st))
-	note("list", open(dir, unix.O_DIRECTORY))
+	recordResult("stat", unix.Stat(dir+"/file", &st))
+	recordResult("stat a missing name", unix.Stat(dir+"/none", &st))
+	recordResult("list", open(dir, unix.O_DIRECTORY))
 	for _, flags := range []int{unix.O_RDONLY, unix.O_WRONLY, unix.O_RDWR, unix.O_TRUNC} {
-		note(fmt.Sprintf("open %#o", flags), open(dir+"/file", flags))
+		recordResult(fmt.Sprintf("open %#o", flags), open(dir+"/file", flags))
 	}
-	note("truncate", unix.Truncate(dir+"/file", 1))
-	note("touch", unix.Utimes(dir+"/file", nil))
-	note("create", open(dir+"/new", unix.O_CREAT|unix.O_WRONLY))
-	note("mkdir", unix.Mkdir(dir+"/newdir", 0o777))
-	note("symlink", unix.Symlink("file", dir+"/link"))
-	note("mkfifo", unix.Mkfifo(dir+"/fifo", 0o666))
-	note("mknod", unix.Mknod(dir+"/device", unix.S_IFCHR|0o666, 0x103))
-	note("rename", unix.Rename(dir+"/a", dir+"/renamed"))
-	note("replace", unix.Rename("own/"+dir, dir+"/b"))
-	note("unlink", unix.Unlink(dir+"/c"))
-	note("move a directory", unix.Rename(dir+"/sub", "own/sub"+dir))
-	note("rmdir", unix.Rmdir(dir+"/empty"))
+	recordResult("truncate", unix.Truncate(dir+"/file", 1))
+	recordResult("touch", unix.Utimes(dir+"/file", nil))
+	recordResult("create", open(dir+"/new", unix.O_CREAT|unix.O_WRONLY))
+	recordResult("mkdir", unix.Mkdir(dir+"/newdir", 0o777))
+	recordResult("symlink", unix.Symlink("file", dir+"/link"))
+	recordResult("mkfifo", unix.Mkfifo(dir+"/fifo", 0o666))
+	recordResult("mknod", unix.Mknod(dir+"/device", unix.S_IFCHR|0o666, 0x103))
+	recordResult("rename", unix.Rename(dir+"/a", dir+"/renamed"))
+	recordResult("replace", unix.Rename("own/"+dir, dir+"/b"))
+	recordResult("unlink", unix.Unlink(dir+"/c"))
+	recordResult("move a directory", unix.Rename(dir+"/sub", "own/sub"+dir))
+	recordResult("rmdir", unix.Rmdir(dir+"/empty"))
 }
 
 // collectPermissionResults fills a drive with directories and files of many rights. It returns the answers of its
 // mount, and the rights of all files afterwards.
-func collectPermissionResults(t *testing.T, point string, d *fstest.Drive, asAnn bool) (answers []string) {
+func collectPermissionResults(t *testing.T, point string, d *fstest.Drive, asAnn bool) (results []string) {
 	rights := []acl.FilePerms{
 		ownedBy(bob, bob, 0o777), ownedBy(bob, bob, 0o1777), ownedBy(ann, ann, 0o1700), ownedBy(ann, family, 0o577),
 		ownedBy(bob, bob, 0o700), ownedBy(0, 0, 0o755), ownedBy(bob, bob, 0o733), ownedBy(bob, bob, 0o766),
@@ -150,18 +150,18 @@ func collectPermissionResults(t *testing.T, point string, d *fstest.Drive, asAnn
 			f.setACL(dir, meta.DefaultACL, list)
 		}
 
-		note := func(call string, answer any) {
-			answers = append(answers, fmt.Sprintf("%s %o in %o: %s: %v", dir, pair[1].Mode, pair[0].Mode, call, answer))
+		recordResult := func(call string, result any) {
+			results = append(results, fmt.Sprintf("%s %o in %o: %s: %v", dir, pair[1].Mode, pair[0].Mode, call, result))
 		}
-		f.must("become the user", runInThread(point, asAnn, func() { tryAllCalls(dir[1:], note) }))
+		f.must("become the user", runInThread(point, asAnn, func() { tryAllCalls(dir[1:], recordResult) }))
 
-		left := map[string]acl.FilePerms{}
+		finalRights := map[string]acl.FilePerms{}
 		for _, name := range f.listNames(dir) {
-			left[name] = f.rights(dir + "/" + name)
+			finalRights[name] = f.rights(dir + "/" + name)
 		}
-		note("afterwards", left)
+		recordResult("afterwards", finalRights)
 	}
-	return answers
+	return results
 }
 
 // Root uses the adapter, so the kernel refuses nothing there.

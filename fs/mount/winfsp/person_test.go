@@ -18,7 +18,7 @@ var annIdentity = &mount.WindowsUserIdentity{UID: ann, Groups: []uint32{ann, fam
 func (f pathFixture) linuxView() pathFixture { return pathFixture{newPathFS(f.ctx, f.fs, false), f.t} }
 
 // createRemotely creates a file or a directory as another machine would.
-func (f pathFixture) createRemotely(path string, typ meta.InodeType, r acl.FilePerms) {
+func (f pathFixture) createRemotely(path string, typ meta.InodeType, perms acl.FilePerms) {
 	f.t.Helper()
 	f = f.linuxView()
 	if typ == meta.Dir {
@@ -27,9 +27,9 @@ func (f pathFixture) createRemotely(path string, typ meta.InodeType, r acl.FileP
 		f.writeFile(path, "old")
 	}
 	f.must("chown", f.setAttr(path, noHandle,
-		meta.SetAttr{Mask: meta.SetUID | meta.SetGID | meta.SetMode, UID: r.UID, GID: r.GID, Mode: r.Mode}))
-	if r.List != nil {
-		f.setACL(path, meta.AccessACL, r.List)
+		meta.SetAttr{Mask: meta.SetUID | meta.SetGID | meta.SetMode, UID: perms.UID, GID: perms.GID, Mode: perms.Mode}))
+	if perms.List != nil {
+		f.setACL(path, meta.AccessACL, perms.List)
 	}
 }
 
@@ -51,15 +51,15 @@ func ownedBy(uid, gid, mode uint32) acl.FilePerms {
 }
 
 // withNamedACLEntry returns r with an ACL that names one user or group, and gives the owning group nothing.
-func withNamedACLEntry(r acl.FilePerms, tag acl.Tag, id uint32, perm uint16) acl.FilePerms {
-	r.List = acl.ACL{
+func withNamedACLEntry(perms acl.FilePerms, tag acl.Tag, id uint32, perm uint16) acl.FilePerms {
+	perms.List = acl.ACL{
 		{Tag: acl.UserObj, ID: acl.NoID}, {Tag: tag, ID: id, Perm: perm}, {Tag: acl.GroupObj, ID: acl.NoID},
 		{Tag: acl.Mask, ID: acl.NoID}, {Tag: acl.Other, ID: acl.NoID},
-	}.Chmod(r.Mode)
+	}.Chmod(perms.Mode)
 	if tag == acl.Group {
-		r.List[1], r.List[2] = r.List[2], r.List[1]
+		perms.List[1], perms.List[2] = perms.List[2], perms.List[1]
 	}
-	return r
+	return perms
 }
 
 func TestPersonWithoutReadRightOpensOnlyForAttributes(t *testing.T) {

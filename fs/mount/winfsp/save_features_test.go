@@ -12,12 +12,12 @@ import (
 )
 
 func TestSaveLeavesCaseVariantUntouched(t *testing.T) {
-	for _, way := range []string{"office", "keep a backup"} {
-		t.Run(way, func(t *testing.T) {
+	for _, strategy := range []string{"office", "keep a backup"} {
+		t.Run(strategy, func(t *testing.T) {
 			f := newPathFixture(t, true)
 			f.createRemotely("/doc", meta.File, ownedBy(ann, ann, 0o600))
 			f.createRemotely("/Doc", meta.File, ownedBy(bob, bob, 0o666))
-			saveStrategies[way](f)
+			saveStrategies[strategy](f)
 			if got := f.readFile("/Doc"); got != "old" {
 				t.Fatalf("the other file has %q", got)
 			}
@@ -72,15 +72,15 @@ func TestSaveThroughAVacatedNameKeepsRights(t *testing.T) {
 func TestSaveKeepsIdentity(t *testing.T) {
 	f := newPathFixture(t, true)
 	f.createRemotely("/doc", meta.File, ownedBy(ann, ann, 0o600))
-	identity := func() string {
+	readIdentity := func() string {
 		doc, root := f.attrs("/doc"), f.attrs("/")
 		return string(doc.Identity(root))
 	}
 
-	before := identity()
+	before := readIdentity()
 	f.must("rename", f.rename(vfs.Caller{UID: ^uint32(0)}, "/doc", "/doc~", meta.RenameNoReplace))
 	f.writeFile("/doc", "new")
-	if after := identity(); after != before {
+	if after := readIdentity(); after != before {
 		t.Errorf("the identity was %s, and is %s", before, after)
 	}
 }

@@ -11,7 +11,7 @@ import (
 )
 
 func TestInterruptedSaveLeavesCaseVariantUntouched(t *testing.T) {
-	for name, meanwhile := range map[string]func(pathFixture){
+	for name, interruptSave := range map[string]func(pathFixture){
 		"time passes": func(pathFixture) { time.Sleep(2 * saveWindow) },
 		"many files leave": func(f pathFixture) {
 			for i := range 2 * recentMax {
@@ -35,7 +35,7 @@ func TestInterruptedSaveLeavesCaseVariantUntouched(t *testing.T) {
 				f.writeFile("/tmp", "new")
 				f.move("/doc", "/doc~")
 
-				meanwhile(f)
+				interruptSave(f)
 				_, err := f.walkExisting("/DOC")
 				f.move("/tmp", "/doc")
 				if doc, other := f.readFile("/doc"), f.readFile("/Doc"); doc != "new" || other != "old" {
@@ -70,18 +70,18 @@ func TestSlowSaveKeepsRights(t *testing.T) {
 }
 
 func TestSaveKeepsXattrs(t *testing.T) {
-	for _, way := range []string{"office", "replace", "keep a backup"} {
+	for _, strategy := range []string{"office", "replace", "keep a backup"} {
 		f := newPathFixture(t, true)
 		f.writeFile("/doc", "old")
 		for _, name := range []string{"user.tag", "trusted.tag"} {
-			x := meta.SetXattr{Name: name, Value: []byte("red")}
-			f.must("tag", f.fs.Setxattr(f.ctx, vfs.Caller{}, f.attrs("/doc").Ino, x))
+			xattr := meta.SetXattr{Name: name, Value: []byte("red")}
+			f.must("tag", f.fs.Setxattr(f.ctx, vfs.Caller{}, f.attrs("/doc").Ino, xattr))
 		}
 
-		saveStrategies[way](f)
+		saveStrategies[strategy](f)
 		for name, want := range map[string]string{"user.tag": "red", "trusted.tag": ""} {
 			if got, err := f.fs.Getxattr(f.ctx, f.attrs("/doc").Ino, name); string(got) != want {
-				t.Errorf("%s: %s is %q, %v", way, name, got, err)
+				t.Errorf("%s: %s is %q, %v", strategy, name, got, err)
 			}
 		}
 	}

@@ -48,7 +48,7 @@ var saveStrategies = map[string]func(pathFixture){
 
 func TestSaveKeepsRights(t *testing.T) {
 	private := ownedBy(ann, ann, 0o600)
-	listed := withNamedACLEntry(ownedBy(bob, bob, 0o660), acl.User, ann, 6)
+	withACL := withNamedACLEntry(ownedBy(bob, bob, 0o660), acl.User, ann, 6)
 	for name, c := range map[string]struct {
 		person        *mount.WindowsUserIdentity
 		noAdmin       bool
@@ -58,8 +58,8 @@ func TestSaveKeepsRights(t *testing.T) {
 		"no person":   {before: private, after: private},
 		"own":         {person: annIdentity, before: private, after: private},
 		"setuid":      {person: annIdentity, before: ownedBy(bob, family, 0o6760), after: ownedBy(bob, family, 0o760)},
-		"ACL":         {person: annIdentity, before: listed, after: listed},
-		"default ACL": {defaults: listed.List, before: ownedBy(bob, bob, 0o640), after: ownedBy(bob, bob, 0o640)},
+		"ACL":         {person: annIdentity, before: withACL, after: withACL},
+		"default ACL": {defaults: withACL.List, before: ownedBy(bob, bob, 0o640), after: ownedBy(bob, bob, 0o640)},
 		"unwritable":  {person: annIdentity, before: ownedBy(bob, family, 0o750), after: ownedBy(ann, ann, 0o644)},
 
 		"no admin, own": {person: annIdentity, noAdmin: true, before: private, after: private},
@@ -69,8 +69,8 @@ func TestSaveKeepsRights(t *testing.T) {
 			after:   withNamedACLEntry(ownedBy(nobody, nobody, 0o660), acl.User, ann, 6),
 		},
 	} {
-		for way, save := range saveStrategies {
-			t.Run(name+"/"+way, func(t *testing.T) {
+		for strategy, save := range saveStrategies {
+			t.Run(name+"/"+strategy, func(t *testing.T) {
 				f := newPathFixture(t, true)
 				f.chmod("/", 0o777)
 				f.createRemotely("/doc", meta.File, c.before)
@@ -93,8 +93,8 @@ func TestSaveKeepsRights(t *testing.T) {
 }
 
 func TestRightsAreInheritedOnlyBySaves(t *testing.T) {
-	usual := ownedBy(0, 0, 0o644)
-	for name, play := range map[string]func(pathFixture){
+	defaultRights := ownedBy(0, 0, 0o644)
+	for name, runCase := range map[string]func(pathFixture){
 		"an old file": func(f pathFixture) {
 			f.createRemotely("/diary", meta.File, ownedBy(ann, ann, 0o600))
 			f.move("/diary", "/doc")
@@ -109,28 +109,28 @@ func TestRightsAreInheritedOnlyBySaves(t *testing.T) {
 		"a file that follows a deleted one": func(f pathFixture) {
 			f.must("unlink", f.unlink("/doc"))
 			f.writeFile("/doc", "")
-			f.expectRights("/doc", usual)
+			f.expectRights("/doc", defaultRights)
 		},
 		"a late file": func(f pathFixture) {
 			f.move("/doc", "/other")
 			name := foldedName{meta.Root, "DOC"}
-			v := f.formerFiles.get(name)
-			v.leftAt = v.leftAt.Add(-saveWindow)
-			f.formerFiles.put(name, v)
+			former := f.formerFiles.get(name)
+			former.leftAt = former.leftAt.Add(-saveWindow)
+			f.formerFiles.put(name, former)
 			f.writeFile("/doc", "")
-			f.expectRights("/doc", usual)
+			f.expectRights("/doc", defaultRights)
 		},
 		"a failed rename": func(f pathFixture) {
 			f.writeFile("/new", "")
 			f.requireKind("rename", f.rename(vfs.Caller{}, "/new", "/doc", meta.RenameNoReplace), fault.Exist)
-			f.expectRights("/new", usual)
+			f.expectRights("/new", defaultRights)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newPathFixture(t, true)
 			f.chmod("/", 0o755)
 			f.createRemotely("/doc", meta.File, ownedBy(bob, bob, 0o666))
-			play(f)
+			runCase(f)
 		})
 	}
 }

@@ -58,10 +58,10 @@ func (f pathFixture) must(what string, err error) {
 	}
 }
 
-func (f pathFixture) requireKind(what string, err error, k fault.Kind) {
+func (f pathFixture) requireKind(what string, err error, want fault.Kind) {
 	f.t.Helper()
-	if !errors.Is(err, k) {
-		f.t.Fatalf("%s: %v, want %v", what, err, k)
+	if !errors.Is(err, want) {
+		f.t.Fatalf("%s: %v, want %v", what, err, want)
 	}
 }
 
@@ -117,9 +117,9 @@ func TestWindowsIgnoresCase(t *testing.T) {
 
 func TestExactSpellingWinsAmongCaseVariants(t *testing.T) {
 	f := newPathFixture(t, true)
-	other := pathFixture{newPathFS(f.ctx, f.fs, false), t} // with the rules of Linux
+	linux := pathFixture{newPathFS(f.ctx, f.fs, false), t} // with the rules of Linux
 	for _, name := range []string{"File", "file"} {
-		other.writeFile("/"+name, name)
+		linux.writeFile("/"+name, name)
 	}
 
 	for _, name := range []string{"File", "file"} {
@@ -136,7 +136,7 @@ func TestExactSpellingWinsAmongCaseVariants(t *testing.T) {
 	if got := (pathFixture{newPathFS(f.ctx, f.fs, true), t}).readFile("/FILE"); got != "file" {
 		t.Fatalf("on the next mount, FILE holds %q", got)
 	}
-	if _, err := other.stat("/FILE", noHandle); !errors.Is(err, fault.NotExist) {
+	if _, err := linux.stat("/FILE", noHandle); !errors.Is(err, fault.NotExist) {
 		t.Fatalf("Linux ignores case: %v", err)
 	}
 }
@@ -168,26 +168,26 @@ func TestRenameOnWindowsIgnoresCase(t *testing.T) {
 
 func TestReservedNamesAreReachableOnWindows(t *testing.T) {
 	f := newPathFixture(t, true)
-	other := pathFixture{newPathFS(f.ctx, f.fs, false), t}
+	linux := pathFixture{newPathFS(f.ctx, f.fs, false), t}
 	names := []string{"a:b", "CON", "dot.", "space ", "what?", "\xff", "\uf03a", "tab\t", ".hidden", "nul.txt"}
 	for _, name := range names {
-		other.writeFile("/"+name, name)
+		linux.writeFile("/"+name, name)
 	}
 
-	shown := f.listNames("/")
-	if len(shown) != len(names) {
-		t.Fatalf("listed %q", shown)
+	listed := f.listNames("/")
+	if len(listed) != len(names) {
+		t.Fatalf("listed %q", listed)
 	}
-	for _, s := range shown {
-		name, _ := fromWindows(s)
-		if got := f.readFile("/" + s); got != name {
-			t.Errorf("%q holds %q", s, got)
+	for _, escaped := range listed {
+		name, _ := fromWindows(escaped)
+		if got := f.readFile("/" + escaped); got != name {
+			t.Errorf("%q holds %q", escaped, got)
 		}
-		f.requireShownPath("/"+s, "/"+s)
+		f.requireShownPath("/"+escaped, "/"+escaped)
 	}
 
 	f.writeFile("/made\uf03f", "x") // like programs of WSL and Cygwin
-	if got := other.readFile("/made?"); got != "x" {
+	if got := linux.readFile("/made?"); got != "x" {
 		t.Fatalf("read %q", got)
 	}
 
@@ -197,10 +197,10 @@ func TestReservedNamesAreReachableOnWindows(t *testing.T) {
 
 func TestSymlinkTargetsAreEscapedOnWindows(t *testing.T) {
 	f := newPathFixture(t, true)
-	other := pathFixture{newPathFS(f.ctx, f.fs, false), t}
+	linux := pathFixture{newPathFS(f.ctx, f.fs, false), t}
 	f.must("mkdir", f.mkdir(vfs.Caller{}, "/dir", 0))
 	f.must("symlink", f.symlink(vfs.Caller{}, "../dir/a\uf03ab", "/link"))
-	if got, err := other.readlink("/link"); got != "../dir/a:b" || err != nil {
+	if got, err := linux.readlink("/link"); got != "../dir/a:b" || err != nil {
 		t.Fatalf("%q, %v", got, err)
 	}
 	if got, err := f.readlink("/LINK"); got != "../dir/a\uf03ab" || err != nil {
@@ -212,14 +212,14 @@ func TestSymlinkTargetsAreEscapedOnWindows(t *testing.T) {
 	// After any other error WinFsp would not look for links on the path.
 	_, err = f.stat("/link/x", noHandle)
 	f.requireKind("below a link", err, fault.NotExist)
-	_, err = other.stat("/link/x", noHandle)
+	_, err = linux.stat("/link/x", noHandle)
 	f.requireKind("below a link, on Linux", err, fault.NotDir)
 }
 
 func TestNewFilesOnWindowsInheritDirectoryOwner(t *testing.T) {
 	f := newPathFixture(t, true)
-	other := pathFixture{newPathFS(f.ctx, f.fs, false), t}
-	f.must("mkdir", other.mkdir(vfs.Caller{UID: 1000, GID: 100}, "/home", 0o700))
+	linux := pathFixture{newPathFS(f.ctx, f.fs, false), t}
+	f.must("mkdir", linux.mkdir(vfs.Caller{UID: 1000, GID: 100}, "/home", 0o700))
 	f.writeFile("/home/f", "x")
 	f.must("mkdir", f.mkdir(vfs.Caller{UID: 197609}, "/home/d", 0))
 
@@ -297,18 +297,18 @@ func TestPagedListingReturnsEachNameOnce(t *testing.T) {
 	defer f.release(fh)
 
 	seen := map[string]int{}
-	at := int64(0)
+	offset := int64(0)
 	more := true
 	for more { // a few entries at a time, like a kernel with a small buffer
 		n := 0
 		more = false
-		f.must("list", f.list("/d", fh, at, func(name string, _ *meta.Inode, next int64) bool {
+		f.must("list", f.list("/d", fh, offset, func(name string, _ *meta.Inode, next int64) bool {
 			if more = n == 7; more {
 				return false
 			}
 			n++
 			seen[name]++
-			at = next
+			offset = next
 			return true
 		}))
 	}
@@ -333,14 +333,14 @@ func TestChangesBecomeWindowsNotifications(t *testing.T) {
 		what eventKind
 	}
 	notifications := make(chan notification, 10)
-	notifier := newChangeNotifier(f.pathFS, func(path string, what eventKind) {
-		notifications <- notification{path, what}
+	notifier := newChangeNotifier(f.pathFS, func(path string, kind eventKind) {
+		notifications <- notification{path, kind}
 	})
 
 	ctx, cancel := context.WithCancel(f.ctx)
-	ended := make(chan struct{})
+	stopped := make(chan struct{})
 	go func() {
-		defer close(ended)
+		defer close(stopped)
 		notifier.run(ctx)
 	}()
 
@@ -367,23 +367,23 @@ func TestChangesBecomeWindowsNotifications(t *testing.T) {
 	}
 
 	cancel()
-	<-ended
+	<-stopped
 	for range 2 * eventsMax { // the queue is full, and enqueue does not block
 		notifier.enqueue(changeEvent{ino: dir.Ino})
 	}
 }
 
 func TestPathCacheIsBoundedAndKeepsNewestPaths(t *testing.T) {
-	s := newPathCache()
+	cache := newPathCache()
 	for i := range 5 * pathCacheMax {
-		s.add(meta.Ino(i), fmt.Sprint(i))
+		cache.add(meta.Ino(i), fmt.Sprint(i))
 	}
 
-	if n := s.len(); n > 2*pathCacheMax {
+	if n := cache.len(); n > 2*pathCacheMax {
 		t.Fatalf("%d paths", n)
 	}
 	for i := 4 * pathCacheMax; i < 5*pathCacheMax; i++ {
-		if p, ok := s.path(meta.Ino(i)); !ok || p != fmt.Sprint(i) {
+		if p, ok := cache.path(meta.Ino(i)); !ok || p != fmt.Sprint(i) {
 			t.Fatalf("%d: %q, %v", i, p, ok)
 		}
 	}

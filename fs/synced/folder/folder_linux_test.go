@@ -25,100 +25,100 @@ type pairFixture struct {
 }
 
 func newPairFixture(t *testing.T, programs ...string) *pairFixture {
-	r := &pairFixture{T: t, dir: t.TempDir()}
+	f := &pairFixture{T: t, dir: t.TempDir()}
 	for _, name := range programs {
 		if _, err := exec.LookPath(name); err != nil {
 			t.Skip(name, "is not installed")
 		}
 	}
 
-	err := Check(r.dir)
+	err := Check(f.dir)
 	if err != nil {
 		t.Skip(err)
 	}
 
-	r.sh("mkdir a b")
+	f.sh("mkdir a b")
 	const tick = 20 * time.Millisecond // of the kernel's timestamps, at most
-	r.pair, err = synced.New(synced.Options{
+	f.pair, err = synced.New(synced.Options{
 		ID:    synced.NewID(),
-		Local: Local(r.dir + "/a"),
-		Drive: Local(r.dir + "/b"),
+		Local: Local(f.dir + "/a"),
+		Drive: Local(f.dir + "/b"),
 		Sleep: func(ctx context.Context, _ time.Duration) bool { return clock.Sleep(ctx, tick) },
 	})
-	r.must(err)
-	r.must(r.pair.Unite(t.Context()))
-	return r
+	f.must(err)
+	f.must(f.pair.Unite(t.Context()))
+	return f
 }
 
-func (r *pairFixture) must(err error) {
-	r.Helper()
+func (f *pairFixture) must(err error) {
+	f.Helper()
 	if err != nil {
-		r.Fatal(err)
+		f.Fatal(err)
 	}
 }
 
-func (r *pairFixture) sh(script string) string {
-	r.Helper()
+func (f *pairFixture) sh(script string) string {
+	f.Helper()
 	cmd := exec.Command("sh", "-ec", `git() { command git -c user.name=A -c user.email=a@b -c maintenance.auto=0 "$@"; }
 		umask 022; `+script)
-	cmd.Dir = r.dir
-	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + r.dir, "GIT_CONFIG_NOSYSTEM=1"}
+	cmd.Dir = f.dir
+	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + f.dir, "GIT_CONFIG_NOSYSTEM=1"}
 	out, err := cmd.CombinedOutput()
 	if err != nil {
-		r.Fatalf("%s: %v\n%s", script, err, out)
+		f.Fatalf("%s: %v\n%s", script, err, out)
 	}
 	return strings.Join(strings.Fields(string(out)), " ")
 }
 
-func (r *pairFixture) requireOutput(script, want string) {
-	r.Helper()
-	if got := r.sh(script); got != want {
-		r.Fatalf("%s prints %q, want %q", script, got, want)
+func (f *pairFixture) requireOutput(script, want string) {
+	f.Helper()
+	if got := f.sh(script); got != want {
+		f.Fatalf("%s prints %q, want %q", script, got, want)
 	}
 }
 
-func (r *pairFixture) syncTo(want synced.PairState) {
-	r.Helper()
-	r.pair.Hint(".")
-	r.must(r.pair.Round(r.Context()))
-	if r.pair.Report().State != want {
-		r.Fatalf("%+v, want %s", r.pair.Report(), want)
+func (f *pairFixture) syncExpecting(want synced.PairState) {
+	f.Helper()
+	f.pair.Hint(".")
+	f.must(f.pair.Round(f.Context()))
+	if f.pair.Report().State != want {
+		f.Fatalf("%+v, want %s", f.pair.Report(), want)
 	}
 }
 
 func TestFileKindsModesAndOddNamesAreSynced(t *testing.T) {
-	r := newPairFixture(t)
+	f := newPairFixture(t)
 	for _, data := range []string{"first", "second"} {
 		for _, name := range []string{"new\nline", "\xff", " ", "-wal", "..-wal", strings.Repeat("x", 255)} {
-			r.must(os.WriteFile(filepath.Join(r.dir, "a", name), []byte(data), 0o644))
+			f.must(os.WriteFile(filepath.Join(f.dir, "a", name), []byte(data), 0o644))
 		}
-		r.syncTo(synced.Equal)
+		f.syncExpecting(synced.Equal)
 	}
 
-	r.sh(`cd a; mkdir -m 700 d; echo 1 >d/private; chmod 600 d/private; touch -d @42 d/private; ln d/private hard
+	f.sh(`cd a; mkdir -m 700 d; echo 1 >d/private; chmod 600 d/private; touch -d @42 d/private; ln d/private hard
 		echo 2 >script; ln -s /nowhere link; mkfifo pipe; head -c 3000000 /dev/urandom >large`)
-	r.syncTo(synced.Equal)
-	r.requireOutput("stat -c %a b/d; stat -c '%a %Y %h' b/d/private", "700 600 42 1")
+	f.syncExpecting(synced.Equal)
+	f.requireOutput("stat -c %a b/d; stat -c '%a %Y %h' b/d/private", "700 600 42 1")
 
-	tagged := unix.Setxattr(r.dir+"/b/script", "user.tag", []byte("red"), 0) == nil
-	r.sh("chmod 660 b/script; echo 3 >>a/script; chmod +x a/script; rm a/pipe; ln -sfn d b/link; touch -d @43 b/large")
-	r.syncTo(synced.Equal)
-	r.requireOutput("diff -r --no-dereference -x '.dfs-sync*' a b; stat -c %a b/script; stat -c %Y a/large", "770 43")
-	if _, err := unix.Getxattr(r.dir+"/b/script", "user.tag", nil); tagged {
-		r.must(err)
+	tagged := unix.Setxattr(f.dir+"/b/script", "user.tag", []byte("red"), 0) == nil
+	f.sh("chmod 660 b/script; echo 3 >>a/script; chmod +x a/script; rm a/pipe; ln -sfn d b/link; touch -d @43 b/large")
+	f.syncExpecting(synced.Equal)
+	f.requireOutput("diff -r --no-dereference -x '.dfs-sync*' a b; stat -c %a b/script; stat -c %Y a/large", "770 43")
+	if _, err := unix.Getxattr(f.dir+"/b/script", "user.tag", nil); tagged {
+		f.must(err)
 	}
 }
 
 func TestNoLinkIsFollowed(t *testing.T) {
-	r := newPairFixture(t)
-	r.sh("mkdir a/d; echo 1 >a/d/f; ln -s d a/link; ln -s d/f a/f")
+	f := newPairFixture(t)
+	f.sh("mkdir a/d; echo 1 >a/d/f; ln -s d a/link; ln -s d/f a/f")
 
-	tree, err := Local(r.dir + "/a")(t.Context())
-	r.must(err)
+	tree, err := Local(f.dir + "/a")(t.Context())
+	f.must(err)
 	defer tree.Close()
 
-	_, listed := tree.List("link")
-	for i, err := range []error{listed, tree.Unlink("link/f"), tree.WriteAt("f", []byte("2"), 0),
+	_, listErr := tree.List("link")
+	for i, err := range []error{listErr, tree.Unlink("link/f"), tree.WriteAt("f", []byte("2"), 0),
 		tree.SetAttrs("f", 0, 0), tree.Create("link/e", synced.FileInfo{Kind: synced.Dir}, "", nil)} {
 		if !errors.Is(err, fs.ErrNotExist) {
 			t.Errorf("call %d: %v", i, err)
@@ -127,21 +127,21 @@ func TestNoLinkIsFollowed(t *testing.T) {
 }
 
 func TestOpenFileWaits(t *testing.T) {
-	r := newPairFixture(t)
-	r.sh("echo 1 >a/f")
+	f := newPairFixture(t)
+	f.sh("echo 1 >a/f")
 
-	f, err := os.OpenFile(r.dir+"/a/f", os.O_RDWR, 0)
-	r.must(err)
-	mapped, err := unix.Mmap(int(f.Fd()), 0, 2, unix.PROT_WRITE, unix.MAP_SHARED)
-	r.must(err)
+	file, err := os.OpenFile(f.dir+"/a/f", os.O_RDWR, 0)
+	f.must(err)
+	mapped, err := unix.Mmap(int(file.Fd()), 0, 2, unix.PROT_WRITE, unix.MAP_SHARED)
+	f.must(err)
 
-	r.syncTo(synced.Waiting)
-	r.requireOutput("ls b", "")
+	f.syncExpecting(synced.Waiting)
+	f.requireOutput("ls b", "")
 
 	mapped[0] = '2'
-	r.must(errors.Join(unix.Munmap(mapped), f.Close()))
-	r.syncTo(synced.Equal)
-	r.requireOutput("cat b/f", "2")
+	f.must(errors.Join(unix.Munmap(mapped), file.Close()))
+	f.syncExpecting(synced.Equal)
+	f.requireOutput("cat b/f", "2")
 }
 
 type fakeDaemon struct {
@@ -160,35 +160,35 @@ func TestStoppedPeerIsOffline(t *testing.T) {
 }
 
 func TestSQLiteDatabaseWaitsForLeftoverWAL(t *testing.T) {
-	r := newPairFixture(t, "sqlite3")
-	r.sh(`sqlite3 a/notes 'pragma journal_mode=wal; create table t(x)'`)
-	r.syncTo(synced.Equal)
+	f := newPairFixture(t, "sqlite3")
+	f.sh(`sqlite3 a/notes 'pragma journal_mode=wal; create table t(x)'`)
+	f.syncExpecting(synced.Equal)
 
-	r.sh(`sqlite3 b/notes '.dbconfig no_ckpt_on_close on' 'insert into t values(1)'
+	f.sh(`sqlite3 b/notes '.dbconfig no_ckpt_on_close on' 'insert into t values(1)'
 		sqlite3 a/notes 'insert into t values(2)'`)
-	r.syncTo(synced.Waiting)
-	r.requireOutput(`ls a; sqlite3 b/notes 'select x from t'`, "notes 1")
+	f.syncExpecting(synced.Waiting)
+	f.requireOutput(`ls a; sqlite3 b/notes 'select x from t'`, "notes 1")
 
-	r.syncTo(synced.Equal)
-	r.requireOutput(`for f in a/notes b/notes.conflict-1; do sqlite3 $f 'select x from t'; done`, "1 2")
+	f.syncExpecting(synced.Equal)
+	f.requireOutput(`for f in a/notes b/notes.conflict-1; do sqlite3 $f 'select x from t'; done`, "1 2")
 }
 
 func TestGitRepositorySyncsAndConflictsAsAWhole(t *testing.T) {
-	for _, init := range []string{"", "--object-format=sha256; git config index.version 4"} {
-		t.Run("init "+init, func(t *testing.T) {
-			r := newPairFixture(t, "git")
-			r.sh(`mkdir a/r; cd a/r; git init --template= ` + init + `
+	for _, initArgs := range []string{"", "--object-format=sha256; git config index.version 4"} {
+		t.Run("init "+initArgs, func(t *testing.T) {
+			f := newPairFixture(t, "git")
+			f.sh(`mkdir a/r; cd a/r; git init --template= ` + initArgs + `
 				echo 1 >f; echo 1 >f2; git add .; git commit -m one; echo 1 >g; git add -N g`)
-			r.syncTo(synced.Equal)
+			f.syncExpecting(synced.Equal)
 
-			r.sh("git -C b/r status; cd a/r; echo 2 >f; git commit -am two; git gc -q")
-			r.syncTo(synced.Equal)
-			r.requireOutput("ls b; cd b/r; git fsck --no-dangling; git status -s; git log --format=%s", "r two one")
+			f.sh("git -C b/r status; cd a/r; echo 2 >f; git commit -am two; git gc -q")
+			f.syncExpecting(synced.Equal)
+			f.requireOutput("ls b; cd b/r; git fsck --no-dangling; git status -s; git log --format=%s", "r two one")
 
-			r.sh("echo 3 >b/r/f2; git -C b/r add f2; cd a/r; echo 4 >f; git commit -am three")
-			r.syncTo(synced.Equal)
-			r.requireOutput("cd a/r; git fsck --no-dangling; git status -s; git log --format=%s", "M f2 two one")
-			r.requireOutput("cd b/r.conflict-1; git fsck --no-dangling; git status -s; git log --format=%s",
+			f.sh("echo 3 >b/r/f2; git -C b/r add f2; cd a/r; echo 4 >f; git commit -am three")
+			f.syncExpecting(synced.Equal)
+			f.requireOutput("cd a/r; git fsck --no-dangling; git status -s; git log --format=%s", "M f2 two one")
+			f.requireOutput("cd b/r.conflict-1; git fsck --no-dangling; git status -s; git log --format=%s",
 				"three two one")
 		})
 	}
