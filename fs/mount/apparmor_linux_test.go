@@ -2,7 +2,7 @@ package mount
 
 import "testing"
 
-// ubuntuProfile has the rules that Ubuntu brings.
+// ubuntuProfile has the AppArmor rules that Ubuntu ships.
 const ubuntuProfile = `abi <abi/5.0>,
 @{fuse_types} = {fuse,fuse.*,fuseblk,fusectl}
 profile fusermount3 /usr/bin/fusermount3 {

@@ -24,7 +24,7 @@ func TestMeterCountsPossibleTaskFailuresSeparately(t *testing.T) {
 	m.RecordFailureOf(syscall.EIO, func() bool { return false })
 	m.RecordFailureOf(syscall.EIO, func() bool { return true })
 	m.RecordFailure(syscall.ENOLCK)
-	m.RecordFailureOf(syscall.ENOENT, nil) // an answer must not cost a look at the program
+	m.RecordFailureOf(syscall.ENOENT, nil) // an ordinary result must not inspect the caller
 
 	if stats := m.Stats(); stats.Failed[0] != 2 || stats.FailedLocks != 1 || stats.FailedForTasks != 2 {
 		t.Errorf("%+v", stats)

@@ -58,8 +58,8 @@ func TestDatabaseThatIsOpenedAtAnyCallKeepsItsJournal(t *testing.T) {
 	})
 }
 
-// injectFaultsAfterRace lets a program reach a file of the drive right before its displacement. Then each fault strikes
-// at each later call. In the short tier, the faults take turns.
+// injectFaultsAfterRace lets a program reach a file of the drive right before its displacement. Then it injects each
+// fault at each later call. In the short tier, the faults take turns.
 func injectFaultsAfterRace(
 	t *testing.T, name string, prepare func(*simulation), touchFile, check func(*simulation, *memInode),
 ) {

@@ -45,7 +45,7 @@ type dirEntry struct {
 	inode *memInode
 }
 
-// nameChange has the links as they were before one atomic change.
+// nameChange has the directory entries as they were before one atomic change.
 type nameChange []dirEntry
 
 var _ Tree = (*memDisk)(nil)

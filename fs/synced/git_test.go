@@ -112,7 +112,7 @@ func TestConflictInTopLevelRepositoryPausesSync(t *testing.T) {
 	sim.drive.commit(gitDir, "theirs")
 	sim.a.requirePause(RepositoryConflict)
 
-	sim.a.remove(gitDir) // the cure
+	sim.a.remove(gitDir) // resolves the conflict
 	sim.converge()
 	sim.require(sim.a.fsck() == " one theirs", "the drive's repository has not arrived")
 }

@@ -8,7 +8,7 @@ import (
 	"dfs/net/testenv"
 )
 
-// maybeChmod accompanies the other work of a history.
+// maybeChmod gives a file a random mode in one of five calls.
 func (h *randomHistory) maybeChmod(s *site, name string) {
 	if n := s.find(name); n != nil && n.Kind != Symlink && h.rng.IntN(5) == 0 {
 		s.chmod(name, n.Perm&0o711|pick(h.simulation, []uint16{0, 0o040, 0o044, 0o066}))
@@ -19,7 +19,7 @@ func (h *randomHistory) maybeChmod(s *site, name string) {
 // only remove rights to read, and only add rights to write, so the order of their changes does not matter.
 type rightsHistory struct {
 	*randomHistory
-	localModes  map[*site]map[string]uint16 // the modes if nothing travelled
+	localModes  map[*site]map[string]uint16 // the modes that each site would have without syncing
 	removedBits map[string]uint16           // the bits that must vanish everywhere
 	bobsFiles   map[string]*memInode
 }

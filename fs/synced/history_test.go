@@ -45,7 +45,7 @@ func (h *randomHistory) randomPath() string {
 	return dir + pick(h.simulation, []string{"x", "y.txt", "x", "d", "e"})
 }
 
-// newBytes are unique, and often as long as others.
+// newBytes returns unique contents, which often have the same length as earlier ones.
 func (sim *simulation) newBytes() string {
 	sim.saves++
 	return fmt.Sprintf("%0*d", 3+sim.rng.IntN(2), sim.saves)
@@ -62,7 +62,7 @@ func (h *randomHistory) nextBytes(old *memInode) string {
 	return h.editedBytes(old.data)
 }
 
-// usedPath prefers paths that exist.
+// usedPath returns a random path, and prefers those that exist.
 func (h *randomHistory) usedPath(s *site) string {
 	name := pick(h.simulation, append(sortedKeys(s.files()), h.randomPath()))
 	if h.rng.IntN(4) == 0 {
@@ -71,7 +71,7 @@ func (h *randomHistory) usedPath(s *site) string {
 	return name
 }
 
-// doRandomAction does one thing to a path.
+// doRandomAction applies one random user action to a path.
 func (h *randomHistory) doRandomAction(s *site, name string) {
 	if name == "." || strings.Contains(name, StateDir) {
 		name = h.randomPath()
@@ -137,7 +137,7 @@ func (h *randomHistory) checkLoneWriter() {
 		"the lone writer had %q", h.loneWriterFiles)
 }
 
-// raceWithCall works on the path of a call, or nearby.
+// raceWithCall applies a random user action to the path of a call, or to a nearby one.
 func (h *randomHistory) raceWithCall(_ *simulation, c *treeCall) {
 	name := c.path
 	if stagedFor, tags := parseStaged(name); tags != nil {

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// oldVersions returns their paths by their bytes.
+// oldVersions maps the contents of each old version on the laptop to its path.
 func (l *laptop) oldVersions() map[string]string {
 	paths := map[string]string{}
 	l.find(oldDir).walk(oldDir, func(name string, n *memInode) {

@@ -92,7 +92,7 @@ func TestChunkHashesFollowTheirFile(t *testing.T) {
 
 func TestUnverifiableCloneFallsBackToFullCopy(t *testing.T) {
 	otherData := overwritten(largeData, 40, "other")
-	// rewrite changes the drive's bytes and leaves the times, as a write through a map may.
+	// rewriteOnDrive changes the drive's bytes and leaves the times, as a write through a map may.
 	rewriteOnDrive := func(sim *simulation, version uint64) {
 		n := sim.drive.find("f")
 		n.data = otherData

@@ -128,7 +128,7 @@ func TestNoRightIsRemovedInASharedFolder(t *testing.T) {
 	sim.requireModes("own", 0o600, 0o600, 0o600)
 }
 
-// Pairs also get such different modes when they begin.
+// The modes also differ like this when a pair is first united.
 func TestPathPrivateOnlyOnDriveStaysPrivate(t *testing.T) {
 	removeThenKeep := func(sim *simulation) {
 		sim.drive.remove("d")

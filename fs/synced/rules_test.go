@@ -32,7 +32,7 @@ func manyFiles(dir string, n int) (pairs []string) {
 	return pairs
 }
 
-// onceBefore runs act before the first call that passes the test.
+// onceBefore runs action before the first call that matches.
 func (sim *simulation) onceBefore(matches func(*treeCall) bool, action func(*treeCall)) {
 	sim.hook = func(c *treeCall) {
 		if matches(c) {

@@ -9,14 +9,14 @@ import (
 	"syscall"
 )
 
-// tinyChunks make a file of a dozen bytes large.
+// tinyChunks are chunk rules under which a file of a dozen bytes counts as large.
 var tinyChunks = chunkRules{bytesMin: 4, bytesMax: 8, countMax: 24, cloneMin: 12}
 
 // cloneState is a simulation's record of clones.
 type cloneState struct {
-	everWritten     map[string]bool // by people
-	oldDaemon       bool            // it does not know the question for the source of a clone
-	lateClone       func()          // has failed, and takes effect after the next write to its draft
+	everWritten     map[string]bool // all contents that users have saved
+	oldDaemon       bool            // the daemon does not support CloneSource
+	lateClone       func()          // a clone that has failed, but takes effect after the next write to its draft
 	formerHashes    []string        // all files of hashes that were seen
 	publishedClones int             // published drafts that began as clones
 	sentBytes       int             // into drafts on the drive
@@ -120,7 +120,8 @@ func (f liveFile) ReadAt(p []byte, off int64) (int, error) {
 	return strings.NewReader(f.inode.data).ReadAt(p, off)
 }
 
-// largeBytes are unique. Their chunks often equal those of other files. A blank start might pass for a journal.
+// largeBytes returns unique contents whose chunks often equal those of other files. They begin with a letter, because
+// leading zeros might be taken for a database journal.
 func (sim *simulation) largeBytes() string {
 	return sim.editedBytes("L" + strings.Repeat(pick(sim, []string{".", "\x00", "-="}), 16+sim.rng.IntN(80)))
 }

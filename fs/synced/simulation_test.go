@@ -26,13 +26,13 @@ type simulation struct {
 	a, b        *laptop
 	hook        func(*treeCall) // runs before each call of a laptop
 	onSleep     func()
-	trace       [][]any         // for a failure
-	mustSurvive map[string]bool // bytes that somebody has saved, and nobody has overwritten or removed
+	trace       [][]any         // printed when the test fails
+	mustSurvive map[string]bool // contents that a user has saved, and no user has overwritten or removed
 	saves       int
 	cloneState
 }
 
-// site is a disk with the people who work on it. They sync all that they do.
+// site is the disk of a laptop or of the drive. Its methods act as a user, whose changes are durable at once.
 type site struct {
 	*memDisk
 	sim      *simulation
@@ -183,7 +183,7 @@ func (sim *simulation) syncUntilIdle() {
 	}
 }
 
-// converge settles, and checks that all sites are equal and have lost no bytes. It returns the files.
+// converge syncs until idle, and checks that all sites are equal and have lost no bytes. It returns the files.
 func (sim *simulation) converge() map[string]string {
 	sim.t.Helper()
 	sim.hook, sim.onSleep = nil, nil
@@ -229,7 +229,7 @@ func (s *site) requireFiles(pairs ...string) {
 	s.sim.require(maps.Equal(s.files(), want), "%s should have %q", s.name, want)
 }
 
-// files includes drafts and staged files.
+// files returns the contents of all files by path, including drafts and staged files.
 func (s *site) files() map[string]string {
 	files := map[string]string{}
 	for top, n := range s.root.children {
@@ -263,7 +263,7 @@ func (s *site) recordUserAction(action string, paths ...string) {
 	s.notify(paths...)
 }
 
-// ensureInode returns the inode of a path. It removes whatever is in its way.
+// ensureInode returns the inode of a path. It replaces entries of another kind.
 func (s *site) ensureInode(name string, kind FileKind) *memInode {
 	if n := s.find(name); n != nil && n.Kind == kind && kind != Symlink {
 		return n

@@ -12,7 +12,7 @@ import (
 	"dfs/net/fault"
 )
 
-// runScript runs commands that commas divide, and returns the time of the command "then".
+// runScript runs comma-separated commands, and returns the time of the command "then".
 func (s *scenario) runScript(script string) (restoreTime meta.Time) {
 	for i, command := range strings.Split(script, ",") {
 		words := strings.Fields(command)

@@ -75,7 +75,7 @@ func TestFileThatTookNameLaterIsNoVersion(t *testing.T) {
 	}
 }
 
-// requirePlanAfter plays the events of a story on /f, and checks the plan of a restore to the event "then".
+// requirePlanAfter runs the events of a script on /f, and checks the plan of a restore to the event "then".
 func (s *scenario) requirePlanAfter(script, want string) {
 	request := RestoreRequest{Path: "/f"}
 	s.createTree("/f /other")

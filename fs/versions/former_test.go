@@ -32,7 +32,7 @@ func (s *editorScenario) tickMillisecond() meta.Time {
 	return s.now
 }
 
-// recordSaveAndWait follows a save.
+// recordSaveAndWait notes the current file and a time at which it is current, and advances the clock by d.
 func (s *editorScenario) recordSaveAndWait(d time.Duration) {
 	s.savedFiles = append(s.savedFiles, s.stat("/p/x").Ino)
 	s.saveTimes = append(s.saveTimes, s.now+meta.Time(d/2))

@@ -11,7 +11,7 @@ import (
 	"dfs/fs/vfs"
 )
 
-// restore carries out a plan, and calls before ahead of each op.
+// restore carries out a plan, and calls beforeOp ahead of each op.
 func (s *scenario) restore(plan *RestorePlan, beforeOp func(meta.Op)) {
 	s.t.Helper()
 	restorer := Restorer{

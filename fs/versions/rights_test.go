@@ -129,8 +129,8 @@ func (s *scenario) snapshot() {
 	s.mustApply(meta.TakeSnapshot{Dir: meta.Root, Name: fmt.Sprint("s", now), Path: "/", Time: now})
 }
 
-// expectVersionAccess checks on each route whether a user gets the only earlier version of a file, which is that of a
-// time.
+// expectVersionAccess checks whether List, Find and PlanRestore give a user the only earlier version of a file. That
+// version was current at the given time.
 func (s *scenario) expectVersionAccess(uid uint32, file string, at meta.Time, want bool) {
 	s.t.Helper()
 	ctx := s.t.Context()

@@ -15,7 +15,7 @@ import (
 	"dfs/net/testenv"
 )
 
-// runCameraCase plays in a home with the usual schedule. Photos take 40 % of its drive, and a camera without trash
+// runCameraCase runs test in a home with the usual schedule. Photos take 40 % of its drive, and a camera without trash
 // recycles 10 %.
 func runCameraCase(t *testing.T, test func(*homeFixture)) {
 	runWithServers(t, 1, func(h *homeFixture) {

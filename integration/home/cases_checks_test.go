@@ -83,7 +83,7 @@ func TestFsckReportsEveryDamagedFile(t *testing.T) {
 	})
 }
 
-// isDurableByScanAndWalk returns whether the drive is durable, and fails if the scan and the walk disagree about one view.
+// isDurableByScanAndWalk reports whether the drive is durable. It fails if scan and walk disagree about one view.
 func isDurableByScanAndWalk(m *Machine) bool {
 	return mustCtl(m, func(ctx context.Context, n *node.Node) (bool, error) {
 		service := n.FileAdminService

@@ -19,7 +19,7 @@ import (
 	"dfs/net/testenv"
 )
 
-// diskFixture is a home in which nas has nearly all its data on a further disk, and no room to replace it.
+// diskFixture is a home in which nas has nearly all its data on an extra disk, and no room to replace it.
 type diskFixture struct {
 	*homeFixture
 	nas, other *Machine
@@ -163,7 +163,7 @@ func TestReturnedDiskServesBeforeItIsVerified(t *testing.T) {
 	})
 }
 
-// readsDuring counts the reads of the further disk.
+// readsDuring counts the reads of the extra disk.
 func (h diskFixture) readsDuring(fn func()) int64 {
 	var reads atomic.Int64
 	removeHook := h.nas.ExtraDisk().OnRequest(func(call disk.Syscall) error {
@@ -320,7 +320,7 @@ func TestWaitDurableReadsAnUnverifiedDiskOnce(t *testing.T) {
 	})
 }
 
-// A peer's report tells of its returned disk only a moment later.
+// A peer reports its returned disk only after a delay.
 func TestWaitDurableReportsJustReturnedDisk(t *testing.T) {
 	testenv.NeedAll(t, "its story takes a second or more")
 	runDiskFixture(t, false, func(h diskFixture) {

@@ -16,7 +16,7 @@ import (
 	"dfs/net/testenv"
 )
 
-// Another machine holds many delegations, of which no recall ends a second one: the files are open.
+// Another machine holds many delegations. Their files are open, so each needs a recall of its own.
 func TestDurableRecallsAllDelegationsAtOnce(t *testing.T) {
 	runWithServers(t, 2, func(h *homeFixture) {
 		var holdFilesOpen func(d Mount, files int) error

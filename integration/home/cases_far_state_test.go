@@ -241,7 +241,7 @@ func TestUnfinishedFarStateIsEvictedBeforeTrash(t *testing.T) {
 	})
 }
 
-// expectDropState expects a kind of error, or nil.
+// expectDropState runs dfsctl peer drop-state, and expects a kind of error, or nil.
 func (h *homeFixture) expectDropState(request admin.DropStateAsk, want error) {
 	err := h.first.Ctl(func(ctx context.Context, n *node.Node) error {
 		_, err := n.DropFarState(ctx, request)

@@ -15,7 +15,7 @@ import (
 
 const versionBytes = 512 * kiB
 
-// saveRepeatedly saves a file again and again, by turns with a rename and a truncation.
+// saveRepeatedly saves a file several times, alternately with a rename and a truncation.
 func (h *homeFixture) saveRepeatedly(path string, times int) {
 	for i := range times {
 		data := h.rng.bytes(versionBytes)

@@ -20,7 +20,7 @@ import (
 
 const albumPhotos = 20
 
-// runAlbumCase plays in a home whose servers are 60 % full of photos. It passes their scheduled snapshot.
+// runAlbumCase runs test in a home whose servers are 60 % full of photos. It passes their scheduled snapshot.
 func runAlbumCase(t *testing.T, servers int, keep string, test func(h *homeFixture, snapshot admin.Snapshot)) {
 	runWithServers(t, servers, func(h *homeFixture) {
 		for i := range albumPhotos {

@@ -97,7 +97,7 @@ func TestStopSealsJournalWithoutNetwork(t *testing.T) {
 var lostFound = fmt.Sprint("/lost+found-", currentUser.UID)
 
 // losePowerWithUnsentFiles closes files on a laptop without a network, which then sleeps until its battery is empty.
-// c.saved has the bytes that must be rescued.
+// The fixture's saved files then have the bytes that must be rescued.
 func (h *homeFixture) losePowerWithUnsentFiles(laptop *Machine) {
 	h.awaitHealth()
 	h.Must(laptop.Use(func(d Mount) error {

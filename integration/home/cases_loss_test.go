@@ -15,7 +15,7 @@ import (
 	"dfs/net/testenv"
 )
 
-// runLargeLoss plays a scenario with a server and a desktop. A film with two copies has more extents than a healer's
+// runLargeLoss runs test in a home with a server and a desktop. A film with two copies has more extents than a healer's
 // table. Only long runs have the time for the shipped caps.
 func runLargeLoss(t *testing.T, test func(s *scenario, nas, desktop *Machine)) {
 	extents := testenv.ByTier(300, 300, 80_000)

@@ -78,7 +78,7 @@ func TestTrickleOfFsyncsIsBatchedIntoFewDiskSyncs(t *testing.T) {
 	})
 }
 
-// runDuringFsyncBatching plays while both servers have just begun to gather a trickle. The file /large has 2 MiB.
+// runDuringFsyncBatching runs test just after both servers have begun to batch fsyncs. The file /large has 2 MiB.
 func runDuringFsyncBatching(t *testing.T, test func(h *oneVoterFixture)) {
 	runWithOneVoter(t, func(h *oneVoterFixture) {
 		h.Must(h.voter.Use(func(d Mount) error {

@@ -61,7 +61,7 @@ func leaveAfterRotAndRemoval(h *Home, servers, holders, corruptShard int) {
 	s.removePeer(admin.RemoveAsk{Peer: holder(0).Name, ForceLost: true})
 	s.leaveCluster(holder(holders - 1))
 
-	// The heir has no rotten block, but a gap. It must be able to leave as well.
+	// The new holder has no corrupt block, but a gap. It must be able to leave as well.
 	extent = extentsOf(s.fastestServer(), "/film")[0]
 	s.members = append(s.members, h.Add(serverHardware, s.members[0]))
 	s.leaveCluster(holder(len(extent.Replicas) - 1))

@@ -20,7 +20,7 @@ import (
 	"dfs/net/testenv"
 )
 
-// extraDiskServer is a server whose blocks are on its further disk.
+// extraDiskServer is a server whose blocks are on its extra disk.
 var extraDiskServer = Hardware{Capacity: 1, Disk: 1 << 30, Link: serverHardware.Link}
 
 func mustStatus(m *Machine) admin.Status {
@@ -150,7 +150,7 @@ func (d *sleepingDisk) serveRequest(c disk.Syscall) error {
 	return nil
 }
 
-// The further disks of both servers get no request while a laptop comes and goes. Then programs wake them, and get
+// The extra disks of both servers get no request while a laptop comes and goes. Then programs wake them, and get
 // their bytes and all copies.
 func TestIdleExtraDisksSleepAndWakeWithoutErrors(t *testing.T) {
 	testenv.NeedAll(t, "lets minutes pass")

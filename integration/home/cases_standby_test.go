@@ -48,7 +48,7 @@ func (h *standbyFixture) saveText(path, text string) {
 	h.Must(h.first.Use(func(d Mount) error { return d.SaveFile(path, []byte(text)) }))
 }
 
-// laptopInfo returns what the leader knows of the laptop.
+// laptopInfo returns the leader's view of the laptop.
 func (h *standbyFixture) laptopInfo() admin.PeerInfo {
 	return mustCtl(h.first, func(ctx context.Context, n *node.Node) (admin.PeerInfo, error) {
 		return n.PeerInfo(ctx, h.laptop.Name)
@@ -70,7 +70,7 @@ func (h *standbyFixture) requireWithin(limit time.Duration, what string, done fu
 	}
 }
 
-// livenessOf returns what m thinks of another machine. Unlike a command, it disturbs neither.
+// livenessOf returns the state of another machine as m sees it. Unlike a command, it disturbs neither.
 func livenessOf(m, other *Machine) cluster.State {
 	p, err := m.daemon.Load().node.ClusterStatusReporter.Roster.Find("test", other.Name)
 	m.home.Must(err)

@@ -65,8 +65,8 @@ type powerCutPoint struct {
 	saved []savedFile
 }
 
-// recordPowerCutPoints plays a scenario, and returns the moments before each sync and at the end. Those in between add
-// nothing: with some luck, the next one leaves the same disks.
+// recordPowerCutPoints runs action, and returns the moments before each sync and at the end. Those in between add
+// nothing: with a suitable survival chance, the next one leaves the same disks.
 func recordPowerCutPoints(
 	h *Home, saved *savedFiles, chances func() []float64, action func(),
 ) (points []powerCutPoint) {
@@ -96,7 +96,7 @@ func recordPowerCutPoints(
 	return
 }
 
-// everyCutPoint returns the lucks with which a moment of a short scenario is tried.
+// everyCutPoint returns the survival chances with which a moment of a short scenario is tried.
 func everyCutPoint() []float64 { return []float64{0, 0.5, 0.9, 1}[:testenv.ByTier(1, 1, 4)] }
 
 // someCutPoints is everyCutPoint for a long scenario. Only a long run tries all its moments.

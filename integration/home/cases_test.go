@@ -14,7 +14,7 @@ import (
 	"dfs/net/testenv"
 )
 
-// These tests tell one fixed scenario each.
+// Each of these tests runs one fixed scenario.
 
 var serverHardware = Hardware{Capacity: 1 << 30, Link: memnet.Link{Rate: 100e6, Delay: time.Millisecond}}
 

@@ -193,7 +193,8 @@ func (u *simulatedUser) checkSyncedHasCopies(m *Machine, path string, phase int6
 	}
 }
 
-// checkDurableIsTrue runs then too: the file is not durable if only one of several servers has run since its birth.
+// checkDurableIsTrue runs after the sync of a new file: it is not durable if only one of several servers has run since
+// its creation.
 func (u *simulatedUser) checkDurableIsTrue(m *Machine, path string, createdAt time.Time) {
 	onlyOneServerRan := func() bool { return len(slices.DeleteFunc(u.knownServers(), u.offSince(createdAt))) < 2 }
 	if len(u.knownServers()) > 1 && onlyOneServerRan() && isDurable(m, path) && onlyOneServerRan() {

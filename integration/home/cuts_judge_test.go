@@ -12,13 +12,14 @@ import (
 	"strings"
 )
 
-// cutOutcome is all that programs and people have seen of a cut. Its judges know only a local disk and docs/files.md.
+// cutOutcome records the observable results of a link cut. Its checks rely only on the behaviour of a local disk and on
+// docs/files.md.
 type cutOutcome struct {
 	linkCut
 	dir                string
-	succeeded          int          // so many calls; the next one has failed
-	succeededDuringCut int          // so many of them before the link was back
-	serverView         treeContents // by the server during the cut; nil if it has not looked
+	succeeded          int          // the number of successful calls; the next one has failed
+	succeededDuringCut int          // the number of those that returned before the link was back
+	serverView         treeContents // during the cut; nil if the server has not read the folder
 	finalTree          treeContents
 	lostAndFound       treeContents // in lost+found
 	events             string       // of the laptop
@@ -90,7 +91,7 @@ func (o cutOutcome) allowedEndStates() []treeContents {
 	return []treeContents{o.stateAfter(n)}
 }
 
-// hasEventFor reports whether an event has a path.
+// hasEventFor reports whether an event mentions a path.
 func (o cutOutcome) hasEventFor(dir, name string) bool {
 	return strings.Contains(o.events, path.Join(dir, name))
 }
@@ -119,7 +120,7 @@ func (o cutOutcome) checkOneWriter() error {
 	return nil
 }
 
-// destroysTarget reports whether a call takes the target's bytes or its name.
+// destroysTarget reports whether a call removes the target's bytes or its name.
 func (o cutOutcome) destroysTarget(c fileCall) bool {
 	return c.is("truncate", "unlink", "rename") && (c.name == o.target || c.arg == o.target)
 }

@@ -16,7 +16,7 @@ import (
 // ErrOff is the answer of a machine that sleeps, or has no daemon.
 var ErrOff = errors.New("no daemon runs")
 
-// daemon is one life of dfsd. It lets requests in while its drive is mounted.
+// daemon is one run of dfsd. It admits requests while its drive is mounted.
 type daemon struct {
 	*kernel
 	machine *Machine
@@ -65,7 +65,7 @@ func (d *daemon) Unmount() error {
 	return nil
 }
 
-// kill keeps all further answers from programs.
+// kill makes all pending and later requests fail with ErrOff.
 func (d *daemon) kill() { d.killed.Store(true) }
 
 // serve runs a request. d may be nil.

@@ -21,7 +21,7 @@ import (
 
 func (m *Machine) extraDiskDir() string { return filepath.Join(m.dir, "disk") }
 
-// UnplugDisk takes the further disk away.
+// UnplugDisk takes the extra disk away.
 func (m *Machine) UnplugDisk() (plugIn func()) {
 	m.home.Logf("the further disk of %s vanishes", m)
 	m.home.Must(os.Rename(m.extraDiskDir(), m.extraDiskDir()+".away"))
@@ -31,7 +31,7 @@ func (m *Machine) UnplugDisk() (plugIn func()) {
 	}
 }
 
-// RemoveDisk repeats dfsctl disk remove until the machine has no further disk.
+// RemoveDisk repeats dfsctl disk remove until the machine has no extra disk.
 func (m *Machine) RemoveDisk() {
 	m.home.Logf("the further disk of %s is removed", m)
 	m.Disk = 0
@@ -56,8 +56,8 @@ const (
 	recordAlign        = 64
 )
 
-// CorruptExtent changes a byte in the first block of an extent, which is named as by dfsctl where. It reports whether the machine
-// has the extent.
+// CorruptExtent changes a byte in the first block of an extent, which is named as by dfsctl where. It reports whether
+// the machine has the extent.
 func (m *Machine) CorruptExtent(extent string) (found bool) {
 	id, err := hex.DecodeString(extent)
 	m.home.Must(err)

@@ -15,7 +15,7 @@ type folderEditor struct {
 	machine *Machine
 }
 
-// fileChanges get the name of a file that exists.
+// fileChanges are the random changes to a folder. Each gets the name of an existing file.
 var fileChanges = []func(e folderEditor, name string) error{
 	folderEditor.create, folderEditor.create,
 	folderEditor.overwrite, folderEditor.overwrite,
@@ -31,7 +31,7 @@ func (e folderEditor) randomChange() error {
 	return pick(e.rng, fileChanges...)(e, pick(e.rng, e.files.names()...))
 }
 
-// confirm notes that the program has seen its changes succeed, unless there is an error, which it returns.
+// confirm marks the changes so far as successful if err is nil. It returns err.
 func (e folderEditor) confirm(err error) error {
 	if err == nil && !e.drive.daemon.killed.Load() {
 		if slices.Contains(e.createdBy, e.machine) && e.confirmed < len(e.earlierStates) {
@@ -73,7 +73,7 @@ func (e folderEditor) addFileToModel(data []byte) string {
 	return e.pathOf(name)
 }
 
-// writeAndMaybeSync returns the use of an open file that writes data, and sometimes syncs before the close.
+// writeAndMaybeSync returns a function that writes data to an open file, and sometimes syncs it.
 func (e folderEditor) writeAndMaybeSync(data []byte, off int) func(File) error {
 	return func(f File) error {
 		if err := f.WriteAt(data, off); err != nil || !e.rng.oneIn(3) {

@@ -12,7 +12,7 @@ import (
 	"dfs/net/fault"
 )
 
-// membersWithSpareDisk returns the machines that have room for all files without their further disks.
+// membersWithSpareDisk returns the machines that have room for all files without their extra disks.
 func (s *scenario) membersWithSpareDisk() []*Machine {
 	return s.membersWhere(func(m *Machine) bool { return m.Disk > 0 && m.Capacity >= roomyCapacity })
 }
@@ -45,7 +45,7 @@ func (s *scenario) corruptSomeExtents(m *Machine) {
 	}
 }
 
-// awaitCorruptionHealed finds all rot, as the scrub would within two weeks, and waits until it is healed.
+// awaitCorruptionHealed finds all corruption, as the scrub would within two weeks, and waits until it is healed.
 func (s *scenario) awaitCorruptionHealed() {
 	s.Await("all rot is healed", func() error {
 		switch report := s.fsck(); {
@@ -64,7 +64,7 @@ func corruptOneCopy(s *scenario) {
 	s.awaitCorruptionHealed()
 }
 
-// corruptAllCopies is more than a layout survives. The file is lost, but not silently.
+// corruptAllCopies damages every copy of a file. The file is lost, but not silently.
 func corruptAllCopies(s *scenario) {
 	dir := s.newName("/doomed")
 	data := s.rng.bytes(100 * kiB)
@@ -91,7 +91,7 @@ func corruptAllCopies(s *scenario) {
 	s.discardDir(dir)
 }
 
-// fillUntilFull writes until the drive is full. Only the trash may give way.
+// fillUntilFull writes until the drive is full. Only the trash may be evicted.
 func fillUntilFull(s *scenario) {
 	dir := s.newName("/films")
 	data := s.rng.bytes(4 * miB)

@@ -13,7 +13,7 @@ func (s *scenario) randomDisk() Disk {
 	return m.SystemDisk()
 }
 
-// slowAllDisks is no trouble: programs only wait.
+// slowAllDisks delays all disks. Programs may wait longer, but must get no errors.
 func slowAllDisks(s *scenario) {
 	for _, m := range s.members {
 		defer m.SystemDisk().SlowDown(s.rng.upTo(100 * time.Millisecond))()

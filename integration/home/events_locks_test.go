@@ -20,7 +20,7 @@ import (
 	"dfs/net/testenv"
 )
 
-// lockedFile is a file in an old folder that programs on several machines lock, and the judge of their locks. Each of
+// lockedFile is a file in an old folder that programs on several machines lock. It checks their locks. Each of
 // its cells has a counter. An exclusive holder raises it, and copies it into a second file that nobody locks.
 type lockedFile struct {
 	*scenario
@@ -230,7 +230,7 @@ func (f *lockedFile) useLock(rng randomSource, file, copied File, write bool) er
 	return nil
 }
 
-// runLocker runs a program until ctx ends. It asks for an exclusive lock in writes of four times.
+// runLocker runs a program until ctx ends. Each lock is exclusive with a chance of writes/4.
 func (f *lockedFile) runLocker(ctx context.Context, rng randomSource, m *Machine, writes int) {
 	program := func(file, copied File) error {
 		for range 1 + rng.IntN(8) {

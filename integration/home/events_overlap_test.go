@@ -19,7 +19,7 @@ import (
 type overlappingOutages struct {
 	*scenario
 	healthy      []*Machine // they run, and may have the next outage
-	outageEnders []func()   // of the outages that last
+	outageEnders []func()   // each ends one ongoing outage
 	commands     sync.WaitGroup
 }
 

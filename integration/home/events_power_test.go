@@ -99,7 +99,7 @@ func cutPowerDuringDiskRemoval(s *scenario) {
 	s.cutPowerDuring(m, func(*scenario) { m.RemoveDisk() })
 }
 
-// cutPowerDuringLeave hits a server that stays.
+// cutPowerDuringLeave cuts the power of a remaining server while another machine leaves.
 func cutPowerDuringLeave(s *scenario) {
 	m := s.randomMember()
 	s.Logf("%s leaves", m)

@@ -17,7 +17,7 @@ import (
 	"dfs/fs/salvage"
 )
 
-// salvageAllDisks stops all machines, and copies the files out of their disks. Of a server with a further disk,
+// salvageAllDisks stops all machines, and copies the files out of their disks. Of a server with an extra disk,
 // sometimes only that disk's checkpoint supplies the names.
 func salvageAllDisks(s *scenario) {
 	runNormalLoad(s)

@@ -36,7 +36,7 @@ var endingEvent = scenarioEvent{
 	leaveWithOnlyGoodCopy,
 }
 
-// randomEvents are drawn in between.
+// randomEvents are drawn between the opening events and the ending event.
 var randomEvents = []scenarioEvent{
 	{"a night", always, restartAllOvernight},
 	{"a crash", always, withOutage(crashMachine)},

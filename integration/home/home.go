@@ -39,7 +39,7 @@ type Home struct {
 	daemons  sync.Map // the last *daemon that has mounted the drive, by cluster.PeerID
 }
 
-// Run calls play with an empty home, on a fake clock. If the test fails, it prints the history.
+// Run calls test with an empty home, on a fake clock. If the test fails, it prints the history.
 func Run(t *testing.T, test func(*Home)) {
 	h := &Home{dir: scratchDir(t)}
 	defer h.watchClock(t.Name())()

@@ -85,7 +85,7 @@ func (s *scenario) checkMany(dir string, files int, data []byte) {
 	}
 }
 
-// fillOverTrash makes the trash give way in many batches, while earlier deletions are still under way. Whether
+// fillOverTrash evicts the trash in many batches, while earlier deletions are still under way. Whether
 // two batches overlap depends on the disks that random IDs choose, so it may take several tries.
 func fillOverTrash(s *scenario) {
 	for range 5 {
@@ -109,7 +109,7 @@ func fillOverTrashOnce(s *scenario) {
 }
 
 // saveOnExtraDisk saves a file in many pieces, and returns its new directory. The pieces share one extent, whose
-// random ID chooses the disk. So it tries again until the first member has them on its further disk.
+// random ID chooses the disk. So it tries again until the first member has them on its extra disk.
 func (s *scenario) saveOnExtraDisk(data []byte) (dir string) {
 	storedBytes := func() int64 {
 		status, err := s.members[0].Status()

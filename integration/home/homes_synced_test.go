@@ -213,7 +213,7 @@ func (s *scenario) checkFoldersSync() {
 	var agreed documents
 	for _, f := range s.syncedFolders.folders {
 		if !slices.Contains(s.members, f.machine) {
-			f.machine = s.randomMember() // she takes her disk along
+			f.machine = s.randomMember() // the user moves the folder to another machine
 			f.restart()
 		}
 	}

@@ -119,7 +119,7 @@ type randomSource struct{ *rand.Rand }
 
 func newRandomSource(seed uint64) randomSource { return randomSource{rand.New(rand.NewPCG(seed, 0))} }
 
-// fork returns a source whose use does not change the later choices of d.
+// fork returns a source whose use does not change the later choices of this one.
 func (rng randomSource) fork() randomSource { return newRandomSource(rng.Uint64()) }
 
 func (rng randomSource) oneIn(n int) bool { return rng.IntN(n) == 0 }

@@ -97,7 +97,8 @@ func (s *scenario) switchOff(m *Machine, sleeps bool) (switchOn func()) {
 	return s.markOff(m, m.Start)
 }
 
-// moveVoteToSpare switches the only voter off. The spare must take a new file without an error, also after its own crash.
+// moveVoteToSpare switches the only voter off. The spare must take a new file without an error, also after its own
+// crash.
 func moveVoteToSpare(s *scenario) {
 	holder, spare := s.voterAndSpare()
 	s.trouble.begin()

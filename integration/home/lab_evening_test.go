@@ -76,8 +76,7 @@ func (w *officeWorkload) readNewest(m *Machine, n int) {
 	}))
 }
 
-// runDuring saves and reads on the machines until meanwhile has returned. Then each saves again, and one reads all
-// files.
+// runDuring saves and reads on the machines until action has returned. Then each saves again, and one reads all files.
 func (w *officeWorkload) runDuring(machines []*Machine, action func()) {
 	ctx, stop := context.WithCancel(context.Background())
 	var users sync.WaitGroup
@@ -85,7 +84,7 @@ func (w *officeWorkload) runDuring(machines []*Machine, action func()) {
 		stop()
 		users.Wait()
 	}
-	defer finish() // meanwhile may fail the test
+	defer finish() // action may fail the test
 
 	for _, m := range machines {
 		users.Go(func() { w.runOn(ctx, m) })

@@ -30,7 +30,7 @@ type labFixture struct {
 	workstations []*Machine
 }
 
-// runLab calls play with a healthy lab.
+// runLab calls test with a healthy lab.
 func runLab(t *testing.T, workstations int, test func(*labFixture)) {
 	Run(t, func(h *Home) {
 		first := h.Add(labServer, nil)

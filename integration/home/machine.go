@@ -63,7 +63,7 @@ type Machine struct {
 	onlineAt        time.Time              // the end of the last waking
 
 	disks        *disktest.Driver
-	rng          *rand.Rand                    // for Luck
+	rng          *rand.Rand                    // for SurvivalChance
 	boots        atomic.Int64                  // power cuts so far
 	newestDaemon atomic.Pointer[daemon]        // the last one that was started
 	powerCut     atomic.Pointer[briefPowerCut] // a power cut that is ending the newest daemon

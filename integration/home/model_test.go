@@ -22,12 +22,12 @@ type folderModel struct {
 	removed          []trashedFile
 
 	// These say which earlier states may stay.
-	confirmed int      // so many changes have succeeded, and must survive
+	confirmed int      // the number of changes that have succeeded, and must survive
 	revivable []string // names whose confirmed removals may be lost, in their order
 	unordered bool     // a machine may have made changes without knowing the earlier ones
 
 	// These say which confirmed changes a machine can lose with its power, according to docs/files.md.
-	createdBy    []*Machine // they have made the directory or one in it, and no other machine has looked since
+	createdBy    []*Machine // machines that created it or a subdirectory; no other machine has read it since
 	earlyChanges []earlyChange
 
 	trash     []trashedFile

@@ -15,13 +15,13 @@ import (
 	"dfs/net/cluster"
 )
 
-// ImageAfterPowerCut returns the disks that a power cut would leave at this moment. Each unsynced sector and name survives
-// with the chance luck. The machine goes on.
+// ImageAfterPowerCut returns the disks that a power cut would leave at this moment. Each unsynced sector and name
+// survives with the given chance. The machine keeps running.
 func (m *Machine) ImageAfterPowerCut(survivalChance float64) DiskImage {
 	return DiskImage{dir: m.copyDisks(survivalChance), rebooted: true}
 }
 
-// CutPower switches the machines off at one moment. Their Luck says how much they lose.
+// CutPower switches the machines off at one moment. Their SurvivalChance says how much they lose.
 func (h *Home) CutPower(machines ...*Machine) {
 	synctest.Wait()
 	var images []DiskImage
@@ -70,8 +70,8 @@ type briefPowerCut struct {
 	downtime time.Duration
 }
 
-// CutPowerAt lets the power fail before the first call to a disk that due accepts, whatever else happens then. The
-// machine starts again after the time off, unless it was told to stop. disarm reports whether the power has failed.
+// CutPowerAt lets the power fail before the first call to a disk that isTrigger accepts, whatever else happens then.
+// The machine starts again after downtime, unless it was told to stop. disarm reports whether the power has failed.
 func (m *Machine) CutPowerAt(isTrigger func(disk.Syscall) bool, downtime time.Duration) (disarm func() bool) {
 	var failed bool
 	stop := m.BeforeCalls(func(c disk.Syscall) {

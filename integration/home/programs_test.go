@@ -14,7 +14,7 @@ import (
 	"dfs/net/clock"
 )
 
-// simulatedUser walks from machine to machine, and runs programs in folders that nobody else changes.
+// simulatedUser switches between machines, and runs programs in folders that nobody else changes.
 type simulatedUser struct {
 	*scenario
 	rng      randomSource

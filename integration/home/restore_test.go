@@ -62,7 +62,7 @@ func (e folderEditor) restore(name string) error {
 	return e.drive.Rmdir(stage)
 }
 
-// moveIntoPlace gives a name to the file f, which is at the path made.
+// moveIntoPlace gives a name to the file f, which is at stagedPath.
 func (e folderEditor) moveIntoPlace(stagedPath, name string, f fileModel) error {
 	present, taken := e.files[name]
 	if !taken {
@@ -112,8 +112,8 @@ func restoreDirFromSnapshot(d Mount, dir, snapshot, stage, aside string) error {
 		moveAll(dir, innerDir), moveAll(stage, dir), d.Rmdir(stage), d.Rename(innerDir, aside, meta.RenameNoReplace))
 }
 
-// restoreFolderFromSnapshot spoils a folder, and restores it from a snapshot after a crash. Then the snapshot and the spoilt
-// files go, which must not free the blocks that the restored files share with them.
+// restoreFolderFromSnapshot damages a folder, and restores it from a snapshot after a crash. Then it removes the
+// snapshot and the damaged files. That must not free the blocks that the restored files share with them.
 func restoreFolderFromSnapshot(s *scenario) {
 	f := s.fullestFolder()
 	u := s.newGuest()

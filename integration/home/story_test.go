@@ -128,14 +128,14 @@ func (s *scenario) awaitHealth() {
 	})
 }
 
-// runUnderLoad lets the people use all machines, from a moment before meanwhile until it has returned.
+// runUnderLoad lets the users work on all machines, from a moment before action until it has returned.
 func (s *scenario) runUnderLoad(action func()) {
 	ctx, stop := context.WithCancel(context.Background())
 	var programs sync.WaitGroup
 	defer func() {
 		stop()
 		for _, m := range s.members {
-			m.programs.Thaw() // meanwhile may have failed during a sleep
+			m.programs.Thaw() // action may have failed during a sleep
 		}
 		programs.Wait()
 		if s.Failed() {
@@ -166,7 +166,7 @@ func (s *scenario) hasLeft(m *Machine) bool {
 	return left
 }
 
-// newGuest returns a person whom an event directs.
+// newGuest returns an extra user, whose programs an event chooses.
 func (s *scenario) newGuest() *simulatedUser {
 	return &simulatedUser{scenario: s, rng: s.rng.fork(), machines: s.members}
 }

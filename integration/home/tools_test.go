@@ -17,7 +17,7 @@ import (
 	"dfs/fs/meta"
 )
 
-// This file has the commands that events and checkers type.
+// This file has the shell and dfsctl commands that events and checkers use.
 
 // fastestServer returns the server that reads the whole drive in the least time.
 func (s *scenario) fastestServer() *Machine { return slices.MaxFunc(s.servers(), byRate) }

@@ -44,7 +44,7 @@ func (f *trackedFile) modeOnPath(mode uint32) uint32 {
 	return mode
 }
 
-// moveFolder gives the folder of p a new name in a directory.
+// moveFolder gives the folder of a file a new name in a directory.
 func (u *undoFixture) moveFolder(f *trackedFile, into string) {
 	from, to := path.Dir(f.path), fmt.Sprint(into, "/folder", u.nameCounter.Add(1))
 	u.Logf("mv %s %s", from, to)

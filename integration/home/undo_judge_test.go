@@ -222,7 +222,7 @@ func (u *undoFixture) moveOutOfFolder(f *trackedFile, file string) {
 	u.runProgram(func(m Mount) error { return m.Rename(file, to, 0) })
 }
 
-// claimsSuccess reports whether a restore would end with exit code 0 if p were its only file.
+// claimsSuccess reports whether a restore would end with exit code 0 if this were its only file.
 func claimsSuccess(result admin.VersionsRestored, file *trackedFile) bool {
 	concernsFile := func(f admin.SkippedFile) bool { return strings.HasPrefix(file.path+"/", string(f.Path)+"/") }
 	return result.Path != "" && !slices.ContainsFunc(result.Skips, concernsFile)

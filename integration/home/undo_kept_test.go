@@ -30,7 +30,7 @@ func (u *undoFixture) saveSmallDraft(f *trackedFile, style saveStyle) *contentDr
 	return old
 }
 
-// saveBytes saves so many random bytes.
+// saveBytes saves size random bytes.
 func (u *undoFixture) saveBytes(f *trackedFile, style saveStyle, size int) {
 	next := &contentDraft{data: u.rng.bytes(size), mode: f.modeOfNextSave()}
 	if f.currentDraft() == nil {

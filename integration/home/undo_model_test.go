@@ -58,7 +58,7 @@ type contentDraft struct {
 	ended     timeSpan
 	inTrash   bool              // it may be there
 	keptUntil time.Time         // it must be there until then
-	fallback  bool              // the save that has ended it has failed, so it does not give way
+	fallback  bool              // the save that has ended it has failed, so it is not evicted
 	snapshots map[string]uint32 // its mode in each snapshot that has it
 }
 
@@ -240,8 +240,8 @@ func (f *trackedFile) draftsWith(data []byte) []*contentDraft {
 	return slices.DeleteFunc(slices.Clone(f.drafts), func(d *contentDraft) bool { return !bytes.Equal(d.data, data) })
 }
 
-// draftAt returns the draft of a moment between two programs, or nil. alike adds the drafts that only writes in place
-// separate from it: they make no version, so a restore cannot always tell them apart.
+// draftAt returns the draft of a moment between two programs, or nil. equivalent adds the drafts that differ from it
+// only by writes in place. These make no version, so a restore cannot always tell the drafts apart.
 func (f *trackedFile) draftAt(t time.Time) (exact *contentDraft, equivalent []*contentDraft) {
 	i := slices.IndexFunc(f.drafts, func(d *contentDraft) bool {
 		return d.saved.to.Before(t) && (d.endKind == notEnded || d.ended.from.After(t))

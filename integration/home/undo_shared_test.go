@@ -95,7 +95,7 @@ func (u *undoFixture) canRead(uid uint32, file string) bool {
 	return allowed
 }
 
-// checkReaders follows the restore of contents of p to a path. The model does not have that restore yet.
+// checkReaders follows the restore of a file's contents to a path. The model does not have that restore yet.
 func (u *undoFixture) checkReaders(f *trackedFile, restored string, data []byte) {
 	otherUser := annID + bobID - f.owner
 	couldRead := f.allowsNow(otherUser) && (f.hasContent(data) || f.mayPublish(otherUser, data))

@@ -40,7 +40,7 @@ func TestEverySaveCanBeUndone(t *testing.T) {
 				for _, step := range s.shuffledSteps() {
 					step()
 					s.pause()
-					if rng.oneIn(4) { // a look ends delegations, so most steps get none
+					if rng.oneIn(4) { // a check ends delegations, so most steps get none
 						s.checkTrackedFiles()
 					}
 				}
@@ -136,7 +136,7 @@ func (u *undoFixture) runProgram(calls func(Mount) error) timeSpan {
 	return timeSpan{start, time.Now()}
 }
 
-// changeAttrs runs a program that changes only the attributes of p.
+// changeAttrs runs a program that changes only the attributes of a file.
 func (u *undoFixture) changeAttrs(f *trackedFile, calls func(Mount) error) {
 	d := f.currentDraft()
 	d.touched = append(d.touched, u.runProgram(calls))
@@ -179,8 +179,8 @@ func (u *undoFixture) save(f *trackedFile, style saveStyle) {
 	f.save(next, style.endKind)
 }
 
-// editKeepingMtime changes a file without a trace in its mtime, and returns to the time before that. In between, end
-// takes the file's name, which overwrites its ctime.
+// editKeepingMtime changes a file without a trace in its mtime, and returns to the time before that. In between,
+// displace takes the file's name, which overwrites its ctime.
 func (u *undoFixture) editKeepingMtime(displace func(*trackedFile)) {
 	f := u.pickExistingFile()
 	u.save(f, sedInPlace)

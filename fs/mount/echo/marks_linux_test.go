@@ -26,7 +26,7 @@ func TestWatchParserSkipsOtherDevicesAndTruncatedLines(t *testing.T) {
 	}
 }
 
-// Amid any text, a line adds just its own mark.
+// A valid line inside arbitrary text adds only its own inode.
 func FuzzAddMarks(f *testing.F) {
 	f.Add(fdinfo, uint64(9), uint64(0x2f))
 	f.Add(" sdev:0  ino:1\n ino: sdev:0 ", uint64(0), uint64(0))

@@ -240,7 +240,7 @@ func TestEventsWaitForTheirRelease(t *testing.T) {
 	})
 }
 
-// Rule 6.
+// Rule 6 of DESIGN.md: a commit is no close.
 func TestCloseIsReplayedOnlyAfterTheWriterCloses(t *testing.T) {
 	runWithReplayer(t, func(r *replayFixture) {
 		reportOpen := func(err error) { r.onClosedFiles = func() (bool, error) { return false, err } }

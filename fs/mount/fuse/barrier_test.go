@@ -133,8 +133,8 @@ func TestReplyDelayedByLockedPageLeavesNoStaleNames(t *testing.T) {
 	})
 }
 
-// checkRequestBehindLockedPage reads a file by its first name, and calls ask with its second name, which it then
-// removes.
+// checkRequestBehindLockedPage reads a file by its first name, and calls sendRequest with its second name, which
+// it then removes.
 func checkRequestBehindLockedPage(t *testing.T, opts Options, sendRequest func(dir int, name string)) {
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup

@@ -89,7 +89,7 @@ func TestSIGINTEndsWaitingProgramUnlessHandled(t *testing.T) {
 		}
 	})
 
-	// Its write waits when it closes the file.
+	// The started program blocks in close until releaseWrites is called.
 	startWriter := func(script string) (*exec.Cmd, chan error) {
 		cmd := exec.Command("sh", "-c", script, "sh", filepath.Join(s.Point(), "f"))
 		if err := cmd.Start(); err != nil {

@@ -16,7 +16,8 @@ import (
 	"dfs/fs/vfs"
 )
 
-// A severed mount stays in place, and programs get errors there, even if its server is told to end at the same moment.
+// A disconnected mount stays in place, and programs get errors there, even if its server is told to end at the same
+// moment.
 func TestDisconnectedMountStaysInPlace(t *testing.T) {
 	skipUnlessAbortable(t)
 	d := fstest.NewDrive(t, vfs.Options{})

@@ -28,7 +28,7 @@ const (
 	oldKernelEnv   = "DYING_ON_OLD_KERNEL"
 )
 
-// hangingCreateStore is metadata that never creates anything.
+// hangingCreateStore is a metadata store whose Create ops block until they are canceled.
 type hangingCreateStore struct {
 	meta.Store
 	createStarted chan struct{}

@@ -28,15 +28,15 @@ import (
 	"dfs/net/testenv"
 )
 
-// daemonPlanEnv has the daemonPlan of a process that is a daemon.
+// daemonPlanEnv passes a daemonPlan to a child process, which then acts as the daemon.
 const daemonPlanEnv = "ECHO_LIFE"
 
 // daemonPlan is the plan of one daemon. It outlives the dfs-echo of the last daemon, and then ends within a step.
 type daemonPlan struct {
 	Point        string
-	Call         int    // in echoCalls
+	Call         int    // index in echoCalls
 	OrphanThread uint32 // the thread of that dfs-echo; 0: the mount is new
-	EchoEnabled  bool   // the setting; this daemon then repeats calls while the orphan does
+	EchoEnabled  bool   // this daemon then repeats calls while the orphan does
 	End          string // "": it unmounts instead
 	AtRequest    int32  // the request of the step, from 1; 0: before the first
 }
@@ -55,7 +55,7 @@ const (
 	pastEndLine       = "the step has no such request\n"
 )
 
-// Rule 1.
+// Rule 1 of echo/DESIGN.md: no daemon takes a repeated call for a real one.
 func TestEchoChangesNothingWhenItsDaemonEnds(t *testing.T) {
 	var plan daemonPlan
 	if json.Unmarshal([]byte(os.Getenv(daemonPlanEnv)), &plan) == nil {
@@ -216,7 +216,7 @@ func (p daemonPlan) endDuringStep(r *echoRig, step echo.Step) {
 	r.must(<-handedOver)
 }
 
-// awaitHalt waits until no worker reads, and only so many have a request.
+// awaitHalt waits until no worker reads, and only busyWorkers of them have a request.
 func (r *echoRig) awaitHalt(busyWorkers int32) {
 	waitUntil(r.t, "the workers to halt", func() bool {
 		gate := r.loop.pauseGate.Load()

@@ -48,7 +48,7 @@ func (r *echoRig) hideDescriptor(f *os.File) func() *os.File {
 	}
 }
 
-// Rule 5.
+// Rule 5 of echo/DESIGN.md: a step must not drop a name that the kernel still uses.
 func TestEchoWaitsOnlyForProgramsInTheDirectory(t *testing.T) {
 	r := startEchoRig(t, Options{})
 	r.queueCreateEvent("d/dir")
@@ -82,7 +82,7 @@ func TestEchoWaitsForProgramsThatNeedNoLookUp(t *testing.T) {
 	r := startEchoRig(t, Options{})
 	r.queueCreateEvent("d/dir")
 	r.must(os.Mkdir(r.path("d/dir/sub"), 0o755), os.Mkdir(r.path("dir"), 0o755))
-	r.open("dir", unix.O_PATH) // a namesake does not count
+	r.open("dir", unix.O_PATH) // another directory with the same name does not count
 
 	for _, name := range []string{"d/dir", "d/dir/sub"} {
 		f := r.open(name, unix.O_PATH)
@@ -122,7 +122,7 @@ func TestEchoKeepsWorkingDirectoryOfEnteringProgram(t *testing.T) {
 	}
 }
 
-// Rule 7.
+// Rule 7: programs get no CLOSE_WRITE, because their start would fail with ETXTBSY meanwhile.
 func TestEchoClosesExecutableFilesThatAreNoPrograms(t *testing.T) {
 	r := startEchoRig(t, Options{})
 	zipHeader := "PK\x03\x04" + string(make([]byte, 26))
@@ -161,7 +161,7 @@ func (d stallingDriver) Read(
 	return d.SingleMount.Read(ctx, o, fn)
 }
 
-// Rule 8.
+// Rule 8: no step delays a reload.
 func TestWaitingEchoDoesNotBlockReload(t *testing.T) {
 	mounttest.NeedFUSE(t)
 	r := newEchoRig(t)

@@ -33,7 +33,7 @@ type echoRig struct {
 	t        *testing.T
 	drive    *fstest.Drive
 	remoteFS *vfs.FS     // the kernel does not notice its changes
-	remote   fstest.Tree // of other
+	remote   fstest.Tree // accesses remoteFS by path
 
 	thread atomic.Uint32                               // of the latest step
 	hook   atomic.Pointer[func(*requestBuffer) []byte] // replaces Server.intercept
@@ -164,7 +164,7 @@ func (r *echoRig) repeatCall(call echo.CallKind, from, to string) error {
 
 func (r *echoRig) setHook(hook func(*requestBuffer) []byte) { r.hook.Store(&hook) }
 
-// repeatWithHeldReply runs a step, and calls fn while the reply to its first request with this code is held back.
+// repeatWithHeldReply runs a step, and calls whileHeld before the reply to its first request with this opcode.
 func (r *echoRig) repeatWithHeldReply(s echo.Step, opcode uint32, whileHeld func()) error {
 	r.t.Helper()
 	held, result := make(chan struct{}), make(chan error, 1)
@@ -269,7 +269,7 @@ func waitForThreadExit(t *testing.T, thread uint32) {
 	})
 }
 
-// echoCalls are steps that are true on a new rig.
+// echoCalls are steps that match the state of a new rig.
 var echoCalls = []struct {
 	name     string
 	call     echo.CallKind

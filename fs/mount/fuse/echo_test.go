@@ -59,7 +59,7 @@ func TestEchoOpensNothingForASquashedRoot(t *testing.T) {
 	r.expectError(unix.Stat(r.path("d/file"), &unix.Stat_t{}), unix.EACCES)
 }
 
-// The requests of this test get the thread of dfs-echo, between two steps and within each.
+// The test sends changes under the thread ID of dfs-echo, between steps and during each step. All must fail.
 func TestEchoCannotMakeOtherChanges(t *testing.T) {
 	r := startEchoRig(t, Options{})
 	writeFile(t, r.remoteFS, "d/own", "bytes")
@@ -102,7 +102,7 @@ func TestEchoCannotMakeOtherChanges(t *testing.T) {
 	}
 }
 
-// Rule 2.
+// Rule 2: no call reaches another file system, or a newer mount.
 func TestEchoReachesNoOtherFileSystem(t *testing.T) {
 	for name, divertPath := range map[string]func(r *echoRig, to string){
 		"over the mount": func(r *echoRig, to string) { r.bindMount(r.point, to) },
@@ -206,7 +206,7 @@ func (r *echoRig) expectNameKept(f *os.File) {
 	}
 }
 
-// Rule 5.
+// Rule 5: a step must not drop a name that the kernel still uses.
 func TestEchoDropsNoNameInUse(t *testing.T) {
 	for kind, name := range map[string]string{
 		"directory": "d/dir",
@@ -249,7 +249,7 @@ func TestEchoOfADirectorySurvivesListingsAndStepsBelow(t *testing.T) {
 	r.must(r.repeatCall(echo.Create, "", "d/dir"))
 }
 
-// Rule 6, as far as this mount can tell.
+// Rule 6: a commit is no close. This test covers the writers that this mount can detect.
 func TestEchoClosesNoFileThatIsWrittenAgain(t *testing.T) {
 	r := startEchoRig(t, Options{})
 	expectEvents := r.watchEvents(r.path("d"))
@@ -272,7 +272,7 @@ func TestEchoNeverBlocksTheStartOfAProgram(t *testing.T) {
 	r.must(r.remote.Chmod("d/file", 0o755), unix.Access(r.path("d/file"), unix.X_OK))
 
 	r.setHook(func(req *requestBuffer) []byte {
-		if h := requestAs[fuse.InHeader](req); h.Pid == r.thread.Load() && h.Opcode != opLookup { // that locks the name
+		if h := requestAs[fuse.InHeader](req); h.Pid == r.thread.Load() && h.Opcode != opLookup { // it locks the name
 			if out, err := exec.Command("env", r.path("d/file")).CombinedOutput(); err != nil {
 				t.Errorf("at request %d: %v: %s", h.Opcode, err, out)
 			}

@@ -43,7 +43,7 @@ func runOnBothKernels(t *testing.T, test func(t *testing.T, opts Options)) {
 	})
 }
 
-// openMountRoot keeps a working directory inside the mount. The returned function looks a name up there.
+// openMountRoot keeps the root of the mount open. The returned function looks a name up there.
 func openMountRoot(t *testing.T, s *Server) (lookUpName func(name string) error) {
 	t.Helper()
 	if !s.CanExpire() {

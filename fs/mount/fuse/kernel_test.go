@@ -372,8 +372,8 @@ func TestMountRefusesAnOccupiedMountPoint(t *testing.T) {
 	}
 }
 
-// The mount of a dead daemon is replaced. If root does that, programs never see the directory below it meanwhile. A
-// user is told what they have put there. The mount of a living daemon is not taken for dead.
+// The mount of a dead daemon is replaced. If root does that, programs never see the directory below it meanwhile. An
+// unprivileged user is told of files that were written there. A live mount is not taken for dead.
 func TestDeadMountIsDetectedAndReplaced(t *testing.T) {
 	s, _ := mountDrive(t, Options{})
 	if dead, err := mount.IsDead(s.Point(), Subtype); dead || err != nil {

@@ -226,7 +226,7 @@ func TestListingsExpireWhenTheConnectionEnds(t *testing.T) {
 	}
 }
 
-// The guard could not expire a listing that it does not know.
+// The guard can only expire the listings in its set, so a directory that does not fit must not be cached.
 func TestDirectoryWithoutRoomInTheGuardIsNotCached(t *testing.T) {
 	l := newListingFixture(t)
 	l.changeEntries("a", "")

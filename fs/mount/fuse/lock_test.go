@@ -77,7 +77,7 @@ func (c *lockClient) receive() string {
 	return strings.TrimSpace(s)
 }
 
-// requireResult carries out a line and fails the test unless the result is want.
+// requireResult runs a command and fails the test unless the result is want.
 func (c *lockClient) requireResult(want, line string, a ...any) {
 	c.t.Helper()
 	c.send(line, a...)
@@ -169,7 +169,7 @@ func countLockWaiters(t *testing.T, d *fstest.Drive, name string) int {
 	return len(locks.Waits)
 }
 
-// sendAndAwaitQueued sends p a line that must wait, and returns when its request is queued.
+// sendAndAwaitQueued sends a command that must wait, and returns when its request is queued.
 func (c *lockClient) sendAndAwaitQueued(d *fstest.Drive, name, line string) {
 	c.t.Helper()
 	n := countLockWaiters(c.t, d, name)

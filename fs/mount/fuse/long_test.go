@@ -27,7 +27,7 @@ import (
 )
 
 // longNameMount is a guarded mount with a real driver, and with the old file "a". It stands between its file system and
-// the driver, and keeps calls waiting while stall is set.
+// the driver, and stalls the next call once stallArmed is set. A long name is one with a long cache validity.
 type longNameMount struct {
 	*coherence.Driver
 	t        *testing.T
@@ -157,12 +157,12 @@ func (m *longNameMount) open(name string, flags int) (fd int) {
 	return fd
 }
 
-// waitForLongName gives the old file its long name.
+// waitForLongName looks the old file up until its name has the long cache validity.
 func (m *longNameMount) waitForLongName() {
 	waitUntil(m.t, "the long name", func() bool { return m.stat("a") == nil && m.hasLongNameMark() })
 }
 
-// countRequests counts the requests of one kind that use causes, after the short names have timed out.
+// countRequests counts the requests of one kind that action causes, after the short names have timed out.
 func (m *longNameMount) countRequests(kind string, action func()) uint64 {
 	count := func() uint64 {
 		for _, k := range m.server.RequestStats().Kinds {

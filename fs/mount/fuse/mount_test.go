@@ -101,7 +101,7 @@ func mountDrive(t *testing.T, opts Options) (*Server, *fstest.Drive) {
 	return mountDriveWith(t, opts, func(*fstest.Drive) {})
 }
 
-// mountDriveWith is mountDrive, but lets change modify the drive first.
+// mountDriveWith is mountDrive, but lets configure modify the drive first.
 func mountDriveWith(t *testing.T, opts Options, configure func(*fstest.Drive)) (*Server, *fstest.Drive) {
 	t.Helper()
 	mounttest.NeedFUSE(t)

@@ -23,7 +23,7 @@ import (
 	"dfs/net/fault"
 )
 
-// neverReleasingStore is metadata that applies ops, but returns only after the caller's context has ended.
+// neverReleasingStore is a metadata store that applies ops, but returns only after the caller's context has ended.
 type neverReleasingStore struct {
 	meta.Store
 	applied chan meta.Op

@@ -16,12 +16,12 @@ import (
 type parentModel struct {
 	dirReplyTracker
 	now                        time.Time
-	changes                    int // counts the changes
+	changes                    int // so far
 	lastAnswered               int // the last change that the kernel has the reply to
 	locked                     bool
 	version                    int // like fuse_inode.attr_version
 	modeCached, timesCached    bool
-	cachedChanges              int // the state that the cached times show
+	cachedChanges              int // the number of changes that the cached times reflect
 	skippedNotifies, cacheHits int
 	stale                      bool
 }
@@ -44,7 +44,7 @@ func (m *parentModel) getattr(thread uint32, pause func()) {
 	}
 }
 
-// runSyscall is one system call.
+// runSyscall simulates a stat or a change of a name.
 func (m *parentModel) runSyscall(thread uint32, changesName bool, pause func()) {
 	if !changesName {
 		if !m.timesCached {

@@ -74,7 +74,7 @@ func TestSerialModeDependsOnOriginAndLatency(t *testing.T) {
 	for name, c := range map[string]struct {
 		from                        requestOrigin
 		latency                     time.Duration
-		wantSerial, wantSerialAfter bool // the request; the next request of thread 7, once spare workers have ended
+		wantSerial, wantSerialAfter bool // this request; the next one of thread 7, once spare workers have ended
 	}{
 		"the same thread": {requestOrigin{thread: 7}, quickAnswerMax, true, true},
 		"the kernel":      {requestOrigin{}, 0, true, true},
@@ -197,7 +197,7 @@ func TestUnsuccessfulPollsBackOff(t *testing.T) {
 	}
 }
 
-// Whatever has happened, a worker reads after at most two checks. An idle mount needs no timer.
+// After any sequence of events, a worker reads after at most two checks. An idle mount needs no timer.
 func TestSchedulerRestoresAReaderWithinTwoChecks(t *testing.T) {
 	for seed := range testenv.Seeds(t, 500) {
 		rng := rand.New(rand.NewPCG(seed, 0))

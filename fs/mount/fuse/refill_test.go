@@ -48,7 +48,7 @@ func TestMapShowsAWriteWhosePagesWereRefilled(t *testing.T) {
 	pageSize := os.Getpagesize()
 	for name, c := range map[string]struct {
 		off, bytes int
-		marks      int // that the other process writes through its map, in front of off
+		marks      int // bytes that the other process writes through its map, before off
 	}{
 		"a part of a page":     {off: 16, bytes: 100},
 		"a whole page":         {off: pageSize, bytes: pageSize},

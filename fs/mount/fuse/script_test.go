@@ -89,7 +89,7 @@ func (s script) run(t *testing.T, dir string) {
 	s.runWithHook(t, dir, func(string) {})
 }
 
-// runWithHook is run, but calls before with the user of each step.
+// runWithHook is run, but calls beforeStep with the user of each step.
 func (s script) runWithHook(t *testing.T, dir string, beforeStep func(user string)) {
 	t.Helper()
 	umask := 0o022

@@ -11,7 +11,7 @@ import (
 	"dfs/net/testenv"
 )
 
-// Where root is squashed it is an ordinary user without a group: capabilities open nothing, and its files are nobody's.
+// A squashed root is an ordinary user without a group: its capabilities have no effect, and user nobody owns its files.
 func TestSquashedRootActsAsNobody(t *testing.T) {
 	testenv.Need(t, testenv.OtherUsers)
 	var squashed atomic.Bool

@@ -25,8 +25,8 @@ mount -t tmpfs none /sys/fs/fuse/connections
 mount -t "$1" none /sys/fs/fuse/connections
 exec setpriv --reuid 65534 --regid 65534 --clear-groups env TMPDIR=/tmp /tmp/test -test.v -test.run "$2"`
 
-// A user's mount ends in other ways than root's. So root repeats the tests of these ends as a user, and some of
-// the ends of long names.
+// An unprivileged user unmounts by other means than root. So root repeats the unmount tests as such a user, and
+// some tests of the expiry of long names.
 func TestUnmountTestsPassAsUnprivilegedUser(t *testing.T) {
 	testenv.NeedAll(t, "it repeats other tests")
 	mounttest.NeedFUSE(t)

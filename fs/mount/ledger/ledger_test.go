@@ -7,7 +7,7 @@ import (
 	"dfs/net/testenv"
 )
 
-// Each daemon finds exactly the records that the last one has left, and uses the free ones again.
+// Each daemon finds exactly the records of its predecessor, and reuses the free slots.
 func TestRecordsOutliveTheirDaemon(t *testing.T) {
 	const capacity = 50
 	rng := testenv.PCG(t, 1, 1)

@@ -41,7 +41,7 @@ func mountLinuxDrive(t *testing.T) (string, *fstest.Drive) {
 	return point, d
 }
 
-// runInThread runs do in a thread that works in dir, as Ann or as root. The thread ends with it.
+// runInThread runs action in a thread that works in dir, as Ann or as root. The thread ends with it.
 func runInThread(dir string, asAnn bool, action func()) error {
 	prepareThread := func() error {
 		if err := unix.Unshare(unix.CLONE_FS); err != nil {
@@ -114,8 +114,8 @@ func tryAllCalls(dir string, recordResult func(call string, result any)) {
 	recordResult("rmdir", unix.Rmdir(dir+"/empty"))
 }
 
-// collectPermissionResults fills a drive with directories and files of many rights. It returns the answers of its
-// mount, and the rights of all files afterwards.
+// collectPermissionResults fills a drive with directories and files of many rights. It returns the result of each
+// call on its mount, and the rights of all files afterwards.
 func collectPermissionResults(t *testing.T, point string, d *fstest.Drive, asAnn bool) (results []string) {
 	rights := []acl.FilePerms{
 		ownedBy(bob, bob, 0o777), ownedBy(bob, bob, 0o1777), ownedBy(ann, ann, 0o1700), ownedBy(ann, family, 0o577),

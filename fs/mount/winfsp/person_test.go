@@ -14,7 +14,7 @@ const ann, bob, family, guests = 1000, 1001, 2000, 2001
 
 var annIdentity = &mount.WindowsUserIdentity{UID: ann, Groups: []uint32{ann, family}}
 
-// linuxView returns a tree of the same drive that checks nothing.
+// linuxView returns a fixture on the same drive without Windows name rules or permission checks.
 func (f pathFixture) linuxView() pathFixture { return pathFixture{newPathFS(f.ctx, f.fs, false), f.t} }
 
 // createRemotely creates a file or a directory as another machine would.
@@ -50,7 +50,7 @@ func ownedBy(uid, gid, mode uint32) acl.FilePerms {
 	return acl.FilePerms{UID: uid, GID: gid, Mode: mode}
 }
 
-// withNamedACLEntry returns r with an ACL that names one user or group, and gives the owning group nothing.
+// withNamedACLEntry returns perms with an ACL that names one user or group, and gives the owning group nothing.
 func withNamedACLEntry(perms acl.FilePerms, tag acl.Tag, id uint32, perm uint16) acl.FilePerms {
 	perms.List = acl.ACL{
 		{Tag: acl.UserObj, ID: acl.NoID}, {Tag: tag, ID: id, Perm: perm}, {Tag: acl.GroupObj, ID: acl.NoID},

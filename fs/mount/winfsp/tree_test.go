@@ -13,7 +13,7 @@ import (
 	"dfs/net/fault"
 )
 
-// pathFixture is a tree with helpers that fail the test.
+// pathFixture is a pathFS with helpers that fail the test.
 type pathFixture struct {
 	*pathFS
 	t *testing.T
