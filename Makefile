@@ -37,7 +37,9 @@ help: ## print the targets
 # The licences need Go and the modules, so they are collected here. Their file has the time at which the build began.
 NOTICES = $(BIN)/third-party-notices
 build: ## dfsd, dfsplane and dfsctl into bin/
+	@command -v "$(GO)" >/dev/null || echo "Go is missing: https://go.dev/dl/. Under sudo, first run make build without it." >&2
 	@mkdir -p $(BIN)
+	@chown --reference=. $(BIN) 2>/dev/null || true # after sudo make install, the tree's owner can still build and clean
 	@rm -f $(NOTICES) $(NOTICES).new
 	@GO="$(GO)" .package/notices >$(NOTICES).new 2>/dev/null || rm $(NOTICES).new # make install then says why
 	$(BUILD) $(NO_DEBUG) -ldflags "-w $(STAMPED)" -o $(BIN)/ ./cmd/dfsd ./cmd/dfsplane ./cmd/dfsctl

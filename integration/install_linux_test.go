@@ -86,6 +86,20 @@ func TestInstallNeedsGoOnlyIfProgramsAreOutdated(t *testing.T) {
 	}
 }
 
+func TestBuildUnderSudoLeavesBinToTheTreesOwner(t *testing.T) {
+	harness.Parallel(t)
+	harness.NeedProgram(t, "make", "make")
+	testenv.Need(t, testenv.OtherUsers)
+	src := checkOutSource(t, "HEAD", true)
+
+	out := harness.Shell(t, src, `chown 65534 . && ! make install GO=/absent/go DESTDIR="$0" 2>&1 && stat -c %u bin`,
+		t.TempDir())
+
+	if !strings.Contains(out, "first run make build") || !strings.HasSuffix(out, "\n65534\n") {
+		t.Errorf("want advice, and the owner of the tree as that of bin:\n%s", out)
+	}
+}
+
 // On a clean machine, the package installs, runs a cluster of two peers, and can be removed. The files of `make
 // install` work without their source. The package also takes over a drive of the first release. Three machines with
 // NATs between them have their drive back after restarts in every order.
