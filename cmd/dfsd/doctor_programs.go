@@ -106,12 +106,18 @@ func evaluateAbilities(abilities taskAbilities, hasTaskGroup bool) doctorCheckRe
 		return result
 	}
 
-	const problem = "the task group needs the whole sandbox"
+	const (
+		problem = "the task group needs the whole sandbox"
+		fix     = "let a machine with the whole sandbox join, or complete this one's"
+	)
 	if result.OK {
-		return failedCheck("programs", "let a machine with the whole sandbox join, or complete this one's",
-			"%s, but this machine has only a weaker one", problem)
+		return failedCheck("programs", fix, "%s, but this machine has only a weaker one", problem)
 	}
-	result.Problem += "; " + problem + ", even with weaker-sandbox"
+
+	result.Problem += "; " + problem
+	if strings.Contains(result.Fix, "weaker-sandbox") { // that would weaken the isolation, and not help the group
+		result.Fix = fix
+	}
 	return result
 }
 

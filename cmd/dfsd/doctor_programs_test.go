@@ -38,3 +38,20 @@ func TestWeakSandboxIsProblemOnlyWithTaskGroup(t *testing.T) {
 		}
 	}
 }
+
+func TestDoctorAdvisesNoWeakerSandboxForTaskGroup(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("only Linux has a sandbox")
+	}
+	const weaken = "dfsd config set weaker-sandbox true"
+	abilities := taskAbilities{
+		SandboxIncomplete: true,
+		Runtimes:          []taskRuntimeAvailability{{Runtime: "native", Missing: "no Landlock", Fix: weaken}},
+	}
+
+	for _, hasTaskGroup := range []bool{false, true} {
+		if result := evaluateAbilities(abilities, hasTaskGroup); result.OK || (result.Fix == weaken) == hasTaskGroup {
+			t.Errorf("with a task group: %v: %+v", hasTaskGroup, result)
+		}
+	}
+}
