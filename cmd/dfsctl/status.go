@@ -137,7 +137,7 @@ func printStatus(w io.Writer, status admin.Status) {
 	fmt.Fprintln(w)
 
 	if status.Self.Advice != "" {
-		fmt.Fprintf(w, "no other machine answers; %s\n", status.Self.Advice)
+		fmt.Fprintf(w, "no other machine answers; start the others, and check the network\n%s\n", status.Self.Advice)
 	}
 	if status.Self.Meanwhile != "" {
 		fmt.Fprintln(w, status.Self.Meanwhile)
