@@ -105,7 +105,7 @@ func TestBindMountsOutliveTheDaemon(t *testing.T) {
 
 	bindPoints = append(bindPoints, bindMount(t, p.Path("d")), bindMount(t, p.Mount))
 	must(t, os.WriteFile(bindPoints[2]+"/last", []byte("x"), 0o644))
-	if out, code := p.Dfsd("stop"); code != 0 || p.WaitEnd() != 0 || len(harness.Mounts(p.Mount)) > 0 {
+	if out, code := p.Dfsd("stop"); code != 0 || p.WaitExitCode() != 0 || len(harness.Mounts(p.Mount)) > 0 {
 		t.Errorf("stop: %d %s; mounted: %v", code, out, harness.Mounts(p.Mount))
 	}
 

@@ -49,7 +49,7 @@ func TestCopyLaterSurvivesLossOfHome(t *testing.T) {
 
 	far.Terminate()
 	far.Up("--copy-later", "4M")
-	if far.WaitEnd() != 4 || far.CountInLog(sameZoneMessage) == 0 {
+	if far.WaitExitCode() != 4 || far.CountInLog(sameZoneMessage) == 0 {
 		t.Error("a start in the zone of the near peer is not refused")
 	}
 
@@ -124,14 +124,14 @@ func TestCopyLaterWaitsForAllPeersToBeUpdated(t *testing.T) {
 		if r.Level >= level.Homes { // this release has the flag
 			return
 		}
-		c := harness.Start(t, 2, harness.Options{From: r.Programs(t)})
+		c := harness.Start(t, 2, harness.Options{ProgramsDir: r.Programs(t)})
 		oldPeer, far := c.Peer(1), c.Peer(2)
 		far.Terminate()
-		far.From = ""
+		far.ProgramsDir = ""
 		const message = "--copy-later works only after all peers are updated"
 		far.Up("--zone", "away", "--copy-later", "1M")
 
-		if far.WaitEnd() != 4 || far.CountInLog(message) == 0 {
+		if far.WaitExitCode() != 4 || far.CountInLog(message) == 0 {
 			t.Error("a start beside an older peer is not refused")
 		}
 		far.Restart()
@@ -147,7 +147,7 @@ func TestUpdatedFarPeerGetsExistingStripes(t *testing.T) {
 		if r.Level != level.Homes { // only this level has far peers without stripes
 			return
 		}
-		c := harness.Start(t, 4, harness.Options{From: r.Programs(t)})
+		c := harness.Start(t, 4, harness.Options{ProgramsDir: r.Programs(t)})
 		home, far := c.Peer(1), c.Peer(4)
 
 		ctl := func(args ...string) {
@@ -158,7 +158,7 @@ func TestUpdatedFarPeerGetsExistingStripes(t *testing.T) {
 		}
 		updatePeer := func(p *harness.Peer) {
 			p.Terminate()
-			p.From = ""
+			p.ProgramsDir = ""
 			p.Restart()
 		}
 

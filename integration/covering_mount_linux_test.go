@@ -24,7 +24,7 @@ func TestStoppingSparesAMountOverTheDrive(t *testing.T) {
 	if out, code := p.Dfsd("stop"); code == 0 || !strings.Contains(out, "is still mounted") {
 		t.Errorf("stop ended with %d: %s", code, out)
 	}
-	p.WaitEnd()
+	p.WaitExitCode()
 	if got, err := os.ReadFile(p.Path("mine")); string(got) != "mine" {
 		t.Errorf("the other file system has %q, %v", got, err)
 	}

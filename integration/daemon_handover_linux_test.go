@@ -224,7 +224,10 @@ func TestMountIsReplacedWhenHandoverFails(t *testing.T) {
 	t.Run("no daemon starts", func(t *testing.T) {
 		harness.Parallel(t)
 		programs := installInTempDir(t, harness.Program(""))
-		p := harness.Start(t, 1, harness.Options{From: programs, Args: []string{"--cut-off-after", "3s"}}).Peer(1)
+		p := harness.Start(t, 1, harness.Options{
+			ProgramsDir: programs,
+			Args:        []string{"--cut-off-after", "3s"},
+		}).Peer(1)
 		py := startPython(t, p.Mount)
 		py.Must(t, `f = rw("f")`)
 

@@ -84,7 +84,7 @@ type damageFixture struct {
 }
 
 func newDamageFixture(t *testing.T, peers int, from string) *damageFixture {
-	c := harness.Start(t, peers, harness.Options{Env: []string{"DFS_LOG_KEEP=20"}, From: from})
+	c := harness.Start(t, peers, harness.Options{Env: []string{"DFS_LOG_KEEP=20"}, ProgramsDir: from})
 	want := writeFiles(t, c.Peer(1), "d", 8, 20_000)
 	ctlOK(t, c.Peer(1), "wait", "durable", c.Peer(1).Path("d")) // small files reach the stores after their fsync
 	return &damageFixture{Cluster: c, t: t, want: want}
@@ -316,7 +316,7 @@ func checkAllStatesRebuild(t *testing.T, r *harness.Release) {
 		fx.RestartAll()
 	}
 
-	restartAll(func(p *harness.Peer) { p.From = "" })
+	restartAll(func(p *harness.Peer) { p.ProgramsDir = "" })
 	for _, p := range fx.Peers() {
 		waitUntil(t, "a checkpoint", func() bool {
 			_, err := os.Stat(filepath.Join(p.Data, "checkpoint", "state"))

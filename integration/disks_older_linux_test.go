@@ -14,13 +14,13 @@ func TestReturnedDiskIsNotRefilledByOlderLeader(t *testing.T) {
 	harness.Parallel(t)
 	harness.NeedFUSE(t)
 	i := slices.IndexFunc(harness.Releases, func(r *harness.Release) bool { return r.Version == "0.5.0" })
-	c := harness.Start(t, 2, harness.Options{From: harness.Releases[i].Programs(t)})
+	c := harness.Start(t, 2, harness.Options{ProgramsDir: harness.Releases[i].Programs(t)})
 	fx := &multiDiskCluster{Cluster: c, t: t, nas: c.Peer(2), files: map[string][]byte{}}
 	dir := filepath.Join(t.TempDir(), "disk")
 	must(t, os.Mkdir(dir, 0o700))
 
 	fx.nas.Terminate()
-	fx.nas.From = ""
+	fx.nas.ProgramsDir = ""
 	fx.nas.Up("--capacity", "1M", "--disk", dir+":200M", "--repair-after", "1s")
 	fx.nas.WaitReady()
 	fx.WaitHealthy()

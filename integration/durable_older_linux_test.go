@@ -13,10 +13,10 @@ func TestWaitDurableRecallsDelegationsOfOlderWriter(t *testing.T) {
 	harness.Parallel(t)
 	harness.NeedFUSE(t)
 	i := slices.IndexFunc(harness.Releases, func(r *harness.Release) bool { return r.Version == "0.5.0" })
-	c := harness.Start(t, 2, harness.Options{From: harness.Releases[i].Programs(t)})
+	c := harness.Start(t, 2, harness.Options{ProgramsDir: harness.Releases[i].Programs(t)})
 	server, writer := c.Peer(1), c.Peer(2)
 	server.Terminate()
-	server.From = ""
+	server.ProgramsDir = ""
 	server.Restart()
 	c.WaitHealthy()
 

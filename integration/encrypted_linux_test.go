@@ -95,13 +95,13 @@ func wantMarkersEncrypted(t *testing.T, p *harness.Peer, when string) {
 // command says that it is done, no disk shows a marker.
 func TestOlderClusterIsEncrypted(t *testing.T) {
 	harness.Parallel(t)
-	c := harness.Start(t, 3, harness.Options{From: harness.Releases[0].Programs(t)})
+	c := harness.Start(t, 3, harness.Options{ProgramsDir: harness.Releases[0].Programs(t)})
 	first, absent := c.Peer(1), c.Peer(3)
 	storeMarkers(t, first)
 
 	for _, p := range c.Peers() {
 		p.Terminate()
-		p.From = ""
+		p.ProgramsDir = ""
 	}
 	c.RestartAll()
 	waitUntil(t, "the new format level begins", func() bool {

@@ -176,7 +176,7 @@ func (w *workload) writeNewFile(rec *latencyRecorder, p *harness.Peer) error {
 
 	w.mu.Lock()
 	w.files[name] = n
-	if p.From != "" {
+	if p.ProgramsDir != "" {
 		w.olderWriter[n] = p
 	}
 	w.mu.Unlock()
@@ -193,7 +193,7 @@ func (w *workload) readRandomFile(rec *latencyRecorder, p *harness.Peer, i int) 
 			age = w.random.IntN(min(w.nextNumber, 8))
 		}
 		n = w.nextNumber - 1 - age
-		if _, closed := w.files[w.fileName(n)]; !closed || (w.olderWriter[n] == p && p.From != "") {
+		if _, closed := w.files[w.fileName(n)]; !closed || (w.olderWriter[n] == p && p.ProgramsDir != "") {
 			n = -1
 		}
 	}

@@ -108,10 +108,10 @@ func TestRestingMountsShowNothingStale(t *testing.T) {
 func TestMountRestsUnderOlderLeader(t *testing.T) {
 	harness.Parallel(t)
 	harness.EachRelease(t, func(t *testing.T, r *harness.Release) {
-		c := startResting(t, 2, harness.Options{From: r.Programs(t)})
+		c := startResting(t, 2, harness.Options{ProgramsDir: r.Programs(t)})
 		p := c.Peer(2)
 		p.Terminate()
-		p.From = ""
+		p.ProgramsDir = ""
 		p.Restart()
 		checkChangesWhileResting(t, c, c.Peer(1), p, false)
 	})
@@ -126,10 +126,10 @@ func TestLaptopOnStandbySeesChangesAndTakesTasks(t *testing.T) {
 func TestLaptopRestsBesideServersWithoutStandby(t *testing.T) {
 	harness.Parallel(t)
 	i := slices.IndexFunc(harness.Releases, func(r *harness.Release) bool { return r.Level == level.Homes })
-	c := startResting(t, 2, harness.Options{From: harness.Releases[i].Programs(t)})
+	c := startResting(t, 2, harness.Options{ProgramsDir: harness.Releases[i].Programs(t)})
 	laptop := c.AddWithFlags("--no-store")
 	laptop.Terminate()
-	laptop.From = ""
+	laptop.ProgramsDir = ""
 	laptop.Restart()
 	checkIdleWithOpenFiles(t, c, laptop, false)
 }

@@ -98,15 +98,15 @@ func TestCloseWriteIsNotSentForFileCutByPowerLoss(t *testing.T) {
 	dataDirs := []string{filepath.Join(loopDisk.Dir, "data"), filepath.Join(t.TempDir(), "data")}
 	i := slices.IndexFunc(harness.Releases, func(r *harness.Release) bool { return r.Version == "0.5.0" })
 	c := harness.Start(t, 1, withInotify(harness.Options{
-		Args:   longCutOffArgs,
-		From:   harness.Releases[i].Programs(t),
-		DataOf: func(n int) string { return dataDirs[n-1] },
+		Args:        longCutOffArgs,
+		ProgramsDir: harness.Releases[i].Programs(t),
+		DataOf:      func(n int) string { return dataDirs[n-1] },
 	}))
 
 	writer := c.Peer(1)
 	watcher := c.AddWithFlags("--no-store")
 	watcher.Kill()
-	watcher.From = ""
+	watcher.ProgramsDir = ""
 
 	watcher.Restart()
 	imp := newImporter(t, watcher, writer)
@@ -158,7 +158,7 @@ func TestOlderDaemonNeverInheritsEchoedCalls(t *testing.T) {
 	older := harness.Releases[i].Programs(t)
 	newer := harness.Program("")
 	programs := installInTempDir(t, newer)
-	c := harness.Start(t, 1, harness.Options{From: older, Args: longCutOffArgs})
+	c := harness.Start(t, 1, harness.Options{ProgramsDir: older, Args: longCutOffArgs})
 	p := c.AddFrom(c.Peer(1).Token(), programs)
 	imp := newImporter(t, p, c.Peer(1))
 	py := startPython(t, p.Mount)

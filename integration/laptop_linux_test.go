@@ -24,9 +24,9 @@ func wantSeededFile(t *testing.T, path string, seed uint64) {
 func TestLaptopsRejoinAfterNetworkIsRenumbered(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 1, harness.Options{
-		Net:    true,
-		Args:   []string{"--listen", ":9001", "--plane", "off"},
-		Behind: map[int]harness.DialBarrier{2: harness.NAT, 3: harness.NAT},
+		Net:          true,
+		Args:         []string{"--listen", ":9001", "--plane", "off"},
+		DialBarriers: map[int]harness.DialBarrier{2: harness.NAT, 3: harness.NAT},
 	})
 	server := c.Peer(1)
 	running := c.AddWithFlags("--no-store")
@@ -77,12 +77,12 @@ func TestLaptopsRejoinAfterNetworkIsRenumbered(t *testing.T) {
 func TestNoStoreWaitsForAllPeersToBeUpdated(t *testing.T) {
 	harness.Parallel(t)
 	harness.EachRelease(t, func(t *testing.T, r *harness.Release) {
-		c := harness.Start(t, 2, harness.Options{From: r.Programs(t)})
+		c := harness.Start(t, 2, harness.Options{ProgramsDir: r.Programs(t)})
 		server, laptop := c.Peer(1), c.Peer(2)
 
 		updatePeer := func(p *harness.Peer, flags ...string) {
 			p.Terminate()
-			p.From = ""
+			p.ProgramsDir = ""
 			p.Up(flags...)
 		}
 
@@ -101,7 +101,7 @@ func TestNoStoreWaitsForAllPeersToBeUpdated(t *testing.T) {
 			laptop.WaitReady()
 			return
 		}
-		if code := laptop.WaitEnd(); code != 4 || laptop.CountInLog(message+": peer-1 runs an older dfs") == 0 {
+		if code := laptop.WaitExitCode(); code != 4 || laptop.CountInLog(message+": peer-1 runs an older dfs") == 0 {
 			t.Errorf("a start beside an older peer: exit code %d", code)
 		}
 		laptop.Restart() // the refused flag is not remembered

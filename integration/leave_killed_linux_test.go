@@ -50,7 +50,7 @@ func checkLeaveAfterKill(t *testing.T, leaverNumber int, removed bool) {
 		}
 		return nil
 	})
-	leaver.WaitEnd()
+	leaver.WaitExitCode()
 	if leftoverMounts := harness.Mounts(leaver.Mount); len(leftoverMounts) > 0 {
 		t.Errorf("still mounted: %v", leftoverMounts)
 	}

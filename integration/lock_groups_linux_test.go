@@ -73,7 +73,7 @@ func TestLocksOfOlderReleaseFormGroupsAfterReload(t *testing.T) {
 	i := slices.IndexFunc(harness.Releases, func(r *harness.Release) bool { return r.Version == "0.6.0" })
 	older := harness.Releases[i].Programs(t)
 	programs := installInTempDir(t, older)
-	c := harness.Start(t, 1, harness.Options{From: older, Args: longCutOffArgs, Copies: 1})
+	c := harness.Start(t, 1, harness.Options{ProgramsDir: older, Args: longCutOffArgs, Copies: 1})
 	server := c.Peer(1)
 	laptop := c.AddFrom(server.Token(), programs)
 	checkLossOfOneLockGroup(t, server, laptop, func() {

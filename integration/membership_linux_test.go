@@ -74,7 +74,7 @@ func TestMembershipChangesUnderLoadLoseNoFile(t *testing.T) {
 	}
 	// A peer that was removed while it was dead learns that on its return. It knows only one of the remaining peers.
 	dead.Up()
-	if code := dead.WaitEnd(); code != 4 {
+	if code := dead.WaitExitCode(); code != 4 {
 		t.Errorf("the removed peer ended with exit code %d", code)
 	}
 }
@@ -153,7 +153,7 @@ func TestPeerRefusesRemovedOrSwappedDataDirectory(t *testing.T) {
 	if err := os.RemoveAll(victim.Data); err != nil {
 		t.Log(err) // files that the peer creates meanwhile
 	}
-	if code := victim.WaitEnd(); code != 7 {
+	if code := victim.WaitExitCode(); code != 7 {
 		t.Errorf("it ended with exit code %d", code)
 	}
 	if victim.CountInLog("removed under") == 0 {

@@ -94,7 +94,10 @@ func TestPowerCutShortensOlderReleaseFilesWithEvent(t *testing.T) {
 func startPeersOnOneDisk(t *testing.T, programs string) (*harness.Cluster, *harness.LoopDisk) {
 	harness.NeedFUSE(t)
 	loopDisk := harness.NewLoopDisk(t, "ext4", 4<<30)
-	return harness.Start(t, 2, harness.Options{Data: filepath.Join(loopDisk.Dir, "peers"), From: programs}), loopDisk
+	return harness.Start(t, 2, harness.Options{
+		Data:        filepath.Join(loopDisk.Dir, "peers"),
+		ProgramsDir: programs,
+	}), loopDisk
 }
 
 // closeAndCut closes files, cuts the power, and starts this version. It reports whether a file is shorter then.
@@ -123,7 +126,7 @@ func closeAndCut(t *testing.T, c *harness.Cluster, loopDisk *harness.LoopDisk, c
 	c.KillAll()
 	loopDisk.Replug(t)
 	for _, p := range c.Peers() {
-		p.From = ""
+		p.ProgramsDir = ""
 	}
 	c.RestartAll()
 

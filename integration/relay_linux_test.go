@@ -23,7 +23,7 @@ type natCluster struct {
 }
 
 func startNATCluster(t *testing.T, n int, behind map[int]harness.DialBarrier) *natCluster {
-	c := harness.Start(t, n, harness.Options{Net: true, Copies: 3, Behind: behind})
+	c := harness.Start(t, n, harness.Options{Net: true, Copies: 3, DialBarriers: behind})
 	return &natCluster{Cluster: c, t: t, behind: behind}
 }
 

@@ -36,7 +36,7 @@ func wantReloadRefused(t *testing.T, p *harness.Peer, code int, cause string) {
 func TestReloadAppliesNewProgramsAndSettings(t *testing.T) {
 	harness.Parallel(t)
 	programs := installInTempDir(t, harness.Program(""))
-	p := harness.Start(t, 1, harness.Options{From: programs, Args: longCutOffArgs}).Peer(1)
+	p := harness.Start(t, 1, harness.Options{ProgramsDir: programs, Args: longCutOffArgs}).Peer(1)
 	py := startPython(t, p.Mount)
 	daemonPID := p.Daemon()
 	sidecarPID := 0
@@ -156,7 +156,7 @@ f, log = rw("f"), rw("log", os.O_APPEND)
 fcntl.flock(f, fcntl.LOCK_EX); os.write(f, b"...."); m = mmap.mmap(f, 4)`)
 
 	for i, programs := range []string{harness.Program(""), release.Programs(t), harness.Program("")} {
-		installPrograms(t, programs, p.From)
+		installPrograms(t, programs, p.ProgramsDir)
 		py.Must(t, fmt.Sprintf(`os.write(log, b"%d"); m[%[1]d] = ord("x"); m.flush()`, i))
 		p.Reload()
 	}
@@ -180,11 +180,11 @@ func TestReloadAcrossReleasesKeepsMountOrIsRefused(t *testing.T) {
 	harness.Parallel(t)
 	harness.EachRelease(t, func(t *testing.T, release *harness.Release) {
 		programs := installInTempDir(t, release.Programs(t))
-		c := harness.Start(t, 2, harness.Options{From: release.Programs(t)})
+		c := harness.Start(t, 2, harness.Options{ProgramsDir: release.Programs(t)})
 		p := c.Peer(2)
 
 		p.Terminate()
-		p.From = programs
+		p.ProgramsDir = programs
 		p.Up(longCutOffArgs...)
 		p.WaitReady()
 		if release.Level >= level.Homes {
@@ -206,7 +206,7 @@ func TestReloadAcrossReleasesKeepsMountOrIsRefused(t *testing.T) {
 		py.Must(t, `os.write(f, b"x"); os.fsync(f)`)
 
 		installPrograms(t, release.Programs(t), programs)
-		p.From = ""
+		p.ProgramsDir = ""
 		wantReloadRefused(t, p, 4, "too old")
 		p.Crash()
 		p.WaitReady()
@@ -240,7 +240,7 @@ func TestLaptopSeesNoErrorWhileOnlyServerRestarts(t *testing.T) {
 func TestStopUnmountsBeforeAReloadedProgramHandlesSignals(t *testing.T) {
 	harness.Parallel(t)
 	programs := installInTempDir(t, harness.Program(""))
-	p := harness.Start(t, 1, harness.Options{From: programs, Args: longCutOffArgs}).Peer(1)
+	p := harness.Start(t, 1, harness.Options{ProgramsDir: programs, Args: longCutOffArgs}).Peer(1)
 	const slowStart = `#!/bin/sh
 [ "$1" = up ] || exec "$0.real" "$@"
 : >"$0.started"; exec sleep 600`
@@ -248,7 +248,7 @@ func TestStopUnmountsBeforeAReloadedProgramHandlesSignals(t *testing.T) {
 		./dfsd reload --data "$1" &
 		until [ -e dfsd.started ]; do kill -0 $! || exit; sleep 0.05; done
 		./dfsd stop --data "$1" && ! wait $!`, slowStart, p.Data)
-	p.WaitEnd()
+	p.WaitExitCode()
 	if leftoverMounts := harness.Mounts(p.Mount); len(leftoverMounts) > 0 {
 		t.Errorf("still mounted: %v", leftoverMounts)
 	}

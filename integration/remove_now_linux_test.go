@@ -141,7 +141,7 @@ func TestRemoveNowWorksAmongOlderPeers(t *testing.T) {
 	release := harness.Releases[slices.IndexFunc(harness.Releases, func(r *harness.Release) bool {
 		return r.Version == "0.8.0"
 	})]
-	c := harness.Start(t, 3, harness.Options{From: release.Programs(t), Args: shortCutOffArgs})
+	c := harness.Start(t, 3, harness.Options{ProgramsDir: release.Programs(t), Args: shortCutOffArgs})
 	updated := c.AddFrom(c.Peer(1).Token(), "")
 	c.WaitHealthy()
 	stolen := c.Leader(t, c.Peer(1))

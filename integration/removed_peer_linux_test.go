@@ -55,7 +55,7 @@ func TestRemovedServerPutsDriveAsideAndJoinsAgain(t *testing.T) {
 	wantLeave(4, `"/apart"`, "--put-aside")
 	harness.Shell(t, server.Mount, "cmp before apart")
 	wantLeave(0, `"/apart"`, "--put-aside", "--yes")
-	server.WaitEnd()
+	server.WaitExitCode()
 	wantLeave(3, "has no drive", "--put-aside", "--yes")
 
 	server.Join(desktop.Token())
@@ -63,7 +63,7 @@ func TestRemovedServerPutsDriveAsideAndJoinsAgain(t *testing.T) {
 		harness.Program("dfsd"), server.Data, server.Path("before"))
 	wantLeave(0, "--put-aside") // and not rm -r, which would take the old drive along
 	server.MarkRemoved()
-	server.WaitEnd()
+	server.WaitExitCode()
 
 	// Each drive has a lock of its own.
 	harness.Shell(t, t.TempDir(), `set -e; umask 077; head -c 32 /dev/urandom >key

@@ -74,9 +74,9 @@ func TestRestoreUndoesSavesOfOlderPeer(t *testing.T) {
 	harness.Parallel(t)
 	harness.NeedFUSE(t)
 	i := slices.IndexFunc(harness.Releases, func(r *harness.Release) bool { return r.Version == "0.6.0" })
-	c := harness.Start(t, 2, harness.Options{From: harness.Releases[i].Programs(t)})
+	c := harness.Start(t, 2, harness.Options{ProgramsDir: harness.Releases[i].Programs(t)})
 	c.Peer(1).Terminate()
-	c.Peer(1).From = ""
+	c.Peer(1).ProgramsDir = ""
 	c.Peer(1).Restart()
 	c.WaitHealthy()
 	runRestoreCases(t, c)

@@ -48,7 +48,7 @@ func checkRemoteTerminal(t *testing.T, c *harness.Cluster) {
 		cmd := exec.Command(harness.Program("dfsctl"), "--data", p.Data, "run", "-i", "--", "wc", "-c")
 		cmd.Stdin = strings.NewReader(strings.Repeat("x", 3_000_000))
 		if out, err := cmd.CombinedOutput(); err != nil ||
-			strings.TrimSpace(harness.WithoutWaits(string(out))) != "3000000" {
+			strings.TrimSpace(harness.StripWaitNotices(string(out))) != "3000000" {
 			t.Fatalf("%v %s", err, out)
 		}
 		if lastEndedTask(p).Peer == p.Name() {

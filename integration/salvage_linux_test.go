@@ -516,7 +516,7 @@ func TestSalvagePrefersNewestEpoch(t *testing.T) {
 func TestSalvageReadsDataOfEveryRelease(t *testing.T) {
 	harness.Parallel(t)
 	harness.EachRelease(t, func(t *testing.T, release *harness.Release) {
-		c := harness.Start(t, 1, harness.Options{From: release.Programs(t)})
+		c := harness.Start(t, 1, harness.Options{ProgramsDir: release.Programs(t)})
 		p := c.Peer(1)
 		writeEveryFileKind(t, p)
 		fx := newSalvageFixture(t, c)

@@ -21,7 +21,10 @@ func TestStatusNamesShortenedFiles(t *testing.T) {
 	})
 	loopDisk := harness.NewLoopDisk(t, "ext4", 4<<30)
 	c := harness.Start(t, 2,
-		harness.Options{Data: filepath.Join(loopDisk.Dir, "peers"), From: harness.Releases[releaseIndex].Programs(t)})
+		harness.Options{
+			Data:        filepath.Join(loopDisk.Dir, "peers"),
+			ProgramsDir: harness.Releases[releaseIndex].Programs(t),
+		})
 	fx := clusterFixture{c, t}
 	p := c.Peer(1)
 
@@ -52,7 +55,7 @@ func TestStatusNamesShortenedFiles(t *testing.T) {
 
 	updatePeer := func(p *harness.Peer) {
 		p.Terminate()
-		p.From = harness.Program("")
+		p.ProgramsDir = harness.Program("")
 		p.Restart()
 		c.WaitHealthy()
 	}

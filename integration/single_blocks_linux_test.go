@@ -20,10 +20,10 @@ func TestSingleBlocksAreReadBesideOlderPeers(t *testing.T) {
 	harness.Parallel(t)
 	harness.NeedFUSE(t)
 	i := slices.IndexFunc(harness.Releases, func(r *harness.Release) bool { return r.Level == level.WayBack })
-	c := harness.Start(t, 3, harness.Options{From: harness.Releases[i].Programs(t)})
+	c := harness.Start(t, 3, harness.Options{ProgramsDir: harness.Releases[i].Programs(t)})
 	newer := c.Peer(2)
 	newer.Terminate()
-	newer.From = ""
+	newer.ProgramsDir = ""
 	newer.Restart()
 	c.WaitHealthy()
 

@@ -36,9 +36,9 @@ func TestSlowMachinesAndLinksCauseNoErrors(t *testing.T) {
 			onEachPeer(func(p *harness.Peer) func() { return p.Throttle(20) })},
 		{stutterCase, harness.Options{Env: oldKernelEnv},
 			onEachPeer(func(p *harness.Peer) func() { return p.Stutter(20, time.Second) })},
-		{"far and lossy", harness.Options{Net: true, Far: true},
+		{"far and lossy", harness.Options{Net: true, LossyLinks: true},
 			func(c *harness.Cluster) { c.SetDelayAndLoss(300*time.Millisecond, 0.02) }},
-		{"a round trip of 1.8 s", harness.Options{Net: true, Far: true},
+		{"a round trip of 1.8 s", harness.Options{Net: true, LossyLinks: true},
 			func(c *harness.Cluster) { c.SetDelayAndLoss(900*time.Millisecond, 0) }},
 	} {
 		t.Run(tc.name, func(t *testing.T) {

@@ -299,9 +299,9 @@ func TestWritersReportsFilesOpenOnOlderPeer(t *testing.T) {
 	harness.Parallel(t)
 	harness.NeedFUSE(t)
 	i := slices.IndexFunc(harness.Releases, func(r *harness.Release) bool { return r.Level == level.Homes })
-	c := harness.Start(t, 2, harness.Options{From: harness.Releases[i].Programs(t)})
+	c := harness.Start(t, 2, harness.Options{ProgramsDir: harness.Releases[i].Programs(t)})
 	c.Peer(1).Terminate()
-	c.Peer(1).From = ""
+	c.Peer(1).ProgramsDir = ""
 	c.Peer(1).Restart()
 	c.WaitHealthy()
 	checkWriters(t, c.Peer(1), c.Peer(2))

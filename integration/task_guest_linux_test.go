@@ -82,7 +82,7 @@ func TestTaskKeepsOrNamesFilesInItsHome(t *testing.T) {
 		{`HOME=$PWD/home; run --env HOME` + saveArgs + `; cat ~/results/table`, "saved\n"},
 	} {
 		got := site.output(t, `cd "$1"; `+site.runFunc+"\n"+tc.script, harness.Program("dfsctl"), site.parent)
-		if harness.WithoutWaits(got) != tc.want {
+		if harness.StripWaitNotices(got) != tc.want {
 			t.Errorf("%s\nprinted %q, want %q", tc.script, got, tc.want)
 		}
 	}

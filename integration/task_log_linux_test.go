@@ -78,7 +78,7 @@ func TestLogAndAfterBatchAreRefusedBesideOlderPeers(t *testing.T) {
 	older := harness.Releases[slices.IndexFunc(harness.Releases, func(r *harness.Release) bool {
 		return r.Version == "0.8.0"
 	})]
-	c := harness.Start(t, 1, harness.Options{From: older.Programs(t), Args: []string{"--weaker-sandbox"}})
+	c := harness.Start(t, 1, harness.Options{ProgramsDir: older.Programs(t), Args: []string{"--weaker-sandbox"}})
 	tasks := taskClient{t, c.AddFrom(c.Peer(1).Token(), "")}
 	for _, flags := range [][]string{
 		{"--log", tasks.peer.Path("log")}, {"--log", tasks.peer.Path("log"), "--confidential"},

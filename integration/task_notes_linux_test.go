@@ -113,7 +113,7 @@ func TestNotesAreLoggedAndLabelsRefusedBesideOlderPeers(t *testing.T) {
 	older := harness.Releases[slices.IndexFunc(harness.Releases, func(r *harness.Release) bool {
 		return r.Version == "0.9.0"
 	})]
-	c := harness.Start(t, 1, harness.Options{From: older.Programs(t), Args: []string{"--weaker-sandbox"}})
+	c := harness.Start(t, 1, harness.Options{ProgramsDir: older.Programs(t), Args: []string{"--weaker-sandbox"}})
 	tasks := taskClient{t, c.AddFrom(c.Peer(1).Token(), "")}
 
 	tasks.mustCtl("run", "--peer", tasks.peer.Name(), "--grace", "0", "--log", tasks.peer.Path("log"), "--",

@@ -106,7 +106,7 @@ func (p project) runAt(t *testing.T, site projectSite) string {
 
 	report.WriteString(site.output(t, `cd "$0" && find . \( -name __pycache__ -o -name scratch \) -prune -o \
 		-type f -printf '%m %p\n' -exec cksum {} + | sort`, dir))
-	text := sandboxNote.ReplaceAllString(harness.WithoutWaits(report.String()), "")
+	text := sandboxNote.ReplaceAllString(harness.StripWaitNotices(report.String()), "")
 	return strings.ReplaceAll(text, dir, "PROJECT")
 }
 

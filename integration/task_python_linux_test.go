@@ -63,7 +63,7 @@ func runForEffects(t *testing.T, dir string, command ...string) programEffects {
 
 	effects := programEffects{output: stdout.String(), code: cmd.ProcessState.ExitCode()}
 	effects.files = harness.Shell(t, dir, "{ grep -r '' || :; } | sort -s -t: -k1,1")
-	for line := range strings.Lines(harness.WithoutWaits(stderr.String())) {
+	for line := range strings.Lines(harness.StripWaitNotices(stderr.String())) {
 		// Before Python 3.12, the module traceback makes no suggestions.
 		effects.lastError, _, _ = strings.Cut(strings.TrimSpace(line), ". Did you mean")
 	}
@@ -170,7 +170,7 @@ func programsWithoutPython(t *testing.T) string {
 // Starlark replaces Python only while no member has python3. A member that is away still counts.
 func TestScriptsWaitForThePeerWithPython(t *testing.T) {
 	harness.Parallel(t)
-	c := harness.Start(t, 1, harness.Options{From: programsWithoutPython(t)})
+	c := harness.Start(t, 1, harness.Options{ProgramsDir: programsWithoutPython(t)})
 	server := c.Peer(1)
 	file := writeScript(t, "cafe.py", cafeScript)
 	const asStarlark = "note: cafe.py runs as Starlark, not with python3: no peer that may run it has python3 and a " +
@@ -210,7 +210,7 @@ func TestScriptsWaitForThePeerWithPython(t *testing.T) {
 // Beside a peer of 0.6.0, both versions run a script as that release does. Afterwards it is Python.
 func TestScriptsKeepOldLanguageUntilAllPeersUpdate(t *testing.T) {
 	harness.Parallel(t)
-	c := harness.Start(t, 1, harness.Options{From: harness.Releases[5].Programs(t)})
+	c := harness.Start(t, 1, harness.Options{ProgramsDir: harness.Releases[5].Programs(t)})
 	oldPeer := c.Peer(1)
 	updated := c.AddFrom(oldPeer.Token(), "")
 	c.WaitHealthy()
@@ -226,7 +226,7 @@ func TestScriptsKeepOldLanguageUntilAllPeersUpdate(t *testing.T) {
 
 	wantRun(t, updated, "4\n", "--runtime", "python3", file)
 	oldPeer.Terminate()
-	oldPeer.From = ""
+	oldPeer.ProgramsDir = ""
 	oldPeer.Restart()
 	for _, p := range c.Peers() {
 		waitUntil(t, "the new level begins", func() bool { return p.Status().Cluster.FormatLevel >= level.NoSurprises })

@@ -82,7 +82,7 @@ func TestTaskCPUsAreRefusedBesideOlderPeers(t *testing.T) {
 	older := harness.Releases[slices.IndexFunc(harness.Releases, func(r *harness.Release) bool {
 		return r.Version == "0.8.0"
 	})]
-	c := harness.Start(t, 1, harness.Options{From: older.Programs(t), Args: []string{"--weaker-sandbox"}})
+	c := harness.Start(t, 1, harness.Options{ProgramsDir: older.Programs(t), Args: []string{"--weaker-sandbox"}})
 	tasks := taskClient{t, c.AddFrom(c.Peer(1).Token(), "")}
 	if out, code := tasks.peer.Ctl("run", "--cpus", "1", "--", "true"); code == 0 ||
 		!strings.Contains(out, "level 24") {

@@ -30,7 +30,10 @@ func TestRetriedMergeWaitsForAllParts(t *testing.T) {
 
 func TestRetryBesideOlderPeersStartsNoTaskEarly(t *testing.T) {
 	i := slices.IndexFunc(harness.Releases, func(r *harness.Release) bool { return r.Level == level.WayBack })
-	c := harness.Start(t, 1, harness.Options{From: harness.Releases[i].Programs(t), Args: []string{"--weaker-sandbox"}})
+	c := harness.Start(t, 1, harness.Options{
+		ProgramsDir: harness.Releases[i].Programs(t),
+		Args:        []string{"--weaker-sandbox"},
+	})
 	tasks := taskClient{t, c.AddFrom(c.Peer(1).Token(), "")}
 	part := strings.Fields(tasks.mustCtl("run", "--detach", "--", "sh", "-c", `until test -e "$0"; do sleep 0.1; done`,
 		tasks.peer.Path("go")))[0]

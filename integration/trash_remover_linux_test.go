@@ -178,11 +178,11 @@ func TestTrashRecordsNoRemoverBesideOlderPeers(t *testing.T) {
 	r := harness.Releases[slices.IndexFunc(harness.Releases, func(r *harness.Release) bool {
 		return r.Level == level.Everyday
 	})]
-	c := harness.Start(t, 2, harness.Options{From: r.Programs(t)})
+	c := harness.Start(t, 2, harness.Options{ProgramsDir: r.Programs(t)})
 
 	updatePeer := func(p *harness.Peer) {
 		p.Terminate()
-		p.From = ""
+		p.ProgramsDir = ""
 		p.Restart()
 	}
 

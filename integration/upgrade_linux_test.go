@@ -25,7 +25,7 @@ func TestRollingUpgradeFailsNoCallOrTask(t *testing.T) {
 
 func checkRollingUpgrade(t *testing.T, release *harness.Release) {
 	harness.Parallel(t)
-	c := harness.Start(t, 3, harness.Options{From: release.Programs(t)})
+	c := harness.Start(t, 3, harness.Options{ProgramsDir: release.Programs(t)})
 	load := newWorkload(t)
 	// Snapshots and quotas came in the same release as the trash.
 	hasTrash := release.Level >= level.Safety
@@ -48,7 +48,7 @@ func checkRollingUpgrade(t *testing.T, release *harness.Release) {
 			if code, took := p.Terminate(); code != 0 {
 				t.Errorf("%s ended with exit code %d after %v", p.Name(), code, took)
 			}
-			p.From = ""
+			p.ProgramsDir = ""
 			p.Restart()
 		}, otherPeers(c, p)...)
 		if t.Failed() {
@@ -133,7 +133,7 @@ func startTaskLoad(t *testing.T, peers []*harness.Peer) (stop func() int) {
 func TestMixedVersionsJoinUntilFormatLevelRises(t *testing.T) {
 	harness.Parallel(t)
 	oldPrograms := harness.Releases[0].Programs(t)
-	c := harness.Start(t, 1, harness.Options{From: oldPrograms})
+	c := harness.Start(t, 1, harness.Options{ProgramsDir: oldPrograms})
 	join := func(sponsor *harness.Peer, programs string) *harness.Peer {
 		t.Helper()
 		p := c.AddFrom(sponsor.Token(), programs)
@@ -189,7 +189,7 @@ func TestMixedVersionsJoinUntilFormatLevelRises(t *testing.T) {
 
 	for _, p := range []*harness.Peer{third, first} {
 		p.Terminate()
-		p.From = ""
+		p.ProgramsDir = ""
 		p.Restart()
 	}
 	waitUntil(t, "the new format level begins", func() bool {
@@ -222,11 +222,11 @@ func TestMixedVersionsJoinUntilFormatLevelRises(t *testing.T) {
 	}
 
 	third.Terminate()
-	third.From = oldPrograms
+	third.ProgramsDir = oldPrograms
 	if out, code := third.Dfsd("up"); code == 0 || !strings.Contains(out, "written by a newer version") {
 		t.Errorf("a member that is set back to the first release: exit code %d, %s", code, out)
 	}
-	third.From = ""
+	third.ProgramsDir = ""
 	third.Restart()
 	c.WaitHealthy()
 
@@ -235,11 +235,11 @@ func TestMixedVersionsJoinUntilFormatLevelRises(t *testing.T) {
 	must(t, os.WriteFile(singlePeer.Path("f"), seededBytes(1, 100_000), 0o644))
 
 	singlePeer.Terminate()
-	singlePeer.From = oldPrograms
+	singlePeer.ProgramsDir = oldPrograms
 	if out, code := singlePeer.Dfsd("up"); code == 0 || !strings.Contains(out, "written by a newer version") {
 		t.Errorf("the first release on an encrypted directory: exit code %d, %s", code, out)
 	}
-	singlePeer.From = ""
+	singlePeer.ProgramsDir = ""
 	singlePeer.Restart()
 	if got, err := os.ReadFile(singlePeer.Path("f")); err != nil || string(got) != string(seededBytes(1, 100_000)) {
 		t.Errorf("after the first release was refused: %d bytes, %v", len(got), err)

@@ -140,14 +140,14 @@ func TestVoteWaitsForAllPeersToBeUpdated(t *testing.T) {
 		if r.Level >= level.Homes { // this release has the flag
 			return
 		}
-		c := harness.Start(t, 2, harness.Options{From: r.Programs(t)})
+		c := harness.Start(t, 2, harness.Options{ProgramsDir: r.Programs(t)})
 		updated := c.Peer(2)
 		updated.Terminate()
-		updated.From = ""
+		updated.ProgramsDir = ""
 		const message = "--vote works only after all peers are updated"
 
 		updated.Up("--vote", "spare")
-		if updated.WaitEnd() != 4 || updated.CountInLog(message) == 0 {
+		if updated.WaitExitCode() != 4 || updated.CountInLog(message) == 0 {
 			t.Error("a start beside an older peer is not refused")
 		}
 

@@ -30,7 +30,7 @@ func TestPowerCutLeavesTheOldFileOrTheNewOne(t *testing.T) {
 	machine := disktest.Attach(t, t.TempDir())
 	dir := filepath.Join(machine.Root(), "a", "b")
 	requireAtomic := func(file, before, after string, change func() error) {
-		machine.CutEverywhere(func() { must(t, change()) }, func(crashDir string, done bool) {
+		machine.CutPowerAtEachSync(func() { must(t, change()) }, func(crashDir string, done bool) {
 			if got := contentOrNone(filepath.Join(crashDir, "a", "b", file)); got != after && (done || got != before) {
 				t.Fatalf("%s is %q on its way from %q to %q; done: %v", file, got, before, after, done)
 			}
@@ -59,7 +59,7 @@ func TestNoRenameFollowsAFailedSync(t *testing.T) {
 	machine := disktest.Attach(t, t.TempDir())
 	must(t, disk.Replace(machine.Root(), "f", []byte("old")))
 
-	machine.Before(func(c disk.Syscall) error {
+	machine.AddHook(func(c disk.Syscall) error {
 		if c.Op == disk.OpSync {
 			return syscall.EIO
 		}

@@ -100,7 +100,7 @@ func runWithDiskFault(t *testing.T, failAt int64, errno error, permanent bool) i
 
 	callsMade := calls.Load()
 	armed.Store(false)
-	memory.Cut(nil)
+	memory.Crash(nil)
 	stores[fx.ids[0]] = openStore(faultyDisk, index)
 	for i, w := range writes {
 		if got := fx.readAll(t, w.pieces); !bytes.Equal(got, w.data) {

@@ -151,7 +151,7 @@ func TestRottenBlockStaysDetectableAfterCompaction(t *testing.T) {
 	filler := storetest.Extent(2, 20)
 	must(t, s.Put(ctx, extent, filler))
 	h := recordHeader{heldBlocks: 8}
-	d.Flip(segmentName(1), h.dataOffset()+3*512, 0)
+	d.FlipBit(segmentName(1), h.dataOffset()+3*512, 0)
 	must(t, s.Put(ctx, storetest.Extent(3, 1))) // goes to the next segment
 	must(t, s.Delete(ctx, blockstore.Span{Extent: filler.ID, Count: 20}))
 
@@ -236,7 +236,7 @@ func TestCompactionLeavesUnreadableSegment(t *testing.T) {
 	s := openStore(t, "", Options{Disk: d, KV: mem.New(), SegmentBytes: 8 << 10})
 	extent, filler := storetest.Extent(1, 4), storetest.Extent(2, 20)
 	must(t, s.Put(ctx, extent, filler))
-	d.Flip(segmentName(1), 80, 0) // the header of extent
+	d.FlipBit(segmentName(1), 80, 0) // the header of extent
 	must(t, s.Put(ctx, storetest.Extent(3, 1)))
 	must(t, s.Delete(ctx, blockstore.Span{Extent: filler.ID, Count: 20}))
 

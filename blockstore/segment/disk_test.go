@@ -42,7 +42,7 @@ func newFaultyDisk(seed uint64) *faultyDisk {
 
 // cutPower models a power cut and restores the power for a restarted machine.
 func (f *faultyDisk) cutPower() {
-	f.mem.Cut(f.rng)
+	f.mem.Crash(f.rng)
 	f.calls = 0
 	f.failAt = 0
 	f.powerOffAt = 0
@@ -51,7 +51,7 @@ func (f *faultyDisk) cutPower() {
 
 // killProcess ends the process only.
 func (f *faultyDisk) killProcess() {
-	f.mem.Cut(nil)
+	f.mem.Crash(nil)
 	f.calls = 0
 	f.failAt = 0
 	f.powerOffAt = 0

@@ -17,7 +17,7 @@ func TestOpenAndCompactionSurvivePowerCut(t *testing.T) {
 	must(t, s.Put(ctx, old))
 	must(t, s.Close())
 
-	machine.Unsync()
+	machine.RewriteUnsynced()
 	s = openStore(t, machine.Root(), Options{KV: mem.New(), SegmentBytes: 64 << 10})
 	machine.MustBeDurable()
 	for i := range uint64(2) {

@@ -139,7 +139,7 @@ func flipRandomBit(t *testing.T, rng *rand.Rand, d *disktest.Memory, entry *inde
 			break
 		}
 	}
-	d.Flip(segmentName(entry.segment), entry.offset+offset, uint(rng.IntN(8)))
+	d.FlipBit(segmentName(entry.segment), entry.offset+offset, uint(rng.IntN(8)))
 	return bad
 }
 
@@ -246,7 +246,7 @@ func TestMendFreesStuckSegment(t *testing.T) {
 	})
 	extent, filler := storetest.Extent(1, 4), storetest.Extent(2, 20)
 	must(t, s.Put(ctx, extent, filler))
-	d.Flip(segmentName(1), 80, 0) // the header of extent
+	d.FlipBit(segmentName(1), 80, 0) // the header of extent
 	must(t, s.Put(ctx, storetest.Extent(3, 1)))
 	must(t, s.Delete(ctx, blockstore.Span{Extent: filler.ID, Count: 20}))
 

@@ -148,7 +148,7 @@ func TestDamagedOrStaleRecordListIsIgnored(t *testing.T) {
 	listFile := listName(2)
 	segmentFile := segmentName(2)
 	for name, damage := range map[string]func(*testing.T, *disktest.Memory){
-		"rotten": func(_ *testing.T, d *disktest.Memory) { d.Flip(listFile, 20, 1) },
+		"rotten": func(_ *testing.T, d *disktest.Memory) { d.FlipBit(listFile, 20, 1) },
 		"empty":  func(t *testing.T, d *disktest.Memory) { setContent(t, d, listFile, nil) },
 		"misplaced": func(t *testing.T, d *disktest.Memory) {
 			setContent(t, d, listFile, contentOf(t, d, listName(1)))

@@ -59,7 +59,7 @@ func TestRestOfFailedWriteIsIgnored(t *testing.T) {
 		must(t, s.Sync(ctx))
 		must(t, getExtent(s, kept))
 
-		memDisk.Cut(nil)
+		memDisk.Crash(nil)
 		s = openStore(t, "", Options{Disk: d, KV: index})
 		if err := getExtent(s, kept); err != nil {
 			t.Fatalf("an extent whose delete had failed, after a restart: %v", err)
@@ -91,7 +91,7 @@ func TestInterruptedCompactionIsFinishedFirst(t *testing.T) {
 			}
 			if restart {
 				must(t, s.Sync(ctx))
-				memDisk.Cut(nil)
+				memDisk.Crash(nil)
 				index = index.CloneAt(0) // the index is lost; the stream contains the interruption
 				opts.KV = index
 				s = openStore(t, "", opts)
@@ -109,7 +109,7 @@ func TestInterruptedCompactionIsFinishedFirst(t *testing.T) {
 			}
 
 			must(t, s.Sync(ctx))
-			memDisk.Cut(nil)
+			memDisk.Crash(nil)
 			opts.KV = mem.New()
 			s = openStore(t, "", opts)
 			if err := getExtent(s, moved); fault.KindOf(err) != fault.NotExist {
@@ -131,7 +131,7 @@ func TestSyncCoversPreviousSegment(t *testing.T) {
 	must(t, s.Put(ctx, second))
 	must(t, s.Sync(ctx))
 
-	memDisk.Cut(rand.New(rand.NewPCG(1, 1)))
+	memDisk.Crash(rand.New(rand.NewPCG(1, 1)))
 	s = openStore(t, "", opts)
 	must(t, getExtent(s, first))
 	must(t, getExtent(s, second))
@@ -160,12 +160,12 @@ func TestNameOfNewSegmentIsSynced(t *testing.T) {
 		}
 
 		armed = false
-		memDisk.Cut(nil)
+		memDisk.Crash(nil)
 		s = openStore(t, "", opts)
 		must(t, s.Put(ctx, extent))
 		must(t, s.Sync(ctx))
 
-		memDisk.Cut(rand.New(rand.NewPCG(seed, 1)))
+		memDisk.Crash(rand.New(rand.NewPCG(seed, 1)))
 		s = openStore(t, "", opts)
 		must(t, getExtent(s, extent))
 	}
@@ -195,7 +195,7 @@ func TestOpeningSkipsUnreadablePage(t *testing.T) {
 				t.Fatalf("%d segments", s.active.number)
 			}
 			must(t, s.Sync(ctx))
-			memDisk.Cut(nil)
+			memDisk.Crash(nil)
 
 			d.name = segmentName(segment)
 			d.from = offset
@@ -240,7 +240,7 @@ func TestOpeningSkipsUnreadablePage(t *testing.T) {
 			laterExtent := storetest.Extent(1000, 3)
 			must(t, s.Put(ctx, laterExtent))
 			must(t, s.Sync(ctx))
-			memDisk.Cut(nil)
+			memDisk.Crash(nil)
 
 			d.name = ""
 			opts.KV = mem.New()
@@ -273,7 +273,7 @@ func TestOpeningNeedsReadableDisk(t *testing.T) {
 	extent := storetest.Extent(1, 4096)
 	must(t, s.Put(ctx, extent))
 	must(t, s.Sync(ctx))
-	memDisk.Cut(nil)
+	memDisk.Crash(nil)
 
 	d.name = segmentName(1)
 	d.to = 4 << 20
@@ -332,7 +332,7 @@ func TestDurableBlocksReturnsOnlySyncedBlocks(t *testing.T) {
 	checkDurability("after it failed")
 
 	failSyncs = false
-	memDisk.Cut(nil)
+	memDisk.Crash(nil)
 	s = openStore(t, "", opts)
 	if !isDurable(inFullSegment) || !isDurable(synced) {
 		t.Error("what was found at a start is on disk")
@@ -359,7 +359,7 @@ func TestTombstoneAffectsOnlyEarlierRecords(t *testing.T) {
 	reopenWithoutIndex := func() {
 		t.Helper()
 		must(t, s.Sync(ctx))
-		memDisk.Cut(nil)
+		memDisk.Crash(nil)
 		opts.KV = mem.New()
 		s = openStore(t, "", opts)
 	}
@@ -395,7 +395,7 @@ func TestRecordsComeBackWhenAReadErrorPasses(t *testing.T) {
 	d.name = segmentName(1)
 	d.to = pageSize
 	for round := range 2 {
-		memDisk.Cut(nil)
+		memDisk.Crash(nil)
 		if s = openStore(t, "", opts); getExtent(s, extent) == nil || (s.UnreadPages() > 0) != (round == 0) {
 			t.Fatalf("opening %d: %d unread pages, %v", round, s.UnreadPages(), getExtent(s, extent))
 		}
@@ -403,7 +403,7 @@ func TestRecordsComeBackWhenAReadErrorPasses(t *testing.T) {
 		must(t, err)
 	}
 
-	memDisk.Cut(nil)
+	memDisk.Crash(nil)
 	d.name = ""
 	must(t, getExtent(openStore(t, "", opts), extent))
 }

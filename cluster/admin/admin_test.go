@@ -160,7 +160,7 @@ func TestControlSocketWorksInLongDataPath(t *testing.T) {
 
 func TestWaitEndsOnConditionOrTimeout(t *testing.T) {
 	fake, _, c, _ := startServer(t, t.TempDir(), "off")
-	fake.Change(func(s *admin.Status) {
+	fake.ChangeStatus(func(s *admin.Status) {
 		s.Self.Ready = false
 		s.Self.Reason = "no leader"
 	})
@@ -171,7 +171,7 @@ func TestWaitEndsOnConditionOrTimeout(t *testing.T) {
 
 	done := make(chan error, 1)
 	go func() { done <- c.Wait(context.Background(), admin.WaitReady, "", time.Minute) }()
-	fake.Change(func(s *admin.Status) { s.Self.Ready = true })
+	fake.ChangeStatus(func(s *admin.Status) { s.Self.Ready = true })
 	if err := <-done; err != nil {
 		t.Error(err)
 	}
@@ -246,7 +246,7 @@ func httpGet(t *testing.T, url string, editRequest func(*http.Request)) (int, st
 func TestHTTPServesDashboardMetricsAndHealth(t *testing.T) {
 	fake, server, _, _ := startServer(t, t.TempDir(), "127.0.0.1:0")
 	base := "http://" + server.HTTP()
-	fake.Change(func(st *admin.Status) { st.Self.Name = "<script>" })
+	fake.ChangeStatus(func(st *admin.Status) { st.Self.Name = "<script>" })
 
 	code, page, header := httpGet(t, base+"/", nil)
 	if code != 200 || !strings.Contains(page, "amber-otter") || strings.Contains(page, "<script>") ||
@@ -264,7 +264,7 @@ func TestHTTPServesDashboardMetricsAndHealth(t *testing.T) {
 	if code, _, _ := httpGet(t, base+"/health", nil); code != 200 {
 		t.Errorf("health %d", code)
 	}
-	fake.Change(func(st *admin.Status) { st.Self.Ready = false })
+	fake.ChangeStatus(func(st *admin.Status) { st.Self.Ready = false })
 	if code, _, _ := httpGet(t, base+"/health", nil); code != 503 {
 		t.Errorf("health when not ready: %d", code)
 	}

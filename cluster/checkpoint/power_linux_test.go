@@ -16,7 +16,7 @@ func TestPowerCutLeavesAWholeCheckpoint(t *testing.T) {
 	}
 
 	writeCheckpoint(1)
-	model.CutEverywhere(func() { writeCheckpoint(2) }, func(crashDir string, done bool) {
+	model.CutPowerAtEachSync(func() { writeCheckpoint(2) }, func(crashDir string, done bool) {
 		if head, err := Verify(Path(filepath.Join(crashDir, "checkpoint")), nil); err != nil ||
 			(done && head.Index != 2) {
 			t.Fatalf("%+v, %v; done: %v", head, err, done)

@@ -44,7 +44,7 @@ func TestPutAsideCanBeFinishedAfterPowerCut(t *testing.T) {
 		}
 	}
 
-	disktest.Attach(t, data).CutEverywhere(func() { putAside(data) }, func(crashDir string, done bool) {
+	disktest.Attach(t, data).CutPowerAtEachSync(func() { putAside(data) }, func(crashDir string, done bool) {
 		if !done && (RefuseIfHalfAside(crashDir) != nil || countParts(crashDir) == len(oldParts)) {
 			putAside(crashDir)
 		}
@@ -58,7 +58,7 @@ func TestPutAsideCanBeFinishedAfterPowerCut(t *testing.T) {
 
 func TestDriveStaysWholeIfAPartCannotMove(t *testing.T) {
 	data := createOldDrive(t)
-	disktest.Attach(t, data).Before(func(c disk.Syscall) error {
+	disktest.Attach(t, data).AddHook(func(c disk.Syscall) error {
 		if c.Op == disk.OpRename && filepath.Base(c.Path) == "log" { // as for a mount point
 			return syscall.EBUSY
 		}

@@ -56,7 +56,7 @@ func TestLearnerCatchesUpBySnapshot(t *testing.T) {
 		c.setVoterCount(3)
 		c.replicas[2].stop()
 		c.replicas[2].machine = newListMachine()
-		c.replicas[2].disk.Cut(nil)
+		c.replicas[2].disk.Crash(nil)
 		if c.replicas[2].snapshotInstalls == 0 {
 			t.Fatal("no snapshot after the second gap")
 		}

@@ -203,7 +203,7 @@ func TestRolledBackReplicaIsDetectedAndReadmitted(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		victim.disk.Cut(nil)
+		victim.disk.Crash(nil)
 		c.restartWithoutLog(victim)
 		leader.mustPropose("goes on")
 		if ops := c.waitForAgreement(); !slices.Equal(ops, []string{"before", "after", "goes on"}) {

@@ -371,11 +371,11 @@ func (r *replica) tryStart() error {
 func (r *replica) kill(rng *rand.Rand) {
 	r.net.Isolate(r.id)
 	if rng != nil {
-		r.disk.Cut(rng)
+		r.disk.Crash(rng)
 	}
 	machine := r.machine.clone()
 	r.stop()
-	r.disk.Cut(nil)
+	r.disk.Crash(nil)
 	r.machine = machine
 	r.net.Heal()
 }

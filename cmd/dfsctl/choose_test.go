@@ -24,7 +24,7 @@ func startFakePeers(t *testing.T, clusters string) (group fakePeerGroup) {
 	t.Helper()
 	for i, letter := range []byte(clusters) {
 		p := startFakePeer(t)
-		p.fake.Change(func(s *admin.Status) { s.Cluster.Name = "via-" + string(rune('0'+i)) })
+		p.fake.ChangeStatus(func(s *admin.Status) { s.Cluster.Name = "via-" + string(rune('0'+i)) })
 		dir := filepath.Join(p.data, "identity")
 		member := fmt.Sprintf(`{"schema": 1, "id": %q}`, identity.ClusterID{letter})
 		if err := errors.Join(os.Mkdir(dir, 0o700),
@@ -64,9 +64,9 @@ func TestClusterCommandsPickOneOfSeveralLocalPeers(t *testing.T) {
 	group := startFakePeers(t, "aaa")
 	group.expectOutput(t, "via-0 is healthy", "status")
 	group.expectOutput(t, "healthy\n", "wait", "healthy")
-	group[0].fake.Change(func(s *admin.Status) { s.Self.Ready = false })
+	group[0].fake.ChangeStatus(func(s *admin.Status) { s.Self.Ready = false })
 	group.expectOutput(t, "via-1 is healthy", "status")
-	group[1].fake.Change(func(s *admin.Status) { s.Peers = []admin.PeerStatus{{ID: s.Self.ID, Role: "reader"}} })
+	group[1].fake.ChangeStatus(func(s *admin.Status) { s.Peers = []admin.PeerStatus{{ID: s.Self.ID, Role: "reader"}} })
 	group.expectOutput(t, "via-2 is healthy", "status")
 	group.expectOutput(t, "via-0 is healthy", "status", "--data", group[0].data)
 

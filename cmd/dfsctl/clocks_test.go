@@ -29,14 +29,14 @@ func TestStatusAndRestoreNameAWrongClock(t *testing.T) {
 		{"restore", p.mnt, "--at", "10 minutes ago", "--json"},
 		{"restore", filepath.Join(p.mnt, "removed")},
 	} {
-		p.fake.Change(func(s *admin.Status) { s.Cluster.ClockProblem = "" })
+		p.fake.ChangeStatus(func(s *admin.Status) { s.Cluster.ClockProblem = "" })
 		usualCode, out, stderr := p.runCtl(t, args...)
 		if strings.Contains(out+stderr, "changes get the time") {
 			t.Errorf("%q, with equal clocks: %s%s", args, out, stderr)
 		}
 
 		const problem = "the clock of desk is 2h0m0s behind that of server"
-		p.fake.Change(func(s *admin.Status) { s.Cluster.ClockProblem = problem })
+		p.fake.ChangeStatus(func(s *admin.Status) { s.Cluster.ClockProblem = problem })
 		code, out, stderr := p.runCtl(t, args...)
 		noteStream := stderr
 		if args[0] == "status" {

@@ -14,7 +14,8 @@ func TestScrubCommandsReportPeerState(t *testing.T) {
 	p := startFakePeer(t)
 	for verb, want := range map[string]string{"start": "running", "status": "idle", "pause": "paused"} {
 		code, out, stderr := p.runCtl(t, "scrub", verb, "--data", p.data)
-		if code != 0 || p.fake.Scrubbed() != verb || !strings.Contains(out, want) || !strings.Contains(out, "host-a") {
+		if code != 0 || p.fake.LastScrubVerb() != verb || !strings.Contains(out, want) ||
+			!strings.Contains(out, "host-a") {
 			t.Errorf("%s: %d %q %q", verb, code, out, stderr)
 		}
 
@@ -34,7 +35,7 @@ func TestRepairStatusCountsBadReplicas(t *testing.T) {
 		t.Errorf("%d %q %q", code, out, stderr)
 	}
 
-	p.fake.Change(func(s *admin.Status) {
+	p.fake.ChangeStatus(func(s *admin.Status) {
 		s.Repair.BadReplicas = 3
 		s.Repair.DamagedReplicas = 1
 	})

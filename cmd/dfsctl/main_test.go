@@ -77,7 +77,7 @@ func TestStatusReportsHealthFormatKeysAndSpace(t *testing.T) {
 		t.Errorf("%d %v %s", code, err, out)
 	}
 
-	p.fake.Change(func(s *admin.Status) {
+	p.fake.ChangeStatus(func(s *admin.Status) {
 		s.Cluster.Health = admin.Degraded
 		s.Cluster.Reason = "host-b is away"
 	})
@@ -87,7 +87,7 @@ func TestStatusReportsHealthFormatKeysAndSpace(t *testing.T) {
 		t.Errorf("degraded: %d %v %s %s", code, err, out, stderr)
 	}
 
-	p.fake.Change(func(s *admin.Status) {
+	p.fake.ChangeStatus(func(s *admin.Status) {
 		s.Cluster.Health = admin.Healthy
 		s.Cluster.Reason = ""
 		s.Cluster.FormatLevel = 1
@@ -98,7 +98,7 @@ func TestStatusReportsHealthFormatKeysAndSpace(t *testing.T) {
 		t.Errorf("held back: %d %q %q", code, out, stderr)
 	}
 
-	p.fake.Change(func(s *admin.Status) {
+	p.fake.ChangeStatus(func(s *admin.Status) {
 		s.Cluster.DataKey = 1
 		s.Peers = []admin.PeerStatus{
 			{Name: "a", PrivateKey: admin.KeyPlain},
@@ -112,7 +112,9 @@ func TestStatusReportsHealthFormatKeysAndSpace(t *testing.T) {
 		t.Errorf("private keys: %s", out)
 	}
 
-	p.fake.Change(func(s *admin.Status) { s.Space = &admin.SpaceStatus{UsedBytes: 2500, FreeBytes: 63_400_000_000} })
+	p.fake.ChangeStatus(func(s *admin.Status) {
+		s.Space = &admin.SpaceStatus{UsedBytes: 2500, FreeBytes: 63_400_000_000}
+	})
 	_, out, _ = p.runCtl(t, "status", "--data", p.data)
 	if !strings.Contains(out, "\nspace for files: 63.4 GB free, 2.5 kB used\n") {
 		t.Errorf("space: %s", out)

@@ -10,7 +10,7 @@ import (
 
 func TestPeerRemoveNeedsConfirmationForLivePeer(t *testing.T) {
 	p := startFakePeer(t)
-	p.fake.Change(func(s *admin.Status) {
+	p.fake.ChangeStatus(func(s *admin.Status) {
 		s.Peers = append(s.Peers, admin.PeerStatus{ID: strings.Repeat("b", 32), Name: "host-b", State: "dead"},
 			admin.PeerStatus{ID: strings.Repeat("c", 32), Name: "host-c", State: "alive"})
 	})

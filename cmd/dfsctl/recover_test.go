@@ -9,7 +9,7 @@ import (
 	"dfs/cluster/admin"
 )
 
-func TestClusterRecover(t *testing.T) {
+func TestClusterRecoverNeedsLostLeaderAndYes(t *testing.T) {
 	p := startFakePeer(t)
 	code, out, stderr := p.runCtl(t, "cluster", "recover", "--yes", "--data", p.data)
 	if code != 4 || !strings.Contains(stderr, "the cluster has a leader\nnext: dfsctl status\n") ||
@@ -17,7 +17,7 @@ func TestClusterRecover(t *testing.T) {
 		t.Errorf("%d %q %q", code, out, stderr)
 	}
 
-	p.fake.Change(func(s *admin.Status) { s.Cluster.Leader = "" })
+	p.fake.ChangeStatus(func(s *admin.Status) { s.Cluster.Leader = "" })
 	code, out, stderr = p.runCtl(t, "cluster", "recover", "--data", p.data)
 	if code != 0 || !strings.HasPrefix(out, "host-a knows the drive up to entry 7\n") ||
 		!strings.Contains(out, "not reached from here: host-b\n") ||

@@ -24,10 +24,10 @@ func TestStatusNamesMissingProtection(t *testing.T) {
 		}
 	}
 
-	p.fake.Change(func(s *admin.Status) { s.Cluster.Copies = 1 })
+	p.fake.ChangeStatus(func(s *admin.Status) { s.Cluster.Copies = 1 })
 	checkAdvice(true)
 
-	p.fake.Change(func(s *admin.Status) {
+	p.fake.ChangeStatus(func(s *admin.Status) {
 		s.Cluster.Copies = 2
 		s.Snapshots.Schedules = 1
 		s.Backups = []admin.BackupStatus{{Peer: "nas", State: admin.BackupFailed, Failures: 2}}

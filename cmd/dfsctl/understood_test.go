@@ -161,7 +161,7 @@ func TestNamesAreNeverPrintedRaw(t *testing.T) {
 	}
 
 	p := startFakePeer(t)
-	p.fake.Change(func(s *admin.Status) {
+	p.fake.ChangeStatus(func(s *admin.Status) {
 		s.Peers[0].Zone = name
 		s.Cluster.Note = "see \x1b[2J"
 	})

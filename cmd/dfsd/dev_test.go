@@ -190,7 +190,7 @@ func TestLeaveIsRefusedForSoleRelay(t *testing.T) {
 		{nil, false}, {[]string{"direct", "direct"}, false}, {[]string{"direct", "inbound"}, false},
 		{[]string{"inbound", "inbound"}, true}, {[]string{"inbound", "direct", "inbound"}, true},
 	} {
-		fake.Change(func(s *admin.Status) {
+		fake.ChangeStatus(func(s *admin.Status) {
 			s.Peers = s.Peers[:1]
 			for i, link := range c.links {
 				id := strings.Repeat(itoa(i+1), 32)

@@ -27,7 +27,7 @@ func TestDoctorNamesAWrongClock(t *testing.T) {
 	}()
 
 	for _, problem := range []string{"", "the clock of desk is 2h0m0s behind that of server"} {
-		peer.Change(func(s *admin.Status) { s.Cluster.ClockProblem = problem })
+		peer.ChangeStatus(func(s *admin.Status) { s.Cluster.ClockProblem = problem })
 		results := examineRunningPeer(t.Context(), data)
 		i := slices.IndexFunc(results, func(f doctorCheckResult) bool { return f.Name == "time" })
 		if i < 0 || results[i].OK != (problem == "") || results[i].Problem != problem {

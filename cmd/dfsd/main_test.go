@@ -112,7 +112,7 @@ func newFakeDaemon(ctx context.Context, cfg supervisor.DaemonConfig, log *slog.L
 	}
 
 	fake := admintest.New(cfg.Data, cfg.Mount)
-	fake.Change(func(s *admin.Status) {
+	fake.ChangeStatus(func(s *admin.Status) {
 		s.Self.Name = cfg.Name
 		if strings.HasSuffix(cfg.Listen, ":0") {
 			s.Self.Listen = "127.0.0.1:43210"

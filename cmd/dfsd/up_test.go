@@ -94,7 +94,7 @@ func TestFlagsOfAFailedStartAreForgotten(t *testing.T) {
 func TestUpAndDoctorAdviseRestartAfterUnmount(t *testing.T) {
 	data := t.TempDir()
 	fake := admintest.New(data, "/dfs")
-	fake.Change(func(s *admin.Status) {
+	fake.ChangeStatus(func(s *admin.Status) {
 		s.Self.Ready = false
 		s.Self.Unmounted = true
 	})
@@ -117,7 +117,7 @@ func TestUpAndDoctorAdviseRestartAfterUnmount(t *testing.T) {
 		t.Errorf("doctor: %+v", got)
 	}
 
-	fake.Change(func(s *admin.Status) {
+	fake.ChangeStatus(func(s *admin.Status) {
 		s.Self.Ready = true
 		s.Self.Unmounted = false
 	})

@@ -20,11 +20,11 @@ func TestDurableCoversSnapshotsAndTrash(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			drive := fstest.NewDrive(t, vfs.Options{})
 			tree := fstest.Paths(drive.FS)
-			f, err := tree.Open("photo", fstest.Fresh)
+			f, err := tree.Open("photo", fstest.CreateOrTruncate)
 			if err != nil {
 				t.Fatal(err)
 			}
-			_, err = f.WriteAt(fstest.Bytes(1, 100_000), 0)
+			_, err = f.WriteAt(fstest.SeededBytes(1, 100_000), 0)
 			err = errors.Join(err, f.Sync(), f.Close())
 			if err == nil && retainOp != nil {
 				_, err = drive.Meta.Apply(t.Context(), retainOp)

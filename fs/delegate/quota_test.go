@@ -52,7 +52,7 @@ func (m *mountFixture) quotaUsage() meta.Quota {
 func writeUntilError(tree fstest.Tree, prefix string, pieces, size int) (accepted int64, err error) {
 	piece := make([]byte, size)
 	for i := 0; accepted < 1<<30; i++ {
-		f, err := tree.Open(fmt.Sprint(prefix, i), fstest.Fresh)
+		f, err := tree.Open(fmt.Sprint(prefix, i), fstest.CreateOrTruncate)
 		if err != nil {
 			return accepted, err
 		}
@@ -174,7 +174,7 @@ func TestMovingAnUnflushedFileInChecksTheQuota(t *testing.T) {
 	mount.newDelegatedTree()
 	mount.setQuota(4096, meta.NoLimit)
 	root := fstest.Paths(mount.fs)
-	f, err := root.Open("outside", fstest.Fresh)
+	f, err := root.Open("outside", fstest.CreateOrTruncate)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -68,7 +68,7 @@ func withCopy(dst, src []byte, off, at, n int64) []byte {
 const largeSize = 300_000 // too large to be copied byte by byte
 
 func testCopyRanges(t *testing.T, fs Tree) {
-	data := Bytes(1, largeSize)
+	data := SeededBytes(1, largeSize)
 	writeFile(t, fs, "src", data)
 	src := openCopyable(t, fs, "src", ReadOnly)
 	defer src.Close()
@@ -81,9 +81,9 @@ func testCopyRanges(t *testing.T, fs Tree) {
 			{512, 1024, 131072 + 512}, {511, 511, 131072 + 514},
 		} {
 			what := fmt.Sprintf("%d bytes from %d to %d of %d", c[2], c[0], c[1], dstSize)
-			model := Bytes(2, dstSize)
+			model := SeededBytes(2, dstSize)
 			writeFile(t, fs, "dst", model)
-			dst := openCopyable(t, fs, "dst", Update)
+			dst := openCopyable(t, fs, "dst", ReadWrite)
 
 			n, err := copyAll(src, dst, c[0], c[1], c[2])
 			must(t, what, err)
@@ -101,40 +101,40 @@ func testCopyRanges(t *testing.T, fs Tree) {
 }
 
 func testCopyDirty(t *testing.T, fs Tree) {
-	data := Bytes(1, largeSize)
-	src, dst := openCopyable(t, fs, "src", Fresh), openCopyable(t, fs, "dst", Fresh)
+	data := SeededBytes(1, largeSize)
+	src, dst := openCopyable(t, fs, "src", CreateOrTruncate), openCopyable(t, fs, "dst", CreateOrTruncate)
 	_, err := src.WriteAt(data, 0)
 	must(t, "write", err)
-	_, err = dst.WriteAt(Bytes(2, 2*largeSize), 0)
+	_, err = dst.WriteAt(SeededBytes(2, 2*largeSize), 0)
 	must(t, "write", err)
 
 	n, err := copyAll(src, dst, 0, 1024, largeSize)
 	if n != largeSize || err != nil {
 		t.Fatalf("%d, %v", n, err)
 	}
-	want := withCopy(Bytes(2, 2*largeSize), data, 0, 1024, largeSize)
+	want := withCopy(SeededBytes(2, 2*largeSize), data, 0, 1024, largeSize)
 	requireBytes(t, "at once", readAll(t, dst), want)
 
-	_, err = src.WriteAt(Bytes(3, largeSize), 0)
+	_, err = src.WriteAt(SeededBytes(3, largeSize), 0)
 	must(t, "write", err)
 	must(t, "close", src.Close())
 	must(t, "close", dst.Close())
 	requireBytes(t, "the copy", readFile(t, fs, "dst"), want)
-	requireBytes(t, "the source", readFile(t, fs, "src"), Bytes(3, largeSize))
+	requireBytes(t, "the source", readFile(t, fs, "src"), SeededBytes(3, largeSize))
 }
 
 func testCopyDiverges(t *testing.T, fs Tree) {
-	data := Bytes(1, largeSize)
+	data := SeededBytes(1, largeSize)
 	writeFile(t, fs, "a", data)
 	for _, name := range []string{"b", "c"} {
-		src, dst := openCopyable(t, fs, "a", ReadOnly), openCopyable(t, fs, name, Fresh)
+		src, dst := openCopyable(t, fs, "a", ReadOnly), openCopyable(t, fs, name, CreateOrTruncate)
 		_, err := copyAll(src, dst, 0, 0, largeSize)
 		must(t, "copy", err)
 		must(t, "close", dst.Close())
 		must(t, "close", src.Close())
 	}
 
-	a, b := openCopyable(t, fs, "a", Update), openCopyable(t, fs, "b", Update)
+	a, b := openCopyable(t, fs, "a", ReadWrite), openCopyable(t, fs, "b", ReadWrite)
 	_, err := a.WriteAt([]byte("here"), 100_000)
 	must(t, "write", err)
 	must(t, "sync", a.Sync())
@@ -155,11 +155,11 @@ func testCopyDiverges(t *testing.T, fs Tree) {
 }
 
 func testCopyHoles(t *testing.T, fs Tree) {
-	src, dst := openCopyable(t, fs, "src", Fresh), openCopyable(t, fs, "dst", Fresh)
-	_, err := src.WriteAt(Bytes(1, 65536), 1<<20)
+	src, dst := openCopyable(t, fs, "src", CreateOrTruncate), openCopyable(t, fs, "dst", CreateOrTruncate)
+	_, err := src.WriteAt(SeededBytes(1, 65536), 1<<20)
 	must(t, "write", err)
 	must(t, "truncate", src.Truncate(4<<20))
-	_, err = dst.WriteAt(Bytes(2, 2<<20), 0)
+	_, err = dst.WriteAt(SeededBytes(2, 2<<20), 0)
 	must(t, "write", err)
 
 	n, err := copyAll(src, dst, 0, 0, 4<<20)
@@ -174,9 +174,9 @@ func testCopyHoles(t *testing.T, fs Tree) {
 }
 
 func testCopyWithin(t *testing.T, fs Tree) {
-	data := Bytes(1, 2*largeSize)
+	data := SeededBytes(1, 2*largeSize)
 	writeFile(t, fs, "f", data)
-	f := openCopyable(t, fs, "f", Update)
+	f := openCopyable(t, fs, "f", ReadWrite)
 
 	_, err := copyAll(f, f, 512, largeSize+212, 270_000)
 	must(t, "copy", err)
@@ -193,8 +193,8 @@ func testCopyWithin(t *testing.T, fs Tree) {
 }
 
 func testBadCopies(t *testing.T, fs Tree) {
-	writeFile(t, fs, "f", Bytes(1, 1000))
-	f, g := openCopyable(t, fs, "f", ReadOnly), openCopyable(t, fs, "g", Fresh)
+	writeFile(t, fs, "f", SeededBytes(1, 1000))
+	f, g := openCopyable(t, fs, "f", ReadOnly), openCopyable(t, fs, "g", CreateOrTruncate)
 	_, err := f.CopyTo(g, 0, 1<<62, 10)
 	requireKind(t, "beyond the largest file", err, fault.TooBig)
 	must(t, "close", f.Close())
@@ -207,7 +207,7 @@ func testModelCopies(t *testing.T, fs Tree) {
 	var f [files]CopyableFile
 	var model [files][]byte
 	for i := range f {
-		f[i] = openCopyable(t, fs, string(rune('a'+i)), Fresh)
+		f[i] = openCopyable(t, fs, string(rune('a'+i)), CreateOrTruncate)
 	}
 
 	history := ""
@@ -232,7 +232,7 @@ func testModelCopies(t *testing.T, fs Tree) {
 			_, err = copyAll(f[i], f[j], off, at, n)
 			model[j] = withCopy(model[j], model[i], off, at, n)
 		case action < 7:
-			data := Bytes(r.Uint64(), int(n))
+			data := SeededBytes(r.Uint64(), int(n))
 			model[i] = extendedTo(model[i], off+n)
 			copy(model[i][off:], data)
 			_, err = f[i].WriteAt(data, off)
@@ -247,7 +247,7 @@ func testModelCopies(t *testing.T, fs Tree) {
 			err = f[i].Truncate(off)
 		default:
 			must(t, "close", f[i].Close())
-			f[i] = openCopyable(t, fs, string(rune('a'+i)), Update)
+			f[i] = openCopyable(t, fs, string(rune('a'+i)), ReadWrite)
 		}
 
 		if err != nil {

@@ -76,14 +76,14 @@ func (d *Drive) Remount(s meta.Store, b vfs.BlockPool, c vfs.Coherence, opts vfs
 	return d.FS
 }
 
-// Bare returns a further file system on Meta and Blocks. Like that of a visit, it has no delegated directories and no
-// journal, so it queues no ops. By default it shares the session of FS, and therefore recalls nothing from it.
-func (d *Drive) Bare(opts vfs.Options) *vfs.FS {
-	return d.BareOn(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, opts)
+// NewPlainFS returns a further file system on Meta and Blocks. Like that of a visit, it has no delegated directories
+// and no journal, so it queues no ops. By default it shares the session of FS, and therefore recalls nothing from it.
+func (d *Drive) NewPlainFS(opts vfs.Options) *vfs.FS {
+	return d.NewPlainFSOn(d.Meta, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, opts)
 }
 
-// BareOn is like Bare, but runs on a test's stand-ins, which see every op.
-func (d *Drive) BareOn(s meta.Store, b vfs.BlockPool, c vfs.Coherence, opts vfs.Options) *vfs.FS {
+// NewPlainFSOn is like NewPlainFS, but runs on a test's stand-ins, which see every op.
+func (d *Drive) NewPlainFSOn(s meta.Store, b vfs.BlockPool, c vfs.Coherence, opts vfs.Options) *vfs.FS {
 	opts.Session = cmp.Or(opts.Session, d.Meta.Session())
 	if opts.Recall == nil {
 		opts.Recall = d.mounts.recall

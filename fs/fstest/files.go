@@ -29,8 +29,8 @@ var fileCases = []Case{
 	{"writing to a directory is refused", testWriteDir},
 }
 
-// Bytes returns n bytes that depend only on seed.
-func Bytes(seed uint64, n int) []byte {
+// SeededBytes returns n bytes that depend only on seed.
+func SeededBytes(seed uint64, n int) []byte {
 	b := make([]byte, n)
 	r := rand.NewChaCha8([32]byte{byte(seed), byte(seed >> 8), byte(seed >> 16)})
 	r.Read(b)
@@ -40,7 +40,7 @@ func Bytes(seed uint64, n int) []byte {
 // writeFile creates a file with the given content.
 func writeFile(t *testing.T, fs Tree, path string, data []byte) {
 	t.Helper()
-	f, err := fs.Open(path, Fresh)
+	f, err := fs.Open(path, CreateOrTruncate)
 	must(t, "open "+path, err)
 	if len(data) > 0 {
 		_, err = f.WriteAt(data, 0)
@@ -87,7 +87,7 @@ var boundarySizes = []int{0, 1, 511, 512, 513, 4095, 4096, 4097, 4<<20 - 1, 4 <<
 func testFileSizes(t *testing.T, fs Tree) {
 	for _, n := range boundarySizes {
 		name := fmt.Sprintf("f%d", n)
-		data := Bytes(uint64(n), n)
+		data := SeededBytes(uint64(n), n)
 		writeFile(t, fs, name, data)
 		requireBytes(t, name, readFile(t, fs, name), data)
 		st, err := fs.Stat(name)
@@ -103,12 +103,12 @@ func testOverwriteMiddle(t *testing.T, fs Tree) { checkOverwrite(t, fs, 1000) }
 
 func checkOverwrite(t *testing.T, fs Tree, off int) {
 	for _, n := range []int{1, 511, 512, 513, 5000} {
-		data := Bytes(1, 20000)
+		data := SeededBytes(1, 20000)
 		writeFile(t, fs, "f", data)
 
-		f, err := fs.Open("f", Update)
+		f, err := fs.Open("f", ReadWrite)
 		must(t, "open", err)
-		patch := Bytes(2, n)
+		patch := SeededBytes(2, n)
 		_, err = f.WriteAt(patch, int64(off))
 		must(t, "write", err)
 		must(t, "close", f.Close())
@@ -119,8 +119,8 @@ func checkOverwrite(t *testing.T, fs Tree, off int) {
 }
 
 func testSmallWrites(t *testing.T, fs Tree) {
-	data := Bytes(3, 10007)
-	f, err := fs.Open("f", Fresh)
+	data := SeededBytes(3, 10007)
+	f, err := fs.Open("f", CreateOrTruncate)
 	must(t, "open", err)
 	for off := 0; off < len(data); off += 101 {
 		_, err := f.WriteAt(data[off:min(off+101, len(data))], int64(off))
@@ -134,7 +134,7 @@ func testSmallWrites(t *testing.T, fs Tree) {
 }
 
 func testSparse(t *testing.T, fs Tree) {
-	f, err := fs.Open("f", Fresh)
+	f, err := fs.Open("f", CreateOrTruncate)
 	must(t, "open", err)
 	_, err = f.WriteAt([]byte("tail"), 10<<20)
 	must(t, "write", err)
@@ -153,14 +153,14 @@ func testSparse(t *testing.T, fs Tree) {
 func testRegrow(t *testing.T, fs Tree) {
 	for _, cutSize := range []int64{0, 1, 100, 511, 512, 513, 5000} {
 		for _, growBy := range []string{"truncate", "write"} {
-			data := Bytes(4, 10000)
+			data := SeededBytes(4, 10000)
 			writeFile(t, fs, "f", data)
 			must(t, "cut", fs.Truncate("f", cutSize))
 			clear(data[cutSize:])
 			if growBy == "truncate" {
 				must(t, "grow", fs.Truncate("f", 10000))
 			} else {
-				f, err := fs.Open("f", Update)
+				f, err := fs.Open("f", ReadWrite)
 				must(t, "open", err)
 				_, err = f.WriteAt([]byte("x"), 9999)
 				must(t, "write", err)
@@ -173,7 +173,7 @@ func testRegrow(t *testing.T, fs Tree) {
 }
 
 func testOpenTrunc(t *testing.T, fs Tree) {
-	writeFile(t, fs, "f", Bytes(5, 5000))
+	writeFile(t, fs, "f", SeededBytes(5, 5000))
 	writeFile(t, fs, "f", []byte("new"))
 	requireBytes(t, "f", readFile(t, fs, "f"), []byte("new"))
 	writeFile(t, fs, "f", nil)
@@ -181,15 +181,15 @@ func testOpenTrunc(t *testing.T, fs Tree) {
 }
 
 func testReadOwnWrites(t *testing.T, fs Tree) {
-	data := Bytes(6, 9000)
+	data := SeededBytes(6, 9000)
 	writeFile(t, fs, "f", data)
-	f, err := fs.Open("f", Update)
+	f, err := fs.Open("f", ReadWrite)
 	must(t, "open", err)
 	defer f.Close()
 
-	_, err = f.WriteAt(Bytes(7, 3000), 700)
+	_, err = f.WriteAt(SeededBytes(7, 3000), 700)
 	must(t, "write", err)
-	copy(data[700:], Bytes(7, 3000))
+	copy(data[700:], SeededBytes(7, 3000))
 	requireBytes(t, "before the flush", readAll(t, f), data)
 
 	_, err = f.WriteAt([]byte("end"), 12000)
@@ -209,10 +209,10 @@ func testReadOwnWrites(t *testing.T, fs Tree) {
 
 func testTwoHandles(t *testing.T, fs Tree) {
 	writeFile(t, fs, "f", []byte("aaaaaa"))
-	a, err := fs.Open("f", Update)
+	a, err := fs.Open("f", ReadWrite)
 	must(t, "open", err)
 	defer a.Close()
-	b, err := fs.Open("f", Update)
+	b, err := fs.Open("f", ReadWrite)
 	must(t, "open", err)
 	defer b.Close()
 
@@ -223,9 +223,9 @@ func testTwoHandles(t *testing.T, fs Tree) {
 
 func testAppend(t *testing.T, fs Tree) {
 	var data []byte
-	a, err := fs.Open("log", Log)
+	a, err := fs.Open("log", CreateOrAppend)
 	must(t, "open", err)
-	b, err := fs.Open("log", Log)
+	b, err := fs.Open("log", CreateOrAppend)
 	must(t, "open", err)
 
 	for i := range 40 {
@@ -246,7 +246,7 @@ func testAppend(t *testing.T, fs Tree) {
 		if i == 20 {
 			must(t, "close", a.Close())
 			requireBytes(t, "between", readFile(t, fs, "log"), data)
-			a, err = fs.Open("log", Log)
+			a, err = fs.Open("log", CreateOrAppend)
 			must(t, "open", err)
 		}
 	}
@@ -257,9 +257,9 @@ func testAppend(t *testing.T, fs Tree) {
 }
 
 func testUnlinkOpen(t *testing.T, fs Tree) {
-	data := Bytes(8, 3000)
+	data := SeededBytes(8, 3000)
 	writeFile(t, fs, "f", data)
-	f, err := fs.Open("f", Update)
+	f, err := fs.Open("f", ReadWrite)
 	must(t, "open", err)
 
 	must(t, "unlink", fs.Remove("f"))
@@ -284,7 +284,7 @@ func testUnlinkOpen(t *testing.T, fs Tree) {
 }
 
 func testAttrsOpen(t *testing.T, fs Tree) {
-	f, err := fs.Open("f", Fresh)
+	f, err := fs.Open("f", CreateOrTruncate)
 	must(t, "create", err)
 	_, err = f.WriteAt([]byte("data"), 0)
 	must(t, "write", err)
@@ -327,7 +327,7 @@ func testBeyondEnd(t *testing.T, fs Tree) {
 
 func testWriteDir(t *testing.T, fs Tree) {
 	must(t, "mkdir", fs.Mkdir("d"))
-	_, err := fs.Open("d", Update)
+	_, err := fs.Open("d", ReadWrite)
 	requireKind(t, "open for writing", err, fault.IsDir)
 	requireKind(t, "truncate", fs.Truncate("d", 0), fault.IsDir)
 }

@@ -54,10 +54,10 @@ type Flags struct{ Read, Write, Create, Excl, Trunc, Append bool }
 
 // Usual combinations of flags.
 var (
-	ReadOnly = Flags{Read: true}
-	Update   = Flags{Read: true, Write: true}
-	Fresh    = Flags{Read: true, Write: true, Create: true, Trunc: true}
-	Log      = Flags{Write: true, Create: true, Append: true}
+	ReadOnly         = Flags{Read: true}
+	ReadWrite        = Flags{Read: true, Write: true}
+	CreateOrTruncate = Flags{Read: true, Write: true, Create: true, Trunc: true}
+	CreateOrAppend   = Flags{Write: true, Create: true, Append: true}
 )
 
 // Stat contains the attributes that the tests compare.

@@ -26,7 +26,7 @@ func newRand(t *testing.T) *rand.Rand {
 func testModelFile(t *testing.T, fs Tree) {
 	r := newRand(t)
 	var model []byte
-	f, err := fs.Open("f", Fresh)
+	f, err := fs.Open("f", CreateOrTruncate)
 	must(t, "open", err)
 
 	history := ""
@@ -39,7 +39,7 @@ func testModelFile(t *testing.T, fs Tree) {
 				n = 1 + r.IntN(300_000)
 			}
 			step = fmt.Sprintf("write %d at %d", n, off)
-			data := Bytes(r.Uint64(), n)
+			data := SeededBytes(r.Uint64(), n)
 			if grow := off + n - len(model); grow > 0 {
 				model = append(model, make([]byte, grow)...)
 			}
@@ -61,7 +61,7 @@ func testModelFile(t *testing.T, fs Tree) {
 			step = "reopen"
 			err = f.Close()
 			if err == nil {
-				f, err = fs.Open("f", Update)
+				f, err = fs.Open("f", ReadWrite)
 			}
 		default:
 			off, n := randomOffset(r), 1+r.IntN(5000)

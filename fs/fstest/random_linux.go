@@ -347,7 +347,7 @@ func (m *modelFile) closeAll() (err error) {
 
 // writeRandom writes random bytes to the model and returns them.
 func (m *modelFile) writeRandom(seed uint64, off, size int) []byte {
-	p := Bytes(seed, size)
+	p := SeededBytes(seed, size)
 	if grow := off + size - len(m.data); grow > 0 {
 		m.data = append(m.data, make([]byte, grow)...)
 	}

@@ -233,7 +233,7 @@ func expandData(word string) []byte {
 		parts := seededBytes.FindSubmatch(m)
 		seed, _ := strconv.ParseUint(string(parts[1]), 10, 64)
 		n, _ := strconv.Atoi(string(parts[2]))
-		return Bytes(seed, n)
+		return SeededBytes(seed, n)
 	})
 }
 

@@ -88,17 +88,17 @@ var flushStates = []struct {
 }{
 	{"flushed", func(t *testing.T, fs Tree, data []byte) SparseFile {
 		writeFile(t, fs, "f", data)
-		return openSparse(t, fs, "f", Update)
+		return openSparse(t, fs, "f", ReadWrite)
 	}},
 	{"dirty", func(t *testing.T, fs Tree, data []byte) SparseFile {
-		f := openSparse(t, fs, "f", Fresh)
+		f := openSparse(t, fs, "f", CreateOrTruncate)
 		_, err := f.WriteAt(data, 0)
 		must(t, "write", err)
 		return f
 	}},
 	{"partly dirty", func(t *testing.T, fs Tree, data []byte) SparseFile {
 		writeFile(t, fs, "f", data)
-		f := openSparse(t, fs, "f", Update)
+		f := openSparse(t, fs, "f", ReadWrite)
 		for at := int64(300); at < int64(len(data)); at += 1700 {
 			p := data[at:min(at+600, int64(len(data)))]
 			for i := range p {
@@ -122,7 +122,7 @@ func forEachRange(
 		for i := first % stride; i < len(edgeRanges); i += stride {
 			byteRange := edgeRanges[i]
 			what := fmt.Sprintf("%s, %d bytes at %d", state.name, byteRange[1], byteRange[0])
-			data := Bytes(uint64(byteRange[0]*31+byteRange[1]), 20000)
+			data := SeededBytes(uint64(byteRange[0]*31+byteRange[1]), 20000)
 			f := state.make(t, fs, data)
 
 			before, err := f.Stat()
@@ -173,7 +173,7 @@ func testAllocate(t *testing.T, fs Tree) {
 }
 
 func testPunchBeyond(t *testing.T, fs Tree) {
-	f := openSparse(t, fs, "f", Fresh)
+	f := openSparse(t, fs, "f", CreateOrTruncate)
 	must(t, "an empty file", f.Fallocate(PunchKeep, 0, 1<<20))
 	must(t, "truncate", f.Truncate(777))
 	must(t, "across the end", f.Fallocate(PunchKeep, 512, 1<<30))
@@ -197,8 +197,8 @@ func requireBlocks(t *testing.T, what string, f File, want int64) {
 
 func testPunchBlocks(t *testing.T, fs Tree, grain int64) {
 	blocksPerGrain := grain / 512
-	f := openSparse(t, fs, "f", Fresh)
-	_, err := f.WriteAt(Bytes(1, int(64*grain)), 0)
+	f := openSparse(t, fs, "f", CreateOrTruncate)
+	_, err := f.WriteAt(SeededBytes(1, int(64*grain)), 0)
 	must(t, "write", err)
 	must(t, "sync", f.Sync())
 	requireBlocks(t, "written", f, 64*blocksPerGrain)
@@ -210,7 +210,7 @@ func testPunchBlocks(t *testing.T, fs Tree, grain int64) {
 	must(t, "punch", f.Fallocate(PunchKeep, 9*grain+1, 100))
 	requireBlocks(t, "punched in a hole", f, 48*blocksPerGrain)
 
-	_, err = f.WriteAt(Bytes(2, int(2*grain)), 9*grain)
+	_, err = f.WriteAt(SeededBytes(2, int(2*grain)), 9*grain)
 	must(t, "write", err)
 	must(t, "sync", f.Sync())
 	requireBlocks(t, "written in the hole", f, 50*blocksPerGrain)
@@ -225,10 +225,10 @@ func testPunchBlocks(t *testing.T, fs Tree, grain int64) {
 
 func testBlockCounts(t *testing.T, fs Tree, grain int64) {
 	blocksPerGrain := grain / 512
-	f := openSparse(t, fs, "f", Fresh)
+	f := openSparse(t, fs, "f", CreateOrTruncate)
 	write := func(off, n int64) {
 		t.Helper()
-		_, err := f.WriteAt(Bytes(uint64(off), int(n)), off)
+		_, err := f.WriteAt(SeededBytes(uint64(off), int(n)), off)
 		must(t, "write", err)
 	}
 
@@ -257,7 +257,7 @@ func testBlockCounts(t *testing.T, fs Tree, grain int64) {
 }
 
 func testSeek(t *testing.T, fs Tree, grain int64) {
-	f := openSparse(t, fs, "f", Fresh)
+	f := openSparse(t, fs, "f", CreateOrTruncate)
 	requireFind := func(off int64, hole bool, want int64) {
 		t.Helper()
 		got, err := f.Find(off, hole)
@@ -271,7 +271,7 @@ func testSeek(t *testing.T, fs Tree, grain int64) {
 
 	requireFind(0, false, -1)
 	requireFind(0, true, -1)
-	_, err := f.WriteAt(Bytes(1, int(4*grain)), 16*grain)
+	_, err := f.WriteAt(SeededBytes(1, int(4*grain)), 16*grain)
 	must(t, "write", err)
 	requireFind(0, true, 0)
 	requireFind(0, false, 16*grain)
@@ -300,11 +300,11 @@ func testSeek(t *testing.T, fs Tree, grain int64) {
 
 func testTebibyte(t *testing.T, fs Tree, grain int64) {
 	const size = int64(1) << 40
-	f := openSparse(t, fs, "f", Fresh)
+	f := openSparse(t, fs, "f", CreateOrTruncate)
 	must(t, "truncate", f.Truncate(size))
 	requireBlocks(t, "empty", f, 0)
 
-	_, err := f.WriteAt(Bytes(1, int(grain)), size/2)
+	_, err := f.WriteAt(SeededBytes(1, int(grain)), size/2)
 	must(t, "write", err)
 	must(t, "sync", f.Sync())
 	requireBlocks(t, "with a block in it", f, grain/512)
@@ -329,11 +329,11 @@ func testTebibyte(t *testing.T, fs Tree, grain int64) {
 }
 
 func testFallocateUpdatesMtime(t *testing.T, fs Tree) {
-	writeFile(t, fs, "f", Bytes(1, 10000))
+	writeFile(t, fs, "f", SeededBytes(1, 10000))
 	for _, mode := range []AllocMode{PunchKeep, Zero, ZeroKeep, Allocate, AllocateKeep} {
 		for _, byteRange := range [][2]int64{{0, 4096}, {0, 4096}, {100, 50}, {9000, 5000}} {
 			must(t, "utimes", fs.Chtimes("f", 1e9))
-			f := openSparse(t, fs, "f", Update)
+			f := openSparse(t, fs, "f", ReadWrite)
 			must(t, "fallocate", f.Fallocate(mode, byteRange[0], byteRange[1]))
 			must(t, "close", f.Close())
 			st, err := fs.Stat("f")
@@ -346,7 +346,7 @@ func testFallocateUpdatesMtime(t *testing.T, fs Tree) {
 }
 
 func testBadRanges(t *testing.T, fs Tree) {
-	f := openSparse(t, fs, "f", Fresh)
+	f := openSparse(t, fs, "f", CreateOrTruncate)
 	for _, mode := range []AllocMode{PunchKeep, Zero, ZeroKeep, Allocate, AllocateKeep} {
 		requireKind(t, "an empty range", f.Fallocate(mode, 0, 0), fault.Invalid)
 		requireKind(t, "before the start", f.Fallocate(mode, -1, 10), fault.Invalid)
@@ -357,7 +357,7 @@ func testBadRanges(t *testing.T, fs Tree) {
 }
 
 func testAllocateFree(t *testing.T, fs Tree) {
-	f := openSparse(t, fs, "f", Fresh)
+	f := openSparse(t, fs, "f", CreateOrTruncate)
 	must(t, "allocate", f.Fallocate(Allocate, 0, 10<<20))
 	must(t, "allocate", f.Fallocate(AllocateKeep, 5<<20, 10<<20))
 	must(t, "zero", f.Fallocate(Zero, 5<<20, 10<<20))
@@ -369,7 +369,7 @@ func testAllocateFree(t *testing.T, fs Tree) {
 func testModelSparse(t *testing.T, fs Tree) {
 	r := newRand(t)
 	var model []byte
-	f := openSparse(t, fs, "f", Fresh)
+	f := openSparse(t, fs, "f", CreateOrTruncate)
 
 	history := ""
 	for range *stepsFlag {
@@ -382,7 +382,7 @@ func testModelSparse(t *testing.T, fs Tree) {
 		action := r.IntN(12)
 		switch {
 		case action < 4:
-			data := Bytes(r.Uint64(), int(n))
+			data := SeededBytes(r.Uint64(), int(n))
 			model = extendedTo(model, off+n)
 			copy(model[off:], data)
 			_, err = f.WriteAt(data, off)
@@ -408,7 +408,7 @@ func testModelSparse(t *testing.T, fs Tree) {
 			err = f.Sync()
 		default:
 			must(t, "close", f.Close())
-			f = openSparse(t, fs, "f", Update)
+			f = openSparse(t, fs, "f", ReadWrite)
 		}
 
 		history += fmt.Sprintf("%d: %d at %d\n", action, n, off)

@@ -16,7 +16,7 @@ import (
 func TestFirstReadAfterAChangeUpdatesAtime(t *testing.T) {
 	bg := context.Background()
 	d := fstest.NewDrive(t, vfs.Options{})
-	other := d.Bare(vfs.Options{})
+	other := d.NewPlainFS(vfs.Options{})
 	_, opened, err := d.FS.Create(bg, vfs.Caller{}, meta.Root, "f", 0o644, vfs.OpenMode{Read: true, Write: true}, nil)
 	if err != nil {
 		t.Fatal(err)

@@ -13,7 +13,7 @@ import (
 func TestWriteAdvancesCtimeDespiteASlowClock(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	now := time.Now()
-	fs := d.Bare(vfs.Options{Now: func() time.Time { return now }})
+	fs := d.NewPlainFS(vfs.Options{Now: func() time.Time { return now }})
 	ino, h := createFile(t, fs, "f")
 	backdate := meta.SetAttr{Mask: meta.SetMtime, Mtime: 5, Time: meta.Time(now.Add(time.Second).UnixNano())}
 	before, err := fs.Setattr(bg, ino, backdate)

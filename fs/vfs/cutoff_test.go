@@ -103,7 +103,7 @@ func TestCutOffMountShowsCommittedStateOfDelegatedFile(t *testing.T) {
 	ino, h := createFile(t, d.FS, "f")
 	writeString(t, d.FS, h, 0, "kept here")
 	recalls := 0
-	other := d.Bare(vfs.Options{
+	other := d.NewPlainFS(vfs.Options{
 		Session: d.Meta.Session() + 1,
 		CutOff:  func() error { return cutOffErr },
 		Recall: func(context.Context, uint64, meta.Ino) error {

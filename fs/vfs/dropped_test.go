@@ -83,7 +83,7 @@ func TestDroppedBytesFailAnFsyncAfterARestart(t *testing.T) {
 			startFS := func() *vfs.FS {
 				j, _, err := journal.Open(dir, d.Meta.Session(), journal.Options{})
 				must(t, err)
-				return d.Bare(vfs.Options{Journal: j})
+				return d.NewPlainFS(vfs.Options{Journal: j})
 			}
 
 			fs := startFS()

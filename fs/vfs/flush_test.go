@@ -54,7 +54,7 @@ func TestFlushErrorIsReportedOncePerHandle(t *testing.T) {
 // nothing.
 func TestConflictingFlushKeepsBothWritersBytes(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	other := d.Bare(vfs.Options{})
+	other := d.NewPlainFS(vfs.Options{})
 	ino, h := createFile(t, d.FS, "f")
 	writeString(t, d.FS, h, 0, "aaaaaaaa")
 	must(t, d.FS.Flush(bg, h))
@@ -84,7 +84,7 @@ func TestAppendsOfTwoMountsStayWhole(t *testing.T) {
 	for _, n := range []int{1, 128} {
 		textA, textB := strings.Repeat("one ", n), strings.Repeat("two ", n)
 		d := fstest.NewDrive(t, vfs.Options{})
-		other := d.Bare(vfs.Options{})
+		other := d.NewPlainFS(vfs.Options{})
 		ino, h := createFile(t, d.FS, "log")
 		must(t, d.FS.Flush(bg, h))
 		d.FS.FlushAll(bg)
@@ -117,7 +117,7 @@ func TestAppendsOfTwoMountsStayWhole(t *testing.T) {
 func TestRecallFlushesANewFile(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	recalls := 0
-	other := d.Bare(vfs.Options{
+	other := d.NewPlainFS(vfs.Options{
 		Session: 99,
 		Recall: func(ctx context.Context, session uint64, ino meta.Ino) error {
 			recalls++
@@ -277,7 +277,7 @@ func TestRecallIsRetriedUntilAnswerOrTimeout(t *testing.T) {
 		}
 		return d.FS.AnswerRecall(ctx, ino)
 	}}
-	other := d.Bare(opts)
+	other := d.NewPlainFS(opts)
 
 	ino, h := createFile(t, d.FS, "f")
 	writeString(t, d.FS, h, 0, "bytes")
@@ -289,7 +289,7 @@ func TestRecallIsRetriedUntilAnswerOrTimeout(t *testing.T) {
 	ino, _ = createFile(t, d.FS, "g")
 	tries = -1 << 30
 	opts.RecallWait = time.Nanosecond
-	other = d.Bare(opts)
+	other = d.NewPlainFS(opts)
 	if attr, err := other.Getattr(bg, ino); !errors.Is(err, fault.CutOff) {
 		t.Fatalf("%+v, %v", attr, err)
 	}
@@ -297,7 +297,7 @@ func TestRecallIsRetriedUntilAnswerOrTimeout(t *testing.T) {
 	ctx, cancel := context.WithCancel(bg)
 	cancel()
 	opts.RecallWait = time.Hour
-	other = d.Bare(opts)
+	other = d.NewPlainFS(opts)
 	if attr, err := other.Getattr(ctx, ino); !errors.Is(err, fault.Timeout) {
 		t.Fatalf("%+v, %v", attr, err)
 	}

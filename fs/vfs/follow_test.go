@@ -16,7 +16,7 @@ import (
 func TestReaderOfGrowingFileSeesOnlyWrittenBytes(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	store := newGatedStore(d.Meta)
-	writer := d.BareOn(store, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{})
+	writer := d.NewPlainFSOn(store, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{})
 	text := make([]byte, 9<<20)
 	rand.NewChaCha8([32]byte{1}).Read(text)
 	ino, h := createFile(t, writer, "log")

@@ -69,7 +69,7 @@ func TestFsyncReadsTheMapOnlyForUnsyncedBytes(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	store := mapReadCounter{d.Meta, new(atomic.Int64)}
 	blocks := &downPeers{Blocks: d.Blocks}
-	fs := d.BareOn(store, blocks, coherencetest.SingleMount{Store: store}, vfs.Options{})
+	fs := d.NewPlainFSOn(store, blocks, coherencetest.SingleMount{Store: store}, vfs.Options{})
 	ino, h := createFile(t, fs, "f")
 	writeString(t, fs, h, 0, "bytes")
 	must(t, fs.Flush(bg, h))

@@ -80,7 +80,7 @@ func TestScatteredWritesAreGathered(t *testing.T) {
 // remains of which the map uses only some blocks.
 func TestConflictRewritesTheWholeGatheredExtent(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	other := d.Bare(vfs.Options{})
+	other := d.NewPlainFS(vfs.Options{})
 	ino, h := createFile(t, d.FS, "f")
 	_, err := d.FS.Write(bg, h, 0, make([]byte, 1<<20), false)
 	must(t, err)
@@ -193,7 +193,7 @@ func TestNearbyPartialBlocksShareOneRead(t *testing.T) {
 // If another mount has changed one of many partly written blocks, only that one is read again.
 func TestConflictRereadsOnlyTheChangedBlock(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	other := d.Bare(vfs.Options{})
+	other := d.NewPlainFS(vfs.Options{})
 	ino, h := createFile(t, d.FS, "f")
 	_, err := d.FS.Write(bg, h, 0, make([]byte, 1<<20), false)
 	must(t, err)

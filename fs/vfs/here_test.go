@@ -138,7 +138,7 @@ func (p *pinnedCoherence) Read(
 // was before both, and never zeros in place of the other mount's bytes.
 func TestAppendBehindUnacknowledgedOneShowsNoZeros(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
-	other := d.Bare(vfs.Options{})
+	other := d.NewPlainFS(vfs.Options{})
 	store := newGatedStore(d.Meta)
 	c := &pinnedCoherence{SingleMount: coherencetest.SingleMount{Store: d.Meta}}
 	fs := d.Remount(store, d.Blocks, c, vfs.Options{Proposer: store})

@@ -134,7 +134,7 @@ func TestWriteSucceedsIfAnotherTakesItsBufferRoom(t *testing.T) {
 	d := fstest.NewDrive(t, opts)
 	s := &releaseHookStore{gatedStore: newGatedStore(d.Meta)}
 	opts.Proposer = s
-	fs := d.BareOn(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, opts)
+	fs := d.NewPlainFSOn(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, opts)
 
 	part := strings.Repeat("x", 7<<10)
 	var handles []vfs.Handle

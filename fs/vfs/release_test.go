@@ -119,10 +119,10 @@ func newGatedMounts(t *testing.T, opts vfs.Options) (fs, other *vfs.FS, s *gated
 	d := fstest.NewDrive(t, opts)
 	s = newGatedStore(d.Meta)
 	c = &oldViewCoherence{SingleMount: coherencetest.SingleMount{Store: d.Meta}}
-	other = d.Bare(vfs.Options{})
+	other = d.NewPlainFS(vfs.Options{})
 	opts.CloneMin = 64 << 10
 	opts.Proposer = s
-	return d.BareOn(s, d.Blocks, c, opts), other, s, c
+	return d.NewPlainFSOn(s, d.Blocks, c, opts), other, s, c
 }
 
 // The kernel locks pages during a WRITE, and another mount's release may need the same pages. So neither a WRITE nor
@@ -345,7 +345,7 @@ func TestWriteDoesNotWaitForATruncationsRelease(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		d := fstest.NewDrive(t, vfs.Options{})
 		s := &lateTruncationStore{Local: d.Meta, releaseGate: make(chan struct{})}
-		fs := d.BareOn(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta},
+		fs := d.NewPlainFSOn(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta},
 			vfs.Options{Proposer: s, DirtyBytes: 1 << 20, FileBytes: 1 << 20})
 
 		ino, y := createFile(t, fs, "y")

@@ -228,7 +228,8 @@ func TestExtentsOfAnEndedSessionAreNotCommitted(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	s := &sessionEndingStore{Store: d.Meta, endedSession: d.Meta.Session(), nextSession: 4711}
 	b := &sessionRecorder{BlockPool: d.Blocks, sessionOf: map[blockstore.ID]uint64{}}
-	s.fs = d.BareOn(s, b, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Session: s.endedSession, Proposer: s})
+	s.fs = d.NewPlainFSOn(s, b, coherencetest.SingleMount{Store: d.Meta},
+		vfs.Options{Session: s.endedSession, Proposer: s})
 
 	ino, h := createFile(t, s.fs, "f")
 	writeString(t, s.fs, h, 0, "bytes")
@@ -255,7 +256,7 @@ func TestTruncationSurvivesTheEndOfASession(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		d := fstest.NewDrive(t, vfs.Options{})
 		s := &sessionEndingStore{Store: d.Meta, nextSession: 4711}
-		s.fs = d.BareOn(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Proposer: s})
+		s.fs = d.NewPlainFSOn(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Proposer: s})
 		runInBackground(t, s.fs)
 		synctest.Wait() // Run has begun
 

@@ -50,7 +50,8 @@ func runWithSiblings(t *testing.T, opts vfs.Options, test func(*testing.T, *sibl
 			return nil
 		}
 		opts.Session = f.Meta.Session() + 1
-		f.reader = f.BareOn(countedViews{f.Meta, &f.views}, f.Blocks, coherencetest.SingleMount{Store: f.Meta}, opts)
+		f.reader = f.NewPlainFSOn(countedViews{f.Meta, &f.views}, f.Blocks,
+			coherencetest.SingleMount{Store: f.Meta}, opts)
 		runInBackground(t, f.reader)
 		synctest.Wait()
 		test(t, f)

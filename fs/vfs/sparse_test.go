@@ -50,14 +50,14 @@ func TestCopyOfWholeBlocksTransfersNoBytes(t *testing.T) {
 	d := fstest.NewDrive(t, vfs.Options{})
 	tree := fstest.Paths(d.FS)
 	const size = 64<<20 + 1000
-	src, err := tree.Open("src", fstest.Fresh)
+	src, err := tree.Open("src", fstest.CreateOrTruncate)
 	must(t, err)
-	_, err = src.WriteAt(fstest.Bytes(1, size), 0)
+	_, err = src.WriteAt(fstest.SeededBytes(1, size), 0)
 	must(t, err)
 	must(t, src.Sync())
 
 	writes, reads := d.Blocks.Counts()
-	dst, err := tree.Open("dst", fstest.Fresh)
+	dst, err := tree.Open("dst", fstest.CreateOrTruncate)
 	must(t, err)
 	if n, err := src.(fstest.CopyableFile).CopyTo(dst, 0, 0, size); n != size || err != nil {
 		t.Fatal(n, err)
@@ -79,7 +79,7 @@ func TestFallocateAndCopyWaitForTheRelease(t *testing.T) {
 	fs, other, store, _ := newGatedMounts(t, vfs.Options{})
 	const size = 256 << 10
 	_, from := createFile(t, fs, "from")
-	writeString(t, fs, from, 0, string(fstest.Bytes(1, size)))
+	writeString(t, fs, from, 0, string(fstest.SeededBytes(1, size)))
 	must(t, fs.Flush(bg, from)) // and the delegation is given up
 	ino, to := createFile(t, fs, "to")
 	writeString(t, fs, to, 0, "x")

@@ -52,7 +52,8 @@ func TestSpooledWritesAreReplayedOnceAfterACrash(t *testing.T) {
 		store := &crashingStore{d.Meta, never}
 		mountLedger := ledger.New(memory, ledger.MountTerms{})
 		startDaemon := func() {
-			d.FS = d.BareOn(store, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{Ledger: mountLedger})
+			d.FS = d.NewPlainFSOn(store, d.Blocks, coherencetest.SingleMount{Store: d.Meta},
+				vfs.Options{Ledger: mountLedger})
 			must(t, d.FS.Resume(bg))
 		}
 

@@ -27,7 +27,7 @@ func TestRapidSavesAreNotEachFlushed(t *testing.T) {
 
 		for _, want := range []int{12, 24} {
 			for range 100 {
-				f, err := tree.Open("new/f", fstest.Fresh)
+				f, err := tree.Open("new/f", fstest.CreateOrTruncate)
 				must(t, err)
 				_, err = f.WriteAt([]byte("state"), 0)
 				must(t, err)
@@ -59,7 +59,7 @@ func TestTrashSpaceCountsAsRoomForAVersion(t *testing.T) {
 			must(t, err)
 
 			for range 2 {
-				f, err := fstest.Paths(d.FS).Open("photo", fstest.Fresh)
+				f, err := fstest.Paths(d.FS).Open("photo", fstest.CreateOrTruncate)
 				must(t, err)
 				_, err = f.WriteAt([]byte("end"), meta.FallbackMax)
 				must(t, err)

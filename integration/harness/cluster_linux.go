@@ -47,16 +47,16 @@ func healthyTimeout() time.Duration {
 
 // Options of a cluster. The zero value is valid.
 type Options struct {
-	Data   string              // parent of the data directories (DIR/1, ...); "": the test's directory
-	DataOf func(n int) string  // returns the data directory of peer n; nil: a directory in Data
-	Env    []string            // environment variables for the daemons, added to the test's
-	Args   []string            // flags for the first start of each peer, added to the harness's
-	Zones  []string            // of the first peers
-	Copies int                 // 0: auto
-	From   string              // directory of the programs that the peers run, see Peer.From
-	Net    bool                // gives each peer a network namespace, see Net
-	Far    bool                // with Net: packets can be delayed and lost, see Cluster.SetDelayAndLoss
-	Behind map[int]DialBarrier // with Net: what keeps others from dialling a peer
+	Data         string              // parent of the data directories (DIR/1, ...); "": the test's directory
+	DataOf       func(n int) string  // returns the data directory of peer n; nil: a directory in Data
+	Env          []string            // environment variables for the daemons, added to the test's
+	Args         []string            // flags for the first start of each peer, added to the harness's
+	Zones        []string            // of the first peers
+	Copies       int                 // 0: auto
+	ProgramsDir  string              // directory of the programs that the peers run, see Peer.ProgramsDir
+	Net          bool                // gives each peer a network namespace, see Net
+	LossyLinks   bool                // with Net: packets can be delayed and lost, see Cluster.SetDelayAndLoss
+	DialBarriers map[int]DialBarrier // with Net: what keeps others from dialling a peer
 
 	Delay map[int]time.Duration // with Net: of the cables of single peers, in each direction
 
@@ -76,7 +76,7 @@ type Cluster struct {
 type Peer struct {
 	Data, Mount, Log string
 	Admin            *admin.Client // client of its control socket
-	From             string        // directory of its programs from the next start on; "": those of this tree
+	ProgramsDir      string        // directory of its programs from the next start on; "": those of this tree
 
 	cluster    *Cluster
 	number     int
@@ -97,7 +97,7 @@ func Start(t testing.TB, n int, opts Options) *Cluster {
 	}
 	if opts.Net {
 		c.net = newNet(t)
-		c.net.lossyLinks = opts.Far
+		c.net.lossyLinks = opts.LossyLinks
 		c.net.delays = opts.Delay
 	}
 
@@ -137,10 +137,10 @@ func (c *Cluster) AddWithFlags(flags ...string) *Peer {
 // AddWith is Add with the given token. Without a token the peer creates the cluster.
 func (c *Cluster) AddWith(token string) *Peer {
 	c.t.Helper()
-	return c.AddFrom(token, c.opts.From)
+	return c.AddFrom(token, c.opts.ProgramsDir)
 }
 
-// AddFrom is AddWith with programs from another directory, see Peer.From.
+// AddFrom is AddWith with programs from another directory, see Peer.ProgramsDir.
 func (c *Cluster) AddFrom(token, dir string) *Peer {
 	c.t.Helper()
 	p := c.startPeer(token, dir)
@@ -154,24 +154,24 @@ func (c *Cluster) AddFrom(token, dir string) *Peer {
 // AddWithoutWaiting is AddWith without waiting. A new peer may need others before it serves.
 func (c *Cluster) AddWithoutWaiting(token string) *Peer {
 	c.t.Helper()
-	return c.startPeer(token, c.opts.From)
+	return c.startPeer(token, c.opts.ProgramsDir)
 }
 
 func (c *Cluster) startPeer(token, dir string) *Peer {
 	c.t.Helper()
 	n := len(c.peers) + 1
 	p := &Peer{
-		cluster: c,
-		number:  n,
-		Data:    c.dataOf(n),
-		Mount:   filepath.Join(c.dir, "mnt", strconv.Itoa(n)),
-		Log:     filepath.Join(c.dir, fmt.Sprintf("log.%d", n)),
-		From:    dir,
+		cluster:     c,
+		number:      n,
+		Data:        c.dataOf(n),
+		Mount:       filepath.Join(c.dir, "mnt", strconv.Itoa(n)),
+		Log:         filepath.Join(c.dir, fmt.Sprintf("log.%d", n)),
+		ProgramsDir: dir,
 	}
 	p.Admin = admin.NewClient(p.Data)
 
 	if c.net != nil {
-		p.listenAddr = c.net.addHost(c.opts.Behind[n])
+		p.listenAddr = c.net.addHost(c.opts.DialBarriers[n])
 	} else {
 		p.listenAddr = porttest.Reserve(c.t) // the port stays the peer's while it is down
 	}
@@ -240,8 +240,8 @@ func (p *Peer) start(token string, args ...string) {
 
 // program returns the path of a program that the peer runs.
 func (p *Peer) program(name string) string {
-	if p.From != "" {
-		return filepath.Join(p.From, name)
+	if p.ProgramsDir != "" {
+		return filepath.Join(p.ProgramsDir, name)
 	}
 	return Program(name)
 }

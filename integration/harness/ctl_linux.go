@@ -25,14 +25,14 @@ func (p *Peer) Ctl(args ...string) (string, int) {
 	p.cluster.t.Helper()
 	var out bytes.Buffer
 	code := p.ctl(&out, &out, args)
-	return WithoutWaits(out.String()), code
+	return StripWaitNotices(out.String()), code
 }
 
 var waitNotice = regexp.MustCompile(`(?m)^dfsctl: task \d+ waits:\r?\n(  .*\n)*`)
 
-// WithoutWaits returns the output of dfsctl run without its explanation why the task waits, which depends on how busy
-// the machine is.
-func WithoutWaits(output string) string { return waitNotice.ReplaceAllString(output, "") }
+// StripWaitNotices returns the output of dfsctl run without its explanation why the task waits, which depends on how
+// busy the machine is.
+func StripWaitNotices(output string) string { return waitNotice.ReplaceAllString(output, "") }
 
 // CtlJSON runs dfsctl --json, decodes its output into doc, and returns its exit code.
 func (p *Peer) CtlJSON(doc any, args ...string) int {

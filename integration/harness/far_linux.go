@@ -18,7 +18,7 @@ type linkConditions struct {
 }
 
 // SetDelayAndLoss delays every packet between two peers, in each direction, and drops a share of them. It needs
-// Options.Far.
+// Options.LossyLinks.
 func (c *Cluster) SetDelayAndLoss(delay time.Duration, loss float64) {
 	c.net.conditions.Store(&linkConditions{delay, loss})
 }

@@ -71,7 +71,7 @@ func (p *Peer) Leave() {
 		p.cluster.t.Fatalf("peer %d does not leave: %d %s", p.number, code, out)
 	}
 	p.removed = true
-	if code := p.WaitEnd(); code != 0 {
+	if code := p.WaitExitCode(); code != 0 {
 		p.cluster.t.Errorf("peer %d left and ended with exit code %d", p.number, code)
 	}
 }
@@ -79,8 +79,8 @@ func (p *Peer) Leave() {
 // MarkRemoved records that the peer is no longer a member.
 func (p *Peer) MarkRemoved() { p.removed = true }
 
-// WaitEnd waits until `dfsd up` has ended by itself, and returns its exit code.
-func (p *Peer) WaitEnd() int {
+// WaitExitCode waits until `dfsd up` has ended by itself, and returns its exit code.
+func (p *Peer) WaitExitCode() int {
 	p.cluster.t.Helper()
 	p.mu.Lock()
 	cmd, ended := p.cmd, p.ended

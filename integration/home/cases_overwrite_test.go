@@ -16,7 +16,7 @@ import (
 	"dfs/net/testenv"
 )
 
-// saveRepeatedly is cp onto a file that exists.
+// saveOver is cp onto a file that exists.
 func saveOver(m *Machine, path string, data []byte) {
 	m.home.Must(m.Use(func(d Mount) error {
 		return d.open(path, vfs.OpenMode{Write: true, Trunc: true}, func(f File) error { return f.WriteAt(data, 0) })

@@ -108,7 +108,7 @@ func (m *Machine) Backup() DiskImage {
 func (m *Machine) copyDisks(survivalShare float64) (dir string) {
 	dir, err := os.MkdirTemp(m.home.dir, "backup")
 	if err == nil {
-		err = m.disks.Copy(dir, disktest.SurvivalOdds{Share: survivalShare, Rand: m.rng})
+		err = m.disks.CopyCrashState(dir, disktest.SurvivalOdds{Share: survivalShare, Rand: m.rng})
 	}
 	if err != nil {
 		m.home.t.Error(err)
@@ -119,7 +119,7 @@ func (m *Machine) copyDisks(survivalShare float64) (dir string) {
 // Restore replaces the disks of a machine that is off. It uses the backup up.
 func (m *Machine) Restore(image DiskImage) {
 	m.home.Must(errors.Join(os.RemoveAll(m.dir), os.Rename(image.dir, m.dir)))
-	m.disks.Settle()
+	m.disks.MakeDurable()
 	if image.rebooted {
 		m.disks.Reboot()
 		m.boots.Add(1)

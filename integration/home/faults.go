@@ -36,7 +36,7 @@ func isSync(c disk.Syscall) bool { return c.Op == disk.OpSync || c.Op == disk.Op
 
 // OnRequest runs hook before the calls that need the device: syncs, and the reads and writes of blocks. It may wait.
 func (d Disk) OnRequest(hook disktest.Hook) (end func()) {
-	return d.machine.disks.Before(func(c disk.Syscall) error {
+	return d.machine.disks.AddHook(func(c disk.Syscall) error {
 		isBlockIO := (c.Op == disk.OpRead || c.Op == disk.OpWrite) && filepath.Ext(c.Path) == ".seg"
 		if !disktest.Within(c.Path, d.dir) || (!isSync(c) && !isBlockIO) ||
 			undelayedPaths.MatchString(strings.TrimPrefix(c.Path, d.dir)) {

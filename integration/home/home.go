@@ -56,7 +56,7 @@ func (h *Home) shutDown() {
 	h.Logf("the end")
 	var halting sync.WaitGroup
 	for _, m := range h.machines {
-		halting.Go(func() { m.halt(); m.disks.Settle() })
+		halting.Go(func() { m.halt(); m.disks.MakeDurable() })
 	}
 	halting.Wait()
 

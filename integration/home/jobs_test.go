@@ -101,7 +101,7 @@ func TestEachBackgroundJobHasAWorkload(t *testing.T) {
 			}
 		}
 		if len(work) > 0 {
-			h.Failf("these jobs work in no home; add them to chores: %v", work)
+			h.Failf("these jobs work in no home; add them to jobWorkloads: %v", work)
 		}
 	})
 }

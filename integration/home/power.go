@@ -42,7 +42,7 @@ func (h *Home) CutPower(machines ...*Machine) {
 func (m *Machine) BeforeCalls(fn func(disk.Syscall)) (stop func()) {
 	var mu sync.Mutex
 	var stopped bool
-	remove := m.disks.Before(func(c disk.Syscall) error {
+	remove := m.disks.AddHook(func(c disk.Syscall) error {
 		mu.Lock()
 		defer mu.Unlock()
 		if !stopped {

@@ -31,7 +31,7 @@ func TestBoundedBufferExampleWorksOnTwoPeers(t *testing.T) {
 		cmd.Env = append(os.Environ(), "DFS_DATA="+p.Data,
 			"PATH="+filepath.Dir(harness.Program("dfsctl"))+":"+os.Getenv("PATH"))
 		cmd.WaitDelay = time.Second
-		if out, err := cmd.CombinedOutput(); err != nil || harness.WithoutWaits(string(out)) != want {
+		if out, err := cmd.CombinedOutput(); err != nil || harness.StripWaitNotices(string(out)) != want {
 			t.Errorf("%s: %v: %q, want %q", script.file, err, out, want)
 		}
 	}

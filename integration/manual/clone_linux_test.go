@@ -155,7 +155,7 @@ func (c *repoClone) run(lines string) string {
 	if err != nil {
 		c.t.Fatalf("%s: %v\n%s", lines, err, out)
 	}
-	return harness.WithoutWaits(string(out))
+	return harness.StripWaitNotices(string(out))
 }
 
 // makeRun is `make run` with the programs of the tests.

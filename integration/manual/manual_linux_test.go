@@ -299,7 +299,7 @@ func runStep(t *testing.T, c *harness.Cluster, dir, page string, s step) {
 	cmd.WaitDelay = time.Second
 
 	out, err := cmd.CombinedOutput()
-	got := strings.ReplaceAll(harness.WithoutWaits(string(out)), peer.Mount, "~/dfs")
+	got := strings.ReplaceAll(harness.StripWaitNotices(string(out)), peer.Mount, "~/dfs")
 	if err != nil || !matchesOutput(s.want, got) {
 		t.Errorf("%s:%d: %s: %v\n%s\nwant\n%s", page, s.line, s.command, err, got, strings.Join(s.want, "\n"))
 	}

@@ -124,10 +124,10 @@ func (h *homeCluster) startMachines(programsDir string) {
 		flags = []string{"--inotify", "watched"}
 	}
 	h.cluster = harness.Start(h.t, 1, harness.Options{
-		Net:    true,
-		From:   programsDir,
-		Args:   flags,
-		DataOf: func(n int) string { return filepath.Join(h.machines[n-1].disk.Dir, "dfs") },
+		Net:         true,
+		ProgramsDir: programsDir,
+		Args:        flags,
+		DataOf:      func(n int) string { return filepath.Join(h.machines[n-1].disk.Dir, "dfs") },
 	})
 	server.Peer = h.cluster.Peer(1)
 	second.Peer = h.cluster.AddWithFlags(h.flags...)

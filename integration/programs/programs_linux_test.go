@@ -125,7 +125,7 @@ func needPrograms(t *testing.T) {
 	}
 }
 
-// peerPrograms returns the directory for harness.Options.From.
+// peerPrograms returns the directory for harness.Options.ProgramsDir.
 func peerPrograms(t *testing.T) string {
 	for _, r := range harness.Releases {
 		if r.Version == *releaseFlag {

@@ -149,7 +149,7 @@ func (p *Peer) Run(program string, args ...string) (string, int) {
 	if _, exited := errors.AsType[*exec.ExitError](err); err != nil && !exited {
 		p.t.Fatal(err)
 	}
-	return harness.WithoutWaits(string(out)), cmd.ProcessState.ExitCode()
+	return harness.StripWaitNotices(string(out)), cmd.ProcessState.ExitCode()
 }
 
 // Must runs dfsctl against the peer, and returns its output. The test ends if dfsctl fails.

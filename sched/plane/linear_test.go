@@ -236,7 +236,7 @@ func (c *raftCluster) injectFaults(ctx context.Context, rng *rand.Rand) {
 		case 2:
 			c.net.Isolate(r.id)
 			r.stop()
-			r.disk.Cut(rng)
+			r.disk.Crash(rng)
 			time.Sleep(duration)
 			c.net.Heal()
 			c.startReplica(r, false)

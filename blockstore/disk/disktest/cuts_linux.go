@@ -20,7 +20,7 @@ type Machine struct {
 // Attach follows the changes below root from now on. All earlier ones are durable.
 func Attach(t testing.TB, root string) Machine {
 	d := NewDriver(root)
-	t.Cleanup(d.Settle)
+	t.Cleanup(d.MakeDurable)
 	t.Cleanup(disk.Attach(d))
 	return Machine{d, t}
 }
@@ -30,7 +30,7 @@ func (m Machine) FilesAfterCut(odds SurvivalOdds) string {
 	dir, err := os.MkdirTemp("", "dfs-left-") // t.TempDir may be below the root
 	if err == nil {
 		m.t.Cleanup(func() { os.RemoveAll(dir) })
-		err = m.Copy(dir, odds)
+		err = m.CopyCrashState(dir, odds)
 	}
 	if err != nil {
 		m.t.Error(err)
@@ -42,15 +42,15 @@ func (m Machine) FilesAfterCut(odds SurvivalOdds) string {
 func (m Machine) CutPower(stop func()) {
 	crashDir := m.FilesAfterCut(SurvivalOdds{})
 	stop()
-	m.Settle()
+	m.MakeDurable()
 	m.Reboot()
-	if err := NewDriver(crashDir).Copy(m.root, SurvivalOdds{}); err != nil {
+	if err := NewDriver(crashDir).CopyCrashState(m.root, SurvivalOdds{}); err != nil {
 		m.t.Fatal(err)
 	}
 }
 
-// CutEverywhere calls check with several outcomes of a power cut before each sync of change, and after it is done.
-func (m Machine) CutEverywhere(change func(), check func(crashDir string, done bool)) {
+// CutPowerAtEachSync calls check with several outcomes of a power cut before each sync of change, and after it is done.
+func (m Machine) CutPowerAtEachSync(change func(), check func(crashDir string, done bool)) {
 	rng := testenv.PCG(m.t, 1, 1)
 	checkCuts := func(done bool) {
 		for i := range 11 {
@@ -58,7 +58,7 @@ func (m Machine) CutEverywhere(change func(), check func(crashDir string, done b
 		}
 	}
 
-	removeHook := m.Before(func(c disk.Syscall) error {
+	removeHook := m.AddHook(func(c disk.Syscall) error {
 		if c.Op == disk.OpSync || c.Op == disk.OpSyncDir {
 			checkCuts(false)
 		}
@@ -84,8 +84,8 @@ func (m Machine) MustBeDurable() {
 	}
 }
 
-// Unsync writes the files in the root anew, like a process that is killed before it syncs anything.
-func (m Machine) Unsync() {
+// RewriteUnsynced writes the files in the root anew, like a process that is killed before it syncs anything.
+func (m Machine) RewriteUnsynced() {
 	d := disk.Dir(m.root)
 	names, _ := d.Names()
 	for _, name := range slices.DeleteFunc(names, func(name string) bool { return name == "LOCK" }) {

@@ -115,7 +115,7 @@ func TestCutKeepsSyncedBytesAndMixesOthers(t *testing.T) {
 		_, err = m.Open("g", true)
 		must(t, err)
 
-		m.Cut(rand.New(rand.NewPCG(seed, 1)))
+		m.Crash(rand.New(rand.NewPCG(seed, 1)))
 		if err := f.Sync(); !errors.Is(err, os.ErrClosed) {
 			t.Fatalf("a file opened before the cut: %v", err)
 		}
@@ -148,7 +148,7 @@ func TestKillKeepsBytesButDoesNotSyncThem(t *testing.T) {
 	must(t, memory.Sync())
 	must(t, f.WriteAll(0, bytes.Repeat([]byte{7}, Sector)))
 
-	memory.Cut(nil)
+	memory.Crash(nil)
 	f, err = memory.Open("f", false)
 	must(t, err)
 	if readContent(t, f)[0] != 7 {
@@ -161,7 +161,7 @@ func TestKillKeepsBytesButDoesNotSyncThem(t *testing.T) {
 			visible: map[string]*inode{"f": memory.visible["f"]},
 			synced:  map[string]*inode{"f": memory.visible["f"]},
 		}
-		clone.Cut(rand.New(rand.NewPCG(seed, 1)))
+		clone.Crash(rand.New(rand.NewPCG(seed, 1)))
 		g, err := clone.Open("f", false)
 		must(t, err)
 		lost = lost || readContent(t, g)[0] == 0

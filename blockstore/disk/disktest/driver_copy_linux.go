@@ -34,8 +34,8 @@ func (o SurvivalOdds) prefix(n int) int {
 	return o.Rand.IntN(n + 1)
 }
 
-// Copy replaces the directory to by the files that a power cut would leave at this moment.
-func (d *Driver) Copy(to string, odds SurvivalOdds) error {
+// CopyCrashState replaces the directory to by the files that a power cut would leave at this moment.
+func (d *Driver) CopyCrashState(to string, odds SurvivalOdds) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	c := crashCopier{files: d.files, odds: odds, undoneEntries: map[entryKey]*os.File{}}

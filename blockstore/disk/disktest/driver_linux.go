@@ -16,13 +16,13 @@ import (
 )
 
 // Driver imitates the disks of one machine on real files. The files are the page cache. The driver remembers how to
-// undo each change until that change is synced, so Copy can show at any moment what a power cut would leave. Nothing
-// becomes durable by waiting. Changes that bypass package disk, such as those of badger, are durable at once.
+// undo each change until that change is synced, so CopyCrashState can show at any moment what a power cut would leave.
+// Nothing becomes durable by waiting. Changes that bypass package disk, such as those of badger, are durable at once.
 type Driver struct {
 	root  string
 	hooks atomic.Pointer[[]*Hook]
 
-	mu      sync.Mutex // held during each change, so that Copy sees it whole
+	mu      sync.Mutex // held during each change, so that CopyCrashState sees it whole
 	mountID disk.MountID
 	files   map[inodeID]*dirtyFile
 	names   []nameChange     // not synced, the oldest first
@@ -35,7 +35,7 @@ var _ disk.Interceptor = (*Driver)(nil)
 // that of the call. The bytes of a failed sync stay readable until a Refresh, but are never written out.
 type Hook func(disk.Syscall) error
 
-// NewDriver returns a driver for the files below root. It needs disk.Attach, and Settle at the end.
+// NewDriver returns a driver for the files below root. It needs disk.Attach, and MakeDurable at the end.
 func NewDriver(root string) *Driver {
 	d := &Driver{root: root, files: map[inodeID]*dirtyFile{}, free: map[string]int64{}}
 	d.hooks.Store(new([]*Hook))
@@ -60,8 +60,8 @@ func (d *Driver) Reboot() {
 	d.mountID = disk.MountID(rand.Text())
 }
 
-// Before adds a hook.
-func (d *Driver) Before(h Hook) (remove func()) {
+// AddHook adds a hook.
+func (d *Driver) AddHook(h Hook) (remove func()) {
 	edit := func(change func([]*Hook) []*Hook) {
 		d.mu.Lock()
 		defer d.mu.Unlock()
@@ -113,8 +113,8 @@ func (d *Driver) takeSpace(path string, bytes int64) error {
 // Within reports whether path is dir or is below it.
 func Within(path, dir string) bool { return path == dir || strings.HasPrefix(path, dir+"/") }
 
-// Settle makes all changes durable, and closes the files that the driver has kept open.
-func (d *Driver) Settle() {
+// MakeDurable makes all changes durable, and closes the files that the driver has kept open.
+func (d *Driver) MakeDurable() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, f := range d.files {

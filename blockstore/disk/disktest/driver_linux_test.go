@@ -37,7 +37,7 @@ func describeFiles(dir string) (text string) {
 
 func TestDriverProducesEveryOutcomeOfACut(t *testing.T) {
 	failSync := func(m Machine, f disk.File) {
-		defer m.Before(func(disk.Syscall) error { return syscall.EIO })()
+		defer m.AddHook(func(disk.Syscall) error { return syscall.EIO })()
 		f.Sync()
 	}
 
@@ -82,7 +82,7 @@ func TestDriverProducesEveryOutcomeOfACut(t *testing.T) {
 		seen := map[string]bool{}
 		odds := SurvivalOdds{0.5, testenv.PCG(t, 1, 1)}
 		for range 150 {
-			err = errors.Join(err, m.Copy(crashDir, odds))
+			err = errors.Join(err, m.CopyCrashState(crashDir, odds))
 			seen[describeFiles(crashDir)] = true
 		}
 		if got := fmt.Sprint(slices.Sorted(maps.Keys(seen))); got != want || errors.Join(err, f.Close()) != nil {

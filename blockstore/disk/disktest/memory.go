@@ -39,10 +39,10 @@ type inode struct {
 	dirty  map[int]bool
 }
 
-// Cut ends the process that uses the disk: open files are dead and the lock is free. With a nil rng the process was
+// Crash ends the process that uses the disk: open files are dead and the lock is free. With a nil rng the process was
 // killed, and the system keeps all it was given. Otherwise the machine lost its power: every dirty sector, size and
 // name is as it was synced or newer, as rng draws.
-func (m *Memory) Cut(rng *rand.Rand) {
+func (m *Memory) Crash(rng *rand.Rand) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.generation++
@@ -90,8 +90,8 @@ func (i *inode) afterPowerLoss(rng *rand.Rand) *inode {
 	return &inode{cached: data, disk: slices.Clone(data), dirty: map[int]bool{}}
 }
 
-// Flip inverts one bit of a file, on the disk too, to model rot.
-func (m *Memory) Flip(name string, off int64, bit uint) {
+// FlipBit inverts one bit of a file, on the disk too, to model rot.
+func (m *Memory) FlipBit(name string, off int64, bit uint) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	i := m.visible[name]

@@ -19,7 +19,7 @@ func machineWithPlainStore(t *testing.T) disktest.Machine {
 
 func TestEncryptedCopyIsNotUsedAfterAFailedSync(t *testing.T) {
 	m := machineWithPlainStore(t)
-	m.Before(func(c disk.Syscall) error {
+	m.AddHook(func(c disk.Syscall) error {
 		if c.Op == disk.OpSyncDir && filepath.Ext(c.Path) == ".new" {
 			return syscall.EIO
 		}
@@ -38,7 +38,7 @@ func TestEncryptedCopyIsNotUsedAfterAFailedSync(t *testing.T) {
 
 func TestPowerCutDuringEncryptionLeavesAGeneration(t *testing.T) {
 	m := machineWithPlainStore(t)
-	m.Before(func(disk.Syscall) error {
+	m.AddHook(func(disk.Syscall) error {
 		if tables, _ := filepath.Glob(m.FilesAfterCut(disktest.SurvivalOdds{}) + "/00000[12]/*.sst"); len(tables) == 0 {
 			t.Error("no table is left")
 		}

@@ -84,8 +84,8 @@ func New(data, mount string) *Fake {
 	}
 }
 
-// Change changes the status.
-func (f *Fake) Change(fn func(*admin.Status)) {
+// ChangeStatus changes the status.
+func (f *Fake) ChangeStatus(fn func(*admin.Status)) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	fn(&f.status)
@@ -233,8 +233,8 @@ func (f *Fake) Scrub(_ context.Context, verb string) (admin.Scrub, error) {
 	}}}, nil
 }
 
-// Scrubbed returns the last verb passed to Scrub.
-func (f *Fake) Scrubbed() string { f.mu.Lock(); defer f.mu.Unlock(); return f.lastScrubVerb }
+// LastScrubVerb returns the last verb passed to Scrub.
+func (f *Fake) LastScrubVerb() string { f.mu.Lock(); defer f.mu.Unlock(); return f.lastScrubVerb }
 
 // SetDamaged sets the files that Fsck reports.
 func (f *Fake) SetDamaged(files ...admin.DamagedFile) {

@@ -142,7 +142,7 @@ func (r *Replica) Start() {
 
 	if !r.restore() {
 		log.Close()
-		r.Disk.Cut(nil)
+		r.Disk.Crash(nil)
 		c.After(c.RandomDuration(100*time.Millisecond, time.Second), r.Start)
 		return
 	}
@@ -454,10 +454,10 @@ func (r *Replica) Crash(powerCut bool) {
 
 	if powerCut {
 		c.Counts.PowerCuts++
-		r.Disk.Cut(c.Rand)
+		r.Disk.Crash(c.Rand)
 	} else {
 		c.Counts.Crashes++
-		r.Disk.Cut(nil)
+		r.Disk.Crash(nil)
 	}
 	r.host.Crashed(powerCut)
 }

@@ -24,11 +24,11 @@ func TestOpenAndDiscardSurvivePowerCut(t *testing.T) {
 		l := mustOpen(t, d)
 		model.MustBeDurable()
 		must(l.Close())
-		model.Settle() // the mark of a clean end needs no sync
+		model.MakeDurable() // the mark of a clean end needs no sync
 	}
 
-	model.CutEverywhere(reopen, func(crashDir string, _ bool) { must(mustOpen(t, disk.Dir(crashDir)).Close()) })
-	model.Unsync()
+	model.CutPowerAtEachSync(reopen, func(crashDir string, _ bool) { must(mustOpen(t, disk.Dir(crashDir)).Close()) })
+	model.RewriteUnsynced()
 	reopen()
 
 	firstSegment := filepath.Join(model.Root(), segmentName(1))
@@ -45,7 +45,7 @@ func TestOpenAndDiscardSurvivePowerCut(t *testing.T) {
 // Without the name of its owner, a log with a segment is refused.
 func TestPowerCutLeavesNoSegmentWithoutAnOwner(t *testing.T) {
 	model := disktest.Attach(t, t.TempDir())
-	model.Before(func(c disk.Syscall) error {
+	model.AddHook(func(c disk.Syscall) error {
 		if c.Op == disk.OpOpen && filepath.Base(c.Path) == segmentName(1) {
 			model.MustBeDurable()
 		}

@@ -119,9 +119,9 @@ func runWithFailingCall(n int, errno syscall.Errno) (done bool, err error) {
 	}
 
 	for retry := range 3 { // the repaired log must be durable, too
-		memory.Cut(nil)
+		memory.Crash(nil)
 		if retry == 2 {
-			memory.Cut(rand.New(rand.NewPCG(uint64(n), 7)))
+			memory.Crash(rand.New(rand.NewPCG(uint64(n), 7)))
 		}
 		l, err := Open(d, "me", opts)
 		if err != nil {

@@ -91,7 +91,7 @@ func TestSyncedBatchAmongLateOnesSurvivesPowerCut(t *testing.T) {
 		batches[durable-1].SyncLater = false
 
 		mustSave(t, mustOpen(t, d), batches...)
-		d.Cut(rand.New(rand.NewPCG(seed, 0)))
+		d.Crash(rand.New(rand.NewPCG(seed, 0)))
 		if last := mustOpen(t, d).Last(); last < durable {
 			t.Fatalf("seed %d: the log ends at %d, although entry %d was saved with a sync", seed, last, durable)
 		}

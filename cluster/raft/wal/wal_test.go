@@ -276,9 +276,9 @@ func runPowerCutHistory(t *testing.T, seed uint64) error {
 		}
 		l = nil
 		if rng.IntN(5) == 0 {
-			memory.Cut(nil)
+			memory.Crash(nil)
 		} else {
-			memory.Cut(rng)
+			memory.Crash(rng)
 		}
 	}
 	return nil
@@ -299,7 +299,7 @@ func TestBitFlipIsNotMistakenForTornTail(t *testing.T) {
 		}
 		size, _ := f.Size()
 		for bit := 0; bit < int(size)*8; bit += testenv.ByTier(181, 37, 37) {
-			d.Flip(name, int64(bit/8), uint(bit%8))
+			d.FlipBit(name, int64(bit/8), uint(bit%8))
 			verifyErr := Verify(d)
 			salvaged, err := Salvage(d, nil)
 			if err != nil || salvaged.Last < 148 || salvaged.Term != 1 || (salvaged.Last == 148 && !salvaged.Hole) {
@@ -313,7 +313,7 @@ func TestBitFlipIsNotMistakenForTornTail(t *testing.T) {
 			switch {
 			case errors.Is(err, fault.Corrupt):
 				refused++
-				d.Flip(name, int64(bit/8), uint(bit%8))
+				d.FlipBit(name, int64(bit/8), uint(bit%8))
 			case err != nil:
 				t.Fatal(err)
 			default:
@@ -354,8 +354,8 @@ func TestSyncMarkerTellsDamageFromTornTail(t *testing.T) {
 			t.Fatalf("marked %v: %d, then %d", marked, end, l.segs[0].end)
 		}
 
-		d.Cut(nil) // killed
-		d.Flip(segmentName(1), end-9, 0)
+		d.Crash(nil) // killed
+		d.FlipBit(segmentName(1), end-9, 0)
 		l, err := Open(d, "me", smallOptions)
 		if err == nil {
 			l.Close()
@@ -377,7 +377,7 @@ func TestSyncMarkerTellsDamageFromTornTail(t *testing.T) {
 			}
 		}
 
-		d.Cut(rand.New(rand.NewPCG(seed, 4)))
+		d.Crash(rand.New(rand.NewPCG(seed, 4)))
 		l, err := Open(d, "me", smallOptions)
 		if err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
@@ -397,7 +397,7 @@ func TestDiscardedLogIsEmptyAndKeepsOwner(t *testing.T) {
 	}
 
 	for _, name := range idNames {
-		d.Flip(name, 26, 3)
+		d.FlipBit(name, 26, 3)
 		if id, err := Owner(d); id != "me" || err != nil {
 			t.Fatal(id, err)
 		}

@@ -140,10 +140,10 @@ func TestSlowDiskSpinUpIsNotAFault(t *testing.T) {
 	runOnFakeClock(t, func(t *testing.T) {
 		dir := t.TempDir()
 		extraDisk := disktest.NewDriver(t.TempDir())
-		t.Cleanup(extraDisk.Settle)
+		t.Cleanup(extraDisk.MakeDurable)
 		var spinUpDelay atomic.Int64
 
-		extraDisk.Before(func(c disk.Syscall) error {
+		extraDisk.AddHook(func(c disk.Syscall) error {
 			if c.Op == disk.OpSync {
 				time.Sleep(time.Duration(spinUpDelay.Swap(0)))
 			}

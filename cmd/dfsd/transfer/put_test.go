@@ -35,7 +35,7 @@ func putFile(t *testing.T, files *vfs.FS, uid uint32, mode fs.FileMode, text str
 
 func TestReplacedFileKeepsOwnerAndMode(t *testing.T) {
 	for _, mode := range []fs.FileMode{0o600, 0o750} {
-		files := fstest.NewDrive(t, vfs.Options{}).Bare(vfs.Options{})
+		files := fstest.NewDrive(t, vfs.Options{}).NewPlainFS(vfs.Options{})
 		putFile(t, files, 7, mode, "first")
 		if got := putFile(t, files, 0, 0o644, "second"); got.Mode != uint32(mode) || got.UID != 7 || got.GID != 7 {
 			t.Errorf("a file of 7:7 with the mode %o now has %d:%d and %o", mode, got.UID, got.GID, got.Mode)
@@ -44,7 +44,7 @@ func TestReplacedFileKeepsOwnerAndMode(t *testing.T) {
 }
 
 func TestDefaultACLLimitsANewFile(t *testing.T) {
-	files := fstest.NewDrive(t, vfs.Options{}).Bare(vfs.Options{})
+	files := fstest.NewDrive(t, vfs.Options{}).NewPlainFS(vfs.Options{})
 	list := acl.ACL{{Tag: acl.UserObj, Perm: 7, ID: acl.NoID}, {Tag: acl.GroupObj, Perm: 5, ID: acl.NoID},
 		{Tag: acl.Other, ID: acl.NoID}}
 	set := meta.SetXattr{Name: meta.DefaultACL, Value: list.Append(nil)}

@@ -34,7 +34,7 @@ func must(t *testing.T, errs ...error) {
 // newRequestVFS returns the file system of a request, on an empty drive.
 func newRequestVFS(t *testing.T) (requestScopedVFS, *fstest.Drive) {
 	testDrive := fstest.NewDrive(t, vfs.Options{})
-	return requestScopedVFS{FS: testDrive.Bare(vfs.Options{}), fsCtx: t.Context()}, testDrive
+	return requestScopedVFS{FS: testDrive.NewPlainFS(vfs.Options{}), fsCtx: t.Context()}, testDrive
 }
 
 // newFileService returns the FileService of a serving peer. It is not connected to a cluster.
@@ -148,7 +148,7 @@ func TestUploadIsPrivateUntilDurable(t *testing.T) {
 	}))))
 
 	testDrive.Blocks.CutPower()
-	expectFileContent(t, requestScopedVFS{FS: testDrive.Bare(vfs.Options{})}, "/f", "text")
+	expectFileContent(t, requestScopedVFS{FS: testDrive.NewPlainFS(vfs.Options{})}, "/f", "text")
 }
 
 func TestFileCreatedDuringUploadIsNotReplaced(t *testing.T) {

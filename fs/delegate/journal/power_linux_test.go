@@ -14,7 +14,7 @@ func TestPowerCutDuringCloseLeavesAllRecordsOrNone(t *testing.T) {
 	j, _ := mustOpen(t, testDisk.Root(), 7, Options{})
 	mustAppend(t, j, 1, "first")
 	mustAppend(t, j, 1, strings.Repeat("second", 2000))
-	testDisk.CutEverywhere(func() { j.Close() }, func(dir string, done bool) {
+	testDisk.CutPowerAtEachSync(func() { j.Close() }, func(dir string, done bool) {
 		var records int
 		if _, leftovers := mustOpen(t, dir, 8, Options{}); len(leftovers) > 0 {
 			records = len(leftovers[0].Records)
@@ -39,13 +39,13 @@ func TestSealedJournalKeepsLaterRecords(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		testDisk.CutEverywhere(func() { mustAppend(t, j, 1, "later") }, func(dir string, done bool) {
+		testDisk.CutPowerAtEachSync(func() { mustAppend(t, j, 1, "later") }, func(dir string, done bool) {
 			if _, leftovers := mustOpen(t, dir, 8, Options{}); done &&
 				(len(leftovers) != 1 || len(leftovers[0].Records) != want) {
 				t.Fatalf("%+v, want %d records", leftovers, want)
 			}
 		})
-		testDisk.CutEverywhere(j.Disable, func(dir string, done bool) {
+		testDisk.CutPowerAtEachSync(j.Disable, func(dir string, done bool) {
 			if _, leftovers := mustOpen(t, dir, 8, Options{}); done && len(leftovers) > 0 {
 				t.Fatalf("a journal that was given up has %+v", leftovers)
 			}
@@ -57,7 +57,7 @@ func TestSyncedRecordsAreRescuedOnceAndNeverReplayed(t *testing.T) {
 	testDisk := disktest.Attach(t, t.TempDir())
 	j, _ := mustOpen(t, testDisk.Root(), 7, Options{})
 	mustAppend(t, j, 1, "closed")
-	testDisk.CutEverywhere(func() { j.Sync() }, func(dir string, done bool) {
+	testDisk.CutPowerAtEachSync(func() { j.Sync() }, func(dir string, done bool) {
 		next, leftovers := mustOpen(t, dir, 8, Options{})
 		if len(leftovers) > 0 && len(leftovers[0].Records) > 0 {
 			t.Fatalf("%+v would be replayed", leftovers)
@@ -69,7 +69,9 @@ func TestSyncedRecordsAreRescuedOnceAndNeverReplayed(t *testing.T) {
 		}
 	})
 
-	testDisk.CutEverywhere(func() { j.RescueOnce(6, 1, func() error { return nil }) }, func(dir string, done bool) {
+	testDisk.CutPowerAtEachSync(func() {
+		j.RescueOnce(6, 1, func() error { return nil })
+	}, func(dir string, done bool) {
 		next, _ := mustOpen(t, dir, 8, Options{})
 		rescuedAgain := false
 		if err := next.RescueOnce(6, 1, func() error { rescuedAgain = true; return nil }); err != nil ||

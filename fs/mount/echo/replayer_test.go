@@ -140,7 +140,7 @@ func (r *replayFixture) expectSteps(want string, changes ...error) {
 }
 
 func (r *replayFixture) appendToFile(name string) error {
-	f, err := r.Open(name, fstest.Log)
+	f, err := r.Open(name, fstest.CreateOrAppend)
 	if err != nil {
 		return err
 	}
@@ -358,7 +358,7 @@ func TestChainedRenamesAreNotReplayedAsRemoval(t *testing.T) {
 func TestNewFileCountsAsGapOnlyIfItStaysEmpty(t *testing.T) {
 	runWithReplayer(t, func(r *replayFixture) {
 		for _, name := range []string{"empty", "filled"} {
-			f, err := r.Open(name, fstest.Log)
+			f, err := r.Open(name, fstest.CreateOrAppend)
 			if err != nil || f.Sync() != nil || f.Close() != nil {
 				t.Fatal(name, err)
 			}

@@ -67,7 +67,7 @@ func TestListingAcrossLeaseLossLeavesNoStaleNames(t *testing.T) {
 		}), make(chan struct{}, 1), make(chan struct{})}
 		unblockLookup := sync.OnceFunc(func() { close(driver.proceed) })
 		defer unblockLookup()
-		fs := d.BareOn(d.Meta, d.Blocks, driver, vfs.Options{})
+		fs := d.NewPlainFSOn(d.Meta, d.Blocks, driver, vfs.Options{})
 
 		s, err := Mount(ctx, t.TempDir(), fs, Options{NoExpiry: noExpiry})
 		must(err)
@@ -164,7 +164,7 @@ func checkRequestBehindLockedPage(t *testing.T, opts Options, sendRequest func(d
 		Now:    clock.Boot,
 	}), ino, make(chan struct{}, 1), make(chan struct{})}
 
-	s, err := Mount(ctx, t.TempDir(), d.BareOn(d.Meta, d.Blocks, driver, vfs.Options{}), opts)
+	s, err := Mount(ctx, t.TempDir(), d.NewPlainFSOn(d.Meta, d.Blocks, driver, vfs.Options{}), opts)
 	must(err)
 	driver.Attach(s, s.CanExpire(), nil)
 	driver.SetLease(clock.Boot() + time.Hour)

@@ -133,7 +133,7 @@ func (p daemonPlan) runDaemon(r *echoRig) {
 		r.t.Fatal("the mount has ended")
 	}
 	d := r.drive
-	d.FS = d.Bare(vfs.Options{Ledger: r.Ledger()})
+	d.FS = d.NewPlainFS(vfs.Options{Ledger: r.Ledger()})
 	r.SetFS(d.FS)
 
 	r.setHook(func(req *requestBuffer) []byte {

@@ -167,7 +167,8 @@ func TestWaitingEchoDoesNotBlockReload(t *testing.T) {
 	r := newEchoRig(t)
 	stalled := new(atomic.Bool)
 	d := r.drive
-	d.FS = d.BareOn(d.Meta, d.Blocks, stallingDriver{coherencetest.SingleMount{Store: d.Meta}, stalled}, vfs.Options{})
+	d.FS = d.NewPlainFSOn(d.Meta, d.Blocks, stallingDriver{coherencetest.SingleMount{Store: d.Meta}, stalled},
+		vfs.Options{})
 
 	r.mount(t.TempDir(), Options{})
 	defer r.serve()()

@@ -43,7 +43,7 @@ type echoRig struct {
 func startEchoRig(t *testing.T, opts Options) *echoRig {
 	mounttest.NeedFUSE(t)
 	r := newEchoRig(t)
-	r.drive.FS = r.drive.BareOn(r.drive.Meta, r.drive.Blocks,
+	r.drive.FS = r.drive.NewPlainFSOn(r.drive.Meta, r.drive.Blocks,
 		cachingCoherence{coherencetest.SingleMount{Store: r.drive.Meta}}, vfs.Options{})
 	r.mount(t.TempDir(), opts)
 	r.openQueue()
@@ -56,7 +56,7 @@ func startEchoRig(t *testing.T, opts Options) *echoRig {
 func newEchoRig(t *testing.T) *echoRig {
 	d := fstest.NewDrive(t, vfs.Options{})
 	// Without delegations, each remote change is in the log when its call returns.
-	d.FS = d.Bare(vfs.Options{})
+	d.FS = d.NewPlainFS(vfs.Options{})
 	r := &echoRig{t: t, drive: d, remoteFS: d.FS, remote: fstest.Paths(d.FS)}
 	r.must(r.remote.Mkdir("d"), r.remote.Mkdir("d/dir"), r.remote.Mkdir("e"))
 	writeFile(t, r.remoteFS, "d/file", "whole")

@@ -93,7 +93,7 @@ func TestCleanStopExpiresNamesFirst(t *testing.T) {
 		t.Fatal(err)
 	}
 	d := fstest.NewDrive(t, vfs.Options{})
-	d.FS = d.BareOn(d.Meta, d.Blocks, cachingCoherence{coherencetest.SingleMount{Store: d.Meta}}, vfs.Options{})
+	d.FS = d.NewPlainFSOn(d.Meta, d.Blocks, cachingCoherence{coherencetest.SingleMount{Store: d.Meta}}, vfs.Options{})
 	writeFile(t, d.FS, "f", "x")
 
 	var s *Server

@@ -28,10 +28,10 @@ func TestReadBeyondRemoteTruncationReturnsNoZeros(t *testing.T) {
 			}
 			s, d := mountDriveWith(t, Options{}, func(d *fstest.Drive) {
 				staller.cachingCoherence = cachingCoherence{coherencetest.SingleMount{Store: d.Meta}}
-				d.FS = d.BareOn(d.Meta, d.Blocks, staller, vfs.Options{})
+				d.FS = d.NewPlainFSOn(d.Meta, d.Blocks, staller, vfs.Options{})
 			})
 
-			remoteFS := d.Bare(vfs.Options{})
+			remoteFS := d.NewPlainFS(vfs.Options{})
 			ino := writeFile(t, remoteFS, "f", strings.Repeat("old", 1000))
 			f, err := os.Open(filepath.Join(s.Point(), "f"))
 			if err != nil {

@@ -41,7 +41,7 @@ func TestInnerMountOutlivesALateNotifyAndAFailedLookup(t *testing.T) {
 	mounttest.NeedFUSE(t)
 	d := fstest.NewDrive(t, vfs.Options{})
 	cutOff := &cutOffAtLookup{SingleMount: coherencetest.SingleMount{Store: d.Meta}}
-	s, err := Mount(t.Context(), t.TempDir(), d.BareOn(d.Meta, d.Blocks, cutOff, vfs.Options{}), Options{})
+	s, err := Mount(t.Context(), t.TempDir(), d.NewPlainFSOn(d.Meta, d.Blocks, cutOff, vfs.Options{}), Options{})
 	if err != nil {
 		t.Fatal(err)
 	}

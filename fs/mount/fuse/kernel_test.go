@@ -76,17 +76,17 @@ func mountCached(t *testing.T, opts Options) (*Server, *vfs.FS) {
 // mountCachedWithClock is mountCached with another clock for the daemon.
 func mountCachedWithClock(t *testing.T, opts Options, boot func() time.Duration) (*Server, *vfs.FS) {
 	s, d := mountDriveWith(t, opts, func(d *fstest.Drive) {
-		d.FS = d.BareOn(d.Meta, d.Blocks, cachingCoherence{coherencetest.SingleMount{Store: d.Meta}},
+		d.FS = d.NewPlainFSOn(d.Meta, d.Blocks, cachingCoherence{coherencetest.SingleMount{Store: d.Meta}},
 			vfs.Options{Boot: boot})
 	})
-	return s, d.Bare(vfs.Options{})
+	return s, d.NewPlainFS(vfs.Options{})
 }
 
 // writeFile creates a file that the kernel does not know of.
 func writeFile(t *testing.T, fs *vfs.FS, name, data string) meta.Ino {
 	t.Helper()
 	tree := fstest.Paths(fs)
-	f, err := tree.Open(name, fstest.Fresh)
+	f, err := tree.Open(name, fstest.CreateOrTruncate)
 	if err == nil {
 		_, err = f.WriteAt([]byte(data), 0)
 		err = errors.Join(err, f.Close())
@@ -203,10 +203,10 @@ func TestInvalInodeWaitsForReplyInFlight(t *testing.T) {
 	}
 	s, d := mountDriveWith(t, Options{}, func(d *fstest.Drive) {
 		staller.cachingCoherence = cachingCoherence{coherencetest.SingleMount{Store: d.Meta}}
-		d.FS = d.BareOn(d.Meta, d.Blocks, staller, vfs.Options{})
+		d.FS = d.NewPlainFSOn(d.Meta, d.Blocks, staller, vfs.Options{})
 	})
 
-	remoteFS := d.Bare(vfs.Options{})
+	remoteFS := d.NewPlainFS(vfs.Options{})
 	ino := writeFile(t, remoteFS, "f", "old")
 	path := filepath.Join(s.Point(), "f")
 

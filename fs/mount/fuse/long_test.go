@@ -72,7 +72,7 @@ func newLongNameMount(t *testing.T, opts Options) *longNameMount {
 		},
 	})
 	m.Released(lease.NewLogIndexSet(driverStartIndex, nil))
-	fs = d.BareOn(d.Meta, d.Blocks, m, vfs.Options{})
+	fs = d.NewPlainFSOn(d.Meta, d.Blocks, m, vfs.Options{})
 
 	opts.Guard = []string{"/proc/self/exe", guardArg}
 	opts.wrapConn = func(conn kernelConn) kernelConn { return expiryCountingConn{conn, &m.expiries} }

@@ -47,7 +47,7 @@ func TestCpReadsAndWritesNoBlocks(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	piece := fstest.Bytes(1, 4<<20)
+	piece := fstest.SeededBytes(1, 4<<20)
 	for off := int64(0); off < size; off += int64(len(piece)) {
 		if _, err := f.WriteAt(piece, off); err != nil {
 			t.Fatal(err)

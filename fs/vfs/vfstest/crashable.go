@@ -35,7 +35,7 @@ func (d *CrashableDrive) LoggedLocks(t *testing.T) map[meta.Ino][]lock.Lock {
 // Crash reports whether the locks were lost.
 func (d *CrashableDrive) Crash(t *testing.T) bool {
 	d.Memory = slices.Clone(d.Memory)
-	d.FS = d.Bare(vfs.Options{Ledger: ledger.Open(d.Memory)})
+	d.FS = d.NewPlainFS(vfs.Options{Ledger: ledger.Open(d.Memory)})
 	d.FS.OpenPagesDropped()
 	return d.FS.Locks().Unrecoverable(d.LoggedLocks(t)) || d.FS.Locks().Recover(d.LoggedLocks(t))
 }

@@ -87,10 +87,10 @@ func (t *trial) start(machines ...*machine) mountedDrive {
 	}
 
 	opts := harness.Options{
-		Net:    true,
-		From:   t.programs(),
-		Delay:  delays(machines),
-		DataOf: func(n int) string { return machines[n-1].dataDir(t) },
+		Net:         true,
+		ProgramsDir: t.programs(),
+		Delay:       delays(machines),
+		DataOf:      func(n int) string { return machines[n-1].dataDir(t) },
 	}
 	if t.system == "dfs" {
 		opts.Args = strings.Fields(*flags)
