@@ -356,9 +356,14 @@ func TestVictimsBreakEveryCycle(t *testing.T) {
 		}
 
 		victims := g.Victims()
-		edges := slices.DeleteFunc(g.Edges(), func(e Edge) bool {
-			return slices.Contains(victims, e.From) || slices.Contains(victims, e.To)
-		})
+		edges := g.Edges()
+		for _, v := range victims {
+			if !slices.Contains(Analyse(g.Processes(), edges).Deadlocked, v) {
+				t.Fatalf("seed %d: victim %s is on no cycle of %v", runSeed, v, edges)
+			}
+			edges = slices.DeleteFunc(edges, func(e Edge) bool { return e.From == v || e.To == v })
+		}
+
 		if deadlocked := Analyse(g.Processes(), edges).Deadlocked; deadlocked != nil {
 			t.Fatalf("seed %d: %v are left without %v", runSeed, deadlocked, victims)
 		}
