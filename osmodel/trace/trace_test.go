@@ -43,13 +43,6 @@ func TestLineValidatesNumbersAndNames(t *testing.T) {
 		{"1.000", 0, `trace: line 7: size "1.000" can be read in two ways: write it without separators`},
 		{"12,345", 0, `trace: line 7: size "12,345" can be read in two ways: write it without separators`},
 		{"", 0, "trace: line 7: size is missing"},
-		{"3.0", 3, ""},
-		{"3,0", 3, ""},
-		{"2.4E+01", 24, ""},
-		{"2.45e1", 0, `trace: line 7: size "2.45e1" is not a whole number`},
-		{"1.000", 0, `trace: line 7: size "1.000" can be read in two ways: write it without separators`},
-		{"12,345", 0, `trace: line 7: size "12,345" can be read in two ways: write it without separators`},
-		{"", 0, "trace: line 7: size is missing"},
 	} {
 		_, err := line.Number64(tc.word, "size", tc.low)
 		if got := errorText(err); got != tc.want {
