@@ -188,6 +188,9 @@ func TestLabOnlyServerOffersNoOtherRoutes(t *testing.T) {
 		if code, _ := p.request(http.MethodPost, path, `{"args":["status"]}`); code < 400 {
 			t.Errorf("%s: %d", path, code)
 		}
+		if code, _ := p.request(http.MethodGet, path, ""); code != http.StatusNotFound {
+			t.Errorf("GET %s: %d", path, code)
+		}
 	}
 
 	for _, flags := range []string{`"svg":"/tmp/x"`, `"trace":"/etc/passwd"`, `"quantum":"1 --svg=/tmp/x\n"`} {
