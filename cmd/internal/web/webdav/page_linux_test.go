@@ -68,6 +68,12 @@ func TestReadOnlyServerOffersSnapshotsButNoHistory(t *testing.T) {
 	for _, route := range []string{"trash/", "versions/", "earlier/a?snapshot=s", "saves/a", "save/a?id=1.0"} {
 		f.request(403, "GET /.dfs-page/"+route, "")
 	}
+
+	// The snapshots above the served directory stay closed.
+	f.writeFile("../.snapshots/s/a", "outside")
+	f.must(os.Symlink("../.snapshots", f.path("above")))
+	f.request(400, "GET /../.snapshots/s/a", "")
+	f.request(403, "GET /above/s/a", "")
 }
 
 func TestLinksDoNotReachRescuedFiles(t *testing.T) {
