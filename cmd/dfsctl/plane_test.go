@@ -241,8 +241,8 @@ func TestKVFailsWithoutControlPlane(t *testing.T) {
 	t.Setenv("HOME", t.TempDir())
 	s := sidecarFixture{t, t.TempDir()}
 	s.expectOutput(cli.Failed, "dfsctl: kv/get: no control plane runs on ", "kv", "get", "a")
-	if _, err := os.Stat(s.data); err != nil {
-		t.Error(err)
+	if entries, err := os.ReadDir(s.data); err != nil || len(entries) != 0 {
+		t.Errorf("the data directory should stay empty: %v, %v", entries, err)
 	}
 }
 
