@@ -107,13 +107,15 @@ func TestCloseWithoutALeaseCommits(t *testing.T) {
 
 	lost.Store(true)
 	l.freeze()
-	closeErr := f.Close()
+	if err := f.Close(); err != nil {
+		t.Error(err)
+	}
 
 	v, _ := l.At(0)
 	defer v.Close()
 	if d, err := v.Lookup(meta.Root, "own"); err != nil {
 		t.Error(err)
-	} else if st, err := v.Lookup(d.Ino, "f"); err != nil || (closeErr == nil && st.Size != 4) {
+	} else if st, err := v.Lookup(d.Ino, "f"); err != nil || st.Size != 4 {
 		t.Errorf("closed without a lease and without a commit: %d bytes, %v", st.Size, err)
 	}
 
@@ -274,7 +276,7 @@ func TestFileClosedDuringARecallReachesTheLog(t *testing.T) {
 	}, 0)
 
 	writeFile(t, tree, "quiet", "x")
-	writeFile(t, tree, "f", "before")
+	writeFile(t, tree, "f", "old") // shorter than the new text, so the size tells them apart
 	fs.FlushAll(t.Context())
 	if err := manager.WaitLogged(t.Context()); err != nil {
 		t.Fatal(err)
