@@ -153,6 +153,15 @@ func TestPickSpreadsOverRequestedZones(t *testing.T) {
 			}
 		}
 	}
+
+	// Once the goal is met, the score decides. Only one of these four peers is fuller, so no sample has to pick it.
+	for seed := range uint64(20) {
+		opts := Options{Name: LeastStored, Goal: RedundancyGoal{Zones: 1}}
+		got := mustPick(t, New(opts, seededRand(seed)), viewOf(peers[:4]...), 2)
+		if countZones(got) != 1 {
+			t.Fatalf("seed %d: a fuller peer was picked for a zone that nobody asked for: %v", seed, got)
+		}
+	}
 }
 
 func TestPickPrefersAlivePeersOverSuspect(t *testing.T) {
