@@ -200,15 +200,17 @@ func TestSyncsReachTheStore(t *testing.T) {
 	}
 }
 
-// Answers that are too long, too short or of other blocks are refused.
+// Answers that are too long, too short or carry the sums of other blocks are refused.
 func TestReplyOfWrongLengthIsRefused(t *testing.T) {
 	ctx := context.Background()
 	data := make([]byte, 3*blockstore.Size)
+	other := storetest.Extent(1, 2)
 	for name, m := range map[string]*blocksReply{
 		"too many blocks": {data: data, sums: blockstore.Sums(data)},
 		"too few":         {data: data[:512], sums: blockstore.Sums(data[:512])},
 		"none":            {},
 		"bytes missing":   {data: data[:512], sums: blockstore.Sums(data[:1024])},
+		"other blocks":    {data: data[:1024], sums: other.Sums},
 	} {
 		s := New(concurrentCaller{func(
 			context.Context, cluster.PeerID, wire.Kind, wire.UndecodedMessage,
