@@ -1,6 +1,7 @@
 package identity_test
 
 import (
+	"crypto/sha256"
 	"errors"
 	"strings"
 	"testing"
@@ -77,6 +78,15 @@ func TestTokensAreDistinctAndTheirIDsParse(t *testing.T) {
 	}
 	if _, err := identity.ParseTokenID("x"); !errors.Is(err, fault.Invalid) {
 		t.Errorf("%v, want Invalid", err)
+	}
+}
+
+// The cluster stores the key, so the key must not reveal the secret.
+func TestTokenKeyIsHashOfSecret(t *testing.T) {
+	i, _ := createIdentity(t, nil)
+	token := i.NewToken(noon, nil)
+	if got, want := token.Key(), sha256.Sum256(token.Secret[:]); got != want {
+		t.Errorf("key %x, want %x", got, want)
 	}
 }
 
