@@ -283,6 +283,12 @@ func TestPeerWithUserRoleCanRecover(t *testing.T) {
 		t.Fatal(done, err)
 	}
 	survivor.requireRecovered(1, last)
+
+	survivor.inspectState(func(_ *state.Machine, v state.View) {
+		if self, err := v.Member(survivor.id.ID()); err != nil || self.Role != cluster.Admin {
+			t.Errorf("role %v after the recovery, %v", self.Role, err)
+		}
+	})
 }
 
 // An impossible recovery is dropped before anything changes, and the peer stays as it was.
