@@ -201,9 +201,14 @@ func TestOwnersGetTheirReplacedFilesBack(t *testing.T) {
 	drive.create(1, 0o777, "/d/")
 	drive.create(2, 0o644, "/d/f")
 	drive.create(1, 0o600, "/d/private")
+	replaced := drive.stat("/d/f").Ino
 	drive.move("/d/private", "/d/f")
+
 	_, err := drive.restore(user(2), RestoreRequest{Path: "/d/f", To: "/d/mine"})
 	drive.must(err)
+	if got := drive.stat("/d/mine"); got.Ino != replaced || got.UID != 2 {
+		t.Errorf("restored %+v, want inode %d of user 2", got, replaced)
+	}
 }
 
 func TestRestoredVersionHasNoNewReaders(t *testing.T) {

@@ -17,6 +17,7 @@ func TestDisplacedFilesHaveTheirOwnNames(t *testing.T) {
 	names := []string{stagedName("0", "a.txt"), stagedName("2", "b"), marker, stagedName("0", "..")}
 	drive := newDriveFixture(t)
 	drive.create(0, 0o755, append([]string{"/p/", "/p/b"}, names...)...)
+	removed, replaced := drive.stat(names[0]).Ino, drive.stat(names[1]).Ino
 	drive.removeAs(1, names...)
 	drive.checkTrashPaths(root, "/p/a.txt", "/p/a.txt")
 
@@ -24,9 +25,15 @@ func TestDisplacedFilesHaveTheirOwnNames(t *testing.T) {
 		len(plan.Left) != 0 {
 		t.Errorf("only the removed file should come back: %+v, %v", plan, err)
 	}
-	drive.stat("/p/a.txt")
+	if got := drive.stat("/p/a.txt").Ino; got != removed {
+		t.Errorf("/p/a.txt is inode %d, want %d", got, removed)
+	}
+
 	_, err := drive.restore(root, RestoreRequest{Path: "/p/b", To: "/earlier"})
 	drive.must(err)
+	if got := drive.stat("/earlier").Ino; got != replaced {
+		t.Errorf("/earlier is inode %d, want %d", got, replaced)
+	}
 }
 
 func TestDisplacedFileThatIsWrittenGetsAName(t *testing.T) {
