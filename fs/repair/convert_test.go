@@ -170,6 +170,11 @@ func TestFailedConversionKeepsReplicas(t *testing.T) {
 					r.requireContent(ino, want[ino])
 				}
 			}
+
+			r.runUntilIdle()
+			r.endSession() // the sweep spares the extents of a live session
+			r.sweepAll()
+			r.checkStoresMatchMaps(inos...)
 		})
 	}
 }
