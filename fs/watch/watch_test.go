@@ -294,7 +294,22 @@ func TestPagingLosesNoEventsOfLargeEntries(t *testing.T) {
 		}
 	}
 
-	if n := len(r.eventsSince(Filter{"/", rootAccess}, from)); n != 5000 {
-		t.Errorf("%d events", n)
+	filter := Filter{"/", rootAccess}
+	all := r.eventsSince(filter, from)
+	if len(all) != 5000 {
+		t.Fatalf("%d events", len(all))
+	}
+	for i, e := range all {
+		if want := fmt.Sprintf("/%d%0250d", i/1000, i%1000); e.Path != want {
+			t.Fatalf("event %d is for %s, want %s", i, e.Path, want)
+		}
+	}
+
+	v := meta.NewView(r.Machine().At(0))
+	defer v.Close()
+	events, _ := r.ring.Between(from, v.Index())
+	page, _, err := filter.Page(t.Context(), v, events)
+	if err != nil || len(page) == len(all) || len(page)%1000 != 0 {
+		t.Errorf("the first page has %d events, want some whole entries: %v", len(page), err)
 	}
 }
