@@ -51,9 +51,10 @@ func (x *app) snapshotRestoreCmd() *cobra.Command {
 		Use:   "restore PATH NAME",
 		Short: "get a file or a directory back from a snapshot",
 		Long: `restore makes PATH what it was in the snapshot NAME, with owners, modes, times, extended attributes,
-links and holes. It overwrites nothing: the present version becomes PATH.before-restore. Stop the programs that use
-PATH first. Directories keep their quotas, schedules and trash settings. If there is no room for both versions,
-unchanged files stay in place. Directories that the snapshot leaves out stay as they are.
+links and holes. It overwrites nothing: the present version becomes PATH.before-restore. A directory that cannot be
+renamed, such as one with a quota, keeps it in PATH/before-restore-XXXX instead. Stop the programs that use PATH
+first. Directories keep their quotas, schedules and trash settings. If there is no room for both versions, unchanged
+files stay in place. Directories that the snapshot leaves out stay as they are.
 
 It copies with your rights. If you may not read some files, it restores the others, and the exit code is 4.
 With --skip-damaged, the same goes for files whose bytes are lost.` + addsNoReadersHelp + snapshotTimesHelp,
