@@ -38,8 +38,8 @@ help: ## print the targets
 NOTICES = $(BIN)/third-party-notices
 build: ## dfsd, dfsplane and dfsctl into bin/
 	@command -v "$(GO)" >/dev/null || echo "Go is missing: https://go.dev/dl/. Under sudo, first run make build without it." >&2
-	@mkdir -p $(BIN)
-	@chown --reference=. $(BIN) 2>/dev/null || true # after sudo make install, the tree's owner can still build and clean
+	@# After sudo make install, the owner of the tree must still be able to build and clean.
+	@{ [ $(BIN) = bin ] && mkdir bin && chown -h --reference=. bin; } 2>/dev/null || mkdir -p $(BIN)
 	@rm -f $(NOTICES) $(NOTICES).new
 	@GO="$(GO)" .package/notices >$(NOTICES).new 2>/dev/null || rm $(NOTICES).new # make install then says why
 	$(BUILD) $(NO_DEBUG) -ldflags "-w $(STAMPED)" -o $(BIN)/ ./cmd/dfsd ./cmd/dfsplane ./cmd/dfsctl
