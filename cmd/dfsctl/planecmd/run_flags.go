@@ -245,7 +245,9 @@ func hintAsCommand(c *cobra.Command, err error, args []string) error {
 		if each, _ := c.Flags().GetBool("each"); each { // a shell would run the inputs as code
 			return cli.Hint(err, "give the command without quotes, as in: dfsctl run --each -- gzip {} ::: *.txt")
 		}
-		if info, statErr := os.Stat(program); statErr == nil && info.Mode().IsRegular() { // a shell would not find it
+		info, statErr := os.Stat(program)
+		isScript := statErr == nil && info.Mode().IsRegular() && filepath.Ext(program) != ""
+		if isScript && !strings.ContainsAny(args[0], ";|&<>$") { // a shell would not find it
 			return cli.Hint(err, "give %s and its arguments without quotes around them all", cli.ShellQuote(program))
 		}
 

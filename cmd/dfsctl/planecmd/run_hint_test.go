@@ -19,8 +19,9 @@ func TestHintForQuotedScriptAdvisesNoShell(t *testing.T) {
 	missing := fault.New("read", fault.NotExist, "no such file")
 
 	for typed, want := range map[string]string{
-		"sq.py 5": "give sq.py and its arguments without quotes",
-		"echo 5":  "sh -c 'echo 5'",
+		"sq.py 5":    "give sq.py and its arguments without quotes",
+		"sq.py | wc": "sh -c 'sq.py | wc'",
+		"echo 5":     "sh -c 'echo 5'",
 	} {
 		var out strings.Builder
 		cli.PrintError(&out, "dfsctl", hintAsCommand(&cobra.Command{Use: "run"}, missing, []string{typed}))
