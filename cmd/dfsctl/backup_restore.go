@@ -104,7 +104,7 @@ lists the runs and asks. Without a terminal it then needs --snapshot.`,
 				fmt.Fprintln(w, "the backup has left out:", backup.PatternsText(doc.Exclude))
 			}
 			if doc.EverySeconds > 0 {
-				fmt.Fprintln(w, "if the original folder still exists, do not back up this copy to the same repository")
+				fmt.Fprintln(w, "skip the next step if the original still exists, or this copy becomes its newest run")
 				fmt.Fprintf(w, "to resume the backups: %s backup run %s --to %s --every %s%s\n", adminCommand(status),
 					cli.ShellQuote(destination), cli.ShellQuote(string(job.Repository)),
 					trash.FormatRetention(meta.TrashRetention(doc.EverySeconds)), formatBackupFlags(doc.Options))

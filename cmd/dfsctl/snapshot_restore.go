@@ -52,7 +52,7 @@ func (x *app) snapshotRestoreCmd() *cobra.Command {
 		Short: "get a file or a directory back from a snapshot",
 		Long: `restore makes PATH what it was in the snapshot NAME, with owners, modes, times, extended attributes,
 links and holes. It overwrites nothing: the present version becomes PATH.before-restore. A directory that cannot be
-renamed, such as one with a quota, keeps it in PATH/before-restore-XXXX instead. Stop the programs that use PATH
+renamed, such as one with a quota, keeps its files in PATH/before-restore-XXXX. Stop the programs that use PATH
 first. Directories keep their quotas, schedules and trash settings. If there is no room for both versions, unchanged
 files stay in place. Directories that the snapshot leaves out stay as they are.
 
