@@ -201,7 +201,7 @@ func TestSyncsReachTheStore(t *testing.T) {
 }
 
 // Answers that are too long, too short or carry the sums of other blocks are refused.
-func TestReplyOfWrongLengthIsRefused(t *testing.T) {
+func TestReplyWithWrongLengthOrSumsIsRefused(t *testing.T) {
 	ctx := context.Background()
 	data := make([]byte, 3*blockstore.Size)
 	other := storetest.Extent(1, 2)

@@ -309,7 +309,7 @@ func TestPagingLosesNoEventsOfLargeEntries(t *testing.T) {
 	defer v.Close()
 	events, _ := r.ring.Between(from, v.Index())
 	page, _, err := filter.Page(t.Context(), v, events)
-	if err != nil || len(page) == len(all) || len(page)%1000 != 0 {
+	if err != nil || len(page) == 0 || len(page) == len(all) || len(page)%1000 != 0 {
 		t.Errorf("the first page has %d events, want some whole entries: %v", len(page), err)
 	}
 }
