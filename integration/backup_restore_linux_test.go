@@ -52,6 +52,10 @@ func TestBackupRestoresFilesAndSettingsIntoNewCluster(t *testing.T) {
 	files := readTreeDetails(t, oldPeer.Mount, false)
 	settings := runScript(oldPeer.Mount, describeScript)
 	backUp(t, env, oldPeer.Mount, "--to", repository, "--every", "24h")
+	beside := runScript(oldPeer.Mount, `$ctl backup restore copy --from $repository`)
+	if strings.Contains(beside, "--every") {
+		t.Errorf("advice to back up a copy beside its original:\n%s", beside)
+	}
 	oldPeer.Terminate()
 
 	p := harness.Start(t, 1, options).Peer(1)

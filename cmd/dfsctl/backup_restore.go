@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -84,7 +85,9 @@ lists the runs and asks. Without a terminal it then needs --snapshot.`,
 			return err
 		}
 
-		status, _ := job.Client.Status(c.Context()) // only for the text
+		// These two answers are only for the text.
+		status, _ := job.Client.Status(c.Context())
+		backups, _ := job.Client.Backups(c.Context())
 		destination := args[0]
 		if !x.pathInMount { // the argument was a path within the drive
 			destination = filepath.Join(status.Self.Mount, job.Dir)
@@ -103,8 +106,7 @@ lists the runs and asks. Without a terminal it then needs --snapshot.`,
 			if len(doc.Exclude) > 0 {
 				fmt.Fprintln(w, "the backup has left out:", backup.PatternsText(doc.Exclude))
 			}
-			if doc.EverySeconds > 0 {
-				fmt.Fprintln(w, "skip the next step if the original still exists, or this copy becomes its newest run")
+			if doc.EverySeconds > 0 && !usesRepository(backups, admin.Path(job.Repository)) {
 				fmt.Fprintf(w, "to resume the backups: %s backup run %s --to %s --every %s%s\n", adminCommand(status),
 					cli.ShellQuote(destination), cli.ShellQuote(string(job.Repository)),
 					trash.FormatRetention(meta.TrashRetention(doc.EverySeconds)), formatBackupFlags(doc.Options))
@@ -159,4 +161,12 @@ func formatBackupFlags(opts backup.Options) (text string) {
 		text += " --exclude " + cli.ShellQuote(pattern)
 	}
 	return text
+}
+
+// usesRepository reports whether the drive already makes backups to a repository. A second schedule would store the
+// restored copy there as the newest run.
+func usesRepository(list admin.Backups, repository admin.Path) bool {
+	return slices.ContainsFunc(list.Backups, func(b admin.Backup) bool {
+		return b.Repository == repository && b.EverySeconds > 0
+	})
 }
