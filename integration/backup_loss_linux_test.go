@@ -54,10 +54,20 @@ func TestBackupLeavesOutPatterns(t *testing.T) {
 			--exclude '.*' --exclude "$PWD/films/" --exclude '*.iso'
 		$ctl backup run . --to $repository
 		$ctl backup restore ../new --from $repository; cd ../new; echo has $(find . -type f) only`,
-		"has ./a/films/x only", "has left out: '.*' /films '*.iso'", "--at 03:00 --keep 9 --exclude '.*'")
+		"has ./a/films/x only", "has left out: '.*' /films '*.iso'")
 	run(`$ctl backup run new --to $repository`, "it leaves out: '.*' /films '*.iso'")
 	run(`$ctl backup run d* --to $repository --exclude '[' || echo code $?
 		$ctl backup run d* --to $repository --exclude ''`, "code 2", "5 files")
+}
+
+func TestRestoreAdvisesResumingOnlyStoppedBackups(t *testing.T) {
+	_, run := startBackupShell(t)
+	run(`mkdir d; touch d/a; $ctl backup run d --to $repository --every 7d --at 3am --keep 9 --exclude '.*'
+		$ctl backup restore beside --from $repository | grep 'to resume' || echo no advice; ls beside/a`,
+		"no advice", "beside/a")
+
+	run(`$ctl backup remove d; $ctl backup restore instead --from $repository`,
+		"to resume the backups: ", "--every 7d --at 03:00 --keep 9 --exclude '.*'")
 }
 
 func TestBackupLeavesOutNamesWithBrackets(t *testing.T) {
