@@ -55,7 +55,7 @@ const lockRoundTrip = 20 * time.Millisecond
 func runLockFixture(t *testing.T, test func(*lockFixture)) {
 	testenv.NeedAll(t, "its story takes a second or more")
 	runWithServers(t, 1, func(h *homeFixture) {
-		laptop := Hardware{Link: memnet.Link{Delay: lockRoundTrip / 2}}
+		laptop := Hardware{Link: memnet.Link{Delay: lockRoundTrip/2 - serverHardware.Link.Delay}}
 		test(&lockFixture{h, h.join(laptop), h.join(laptop)})
 	})
 }
@@ -191,7 +191,7 @@ func TestReservationsAddNoCostToAlternatingLocks(t *testing.T) {
 
 				baseline := uint64(4 * turn * rounds)
 				trips := uint64(took / lockRoundTrip)
-				if entries > baseline || trips > baseline+baseline/50 { // the server's own link adds a little
+				if entries > baseline || trips > baseline+baseline/50 { // the rate of the link adds a little
 					h.t.Errorf("turns of %d with pauses of %v: %d entries and %d round trips, instead of %d",
 						turn, pause, entries, trips, baseline)
 				}

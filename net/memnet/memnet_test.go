@@ -63,6 +63,27 @@ func TestStreamsShareTheSlowerLink(t *testing.T) {
 	})
 }
 
+func TestEachWriteTakesTheWholeDelay(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
+		const delay, pause = 20 * time.Millisecond, 15 * time.Millisecond
+		var network Network
+		near, far := connect(t, network.Add(Link{}), network.Add(Link{Delay: delay}))
+
+		began := time.Now()
+		near.Write([]byte("a"))
+		time.Sleep(pause)
+		near.Write([]byte("b"))
+		near.Close()
+
+		for _, want := range []time.Duration{delay, pause + delay} {
+			_, err := far.Read(make([]byte, 1))
+			if took := time.Since(began); err != nil || took != want {
+				t.Errorf("a byte arrives after %v instead of %v: %v", took, want, err)
+			}
+		}
+	})
+}
+
 func TestCutDelaysStreamsAndLosesPackets(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		var network Network

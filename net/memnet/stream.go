@@ -90,6 +90,7 @@ type oneWayStream struct {
 	from, to     *Host
 	buffer       bytes.Buffer
 	arrivedBytes int    // this many bytes of the buffer can be read; the others are in transit
+	delayedBytes int    // this many bytes at its end still wait for the delay of the links
 	finishClose  func() // set by the writer's Close, and called when all bytes have arrived
 	err          error  // the stream has ended; the reader gets this after the bytes that have arrived
 	delivering   bool   // deliver runs
@@ -106,28 +107,34 @@ func (s *oneWayStream) end(err error) {
 	s.from.net.routesChanged.Send()
 }
 
-func (s *oneWayStream) startDelivery() {
-	if !s.delivering {
-		s.delivering = true
-		time.AfterFunc(s.from.delay(s.to), s.deliver)
-	}
+// send delivers the last bytes of the buffer after the delay of the links. Each write waits for the whole delay, even
+// if earlier bytes are on their way.
+func (s *oneWayStream) send(size int) {
+	s.delayedBytes += size
+	time.AfterFunc(s.from.delay(s.to), func() {
+		s.from.net.mu.Lock()
+		defer s.from.net.mu.Unlock()
+		s.delayedBytes -= size
+		if !s.delivering {
+			s.deliver()
+		}
+	})
 }
 
-// deliver lets the bytes in transit arrive, and ends when there are none.
+// deliver lets the bytes arrive whose delay is over, and ends when there are none.
 func (s *oneWayStream) deliver() {
 	n := s.from.net
-	n.mu.Lock()
-	defer n.mu.Unlock()
+	s.delivering = true
+	defer func() { s.delivering = false }()
 
 	for s.err == nil {
-		size := min(s.buffer.Len()-s.arrivedBytes, segmentBytes)
+		size := min(s.buffer.Len()-s.arrivedBytes-s.delayedBytes, segmentBytes)
 		switch {
-		case size == 0 && s.finishClose == nil:
-			s.delivering = false
+		case size <= 0 && (s.finishClose == nil || s.delayedBytes > 0):
 			return
 		case !s.from.canReach(s.to):
 			n.await(&n.routesChanged, time.Time{})
-		case size == 0:
+		case size <= 0:
 			s.finishClose()
 		default:
 			// A short wait costs more than it shows. The link stays reserved, so a later segment makes up for it.
@@ -187,7 +194,7 @@ func (c *conn) Write(p []byte) (written int, _ error) {
 
 		n := min(len(p)-written, windowBytes-s.buffer.Len())
 		s.buffer.Write(p[written : written+n])
-		s.startDelivery()
+		s.send(n)
 		written += n
 		if written == len(p) {
 			return written, nil
@@ -229,7 +236,7 @@ func (c *conn) close() {
 	if c.in.finishClose != nil || c.out.err != nil { // nobody is left to tell
 		c.out.finishClose()
 	} else {
-		c.out.startDelivery()
+		c.out.send(0)
 	}
 }
 
