@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -45,6 +47,44 @@ func TestRescueRetriesThroughALongOutage(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		rescueScenario{"overwritten", true, fault.Other, 15 * time.Minute}.run(t, 0)
 	})
+}
+
+// After a crash the journal can have one rescue twice. Both may find the same name free.
+func TestRescueComparesTheFileThatTookItsName(t *testing.T) {
+	for name, test := range map[string]struct{ winnerText, wantCopy string }{
+		"same bytes":  {confirmedText, "f.conflict-1"},
+		"other bytes": {strings.ToUpper(confirmedText), "f.conflict-2"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			clocktest.Run(t, func(t *testing.T) {
+				mount := newMount(t, t.TempDir())
+				root := rescueScenario{cause: "overwritten", queued: true}.causeConflict(t, mount, nil)
+				takeName := sync.OnceFunc(func() { writeFile(t, root, "own/f.conflict-1", test.winnerText) })
+				mount.log.mu.Lock()
+				mount.log.beforeOp = func(op meta.Op) {
+					if _, isLink := op.(meta.Link); isLink {
+						takeName()
+					}
+				}
+				mount.log.mu.Unlock()
+
+				mount.log.setPaused(false)
+				mount.fs.LoseDelegations()
+				time.Sleep(time.Minute)
+
+				names, err := root.List("own")
+				must(t, err)
+				isOther := func(name string) bool { return readText(t, root, "own/"+name) != confirmedText }
+				copies := slices.DeleteFunc(names, isOther)
+				if pending := mount.manager.OwesCopies(); pending || !slices.Equal(copies, []string{test.wantCopy}) {
+					t.Errorf("the bytes are in %q, want %s; waiting: %v", copies, test.wantCopy, pending)
+				}
+				if readText(t, root, "own/f.conflict-1") != test.winnerText {
+					t.Error("the file that took the name has changed")
+				}
+			})
+		})
+	}
 }
 
 var confirmedText = strings.Repeat("late", 4000)

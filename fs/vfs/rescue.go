@@ -55,14 +55,22 @@ func (f *FS) rescueApplier(ctx context.Context, r *rescueCopy) func(meta.Op) (me
 // rescueAs makes or finds the copy under one name. It returns fault.Exist if another file has that name.
 func (f *FS) rescueAs(ctx context.Context, r *rescueCopy, file meta.Create) error {
 	var st meta.Inode
-	err := f.awaitNewest(ctx, func(v meta.View) (err error) {
+	lookup := func(v meta.View) (err error) {
 		st, err = v.Lookup(file.Dir, file.Name)
 		return err
-	})
+	}
+
+	err := f.awaitNewest(ctx, lookup)
+	if errors.Is(err, fault.NotExist) {
+		if err := f.draftAndName(ctx, r, file); !errors.Is(err, fault.Exist) {
+			return err
+		}
+		err = f.awaitNewest(ctx, lookup) // a rescue of the same bytes may have been quicker
+	}
 
 	switch {
-	case errors.Is(err, fault.NotExist):
-		return f.draftAndName(ctx, r, file)
+	case errors.Is(err, fault.NotExist): // the name was taken a moment ago
+		return fault.Exist
 	case err != nil:
 		return err
 	case r.willGrow || st.Type != meta.File || st.UID != file.UID:
