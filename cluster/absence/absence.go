@@ -62,29 +62,37 @@ type PeerReachability struct {
 
 // Tracker is a leader's memory of silent members. The zero value is ready to use.
 type Tracker struct {
-	silentSince map[cluster.PeerID]time.Time
+	silent map[cluster.PeerID]silence
+}
+
+// silence describes a member that was not heard at the last check.
+type silence struct {
+	since       time.Time
+	loggedSince int64 // the start of its absence in the log at that check; 0: none
 }
 
 // Reset starts all counts again, because nobody could be heard for a while.
-func (t *Tracker) Reset() { t.silentSince = nil }
+func (t *Tracker) Reset() { t.silent = nil }
 
 // Check returns the facts that must be logged now. members has all members except the leader itself.
 func (t *Tracker) Check(now time.Time, members []PeerReachability, grace GraceTimes) (facts []state.ClusterFactOp) {
-	silent := map[cluster.PeerID]time.Time{}
+	silent := map[cluster.PeerID]silence{}
 	for _, p := range members {
+		last, wasSilent := t.silent[p.ID]
 		if p.There {
 			// The member ends its absence only once it serves. If it vanishes before that, the cause is another one.
-			if _, wasSilent := t.silentSince[p.ID]; wasSilent && p.Known.Reason != state.NoReason {
+			// A departure that it has announced since the last check keeps its reason.
+			if wasSilent && p.Known.Since == last.loggedSince && p.Known.Reason != state.NoReason {
 				facts = append(facts, ReasonFact(p.ID, state.NoReason))
 			}
 			continue
 		}
 
-		since, known := t.silentSince[p.ID]
-		if !known {
-			since = now
+		since := now
+		if wasSilent {
+			since = last.since
 		}
-		silent[p.ID] = since
+		silent[p.ID] = silence{since: since, loggedSince: p.Known.Since}
 		silentFor := now.Sub(since)
 		since = now.Add(-silentFor) // the wall clock may have been corrected meanwhile
 
@@ -103,6 +111,6 @@ func (t *Tracker) Check(now time.Time, members []PeerReachability, grace GraceTi
 		}
 	}
 
-	t.silentSince = silent
+	t.silent = silent
 	return facts
 }

@@ -30,6 +30,25 @@ func TestAbsenceReasonIsClearedWhenMemberReturns(t *testing.T) {
 	checkFacts(true, ReasonFact(p.ID, state.NoReason))
 }
 
+// A member may join or wake, and announce its sleep, between two checks of the leader.
+func TestNewDepartureKeepsItsReason(t *testing.T) {
+	now := time.Now()
+	id := cluster.PeerID{1}
+	asleep := state.MemberDowntime{Since: now.UnixNano(), Planned: true, Reason: state.Asleep}
+
+	for name, earlier := range map[string]state.MemberDowntime{
+		"it has just joined": {},
+		"it has just woken":  {Since: now.Add(-time.Hour).UnixNano(), Planned: true, Reason: state.Asleep},
+	} {
+		var tracker Tracker
+		tracker.Check(now, []PeerReachability{{ID: id, Known: earlier}}, Default)
+		facts := tracker.Check(now, []PeerReachability{{ID: id, There: true, Known: asleep}}, Default)
+		if len(facts) != 0 {
+			t.Errorf("%s: the leader logs %+v", name, facts)
+		}
+	}
+}
+
 func TestNoticeStaysUntilLoggedOrOutdated(t *testing.T) {
 	id := cluster.PeerID{1}
 	present := PeerReachability{ID: id, There: true}
