@@ -9,6 +9,7 @@ import (
 	"dfs/blockstore/placement"
 	"dfs/cluster/state"
 	"dfs/fs/meta"
+	"dfs/fs/repair"
 	"dfs/net/cluster"
 )
 
@@ -153,7 +154,7 @@ func TestSecondFailureReordersRunningRepair(t *testing.T) {
 	three := placement.Layout{Copies: 3, UnitBlocks: 1}
 	setPresentPeers(0, 1, 3)
 	largeFile := r.createFile("many", three)
-	r.mustWrite(largeFile, 0, testBlocks(1100, 1)) // more than a batch
+	r.mustWrite(largeFile, 0, testBlocks(repair.BatchExtents+76, 1))
 	setPresentPeers(0, 1, 2)
 	riskyFile := r.createFile("risky", three)
 	r.mustWrite(riskyFile, 0, testBlocks(1, 2))
@@ -168,7 +169,7 @@ func TestSecondFailureReordersRunningRepair(t *testing.T) {
 	order := &repairOrderRecorder{}
 	r.machine.Subscribe(order)
 	r.restoreCopies()
-	if position := slices.Index(order.inos, riskyFile); position != 1024 {
+	if position := slices.Index(order.inos, riskyFile); position != repair.BatchExtents {
 		t.Errorf("it was copied as number %d of %d, not after the first batch", position, len(order.inos))
 	}
 }
