@@ -154,7 +154,7 @@ func TestSecondFailureReordersRunningRepair(t *testing.T) {
 	three := placement.Layout{Copies: 3, UnitBlocks: 1}
 	setPresentPeers(0, 1, 3)
 	largeFile := r.createFile("many", three)
-	r.mustWrite(largeFile, 0, testBlocks(repair.BatchExtents+76, 1))
+	r.mustWrite(largeFile, 0, testBlocks(2*repair.BatchExtents, 1)) // without a restart, both batches come first
 	setPresentPeers(0, 1, 2)
 	riskyFile := r.createFile("risky", three)
 	r.mustWrite(riskyFile, 0, testBlocks(1, 2))
