@@ -205,7 +205,10 @@ const (
 	//   - A request about many extents can ask only for the index: upkeep.KindExamineMany.
 	TrueResults uint32 = 25
 
-	Newest = TrueResults // the highest level that this program understands
+	// SafeDefaults adds rules with which the defaults lose nothing and expose nothing, and jobs do what was asked.
+	SafeDefaults uint32 = 26
+
+	Newest = SafeDefaults // the highest level that this program understands
 )
 
 // FormatLevelSource returns the level of the cluster as known to this peer. The level never goes down. state.Machine is

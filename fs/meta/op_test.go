@@ -123,7 +123,7 @@ func sampleOps() []Op {
 }
 
 // releasedLevel is the level of the last release.
-const releasedLevel = level.WayBack
+const releasedLevel = level.TrueResults
 
 // releasedOps has the numbers of the ops in the last release.
 var releasedOps = []byte{1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26,

@@ -37,6 +37,7 @@ var Releases = []*Release{
 	{Version: "0.7.0", Commit: "ecc53efc", Level: level.NoSurprises},
 	{Version: "0.8.0", Commit: "e4fa94c3", Level: level.Everyday},
 	{Version: "0.9.0", Commit: "3d91b2825", Level: level.WayBack},
+	{Version: "0.10.0", Commit: "95c38d880", Level: level.TrueResults},
 }
 
 // renameGroups hides the control groups of 0.1.0 from other tests. A sidecar that starts in another pid namespace takes
