@@ -206,6 +206,7 @@ const (
 	TrueResults uint32 = 25
 
 	// SafeDefaults adds rules with which the defaults lose nothing and expose nothing, and jobs do what was asked.
+	//   - A directory records when it was last moved: meta.Inode.MovedAt.
 	SafeDefaults uint32 = 26
 
 	Newest = SafeDefaults // the highest level that this program understands

@@ -75,6 +75,9 @@ func appendInode(b []byte, n Inode) []byte {
 	if n.DataTime != 0 {
 		b = wire.AppendInt(append(b, fieldDataTime), int64(n.DataTime-n.Ctime))
 	}
+	if n.MovedAt != 0 {
+		b = wire.AppendInt(append(b, fieldMovedAt), int64(n.MovedAt))
+	}
 
 	return b
 }
@@ -99,6 +102,7 @@ const (
 	fieldSaves    = 14
 	fieldAside    = 15
 	fieldDataTime = 16
+	fieldMovedAt  = 17
 )
 
 // readFields reads fields up to the end of d.
@@ -145,6 +149,8 @@ func (n *Inode) readFields(d *wire.Reader) error {
 			n.Aside = readRenameHistory(d)
 		case field == fieldDataTime:
 			n.DataTime = n.Ctime + Time(d.Int())
+		case field == fieldMovedAt:
+			n.MovedAt = Time(d.Int())
 		default:
 			return fault.New("decode inode", fault.Invalid, "field %d", field)
 		}

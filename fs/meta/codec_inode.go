@@ -91,6 +91,7 @@ const (
 	hasSaves    // since level.NoSurprises
 	hasAside    // since level.WayBack
 	hasDataTime // likewise; not the one that the format implies
+	hasMovedAt  // since level.SafeDefaults
 	allFields   = 1<<iota - 1
 )
 
@@ -202,6 +203,7 @@ func appendCompactInode(to []byte, n *Inode) []byte {
 	if markField(hasDataTime, n.DataTime != n.impliedDataTime(format)) {
 		b = wire.AppendInt(b, int64(n.DataTime-n.Ctime))
 	}
+	putTime(hasMovedAt, n.MovedAt, 0)
 	if inline && hasBacklink(format) {
 		b = append(binary.BigEndian.AppendUint32(b, n.inlineSalt), n.inline...)
 	}
@@ -315,6 +317,7 @@ func readCompactInode(ino Ino, d *wire.Reader) (n Inode, err error) {
 	if fieldSet&hasDataTime != 0 {
 		n.DataTime = n.Ctime + Time(d.Int())
 	}
+	n.MovedAt = getTime(hasMovedAt, 0)
 	if fieldSet&hasInline != 0 && hasBacklink(format) {
 		n.inlineSalt = binary.BigEndian.Uint32(d.Fixed(4))
 		n.inline = string(d.Rest())

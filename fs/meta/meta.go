@@ -112,6 +112,10 @@ type Inode struct {
 
 	Aside SaveByRenameHistory // of a file that was renamed to make way for another one
 
+	// MovedAt is when a directory last got another name or parent. It is 0 for other inodes, and for moves below
+	// level.SafeDefaults.
+	MovedAt Time
+
 	backlink backlink // leads to one of its names
 
 	trash        inodeTrashFields

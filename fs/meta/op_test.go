@@ -323,6 +323,7 @@ func TestInodesSurviveEncodingRoundTrip(t *testing.T) {
 		saveTracking:  editorSaveTracking{43, 44, 45, true, true, 46, 47},
 		Aside:         SaveByRenameHistory{48, NameInDir{49, "f"}, 50, 52, Remover{53, [20]byte{54}}},
 		DataTime:      51,
+		MovedAt:       55,
 	}
 
 	v := reflect.ValueOf(n)

@@ -356,6 +356,11 @@ func (a *opApplier) restoreOne(e TrashEntry, n *loadedInode, to NameInDir, at Ti
 	n.Ctime = at
 	a.touch(n)
 
+	if to != e.NameInDir {
+		if err := a.recordMove(n, at); err != nil {
+			return err
+		}
+	}
 	if err := a.renewIdentity(n); err != nil {
 		return err
 	}

@@ -1,6 +1,9 @@
 package meta
 
-import "dfs/net/fault"
+import (
+	"dfs/cluster/level"
+	"dfs/net/fault"
+)
 
 // depthMax limits the walk from a directory to the root.
 const depthMax = 1 << 16
@@ -186,7 +189,19 @@ func (a *opApplier) reparent(n, from, to *loadedInode, at Time) error {
 		from.Nlink--
 		to.Nlink++
 	}
+	if err := a.recordMove(n, at); err != nil {
+		return err
+	}
 	return a.adaptMovedLayout(n, from, to)
+}
+
+// recordMove sets the MovedAt of a directory. That time never goes back, so a slow clock hides no earlier move.
+func (a *opApplier) recordMove(n *loadedInode, at Time) error {
+	formatLevel, err := a.inodeFormat.levelIn(a.tx)
+	if n.Type == Dir && formatLevel >= level.SafeDefaults {
+		n.MovedAt = max(n.MovedAt, at)
+	}
+	return err
 }
 
 // checkNoLoop returns fault.Loop if n is dir or an ancestor of dir.
