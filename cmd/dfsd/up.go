@@ -248,10 +248,6 @@ func prepareStart(
 	if cfg.Mount != "" && inOwnPIDNamespace() {
 		log.Warn(callersUnknownProblem, "next", shareProcessesFix)
 	}
-	if cfg.HasTinyCapacity() {
-		log.Warn("this peer's capacity is too small for files: give --capacity with a unit, such as 200G",
-			"bytes", cfg.Capacity)
-	}
 
 	if err := cgroup.MoveIntoChild("memory", "pids"); err != nil { // before there are other processes
 		log.Warn("tasks may get no control groups", "err", err)

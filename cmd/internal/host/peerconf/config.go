@@ -84,14 +84,6 @@ type Config struct {
 	LogLevel    slog.Level
 }
 
-// HasTinyCapacity reports whether the capacity is below 1 MiB. Its unit was probably forgotten.
-func (c *Config) HasTinyCapacity() bool { return c.Capacity > 0 && c.Capacity < 1<<20 }
-
-func (c *Config) capacityError(op string) error {
-	return cli.Hint(fault.New(op, fault.Invalid, "a capacity of %d bytes is less than 1 MiB", c.Capacity),
-		"give it a unit, such as 200G, or 0 for what is free")
-}
-
 // settingDef is one line of the table behind flags, variables, files and remembered settings.
 type settingDef struct {
 	name, defaultText, usage string                // as the help shows them
@@ -394,17 +386,30 @@ func durationSetter(field func(*Config) *time.Duration) func(*Config, string) er
 	}
 }
 
+// repairRateMin is the lowest rate. A lower one has probably lost its unit, and repair would never end.
+const repairRateMin = 10_000
+
 func setRate(c *Config, s string) (err error) {
 	c.RepairRate, err = human.ParseRate(s)
+	if err == nil && c.RepairRate > 0 && c.RepairRate < repairRateMin {
+		return cli.Hint(fault.New("rate", fault.Invalid, "%d bytes per second are less than 10 kB", c.RepairRate),
+			"give it a unit, such as 50M, or 0 for no limit")
+	}
 	return err
 }
 
+// setCapacity refuses a size below 1 MiB, because its unit was probably forgotten.
 func setCapacity(c *Config, s string) (err error) {
 	if human.IsNoLimit(s) {
 		return cli.Hint(fault.New("size", fault.Invalid, "%q is no number of bytes", s),
 			"write 0 to offer all free space, or set no-store to offer nothing")
 	}
+
 	c.Capacity, err = human.ParseSize(s)
+	if err == nil && c.Capacity > 0 && c.Capacity < 1<<20 {
+		return cli.Hint(fault.New("size", fault.Invalid, "a capacity of %d bytes is less than 1 MiB", c.Capacity),
+			"give it a unit, such as 200G, or 0 for what is free")
+	}
 	return err
 }
 
@@ -532,11 +537,6 @@ func (src *SettingSources) Config() (c Config, err error) {
 		}
 		if err := s.set(&c, s.normalize(v.Text)); err != nil {
 			return c, fault.Wrap(from, err)
-		}
-		// A peer that has run with such a capacity must still start. Its files may have had the setting all along.
-		if s.name == "capacity" && c.HasTinyCapacity() && v.Text != src.storedValues[s.name] &&
-			(src.givenValues[s.name] != "" || !IsKnownPeer(data)) {
-			return c, c.capacityError(from)
 		}
 	}
 

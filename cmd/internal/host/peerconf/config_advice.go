@@ -91,16 +91,9 @@ func tomlString(value string) string {
 	return strconv.Quote(value)
 }
 
-// repairRateWarnBelow is the repair rate below which the unit was probably forgotten.
-const repairRateWarnBelow = 10_000
-
 // Warnings explains the settings that are valid, but probably do not mean what the user thinks. createsCluster says
 // that this start creates the cluster. The warnings do not repeat OnEvent, which may contain a secret.
 func (c *Config) Warnings(createsCluster bool) (warnings []string) {
-	if c.RepairRate > 0 && c.RepairRate < repairRateWarnBelow {
-		warnings = append(warnings, fmt.Sprintf("--repair-rate means %s per second, so repair would hardly advance: "+
-			"give it a unit, such as 50M", cli.Count(c.RepairRate, "byte")))
-	}
 	if createsCluster && c.Trash > 0 && c.Trash < 3600 && c.Trash%60 == 0 {
 		warnings = append(warnings, fmt.Sprintf("--trash means %s; for months: dfsctl trash keep DIR %dmo",
 			clock.InWords(trash.FormatRetention(c.Trash)), c.Trash/60))

@@ -40,7 +40,6 @@ func TestInvalidTOMLLineGetsCorrectionHint(t *testing.T) {
 
 func TestSuspiciousSettingsGetWarnings(t *testing.T) {
 	for cfg, want := range map[Config]string{
-		{RepairRate: 50}:              "50 bytes per second",
 		{TaskGroup: "famly"}:          "no group famly",
 		{Trash: 360}:                  "6 minutes",
 		{OnEvent: "ann@example.test"}: "no mail is sent",

@@ -175,9 +175,6 @@ func (src *SettingSources) checkChange(name string, change SettingsChange) error
 		}
 		return fault.Wrap(name, err)
 	}
-	if c.HasTinyCapacity() {
-		return c.capacityError(name)
-	}
 	return nil
 }
 

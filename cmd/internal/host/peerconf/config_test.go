@@ -294,32 +294,33 @@ func TestMachineSettingsApplyAfterDataDirIsRemoved(t *testing.T) {
 	}
 }
 
-// A capacity below 1 MiB is refused, unless the peer has run with it before.
-func TestTinyCapacityIsRefusedUnlessAlreadyInUse(t *testing.T) {
-	data := newDataDir(t)
-	check := func(what string, refused bool, env EnvLookup, args ...string) {
-		t.Helper()
-		if _, _, err := Resolve(data, parseFlags(t, args...), env); errors.Is(err, fault.Invalid) != refused {
-			t.Errorf("%s: %v", what, err)
+func TestAmountsWithoutUnitAreRefusedFromEverySource(t *testing.T) {
+	for name, least := range map[string]string{"capacity": "1M", "repair-rate": "10kB"} {
+		data := newDataDir(t)
+		check := func(source string, refused bool, env EnvLookup, args ...string) {
+			t.Helper()
+			if _, _, err := Resolve(data, parseFlags(t, args...), env); errors.Is(err, fault.Invalid) != refused {
+				t.Errorf("%s from %s: got %v, want a refusal: %v", name, source, err, refused)
+			}
 		}
+
+		check("a flag", true, fakeEnv(), "--"+name, "200")
+		check("a variable", true, fakeEnv(envName(name), "200"))
+		check("a flag with the least value", false, fakeEnv(), "--"+name, least)
+		check("a flag with 0", false, fakeEnv(), "--"+name, "0")
+
+		if err := RememberFlags(data, map[string]string{name: "200"}); err != nil {
+			t.Fatal(err)
+		}
+		check("an earlier start", true, fakeEnv())
+		check("a flag that overrules it", false, fakeEnv(), "--"+name, "200M")
+
+		if err := RememberFlags(data, map[string]string{}); err != nil {
+			t.Fatal(err)
+		}
+		writeFile(t, filepath.Join(data, "dfsd.toml"), name+" = 200")
+		check("the file of a known peer", true, fakeEnv())
 	}
-
-	check("a flag", true, fakeEnv(), "--capacity", "200")
-	check("a variable", true, fakeEnv("DFS_CAPACITY", "1023K"))
-	check("the least", false, fakeEnv(), "--capacity", "1M")
-	check("the default", false, fakeEnv(), "--capacity", "0")
-
-	writeFile(t, filepath.Join(data, "dfsd.toml"), "capacity = 200")
-	check("the file of a new peer", true, fakeEnv())
-
-	if err := RememberFlags(data, map[string]string{"capacity": "300"}); err != nil {
-		t.Fatal(err)
-	}
-	check("the file of an old peer", false, fakeEnv())
-	writeFile(t, filepath.Join(data, "dfsd.toml"), "")
-	check("remembered", false, fakeEnv())
-	check("remembered and given again", false, fakeEnv(), "--capacity", "300")
-	check("another one", true, fakeEnv(), "--capacity", "200")
 }
 
 func TestInvalidValueErrorNamesItsSource(t *testing.T) {
