@@ -58,8 +58,12 @@ func TestInstallInHomeSparesDataDirectory(t *testing.T) {
 	const makeInHome = `eval "$(go env | grep -E '^GO(MODCACHE|CACHE|ENV)=' | sed 's/^/export /')"
 		HOME=$0 XDG_CONFIG_HOME=${XDG_CONFIG_HOME:-$3/.config} \
 			make -o build "$2" 'PREFIX=~/.local' BIN="$1" HELPERS="$0"`
+	harness.Shell(t, home, "touch other-dfsd && ln -s other-dfsd mount.dfs")
 	harness.Shell(t, "..", "umask 077; "+makeInHome, home, programs, "install", os.Getenv("HOME"))
 
+	if got := harness.Shell(t, home, "readlink mount.dfs"); got != "other-dfsd\n" {
+		t.Errorf("the mount helper of another installation leads to %q, want other-dfsd", got)
+	}
 	if unreadable := harness.Shell(t, home, "find .local/bin .local/lib .local/share ! -perm -o+r"); unreadable != "" {
 		t.Errorf("other users cannot read %s", unreadable)
 	}
