@@ -1,9 +1,11 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -12,6 +14,7 @@ import (
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/cli/human"
+	"dfs/fs/extent"
 	"dfs/net/fault"
 )
 
@@ -64,7 +67,16 @@ func printWhere(w io.Writer, doc admin.Where, names map[string]string) {
 		return
 	}
 
-	fmt.Fprintln(w, "OFFSET\tBLOCKS\tEXTENT\tREPLICAS")
+	hasStripes := slices.ContainsFunc(doc.Extents, func(e admin.Extent) bool { return e.Data > 0 })
+	hasReplicas := slices.ContainsFunc(doc.Extents, func(e admin.Extent) bool { return e.Data == 0 })
+	holders := "REPLICAS"
+	if hasStripes && hasReplicas {
+		holders = "REPLICAS OR SHARDS"
+	} else if hasStripes {
+		holders = "SHARDS"
+	}
+
+	fmt.Fprintln(w, "OFFSET\tBLOCKS\tEXTENT\t"+holders)
 	for _, e := range doc.Extents {
 		var replicas []string
 		for _, r := range e.Replicas {
@@ -77,7 +89,18 @@ func printWhere(w io.Writer, doc admin.Where, names map[string]string) {
 			}
 			replicas = append(replicas, name)
 		}
-		fmt.Fprintf(w, "%d\t%d\t%s\t%s\n", e.Offset, e.Blocks, e.ID, strings.Join(replicas, ", "))
+
+		peers := strings.Join(replicas, ", ")
+		if e.Data > 0 {
+			peers += fmt.Sprintf("; any %d shards restore it", e.Data)
+		}
+		fmt.Fprintf(w, "%d\t%d\t%s\t%s\n", e.Offset, e.Blocks, e.ID, peers)
+	}
+
+	// A tiny file lives in its inode, and never becomes a stripe.
+	if hasReplicas && doc.Layout.Parity > 0 && doc.Size > extent.InlineMax {
+		fmt.Fprintln(w, "note:", cmp.Or(doc.Layout.Note, "replicas become shards an hour after the last write, "+
+			"once 1 MiB of such data has gathered; dfsctl layout convert DIR converts them now"))
 	}
 }
 
