@@ -56,6 +56,9 @@ func TestDuAndWatchSeeChangesOfAnotherPeer(t *testing.T) {
 		len(sizes.Entries) != 1 || sizes.Entries[0].Path != "/top/new" {
 		t.Errorf("du: exit code %d, %+v", code, sizes)
 	}
+	if out, _ := p.Ctl("du", p.Path("top")); !strings.HasPrefix(out, p.Path("top")+": ") {
+		t.Errorf("du printed %q, want the path in the mount", out)
+	}
 
 	must(t, os.Rename(writer.Path("top", "new"), writer.Path("top", "old")))
 	must(t, os.Remove(writer.Path("top", "old", oddName)))

@@ -69,8 +69,9 @@ func TestTaskFailsWhenItsLogExceedsQuota(t *testing.T) {
 	if code != 1 || !strings.Contains(out, "is incomplete: disk quota exceeded") {
 		t.Error(code, out)
 	}
-	if out := tasks.mustCtl("task", "info", id); !regexp.MustCompile(`cpus +1\nmemory +64 MiB\n`).MatchString(out) {
-		t.Error(out)
+	want := regexp.MustCompile(`cpus +1\nmemory +64 MiB\nlog +` + regexp.QuoteMeta(tasks.peer.Path("logs", "l")) + `\n`)
+	if out := tasks.mustCtl("task", "info", id); !want.MatchString(out) {
+		t.Errorf("got %s, want %s", out, want)
 	}
 }
 

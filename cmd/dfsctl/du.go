@@ -45,13 +45,13 @@ counts once. Directories that you may not list are left out.`,
 		if err != nil {
 			return x.addPathHint(c, client, arg, err)
 		}
-		return x.printResult(c, doc, func(w io.Writer) { printSizes(w, doc) })
+		return x.printResult(c, doc, func(w io.Writer) { printSizes(w, doc, x.pathFormatter(client)) })
 	}
 	return c
 }
 
-func printSizes(w io.Writer, doc admin.Sizes) {
-	fmt.Fprintf(w, "%s: %s used by %s\n", printablePath(doc.Path, doc.Name), cluster.FormatBytes(doc.Used),
+func printSizes(w io.Writer, doc admin.Sizes, format pathFormat) {
+	fmt.Fprintf(w, "%s: %s used by %s\n", format(doc.Path, doc.Name), cluster.FormatBytes(doc.Used),
 		cli.Count(int(doc.Files), "file"))
 	if len(doc.Entries) > 0 {
 		fmt.Fprintln(w, "USED\tSIZE\tFILES\tNAME")

@@ -160,7 +160,7 @@ func (x *app) getQuota(c *cobra.Command, client *admin.Client, path string, args
 	if err != nil {
 		return x.addPathHint(c, client, args[0], err)
 	}
-	return x.printResult(c, doc, func(w io.Writer) { printPathQuotas(w, args[0], doc) })
+	return x.printResult(c, doc, func(w io.Writer) { printPathQuotas(w, args[0], doc, x.pathFormatter(client)) })
 }
 
 const (
@@ -190,7 +190,7 @@ func (x *app) setQuota(c *cobra.Command, client *admin.Client, path, arg, limits
 		if words := limitsInWords(limits); words != "" {
 			fmt.Fprintf(w, "%s may hold %s\n", cli.Printable(arg), words)
 		}
-		printPathQuotas(w, arg, doc)
+		printPathQuotas(w, arg, doc, x.pathFormatter(client))
 		if limitsInWords(limits) != "" {
 			fmt.Fprintln(w, "note: through Samba, move a folder in or out by copying it and then deleting it")
 		}
@@ -247,9 +247,9 @@ func (x *app) listQuotas(c *cobra.Command, client *admin.Client, withHistory boo
 	dirs.Schema = admin.Schema
 	return x.printResult(c, quotaListing{dirs, accounts, history}, func(w io.Writer) {
 		if withHistory {
-			printQuotaHistory(w, dirs, *history)
+			printQuotaHistory(w, dirs, *history, x.pathFormatter(client))
 		} else if len(dirs.Directories) > 0 || accountsErr != nil {
-			printDirQuotas(w, dirs)
+			printDirQuotas(w, dirs, x.pathFormatter(client))
 		}
 		switch {
 		case accountsErr != nil:
@@ -263,25 +263,25 @@ func (x *app) listQuotas(c *cobra.Command, client *admin.Client, withHistory boo
 	})
 }
 
-func printPathQuotas(w io.Writer, path string, doc admin.DirQuotas) {
+func printPathQuotas(w io.Writer, path string, doc admin.DirQuotas, format pathFormat) {
 	if len(doc.Directories) == 0 {
 		fmt.Fprintf(w, "no quota limits %s\n", cli.Printable(path))
 		return
 	}
-	printDirQuotas(w, doc)
+	printDirQuotas(w, doc, format)
 }
 
-func printDirQuotas(w io.Writer, doc admin.DirQuotas) {
+func printDirQuotas(w io.Writer, doc admin.DirQuotas, format pathFormat) {
 	fmt.Fprintln(w, "DIRECTORY\tBYTES\tFILES")
 	for _, q := range doc.Directories {
-		dir, bytes, files := formatDirQuota(q)
+		dir, bytes, files := formatDirQuota(q, format)
 		fmt.Fprintf(w, "%s\t%s\t%s\n", dir, bytes, files)
 	}
 	printCountingNote(w, doc)
 }
 
 // formatDirQuota returns the cells of a quota's row.
-func formatDirQuota(q admin.DirQuota) (dir, bytes, files string) {
+func formatDirQuota(q admin.DirQuota, format pathFormat) (dir, bytes, files string) {
 	bytes = cluster.FormatBytes(q.Bytes)
 	files = fmt.Sprint(q.Files)
 	if q.MaxBytes != nil {
@@ -293,7 +293,11 @@ func formatDirQuota(q admin.DirQuota) (dir, bytes, files string) {
 	if q.Full {
 		files += " (full)"
 	}
-	return cmp.Or(cli.Printable(string(q.Path)), fmt.Sprint("inode ", q.Ino)), bytes, files
+
+	if q.Path == "" {
+		return fmt.Sprint("inode ", q.Ino), bytes, files
+	}
+	return format(string(q.Path), nil), bytes, files
 }
 
 func printCountingNote(w io.Writer, doc admin.DirQuotas) {

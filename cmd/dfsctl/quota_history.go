@@ -10,7 +10,6 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/cli/human"
 	"dfs/net/cluster"
 )
 
@@ -34,15 +33,11 @@ func formatHistoryProgress(p admin.HistoryProgress, elapsed time.Duration) strin
 	return "counting the desktop's trash"
 }
 
-func printQuotaHistory(w io.Writer, dirs admin.DirQuotas, history admin.HistorySummary) {
+func printQuotaHistory(w io.Writer, dirs admin.DirQuotas, history admin.HistorySummary, format pathFormat) {
 	fmt.Fprintln(w, "DIRECTORY\tBYTES\tHISTORY\tFILES")
 	for _, q := range dirs.Directories {
-		dir, bytes, files := formatDirQuota(q)
-		held := cluster.FormatBytes(*q.HistoryBytes)
-		if q.MaxBytes != nil {
-			held = human.FormatUsed(*q.HistoryBytes, *q.MaxBytes)
-		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", dir, bytes, held, files)
+		dir, bytes, files := formatDirQuota(q, format)
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", dir, bytes, cluster.FormatBytes(*q.HistoryBytes), files)
 	}
 	fmt.Fprintf(w, "(outside any quota)\t-\t%s\t-\n", cluster.FormatBytes(history.OutsideBytes))
 	fmt.Fprintf(w, "HISTORY is about what only snapshots and the trash hold: %s in all, without copies\n",
@@ -56,8 +51,7 @@ func printQuotaHistory(w io.Writer, dirs admin.DirQuotas, history admin.HistoryS
 		if account, err := user.LookupId(owner); err == nil {
 			owner = account.Username
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\n", cli.Printable(string(t.Path)), cli.Printable(owner),
-			cluster.FormatBytes(t.Bytes))
+		fmt.Fprintf(w, "%s\t%s\t%s\n", format(string(t.Path), nil), cli.Printable(owner), cluster.FormatBytes(t.Bytes))
 	}
 
 	if history.Unlisted > 0 {

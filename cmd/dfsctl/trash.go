@@ -81,8 +81,11 @@ func (x *app) mountPointOf(client *admin.Client) string {
 	return whole.Point
 }
 
-// pathFormatter returns a function that turns a path of the drive into one that the user can give to a command.
-func (x *app) pathFormatter(client *admin.Client) func(path string, bytes []byte) string {
+// pathFormat turns a path of the drive into one that the user can give to a command. If set, bytes replaces path.
+type pathFormat = func(path string, bytes []byte) string
+
+// pathFormatter returns the pathFormat for a peer's mount.
+func (x *app) pathFormatter(client *admin.Client) pathFormat {
 	point := x.mountPointOf(client)
 	return func(path string, bytes []byte) string {
 		if bytes != nil {

@@ -94,7 +94,8 @@ func TestQuotaIsShownAsTyped(t *testing.T) {
 
 	var out strings.Builder
 	limit := int64(100 << 30)
-	printDirQuotas(&out, admin.DirQuotas{Directories: []admin.DirQuota{{Bytes: 1 << 30, MaxBytes: &limit}}})
+	quotas := admin.DirQuotas{Directories: []admin.DirQuota{{Bytes: 1 << 30, MaxBytes: &limit}}}
+	printDirQuotas(&out, quotas, printablePath)
 	if !strings.Contains(out.String(), "1.0 GiB of 100 GiB") {
 		t.Error(&out)
 	}

@@ -3,6 +3,7 @@ package planecmd
 import (
 	"fmt"
 	"io"
+	"path/filepath"
 	"strings"
 	"time"
 
@@ -10,6 +11,8 @@ import (
 
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/cli/human"
+	"dfs/cmd/internal/host/mounttab"
+	"dfs/cmd/internal/host/peerconf"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 	"dfs/sched/control"
@@ -21,7 +24,7 @@ func (x *SubcommandFactory) taskCmd() *cobra.Command {
 		Short: "the tasks of the cluster: programs that wait, run or have ended",
 		Long: `task shows and controls the tasks that "dfsctl run" submitted. The cluster remembers the newest
 10,000 tasks that have ended. Only the peer that ran a task keeps its output.`,
-	}, taskListCmd(), taskInfoCmd(), taskLogsCmd(), TaskWhyCmd(), withBatchFlag(taskCancelCmd(), x.cancelBatch),
+	}, taskListCmd(), x.taskInfoCmd(), taskLogsCmd(), TaskWhyCmd(), withBatchFlag(taskCancelCmd(), x.cancelBatch),
 		withBatchFlag(taskRetryCmd(), retryBatch), taskMoveCmd(), withBatchFlag(taskWaitCmd(), x.waitBatch),
 		taskHistoryCmd(), taskStatsCmd(), x.taskBatchCmd())
 }
@@ -46,8 +49,9 @@ func newTaskQueryCmd(use, short, verb string, text func(io.Writer, control.TaskI
 	return c
 }
 
-func taskInfoCmd() *cobra.Command {
-	return newTaskQueryCmd("info", "all that is known of a task", "task/info", func(w io.Writer, t control.TaskInfo) {
+func (x *SubcommandFactory) taskInfoCmd() *cobra.Command {
+	var c *cobra.Command
+	c = newTaskQueryCmd("info", "all that is known of a task", "task/info", func(w io.Writer, t control.TaskInfo) {
 		fmt.Fprintf(w, "%s is %s\n", t.ID, t.State)
 		fmt.Fprintf(w, "name\t%s\nowner\t%s at %s\nattempt\t%d\npeer\t%s\n", cli.Printable(t.Name), t.Owner, t.Home,
 			t.Attempt, orDash(t.Peer))
@@ -72,7 +76,7 @@ func taskInfoCmd() *cobra.Command {
 			fmt.Fprintf(w, "memory\t%s\n", human.FormatLimit(t.MemoryLimit))
 		}
 		if t.Log != "" {
-			fmt.Fprintf(w, "log\t%s, on the drive\n", cli.Printable(t.Log))
+			fmt.Fprintf(w, "log\t%s\n", x.displayPath(c, t.Log))
 		}
 
 		if t.ExitCode != nil {
@@ -100,6 +104,17 @@ func taskInfoCmd() *cobra.Command {
 			fmt.Fprintf(w, "reason\t%s\n", r)
 		}
 	})
+	return c
+}
+
+// displayPath returns a path of the drive as this machine has it, in printable form.
+func (x *SubcommandFactory) displayPath(c *cobra.Command, drivePath string) string {
+	mounts, _ := x.Mounts()
+	data, _ := peerconf.ChosenData(c)
+	if m, ok := mounttab.WholeDrive(mounts, data); ok {
+		return cli.Printable(filepath.Join(m.Point, drivePath))
+	}
+	return cli.Printable(drivePath) + ", on the drive"
 }
 
 // formatEnding says how a task ended, with the exit code if a program has ended.
