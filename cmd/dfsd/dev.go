@@ -250,11 +250,9 @@ func (d *devCluster) startPeers(ctx, peersCtx context.Context, peerCount int) er
 			return err
 		}
 	}
-	for _, i := range existingPeers {
-		// Without the locked peers, the others may lack a majority.
-		if err := d.awaitPeer(ctx, i); err != nil && (lockedCount == 0 || !errors.Is(err, fault.Timeout)) {
-			return err
-		}
+	existingPeers, err := d.awaitMembers(ctx, existingPeers, lockedCount > 0)
+	if err != nil {
+		return err
 	}
 
 	for _, i := range newPeers {
