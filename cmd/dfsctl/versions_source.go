@@ -15,14 +15,15 @@ import (
 
 // Values of admin.SkippedFile.Cause.
 const (
-	causeMoved     = "moved"
-	causeDropped   = "dropped"
-	causeOtherTime = "other-time"
-	causeDenied    = "denied"
-	causeChanged   = "changed"
-	causeRoom      = "room"
-	causeTaken     = "taken"
-	causeReaders   = "readers"
+	causeMoved       = "moved"
+	causeDropped     = "dropped"
+	causeOtherTime   = "other-time"
+	causeOtherFolder = "other-folder"
+	causeDenied      = "denied"
+	causeChanged     = "changed"
+	causeRoom        = "room"
+	causeTaken       = "taken"
+	causeReaders     = "readers"
 )
 
 // restoreFromBestSource is a restore without a time or an ID.

@@ -168,7 +168,8 @@ func (h *FileHistory) mayHaveLasted(p pathHistory, old Version, moved meta.Inode
 }
 
 // mayHaveBeenElsewhere reports whether v, which has the path of old now, can have come there by a move. A file that is
-// younger than the snapshot is usually a later save of old, so it counts only if old was moved away.
+// younger than the snapshot is usually a later save of old, so it counts only if old was moved away. A younger
+// directory usually has had the path since its birth, so it counts only if it was born or moved after the time.
 func (v Version) mayHaveBeenElsewhere(old Version, moved meta.Inode, at meta.Time) bool {
 	switch {
 	case v.Ino == 0 || v.Btime == old.Btime: // saves on Windows pass the birth on
@@ -177,8 +178,10 @@ func (v Version) mayHaveBeenElsewhere(old Version, moved meta.Inode, at meta.Tim
 		return true
 	case moved.Ino == 0:
 		return false
+	case v.Type == meta.Dir && max(v.Btime, v.MovedAt) > at:
+		return true
 	}
-	return v.Type == meta.Dir || v.Btime <= old.Snapshot.Time || (v.Btime <= at && v.WasMoved())
+	return v.Btime <= old.Snapshot.Time || (v.Btime <= at && v.WasMoved())
 }
 
 // hadPathBy reports whether the successor of old is known to have had its path at the time of the restore. next is the
@@ -191,6 +194,10 @@ func (h *FileHistory) hadPathBy(p pathHistory, successor, next, old Version) (bo
 
 	if old.isTop() { // no snapshot tells of the directories above it
 		return h.unmovedSince(successor.Inode, meta.LiveIno(old.Ino), at)
+	}
+
+	if old.Snapshot.Time < successor.MovedAt && successor.MovedAt <= at {
+		return true, nil
 	}
 
 	// A rename changes the ctimes of the inode and of its directory.

@@ -73,31 +73,33 @@ func TestSnapshotIdentifiesDisplacedFile(t *testing.T) {
 		exactPlan       = "/d/f@1"
 		flaggedPlan     = "/d/f@1 /d/f:other-time"
 		warningOnlyPlan = "/d/f:other-time"
+		movedFolder     = "/d:other-folder"
+		movedFolderPlan = "/d/f@1 /d:other-folder /d/f:other-time"
 	)
 	for _, c := range []struct {
 		script, want string
 		wantAside    bool
 	}{
-		{"snapshot, then, swap /d", flaggedPlan, true},
+		{"snapshot, then, swap /d", movedFolderPlan, true},
 		{"snapshot, then, swap /d/f", flaggedPlan, true},
 		{"snapshot, then, quick-swap /d/f", exactPlan, true},
-		{"snapshot, then, snapshot, swap /d", "/d/f@2", true},
+		{"snapshot, then, snapshot, swap /d", "/d/f@2 " + movedFolder, true},
 		{"snapshot, edit /d/f, then, snapshot, swap /d/f", "/d/f@2", true},
-		{"snapshot, then, swap /d, save /d/f", flaggedPlan, true},
+		{"snapshot, then, swap /d, save /d/f", movedFolderPlan, true},
 		{"snapshot, then, swap /d/f, save /d/f", flaggedPlan, true},
-		{"snapshot, then, swap /d, sed /d/f", flaggedPlan, false},
-		{"snapshot, then, swap /d, rm /d/f", flaggedPlan, false},
-		{"snapshot, then, swap /d, snapshot", flaggedPlan, true},
-		{"snapshot, then, swap /d, rm /d.old/ /d.old/f /d.old/f.new, drop /", flaggedPlan, true},
-		{"snapshot, then, rm /d/ /d/f /d/f.new, mv /d.new /d", "/d/f", true},
-		{"snapshot, then, rm /d/ /d/f /d/f.new, drop /d/f, mv /d.new /d", flaggedPlan, true},
+		{"snapshot, then, swap /d, sed /d/f", movedFolderPlan, false},
+		{"snapshot, then, swap /d, rm /d/f", movedFolderPlan, false},
+		{"snapshot, then, swap /d, snapshot", movedFolderPlan, true},
+		{"snapshot, then, swap /d, rm /d.old/ /d.old/f /d.old/f.new, drop /", movedFolderPlan, true},
+		{"snapshot, then, rm /d/ /d/f /d/f.new, mv /d.new /d", "/d/f " + movedFolder, true},
+		{"snapshot, then, rm /d/ /d/f /d/f.new, drop /d/f, mv /d.new /d", movedFolderPlan, true},
 		{"snapshot, save /d/f.new, then, swap /d/f", flaggedPlan, true},
 		{"snapshot, sed /d/f, then, swap /d/f", flaggedPlan, true},
 		{"snapshot, save /d/f, then, swap /d/f", flaggedPlan, true},
-		{"snapshot, new /e/, save /e/f, then, mv /d /d.old, mv /e /d", flaggedPlan, true},
+		{"snapshot, new /e/, save /e/f, then, mv /d /d.old, mv /e /d", movedFolderPlan, true},
 		{"snapshot, then, mv /d /d.old, new /d/, mv /d.new/f /d/f", flaggedPlan, true},
-		{"snapshot-of /d, then, swap /d", flaggedPlan, true},
-		{"snapshot, snapshot-of /d.new, then, swap /d", flaggedPlan, true},
+		{"snapshot-of /d, then, swap /d", movedFolderPlan, true},
+		{"snapshot, snapshot-of /d.new, then, swap /d", movedFolderPlan, true},
 
 		// The present file came before the time.
 		{"snapshot, swap /d, then", "", false},
@@ -115,9 +117,9 @@ func TestSnapshotIdentifiesDisplacedFile(t *testing.T) {
 		{"snapshot, mv /d/f.new /d/f, then, rm /d/f", "/d/f", false},
 
 		// No snapshot has another file at the path.
-		{"then, swap /d", "", false},
-		{"mv /d /e, snapshot, then, mv /e /d", "", false},
-		{"rm /d/f, snapshot, then, swap /d", "", false},
+		{"then, swap /d", movedFolder, false},
+		{"mv /d /e, snapshot, then, mv /e /d", movedFolder, false},
+		{"rm /d/f, snapshot, then, swap /d", movedFolder, false},
 		{"mv /d/f /d/g, snapshot, then, mv /d/g /d/f", warningOnlyPlan, false},
 	} {
 		t.Run(c.script, func(t *testing.T) {
@@ -136,11 +138,33 @@ func TestSnapshotIdentifiesDisplacedFile(t *testing.T) {
 	}
 }
 
+func TestFolderThatWasRenewedBeforeTheTimeKeepsItsOwnVersions(t *testing.T) {
+	const later = ", then, new /res/x/, rm /res.old/ /res.old/table /res.old/plot, new /later, save /res/plot"
+	for name, c := range map[string]struct {
+		renewal string
+		format  uint32
+		want    string
+	}{
+		"created":         {"mv /res /res.old, new /res/", level.Newest, "/res/plot"},
+		"moved":           {"new /res.new/, swap /res", level.Newest, "/res/plot"},
+		"older and moved": {"mv /res /res.old, mv /spare /res", level.Newest, "/res/plot"},
+		"no record":       {"mv /res /res.old, new /res/", level.SafeDefaults - 1, "/res/plot /res:moved"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newScenarioAtLevel(t, c.format)
+			s.createTree("/res/ /res/table /res/plot /spare/")
+			restoreTime := s.runScript("snapshot, " + c.renewal + ", save /res/table, save /res/plot" + later)
+
+			s.requirePlan(teacher, RestoreRequest{Path: "/res", At: restoreTime}, c.want)
+		})
+	}
+}
+
 func TestAncestorCtimesDateFolderSwap(t *testing.T) {
 	for script, want := range map[string]string{
 		"new /d/sub.new/ /d/sub.new/f, snapshot, swap /d/sub, then, new /d/sub/x /d/sub.old/x": "",
 
-		"snapshot-of /d/sub, then, swap /d":                   "/d/sub/f@1 /d/sub/f:other-time",
+		"snapshot-of /d/sub, then, swap /d":                   "/d/sub/f@1 /d:other-folder /d/sub/f:other-time",
 		"snapshot-of /d/sub, swap /d, then, new /d/sub/x /x/": "",
 	} {
 		s := newScenario(t)
@@ -170,8 +194,8 @@ func TestFolderInPlaceOfFileIsReported(t *testing.T) {
 		"snapshot, swap /f, then, new /f/x":                   "",
 		"snapshot, rm /f, mv /f.new /f, then, new /f/x /x":    "",
 		"snapshot, rm /f, drop /, new /f/, then, new /f/x /x": "",
-		"rm /f, then, new /f, rm /f, new /f/":                 "",
-		"then, swap /f":                                       "",
+		"rm /f, then, new /f, rm /f, new /f/":                 "/f:other-folder",
+		"then, swap /f":                                       "/f:other-folder",
 	} {
 		t.Run(script, func(t *testing.T) {
 			s := newScenario(t)

@@ -14,7 +14,7 @@ import (
 	"dfs/net/fault"
 )
 
-// The drive records no renames. But an inode keeps its number, so a snapshot shows where it was.
+// The drive records no former paths. But an inode keeps its number, so a snapshot shows where it was.
 
 // lastDirectory returns the directory at p, or else the last one that was removed there, or 0.
 func (p pathHistory) lastDirectory() meta.Ino {
@@ -114,23 +114,24 @@ func (h *FileHistory) liveInode(v Version) (none meta.Inode, _ error) {
 }
 
 // movedDirectory returns a directory that a snapshot has at p, and that has another path in the tree or in the trash.
-func (h *FileHistory) movedDirectory(p pathHistory) (none meta.Inode, _ error) {
+// seen is the time of that snapshot.
+func (h *FileHistory) movedDirectory(p pathHistory) (none meta.Inode, seen meta.Time, _ error) {
 	for _, v := range slices.Backward(slices.Concat(p.alternates, p.snapshots)) {
 		if v.Type != meta.Dir || meta.LiveIno(v.Ino) == p.lastDirectory() {
 			continue
 		}
 		n, err := h.liveInode(v)
 		if err != nil {
-			return none, err
+			return none, 0, err
 		}
 		if n.Ino == 0 {
 			continue
 		}
 		if at, err := h.trashView.PathOf(n.Ino); err != nil || at != p.path {
-			return n, err
+			return n, v.Snapshot.Time, err
 		}
 	}
-	return none, nil
+	return none, 0, nil
 }
 
 // MovedError says where a file or directory has gone. As an error it has the cause Moved.
@@ -183,18 +184,18 @@ func (pl *restorePlanner) noteMove(ctx context.Context, p pathHistory) (movedAwa
 	if pl.Newest && pl.To != "" {
 		return false, nil
 	}
-	n, err := pl.movedDirectory(p)
+	n, seen, err := pl.movedDirectory(p)
 	if err != nil || n.Ino == 0 {
 		return false, err
 	}
 
 	pathVacant := p.lastDirectory() == 0
-	changedAfterRestorePoint := n.Ctime > pl.At
-	movedAway = pathVacant && (n.Nlink > 0 || !changedAfterRestorePoint)
+	hadLeft := n.Ctime <= pl.At || (seen < n.MovedAt && n.MovedAt <= pl.At)
+	movedAway = pathVacant && (n.Nlink > 0 || hadLeft)
 	parentAlsoMoved := pl.movedDirs[n.Parent]
 	pl.movedDirs[n.Ino] = true
 	isRequestedPath := pathVacant && isWithin(p.path, pl.Path)
-	if parentAlsoMoved || (!changedAfterRestorePoint && !isRequestedPath) {
+	if parentAlsoMoved || (hadLeft && !isRequestedPath) {
 		return movedAway, nil
 	}
 
@@ -203,4 +204,22 @@ func (pl *restorePlanner) noteMove(ctx context.Context, p pathHistory) (movedAwa
 		return movedAway, err
 	}
 	return movedAway, pl.skip(p.path, m)
+}
+
+// explainAbsence explains why nothing is known of a path at the time of the restore.
+func (pl *restorePlanner) explainAbsence(ctx context.Context, p pathHistory) error {
+	dir, err := pl.historyOf(path.Dir(p.path))
+	if err != nil {
+		return err
+	}
+	if _, err := pl.noteMove(ctx, dir); err != nil || len(pl.plan.Shortfalls()) > 0 {
+		return err
+	}
+	return unknownAtTimeError(p.path)
+}
+
+func unknownAtTimeError(path string) error {
+	return fault.Advise(fault.New("restore", fault.NotExist,
+		"nothing is known of %q at that time; it may have been moved, or not yet created", path),
+		"the same command without --at")
 }

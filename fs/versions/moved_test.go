@@ -62,7 +62,7 @@ func TestSnapshotsFollowAFolderWithTheRightsOfItsOldPath(t *testing.T) {
 
 			s.expectVersionAccess(teacher, "/out/final/f", restoreTime, true)
 			plan := s.requirePlan(teacher, RestoreRequest{Path: "/out/final", At: restoreTime},
-				"/out/final/f@1 /out/final/f:other-time")
+				"/out/final/f@1 /out/final:other-folder /out/final/f:other-time")
 			if plan.Steps[0].Narrowed == want {
 				s.t.Errorf("a version from a home with the mode %o gets %o", mode, plan.Steps[0].attributes.Mode)
 			}
@@ -98,12 +98,12 @@ func TestMovedFoldersAreReported(t *testing.T) {
 	s.move("/a", "/b")
 	s.requirePlan(teacher, RestoreRequest{Path: "/a", At: restoreTime}, "/a:moved")
 	s.requirePlan(teacher, RestoreRequest{Path: "/a/g", At: restoreTime}, "/a:moved")
-	s.requirePlan(teacher, RestoreRequest{Path: "/b", At: restoreTime}, "/b/sub:moved")
+	s.requirePlan(teacher, RestoreRequest{Path: "/b", At: restoreTime}, "/b:other-folder /b/sub:moved")
 }
 
 func TestRestoreHandlesFolderRenamedToUsedName(t *testing.T) {
 	for removed, want := range map[bool]string{
-		true:  "/a/f@1 /a/g@1 /a/f:other-time /a/g:other-time",
+		true:  "/a/f@1 /a/g@1 /a:other-folder /a/f:other-time /a/g:other-time",
 		false: "/a/g@1 /a:moved /a/g:other-time",
 	} {
 		s := newScenario(t)

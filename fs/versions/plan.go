@@ -45,13 +45,21 @@ type RestorePlan struct {
 	Unchanged, Newer int // files that stay
 
 	atomicGroups [][]*RestoreStep // each is restored wholly or not at all
+	otherFolders []SkippedPath    // see noteOtherFolder
 }
 
 func (p *RestorePlan) size() int { return len(p.Steps) + len(p.Skips) }
 
-// Shortfalls returns the skips, and then the steps whose versions may not be those of the time of the plan.
+// Shortfalls returns the folders that may have been others at the time of the plan, the skips, and the steps whose
+// versions may not be those of that time.
 func (p *RestorePlan) Shortfalls() []SkippedPath {
-	list := slices.Clone(p.Skips)
+	skipped := map[string]bool{}
+	for _, s := range p.Skips {
+		skipped[s.Path] = true
+	}
+
+	list := slices.DeleteFunc(slices.Clone(p.otherFolders), func(s SkippedPath) bool { return skipped[s.Path] })
+	list = append(list, p.Skips...)
 	for _, s := range p.Steps {
 		if s.mayDiffer {
 			list = append(list, skipFor(s.Path, s.From.otherTimeError()))
@@ -116,7 +124,8 @@ type restorePlanner struct {
 	excludedDirs      []meta.Ino
 	movedDirs         map[meta.Ino]bool // directories that were found at other paths
 	purgedByDir       map[meta.Ino][]meta.PurgedTrashEntryCount
-	snapshotOnlyNames int // names that only snapshots have; see noteDropped
+	snapshotOnlyNames int  // names that only snapshots have; see noteDropped
+	namesOtherFolders bool // see noteOtherFolder
 }
 
 // PlanRestore plans a restore. Errors: fault.NotExist, IsDir, Exist (To), Permission, Refused (a database), TooBig.
@@ -147,6 +156,9 @@ func (h *FileHistory) PlanRestore(ctx context.Context, req RestoreRequest) (*Res
 	if err != nil {
 		return nil, err
 	}
+	if err := pl.checkRequestedFolders(ctx, p); err != nil {
+		return nil, err
+	}
 
 	if p.isFolder() {
 		return &pl.plan, pl.planTopFolder(ctx, p)
@@ -155,7 +167,7 @@ func (h *FileHistory) PlanRestore(ctx context.Context, req RestoreRequest) (*Res
 		return nil, fault.New("restore", fault.NotDir, "%q", p.path)
 	}
 	switch err := p.requireFile(); {
-	case errors.Is(err, fault.NotExist) && p.displaced.before.Ino != 0:
+	case errors.Is(err, fault.NotExist) && (p.displaced.before.Ino != 0 || len(pl.plan.otherFolders) > 0):
 		return &pl.plan, pl.explainAbsence(ctx, p)
 	case errors.Is(err, fault.NotExist):
 		return nil, unknownAtTimeError(p.path)
@@ -171,24 +183,6 @@ func (h *FileHistory) PlanRestore(ctx context.Context, req RestoreRequest) (*Res
 		return &pl.plan, pl.explainAbsence(ctx, p)
 	}
 	return &pl.plan, pl.planSingleFile(ctx, p, v)
-}
-
-// explainAbsence explains why nothing is known of a path at the time of the restore.
-func (pl *restorePlanner) explainAbsence(ctx context.Context, p pathHistory) error {
-	dir, err := pl.historyOf(path.Dir(p.path))
-	if err != nil {
-		return err
-	}
-	if _, err := pl.noteMove(ctx, dir); err != nil || len(pl.plan.Skips) > 0 {
-		return err
-	}
-	return unknownAtTimeError(p.path)
-}
-
-func unknownAtTimeError(path string) error {
-	return fault.Advise(fault.New("restore", fault.NotExist,
-		"nothing is known of %q at that time; it may have been moved, or not yet created", path),
-		"the same command without --at")
 }
 
 // skip notes the error of one path, unless it ends the whole plan.
@@ -311,6 +305,7 @@ func (pl *restorePlanner) planTopFolder(ctx context.Context, p pathHistory) (err
 
 // planFolder plans the files below a directory.
 func (pl *restorePlanner) planFolder(ctx context.Context, dir pathHistory) error {
+	pl.noteIfMovedHere(dir)
 	if away, err := pl.noteMove(ctx, dir); err != nil || away {
 		return err
 	}

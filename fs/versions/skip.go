@@ -11,44 +11,46 @@ import (
 type SkipCause string
 
 const (
-	NoVersion  SkipCause = "no-version"
-	Open       SkipCause = "open"
-	MaybeOpen  SkipCause = "maybe-open"
-	Owner      SkipCause = "owner"
-	HardLinks  SkipCause = "hard-links"
-	Readers    SkipCause = "readers"
-	Denied     SkipCause = "denied"
-	Repository SkipCause = "git"
-	Database   SkipCause = "database"
-	OtherType  SkipCause = "type"
-	Temporary  SkipCause = "temporary"
-	NoRoom     SkipCause = "room"
-	Changed    SkipCause = "changed"
-	Taken      SkipCause = "taken"
-	Moved      SkipCause = "moved"
-	Dropped    SkipCause = "dropped"
-	OtherTime  SkipCause = "other-time"
-	Failed     SkipCause = "failed"
+	NoVersion   SkipCause = "no-version"
+	Open        SkipCause = "open"
+	MaybeOpen   SkipCause = "maybe-open"
+	Owner       SkipCause = "owner"
+	HardLinks   SkipCause = "hard-links"
+	Readers     SkipCause = "readers"
+	Denied      SkipCause = "denied"
+	Repository  SkipCause = "git"
+	Database    SkipCause = "database"
+	OtherType   SkipCause = "type"
+	Temporary   SkipCause = "temporary"
+	NoRoom      SkipCause = "room"
+	Changed     SkipCause = "changed"
+	Taken       SkipCause = "taken"
+	Moved       SkipCause = "moved"
+	Dropped     SkipCause = "dropped"
+	OtherTime   SkipCause = "other-time"
+	OtherFolder SkipCause = "other-folder"
+	Failed      SkipCause = "failed"
 )
 
 var reasons = map[SkipCause]string{
-	NoVersion:  "its contents, name or rights have changed, and no version of that time is kept",
-	Open:       "it is open for writing",
-	MaybeOpen:  "it may be open for writing on a machine that does not answer",
-	Owner:      "its owner would change",
-	HardLinks:  "its hard links would be split",
-	Readers:    "more people could read it than before",
-	Denied:     "permission denied",
-	Repository: "single files would damage a git repository",
-	Database:   "single files would damage a database",
-	OtherType:  "it is or was no regular file, or its folder is none now",
-	Temporary:  "a program has removed it like a temporary file",
-	NoRoom:     "the drive or the quota has no room for it",
-	Changed:    "it or its version has changed meanwhile",
-	Taken:      "another file has its name now",
-	Moved:      "it was moved to a place that you may not see",
-	Dropped:    "the trash has dropped files that were removed from it after that time",
-	OtherTime:  "it may differ from its state of that time",
+	NoVersion:   "its contents, name or rights have changed, and no version of that time is kept",
+	Open:        "it is open for writing",
+	MaybeOpen:   "it may be open for writing on a machine that does not answer",
+	Owner:       "its owner would change",
+	HardLinks:   "its hard links would be split",
+	Readers:     "more people could read it than before",
+	Denied:      "permission denied",
+	Repository:  "single files would damage a git repository",
+	Database:    "single files would damage a database",
+	OtherType:   "it is or was no regular file, or its folder is none now",
+	Temporary:   "a program has removed it like a temporary file",
+	NoRoom:      "the drive or the quota has no room for it",
+	Changed:     "it or its version has changed meanwhile",
+	Taken:       "another file has its name now",
+	Moved:       "it was moved to a place that you may not see",
+	Dropped:     "the trash has dropped files that were removed from it after that time",
+	OtherTime:   "it may differ from its state of that time",
+	OtherFolder: "another folder may have had this path at that time",
 }
 
 func (c SkipCause) Error() string { return reasons[c] }

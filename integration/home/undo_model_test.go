@@ -83,6 +83,7 @@ type trackedFile struct {
 	private     bool // only its owner may enter its directory
 	pathCreated time.Time
 	created     time.Time // its present file
+	folderMoved time.Time // the last move of a folder above it
 	drafts      []*contentDraft
 
 	readOnly bool // only its owner may change its directory

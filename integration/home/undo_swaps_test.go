@@ -70,13 +70,7 @@ func (u *undoFixture) swapAndRestore(method swapMethod) {
 		})
 	}
 
-	takeSnapshot := func() {
-		u.Must(u.activeMachine.Ctl(func(ctx context.Context, n *node.Node) error {
-			_, err := n.CreateSnapshot(ctx, top, "before", false)
-			return err
-		}))
-		f.currentDraft().snapshots["before"] = NewFileMode
-	}
+	takeSnapshot := func() { u.snapshotBefore(top) }
 	for _, step := range pick(u.rng,
 		[]func(){prepareReplacement, takeSnapshot}, []func(){takeSnapshot, prepareReplacement}) {
 		step()
@@ -87,6 +81,9 @@ func (u *undoFixture) swapAndRestore(method swapMethod) {
 	u.Logf("%s: %s put %v in place", name, method.name, next)
 	next.saved = u.runProgram(func(m Mount) error { return method.run(m.AsUser(annID), name) })
 	f.save(next, swappedOut)
+	if method.folder {
+		f.folderMoved = next.saved.to
+	}
 	after := u.markMoment()
 	if u.rng.oneIn(2) {
 		u.flipMode(f)
@@ -96,7 +93,64 @@ func (u *undoFixture) swapAndRestore(method swapMethod) {
 	target := pick(u.rng, f.path, path.Dir(f.path), top)
 	u.restoreAt(annID, target, after, f)
 	u.restoreAt(annID, target, before, f)
+	u.deleteSnapshotBefore(top)
+}
 
+// renewFolderAndRestore puts a new folder in the place of one that a snapshot has. It returns to a time after that,
+// once the old folder is removed and the new one has changed.
+func (u *undoFixture) renewFolderAndRestore() {
+	top := u.newName("/results")
+	out := top + "/out"
+	table := &trackedFile{path: out + "/table", owner: annID}
+	plot := &trackedFile{path: out + "/plot", owner: annID}
+
+	others := u.trackedFiles
+	u.trackedFiles = []*trackedFile{table, plot}
+	defer func() { u.trackedFiles = others }()
+
+	u.runProgram(func(m Mount) error { return cmp.Or(m.Mkdir(top), m.Chmod(top, 0o777), m.AsUser(annID).Mkdir(out)) })
+	for _, f := range u.trackedFiles {
+		u.saveSmallDraft(f, firstSave)
+	}
+	u.snapshotBefore(top)
+	u.pause()
+
+	u.Logf("mv %s %[1]s.old; mkdir %[1]s", out)
+	renewed := u.runProgram(func(m Mount) error {
+		return cmp.Or(m.AsUser(annID).Rename(out, out+".old", 0), m.AsUser(annID).Mkdir(out))
+	})
+	for _, f := range u.trackedFiles {
+		f.endDraft(swappedOut, renewed)
+		u.saveSmallDraft(f, firstSave)
+	}
+	u.idle(time.Second) // the trash need not keep a younger file
+	restoreTime := u.markMoment()
+
+	u.Logf("touch %s/later; rm -r %[1]s.old", out)
+	u.runProgram(func(m Mount) error {
+		m = m.AsUser(annID)
+		return cmp.Or(m.SaveFile(out+"/later", nil), m.Unlink(out+".old/table"), m.Unlink(out+".old/plot"),
+			m.Rmdir(out+".old"))
+	})
+	u.saveSmallDraft(plot, sedInPlace)
+	u.pause()
+
+	u.restoreAt(annID, pick(u.rng, out, top), restoreTime, table, plot)
+	u.deleteSnapshotBefore(top)
+}
+
+// snapshotBefore takes the snapshot "before" of a folder that has all tracked files.
+func (u *undoFixture) snapshotBefore(top string) {
+	u.Must(u.activeMachine.Ctl(func(ctx context.Context, n *node.Node) error {
+		_, err := n.CreateSnapshot(ctx, top, "before", false)
+		return err
+	}))
+	for _, f := range u.trackedFiles {
+		f.currentDraft().snapshots["before"] = NewFileMode
+	}
+}
+
+func (u *undoFixture) deleteSnapshotBefore(top string) {
 	mustCtl(u.activeMachine, func(ctx context.Context, n *node.Node) (admin.SnapshotsDeleted, error) {
 		return n.DeleteSnapshots(ctx, top, []string{"before"}, false)
 	})

@@ -100,7 +100,7 @@ func (u *undoFixture) shuffledSteps() (steps []func()) {
 	add(4, u.remove, u.takeSnapshot)
 	add(2, u.dropSnapshot, u.restart, u.restoreInUse, func() { u.idle(settledAge) })
 	add(2, u.copyAnyFile, func() { u.removeBackup(pick(u.rng, u.trackedFiles...)) })
-	add(1, u.emptyTrashOfFile, u.autosave)
+	add(1, u.emptyTrashOfFile, u.autosave, u.renewFolderAndRestore)
 	add(1,
 		func() { u.editKeepingMtime(u.removeFile) },
 		func() { u.editKeepingMtime(func(f *trackedFile) { u.save(f, sedInPlace) }) })
