@@ -67,6 +67,7 @@ func TestRestoreUndoesSaves(t *testing.T) {
 	fx.checkOverwrites()
 	fx.checkExcludedDir()
 	fx.checkFullQuota()
+	fx.checkMovedFolders()
 	runRestoreCases(t, c)
 }
 
@@ -95,6 +96,7 @@ func runRestoreCases(t *testing.T, c *harness.Cluster) {
 		{"skips", restoreFixture.checkSkippedFiles},
 		{"aside", restoreFixture.checkPutAside},
 		{"moved", restoreFixture.checkMovedOver},
+		{"undo", restoreFixture.checkUndoLines},
 		{"quota", restoreFixture.checkTightQuota},
 		{"journal", restoreFixture.checkDatabaseJournal},
 		{"newer", restoreFixture.checkNewerFiles},

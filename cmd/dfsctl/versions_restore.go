@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"runtime"
 	"slices"
 	"time"
 
@@ -34,7 +35,7 @@ back too. Each of them is taken from a single source and a single moment.
 
 restore destroys nothing. A file that it replaces becomes a version. The replaced file stays as
 NAME.before-restore if the trash is off, if the drive is nearly full, or if the file had another name at the
-chosen time.
+chosen time. In each case restore prints how to undo it.
 
 A restored file keeps its owner and its rights. But nobody may read it who could not read the old version. If no
 mode can ensure that, as in a shared folder, restore skips the file.
@@ -52,7 +53,11 @@ restore does not undo moves. It warns of a file in these cases:
   The file's attributes were changed after the chosen time.
   The file lost its name to another file at an unknown time.
 
-If restore skips a file or warns of one, it names the file and ends with exit code 6.
+With --at, restore also warns of a folder that may have been another one at the chosen time:
+  PATH, or a folder above or below it, was renamed or moved after that time.
+  PATH is a folder that was created after that time, unless it stands in for one in the trash.
+
+If restore skips something or warns of it, it names the path and ends with exit code 6.
 
 Times are in your local time zone. You may write "two hours ago", 14:30, "yesterday 5pm", "28 Dec", 28.12.2026 or
 "2026-12-28 14:30:05". If you name a day, a minute or a second, restore uses the end of it. A time with a zone,
@@ -248,11 +253,31 @@ func (r versionRestorePrinter) write(w io.Writer, doc admin.VersionsRestored) {
 	}
 
 	r.printSkipped(w, doc, r.req)
-	inTrash := func(f admin.RestoredFile) bool { return !f.New && f.Aside == "" }
-	if !doc.DryRun && slices.ContainsFunc(doc.Files, inTrash) {
-		fmt.Fprintf(w, "to undo: dfsctl restore %s --at %s\n", cli.ShellQuote(r.localPath(doc.Path)),
-			formatExactTime(doc.Began))
+	if !doc.DryRun {
+		r.printUndo(w, doc)
 	}
+}
+
+// printUndo prints the commands that bring the replaced files back. A file that stays aside is no version, so only a
+// move brings it back. The moves come last, because the restore may choose other contents for their paths.
+func (r versionRestorePrinter) printUndo(w io.Writer, doc admin.VersionsRestored) {
+	quote := func(p admin.Path) string { return cli.ShellQuote(r.localPath(p)) }
+	aside := slices.DeleteFunc(slices.Clone(doc.Files), func(f admin.RestoredFile) bool { return f.Aside == "" })
+
+	if doc.Replaced > len(aside) {
+		fmt.Fprintf(w, "to undo: dfsctl restore %s --at %s\n", quote(doc.Path), formatExactTime(doc.Began))
+	}
+	for _, f := range aside {
+		fmt.Fprintf(w, "to undo: %s %s %s\n", moveCommand(), quote(f.Aside), quote(f.Path))
+	}
+}
+
+// moveCommand returns the command that moves a file over another one.
+func moveCommand() string {
+	if runtime.GOOS == "windows" {
+		return "cmd /c move /y" // also in PowerShell
+	}
+	return "mv"
 }
 
 // printFilesTable begins with the files that replace others, so that a short table does not hide them.
@@ -285,7 +310,7 @@ func (p drivePathArgument) printSkipped(w io.Writer, doc admin.VersionsRestored,
 		switch {
 		case s.Move != nil:
 			fmt.Fprintf(w, "%s %s\n", p.displayPath(s.Path), p.describeMove(*s.Move))
-		case s.Cause == causeDropped || s.Cause == causeOtherTime:
+		case s.Cause == causeDropped || s.Cause == causeOtherTime || s.Cause == causeOtherFolder:
 			fmt.Fprintf(w, "check %s: %s\n", p.displayPath(s.Path), admin.Printable(s.Reason))
 		default:
 			hints = append(hints, copyHint(s.Cause, req.To != ""))
