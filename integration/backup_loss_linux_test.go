@@ -85,6 +85,13 @@ func TestBackupReadsANegatedSetAsAShellDoes(t *testing.T) {
 		echo has $(restic ls -q latest | grep ^/) only`, "has /logs /logs/2026.log only")
 }
 
+func TestBackupReadsClassesAndDashesAsAShellDoes(t *testing.T) {
+	_, run := startBackupShell(t)
+	run(`mkdir Ärzte; touch Ärzte/a Ärzte/a-old Ärzte/a_old Ärzte/€ _tmp
+		$ctl backup run . --to $repository --exclude '[![:alnum:]]*' --exclude '*[-_]old'
+		echo has $(restic ls -q latest | grep ^/) only`, "has /Ärzte /Ärzte/a only")
+}
+
 // sftpPrelude returns script lines that fake ssh. It runs sftp-server, unless the file $repository.offline exists.
 func sftpPrelude(t *testing.T) string {
 	const server = "/usr/lib/openssh/sftp-server"

@@ -1,5 +1,5 @@
-// Package glob reads users' patterns of names as a shell does. Go's path.Match, which restic also uses, silently takes
-// [!0-9] and [[:digit:]] for other sets of characters.
+// Package glob reads users' patterns of names as bash does in a UTF-8 locale. Go's path.Match, which restic also uses,
+// silently takes [!0-9] and [[:digit:]] for other sets of characters, and refuses [-_].
 package glob
 
 import (
@@ -8,34 +8,25 @@ import (
 	"unicode/utf8"
 )
 
-// namedClasses has the classes of POSIX, for ASCII.
-var namedClasses = map[string]string{
-	"[:alnum:]":  "0-9A-Za-z",
-	"[:alpha:]":  "A-Za-z",
-	"[:blank:]":  " \t",
-	"[:cntrl:]":  "\x01-\x1f\x7f",
-	"[:digit:]":  "0-9",
-	"[:graph:]":  "!-~",
-	"[:lower:]":  "a-z",
-	"[:print:]":  " -~",
-	"[:punct:]":  "!-.:-@[-`{-~",
-	"[:space:]":  " \t-\r",
-	"[:upper:]":  "A-Z",
-	"[:xdigit:]": "0-9A-Fa-f",
+// Match is path.Match for the pattern of a shell.
+func Match(pattern, name string) (bool, error) {
+	return path.Match(translate(pattern, func(c class) string { return c.membersFor(name) }), name)
 }
 
-// Match is path.Match for the pattern of a shell.
-func Match(pattern, name string) (bool, error) { return path.Match(FromShell(pattern), name) }
+// FromShell returns the pattern in the syntax of path.Match. A class may take several kilobytes there.
+func FromShell(pattern string) string { return translate(pattern, class.members) }
 
-// FromShell returns the pattern in the syntax of path.Match.
-func FromShell(pattern string) string {
-	if !strings.Contains(pattern, "[!") && !strings.Contains(pattern, "[:") {
+// classWriter returns the text that stands for a class in a set.
+type classWriter func(class) string
+
+func translate(pattern string, writeClass classWriter) string {
+	if !strings.Contains(pattern, "[") {
 		return pattern
 	}
 
 	var result strings.Builder
 	for pattern != "" {
-		token, length := translateSet(pattern)
+		token, length := translateSet(pattern, writeClass)
 		if length == 0 {
 			length = charLength(pattern)
 			token = pattern[:length]
@@ -48,7 +39,7 @@ func FromShell(pattern string) string {
 
 // translateSet translates the set in brackets with which a pattern begins. The length is that of the original, or 0 if
 // there is no closed set.
-func translateSet(pattern string) (set string, length int) {
+func translateSet(pattern string, writeClass classWriter) (set string, length int) {
 	rest, isSet := strings.CutPrefix(pattern, "[")
 	if !isSet {
 		return "", 0
@@ -64,7 +55,7 @@ func translateSet(pattern string) (set string, length int) {
 		if rest[0] == ']' && !isFirst {
 			return set + "]", len(pattern) - len(rest) + 1
 		}
-		member, used := translateMember(rest)
+		member, used := translateMember(rest, writeClass)
 		set += member
 		rest = rest[used:]
 	}
@@ -72,10 +63,12 @@ func translateSet(pattern string) (set string, length int) {
 }
 
 // translateMember translates the first class, range or character of the text in a set.
-func translateMember(text string) (member string, length int) {
-	if end := strings.Index(text, ":]"); end >= 0 {
-		if ranges, isClass := namedClasses[text[:end+2]]; isClass {
-			return ranges, end + 2
+func translateMember(text string, writeClass classWriter) (member string, length int) {
+	if strings.HasPrefix(text, "[:") {
+		for _, c := range classes {
+			if strings.HasPrefix(text, c.name) {
+				return writeClass(c), len(c.name)
+			}
 		}
 	}
 
