@@ -92,6 +92,28 @@ func TestBackupRestoresFilesAndSettingsIntoNewCluster(t *testing.T) {
 	harness.WantSameTree(t, "the resumed restore", readTreeDetails(t, p.Path("small", "part"), false), files)
 }
 
+func TestRestoreKeepsHolesOrRefusesFilesThatDoNotFit(t *testing.T) {
+	restic := harness.NeedProgram(t, "restic", "restic")
+	harness.Parallel(t)
+	p := harness.Start(t, 1, harness.Options{Args: []string{"--plane", "off", "--capacity", "120M"}}).Peer(1)
+	run := newBackupShell(t, p, filepath.Join(t.TempDir(), "backup"))
+	version, err := exec.Command(restic, "version").Output()
+	must(t, err)
+
+	// Hard links take their room once.
+	run(`mkdir d; echo boot >d/image; truncate -s 10M d/image; for i in $(seq 20); do ln d/image d/$i; done
+		$ctl backup run d --to $repository; $ctl backup restore links --from $repository; cmp d/image links/20`)
+
+	run(`rm d/[0-9]*; truncate -s 200M d/image; $ctl backup run d --to $repository`)
+	const restore = `$ctl backup restore new --from $repository --snapshot $(restic snapshots --tag dfs --json |
+		grep -o '"short_id":"[^"]*' | tail -1 | cut -c13-)`
+	if strings.HasPrefix(string(version), "restic 0.14.") {
+		run(restore+` || echo refused; test ! -e new`, "will fill", "need 209.7 MB", "0.15 or newer", "refused")
+	} else {
+		run(restore + `; cmp d/image new/image`)
+	}
+}
+
 // A restore pauses restic in the middle of its files. The conversion must not miss their buffered bytes.
 func TestApplyLayoutsConvertsOpenFiles(t *testing.T) {
 	harness.Parallel(t)

@@ -66,6 +66,7 @@ type restoreRun struct {
 	sameRun         bool   // the settings and the files are from one run
 	resumedSnapshot string // the snapshot of an interrupted restore in the directory, see markedSnapshot
 	failedSettings  int    // of settings
+	keepsHoles      bool   // restic can restore sparse files as such
 
 	mapping      *ownerMapping        // nil: the backup has no names
 	missingFiles *filesNeedingRestore // nil: all files are restored
@@ -136,6 +137,9 @@ func (r *restoreRun) restore(ctx context.Context, restic *resticRunner, snapshot
 		if err := r.checkRoom(ctx); err != nil {
 			return err
 		}
+	}
+	if err := r.planHoles(ctx, restic, snapshot); err != nil {
+		return err
 	}
 	if err := r.planOwners(ctx, restic, snapshot); err != nil {
 		return err
@@ -410,12 +414,11 @@ func (r *restoreRun) copyFiles(ctx context.Context, restic *resticRunner, snapsh
 
 	args := []string{"restore", "--no-lock", fmt.Sprint("--verify=", !r.hasUnreadableFiles), "--target=" + r.target(),
 		snapshot.ID}
+	if r.keepsHoles {
+		args = append(args, sparseFlag)
+	}
 	restore := func(flags ...string) error {
-		args := slices.Concat(args, flags)
-		out, err := restic.call(ctx, nil, nil, append(args, "--sparse")...)
-		if err != nil && strings.Contains(out.stderrTail(), "unknown flag: --sparse") { // before 0.15
-			_, err = restic.call(ctx, nil, nil, args...)
-		}
+		_, err := restic.call(ctx, nil, nil, slices.Concat(args, flags)...)
 		return err
 	}
 
