@@ -124,15 +124,24 @@ func (p *planner) decideRepoConflicts(top *diffItem) error {
 			p.decidedSteps[git] = planStep{op: opForget}
 		case git.hasOnlyFetched(local), git.hasOnlyFetched(drive):
 		case it == top:
-			return &PauseError{RepositoryConflict,
-				"both sides have changed the git repository at the top of the folder",
-				"move the local .git out of the folder; the drive's takes its place, and git fetch gets your " +
-					"commits from the moved one"}
+			return topConflictError(git == top)
 		default:
 			p.decidedSteps[it] = planStep{op: opSetAside}
 		}
 	}
 	return nil
+}
+
+// topConflictError pauses a pair whose top folder is the repository, because no conflict copy fits beside that. Its
+// commands set the local repository aside, and fetch the branches from there. The -T keeps an earlier one whole.
+func topConflictError(isBare bool) error {
+	setAside := "mv -T DIR/.git DIR.mine.git"
+	if isBare {
+		setAside = "mv -T DIR DIR.mine.git && mkdir DIR"
+	}
+	return &PauseError{RepositoryConflict, "both sides have changed the git repository at the top of the folder",
+		"take the drive's repository, and get your branches as mine/NAME: " + setAside +
+			" && dfsctl sync resume DIR --keep && git -C DIR fetch DIR.mine.git '+refs/heads/*:refs/remotes/mine/*'"}
 }
 
 // hasOwnChanges reports whether a side has changed a file of a git directory in a way that the other side has not.
