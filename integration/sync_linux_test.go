@@ -108,7 +108,7 @@ func TestSyncKeepsFolderEqualFromAddToRemove(t *testing.T) {
 
 	ann.run("mv docs/sub docs/moved; echo three >docs/moved/a; rm docs/b", 0)
 	harness.Shell(t, server.Path("ann/docs"), `echo far >"$0"`, "caf\xe9")
-	ann.awaitSuccess("diff -r -x .dfs-sync -x '.dfs-sync-????????' docs $D/ann/docs")
+	ann.awaitSuccess("diff -r -x .dfs-sync -x '.dfs-sync-*.marker' docs $D/ann/docs")
 
 	ann.run("dfsctl versions docs/b", 3, "lies in a synced folder", "/ann/docs/b\n")
 	ann.run("dfsctl trash list $D/ann; dfsctl trash restore $D/ann/docs/b", 0, "/ann/docs/b\n")

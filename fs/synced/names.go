@@ -17,7 +17,8 @@ import (
 // StateDir is the directory in the local folder that has the base and the old versions. No name that begins like it
 // travels. The other such names consist of StateDir, a dash, and:
 //
-//	ID                     the marker in the drive's folder
+//	ID.marker              the directory of the marker in the drive's folder
+//	ID                     the marker itself
 //	ID NONCE               a draft, which has never had a user's name
 //	ID NONCE.conflict-N    also a draft, which the mount has rescued after a lost connection
 //	ID NONCE TAG TAG.NAME  a staged file, which is about to become NAME, or was NAME. The tags begin both hashes
@@ -26,7 +27,7 @@ const StateDir = ".dfs-sync"
 const (
 	basePath      = StateDir + "/base"
 	oldDir        = StateDir + "/old"
-	gitIgnorePath = StateDir + "/.gitignore"
+	gitIgnorePath = StateDir + "/" + gitIgnoreName
 	tagBytes      = 6
 )
 
@@ -44,11 +45,12 @@ func NewID() string {
 	return hex.EncodeToString(id[:])
 }
 
-func (p *FolderPair) markerName() string { return StateDir + "-" + cmp.Or(p.notes.ID, p.opts.ID) }
+// ownPrefix begins the names of this pair's marker, drafts and staged files.
+func (p *FolderPair) ownPrefix() string { return StateDir + "-" + cmp.Or(p.notes.ID, p.opts.ID) }
 
 // draftPath returns a new name beside a file.
 func (p *FolderPair) draftPath(original string) string {
-	return join(path.Dir(original), fmt.Sprintf("%s%08x", p.markerName(), p.tempNameCounter.Add(1)))
+	return join(path.Dir(original), fmt.Sprintf("%s%08x", p.ownPrefix(), p.tempNameCounter.Add(1)))
 }
 
 // stagedPath returns a new name beside a file, which tells the two contents that need no conflict copy.
@@ -58,7 +60,7 @@ func (p *FolderPair) stagedPath(original string, old, next fileHash) string {
 
 // ownsTempFile reports whether a name is a draft or a staged file of this pair.
 func (p *FolderPair) ownsTempFile(name string) bool {
-	return strings.HasPrefix(name, p.markerName()) && (leftoverName.MatchString(name) || rescuedDraft.MatchString(name))
+	return strings.HasPrefix(name, p.ownPrefix()) && (leftoverName.MatchString(name) || rescuedDraft.MatchString(name))
 }
 
 // parseStaged undoes stagedPath. A draft has no tags.

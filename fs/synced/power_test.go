@@ -13,7 +13,8 @@ func (sim *simulation) requireDurable() {
 		files := map[string]string{}
 		for _, s := range []*site{sim.a.site, sim.drive} {
 			s.root.walk(".", func(name string, n *memInode) {
-				if name == basePath || name == sim.a.pair.markerName() || !strings.Contains(name, StateDir) {
+				if name == basePath || strings.HasPrefix(name, sim.a.pair.markerDir()) ||
+					!strings.Contains(name, StateDir) {
 					files[join(s.name, name)] = n.data
 				}
 			})

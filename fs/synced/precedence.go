@@ -28,7 +28,7 @@ type driveRollback struct {
 // findPrecedence gets a scan of everything, and the serial number of the marker. The local folder must be the one that
 // was synced. It returns nil if nothing shows that the drive went back.
 func (r *syncRound) findPrecedence(top *diffItem, serial uint64) (*rolledBackDriveFiles, error) {
-	marker, err := r.stat(drive, r.markerName())
+	marker, err := r.statMarker()
 	if err != nil || (marker.Kind == Absent && r.trees[drive].Era() == r.base.era) {
 		return nil, err
 	}

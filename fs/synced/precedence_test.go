@@ -1,6 +1,8 @@
 package synced
 
 import (
+	"path"
+	"strings"
 	"testing"
 	"time"
 )
@@ -11,8 +13,10 @@ const farFuture = int64(1000 * time.Hour)
 func (s *site) copyBack(backup *memInode, keepMtimes bool) {
 	s.restore(backup)
 	s.tick += int64(time.Hour)
-	s.root.walk(".", func(_ string, n *memInode) {
-		s.tick += int64(25 * time.Second)
+	s.root.walk(".", func(name string, n *memInode) {
+		if !strings.HasSuffix(name, ".marker") && path.Base(name) != gitIgnoreName { // a marker counts as one file
+			s.tick += int64(25 * time.Second)
+		}
 		n.Ino += 1000
 		n.Ctime = s.memDisk.now()
 		if !keepMtimes {

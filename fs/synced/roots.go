@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"strconv"
 	"strings"
 )
 
@@ -127,26 +126,6 @@ func (r *syncRound) checkSerial() error {
 	return r.base.appendChanges(r.trees[local], serial, nil)
 }
 
-// readMarker returns 0 if the marker has no number.
-func (r *syncRound) readMarker() (serial uint64, err error) {
-	head, err := readHead(r.trees[drive], r.markerName(), 20)
-	if isAbsent(err) {
-		return 0, rootReplacedError(drive)
-	}
-	if n, parseErr := strconv.ParseUint(head, 10, 63); parseErr == nil {
-		serial = n
-	}
-	return serial, err
-}
-
-// writeMarker overwrites the number in place. That is atomic on the drive, and leaves nothing in its trash.
-func (r *syncRound) writeMarker(serial uint64) error {
-	if err := r.trees[drive].WriteAt(r.markerName(), fmt.Appendf(nil, "%020d\n", serial), 0); err != nil {
-		return onSide(drive, err)
-	}
-	return onSide(drive, syncPaths(r.trees[drive], r.markerName()))
-}
-
 // save advances the base. It needs a new serial number if the changes rely on a state of the drive that is newer than
 // the marker.
 func (r *syncRound) save(changes []baselinePathUpdate, newSerial bool) error {
@@ -175,10 +154,9 @@ func (r *syncRound) resetBase() error {
 		return err
 	}
 
-	file := FileInfo{Kind: File, Perm: 0o644, Mtime: now.UnixNano()}
-	r.trees[local].Create(gitIgnorePath, file, "", strings.NewReader("*\n")) // a courtesy, and may exist
-	if err := ensureExists(r.trees[drive], r.markerName(), file); err != nil {
-		return onSide(drive, err)
+	r.trees[local].Create(gitIgnorePath, r.ownFileInfo(), "", strings.NewReader(gitIgnoreAll)) // it may exist
+	if err := r.ensureMarker(); err != nil {
+		return err
 	}
 
 	serial, err := r.readMarker()

@@ -42,6 +42,7 @@ func (r *syncRound) run() error {
 	if err := r.checkRoots(); err != nil {
 		return err
 	}
+	r.moveOldMarker()
 	if err := r.noteTopMode(); err != nil {
 		return err
 	}

@@ -103,7 +103,7 @@ func TestDetachLeavesTheFiles(t *testing.T) {
 	sim.must(sim.a.pair.Detach(t.Context()))
 	sim.drive.requireFiles("f", "1")
 	sim.a.requireFiles("f", "1", "g", "2")
-	sim.require(sim.drive.find(sim.a.pair.markerName()) == nil && len(sim.a.find(StateDir).children) == 0,
+	sim.require(sim.drive.find(sim.a.pair.markerDir()) == nil && len(sim.a.find(StateDir).children) == 0,
 		"its own files are left")
 }
 
@@ -122,7 +122,7 @@ func TestRenamedFolderMovesNoBytes(t *testing.T) {
 	sim.a.move("new/name/e", "e")
 
 	sim.hook = func(c *treeCall) {
-		sim.require(c.op != "read" || c.path == c.caller.pair.markerName(), "it reads %s", c.path)
+		sim.require(c.op != "read" || c.path == c.caller.pair.markerPath(), "it reads %s", c.path)
 	}
 	sim.syncUntilIdle()
 	sim.require(len(sim.converge()) == 31, "files are missing")

@@ -200,7 +200,7 @@ func (sim *simulation) converge() map[string]string {
 	}
 
 	sim.hook = func(c *treeCall) {
-		sim.require(!c.isMutation() || c.path == c.caller.pair.markerName() || strings.HasPrefix(c.path, basePath) ||
+		sim.require(!c.isMutation() || c.path == c.caller.pair.markerPath() || strings.HasPrefix(c.path, basePath) ||
 			(c.op == "unlink" && path.Dir(c.path) == chunksDir),
 			"a further round of %s calls %s %s", c.caller.name, c.op, c.path)
 	}
@@ -233,7 +233,7 @@ func (s *site) requireFiles(pairs ...string) {
 func (s *site) files() map[string]string {
 	files := map[string]string{}
 	for top, n := range s.root.children {
-		if top == StateDir || (strings.HasPrefix(top, StateDir) && len(top) == len(s.sim.a.pair.markerName())) {
+		if top == StateDir || markerOrItsDir.MatchString(top) {
 			continue
 		}
 		n.walk(top, func(name string, n *memInode) {

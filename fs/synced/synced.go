@@ -267,7 +267,7 @@ func (p *FolderPair) Detach(ctx context.Context) error {
 		}
 		return errors.Join(ignoreAbsent(r.trees[local].Unlink(basePath)),
 			ignoreAbsent(r.trees[local].Unlink(notesPath)),
-			ignoreAbsent(r.trees[drive].Unlink(r.markerName())))
+			r.removeMarker())
 	})
 }
 

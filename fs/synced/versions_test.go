@@ -9,7 +9,7 @@ func (t hookedTree) Versions(paths []string) (versions []uint64) {
 
 func (sim *simulation) syncWithoutTransfers() {
 	sim.hook = func(c *treeCall) {
-		transfers := c.op == "create" || (c.op == "read" && c.side == drive && c.path != c.caller.pair.markerName())
+		transfers := c.op == "create" || (c.op == "read" && c.side == drive && c.path != c.caller.pair.markerPath())
 		sim.require(!transfers, "%s calls %s %s", c.caller.name, c.op, c.path)
 	}
 	sim.syncUntilIdle()

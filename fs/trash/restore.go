@@ -73,7 +73,7 @@ func (v *UserView) PlanRestore(ctx context.Context, req RestoreRequest) (Restore
 	err := v.Each(ctx, req.Path, func(it PathEntry) error {
 		switch {
 		case it.Time < req.Since:
-		case it.Path != req.Path && (IsInternalName(it.asRemoved().Name) || isOverwritten(it)):
+		case it.Path != req.Path && (IsInternalName(it.asRemoved().Name) || it.InMarkerDir() || isOverwritten(it)):
 		case it.Path != req.Path:
 			items = append(items, it.asRemoved())
 			removedFromLiveDir = removedFromLiveDir || it.parentDir.inTree

@@ -2,6 +2,7 @@ package trash
 
 import (
 	"cmp"
+	"path"
 	"regexp"
 	"strings"
 	"sync"
@@ -46,6 +47,11 @@ func undisplaced(e meta.TrashEntry) meta.TrashEntry {
 // the markers of synced folders. These then pause, and do not take files that the trash has dropped for removed.
 func IsInternalName(name string) bool {
 	return cluster.IsStaged(name) || strings.HasPrefix(name, syncPrefix)
+}
+
+// InMarkerDir reports whether an entry lay in the directory of a synced folder's marker, as its .gitignore does.
+func (e PathEntry) InMarkerDir() bool {
+	return strings.HasPrefix(path.Base(path.Dir(e.Path)), syncPrefix)
 }
 
 const displacedNamesMax = 1 << 13 // several batches of a synced folder

@@ -158,7 +158,7 @@ func (h *FileHistory) changesBelow(ctx context.Context, dir string) ([]ChangeBur
 	var series []ChangeBurst
 	lastIndexByKind := map[bool]int{} // the index of the last removal, and of the last save
 	err = trashView.Each(ctx, dir, func(entry trash.PathEntry) error {
-		if entry.Origin.Temporary() || trash.IsInternalName(entry.Name) {
+		if entry.Origin.Temporary() || trash.IsInternalName(entry.Name) || entry.InMarkerDir() {
 			return nil
 		}
 		if entry.SavedAs != "" {

@@ -283,7 +283,7 @@ func (f *syncedFolder) documents() documents {
 }
 
 // syncState matches the base and the markers, but not drafts, which must not remain.
-var syncState = regexp.MustCompile(`^\.dfs-sync(-.{8})?$`)
+var syncState = regexp.MustCompile(`^\.dfs-sync(-.{8}\.marker)?$`)
 
 func (d documents) readTree(t synced.TreeReader, dir string) error {
 	entries, err := t.List(dir)

@@ -125,7 +125,7 @@ func (h *syncedHome) awaitEqual() {
 	}
 
 	compare := func() error {
-		return h.runCommand("diff", "-rq", "-x", ".dfs-sync", "-x", ".dfs-sync-????????",
+		return h.runCommand("diff", "-rq", "-x", ".dfs-sync", "-x", ".dfs-sync-*.marker",
 			h.laptop.folder, h.server.folder)
 	}
 	h.await("both sides are equal", func() error {

@@ -72,3 +72,31 @@ func TestLinkedWorkTreeIsRepairedAfterAConflict(t *testing.T) {
 	f.sh("git -C a/r.conflict-1 worktree repair")
 	f.requireOutput("git -C a/linked log --format=%s", "mine one")
 }
+
+const initTopRepository = "git init --template= -b main a; echo 1 >a/f; git -C a add -A; git -C a commit -m one; "
+
+func TestGitLeavesTheMarkerAlone(t *testing.T) {
+	f := newPairFixture(t, "git")
+	f.sh(initTopRepository)
+	f.syncExpecting(synced.Equal)
+
+	for _, side := range []string{"a", "b"} {
+		for _, command := range []string{"stash -u", "clean -fd", "add -A"} {
+			f.requireOutput("cd "+side+"; git "+command+" >/dev/null; git status -s", "")
+			f.syncExpecting(synced.Equal)
+		}
+	}
+}
+
+func TestCommittedMarkerOfAnOlderVersionCausesNoPause(t *testing.T) {
+	f := newPairFixture(t, "git")
+	f.sh(initTopRepository)
+	f.syncExpecting(synced.Equal)
+	f.sh("cd b; mv .dfs-sync-*.marker/.dfs-sync-* .; rm -r .dfs-sync-*.marker; git add -A; git commit -m marker")
+	f.syncExpecting(synced.Equal)
+
+	f.sh("git -C b reset --hard; echo 2 >a/g")
+	f.syncExpecting(synced.Equal)
+
+	f.requireOutput("cat b/g", "2")
+}
