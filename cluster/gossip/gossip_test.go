@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"net"
+	"net/netip"
 	"sync"
 	"testing"
 	"time"
@@ -22,6 +23,8 @@ type testCluster struct {
 	members   map[cluster.PeerID]bool
 	streams   map[cluster.PeerID]string // addresses on which they accept streams
 	peersFile map[cluster.PeerID]string // addresses of their packets in the peers file
+
+	nameServer func(ctx context.Context, network, host string) ([]netip.Addr, error) // for peers that start later
 }
 
 type testPeer struct {
@@ -105,6 +108,7 @@ func (tc *testCluster) startPeer(i byte, options ...func(*Options)) *testPeer {
 	if err != nil {
 		tc.t.Fatal(err)
 	}
+	g.transport.names.lookUp = tc.nameServer
 	streams, err := tc.host.Listen(g.Addr())
 	if err != nil {
 		tc.t.Fatal(err)

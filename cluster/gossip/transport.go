@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"net"
-	"net/netip"
 	"slices"
 	"sync"
 	"time"
@@ -23,7 +22,6 @@ const (
 	packetMax   = 4 << 10
 	packetQueue = 256 // packets waiting for memberlist; further ones are dropped, as UDP may do
 	streamQueue = 16  // streams waiting for memberlist; further ones are closed
-	nameTTL     = time.Minute
 
 	streamTimeout = 2 * time.Second // for the exchange on a stream, unless the peer is slow
 )
@@ -36,20 +34,15 @@ type transport struct {
 	dial         func(context.Context, cluster.PeerID) (net.Conn, error)
 	sendOverLink func(cluster.PeerID, []byte) bool // see Options.Link
 	isSlow       func(cluster.PeerID) bool         // see Options.Slow; may be nil
+	names        *nameCache
 	inbox        chan *memberlist.Packet
 	streams      chan net.Conn
 	done         chan struct{} // closed by Shutdown
 	closeOnce    sync.Once
 	readers      sync.WaitGroup
 
-	mu            sync.Mutex // guards the fields below
-	ctx           context.Context
-	resolvedAddrs map[string]resolvedAddr // resolved addresses with a host name
-}
-
-type resolvedAddr struct {
-	addr   netip.AddrPort
-	expiry time.Time
+	mu  sync.Mutex // guards ctx
+	ctx context.Context
 }
 
 var _ memberlist.NodeAwareTransport = (*transport)(nil)
@@ -57,15 +50,15 @@ var _ memberlist.NodeAwareTransport = (*transport)(nil)
 func newTransport(self cluster.PeerID, packets net.PacketConn, addrs func(cluster.PeerID) []string,
 	dial func(context.Context, cluster.PeerID) (net.Conn, error)) *transport {
 	return &transport{
-		self:          self,
-		packetConn:    packets,
-		addrs:         addrs,
-		dial:          dial,
-		ctx:           context.Background(),
-		resolvedAddrs: map[string]resolvedAddr{},
-		inbox:         make(chan *memberlist.Packet, packetQueue),
-		streams:       make(chan net.Conn, streamQueue),
-		done:          make(chan struct{}),
+		self:       self,
+		packetConn: packets,
+		addrs:      addrs,
+		dial:       dial,
+		ctx:        context.Background(),
+		names:      newNameCache(),
+		inbox:      make(chan *memberlist.Packet, packetQueue),
+		streams:    make(chan net.Conn, streamQueue),
+		done:       make(chan struct{}),
 	}
 }
 
@@ -141,6 +134,7 @@ func (t *transport) Shutdown() error {
 		close(t.done)
 		t.packetConn.Close()
 	})
+	t.names.close()
 	t.readers.Wait()
 	t.drain()
 	return nil
@@ -156,32 +150,24 @@ func (t *transport) StreamCh() <-chan net.Conn           { return t.streams }
 
 // WriteToAddress sends b to the address where the peer answers, or to all of its addresses if that is not certain, and
 // over the link to a peer that cannot be dialled. An extra packet does no harm.
+//
+// A packet that cannot be sent counts as lost on the way. After an error memberlist would give up the probe, and never
+// declare the peer dead.
 func (t *transport) WriteToAddress(b []byte, to memberlist.Address) (time.Time, error) {
 	id, err := cluster.ParsePeerID(to.Name)
 	if err != nil {
 		return time.Time{}, err
 	}
 
-	sentOverLink := !t.closed() && t.sendOverLink(id, b)
-	err = fault.New("gossip send", fault.Unreachable, "%s: no address is known", id.Short())
+	if !t.closed() {
+		t.sendOverLink(id, b)
+	}
 	for _, text := range t.addrs(id) {
-		addr, sendErr := t.resolve(text)
-		if sendErr == nil {
-			_, sendErr = t.packetConn.WriteTo(b, net.UDPAddrFromAddrPort(addr))
-		}
-
-		// The send has succeeded if any one address took the packet.
-		if sendErr == nil {
-			err = nil
-		} else if err != nil {
-			err = fault.WrapKind("gossip send to "+id.Short(), fault.Unreachable, sendErr)
+		if addr, ok := t.names.resolve(text); ok {
+			_, _ = t.packetConn.WriteTo(b, net.UDPAddrFromAddrPort(addr))
 		}
 	}
-
-	if sentOverLink {
-		err = nil
-	}
-	return time.Now(), err
+	return time.Now(), nil
 }
 
 // DialAddressTimeout opens a stream to the peer.
@@ -228,35 +214,6 @@ func (t *transport) WriteTo(_ []byte, addr string) (time.Time, error) {
 
 func (t *transport) DialTimeout(addr string, _ time.Duration) (net.Conn, error) {
 	return nil, fault.New("gossip dial", fault.Unsupported, "%s, without an id", addr)
-}
-
-// resolve returns the address for text. It looks up a host name once a minute.
-func (t *transport) resolve(text string) (netip.AddrPort, error) {
-	if addr, err := netip.ParseAddrPort(text); err == nil {
-		return addr, nil
-	}
-
-	now := time.Now()
-	t.mu.Lock()
-	cached, ok := t.resolvedAddrs[text]
-	t.mu.Unlock()
-	if ok && now.Before(cached.expiry) {
-		return cached.addr, nil
-	}
-
-	udp, err := net.ResolveUDPAddr("udp", text)
-	if err != nil {
-		return netip.AddrPort{}, err
-	}
-	addr := udp.AddrPort()
-
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if len(t.resolvedAddrs) > 1000 {
-		clear(t.resolvedAddrs)
-	}
-	t.resolvedAddrs[text] = resolvedAddr{netip.AddrPortFrom(addr.Addr().Unmap(), addr.Port()), now.Add(nameTTL)}
-	return t.resolvedAddrs[text].addr, nil
 }
 
 // addrs returns the addresses to which packets for a peer are sent: the one where it answers, else all that it reports
