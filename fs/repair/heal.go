@@ -127,6 +127,11 @@ func (rep *LocalReplicaRepairer) Suspect(id blockstore.ID, ino meta.Ino) {
 	rep.addSuspect(&suspectExtent{id: id, ino: ino})
 }
 
+// SuspectRotten is Suspect for an extent in which a read of this store has found rot. Health counts it at once.
+func (rep *LocalReplicaRepairer) SuspectRotten(id blockstore.ID, ino meta.Ino) {
+	rep.addSuspect(&suspectExtent{id: id, ino: ino, mayBeRotten: true})
+}
+
 // SuspectMissing is Suspect for a piece that the store's index lacks, and that no other peer has offered. Health counts
 // it at once.
 func (rep *LocalReplicaRepairer) SuspectMissing(k meta.InodeExtentPair) {
@@ -174,6 +179,7 @@ func (rep *LocalReplicaRepairer) addSuspect(s *suspectExtent) {
 	defer rep.mu.Unlock()
 	rep.initLocked()
 	if known := rep.suspects[s.id]; known != nil {
+		known.mayBeRotten = known.mayBeRotten || s.mayBeRotten
 		if !s.knownMissing {
 			known.lastBadBlocks = nil
 		}
@@ -315,19 +321,18 @@ func (rep *LocalReplicaRepairer) healSuspects(
 ) error {
 	healths := make([]blockstore.ExtentHealth, len(list))
 	errs := make([]error, len(list))
-	ForEach(len(list), func(i int) { healths[i], errs[i] = rep.examine(ctx, list[i]) })
+	ForEach(len(list), func(i int) {
+		healths[i], errs[i] = rep.examine(ctx, list[i])
+		if errs[i] == nil {
+			rep.recordHealth(list[i], healths[i])
+		}
+	})
 
 	v, err := rep.Latest(ctx) // after the check: the extents that this view names cannot have been dropped before it
 	if err != nil {
 		return err
 	}
 	defer v.Close()
-
-	for i, s := range list {
-		if errs[i] == nil {
-			rep.recordHealth(s, healths[i])
-		}
-	}
 
 	rep.findFiles(v, list, healths)
 	if err := rep.locatePieces(v, list, healths); err != nil {
@@ -351,8 +356,9 @@ func (rep *LocalReplicaRepairer) healSuspects(
 func (rep *LocalReplicaRepairer) examine(ctx context.Context, s *suspectExtent) (blockstore.ExtentHealth, error) {
 	rep.mu.Lock()
 	lastBadBlocks := s.lastBadBlocks
+	wasOnlyMissing := len(lastBadBlocks) > 0 && !s.mayBeRotten
 	rep.mu.Unlock()
-	if len(lastBadBlocks) > 0 && !s.mayBeRotten {
+	if wasOnlyMissing {
 		if live, err := rep.Store.Live(ctx, s.id); err == nil && len(lastBadBlocks.Minus(live)) == 0 {
 			s.ino = noFile
 			return blockstore.ExtentHealth{Live: live}, nil

@@ -99,3 +99,49 @@ func TestLossCountsInFullWhileTheOtherHolderIsOff(t *testing.T) {
 		t.Errorf("%d bytes are lost: %+v", lost, stats)
 	}
 }
+
+// rottenHeaderStore is a store whose extents do not tell their files.
+type rottenHeaderStore struct{ repair.HealableStore }
+
+func (r rottenHeaderStore) Examine(ctx context.Context, id blockstore.ID) (blockstore.ExtentHealth, error) {
+	health, err := r.HealableStore.Examine(ctx, id)
+	health.Note = blockstore.ExtentOwner{}
+	health.Noted = false
+	return health, err
+}
+
+func TestRotCountsBeforeItsFileIsKnown(t *testing.T) {
+	healer, largeFile := newHealerWithLargeFile(t)
+	healer.store.HealableStore = rottenHeaderStore{healer.store.HealableStore}
+
+	for _, e := range healer.rig.extents(largeFile)[:2] { // the second has to wait for the next walk
+		healer.rig.stores[0].Rot(e.Span.Extent, 0)
+		healer.Suspect(e.Span.Extent, 0)
+		healer.advanceUntilIdle(0)
+	}
+
+	if stats := healer.Stats(); stats.Healed != 1 || stats.Waiting != 1 {
+		t.Errorf("%+v, want one healed replica and one that waits", stats)
+	}
+	healer.requireDamaged(0)
+	healer.requireReadable(largeFile)
+}
+
+func TestRotThatAReadHasFoundCountsBeforeItsCheck(t *testing.T) {
+	healer, largeFile := newHealerWithLargeFile(t)
+	healer.rig.setAway(true, healer.rig.ids[1])
+
+	for _, e := range healer.rig.extents(largeFile) {
+		healer.rig.stores[0].Rot(e.Span.Extent, 0)
+		healer.SuspectRotten(e.Span.Extent, 0)
+	}
+
+	if stats := healer.Stats(); stats.Waiting != manyExtents {
+		t.Errorf("%d replicas count as bad, want %d", stats.Waiting, manyExtents)
+	}
+	healer.rig.setAway(false, healer.rig.ids[1])
+	healer.requireDamaged(0)
+	if stats := healer.Stats(); stats.Rotten != manyExtents || stats.Healed != manyExtents {
+		t.Errorf("%+v, want each replica reported and healed once", stats)
+	}
+}

@@ -67,11 +67,13 @@ func (c badReplicaCounts) atLeast(u badReplicaCounts) badReplicaCounts {
 		max(c.unreadableBytes, u.unreadableBytes)}
 }
 
-func (s *suspectExtent) isBad() bool { return s.reportedState != "" || s.knownMissing }
+// isBad reports whether s counts as a bad replica. Rot counts before it is reported, because a rotten header leaves the
+// file unknown until the next walk.
+func (s *suspectExtent) isBad() bool { return s.reportedState != "" || s.knownMissing || s.mayBeRotten }
 
 func (s *suspectExtent) suspicionReason() extentSuspicionReason {
 	switch {
-	case !s.isBad():
+	case s.reportedState == "" && !s.knownMissing:
 		return markReported
 	case s.mayBeRotten:
 		return markRotten

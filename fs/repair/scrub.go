@@ -41,8 +41,9 @@ type Scrubber struct {
 	Latest func(ctx context.Context) (*meta.MaintenanceQueryView, error)
 	// this peer's newest state, which has all deletes that it has carried out
 	View    func() (*meta.MaintenanceQueryView, error)
-	Suspect func(id blockstore.ID, ino meta.Ino)
-	Stored  func() int64 // number of bytes in the store
+	Suspect func(id blockstore.ID, ino meta.Ino) // for an extent that lacks blocks
+	Rotten  func(id blockstore.ID, ino meta.Ino) // for one with rotten blocks
+	Stored  func() int64                         // number of bytes in the store
 	Burst   *job.DailyMaintenanceWindow
 
 	// Index is called at the beginning of a pass. It verifies the peer's data outside the blocks. An error ends the
@@ -312,8 +313,13 @@ func (s *Scrubber) step(ctx context.Context) (done bool, err error) {
 		}
 
 		if bad {
-			bad = !s.wasFreed(entry, reads[id].health)
-			s.Suspect(id, entry.Ino) // even if it has left its file: a snapshot may have it now
+			health := reads[id].health
+			bad = !s.wasFreed(entry, health)
+			report := s.Suspect
+			if len(health.Bad) > 0 {
+				report = s.Rotten
+			}
+			report(id, entry.Ino) // even if it has left its file: a snapshot may have it now
 		}
 
 		s.mu.Lock()

@@ -30,20 +30,17 @@ type scrubFixture struct {
 func newScrubFixture(r *repairRig, savedState repair.ScrubState) *scrubFixture {
 	scrub := &scrubFixture{savedState: savedState}
 	scrub.Scrubber = &repair.Scrubber{
-		Self:   r.ids[0],
-		Store:  r.stores[0],
-		Stored: func() int64 { return r.stores[0].Usage().Live },
-		Disks:  idleDisk{},
-		Burst:  &job.DailyMaintenanceWindow{Hours: clock.DailyWindow{Length: clock.Day}, Now: time.Now},
-		Latest: func(context.Context) (*meta.MaintenanceQueryView, error) { return r.newestView() },
-		View:   r.newestView,
-		Suspect: func(id blockstore.ID, _ meta.Ino) {
-			scrub.mu.Lock()
-			defer scrub.mu.Unlock()
-			scrub.found = append(scrub.found, id)
-		},
-		Index: func(context.Context) error { return scrub.indexErr },
-		Load:  func() (repair.ScrubState, error) { return scrub.savedState, nil },
+		Self:    r.ids[0],
+		Store:   r.stores[0],
+		Stored:  func() int64 { return r.stores[0].Usage().Live },
+		Disks:   idleDisk{},
+		Burst:   &job.DailyMaintenanceWindow{Hours: clock.DailyWindow{Length: clock.Day}, Now: time.Now},
+		Latest:  func(context.Context) (*meta.MaintenanceQueryView, error) { return r.newestView() },
+		View:    r.newestView,
+		Suspect: scrub.noteFound,
+		Rotten:  scrub.noteFound,
+		Index:   func(context.Context) error { return scrub.indexErr },
+		Load:    func() (repair.ScrubState, error) { return scrub.savedState, nil },
 		Save: func(s repair.ScrubState) error {
 			scrub.mu.Lock()
 			defer scrub.mu.Unlock()
@@ -52,6 +49,12 @@ func newScrubFixture(r *repairRig, savedState repair.ScrubState) *scrubFixture {
 		},
 	}
 	return scrub
+}
+
+func (s *scrubFixture) noteFound(id blockstore.ID, _ meta.Ino) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.found = append(s.found, id)
 }
 
 func (s *scrubFixture) lastSavedState() repair.ScrubState {

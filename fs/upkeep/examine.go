@@ -93,7 +93,7 @@ func (sm *StoreMaintainer) examineLocal(ctx context.Context, request ExtentHealt
 	sm.Scrubber.NoteOtherCheck()
 	health, err := sm.Blocks.Examine(ctx, request.Extent)
 	if health.Bad.Len() > 0 {
-		sm.Healer.Suspect(request.Extent, 0) // that read may have used checksums in memory and missed the damage
+		sm.Healer.SuspectRotten(request.Extent, 0) // that read may have used checksums in memory and missed the damage
 	} else if request.Once && err == nil && len(health.Live) > 0 {
 		sm.verified.add(request.Extent, diskChanges)
 	}

@@ -29,6 +29,7 @@ func (sm *StoreMaintainer) newScrubber() *repair.Scrubber {
 		Latest:  sm.Healer.Latest,
 		View:    sm.Store.NewestFullView,
 		Suspect: sm.Healer.Suspect,
+		Rotten:  sm.Healer.SuspectRotten,
 		Stored:  func() int64 { return sm.Blocks.Usage().Live },
 		Burst:   sm.Burst,
 		Index:   sm.VerifyMaps,

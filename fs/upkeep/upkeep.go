@@ -125,7 +125,7 @@ func Open(deps Dependencies, opts disks.Options) (_ *StoreMaintainer, err error)
 	opts.Expendable = sm.expendableRoom
 	opts.OnChange = sm.disksChanged
 	opts.Reclaims = true
-	opts.First.OnBad = func(id blockstore.ID) { sm.Healer.Suspect(id, 0) } // only while the store runs
+	opts.First.OnBad = func(id blockstore.ID) { sm.Healer.SuspectRotten(id, 0) } // only while the store runs
 	opts.First.OnIndex = func(err error) { sm.quitIfCorrupt("the block index", err) }
 	sm.Blocks, err = disks.Open(opts)
 	if err != nil {
