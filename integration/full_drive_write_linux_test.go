@@ -96,7 +96,16 @@ func TestFullDriveLosesNoAcceptedBytes(t *testing.T) {
 	fx.must(err, runScript("rm removed && : > emptied"))
 	waitUntil(t, "one file is left", func() bool { return slices.Equal(p.Status().StuckFiles, []admin.Path{"/kept"}) })
 
-	writeStuckFile(q, "stopped")
+	writeStuckFile(q, "borrowed")
+	if code, _ := q.Terminate(); code != 0 {
+		t.Errorf("a stop whose bytes fit into the allowance has the exit code %d", code)
+	}
+	q.Restart()
+	fx.wantContent(q.Path("borrowed"), pages)
+
+	if err := writeMapped(t, q.Path("stopped"), seededBytes(3, 4*mib)); err != unix.ENOSPC { // more than the allowance
+		t.Fatalf("msync of stopped: %v", err)
+	}
 	if code, _ := q.Terminate(); code == 0 {
 		t.Error("a stop that loses bytes has the exit code 0")
 	}

@@ -5,6 +5,9 @@ import (
 	"sync"
 	"time"
 
+	"dfs/blockstore"
+	"dfs/blockstore/placement"
+	"dfs/cluster/level"
 	"dfs/net/clock"
 )
 
@@ -49,13 +52,25 @@ func (f *FS) Run(ctx context.Context) error {
 			}
 		case <-ctx.Done():
 			cancelTimer := time.AfterFunc(f.opts.Stretch(backgroundWaitMax), f.cancelBackground)
-			f.FlushAll(context.WithoutCancel(ctx))
+			f.flushAtStop(context.WithoutCancel(ctx))
 			f.tasks.end()
 			f.endSaves()
 			cancelTimer.Stop()
 			f.recordLossesAtStop()
 			return nil
 		}
+	}
+}
+
+// flushAtStop is the last FlushAll. It may use the whole allowance, because bytes that find no room now may be lost.
+func (f *FS) flushAtStop(ctx context.Context) {
+	if f.store.Level() >= level.Everyday {
+		ctx = blockstore.WithOverdraft(ctx, placement.WholeAllowance)
+	}
+
+	f.FlushAll(ctx)
+	if f.bytesAwaitingSpace.Load() > 0 { // flushes that were already running have not borrowed
+		f.FlushAll(ctx)
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -25,6 +26,7 @@ type tightDrive struct {
 	maxExtentBytes, reportedRoom atomic.Int64
 	allowance                    atomic.Int64
 	dropped                      chan string
+	stop                         func() // returns when Run has ended
 }
 
 const ampleRoom = 1 << 40
@@ -54,7 +56,15 @@ func runOnTightDrive(t *testing.T, test func(*testing.T, *tightDrive)) {
 
 		_, err := d.Meta.Apply(bg, meta.SetTrashRetention{Dir: meta.Root, Keep: meta.TrashRetention(1000)})
 		must(t, err)
-		runInBackground(t, d.FS)
+		ctx, cancel := context.WithCancel(bg)
+		var running sync.WaitGroup
+		running.Go(func() { d.FS.Run(ctx) })
+		d.stop = func() {
+			cancel()
+			running.Wait()
+		}
+		t.Cleanup(d.stop)
+
 		synctest.Wait()
 		test(t, d)
 	})
@@ -172,6 +182,46 @@ func TestStuckBytesWaitWithoutLimit(t *testing.T) {
 
 		if readContent(t, other, ino) != sampleText || d.FS.AnyStuck() || len(d.dropped) > 0 {
 			t.Error("the bytes have not arrived")
+		}
+	})
+}
+
+func TestStopStoresStuckBytesInTheAllowance(t *testing.T) {
+	runInOldAndNewDir(t, func(t *testing.T, d *tightDrive, dir meta.Ino) {
+		d.allowance.Store(ampleRoom)
+		ino := d.writeStuckFile(t, dir, "f", sampleText)
+		d.setRoom(0)
+
+		d.stop()
+
+		if d.FS.AnyStuck() {
+			t.Fatal("the stop has left bytes in memory")
+		}
+		if got := readContent(t, d.Join(vfs.Options{}), ino); got != sampleText {
+			t.Errorf("%d bytes have arrived, want %d", len(got), len(sampleText))
+		}
+	})
+}
+
+func TestStopBorrowsForFlushThatWasAlreadyRunning(t *testing.T) {
+	runOnTightDrive(t, func(t *testing.T, d *tightDrive) {
+		d.allowance.Store(ampleRoom)
+		d.Blocks.OnWrite = func([]byte) error {
+			time.Sleep(time.Second)
+			return fault.NoSpace
+		}
+		ino, h := createFile(t, d.FS, "f")
+		writeString(t, d.FS, h, 0, sampleText)
+		go d.FS.Fsync(bg, h)
+		synctest.Wait()
+
+		d.stop()
+
+		if d.FS.AnyStuck() {
+			t.Fatal("the stop has left bytes in memory")
+		}
+		if got := readContent(t, d.Join(vfs.Options{}), ino); got != sampleText {
+			t.Errorf("%d bytes have arrived, want %d", len(got), len(sampleText))
 		}
 	})
 }
