@@ -471,7 +471,10 @@ func overallHealth(v cluster.View, s admin.Status, epochProblems map[cluster.Pee
 		return admin.Degraded, "all peers run with --no-store, so no data can be written"
 	case len(standIns) > 0:
 		return admin.Degraded, standIns[0] + ", and has not handed its vote over yet"
-	case s.Cluster.Voters != s.Cluster.VotersTarget:
+	case s.Cluster.Voters > s.Cluster.VotersTarget:
+		return admin.Degraded, fmt.Sprintf("the voters are being reduced from %d to %d", s.Cluster.Voters,
+			s.Cluster.VotersTarget)
+	case s.Cluster.Voters < s.Cluster.VotersTarget:
 		return admin.Degraded, fmt.Sprintf("%d of %d voters", s.Cluster.Voters, s.Cluster.VotersTarget)
 	case s.Repair.CrowdedBytes > 0 && s.Repair.CrowdedBytes == s.Repair.BytesBelowTarget:
 		return admin.Degraded,

@@ -44,6 +44,10 @@ func TestOverallHealth(t *testing.T) {
 			peer("c", cluster.Lost, cluster.Alive)}, newStatus(), admin.Degraded, "b is away, c is leaving"},
 		{"voters", healthyPeers, newStatus(func(s *admin.Status) { s.Cluster.VotersTarget = 3 }),
 			admin.Degraded, "1 of 3 voters"},
+		{"too many voters", healthyPeers, newStatus(func(s *admin.Status) {
+			s.Cluster.Voters = 4
+			s.Cluster.VotersTarget = 3
+		}), admin.Degraded, "the voters are being reduced from 4 to 3"},
 		{"copies", healthyPeers, newStatus(func(s *admin.Status) { s.Repair.ExtentsBelowTarget = 4 }), admin.Degraded,
 			"4 extents are below"},
 	} {
