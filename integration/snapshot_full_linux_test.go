@@ -65,3 +65,28 @@ func TestSnapshotsStayIntactOnFullDisks(t *testing.T) {
 	fx.ctl(1, 0, "deleted 1 snapshot", "snapshot", "remove", p.Path("photos"), intactSnapshot)
 	eventually(t, "a new name", func() error { return os.Mkdir(p.Path("new"), 0o755) })
 }
+
+func TestUserSnapshotSurvivesAnotherUsersDownload(t *testing.T) {
+	harness.Parallel(t)
+	programs := installForAllUsers(t)
+	p := harness.Start(t, 1, harness.Options{Args: []string{"--capacity", "40M"}, NoTrash: true}).Peer(1)
+	ann := shellUser{t: t, programs: programs, peer: p, id: 3000}
+	bob := shellUser{t: t, programs: programs, peer: p, id: 3001}
+	harness.Shell(t, p.Mount, "install -d -m 700 -o 3000 ann; install -d -o 3001 bob")
+	ann.run("seq 1500000 >ann/thesis; dfsctl snapshot create ann secret; rm ann/thesis", 0, "")
+
+	bob.run("LC_ALL=C dd if=/dev/urandom of=bob/film bs=1M", 1, "No space left on device")
+
+	ann.run("seq 1500000 | cmp - ann/.snapshots/secret/thesis", 0, "")
+	waitUntil(t, "the drive reports that it is full", func() bool { return p.Status().Cluster.Full })
+	out, _ := p.Ctl("status")
+	for _, want := range []string{"snapshots on the full drive: 1 by 3000", "dfsctl snapshot list " + p.Mount,
+		"dfsctl snapshot remove DIR NAME"} {
+		if !strings.Contains(out, want) {
+			t.Errorf("the status lacks %q:\n%s", want, out)
+		}
+	}
+	if strings.Contains(out, "secret") {
+		t.Errorf("the status names the snapshot:\n%s", out)
+	}
+}

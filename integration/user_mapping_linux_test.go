@@ -134,7 +134,7 @@ func TestUsersManageOnlyTheirOwnSnapshotsAndLayouts(t *testing.T) {
 	takeSnapshot(t, p, "ann", "roots")
 	ctlOK(t, p, "snapshot", "schedule", p.Path("ann"), "monthly=2")
 
-	ann.run("echo one > ann/f; dfsctl snapshot create ann mine", 0, "32 snapshots; a nearly full drive deletes them")
+	ann.run("echo one > ann/f; dfsctl snapshot create ann mine", 0, "you can keep 32 snapshots")
 	ann.run("echo two > ann/f; dfsctl snapshot restore ann mine >/dev/null; cat ann/f", 0, "one")
 	ann.run("dfsctl layout plan ann copies=3; dfsctl layout set ann unit=1M,trash=3d", 0, "")
 	for _, command := range []string{"snapshot create .", "snapshot create bob", "snapshot create ann roots --replace",

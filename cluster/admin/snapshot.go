@@ -115,6 +115,14 @@ type SnapshotStatus struct {
 	Overdue   int    `json:"overdue_schedules"` // of those: a snapshot has been due for long
 
 	Excluded []Path `json:"excluded,omitempty"` // directories that the schedules above them leave out; only in Status
+
+	Owners []SnapshotOwner `json:"owners,omitempty"` // the one with the most first; only in the Status of a full drive
+}
+
+// SnapshotOwner is the number of snapshots that one user has taken.
+type SnapshotOwner struct {
+	Owner uint32 `json:"owner"` // 0: administrators and schedules
+	Count int    `json:"count"`
 }
 
 // snapshotRequest is the part of a question that concerns snapshots.

@@ -134,8 +134,8 @@ func (x *app) snapshotCreateCmd() *cobra.Command {
 		Long: `create takes a snapshot of DIR at one moment for all machines. It has every file that was closed or
 synced before. Files that are being written look as after a power cut. The default name is the time in UTC.
 
-If root runs the peer, other users can take up to 32 snapshots of their own directories. A nearly full drive deletes
-these.`,
+If root runs the peer, other users can take up to 32 snapshots of their own directories. A full drive deletes such a
+snapshot only if it exceeds the quota of a directory that its user owns.`,
 		Example: "  dfsctl snapshot create ~/dfs/thesis before-review",
 		Args:    cobra.RangeArgs(1, 2),
 	}
@@ -151,7 +151,7 @@ these.`,
 			fmt.Fprintf(w, "took the snapshot %s\n", p.displayPath(doc.At))
 			printMissedPeers(w, "the snapshot", doc.Missed)
 			if doc.Owner != 0 {
-				fmt.Fprintf(w, "note: you can keep %d snapshots; a nearly full drive deletes them\n",
+				fmt.Fprintf(w, "note: you can keep %d snapshots; a full drive deletes only those beyond your quota\n",
 					meta.UserSnapshotsMax)
 			}
 			if !doc.Stable {
@@ -304,4 +304,29 @@ func printSnapshotStatus(w io.Writer, status admin.Status) {
 		fmt.Fprintf(w, "scheduled snapshots leave out %s\n",
 			drivePathArgument{mountPoint: status.Self.Mount}.formatFirstPaths(s.Excluded))
 	}
+	printSnapshotOwners(w, status)
+}
+
+// printSnapshotOwners prints whose snapshots a full drive has, and how to make room with them.
+func printSnapshotOwners(w io.Writer, status admin.Status) {
+	var counts []string
+	for _, o := range status.Snapshots.Owners {
+		owner := "administrators and schedules"
+		if o.Owner != 0 {
+			owner = cli.Printable(admin.UserName(int(o.Owner)))
+		}
+		counts = append(counts, fmt.Sprintf("%d by %s", o.Count, owner))
+	}
+	if len(counts) == 0 {
+		return
+	}
+
+	command := adminCommand(status)
+	list := command + " snapshot list"
+	if status.Self.Mount != "" {
+		list += " " + cli.ShellQuote(status.Self.Mount)
+	}
+	fmt.Fprintf(w, "snapshots on the full drive: %s\n", strings.Join(counts, ", "))
+	fmt.Fprintf(w, "  to list them: %s\n", list)
+	fmt.Fprintf(w, "  to remove some: %s snapshot remove DIR NAME...\n", command)
 }

@@ -27,8 +27,8 @@ const (
 // gainQueryShare limits the questions about the Gain: a trial asks again when it has grown by this part.
 const gainQueryShare = 4
 
-// evictionTrialLimits says what a trial may delete: a number of snapshots, which are the surplus or all, and entries up
-// to a depth.
+// evictionTrialLimits says what a trial may delete: a number of snapshots, which are the surplus or all expendable
+// ones, and entries up to a depth.
 type evictionTrialLimits struct{ snapshots, depth int }
 
 // evictionChooser finds the entries and snapshots that must go for a need, in one view of the state.
@@ -142,9 +142,11 @@ func (c *evictionChooser) choose(ctx context.Context, need roomNeed) (_ eviction
 
 	var snapshots []meta.Snapshot
 	if err == nil && trial == nil {
-		if snapshots, err = expendableSnapshots(c.view); err == nil && len(snapshots) > 0 {
-			trial, err = c.firstReachable(ctx, []enoughSpacePredicate{need.goal}, snapshots, depthWholeTrash)
-		}
+		snapshots, err = yieldingSnapshots(c.view)
+		snapshots = sortedByAge(append(snapshots, c.surplusSnapshots...))
+	}
+	if err == nil && trial == nil && len(snapshots) > 0 {
+		trial, err = c.firstReachable(ctx, []enoughSpacePredicate{need.goal}, snapshots, depthWholeTrash)
 	}
 	if err == nil && trial == nil && need.forCopies && len(c.order.heldVersions) > 0 {
 		trial, err = c.chooseWithHeld(ctx, need, snapshots)
@@ -161,9 +163,22 @@ func (c *evictionChooser) choose(ctx context.Context, need roomNeed) (_ eviction
 	return evictionChoice{entries: entries, snapshots: trial.snapshots, freed: trial.Bytes}, true, err
 }
 
-// expendableSnapshots returns the snapshots of ordinary users, and those of schedules that yield, except the newest of
-// each directory. The oldest comes first.
-func expendableSnapshots(v *meta.MaintenanceQueryView) ([]meta.Snapshot, error) {
+// sortedByAge sorts a list in place, the oldest first, and returns it.
+func sortedByAge(list []meta.Snapshot) []meta.Snapshot {
+	slices.SortFunc(list, func(a, b meta.Snapshot) int { return cmp.Compare(a.Number, b.Number) })
+	return list
+}
+
+// countExpendable returns how many snapshots may be expendable: those that yield, and those that may be surplus. It
+// reads no maps.
+func countExpendable(v *meta.MaintenanceQueryView) (int, error) {
+	yielding, err := yieldingSnapshots(v)
+	limited, _, limitedErr := snapshotsUnderOwnQuota(v)
+	return len(yielding) + len(limited), cmp.Or(err, limitedErr)
+}
+
+// yieldingSnapshots returns the snapshots of schedules that yield, except the newest of each directory.
+func yieldingSnapshots(v *meta.MaintenanceQueryView) ([]meta.Snapshot, error) {
 	all, err := v.Snapshots()
 	schedules, schedulesErr := v.Schedules()
 	yields := map[meta.Ino]bool{}
@@ -177,7 +192,7 @@ func expendableSnapshots(v *meta.MaintenanceQueryView) ([]meta.Snapshot, error) 
 		}
 	}
 	return slices.DeleteFunc(all, func(s meta.Snapshot) bool {
-		return s.Owner == 0 && (!s.Scheduled || !yields[s.Dir] || s.Number == newest[s.Dir])
+		return !s.Scheduled || !yields[s.Dir] || s.Number == newest[s.Dir]
 	}), cmp.Or(err, schedulesErr)
 }
 
@@ -276,11 +291,6 @@ func (c *evictionChooser) runTrial(
 func (c *evictionChooser) spareSnapshots(ctx context.Context, t *evictionTrial) (*evictionTrial, error) {
 	surplus := func(s meta.Snapshot) bool { return slices.Contains(c.surplusSnapshots, s) }
 	t, err := c.spareAmong(ctx, t, depthWholeTrash, func(s meta.Snapshot) bool { return s.Scheduled })
-	if err == nil {
-		t, err = c.spareAmong(ctx, t, depthWholeTrash, func(s meta.Snapshot) bool {
-			return !s.Scheduled && !surplus(s)
-		})
-	}
 	if err != nil {
 		return t, err
 	}
@@ -298,9 +308,7 @@ func (c *evictionChooser) spareAmong(
 	}
 
 	trySnapshots := func(list []meta.Snapshot) bool {
-		list = append(ofKind(false), list...)
-		slices.SortFunc(list, func(a, b meta.Snapshot) int { return cmp.Compare(a.Number, b.Number) })
-		fewer, tryErr := c.runTrial(ctx, t.goal, list, depth)
+		fewer, tryErr := c.runTrial(ctx, t.goal, sortedByAge(append(ofKind(false), list...)), depth)
 		if err = cmp.Or(err, tryErr); err == nil && fewer.reached {
 			t = fewer
 		}

@@ -121,8 +121,8 @@ func (pg *Purger) chooseEviction(
 		return evictionChoice{}, false, err
 	}
 
-	snapshots, err := expendableSnapshots(chooser.view)
-	nothingToDrop := trash.Entries == 0 && len(snapshots) == 0 && farSnapshotNumber == 0
+	expendable, err := countExpendable(chooser.view)
+	nothingToDrop := trash.Entries == 0 && expendable == 0 && farSnapshotNumber == 0
 	if err != nil || (nothingToDrop && len(pg.evictionRequests) == 0) { // a write still needs its denial
 		pg.pendingFreedBytes = nil
 		return evictionChoice{}, false, err
@@ -224,9 +224,9 @@ func (pg *Purger) dropSnapshots(ctx context.Context, list []meta.Snapshot, heldB
 		newest := time.Unix(0, int64(list[len(list)-1].Time)).UTC()
 		kind := "scheduled snapshots"
 		if !slices.ContainsFunc(list, func(s meta.Snapshot) bool { return s.Scheduled }) {
-			kind = "snapshots of users"
+			kind = "snapshots of users beyond their quotas"
 		} else if slices.ContainsFunc(list, func(s meta.Snapshot) bool { return s.Owner != 0 }) {
-			kind += " and those of users"
+			kind += " and those of users beyond their quotas"
 		}
 		pg.Event("snapshots dropped", fmt.Sprintf("the drive is nearly full, so %s go early: "+
 			"%d up to %s, which hold %s", kind, len(list), newest.Format(time.RFC3339), cluster.FormatBytes(heldBytes)))

@@ -356,11 +356,12 @@ func TestFailedEvictionIsCachedForSimilarWrites(t *testing.T) {
 	})
 }
 
-func TestUserSnapshotsAreEvictedBeforeScheduledOnes(t *testing.T) {
+func TestUserSnapshotsStayWhileScheduledOnesYield(t *testing.T) {
 	for shortage, want := range map[int64]string{
 		0:  "a b user named idle newest ",
-		5:  "a b named idle newest ",
-		15: "b named idle newest ",
+		5:  "b user named idle newest ",
+		15: "user named idle newest ",
+		25: "a b user named idle newest ", // only the user's would make that enough
 	} {
 		drive := newPurgerFixture(t)
 		off, err := ParseRetention("off")

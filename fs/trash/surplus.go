@@ -11,25 +11,13 @@ import (
 	"dfs/net/fault"
 )
 
-// surplusSnapshots returns the snapshots of ordinary users whose bytes would not fit into their quota, beside its
-// present files and its newer such snapshots. The oldest comes first.
+// surplusSnapshots returns the snapshots of ordinary users whose bytes would not fit into their own quota, beside its
+// present files and their newer such snapshots. The oldest comes first. A full drive deletes no other snapshot of a
+// user.
 func (o *evictionOrder) surplusSnapshots(ctx context.Context) ([]meta.Snapshot, error) {
-	all, err := o.view.Snapshots()
+	all, byQuota, err := snapshotsUnderOwnQuota(o.view)
 	if err != nil {
 		return nil, err
-	}
-	all = slices.DeleteFunc(all, func(s meta.Snapshot) bool { return s.Owner == 0 })
-	byQuota := map[meta.Quota][]meta.Snapshot{}
-	for _, s := range all {
-		quotas, err := quotasOf(o.view, s)
-		if err != nil {
-			return nil, err
-		}
-		for _, q := range quotas {
-			if q.MaxBytes != meta.NoLimit {
-				byQuota[q] = append(byQuota[q], s)
-			}
-		}
 	}
 
 	isSurplus := map[uint64]bool{}
@@ -45,8 +33,38 @@ func (o *evictionOrder) surplusSnapshots(ctx context.Context) ([]meta.Snapshot, 
 	return slices.DeleteFunc(all, func(s meta.Snapshot) bool { return !isSurplus[s.Number] }), nil
 }
 
-// quotasOf returns the quotas that limit the directory of a snapshot, or did so before its removal.
-func quotasOf(v *meta.MaintenanceQueryView, s meta.Snapshot) ([]meta.Quota, error) {
+// snapshotsUnderOwnQuota returns the snapshots of ordinary users that have one of ownQuotas, in one list and by quota.
+// The oldest comes first.
+func snapshotsUnderOwnQuota(
+	v *meta.MaintenanceQueryView,
+) (limited []meta.Snapshot, byQuota map[meta.Quota][]meta.Snapshot, err error) {
+	all, err := v.Snapshots()
+	if err != nil {
+		return nil, nil, err
+	}
+
+	byQuota = map[meta.Quota][]meta.Snapshot{}
+	for _, s := range all {
+		if s.Owner == 0 {
+			continue
+		}
+		quotas, err := ownQuotas(v, s)
+		if err != nil {
+			return nil, nil, err
+		}
+		for _, q := range quotas {
+			byQuota[q] = append(byQuota[q], s)
+		}
+		if len(quotas) > 0 {
+			limited = append(limited, s)
+		}
+	}
+	return limited, byQuota, nil
+}
+
+// ownQuotas returns the quotas that limit the bytes in the directory of a snapshot, or did so before its removal. It
+// leaves out those of directories that the snapshot's user does not own, because other people can fill these.
+func ownQuotas(v *meta.MaintenanceQueryView, s meta.Snapshot) (own []meta.Quota, err error) {
 	dir, err := v.Stat(s.Dir)
 	if errors.Is(err, fault.NotExist) {
 		dir, err = v.Stat(s.Root())
@@ -54,7 +72,21 @@ func quotasOf(v *meta.MaintenanceQueryView, s meta.Snapshot) ([]meta.Quota, erro
 	if err != nil {
 		return nil, err
 	}
-	return v.QuotasOf(dir)
+	quotas, err := v.QuotasOf(dir)
+	if err != nil {
+		return nil, err
+	}
+
+	for _, q := range quotas {
+		quotaDir, err := ignoreMissing(v.Stat(q.Dir))
+		if err != nil {
+			return nil, err
+		}
+		if q.MaxBytes != meta.NoLimit && quotaDir.UID == s.Owner {
+			own = append(own, q)
+		}
+	}
+	return own, nil
 }
 
 // countExcess returns how many snapshots at the start of a list must go, so that the bytes of the others fit into room.

@@ -1,6 +1,7 @@
 package trash
 
 import (
+	"slices"
 	"testing"
 
 	"dfs/fs/meta"
@@ -52,6 +53,58 @@ func TestSnapshotsOverQuotaAreEvictedBeforeOthersTrash(t *testing.T) {
 			drive.must(err)
 			if got != c.snapshots {
 				t.Errorf("the snapshots %q are left, want %q", got, c.snapshots)
+			}
+		})
+	}
+}
+
+// Ann's snapshot has the only copy of a film of 10 MiB, and a scheduled one that yields has another film.
+func TestUserSnapshotGoesOnlyBeyondItsUsersOwnQuota(t *testing.T) {
+	const ann, bob = 1000, 1001
+	for name, c := range map[string]struct {
+		quotaOwner      uint32
+		quota, shortage int64
+		want            []string
+	}{
+		"within her quota":        {ann, 50 * mib, 5, []string{"hers", "new"}},
+		"beyond her quota":        {ann, 5 * mib, 5, []string{"old", "new"}},
+		"both are needed":         {ann, 5 * mib, 15, []string{"new"}},
+		"her quota is for files":  {ann, meta.NoLimit, 15, []string{"hers", "old", "new"}},
+		"beyond the quota of Bob": {bob, 5 * mib, 15, []string{"hers", "old", "new"}},
+		"beyond a common quota":   {0, 5 * mib, 15, []string{"hers", "old", "new"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			drive := newPurgerFixture(t)
+			off, err := ParseRetention("off")
+			drive.must(err)
+			drive.mustApply(meta.SetTrashRetention{Dir: meta.Root, Keep: off})
+			drive.create(c.quotaOwner, 0o777, "/home/")
+			drive.create(ann, 0o755, "/home/ann/")
+			drive.create(0, 0o755, "/camera/")
+			camera := drive.stat("/camera").Ino
+			drive.mustApply(meta.SetQuota{Dir: drive.stat("/home").Ino, MaxBytes: c.quota, MaxFiles: 100})
+			drive.mustApply(meta.SnapshotSchedule{Dir: camera, Keep: meta.SnapshotRetention{9}, Yields: true})
+
+			drive.createWithSize("/home/ann/film", 10)
+			drive.mustApply(meta.TakeSnapshot{Dir: drive.stat("/home/ann").Ino, Name: "hers", Owner: ann})
+			drive.remove("/home/ann/film")
+			drive.createWithSize("/camera/film", 10)
+			drive.mustApply(meta.TakeSnapshot{Dir: camera, Name: "old", Scheduled: true})
+			drive.remove("/camera/film")
+			drive.mustApply(meta.TakeSnapshot{Dir: camera, Name: "new", Scheduled: true})
+			drive.reapOrphans()
+
+			drive.causeShortage(c.shortage)
+			drive.checkPurgeLeaves("")
+
+			remaining, err := drive.view().Snapshots()
+			drive.must(err)
+			var got []string
+			for _, s := range remaining {
+				got = append(got, s.Name)
+			}
+			if !slices.Equal(got, c.want) {
+				t.Errorf("the snapshots %q are left, want %q", got, c.want)
 			}
 		})
 	}

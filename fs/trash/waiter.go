@@ -79,10 +79,10 @@ func (w *RoomWaiter) readSupply() (t meta.TrashState, s evictableSupply, err err
 		return t, s, err
 	}
 
-	snapshots, err := expendableSnapshots(v)
+	expendable, err := countExpendable(v)
 	listed, listErr := v.Snapshots()
 	farState, farErr := unfinishedFarSnapshot(v)
-	s = (evictableSupply{t.Blocks, len(snapshots), t.DroppedAt, len(listed)})
+	s = (evictableSupply{t.Blocks, expendable, t.DroppedAt, len(listed)})
 	if farState != 0 {
 		s.snapshots++
 	}

@@ -289,6 +289,29 @@ func (s *SnapshotAdminService) SnapshotStatus() admin.SnapshotStatus {
 	}
 }
 
+// countByOwner counts the snapshots of each user, the one with the most first. It returns nil while the state cannot be
+// read.
+func (s *SnapshotAdminService) countByOwner() (owners []admin.SnapshotOwner) {
+	v := s.Store.FullView(0)
+	defer v.Close()
+	all, err := v.Snapshots()
+	if err != nil {
+		return nil
+	}
+
+	counts := map[uint32]int{}
+	for _, snap := range all {
+		counts[s.IDs.Users.Here(snap.Owner)]++
+	}
+	for owner, count := range counts {
+		owners = append(owners, admin.SnapshotOwner{Owner: owner, Count: count})
+	}
+	slices.SortFunc(owners, func(a, b admin.SnapshotOwner) int {
+		return cmp.Or(cmp.Compare(b.Count, a.Count), cmp.Compare(a.Owner, b.Owner))
+	})
+	return owners
+}
+
 func snapshotMetrics(s admin.SnapshotStatus) []admin.Metric {
 	out := []admin.Metric{
 		{Name: "dfs_snapshots", Help: "Snapshots of the drive.", Value: float64(s.Count)},

@@ -176,6 +176,9 @@ func (r *ClusterStatusReporter) Status(ctx context.Context) (admin.Status, error
 	status.Encryption = r.Encrypter.Progress()
 	status.Snapshots = r.Snapshotter.SnapshotStatus()
 	status.Snapshots.Excluded = r.Snapshotter.excludedStatus(ctx)
+	if status.Cluster.Full {
+		status.Snapshots.Owners = r.Snapshotter.countByOwner()
+	}
 	status.Shortened = r.shortenedStatus(ctx)
 	status.FailedSaves = r.failedSavesStatus(ctx)
 
