@@ -43,7 +43,7 @@ func TestLeaveHealsTheLastCopyFirst(t *testing.T) {
 		}
 	}
 
-	out, code := leaver.Dfsd("leave")
+	out, code := leaver.Dfsd("leave", "--yes")
 	leaver.MarkRemoved()
 	wantFilesInDir(t, keeper.Mount, map[string][]byte{"saved": data})
 	if code != 0 || !strings.Contains(out, "verifying the remaining") || !strings.Contains(out, "bad in all their") {
@@ -75,7 +75,7 @@ func TestLeaveKeepsReadablePartsOfDamagedStripe(t *testing.T) {
 	}
 
 	for _, leaver := range []*harness.Peer{c.Peer(3), c.Peer(2)} {
-		out, code := leaver.Dfsd("leave")
+		out, code := leaver.Dfsd("leave", "--yes")
 		leaver.MarkRemoved()
 		if code != 0 || !strings.Contains(out, "bad in all their") {
 			t.Fatalf("leave (%d):\n%s", code, out)

@@ -41,7 +41,7 @@ func checkLeaveAfterKill(t *testing.T, leaverNumber int, removed bool) {
 	})
 
 	eventually(t, "leave to say that the peer has left", func() error {
-		out, code := leaver.Dfsd("leave")
+		out, code := leaver.Dfsd("leave", "--yes")
 		if strings.Contains(out, "closed") {
 			t.Errorf("leave (%d): %s", code, out)
 		}

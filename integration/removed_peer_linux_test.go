@@ -61,7 +61,7 @@ func TestRemovedServerPutsDriveAsideAndJoinsAgain(t *testing.T) {
 	server.Join(desktop.Token())
 	harness.Shell(t, t.TempDir(), `"$0" salvage "$1"/old-drives/* --to saved && cmp saved/apart "$2"`,
 		harness.Program("dfsd"), server.Data, server.Path("before"))
-	wantLeave(0, "--put-aside") // and not rm -r, which would take the old drive along
+	wantLeave(0, "--put-aside", "--yes") // it advises that, because rm -r would take the old drive along
 	server.MarkRemoved()
 	server.WaitExitCode()
 

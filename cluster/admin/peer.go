@@ -57,6 +57,9 @@ type PeerInfo struct {
 	OnlyExtents uint64 `json:"only_extents"` // of those: extents that no other member has
 	OnlyBytes   int64  `json:"only_bytes"`
 	Batched     bool   `json:"log_batched,omitempty"` // on the leader: it rests, and gets the log in batches
+
+	CopiesWanted  int `json:"copies_wanted"`  // the most that the layouts ask for of its data
+	CopiesWithout int `json:"copies_without"` // the copies that the other members can hold now
 }
 
 var peerInfoVerb = registerVerb(verbSpec[PeerInfo]{

@@ -168,8 +168,8 @@ func TestLeaveStopsPeerAndSaysHowToRejoin(t *testing.T) {
 	}
 }
 
-// The machine through which others reach each other leaves only with --yes.
-func TestLeaveIsRefusedForSoleRelay(t *testing.T) {
+// A machine that relays between others, or makes a scheduled backup, leaves only with --yes.
+func TestLeaveIsRefusedForSoleRelayAndBackup(t *testing.T) {
 	data := t.TempDir()
 	fake := admintest.New(data, "")
 	server, err := admin.NewServer(admin.Options{Data: data, HTTP: "off", Log: slog.New(slog.DiscardHandler)})
@@ -207,17 +207,36 @@ func TestLeaveIsRefusedForSoleRelay(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := checkCanLeave(t.Context(), client, status); errors.Is(err, fault.Refused) != c.refused {
-			t.Errorf("%v: %v", c.links, err)
+		if costs, err := costsOfLeaving(t.Context(), client, status); err != nil || (len(costs) > 0) != c.refused {
+			t.Errorf("%v: %q, %v", c.links, costs, err)
 		}
 	}
 
+	fake.ChangeStatus(func(s *admin.Status) {
+		s.Backups = []admin.BackupStatus{
+			{ID: "nightly", Peer: s.Self.Name, EverySeconds: 86400},
+			{ID: "once", Peer: s.Self.Name},
+			{ID: "elsewhere", Peer: "host-1", EverySeconds: 86400},
+		}
+	})
 	leave := rootCommand()
 	leave.SetArgs([]string{"leave", "--data", data})
 	var stderr strings.Builder
-	if code := cli.Main(t.Context(), leave, &stderr); code != cli.Refused || fake.Left() ||
-		!strings.Contains(stderr.String(), "host-1, host-3 reach each other through this machine") {
+	leave.SetIn(strings.NewReader("y\n")) // only a terminal is asked
+	leave.SetErr(&stderr)
+
+	if code := cli.Main(t.Context(), leave, &stderr); code != cli.Refused || fake.Left() {
 		t.Errorf("exit code %d, left: %v: %s", code, fake.Left(), &stderr)
+	}
+	for text, want := range map[string]bool{
+		"host-1, host-3 reach each other through this machine": true,
+		"backup nightly stops":                                 true,
+		"backup once":                                          false,
+		"backup elsewhere":                                     false,
+	} {
+		if strings.Contains(stderr.String(), text) != want {
+			t.Errorf("the refusal should have %q: %v\n%s", text, want, &stderr)
+		}
 	}
 }
 

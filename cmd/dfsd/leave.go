@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -31,7 +29,8 @@ machine. The command shows the progress, and returns when the peer has stopped.
 The peer stays a member, and the drive becomes writable again, if leaving would lose data or if nothing could be copied
 for a minute. The data directory is not deleted. Delete it, or use --put-aside, before this machine joins again.
 
-If other peers reach each other only through this one, leave refuses. With --yes it cuts them off from each other.
+leave asks first if fewer copies would remain than the layouts ask for, if a scheduled backup would stop, or if other
+peers reach each other only through this one. It names all these reasons at once. Without a terminal, it needs --yes.
 
 --put-aside is for a drive that is over: its other machines are lost, or have removed this one. It needs none of them,
 and deletes nothing. It stops the peer, moves its data and settings to old-drives/ in the data directory, and names
@@ -41,7 +40,7 @@ the files that were never sent. "dfsd salvage" copies them out. The machine can 
 
 	c.Flags().String("data", "", "the peer's data directory (default: the user's)")
 	yes := c.Flags().Bool("yes", false,
-		"leave although other peers are connected through this one; confirm --put-aside")
+		"accept fewer copies, a stopped backup and peers that are cut off; confirm --put-aside")
 	aside := c.Flags().Bool("put-aside", false, "leave a drive that is over, and keep this machine's data")
 
 	c.RunE = func(c *cobra.Command, _ []string) error {
@@ -63,15 +62,18 @@ the files that were never sent. "dfsd salvage" copies them out. The machine can 
 			return cli.Hint(fault.New("leave", fault.Refused, "the drive has removed this machine already"),
 				"%s", datadir.PutAsideCommand(dataDir))
 		}
-		if !*yes {
-			if err := checkCanLeave(c.Context(), client, status); err != nil {
-				return err
-			}
-		}
 
-		err = cli.WithProgress(c.Context(), c.ErrOrStderr(),
-			func(ctx context.Context) string { return cli.LeavingLine(ctx, client, status.Self.ID) },
-			func() error { return client.Leave(c.Context()) })
+		costs, err := costsOfLeaving(c.Context(), client, status)
+		if *yes {
+			err = nil // the costs are then only for the warnings
+		} else if err == nil {
+			err = confirmLeave(c, dataDir, costs)
+		}
+		if err == nil {
+			err = cli.WithProgress(c.Context(), c.ErrOrStderr(),
+				func(ctx context.Context) string { return cli.LeavingLine(ctx, client, status.Self.ID) },
+				func() error { return client.Leave(c.Context()) })
+		}
 		if !status.Self.Ready {
 			err = withPutAsideHint(err, dataDir)
 		}
@@ -80,11 +82,8 @@ the files that were never sent. "dfsd salvage" copies them out. The machine can 
 		}
 
 		fmt.Fprintf(c.OutOrStdout(), "%s has left %s\n", status.Self.Name, status.Cluster.Name)
-		for _, b := range status.Backups {
-			if b.Peer == status.Self.Name && b.EverySeconds > 0 {
-				fmt.Fprintf(c.ErrOrStderr(), "warning: backup %s stops; continue it on another machine, "+
-					"with dfsd setup or dfsctl backup run\n", b.ID)
-			}
+		for _, cost := range costs {
+			fmt.Fprintf(c.ErrOrStderr(), "warning: %s\n", cli.PrintableText(cost))
 		}
 
 		cli.WarnOfDamage(c.Context(), c.ErrOrStderr(), client)
@@ -115,35 +114,6 @@ func errorUnlessLeft(c *cobra.Command, dataDir string, err error) error {
 	fmt.Fprintln(c.OutOrStdout(), text)
 	admin.NewClient(dataDir).Stop(c.Context()) // fails if the daemon has ended by itself
 	return awaitStop(c.Context(), dataDir)
-}
-
-// checkCanLeave refuses if this peer relays between others now, and one of them cannot be dialled from here: probably
-// no other machine can dial it either.
-func checkCanLeave(ctx context.Context, client *admin.Client, status admin.Status) error {
-	unreachable := func(p admin.PeerStatus) bool { return p.Link == "inbound" || p.Link == "relayed" }
-	if !slices.ContainsFunc(status.Peers, unreachable) {
-		return nil
-	}
-
-	var relayed []string
-	anyUnreachable := false
-	for _, p := range status.Peers {
-		if p.ID == status.Self.ID {
-			continue
-		}
-		if info, err := client.PeerInfo(ctx, p.ID); err == nil && info.RelayedNow > 0 {
-			relayed = append(relayed, p.Name)
-			anyUnreachable = anyUnreachable || unreachable(p)
-		}
-	}
-
-	if !anyUnreachable || len(relayed) < 2 {
-		return nil
-	}
-	return cli.Hint(fault.New("leave", fault.Refused,
-		"%s reach each other through this machine, and may be cut off from each other without it",
-		strings.Join(relayed, ", ")),
-		"let a machine join that all of them can reach; or dfsd leave --yes")
 }
 
 // awaitStop returns when the daemon of a data directory and its supervisor have ended.

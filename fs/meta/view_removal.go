@@ -98,6 +98,26 @@ func (v *MaintenanceQueryView) EffectOfRemoving(
 	return effect, err
 }
 
+// RedundanciesOn returns the copies or shards that the data on a peer asks for, as layouts that may repeat. Like
+// EffectOfRemoving it reads the histogram.
+func (v *MaintenanceQueryView) RedundanciesOn(id cluster.PeerID) (layouts []placement.Layout, err error) {
+	err = eachBucket(v.r, func(b extentCountByPeerSet) {
+		if b.goal != farOnlyGoal && isMember(b.peers, id) {
+			layouts = append(layouts, placement.Layout{Copies: b.goal.Copies})
+		}
+	})
+	if err != nil {
+		return nil, err
+	}
+
+	err = eachStripeBucket(v.r, func(b stripeCountByPeerSet) {
+		if isMember(b.peers, id) || isMember(b.far, id) {
+			layouts = append(layouts, placement.Layout{Data: b.data, Parity: b.parity})
+		}
+	})
+	return layouts, err
+}
+
 // SoleHolderAmounts returns, for each of the given peers, the amount of data that would be unreachable if only that
 // peer failed. Like EffectOfRemoving it reads the histogram.
 func (v *MaintenanceQueryView) SoleHolderAmounts(present []cluster.PeerID) (map[cluster.PeerID]DataAmount, error) {

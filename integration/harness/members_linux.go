@@ -67,7 +67,7 @@ func (p *Peer) Dfsd(verb string, args ...string) (string, int) {
 // Leave ends the peer's membership, and returns when the peer has ended.
 func (p *Peer) Leave() {
 	p.cluster.t.Helper()
-	if out, code := p.Dfsd("leave"); code != 0 {
+	if out, code := p.Dfsd("leave", "--yes"); code != 0 {
 		p.cluster.t.Fatalf("peer %d does not leave: %d %s", p.number, code, out)
 	}
 	p.removed = true

@@ -50,7 +50,9 @@ func TestDriveSurvivesReinstallsAndServerRetirement(t *testing.T) {
 	checkOneDrive(server, desktop)
 
 	desktop.run("dfsd setup --yes --machine always-on")
-	server.run("dfsd leave", "...", "warning: backup ... stops; ...dfsd setup...", "...")
+	server.run("! dfsd leave </dev/null", "...", "...only 1 of the 2 copies...", "...backup ... stops...", "...")
+	server.start("dfsd leave").answer("Leave anyway? [y/N] n").waitForExit(4)
+	server.start("dfsd leave").answer("Leave anyway? [y/N] y").waitForExit(0)
 	desktop.start("dfsd setup").acceptDefaultsUntil("warning: nobody makes the backup").waitForExit(0)
 	moveBackupDisk(server, desktop)
 	desktop.start("dfsd setup").replyUntilExit(replies).waitForExit(0)

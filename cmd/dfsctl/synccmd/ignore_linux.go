@@ -116,21 +116,5 @@ func (a *addSyncedFolderCommand) canPrompt() bool {
 
 // confirm asks a person at a terminal. Scripts are not asked.
 func (a *addSyncedFolderCommand) confirm(question string) bool {
-	if !a.canPrompt() {
-		return true
-	}
-
-	fmt.Fprintf(a.ErrOrStderr(), "%s [y/N] ", question)
-	answer := make(chan string, 1)
-	go func() { // ends with the line, or with the process
-		line := make([]byte, 4096)
-		n, _ := a.InOrStdin().Read(line)
-		answer <- strings.ToLower(strings.TrimSpace(string(line[:n])))
-	}()
-	select {
-	case word := <-answer:
-		return word == "y" || word == "yes"
-	case <-a.Context().Done():
-		return false
-	}
+	return !a.canPrompt() || cli.Confirm(a.Command, question)
 }

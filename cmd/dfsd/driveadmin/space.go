@@ -2,6 +2,7 @@ package driveadmin
 
 import (
 	"dfs/blockstore"
+	"dfs/blockstore/placement"
 	"dfs/cluster/admin"
 	"dfs/fs/meta"
 	"dfs/fs/trash"
@@ -50,4 +51,33 @@ func (r *ClusterStatusReporter) storedBytesOn(p cluster.Peer) int64 {
 		return 0
 	}
 	return e.Held.Bytes()
+}
+
+// copiesWithout returns the most copies that the layouts ask for of the data on p, and how many the other members can
+// hold now. The root's layout counts too, because the smallest files are in no store.
+func (r *ClusterStatusReporter) copiesWithout(p cluster.Peer) (wanted, possible int, err error) {
+	v := r.Store.FullView(0)
+	defer v.Close()
+	layouts, err := v.RedundanciesOn(p.ID)
+	if err != nil {
+		return 0, 0, err
+	}
+	if !p.NoStore {
+		root, err := v.Stat(meta.Root)
+		if err != nil {
+			return 0, 0, err
+		}
+		layouts = append(layouts, root.Layout)
+	}
+
+	members := r.Roster.View()
+	for _, layout := range layouts {
+		wanted = max(wanted, placement.TargetCopies(layout, len(members.Peers)))
+	}
+	for _, other := range members.Peers {
+		if other.ID != p.ID && other.Counts() {
+			possible++
+		}
+	}
+	return wanted, possible, nil
 }

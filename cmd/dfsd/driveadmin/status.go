@@ -376,6 +376,11 @@ func (r *ClusterStatusReporter) PeerInfo(ctx context.Context, peerName string) (
 		OnlyBytes:   int64(effect.Only.Blocks) * blockstore.Size,
 	}
 
+	info.CopiesWanted, info.CopiesWithout, err = r.copiesWithout(p)
+	if err != nil {
+		return info, err
+	}
+
 	info.Relayed, info.RelayedNow = relayTrafficOf(r.Net, p.ID)
 	if m, ok := logStatus.Match[p.ID]; ok {
 		info.Log = m.Match

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
 	"dfs/cluster/admin"
@@ -46,6 +47,24 @@ func ProgressLine(total, left int64, spent time.Duration) string {
 
 // IsTerminal reports whether f is a terminal.
 func IsTerminal(f *os.File) bool { return term.IsTerminal(int(f.Fd())) }
+
+// Confirm asks a question on the terminal that is the command's input, and reports whether the answer is yes.
+func Confirm(c *cobra.Command, question string) bool {
+	fmt.Fprintf(c.ErrOrStderr(), "%s [y/N] ", question)
+	answer := make(chan string, 1)
+	go func() { // ends with the line, or with the process
+		line := make([]byte, 4096)
+		n, _ := c.InOrStdin().Read(line)
+		answer <- strings.ToLower(strings.TrimSpace(string(line[:n])))
+	}()
+
+	select {
+	case word := <-answer:
+		return word == "y" || word == "yes"
+	case <-c.Context().Done():
+		return false
+	}
+}
 
 // PrintFound lists the members that were found at the addresses of a token.
 func PrintFound(w io.Writer, found []admin.Found) {
