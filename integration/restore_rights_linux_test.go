@@ -57,8 +57,10 @@ func TestReadOnlyUsersCannotRestoreRemovedContents(t *testing.T) {
 	restoreCommand := "dfsctl restore class/exam --yes" + atFlag + " --to "
 	pupil.run(restoreCommand+"pupil/mine", 6, "permission denied")
 	pupil.run("cat pupil/mine/sheet; grep -r ANSWERS pupil class", 1, "questions")
-	colleague.run(restoreCommand+"colleague/mine; test $(grep -r ANSWERS colleague | wc -l) = 4", 0, "")
-	teacher.run(restoreCommand+"teacher/mine; test $(grep -r ANSWERS teacher | wc -l) = 4", 0, "")
+	colleague.run(restoreCommand+"colleague/mine", 6, "renamed or moved later")
+	colleague.run("test $(grep -r ANSWERS colleague | wc -l) = 4", 0, "")
+	teacher.run(restoreCommand+"teacher/mine", 6, "renamed or moved later")
+	teacher.run("test $(grep -r ANSWERS teacher | wc -l) = 4", 0, "")
 }
 
 // An ACL shuts Bob out of one directory of a shared folder.
