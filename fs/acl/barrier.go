@@ -15,6 +15,17 @@ func (r RequiredRight) Equal(other RequiredRight) bool {
 		slices.Equal(r.List, other.List)
 }
 
+// HeldBy reports whether Linux gives u the right. It asks for the groups of u only if they matter.
+func (r RequiredRight) HeldBy(u Subject) bool {
+	if r.Mode&0o070 == 0 { // Linux ignores an ACL with an empty mask
+		r.List = nil
+	}
+	if u.UID != r.UID && r.List == nil && (r.Mode>>3^r.Mode)&r.Right == 0 {
+		return r.Mode&r.Right == r.Right
+	}
+	return r.May(u, r.Right)
+}
+
 // AsTightAs reports whether all who pass r would pass old, apart from the exempt users. Owners always pass, because
 // they can change the mode. The owner of r is taken for a member of its group.
 func (r RequiredRight) AsTightAs(old RequiredRight, exempt ...uint32) bool {

@@ -24,6 +24,7 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
+	"dfs/fs/acl"
 	"dfs/fs/extent"
 	"dfs/fs/lock"
 	"dfs/net/cluster"
@@ -191,6 +192,8 @@ type View interface {
 	Blocks(st Inode) (uint64, error)
 	Xattr(ino Ino, name string) ([]byte, error) // fault.NotExist
 	Xattrs(ino Ino) ([]string, error)           // the sorted names
+	// ClosedSince reports whether n is in a snapshot, and has been closed to a user since.
+	ClosedSince(user acl.Subject, n Inode) (ClosureVerdict, error)
 	// Unsynced returns the peers with extents of the file that may not be synced.
 	Unsynced(ino Ino) ([]cluster.PeerID, error)
 	// EndState says whether a power cut could shorten the file.

@@ -17,11 +17,7 @@ const setIDBits = 0o6000
 
 // hasRights reports whether the user has all rights of want.
 func (h *FileHistory) hasRights(n meta.Inode, want uint32) (bool, error) {
-	if h.Who.UID == 0 {
-		return true, nil
-	}
-	f, err := h.View.Access(n)
-	return err == nil && f.May(h.Who, want), err
+	return h.View.May(h.Who, n, want)
 }
 
 // requireRights is hasRights with fault.Permission as the answer.
@@ -39,7 +35,7 @@ func deniedError(path string) error {
 
 func (h *FileHistory) owns(uid uint32) bool { return h.Who.UID == 0 || h.Who.UID == uid }
 
-// mayRead reports whether the user may read a version of p. The mount shows snapshots with their own modes alone.
+// mayRead reports whether the user may read a version of p.
 func (h *FileHistory) mayRead(ctx context.Context, p pathHistory, v Version) (bool, error) {
 	if v.Entry == nil {
 		return h.hasRights(v.Inode, acl.MayRead)

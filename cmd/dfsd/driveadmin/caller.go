@@ -70,13 +70,9 @@ func (u requestingUser) hasRights(perms acl.FilePerms, want uint32) bool {
 	return u.UID == 0 || perms.May(u.Subject, want)
 }
 
-// canAccess is hasRights for an inode of v.
+// canAccess is hasRights for an inode of v, which may be in a snapshot.
 func (u requestingUser) canAccess(v *meta.MaintenanceQueryView, inode meta.Inode, want uint32) (bool, error) {
-	if u.UID == 0 {
-		return true, nil
-	}
-	f, err := v.Access(inode)
-	return err == nil && u.hasRights(f, want), err
+	return v.May(u.Subject, inode, want)
 }
 
 // checkAccess returns fault.Permission unless u has all rights of want to inode, the inode of path.
@@ -124,5 +120,10 @@ func (v permissionCheckedView) Lookup(dir meta.Ino, name string) (meta.Inode, er
 	if err != nil {
 		return meta.Inode{}, err
 	}
-	return v.MaintenanceQueryView.Lookup(dir, name)
+
+	n, err := v.MaintenanceQueryView.Lookup(dir, name)
+	if err == nil && n.Type == meta.Symlink && n.Ino.InSnapshot() { // following it would tell its target
+		err = v.user.checkAccess(v.MaintenanceQueryView, n, acl.MayRead, name)
+	}
+	return n, err
 }

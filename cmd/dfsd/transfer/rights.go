@@ -72,7 +72,10 @@ func (v requestScopedVFS) checkRights(ctx context.Context, ino meta.Ino, need ui
 	if !file.May(*v.rightsSubject, need) {
 		return errDenied
 	}
-	return nil
+	if need&mayRead == 0 {
+		return nil
+	}
+	return v.CheckSnapshotRead(ctx, *v.rightsSubject, ino)
 }
 
 // checkMayCreateName returns an error unless the request may create a name in dir, in place of old if its number is not

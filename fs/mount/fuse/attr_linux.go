@@ -93,7 +93,7 @@ func (r *rawFS) fillEntry(request requestStamp, out *fuse.EntryOut, e *vfs.Entry
 	// The kernel refuses new names in a directory that it has removed, for as long as a program is in it. With another
 	// generation it takes the restored directory for a new one.
 	out.Generation += uint64(e.Inode.Restores())
-	if r.mayWaitForPages(e.Inode.Ino) {
+	if r.mayWaitForPages(e.Inode.Ino) || isSnapshotLink(&e.Inode) {
 		e.EntryUntil = 0
 	}
 

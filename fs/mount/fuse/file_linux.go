@@ -52,6 +52,10 @@ func (r *rawFS) Open(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse
 	ctx := r.newRequestCtx(&in.InHeader)
 	defer ctx.end()
 
+	if err := r.checkSnapshotRead(ctx, &in.InHeader); err != nil {
+		return ctx.status(err)
+	}
+
 	mode := modeOf(in.Flags)
 	mode.KillPriv = in.Mode&fuse.OPEN_KILL_SUIDGID != 0
 	mode.PID = in.Pid

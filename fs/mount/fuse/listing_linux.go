@@ -41,6 +41,10 @@ func (r *rawFS) OpenDir(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) f
 	ctx := r.newRequestCtx(&in.InHeader)
 	defer ctx.end()
 
+	if err := r.checkSnapshotRead(ctx, &in.InHeader); err != nil {
+		return ctx.status(err)
+	}
+
 	listing := r.claimListing(meta.Ino(in.NodeId))
 	var claim *coherence.ListingHandle
 	if listing != nil {

@@ -139,6 +139,13 @@ func (r *rawFS) lookup(h *fuse.InHeader, name string, out *fuse.EntryOut, checke
 		return r.lookupStatus(ctx, name, err)
 	}
 
+	if isSnapshotLink(&e.Inode) {
+		if err := r.fs.CheckSnapshotEntry(r.subjectOf(h), e.Inode); err != nil {
+			r.refs.Drop(e.Inode.Ino)
+			return ctx.status(err)
+		}
+	}
+
 	faked := r.fakeInodeIfRacing(&e, h.Pid, ctx.began)
 	isLongName := r.tryLongName(entry, &e, changes, checker)
 	r.fillEntry(ctx.requestStamp, out, &e)

@@ -1,9 +1,6 @@
 package fuse
 
 import (
-	"os"
-	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
@@ -40,11 +37,9 @@ var _ fuse.RawFileSystem = (*rootSquashFS)(nil)
 
 // accessChecker checks the rights of the user of one request.
 type accessChecker struct {
-	fs         *vfs.FS
-	ctx        *requestCtx
-	subject    acl.Subject
-	groups     []uint32 // further groups of the program, once read
-	groupsRead bool
+	fs      *vfs.FS
+	ctx     *requestCtx
+	subject acl.Subject
 }
 
 // newAccessChecker begins the checks of a request, and makes its root nobody. It returns nil if nothing is squashed.
@@ -54,26 +49,20 @@ func (s *rootSquashFS) newAccessChecker(h *fuse.InHeader) *accessChecker {
 		return nil
 	}
 
-	checker := &accessChecker{
-		fs:  s.fs,
-		ctx: &requestCtx{raw: s.rawFS, requestStamp: requestStamp{thread: h.Pid}},
-	}
 	if h.Uid == 0 {
 		// root could have chosen any group
 		h.Uid = nobody
 		h.Gid = nobody
-		checker.groupsRead = true
 	}
 	if h.Gid == 0 {
 		h.Gid = nobody
 	}
 
-	gid := h.Gid
-	checker.subject = acl.Subject{UID: s.ids.Users.Drive(h.Uid), In: func(g uint32) bool {
-		g = s.ids.Groups.Here(g)
-		return g != 0 && (g == gid || slices.Contains(checker.extraGroups(), g))
-	}}
-	return checker
+	return &accessChecker{
+		fs:      s.fs,
+		ctx:     &requestCtx{raw: s.rawFS, requestStamp: requestStamp{thread: h.Pid}},
+		subject: s.subjectOf(h),
+	}
 }
 
 // end must be called when the request is answered.
@@ -81,25 +70,6 @@ func (c *accessChecker) end() {
 	if c != nil {
 		c.ctx.release()
 	}
-}
-
-// extraGroups returns the further groups of the program. Only few decisions depend on them.
-func (c *accessChecker) extraGroups() []uint32 {
-	if !c.groupsRead && c.ctx.thread != 0 {
-		// Without the file there are none.
-		text, _ := os.ReadFile("/proc/" + strconv.FormatUint(uint64(c.ctx.thread), 10) + "/status")
-		for line := range strings.Lines(string(text)) {
-			if list, ok := strings.CutPrefix(line, "Groups:"); ok {
-				for _, f := range strings.Fields(list) {
-					if g, err := strconv.ParseUint(f, 10, 32); err == nil {
-						c.groups = append(c.groups, uint32(g))
-					}
-				}
-			}
-		}
-	}
-	c.groupsRead = true
-	return c.groups
 }
 
 // statAccess returns the attributes of an inode, and what decides about the access to it.

@@ -45,6 +45,12 @@ func (r *rawFS) GetXAttr(_ <-chan struct{}, h *fuse.InHeader, name string, dest 
 		defer r.fs.Refills(ctx.node).AboutToWrite(ctx.thread)
 	}
 
+	if isContentXattr(name) {
+		if err := r.checkSnapshotRead(ctx, h); err != nil {
+			return 0, ctx.status(err)
+		}
+	}
+
 	if target, ok := strings.CutPrefix(name, spellingXattr); ok {
 		return r.answerSpelling(ctx, meta.Ino(h.NodeId), target, dest)
 	}
@@ -64,6 +70,9 @@ func (r *rawFS) ListXAttr(_ <-chan struct{}, h *fuse.InHeader, dest []byte) (uin
 	ctx := r.newRequestCtx(h)
 	defer ctx.end()
 	names, err := r.fs.Listxattr(ctx, r.callerOf(h), meta.Ino(h.NodeId))
+	if err == nil {
+		names, err = r.withoutClosedXattrs(ctx, h, names)
+	}
 	if err != nil {
 		return 0, ctx.countFailure(xattrStatus(err))
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 
+	"dfs/fs/acl"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
 	"dfs/net/fault"
@@ -54,14 +55,22 @@ func (pf *pathFS) checkAccess(st *meta.Inode, need uint32) error {
 		return pf.checkUserRights(st, need)
 	}
 
+	if st.UID != 0 || !pf.isSquashed() {
+		return nil
+	}
+
 	have := st.Mode
 	if st.GID != 0 {
 		have |= st.Mode >> 3
 	}
-	if st.UID != 0 || have&need == need || !pf.isSquashed() {
+	if have&need != need {
+		return errOwnedByRoot
+	}
+	if need&mayRead == 0 {
 		return nil
 	}
-	return errOwnedByRoot
+	anyoneButRoot := acl.Subject{UID: nobody, In: func(gid uint32) bool { return gid != 0 }}
+	return pf.fs.CheckSnapshotRead(pf.ctx, anyoneButRoot, st.Ino)
 }
 
 // checkReadOpen checks an open for reading. The person needs no right for one that does not ask for the contents.

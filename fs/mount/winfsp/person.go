@@ -36,10 +36,14 @@ func (pf *pathFS) checkUserRights(st *meta.Inode, need uint32) error {
 		f.List = nil
 	}
 	in := func(gid uint32) bool { return slices.Contains(pf.person.Groups, gid) }
-	if err == nil && !f.May(acl.Subject{UID: pf.person.UID, In: in}, need) {
+	user := acl.Subject{UID: pf.person.UID, In: in}
+	if err == nil && !f.May(user, need) {
 		return errDenied
 	}
-	return err
+	if err != nil || need&mayRead == 0 {
+		return err
+	}
+	return pf.fs.CheckSnapshotRead(pf.ctx, user, st.Ino)
 }
 
 // checkUserRightsByIno is checkUserRights for the number of an inode.

@@ -343,6 +343,9 @@ func (pf *pathFS) symlink(c vfs.Caller, target, path string) error {
 
 func (pf *pathFS) readlink(path string) (string, error) {
 	p, err := pf.walkExisting(path)
+	if err == nil && p.node.Ino.InSnapshot() {
+		err = pf.checkAccess(&p.node, mayRead)
+	}
 	if err != nil {
 		return "", err
 	}

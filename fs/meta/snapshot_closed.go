@@ -1,0 +1,209 @@
+package meta
+
+import (
+	"slices"
+
+	"dfs/fs/acl"
+	"dfs/net/fault"
+)
+
+// Closing a file closes it in snapshots too. A reader of a snapshot needs the rights that the file has there, and those
+// that it would take to read the file now. DESIGN.md gives the reasons.
+
+// May reports whether a user has all rights of want to n. It does not check the search of the directories above n.
+func (v *MaintenanceQueryView) May(user acl.Subject, n Inode, want uint32) (bool, error) {
+	if user.UID == 0 {
+		return true, nil
+	}
+	perms, err := v.Access(n)
+	if err != nil || !perms.May(user, want) {
+		return false, err
+	}
+	if want&acl.MayRead == 0 {
+		return true, nil
+	}
+	verdict, err := v.ClosedSince(user, n)
+	return err == nil && !verdict.Closed, err
+}
+
+// ClosureVerdict is the result of ClosedSince.
+type ClosureVerdict struct {
+	Closed    bool
+	Consulted []Ino // the live inodes on which the verdict depends
+}
+
+// ClosedSince reports whether n is in a snapshot, and has been closed to a user since. It is never closed to root or to
+// its owner in the snapshot. The caller checks the rights that n and its directories have in the snapshot.
+//
+// A right that was required in the snapshot too is not checked again. So a user whose groups are unknown loses nothing
+// while rights and places stay the same.
+func (v *MaintenanceQueryView) ClosedSince(user acl.Subject, n Inode) (ClosureVerdict, error) {
+	if !n.Ino.slot().isSnapshot() || user.UID == 0 || user.UID == n.UID {
+		return ClosureVerdict{}, nil
+	}
+	s, found, err := v.r.snapshot(n.Ino.slot())
+	if err != nil {
+		return ClosureVerdict{}, err
+	}
+	if !found {
+		return ClosureVerdict{}, fault.New("snapshot", fault.NotExist, "inode %d", n.Ino)
+	}
+
+	check := closureCheck{view: v, snapshot: s}
+	closed, err := check.isClosed(user, n)
+	return ClosureVerdict{Closed: closed, Consulted: check.consulted}, err
+}
+
+// closureCheck is one call of ClosedSince.
+type closureCheck struct {
+	view      *MaintenanceQueryView
+	snapshot  Snapshot
+	consulted []Ino
+}
+
+func (c *closureCheck) isClosed(user acl.Subject, n Inode) (bool, error) {
+	standIns, err := c.standInsOf(n)
+	if err != nil {
+		return false, err
+	}
+
+	// A file with hard links has several paths. One that the user can read now is enough.
+	var lackingByPath [][]acl.RequiredRight
+	for _, standIn := range standIns {
+		dirs, err := c.presentDirsOf(standIn)
+		if err != nil {
+			return false, err
+		}
+		for _, dir := range dirs {
+			required, err := c.requiredRights(standIn.Inode, standIn.right(), dir)
+			if err != nil {
+				return false, err
+			}
+			lacking := slices.DeleteFunc(required, func(r acl.RequiredRight) bool { return r.HeldBy(user) })
+			if len(lacking) == 0 {
+				return false, nil
+			}
+			lackingByPath = append(lackingByPath, lacking)
+		}
+	}
+
+	// The user has passed one of the paths in the snapshot, but it is unknown which.
+	links, err := c.linksInSnapshot(n)
+	if err != nil {
+		return false, err
+	}
+	for _, dir := range dirsOfLinks(links) {
+		passed, err := c.requiredRights(n, acl.MayRead, dir)
+		if err != nil {
+			return false, err
+		}
+		isUnchanged := func(lacking []acl.RequiredRight) bool { return allAmong(lacking, passed) }
+		if !slices.ContainsFunc(lackingByPath, isUnchanged) {
+			return true, nil
+		}
+	}
+	return false, nil
+}
+
+// allAmong reports whether each of the rights is in passed. The search of an unchanged directory counts for its
+// listing, which is required only in place of a deleted file.
+func allAmong(rights, passed []acl.RequiredRight) bool {
+	for _, r := range rights {
+		search := acl.RequiredRight{FilePerms: r.FilePerms, Right: r.Right &^ acl.MayRead}
+		if !slices.ContainsFunc(passed, r.Equal) && !slices.ContainsFunc(passed, search.Equal) {
+			return false
+		}
+	}
+	return true
+}
+
+// requiredRights returns a right to n, and the rights to search dir and all directories above it.
+func (c *closureCheck) requiredRights(n Inode, right uint32, dir Ino) ([]acl.RequiredRight, error) {
+	perms, err := c.view.Access(n)
+	if err != nil {
+		return nil, err
+	}
+	required := []acl.RequiredRight{{FilePerms: perms, Right: right}}
+
+	for depth := 0; dir != 0; depth++ {
+		if depth > depthMax {
+			return nil, fault.New("snapshot", fault.Corrupt, "directory %d lies within itself", dir)
+		}
+		d, err := c.view.Stat(dir)
+		if err != nil {
+			return nil, err
+		}
+		dir = parentOrNone(d)
+
+		// The path of a snapshot leads through its live top, whose changes count like those of any other directory.
+		if d.Ino.slot() == snapshotDirSlot || (d.Ino == c.snapshot.Dir && n.Ino.InSnapshot()) {
+			continue
+		}
+		if !d.Ino.InSnapshot() {
+			c.consulted = append(c.consulted, d.Ino)
+		}
+		perms, err := c.view.Access(d)
+		if err != nil {
+			return nil, err
+		}
+		required = append(required, acl.RequiredRight{FilePerms: perms, Right: acl.MaySearch})
+	}
+	return required, nil
+}
+
+// parentOrNone returns the parent of a directory, or 0 for the root.
+func parentOrNone(dir Inode) Ino {
+	if dir.Ino == Root {
+		return 0
+	}
+	return dir.Parent
+}
+
+// presentDirsOf returns the directories in which a stand-in has its names.
+func (c *closureCheck) presentDirsOf(s standIn) ([]Ino, error) {
+	if s.Type == Dir {
+		return []Ino{parentOrNone(s.Inode)}, nil
+	}
+	links, _, err := backlinks(c.view.r, &s.Inode)
+	return dirsOfLinks(links), err
+}
+
+// dirsOfLinks returns each directory of the links once. If no link is known, it returns the directory 0.
+func dirsOfLinks(links []backlink) []Ino {
+	if len(links) == 0 {
+		return []Ino{0}
+	}
+	var dirs []Ino
+	for _, l := range links {
+		dirs = append(dirs, l.dir)
+	}
+	slices.Sort(dirs)
+	return slices.Compact(dirs)
+}
+
+// linksInSnapshot returns the places of the names that n has in the snapshot. Their directories have the numbers of the
+// snapshot.
+func (c *closureCheck) linksInSnapshot(n Inode) (inside []backlink, _ error) {
+	if n.Type == Dir {
+		return []backlink{{dir: n.Parent, cursor: n.backlink.cursor}}, nil
+	}
+	links, _, err := backlinks(c.view.r, &n)
+	if err != nil {
+		return nil, err
+	}
+
+	membership := newSnapshotMembership(c.view.r.logged, nil)
+	for _, l := range links {
+		isInside := true
+		if n.Nlink > 1 {
+			isInside, err = membership.containsDir(c.snapshot, l.dir)
+		}
+		if err != nil {
+			return nil, err
+		}
+		if isInside {
+			inside = append(inside, backlink{c.snapshot.slot.inoOf(l.dir), l.cursor})
+		}
+	}
+	return inside, nil
+}

@@ -1,0 +1,176 @@
+package meta_test
+
+import (
+	"path"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"dfs/blockstore/kv/mem"
+	"dfs/cluster/level"
+	"dfs/cluster/state"
+	"dfs/fs/acl"
+	"dfs/fs/meta"
+	"dfs/fs/meta/metatest"
+)
+
+const closingOwner, closingReader = 1, 2
+
+// closingDrive is a drive whose files belong to closingOwner and the group of that number.
+type closingDrive struct {
+	*metatest.Local
+	t   *testing.T
+	now meta.Time
+}
+
+func newClosingDrive(t *testing.T) *closingDrive {
+	local, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{})
+	d := &closingDrive{Local: local, t: t}
+	d.must(err)
+	_, err = d.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Newest}))
+	d.must(err)
+	return d
+}
+
+func (d *closingDrive) must(err error) {
+	d.t.Helper()
+	if err != nil {
+		d.t.Fatal(err)
+	}
+}
+
+func (d *closingDrive) stat(name string) meta.Inode {
+	d.t.Helper()
+	v := meta.NewView(d.Machine().At(0))
+	defer v.Close()
+	n, err := v.Stat(meta.Root)
+	for part := range strings.SplitSeq(name, "/") {
+		if err == nil && part != "." {
+			n, err = v.Lookup(n.Ino, part)
+		}
+	}
+	d.must(err)
+	return n
+}
+
+// run applies commands that look like those of a shell, separated by semicolons.
+func (d *closingDrive) run(script string) {
+	d.t.Helper()
+	for command := range strings.SplitSeq(script, ";") {
+		words := strings.Fields(command)
+		if len(words) == 0 {
+			continue
+		}
+		d.now += meta.Time(time.Hour)
+		_, err := d.Apply(d.t.Context(), d.opOf(words[0], words[1], words[len(words)-1]))
+		d.must(err)
+	}
+}
+
+func (d *closingDrive) opOf(verb, first, last string) meta.Op {
+	dir := d.stat(path.Dir(last)).Ino
+	name := path.Base(last)
+	mode, _ := strconv.ParseUint(first, 8, 32) // only some verbs begin with a mode
+	create := meta.Create{Dir: dir, Name: name, Mode: uint32(mode), UID: closingOwner, GID: closingOwner, Time: d.now}
+
+	switch verb {
+	case "mkdir":
+		create.Type = meta.Dir
+		return create
+	case "touch":
+		create.Type = meta.File
+		return create
+	case "chmod":
+		return meta.SetAttr{Ino: d.stat(last).Ino, Mask: meta.SetMode, Mode: uint32(mode), Time: d.now}
+	case "atime": // of the live file, which may be in the trash
+		return meta.SetAttr{Ino: meta.LiveIno(d.stat(last).Ino), Mask: meta.SetAtime, Atime: d.now, Time: d.now}
+	case "mv":
+		from := d.stat(path.Dir(first)).Ino
+		return meta.Rename{OldDir: from, OldName: path.Base(first), NewDir: dir, NewName: name, Time: d.now}
+	case "ln":
+		return meta.Link{Ino: d.stat(first).Ino, Dir: dir, Name: name, Time: d.now}
+	case "rm":
+		return meta.Unlink{Dir: dir, Name: name, Time: d.now}
+	case "rmdir":
+		return meta.Rmdir{Dir: dir, Name: name, Time: d.now}
+	case "trash":
+		return meta.SetTrashRetention{Dir: d.stat(last).Ino, Keep: 1 << 20}
+	case "snapshot":
+		return meta.TakeSnapshot{Dir: dir, Name: name, Time: d.now}
+	}
+	d.t.Fatalf("unknown verb %q", verb)
+	return nil
+}
+
+func TestClosedSinceFollowsRightsAndPlaces(t *testing.T) {
+	const (
+		tree   = "mkdir 755 top; mkdir 755 top/a; mkdir 755 top/a/b; touch 644 top/a/b/f; mkdir 700 top/private;"
+		save   = "touch 644 top/a/b/new; mv top/a/b/new top/a/b/f;"
+		hide   = "mv top/a/b/f top/private/f;"
+		remove = "rm top/a/b/f; rmdir top/a/b;"
+		group  = "chmod 750 top/a; chmod 640 top/a/b/f;" // the reader is in the group, but that is unknown
+	)
+	for _, c := range []struct {
+		name, before, after string
+		closed              bool
+	}{
+		{"unchanged", "", "", false},
+		{"file closed", "", "chmod 600 top/a/b/f", true},
+		{"file closed and opened", "", "chmod 600 top/a/b/f; chmod 444 top/a/b/f", false},
+		{"directory closed", "", "chmod 700 top/a", true},
+		{"directory only searchable", "", "chmod 711 top/a", false},
+		{"directory with the mode of the file", "", "chmod 644 top/a/b", true},
+		{"top closed", "", "chmod 700 top", true},
+		{"moved to a private directory", "", hide, true},
+		{"moved to a public directory", "", "mv top/a/b/f f", false},
+		{"moved out of a closed directory", "", "mv top/a/b/f f; chmod 700 top/a", false},
+		{"moved, and its name used again", "", hide + "touch 644 top/a/b/f", true},
+		{"directory moved", "", "mv top/a top/private/a", true},
+		{"directory moved out of the top", "", "mkdir 700 other; mv top/a other/a", true},
+
+		{"replaced", "", save, false},
+		{"successor closed", "", save + "chmod 600 top/a/b/f", true},
+		{"successor moved, known to the trash", "trash .", save + save + hide, true},
+		{"successor moved, with a late atime", "trash .", save + hide + "atime top/.snapshots/s/a/b/f", true},
+		{"successor moved, known to a snapshot", "", save + "snapshot top/later;" + hide, true},
+		{"successor moved to a public directory", "trash .", save + "mv top/a/b/f f", false},
+		{"deleted", "trash .", "rm top/a/b/f", false},
+		{"deleted, directory closed", "trash .", "rm top/a/b/f; chmod 711 top/a/b", true},
+		{"deleted from an unlistable directory", "chmod 711 top/a/b", "rm top/a/b/f", false},
+		{"deleted with its directory", "", remove, false},
+		{"nearest directory moved", "", remove + "mv top/a top/private/a", true},
+		{"directory replaced", "", remove + "mkdir 700 top/a/b", true},
+		{"both replaced", "", remove + "mkdir 755 top/a/b; touch 600 top/a/b/f", true},
+
+		{"private link added", "", "ln top/a/b/f top/private/f", false},
+		{"only a new private link left", "", "ln top/a/b/f top/private/f; rm top/a/b/f", true},
+		{"only an old private link left", "ln top/a/b/f top/private/f", "rm top/a/b/f", true},
+		{"a public link left", "ln top/a/b/f top/f", hide, false},
+		{"only a link outside the top left", "mkdir 700 other; ln top/a/b/f other/f", "rm top/a/b/f", true},
+		{"all links deleted", "ln top/a/b/f top/private/f", "rm top/a/b/f; rm top/private/f", false},
+
+		{"group, unchanged", group, "", false},
+		{"group, unchanged links", group + "ln top/a/b/f top/private/f", "", false},
+		{"group, deleted", group, remove, false},
+		{"group, replaced", group, "touch 640 top/a/b/new; mv top/a/b/new top/a/b/f", false},
+		{"group, mode changed", group, "chmod 660 top/a/b/f", true},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			d := newClosingDrive(t)
+			d.run(tree + c.before + "; snapshot top/s")
+			file := d.stat("top/.snapshots/s/a/b/f")
+
+			d.run(c.after)
+
+			v := meta.NewView(d.Machine().At(0))
+			defer v.Close()
+			for uid, want := range map[uint32]bool{0: false, closingOwner: false, closingReader: c.closed} {
+				got, err := v.ClosedSince(acl.Subject{UID: uid, In: func(uint32) bool { return false }}, file)
+				if err != nil || got.Closed != want {
+					t.Errorf("closed to user %d: %v, %v; want %v", uid, got.Closed, err, want)
+				}
+			}
+		})
+	}
+}

@@ -1,0 +1,159 @@
+package meta
+
+import "dfs/fs/acl"
+
+// standIn is the live inode by whose rights an inode of a snapshot is judged: that inode itself, or its successor, or
+// its nearest surviving directory.
+type standIn struct {
+	Inode
+	isAncestor bool // it is that directory
+}
+
+// right returns the right that readers need to s.
+func (s standIn) right() uint32 {
+	if s.isAncestor {
+		return acl.MayRead | acl.MaySearch
+	}
+	return acl.MayRead
+}
+
+// standInsOf returns the stand-in of n. An inode that is gone has one for each of its known names in the snapshot, and
+// a directory always has exactly one.
+func (c *closureCheck) standInsOf(n Inode) (standIns []standIn, _ error) {
+	live, err := c.liveInode(LiveIno(n.Ino))
+	if err != nil || live.Nlink > 0 {
+		return []standIn{{Inode: live}}, err
+	}
+	if n.Ino == c.snapshot.Root() { // the root shows the snapshots of removed directories
+		root, err := c.liveInode(Root)
+		return []standIn{{Inode: root, isAncestor: true}}, err
+	}
+
+	links, err := c.linksInSnapshot(n)
+	if err != nil {
+		return nil, err
+	}
+	for _, l := range links {
+		s, err := c.standInAt(l, n)
+		if err != nil {
+			return nil, err
+		}
+		standIns = append(standIns, s)
+	}
+	return standIns, nil
+}
+
+// standInAt returns the stand-in for one name of n, which is gone.
+func (c *closureCheck) standInAt(l backlink, n Inode) (standIn, error) {
+	oldDir, err := c.view.Stat(l.dir)
+	if err != nil {
+		return standIn{}, err
+	}
+	dirs, err := c.standInsOf(oldDir)
+	if err != nil {
+		return standIn{}, err
+	}
+	dir := dirs[0]
+
+	entry, err := l.findDentry(c.view.r, n.Ino, nil)
+	if err != nil || entry.ino != n.Ino {
+		return standIn{Inode: dir.Inode, isAncestor: true}, err
+	}
+
+	var successor Inode
+	if !dir.isAncestor {
+		successor, err = c.liveChild(dir.Inode, entry.name)
+	}
+	if err == nil && successor.Nlink == 0 {
+		successor, err = c.movedSuccessor(LiveIno(l.dir), entry)
+	}
+	if successor.Nlink == 0 || successor.Type != n.Type {
+		return standIn{Inode: dir.Inode, isAncestor: true}, err
+	}
+	return standIn{Inode: successor}, err
+}
+
+// liveInode returns the present state of an inode. Its Nlink is 0 if it is gone.
+func (c *closureCheck) liveInode(ino Ino) (Inode, error) {
+	c.consulted = append(c.consulted, ino)
+	n, _, err := getInode(c.view.r, ino)
+	return n, err
+}
+
+// liveChild is liveInode for a name.
+func (c *closureCheck) liveChild(dir Inode, name string) (Inode, error) {
+	entry, found, err := findDent(c.view.r, &dir, name)
+	if err != nil || !found {
+		return Inode{}, err
+	}
+	return c.liveInode(entry.ino)
+}
+
+// movedSuccessor returns the file that has replaced an entry of the snapshot, and has then left its name. Only later
+// snapshots and the trash know that file. If they do not, the Nlink of the result is 0.
+func (c *closureCheck) movedSuccessor(dir Ino, entry storedDentry) (Inode, error) {
+	last := LiveIno(entry.ino)
+	logged := c.view.r.logged
+	key := dentKey(dir, entry.cursor)
+	err := scan(logged, versionPrefix(key), versionKey(key, c.snapshot.Number), func(k, b []byte) (bool, error) {
+		version, err := decodeVersion(logged, k, b)
+		if err != nil || len(version.value) == 0 {
+			return err == nil, err
+		}
+		later, err := decodeDent(entry.cursor, version.value)
+		if later.name == entry.name {
+			last = later.ino
+		}
+		return err == nil, err
+	})
+	if err != nil {
+		return Inode{}, err
+	}
+	return c.followSaves(last)
+}
+
+// followSaves returns the present state of a file, or of its last successor if saves have put it into the trash.
+func (c *closureCheck) followSaves(ino Ino) (Inode, error) {
+	var previous TrashKey
+	for {
+		n, err := c.liveInode(ino)
+		if err != nil || !n.InTrash() || n.saveTracking.documentID != Nothing {
+			return n, err
+		}
+		entry, err := trashEntryOf(c.view.r, &n)
+		if err != nil || entry.Successor == 0 || entry.Key.Compare(previous) <= 0 {
+			return n, err
+		}
+		ino = entry.Successor
+		previous = entry.Key
+	}
+}
+
+// trashEntryOf returns an entry of the trash that names n, or the zero value. The trash has no index by inode. But the
+// entry is usually from the last change of n, or precedes it by as little as a delayed atime. So the search goes back
+// from there in growing steps.
+func trashEntryOf(r stateReader, n *Inode) (found TrashEntry, _ error) {
+	retentions, err := trashRetentions(r)
+	if err != nil {
+		return found, err
+	}
+
+	for end, step := n.Changed+1, uint64(1); end > 0; step *= 4 {
+		begin := end - min(end, step)
+		for _, keep := range retentions {
+			from := TrashKey{Keep: keep, Index: begin}.encode()
+			err := scan(r, keyPrefix('T'), from, func(k, b []byte) (bool, error) {
+				e, err := decodeTrashEntry(readTrashKey(k), b)
+				if e.Ino == n.Ino {
+					found = e
+				}
+				return err == nil && found.Ino == 0 && e.Key.Keep == keep && e.Key.Index < end, err
+			})
+			if err != nil || found.Ino != 0 {
+				return found, err
+			}
+		}
+		end = begin
+	}
+	return found, nil
+}

@@ -1,0 +1,119 @@
+package integration
+
+import (
+	"strings"
+	"testing"
+
+	"dfs/integration/harness"
+)
+
+const accessDenied = "Permission denied"
+
+// pythonOS returns a command that prints the result of a call in Python's module os.
+func pythonOS(call string) string { return "python3 -c 'import os; print(os." + call + ")'" }
+
+// Ann works on one machine. Bob reads the snapshot on both, and has already filled their caches.
+func TestClosingFileClosesItInSnapshots(t *testing.T) {
+	harness.Parallel(t)
+	harness.NeedProgram(t, "setfacl", "acl")
+	harness.NeedProgram(t, "python3", "python3")
+	programs := installForAllUsers(t)
+	c := harness.Start(t, 2, harness.Options{})
+	ann := shellUser{t: t, programs: programs, peer: c.Peer(1), id: 3000}
+	bobs := []shellUser{
+		{t: t, programs: programs, peer: c.Peer(2), id: 3001},
+		{t: t, programs: programs, peer: c.Peer(1), id: 3001},
+	}
+
+	harness.Shell(t, ann.peer.Mount, `chmod 755 ../../..; install -d -m 755 -o 3000 ann; install -d -o 3001 bob`)
+	ann.run(`umask 022; cd ann; mkdir -p doctor/2026 trip old; mkdir -m 700 private
+		echo SECRET | tee chmod acl scan edited saved linked doctor/2026/letter trip/photo old/deleted
+		echo public | tee same renamed replaced deleted; ln linked private/linked; ln -s SECRET doctor/link
+		touch own; chmod 600 own`, 0, "")
+	ann.run(pythonOS(`setxattr("ann/chmod", "user.note", b"SECRET")`), 0, "")
+	harness.Shell(t, ann.peer.Mount, `echo mine >ann/doctor/2026/bobs; chown 3001 ann/doctor/2026/bobs`)
+	takeSnapshot(t, ann.peer, "", "s")
+	const inSnapshot = "cd .snapshots/s/ann; "
+
+	for file, change := range map[string]string{
+		"chmod":              "chmod 600 chmod",
+		"acl":                "setfacl -m u:3001:- acl",
+		"scan":               "mv scan private",
+		"edited":             "sed -i s/S/s/ edited; chmod 600 edited",
+		"saved":              "sed -i s/S/s/ saved; mv saved private",
+		"linked":             "rm linked",
+		"doctor/2026/letter": "chmod 700 doctor",
+		"trip/photo":         "mv trip private",
+		"old/deleted":        "rm old/deleted; chmod 700 old",
+	} {
+		for _, bob := range bobs {
+			bob.run(inSnapshot+"cat "+file, 0, "SECRET")
+		}
+		ann.run("cd ann; "+change, 0, "")
+		bobs[1].run(inSnapshot+"cat "+file, 1, accessDenied)
+		waitUntil(t, "Ann's mount has sent the change of "+file, func() bool { // its directory may be delegated
+			return strings.Contains(bobs[0].run(inSnapshot+"cat "+file+" || true", 0, ""), accessDenied)
+		})
+		for _, bob := range bobs {
+			bob.run("! dfsctl restore --to bob ann/"+file, 0, "")
+			bob.run("! dfsctl snapshot restore --to bob/copy ann/"+file+" s", 0, "")
+		}
+		ann.run(inSnapshot+"cat "+file, 0, "SECRET")
+	}
+	ann.run("cd ann; mv renamed other; sed -i s/p/P/ replaced; rm deleted; chmod 644 own", 0, "")
+
+	for _, bob := range bobs {
+		ann.run(inSnapshot+"ls -l doctor trip; readlink doctor/link", 0, "SECRET")
+		ann.run(inSnapshot+pythonOS(`getxattr("chmod", "user.note")`), 0, "SECRET")
+		bob.run(inSnapshot+"readlink -v doctor/link", 1, accessDenied)
+		bob.run(inSnapshot+"ls doctor", 2, accessDenied)
+		bob.run(inSnapshot+"ls doctor/2026", 2, accessDenied)
+		bob.run(inSnapshot+"ls trip", 2, accessDenied)
+		bob.run(inSnapshot+pythonOS(`getxattr("chmod", "user.note")`), 1, accessDenied)
+		bob.run(inSnapshot+pythonOS(`listxattr("chmod")`), 0, "[]")
+		bob.run(inSnapshot+"ls -l", 0, "chmod")
+		bob.run(inSnapshot+"cat own", 1, accessDenied)
+		bob.run(inSnapshot+"cat doctor/2026/bobs", 0, "mine")
+		bob.run(inSnapshot+"cat same renamed replaced deleted", 0, "public\npublic\npublic\npublic\n")
+
+		bob.run("dfsctl du .snapshots/s/ann/trip", 4, "")
+		bob.run("dfsctl versions ann/scan", 0, "no earlier versions")
+		bob.run("dfsctl restore --to bob ann/deleted; cat bob/deleted; rm bob/deleted", 0, "public")
+		bob.run("grep -rs SECRET bob .snapshots/s | wc -l | grep -x 0", 0, "")
+	}
+	harness.Shell(t, ann.peer.Mount, inSnapshot+"grep SECRET scan")
+
+	ann.run("chmod 755 ann/doctor", 0, "")
+	bobs[0].run(inSnapshot+"ls doctor; readlink doctor/link; cat doctor/2026/letter", 0, "SECRET\nSECRET")
+}
+
+// The family is 4000 on the drive, and 4001 on the laptop.
+func TestSnapshotReadersKeepTheirGroups(t *testing.T) {
+	harness.Parallel(t)
+	harness.NeedProgram(t, "setfacl", "acl")
+	programs := installForAllUsers(t)
+	c := harness.Start(t, 1, harness.Options{})
+	desktop := c.Peer(1)
+	laptop := c.AddWithFlags("--map-group", "4001=4000")
+	ann := shellUser{t: t, programs: programs, peer: desktop, id: 3000, groups: []uint32{4000}}
+	relative := shellUser{t: t, programs: programs, peer: laptop, id: 3001, groups: []uint32{4001}}
+	guest := shellUser{t: t, programs: programs, peer: laptop, id: 3002, groups: []uint32{4000}}
+
+	harness.Shell(t, desktop.Mount, `chmod 755 ../../..; install -d -m 755 -o 3000 ann`)
+	ann.run("umask 022; cd ann; mkdir dir; echo text | tee mode acl dir/f", 0, "")
+	takeSnapshot(t, desktop, "", "s")
+	ann.run("cd ann; chgrp 4000 mode dir; chmod o= mode dir; setfacl -m g:4000:r,o::- acl", 0, "")
+
+	for _, role := range []string{"admin", "user"} { // with the second, root is squashed
+		ctlOK(t, desktop, "peer", "role", laptop.Name(), role)
+		root := shellUser{t: t, programs: programs, peer: laptop, groups: []uint32{4001}}
+		waitUntil(t, "the role applies", func() bool {
+			return (root.run("cat .snapshots/s/ann/mode || true", 0, "") == "text\n") == (role == "admin")
+		})
+
+		for _, file := range []string{"mode", "acl", "dir/f"} {
+			relative.run("cat .snapshots/s/ann/"+file, 0, "text")
+			guest.run("cat .snapshots/s/ann/"+file, 1, accessDenied)
+		}
+	}
+}
