@@ -44,6 +44,7 @@ type AdmissionOptions struct {
 	Admitter Admitter
 	Epoch    cluster.Epoch    // the cluster's epoch
 	Level    func() uint32    // the format level that a joiner must support; nil: any
+	Accounts func() []byte    // for JoinOptions.CheckAccounts; it must not wait for other peers. Default: empty
 	Now      func() time.Time // default time.Now
 	Log      *slog.Logger     // receives every attempt; default: discard
 	Failures int              // allowed from one address within Window; default 5
@@ -57,6 +58,9 @@ type AdmissionOptions struct {
 func NewAdmissionServer(opts AdmissionOptions) *AdmissionServer {
 	if opts.Now == nil {
 		opts.Now = time.Now
+	}
+	if opts.Accounts == nil {
+		opts.Accounts = func() []byte { return nil }
 	}
 	opts.Log = cmp.Or(opts.Log, slog.New(slog.DiscardHandler))
 	opts.Failures = cmp.Or(opts.Failures, 5)
@@ -73,6 +77,8 @@ func (a *AdmissionServer) Serve(ctx context.Context, conn *tls.Conn) {
 
 	log := a.opts.Log.With("from", from, "token", req.TokenID.String(), "name", req.Name)
 	switch {
+	case errors.Is(err, errWithdrawn):
+		log.Info("a machine has compared its accounts, and has not joined")
 	case err != nil && rateLimited:
 		log.Debug("join refused", "err", err)
 	case err != nil:
@@ -130,13 +136,7 @@ func writeReply(c net.Conn, reply JoinReply, err error) error {
 		h.Type = wire.Failure
 		m = &wire.ErrorReply{For: kindRequest, Err: err}
 	}
-
-	frame, _, err := wire.Encode(nil, h, m, wire.SizeLimitByKind(messageLimits).For(h.Type, h.Kind))
-	if err != nil {
-		return err
-	}
-	_, err = c.Write(frame)
-	return err
+	return writeFrame(c, h, m)
 }
 
 func (a *AdmissionServer) exchange(
@@ -158,13 +158,20 @@ func (a *AdmissionServer) exchange(
 		return req, reply, err
 	}
 
-	if !a.opts.Epoch.IsZero() && conn.ConnectionState().NegotiatedProtocol != ProtocolLater {
+	if !a.opts.Epoch.IsZero() && conn.ConnectionState().NegotiatedProtocol == Protocol {
 		return req, reply, fault.New(opUseLaterProtocol, fault.Refused,
 			"this cluster was recovered from a lost majority, and the dfs on the machine that joins is too old "+
 				"to know of that: update it there, then join again")
 	}
 	if err := a.checkLevel(req); err != nil {
 		return req, reply, err
+	}
+
+	// A used-up token gives no names away. It admits only a member that asks again.
+	if req.wantsAccounts && usesLeft != 0 {
+		if err := a.awaitConsent(conn); err != nil {
+			return req, reply, err
+		}
 	}
 
 	reply, err = a.opts.Admitter.Admit(ctx, req)
@@ -179,13 +186,7 @@ func (a *AdmissionServer) exchange(
 
 // receiveRequest reads a request and verifies its proofs.
 func (a *AdmissionServer) receiveRequest(conn *tls.Conn, from string) (req JoinRequest, usesLeft int, err error) {
-	frames := wire.NewFrameReader(conn, messageLimits)
-	h, err := frames.Header()
-	if err != nil {
-		return req, 0, fault.WrapKind("join", fault.Invalid, err)
-	}
-
-	body, err := frames.Body(h)
+	h, body, err := readFrame(conn, requestLimits)
 	if err != nil {
 		return req, 0, fault.WrapKind("join", fault.Invalid, err)
 	}
@@ -200,7 +201,8 @@ func (a *AdmissionServer) receiveRequest(conn *tls.Conn, from string) (req JoinR
 	if err := req.decode(signed.claims); err != nil {
 		return req, 0, err
 	}
-	req.Level = max(uint32(min(h.ID, math.MaxUint32)), level.First)
+	req.Level = max(uint32(min(h.ID&^wantsAccountsBit, math.MaxUint32)), level.First)
+	req.wantsAccounts = h.ID&wantsAccountsBit != 0
 
 	binding, err := channelBinding(conn.ConnectionState())
 	if err != nil {

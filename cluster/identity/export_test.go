@@ -29,7 +29,7 @@ func JoinFrameFor(c *tls.Conn, t Token, key []byte, req JoinRequest) ([]byte, er
 }
 
 // ReadJoinReply reads a member's answer.
-func ReadJoinReply(c *tls.Conn) (JoinReply, error) { return readReply(c) }
+func ReadJoinReply(c *tls.Conn) (JoinReply, error) { return readReply(c, nil) }
 
 // DecodeRequest decodes a stranger's request.
 func DecodeRequest(b []byte) (JoinRequest, error) {

@@ -28,6 +28,9 @@ type JoinOptions struct {
 	Patience time.Duration
 	// returns the address to announce, for a connection from local; default: that of the request
 	Addr func(local net.Addr) string
+	// CheckAccounts gets a member's AdmissionOptions.Accounts before the admission. Join returns its error, and then
+	// the cluster is unchanged. Members of 0.10.0 admit without this step. nil: no check.
+	CheckAccounts func(doc []byte) error
 }
 
 // Join asks a member at one of the token's addresses to make the owner of key a member. It tries them in turn. It
@@ -41,8 +44,11 @@ type JoinOptions struct {
 func Join(
 	ctx context.Context, token Token, key ed25519.PrivateKey, req JoinRequest, opts JoinOptions,
 ) (*Identity, JoinReply, error) {
-	ident, reply, err := join(ctx, token, key, req, opts)
+	ident, reply, err := join(ctx, token, key, req, Protocol, opts)
+	var declined declinedError
 	switch {
+	case errors.As(err, &declined):
+		err = declined.error
 	case req.CopyLater > 0 && isFlagRefusal(err):
 		err = copyLaterRefusal(err)
 	case req.Vote != cluster.VoteAuto && isFlagRefusal(err):
@@ -63,7 +69,7 @@ func Join(
 }
 
 func join(
-	ctx context.Context, token Token, key ed25519.PrivateKey, req JoinRequest, opts JoinOptions,
+	ctx context.Context, token Token, key ed25519.PrivateKey, req JoinRequest, proto string, opts JoinOptions,
 ) (*Identity, JoinReply, error) {
 	if opts.Dial == nil {
 		opts.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
@@ -93,7 +99,7 @@ func join(
 	}
 
 	for len(untriedAddrs) > 0 && ctx.Err() == nil {
-		ident, reply, memberAddr, errs := joinFirstReachable(ctx, untriedAddrs, Protocol, token, key, req, opts)
+		ident, reply, memberAddr, errs := joinFirstReachable(ctx, untriedAddrs, proto, token, key, req, opts)
 		if len(errs) > 0 && errors.Is(errs[0], errUseLaterProtocol) {
 			ident, reply, _, errs = joinFirstReachable(ctx, []string{memberAddr}, ProtocolLater, token, key, req, opts)
 		}
@@ -105,7 +111,8 @@ func join(
 				recordFailure(untriedAddrs[n], err)
 			}
 			untriedAddrs = nil
-		case errors.Is(errs[0], fault.Refused) && !errors.Is(errs[0], fault.Conflict):
+		case errors.As(errs[0], new(declinedError)),
+			errors.Is(errs[0], fault.Refused) && !errors.Is(errs[0], fault.Conflict):
 			return nil, JoinReply{}, errs[0]
 		default:
 			recordFailure(memberAddr, errs[0])
@@ -165,7 +172,7 @@ func joinFirstReachable(
 		req.Addr = opts.Addr(conn.LocalAddr())
 	}
 
-	reply, err := sendRequest(conn, token, key, req)
+	reply, err := sendRequest(conn, token, key, req, opts.CheckAccounts)
 	if err == nil {
 		ident, err = token.acceptReply(reply, key, opts.Now)
 	}
@@ -181,13 +188,18 @@ func joinFirstReachable(
 }
 
 // sendRequest sends the request on a connection to a member, and returns the reply.
-func sendRequest(conn *tls.Conn, token Token, key ed25519.PrivateKey, req JoinRequest) (JoinReply, error) {
+func sendRequest(
+	conn *tls.Conn, token Token, key ed25519.PrivateKey, req JoinRequest, checkAccounts func([]byte) error,
+) (JoinReply, error) {
 	binding, err := channelBinding(conn.ConnectionState())
 	if err != nil {
 		return JoinReply{}, err
 	}
 
 	h := wire.Header{Type: wire.Request, Kind: kindRequest, ID: uint64(req.Level)}
+	if checkAccounts != nil {
+		h.ID |= wantsAccountsBit
+	}
 	frame, _, err := wire.Encode(nil, h, signRequest(&req, token.Key(), key, binding), messageLimits(kindRequest))
 	if err != nil {
 		return JoinReply{}, &joinRefusedError{reason: fault.Invalid, text: "a name or an address is too long"}
@@ -195,7 +207,7 @@ func sendRequest(conn *tls.Conn, token Token, key ed25519.PrivateKey, req JoinRe
 	if _, err := conn.Write(frame); err != nil {
 		return JoinReply{}, fault.WrapKind("ask", fault.Unreachable, err)
 	}
-	return readReply(conn)
+	return readReply(conn, checkAccounts)
 }
 
 // connect does the handshake and fails unless the other side is a peer of the token's cluster. It sends no part of
@@ -241,16 +253,18 @@ func (t Token) verifyPinnedCA(chain []*x509.Certificate, addr string, now time.T
 	return nil
 }
 
-func readReply(c *tls.Conn) (reply JoinReply, err error) {
-	frames := wire.NewFrameReader(c, messageLimits)
-	h, err := frames.Header()
+// readReply returns the member's reply. If the accounts of the drive come first, it answers them.
+func readReply(c *tls.Conn, checkAccounts func([]byte) error) (reply JoinReply, err error) {
+	h, body, err := readFrame(c, messageLimits)
 	if err != nil {
 		return reply, fault.WrapKind("answer", fault.Unreachable, err)
 	}
 
-	body, err := frames.Body(h)
-	if err != nil {
-		return reply, fault.WrapKind("answer", fault.Unreachable, err)
+	if h.Type == wire.Reply && h.Kind == kindAccounts && checkAccounts != nil {
+		if err := answerAccounts(c, body, checkAccounts); err != nil {
+			return reply, err
+		}
+		return readReply(c, nil)
 	}
 
 	if h.Type == wire.Failure {

@@ -116,6 +116,7 @@ func newClusterAtLevel(t *testing.T, epoch cluster.Epoch, formatLevel uint32) *t
 	c.members = []cluster.Member{{ID: c.ID(), Key: c.PublicKey(), Name: "first"}}
 	admission := identity.NewAdmissionServer(identity.AdmissionOptions{
 		Admitter: c,
+		Accounts: func() []byte { return []byte(testAccounts) },
 		Epoch:    epoch,
 		Level:    func() uint32 { return formatLevel },
 		Now:      c.now,

@@ -5,6 +5,7 @@ import (
 	"crypto/hmac"
 	"crypto/sha256"
 	"crypto/tls"
+	"io"
 
 	"dfs/net/cluster"
 	"dfs/net/fault"
@@ -13,14 +14,18 @@ import (
 
 // Protocols of admission in ALPN, the same as in net/peer. ProtocolLater is for joiners that support epochs. They
 // start with Protocol too, and change when a member of a recovered cluster asks for ProtocolLater.
+// ProtocolAccounts is for FetchAccounts. It equals ProtocolLater, but members that would admit at once lack it.
 const (
-	Protocol      = "dfs-join/1"
-	ProtocolLater = "dfs-join/2"
+	Protocol         = "dfs-join/1"
+	ProtocolLater    = "dfs-join/2"
+	ProtocolAccounts = "dfs-accounts/1"
 )
 
 const (
-	kindRequest = wire.KindJoin
-	kindReply   = wire.KindJoin + 1
+	kindRequest  = wire.KindJoin
+	kindReply    = wire.KindJoin + 1
+	kindAccounts = wire.KindJoin + 2
+	kindConsent  = wire.KindJoin + 3
 )
 
 // JoinRequest holds the claims of a machine that wants to join.
@@ -40,6 +45,8 @@ type JoinRequest struct {
 	// request's frame, which has no other use here, because the first release refuses a request with an additional
 	// field.
 	Level uint32
+
+	wantsAccounts bool // sent as wantsAccountsBit
 }
 
 // ID returns the joiner's id.
@@ -205,13 +212,38 @@ func memberFields(f *wire.FieldCodec, m *cluster.Member) {
 	wire.Uints(f, &m.Joined)
 }
 
-// messageLimits returns the limits of the exchange: a stranger may send one small request.
+// messageLimits returns the limits of the exchange.
 func messageLimits(k wire.Kind) wire.MessageSizeLimit {
 	switch k {
-	case kindRequest:
-		return wire.MessageSizeLimit{Fields: 4096}
+	case kindRequest, kindConsent:
+		return requestLimits(k)
+	case kindAccounts:
+		return wire.MessageSizeLimit{Fields: accountsMax + 16} // with its length
 	case kindReply:
 		return wire.DefaultLimits(k)
 	}
 	return wire.MessageSizeLimit{}
+}
+
+// requestLimits returns the limits of the frames that a member reads: a stranger may send only small ones.
+func requestLimits(wire.Kind) wire.MessageSizeLimit { return wire.MessageSizeLimit{Fields: 4096} }
+
+func writeFrame(w io.Writer, h wire.Header, m wire.Message) error {
+	frame, _, err := wire.Encode(nil, h, m, wire.SizeLimitByKind(messageLimits).For(h.Type, h.Kind))
+	if err != nil {
+		return err
+	}
+	_, err = w.Write(frame)
+	return err
+}
+
+// readFrame reads one frame. The sides take turns, so no further one has been sent.
+func readFrame(r io.Reader, limits wire.SizeLimitByKind) (wire.Header, wire.UndecodedMessage, error) {
+	frames := wire.NewFrameReader(r, limits)
+	h, err := frames.Header()
+	if err != nil {
+		return h, wire.UndecodedMessage{}, err
+	}
+	body, err := frames.Body(h)
+	return h, body, err
 }

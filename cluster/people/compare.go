@@ -7,12 +7,19 @@ import (
 	"strings"
 )
 
-// firstSpareID is the first number for a person whose own is taken. It is far from those that new accounts get.
-const firstSpareID = 20000
+const (
+	// firstSpareID is the first number for a person whose own is taken. It is far from those that new accounts get.
+	firstSpareID = 20000
+	// A directory service gives out runs of numbers, so the search for a spare one leaps over its accounts. Each leap is
+	// twice as long as the one before.
+	firstLeap, longestLeap = 1000, 1 << 29
+
+	conflictsShownMax = 4
+)
 
 // MachineLogins is a peer with its logins.
 type MachineLogins struct {
-	Name string
+	Name string `json:"name"`
 	Logins
 }
 
@@ -23,6 +30,18 @@ type Conflict struct {
 
 	Peer   string `json:"peer,omitempty"`   // the machine of the account that Text names last
 	Former string `json:"former,omitempty"` // the other one is only in the UnixIDRegistry, with this name
+}
+
+// Describe returns a sentence about the first conflicts.
+func Describe(conflicts []Conflict) string {
+	var texts []string
+	for _, c := range conflicts[:min(len(conflicts), conflictsShownMax)] {
+		texts = append(texts, c.Text)
+	}
+	if more := len(conflicts) - len(texts); more > 0 {
+		texts = append(texts, fmt.Sprintf("and %d more", more))
+	}
+	return "files belong to numbers, but " + strings.Join(texts, "; ")
 }
 
 // Fix is a setting that a peer needs.
@@ -36,12 +55,43 @@ type Fix struct {
 	Instead string `json:"instead,omitempty"`
 }
 
+// FixesOf returns the fixes of one peer.
+func FixesOf(peer string, fixes []Fix) []Fix {
+	return slices.DeleteFunc(slices.Clone(fixes), func(f Fix) bool { return f.Peer != peer })
+}
+
+// Settings returns the names and values of one machine's fixes, in turn. The second list is for the case that guess is
+// true, such as "anna is ann". If guess is "", both lists are equal.
+func Settings(fixes []Fix) (ifDistinct, ifSame []string, guess string) {
+	for _, f := range fixes {
+		guess = cmp.Or(guess, f.If)
+		if f.If != guess { // a guess about users says nothing of other groups
+			f.Instead = ""
+		}
+		ifDistinct = append(ifDistinct, f.Setting, f.Value)
+		ifSame = append(ifSame, f.Setting, cmp.Or(f.Instead, f.Value))
+	}
+	return ifDistinct, ifSame, guess
+}
+
+// AsFlags returns a result of Settings as arguments of dfsd join.
+func AsFlags(settings []string) (args []string) {
+	for setting := range slices.Chunk(settings, 2) {
+		args = append(args, "--"+setting[0], setting[1])
+	}
+	return args
+}
+
+// NameService reports whether a user or group has a number, although no machine lists it among its logins.
+type NameService func(k Kind, number uint32) bool
+
 // Compare returns the conflicts between machines, the worst first, and the settings that end all of them. Accounts are
-// the same if they have the same name. The people of u keep their numbers, and then those of earlier machines.
-func (u UnixIDRegistry) Compare(machines []MachineLogins) (conflicts []Conflict, fixes []Fix) {
+// the same if they have the same name. The people of u keep their numbers, and then those of earlier machines. The
+// others get spare numbers that isTaken does not know. It may be nil if the values of the fixes are not used.
+func (u UnixIDRegistry) Compare(machines []MachineLogins, isTaken NameService) (conflicts []Conflict, fixes []Fix) {
 	var splitConflicts []Conflict
 	for _, k := range []Kind{User, Group} {
-		t := newUIDAssignmentTable(k, machines, u)
+		t := newUIDAssignmentTable(k, machines, u, isTaken)
 		conflicts = append(conflicts, t.sharedConflicts...)
 		splitConflicts = append(splitConflicts, t.splitConflicts...)
 		for i, m := range machines {
@@ -96,7 +146,9 @@ type uidAssignmentTable struct {
 	sharedConflicts, splitConflicts []Conflict
 }
 
-func newUIDAssignmentTable(k Kind, machines []MachineLogins, reg UnixIDRegistry) *uidAssignmentTable {
+func newUIDAssignmentTable(
+	k Kind, machines []MachineLogins, reg UnixIDRegistry, isTaken NameService,
+) *uidAssignmentTable {
 	t := &uidAssignmentTable{
 		kind:           k,
 		numberByPerson: map[string]uint32{},
@@ -123,9 +175,16 @@ func newUIDAssignmentTable(k Kind, machines []MachineLogins, reg UnixIDRegistry)
 	}
 
 	nextFree := uint32(firstSpareID)
+	leap := uint32(firstLeap)
 	for _, a := range accounts {
-		for ; t.numberByPerson[a.person] == 0; nextFree++ {
-			if !usedNumbers[nextFree] && t.personByNumber[nextFree] == "" && isMappable(nextFree) {
+		for t.numberByPerson[a.person] == 0 {
+			switch {
+			case usedNumbers[nextFree], t.personByNumber[nextFree] != "", !isMappable(nextFree):
+				nextFree++
+			case isTaken != nil && leap <= longestLeap && isTaken(k, nextFree):
+				nextFree += leap
+				leap *= 2
+			default:
 				t.numberByPerson[a.person] = nextFree
 				t.personByNumber[nextFree] = a.person
 				t.hasNewNumber[a.person] = true

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"dfs/cluster/people/nss"
 	"dfs/net/frozen"
 )
 
@@ -79,6 +80,16 @@ func (ids IDs) Local(everybody bool) Logins {
 			return n == os.Getgid() || (isPerson(n) && (everybody || slices.Contains(extraGroups, n)))
 		}),
 	}.Checked()
+}
+
+// HasAccount is the NameService of this machine. It starts a process, so it is for rare requests.
+func HasAccount(k Kind, number uint32) bool {
+	if k == Group {
+		_, err := nss.LookupGroupID(decimal(number))
+		return err == nil
+	}
+	_, err := nss.LookupID(decimal(number))
+	return err == nil
 }
 
 // logins returns the pairs of m, and the wanted accounts of a file like /etc/passwd. Of several names for one number,

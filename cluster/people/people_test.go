@@ -75,7 +75,7 @@ func TestCompareSuggestsMappingForConflicts(t *testing.T) {
 		{"ann=5", "ann", "off"},
 	} {
 		conflicts, fixes := UnixIDRegistry{}.Compare([]MachineLogins{newMachineLogins(t, "desktop", "", "ann", "bob"),
-			newMachineLogins(t, "laptop", c.pairs, strings.Fields(c.users)...)})
+			newMachineLogins(t, "laptop", c.pairs, strings.Fields(c.users)...)}, nil)
 		got := ""
 		for _, f := range fixes {
 			got += strings.TrimSpace(strings.TrimPrefix(f.Peer, "laptop") + f.Value + " " + f.If + " " + f.Instead)
@@ -101,7 +101,7 @@ func TestAdviceEndsAllConflicts(t *testing.T) {
 		}
 
 		registry := UnixIDRegistry{}.Learn(machines[:rng.IntN(5)], time.Time{})
-		_, fixes := registry.Compare(machines)
+		_, fixes := registry.Compare(machines, nil)
 		for _, f := range fixes {
 			i := int(f.Peer[0] - 'a')
 			machines[i] = newMachineLogins(t, f.Peer, f.Value, users[i]...)
@@ -110,7 +110,7 @@ func TestAdviceEndsAllConflicts(t *testing.T) {
 			}
 		}
 
-		if conflicts, moreFixes := registry.Compare(machines); len(conflicts)+len(moreFixes) > 0 {
+		if conflicts, moreFixes := registry.Compare(machines, nil); len(conflicts)+len(moreFixes) > 0 {
 			t.Fatalf("%v with %v: %v %v", users, fixes, conflicts, moreFixes)
 		}
 	}
@@ -130,7 +130,7 @@ func TestConflictsNameThePersonOfAnAccount(t *testing.T) {
 		"user 1000 is pi (with the account ann) on desk and ann on lap": {desktop, laptop},
 		"user 1000 was ann and is pi (with the account ann) on desk":    {desktop},
 	} {
-		conflicts, _ := UnixIDRegistry{{Kind: User, Number: 1000, Name: "ann"}}.Compare(machines)
+		conflicts, _ := UnixIDRegistry{{Kind: User, Number: 1000, Name: "ann"}}.Compare(machines, nil)
 		if len(conflicts) != 1 || conflicts[0].Text != want {
 			t.Errorf("%+v, want %q", conflicts, want)
 		}

@@ -25,7 +25,7 @@ func TestFormerPeopleKeepTheirNumbers(t *testing.T) {
 	} {
 		machines := []MachineLogins{newMachineLogins(t, "server", c.pairs, strings.Fields(c.server)...),
 			newMachineLogins(t, "laptop", "", strings.Fields(c.laptop)...)}
-		conflicts, fixes := registry.Learn(machines, time.Unix(2, 0)).Compare(machines)
+		conflicts, fixes := registry.Learn(machines, time.Unix(2, 0)).Compare(machines, nil)
 		var conflict, fix string
 		for _, c := range conflicts {
 			conflict += c.Text

@@ -116,6 +116,7 @@ var newDaemon = func(ctx context.Context, cfg supervisor.DaemonConfig, log *slog
 		MountUser:     cfg.MountUser,
 		MountAs:       cfg.MountAs,
 		IDs:           ids,
+		CheckAccounts: swapCheck(cfg),
 		WhenCutOff:    cfg.WhenCutOff,
 		CutOff:        cfg.CutOffAfter,
 		KeepMount:     cfg.KeepMount,

@@ -23,6 +23,9 @@ func joinCommand() *cobra.Command {
 does as up. "join -" reads the token from standard input, where no other user of this machine can see it. Without
 TOKEN, join lists the clusters that announce themselves on the local network, and asks for a token of one.
 
+Files belong to numbers. If a user or group of this machine has the number of another one on the drive, join refuses,
+and prints the commands with a map. That does not apply to a peer for one user, or with --map-user or --map-group.
+
 If this machine is a member of that cluster already, join only gives its peer the addresses in the token. That helps
 when the other machines have got new addresses. A peer that runs goes on running, and join returns.`,
 		Args: cobra.MaximumNArgs(1),

@@ -13,10 +13,7 @@ import (
 	"dfs/cmd/internal/cli"
 )
 
-const (
-	loginsTimeout     = 30 * time.Second
-	conflictsShownMax = 4 // conflicts of logins that are printed
-)
+const loginsTimeout = 30 * time.Second
 
 func compareLogins(ctx context.Context, dataDir string) (admin.Logins, error) {
 	ctx, cancel := context.WithTimeout(ctx, loginsTimeout)
@@ -52,15 +49,8 @@ func loginsWarning(ctx context.Context, dataDir string) string {
 
 func loginsText(logins admin.Logins) string {
 	var parts []string
-	for _, c := range logins.Conflicts[:min(len(logins.Conflicts), conflictsShownMax)] {
-		parts = append(parts, c.Text)
-	}
-	if more := len(logins.Conflicts) - conflictsShownMax; more > 0 {
-		parts = append(parts, fmt.Sprintf("and %d more", more))
-	}
-
-	if len(parts) > 0 {
-		parts[0] = "files belong to numbers, but " + parts[0]
+	if len(logins.Conflicts) > 0 {
+		parts = append(parts, people.Describe(logins.Conflicts))
 	} else if logins.LockedOut != "" {
 		parts = append(parts, logins.LockedOut)
 	}
@@ -90,24 +80,12 @@ func fixesText(fixes []people.Fix) string {
 			continue
 		}
 
-		settingArgs := ""
-		alternativeArgs := ""
-		condition := ""
-		for _, f := range fixes[i:] {
-			if f.Peer == first.Peer {
-				settingArgs += " " + f.Setting + " " + f.Value
-				// A guess about users says nothing of other groups.
-				if condition = cmp.Or(condition, f.If); f.If != condition {
-					f.Instead = ""
-				}
-				alternativeArgs += " " + f.Setting + " " + cmp.Or(f.Instead, f.Value)
-			}
+		ifDistinct, ifSame, guess := people.Settings(people.FixesOf(first.Peer, fixes))
+		step := "run on " + first.Peer + ": dfsd config set " + strings.Join(ifDistinct, " ")
+		if guess != "" {
+			step += " (if " + guess + ": dfsd config set " + strings.Join(ifSame, " ") + ")"
 		}
-
-		if condition != "" {
-			settingArgs += " (if " + condition + ": dfsd config set" + alternativeArgs + ")"
-		}
-		steps = append(steps, "run on "+first.Peer+": dfsd config set"+settingArgs)
+		steps = append(steps, step)
 	}
 	return strings.Join(steps, "; ") + "; then chown any files that these accounts have created there"
 }

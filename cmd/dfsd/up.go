@@ -146,6 +146,7 @@ func runUp(c *cobra.Command, token string) (err error) {
 		Fresh:       isNewPeer,
 		Token:       token,
 		Flags:       flagsToRemember,
+		JoinCommand: repeatedJoinCommand(c, dataDir, flagsToRemember),
 		JoinWarning: loginsWarning,
 	}
 	start.Key, err = prepareStart(c, cfg, token, isNewPeer, log)

@@ -40,8 +40,13 @@ if [ "$1" = renamed ]; then account laptop anna 1001; else account laptop ann 10
 start desktop 'dfsd join' up --name desktop --mount dfs --listen 127.0.0.1:0
 on desktop install -d -m 700 -o ann -g ann dfs/ann
 as desktop 1000 sh -c 'echo secret >dfs/ann/diary'
-start laptop map-user join "$(awk '$2 == "join" {print $3}' desktop/out)" --name laptop --mount dfs \
-  --listen 127.0.0.1:0
+token=$(on desktop dfsctl token create --uses 1 | grep -o 'dfs1[^ ]*')
+join=(join "$token" --name laptop --mount dfs --listen 127.0.0.1:0)
+if [ "$1" = root ]; then # Bob could enter the mount
+  fails on laptop dfsd "${join[@]}" 2>&1 | grep 'user 1000 is ann on desktop and bob on this machine'
+  join+=(--map-user off)
+fi
+start laptop map-user "${join[@]}"
 cat laptop/out
 advice=$(grep -o -e 'dfsd config set map-user [^;]*' laptop/out)
 fails as laptop 1001 touch dfs/ann/new
@@ -50,6 +55,8 @@ if [ "$1" = root ]; then
   as laptop 1000 cat dfs/ann/diary
   as desktop 1000 dfsctl status | grep 'user 1000 is ann on desktop and bob on laptop'
   on desktop dfsd doctor | grep -F "run on laptop: $advice"
+  stop laptop # its flag would override the advice
+  start laptop mounted up
 fi
 
 on laptop $advice

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"net"
+	"slices"
 	"time"
 
 	"dfs/net/clock"
@@ -53,7 +54,7 @@ func (n *Net) serveAccepted(ctx context.Context, pending *unidentifiedConn) {
 	}
 
 	state := tlsConn.ConnectionState()
-	if p := state.NegotiatedProtocol; p == JoinProtocol || p == JoinLaterProtocol {
+	if slices.Contains(joinProtocols, state.NegotiatedProtocol) {
 		n.serveJoin(ctx, tlsConn)
 		return
 	}

@@ -17,12 +17,16 @@ const (
 	protoDialBack = "dfs-back/1" // the server has asked for this connection, and will use it as its client
 	protoPass     = "dfs-pass/1" // the server is to pass this connection on
 
-	// JoinProtocol is the protocol of admission. Only it and JoinLaterProtocol are open to callers without a
+	// JoinProtocol is the protocol of admission. Only it and its two variants are open to callers without a
 	// certificate.
 	JoinProtocol = "dfs-join/1"
 	// JoinLaterProtocol is the protocol of admission for callers that support epochs.
 	JoinLaterProtocol = "dfs-join/2"
+	// JoinAccountsProtocol is for callers that only ask for the accounts of the drive.
+	JoinAccountsProtocol = "dfs-accounts/1"
 )
+
+var joinProtocols = []string{JoinProtocol, JoinLaterProtocol, JoinAccountsProtocol}
 
 func (n *Net) baseTLSConfig() *tls.Config {
 	return &tls.Config{
@@ -39,7 +43,7 @@ func (n *Net) serverTLS() *tls.Config {
 	getCert := func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return n.opts.Identity.Certificate(), nil }
 	joinConfig.GetCertificate = getCert
 	memberConfig.GetCertificate = getCert
-	joinConfig.NextProtos = []string{JoinProtocol, JoinLaterProtocol}
+	joinConfig.NextProtos = joinProtocols
 
 	for _, proto := range []string{protoControl, protoBulk, protoGossip, protoDialBack, protoPass} {
 		memberConfig.NextProtos = append(memberConfig.NextProtos, protoForEpoch(proto, n.opts.Epoch))

@@ -85,7 +85,7 @@ func (e *UserAccountExchange) Run(ctx context.Context) error {
 		e.initialWaitOver.Store(pause == loginsInterval)
 		e.exchange(ctx, false)
 		self, _ := e.Roster.Member(e.Roster.Self)
-		if text := conflictAlarm.dueEvent(e.compareKnownLogins(e.Roster.View()).Conflicts, self.Name,
+		if text := conflictAlarm.dueEvent(e.knownConflicts(e.Roster.View()), self.Name,
 			time.Now()); text != "" {
 			e.Events.Add(numberTakenEvent, text)
 		}
@@ -186,25 +186,34 @@ func (e *UserAccountExchange) knownMachines(v cluster.View) (machines []people.M
 	return machines, unknown
 }
 
-// compareKnownLogins uses the logins that are known.
-func (e *UserAccountExchange) compareKnownLogins(v cluster.View) admin.Logins {
-	machines, unknown := e.knownMachines(v)
-	doc := admin.Logins{Unknown: unknown}
-	doc.Conflicts, doc.Fixes = e.Register.Get().Compare(machines)
+// knownConflicts compares the logins that are known.
+func (e *UserAccountExchange) knownConflicts(v cluster.View) []people.Conflict {
+	machines, _ := e.knownMachines(v)
+	conflicts, _ := e.Register.Get().Compare(machines, nil)
+	return conflicts
+}
+
+// AccountsForJoiner returns the people of the drive, for people.FindSwap. It calls no other peer. The register stands
+// in for the absent ones.
+func (e *UserAccountExchange) AccountsForJoiner() []byte {
+	own := e.readOwnAccounts()
+	machines, _ := e.knownMachines(e.Roster.View())
+	return people.EncodeAccounts(own.Register, machines)
+}
+
+// CompareLogins implements admin.ManagedPeer.
+func (e *UserAccountExchange) CompareLogins(ctx context.Context) (admin.Logins, error) {
+	e.exchange(ctx, true)
+	machines, unknown := e.knownMachines(e.Roster.View())
+
+	doc := admin.Logins{Unknown: unknown, LockedOut: e.lockedOutNote()}
+	doc.Conflicts, doc.Fixes = e.Register.Get().Compare(machines, people.HasAccount)
 	doc.Groups = map[uint32]string{}
 	for _, m := range machines {
 		for _, g := range m.Groups {
 			doc.Groups[g.Drive] = cmp.Or(doc.Groups[g.Drive], g.Alias, g.Name)
 		}
 	}
-	return doc
-}
-
-// CompareLogins implements admin.ManagedPeer.
-func (e *UserAccountExchange) CompareLogins(ctx context.Context) (admin.Logins, error) {
-	e.exchange(ctx, true)
-	doc := e.compareKnownLogins(e.Roster.View())
-	doc.LockedOut = e.lockedOutNote()
 	return doc, nil
 }
 
@@ -259,7 +268,7 @@ func (e *UserAccountExchange) numberWithName(k people.Kind, number uint32) strin
 
 // statusNote returns the part of the status about a number that means two accounts, or "".
 func (e *UserAccountExchange) statusNote(v cluster.View) string {
-	if conflicts := e.compareKnownLogins(v).Conflicts; len(conflicts) > 0 && conflicts[0].Shared {
+	if conflicts := e.knownConflicts(v); len(conflicts) > 0 && conflicts[0].Shared {
 		return sharedNumberText(conflicts[0])
 	}
 	return ""

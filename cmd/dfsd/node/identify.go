@@ -80,8 +80,9 @@ func (n *Node) identify(ctx context.Context) ([]cluster.Member, error) {
 		CopyLater: n.cfg.CopyLater,
 		Vote:      n.cfg.Vote,
 	}, identity.JoinOptions{
-		Dial: n.cfg.Machine.Network.Dial,
-		Addr: roster.NewOwnAddresses(n.cfg.Advertise, n.cfg.Listen, n.log).Towards,
+		Dial:          n.cfg.Machine.Network.Dial,
+		Addr:          roster.NewOwnAddresses(n.cfg.Advertise, n.cfg.Listen, n.log).Towards,
+		CheckAccounts: n.cfg.CheckAccounts,
 	})
 	if errors.Is(err, fault.Unreachable) && allOnLoopback(token.Addrs) {
 		return nil, loopbackTokenError(token.Addrs)

@@ -75,23 +75,24 @@ type Config struct {
 	Trackers  []string    // HOST or HOST:PORT of peers that pass on beacons from other networks
 	NoBeacon  bool        // neither send beacons nor listen for them
 	// Bytes offered to the cluster; 0: 90 % of the disk's free bytes and those that the peer already uses.
-	Capacity   int64
-	NoStore    bool             // hold no replicas
-	CopyLater  int64            // get replicas later, at this rate in bytes a second; 0: at once
-	Vote       cluster.Vote     // see package voters
-	Disks      []disks.DiskSpec // further disks to add
-	SSD        disks.SSDSetting
-	Cache      int64 // limit of the cache for other peers' blocks; 0: there is none
-	Zone       string
-	Copies     int                 // copies in the root's layout of a new cluster; 0: auto
-	Trash      meta.TrashRetention // how long a new cluster keeps removed files; 0: it has no trash
-	Token      string              // join with this token; "": start or create
-	AllowOther bool
-	MountUser  string
-	MountAs    string
-	IDs        people.IDs
-	WhenCutOff string // wait, fail or read; "" fail
-	CutOff     time.Duration
+	Capacity      int64
+	NoStore       bool             // hold no replicas
+	CopyLater     int64            // get replicas later, at this rate in bytes a second; 0: at once
+	Vote          cluster.Vote     // see package voters
+	Disks         []disks.DiskSpec // further disks to add
+	SSD           disks.SSDSetting
+	Cache         int64 // limit of the cache for other peers' blocks; 0: there is none
+	Zone          string
+	Copies        int                 // copies in the root's layout of a new cluster; 0: auto
+	Trash         meta.TrashRetention // how long a new cluster keeps removed files; 0: it has no trash
+	Token         string              // join with this token; "": start or create
+	AllowOther    bool
+	MountUser     string
+	MountAs       string
+	IDs           people.IDs
+	CheckAccounts func(doc []byte) error // of a join; see identity.JoinOptions
+	WhenCutOff    string                 // wait, fail or read; "" fail
+	CutOff        time.Duration
 	// After a failure the dead mount stays in place, because another daemon follows and replaces it.
 	KeepMount bool
 	Holder    *holder.DaemonLink // keeps the mount alive for the next daemon; nil: it ends with this one

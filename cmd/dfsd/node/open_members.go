@@ -165,6 +165,7 @@ func (n *Node) openGossip() error {
 		Admitter: n.Admitter,
 		Epoch:    n.id.Epoch,
 		Level:    n.levels.Needed,
+		Accounts: n.AccountsForJoiner,
 		Log:      n.log,
 		Told:     n.AdminAuditLogger.RecordJoin,
 	}).Serve)

@@ -30,6 +30,7 @@ func configuredDesktop() machineState {
 		backups: []admin.Backup{{Here: true, Repository: "/usb"}},
 	}
 	s.checkMount = func(_, _ string) error { return nil }
+	s.findSwap = func(string) *people.Swap { return nil }
 	s.checkBackup = func(backup.Repository, ...string) error { return nil }
 	s.backups[0].Keep = 90
 	s.accounts, s.groups = parseAccounts(

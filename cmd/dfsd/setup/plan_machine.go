@@ -55,7 +55,7 @@ func (p *planner) planService() {
 
 	if p.joinsDrive {
 		p.installService("join with the token, and store data in "+p.dataDir, p.token,
-			append([]string{"-"}, flags...)...)
+			slices.Concat([]string{"-"}, flags, p.mapFlags())...)
 		return
 	}
 

@@ -25,35 +25,57 @@ var memberQuestion = &question{parse: parseSwitch}
 // planIDMapping translates this machine's accounts. It comes before planPeople, which needs their names on the drive,
 // and again after it, because a new group may not have got the drive's number.
 func (p *planner) planIDMapping() {
-	fixes := slices.DeleteFunc(slices.Clone(p.logins.Fixes), func(f people.Fix) bool {
-		return f.Peer != p.status.Self.Name
-	})
+	fixes := people.FixesOf(p.status.Self.Name, p.logins.Fixes)
 	if len(fixes) == 0 || p.hasUnmappedAccounts {
 		return
 	}
+	if settings := p.chooseMaps(p.logins.Conflicts, fixes); settings != nil {
+		p.addStep("give this machine's accounts their numbers on the drive",
+			append([]string{"dfsd", "config", "set"}, settings...)...)
+		p.needsReread = true
+	}
+}
 
+// mapFlags returns the flags without which the join would be refused for swapped people. So their numbers are right
+// before the drive is mounted.
+func (p *planner) mapFlags() []string {
+	hasMap := p.settings[people.User.Setting()] != "" || p.settings[people.Group.Setting()] != ""
+	if !p.isRoot || hasMap || p.err != nil {
+		return nil
+	}
+	swap := p.findSwap(p.token)
+	if swap == nil {
+		return nil
+	}
+
+	settings := p.chooseMaps(swap.Conflicts, swap.Fixes)
+	if settings == nil {
+		settings = []string{people.User.Setting(), off}
+	}
+	return people.AsFlags(settings)
+}
+
+// chooseMaps returns the names and values of the settings that translate this machine's accounts, or nil if the user
+// declines.
+func (p *planner) chooseMaps(conflicts []people.Conflict, fixes []people.Fix) []string {
 	p.printLine("\nFiles belong to numbers, and these differ between the machines, as in:")
-	for _, c := range p.logins.Conflicts[:min(len(p.logins.Conflicts), conflictsShownMax)] {
+	for _, c := range conflicts[:min(len(conflicts), conflictsShownMax)] {
 		p.printLine("  %s", c.Text)
 	}
-	p.printLine("Files that these accounts have already stored on the drive keep their numbers, and may need a chown.")
+	if p.isMember {
+		p.printLine("Files that these accounts have already stored on the drive keep their numbers, " +
+			"and may need a chown.")
+	}
 	p.hasUnmappedAccounts = !p.askYesNo(mapQuestion, p.defaultMapAnswer(), "Translate this machine's numbers?")
 	if p.hasUnmappedAccounts {
-		return
+		return nil
 	}
 
-	args := []string{"dfsd", "config", "set"}
-	guess := fixes[0].If
-	isSamePerson := guess != "" && p.askYesNo(samePersonQuestion, no, "Is it true that %s?", guess)
-	for _, f := range fixes {
-		if isSamePerson && f.If == guess { // an answer about users says nothing of other groups
-			f.Value = f.Instead
-		}
-		args = append(args, f.Setting, f.Value)
+	ifDistinct, ifSame, guess := people.Settings(fixes)
+	if guess != "" && p.askYesNo(samePersonQuestion, no, "Is it true that %s?", guess) {
+		return ifSame
 	}
-
-	p.addStep("give this machine's accounts their numbers on the drive", args...)
-	p.needsReread = true
+	return ifDistinct
 }
 
 // defaultMapAnswer returns the default of mapQuestion. A person gets none if a number means two people, because then

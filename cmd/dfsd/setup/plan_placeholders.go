@@ -8,7 +8,6 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cluster/people"
-	"dfs/cluster/people/nss"
 	"dfs/net/fault"
 )
 
@@ -22,18 +21,9 @@ func (s *machineState) readUnreservedIDs(ctx context.Context, client *admin.Clie
 		return nil
 	}
 	s.unreservedIDs = slices.DeleteFunc(doc.People, func(x admin.Person) bool {
-		return x.Account != "" || !people.IsOrdinary(x.Number) || numberInUse(x)
+		return x.Account != "" || !people.IsOrdinary(x.Number) || people.HasAccount(x.Kind, x.Number)
 	})
 	return err
-}
-
-func numberInUse(person admin.Person) bool {
-	if person.Kind == people.Group {
-		_, err := nss.LookupGroupID(fmt.Sprint(person.Number))
-		return err == nil
-	}
-	_, err := nss.LookupID(fmt.Sprint(person.Number))
-	return err == nil
 }
 
 // rememberedGroup returns the drive's name for a group that this machine lacks, as after a reinstall, or "".

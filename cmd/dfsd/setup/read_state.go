@@ -20,6 +20,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cluster/datadir"
+	"dfs/cluster/identity"
 	"dfs/cluster/people"
 	"dfs/cmd/dfsd/upsocket"
 	"dfs/cmd/internal/cli"
@@ -31,7 +32,10 @@ import (
 	"dfs/net/fault/oserr"
 )
 
-const readyTimeout = time.Minute
+const (
+	readyTimeout    = time.Minute
+	accountsTimeout = 10 * time.Second // for a member to tell the accounts of its drive
+)
 
 // machineStateReader is the source of the state.
 type machineStateReader struct {
@@ -50,6 +54,7 @@ func (r machineStateReader) readState(ctx context.Context) (s machineState, err 
 	}
 	s.running = s.isMember && peerdir.IsRunning(r.dataDir)
 	s.cluster, _, _ = peerdir.Identity(r.dataDir).Cluster() // an unknown one matches no token
+	s.findSwap = func(token string) *people.Swap { return findSwap(ctx, token) }
 	s.readEnvironment()
 	if !s.isMember && !r.dataDirGiven {
 		s.readDataDirChoices()
@@ -278,6 +283,23 @@ func (s *machineState) readAccounts() (people.IDs, error) {
 	groups, groupsErr := os.ReadFile("/etc/group")
 	s.accounts, s.groups = parseAccounts(ids.Local(true).Users, string(users), string(groups))
 	return ids, fault.WrapKind("accounts", fault.Other, errors.Join(usersErr, groupsErr))
+}
+
+// findSwap compares this machine's accounts with those of the token's drive. It ignores failures, because the join
+// compares them again, and reports its own.
+func findSwap(ctx context.Context, tokenText string) (swap *people.Swap) {
+	token, err := identity.ParseToken(tokenText)
+	if err != nil {
+		return nil
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, accountsTimeout)
+	defer cancel()
+	doc, err := identity.FetchAccounts(ctx, token)
+	if err != nil || !errors.As(people.FindSwap(doc, people.IDs{}.Local(true)), &swap) {
+		return nil
+	}
+	return swap
 }
 
 // parseAccounts completes logins from the texts of /etc/passwd and /etc/group.

@@ -5,6 +5,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cluster/identity"
+	"dfs/cluster/people"
 	"dfs/cmd/internal/copying/backup"
 )
 
@@ -28,7 +29,8 @@ type machineState struct {
 
 	untrustedDirs []string // those of oldDataDirs that another user may have planted
 
-	checkMount  func(data, point string) error // for a new peer
+	checkMount  func(data, point string) error  // for a new peer
+	findSwap    func(token string) *people.Swap // likewise; nil if there is none, or no member tells
 	checkData   func(data string, typed bool) error
 	checkBackup func(to backup.Repository, own ...string) error
 

@@ -25,6 +25,8 @@ type StartOptions struct {
 	Addrs    []string          // where an existing peer looks for members
 	Flags    map[string]string // to remember for later starts
 
+	// JoinCommand repeats the join, for the advice after a refusal. It has no secrets.
+	JoinCommand string
 	// JoinWarning returns further lines to print after a join. A Token needs it.
 	JoinWarning func(ctx context.Context, data string) string
 }
@@ -37,6 +39,7 @@ func (s *Supervisor) Run(ctx context.Context, start StartOptions) error {
 	s.isNewPeer = start.Fresh
 	s.pendingFlags = start.Flags
 	s.token = start.Token
+	s.joinCommand = start.JoinCommand
 	s.memberAddrs = start.Addrs
 	s.joinWarning = start.JoinWarning
 

@@ -42,6 +42,7 @@ import (
 type Supervisor struct {
 	cfg          peerconf.Config
 	token        string
+	joinCommand  string
 	memberAddrs  []string    // where to look for members; from a token of the peer's own cluster
 	lockKey      keylock.Key // of the identity
 	log          *slog.Logger
@@ -230,6 +231,7 @@ func (s *Supervisor) daemonProcess() child.Process {
 			}
 			if !peerdir.HasIdentity(s.cfg.Data) && !cfg.Existing {
 				cfg.Token = s.token
+				cfg.JoinCommand = s.joinCommand
 			}
 			line, err := json.Marshal(cfg)
 			if err != nil {

@@ -71,6 +71,7 @@ type Config struct {
 	MountAs     string            // see mount.ParsePerson; "": off
 	MapUser     string            // see people.Parse; it has only numbers
 	MapGroup    string            // likewise
+	MapChosen   bool              // one of the two is set, if only to off
 	Inotify     string            // off, watched, all
 	WhenCutOff  string            // wait, fail, read
 	CutOffAfter time.Duration     // how long an operation waits for the cluster before WhenCutOff applies

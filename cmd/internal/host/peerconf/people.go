@@ -24,6 +24,7 @@ func mapSetting(k people.Kind) settingDef {
 		set: func(c *Config, s string) error {
 			m, err := people.Parse(k, s)
 			*c.mapOf(k) = m.String()
+			c.MapChosen = true
 			if m != nil && runtime.GOOS == "windows" {
 				return cli.Hint(fault.New(string(k), fault.Invalid, "accounts of Windows have no numbers on the drive"),
 					"--%s off", k.Setting())

@@ -71,13 +71,18 @@ func dataOfUnit(link string) string {
 func LastError(program, log string) error {
 	why := ""
 	next := ""
+	inAdvice := false // indented lines continue it
 	for line := range strings.Lines(log) {
 		if text, ok := strings.CutPrefix(line, program+": "); ok {
 			why = strings.TrimSpace(text)
 			next = ""
 		} else if text, ok := strings.CutPrefix(line, "next: "); ok {
 			next = strings.TrimSpace(text)
+		} else if inAdvice && strings.HasPrefix(line, "  ") {
+			next += "\n" + strings.TrimRight(line, "\r\n")
+			continue
 		}
+		inAdvice = strings.HasPrefix(line, "next: ")
 	}
 	if why == "" || next == "" {
 		return nil
