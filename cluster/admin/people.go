@@ -14,6 +14,7 @@ type Person struct {
 	Number  uint32      `json:"number"`            // as this machine's mount shows it
 	Account string      `json:"account,omitempty"` // the person's name on this machine
 	Former  bool        `json:"former"`            // no machine that this peer has heard from has the account
+	Since   int64       `json:"since,omitempty"`   // when the drive learnt of the person, in Unix seconds
 }
 
 // People is the output of `dfsctl people list`.

@@ -73,6 +73,7 @@ func (e *UserAccountExchange) People(context.Context) (admin.People, error) {
 				Kind:    r.Kind,
 				Name:    r.Name,
 				Former:  r.IsFormer(machines),
+				Since:   r.Since,
 				Number:  e.IDs.Of(r.Kind).Here(r.Number),
 				Account: r.AccountOn(people.MachineLogins{Logins: own.Logins}),
 			})

@@ -110,6 +110,9 @@ func (p *planner) planPeople() {
 			defaults = append(defaults, account.name)
 		}
 	}
+	newNames := p.offerNewAccounts()
+	defaults = append(defaults, newNames...)
+
 	list := func(names []string) string { return cmp.Or(strings.Join(names, ","), none) }
 	allHaveFolders := !slices.ContainsFunc(loginNames, func(name string) bool {
 		return !slices.Contains(defaults, name)
@@ -121,6 +124,32 @@ func (p *planner) planPeople() {
 	if len(p.people) > 0 {
 		p.planGroup()
 	}
+	p.addsMissingFolders = p.addsMissingFolders || len(newNames) > 0
+}
+
+// offerNewAccounts returns the accounts without a folder that are younger than all with one. Older ones were left out
+// on purpose. Only a person gets this offer; a script is told how to name them.
+func (p *planner) offerNewAccounts() (names []string) {
+	var youngest int64
+	for _, a := range p.accounts {
+		if p.folders[a.folder].isDir {
+			youngest = max(youngest, p.knownSince[a.name])
+		}
+	}
+	if youngest == 0 || p.keepsDriveSettings() || p.flagAnswer(peopleQuestion) != "" {
+		return nil
+	}
+
+	for _, a := range p.accounts {
+		if _, exists := p.folders[a.folder]; !exists && a.canLogIn && p.knownSince[a.name] > youngest {
+			names = append(names, a.name)
+		}
+	}
+	if len(names) > 0 && !p.isInteractive() {
+		p.printLine("New accounts have no folder. To change that: dfsd setup --people %s", strings.Join(names, ","))
+		return nil
+	}
+	return names
 }
 
 func (p *planner) choosePeople(names string) error {
@@ -207,6 +236,18 @@ func (p *planner) planGroup() {
 			p.addStep("add the people to the group, from their next login on", "gpasswd", "-a", a.name, name)
 		}
 	}
+	if _, local := p.groups[name]; local && len(newMembers) > 0 && len(p.status.Peers) > 1 && !p.joinsDrive {
+		p.printLine("Each machine has its own group %s. So run this on the others, too: dfsd setup --people %s", name,
+			accountNames(newMembers))
+	}
+}
+
+func accountNames(accounts []localAccount) string {
+	var names []string
+	for _, a := range accounts {
+		names = append(names, a.name)
+	}
+	return strings.Join(names, ",")
 }
 
 // askAddToGroup asks about a person who has a folder, but is not in the group. The account may be new, or shut out on

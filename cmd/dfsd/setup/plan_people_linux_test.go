@@ -2,6 +2,7 @@ package setup
 
 import (
 	"fmt"
+	"io"
 	"strings"
 	"testing"
 
@@ -46,6 +47,26 @@ func TestLaterAccountGetsGroupAndUIDInteractively(t *testing.T) {
 		steps, err := newPlanner(d).plan(s)
 		if err != nil || fmt.Sprint(steps) != c.want || !strings.Contains(out.String(), c.wantOutput) {
 			t.Errorf("%s: %v, %v; want %s and %q in\n%s", name, steps, err, c.want, c.wantOutput, &out)
+		}
+	}
+}
+
+// Ann has a folder, and Bob has none.
+func TestEnterGivesAFolderOnlyToNewAccounts(t *testing.T) {
+	for bobSince, wantsFolder := range map[int64]bool{100: false, 101: true} {
+		s := configuredDesktop()
+		s.knownSince = map[string]int64{"ann": 100, "bob": bobSince}
+
+		_, screen := planWithInput(t, s, nil)
+		scriptSteps, err := newPlanner(&dialogue{out: io.Discard, usedFlags: map[*question]bool{}}).plan(s)
+
+		for _, text := range []string{"-o bob -g 100 /dfs/bob", "gpasswd -a bob home", "too: dfsd setup --people bob"} {
+			if strings.Contains(screen, text) != wantsFolder {
+				t.Errorf("since %d: want %v for %q in\n%s", bobSince, wantsFolder, text, screen)
+			}
+		}
+		if len(scriptSteps) > 0 || err != nil {
+			t.Errorf("since %d: a script gets %v, %v; want no steps", bobSince, scriptSteps, err)
 		}
 	}
 }

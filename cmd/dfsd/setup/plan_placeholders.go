@@ -11,14 +11,22 @@ import (
 	"dfs/net/fault"
 )
 
-// readUnreservedIDs finds the people and groups of the drive whose numbers a new account of this machine could get.
-func (s *machineState) readUnreservedIDs(ctx context.Context, client *admin.Client) error {
+// readPeople finds since when the drive knows the users of this machine, and the people and groups whose numbers a new
+// account could get.
+func (s *machineState) readPeople(ctx context.Context, client *admin.Client) error {
 	if !s.isMultiUser() {
 		return nil
 	}
 	doc, err := client.People(ctx)
 	if errors.Is(err, fault.Unsupported) { // an older daemon remembers nobody
 		return nil
+	}
+
+	s.knownSince = map[string]int64{}
+	for _, person := range doc.People {
+		if person.Kind == people.User {
+			s.knownSince[person.Account] = person.Since
+		}
 	}
 	s.unreservedIDs = slices.DeleteFunc(doc.People, func(x admin.Person) bool {
 		return x.Account != "" || !people.IsOrdinary(x.Number) || people.HasAccount(x.Kind, x.Number)

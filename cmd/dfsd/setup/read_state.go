@@ -204,7 +204,7 @@ func (s *machineState) readPeer(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	if err := s.readUnreservedIDs(ctx, client); err != nil {
+	if err := s.readPeople(ctx, client); err != nil {
 		return err
 	}
 

@@ -33,9 +33,9 @@ that is always on. Without root, it sets up a drive for one person. It needs Lin
 If the server is lost for good, run it on a surviving machine, and then on the new one. It gives up a machine only
 after you have typed its name. The other survivors rejoin by themselves, or setup there offers it.
 
-You can repeat it at any time. On an existing drive the defaults are the present values, except that it offers to
-continue a backup whose machine is gone. Each flag answers one question. --yes takes the defaults for the others, and
-runs the plan.`,
+You can repeat it at any time. On an existing drive the defaults are the present values, except that it offers a
+folder to new accounts, and to continue a backup whose machine is gone. Each flag answers one question. --yes takes the
+defaults for the others, and runs the plan.`,
 		Example: `  sudo dfsd setup
   sudo dfsd setup --yes --people ann,bob --backup /mnt/usb/backup --keep 30 --password-file FILE
   sudo dfsd setup --yes --token-file FILE --map-accounts yes`,

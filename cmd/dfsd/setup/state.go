@@ -57,6 +57,7 @@ type machineState struct {
 	settings          map[string]string
 	logins            admin.Logins
 	unreservedIDs     []admin.Person          // no account of this machine has their numbers
+	knownSince        map[string]int64        // admin.Person.Since, by the names of users of this machine
 	folders           map[string]folderAccess // those that setup would create
 	sharedFolderGroup *sharedGroup            // nil: sharedFolder is not shared
 	snapshotSchedule  string                  // the schedule of the whole drive; "": none
