@@ -54,6 +54,9 @@ func (c *closureCheck) standInAt(l backlink, n Inode) (standIn, error) {
 		return standIn{}, err
 	}
 	dir := dirs[0]
+	if dir.isAncestor && n.Type == Dir { // saves replace no directories, so a deleted tree needs no names
+		return dir, nil
+	}
 
 	entry, err := l.findDentry(c.view.r, n.Ino, nil)
 	if err != nil || entry.ino != n.Ino {
