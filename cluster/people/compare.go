@@ -10,8 +10,8 @@ import (
 const (
 	// firstSpareID is the first number for a person whose own is taken. It is far from those that new accounts get.
 	firstSpareID = 20000
-	// A directory service gives out runs of numbers, so the search for a spare one leaps over its accounts. Each leap is
-	// twice as long as the one before.
+	// A directory service gives out runs of numbers, so the search for a spare one leaps over its accounts. Each leap
+	// is twice as long as the one before.
 	firstLeap, longestLeap = 1000, 1 << 29
 
 	conflictsShownMax = 4
