@@ -268,7 +268,11 @@ func (r versionRestorePrinter) printUndo(w io.Writer, doc admin.VersionsRestored
 		fmt.Fprintf(w, "to undo: dfsctl restore %s --at %s\n", quote(doc.Path), formatExactTime(doc.Began))
 	}
 	for _, f := range aside {
-		fmt.Fprintf(w, "to undo: %s %s %s\n", moveCommand(), quote(f.Aside), quote(f.Path))
+		if r.mountPoint == "" { // a command would move this machine's own files
+			fmt.Fprintf(w, "to undo: in a mount of the drive, rename %s to %s\n", quote(f.Aside), quote(f.Path))
+		} else {
+			fmt.Fprintf(w, "to undo: %s %s %s\n", moveCommand(), quote(f.Aside), quote(f.Path))
+		}
 	}
 }
 
