@@ -104,10 +104,19 @@ func TestRestoreKeepsHolesOrRefusesFilesThatDoNotFit(t *testing.T) {
 	run(`mkdir d; echo boot >d/image; truncate -s 10M d/image; for i in $(seq 20); do ln d/image d/$i; done
 		$ctl backup run d --to $repository; $ctl backup restore links --from $repository; cmp d/image links/20`)
 
+	fillsHoles := strings.HasPrefix(string(version), "restic 0.14.")
+	run(`mkdir small; $ctl quota set small bytes=5M`)
+	const intoQuota = `$ctl backup restore small/new --from $repository`
+	if fillsHoles {
+		run(intoQuota+` || echo refused; test ! -e small/new`, "the quota of /small has room for 5.2 MB", "refused")
+	} else {
+		run(intoQuota + `; cmp d/image small/new/image`)
+	}
+
 	run(`rm d/[0-9]*; truncate -s 200M d/image; $ctl backup run d --to $repository`)
 	const restore = `$ctl backup restore new --from $repository --snapshot $(restic snapshots --tag dfs --json |
 		grep -o '"short_id":"[^"]*' | tail -1 | cut -c13-)`
-	if strings.HasPrefix(string(version), "restic 0.14.") {
+	if fillsHoles {
 		run(restore+` || echo refused; test ! -e new`, "will fill", "need 209.7 MB", "0.15 or newer", "refused")
 	} else {
 		run(restore + `; cmp d/image new/image`)

@@ -2,6 +2,7 @@ package backup
 
 import (
 	"context"
+	"math"
 	"path"
 	"strings"
 
@@ -34,8 +35,8 @@ func (r *restoreRun) planHoles(ctx context.Context, restic *resticRunner, snapsh
 	}
 
 	r.Note("restic is older than 0.15, so it will fill the holes of sparse files, such as disk images, with zeros")
-	if r.missingFiles != nil { // checkRoom has counted their full sizes
-		return nil
+	if r.missingFiles != nil { // checkRoom has compared their full sizes with the drive's room
+		return r.roomInQuotas(ctx, r.Dir).check(r.missingFiles.Bytes)
 	}
 	return r.checkRoomWithoutHoles(ctx, restic, snapshot)
 }
@@ -61,8 +62,11 @@ func (r *restoreRun) checkRoomWithoutHoles(ctx context.Context, restic *resticRu
 		return ctx.Err()
 	}
 
-	room := roomForFiles(st, r.layoutAt(ctx, "/"), bytesByLayout, r.resumedSnapshot != "")
-	if need <= room {
+	room := r.roomInQuotas(ctx, r.Dir)
+	if free := roomForFiles(st, r.layoutAt(ctx, "/"), bytesByLayout, r.resumedSnapshot != ""); free < room.bytes {
+		room = restoreRoom{free, "the drive"}
+	}
+	if need <= room.bytes {
 		return nil
 	}
 
@@ -70,13 +74,52 @@ func (r *restoreRun) checkRoomWithoutHoles(ctx context.Context, restic *resticRu
 	var stats struct {
 		Bytes int64 `json:"total_size"`
 	}
-	if err := restic.readJSON(ctx, &stats, "stats", snapshot.ID); err != nil || stats.Bytes <= room {
+	if err := restic.readJSON(ctx, &stats, "stats", snapshot.ID); err != nil {
 		return ctx.Err()
 	}
+	return room.check(stats.Bytes)
+}
+
+// restoreRoom is the number of bytes that a restore may write.
+type restoreRoom struct {
+	bytes     int64
+	limitedBy string // the drive or a quota, in words
+}
+
+// check refuses files that need more bytes than there is room for.
+func (room restoreRoom) check(need int64) error {
+	if need <= room.bytes {
+		return nil
+	}
 	return cli.Hint(fault.New(opRestore, fault.NoSpace,
-		"the files need %s with their holes filled, and the drive has room for %s",
-		cluster.FormatBytes(stats.Bytes), cluster.FormatBytes(room)),
+		"the files need %s with their holes filled, and %s has room for %s",
+		cluster.FormatBytes(need), room.limitedBy, cluster.FormatBytes(room.bytes)),
 		"install restic 0.15 or newer, which keeps holes, or make room; then repeat the command")
+}
+
+// roomInQuotas returns the room in the tightest quota at or above a directory, which need not exist yet. A resumed
+// restore may own all the used bytes.
+func (r *restoreRun) roomInQuotas(ctx context.Context, dir string) restoreRoom {
+	quotas, err := r.Client.Quotas(ctx, dir)
+	if err != nil && path.Dir(dir) != dir {
+		return r.roomInQuotas(ctx, path.Dir(dir))
+	}
+
+	room := restoreRoom{bytes: math.MaxInt64}
+	for _, q := range quotas.Directories {
+		if q.MaxBytes == nil {
+			continue
+		}
+
+		free := *q.MaxBytes
+		if r.resumedSnapshot == "" && !quotas.Counting {
+			free = max(0, free-q.Bytes)
+		}
+		if free < room.bytes {
+			room = restoreRoom{free, "the quota of " + cli.Printable(string(q.Path))}
+		}
+	}
+	return room
 }
 
 // layoutsByDir has the layouts of a run's directories, by their listed paths.
