@@ -9,10 +9,14 @@ type RequiredRight struct {
 	Right uint32
 }
 
+// Equal reports whether two files have the same owner and rights.
+func (f FilePerms) Equal(other FilePerms) bool {
+	return f.UID == other.UID && f.GID == other.GID && f.Mode == other.Mode && slices.Equal(f.List, other.List)
+}
+
 // Equal reports whether two required rights have the same owner and rights.
 func (r RequiredRight) Equal(other RequiredRight) bool {
-	return r.Right == other.Right && r.UID == other.UID && r.GID == other.GID && r.Mode == other.Mode &&
-		slices.Equal(r.List, other.List)
+	return r.Right == other.Right && r.FilePerms.Equal(other.FilePerms)
 }
 
 // HeldBy reports whether Linux gives u the right. It asks for the groups of u only if they matter.

@@ -75,7 +75,7 @@ func (c *closureCheck) isClosed(user acl.Subject, n Inode) (bool, error) {
 			return false, err
 		}
 		for _, dir := range dirs {
-			required, err := c.requiredRights(standIn.Inode, standIn.right(), dir)
+			required, err := c.requiredRights(standIn.Inode, standIn.right, dir)
 			if err != nil {
 				return false, err
 			}
@@ -105,12 +105,10 @@ func (c *closureCheck) isClosed(user acl.Subject, n Inode) (bool, error) {
 	return false, nil
 }
 
-// allAmong reports whether each of the rights is in passed. The search of an unchanged directory counts for its
-// listing, which is required only in place of a deleted file.
+// allAmong reports whether each of the rights is in passed.
 func allAmong(rights, passed []acl.RequiredRight) bool {
 	for _, r := range rights {
-		search := acl.RequiredRight{FilePerms: r.FilePerms, Right: r.Right &^ acl.MayRead}
-		if !slices.ContainsFunc(passed, r.Equal) && !slices.ContainsFunc(passed, search.Equal) {
+		if !slices.ContainsFunc(passed, r.Equal) {
 			return false
 		}
 	}

@@ -137,6 +137,7 @@ func TestClosedSinceFollowsRightsAndPlaces(t *testing.T) {
 		{"successor moved to a public directory", "trash .", save + "mv top/a/b/f f", false},
 		{"deleted", "trash .", "rm top/a/b/f", false},
 		{"deleted, directory closed", "trash .", "rm top/a/b/f; chmod 711 top/a/b", true},
+		{"deleted, directory closed like its parent", "chmod 711 top/a", "rm top/a/b/f; chmod 711 top/a/b", true},
 		{"deleted from an unlistable directory", "chmod 711 top/a/b", "rm top/a/b/f", false},
 		{"deleted with its directory", "", remove, false},
 		{"nearest directory moved", "", remove + "mv top/a top/private/a", true},

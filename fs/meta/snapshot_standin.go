@@ -6,15 +6,8 @@ import "dfs/fs/acl"
 // its nearest surviving directory.
 type standIn struct {
 	Inode
-	isAncestor bool // it is that directory
-}
-
-// right returns the right that readers need to s.
-func (s standIn) right() uint32 {
-	if s.isAncestor {
-		return acl.MayRead | acl.MaySearch
-	}
-	return acl.MayRead
+	right      uint32 // the right that readers need to it
+	isAncestor bool   // it is that directory
 }
 
 // standInsOf returns the stand-in of n. An inode that is gone has one for each of its known names in the snapshot, and
@@ -22,11 +15,11 @@ func (s standIn) right() uint32 {
 func (c *closureCheck) standInsOf(n Inode) (standIns []standIn, _ error) {
 	live, err := c.liveInode(LiveIno(n.Ino))
 	if err != nil || live.Nlink > 0 {
-		return []standIn{{Inode: live}}, err
+		return []standIn{{Inode: live, right: acl.MayRead}}, err
 	}
 	if n.Ino == c.snapshot.Root() { // the root shows the snapshots of removed directories
 		root, err := c.liveInode(Root)
-		return []standIn{{Inode: root, isAncestor: true}}, err
+		return []standIn{{Inode: root, right: acl.MaySearch, isAncestor: true}}, err
 	}
 
 	links, err := c.linksInSnapshot(n)
@@ -57,10 +50,14 @@ func (c *closureCheck) standInAt(l backlink, n Inode) (standIn, error) {
 	if dir.isAncestor && n.Type == Dir { // saves replace no directories, so a deleted tree needs no names
 		return dir, nil
 	}
+	ancestor, err := c.asAncestor(dir, oldDir)
+	if err != nil {
+		return standIn{}, err
+	}
 
 	entry, err := l.findDentry(c.view.r, n.Ino, nil)
 	if err != nil || entry.ino != n.Ino {
-		return standIn{Inode: dir.Inode, isAncestor: true}, err
+		return ancestor, err
 	}
 
 	var successor Inode
@@ -71,9 +68,28 @@ func (c *closureCheck) standInAt(l backlink, n Inode) (standIn, error) {
 		successor, err = c.movedSuccessor(LiveIno(l.dir), entry)
 	}
 	if successor.Nlink == 0 || successor.Type != n.Type {
-		return standIn{Inode: dir.Inode, isAncestor: true}, err
+		return ancestor, err
 	}
-	return standIn{Inode: successor}, err
+	return standIn{Inode: successor, right: acl.MayRead}, err
+}
+
+// asAncestor turns the stand-in of oldDir into that of the files which were deleted from it. Their readers must be able
+// to list it, unless its rights are still those of the snapshot.
+func (c *closureCheck) asAncestor(dir standIn, oldDir Inode) (standIn, error) {
+	if dir.isAncestor {
+		return dir, nil
+	}
+	before, err := c.view.Access(oldDir)
+	if err != nil {
+		return standIn{}, err
+	}
+	now, err := c.view.Access(dir.Inode)
+
+	ancestor := standIn{Inode: dir.Inode, right: acl.MaySearch, isAncestor: true}
+	if !now.Equal(before) {
+		ancestor.right |= acl.MayRead
+	}
+	return ancestor, err
 }
 
 // liveInode returns the present state of an inode. Its Nlink is 0 if it is gone.
