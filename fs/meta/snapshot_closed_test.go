@@ -108,6 +108,7 @@ func TestClosedSinceFollowsRightsAndPlaces(t *testing.T) {
 		tree   = "mkdir 755 top; mkdir 755 top/a; mkdir 755 top/a/b; touch 644 top/a/b/f; mkdir 700 top/private;"
 		save   = "touch 644 top/a/b/new; mv top/a/b/new top/a/b/f;"
 		hide   = "mv top/a/b/f top/private/f;"
+		later  = "snapshot top/later;"
 		remove = "rm top/a/b/f; rmdir top/a/b;"
 		group  = "chmod 750 top/a; chmod 640 top/a/b/f;" // the reader is in the group, but that is unknown
 	)
@@ -133,7 +134,7 @@ func TestClosedSinceFollowsRightsAndPlaces(t *testing.T) {
 		{"successor closed", "", save + "chmod 600 top/a/b/f", true},
 		{"successor moved, known to the trash", "trash .", save + save + hide, true},
 		{"successor moved, with a late atime", "trash .", save + hide + "atime top/.snapshots/s/a/b/f", true},
-		{"successor moved, known to a snapshot", "", save + "snapshot top/later;" + hide, true},
+		{"successor moved, known to a snapshot", "", save + later + hide, true},
 		{"successor moved to a public directory", "trash .", save + "mv top/a/b/f f", false},
 		{"deleted", "trash .", "rm top/a/b/f", false},
 		{"deleted, directory closed", "trash .", "rm top/a/b/f; chmod 711 top/a/b", true},
@@ -143,6 +144,18 @@ func TestClosedSinceFollowsRightsAndPlaces(t *testing.T) {
 		{"nearest directory moved", "", remove + "mv top/a top/private/a", true},
 		{"directory replaced", "", remove + "mkdir 700 top/a/b", true},
 		{"both replaced", "", remove + "mkdir 755 top/a/b; touch 600 top/a/b/f", true},
+
+		{"moved, then replaced", "", hide + later + "touch 644 top/new; mv top/new top/private/f", true},
+		{"moved, then deleted", "", hide + later + "rm top/private/f", true},
+		{"moved, then seen in the trash", "trash .", hide + later + "rm top/private/f; snapshot top/last;" +
+			"atime top/.snapshots/s/a/b/f", true},
+		{"moved to a public directory, then deleted", "", "mv top/a/b/f top/f;" + later + "rm top/f", false},
+		{"moved back, then deleted", "", hide + later + "mv top/private/f top/a/b/f; snapshot top/last;" +
+			remove, false},
+		{"moved, then deleted with its new directory", "mkdir 755 top/private/d",
+			"mv top/a/b/f top/private/d/f;" + later + "rm top/private/d/f; rmdir top/private/d", true},
+		{"directory moved, then deleted", "", "mv top/a/b top/private/b;" + later +
+			"rm top/private/b/f; rmdir top/private/b; rmdir top/a", true},
 
 		{"private link added", "", "ln top/a/b/f top/private/f", false},
 		{"only a new private link left", "", "ln top/a/b/f top/private/f; rm top/a/b/f", true},

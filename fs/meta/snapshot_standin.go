@@ -47,12 +47,16 @@ func (c *closureCheck) standInAt(l backlink, n Inode) (standIn, error) {
 		return standIn{}, err
 	}
 	dir := dirs[0]
-	if dir.isAncestor && n.Type == Dir { // saves replace no directories, so a deleted tree needs no names
-		return dir, nil
+
+	ancestor, err := c.ancestorAfterMove(n, oldDir)
+	if err == nil && ancestor.Nlink == 0 {
+		ancestor, err = c.asAncestor(dir, oldDir)
 	}
-	ancestor, err := c.asAncestor(dir, oldDir)
 	if err != nil {
 		return standIn{}, err
+	}
+	if dir.isAncestor && n.Type == Dir { // saves replace no directories, so a deleted tree needs no names
+		return ancestor, nil
 	}
 
 	entry, err := l.findDentry(c.view.r, n.Ino, nil)
@@ -92,6 +96,58 @@ func (c *closureCheck) asAncestor(dir standIn, oldDir Inode) (standIn, error) {
 	return ancestor, err
 }
 
+// ancestorAfterMove returns the nearest surviving directory of the place to which n was moved from oldDir before it was
+// deleted or replaced. Only later snapshots know that place. If they do not, the Nlink of the result is 0.
+func (c *closureCheck) ancestorAfterMove(n, oldDir Inode) (standIn, error) {
+	if n.Type != Dir && n.Nlink > 1 {
+		return standIn{}, nil
+	}
+	dir, err := c.lastDirOf(LiveIno(n.Ino))
+	if err != nil || dir == LiveIno(oldDir.Ino) {
+		return standIn{}, err
+	}
+
+	for depth := 0; dir != 0 && depth <= depthMax; depth++ {
+		live, err := c.liveInode(dir)
+		if err != nil || live.Nlink > 0 {
+			return standIn{Inode: live, right: acl.MayRead | acl.MaySearch, isAncestor: true}, err
+		}
+		dir, err = c.lastDirOf(dir)
+		if err != nil {
+			return standIn{}, err
+		}
+	}
+	return standIn{}, nil
+}
+
+// lastDirOf returns the directory in which the newest snapshot has an inode that is gone, or 0.
+func (c *closureCheck) lastDirOf(ino Ino) (dir Ino, _ error) {
+	err := c.eachLaterValue(inodeKey(ino), func(value []byte) error {
+		n, err := decodeInode(ino, value)
+		switch {
+		case n.Nlink == 0: // it was in the trash
+		case n.Type == Dir:
+			dir = n.Parent
+		default:
+			dir = n.backlink.dir
+		}
+		return err
+	})
+	return dir, err
+}
+
+// eachLaterValue calls fn with the former values of a key, from that in the snapshot on.
+func (c *closureCheck) eachLaterValue(key []byte, fn func(value []byte) error) error {
+	logged := c.view.r.logged
+	return scan(logged, versionPrefix(key), versionKey(key, c.snapshot.Number), func(k, b []byte) (bool, error) {
+		version, err := decodeVersion(logged, k, b)
+		if err == nil && len(version.value) > 0 {
+			err = fn(version.value)
+		}
+		return err == nil, err
+	})
+}
+
 // liveInode returns the present state of an inode. Its Nlink is 0 if it is gone.
 func (c *closureCheck) liveInode(ino Ino) (Inode, error) {
 	c.consulted = append(c.consulted, ino)
@@ -112,18 +168,12 @@ func (c *closureCheck) liveChild(dir Inode, name string) (Inode, error) {
 // snapshots and the trash know that file. If they do not, the Nlink of the result is 0.
 func (c *closureCheck) movedSuccessor(dir Ino, entry storedDentry) (Inode, error) {
 	last := LiveIno(entry.ino)
-	logged := c.view.r.logged
-	key := dentKey(dir, entry.cursor)
-	err := scan(logged, versionPrefix(key), versionKey(key, c.snapshot.Number), func(k, b []byte) (bool, error) {
-		version, err := decodeVersion(logged, k, b)
-		if err != nil || len(version.value) == 0 {
-			return err == nil, err
-		}
-		later, err := decodeDent(entry.cursor, version.value)
+	err := c.eachLaterValue(dentKey(dir, entry.cursor), func(value []byte) error {
+		later, err := decodeDent(entry.cursor, value)
 		if later.name == entry.name {
 			last = later.ino
 		}
-		return err == nil, err
+		return err
 	})
 	if err != nil {
 		return Inode{}, err
