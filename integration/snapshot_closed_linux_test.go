@@ -29,7 +29,7 @@ func TestClosingFileClosesItInSnapshots(t *testing.T) {
 	ann.run(`umask 022; cd ann; mkdir -p doctor/2026 trip old; mkdir -m 700 private
 		echo SECRET | tee chmod acl scan edited saved linked doctor/2026/letter trip/photo old/deleted
 		echo public | tee same renamed replaced deleted; ln linked private/linked; ln -s SECRET doctor/link
-		touch own; chmod 600 own`, 0, "")
+		ln -s SECRET shortcut; touch own; chmod 600 own`, 0, "")
 	ann.run(pythonOS(`setxattr("ann/chmod", "user.note", b"SECRET")`), 0, "")
 	harness.Shell(t, ann.peer.Mount, `echo mine >ann/doctor/2026/bobs; chown 3001 ann/doctor/2026/bobs`)
 	takeSnapshot(t, ann.peer, "", "s")
@@ -82,6 +82,11 @@ func TestClosingFileClosesItInSnapshots(t *testing.T) {
 		bob.run("grep -rs SECRET bob .snapshots/s | wc -l | grep -x 0", 0, "")
 	}
 	harness.Shell(t, ann.peer.Mount, inSnapshot+"grep SECRET scan")
+
+	ann.run("cd ann; mv shortcut private; mkdir -m 744 unsearchable; touch unsearchable/f", 0, "")
+	bobs[1].run(inSnapshot+"readlink -v shortcut", 1, accessDenied)
+	bobs[1].run("dfsctl file list /.snapshots/s/ann | grep -cE ' (acl|own|same|saved|scan|trip)$'", 0, "6")
+	bobs[1].run("dfsctl file list /ann/unsearchable", 4, "permission denied")
 
 	ann.run("chmod 755 ann/doctor", 0, "")
 	bobs[0].run(inSnapshot+"ls doctor; readlink doctor/link; cat doctor/2026/letter", 0, "SECRET\nSECRET")

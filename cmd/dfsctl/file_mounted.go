@@ -13,6 +13,7 @@ import (
 	"dfs/net/bytetext"
 	"dfs/net/drafts"
 	"dfs/net/fault"
+	"dfs/net/fault/oserr"
 )
 
 // mountPointFileAccess reaches the files of a drive through the mount point that it names.
@@ -83,16 +84,21 @@ func (m mountPointFileAccess) ListFiles(_ context.Context, name string) (entries
 			return nil
 		}
 
-		dir, err := root.Open(relPath)
+		dir, err := root.Open(relPath + "/.") // fails without the right to search, which every entry needs
 		if err != nil {
 			return err
 		}
 		defer dir.Close()
-		infos, err := dir.Readdir(0)
-		for _, info := range infos {
-			entries = append(entries, fileEntryOf(info))
+
+		for {
+			infos, err := dir.Readdir(0)
+			for _, info := range infos {
+				entries = append(entries, fileEntryOf(info))
+			}
+			if !oserr.IsEntryDenied(err) {
+				return err
+			}
 		}
-		return err
 	})
 	return entries, err
 }

@@ -9,6 +9,7 @@ import (
 
 	"dfs/cmd/internal/web/filepage"
 	"dfs/net/cluster"
+	"dfs/net/fault/oserr"
 )
 
 // open opens a file or a folder. O_NONBLOCK keeps a pipe from blocking the call.
@@ -53,7 +54,7 @@ func (q *request) forEachEntry(name string, visit func(listEntry) error) error {
 		if err == io.EOF {
 			return nil
 		}
-		if err != nil {
+		if err != nil && !oserr.IsEntryDenied(err) {
 			return err
 		}
 
