@@ -43,15 +43,33 @@ func TestDeclinedJoinsLeaveTheTokenUnused(t *testing.T) {
 	}
 }
 
-func TestUsedUpTokenGetsNoAccounts(t *testing.T) {
-	c := newTestCluster(t)
+func TestInvalidTokenGetsNoAccounts(t *testing.T) {
+	for name, test := range map[string]struct {
+		spoil func(*testCluster, identity.TokenID)
+		want  fault.Kind
+	}{
+		"used up":      {func(c *testCluster, id identity.TokenID) { c.tokens[id].usesLeft = 0 }, fault.Quota},
+		"expired":      {func(c *testCluster, id identity.TokenID) { c.tokens[id].expiry = noon }, fault.Stale},
+		"wrong secret": {func(c *testCluster, id identity.TokenID) { c.tokens[id].key[0]++ }, fault.Permission},
+		"revoked":      {func(c *testCluster, id identity.TokenID) { delete(c.tokens, id) }, fault.NotExist},
+		"revoked while the member was away": {
+			func(c *testCluster, id identity.TokenID) { c.missedRevocations = []identity.TokenID{id} },
+			fault.NotExist,
+		},
+	} {
+		c := newTestCluster(t)
+		token := c.createToken(1)
+		c.mu.Lock()
+		test.spoil(c, token.ID)
+		c.mu.Unlock()
 
-	err := c.joinWithCheck(t, c.createToken(0), func(doc []byte) error {
-		t.Errorf("got the accounts %q", doc)
-		return nil
-	})
+		err := c.joinWithCheck(t, token, func(doc []byte) error {
+			t.Errorf("%s: got the accounts %q", name, doc)
+			return nil
+		})
 
-	if !errors.Is(err, fault.Quota) {
-		t.Errorf("got %v, want a used-up token", err)
+		if !errors.Is(err, test.want) {
+			t.Errorf("%s: got %v, want %v", name, err, test.want)
+		}
 	}
 }

@@ -25,6 +25,8 @@ type Admitter interface {
 	// may join with it (negative: any number). It returns fault.NotExist for an unknown token, and fault.CutOff if
 	// another member may know it.
 	TokenKey(id TokenID) (key []byte, expiry time.Time, usesLeft int, err error)
+	// RefreshTokens waits until TokenKey knows of all revocations and uses. It fails with fault.CutOff.
+	RefreshTokens(ctx context.Context) error
 
 	// Admit makes the joiner a member, by consensus. The request's proofs have been verified. If the joiner is a
 	// member already, Admit succeeds again without another use of the token, because the first reply may have been
@@ -150,7 +152,7 @@ func (a *AdmissionServer) exchange(
 
 	usesLeft := 0
 	conn.SetReadDeadline(time.Now().Add(a.opts.Patience))
-	if req, usesLeft, err = a.receiveRequest(conn, from); err != nil {
+	if req, usesLeft, err = a.receiveRequest(ctx, conn, from); err != nil {
 		// CutOff means that this member cannot decide, which is not the joiner's fault.
 		if !errors.Is(err, fault.CutOff) {
 			a.limiter.recordFailure(from, a.opts.Now())
@@ -185,7 +187,9 @@ func (a *AdmissionServer) exchange(
 }
 
 // receiveRequest reads a request and verifies its proofs.
-func (a *AdmissionServer) receiveRequest(conn *tls.Conn, from string) (req JoinRequest, usesLeft int, err error) {
+func (a *AdmissionServer) receiveRequest(
+	ctx context.Context, conn *tls.Conn, from string,
+) (req JoinRequest, usesLeft int, err error) {
 	h, body, err := readFrame(conn, requestLimits)
 	if err != nil {
 		return req, 0, fault.WrapKind("join", fault.Invalid, err)
@@ -210,6 +214,15 @@ func (a *AdmissionServer) receiveRequest(conn *tls.Conn, from string) (req JoinR
 	}
 	usesLeft, err = a.verifyProofs(&req, &signed, binding)
 	req.Addr = reachableAddr(req.Addr, from)
+	if err != nil || !req.wantsAccounts {
+		return req, usesLeft, err
+	}
+
+	// A member that was away may have missed a revocation. The admission would notice, but the accounts come before it.
+	if err := a.opts.Admitter.RefreshTokens(ctx); err != nil {
+		return req, 0, err
+	}
+	usesLeft, err = a.verifyProofs(&req, &signed, binding)
 	return req, usesLeft, err
 }
 

@@ -35,6 +35,8 @@ type testCluster struct {
 	members   []cluster.Member
 	admitErr  error // returned by Admit
 	stateless bool  // the peer has no state yet
+
+	missedRevocations []identity.TokenID // RefreshTokens learns of them
 }
 
 type storedToken struct {
@@ -57,6 +59,15 @@ func (c *testCluster) TokenKey(id identity.TokenID) ([]byte, time.Time, int, err
 		return nil, time.Time{}, 0, fault.New("token", fault.NotExist, "%v", id)
 	}
 	return t.key[:], t.expiry, t.usesLeft, nil
+}
+
+func (c *testCluster) RefreshTokens(context.Context) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, id := range c.missedRevocations {
+		delete(c.tokens, id)
+	}
+	return nil
 }
 
 func (c *testCluster) Admit(ctx context.Context, req identity.JoinRequest) (identity.JoinReply, error) {

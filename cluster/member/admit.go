@@ -80,6 +80,9 @@ func (a *Admitter) TokenKey(id identity.TokenID) (key []byte, expiry time.Time, 
 	return key, expiry, remainingUses, err
 }
 
+// RefreshTokens implements identity.Admitter.
+func (a *Admitter) RefreshTokens(ctx context.Context) error { return a.State.Applied.CatchUp(ctx) }
+
 // Admit implements identity.Admitter.
 func (a *Admitter) Admit(ctx context.Context, req identity.JoinRequest) (reply identity.JoinReply, err error) {
 	fact := state.AdmitMember{Token: state.JoinTokenID(req.TokenID), Member: cluster.Member{
