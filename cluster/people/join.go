@@ -41,12 +41,28 @@ func EncodeAccounts(register UnixIDRegistry, machines []MachineLogins) []byte {
 // Swap says that accounts of a machine have the numbers of other people on the drive. It is the error of a join.
 type Swap struct {
 	Conflicts []Conflict // at least one
-	Fixes     []Fix      // of that machine; at least one
+	Fixes     []Fix      // of that machine, that of its users first; at least one
 }
 
 func (s *Swap) Error() string { return "join: " + Describe(s.Conflicts) }
 
 func (s *Swap) Unwrap() error { return fault.Refused }
+
+// OffSetting returns the name and value of the setting with which the machine joins as it is.
+func (s *Swap) OffSetting() []string { return []string{s.Fixes[0].Setting, offText} }
+
+// Undecided returns the logins that a join must compare, given the texts of the two map settings. A map of users
+// decides nothing about groups, nor the reverse. Only "off" for users covers both: people who may use each other's
+// files gain nothing from each other's groups.
+func (l Logins) Undecided(mapUser, mapGroup string) Logins {
+	if mapUser != "" {
+		l.Users = nil
+	}
+	if mapGroup != "" || mapUser == offText {
+		l.Groups = nil
+	}
+	return l
+}
 
 // FindSwap compares the logins of this machine with a result of EncodeAccounts. It returns a *Swap if a user or group
 // has the number of another one. A person who merely has two numbers can use nobody else's files, and is no Swap.

@@ -40,6 +40,34 @@ func TestFindSwapReportsOnlyNumbersOfOtherPeople(t *testing.T) {
 	}
 }
 
+func TestOneMapDoesNotSettleTheOtherKind(t *testing.T) {
+	ann := []Login{{"ann", Pair{Here: 1000, Drive: 1000}}}
+	bob := []Login{{"bob", Pair{Here: 1000, Drive: 1000}}}
+	doc := EncodeAccounts(nil, []MachineLogins{{"server", Logins{ann, ann}}})
+	for _, c := range []struct{ mapUser, mapGroup, want string }{
+		{"", "", "map-user off"},
+		{"", "off", "map-user off"},
+		{"", "1000=20000", "map-user off"},
+		{"1000=20000", "", "map-group off"},
+		{"1000=20000", "off", ""},
+		{"1000=20000", "1000=20000", ""},
+		{"off", "", ""},
+	} {
+		err := FindSwap(doc, Logins{bob, bob}.Undecided(c.mapUser, c.mapGroup))
+
+		var swap *Swap
+		got := ""
+		if errors.As(err, &swap) {
+			got = strings.Join(swap.OffSetting(), " ")
+		} else if err != nil {
+			t.Fatal(err)
+		}
+		if got != c.want {
+			t.Errorf("maps %q and %q: got the advice %q, want %q", c.mapUser, c.mapGroup, got, c.want)
+		}
+	}
+}
+
 func TestSpareNumbersAvoidTheNameService(t *testing.T) {
 	machines := []MachineLogins{newMachineLogins(t, "server", "", "ann"), newMachineLogins(t, "desk", "", "bob")}
 	inDirectory := func(k Kind, number uint32) bool { return k == User && 20000 <= number && number < 22500 }

@@ -24,7 +24,8 @@ does as up. "join -" reads the token from standard input, where no other user of
 TOKEN, join lists the clusters that announce themselves on the local network, and asks for a token of one.
 
 Files belong to numbers. If a user or group of this machine has the number of another one on the drive, join refuses,
-and prints the commands with a map. That does not apply to a peer for one user, or with --map-user or --map-group.
+and prints the commands with a map. That does not apply to a peer for one user. A map with --map-user settles the
+users, and one with --map-group the groups. With --map-user off, the machine joins as it is.
 
 If this machine is a member of that cluster already, join only gives its peer the addresses in the token. That helps
 when the other machines have got new addresses. A peer that runs goes on running, and join returns.`,

@@ -21,12 +21,12 @@ import (
 // peer needs it even without a mount, because it answers the dfsctl of every user.
 func swapCheck(cfg supervisor.DaemonConfig) func(doc []byte) error {
 	servesOthers := os.Geteuid() == 0 || (cfg.AllowOther && cfg.Mount != "")
-	if !servesOthers || cfg.MapChosen {
+	if !servesOthers {
 		return nil
 	}
 
 	return func(doc []byte) error {
-		err := people.FindSwap(doc, people.IDs{}.Local(true))
+		err := people.FindSwap(doc, people.IDs{}.Local(true).Undecided(cfg.MapUser, cfg.MapGroup))
 		var swap *people.Swap
 		if errors.As(err, &swap) {
 			return cli.Hint(err, "%s", swapAdvice(swap, cfg.JoinCommand))
@@ -47,7 +47,7 @@ func swapAdvice(swap *people.Swap, joinCommand string) string {
 		addChoice("if "+guess+" under another name", ifSame...)
 	}
 	addChoice("if they are different people", ifDistinct...)
-	addChoice("to let them use each other's files", people.User.Setting(), "off")
+	addChoice("to let them use each other's files", swap.OffSetting()...)
 	return advice
 }
 

@@ -21,6 +21,8 @@ func TestServiceInstallRefusesSwappedPeople(t *testing.T) {
 
 	refusal := string(desktop.output("! dfsd service install " + token + " --mount /dfs --no-store 2>&1"))
 	desktop.run("! dfsd join "+token+" --no-mount", "...user 1000 is ann on server and bob on this machine...", "...")
+	desktop.run("! dfsd join "+token+" --no-mount --map-group off", "...user 1000 is ann on server...", "...")
+	desktop.run("! dfsd join "+token+" --no-mount --map-user bob=21000", "...group 1000 is ann on server...", "...")
 
 	desktop.run("! mountpoint -q /dfs && ! systemctl -q is-enabled dfsd")
 	server.run("! dfsctl peer list | grep desktop")

@@ -39,8 +39,7 @@ func (p *planner) planIDMapping() {
 // mapFlags returns the flags without which the join would be refused for swapped people. So their numbers are right
 // before the drive is mounted.
 func (p *planner) mapFlags() []string {
-	hasMap := p.settings[people.User.Setting()] != "" || p.settings[people.Group.Setting()] != ""
-	if !p.isRoot || hasMap || p.err != nil {
+	if !p.isRoot || p.err != nil {
 		return nil
 	}
 	swap := p.findSwap(p.token)
@@ -50,7 +49,7 @@ func (p *planner) mapFlags() []string {
 
 	settings := p.chooseMaps(swap.Conflicts, swap.Fixes)
 	if settings == nil {
-		settings = []string{people.User.Setting(), off}
+		settings = swap.OffSetting()
 	}
 	return people.AsFlags(settings)
 }

@@ -54,7 +54,7 @@ func (r machineStateReader) readState(ctx context.Context) (s machineState, err 
 	}
 	s.running = s.isMember && peerdir.IsRunning(r.dataDir)
 	s.cluster, _, _ = peerdir.Identity(r.dataDir).Cluster() // an unknown one matches no token
-	s.findSwap = func(token string) *people.Swap { return findSwap(ctx, token) }
+	s.findSwap = func(token string) *people.Swap { return findSwap(ctx, token, s.settings) }
 	s.readEnvironment()
 	if !s.isMember && !r.dataDirGiven {
 		s.readDataDirChoices()
@@ -287,7 +287,7 @@ func (s *machineState) readAccounts() (people.IDs, error) {
 
 // findSwap compares this machine's accounts with those of the token's drive. It ignores failures, because the join
 // compares them again, and reports its own.
-func findSwap(ctx context.Context, tokenText string) (swap *people.Swap) {
+func findSwap(ctx context.Context, tokenText string, settings map[string]string) (swap *people.Swap) {
 	token, err := identity.ParseToken(tokenText)
 	if err != nil {
 		return nil
@@ -296,7 +296,8 @@ func findSwap(ctx context.Context, tokenText string) (swap *people.Swap) {
 	ctx, cancel := context.WithTimeout(ctx, accountsTimeout)
 	defer cancel()
 	doc, err := identity.FetchAccounts(ctx, token)
-	if err != nil || !errors.As(people.FindSwap(doc, people.IDs{}.Local(true)), &swap) {
+	own := people.IDs{}.Local(true).Undecided(settings[people.User.Setting()], settings[people.Group.Setting()])
+	if err != nil || !errors.As(people.FindSwap(doc, own), &swap) {
 		return nil
 	}
 	return swap

@@ -69,9 +69,8 @@ type Config struct {
 	AllowOther  bool              // other users see the mount, with the kernel's permission checks
 	MountUser   string            // on Windows, the account or group that may use the drive; "": the daemon's user
 	MountAs     string            // see mount.ParsePerson; "": off
-	MapUser     string            // see people.Parse; it has only numbers
+	MapUser     string            // see people.Parse; it has only numbers, or is off; "": not set
 	MapGroup    string            // likewise
-	MapChosen   bool              // one of the two is set, if only to off
 	Inotify     string            // off, watched, all
 	WhenCutOff  string            // wait, fail, read
 	CutOffAfter time.Duration     // how long an operation waits for the cluster before WhenCutOff applies

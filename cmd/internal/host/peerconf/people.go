@@ -1,6 +1,7 @@
 package peerconf
 
 import (
+	"cmp"
 	"os"
 	"regexp"
 	"runtime"
@@ -23,8 +24,7 @@ func mapSetting(k people.Kind) settingDef {
 			"may be repeated",
 		set: func(c *Config, s string) error {
 			m, err := people.Parse(k, s)
-			*c.mapOf(k) = m.String()
-			c.MapChosen = true
+			*c.mapOf(k) = cmp.Or(m.String(), "off")
 			if m != nil && runtime.GOOS == "windows" {
 				return cli.Hint(fault.New(string(k), fault.Invalid, "accounts of Windows have no numbers on the drive"),
 					"--%s off", k.Setting())
