@@ -1,0 +1,232 @@
+// Package slurm reads job scripts for the cluster scheduler Slurm, by the rules of its command sbatch. Parse finds the
+// options in a script's #SBATCH lines, and Script.Job says what they ask for. A Pattern is a file name such as
+// "%x-%j.out".
+//
+// An option that dfs can neither obey nor safely ignore is an error that names its line.
+package slurm
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// Line is a line of a script.
+type Line struct {
+	Number int // from 1
+	Text   string
+}
+
+// Error says why a line of a script cannot be obeyed.
+type Error struct {
+	Line   Line
+	Reason string
+}
+
+func (e *Error) Error() string {
+	return fmt.Sprintf("line %d, %q: %s", e.Line.Number, e.Line.Text, e.Reason)
+}
+
+// Script is a job script.
+type Script struct {
+	Misplaced []Line // #SBATCH lines that sbatch ignores, because they are indented or follow a command
+
+	options []option
+	code    []Line // the lines that are neither blank nor comments
+}
+
+// option is an option in an #SBATCH line.
+type option struct {
+	name  string // the long one, without dashes
+	value string
+	line  Line
+}
+
+const directive = "#SBATCH"
+
+// quotedText matches a line that begins a here-document or a long string, in which a script may write another one.
+var quotedText = regexp.MustCompile(`<<|"""|'''`)
+
+// Parse returns nil if text is no job script. An error is an *Error.
+func Parse(text string) (*Script, error) {
+	s := &Script{}
+	hasDirective := false
+	mayBeQuoted := false
+	for i, raw := range strings.Split(strings.TrimPrefix(text, "\ufeff"), "\n") {
+		line := Line{Number: i + 1, Text: strings.TrimSpace(raw)}
+		arguments, isDirective := strings.CutPrefix(line.Text, directive)
+		isDirective = isDirective && (arguments == "" || strings.ContainsAny(arguments[:1], " \t-"))
+
+		switch {
+		case isDirective && len(s.code) == 0 && strings.HasPrefix(raw, directive):
+			hasDirective = true
+			if err := s.addOptions(line, arguments); err != nil {
+				return nil, &Error{line, err.Error()}
+			}
+		case isDirective && !mayBeQuoted:
+			s.Misplaced = append(s.Misplaced, line)
+		case line.Text != "" && line.Text[0] != '#':
+			s.code = append(s.code, line)
+			mayBeQuoted = mayBeQuoted || quotedText.MatchString(line.Text)
+		}
+	}
+
+	if !hasDirective && len(s.Misplaced) == 0 {
+		return nil, nil
+	}
+	return s, nil
+}
+
+// addOptions reads the arguments of one line, as getopt_long does.
+func (s *Script) addOptions(line Line, arguments string) error {
+	words, err := splitWords(arguments)
+	if err != nil {
+		return err
+	}
+
+	for len(words) > 0 {
+		word := words[0]
+		words = words[1:]
+
+		var name, value string
+		var hasValue bool
+		switch {
+		case strings.EqualFold(word, "hetjob"), strings.EqualFold(word, "packjob"):
+			return errOneTask
+		case strings.HasPrefix(word, "--"):
+			name, value, hasValue = strings.Cut(word[2:], "=")
+			name = longName(name)
+		case len(word) > 1 && word[0] == '-':
+			name = namesByLetter[word[1]]
+			value = word[2:]
+			hasValue = value != ""
+			if hasValue && name != "" && rules[name].isSwitch { // more letters follow, as in -Qv
+				words = slices.Insert(words, 0, "-"+value)
+				value = ""
+			}
+		default:
+			return fmt.Errorf("%q is no option", word)
+		}
+
+		if name == "" {
+			return fmt.Errorf("dfs cannot obey %q", word)
+		}
+		if !hasValue && !rules[name].isSwitch {
+			if len(words) == 0 {
+				return fmt.Errorf("--%s needs a value", name)
+			}
+			value = words[0]
+			words = words[1:]
+		}
+		s.options = append(s.options, option{name, value, line})
+	}
+	return nil
+}
+
+// longName returns the option that has this name or alone begins with it, or "".
+func longName(prefix string) (name string) {
+	if _, ok := rules[prefix]; ok {
+		return prefix
+	}
+
+	for candidate := range rules {
+		if !strings.HasPrefix(candidate, prefix) {
+			continue
+		}
+		if name != "" {
+			return ""
+		}
+		name = candidate
+	}
+	return name
+}
+
+// splitWords splits text at spaces, up to a comment. Quotes and backslashes protect characters. Nothing is expanded.
+func splitWords(text string) (words []string, err error) {
+	var word []byte
+	endWord := func() {
+		if len(word) > 0 {
+			words = append(words, string(word))
+		}
+		word = nil
+	}
+
+	var quote byte
+	for i := 0; i < len(text) && (quote != 0 || text[i] != '#'); i++ {
+		switch c := text[i]; {
+		case c == '\\' && i+1 < len(text):
+			i++
+			word = append(word, text[i])
+		case quote != 0 && c == quote:
+			quote = 0
+		case quote != 0:
+			word = append(word, c)
+		case c == '"' || c == '\'':
+			quote = c
+		case c == ' ' || c == '\t':
+			endWord()
+		default:
+			word = append(word, c)
+		}
+	}
+
+	if quote != 0 {
+		return nil, errors.New("a quote is not closed")
+	}
+	endWord()
+	return words, nil
+}
+
+// Drop removes the options with these long names, such as "time". Job then does not check their values.
+func (s *Script) Drop(names ...string) {
+	s.options = slices.DeleteFunc(s.options, func(o option) bool { return slices.Contains(names, o.name) })
+}
+
+// Find returns the line of the option with this long name. Of several, the last one counts.
+func (s *Script) Find(name string) (line Line, ok bool) {
+	for _, o := range slices.Backward(s.options) {
+		if o.name == name {
+			return o.line, true
+		}
+	}
+	return Line{}, false
+}
+
+var (
+	srunCommand   = regexp.MustCompile(`^srun($|\s+[^\s=(])`)
+	moduleCommand = regexp.MustCompile(`(^|[;&|]\s*)(module|ml)\s+[\w-]`)
+	variableName  = regexp.MustCompile(`\bSLURM_\w+`)
+)
+
+func (s *Script) findCode(pattern *regexp.Regexp) (line Line, ok bool) {
+	i := slices.IndexFunc(s.code, func(line Line) bool { return pattern.MatchString(line.Text) })
+	if i < 0 {
+		return Line{}, false
+	}
+	return s.code[i], true
+}
+
+// FindModule returns the first line that uses the command "module", with which computing centres offer programs.
+func (s *Script) FindModule() (line Line, ok bool) { return s.findCode(moduleCommand) }
+
+// Variable is a variable of Slurm that a script uses.
+type Variable struct {
+	Name string
+	Line Line // of the first use
+}
+
+// Variables returns the variables of Slurm that the script has outside its comment lines.
+func (s *Script) Variables() (used []Variable) {
+	isListed := map[string]bool{}
+	for _, line := range s.code {
+		for _, name := range variableName.FindAllString(line.Text, -1) {
+			if !isListed[name] {
+				used = append(used, Variable{name, line})
+			}
+			isListed[name] = true
+		}
+	}
+	return used
+}

@@ -1,0 +1,161 @@
+package slurm
+
+import (
+	"errors"
+	"reflect"
+	"strings"
+	"testing"
+	"time"
+)
+
+func readJob(text string) (Job, error) {
+	script, err := Parse(text)
+	if script == nil {
+		return Job{}, err
+	}
+	return script.Job()
+}
+
+func TestOptionsHaveTheFormsAndUnitsOfSbatch(t *testing.T) {
+	const day = 24 * time.Hour
+	for options, want := range map[string]Job{
+		"--time=90":         {Time: 90 * time.Minute},
+		"--time 10:30":      {Time: 11 * time.Minute},
+		"-t 01:30:00":       {Time: 90 * time.Minute},
+		"-t2-12":            {Time: 2*day + 12*time.Hour},
+		"-t 0-00:05":        {Time: 5 * time.Minute},
+		"-t 1-01:01:01":     {Time: day + 62*time.Minute},
+		"-t 5 -t 0":         {},
+		"-t 5 -t UNLIMITED": {},
+
+		"--mem=4000":       {Memory: 4000 << 20},
+		"--mem=2gb":        {Memory: 2 << 30},
+		"--mem 1T":         {Memory: 1 << 40},
+		"--mem=1025K":      {Memory: 2 << 20},
+		"--mem-per-cpu=1G": {Memory: 1 << 30, PerCPU: true},
+
+		"-c4 # -c 8":                       {CPUs: 4},
+		"--cpus-per-task\t2#two":           {CPUs: 2},
+		`-J "my #1 job"`:                   {Name: "my #1 job"},
+		`--job=it\'s\ $USER`:               {Name: "it's $USER"},
+		"--array=[1-9:2]%4":                {Array: "1-9:2%4"},
+		"-D work -w host-a":                {Dir: "work", Node: "host-a"},
+		"-d afterok:20:21,afterok:5":       {AfterOK: []string{"20", "21", "5"}},
+		"--no-requeue":                     {NoRequeue: true},
+		"--no-requeue --requeue":           {},
+		"--out=%x.%j --err /dev/null":      {Output: "%x.%j", Error: Discard},
+		"--open-mode=append":               {Append: true},
+		"-N1 -n 1 --ntasks-per-node=1":     {},
+		"--nodes=1-4 --gres=gpu:0":         {},
+		"-Qp short -p long --nice -A proj": {Ignored: []string{"--quiet", "--partition", "--nice", "--account"}},
+	} {
+		got, err := readJob("#!/bin/bash\n#SBATCH " + options + "\n")
+
+		if err != nil || !reflect.DeepEqual(got, want) {
+			t.Errorf("%s: got %+v, %v; want %+v", options, got, err, want)
+		}
+	}
+}
+
+func TestRefusalNamesTheLine(t *testing.T) {
+	for line, want := range map[string]string{
+		"#SBATCH --gres=gpu:a100:2":         "no GPUs",
+		"#SBATCH -G 1":                      "no GPUs",
+		"#SBATCH --gpus-per-node=1":         "no GPUs",
+		"#SBATCH -N 2":                      "one node",
+		"#SBATCH --nodes=10":                "one node",
+		"#SBATCH --ntasks=4":                "one task",
+		"#SBATCH --ntasks-per-node=16":      "one task",
+		"#SBATCH hetjob":                    "one task",
+		"#SBATCH -w node[1-2]":              "one node",
+		"#SBATCH --begin=now+1hour":         "cannot obey",
+		"#SBATCH --cpus=2":                  "cannot obey",
+		"#SBATCH -H":                        "cannot obey",
+		"#SBATCH -d afterany:3":             "afterok",
+		"#SBATCH -d afterok:3?afterok:4":    "afterok",
+		"#SBATCH -d afterok:$JOB":           "afterok",
+		"#SBATCH --mem=1.5G":                "whole number",
+		"#SBATCH --mem=0":                   "all memory",
+		"#SBATCH --mem=999999999999T":       "so much",
+		"#SBATCH --mem=1G --mem-per-cpu=1G": "exclude",
+		"#SBATCH --time=1h":                 "MINUTES",
+		"#SBATCH --time=999999999-0":        "at most",
+		"#SBATCH -c 0":                      "number of CPUs",
+		"#SBATCH -o %j-%2t.out":             "not %2t",
+		"#SBATCH --output=":                 "missing",
+		"#SBATCH --time":                    "needs a value",
+		"#SBATCH -J my job":                 "no option",
+		"#SBATCH -J 'job":                   "quote",
+		"srun ./a.out":                      "no srun",
+		"srun -n 1 ./a.out":                 "no srun",
+	} {
+		_, err := readJob("#!/bin/bash\n#SBATCH -c 1\n" + line + "\ntrue\n")
+
+		refusal, ok := errors.AsType[*Error](err)
+		if !ok || refusal.Line != (Line{3, line}) || !strings.Contains(refusal.Reason, want) {
+			t.Errorf("%s: got %v, want line 3 and %q", line, err, want)
+		}
+	}
+}
+
+func TestOnlyLinesBeforeTheFirstCommandCount(t *testing.T) {
+	const text = "\ufeff#SBATCH -c 2\r\n\r\n  # a comment\r\n##SBATCH -c 3\r\n# SBATCH -c 4\r\n #SBATCH -c 5\r\n" +
+		"#SBATCH -J name\r\nsrun = 1\r\n#SBATCH -c 6\r\n"
+	script, err := Parse(text)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	job, err := script.Job()
+
+	if want := (Job{CPUs: 2, Name: "name"}); err != nil || !reflect.DeepEqual(job, want) {
+		t.Errorf("got %+v, %v; want %+v", job, err, want)
+	}
+	if want := []Line{{6, "#SBATCH -c 5"}, {9, "#SBATCH -c 6"}}; !reflect.DeepEqual(script.Misplaced, want) {
+		t.Errorf("misplaced: got %v, want %v", script.Misplaced, want)
+	}
+}
+
+func TestScriptThatWritesAJobScriptIsNone(t *testing.T) {
+	for _, text := range []string{
+		"cat >job <<END\n#SBATCH -N 2\nsrun a.out\nEND\n",
+		"text = \"\"\"\n#SBATCH -N 2\n\"\"\"\n",
+		"#SBATCHED\necho '#SBATCH -N 2'\n",
+	} {
+		if script, err := Parse(text); script != nil || err != nil {
+			t.Errorf("%q: got %+v, %v", text, script, err)
+		}
+	}
+}
+
+func TestDroppedOptionIsNotChecked(t *testing.T) {
+	script, err := Parse("#SBATCH --mem=0 -c 2\n")
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	script.Drop("mem")
+
+	if job, err := script.Job(); err != nil || !reflect.DeepEqual(job, Job{CPUs: 2}) {
+		t.Errorf("got %+v, %v", job, err)
+	}
+}
+
+func FuzzScriptGivesAJobOrNamesALine(f *testing.F) {
+	f.Add("#!/bin/sh\n#SBATCH -Qc4 --mem-per-cpu=2G -t 1-2:3 -o '%x %j' # text\nsrun a\n")
+	f.Add("#SBATCH --job=a\\ b -d afterok:1:2 -a [1-3]\r\nmodule load x\n#SBATCH -N2\n")
+	f.Fuzz(func(t *testing.T, text string) {
+		job, err := readJob(text)
+
+		if err == nil {
+			if job.Time < 0 || job.Memory < 0 || job.Memory*int64(job.CPUs) < 0 {
+				t.Errorf("a limit has overflowed: %+v", job)
+			}
+			return
+		}
+		refusal, ok := errors.AsType[*Error](err)
+		if !ok || !strings.Contains(strings.Split(text, "\n")[refusal.Line.Number-1], refusal.Line.Text) {
+			t.Errorf("%v names no line of the script", err)
+		}
+	})
+}
