@@ -35,8 +35,8 @@ func wantEachLineOnce(t *testing.T, file string, lines int, names ...string) {
 	}
 }
 
-// Jobs that only print outlive an outage in which their mount fails calls. One of them has a log in a new directory.
-// The other shares its log with a job that goes on meanwhile.
+// Jobs that only print outlive an outage in which their mount fails calls. One of them has a log in a new directory,
+// which is renamed before the outage. The other shares its log with a job that goes on meanwhile.
 func TestLogsOutliveACutLink(t *testing.T) {
 	harness.NeedNet(t)
 	if runtime.NumCPU() < 2 {
@@ -57,6 +57,7 @@ func TestLogsOutliveACutLink(t *testing.T) {
 	ids := []string{startJob("alone", host, "new/own.log"), startJob("cut", host, "shared.log")}
 	awaitLines(t, client.Path("shared.log"), 50) // by now a renewal has extended the attempts
 	ids = append(ids, startJob("other", client, "shared.log"))
+	must(t, os.Rename(client.Path("new"), client.Path("renamed")))
 
 	c.Isolate(3)
 	time.Sleep(30 * time.Second) // the outage
@@ -69,7 +70,7 @@ func TestLogsOutliveACutLink(t *testing.T) {
 			t.Errorf("%+v", info)
 		}
 	}
-	wantEachLineOnce(t, client.Path("new/own.log"), lines, "alone")
+	wantEachLineOnce(t, client.Path("renamed/own.log"), lines, "alone")
 	wantEachLineOnce(t, client.Path("shared.log"), lines, "cut", "other")
 	if host.CountInLog("after an outage") == 0 {
 		t.Error("the jobs had ended before the outage")

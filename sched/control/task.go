@@ -50,17 +50,22 @@ type TaskAsk struct {
 	Owner        string           `json:"owner,omitempty"`
 	Parent       uint64           `json:"parent,omitempty"` // the process that spawned it
 	Cached       *bool            `json:"cached,omitempty"` // reuse an earlier result; nil: only if verified
+
+	ErrorLog string  `json:"error_log,omitempty"` // like Log, for standard error, which then stays out of Log
+	LogMode  LogMode `json:"log_mode,omitzero"`
+	Slurm    bool    `json:"slurm,omitempty"` // it gets Slurm's variables for its ids, array, CPUs and name
 }
 
 // Unlimited is the value of TaskAsk.Timeout or TaskAsk.CPU that means no limit. The value 0 selects the default limit.
 const Unlimited = 100 * 365 * 24 * time.Hour
 
-// Array submits a task for each number from First to Last. A task finds its number in DFS_INDEX.
+// Array submits a task for each number from First to Last. A task finds its number in DFS_INDEX and
+// SLURM_ARRAY_TASK_ID.
 type Array struct {
 	First  uint64 `json:"first"`
 	Last   uint64 `json:"last"`
 	AtOnce uint64 `json:"at_once,omitempty"` // limit on the tasks that run at once; 0: none
-	Slurm  bool   `json:"slurm,omitempty"`   // the number is in SLURM_ARRAY_TASK_ID too
+	Slurm  bool   `json:"slurm,omitempty"`   // has no effect
 }
 
 // Submitted lists the tasks that were submitted.
@@ -120,6 +125,7 @@ type TaskInfo struct {
 	MemoryLimit int64  `json:"memory_limit_bytes,omitempty"` // likewise
 
 	Log         string `json:"log,omitempty"`          // file on the drive that has its output
+	ErrorLog    string `json:"error_log,omitempty"`    // likewise, if standard error has its own
 	Runtime     string `json:"runtime,omitempty"`      // one of plane.Runtimes
 	WhyStarlark string `json:"why_starlark,omitempty"` // if the submitter has not asked for Starlark
 
@@ -158,6 +164,7 @@ func firstTask(tasks []plane.Task) (t plane.Task) {
 // describeTask converts a stored task to its JSON form.
 func describeTask(t plane.Task) TaskInfo {
 	options, _ := t.RunOptions()
+	log, errorLog := t.LogFiles()
 	doc := TaskInfo{
 		ID:           taskID(t.ID),
 		Name:         t.Name,
@@ -180,7 +187,8 @@ func describeTask(t plane.Task) TaskInfo {
 		Reasons:      []string{},
 		Runtime:      t.PlainRuntime(),
 		WhyStarlark:  options.WhyStarlark,
-		Log:          t.Log,
+		Log:          log,
+		ErrorLog:     errorLog,
 		CPUs:         t.CPUs,
 		MemoryLimit:  t.Memory,
 		Label:        t.Label,

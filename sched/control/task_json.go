@@ -25,11 +25,13 @@ type taskRequestJSON struct {
 	Inputs  bytetext.BinarySafeStrings `json:"inputs,omitempty"`
 	Env     bytetext.BinarySafeStrings `json:"env,omitempty"`
 	Log     bytetext.Text              `json:"log,omitempty"`
+
+	ErrorLog bytetext.Text `json:"error_log,omitempty"`
 }
 
 func (a TaskAsk) toJSON() taskRequestJSON {
 	return taskRequestJSON{taskRequestFields(a), bytetext.Text(a.Name), a.Command, bytetext.Text(a.Dir),
-		bytetext.Text(a.Mount), bytetext.Text(a.Out), a.Inputs, a.Env, bytetext.Text(a.Log)}
+		bytetext.Text(a.Mount), bytetext.Text(a.Out), a.Inputs, a.Env, bytetext.Text(a.Log), bytetext.Text(a.ErrorLog)}
 }
 
 func (j taskRequestJSON) toRequest() TaskAsk {
@@ -39,6 +41,7 @@ func (j taskRequestJSON) toRequest() TaskAsk {
 	req.Mount = string(j.Mount)
 	req.Out = string(j.Out)
 	req.Log = string(j.Log)
+	req.ErrorLog = string(j.ErrorLog)
 	req.Command = j.Command
 	req.Inputs = j.Inputs
 	req.Env = j.Env

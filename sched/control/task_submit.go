@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -68,9 +67,6 @@ func (s *taskSubmitter) submitWith(ctx context.Context, req TaskAsk, languages *
 	return doc, err
 }
 
-// indexPlaceholder stands for the index in the log of an array.
-var indexPlaceholder = regexp.MustCompile(`\{#?\}`)
-
 // buildSubmitOp builds the Submit op for one task or for an array of tasks, and checks that the op is valid.
 func (s *taskSubmitter) buildSubmitOp(
 	ctx context.Context, req TaskAsk, languages *languageChooser,
@@ -106,12 +102,12 @@ func (s *taskSubmitter) buildSubmitOp(
 		for i := range req.Array.Last - req.Array.First + 1 {
 			spec.Index = req.Array.First + i
 			spec.Env = append(slices.Clip(sharedEnv), fmt.Sprintf("DFS_INDEX=%d", spec.Index))
-			if req.Array.Slurm {
-				spec.Env = append(spec.Env, fmt.Sprintf("SLURM_ARRAY_TASK_ID=%d", spec.Index))
-			}
-			spec.Log = indexPlaceholder.ReplaceAllString(req.Log, fmt.Sprint(spec.Index))
 			op.Tasks = append(op.Tasks, spec)
 		}
+	}
+	addSlurmVariables(op.Tasks, req)
+	for i := range op.Tasks {
+		setLogs(&op.Tasks[i], req)
 	}
 
 	if req.Confidential && member == "" {
@@ -146,7 +142,7 @@ func (s *taskSubmitter) buildSpec(ctx context.Context, req TaskAsk, languages *l
 		Dir:        req.Dir,
 		Mount:      req.Mount,
 		Out:        req.Out,
-		Log:        req.Log,
+		Slurm:      req.Slurm,
 		CPUs:       req.CPUs,
 		Env:        options.Variables(req.Env),
 		Priority:   req.Priority,

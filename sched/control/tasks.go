@@ -98,6 +98,8 @@ func (t *taskHandler) describe(task plane.Task) TaskInfo {
 			task.Runtime = secret.Spec.Runtime
 			task.Env = secret.Spec.Env
 			task.Log = secret.Spec.Log
+			task.ErrorLog = secret.Spec.ErrorLog
+			task.LogMode = secret.Spec.LogMode
 			// The secret has the ending of the last attempt that ended by itself.
 			if secret.Ending != nil && task.State.Ended() && task.Cause == plane.Exited {
 				task.Ending = *secret.Ending

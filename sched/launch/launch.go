@@ -20,6 +20,7 @@ import (
 	"dfs/sched/plane"
 	"dfs/sched/runner"
 	"dfs/sched/runner/script"
+	"dfs/sched/slurm"
 	"dfs/sched/worker"
 )
 
@@ -119,7 +120,7 @@ func (s *Launcher) Start(ctx context.Context, attempt worker.Job) (worker.Proces
 	job.Umask = options.Umask
 	job.CPUs = int(task.CPUs)
 	job.Notes = options.Notes
-	job.Log = logFile(attempt)
+	setLogs(&job, attempt)
 	job.Path = scriptPath(job.ProgramEnvironment, options.Script)
 	job.Reusable = len(task.Same) > 0
 	if job.Limits.CPU >= control.Unlimited {
@@ -180,6 +181,9 @@ func sandboxView(job worker.Job, env []string, options plane.RunOptions) runner.
 		env = slices.Concat([]string{fmt.Sprint("OMP_NUM_THREADS=", task.CPUs)}, env,
 			[]string{fmt.Sprint("DFS_CPUS=", task.CPUs)})
 	}
+	if task.Slurm {
+		env = slices.Concat(slurmVariables(&task, env), env)
+	}
 	view := runner.ProgramEnvironment{
 		Env:      append([]string{"DFS_PEER=" + task.Peer}, env...),
 		As:       (*runner.Identity)(options.As),
@@ -220,15 +224,44 @@ func sandboxView(job worker.Job, env []string, options plane.RunOptions) runner.
 	return view
 }
 
-// logFile returns the file of --log, under the path that the submitter knows, or nil.
-func logFile(job worker.Job) *runner.LogFile {
-	if job.Task.Log == "" {
+// slurmVariables returns the variables of a job script that are unknown at its submission, or that a retry may change.
+// env has its other variables.
+func slurmVariables(task *plane.Task, env []string) []string {
+	cpus := max(task.CPUs, 1)
+	variables := []string{
+		fmt.Sprint("SLURM_JOB_ID=", task.ID),
+		fmt.Sprint("SLURM_JOBID=", task.ID),
+		fmt.Sprint("SLURM_CPUS_PER_TASK=", cpus),
+		fmt.Sprint("SLURM_CPUS_ON_NODE=", cpus),
+		fmt.Sprint("SLURM_JOB_CPUS_PER_NODE=", cpus),
+	}
+	if slices.ContainsFunc(env, func(v string) bool { return strings.HasPrefix(v, slurm.IndexVariable+"=") }) {
+		variables = append(variables, fmt.Sprint("SLURM_ARRAY_JOB_ID=", task.Batch))
+	}
+	return variables
+}
+
+// setLogs tells job which files get its output.
+func setLogs(job *runner.Job, attempt worker.Job) {
+	mode := attempt.Task.LogMode
+	log, errorLog := attempt.Task.LogFiles()
+
+	job.Log = logFile(attempt, log, mode.EmptyLog)
+	job.ErrorLog = logFile(attempt, errorLog, mode.EmptyErrorLog)
+	job.DiscardOutput = mode.DiscardOutput
+	job.DiscardErrors = mode.DiscardErrors
+}
+
+// logFile returns a file of the drive under the path that the submitter knows, or nil if name is empty.
+func logFile(job worker.Job, name string, empty bool) *runner.LogFile {
+	if name == "" {
 		return nil
 	}
 	root := cmp.Or(job.Task.Mount, plane.SeenAs(job.Mount))
 	return &runner.LogFile{
 		Drive: runner.Bind{Host: job.Mount, Inside: root, Writable: true},
-		Path:  path.Join(root, job.Task.Log),
+		Path:  path.Join(root, name),
+		Empty: empty,
 	}
 }
 

@@ -19,6 +19,7 @@ const boolIsTrue = 1
 const (
 	wayBackFields addedFields = 2 << iota
 	trueResultsFields
+	safeDefaultsFields
 )
 
 // when returns a if the record has these fields, and else the empty set.
@@ -57,6 +58,16 @@ func extensibleBool(f *wire.FieldCodec, v *bool, extended bool) bool {
 
 // NeedsWayBack reports whether s uses a field of level.WayBack. Such a task cannot be submitted below that level.
 func (s *Spec) NeedsWayBack() bool { return s.CPUs > 0 || s.Log != "" || len(s.AfterBatches) > 0 }
+
+// needsSafeDefaults is like NeedsWayBack, for level.SafeDefaults.
+func (s *Spec) needsSafeDefaults() bool { return s.ErrorLog != "" || s.LogMode != LogMode{} || s.Slurm }
+
+// safeDefaultsFields lists the fields of level.SafeDefaults.
+func (s *Spec) safeDefaultsFields(f *wire.FieldCodec) {
+	wire.String(f, &s.ErrorLog, KeyMax)
+	s.LogMode.fields(f)
+	wire.Bools(f, &s.Slurm)
+}
 
 // extensionFields lists the fields of level.WayBack.
 func (s *Spec) extensionFields(f *wire.FieldCodec) {

@@ -30,6 +30,9 @@ func (o *Submit) fields(f *wire.FieldCodec) {
 }
 
 func (o *Submit) level() uint32 {
+	if slices.ContainsFunc(o.Tasks, func(s Spec) bool { return s.needsSafeDefaults() }) {
+		return level.SafeDefaults
+	}
 	if slices.ContainsFunc(o.Tasks, func(s Spec) bool { return s.Label != "" }) {
 		return level.TrueResults
 	}

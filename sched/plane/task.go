@@ -142,6 +142,12 @@ type Spec struct {
 	// The field below needs level.TrueResults.
 
 	Label string `json:",omitempty" level:"25"` // shown to users in place of Name; it has no other effect
+
+	// The fields below need level.SafeDefaults.
+
+	ErrorLog string  `json:",omitempty" level:"26"` // like Log, for standard error, which then stays out of Log
+	LogMode  LogMode `json:",omitzero" level:"26"`
+	Slurm    bool    `json:",omitempty" level:"26"` // the program gets Slurm's variables for its ids and CPUs
 }
 
 func (s *Spec) fields(f *wire.FieldCodec) {
@@ -175,8 +181,9 @@ func (s *Spec) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &s.Index)
 	wire.Uints(f, &s.Parent)
 	wire.CopiedBytes(f, &s.Same, cacheKeyMax)
-	added := wayBackFields.when(s.NeedsWayBack()) | trueResultsFields.when(s.Label != "")
-	added = boolWithAddedFields(f, &s.TrustCache, added, wayBackFields|trueResultsFields)
+	added := wayBackFields.when(s.NeedsWayBack()) | trueResultsFields.when(s.Label != "") |
+		safeDefaultsFields.when(s.needsSafeDefaults())
+	added = boolWithAddedFields(f, &s.TrustCache, added, wayBackFields|trueResultsFields|safeDefaultsFields)
 	wire.List(f, &s.Like, similarityHashesMax, func(v *uint64) { wire.Uints(f, v) })
 
 	wire.Uints(f, &s.Input)
@@ -186,6 +193,9 @@ func (s *Spec) fields(f *wire.FieldCodec) {
 	}
 	if added&trueResultsFields != 0 {
 		wire.String(f, &s.Label, NameMax+1)
+	}
+	if added&safeDefaultsFields != 0 {
+		s.safeDefaultsFields(f)
 	}
 }
 
@@ -208,7 +218,7 @@ func (s *Spec) check() error {
 	}
 
 	if s.Private != "" {
-		if s.Name+s.Label+s.Runtime+s.Function+s.Dir+s.Mount+s.Out+s.Log != "" ||
+		if s.Name+s.Label+s.Runtime+s.Function+s.Dir+s.Mount+s.Out+s.Log+s.ErrorLog != "" ||
 			len(s.Args)+len(s.Command)+len(s.Env)+len(s.Reads)+len(s.Near)+len(s.Same)+len(s.Like) > 0 {
 			return fault.New("task", fault.Invalid, "a confidential task has its details in the log")
 		}
@@ -242,12 +252,12 @@ func (s *Spec) check() error {
 	if !slices.Contains(Runtimes, s.PlainRuntime()) {
 		return fault.New("task", fault.Invalid, "the runtime must be one of %v", Runtimes)
 	}
-	for _, p := range append([]string{s.Dir, s.Mount, s.Out, s.Log}, s.Reads...) {
+	for _, p := range append([]string{s.Dir, s.Mount, s.Out, s.Log, s.ErrorLog}, s.Reads...) {
 		if p != "" && (!path.IsAbs(p) || path.Clean(p) != p) {
 			return fault.New("task", fault.Invalid, "%q is not an absolute path on the drive", p)
 		}
 	}
-	if s.Log == "/" || len(s.Log) > KeyMax {
+	if s.Log == "/" || s.ErrorLog == "/" || max(len(s.Log), len(s.ErrorLog)) > KeyMax {
 		return fault.New("task", fault.Invalid, "the log must be a file whose path has at most %d bytes", KeyMax)
 	}
 	if s.Out == "/" {
@@ -416,7 +426,7 @@ func (r *Ready) fields(f *wire.FieldCodec) {
 
 // OnDrive reports whether a task needs a peer that has mounted the drive. The Spec of a confidential task has no paths
 // in the log, so OnDrive returns false for that Spec.
-func (s *Spec) OnDrive() bool { return s.WorksOnDrive() || s.Log != "" }
+func (s *Spec) OnDrive() bool { return s.WorksOnDrive() || s.Log != "" || s.ErrorLog != "" }
 
 // WorksOnDrive is like OnDrive, for the program itself.
 func (s *Spec) WorksOnDrive() bool { return s.Dir+s.Out != "" || len(s.Reads) > 0 }

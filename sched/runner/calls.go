@@ -21,9 +21,9 @@ func (p *Process) serveCalls(conn *protocol.Conn) (protocol.DoneReport, error) {
 		case msg.Done != nil:
 			return *msg.Done, nil
 		case msg.Output != nil && msg.Output.Error:
-			p.writeOutput(p.job.Stderr, msg.Output.Bytes)
+			p.writeOutput(&p.stderr, msg.Output.Bytes)
 		case msg.Output != nil:
-			p.writeOutput(p.job.Stdout, msg.Output.Bytes)
+			p.writeOutput(&p.stdout, msg.Output.Bytes)
 		case msg.Call != nil:
 			answer := p.answerCall(msg.Call)
 			answer.ID = msg.Call.ID

@@ -54,6 +54,10 @@ type Job struct {
 	Stderr   io.Writer       // may be Stdout
 	Log      *LogFile        // with one, Limits.Output kills nothing, and Stderr must be safe for concurrent use
 	Host     HostCallHandler // for calls to the control plane; nil: every call fails
+
+	ErrorLog      *LogFile // like Log, for standard error, which then stays out of Log
+	DiscardOutput bool     // standard output reaches neither Stdout nor a log, and has no limit
+	DiscardErrors bool     // likewise
 }
 
 // Code is a program with its arguments.

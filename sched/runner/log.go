@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -27,6 +28,7 @@ const (
 type LogFile struct {
 	Drive Bind   // the file must lie in it
 	Path  string // below Drive.Inside
+	Empty bool   // the file loses its contents before the program starts
 }
 
 // attemptLog writes a LogFile. A worker opens and writes the file, confined to the drive and with the rights of the
@@ -34,6 +36,8 @@ type LogFile struct {
 type attemptLog struct {
 	*logBuffer
 	attempt *Process
+	file    *LogFile
+	writer  *Process // nil before startLogWriter
 
 	opened     chan struct{} // closed when the file is open
 	openedOnce sync.Once
@@ -41,68 +45,85 @@ type attemptLog struct {
 	limitNote  sync.Once
 }
 
-func newAttemptLog(p *Process) *attemptLog {
-	return &attemptLog{logBuffer: newLogBuffer(), attempt: p, opened: make(chan struct{})}
+// newAttemptLog returns nil if file is nil.
+func newAttemptLog(p *Process, file *LogFile) *attemptLog {
+	if file == nil {
+		return nil
+	}
+	return &attemptLog{logBuffer: newLogBuffer(), attempt: p, file: file, opened: make(chan struct{})}
 }
 
-// runWithLog is like p.run, but also writes the job's Log. The program does not start if the file cannot be opened. If
-// the log is incomplete, the program goes on, but the attempt does not succeed.
+// runWithLog is like p.run, but also writes the job's logs. The program does not start if a file cannot be opened. If
+// a log is incomplete, the program goes on, but the attempt does not succeed.
 func (r *Runner) runWithLog(p *Process, runProgram runFunc) Outcome {
-	log := p.log
-	if log == nil {
-		return p.run(runProgram)
+	logs := slices.Compact([]*attemptLog{p.stdout.log, p.stderr.log})
+	logs = slices.DeleteFunc(logs, func(log *attemptLog) bool { return log == nil })
+	for _, log := range logs {
+		r.startLogWriter(log)
 	}
 
-	writer := r.startLogWriter(p)
 	hasStarted := false
 	out := p.run(func(p *Process) Outcome {
-		select {
-		case <-log.opened:
-			hasStarted = true
-			return runProgram(p)
-		case <-writer.done:
-			return Outcome{Cause: Refused, ExitCode: 126, Err: fmt.Sprintf(
-				"cannot open the log %s: %s; --log needs a file on the drive that the task may write",
-				p.job.Log.Path, writer.Wait().Err)}
+		for _, log := range logs {
+			select {
+			case <-log.opened:
+			case <-log.writer.done:
+				return Outcome{Cause: Refused, ExitCode: 126, Err: fmt.Sprintf(
+					"cannot open the log %s: %s; --log needs a file on the drive that the task may write",
+					log.file.Path, log.writer.Wait().Err)}
+			}
 		}
+		hasStarted = true
+		return runProgram(p)
 	})
 
 	// People see these two as the end of the output. The error has the traceback of a script.
-	log.addLine(string(out.Result))
+	p.stdout.addLine(string(out.Result))
 	if out.Cause == Killed && out.Err == cancelledText { // also before a reload, after which the task goes on
-		log.addLine(notePrefix + "this attempt was stopped")
+		p.stderr.addLine(notePrefix + "this attempt was stopped")
 	} else {
-		log.addLine(out.Err)
+		p.stderr.addLine(out.Err)
 	}
 
-	log.close()
-	if end := writer.Wait(); hasStarted && end.Err != "" {
-		out.Err += fmt.Sprintf("\nthe log %s is incomplete: %s", p.job.Log.Path, end.Err)
-		out.Err = strings.TrimPrefix(out.Err, "\n")
-		if out.Cause == Exited && out.ExitCode == 0 {
-			out.ExitCode = 1
+	for _, log := range logs {
+		log.close()
+	}
+	for _, log := range logs {
+		if end := log.writer.Wait(); hasStarted && end.Err != "" {
+			out.Err += fmt.Sprintf("\nthe log %s is incomplete: %s", log.file.Path, end.Err)
+			out.Err = strings.TrimPrefix(out.Err, "\n")
+			if out.Cause == Exited && out.ExitCode == 0 {
+				out.ExitCode = 1
+			}
 		}
 	}
 	return out
 }
 
-// startLogWriter starts the worker that writes the log of p. It ends after its input, or soon after p is killed.
-func (r *Runner) startLogWriter(p *Process) *Process {
+// startLogWriter starts the worker that writes log. It ends after its input, or soon after the attempt is killed.
+func (r *Runner) startLogWriter(log *attemptLog) {
+	p := log.attempt
+	command := []string{log.file.Path}
+	if log.file.Empty {
+		command = append(command, protocol.EmptyLog)
+	}
+
 	writer := newProcess(context.WithoutCancel(p.ctx), Job{
 		User:               p.job.User,
-		Command:            []string{p.job.Log.Path},
-		Stdin:              p.log,
+		Command:            command,
+		Stdin:              log,
 		Limits:             Limits{Memory: logWriterMemory},
-		ProgramEnvironment: ProgramEnvironment{Binds: []Bind{p.job.Log.Drive}, As: p.job.As, Umask: p.job.Umask},
+		ProgramEnvironment: ProgramEnvironment{Binds: []Bind{log.file.Drive}, As: p.job.As, Umask: p.job.Umask},
 	})
-	writer.awaitRetry = p.log.awaitRetry
+	writer.awaitRetry = log.awaitRetry
+	log.writer = writer
 
 	go func() {
 		out := r.runInWorker(writer, protocol.LogWriter).Outcome
 		if out.Err != "" && writer.ctx.Err() != nil {
 			out.Err = "the drive did not answer in time"
 		}
-		p.log.close()
+		log.close()
 		writer.finish(out)
 	}()
 	go func() {
@@ -111,10 +132,9 @@ func (r *Runner) startLogWriter(p *Process) *Process {
 		case <-writer.done:
 		case <-time.After(logDrainTime):
 			writer.kill(Killed, "")
-			p.log.close()
+			log.close()
 		}
 	}()
-	return writer
 }
 
 // Read is the input of the writer, which asks for it when the file is open and has accepted all earlier bytes.
@@ -146,7 +166,7 @@ func (l *attemptLog) noteLimit(job *Job) {
 	l.limitNote.Do(func() {
 		if job.Stderr != nil {
 			fmt.Fprintf(job.Stderr, "\nnote: the output after %s is only in %s\n", formatSize(job.Limits.Output),
-				job.Log.Path)
+				l.file.Path)
 		}
 	})
 }

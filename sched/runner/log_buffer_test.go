@@ -70,7 +70,7 @@ func TestLogRetryTimeoutPausesWhileFrozen(t *testing.T) {
 		p := newProcess(t.Context(), Job{Log: &LogFile{}})
 		retryFor := func(d time.Duration) (err error) {
 			for deadline := time.Now().Add(d); err == nil && time.Now().Before(deadline); {
-				err = p.log.awaitRetry(t.Context())
+				err = p.stdout.log.awaitRetry(t.Context())
 			}
 			return err
 		}

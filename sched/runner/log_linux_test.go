@@ -51,6 +51,41 @@ func TestLogIsExemptFromOutputLimit(t *testing.T) {
 	}
 }
 
+func TestErrorLogIsSeparateAndLogIsEmptiedOnRequest(t *testing.T) {
+	log, readLog := newLogFile(t, "job.out")
+	errorLog, readErrorLog := newLogFile(t, "job.err")
+	log.Empty = true
+	var both syncBuffer
+	command := []string{"sh", "-c", "echo out; echo err >&2"}
+	r := startSandboxRunner(t)
+
+	for range 2 {
+		runJob(t, r, Job{Command: command, Log: log, ErrorLog: errorLog, Stdout: &both, Stderr: &both})
+	}
+
+	if readLog() != "out\n" || readErrorLog() != "err\nerr\n" {
+		t.Errorf("the log has %q, and the error log %q", readLog(), readErrorLog())
+	}
+}
+
+func TestLoggedOrDiscardedErrorsLeaveTheLimitToOutput(t *testing.T) {
+	errorLog, _ := newLogFile(t, "job.err")
+	r := startSandboxRunner(t)
+
+	for _, job := range []Job{{ErrorLog: errorLog}, {DiscardErrors: true}} {
+		var stdout syncBuffer
+		job.Command = []string{"sh", "-c", "head -c 1000000 /dev/zero >&2; echo out"}
+		job.Limits.Output = 1000
+		job.Stdout = &stdout
+
+		outcome := runJob(t, r, job)
+
+		if outcome.Cause != Exited || stdout.String() != "out\n" {
+			t.Errorf("%+v, with the output %q", outcome, stdout.String())
+		}
+	}
+}
+
 func TestLogKeepsOutputOfKilledProgram(t *testing.T) {
 	log, readLog := newLogFile(t, "job.log")
 	p := startJob(t, startSandboxRunner(t),

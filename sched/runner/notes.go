@@ -39,19 +39,14 @@ func (p *Process) AddNote(text string) {
 	}
 
 	p.notes = append(p.notes, text)
-	if p.log != nil {
-		p.log.addLine(notePrefix + text)
-	}
+	p.stderr.addLine(notePrefix + text)
 }
 
 // startNote matches the note that startOther and startCompiled print inside the sandbox, before the program starts.
 var startNote = regexp.MustCompile(`^note: (.* has changed since it was submitted, so its earlier .*?)\r?\n`)
 
-// keepStartNoteLocked adds that note to Outcome.Notes, if the attempt's output begins with it.
+// keepStartNoteLocked adds that note to Outcome.Notes, if the first output begins with it.
 func (p *Process) keepStartNoteLocked(output []byte) {
-	if p.outputBytes > 0 {
-		return
-	}
 	if match := startNote.FindSubmatch(output); match != nil {
 		p.notes = append(p.notes, oneLine(string(match[1])))
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"runtime"
 	"sync"
@@ -25,8 +24,9 @@ type Process struct {
 	callsCtx    context.Context // for calls to the Host; ends with ctx, or when the calling process dies
 	cancelCalls context.CancelFunc
 	done        chan struct{}
-	result      Outcome     // valid once done is closed
-	log         *attemptLog // nil without Job.Log
+	result      Outcome // valid once done is closed
+	stdout      outputStream
+	stderr      outputStream
 
 	awaitRetry func(context.Context) error // answers protocol.AwaitRetry; nil unless this is the writer of a log
 
@@ -41,7 +41,6 @@ type Process struct {
 	frozen       bool
 	wallTime     time.Duration // wall time that the attempt had run at runningSince
 	runningSince time.Time     // when the attempt started or was last thawed
-	outputBytes  int64         // bytes passed on
 	terminal     *os.File      // our end of its terminal, or nil
 
 	lingerEnd    time.Duration // wall time until which the group of an ended program may run; 0 before its end
@@ -76,9 +75,7 @@ func newProcess(ctx context.Context, job Job) *Process {
 	p := &Process{job: job, done: make(chan struct{}), frozenChanged: make(chan struct{}, 1), runningSince: time.Now()}
 	p.ctx, p.cancel = context.WithCancel(ctx)
 	p.callsCtx, p.cancelCalls = context.WithCancel(p.ctx)
-	if job.Log != nil {
-		p.log = newAttemptLog(p)
-	}
+	p.stdout, p.stderr = newOutputStreams(p)
 	return p
 }
 
@@ -356,33 +353,4 @@ func checkLimits(limits Limits, wallTime, cpu time.Duration, frozen bool) (time.
 
 	// The limit of CPU time cannot be reached sooner than with all CPUs busy.
 	return min(limits.Time-wallTime, max(cpuCheckMin, (limits.CPU-cpu)/time.Duration(runtime.NumCPU()))), Exited
-}
-
-// writeOutput passes output of the program on, up to the limit. A log gets all of it.
-func (p *Process) writeOutput(w io.Writer, b []byte) {
-	p.mu.Lock()
-	p.keepStartNoteLocked(b)
-	allowedBytes := p.job.Limits.Output - p.outputBytes
-	if int64(len(b)) < allowedBytes {
-		allowedBytes = int64(len(b))
-	}
-
-	p.outputBytes += allowedBytes
-	p.lastOutput = append(p.lastOutput, b[max(0, len(b)-lastOutputMax):]...)
-	p.lastOutput = p.lastOutput[max(0, len(p.lastOutput)-lastOutputMax):]
-	p.mu.Unlock()
-
-	if w != nil && allowedBytes > 0 {
-		w.Write(b[:allowedBytes]) // errors of a reader that has gone do not matter
-	}
-
-	overLimit := allowedBytes < int64(len(b))
-	if p.log != nil {
-		p.log.write(b)
-		if overLimit {
-			p.log.noteLimit(&p.job)
-		}
-	} else if overLimit {
-		p.kill(TooMuchOutput, "wrote more than "+formatSize(p.job.Limits.Output)+": --output allows more")
-	}
 }

@@ -55,14 +55,14 @@ func (s *sandboxStdio) open(usesProtocol bool) (jail.Pipes, *protocol.Conn, erro
 		return pipes, nil, err
 	}
 
-	pipes.Stdout, err = s.outputPipe(job.Stdout)
+	pipes.Stdout, err = s.outputPipe(&s.process.stdout)
 	if err != nil {
 		return pipes, nil, err
 	}
 
 	pipes.Stderr = pipes.Stdout
-	if !sameWriter(job.Stderr, job.Stdout) {
-		pipes.Stderr, err = s.outputPipe(job.Stderr)
+	if !s.process.stderr.equals(&s.process.stdout) {
+		pipes.Stderr, err = s.outputPipe(&s.process.stderr)
 	}
 	return pipes, conn, err
 }
@@ -80,15 +80,8 @@ func (s *sandboxStdio) openTerminal(size TerminalSize) (*os.File, error) {
 	if in := s.process.job.Stdin; in != nil {
 		go io.Copy(master, in) // a blocked read outlives the attempt
 	}
-	s.copyOutput(master, s.process.job.Stdout)
+	s.copyOutput(master, &s.process.stdout)
 	return childEnd, nil
-}
-
-// sameWriter reports whether two writers are equal. Equal ones share a pipe, so that their lines stay in order. Writers
-// that are not comparable count as different.
-func sameWriter(a, b io.Writer) bool {
-	defer func() { recover() }()
-	return a == b
 }
 
 // inputPipe copies r to the program until either ends. A blocked read outlives the attempt.
@@ -111,26 +104,26 @@ func (s *sandboxStdio) inputPipe(r io.Reader) (*os.File, error) {
 	return childRead, nil
 }
 
-// outputPipe copies the output of the program to w, up to the limit.
-func (s *sandboxStdio) outputPipe(w io.Writer) (*os.File, error) {
+// outputPipe copies the output of the program to a stream.
+func (s *sandboxStdio) outputPipe(to *outputStream) (*os.File, error) {
 	parentRead, childWrite, err := os.Pipe()
 	if err != nil {
 		return nil, err
 	}
 	s.childFiles = append(s.childFiles, childWrite)
 	s.parentFiles = append(s.parentFiles, parentRead)
-	s.copyOutput(parentRead, w)
+	s.copyOutput(parentRead, to)
 	return childWrite, nil
 }
 
 // copyOutput copies until the program's end of the given file is closed.
-func (s *sandboxStdio) copyOutput(from *os.File, w io.Writer) {
+func (s *sandboxStdio) copyOutput(from *os.File, to *outputStream) {
 	s.outputCopiers.Go(func() {
 		b := make([]byte, 32<<10)
 		for {
 			n, err := from.Read(b)
 			if n > 0 {
-				s.process.writeOutput(w, b[:n])
+				s.process.writeOutput(to, b[:n])
 			}
 			if err != nil {
 				return

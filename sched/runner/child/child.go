@@ -59,7 +59,7 @@ var wasmRunner wasm.ModuleRunner
 
 func run(req *protocol.RunRequest, tree *files.BindTree, host hostCallForwarder) protocol.DoneReport {
 	if req.Runtime == protocol.LogWriter {
-		return appendLog(req.Command[0], tree, &stdinReader{hostCallForwarder: host})
+		return appendLog(req.Command, tree, &stdinReader{hostCallForwarder: host})
 	}
 	if req.Runtime == "wasm" {
 		return wasmRunner.Run(req, tree, wasm.Stdio{

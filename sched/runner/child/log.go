@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path"
+	"slices"
 	"syscall"
 
 	"dfs/net/fault/oserr"
@@ -25,7 +26,7 @@ const oldHandleTries = 3
 
 var (
 	errNotRegular = errors.New("it is not a regular file")
-	errReplaced   = errors.New("it was replaced during an outage of the drive")
+	errReplaced   = errors.New("its name leads to another file")
 	errBytesLost  = errors.New("the drive has lost some of it, or has put it into a conflict copy")
 )
 
@@ -50,8 +51,14 @@ type logWriter struct {
 	file   fs.FileInfo
 }
 
-// appendLog appends the input to a file. It asks for input only when the file is open.
-func appendLog(name string, tree *files.BindTree, input logInput) protocol.DoneReport {
+// appendLog is the main function of a protocol.LogWriter. It asks for input only when the file is open.
+func appendLog(command []string, tree *files.BindTree, input logInput) protocol.DoneReport {
+	name := command[0]
+	flags := os.O_CREATE
+	if slices.Contains(command[1:], protocol.EmptyLog) {
+		flags |= os.O_TRUNC
+	}
+
 	w := logWriter{
 		open: func(flags int) (logHandle, fs.FileInfo, error) { return openLog(name, tree, flags) },
 		pause: func() error {
@@ -60,7 +67,7 @@ func appendLog(name string, tree *files.BindTree, input logInput) protocol.DoneR
 		},
 	}
 
-	err := w.appendAll(input)
+	err := w.appendAll(flags, input)
 	if err == nil {
 		return protocol.DoneReport{End: protocol.Exited}
 	}
@@ -70,9 +77,9 @@ func appendLog(name string, tree *files.BindTree, input logInput) protocol.DoneR
 	return protocol.DoneReport{End: protocol.Exited, ExitCode: 1, Err: err.Error()}
 }
 
-// appendAll returns nil when the file has all of the input.
-func (w *logWriter) appendAll(input io.Reader) (err error) {
-	w.handle, w.file, err = w.open(os.O_CREATE)
+// appendAll opens the file with flags, and returns nil when it has all of the input.
+func (w *logWriter) appendAll(flags int, input io.Reader) (err error) {
+	w.handle, w.file, err = w.open(flags)
 	if err != nil {
 		return err
 	}
@@ -109,16 +116,22 @@ func (w *logWriter) Write(b []byte) (written int, err error) {
 func isOutage(err error) bool { return oserr.Is(err, syscall.EIO, syscall.EROFS) }
 
 // reopen replaces the handle, which has failed with err. It returns nil when the file has all accepted bytes.
+//
+// If the name no longer leads to the file, as after a rotation, the handle stays. Then no second handle can tell lost
+// bytes from an outage that goes on, so only pause ends the wait.
 func (w *logWriter) reopen(err error) error {
 	oldFailures := 0
 	for isOutage(err) && w.pause() == nil {
 		var fresh logHandle
 		fresh, err = w.openAgain()
-		if err != nil {
+		if isOutage(err) {
 			continue
 		}
 
 		err = w.handle.Sync()
+		if fresh == nil {
+			continue
+		}
 		if err == nil {
 			w.handle.Close()
 			w.handle = fresh

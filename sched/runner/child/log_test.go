@@ -104,7 +104,7 @@ const logText = "one\ntwo\nthree\n"
 func writeLogText(t *testing.T, d *faultyDrive) (string, error) {
 	t.Helper()
 	w := logWriter{open: d.open, pause: d.pause}
-	err := w.appendAll(strings.NewReader(logText))
+	err := w.appendAll(os.O_CREATE, strings.NewReader(logText))
 
 	for i, h := range d.handles {
 		if h.closeCalls != 1 {
@@ -129,24 +129,51 @@ func TestLogHasEachByteOnceAfterAnOutage(t *testing.T) {
 	}
 }
 
+func TestLogWhoseNameIsGoneKeepsItsFile(t *testing.T) {
+	for name, tc := range map[string]struct{ from, to, successor, movedLog string }{
+		"renamed":        {from: "logs/job", to: "logs/job.1", movedLog: "logs/job.1"},
+		"rotated":        {from: "logs/job", to: "logs/job.1", successor: "logs/job", movedLog: "logs/job.1"},
+		"folder renamed": {from: "logs", to: "old", movedLog: "old/job"},
+		"folder is file": {from: "logs", to: "old", successor: "logs", movedLog: "old/job"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Chdir(t.TempDir())
+			if err := os.Mkdir("logs", 0o777); err != nil {
+				t.Fatal(err)
+			}
+			d := &faultyDrive{path: "logs/job", cutAfter: 5, errno: syscall.EIO, pausesLeft: 2}
+			d.duringOutage = func() {
+				os.Rename(tc.from, tc.to)
+				if tc.successor != "" {
+					os.WriteFile(tc.successor, nil, 0o666)
+				}
+			}
+
+			atOldName, err := writeLogText(t, d)
+
+			if moved, _ := os.ReadFile(tc.movedLog); string(moved) != logText || atOldName != "" || err != nil {
+				t.Errorf("the log has %q, and its old name %q: %v", moved, atOldName, err)
+			}
+		})
+	}
+}
+
 func TestIncompleteLogIsAnError(t *testing.T) {
 	dir := t.TempDir()
-	replaceFile := func() {
-		os.Rename(filepath.Join(dir, "replaced"), filepath.Join(dir, "aside"))
-		os.WriteFile(filepath.Join(dir, "replaced"), nil, 0o666)
-	}
-	removeFile := func() { os.Remove(filepath.Join(dir, "removed")) }
+	removeFile := func() { os.Remove(filepath.Join(dir, "lost, no name")) }
 
 	for name, tc := range map[string]struct {
 		drive faultyDrive
 		want  error
 	}{
 		"lost bytes":     {faultyDrive{errno: syscall.EIO, pausesLeft: 1, losesBytes: true}, errBytesLost},
-		"replaced":       {faultyDrive{errno: syscall.EIO, pausesLeft: 1, duringOutage: replaceFile}, errReplaced},
-		"removed":        {faultyDrive{errno: syscall.EIO, pausesLeft: 1, duringOutage: removeFile}, fs.ErrNotExist},
 		"endless outage": {faultyDrive{errno: syscall.EIO}, syscall.EIO},
 		"crashed daemon": {faultyDrive{errno: syscall.ECONNABORTED, pausesLeft: 1}, syscall.ECONNABORTED},
 		"full drive":     {faultyDrive{errno: syscall.ENOSPC, pausesLeft: 1}, syscall.ENOSPC},
+		"lost, no name": {
+			faultyDrive{errno: syscall.EIO, pausesLeft: 1, losesBytes: true, duringOutage: removeFile},
+			syscall.EIO,
+		},
 	} {
 		tc.drive.path = filepath.Join(dir, name)
 		tc.drive.cutAfter = 5

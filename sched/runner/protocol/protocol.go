@@ -134,6 +134,9 @@ const Input = "stdin"
 // LogWriter is the RunRequest.Runtime of a worker that appends its standard input to the file Command[0].
 const LogWriter = "log"
 
+// EmptyLog, as Command[1] of a LogWriter, makes it empty the file first.
+const EmptyLog = "empty"
+
 // AwaitRetry is the call by which a LogWriter pauses after a failure of the drive. An error tells it to give up.
 const AwaitRetry = "await-retry"
 

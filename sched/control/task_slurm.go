@@ -1,0 +1,123 @@
+package control
+
+import (
+	"cmp"
+	"fmt"
+	"path"
+	"regexp"
+	"slices"
+
+	"dfs/sched/plane"
+	"dfs/sched/slurm"
+)
+
+// LogMode says how a task treats TaskAsk.Log and TaskAsk.ErrorLog. With the zero value, it appends to them.
+type LogMode struct {
+	// Patterns gives both names the symbols of sbatch: %j, %A, %a, %x, %u and %N. A percent sign is written as %%.
+	Patterns bool `json:"patterns,omitempty"`
+
+	// Each attempt empties the file first, unless the tasks of an Array share it.
+	EmptyLog      bool `json:"empty_log,omitempty"`
+	EmptyErrorLog bool `json:"empty_error_log,omitempty"`
+
+	// The stream goes nowhere, and does not count against TaskAsk.Output.
+	DiscardOutput bool `json:"discard_output,omitempty"`
+	DiscardErrors bool `json:"discard_errors,omitempty"`
+}
+
+// jobName returns the name of a task in %x and SLURM_JOB_NAME: its label, or else the name of its program.
+func jobName(req TaskAsk) string {
+	name := req.Name
+	if name == "" && len(req.Command) > 0 {
+		name = req.Command[0]
+	}
+	return cmp.Or(req.Label, path.Base(cmp.Or(name, "program")))
+}
+
+// indexPlaceholder stands for the index in the log of an array.
+var indexPlaceholder = regexp.MustCompile(`\{#?\}`)
+
+// setLogs sets the logs of one task of req. spec has its Index. The symbols that remain are for plane.Task.LogFiles.
+func setLogs(spec *plane.Spec, req TaskAsk) {
+	log, isLogShared := logPattern(req, req.Log, spec.Index)
+	errorLog, isErrorLogShared := logPattern(req, req.ErrorLog, spec.Index)
+
+	spec.LogMode = plane.LogMode(req.LogMode)
+	spec.LogMode.EmptyLog = req.LogMode.EmptyLog && !isLogShared
+	spec.LogMode.EmptyErrorLog = req.LogMode.EmptyErrorLog && !isErrorLogShared
+
+	// Plain names need no new level.
+	spec.LogMode.Patterns = log.Has() || errorLog.Has()
+	if spec.LogMode.Patterns {
+		spec.Log = string(log)
+		spec.ErrorLog = string(errorLog)
+	} else {
+		spec.Log = log.Text()
+		spec.ErrorLog = errorLog.Text()
+	}
+}
+
+// logPattern fills in the symbols of a log's name that req determines. It also reports whether the tasks of an array
+// share the file. An array of one task does, because it may repeat a part of a larger one.
+func logPattern(req TaskAsk, name string, index uint64) (p slurm.Pattern, isShared bool) {
+	p = slurm.Pattern(name)
+	if !req.LogMode.Patterns {
+		p = slurm.Quote(name)
+	}
+	p = p.WithSymbol(slurm.StepID, slurm.JobID)
+
+	if req.Array == nil {
+		p = p.WithSymbol(slurm.ArrayID, slurm.JobID).WithNumber(slurm.Index, slurm.NoIndex)
+	} else {
+		p = slurm.Pattern(indexPlaceholder.ReplaceAllLiteralString(string(p), "%a"))
+		isShared = !p.Has(slurm.JobID, slurm.Index)
+		p = p.WithNumber(slurm.Index, index)
+	}
+	return p.WithText(slurm.JobName, jobName(req)).WithText(slurm.User, plane.OwnerName(req.Owner)), isShared
+}
+
+// addSlurmVariables gives the tasks of req those variables of Slurm that never change. The others are set for each
+// attempt, by package launch.
+func addSlurmVariables(tasks []plane.Spec, req TaskAsk) {
+	var shared []string
+	if req.Slurm {
+		shared = []string{"SLURM_JOB_NAME=" + jobName(req)}
+	}
+	if req.Slurm && req.Array != nil {
+		shared = append(shared, slurmArrayVariables(tasks)...)
+	}
+
+	for i := range tasks {
+		spec := &tasks[i]
+		spec.Env = slices.Concat(shared, spec.Env) // of two values of a variable, the later counts
+		if req.Array != nil {
+			spec.Env = append(spec.Env, fmt.Sprint(slurm.IndexVariable, "=", spec.Index))
+		}
+	}
+}
+
+// slurmArrayVariables returns the variables that tell a job script of its whole array.
+func slurmArrayVariables(tasks []plane.Spec) []string {
+	var sorted []uint64
+	for _, spec := range tasks {
+		sorted = append(sorted, spec.Index)
+	}
+	slices.Sort(sorted)
+
+	step := uint64(1)
+	if len(sorted) > 1 {
+		step = sorted[1] - sorted[0]
+	}
+	for i := 2; i < len(sorted); i++ {
+		if sorted[i]-sorted[i-1] != step {
+			step = 1
+		}
+	}
+
+	return []string{
+		fmt.Sprint("SLURM_ARRAY_TASK_COUNT=", len(sorted)),
+		fmt.Sprint("SLURM_ARRAY_TASK_MIN=", sorted[0]),
+		fmt.Sprint("SLURM_ARRAY_TASK_MAX=", sorted[len(sorted)-1]),
+		fmt.Sprint("SLURM_ARRAY_TASK_STEP=", step),
+	}
+}
