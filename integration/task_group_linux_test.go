@@ -112,7 +112,6 @@ func TestRunPrintsNotesOnlyForLikelyMistakes(t *testing.T) {
 	ann.run("VIRTUAL_ENV=/home/ann/v dfsctl run -- python3 -V", 0, "cannot see the venv")
 	ann.run("VIRTUAL_ENV=$0/ann/v dfsctl run -- env python3 -c 'import absent'", 1, "--env PATH")
 	ann.run("cd ann; echo pass > x.py; CONDA_PREFIX=/opt/c dfsctl run x.py", 0, "the conda environment /opt/c")
-	ann.run("cd ann; dfsctl run x.py --input f", 0, "dfsctl run x.py -- --input")
 	ann.run("cd ann; dfsctl run --cached -- cat f", 1, "only with --input")
 
 	if failureOut := ann.run(`cd ann; dfsctl run --input x.py --memory 1G x.py -- --input f

@@ -59,7 +59,7 @@ func TestTaskNotesAndLabelsAreReported(t *testing.T) {
 		out := submitter.mustCtl("run", "--array", "1-2", "--grace", "0", "--", "sh", "-c",
 			leaveProcessScript, "sh", "one")
 
-		if !regexp.MustCompile(`note: task \d+, task \d+: ` + leftProcessNote).MatchString(out) {
+		if !strings.Contains(out, "note: DFS_INDEX=1, DFS_INDEX=2: "+leftProcessNote) {
 			t.Error(out)
 		}
 	})

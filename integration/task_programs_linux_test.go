@@ -52,7 +52,6 @@ func TestRunAcceptsScriptsOfOtherBatchSystems(t *testing.T) {
 		dfsctl run job.sh ran`, 0, "bash ran")
 	ann.run(`cd ann; echo '{"file": "job.sh", "command": ["ran"]}' | dfsctl task batch --wait -`, 0, "bash ran")
 	ann.run("cd ann; dfsctl run -- bash job.sh", 0, "--memory for --mem, --timeout for -t")
-	ann.run("dfsctl run --memory 4000 -- true || :", 0, "only 4000 bytes")
 
 	ann.run(`cd ann; echo 'def main(x): return 6 // x' >f.py
 		for x in 1 2 0 3; do echo '{"file": "f.py", "function": "main", "args": ['$x']}'; done >batch
@@ -65,7 +64,7 @@ func TestBatchSummaryNamesRestartedInputs(t *testing.T) {
 	const failsOnce = ` -- sh -c 'test -e $0$DFS_INDEX || ! touch $0$DFS_INDEX' `
 	ann.run("cd ann; touch old; dfsctl run --retries 1 --each"+failsOnce+"::: old new", 0, "started again: new;")
 	ann.run("cd ann; dfsctl run --retries 1 --each --json"+failsOnce+"::: other", 0, `"restarted":true`)
-	ann.run("cd ann; dfsctl run --retries 1 --array 1-2"+failsOnce+"part", 0, "started again: task ")
+	ann.run("cd ann; dfsctl run --retries 1 --array 1-2"+failsOnce+"part", 0, "started again: DFS_INDEX=1, ")
 	ann.run("cd ann; dfsctl task wait $(dfsctl run --retries 1 --detach"+failsOnce+"alone)", 0, "started again: task ")
 	if out := ann.run("cd ann; dfsctl run --each"+failsOnce+"::: old", 0, "1 of 1"); strings.Contains(out, "again") {
 		t.Errorf("a first attempt is named: %s", out)

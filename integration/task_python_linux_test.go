@@ -119,10 +119,10 @@ func TestEverySubmissionChoosesSameScriptLanguage(t *testing.T) {
 
 	wantRun(t, p, "4\n", pythonFile)
 	wantRun(t, p, "4\n", "--confidential", pythonFile)
-	wantRun(t, p, "4\n4\n", "--array", "1-2", pythonFile)
+	wantRun(t, p, "4\n4\n2 of 2 done\n", "--array", "1-2", pythonFile)
 	wantRun(t, p, "5\n", "--runtime", "starlark", pythonFile)
 	wantRun(t, p, "5\n", writeScript(t, "plain.star", cafeScript))
-	wantRun(t, p, note+"5\n5\n", "--array", "1-2", starlarkFile)
+	wantRun(t, p, note+"5\n5\n2 of 2 done\n", "--array", "1-2", starlarkFile)
 
 	batch := writeScript(t, "batch", fmt.Sprintf(`{"file": %q} {"file": %q} {"file": %[1]q}`, starlarkFile, pythonFile))
 	for _, args := range [][]string{

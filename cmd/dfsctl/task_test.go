@@ -75,21 +75,14 @@ func TestRunExecutesScriptsAndRejectsBadFlags(t *testing.T) {
 	}
 }
 
-func TestRunExplainsArguments(t *testing.T) {
+func TestRunRefusesTooLongArgs(t *testing.T) {
 	s := newSidecar(t)
 	program := writeScript(t, "def main(x=1):\n    return x\n")
 	longArgs := `["` + strings.Repeat("x", 20_000) + `"]`
-	for want, args := range map[string][]string{
-		"warning: --args is ignored without --function": {"--args", "[5]", program},
-		"warning: --function is ignored":                {"--function", "main", writeScript(t, "#!/bin/sh\n")},
-		"have 20004 bytes, and may have at most 16384":  {"--function", "main", "--args", longArgs, program},
-	} {
-		if _, _, stderr := s.runCtl(append([]string{"run"}, args...)...); !strings.Contains(stderr, want) {
-			t.Errorf("want %q in: %s", want, stderr)
-		}
-	}
-	if _, _, stderr := s.runCtl("run", "--function", "main",
-		"--args", "[5]", program); strings.Contains(stderr, "warning") {
+
+	_, _, stderr := s.runCtl("run", "--function", "main", "--args", longArgs, program)
+
+	if !strings.Contains(stderr, "have 20004 bytes, and may have at most 16384") {
 		t.Error(stderr)
 	}
 }

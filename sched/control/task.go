@@ -66,6 +66,7 @@ type Array struct {
 	Last   uint64 `json:"last"`
 	AtOnce uint64 `json:"at_once,omitempty"` // limit on the tasks that run at once; 0: none
 	Slurm  bool   `json:"slurm,omitempty"`   // has no effect
+	List   string `json:"list,omitempty"`    // only these numbers, such as "2,5,10-20:2"
 }
 
 // Submitted lists the tasks that were submitted.

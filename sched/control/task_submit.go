@@ -93,14 +93,15 @@ func (s *taskSubmitter) buildSubmitOp(
 
 	op = &plane.Submit{Owner: req.Owner, Key: req.Key, Program: req.Program, Tasks: []plane.Spec{spec}}
 	if req.Array != nil {
-		if req.Array.Last < req.Array.First || req.Array.Last-req.Array.First >= plane.TasksAtOnce {
-			return nil, fault.New("task submit", fault.Invalid, "an array has 1 to %d tasks", plane.TasksAtOnce)
+		numbers, err := req.Array.Numbers()
+		if err != nil {
+			return nil, err
 		}
 		op.AtOnce = req.Array.AtOnce
 		op.Tasks = nil
 		sharedEnv := spec.Env
-		for i := range req.Array.Last - req.Array.First + 1 {
-			spec.Index = req.Array.First + i
+		for _, number := range numbers {
+			spec.Index = number
 			spec.Env = append(slices.Clip(sharedEnv), fmt.Sprintf("DFS_INDEX=%d", spec.Index))
 			op.Tasks = append(op.Tasks, spec)
 		}

@@ -2,14 +2,13 @@ package planecmd
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"os"
+	"path"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -19,7 +18,6 @@ import (
 	"dfs/cmd/internal/cli"
 	"dfs/net/fault"
 	"dfs/sched/control"
-	"dfs/sched/plane"
 )
 
 func (x *SubcommandFactory) taskBatchCmd() *cobra.Command {
@@ -34,8 +32,9 @@ input. The objects stand one after the other, usually one on a line, or in a JSO
   {"command": ["echo", "hello"], "timeout": "5s", "memory": "2G"}
 
 A file is read here; a program is its text, or base64. Other fields, such as "retries", "memory",
-"env" and "at-most-once", have the names and values of the flags of "dfsctl run". But an "out" or
-"log" that begins with / is a path on the drive, and the field for --name is "label".`,
+"env" and "at-most-once", have the names and values of the flags of "dfsctl run". The field for
+--name is "label". A path that lies in a mount means the same as in "dfsctl run". Any other "out" or
+"log" that begins with / starts at the root of the drive.`,
 		Args: cobra.ExactArgs(1),
 	}
 	wait := c.Flags().Bool("wait", false,
@@ -46,22 +45,17 @@ A file is read here; a program is its text, or base64. Other fields, such as "re
 			return err
 		}
 
-		batch, err := x.readBatch(c, text)
+		builder := x.newRequestBuilder(c, !*wait)
+		builder.batchFile = args[0]
+		drafts, err := builder.readBatch(text)
 		if err != nil {
 			return err
 		}
 
-		x.choosePeerByFile(c, args[0])
-		x.setBatchEnv(batch.Tasks)
-		x.setScripts(c, batch.Tasks)
-		if err := x.referToModules(c, batch); err != nil {
-			return err
-		}
-
 		if *wait {
-			return x.runBatch(c, batch)
+			return x.runBatch(c, drafts)
 		}
-		return submitBatch(c, batch, func(w io.Writer, d control.Submitted) {
+		return submitBatch(c, newBatch(drafts), func(w io.Writer, d control.Submitted) {
 			for _, id := range d.IDs {
 				fmt.Fprintln(w, id)
 			}
@@ -70,34 +64,16 @@ A file is read here; a program is its text, or base64. Other fields, such as "re
 	return c
 }
 
-// referToModules replaces the modules that are too large for the log by references.
-func (x *SubcommandFactory) referToModules(c *cobra.Command, batch control.Batch) (err error) {
-	for file, program := range batch.Programs {
-		batch.Programs[file], err = x.referToModule(c, file, program)
-		if err != nil {
-			return err
-		}
-	}
-	for i, t := range batch.Tasks {
-		showLargeProgram(&batch.Tasks[i].TaskAsk, modulePath(batch.Programs[t.File]))
-	}
-	return nil
-}
-
 // runBatch submits the tasks, and prints the output and the result of one after the other.
-func (x *SubcommandFactory) runBatch(c *cobra.Command, batch control.Batch) error {
-	for i := range batch.Tasks {
-		joinStreams(c, &batch.Tasks[i].TaskAsk)
-	}
-
-	doc, err := submitUninterrupted(c, "task/batch", batch)
+func (x *SubcommandFactory) runBatch(c *cobra.Command, drafts []*taskDraft) error {
+	doc, err := submitUninterrupted(c, "task/batch", newBatch(drafts))
 	if err != nil {
 		return runError(err)
 	}
 	printLanguageNotes(c, doc)
 
 	viewer := &outputViewer{explainAfter: explainWaitAfter}
-	return x.showTasks(c, doc.IDs, nil, viewer, viewer.stream)
+	return x.showTasks(c, doc.IDs, drafts, viewer, viewer.stream)
 }
 
 // submitBatch submits the tasks, and prints the answer.
@@ -109,36 +85,6 @@ func submitBatch(c *cobra.Command, b control.Batch, text func(io.Writer, control
 	printLanguageNotes(c, doc)
 	defer printNote(c, cli.PrintableText(doc.Unfit)) // the ids come first
 	return cli.PrintResult(c, doc, func(w io.Writer) { text(w, doc) })
-}
-
-// setBatchEnv lets the tasks inherit from the caller, and makes them one batch.
-func (x *SubcommandFactory) setBatchEnv(tasks []control.BatchTask) {
-	size := len(tasks)
-	for _, t := range tasks {
-		if t.Array != nil {
-			size += int(t.Array.Last - t.Array.First)
-		}
-	}
-	batch := append(newBatchEnv(size), x.homeEnv()...)
-	for i := range tasks {
-		tasks[i].Env = append(inheritEnv(tasks[i].Env), batch...)
-	}
-}
-
-// setScripts tells the tasks where their programs lie. It looks up each file once.
-func (x *SubcommandFactory) setScripts(c *cobra.Command, tasks []control.BatchTask) {
-	locations := map[[2]string]control.TaskAsk{}
-	for i, t := range tasks {
-		key := [2]string{t.File, t.Dir}
-		location, ok := locations[key]
-		if !ok && t.File != "" {
-			location.Dir = t.Dir
-			x.setScriptPath(c, &location, t.File)
-			locations[key] = location
-		}
-		tasks[i].Mount = cmp.Or(t.Mount, location.Mount)
-		tasks[i].Env = append(t.Env, location.Env...)
-	}
 }
 
 // readBatchFile returns the contents of a file, or standard input for "-".
@@ -155,80 +101,64 @@ func readBatchFile(c *cobra.Command, name string) (text []byte, err error) {
 	return text, fault.Wrap("task batch", err)
 }
 
-// readBatch reads all tasks. It reads each program file once.
-func (x *SubcommandFactory) readBatch(c *cobra.Command, text []byte) (batch control.Batch, err error) {
-	batch.Programs = map[string][]byte{}
-	var notes []string
-	err = forEachJSONObject(text, func(object json.RawMessage) error {
-		t, files, err := parseBatchTask(object)
+// readBatch builds the tasks of a batch file.
+func (b *requestBuilder) readBatch(text []byte) (drafts []*taskDraft, err error) {
+	err = forEachJSONObject(text, func(line int, object json.RawMessage) error {
+		d, err := parseBatchTask(object)
 		if err != nil {
 			return err
 		}
-
-		if t.File == "" && t.Program == nil && t.Dir == "" && len(t.Command) > 0 && x.namesModule(t.Command[0]) {
-			t.File, t.Command = t.Command[0], t.Command[1:]
-		}
-		if t.File != "" && batch.Programs[t.File] == nil {
-			batch.Programs[t.File], err = readProgram(c.Context(), t.File)
-			if err != nil {
-				return err
-			}
-		}
-		if t.File != "" {
-			t.Program = batch.Programs[t.File]
-			t.Name = t.File[strings.LastIndex(t.File, "/")+1:]
-		}
-
-		if t.Owner == "" {
-			t.Owner = currentUserName()
-		}
-		liftDefaultLimits(&t.TaskAsk)
-		if dir := t.Dir; dir == "" || len(files.inputs) > 0 || files.outDir != "" || files.logFile != "" {
-			if err := files.setPaths(x, c, &t.TaskAsk); err != nil {
-				return err
-			}
-			t.Dir = cmp.Or(dir, t.Dir)
-		}
-
-		if t.Log != "" { // see joinStreams
-			t.Env = append(t.Env, plane.RunOptions{OneStream: true}.Variables(nil)...)
-		}
-
-		req := &t.TaskAsk
-		taskNotes := append(requestWarnings(req, len(t.Args) > 0), adaptSlurmScript(req),
-			x.confidentialNote(t.File, req))
-		if note := addShebang(req); note != "" {
-			taskNotes = append(taskNotes, "note: "+note)
-		}
-		for _, note := range taskNotes {
-			if note != "" && !slices.Contains(notes, note) {
-				notes = append(notes, note)
-				fmt.Fprintln(c.ErrOrStderr(), note)
-			}
-		}
-
-		if t.File != "" {
-			batch.Programs[t.File] = t.Program
-			t.Program = nil // the program is sent once, in Programs
-		}
-		batch.Tasks = append(batch.Tasks, t)
+		d.line = line
+		b.findLocalPaths(d)
+		drafts = append(drafts, d)
 		return nil
 	})
-
-	for _, file := range slices.Sorted(maps.Keys(batch.Programs)) {
-		x.choosePeerByFile(c, file)
+	if err != nil {
+		return nil, err
 	}
-	return batch, err
+	return drafts, b.build(drafts...)
 }
 
-// forEachJSONObject calls fn for each JSON value in text, and for each element of an array. Errors in the JSON text
-// name the line.
-func forEachJSONObject(text []byte, fn func(json.RawMessage) error) error {
+// findLocalPaths moves the paths of this machine from the request of a batch's task to d.paths, where the flags of run
+// put them. A path that reaches a mount is always one of this machine. Otherwise a path that begins with / is one on
+// the drive, as is any other "dir" or "inputs".
+func (b *requestBuilder) findLocalPaths(d *taskDraft) {
+	req := &d.req
+	if !path.IsAbs(req.Out) || b.reachesDrive(req.Out) {
+		d.paths.outDir = req.Out
+		req.Out = ""
+	}
+	if !path.IsAbs(req.Log) || b.reachesDrive(req.Log) {
+		d.paths.logFile = req.Log
+		req.Log = ""
+	}
+	if b.reachesDrive(req.Dir) {
+		d.paths.workDir = req.Dir
+		req.Dir = ""
+	}
+
+	req.Inputs = slices.DeleteFunc(req.Inputs, func(name string) bool {
+		isLocal := b.reachesDrive(name)
+		if isLocal {
+			d.paths.inputs = append(d.paths.inputs, name)
+		}
+		return isLocal
+	})
+}
+
+// isFromBatchFile reports whether "task batch" has read the drafts.
+func isFromBatchFile(drafts []*taskDraft) bool { return len(drafts) != 1 || drafts[0].line > 0 }
+
+// forEachJSONObject calls fn for each JSON value in text, and for each element of an array. Errors name the line.
+func forEachJSONObject(text []byte, fn func(line int, object json.RawMessage) error) error {
 	decoder := json.NewDecoder(bytes.NewReader(text))
+	counted := 0 // bytes of text, whose line ends are in lineEnds
+	lineEnds := 0
 	line := func() int {
-		offset := int(decoder.InputOffset())
-		rest := text[offset:]
-		return 1 + bytes.Count(text[:len(text)-len(bytes.TrimLeft(rest, " \t\r\n,"))], []byte("\n"))
+		next := len(text) - len(bytes.TrimLeft(text[decoder.InputOffset():], " \t\r\n,"))
+		lineEnds += bytes.Count(text[counted:next], []byte("\n"))
+		counted = next
+		return 1 + lineEnds
 	}
 
 	inArray := false
@@ -257,24 +187,13 @@ func forEachJSONObject(text []byte, fn func(json.RawMessage) error) error {
 		case errors.Is(err, io.EOF) && !inArray:
 			return nil
 		case err == nil:
-			err = fn(object)
-		}
-
-		// Only mistakes in the JSON or in a task's description get the number of the line. Other errors keep their
-		// kind.
-		if specErr := taskSpecError(""); err != nil && (object == nil || errors.As(err, &specErr)) {
-			return fault.New("task batch", fault.Invalid, "line %d: %v", lineNumber, err)
+			err = fn(lineNumber, object)
 		}
 		if err != nil {
-			return err
+			return fault.New("task batch", fault.Invalid, "line %d: %v", lineNumber, err)
 		}
 	}
 }
-
-// taskSpecError is a mistake in the description of a task.
-type taskSpecError string
-
-func (e taskSpecError) Error() string { return string(e) }
 
 // decodeSource returns the program in a field, which is either base64 or the source text itself. A short word such as
 // "pass" is valid in both forms. It counts as base64 only if it decodes to valid UTF-8.

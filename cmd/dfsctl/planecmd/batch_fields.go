@@ -7,7 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"path"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -81,7 +81,7 @@ var batchFields = map[string]taskFieldParser{
 		expectedForm: `a text, such as "cpu=2"`,
 	},
 	"claims": {expectedForm: `an object, such as {"cpu": 2}`},
-	"array":  {parse: returningAny(parseArray), expectedForm: `a text, such as "1-100%4"`},
+	"array":  {parse: returningAny(parseArray), expectedForm: `up to 1000 numbers, as in "1-100%4" or "2,5,10-20:2"`},
 }
 
 func returningAny[T any](parse func(string) (T, error)) func(string) (any, error) {
@@ -111,12 +111,16 @@ func parseGraceTime(text string) (time.Duration, error) {
 	return d, err
 }
 
+// wholeFloat matches a whole number as pandas writes it in a column with gaps.
+var wholeFloat = regexp.MustCompile(`^(-?\d+)\.0+$`)
+
 var errNoUnit = errors.New("a time needs a unit")
 
 // requestValue returns the value for the request.
 func (f taskFieldParser) requestValue(v json.RawMessage) (json.RawMessage, error) {
 	var text bytetext.Text
 	var texts []string
+	v = wholeFloat.ReplaceAll(v, []byte("$1"))
 	switch {
 	case f.parse == nil || bytes.Equal(v, []byte("null")):
 		return v, nil
@@ -139,36 +143,39 @@ func (f taskFieldParser) requestValue(v json.RawMessage) (json.RawMessage, error
 	return json.Marshal(parsed)
 }
 
-// parseBatchTask reads the description of a task. The flags name its files on this machine.
-func parseBatchTask(object json.RawMessage) (t control.BatchTask, files *taskFlags, err error) {
+// parseBatchTask reads the description of a task.
+func parseBatchTask(object json.RawMessage) (d *taskDraft, err error) {
 	var fields map[string]json.RawMessage
 	if err := json.Unmarshal(object, &fields); err != nil || fields == nil {
-		return t, nil, taskSpecError("a task is a JSON object")
+		return nil, errors.New("a task is a JSON object")
 	}
 
+	d = &taskDraft{}
 	request := map[string]json.RawMessage{}
 	for _, name := range slices.Sorted(maps.Keys(fields)) {
 		lower := strings.ToLower(name)
 		f, known := batchFields[lower]
 		if !known {
-			return t, nil, taskSpecError(fmt.Sprintf("there is no field %q: dfsctl task batch --help", name))
+			return nil, fmt.Errorf("there is no field %q: dfsctl task batch --help", name)
 		}
 
 		f.requestField = cmp.Or(f.requestField, lower)
 		if request[f.requestField] != nil {
-			return t, nil, taskSpecError(fmt.Sprintf("the field %s is there twice", name))
+			return nil, fmt.Errorf("the field %s is there twice", name)
 		}
 
 		request[f.requestField], err = f.requestValue(fields[name])
 		if err != nil || !acceptsField(f.requestField, request[f.requestField]) {
-			return t, nil,
-				taskSpecError(fmt.Sprintf("the field %s is %s: write %s", name, excerpt(fields[name]), f.expectedForm))
+			return nil, fmt.Errorf("the field %s is %s: write %s", name, excerpt(fields[name]), f.expectedForm)
+		}
+		if lower == "memory" {
+			d.isMemoryBare = lacksUnit(strings.Trim(string(fields[name]), `"`))
 		}
 	}
 
-	files = &taskFlags{}
+	var t control.BatchTask
 	if v := request["input"]; v != nil {
-		err = json.Unmarshal(v, (*bytetext.BinarySafeStrings)(&files.inputs))
+		err = json.Unmarshal(v, (*bytetext.BinarySafeStrings)(&d.paths.inputs))
 		delete(request, "input")
 	}
 	if err == nil {
@@ -178,15 +185,9 @@ func parseBatchTask(object json.RawMessage) (t control.BatchTask, files *taskFla
 		err = json.Unmarshal(object, &t)
 	}
 
-	if t.Out != "" && !path.IsAbs(t.Out) { // a path on the drive is absolute
-		files.outDir = t.Out
-		t.Out = ""
-	}
-	if !path.IsAbs(t.Log) {
-		files.logFile = t.Log
-		t.Log = ""
-	}
-	return t, files, err
+	d.req = t.TaskAsk
+	d.file = t.File
+	return d, err
 }
 
 // acceptsField reports whether a field of the request can have a value.

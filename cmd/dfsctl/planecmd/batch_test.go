@@ -20,8 +20,13 @@ import (
 func readBatch(t *testing.T, text string) ([]control.BatchTask, error) {
 	t.Helper()
 	factory := &SubcommandFactory{Mounts: func() ([]mounttab.Mount, error) { return nil, nil }}
-	batch, err := factory.readBatch(&cobra.Command{}, []byte(text))
+	batch, err := buildBatch(factory, &cobra.Command{}, []byte(text))
 	return batch.Tasks, err
+}
+
+func buildBatch(factory *SubcommandFactory, cmd *cobra.Command, text []byte) (control.Batch, error) {
+	drafts, err := factory.newRequestBuilder(cmd, true).readBatch(text)
+	return newBatch(drafts), err
 }
 
 func TestBatchInputIsParsedOrRefusedByLine(t *testing.T) {
@@ -86,13 +91,15 @@ func TestBatchFieldsMatchRunFlags(t *testing.T) {
 		}
 	}
 
-	tasks, err := readBatch(t, `{"command": ["a"], "memory": "2G", "output": "1K", "timeout": "5s", "cpu": "1m",
+	tasks, err := readBatch(t, `{"program": "x", "function": "f", "memory": "2G", "output": "1K",
+		"timeout": "5s", "cpu": "1m",
 		"estimate": "2s", "grace": "0s", "retries": "3", "at-most-once": true, "env": "A=1,2", "after": "7,8",
 		"claim": ["cpu=2", "gpu=1"], "array": "1-9%3", "args": "[5]", "cached": false, "priority": -1}
-		{"command": ["a"], "Memory": 2147483648, "output": 1024, "timeout_ns": 5000000000, "cpu_ns": 60000000000,
+		{"program": "x", "function": "f", "Memory": 2147483648.0, "output": 1024,
+		"timeout_ns": 5000000000, "cpu_ns": 60000000000,
 		"estimate_ns": 2000000000, "grace_ns": -1, "retries": 3, "at_most_once": true, "env": ["A=1,2"],
 		"after": ["7", "8"], "claims": {"cpu": 2, "gpu": 1}, "array": {"first": 1, "last": 9, "at_once": 3},
-		"args": [5], "cached": false, "priority": -1}`)
+		"args": [5], "cached": false, "priority": -1.0}`)
 	if err != nil || len(tasks) != 2 || !reflect.DeepEqual(tasks[0], tasks[1]) || tasks[0].Memory != 2<<30 ||
 		!tasks[0].Once {
 		t.Errorf("%+v, %v", tasks, err)
@@ -116,7 +123,7 @@ func TestBatchAcceptsLocalAndDrivePaths(t *testing.T) {
 	cmd.SetContext(t.Context())
 	cmd.Flags().String("data", "", "")
 
-	batch, err := factory.readBatch(cmd, []byte(`{"command": ["a"], "input": "in", "out": "made"}
+	batch, err := buildBatch(factory, cmd, []byte(`{"command": ["a"], "input": "in", "out": "made"}
 		{"command": ["a"], "inputs": ["/in"], "out": "/made"}`))
 	if err != nil || len(batch.Tasks) != 2 || !reflect.DeepEqual(batch.Tasks[0], batch.Tasks[1]) ||
 		batch.Tasks[0].Out != "/made" {
@@ -139,11 +146,16 @@ func TestTasksHaveNoTimeLimitByDefault(t *testing.T) {
 		cmd := &cobra.Command{}
 		flags.register(cmd)
 		cmd.Flags().String("data", "", "")
-		if err := cmd.ParseFlags(c.args); err != nil {
+		if err := cmd.ParseFlags(append(c.args, "--", "true")); err != nil {
 			t.Fatal(err)
 		}
 
-		req, err := flags.buildRequest(factory, cmd, []string{"true"}, true)
+		draft, err := flags.draft(cmd, cmd.Flags().Args())
+		if err != nil {
+			t.Fatal(err)
+		}
+		err = factory.newRequestBuilder(cmd, false).build(draft)
+		req := draft.request()
 		if err != nil || req.Timeout != c.want || req.CPU != control.Unlimited {
 			t.Errorf("%v: %v, %v of CPU time, %v", c.args, req.Timeout, req.CPU, err)
 		}

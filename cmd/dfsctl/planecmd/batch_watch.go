@@ -13,72 +13,32 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cmd/internal/cli"
-	"dfs/net/bytetext"
 	"dfs/net/clock"
 	"dfs/sched/control"
-)
-
-// States of a batchTaskOutcome besides those of ended tasks.
-const (
-	stateNotSubmitted = "not submitted"
-	stateUnknown      = "unknown" // its end was not seen
 )
 
 // pausePerOpenTask paces the questions for ended tasks. Each question makes the peer read all open tasks of the batch,
 // so a question after every end would cost as much as the tasks themselves.
 const pausePerOpenTask = time.Millisecond
 
-// batchTaskOutcome is the fate of one task.
-type batchTaskOutcome struct {
-	Input    bytetext.Text `json:"input"`
-	ID       string        `json:"id,omitempty"`
-	State    string        `json:"state"`
-	ExitCode *int          `json:"exit_code"` // as that of "dfsctl run"; null unless the task has ended
-
-	Restarted bool `json:"restarted,omitempty"` // it has had more than one attempt
-
-	Notes []string `json:"notes,omitempty"` // as in control.TaskInfo
-
-	Group bytetext.BinarySafeStrings `json:"inputs,omitempty"` // with --max-args: all inputs; Input is the first
-}
-
-// formatInputs names the inputs of the task for people.
-func (o *batchTaskOutcome) formatInputs() string {
-	text := cli.Printable(string(o.Input))
-	if len(o.Group) > 1 {
-		text += fmt.Sprintf(" and %d more", len(o.Group)-1)
-	}
-	return text
-}
-
 // batchWatcher collects the results of a batch as its tasks end, and shows the progress.
 type batchWatcher struct {
+	*batchSummary
 	cmd           *cobra.Command
 	client        *control.Client
 	output        *outputViewer // nil: the output of the tasks is not shown
 	showProgress  func(string)
 	clearProgress func()
 
-	results       []batchTaskOutcome
-	counts        map[string]int    // of results, by state
-	firstFailure  *control.TaskInfo // the first failed task
-	waitExplained bool              // it has said why nothing runs
-	nextQuestion  time.Time         // see pausePerOpenTask
+	waitExplained bool      // it has said why nothing runs
+	nextQuestion  time.Time // see pausePerOpenTask
 
 	mu               sync.Mutex
 	pendingIndexByID map[string]int // places in results, by the ids of the tasks that have not ended
 }
 
 func (x *SubcommandFactory) newBatchWatcher(c *cobra.Command, inputs []string) (b *batchWatcher, err error) {
-	b = &batchWatcher{
-		cmd:              c,
-		results:          make([]batchTaskOutcome, len(inputs)),
-		pendingIndexByID: map[string]int{},
-		counts:           map[string]int{stateNotSubmitted: len(inputs)},
-	}
-	for i, input := range inputs {
-		b.results[i] = batchTaskOutcome{Input: bytetext.Text(input), State: stateNotSubmitted}
-	}
+	b = &batchWatcher{batchSummary: newBatchSummary(inputs), cmd: c, pendingIndexByID: map[string]int{}}
 	b.showProgress, b.clearProgress = x.Progress(c.ErrOrStderr())
 	b.client, err = newPlaneClient(c)
 	return b, err
@@ -96,12 +56,6 @@ func (b *batchWatcher) add(submit func() (ids []string, err error)) error {
 		b.setState(&b.results[next], stateUnknown)
 	}
 	return err
-}
-
-func (b *batchWatcher) setState(r *batchTaskOutcome, state string) {
-	b.counts[r.State]--
-	b.counts[state]++
-	r.State = state
 }
 
 // pendingIDs may be called by any goroutine.
@@ -162,54 +116,22 @@ func (b *batchWatcher) reportEnded(t control.TaskInfo) (err error) {
 		}
 	}
 
-	r := b.markEnded(t.ID)
-	r.ExitCode = new(exitCode(t))
-	r.Restarted = hasRestarted(t)
-	r.Notes = t.Notes
-	b.setState(r, t.State)
 	if t.Error != "" && t.State != "cancelled" {
 		fmt.Fprintln(b.cmd.ErrOrStderr(), cli.PrintableText(strings.TrimSuffix(t.Error, "\n")))
 	}
-	if t.State == "failed" {
-		fmt.Fprintf(b.cmd.ErrOrStderr(), "failed: %s (task %s, exit code %d)\n", r.formatInputs(), t.ID, *r.ExitCode)
-		if b.firstFailure == nil {
-			b.firstFailure = &t
-		}
-	}
+	b.record(b.cmd, b.markEnded(t.ID), t)
 	return nil
-}
-
-func (b *batchWatcher) formatCounts(states ...string) string {
-	text := fmt.Sprintf("%d of %d done", b.counts["done"], len(b.results))
-	for _, state := range states {
-		if n := b.counts[state]; n > 0 {
-			text += fmt.Sprintf(", %d %s", n, state)
-		}
-	}
-	return text
 }
 
 // summarize prints the counts to w, or all results with --json. missing is the number of further tasks in the batch, of
 // which nothing is known.
 func (b *batchWatcher) summarize(w io.Writer, missing int) error {
 	b.clearProgress()
-	defer printNotesOfBatch(b.cmd, b.results)
 	if cli.WantsJSON(b.cmd) {
-		return cli.PrintResult(b.cmd, map[string]any{"schema": control.Schema, "tasks": b.results, "missing": missing},
-			nil)
-	}
-	_, err := fmt.Fprintln(w, b.formatCounts("failed", "cancelled", stateUnknown, stateNotSubmitted))
-	return err
-}
-
-// exitCode returns the exit code of the first unsuccessful task.
-func (b *batchWatcher) exitCode() int {
-	for _, r := range b.results {
-		if r.ExitCode == nil {
-			return exitRunFailed
-		} else if *r.ExitCode != 0 {
-			return *r.ExitCode
+		doc := map[string]any{"schema": control.Schema, "tasks": b.results, "missing": missing}
+		if err := cli.PrintResult(b.cmd, doc, nil); err != nil {
+			return err
 		}
 	}
-	return 0
+	return b.print(b.cmd, w)
 }

@@ -39,16 +39,13 @@ type taskPerInputFlags struct {
 
 // taskPerInputRunner is one "dfsctl run --each".
 type taskPerInputRunner struct {
-	*SubcommandFactory
-	cmd           *cobra.Command
-	commandArgs   []string        // the program or command, as it was typed
-	req           control.TaskAsk // with placeholders
-	pathTemplates []string        // taskFlags.pathList, if it has placeholders
-	largeProgram  string          // as in taskFlags
-	inputs        []string        // the first input of each task
-	groups        [][]string      // with --max-args: all inputs of each task
-	inputNumbers  []int           // of the inputs
-	usesNumber    bool            // {#} is used
+	*requestBuilder
+	commandArgs  []string   // the program or command, as it was typed
+	*taskDraft              // with placeholders
+	inputs       []string   // the first input of each task
+	groups       [][]string // with --max-args: all inputs of each task
+	inputNumbers []int      // of the inputs
+	usesNumber   bool       // {#} is used
 
 	signalCtx     context.Context
 	waitedSeconds map[string]int // seconds spent on missing output, by peer
@@ -60,7 +57,11 @@ type taskPerInputRunner struct {
 func (x *SubcommandFactory) runEach(
 	c *cobra.Command, flags *taskFlags, args []string, each taskPerInputFlags, detach bool,
 ) error {
-	e := &taskPerInputRunner{SubcommandFactory: x, cmd: c, signalCtx: c.Context(), waitedSeconds: map[string]int{}}
+	e := &taskPerInputRunner{
+		requestBuilder: x.newRequestBuilder(c, detach),
+		signalCtx:      c.Context(),
+		waitedSeconds:  map[string]int{},
+	}
 	if err := e.prepare(flags, args, each); err != nil {
 		return runError(err)
 	}
@@ -130,37 +131,33 @@ func (runner *taskPerInputRunner) prepare(flags *taskFlags, args []string, each 
 		return err
 	}
 
-	if err := runner.checkLogName(flags.logFile); err != nil {
-		return err
-	}
-
-	paths := flags.pathList()
-	if input, number := hasPlaceholders(paths...); input || number {
-		runner.pathTemplates = paths
-		defer flags.setPathList(paths)
-		flags.setPathList(new(taskFlags).pathList())
-	}
-
-	runner.req, err = flags.buildRequest(runner.SubcommandFactory, runner.cmd, runner.commandArgs,
-		runner.cmd.ArgsLenAtDash() == 0)
+	runner.taskDraft, err = flags.draft(runner.cmd, runner.commandArgs)
 	if err != nil {
 		return err
 	}
-	runner.largeProgram = flags.largeProgram
-	if text := runner.confidentialNote(runner.commandArgs[0], &runner.req); text != "" {
-		fmt.Fprintln(runner.cmd.ErrOrStderr(), text)
+	runner.isTemplate = true
+	if err := runner.build(runner.taskDraft); err != nil {
+		return err
 	}
 
-	// The first input stands for all, because each look at a path may ask the drive.
-	printNote(runner.cmd, runner.unreachableArgumentNote(runner.inputs[:min(1, len(runner.inputs))]))
+	if err := runner.checkLogName(runner.paths.logFile); err != nil {
+		return err
+	}
 
-	words := slices.Concat(runner.req.Command, paths)
+	words := slices.Concat(runner.req.Command, runner.paths.list())
 	_, runner.usesNumber = hasPlaceholders(words...)
 	for _, text := range unsupportedFormWarnings(words) {
 		fmt.Fprintln(runner.cmd.ErrOrStderr(), "warning:", text)
 	}
 	if input, number := hasPlaceholders(runner.req.Command...); !input && !number {
 		runner.req.Command = append(slices.Clip(runner.req.Command), "{}")
+	}
+
+	for i, input := range runner.inputs {
+		command := expandPlaceholders(runner.req.Command, input, runner.inputNumbers[i])
+		if err := runner.checkReachable(runner.taskDraft, command); err != nil {
+			return err
+		}
 	}
 
 	if runner.cmd.Flags().Changed("max-args") {
@@ -190,29 +187,27 @@ func (runner *taskPerInputRunner) checkLogName(template string) error {
 
 // buildBatch returns the tasks for a range of the inputs.
 func (runner *taskPerInputRunner) buildBatch(from, to int) (control.Batch, error) {
-	b := control.Batch{Programs: map[string][]byte{"program": runner.req.Program}}
+	var drafts []*taskDraft
 	for i := from; i < to; i++ {
 		input := runner.inputs[i]
 		number := runner.inputNumbers[i]
-		t := control.BatchTask{TaskAsk: runner.req, File: "program"}
-		t.Program = nil
-		t.Command = expandPlaceholders(t.Command, input, number)
+		d := *runner.taskDraft
+		d.isTemplate = false
+		d.req.Command = expandPlaceholders(d.req.Command, input, number)
 		if runner.groups == nil {
-			t.Env = append(slices.Clip(t.Env), control.InputVariable+input)
+			d.req.Env = append(slices.Clip(d.req.Env), control.InputVariable+input)
 		} else {
-			t.Command = appendInputs(t.Command, runner.groups[i][1:])
+			d.req.Command = appendInputs(d.req.Command, runner.groups[i][1:])
 		}
-		if runner.pathTemplates != nil {
-			var paths taskFlags
-			paths.setPathList(expandPlaceholders(runner.pathTemplates, input, number))
-			if err := paths.setPaths(runner.SubcommandFactory, runner.cmd, &t.TaskAsk); err != nil {
-				return b, err
+		if paths := d.paths.list(); hasAnyPlaceholder(paths...) {
+			d.paths = localPathsOf(expandPlaceholders(paths, input, number))
+			if err := runner.setPaths(&d); err != nil {
+				return control.Batch{}, err
 			}
 		}
-		showLargeProgram(&t.TaskAsk, runner.largeProgram)
-		b.Tasks = append(b.Tasks, t)
+		drafts = append(drafts, &d)
 	}
-	return b, nil
+	return newBatch(drafts), nil
 }
 
 func (runner *taskPerInputRunner) detach() error {
@@ -320,11 +315,7 @@ func (runner *taskPerInputRunner) dryRun() error {
 
 	return cli.PrintResult(runner.cmd, map[string]any{"schema": control.Schema, "tasks": previews}, func(w io.Writer) {
 		for _, t := range previews {
-			var line []string
-			for _, word := range t.Command {
-				line = append(line, cli.ShellQuote(word))
-			}
-			fmt.Fprintln(w, strings.Join(line, " "))
+			fmt.Fprintln(w, shellLine(t.Command))
 		}
 	})
 }

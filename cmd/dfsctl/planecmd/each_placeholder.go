@@ -47,6 +47,11 @@ func hasPlaceholders(words ...string) (input, number bool) {
 	return input, number
 }
 
+func hasAnyPlaceholder(words ...string) bool {
+	input, number := hasPlaceholders(words...)
+	return input || number
+}
+
 // unsupportedFormWarnings returns a warning for each form in words that stays text, although it works in GNU parallel.
 func unsupportedFormWarnings(words []string) (warnings []string) {
 	const supportedForms = "{} is the input and {#} its number, and --dry-run shows the commands"

@@ -49,12 +49,11 @@ func (runner *taskPerInputRunner) printRepeatCommand(results []batchTaskOutcome)
 	}
 
 	dashIndex := 1
-	if runner.req.Program == nil {
+	if runner.cmd.ArgsLenAtDash() == 0 {
 		dashIndex = 0
 	}
 	args := slices.Concat(runner.commandArgs[:dashIndex], []string{"--"}, runner.commandArgs[dashIndex:], tail)
-	fmt.Fprintln(runner.cmd.ErrOrStderr(), "to repeat only the rest:",
-		cli.CorrectedCommand(runner.cmd, runner.cmd.CommandPath(), args...))
+	printRepeat(runner.cmd, retypedCommand(runner.cmd, args...))
 }
 
 func writeTempFile(prefix, text string) (string, error) {
@@ -103,16 +102,16 @@ func parseNumbers(ctx context.Context, text string, count int) (numbers []int, e
 }
 
 // formatNumbers is the inverse of parseNumbers.
-func formatNumbers(numbers []int) string {
+func formatNumbers[N int | uint64](numbers []N) string {
 	var spans []string
 	for len(numbers) > 0 {
 		n := 1
-		for n < len(numbers) && numbers[n] == numbers[0]+n {
+		for n < len(numbers) && numbers[n] == numbers[0]+N(n) {
 			n++
 		}
-		span := strconv.Itoa(numbers[0])
+		span := fmt.Sprint(numbers[0])
 		if n > 1 {
-			span += "-" + strconv.Itoa(numbers[n-1])
+			span += "-" + fmt.Sprint(numbers[n-1])
 		}
 		spans = append(spans, span)
 		numbers = numbers[n:]

@@ -28,12 +28,4 @@ func TestNumbersAcceptThousandsSeparators(t *testing.T) {
 	if claims, err := parseClaims("seats=2,000,3d=1"); err != nil || claims["seats"] != 2000 || claims["3d"] != 1 {
 		t.Error(claims, err)
 	}
-	for _, list := range []string{"1-5,100", "1,100-2000"} {
-		if array, err := parseArray(list); err == nil {
-			t.Errorf("the list %s is read as %+v", list, array)
-		}
-	}
-	if array, err := parseArray("1-10,000%4"); err != nil || array.Last != 10000 {
-		t.Error(array, err)
-	}
 }

@@ -26,7 +26,7 @@ const (
 )
 
 // runCmd returns the command "dfsctl run". The command works in three steps. First it builds a request from the flags
-// (taskFlags.buildRequest). Then it sends the request to the sidecar (submitUninterrupted). Last it prints the task's
+// (requestBuilder.build). Then it sends the request to the sidecar (submitUninterrupted). Last it prints the task's
 // output until the task has ended, and exits with the task's exit code (showTasks). With --array, one request creates
 // several tasks.
 func (x *SubcommandFactory) runCmd() *cobra.Command {
@@ -152,27 +152,26 @@ an entry has the fields input, number, command, out and log.`,
 			return runError(fault.New("run", fault.Invalid, "--jobs, --max-args, --numbers and --dry-run need --each"))
 		}
 
-		req, err := flags.buildRequest(x, c, args, c.ArgsLenAtDash() == 0)
+		draft, err := flags.draft(c, args)
+		if err == nil {
+			err = x.newRequestBuilder(c, *detach).build(draft)
+		}
 		if err != nil && c.Context().Err() != nil {
 			return cli.WithExitCode(err, exitCancelled)
 		} else if err != nil {
 			return runError(err)
 		}
-		showLargeProgram(&req, flags.largeProgram)
-		if note := x.confidentialNote(args[0], &req); note != "" {
-			fmt.Fprintln(c.ErrOrStderr(), note)
-		}
 
 		termFD := -1
 		if *stdin || *terminal {
-			if termFD, err = connectInput(c, &req, *terminal); err != nil {
+			if termFD, err = connectInput(c, &draft.req, *terminal); err != nil {
 				return runError(err)
 			}
 		} else {
 			printNote(c, unreadInputNote(c.InOrStdin()))
 		}
 
-		doc, err := submitUninterrupted(c, "task/submit", req)
+		doc, err := submitUninterrupted(c, "task/submit", draft.request())
 		if err != nil {
 			return runError(err)
 		}
@@ -182,11 +181,11 @@ an entry has the fields input, number, command, out and log.`,
 			return cli.PrintResult(c, doc, func(w io.Writer) { fmt.Fprintln(w, strings.Join(doc.IDs, "\n")) })
 		}
 
-		if req.Fed {
-			return x.showWithInput(c, doc.IDs, &req, termFD)
+		if draft.req.Fed {
+			return x.showWithInput(c, doc.IDs, draft, termFD)
 		}
 		viewer := &outputViewer{explainAfter: explainWaitAfter}
-		return x.showTasks(c, doc.IDs, &req, viewer, viewer.stream)
+		return x.showTasks(c, doc.IDs, []*taskDraft{draft}, viewer, viewer.stream)
 	}
 	return c
 }
@@ -213,12 +212,13 @@ const submitGrace = 3 * time.Second
 
 // showWithInput is like showTasks, but also sends the standard input of dfsctl to the running task. termFD is the file
 // descriptor of the user's terminal, or -1 if the task has no terminal.
-func (x *SubcommandFactory) showWithInput(c *cobra.Command, ids []string, req *control.TaskAsk, termFD int) error {
+func (x *SubcommandFactory) showWithInput(c *cobra.Command, ids []string, draft *taskDraft, termFD int) error {
 	ctx, interrupt := context.WithCancelCause(c.Context())
 	defer interrupt(nil)
 	c.SetContext(ctx)
 	viewer := &outputViewer{explainAfter: explainWaitAfter}
-	err := x.showTasks(c, ids, req, viewer, func(c *cobra.Command, id string) (control.TaskInfo, error) {
+	drafts := []*taskDraft{draft}
+	err := x.showTasks(c, ids, drafts, viewer, func(c *cobra.Command, id string) (control.TaskInfo, error) {
 		sender, err := sendInput(ctx, interrupt, c, id, termFD)
 		if err != nil {
 			return control.TaskInfo{}, err

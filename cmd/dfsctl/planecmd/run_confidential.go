@@ -14,7 +14,7 @@ func (x *SubcommandFactory) confidentialNote(program string, req *control.TaskAs
 	}
 
 	var parts []string
-	if len(req.Program) > 0 && x.isOnDrive(program) {
+	if len(req.Program) > 0 && program != "" && x.isOnDrive(program) {
 		parts = append(parts, "its program")
 	}
 	if len(req.Inputs) > 0 {

@@ -12,8 +12,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/host/mounttab"
-	"dfs/cmd/internal/host/peerconf"
 	"dfs/sched/control"
 )
 
@@ -44,7 +42,6 @@ var (
 	notFoundMessage = regexp.MustCompile(
 		`(?i)no such file|not found|(cannot|can't) (open|find)|does not exist|that tasks can see`)
 	absolutePath   = regexp.MustCompile(`(?:^|\s)(/[^\s:,'"]+)`)
-	embeddedPath   = regexp.MustCompile(`[\s=<>'"](/[^\s;|&'"]+)`) // as in sh -c 'rm /a', or --to=/a
 	missingProgram = regexp.MustCompile(`(\S+): (?:command )?not found|there is no program (\S+)|env: ‘(.+)’`)
 	missingModule  = regexp.MustCompile(`No module named '(\w+)'`)
 	systemPath     = regexp.MustCompile(`^/(usr|s?bin|lib\w*|proc|dev)(/|$)`)
@@ -92,7 +89,7 @@ func (x *SubcommandFactory) hiddenFileNote(req *control.TaskAsk, peer, messages 
 		case onDrive && trustsCache(req) && len(req.Inputs) == 0:
 			return notePrefix + ", because --cached shows the drive only with --input"
 		case onDrive:
-			if note := otherNameNote(mounts, name); note != "" && note != x.unreachableArgumentNote(req.Command) {
+			if note := x.otherNameNote(name); note != "" {
 				return note
 			}
 		case len(mounts) == 0 && (!filepath.IsAbs(name) || strings.HasPrefix(file, "/tmp/")):
@@ -109,52 +106,6 @@ func (x *SubcommandFactory) hiddenFileNote(req *control.TaskAsk, peer, messages 
 		}
 	}
 	return ""
-}
-
-// unreachableArgumentNote returns the first otherNameNote of a task's arguments. It comes before the start, because
-// a command such as rm -rf misses its files without failing. A word without a slash may be no path at all.
-func (x *SubcommandFactory) unreachableArgumentNote(args []string) string {
-	mounts, _ := x.Mounts() // after an error, nothing is on the drive
-	for _, word := range args {
-		if !strings.Contains(word, "/") {
-			continue
-		}
-
-		names := []string{word}
-		for _, m := range embeddedPath.FindAllStringSubmatch(word, -1) {
-			names = append(names, m[1])
-		}
-		for _, name := range names {
-			if note := otherNameNote(mounts, name); note != "" {
-				return note
-			}
-		}
-	}
-	return ""
-}
-
-// otherNameNote returns a note if name leads into the drive from a directory or link that a task does not have.
-func otherNameNote(mounts []mounttab.Mount, name string) string {
-	abs, err := physicalAbs(name)
-	if err != nil {
-		return ""
-	}
-
-	start := abs
-	if !filepath.IsAbs(name) {
-		start, _ = physicalAbs(".") // it has just worked
-	}
-	_, _, startsOnDrive := mounttab.Containing(mounts, start)
-	if _, reachesDrive := mounttab.FirstOnPath(mounts, abs); startsOnDrive || !reachesDrive {
-		return ""
-	}
-
-	target, err := filepath.EvalSymlinks(abs)
-	if err != nil { // the task may be meant to create it
-		target = peerconf.ResolveParent(abs)
-	}
-	return "the task cannot see " + cli.ShellQuote(name) + ", because that path begins outside the drive; write " +
-		cli.ShellQuote(target)
 }
 
 func refusedSocketNote(req *control.TaskAsk, messages string) string {

@@ -1,14 +1,10 @@
 package planecmd
 
 import (
-	"cmp"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"os"
-	"os/user"
 	"path/filepath"
-	"regexp"
 	"strconv"
 	"strings"
 
@@ -18,21 +14,13 @@ import (
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/cli/human"
 	"dfs/net/fault"
-	"dfs/sched/control"
 	"dfs/sched/plane"
 )
 
-// taskFlags holds the flags that describe a task. Most flags set a field of req directly. The paths of --out, --log
-// and --input are first stored as typed; setPaths later translates them into paths on the drive.
+// taskFlags holds the flags that describe a task. Most flags set a field of the draft directly.
 type taskFlags struct {
-	req     control.TaskAsk
+	taskDraft
 	parsers []func() error // parsers of the flags that were added as text
-	cached  bool
-	outDir  string
-	logFile string
-	inputs  []string
-
-	largeProgram string // set by buildRequest, for showLargeProgram
 }
 
 func (f *taskFlags) register(c *cobra.Command) {
@@ -73,7 +61,11 @@ func (f *taskFlags) register(c *cobra.Command) {
 	f.addTextFlag(flags, "cpus", "", "CPUs it takes on one machine; sets DFS_CPUS and OMP_NUM_THREADS (default: 1)",
 		parseInto(&req.CPUs, parseCPUs))
 	f.addTextFlag(flags, "memory", "", "memory it may use and reserves, such as 2G (default: 512M, not reserved)",
-		parseInto(&req.Memory, human.ParseSize))
+		func(text string) (err error) {
+			f.isMemoryBare = lacksUnit(text)
+			req.Memory, err = human.ParseSize(text)
+			return err
+		})
 	f.addTextFlag(flags, "output", "", "bytes it may write to its output (default: 64M)",
 		parseInto(&req.Output, human.ParseSize))
 
@@ -89,11 +81,11 @@ func (f *taskFlags) register(c *cobra.Command) {
 	flags.BoolVar(&req.Confidential, "confidential", false,
 		"run it on this peer, and show no other peer its program and arguments")
 	f.addDependencyFlags(flags)
-	flags.StringVar(&f.logFile, "log", "",
+	flags.StringVar(&f.paths.logFile, "log", "",
 		"file on the drive to which each attempt appends its output, without a limit; with --array, {} is the number")
-	flags.StringVar(&f.outDir, "out", "",
+	flags.StringVar(&f.paths.outDir, "out", "",
 		"directory on the drive for the files that the task wrote into $DFS_OUT, copied when it has succeeded")
-	flags.StringArrayVar(&f.inputs, "input", nil,
+	flags.StringArrayVar(&f.paths.inputs, "input", nil,
 		"file or directory on the drive that it reads; peers that have its blocks are preferred")
 
 	claims := flags.StringSlice("claim", nil, "NAME=NUMBER of the bank's resources, held while it runs")
@@ -105,11 +97,18 @@ func (f *taskFlags) register(c *cobra.Command) {
 	})
 
 	f.addTextFlag(flags, "array", "",
-		"FIRST-LAST or FIRST-LAST%N: submit a task for each number, with the number in DFS_INDEX; "+
-			"run at most N at once", parseInto(&req.Array, parseArray))
-	flags.BoolVar(&f.cached, "cached", false,
+		"numbers such as 1-100, 2,5,7 or 10-20:2: submit a task for each, with the number in DFS_INDEX; "+
+			"1-100%4 runs at most 4 at once", parseInto(&req.Array, parseArray))
+	cached := flags.Bool("cached", false,
 		"accept an earlier result of the same program, arguments and inputs; "+
 			"=false: never (default: only if it is certain to be the same)")
+	f.parsers = append(f.parsers, func() error {
+		if flags.Changed("cached") {
+			req.Cached = cached
+		}
+		return nil
+	})
+
 	flags.StringVar(&req.Key, "key", "", "submit nothing if a task was submitted under this key before")
 	flags.StringArrayVar(&req.Env, "env", nil, "NAME=VALUE for its environment; NAME alone passes your value")
 }
@@ -145,7 +144,7 @@ func splitTaskIDs(flag string, lists []string) (ids []string, err error) {
 }
 
 // addTextFlag adds a flag whose value must be parsed, such as a duration. If cobra parsed the value, a bad value would
-// give exit code 2, which the task's program may use too. So cobra stores only the string. buildRequest later calls
+// give exit code 2, which the task's program may use too. So cobra stores only the string. draft later calls
 // set to parse it, and a bad value gives exitRunFailed.
 func (f *taskFlags) addTextFlag(s *pflag.FlagSet, name, defaultValue, usage string, set func(text string) error) {
 	text := s.String(name, defaultValue, usage)
@@ -165,69 +164,27 @@ func parseInto[T any](to *T, parse func(string) (T, error)) func(string) error {
 	}
 }
 
-// buildRequest builds the request that submits the task. If isCommand is true, args is a command line. Otherwise
-// args[0] is a program file, followed by its arguments.
-func (f *taskFlags) buildRequest(x *SubcommandFactory, c *cobra.Command, args []string,
-	isCommand bool) (req control.TaskAsk, err error) {
-	file := args[0]
-	// With --cached, a command would get the result of the program's earlier version.
-	isLargeBinary := !isCommand && !f.cached && x.namesLargeBinary(file)
-	isCommand = isLargeBinary || (isCommand && !x.namesModule(file))
-	if !isCommand {
-		f.req.Program, err = readProgram(c.Context(), file)
-		if err != nil {
-			return f.req, hintAsCommand(c, err, args)
-		}
-		f.req.Name = filepath.Base(file)
-		args = args[1:]
-	}
-
+// draft returns the task that the flags and args describe. After "--", args is a command line. Otherwise args[0] is a
+// program file, followed by its arguments.
+func (f *taskFlags) draft(c *cobra.Command, args []string) (*taskDraft, error) {
 	for _, parse := range f.parsers {
 		if err := parse(); err != nil {
-			return f.req, err
+			return nil, err
 		}
 	}
 
-	req = f.req
-	printNote(c, unsetVariableNote(req.Env))
-	printNote(c, addShebang(&req))
-	req.Command = args
-	printWarning(c, adaptSlurmScript(&req))
-	printWarning(c, logNameWarning(f.logFile, req.Array != nil))
-	for _, text := range requestWarnings(&req, c.Flags().Changed("args")) {
-		fmt.Fprintln(c.ErrOrStderr(), text)
+	d := f.taskDraft
+	d.req.Command = args
+	if c.ArgsLenAtDash() == 0 {
+		return &d, nil
 	}
 
-	req.Owner = currentUserName()
-	req.Env = append(inheritEnv(req.Env), x.homeEnv()...)
-	if req.Array != nil {
-		req.Env = append(req.Env, newBatchEnv(int(req.Array.Last-req.Array.First)+1)...)
+	if args[0] == "" {
+		return nil, fault.New("run", fault.NotExist, "the name of the program is empty")
 	}
-	liftDefaultLimits(&req)
-	if c.Flags().Changed("cached") {
-		req.Cached = &f.cached
-	}
-	joinStreams(c, &req)
-
-	err = f.setPaths(x, c, &req)
-	x.choosePeerByFile(c, file)
-	if err == nil {
-		req.Program, err = x.referToModule(c, file, req.Program)
-		f.largeProgram = modulePath(req.Program)
-	}
-	if err == nil && isLargeBinary {
-		f.largeProgram, err = x.locateBinary(c, &req)
-		printNote(c, takenFlagNote(c, os.Args[1:], file, &req))
-	}
-	if !isCommand {
-		x.setScriptPath(c, &req, file)
-		printNote(c, takenFlagNote(c, os.Args[1:], file, &req))
-	}
-	printNote(c, x.unreachableArgumentNote(req.Command))
-	if startsPython(&req) {
-		printNote(c, x.unusedVenvNote(&req))
-	}
-	return req, err
+	d.file = args[0]
+	d.req.Command = args[1:]
+	return &d, nil
 }
 
 // hintAsCommand advises to run args as a command line, if args[0] is no file and begins with a bare name: the user may
@@ -260,59 +217,6 @@ func hintAsCommand(c *cobra.Command, err error, args []string) error {
 	return cli.Hint(err, "%s", cli.CorrectedCommand(c, c.CommandPath(), append([]string{"--"}, args...)...))
 }
 
-// liftDefaultLimits makes wall time and CPU time unlimited, unless the user has set a limit. Without this, the task
-// would get the runner's default limits, such as one minute of wall time.
-func liftDefaultLimits(req *control.TaskAsk) {
-	req.Timeout = cmp.Or(req.Timeout, control.Unlimited)
-	req.CPU = cmp.Or(req.CPU, control.Unlimited)
-}
-
-// pathList returns the values of --out, --log and --input.
-func (f *taskFlags) pathList() []string { return append([]string{f.outDir, f.logFile}, f.inputs...) }
-
-// setPathList is the inverse of pathList.
-func (f *taskFlags) setPathList(paths []string) {
-	f.outDir = paths[0]
-	f.logFile = paths[1]
-	f.inputs = paths[2:]
-}
-
-// setPaths sets the task's working directory, inputs, log and output directory.
-func (f *taskFlags) setPaths(x *SubcommandFactory, c *cobra.Command, req *control.TaskAsk) error {
-	if err := x.setWorkDir(c, req); err != nil {
-		return err
-	}
-
-	for _, name := range f.inputs {
-		file, err := filepath.EvalSymlinks(name)
-		if err != nil {
-			return fault.New("run", fault.NotExist, "input %s", name)
-		}
-		if file, err = x.pathOnDrive(c, req, file); err != nil {
-			return err
-		}
-		req.Inputs = append(req.Inputs, file)
-	}
-
-	if err := x.setLog(c, req, f.logFile); err != nil {
-		return err
-	}
-
-	if f.outDir == "" {
-		return nil
-	}
-	out, err := x.pathOnDrive(c, req, f.outDir)
-	req.Out = out
-	return err
-}
-
-func currentUserName() string {
-	if u, err := user.Current(); err == nil {
-		return u.Username
-	}
-	return strconv.Itoa(os.Getuid())
-}
-
 // parseCPUs reads the flag --cpus.
 func parseCPUs(text string) (uint64, error) {
 	n, err := strconv.ParseUint(human.StripSeparators(strings.TrimSpace(text)), 10, 64)
@@ -321,25 +225,4 @@ func parseCPUs(text string) (uint64, error) {
 			plane.CPUsMax)
 	}
 	return n, nil
-}
-
-// indexList matches a comma that may begin another index, as in Slurm's "1-5,100". That of "1-10,000" cannot.
-var indexList = regexp.MustCompile(`,[1-9]`)
-
-// parseArray reads FIRST-LAST%N.
-func parseArray(text string) (*control.Array, error) {
-	span, atOnce, hasLimit := strings.Cut(text, "%")
-	first, last, ok := strings.Cut(span, "-")
-	a := &control.Array{}
-	var errs [3]error
-	a.First, errs[0] = strconv.ParseUint(human.StripSeparators(first), 10, 32)
-	a.Last, errs[1] = strconv.ParseUint(human.StripSeparators(last), 10, 32)
-	if hasLimit {
-		a.AtOnce, errs[2] = strconv.ParseUint(human.StripSeparators(atOnce), 10, 32)
-	}
-
-	if !ok || indexList.MatchString(span) || errors.Join(errs[:]...) != nil || (hasLimit && a.AtOnce == 0) {
-		return nil, fault.New("array", fault.Invalid, "%q: write 1-100, or 1-100%%4 for 4 at once", text)
-	}
-	return a, nil
 }

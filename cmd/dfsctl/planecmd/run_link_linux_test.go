@@ -2,6 +2,7 @@ package planecmd
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -9,7 +10,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/host/mounttab"
+	"dfs/net/fault"
 	"dfs/sched/control"
 	"dfs/sched/plane"
 )
@@ -33,8 +36,9 @@ func TestTaskPathsResolveSymlinkToDrive(t *testing.T) {
 	cmd := &cobra.Command{}
 	cmd.SetContext(t.Context())
 
-	var req control.TaskAsk
-	err := (&taskFlags{inputs: []string{"f"}, outDir: home + "/drive/new/out"}).setPaths(factory, cmd, &req)
+	draft := &taskDraft{paths: localPaths{inputs: []string{"f"}, outDir: home + "/drive/new/out"}}
+	err := factory.newRequestBuilder(cmd, false).setPaths(draft)
+	req := draft.req
 	if err != nil || req.Mount != home+"/mnt" || req.Dir != "/a" || req.Inputs[0] != "/a/f" || req.Out != "/new/out" {
 		t.Errorf("%v: %+v", err, req)
 	}
@@ -59,15 +63,9 @@ func TestPathFromOutsideMountGetsNote(t *testing.T) {
 	t.Chdir(home)
 	for name, hasNote := range map[string]bool{"mnt/a/f": true, home + "/drive/a/f": true, home + "/mnt/a/f": false} {
 		message := "wc: " + name + ": No such file or directory"
-		asArgument := &control.TaskAsk{Command: []string{"wc", name}}
-		for _, note := range []string{factory.unreachableArgumentNote(asArgument.Command),
-			factory.hiddenFileNote(&control.TaskAsk{}, "p", message)} {
-			if strings.HasSuffix(note, "write "+home+"/mnt/a/f") != hasNote {
-				t.Errorf("%s: %q", name, note)
-			}
-		}
-		if note := factory.hiddenFileNote(asArgument, "p", message); note != "" {
-			t.Errorf("%s has a second note: %s", name, note)
+		note := factory.hiddenFileNote(&control.TaskAsk{}, "p", message)
+		if strings.HasSuffix(note, "write "+home+"/mnt/a/f") != hasNote {
+			t.Errorf("%s: %q", name, note)
 		}
 	}
 
@@ -94,17 +92,65 @@ func TestDotDotAfterSymlinkUsesTargetsParent(t *testing.T) {
 	}
 }
 
-func TestUnreachablePathInsideArgumentGetsNote(t *testing.T) {
+// buildInLinkedDrive builds a batch in the directory HOME/drive. HOME in text stands for that path.
+func buildInLinkedDrive(t *testing.T, text string) (batch control.Batch, home string, err error) {
 	factory, home := newLinkedDrive(t)
 	t.Chdir(home + "/drive")
-	for _, word := range []string{"rm -rf HOME/drive/a; ls", "--to=HOME/drive/a", `echo >"HOME/drive/a"`} {
-		note := factory.unreachableArgumentNote([]string{strings.Replace(word, "HOME", home, 1)})
-		if !strings.HasSuffix(note, "write "+home+"/mnt/a") {
-			t.Errorf("%s: %q", word, note)
+	cmd := &cobra.Command{}
+	cmd.SetContext(t.Context())
+
+	batch, err = buildBatch(factory, cmd, []byte(strings.ReplaceAll(text, "HOME", home)))
+	return batch, home, err
+}
+
+func TestPathThatTaskCannotSeeIsRefused(t *testing.T) {
+	for _, task := range []string{
+		`{"command": ["rm", "-f", "HOME/drive/a"]}`,
+		`{"command": ["sh", "-c", "rm -rf HOME/drive/a; ls"]}`,
+		`{"command": ["cp", "--to=HOME/drive/a"]}`,
+		`{"command": ["sh", "-c", "echo >\"HOME/drive/a\""]}`,
+		`{"command": ["true"], "env": ["WORK=HOME/drive/a"]}`,
+	} {
+		_, home, err := buildInLinkedDrive(t, task)
+
+		if cli.ExitCode(err) != exitRunFailed || !strings.HasSuffix(fault.NextStep(err), "write "+home+"/mnt/a") {
+			t.Errorf("%s: %v; %s", task, err, fault.NextStep(err))
 		}
 	}
-	if note := factory.unreachableArgumentNote(
-		[]string{"sh", "-c", "cat " + home + "/mnt/a/f >/dev/null"}); note != "" {
-		t.Error(note)
+}
+
+func TestPathThatTaskCanSeeIsAccepted(t *testing.T) {
+	_, _, err := buildInLinkedDrive(t, `{"command": ["sh", "-c", "cat HOME/mnt/a/f a/f /proc/self/cwd/a >/dev/null"],
+		"env": ["PATH=HOME/drive/a:/bin", "WORK=HOME/mnt"]}`)
+
+	if err != nil {
+		t.Error(err)
+	}
+}
+
+func TestBatchPathInMountMeansThatFile(t *testing.T) {
+	for _, top := range []string{"HOME/mnt", "HOME/drive", ""} {
+		task := `{"command": ["true"], "out": "TOP/a/o", "log": "TOP/a/l", "dir": "TOP/a", "inputs": ["TOP/a/f"]}`
+
+		batch, _, err := buildInLinkedDrive(t, strings.ReplaceAll(task, "TOP", top))
+
+		if err != nil {
+			t.Fatal(top, err)
+		}
+		req := batch.Tasks[0]
+		got := fmt.Sprint([]string{req.Out, req.Log, req.Dir}, req.Inputs)
+		if want := "[/a/o /a/l /a] [/a/f]"; got != want {
+			t.Errorf("below %q: got %s, want %s", top, got, want)
+		}
+	}
+}
+
+func TestBatchRefusesToRecreateLocalDirectoryOnDrive(t *testing.T) {
+	for _, field := range []string{"out", "log"} {
+		_, _, err := buildInLinkedDrive(t, `{"command": ["true"], "`+field+`": "HOME/new/results"}`)
+
+		if cli.ExitCode(err) != exitRunFailed || !strings.Contains(err.Error(), "but not on the drive") {
+			t.Errorf("%s: %v", field, err)
+		}
 	}
 }

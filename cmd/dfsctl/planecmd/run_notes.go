@@ -43,24 +43,6 @@ func printLanguageNotes(c *cobra.Command, doc control.Submitted) {
 	}
 }
 
-// requestWarnings returns the warnings about the parts of a request that will not work as they were probably meant.
-func requestWarnings(req *control.TaskAsk, hasArgs bool) []string {
-	warnings := []string{ignoredCallWarning(req, hasArgs), tinyMemoryWarning(req)}
-	return slices.DeleteFunc(warnings, func(text string) bool { return text == "" })
-}
-
-// ignoredCallWarning returns a warning if the task will ignore --args or --function.
-func ignoredCallWarning(req *control.TaskAsk, hasArgs bool) string {
-	byFirstLine := slices.Contains([]string{"", "auto", "native"}, req.Runtime)
-	switch {
-	case hasArgs && req.Function == "":
-		return "warning: --args is ignored without --function; name the function, as in --function main"
-	case req.Function != "" && byFirstLine && bytes.HasPrefix(req.Program, []byte("#!")):
-		return "warning: --function is ignored for a script with a #! line; if it is Python, add --runtime python3"
-	}
-	return ""
-}
-
 // unreadInputNote returns a note if in has input, or may get some. It reads nothing, because the input may be meant for
 // the loop of a script.
 func unreadInputNote(in io.Reader) string {
@@ -89,42 +71,6 @@ func unsetVariableNote(env []string) string {
 	for _, v := range env {
 		if _, ok := os.LookupEnv(v); !ok && !strings.Contains(v, "=") {
 			return "--env " + cli.ShellQuote(v) + " passes no value; export the variable, or write --env NAME=VALUE"
-		}
-	}
-	return ""
-}
-
-// takenFlagNote returns a note if dfsctl has taken a flag that stands behind the script in words, its command line.
-func takenFlagNote(c *cobra.Command, words []string, script string, req *control.TaskAsk) string {
-	end := slices.Index(words, "--")
-	if end < 0 {
-		end = len(words)
-	}
-
-	afterScript := false
-	for i := 0; i < end; i++ {
-		name, _, hasValue := strings.Cut(words[i], "=")
-		if len(name) < 2 || name[0] != '-' {
-			afterScript = afterScript || words[i] == script
-			continue
-		}
-
-		flag := c.Flags().Lookup(name[2:])
-		if name[1] != '-' {
-			flag = c.Flags().ShorthandLookup(name[1:2])
-			hasValue = len(words[i]) > 2
-		}
-		if flag == nil {
-			continue
-		}
-
-		meantForDfsctl := req.Function != "" || end < len(words) || c.InheritedFlags().Lookup(flag.Name) != nil
-		if afterScript && (!meantForDfsctl || bytes.Contains(req.Program, []byte(name))) {
-			return "dfsctl took " + name + " for itself; write it before the script, or pass it on with: dfsctl run " +
-				cli.ShellQuote(script) + " -- " + name + " ..."
-		}
-		if !hasValue && flag.NoOptDefVal == "" {
-			i++
 		}
 	}
 	return ""

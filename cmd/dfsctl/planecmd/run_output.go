@@ -24,8 +24,8 @@ import (
 // function (dfsctl run --function), showTasks also prints its return values.
 //
 // With --json, the tasks' output goes to standard error, and standard output gets one JSON document that describes the
-// ended tasks. req is nil for the tasks of "task batch", which have no request in common.
-func (x *SubcommandFactory) showTasks(c *cobra.Command, ids []string, req *control.TaskAsk, v *outputViewer,
+// ended tasks. drafts are the descriptions from which the tasks were submitted.
+func (x *SubcommandFactory) showTasks(c *cobra.Command, ids []string, drafts []*taskDraft, v *outputViewer,
 	printOutput func(*cobra.Command, string) (control.TaskInfo, error)) error {
 	out := c.OutOrStdout()
 	if cli.WantsJSON(c) {
@@ -36,16 +36,9 @@ func (x *SubcommandFactory) showTasks(c *cobra.Command, ids []string, req *contr
 	ended, code, err := followTasks(c, ids, printOutput)
 	if err == nil && cli.WantsJSON(c) {
 		c.SetOut(out)
-		err = cli.PrintResult(c, endedTasksDoc(ended, req == nil), nil)
+		err = cli.PrintResult(c, endedTasksDoc(ended, isFromBatchFile(drafts)), nil)
 	}
-	if len(ids) > 1 {
-		printNotesOfBatch(c, outcomesOf(ended...))
-	} else { // its notes are in the output
-		printNote(c, restartNote(outcomesOf(ended...)))
-	}
-	if req != nil {
-		x.printTaskNotes(c, req, v)
-	}
+	x.summarizeShown(c, ids, drafts, ended, v)
 	return exitWith(code, err)
 }
 

@@ -158,32 +158,3 @@ func slurmOptions(script string) (options []string) {
 	}
 	return options
 }
-
-// tinyMemoryWarning returns a warning if --memory was probably meant in megabytes, which are the default unit of Slurm.
-func tinyMemoryWarning(req *control.TaskAsk) string {
-	if req.Memory <= 0 || req.Memory >= 1<<20 {
-		return ""
-	}
-	return fmt.Sprintf("warning: --memory gives the task only %d bytes; for megabytes, write a unit, as in 4000M",
-		req.Memory)
-}
-
-// slurmFilePattern matches the job's number, index, name, node or user in the file name of sbatch --output.
-var slurmFilePattern = regexp.MustCompile(`%\d*[AajJxNu]`)
-
-// logNameWarning returns a warning if a part of --log will stay text, so that tasks share a file by mistake. The
-// placeholders of --each must be gone.
-func logNameWarning(name string, isArray bool) string {
-	if isArray {
-		name = strings.NewReplacer("{}", "1", "{#}", "1").Replace(name)
-	}
-
-	part := slurmFilePattern.FindString(name)
-	if input, number := hasPlaceholders(name); input || number {
-		part = "a placeholder"
-	}
-	if part == "" {
-		return ""
-	}
-	return "warning: in --log, " + part + " stays text; write {} for the number of --array, or the input of --each"
-}

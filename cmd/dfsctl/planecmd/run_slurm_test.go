@@ -71,22 +71,3 @@ func TestSlurmScriptWithLateLinesGetsItsVariables(t *testing.T) {
 		t.Errorf("%+v, %q", req.Array, req.Env)
 	}
 }
-
-func TestLogNameWarning(t *testing.T) {
-	for _, c := range []struct {
-		name    string
-		isArray bool
-		want    string
-	}{
-		{"slurm-%A_%a.out", true, "%A stays text"},
-		{"%4j.out", false, "%4j stays text"},
-		{"{}.log", false, "a placeholder stays text"},
-		{"{.}.log", true, "a placeholder stays text"},
-		{"{}-{#}.log", true, ""},
-		{"100%.log", false, ""},
-	} {
-		if got := logNameWarning(c.name, c.isArray); !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
-			t.Errorf("%+v: got %q", c, got)
-		}
-	}
-}

@@ -80,7 +80,7 @@ func TestBatchSetsWorkDirAndSendsProgramOnce(t *testing.T) {
 	cmd.SetContext(t.Context())
 	cmd.Flags().String("data", "", "")
 
-	batch, err := factory.readBatch(cmd, []byte(`{"command": ["true"]}`+"\n"+`{"command": ["true"], "cached": true}`))
+	batch, err := buildBatch(factory, cmd, []byte(`{"command": ["true"]}`+"\n"+`{"command": ["true"], "cached": true}`))
 	if err != nil || len(batch.Tasks) != 2 || batch.Tasks[0].Dir != "/" || batch.Tasks[1].Dir != "" {
 		t.Errorf("%+v, %v", batch, err)
 	}
@@ -96,7 +96,7 @@ func TestBatchSetsWorkDirAndSendsProgramOnce(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		batch, err := factory.readBatch(cmd, []byte(`{"command": ["true"]}`))
+		batch, err := buildBatch(factory, cmd, []byte(`{"command": ["true"]}`))
 		if err != nil || (batch.Tasks[0].Dir == "/") != (cluster == driveCluster) {
 			t.Errorf("the same cluster %v: %+v, %v", cluster == driveCluster, batch, err)
 		}
@@ -104,13 +104,13 @@ func TestBatchSetsWorkDirAndSendsProgramOnce(t *testing.T) {
 
 	program := writeScript(t, "x = 1\n")
 	line := fmt.Sprintf("{%q: %q}\n", "file", program)
-	batch, err = factory.readBatch(cmd, []byte(line+line))
+	batch, err = buildBatch(factory, cmd, []byte(line+line))
 	if err != nil || len(batch.Tasks) != 2 || batch.Tasks[1].Program != nil ||
 		string(batch.Programs[program]) != "x = 1\n" {
 		t.Errorf("a program is not sent once: %+v, %v", batch, err)
 	}
 
-	if _, err = factory.readBatch(cmd,
+	if _, err = buildBatch(factory, cmd,
 		[]byte(`{"command": ["true"], "patience": "5s"}`)); cli.ExitCode(err) != cli.Usage {
 		t.Errorf("a field that nobody knows: %v", err)
 	}

@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/spf13/cobra"
-
 	"dfs/cmd/internal/cli"
 	"dfs/sched/control"
 )
@@ -64,14 +62,6 @@ func joinNames(names []string) string {
 		list += fmt.Sprintf(", and %d more (--json has all)", more)
 	}
 	return list
-}
-
-// printNotesOfBatch prints the notes of a summary.
-func printNotesOfBatch(c *cobra.Command, results []batchTaskOutcome) {
-	for _, note := range batchNotes(results) {
-		printNote(c, note)
-	}
-	printNote(c, restartNote(results))
 }
 
 // outcomesOf returns the facts for the notes about tasks without inputs.

@@ -14,6 +14,10 @@ import (
 func CorrectedCommand(c *cobra.Command, command string, args ...string) string {
 	line := []string{command}
 	c.Flags().Visit(func(f *pflag.Flag) {
+		if !f.Changed { // the caller has withdrawn it
+			return
+		}
+
 		values := []string{f.Value.String()}
 		if many, ok := f.Value.(pflag.SliceValue); ok {
 			values = many.GetSlice()

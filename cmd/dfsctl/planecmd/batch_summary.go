@@ -1,0 +1,204 @@
+package planecmd
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cmd/internal/cli"
+	"dfs/net/bytetext"
+	"dfs/sched/control"
+)
+
+// States of a batchTaskOutcome besides those of ended tasks.
+const (
+	stateNotSubmitted = "not submitted"
+	stateUnknown      = "unknown" // its end was not seen
+)
+
+// batchTaskOutcome is the fate of one task.
+type batchTaskOutcome struct {
+	Input    bytetext.Text `json:"input"`
+	ID       string        `json:"id,omitempty"`
+	State    string        `json:"state"`
+	ExitCode *int          `json:"exit_code"` // as that of "dfsctl run"; null unless the task has ended
+
+	Restarted bool `json:"restarted,omitempty"` // it has had more than one attempt
+
+	Notes []string `json:"notes,omitempty"` // as in control.TaskInfo
+
+	Group bytetext.BinarySafeStrings `json:"inputs,omitempty"` // with --max-args: all inputs; Input is the first
+}
+
+// formatInputs names the inputs of the task for people.
+func (o *batchTaskOutcome) formatInputs() string {
+	text := cli.Printable(string(o.Input))
+	if len(o.Group) > 1 {
+		text += fmt.Sprintf(" and %d more", len(o.Group)-1)
+	}
+	return text
+}
+
+// batchSummary has the fates of the tasks of --each, --array or "task batch". All of them end by printing it.
+type batchSummary struct {
+	results      []batchTaskOutcome
+	counts       map[string]int    // of results, by state
+	firstFailure *control.TaskInfo // the first failed task
+}
+
+// newBatchSummary returns the summary of tasks that are not submitted yet. People know them by these inputs.
+func newBatchSummary(inputs []string) *batchSummary {
+	s := &batchSummary{
+		results: make([]batchTaskOutcome, len(inputs)),
+		counts:  map[string]int{stateNotSubmitted: len(inputs)},
+	}
+	for i, input := range inputs {
+		s.results[i] = batchTaskOutcome{Input: bytetext.Text(input), State: stateNotSubmitted}
+	}
+	return s
+}
+
+func (s *batchSummary) setState(r *batchTaskOutcome, state string) {
+	s.counts[r.State]--
+	s.counts[state]++
+	r.State = state
+}
+
+// record stores the end of a task in r, and names the task if it has failed.
+func (s *batchSummary) record(c *cobra.Command, r *batchTaskOutcome, t control.TaskInfo) {
+	r.ExitCode = new(exitCode(t))
+	r.Restarted = hasRestarted(t)
+	r.Notes = t.Notes
+	s.setState(r, t.State)
+
+	if t.State == "failed" {
+		fmt.Fprintf(c.ErrOrStderr(), "failed: %s (task %s, exit code %d)\n", r.formatInputs(), t.ID, *r.ExitCode)
+		if s.firstFailure == nil {
+			s.firstFailure = &t
+		}
+	}
+}
+
+func (s *batchSummary) formatCounts(states ...string) string {
+	text := fmt.Sprintf("%d of %d done", s.counts["done"], len(s.results))
+	for _, state := range states {
+		if n := s.counts[state]; n > 0 {
+			text += fmt.Sprintf(", %d %s", n, state)
+		}
+	}
+	return text
+}
+
+// print prints the counts to w, unless a JSON document has them, and then the notes of the tasks.
+func (s *batchSummary) print(c *cobra.Command, w io.Writer) (err error) {
+	if !cli.WantsJSON(c) {
+		_, err = fmt.Fprintln(w, s.formatCounts("failed", "cancelled", stateUnknown, stateNotSubmitted))
+	}
+	for _, note := range batchNotes(s.results) {
+		printNote(c, note)
+	}
+	printNote(c, restartNote(s.results))
+	return err
+}
+
+// exitCode returns the exit code of the first unsuccessful task.
+func (s *batchSummary) exitCode() int {
+	for _, r := range s.results {
+		if r.ExitCode == nil {
+			return exitRunFailed
+		} else if *r.ExitCode != 0 {
+			return *r.ExitCode
+		}
+	}
+	return 0
+}
+
+// printRepeat prints the command that runs the unsuccessful tasks again.
+func printRepeat(c *cobra.Command, command string) {
+	fmt.Fprintln(c.ErrOrStderr(), "to repeat only the rest:", command)
+}
+
+// summarizeShown prints the summary of the tasks whose output v has shown. ended has the first of ids, or all of them.
+func (x *SubcommandFactory) summarizeShown(
+	c *cobra.Command, ids []string, drafts []*taskDraft, ended []control.TaskInfo, v *outputViewer,
+) {
+	if len(ids) == 0 {
+		return
+	}
+	if !isFromBatchFile(drafts) && drafts[0].req.Array == nil && len(ids) == 1 { // its notes are in the output
+		printNote(c, restartNote(outcomesOf(ended...)))
+		x.printTaskNotes(c, new(drafts[0].request()), v)
+		return
+	}
+
+	names, sources := nameTasks(drafts, len(ids))
+	summary := newBatchSummary(names)
+	for i, id := range ids {
+		r := &summary.results[i]
+		r.ID = id
+		summary.setState(r, stateUnknown)
+		if i < len(ended) {
+			summary.record(c, r, ended[i])
+		}
+	}
+	_ = summary.print(c, c.ErrOrStderr()) // the error could not be printed either
+
+	source := sources[0]
+	if summary.firstFailure != nil {
+		source = sources[slices.Index(ids, summary.firstFailure.ID)]
+	}
+	x.printTaskNotes(c, new(source.request()), v)
+	if summary.counts["done"] < len(ids) {
+		printRepeat(c, repeatCommand(c, drafts, summary.results))
+	}
+}
+
+// nameTasks returns for each of count tasks its name in a summary, and its draft. A key that was used before may have
+// yielded other tasks than the drafts describe. Then they are named by their place.
+func nameTasks(drafts []*taskDraft, count int) (names []string, sources []*taskDraft) {
+	for _, d := range drafts {
+		line := ""
+		if d.line > 0 {
+			line = fmt.Sprintf("line %d", d.line)
+		}
+
+		if d.req.Array == nil {
+			names = append(names, line)
+			sources = append(sources, d)
+		}
+		for _, number := range arrayNumbers(d.req.Array) {
+			names = append(names, strings.TrimSpace(fmt.Sprintf("%s DFS_INDEX=%d", line, number)))
+			sources = append(sources, d)
+		}
+	}
+
+	if len(names) != count {
+		names = make([]string, count)
+		for i := range names {
+			names[i] = fmt.Sprintf("number %d", i+1)
+		}
+		sources = slices.Repeat(drafts[:1], count)
+	}
+	return names, sources
+}
+
+// repeatCommand returns the command that runs the unsuccessful tasks again. An array is submitted anew, so that it runs
+// the mended script. With its key, that would submit nothing.
+func repeatCommand(c *cobra.Command, drafts []*taskDraft, results []batchTaskOutcome) string {
+	req := drafts[0].req
+	if isFromBatchFile(drafts) || req.Key != "" {
+		return "dfsctl task retry --batch " + results[0].ID
+	}
+
+	var rest []uint64
+	for i, number := range arrayNumbers(req.Array) {
+		if results[i].State != "done" {
+			rest = append(rest, number)
+		}
+	}
+	_ = c.Flags().Set("array", formatArray(rest, req.Array.AtOnce)) // it takes any text
+	return retypedCommand(c, cli.Arguments(c)...)
+}

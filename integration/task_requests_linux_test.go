@@ -1,0 +1,118 @@
+package integration
+
+import (
+	"strings"
+	"testing"
+)
+
+// commandAfter returns the rest of the line of out that follows label.
+func commandAfter(t *testing.T, out, label string) string {
+	t.Helper()
+	_, rest, ok := strings.Cut(out, label)
+	if !ok {
+		t.Fatalf("%q is missing in: %s", label, out)
+	}
+	line, _, _ := strings.Cut(rest, "\n")
+	return line
+}
+
+func TestRefusalOfMisreadOptionShowsCommandThatWorks(t *testing.T) {
+	_, ann, _ := startTaskGroup(t)
+	ann.run(`cd ann; echo 'def square(x): return x * x' >f.py; echo 'import sys; print(sys.argv[1:])' >argv.py
+		printf '#!/usr/bin/env python3\ndef main(): return 42\n' >shebang.py
+		printf '#!/opt/venv/bin/python\ndef main(): return 43\n' >venv.py
+		printf '#!/bin/sh\necho whole\n' >job.sh`, 0, "")
+
+	for _, c := range []struct{ typed, check, want string }{
+		{`--args '[5]' f.py`, "", "25\n"},
+		{`--args '[5, "a b"]' argv.py`, "", "['5', 'a b']"},
+		{`--args '[5]' -- echo got`, "", "got 5\n"},
+		{`--function main venv.py`, "", "43\n"},
+		{`--function main job.sh`, "", "whole\n"},
+		{`--function square --args '[6]' -- python3 f.py`, "", "36\n"},
+		{`--memory 100 -- echo enough`, "", "enough\n"},
+		{`--log {}.log -- echo one`, ">/dev/null; cat job.log", "one\n"},
+		{`--array 3-4 --log {.}.log -- printenv DFS_INDEX`, ">/dev/null; cat 4.log 3.log", "4\n3\n"},
+		{`--each --log %N.out -- echo ::: a b`, ">/dev/null; cat 2.out 1.out", "b\na\n"},
+	} {
+		before := ann.run("dfsctl task history | wc -l", 0, "")
+		refusal := ann.run("cd ann; dfsctl run "+c.typed, 125, "")
+		ann.run("dfsctl task history | wc -l", 0, before)
+		ann.run("cd ann; "+commandAfter(t, refusal, "next: ")+c.check, 0, c.want)
+	}
+
+	ann.run("cd ann; dfsctl run --function main shebang.py", 0, "42\n")
+	ann.run("cd ann; dfsctl run --memory 104857600 --args '[]' -- echo bytes", 0, "bytes\n")
+}
+
+func TestFlagBehindProgramIsRefused(t *testing.T) {
+	_, ann, _ := startTaskGroup(t)
+	ann.run("cd ann; echo 'import sys; print(sys.argv[1:])' >train.py", 0, "")
+
+	refusal := ann.run("cd ann; dfsctl run --memory 1G train.py first --name second", 125, "--name stands behind")
+
+	forProgram, forDfsctl, _ := strings.Cut(commandAfter(t, refusal, "for the program: "), "; for dfsctl: ")
+	ann.run("cd ann; "+forProgram, 0, "['first', '--name', 'second']")
+	ann.run("cd ann; "+forDfsctl, 0, "['first']")
+	ann.run("cd ann; dfsctl run train.py --name second -- third", 0, "['third']")
+	ann.run("cd ann; dfsctl run train.py --json", 0, `"state":"done"`)
+}
+
+func TestBatchFileGetsTheRefusalsOfRun(t *testing.T) {
+	_, ann, _ := startTaskGroup(t)
+	for fields, want := range map[string]string{
+		`"memory": 4000`:     `write "memory": "4000M"`,
+		`"args": [5]`:        "--args needs --function",
+		`"function": "main"`: "--function calls only",
+		`"log": "{}.log"`:    `write "log": "job.log"`,
+	} {
+		out := ann.run(`cd ann; printf '{"command": ["touch", "ran"]}\n{"command": ["true"], %s}' '`+fields+`' |
+			dfsctl task batch --wait -`, 125, want)
+		if !strings.Contains(out, "line 2") {
+			t.Errorf("the line is not named: %s", out)
+		}
+	}
+	ann.run("test ! -e ann/ran", 0, "")
+}
+
+func TestPathMeansTheSameInEveryFormOfSubmission(t *testing.T) {
+	_, ann, _ := startTaskGroup(t)
+	ann.run(`cd ann; mkdir -m 700 private; cd private
+		echo '{"command": ["sh", "-c", "echo 1 >$DFS_OUT/f; echo 2"], "out": "'$PWD/out'", "log": "'$PWD/log'"}' |
+			dfsctl task batch --wait - >/dev/null 2>&1; cat out/f log`, 0, "1\n2\n")
+
+	const inLink = `top=$(mktemp -d); trap 'rm -r "$top"' EXIT
+		ln -s "$0/ann" "$top/work"; cd "$top/work"; touch stale; `
+	for _, command := range []string{
+		`dfsctl run -- rm -f "$PWD/stale"`,
+		`dfsctl run --array 1-2 --env WORK="$PWD" -- sh -c 'rm -f "$WORK/stale"'`,
+		`dfsctl run --each -- rm -f ::: other "$PWD/stale"`,
+		`echo '{"command": ["rm", "-f", "'$PWD/stale'"]}' | dfsctl task batch --wait -`,
+	} {
+		ann.run(inLink+command, 125, "cd -P .")
+		ann.run(inLink+"cd -P .; "+command+"; test ! -e stale", 0, "")
+	}
+}
+
+func TestEveryBatchEndsWithTheSameSummary(t *testing.T) {
+	_, ann, _ := startTaskGroup(t)
+	ann.run(`cd ann; printf '#!/bin/sh\ncase ${1-$DFS_INDEX} in 2|10) exit 3; esac\n' >job.sh
+		for i in 1 2 5 10 12 14; do echo '{"file": "job.sh", "command": ["'$i'"]}'; done >batch`, 0, "")
+
+	outputs := map[string]string{}
+	for command, failed := range map[string]string{
+		"run --each job.sh ::: 1 2 5 10 12 14": "failed: 10 (task ",
+		"run --array 1-2,5,10-14:2%2 job.sh":   "failed: DFS_INDEX=10 (task ",
+		"task batch --wait batch":              "failed: line 4 (task ",
+	} {
+		out := ann.run("cd ann; dfsctl "+command, 3, "4 of 6 done, 2 failed\nto repeat only the rest: ")
+		if !strings.Contains(out, failed) {
+			t.Errorf("%s: %q is missing in %s", command, failed, out)
+		}
+		outputs[strings.Fields(command)[1]] = out
+	}
+
+	ann.run(`cd ann; printf '#!/bin/sh\necho mended $DFS_INDEX\n' >job.sh`, 0, "")
+	ann.run("cd ann; "+commandAfter(t, outputs["--array"], "the rest: "), 0, "mended 2\nmended 10\n2 of 2 done")
+	ann.run("cd ann; "+commandAfter(t, outputs["batch"], "the rest: "), 0, "2 tasks will run again")
+}
