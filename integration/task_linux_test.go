@@ -23,7 +23,7 @@ func writeTestScripts(t *testing.T) string {
 	dir := t.TempDir()
 	for name, text := range map[string]string{
 		"sq.py":   "def main(x):\n    return x * x\n",
-		"fail.py": "def main():\n    fail('no luck')\n",
+		"fail.py": "def main():\n    raise Exception('no luck')\n",
 	} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644); err != nil {
 			t.Fatal(err)

@@ -13,7 +13,6 @@ import (
 	"dfs/integration/harness"
 	"dfs/net/testenv"
 	"dfs/sched/client"
-	"dfs/sched/control"
 )
 
 // cafeScript prints 4 with python3, and 5 as Starlark.
@@ -108,52 +107,57 @@ print("end")
 `))
 }
 
-// Every way to submit a script chooses the same language, and says so if that is Starlark.
+// Every way to submit a script chooses the same language, whatever names the script uses.
 func TestEverySubmissionChoosesSameScriptLanguage(t *testing.T) {
 	harness.Parallel(t)
 	p := harness.Start(t, 1, harness.Options{Args: []string{"--plane-open"}}).Peer(1)
-	pythonFile := writeScript(t, "plain.py", cafeScript)
-	starlarkFile := writeScript(t, "own.py", "json.encode(1)\n"+cafeScript)
-	const reason = "it uses json.encode, which Python lacks"
-	const note = "note: own.py runs as Starlark, not with python3: " + reason + "\n"
+	const script = "if False: fail(json.encode(1))\n" + cafeScript
+	file := writeScript(t, "cafe.py", script)
 
-	wantRun(t, p, "4\n", pythonFile)
-	wantRun(t, p, "4\n", "--confidential", pythonFile)
-	wantRun(t, p, "4\n4\n2 of 2 done\n", "--array", "1-2", pythonFile)
-	wantRun(t, p, "5\n", "--runtime", "starlark", pythonFile)
-	wantRun(t, p, "5\n", writeScript(t, "plain.star", cafeScript))
-	wantRun(t, p, note+"5\n5\n2 of 2 done\n", "--array", "1-2", starlarkFile)
+	wantRun(t, p, "4\n", file)
+	wantRun(t, p, "4\n", "--confidential", file)
+	wantRun(t, p, "5\n", "--runtime", "starlark", file)
+	wantRun(t, p, "5\n", writeScript(t, "cafe.star", script))
 
-	batch := writeScript(t, "batch", fmt.Sprintf(`{"file": %q} {"file": %q} {"file": %[1]q}`, starlarkFile, pythonFile))
+	batch := writeScript(t, "batch", fmt.Sprintf(`{"file": %q} {"file": %[1]q}`, file))
 	for _, args := range [][]string{
-		{"task", "batch", batch}, {"run", "--each", starlarkFile, ":::", "a", "b"}, {"run", "--detach", starlarkFile},
+		{"run", "--array", "1-2", file}, {"task", "batch", "--wait", batch}, {"run", "--each", file, ":::", "a", "b"},
 	} {
-		if out, _ := p.Ctl(args...); !strings.HasPrefix(out, note) || strings.Count(out, "Starlark") != 1 {
+		if out, _ := p.Ctl(args...); !strings.HasPrefix(out, "4\n4\n") {
 			t.Errorf("%q: %s", args, out)
 		}
 	}
 
-	var info control.TaskInfo
-	p.CtlJSON(&info, "run", "--confidential", starlarkFile)
-	if out, _ := p.Ctl("task", "info", info.ID); !strings.Contains(out, "starlark: "+reason) {
-		t.Errorf("the record is\n%s", out)
+	for name, want := range map[string]string{"parent.py": "4\n", "parent.star": "5\n"} {
+		child, _ := p.Ctl("run", writeScript(t, name, fmt.Sprintf(`print(spawn(%q, "", []))`, cafeScript)))
+		if out, _ := p.Ctl("task", "logs", "-f", strings.TrimSpace(child)); out != want {
+			t.Errorf("the child of %s printed %q, want %q", name, out, want)
+		}
 	}
 
+	for runtime, want := range map[string]string{"": "4\n", "starlark": "5\n"} {
+		result := runByProtocol(t, p, client.Task{Program: script, Runtime: runtime})
+		if result.Output != want || result.WhyStarlark != "" {
+			t.Errorf("CPU_TASK with the runtime %q: %+v, want %q", runtime, result, want)
+		}
+	}
+}
+
+// runByProtocol runs a task through the JSON protocol of a peer that has --plane-open.
+func runByProtocol(t *testing.T, p *harness.Peer, task client.Task) client.Result {
+	t.Helper()
 	waitUntil(t, "the JSON protocol listens", func() bool { return p.Status().Self.Plane != "" })
 	plane, err := client.Dial(t.Context(), p.Status().Self.Plane, "")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer plane.Close()
-	for want, task := range map[string]client.Task{
-		"4\n":          {Program: cafeScript},
-		"5\n":          {Program: cafeScript, Runtime: "starlark"},
-		"5\n" + reason: {Program: "json.encode(1)\n" + cafeScript},
-	} {
-		if result, err := plane.Run(t.Context(), task); err != nil || result.Output+result.WhyStarlark != want {
-			t.Errorf("CPU_TASK %+v: %+v %v", task, result, err)
-		}
+
+	result, err := plane.Run(t.Context(), task)
+	if err != nil {
+		t.Fatal(err)
 	}
+	return result
 }
 
 // programsWithoutPython returns a directory with the programs of dfs, whose sidecar finds no python3.
@@ -167,23 +171,32 @@ func programsWithoutPython(t *testing.T) string {
 	return dir
 }
 
-// Starlark replaces Python only while no member has python3. A member that is away still counts.
+// While no member has python3, a script is refused, except in the JSON protocol. A member that is away still counts.
 func TestScriptsWaitForThePeerWithPython(t *testing.T) {
 	harness.Parallel(t)
-	c := harness.Start(t, 1, harness.Options{ProgramsDir: programsWithoutPython(t)})
+	c := harness.Start(t, 1, harness.Options{ProgramsDir: programsWithoutPython(t), Args: []string{"--plane-open"}})
 	server := c.Peer(1)
 	file := writeScript(t, "cafe.py", cafeScript)
-	const asStarlark = "note: cafe.py runs as Starlark, not with python3: no peer that may run it has python3 and a " +
-		"sandbox (dfsd doctor says what is missing)\n5\n"
-	wantRun(t, server, asStarlark, file)
+	const remedy = "install the package python3"
+	wantRefusal := func(args ...string) {
+		t.Helper()
+		out, code := server.Ctl(append([]string{"run"}, args...)...)
+		if code != 125 || !strings.Contains(out, remedy) || !strings.Contains(out, "--runtime starlark") {
+			t.Errorf("run %q: exit code %d and %q, want a refusal", args, code, out)
+		}
+	}
 
-	var failed control.TaskInfo
-	server.CtlJSON(&failed, "run", writeScript(t, "fails.py", "exit(len('café'))"))
+	wantRefusal(file)
+	wantRun(t, server, "5\n", "--runtime", "starlark", file)
+	failed := runByProtocol(t, server, client.Task{Program: "exit(len('café'))"})
+	if !strings.Contains(failed.WhyStarlark, remedy) {
+		t.Errorf("the JSON protocol answers %+v, want the remedy", failed)
+	}
 
 	laptop := c.AddFrom(server.Token(), "")
 	laptop.WaitReady()
 	wantRun(t, laptop, "4\n", file)
-	wantRun(t, server, asStarlark, "--confidential", file)
+	wantRefusal("--confidential", file)
 	if out, code := server.Ctl("task", "retry", failed.ID); code != 0 {
 		t.Fatal(out)
 	}
@@ -203,7 +216,7 @@ func TestScriptsWaitForThePeerWithPython(t *testing.T) {
 	laptop.Terminate()
 	laptop.Up("--plane", "off")
 	waitUntil(t, "a member without a control plane no longer counts", func() bool {
-		return strings.Contains(submitTask(server, file), "runs as Starlark")
+		return strings.Contains(submitTask(server, file), remedy)
 	})
 }
 

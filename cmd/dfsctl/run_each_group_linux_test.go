@@ -70,7 +70,7 @@ func TestListFoldsABatchOnATerminal(t *testing.T) {
 	s := newSidecar(t)
 	s.expectOutput(0, "", "run", "--detach", "--runtime", "starlark", "--array", "1-30%1",
 		writeScript(t, "while True:\n    pass\n"))
-	if out := s.expectOutput(0, "30 tasks", "task", "list"); strings.Count(out, "program.py") != 30 {
+	if out := s.expectOutput(0, "30 tasks", "task", "list"); strings.Count(out, "program.star") != 30 {
 		t.Errorf("in a pipe: %s", out)
 	}
 
@@ -85,7 +85,7 @@ func TestListFoldsABatchOnATerminal(t *testing.T) {
 		}()
 
 		out, _ := io.ReadAll(keyboard) // it ends with EIO
-		if strings.Count(string(out), "program.py") != want {
+		if strings.Count(string(out), "program.star") != want {
 			t.Errorf("%s: %s", flag, out)
 		}
 	}

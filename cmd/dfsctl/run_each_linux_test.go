@@ -83,7 +83,7 @@ func TestDryRunUsesGivenNumbersAndSubmitsNothing(t *testing.T) {
 	if _, out, _ := s.runCtl("task", "list"); !strings.Contains(out, "0 tasks") {
 		t.Error(out)
 	}
-	if _, out, _ := s.runCtl("task", "history"); strings.Contains(out, "program.py") {
+	if _, out, _ := s.runCtl("task", "history"); strings.Contains(out, "program.star") {
 		t.Error(out)
 	}
 }

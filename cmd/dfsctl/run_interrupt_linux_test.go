@@ -76,7 +76,7 @@ def main():
 		io.Copy(io.Discard, proc.stdout) // fails if the pipe is closed
 		proc.Wait()
 
-		stderr := noPythonNote.ReplaceAllString(proc.stderr.text.String(), "")
+		stderr := proc.stderr.text.String()
 		wantLines := 3 // that the task waits, that it fits no peer, and what the peer offers
 		if tc.args == nil {
 			stderr = withoutMachineNotes(stderr, start)

@@ -20,23 +20,18 @@ import (
 // The exit codes of `dfsctl run` for a task that could not be submitted, and for a cancelled one.
 const runFailed, runCancelled = 125, 130
 
-// withoutMachineNotes removes the notes of `dfsctl run` that depend on the machine: that it cannot run python3, and
-// that the task starts late, unless the run was quick.
+// withoutMachineNotes removes the note of `dfsctl run` that the task starts late, unless the run was quick.
 func withoutMachineNotes(stderr string, start time.Time) string {
-	stderr = noPythonNote.ReplaceAllString(stderr, "")
 	if time.Since(start) < 1500*time.Millisecond {
 		return stderr
 	}
 	return regexp.MustCompile(`^dfsctl: task \d+ waits:\n(  .*\n)*`).ReplaceAllString(stderr, "")
 }
 
-// noPythonNote matches the note that `dfsctl run` prints for scripts where the tests' user cannot have a sandbox.
-var noPythonNote = regexp.MustCompile(`^note: .* runs as Starlark, .* has python3 and a sandbox .*\n`)
-
-// writeScript writes a program and returns its path.
+// writeScript writes a program in Starlark, which needs no sandbox, and returns its path.
 func writeScript(t *testing.T, text string) string {
 	t.Helper()
-	path := filepath.Join(t.TempDir(), "program.py")
+	path := filepath.Join(t.TempDir(), "program.star")
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -204,7 +199,7 @@ func TestTaskAndSchedCommandsFollowTaskLifecycle(t *testing.T) {
 	s.expectOutput(0, "1 tasks wait or run\n", "task", "list")
 	s.expectOutput(0, id+" is running\nhost-a: ", "task", "why", id)
 	s.expectOutput(0, id+" is running\nhost-a: ", "explain", id)
-	s.expectOutput(0, "1 init (host-a) RUNNING\n└─ 2 program.py RUNNING\n", "proc", "tree")
+	s.expectOutput(0, "1 init (host-a) RUNNING\n└─ 2 program.star RUNNING\n", "proc", "tree")
 	s.expectOutput(cli.TimedOut, "", "task", "wait", id, "--timeout", "10ms")
 	s.expectOutput(0, "0 wait, 1 run; priority\n", "sched", "queue")
 

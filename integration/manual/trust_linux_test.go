@@ -46,7 +46,7 @@ func TestMakeRunTrustsOnlyItsUser(t *testing.T) {
 		test $(dfsctl run --array 1-6 -- pwd | sort -u | wc -l) = 6
 		dfsctl run --each -- echo ::: a b | grep -x b
 		for peer in 1 2; do echo echo typed | dfsctl run --peer peer-$peer -i -- sh | grep -x typed; done
-		echo 'print(spawn("import os", "", []))' >parent.star
+		echo 'print(spawn("#!/bin/sh", "", []))' >parent.star
 		dfsctl task wait $(dfsctl run parent.star)
 		fails 127 dfsctl run -- absent
 		dfsctl run --detach -- sh -c 'exit 3' >own
@@ -105,7 +105,7 @@ func TestMakeRunTrustsOnlyItsUser(t *testing.T) {
 	}
 	runStep(`ready; fails 126 dfsctl run -- true; test $(grep -c weaker-sandbox said) = 0
 		grep 'PROBLEM .*do not run here' <(dfsd doctor)
-		fails 1 dfsctl run root.py; grep -v ^note: said | sed -n 1p | grep 'to get python3'`)
+		fails 125 dfsctl run root.py; grep 'has python3 and a sandbox' said`)
 }
 
 // Without namespaces, a task uses its submitter's mount. While that peer stops or starts, the path is on a local disk.

@@ -101,12 +101,10 @@ func (s *Service) Work(w *worker.Worker) {
 	s.signals.taskIO = w
 }
 
-// UseStarlark lets the Service recognise Starlark programs. findStarlarkName returns a name in a program that only
-// Starlark has, or "". It is passed in so that the clients of this package link no interpreter. Call UseStarlark before
-// Register.
-func (s *Service) UseStarlark(findStarlarkName func(program []byte) string) {
-	s.submitter.findStarlarkName = findStarlarkName
-}
+// UseStarlark does nothing.
+//
+// Deprecated: The text of a program no longer selects its language.
+func (s *Service) UseStarlark(findStarlarkName func(program []byte) string) {}
 
 // UseDaemon gives the Service a client of the daemon's admin socket. The Service uses it to learn which peers are dead,
 // and to record administrative acts. Call UseDaemon before Register.

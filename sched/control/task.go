@@ -74,7 +74,7 @@ type Submitted struct {
 	Schema int      `json:"schema"`
 	IDs    []string `json:"ids"`
 	Again  bool     `json:"again,omitempty"` // they were submitted before, with the same key
-	Notes  []string `json:"notes,omitempty"` // for people: which scripts run as Starlark unasked, and why
+	Notes  []string `json:"notes,omitempty"` // for people, about the request
 	Unfit  string   `json:"unfit,omitempty"` // for people: tasks fit no member, and why
 
 	firstID uint64

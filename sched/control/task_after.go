@@ -42,12 +42,12 @@ func (d *dependencyResolver) addTo(ctx context.Context, op *plane.Submit, req Ta
 	return nil
 }
 
-// withNote adds the resolver's note, if it has one.
-func (d *dependencyResolver) withNote(notes []string) []string {
+// notes returns the resolver's note, if it has one.
+func (d *dependencyResolver) notes() []string {
 	if d.note == "" {
-		return notes
+		return nil
 	}
-	return append(notes, d.note)
+	return []string{d.note}
 }
 
 func (d *dependencyResolver) find(ctx context.Context, id string) (task plane.Task, err error) {

@@ -42,12 +42,11 @@ func (s *taskSubmitter) batch(ctx context.Context, batch Batch) (Submitted, erro
 	if err != nil {
 		return result, err
 	}
-	result.Notes = dependencies.withNote(nil)
+	result.Notes = dependencies.notes()
 
 	unfit := s.newUnfitTasks(ctx)
 	for _, op := range ops {
 		unfit.add(op.Submit, op.confidential, s.runtimes.reports(ctx))
-		result.Notes = withLanguageNotes(result.Notes, op.Submit)
 		propose := s.propose
 		if op.confidential {
 			propose = s.proposeConfidential

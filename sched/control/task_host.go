@@ -239,12 +239,15 @@ func (h *Host) spawn(ctx context.Context, args hostCallArgs) (any, error) {
 
 	opts, _ := parent.RunOptions()
 	languages := h.service.submitter.newLanguageChooser()
-	if args.Program == "" {
-		languages.parentLanguage = &taskLanguage{parent.PlainRuntime(), opts.WhyStarlark}
-	} else {
+	if args.Program != "" {
 		req.Program = []byte(args.Program)
 		req.Name = fmt.Sprintf("child of %d", parent.ID)
 		opts.Script = ""
+	}
+
+	// A Starlark program writes the source of its children in Starlark, unless they name an interpreter.
+	if args.Program == "" || (parent.PlainRuntime() == "starlark" && neededRuntime(req) == "auto") {
+		languages.parentLanguage = &taskLanguage{parent.PlainRuntime(), opts.WhyStarlark}
 	}
 
 	req.Grace = opts.Grace

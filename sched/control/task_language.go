@@ -19,19 +19,18 @@ type taskLanguage struct {
 }
 
 // languageChooser chooses the languages for the tasks of one request. A batch has thousands of them, so the chooser
-// asks the daemon only once, and parses each program only once.
+// asks the daemon only once.
 type languageChooser struct {
 	*taskSubmitter
 	onlyPeer       string        // the only peer that may run the tasks; "": any
-	parentLanguage *taskLanguage // of the task that spawns its own program
+	parentLanguage *taskLanguage // of the task that spawns a child, if the child inherits it
 
 	abilitiesReply *plane.Reply      // the answer to plane.AskAbilities; nil until it is needed
-	starlarkNames  map[string]string // results of findStarlarkName, by program
 	peerNames      map[string]string // names of members, by the spelling in the request
 }
 
 func (s *taskSubmitter) newLanguageChooser() *languageChooser {
-	return &languageChooser{taskSubmitter: s, starlarkNames: map[string]string{}, peerNames: map[string]string{}}
+	return &languageChooser{taskSubmitter: s, peerNames: map[string]string{}}
 }
 
 // choose returns the language of a task.
@@ -73,38 +72,41 @@ func (c *languageChooser) chooseByType(ctx context.Context, req TaskAsk) (taskLa
 	return taskLanguage{runtime: runtime}, err
 }
 
-// chooseForScript chooses between python3 and Starlark.
+// chooseForScript chooses between python3 and Starlark. Starlark gives other answers without an error, so the text of a
+// script never selects it.
 func (c *languageChooser) chooseForScript(ctx context.Context, req TaskAsk) (taskLanguage, error) {
 	mayUseStarlark := req.Runtime == "auto" && req.Columns == 0 // Starlark cannot use a terminal
-	if mayUseStarlark {
-		// In the JSON protocol, the name is a task_id and not that of a file.
-		if req.Owner != protocolUser && strings.EqualFold(path.Ext(req.Name), ".star") {
-			return taskLanguage{runtime: "starlark"}, nil
-		}
-		if name := c.starlarkNameIn(req.Program); name != "" {
-			return taskLanguage{"starlark", "it uses " + name + ", which Python lacks"}, nil
-		}
-	}
+	fromProtocol := req.Owner == protocolUser                   // its name is a task_id, and not that of a file
 
 	switch {
+	case mayUseStarlark && !fromProtocol && strings.EqualFold(path.Ext(req.Name), ".star"):
+		return taskLanguage{runtime: "starlark"}, nil
 	case c.anyMemberRuns(req, c.trustedRuntime(ctx, plane.Python)):
 		return taskLanguage{runtime: plane.Python}, nil
-	case req.Runtime == plane.Python:
-		return taskLanguage{}, c.noPythonError(req)
-	case !mayUseStarlark:
+	case req.Runtime != plane.Python && !mayUseStarlark:
 		return c.chooseByType(ctx, req)
-	case !c.anyMemberRuns(req, "starlark"): // the task has to wait in either language
+	case mayUseStarlark && !c.anyMemberRuns(req, "starlark"): // the task has to wait in any language
 		return taskLanguage{runtime: plane.Python}, nil
+	case mayUseStarlark && fromProtocol:
+		return taskLanguage{"starlark", plane.NoPython + "; " + c.pythonRemedy(req)}, nil
 	}
-	return taskLanguage{"starlark", plane.NoPython}, nil
+
+	err := fault.New("task submit", fault.Unsupported, "%s; %s", plane.NoPython, c.pythonRemedy(req))
+	if mayUseStarlark {
+		return taskLanguage{}, fault.Advise(err, "if the script is Starlark, the same command with --runtime starlark")
+	}
+	return taskLanguage{}, fault.Advise(err, "submit the task again when a peer has both")
 }
 
-// noPythonError returns the error for a task that demands python3 in vain.
-func (c *languageChooser) noPythonError(req TaskAsk) error {
-	if c.anyMemberRuns(req, plane.Python+plane.ForTrusting) {
-		return fault.New("task submit", fault.Unsupported, "%s; %s", plane.NoPython, plane.OnlyForOwnTasks)
+// pythonRemedy says what a cluster needs in which no member runs req with python3.
+func (c *languageChooser) pythonRemedy(req TaskAsk) string {
+	switch {
+	case c.anyMemberRuns(req, plane.Python+plane.ForTrusting):
+		return plane.OnlyForOwnTasks
+	case c.anyMemberRuns(req, "native"), c.anyMemberRuns(req, "native"+plane.ForTrusting):
+		return "install the package python3 on such a peer with Linux, and run dfsd reload there"
 	}
-	return fault.New("task submit", fault.Unsupported, plane.NoPython)
+	return "the sandbox needs Linux, and most containers lack it"
 }
 
 // runtimeName returns a name of plane.Runtimes for its usual spellings.
@@ -123,16 +125,6 @@ func mayBePython(req TaskAsk) bool {
 	}
 	forWindows := bytes.HasPrefix(req.Program, []byte("MZ")) && bytes.IndexByte(req.Program, 0) >= 0
 	return !forWindows && neededRuntime(TaskAsk{Program: req.Program}) == "auto"
-}
-
-// starlarkNameIn returns a name that makes program Starlark, or "".
-func (c *languageChooser) starlarkNameIn(program []byte) string {
-	name, known := c.starlarkNames[string(program)]
-	if !known && c.findStarlarkName != nil {
-		name = c.findStarlarkName(program)
-		c.starlarkNames[string(program)] = name
-	}
-	return name
 }
 
 // loadAbilities sets c.abilitiesReply.
@@ -180,20 +172,3 @@ func (c *languageChooser) anyMemberRuns(req TaskAsk, runtime string) bool {
 		return !t.OnDrive() || report.Runtimes&plane.Unmounted == 0
 	})
 }
-
-// withLanguageNotes adds a note for each script of op that runs as Starlark although nobody has asked for that.
-func withLanguageNotes(notes []string, op *plane.Submit) []string {
-	for i := range op.Tasks {
-		options, _ := op.Tasks[i].RunOptions()
-		if options.WhyStarlark == "" || len(notes) == languageNotesMax {
-			continue
-		}
-		note := op.Tasks[i].Name + " runs as Starlark, not with python3: " + options.WhyStarlark
-		if !slices.Contains(notes, note) {
-			notes = append(notes, note)
-		}
-	}
-	return notes
-}
-
-const languageNotesMax = 20 // of one request

@@ -27,7 +27,8 @@ func startServiceWithoutPython(t *testing.T) *Service {
 func TestOnlyEligibleMembersDecideTheLanguage(t *testing.T) {
 	s := startServiceWithoutPython(t)
 	python := taskLanguage{runtime: plane.Python}
-	starlarkFallback := taskLanguage{"starlark", plane.NoPython}
+	starlarkFallback := taskLanguage{"starlark", plane.NoPython +
+		"; install the package python3 on such a peer with Linux, and run dfsd reload there"}
 	refused := taskLanguage{}
 	for _, tc := range []struct {
 		ask  TaskAsk
@@ -36,10 +37,13 @@ func TestOnlyEligibleMembersDecideTheLanguage(t *testing.T) {
 	}{
 		{TaskAsk{}, "", python},
 		{TaskAsk{}, "laptop", python},
-		{TaskAsk{}, "server", starlarkFallback},
-		{TaskAsk{Confidential: true}, "", starlarkFallback},
-		{TaskAsk{Dir: "/"}, "", starlarkFallback},
-		{TaskAsk{Owner: plane.MemberOwner(1000)}, "", starlarkFallback},
+		{TaskAsk{}, "server", refused},
+		{TaskAsk{Confidential: true}, "", refused},
+		{TaskAsk{Dir: "/"}, "", refused},
+		{TaskAsk{Owner: plane.MemberOwner(1000)}, "", refused},
+		{TaskAsk{Owner: protocolUser, Name: "a.star"}, "", python},
+		{TaskAsk{Owner: protocolUser}, "server", starlarkFallback},
+		{TaskAsk{Owner: protocolUser, Runtime: "python3"}, "server", refused},
 		{TaskAsk{Owner: plane.MemberOwner(1000), Network: true}, "", python}, // no peer takes it in any language
 		{TaskAsk{Runtime: "native"}, "", python},
 		{TaskAsk{Columns: 80}, "", python},
@@ -49,27 +53,38 @@ func TestOnlyEligibleMembersDecideTheLanguage(t *testing.T) {
 	} {
 		languages := s.submitter.newLanguageChooser()
 		languages.onlyPeer = tc.peer
-		tc.ask.Program = []byte("x = 1")
+		tc.ask.Program = []byte("x = json.encode(1) or fail()")
 		if got, err := languages.choose(t.Context(), tc.ask); got != tc.want || (err != nil) != (tc.want == refused) {
 			t.Errorf("%+v for %q: %v %v, want %v", tc.ask, tc.peer, got, err, tc.want)
 		}
 	}
 }
 
-func TestChildWithSameProgramKeepsLanguage(t *testing.T) {
+func TestChildInheritsLanguage(t *testing.T) {
 	s := startServiceWithoutPython(t)
-	for _, parent := range []taskLanguage{{"starlark", plane.NoPython}, {runtime: plane.Python}, {runtime: "auto"}} {
+	python := taskLanguage{runtime: plane.Python}
+	for parent, ofNewSource := range map[taskLanguage]taskLanguage{
+		{runtime: "starlark"}:        {runtime: "starlark"},
+		{"starlark", plane.NoPython}: {"starlark", plane.NoPython},
+		python:                       python,
+		{runtime: "auto"}:            python,
+	} {
 		env := plane.RunOptions{WhyStarlark: parent.whyStarlark}.Variables(nil)
 		host := s.NewHost(worker.Job{
 			Program: []byte("x = 1"),
 			Task:    plane.Task{Spec: plane.Spec{Name: "a.star", Runtime: parent.runtime, Env: env}},
 		})
-		for program, want := range map[string]taskLanguage{"": parent, "y = 2": {runtime: plane.Python}} {
+		for program, want := range map[string]taskLanguage{"": parent, "y = 2": ofNewSource} {
 			id := must[any](t)(host.spawn(t.Context(), hostCallArgs{Program: program}))
 			child := must[TaskInfo](t)(s.tasks.info(t.Context(), TaskName{ID: id.(string)}))
 			if got := (taskLanguage{child.Runtime, child.WhyStarlark}); got != want {
 				t.Errorf("%v spawns %q as %v", parent, program, got)
 			}
+		}
+
+		id := must[any](t)(host.spawn(t.Context(), hostCallArgs{Program: "#!/bin/sh"}))
+		if child := must[TaskInfo](t)(s.tasks.info(t.Context(), TaskName{ID: id.(string)})); child.Runtime == "starlark" {
+			t.Errorf("%v spawns a shell script as Starlark", parent)
 		}
 	}
 }

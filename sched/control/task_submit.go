@@ -26,8 +26,7 @@ type taskSubmitter struct {
 	idMapping     people.IDs
 	checkReadable func(*plane.Identity, string) error // see worker.Readable
 
-	abilities        func() uint64               // see worker.Abilities; nil: this peer runs no tasks
-	findStarlarkName func(program []byte) string // see Service.UseStarlark; may be nil
+	abilities func() uint64 // see worker.Abilities; nil: this peer runs no tasks
 }
 
 func (s *taskSubmitter) registerRoutes(mux *http.ServeMux) {
@@ -51,7 +50,6 @@ func (s *taskSubmitter) submitWith(ctx context.Context, req TaskAsk, languages *
 		return Submitted{}, err
 	}
 
-	notes := dependencies.withNote(withLanguageNotes(nil, op))
 	unfit := s.newUnfitTasks(ctx)
 	unfit.add(op, req.Confidential, s.runtimes.reports(ctx))
 
@@ -61,7 +59,7 @@ func (s *taskSubmitter) submitWith(ctx context.Context, req TaskAsk, languages *
 	}
 	doc, err := propose(ctx, op)
 	if !doc.Again {
-		doc.Notes = notes
+		doc.Notes = dependencies.notes()
 		doc.Unfit = unfit.note()
 	}
 	return doc, err

@@ -19,7 +19,6 @@ import (
 	"dfs/sched/control"
 	"dfs/sched/plane"
 	"dfs/sched/runner"
-	"dfs/sched/runner/script"
 	"dfs/sched/slurm"
 	"dfs/sched/worker"
 )
@@ -34,10 +33,8 @@ type Launcher struct {
 
 var _ worker.Launcher = (*Launcher)(nil)
 
-// New returns a Launcher that runs programs with r. Their calls to the control plane are served by s, which New
-// also teaches to recognise Starlark.
+// New returns a Launcher that runs programs with r. Their calls to the control plane are served by s.
 func New(r *runner.Runner, s *control.Service) *Launcher {
-	s.UseStarlark(script.StarlarkOnlyName)
 	return &Launcher{runner: r, service: s}
 }
 
@@ -158,7 +155,7 @@ func (s *Launcher) Start(ctx context.Context, attempt worker.Job) (worker.Proces
 
 // pythonAdvice returns the first line for the error of a script that Starlark has run in place of python3, or "".
 func (s *Launcher) pythonAdvice(job worker.Job, options plane.RunOptions) string {
-	if options.WhyStarlark != plane.NoPython {
+	if !strings.HasPrefix(options.WhyStarlark, plane.NoPython) {
 		return ""
 	}
 	remedy := cmp.Or(s.runner.PythonMissing(), "submit it again")

@@ -38,8 +38,8 @@ type RunOptions struct {
 	Script      string // the file of the program: a path on the drive, or relative to Spec.Dir; "": it is elsewhere
 }
 
-// NoPython is the WhyStarlark of a script that is probably Python.
-const NoPython = "no peer that may run it has python3 and a sandbox (dfsd doctor says what is missing)"
+// NoPython begins the WhyStarlark of a script that is probably Python.
+const NoPython = "no peer that may run it has python3 and a sandbox"
 
 // BatchName is common to the tasks that one command has submitted, in however many ops. The zero value is none.
 type BatchName struct {

@@ -27,7 +27,7 @@ func TestTasksUseTheDrive(t *testing.T) {
 
 	winFsp.must(os.Mkdir(linux.Path("work"), 0o777))
 	winFsp.must(os.WriteFile(linux.Path("work/in"), []byte("from Linux"), 0o644))
-	script := filepath.Join(t.TempDir(), "read.py")
+	script := filepath.Join(t.TempDir(), "read.star")
 	winFsp.must(os.WriteFile(script, []byte("def main():\n    return files.read('in')\n"), 0o644))
 
 	runTask := func(args ...string) string {

@@ -23,6 +23,7 @@
 package script
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -61,7 +62,8 @@ func Run(req *protocol.RunRequest, tree *files.BindTree, host Host) protocol.Don
 		return failedReport(err)
 	}
 
-	_, program, err := starlark.SourceProgramOptions(dialectOptions, req.Name, stripBOM(req.Program), predeclared.Has)
+	source := bytes.TrimPrefix(req.Program, []byte("\uFEFF")) // python3 ignores a byte order mark too
+	_, program, err := starlark.SourceProgramOptions(dialectOptions, req.Name, source, predeclared.Has)
 	if err != nil {
 		return protocol.DoneReport{End: protocol.Syntax, ExitCode: 1, Err: err.Error()}
 	}
