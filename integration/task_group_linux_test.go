@@ -103,8 +103,8 @@ func TestRunPrintsNotesOnlyForLikelyMistakes(t *testing.T) {
 	ann.run("echo kept | { dfsctl run -- true 2>&1 | grep -c 'run -i'; cat; }", 0, "1\nkept")
 
 	leaveDrive := "export DFS_DATA=" + ann.peer.Data + "; cd /etc; "
-	ann.run(leaveDrive+`dfsctl run -- tar czf out.tgz "$0/ann"`, 0, "start it from a directory of the drive")
-	ann.run(leaveDrive+"dfsctl run --json -- touch f", 0, `"error":""`)
+	ann.run(leaveDrive+`dfsctl run -- tar czf out.tgz "$0/ann"`, 1, "start it from a directory of the drive")
+	ann.run(leaveDrive+"dfsctl run --json --cached -- touch f", 0, `"error":""`)
 	ann.run("A=1; dfsctl run --env A -- true", 0, "export the variable")
 	ann.run("dfsctl run -- cat {} ::: a", 1, "run --each")
 	ann.run(leaveDrive+"dfsctl run -- cat passwd", 1, "cannot see passwd")

@@ -2,6 +2,7 @@ package integration
 
 import (
 	"os"
+	"strings"
 	"testing"
 
 	"dfs/integration/harness"
@@ -72,18 +73,46 @@ func TestTaskKeepsOrNamesFilesInItsHome(t *testing.T) {
 		t.Fatal(err)
 	}
 	const (
-		saveArgs = ` -- sh -c 'mkdir ~/results && echo saved >~/results/table' 2>&1`
-		lostNote = "note: files in the task's private home are lost (~/results/table); to keep them, "
+		saveArgs  = ` -- sh -c 'mkdir ~/results && echo saved >~/results/table' 2>&1`
+		lostError = "the program ended with 0, but files in the task's private home are lost (~/results/table); " +
+			"to keep them, "
+		ending = "\n--out DIR keeps the files that a task writes into $DFS_OUT; scratch files belong in /tmp, " +
+			"and --env HOME=/tmp puts the home there\n1\n"
 	)
 
 	for _, tc := range []struct{ script, want string }{
-		{`run` + saveArgs, lostNote + "write them to the drive\n"},
-		{`HOME=$PWD/home; run` + saveArgs, lostNote + "pass your home with --env HOME\n"},
+		{`run` + saveArgs + ` || echo $?`, lostError + "write them to the drive" + ending},
+		{`HOME=$PWD/home; run` + saveArgs + ` || echo $?`, lostError + "pass your home with --env HOME" + ending},
+		{`run --env HOME=/tmp` + saveArgs, ""},
 		{`HOME=$PWD/home; run --env HOME` + saveArgs + `; cat ~/results/table`, "saved\n"},
 	} {
 		got := site.output(t, `cd "$1"; `+site.runFunc+"\n"+tc.script, harness.Program("dfsctl"), site.parent)
 		if harness.StripWaitNotices(got) != tc.want {
 			t.Errorf("%s\nprinted %q, want %q", tc.script, got, tc.want)
 		}
+	}
+}
+
+func TestTaskThatLosesFilesFailsOnceAndStopsItsFollowers(t *testing.T) {
+	harness.Parallel(t)
+	p := harness.Start(t, 1, harness.Options{}).Peer(1)
+
+	for _, flag := range []string{"--confidential=false", "--confidential"} {
+		id := submitTask(p, flag, "--retries", "2", "--", "sh", "-c", "echo 42 >table")
+		follower := submitTask(p, "--after", id, "--", "true")
+
+		var info taskInfo
+		code := p.CtlJSON(&info, "task", "wait", id)
+		if code != 1 || info.Attempt != 1 || !strings.Contains(info.Error, "(table)") {
+			t.Errorf("%s: exit code %d and %+v, want one failed attempt that names the file", flag, code, info)
+		}
+		if out, code := p.Ctl("task", "wait", follower); code == 0 {
+			t.Errorf("%s: the follower has run: %s", flag, out)
+		}
+	}
+
+	out, code := p.Ctl("run", "--out", p.Path("out"), "--", "sh", "-c", "touch ~/scratch result")
+	if code != 0 || !strings.Contains(out, "note: files in the task's private home are lost (~/scratch)") {
+		t.Errorf("with --out: exit code %d and %q, want 0 and a note", code, out)
 	}
 }

@@ -60,8 +60,8 @@ func TestLargeProgramDoesNotRunInItsOwnDirectory(t *testing.T) {
 	ann.run("cd ann; mkdir tools data; cp /bin/bash tools/shell; touch data/in", 0, "")
 	const runPrefix = `cd /; a=$0/ann; dfsctl run `
 
-	ann.run(runPrefix+`$a/tools/shell -- -c 'touch made; pwd'; test ! -e $a/tools/made`, 0, "/tmp\n")
-	ann.run(runPrefix+`--each --log $a/{}.log $a/tools/shell -- -c pwd ::: x`, 0, "/tmp\n")
+	ann.run(runPrefix+`$a/tools/shell -- -c 'touch .made; pwd'; test ! -e $a/tools/.made`, 0, "/task-work\n")
+	ann.run(runPrefix+`--each --log $a/{}.log $a/tools/shell -- -c pwd ::: x`, 0, "/task-work\n")
 	ann.run(runPrefix+`--each --input {} $a/tools/shell -- -c pwd ::: $a/data/in`, 0, "/ann/data\n")
 	ann.run(runPrefix+`--out $a/out $a/tools/shell -- -c 'touch made'; test -e $a/out/made`, 0, "")
 }

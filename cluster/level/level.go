@@ -208,6 +208,7 @@ const (
 	// SafeDefaults adds rules with which the defaults lose nothing and expose nothing, and jobs do what was asked.
 	//   - A directory records when it was last moved: meta.Inode.MovedAt.
 	//   - Tasks get Slurm's variables, and its files for output: plane.Spec.Slurm, ErrorLog and LogMode.
+	//   - The end of an attempt tells whether its program has read the empty standard input: plane.Ending.Stdin.
 	SafeDefaults uint32 = 26
 
 	Newest = SafeDefaults // the highest level that this program understands

@@ -5,6 +5,7 @@ import (
 	"maps"
 
 	"dfs/cluster/admin"
+	"dfs/sched/plane"
 )
 
 // jsonRequestHandlerFunc answers one type of message of the JSON protocol.
@@ -12,6 +13,9 @@ type jsonRequestHandlerFunc func(context.Context, *jsonRequestFieldReader) (map[
 
 // protocolUser is the user whose quota counts everything that clients of the JSON protocol submit and set.
 const protocolUser = "protocol"
+
+// IsFromProtocol reports whether a client of the JSON protocol has submitted t, or an ancestor of t.
+func IsFromProtocol(t *plane.Task) bool { return t.Owner == protocolUser }
 
 // newJSONRequestHandlers returns the messages of the package comment by their type.
 func newJSONRequestHandlers(

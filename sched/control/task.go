@@ -134,6 +134,8 @@ type TaskInfo struct {
 
 	Label string   `json:"label,omitempty"` // as in TaskAsk
 	Notes []string `json:"notes,omitempty"` // of dfs about the last attempt, once it has ended
+
+	ReadStdin *bool `json:"read_stdin,omitempty"` // it has read its empty input; nil: not watched, or not known
 }
 
 // ShownName returns the name of the task in lists.
@@ -198,6 +200,9 @@ func describeTask(t plane.Task) TaskInfo {
 
 	if t.ResultFrom != 0 {
 		doc.Of = taskID(t.ResultFrom)
+	}
+	if t.Stdin != plane.StdinUnknown {
+		doc.ReadStdin = new(t.Stdin == plane.StdinRead)
 	}
 	if t.Why != "" {
 		doc.Reasons = []string{t.Peer + ": " + t.Why}

@@ -119,6 +119,8 @@ func (s *Launcher) Start(ctx context.Context, attempt worker.Job) (worker.Proces
 	job.Notes = options.Notes
 	setLogs(&job, attempt)
 	job.Path = scriptPath(job.ProgramEnvironment, options.Script)
+	job.WatchStdin = options.WatchStdin
+	job.MayLoseFiles = mayLoseFiles(&task)
 	job.Reusable = len(task.Same) > 0
 	if job.Limits.CPU >= control.Unlimited {
 		job.Limits.Steps = math.MaxUint64 // without a limit on CPU time, do not limit the interpreter's steps either
@@ -151,6 +153,12 @@ func (s *Launcher) Start(ctx context.Context, attempt worker.Job) (worker.Proces
 		})
 	}
 	return taskProcess{process, host, attempt.Feed, s.pythonAdvice(attempt, options)}, nil
+}
+
+// mayLoseFiles reports whether the files that t leaves in its sandbox are probably scratch: t names its results in
+// another way, somebody works in it, or its submitter could not keep them.
+func mayLoseFiles(t *plane.Task) bool {
+	return t.Out != "" || t.Function != "" || t.TrustCache || t.HasTerminal() || control.IsFromProtocol(t)
 }
 
 // pythonAdvice returns the first line for the error of a script that Starlark has run in place of python3, or "".
@@ -293,6 +301,7 @@ var (
 	_ worker.MissingRuntimeReporter = taskProcess{}
 	_ worker.ControlPlaneUser       = taskProcess{}
 	_ worker.EvictionReporter       = taskProcess{}
+	_ worker.FileLossReporter       = taskProcess{}
 	_ worker.MemoryUser             = taskProcess{}
 	_ worker.NoteKeeper             = taskProcess{}
 	_ worker.Signaler               = taskProcess{}
@@ -317,6 +326,9 @@ func (p taskProcess) Signal(name string) error {
 
 // LackedRuntime implements worker.MissingRuntimeReporter.
 func (p taskProcess) LackedRuntime() bool { return p.Process.Wait().LackedRuntime }
+
+// LostFiles implements worker.FileLossReporter.
+func (p taskProcess) LostFiles() bool { return p.Process.Wait().LostFiles }
 
 // HoldsGrants implements worker.ControlPlaneUser.
 func (p taskProcess) HoldsGrants() bool { return p.host.HoldsGrants() }
@@ -347,5 +359,16 @@ func (p taskProcess) Wait() plane.Ending {
 		Used:       int64(outcome.CPU),
 		Peak:       outcome.MemoryPeak,
 		Repeatable: outcome.Repeatable,
+		Stdin:      stdinUse(outcome.ReadStdin),
 	}
+}
+
+func stdinUse(wasRead *bool) plane.StdinUse {
+	switch {
+	case wasRead == nil:
+		return plane.StdinUnknown
+	case *wasRead:
+		return plane.StdinRead
+	}
+	return plane.StdinUnread
 }

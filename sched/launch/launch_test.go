@@ -21,3 +21,20 @@ func TestSandboxDirectoriesLieBelowDriveMount(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyTasksWithOtherResultsMayLoseFiles(t *testing.T) {
+	for _, task := range []plane.Task{
+		{Spec: plane.Spec{Out: "/out"}},
+		{Spec: plane.Spec{Function: "main"}},
+		{Spec: plane.Spec{TrustCache: true}},
+		{Spec: plane.Spec{Columns: 80, Rows: 24}},
+		{Owner: "protocol"},
+	} {
+		if !mayLoseFiles(&task) {
+			t.Errorf("%+v fails for lost files", task)
+		}
+	}
+	if task := (plane.Task{Owner: "ann", Spec: plane.Spec{Dir: "/work", Fed: true}}); mayLoseFiles(&task) {
+		t.Errorf("%+v may lose files", task)
+	}
+}

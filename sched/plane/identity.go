@@ -30,6 +30,8 @@ type RunOptions struct {
 
 	OneStream bool // the program's standard error is its standard output, so that their lines stay in order
 
+	WatchStdin bool // the submitter has input that it does not send, so Ending.Stdin should tell if the program missed it
+
 	TemporaryDir bool // Spec.Reads only leads to the program, so the task does not work there
 
 	HomeFlag string // the flag that would pass the submitter's home to the task; "": that home is not on the drive
@@ -59,13 +61,14 @@ const (
 	optionJoined = "DFS_TASK_ONE_STREAM=1"
 	optionHome   = "DFS_TASK_HOME_FLAG="
 	optionTemp   = "DFS_TASK_TEMPORARY_DIR=1"
+	optionWatch  = "DFS_TASK_WATCH_STDIN=1"
 )
 
 func isRunOption(v string) bool {
 	name := v[:strings.IndexByte(v, '=')+1]
 	return name == optionAs || name == optionGrace || name == optionUmask || name == optionBatch ||
 		name == optionWhy || name == optionPeer || name == optionScript || v == optionNotes || v == optionJoined ||
-		v == optionTemp || name == optionHome
+		v == optionTemp || v == optionWatch || name == optionHome
 }
 
 // Variables returns env with the options added. It first removes any options that env already has, so that a user
@@ -112,6 +115,9 @@ func (opts RunOptions) Variables(env []string) []string {
 	if opts.TemporaryDir {
 		env = append(env, optionTemp)
 	}
+	if opts.WatchStdin {
+		env = append(env, optionWatch)
+	}
 
 	return env
 }
@@ -146,6 +152,8 @@ func SplitOptions(variables []string) (opts RunOptions, env []string) {
 			opts.OneStream = true
 		} else if v == optionTemp {
 			opts.TemporaryDir = true
+		} else if v == optionWatch {
+			opts.WatchStdin = true
 		} else {
 			env = append(env, v)
 		}

@@ -92,7 +92,7 @@ func (m *stateMutator) reuseResult(schedule *Schedule, t *Task) bool {
 	t.Peer = sourceTask.Peer
 	t.Attempt = sourceTask.Attempt
 	t.Why = fmt.Sprintf("it had this result as task %d", sourceTask.ID)
-	t.Ending = Ending{Cause: sourceTask.Cause, Result: sourceTask.Result}
+	t.Ending = Ending{Cause: sourceTask.Cause, Result: sourceTask.Result, Stdin: sourceTask.Stdin}
 	t.Started = m.opCtx.Time
 	t.Ended = m.opCtx.Time
 	t.Waits = ForArray // it does not count as an active task of its array

@@ -291,7 +291,18 @@ type Ending struct {
 	Repeatable bool // the result depends only on program and arguments, and the attempt had no other effect
 
 	Notes []string `json:",omitempty" level:"25"` // of dfs about the attempt, for people; each is one line
+
+	Stdin StdinUse `json:",omitempty" level:"26"` // only with RunOptions.WatchStdin
 }
+
+// StdinUse tells whether a program has read its empty standard input.
+type StdinUse uint8
+
+const (
+	StdinUnknown StdinUse = iota
+	StdinUnread
+	StdinRead
+)
 
 func (e *Ending) fields(f *wire.FieldCodec) {
 	wire.String(f, &e.Cause, NameMax)
@@ -301,8 +312,14 @@ func (e *Ending) fields(f *wire.FieldCodec) {
 	wire.Ints(f, &e.Used)
 	wire.Ints(f, &e.Peak)
 	wire.Ints(f, &e.Ran)
-	if boolWithAddedFields(f, &e.Repeatable, trueResultsFields.when(len(e.Notes) > 0), trueResultsFields) != 0 {
+
+	added := trueResultsFields.when(len(e.Notes) > 0) | safeDefaultsFields.when(e.Stdin != StdinUnknown)
+	added = boolWithAddedFields(f, &e.Repeatable, added, trueResultsFields|safeDefaultsFields)
+	if added&trueResultsFields != 0 {
 		wire.List(f, &e.Notes, NotesMax, func(s *string) { wire.String(f, s, NoteMax) })
+	}
+	if added&safeDefaultsFields != 0 {
+		wire.Byte(f, (*byte)(&e.Stdin))
 	}
 }
 

@@ -34,7 +34,7 @@ func (r *Runner) probeTrusted() string {
 // the path Inside.
 func (r *Runner) Bare() bool { return r.noNamespaces }
 
-// attemptDir is the directory of an attempt without namespaces. It replaces the private home, /tmp and /run.
+// attemptDir is the directory of an attempt without namespaces. It replaces the private directories of a sandbox.
 type attemptDir string
 
 // newAttemptDir makes the directory, and changes spec to use it.
@@ -49,7 +49,7 @@ func newAttemptDir(spec *jail.Spec) (attemptDir, error) {
 	}
 
 	d := attemptDir(spec.Bare)
-	for _, dir := range []string{spec.Home(), spec.TempDir(), d.programPath("")} {
+	for _, dir := range []string{spec.Home(), spec.WorkDir(), spec.TempDir(), d.programPath("")} {
 		if err == nil {
 			err = os.Mkdir(dir, 0o700)
 		}
@@ -62,8 +62,8 @@ func newAttemptDir(spec *jail.Spec) (attemptDir, error) {
 		return "", fmt.Errorf("prepare the task's directory: %w", err)
 	}
 
-	if spec.Dir == "/tmp" {
-		spec.Dir = bytetext.Text(spec.TempDir())
+	if spec.Dir == jail.WorkDir {
+		spec.Dir = bytetext.Text(spec.WorkDir())
 	}
 	return d, nil
 }

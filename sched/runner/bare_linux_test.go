@@ -18,7 +18,7 @@ func TestNoProcessOrFileRemainsWithoutNamespaces(t *testing.T) {
 	r.noNamespaces = true
 
 	const program = `#!/bin/sh
-		test "$PWD $(stat -c %a . .. ~|xargs)" = "$TMPDIR 700 700 700" || echo shared
+		test "$(stat -c %a . .. ~ "$TMPDIR"|xargs)" = "700 700 700 700" || echo shared
 		mkdir -p a/b; chmod 0 a
 		daemon=$(setsid sh -c 'trap "" TERM; sleep 600 >&2 & echo $!')
 		echo /proc/$$ /proc/$daemon $HOME $0

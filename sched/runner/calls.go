@@ -59,6 +59,7 @@ func (p *Process) answerCall(call *protocol.HostCall) protocol.CallAnswer {
 // readInput reads standard input for a program in a worker. A blocked read does not keep the attempt from ending.
 func (p *Process) readInput() (json.RawMessage, error) {
 	if p.job.Stdin == nil {
+		p.askedForInput = true
 		return json.RawMessage(`""`), nil
 	}
 

@@ -72,6 +72,9 @@ func (r *Runner) runInWorker(p *Process, runtime string) workerOutcome {
 	}
 
 	out.Runtime = runtime
+	if job.WatchStdin && job.Stdin == nil {
+		out.ReadStdin = new(p.askedForInput)
+	}
 	out.Repeatable = done.Same && out.Cause == Exited
 	out.MemoryPeak = max(done.Peak, worker.peakMemory())
 	return workerOutcome{out, done.End == protocol.Syntax || done.Pure}

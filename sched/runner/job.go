@@ -35,8 +35,8 @@ type Job struct {
 	Command []string // a command line; with a Program, its arguments
 	Path    string   // where a native Program sees the file from which it was read, maybe relative to Dir; "": nowhere
 	Code
-	// Env is added to a small default environment. Dir defaults to the first bind, else to /tmp. Starlark and wasm
-	// programs do not see Drive.
+	// Env is added to a small default environment. Dir defaults to the first bind, else to jail.WorkDir. Starlark
+	// and wasm programs do not see Drive.
 	ProgramEnvironment
 
 	Limits   Limits
@@ -58,6 +58,9 @@ type Job struct {
 	ErrorLog      *LogFile // like Log, for standard error, which then stays out of Log
 	DiscardOutput bool     // standard output reaches neither Stdout nor a log, and has no limit
 	DiscardErrors bool     // likewise
+
+	WatchStdin   bool // without Stdin, the program gets an empty file in place of /dev/null; see Outcome.ReadStdin
+	MayLoseFiles bool // files that end with the sandbox get a note, and do not make the attempt fail
 }
 
 // Code is a program with its arguments.
@@ -170,7 +173,7 @@ func (j Job) withDefaults(defaults Limits) (Job, error) {
 	}
 	j.Dir = bytetext.Text(path.Clean("/" + string(j.Dir)))
 	if j.Dir == "/" {
-		j.Dir = "/tmp"
+		j.Dir = jail.WorkDir
 	}
 	j.Runtime = cmp.Or(j.Runtime, Auto)
 

@@ -7,21 +7,52 @@ import (
 	"dfs/sched/runner/jail"
 )
 
-// noteLostFiles names the files that have ended with the sandbox.
-func (p *Process) noteLostFiles(exit jail.ExitInfo) {
-	if len(exit.LostInDir) > 0 {
-		p.note("files in the task's temporary working directory are lost (" + listLostFiles("", exit.LostInDir) +
+// lostFiles are the files that have ended with a sandbox. See jail.ExitInfo.
+type lostFiles struct{ inHome, inDir []string }
+
+// reportLostFiles makes a successful attempt fail if it has lost files, unless its job allows that. All other attempts
+// get notes.
+func (p *Process) reportLostFiles(out Outcome) Outcome {
+	lines := p.lost.describe(p.job.HomeFlag)
+	if len(lines) == 0 {
+		return out
+	}
+
+	if p.job.MayLoseFiles || out.Cause != Exited || out.ExitCode != 0 {
+		for _, line := range lines {
+			p.note(line)
+		}
+		return out
+	}
+
+	if out.Err != "" {
+		lines = append(lines, out.Err)
+	}
+	out.Err = "the program ended with 0, but " + strings.Join(lines, "\n") + "\n" + lostFilesAdvice
+	out.ExitCode = 1
+	out.LostFiles = true
+	return out
+}
+
+const lostFilesAdvice = "--out DIR keeps the files that a task writes into $DFS_OUT; " +
+	"scratch files belong in /tmp, and --env HOME=/tmp puts the home there"
+
+// describe returns a line for each directory that had files.
+func (l lostFiles) describe(homeFlag string) (lines []string) {
+	if len(l.inDir) > 0 {
+		lines = append(lines, "files in the task's temporary working directory are lost ("+listLostFiles("", l.inDir)+
 			"); to keep them, start it from a directory of the drive")
 	}
 
-	if len(exit.LostInHome) > 0 {
+	if len(l.inHome) > 0 {
 		advice := "write them to the drive"
-		if p.job.HomeFlag != "" {
-			advice = "pass your home with " + p.job.HomeFlag
+		if homeFlag != "" {
+			advice = "pass your home with " + homeFlag
 		}
-		p.note("files in the task's private home are lost (" + listLostFiles("~", exit.LostInHome) +
-			"); to keep them, " + advice)
+		lines = append(lines,
+			"files in the task's private home are lost ("+listLostFiles("~", l.inHome)+"); to keep them, "+advice)
 	}
+	return lines
 }
 
 // listLostFiles joins the first few names. It shortens long ones, so that the advice fits into the note.
@@ -39,5 +70,5 @@ func listLostFiles(dir string, names []string) string {
 	if len(list) == jail.LostFilesMax {
 		list[len(list)-1] = "and more"
 	}
-	return strings.Join(list, ", ")
+	return oneLine(strings.Join(list, ", "))
 }

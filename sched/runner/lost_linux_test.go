@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"dfs/sched/runner/jail"
 )
@@ -60,7 +61,10 @@ func TestNoteNamesFilesLostWithSandbox(t *testing.T) {
 			want             []string
 		}{
 			{script: "mkdir -p .a empty ~/.m2 ~/empty; touch .a/b .c ~/.m2/d ~/empty/.e; mkfifo pipe"},
+			{script: "mktemp; mkdir -p ~/go/pkg/mod; touch ~/go/pkg/mod/a"},
 			{script: "mktemp", worksOnDrive: true},
+			{script: "mkdir -p ~/go/bin; touch ~/go/bin/a", want: homeNote("~/go/bin/a", "write them to the drive")},
+			{script: "mkdir -p go/pkg; touch go/pkg/a", want: workDirNote("go/pkg/a")},
 			{script: "mkdir ~/r; touch ~/r/table", want: homeNote("~/r/table", "write them to the drive")},
 			{
 				script:       "touch ~/a; exit 1",
@@ -73,6 +77,7 @@ func TestNoteNamesFilesLostWithSandbox(t *testing.T) {
 			{script: "touch " + strings.Repeat("x", 200), want: workDirNote("..." + strings.Repeat("x", 60))},
 		} {
 			job := Job{Command: []string{"sh", "-c", tc.script}, HomeFlag: tc.homeFlag, Trusted: true}
+			job.MayLoseFiles = true
 			job.Drive = &Bind{Host: drive, Inside: drive}
 			if tc.worksOnDrive {
 				job.Binds = []Bind{*job.Drive}
@@ -84,6 +89,47 @@ func TestNoteNamesFilesLostWithSandbox(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestProgramThatLosesFilesFails(t *testing.T) {
+	withAndWithoutNamespaces(t, func(t *testing.T, r *Runner) {
+		for _, tc := range []struct {
+			script    string
+			wantCode  int
+			wantNames string // in the error; "": it does not fail for lost files
+		}{
+			{"echo 42 >table", 1, "(table)"},
+			{"touch ~/kept", 1, "(~/kept)"},
+			{"touch 'a\nb'", 1, "(a\uFFFDb)"},
+			{"touch table; exit 3", 3, ""},
+			{"touch table .hidden ~/.hidden; mktemp; rm table", 0, ""},
+		} {
+			got := runJob(t, r, Job{Command: []string{"sh", "-c", tc.script}, Trusted: true})
+
+			if got.ExitCode != tc.wantCode || got.LostFiles != (tc.wantNames != "") {
+				t.Errorf("%s: %+v, want exit code %d", tc.script, got, tc.wantCode)
+			}
+			for _, want := range []string{tc.wantNames, "--out", "--env HOME=/tmp"} {
+				if got.LostFiles && !strings.Contains(got.Err, want) {
+					t.Errorf("%s: the error %q lacks %q", tc.script, got.Err, want)
+				}
+			}
+		}
+	})
+}
+
+func TestStoppedProgramKeepsExitCodeDespiteLostFiles(t *testing.T) {
+	var output syncBuffer
+	p := startJob(t, startSandboxRunner(t),
+		Job{Command: []string{"sh", "-c", "trap 'exit 0' TERM; touch state; echo; while sleep 1; do :; done"},
+			Stdout: &output})
+	waitUntil(t, "its start", func() bool { return output.String() != "" })
+
+	p.Stop(time.Hour)
+
+	if got := p.Wait(); got.ExitCode != 0 || got.LostFiles || !strings.Contains(strings.Join(got.Notes, ""), "state") {
+		t.Errorf("%+v, want exit code 0 and a note", got)
+	}
 }
 
 func TestKilledTaskNamesItsLostFiles(t *testing.T) {

@@ -143,12 +143,13 @@ func (r *Runner) runNative(p *Process) Outcome {
 	}
 
 	p.noteKilledProcesses(exit)
-	p.noteLostFiles(exit)
+	p.lost = lostFiles{inHome: exit.LostInHome, inDir: exit.LostInDir}
 
 	if protocolOutcome, ok := protocolErrorOutcome(err); ok {
 		out = protocolOutcome
 	}
 	out.Runtime = Native
+	out.ReadStdin = streams.readStdin()
 	out.MemoryPeak = exit.Peak
 	out.Repeatable = job.Reusable && report != nil && report.Same && out.Cause == Exited
 	return out

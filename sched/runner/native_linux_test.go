@@ -29,7 +29,7 @@ func TestCommandsGiveExpectedOutputAndExitCode(t *testing.T) {
 		{Job{
 			Command:            []string{"sh", "-c", "echo $A $PWD $HOME"},
 			ProgramEnvironment: ProgramEnvironment{Env: []string{"A=b", "HOME=/"}},
-		}, 0, "b /tmp /\n"},
+		}, 0, "b /task-work /\n"},
 		{Job{
 			Code:    Code{Program: []byte("#!/bin/sh\necho $0 $1"), Name: "dir/hi.sh"},
 			Command: []string{"one"},
@@ -262,7 +262,7 @@ func TestHostMountsAreReadOnlyInSandbox(t *testing.T) {
 	for line := range strings.Lines(output.String()) {
 		fields := strings.Fields(line)
 		if mountPoint, flags := fields[4], fields[5]; mountPoint != "/tmp" && mountPoint != jail.HomeDir &&
-			mountPoint != "/dev/pts" && !strings.HasPrefix(flags, "ro,nosuid") {
+			mountPoint != jail.WorkDir && mountPoint != "/dev/pts" && !strings.HasPrefix(flags, "ro,nosuid") {
 			t.Errorf("%s is mounted with %s", mountPoint, flags)
 		}
 	}

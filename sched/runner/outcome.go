@@ -35,7 +35,9 @@ type Outcome struct {
 	Runtime       string          // the runtime that ran it, which Auto chose
 	LackedRuntime bool            // python3 is needed but cannot run here; another machine may try
 	Evicted       bool            // the kernel killed it below its limit of memory; another attempt may succeed
+	LostFiles     bool            // the program has succeeded, but its files are lost; another attempt would fail too
 	Repeatable    bool            // the result depends only on program and arguments, and there was no other effect
+	ReadStdin     *bool           // with Job.WatchStdin: the program has read its empty input; nil if that is not known
 	CPU           time.Duration   // of all its processes
 	MemoryPeak    int64           // bytes; for a reused worker, the peak since the worker started
 	Notes         []string        // of dfs about the attempt, for people; each is one line

@@ -28,6 +28,9 @@ type Process struct {
 	stdout      outputStream
 	stderr      outputStream
 
+	lost          lostFiles // set when the program has ended
+	askedForInput bool      // a program in a worker has read its empty standard input
+
 	awaitRetry func(context.Context) error // answers protocol.AwaitRetry; nil unless this is the writer of a log
 
 	frozenChanged chan struct{} // wakes watchLimits
@@ -91,6 +94,11 @@ func (p *Process) run(runProgram runFunc) Outcome {
 	close(programDone)
 	<-watchDone
 
+	return p.reportLostFiles(p.withKillCause(out))
+}
+
+// withKillCause returns out with the reason for which the runner has ended the program, if it has, and its CPU time.
+func (p *Process) withKillCause(out Outcome) Outcome {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {

@@ -112,7 +112,7 @@ func TestUnchangedProgramRunsFromItsOriginalFile(t *testing.T) {
 func TestPythonMayCloseAllDescriptors(t *testing.T) {
 	const program = `import atexit, os
 os.closerange(3, 100)
-own = [open(name, "w+") for name in "ab"]
+own = [open("/tmp/" + name, "w+") for name in "ab"]
 atexit.register(lambda: print([file.fileno() for file in own]))
 class Last:
     def __del__(self, write=os.write, size=os.lseek): write(1, b"%d bytes" % size(4, 0, 2))

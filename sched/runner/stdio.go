@@ -15,6 +15,7 @@ type sandboxStdio struct {
 	childFiles    []*os.File // closed once the program has them
 	parentFiles   []*os.File
 	outputCopiers sync.WaitGroup
+	watchedInput  *os.File // one of parentFiles, or nil; see Job.WatchStdin
 }
 
 // open creates the pipes of the program. If usesProtocol is true, it also creates a connection for calls.
@@ -86,6 +87,13 @@ func (s *sandboxStdio) openTerminal(size TerminalSize) (*os.File, error) {
 
 // inputPipe copies r to the program until either ends. A blocked read outlives the attempt.
 func (s *sandboxStdio) inputPipe(r io.Reader) (*os.File, error) {
+	if r == nil && s.process.job.WatchStdin {
+		if empty, err := openWatchedInput(); err == nil { // otherwise the Outcome cannot tell
+			s.watchedInput = empty
+			s.parentFiles = append(s.parentFiles, empty)
+			return empty, nil
+		}
+	}
 	if r == nil {
 		null, err := os.Open(os.DevNull)
 		s.childFiles = append(s.childFiles, null)
@@ -102,6 +110,18 @@ func (s *sandboxStdio) inputPipe(r io.Reader) (*os.File, error) {
 		parentWrite.Close()
 	}()
 	return childRead, nil
+}
+
+// readStdin returns Outcome.ReadStdin.
+func (s *sandboxStdio) readStdin() *bool {
+	if s.watchedInput == nil {
+		return nil
+	}
+	wasRead, err := wasAccessed(s.watchedInput)
+	if err != nil {
+		return nil
+	}
+	return &wasRead
 }
 
 // outputPipe copies the output of the program to a stream.

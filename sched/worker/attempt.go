@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -225,11 +226,16 @@ func (w *Worker) runAttempt(ctx context.Context, a *localAttempt) *plane.Finish 
 		return &plane.Finish{ID: a.ID, Token: a.Token, GiveBack: true}
 	}
 
+	// A retry would repeat the effects of a program that has succeeded, and lose its files again.
+	if reporter, ok := proc.(FileLossReporter); ok {
+		op.NoRetry = reporter.LostFiles()
+	}
+
 	if op.Cause == refusedCause {
 		op.Error = w.opts.Daemon.Self() + ": " + op.Error
 	}
-	if err := job.Output.Lost(); err != nil && op.Error == "" {
-		op.Error = "some of its output was not stored: " + fault.Text(err)
+	if err := job.Output.Lost(); err != nil {
+		op.Error = strings.TrimSuffix(OutputNotStored+": "+fault.Text(err)+"\n"+op.Error, "\n")
 	}
 	op.Ran = int64(w.clock() - startedAt)
 
@@ -323,9 +329,15 @@ func (w *Worker) reportFinish(ctx context.Context, op *plane.Finish) {
 		_, err := w.opts.Daemon.Propose(opCtx, op)
 		cancel()
 
-		// The cluster is below level.TrueResults, or the task's record is full. The output and the log have the notes.
+		// The cluster is below the level of a field, or the task's record is full. The output and the log have the
+		// notes.
 		kind := fault.KindOf(err)
-		if (kind == fault.Unsupported || kind == fault.TooBig) && len(op.Notes) > 0 {
+		isRefused := kind == fault.Unsupported || kind == fault.TooBig || kind == fault.Invalid
+		if isRefused && op.Stdin != plane.StdinUnknown {
+			op.Stdin = plane.StdinUnknown
+			continue
+		}
+		if isRefused && len(op.Notes) > 0 {
 			op.Notes = nil
 			continue
 		}

@@ -24,6 +24,9 @@ const (
 	Stderr = 2
 )
 
+// OutputNotStored begins the error of an attempt whose stored output has gaps. The attempt may still succeed.
+const OutputNotStored = "some of its output was not stored"
+
 // Piece is the output of one write to a stream.
 type Piece struct {
 	Stream byte   `json:"stream"`

@@ -109,6 +109,12 @@ type MissingRuntimeReporter interface {
 	LackedRuntime() bool
 }
 
+// FileLossReporter is a Process that fails if its program leaves files that are lost with the attempt.
+type FileLossReporter interface {
+	// LostFiles reports whether the attempt has failed for that reason alone. Call LostFiles after Wait.
+	LostFiles() bool
+}
+
 // Job describes an attempt for a Launcher.
 type Job struct {
 	ID             string     // identifies the attempt on this peer

@@ -35,8 +35,8 @@ type systemFiles struct {
 	groups []groupView
 }
 
-// buildRoot gives process 1 a root of its own: the system read-only, an empty /tmp and home in memory, the further
-// paths, the binds, and nothing else of the machine. It adds the rules for these files.
+// buildRoot gives process 1 a root of its own: the system read-only, empty private directories in memory, the
+// further paths, the binds, and nothing else of the machine. It adds the rules for these files.
 func (s *syscallScript) buildRoot(spec *Spec, mounts hostMounts, files systemFiles, rules landlockRuleset) {
 	s.describe("keep mounts private") // mounts that the machine removes are removed here too
 	s.call(unix.SYS_CHDIR, "/")
@@ -59,6 +59,7 @@ func (s *syscallScript) buildRoot(spec *Spec, mounts hostMounts, files systemFil
 
 	s.makeScratchDir("/tmp", 0o1777, rules)
 	s.makeScratchDir(HomeDir, 0o700, rules)
+	s.makeScratchDir(WorkDir, 0o700, rules)
 
 	s.describe("restrict files")
 	rules.allow(".", readRights)

@@ -57,7 +57,7 @@ type Spec struct {
 	Terminal  bool  // standard input is a terminal, which the program controls
 	Talk      bool  // the program has Pipes.Talk as descriptors 3 and 4
 	Memory    int64 // bytes, for all processes together
-	Scratch   int64 // bytes of /tmp and the home together, a part of Memory
+	Scratch   int64 // bytes of /tmp, Home and WorkDir together, a part of Memory
 	Processes int   // processes and threads
 	CPUs      int   // size of the program's affinity on Linux; 0: that of this process
 	Weaker    bool  // allow the machine to lack control groups or Landlock
@@ -67,7 +67,7 @@ type Spec struct {
 	Further map[string]string
 
 	// Bare is the program's own directory, if it runs without namespaces; only on Linux. It then sees the machine's
-	// paths, so the caller stores Program, and makes Home and TempDir. As must be nil.
+	// paths, so the caller stores Program, and makes Home, WorkDir and TempDir. As must be nil.
 	Bare string
 
 	// OnLinger is called if the program has ended, but its process group is not empty. The sandbox then lasts until
@@ -79,8 +79,11 @@ type Spec struct {
 	affinity []int // set by Start
 }
 
-// HomeDir is the private home in a sandbox with namespaces. No usual mount point of a drive lies above it.
-const HomeDir = "/task-home"
+// The private directories of a sandbox with namespaces. No usual mount point of a drive lies above them.
+const (
+	HomeDir = "/task-home"
+	WorkDir = "/task-work" // for a program that works in no directory of the drive
+)
 
 // Home returns the program's private home, which begins empty.
 func (s *Spec) Home() string {
@@ -88,6 +91,14 @@ func (s *Spec) Home() string {
 		return filepath.Join(s.Bare, "home")
 	}
 	return HomeDir
+}
+
+// WorkDir returns the program's temporary working directory, which begins empty.
+func (s *Spec) WorkDir() string {
+	if s.Bare != "" {
+		return filepath.Join(s.Bare, "work")
+	}
+	return WorkDir
 }
 
 // TempDir returns the program's private directory for temporary files.
@@ -115,7 +126,7 @@ type ExitInfo struct {
 	Evicted     bool   // and the sandbox was below its own limit
 	Peak        int64  // bytes of memory
 
-	// Files that were not hidden, by relative paths: in Spec.Home, and in Spec.TempDir if the program worked there.
+	// The files in Spec.Home and in Spec.WorkDir, by relative paths. Hidden files and caches are left out.
 	LostInHome, LostInDir []string
 
 	Killed        []string // names of the processes that were killed after the program had ended

@@ -359,7 +359,7 @@ func (b *Sandbox) wait(spec *Spec, stepErrors []func(unix.Errno) error) {
 		b.exitInfo.Peak = Peak(state)
 	}
 
-	b.exitInfo.LostInHome, b.exitInfo.LostInDir = b.scratch.lostFiles(spec)
+	b.exitInfo.LostInHome, b.exitInfo.LostInDir = b.scratch.lostFiles()
 	b.exitInfo.OutOfMemory = b.group.hitMemoryLimit()
 	b.exitInfo.Evicted = b.exitInfo.OutOfMemory && !b.group.reachedOwnLimit()
 	b.exitInfo.Processes = spec.Processes

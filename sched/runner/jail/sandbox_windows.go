@@ -86,7 +86,10 @@ func (b *Sandbox) start(spec Spec, pipes Pipes) error {
 
 	dir, err := hostPath(spec.Binds, string(spec.Dir))
 	if err != nil {
-		dir = b.tempDir
+		dir = filepath.Join(b.tempDir, workDirName)
+		if err := os.Mkdir(dir, 0o700); err != nil {
+			return err
+		}
 	}
 
 	b.cmd = exec.Command(argv[0], argv[1:]...)
@@ -131,8 +134,22 @@ func (b *Sandbox) wait() {
 	windows.CloseHandle(b.job.handle)
 	b.job = nil
 	b.mu.Unlock()
+
+	if dir, err := os.Open(filepath.Join(b.tempDir, workDirName)); err == nil {
+		b.exitInfo.LostInDir = appendVisibleFiles(nil, dir, "", "")
+		dir.Close()
+	}
 	os.RemoveAll(b.tempDir)
 	close(b.done)
+}
+
+// workDirName is the name of the temporary working directory in Sandbox.tempDir.
+const workDirName = "task-work"
+
+// openOwnSubdir returns nil after an error.
+func openOwnSubdir(dir *os.File, name string) *os.File {
+	child, _ := os.Open(filepath.Join(dir.Name(), name))
+	return child
 }
 
 // Wait returns when no process of the sandbox is left.
