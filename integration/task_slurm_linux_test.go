@@ -1,7 +1,12 @@
 package integration
 
 import (
+	"os"
+	"path/filepath"
 	"regexp"
+	"runtime"
+	"slices"
+	"strings"
 	"testing"
 
 	"dfs/integration/harness"
@@ -17,7 +22,7 @@ const runAsSlurm = `run() {
 	return $code
 }`
 
-var slurmWarning = regexp.MustCompile(`(?m)^warning: the #SBATCH lines .*\n`)
+var arraySummary = regexp.MustCompile(`(?m)^(\d+ of \d+ done|failed: |to repeat only the rest: ).*\n`)
 
 func TestSlurmArraysRunAsInAShell(t *testing.T) {
 	harness.Parallel(t)
@@ -27,9 +32,72 @@ func TestSlurmArraysRunAsInAShell(t *testing.T) {
 	for _, p := range readProjects(t, "slurm.txt", 3) {
 		t.Run(p.name, func(t *testing.T) {
 			want := p.runAt(t, projectSite{parent: t.TempDir(), runFunc: runAsSlurm})
-			if got := slurmWarning.ReplaceAllString(p.runAt(t, tasks), ""); got != want {
+			if got := arraySummary.ReplaceAllString(p.runAt(t, tasks), ""); got != want {
 				t.Errorf("as tasks:\n%s\nin a shell:\n%s", got, want)
 			}
 		})
+	}
+}
+
+// jobScriptShell runs the commands in $1, with two functions for them. It prints their output with ID for $id.
+const jobScriptShell = `
+finish() { dfsctl task wait --batch "$1" >/dev/null 2>&1 || echo "task $1 has failed"; }
+show() { grep -H '' "$@" | sed 's/:/: /'; }
+eval "$1" >"$HOME/output" 2>&1
+echo "${id:-none}"; cat "$HOME/output"`
+
+func TestJobScriptsRunAsTheyAre(t *testing.T) {
+	if runtime.NumCPU() < 2 {
+		harness.SkipOrFail(t, "one script asks for two processors")
+	}
+	harness.Parallel(t)
+	harness.NeedProgram(t, "python3", "python3")
+	c := harness.Start(t, 2, harness.Options{})
+	node := c.Peer(2).Name()
+	programs := filepath.Dir(harness.Program("dfsctl"))
+
+	for _, p := range readProjects(t, "sbatch.txt", 10) {
+		t.Run(p.name, func(t *testing.T) {
+			dir := c.Peer(1).Path(p.name)
+			var want string
+			for _, file := range p.files {
+				name, text, _ := strings.Cut(file, "\n")
+				if name == "want" {
+					want = strings.TrimSpace(text)
+					continue
+				}
+				must(t, os.MkdirAll(filepath.Dir(filepath.Join(dir, name)), 0o777))
+				must(t, os.WriteFile(filepath.Join(dir, name), []byte(text+"\n"), 0o666))
+			}
+
+			shell := projectSite{}.shellCommand(t, jobScriptShell, "sh", p.command)
+			shell.Dir = dir
+			shell.Env = append(shell.Env, "PEER="+node, "PATH="+programs+":/usr/bin:/bin")
+			out, err := shell.Output()
+			must(t, err)
+
+			id, got, _ := strings.Cut(harness.StripWaitNotices(string(out)), "\n")
+			want = strings.NewReplacer("ID", id, "PEER", node).Replace(want)
+			if strings.TrimSpace(got) != want {
+				t.Errorf("got:\n%s\nwant:\n%s", got, want)
+			}
+		})
+	}
+}
+
+// A peer of 0.10.0 would run the script without its variables and files.
+func TestJobScriptIsRefusedBesideOlderPeers(t *testing.T) {
+	older := harness.Releases[slices.IndexFunc(harness.Releases, func(r *harness.Release) bool {
+		return r.Version == "0.10.0"
+	})]
+	c := harness.Start(t, 1, harness.Options{ProgramsDir: older.Programs(t), Args: []string{"--weaker-sandbox"}})
+	peer := c.AddFrom(c.Peer(1).Token(), "")
+	script := filepath.Join(t.TempDir(), "job.sh")
+	must(t, os.WriteFile(script, []byte("#!/bin/sh\n#SBATCH -t 5\necho $SLURM_JOB_ID\n"), 0o666))
+
+	out, code := peer.Ctl("run", script)
+
+	if code != 125 || !strings.Contains(out, "level 26") {
+		t.Errorf("exit code %d: %s", code, out)
 	}
 }

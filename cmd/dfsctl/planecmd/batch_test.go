@@ -83,10 +83,11 @@ func TestBatchFieldsMatchRunFlags(t *testing.T) {
 		}
 	})
 
+	isFromSbatchLines := map[string]bool{"error_log": true, "log_mode": true, "slurm": true}
 	for _, f := range reflect.VisibleFields(reflect.TypeFor[control.TaskAsk]()) {
 		if name, _, _ := strings.Cut(f.Tag.Get("json"), ","); !acceptsField(name, json.RawMessage("null")) {
 			t.Errorf("%s does not fit", name)
-		} else if _, known := batchFields[name]; !known {
+		} else if _, known := batchFields[name]; !known && !isFromSbatchLines[name] {
 			t.Errorf("%s is no field", name)
 		}
 	}

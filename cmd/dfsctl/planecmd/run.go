@@ -60,9 +60,9 @@ its name ends in .star, or if you give --runtime starlark, it runs as Starlark. 
 Starlark if it uses a name that only Starlark has, or if no peer that may run it has python3 and a
 sandbox. In these two cases, run prints a note.
 
-run ignores the #SBATCH lines of a script for Slurm, and prints a warning. With --array, such a script
-gets the variable SLURM_ARRAY_TASK_ID. With --cpus, it gets SLURM_CPUS_PER_TASK. The warning names the
-other variables of Slurm that the script uses.
+run obeys the #SBATCH lines of a script for Slurm, and flags overrule them. The script gets Slurm's
+variables for its ids, array, CPUs, name and submit directory. run refuses a line that it cannot obey,
+such as one that asks for GPUs or several nodes, or that begins with srun.
 
 If the peer of a task goes away, the task starts again. The files that the first attempt wrote are still
 there. So let the program overwrite its output, as ffmpeg does with -y. Also let it write into a new

@@ -91,7 +91,7 @@ func (b *requestBuilder) checkPaths(d *taskDraft) error {
 			return err
 		}
 	}
-	if d.paths.logFile == "" {
+	if d.paths.logFile == "" && (d.jobScript == nil || d.jobScript.Output == "") {
 		if err := b.checkDrivePath("log", d.req.Log); err != nil {
 			return err
 		}
@@ -117,16 +117,20 @@ func (b *requestBuilder) checkPaths(d *taskDraft) error {
 	return b.checkReachable(d, values)
 }
 
+// chosenDrive returns this machine's mount of the drive on which the tasks run.
+func (b *requestBuilder) chosenDrive() (drive mounttab.Mount, isMounted bool) {
+	mounts, _ := b.Mounts()               // after an error, nothing is on the drive
+	data, _ := peerconf.ChosenData(b.cmd) // the submission reports an error
+	return mounttab.WholeDrive(mounts, data)
+}
+
 // checkDrivePath refuses a path on the drive that was probably meant for this machine: more of its directories exist
 // here than there. The task would create the others on the drive, where other people may read them.
 func (b *requestBuilder) checkDrivePath(field, name string) error {
 	if name == "" {
 		return nil
 	}
-	mounts, _ := b.Mounts()               // after an error, nothing is on the drive
-	data, _ := peerconf.ChosenData(b.cmd) // the submission reports an error
-	drive, isMounted := mounttab.WholeDrive(mounts, data)
-
+	drive, isMounted := b.chosenDrive()
 	for dir := path.Dir(name); isMounted && dir != "/" && dir != "."; dir = path.Dir(dir) {
 		if _, err := os.Stat(filepath.Join(drive.Point, dir)); !os.IsNotExist(err) {
 			return nil

@@ -31,6 +31,8 @@ type taskDraft struct {
 
 	isLargeBinary bool   // file is too large for the log, and runs as a command
 	largeProgram  string // for showLargeProgram
+
+	jobScript *jobScript // nil: it has no #SBATCH lines
 }
 
 // request returns the request of a draft that has been built.
@@ -82,9 +84,12 @@ func (x *SubcommandFactory) newRequestBuilder(c *cobra.Command, isDetached bool)
 // Each step is done for all tasks before the next, because the first path that lies in a mount selects the peer. The
 // paths that tasks must find on their drive come before the programs, which are read here.
 func (b *requestBuilder) build(drafts ...*taskDraft) error {
-	if err := forEachDraft(drafts, b.readProgram, b.adaptProgram, b.checkOptions, b.setPaths); err != nil {
+	err := forEachDraft(drafts, b.readProgram, b.obeySlurmScript, b.adaptProgram, b.checkOptions, b.setPaths,
+		b.setSlurmPaths)
+	if err != nil {
 		return err
 	}
+	keepSharedLogs(drafts)
 
 	b.choosePeerByPrograms(drafts)
 	if err := forEachDraft(drafts, b.locateProgram, b.checkPaths); err != nil {
@@ -154,7 +159,6 @@ func (b *requestBuilder) readProgram(d *taskDraft) (err error) {
 func (b *requestBuilder) adaptProgram(d *taskDraft) error {
 	b.note(unsetVariableNote(d.req.Env))
 	b.note(addShebang(&d.req))
-	b.warn(adaptSlurmScript(&d.req))
 	d.req.Env = inheritEnv(d.req.Env)
 	return nil
 }

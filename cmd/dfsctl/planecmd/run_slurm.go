@@ -1,6 +1,8 @@
 package planecmd
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"regexp"
@@ -8,153 +10,180 @@ import (
 	"strings"
 
 	"dfs/cmd/internal/cli"
+	"dfs/net/fault"
 	"dfs/sched/control"
 	"dfs/sched/plane"
+	"dfs/sched/slurm"
 )
 
-// flagsBySlurmOption has the flags of "dfsctl run" that match options of sbatch.
-var flagsBySlurmOption = map[string]string{
-	"--cpus-per-task": "--cpus", "-c": "--cpus",
-	"--mem":  "--memory",
-	"--time": "--timeout", "-t": "--timeout",
-	"--array": "--array", "-a": "--array",
-	"--output": "--log", "-o": "--log", "--error": "--log", "-e": "--log",
-	"--dependency": "--after or --after-batch", "-d": "--after or --after-batch",
-	"--nodelist": "--peer", "-w": "--peer",
-	"--job-name": "--name", "-J": "--name",
-	"--licenses": "--claim", "-L": "--claim",
-	"--priority": "--priority",
-	"--export":   "--env", "--no-requeue": "--at-most-once",
+// jobScript is a script with #SBATCH lines.
+type jobScript struct {
+	*slurm.Script
+	slurm.Job        // without the options that flags overrule
+	file      string // as it was typed
+	word      int    // index of file in the command line; -1: the script is the task's program
 }
 
-const (
-	slurmIndexVariable = "SLURM_ARRAY_TASK_ID"
-	slurmCPUsVariable  = "SLURM_CPUS_PER_TASK"
+const changeLineHint = "change that line, or put a # before it"
+
+// refuse returns err, which names a line of the script, as an error of dfsctl.
+func (s *jobScript) refuse(err error, hint string) error {
+	return runError(cli.Hint(fault.New(cli.Printable(s.file), fault.Invalid, "%v", err), "%s", hint))
+}
+
+// refuseOption is like refuse, for the line that has an option.
+func (s *jobScript) refuseOption(name, reason string) error {
+	line, _ := s.Find(name)
+	return s.refuse(&slurm.Error{Line: line, Reason: reason}, changeLineHint)
+}
+
+// reasonOf returns the text of an error without the name of its operation.
+func reasonOf(err error) string {
+	if e, ok := errors.AsType[*fault.Error](err); ok {
+		return strings.TrimPrefix(fault.Text(e), e.Op+": ")
+	}
+	return err.Error()
+}
+
+// obeySlurmScript adds the options of a job script to its request. Its paths are left to setSlurmPaths.
+func (b *requestBuilder) obeySlurmScript(d *taskDraft) (err error) {
+	req := &d.req
+	s, text := scriptOf(d)
+	s.Script, err = slurm.Parse(text)
+	if err != nil {
+		return s.refuse(err, changeLineHint)
+	}
+	if s.Script == nil {
+		return nil
+	}
+
+	s.Drop(b.overruledOptions(d)...)
+	s.Job, err = s.Script.Job()
+	if err != nil {
+		return s.refuse(err, changeLineHint)
+	}
+
+	if s.Array != "" {
+		if d.isTemplate || d.line > 0 {
+			return s.refuseOption("array", "an array cannot be a part of --each or task batch")
+		}
+		if req.Array, err = parseArray(s.Array); err != nil {
+			return s.refuseOption("array", reasonOf(err))
+		}
+	}
+
+	req.Slurm = true
+	req.Label = cmp.Or(req.Label, s.Name)
+	if s.word >= 0 { // the job is not named after its interpreter
+		req.Label = cmp.Or(req.Label, filepath.Base(s.file))
+	}
+	req.CPUs = cmp.Or(req.CPUs, s.CPUs)
+	req.Memory = cmp.Or(req.Memory, s.Memory)
+	if s.PerCPU {
+		req.Memory *= int64(max(req.CPUs, 1))
+	}
+	req.Timeout = cmp.Or(req.Timeout, s.Time)
+	req.Peer = cmp.Or(req.Peer, s.Node)
+	req.Once = req.Once || s.NoRequeue
+	req.AfterBatch = append(req.AfterBatch, s.AfterOK...) // the id of an array stands for all its tasks
+
+	d.jobScript = s
+	b.warnOfSlurmScript(s, req)
+	return nil
+}
+
+// overruledOptions returns the options of sbatch whose values the submitter has given by flags or fields.
+func (b *requestBuilder) overruledOptions(d *taskDraft) (names []string) {
+	req := &d.req
+	hasFlag := func(name string) bool { return d.line == 0 && b.cmd.Flags().Changed(name) }
+	overrule := func(isGiven bool, options ...string) {
+		if isGiven {
+			names = append(names, options...)
+		}
+	}
+
+	overrule(req.Array != nil, "array")
+	overrule(req.CPUs > 0, "cpus-per-task")
+	overrule(req.Memory > 0, "mem", "mem-per-cpu")
+	overrule(req.Timeout > 0 || hasFlag("timeout"), "time")
+	overrule(req.Label != "", "job-name")
+	overrule(req.Dir != "" || d.paths.workDir != "", "chdir")
+	overrule(len(req.After)+len(req.AfterBatch) > 0, "dependency")
+	overrule(req.Peer != "", "nodelist")
+	overrule(hasFlag("at-most-once"), "no-requeue")
+	overrule(req.Log != "" || d.paths.logFile != "", "output", "error")
+	return names
+}
+
+// warnOfSlurmScript names the parts of a script that will not work as they do under Slurm.
+func (b *requestBuilder) warnOfSlurmScript(s *jobScript, req *control.TaskAsk) {
+	file := cli.Printable(s.file)
+	if len(s.Ignored) > 0 {
+		note := "these options of " + file + " have no effect: " + strings.Join(s.Ignored, ", ")
+		if slices.Contains(s.Ignored, "--export") {
+			note += "; only --env passes variables"
+		}
+		b.note(note)
+	}
+
+	if len(s.Misplaced) > 0 {
+		b.warn(fmt.Sprintf("warning: line %d of %s is ignored, as by sbatch: "+
+			"#SBATCH must begin a line before the first command", s.Misplaced[0].Number, file))
+	}
+	if line, ok := s.FindModule(); ok {
+		b.warn(fmt.Sprintf("warning: line %d of %s uses module, which tasks do not have; "+
+			"install the programs on the peers or on the drive", line.Number, file))
+	}
+
+	var unset []string
+	for _, v := range s.Variables() {
+		switch {
+		case slices.Contains(slurm.JobVariables, v.Name), hasVariable(req, v.Name):
+		case !slices.Contains(slurm.ArrayVariables, v.Name):
+			unset = append(unset, v.Name)
+		case req.Array == nil:
+			unset = append(unset, v.Name+" (needs --array)")
+		}
+	}
+	if len(unset) > 0 {
+		b.warn("warning: " + file + " uses variables that the task does not get: " + strings.Join(unset, ", "))
+	}
+}
+
+// hasVariable reports whether --env has given the task a variable.
+func hasVariable(req *control.TaskAsk, name string) bool {
+	return slices.ContainsFunc(req.Env, func(v string) bool { return v == name || strings.HasPrefix(v, name+"=") })
+}
+
+var (
+	// launcherName matches the commands that start a later word of their command line: the interpreters of scripts
+	// whose comments begin with #, and wrappers.
+	launcherName = regexp.MustCompile(
+		`^((ba|da|k|z|t?c)?sh|python[\d.]*|Rscript|perl|julia|env|timeout|time|nice|nohup|stdbuf)$`)
+
+	// launcherArgument matches the words between a launcher and its script: flags, variables, numbers and times.
+	launcherArgument = regexp.MustCompile(`^([-+].|\w+=|[\d.]+[smhd]?$|pipefail$|errexit$|nounset$|xtrace$)`)
+
+	// inlineCodeFlag matches the flags after which a file is a mere argument.
+	inlineCodeFlag = regexp.MustCompile(`^-[a-z]*[cm]$`)
 )
-
-var sbatchLine = regexp.MustCompile(`(?m)^\x{feff}?\s*#SBATCH\s`)
-
-// adaptSlurmScript gives a script with #SBATCH lines the variables of Slurm that the flags in req determine. It returns
-// a warning about the rest, or "" for any other program.
-func adaptSlurmScript(req *control.TaskAsk) (warning string) {
-	name, script := scriptOf(req)
-	if !sbatchLine.MatchString(script) {
-		return ""
-	}
-
-	if req.CPUs > 0 { // it comes first, so that --env overrules it
-		req.Env = slices.Concat([]string{fmt.Sprint(slurmCPUsVariable, "=", req.CPUs)}, req.Env)
-	}
-	if req.Array != nil {
-		req.Array.Slurm = true
-	}
-
-	options := slurmOptions(script)
-	if len(options) == 0 { // sbatch would ignore the lines too, and they may belong to a script that this one writes
-		return ""
-	}
-
-	warning = "warning: the #SBATCH lines of " + cli.Printable(name) + " are ignored; " + slurmFlagAdvice(options)
-	if unset := unsetSlurmVariables(script, req); len(unset) > 0 {
-		warning += "\nwarning: " + cli.Printable(name) + " uses variables that the task does not get: " +
-			strings.Join(unset, ", ")
-	}
-	return warning
-}
-
-// launcherName matches the commands that start a later word of their command line: the interpreters of scripts whose
-// comments begin with #, and wrappers.
-var launcherName = regexp.MustCompile(
-	`^((ba|da|k|z|t?c)?sh|python[\d.]*|Rscript|perl|julia|env|timeout|time|nice|nohup|stdbuf)$`)
 
 // scriptOf returns the program of a task, or else the beginning of the file that its command line starts, as in
-// "timeout 1h bash -e job.sh".
-func scriptOf(req *control.TaskAsk) (name, text string) {
+// "timeout 1h bash -e job.sh". It does not parse the text.
+func scriptOf(d *taskDraft) (s *jobScript, text string) {
+	req := &d.req
 	if req.Program != nil {
-		return req.Name, string(req.Program)
+		return &jobScript{file: cmp.Or(d.file, req.Name, "the program"), word: -1}, string(req.Program)
 	}
 
 	for i, word := range req.Command {
-		if word == "-c" { // the script is in the command line
+		isSyntaxCheck := word == "-n" && i > 0 && strings.HasSuffix(req.Command[i-1], "sh")
+		if inlineCodeFlag.MatchString(word) || isSyntaxCheck {
 			break
 		}
-		if launcherName.MatchString(filepath.Base(word)) {
-			continue
-		}
-		if head := readHead(word, plane.ProgramMax); head != nil {
-			return word, string(head)
-		}
-		if i == 0 { // the other words are mere arguments
-			break
+		if !launcherName.MatchString(filepath.Base(word)) && (i == 0 || !launcherArgument.MatchString(word)) {
+			return &jobScript{file: word, word: i}, string(readHead(word, plane.ProgramMax))
 		}
 	}
-	return "", ""
-}
-
-var slurmVariable = regexp.MustCompile(`\bSLURM_\w+`)
-
-// unsetSlurmVariables names the variables of Slurm that a script has outside its comment lines, and that req lacks.
-func unsetSlurmVariables(script string, req *control.TaskAsk) (unset []string) {
-	isHandled := map[string]bool{slurmIndexVariable: req.Array != nil}
-	for _, v := range req.Env {
-		name, _, _ := strings.Cut(v, "=")
-		isHandled[name] = true
-	}
-
-	conditions := map[string]string{slurmIndexVariable: " (needs --array)", slurmCPUsVariable: " (needs --cpus)"}
-	for line := range strings.Lines(script) {
-		if strings.HasPrefix(strings.TrimSpace(line), "#") {
-			continue
-		}
-		for _, name := range slurmVariable.FindAllString(line, -1) {
-			if !isHandled[name] {
-				unset = append(unset, name+conditions[name])
-			}
-			isHandled[name] = true
-		}
-	}
-	return unset
-}
-
-// slurmFlagAdvice names the flags that replace options of sbatch.
-func slurmFlagAdvice(options []string) string {
-	var matches []string
-	for _, option := range options {
-		if flag := flagsBySlurmOption[option]; flag == option {
-			matches = append(matches, flag)
-		} else if flag != "" {
-			matches = append(matches, flag+" for "+option)
-		}
-	}
-	if len(matches) == 0 {
-		return "dfsctl run --help lists the flags of a task"
-	}
-	return "give dfsctl run " + strings.Join(matches, ", ")
-}
-
-// slurmOptions names the options in a script's #SBATCH lines. Like sbatch, it stops at the first command.
-func slurmOptions(script string) (options []string) {
-	for line := range strings.Lines(strings.TrimPrefix(script, "\ufeff")) {
-		words := strings.Fields(line)
-		if len(words) > 0 && !strings.HasPrefix(words[0], "#") {
-			break
-		}
-		if len(words) == 0 || words[0] != "#SBATCH" {
-			continue
-		}
-
-		for _, word := range words[1:] {
-			if word[0] == '#' {
-				break
-			}
-			name, _, _ := strings.Cut(word, "=")
-			if len(name) > 2 && name[1] != '-' {
-				name = name[:2] // as in -c4
-			}
-			if strings.HasPrefix(name, "-") && !slices.Contains(options, name) {
-				options = append(options, name)
-			}
-		}
-	}
-	return options
+	return &jobScript{}, ""
 }

@@ -78,6 +78,9 @@ func (x *SubcommandFactory) taskInfoCmd() *cobra.Command {
 		if t.Log != "" {
 			fmt.Fprintf(w, "log\t%s\n", x.displayPath(c, t.Log))
 		}
+		if t.ErrorLog != "" {
+			fmt.Fprintf(w, "error log\t%s, on the drive\n", cli.Printable(t.ErrorLog))
+		}
 
 		if t.ExitCode != nil {
 			fmt.Fprintf(w, "ended\t%s\n", formatEnding(t))
