@@ -116,3 +116,44 @@ func TestEveryBatchEndsWithTheSameSummary(t *testing.T) {
 	ann.run("cd ann; "+commandAfter(t, outputs["--array"], "the rest: "), 0, "mended 2\nmended 10\n2 of 2 done")
 	ann.run("cd ann; "+commandAfter(t, outputs["batch"], "the rest: "), 0, "2 tasks will run again")
 }
+
+func TestGridRepeatsOnlyFailedCombinations(t *testing.T) {
+	_, ann, _ := startTaskGroup(t)
+	ann.run(`cd ann; printf '#!/bin/sh\necho "$*" >>ran; test -e mended || test $(($3 %% 2)) = 0\n' >job.sh`, 0, "")
+
+	for lists, want := range map[string]string{
+		"::: 'a b' c ::: 1 2 3": "a b 1 1,a b 3 3,c 2 5,",
+		"::: $(seq 11) ::: 'x y' z": "1 x y 1,2 x y 3,3 x y 5,4 x y 7,5 x y 9,6 x y 11,7 x y 13,8 x y 15,9 x y 17," +
+			"10 x y 19,11 x y 21,",
+	} {
+		out := ann.run("cd ann; rm -f mended; TMPDIR=$PWD dfsctl run --each -j 1 job.sh {1} {2} {#} "+lists, 1, "failed")
+
+		repeat := commandAfter(t, out, "the rest: ")
+		ann.run("cd ann; rm ran; touch mended; "+repeat+`; echo "<$(tr '\n' , <ran)>"`, 0, "<"+want+">")
+	}
+
+	ann.run("cd ann; dfsctl run --each --json --log {1}-{2}.log -- echo ::: a ::: b", 0, `"inputs":["a","b"]`)
+	ann.run("cat ann/a-b.log", 0, "a b\n")
+}
+
+func TestUnquotedIDsBelongToTheirFlag(t *testing.T) {
+	_, ann, _ := startTaskGroup(t)
+	const parts = `cd ann; rm -f go part?; B=$(dfsctl run --detach --array 1-3 -- \
+		sh -c 'until test -e go; do sleep 0.1; done; echo $DFS_INDEX >part$DFS_INDEX'); `
+	ann.run(`cd ann; printf '#!/bin/sh\ncat part? >all\n' >merge.sh`, 0, "")
+
+	for _, merge := range []string{"--after-batch $B merge.sh", "--after $B -- sh merge.sh"} {
+		ann.run(parts+`rm -f all; id=$(dfsctl run --detach `+merge+`)
+			dfsctl task why $id | grep follows; touch go; dfsctl task wait $id; echo $(cat all)`, 0, "1 2 3\n")
+	}
+	ann.run("dfsctl run --after 1 2 --after-batch 3 -- true", 125, "in quotes")
+}
+
+func TestSubmissionThatCannotWorkGetsFittingAdvice(t *testing.T) {
+	_, ann, _ := startTaskGroup(t)
+	const cancelled = "id=$(dfsctl run --detach -- sleep 1000); dfsctl task cancel $id; "
+
+	ann.run(cancelled+"dfsctl run --after $id -- true", 125, "next: dfsctl task retry ")
+	ann.run(cancelled+"dfsctl run --after $id --each -- echo ::: a", 125, "next: dfsctl task retry ")
+	ann.run("cd ann; cp $(command -v dfsctl) .; dfsctl run -- ./dfsctl run -- true", 125, "order them with --after")
+}

@@ -36,15 +36,30 @@ func TestDryRunAgreesWithGNUParallel(t *testing.T) {
 
 	inputs := []string{":::", "a.jpg", "a.jpg", "d/e f.tar.gz", "/top", "d.e/plain", "../up.", "it's $x *.ü",
 		"{#}{}.x", "two\nlines.txt", "./a.b", "photos/album/", "a/", "a.b//c//", "/", "/top/", "a/../b"}
+	var commands [][]string
 	for _, command := range []string{
 		"show", "show {#}", "show {1.}", "show {} trip-{#}.jpg {.} {/} {//} {/.} {#}{#}{} {{#}} {x}",
-		"show {1.}.o {1/} {1//} {1/.} {-1.} {-1/.}",
+		"show {1.}.o {1/} {1//} {1/.} {-1.} {-1/.} {1} {-1}",
 	} {
-		args := append(strings.Fields(command), inputs...)
+		commands = append(commands, append(strings.Fields(command), inputs...))
+	}
+
+	list := writeScript(t, "x.1\x00d/y z.2\x00")
+	for _, command := range []string{"show", "show {2}", "show {} {.} {/} {#}", "show {2/.}-{1}.{#} {-1} {-2//} {1.}"} {
+		commands = append(commands, slices.Concat(strings.Fields(command), inputs[:9], []string{":::", "{1}", "e/f.g"}))
+		for _, lists := range []string{
+			"::: a b c ::: 1 2 ::: p.q r", "::: a b :::+ 1 2 ::: x y z", "::: x y z ::: a b :::+ 1 2 :::+ 3 4",
+			":::: LIST LIST", "::: a b ::::+ LIST :::: LIST",
+		} {
+			commands = append(commands, strings.Fields(command+" "+strings.ReplaceAll(lists, "LIST", list)))
+		}
+	}
+
+	for _, args := range commands {
 		want := splitWords(outputOf("parallel", append([]string{"--dry-run", "--keep-order", "--null"}, args...)...))
 		code, out, stderr := s.runCtl(slices.Concat(dryRunArgs, []string{"--"}, args)...)
 		if got := splitWords(out); code != 0 || stderr != "" || got != want {
-			t.Errorf("%s: exit code %d, %s\n%swant\n%s", command, code, stderr, got, want)
+			t.Errorf("%q: exit code %d, %s\n%swant\n%s", args, code, stderr, got, want)
 		}
 	}
 }
@@ -53,7 +68,7 @@ func TestEachKeepsUnsupportedPlaceholdersAsText(t *testing.T) {
 	s := newSidecar(t)
 	for warnings, forms := range [][]string{
 		{"${#}", "${1}", "${1/.}", "${1#}", "{print $1}", "a{1,2}", "50%>", "<b>"},
-		{"{1}", "[a-z]{2}", "{2.}", "{%}", "{0#}", "{..}", "{= s/a/b/ =}", ">", ">>", "2>&1", "<", "|", "&&", ";",
+		{"{-2}", "[a-z]{2}", "{2.}", "{%}", "{0#}", "{..}", "{= s/a/b/ =}", ">", ">>", "2>&1", "<", "|", "&&", ";",
 			"{= s/a{1,2}/b/ =}", "{=", "{%.jpeg}.jpg", "{#IMG_}", "{/a/b}"},
 	} {
 		for _, form := range forms {
@@ -61,6 +76,22 @@ func TestEachKeepsUnsupportedPlaceholdersAsText(t *testing.T) {
 			if out != "echo '"+form+"' '"+form+"' a\n" || strings.Count(stderr, "warning:") != warnings {
 				t.Errorf("%s: %s%s", form, out, stderr)
 			}
+		}
+	}
+}
+
+func TestGridRefusesAllInputsInOneName(t *testing.T) {
+	s := newSidecar(t)
+	for command, want := range map[string]string{
+		"-- echo out/{}.txt":   "the number of its list",
+		"--out {.} -- echo":    "the number of its list",
+		"--log {2} -- echo":    "would append to the input",
+		"-- sh -c cat<{2}":     "a part of its script",
+		"--max-args 2 -- echo": "one list",
+	} {
+		code, _, stderr := s.runCtl(slices.Concat(dryRunArgs, strings.Fields(command+" ::: a ::: b"))...)
+		if code != runFailed || !strings.Contains(stderr, want) {
+			t.Errorf("%s: exit code %d, %s", command, code, stderr)
 		}
 	}
 }

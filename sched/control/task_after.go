@@ -18,6 +18,7 @@ type dependencyResolver struct {
 	tasksByID map[string]plane.Task // by the text in the request
 	partsByID map[string][]uint64   // likewise
 	note      string                // for people: --after may have been meant as --after-batch
+	failedID  uint64                // the first task of --after that has failed or was cancelled
 }
 
 func newDependencyResolver(tasks *taskHandler) *dependencyResolver {
@@ -50,6 +51,15 @@ func (d *dependencyResolver) notes() []string {
 	return []string{d.note}
 }
 
+// advise adds the next step to the error of a submission that follows an unsuccessful task. The refusal is left to the
+// op, which accepts a request that is repeated with its key.
+func (d *dependencyResolver) advise(err error) error {
+	if d.failedID == 0 || fault.KindOf(err) != fault.Refused || fault.NextStep(err) != "" {
+		return err
+	}
+	return fault.Advise(err, "dfsctl task retry %d, and then the same command", d.failedID)
+}
+
 func (d *dependencyResolver) find(ctx context.Context, id string) (task plane.Task, err error) {
 	task, known := d.tasksByID[id]
 	if !known {
@@ -73,6 +83,9 @@ func (d *dependencyResolver) resolveAfter(ctx context.Context, idTexts []string)
 		task, err := d.find(ctx, text)
 		if err != nil {
 			return nil, err
+		}
+		if d.failedID == 0 && task.State.Ended() && task.State != plane.TaskDone {
+			d.failedID = task.ID
 		}
 		ids = append(ids, task.ID)
 		batches = append(batches, batchKeyOf(task.Owner, d.tasks.specOf(task)))

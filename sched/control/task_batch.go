@@ -58,7 +58,7 @@ func (s *taskSubmitter) batch(ctx context.Context, batch Batch) (Submitted, erro
 				err = fault.Advise(err, "dfsctl task list: the first %d of the batch were submitted, %s to %s",
 					n, result.IDs[0], result.IDs[n-1])
 			}
-			return result, err
+			return result, dependencies.advise(err)
 		}
 	}
 

@@ -30,14 +30,16 @@ type batchTaskOutcome struct {
 
 	Notes []string `json:"notes,omitempty"` // as in control.TaskInfo
 
-	Group bytetext.BinarySafeStrings `json:"inputs,omitempty"` // with --max-args: all inputs; Input is the first
+	// With several lists, or with --max-args: all inputs. Input joins those of the lists, or is the first of a group.
+	Inputs        bytetext.BinarySafeStrings `json:"inputs,omitempty"`
+	unnamedInputs int                        // the Inputs that Input lacks
 }
 
 // formatInputs names the inputs of the task for people.
 func (o *batchTaskOutcome) formatInputs() string {
 	text := cli.Printable(string(o.Input))
-	if len(o.Group) > 1 {
-		text += fmt.Sprintf(" and %d more", len(o.Group)-1)
+	if o.unnamedInputs > 0 {
+		text += fmt.Sprintf(" and %d more", o.unnamedInputs)
 	}
 	return text
 }

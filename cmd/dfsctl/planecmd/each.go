@@ -40,11 +40,13 @@ type taskPerInputFlags struct {
 // taskPerInputRunner is one "dfsctl run --each".
 type taskPerInputRunner struct {
 	*requestBuilder
-	commandArgs  []string   // the program or command, as it was typed
-	*taskDraft              // with placeholders
-	inputs       []string   // the first input of each task
-	groups       [][]string // with --max-args: all inputs of each task
-	inputNumbers []int      // of the inputs
+	*taskDraft // with placeholders
+
+	commandArgs  []string // the program or command, as it was typed
+	syntax       placeholderSyntax
+	inputs       [][]string // of each task: one from each list, or its group
+	isGrouped    bool       // by --max-args
+	inputNumbers []int      // of each task
 	usesNumber   bool       // {#} is used
 
 	signalCtx     context.Context
@@ -76,13 +78,9 @@ func (x *SubcommandFactory) runEach(
 		return runError(e.detach())
 	}
 
-	watcher, err := x.newBatchWatcher(c, e.inputs)
+	watcher, err := e.newWatcher()
 	if err != nil {
 		return runError(err)
-	}
-
-	for i, group := range e.groups {
-		watcher.results[i].Group = group
 	}
 
 	out := c.OutOrStdout()
@@ -107,6 +105,27 @@ func (x *SubcommandFactory) runEach(
 	return exitWith(watcher.exitCode(), err)
 }
 
+// nameOf returns the name of the task with index i: the inputs from all lists, or the first of its group.
+func (runner *taskPerInputRunner) nameOf(i int) string {
+	return strings.Join(runner.inputs[i][:runner.syntax.lists], " ")
+}
+
+func (runner *taskPerInputRunner) newWatcher() (*batchWatcher, error) {
+	names := make([]string, len(runner.inputs))
+	for i := range names {
+		names[i] = runner.nameOf(i)
+	}
+
+	watcher, err := runner.newBatchWatcher(runner.cmd, names)
+	if runner.isGrouped || runner.syntax.lists > 1 {
+		for i, inputs := range runner.inputs {
+			watcher.results[i].Inputs = inputs
+			watcher.results[i].unnamedInputs = len(inputs) - runner.syntax.lists
+		}
+	}
+	return watcher, err
+}
+
 // awaitOutput reports whether to ask again for the missing output of a task, whose peer may be restarting.
 func (runner *taskPerInputRunner) awaitOutput(doc control.Output) bool {
 	if doc.Task.State != "done" {
@@ -120,14 +139,9 @@ func (runner *taskPerInputRunner) awaitOutput(doc control.Output) bool {
 	return false
 }
 
+// prepare reads the inputs, builds the template of the tasks, and checks what will be made of it.
 func (runner *taskPerInputRunner) prepare(flags *taskFlags, args []string, each taskPerInputFlags) (err error) {
-	runner.commandArgs, runner.inputs, err = splitInputs(runner.cmd.Context(), args, runner.cmd.InOrStdin())
-	if err != nil {
-		return err
-	}
-
-	runner.inputNumbers, err = parseNumbers(runner.cmd.Context(), each.numbers, len(runner.inputs))
-	if err != nil {
+	if err := runner.readInputs(args, each.numbers); err != nil {
 		return err
 	}
 
@@ -135,29 +149,20 @@ func (runner *taskPerInputRunner) prepare(flags *taskFlags, args []string, each 
 	if err != nil {
 		return err
 	}
+	syntax := runner.syntax
 	runner.isTemplate = true
+	runner.hasPathTemplates = syntax.has(anyPlaceholder, runner.paths.list()...)
 	if err := runner.build(runner.taskDraft); err != nil {
 		return err
 	}
 
-	if err := runner.checkLogName(runner.paths.logFile); err != nil {
-		return err
-	}
-
 	words := slices.Concat(runner.req.Command, runner.paths.list())
-	_, runner.usesNumber = hasPlaceholders(words...)
-	for _, text := range unsupportedFormWarnings(words) {
-		fmt.Fprintln(runner.cmd.ErrOrStderr(), "warning:", text)
+	runner.usesNumber = syntax.has(isNumber, words...)
+	for _, text := range syntax.warnings(words) {
+		runner.warn("warning: " + text)
 	}
-	if input, number := hasPlaceholders(runner.req.Command...); !input && !number {
+	if !syntax.has(anyPlaceholder, runner.req.Command...) {
 		runner.req.Command = append(slices.Clip(runner.req.Command), "{}")
-	}
-
-	for i, input := range runner.inputs {
-		command := expandPlaceholders(runner.req.Command, input, runner.inputNumbers[i])
-		if err := runner.checkReachable(runner.taskDraft, command); err != nil {
-			return err
-		}
 	}
 
 	if runner.cmd.Flags().Changed("max-args") {
@@ -167,18 +172,51 @@ func (runner *taskPerInputRunner) prepare(flags *taskFlags, args []string, each 
 	}
 
 	runner.req.Env = append(runner.req.Env, newBatchEnv(len(runner.inputs))...)
-	return checkScript(runner.req.Command)
+	return runner.checkTasks()
 }
 
-// checkLogName refuses a --log that would append the output of a task to its input.
-func (runner *taskPerInputRunner) checkLogName(template string) error {
-	if template == "" {
+func (runner *taskPerInputRunner) readInputs(args []string, numbers string) error {
+	ctx := runner.cmd.Context()
+	command, lists, err := splitInputs(ctx, args, runner.cmd.InOrStdin())
+	if err != nil {
+		return err
+	}
+	runner.commandArgs = command
+	runner.syntax = placeholderSyntax{lists: len(lists)}
+
+	runner.inputs, err = combine(lists)
+	if err != nil {
+		return err
+	}
+	runner.inputNumbers, err = parseNumbers(ctx, numbers, len(runner.inputs))
+	return err
+}
+
+// expand replaces the placeholders in words for the task with index i.
+func (runner *taskPerInputRunner) expand(words []string, i int) []string {
+	return runner.syntax.expand(words, runner.inputs[i], runner.inputNumbers[i])
+}
+
+// checkTasks refuses all tasks if the inputs would harm one of them.
+func (runner *taskPerInputRunner) checkTasks() error {
+	command := runner.req.Command
+	err := cmp.Or(runner.syntax.checkScript(command), runner.syntax.checkSeveralLists(command, runner.paths.list()))
+	for i := 0; err == nil && i < len(runner.inputs); i++ {
+		err = cmp.Or(runner.checkLogName(i), runner.checkReachable(runner.taskDraft, runner.expand(command, i)))
+	}
+	return err
+}
+
+// checkLogName refuses a --log that would append the output of the task with index i to one of its inputs.
+func (runner *taskPerInputRunner) checkLogName(i int) error {
+	if runner.paths.logFile == "" {
 		return nil
 	}
-	for i, input := range runner.inputs {
-		name := expandPlaceholders([]string{template}, input, runner.inputNumbers[i])[0]
-		if filepath.Clean(name) == filepath.Clean(input) {
-			return cli.Hint(fault.New("run", fault.Invalid, "--log would append to the input %s", cli.Printable(input)),
+
+	name := filepath.Clean(runner.expand([]string{runner.paths.logFile}, i)[0])
+	for _, input := range runner.inputs[i] {
+		if name == filepath.Clean(input) {
+			return cli.Hint(refusal("--log would append to the input %s", cli.Printable(input)),
 				"give the logs names of their own, such as --log 'logs/{#}.log'")
 		}
 	}
@@ -189,18 +227,15 @@ func (runner *taskPerInputRunner) checkLogName(template string) error {
 func (runner *taskPerInputRunner) buildBatch(from, to int) (control.Batch, error) {
 	var drafts []*taskDraft
 	for i := from; i < to; i++ {
-		input := runner.inputs[i]
-		number := runner.inputNumbers[i]
 		d := *runner.taskDraft
-		d.isTemplate = false
-		d.req.Command = expandPlaceholders(d.req.Command, input, number)
-		if runner.groups == nil {
-			d.req.Env = append(slices.Clip(d.req.Env), control.InputVariable+input)
-		} else {
-			d.req.Command = appendInputs(d.req.Command, runner.groups[i][1:])
+		d.req.Command = runner.expand(d.req.Command, i)
+		if !runner.isGrouped {
+			d.req.Env = append(slices.Clip(d.req.Env), control.InputVariable+runner.nameOf(i))
 		}
-		if paths := d.paths.list(); hasAnyPlaceholder(paths...) {
-			d.paths = localPathsOf(expandPlaceholders(paths, input, number))
+
+		if d.hasPathTemplates {
+			d.hasPathTemplates = false
+			d.paths = localPathsOf(runner.expand(d.paths.list(), i))
 			if err := runner.setPaths(&d); err != nil {
 				return control.Batch{}, err
 			}
@@ -300,7 +335,7 @@ type dryRunTaskPreview struct {
 // dryRun prints the command of each task, quoted for a shell.
 func (runner *taskPerInputRunner) dryRun() error {
 	previews := make([]dryRunTaskPreview, len(runner.inputs))
-	for i, input := range runner.inputs {
+	for i := range runner.inputs {
 		req, err := runner.buildBatch(i, i+1)
 		if err != nil {
 			return err
@@ -309,8 +344,13 @@ func (runner *taskPerInputRunner) dryRun() error {
 		if runner.req.Program != nil {
 			t.Command = slices.Insert(t.Command, 0, runner.commandArgs[0])
 		}
-		previews[i] = dryRunTaskPreview{bytetext.Text(input), runner.inputNumbers[i], t.Command, bytetext.Text(t.Out),
-			bytetext.Text(t.Log)}
+		previews[i] = dryRunTaskPreview{
+			Input:   bytetext.Text(runner.nameOf(i)),
+			Number:  runner.inputNumbers[i],
+			Command: t.Command,
+			Out:     bytetext.Text(t.Out),
+			Log:     bytetext.Text(t.Log),
+		}
 	}
 
 	return cli.PrintResult(runner.cmd, map[string]any{"schema": control.Schema, "tasks": previews}, func(w io.Writer) {

@@ -12,12 +12,15 @@ import (
 const optionBytesMax = 2 << 10
 
 // groupInputs gives each task up to limit inputs. templates are the words in which placeholders would work. The command
-// must already end with the placeholder for the first input.
+// must already end with {}.
 func (runner *taskPerInputRunner) groupInputs(limit int, templates []string) error {
 	if limit == 0 {
 		return cli.Hint(fault.New("run", fault.Invalid, "-n must be at least 1"), "the same command with -n 50")
 	}
-	if input, number := hasPlaceholders(templates...); input || number {
+	if runner.syntax.lists > 1 {
+		return cli.Hint(refusal("-n takes one list of inputs"), "the same command without -n")
+	}
+	if runner.syntax.has(anyPlaceholder, templates...) {
 		return cli.Hint(fault.New("run", fault.Invalid, "-n appends the inputs, and allows no placeholder like {}"),
 			`leave out one of the two, or place the inputs with a shell: sh -c 'cp "$@" backup/' sh`)
 	}
@@ -28,11 +31,8 @@ func (runner *taskPerInputRunner) groupInputs(limit int, templates []string) err
 		room -= len(word)
 	}
 
-	runner.groups = splitIntoGroups(runner.inputs, limit, room)
-	runner.inputs = nil
-	for _, group := range runner.groups {
-		runner.inputs = append(runner.inputs, group[0])
-	}
+	runner.inputs = splitIntoGroups(slices.Concat(runner.inputs...), limit, room)
+	runner.isGrouped = true
 	return nil
 }
 
@@ -40,7 +40,7 @@ func (runner *taskPerInputRunner) groupInputs(limit int, templates []string) err
 func splitIntoGroups(inputs []string, limit, room int) (groups [][]string) {
 	used := 0
 	for _, input := range inputs {
-		size := len("./") + len(input) // see expandPlaceholders
+		size := len("./") + len(input) // see avoidFlag
 		last := len(groups) - 1
 		if last < 0 || len(groups[last]) >= limit || used+size > room {
 			groups = append(groups, []string{input})
@@ -51,20 +51,4 @@ func splitIntoGroups(inputs []string, limit, room int) (groups [][]string) {
 		used += size
 	}
 	return groups
-}
-
-// inputsOfTask returns all inputs of the task with index i.
-func (runner *taskPerInputRunner) inputsOfTask(i int) []string {
-	if runner.groups == nil {
-		return runner.inputs[i : i+1]
-	}
-	return runner.groups[i]
-}
-
-// appendInputs appends each input to command as {} would.
-func appendInputs(command, inputs []string) []string {
-	for _, input := range inputs {
-		command = append(command, expandPlaceholders([]string{"{}"}, input, 0)...)
-	}
-	return command
 }

@@ -14,52 +14,133 @@ import (
 	"dfs/net/fault"
 )
 
-// As in GNU parallel, these words end the command of "run --each".
+// As in GNU parallel, these words end the command of "run --each", and begin a list of inputs. With linkSuffix, the
+// list is paired with the one before it. Otherwise all combinations run.
 const (
 	inputsSeparator   = ":::"
 	listFileSeparator = "::::"
+	linkSuffix        = "+"
 )
 
+const combinationsMax = 1_000_000 // of several lists; dfsctl keeps the result of each
+
 func isSeparator(word string) bool {
-	return word == inputsSeparator || word == listFileSeparator || isLinkSeparator(word)
+	word = strings.TrimSuffix(word, linkSuffix)
+	return word == inputsSeparator || word == listFileSeparator
 }
 
-// isLinkSeparator reports whether GNU parallel would pair the list after a word with the list before it.
-func isLinkSeparator(word string) bool {
-	return word == inputsSeparator+"+" || word == listFileSeparator+"+"
+// inputList is one list of inputs.
+type inputList struct {
+	inputs   []string
+	isLinked bool // to the list before it
+}
+
+func eachUsageError(format string, args ...any) error {
+	return cli.Hint(refusal(format, args...),
+		"dfsctl run --each -- COMMAND {} ::: INPUT..., or :::: FILE with an input on each line")
 }
 
 // splitInputs divides the arguments of "run --each". Without a separator, the inputs are the lines of stdin.
-func splitInputs(ctx context.Context, args []string, stdin io.Reader) (command, inputs []string, err error) {
-	usageError := func(why string) error {
-		return cli.Hint(fault.New("run", fault.Invalid, "%s", why),
-			"dfsctl run --each -- COMMAND {} ::: INPUT..., or :::: FILE with an input on each line")
+func splitInputs(ctx context.Context, args []string, stdin io.Reader) (command []string, lists []inputList, err error) {
+	start := slices.IndexFunc(args, isSeparator)
+	switch {
+	case start < 0:
+		if f, ok := stdin.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
+			return nil, nil, eachUsageError("--each needs inputs")
+		}
+		text, err := cli.ReadAll(ctx, "standard input", stdin)
+		return args, []inputList{{inputs: parseList(string(text))}}, fault.Wrap("list of inputs", err)
+	case start == 0:
+		return nil, nil, eachUsageError("--each needs a command before its inputs")
+	case strings.HasSuffix(args[start], linkSuffix):
+		return nil, nil, eachUsageError("%s needs an earlier list", args[start])
 	}
 
-	var list []byte
-	switch sepIndex := slices.IndexFunc(args, isSeparator); {
-	case sepIndex < 0:
-		if f, ok := stdin.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
-			return nil, nil, usageError("--each needs inputs")
+	for rest := args[start:]; len(rest) > 0; {
+		end := 1 + slices.IndexFunc(rest[1:], isSeparator)
+		if end == 0 {
+			end = len(rest)
 		}
-		command = args
-		list, err = cli.ReadAll(ctx, "standard input", stdin)
-	case slices.ContainsFunc(args, isLinkSeparator):
-		return nil, nil, usageError("--each takes one list of inputs, and cannot link lists with :::+ or ::::+")
-	case sepIndex == 0 || slices.ContainsFunc(args[sepIndex+1:], isSeparator) ||
-		(args[sepIndex] == listFileSeparator && len(args) != sepIndex+2):
-		return nil, nil, usageError("--each takes one command and one list of inputs")
-	case args[sepIndex] == inputsSeparator:
-		return args[:sepIndex], args[sepIndex+1:], nil
-	default:
-		command = args[:sepIndex]
-		list, err = cli.ReadFile(ctx, args[sepIndex+1])
+
+		more, err := readLists(ctx, rest[0], rest[1:end])
+		if err != nil {
+			return nil, nil, err
+		}
+		lists = append(lists, more...)
+		rest = rest[end:]
 	}
-	return command, parseList(string(list)), fault.Wrap("list of inputs", err)
+	return args[:start], lists, nil
+}
+
+// readLists returns the list of the words after a separator, or a list for each file that they name.
+func readLists(ctx context.Context, separator string, words []string) (lists []inputList, err error) {
+	separator, isLinked := strings.CutSuffix(separator, linkSuffix)
+	if separator == inputsSeparator {
+		return []inputList{{words, isLinked}}, nil
+	}
+	if len(words) == 0 {
+		return nil, eachUsageError("%s needs the name of a file", separator)
+	}
+
+	for _, file := range words {
+		text, err := cli.ReadFile(ctx, file)
+		if err != nil {
+			return nil, fault.Wrap("list of inputs", err)
+		}
+		lists = append(lists, inputList{parseList(string(text)), isLinked})
+	}
+	return lists, nil
+}
+
+// combine returns the inputs of each task, one from each list. The last list changes fastest.
+func combine(lists []inputList) ([][]string, error) {
+	count, err := countCombinations(lists)
+	if err != nil {
+		return nil, err
+	}
+
+	rows := slices.Collect(slices.Chunk(make([]string, count*len(lists)), len(lists)))
+	period := count // tasks in a row that have the same input from the list
+	for column, list := range lists {
+		if !list.isLinked && count > 0 {
+			period /= len(list.inputs)
+		}
+		for i, row := range rows {
+			row[column] = list.inputs[i/period%len(list.inputs)]
+		}
+	}
+	return rows, nil
+}
+
+// countCombinations returns the number of tasks. It refuses lists of which some inputs would never run.
+func countCombinations(lists []inputList) (int, error) {
+	if len(lists) == 1 {
+		return len(lists[0].inputs), nil
+	}
+
+	count := 1
+	for i, list := range lists {
+		size := len(list.inputs)
+		switch {
+		case size == 0:
+			return 0, eachUsageError("list %d has no inputs", i+1)
+		case list.isLinked && size != len(lists[i-1].inputs):
+			return 0, cli.Hint(refusal("list %d is linked to list %d, but they have %d and %d inputs", i+1, i, size,
+				len(lists[i-1].inputs)), "give both the same length, or leave out the + to run all combinations")
+		case list.isLinked:
+		case size > combinationsMax/count:
+			return 0, cli.Hint(fault.New("run", fault.TooBig, "the lists have more than %d combinations",
+				combinationsMax), "run a part of one list at a time")
+		default:
+			count *= size
+		}
+	}
+	return count, nil
 }
 
 // parseList returns the lines of a text that are not blank. A list with zero bytes, as from "find -print0", is divided
-// at those instead, and keeps all other bytes.
+// at those instead, and keeps all other bytes. A bare CR ends a line only in a text without LF, because the name of a
+// file may contain one.
 func parseList(list string) []string {
 	if strings.HasPrefix(list, "\xff\xfe") || strings.HasPrefix(list, "\xfe\xff") { // as PowerShell writes
 		list, _ = unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewDecoder().String(list) // it replaces errors
@@ -67,6 +148,10 @@ func parseList(list string) []string {
 	if strings.Contains(list, "\x00") {
 		return strings.FieldsFunc(list, func(r rune) bool { return r == 0 })
 	}
+	if !strings.Contains(list, "\n") {
+		list = strings.ReplaceAll(list, "\r", "\n")
+	}
+
 	var lines []string
 	for line := range strings.Lines(strings.TrimPrefix(list, "\ufeff")) {
 		if strings.TrimSpace(line) != "" {

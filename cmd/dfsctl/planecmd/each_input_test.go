@@ -9,7 +9,7 @@ import (
 
 func TestInputListsAreDecodedOrRefused(t *testing.T) {
 	for _, list := range []string{
-		"a b\nü", "a b\r\n\r\n \r\nü\r\n", "\ufeffa b\nü\n", "a b\x00ü\x00",
+		"a b\nü", "a b\r\n\r\n \r\nü\r\n", "\ufeffa b\nü\n", "a b\x00ü\x00", "a b\r\rü\r",
 		"\xff\xfea\x00 \x00b\x00\r\x00\n\x00\xfc\x00", "\xfe\xff\x00a\x00 \x00b\x00\n\x00\xfc",
 	} {
 		if got := parseList(list); !slices.Equal(got, []string{"a b", "ü"}) {
@@ -17,12 +17,22 @@ func TestInputListsAreDecodedOrRefused(t *testing.T) {
 		}
 	}
 
+	if got := parseList("a\rb\n"); !slices.Equal(got, []string{"a\rb"}) {
+		t.Errorf("a name with CR is read as %q", got)
+	}
+
+	thousand := strings.Repeat(" x", 1000)
 	for _, line := range []string{
-		"::: a", "echo ::: a ::: b", "echo ::::", "echo :::: nowhere",
-		"echo ::: a :::+ b", "echo ::: a ::::+ b", "echo :::+ a",
+		"::: a", "echo ::::", "echo :::: nowhere", "echo ::: a ::::+ nowhere", "echo :::+ a",
+		"echo ::: a :::", "echo ::: ::: a", "echo ::: a b :::+ c", "echo ::: a :::+ b c",
+		"echo ::: a b :::" + thousand + " :::" + thousand,
 	} {
-		if _, inputs, err := splitInputs(t.Context(), strings.Fields(line), nil); err == nil {
-			t.Errorf("%s: %q", line, inputs)
+		_, lists, err := splitInputs(t.Context(), strings.Fields(line), nil)
+		if err == nil {
+			_, err = combine(lists)
+		}
+		if err == nil {
+			t.Errorf("%.40s is accepted", line)
 		}
 	}
 }
@@ -54,7 +64,8 @@ func TestPlaceholdersExpandButNotInShellScripts(t *testing.T) {
 		"-r.x":         "./-r.x|./-r.o|./-r.x|.|-o=-r",
 		"-5":           "-5|-5.o|-5|.|-o=-5", // no file
 	} {
-		got := strings.Join(expandPlaceholders([]string{"{}", "{.}.o", "{/}", "{//}", "-o={/.}"}, input, 1), "|")
+		words := []string{"{}", "{.}.o", "{/}", "{//}", "-o={/.}"}
+		got := strings.Join(oneList.expand(words, []string{input}, 1), "|")
 		if got != want {
 			t.Errorf("%q: %q, want %q", input, got, want)
 		}
@@ -73,9 +84,29 @@ func TestPlaceholdersExpandButNotInShellScripts(t *testing.T) {
 		"sh -c {1.}":             true,
 		"sh -c cat>{#}":          false,
 		"bash -c ${1/.}":         false,
+		"sh -c cat<{2}":          true,
+		"sh -c cat<{-1/}":        true,
+		"sh -c x{3}":             false,
+		"sh -c ${2} sh {1} {2}":  false,
 	} {
-		if err := checkScript(strings.Fields(line)); (err != nil) != refused {
+		if err := (placeholderSyntax{lists: 2}).checkScript(strings.Fields(line)); (err != nil) != refused {
 			t.Errorf("%s: %v", line, err)
 		}
 	}
+}
+
+// A word keeps its text unless it has a placeholder, and no number of a list is out of range.
+func FuzzPlaceholders(f *testing.F) {
+	for _, word := range []string{"{}", "a{2.}{-2}", "${1}", "{3}", "{-3}", "{-99999999999999999999}", "${}"} {
+		f.Add(word)
+	}
+	f.Fuzz(func(t *testing.T, word string) {
+		syntax := placeholderSyntax{lists: 2}
+
+		got := syntax.expand([]string{word}, []string{"a", "b"}, 1)
+
+		if isKept := slices.Equal(got, []string{word}); isKept == syntax.has(anyPlaceholder, word) {
+			t.Errorf("%q becomes %q", word, got)
+		}
+	})
 }

@@ -15,27 +15,33 @@ import (
 
 const inlineInputsMax = 10 // inputs, or ranges of numbers, in the command that repeats them; more go into a file
 
-// printRepeatCommand prints the command that runs only the unsuccessful inputs. They keep their numbers: otherwise they
-// would overwrite the files that others have made with {#}.
+// printRepeatCommand prints the command that runs only the unsuccessful tasks. Several lists are linked, so that no
+// other combinations run. The tasks keep their numbers: otherwise they would overwrite the files that others have made
+// with {#}.
 func (runner *taskPerInputRunner) printRepeatCommand(results []batchTaskOutcome) {
-	var inputs []string
+	lists := make([][]string, runner.syntax.lists)
 	var numbers []int
 	for i, r := range results {
-		if r.State != "done" {
-			inputs = append(inputs, runner.inputsOfTask(i)...)
-			numbers = append(numbers, runner.inputNumbers[i])
+		if r.State == "done" {
+			continue
 		}
+		for k, input := range runner.inputs[i] {
+			column := k % len(lists) // a group has all its inputs from the only list
+			lists[column] = append(lists[column], input)
+		}
+		numbers = append(numbers, runner.inputNumbers[i])
 	}
-	if len(inputs) == 0 {
+	if len(numbers) == 0 {
 		return
 	}
 
-	tail := append([]string{inputsSeparator}, inputs...)
-	needsListFile := slices.ContainsFunc(inputs, func(s string) bool { return cli.Printable(s) != s || isSeparator(s) })
-	if (len(inputs) > inlineInputsMax || needsListFile) && !slices.Contains(inputs, "") { // a list has no empty inputs
-		if file, err := writeTempFile("dfs-inputs-", formatList(inputs)); err == nil { // otherwise the command has them
-			tail = []string{listFileSeparator, file}
+	var tail []string
+	for i, inputs := range lists {
+		words := listArguments(inputs)
+		if i > 0 {
+			words[0] += linkSuffix
 		}
+		tail = append(tail, words...)
 	}
 
 	if runner.usesNumber || runner.cmd.Flags().Changed("numbers") {
@@ -54,6 +60,17 @@ func (runner *taskPerInputRunner) printRepeatCommand(results []batchTaskOutcome)
 	}
 	args := slices.Concat(runner.commandArgs[:dashIndex], []string{"--"}, runner.commandArgs[dashIndex:], tail)
 	printRepeat(runner.cmd, retypedCommand(runner.cmd, args...))
+}
+
+// listArguments returns a separator, and then the inputs or the name of a new file with them.
+func listArguments(inputs []string) []string {
+	needsListFile := slices.ContainsFunc(inputs, func(s string) bool { return cli.Printable(s) != s || isSeparator(s) })
+	if (len(inputs) > inlineInputsMax || needsListFile) && !slices.Contains(inputs, "") { // a list has no empty inputs
+		if file, err := writeTempFile("dfs-inputs-", formatList(inputs)); err == nil { // otherwise the command has them
+			return []string{listFileSeparator, file}
+		}
+	}
+	return append([]string{inputsSeparator}, inputs...)
 }
 
 func writeTempFile(prefix, text string) (string, error) {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"regexp"
 	"strings"
 	"time"
@@ -53,6 +54,10 @@ var unknownTaskField = regexp.MustCompile(`json: unknown field "(cpus|log|after_
 
 // addPlaneHint adds a next step to errors that have none.
 func addPlaneHint(err error) error {
+	if fault.KindOf(err) == fault.Unreachable && os.Getenv("DFS_TASK") != "" {
+		return cli.Hint(fault.New("dfsctl", fault.Unreachable, "a task cannot reach the control plane"),
+			"submit all steps outside of tasks, and order them with --after; a Python script can also call spawn()")
+	}
 	if err == nil || fault.NextStep(err) != "" {
 		return err
 	}

@@ -69,22 +69,25 @@ there. So let the program overwrite its output, as ffmpeg does with -y. Also let
 directory.
 
 --each runs one task for each input. The inputs are the words after :::, the lines of the file after
-::::, or the lines of standard input. The output of find -print0 works too. The output of a task appears
-when the task has ended. At the end, run prints a command that repeats the failed inputs with the same
-numbers.
+::::, or the lines of standard input. The output of find -print0 works too. With several lists, it runs
+one task for each combination. A list after :::+ or ::::+ is paired with the list before it instead, and
+must have the same length. The output of a task appears when the task has ended.
 
 --each replaces these placeholders in the arguments, and in --input, --out and --log:
-  {}    the input
+  {}    the input; with several lists, one argument for each list
   {.}   the input without its extension
   {/}   the last part of the input's path
   {//}  the input's directory
   {/.}  the last part without its extension
-  {#}   the input's number
+  {2}   the input from the second list; likewise {2.}, {2/}, {2//} and {2/.}
+  {#}   the task's number
 
-You may also write {1.}, {1/}, {1//} and {1/.}. If there is no placeholder, the input becomes the last
-argument. ${#} is passed on unchanged. {1}, {%}, {= =} and a lone > or | are also passed on unchanged,
-but cause a warning. Three rules differ from GNU parallel. Blank lines are not inputs. A name such as
-.profile has no extension. There is only one list of inputs.
+If there is no placeholder, the inputs become the last arguments. ${#} and ${1} are passed on unchanged.
+So are {%}, {= =}, a lone > or |, and {3} if there are fewer than three lists, but these cause a warning.
+Unlike in GNU parallel, blank lines are not inputs, and a name such as .profile has no extension.
+
+--each and --array end with a summary, and with a command that repeats the failed tasks with the same
+numbers.
 
 With -n, each task gets several inputs as its last arguments. It gets fewer if its command line is full.
 This is much cheaper for short commands. You cannot use placeholders with -n. If a task fails, all its
@@ -96,11 +99,13 @@ This example runs a file that has a shell command on each line:
 With --json, the output of the task goes to standard error. When the task has ended, run prints the
 document of "dfsctl task info" to standard output. With --array, it prints one document, which lists
 those of all tasks under "tasks". With --each, an entry of that list has the fields input, id, state and
-exit_code. It also has the field restarted after a second attempt, and any notes of dfs. With --dry-run,
-an entry has the fields input, number, command, out and log.`,
+exit_code. It also has the field restarted after a second attempt, and any notes of dfs. With several
+lists, the field inputs has one input from each. With --dry-run, an entry has the fields input, number,
+command, out and log.`,
 		Example: `  dfsctl run --function main --args '[5]' sq.py
   cd ~/dfs/films && mkdir one && dfsctl run -- ffmpeg -y -i in.mkv one/in.mp4
   mkdir all && dfsctl run --each -- ffmpeg -y -i {} all/{/.}.mp4 ::: *.mkv
+  dfsctl run --each train.py -- --rate {1} --seed {2} ::: 0.1 0.01 ::: 1 2 3
   dfsctl run -it -- bash                     a shell on the least loaded peer`,
 	}
 
@@ -145,7 +150,12 @@ an entry has the fields input, number, command, out and log.`,
 	c.MarkFlagsMutuallyExclusive("detach", "jobs")
 	c.MarkFlagsMutuallyExclusive("max-args", "numbers")
 
-	c.RunE = func(c *cobra.Command, args []string) error {
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		args, err := takeLooseTaskIDs(c)
+		if err != nil {
+			return runError(err)
+		}
+
 		if *each {
 			return x.runEach(c, flags, args, eachOpts, *detach)
 		} else if eachOpts != (taskPerInputFlags{}) {

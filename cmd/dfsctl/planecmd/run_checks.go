@@ -238,7 +238,7 @@ func (b *requestBuilder) checkLogPattern(d *taskDraft) error {
 	corrected := slurmFilePattern.ReplaceAllStringFunc(name, replace)
 	corrected = braces.ReplaceAllStringFunc(corrected, func(form string) string {
 		isIndex := d.req.Array != nil && (form == "{}" || form == "{#}")
-		if d.isTemplate || isIndex || !hasAnyPlaceholder(form) {
+		if d.isTemplate || isIndex || !oneList.has(anyPlaceholder, form) {
 			return form
 		}
 		return replace(form)

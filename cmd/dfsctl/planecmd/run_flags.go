@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -126,6 +127,36 @@ func (f *taskFlags) addDependencyFlags(flags *pflag.FlagSet) {
 		}
 		return err
 	})
+}
+
+// takeLooseTaskIDs moves the ids that stand before the program into --after or --after-batch, and returns the other
+// arguments. A shell leaves them there for --after-batch $IDS without quotes. A number that names a file is a program.
+func takeLooseTaskIDs(c *cobra.Command) ([]string, error) {
+	flags := c.Flags()
+	words := cli.Arguments(c)
+	count := slices.IndexFunc(words, func(word string) bool {
+		_, numberErr := strconv.ParseUint(word, 10, 64)
+		info, statErr := os.Stat(word)
+		return numberErr != nil || (statErr == nil && !info.IsDir())
+	})
+
+	name := "after"
+	if flags.Changed("after-batch") {
+		name = "after-batch"
+	}
+	if count <= 0 || !flags.Changed(name) || slices.Equal(words[count:], []string{"--"}) {
+		return flags.Args(), nil
+	}
+	if flags.Changed("after") && flags.Changed("after-batch") {
+		return nil, cli.Hint(refusal("%s may belong to --after or to --after-batch", words[0]),
+			`put the ids of each flag in quotes, as in --after-batch "$IDS"`)
+	}
+
+	if err := flags.Set(name, strings.Join(words[:count], ",")); err != nil {
+		return nil, err
+	}
+	err := flags.Parse(words[count:]) // it finds the new place of "--"
+	return flags.Args(), err
 }
 
 // splitTaskIDs returns the ids in the values of a flag, which are lists with commas, spaces or lines. It refuses an

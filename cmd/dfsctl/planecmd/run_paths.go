@@ -38,7 +38,7 @@ func localPathsOf(list []string) localPaths {
 func (b *requestBuilder) setPaths(d *taskDraft) (err error) {
 	req := &d.req
 	paths := d.paths
-	if d.isTemplate && hasAnyPlaceholder(paths.list()...) {
+	if d.hasPathTemplates {
 		paths = localPaths{workDir: paths.workDir}
 	}
 

@@ -29,6 +29,8 @@ type taskDraft struct {
 	isTemplate   bool // of --each: the placeholders are replaced later, for each task
 	isMemoryBare bool // the memory was written without a unit
 
+	hasPathTemplates bool // isTemplate, and paths have placeholders
+
 	isLargeBinary bool   // file is too large for the log, and runs as a command
 	largeProgram  string // for showLargeProgram
 
