@@ -31,9 +31,9 @@ func TestRefusalOfMisreadOptionShowsCommandThatWorks(t *testing.T) {
 		{`--function main job.sh`, "", "whole\n"},
 		{`--function square --args '[6]' -- python3 f.py`, "", "36\n"},
 		{`--memory 100 -- echo enough`, "", "enough\n"},
-		{`--log {}.log -- echo one`, ">/dev/null; cat job.log", "one\n"},
+		{`--log own/{}.log -- echo one`, ">/dev/null; cat own/[1-9]*.log", "one\n"},
 		{`--array 3-4 --log {.}.log -- printenv DFS_INDEX`, ">/dev/null; cat 4.log 3.log", "4\n3\n"},
-		{`--each --log %N.out -- echo ::: a b`, ">/dev/null; cat 2.out 1.out", "b\na\n"},
+		{`--each --log %a.out -- echo ::: a b`, ">/dev/null; cat 2.out 1.out", "b\na\n"},
 	} {
 		before := ann.run("dfsctl task history | wc -l", 0, "")
 		refusal := ann.run("cd ann; dfsctl run "+c.typed, 125, "")
@@ -43,6 +43,22 @@ func TestRefusalOfMisreadOptionShowsCommandThatWorks(t *testing.T) {
 
 	ann.run("cd ann; dfsctl run --function main shebang.py", 0, "42\n")
 	ann.run("cd ann; dfsctl run --memory 104857600 --args '[]' -- echo bytes", 0, "bytes\n")
+}
+
+func TestLogTakesTheSymbolsOfSbatch(t *testing.T) {
+	_, ann, _ := startTaskGroup(t)
+	const inDir = "mkdir -p ann/my%20album; cd ann/my%20album; "
+
+	ann.run(inDir+`id=$(dfsctl run --detach --name n --log "$PWD/%x-%j.out" -- echo one); dfsctl task wait $id
+		cat n-$id.out`, 0, "one\n")
+	ann.run(inDir+`set -- $(dfsctl run --detach --array 2,5 --log %A/%2a -- printenv DFS_INDEX)
+		dfsctl task wait --batch $1; cat $1/05 $1/02`, 0, "5\n2\n")
+	ann.run(inDir+`id=$(dfsctl run --detach --each --log {}-%j -- echo ::: 5%j); dfsctl task wait $id
+		cat 5%j-$id`, 0, "\n5%j\n")
+	ann.run(inDir+`id=$(echo '{"command": ["echo", "batch"], "log": "/ann/%j"}' | dfsctl task batch -)
+		dfsctl task wait $id; cat ../$id`, 0, "batch\n")
+	ann.run(inDir+`dfsctl run --log "$PWD/100%.log" -- echo text >/dev/null; cat 100%.log`, 0, "text\n")
+	ann.run(inDir+"dfsctl run --log %j-%t -- true", 125, "but not %t")
 }
 
 func TestFlagBehindProgramIsRefused(t *testing.T) {
@@ -64,7 +80,7 @@ func TestBatchFileGetsTheRefusalsOfRun(t *testing.T) {
 		`"memory": 4000`:     `write "memory": "4000M"`,
 		`"args": [5]`:        "--args needs --function",
 		`"function": "main"`: "--function calls only",
-		`"log": "{}.log"`:    `write "log": "job.log"`,
+		`"log": "{}.log"`:    `write "log": "%j.log"`,
 	} {
 		out := ann.run(`cd ann; printf '{"command": ["touch", "ran"]}\n{"command": ["true"], %s}' '`+fields+`' |
 			dfsctl task batch --wait -`, 125, want)

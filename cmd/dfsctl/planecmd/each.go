@@ -18,6 +18,7 @@ import (
 	"dfs/net/fault"
 	"dfs/sched/control"
 	"dfs/sched/plane"
+	"dfs/sched/slurm"
 )
 
 const (
@@ -197,6 +198,19 @@ func (runner *taskPerInputRunner) expand(words []string, i int) []string {
 	return runner.syntax.expand(words, runner.inputs[i], runner.inputNumbers[i])
 }
 
+// pathsOf returns the paths of the task with index i. The percent signs of its inputs stay text.
+func (runner *taskPerInputRunner) pathsOf(i int) localPaths {
+	paths := localPathsOf(runner.expand(runner.paths.list(), i))
+	if runner.req.LogMode.Patterns {
+		var quoted []string
+		for _, input := range runner.inputs[i] {
+			quoted = append(quoted, string(slurm.Quote(input)))
+		}
+		paths.logFile = runner.syntax.expand([]string{runner.paths.logFile}, quoted, runner.inputNumbers[i])[0]
+	}
+	return paths
+}
+
 // checkTasks refuses all tasks if the inputs would harm one of them.
 func (runner *taskPerInputRunner) checkTasks() error {
 	command := runner.req.Command
@@ -235,7 +249,7 @@ func (runner *taskPerInputRunner) buildBatch(from, to int) (control.Batch, error
 
 		if d.hasPathTemplates {
 			d.hasPathTemplates = false
-			d.paths = localPathsOf(runner.expand(d.paths.list(), i))
+			d.paths = runner.pathsOf(i)
 			if err := runner.setPaths(&d); err != nil {
 				return control.Batch{}, err
 			}

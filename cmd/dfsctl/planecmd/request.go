@@ -67,9 +67,8 @@ func addPlaneHint(err error) error {
 		return cli.Hint(err, "install the newest dfs on every peer, and reload it: dfsd reload")
 	}
 
-	if strings.Contains(err.Error(), `json: unknown field "list"`) {
-		err = fault.New("task submit", fault.KindOf(err), "this peer runs an older dfs, whose arrays are plain ranges")
-		return cli.Hint(err, "install the newest dfs on this peer, and reload it: dfsd reload")
+	if strings.Contains(err.Error(), "json: unknown field ") {
+		return cli.Hint(err, "this peer runs an older dfs; install the newest, and reload it: dfsd reload")
 	}
 
 	switch fault.KindOf(err) {

@@ -50,6 +50,9 @@ PROGRAM is a script or a WebAssembly module on this machine. It is sent to the p
 A module or a compiled program of over 60 KiB must be on the drive. It must stay unchanged until the
 task starts. COMMAND is a program that is installed on that peer, or a program on the drive.
 
+The flags of run come before PROGRAM, and those of PROGRAM after --. run refuses a flag in between if
+it may be meant for either.
+
 If your current directory is on the drive, the task works in the same directory. Otherwise it works at
 its first --input, in $DFS_OUT, or in a temporary directory. Without --data, run looks at the current
 directory, --input, --out and the program, in this order. It asks the peer of the first one that lies in

@@ -16,6 +16,7 @@ import (
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/cli/human"
 	"dfs/net/fault"
+	"dfs/sched/slurm"
 )
 
 // checkOptions refuses a task that would ignore an option, or read it otherwise than it was meant.
@@ -222,30 +223,56 @@ func lacksUnit(size string) bool {
 // slurmFilePattern matches the job's number, index, name, node or user in the file name of sbatch --output.
 var slurmFilePattern = regexp.MustCompile(`%\d*[AajJxNu]`)
 
-// checkLogPattern refuses a --log with a part that would stay text, so that tasks would share a file by mistake.
+// checkLogPattern makes the symbols of sbatch work in --log. It refuses a part that has no value for this task, because
+// tasks would share a file by mistake. The name of the current directory, as from $PWD, stays text.
 func (b *requestBuilder) checkLogPattern(d *taskDraft) error {
 	name := cmp.Or(d.paths.logFile, d.req.Log)
-	replacement := "job"
-	if d.isTemplate || d.req.Array != nil {
+	dir := ""
+	if cwd, err := os.Getwd(); err == nil && strings.HasPrefix(name, cwd+string(os.PathSeparator)) {
+		dir = cwd
+	}
+	pattern := slurm.Pattern(name[len(dir):])
+
+	if part, corrected := logPartWithoutValue(d, pattern); part != "" {
+		return cli.Hint(refusal("in --log, %s has no value for this task", part), "%s",
+			b.withOption(d, "log", dir+corrected))
+	}
+	if !slurmFilePattern.MatchString(string(pattern)) {
+		return nil
+	}
+	if err := pattern.Check(); err != nil {
+		return cli.Hint(refusal("--log: %v", err), "leave it out, or write a percent sign as %%%%")
+	}
+
+	d.req.LogMode.Patterns = true
+	if d.paths.logFile != "" {
+		d.paths.logFile = string(slurm.Quote(dir) + pattern)
+	}
+	return nil
+}
+
+// logPartWithoutValue returns the first such part of a log's name, or "". In corrected, a part that tells the tasks
+// apart stands for each of them.
+func logPartWithoutValue(d *taskDraft, name slurm.Pattern) (part, corrected string) {
+	isArray := d.req.Array != nil
+	replacement := "%j"
+	if d.isTemplate || isArray {
 		replacement = "{#}"
 	}
 
-	pattern := ""
-	replace := func(form string) string {
-		pattern = cmp.Or(pattern, form)
-		return replacement
+	if !isArray && name.Has(slurm.Index) {
+		part = "%a"
+		name = slurm.Pattern(indexSymbol.ReplaceAllLiteralString(string(name), replacement))
 	}
-	corrected := slurmFilePattern.ReplaceAllStringFunc(name, replace)
-	corrected = braces.ReplaceAllStringFunc(corrected, func(form string) string {
-		isIndex := d.req.Array != nil && (form == "{}" || form == "{#}")
+	corrected = braces.ReplaceAllStringFunc(string(name), func(form string) string {
+		isIndex := isArray && (form == "{}" || form == "{#}")
 		if d.isTemplate || isIndex || !oneList.has(anyPlaceholder, form) {
 			return form
 		}
-		return replace(form)
+		part = cmp.Or(part, form)
+		return replacement
 	})
-
-	if pattern == "" {
-		return nil
-	}
-	return cli.Hint(refusal("in --log, %s would stay text", pattern), "%s", b.withOption(d, "log", corrected))
+	return part, corrected
 }
+
+var indexSymbol = regexp.MustCompile(`%\d*a`)

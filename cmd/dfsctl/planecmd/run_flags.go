@@ -83,7 +83,8 @@ func (f *taskFlags) register(c *cobra.Command) {
 		"run it on this peer, and show no other peer its program and arguments")
 	f.addDependencyFlags(flags)
 	flags.StringVar(&f.paths.logFile, "log", "",
-		"file on the drive to which each attempt appends its output, without a limit; with --array, {} is the number")
+		"file on the drive to which each attempt appends its output, without a limit; "+
+			"%j is the task's id and %x its name; with --array, {} or %a is the number, and %A the first id")
 	flags.StringVar(&f.paths.outDir, "out", "",
 		"directory on the drive for the files that the task wrote into $DFS_OUT, copied when it has succeeded")
 	flags.StringArrayVar(&f.paths.inputs, "input", nil,

@@ -14,6 +14,7 @@ import (
 	"dfs/cmd/internal/host/peerconf"
 	"dfs/net/fault"
 	"dfs/sched/control"
+	"dfs/sched/slurm"
 )
 
 // localPaths are the files of a task, as they are named on this machine.
@@ -59,12 +60,22 @@ func (b *requestBuilder) setPaths(d *taskDraft) (err error) {
 		req.Inputs = append(slices.Clip(req.Inputs), file)
 	}
 
-	if err := b.setLog(b.cmd, req, paths.logFile); err != nil {
+	if err := b.setLogOrPattern(req, paths.logFile); err != nil {
 		return err
 	}
 	if paths.outDir != "" {
 		req.Out, err = b.pathOnDrive(b.cmd, req, paths.outDir)
 	}
+	return err
+}
+
+// setLogOrPattern sets the file of --log, unless name is empty.
+func (b *requestBuilder) setLogOrPattern(req *control.TaskAsk, name string) error {
+	if name == "" || !req.LogMode.Patterns {
+		return b.setLog(b.cmd, req, name)
+	}
+	pattern, err := b.logOnDrive(req, slurm.Pattern(name))
+	req.Log = string(pattern)
 	return err
 }
 
