@@ -84,7 +84,8 @@ func addSlurmVariables(tasks []plane.Spec, req TaskAsk) {
 		shared = []string{"SLURM_JOB_NAME=" + jobName(req)}
 	}
 	if req.Slurm && req.Array != nil {
-		shared = append(shared, slurmArrayVariables(tasks)...)
+		numbers, _ := req.Array.Numbers() // they have yielded the tasks
+		shared = append(shared, slurm.DescribeArray(numbers)...)
 	}
 
 	for i := range tasks {
@@ -93,31 +94,5 @@ func addSlurmVariables(tasks []plane.Spec, req TaskAsk) {
 		if req.Array != nil {
 			spec.Env = append(spec.Env, fmt.Sprint(slurm.IndexVariable, "=", spec.Index))
 		}
-	}
-}
-
-// slurmArrayVariables returns the variables that tell a job script of its whole array.
-func slurmArrayVariables(tasks []plane.Spec) []string {
-	var sorted []uint64
-	for _, spec := range tasks {
-		sorted = append(sorted, spec.Index)
-	}
-	slices.Sort(sorted)
-
-	step := uint64(1)
-	if len(sorted) > 1 {
-		step = sorted[1] - sorted[0]
-	}
-	for i := 2; i < len(sorted); i++ {
-		if sorted[i]-sorted[i-1] != step {
-			step = 1
-		}
-	}
-
-	return []string{
-		fmt.Sprint("SLURM_ARRAY_TASK_COUNT=", len(sorted)),
-		fmt.Sprint("SLURM_ARRAY_TASK_MIN=", sorted[0]),
-		fmt.Sprint("SLURM_ARRAY_TASK_MAX=", sorted[len(sorted)-1]),
-		fmt.Sprint("SLURM_ARRAY_TASK_STEP=", step),
 	}
 }

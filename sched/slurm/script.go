@@ -46,11 +46,17 @@ type option struct {
 
 const directive = "#SBATCH"
 
-// quotedText matches a line that begins a here-document or a long string, in which a script may write another one.
-var quotedText = regexp.MustCompile(`<<|"""|'''`)
+// beginsText reports whether a line may begin a here-document or a long string, in which a script writes another one.
+func beginsText(line string) bool {
+	return strings.Contains(line, "<<") || strings.Count(line, `"`)%2 == 1 || strings.Count(line, "'")%2 == 1
+}
 
 // Parse returns nil if text is no job script. An error is an *Error.
 func Parse(text string) (*Script, error) {
+	if firstLine, _, _ := strings.Cut(text, "\n"); strings.Contains(firstLine, "\x00") { // a compiled program
+		return nil, nil
+	}
+
 	s := &Script{}
 	hasDirective := false
 	mayBeQuoted := false
@@ -69,7 +75,7 @@ func Parse(text string) (*Script, error) {
 			s.Misplaced = append(s.Misplaced, line)
 		case line.Text != "" && line.Text[0] != '#':
 			s.code = append(s.code, line)
-			mayBeQuoted = mayBeQuoted || quotedText.MatchString(line.Text)
+			mayBeQuoted = mayBeQuoted || beginsText(line.Text)
 		}
 	}
 

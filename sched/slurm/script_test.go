@@ -120,6 +120,8 @@ func TestScriptThatWritesAJobScriptIsNone(t *testing.T) {
 	for _, text := range []string{
 		"cat >job <<END\n#SBATCH -N 2\nsrun a.out\nEND\n",
 		"text = \"\"\"\n#SBATCH -N 2\n\"\"\"\n",
+		"echo \"#!/bin/sh\n#SBATCH -N 2\nsrun a.out\" >job\n",
+		"\x7fELF\x00\n#SBATCH -N 2\n",
 		"#SBATCHED\necho '#SBATCH -N 2'\n",
 	} {
 		if script, err := Parse(text); script != nil || err != nil {

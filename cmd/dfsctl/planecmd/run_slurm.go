@@ -131,7 +131,7 @@ func (b *requestBuilder) warnOfSlurmScript(s *jobScript, req *control.TaskAsk) {
 			"#SBATCH must begin a line before the first command", s.Misplaced[0].Number, file))
 	}
 	if line, ok := s.FindModule(); ok {
-		b.warn(fmt.Sprintf("warning: line %d of %s uses module, which tasks do not have; "+
+		b.warn(fmt.Sprintf("warning: line %d of %s uses module, which tasks usually lack; "+
 			"install the programs on the peers or on the drive", line.Number, file))
 	}
 
@@ -148,6 +148,21 @@ func (b *requestBuilder) warnOfSlurmScript(s *jobScript, req *control.TaskAsk) {
 	if len(unset) > 0 {
 		b.warn("warning: " + file + " uses variables that the task does not get: " + strings.Join(unset, ", "))
 	}
+}
+
+// wholeArrayVariables returns those variables about the size of its array that a job script uses, as NAME=VALUE. It may
+// divide its work by them, so a repeated part of the array needs the same values.
+func wholeArrayVariables(d *taskDraft) []string {
+	if d.jobScript == nil {
+		return nil
+	}
+
+	used := d.jobScript.Variables()
+	return slices.DeleteFunc(slurm.DescribeArray(arrayNumbers(d.req.Array)), func(variable string) bool {
+		name, _, _ := strings.Cut(variable, "=")
+		isUsed := slices.ContainsFunc(used, func(v slurm.Variable) bool { return v.Name == name })
+		return !isUsed || hasVariable(&d.req, name)
+	})
 }
 
 // hasVariable reports whether --env has given the task a variable.
