@@ -40,7 +40,7 @@ func TestTasksRunAsCallingUser(t *testing.T) {
 	for _, task := range op.Tasks {
 		options, env := task.RunOptions()
 		if options.As == nil || int(options.As.UID) != os.Getuid() || int(options.As.GID) != os.Getgid() ||
-			len(env) != 2 {
+			len(env) != 3 { // A, and the number under two names
 			t.Errorf("%+v %q", options.As, env)
 		}
 	}
