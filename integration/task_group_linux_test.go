@@ -98,9 +98,7 @@ func TestMembersRunTasksAsThemselves(t *testing.T) {
 
 func TestRunPrintsNotesOnlyForLikelyMistakes(t *testing.T) {
 	_, ann, _ := startTaskGroup(t)
-	ann.run("cd ann; echo kept > f; { dfsctl run -- cat; cat; } < f", 0, "dfsctl run -i")
-	ann.run("cd ann; { dfsctl run -- true; cat; } < f", 0, "kept")
-	ann.run("echo kept | { dfsctl run -- true 2>&1 | grep -c 'run -i'; cat; }", 0, "1\nkept")
+	ann.run("cd ann; echo kept > f; { dfsctl run -- true; cat; } < f", 0, "kept")
 
 	leaveDrive := "export DFS_DATA=" + ann.peer.Data + "; cd /etc; "
 	ann.run(leaveDrive+`dfsctl run -- tar czf out.tgz "$0/ann"`, 1, "start it from a directory of the drive")

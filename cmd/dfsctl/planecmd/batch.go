@@ -66,13 +66,14 @@ A file is read here; a program is its text, or base64. Other fields, such as "re
 
 // runBatch submits the tasks, and prints the output and the result of one after the other.
 func (x *SubcommandFactory) runBatch(c *cobra.Command, drafts []*taskDraft) error {
+	watchUnsentInput(c, drafts...)
 	doc, err := submitUninterrupted(c, "task/batch", newBatch(drafts))
 	if err != nil {
 		return runError(err)
 	}
-	printLanguageNotes(c, doc)
+	printSubmissionNotes(c, doc)
 
-	viewer := &outputViewer{explainAfter: explainWaitAfter}
+	viewer := newOutputViewer(c)
 	return x.showTasks(c, doc.IDs, drafts, viewer, viewer.stream)
 }
 
@@ -82,7 +83,7 @@ func submitBatch(c *cobra.Command, b control.Batch, text func(io.Writer, control
 	if err != nil {
 		return err
 	}
-	printLanguageNotes(c, doc)
+	printSubmissionNotes(c, doc)
 	defer printNote(c, cli.PrintableText(doc.Unfit)) // the ids come first
 	return cli.PrintResult(c, doc, func(w io.Writer) { text(w, doc) })
 }

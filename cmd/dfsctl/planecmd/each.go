@@ -2,19 +2,16 @@ package planecmd
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"io"
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"dfs/cmd/internal/cli"
 	"dfs/net/bytetext"
-	"dfs/net/clock"
 	"dfs/net/fault"
 	"dfs/sched/control"
 	"dfs/sched/plane"
@@ -26,8 +23,6 @@ const (
 	// the peers still have these results, however long the list is, and one op cancels all of them. They also fit
 	// into the reserved end of the queue.
 	eachPendingMax = plane.FewTasks
-
-	outputWaitSeconds = 60 // seconds for which a batch waits for the output on one peer, in all
 )
 
 // taskPerInputFlags are the flags that need --each.
@@ -50,21 +45,14 @@ type taskPerInputRunner struct {
 	inputNumbers []int      // of each task
 	usesNumber   bool       // {#} is used
 
-	signalCtx     context.Context
-	waitedSeconds map[string]int // seconds spent on missing output, by peer
-	lostOutput    bool
-	batchClosed   bool // by "task cancel --batch"
+	batchClosed bool // by "task cancel --batch"
 }
 
 // runEach runs a task for each input.
 func (x *SubcommandFactory) runEach(
 	c *cobra.Command, flags *taskFlags, args []string, each taskPerInputFlags, detach bool,
 ) error {
-	e := &taskPerInputRunner{
-		requestBuilder: x.newRequestBuilder(c, detach),
-		signalCtx:      c.Context(),
-		waitedSeconds:  map[string]int{},
-	}
+	e := &taskPerInputRunner{requestBuilder: x.newRequestBuilder(c, detach)}
 	if err := e.prepare(flags, args, each); err != nil {
 		return runError(err)
 	}
@@ -79,6 +67,7 @@ func (x *SubcommandFactory) runEach(
 		return runError(e.detach())
 	}
 
+	watchUnsentInput(c, e.taskDraft)
 	watcher, err := e.newWatcher()
 	if err != nil {
 		return runError(err)
@@ -88,7 +77,9 @@ func (x *SubcommandFactory) runEach(
 	if cli.WantsJSON(c) {
 		c.SetOut(c.ErrOrStderr())
 	}
-	watcher.output = &outputViewer{client: watcher.client, retryMissing: e.awaitOutput}
+	watcher.output = newOutputViewer(c)
+	watcher.output.client = watcher.client
+	watcher.output.explainAfter = 0 // it sees only ended tasks
 	signalled, err := watchOrCancel(c, watcher.pendingIDs, func(i *interruptHandler) error {
 		return e.submitAll(watcher, i, int(each.jobs))
 	})
@@ -100,10 +91,11 @@ func (x *SubcommandFactory) runEach(
 	if signalled || e.batchClosed {
 		return exitWith(exitCancelled, err)
 	}
-	if e.lostOutput && err == nil {
-		err = cli.Hint(fault.New("run", fault.Other, "the output of some tasks is missing"), "dfsctl status")
+	code := watcher.exitCode()
+	if err == nil {
+		err = watcher.output.checkStreams(c, code)
 	}
-	return exitWith(watcher.exitCode(), err)
+	return exitWith(code, err)
 }
 
 // nameOf returns the name of the task with index i: the inputs from all lists, or the first of its group.
@@ -125,19 +117,6 @@ func (runner *taskPerInputRunner) newWatcher() (*batchWatcher, error) {
 		}
 	}
 	return watcher, err
-}
-
-// awaitOutput reports whether to ask again for the missing output of a task, whose peer may be restarting.
-func (runner *taskPerInputRunner) awaitOutput(doc control.Output) bool {
-	if doc.Task.State != "done" {
-		return false
-	}
-	runner.waitedSeconds[doc.Peer]++
-	if runner.waitedSeconds[doc.Peer] <= outputWaitSeconds && clock.Sleep(runner.signalCtx, time.Second) {
-		return true
-	}
-	runner.lostOutput = true
-	return false
 }
 
 // prepare reads the inputs, builds the template of the tasks, and checks what will be made of it.
@@ -332,7 +311,7 @@ func (runner *taskPerInputRunner) submit(
 		return nil, nil
 	}
 	if from == 0 { // all parts have the same program
-		printLanguageNotes(runner.cmd, doc)
+		printSubmissionNotes(runner.cmd, doc)
 	}
 	return doc.IDs, addPlaneHint(err)
 }

@@ -39,9 +39,9 @@ The task is also cancelled if the terminal is closed, or if nobody reads the out
 --detach, the task goes on by itself.
 
 These exit codes come from dfs:
-    1  the peer lacks Python, or cannot start its sandbox or its interpreter
+    1  the program left files that are lost, or the peer cannot start its sandbox or its interpreter
   124  the task took longer than --timeout
-  125  run itself failed
+  125  run itself failed, the task missed its standard input, or its output is incomplete or mixed
   126  the program cannot be started
   127  the peer has no such program
   130  somebody cancelled the task, or a task named by --after or --after-batch failed
@@ -58,10 +58,18 @@ its first --input, in $DFS_OUT, or in a temporary directory. Without --data, run
 directory, --input, --out and the program, in this order. It asks the peer of the first one that lies in
 a mount.
 
+A program that ends with 0 fails if it leaves files in the temporary working directory or in its private
+home, because they are lost. Hidden files, /tmp and ~/go/pkg do not count. With --out, --function,
+--cached or -t, the task only gets a note.
+
+Without -i, the task's standard input is empty. If the task reads it, and the input of run has unread
+bytes, run ends with 125. Add </dev/null if these bytes are not meant for the task.
+
+If a task starts again, a pipe or file still gets the standard output of one attempt. If the new attempt
+prints other output, that follows whole, and run ends with 125.
+
 A script without a #! line runs with python3. If its name ends in .sh or .bash, it runs with bash. If
-its name ends in .star, or if you give --runtime starlark, it runs as Starlark. A script also runs as
-Starlark if it uses a name that only Starlark has, or if no peer that may run it has python3 and a
-sandbox. In these two cases, run prints a note.
+its name ends in .star, or if you give --runtime starlark, it runs as Starlark.
 
 run obeys the #SBATCH lines of a script for Slurm, and flags overrule them. The script gets Slurm's
 variables for its ids, array, CPUs, name and submit directory. run refuses a line that it cannot obey,
@@ -176,19 +184,22 @@ command, out and log.`,
 		}
 
 		termFD := -1
-		if *stdin || *terminal {
+		switch {
+		case *stdin || *terminal:
 			if termFD, err = connectInput(c, &draft.req, *terminal); err != nil {
 				return runError(err)
 			}
-		} else {
-			printNote(c, unreadInputNote(c.InOrStdin()))
+		case !*detach:
+			watchUnsentInput(c, draft)
+		case stateOfInput(c.InOrStdin()) != inputEmpty: // dfsctl ends before the task can tell
+			printNote(c, unsentInputNote)
 		}
 
 		doc, err := submitUninterrupted(c, "task/submit", draft.request())
 		if err != nil {
 			return runError(err)
 		}
-		printLanguageNotes(c, doc)
+		printSubmissionNotes(c, doc)
 		if *detach {
 			defer printNote(c, cli.PrintableText(doc.Unfit)) // the ids come first
 			return cli.PrintResult(c, doc, func(w io.Writer) { fmt.Fprintln(w, strings.Join(doc.IDs, "\n")) })
@@ -197,7 +208,7 @@ command, out and log.`,
 		if draft.req.Fed {
 			return x.showWithInput(c, doc.IDs, draft, termFD)
 		}
-		viewer := &outputViewer{explainAfter: explainWaitAfter}
+		viewer := newOutputViewer(c)
 		return x.showTasks(c, doc.IDs, []*taskDraft{draft}, viewer, viewer.stream)
 	}
 	return c
@@ -229,7 +240,8 @@ func (x *SubcommandFactory) showWithInput(c *cobra.Command, ids []string, draft 
 	ctx, interrupt := context.WithCancelCause(c.Context())
 	defer interrupt(nil)
 	c.SetContext(ctx)
-	viewer := &outputViewer{explainAfter: explainWaitAfter}
+	viewer := newOutputViewer(c)
+	viewer.sendsInput = true
 	drafts := []*taskDraft{draft}
 	err := x.showTasks(c, ids, drafts, viewer, func(c *cobra.Command, id string) (control.TaskInfo, error) {
 		sender, err := sendInput(ctx, interrupt, c, id, termFD)

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"io"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -36,34 +35,11 @@ func printWarning(c *cobra.Command, line string) {
 	}
 }
 
-// printLanguageNotes prints which of the submitted scripts run as Starlark unasked.
-func printLanguageNotes(c *cobra.Command, doc control.Submitted) {
+// printSubmissionNotes prints the notes of the sidecar about a request.
+func printSubmissionNotes(c *cobra.Command, doc control.Submitted) {
 	for _, text := range doc.Notes {
 		printNote(c, cli.PrintableText(text))
 	}
-}
-
-// unreadInputNote returns a note if in has input, or may get some. It reads nothing, because the input may be meant for
-// the loop of a script.
-func unreadInputNote(in io.Reader) string {
-	f, ok := in.(*os.File)
-	if !ok {
-		return ""
-	}
-	info, err := f.Stat()
-	if err != nil {
-		return ""
-	}
-
-	unread := info.Mode()&fs.ModeNamedPipe != 0 && !isPipeDrained(f)
-	if info.Mode().IsRegular() {
-		offset, err := f.Seek(0, io.SeekCurrent)
-		unread = err == nil && offset < info.Size()
-	}
-	if !unread {
-		return ""
-	}
-	return "the task does not get this standard input; dfsctl run -i sends it, and <" + os.DevNull + " ends this note"
 }
 
 // unsetVariableNote returns a note if --env names a variable that the caller does not have.

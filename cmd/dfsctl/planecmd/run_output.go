@@ -1,6 +1,7 @@
 package planecmd
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -39,6 +40,10 @@ func (x *SubcommandFactory) showTasks(c *cobra.Command, ids []string, drafts []*
 		err = cli.PrintResult(c, endedTasksDoc(ended, isFromBatchFile(drafts)), nil)
 	}
 	x.summarizeShown(c, ids, drafts, ended, v)
+
+	if err == nil && v.signalCtx.Err() == nil {
+		err = v.checkStreams(c, code)
+	}
 	return exitWith(code, err)
 }
 
@@ -99,20 +104,71 @@ type outputViewer struct {
 	// If the first task has not started after this time, the viewer prints why the task is waiting. It then sets the
 	// field to 0, which turns the explanation off.
 	explainAfter time.Duration
-	client       *control.Client           // nil until it is needed
-	retryMissing func(control.Output) bool // is called if output is missing; may be nil
+	client       *control.Client // nil until it is needed
+
+	signalCtx     context.Context // ends with the first signal
+	waitedSeconds map[string]int  // for missing output, by peer; nil: the viewer does not wait
+
+	sendsInput bool // dfsctl sends its standard input to the task
+	demand     inputDemand
+
+	incompleteTask string // the first successful task whose output is incomplete, or ""
+	mixedTask      string // the first task of which standard output has more than one attempt, or ""
 
 	firstFailure *failedTask // the first task that has failed
 	reusedResult bool        // a task got the result of an earlier one
 }
 
-const lastOutputMax = 8 << 10 // bytes of a failure
+const (
+	lastOutputMax     = 8 << 10 // bytes of a failure
+	outputWaitSeconds = 60      // for which a command waits for the output on one peer, in all
+)
 
-// recordEnd remembers the facts about a task that deserve a note.
-func (v *outputViewer) recordEnd(t control.TaskInfo, lastOutput []byte) {
+// newOutputViewer returns a viewer for tasks that c has just submitted.
+func newOutputViewer(c *cobra.Command) *outputViewer {
+	return &outputViewer{explainAfter: explainWaitAfter, signalCtx: c.Context(), waitedSeconds: map[string]int{}}
+}
+
+// checkStreams returns an error if the tasks have missed the standard input of dfsctl, or else outputError.
+func (v *outputViewer) checkStreams(c *cobra.Command, code int) error {
+	if v.sendsInput {
+		return v.outputError(code)
+	}
+	return cmp.Or(v.demand.check(c), v.outputError(code))
+}
+
+// outputError returns an error if the shown output cannot be trusted. code is the exit code of the tasks.
+func (v *outputViewer) outputError(code int) error {
+	switch {
+	case v.incompleteTask != "":
+		return cli.Hint(fault.New("output", fault.Other, "the output of some tasks is missing"),
+			"dfsctl status, then dfsctl task logs %s", v.incompleteTask)
+	case v.mixedTask != "" && code == 0:
+		return cli.Hint(fault.New("output", fault.Other, "it has parts of several attempts of task %s", v.mixedTask),
+			"dfsctl task logs %s, which prints only the last attempt", v.mixedTask)
+	}
+	return nil
+}
+
+// awaitOutput reports whether to ask again for the missing output of a successful task, whose peer may be restarting.
+func (v *outputViewer) awaitOutput(doc control.Output) bool {
+	if doc.Task.State != "done" || v.waitedSeconds == nil {
+		return false
+	}
+	v.waitedSeconds[doc.Peer]++
+	return v.waitedSeconds[doc.Peer] <= outputWaitSeconds && clock.Sleep(v.signalCtx, time.Second)
+}
+
+// recordEnd remembers the facts about an ended task that deserve a note or an error. doc is its last answer.
+func (v *outputViewer) recordEnd(doc control.Output, lastOutput []byte) {
+	t := *doc.Task
+	v.demand.add(t)
 	v.reusedResult = v.reusedResult || t.Of != ""
 	if v.firstFailure == nil && t.State == "failed" {
 		v.firstFailure = &failedTask{t, string(lastOutput)}
+	}
+	if t.State == "done" && (doc.Missing != "" || strings.HasPrefix(t.Error, worker.OutputNotStored)) {
+		v.incompleteTask = cmp.Or(v.incompleteTask, t.ID)
 	}
 }
 
@@ -120,7 +176,7 @@ const explainWaitAfter = 1500 * time.Millisecond // most tasks start sooner
 
 // stream prints the output of a task until the task has ended, and returns the ended task. It uses long polling: each
 // request names the position from which dfsctl needs output, and the sidecar answers as soon as there is more. If the
-// task starts again, for example because its peer died, the new attempt's output is printed from its beginning.
+// task starts again, for example because its peer died, an attemptPrinter decides what is printed.
 func (v *outputViewer) stream(c *cobra.Command, id string) (control.TaskInfo, error) {
 	return v.streamFrom(c, control.OutputAsk{ID: id})
 }
@@ -133,7 +189,54 @@ func (v *outputViewer) streamFrom(c *cobra.Command, req control.OutputAsk) (_ co
 		}
 	}
 
+	printer := newAttemptPrinter(c)
 	var lastOutput []byte
+	for {
+		doc, err := v.nextOutput(c, req)
+		if err != nil {
+			return control.TaskInfo{}, err
+		}
+
+		if doc.Attempt != req.Attempt {
+			printer.beginAttempt()
+			if req.Attempt != 0 {
+				fmt.Fprintf(c.ErrOrStderr(), "dfsctl: attempt %d on %s\n", doc.Attempt, doc.Peer)
+			}
+		}
+		req.Attempt = doc.Attempt
+		req.From = doc.Next
+
+		differs, err := printer.print(doc.Pieces)
+		if err != nil {
+			return control.TaskInfo{}, err
+		}
+		for _, p := range doc.Pieces {
+			lastOutput = append(lastOutput, p.Data...)
+			lastOutput = lastOutput[max(0, len(lastOutput)-lastOutputMax):]
+		}
+
+		isComplete := doc.Task != nil && doc.Task.State != "cancelled" && doc.Missing == ""
+		switch {
+		case differs || (isComplete && printer.isBehind()):
+			fmt.Fprintf(c.ErrOrStderr(), "dfsctl: the output of attempt %d differs from the printed one, "+
+				"and follows whole; dfsctl task logs %s prints it alone\n", doc.Attempt, req.ID)
+			v.mixedTask = cmp.Or(v.mixedTask, req.ID)
+			printer.rewind()
+			req.From = 0
+		case doc.Task == nil, doc.Missing != "" && v.awaitOutput(doc):
+		default:
+			if doc.Missing != "" {
+				fmt.Fprintf(c.ErrOrStderr(), "dfsctl: cannot show the output of the task: %s\n",
+					cli.PrintableText(doc.Missing))
+			}
+			v.recordEnd(doc, lastOutput)
+			return *doc.Task, nil
+		}
+	}
+}
+
+// nextOutput returns the answer to req. It outlasts a restart of the sidecar.
+func (v *outputViewer) nextOutput(c *cobra.Command, req control.OutputAsk) (control.Output, error) {
 	for {
 		ctx := c.Context()
 		cancel := func() {}
@@ -150,42 +253,14 @@ func (v *outputViewer) streamFrom(c *cobra.Command, req control.OutputAsk) (_ co
 		timeToExplain := ctx.Err() != nil && c.Context().Err() == nil
 		cancel()
 
-		if timeToExplain && err != nil {
+		switch {
+		case err == nil:
+			return doc, nil
+		case timeToExplain:
 			explainWait(c, v.client, req.ID)
-			continue
+		case !awaitRestart(c.Context(), err):
+			return doc, addPlaneHint(err)
 		}
-		if awaitRestart(c.Context(), err) {
-			continue
-		}
-		if err != nil {
-			return control.TaskInfo{}, addPlaneHint(err)
-		}
-
-		if req.Attempt != 0 && doc.Attempt != req.Attempt {
-			fmt.Fprintf(c.ErrOrStderr(), "dfsctl: attempt %d on %s\n", doc.Attempt, doc.Peer)
-		}
-		if err := writePieces(c, doc.Pieces); err != nil {
-			return control.TaskInfo{}, err
-		}
-		for _, p := range doc.Pieces {
-			lastOutput = append(lastOutput, p.Data...)
-			lastOutput = lastOutput[max(0, len(lastOutput)-lastOutputMax):]
-		}
-
-		if doc.Task != nil {
-			if doc.Missing != "" && v.retryMissing != nil && v.retryMissing(doc) {
-				continue
-			}
-			if doc.Missing != "" {
-				fmt.Fprintf(c.ErrOrStderr(), "dfsctl: cannot show the output of the task: %s\n",
-					cli.PrintableText(doc.Missing))
-			}
-			v.recordEnd(*doc.Task, lastOutput)
-			return *doc.Task, nil
-		}
-
-		req.Attempt = doc.Attempt
-		req.From = doc.Next
 	}
 }
 
@@ -211,20 +286,6 @@ func explainWait(c *cobra.Command, client *control.Client, id string) {
 	for _, r := range t.Reasons {
 		fmt.Fprintln(c.ErrOrStderr(), "  "+cli.PrintableText(r))
 	}
-}
-
-// writePieces writes each piece to the stream on which the task wrote it: standard output or standard error.
-func writePieces(c *cobra.Command, pieces []worker.Piece) error {
-	for _, p := range pieces {
-		w := c.OutOrStdout()
-		if p.Stream == worker.Stderr {
-			w = c.ErrOrStderr()
-		}
-		if _, err := w.Write(p.Data); err != nil {
-			return fault.WrapKind("output", fault.Other, err)
-		}
-	}
-	return nil
 }
 
 // printTaskEnd prints the error message of an ended task, if there is one. If printResult is true and the task has

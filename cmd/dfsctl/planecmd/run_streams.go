@@ -30,3 +30,18 @@ func hasOneOutputFile(c *cobra.Command) bool {
 	}
 	return os.SameFile(stdoutInfo, stderrInfo)
 }
+
+// isOutputData reports whether a program will probably read the standard output of tasks: it goes to a pipe or a file,
+// and not together with standard error. With --json it goes to standard error.
+func isOutputData(c *cobra.Command) bool {
+	if cli.WantsJSON(c) || hasOneOutputFile(c) {
+		return false
+	}
+
+	stdout, isFile := c.OutOrStdout().(*os.File)
+	if !isFile {
+		return true
+	}
+	info, err := stdout.Stat()
+	return err != nil || info.Mode()&os.ModeCharDevice == 0 // terminals and /dev/null are such devices
+}

@@ -1,6 +1,7 @@
 package planecmd
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"path/filepath"
@@ -239,16 +240,22 @@ func taskLogsCmd() *cobra.Command {
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if *follow {
 			defer reportStall(c, taskList(args[0]))()
-			_, err := (&outputViewer{}).stream(c, args[0])
-			return err
+			viewer := &outputViewer{}
+			_, err := viewer.stream(c, args[0])
+			return cmp.Or(err, viewer.outputError(0))
 		}
 
+		printer := newAttemptPrinter(c)
 		for req := (control.OutputAsk{ID: args[0], Now: true}); ; {
 			doc, err := callPlane[control.Output](c, "task/output", req)
 			if err != nil {
 				return err
 			}
-			if err := writePieces(c, doc.Pieces); err != nil {
+			if req.Attempt != 0 && doc.Attempt != req.Attempt {
+				return cli.Hint(fault.New("task logs", fault.Conflict, "the task has started again"),
+					"dfsctl task logs -f %s", args[0])
+			}
+			if _, err := printer.print(doc.Pieces); err != nil {
 				return err
 			}
 
