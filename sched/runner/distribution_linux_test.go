@@ -49,7 +49,7 @@ gradle -g . --no-daemon --offline a`, "42"},
 func TestCommonDistributionProgramsRunInSandbox(t *testing.T) {
 	testenv.NeedAll(t, "it starts large programs")
 	r := startSandboxRunner(t)
-	env := ProgramEnvironment{Env: []string{"PATH=/usr/bin:/bin"}}
+	env := ProgramEnvironment{Env: []string{"PATH=/usr/bin:/bin"}, Dir: "/tmp"} // files in the home would be a failure
 	if os.Getuid() == 0 {
 		env.As = &Identity{UID: 54321, GID: 54321} // its account is on another machine
 	}
