@@ -31,25 +31,26 @@ func TestRunFailsIfTaskMissesItsInput(t *testing.T) {
 	const (
 		refusal = "dfsctl: run: the task has read an empty standard input, not that of dfsctl\n" +
 			"next: dfsctl run -i sends the input to a single task; if it is not meant for the task, add </dev/null\n"
-		note = "note: the task does not get this standard input; dfsctl run -i sends it, and </dev/null ends this note\n"
+		note = "note: the task does not get this standard input; dfsctl run -i sends it, " +
+			"and </dev/null ends this note\n"
 	)
 
-	for script, want := range map[string]string{
-		`run -- wc -l <<<a; echo $?`:                                                                         "0\n" + refusal + "125\n",
-		`cd /; run --confidential -- grep a <<<a; echo $?`:                                                   refusal + "125\n",
-		`seq 2 >$local/f; { run -- cat; echo $?; cat; } <$local/f`:                                           refusal + "125\n1\n2\n",
-		`run --array 1-2 -- cat <<<a; echo $?`:                                                               "2 of 2 done\n" + refusal + "125\n",
-		`run --each -- sh -c cat sh ::: x <<<a; echo $?`:                                                     "1 of 1 done\n" + refusal + "125\n",
-		`echo x | run --each -- sh -c cat sh; echo $?`:                                                       "1 of 1 done\n0\n",
-		`seq 5 | run -i -- wc -l; echo $?`:                                                                   "5\n0\n",
-		`run -- wc -l </dev/null; echo $?`:                                                                   "0\n0\n",
-		`seq 2 | while read x; do run -- echo $x; echo $?; done`:                                             "1\n0\n2\n0\n",
-		`mkfifo $local/p; run -- cat <>$local/p; echo $?`:                                                    note + "0\n",
-		`run --detach -- true <<<a >/dev/null; echo $?`:                                                      note + "0\n",
-		`cd $local; run --cached -- wc -c <<<a &>/dev/null; run --cached -- wc -c <<<a &>/dev/null; echo $?`: "125\n",
+	for _, tc := range []struct{ script, want string }{
+		{`run -- wc -l <<<a; echo $?`, "0\n" + refusal + "125\n"},
+		{`cd /; run --confidential -- grep a <<<a; echo $?`, refusal + "125\n"},
+		{`seq 2 >$local/f; { run -- cat; echo $?; cat; } <$local/f`, refusal + "125\n1\n2\n"},
+		{`run --array 1-2 -- cat <<<a; echo $?`, "2 of 2 done\n" + refusal + "125\n"},
+		{`run --each -- sh -c cat sh ::: x <<<a; echo $?`, "1 of 1 done\n" + refusal + "125\n"},
+		{`echo x | run --each -- sh -c cat sh; echo $?`, "1 of 1 done\n0\n"},
+		{`seq 5 | run -i -- wc -l; echo $?`, "5\n0\n"},
+		{`run -- wc -l </dev/null; echo $?`, "0\n0\n"},
+		{`seq 2 | while read x; do run -- echo $x; echo $?; done`, "1\n0\n2\n0\n"},
+		{`mkfifo $local/p; run -- cat <>$local/p; echo $?`, note + "0\n"},
+		{`run --detach -- true <<<a >/dev/null; echo $?`, note + "0\n"},
+		{`cd $local; for i in 1 2; do run --cached -- wc -c <<<a &>/dev/null; echo $?; done`, "125\n125\n"},
 	} {
-		if got := runBeside(t, p, script); got != want {
-			t.Errorf("%s\nprinted %q, want %q", script, got, want)
+		if got := runBeside(t, p, tc.script); got != tc.want {
+			t.Errorf("%s\nprinted %q, want %q", tc.script, got, tc.want)
 		}
 	}
 }

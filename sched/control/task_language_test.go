@@ -83,7 +83,8 @@ func TestChildInheritsLanguage(t *testing.T) {
 		}
 
 		id := must[any](t)(host.spawn(t.Context(), hostCallArgs{Program: "#!/bin/sh"}))
-		if child := must[TaskInfo](t)(s.tasks.info(t.Context(), TaskName{ID: id.(string)})); child.Runtime == "starlark" {
+		child := must[TaskInfo](t)(s.tasks.info(t.Context(), TaskName{ID: id.(string)}))
+		if child.Runtime == "starlark" {
 			t.Errorf("%v spawns a shell script as Starlark", parent)
 		}
 	}

@@ -30,7 +30,7 @@ type RunOptions struct {
 
 	OneStream bool // the program's standard error is its standard output, so that their lines stay in order
 
-	WatchStdin bool // the submitter has input that it does not send, so Ending.Stdin should tell if the program missed it
+	WatchStdin bool // the submitter has input that it does not send, and asks for Ending.Stdin
 
 	TemporaryDir bool // Spec.Reads only leads to the program, so the task does not work there
 
