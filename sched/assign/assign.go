@@ -210,7 +210,7 @@ func Plan(
 		}
 
 		chosen := &peers[best]
-		plan = append(plan, Assignment{t.ID, chosen.Peer, explainChoice(chosen, t, eligible)})
+		plan = append(plan, Assignment{t.ID, chosen.Peer, explainChoice(chosen, peers, t, eligible)})
 		chosen.AddTask(*t)
 	}
 	return plan
@@ -256,8 +256,12 @@ func tieBreak(peer string, task uint64) uint64 {
 	return rand.NewPCG(task, h.Sum64()).Uint64()
 }
 
-func explainChoice(peer *CandidatePeer, task *plane.Ready, eligible int) string {
+func explainChoice(peer *CandidatePeer, peers []CandidatePeer, task *plane.Ready, eligible int) string {
 	if eligible == 1 {
+		isOnlyBusy := func(p CandidatePeer) bool { return p.Peer != peer.Peer && p.FitsWhenEmpty(*task) }
+		if slices.ContainsFunc(peers, isOnlyBusy) {
+			return "the only peer with room for it"
+		}
 		return "the only peer that can run it"
 	}
 	text := fmt.Sprintf("least loaded of %d: %d tasks and %.1f CPUs of other work on %d", eligible, peer.Running,

@@ -161,3 +161,18 @@ func TestUnmetClaimDoesNotBlockOtherTasks(t *testing.T) {
 		t.Error(plan)
 	}
 }
+
+func TestReasonTellsBusyPeersFromUnableOnes(t *testing.T) {
+	unable := newCandidate("b", 0, 0)
+	unable.Runtimes = 0
+
+	for want, other := range map[string]CandidatePeer{
+		"the only peer with room for it": newCandidate("b", 2, 0),
+		"the only peer that can run it":  unable,
+	} {
+		plan := Plan([]plane.Ready{{ID: 1, Runtime: "auto"}}, []CandidatePeer{newCandidate("a", 0, 0), other}, nil)
+		if len(plan) != 1 || plan[0].Why != want {
+			t.Errorf("%+v, want %q", plan, want)
+		}
+	}
+}
