@@ -1,7 +1,10 @@
 package runner
 
 import (
+	"bufio"
+	"errors"
 	"fmt"
+	"io"
 	"os"
 	"runtime"
 	"strings"
@@ -74,6 +77,53 @@ func TestProgramSeesRequestedCPUCount(t *testing.T) {
 			if got != fmt.Sprintln(want) {
 				t.Errorf("with %d CPUs it sees %q, want %d: %+v", requested, got, want, outcome)
 			}
+		}
+	})
+}
+
+// Under round robin, the tasks that run together change with every turn.
+func TestThawedTaskLeavesTheCPUOfARunningOne(t *testing.T) {
+	if runtime.NumCPU() < 2 {
+		t.Skip("needs two CPUs")
+	}
+	withAndWithoutNamespaces(t, func(t *testing.T, r *Runner) {
+		// start returns a task, and a function that asks the task for its CPUs.
+		start := func() (*Process, func() string) {
+			stdin, input := io.Pipe()
+			output, stdout := io.Pipe()
+			t.Cleanup(func() { input.Close() })
+			script := "while read line; do grep Cpus_allowed_list /proc/self/status; done"
+			job := Job{Command: []string{"sh", "-c", script}, CPUs: 1, Trusted: true, Stdin: stdin, Stdout: stdout}
+			lines := bufio.NewReader(output)
+			return startJob(t, r, job), func() string {
+				fmt.Fprintln(input)
+				line, _ := lines.ReadString('\n')
+				return line
+			}
+		}
+
+		// With more tasks than CPUs, two of them begin on the same one.
+		type task struct {
+			*Process
+			cpus func() string
+		}
+		var first, second task
+		for byCPU := map[string]task{}; first.Process == nil; {
+			second.Process, second.cpus = start()
+			cpus := second.cpus()
+			first = byCPU[cpus]
+			byCPU[cpus] = second
+			if err := second.Freeze(); err != nil {
+				t.Fatal(err)
+			}
+		}
+
+		if err := errors.Join(first.Thaw(), second.Thaw()); err != nil {
+			t.Fatal(err)
+		}
+
+		if a, b := first.cpus(), second.cpus(); a == b || strings.ContainsAny(a+b, ",-") {
+			t.Errorf("they run on %q and %q, want a CPU for each", a, b)
 		}
 	})
 }

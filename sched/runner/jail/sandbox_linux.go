@@ -42,7 +42,7 @@ type Sandbox struct {
 	socket       *os.File    // to process 1
 	group        *controlGroup
 	noNamespaces bool // see bare_linux.go
-	affinity     []int
+	affinity     cpuAffinity
 	scratch      scratchDirs
 
 	cpuUsed atomic.Int64 // nanoseconds of CPU time at the last reading
@@ -87,8 +87,7 @@ func startOnce(hierarchy cgroupHierarchy, binary string, spec Spec, pipes Pipes)
 	}
 	b := &Sandbox{group: group, noNamespaces: spec.Bare != "", done: make(chan struct{})}
 	if spec.CPUs > 0 {
-		b.affinity = pinnedCPUs.take(spec.CPUs, allowedProcessors())
-		spec.affinity = b.affinity
+		spec.affinity = b.affinity.choose(spec.CPUs)
 	}
 	if b.noNamespaces {
 		b.scratch.openBare(&spec)
@@ -105,7 +104,7 @@ func (b *Sandbox) close() {
 	b.socket.Close()
 	b.scratch.close()
 	b.group.remove()
-	pinnedCPUs.release(b.affinity)
+	b.affinity.close()
 }
 
 func (b *Sandbox) start(binary string, spec Spec, pipes Pipes) error {
@@ -412,8 +411,9 @@ func (b *Sandbox) sendSignal(number byte) error {
 	return cmp.Or(controlErr, err)
 }
 
-// Freeze returns when all processes are frozen.
+// Freeze returns when all processes are frozen. Their CPUs are then free for other sandboxes.
 func (b *Sandbox) Freeze() error {
+	defer b.affinity.release()
 	if b.group.unifiedDir != "" && !b.noNamespaces { // no signal would thaw its first process
 		return b.group.freeze()
 	}
@@ -425,8 +425,12 @@ func (b *Sandbox) Freeze() error {
 	return err
 }
 
-// Thaw lets them continue.
+// Thaw lets them continue, on other CPUs if theirs are taken.
 func (b *Sandbox) Thaw() error {
+	if from, to := b.affinity.resume(); !slices.Equal(from, to) {
+		moveThreads(processTree(b.pid1.Pid), from, to)
+	}
+
 	if b.group.unifiedDir != "" && !b.noNamespaces {
 		return b.group.thaw()
 	}
