@@ -190,7 +190,7 @@ func sandboxView(job worker.Job, env []string, options plane.RunOptions) runner.
 		env = slices.Concat(slurmVariables(&task, env), env)
 	}
 	view := runner.ProgramEnvironment{
-		Env:      append([]string{"DFS_PEER=" + task.Peer}, env...),
+		Env:      append([]string{"DFS_PEER=" + task.Peer, "DFS_CPUS=1"}, env...),
 		As:       (*runner.Identity)(options.As),
 		Hostname: hostname(task.Peer, task.Token),
 		Serial:   task.Token,

@@ -59,7 +59,8 @@ func (f *taskFlags) register(c *cobra.Command) {
 
 	f.addTextFlag(flags, "cpu", "", "CPU time it may use (default: no limit)",
 		parseInto(&req.CPU, parseOptionalDuration))
-	f.addTextFlag(flags, "cpus", "", "CPUs it takes on one machine; sets DFS_CPUS and OMP_NUM_THREADS (default: 1)",
+	f.addTextFlag(flags, "cpus", "",
+		"CPUs it takes on one machine, in DFS_CPUS; if given, also in OMP_NUM_THREADS (default: 1)",
 		parseInto(&req.CPUs, parseCPUs))
 	f.addTextFlag(flags, "memory", "", "memory it may use and reserves, such as 2G (default: 512M, not reserved)",
 		func(text string) (err error) {
