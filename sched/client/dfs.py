@@ -201,48 +201,114 @@ def show(answer):
     return code if 0 < code < 256 else 1
 
 
-def main():
+def make_parser():
+    """Each argument of a command can be given by its place, or by its flag."""
     parser = argparse.ArgumentParser(prog="dfs.py", description="ask a dfs cluster")
     parser.add_argument("--address", help="HOST:PORT (default: $DFS_PLANE, the port of $DFS_DATA, or 127.0.0.1:9000)")
+    parser.add_argument("--host", help="in place of --address (default with --port: 127.0.0.1)")
+    parser.add_argument("--port", type=int, help="in place of --address (default with --host: 9000)")
     commands = parser.add_subparsers(dest="command", metavar="COMMAND")
     commands.required = True  # Python 3.6 takes no argument for that
-    for name, arguments, text in (
-        ("cpu", "program function? args*", "run a file on the least loaded machine; args are JSON or text"),
-        ("set-mem", "key value", "set a key; the value is JSON or text"),
-        ("get-mem", "key", "print a key's value as JSON"),
-        ("put-file", "file path", "copy a file to the drive"),
-        ("get-file", "path file", "copy a file from the drive; - is standard output"),
-        ("history", "", "print the newest tasks that have ended"),
-        ("status", "", "print what the cluster does"),
-    ):
+
+    def add(name, text, *places):
         command = commands.add_parser(name, help=text)
-        for argument in arguments.split():
-            many = argument[-1] if argument[-1] in "?*" else None
-            command.add_argument(argument.rstrip("?*"), nargs=many)
-    given = parser.parse_args()
-    with Client(given.address) as client:
-        if given.command == "cpu":
-            with open(given.program) as file:
-                program = file.read()
-            return show(client.ask("CPU_TASK", program=program, function=given.function,
-                                   args=list(map(value, given.args))))
-        elif given.command == "set-mem":
-            client.set(given.key, value(given.value))
-        elif given.command == "get-mem":
-            print(json.dumps(client.get(given.key)))
-        elif given.command == "put-file":
-            with open(given.file, "rb") as file:
-                client.put_file(given.path, file.read())
-        elif given.command == "get-file":
-            data = client.get_file(given.path)
-            if given.file == "-":
-                sys.stdout.buffer.write(data)
-            else:
-                with open(given.file, "wb") as file:
-                    file.write(data)
+        for flag, shown, about in places:
+            command.add_argument("--" + flag, metavar=shown, help=about)
+            command.add_argument("placed_" + flag, metavar=shown, nargs="?", help="the same as --" + flag)
+        command.set_defaults(refuse=command.error)
+        return command
+
+    cpu = add("cpu", "run a program on the least loaded machine")
+    cpu.add_argument("words", metavar="FILE [FUNCTION [ARG...]]", nargs="*", help="each ARG is JSON or text")
+    cpu.add_argument("--program", metavar="SOURCE", help="source text, in place of FILE")
+    cpu.add_argument("--function", help="call this function (default with --args: main)")
+    cpu.add_argument("--args", metavar="ARG", nargs="+", help="one JSON array, or an ARG for each argument")
+    cpu.add_argument("--priority", type=int, default=0, help="higher runs first")
+    cpu.add_argument("--retries", type=int, default=0, help="further attempts after a failure")
+
+    key = ("key", "KEY", "name of the key")
+    path = ("filename", "PATH", "file on the drive")
+    add("set-mem", "set a key", key, ("value", "VALUE", "JSON or text"))
+    add("get-mem", "print a key's value as JSON", key)
+    add("put-file", "copy a file to the drive", ("filepath", "FILE", "local file"), path)
+    add("get-file", "copy a file from the drive", path, ("save", "FILE", "local file (default: -, standard output)"))
+    add("history", "print the newest tasks that have ended").add_argument("--limit", type=int, help="default: 100")
+    add("status", "print what the cluster does")
+    return parser
+
+
+def argument(given, flag, default=None):
+    """Returns an argument that was given by its place or by its flag. Without a default it is required."""
+    texts = [text for text in (getattr(given, flag), getattr(given, "placed_" + flag)) if text is not None]
+    if len(texts) > 1 or (not texts and default is None):
+        given.refuse("give --%s once, as a flag or by its place" % flag)
+    return texts[0] if texts else default
+
+
+def task_fields(given):
+    """Returns the fields of the CPU_TASK that the command cpu describes."""
+    if bool(given.words) == (given.program is not None):
+        given.refuse("give either a FILE or --program")
+    if (given.words[1:] and given.function) or (given.words[2:] and given.args):
+        given.refuse("give the function and its arguments once, as flags or by their places")
+
+    program = given.program
+    if given.words:
+        with open(given.words[0], encoding="utf-8") as file:
+            program = file.read()
+
+    args = [value(word) for word in given.args or given.words[2:]]
+    if given.args and len(args) == 1 and given.args[0].lstrip().startswith("["):
+        if not isinstance(args[0], list):
+            given.refuse("--args is no JSON array, such as '[5, \"five\"]'")
+        args = args[0]
+
+    function = given.words[1] if given.words[1:] else given.function
+    if given.args and not function:
+        function = "main"
+    return dict(program=program, function=function, args=args, priority=given.priority, max_retries=given.retries)
+
+
+def run_command(given, client):
+    """Carries out a command, and returns its exit code."""
+    if given.command == "cpu":
+        return show(client.ask("CPU_TASK", **task_fields(given)))
+
+    if given.command == "set-mem":
+        client.set(argument(given, "key"), value(argument(given, "value")))
+    elif given.command == "get-mem":
+        print(json.dumps(client.get(argument(given, "key"))))
+    elif given.command == "put-file":
+        path = argument(given, "filename")
+        with open(argument(given, "filepath"), "rb") as file:
+            client.put_file(path, file.read())
+    elif given.command == "get-file":
+        target = argument(given, "save", "-")
+        data = client.get_file(argument(given, "filename"))
+        if target == "-":
+            sys.stdout.buffer.write(data)
         else:
-            print(json.dumps(client.ask(given.command.upper()), indent=2))
+            with open(target, "wb") as file:
+                file.write(data)
+    elif given.command == "history" and given.limit is not None:
+        print(json.dumps(client.ask("HISTORY", limit=given.limit), indent=2))
+    else:
+        print(json.dumps(client.ask(given.command.upper()), indent=2))
     return 0
+
+
+def main():
+    parser = make_parser()
+    given = parser.parse_args()
+
+    address = given.address
+    if given.host is not None or given.port is not None:
+        if address:
+            parser.error("give either --address, or --host and --port")
+        address = "%s:%d" % (given.host or "127.0.0.1", 9000 if given.port is None else given.port)
+
+    with Client(address) as client:
+        return run_command(given, client)
 
 
 if __name__ == "__main__":
