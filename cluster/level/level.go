@@ -209,6 +209,8 @@ const (
 	//   - A directory records when it was last moved: meta.Inode.MovedAt.
 	//   - Tasks get Slurm's variables, and its files for output: plane.Spec.Slurm, ErrorLog and LogMode.
 	//   - The end of an attempt tells whether its program has read the empty standard input: plane.Ending.Stdin.
+	//   - A retry can change the limits of a task: plane.RetryWith, and plane.Spec.RetryCPUs.
+	//   - A member's task has the member's name, whose quota it uses: plane.Spec.Login.
 	SafeDefaults uint32 = 26
 
 	Newest = SafeDefaults // the highest level that this program understands

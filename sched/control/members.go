@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"encoding/hex"
@@ -101,8 +102,33 @@ func isVisible(ctx context.Context, t *plane.Task) bool {
 }
 
 // memberState is a link.State in which a member cannot find the tasks of others by their ids. Lists of tasks stay
-// whole, because their readers need them to find the next page. These readers call isVisible.
-type memberState struct{ link.State }
+// whole, because their readers need them to find the next page. These readers call isVisible. It also
+// adds the member's name to the tasks that a member submits.
+type memberState struct {
+	link.State
+	logins *memberLogins
+}
+
+// Propose implements link.State.
+func (l memberState) Propose(ctx context.Context, op plane.Op) (plane.Result, error) {
+	submit, isSubmit := op.(*plane.Submit)
+	if !isSubmit || !plane.IsMember(submit.Owner) {
+		return l.State.Propose(ctx, op)
+	}
+
+	named := *submit
+	named.Tasks = slices.Clone(submit.Tasks)
+	login := cmp.Or(loginOf(ctx), l.logins.of(submit.Owner))
+	for i := range named.Tasks {
+		named.Tasks[i].Login = login
+	}
+
+	res, err := l.State.Propose(ctx, &named)
+	if fault.KindOf(err) == fault.Unsupported { // below level.SafeDefaults, the log has no names
+		return l.State.Propose(ctx, op)
+	}
+	return res, err
+}
 
 // Ask implements link.State.
 func (l memberState) Ask(ctx context.Context, a plane.Ask, fresh bool) (plane.Reply, time.Duration, error) {

@@ -106,6 +106,9 @@ func (t *taskJSONAPI) history(ctx context.Context, f *jsonRequestFieldReader) (m
 		entry := taskSummary(info)
 		entry["name"] = info.Name
 		entry["owner"] = info.Owner
+		if info.Login != "" {
+			entry["owner_name"] = info.Login
+		}
 		entry["submitted"] = info.Submitted
 		summaries = append(summaries, entry)
 	}

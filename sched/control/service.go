@@ -50,7 +50,8 @@ func New(daemon link.State, logger *slog.Logger) *Service {
 		logger = slog.New(slog.DiscardHandler)
 	}
 
-	client := stateClient{memberState{accountingState{daemon}}, logger}
+	logins := &memberLogins{}
+	client := stateClient{memberState{accountingState{daemon}, logins}, logger}
 	s := &Service{
 		log:      client,
 		topics:   newTopicWatcher(),
@@ -68,7 +69,7 @@ func New(daemon link.State, logger *slog.Logger) *Service {
 	s.quotas = &quotaHandler{client, s.audit}
 
 	s.signals = &signalSender{log: client}
-	s.tasks = &taskHandler{log: client, topics: s.topics, signals: s.signals}
+	s.tasks = &taskHandler{log: client, topics: s.topics, signals: s.signals, logins: logins}
 	s.processes = &processHandler{
 		log:      client,
 		topics:   s.topics,
@@ -89,6 +90,7 @@ func New(daemon link.State, logger *slog.Logger) *Service {
 func (s *Service) Work(w *worker.Worker) {
 	s.submitter.secrets = w
 	s.tasks.secrets = w
+	s.tasks.logins.lookUp = func(uid uint32) string { return accountName(w.IDs().Users.Here(uid)) }
 	s.submitter.mountPoint = w.Mount
 	s.submitter.idMapping = w.IDs()
 	s.submitter.checkReadable = w.Readable

@@ -125,6 +125,10 @@ type TaskInfo struct {
 	CPUs        uint64 `json:"cpus,omitempty"`               // if the submitter has given them
 	MemoryLimit int64  `json:"memory_limit_bytes,omitempty"` // likewise
 
+	TimeLimit float64 `json:"time_limit_seconds,omitempty"` // 0: none, or the default of the JSON protocol
+	Login     string  `json:"owner_name,omitempty"`         // of a member of a task group, whose Owner is a number
+	Fed       bool    `json:"fed,omitempty"`                // as in TaskAsk
+
 	Log         string `json:"log,omitempty"`          // file on the drive that has its output
 	ErrorLog    string `json:"error_log,omitempty"`    // likewise, if standard error has its own
 	Runtime     string `json:"runtime,omitempty"`      // one of plane.Runtimes
@@ -140,6 +144,9 @@ type TaskInfo struct {
 
 // ShownName returns the name of the task in lists.
 func (t TaskInfo) ShownName() string { return cmp.Or(t.Label, t.Name) }
+
+// ShownOwner returns the owner of the task in lists.
+func (t TaskInfo) ShownOwner() string { return cmp.Or(t.Login, t.Owner) }
 
 // TaskPage limits a list of tasks.
 type TaskPage struct {
@@ -196,8 +203,13 @@ func describeTask(t plane.Task) TaskInfo {
 		MemoryLimit:  t.Memory,
 		Label:        t.Label,
 		Notes:        t.Notes,
+		Login:        t.Login,
+		Fed:          t.Fed,
 	}
 
+	if limit := time.Duration(t.Timeout); limit < Unlimited {
+		doc.TimeLimit = limit.Seconds()
+	}
 	if t.ResultFrom != 0 {
 		doc.Of = taskID(t.ResultFrom)
 	}

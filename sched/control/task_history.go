@@ -23,8 +23,9 @@ type TaskFilter struct {
 const defaultHistoryLimit = 1_000
 
 func (f *TaskFilter) matches(info *TaskInfo) bool {
-	return (f.State == "" || f.State == info.State) && (f.Owner == "" || f.Owner == info.Owner) &&
-		(f.Peer == "" || f.Peer == info.Peer) && (f.Name == "" || f.Name == info.Name || f.Name == info.Label)
+	return (f.State == "" || f.State == info.State) && (f.Peer == "" || f.Peer == info.Peer) &&
+		(f.Owner == "" || f.Owner == info.Owner || f.Owner == info.Login) &&
+		(f.Name == "" || f.Name == info.Name || f.Name == info.Label)
 }
 
 // history returns tasks that have ended, the newest last.

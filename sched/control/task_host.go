@@ -95,7 +95,7 @@ func (h *Host) dispatch(ctx context.Context, name string, args hostCallArgs) (an
 		if name != "checkpoint" && name != "spawn" {
 			return nil, notForMembersError(name)
 		}
-		ctx = asMember(ctx, owner)
+		ctx = withLogin(asMember(ctx, owner), h.job.Task.Login)
 	}
 
 	if name == "queue.receive" || name == "sem.wait" {

@@ -14,6 +14,7 @@ type OwnerTasks struct {
 	Owner   string `json:"owner"`
 	Pending int    `json:"pending"`
 	Running int    `json:"running"`
+	Login   string `json:"owner_name,omitempty"` // as in TaskInfo
 }
 
 // listedBatch identifies a batch by its name, or by its Submit op if this peer knows no name.
@@ -31,7 +32,7 @@ func (t *taskHandler) list(ctx context.Context, page TaskPage) (Tasks, error) {
 		if task.State.Ended() {
 			return
 		}
-		countTask(owners, &task)
+		t.countTask(owners, &task)
 
 		switch {
 		case !isVisible(ctx, &task):
@@ -52,10 +53,11 @@ func (t *taskHandler) list(ctx context.Context, page TaskPage) (Tasks, error) {
 	return doc, err
 }
 
-func countTask(owners map[string]OwnerTasks, task *plane.Task) {
+func (t *taskHandler) countTask(owners map[string]OwnerTasks, task *plane.Task) {
 	name := plane.OwnerName(task.Owner)
 	counts := owners[name]
 	counts.Owner = name
+	counts.Login = cmp.Or(counts.Login, t.logins.ofTask(task))
 	if task.State == plane.TaskRunning {
 		counts.Running++
 	} else {

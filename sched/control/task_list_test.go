@@ -27,7 +27,8 @@ func TestListGroupsBatchesAndCountsOwners(t *testing.T) {
 		for _, task := range list.Tasks {
 			got = append(got, task.Batch)
 		}
-		if !slices.Equal(got, want) || !slices.Equal(list.Owners, []OwnerTasks{{"1000", 1, 0}, {"root", 4, 0}}) {
+		wantOwners := []OwnerTasks{{Owner: "1000", Pending: 1}, {Owner: "root", Pending: 4}}
+		if !slices.Equal(got, want) || !slices.Equal(list.Owners, wantOwners) {
 			t.Errorf("%q sees the batches %q, want %q, and the owners %v", caller, got, want, list.Owners)
 		}
 	}

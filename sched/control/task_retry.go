@@ -2,31 +2,89 @@ package control
 
 import (
 	"context"
+	"fmt"
+	"time"
 
 	"dfs/net/fault"
 	"dfs/sched/plane"
 )
 
+// TaskRetry is the request that runs a failed or cancelled task again.
+type TaskRetry struct {
+	TaskName
+	Limits RetryLimits `json:"limits,omitzero"`
+}
+
+// RetryLimits replace the limits of a task. They are as in TaskAsk, but 0 keeps the present value.
+type RetryLimits struct {
+	Timeout time.Duration `json:"timeout_ns,omitempty"`
+	Memory  int64         `json:"memory,omitempty"`
+	CPUs    uint64        `json:"cpus,omitempty"`
+}
+
+// Flags returns the limits as flags of "dfsctl task retry", each after a space.
+func (l RetryLimits) Flags() (flags string) {
+	if l.Memory > 0 {
+		flags += fmt.Sprintf(" --memory %dM", (l.Memory-1)>>20+1)
+	}
+	if l.Timeout > 0 {
+		flags += fmt.Sprint(" --timeout ", l.Timeout%Unlimited) // 0 means no limit
+	}
+	if l.CPUs > 0 {
+		flags += fmt.Sprint(" --cpus ", l.CPUs)
+	}
+	return flags
+}
+
+// Retried answers a TaskRetry.
+type Retried struct {
+	Done
+	Unfit string `json:"unfit,omitempty"` // for people: with its new limits the task fits no member, and why
+}
+
 // retry runs a failed or cancelled task again. Unless req.Now is set, the task waits for the tasks that it follows. The
 // error is fault.Refused if it cannot.
-func (t *taskHandler) retry(ctx context.Context, req TaskName) (Done, error) {
-	task, err := t.find(ctx, req.ID)
+func (s *taskSubmitter) retry(ctx context.Context, req TaskRetry) (Retried, error) {
+	task, err := s.tasks.find(ctx, req.ID)
 	if err != nil {
-		return Done{}, err
+		return Retried{}, err
 	}
 
-	if req.Now {
-		_, err = t.log.propose(ctx, &plane.Retry{ID: task.ID})
-	} else {
-		err = t.requeue(ctx, task)
+	doc := Retried{Done: Done{Schema: Schema, Name: taskID(task.ID)}}
+	switch {
+	case req.Limits != RetryLimits{}:
+		doc.Unfit, err = s.retryWithLimits(ctx, task, req)
+	case req.Now:
+		_, err = s.log.propose(ctx, &plane.Retry{ID: task.ID})
+	default:
+		err = s.tasks.requeue(ctx, task)
 	}
 
-	doc := Done{Schema: Schema, Name: taskID(task.ID)}
 	if fault.KindOf(err) == fault.Refused {
 		return doc, fault.Advise(err, "repeat this when the earlier tasks have succeeded, or run it anyway: "+
-			"dfsctl task retry --now %d", task.ID)
+			"dfsctl task retry --now%s %d", req.Limits.Flags(), task.ID)
 	}
 	return doc, adviseTaskInfo(task.ID, err)
+}
+
+// retryWithLimits proposes a RetryWith op, and returns Retried.Unfit.
+func (s *taskSubmitter) retryWithLimits(ctx context.Context, task plane.Task, req TaskRetry) (string, error) {
+	op := &plane.RetryWith{
+		ID:      task.ID,
+		Now:     req.Now,
+		Timeout: int64(req.Limits.Timeout),
+		Memory:  req.Limits.Memory,
+		CPUs:    req.Limits.CPUs,
+	}
+	if _, err := s.log.propose(ctx, op); err != nil {
+		return "", err
+	}
+
+	op.SetLimits(&task.Spec)
+	unfit := s.newUnfitTasks(ctx)
+	asSubmitted := &plane.Submit{Owner: task.Owner, Tasks: []plane.Spec{task.Spec}}
+	unfit.add(asSubmitted, task.Private != "", s.runtimes.reports(ctx))
+	return unfit.note(), nil
 }
 
 // requeue proposes a Requeue op. Below level.TrueResults there is only Retry, which starts the task at once.

@@ -32,6 +32,7 @@ type taskSubmitter struct {
 func (s *taskSubmitter) registerRoutes(mux *http.ServeMux) {
 	handle(mux, "task/submit", s.submit)
 	handleUpTo(mux, "task/batch", batchRequestMax, s.batch)
+	handle(mux, "task/retry", s.retry)
 }
 
 // submit serves "task/submit". It creates one task, or an array: several tasks that differ only in their index.

@@ -5,7 +5,9 @@ import (
 	"errors"
 	"strconv"
 	"testing"
+	"time"
 
+	"dfs/cluster/level"
 	"dfs/net/fault"
 	"dfs/sched/plane"
 	"dfs/sched/plane/link/linktest"
@@ -47,6 +49,14 @@ func TestOnlyTheOwnersTasksAreTrusted(t *testing.T) {
 	copied := mustPropose(t, stranger, &plane.Submit{Key: "key", Tasks: []plane.Spec{ownTask.Spec}}).ID
 	checkTrusted("another machine's copy", copied, false)
 	checkTrusted("that copy, found by the owner's key", submit(ownerCtx, "key"), false)
+
+	cluster.RaiseLevel(level.SafeDefaults)
+	for id, isTrusted := range map[uint64]bool{ownTask.ID: true, foreignTask.ID: false} {
+		mustPropose(t, stranger, &plane.Cancel{ID: id})
+		limits := RetryLimits{Timeout: time.Hour, Memory: 1 << 30, CPUs: 2}
+		must[Retried](t)(s.submitter.retry(ownerCtx, TaskRetry{TaskName{ID: taskID(id)}, limits}))
+		checkTrusted("the owner's retry with new limits", id, isTrusted)
+	}
 
 	for _, parentTrusted := range []bool{true, false} {
 		host := s.NewHost(worker.Job{Task: ownTask, Trusted: parentTrusted})

@@ -19,6 +19,7 @@ type taskHandler struct {
 	topics        *topicWatcher
 	secrets       secretStore // nil: this peer runs no tasks
 	signals       *signalSender
+	logins        *memberLogins
 	closedBatches sealedTaskBatches
 }
 
@@ -38,7 +39,6 @@ func (t *taskHandler) registerRoutes(mux *http.ServeMux) {
 	handle(mux, "task/wait", t.wait)
 	handle(mux, "task/cancel", t.cancel)
 	handleRaw(mux, "task/attach", t.attach)
-	handle(mux, "task/retry", t.retry)
 	handle(mux, "task/move", t.move)
 	handle(mux, "task/siblings", t.siblings)
 	handle(mux, "task/ended", t.awaitAnyEnded)
@@ -91,21 +91,15 @@ func (t *taskHandler) forEachTaskOfAnybody(ctx context.Context, from uint64, fn 
 func (t *taskHandler) describe(task plane.Task) TaskInfo {
 	if task.Private != "" && t.secrets != nil && task.Home == t.log.Self() {
 		if secret, err := t.secrets.Secret(task.Private); err == nil {
-			task.Name = secret.Spec.Name
-			task.Label = secret.Spec.Label
-			task.Function = secret.Spec.Function
-			task.Command = secret.Spec.Command
-			task.Runtime = secret.Spec.Runtime
-			task.Env = secret.Spec.Env
-			task.Log = secret.Spec.Log
-			task.ErrorLog = secret.Spec.ErrorLog
-			task.LogMode = secret.Spec.LogMode
+			task.Spec = task.WithSecret(secret.Spec)
 			// The secret has the ending of the last attempt that ended by itself.
 			if secret.Ending != nil && task.State.Ended() && task.Cause == plane.Exited {
 				task.Ending = *secret.Ending
 			}
 		}
 	}
+
+	task.Login = t.logins.ofTask(&task)
 	return describeTask(task)
 }
 

@@ -96,6 +96,7 @@ var opsByNumber = []func() Op{
 	52: func() Op { return &ExtendAttempts{} },
 	53: func() Op { return &Requeue{} },
 	54: func() Op { return &KeepRoom{} },
+	55: func() Op { return &RetryWith{} },
 }
 
 // Encode returns the body of a proposal: the tag of the part, the number of the op, and its fields.

@@ -60,13 +60,16 @@ func extensibleBool(f *wire.FieldCodec, v *bool, extended bool) bool {
 func (s *Spec) NeedsWayBack() bool { return s.CPUs > 0 || s.Log != "" || len(s.AfterBatches) > 0 }
 
 // needsSafeDefaults is like NeedsWayBack, for level.SafeDefaults.
-func (s *Spec) needsSafeDefaults() bool { return s.ErrorLog != "" || s.LogMode != LogMode{} || s.Slurm }
+func (s *Spec) needsSafeDefaults() bool {
+	return s.ErrorLog != "" || s.LogMode != LogMode{} || s.Slurm || s.Login != "" || s.RetryCPUs
+}
 
 // safeDefaultsFields lists the fields of level.SafeDefaults.
 func (s *Spec) safeDefaultsFields(f *wire.FieldCodec) {
 	wire.String(f, &s.ErrorLog, KeyMax)
 	s.LogMode.fields(f)
-	wire.Bools(f, &s.Slurm)
+	wire.Bools(f, &s.Slurm, &s.RetryCPUs)
+	wire.String(f, &s.Login, NameMax)
 }
 
 // extensionFields lists the fields of level.WayBack.

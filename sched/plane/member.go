@@ -16,7 +16,7 @@ func MemberOwner(uid uint32) string { return memberPrefix + strconv.FormatUint(u
 // IsMember reports whether an Owner is a member.
 func IsMember(owner string) bool { return strings.HasPrefix(owner, memberPrefix) }
 
-// OwnerName returns an Owner as lists and quotas name it. For a member that is the number on the drive.
+// OwnerName returns an Owner as JSON and quotas name it. For a member that is the number on the drive.
 func OwnerName(owner string) string { return strings.TrimPrefix(owner, memberPrefix) }
 
 // Ends of Ready.Runtime.

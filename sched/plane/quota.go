@@ -202,9 +202,24 @@ func (m *stateMutator) limitOf(a *Account, resource string) (Limit, bool) {
 	return a.Limit(resource, &wildcard)
 }
 
-// chargeTasks counts tasks that a user submits at a peer. fault.Quota: the tasks exceed the quota of one of the two.
-func (m *stateMutator) chargeTasks(user, peer string, tasks uint64) error {
-	for _, name := range accountsOf(user, peer) {
+// userAccounts returns the accounts that count the tasks of an owner. A member has one by number, and one by name. If
+// only one of them has a limit of its own, the other is left out, because it would bring back the limit of Anybody.
+func (m *stateMutator) userAccounts(owner, login string) []string {
+	names := slices.Compact(slices.Concat(accountsOf(login, ""), accountsOf(OwnerName(owner), "")))
+	limited := slices.DeleteFunc(slices.Clone(names), func(name string) bool {
+		_, hasOwnLimit := m.loadAccount(name).Limit(OfTasks, &Account{})
+		return !hasOwnLimit
+	})
+	if len(limited) > 0 {
+		return limited
+	}
+	return names
+}
+
+// chargeTasks counts tasks like spec against the quotas of their owner and of the peer that has submitted them.
+// fault.Quota: the tasks exceed one of these.
+func (m *stateMutator) chargeTasks(owner string, spec *Spec, tasks uint64) error {
+	for _, name := range append(m.userAccounts(owner, spec.Login), accountsOf("", spec.Home)...) {
 		a := m.loadAccount(name)
 		l, ok := m.limitOf(a, OfTasks)
 		if !ok {

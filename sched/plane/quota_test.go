@@ -2,10 +2,12 @@ package plane
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"dfs/cluster/level"
 	"dfs/net/fault"
 	"dfs/osmodel/kv"
 )
@@ -122,4 +124,34 @@ func TestIdleAccountMakesRoomAtAccountLimit(t *testing.T) {
 	f.requireRefused(fault.Quota, submitOp(AccountsMax))
 	f.index += 1_000_000 // one second
 	f.mustPropose(submitOp(AccountsMax))
+}
+
+func memberSubmitOp(uid uint32, login string, tasks int) *Submit {
+	spec := taskSpec("a")
+	spec.Login = login
+	return &Submit{Owner: MemberOwner(uid), Program: []byte("x"), Tasks: slices.Repeat([]Spec{spec}, tasks)}
+}
+
+func TestQuotaCoversMemberByNameAndByNumber(t *testing.T) {
+	for _, tc := range []struct {
+		limits    map[string]uint64
+		most      int
+		refusedBy string
+	}{
+		{map[string]uint64{"cy": 2}, 2, "cy"},
+		{map[string]uint64{"1002": 2}, 2, "1002"},
+		{map[string]uint64{"cy": 3, "1002": 2}, 2, "1002"},
+		{map[string]uint64{"cy": 3, "*": 1}, 3, "cy"},
+		{map[string]uint64{"1002": 3, "*": 1}, 3, "1002"},
+		{map[string]uint64{"*": 1}, 1, "cy"},
+	} {
+		f := newFixture(t)
+		f.raiseLevel(level.SafeDefaults)
+		for name, most := range tc.limits {
+			f.mustPropose(&SetQuota{Account: UserAccount + name, Limits: []Limit{{OfTasks, most, int64(time.Hour)}}})
+		}
+
+		f.mustPropose(memberSubmitOp(1002, "cy", tc.most))
+		f.requireQuotaError("quota user:"+tc.refusedBy+" tasks: ", memberSubmitOp(1002, "cy", 1))
+	}
 }

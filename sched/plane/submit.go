@@ -90,7 +90,7 @@ func (o *Submit) apply(m *stateMutator) (Result, error) {
 	if err := m.checkClaims(o.Tasks); err != nil {
 		return Result{}, err
 	}
-	if err := m.chargeTasks(OwnerName(o.Owner), o.Tasks[0].Home, uint64(len(o.Tasks))); err != nil {
+	if err := m.chargeTasks(o.Owner, &o.Tasks[0], uint64(len(o.Tasks))); err != nil {
 		return Result{}, err
 	}
 	if err := m.takeQueueRoom("task submit", schedule, o.Owner, uint64(len(o.Tasks))); err != nil {

@@ -87,9 +87,10 @@ const (
 // together.
 //
 // A confidential task keeps its details out of the log. Its Spec in the log has only the fields Home, Private,
-// Priority, Retries, Once and After, for a member Network, and since level.WayBack CPUs, Memory and AfterBatches. The
-// peer that submitted the task stores the full Spec, and later the Ending, in a local JSON file (worker.Secret).
-// Because of these files, the JSON names of the fields of Spec and Ending must not change.
+// Priority, Retries, Once and After, for a member Network and Login, since level.WayBack CPUs, Memory and AfterBatches,
+// and the limits of a RetryWith op. The peer that submitted the task stores the full Spec, and later the Ending, in a
+// local JSON file (worker.Secret). Because of these files, the JSON names of the fields of Spec and Ending must not
+// change.
 type Spec struct {
 	Name     string   // the program's name, as shown to users
 	Runtime  string   // one of Runtimes; see also ForTrusting
@@ -148,6 +149,9 @@ type Spec struct {
 	ErrorLog string  `json:",omitempty" level:"26"` // like Log, for standard error, which then stays out of Log
 	LogMode  LogMode `json:",omitzero" level:"26"`
 	Slurm    bool    `json:",omitempty" level:"26"` // the program gets Slurm's variables for its ids and CPUs
+
+	Login     string `json:",omitempty" level:"26"` // a member's name on the submitting peer; see MemberOwner
+	RetryCPUs bool   `json:",omitempty" level:"26"` // CPUs comes from a RetryWith op
 }
 
 func (s *Spec) fields(f *wire.FieldCodec) {
@@ -199,8 +203,8 @@ func (s *Spec) fields(f *wire.FieldCodec) {
 	}
 }
 
-// check returns an error if s is invalid. It makes only the checks that need no access to the replicated state.
-func (s *Spec) check() error {
+// checkLimits is the part of check that concerns numbers.
+func (s *Spec) checkLimits() error {
 	for _, v := range []int64{s.Estimate, s.Timeout, s.CPU, s.Memory, s.Output} {
 		if v < 0 {
 			return fault.New("task", fault.Invalid, "limits cannot be negative")
@@ -212,6 +216,14 @@ func (s *Spec) check() error {
 	}
 	if s.CPUs > CPUsMax {
 		return fault.New("task", fault.Invalid, "a task has at most %d CPUs", CPUsMax)
+	}
+	return nil
+}
+
+// check returns an error if s is invalid. It makes only the checks that need no access to the replicated state.
+func (s *Spec) check() error {
+	if err := s.checkLimits(); err != nil {
+		return err
 	}
 	if s.Home == "" {
 		return fault.New("task", fault.Invalid, "the submitting peer is missing")

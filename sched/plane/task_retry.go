@@ -1,6 +1,8 @@
 package plane
 
 import (
+	"cmp"
+
 	"dfs/cluster/level"
 	"dfs/net/fault"
 	"dfs/net/wire"
@@ -19,9 +21,13 @@ func (o *Retry) apply(m *stateMutator) (Result, error) {
 		return Result{}, err
 	}
 
+	return m.retryNow(&t)
+}
+
+func (m *stateMutator) retryNow(t *Task) (Result, error) {
 	t.After = nil
 	t.AfterBatches = nil
-	return m.reopenTask(&t)
+	return m.reopenTask(t)
 }
 
 // Requeue is like Retry, but the task waits for Spec.After and Spec.AfterBatches again. The error is fault.Refused if
@@ -37,8 +43,12 @@ func (o *Requeue) apply(m *stateMutator) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
+	return m.requeueTask(&t)
+}
+
+func (m *stateMutator) requeueTask(t *Task) (Result, error) {
 	if t.HasStarted() {
-		return m.reopenTask(&t)
+		return m.reopenTask(t)
 	}
 
 	for _, id := range t.After {
@@ -47,15 +57,93 @@ func (o *Requeue) apply(m *stateMutator) (Result, error) {
 				"task %d, which it follows, has left the history", id)
 		}
 	}
-	if err := m.awaitDependencies("task retry", &t); err != nil {
+	if err := m.awaitDependencies("task retry", t); err != nil {
 		return Result{}, err
 	}
-	if err := m.awaitBatches("task retry", &t, map[uint64]uint64{}); err != nil {
+	if err := m.awaitBatches("task retry", t, map[uint64]uint64{}); err != nil {
 		return Result{}, err
 	}
 
 	t.Ending = Ending{} // it blames a task that is under way again
-	return m.reopenTask(&t)
+	return m.reopenTask(t)
+}
+
+// RetryWith is like Requeue, or with Now like Retry, and gives the task other limits. A limit of 0 stays as it is. The
+// task then asks for other resources than were granted to it, so it counts against the quotas like a new one.
+type RetryWith struct {
+	ID  uint64
+	Now bool
+
+	Timeout int64 // as in Spec
+	Memory  int64
+	CPUs    uint64
+}
+
+func (o *RetryWith) fields(f *wire.FieldCodec) {
+	wire.Uints(f, &o.ID, &o.CPUs)
+	wire.Ints(f, &o.Timeout, &o.Memory)
+	wire.Bools(f, &o.Now)
+}
+
+func (*RetryWith) level() uint32 { return level.SafeDefaults }
+
+func (o *RetryWith) check() error {
+	spec := Spec{Timeout: o.Timeout, Memory: o.Memory, CPUs: o.CPUs}
+	return spec.checkLimits()
+}
+
+func (o *RetryWith) apply(m *stateMutator) (Result, error) {
+	t, err := m.loadRetriedTask(o.ID)
+	if err != nil {
+		return Result{}, err
+	}
+	if err := m.chargeTasks(t.Owner, &t.Spec, 1); err != nil {
+		return Result{}, err
+	}
+
+	o.SetLimits(&t.Spec)
+	if o.Now {
+		return m.retryNow(&t)
+	}
+	return m.requeueTask(&t)
+}
+
+// SetLimits gives s the limits of the op.
+func (o *RetryWith) SetLimits(s *Spec) {
+	s.Timeout = cmp.Or(o.Timeout, s.Timeout)
+	s.Memory = cmp.Or(o.Memory, s.Memory)
+	if o.CPUs > 0 {
+		s.CPUs = o.CPUs
+		s.RetryCPUs = true
+		s.Same = nil // the program sees the number, so its result does not belong under the old digest
+	}
+}
+
+// Unchanging returns s without the fields that an op may change after the submission.
+func (s Spec) Unchanging() Spec {
+	s.After = nil
+	s.AfterBatches = nil
+	s.Timeout = 0
+	s.Memory = 0
+	s.CPUs = 0
+	s.RetryCPUs = false
+	s.Same = nil
+	return s
+}
+
+// WithSecret returns the whole Spec of a confidential task. s is its Spec in the log, which has the newest limits, and
+// secret is the one that was submitted.
+func (s *Spec) WithSecret(secret Spec) Spec {
+	secret.Private = s.Private
+	secret.Home = s.Home
+	secret.Login = s.Login
+
+	limits := RetryWith{Timeout: s.Timeout, Memory: s.Memory}
+	if s.RetryCPUs { // otherwise the log may have 1 for a task without CPUs
+		limits.CPUs = s.CPUs
+	}
+	limits.SetLimits(&secret)
+	return secret
 }
 
 // HasStarted reports whether t has had an attempt. If so, all tasks that it follows have succeeded, even if the history

@@ -22,12 +22,12 @@ const socketName = "dev.sock"
 type Mark [sha256.Size]byte
 
 // TaskMarks returns the marks of tasks with consecutive ids, as the log has them. They cover the work too, because a
-// recovered cluster may give out an id again.
+// recovered cluster may give out an id again. They leave out what a retry may change, so a retry
+// neither takes trust away nor has to grant any.
 func TaskMarks(firstID uint64, program []byte, specs ...plane.Spec) (marks []Mark) {
 	sum := sha256.Sum256(program)
 	for i, s := range specs {
-		s.After = nil // the log sorts it
-		encodedTask := plane.Encode(&plane.Submit{Program: sum[:], Tasks: []plane.Spec{s}})
+		encodedTask := plane.Encode(&plane.Submit{Program: sum[:], Tasks: []plane.Spec{s.Unchanging()}})
 		marks = append(marks, sha256.Sum256(fmt.Appendf(nil, "task %d %s", firstID+uint64(i), encodedTask)))
 	}
 	return marks

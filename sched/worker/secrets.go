@@ -155,14 +155,9 @@ func (w *Worker) loadSecret(job *Job) error {
 		return err
 	}
 
-	// These two fields come from the log, and must survive the replacement of the spec.
-	secretName := job.Task.Private
-	home := job.Task.Home
-	job.Task.Spec = s.Spec
+	job.Task.Spec = job.Task.WithSecret(s.Spec)
 	job.Program = s.Program
 	job.Restored = s.Checkpoint
-	job.Task.Private = secretName
-	job.Task.Home = home
 	return nil
 }
 
