@@ -44,6 +44,7 @@ type topTask struct {
 	Running  float64 `json:"execution_seconds"`
 	Expected float64 `json:"expected_seconds"` // 0: unknown
 	Label    string  `json:"label,omitempty"`
+	Login    string  `json:"owner_name,omitempty"`
 }
 
 func (x *app) topCmd() *cobra.Command {
@@ -99,7 +100,8 @@ func fetchTopReport(c *cobra.Command, client *admin.Client) (doc topReport, err 
 	}
 	for _, t := range tasks.Tasks {
 		if t.State == "running" {
-			doc.Tasks = append(doc.Tasks, topTask{t.ID, t.Name, t.Owner, t.Peer, t.Execution, t.Expected, t.Label})
+			doc.Tasks = append(doc.Tasks,
+				topTask{t.ID, t.Name, t.Owner, t.Peer, t.Execution, t.Expected, t.Label, t.Login})
 		}
 	}
 	slices.SortStableFunc(doc.Tasks, func(a, b topTask) int { return cmp.Compare(b.Running, a.Running) })
@@ -165,8 +167,8 @@ func printTop(w io.Writer, doc topReport) {
 		if t.Expected > 0 {
 			expected = wholeSeconds(t.Expected).String()
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%v\t%s\n", t.ID, cli.Printable(cmp.Or(t.Label, t.Name)), t.Peer, t.Owner,
-			wholeSeconds(t.Running), expected)
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%v\t%s\n", t.ID, cli.Printable(cmp.Or(t.Label, t.Name)), t.Peer,
+			cmp.Or(t.Login, t.Owner), wholeSeconds(t.Running), expected)
 	}
 	if more := len(doc.Tasks) - 20; more > 0 {
 		fmt.Fprintf(w, "and %d more\n", more)

@@ -49,6 +49,7 @@ type batchSummary struct {
 	results      []batchTaskOutcome
 	counts       map[string]int    // of results, by state
 	firstFailure *control.TaskInfo // the first failed task
+	needed       neededLimits
 }
 
 // newBatchSummary returns the summary of tasks that are not submitted yet. People know them by these inputs.
@@ -75,6 +76,7 @@ func (s *batchSummary) record(c *cobra.Command, r *batchTaskOutcome, t control.T
 	r.Restarted = hasRestarted(t)
 	r.Notes = t.Notes
 	s.setState(r, t.State)
+	s.needed.add(t)
 
 	if t.State == "failed" {
 		fmt.Fprintf(c.ErrOrStderr(), "failed: %s (task %s, exit code %d)\n", r.formatInputs(), t.ID, *r.ExitCode)
@@ -133,6 +135,9 @@ func (x *SubcommandFactory) summarizeShown(
 	if !isFromBatchFile(drafts) && drafts[0].req.Array == nil && len(ids) == 1 { // its notes are in the output
 		printNote(c, restartNote(outcomesOf(ended...)))
 		x.printTaskNotes(c, new(drafts[0].request()), v)
+		for _, t := range ended {
+			printRetryAdvice(c, t)
+		}
 		return
 	}
 
@@ -153,7 +158,13 @@ func (x *SubcommandFactory) summarizeShown(
 		source = sources[slices.Index(ids, summary.firstFailure.ID)]
 	}
 	x.printTaskNotes(c, new(source.request()), v)
-	if summary.counts["done"] < len(ids) {
+
+	switch {
+	case summary.counts["done"] == len(ids):
+	case isFromBatchFile(drafts) || drafts[0].req.Key != "": // with its key, the same command would submit nothing
+		summary.needed.printBatchRetry(c, ids[0])
+	default:
+		summary.needed.raiseFlags(c)
 		printRepeat(c, repeatCommand(c, drafts, summary.results))
 	}
 }
@@ -187,14 +198,9 @@ func nameTasks(drafts []*taskDraft, count int) (names []string, sources []*taskD
 	return names, sources
 }
 
-// repeatCommand returns the command that runs the unsuccessful tasks again. An array is submitted anew, so that it runs
-// the mended script. With its key, that would submit nothing.
+// repeatCommand returns the command that submits the unsuccessful tasks of an array anew, and so runs a mended script.
 func repeatCommand(c *cobra.Command, drafts []*taskDraft, results []batchTaskOutcome) string {
 	req := drafts[0].req
-	if isFromBatchFile(drafts) || req.Key != "" {
-		return "dfsctl task retry --batch " + results[0].ID
-	}
-
 	var rest []uint64
 	for i, number := range arrayNumbers(req.Array) {
 		if results[i].State != "done" {

@@ -86,6 +86,7 @@ func (x *SubcommandFactory) runEach(
 	c.SetOut(out)
 	err = cmp.Or(err, watcher.summarize(c.ErrOrStderr(), 0))
 	x.printTaskNotes(c, &e.req, watcher.output)
+	watcher.needed.raiseFlags(c)
 	e.printRepeatCommand(watcher.results)
 
 	if signalled || e.batchClosed {

@@ -54,8 +54,8 @@ func (x *SubcommandFactory) taskInfoCmd() *cobra.Command {
 	var c *cobra.Command
 	c = newTaskQueryCmd("info", "all that is known of a task", "task/info", func(w io.Writer, t control.TaskInfo) {
 		fmt.Fprintf(w, "%s is %s\n", t.ID, t.State)
-		fmt.Fprintf(w, "name\t%s\nowner\t%s at %s\nattempt\t%d\npeer\t%s\n", cli.Printable(t.Name), t.Owner, t.Home,
-			t.Attempt, orDash(t.Peer))
+		fmt.Fprintf(w, "name\t%s\nowner\t%s at %s\nattempt\t%d\npeer\t%s\n", cli.Printable(t.Name), t.ShownOwner(),
+			t.Home, t.Attempt, orDash(t.Peer))
 		if t.Label != "" {
 			fmt.Fprintf(w, "label\t%s\n", cli.Printable(t.Label))
 		}
@@ -75,6 +75,9 @@ func (x *SubcommandFactory) taskInfoCmd() *cobra.Command {
 		}
 		if t.MemoryLimit > 0 {
 			fmt.Fprintf(w, "memory\t%s\n", human.FormatLimit(t.MemoryLimit))
+		}
+		if t.TimeLimit > 0 {
+			fmt.Fprintf(w, "timeout\t%s\n", formatSeconds(t.TimeLimit))
 		}
 		if t.Log != "" {
 			fmt.Fprintf(w, "log\t%s\n", x.displayPath(c, t.Log))
@@ -220,6 +223,7 @@ that have failed or have a note.`,
 		if t.State != "cancelled" && t.Error != "" && !cli.WantsJSON(c) {
 			fmt.Fprintln(c.ErrOrStderr(), cli.PrintableText(strings.TrimSuffix(t.Error, "\n")))
 		}
+		printRetryAdvice(c, t)
 		if code := exitCode(t); code != 0 {
 			return cli.SilentExitCode(code)
 		}

@@ -85,7 +85,7 @@ func (x *SubcommandFactory) waitBatch(c *cobra.Command, batch control.Siblings) 
 	}
 
 	if watcher.firstFailure != nil {
-		printRepeat(c, "dfsctl task retry --batch "+watcher.firstFailure.ID)
+		watcher.needed.printBatchRetry(c, watcher.firstFailure.ID)
 	}
 	if missingTaskCount(batch) > 0 { // they may have failed
 		return exitWith(cmp.Or(watcher.exitCode(), exitRunFailed), nil)

@@ -72,8 +72,8 @@ func printOwnerCounts(c *cobra.Command, doc control.Tasks) {
 	}
 
 	for _, o := range doc.Owners {
-		fmt.Fprintf(c.ErrOrStderr(), "owner %s: %d wait, %d run\n", orDash(cli.Printable(o.Owner)), o.Pending,
-			o.Running)
+		fmt.Fprintf(c.ErrOrStderr(), "owner %s: %d wait, %d run\n", orDash(cli.Printable(cmp.Or(o.Login, o.Owner))),
+			o.Pending, o.Running)
 	}
 }
 
@@ -90,7 +90,7 @@ func writeTask(w io.Writer, t control.TaskInfo) {
 		name = "(confidential)"
 	}
 	fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%s\t%s\t%s\n", t.ID, t.State, cli.Printable(name), orDash(t.Peer),
-		t.Attempt, formatSeconds(t.Waiting), formatSeconds(t.Execution), t.Owner)
+		t.Attempt, formatSeconds(t.Waiting), formatSeconds(t.Execution), t.ShownOwner())
 }
 
 // writeBatches is like writeTasks, but gives each batch one line.

@@ -1,12 +1,14 @@
 package planecmd
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 
 	"github.com/spf13/cobra"
 
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/cli/human"
 	"dfs/net/fault"
 	"dfs/sched/control"
 )
@@ -17,61 +19,118 @@ func taskRetryCmd() *cobra.Command {
 		Short: "run a task again that failed or was cancelled",
 		Long: `retry makes a failed or cancelled task pending again, with the same id. The task waits for its --after
 and --after-batch again. If one of those tasks has failed, was cancelled or has left the history, retry
-refuses. So retry the earlier tasks first.`,
-		Args: cobra.ExactArgs(1),
+refuses. So retry the earlier tasks first.
+
+A retry runs the text that the script had when it was submitted. After you have edited the script, submit
+it again with dfsctl run.
+
+--memory, --timeout and --cpus replace these limits of the task, or with --batch of each task that runs
+again. Such a retry counts against a quota like a new task.`,
+		Example: `  dfsctl task retry --batch --memory 4G 17`,
+		Args:    cobra.ExactArgs(1),
 	}
 
-	now := c.Flags().Bool("now", false, "run it anyway, and drop its --after and --after-batch")
+	c.Flags().Bool("now", false, "run it anyway, and drop its --after and --after-batch")
+	human.Size.Flag(c.Flags(), "memory", "", "memory it may use and reserves, such as 2G (default: as before)")
+	human.Timeout.Flag(c.Flags(), "timeout", "", "how long it may run; 0 means no limit (default: as before)")
+	c.Flags().String("cpus", "", "CPUs it takes on one machine (default: as before)")
+
 	c.RunE = func(c *cobra.Command, args []string) error {
-		req := control.TaskName{ID: args[0], Now: *now}
-		return callAndPrint(c, "task/retry", req, func(w io.Writer, d control.Done) {
+		req, err := retryRequest(c)
+		if err != nil {
+			return err
+		}
+
+		req.ID = args[0]
+		return callAndPrint(c, "task/retry", req, func(w io.Writer, d control.Retried) {
 			fmt.Fprintf(w, "%s is pending\n", d.Name)
+			printNote(c, cli.PrintableText(d.Unfit))
 		})
 	}
 	return c
 }
 
+// retryRequest returns the request that the flags of "task retry" describe, without an id.
+func retryRequest(c *cobra.Command) (req control.TaskRetry, err error) {
+	req.Now, _ = c.Flags().GetBool("now") // the flag exists
+	limits := &req.Limits
+
+	if flag := c.Flag("timeout"); flag.Changed {
+		if limits.Timeout, err = human.ParseDuration(flag.Value.String()); err != nil {
+			return req, err
+		}
+		limits.Timeout = cmp.Or(limits.Timeout, control.Unlimited)
+	}
+	if flag := c.Flag("cpus"); flag.Changed {
+		if limits.CPUs, err = parseCPUs(flag.Value.String()); err != nil {
+			return req, err
+		}
+	}
+
+	if flag := c.Flag("memory"); flag.Changed {
+		limits.Memory, err = human.ParseSize(flag.Value.String())
+		if err == nil && limits.Memory < 1<<20 {
+			err = cli.Hint(fault.New("task retry", fault.Invalid, "no task can run in %d bytes of memory",
+				limits.Memory), "write a unit, as in --memory 2G")
+		}
+	}
+	return req, err
+}
+
 // retryBatch retries the failed and cancelled tasks of a batch. If some are refused, it retries the others, and fails.
 func retryBatch(c *cobra.Command, batch control.Siblings) error {
+	req, err := retryRequest(c)
+	if err != nil {
+		return err
+	}
 	client, err := newPlaneClient(c)
 	if err != nil {
 		return err
 	}
 
-	now, _ := c.Flags().GetBool("now") // the flag exists
 	doc := control.Submitted{Schema: control.Schema, IDs: []string{}}
 	refused := 0
+	var stoppedBy error
 	for _, t := range batch.Tasks {
+		if stoppedBy != nil {
+			break
+		}
 		if t.State != "failed" && t.State != "cancelled" {
 			continue
 		}
 
-		if t.Awaits != "" && !now { // a sidecar of an earlier version would start the task
+		if t.Awaits != "" && !req.Now { // a sidecar of an earlier version would start the task
 			printNote(c, fmt.Sprintf("task %s follows task %s, which has not succeeded or is forgotten", t.ID,
 				t.Awaits))
 			refused++
 			continue
 		}
 
-		switch err := client.Ask(c.Context(), "task/retry", control.TaskName{ID: t.ID, Now: now}, nil); {
+		var retried control.Retried
+		req.ID = t.ID
+		switch err := client.Ask(c.Context(), "task/retry", req, &retried); {
 		case err == nil:
+			doc.Unfit = cmp.Or(doc.Unfit, retried.Unfit)
 			doc.IDs = append(doc.IDs, t.ID)
 		case fault.KindOf(err) == fault.Refused:
 			printNote(c, "task "+t.ID+": "+cli.PrintableText(fault.Text(err)))
 			refused++
-		default:
+		case len(doc.IDs) == 0:
 			return addPlaneHint(err)
+		default: // such as a quota; the user must still learn how many tasks run
+			stoppedBy = addPlaneHint(err)
 		}
 	}
 
 	err = cli.PrintResult(c, doc, func(w io.Writer) {
 		fmt.Fprintln(w, cli.Count(len(doc.IDs), "task"), "will run again")
+		printNote(c, cli.PrintableText(doc.Unfit))
 	})
-	if err != nil || refused == 0 {
+	if err = cmp.Or(stoppedBy, err); err != nil || refused == 0 {
 		return err
 	}
 
 	err = fault.New("task retry", fault.Refused, "%s of the batch cannot run yet", cli.Count(refused, "task"))
-	return cli.Hint(err, "retry the earlier tasks first, or run the batch anyway: dfsctl task retry --now --batch %s",
-		batch.Tasks[0].ID)
+	return cli.Hint(err, "retry the earlier tasks first, or run the batch anyway: "+
+		"dfsctl task retry --now --batch%s %s", req.Limits.Flags(), batch.Tasks[0].ID)
 }

@@ -68,7 +68,7 @@ const list = (name, tasks, redraw, rest) =>
           h('td', { class: 'long' }, h('div', { class: 'short' }, t.label || said(t).slice(0, 200))),
           h('td', { class: 'tight' }, state(t)),
           h('td', { class: 'tight' }, dash(t.peer)),
-          h('td', null, t.owner),
+          h('td', null, t.owner_name ?? t.owner),
           h('td', { class: 'n' }, seconds(t.waiting_seconds)),
           h('td', { class: 'n' }, t.state === 'pending' ? '-' : seconds(t.execution_seconds))
         ),
@@ -133,7 +133,7 @@ function details() {
       state(task),
       task.peer && ` on ${task.peer}`,
       task.attempt > 1 && `, attempt ${task.attempt}`,
-      task.submitted && `, submitted ${clock(task.submitted)} by ${task.owner}`
+      task.submitted && `, submitted ${clock(task.submitted)} by ${task.owner_name ?? task.owner}`
     ),
     task.error && task.error !== task.state && h('p', { class: 'bad' }, task.error),
     task.notes?.map(note => h('p', { class: 'small' }, `Note: ${note}`)),
