@@ -41,6 +41,7 @@ func TestRefusalOfMisreadOptionShowsCommandThatWorks(t *testing.T) {
 		ann.run("cd ann; "+commandAfter(t, refusal, "next: ")+c.check, 0, c.want)
 	}
 
+	ann.run("cd ann; dfsctl run --array 1-2 --out o{} -- true", 125, "--each --out 'o{}'")
 	ann.run("cd ann; dfsctl run --function main shebang.py", 0, "42\n")
 	ann.run("cd ann; dfsctl run --memory 104857600 --args '[]' -- echo bytes", 0, "bytes\n")
 }
@@ -163,6 +164,7 @@ func TestUnquotedIDsBelongToTheirFlag(t *testing.T) {
 			dfsctl task why $id | grep follows; touch go; dfsctl task wait $id; echo $(cat all)`, 0, "1 2 3\n")
 	}
 	ann.run("dfsctl run --after 1 2 --after-batch 3 -- true", 125, "in quotes")
+	ann.run("dfsctl run --after-batch 1 2", 125, "want a PROGRAM")
 }
 
 func TestSubmissionThatCannotWorkGetsFittingAdvice(t *testing.T) {

@@ -22,7 +22,7 @@ import (
 // checkOptions refuses a task that would ignore an option, or read it otherwise than it was meant.
 func (b *requestBuilder) checkOptions(d *taskDraft) error {
 	for _, check := range []func(*taskDraft) error{
-		b.checkFlagOrder, b.checkArgs, b.checkFunction, b.checkMemory, b.checkLogPattern,
+		b.checkFlagOrder, b.checkArgs, b.checkFunction, b.checkMemory, b.checkLogPattern, checkOutPattern,
 	} {
 		if err := check(d); err != nil {
 			return runError(err)
@@ -276,3 +276,14 @@ func logPartWithoutValue(d *taskDraft, name slurm.Pattern) (part, corrected stri
 }
 
 var indexSymbol = regexp.MustCompile(`%\d*a`)
+
+// checkOutPattern refuses a placeholder in the --out of an array, whose tasks would all get that one directory.
+func checkOutPattern(d *taskDraft) error {
+	name := cmp.Or(d.paths.outDir, d.req.Out)
+	if d.req.Array == nil || !oneList.has(anyPlaceholder, name) {
+		return nil
+	}
+	return cli.Hint(refusal("--array replaces no placeholder in --out"),
+		"give the numbers to --each, as in: dfsctl run --each --out %s PROGRAM ::: $(seq %d %d)",
+		cli.ShellQuote(name), d.req.Array.First, d.req.Array.Last)
+}

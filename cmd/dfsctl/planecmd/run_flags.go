@@ -146,8 +146,11 @@ func takeLooseTaskIDs(c *cobra.Command) ([]string, error) {
 	if flags.Changed("after-batch") {
 		name = "after-batch"
 	}
-	if count <= 0 || !flags.Changed(name) || slices.Equal(words[count:], []string{"--"}) {
+	if count == 0 || !flags.Changed(name) {
 		return flags.Args(), nil
+	}
+	if count < 0 || slices.Equal(words[count:], []string{"--"}) {
+		return nil, refusal("want a PROGRAM, or -- and a COMMAND, after the ids of --%s", name)
 	}
 	if flags.Changed("after") && flags.Changed("after-batch") {
 		return nil, cli.Hint(refusal("%s may belong to --after or to --after-batch", words[0]),
