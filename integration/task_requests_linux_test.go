@@ -143,7 +143,8 @@ func TestGridRepeatsOnlyFailedCombinations(t *testing.T) {
 		"::: $(seq 11) ::: 'x y' z": "1 x y 1,2 x y 3,3 x y 5,4 x y 7,5 x y 9,6 x y 11,7 x y 13,8 x y 15,9 x y 17," +
 			"10 x y 19,11 x y 21,",
 	} {
-		out := ann.run("cd ann; rm -f mended; TMPDIR=$PWD dfsctl run --each -j 1 job.sh {1} {2} {#} "+lists, 1, "failed")
+		grid := "dfsctl run --each -j 1 job.sh {1} {2} {#} " + lists
+		out := ann.run("cd ann; rm -f mended; TMPDIR=$PWD "+grid, 1, "failed")
 
 		repeat := commandAfter(t, out, "the rest: ")
 		ann.run("cd ann; rm ran; touch mended; "+repeat+`; echo "<$(tr '\n' , <ran)>"`, 0, "<"+want+">")
