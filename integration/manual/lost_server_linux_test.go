@@ -53,9 +53,11 @@ func addLaptop(server, laptop machine, usedToken, alertURL string) {
 		appear? [/dfs]
 		commands? [yes]
 		as tasks? [no]
+		run tasks? [yes] no
 		follow the other machines? [no]
 		alerts go? [none] ` + alertURL + `
 		commands? [yes]`).waitForExit(0)
+	laptop.run("dfsd config task-cpus", "...", "task-cpus 0 ...")
 	laptop.run("dfsd config no-store", "...", "no-store true ...")
 }
 

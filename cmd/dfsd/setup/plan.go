@@ -74,8 +74,8 @@ func newPlanner(a answerer) *planner {
 	p := &planner{answerer: a, answers: map[*question]string{}}
 	p.topics = []func(){p.planUnfinishedJoin, p.planOldDataDir, p.planService, p.planAbsentPeers, p.planKind,
 		p.planVote, p.planIDMapping, p.planUnfinishedRestore, p.planPeople, p.planIDMapping, p.planFolders, p.planTasks,
-		p.planInotify, p.planReadWhenCutOff, p.planSnapshots, p.planAlert, p.planBackup, p.planPlaceholders,
-		p.planInvitation, p.planRemoval}
+		p.planRunTasks, p.planInotify, p.planReadWhenCutOff, p.planSnapshots, p.planAlert, p.planBackup,
+		p.planPlaceholders, p.planInvitation, p.planRemoval}
 	return p
 }
 

@@ -131,6 +131,24 @@ func (p *planner) planKind() {
 	}
 }
 
+// planRunTasks asks a laptop whether it runs tasks, if another machine could. The default is the present setting.
+func (p *planner) planRunTasks() {
+	isLaptop := p.machineKind == laptop && len(p.status.Peers) > 1 && len(p.lostPeers) == 0
+	if p.settings["plane"] == off || (!isLaptop && p.flagAnswer(runTasksQuestion) == "") {
+		return
+	}
+	enabled := p.settings["task-cpus"] != "0" && !human.IsOff(p.settings["task-cpus"])
+	wanted := p.askYesNo(runTasksQuestion, switchText(enabled),
+		"Tasks from other machines drain a battery, and are interrupted when the lid closes.\n"+
+			"Should this machine run tasks?")
+	switch {
+	case wanted && !enabled:
+		p.addStep("run tasks on this machine", "dfsd", "config", "set", "task-cpus", "all")
+	case enabled && !wanted:
+		p.addStep("leave tasks to the other machines", "dfsd", "config", "set", "task-cpus", "0")
+	}
+}
+
 // planInotify offers the setting inotify on the machines at which people sit.
 func (p *planner) planInotify() {
 	isPersonalMachine := (p.machineKind == sometimesOff || p.machineKind == laptop) && len(p.lostPeers) == 0

@@ -91,6 +91,11 @@ func TestPlanCommandsFollowStateAndFlags(t *testing.T) {
 		"a new alert": {nil, flags{alertQuestion: "call SECRET"}, "dfsd config set on-event -; dfsctl events test"},
 		"switching off": {nil, flags{spareQuestion: no, tasksQuestion: no, alertQuestion: none, backupQuestion: none},
 			"dfsd config set vote auto; dfsd config unset task-group; dfsd config unset on-event"},
+		"a machine without tasks": {nil, flags{runTasksQuestion: no}, "dfsd config set task-cpus 0"},
+		"tasks again": {func(s *machineState) { s.settings["task-cpus"] = "0" }, flags{runTasksQuestion: yes},
+			"dfsd config set task-cpus all"},
+		"a limit for tasks stays": {func(s *machineState) { s.settings["task-cpus"] = "2" },
+			flags{runTasksQuestion: yes}, ""},
 		"a token": {func(s *machineState) {
 			s.isMember = false
 			s.running = false

@@ -52,6 +52,7 @@ var (
 
 	fileManagersQuestion = &question{"file-managers", parseSwitch, "yes or no: open windows follow the other machines",
 		false}
+	runTasksQuestion = &question{"run-tasks", parseSwitch, "yes or no: this machine runs tasks", false}
 	readableQuestion = &question{"stay-readable", parseSwitch, "yes or no: read old copies while the server is off",
 		false}
 
@@ -81,7 +82,7 @@ var (
 	questions = []*question{joinQuestion, tokenQuestion, mountQuestion, kindQuestion, storeQuestion, spareQuestion,
 		peopleQuestion, groupQuestion, mapQuestion, samePersonQuestion, ownersQuestion, shareQuestion, tasksQuestion,
 		snapshotsQuestion, alertQuestion, testAlertQuestion, backupQuestion, backupTimeQuestion, backupKeepQuestion,
-		passwordQuestion, inviteQuestion, restoreQuestion, fileManagersQuestion, readableQuestion}
+		passwordQuestion, inviteQuestion, restoreQuestion, fileManagersQuestion, readableQuestion, runTasksQuestion}
 )
 
 func invalidError(format string, args ...any) error {
