@@ -41,3 +41,21 @@ func TestLeaveNeedsConsentToFewerCopies(t *testing.T) {
 	wantLeave(c.Peer(2), 0, "warning: the other machines can keep only 1 of the 2 copies", "--yes")
 	fx.wantContent(keeper.Path("note"), []byte("tiny\n"))
 }
+
+func TestLeaveDoesNotCountOnAbsentPeer(t *testing.T) {
+	harness.Parallel(t)
+	c := harness.Start(t, 3, harness.Options{})
+	leaver := c.Peer(2)
+	harness.Shell(t, leaver.Mount, "seq 9999 >text; sync text")
+
+	c.Peer(3).Kill()
+	waitUntil(t, "the killed peer does not count", func() bool {
+		info, err := leaver.Admin.PeerInfo(t.Context(), leaver.Name())
+		return err == nil && info.CopiesWithout == 1
+	})
+
+	const want = "only 1 of the 2 copies"
+	if out, code := leaver.Dfsd("leave"); code != 4 || !strings.Contains(out, want) {
+		t.Fatalf("leave: exit code %d, want 4 and %q:\n%s", code, want, out)
+	}
+}

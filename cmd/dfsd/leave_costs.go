@@ -24,7 +24,8 @@ func costsOfLeaving(ctx context.Context, client *admin.Client, status admin.Stat
 	self, err := client.PeerInfo(ctx, status.Self.ID)
 	if 0 < self.CopiesWithout && self.CopiesWithout < self.CopiesWanted { // without any, the daemon refuses
 		costs = append(costs, fmt.Sprintf("the other machines can keep only %d of the %d copies that layouts ask for; "+
-			"add a machine that stores data, with dfsctl token create", self.CopiesWithout, self.CopiesWanted))
+			"start those that are away, or add one that stores data, with dfsctl token create",
+			self.CopiesWithout, self.CopiesWanted))
 	}
 
 	for _, b := range status.Backups {

@@ -75,7 +75,7 @@ func (r *ClusterStatusReporter) copiesWithout(p cluster.Peer) (wanted, possible 
 		wanted = max(wanted, placement.TargetCopies(layout, len(members.Peers)))
 	}
 	for _, other := range members.Peers {
-		if other.ID != p.ID && other.Counts() {
+		if other.ID != p.ID && other.Counts() && other.Seen != cluster.Dead { // a leave does not wait for absent peers
 			possible++
 		}
 	}
