@@ -33,6 +33,7 @@ type Browser struct {
 	lastID  int
 	waiting map[int]chan protocolMessage
 	errors  []string // exceptions and console errors of the page
+	held    []string // the ids of requests whose answers wait in HoldAnswers
 }
 
 type protocolMessage struct {
@@ -138,6 +139,10 @@ func (b *Browser) listen(replyPipe *os.File) {
 		switch m.Method {
 		case "Runtime.exceptionThrown", "Log.entryAdded":
 			b.errors = append(b.errors, string(m.Params))
+		case "Fetch.requestPaused":
+			var paused struct{ RequestID string }
+			_ = json.Unmarshal(m.Params, &paused)
+			b.held = append(b.held, paused.RequestID)
 		}
 		b.mu.Unlock()
 	}

@@ -175,17 +175,26 @@ export function said(text, answer) {
   )
 }
 
+const lastOfKind = new Map() // the answer to the last command with the same first two words
+
+// inTurn runs a command after the earlier ones of its kind, so that the last edit is also the last to arrive. A
+// cancellation waits for nothing.
+function inTurn(args, options) {
+  const kind = args.slice(0, 2).join(' ')
+  const before = args[1] === 'cancel' ? undefined : lastOfKind.get(kind)
+  const answer = Promise.resolve(before)
+    .then(() => run(args, options))
+    .catch(err => ({ code: 1, out: '', err: err.message }))
+  lastOfKind.set(kind, answer)
+  return answer
+}
+
 // does runs a command that changes something, and shows it. Full is the path of the file for people.
 export async function does(args, { file, full, then, sure } = {}) {
   const text = shell(args.map(a => (a.startsWith('{}') && full ? full + a.slice(2) : a)))
   if (sure && !confirm(sure + '\n\n' + text)) return
   said(text)
-  let answer
-  try {
-    answer = await run(args, { file })
-  } catch (err) {
-    answer = { code: 1, out: '', err: err.message }
-  }
+  const answer = await inTurn(args, { file })
   said(text, answer)
   if (!answer.code && then) then(answer)
   return answer

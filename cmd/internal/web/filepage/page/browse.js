@@ -82,11 +82,11 @@ const earlierRoute = () => (chosen ? 'saves/' + chosen : 'versions/' + dir)
 async function askPanel() {
   const route = earlierRoute()
   if (route !== earlier.route) earlier.ask()
-  removed.ask(mode === 'earlier' && trashRoute(dir))
+  const trashKnown = removed.ask(mode === 'earlier' && trashRoute(dir))
   await one.ask(chosen && (mode === 'file' || !list?.entries.some(e => e.path === chosen)) && 'entry/' + chosen)
   const fileOrGone = shown()?.kind === 'file' || shown() === null
   const wanted = mode === 'earlier' || (mode === 'file' && host.history && fileOrGone)
-  if (route === earlierRoute()) earlier.ask(wanted && route)
+  await Promise.all([trashKnown, route === earlierRoute() && earlier.ask(wanted && route)])
 }
 
 // again loads the names soon, because they have changed: the longer that takes, the less often.
@@ -109,14 +109,15 @@ function update() {
   removed.ask(removed.route)
 }
 
-// changed is called after a change by the user, with the new path of each entry that has moved or gone.
+// changed is called after a change by the user, with the new path of each entry that has moved or gone. A control
+// that waits for it stays busy until the panel shows the change.
 function changed(paths = new Map()) {
   for (const path of paths.keys()) marked.delete(path)
-  if (!paths.has(chosen)) askPanel()
-  else if (paths.get(chosen)) location.replace(link(paths.get(chosen)) + '?file')
-  else close()
   host.changed?.()
   load()
+  if (!paths.has(chosen)) return askPanel()
+  if (paths.get(chosen)) location.replace(link(paths.get(chosen)) + '?file')
+  else close()
 }
 
 function close() {

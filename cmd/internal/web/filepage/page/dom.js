@@ -1,5 +1,7 @@
 // Elements, and how a view that is drawn anew keeps what the user does in it: focus, selection, scrolling, typed text.
 
+import { activate } from './busy.js'
+
 const svgTags = new Set(['svg', 'g', 'rect', 'line', 'path', 'circle', 'text', 'title', 'polygon'])
 const listened = new Set()
 
@@ -34,7 +36,8 @@ function listen(type) {
         const handler = e.handlers?.[type]
         if (!handler) continue
         if (type === 'submit') event.preventDefault()
-        handler(event, e)
+        if (type === 'submit' || type === 'click') activate(e, () => handler(event, e))
+        else handler(event, e)
         return
       }
     },
@@ -79,7 +82,7 @@ function change(old, wanted) {
   }
   old.handlers = wanted.handlers
   for (const { name } of [...old.attributes]) {
-    if (!wanted.hasAttribute(name) && !['style', 'open', 'src'].includes(name)) old.removeAttribute(name)
+    if (!wanted.hasAttribute(name) && !['style', 'open', 'src', 'aria-busy'].includes(name)) old.removeAttribute(name)
   }
   for (const { name, value } of wanted.attributes) {
     if (old.getAttribute(name) !== value) old.setAttribute(name, value)

@@ -12,7 +12,7 @@ async function restore(route, path, command, then, mayBeTaken) {
   try {
     const { notes, incomplete } = await get(route, { method: 'POST' })
     host.report(deed, incomplete ? { errors: notes } : { notes })
-    then()
+    await then()
   } catch (err) {
     const taken = mayBeTaken && err.status === 409
     host.report(deed, { errors: [err.message], asks: taken })
@@ -29,7 +29,7 @@ async function restoreById(kind, verb, { path, id }, then, why) {
   const as = readable(last(path)).replace(/(\.\w{1,5})?$/, end => `.restored-${id}${end}`) // it still opens
   if (!confirm(`${why ?? refusal}\nRestore it as ${as}?`)) return
   const to = host.onDisk(joined(parent(path), encodeURIComponent(as)))
-  restore(`${route}&as=${encodeURIComponent(as)}`, path, [...command, '--to', to], then)
+  await restore(`${route}&as=${encodeURIComponent(as)}`, path, [...command, '--to', to], then)
 }
 
 const byId = (kind, path, id) => `${kind}/${path}?id=${encodeURIComponent(id)}`
