@@ -51,7 +51,8 @@ func TestRunAcceptsScriptsOfOtherBatchSystems(t *testing.T) {
 	ann.run(`cd ann; printf '#SBATCH --mem=100M -t 10\necho ${BASH_VERSION:+bash} $1\n' >job.sh
 		dfsctl run job.sh ran`, 0, "bash ran")
 	ann.run(`cd ann; echo '{"file": "job.sh", "command": ["ran"]}' | dfsctl task batch --wait -`, 0, "bash ran")
-	ann.run("cd ann; sed -i '1a #SBATCH -o %u.out' job.sh; dfsctl run -- bash job.sh; cat $(id -u).out", 0, "bash\nbash")
+	ann.run("cd ann; sed -i '1a #SBATCH -o %u.out' job.sh; dfsctl run -- bash job.sh; cat $(id -u).out", 0,
+		"bash\nbash")
 
 	ann.run(`cd ann; echo 'def main(x): return 6 // x' >f.py
 		for x in 1 2 0 3; do echo '{"file": "f.py", "function": "main", "args": ['$x']}'; done >batch

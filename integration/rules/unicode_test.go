@@ -25,6 +25,8 @@ var outsideTheFormat = []string{
 	"blockstore/placement/layout.go With", "cluster/people/map.go", "fs/meta/schedule.go ParseRetention",
 	"fs/meta/schedule.go ParseSchedule", "fs/meta/schedule.go whenFullPattern", "net/clock/hours.go",
 	"net/clock/parse.go",
+	// It reads job scripts before there is an op, and names a task's files where the task runs.
+	"sched/slurm",
 	// They read the simulators' input.
 	"osmodel/trace", "osmodel/alloc/replay.go", "osmodel/banker/replay.go", "osmodel/banker/table.go",
 	"osmodel/cpu/trace.go",

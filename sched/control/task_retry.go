@@ -62,7 +62,7 @@ func (s *taskSubmitter) retry(ctx context.Context, req TaskRetry) (Retried, erro
 
 	if fault.KindOf(err) == fault.Refused {
 		return doc, fault.Advise(err, "repeat this when the earlier tasks have succeeded, or run it anyway: "+
-			"dfsctl task retry --now%s %d", req.Limits.Flags(), task.ID)
+			"dfsctl task retry --now %d%s", task.ID, req.Limits.Flags())
 	}
 	return doc, adviseTaskInfo(task.ID, err)
 }

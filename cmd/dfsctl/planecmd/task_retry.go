@@ -132,5 +132,5 @@ func retryBatch(c *cobra.Command, batch control.Siblings) error {
 
 	err = fault.New("task retry", fault.Refused, "%s of the batch cannot run yet", cli.Count(refused, "task"))
 	return cli.Hint(err, "retry the earlier tasks first, or run the batch anyway: "+
-		"dfsctl task retry --now --batch%s %s", req.Limits.Flags(), batch.Tasks[0].ID)
+		"dfsctl task retry --now --batch %s%s", batch.Tasks[0].ID, req.Limits.Flags())
 }
