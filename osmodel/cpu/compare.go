@@ -30,13 +30,28 @@ func Compare(processes []Process, opts Options) (c Comparison) {
 // CompareEach is like Compare, with processes that depend on the discipline, because each reads priorities in its own
 // way.
 func CompareEach(processes func(discipline.Name) []Process, opts Options) (c Comparison) {
-	for _, n := range discipline.Names {
+	return compare(func(n discipline.Name) (Result, error) {
 		runOpts := opts
 		runOpts.Name = n
 		if n == discipline.Priority || n == discipline.CFS {
 			runOpts.Quantum = 0
 		}
-		r, err := Simulate(processes(n), runOpts)
+		return Simulate(processes(n), runOpts)
+	})
+}
+
+// CompareExactly is like Compare, but the quantum also applies to priority and cfs. So each entry equals the result of
+// Simulate with opts and that discipline.
+func CompareExactly(processes []Process, opts Options) Comparison {
+	return compare(func(n discipline.Name) (Result, error) {
+		opts.Name = n
+		return Simulate(processes, opts)
+	})
+}
+
+func compare(simulate func(discipline.Name) (Result, error)) (c Comparison) {
+	for _, n := range discipline.Names {
+		r, err := simulate(n)
 		if err != nil {
 			c.Skipped = append(c.Skipped, fmt.Errorf("%s: %w", n, err))
 			continue

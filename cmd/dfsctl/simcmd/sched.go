@@ -191,11 +191,12 @@ func solveSched(flags *pflag.FlagSet, text string) (*simulationOutput, error) {
 		return nil, err
 	}
 
-	solve := solveOneDiscipline
+	var s *simulationOutput
 	if compare, _ := flags.GetBool("compare"); compare {
-		solve = compareSched
+		s, err = compareSched(p.Processes, opts, flags.Changed("quantum"))
+	} else {
+		s, err = solveOneDiscipline(p.Processes, opts)
 	}
-	s, err := solve(p.Processes, opts)
 	if err != nil {
 		return nil, err
 	}
@@ -343,10 +344,16 @@ func DrawComparison(c cpu.Comparison, opts cpu.Options) *draw.Picture {
 		opts.Decimals.Text(max(opts.Quantum, 1))))
 }
 
-// compareSched runs every discipline for which the priorities of the trace are valid.
-func compareSched(processes []cpu.Process, opts cpu.Options) (*simulationOutput, error) {
+// compareSched runs every discipline for which the priorities of the trace are valid. Each gets the result that it has
+// alone, so priority and cfs have a quantum only if one was given.
+func compareSched(processes []cpu.Process, opts cpu.Options, quantumGiven bool) (*simulationOutput, error) {
+	compare := cpu.Compare
+	if quantumGiven && opts.Quantum > 0 {
+		compare = cpu.CompareExactly
+	}
+
 	opts.Quantum = cmp.Or(opts.Quantum, int64(opts.Decimals.Unit()))
-	c := cpu.Compare(processes, opts)
+	c := compare(processes, opts)
 	doc, err := NewSchedulerComparison(c, opts)
 	if err != nil {
 		return nil, err

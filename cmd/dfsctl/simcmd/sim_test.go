@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 
@@ -450,6 +451,24 @@ func TestSimStepsForwardAndBack(t *testing.T) {
 		"free A"} {
 		if !strings.Contains(out, want) {
 			t.Errorf("%q is missing in\n%s", want, out)
+		}
+	}
+}
+
+func TestComparisonEqualsSingleRuns(t *testing.T) {
+	const problem = "P1 0 4 3\nP2 0 5 2\nP3 0 8 2\nP4 0 7 1\nP5 0 3 3\n"
+	for _, flags := range [][]string{nil, {"--quantum", "2"}} {
+		entries := runSimJSON(t, problem, append([]string{"sched", "--compare"}, flags...)...)["disciplines"].([]any)
+		for _, entry := range entries {
+			name := entry.(map[string]any)["discipline"].(string)
+			args := []string{"sched", "--discipline", name}
+			if !slices.Contains([]string{"fcfs", "sjf", "srtf"}, name) {
+				args = append(args, flags...)
+			}
+
+			if alone := runSimJSON(t, problem, args...); !reflect.DeepEqual(entry, any(alone)) {
+				t.Errorf("%v: side by side %v, alone %v", args, entry, alone)
+			}
 		}
 	}
 }
