@@ -2,7 +2,6 @@ package banker
 
 import (
 	"fmt"
-	"slices"
 
 	"dfs/osmodel/trace"
 )
@@ -81,7 +80,7 @@ func (t parsedInputTable) toFacts(lines []trace.Line) (facts []trace.Line, err e
 
 // resourceNames returns the names of m resources: those in the second line of the header, or else R1, R2 and so on.
 func (t parsedInputTable) resourceNames(m int) (names []string) {
-	if len(t.resources) >= m && len(slices.Compact(slices.Sorted(slices.Values(t.resources[:m])))) == m {
+	if beginsWithDistinct(t.resources, m) {
 		return t.resources[:m]
 	}
 	for k := range m {

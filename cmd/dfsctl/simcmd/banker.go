@@ -97,7 +97,9 @@ func solveBanker(_ *pflag.FlagSet, text string) (*simulationOutput, error) {
 	if err != nil {
 		return nil, err
 	}
-	if s := invalidStateSolution(problem, bank.Clone()); s != nil {
+
+	resources := banker.ResourceNames(text, len(problem.Total))
+	if s := invalidStateSolution(problem, resources, bank.Clone()); s != nil {
 		return s, nil
 	}
 
@@ -127,8 +129,8 @@ func solveBanker(_ *pflag.FlagSet, text string) (*simulationOutput, error) {
 		writeText:   func(w io.Writer) { writeBankerResult(w, doc) },
 		writeChart:  func(w io.Writer) { writeBankerTable(w, bank) },
 		drawPicture: func() *draw.Picture { return bankerPicture(bank, doc) },
-		inputTable:  func() *problemInputTable { return bankerInputTable(problem) },
-		addScenes:   func(anim *solutionAnimation) { addBankerScenes(anim, problem) },
+		inputTable:  func() *problemInputTable { return bankerInputTable(problem, resources) },
+		addScenes:   func(anim *solutionAnimation) { addBankerScenes(anim, problem, resources) },
 		stepCount:   len(problem.Ops),
 		writeStep: func(w io.Writer, i int) {
 			b, err := banker.New(problem.Total)

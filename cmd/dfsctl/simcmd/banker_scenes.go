@@ -5,16 +5,23 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 
 	"dfs/osmodel/banker"
 )
 
-func bankerInputTable(p banker.Problem) *problemInputTable {
+// bankerInputTable returns p as a table. Its header has the names of the resources, so that they outlast an edit.
+func bankerInputTable(p banker.Problem, resources []string) *problemInputTable {
+	allocation := "allocation"
+	if resources != nil {
+		allocation += " (" + strings.Join(resources, " ") + ")"
+	}
+
 	s := &problemInputTable{
 		Columns: []problemInputColumn{
 			{Name: "op", Choices: []string{"total", "process", "request", "release", "exit"}},
 			{Name: "process", For: []string{"process", "request", "release", "exit"}, Unique: true},
-			{Name: "allocation", For: []string{"process"}}, {Name: "max", For: []string{"process"}},
+			{Name: allocation, For: []string{"process"}}, {Name: "max", For: []string{"process"}},
 			{Name: "amount", For: []string{"total", "request", "release"}},
 		},
 		Rows: [][]string{{"total", "", "", "", formatVector(p.Total)}},
@@ -28,7 +35,8 @@ func bankerInputTable(p banker.Problem) *problemInputTable {
 
 // addBankerScenes draws the first state and each operation. The first state, and the state that a request would make,
 // go through the safety algorithm one process at a time.
-func addBankerScenes(anim *solutionAnimation, p banker.Problem) {
+func addBankerScenes(anim *solutionAnimation, p banker.Problem, resources []string) {
+	anim.resourceNames = resources
 	bank, err := banker.New(p.Total)
 	if err != nil || anim.exceedsItemLimit(len(p.Total), "types of resources") {
 		return
@@ -135,8 +143,8 @@ func bankScene(anim *solutionAnimation, b *banker.Bank, sequence []safeSequenceS
 			{Text: formatVector(p.Max)}, {Text: formatVector(p.Need())}, workAfterLabel(sequence, p.ID)})
 	}
 
-	var types []string
-	for k := range b.Total() {
+	types := slices.Clone(anim.resourceNames)
+	for k := len(types); k < len(b.Total()); k++ {
 		types = append(types, fmt.Sprintf("R%d", k+1))
 	}
 	s.Lanes = unitLanes(anim, types, b.Total(), ids, held, sequence)

@@ -34,9 +34,10 @@ type solutionAnimation struct {
 	Places      map[int64]string `json:"places,omitempty"`       // times or addresses in the units of the question
 	LargestHole string           `json:"largest_hole,omitempty"` // at the end, in those units
 
-	encodedBytes int
-	full         bool
-	hueByName    map[string]int
+	encodedBytes  int
+	full          bool
+	hueByName     map[string]int
+	resourceNames []string // of the banker, if the problem has some
 }
 
 // animationScene is the state after one step.
@@ -187,15 +188,12 @@ func addLabField(extraFields map[string]any, flags *pflag.FlagSet, text string, 
 
 	lab := struct {
 		*solutionAnimation
-		Sheet    *problemInputTable `json:"sheet,omitempty"`
-		Text     string             `json:"text,omitempty"` // of a problem that the page has not sent
-		Settings map[string]string  `json:"settings"`       // with those of an exercise
+		Sheet *problemInputTable `json:"sheet,omitempty"`
+		Text  string             `json:"text,omitempty"` // of a problem that the page has not sent
 	}{
 		solutionAnimation: &solutionAnimation{Scenes: []json.RawMessage{}, hueByName: map[string]int{}},
-		Settings:          map[string]string{},
 	}
 	lab.Places = map[int64]string{}
-	flags.Visit(func(flag *pflag.Flag) { lab.Settings[flag.Name] = flag.Value.String() })
 	if !flags.Changed("trace") {
 		lab.Text = withoutHints(text)
 	}

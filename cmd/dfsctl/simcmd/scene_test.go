@@ -13,11 +13,10 @@ import (
 
 // labDoc is the field "lab" of a document.
 type labDoc struct {
-	Scenes   []animationScene
-	Cut      string
-	Chart    []sceneLane
-	Sheet    *problemInputTable
-	Settings map[string]string
+	Scenes []animationScene
+	Cut    string
+	Chart  []sceneLane
+	Sheet  *problemInputTable
 }
 
 func runLab(t *testing.T, input string, args ...string) labDoc {
@@ -104,6 +103,20 @@ func TestScenesMatchTextbookStates(t *testing.T) {
 	}
 }
 
+// traceOfSheet writes a table as the page does after an edit.
+func traceOfSheet(sheet *problemInputTable) string {
+	var header []string
+	for _, c := range sheet.Columns {
+		header = append(header, c.Name)
+	}
+
+	text := strings.Join(header, ";")
+	for _, row := range sheet.Rows {
+		text += "\n" + strings.Join(row, ";")
+	}
+	return text
+}
+
 // A problem's table, written with its header, is the same problem. So an edit changes only the edited cell.
 func TestProblemSheetRoundTrips(t *testing.T) {
 	allExercises, err := exercises.All()
@@ -113,20 +126,32 @@ func TestProblemSheetRoundTrips(t *testing.T) {
 
 	for _, exercise := range allExercises {
 		want := runLab(t, "", exercise.Kind, "--exercise", exercise.Name)
-		var header []string
-		for _, c := range want.Sheet.Columns {
-			header = append(header, c.Name)
-		}
-		text := strings.Join(header, ";")
-		for _, row := range want.Sheet.Rows {
-			text += "\n" + strings.Join(row, ";")
-		}
+		text := traceOfSheet(want.Sheet)
 
 		got := runLab(t, text, append([]string{exercise.Kind, "--trace", "-"}, exercise.Flags...)...)
-		got.Settings = nil
-		want.Settings = nil
 		if len(want.Scenes) < 2 || want.Cut != "" || !reflect.DeepEqual(got, want) {
 			t.Errorf("%s: %+v\nwant %+v", exercise.Name, got, want)
+		}
+	}
+}
+
+func TestBankerScenesKeepNamesOfResources(t *testing.T) {
+	for _, c := range []struct{ table, want string }{
+		{"Process Allocation Max Available\nA B A B A B\nP0 1 0 2 2 3 3\n", "A B"},
+		{"Process;Allocation;;Max;;Available;\n;tape;disk;tape;disk;tape;disk\nP0;1;0;2;2;3;3\n", "tape disk"},
+		{"Process,Allocation A,Allocation B,Max A,Max B\nP0,1,0,2,2\ntotal 3 3\n", "A B"},
+		{"op;process;allocation (R0 R1);max;amount\ntotal;;;;3 3\nprocess;P0;1 0;2 2;\n", "R0 R1"},
+		{"Process Allocation Max Available\nP0 1 0 2 2 3 3\n", "R1 R2"},
+		{"total 3 3\nprocess P0 max 2 2 allocated 1 0\n", "R1 R2"},
+	} {
+		doc := runLab(t, c.table, "banker", "--trace", "-")
+		afterEdit := runLab(t, traceOfSheet(doc.Sheet), "banker", "--trace", "-")
+
+		for _, d := range []labDoc{doc, afterEdit} {
+			lanes := d.Scenes[0].Lanes
+			if got := lanes[0].Name + " " + lanes[1].Name; got != c.want {
+				t.Errorf("%q: resources %s, want %s", c.table, got, c.want)
+			}
 		}
 	}
 }

@@ -89,6 +89,7 @@ func New(opts Options) *Server {
 	mux.HandleFunc("GET /login/{key}", s.handleLogin)
 	mux.HandleFunc("POST /login/{key}", s.handleLogin)
 	mux.Handle("POST /lab", s.requireSession(s.handleLab))
+	mux.Handle("GET /exercises", s.requireSession(handleExercises))
 	mux.Handle("POST /text", s.requireSession(handleText))
 
 	if opts.Mount != nil {

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"dfs/osmodel/exercises"
 	"dfs/osmodel/trace"
 )
 
@@ -89,6 +90,46 @@ func (r *simulatorLabRequest) args() (args []string, problem string) {
 		}
 	}
 	return args, ""
+}
+
+// labExercise is an exercise with all that the page needs before it asks a simulator.
+type labExercise struct {
+	Name     string            `json:"name"`
+	Kind     string            `json:"kind"`
+	Title    string            `json:"title"`
+	Source   string            `json:"source"`
+	Trace    string            `json:"trace"`
+	Settings map[string]string `json:"settings"` // its flags; a switch has the value "true"
+}
+
+// handleExercises answers with the exercises that ship with the program.
+func handleExercises(w http.ResponseWriter, _ *http.Request) {
+	all, err := exercises.All()
+	if err != nil {
+		http.Error(w, err.Error(), http.StatusInternalServerError)
+		return
+	}
+
+	var list []labExercise
+	for _, e := range all {
+		list = append(list, labExercise{e.Name, e.Kind, e.Title, e.Source, e.Trace, settingsOf(e.Flags)})
+	}
+	writeJSON(w, list)
+}
+
+// settingsOf returns the value of each flag in the words of a command line.
+func settingsOf(words []string) map[string]string {
+	settings := map[string]string{}
+	name := ""
+	for _, word := range words {
+		if flag, ok := strings.CutPrefix(word, "--"); ok {
+			name = flag
+			settings[name] = "true"
+		} else {
+			settings[name] = word
+		}
+	}
+	return settings
 }
 
 // handleText answers with the text of a file from an editor or a spreadsheet, as the simulators read it.

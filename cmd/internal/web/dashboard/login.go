@@ -198,7 +198,9 @@ func (s *Server) requireSession(next http.HandlerFunc) http.Handler {
 		default:
 			showLoginPage(w, http.StatusUnauthorized, loginPage{
 				Title: "Not logged in",
-				Text:  "Type dfsctl dashboard on this machine, and open the link that it prints.",
+				Text: "Type dfsctl dashboard on this machine, and open the link that it prints. " +
+					"A problem of the lab needs no login: type dfsctl lab, and add this address from its # on " +
+					"to the address that it prints.",
 			})
 		}
 	})

@@ -3,7 +3,8 @@
 import { h } from './dom.js'
 
 // A setting is a list of values, a switch, or else a field. The first setting of a simulator chooses the algorithm;
-// another one with "only" applies to just these algorithms, and one with "needs" only together with that setting.
+// another one with "only" applies to just these algorithms. One with "needs" applies only together with that setting,
+// and one with "unless" only without it.
 const fits = 'first best worst next'
 const framed = 'fifo lru clock opt lfu second-chance'
 export const kinds = {
@@ -24,7 +25,11 @@ export const kinds = {
   },
   mem: {
     title: 'Memory',
-    settings: { fit: { values: fits + ' buddy tlsf slab' }, size: {}, holes: { size: 18, only: fits } },
+    settings: {
+      fit: { values: fits + ' buddy tlsf slab' },
+      holes: { size: 18, only: fits },
+      size: { unless: 'holes' }
+    },
     template: 'allocate A 100\nallocate B 300\nfree A\nallocate C 50\n'
   },
   paging: {
@@ -57,6 +62,7 @@ export const kinds = {
       messages: { only: 'posix' },
       bytes: { only: 'posix sysv' }
     },
+    templateNeeds: { object: 'monitor' },
     template: 'A enter\nB enter\nA leave\nB leave\n'
   },
   classic: {
@@ -76,13 +82,22 @@ function applying(kind, values) {
   const all = Object.entries(kinds[kind].settings)
   const algorithm = all.length && (values[all[0][0]] ?? all[0][1].values?.split(' ')[0])
   const meant = s => !s.only || values.compare || s.only.split(' ').includes(algorithm)
-  return all.filter(([, s]) => meant(s) && (!s.needs || values[s.needs]))
+  const inEffect = name => values[name] && meant(kinds[kind].settings[name])
+  return all.filter(([, s]) => meant(s) && (!s.needs || inEffect(s.needs)) && !(s.unless && inEffect(s.unless)))
 }
 
-// valid returns the flags without those that have no meaning beside these values, which a simulator would refuse.
-export function valid(kind, flags, values) {
+const hasField = (kind, name) => name in kinds[kind].settings
+
+// withFields returns those of the values that have a field in the page. Links and exercises may have further ones.
+export const withFields = (kind, values) =>
+  Object.fromEntries(Object.entries(values).filter(([name]) => hasField(kind, name)))
+
+// flagsOf returns the flags for these values. It leaves out those that are empty, and those that have no meaning beside
+// the others, which a simulator would refuse.
+export function flagsOf(kind, values) {
   const names = applying(kind, values).map(([name]) => name)
-  return Object.fromEntries(Object.entries(flags).filter(([name]) => names.includes(name)))
+  const sent = ([name, value]) => value && (names.includes(name) || !hasField(kind, name))
+  return Object.fromEntries(Object.entries(values).filter(sent))
 }
 
 // fields draws the settings with their values. set gets a name and a value; an empty one takes the flag away.
@@ -96,7 +111,7 @@ export const fields = (kind, values, set) =>
         h(
           'select',
           { onchange: (_, e) => set(name, e.value === 'none' ? '' : e.value) },
-          all.map(v => h('option', { value: v, selected: (values[name] ?? all[0]) === v }, v))
+          all.map(v => h('option', { value: v, selected: (values[name] || all[0]) === v }, v))
         )
       )
     }

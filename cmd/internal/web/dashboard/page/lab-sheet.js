@@ -6,9 +6,22 @@ const verbOf = (sheet, row) => row[sheet.columns.findIndex(c => c.choices)]
 const applies = (sheet, row, column) => !column.for || column.for.includes(verbOf(sheet, row))
 export const isList = sheet => sheet.columns.length === 1
 
+// withRows returns a table with other rows. A list gets a cell for each word, and no empty ones.
+export function withRows(sheet, rows) {
+  if (!isList(sheet)) return { ...sheet, rows }
+  const words = rows.flat().join(' ').trim()
+  return { ...sheet, rows: words.split(/[\s,;]+/).map(word => [word]) }
+}
+
+const headerOf = sheet => sheet.columns.map(c => c.name).join(';')
+
+// asTyped returns the simulator's table with the rows that the user has typed, if its columns are still the same.
+export const asTyped = (sheet, typed) =>
+  sheet && headerOf(sheet) === headerOf(typed) ? { ...sheet, rows: typed.rows } : sheet
+
 // traceOf writes a table as a trace with a header. Row n of the table is line n + 1.
 export function traceOf(sheet) {
-  const head = sheet.columns.map(c => c.name).join(';')
+  const head = headerOf(sheet)
   if (isList(sheet)) return `${head}\n${sheet.rows.flat().join(' ')}\n`
   const quoted = cell => (/[;"]/.test(cell) ? `"${cell.replaceAll('"', '""')}"` : cell)
   const line = row => sheet.columns.map((c, k) => (applies(sheet, row, c) ? quoted(row[k]) : '')).join(';')

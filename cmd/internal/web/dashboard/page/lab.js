@@ -1,10 +1,10 @@
 // The lab. Every number and every drawing comes from the simulators of dfsctl sim.
 
 import { h, count } from './dom.js'
-import { lab, line, shell, run } from './ask.js'
+import { lab, line, server, shell, run } from './ask.js'
 import { compared, rivals, times } from './lab-compare.js'
-import { fields, kinds, valid } from './lab-settings.js'
-import { editor, isList, traceOf } from './lab-sheet.js'
+import { fields, flagsOf, kinds, withFields } from './lab-settings.js'
+import { asTyped, editor, isList, traceOf, withRows } from './lab-sheet.js'
 import { picture } from './lab-stage.js'
 
 const beside = { mem: 'fit', paging: 'policy' } // what is compared, where the simulator has no --compare
@@ -19,22 +19,21 @@ let kind = 'sched',
   compare = false,
   real = false,
   since = '1h'
-let flags = {}
+let flags = {} // the user's settings, also those that the chosen algorithm ignores; an empty one was cleared
 let trace
 
 // work holds the answers to one problem and the user's step in them. Every problem gets a new object, so the page never
 // shows the answer to an earlier problem, and a late answer changes nothing that is shown.
 let work = {}
-let carried = 0 // the step that the next answer opens at: an edit keeps the user's place
 
-// known has the table, the text and the settings of the last problem. They stay while a simulator works on other
-// settings, or refuses them.
+// known has the table and the text of the last problem. They stay while a simulator works on other settings, or refuses
+// them.
 let known = {}
 const source = () => JSON.stringify([kind, exercise || '', seed, trace])
 const latest = () => (known.source === source() ? known : undefined)
 
 const longest = 20000 // characters of a problem that a link can have
-const kept = new Map() // longer ones, by number
+const kept = [] // longer ones, by number
 
 // address writes the shown problem into the link, so that it can be shared.
 function address() {
@@ -42,8 +41,8 @@ function address() {
   if (exercise) q.set('exercise', exercise)
   if (seed !== undefined) q.set('seed', seed)
   if (trace?.length > longest) {
-    kept.set(String(kept.size), trace)
-    q.set('kept', kept.size - 1)
+    if (!kept.includes(trace)) kept.push(trace)
+    q.set('kept', kept.indexOf(trace))
   } else if (trace !== undefined) q.set('trace', trace)
   if (quiz) q.set('quiz', '1')
   if (compare) q.set('compare', '1')
@@ -51,59 +50,117 @@ function address() {
   return `#/lab/${kind}?${q}`
 }
 
-function go() {
-  if (location.hash === address()) solve()
-  else location.hash = address()
+const isShown = () => server.lab || location.hash.startsWith('#/lab')
+
+// go shows the problem after a change, at this step. The work on the problem before ends at once, and not with a later
+// event of the address, so that its answer cannot come in between.
+function go(step = 0) {
+  const next = withStep(address(), step)
+  if (isShown() && location.hash !== next) history.pushState(null, '', next)
+  return solve(step)
 }
 
-const problem = () => ({
-  kind,
-  exercise: trace === undefined ? exercise : '',
-  trace,
-  seed: seed === undefined || trace !== undefined ? null : seed,
-  flags: { ...flags }
-})
+// withStep returns an address that opens at a step. Addresses count from 1, as the page does.
+function withStep(hash, step) {
+  const [path, query] = hash.split('?')
+  const q = new URLSearchParams(query)
+  q.delete('step')
+  if (step > 0) q.set('step', step === Infinity ? 'last' : step + 1)
+  return `${path}?${q}`
+}
+
+const stepIn = query => (query.get('step') === 'last' ? Infinity : Math.max(0, parseInt(query.get('step')) - 1 || 0))
+
+// noteStep writes the step into the address once the slider rests. Browsers refuse many changes in a short time.
+function noteStep(mine) {
+  clearTimeout(mine.timer)
+  mine.timer = setTimeout(() => {
+    if (mine !== work || location.hash !== mine.address) return
+    history.replaceState(null, '', withStep(address(), mine.step))
+    mine.address = location.hash
+  }, 300)
+}
+
+const chosenExercise = () => (trace === undefined ? exercises.find(e => e.name === exercise) : undefined)
+
+// settings returns the user's settings, and for the others those of the exercise.
+const settings = () => ({ ...withFields(kind, chosenExercise()?.settings ?? {}), ...flags })
+
+const comparesDisciplines = () => kind === 'sched' && compare && !quiz
+const values = () => ({ ...settings(), compare: comparesDisciplines() ? 'true' : '' })
+
+// problem returns the request for the shown problem, with some settings changed. Every view asks through it, so that
+// all get the same answer.
+function problem(changed = {}) {
+  const sent = flagsOf(kind, { ...values(), ...changed })
+  if (trace !== undefined) return { kind, trace, flags: sent }
+
+  // dfsctl would bring back a setting of the exercise that was cleared, or that another kind of memory replaces.
+  const chosen = chosenExercise()
+  const dropped = name => flags[name] === '' || (kind === 'mem' && !(name in sent))
+  if (chosen && Object.keys(chosen.settings).some(dropped)) return { kind, trace: chosen.trace, flags: sent }
+
+  return { kind, exercise, seed, flags: sent }
+}
 
 const problems = () =>
   kind === 'classic'
     ? Object.entries(kinds.classic.problems).map(([name, title]) => ({ name, title }))
     : exercises.filter(e => e.kind === kind)
 
-const withFlags = (p, more) => ({ ...p, flags: { ...p.flags, ...more } })
+async function loadExercises() {
+  const r = await fetch('exercises')
+  if (r.status === 401) location.reload()
+  if (!r.ok) throw new Error((await r.text()).trim())
+  exercises = await r.json()
+}
 
-// solve asks the simulators about the problem in the address.
-async function solve() {
-  const mine = (work = { address: location.hash, step: carried })
-  carried = 0
+// solve asks the simulators about the problem in the address, and opens their answer at a step.
+async function solve(step) {
+  const mine = (work = { address: location.hash, step })
   refresh()
   try {
-    if (!exercises.length) exercises = (await lab({ kind: 'list' })).result?.exercises ?? []
+    if (!exercises.length) await loadExercises()
     if (mine !== work) return
     if (!exercise && (kind === 'classic' || (seed === undefined && trace === undefined))) {
       exercise = problems()[0]?.name ?? ''
-      mine.step = Infinity // the first step of the example would show an empty picture
+      mine.step ||= Infinity // the first step of the example would show an empty picture
     }
     mine.problem = problem()
     refresh()
-    const asked = source()
+
     mine.result = await answerTo(mine.problem)
     const film = mine.result.result?.lab
-    if (mine === work && film) known = { source: asked, sheet: film.sheet, text: film.text, settings: film.settings }
+    if (mine === work && film) learn(film)
   } catch (err) {
     mine.result = { code: 1, err: err.message }
   }
   refresh()
 }
 
+// learn takes the table and the text from an answer. Rows that the user has typed stay as they are.
+function learn({ sheet, text }) {
+  const { edited, sheet: typed } = latest() ?? {}
+  known = {
+    source: source(),
+    sheet: edited ? asTyped(sheet, typed) : sheet,
+    text: text ?? chosenExercise()?.trace,
+    edited
+  }
+}
+
 async function answerTo(p) {
   if (real) return replay()
   if (quiz) return lab({ ...p, quiz: true })
   if (!compare) return lab(p)
-  if (kind === 'sched') return lab(withFlags(p, { discipline: undefined, compare: 'true' }))
+  if (kind === 'sched') return lab({ ...p, flags: { ...p.flags, discipline: undefined } })
+
   const flag = beside[kind]
-  const each = flag ? kinds[kind].settings[flag].values.split(' ') : []
-  const [chosen, ...all] = await Promise.all([lab(p), ...each.map(v => lab(withFlags(p, { [flag]: v })))])
-  return { ...chosen, others: flag && each.map((v, i) => [v, all[i].result]).filter(([, r]) => r) }
+  const algorithms = flag ? kinds[kind].settings[flag].values.split(' ') : []
+  const sameMemory = ([, other]) => other.flags.holes === p.flags.holes && other.flags.size === p.flags.size
+  const others = algorithms.map(name => [name, problem({ [flag]: name })]).filter(sameMemory)
+  const [chosen, ...all] = await Promise.all([lab(p), ...others.map(([, other]) => lab(other))])
+  return { ...chosen, others: flag && others.map(([name], i) => [name, all[i].result]).filter(([, r]) => r) }
 }
 
 // check asks whether the user's answer to the quiz is right.
@@ -134,9 +191,8 @@ async function opened(input) {
     const r = await fetch('text', { method: 'POST', body: file })
     const text = await r.text()
     if (!r.ok) throw new Error(text.trim())
-    if (mine !== work || !location.hash.startsWith('#/lab')) return
+    if (mine !== work || !isShown()) return
     own(text)
-    carried = 0
     go()
   } catch (err) {
     if (mine === work) work = { result: { code: 1, err: err.message } }
@@ -144,43 +200,39 @@ async function opened(input) {
   }
 }
 
-// values returns the settings of the shown problem, with those of its exercise.
-const values = () => ({ ...latest()?.settings, ...flags, compare: compare && kind === 'sched' })
-
 function set(name, value) {
-  const before = values()
-  flags = { ...flags, [name]: value }
-  if (value === '') delete flags[name]
-  if (name === 'holes' || name === 'size') delete flags[name === 'size' ? 'holes' : 'size'] // they exclude each other
-  flags = valid(kind, flags, { ...before, [name]: value || undefined })
-  carried = work.step
-  go()
+  flags = { ...withFields(kind, flags), [name]: value }
+  go(work.step)
 }
 
-// own makes text the user's own problem. It keeps the settings of the exercise that it began as.
-function own(text) {
-  if (trace === undefined) flags = valid(kind, values(), values())
+// leaveExercise keeps the settings of the exercise for the next problem.
+function leaveExercise() {
+  flags = settings()
   exercise = ''
+}
+
+// own makes text the user's own problem.
+function own(text) {
+  leaveExercise()
   seed = undefined
   trace = text
-  carried = work.step
 }
 
-// edit changes the rows of the problem's table. The table stays as typed if the simulator refuses it.
+// edit changes the rows of the problem's table. The table stays as typed, whatever the simulator answers.
 function edit(change) {
-  const { sheet, settings } = latest()
-  const next = { ...sheet, rows: change(sheet) }
+  const { sheet } = latest()
+  const next = withRows(sheet, change(sheet))
   own(traceOf(next))
-  known = { source: source(), sheet: next, settings, edited: true }
-  go()
+  known = { source: source(), sheet: next, edited: true }
+  go(work.step)
 }
 
 // another makes a problem by chance. A classic problem gets another order of its actors.
 function another() {
-  if (kind !== 'classic') exercise = ''
+  if (kind !== 'classic') leaveExercise()
   trace = undefined
   seed = Math.floor(Math.random() * 1e6)
-  go()
+  return go()
 }
 
 // command shows the command line that does the same. It reads a problem of the user's own from a file.
@@ -237,6 +289,7 @@ function stage(mine, film) {
   const step = stepOf(mine)
   const to = n => {
     mine.step = n >= last ? Infinity : Math.max(0, n)
+    noteStep(mine)
     refresh()
   }
   const button = (text, about, by, disabled) =>
@@ -326,7 +379,7 @@ const textForm = sheet =>
       {
         onsubmit: (_, f) => {
           own(f.elements.trace.value)
-          go()
+          go(work.step)
         }
       },
       h(
@@ -337,7 +390,7 @@ const textForm = sheet =>
           spellcheck: 'false',
           onchange: (_, e) => {
             own(e.value)
-            go()
+            go(work.step)
           },
           'aria-label': 'the problem, one line for each process or request'
         },
@@ -375,19 +428,23 @@ const toggle = (label, checked, change) =>
       checked,
       onchange: (_, e) => {
         change(e.checked)
-        flags = valid(kind, flags, values())
         go()
       }
     }),
     label
   )
 
+// choose shows another problem. An exercise brings its own settings; other problems keep the present ones.
 function choose(value) {
-  exercise = seed = trace = undefined
-  flags = {}
   if (value === '+seed') return another()
-  if (value === '+own') trace = kinds[kind].template
-  else exercise = value
+  if (value === '+own') {
+    own(kinds[kind].template)
+    flags = { ...flags, ...kinds[kind].templateNeeds }
+  } else {
+    exercise = value
+    seed = trace = undefined
+    flags = {}
+  }
   go()
 }
 
@@ -434,15 +491,15 @@ export default {
     exercise = query.get('exercise') ?? ''
     seed = query.has('seed') ? Number(query.get('seed')) : undefined
     trace = query.get('trace') ?? undefined
-    if (query.has('kept')) trace ??= kept.get(query.get('kept')) ?? kinds[kind].template
+    if (query.has('kept')) trace ??= kept[parseInt(query.get('kept'))] ?? kinds[kind].template
     since = query.get('since') ?? '1h'
     quiz = query.has('quiz')
     compare = query.has('compare')
     flags = Object.fromEntries([...query].filter(([k]) => k.startsWith('-')).map(([k, v]) => [k.slice(1), v]))
-    solve()
+    solve(stepIn(query))
   },
   show(seen) {
-    const wide = kind === 'sched' && compare && !quiz // the charts of all disciplines need the whole width
+    const wide = comparesDisciplines() // the charts of all disciplines need the whole width
     const editable = !real && kind !== 'classic'
     return [
       h('h1', null, 'Operating system lab'),
@@ -483,7 +540,12 @@ export default {
       ),
       !real &&
         !(trace?.length > longest) &&
-        h('p', { class: 'same' }, 'The address of this page leads to the same problem on every machine with dfs.')
+        h(
+          'p',
+          { class: 'same' },
+          'This page’s address has the problem and the step. On another machine, type dfsctl lab, ',
+          'and add this address from its # on to the address that it prints.'
+        )
     ]
   }
 }

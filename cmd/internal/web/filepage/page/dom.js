@@ -88,8 +88,11 @@ function change(old, wanted) {
     if (old.getAttribute(name) !== value) old.setAttribute(name, value)
   }
   if (old.nodeName === 'TEXTAREA') {
-    // what the user types stays until there is another text
-    if (old.defaultValue !== wanted.defaultValue) old.value = old.defaultValue = wanted.defaultValue
+    // What the user has typed stays until there is another text, and in any case while they type.
+    if (old.defaultValue === wanted.defaultValue) return
+    const typing = typedIn(old) && old.value !== old.defaultValue
+    old.defaultValue = wanted.defaultValue
+    if (!typing) old.value = wanted.defaultValue
     return
   }
   if (old.nodeName === 'INPUT') {
