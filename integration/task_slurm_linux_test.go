@@ -59,6 +59,7 @@ func TestJobScriptsRunAsTheyAre(t *testing.T) {
 	for _, p := range readProjects(t, "sbatch.txt", 10) {
 		t.Run(p.name, func(t *testing.T) {
 			dir := c.Peer(1).Path(p.name)
+			must(t, os.Mkdir(dir, 0o777))
 			var want string
 			for _, file := range p.files {
 				name, text, _ := strings.Cut(file, "\n")

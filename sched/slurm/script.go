@@ -6,6 +6,7 @@
 package slurm
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"regexp"
@@ -32,6 +33,7 @@ func (e *Error) Error() string {
 // Script is a job script.
 type Script struct {
 	Misplaced []Line // #SBATCH lines that sbatch ignores, because they are indented or follow a command
+	FirstCRLF Line   // the first command that ends with CR LF, or zero
 
 	options []option
 	code    []Line // the lines that are neither blank nor comments
@@ -75,6 +77,9 @@ func Parse(text string) (*Script, error) {
 			s.Misplaced = append(s.Misplaced, line)
 		case line.Text != "" && line.Text[0] != '#':
 			s.code = append(s.code, line)
+			if strings.HasSuffix(raw, "\r") {
+				s.FirstCRLF = cmp.Or(s.FirstCRLF, line)
+			}
 			mayBeQuoted = mayBeQuoted || beginsText(line.Text)
 		}
 	}

@@ -57,6 +57,12 @@ func (b *requestBuilder) obeySlurmScript(d *taskDraft) (err error) {
 		return nil
 	}
 
+	// A shell would take the CR for a part of the line's last word, such as the name of a result. Python does not.
+	if s.FirstCRLF.Number > 0 && !strings.EqualFold(filepath.Ext(s.file), ".py") {
+		return s.refuse(&slurm.Error{Line: s.FirstCRLF, Reason: "the line ends with CR LF, as on Windows"},
+			"save the script with LF line ends, or convert it: dos2unix "+cli.ShellQuote(s.file))
+	}
+
 	s.Drop(b.overruledOptions(d)...)
 	s.Job, err = s.Script.Job()
 	if err != nil {
