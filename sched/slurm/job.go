@@ -152,7 +152,13 @@ func setArray(j *Job, value string) error {
 	return setText(&j.Array, strings.NewReplacer("[", "", "]", "").Replace(value))
 }
 
+// shellDirectory matches a path with a directory that only a shell could expand.
+var shellDirectory = regexp.MustCompile(`^~.*/|\$[\w{(].*/`)
+
 func setFile(field *Pattern, value string) error {
+	if shellDirectory.MatchString(value) { // the task would create a directory of that name
+		return errors.New("~ and variables are not expanded in #SBATCH lines; write the path itself")
+	}
 	if err := Pattern(value).Check(); err != nil {
 		return err
 	}

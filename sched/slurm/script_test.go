@@ -82,6 +82,8 @@ func TestRefusalNamesTheLine(t *testing.T) {
 		"#SBATCH --time=999999999-0":        "at most",
 		"#SBATCH -c 0":                      "number of CPUs",
 		"#SBATCH -o %j-%2t.out":             "not %2t",
+		"#SBATCH -o ~/%j.out":               "not expanded",
+		"#SBATCH -e /dfs/${USER}/err":       "not expanded",
 		"#SBATCH --output=":                 "missing",
 		"#SBATCH --time":                    "needs a value",
 		"#SBATCH -J my job":                 "no option",
