@@ -206,7 +206,7 @@ func (s *Script) Find(name string) (line Line, ok bool) {
 }
 
 var (
-	srunCommand   = regexp.MustCompile(`^srun($|\s+[^\s=(])`)
+	srunCommand   = regexp.MustCompile(`^((\S*/)?time\s+(-\w\s+)?|exec\s+|\w+=[^\s"']*\s+)*srun($|\s+[^\s=(])`)
 	moduleCommand = regexp.MustCompile(`(^|[;&|]\s*)(module|ml)\s+[\w-]`)
 	variableName  = regexp.MustCompile(`\bSLURM_\w+`)
 )

@@ -88,6 +88,8 @@ func TestRefusalNamesTheLine(t *testing.T) {
 		"#SBATCH --time":                    "needs a value",
 		"#SBATCH -J my job":                 "no option",
 		"#SBATCH -J 'job":                   "quote",
+		"time srun ./a.out":                 "no srun",
+		"A=1 /usr/bin/time -v srun a":       "no srun",
 		"srun ./a.out":                      "no srun",
 		"srun -n 1 ./a.out":                 "no srun",
 	} {
