@@ -68,8 +68,8 @@ bytes, run ends with 125. Add </dev/null if these bytes are not meant for the ta
 If a task starts again, a pipe or file still gets the standard output of one attempt. If the new attempt
 prints other output, that follows whole, and run ends with 125.
 
-A script without a #! line runs with python3. If its name ends in .sh or .bash, it runs with bash. If
-its name ends in .star, or if you give --runtime starlark, it runs as Starlark.
+A script without a #! line runs with python3. If its name ends in .sh, .bash, .slurm or .sbatch, it
+runs with bash. If its name ends in .star, or if you give --runtime starlark, it runs as Starlark.
 
 run obeys the #SBATCH lines of a script for Slurm, and flags overrule them. The script gets Slurm's
 variables for its ids, array, CPUs, name and submit directory. run refuses a line that it cannot obey,

@@ -163,18 +163,21 @@ func (x *SubcommandFactory) locateBinary(c *cobra.Command, req *control.TaskAsk)
 }
 
 func hasShellSuffix(name string) bool {
-	extension := strings.ToLower(filepath.Ext(name))
-	return extension == ".sh" || extension == ".bash"
+	return slices.Contains([]string{".sh", ".bash", ".slurm", ".sbatch"}, strings.ToLower(filepath.Ext(name)))
 }
 
-// addShebang lets bash run a shell script without a #! line, as a shell does. It returns a note if it has changed req,
-// because the numbers in bash's messages then count the new line.
+// addShebang lets bash run a shell script without a #! line, as a shell does. It returns a note if it has added one,
+// because the numbers in bash's messages then count the new line. It also drops a byte order mark, which hides a #!.
 func addShebang(req *control.TaskAsk) (note string) {
 	const shebang = "#!/usr/bin/env bash"
 	text := bytes.TrimPrefix(req.Program, []byte("\ufeff"))
 	hasChosenLanguage := req.Function != "" || (req.Runtime != "" && req.Runtime != "auto" && req.Runtime != "native")
 	isText := len(text) > 0 && bytes.IndexByte(text[:min(len(text), 80)], 0) < 0 // as bash decides it
-	if !hasShellSuffix(req.Name) || hasChosenLanguage || !isText || bytes.HasPrefix(text, []byte("#!")) {
+	if !hasShellSuffix(req.Name) || hasChosenLanguage || !isText {
+		return ""
+	}
+	if bytes.HasPrefix(text, []byte("#!")) {
+		req.Program = text
 		return ""
 	}
 
