@@ -78,6 +78,10 @@ func TestNameCoversMemberInQuotasAndLists(t *testing.T) {
 		root.run("dfsctl task history --owner "+owner+" | grep -c ' "+name+"$'", 0, "2")
 	}
 	root.run("dfsctl task info "+id, 0, name+" at ")
+
+	root.run("dfsctl quota set user:"+name+" tasks=9/1h", 0, "")
+	member.run(`echo '{"command": ["true"], "log": "/family/%u.log"}' | dfsctl task batch --wait -; ls family`,
+		0, name+".log")
 }
 
 func TestNamedMemberRunsTasksBesideOlderPeers(t *testing.T) {

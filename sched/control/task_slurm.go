@@ -37,10 +37,11 @@ func jobName(req TaskAsk) string {
 // indexPlaceholder stands for the index in the log of an array.
 var indexPlaceholder = regexp.MustCompile(`\{#?\}`)
 
-// setLogs sets the logs of one task of req. spec has its Index. The symbols that remain are for plane.Task.LogFiles.
-func setLogs(spec *plane.Spec, req TaskAsk) {
-	log, isLogShared := logPattern(req, req.Log, spec.Index)
-	errorLog, isErrorLogShared := logPattern(req, req.ErrorLog, spec.Index)
+// setLogs sets the logs of one task of req. spec has its Index, and user is the owner's name. The symbols that remain
+// are for plane.Task.LogFiles.
+func setLogs(spec *plane.Spec, req TaskAsk, user string) {
+	log, isLogShared := logPattern(req, req.Log, user, spec.Index)
+	errorLog, isErrorLogShared := logPattern(req, req.ErrorLog, user, spec.Index)
 
 	spec.LogMode = plane.LogMode(req.LogMode)
 	spec.LogMode.EmptyLog = req.LogMode.EmptyLog && !isLogShared
@@ -59,7 +60,7 @@ func setLogs(spec *plane.Spec, req TaskAsk) {
 
 // logPattern fills in the symbols of a log's name that req determines. It also reports whether the tasks of an array
 // share the file. An array of one task does, because it may repeat a part of a larger one.
-func logPattern(req TaskAsk, name string, index uint64) (p slurm.Pattern, isShared bool) {
+func logPattern(req TaskAsk, name, user string, index uint64) (p slurm.Pattern, isShared bool) {
 	p = slurm.Pattern(name)
 	if !req.LogMode.Patterns {
 		p = slurm.Quote(name)
@@ -73,7 +74,7 @@ func logPattern(req TaskAsk, name string, index uint64) (p slurm.Pattern, isShar
 		isShared = !p.Has(slurm.JobID, slurm.Index)
 		p = p.WithNumber(slurm.Index, index)
 	}
-	return p.WithText(slurm.JobName, jobName(req)).WithText(slurm.User, plane.OwnerName(req.Owner)), isShared
+	return p.WithText(slurm.JobName, jobName(req)).WithText(slurm.User, user), isShared
 }
 
 // addSlurmVariables gives the tasks of req those variables of Slurm that never change. The others are set for each

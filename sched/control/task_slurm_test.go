@@ -26,7 +26,7 @@ func TestLogIsEmptiedUnlessAnArraySharesIt(t *testing.T) {
 		req := TaskAsk{Label: "50%j", Log: c.log, ErrorLog: c.log + ".err", LogMode: mode, Array: c.array}
 		task := plane.Task{ID: 21, Batch: 20, Peer: "host-a", Spec: plane.Spec{Index: 7}}
 
-		setLogs(&task.Spec, req)
+		setLogs(&task.Spec, req, plane.OwnerName(req.Owner))
 
 		if log, errorLog := task.LogFiles(); log != c.want || errorLog != c.want+".err" {
 			t.Errorf("%s: got %q and %q, want %q", c.log, log, errorLog, c.want)
@@ -40,7 +40,7 @@ func TestLogIsEmptiedUnlessAnArraySharesIt(t *testing.T) {
 func TestLogWithoutPatternsStaysText(t *testing.T) {
 	spec := plane.Spec{Index: 7}
 
-	setLogs(&spec, TaskAsk{Log: "/%j%%/{}", Array: &Array{}})
+	setLogs(&spec, TaskAsk{Log: "/%j%%/{}", Array: &Array{}}, "")
 
 	if spec.Log != "/%j%%/7" || spec.LogMode != (plane.LogMode{}) {
 		t.Errorf("got %q, %+v", spec.Log, spec.LogMode)

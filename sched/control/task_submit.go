@@ -106,8 +106,9 @@ func (s *taskSubmitter) buildSubmitOp(
 		}
 	}
 	addSlurmVariables(op.Tasks, req)
+	user := cmp.Or(s.tasks.logins.of(req.Owner), plane.OwnerName(req.Owner))
 	for i := range op.Tasks {
-		setLogs(&op.Tasks[i], req)
+		setLogs(&op.Tasks[i], req, user)
 	}
 
 	if req.Confidential && member == "" {
