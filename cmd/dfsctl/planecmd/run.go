@@ -197,7 +197,7 @@ command, out and log.`,
 
 		doc, err := submitUninterrupted(c, "task/submit", draft.request())
 		if err != nil {
-			return runError(err)
+			return runError(draft.blameJobScript(err))
 		}
 		printSubmissionNotes(c, doc)
 		if *detach {

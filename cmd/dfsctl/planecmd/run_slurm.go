@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"dfs/cmd/internal/cli"
@@ -35,6 +36,24 @@ func (s *jobScript) refuse(err error, hint string) error {
 func (s *jobScript) refuseOption(name, reason string) error {
 	line, _ := s.Find(name)
 	return s.refuse(&slurm.Error{Line: line, Reason: reason}, changeLineHint)
+}
+
+// blameJobScript adds the line of a job script to the sidecar's refusal of the peer or task that this line names.
+func (d *taskDraft) blameJobScript(err error) error {
+	s := d.jobScript
+	if s == nil || fault.KindOf(err) != fault.NotExist {
+		return err
+	}
+
+	text := fault.Text(err)
+	isMissing := func(id string) bool { return strings.HasPrefix(text, "task: "+id+":") }
+	if i := slices.IndexFunc(s.AfterOK, isMissing); i >= 0 {
+		return s.refuseOption("dependency", "task "+s.AfterOK[i]+" does not exist")
+	}
+	if s.Node != "" && strings.Contains(text, strconv.Quote(s.Node)) {
+		return s.refuseOption("nodelist", "there is no such peer; dfsctl peer list shows their names")
+	}
+	return err
 }
 
 // reasonOf returns the text of an error without the name of its operation.
