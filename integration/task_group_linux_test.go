@@ -96,6 +96,18 @@ func TestMembersRunTasksAsThemselves(t *testing.T) {
 		0, "user:3000")
 }
 
+func TestJobScriptCannotEmptyFilesOfOthers(t *testing.T) {
+	_, ann, bob := startTaskGroup(t)
+	bob.run("umask 022; echo kept >family/f", 0, "")
+	ann.run("ln -s ../family/f ann/1.out", 0, "")
+
+	for _, options := range []string{"-o ../family/f", "-e ../family/f", "-a 1 -o %a.out"} {
+		ann.run("cd ann; printf '%s\\n' '#!/bin/sh' '#SBATCH "+options+"' 'echo x' >job.sh; dfsctl run job.sh",
+			126, "permission denied; name a file")
+		bob.run("cat family/f", 0, "kept")
+	}
+}
+
 func TestRunPrintsNotesOnlyForLikelyMistakes(t *testing.T) {
 	_, ann, _ := startTaskGroup(t)
 	ann.run("cd ann; echo kept > f; { dfsctl run -- true; cat; } < f", 0, "kept")

@@ -69,7 +69,7 @@ func (r *Runner) runWithLog(p *Process, runProgram runFunc) Outcome {
 			case <-log.opened:
 			case <-log.writer.done:
 				return Outcome{Cause: Refused, ExitCode: 126, Err: fmt.Sprintf(
-					"cannot open the log %s: %s; --log needs a file on the drive that the task may write",
+					"cannot open the log %s: %s; name a file on the drive that the task may write",
 					log.file.Path, log.writer.Wait().Err)}
 			}
 		}
