@@ -2,6 +2,7 @@ package filepage
 
 import (
 	"errors"
+	"io"
 	"io/fs"
 	"mime"
 	"net/http"
@@ -12,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+	"time"
 
 	"dfs/cmd/internal/web/thumbnail"
 	"dfs/net/fault"
@@ -64,6 +66,17 @@ func (s RequestAccessScope) openFile(name string) (*os.File, fs.FileInfo, error)
 	return f, info, nil
 }
 
+// ServeContent is http.ServeContent, but If-Modified-Since gives 304 only for the very date of the file. A restore
+// gives a file an earlier date, and a client that kept its copy would undo the restore with its next save.
+func ServeContent(w http.ResponseWriter, r *http.Request, modified time.Time, content io.ReadSeeker) {
+	since, err := http.ParseTime(r.Header.Get("If-Modified-Since"))
+	if err == nil && since.Unix() != modified.Unix() {
+		r = r.Clone(r.Context())
+		r.Header.Del("If-Modified-Since")
+	}
+	http.ServeContent(w, r, "", modified, content)
+}
+
 // SetFileHeaders sets the headers for the bytes of a user. disposition is "inline" or "attachment".
 func SetFileHeaders(w http.ResponseWriter, contentType, disposition, name string) {
 	h := w.Header()
@@ -88,7 +101,7 @@ func (pr *pageRequest) download() error {
 		disposition = "attachment"
 	}
 	SetFileHeaders(pr.w, contentType, disposition, path.Base(pr.name))
-	http.ServeContent(pr.w, pr.r, "", info.ModTime(), f)
+	ServeContent(pr.w, pr.r, info.ModTime(), f)
 	return nil
 }
 

@@ -3,7 +3,6 @@ package filepage
 import (
 	"errors"
 	"io/fs"
-	"net/http"
 	"path"
 
 	"dfs/cluster/admin"
@@ -58,7 +57,7 @@ func (pr *pageRequest) downloadSave() error {
 		return err
 	}
 	SetFileHeaders(pr.w, "application/octet-stream", "attachment", path.Base(pr.name))
-	http.ServeContent(pr.w, pr.r, "", v.Saved, contents)
+	ServeContent(pr.w, pr.r, v.Saved, contents)
 	return nil
 }
 

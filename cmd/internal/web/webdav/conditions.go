@@ -126,6 +126,9 @@ func (q *request) checkConditions(info fs.FileInfo) error {
 
 	// The header If is met as soon as one of its lists holds.
 	for _, list := range q.ifLists {
+		if q.pinsVersion(info) {
+			list.conditions = slices.DeleteFunc(slices.Clone(list.conditions), q.namesEndedLock)
+		}
 		if holds, err := q.evalIfList(list, info); holds || err != nil {
 			return err
 		}
@@ -136,10 +139,37 @@ func (q *request) checkConditions(info fs.FileInfo) error {
 	return nil
 }
 
+// pinsVersion reports whether If-Match proves that the client knows the file that the request replaces. The client has
+// then lost nothing with a lock that has ended, as all locks do when the server restarts.
+func (q *request) pinsVersion(info fs.FileInfo) bool {
+	if info == nil || info.IsDir() || !slices.Contains(splitTags(q.r.Header.Values("If-Match")), etag(info)) {
+		return false
+	}
+	to, err := q.destination()
+	if err != nil {
+		return true
+	}
+	_, err = q.root.Lstat(to) // the tag says nothing about the target of a COPY or MOVE
+	return isMissing(err)
+}
+
+// namesEndedLock reports whether a condition asks for a lock that no client has any more.
+func (q *request) namesEndedLock(c ifHeaderCondition) bool {
+	return !c.negated && strings.HasPrefix(c.token, lockTokenScheme) && !q.locks.has(c.token, q.opts.Now())
+}
+
+// splitTags returns the entity tags in the values of a header.
+func splitTags(values []string) []string {
+	tags := strings.Split(strings.Join(values, ","), ",")
+	for i, tag := range tags {
+		tags[i] = strings.TrimSpace(tag)
+	}
+	return tags
+}
+
 // matchesETag reports whether one of the entity tags in the values of a header is that of info.
 func matchesETag(values []string, info fs.FileInfo, weak bool) bool {
-	for tag := range strings.SplitSeq(strings.Join(values, ","), ",") {
-		tag = strings.TrimSpace(tag)
+	for _, tag := range splitTags(values) {
 		if weak {
 			tag = strings.TrimPrefix(tag, "W/")
 		}
@@ -160,6 +190,9 @@ func (q *request) evalIfList(list ifHeaderConditionList, info fs.FileInfo) (bool
 		}
 		if q.equatesSpellings() {
 			name = filepage.MatchSpelling(q.root, name)
+		}
+		if q.checkReachable(name) != nil {
+			return false, nil
 		}
 		if info, err = q.statVisible(name); err != nil {
 			return false, err

@@ -1,12 +1,13 @@
 package webdav
 
 import (
-	"net/http"
 	"net/url"
 	"os"
 	"path"
 	"slices"
 	"strings"
+
+	"dfs/cmd/internal/web/filepage"
 )
 
 // inlineTypes lists the types that browsers may show, because they carry no scripts. All other files are downloads.
@@ -46,6 +47,6 @@ func (q *request) get() error {
 		"media-src 'self'; style-src 'unsafe-inline'; frame-ancestors 'none'")
 	h.Set("ETag", etag(info))
 
-	http.ServeContent(q.w, q.r, "", info.ModTime(), f)
+	filepage.ServeContent(q.w, q.r, info.ModTime(), f)
 	return q.w.readFromErr
 }

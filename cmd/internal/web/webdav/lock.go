@@ -17,6 +17,7 @@ import (
 const (
 	lockDurationMax  = time.Hour // the longest time that the lock of a vanished client stays
 	lockOwnerSizeMax = 2 << 10
+	lockTokenScheme  = "opaquelocktoken:"
 )
 
 // lockDuration returns how long a lock lasts for the header Timeout.
@@ -33,7 +34,7 @@ func newLockToken() string {
 	var b [16]byte
 	rand.Read(b[:])
 	b[6], b[8] = b[6]&0x0f|0x40, b[8]&0x3f|0x80 // a UUID of version 4
-	return fmt.Sprintf("opaquelocktoken:%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:])
+	return lockTokenScheme + fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:])
 }
 
 func (q *request) lock() error {

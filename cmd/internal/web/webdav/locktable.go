@@ -52,6 +52,18 @@ func (t *lockTable) covering(name string, now time.Time) (locks []davLock) {
 	}
 }
 
+// has reports whether a token is that of a lock that has not ended.
+func (t *lockTable) has(token string, now time.Time) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, locks := range t.byName {
+		if slices.ContainsFunc(locks, func(l davLock) bool { return l.token == token && l.expires.After(now) }) {
+			return true
+		}
+	}
+	return false
+}
+
 // lockedNamesBelow returns the names with locks in a tree.
 func (t *lockTable) lockedNamesBelow(dir string) (names []string) {
 	t.mu.Lock()
