@@ -13,6 +13,10 @@ import (
 const (
 	idleTimeout = 2 * time.Minute // a transfer ends if the client neither sends nor takes bytes for this time
 	chunkSize   = 256 << 10       // bytes of one call to the drive
+
+	// The limits for the rest of a refused upload.
+	discardTimeout = 10 * time.Second
+	discardMax     = 64 << 20
 )
 
 var chunkPool = sync.Pool{New: func() any { return new([chunkSize]byte) }}
@@ -43,6 +47,8 @@ func copyInChunks(to io.Writer, from io.Reader) (total int64, err error) {
 type deadlineBody struct {
 	io.ReadCloser
 	controller *http.ResponseController
+	readBytes  int64
+	started    bool
 	reachedEOF bool
 }
 
@@ -64,11 +70,27 @@ func (b *deadlineBody) Read(p []byte) (int, error) {
 	}
 	_ = b.controller.SetReadDeadline(time.Now().Add(idleTimeout))
 	n, err := b.ReadCloser.Read(p)
+	b.started = true
+	b.readBytes += int64(n)
 	b.reachedEOF = err == io.EOF
 	if err != nil && !b.reachedEOF {
 		err = badRequest("the request was cut off")
 	}
 	return n, err
+}
+
+// discardBody reads the rest of a refused upload, whose request is from limitBody. Many clients read the answer only
+// after their last byte, and would see nothing but a broken connection.
+func discardBody(r *http.Request) {
+	b, ok := r.Body.(*deadlineBody)
+	switch {
+	case !ok, b.reachedEOF:
+	case !b.started && r.Header.Get("Expect") != "": // the client sends nothing unless it is asked
+	case r.ContentLength-b.readBytes > discardMax: // the limit would cut it off anyway
+	default:
+		_ = b.controller.SetReadDeadline(time.Now().Add(discardTimeout))
+		_, _ = io.CopyN(io.Discard, b.ReadCloser, discardMax) // net/http closes the connection if bytes remain
+	}
 }
 
 // deadlineWriter is an answer with a time limit for each write.

@@ -187,7 +187,15 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	q := &request{Server: s, w: &deadlineWriter{ResponseWriter: w}, r: limitBody(w, r)}
 	q.w.conn, _ = r.Context().Value(batchingConnContextKey{}).(*writeBatchingConn)
 	defer q.w.extendDeadline() // for the bytes that net/http still buffers
-	if err := q.serve(); err != nil && err != errAnswered {
+
+	err := q.identifyClient()
+	if err == nil {
+		err = q.serve()
+		if err != nil && (r.Method == http.MethodPut || r.Method == http.MethodPatch) {
+			discardBody(q.r)
+		}
+	}
+	if err != nil && err != errAnswered {
 		q.fail(err)
 	}
 }
@@ -195,10 +203,8 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // crossOriginGuard refuses changes that another site asks a browser for. The browser would add the password.
 var crossOriginGuard http.CrossOriginProtection
 
+// serve answers a visitor who has shown a valid password or link.
 func (q *request) serve() (err error) {
-	if err := q.identifyClient(); err != nil {
-		return err
-	}
 	if filepage.Owns(q.urlPrefix+"/", q.r.URL.Path) {
 		return q.runAsVisitor((*request).servePageAPI)
 	}
