@@ -30,8 +30,8 @@ func TestReadOnlyUsersCannotRestoreRemovedContents(t *testing.T) {
 
 	fx := davFixture{peer: p, state: t.TempDir()}
 	fx.davServer = startWebDAV(t, p.Mount, fx.state)
-	teacherLogin := fx.runServe(t, "user add teacher class --account 3000:3000")
-	pupilLogin := fx.runServe(t, "user add pupil class --account 3002:3002")
+	teacherLogin := fx.runServe(t, "user add teacher class --account 3000:3000 --history")
+	pupilLogin := fx.runServe(t, "user add pupil class --account 3002:3002 --history")
 	guestLogins := []*davServer{fx.runServe(t, "user add guest class --account 3000:3000 --read-only"),
 		fx.runServe(t, "link add class")}
 	for _, name := range []string{"exam/removed", "exam/overwritten", "exam/replaced", "exam/key/f"} {
@@ -85,7 +85,7 @@ func TestRestoreDoesNotBypassDirectoryACL(t *testing.T) {
 	fx := davFixture{peer: p, state: t.TempDir()}
 	fx.davServer = startWebDAV(t, p.Mount, fx.state)
 	for dir, status := range map[string]int{"all": 403, "ann": 200} {
-		login := fx.runServe(t, "user add "+dir+" "+dir+" --account 3000:3000")
+		login := fx.runServe(t, "user add "+dir+" "+dir+" --account 3000:3000 --history")
 		id := listVersions(t, p, p.Path(dir, "hr/pay"), 1)[0].ID
 		fx.request(login, status, "POST @trash/hr/pay?as=old&id="+url.QueryEscape(id))
 	}

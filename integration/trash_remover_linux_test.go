@@ -102,7 +102,7 @@ func TestTrashRecordsRemovingUserAndPeer(t *testing.T) {
 	state := t.TempDir()
 	harness.Shell(t, server.Mount, "install -d -o 65534 dav; echo old | tee dav/a >dav/b; chown 65534 dav/*")
 	dav := davFixture{davServer: startWebDAV(t, server.Mount, state), peer: server, state: state}
-	login := dav.runServe(t, "user add guest dav --account nobody")
+	login := dav.runServe(t, "user add guest dav --account nobody --history")
 	login.wantStatus(http.StatusNoContent, http.MethodDelete, "a", nil)
 	login.wantStatus(http.StatusNoContent, http.MethodPut, "b", []byte("new"))
 	wantRemovers(t, laptop, "dav", "65534@peer-1", "65534@peer-1")

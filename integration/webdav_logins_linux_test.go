@@ -112,7 +112,8 @@ func (fx davFixture) request(s *davServer, want int, line string, secrets ...str
 	return string(text)
 }
 
-// davAnswers has the status for a login, a read-only login, and links to a folder, to the file f and for uploads.
+// davAnswers has the status for a login with history, a read-only login, and links to a folder, to the file f and for
+// uploads.
 const davAnswers = `
 	200 200 200 200 200  OPTIONS .
 	200 200 200 200 200  GET .
@@ -160,7 +161,7 @@ const davAnswers = `
 
 func (fx davFixture) checkAccessMatrix(t *testing.T) {
 	var clients []*davServer
-	for _, line := range []string{"user add writer ann --account nobody",
+	for _, line := range []string{"user add writer ann --account nobody --history",
 		"user add reader ann --account nobody --read-only", "link add ann", "link add ann/f", "link add ann --upload"} {
 		clients = append(clients, fx.runServe(t, line))
 	}
@@ -197,7 +198,9 @@ func (fx davFixture) checkGuestsSeeNoSnapshots(t *testing.T) {
 	owner.t = t
 	guests := []*davServer{
 		fx.runServe(t, "user add guest ann --account root --read-only"),
+		fx.runServe(t, "user add helper ann --account nobody"),
 		fx.runServe(t, "link add ann"),
+		startWebDAV(t, fx.peer.Path("ann"), t.TempDir(), "--read-only"),
 	}
 	for _, name := range []string{".snapshots/s/dir/erased", "%2Esnapshots%2Fs/dir/erased",
 		".//.snapshots/./s/dir/erased", "past/s/dir/erased", "old", "dir/up/erased", ".snapshots", "past/", "dir/up"} {
@@ -249,7 +252,8 @@ func (fx davFixture) moveToTrash(t *testing.T, dir, base string) (id string) {
 }
 
 func (fx davFixture) checkAccountRights(t *testing.T) {
-	ann, root := fx.runServe(t, "user add ann ann --account nobody"), fx.runServe(t, "user add root ann")
+	ann := fx.runServe(t, "user add ann ann --account nobody --history")
+	root := fx.runServe(t, "user add root ann --history")
 	for _, s := range []*davServer{ann, fx.runServe(t, "link add ann")} {
 		for _, line := range []string{"GET private.png", "PROPFIND shut", "GET @file/private.png",
 			"GET @thumb/private.png", "GET @list/shut", "GET @zip/shut"} {
@@ -297,7 +301,7 @@ func (fx davFixture) checkVersionRights(t *testing.T) {
 		}
 	}
 
-	ann := fx.runServe(t, "user add saver ann --account nobody")
+	ann := fx.runServe(t, "user add saver ann --account nobody --history")
 	for _, method := range []string{"GET", "POST"} {
 		fx.request(ann, 403, method+" @save/closed"+versionQuery("ann/closed")+"&as=mine", "EARLIER")
 		fx.request(ann, 403, method+" @save/opened"+versionQuery("ann/opened")+"&as=mine", "EARLIER")

@@ -105,7 +105,7 @@ With --ask-password or --password-file, visitors also need a password. Programs 
 		if err != nil {
 			return err
 		}
-		return printNewLink(c, server, webdavCredentialRow{link, server.Path, password != ""}, secret)
+		return printNewLink(c, server, webdavCredentialRow{link, server.Path, password != "", server}, secret)
 	}
 	return c
 }

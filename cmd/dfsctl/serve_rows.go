@@ -39,6 +39,7 @@ type savedWebDAVSettings struct {
 	Certificate    admin.Path `json:"certificate,omitempty"` // its file
 	OwnCertificate bool       `json:"own_certificate,omitempty"`
 	LinkPasswords  bool       `json:"link_passwords"` // false if an older version has written the file
+	BoundLogins    bool       `json:"bound_logins"`   // likewise
 }
 
 func (s *webdavServer) savedSettings(port string) savedWebDAVSettings {
@@ -49,6 +50,7 @@ func (s *webdavServer) savedSettings(port string) savedWebDAVSettings {
 		NoTLS:         s.noTLS,
 		ReadOnly:      s.readOnly,
 		LinkPasswords: true,
+		BoundLogins:   true,
 	}
 	if s.certificate != nil {
 		settings.Certificate = admin.Path(s.certificate.File)
@@ -218,10 +220,12 @@ type webdavCredentialRow struct {
 	access.Credential
 	Server      admin.Path `json:"server"` // the served directory
 	HasPassword bool       `json:"protected,omitempty"`
+
+	server knownWebDAVServer
 }
 
 func (d knownWebDAVServer) listEntryOf(r access.Credential) webdavCredentialRow {
-	l := webdavCredentialRow{r, d.Path, r.IsProtected()}
+	l := webdavCredentialRow{r, d.Path, r.IsProtected(), d}
 	l.Hash = ""
 	return l
 }

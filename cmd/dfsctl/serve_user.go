@@ -13,6 +13,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/web/webdav"
 	"dfs/cmd/internal/web/webdav/access"
 	"dfs/net/fault"
 )
@@ -20,7 +21,8 @@ import (
 func (x *app) serveUserCmd() *cobra.Command {
 	return withStateFlag(cli.Group(&cobra.Command{Use: "user", Short: "give each person a login to the WebDAV server"},
 		x.serveUserAddCmd(),
-		&cobra.Command{Use: "list", Short: "the logins", Args: cobra.NoArgs, RunE: listLogins},
+		&cobra.Command{Use: "list", Short: "the logins", Args: cobra.NoArgs, RunE: x.listLogins},
+		x.serveUserRenewCmd(),
 		&cobra.Command{
 			Use:   "remove NAME",
 			Short: "end a login, and the links that it has made; its files stay",
@@ -40,18 +42,26 @@ func (x *app) serveUserAddCmd() *cobra.Command {
 works at once. Its password is printed only now.
 
 On a server of root, the login has the rights of the account NAME, and its files belong to that account. On any other
-server it has the rights of the server's user.`,
+server it has the rights of the server's user.
+
+A login sees snapshots, versions and the trash only with --history, or if it is named like its account and that account
+owns DIR. A login with another name than its account is bound to this very directory. If another one takes its path,
+the login is paused until you renew it.`,
 		Example: `  sudo dfsctl serve user add ann /dfs/ann
   sudo dfsctl serve user add granny /dfs/photos --read-only --account nobody`,
 		Args: cobra.ExactArgs(2),
 	}
 
-	readOnly := c.Flags().Bool("read-only", false, "refuse all changes, and hide snapshots and the trash")
+	readOnly := c.Flags().Bool("read-only", false, "refuse all changes, and hide snapshots, versions and the trash")
+	history := c.Flags().Bool("history", false, historyFlagUsage)
 	account := c.Flags().String("account", "", "for root: the account whose rights apply, or UID:GID (default: NAME)")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		name := args[0]
 		if !loginName.MatchString(name) {
 			return fault.New("login", fault.Invalid, "a name has up to 64 letters from a to z, digits and . _ - @")
+		}
+		if *history && *readOnly {
+			return errReadOnlyHistory
 		}
 		dir, err := x.findUsableSharedDir(args[1])
 		if err != nil {
@@ -63,6 +73,7 @@ server it has the rights of the server's user.`,
 			Name:    name,
 			Path:    admin.Path(dir.path),
 			Account: cmp.Or(*account, name),
+			History: *history,
 		}
 		if os.Geteuid() != 0 {
 			login.Account = cmp.Or(*account, access.CurrentAccount())
@@ -75,14 +86,14 @@ server it has the rights of the server's user.`,
 		if err != nil {
 			return err
 		}
-		writable := false
-		err = dir.checkAsAccount(login.Account, func(f *os.File) error {
-			writable = access.CheckWritable(f) == nil
-			return nil
-		})
+		if err := server.checkBindsLogins(); err != nil {
+			return err
+		}
+		folder, err := x.inspectFolder(login)
 		if err != nil {
 			return err
 		}
+		login.Folder = folder.binding
 
 		password, err := server.credentials.AddLogin(login)
 		if errors.Is(err, fault.Exist) {
@@ -97,7 +108,8 @@ server it has the rights of the server's user.`,
 			fmt.Fprintf(w, "address\t%s\nuser name\t%s\n", strings.Join(sortNamesFirst(urls), " or "), name)
 			fmt.Fprintf(w, "password\t%s (shown only now)\n", password)
 			fmt.Fprintf(w, "directory\t%s, %s, as the account %s\n", cli.Printable(dir.path), login.Kind, login.Account)
-			if !writable && !*readOnly {
+			fmt.Fprintf(w, "history\t%s\n", describeHistory(name, folder.seesHistory, *readOnly))
+			if !folder.writable && !*readOnly {
 				fmt.Fprintln(w, "note: that account may not create files in this directory; chown or chmod allows it")
 			}
 		})
@@ -105,19 +117,113 @@ server it has the rights of the server's user.`,
 	return c
 }
 
-func listLogins(c *cobra.Command, _ []string) error {
-	logins, err := listCredentials(c, access.GrantKind.IsLogin)
+const historyFlagUsage = "show snapshots, versions and the trash, also from before the login was made"
+
+var errReadOnlyHistory = fault.New("login", fault.Invalid, "a read-only login cannot have --history")
+
+func describeHistory(name string, seesHistory, readOnly bool) string {
+	switch {
+	case seesHistory:
+		return "sees snapshots, versions and the trash"
+	case readOnly:
+		return "hidden"
+	}
+	return "hidden; to show it: dfsctl serve user renew " + name + " --history"
+}
+
+// checkBindsLogins fails if the running server would ignore the Folder and the History of a login.
+func (d knownWebDAVServer) checkBindsLogins() error {
+	if !d.BoundLogins && d.isRunning() {
+		return cli.Hint(fault.New("login", fault.Refused, "the running server is too old to hide history"), "restart it")
+	}
+	return nil
+}
+
+// loginFolder is the folder that has the path of a login now, as the login's account finds it.
+type loginFolder struct {
+	binding               string // for Credential.Folder; "" if the login needs none
+	writable, seesHistory bool
+}
+
+func (x *app) inspectFolder(login access.Credential) (folder loginFolder, err error) {
+	dir, err := x.findUsableSharedDir(string(login.Path))
+	if err != nil {
+		return folder, err
+	}
+	err = dir.checkAsAccount(login.Account, func(f *os.File) error {
+		info, err := f.Stat()
+		if err != nil {
+			return err
+		}
+		folder.writable = access.CheckWritable(f) == nil
+		folder.seesHistory = login.SeesHistory(info)
+		if !login.IsPersonal() {
+			folder.binding, err = webdav.FolderOf(f)
+		}
+		return err
+	})
+	return folder, err
+}
+
+// The states of a login.
+const (
+	loginWorks       = "ok"
+	loginOtherFolder = "other-folder"
+	loginUnavailable = "unavailable"
+)
+
+// loginStatus is a login as list shows it.
+type loginStatus struct {
+	webdavCredentialRow
+	SeesHistory bool   `json:"sees_history"`
+	State       string `json:"state"`
+	Problem     string `json:"problem,omitempty"`
+}
+
+func (x *app) statusOfLogin(login webdavCredentialRow) loginStatus {
+	status := loginStatus{webdavCredentialRow: login, State: loginWorks}
+	folder, err := x.inspectFolder(login.Credential)
+	status.SeesHistory = (login.History || folder.seesHistory) && !login.server.ReadOnly
+
+	if err != nil {
+		status.State = loginUnavailable
+		status.Problem = strings.TrimPrefix(err.Error(), "serve: ")
+	} else if !login.Opens(folder.binding) {
+		status.State = loginOtherFolder
+		status.Problem = "another folder has its path; bring the old one back, or: dfsctl serve user renew " + login.Name
+	}
+	return status
+}
+
+func (x *app) listLogins(c *cobra.Command, _ []string) error {
+	rows, err := listCredentials(c, access.GrantKind.IsLogin)
 	if err != nil {
 		return err
 	}
+	logins := []loginStatus{}
+	for _, row := range rows {
+		logins = append(logins, x.statusOfLogin(row))
+	}
+
 	return cli.PrintResult(c, map[string]any{"schema": 1, "users": logins}, func(w io.Writer) {
 		if len(logins) == 0 {
 			fmt.Fprintln(w, "no logins; dfsctl serve user add NAME DIR makes one")
 			return
 		}
-		fmt.Fprintln(w, "NAME\tRIGHTS\tACCOUNT\tDIRECTORY")
+
+		fmt.Fprintln(w, "NAME\tRIGHTS\tACCOUNT\tDIRECTORY\tHISTORY\tSTATE")
 		for _, r := range logins {
-			fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", r.Name, r.Kind, r.Account, cli.Printable(string(r.Path)))
+			history := "hidden"
+			if r.SeesHistory {
+				history = "shown"
+			}
+			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", r.Name, r.Kind, r.Account, cli.Printable(string(r.Path)),
+				history, r.State)
+		}
+		for _, r := range logins {
+			if r.Problem != "" {
+				fmt.Fprintf(w, "%s is paused: %s\n", r.Name, r.Problem)
+			}
 		}
 	})
 }

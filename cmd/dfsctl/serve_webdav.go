@@ -73,7 +73,7 @@ With --install, systemd runs the server with the same flags, now and whenever th
 	key := peerconf.PathFlag(f, "key", "", "file with the key of --cert, unless that file has it")
 	state := peerconf.PathFlag(f, "state", "", "state directory (default: one for each DIR in ~/.config/dfs/webdav)")
 	noTLS := f.Bool("no-tls", false, "plain HTTP for a proxy on this machine; needs an address on loopback")
-	readOnly := f.Bool("read-only", false, "refuse all changes")
+	readOnly := f.Bool("read-only", false, "refuse all changes, and hide snapshots, versions and the trash")
 	install := f.Bool("install", false, "run the server as a service")
 	uninstall := f.Bool("uninstall", false, "stop and remove the service of DIR; its password and certificate stay")
 

@@ -3,6 +3,7 @@ package meta
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"dfs/cluster/level"
@@ -101,6 +102,11 @@ func (n *Inode) takeIdentity(id fileIdentity) {
 func (n *Inode) Identity(root *Inode) []byte {
 	id := n.identity()
 	return fmt.Appendf(nil, "%x-%d-%d", root.Btime, id.ino, id.moves)
+}
+
+// LastingIdentity returns the part of a directory's Identity that stays when it comes back from the trash.
+func LastingIdentity(identity string) string {
+	return identity[:max(0, strings.LastIndexByte(identity, '-'))]
 }
 
 // WasMoved reports whether a file has been renamed.

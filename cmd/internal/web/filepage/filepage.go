@@ -72,7 +72,7 @@ var routes = map[string]struct {
 	"GET list":     {(*pageRequest).list, RequestAccessScope.canList},
 	"GET search":   {(*pageRequest).search, RequestAccessScope.canList},
 	"GET zip":      {(*pageRequest).sendZip, RequestAccessScope.canList},
-	"GET trash":    {(*pageRequest).listTrash, RequestAccessScope.canRestore},
+	"GET trash":    {(*pageRequest).listTrash, RequestAccessScope.canChange}, // entries need canRestore
 	"GET versions": {(*pageRequest).listVersions, RequestAccessScope.canRestore},
 	"GET earlier":  {(*pageRequest).sendFromSnapshot, RequestAccessScope.canRestore},
 	"POST trash":   {(*pageRequest).restoreRemoved, RequestAccessScope.canRestore},

@@ -50,7 +50,7 @@ func (h *Handler) ServePage(w http.ResponseWriter, r *http.Request, s RequestAcc
 		"base":     s.routeBase(),
 		"title":    title,
 		"dir":      escapePath(dir),
-		"writes":   s.canList() && !s.ReadOnly,
+		"writes":   s.canChange(),
 		"history":  s.canRestore(),
 		"shares":   s.canShare(),
 		"file":     escapePath(s.File),

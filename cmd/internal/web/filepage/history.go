@@ -99,13 +99,17 @@ const trashEntriesMax = 2000 // entries of the trash that are read at once
 // listTrash sends the newest removals below a directory, and the rules of its trash. With ?rules it sends only those.
 // With ?brief it only counts temporary files and older versions.
 func (pr *pageRequest) listTrash() error {
+	rulesOnly := pr.r.URL.Query().Has("rules")
+	if !rulesOnly && !pr.canRestore() {
+		return fs.ErrPermission
+	}
 	loc, err := pr.locate(true)
 	if err != nil {
 		return err
 	}
 
 	req := admin.TrashAsk{Path: admin.Path(loc.path), Limit: trashEntriesMax, Brief: pr.r.URL.Query().Has("brief")}
-	if pr.r.URL.Query().Has("rules") {
+	if rulesOnly {
 		req.Limit = 1
 		req.Shallow = true
 	}
@@ -124,6 +128,10 @@ func (pr *pageRequest) listTrash() error {
 		list.KeepLeast = "off"
 	} else if err != nil {
 		return err
+	}
+
+	if rulesOnly {
+		return pr.sendJSON(map[string]any{"keep": list.Keep, "keep_least": list.KeepLeast})
 	}
 	return pr.sendJSON(map[string]any{
 		"keep":             list.Keep,

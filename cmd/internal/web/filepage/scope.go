@@ -42,7 +42,8 @@ type RequestAccessScope struct {
 
 func (s RequestAccessScope) canRead() bool    { return !s.UploadOnly }
 func (s RequestAccessScope) canList() bool    { return s.canRead() && s.File == "" }
-func (s RequestAccessScope) canRestore() bool { return s.canList() && s.History && !s.ReadOnly }
+func (s RequestAccessScope) canChange() bool  { return s.canList() && !s.ReadOnly }
+func (s RequestAccessScope) canRestore() bool { return s.canChange() && s.History }
 func (s RequestAccessScope) canShare() bool   { return s.canList() && s.Links != nil }
 
 func (s RequestAccessScope) routeBase() string {
@@ -70,7 +71,7 @@ func (s RequestAccessScope) checkInScope(name string) error {
 		return fs.ErrNotExist
 	}
 	resolved, err := Resolve(s.Root, name)
-	if err == nil && (hidden(resolved) || (s.File != "" && resolved != s.File)) {
+	if hidden(resolved) || (err == nil && s.File != "" && resolved != s.File) {
 		return fs.ErrNotExist
 	}
 	return err
@@ -111,6 +112,7 @@ const symlinksMax = 8 // symbolic links in one path, as in os.Root
 var errLeadsOut = fmt.Errorf("a symbolic link leads out of the folder, or in a circle: %w", fs.ErrPermission)
 
 // Resolve returns the name without symbolic links to which a name in root leads. Missing elements stay as they are.
+// With an error it returns the name at which it has stopped.
 func Resolve(root *os.Root, name string) (string, error) {
 	resolved := "."
 	links := 0
@@ -125,7 +127,7 @@ func Resolve(root *os.Root, name string) (string, error) {
 		case errors.Is(err, fs.ErrNotExist) && !slices.Contains(rest, ".."):
 			return path.Join(next, path.Join(rest...)), nil
 		case err != nil:
-			return "", err
+			return next, err
 		case info.Mode()&fs.ModeSymlink == 0:
 			resolved = next
 			continue
@@ -133,12 +135,12 @@ func Resolve(root *os.Root, name string) (string, error) {
 
 		target, err := root.Readlink(next)
 		if err != nil {
-			return "", err
+			return next, err
 		}
 		target = filepath.ToSlash(target)
 		links++
 		if links > symlinksMax || path.IsAbs(target) || filepath.VolumeName(target) != "" {
-			return "", errLeadsOut
+			return next, errLeadsOut
 		}
 		rest = append(strings.Split(target, "/"), rest...)
 	}

@@ -1,6 +1,7 @@
 package webdav
 
 import (
+	"errors"
 	"io"
 	"io/fs"
 	"os"
@@ -79,12 +80,12 @@ func (q *request) forEachVisible(visit func(listEntry) error) error {
 			if err = q.checkReachable(e.name); err == nil {
 				e.info, err = q.root.Stat(e.name)
 			}
-			if isMissing(err) || escapesRoot(err) || os.IsPermission(err) {
+			if isMissing(err) || escapesRoot(err) || errors.Is(err, fs.ErrPermission) {
 				return nil
 			}
 		}
 		if err != nil || !isServable(e.info) || q.isHidden(e.info) ||
-			(!q.canSeeHistory() && filepage.InHistory(e.name)) {
+			(!q.seesHistory && filepage.InHistory(e.name)) {
 			return err
 		}
 		return visit(e)

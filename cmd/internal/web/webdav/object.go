@@ -3,13 +3,16 @@ package webdav
 import (
 	"cmp"
 	"io/fs"
+	"net/http"
 	"os"
 	"syscall"
 
 	"dfs/cmd/internal/web/webdav/access"
+	"dfs/fs/meta"
 )
 
-// A link works while its path has the object that was shared. The drive decides that (meta.IdentityXattr).
+// A link works while its path has the object that was shared. The drive decides that (meta.IdentityXattr). So
+// does a login that borrows its account, but its folder may also come back from the trash.
 
 // objectAt returns the identity and the attributes of the file or folder at a name. Both are zero if there is none.
 func objectAt(root *os.Root, name string) (string, fs.FileInfo, error) {
@@ -30,6 +33,31 @@ func objectAt(root *os.Root, name string) (string, fs.FileInfo, error) {
 	}
 	object, err := identityOf(f)
 	return object, info, err
+}
+
+// FolderOf returns the identity by which a login is bound to an open folder, or "" if the drive has no identities yet.
+func FolderOf(dir *os.File) (string, error) {
+	object, err := identityOf(dir)
+	return meta.LastingIdentity(object), err
+}
+
+// errOtherFolder is not 404 or 410, which would tell programs that synchronise to delete their files.
+var errOtherFolder = statusError{http.StatusServiceUnavailable,
+	"another folder has replaced that of this login; the server's owner can allow it with dfsctl serve user renew"}
+
+// checkFolder fails if the visitor's login is bound to another folder than its root.
+func (q *request) checkFolder() error {
+	if q.credential.Folder == "" {
+		return nil
+	}
+	object, _, err := objectAt(q.root, ".")
+	if err != nil {
+		return errRootUnavailable(err)
+	}
+	if !q.credential.Opens(meta.LastingIdentity(object)) {
+		return errOtherFolder
+	}
+	return nil
 }
 
 // checkObject fails if the visitor's link has lost its object. The request may then open no other file under that name.
@@ -61,14 +89,14 @@ func hasIdentities(root *os.Root) bool {
 	return object != ""
 }
 
-// bindLinksToObjects gives the links from before an update their present objects. After a failure the next call tries
-// again.
-func (s *Server) bindLinksToObjects() {
-	unboundLinks, _ := s.opts.Table.Grants()
-	unboundLinks = unboundLinks.Where(func(r access.Credential) bool {
-		return r.Kind.IsLink() && r.Object == "" && !r.HasEnded(s.opts.Now())
+// bindCredentials gives the logins and links from before an update their present objects. After a failure the next
+// call tries again.
+func (s *Server) bindCredentials() {
+	unbound, _ := s.opts.Table.Grants()
+	unbound = unbound.Where(func(r access.Credential) bool {
+		return r.IsUnbound() && !r.HasEnded(s.opts.Now())
 	})
-	if len(unboundLinks) == 0 {
+	if len(unbound) == 0 {
 		return
 	}
 
@@ -82,18 +110,25 @@ func (s *Server) bindLinksToObjects() {
 	}
 
 	objects := map[string]string{}
-	for _, r := range unboundLinks {
-		if name, inside := r.NameWithin(s.opts.Path); inside {
-			if object, _, err := objectAt(servedRoot, name); err == nil {
-				objects[r.Hash] = object
-			}
+	for _, r := range unbound {
+		name, inside := r.NameWithin(s.opts.Path)
+		if !inside {
+			continue
 		}
+		object, _, err := objectAt(servedRoot, name)
+		if err != nil {
+			continue
+		}
+		if r.Kind.IsLogin() {
+			object = meta.LastingIdentity(object)
+		}
+		objects[r.Hash] = object
 	}
 
 	if len(objects) == 0 {
 		return
 	}
-	if err := s.opts.Table.BindObjects(objects, s.opts.Now()); err != nil {
-		s.opts.Log.Warn("cannot bind older links to their files", "error", err)
+	if err := s.opts.Table.Bind(objects, s.opts.Now()); err != nil {
+		s.opts.Log.Warn("cannot bind older logins and links to their files", "error", err)
 	}
 }

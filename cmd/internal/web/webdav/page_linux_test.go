@@ -59,13 +59,14 @@ func TestLinkPagesListOnlySharedNames(t *testing.T) {
 	f.expectBody(f.request(200, "GET "+f.addLink(access.Upload, ".", 1<<20)+"?after=", ""), "!sibling")
 }
 
-func TestReadOnlyServerOffersSnapshotsButNoHistory(t *testing.T) {
+func TestReadOnlyServerHidesHistory(t *testing.T) {
 	f := newFixture(t)
 	f.writeFile(".snapshots/s/a", "old")
 	f.opts.ReadOnly = true
-	f.expectBody(f.request(200, "GET /.snapshots/s/", ""), `"/.snapshots/s/a"`)
-	f.expectBody(f.request(200, "GET /.dfs-page/file/.snapshots/s/a", ""), "old")
-	for _, route := range []string{"trash/", "versions/", "earlier/a?snapshot=s", "saves/a", "save/a?id=1.0"} {
+	f.request(404, "GET /.snapshots/s/", "")
+	f.request(404, "GET /.dfs-page/file/.snapshots/s/a", "")
+	for _, route := range []string{"trash/", "trash/?rules", "versions/", "earlier/a?snapshot=s", "saves/a",
+		"save/a?id=1.0"} {
 		f.request(403, "GET /.dfs-page/"+route, "")
 	}
 

@@ -12,7 +12,7 @@ func (q *request) pageScope() filepage.RequestAccessScope {
 		Prefix:   q.urlPrefix + "/",
 		Title:    q.title(),
 		ReadOnly: !q.canWrite(),
-		History:  q.canSeeHistory(),
+		History:  q.seesHistory,
 		File:     q.sharedFile,
 		Shared:   q.sharedInfo,
 		Until:    q.credential.Until,

@@ -144,6 +144,9 @@ func (q *request) destination() (string, error) {
 	if err == nil && q.equatesSpellings() {
 		to = filepage.MatchTargetSpelling(q.root, q.name, to)
 	}
+	if err == nil {
+		err = q.checkChangeable(to)
+	}
 	return to, err
 }
 

@@ -1,6 +1,8 @@
 package webdav
 
 import (
+	"cmp"
+	"errors"
 	"io/fs"
 	"net/http"
 	"os"
@@ -15,19 +17,20 @@ import (
 
 // authenticatedClient is the sender of a request. The zero value has given the server's own password.
 type authenticatedClient struct {
-	credential access.Credential
-	account    *access.UnixAccount
-	urlPrefix  string      // of a link's URLs, without the last slash
-	rootDir    string      // the visitor's root, below the served directory
-	sharedFile string      // for a link to a file: the only name in that root
-	sharedInfo fs.FileInfo // the object of a link, if it is bound to one
+	credential  access.Credential
+	account     *access.UnixAccount
+	urlPrefix   string      // of a link's URLs, without the last slash
+	rootDir     string      // the visitor's root, below the served directory
+	sharedFile  string      // for a link to a file: the only name in that root
+	sharedInfo  fs.FileInfo // the object of a link, if it is bound to one
+	seesHistory bool        // snapshots, versions, the trash and rescued files
 }
 
 func (c *authenticatedClient) isOwner() bool { return c.credential.Kind == "" }
 
 // isGuest reports whether the visitor only borrows the server's account. Many people may know the server's password.
 func (c *authenticatedClient) isGuest() bool {
-	return c.account == nil && (c.isOwner() || c.credential.Name != c.credential.Account)
+	return c.account == nil && !c.credential.IsPersonal()
 }
 
 // servedPath returns the name by which all visitors know a name in this visitor's root.
@@ -102,25 +105,39 @@ func (q *request) runAsVisitor(handle func(*request) error) error {
 	}
 	defer servedRoot.Close()
 	if q.isOwner() {
-		q.root = servedRoot
-		return handle(q)
+		return q.runInRoot(servedRoot, handle)
 	}
 
 	err = withRootAs(servedRoot, q.rootDir, q.account, func(root *os.Root) error {
 		if _, err := os.Stat(q.opts.Path); err != nil { // the account must also get through the folders above
 			return errRootUnavailable(err)
 		}
-		q.root = root
-		if err := q.checkObject(); err != nil {
-			return err
-		}
-		return handle(q)
+		return q.runInRoot(root, handle)
 	})
 
 	if q.root == nil && IsObjectGone(servedRoot, q.opts.Path, q.credential) {
 		return errLinkEnded
 	}
 	return err
+}
+
+// runInRoot calls handle if the visitor may have this root, and decides whether the visitor sees its history.
+func (q *request) runInRoot(root *os.Root, handle func(*request) error) error {
+	q.root = root
+	if err := cmp.Or(q.checkObject(), q.checkFolder()); err != nil {
+		return err
+	}
+
+	info, err := root.Stat(".")
+	if err != nil {
+		return errRootUnavailable(err)
+	}
+	if q.isOwner() {
+		q.seesHistory = q.canWrite() || isInSnapshot(info) // the served directory may itself be a snapshot
+	} else {
+		q.seesHistory = q.canWrite() && q.credential.SeesHistory(info)
+	}
+	return handle(q)
 }
 
 // errRootUnavailable is not 404, which would tell programs that synchronise to delete their files.
@@ -156,9 +173,6 @@ func (q *request) canWrite() bool {
 	return !q.opts.ReadOnly && (q.isOwner() || q.credential.Kind == access.Writer)
 }
 
-// canSeeHistory reports whether the visitor may open .snapshots.
-func (q *request) canSeeHistory() bool { return q.isOwner() || q.canWrite() }
-
 func (q *request) title() string {
 	if q.isOwner() {
 		return q.opts.Title
@@ -166,15 +180,29 @@ func (q *request) title() string {
 	return path.Base(string(q.credential.Path))
 }
 
-// checkReachable fails if a name leads into snapshots that the visitor must not see. The answer is the same whether or
+// checkReachable fails if a name leads into history that the visitor must not see. The answer is the same whether or
 // not the snapshot has that name.
 func (q *request) checkReachable(name string) error {
-	if q.canSeeHistory() {
+	if q.seesHistory {
 		return nil
 	}
 	real, err := filepage.Resolve(q.root, name)
-	if filepage.InHistory(name) || (err != nil && statusOf(err) < 500) || filepage.InHistory(real) {
+	switch {
+	case filepage.InHistory(name), filepage.InHistory(real):
 		return fs.ErrNotExist
+	case err == nil, isMissing(err):
+		return nil
+	case statusOf(err) < 500 && !q.isOwner() && q.credential.Kind != access.Writer:
+		return fs.ErrNotExist // those who only look learn no names that the lists hide
+	}
+	return err
+}
+
+// checkChangeable is checkReachable for a name that is to be created or changed.
+func (q *request) checkChangeable(name string) error {
+	err := q.checkReachable(name)
+	if errors.Is(err, fs.ErrNotExist) {
+		return statusError{http.StatusForbidden, "dfs uses this name for earlier files, which this login does not see"}
 	}
 	return err
 }
@@ -190,5 +218,7 @@ func (q *request) isHidden(info fs.FileInfo) bool {
 			return true
 		}
 	}
-	return !q.canSeeHistory() && meta.Ino(versionOf(info).inode).InSnapshot()
+	return !q.seesHistory && isInSnapshot(info)
 }
+
+func isInSnapshot(info fs.FileInfo) bool { return meta.Ino(versionOf(info).inode).InSnapshot() }

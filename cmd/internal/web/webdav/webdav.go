@@ -95,7 +95,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	defer cancel()
 	go func() { // not awaited, because the drive may hang
 		for again := true; again; again = clock.Sleep(ctx, sweepInterval) {
-			s.bindLinksToObjects()
+			s.bindCredentials()
 			s.uploads.expire(s.opts.Now())
 			s.sweepStaged()
 		}
@@ -241,6 +241,11 @@ func (q *request) serve() (err error) {
 
 	return q.runAsVisitor(func(q *request) error {
 		q.resolveSpelling()
+		if q.canWrite() && readerMethods[method] == nil {
+			if err := q.checkChangeable(q.name); err != nil {
+				return err
+			}
+		}
 		if q.isGuest() && readerMethods[method] == nil {
 			return guest.Do(func() error { return handle(q) })
 		}

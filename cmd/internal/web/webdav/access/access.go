@@ -9,6 +9,7 @@ import (
 	"crypto/sha256"
 	"crypto/subtle"
 	"encoding/hex"
+	"io/fs"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -44,12 +45,14 @@ const (
 // Credential is a login or a link.
 type Credential struct {
 	Kind    GrantKind  `json:"kind"`
-	Name    string     `json:"name"`             // of a link: its id
-	Hash    string     `json:"hash,omitempty"`   // fast, because secrets are random and long; but see password.go
-	Path    admin.Path `json:"path"`             // absolute, so that a state directory opens nothing in another DIR
-	Account string     `json:"account"`          // for Lookup
-	Maker   string     `json:"maker,omitempty"`  // the login that made a link
-	Object  string     `json:"object,omitempty"` // of a link: meta.IdentityXattr; "" while the drive has none
+	Name    string     `json:"name"`              // of a link: its id
+	Hash    string     `json:"hash,omitempty"`    // fast, because secrets are random and long; but see password.go
+	Path    admin.Path `json:"path"`              // absolute, so that a state directory opens nothing in another DIR
+	Account string     `json:"account"`           // for Lookup
+	Maker   string     `json:"maker,omitempty"`   // the login that made a link
+	Object  string     `json:"object,omitempty"`  // of a link: meta.IdentityXattr; "" while the drive has none
+	Folder  string     `json:"folder,omitempty"`  // of a login that is bound to a folder: the identity of that
+	History bool       `json:"history,omitempty"` // of a login: it was given snapshots, versions and the trash
 	Until   time.Time  `json:"until,omitzero"`
 	Limit   int64      `json:"limit_bytes,omitempty"`
 	Used    int64      `json:"used_bytes,omitempty"`
@@ -58,6 +61,29 @@ type Credential struct {
 // HasEnded reports whether l is a link whose time is over.
 func (l Credential) HasEnded(now time.Time) bool {
 	return l.Kind.IsLink() && !now.Before(l.Until)
+}
+
+// NoFolder is the Folder of a login whose path had no folder when it was to be bound. No folder has this identity.
+const NoFolder = "none"
+
+// IsPersonal reports whether l is a login that is named like its account. All others borrow their account.
+func (l Credential) IsPersonal() bool { return l.Kind.IsLogin() && l.Name == l.Account }
+
+// IsUnbound reports whether l still lacks the object or folder that it must be bound to.
+func (l Credential) IsUnbound() bool {
+	if l.Kind.IsLink() {
+		return l.Object == ""
+	}
+	return l.Folder == "" && !l.IsPersonal()
+}
+
+// Opens reports whether a login may open the folder with this identity.
+func (l Credential) Opens(folder string) bool { return l.Folder == "" || l.Folder == folder }
+
+// SeesHistory reports whether l gives the snapshots, versions and trash of its folder. The calling goroutine must have
+// the rights of l's account.
+func (l Credential) SeesHistory(folder fs.FileInfo) bool {
+	return l.Kind == Writer && (l.History || (l.IsPersonal() && IsOwnFile(folder)))
 }
 
 // NameWithin returns the name of l's path within a directory, if it lies there.

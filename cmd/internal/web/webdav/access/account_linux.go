@@ -71,8 +71,8 @@ func checkNoCapabilities() error {
 	return err
 }
 
-// IsOwnFile reports whether a file belongs to the user of this process.
-func IsOwnFile(info fs.FileInfo) bool { return int(info.Sys().(*syscall.Stat_t).Uid) == os.Getuid() }
+// IsOwnFile reports whether a file belongs to the account of the calling goroutine.
+func IsOwnFile(info fs.FileInfo) bool { return int(info.Sys().(*syscall.Stat_t).Uid) == os.Geteuid() }
 
 // CheckWritable fails unless the calling goroutine may change an open file or folder.
 func CheckWritable(f *os.File) error {

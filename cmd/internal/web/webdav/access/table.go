@@ -1,6 +1,7 @@
 package access
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -127,6 +128,19 @@ func (s *CredentialStore) AddLogin(login Credential) (password string, err error
 	})
 }
 
+// RenewLogin stores the Folder and the History of a login. It fails with fault.NotExist if the login has been removed.
+func (s *CredentialStore) RenewLogin(login Credential) error {
+	return s.update(func(grants Credentials) (Credentials, error) {
+		i := slices.IndexFunc(grants, IsLoginNamed(login.Name))
+		if i < 0 || grants[i].Path != login.Path || grants[i].Account != login.Account {
+			return nil, fault.New("login", fault.NotExist, "%s", login.Name)
+		}
+		grants[i].Folder = login.Folder
+		grants[i].History = login.History
+		return grants, nil
+	})
+}
+
 // IsLoginNamed returns a test for the login with a name.
 func IsLoginNamed(name string) func(Credential) bool {
 	return func(r Credential) bool { return r.Kind.IsLogin() && strings.EqualFold(r.Name, name) }
@@ -205,13 +219,18 @@ func (s *CredentialStore) Charge(link Credential, bytes int64) error {
 	})
 }
 
-// BindObjects gives links their objects, by their hashes. A link whose object is "" ends now.
-func (s *CredentialStore) BindObjects(objects map[string]string, now time.Time) error {
+// Bind gives unbound grants the identities of their files and folders, by their hashes. With the identity "", a link
+// ends now, and a login opens nothing until it is renewed.
+func (s *CredentialStore) Bind(identities map[string]string, now time.Time) error {
 	return s.update(func(grants Credentials) (Credentials, error) {
 		for i, r := range grants {
-			if object, found := objects[r.Hash]; object != "" {
-				grants[i].Object = object
-			} else if found {
+			switch identity, found := identities[r.Hash]; {
+			case !found || !r.IsUnbound():
+			case r.Kind.IsLogin():
+				grants[i].Folder = cmp.Or(identity, NoFolder)
+			case identity != "":
+				grants[i].Object = identity
+			default:
 				grants[i].Until = now.UTC()
 			}
 		}

@@ -1,0 +1,116 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/web/webdav/access"
+	"dfs/net/fault"
+)
+
+func (x *app) serveUserRenewCmd() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "renew NAME|--all",
+		Short: "bind a login to the folder that has its path now, or change its history",
+		Long: `renew lets a login open the folder that has its path now. The password stays.
+
+Programs that synchronise then delete their copies of the files that the new folder lacks. So fill that folder first.
+
+--history shows snapshots, versions and the trash, and --history=false takes that back. Without the flag, the setting
+stays. Read-only logins never see history.`,
+		Example: `  dfsctl serve user renew bob
+  dfsctl serve user renew bob --history`,
+		Args: cobra.MaximumNArgs(1),
+	}
+
+	all := c.Flags().Bool("all", false, "renew all logins")
+	history := c.Flags().Bool("history", false, historyFlagUsage)
+	c.RunE = func(c *cobra.Command, args []string) error {
+		if *all == (len(args) == 1) {
+			return fault.New("login", fault.Invalid, "give either a NAME or --all")
+		}
+		logins, err := listCredentials(c, access.GrantKind.IsLogin)
+		if err != nil {
+			return err
+		}
+
+		if !*all {
+			isNamed := access.IsLoginNamed(args[0])
+			logins = slices.DeleteFunc(logins, func(r webdavCredentialRow) bool { return !isNamed(r.Credential) })
+			if len(logins) == 0 {
+				return cli.Hint(fault.New("user", fault.NotExist, "%s", cli.Printable(args[0])),
+					"dfsctl serve user list")
+			}
+			if *history && !slices.ContainsFunc(logins, isWriter) {
+				return errReadOnlyHistory
+			}
+		}
+
+		if c.Flags().Changed("history") {
+			for i, login := range logins {
+				logins[i].History = *history && isWriter(login)
+			}
+		}
+		return x.renewLogins(c, logins)
+	}
+	return c
+}
+
+func isWriter(login webdavCredentialRow) bool { return login.Kind == access.Writer }
+
+// renewLogins renews all logins that it can, prints these, and returns the first failure.
+func (x *app) renewLogins(c *cobra.Command, logins []webdavCredentialRow) error {
+	renewed := []loginStatus{}
+	var failure error
+	for _, login := range logins {
+		if err := x.renewLogin(c, &login); err != nil {
+			c.PrintErrf("the login %s was not renewed\n", login.Name)
+			failure = cmp.Or(failure, err)
+			continue
+		}
+		renewed = append(renewed, x.statusOfLogin(login))
+	}
+	if failure != nil && len(renewed) == 0 {
+		return failure
+	}
+
+	err := cli.PrintResult(c, map[string]any{"schema": 1, "renewed": renewed}, func(w io.Writer) {
+		if len(renewed) == 0 {
+			fmt.Fprintln(w, "there are no logins")
+		}
+		for _, r := range renewed {
+			history := "without"
+			if r.SeesHistory {
+				history = "with"
+			}
+			fmt.Fprintf(w, "renewed the login %s for %s, %s history\n", r.Name, cli.Printable(string(r.Path)), history)
+		}
+	})
+	return cmp.Or(failure, err)
+}
+
+// renewLogin binds a login to the folder at its path, and stores its History.
+func (x *app) renewLogin(c *cobra.Command, login *webdavCredentialRow) error {
+	if err := login.server.checkBindsLogins(); err != nil {
+		return err
+	}
+	folder, err := x.inspectFolder(login.Credential)
+	if err != nil {
+		return err
+	}
+
+	isOtherFolder := !login.Opens(folder.binding)
+	login.Folder = folder.binding
+	if err := login.server.credentials.RenewLogin(login.Credential); err != nil {
+		return err
+	}
+	if isOtherFolder {
+		c.PrintErrf("warning: %s now opens another folder; sync clients delete the files that it lacks\n", login.Name)
+	}
+	return nil
+}
