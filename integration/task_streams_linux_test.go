@@ -125,3 +125,18 @@ func TestRunFailsIfOutputCannotBeFetched(t *testing.T) {
 		t.Errorf("%v, want exit code 125: %s", err, &stderr)
 	}
 }
+
+// The tasks of each round end together, on two machines, and all find that their directory does not exist yet.
+func TestTasksPublishIntoOneNewDirectoryAtOnce(t *testing.T) {
+	harness.Parallel(t)
+	c := harness.Start(t, 2, harness.Options{})
+	c.WaitHealthy()
+
+	const script = `for round in $(seq 15); do
+			run --each --out $round -- sh -c 'cd $DFS_OUT; mkdir sub; touch $1 sub/$1' sh ::: a b c d 2>&1 </dev/null
+			find $round -type f | wc -l
+		done`
+	if got, want := runBeside(t, c.Peer(1), script), strings.Repeat("4 of 4 done\n8\n", 15); got != want {
+		t.Errorf("got %q, want four successful tasks and eight files in each round", got)
+	}
+}

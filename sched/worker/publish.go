@@ -102,7 +102,10 @@ func (w *Worker) publishOutDir(ctx context.Context, a *localAttempt, job *Job, o
 // same name.
 func moveInto(from, to string) error {
 	if _, err := os.Lstat(to); errors.Is(err, fs.ErrNotExist) {
-		return os.Rename(from, to)
+		// Another task with the same --out may have created the target meanwhile.
+		if err := os.Rename(from, to); !errors.Is(err, fs.ErrExist) {
+			return err
+		}
 	}
 
 	entries, err := os.ReadDir(from)
