@@ -3,8 +3,12 @@ package integration
 import (
 	"bufio"
 	"io"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
+	"sync/atomic"
+	"syscall"
 	"testing"
 
 	"dfs/integration/harness"
@@ -138,5 +142,48 @@ func TestTasksPublishIntoOneNewDirectoryAtOnce(t *testing.T) {
 		done`
 	if got, want := runBeside(t, c.Peer(1), script), strings.Repeat("4 of 4 done\n8\n", 15); got != want {
 		t.Errorf("got %q, want four successful tasks and eight files in each round", got)
+	}
+}
+
+// A machine that shuts down signals dfsctl, and stops the peer while the cancelled task still cleans up.
+func TestSignalledRunEndsWhenItsPeerStops(t *testing.T) {
+	harness.Parallel(t)
+	const job = `trap 'echo signalled >>state' TERM; echo started >state; while :; do sleep 0.1; done`
+
+	for name, args := range map[string][]string{
+		"one task": {"--", "sh", "-c", job},
+		"each":     {"--each", "--", "sh", "-c", job, "sh", ":::", "1"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := harness.Start(t, 3, harness.Options{})
+			c.WaitHealthy()
+			submitter, runner := c.Peer(1), c.Peer(2)
+			awaitState := func(word string) {
+				waitUntil(t, "the task is "+word, func() bool {
+					state, _ := os.ReadFile(filepath.Join(runner.Mount, "state"))
+					return strings.Contains(string(state), word)
+				})
+			}
+
+			cmd := exec.CommandContext(t.Context(), harness.Program("dfsctl"), "run", "--data", submitter.Data,
+				"--peer", runner.Name(), "--grace", "1h", "--input", submitter.Mount)
+			cmd.Args = append(cmd.Args, args...)
+			must(t, cmd.Start())
+			var hasEnded atomic.Bool
+			go func() {
+				_ = cmd.Wait() // the exit code is checked below
+				hasEnded.Store(true)
+			}()
+			awaitState("started")
+
+			must(t, cmd.Process.Signal(syscall.SIGTERM))
+			awaitState("signalled")
+			submitter.Terminate()
+
+			waitUntil(t, "dfsctl has ended", hasEnded.Load)
+			if code := cmd.ProcessState.ExitCode(); code != 125 {
+				t.Errorf("exit code %d, want 125", code)
+			}
+		})
 	}
 }

@@ -26,7 +26,8 @@ type batchWatcher struct {
 	*batchSummary
 	cmd           *cobra.Command
 	client        *control.Client
-	output        *outputViewer // nil: the output of the tasks is not shown
+	signalCtx     context.Context // ends with the first signal
+	output        *outputViewer   // nil: the output of the tasks is not shown
 	showProgress  func(string)
 	clearProgress func()
 
@@ -39,6 +40,7 @@ type batchWatcher struct {
 
 func (x *SubcommandFactory) newBatchWatcher(c *cobra.Command, inputs []string) (b *batchWatcher, err error) {
 	b = &batchWatcher{batchSummary: newBatchSummary(inputs), cmd: c, pendingIndexByID: map[string]int{}}
+	b.signalCtx = c.Context()
 	b.showProgress, b.clearProgress = x.Progress(c.ErrOrStderr())
 	b.client, err = newPlaneClient(c)
 	return b, err
@@ -80,7 +82,7 @@ func (b *batchWatcher) collect(ctx context.Context) error {
 	ids := b.pendingIDs()
 	err := b.client.Ask(ctx, "task/ended", control.TaskSet{IDs: ids}, &doc)
 	b.clearProgress()
-	if awaitRestart(ctx, err) {
+	if ctx.Err() == nil && awaitRestart(b.signalCtx, err) {
 		return nil
 	}
 	if err != nil {

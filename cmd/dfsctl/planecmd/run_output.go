@@ -258,13 +258,14 @@ func (v *outputViewer) nextOutput(c *cobra.Command, req control.OutputAsk) (cont
 			return doc, nil
 		case timeToExplain:
 			explainWait(c, v.client, req.ID)
-		case !awaitRestart(c.Context(), err):
+		case !awaitRestart(v.signalCtx, err):
 			return doc, addPlaneHint(err)
 		}
 	}
 }
 
 // awaitRestart pauses and returns true if err may come from a sidecar that restarts. Tasks are safe in the log.
+// ctx must end with the first signal, because the sidecar may have stopped for good.
 func awaitRestart(ctx context.Context, err error) bool {
 	kind := fault.KindOf(err)
 	return (kind == fault.Unreachable || kind == fault.Canceled) && ctx.Err() == nil && clock.Sleep(ctx, time.Second)
