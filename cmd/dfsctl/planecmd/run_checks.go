@@ -224,14 +224,10 @@ func lacksUnit(size string) bool {
 var slurmFilePattern = regexp.MustCompile(`%\d*[AajJxNu]`)
 
 // checkLogPattern makes the symbols of sbatch work in --log. It refuses a part that has no value for this task, because
-// tasks would share a file by mistake. The name of the current directory, as from $PWD, stays text.
+// tasks would share a file by mistake.
 func (b *requestBuilder) checkLogPattern(d *taskDraft) error {
-	name := cmp.Or(d.paths.logFile, d.req.Log)
-	dir := ""
-	if cwd, err := os.Getwd(); err == nil && strings.HasPrefix(name, cwd+string(os.PathSeparator)) {
-		dir = cwd
-	}
-	pattern := slurm.Pattern(name[len(dir):])
+	dir, rest := cutWorkDir(cmp.Or(d.paths.logFile, d.req.Log))
+	pattern := slurm.Pattern(rest)
 
 	if part, corrected := logPartWithoutValue(d, pattern); part != "" {
 		return cli.Hint(refusal("in --log, %s has no value for this task", part), "%s",
@@ -277,13 +273,32 @@ func logPartWithoutValue(d *taskDraft, name slurm.Pattern) (part, corrected stri
 
 var indexSymbol = regexp.MustCompile(`%\d*a`)
 
-// checkOutPattern refuses a placeholder in the --out of an array, whose tasks would all get that one directory.
+// taskSymbol matches the symbols of --log that tell tasks apart, but not the "%20a" of an address.
+var taskSymbol = regexp.MustCompile(`%0?\d?[aj]`)
+
+// checkOutPattern refuses a pattern in --out that would stay text. All tasks would get that one directory, and
+// overwrite each other's files.
 func checkOutPattern(d *taskDraft) error {
 	name := cmp.Or(d.paths.outDir, d.req.Out)
-	if d.req.Array == nil || !oneList.has(anyPlaceholder, name) {
-		return nil
+	dir, rest := cutWorkDir(name)
+	symbol := taskSymbol.FindString(rest)
+
+	switch {
+	case d.isTemplate && symbol != "":
+		return cli.Hint(refusal("--each does not replace %s in --out", symbol), "write --out %s",
+			cli.ShellQuote(dir+taskSymbol.ReplaceAllLiteralString(rest, "{#}")))
+	case d.req.Array != nil && (symbol != "" || oneList.has(anyPlaceholder, rest)):
+		return cli.Hint(refusal("--array replaces no placeholder in --out"),
+			"give the numbers to --each, as in: dfsctl run --each --out %s PROGRAM ::: $(seq %d %d)",
+			cli.ShellQuote(dir+taskSymbol.ReplaceAllLiteralString(rest, "{}")), d.req.Array.First, d.req.Array.Last)
 	}
-	return cli.Hint(refusal("--array replaces no placeholder in --out"),
-		"give the numbers to --each, as in: dfsctl run --each --out %s PROGRAM ::: $(seq %d %d)",
-		cli.ShellQuote(name), d.req.Array.First, d.req.Array.Last)
+	return nil
+}
+
+// cutWorkDir divides a path after the name of the current directory, as from $PWD, which is never a pattern.
+func cutWorkDir(name string) (dir, rest string) {
+	if cwd, err := os.Getwd(); err == nil && strings.HasPrefix(name, cwd+string(os.PathSeparator)) {
+		dir = cwd
+	}
+	return dir, name[len(dir):]
 }
