@@ -179,3 +179,12 @@ func TestSubmissionThatCannotWorkGetsFittingAdvice(t *testing.T) {
 	ann.run(cancelled+"dfsctl run --after $id --each -- echo ::: a", 125, "next: dfsctl task retry ")
 	ann.run("cd ann; cp $(command -v dfsctl) .; dfsctl run -- ./dfsctl run -- true", 125, "order them with --after")
 }
+
+func TestTildeInPathOfTaskIsTheHome(t *testing.T) {
+	_, ann, _ := startTaskGroup(t)
+	const inHome = `cd ann; export HOME=$PWD; mkdir -p sub; cd sub; `
+
+	ann.run(inHome+`dfsctl run --log=~/a.log -- echo flag >/dev/null; cat ~/a.log`, 0, "flag\n")
+	ann.run(inHome+`echo '{"command": ["sh", "-c", "echo field >$DFS_OUT/f"], "out": "~/out"}' |
+		dfsctl task batch --wait - 2>/dev/null; cat ~/out/f`, 0, "field\n")
+}

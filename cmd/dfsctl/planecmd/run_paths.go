@@ -34,6 +34,18 @@ func localPathsOf(list []string) localPaths {
 	return localPaths{workDir: list[0], outDir: list[1], logFile: list[2], inputs: list[3:]}
 }
 
+// expandHomes replaces a leading ~ in the task's paths. No shell has done that in --log=~/a, or in a batch file.
+func expandHomes(d *taskDraft) (err error) {
+	names := d.paths.list()
+	for i, name := range names {
+		if names[i], err = peerconf.ExpandHome(name); err != nil {
+			return err
+		}
+	}
+	d.paths = localPathsOf(names)
+	return nil
+}
+
 // setPaths translates the task's working directory, inputs, log and output directory into paths on the drive. Paths
 // with placeholders are left for the tasks of the template.
 func (b *requestBuilder) setPaths(d *taskDraft) (err error) {

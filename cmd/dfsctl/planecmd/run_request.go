@@ -86,8 +86,8 @@ func (x *SubcommandFactory) newRequestBuilder(c *cobra.Command, isDetached bool)
 // Each step is done for all tasks before the next, because the first path that lies in a mount selects the peer. The
 // paths that tasks must find on their drive come before the programs, which are read here.
 func (b *requestBuilder) build(drafts ...*taskDraft) error {
-	err := forEachDraft(drafts, b.readProgram, b.obeySlurmScript, b.adaptProgram, b.checkOptions, b.setPaths,
-		b.setSlurmPaths)
+	err := forEachDraft(drafts, expandHomes, b.readProgram, b.obeySlurmScript, b.adaptProgram, b.checkOptions,
+		b.setPaths, b.setSlurmPaths)
 	if err != nil {
 		return err
 	}

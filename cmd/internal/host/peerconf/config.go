@@ -507,7 +507,7 @@ func ResolveData(flags *pflag.FlagSet, env EnvLookup) (string, error) {
 	if dir == "" {
 		return "", fault.New("data", fault.Invalid, "--data is empty")
 	}
-	dir, err := expandHome(dir)
+	dir, err := ExpandHome(dir)
 	if err != nil {
 		return "", fault.Wrap("data", err)
 	}
@@ -551,7 +551,7 @@ func (src *SettingSources) Config() (c Config, err error) {
 		c.Name = defaultName()
 	}
 	if c.UnlockFile != "" {
-		c.UnlockFile, err = expandHome(c.UnlockFile)
+		c.UnlockFile, err = ExpandHome(c.UnlockFile)
 		if err != nil {
 			return c, fault.Wrap("unlock-file", err)
 		}
@@ -571,7 +571,7 @@ func (src *SettingSources) Config() (c Config, err error) {
 			return c, nil
 		}
 
-		c.Mount, err = expandHome(c.Mount)
+		c.Mount, err = ExpandHome(c.Mount)
 		if err != nil {
 			return c, fault.Wrap("mount", err)
 		}
@@ -599,7 +599,7 @@ func CheckOpen(plane string, open bool) error {
 
 // absFile makes the path of a file absolute.
 func absFile(path string) (string, error) {
-	path, err := expandHome(path)
+	path, err := ExpandHome(path)
 	if err == nil {
 		path, err = filepath.Abs(path)
 	}
@@ -611,7 +611,7 @@ func absMount(point string) (string, error) {
 	if letter, ok := driveLetter(point); ok {
 		return letter, nil
 	}
-	point, err := expandHome(point)
+	point, err := ExpandHome(point)
 	if err != nil {
 		return "", err
 	}

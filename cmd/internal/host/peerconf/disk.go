@@ -45,7 +45,7 @@ func ParseDisk(text, base string) (spec admin.DiskAsk, err error) {
 			"give it a unit, such as %s:200G", dir)
 	}
 
-	if dir, err = expandHome(dir); err != nil {
+	if dir, err = ExpandHome(dir); err != nil {
 		return spec, err
 	}
 	if base != "" && !filepath.IsAbs(dir) {

@@ -90,9 +90,9 @@ func userDir(xdg, underHome, windows string) (string, error) {
 	return filepath.Join(base, "dfs"), nil
 }
 
-// expandHome replaces a leading ~ by the user's home directory. Shells do not expand it in --mount=~/dfs, and files and
+// ExpandHome replaces a leading ~ by the user's home directory. Shells do not expand it in --mount=~/dfs, and files and
 // variables have no shell.
-func expandHome(path string) (string, error) {
+func ExpandHome(path string) (string, error) {
 	if path != "~" && (len(path) < 2 || path[0] != '~' || !os.IsPathSeparator(path[1])) {
 		return path, nil
 	}
@@ -104,7 +104,7 @@ func expandHome(path string) (string, error) {
 	return filepath.Join(home, path[1:]), nil
 }
 
-// PathFlag defines a flag for the path of a file or directory. expandHome applies to it.
+// PathFlag defines a flag for the path of a file or directory. ExpandHome applies to it.
 func PathFlag(f *pflag.FlagSet, name, value, usage string) *string {
 	f.Var((*pathFlagValue)(&value), name, usage)
 	return &value
@@ -118,7 +118,7 @@ func (p *pathFlagValue) String() string { return string(*p) }
 func (p *pathFlagValue) Type() string   { return "string" }
 
 func (p *pathFlagValue) Set(s string) error {
-	to, err := expandHome(s)
+	to, err := ExpandHome(s)
 	*p = pathFlagValue(to)
 	return err
 }

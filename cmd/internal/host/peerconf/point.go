@@ -19,7 +19,7 @@ func FreeMountPoint(taken ...string) string {
 		taken = append(taken, m.Point)
 	}
 	for _, name := range []string{"~/dfs", "~/drive", "~/dfs-drive", "~/dfs-drive-2"} {
-		path, err := expandHome(name)
+		path, err := ExpandHome(name)
 		if err != nil {
 			break
 		}

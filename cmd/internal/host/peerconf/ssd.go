@@ -23,7 +23,7 @@ func setSSD(c *Config, list string) error {
 
 	var dirs []string
 	for text := range strings.SplitSeq(list, ",") {
-		dir, err := expandHome(strings.TrimSpace(text))
+		dir, err := ExpandHome(strings.TrimSpace(text))
 		if err != nil {
 			return err
 		}

@@ -22,7 +22,7 @@ func setTaskPaths(c *Config, list string) error {
 	}
 	var paths []string
 	for text := range strings.SplitSeq(list, ",") {
-		path, err := expandHome(strings.TrimSpace(text))
+		path, err := ExpandHome(strings.TrimSpace(text))
 		if err != nil {
 			return err
 		}
