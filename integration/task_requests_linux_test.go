@@ -188,3 +188,10 @@ func TestTildeInPathOfTaskIsTheHome(t *testing.T) {
 	ann.run(inHome+`echo '{"command": ["sh", "-c", "echo field >$DFS_OUT/f"], "out": "~/out"}' |
 		dfsctl task batch --wait - 2>/dev/null; cat ~/out/f`, 0, "field\n")
 }
+
+func TestAfterWithEmptyVariableNamesTheMissingID(t *testing.T) {
+	_, ann, _ := startTaskGroup(t)
+	for _, rest := range []string{"-- echo next", "--detach -- echo next"} {
+		ann.run("id=; dfsctl run --after $id "+rest, 125, "check that the earlier tasks were submitted")
+	}
+}

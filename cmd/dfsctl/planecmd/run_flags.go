@@ -165,11 +165,11 @@ func takeLooseTaskIDs(c *cobra.Command) ([]string, error) {
 }
 
 // splitTaskIDs returns the ids in the values of a flag, which are lists with commas, spaces or lines. It refuses an
-// empty id, which a script passes after a failed submission.
+// empty id, which a script passes after a failed submission. Without quotes, the flag then takes the next flag or "--".
 func splitTaskIDs(flag string, lists []string) (ids []string, err error) {
 	for _, list := range lists {
 		for part := range strings.SplitSeq(list, ",") {
-			if strings.TrimSpace(part) == "" {
+			if strings.TrimSpace(part) == "" || strings.HasPrefix(part, "-") {
 				return nil, cli.Hint(fault.New("run", fault.Invalid, "%s %q has an empty id", flag, list),
 					"check that the earlier tasks were submitted: dfsctl task list")
 			}
