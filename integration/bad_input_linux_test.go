@@ -388,7 +388,7 @@ func TestMoreCopiesThanPeersIsAcceptedAsDegraded(t *testing.T) {
 	}
 
 	if out, code := p.Ctl("status"); code != 6 ||
-		!strings.Contains(out, "is degraded: 1 extents are below their copies") {
+		!strings.Contains(out, "is degraded: 1 extent is below its copies") {
 		t.Errorf("exit code %d: %s", code, out)
 	}
 	var where admin.Where

@@ -14,6 +14,7 @@ import (
 	"dfs/net/clock"
 	"dfs/net/cluster"
 	"dfs/net/fault"
+	"dfs/net/plural"
 )
 
 const (
@@ -126,9 +127,9 @@ func printDrain(w io.Writer, d admin.Drain) {
 	case d.TooFewPeers:
 		fmt.Fprintf(w, tooFewPeersFormat+"\nnext: "+tooFewPeersHint+"\n", d.Peer)
 	default:
-		fmt.Fprintf(w, "%s is being emptied: it has %d extents, %s, of which %s are to be copied%s\n",
-			d.Peer, d.HeldExtents, cluster.FormatBytes(d.HeldBytes), cluster.FormatBytes(d.CopyBytes),
-			formatTimeLeft(d.SecondsLeft))
+		fmt.Fprintf(w, "%s is being emptied: it has %s, %s, of which %s are to be copied%s\n",
+			d.Peer, plural.Count(d.HeldExtents, "extent", "extents"), cluster.FormatBytes(d.HeldBytes),
+			cluster.FormatBytes(d.CopyBytes), formatTimeLeft(d.SecondsLeft))
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
 	"dfs/net/cluster"
+	"dfs/net/plural"
 )
 
 func (x *app) fsckCmd() *cobra.Command {
@@ -99,7 +100,7 @@ func printFsck(w io.Writer, doc admin.Fsck) {
 		fmt.Fprintf(w, "%s cannot be read as a whole", cli.Count(max(len(doc.Damaged), int(doc.DamagedFiles)), "file"))
 	}
 	if doc.Bad > 0 {
-		fmt.Fprintf(w, "; %d replicas are rotten or missing", doc.Bad)
+		fmt.Fprintf(w, "; %s rotten or missing", plural.Count(doc.Bad, "replica is", "replicas are"))
 	}
 	fmt.Fprintln(w)
 	if len(doc.Damaged) == 0 {

@@ -8,6 +8,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
+	"dfs/net/plural"
 )
 
 func (x *app) lockCmd() *cobra.Command {
@@ -58,7 +59,7 @@ func printLocks(w io.Writer, doc admin.Locks, names map[string]string) {
 		waiting += len(f.Waiting)
 	}
 
-	fmt.Fprintf(w, "%d locks held, %d waited for\n", held, waiting)
+	fmt.Fprintf(w, "%s held, %d waited for\n", plural.Count(held, "lock", "locks"), waiting)
 	if doc.More {
 		fmt.Fprintf(w, "more than %d files; these are the first\n", admin.LockedMax)
 	}

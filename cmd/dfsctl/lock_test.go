@@ -10,7 +10,7 @@ import (
 
 func TestLockListShowsHoldersAndWaiters(t *testing.T) {
 	p := startFakePeer(t)
-	const head = "1 locks held, 1 waited for\n"
+	const head = "1 lock held, 1 waited for\n"
 	for _, c := range []struct {
 		args []string
 		want string

@@ -15,6 +15,7 @@ import (
 	"dfs/cmd/internal/cli/human"
 	"dfs/net/cluster"
 	"dfs/net/fault"
+	"dfs/net/plural"
 )
 
 func (x *app) peerCmd() *cobra.Command {
@@ -111,8 +112,10 @@ func printPeerInfo(w io.Writer, info admin.PeerInfo) {
 	fmt.Fprintf(w, "host\t%s\n", orDash(info.Host))
 	fmt.Fprintf(w, "joined at\tlog index %d\n", info.Joined)
 	fmt.Fprintf(w, "stored\t%s\n", formatStored(info.PeerStatus))
-	fmt.Fprintf(w, "replicas\t%d extents, %s\n", info.HeldExtents, cluster.FormatBytes(info.HeldBytes))
-	fmt.Fprintf(w, "only here\t%d extents, %s\n", info.OnlyExtents, cluster.FormatBytes(info.OnlyBytes))
+	fmt.Fprintf(w, "replicas\t%s, %s\n", plural.Count(info.HeldExtents, "extent", "extents"),
+		cluster.FormatBytes(info.HeldBytes))
+	fmt.Fprintf(w, "only here\t%s, %s\n", plural.Count(info.OnlyExtents, "extent", "extents"),
+		cluster.FormatBytes(info.OnlyBytes))
 
 	if info.RTTNS > 0 {
 		fmt.Fprintf(w, "round trip\t%s\n", time.Duration(info.RTTNS).Round(time.Microsecond))

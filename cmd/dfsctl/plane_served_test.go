@@ -185,7 +185,7 @@ func TestQueueCommandsDeliverRetryAndBroadcast(t *testing.T) {
 
 	s.expectOutput(0, "sent as message ", "queue", "send", "q", "one", "--key", "k1")
 	s.expectOutput(0, "was sent before, as message ", "queue", "send", "q", "one", "--key", "k1")
-	s.expectOutput(0, "q has 1 messages ready, 0 in flight\n", "queue", "peek", "q")
+	s.expectOutput(0, "q has 1 message ready, 0 in flight\n", "queue", "peek", "q")
 	var message control.Message
 	if err := json.Unmarshal([]byte(s.expectOutput(0, "", "queue", "receive", "q", "--json")), &message); err != nil ||
 		message.Value != "one" || message.Receipt == 0 || message.Tries != 1 {
@@ -223,8 +223,8 @@ func TestQueueCommandsDeliverRetryAndBroadcast(t *testing.T) {
 		return strings.Contains(out, `"subscribers":1`)
 	})
 
-	s.expectOutput(0, "sent 1 copies\n", "queue", "broadcast", "q", "all")
-	s.expectOutput(0, "sent 1 copies\n", "queue", "broadcast", "q", "again")
+	s.expectOutput(0, "sent 1 copy\n", "queue", "broadcast", "q", "all")
+	s.expectOutput(0, "sent 1 copy\n", "queue", "broadcast", "q", "again")
 	if out := <-outputs; out != "all\nagain\n" {
 		t.Errorf("%q", out)
 	}
@@ -334,7 +334,7 @@ func TestMemCommandsAllocateFreeAndCompact(t *testing.T) {
 
 	s.expectOutput(cli.Refused, "dfsctl: mem allocate: no hole of m takes 50 units", "mem", "allocate", "m", "c", "50")
 	s.expectOutput(0, "70 of 100 units are free, in 2 holes, the largest of 40\n", "mem", "stats", "m")
-	s.expectOutput(0, "moved 1 blocks\n", "mem", "compact", "m")
+	s.expectOutput(0, "moved 1 block\n", "mem", "compact", "m")
 	s.expectOutput(0, "c is at 30\n", "mem", "allocate", "m", "c", "50")
 
 	s.expectOutput(0, "m: 100 units, best\n", "mem", "show", "m")

@@ -9,6 +9,7 @@ import (
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
 	"dfs/net/cluster"
+	"dfs/net/plural"
 )
 
 func (x *app) repairCmd() *cobra.Command {
@@ -47,7 +48,7 @@ func (x *app) repairCmd() *cobra.Command {
 				fmt.Fprintln(w, "nothing to repair")
 			}
 			if r.ExtentsBelowTarget > 0 {
-				fmt.Fprintf(w, "below their copies: %d extents, %s", r.ExtentsBelowTarget,
+				fmt.Fprintf(w, "below their copies: %s, %s", plural.Count(r.ExtentsBelowTarget, "extent", "extents"),
 					cluster.FormatBytes(r.BytesBelowTarget))
 				if r.Running {
 					fmt.Fprint(w, ", being copied")

@@ -17,6 +17,7 @@ import (
 	"dfs/cmd/internal/cli/human"
 	"dfs/net/clock"
 	"dfs/net/cluster"
+	"dfs/net/plural"
 )
 
 const statusWatchInterval = time.Second
@@ -171,7 +172,8 @@ func printStatus(w io.Writer, status admin.Status) {
 
 	fmt.Fprintf(w, "copies %d", status.Cluster.Copies)
 	if status.Repair.ExtentsBelowTarget > 0 {
-		fmt.Fprintf(w, "; below their layout: %d extents, %s", status.Repair.ExtentsBelowTarget,
+		fmt.Fprintf(w, "; below their layout: %s, %s",
+			plural.Count(status.Repair.ExtentsBelowTarget, "extent", "extents"),
 			cluster.FormatBytes(status.Repair.BytesBelowTarget))
 		if status.Repair.Running {
 			fmt.Fprint(w, ", being copied")

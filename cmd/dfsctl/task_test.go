@@ -196,7 +196,7 @@ func TestTaskAndSchedCommandsFollowTaskLifecycle(t *testing.T) {
 		t.Errorf("%+v", info)
 	}
 
-	s.expectOutput(0, "1 tasks wait or run\n", "task", "list")
+	s.expectOutput(0, "1 task waits or runs\n", "task", "list")
 	s.expectOutput(0, id+" is running\nhost-a: ", "task", "why", id)
 	s.expectOutput(0, id+" is running\nhost-a: ", "explain", id)
 	s.expectOutput(0, "1 init (host-a) RUNNING\n└─ 2 program.star RUNNING\n", "proc", "tree")

@@ -17,6 +17,7 @@ import (
 	"dfs/fs/salvage"
 	"dfs/net/cluster"
 	"dfs/net/fault"
+	"dfs/net/plural"
 )
 
 func salvageCommand() *cobra.Command {
@@ -106,14 +107,14 @@ func printSalvageReport(w io.Writer, report salvage.Report, to string) {
 	case n == 1:
 		result = "1 file is missing or partial"
 	case n > 1:
-		result = fmt.Sprintf("%d files are missing or partial", n)
+		result = plural.Count(n, "file is", "files are") + " missing or partial"
 	case !report.IsComplete():
 		result = "later changes may be missing"
 	}
 
-	fmt.Fprintf(w, "copied %s and %s (%s) to %s; %s\n", countText(report.Files, "file", "files"),
-		countText(report.Directories, "directory", "directories"), cluster.FormatBytes(report.Bytes), cli.Printable(to),
-		result)
+	fmt.Fprintf(w, "copied %s and %s (%s) to %s; %s\n", plural.Count(report.Files, "file", "files"),
+		plural.Count(report.Directories, "directory", "directories"), cluster.FormatBytes(report.Bytes),
+		cli.Printable(to), result)
 	if !report.Changed.IsZero() {
 		fmt.Fprintf(w, "the last change in them is from %s\n", report.Changed.Local().Format(time.DateTime))
 	}
@@ -136,13 +137,6 @@ func printSalvageReport(w io.Writer, report salvage.Report, to string) {
 		fmt.Fprintf(w, "next: keep the data directories, and run again if you find others; the list is in %s\n",
 			cli.Printable(report.List))
 	}
-}
-
-func countText(n int64, one, many string) string {
-	if n == 1 {
-		return "1 " + one
-	}
-	return fmt.Sprint(n, " ", many)
 }
 
 // identityUnlocker opens the locked identities of several peers, which often have the same secret.

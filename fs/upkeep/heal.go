@@ -15,6 +15,7 @@ import (
 	"dfs/net/caps"
 	"dfs/net/cluster"
 	"dfs/net/fault"
+	"dfs/net/plural"
 	"dfs/net/wire"
 )
 
@@ -97,12 +98,13 @@ func (sm *StoreMaintainer) reportBadReplica(event repair.BadReplicaEvent) {
 	if sm.delayedEvents.tryDelay(event) {
 		return
 	}
-	text := fmt.Sprintf("%d blocks of inode %d at %d", event.Blocks, event.Ino, event.Off)
+	blocks := plural.Count(event.Blocks, "block", "blocks")
+	text := fmt.Sprintf("%s of inode %d at %d", blocks, event.Ino, event.Off)
 	switch event.Ino {
 	case meta.Striped:
-		text = fmt.Sprintf("%d blocks of shard %v at %d", event.Blocks, event.Extent, event.Off)
+		text = fmt.Sprintf("%s of shard %v at %d", blocks, event.Extent, event.Off)
 	case meta.InPack:
-		text = fmt.Sprintf("%d blocks of the small files in extent %v at %d", event.Blocks, event.Extent, event.Off)
+		text = fmt.Sprintf("%s of the small files in extent %v at %d", blocks, event.Extent, event.Off)
 	}
 	sm.Events.Add("replica "+string(event.State), text,
 		"ino", event.Ino, "extent", event.Extent, "offset", event.Off, "blocks", event.Blocks)

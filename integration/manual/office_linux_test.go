@@ -126,6 +126,6 @@ func TestOfficePageTasksWorkAsPrinted(t *testing.T) {
 	server.run("dfsctl run --detach -- sleep 3000 >/dev/null")
 	terminalOn(desk).run("cd /dfs; sudo -u ann dfsctl run --detach --array 1-6 -- sleep 1000 >/dev/null")
 	runSection("When somebody leaves")
-	server.run("dfsctl task list | head -1", "1 tasks wait or run")
+	server.run("dfsctl task list | head -1", "1 task waits or runs")
 	terminalOn(desk).run("cd /dfs; ! sudo -u ann dfsctl run -- true", "...quota...", "...")
 }

@@ -22,6 +22,7 @@ import (
 	"math/rand/v2"
 	"slices"
 
+	"dfs/net/plural"
 	"dfs/sched/plane"
 )
 
@@ -264,8 +265,8 @@ func explainChoice(peer *CandidatePeer, peers []CandidatePeer, task *plane.Ready
 		}
 		return "the only peer that can run it"
 	}
-	text := fmt.Sprintf("least loaded of %d: %d tasks and %.1f CPUs of other work on %d", eligible, peer.Running,
-		float64(peer.OtherLoad)/1000, peer.Slots)
+	text := fmt.Sprintf("least loaded of %d: %s and %.1f CPUs of other work on %d", eligible,
+		plural.Count(peer.Running, "task", "tasks"), float64(peer.OtherLoad)/1000, peer.Slots)
 	if task.Input > 0 {
 		text += fmt.Sprintf("; it has %d%% of the input", task.Share(peer.Peer))
 	}

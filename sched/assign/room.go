@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"dfs/net/plural"
 	"dfs/sched/plane"
 )
 
@@ -71,7 +72,7 @@ func (c *CandidatePeer) lacksRoom(t *plane.Ready) string {
 		return fmt.Sprintf("its tasks have %d CPUs, it has room for %d, and the task needs %d", c.Running,
 			c.slotsFor(load{isWide: true}), need.slots)
 	case !c.hasSlots(need, c.load()):
-		return fmt.Sprintf("it has %d tasks, and room for %d", c.Running, c.Capacity)
+		return fmt.Sprintf("it has %s, and room for %d", plural.Count(c.Running, "task", "tasks"), c.Capacity)
 	case !c.hasMemory(need, c.load()):
 		return fmt.Sprintf("its tasks have reserved %d of %d MiB of memory, and the task needs %d", c.Reserved>>20,
 			c.Reservable()>>20, need.memory>>20)

@@ -10,6 +10,7 @@ import (
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/cli/human"
 	"dfs/net/fault"
+	"dfs/net/plural"
 	"dfs/osmodel/alloc"
 	"dfs/osmodel/draw"
 	"dfs/sched/control"
@@ -130,7 +131,9 @@ func memCompactCmd() *cobra.Command {
 		if err != nil {
 			return addMemHint(err)
 		}
-		return cli.PrintResult(c, doc, func(w io.Writer) { fmt.Fprintf(w, "moved %d blocks\n", doc.Moved) })
+		return cli.PrintResult(c, doc, func(w io.Writer) {
+			fmt.Fprintln(w, "moved", plural.Count(doc.Moved, "block", "blocks"))
+		})
 	}
 	return c
 }

@@ -14,6 +14,7 @@ import (
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/cli/human"
 	"dfs/net/fault"
+	"dfs/net/plural"
 	"dfs/sched/control"
 	"dfs/sched/plane"
 )
@@ -131,7 +132,9 @@ func queueBroadcastCmd() *cobra.Command {
 		if err != nil {
 			return addQueueHint(err)
 		}
-		return cli.PrintResult(c, doc, func(w io.Writer) { fmt.Fprintf(w, "sent %d copies\n", doc.Copies) })
+		return cli.PrintResult(c, doc, func(w io.Writer) {
+			fmt.Fprintln(w, "sent", plural.Count(doc.Copies, "copy", "copies"))
+		})
 	}
 	return c
 }
@@ -290,7 +293,8 @@ func queuePeekCmd() *cobra.Command {
 			return addQueueHint(err)
 		}
 		return cli.PrintResult(c, doc, func(w io.Writer) {
-			fmt.Fprintf(w, "%s has %d messages ready, %d in flight\n", doc.Name, doc.Ready, doc.InFlight)
+			fmt.Fprintf(w, "%s has %s ready, %d in flight\n", doc.Name, plural.Count(doc.Ready, "message", "messages"),
+				doc.InFlight)
 			if len(doc.Messages) > 0 {
 				fmt.Fprintln(w, "MESSAGE\tSENT\tDELIVERED\tKEY\tTEXT")
 			}

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cmd/internal/cli"
+	"dfs/net/plural"
 	"dfs/sched/control"
 )
 
@@ -49,7 +50,7 @@ func writeTaskList(w io.Writer, doc control.Tasks, fold bool) {
 	if doc.More {
 		more = "more than "
 	}
-	fmt.Fprintf(w, "%s%d tasks wait or run\n", more, len(doc.Tasks))
+	fmt.Fprintf(w, "%s%s\n", more, plural.Count(len(doc.Tasks), "task waits or runs", "tasks wait or run"))
 
 	switch {
 	case len(doc.Tasks) == 0:

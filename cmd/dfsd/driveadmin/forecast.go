@@ -14,6 +14,7 @@ import (
 	"dfs/fs/drive"
 	"dfs/fs/meta"
 	"dfs/net/cluster"
+	"dfs/net/plural"
 )
 
 // dataLossRiskSummary says which data cannot be read now, and which would follow with the next failure.
@@ -139,7 +140,7 @@ func unmetClause(v cluster.View, repair admin.RepairStatus) string {
 		return ""
 	}
 	return fmt.Sprintf("; a layout asks for more copies than the %s can hold: add a peer, or %s",
-		peerCount(placement.RedundancyCheckerFor(v).CopiesMax()), admin.FitLayoutsCommand)
+		plural.Count(placement.RedundancyCheckerFor(v).CopiesMax(), "peer", "peers"), admin.FitLayoutsCommand)
 }
 
 // SurveyingPeers returns the names of the members that are still checking their stores after a start.

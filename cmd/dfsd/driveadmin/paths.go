@@ -20,6 +20,7 @@ import (
 	"dfs/net/clock"
 	"dfs/net/cluster"
 	"dfs/net/fault"
+	"dfs/net/plural"
 	"dfs/net/progress"
 )
 
@@ -258,11 +259,11 @@ func (svc *FileAdminService) unfulfilledNote(layout placement.Layout) string {
 	}
 	if want := int(layout.Copies); want > nearPeers+farPeers {
 		notes = append(notes, fmt.Sprintf("%s can hold %d of %d copies: what is written stays degraded until more join",
-			peerCount(nearPeers+farPeers), nearPeers+farPeers, want))
+			plural.Count(nearPeers+farPeers, "peer", "peers"), nearPeers+farPeers, want))
 	}
 	if want := int(layout.Data) + int(layout.Parity); layout.IsStriped() && want > nearPeers {
 		notes = append(notes, fmt.Sprintf("%s cannot hold %d shards: what is written stays replicated until more join",
-			peerCount(nearPeers), want))
+			plural.Count(nearPeers, "peer", "peers"), want))
 	}
 	if want, zones := int(layout.Zones),
 		placement.RedundancyCheckerFor(placement.TreatFarAsNear(svc.Roster.View())).ZoneCount(); want >
@@ -271,13 +272,6 @@ func (svc *FileAdminService) unfulfilledNote(layout placement.Layout) string {
 			zones, want))
 	}
 	return strings.Join(notes, "; ")
-}
-
-func peerCount(n int) string {
-	if n == 1 {
-		return "1 peer"
-	}
-	return fmt.Sprintf("%d peers", n)
 }
 
 // Layout implements admin.ManagedPeer.

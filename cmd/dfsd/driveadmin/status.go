@@ -29,6 +29,7 @@ import (
 	"dfs/fs/upkeep"
 	"dfs/net/cluster"
 	"dfs/net/peer"
+	"dfs/net/plural"
 )
 
 // ClusterStatusReporter describes this peer and the cluster for people and for monitoring. Only AcceptShortened changes
@@ -489,14 +490,16 @@ func overallHealth(v cluster.View, s admin.Status, epochProblems map[cluster.Pee
 			cluster.FormatBytes(s.Repair.CrowdedBytes) + " lack a copy on another machine or in another zone" +
 				fullPeersClause(v)
 	case s.Repair.ExtentsBelowTarget > 0:
-		return admin.Degraded, fmt.Sprintf("%d extents are below their copies%s", s.Repair.ExtentsBelowTarget,
-			fullPeersClause(v)+fewStoringClause(&v)+unmetClause(v, s.Repair))
+		return admin.Degraded,
+			plural.Count(s.Repair.ExtentsBelowTarget, "extent is below its copies", "extents are below their copies") +
+				fullPeersClause(v) + fewStoringClause(&v) + unmetClause(v, s.Repair)
 	case s.Repair.DamagedReplicas > 0:
-		return admin.Degraded, fmt.Sprintf(
-			"%d replicas are damaged and no peer has what they lack: dfsctl fsck names the files",
-			s.Repair.DamagedReplicas)
+		return admin.Degraded, plural.Count(s.Repair.DamagedReplicas,
+			"replica is damaged and no peer has what it lacks: dfsctl fsck names the file",
+			"replicas are damaged and no peer has what they lack: dfsctl fsck names the files")
 	case s.Repair.BadReplicas > 0:
-		return admin.Degraded, fmt.Sprintf("%d replicas are rotten or missing, and being healed", s.Repair.BadReplicas)
+		return admin.Degraded,
+			plural.Count(s.Repair.BadReplicas, "replica is", "replicas are") + " rotten or missing, and being healed"
 	}
 	if why := farTrouble(s.Peers); why != "" {
 		return admin.Degraded, why
