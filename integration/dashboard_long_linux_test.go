@@ -227,6 +227,11 @@ func TestDashboardStaysSmallOnLargeCluster(t *testing.T) {
 	pressButton(b, "Show more")
 	b.Wait("more of the tasks",
 		"document.querySelectorAll('main section')[0].querySelectorAll('tbody tr').length === 221")
+	for _, mark := range []string{"after the oldest 1,000 tasks", "after the newest 200 tasks", "are not drawn"} {
+		b.Wait("the mark of a cut list", showsTextJS(mark))
+	}
+	pressButton(b, "Show all")
+	b.Wait("the way to the rest", "document.getElementById('console').textContent.includes('dfsctl task list')")
 
 	// A browser opens six connections to one server for all tabs together, so hidden ones close theirs.
 	for _, hidden := range []bool{true, false} {

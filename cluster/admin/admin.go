@@ -167,6 +167,7 @@ type PeerStatus struct {
 
 	Far *FarStatus `json:"copy_later,omitempty"` // absent if it gets its copies at once
 
+	Away       bool   `json:"away,omitempty"`        // also if State is "draining" or "lost"
 	AwayReason string `json:"away_reason,omitempty"` // what it said when it went away, such as AwayStopped; "": nothing
 
 	AwaySince        *time.Time `json:"away_since,omitempty"`

@@ -334,6 +334,7 @@ func (r *ClusterStatusReporter) peerStatus(p cluster.Peer) admin.PeerStatus {
 		Addr:          r.Addresses.Best(p.ID),
 		Zone:          p.Zone,
 		State:         roster.StateOf(p).String(),
+		Away:          p.Seen == cluster.Dead,
 		Voter:         p.Voter,
 		Vote:          p.Vote.String(),
 		Role:          p.Role.String(),

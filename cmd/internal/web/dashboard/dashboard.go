@@ -96,6 +96,7 @@ func New(opts Options) *Server {
 		mux.Handle("POST /run", s.requireSession(s.handleRun))
 		mux.Handle("GET /live", s.requireSession(s.feeds.serve))
 		mux.Handle("GET /follow", s.requireSession(s.handleFollow))
+		mux.Handle("GET /output/{task}", s.requireSession(s.handleOutput))
 		for _, pattern := range filepage.Patterns() {
 			mux.Handle(pattern, s.requireSession(s.handleBrowse))
 		}

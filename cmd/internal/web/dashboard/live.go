@@ -261,6 +261,16 @@ func (s *Server) handleFollow(w http.ResponseWriter, r *http.Request) {
 	_ = out.send("end", commandResult{Code: code, Err: strings.TrimSpace(errs.String())})
 }
 
+// handleOutput sends all that a task has printed so far, including its standard error. If the command fails, the
+// connection is broken off, so that the browser does not save a part as the whole.
+func (s *Server) handleOutput(w http.ResponseWriter, r *http.Request) {
+	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
+	args := []string{"task", "logs", "--", r.PathValue("task")}
+	if s.opts.Command(r.Context(), args, strings.NewReader(""), w, w) != 0 {
+		panic(http.ErrAbortHandler)
+	}
+}
+
 // commandOutputSSEWriter sends each piece that a command prints. The command ends when nobody reads any more.
 type commandOutputSSEWriter struct {
 	out          *eventStream

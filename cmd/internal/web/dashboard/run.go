@@ -71,6 +71,9 @@ func (s *Server) runCommand(ctx context.Context, args []string, in string) comma
 	if out.truncated {
 		return commandResult{Code: 1, Err: "the answer is too long for this page; ask on the command line"}
 	}
+	if errs.truncated {
+		errs.WriteString("\n… the rest is too long for this page; ask on the command line")
+	}
 	return commandResult{Code: code, Out: out.String(), Err: strings.TrimSpace(errs.String())}
 }
 

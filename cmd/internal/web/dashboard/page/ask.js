@@ -1,6 +1,7 @@
 // What the page asks the server: commands of dfsctl, documents that change, output that goes on.
 
 import { h, draw } from './dom.js'
+import { parse } from './exact.js'
 
 /**
  * server describes the dfsctl that serves the page. It is filled in before the first view opens.
@@ -35,7 +36,7 @@ export async function run(args, { input = '', file } = {}) {
   const a = await post('run', { args, in: input, file })
   if (a.out.startsWith('{')) {
     try {
-      a.doc = JSON.parse(a.out)
+      a.doc = parse(a.out)
     } catch {
       /* text that looks like a document */
     }
@@ -54,7 +55,7 @@ export function live(docs, news) {
       const a = JSON.parse(event.data)
       let doc
       try {
-        doc = a.out && JSON.parse(a.out)
+        doc = a.out && parse(a.out)
       } catch {
         doc = undefined
       }
@@ -189,12 +190,14 @@ function inTurn(args, options) {
   return answer
 }
 
-// does runs a command that changes something, and shows it. Full is the path of the file for people.
-export async function does(args, { file, full, then, sure } = {}) {
-  const text = shell(args.map(a => (a.startsWith('{}') && full ? full + a.slice(2) : a)))
+// does runs a command that changes something, and shows it. Full is the path of the file for people. Input is the
+// user's text among the arguments: if that is "-", dfsctl reads the text from standard input.
+export async function does(args, { file, full, input, then, sure } = {}) {
+  const pipe = input === '-' ? 'printf %s - | ' : ''
+  const text = pipe + shell(args.map(a => (a.startsWith('{}') && full ? full + a.slice(2) : a)))
   if (sure && !confirm(sure + '\n\n' + text)) return
   said(text)
-  const answer = await inTurn(args, { file })
+  const answer = await inTurn(args, { file, input })
   said(text, answer)
   if (!answer.code && then) then(answer)
   return answer
@@ -212,6 +215,10 @@ export const act = (label, args, options = {}) =>
     },
     label
   )
+
+// partial says that a list is cut, and offers the command that prints all of it.
+export const partial = (text, args) =>
+  h('p', { class: 'small faint partial' }, text, ' ', act('Show all', args, { class: 'small' }))
 
 // same names the command that prints what a view shows.
 export const same = (...lines) =>

@@ -4,14 +4,19 @@
 import { h } from './dom.js'
 
 /**
- * @typedef {{ id: string, name: string, state: string, voter: boolean, no_store: boolean, repair_done?: true }} Peer
+ * @typedef {{
+ *   id: string, name: string, state: string, voter: boolean, no_store: boolean, away?: true, repair_done?: true
+ * }} Peer
  * @typedef {{ peer: string, state: string }} Replica
  * @typedef {{ offset: number, blocks: number, replicas: Replica[], data?: number }} Extent
  * @typedef {{ size: number, extents: Extent[], layout: { text: string } }} Where
  */
 
-/** @param {Peer} p */
-export const gone = p => ['dead', 'lost'].includes(p.state)
+/**
+ * gone reports whether a peer is away or is being removed. A peer that drains keeps that state while it is away.
+ * @param {Peer} p
+ */
+export const gone = p => p.away || ['dead', 'lost'].includes(p.state)
 
 /** @type {Record<string, string>} */
 const colours = { ok: 'held', writing: 'held', unreachable: 'amber' }

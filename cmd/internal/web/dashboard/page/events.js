@@ -1,5 +1,6 @@
 import { h, moment, table, dash, rows } from './dom.js'
-import { follow, same } from './ask.js'
+import { follow, partial, same } from './ask.js'
+import { parse } from './exact.js'
 
 const most = 1000
 const colour = { info: 'faint', warning: 'warn', error: 'bad' }
@@ -27,7 +28,7 @@ function listen(redraw) {
     const more = text => {
       const lines = (rest + text).split('\n')
       rest = lines.pop()
-      got.push(...lines.filter(Boolean).flatMap(l => JSON.parse(l).events ?? []))
+      got.push(...lines.filter(Boolean).flatMap(l => parse(l).events ?? []))
       list = got = got.sort((a, b) => new Date(b.time) - new Date(a.time) || b.seq - a.seq).slice(0, most)
       redraw()
     }
@@ -84,7 +85,8 @@ export default {
                 redraw
               )
             )
-          : h('p', { class: 'empty' }, begun ? 'Nothing has happened yet.' : 'One moment …')
+          : h('p', { class: 'empty' }, begun ? 'Nothing has happened yet.' : 'One moment …'),
+        list.length === most && partial(`This list ends after the newest ${most.toLocaleString()} events.`, ['events'])
       ),
       same('events', 'events --follow')
     ]

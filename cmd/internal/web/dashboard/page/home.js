@@ -17,7 +17,7 @@ const copies = n =>
   n > 1 ? `By default, each block of a file is on at least ${n} of them` : 'By default, each file has one copy'
 
 export const byName = peers => peers.toSorted((a, b) => a.name.localeCompare(b.name, undefined, { numeric: true }))
-export const stateText = p => (p.state === 'dead' ? 'away' : p.state)
+export const stateText = p => (p.state === 'dead' ? 'away' : p.state + (p.away ? ', away' : ''))
 // stateOf chooses the colour: the cluster does not miss a machine that neither stores nor votes.
 const stateOf = p => (p.no_store && !p.voter && p.state === 'dead' ? 'away' : p.state)
 
@@ -100,7 +100,7 @@ function repair(r, peers, healthy) {
       ),
     whole > 0 && r.extents_below_target > 0 && bar(r.done_bytes, whole),
     r.bad_replicas > r.damaged_replicas &&
-      h('p', null, `${count(r.bad_replicas - r.damaged_replicas, 'piece')} of files wait to be healed.`),
+      h('p', null, count(r.bad_replicas - r.damaged_replicas, 'piece waits', 'pieces wait'), ' to be healed.'),
     (r.unreadable_bytes > 0 || r.damaged_replicas > 0) &&
       h(
         'p',

@@ -1,11 +1,16 @@
 import { h, bytes, clock, count, dash, lanes, none, rows, seconds, table } from './dom.js'
-import { act, does, follow, quoted, repeat, run, same, shell } from './ask.js'
+import { act, does, follow, partial, quoted, repeat, run, same, shell } from './ask.js'
+import { cut, fieldText, withoutCodes } from './exact.js'
 
 let chosen = ''
 let task,
+  result, // of the task, as dfsctl prints it
   output = '',
+  outputIsCut = false,
   ended
 const mostOutput = 200000
+const mostEnded = 200 // the server's limit for the history and the chart
+const remembered = '10000' // ended tasks that the cluster keeps
 
 // commandOf splits a command line as a shell does, for quotes and backslashes. A line that needs more of a shell, such
 // as a pipe or a variable, is given to sh.
@@ -65,7 +70,7 @@ const list = (name, tasks, redraw, rest) =>
           'tr',
           { 'data-key': t.id, class: t.id === chosen && 'here' },
           h('td', null, h('a', { href: '#/jobs/' + t.id }, t.id)),
-          h('td', { class: 'long' }, h('div', { class: 'short' }, t.label || said(t).slice(0, 200))),
+          h('td', { class: 'long' }, cut(t.label || said(t))),
           h('td', { class: 'tight' }, state(t)),
           h('td', { class: 'tight' }, dash(t.peer)),
           h('td', null, t.owner_name ?? t.owner),
@@ -93,7 +98,7 @@ function beginning(tasks, end) {
 }
 
 // chart draws which task ran when, one row for each slot of a machine.
-function chart(slots) {
+function chart(slots, historyIsCut) {
   const tasks = slots.flatMap(l => l.tasks)
   const end = Math.max(1, ...tasks.map(t => t.end))
   const from = beginning(tasks, end)
@@ -110,7 +115,9 @@ function chart(slots) {
   const scale = seconds((end - from) / 1000) + (live ? ', now' : '')
   return [
     h('div', { class: 'scroll' }, lanes('tasks over time', list.filter(l => l.slices.length), end - from, { scale })),
-    live && h('p', { class: 'small faint' }, 'Tasks with a dashed edge are running.')
+    live && h('p', { class: 'small faint' }, 'Tasks with a dashed edge are running.'),
+    (historyIsCut || tasks.some(t => t.start < from)) &&
+      partial('Earlier tasks are not drawn.', ['sched', 'gantt', '--all', '--running'])
   ]
 }
 
@@ -135,7 +142,7 @@ function details() {
       task.attempt > 1 && `, attempt ${task.attempt}`,
       task.submitted && `, submitted ${clock(task.submitted)} by ${task.owner_name ?? task.owner}`
     ),
-    task.error && task.error !== task.state && h('p', { class: 'bad' }, task.error),
+    task.error && task.error !== task.state && h('p', { class: 'bad exact' }, withoutCodes(task.error)),
     task.notes?.map(note => h('p', { class: 'small' }, `Note: ${note}`)),
     task.memory_peak_bytes > 0 &&
       h(
@@ -151,9 +158,7 @@ function details() {
         task.reasons.map(r => h('li', null, r))
       )
     ],
-    task.result !== null &&
-      task.result !== undefined &&
-      h('p', null, 'Result: ', h('code', null, JSON.stringify(task.result))),
+    result && result !== 'null' && h('p', { class: 'long' }, 'Result: ', h('code', { class: 'exact' }, result)),
     h(
       'div',
       { class: 'row' },
@@ -161,8 +166,19 @@ function details() {
       ['failed', 'cancelled'].includes(task.state) && act('Run again', ['task', 'retry', task.id])
     ),
     h('h3', null, lives(task) ? 'Output, live' : 'Output'),
+    outputIsCut &&
+      h(
+        'p',
+        { class: 'small warn' },
+        'This is only the end of the output. ',
+        h('a', { href: 'output/' + task.id, download: `task-${task.id}.txt` }, 'Download all of it')
+      ),
     output
-      ? h('pre', { class: 'wrap', tabindex: 0, id: 'output', 'data-key': task.id, 'data-from-end': true }, output)
+      ? h(
+          'pre',
+          { class: 'wrap', tabindex: 0, id: 'output', 'data-key': task.id, 'data-from-end': true },
+          withoutCodes(output)
+        )
       : h('p', { class: 'faint' }, ended?.err || (ended ? 'It has printed nothing.' : 'Nothing yet.')),
     same('task logs -f ' + task.id, 'task why ' + task.id)
   )
@@ -173,8 +189,10 @@ function follows(redraw) {
   let quiet
   const listen = () => {
     output = ''
+    outputIsCut = false
     ended = undefined
     const more = text => {
+      outputIsCut ||= output.length + text.length > mostOutput
       output = (output + text).slice(-mostOutput)
       redraw()
     }
@@ -190,6 +208,7 @@ function follows(redraw) {
     a => {
       const before = task
       task = a.doc?.id ? a.doc : { id: chosen, state: '', name: '', error: a.err }
+      result = fieldText(a.out, 'result')
       if (ended && before && task.state && (lives(task) > lives(before) || task.attempt !== before.attempt)) listen()
       redraw()
     }
@@ -201,10 +220,11 @@ function follows(redraw) {
 }
 
 async function submit(form) {
-  const args = commandOf(form.elements.command.value)
+  const typed = form.elements.command.value
+  const args = commandOf(typed)
   const a = args.length && (await does(['run', '--detach', '--', ...args]))
   if (!a || a.code) return
-  form.elements.command.value = ''
+  if (form.elements.command.value === typed) form.elements.command.value = ''
   location.hash = '#/jobs/' + a.out.trim()
 }
 
@@ -224,6 +244,7 @@ export default {
   show({ tasks, tasksTrouble, history, queue, gantt }, redraw) {
     const now = tasks?.tasks ?? []
     const beyond = tasks?.more && queue ? Math.max(1, queue.pending + queue.running - now.length) : 0
+    const historyIsCut = history?.tasks.length >= mostEnded
     return [
       h('h1', null, 'Tasks'),
       h(
@@ -255,14 +276,15 @@ export default {
         h('h2', null, 'Waiting and running'),
         now.length
           ? list('now', [...now.filter(running), ...now.filter(t => !running(t))], redraw, beyond)
-          : !tasksTrouble && none(tasks, 'Nothing waits or runs.')
+          : !tasksTrouble && none(tasks, 'Nothing waits or runs.'),
+        tasks?.more && partial(`This list ends after the oldest ${count(now.length, 'task')}.`, ['task', 'list'])
       ),
       gantt?.lanes?.length > 0 &&
         h(
           'section',
           { class: 'card', 'data-key': 'chart' },
           h('h2', null, 'What runs and ran where'),
-          chart(gantt.lanes)
+          chart(gantt.lanes, historyIsCut)
         ),
       h(
         'section',
@@ -270,7 +292,9 @@ export default {
         h('h2', null, 'Ended'),
         history?.tasks.length
           ? list('past', history.tasks.toReversed(), redraw)
-          : !tasksTrouble && none(history, 'No task has ended yet.')
+          : !tasksTrouble && none(history, 'No task has ended yet.'),
+        historyIsCut &&
+          partial(`This list ends after the newest ${mostEnded} tasks.`, ['task', 'history', '--limit', remembered])
       ),
       same('task list', 'task history', 'sched gantt --running')
     ]

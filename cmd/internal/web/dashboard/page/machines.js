@@ -1,5 +1,6 @@
 import { h, bytes, count, table, dash } from './dom.js'
 import { act, line, repeat, run, said, same, shell } from './ask.js'
+import { gone } from './block-map.js'
 import { disksOf } from './disks.js'
 import { byName, machine, stateText } from './home.js'
 
@@ -99,7 +100,42 @@ const joining = (peers, redraw) =>
     same(invite.join(' '))
   )
 
-const one = p =>
+// A peer with --no-store gives its data away without being asked.
+const drains = p => p.state === 'draining' || p.no_store
+const isEmpty = info => drains(info) && !info.held_extents
+
+// retirement says how far a peer has been emptied, and names the next step. Info is the answer of peer info.
+function retirement(info, isSelf) {
+  const say = (colour, ...text) => h('p', { class: colour, role: 'status', id: 'retirement' }, text)
+  const held = `${bytes(info.held_bytes)} in ${count(info.held_extents, 'piece')}`
+  if (isEmpty(info) && isSelf) {
+    return [say('good', `${info.name} is empty. It serves this page, so remove it in a terminal:`), line('dfsd leave')]
+  }
+  if (isEmpty(info)) return say('good', `${info.name} is empty. It can be removed.`)
+  if (info.copies_without < info.copies_wanted) {
+    return say('warn', `${info.name} keeps ${held}, because the other peers are too few for the copies. Add a peer.`)
+  }
+  if (info.away) return say('warn', `${info.name} went away before it was empty. It still holds ${held}.`)
+  return say(null, `${info.name} is being emptied. It still holds ${held}.`)
+}
+
+// removal is the button that ends a membership. Only an empty peer is removed while it runs.
+function removal(p, info) {
+  const options = {
+    class: 'danger',
+    then: () => {
+      if ([p.id, p.name].includes(chosen)) location.hash = '#/machines'
+    }
+  }
+  if (gone(p)) {
+    const sure = `${p.name} ends its membership. Its copies are made from those of the others.`
+    return act('Remove for good', ['peer', 'remove', p.name], { ...options, sure })
+  }
+  const sure = `${p.name} ends its membership and loses its mount.`
+  return info && isEmpty(info) && act('Remove for good', ['peer', 'remove', p.name, '--yes'], { ...options, sure })
+}
+
+const one = (p, isSelf) =>
   h(
     'section',
     { class: 'card', 'data-key': 'about', id: 'chosen' },
@@ -109,6 +145,7 @@ const one = p =>
       h('h2', null, p.name),
       h('a', { href: '#/machines', 'aria-label': 'close the details' }, 'close')
     ),
+    about?.doc && drains(about.doc) && retirement(about.doc, isSelf),
     h(
       'div',
       { class: 'row lead' },
@@ -118,11 +155,7 @@ const one = p =>
       p.state === 'draining'
         ? act('Take data again', ['peer', 'undrain', p.name])
         : act('Empty it', ['peer', 'drain', p.name], { sure: `All data moves from ${p.name} to the other peers.` }),
-      ['dead', 'lost'].includes(p.state) &&
-        act('Remove for good', ['peer', 'remove', p.name], {
-          class: 'danger',
-          sure: `${p.name} ends its membership. Its copies are made from those of the others.`
-        })
+      !isSelf && removal(p, about?.doc)
     ),
     about?.doc ? facts(about.doc) : h('p', { class: about ? 'bad' : 'faint' }, about?.err ?? 'One moment …'),
     same('peer info ' + p.name)
@@ -151,7 +184,7 @@ export default {
     return [
       h('h1', null, 'Peers'),
       updates(s, versions),
-      p && one(p),
+      p && one(p, p.id === s.self.id),
       h(
         'div',
         { class: 'cards' },

@@ -1,8 +1,36 @@
-import { h, bytes, dash, none, rows, table } from './dom.js'
-import { act, does, run, same, said, shell } from './ask.js'
+import { h, count, dash, none, rows, table } from './dom.js'
+import { act, does, partial, run, same, said, shell } from './ask.js'
+import { cut, folded, valueText } from './exact.js'
 
 const mostEdges = 60 // more cannot be read
 const mostLabels = 12
+const mostNames = 20
+
+// A task's name in the wait-for graph is "task ID", or "task ID.TOKEN" for one attempt.
+const taskOf = name => name.match(/^task (\d+)(\.\d+)?$/)?.[1]
+
+// processLink names a process, and links a task to its details.
+function processLink(name) {
+  const id = taskOf(name)
+  return id ? h('a', { href: '#/jobs/' + id, title: name }, 'task ' + id) : name
+}
+
+// label is a text of the graph. Its title has the whole text.
+function label(x, y, text, kind) {
+  const letters = [...text]
+  const short = letters.length > 30 ? letters.slice(0, 29).join('') + '…' : text
+  return h('text', { x, y, class: kind, 'text-anchor': 'middle' }, short, h('title', null, text))
+}
+
+// processLabel is processLink for the graph. A link in a picture is another kind of element than one in a text.
+function processLabel(x, y, name) {
+  const id = taskOf(name)
+  if (!id) return label(x, y, name)
+  const link = document.createElementNS('http://www.w3.org/2000/svg', 'a')
+  link.setAttribute('href', '#/jobs/' + id)
+  link.append(label(x, y, 'task ' + id))
+  return link
+}
 
 // graph draws who waits for whom on a circle.
 function graph(edges, stuck) {
@@ -14,7 +42,6 @@ function graph(edges, stuck) {
       return [n, [200 + 140 * Math.cos(a), middle + (middle - 40) * Math.sin(a)]]
     })
   )
-  const label = (x, y, text, kind) => h('text', { x, y, class: kind, 'text-anchor': 'middle' }, text.slice(0, 30))
   // Each arrow bends to its left, so that two that wait for each other have an arrow and a label each.
   const arrow = e => {
     const [x1, y1] = at.get(e.from)
@@ -34,13 +61,13 @@ function graph(edges, stuck) {
   }
   return h(
     'svg',
-    { class: 'waits', viewBox: `0 0 400 ${2 * middle}`, role: 'img', 'aria-label': 'who waits for whom' },
+    { class: 'waits', viewBox: `0 0 400 ${2 * middle}`, role: 'group', 'aria-label': 'who waits for whom' },
     edges.map(arrow),
     names.map(n => {
       const [cx, cy] = at.get(n)
       return [
         h('circle', { cx, cy, r: 9, fill: stuck.includes(n) ? 'var(--bad)' : 'var(--fill)' }),
-        label(cx, cy < middle - 1 ? cy - 15 : cy + 24, n)
+        processLabel(cx, cy < middle - 1 ? cy - 15 : cy + 24, n)
       ]
     })
   )
@@ -57,10 +84,17 @@ const card = (title, trouble, ...kids) =>
 const amounts = o =>
   Object.entries(o ?? {})
     .filter(([, n]) => n)
-    .map(([k, n]) => `${k} ${n > 1e6 ? bytes(n) : n}`)
+    .map(([k, n]) => `${k} ${n.toLocaleString()}`)
     .join(', ')
 
-const value = v => String(typeof v === 'string' ? v : JSON.stringify(v)).slice(0, 300)
+// submit calls change with the values of a form's fields. It then empties the form, unless the user has typed on.
+async function submit(form, names, change) {
+  const values = names.map(name => form.elements[name].value)
+  const answer = await change(...values)
+  if (!answer.code && names.every((name, i) => form.elements[name].value === values[i])) form.reset()
+}
+
+const setKey = (key, value) => does(['kv', 'set', '--', key, value], { input: value })
 
 function keysOf(s, redraw) {
   const keys = s.keys?.entries ?? []
@@ -69,11 +103,7 @@ function keysOf(s, redraw) {
     s.keysTrouble,
     h(
       'form',
-      {
-        class: 'row',
-        onsubmit: (_, f) =>
-          does(['kv', 'set', '--', f.elements.key.value, f.elements.value.value], { then: () => f.reset() })
-      },
+      { class: 'row', onsubmit: (_, f) => submit(f, ['key', 'value'], setKey) },
       h('input', { name: 'key', placeholder: 'key', 'aria-label': 'key', required: true, size: 8 }),
       h('input', { name: 'value', class: 'wide', placeholder: 'value', 'aria-label': 'value' }),
       h('button', null, 'Set')
@@ -103,7 +133,7 @@ function keysOf(s, redraw) {
                 'tr',
                 { 'data-key': e.key },
                 h('td', { class: 'long' }, h('code', null, e.key)),
-                h('td', { class: 'long' }, value(e.value)),
+                h('td', { class: 'long' }, cut(valueText(e))),
                 h(
                   'td',
                   { class: 'n' },
@@ -123,50 +153,74 @@ function keysOf(s, redraw) {
   )
 }
 
+const notFound = 3 // exit code
+
+// send creates the queue only if it is missing, because "queue create" resets the settings of an existing one.
+async function send(name, text) {
+  const sendMessage = () => does(['queue', 'send', '--', name, text], { input: text })
+  const sent = await sendMessage()
+  if (sent.code !== notFound) return sent
+  const created = await does(['queue', 'create', '--', name])
+  return created.code ? created : sendMessage()
+}
+
+let peeked // the answer of queue peek
+
+async function peek(name, limit, redraw) {
+  const args = ['queue', 'peek', '--limit', String(limit), '--json', '--', name]
+  const answer = await run(args).catch(err => ({ code: 1, err: err.message }))
+  peeked = answer.code ? undefined : answer.doc
+  if (answer.code) said(shell(args), answer)
+  redraw()
+}
+
+function messagesOf({ name, ready, messages }, redraw) {
+  const shown = messages ?? []
+  const row = m => h('tr', null, h('td', { class: 'n' }, m.number), h('td', { class: 'long' }, cut(valueText(m))))
+  return h(
+    'div',
+    { id: 'messages', 'data-key': 'messages' },
+    h('h3', null, `${name} had ${count(ready, 'message')} ready`),
+    shown.length > 0 && table(['#Message', 'Text'], rows('messages', shown, row, redraw)),
+    ready > shown.length &&
+      h(
+        'p',
+        { class: 'small faint' },
+        `This list ends after the first ${shown.length.toLocaleString()}. `,
+        h('button', { class: 'small', onclick: () => peek(name, ready, redraw) }, 'Show all')
+      )
+  )
+}
+
+const queueRow = (q, redraw) =>
+  h(
+    'tr',
+    { 'data-key': q.name },
+    h('td', { class: 'long' }, q.name),
+    h('td', { class: 'n' }, `${q.ready.toLocaleString()} of ${q.max.toLocaleString()}`),
+    h('td', { class: 'n' }, q.in_flight),
+    h(
+      'td',
+      { class: 'n' },
+      h(
+        'button',
+        { class: 'small', title: shell(['queue', 'peek', q.name]), onclick: () => peek(q.name, 20, redraw) },
+        'Look'
+      )
+    )
+  )
+
 const queuesOf = (s, redraw) =>
   card(
     'Queues',
     s.queuesTrouble,
     s.queues?.queues.length
-      ? table(
-          ['Queue', '#Ready', '#Taken', ''],
-          rows(
-            'queues',
-            s.queues.queues,
-            q =>
-              h(
-                'tr',
-                { 'data-key': q.name },
-                h('td', { class: 'long' }, q.name),
-                h('td', { class: 'n' }, `${q.ready.toLocaleString()} of ${q.max.toLocaleString()}`),
-                h('td', { class: 'n' }, q.in_flight),
-                h(
-                  'td',
-                  { class: 'n' },
-                  h(
-                    'button',
-                    {
-                      class: 'small',
-                      title: shell(['queue', 'peek', q.name]),
-                      onclick: async () => {
-                        said(shell(['queue', 'peek', q.name]), await run(['queue', 'peek', '--', q.name]))
-                      }
-                    },
-                    'Look'
-                  )
-                )
-              ),
-            redraw
-          )
-        )
-      : none(s.queues, 'No queues yet.'),
+      ? table(['Queue', '#Ready', '#Taken', ''], rows('queues', s.queues.queues, q => queueRow(q, redraw), redraw))
+      : none(s.queues, 'No queues yet. The first message creates its queue.'),
+    peeked && messagesOf(peeked, redraw),
     h(
       'form',
-      {
-        class: 'row',
-        onsubmit: (_, f) =>
-          does(['queue', 'send', '--', f.elements.name.value, f.elements.text.value], { then: () => f.reset() })
-      },
+      { class: 'row', onsubmit: (_, f) => submit(f, ['name', 'text'], send) },
       h('input', { name: 'name', placeholder: 'queue', 'aria-label': 'queue', required: true, size: 8 }),
       h('input', { name: 'text', class: 'wide', placeholder: 'message', 'aria-label': 'message' }),
       h('button', null, 'Send')
@@ -200,8 +254,6 @@ const semsOf = (s, redraw) =>
     same('sem list')
   )
 
-const amount = (n, total) => (total > 1e6 ? bytes(n) : n.toLocaleString())
-
 const bankOf = (s, redraw) =>
   card(
     'Bank',
@@ -212,7 +264,7 @@ const bankOf = (s, redraw) =>
             'p',
             { class: s.bank.safe ? 'good' : 'bad' },
             s.bank.safe
-              ? `The state is safe${s.bank.safe_sequence?.length ? ': ' + some(s.bank.safe_sequence) : ''}.`
+              ? ['The state is safe', s.bank.safe_sequence?.length ? [': ', some(s.bank.safe_sequence)] : '.']
               : 'The state is not safe.'
           ),
           table(
@@ -225,8 +277,8 @@ const bankOf = (s, redraw) =>
                   'tr',
                   { 'data-key': r.name },
                   h('td', null, r.name),
-                  h('td', { class: 'n' }, amount(r.available, r.total)),
-                  h('td', { class: 'n' }, amount(r.total, r.total))
+                  h('td', { class: 'n' }, r.available.toLocaleString()),
+                  h('td', { class: 'n' }, r.total.toLocaleString())
                 ),
               redraw
             )
@@ -241,7 +293,7 @@ const bankOf = (s, redraw) =>
                   h(
                     'tr',
                     { 'data-key': p.process },
-                    h('td', null, p.process),
+                    h('td', null, processLink(p.process)),
                     h('td', null, dash(amounts(p.allocated))),
                     h('td', null, dash(amounts(p.claim)))
                   ),
@@ -253,9 +305,14 @@ const bankOf = (s, redraw) =>
     same('bank state')
   )
 
-const who = x => (typeof x === 'string' ? x : (x.process ?? x.holder ?? x.owner ?? x.name ?? JSON.stringify(x)))
-const some = list =>
-  dash(list.slice(0, 20).map(who).join(', ')) + (list.length > 20 ? ` and ${list.length - 20} more` : '')
+// some lists processes, given by name or as the claimants of a semaphore.
+function some(list) {
+  const names = list.map(x => (typeof x === 'string' ? x : x.process || `session ${x.session}`))
+  const linked = part => part.map((name, i) => [i > 0 && ', ', processLink(name)])
+  if (names.length <= mostNames) return names.length ? linked(names) : '-'
+  const rest = names.slice(mostNames)
+  return folded(linked(names.slice(0, mostNames)), ` and ${rest.length.toLocaleString()} more`, linked(rest))
+}
 
 let prefix = '' // of the keys that are shown
 let typing
@@ -265,6 +322,7 @@ export default {
   docs: () => [prefix ? 'keys:' + prefix : 'keys', 'queues', 'sems', 'bank', 'deadlock', 'graph'],
   open({ query }) {
     prefix = query.get('keys') ?? ''
+    peeked = undefined
   },
   show(s, redraw) {
     const stuck = s.deadlock?.deadlocked ?? []
@@ -276,14 +334,14 @@ export default {
         h(
           'p',
           { class: 'bad', role: 'alert' },
-          `Deadlock: ${some(stuck)}. Ending ${some(s.deadlock.victims)} resolves it.`
+          ['Deadlock: ', some(stuck), '. Ending ', some(s.deadlock.victims), ' resolves it.']
         ),
       h('div', { class: 'halves' }, keysOf(s, redraw), queuesOf(s, redraw), semsOf(s, redraw), bankOf(s, redraw)),
       card(
         'Who waits for whom',
         s.graphTrouble,
         edges.length > mostEdges &&
-          h('p', { class: 'small faint' }, `${mostEdges} of ${edges.length.toLocaleString()} waits are drawn.`),
+          partial(`${mostEdges} of ${edges.length.toLocaleString()} waits are drawn.`, ['deadlock', 'graph']),
         edges.length ? graph(edges.slice(0, mostEdges), stuck) : none(s.graph, 'Nobody waits.'),
         same('deadlock check', 'deadlock graph')
       )
