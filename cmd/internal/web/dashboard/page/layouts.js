@@ -110,9 +110,10 @@ function form(layout, { dir, full, used, peers, then }, redraw) {
   const onsubmit = async () => {
     const [was, next] = [now, spreadOf(textOf()) ?? now].map(text => costOf(text, storing.length).parity)
     const sure = next < was && `These files become less safe: ${survives(next)}. Now ${survives(was)}.`
-    const done = await does(['layout', 'set', '{}', textOf()], { file: dir, full, sure })
+    const sent = textOf()
+    const done = await does(['layout', 'set', '{}', sent], { file: dir, full, sure })
     if (!done || done.code) return
-    edited = { dir }
+    if (edited.dir === dir && textOf() === sent) edited = { dir } // later edits stay
     then()
   }
   return h(
