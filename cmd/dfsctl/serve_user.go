@@ -187,7 +187,7 @@ func (x *app) statusOfLogin(login webdavCredentialRow) loginStatus {
 
 	if err != nil {
 		status.State = loginUnavailable
-		status.Problem = strings.TrimPrefix(err.Error(), "serve: ")
+		status.Problem = strings.TrimPrefix(fault.Text(err), "serve: ")
 	} else if !login.Opens(folder.binding) {
 		status.State = loginOtherFolder
 		status.Problem = "another folder has its path; bring the old one back, or: dfsctl serve user renew " + login.Name
