@@ -203,6 +203,16 @@ export async function does(args, { file, full, input, then, sure } = {}) {
   return answer
 }
 
+// sendForm calls send with the values of a form's named fields, in their order, and returns the answer. After a success
+// it empties the form, unless the user has typed on.
+export async function sendForm(form, send) {
+  const values = () => [...new FormData(form).values()]
+  const sent = values()
+  const answer = await send(...sent)
+  if (answer?.code === 0 && values().every((value, i) => value === sent[i])) form.reset()
+  return answer
+}
+
 // act is a button that runs a command. Its title is the command line that does the same.
 export const act = (label, args, options = {}) =>
   h(

@@ -1,5 +1,5 @@
 import { h, bytes, clock, count, dash, lanes, none, rows, seconds, table } from './dom.js'
-import { act, does, follow, partial, quoted, repeat, run, same, shell } from './ask.js'
+import { act, does, follow, partial, quoted, repeat, run, same, shell, sendForm } from './ask.js'
 import { cut, fieldText, withoutCodes } from './exact.js'
 
 let chosen = ''
@@ -219,13 +219,12 @@ function follows(redraw) {
   }
 }
 
-async function submit(form) {
-  const typed = form.elements.command.value
+async function startTask(typed) {
   const args = commandOf(typed)
-  const a = args.length && (await does(['run', '--detach', '--', ...args]))
-  if (!a || a.code) return
-  if (form.elements.command.value === typed) form.elements.command.value = ''
-  location.hash = '#/jobs/' + a.out.trim()
+  if (!args.length) return
+  const answer = await does(['run', '--detach', '--', ...args])
+  if (!answer.code) location.hash = '#/jobs/' + answer.out.trim()
+  return answer
 }
 
 const backlog = q =>
@@ -255,7 +254,7 @@ export default {
       tasksTrouble && h('p', { class: 'bad' }, tasksTrouble),
       h(
         'form',
-        { class: 'row card', onsubmit: (_, f) => submit(f) },
+        { class: 'row card', onsubmit: (_, f) => sendForm(f, startTask) },
         h('input', {
           name: 'command',
           class: 'wide mono',

@@ -1,5 +1,5 @@
 import { h, count, dash, none, rows, table } from './dom.js'
-import { act, does, partial, run, same, said, shell } from './ask.js'
+import { act, does, partial, run, same, said, shell, sendForm } from './ask.js'
 import { cut, folded, valueText } from './exact.js'
 
 const mostEdges = 60 // more cannot be read
@@ -87,13 +87,6 @@ const amounts = o =>
     .map(([k, n]) => `${k} ${n.toLocaleString()}`)
     .join(', ')
 
-// submit calls change with the values of a form's fields. It then empties the form, unless the user has typed on.
-async function submit(form, names, change) {
-  const values = names.map(name => form.elements[name].value)
-  const answer = await change(...values)
-  if (!answer.code && names.every((name, i) => form.elements[name].value === values[i])) form.reset()
-}
-
 const setKey = (key, value) => does(['kv', 'set', '--', key, value], { input: value })
 
 function keysOf(s, redraw) {
@@ -103,7 +96,7 @@ function keysOf(s, redraw) {
     s.keysTrouble,
     h(
       'form',
-      { class: 'row', onsubmit: (_, f) => submit(f, ['key', 'value'], setKey) },
+      { class: 'row', onsubmit: (_, f) => sendForm(f, setKey) },
       h('input', { name: 'key', placeholder: 'key', 'aria-label': 'key', required: true, size: 8 }),
       h('input', { name: 'value', class: 'wide', placeholder: 'value', 'aria-label': 'value' }),
       h('button', null, 'Set')
@@ -220,7 +213,7 @@ const queuesOf = (s, redraw) =>
     peeked && messagesOf(peeked, redraw),
     h(
       'form',
-      { class: 'row', onsubmit: (_, f) => submit(f, ['name', 'text'], send) },
+      { class: 'row', onsubmit: (_, f) => sendForm(f, send) },
       h('input', { name: 'name', placeholder: 'queue', 'aria-label': 'queue', required: true, size: 8 }),
       h('input', { name: 'text', class: 'wide', placeholder: 'message', 'aria-label': 'message' }),
       h('button', null, 'Send')
