@@ -30,6 +30,7 @@ type FileAsk struct {
 	Umask   fs.FileMode `json:"umask,omitempty"` // for missing directories
 	Size    int64       `json:"size,omitempty"`  // the expected bytes; 0: unknown
 	Replace bool        `json:"replace,omitempty"`
+	Mtime   time.Time   `json:"mtime,omitzero"` // zero: the time of the last write
 }
 
 // FileEntry describes one name in a directory.

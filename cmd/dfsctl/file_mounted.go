@@ -45,7 +45,7 @@ func (m mountPointFileAccess) PutFile(ctx context.Context, req admin.FileAsk, sr
 		if err != nil {
 			return err
 		}
-		opts := drafts.AtomicWriteOptions{Mode: req.Mode, Size: req.Size, Replace: req.Replace}
+		opts := drafts.AtomicWriteOptions{Mode: req.Mode, Size: req.Size, Replace: req.Replace, Mtime: req.Mtime}
 		_, err = drafts.Store(ctx, root, relPath, src, opts)
 		return err
 	})

@@ -3,16 +3,19 @@ package main
 import (
 	"context"
 	"errors"
+	"io"
 	"io/fs"
 	"path"
 	"path/filepath"
 	"runtime"
 	"strings"
 	"syscall"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
+	"dfs/cluster/level"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/host/mounttab"
 	"dfs/cmd/internal/web/dashboard"
@@ -31,6 +34,20 @@ type driveFileAccessor interface {
 type daemonFiles struct{ *admin.Client }
 
 var _ driveFileAccessor = daemonFiles{}
+
+// PutFile leaves out the file's date while the daemon may be too old to accept one.
+func (d daemonFiles) PutFile(ctx context.Context, req admin.FileAsk, src io.Reader) error {
+	if !req.Mtime.IsZero() {
+		st, err := d.Status(ctx)
+		if err != nil {
+			return err
+		}
+		if st.Cluster.FormatLevel < level.SafeDefaults {
+			req.Mtime = time.Time{}
+		}
+	}
+	return d.Client.PutFile(ctx, req, src)
+}
 
 func (d daemonFiles) isDir(ctx context.Context, path string) bool {
 	st, err := d.Stat(ctx, path+"/.") // follows a symbolic link

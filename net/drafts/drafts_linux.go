@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -120,3 +121,7 @@ func sameOwner(a, b fs.FileInfo) bool {
 }
 
 func syncDir(dir *os.File) error { return dir.Sync() }
+
+func setUnnamedMtime(f *os.File, mtime time.Time) error {
+	return os.Chtimes(procPath(f), time.Time{}, mtime)
+}

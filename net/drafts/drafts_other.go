@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"syscall"
+	"time"
 )
 
 // inheritOpenFlags opens a file for Inherit, even if it has become a pipe.
@@ -32,3 +33,5 @@ func syncDir(dir *os.File) error {
 	_ = dir.Sync() // Windows refuses it
 	return nil
 }
+
+func setUnnamedMtime(*os.File, time.Time) error { return errors.ErrUnsupported }

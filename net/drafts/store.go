@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"time"
 
 	"dfs/net/cluster"
 )
@@ -26,7 +27,8 @@ type AtomicWriteOptions struct {
 	// BestEffort lets Replace succeed where the old rights cannot be kept: for a symbolic link, and for a file whose
 	// owner this user cannot give to a new one.
 	BestEffort bool
-	UseUmask   bool // the umask limits Mode
+	UseUmask   bool      // the umask limits Mode
+	Mtime      time.Time // zero: the time of the last write
 }
 
 // Store writes src to a file in an existing directory, and returns its size when bytes and name are synced. The name
@@ -58,6 +60,9 @@ func Store(
 	// Without its ReadFrom, the file gets writes of the buffer's size.
 	size, err = io.CopyBuffer(struct{ io.Writer }{d.file}, src, make([]byte, 1<<20))
 	if err != nil {
+		return 0, err
+	}
+	if err := d.applyMtime(); err != nil {
 		return 0, err
 	}
 	if err := d.file.Sync(); err != nil {
@@ -105,6 +110,16 @@ func (d *draftFile) create() (err error) {
 		d.file, err = d.root.OpenFile(d.stagingName, os.O_WRONLY|os.O_CREATE|os.O_EXCL, perm)
 	}
 	return err
+}
+
+func (d *draftFile) applyMtime() error {
+	switch {
+	case d.opts.Mtime.IsZero():
+		return nil
+	case d.stagingName != "":
+		return d.root.Chtimes(d.stagingName, time.Time{}, d.opts.Mtime)
+	}
+	return setUnnamedMtime(d.file, d.opts.Mtime)
 }
 
 // applyPermissions gives the draft the rights of the file that it will replace, or else those of a new file.

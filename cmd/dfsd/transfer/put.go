@@ -114,6 +114,12 @@ func (u *upload) store(ctx context.Context, from io.Reader) error {
 	if err := u.receive(ctx, opened.Handle, from); err != nil {
 		return err
 	}
+	if !u.req.Mtime.IsZero() {
+		attrs := meta.SetAttr{Mask: meta.SetMtime, Mtime: meta.Time(u.req.Mtime.UnixNano()), Time: now()}
+		if _, err := u.Fsetattr(ctx, opened.Handle, attrs); err != nil {
+			return err
+		}
+	}
 	if err := u.Fsync(ctx, opened.Handle); err != nil {
 		return err
 	}

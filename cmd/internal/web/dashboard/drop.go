@@ -49,7 +49,13 @@ func (s *Server) handleDrop(w http.ResponseWriter, r *http.Request, files FileTr
 	file := path.Join(dir, name)
 	_, err = s.runCommandAt(ctx, dir, "layout", "set", "{}", layout)
 	if err == nil {
-		req := admin.FileAsk{Path: admin.Path(file), Mode: 0o600, Umask: 0o077, Size: r.ContentLength}
+		req := admin.FileAsk{
+			Path:  admin.Path(file),
+			Mode:  0o600,
+			Umask: 0o077,
+			Size:  r.ContentLength,
+			Mtime: mtimeOf(r),
+		}
 		err = files.PutFile(ctx, req, r.Body)
 	}
 	if err != nil {

@@ -55,6 +55,7 @@ func (s *Server) handlePutFile(w http.ResponseWriter, r *http.Request, files Fil
 		Mode:  0o666 &^ s.opts.Umask,
 		Umask: s.opts.Umask,
 		Size:  max(r.ContentLength, 0),
+		Mtime: mtimeOf(r),
 	}
 	if err := files.PutFile(r.Context(), req, r.Body); err != nil {
 		return err

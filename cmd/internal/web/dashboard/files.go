@@ -11,6 +11,7 @@ import (
 	"path"
 	"path/filepath"
 	"strconv"
+	"time"
 
 	"dfs/cmd/internal/web/filepage"
 	"dfs/net/cluster"
@@ -98,7 +99,7 @@ func (s *Server) handleUpload(w http.ResponseWriter, r *http.Request) {
 	}
 
 	tempName := path.Join(path.Dir(name), cluster.UploadPrefix+rand.Text())
-	err = receiveFile(root, tempName, r.Body, old)
+	err = receiveFile(root, tempName, r, old)
 	switch {
 	case err != nil:
 	case replace:
@@ -116,9 +117,18 @@ func (s *Server) handleUpload(w http.ResponseWriter, r *http.Request) {
 	w.WriteHeader(http.StatusCreated)
 }
 
+// mtimeOf returns the date that an uploaded file has on the browser's machine, or else the zero time.
+func mtimeOf(r *http.Request) time.Time {
+	seconds, err := strconv.ParseInt(r.Header.Get("X-OC-Mtime"), 10, 34) // the range of the drive's times
+	if err != nil {
+		return time.Time{}
+	}
+	return time.Unix(seconds, 0)
+}
+
 // receiveFile writes a new file and makes it durable. If it is to replace the file old, it gets the mode of that file,
 // and its owner as far as this user may give files away.
-func receiveFile(root *os.Root, name string, from io.Reader, old fs.FileInfo) error {
+func receiveFile(root *os.Root, name string, r *http.Request, old fs.FileInfo) error {
 	mode := fs.FileMode(0o666)
 	inheritsMode := old != nil && old.Mode().IsRegular()
 	if inheritsMode {
@@ -133,7 +143,10 @@ func receiveFile(root *os.Root, name string, from io.Reader, old fs.FileInfo) er
 		err = f.Chmod(old.Mode().Perm())
 	}
 	if err == nil {
-		_, err = io.Copy(f, from)
+		_, err = io.Copy(f, r.Body)
+	}
+	if err == nil {
+		err = root.Chtimes(name, time.Time{}, mtimeOf(r))
 	}
 	if err == nil {
 		err = f.Sync()

@@ -26,6 +26,7 @@ export async function get(route, options) {
 export const entryOf = async (path, options) => (await get('entry/' + path, options)).entries[0]
 
 // send makes a request, whose status taken says that a name exists. Only this old interface tells how much has gone.
+// A whole file takes its date along.
 /** @type {(method: string, url: string, taken: number, options?: object) => Promise<any>} */
 export const send = (method, url, taken, { headers = {}, body, progress, signal } = {}) =>
   new Promise(done => {
@@ -47,6 +48,7 @@ export const send = (method, url, taken, { headers = {}, body, progress, signal 
     signal?.addEventListener('abort', abort)
     r.open(method, url)
     for (const [name, value] of Object.entries(headers)) r.setRequestHeader(name, value)
+    if (body instanceof File) r.setRequestHeader('X-OC-Mtime', Math.floor(body.lastModified / 1000))
     r.send(body)
   })
 
