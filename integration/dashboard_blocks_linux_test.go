@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -11,6 +12,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"dfs/cluster/admin"
 	"dfs/integration/browser"
@@ -111,7 +113,32 @@ func (p blocksPage) makeLocalFile(name string, size int) (string, []byte) {
 	source, data := ctlClient{t: p.t}.makeLocalFile(size, 0o644)
 	name = filepath.Join(filepath.Dir(source), name)
 	must(p.t, os.Rename(source, name))
+	must(p.t, os.Chtimes(name, localDate, localDate))
 	return name, data
+}
+
+// localDate is the date of the files that a browser uploads.
+var localDate = time.Date(2019, 5, 4, 3, 2, 1, 0, time.UTC)
+
+func (p blocksPage) wantLocalDate(path string) {
+	p.t.Helper()
+	st, err := p.peer.Status(p.t.Context())
+	must(p.t, err)
+
+	var date time.Time
+	if st.Self.Mount != "" {
+		info, err := os.Stat(st.Self.Mount + path)
+		must(p.t, err)
+		date = info.ModTime()
+	} else {
+		must(p.t, p.peer.GetFile(p.t.Context(), path, func(e admin.FileEntry, _ io.Reader) error {
+			date = e.Mtime
+			return nil
+		}))
+	}
+	if !date.Equal(localDate) {
+		p.t.Errorf("%q has the date %v, want %v", path, date, localDate)
+	}
 }
 
 func TestDashboardShowsBlocksOfDroppedFile(t *testing.T) {
@@ -173,10 +200,11 @@ func (p blocksPage) checkSmallUnitLimit() {
 func (p blocksPage) checkStoppedPeer() {
 	localPath, data := p.makeLocalFile("50% & more?#.bin", 120*512)
 	p.selectOption("copies", "1")
-	p.Drop(".zone", localPath)
+	p.Drop("h1", localPath) // beside the card
 	p.Wait("one copy", showsTextJS("50% & more?#.bin")+" && "+countCellsJS(".held")+" === 15")
 	p.Wait("no stop of the only holder", "!document.querySelector('.holder:has(.held):has(.stop)')")
 	firstPath := p.privateFile()
+	p.wantLocalDate(firstPath)
 
 	p.selectOption("copies", "2")
 	p.selectOption("unit", "512")
@@ -224,6 +252,7 @@ func (p blocksPage) checkFilesWithoutMount() {
 	localPath, data := p.makeLocalFile(hostileMarkup, 3000)
 	p.ChooseFile("#pick", localPath)
 	p.Wait("the upload", showsTextJS(hostileMarkup))
+	p.wantLocalDate("/caf\xe9 #/" + hostileMarkup)
 
 	sameNamePath, _ := p.makeLocalFile(hostileMarkup, 10)
 	p.Drop("main .card", sameNamePath)

@@ -1,16 +1,40 @@
 package integration
 
 import (
+	"fmt"
 	"os"
+	"path/filepath"
 	"testing"
+
+	"dfs/integration/harness"
 )
 
-func TestFilePageControlSendsOneRequest(t *testing.T) {
+func TestFilePageSaysWhatHappened(t *testing.T) {
 	f := openFilePage(t)
-	f.writeFile("letter", "dear")
-	must(t, os.Remove(f.peer.Path("home", "letter")))
-	f.login("#/files/?earlier")
+	f.checkControlSendsOneRequest()
+	f.checkStop()
+	f.checkUploadIntoRenamedFolder()
+	f.checkTypedNames()
+	f.checkPartialMove()
+	f.checkDeadLinks()
+}
+
+func (f filePage) makeLocalFile(name string, data []byte) string {
+	path := filepath.Join(f.t.TempDir(), name)
+	must(f.t, os.WriteFile(path, data, 0o644))
+	return path
+}
+
+func (f filePage) awaitText(text string) {
+	f.t.Helper()
+	f.Wait(text, fmt.Sprintf("document.body.innerText.includes(%q)", text))
+}
+
+func (f filePage) checkControlSendsOneRequest() {
 	const restore = `document.querySelector('[aria-label="Restore letter"]')`
+	f.writeFile("letter", "dear")
+	must(f.t, os.Remove(f.peer.Path("home", "letter")))
+	f.login("#/files/?earlier")
 
 	release := f.HoldAnswers("*/trash/letter*")
 	f.Click(restore, 2)
@@ -23,6 +47,108 @@ func TestFilePageControlSendsOneRequest(t *testing.T) {
 	f.Wait("an empty trash", "!"+restore)
 	f.wantContent("letter", "dear")
 	if refusals := f.Errors(); len(refusals) > 0 {
-		t.Errorf("the page has sent more than one request: %v", refusals)
+		f.t.Errorf("the page has sent more than one request: %v", refusals)
 	}
+}
+
+// checkStop stops an upload that waits behind another one, and then that one, whose file has arrived already.
+func (f filePage) checkStop() {
+	f.login("")
+	release := f.HoldAnswers("*/first?*at=0")
+	f.ChooseFile("#pick", f.makeLocalFile("first", []byte("1")))
+	f.AwaitHeld(1)
+	f.ChooseFile("#pick", f.makeLocalFile("second", []byte("2")))
+
+	f.Click("document.querySelectorAll('.sending button')[1]", 1)
+	f.awaitNotice("Uploaded 0 of 1 file.The upload was stopped.")
+
+	f.click(".sending", "Stop")
+	f.Wait("no upload", "!document.querySelector('.sending')")
+	release()
+	f.awaitNotice("Uploaded 1 file.")
+	f.wantContent("first", "1")
+	f.awaitListing("first", "letter")
+}
+
+func (f filePage) checkUploadIntoRenamedFolder() {
+	film := seededBytes(3, 3<<20)
+	must(f.t, os.Mkdir(f.peer.Path("home", "Trip"), 0o755))
+	f.login("Trip/")
+	f.LimitUploads(20_000)
+	f.ChooseFile("#pick", f.makeLocalFile("film", film))
+	f.Wait("progress", "document.querySelector('progress')?.value > 1000")
+
+	must(f.t, os.Rename(f.peer.Path("home", "Trip"), f.peer.Path("home", "Rome")))
+	f.LimitUploads(-1)
+	f.awaitNotice("The folder Trip was renamed, moved or deleted.")
+
+	f.click(".place", "home")
+	f.click(".names", "Rome")
+	f.awaitText("Upload into Rome")
+	saveScreenshots(f.Browser, "page-stranded")
+	f.click("#stranded", "Upload into Rome")
+	f.awaitNotice("Uploaded 1 file.")
+	f.wantContent("Rome/film", string(film))
+}
+
+func (f filePage) checkTypedNames() {
+	f.writeFile("Names/a.txt", "text")
+	f.login("Names/")
+	f.click(".seek", "New folder")
+	f.fill("dialog input", "Letters ")
+	f.click("dialog", "Create")
+	f.awaitListing("Letters", "a.txt")
+
+	f.click(".names", "a.txt")
+	for _, name := range []string{"b (1).txt", "c+d's ü!.txt", "my photo1.txt"} {
+		f.click(".panel", "Rename")
+		f.fill("dialog input", name)
+		f.click("dialog", "Rename")
+		f.Wait("the panel of "+name, fmt.Sprintf(`document.querySelector('.panel h2')?.textContent === %q &&
+			document.querySelector('.here .name')?.textContent === %[1]q`, name))
+	}
+
+	f.fill(".find", "my photo*.txt")
+	f.awaitListing("my photo1.txt")
+}
+
+func (f filePage) checkPartialMove() {
+	for _, name := range []string{"a", "b/x", "into/b/y"} {
+		f.writeFile("Part/"+name, "text")
+	}
+	f.login("Part/")
+	f.click(".names", "choose a")
+	f.click(".names", "choose b")
+	f.click(".tools", "Move")
+	f.click("dialog", "into")
+	f.click("dialog", "Move here")
+	f.awaitNotice("Moved 1 of 2 items.b: the name is taken")
+}
+
+func (f filePage) checkDeadLinks() {
+	f.writeFile("Party/cake.jpg", makePhoto(f.t, 1))
+	f.login("Party/")
+	f.click(".seek", "Share")
+	f.click("dialog", "Make a link")
+	f.Wait("the link", "document.getElementById('address')")
+	var link string
+	f.Eval("document.getElementById('address').value", &link)
+
+	f.visit(link)
+	f.awaitListing("cake.jpg")
+	harness.Shell(f.t, f.peer.Path("home"), "mv Party Feast")
+	f.click(".tiles", "cake.jpg")
+	f.Wait("the cause in the viewer", "document.querySelector('.viewer p')?.textContent.includes('link is paused')")
+
+	f.visit(link)
+	f.awaitText("This link is paused")
+	f.Wait("letters of a phone's size", "innerWidth === 390")
+
+	f.login("")
+	f.click(".seek", "Share")
+	f.awaitText("paused: its folder was moved")
+	f.click("dialog", "Remove")
+	f.Wait("no link", "!document.querySelector('dialog table')")
+	f.visit(link)
+	f.awaitText("This link does not exist")
 }

@@ -101,11 +101,8 @@ func isSameFile(root *os.Root, from, to string) bool {
 func (s *Server) handleRemove(w http.ResponseWriter, r *http.Request) {
 	s.changePath(w, r, func(root *os.Root, name string) error {
 		if _, err := root.Lstat(name); err != nil || !r.URL.Query().Has("all") {
-			return root.Remove(name) // unlike RemoveAll, it reports a missing name
+			return root.Remove(name) // unlike RemoveTree, it reports a missing name
 		}
-		if root.Remove(name) == nil { // a refused rmdir tells the mount that the removal of a tree begins
-			return nil
-		}
-		return root.RemoveAll(name)
+		return filepage.RemoveTree(root, name)
 	})
 }

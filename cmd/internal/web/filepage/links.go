@@ -14,6 +14,7 @@ type ShareLink struct {
 	Until     time.Time `json:"until"`
 	Upload    bool      `json:"upload"`
 	Protected bool      `json:"protected"` // by a password
+	Paused    bool      `json:"paused"`    // until its folder comes back
 }
 
 // LinkStore keeps the links of one login. The texts of its errors are shown to the user.

@@ -144,6 +144,7 @@ func TestSearchMatchesWordsAndGlobsWithinLimits(t *testing.T) {
 		"/b?find=tax":       {"b/deep/tax [old].PDF"},
 		"/?find=2024+TAX":   {"Tax 2024.pdf"},
 		"/?find=t*.pdf":     {"Tax 2024.pdf", "b/deep/tax [old].PDF"},
+		"/?find=tax+2*.pdf": {"Tax 2024.pdf"},
 		"/?find=%5Bold":     {"b/deep/tax [old].PDF"},
 		"/?find=not-a-name": nil,
 	} {

@@ -31,14 +31,11 @@ var passwordForm = template.Must(template.New("").Parse(`<!doctype html>
 // ServePasswordForm sends a form that posts the password of a link to its own address. problem is that of the last
 // attempt.
 func ServePasswordForm(w http.ResponseWriter, prefix string, status int, problem string) {
-	if problem != "" {
-		problem = strings.ToUpper(problem[:1]) + problem[1:] + "."
-	}
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.Header().Set("Content-Security-Policy", Policy)
 	w.Header().Set("Cache-Control", "no-store")
 	w.WriteHeader(status)
-	_ = passwordForm.Execute(w, map[string]string{"Assets": prefix + Routes, "Problem": problem})
+	_ = passwordForm.Execute(w, map[string]string{"Assets": prefix + Routes, "Problem": asSentence(problem)})
 }
 
 // ServeStyle answers a request for a file that the form of ServePasswordForm needs, and reports whether it was one.

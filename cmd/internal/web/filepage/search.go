@@ -22,14 +22,19 @@ const (
 )
 
 // newMatcher returns a function that reports whether a name has all words of a text in it, whatever their case and
-// accents. A word may also be a pattern for the whole name, such as *.jpg.
+// accents. A word, or the whole text, may also be a pattern for the whole name, such as *.jpg.
 func newMatcher(text string) func(name string) bool {
 	words := strings.Fields(foldText(text))
 	if len(words) == 0 {
 		return func(string) bool { return true }
 	}
+
+	whole := foldText(strings.TrimSpace(text))
 	return func(name string) bool {
 		name = foldText(name)
+		if fits, _ := glob.Match(whole, name); fits {
+			return true
+		}
 		return !slices.ContainsFunc(words, func(word string) bool {
 			fits, _ := glob.Match(word, name) // a bad pattern is a plain word
 			return !fits && !strings.Contains(name, word)

@@ -112,26 +112,30 @@ func (l userShareLinkStore) Add(
 	return link, err
 }
 
-// isUsable reports whether a link may still open something. That of a folder does if the folder moves back.
-func (l userShareLinkStore) isUsable(r access.Credential) bool {
-	q := l.q
-	return !r.HasEnded(q.opts.Now()) &&
-		(r.Kind != access.File || !IsObjectGone(q.root, path.Join(q.opts.Path, q.rootDir), r))
-}
-
+// List leaves out the links that can never open anything again. That of a folder works again if the folder moves back.
 func (l userShareLinkStore) List() (links []filepage.ShareLink, err error) {
+	q := l.q
+	dir := path.Join(q.opts.Path, q.rootDir)
 	err = l.withCredentials(func(t *access.CredentialStore) error {
 		credentials, err := t.Grants()
 		for _, r := range credentials.Where(l.owns) {
-			if name, ok := r.NameWithin(path.Join(l.q.opts.Path, l.q.rootDir)); ok && l.isUsable(r) {
-				links = append(links, filepage.ShareLink{
-					ID:        r.Name,
-					Name:      name,
-					Until:     r.Until,
-					Upload:    r.Kind == access.Upload,
-					Protected: r.IsProtected(),
-				})
+			name, inside := r.NameWithin(dir)
+			if !inside || r.HasEnded(q.opts.Now()) {
+				continue
 			}
+			gone := IsObjectGone(q.root, dir, r)
+			if gone && r.Kind == access.File {
+				continue
+			}
+
+			links = append(links, filepage.ShareLink{
+				ID:        r.Name,
+				Name:      name,
+				Until:     r.Until,
+				Upload:    r.Kind == access.Upload,
+				Protected: r.IsProtected(),
+				Paused:    gone,
+			})
 		}
 		return err
 	})

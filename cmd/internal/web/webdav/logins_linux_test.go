@@ -189,6 +189,23 @@ func newMultiUserFixture(t *testing.T) *fixture {
 	return f
 }
 
+func TestPartialDeleteSaysThatFilesAreGone(t *testing.T) {
+	f := newMultiUserFixture(t)
+	f.writeFile("dir/free", "text")
+	f.writeFile("dir/closed/kept", "text")
+	f.must(os.Chmod(f.path("dir"), 0o777))
+	f.must(os.Chmod(f.path("dir/closed"), 0o755))
+
+	answer := f.request(403, "DELETE /dir", "", f.addLogin(access.Writer, "a", ".", "1:1")).Body.String()
+
+	if !strings.Contains(answer, "permission denied; the folder stays, but everything in it that could be deleted") {
+		t.Errorf("the answer is %q, want the cause and that files are gone", answer)
+	}
+	if _, err := os.Stat(f.path("dir/free")); !os.IsNotExist(err) {
+		t.Errorf("the file that could be deleted is not gone: %v", err)
+	}
+}
+
 func TestConcurrentRequestsKeepTheirAccounts(t *testing.T) {
 	f := newMultiUserFixture(t)
 	logins := []string{basicAuthHeader(password), f.addLogin(access.Writer, "a", ".", "1:1"),

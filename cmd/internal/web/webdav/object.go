@@ -68,9 +68,17 @@ func (q *request) checkObject() error {
 	object, info, err := objectAt(q.root, cmp.Or(q.sharedFile, "."))
 	q.sharedInfo = info
 	if err == nil && object != q.credential.Object {
-		return errLinkEnded
+		return errObjectGone(q.credential)
 	}
 	return err
+}
+
+// errObjectGone is the answer of a link that has lost its object. Only the link of a folder can get it back.
+func errObjectGone(link access.Credential) error {
+	if link.Kind == access.File {
+		return errLinkEnded
+	}
+	return errLinkPaused
 }
 
 // IsObjectGone reports whether a link has certainly lost its object. root is the open directory dir.

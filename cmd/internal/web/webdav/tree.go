@@ -110,10 +110,8 @@ func (q *request) delete() error {
 		return err
 	}
 
-	if q.root.Remove(q.name) != nil { // a refused rmdir tells the mount that the removal of a tree begins
-		if err := q.root.RemoveAll(q.name); err != nil {
-			return err
-		}
+	if err := filepage.RemoveTree(q.root, q.name); err != nil {
+		return err
 	}
 
 	q.locks.removeTree(q.servedPath(q.name))
@@ -206,7 +204,7 @@ func (q *request) liesBelow(name string, dir fs.FileInfo) (bool, error) {
 func (q *request) finishTransfer(t copyOrMoveRequest, commit func(replace bool) error) error {
 	replace := t.target != nil
 	if t.removesTarget() {
-		if err := q.root.RemoveAll(t.to); err != nil {
+		if err := filepage.RemoveTree(q.root, t.to); err != nil {
 			return err
 		}
 		q.locks.removeTree(q.servedPath(t.to))

@@ -37,8 +37,10 @@ func (c *authenticatedClient) isGuest() bool {
 func (c *authenticatedClient) servedPath(name string) string { return path.Join(c.rootDir, name) }
 
 var (
-	errNoLink    = statusError{http.StatusNotFound, "this link does not exist; ask its sender for a new one"}
-	errLinkEnded = statusError{http.StatusGone, "this link has ended; ask its sender for a new one"}
+	errNoLink     = statusError{http.StatusNotFound, "this link does not exist; ask its sender for a new one"}
+	errLinkEnded  = statusError{http.StatusGone, "this link has ended; ask its sender for a new one"}
+	errLinkPaused = statusError{http.StatusGone,
+		"this link is paused, because its folder was moved or deleted; ask its sender"}
 )
 
 // unavailableError logs an error whose text is not for clients.
@@ -116,7 +118,7 @@ func (q *request) runAsVisitor(handle func(*request) error) error {
 	})
 
 	if q.root == nil && IsObjectGone(servedRoot, q.opts.Path, q.credential) {
-		return errLinkEnded
+		return errObjectGone(q.credential)
 	}
 	return err
 }

@@ -154,11 +154,17 @@ function aboutFolder(list) {
   return layouts(layout, { dir, full: list?.full, about, used: all?.used_bytes, peers, then }, refresh)
 }
 
+// nameTests returns the arguments with which find matches names as the page's search does.
+function nameTests(text) {
+  const isPattern = word => /[*?]/.test(word)
+  const words = text.split(/\s+/)
+  const whole = words.length > 1 && isPattern(text) ? ['-iname', text, '-o'] : []
+  return [...whole, ...words.flatMap(w => ['-iname', isPattern(w) ? w : `*${w}*`])]
+}
+
 function aboutList({ full }, find, sort) {
   const flags = { name: '-lv', newest: '-lt', oldest: '-ltr', largest: '-lS' }[sort]
-  const args = find
-    ? ['find', full, ...find.trim().split(/\s+/).flatMap(w => ['-iname', /[*?]/.test(w) ? w : `*${w}*`])]
-    : ['ls', flags, '--group-directories-first', full]
+  const args = find ? ['find', full, ...nameTests(find.trim())] : ['ls', flags, '--group-directories-first', full]
   return h('p', { class: 'same' }, 'On the command line: ', h('code', null, quoted(args)))
 }
 
@@ -177,7 +183,7 @@ Object.assign(host, {
   onDisk: path => `${status?.self.mount ?? ''}/${readable(path)}`,
   versionOf: async () => ({ status: 200, tag: 'replace' }),
   put: (path, replace = '', options) => change('PUT', `file/${path}?${replace}`, options),
-  makeFolder: path => change('POST', 'folder/' + path),
+  makeFolder: (path, options) => change('POST', 'folder/' + path, options),
   move: (from, to, replace = '') =>
     change('POST', `move/${from}?to=${to.replace(/[+&;]/g, encodeURIComponent)}&${replace}`),
   remove: e => change('DELETE', `file/${e.path}${e.kind === 'dir' ? '?all' : ''}`),

@@ -25,6 +25,7 @@ let sort = 'name'
 let grid // the user's choice; without one, folders that are mostly photos get it
 let menu = false // a narrow screen shows all buttons
 let marked = new Set() // paths
+let stranded = [] // items of uploads whose folders have gone
 let refresh = () => {}
 
 const [one, removed, earlier] = [0, 1, 2].map(() => asked(() => refresh()))
@@ -389,9 +390,35 @@ function commands(take) {
   )
 }
 
+function strand(items) {
+  stranded = [...stranded, ...items]
+  load() // the shown folder may be the one that has gone
+  refresh()
+}
+
+// offer lets the user send the stranded items into the shown folder.
+function offer(take) {
+  const names = stranded.length === 1 ? stranded[0].name : count(stranded.length, 'item')
+  const forget = set(() => (stranded = []))
+  const send = () => {
+    take(stranded)
+    forget()
+  }
+  return h(
+    'div',
+    { class: 'row card', id: 'stranded', 'data-key': 'stranded', role: 'alert' },
+    h('span', { class: 'long' }, `The folder for ${names} is gone. Open another one, and upload there.`),
+    list && button('Upload into ' + nameOf(dir), send, { class: 'main' }),
+    button('Do not upload', forget)
+  )
+}
+
+// hasFailed reports whether the server has refused the folder, or cannot be reached.
+export const hasFailed = () => Boolean(wrong)
+
 export function show() {
   const into = dir
-  const take = items => upload(items, into, () => dir === into && again())
+  const take = items => upload(items, into, () => dir === into && again(), strand)
   const beside = side()
   viewer()
   if (list) queueMicrotask(settle)
@@ -399,6 +426,7 @@ export function show() {
   return [
     h('h1', { class: 'place' }, h('span', null, ways(dir)), nameOf(dir)),
     wrong && h('p', { class: 'bad', role: 'alert' }, wrong),
+    stranded.length > 0 && offer(take),
     commands(take),
     h(
       'div',

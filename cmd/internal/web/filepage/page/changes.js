@@ -24,7 +24,9 @@ async function each(entries, [doing, done], command, then, change) {
     if (a.ok) changed.set(e.path, a.to)
     else errors.push(`${e.name}: ${a.wrong}`)
   }
-  host.report(deed, { errors })
+  const inPart = errors.length > 0 && changed.size > 0
+  const notes = inPart ? [`${done} ${changed.size} of ${called(entries)}.`] : undefined
+  host.report(deed, { errors, notes })
   then(changed)
 }
 
@@ -111,17 +113,25 @@ async function moveOne(e, to) {
   return { ...(await host.move(e.path, to, tag)), to }
 }
 
-// askName passes a new name to take. It returns the field.
+function faultOf(name) {
+  if (name === '') return 'A name needs more than spaces.'
+  return /\/|^\.\.?$/.test(name) ? 'A name has no slash, and is neither . nor ..' : ''
+}
+
+// askName passes a new name to take, without the spaces around it, which phones add. It returns the field.
 function askName(title, label, old, take) {
-  const check = (_, field) =>
-    field.setCustomValidity(/\/|^\.\.?$/.test(field.value) ? 'A name has no slash, and is neither . nor ..' : '')
+  const check = (_, field) => field.setCustomValidity(faultOf(field.value.trim()))
+  const submit = form => {
+    const typed = form.elements.to.value
+    if (typed !== old && typed.trim() !== old) take(typed.trim())
+  }
   const { box } = dialog(
     buttons => [
       question(title),
       h('input', { name: 'to', value: old, required: true, 'aria-label': 'new name', oninput: check }),
       buttons(label)
     ],
-    form => form.elements.to.value !== old && take(form.elements.to.value)
+    submit
   )
   return box.querySelector('input')
 }

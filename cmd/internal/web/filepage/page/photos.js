@@ -1,7 +1,7 @@
 // Thumbnails, and the viewer of photos, videos and sound.
 
 import { h, draw } from './dom.js'
-import { address } from './host.js'
+import { address, entryOf } from './host.js'
 import { icon } from './parts.js'
 import { originalOf, paint, prepare, previewOf } from './preview.js'
 import { fetching, passes, pause, watched } from './retry.js'
@@ -73,9 +73,16 @@ export function watch() {
   for (const e of document.querySelectorAll('img[data-src], [data-endless]')) if (!started.has(e)) observer.observe(e)
 }
 
+// whyNotShown asks the server, because a browser reports a refusal just like a format that it does not know.
+const whyNotShown = e =>
+  entryOf(e.path).then(
+    now => (now ? 'This browser cannot show the file. You can download it.' : 'The file is no longer there.'),
+    err => err.message
+  )
+
 // player returns the element that shows a file. It must not be drawn anew, because each new one fetches the file.
 export function player(e, autoplay, signal = new AbortController().signal) {
-  const fail = it => it.replaceWith(h('p', null, 'This browser cannot show the file. You can download it.'))
+  const fail = async it => it.replaceWith(h('p', { role: 'alert' }, await whyNotShown(e)))
   if (e.shows === 'image') {
     const img = h('img', { alt: e.name, draggable: 'false' })
     paint(img, e, signal).then(ok => (ok ? box && prepare(moves.coming) : fail(img)))

@@ -5,6 +5,7 @@ import { send } from './host.js'
 import { passes, patiently, pause, watched } from './retry.js'
 
 const large = 8 << 20 // bytes from which an upload is worth remembering beyond this page
+const piece = 16 << 20 // bytes of one request; after a broken connection, a browser may send it again unasked
 const mostInVain = 8 // attempts in a row that bring no byte further, although the server answers
 
 const own = new Set() // the ids that this page has stored
@@ -75,24 +76,29 @@ export async function resumable(url, headers, { body: file, progress, ...patienc
   }
   if (key) swap(key, id)
 
-  const sendRest = () =>
+  const sendPiece = () =>
     watched((signal, alive) => {
       /** @param {number} bytes */
       const sent = bytes => [alive(), progress(at + bytes)]
-      return request(id, 'at=' + at, { signal, body: file.slice(at), progress: sent })
+      return request(id, 'at=' + at, { signal, body: file.slice(at, at + piece), progress: sent })
     }, signal)
   let a
-  for (let inVain = 0; ; await pause(inVain, signal)) {
-    a = await sendRest()
+  for (let inVain = 0; ; ) {
+    a = await sendPiece()
     if (passes(a.status)) a = await ask(id)
     if (a.status !== 202) break
     inVain = arrived(a) > at ? 0 : inVain + 1
     progress((at = arrived(a)))
-    if (inVain < mostInVain) continue
-    a = { wrong: 'The file does not get through. If it has changed or moved, choose it again.' }
-    break
+    if (inVain === mostInVain) {
+      a = { wrong: 'The file does not get through. If it has changed or moved, choose it again.' }
+      break
+    }
+    if (inVain > 0) await pause(inVain, signal)
   }
   if (key) swap(key)
-  if (!a.status || signal.aborted) cancel(id)
-  return a
+  if (a.status && !signal.aborted) return a
+
+  // The file may have arrived just before the stop. A dead connection must not hold the stop up, though.
+  const last = await Promise.race([cancel(id), pause(2)])
+  return last?.status === 201 ? last : a
 }

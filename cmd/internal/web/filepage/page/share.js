@@ -7,6 +7,11 @@ import { day, dialog, question } from './parts.js'
 // inDays returns a local date as a field takes it.
 const inDays = n => new Date(Date.now() + n * 864e5 - new Date().getTimezoneOffset() * 6e4).toISOString().slice(0, 10)
 
+function stateOf(l) {
+  if (l.paused) return `paused: its folder was moved or deleted. It works until ${day(l.until)} if that one comes back.`
+  return `${l.upload ? 'collects files' : 'shared'} until ${day(l.until)}`
+}
+
 export function share(e) {
   const route = 'links/' + e.path
   let until = inDays(7)
@@ -102,7 +107,7 @@ export function share(e) {
         'td',
         { class: 'long' },
         l.name || e.name,
-        h('div', { class: 'small faint' }, `${l.upload ? 'collects files' : 'shared'} until ${day(l.until)}`),
+        h('div', { class: 'small faint' }, stateOf(l)),
         l.protected && h('div', { class: 'small faint' }, 'with a password')
       ),
       h('td', { class: 'n' }, button('Remove', () => change('DELETE', { id: l.id }), 'small danger'))

@@ -4,8 +4,8 @@ import { h, bytes, count, draw } from './dom.js'
 import { askAboutTaken } from './changes.js'
 import { entryOf, host } from './host.js'
 import { notices } from './parts.js'
-import { joined, parent } from './paths.js'
-import { patiently } from './retry.js'
+import { joined, last, parent, readable } from './paths.js'
+import { patiently, watched } from './retry.js'
 
 const atOnce = 3 // browsers open six connections, and the page needs some
 
@@ -39,24 +39,30 @@ async function walk(entry, items) {
   }
 }
 
-// target returns the props of an element that passes dropped items to take.
-export const target = take => ({
-  ondragover: (event, at) => {
-    event.preventDefault()
-    at.classList.add('drop')
-  },
-  ondragleave: (_, at) => at.classList.remove('drop'),
-  ondrop: async (event, at) => {
-    event.preventDefault()
-    at.classList.remove('drop')
-    const items = []
-    for (const [entry, file] of [...event.dataTransfer.items].map(i => [i.webkitGetAsEntry(), i.getAsFile()])) {
-      if (entry) await walk(entry, items)
-      else if (file) items.push({ name: file.name, file })
-    }
-    take(items)
+async function itemsOf(dropped) {
+  const items = []
+  for (const [entry, file] of [...dropped.items].map(i => [i.webkitGetAsEntry(), i.getAsFile()])) {
+    if (entry) await walk(entry, items)
+    else if (file) items.push({ name: file.name, file })
   }
-})
+  return items
+}
+
+// target returns the props of the element that passes dropped items to take. A view has at most one.
+export const target = take => ({ 'data-target': true, onfiles: async event => take(await itemsOf(event.detail)) })
+
+// Files go to the view's target wherever they are dropped. The browser would open them in place of the page.
+function drag(event) {
+  if (!event.dataTransfer.types.includes('Files')) return
+  event.preventDefault()
+
+  const at = document.querySelector('dialog[open]') ? null : document.querySelector('[data-target]')
+  if (!at) event.dataTransfer.dropEffect = 'none'
+  at?.classList.toggle('drop', event.type === 'dragover')
+  if (event.type === 'drop') at?.dispatchEvent(new CustomEvent('files', { detail: event.dataTransfer }))
+}
+
+for (const type of ['dragover', 'dragleave', 'drop']) addEventListener(type, drag)
 
 // progress shows a job { files, size, stored, sent, name, waits } until the returned function is called.
 function progress(job, cancel) {
@@ -214,18 +220,49 @@ class Job {
 
 let queue = Promise.resolve() // ends with the last upload
 
-// upload sends items into a folder, and calls stored with each one that has arrived.
-export async function upload(items, into, stored) {
+// turnOf runs a job after the earlier ones. If the job is stopped while it waits, it ends at once.
+function turnOf(job, items) {
+  const { signal } = job.stop
+  const before = queue
+  const turn = new Promise(done => {
+    before.then(done)
+    signal.addEventListener('abort', done)
+  })
+  const run = turn.then(() => job.run(items))
+  queue = Promise.allSettled([before, run])
+  return run
+}
+
+// isGone reports whether a folder has certainly lost its path.
+async function isGone(dir) {
+  if (!dir) return false
+  return watched(signal => entryOf(dir, { signal })).then(
+    e => !e?.dir,
+    err => err.status === 404
+  )
+}
+
+// upload sends items into a folder, and calls stored with each one that has arrived. If the folder has gone meanwhile,
+// it passes the remaining items to stranded.
+export async function upload(items, into, stored, stranded) {
   if (!items.length) return
   const job = new Job(items, into, stored)
   const end = progress(job, () => job.stop.abort())
-  await (queue = queue.then(() => job.run(items)))
+  await turnOf(job, items)
   end()
+
   const tops = [...new Set(items.map(i => i.name.split('/')[0]))]
   const command = ['cp', ...(job.folders.size > 1 ? ['-r'] : []), '--', ...tops, host.onDisk(joined(into, ''))]
-  const errors = [...job.failed].map(([item, wrong]) => `${item.name}: ${wrong}`)
-  if (job.stop.signal.aborted) errors.push('The upload was stopped.')
   const left = [...job.failed.keys()]
-  const retry = left.some(i => !i.wrong) && (() => upload(left, into, stored))
+  const mayRepeat = left.some(i => !i.wrong)
+  if (mayRepeat && (await isGone(into))) {
+    stranded(left)
+    const errors = [`The folder ${readable(last(into))} was renamed, moved or deleted.`]
+    return host.report({ command }, { errors, notes: job.notes() })
+  }
+
+  const errors = [...job.failed].map(([item, wrong]) => `${item.name}: ${wrong}`)
+  if (job.stop.signal.aborted && job.stored < job.files) errors.push('The upload was stopped.')
+  const retry = mayRepeat && (() => upload(left, into, stored, stranded))
   host.report({ command }, { errors, notes: job.notes(), retry })
 }

@@ -1,7 +1,7 @@
 // The page of the WebDAV server: for a login, and for the visitors of a link.
 
 import { h, bytes, draw, table } from './dom.js'
-import { open, show } from './browse.js'
+import { hasFailed, open, show } from './browse.js'
 import { address, entryOf, host, send } from './host.js'
 import { day, icon, notices, sign } from './parts.js'
 import { last, link, readable } from './paths.js'
@@ -66,7 +66,7 @@ function folder() {
   const redraw = () => {
     planned ??= requestAnimationFrame(() => {
       planned = undefined
-      draw(main, show(), ends())
+      draw(main, show(), !hasFailed() && ends())
     })
   }
   const enter = () => {
