@@ -211,6 +211,7 @@ const (
 	//   - The end of an attempt tells whether its program has read the empty standard input: plane.Ending.Stdin.
 	//   - A retry can change the limits of a task: plane.RetryWith, and plane.Spec.RetryCPUs.
 	//   - A member's task has the member's name, whose quota it uses: plane.Spec.Login.
+	//   - An upload to a peer without a mount can keep its date: admin.FileAsk.Mtime.
 	SafeDefaults uint32 = 26
 
 	Newest = SafeDefaults // the highest level that this program understands
