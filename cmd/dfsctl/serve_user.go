@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -131,10 +132,14 @@ func describeHistory(name string, seesHistory, readOnly bool) string {
 	return "hidden; to show it: dfsctl serve user renew " + name + " --history"
 }
 
+// ignoresBindings reports whether an older server runs, which knows neither the Folder nor the History of a login.
+func (d knownWebDAVServer) ignoresBindings() bool { return !d.BoundLogins && d.isRunning() }
+
 // checkBindsLogins fails if the running server would ignore the Folder and the History of a login.
 func (d knownWebDAVServer) checkBindsLogins() error {
-	if !d.BoundLogins && d.isRunning() {
-		return cli.Hint(fault.New("login", fault.Refused, "the running server is too old to hide history"), "restart it")
+	if d.ignoresBindings() {
+		return cli.Hint(fault.New("login", fault.Refused, "the running server is too old to hide history"),
+			"restart it")
 	}
 	return nil
 }
@@ -183,7 +188,8 @@ type loginStatus struct {
 func (x *app) statusOfLogin(login webdavCredentialRow) loginStatus {
 	status := loginStatus{webdavCredentialRow: login, State: loginWorks}
 	folder, err := x.inspectFolder(login.Credential)
-	status.SeesHistory = (login.History || folder.seesHistory) && !login.server.ReadOnly
+	status.SeesHistory = isWriter(login) && !login.server.ReadOnly &&
+		(login.History || folder.seesHistory || login.server.ignoresBindings())
 
 	if err != nil {
 		status.State = loginUnavailable
@@ -203,6 +209,9 @@ func (x *app) listLogins(c *cobra.Command, _ []string) error {
 	logins := []loginStatus{}
 	for _, row := range rows {
 		logins = append(logins, x.statusOfLogin(row))
+	}
+	if slices.ContainsFunc(rows, func(r webdavCredentialRow) bool { return r.server.ignoresBindings() }) {
+		c.PrintErrln("note: a running server is too old to hide history; restart it")
 	}
 
 	return cli.PrintResult(c, map[string]any{"schema": 1, "users": logins}, func(w io.Writer) {

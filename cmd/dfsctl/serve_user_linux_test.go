@@ -1,0 +1,57 @@
+package main
+
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"dfs/cluster/admin"
+	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/host/pidlock"
+	"dfs/cmd/internal/web/webdav/access"
+)
+
+// loginFixture is the state directory of a WebDAV server for the whole drive, with the login bob.
+type loginFixture struct {
+	t     *testing.T
+	peer  fakePeer
+	state string
+}
+
+func newLoginFixture(t *testing.T) loginFixture {
+	f := loginFixture{t: t, peer: startFakePeer(t), state: t.TempDir()}
+	t.Chdir(f.peer.mnt)
+	f.saveSettings(savedWebDAVSettings{BoundLogins: true})
+	f.runUser(cli.OK, "hidden", "add bob . --account "+access.CurrentAccount())
+	return f
+}
+
+func (f loginFixture) saveSettings(settings savedWebDAVSettings) {
+	f.t.Helper()
+	settings.Path = admin.Path(f.peer.mnt)
+	settings.Listen = "nas:1"
+	text, err := json.Marshal(settings)
+	requireNoErrors(f.t, err, os.WriteFile(filepath.Join(f.state, serverSettingsFile), text, 0o600))
+}
+
+func (f loginFixture) runUser(code int, want, line string) {
+	f.t.Helper()
+	f.peer.expectOutput(f.t, code, want, append(strings.Fields("serve user "+line), "--state", f.state)...)
+}
+
+func TestLoginListShowsHistoryWhileOlderServerRuns(t *testing.T) {
+	f := newLoginFixture(t)
+	f.saveSettings(savedWebDAVSettings{})
+	f.runUser(cli.OK, `"sees_history":false`, "list --json")
+
+	lock, err := pidlock.Take(filepath.Join(f.state, "lock"))
+	requireNoErrors(t, err)
+	defer lock.Release()
+
+	f.runUser(cli.OK, `"sees_history":true`, "list --json")
+	f.runUser(cli.OK, "restart it", "list")
+	f.runUser(cli.Refused, "too old", "renew bob")
+	f.runUser(cli.Refused, "too old", "add cy .")
+}
