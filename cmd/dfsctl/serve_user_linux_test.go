@@ -55,3 +55,29 @@ func TestLoginListShowsHistoryWhileOlderServerRuns(t *testing.T) {
 	f.runUser(cli.Refused, "too old", "renew bob")
 	f.runUser(cli.Refused, "too old", "add cy .")
 }
+
+func TestRenewRefusesToHideHistoryFromOwner(t *testing.T) {
+	f := newLoginFixture(t)
+	owner := access.CurrentAccount()
+	store := access.CredentialStore{Dir: f.state}
+	_, err := store.AddLogin(access.Credential{
+		Kind:    access.Writer,
+		Name:    owner,
+		Path:    admin.Path(f.peer.mnt),
+		Account: owner,
+	})
+	requireNoErrors(t, err)
+
+	f.runUser(cli.Refused, "owns the folder", "renew --history=false "+owner)
+	f.runUser(cli.Refused, "renewed the login bob", "renew --history=false --all")
+	f.runUser(cli.OK, "with history", "renew "+owner)
+}
+
+func TestRenewRefusesHistoryOnReadOnlyServer(t *testing.T) {
+	f := newLoginFixture(t)
+	f.saveSettings(savedWebDAVSettings{BoundLogins: true, ReadOnly: true})
+	f.runUser(cli.Refused, "without --read-only", "renew bob --history")
+
+	f.saveSettings(savedWebDAVSettings{BoundLogins: true})
+	f.runUser(cli.OK, `"sees_history":false`, "list --json")
+}

@@ -103,6 +103,11 @@ func (x *app) renewLogin(c *cobra.Command, login *webdavCredentialRow) error {
 	if err != nil {
 		return err
 	}
+	if c.Flags().Changed("history") {
+		if err := checkHistoryTakesEffect(*login, folder); err != nil {
+			return err
+		}
+	}
 
 	isOtherFolder := !login.Opens(folder.binding)
 	login.Folder = folder.binding
@@ -111,6 +116,19 @@ func (x *app) renewLogin(c *cobra.Command, login *webdavCredentialRow) error {
 	}
 	if isOtherFolder {
 		c.PrintErrf("warning: %s now opens another folder; sync clients delete the files that it lacks\n", login.Name)
+	}
+	return nil
+}
+
+// checkHistoryTakesEffect fails if the server would not follow the History of a login.
+func checkHistoryTakesEffect(login webdavCredentialRow, folder loginFolder) error {
+	switch {
+	case login.History && login.server.ReadOnly:
+		return cli.Hint(fault.New("login", fault.Refused, "the server hides history from everybody"),
+			"start it without --read-only")
+	case !login.History && folder.seesHistory:
+		return cli.Hint(fault.New("login", fault.Refused, "%s owns the folder, and so sees its history", login.Name),
+			"replace the login with one that is not named like its account")
 	}
 	return nil
 }
