@@ -131,4 +131,7 @@ func TestWebDAVLoginIsBoundToItsFolder(t *testing.T) {
 	run("rmdir d; mkdir d gone")
 	wantPaused(bob)
 	wantPaused(late)
+	fx.runUser(t, "list", "late is paused: its folder was missing")
+	fx.runUser(t, "renew late", "renewed")
+	fx.request(late, 207, "PROPFIND .")
 }

@@ -191,12 +191,17 @@ func (x *app) statusOfLogin(login webdavCredentialRow) loginStatus {
 	status.SeesHistory = isWriter(login) && !login.server.ReadOnly &&
 		(login.History || folder.seesHistory || login.server.ignoresBindings())
 
-	if err != nil {
+	renewCommand := "dfsctl serve user renew " + login.Name
+	switch {
+	case err != nil:
 		status.State = loginUnavailable
 		status.Problem = strings.TrimPrefix(fault.Text(err), "serve: ")
-	} else if !login.Opens(folder.binding) {
+	case login.Folder == access.NoFolder:
 		status.State = loginOtherFolder
-		status.Problem = "another folder has its path; bring the old one back, or: dfsctl serve user renew " + login.Name
+		status.Problem = "its folder was missing at the update; if the right one has its path now: " + renewCommand
+	case !login.Opens(folder.binding):
+		status.State = loginOtherFolder
+		status.Problem = "another folder has its path; bring the old one back, or: " + renewCommand
 	}
 	return status
 }
