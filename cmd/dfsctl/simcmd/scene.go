@@ -188,12 +188,15 @@ func addLabField(extraFields map[string]any, flags *pflag.FlagSet, text string, 
 
 	lab := struct {
 		*solutionAnimation
-		Sheet *problemInputTable `json:"sheet,omitempty"`
-		Text  string             `json:"text,omitempty"` // of a problem that the page has not sent
+		Sheet    *problemInputTable `json:"sheet,omitempty"`
+		Text     string             `json:"text,omitempty"` // of a problem that the page has not sent
+		Settings map[string]string  `json:"settings"`       // with those of an exercise
 	}{
 		solutionAnimation: &solutionAnimation{Scenes: []json.RawMessage{}, hueByName: map[string]int{}},
+		Settings:          map[string]string{},
 	}
 	lab.Places = map[int64]string{}
+	flags.Visit(func(flag *pflag.Flag) { lab.Settings[flag.Name] = flag.Value.String() })
 	if !flags.Changed("trace") {
 		lab.Text = withoutHints(text)
 	}
