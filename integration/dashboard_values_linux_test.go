@@ -101,7 +101,7 @@ func checkPageQueues(t *testing.T, b *browser.Browser, p *harness.Peer) {
 
 	send("fresh", "-")
 	b.Click(labelledButtonJS("Look"), 1)
-	b.Wait("the message", 
+	b.Wait("the message",
 		"document.getElementById('messages')?.innerText.includes('fresh had 1 message ready')")
 	if got := ctlOutput(t, p, "queue", "receive", "fresh", "--ack"); got != "-\n" {
 		t.Errorf("the message - arrived as %q", got)
