@@ -17,6 +17,7 @@ func TestLabKeepsTypingAndSettings(t *testing.T) {
 	b.Wait("a solved example", showsTextJS("In the end"))
 
 	checkAnswerBetweenEdits(t, b)
+	checkOneRequestAtATime(t, b)
 	checkTypedRowsStay(t, b)
 	checkTypedTextStays(t, b)
 	checkSettingsStay(b)
@@ -90,6 +91,33 @@ func checkAnswerBetweenEdits(t *testing.T, b *browser.Browser) {
 	}
 	release()
 	b.Wait("the answer to both edits", showsTextJS("mean waiting 7.00"))
+}
+
+// checkOneRequestAtATime makes three edits while no answer comes. The first and the last are sent.
+func checkOneRequestAtATime(t *testing.T, b *browser.Browser) {
+	openProblem(b, "sched?exercise=sched-fcfs")
+	b.Eval(`{
+		const ask = fetch
+		window.requests = 0
+		window.fetch = (path, options) => {
+			if (path === 'lab') requests++
+			return ask(path, options)
+		}
+	}`, nil)
+
+	release := b.HoldAnswers("*/lab")
+	changeField(b, labCellJS("burst, row 1"), "6")
+	b.AwaitHeld(1)
+	changeField(b, labCellJS("burst, row 2"), "5")
+	changeField(b, labCellJS("burst, row 2"), "9")
+	release()
+	b.Wait("the answer to the last edit", showsTextJS("mean waiting 7.00"))
+
+	requests := 0
+	b.Eval("requests", &requests)
+	if requests != 2 {
+		t.Errorf("the lab has sent %d requests, want 2", requests)
+	}
 }
 
 // checkTypedRowsStay types rows while no answer comes. The answers then change no cell, not even its spelling.

@@ -329,7 +329,7 @@ func checkPageTaskNames(t *testing.T, b *browser.Browser, p *harness.Peer) {
 }
 
 // checkLateLabAnswers holds back the simulators' answers. The lab must not offer the steps of the problem before
-// meanwhile, and an answer that comes after a newer one must change nothing.
+// meanwhile, not even when their answer arrives.
 func checkLateLabAnswers(t *testing.T, b *browser.Browser) {
 	b.Eval(`{
 		const ask = fetch
@@ -341,10 +341,12 @@ func checkLateLabAnswers(t *testing.T, b *browser.Browser) {
 		}
 	}`, nil)
 
-	for i, exercise := range []string{"sched-fcfs", "sched-rr"} {
-		b.Eval("location.hash = '#/lab/sched?exercise="+exercise+"'", nil)
-		b.Wait("the answer to "+exercise, fmt.Sprint("held.length === ", i+1))
-	}
+	b.Eval("location.hash = '#/lab/sched?exercise=sched-fcfs'", nil)
+	b.Wait("the first answer", "held.length === 1")
+	b.Eval("location.hash = '#/lab/sched?exercise=sched-rr'", nil)
+	awaitSetting(b, "discipline", "rr")
+	b.Eval("held[0]()", nil)
+	b.Wait("the second answer", "held.length === 2")
 
 	b.AwaitFrame()
 	stale := false
@@ -357,10 +359,6 @@ func checkLateLabAnswers(t *testing.T, b *browser.Browser) {
 	b.Wait("the newer problem", showsTextJS("step 1 of 11"))
 	b.Eval(`document.querySelector('[aria-label="step forward"]').click()`, nil)
 	b.Wait("the next step", showsTextJS("step 2 of 11"))
-
-	b.Eval("held[0]()", nil)
-	b.AwaitFrame()
-	b.Wait("the same step after the late answer", showsTextJS("step 2 of 11"))
 }
 
 // checkRedrawKeepsTyping checks that a field keeps its text and the focus when a message above it comes and goes.

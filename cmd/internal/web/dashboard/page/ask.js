@@ -1,6 +1,7 @@
 // What the page asks the server: commands of dfsctl, documents that change, output that goes on.
 
 import { h, draw } from './dom.js'
+import { inTurn } from './busy.js'
 import { parse } from './exact.js'
 
 /**
@@ -176,18 +177,10 @@ export function said(text, answer) {
   )
 }
 
-const lastOfKind = new Map() // the answer to the last command with the same first two words
-
-// inTurn runs a command after the earlier ones of its kind, so that the last edit is also the last to arrive. A
-// cancellation waits for nothing.
-function inTurn(args, options) {
-  const kind = args.slice(0, 2).join(' ')
-  const before = args[1] === 'cancel' ? undefined : lastOfKind.get(kind)
-  const answer = Promise.resolve(before)
-    .then(() => run(args, options))
-    .catch(err => ({ code: 1, out: '', err: err.message }))
-  lastOfKind.set(kind, answer)
-  return answer
+// runInTurn runs a command after the earlier ones with the same first two words. A cancellation waits for nothing.
+function runInTurn(args, options) {
+  const request = () => run(args, options).catch(err => ({ code: 1, out: '', err: err.message }))
+  return args[1] === 'cancel' ? request() : inTurn(args.slice(0, 2).join(' '), request)
 }
 
 // does runs a command that changes something, and shows it. Full is the path of the file for people. Input is the
@@ -197,7 +190,7 @@ export async function does(args, { file, full, input, then, sure } = {}) {
   const text = pipe + shell(args.map(a => (a.startsWith('{}') && full ? full + a.slice(2) : a)))
   if (sure && !confirm(sure + '\n\n' + text)) return
   said(text)
-  const answer = await inTurn(args, { file, input })
+  const answer = await runInTurn(args, { file, input })
   said(text, answer)
   if (!answer.code && then) then(answer)
   return answer

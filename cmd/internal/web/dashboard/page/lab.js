@@ -2,6 +2,7 @@
 
 import { h, count } from './dom.js'
 import { lab, line, server, shell, run } from './ask.js'
+import { inTurn } from './busy.js'
 import { compared, rivals, times } from './lab-compare.js'
 import { fields, flagsOf, kinds, withFields } from './lab-settings.js'
 import { asTyped, editor, isList, traceOf, withRows } from './lab-sheet.js'
@@ -129,9 +130,11 @@ async function solve(step) {
     mine.problem = problem()
     refresh()
 
-    mine.result = await answerTo(mine.problem)
+    // Of the edits that wait for their turn, only the last is sent. A slow cluster does not hold the simulators up.
+    mine.result = await inTurn(real ? 'replay' : 'lab', () => mine === work && answerTo(mine.problem))
+    if (mine !== work) return
     const film = mine.result.result?.lab
-    if (mine === work && film) learn(film)
+    if (film) learn(film)
   } catch (err) {
     mine.result = { code: 1, err: err.message }
   }

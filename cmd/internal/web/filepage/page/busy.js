@@ -43,6 +43,22 @@ export function activate(control, handler) {
   })
 }
 
+/** @type {Map<string, Promise<unknown>>} the end of the last request of each kind */
+const lastOfKind = new Map()
+
+/**
+ * inTurn makes a request after the earlier ones of its kind have ended, so that the last edit is also the last to
+ * arrive.
+ * @template T
+ * @param {string} kind
+ * @param {() => Promise<T>} request
+ */
+export function inTurn(kind, request) {
+  const answer = Promise.resolve(lastOfKind.get(kind)).then(request)
+  lastOfKind.set(kind, Promise.allSettled([answer]))
+  return answer
+}
+
 // The second half of a double click does nothing if the first has sent a request. After a quick answer, it would repeat
 // the request, or hit the control that has moved under the pointer.
 addEventListener(
