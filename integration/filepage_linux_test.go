@@ -28,6 +28,7 @@ type filePage struct {
 	t         *testing.T
 	peer      *harness.Peer
 	server    *davServer
+	state     string // the server's directory
 	downloads string
 }
 
@@ -97,11 +98,11 @@ func (f filePage) awaitDownload(name string) (got []byte) {
 func openFilePage(t *testing.T) filePage {
 	harness.NeedFUSE(t)
 	harness.Parallel(t)
-	f := filePage{Browser: browser.Open(t), t: t, downloads: t.TempDir()}
+	f := filePage{Browser: browser.Open(t), t: t, state: t.TempDir(), downloads: t.TempDir()}
 	f.peer = harness.Start(t, 1, harness.Options{}).Peer(1)
 	must(t, os.Mkdir(f.peer.Path("home"), 0o755))
 	mustCtl(t, f.peer, "trash", "keep", f.peer.Mount, "7d")
-	f.server = startWebDAV(t, f.peer.Path("home"), t.TempDir())
+	f.server = startWebDAV(t, f.peer.Path("home"), f.state)
 	f.Call("", "Security.setIgnoreCertificateErrors", map[string]any{"ignore": true}, nil)
 	f.Call("", "Browser.setDownloadBehavior", map[string]any{"behavior": "allow", "downloadPath": f.downloads}, nil)
 	f.SetViewport(390, 800, false)
@@ -369,31 +370,32 @@ func (f filePage) checkPhotos() {
 	f.Wait("the video", "(v => v?.videoWidth === 300 && v.currentTime > 0)(document.querySelector('.viewer video'))")
 }
 
+// makeLink shares with the button in an element, and returns the address.
+func (f filePage) makeLink(within string, upload bool) (link string) {
+	f.click(within, "Share")
+	if upload {
+		f.Eval("document.querySelectorAll('dialog [type=radio]')[1].click()", nil)
+		saveScreenshots(f.Browser, "page-share")
+	}
+	f.click("dialog", "Make a link")
+	f.Wait("the link", "document.getElementById('address')")
+	f.Eval("document.getElementById('address').value", &link)
+	if upload {
+		saveScreenshots(f.Browser, "page-shared")
+	}
+	f.click("dialog", "Close")
+	return link
+}
+
 func (f filePage) checkLinks() {
 	cakePhoto := makePhoto(f.t, 3)
 	f.writeFile("Party/cake.jpg", cakePhoto)
 	f.writeFile("Party/guests.txt", "all")
 
-	createLink := func(within string, upload bool) (link string) {
-		f.click(within, "Share")
-		if upload {
-			f.Eval("document.querySelectorAll('dialog [type=radio]')[1].click()", nil)
-			saveScreenshots(f.Browser, "page-share")
-		}
-		f.click("dialog", "Make a link")
-		f.Wait("the link", "document.getElementById('address')")
-		f.Eval("document.getElementById('address').value", &link)
-		if upload {
-			saveScreenshots(f.Browser, "page-shared")
-		}
-		f.click("dialog", "Close")
-		return link
-	}
-
 	f.login("Party/")
-	folderLink, uploadLink := createLink(".seek", false), createLink(".seek", true)
+	folderLink, uploadLink := f.makeLink(".seek", false), f.makeLink(".seek", true)
 	f.click(".tiles", "choose cake.jpg")
-	fileLink := createLink(".tools", false)
+	fileLink := f.makeLink(".tools", false)
 
 	f.visit(folderLink)
 	f.awaitListing("guests.txt", "cake.jpg", "film.webm")

@@ -17,6 +17,7 @@ func TestFilePageSaysWhatHappened(t *testing.T) {
 	f.checkTypedNames()
 	f.checkPartialMove()
 	f.checkDeadLinks()
+	f.checkOpenPagesOfDeadLinks()
 }
 
 func (f filePage) makeLocalFile(name string, data []byte) string {
@@ -128,11 +129,7 @@ func (f filePage) checkPartialMove() {
 func (f filePage) checkDeadLinks() {
 	f.writeFile("Party/cake.jpg", makePhoto(f.t, 1))
 	f.login("Party/")
-	f.click(".seek", "Share")
-	f.click("dialog", "Make a link")
-	f.Wait("the link", "document.getElementById('address')")
-	var link string
-	f.Eval("document.getElementById('address').value", &link)
+	link := f.makeLink(".seek", false)
 
 	f.visit(link)
 	f.awaitListing("cake.jpg")
@@ -140,6 +137,7 @@ func (f filePage) checkDeadLinks() {
 	f.click(".tiles", "cake.jpg")
 	f.Wait("the cause in the viewer", "document.querySelector('.viewer p')?.textContent.includes('link is paused')")
 
+	f.SetViewport(390, 800, false)
 	f.visit(link)
 	f.awaitText("This link is paused")
 	f.Wait("letters of a phone's size", "innerWidth === 390")
@@ -151,4 +149,35 @@ func (f filePage) checkDeadLinks() {
 	f.Wait("no link", "!document.querySelector('dialog table')")
 	f.visit(link)
 	f.awaitText("This link does not exist")
+}
+
+// checkOpenPagesOfDeadLinks ends links while their pages are open. These pages have no list that would notice it.
+func (f filePage) checkOpenPagesOfDeadLinks() {
+	const returnToTab = "document.dispatchEvent(new Event('visibilitychange'))"
+	awaitEnd := func(text string) {
+		f.t.Helper()
+		f.Wait(text, fmt.Sprintf("document.querySelector('.ends')?.textContent.includes(%q)", text))
+	}
+	f.writeFile("Inbox/note.txt", "text")
+
+	f.login("Inbox/")
+	f.visit(f.makeLink(".seek", true))
+	awaitEnd("works until")
+	harness.Shell(f.t, f.peer.Path("home"), "mv Inbox Outbox")
+	f.ChooseFile("#pick", f.makeLocalFile("late", []byte("1")))
+	awaitEnd("link is paused")
+
+	harness.Shell(f.t, f.peer.Path("home"), "mv Outbox Inbox")
+	f.Eval(returnToTab, nil)
+	awaitEnd("works until")
+
+	f.login("Inbox/")
+	f.click(".names", "choose note.txt")
+	link := f.makeLink(".tools", false)
+	f.visit(link)
+	awaitEnd("works until")
+	mustCtl(f.t, f.peer, "serve", "link", "remove", link, "--state", f.state)
+	f.Eval(returnToTab, nil)
+	awaitEnd("link does not exist")
+	saveScreenshots(f.Browser, "page-link-removed")
 }

@@ -2,13 +2,14 @@
 //
 // put, makeFolder, move and remove change files. They resolve to { status, ok, taken, wrong }, and replace a file only
 // if they get the tag of versionOf. report tells the user of a deed { doing, done, command } when it begins, and again
-// with its { errors, notes }.
+// with its { errors, notes }. refused is called whenever the server refuses a request.
 
 export const host = {
   base: '/', // of the page's routes
   title: 'Drive',
   sizeOf: e => (e.kind === 'dir' ? undefined : e.size),
-  onDisk: path => path
+  onDisk: path => path,
+  refused() {}
 }
 
 // address has the origin, because fetch refuses relative addresses in a page whose own has a password.
@@ -19,8 +20,9 @@ const lost = 'The connection broke. Try again.'
 // get returns a document of the server, or fails with the server's words.
 export async function get(route, options) {
   const r = await fetch(address(route), options).catch(() => Promise.reject(new Error(lost)))
-  if (!r.ok) throw Object.assign(new Error((await r.text()).trim()), { status: r.status })
-  return r.json()
+  if (r.ok) return r.json()
+  host.refused()
+  throw Object.assign(new Error((await r.text()).trim()), { status: r.status })
 }
 
 export const entryOf = async (path, options) => (await get('entry/' + path, options)).entries[0]
@@ -36,6 +38,7 @@ export const send = (method, url, taken, { headers = {}, body, progress, signal 
     r.upload.onprogress = e => progress?.(e.loaded)
     r.onloadend = () => {
       signal?.removeEventListener('abort', abort)
+      if (r.status >= 400) host.refused()
       done({
         status: r.status,
         ok: r.status >= 200 && r.status < 300,

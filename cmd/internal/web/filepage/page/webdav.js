@@ -7,6 +7,7 @@ import { day, icon, notices, sign } from './parts.js'
 import { last, link, readable } from './paths.js'
 import { isMedia, player } from './photos.js'
 import { resumable } from './resume.js'
+import { fetching, passes, watched } from './retry.js'
 import { picker, target, upload } from './upload.js'
 
 const main = document.getElementById('main')
@@ -59,7 +60,34 @@ function report(deed, result) {
   setTimeout(close, 6000)
 }
 
-const ends = () => host.until && h('p', { class: 'small faint ends' }, `This link works until ${day(host.until)}.`)
+let refusal = '' // the server's words while it refuses the link
+let checking = false
+
+// ends says how long the link works, or why it does not.
+function ends() {
+  if (refusal) return h('p', { class: 'bad ends', role: 'alert' }, refusal)
+  return host.until && h('p', { class: 'small faint ends' }, `This link works until ${day(host.until)}.`)
+}
+
+// checkLink learns whether the link still works. It asks for this script, because every kind of link may fetch that,
+// and the server refuses all addresses of a dead link.
+async function checkLink() {
+  if (checking || document.hidden) return
+  checking = true
+  const { status, blob } = await watched(fetching(import.meta.url))
+  checking = false
+  if (passes(status)) return
+
+  const before = refusal
+  refusal = status === 200 ? '' : (await blob.text()).trim()
+  if (refusal !== before) document.querySelector('.ends')?.replaceWith(ends())
+}
+
+if (host.until) {
+  host.refused = checkLink
+  setInterval(checkLink, host.every)
+  document.addEventListener('visibilitychange', checkLink)
+}
 
 function folder() {
   let planned, stop
