@@ -44,12 +44,12 @@ func (f filePage) wantContent(name, want string) {
 	}
 }
 
-// click waits for a control with a text or a label, and clicks it.
+// click waits until a control with a text or a label is ready, and clicks it.
 func (f filePage) click(within, label string) {
 	f.t.Helper()
 	f.Wait(label+" in "+within, fmt.Sprintf(`(x => x && !x.click())([...document.querySelectorAll(
-		'%s :is(a, button, input)')].find(x => [x.textContent, x.ariaLabel].includes(%q) && !x.disabled))`,
-		within, label))
+		'%s :is(a, button, input)')].find(x => [x.textContent, x.ariaLabel].includes(%q) &&
+		!x.disabled && !x.ariaBusy))`, within, label))
 }
 
 func (f filePage) fill(field, text string) {
