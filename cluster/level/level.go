@@ -7,6 +7,9 @@
 // (state.RaiseFormatLevel). Before that, nothing of the next level is proposed, sent or written. A level never goes
 // down. A new cluster begins at Newest.
 //
+// That holds from Floor on. Below it, peers only vote and wait. The leader raises the level to Floor as soon as no
+// present member understands less, and absent members catch up when they return with a program that does.
+//
 // To change a format:
 //   - Add a level here with a comment that names the addition, and let Newest follow.
 //   - A new op, or a new field of an op, declares its level: see the descriptions of ops in fs/meta, and the level
@@ -214,6 +217,7 @@ const (
 	//   - An upload to a peer without a mount can keep its date: admin.FileAsk.Mtime.
 	SafeDefaults uint32 = 26
 
+	Floor  = TrueResults  // the level of the last release, and the lowest at which this program serves
 	Newest = SafeDefaults // the highest level that this program understands
 )
 
