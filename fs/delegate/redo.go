@@ -103,13 +103,13 @@ func (m *Manager) redoJournal(
 	leftover.Records = mergeSlots(leftover.Records)
 	m.restoreLastKnown(leftover, files, func(n uint64) bool { return n <= upto })
 	newestRecordPos := newestRecords(leftover, files)
-	changedByOthers, journalMarked, err := m.inodesChangedByOthers(leftover, sessions, files)
+	others, err := m.changesByOthers(leftover, sessions, files)
 	if err != nil {
 		return err
 	}
 
 	keptAttrs := meta.SetAttr{Mask: meta.KillPriv} // of the attributes of a commit, if its file was changed
-	if journalMarked {
+	if others.journalMarked {
 		keptAttrs.Mask |= meta.SetRights // the log checks them, like ops that only set attributes
 	}
 
@@ -127,7 +127,7 @@ func (m *Manager) redoJournal(
 		if rec.Kind == KindOp {
 			n, op, err := readOp(rec)
 			ino, attrsOnly := attrsOf(op)
-			if c, ok := op.(meta.Commit); ok && changedByOthers[ino] {
+			if c, ok := op.(meta.Commit); ok && others.changed[ino] {
 				c.Attrs.Mask &= keptAttrs.Mask
 				op = c
 			}
@@ -142,9 +142,11 @@ func (m *Manager) redoJournal(
 				return batch.send(ctx)
 			case err != nil:
 				err = batch.skipOp(ctx, n, err)
-			case attrsOnly && changedByOthers[ino] && !journalMarked:
+			case attrsOnly && others.changed[ino] && !others.journalMarked:
 				err = batch.skipOp(ctx, n,
 					fault.New("redo", fault.Conflict, "%s was changed by another mount since", meta.Describe(op)))
+			case attrsOnly && others.writtenBefore[ino]: // in this form the log does not consult the missing marks
+				err = batch.add(ctx, n, meta.AsConditional(op), len(rec.Body))
 			default:
 				err = batch.add(ctx, n, op, len(rec.Body))
 			}
@@ -164,7 +166,7 @@ func (m *Manager) redoJournal(
 			return err
 		}
 
-		switch err := files.Redo(ctx, sessions, rec.Body, changedByOthers[ino]); fault.KindOf(err) {
+		switch err := files.Redo(ctx, sessions, rec.Body, others.changed[ino]); fault.KindOf(err) {
 		case fault.Stale:
 		case fault.Conflict:
 			m.copyConflictingRecord(ctx, files, rec.Body, true)
@@ -225,25 +227,34 @@ func (m *Manager) reportNotRedone(ino meta.Ino) {
 // record. A margin is needed because the time of that record is the journal file's mtime, which lags a little.
 const otherChangeAfter = 100 * time.Millisecond
 
-// inodesChangedByOthers returns the inodes of a journal that another mount has changed since. For a journal from before
-// level.Homes it must also compare the clocks of the machines. Call it before anything is redone.
-func (m *Manager) inodesChangedByOthers(
+// changesByOthers says what other mounts have done to the inodes of a journal.
+type changesByOthers struct {
+	journalMarked bool              // see meta.SessionJournalLocation.Marked
+	changed       map[meta.Ino]bool // since the journal's last record
+	// The unchanged files whose last writer is another mount, if the journal is not marked. Its mount acquired them
+	// before level.Homes, which left no mark. So the log would take that earlier write for a later one.
+	writtenBefore map[meta.Ino]bool
+}
+
+// changesByOthers must be called before anything is redone. For a journal from before level.Homes, it compares the
+// clocks of the machines.
+func (m *Manager) changesByOthers(
 	leftover journal.Leftover, sessions []uint64, files FileReplayer,
-) (changed map[meta.Ino]bool, marked bool, err error) {
+) (changesByOthers, error) {
 	ended := meta.Time(leftover.Ended.Add(otherChangeAfter).UnixNano())
 	r, index := m.metadata.Newest()
 	v := meta.NewView(r, index)
 	defer v.Close()
 
+	others := changesByOthers{changed: map[meta.Ino]bool{}, writtenBefore: map[meta.Ino]bool{}}
 	journals, err := v.Journals()
 	if err != nil {
-		return nil, false, err
+		return others, err
 	}
-	marked = slices.ContainsFunc(journals, func(j meta.SessionJournalLocation) bool {
+	others.journalMarked = slices.ContainsFunc(journals, func(j meta.SessionJournalLocation) bool {
 		return j.Session == leftover.Session && j.Marked
 	})
-	hasChangeMarks := m.Level() >= level.Homes
-	changed = map[meta.Ino]bool{}
+	logChecksMarks := m.Level() >= level.Homes
 
 	for _, rec := range leftover.Records {
 		ino, _ := files.FileOf(rec)
@@ -252,17 +263,24 @@ func (m *Manager) inodesChangedByOthers(
 				ino, _ = attrsOf(op)
 			}
 		}
-		if _, known := changed[ino]; known || ino == 0 {
+		if _, known := others.changed[ino]; known || ino == 0 {
 			continue
 		}
 
 		st, err := v.Stat(ino)
-		if err != nil && !errors.Is(err, fault.NotExist) {
-			return nil, false, err
+		switch {
+		case errors.Is(err, fault.NotExist):
+			others.changed[ino] = false
+		case err != nil:
+			return others, err
+		case others.journalMarked:
+			others.changed[ino] = st.ChangedByOthers(sessions)
+		default:
+			others.changed[ino] = st.Ctime > ended || st.AttrsSetByOthers(sessions)
+			others.writtenBefore[ino] = logChecksMarks && !others.changed[ino] && st.ChangedByOthers(sessions)
 		}
-		changed[ino] = err == nil && ((hasChangeMarks && st.ChangedByOthers(sessions)) || (!marked && st.Ctime > ended))
 	}
-	return changed, marked, nil
+	return others, nil
 }
 
 // attrsOf returns the inode whose attributes op sets, or 0. The second result says that op does nothing else.

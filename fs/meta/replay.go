@@ -43,6 +43,14 @@ func (n *Inode) ChangedByOthers(sessions []uint64) bool {
 		(n.lastChangers.acquirer == 0 || other(n.lastChangers.acquirer))
 }
 
+// AttrsSetByOthers is ChangedByOthers without the writes. It knows only of changes since level.Homes, whereas
+// Inode.Writer may be older.
+func (n *Inode) AttrsSetByOthers(sessions []uint64) bool {
+	setter := n.lastChangers.attrSetter
+	return (setter != 0 && !slices.Contains(sessions, setter) && !n.AcquiredBy(sessions)) ||
+		n.RightsSetByOthers(sessions...)
+}
+
 // AcquiredBy reports whether one of these sessions has acquired n, and no other has changed it since.
 func (n *Inode) AcquiredBy(sessions []uint64) bool {
 	return slices.Contains(sessions, n.lastChangers.acquirer)
