@@ -157,7 +157,8 @@ type CoreOptions struct {
 	Far   func(peer cluster.PeerID) bool
 	Ahead func(peer cluster.PeerID) bool // see Options
 
-	StoresNothing func() bool // see Options
+	StoresNothing  func() bool                    // see Options
+	ReadsSnapshots func(peer cluster.PeerID) bool // see Options
 
 	Stalls DiskStallReporter // nil: no stalled disk is known
 	Delays PeerLatencySource // nil: no peer is slow
@@ -542,7 +543,8 @@ func (c *Core) deliverResponses(ms []*pb.Message) {
 func (c *Core) send(m *pb.Message) {
 	c.unsavedConfChanges.capCommitIndex(m)
 	to, ok := c.peerIDs[m.GetTo()]
-	if !ok || c.catchUpChooser.shouldWithhold(m) || c.isRedundantHeartbeat(m) || c.isRepeatedHeartbeat(m) {
+	if !ok || c.withholdSnapshot(to, m) || c.catchUpChooser.shouldWithhold(m) || c.isRedundantHeartbeat(m) ||
+		c.isRepeatedHeartbeat(m) {
 		return
 	}
 

@@ -61,6 +61,9 @@ type Options struct {
 	Far func(cluster.PeerID) bool
 	// Ahead reports whether a peer has applied an entry that this log lacks. It must not block. nil: none has.
 	Ahead func(cluster.PeerID) bool
+	// ReadsSnapshots reports whether a peer is known to understand the machine's state as it is now. Other peers are
+	// neither offered nor sent a snapshot. It must not block. nil: all do.
+	ReadsSnapshots func(cluster.PeerID) bool
 	// StoresNothing reports that no other peer counts this log as a copy, so that it may be synced late (latesync.go).
 	// It must not block. nil: never. The Machine must use SyncUpTo.
 	StoresNothing func() bool
@@ -259,18 +262,19 @@ func (g *Group) createCore() (err error) {
 	}
 
 	opts := CoreOptions{
-		Self:          g.options.Self,
-		Session:       g.options.Session,
-		Applied:       g.options.Machine.Applied(),
-		Mounted:       g.options.Mounted,
-		Lease:         uint64(g.options.Wall().UnixNano()),
-		Log:           g.options.Log,
-		Far:           g.options.Far,
-		Stalls:        g.options.Stalls,
-		Delays:        g.options.Delays,
-		Rests:         g.options.Rests,
-		Ahead:         g.options.Ahead,
-		StoresNothing: g.options.StoresNothing,
+		Self:           g.options.Self,
+		Session:        g.options.Session,
+		Applied:        g.options.Machine.Applied(),
+		Mounted:        g.options.Mounted,
+		Lease:          uint64(g.options.Wall().UnixNano()),
+		Log:            g.options.Log,
+		Far:            g.options.Far,
+		Stalls:         g.options.Stalls,
+		Delays:         g.options.Delays,
+		Rests:          g.options.Rests,
+		Ahead:          g.options.Ahead,
+		StoresNothing:  g.options.StoresNothing,
+		ReadsSnapshots: g.options.ReadsSnapshots,
 	}
 
 	if m, ok := g.options.Machine.(UnknownOpDetector); ok {

@@ -3,9 +3,11 @@ package raft_test
 import (
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"dfs/net/cluster"
 	"dfs/net/fault"
 	"dfs/net/simnet"
 )
@@ -68,6 +70,55 @@ func TestLearnerCatchesUpBySnapshot(t *testing.T) {
 		if c.replicas[2].snapshotInstalls != installsBefore+1 {
 			t.Fatal("state was not fetched")
 		}
+	})
+}
+
+// A peer gets a snapshot in two ways: the leader offers one, or the peer asks by itself because it has lost its state.
+func TestSnapshotGoesOnlyToPeersThatReadIt(t *testing.T) {
+	runInVirtualTime(t, func(t *testing.T) {
+		c := startCluster(t, 2)
+		leader, learner := c.replicas[0], c.replicas[1]
+		var reads atomic.Bool
+		leader.stop()
+		leader.opts.Keep = 1
+		leader.opts.KeepBytes = 1
+		leader.opts.ReadsSnapshots = func(cluster.PeerID) bool { return reads.Load() }
+		leader.start()
+
+		for i := range 100 {
+			leader.mustPropose(fmt.Sprint(i, string(make([]byte, 100))))
+		}
+		leader.machine.mu.Lock()
+		leader.machine.durable = leader.machine.applied
+		leader.machine.mu.Unlock()
+		leader.mustPropose("so that the checkpoint is seen")
+		for leader.Status().First == 1 {
+			time.Sleep(100 * time.Millisecond)
+		}
+
+		requireSnapshotAfterReport := func() {
+			t.Helper()
+			time.Sleep(time.Minute)
+			if applied := learner.machine.Applied(); applied > 0 {
+				t.Fatalf("the learner has got the state of entry %d", applied)
+			}
+			reads.Store(true)
+			learner.mustPropose("whole")
+			c.waitForAgreement()
+			reads.Store(false)
+		}
+
+		c.setVoterCount(1)
+		time.Sleep(time.Minute)
+		if commit := learner.Status().Commit; commit > 0 {
+			t.Fatalf("the learner was offered a snapshot of entry %d", commit)
+		}
+		requireSnapshotAfterReport()
+
+		learner.stop()
+		learner.machine = newListMachine()
+		learner.start()
+		requireSnapshotAfterReport()
 	})
 }
 

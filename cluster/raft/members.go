@@ -280,15 +280,32 @@ func (c *Core) Transfer(now time.Duration, to cluster.PeerID) error {
 // timeout.
 func (c *Core) IsTransferring() bool { return c.node.BasicStatus().LeadTransferee != etcd.None }
 
-// watchSnapshots gives up on followers that no longer pull their snapshot.
+func (c *Core) readsSnapshots(id cluster.PeerID) bool {
+	return c.opts.ReadsSnapshots == nil || c.opts.ReadsSnapshots(id)
+}
+
+// withholdSnapshot reports whether m offers a snapshot to a peer that may misread it. The library then waits for that
+// peer until watchSnapshots lets it offer another one.
+func (c *Core) withholdSnapshot(to cluster.PeerID, m *pb.Message) bool {
+	if m.GetType() != pb.MsgSnap || c.readsSnapshots(to) {
+		return false
+	}
+	delete(c.lastPull, m.GetTo())
+	return true
+}
+
+// watchSnapshots gives up on followers that no longer pull their snapshot, or have not been offered it.
 func (c *Core) watchSnapshots() {
 	if !c.leading {
 		return
 	}
 	c.catchUpChooser.forgetSilent(c.isResponsive)
 	c.node.WithProgress(func(id uint64, _ etcd.ProgressType, pr tracker.Progress) {
-		if pr.State == tracker.StateSnapshot &&
-			c.now-c.lastPull[id] > latency.ScaleTimeout(snapshotIdleTimeout, c.delayOf(c.peerIDs[id])) {
+		if pr.State != tracker.StateSnapshot || !c.readsSnapshots(c.peerIDs[id]) {
+			return
+		}
+		lastPull, offered := c.lastPull[id]
+		if !offered || c.now-lastPull > latency.ScaleTimeout(snapshotIdleTimeout, c.delayOf(c.peerIDs[id])) {
 			c.lastPull[id] = c.now
 			c.storage.snap = nil // the next follower pulls from a new snapshot
 			c.node.ReportSnapshot(id, etcd.SnapshotFailure)

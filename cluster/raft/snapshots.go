@@ -258,6 +258,12 @@ func (g *Group) serveSnapshotOpen(
 	reply := &snapshotOpenReply{id: served.id, index: served.index}
 	var err error
 	turnErr := g.runInTurn(ctx, func() {
+		// The snapshot is open by now, so it is not of a later format than the state to which the answer refers.
+		if !g.core.readsSnapshots(from) {
+			err = fault.New("snapshot", fault.Refused, "the receiver has not reported that it supports its format")
+			return
+		}
+
 		g.core.SnapshotPulled(g.now, from)
 		reply.term, err = g.log.Term(served.index)
 		if err != nil {
