@@ -12,6 +12,7 @@ import (
 	"dfs/blockstore"
 	"dfs/cluster/admin"
 	"dfs/cluster/datadir"
+	"dfs/cluster/level"
 	"dfs/cluster/roster"
 	"dfs/cluster/stage"
 	"dfs/cluster/state"
@@ -372,6 +373,12 @@ func (mb *Membership) isLeaveStalled(
 // drainAndRemove declares a member Lost and returns when the leader has removed it. If ctx ends before that, or nothing
 // was copied for idleTimeout (0: no limit), the member stays.
 func (mb *Membership) drainAndRemove(ctx context.Context, id cluster.PeerID, idleTimeout time.Duration) error {
+	if mb.State.Machine.Level() < level.Floor { // no job would make the copies
+		err := fault.New("leave", fault.Refused, "no data is handed over until all running peers are updated")
+		return fault.Advise(err,
+			"update or stop the peers that dfsctl status names; or, without a hand-over: dfsctl peer remove %s --now",
+			mb.Roster.NameOf(id))
+	}
 	if err := mb.checkNoDiskMissing(id); err != nil {
 		return err
 	}

@@ -19,6 +19,10 @@ const levelDelay = 2 * time.Second
 // levelRepeatInterval is how often the level is logged again for a member that was downgraded.
 const levelRepeatInterval = 10 * time.Second
 
+// UpdateAdvice is the next step for a cluster below level.Floor.
+const UpdateAdvice = "on each peer with an older dfs: end the programs that use the drive, stop dfs, update it, " +
+	"and start it"
+
 // FormatLevelNegotiator knows which format levels the members support, and raises the cluster's level.
 type FormatLevelNegotiator struct {
 	Roster *Roster
@@ -30,9 +34,37 @@ type FormatLevelNegotiator struct {
 
 var _ state.SupportedFormatSource = (*Roster)(nil)
 
-// Understood implements state.SupportedFormatSource.
+// Understood implements state.SupportedFormatSource. Absent members hold back only the levels above level.Floor. Their
+// reports are forgotten when all peers stop, so one laptop in a drawer would otherwise keep the drive from serving.
 func (r *Roster) Understood() (lowest uint32, oldMembers string) {
-	return lowestSupported(r.View().Peers)
+	members := r.View().Peers
+	lowest, oldMembers = lowestSupported(members)
+	if lowest < level.Floor {
+		lowestPresent, _ := lowestSupported(r.withoutAbsent(members))
+		lowest = min(lowestPresent, level.Floor)
+	}
+	return lowest, oldMembers
+}
+
+// withoutAbsent returns the present members. A member that gossip has not heard yet looks dead, so a link counts too.
+func (r *Roster) withoutAbsent(members []cluster.Peer) []cluster.Peer {
+	return slices.DeleteFunc(slices.Clone(members), func(p cluster.Peer) bool {
+		return p.Seen == cluster.Dead && (r.Linked == nil || !r.Linked(p.ID))
+	})
+}
+
+// HasReported reports whether the running program of a peer is known to support a format level. The last report of a
+// dead peer does not count, because it may return with another program.
+func (r *Roster) HasReported(id cluster.PeerID, formatLevel uint32) bool {
+	h := r.AllHints()[id]
+	return formatLevel <= level.First || (h.Seen != cluster.Dead && h.Level >= formatLevel)
+}
+
+// PresentOldMembers names the present members that are not known to run this program's level, or returns "". Below
+// level.Floor even one that supports the floor is in the way, because it does not raise the level while it leads.
+func (l *FormatLevelNegotiator) PresentOldMembers() string {
+	_, oldMembers := lowestSupported(l.Roster.withoutAbsent(l.Roster.View().Peers))
+	return oldMembers
 }
 
 // HeldBack names the members that keep the cluster at an earlier level than this program's, or "".
@@ -48,13 +80,14 @@ func (l *FormatLevelNegotiator) HeldBack() string {
 // prevent it. An older peer that is admitted just before the level rises would be stopped by the new level.
 func (l *FormatLevelNegotiator) Needed() uint32 {
 	next, _ := l.Roster.Understood()
-	return max(next, l.Now.Level())
+	return max(next, l.Now.Level(), level.Floor)
 }
 
 // proposeFunc carries a fact through the log and returns its result.
 type proposeFunc func(context.Context, state.ClusterFactOp) ([]byte, error)
 
-// Raise begins the next level once all members support it, including absent ones. Only the leader calls it.
+// Raise begins level.Floor once all present members support it, and a later level once the absent ones do too. Only the
+// leader calls it.
 func (l *FormatLevelNegotiator) Raise(ctx context.Context, now time.Time, propose proposeFunc) error {
 	next, _ := l.Roster.Understood()
 	current := l.Now.Level()
@@ -65,7 +98,7 @@ func (l *FormatLevelNegotiator) Raise(ctx context.Context, now time.Time, propos
 	}
 
 	switch {
-	case next <= current:
+	case next <= current || next < level.Floor:
 		l.Since = time.Time{}
 		return nil
 	case l.Since.IsZero():
@@ -80,9 +113,9 @@ func (l *FormatLevelNegotiator) Raise(ctx context.Context, now time.Time, propos
 	return err
 }
 
-// hasDowngraded reports whether a present member runs a version that does not support the cluster's level. All members
-// supported the level when it began, so such a member was downgraded. It would continue until it misreads something. An
-// op of the cluster's level stops it instead, with an error that says what to do.
+// hasDowngraded reports whether a present member runs a version that does not support the cluster's level. Such a
+// member was downgraded, or was away when the floor began. It would continue until it misreads something. An op of the
+// cluster's level stops it instead, with an error that says what to do.
 func (l *FormatLevelNegotiator) hasDowngraded(current uint32) bool {
 	return slices.ContainsFunc(l.Roster.View().Peers, func(p cluster.Peer) bool {
 		return p.Seen == cluster.Alive && p.Level > 0 && p.Level < current

@@ -74,6 +74,73 @@ func TestFormatLevelWaitsForAllMembers(t *testing.T) {
 	}
 }
 
+func TestFloorWaitsOnlyForPresentMembers(t *testing.T) {
+	a, b := cluster.Member{ID: cluster.PeerID{1}, Name: "a"}, cluster.Member{ID: cluster.PeerID{2}, Name: "b"}
+	const old = level.Safety
+
+	for name, test := range map[string]struct {
+		seen     cluster.State
+		reported uint32
+		linked   bool
+		want     uint32
+		wantText string
+	}{
+		"away and never heard":  {cluster.Dead, 0, false, level.Floor, ""},
+		"away and older":        {cluster.Dead, old, false, level.Floor, ""},
+		"linked, not yet heard": {cluster.Dead, 0, true, old, "b has not been heard yet"},
+		"suspect and older":     {cluster.Suspect, old, false, old, "b runs an older dfs"},
+		"just below the floor":  {cluster.Alive, level.Floor - 1, true, old, "b runs an older dfs"},
+		"updated":               {cluster.Alive, level.Newest, true, level.Newest, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := New(a.ID, []cluster.Member{a, b})
+			r.Linked = func(cluster.PeerID) bool { return test.linked }
+			r.SetHints(map[cluster.PeerID]GossipedPeerStatus{b.ID: {Seen: test.seen, Level: test.reported}})
+			current := fakeLevel(old)
+			negotiator := &FormatLevelNegotiator{Roster: r, Now: &current}
+			propose := func(_ context.Context, f state.ClusterFactOp) ([]byte, error) {
+				current = fakeLevel(f.(state.RaiseFormatLevel).Level)
+				return nil, nil
+			}
+
+			if got := negotiator.PresentOldMembers(); got != test.wantText {
+				t.Errorf("waits for %q, want %q", got, test.wantText)
+			}
+			if got := negotiator.Needed(); got < level.Floor {
+				t.Errorf("admits a joiner of level %d", got)
+			}
+
+			for _, after := range []time.Duration{0, levelDelay, 2 * levelDelay, 3 * levelDelay} {
+				if err := negotiator.Raise(t.Context(), time.Unix(1e9, 0).Add(after), propose); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if current.Level() != test.want {
+				t.Errorf("level %d, want %d", current, test.want)
+			}
+		})
+	}
+}
+
+func TestOnlyReportsOfRunningProgramsCount(t *testing.T) {
+	a, b := cluster.Member{ID: cluster.PeerID{1}}, cluster.Member{ID: cluster.PeerID{2}}
+	for name, test := range map[string]struct {
+		hint GossipedPeerStatus
+		want bool
+	}{
+		"not heard":     {GossipedPeerStatus{Seen: cluster.Alive}, false},
+		"older":         {GossipedPeerStatus{Seen: cluster.Alive, Level: level.Floor - 1}, false},
+		"before a stop": {GossipedPeerStatus{Seen: cluster.Dead, Level: level.Floor}, false},
+		"running":       {GossipedPeerStatus{Seen: cluster.Alive, Level: level.Floor}, true},
+	} {
+		r := New(a.ID, []cluster.Member{a, b})
+		r.SetHints(map[cluster.PeerID]GossipedPeerStatus{b.ID: test.hint})
+		if got := r.HasReported(b.ID, level.Floor); got != test.want {
+			t.Errorf("%s: got %v, want %v", name, got, test.want)
+		}
+	}
+}
+
 func TestJoiningMemberRestartsLevelDelay(t *testing.T) {
 	a, b := cluster.Member{ID: cluster.PeerID{1}, Name: "a"}, cluster.Member{ID: cluster.PeerID{2}, Name: "b"}
 	r := New(a.ID, []cluster.Member{a})

@@ -54,7 +54,9 @@ type GossipedPeerStatus struct {
 // Roster lists the members with the newest hints about each. The transport looks up addresses in it, and every
 // cluster.View is made from it. It is safe for concurrent use.
 type Roster struct {
-	Self    cluster.PeerID
+	Self cluster.PeerID
+	// Linked reports whether this peer has a live link to a member. Set it before the first use. nil: it has none.
+	Linked  func(cluster.PeerID) bool
 	ownRole atomic.Uint32 // this peer's role
 
 	mu            sync.Mutex

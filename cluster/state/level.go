@@ -11,7 +11,7 @@ import (
 
 // RaiseFormatLevel raises the format level of the cluster, see package level. A level that is not higher than the
 // current one changes nothing. Other ops may enter the log only after their level has begun. RaiseFormatLevel may enter
-// it as soon as all members support the new level (see SupportedFormatSource).
+// it as soon as the members support the new level (see SupportedFormatSource).
 type RaiseFormatLevel struct{ Level uint32 }
 
 func (RaiseFormatLevel) factNumber() byte { return 9 }
@@ -57,7 +57,7 @@ type versionGatedOp interface{ level() uint32 }
 // SupportedFormatSource reports which format levels the members support, as far as this peer knows.
 type SupportedFormatSource interface {
 	// Understood returns the highest format level that every member supports, and a text that names the members that
-	// keep it from rising.
+	// keep it from rising. Up to level.Floor, only present members count.
 	Understood() (lowest uint32, behind string)
 }
 

@@ -92,6 +92,7 @@ type StoreMaintainer struct {
 	legacyTruncated     legacyTruncatedFiles
 	tailCheckBegun      atomic.Bool            // repair.LostFileTailChecker.BeginChecks has succeeded
 	logCopyProgress     logToStoreCopyProgress // used only by run, except for confirmStreak
+	surveysReadOnly     atomic.Bool            // SurveyReadOnly is running
 	stoppedScrubStarted bool                   // used only by run: a stopped block store is being read completely
 
 	scrubRequired  atomic.Bool // unverifiedFile exists, or could not be written
@@ -165,7 +166,7 @@ func (sm *StoreMaintainer) newMissingDetector() *repair.MissingReplicaDetector {
 		Live:    func(ctx context.Context, id blockstore.ID) (blockset.Set, error) { return sm.Blocks.Live(ctx, id) },
 		Propose: sm.Store.Apply,
 		Damaged: sm.reportDamaged,
-		Wait:    func() bool { return sm.Blocks.IsAwaitingDisk() },
+		Wait:    func() bool { return sm.surveysReadOnly.Load() || sm.Blocks.IsAwaitingDisk() },
 		Refused: sm.loggedFlusher.Refused,
 
 		Returning: func() bool { return sm.Blocks.BeginReclaim() != nil },
@@ -186,7 +187,6 @@ func (sm *StoreMaintainer) Start(s *stage.GoroutineGroup, mounted *drive.Mount) 
 	s.Run("last copies", sm.runReplicaRegistrar)
 	s.Run("plain remains", (&plaintextPurger{StoreMaintainer: sm, mount: mounted}).run)
 	s.Run("late disks", sm.releaseDelayedEvents)
-	s.Run("checkpoints", sm.Checkpoints.Run)
 	s.Run("healer", sm.Healer.Run)
 	s.Run("scrub", sm.Scrubber.Run)
 	s.Run("word of bad replicas", sm.sendBadReplicaReports)
@@ -288,6 +288,14 @@ func (sm *StoreMaintainer) SurveyBriefly(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	sm.checkNewExtents(ctx)
+}
+
+// SurveyReadOnly is like SurveyBriefly, but proposes nothing. If the store lacks a copy, the survey counts as
+// unfinished, and is repeated when this peer serves.
+func (sm *StoreMaintainer) SurveyReadOnly(ctx context.Context) {
+	sm.surveysReadOnly.Store(true)
+	defer sm.surveysReadOnly.Store(false)
+	sm.SurveyBriefly(ctx)
 }
 
 // checkNewExtents checks that the store has the extents that new commits name, and continues the survey. It reports

@@ -60,7 +60,9 @@ type ClusterStatusReporter struct {
 	Repairs   *repair.Jobs
 	Encrypter *EncryptionAdminService
 	Epochs    *recovery.EpochManager
-	Started   *atomic.Bool // set when this peer serves
+
+	Started     *atomic.Bool // set when this peer serves
+	AwaitsFloor *atomic.Bool // set while its start waits for level.Floor
 
 	Snapshotter *SnapshotAdminService
 	Pinner      *CachePinService
@@ -200,6 +202,9 @@ func (r *ClusterStatusReporter) Status(ctx context.Context) (admin.Status, error
 	if !status.Self.Ready {
 		status.Self.Reason = cmp.Or(r.Epochs.RemovalText(), r.Epochs.RecoveredWithout(), status.Self.Reason)
 		status.Self.Next = r.Epochs.Advice()
+		if status.Self.Next == "" && r.awaitedUpdates() != "" {
+			status.Self.Next = roster.UpdateAdvice
+		}
 		status.Self.Advice = r.Members.AddressAdvice()
 		status.Self.Meanwhile = r.outageAccessAdvice(view)
 		status.Self.Removed = r.Epochs.CannotRejoin()
@@ -414,6 +419,13 @@ func (r *ClusterStatusReporter) Ready() (bool, string) {
 			(len(logStatus.Voters) > 0 || r.Net.UnreachedFor() > member.FirstCallTimeout) {
 			return false, "starting: " + r.Members.ExplainNoQuorum(v)
 		}
+		if oldMembers := r.awaitedUpdates(); oldMembers != "" {
+			return false, "starting: this peer waits until all running peers are updated: " + oldMembers
+		}
+		if r.AwaitsFloor.Load() && !logStatus.Leader.IsZero() { // the leader may hear a member that this peer does not
+			return false, "starting: the leader " + r.Roster.NameOf(logStatus.Leader) +
+				" has not raised the format level yet"
+		}
 		return false, "starting"
 	}
 
@@ -434,6 +446,14 @@ func (r *ClusterStatusReporter) Ready() (bool, string) {
 		return false, "the mount is marked read-only for a moment yet"
 	}
 	return true, ""
+}
+
+// awaitedUpdates names the members for whose update the start of this peer waits, or returns "".
+func (r *ClusterStatusReporter) awaitedUpdates() string {
+	if !r.AwaitsFloor.Load() {
+		return ""
+	}
+	return r.Levels.PresentOldMembers()
 }
 
 // overallHealth summarises a status, with the worst reason first. epochProblems describes members of other epochs.

@@ -55,8 +55,8 @@ func (n *Node) newAnnouncer() *peerStartupAnnouncer {
 	}
 }
 
-// announce announces this incarnation to the cluster, and creates the cluster first if this peer is to.
-func (a *peerStartupAnnouncer) announce(ctx context.Context) error {
+// arrive opens this daemon's session, and creates the cluster if this peer is to. It works at every format level.
+func (a *peerStartupAnnouncer) arrive(ctx context.Context) error {
 	if a.data.Departure() == datadir.Dismissed { // this start asks the members again
 		a.data.SetDeparture(datadir.Requested)
 	}
@@ -72,6 +72,14 @@ func (a *peerStartupAnnouncer) announce(ctx context.Context) error {
 		}
 	}
 
+	if _, ok := a.roster.Member(a.id.ID()); !ok {
+		return a.membership.RemovedError()
+	}
+	return nil
+}
+
+// announceSettings logs the addresses and settings of this peer that have changed.
+func (a *peerStartupAnnouncer) announceSettings(ctx context.Context) error {
 	self, ok := a.roster.Member(a.id.ID())
 	if !ok {
 		return a.membership.RemovedError()

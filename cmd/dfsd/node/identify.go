@@ -150,6 +150,7 @@ func (n *Node) listen(ctx context.Context, knownMembers []cluster.Member) (err e
 	}
 
 	n.net = transport
+	n.roster.Linked = func(id cluster.PeerID) bool { return roster.IsResponsive(transport, id) }
 	n.ownAddrs = roster.NewOwnAddresses(n.cfg.Advertise, n.cfg.Listen, n.log)
 	_, err = n.net.ListenOn(n.port.Streams)
 	return err

@@ -24,6 +24,7 @@ type leaderDuties struct {
 	repairer *repair.Repairer
 	jobs     *job.Runner
 
+	belowFloor  func() bool // then only the members are looked after
 	leading     *atomic.Bool
 	leaseLapsed chan struct{} // capacity 1: the lease of some mount has certainly ended
 
@@ -32,7 +33,13 @@ type leaderDuties struct {
 }
 
 func (n *Node) newLeaderDuties(repairer *repair.Repairer) *leaderDuties {
-	l := &leaderDuties{log: n.log, repairer: repairer, leading: &n.leading, leaseLapsed: make(chan struct{}, 1)}
+	l := &leaderDuties{
+		log:         n.log,
+		repairer:    repairer,
+		belowFloor:  n.isBelowFloor,
+		leading:     &n.leading,
+		leaseLapsed: make(chan struct{}, 1),
+	}
 	l.jobs = &job.Runner{Levels: n.store.Machine, Serving: n.started.Load, Log: n.log, Index: func() uint64 {
 		v := n.store.FullView(0)
 		defer v.Close()
@@ -72,7 +79,7 @@ func (l *leaderDuties) run(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case <-l.leaseLapsed: // others wait for the delegations of such a mount
-			if l.leading.Load() {
+			if l.leading.Load() && !l.belowFloor() {
 				l.mountDuties.EndDelegations(ctx, l.repairer)
 			}
 		case <-l.memberDuties.Absences.Moving:
@@ -117,7 +124,9 @@ func (l *leaderDuties) runRound(ctx context.Context) {
 		}
 	}
 	l.memberDuties.RunRound(ctx, warn)
-	l.mountDuties.RunRound(ctx, l.repairer, warn)
+	if !l.belowFloor() {
+		l.mountDuties.RunRound(ctx, l.repairer, warn)
+	}
 }
 
 // onLeaderChange is called when this peer becomes the leader or stops leading.

@@ -118,7 +118,7 @@ type Config struct {
 	SweepEvery  time.Duration     // between two scans for orphaned extents; default 1 h (tests)
 	UpkeepHours clock.DailyWindow // of the daily scrub and sweep; zero: upkeep.DefaultHours
 	Existing    bool              // a peer has lived in Data before: do not create a new one there
-	BeginOld    bool              // a new cluster begins at the first format level, without encryption (tests)
+	BeginOld    bool              // a new cluster is created at the first level, without encryption (tests)
 	Record      io.Writer         // receives everything that other members send, decrypted (tests)
 	Machine     *HostEnvironment  // nil: the one on which this process runs
 	Version     string
@@ -176,10 +176,11 @@ type Node struct {
 
 	adminAPIFacade
 
-	events  *events.RecentRing
-	started atomic.Bool // this peer serves
-	leading atomic.Bool
-	standby clock.StandbyThrottle
+	events      *events.RecentRing
+	started     atomic.Bool // this peer serves
+	awaitsFloor atomic.Bool // it has its session, and the cluster is below level.Floor
+	leading     atomic.Bool
+	standby     clock.StandbyThrottle
 	stage.DaemonShutdownTrigger
 }
 

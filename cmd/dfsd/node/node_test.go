@@ -29,8 +29,21 @@ type testPeer struct {
 	waitForExit func() error // waits until it ends by itself, instead of stop
 }
 
-// startPeer starts a peer on a data directory; it is stopped at the test's end at the latest.
+// startPeer starts a peer on a data directory, and waits until it serves.
 func startPeer(t testing.TB, data string, change ...func(*Config)) *testPeer {
+	t.Helper()
+	peer := launchPeer(t, data, change...)
+	peer.waitUntil("it serves", peer.isReady)
+	return peer
+}
+
+func (peer *testPeer) isReady() bool {
+	ready, _ := peer.Ready()
+	return ready
+}
+
+// launchPeer starts a peer on a data directory; it is stopped at the test's end at the latest.
+func launchPeer(t testing.TB, data string, change ...func(*Config)) *testPeer {
 	t.Helper()
 	cfg := newConfig(t, data, change...)
 	cfg.Name = cmp.Or(cfg.Name, filepath.Base(data))
@@ -69,7 +82,6 @@ func startPeer(t testing.TB, data string, change ...func(*Config)) *testPeer {
 	}
 
 	t.Cleanup(peer.stop)
-	peer.waitUntil("it serves", func() bool { ok, _ := node.Ready(); return ok })
 	return peer
 }
 

@@ -141,6 +141,7 @@ func (n *Node) openAdmin() (err error) {
 		Encrypter:    n.EncryptionAdminService,
 		Epochs:       n.epochs,
 		Started:      &n.started,
+		AwaitsFloor:  &n.awaitsFloor,
 		Clocks:       &driveadmin.ClockSkewMonitor{Net: n.net, Now: n.cfg.Machine.Now},
 		Logins:       n.UserAccountExchange,
 		RefreshHints: cyclicDependencyProxy{n}.refreshPresence,

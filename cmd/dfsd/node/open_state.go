@@ -172,6 +172,7 @@ func (n *Node) openGroup(m *state.Machine) (*raft.Group, error) {
 		Delays:         latencySource,
 		Rests:          idlePolicy,
 		StoresNothing:  func() bool { return n.cfg.NoStore && n.roster.StoresNothing() },
+		ReadsSnapshots: func(id cluster.PeerID) bool { return n.roster.HasReported(id, m.Level()) },
 		Lost:           n.logRepairer.Lost.Load(),
 		Readmit:        n.logRepairer.RequestReadmission,
 		Members:        n.roster.PeersToDial,

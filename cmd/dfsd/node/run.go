@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"dfs/cluster/datadir"
-	"dfs/cluster/member"
 	"dfs/cluster/recovery"
 	"dfs/cluster/stage"
 	"dfs/cluster/state"
@@ -101,18 +100,13 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 	backgroundStage.Run("presence", n.statusGossiper.Run)
 	backgroundStage.Run("records", n.identityUpdater.Run)
 	backgroundStage.Run("leader's chores", n.leader.run)
-	backgroundStage.Run("jobs", n.runJobs)
-	backgroundStage.Run("busiest leads", func(ctx context.Context) error {
-		next := &member.LeaderEligibility{Roster: n.roster, Absences: n.absences, Net: n.net, Pool: n.pool}
-		return n.store.Group.FollowBusiest(ctx, next.MayLead)
-	})
-	backgroundStage.Run("audit", n.AdminAuditLogger.Run)
+	backgroundStage.Run("checkpoints", n.checkpoints.Run)
 	backgroundStage.Run("activity", n.ClusterStatusReporter.RecordActivity)
-	backgroundStage.Run("events for all", n.eventBroadcaster.Run)
-	backgroundStage.Run("absences", n.absences.Run)
-	backgroundStage.Run("suspensions", n.watchSleep)
 	backgroundStage.Run("stalled disks", n.data.Stalls.Run)
-	n.upkeep.Start(backgroundStage, n.mounted)
+	backgroundStage.Run("floor", func(ctx context.Context) error {
+		n.startWorkAtFloor(ctx, backgroundStage)
+		return nil
+	})
 	// The cache and its pins work before this peer has reached the others.
 	backgroundStage.Run("disk cache", n.cache.Run)
 	backgroundStage.Run("pins", n.CachePinService.Pins.Run)
@@ -122,17 +116,25 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 		return err
 	}
 	defer func() { n.mounted.End(ctx, mount, err) }()
-	if err := n.newAnnouncer().announce(ctx); err != nil {
+
+	announcer := n.newAnnouncer()
+	if err := announcer.arrive(ctx); err != nil {
 		return err
 	}
 	defer n.resign()
+	if err := n.awaitFloor(ctx); err != nil {
+		return err
+	}
+	if err := announcer.announceSettings(ctx); err != nil {
+		return err
+	}
 	n.absences.WithdrawReason(ctx)
 	if err := n.mounted.InheritLocks(ctx); err != nil {
 		return err
 	}
 
 	n.upkeep.AddDisks(ctx, n.cfg.Disks, false)
-	backgroundStage.Run("processor", n.newAnnouncer().announceProcessor)
+	backgroundStage.Run("processor", announcer.announceProcessor)
 	backgroundStage.Run("logins", n.UserAccountExchange.Run)
 	backgroundStage.Run("new disks", func(ctx context.Context) error {
 		n.upkeep.AddDisks(ctx, n.cfg.Disks, true)

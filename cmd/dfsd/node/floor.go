@@ -1,0 +1,75 @@
+package node
+
+import (
+	"context"
+	"slices"
+
+	"dfs/cluster/level"
+	"dfs/cluster/member"
+	"dfs/cluster/recovery"
+	"dfs/cluster/stage"
+	"dfs/cluster/state"
+	"dfs/net/clock"
+)
+
+// Below level.Floor, a peer does only what the log and the membership need: it votes, answers other peers, and as the
+// leader moves votes, removes members and raises the level. Everything else begins behind one of the two waits in this
+// file, and may take the floor for granted.
+
+func (n *Node) isBelowFloor() bool { return n.store.Machine.Level() < level.Floor }
+
+// startWorkAtFloor starts jobs and upkeep in s as soon as this peer's state has reached the floor. They do not wait for
+// the session, because some of them work before this peer serves.
+func (n *Node) startWorkAtFloor(ctx context.Context, s *stage.GoroutineGroup) {
+	for n.isBelowFloor() {
+		if !clock.Sleep(ctx, stage.CheckInterval) {
+			return
+		}
+	}
+
+	s.Run("jobs", n.runJobs)
+	s.Run("busiest leads", func(ctx context.Context) error {
+		next := &member.LeaderEligibility{Roster: n.roster, Absences: n.absences, Net: n.net, Pool: n.pool}
+		return n.store.Group.FollowBusiest(ctx, next.MayLead)
+	})
+	s.Run("audit", n.AdminAuditLogger.Run)
+	s.Run("events for all", n.eventBroadcaster.Run)
+	s.Run("absences", n.absences.Run)
+	s.Run("suspensions", n.watchSleep)
+	n.upkeep.Start(s, n.mounted)
+}
+
+// awaitFloor holds up the start until the cluster has reached the floor. The session must be open, so that the state is
+// current.
+func (n *Node) awaitFloor(ctx context.Context) error {
+	if !n.isBelowFloor() {
+		return nil
+	}
+
+	n.log.Warn("waiting until all running peers are updated", "level", n.store.Machine.Level(), "needed", level.Floor)
+	n.awaitsFloor.Store(true)
+	defer n.awaitsFloor.Store(false)
+
+	for n.isBelowFloor() {
+		n.Membership.DialAll()       // a peer without a vote calls nobody by itself
+		n.upkeep.SurveyReadOnly(ctx) // the removal of a member waits for the survey
+		if !clock.Sleep(ctx, stage.CheckInterval) {
+			return ctx.Err()
+		}
+		if n.hasSessionExpired() {
+			return recovery.ErrRestart // only a peer that has started renews its session
+		}
+	}
+	return nil
+}
+
+// hasSessionExpired reports whether this peer is still a member, and the state no longer has its session.
+func (n *Node) hasSessionExpired() bool {
+	sessions, err := n.store.Sessions()
+	isOwn := func(s state.Session) bool { return s.ID == n.session.ID.Load() }
+	if err != nil || slices.ContainsFunc(sessions, isOwn) {
+		return false
+	}
+	_, isMember, _ := n.Membership.LookupMember(n.id.ID())
+	return isMember
+}

@@ -1,0 +1,185 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"dfs/cluster/admin"
+	"dfs/cluster/level"
+	"dfs/cluster/recovery"
+	"dfs/cluster/roster"
+	"dfs/cluster/state"
+	"dfs/fs/meta"
+	"dfs/net/cluster"
+	"dfs/net/fault"
+)
+
+// heldBackCluster is a cluster at the first level. Its member "old" keeps it there, because it answers on its port and
+// reports no level.
+type heldBackCluster struct {
+	a       *testPeer
+	oldData string
+	stopOld func()
+}
+
+func startHeldBackCluster(t *testing.T) *heldBackCluster {
+	dir := t.TempDir()
+	a := launchPeer(t, filepath.Join(dir, "a"), func(c *Config) { c.BeginOld = true })
+	a.waitUntil("it waits for the floor", a.awaitsFloor.Load)
+
+	c := &heldBackCluster{a: a, oldData: filepath.Join(dir, "old")}
+	old, err := Open(t.Context(), newConfig(t, c.oldData, a.withNewToken(), func(c *Config) { c.Name = "old" }))
+	must(t, err)
+
+	ctx, cancel := context.WithCancel(context.Background())
+	var transport sync.WaitGroup
+	transport.Go(func() { _ = old.net.Run(ctx) }) // a failure shows as a raised level
+	c.stopOld = sync.OnceFunc(func() {
+		cancel()
+		transport.Wait()
+		must(t, errors.Join(old.store.Group.Abandon(), old.close()))
+	})
+	t.Cleanup(c.stopOld)
+
+	time.Sleep(time.Minute)
+	a.requireLevel(level.First)
+	return c
+}
+
+func (peer *testPeer) requireLevel(want uint32) {
+	peer.t.Helper()
+	if got := peer.store.Machine.Level(); got != want {
+		peer.t.Fatalf("%s is at level %d, want %d", peer.cfg.Name, got, want)
+	}
+}
+
+func TestPeerBelowFloorNamesThePeersThatItWaitsFor(t *testing.T) {
+	runOnFakeClock(t, func(t *testing.T) {
+		c := startHeldBackCluster(t)
+		b := launchPeer(t, filepath.Join(t.TempDir(), "b"), c.a.withNewToken())
+		b.waitUntil("it waits for the floor", b.awaitsFloor.Load)
+		time.Sleep(time.Minute)
+
+		self := c.a.mustStatus().Self
+		if self.Ready || !strings.HasSuffix(self.Reason, "are updated: old has not been heard yet") {
+			t.Errorf("ready: %v, reason: %q", self.Ready, self.Reason)
+		}
+		if self.Next != roster.UpdateAdvice {
+			t.Errorf("the next step is %q, want %q", self.Next, roster.UpdateAdvice)
+		}
+
+		// The old member has not learned of b, and refuses its calls.
+		if ready, reason := b.Ready(); ready || !strings.Contains(reason, "the leader a") {
+			t.Errorf("a peer that does not hear the old member: ready: %v, reason: %q", ready, reason)
+		}
+	})
+}
+
+func TestNoJobsOrUpkeepRunBelowFloor(t *testing.T) {
+	runOnFakeClock(t, func(t *testing.T) {
+		c := startHeldBackCluster(t)
+		a := c.a
+		a.writeFile("f", testBlocks(4))
+		must(t, a.applyOp(meta.Unlink{Dir: meta.Root, Name: "f"}))
+		before := a.store.Machine.Applied()
+
+		time.Sleep(20 * time.Minute)
+
+		if after := a.store.Machine.Applied(); after != before {
+			t.Errorf("the log has grown from entry %d to %d", before, after)
+		}
+		if work := a.JobWork(); len(work) > 0 {
+			t.Errorf("jobs have begun: %v", work)
+		}
+		if dropped := a.upkeep.Dropped.Load(); dropped > 0 {
+			t.Errorf("the upkeep has deleted the blocks freed up to entry %d", dropped)
+		}
+
+		c.stopOld()
+		a.waitUntil("its jobs run", func() bool { return len(a.JobWork()) > 0 })
+		a.waitUntil("its upkeep runs", func() bool { return a.upkeep.Dropped.Load() > 0 })
+	})
+}
+
+func TestAbsentMemberHoldsBackOnlyLevelsAboveFloor(t *testing.T) {
+	runOnFakeClock(t, func(t *testing.T) {
+		c := startHeldBackCluster(t)
+		a := c.a
+
+		c.stopOld()
+		a.waitUntil("it serves", a.isReady)
+		a.writeFile("f", testBlocks(4))
+		time.Sleep(time.Minute)
+		a.requireLevel(level.Floor)
+
+		updated := startPeer(t, c.oldData)
+		updated.waitUntil("it has the file", func() bool { return updated.storesFile("/f", testBlocks(4)) })
+		a.waitUntil("the newest level begins", func() bool { return a.store.Machine.Level() == level.Newest })
+	})
+}
+
+func TestPeerBelowFloorEndsItsSessionAtAStop(t *testing.T) {
+	runOnFakeClock(t, func(t *testing.T) {
+		a := startHeldBackCluster(t).a
+		b := launchPeer(t, filepath.Join(t.TempDir(), "b"), a.withNewToken())
+		b.waitUntil("it waits for the floor", b.awaitsFloor.Load)
+
+		b.stop()
+
+		sessions, err := a.store.Sessions()
+		must(t, err)
+		if slices.ContainsFunc(sessions, func(s state.Session) bool { return s.Peer == b.id.ID() }) {
+			t.Errorf("its session is left: %+v", sessions)
+		}
+	})
+}
+
+func TestPeerBelowFloorRestartsWhenItsSessionExpires(t *testing.T) {
+	runOnFakeClock(t, func(t *testing.T) {
+		a := startHeldBackCluster(t).a
+		b := launchPeer(t, filepath.Join(t.TempDir(), "b"), a.withNewToken())
+		b.waitUntil("it waits for the floor", b.awaitsFloor.Load)
+
+		_, err := a.store.Propose(t.Context(), state.EndSession{Session: b.session.ID.Load()})
+		must(t, err)
+
+		if err := b.waitForExit(); !errors.Is(err, recovery.ErrRestart) {
+			t.Errorf("got %v, want a restart", err)
+		}
+	})
+}
+
+// The member that is removed holds data, so its removal waits for the survey of the remaining copies.
+func TestMemberIsRemovedBelowFloor(t *testing.T) {
+	runOnFakeClock(t, func(t *testing.T) {
+		a := startHeldBackCluster(t).a
+		b := launchPeer(t, filepath.Join(t.TempDir(), "b"), a.withNewToken())
+		b.waitUntil("it waits for the floor", b.awaitsFloor.Load)
+		time.Sleep(time.Minute)
+		a.writeFile("f", testBlocks(4))
+		b.waitUntil("it has a copy", func() bool { return b.storesFile("/f", testBlocks(4)) })
+
+		_, err := a.RemovePeer(t.Context(), admin.RemoveAsk{Peer: "b", Yes: true})
+		if !errors.Is(err, fault.Refused) || !strings.Contains(fault.NextStep(err), "peer remove b --now") {
+			t.Fatalf("a hand-over of data: %v; next: %s", err, fault.NextStep(err))
+		}
+
+		b.stop()
+		a.waitUntil("b is away", a.seesInState(b, cluster.Dead))
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		_, err = a.RemovePeer(ctx, admin.RemoveAsk{Peer: "b", AlsoLost: []string{"old"}})
+		must(t, err)
+		a.requireLevel(level.First)
+
+		_, err = a.RemovePeer(ctx, admin.RemoveAsk{Peer: "old", Now: true})
+		must(t, err)
+		a.waitUntil("it serves", a.isReady)
+	})
+}
