@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"dfs/cluster/level"
 	"dfs/cluster/recovery"
 	"dfs/fs/coherence"
 	"dfs/fs/delegate"
@@ -70,6 +71,24 @@ func (d *Mount) noteTooLate(ino meta.Ino) {
 	if d.continuesEarlierUse() {
 		vfs.NoteRefusal(d.Early.ledger(), ino)
 	}
+}
+
+// acceptLedger ends an inherited mount that a release below level.Floor may have served. An old `dfsd up` starts the
+// installed daemon after a crash, and ledgers of all releases have the same format numbers. Call it before the log
+// runs: the level of the state then proves that the last daemon understood it.
+func (d *Mount) acceptLedger() error {
+	l := d.Early.ledger()
+	understood := uint64(d.Store.Machine.Level())
+	for record, e := range l.All(ledger.Accepted) {
+		understood = max(understood, e.Count)
+		defer l.Remove(record) // only after its successor was added
+	}
+	if l.Inherited() && understood < uint64(level.Floor) {
+		return d.abandonMount("it may belong to a release that is too old for a takeover")
+	}
+
+	l.Add(ledger.RecordContent{Kind: ledger.Accepted, Count: uint64(level.Newest)})
+	return nil
 }
 
 // checkInheritedJournal checks that the journal has all changes that the last daemon has confirmed to programs.

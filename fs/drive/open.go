@@ -71,6 +71,9 @@ func OpenMount(deps MountDeps, files vfs.Options) (_ *Mount, err error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := d.acceptLedger(); err != nil {
+		return nil, errors.Join(err, d.Close())
+	}
 	if deps.Early.ledger().Inherited() {
 		if err := d.checkInheritedJournal(); err != nil {
 			return nil, errors.Join(err, d.Close())

@@ -53,6 +53,8 @@ const (
 	_     // likewise
 	Echo  // thread PID, started at Count, only repeats calls; see RequireEchoes
 	Mark  // the kernel may have a long name of Ino
+	// a daemon that understands format level Count has begun or accepted the ledger; 0.10.0 and older write none
+	Accepted
 )
 
 // Kinds that keep programs from doing harm after a failure.
