@@ -18,7 +18,10 @@ error, and keep their locks. Tasks on this machine restart, and reload names the
 their --grace, up to a minute. Before Linux 6.9, calls that wait for a lock fail.
 
 If the reload is refused, the peer runs on as before. The exit code is 4 if only a restart can do the job: on Windows,
-from a version without reload, and for another mount point.`,
+and for another mount point.
+
+An update is refused with exit code 2 while the cluster's format level is below that of the last release. Then end the
+programs that use the drive, stop all peers, update them, and start them.`,
 		Args: cobra.NoArgs,
 	}
 	c.Flags().String("data", "", "the peer's data directory (default: the user's)")

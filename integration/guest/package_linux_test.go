@@ -19,7 +19,7 @@ func TestPackageWorksUnderSystemd(t *testing.T) {
 			name string
 			run  func(guestSession)
 		}{
-			{"upgrade with restart", checkUpgradeWithRestart},
+			{"upgrade with stop", checkUpgradeWithStop},
 			{"upgrade", checkUpgrade},
 			{"update", checkReinstall},
 			{"reload", checkReload},

@@ -62,11 +62,18 @@ const (
 		"Authorization: Basic $(printf any:` + password + ` | base64)" "" >&3 && cat <&3' `
 )
 
-// The package is installed over that of a release that cannot reload, so the service restarts.
-func checkUpgradeWithRestart(g guestSession) {
+// The package is installed over that of an older release. It restarts nothing, and names the steps.
+func checkUpgradeWithStop(g guestSession) {
 	g.run("dpkg -i /given/no-reload.deb && " + installService)
 	checkUpdateWithWebDAV(g, func() {
-		g.run(openFile + inSubshell("dpkg -i /given/new.deb") + "env printf b 2>&1 >&3 | grep 'not connected'")
+		const showPIDs = "cat /var/lib/dfs/serve.lock && systemctl show --value --property=MainPID 'dfs-webdav-*'"
+		pids := g.run(showPIDs)
+		g.run(openFile + inSubshell("dpkg -i /given/new.deb >/root/said 2>&1") + checkStillOpen)
+		g.run("grep 'stop all peers' /root/said")
+		g.checkOutput(showPIDs, pids)
+
+		g.run("systemctl stop dfsd && systemctl start dfsd dfs-ready")
+		g.run("systemctl restart 'dfs-webdav-*' && " + asUser("systemctl --user restart dfs-webdav-\\*"))
 	})
 }
 

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"strings"
 
 	"dfs/cmd/dfsd/upsocket"
 	"dfs/cmd/internal/cli"
@@ -38,11 +37,9 @@ func (s *Supervisor) awaitServing(ctx context.Context) bool {
 	return s.ready.Load()
 }
 
-func reloadCause(err error) string { return strings.TrimPrefix(fault.Text(err), "reload: ") }
-
 // refusalError returns the answer to a refused reload.
 func (s *Supervisor) refusalError(err error) error {
-	why := reloadCause(err)
+	why := upsocket.Cause(err)
 	next := "dfsctl status, then try again"
 	s.log.Warn("a reload was refused", "why", why)
 	if errors.Is(err, errStopping) {

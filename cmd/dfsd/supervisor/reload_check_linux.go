@@ -15,6 +15,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"dfs/cmd/dfsd/upsocket"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/host/peerconf"
 	"dfs/cmd/internal/host/peerdir"
@@ -33,6 +34,7 @@ type reloadCompatibilityQuery struct {
 	Config   peerconf.Config // of the running daemon
 	Ledger   int             // the format of its ledger
 	Protocol string          // its drive.Protocol
+	Version  string          // of `dfsd up`; 0.10.0 and older name none
 }
 
 // reloadVerdict is the answer.
@@ -45,8 +47,12 @@ type reloadVerdict struct {
 func (r *reloader) check(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
-	question, err := json.Marshal(reloadCompatibilityQuery{r.supervisor.daemonSettings(), r.supervisor.holder.Format(),
-		drive.Protocol()})
+	question, err := json.Marshal(reloadCompatibilityQuery{
+		Config:   r.supervisor.daemonSettings(),
+		Ledger:   r.supervisor.holder.Format(),
+		Protocol: drive.Protocol(),
+		Version:  cli.Version,
+	})
 	if err != nil {
 		return err
 	}
@@ -81,7 +87,7 @@ func ReloadCheckCommands() []*cobra.Command {
 		}
 		var verdict reloadVerdict
 		if err := running.evaluate(c); err != nil {
-			verdict = reloadVerdict{reloadCause(err), fault.NextStep(err), errors.Is(err, fault.Unsupported)}
+			verdict = reloadVerdict{upsocket.Cause(err), fault.NextStep(err), errors.Is(err, fault.Unsupported)}
 		}
 		return json.NewEncoder(c.OutOrStdout()).Encode(verdict)
 	}
@@ -90,6 +96,14 @@ func ReloadCheckCommands() []*cobra.Command {
 
 func (r reloadCompatibilityQuery) evaluate(c *cobra.Command) error {
 	old := r.Config
+
+	// This check comes first, because the others may ask for a restart.
+	if r.Version != cli.Version {
+		if err := upsocket.CheckFloor(c.Context(), old.Data); err != nil {
+			return err
+		}
+	}
+
 	cfg, err := reloadedSettings(c, old)
 	if err != nil {
 		return err

@@ -325,7 +325,7 @@ func (r *reloader) awaitOutcome(
 	if r.supervisor.holder.Dropped() {
 		what := "the peer has been reloaded"
 		if why := r.revertCause.Load(); why != nil {
-			what = reloadCause(*why) + "; the peer has its old settings"
+			what = upsocket.Cause(*why) + "; the peer has its old settings"
 		}
 		err = cli.Hint(fault.New("reload", fault.Other, "%s, but its mount has ended, and open files give errors",
 			what), "restart the programs that were using the drive; the peer's log has the cause")

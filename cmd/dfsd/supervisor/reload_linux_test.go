@@ -9,6 +9,7 @@ import (
 	"maps"
 	"net"
 	"os"
+	"strings"
 	"testing"
 
 	"github.com/spf13/cobra"
@@ -75,7 +76,7 @@ func TestReloadCheckRefusesIncompatibleChanges(t *testing.T) {
 		{fmt.Sprint("--allow-other=", !s.cfg.AllowOther), ledger.Format, protocol, true, true},
 		{"--listen=" + busyPort.Addr().String(), ledger.Format, protocol, true, false},
 	} {
-		query, err := json.Marshal(reloadCompatibilityQuery{s.cfg, c.ledger, c.protocol})
+		query, err := json.Marshal(reloadCompatibilityQuery{s.cfg, c.ledger, c.protocol, cli.Version})
 		check := ReloadCheckCommands()[0]
 		answer := new(bytes.Buffer)
 		check.SetArgs([]string{c.flag})
@@ -87,6 +88,24 @@ func TestReloadCheckRefusesIncompatibleChanges(t *testing.T) {
 		if (verdict.Refusal != "") != c.refused || verdict.Restart != c.restart {
 			t.Errorf("%+v: the verdict is %+v", c, verdict)
 		}
+	}
+}
+
+// A restart could leave the peer waiting for all others, so an unknown level must not ask for one.
+func TestReloadCheckRefusesAnotherVersionAtAnUnknownLevel(t *testing.T) {
+	s := newSupervisor(t)
+	query, err := json.Marshal(reloadCompatibilityQuery{Config: s.cfg, Ledger: 1000})
+	check := ReloadCheckCommands()[0]
+	answer := new(bytes.Buffer)
+	check.SetArgs([]string{})
+	check.SetIn(bytes.NewReader(query))
+	check.SetOut(answer)
+
+	var verdict reloadVerdict
+	must(t, err, check.Execute(), json.NewDecoder(answer).Decode(&verdict))
+
+	if !strings.Contains(verdict.Refusal, "format level") || verdict.Restart {
+		t.Errorf("the verdict is %+v, want a refusal that names the format level", verdict)
 	}
 }
 

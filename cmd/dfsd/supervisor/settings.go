@@ -82,7 +82,7 @@ func (s *Supervisor) changeSettings(
 	outcome.Jobs, err = s.reloader.begin(ctx, req.Reload, edits)
 	switch {
 	case errors.Is(err, fault.Unsupported):
-		outcome.Restart = reloadCause(err)
+		outcome.Restart = upsocket.Cause(err)
 	case err != nil:
 		return outcome, s.refusalError(s.undoEdits(edits, err))
 	default:
@@ -135,7 +135,7 @@ func (s *Supervisor) undoEdits(edits peerconf.FileEdits, refusal error) error {
 	} else if next == "" && errors.Is(refusal, fault.Invalid) {
 		next = "choose another value"
 	}
-	return cli.Hint(fault.New("reload", fault.KindOf(refusal), "%s; %s", reloadCause(refusal), result), "%s", next)
+	return cli.Hint(fault.New("reload", fault.KindOf(refusal), "%s; %s", upsocket.Cause(refusal), result), "%s", next)
 }
 
 // checkNewName refuses the name of another peer, to which the cluster would add a number.

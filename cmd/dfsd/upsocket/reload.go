@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"runtime"
+	"strings"
 	"time"
 
 	"dfs/cmd/internal/cli"
@@ -46,12 +47,12 @@ func ReportFailure(data string, err error) {
 // Reload reloads the peer that runs in data. It returns fault.Refused if the peer needs a restart instead.
 func Reload(ctx context.Context, out io.Writer, data string) error {
 	if runtime.GOOS != "linux" {
-		return NeedsRestartError(data, OnlyLinux)
+		return cannotReloadError(ctx, data, OnlyLinux)
 	}
 	ctx, cancel := context.WithTimeout(ctx, ReloadTimeout)
 	defer cancel()
 	if !IsListening(ctx, data) {
-		return NeedsRestartError(data, "the running version cannot reload")
+		return cannotReloadError(ctx, data, "the running version cannot reload")
 	}
 
 	req := ReloadRequest{time.Now().UnixNano()}
@@ -64,6 +65,19 @@ func Reload(ctx context.Context, out io.Writer, data string) error {
 	}
 	return AwaitReload(ctx, out, data, req)
 }
+
+// cannotReloadError returns the refusal for a peer that has no reload. It asks for a restart only if the peer would
+// serve afterwards.
+func cannotReloadError(ctx context.Context, data, why string) error {
+	if err := CheckFloor(ctx, data); err != nil {
+		return cli.Hint(fault.New("reload", fault.KindOf(err), "%s%s", Cause(err), RunsOnSuffix), "%s",
+			fault.NextStep(err))
+	}
+	return NeedsRestartError(data, why)
+}
+
+// Cause returns the text of an error without the name of the command.
+func Cause(err error) string { return strings.TrimPrefix(fault.Text(err), "reload: ") }
 
 // AwaitReload waits for the outcome of a reload that has begun.
 func AwaitReload(ctx context.Context, out io.Writer, data string, req ReloadRequest) error {
