@@ -90,3 +90,23 @@ func TestDaemonInheritsOnlyMountsFromTheFloorOn(t *testing.T) {
 		mustRead(t, p.Path("f"), []byte("ab"))
 	})
 }
+
+// Settings must work while a peer waits for the update of the others, and each new one needs a reload.
+func TestWaitingPeerReloadsIntoItsOwnVersion(t *testing.T) {
+	harness.Parallel(t)
+	earlier := harness.Releases[len(harness.Releases)-2]
+	p := harness.Start(t, 2, harness.Options{ProgramsDir: earlier.Programs(t)}).Peer(2)
+	p.Terminate()
+	p.ProgramsDir = ""
+	p.Up()
+	waitUntil(t, "the peer waits", func() bool {
+		out, _ := p.Ctl("status")
+		return strings.Contains(out, "waits until all running peers are updated")
+	})
+
+	p.Reload()
+
+	if n := p.CountInLog("the mount of the last daemon ends"); n > 0 {
+		t.Errorf("the mount has ended %d times", n)
+	}
+}
