@@ -9,7 +9,6 @@ import (
 	"strings"
 	"testing"
 
-	"dfs/cluster/level"
 	"dfs/integration/harness"
 )
 
@@ -118,67 +117,24 @@ func TestCopyLaterSurvivesLossOfHome(t *testing.T) {
 	}
 }
 
-func TestCopyLaterWaitsForAllPeersToBeUpdated(t *testing.T) {
-	harness.Parallel(t)
-	harness.EachRelease(t, func(t *testing.T, r *harness.Release) {
-		if r.Level >= level.Homes { // this release has the flag
-			return
-		}
-		c := harness.Start(t, 2, harness.Options{ProgramsDir: r.Programs(t)})
-		oldPeer, far := c.Peer(1), c.Peer(2)
-		far.Terminate()
-		far.ProgramsDir = ""
-		const message = "--copy-later works only after all peers are updated"
-		far.Up("--zone", "away", "--copy-later", "1M")
-
-		if far.WaitExitCode() != 4 || far.CountInLog(message) == 0 {
-			t.Error("a start beside an older peer is not refused")
-		}
-		far.Restart()
-		wantRefusedJoin(t, far, oldPeer, "away", message)
-		wantRefusedJoin(t, far, far, "away", message)
-	})
-}
-
-// The far peer is updated last, so the leader stays while the format level rises.
+// Only 0.4.0 has far peers without stripes.
 func TestUpdatedFarPeerGetsExistingStripes(t *testing.T) {
 	harness.Parallel(t)
-	harness.EachRelease(t, func(t *testing.T, r *harness.Release) {
-		if r.Level != level.Homes { // only this level has far peers without stripes
-			return
-		}
-		c := harness.Start(t, 4, harness.Options{ProgramsDir: r.Programs(t)})
-		home, far := c.Peer(1), c.Peer(4)
+	c := harness.Start(t, 4, harness.Options{ProgramsDir: harness.ReleaseOf("0.4.0").Programs(t)})
+	home, far := c.Peer(1), c.Peer(4)
 
-		ctl := func(args ...string) {
-			t.Helper()
-			if out, code := home.Ctl(args...); code != 0 {
-				t.Fatalf("%v: %s", args, out)
-			}
-		}
-		updatePeer := func(p *harness.Peer) {
-			p.Terminate()
-			p.ProgramsDir = ""
-			p.Restart()
-		}
+	far.Terminate()
+	must(t, os.WriteFile(filepath.Join(far.Data, "dfsd.toml"), []byte("zone = 'away'\ncopy-later = '4M'\n"), 0o600))
+	far.Restart()
 
-		far.Terminate()
-		settings := []byte("zone = 'away'\ncopy-later = '4M'\n")
-		must(t, os.WriteFile(filepath.Join(far.Data, "dfsd.toml"), settings, 0o600))
-		far.Restart()
-		for i := range 3 {
-			updatePeer(c.Peer(i + 1))
-		}
+	waitDurableArgs := []string{"wait", "durable", home.Path(), "--timeout", "2m"}
+	ctlOK(t, home, "layout", "set", home.Path(), "ec=2+1")
+	must(t, os.WriteFile(home.Path("photo"), bytes.Repeat([]byte("raw"), 1<<20), 0o644))
+	ctlOK(t, home, "layout", "convert", "--wait", home.Path())
+	must(t, os.WriteFile(home.Path("letter"), bytes.Repeat([]byte("dear"), 1<<12), 0o644))
+	ctlOK(t, home, waitDurableArgs...) // a pass has copied the letter, and has left the stripe out
 
-		waitDurableArgs := []string{"wait", "durable", home.Path(), "--timeout", "2m"}
-		ctl("layout", "set", home.Path(), "ec=2+1")
-		must(t, os.WriteFile(home.Path("photo"), bytes.Repeat([]byte("raw"), 1<<20), 0o644))
-		ctl("layout", "convert", "--wait", home.Path())
-		must(t, os.WriteFile(home.Path("letter"), bytes.Repeat([]byte("dear"), 1<<12), 0o644))
-		ctl(waitDurableArgs...) // a pass has copied the letter, and has left the stripe out
+	c.Update(c.Peers()...)
 
-		updatePeer(far)
-		waitUntil(t, "the level rises", func() bool { return home.Status().Cluster.FormatLevel == level.Newest })
-		ctl(waitDurableArgs...)
-	})
+	ctlOK(t, home, waitDurableArgs...)
 }

@@ -99,11 +99,8 @@ func TestOlderClusterIsEncrypted(t *testing.T) {
 	first, absent := c.Peer(1), c.Peer(3)
 	storeMarkers(t, first)
 
-	for _, p := range c.Peers() {
-		p.Terminate()
-		p.ProgramsDir = ""
-	}
-	c.RestartAll()
+	c.Update(c.Peers()...)
+	c.WaitHealthy()
 	waitUntil(t, "the new format level begins", func() bool {
 		return first.Status().Cluster.FormatLevel == level.Newest
 	})

@@ -76,13 +76,10 @@ type workload struct {
 	mu         sync.Mutex
 	files      map[string]int // the closed files, with the seed of each, which also gives its size
 	nextNumber int
-	// olderWriter has the writer of each file, if that runs a release. Up to 0.5.0, a mount can show its own new file
-	// as empty while another mount recalls it. So the writer reads such a file only after its update.
-	olderWriter map[int]*harness.Peer
 }
 
 func newWorkload(t *testing.T) *workload {
-	return &workload{t: t, random: testenv.Rand(t), files: map[string]int{}, olderWriter: map[int]*harness.Peer{}}
+	return &workload{t: t, random: testenv.Rand(t), files: map[string]int{}}
 }
 
 func (w *workload) fileName(n int) string { return fmt.Sprintf("%sfile-%d", w.prefix, n) }
@@ -176,9 +173,6 @@ func (w *workload) writeNewFile(rec *latencyRecorder, p *harness.Peer) error {
 
 	w.mu.Lock()
 	w.files[name] = n
-	if p.ProgramsDir != "" {
-		w.olderWriter[n] = p
-	}
 	w.mu.Unlock()
 	return nil
 }
@@ -193,7 +187,7 @@ func (w *workload) readRandomFile(rec *latencyRecorder, p *harness.Peer, i int) 
 			age = w.random.IntN(min(w.nextNumber, 8))
 		}
 		n = w.nextNumber - 1 - age
-		if _, closed := w.files[w.fileName(n)]; !closed || (w.olderWriter[n] == p && p.ProgramsDir != "") {
+		if _, closed := w.files[w.fileName(n)]; !closed {
 			n = -1
 		}
 	}

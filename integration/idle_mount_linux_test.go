@@ -6,14 +6,12 @@ import (
 	"io/fs"
 	"os"
 	"os/exec"
-	"slices"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
 	"dfs/cluster/admin"
-	"dfs/cluster/level"
 	"dfs/integration/harness"
 )
 
@@ -107,36 +105,17 @@ func TestRestingMountsShowNothingStale(t *testing.T) {
 
 func TestMountRestsUnderOlderLeader(t *testing.T) {
 	harness.Parallel(t)
-	harness.EachRelease(t, func(t *testing.T, r *harness.Release) {
-		c := startResting(t, 2, harness.Options{ProgramsDir: r.Programs(t)})
-		p := c.Peer(2)
-		p.Terminate()
-		p.ProgramsDir = ""
-		p.Restart()
-		checkChangesWhileResting(t, c, c.Peer(1), p, false)
-	})
+	c := startResting(t, 2, harness.Options{ProgramsDir: harness.LastRelease().Programs(t)})
+	c.Update(c.Peer(2))
+	checkChangesWhileResting(t, c, c.Peer(1), c.Peer(2), false)
 }
 
+// A laptop rests with an open file and a mapped one. Both must show what others write meanwhile, the stores into the
+// map must arrive, and tasks must reach the laptop.
 func TestLaptopOnStandbySeesChangesAndTakesTasks(t *testing.T) {
 	harness.Parallel(t)
 	c := startResting(t, 2, harness.Options{})
-	checkIdleWithOpenFiles(t, c, c.AddWithFlags("--no-store"), true)
-}
-
-func TestLaptopRestsBesideServersWithoutStandby(t *testing.T) {
-	harness.Parallel(t)
-	i := slices.IndexFunc(harness.Releases, func(r *harness.Release) bool { return r.Level == level.Homes })
-	c := startResting(t, 2, harness.Options{ProgramsDir: harness.Releases[i].Programs(t)})
 	laptop := c.AddWithFlags("--no-store")
-	laptop.Terminate()
-	laptop.ProgramsDir = ""
-	laptop.Restart()
-	checkIdleWithOpenFiles(t, c, laptop, false)
-}
-
-// checkIdleWithOpenFiles lets a laptop rest with an open file and a mapped one. Both must show what others write
-// meanwhile, the stores into the map must arrive, and tasks must reach the laptop.
-func checkIdleWithOpenFiles(t *testing.T, c *harness.Cluster, laptop *harness.Peer, standby bool) {
 	server := c.Peer(1)
 	overwrite := func(name, text string) {
 		f, err := os.OpenFile(server.Path(name), os.O_WRONLY|os.O_CREATE, 0o644)
@@ -172,9 +151,7 @@ while input() == "": print((m[:] + os.pread(f, 3, 0)).decode(), end="")`, laptop
 
 	wantOutput("oldownold")
 	awaitRest(t, c, laptop)
-	if standby {
-		waitUntil(t, "it is on standby", func() bool { return leaderViewOf(t, c, laptop).Batched })
-	}
+	waitUntil(t, "it is on standby", func() bool { return leaderViewOf(t, c, laptop).Batched })
 	mustRead(t, server.Path("mapped"), []byte("oldown"))
 
 	overwrite("open", "new")

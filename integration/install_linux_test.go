@@ -136,8 +136,7 @@ func TestInstallAndUpgradeWorkOnCleanMachine(t *testing.T) {
 	}
 	t.Run("copied", func(t *testing.T) { runInRoot(t, "copied.sh") })
 	if !harness.Soak() { // making the packages takes minutes, so the short form copies the files
-		lastRelease := harness.Releases[len(harness.Releases)-1]
-		t.Run("upgrade", func(t *testing.T) { runInRoot(t, "upgrade.sh", lastRelease.Programs(t)) })
+		t.Run("upgrade", func(t *testing.T) { runInRoot(t, "upgrade.sh", harness.LastRelease().Programs(t)) })
 		t.Run("restarts", func(t *testing.T) {
 			harness.Shell(t, installDir, `tar -cf "$0/made.tar" usr`, workDir)
 			checkRestarts(t, workDir+"/made.tar", "c b a")

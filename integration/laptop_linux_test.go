@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	"dfs/cluster/admin"
-	"dfs/cluster/level"
 	"dfs/integration/harness"
 )
 
@@ -72,47 +71,4 @@ func TestLaptopsRejoinAfterNetworkIsRenumbered(t *testing.T) {
 		stopped.Terminate()
 		stopped.Restart()
 	}
-}
-
-func TestNoStoreWaitsForAllPeersToBeUpdated(t *testing.T) {
-	harness.Parallel(t)
-	harness.EachRelease(t, func(t *testing.T, r *harness.Release) {
-		c := harness.Start(t, 2, harness.Options{ProgramsDir: r.Programs(t)})
-		server, laptop := c.Peer(1), c.Peer(2)
-
-		updatePeer := func(p *harness.Peer, flags ...string) {
-			p.Terminate()
-			p.ProgramsDir = ""
-			p.Up(flags...)
-		}
-
-		const message = "--no-store works only after all peers are updated"
-		wantJoinRefused := func(sponsor *harness.Peer) {
-			t.Helper()
-			out, code := laptop.Dfsd("join", sponsor.Token(), "--data", t.TempDir(),
-				"--no-store", "--no-mount", "--listen", "127.0.0.1:0", "--http", "off", "--plane", "off")
-			if code != 4 || !strings.Contains(out, message) || len(sponsor.Status().Peers) != 2 {
-				t.Errorf("a join by %s: exit code %d: %s", sponsor.Name(), code, out)
-			}
-		}
-
-		updatePeer(laptop, "--no-store")
-		if r.Level >= level.Safety { // this release has the flag
-			laptop.WaitReady()
-			return
-		}
-		if code := laptop.WaitExitCode(); code != 4 || laptop.CountInLog(message+": peer-1 runs an older dfs") == 0 {
-			t.Errorf("a start beside an older peer: exit code %d", code)
-		}
-		laptop.Restart() // the refused flag is not remembered
-		wantJoinRefused(server)
-		wantJoinRefused(laptop)
-
-		updatePeer(server, "--no-store") // the last one to be updated may switch at once
-		server.WaitReady()
-		c.WaitHealthy()
-		if st := server.Status().Cluster; st.FormatLevel != level.Newest || st.Copies != 1 {
-			t.Errorf("%+v", st)
-		}
-	})
 }

@@ -3,7 +3,6 @@ package integration
 import (
 	"fmt"
 	"os"
-	"slices"
 	"strings"
 	"testing"
 
@@ -31,8 +30,9 @@ func takeLockDuringSleep(t *testing.T, server, laptop *harness.Peer) {
 	awaitEventKind(t, laptop, "locks lost")
 }
 
-// checkLossOfOneLockGroup starts programs on the laptop, calls whileLocked, and then takes the lock of one of them.
-func checkLossOfOneLockGroup(t *testing.T, server, laptop *harness.Peer, whileLocked func()) {
+// Programs run on the laptop, and the server takes the lock of one of them.
+func TestLostLockHarmsOnlyItsGroup(t *testing.T) {
+	server, laptop := startServerAndLaptop(t)
 	harness.Shell(t, server.Mount, `mkdir job child mail script`)
 	job, neighbour, script := startLockingJob(t, laptop.Mount), startLockingJob(t, laptop.Mount),
 		startLockingJob(t, laptop.Mount)
@@ -44,7 +44,6 @@ subprocess.check_call(["flock", str(f)], pass_fds=[f])`)
 
 	db := startSQLiteShell(t, laptop.Path("mail", "db"))
 	db.wantOutput(t, "pragma journal_mode=wal; create table t(n); insert into t values(1);", "wal")
-	whileLocked()
 
 	script.Must(t, `opener = threading.Thread(target=os.open, args=("script/log", os.O_WRONLY|os.O_CREAT))
 opener.start(); opener.join()`)
@@ -61,25 +60,6 @@ opener.start(); opener.join()`)
 	if !strings.Contains(events, "/job/lock") || strings.Contains(events, "/script/lock") {
 		t.Errorf("the events must name only the lost locks:\n%s", events)
 	}
-}
-
-func TestLostLockHarmsOnlyItsGroup(t *testing.T) {
-	server, laptop := startServerAndLaptop(t)
-	checkLossOfOneLockGroup(t, server, laptop, func() {})
-}
-
-func TestLocksOfOlderReleaseFormGroupsAfterReload(t *testing.T) {
-	harness.Parallel(t)
-	i := slices.IndexFunc(harness.Releases, func(r *harness.Release) bool { return r.Version == "0.6.0" })
-	older := harness.Releases[i].Programs(t)
-	programs := installInTempDir(t, older)
-	c := harness.Start(t, 1, harness.Options{ProgramsDir: older, Args: longCutOffArgs, Copies: 1})
-	server := c.Peer(1)
-	laptop := c.AddFrom(server.Token(), programs)
-	checkLossOfOneLockGroup(t, server, laptop, func() {
-		installPrograms(t, harness.Program(""), programs)
-		laptop.Reload()
-	})
 }
 
 func TestFenceCoversChildProcesses(t *testing.T) {

@@ -10,7 +10,6 @@ import (
 	"slices"
 	"testing"
 
-	"dfs/cluster/level"
 	"dfs/integration/harness"
 )
 
@@ -71,10 +70,9 @@ func TestClosedFilesSurviveAPowerCut(t *testing.T) {
 
 // Files that 0.5.0 has just closed may be shorter when this version starts after the cut, and an event says so.
 func TestPowerCutShortensOlderReleaseFilesWithEvent(t *testing.T) {
-	i := slices.IndexFunc(harness.Releases, func(r *harness.Release) bool { return r.Level == level.Programs })
 	harness.Parallel(t)
 	for attempt := range 10 { // by chance the peers may have synced just before a cut
-		c, loopDisk := startPeersOnOneDisk(t, harness.Releases[i].Programs(t))
+		c, loopDisk := startPeersOnOneDisk(t, harness.ReleaseOf("0.5.0").Programs(t))
 		if !closeAndCut(t, c, loopDisk, attempt) {
 			c.KillAll()
 			continue

@@ -9,7 +9,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"dfs/cluster/level"
 	"dfs/integration/harness"
 )
 
@@ -148,8 +147,15 @@ func TestReloadIsRefusedWithBytesThatCannotBeStored(t *testing.T) {
 	mustRead(t, server.Path("f"), []byte("ab"))
 }
 
-// checkReloadWithOpenFiles updates the peer p of a release, goes back, and updates it again.
-func checkReloadWithOpenFiles(t *testing.T, p, other *harness.Peer, release *harness.Release) {
+// A peer of the last release is updated, goes back, and is updated again.
+func TestReloadFromLastReleaseKeepsOpenFiles(t *testing.T) {
+	harness.Parallel(t)
+	release := harness.LastRelease()
+	c := harness.Start(t, 1, harness.Options{ProgramsDir: release.Programs(t), Args: longCutOffArgs})
+	other := c.Peer(1)
+	p := c.AddFrom(other.Token(), installInTempDir(t, release.Programs(t)))
+	c.WaitHealthy()
+
 	py, remotePy := startPython(t, p.Mount), startPython(t, other.Mount)
 	py.Must(t, `
 f, log = rw("f"), rw("log", os.O_APPEND)
@@ -173,46 +179,6 @@ func TestReloadReportsEndedMount(t *testing.T) {
 	if out, code := p.Dfsd("reload"); code != 1 || !strings.Contains(out, "its mount has ended") {
 		t.Errorf("exit code %d: %s", code, out)
 	}
-}
-
-// Releases before 0.4.0 can neither reload nor take a mount over.
-func TestReloadAcrossReleasesKeepsMountOrIsRefused(t *testing.T) {
-	harness.Parallel(t)
-	harness.EachRelease(t, func(t *testing.T, release *harness.Release) {
-		programs := installInTempDir(t, release.Programs(t))
-		c := harness.Start(t, 2, harness.Options{ProgramsDir: release.Programs(t)})
-		p := c.Peer(2)
-
-		p.Terminate()
-		p.ProgramsDir = programs
-		p.Up(longCutOffArgs...)
-		p.WaitReady()
-		if release.Level >= level.Homes {
-			checkReloadWithOpenFiles(t, p, c.Peer(1), release)
-			return
-		}
-
-		installPrograms(t, harness.Program(""), programs)
-		wantReloadRefused(t, p, 4, "the running version cannot reload")
-		p.Terminate()
-		p.Restart()
-
-		py := startPython(t, p.Mount)
-		py.Must(t, `f = rw("f"); fcntl.flock(f, fcntl.LOCK_EX)`)
-		wantReloadRefused(t, p, 4, "only when all peers run this version")
-		py.Must(t, `fcntl.flock(f, fcntl.LOCK_UN)`)
-		wantConfig(t, p, 2, "only after all peers are updated", "set", "vote", "spare")
-		p.Reload()
-		py.Must(t, `os.write(f, b"x"); os.fsync(f)`)
-
-		installPrograms(t, release.Programs(t), programs)
-		p.ProgramsDir = ""
-		wantReloadRefused(t, p, 4, "too old")
-		p.Crash()
-		p.WaitReady()
-		py.Want(t, `os.write(f, b"y")`, "ENOTCONN")
-		mustRead(t, p.Path("f"), []byte("x"))
-	})
 }
 
 func TestLaptopSeesNoErrorWhileOnlyServerRestarts(t *testing.T) {

@@ -3,7 +3,6 @@ package integration
 import (
 	"errors"
 	"os"
-	"os/exec"
 	"slices"
 	"strings"
 	"syscall"
@@ -134,23 +133,4 @@ func TestRemoveNowShutsOutAVoter(t *testing.T) {
 			harness.Shell(t, server.Mount, "seq 300000 | cmp - numbers")
 		})
 	}
-}
-
-// Only the peer that gets the command needs to know --now.
-func TestRemoveNowWorksAmongOlderPeers(t *testing.T) {
-	release := harness.Releases[slices.IndexFunc(harness.Releases, func(r *harness.Release) bool {
-		return r.Version == "0.8.0"
-	})]
-	c := harness.Start(t, 3, harness.Options{ProgramsDir: release.Programs(t), Args: shortCutOffArgs})
-	updated := c.AddFrom(c.Peer(1).Token(), "")
-	c.WaitHealthy()
-	stolen := c.Leader(t, c.Peer(1))
-	shareFileWith(t, updated, stolen)
-
-	out, err := exec.Command(harness.Program("dfsctl"), "--data", stolen.Data, "peer", "remove", updated.Name(),
-		"--now").CombinedOutput()
-	if err == nil || !strings.Contains(string(out), "older dfs") {
-		t.Errorf("an older peer answers %s, %v", out, err)
-	}
-	removeNow(t, updated, stolen, false)
 }

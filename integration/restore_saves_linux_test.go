@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -68,22 +67,7 @@ func TestRestoreUndoesSaves(t *testing.T) {
 	fx.checkExcludedDir()
 	fx.checkFullQuota()
 	fx.checkMovedFolders()
-	runRestoreCases(t, c)
-}
 
-func TestRestoreUndoesSavesOfOlderPeer(t *testing.T) {
-	harness.Parallel(t)
-	harness.NeedFUSE(t)
-	i := slices.IndexFunc(harness.Releases, func(r *harness.Release) bool { return r.Version == "0.6.0" })
-	c := harness.Start(t, 2, harness.Options{ProgramsDir: harness.Releases[i].Programs(t)})
-	c.Peer(1).Terminate()
-	c.Peer(1).ProgramsDir = ""
-	c.Peer(1).Restart()
-	c.WaitHealthy()
-	runRestoreCases(t, c)
-}
-
-func runRestoreCases(t *testing.T, c *harness.Cluster) {
 	for _, tc := range []struct {
 		name string
 		run  func(restoreFixture)

@@ -8,22 +8,18 @@ import (
 	"testing"
 
 	"dfs/cluster/admin"
-	"dfs/cluster/level"
 	"dfs/integration/harness"
 )
 
-// A power cut empties files of the last release whose commits name unsynced bytes. Then its peers are updated.
+// A power cut empties files of 0.5.0, the last release whose commits name unsynced bytes. Then it is updated.
 func TestStatusNamesShortenedFiles(t *testing.T) {
 	harness.Parallel(t)
 	harness.NeedFUSE(t)
-	releaseIndex := slices.IndexFunc(harness.Releases, func(r *harness.Release) bool {
-		return r.Level == level.Programs
-	})
 	loopDisk := harness.NewLoopDisk(t, "ext4", 4<<30)
 	c := harness.Start(t, 2,
 		harness.Options{
 			Data:        filepath.Join(loopDisk.Dir, "peers"),
-			ProgramsDir: harness.Releases[releaseIndex].Programs(t),
+			ProgramsDir: harness.ReleaseOf("0.5.0").Programs(t),
 		})
 	fx := clusterFixture{c, t}
 	p := c.Peer(1)
@@ -53,12 +49,6 @@ func TestStatusNamesShortenedFiles(t *testing.T) {
 		}
 	}
 
-	updatePeer := func(p *harness.Peer) {
-		p.Terminate()
-		p.ProgramsDir = harness.Program("")
-		p.Restart()
-		c.WaitHealthy()
-	}
 	awaitShortened := func(p *harness.Peer, want []string) {
 		t.Helper()
 		waitUntil(t, fmt.Sprintf("%s names %q", p.Name(), want), func() bool {
@@ -67,12 +57,11 @@ func TestStatusNamesShortenedFiles(t *testing.T) {
 		})
 	}
 
-	updatePeer(p)
+	c.Update(c.Peers()...)
+	c.WaitHealthy()
 	awaitShortened(p, lost)
 	fx.ctl(1, 0, "  "+p.Path(lost[0])+"\n", "status")
 
-	updatePeer(c.Peer(2))
-	waitUntil(t, "the level rises", func() bool { return p.Status().Cluster.FormatLevel >= level.OnlyCopy })
 	fx.must(writeFile(p.Path(lost[0]), seededBytes(1, 64<<10)), os.Remove(p.Path(lost[1])))
 	fx.ctl(1, 0, "accepted 1 shortened file\n", "repair", "accept", p.Path(lost[2]))
 	fx.ctl(1, 0, p.Path(lost[3]), "repair", "accept", "--dry-run", p.Mount)

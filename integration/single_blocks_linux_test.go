@@ -3,32 +3,10 @@ package integration
 import (
 	"bytes"
 	"os"
-	"slices"
 	"testing"
 
-	"dfs/cluster/level"
 	"dfs/integration/harness"
 )
-
-func TestSingleBlocksAreReadDespiteRotAndLoss(t *testing.T) {
-	harness.Parallel(t)
-	checkDamagedSingleBlocks(t, harness.Start(t, 3, harness.Options{}))
-}
-
-// The older peers do not know the request for many extents.
-func TestSingleBlocksAreReadBesideOlderPeers(t *testing.T) {
-	harness.Parallel(t)
-	harness.NeedFUSE(t)
-	i := slices.IndexFunc(harness.Releases, func(r *harness.Release) bool { return r.Level == level.WayBack })
-	c := harness.Start(t, 3, harness.Options{ProgramsDir: harness.Releases[i].Programs(t)})
-	newer := c.Peer(2)
-	newer.Terminate()
-	newer.ProgramsDir = ""
-	newer.Restart()
-	c.WaitHealthy()
-
-	checkDamagedSingleBlocks(t, c)
-}
 
 func TestSingleBlocksAreCached(t *testing.T) {
 	harness.Parallel(t)
@@ -51,9 +29,11 @@ func TestSingleBlocksAreCached(t *testing.T) {
 	}
 }
 
-// checkDamagedSingleBlocks spoils some replicas of a file's blocks on each peer, and reads the file everywhere. Then it
+// The test spoils some replicas of a file's blocks on each peer, and reads the file everywhere. Then it
 // reads another file after the loss of a peer.
-func checkDamagedSingleBlocks(t *testing.T, c *harness.Cluster) {
+func TestSingleBlocksAreReadDespiteRotAndLoss(t *testing.T) {
+	harness.Parallel(t)
+	c := harness.Start(t, 3, harness.Options{})
 	writer := c.Peer(2)
 	must(t, os.Mkdir(writer.Path("blocks"), 0o755))
 	mustCtl(t, writer, "layout", "set", writer.Path("blocks"), "unit=512")

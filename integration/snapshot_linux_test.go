@@ -319,19 +319,3 @@ func checkSnapshotSurvivesFaults(t *testing.T, c *harness.Cluster) {
 	}
 	waitUntil(t, "the other peers free their copies", func() bool { return storedBytes() <= before-size*3/4 })
 }
-
-// wantSnapshotsRefused checks a peer of a cluster that has members of a release without snapshots.
-func wantSnapshotsRefused(t *testing.T, p *harness.Peer) {
-	t.Helper()
-	for _, args := range [][]string{
-		{"create"},
-		{"list"},
-		{"diff", "a"},
-		{"restore", "a"},
-		{"delete", "a"},
-		{"schedule", "daily=7"},
-		{"exclude"},
-	} {
-		wantSnapshotCmd(t, p, 1, "all peers must be updated", slices.Insert(args, 1, p.Mount)...)
-	}
-}

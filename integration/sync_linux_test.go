@@ -12,7 +12,6 @@ import (
 	"testing"
 
 	"dfs/cluster/admin"
-	"dfs/cluster/level"
 	"dfs/integration/harness"
 )
 
@@ -292,22 +291,7 @@ func TestSyncLetsTheLaptopRest(t *testing.T) {
 func TestWritersReportsFilesOpenForWriting(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 2, harness.Options{})
-	checkWriters(t, c.Peer(1), c.Peer(2))
-}
-
-func TestWritersReportsFilesOpenOnOlderPeer(t *testing.T) {
-	harness.Parallel(t)
-	harness.NeedFUSE(t)
-	i := slices.IndexFunc(harness.Releases, func(r *harness.Release) bool { return r.Level == level.Homes })
-	c := harness.Start(t, 2, harness.Options{ProgramsDir: harness.Releases[i].Programs(t)})
-	c.Peer(1).Terminate()
-	c.Peer(1).ProgramsDir = ""
-	c.Peer(1).Restart()
-	c.WaitHealthy()
-	checkWriters(t, c.Peer(1), c.Peer(2))
-}
-
-func checkWriters(t *testing.T, local, remote *harness.Peer) {
+	local, remote := c.Peer(1), c.Peer(2)
 	longPath := "/" + strings.Repeat("<", 250) // so many of them need several requests
 	paths := append(slices.Repeat([]string{longPath}, 100), "/read", "/written", "/mapped", "/own", "/missing")
 

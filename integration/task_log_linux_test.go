@@ -3,7 +3,6 @@ package integration
 import (
 	"os"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
@@ -72,22 +71,5 @@ func TestTaskFailsWhenItsLogExceedsQuota(t *testing.T) {
 	want := regexp.MustCompile(`cpus +1\nmemory +64 MiB\nlog +` + regexp.QuoteMeta(tasks.peer.Path("logs", "l")) + `\n`)
 	if out := tasks.mustCtl("task", "info", id); !want.MatchString(out) {
 		t.Errorf("got %s, want %s", out, want)
-	}
-}
-
-func TestLogAndAfterBatchAreRefusedBesideOlderPeers(t *testing.T) {
-	older := harness.Releases[slices.IndexFunc(harness.Releases, func(r *harness.Release) bool {
-		return r.Version == "0.8.0"
-	})]
-	c := harness.Start(t, 1, harness.Options{ProgramsDir: older.Programs(t), Args: []string{"--weaker-sandbox"}})
-	tasks := taskClient{t, c.AddFrom(c.Peer(1).Token(), "")}
-	for _, flags := range [][]string{
-		{"--log", tasks.peer.Path("log")}, {"--log", tasks.peer.Path("log"), "--confidential"},
-		{"--after-batch", tasks.submitSleep()},
-	} {
-		out, code := tasks.peer.Ctl(slices.Concat([]string{"run", "--detach"}, flags, []string{"--", "true"})...)
-		if code == 0 || !strings.Contains(out, "level 24") {
-			t.Error(flags, code, out)
-		}
 	}
 }

@@ -3,7 +3,6 @@ package integration
 import (
 	"os"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
@@ -106,24 +105,4 @@ func TestTaskNotesAndLabelsAreReported(t *testing.T) {
 			}
 		}
 	})
-}
-
-// Beside a peer of 0.9.0, the end of a task is recorded without its notes.
-func TestNotesAreLoggedAndLabelsRefusedBesideOlderPeers(t *testing.T) {
-	older := harness.Releases[slices.IndexFunc(harness.Releases, func(r *harness.Release) bool {
-		return r.Version == "0.9.0"
-	})]
-	c := harness.Start(t, 1, harness.Options{ProgramsDir: older.Programs(t), Args: []string{"--weaker-sandbox"}})
-	tasks := taskClient{t, c.AddFrom(c.Peer(1).Token(), "")}
-
-	tasks.mustCtl("run", "--peer", tasks.peer.Name(), "--grace", "0", "--log", tasks.peer.Path("log"), "--",
-		"sh", "-c", leaveProcessScript, "sh", "x")
-	refusal, code := tasks.peer.Ctl("run", "--name", "x", "--", "true")
-
-	if log, err := os.ReadFile(tasks.peer.Path("log")); !strings.Contains(string(log), leftProcessNote) {
-		t.Errorf("the log has %q, %v", log, err)
-	}
-	if code != 125 || !strings.Contains(refusal, "level 25") {
-		t.Error(code, refusal)
-	}
 }

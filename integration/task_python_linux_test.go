@@ -9,7 +9,6 @@ import (
 	"strings"
 	"testing"
 
-	"dfs/cluster/level"
 	"dfs/integration/harness"
 	"dfs/net/testenv"
 	"dfs/sched/client"
@@ -218,31 +217,4 @@ func TestScriptsWaitForThePeerWithPython(t *testing.T) {
 	waitUntil(t, "a member without a control plane no longer counts", func() bool {
 		return strings.Contains(submitTask(server, file), remedy)
 	})
-}
-
-// Beside a peer of 0.6.0, both versions run a script as that release does. Afterwards it is Python.
-func TestScriptsKeepOldLanguageUntilAllPeersUpdate(t *testing.T) {
-	harness.Parallel(t)
-	c := harness.Start(t, 1, harness.Options{ProgramsDir: harness.Releases[5].Programs(t)})
-	oldPeer := c.Peer(1)
-	updated := c.AddFrom(oldPeer.Token(), "")
-	c.WaitHealthy()
-	file := writeScript(t, "cafe.py", cafeScript)
-	letters := writeScript(t, "letters.py", "print([c for c in 'ab'])")
-
-	for _, p := range c.Peers() {
-		for _, placementFlag := range []string{"--confidential=false", "--confidential"} {
-			wantRun(t, p, "5\n", placementFlag, file)
-			wantRun(t, p, "['a', 'b']\n", placementFlag, letters)
-		}
-	}
-
-	wantRun(t, updated, "4\n", "--runtime", "python3", file)
-	oldPeer.Terminate()
-	oldPeer.ProgramsDir = ""
-	oldPeer.Restart()
-	for _, p := range c.Peers() {
-		waitUntil(t, "the new level begins", func() bool { return p.Status().Cluster.FormatLevel >= level.NoSurprises })
-		wantRun(t, p, "4\n", file)
-	}
 }

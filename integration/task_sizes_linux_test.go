@@ -1,7 +1,6 @@
 package integration
 
 import (
-	"slices"
 	"strings"
 	"testing"
 
@@ -76,22 +75,4 @@ func TestTasksWaitForRequestedCPUsAndMemory(t *testing.T) {
 
 	tasks.setConfig("task-cpus", "all")
 	tasks.awaitState(small, "running", "")
-}
-
-func TestTaskCPUsAreRefusedBesideOlderPeers(t *testing.T) {
-	older := harness.Releases[slices.IndexFunc(harness.Releases, func(r *harness.Release) bool {
-		return r.Version == "0.8.0"
-	})]
-	c := harness.Start(t, 1, harness.Options{ProgramsDir: older.Programs(t), Args: []string{"--weaker-sandbox"}})
-	tasks := taskClient{t, c.AddFrom(c.Peer(1).Token(), "")}
-	if out, code := tasks.peer.Ctl("run", "--cpus", "1", "--", "true"); code == 0 ||
-		!strings.Contains(out, "level 24") {
-		t.Error(code, out)
-	}
-
-	tasks.setConfig("task-cpus", "0")
-	tasks.mustCtl("run", "--confidential", "--memory", "64M", "--", "true")
-	if info := tasks.awaitState(tasks.submitSleep("--memory", "64M"), "running", ""); info.Peer != c.Peer(1).Name() {
-		t.Errorf("%+v", info)
-	}
 }

@@ -1,12 +1,7 @@
 package integration
 
 import (
-	"slices"
-	"strings"
 	"testing"
-
-	"dfs/cluster/level"
-	"dfs/integration/harness"
 )
 
 func TestRetriedMergeWaitsForAllParts(t *testing.T) {
@@ -26,33 +21,6 @@ func TestRetriedMergeWaitsForAllParts(t *testing.T) {
 	ann.run(`cd ann; rm broken; dfsctl task retry --batch $(cat batch); dfsctl task retry --batch $(cat merge)
 		dfsctl task why $(cat merge)`, 0, "waits for 1 of its tasks")
 	ann.run("cd ann; touch go3; dfsctl task wait $(cat merge); echo $(cat all)", 0, "1 2 3 4")
-}
-
-func TestRetryBesideOlderPeersStartsNoTaskEarly(t *testing.T) {
-	i := slices.IndexFunc(harness.Releases, func(r *harness.Release) bool { return r.Level == level.WayBack })
-	c := harness.Start(t, 1, harness.Options{
-		ProgramsDir: harness.Releases[i].Programs(t),
-		Args:        []string{"--weaker-sandbox"},
-	})
-	tasks := taskClient{t, c.AddFrom(c.Peer(1).Token(), "")}
-	part := strings.Fields(tasks.mustCtl("run", "--detach", "--", "sh", "-c", `until test -e "$0"; do sleep 0.1; done`,
-		tasks.peer.Path("go")))[0]
-	merges := []string{tasks.submitSleep("--after", part), tasks.submitSleep("--after-batch", part)}
-
-	for _, merge := range merges {
-		tasks.mustCtl("task", "cancel", merge)
-		if out, code := tasks.peer.Ctl("task", "retry", merge); code == 0 ||
-			!strings.Contains(out, "retry --now "+merge) {
-			t.Error(code, out)
-		}
-	}
-
-	harness.Shell(t, tasks.peer.Mount, "touch go")
-	tasks.awaitState(part, "done", "")
-	for _, merge := range merges {
-		tasks.mustCtl("task", "retry", merge)
-		tasks.awaitState(merge, "running", "")
-	}
 }
 
 func TestLargeProgramDoesNotRunInItsOwnDirectory(t *testing.T) {

@@ -14,7 +14,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"dfs/cluster/admin"
-	"dfs/cluster/level"
 	"dfs/integration/harness"
 )
 
@@ -172,36 +171,16 @@ func TestTrashRecordsRemovingUserAndPeer(t *testing.T) {
 	wantRemovers(t, server, "team/squashed", "65534@"+id)
 }
 
-// Old and new peers keep the same entries, and those get no remover afterwards.
-func TestTrashRecordsNoRemoverBesideOlderPeers(t *testing.T) {
+// The entries of 0.8.0 get no remover by an update.
+func TestTrashOfOlderReleaseHasNoRemovers(t *testing.T) {
 	harness.Parallel(t)
-	r := harness.Releases[slices.IndexFunc(harness.Releases, func(r *harness.Release) bool {
-		return r.Level == level.Everyday
-	})]
-	c := harness.Start(t, 2, harness.Options{ProgramsDir: r.Programs(t)})
+	c := harness.Start(t, 2, harness.Options{ProgramsDir: harness.ReleaseOf("0.8.0").Programs(t)})
+	harness.Shell(t, c.Peer(1).Mount,
+		"mkdir d; cd d; for f in a b c x; do echo 1 >$f; done; sync *; rm a; >b; mv x c; sync .")
 
-	updatePeer := func(p *harness.Peer) {
-		p.Terminate()
-		p.ProgramsDir = ""
-		p.Restart()
-	}
+	c.Update(c.Peers()...)
+	must(t, os.Remove(c.Peer(2).Path("d", "c")))
 
-	updated := c.Peer(1)
-	oldPeer := c.Peer(2)
-	updatePeer(updated)
-
-	harness.Shell(t, updated.Mount, "mkdir d; cd d; for f in a b c x; do echo 1 >$f; done; sync *; rm a; >b; mv x c")
-	wantRemovers(t, updated, "d", "not recorded", "not recorded", "not recorded")
-	wantRemovers(t, oldPeer, "d", "-", "-", "-")
-	if out, code := oldPeer.Ctl("trash", "list", "--by", "root"); code == 0 || !strings.Contains(out, "--by") {
-		t.Errorf("an old daemon answers --by with exit code %d: %s", code, out)
-	}
-
-	updatePeer(oldPeer)
-	waitUntil(t, "the new format level begins", func() bool {
-		return oldPeer.Status().Cluster.FormatLevel == level.Newest
-	})
-	must(t, os.Remove(oldPeer.Path("d", "c")))
 	for _, p := range c.Peers() {
 		wantRemovers(t, p, "d", "0@peer-2", "not recorded", "not recorded", "not recorded")
 	}

@@ -2,7 +2,6 @@ package integration
 
 import (
 	"context"
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -15,24 +14,14 @@ import (
 	"dfs/integration/harness"
 )
 
-// A cluster of each release is updated one peer at a time, while programs work on the other mounts and tasks run.
+// A cluster of the last release is updated one peer at a time, while programs work on the other mounts and tasks run.
 // They see no error. The format level rises only after the last update, and until then the status names the peers that
 // hold it back.
 func TestRollingUpgradeFailsNoCallOrTask(t *testing.T) {
 	harness.Parallel(t)
-	harness.EachRelease(t, checkRollingUpgrade)
-}
-
-func checkRollingUpgrade(t *testing.T, release *harness.Release) {
-	harness.Parallel(t)
+	release := harness.LastRelease()
 	c := harness.Start(t, 3, harness.Options{ProgramsDir: release.Programs(t)})
 	load := newWorkload(t)
-	// Snapshots and quotas came in the same release as the trash.
-	hasTrash := release.Level >= level.Safety
-	wantKeep := "off"
-	if hasTrash {
-		wantKeep = "7d"
-	}
 
 	runUnderLoad := func(label string, action func(), peers ...*harness.Peer) {
 		t.Helper()
@@ -72,15 +61,8 @@ func checkRollingUpgrade(t *testing.T, release *harness.Release) {
 				{"trash", "list"}, {"layout", "set", q.Mount, "trash=7d"},
 				{"quota", "set", q.Mount, "files=10000000"},
 			} {
-				out, code := q.Ctl(args...)
-				refused := code != 0 && strings.Contains(out, "all peers must be updated")
-				if (hasTrash && code != 0) || (!hasTrash && !refused) {
-					t.Errorf("dfsctl %q: exit code %d: %s", args, code, out)
-				}
+				ctlOK(t, q, args...)
 			}
-		}
-		if i == 1 && !hasTrash {
-			wantSnapshotsRefused(t, p)
 		}
 	}
 
@@ -91,7 +73,7 @@ func checkRollingUpgrade(t *testing.T, release *harness.Release) {
 		if reason := p.Status().Cluster.FormatReason; reason != "" {
 			t.Errorf("%s is held back by %s", p.Name(), reason)
 		}
-		if keep := p.Status().Trash.Keep; keep != wantKeep {
+		if keep := p.Status().Trash.Keep; keep != "7d" {
 			t.Errorf("the update has set the trash to %s", keep)
 		}
 	}
@@ -128,88 +110,38 @@ func startTaskLoad(t *testing.T, peers []*harness.Peer) (stop func() int) {
 	}
 }
 
-// While a cluster has members of the first release, machines of both versions can join through members of both. Once
-// all members are updated, an old version is refused, for a new machine and for an earlier member.
+// While a cluster has members of the last release, machines of both versions can join through members of both.
 func TestMixedVersionsJoinUntilFormatLevelRises(t *testing.T) {
 	harness.Parallel(t)
-	oldPrograms := harness.Releases[0].Programs(t)
-	c := harness.Start(t, 1, harness.Options{ProgramsDir: oldPrograms})
-	join := func(sponsor *harness.Peer, programs string) *harness.Peer {
-		t.Helper()
-		p := c.AddFrom(sponsor.Token(), programs)
-		c.WaitHealthy()
-		return p
-	}
+	release := harness.LastRelease()
+	c := harness.Start(t, 1, harness.Options{ProgramsDir: release.Programs(t)})
 
-	first := c.Peer(1)
-	second := join(first, "")
-	third := join(second, oldPrograms)
+	second := c.AddFrom(c.Peer(1).Token(), "")
+	c.WaitHealthy()
+	c.AddFrom(second.Token(), release.Programs(t))
+	c.WaitHealthy()
 
 	for i, p := range c.Peers() {
-		name := fmt.Sprint("by-", i+1)
-		must(t, os.WriteFile(p.Path(name), seededBytes(uint64(i), 100_000), 0o644))
+		content := seededBytes(uint64(i), 100_000)
+		must(t, os.WriteFile(p.Path(p.Name()), content, 0o644))
 		for _, q := range c.Peers() {
-			if got, err := os.ReadFile(q.Path(name)); err != nil ||
-				string(got) != string(seededBytes(uint64(i), 100_000)) {
-				t.Errorf("%s on %s: %d bytes, %v", name, q.Name(), len(got), err)
-			}
+			mustRead(t, q.Path(p.Name()), content)
 		}
 	}
-
-	checkTinyFile := func(text string, replicas int) {
-		t.Helper()
-		must(t, os.WriteFile(second.Path("tiny"), []byte(text), 0o644))
-		for _, q := range c.Peers() {
-			if got, err := os.ReadFile(q.Path("tiny")); err != nil || string(got) != text {
-				t.Errorf("a tiny file on %s: %q, %v", q.Name(), got, err)
-			}
-		}
-		where, err := second.Admin.Where(t.Context(), "/tiny")
-		if err != nil || len(where.Extents) != 1 || where.Extents[0].Blocks != 1 ||
-			len(where.Extents[0].Replicas) != replicas {
-			t.Errorf("a tiny file is at %+v, %v; want %d replicas", where.Extents, err, replicas)
-		}
-	}
-
-	checkTinyFile("on two peers", 2)
 	const wantReason = "peer-1 runs an older dfs, peer-3 runs an older dfs"
 	waitUntil(t, "status names both", func() bool { return second.Status().Cluster.FormatReason == wantReason })
-	if n := second.Status().Cluster.FormatLevel; n != level.First {
+	if n := second.Status().Cluster.FormatLevel; n != release.Level {
 		t.Errorf("format level %d", n)
 	}
+}
 
-	if out, code := second.Ctl("layout", "set", second.Path(), "ec=2+1"); code == 0 ||
-		!strings.Contains(out, "format level") {
-		t.Errorf("erasure coding beside members of the first release: exit code %d, %s", code, out)
-	}
-	if out, code := second.Ctl("layout", "set", second.Path(), "copies=3"); code != 0 ||
-		!strings.Contains(out, "what is there already keeps its layout") {
-		t.Errorf("three copies beside members of the first release: exit code %d, %s", code, out)
-	}
-
-	for _, p := range []*harness.Peer{third, first} {
-		p.Terminate()
-		p.ProgramsDir = ""
-		p.Restart()
-	}
-	waitUntil(t, "the new format level begins", func() bool {
-		return second.Status().Cluster.FormatLevel == level.Newest
-	})
-
-	for _, args := range [][]string{{"set", second.Path(), "ec=2+1"}, {"convert", "--wait", second.Path()}} {
-		if out, code := second.Ctl(append([]string{"layout"}, args...)...); code != 0 {
-			t.Errorf("layout %v at the new level: exit code %d, %s", args, code, out)
-		}
-	}
-
-	checkTinyFile("in its inode, which every peer has", 3)
-	for i := range 3 {
-		name := fmt.Sprint("by-", i+1)
-		if got, err := os.ReadFile(third.Path(name)); err != nil ||
-			string(got) != string(seededBytes(uint64(i), 100_000)) {
-			t.Errorf("%s in a stripe: %d bytes, %v", name, len(got), err)
-		}
-	}
+// Once all members are updated, the first release is refused, for a new machine and for an earlier member.
+func TestFirstReleaseIsKeptOffNewerData(t *testing.T) {
+	harness.Parallel(t)
+	oldPrograms := harness.Releases[0].Programs(t)
+	c := harness.Start(t, 3, harness.Options{ProgramsDir: oldPrograms})
+	second, third := c.Peer(2), c.Peer(3)
+	c.Update(c.Peers()...)
 
 	oldJoin := exec.Command(filepath.Join(oldPrograms, "dfsd"), "join", second.Token(),
 		"--data", t.TempDir(), "--no-mount", "--listen", "127.0.0.1:0", "--http", "off", "--plane", "off")

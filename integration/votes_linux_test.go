@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster/level"
 	"dfs/integration/harness"
 	"dfs/net/testenv"
 )
@@ -132,36 +131,4 @@ func TestTwoServersAndWitnessSurviveAnyKill(t *testing.T) {
 		c.WaitHealthy()
 	}
 	verifyEarlier(witness)
-}
-
-func TestVoteWaitsForAllPeersToBeUpdated(t *testing.T) {
-	harness.Parallel(t)
-	harness.EachRelease(t, func(t *testing.T, r *harness.Release) {
-		if r.Level >= level.Homes { // this release has the flag
-			return
-		}
-		c := harness.Start(t, 2, harness.Options{ProgramsDir: r.Programs(t)})
-		updated := c.Peer(2)
-		updated.Terminate()
-		updated.ProgramsDir = ""
-		const message = "--vote works only after all peers are updated"
-
-		updated.Up("--vote", "spare")
-		if updated.WaitExitCode() != 4 || updated.CountInLog(message) == 0 {
-			t.Error("a start beside an older peer is not refused")
-		}
-
-		updated.Restart()
-		if advice := updated.Status().Cluster.VoteAdvice; advice != "" {
-			t.Errorf("advice that cannot be followed: %s", advice)
-		}
-
-		for _, sponsor := range c.Peers() {
-			out, code := updated.Dfsd("join", sponsor.Token(), "--data", t.TempDir(), "--vote", "no", "--no-mount",
-				"--listen", "127.0.0.1:0", "--http", "off", "--plane", "off")
-			if code != 4 || !strings.Contains(out, message) {
-				t.Errorf("a join by %s: exit code %d: %s", sponsor.Name(), code, out)
-			}
-		}
-	})
 }

@@ -6,14 +6,14 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"sync"
 	"testing"
 
 	"dfs/cluster/level"
 )
 
-// Release is a released version. Its peers must work together with today's, its data must open, and programs that use
-// its Go API must compile.
+// Release is a released version. Its data must open. Only the peers of the last release work together with today's.
 type Release struct {
 	Version string
 	Commit  string
@@ -38,6 +38,14 @@ var Releases = []*Release{
 	{Version: "0.8.0", Commit: "e4fa94c3", Level: level.Everyday},
 	{Version: "0.9.0", Commit: "3d91b2825", Level: level.WayBack},
 	{Version: "0.10.0", Commit: "95c38d880", Level: level.TrueResults},
+}
+
+// LastRelease returns the release from which peers are reloaded, and updated one after another.
+func LastRelease() *Release { return Releases[len(Releases)-1] }
+
+// ReleaseOf returns the release with a version, which must exist.
+func ReleaseOf(version string) *Release {
+	return Releases[slices.IndexFunc(Releases, func(r *Release) bool { return r.Version == version })]
 }
 
 // renameGroups hides the control groups of 0.1.0 from other tests. A sidecar that starts in another pid namespace takes
@@ -99,4 +107,29 @@ func buildArchive(archive []byte, prepare, outDir string) error {
 		return fmt.Errorf("%w\n%s", err, out)
 	}
 	return nil
+}
+
+// StopForUpdate gives the peer the programs of this tree. If it runs, their `dfsd stop` ends it.
+func (p *Peer) StopForUpdate() {
+	p.cluster.t.Helper()
+	p.ProgramsDir = ""
+	if out, code := p.Dfsd("stop"); code != 0 && p.IsRunning() {
+		p.cluster.t.Fatalf("peer %d does not stop: exit code %d, %s", p.number, code, out)
+	}
+	p.WaitExitCode()
+}
+
+// Update updates peers in the way that works from every release: it stops all of them, and then starts them with the
+// programs of this tree. It returns when they serve.
+func (c *Cluster) Update(peers ...*Peer) {
+	c.t.Helper()
+	for _, p := range peers {
+		p.StopForUpdate()
+	}
+	for _, p := range peers {
+		p.Up()
+	}
+	for _, p := range peers {
+		p.WaitReady()
+	}
 }
