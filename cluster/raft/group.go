@@ -61,6 +61,8 @@ type Options struct {
 	Far func(cluster.PeerID) bool
 	// Ahead reports whether a peer has applied an entry that this log lacks. It must not block. nil: none has.
 	Ahead func(cluster.PeerID) bool
+	// CheckOwn returns why this peer must not propose body now. It does not see the proposals of others. nil: it may.
+	CheckOwn func(body []byte) error
 	// ReadsSnapshots reports whether a peer is known to understand the machine's state as it is now. Other peers are
 	// neither offered nor sent a snapshot. It must not block. nil: all do.
 	ReadsSnapshots func(cluster.PeerID) bool
@@ -392,6 +394,11 @@ func (g *Group) propose(ctx context.Context, args proposeArgs) (uint64, []byte, 
 	body := args.body
 	if len(body) > BodyMax {
 		return 0, nil, fault.New(op, fault.TooBig, "%d bytes", len(body))
+	}
+	if g.options.CheckOwn != nil {
+		if err := g.options.CheckOwn(body); err != nil {
+			return 0, nil, err
+		}
 	}
 	if m, ok := g.options.Machine.(OpCompatibilityChecker); ok {
 		if err := m.Admits(body); err != nil {

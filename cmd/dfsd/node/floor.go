@@ -10,6 +10,7 @@ import (
 	"dfs/cluster/stage"
 	"dfs/cluster/state"
 	"dfs/net/clock"
+	"dfs/net/fault"
 )
 
 // Below level.Floor, a peer does only what the log and the membership need: it votes, answers other peers, and as the
@@ -17,6 +18,17 @@ import (
 // file, and may take the floor for granted.
 
 func (n *Node) isBelowFloor() bool { return n.store.Machine.Level() < level.Floor }
+
+// checkOwnProposal refuses changes of files and tasks below the floor, because commands can ask for them before this
+// peer serves. Only the creation of a cluster with Config.BeginOld needs one.
+func (n *Node) checkOwnProposal(body []byte) error {
+	isCreating := n.ca != nil && !n.awaitsFloor.Load()
+	if !n.isBelowFloor() || isCreating || (len(body) > 0 && body[0] == state.TagFacts) {
+		return nil
+	}
+	err := fault.New("change", fault.Unsupported, "this peer waits until all running peers are updated")
+	return fault.Advise(err, "dfsctl status")
+}
 
 // startWorkAtFloor starts jobs and upkeep in s as soon as this peer's state has reached the floor. They do not wait for
 // the session, because some of them work before this peer serves.

@@ -59,6 +59,25 @@ func (peer *testPeer) requireLevel(want uint32) {
 	}
 }
 
+// asOldProgram lets the first peer change files below the floor.
+func (c *heldBackCluster) asOldProgram(change func()) {
+	c.a.awaitsFloor.Store(false)
+	defer c.a.awaitsFloor.Store(true)
+	change()
+}
+
+func TestCommandsChangeNoFilesBelowFloor(t *testing.T) {
+	runOnFakeClock(t, func(t *testing.T) {
+		a := startHeldBackCluster(t).a
+
+		err := a.applyOp(meta.Create{Dir: meta.Root, Name: "f", Type: meta.File, Mode: 0o644})
+
+		if !errors.Is(err, fault.Unsupported) || a.pathExists("/f") {
+			t.Errorf("got %v, want a refusal", err)
+		}
+	})
+}
+
 func TestPeerBelowFloorNamesThePeersThatItWaitsFor(t *testing.T) {
 	runOnFakeClock(t, func(t *testing.T) {
 		c := startHeldBackCluster(t)
@@ -85,8 +104,10 @@ func TestNoJobsOrUpkeepRunBelowFloor(t *testing.T) {
 	runOnFakeClock(t, func(t *testing.T) {
 		c := startHeldBackCluster(t)
 		a := c.a
-		a.writeFile("f", testBlocks(4))
-		must(t, a.applyOp(meta.Unlink{Dir: meta.Root, Name: "f"}))
+		c.asOldProgram(func() {
+			a.writeFile("f", testBlocks(4))
+			must(t, a.applyOp(meta.Unlink{Dir: meta.Root, Name: "f"}))
+		})
 		before := a.store.Machine.Applied()
 
 		time.Sleep(20 * time.Minute)
@@ -158,11 +179,12 @@ func TestPeerBelowFloorRestartsWhenItsSessionExpires(t *testing.T) {
 // The member that is removed holds data, so its removal waits for the survey of the remaining copies.
 func TestMemberIsRemovedBelowFloor(t *testing.T) {
 	runOnFakeClock(t, func(t *testing.T) {
-		a := startHeldBackCluster(t).a
+		c := startHeldBackCluster(t)
+		a := c.a
 		b := launchPeer(t, filepath.Join(t.TempDir(), "b"), a.withNewToken())
 		b.waitUntil("it waits for the floor", b.awaitsFloor.Load)
 		time.Sleep(time.Minute)
-		a.writeFile("f", testBlocks(4))
+		c.asOldProgram(func() { a.writeFile("f", testBlocks(4)) })
 		b.waitUntil("it has a copy", func() bool { return b.storesFile("/f", testBlocks(4)) })
 
 		_, err := a.RemovePeer(t.Context(), admin.RemoveAsk{Peer: "b", Yes: true})

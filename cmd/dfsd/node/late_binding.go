@@ -32,6 +32,7 @@ var (
 func (c cyclicDependencyProxy) withLogCallbacks(opts raft.Options) raft.Options {
 	n := c.node
 	opts.Ahead = func(id cluster.PeerID) bool { return n.epochs.Histories.Ahead(id) }
+	opts.CheckOwn = n.checkOwnProposal
 	opts.OnApplied = func(index uint64) { n.subscriber.OnApplied(index) }
 	opts.OnPrepared = func(id uint64) { n.subscriber.OnPrepared(id) }
 	opts.OnReset = func(index uint64) { n.subscriber.OnReset(index) }
