@@ -58,7 +58,7 @@ func (n *Node) awaitFloor(ctx context.Context) error {
 		return nil
 	}
 
-	n.log.Warn("waiting until all running peers are updated", "level", n.store.Machine.Level(), "needed", level.Floor)
+	n.log.Warn("waiting until all running peers are updated", "format_level", n.store.Machine.Level())
 	n.awaitsFloor.Store(true)
 	defer n.awaitsFloor.Store(false)
 
