@@ -19,9 +19,9 @@ const levelDelay = 2 * time.Second
 // levelRepeatInterval is how often the level is logged again for a member that was downgraded.
 const levelRepeatInterval = 10 * time.Second
 
-// UpdateAdvice is the next step for a cluster below level.Floor.
-const UpdateAdvice = "on each peer with an older dfs: end the programs that use the drive, stop dfs, update it, " +
-	"and start it"
+// UpdateAdvice is the next step for a cluster below level.Floor. It ends with a command, because callers add --data.
+const UpdateAdvice = "on each peer with an older dfs, end the programs that use the drive, stop dfs, update it, " +
+	"and start it; then here: dfsctl wait ready"
 
 // FormatLevelNegotiator knows which format levels the members support, and raises the cluster's level.
 type FormatLevelNegotiator struct {

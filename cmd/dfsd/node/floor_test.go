@@ -13,7 +13,6 @@ import (
 	"dfs/cluster/admin"
 	"dfs/cluster/level"
 	"dfs/cluster/recovery"
-	"dfs/cluster/roster"
 	"dfs/cluster/state"
 	"dfs/fs/meta"
 	"dfs/net/cluster"
@@ -89,8 +88,8 @@ func TestPeerBelowFloorNamesThePeersThatItWaitsFor(t *testing.T) {
 		if self.Ready || !strings.HasSuffix(self.Reason, "are updated: old has not been heard yet") {
 			t.Errorf("ready: %v, reason: %q", self.Ready, self.Reason)
 		}
-		if self.Next != roster.UpdateAdvice {
-			t.Errorf("the next step is %q, want %q", self.Next, roster.UpdateAdvice)
+		if !strings.HasSuffix(self.Next, ": dfsctl wait ready") { // dfsd up adds --data
+			t.Errorf("the next step is %q, want one that ends with a command", self.Next)
 		}
 
 		// The old member has not learned of b, and refuses its calls.
