@@ -204,3 +204,22 @@ func TestMemberIsRemovedBelowFloor(t *testing.T) {
 		a.waitUntil("it serves", a.isReady)
 	})
 }
+
+// A joiner gets no Raft snapshot before the leader knows its level.
+func TestFirstGossipReportNamesTheLevel(t *testing.T) {
+	runOnFakeClock(t, func(t *testing.T) {
+		n, err := Open(t.Context(), newConfig(t, t.TempDir(), func(c *Config) { c.Name = "a" }))
+		must(t, err)
+		defer func() { must(t, errors.Join(n.store.Group.Abandon(), n.close())) }()
+		n.roster.SetMembers(1, []cluster.Member{{ID: n.id.ID()}})
+
+		report := n.statusGossiper.Gossip.Hints()[n.id.ID()].Report
+
+		if report.Level != level.Newest {
+			t.Errorf("the level is %d, want %d", report.Level, level.Newest)
+		}
+		if !report.Unchecked() {
+			t.Error("the store counts as checked before its survey")
+		}
+	})
+}

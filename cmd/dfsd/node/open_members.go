@@ -7,6 +7,7 @@ import (
 	"dfs/cluster/events"
 	"dfs/cluster/gossip"
 	"dfs/cluster/identity"
+	"dfs/cluster/level"
 	"dfs/cluster/member"
 	"dfs/cluster/recovery"
 	"dfs/cluster/roster"
@@ -137,6 +138,10 @@ func (n *Node) openGossip() error {
 	if err != nil {
 		return err
 	}
+
+	// The first exchange must name the level, because a Raft snapshot waits for it. Where UDP does not get through, the
+	// next one is ten seconds later. Nothing is measured yet, so the store counts as unchecked.
+	g.SetReport(gossip.PeerSelfReport{Level: level.Newest, Surveying: true})
 
 	n.statusGossiper = &member.StatusGossiper{
 		ID:       n.id.ID(),
