@@ -30,23 +30,23 @@ func (imp *importer) startWriter(name string) *harness.Python {
 	return py
 }
 
-// catchUp returns the events up to a new file's event of this kind.
-func (imp *importer) catchUp(kind string) []string {
+// catchUp returns the events up to the CLOSE_WRITE of a new file.
+func (imp *importer) catchUp() []string {
 	imp.t.Helper()
 	imp.markerCount++
 	name := fmt.Sprint("mark", imp.markerCount)
 	eventually(imp.t, "a file is written", func() error { return writeFile(imp.writer.Path(name), []byte("x")) })
-	return awaitEvents(imp.t, imp.watch, kind+" "+name)
+	return awaitEvents(imp.t, imp.watch, "CLOSE_WRITE "+name)
 }
 
 // wantNoCloseWrite checks that files have got no CLOSE_WRITE, although the watching peer has dealt with their latest
 // changes.
 func (imp *importer) wantNoCloseWrite(names ...string) {
 	imp.t.Helper()
-	events := imp.catchUp("CLOSE_WRITE")
+	events := imp.catchUp()
 	for _, name := range names {
 		must(imp.t, os.Chmod(imp.writer.Path(name), 0o640))
-		events = slices.Concat(events, awaitEvents(imp.t, imp.watch, "ATTRIB "+name), imp.catchUp("CLOSE_WRITE"))
+		events = slices.Concat(events, awaitEvents(imp.t, imp.watch, "ATTRIB "+name), imp.catchUp())
 		if slices.Contains(events, "CLOSE_WRITE "+name) {
 			imp.t.Errorf("the importer has got half of %s: %q", name, events)
 		}
