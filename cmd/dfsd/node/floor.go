@@ -30,15 +30,19 @@ func (n *Node) checkOwnProposal(body []byte) error {
 	return fault.Advise(err, "dfsctl status")
 }
 
-// startWorkAtFloor starts jobs and upkeep in s as soon as this peer's state has reached the floor. They do not wait for
-// the session, because some of them work before this peer serves.
-func (n *Node) startWorkAtFloor(ctx context.Context, s *stage.GoroutineGroup) {
+// startAtFloor calls startWork as soon as this peer's state has reached the floor. It does not wait for the session,
+// because some jobs work before this peer serves.
+func (n *Node) startAtFloor(ctx context.Context, startWork func()) {
 	for n.isBelowFloor() {
 		if !clock.Sleep(ctx, stage.CheckInterval) {
 			return
 		}
 	}
+	startWork()
+}
 
+// startWork starts jobs and upkeep in s.
+func (n *Node) startWork(s *stage.GoroutineGroup) {
 	s.Run("jobs", n.runJobs)
 	s.Run("busiest leads", func(ctx context.Context) error {
 		next := &member.LeaderEligibility{Roster: n.roster, Absences: n.absences, Net: n.net, Pool: n.pool}

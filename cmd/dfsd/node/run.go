@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 	"time"
 
 	"dfs/cluster/datadir"
@@ -103,8 +104,9 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 	backgroundStage.Run("checkpoints", n.checkpoints.Run)
 	backgroundStage.Run("activity", n.ClusterStatusReporter.RecordActivity)
 	backgroundStage.Run("stalled disks", n.data.Stalls.Run)
+	startWork := sync.OnceFunc(func() { n.startWork(backgroundStage) })
 	backgroundStage.Run("floor", func(ctx context.Context) error {
-		n.startWorkAtFloor(ctx, backgroundStage)
+		n.startAtFloor(ctx, startWork)
 		return nil
 	})
 	// The cache and its pins work before this peer has reached the others.
@@ -125,6 +127,7 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 	if err := n.awaitFloor(ctx); err != nil {
 		return err
 	}
+	startWork() // a peer never serves without its upkeep
 	if err := announcer.announceSettings(ctx); err != nil {
 		return err
 	}
