@@ -38,7 +38,8 @@ func localPathsOf(list []string) localPaths {
 func expandHomes(d *taskDraft) (err error) {
 	names := d.paths.list()
 	for i, name := range names {
-		if names[i], err = peerconf.ExpandHome(name); err != nil {
+		names[i], err = peerconf.ExpandHome(name)
+		if err != nil {
 			return err
 		}
 	}
