@@ -1,6 +1,8 @@
 package integration
 
 import (
+	"errors"
+	"regexp"
 	"testing"
 )
 
@@ -43,6 +45,13 @@ func TestCommandFileExampleOfHelpReportsFailures(t *testing.T) {
 
 func TestDetachedRunWarnsIfTaskFitsNoMember(t *testing.T) {
 	_, ann, _ := startTaskGroup(t)
+	eventually(t, "gossip of the other member's size", func() error { // until then, any task may fit there
+		out, _ := ann.peer.Ctl("run", "--detach", "--cpus", "999", "--", "true")
+		if !regexp.MustCompile(`peer-1: .*needs 999`).MatchString(out) {
+			return errors.New(out)
+		}
+		return nil
+	})
 
 	ann.run("dfsctl task info $(dfsctl run --detach --cpus 999 -- true 2>ann/note)", 0, "is pending")
 	ann.run("grep 'the task fits no member' ann/note; cat ann/note", 0, "and the task needs 999")
