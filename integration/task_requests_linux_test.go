@@ -125,9 +125,11 @@ func TestEveryBatchEndsWithTheSameSummary(t *testing.T) {
 		"run --array 1-2,5,10-14:2%2 job.sh":   "failed: DFS_INDEX=10 (task ",
 		"task batch --wait batch":              "failed: line 4 (task ",
 	} {
-		out := ann.run("cd ann; dfsctl "+command, 3, "4 of 6 done, 2 failed\nto repeat only the rest: ")
-		if !strings.Contains(out, failed) {
-			t.Errorf("%s: %q is missing in %s", command, failed, out)
+		out := ann.run("cd ann; dfsctl "+command, 3, "4 of 6 done, 2 failed\n")
+		for _, want := range []string{failed, "\nto repeat only the rest: "} {
+			if !strings.Contains(out, want) {
+				t.Errorf("%s: %q is missing in %s", command, want, out)
+			}
 		}
 		outputs[strings.Fields(command)[1]] = out
 	}
