@@ -31,7 +31,7 @@ func TestKillLeavesNoProcess(t *testing.T) {
 		"tight loop":  "echo; while :; do :; done",
 		"deaf":        "trap '' TERM INT HUP; echo; while :; do sleep 3600; done",
 		"daemons":     "for i in 1 2 3 4; do setsid sh -c 'setsid sleep 3600 & sleep 3600' & done; echo; wait",
-		"fork bomb":   "echo; f() { f | f & }; f; sleep 3600",
+		"fork bomb":   "f() { f | f & }; f & echo; exec sleep 3600", // a shell that cannot fork would exit
 		"blocked I/O": "echo; mkfifo /tmp/p; cat /tmp/p",
 		"stopped":     "echo; kill -STOP $$",
 	} {
