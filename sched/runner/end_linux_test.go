@@ -40,9 +40,8 @@ func TestKillLeavesNoProcess(t *testing.T) {
 			p := startJob(t, r,
 				Job{Command: []string{"sh", "-c", script}, Stdout: &output, Limits: Limits{Processes: 50}})
 			waitUntil(t, "its start", func() bool { return output.String() != "" })
-			if len(processesOfTask(p.job.ID)) == 0 {
-				t.Error("the test does not see the processes")
-			}
+			// A process shows no environment while it starts another program.
+			waitUntil(t, "its processes", func() bool { return len(processesOfTask(p.job.ID)) > 0 })
 
 			p.Kill()
 			if remaining := processesOfTask(p.job.ID); len(remaining) > 0 {
