@@ -83,10 +83,11 @@ func TestBackupRestoresFilesAndSettingsIntoNewCluster(t *testing.T) {
 		t.Errorf("it does not say where the files are:\n%s", out)
 	}
 
-	runScript(p.Mount, `mkdir -p small/part; $ctl quota set small bytes=100K
+	// Too few bytes would be refused in advance, if restic is old.
+	runScript(p.Mount, `mkdir -p small/part; $ctl quota set small files=5
 		if $ctl backup restore small/part --from $repository; then exit 1; fi
 		grep zeros small/part/RESTORE-INCOMPLETE-*`)
-	runScript(p.Mount, `$ctl quota set small bytes=1G; cd small
+	runScript(p.Mount, `$ctl quota set small files=none; cd small
 		echo mine >part/letter; $ctl backup restore part --from $repository 2>&1 | grep 'was changed'
 		mv part/letter .; $ctl backup restore part --from $repository`)
 	harness.WantSameTree(t, "the resumed restore", readTreeDetails(t, p.Path("small", "part"), false), files)
