@@ -108,6 +108,7 @@ func TestSnapshotReadersKeepTheirGroups(t *testing.T) {
 	ann.run("umask 022; cd ann; mkdir dir; echo text | tee mode acl dir/f", 0, "")
 	takeSnapshot(t, desktop, "", "s")
 	ann.run("cd ann; chgrp 4000 mode dir; chmod o= mode dir; setfacl -m g:4000:r,o::- acl", 0, "")
+	relative.run("stat ann/mode ann/acl ann/dir/f", 0, "") // this recalls the changes; a look into a snapshot does not
 
 	for _, role := range []string{"admin", "user"} { // with the second, root is squashed
 		ctlOK(t, desktop, "peer", "role", laptop.Name(), role)
