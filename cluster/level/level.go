@@ -8,13 +8,15 @@
 // down. A new cluster begins at Newest.
 //
 // That holds from Floor on. Below it, peers only vote and wait. The leader raises the level to Floor as soon as no
-// present member understands less, and absent members catch up when they return with a program that does.
+// present member understands less, and absent members catch up when they return with a program that does. A waiting
+// peer proposes only facts (package state), so only facts declare levels up to Floor. These levels also decide how the
+// entries of an old log are applied, and how old data is read.
 //
 // To change a format:
 //   - Add a level here with a comment that names the addition, and let Newest follow.
-//   - A new op, or a new field of an op, declares its level: see the descriptions of ops in fs/meta, and the level
-//     methods of facts and of the plane's ops. state.Machine keeps it out of the log until the cluster reaches that
-//     level. Its proposer gets fault.Unsupported.
+//   - A new op, or a new field of an op, declares its level: see opSpec in fs/meta, and the level methods of facts and
+//     of the plane's ops. state.Machine keeps it out of the log until the cluster reaches that level. Its proposer gets
+//     fault.Unsupported.
 //   - Code that writes another format to a disk or a connection asks a FormatLevelSource first, each time.
 package level
 

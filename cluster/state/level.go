@@ -47,11 +47,12 @@ func (v View) Level() (uint32, error) {
 	return n, wrapCorrupt("format level", d.Done())
 }
 
-// OpMinFormatReporter is a SubStateMachine whose ops, or fields of ops, were added in different format levels. LevelOf
-// returns the lowest level at which all members know the proposal. body is the part after the tag.
+// OpMinFormatReporter is a SubStateMachine that may have ops, or fields of ops, from after level.Floor. LevelOf returns
+// the level that a proposal needs, or 0 if it uses none of them. body is the part after the tag.
 type OpMinFormatReporter interface{ LevelOf(body []byte) uint32 }
 
-// versionGatedOp is a ClusterFactOp that may need a format level above level.First.
+// versionGatedOp is a ClusterFactOp that may need a format level above level.First. Facts declare every level, because
+// peers propose them also below level.Floor.
 type versionGatedOp interface{ level() uint32 }
 
 // SupportedFormatSource reports which format levels the members support, as far as this peer knows.
@@ -84,8 +85,11 @@ func (m *Machine) loadLevel() error {
 	return err
 }
 
-// Admits implements raft.OpCompatibilityChecker. It returns fault.Unsupported for an op of a later level than the
-// cluster's.
+// Admits implements raft.OpCompatibilityChecker. It returns fault.Unsupported for an op that declares a later level
+// than the cluster's.
+//
+// Below level.Floor it admits the ops of parts, because a leader must log those of old programs, which check their
+// levels themselves. This program proposes only facts there, see raft.Options.CheckOwn.
 func (m *Machine) Admits(body []byte) error {
 	current := m.Level()
 	if current >= level.Newest || len(body) == 0 {
@@ -112,13 +116,13 @@ func (m *Machine) Admits(body []byte) error {
 		"install the newest dfs on every peer, or remove those that are gone for good (dfsctl peer remove)")
 }
 
-// levelOf returns the lowest level at which a proposal may be in the log.
+// levelOf returns the level that a proposal declares, or 0.
 func (m *Machine) levelOf(body []byte) uint32 {
 	if body[0] != TagFacts {
 		if p, ok := m.parts[body[0]].(OpMinFormatReporter); ok {
 			return p.LevelOf(body[1:])
 		}
-		return level.First
+		return 0
 	}
 	f, err := Decode(body)
 	if l, ok := f.(versionGatedOp); ok && err == nil {

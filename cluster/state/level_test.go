@@ -26,7 +26,7 @@ func (gatedMachine) LevelOf(body []byte) uint32 {
 	if len(body) > 0 && body[0] == 'n' {
 		return level.Newest
 	}
-	return level.First
+	return 0
 }
 
 func (fx *machineFixture) reopenWithMembers(members SupportedFormatSource) {
@@ -148,5 +148,7 @@ func TestFactEncodingMatchesSamplesOfAllLevels(t *testing.T) {
 		Encode:  func(f any) []byte { return Encode(f.(ClusterFactOp)) },
 		Knows:   (&Machine{}).Knows,
 		LevelOf: (&Machine{}).levelOf,
+
+		BelowFloor: true,
 	})
 }

@@ -16,7 +16,6 @@ func (AddBacklinks) kind() *opDescriptor { return addBacklinksOp }
 var addBacklinksOp = registerOp(opSpec[AddBacklinks]{
 	number:   65,
 	name:     "add backlinks",
-	level:    level.Safety,
 	OpTraits: OpTraits{Bookkeeping, NeedsRoom, Proposed},
 	sender:   admins,
 	fields:   func(*wire.FieldCodec, *AddBacklinks) {},

@@ -1,7 +1,6 @@
 package meta
 
 import (
-	"dfs/cluster/level"
 	"dfs/net/fault"
 	"dfs/net/wire"
 )
@@ -25,8 +24,6 @@ var conditionalOp = registerOp(opSpec[ConditionalOp]{
 	name:     "tried op",
 	OpTraits: OpTraits{Bookkeeping, FitsAlways, Batched},
 	sender:   admins,
-	level:    level.NoSurprises,
-	levelOf:  func(o ConditionalOp) uint32 { return levelOf(o.Op) },
 	touches:  func(o ConditionalOp) TouchedInodes { return Touches(o.Op) },
 	fields: func(f *wire.FieldCodec, o *ConditionalOp) {
 		wire.Uints(f, &o.Index, &o.Holder)

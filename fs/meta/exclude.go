@@ -4,7 +4,6 @@ import (
 	"path"
 	"slices"
 
-	"dfs/cluster/level"
 	"dfs/net/fault"
 	"dfs/net/wire"
 )
@@ -29,7 +28,6 @@ func (ExcludeFromSnapshots) kind() *opDescriptor { return excludeOp }
 var excludeOp = registerOp(opSpec[ExcludeFromSnapshots]{
 	number:   76,
 	name:     "exclude from schedules",
-	level:    level.NoSurprises,
 	OpTraits: upkeepTraits,
 	sender:   admins,
 	fields: func(f *wire.FieldCodec, o *ExcludeFromSnapshots) {

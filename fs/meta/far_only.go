@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"dfs/blockstore/placement"
-	"dfs/cluster/level"
 	"dfs/cluster/state"
 	"dfs/net/cluster"
 	"dfs/net/fault"
@@ -39,7 +38,6 @@ func (KeepFarOnly) kind() *opDescriptor { return keepFarOnlyOp }
 var keepFarOnlyOp = registerOp(opSpec[KeepFarOnly]{
 	number:   118,
 	name:     "leave old bytes to far peers",
-	level:    level.Programs,
 	OpTraits: upkeepTraits,
 	sender:   admins,
 	fields: func(f *wire.FieldCodec, o *KeepFarOnly) {

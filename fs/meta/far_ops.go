@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"slices"
 
-	"dfs/cluster/level"
 	"dfs/cluster/state"
 	"dfs/net/cluster"
 	"dfs/net/fault"
@@ -46,7 +45,6 @@ func (AdvanceFarSiteSnapshot) kind() *opDescriptor { return advanceFarStateOp }
 var takeFarStateOp = registerOp(opSpec[TakeFarSiteSnapshot]{
 	number:   115,
 	name:     "take a far state",
-	level:    level.Programs,
 	OpTraits: OpTraits{Bookkeeping, NeedsRoom, Proposed},
 	sender:   admins,
 	fields:   func(f *wire.FieldCodec, o *TakeFarSiteSnapshot) { wire.Ints(f, &o.Time) },
@@ -56,7 +54,6 @@ var takeFarStateOp = registerOp(opSpec[TakeFarSiteSnapshot]{
 var requestFarStateOp = registerOp(opSpec[RequestFarSiteSnapshot]{
 	number:    116,
 	name:      "ask for a far state",
-	level:     level.Programs,
 	OpTraits:  upkeepTraits,
 	sender:    users,
 	readerMay: func(RequestFarSiteSnapshot, state.ProposalContext) bool { return true },
@@ -70,7 +67,6 @@ var requestFarStateOp = registerOp(opSpec[RequestFarSiteSnapshot]{
 var advanceFarStateOp = registerOp(opSpec[AdvanceFarSiteSnapshot]{
 	number:   117,
 	name:     "settle a far state",
-	level:    level.Programs,
 	OpTraits: upkeepTraits,
 	sender:   admins,
 	fields: func(f *wire.FieldCodec, o *AdvanceFarSiteSnapshot) {

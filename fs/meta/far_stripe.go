@@ -27,7 +27,6 @@ func (AddFarShards) kind() *opDescriptor { return addFarShardsOp }
 var addFarShardsOp = registerOp(opSpec[AddFarShards]{
 	number:   119,
 	name:     "add the far copy of a stripe",
-	level:    level.Programs,
 	OpTraits: upkeepTraits,
 	sender:   admins,
 	fields: func(f *wire.FieldCodec, o *AddFarShards) {

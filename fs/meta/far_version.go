@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"slices"
 
-	"dfs/cluster/level"
 	"dfs/cluster/state"
 	"dfs/net/cluster"
 	"dfs/net/wire"
@@ -32,7 +31,6 @@ func (KeepVersionsNear) kind() *opDescriptor { return keepNearOp }
 var keepNearOp = registerOp(opSpec[KeepVersionsNear]{
 	number:   166,
 	name:     "keep versions near",
-	level:    level.Everyday,
 	OpTraits: upkeepTraits,
 	sender:   admins,
 	fields: func(f *wire.FieldCodec, o *KeepVersionsNear) {

@@ -36,7 +36,6 @@ func (RegainLocks) kind() *opDescriptor { return regainLocksOp }
 var regainLocksOp = registerOp(opSpec[RegainLocks]{
 	number:   92,
 	name:     "regain locks",
-	level:    level.Homes,
 	OpTraits: OpTraits{Bookkeeping, FitsAlways, Proposed},
 	sender:   users,
 	readerMay: func(o RegainLocks, _ state.ProposalContext) bool {

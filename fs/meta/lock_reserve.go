@@ -3,7 +3,6 @@ package meta
 import (
 	"slices"
 
-	"dfs/cluster/level"
 	"dfs/fs/lock"
 	"dfs/net/fault"
 	"dfs/net/wire"
@@ -26,7 +25,6 @@ func (SwapLocksForReservation) kind() *opDescriptor { return reserveLocksOp }
 var reserveLocksOp = registerOp(opSpec[SwapLocksForReservation]{
 	number:   124,
 	name:     "reserve locks",
-	level:    level.Programs,
 	OpTraits: OpTraits{Bookkeeping, FitsAlways, Proposed},
 	sender:   users,
 	fields: func(f *wire.FieldCodec, o *SwapLocksForReservation) {
@@ -82,7 +80,6 @@ func (ReserveFile) kind() *opDescriptor { return reserveFileOp }
 var reserveFileOp = registerOp(opSpec[ReserveFile]{
 	number:   125,
 	name:     "reserve a file",
-	level:    level.WayBack,
 	OpTraits: OpTraits{Bookkeeping, FitsAlways, Proposed},
 	sender:   users,
 	fields: func(f *wire.FieldCodec, o *ReserveFile) {

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"dfs/blockstore"
-	"dfs/cluster/level"
 	"dfs/cluster/state"
 	"dfs/fs/extent"
 	"dfs/net/cluster"
@@ -50,7 +49,6 @@ func (ConfirmLoggedExtents) kind() *opDescriptor { return confirmStoredOp }
 var confirmStoredOp = registerOp(opSpec[ConfirmLoggedExtents]{
 	number:   90,
 	name:     "confirm logged extents",
-	level:    level.Safety,
 	OpTraits: upkeepTraits,
 	sender:   admins,
 	readerMay: func(o ConfirmLoggedExtents, c state.ProposalContext) bool {

@@ -6,7 +6,6 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
-	"dfs/cluster/level"
 	"dfs/fs/extent"
 	"dfs/net/cluster"
 	"dfs/net/fault"
@@ -72,9 +71,6 @@ func TestLoggedExtentWaitsForAllItsPeers(t *testing.T) {
 	requireLogged(0, false, false)
 	if n := d.countKeys('L') + d.countKeys('W') + d.countKeys('v'); n != 0 {
 		t.Errorf("%d keys remain", n)
-	}
-	if got := levelOf(Batch{Ops: []Op{op}}); got != level.Safety {
-		t.Errorf("the op needs level %d", got)
 	}
 }
 

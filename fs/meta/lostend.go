@@ -6,7 +6,6 @@ import (
 	"math"
 	"slices"
 
-	"dfs/cluster/level"
 	"dfs/cluster/state"
 	"dfs/fs/extent"
 	"dfs/net/cluster"
@@ -36,7 +35,6 @@ func (ReportMissingFileTail) kind() *opDescriptor { return reportMissingEndOp }
 var reportMissingEndOp = registerOp(opSpec[ReportMissingFileTail]{
 	number:    106,
 	name:      "report on an unsynced end",
-	level:     level.Programs,
 	OpTraits:  upkeepTraits,
 	sender:    admins,
 	readerMay: func(o ReportMissingFileTail, c state.ProposalContext) bool { return o.Peer == c.Peer },
@@ -145,7 +143,6 @@ func (TruncateLostFileTail) kind() *opDescriptor { return cutLostEndOp }
 var cutLostEndOp = registerOp(opSpec[TruncateLostFileTail]{
 	number:    107,
 	name:      "cut off a lost end",
-	level:     level.Programs,
 	OpTraits:  OpTraits{Contents, FitsAlways, Proposed},
 	sender:    admins,
 	readerMay: func(TruncateLostFileTail, state.ProposalContext) bool { return true },
@@ -195,7 +192,6 @@ func (PunchLostFileTail) kind() *opDescriptor { return punchLostEndOp }
 var punchLostEndOp = registerOp(opSpec[PunchLostFileTail]{
 	number:    108,
 	name:      "punch out a lost end",
-	level:     level.Programs,
 	OpTraits:  OpTraits{Contents, FitsAlways, Proposed},
 	sender:    admins,
 	readerMay: func(o PunchLostFileTail, c state.ProposalContext) bool { return o.Peer == c.Peer },

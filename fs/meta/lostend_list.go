@@ -33,7 +33,6 @@ func (RecordLostFileTails) kind() *opDescriptor { return noteLostEndsOp }
 var noteLostEndsOp = registerOp(opSpec[RecordLostFileTails]{
 	number:    150,
 	name:      "note lost ends",
-	level:     level.OnlyCopy,
 	OpTraits:  upkeepTraits,
 	sender:    admins,
 	readerMay: func(o RecordLostFileTails, _ state.ProposalContext) bool { return o.Accept == 0 },

@@ -19,8 +19,9 @@ type opSpec[T Op] struct {
 	number byte   // in logs, and so never changed or used again
 	name   string // in messages for people
 
-	level   uint32         // the format level that added it
-	levelOf func(T) uint32 // optional: the level that its fields need
+	// Only what is later than level.Floor declares a level.
+	level   uint32         // the format level that added the op
+	levelOf func(T) uint32 // the level that its fields need
 
 	sender    senderRole
 	userMay   func(*opApplier, T) (bool, error)   // optional: limits the sender users, see rights.go
@@ -182,7 +183,7 @@ func Describe(op Op) string {
 	return strings.TrimSuffix(op.kind().name+" "+strings.Join(names, " to "), " ")
 }
 
-// levelOf returns the lowest format level at which all members know op completely.
+// levelOf returns the format level that op declares, or 0 if all of it is known at level.Floor.
 func levelOf(op Op) uint32 { return op.kind().level(op) }
 
 // Encode returns the body of op's proposal: the tag of the part, the number of the op, and its fields.

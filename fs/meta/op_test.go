@@ -122,9 +122,6 @@ func sampleOps() []Op {
 	}
 }
 
-// releasedLevel is the level of the last release.
-const releasedLevel = level.TrueResults
-
 // releasedOps has the numbers of the ops in the last release.
 var releasedOps = []byte{1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26,
 	27, 28, 29, 30, 31, 32, 60, 61, 62, 63, 65, 70, 71, 72, 75, 76, 80, 81, 90, 91, 92, 97, 105, 106, 107, 108, 115,
@@ -191,7 +188,7 @@ func TestOpsHaveCompleteSpecs(t *testing.T) {
 			continue
 		}
 		spec := reflect.ValueOf(kind.spec)
-		required := []string{"number", "name", "level", "sender", "Effect", "Room", "Route", "fields", "apply"}
+		required := []string{"number", "name", "sender", "Effect", "Room", "Route", "fields", "apply"}
 		if kind.Effect != Bookkeeping || kind.Route == Batched {
 			required = append(required, "touches")
 		}
@@ -203,7 +200,7 @@ func TestOpsHaveCompleteSpecs(t *testing.T) {
 				t.Errorf("%v lacks %s", spec.Type(), name)
 			}
 		}
-		if !slices.Contains(releasedOps, kind.number) && uint32(spec.FieldByName("level").Uint()) <= releasedLevel {
+		if !slices.Contains(releasedOps, kind.number) && uint32(spec.FieldByName("level").Uint()) <= level.Floor {
 			t.Errorf("%v is new, and released versions do not know it: it needs a later level", spec.Type())
 		}
 		if !spec.FieldByName("fields").IsNil() && kind.read(wire.NewReader(nil)).kind() != kind {

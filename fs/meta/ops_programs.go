@@ -5,7 +5,6 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
-	"dfs/cluster/level"
 	"dfs/cluster/state"
 	"dfs/fs/acl"
 	"dfs/fs/extent"
@@ -28,7 +27,6 @@ func (Create) kind() *opDescriptor { return createOp }
 var createOp = registerOp(opSpec[Create]{
 	number:   1,
 	name:     "create",
-	level:    level.First,
 	OpTraits: OpTraits{Naming, NeedsRoom, Batched},
 	sender:   users,
 	userMay:  (*opApplier).mayCreate,
@@ -55,7 +53,6 @@ func (Link) kind() *opDescriptor { return linkOp }
 var linkOp = registerOp(opSpec[Link]{
 	number:   2,
 	name:     "link",
-	level:    level.First,
 	OpTraits: OpTraits{Naming, NeedsRoom, Batched},
 	sender:   users,
 	userMay: func(a *opApplier, o Link) (bool, error) {
@@ -76,8 +73,6 @@ var unlinkOp = registerOp(opSpec[Unlink]{
 	number:   3,
 	name:     "unlink",
 	OpTraits: OpTraits{Removal, FitsAlways, Batched},
-	level:    level.First,
-	levelOf:  func(o Unlink) uint32 { return levelOfRemoval(levelOfUnlink(o), o.By, o.EndDelegation) },
 	sender:   users,
 	userMay:  func(a *opApplier, o Unlink) (bool, error) { return a.mayRemoveName(o.Dir, o.Name) },
 	touches: func(o Unlink) TouchedInodes {
@@ -115,22 +110,12 @@ func lastRemovalFields(f *wire.FieldCodec, by *Actor, endDelegation *bool) {
 	}
 }
 
-// levelOfRemoval returns the level of an Unlink or Rmdir whose other fields need the level earlier.
-func levelOfRemoval(earlier uint32, by Actor, endDelegation bool) uint32 {
-	if endDelegation {
-		return max(earlier, level.WayBack)
-	}
-	return max(earlier, by.level())
-}
-
 func (Rmdir) kind() *opDescriptor { return rmdirOp }
 
 var rmdirOp = registerOp(opSpec[Rmdir]{
 	number:   4,
 	name:     "rmdir",
 	OpTraits: OpTraits{Removal, FitsAlways, Batched},
-	level:    level.First,
-	levelOf:  func(o Rmdir) uint32 { return levelOfRemoval(o.Origin.level(), o.By, o.EndDelegation) },
 	sender:   users,
 	userMay:  func(a *opApplier, o Rmdir) (bool, error) { return a.mayRemoveName(o.Dir, o.Name) },
 	touches:  func(o Rmdir) TouchedInodes { return TouchedInodes{Old: []NameInDir{{o.Dir, o.Name}}} },
@@ -155,8 +140,6 @@ var renameOp = registerOp(opSpec[Rename]{
 	number:   5,
 	name:     "rename",
 	OpTraits: OpTraits{Naming, FitsAlways, Batched},
-	level:    level.First,
-	levelOf:  func(o Rename) uint32 { return max(levelOfRename(o), o.By.level()) },
 	sender:   users,
 	userMay:  (*opApplier).mayRename,
 	touches: func(o Rename) TouchedInodes {
@@ -203,8 +186,6 @@ var setAttrOp = registerOp(opSpec[SetAttr]{
 	number:   6,
 	name:     "set attributes",
 	OpTraits: OpTraits{Contents, FitsAlways, Batched},
-	level:    level.First,
-	levelOf:  levelOfAttrs,
 	sender:   users,
 	userMay:  func(a *opApplier, o SetAttr) (bool, error) { return a.maySetAttrs(o.Ino, o) },
 	touches:  func(o SetAttr) TouchedInodes { return touchedByAttrs(o.Ino, o.Mask&SetSize == 0, o.Time) },
@@ -236,31 +217,12 @@ func setAttrFields(f *wire.FieldCodec, o *SetAttr) {
 	}
 }
 
-// levelOfAttrs knows that layouts with parity were added together with stripes.
-func levelOfAttrs(o SetAttr) uint32 {
-	if o.By != 0 {
-		return level.WayBack
-	}
-	if o.Mask&(Saving|SavingAgain) != 0 {
-		return level.Everyday
-	}
-	if o.Mask&KeepOld != 0 {
-		return level.NoSurprises
-	}
-	if o.Mask&SetLayout != 0 && o.Layout.Parity > 0 {
-		return level.Stripes
-	}
-	return level.First
-}
-
 func (Commit) kind() *opDescriptor { return commitOp }
 
 var commitOp = registerOp(opSpec[Commit]{
 	number:   7,
 	name:     "write",
 	OpTraits: OpTraits{Contents, FitsAlways, Batched},
-	level:    level.First,
-	levelOf:  levelOfCommit,
 	sender:   users,
 	userMay:  (*opApplier).mayCommit,
 	touches: func(o Commit) TouchedInodes {
@@ -273,25 +235,6 @@ var commitOp = registerOp(opSpec[Commit]{
 	fields: commitFields,
 	apply:  withoutResult((*opApplier).commit),
 })
-
-func levelOfCommit(o Commit) uint32 {
-	if o.Attrs.By != 0 {
-		return level.WayBack
-	}
-	if o.Over != 0 || o.Races != 0 || len(o.Written) > 0 {
-		return level.OnlyCopy
-	}
-	if o.Grows || o.YieldsFrom != 0 {
-		return level.Programs
-	}
-	if o.Numbered() {
-		return level.Homes
-	}
-	if o.Logged != nil {
-		return level.Safety
-	}
-	return max(levelOfAttrs(o.Attrs), levelOfExtents(o.Extents))
-}
 
 func commitFields(f *wire.FieldCodec, o *Commit) {
 	wire.Uints(f, &o.Ino)
@@ -334,26 +277,11 @@ func commitFields(f *wire.FieldCodec, o *Commit) {
 	}
 }
 
-// levelOfExtents returns the level of an op that names these extents.
-func levelOfExtents(list []extent.Extent) uint32 {
-	lowest := level.First
-	for _, e := range list {
-		switch {
-		case e.Inline != "":
-			return level.Inline
-		case e.Location.IsSealed():
-			lowest = level.Sealed
-		}
-	}
-	return lowest
-}
-
 func (Lock) kind() *opDescriptor { return lockOp }
 
 var lockOp = registerOp(opSpec[Lock]{
 	number:    17,
 	name:      "lock",
-	level:     level.First,
 	OpTraits:  OpTraits{Bookkeeping, FitsAlways, Proposed},
 	sender:    users,
 	readerMay: func(o Lock, _ state.ProposalContext) bool { return !o.Lock.Write },
@@ -371,7 +299,6 @@ func (Unlock) kind() *opDescriptor { return unlockOp }
 var unlockOp = registerOp(opSpec[Unlock]{
 	number:    18,
 	name:      "unlock",
-	level:     level.First,
 	OpTraits:  OpTraits{Bookkeeping, FitsAlways, Proposed},
 	sender:    users,
 	readerMay: func(Unlock, state.ProposalContext) bool { return true },
@@ -389,7 +316,6 @@ func (SetXattr) kind() *opDescriptor { return setXattrOp }
 var setXattrOp = registerOp(opSpec[SetXattr]{
 	number:   20,
 	name:     "set an extended attribute",
-	level:    level.First,
 	OpTraits: OpTraits{Xattrs, NeedsRoom, Batched},
 	sender:   users,
 	userMay:  func(a *opApplier, o SetXattr) (bool, error) { return a.mayChangeXattr(o.Ino, o.Name) },
@@ -409,7 +335,6 @@ func (RemoveXattr) kind() *opDescriptor { return removeXattrOp }
 var removeXattrOp = registerOp(opSpec[RemoveXattr]{
 	number:   21,
 	name:     "remove an extended attribute",
-	level:    level.First,
 	OpTraits: OpTraits{Xattrs, FitsAlways, Batched},
 	sender:   users,
 	userMay:  (*opApplier).mayRemoveXattr,
@@ -426,7 +351,6 @@ func (PunchHole) kind() *opDescriptor { return punchOp }
 var punchOp = registerOp(opSpec[PunchHole]{
 	number:   22,
 	name:     "punch a hole",
-	level:    level.First,
 	OpTraits: OpTraits{Contents, FitsAlways, Proposed},
 	sender:   users,
 	userMay:  func(a *opApplier, o PunchHole) (bool, error) { return a.nonRootMay(o.Ino, acl.MayWrite) },
@@ -444,7 +368,6 @@ func (CloneRange) kind() *opDescriptor { return cloneOp }
 var cloneOp = registerOp(opSpec[CloneRange]{
 	number:   23,
 	name:     "clone",
-	level:    level.First,
 	OpTraits: OpTraits{Contents, NeedsRoom, Proposed},
 	sender:   users,
 	userMay:  func(a *opApplier, o CloneRange) (bool, error) { return a.nonRootMay(o.Dst, acl.MayWrite) },
@@ -462,7 +385,6 @@ func (SetAccessTimes) kind() *opDescriptor { return accessedOp }
 var accessedOp = registerOp(opSpec[SetAccessTimes]{
 	number:   24,
 	name:     "set access times",
-	level:    level.First,
 	OpTraits: OpTraits{AccessTime, FitsAlways, Batched},
 	sender:   users,
 	touches:  func(o SetAccessTimes) TouchedInodes { return TouchedInodes{Inos: o.Inos} },

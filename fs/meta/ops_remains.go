@@ -1,7 +1,6 @@
 package meta
 
 import (
-	"dfs/cluster/level"
 	"dfs/net/fault"
 	"dfs/net/wire"
 )
@@ -15,7 +14,6 @@ func (AddDamagedExtentReplica) kind() *opDescriptor { return addDamagedReplicaOp
 var addDamagedReplicaOp = registerOp(opSpec[AddDamagedExtentReplica]{
 	number:   97,
 	name:     "name the remains of extents",
-	level:    level.Homes,
 	OpTraits: upkeepTraits,
 	sender:   admins,
 	fields:   func(f *wire.FieldCodec, o *AddDamagedExtentReplica) { replaceFields(f, &o.ReplaceExtents) },

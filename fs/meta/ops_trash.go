@@ -76,7 +76,6 @@ func (SetTrashRetention) kind() *opDescriptor { return setTrashOp }
 var setTrashOp = registerOp(opSpec[SetTrashRetention]{
 	number:   60,
 	name:     "set the trash",
-	level:    level.Safety,
 	OpTraits: upkeepTraits,
 	sender:   users,
 	userMay:  func(a *opApplier, o SetTrashRetention) (bool, error) { return a.isOwnedByNonRoot(o.Dir) },
@@ -94,7 +93,6 @@ func (RestoreFromTrash) kind() *opDescriptor { return restoreOp }
 var restoreOp = registerOp(opSpec[RestoreFromTrash]{
 	number:   61,
 	name:     "restore",
-	level:    level.Safety,
 	OpTraits: OpTraits{Naming, FitsAlways, Proposed},
 	sender:   users,
 	userMay:  (*opApplier).mayRestore,
@@ -119,8 +117,6 @@ func (DropTrash) kind() *opDescriptor { return dropTrashOp }
 var dropTrashOp = registerOp(opSpec[DropTrash]{
 	number:   62,
 	name:     "drop trash",
-	level:    level.Safety,
-	levelOf:  levelOfDropTrash,
 	OpTraits: upkeepTraits,
 	sender:   users,
 	userMay:  (*opApplier).mayDropTrash,
@@ -142,20 +138,11 @@ func (v *MaintenanceQueryView) AllowsDropSeen() (bool, error) {
 	return formatLevel >= level.Programs, err
 }
 
-func levelOfDropTrash(o DropTrash) uint32 {
-	if o.Seen != 0 {
-		return level.Programs
-	}
-	return level.Safety
-}
-
 func (RequestTrashEviction) kind() *opDescriptor { return requestRoomOp }
 
 var requestRoomOp = registerOp(opSpec[RequestTrashEviction]{
 	number:   63,
 	name:     "ask for room",
-	level:    level.Safety,
-	levelOf:  levelOfRequestRoom,
 	OpTraits: upkeepTraits,
 	sender:   users,
 	fields: func(f *wire.FieldCodec, o *RequestTrashEviction) {
@@ -174,26 +161,9 @@ var requestRoomOp = registerOp(opSpec[RequestTrashEviction]{
 	}),
 })
 
-func levelOfRequestRoom(o RequestTrashEviction) uint32 {
-	if o.Loan != 0 {
-		return level.Everyday
-	}
-	return level.Safety
-}
-
 func trashKeyFields(f *wire.FieldCodec, k *TrashKey) {
 	wire.Uint32s(f, (*uint32)(&k.Keep), &k.Op)
 	wire.Uints(f, &k.Index)
-}
-
-func levelOfUnlink(op Unlink) uint32 {
-	if op.NotLast {
-		return level.Programs
-	}
-	if op.Unflushed {
-		return max(level.Safety, op.Origin.level())
-	}
-	return op.Origin.level()
 }
 
 func (a *opApplier) setTrash(op SetTrashRetention) error {

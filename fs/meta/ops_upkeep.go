@@ -2,7 +2,6 @@ package meta
 
 import (
 	"dfs/blockstore/placement"
-	"dfs/cluster/level"
 	"dfs/cluster/state"
 	"dfs/fs/acl"
 	"dfs/net/cluster"
@@ -19,7 +18,6 @@ func (EndDelegation) kind() *opDescriptor { return endDelegationOp }
 var endDelegationOp = registerOp(opSpec[EndDelegation]{
 	number:    8,
 	name:      "end delegations",
-	level:     level.First,
 	OpTraits:  upkeepTraits,
 	sender:    admins,
 	readerMay: func(o EndDelegation, c state.ProposalContext) bool { return o.Session == c.Session },
@@ -36,7 +34,6 @@ func (ReapOrphans) kind() *opDescriptor { return reapOp }
 var reapOp = registerOp(opSpec[ReapOrphans]{
 	number:   9,
 	name:     "reap",
-	level:    level.First,
 	OpTraits: upkeepTraits,
 	sender:   admins,
 	fields:   func(f *wire.FieldCodec, o *ReapOrphans) { inosFields(f, &o.Inos) },
@@ -48,7 +45,6 @@ func (TrimTruncated) kind() *opDescriptor { return trimOp }
 var trimOp = registerOp(opSpec[TrimTruncated]{
 	number:   10,
 	name:     "trim",
-	level:    level.First,
 	OpTraits: upkeepTraits,
 	sender:   admins,
 	fields:   func(f *wire.FieldCodec, o *TrimTruncated) { wire.Uints(f, &o.Ino) },
@@ -69,7 +65,6 @@ func markDurableSpec(number byte, legacyLimit bool) opSpec[MarkCommitsDurable] {
 	return opSpec[MarkCommitsDurable]{
 		number:   number,
 		name:     "settle commits",
-		level:    level.First,
 		OpTraits: upkeepTraits,
 		sender:   admins,
 		fields: func(f *wire.FieldCodec, o *MarkCommitsDurable) {
@@ -89,8 +84,6 @@ func (ReplaceExtents) kind() *opDescriptor { return replaceOp }
 var replaceOp = registerOp(opSpec[ReplaceExtents]{
 	number:   12,
 	name:     "replace extents",
-	level:    level.First,
-	levelOf:  levelOfReplace,
 	OpTraits: upkeepTraits,
 	sender:   users,
 	userMay: func(a *opApplier, o ReplaceExtents) (bool, error) {
@@ -103,10 +96,6 @@ var replaceOp = registerOp(opSpec[ReplaceExtents]{
 	}),
 })
 
-func levelOfReplace(o ReplaceExtents) uint32 {
-	return max(levelOfExtents(o.Old), levelOfExtents(o.New))
-}
-
 func replaceFields(f *wire.FieldCodec, o *ReplaceExtents) {
 	wire.Uints(f, &o.Ino)
 	wire.Field(f, &o.Old, appendExtents, readExtents)
@@ -118,7 +107,6 @@ func (ConfirmFreed) kind() *opDescriptor { return confirmFreedOp }
 var confirmFreedOp = registerOp(opSpec[ConfirmFreed]{
 	number:   13,
 	name:     "confirm deletions",
-	level:    level.First,
 	OpTraits: upkeepTraits,
 	sender:   admins,
 	fields: func(f *wire.FieldCodec, o *ConfirmFreed) {
@@ -133,7 +121,6 @@ func (FormatDrive) kind() *opDescriptor { return formatOp }
 var formatOp = registerOp(opSpec[FormatDrive]{
 	number:   14,
 	name:     "format",
-	level:    level.First,
 	OpTraits: upkeepTraits,
 	sender:   admins,
 	fields: func(f *wire.FieldCodec, o *FormatDrive) {
@@ -148,7 +135,6 @@ func (ReserveInos) kind() *opDescriptor { return reserveOp }
 var reserveOp = registerOp(opSpec[ReserveInos]{
 	number:   15,
 	name:     "reserve inode numbers",
-	level:    level.First,
 	OpTraits: upkeepTraits,
 	sender:   users,
 	fields:   func(f *wire.FieldCodec, o *ReserveInos) { wire.Uints(f, &o.Count) },
@@ -163,7 +149,6 @@ var batchOp = registerOp(opSpec[Batch]{
 	name:     "batch",
 	OpTraits: upkeepTraits,
 	sender:   admins,
-	level:    level.First,
 	levelOf: func(o Batch) (lowest uint32) {
 		for _, op := range o.Ops {
 			lowest = max(lowest, levelOf(op))
@@ -203,7 +188,6 @@ func (ReleaseEndedSessionLocks) kind() *opDescriptor { return endLocksOp }
 var endLocksOp = registerOp(opSpec[ReleaseEndedSessionLocks]{
 	number:   19,
 	name:     "end locks",
-	level:    level.First,
 	OpTraits: upkeepTraits,
 	sender:   admins,
 	fields:   func(f *wire.FieldCodec, o *ReleaseEndedSessionLocks) { wire.Uints(f, &o.Session) },
@@ -217,16 +201,6 @@ var makeStripeOp = registerOp(opSpec[MakeStripe]{
 	name:     "make a stripe",
 	OpTraits: upkeepTraits,
 	sender:   admins,
-	level:    level.Stripes,
-	levelOf: func(o MakeStripe) uint32 {
-		if len(o.Stripe.Far) > 0 {
-			return level.Programs
-		}
-		if o.Stripe.Key != 0 {
-			return level.Sealed
-		}
-		return level.Stripes
-	},
 	fields: func(f *wire.FieldCodec, o *MakeStripe) {
 		id := o.Stripe.ID
 		wire.Fixed(f, id[:])
@@ -252,7 +226,6 @@ func (MoveShard) kind() *opDescriptor { return moveShardOp }
 var moveShardOp = registerOp(opSpec[MoveShard]{
 	number:   27,
 	name:     "move a shard",
-	level:    level.Stripes,
 	OpTraits: upkeepTraits,
 	sender:   admins,
 	fields: func(f *wire.FieldCodec, o *MoveShard) {
@@ -268,7 +241,6 @@ func (PropagateLayout) kind() *opDescriptor { return relayoutOp }
 var relayoutOp = registerOp(opSpec[PropagateLayout]{
 	number:   28,
 	name:     "pass on a layout",
-	level:    level.Relayouts,
 	OpTraits: upkeepTraits,
 	sender:   admins,
 	fields:   func(f *wire.FieldCodec, o *PropagateLayout) { wire.Uints(f, &o.Dir) },
@@ -280,7 +252,6 @@ func (UpdateReplicaGoals) kind() *opDescriptor { return updateReplicaGoalsOp }
 var updateReplicaGoalsOp = registerOp(opSpec[UpdateReplicaGoals]{
 	number:   29,
 	name:     "recount replicas",
-	level:    level.Relayouts,
 	OpTraits: upkeepTraits,
 	sender:   admins,
 	fields: func(f *wire.FieldCodec, o *UpdateReplicaGoals) {
@@ -297,7 +268,6 @@ func (AcquireDelegations) kind() *opDescriptor { return acquireOp }
 var acquireOp = registerOp(opSpec[AcquireDelegations]{
 	number:   30,
 	name:     "delegate",
-	level:    level.Acquisitions,
 	OpTraits: upkeepTraits,
 	sender:   admins,
 	fields:   func(f *wire.FieldCodec, o *AcquireDelegations) { inosFields(f, &o.Inos) },
@@ -309,7 +279,6 @@ func (ReplaceSharedExtents) kind() *opDescriptor { return replaceSharedOp }
 var replaceSharedOp = registerOp(opSpec[ReplaceSharedExtents]{
 	number:   31,
 	name:     "encrypt shared extents",
-	level:    level.Encryption,
 	OpTraits: upkeepTraits,
 	sender:   admins,
 	fields: func(f *wire.FieldCodec, o *ReplaceSharedExtents) {
@@ -328,7 +297,6 @@ func (PackSmallFiles) kind() *opDescriptor { return packSmallOp }
 var packSmallOp = registerOp(opSpec[PackSmallFiles]{
 	number:   32,
 	name:     "pack small files",
-	level:    level.Packs,
 	OpTraits: upkeepTraits,
 	sender:   admins,
 	fields: func(f *wire.FieldCodec, o *PackSmallFiles) {

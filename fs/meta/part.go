@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"dfs/blockstore"
-	"dfs/cluster/level"
 	"dfs/cluster/state"
 	"dfs/net/cluster"
 	"dfs/net/fault"
@@ -30,7 +29,7 @@ func (FSStateMachine) Knows(body []byte) bool {
 func (FSStateMachine) LevelOf(body []byte) uint32 {
 	op, err := decodeOp(body)
 	if err != nil {
-		return level.First // every version refuses it, or Knows does
+		return 0 // every version refuses it, or Knows does
 	}
 	return levelOf(op)
 }

@@ -41,7 +41,6 @@ func (PruneHistory) kind() *opDescriptor { return pruneOp }
 var pruneOp = registerOp(opSpec[PruneHistory]{
 	number:   72,
 	name:     "prune history",
-	level:    level.Safety,
 	OpTraits: upkeepTraits,
 	sender:   admins,
 	fields: func(f *wire.FieldCodec, o *PruneHistory) {

@@ -1,7 +1,6 @@
 package meta
 
 import (
-	"dfs/cluster/level"
 	"dfs/fs/acl"
 	"dfs/net/wire"
 )
@@ -28,7 +27,6 @@ func (ChargeUnlinkedFilesToQuota) kind() *opDescriptor { return chargeUnlinkedOp
 var chargeUnlinkedOp = registerOp(opSpec[ChargeUnlinkedFilesToQuota]{
 	number:   91,
 	name:     "count files without a name",
-	level:    level.Homes,
 	OpTraits: upkeepTraits,
 	sender:   users,
 	userMay:  (*opApplier).mayChargeUnlinkedFiles,

@@ -3,7 +3,6 @@ package meta
 import (
 	"slices"
 
-	"dfs/cluster/level"
 	"dfs/net/fault"
 	"dfs/net/wire"
 )
@@ -28,7 +27,6 @@ func (SetQuota) kind() *opDescriptor { return setQuotaOp }
 var setQuotaOp = registerOp(opSpec[SetQuota]{
 	number:   80,
 	name:     "set a quota",
-	level:    level.Safety,
 	OpTraits: upkeepTraits,
 	sender:   admins,
 	fields: func(f *wire.FieldCodec, o *SetQuota) {
@@ -43,7 +41,6 @@ func (CountQuotaTrees) kind() *opDescriptor { return countQuotaTreesOp }
 var countQuotaTreesOp = registerOp(opSpec[CountQuotaTrees]{
 	number:   81,
 	name:     "count for quotas",
-	level:    level.Safety,
 	OpTraits: upkeepTraits,
 	sender:   admins,
 	fields:   func(f *wire.FieldCodec, o *CountQuotaTrees) { inosFields(f, &o.Dirs) },

@@ -7,7 +7,6 @@ import (
 	"strconv"
 	"strings"
 
-	"dfs/cluster/level"
 	"dfs/net/fault"
 	"dfs/net/wire"
 )
@@ -132,17 +131,10 @@ func (SnapshotSchedule) kind() *opDescriptor { return scheduleOp }
 var scheduleOp = registerOp(opSpec[SnapshotSchedule]{
 	number:   75,
 	name:     "schedule snapshots",
-	level:    level.Safety,
 	OpTraits: upkeepTraits,
 	sender:   admins,
-	levelOf: func(o SnapshotSchedule) uint32 {
-		if o.Yields {
-			return level.OnlyCopy
-		}
-		return level.Safety
-	},
-	fields: func(f *wire.FieldCodec, o *SnapshotSchedule) { o.fields(f) },
-	apply:  withoutResult((*opApplier).setSchedule),
+	fields:   func(f *wire.FieldCodec, o *SnapshotSchedule) { o.fields(f) },
+	apply:    withoutResult((*opApplier).setSchedule),
 })
 
 func (s *SnapshotSchedule) fields(f *wire.FieldCodec) {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"slices"
 
-	"dfs/cluster/level"
 	"dfs/net/fault"
 	"dfs/net/wire"
 )
@@ -73,10 +72,8 @@ func (TakeSnapshot) kind() *opDescriptor { return takeSnapshotOp }
 var takeSnapshotOp = registerOp(opSpec[TakeSnapshot]{
 	number:   70,
 	name:     "take a snapshot",
-	level:    level.Safety,
 	OpTraits: OpTraits{Bookkeeping, NeedsRoom, Proposed},
 	sender:   admins,
-	levelOf:  levelOfTakeSnapshot,
 	fields: func(f *wire.FieldCodec, o *TakeSnapshot) {
 		wire.Uints(f, &o.Dir)
 		wire.String(f, &o.Name, pathMax)
@@ -95,7 +92,6 @@ func (DropSnapshot) kind() *opDescriptor { return dropSnapshotOp }
 var dropSnapshotOp = registerOp(opSpec[DropSnapshot]{
 	number:   71,
 	name:     "delete a snapshot",
-	level:    level.Safety,
 	OpTraits: upkeepTraits,
 	sender:   admins,
 	fields: func(f *wire.FieldCodec, o *DropSnapshot) {

@@ -1,9 +1,6 @@
 package meta
 
-import (
-	"dfs/cluster/level"
-	"dfs/net/fault"
-)
+import "dfs/net/fault"
 
 const (
 	// UserSnapshotsMax is the most snapshots that one ordinary user can have.
@@ -11,13 +8,6 @@ const (
 	// allUsersMax leaves room for schedules and backups. One person may command many user numbers, as for containers.
 	allUsersMax = SnapshotsMax / 4
 )
-
-func levelOfTakeSnapshot(op TakeSnapshot) uint32 {
-	if op.Owner != 0 {
-		return level.Homes
-	}
-	return level.Safety
-}
 
 // checkOwner returns an error unless the owner of op may take it. snapshots has all those of the drive.
 func (op TakeSnapshot) checkOwner(dir Inode, snapshots []Snapshot) error {

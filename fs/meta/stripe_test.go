@@ -9,7 +9,6 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
-	"dfs/cluster/level"
 	"dfs/fs/extent"
 	"dfs/net/cluster"
 	"dfs/net/fault"
@@ -288,24 +287,5 @@ func TestEffectOfRemovingPeersCountsStripeShards(t *testing.T) {
 	held, err := v.BlocksByPeer()
 	if err != nil || held[s.Peers[0]] != 2 || held[s.Peers[2]] != 2 || held[d.peers[3]] != 0 {
 		t.Errorf("%v %v", held, err)
-	}
-}
-
-// A replica of an older version must never receive an op with stripes.
-func TestStripeOpsRequireTheirFormatLevel(t *testing.T) {
-	stripedLayout := placement.Layout{Data: 2, Parity: 1}
-	set := SetAttr{Mask: SetLayout, Layout: stripedLayout}
-	for _, op := range []Op{MakeStripe{}, MoveShard{}, set, Commit{Attrs: set}} {
-		if l := levelOf(op); l != level.Stripes {
-			t.Errorf("%T is of level %d", op, l)
-		}
-		if l := levelOf(Batch{Ops: []Op{op}}); l != level.Stripes {
-			t.Errorf("%T in a batch is of level %d", op, l)
-		}
-	}
-	for _, op := range []Op{SetAttr{Mask: SetLayout, Layout: placement.Layout{Copies: 2}}, Commit{}} {
-		if l := levelOf(op); l != level.First {
-			t.Errorf("%T is of level %d", op, l)
-		}
 	}
 }

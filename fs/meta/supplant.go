@@ -1,7 +1,6 @@
 package meta
 
 import (
-	"dfs/cluster/level"
 	"dfs/net/fault"
 	"dfs/net/wire"
 )
@@ -23,7 +22,6 @@ func (LinkAndReplace) kind() *opDescriptor { return linkAndReplaceOp }
 var linkAndReplaceOp = registerOp(opSpec[LinkAndReplace]{
 	number:   180,
 	name:     "supplant",
-	level:    level.WayBack,
 	OpTraits: OpTraits{Naming, NeedsRoom, Proposed},
 	sender:   users,
 	userMay: func(a *opApplier, o LinkAndReplace) (bool, error) {

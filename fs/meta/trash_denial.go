@@ -38,7 +38,6 @@ func (e *DenyTrashEviction) fields(f *wire.FieldCodec) {
 var denyRoomOp = registerOp(opSpec[DenyTrashEviction]{
 	number:   170,
 	name:     "deny room",
-	level:    level.WayBack,
 	OpTraits: upkeepTraits,
 	sender:   admins,
 	fields:   func(f *wire.FieldCodec, o *DenyTrashEviction) { o.fields(f) },

@@ -3,7 +3,6 @@ package meta
 import (
 	"slices"
 
-	"dfs/cluster/level"
 	"dfs/net/cluster"
 	"dfs/net/wire"
 )
@@ -195,8 +194,6 @@ func (ReportFileSaveOutcomes) kind() *opDescriptor { return endSavesOp }
 var endSavesOp = registerOp(opSpec[ReportFileSaveOutcomes]{
 	number:   160,
 	name:     "end saves",
-	level:    level.Everyday,
-	levelOf:  levelOfEndSaves,
 	OpTraits: upkeepTraits,
 	sender:   users,
 	fields: func(f *wire.FieldCodec, o *ReportFileSaveOutcomes) {
@@ -216,13 +213,6 @@ var endSavesOp = registerOp(opSpec[ReportFileSaveOutcomes]{
 		return nil
 	}),
 })
-
-func levelOfEndSaves(o ReportFileSaveOutcomes) uint32 {
-	if slices.ContainsFunc(o.Saves, func(s FileSaveOutcome) bool { return s.State == SaveRefused }) {
-		return level.WayBack
-	}
-	return level.Everyday
-}
 
 func (a *opApplier) applySaveOutcome(s FileSaveOutcome, op ReportFileSaveOutcomes) error {
 	// The report is outdated if another save has begun since, or if the save has ended already.

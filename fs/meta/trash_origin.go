@@ -38,13 +38,6 @@ func (o RemovalOrigin) Temporary() bool { return o.Kind == OwnFile || o.Kind == 
 
 func (o RemovalOrigin) isRecorded() bool { return o != RemovalOrigin{} }
 
-func (o RemovalOrigin) level() uint32 {
-	if o.isRecorded() {
-		return level.Homes
-	}
-	return level.First
-}
-
 func (o *RemovalOrigin) fields(f *wire.FieldCodec) {
 	wire.Uint32s(f, &o.Removal)
 	wire.Byte(f, &o.Kind)

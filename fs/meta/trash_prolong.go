@@ -22,7 +22,6 @@ func (ProlongTrash) kind() *opDescriptor { return prolongOp }
 var prolongOp = registerOp(opSpec[ProlongTrash]{
 	number:   165,
 	name:     "prolong entries",
-	level:    level.Everyday,
 	OpTraits: upkeepTraits,
 	sender:   admins,
 	fields: func(f *wire.FieldCodec, o *ProlongTrash) {

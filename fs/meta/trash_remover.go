@@ -24,13 +24,6 @@ func (a Actor) At(formatLevel uint32) Actor {
 	return a
 }
 
-func (a Actor) level() uint32 {
-	if a != 0 {
-		return level.WayBack
-	}
-	return level.First
-}
-
 // Remover says who has removed or replaced a file. It is zero below level.WayBack.
 type Remover struct {
 	User Actor          // as Peer claims

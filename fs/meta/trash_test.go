@@ -45,7 +45,7 @@ func allTrashEntries(t *testing.T, l *Local) (all []TrashEntry) {
 	return all
 }
 
-func TestTrashOpsRequireTheirFormatLevel(t *testing.T) {
+func TestTrashOpsSurviveEncodingRoundTrip(t *testing.T) {
 	for _, op := range []Op{
 		SetTrashRetention{Dir: 2, Keep: 3, Inherit: true},
 		RestoreFromTrash{Names: []RestoreTarget{{TrashKey{1, 2, 1 << 31}, NameInDir{4, "n"}}}, Time: 5},
@@ -53,8 +53,8 @@ func TestTrashOpsRequireTheirFormatLevel(t *testing.T) {
 		RequestTrashEviction{Layout: placement.Layout{Copies: 3}, Time: 4},
 		Unlink{Dir: 1, Name: "n", Unflushed: true},
 	} {
-		if got, err := Decode(Encode(op)); err != nil || !reflect.DeepEqual(got, op) || levelOf(op) != level.Safety {
-			t.Errorf("%+v (%v) of level %d, want %+v", got, err, levelOf(op), op)
+		if got, err := Decode(Encode(op)); err != nil || !reflect.DeepEqual(got, op) {
+			t.Errorf("%+v (%v), want %+v", got, err, op)
 		}
 	}
 }

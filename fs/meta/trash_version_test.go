@@ -4,15 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster/level"
 	"dfs/fs/extent"
 )
-
-func TestKeepOldRequiresItsFormatLevel(t *testing.T) {
-	if got := levelOf(SetAttr{Mask: SetSize | KeepOld}); got != level.NoSurprises {
-		t.Errorf("level %d", got)
-	}
-}
 
 func TestTruncationSucceedsWhenVersionIsTooLarge(t *testing.T) {
 	for records, versions := range map[int]int{CloneMax: 1, CloneMax + 1: 0} {

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"dfs/blockstore"
-	"dfs/cluster/level"
 	"dfs/cluster/state"
 	"dfs/fs/extent"
 	"dfs/net/cluster"
@@ -116,7 +115,6 @@ func (RecordFsync) kind() *opDescriptor { return recordFsyncOp }
 var recordFsyncOp = registerOp(opSpec[RecordFsync]{
 	number:    105,
 	name:      "record an fsync",
-	level:     level.Programs,
 	OpTraits:  upkeepTraits,
 	sender:    users,
 	readerMay: func(RecordFsync, state.ProposalContext) bool { return true },

@@ -16,13 +16,6 @@ func (op Rename) whiteout() Create {
 	return Create{Dir: op.OldDir, Name: op.OldName, Type: CharDev, UID: op.UID, GID: op.GID, Time: op.Time}
 }
 
-func levelOfRename(op Rename) uint32 {
-	if op.Flags&RenameWhiteout != 0 || op.UID != 0 || op.GID != 0 {
-		return level.Safety
-	}
-	return level.First
-}
-
 // leaveWhiteout creates a whiteout under the name that a rename has just freed.
 func (a *opApplier) leaveWhiteout(op Rename) error {
 	moved := a.resultInode

@@ -11,12 +11,8 @@ import (
 	"dfs/net/fault"
 )
 
-func TestWhiteoutsRequireTheirFormatLevel(t *testing.T) {
-	op := Rename{OldDir: Root, OldName: "a", NewDir: Root, NewName: "b", Flags: RenameWhiteout}
-	if got := levelOf(op); got != level.Safety {
-		t.Errorf("a rename with a whiteout has the level %d", got)
-	}
-	op.UID = 7
+func TestRenameWithWhiteoutKeepsItsUser(t *testing.T) {
+	op := Rename{OldDir: Root, OldName: "a", NewDir: Root, NewName: "b", Flags: RenameWhiteout, UID: 7}
 	if got, err := Decode(Encode(op)); err != nil || got != op {
 		t.Errorf("decoded %+v, %v", got, err)
 	}

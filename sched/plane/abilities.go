@@ -1,7 +1,6 @@
 package plane
 
 import (
-	"dfs/cluster/level"
 	"dfs/net/cluster"
 	"dfs/net/wire"
 )
@@ -19,7 +18,6 @@ type SetAbilities struct {
 
 func (o *SetAbilities) fields(f *wire.FieldCodec) { wire.Uints(f, &o.Runtimes) }
 func (*SetAbilities) check() error                { return nil }
-func (*SetAbilities) level() uint32               { return level.NoSurprises }
 
 func (o *SetAbilities) apply(m *stateMutator) (Result, error) {
 	m.save(key(keyAbilities, string(m.opCtx.Peer[:])), o)

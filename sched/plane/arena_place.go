@@ -4,7 +4,6 @@ import (
 	"errors"
 	"slices"
 
-	"dfs/cluster/level"
 	"dfs/net/fault"
 	"dfs/net/wire"
 	"dfs/osmodel/alloc"
@@ -24,8 +23,6 @@ func (o *Place) fields(f *wire.FieldCodec) {
 	wire.Ints(f, &o.Size)
 	wire.String(f, &o.Fit, NameMax)
 }
-
-func (*Place) level() uint32 { return level.Callers }
 
 func (o *Place) check() error {
 	if o.Fit != "" && !slices.Contains(alloc.Names, alloc.Name(o.Fit)) {
@@ -99,7 +96,6 @@ func (o *Vacate) fields(f *wire.FieldCodec) {
 	wire.Bools(f, &o.All)
 }
 
-func (*Vacate) level() uint32  { return level.Callers }
 func (o *Vacate) check() error { return (&Free{Arena: o.Arena, Name: o.Process}).check() }
 
 func (o *Vacate) apply(m *stateMutator) (res Result, err error) {

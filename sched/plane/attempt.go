@@ -126,13 +126,10 @@ func (o *Finish) fields(f *wire.FieldCodec) {
 func (*Finish) check() error { return nil }
 
 func (o *Finish) level() uint32 {
-	switch {
-	case o.Stdin != StdinUnknown:
+	if o.Stdin != StdinUnknown {
 		return level.SafeDefaults
-	case len(o.Notes) > 0:
-		return level.TrueResults
 	}
-	return level.First
+	return 0
 }
 
 func (o *Finish) apply(m *stateMutator) (Result, error) {

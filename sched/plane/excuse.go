@@ -1,9 +1,6 @@
 package plane
 
-import (
-	"dfs/cluster/level"
-	"dfs/net/wire"
-)
+import "dfs/net/wire"
 
 // The key of an excused session.
 //
@@ -20,7 +17,6 @@ type Excuse struct{ Session uint64 }
 
 func (o *Excuse) fields(f *wire.FieldCodec) { wire.Uints(f, &o.Session) }
 func (*Excuse) check() error                { return nil }
-func (*Excuse) level() uint32               { return level.Everyday }
 
 func (o *Excuse) apply(m *stateMutator) (Result, error) {
 	if _, err := m.loadSession(o.Session); err != nil {

@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"time"
 
-	"dfs/cluster/level"
 	"dfs/net/wire"
 )
 
@@ -45,8 +44,6 @@ func (o *ExtendAttempts) fields(f *wire.FieldCodec) {
 	o.Prolong.fields(f)
 	extensionsField(f, &o.Extensions)
 }
-
-func (*ExtendAttempts) level() uint32 { return level.WayBack }
 
 func (o *ExtendAttempts) apply(m *stateMutator) (Result, error) {
 	res, err := o.Prolong.apply(m)

@@ -1,9 +1,11 @@
 package plane
 
 import (
-	"fmt"
 	"reflect"
+	"strconv"
 	"testing"
+
+	"dfs/cluster/level"
 )
 
 // Each added field survives the encoding, also if it is the only one that is set.
@@ -11,15 +13,20 @@ func TestAddedFieldsAreEncoded(t *testing.T) {
 	for _, record := range []encodable{&Spec{}, &Ending{}, &Ready{}, &Attempt{}, &Report{}} {
 		kind := reflect.TypeOf(record).Elem()
 		for i := range kind.NumField() {
-			fieldLevel := kind.Field(i).Tag.Get("level")
-			if fieldLevel == "" {
+			tag := kind.Field(i).Tag.Get("level")
+			if tag == "" {
 				continue
 			}
+			fieldLevel, err := strconv.Atoi(tag)
+			if err != nil {
+				t.Fatal(err)
+			}
+
 			written := reflect.New(kind)
 			fillFields(written.Elem().Field(i), new(int))
 
 			read := reflect.New(kind).Interface().(encodable)
-			err := decode(encode(written.Interface().(encodable)), read)
+			err = decode(encode(written.Interface().(encodable)), read)
 			if err != nil || !reflect.DeepEqual(read, written.Interface()) {
 				t.Errorf("%s.%s is read as %+v, %v", kind.Name(), kind.Field(i).Name, read, err)
 			}
@@ -31,7 +38,7 @@ func TestAddedFieldsAreEncoded(t *testing.T) {
 			case *Ending:
 				op = &FinishAll{Ends: []Finish{{}, {Ending: *read}}}
 			}
-			if op != nil && fmt.Sprint(op.level()) != fieldLevel {
+			if op != nil && uint32(fieldLevel) > level.Floor && op.level() != uint32(fieldLevel) {
 				t.Errorf("%s.%s does not wait for its level", kind.Name(), kind.Field(i).Name)
 			}
 		}

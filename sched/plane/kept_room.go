@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"dfs/cluster/level"
-	"dfs/cluster/state"
 	"dfs/net/wire"
 )
 
@@ -38,7 +37,6 @@ func (o *KeepRoom) fields(f *wire.FieldCodec) {
 	wire.String(f, &o.Peer, OwnerMax)
 }
 func (o *KeepRoom) check() error { return checkName("task room", o.Peer) }
-func (*KeepRoom) level() uint32  { return level.TrueResults }
 
 func (o *KeepRoom) apply(m *stateMutator) (Result, error) {
 	var t Task
@@ -64,7 +62,7 @@ func (m *stateMutator) releaseKeptRoom(t *Task) {
 	}
 }
 
-// RoomFacts decide where room is kept. They are empty below level.TrueResults, and while no large task is ready.
+// RoomFacts decide where room is kept. They are empty while no large task is ready.
 type RoomFacts struct {
 	Starts []int64 // Task.Started for each of Reply.Attempts
 	Kept   []KeptRoom
@@ -82,10 +80,6 @@ func (r *RoomFacts) fields(f *wire.FieldCodec) {
 func (v View) roomFacts(work []Ready, attempts []Attempt) (facts RoomFacts, err error) {
 	if !slices.ContainsFunc(work, func(r Ready) bool { return r.IsLarge() }) {
 		return facts, nil
-	}
-	format, err := state.NewView(v.reader).Level()
-	if err != nil || format < level.TrueResults {
-		return facts, err
 	}
 
 	for _, a := range attempts {

@@ -9,7 +9,7 @@ import (
 
 func TestKeptRoomLastsWhileItsTaskIsReady(t *testing.T) {
 	f := newFixture(t)
-	f.raiseLevel(level.WayBack)
+	f.raiseLevel(level.Newest)
 	session := f.openSession("peer")
 	running := f.submit(taskSpec("small"))
 	f.take(session, running)
@@ -28,11 +28,6 @@ func TestKeptRoomLastsWhileItsTaskIsReady(t *testing.T) {
 		return reply.Room
 	}
 
-	if got := roomFacts(); got.Starts != nil {
-		t.Errorf("a sidecar of an earlier version cannot read %+v", got)
-	}
-
-	f.raiseLevel(level.TrueResults)
 	f.mustPropose(&KeepRoom{ID: large, Peer: "host-a"})
 	since := roomFacts().Kept[0].Since
 	f.mustPropose(&KeepRoom{ID: large, Peer: "host-b"})

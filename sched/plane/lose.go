@@ -1,9 +1,6 @@
 package plane
 
-import (
-	"dfs/cluster/level"
-	"dfs/net/wire"
-)
+import "dfs/net/wire"
 
 // Lose ends one attempt like the end of its session would. A drained peer hands over a task with it, while its session
 // still holds others. The error is fault.Stale if Token does not belong to the running attempt.
@@ -13,8 +10,7 @@ func (o *Lose) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &o.ID)
 	wire.Uints(f, &o.Token)
 }
-func (*Lose) check() error  { return nil }
-func (*Lose) level() uint32 { return level.Safety }
+func (*Lose) check() error { return nil }
 
 func (o *Lose) apply(m *stateMutator) (Result, error) {
 	if _, err := m.runningTask(o.ID, o.Token); err != nil {

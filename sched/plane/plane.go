@@ -35,7 +35,6 @@ import (
 	"log/slog"
 	"strconv"
 
-	"dfs/cluster/level"
 	"dfs/cluster/state"
 	"dfs/net/fault"
 	"dfs/net/wire"
@@ -59,9 +58,8 @@ func (Part) Knows(body []byte) bool {
 	return state.IsKnown(err)
 }
 
-// leveledOp is implemented by ops that older versions may not understand, because the op or one of its fields was added
-// after the first format level. The method returns the format level that the cluster must have reached before the op
-// may be used.
+// leveledOp is an op that was added after level.Floor, or has a field that was. The method returns the format level
+// that the cluster must have reached before the op may be used, or 0 if it uses nothing so new.
 type leveledOp interface{ level() uint32 }
 
 // LevelOf implements state.OpMinFormatReporter.
@@ -70,7 +68,7 @@ func (Part) LevelOf(body []byte) uint32 {
 	if l, ok := op.(leveledOp); ok && err == nil {
 		return l.level()
 	}
-	return level.First // an op that cannot be decoded gets here too; Apply refuses it
+	return 0 // an op that cannot be decoded gets here too; Apply refuses it
 }
 
 // Change describes what an op has changed. The daemon uses it to wake waiting clients, and to start and stop its timers

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"slices"
 
-	"dfs/cluster/level"
 	"dfs/net/fault"
 	"dfs/net/wire"
 	"dfs/osmodel/proc"
@@ -198,13 +197,6 @@ func (o *Processes) fields(f *wire.FieldCodec) {
 	wire.String(f, &o.Name, NameMax+1)
 	wire.String(f, &o.Signal, NameMax)
 	wire.Ints(f, &o.Status)
-}
-
-func (o *Processes) level() uint32 {
-	if o.Do > ProcessExit {
-		return level.Callers
-	}
-	return level.First
 }
 
 func (o *Processes) check() error {

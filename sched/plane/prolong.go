@@ -1,9 +1,6 @@
 package plane
 
-import (
-	"dfs/cluster/level"
-	"dfs/net/wire"
-)
+import "dfs/net/wire"
 
 // Prolong renews a session like Renew, and raises its TTL. It never lowers the TTL, because its holder may rely on the
 // result of a newer op. Result: Count is the TTL, or Gone has the session.
@@ -17,7 +14,6 @@ func (o *Prolong) fields(f *wire.FieldCodec) {
 	wire.Ints(f, &o.TTL)
 }
 func (o *Prolong) check() error { return checkTTL("session", o.TTL) }
-func (*Prolong) level() uint32  { return level.Homes }
 
 func (o *Prolong) apply(m *stateMutator) (Result, error) {
 	var s Session

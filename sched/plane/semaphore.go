@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 
-	"dfs/cluster/level"
 	"dfs/net/fault"
 	"dfs/net/wire"
 )
@@ -299,7 +298,6 @@ func (o *UseUp) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &o.Token)
 }
 
-func (*UseUp) level() uint32  { return level.Callers }
 func (o *UseUp) check() error { return checkReference("semaphore", o.Name) }
 
 func (o *UseUp) apply(m *stateMutator) (Result, error) {

@@ -33,23 +33,7 @@ func (o *Submit) level() uint32 {
 	if slices.ContainsFunc(o.Tasks, func(s Spec) bool { return s.needsSafeDefaults() }) {
 		return level.SafeDefaults
 	}
-	if slices.ContainsFunc(o.Tasks, func(s Spec) bool { return s.Label != "" }) {
-		return level.TrueResults
-	}
-	if slices.ContainsFunc(o.Tasks, func(s Spec) bool { return s.NeedsWayBack() }) {
-		return level.WayBack
-	}
-	usesNewFeature := func(s Spec) bool { return s.ChosenPeer() != "" || s.Runtime != s.PlainRuntime() }
-	if slices.ContainsFunc(o.Tasks, usesNewFeature) {
-		return level.Everyday
-	}
-	if slices.ContainsFunc(o.Tasks, func(s Spec) bool { return s.Runtime == Python }) {
-		return level.NoSurprises
-	}
-	if IsMember(o.Owner) {
-		return level.Programs
-	}
-	return level.First
+	return 0
 }
 
 func (o *Submit) check() error {
@@ -162,8 +146,6 @@ func (o *SubmitTo) fields(f *wire.FieldCodec) {
 	o.Submit.fields(f)
 	wire.String(f, &o.Peer, OwnerMax)
 }
-
-func (o *SubmitTo) level() uint32 { return max(level.Callers, o.Submit.level()) }
 
 func (o *SubmitTo) check() error {
 	if err := checkName("task submit", o.Peer); err != nil {

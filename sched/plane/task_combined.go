@@ -1,7 +1,6 @@
 package plane
 
 import (
-	"dfs/cluster/level"
 	"dfs/net/fault"
 	"dfs/net/wire"
 )
@@ -17,7 +16,7 @@ func (o *FinishAll) fields(f *wire.FieldCodec) {
 func (*FinishAll) check() error { return nil }
 
 func (o *FinishAll) level() uint32 {
-	minLevel := level.TaskBatches
+	var minLevel uint32
 	for i := range o.Ends {
 		minLevel = max(minLevel, o.Ends[i].level())
 	}
@@ -51,7 +50,7 @@ func (o *SubmitAll) fields(f *wire.FieldCodec) {
 }
 
 func (o *SubmitAll) level() uint32 {
-	minLevel := level.TaskBatches
+	var minLevel uint32
 	for i := range o.All {
 		minLevel = max(minLevel, o.All[i].level())
 	}
@@ -88,8 +87,7 @@ type CancelAll struct{ IDs []uint64 }
 func (o *CancelAll) fields(f *wire.FieldCodec) {
 	wire.List(f, &o.IDs, TasksAtOnce, func(v *uint64) { wire.Uints(f, v) })
 }
-func (*CancelAll) level() uint32 { return level.Programs }
-func (*CancelAll) check() error  { return nil }
+func (*CancelAll) check() error { return nil }
 
 func (o *CancelAll) apply(m *stateMutator) (Result, error) {
 	m.deferPruning = true

@@ -41,11 +41,6 @@ func TestTaskWaitsForItsChosenPeer(t *testing.T) {
 		f.mustPropose(&Retry{ID: id})
 		checkPending("a retry")
 	}
-
-	op := &Submit{Tasks: []Spec{taskSpec("any"), taskSpecWith(RunOptions{Peer: "host-a"})}}
-	if got := op.level(); got != level.Everyday {
-		t.Errorf("a chosen peer is admitted at level %d, which ignores it", got)
-	}
 }
 
 func TestRootsTasksOnTheDriveAvoidSquashedPeers(t *testing.T) {

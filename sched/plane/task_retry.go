@@ -36,7 +36,6 @@ type Requeue struct{ ID uint64 }
 
 func (o *Requeue) fields(f *wire.FieldCodec) { wire.Uints(f, &o.ID) }
 func (*Requeue) check() error                { return nil }
-func (*Requeue) level() uint32               { return level.TrueResults }
 
 func (o *Requeue) apply(m *stateMutator) (Result, error) {
 	t, err := m.loadRetriedTask(o.ID)

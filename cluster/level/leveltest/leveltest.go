@@ -28,7 +28,10 @@ type OpCodec struct {
 	Decode  func(body []byte) (any, error)
 	Encode  func(op any) []byte
 	Knows   func(body []byte) bool   // false: only a later version can have written it
-	LevelOf func(body []byte) uint32 // returns the level that it needs
+	LevelOf func(body []byte) uint32 // returns the level that it declares, or 0
+	// BelowFloor says that this program proposes such ops also below level.Floor. Then each declares its level.
+	// Otherwise only those do that are later than the floor.
+	BelowFloor bool
 }
 
 // opSample is one line of a file.
@@ -88,8 +91,13 @@ func (o OpCodec) check(t *testing.T, s *opSample) {
 	if encoded := o.Encode(op); !bytes.Equal(encoded, s.body) {
 		t.Errorf("%T was written as %x, and is now %x", op, s.body, encoded)
 	}
-	if n := o.LevelOf(s.body); n != s.level {
-		t.Errorf("%x is an op of level %d, and says that it needs %d", s.body, s.level, n)
+
+	want := s.level
+	if s.level <= level.Floor && !o.BelowFloor {
+		want = 0
+	}
+	if got := o.LevelOf(s.body); got != want {
+		t.Errorf("%x is an op of level %d, and declares %d, want %d", s.body, s.level, got, want)
 	}
 }
 
