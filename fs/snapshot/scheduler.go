@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"dfs/cluster/job"
-	"dfs/cluster/level"
 	"dfs/fs/meta"
 	"dfs/net/cluster"
 	"dfs/net/fault"
@@ -39,7 +38,6 @@ type lastFailure struct{ failedAt, reportedAt time.Time }
 func (s *Scheduler) Job() job.Job {
 	return job.Job{
 		Name:     "snapshots",
-		Level:    level.Safety,
 		Every:    time.Second,
 		Begin:    s.begin,
 		Step:     s.step,

@@ -10,7 +10,6 @@ import (
 
 	"dfs/blockstore"
 	"dfs/cluster/job"
-	"dfs/cluster/level"
 	"dfs/fs/meta"
 	"dfs/net/clock"
 )
@@ -47,7 +46,6 @@ type SizeCounter struct {
 func (c *SizeCounter) Job() job.Job {
 	return job.Job{
 		Name:      "size of snapshots",
-		Level:     level.Safety,
 		Every:     countInterval,
 		EveryPeer: true,
 		Step:      c.count,

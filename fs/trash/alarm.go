@@ -10,7 +10,6 @@ import (
 
 	"dfs/blockstore/placement"
 	"dfs/cluster/job"
-	"dfs/cluster/level"
 	"dfs/fs/meta"
 	"dfs/net/cluster"
 )
@@ -53,7 +52,6 @@ func (a *SpaceAlarm) Job() job.Job {
 	a.reportedAt = map[lowSpaceWarning]time.Time{}
 	return job.Job{
 		Name:     "alerts about room",
-		Level:    level.Safety,
 		Every:    time.Second,
 		PauseMax: time.Minute,
 		Step:     a.step,

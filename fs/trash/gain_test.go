@@ -41,7 +41,7 @@ func TestEvictionSkipsFilesThatCompactionCannotFree(t *testing.T) {
 func TestAllBytesCountOnAPeerThatDoesNotAnswer(t *testing.T) {
 	drive := newTrashWithFiveFiles(t)
 	drive.purger.Gain = func(context.Context, cluster.PeerID, []blockstore.Span) (int64, []bool, error) {
-		return 0, nil, fault.Unsupported
+		return 0, nil, fault.Unreachable
 	}
 	drive.causeShortage(4)
 	drive.checkPurgeLeaves("/2 /3 /4 /5")

@@ -45,10 +45,9 @@ type purgerState struct {
 	stepStart time.Duration // at the last step
 	uptime    time.Duration // meta.TrashState.Uptime, with the part that is not logged yet
 
-	lastExpiryAt     time.Time
-	writtenFiles     writtenAfterUnlinkFiles
-	lateWrites       lateWriteFinder
-	supportsDropSeen bool // the format level has meta.DropTrash.Seen
+	lastExpiryAt time.Time
+	writtenFiles writtenAfterUnlinkFiles
+	lateWrites   lateWriteFinder
 	// room that was being freed at the last check; nil: there was no shortage
 	pendingFreedBytes map[cluster.PeerID]int64
 	lastRequestAt     meta.Time // of the last RequestTrashEviction
@@ -82,9 +81,6 @@ func (pg *Purger) purge(ctx context.Context) (dropped bool, err error) {
 	}
 
 	trash, err := v.Trash()
-	if err == nil && !pg.supportsDropSeen {
-		pg.supportsDropSeen, err = v.AllowsDropSeen()
-	}
 	if err == nil {
 		err = pg.checkMetadataPause(v, trash)
 	}
@@ -127,7 +123,7 @@ func (pg *Purger) purge(ctx context.Context) (dropped bool, err error) {
 // drop drops entries, except for displaced files that were written since the last rescue.
 func (pg *Purger) drop(ctx context.Context, entries []meta.TrashEntry, cause meta.TrashDropCause, now time.Time) error {
 	op := meta.DropTrash{Cause: cause, Time: meta.Time(now.UnixNano())}
-	if pg.supportsDropSeen && slices.ContainsFunc(entries, isDisplaced) {
+	if slices.ContainsFunc(entries, isDisplaced) {
 		op.Seen = pg.lateWrites.seenIndex
 	}
 	return pg.Propose.dropWithTemplate(ctx, op, entries)

@@ -11,7 +11,6 @@ import (
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
 	"dfs/cluster/job"
-	"dfs/cluster/level"
 	"dfs/fs/meta"
 	"dfs/net/cluster"
 )
@@ -60,7 +59,6 @@ func (s *SizeEstimator) Job(view func() (*meta.MaintenanceQueryView, error), saf
 	var heldIndex, index uint64 // of the states that were counted last
 	return job.Job{
 		Name:      "size of the trash",
-		Level:     level.Safety,
 		Every:     time.Second,
 		EveryPeer: true,
 		Failure:   "the size of the trash is not known",

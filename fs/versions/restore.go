@@ -1,7 +1,6 @@
 package versions
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -14,7 +13,6 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
-	"dfs/cluster/level"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
 	"dfs/net/cluster"
@@ -36,8 +34,7 @@ type Restorer struct {
 	Apply func(context.Context, meta.Op) (meta.Result, error)
 	Now   func() meta.Time
 	Space func(placement.Layout) placement.DriveSpace // with the trash as free
-	Level level.FormatLevelSource
-	By    meta.Actor // for the trash; 0 below level.WayBack
+	By    meta.Actor                                  // for the trash
 
 	// Undelegate returns when none of the inodes is delegated.
 	Undelegate func(context.Context, ...meta.Ino) error
@@ -360,8 +357,8 @@ func (r *Restorer) linkDraft(ctx context.Context, s *RestoreStep, draft meta.Ino
 func (r *Restorer) replace(ctx context.Context, s *RestoreStep, draft meta.Ino) error {
 	dir := s.dir.ino
 	name := path.Base(s.Path)
-	tempName := cmp.Or(s.Aside, cluster.RestorePrefix+rand.Text())
-	if s.Aside == "" && r.Level.Level() >= level.WayBack {
+	if s.Aside == "" {
+		tempName := cluster.RestorePrefix + rand.Text()
 		return r.displace(ctx, s, func(now meta.Time) meta.Op {
 			return meta.LinkAndReplace{
 				Ino:  draft,
@@ -375,22 +372,20 @@ func (r *Restorer) replace(ctx context.Context, s *RestoreStep, draft meta.Ino) 
 		})
 	}
 
-	// The draft first gets a second name in the directory, so that one rename can put it in place.
-	if _, err := r.apply(ctx, meta.Link{Ino: draft, Dir: dir, Name: tempName, Time: r.Now()}, dir); err != nil {
+	// The draft first gets the other name, so that one rename can exchange the two files.
+	if _, err := r.apply(ctx, meta.Link{Ino: draft, Dir: dir, Name: s.Aside, Time: r.Now()}, dir); err != nil {
 		return err
 	}
 
 	err := r.displace(ctx, s, func(now meta.Time) meta.Op {
-		op := meta.Rename{OldDir: dir, OldName: tempName, NewDir: dir, NewName: name, Ino: draft, Over: s.Over.Ino}
+		op := meta.Rename{OldDir: dir, OldName: s.Aside, NewDir: dir, NewName: name, Ino: draft, Over: s.Over.Ino}
 		op.Time = now
 		op.By = r.By
-		if s.Aside != "" {
-			op.Flags = meta.RenameExchange
-		}
+		op.Flags = meta.RenameExchange
 		return op
 	})
 	if err != nil { // if this fails too, only a copy is left
-		_, _ = r.apply(ctx, meta.Unlink{Dir: dir, Name: tempName, Ino: draft, Time: r.Now(), By: r.By}, dir)
+		_, _ = r.apply(ctx, meta.Unlink{Dir: dir, Name: s.Aside, Ino: draft, Time: r.Now(), By: r.By}, dir)
 	}
 	return err
 }

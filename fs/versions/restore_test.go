@@ -4,27 +4,22 @@ import (
 	"strings"
 	"testing"
 
-	"dfs/cluster/level"
 	"dfs/fs/meta"
 )
 
 func TestReplacementNeedsOnlyQuotaDifference(t *testing.T) {
 	for _, c := range []struct {
-		name   string
-		format uint32
-		aside  string
-		files  int64 // of one block, for which the quota has room
-		fits   bool
+		name  string
+		aside string
+		fits  bool
 	}{
-		{"to the trash", level.WayBack, "", 1, true},
-		{"aside", level.WayBack, "f.before-restore", 1, false},
-		{"beside an older peer", level.Everyday, "", 1, false},
-		{"beside an older peer, with room for both", level.Everyday, "", 2, true},
+		{"to the trash", "", true},
+		{"aside", "f.before-restore", false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			s := newScenarioAtLevel(t, c.format)
+			s := newScenario(t)
 			s.createTree("/q/")
-			s.mustApply(meta.SetQuota{Dir: s.stat("/q").Ino, MaxBytes: 512 * c.files, MaxFiles: c.files})
+			s.mustApply(meta.SetQuota{Dir: s.stat("/q").Ino, MaxBytes: 512, MaxFiles: 1})
 			s.createTree("/q/f")
 			request := RestoreRequest{Path: "/q/f", At: s.tick()}
 			s.save("/q/f", "the later text")

@@ -22,7 +22,6 @@ func (s *scenario) restore(plan *RestorePlan, beforeOp func(meta.Op)) {
 			beforeOp(op)
 			return s.Apply(ctx, op)
 		},
-		Level:      s.Machine(),
 		Now:        func() meta.Time { return s.now },
 		Undelegate: func(context.Context, ...meta.Ino) error { return nil },
 		Writers: func(context.Context, []meta.Ino) (map[meta.Ino]bool, map[meta.Ino]string, error) {

@@ -275,7 +275,6 @@ func (svc *FileAdminService) newRestorer() *versions.Restorer {
 		Apply:      svc.Store.Apply,
 		Now:        metaNow,
 		Undelegate: svc.undelegate,
-		Level:      svc.Machine,
 		Space: func(w placement.Layout) placement.DriveSpace {
 			return svc.Store.SpaceWithoutTrash(svc.Flushes.Mounted.Pool.View(), w)
 		},
