@@ -153,16 +153,10 @@ func BenchmarkScattered(b *testing.B) {
 
 // BenchmarkRemoval measures the removal of a file into the trash, without and with a record of the remover.
 func BenchmarkRemoval(b *testing.B) {
-	for _, formatLevel := range []uint32{level.Everyday, level.WayBack} {
-		b.Run(fmt.Sprint("level", formatLevel), func(b *testing.B) { benchmarkRemovals(b, formatLevel) })
-	}
-}
-
-func benchmarkRemovals(b *testing.B, formatLevel uint32) {
 	s := must(badger.Open(b.TempDir(), badger.Options{}))
 	defer s.Close()
 	l := must(NewLocal(s, LocalOptions{Peers: 2}))
-	must(l.Propose(state.Encode(state.RaiseFormatLevel{Level: formatLevel})))
+	must(l.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Newest})))
 	must(l.Apply(b.Context(), SetTrashRetention{Dir: Root, Keep: 3600}))
 	for i := range b.N {
 		must(l.Apply(b.Context(), Create{Dir: Root, Name: fmt.Sprint(i), Type: File, Mode: 0o644, Time: 1}))
@@ -176,7 +170,7 @@ func benchmarkRemovals(b *testing.B, formatLevel uint32) {
 			Name:   fmt.Sprint(i),
 			Time:   2,
 			Origin: RemovalOrigin{Removal: 1 << 30, Kind: Deliberate},
-			By:     ActorOf(1000).At(formatLevel),
+			By:     ActorOf(1000),
 		}))
 		s.SetFloor(l.Index())
 	}

@@ -113,11 +113,6 @@ func (c *RedundancySummaryCache) isSafetyUnchanged(v *MaintenanceQueryView) (boo
 	keys := slices.Collect(maps.Keys(c.changedBuckets))
 	c.mu.Unlock()
 
-	if known && c.safety.stripesStayNear {
-		if copied, err := v.StripesGoFar(); err != nil || copied {
-			return false, err
-		}
-	}
 	if !known || len(keys) == 0 {
 		return known, nil
 	}

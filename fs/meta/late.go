@@ -5,16 +5,8 @@ import (
 	"slices"
 
 	"dfs/blockstore/placement"
-	"dfs/cluster/level"
-	"dfs/cluster/state"
 	"dfs/net/cluster"
 )
-
-// StripesGoFar reports whether the format level allows far copies of stripes.
-func (v *MaintenanceQueryView) StripesGoFar() (bool, error) {
-	formatLevel, err := state.NewView(v.r).Level()
-	return formatLevel >= level.Programs, err
-}
 
 // wantedFarPeers returns the far members that should have the bytes of rec.
 func (s storedFileExtent) wantedFarPeers(j *placement.RedundancyChecker) []cluster.PeerID {
@@ -30,13 +22,8 @@ func (v *MaintenanceQueryView) awaitsFarCopy(farPeer cluster.PeerID, rec storedF
 	if err != nil || rec.isFarOnly() || rec.goal.Version || slices.Contains(copyHolders, farPeer) {
 		return false, err
 	}
-	if j, err := v.RedundancyChecker(); err != nil || !slices.Contains(rec.wantedFarPeers(j), farPeer) {
-		return false, err
-	}
-	if rec.striped() {
-		return v.StripesGoFar()
-	}
-	return true, nil
+	j, err := v.RedundancyChecker()
+	return err == nil && slices.Contains(rec.wantedFarPeers(j), farPeer), err
 }
 
 // addFarBacklog counts data that the members in far should have, and that the given peers have.

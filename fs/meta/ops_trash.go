@@ -4,8 +4,6 @@ import (
 	"time"
 
 	"dfs/blockstore/placement"
-	"dfs/cluster/level"
-	"dfs/cluster/state"
 	"dfs/fs/acl"
 	"dfs/net/fault"
 	"dfs/net/wire"
@@ -131,12 +129,6 @@ var dropTrashOp = registerOp(opSpec[DropTrash]{
 	},
 	apply: (*opApplier).dropTrash,
 })
-
-// AllowsDropSeen reports whether the format level allows DropTrash.Seen.
-func (v *MaintenanceQueryView) AllowsDropSeen() (bool, error) {
-	formatLevel, err := state.NewView(v.r).Level()
-	return formatLevel >= level.Programs, err
-}
 
 func (RequestTrashEviction) kind() *opDescriptor { return requestRoomOp }
 

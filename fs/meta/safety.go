@@ -36,8 +36,6 @@ type SafetySummary struct {
 	// The amounts above are about the near members.
 	Late     map[cluster.PeerID]DataAmount // data that waits for each far member; the map must not be changed
 	KeptNear DataAmount                    // data that its layout keeps from the far members, if there are any
-
-	stripesStayNear bool // there are far members, but the format level is too low
 }
 
 // Safety judges all data. It reads the histogram, not the extents.
@@ -61,12 +59,6 @@ func (v *MaintenanceQueryView) Safety() (s SafetySummary, err error) {
 	}
 
 	farMembers := j.FarMembers()
-	if stripesGoFar, err := v.StripesGoFar(); err != nil {
-		return s, err
-	} else if !stripesGoFar {
-		farMembers, s.stripesStayNear = nil, len(farMembers) > 0
-	}
-
 	err = eachStripeBucket(v.r, func(b stripeCountByPeerSet) {
 		goal := placement.RedundancyGoal{Data: b.data, Parity: b.parity}
 		verdict := j.Verdict(goal, b.peers)

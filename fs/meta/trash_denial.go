@@ -2,8 +2,6 @@ package meta
 
 import (
 	"dfs/blockstore/placement"
-	"dfs/cluster/level"
-	"dfs/cluster/state"
 	"dfs/net/wire"
 )
 
@@ -45,12 +43,6 @@ var denyRoomOp = registerOp(opSpec[DenyTrashEviction]{
 		return a.tx.Set(denialKey, wire.AppendFields(nil, o.fields))
 	}),
 })
-
-// DeniesRoom reports whether the format level has the op DenyTrashEviction.
-func (v *MaintenanceQueryView) DeniesRoom() (bool, error) {
-	formatLevel, err := state.NewView(v.r).Level()
-	return formatLevel >= level.WayBack, err
-}
 
 // LastDenial returns the last DenyTrashEviction, or the zero value.
 func (v *MaintenanceQueryView) LastDenial() (o DenyTrashEviction, err error) {

@@ -5,7 +5,6 @@ import (
 
 	"dfs/blockstore"
 	"dfs/cluster/level"
-	"dfs/cluster/state"
 )
 
 // Versions have an index, so that a shortage need not read the whole trash. Below level.Everyday it has only the
@@ -15,12 +14,6 @@ import (
 // IsVersion reports whether a save has replaced the contents of e, and the rules for versions apply. A file that a
 // restore has replaced counts as removed, and so does one with further names.
 func (e *TrashEntry) IsVersion() bool { return e.inVersionIndex || e.isOverwritten() }
-
-// ThinsVersions reports whether the format level has the ops ProlongTrash and KeepVersionsNear.
-func (v *MaintenanceQueryView) ThinsVersions() (bool, error) {
-	formatLevel, err := state.NewView(v.r).Level()
-	return formatLevel >= level.Everyday, err
-}
 
 // TrashVersion is an entry of that index.
 type TrashVersion struct {

@@ -16,14 +16,6 @@ func ActorOf(uid uint32) Actor { return Actor(uid + 1) }
 // UID returns the user's number on the drive.
 func (a Actor) UID() (uid uint32, known bool) { return uint32(a) - 1, a != 0 }
 
-// At returns a if the ops of a format level can name it, and otherwise 0.
-func (a Actor) At(formatLevel uint32) Actor {
-	if formatLevel < level.WayBack {
-		return 0
-	}
-	return a
-}
-
 // Remover says who has removed or replaced a file. It is zero below level.WayBack.
 type Remover struct {
 	User Actor          // as Peer claims

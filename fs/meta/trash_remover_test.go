@@ -41,7 +41,7 @@ func TestRemoverIsNotRecordedBelowItsFormatLevel(t *testing.T) {
 	d.applyFact(state.RaiseFormatLevel{Level: level.Everyday})
 	d.mustApply(SetTrashRetention{Dir: Root, Keep: 3600})
 	d.createFile("f")
-	d.mustApply(Unlink{Dir: Root, Name: "f", By: ActorOf(7).At(level.Everyday)})
+	d.mustApply(Unlink{Dir: Root, Name: "f"})
 	if e := d.trashEntries()[0]; e.By.IsRecorded() || e.encode()[0]&hasRemover != 0 {
 		t.Errorf("the entry is %+v", e)
 	}

@@ -157,14 +157,6 @@ func (rp *Repairer) copyLate(
 func (rp *Repairer) StripeHolders(
 	layout placement.Layout, pieces []meta.ExtentNeedingRelayout,
 ) ([]cluster.PeerID, error) {
-	v, err := rp.opts.View()
-	if err != nil {
-		return nil, err
-	}
-	defer v.Close()
-	if copied, err := v.StripesGoFar(); err != nil || !copied {
-		return nil, err
-	}
 	var old extent.Map
 	for _, u := range pieces {
 		old = append(old, u.Extent)

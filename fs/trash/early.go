@@ -191,8 +191,8 @@ func (pg *Purger) chooseEviction(
 		return chosen, false, nil
 	}
 
-	if can, err := chooser.view.DeniesRoom(); err != nil || !can || chooser.order.hasTransientFallback {
-		return evictionChoice{}, true, err
+	if chooser.order.hasTransientFallback {
+		return evictionChoice{}, true, nil
 	}
 	return evictionChoice{denial: denial}, true, nil
 }

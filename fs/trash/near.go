@@ -39,8 +39,8 @@ func (excluder *FarCopyVersionExcluder) Mark(
 func (excluder *FarCopyVersionExcluder) findNewRecords(
 	ctx context.Context, v *meta.MaintenanceQueryView,
 ) (records []meta.TrashedVersionExtentRef, updated FarCopyVersionExcluder, err error) {
-	if can, err := v.ThinsVersions(); err != nil || !can || v.Index() < excluder.nextIndex {
-		return nil, *excluder, err
+	if v.Index() < excluder.nextIndex {
+		return nil, *excluder, nil
 	}
 
 	recordsOf, err := v.VersionRecordLister()

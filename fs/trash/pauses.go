@@ -78,10 +78,6 @@ func (pg *Purger) prolongEntries(ctx context.Context, due []meta.TrashEntry) err
 func lastBeforePauses(
 	ctx context.Context, v *meta.MaintenanceQueryView, after, upto uint64,
 ) (last []meta.TrashEntry, err error) {
-	if can, err := v.ThinsVersions(); err != nil || !can {
-		return nil, err
-	}
-
 	first, err := v.TrashAfter(meta.TrashKey{Keep: meta.BriefRetention, Index: after, Op: math.MaxUint32}, 1)
 	if err != nil || len(first) == 0 {
 		return nil, err

@@ -15,10 +15,6 @@ import (
 // youngInOldTrees returns those entries, for the old directories that were removed after a log index. The list also
 // has the directories on their way, each before its entries, as meta.ProlongTrash needs them.
 func youngInOldTrees(ctx context.Context, v *meta.MaintenanceQueryView, after uint64) ([]meta.TrashEntry, error) {
-	if can, err := v.ThinsVersions(); err != nil || !can {
-		return nil, err
-	}
-
 	first, err := v.TrashAfter(meta.TrashKey{Keep: meta.BriefRetention}, 1)
 	if err != nil || len(first) == 0 {
 		return nil, err

@@ -43,7 +43,7 @@ func (f *FS) actorOf(ctx context.Context) meta.Actor {
 	if thread := threadOf(ctx); thread != 0 && f.removalTracker.ServesGuest(thread) {
 		return 0
 	}
-	return c.Actor().At(f.store.Level())
+	return c.Actor()
 }
 
 // beginRemoval returns the origin of a name that the caller removes; see origin.RemovalTracker.NoteRemoval.

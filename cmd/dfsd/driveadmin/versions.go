@@ -204,7 +204,7 @@ func (svc *FileAdminService) RestoreVersions(
 	}
 	restorer := svc.newRestorer()
 	if admin.IsCallerKnown(ctx) {
-		restorer.By = meta.ActorOf(svc.callerOf(ctx).UID).At(svc.Machine.Level())
+		restorer.By = meta.ActorOf(svc.callerOf(ctx).UID)
 	}
 	if err := restorer.Review(ctx, plan); err != nil {
 		return empty, err
