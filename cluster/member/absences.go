@@ -11,7 +11,6 @@ import (
 	"dfs/cluster/absence"
 	"dfs/cluster/admin"
 	"dfs/cluster/events"
-	"dfs/cluster/level"
 	"dfs/cluster/raft"
 	"dfs/cluster/roster"
 	"dfs/cluster/stage"
@@ -32,7 +31,6 @@ type AbsenceTracker struct {
 	Log     *slog.Logger
 	State   *statelog.Client
 	Roster  *roster.Roster
-	Levels  level.FormatLevelSource
 	Group   *raft.Group
 	Net     *peer.Net
 	Grace   absence.GraceTimes
@@ -82,9 +80,6 @@ func (a *AbsenceTracker) Run(ctx context.Context) error {
 			detector = joinLeaveDetector{}
 		}
 
-		if a.Levels.Level() < level.Absences {
-			continue
-		}
 		absences, err := a.Recorded()
 		if err != nil {
 			continue // the state is being fetched
@@ -181,12 +176,6 @@ func (a *AbsenceTracker) Leave() {
 }
 
 func (a *AbsenceTracker) recordPlannedAbsence(ctx context.Context, reason state.AwayReason) (ok bool) {
-	if a.Levels.Level() < level.Absences {
-		return false
-	}
-	if a.Levels.Level() < level.WayBack {
-		reason = state.NoReason
-	}
 	f := absence.DepartureFact(a.Self, time.Now(), reason)
 	if _, err := a.State.Propose(ctx, f); err != nil {
 		a.Log.Info("cannot tell the others that this peer was stopped", "err", err)

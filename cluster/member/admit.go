@@ -98,16 +98,8 @@ func (a *Admitter) Admit(ctx context.Context, req identity.JoinRequest) (reply i
 		Vote:      req.Vote,
 	}}
 
-	if req.NoStore && a.State.Machine.Level() < level.Safety {
-		return reply, identity.RefuseNoStore(cmp.Or(a.Levels.HeldBack(), "a peer runs an older dfs"))
-	}
-	if req.CopyLater > 0 {
-		if why := copyLaterObstacle(a.Levels, req.ID(), req.Zone); why != "" {
-			return reply, identity.RefuseCopyLater(why)
-		}
-	}
-	if req.Vote != cluster.VoteAuto && a.State.Machine.Level() < level.Homes {
-		return reply, identity.RefuseVote(whyLevelHeldBack(a.Levels))
+	if err := a.checkFlags(req); err != nil {
+		return reply, err
 	}
 	raw, err := a.State.ProposeKeys(ctx, func(v state.View) (state.ClusterFactOp, error) {
 		return newAdmitFact(a.ID, v, fact)
@@ -157,4 +149,23 @@ func Authority(id *identity.Identity, v state.View) (*identity.CA, error) {
 		return nil, err
 	}
 	return identity.LoadCA(g.CACert, key)
+}
+
+// checkFlags refuses a joiner whose flags the cluster cannot follow. Peers are admitted also below level.Floor.
+func (a *Admitter) checkFlags(req identity.JoinRequest) error {
+	current := a.State.Machine.Level()
+	heldBack := cmp.Or(a.Levels.HeldBack(), "the leader has not noticed that yet")
+	switch {
+	case req.NoStore && current < level.Safety:
+		return identity.RefuseNoStore(heldBack)
+	case req.CopyLater > 0 && current < level.Homes:
+		return identity.RefuseCopyLater(identity.CopyLaterNeedsUpdate + ": " + heldBack)
+	case req.Vote != cluster.VoteAuto && current < level.Homes:
+		return identity.RefuseVote(heldBack)
+	case req.CopyLater > 0:
+		if why := copyLaterObstacle(a.Levels.Roster, req.ID(), req.Zone); why != "" {
+			return identity.RefuseCopyLater(why)
+		}
+	}
+	return nil
 }

@@ -8,7 +8,6 @@ import (
 
 	"dfs/cluster/absence"
 	"dfs/cluster/admin"
-	"dfs/cluster/level"
 	"dfs/cluster/state"
 	"dfs/net/clock"
 	"dfs/net/cluster"
@@ -16,7 +15,7 @@ import (
 )
 
 const (
-	KindFailure    = wire.KindAdmin + 76 // a peer says why it cannot go on; needs level.WayBack
+	KindFailure    = wire.KindAdmin + 76 // a peer says why it cannot go on
 	failureTimeout = time.Second         // the failed peer waits for the others no longer
 )
 
@@ -38,9 +37,6 @@ var reasonNames = map[state.AwayReason]string{
 
 // AnnounceFailure tells the others why this peer ends, and is not restarted. It uses no disk.
 func (a *AbsenceTracker) AnnounceFailure(ctx context.Context, reason state.AwayReason) {
-	if a.Levels.Level() < level.WayBack {
-		return
-	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), a.Net.ScaleTimeout(failureTimeout))
 	defer cancel()
 

@@ -137,11 +137,8 @@ func dueKeysFact(id *identity.Identity, v state.View) (state.ClusterFactOp, erro
 // InlinePolicy returns a function that reports whether tiny files may live in their inodes. Their bytes are then in the
 // log and the state of every peer. So if the cluster encrypts, they stay in extents until this peer's state is
 // encrypted.
-func InlinePolicy(levels level.FormatLevelSource, keys *crypt.KeyRing, encrypted func() bool) func() bool {
+func InlinePolicy(keys *crypt.KeyRing, encrypted func() bool) func() bool {
 	return func() bool {
-		if levels.Level() < level.Inline {
-			return false
-		}
 		key, _, err := keys.Current()
 		return err == nil && (key == 0 || encrypted())
 	}

@@ -5,8 +5,6 @@ import (
 	"errors"
 	"time"
 
-	"dfs/cluster/identity"
-	"dfs/cluster/level"
 	"dfs/cluster/roster"
 	"dfs/cluster/voters"
 	"dfs/net/cluster"
@@ -85,14 +83,4 @@ func (l *LeaderDuties) passLeadToStoringVoter(ctx context.Context) error {
 		}
 	}
 	return nil
-}
-
-// AwaitVote returns when the log can record a member's --vote. It returns fault.Refused if another member prevents
-// that.
-func AwaitVote(ctx context.Context, levels *roster.FormatLevelNegotiator) error {
-	if awaitLevel(ctx, levels, level.Homes) || ctx.Err() != nil {
-		return ctx.Err()
-	}
-	err := fault.New("start", fault.Refused, "%s: %s", identity.VoteNeedsUpdate, whyLevelHeldBack(levels))
-	return fault.Advise(err, "install the newest dfs on every peer, or do without: dfsd config set vote auto")
 }

@@ -31,7 +31,6 @@ type peerStartupAnnouncer struct {
 	data         *datadir.Dir
 	store        *drive.MetaStore
 	roster       *roster.Roster
-	levels       *roster.FormatLevelNegotiator
 	ownAddrs     *roster.OwnAddresses
 	membership   *member.Membership
 	blockStoreID segment.StoreIdentity
@@ -47,7 +46,6 @@ func (n *Node) newAnnouncer() *peerStartupAnnouncer {
 		data:         n.data,
 		store:        n.store,
 		roster:       n.roster,
-		levels:       n.levels,
 		ownAddrs:     n.ownAddrs,
 		membership:   n.Membership,
 		blockStoreID: n.upkeep.Blocks.Identity(),
@@ -85,19 +83,9 @@ func (a *peerStartupAnnouncer) announceSettings(ctx context.Context) error {
 		return a.membership.RemovedError()
 	}
 
-	if a.cfg.NoStore {
-		if err := member.AwaitNoStore(ctx, a.levels); err != nil {
-			return err
-		}
-	}
-	if a.cfg.Vote != self.Vote {
-		if err := member.AwaitVote(ctx, a.levels); err != nil {
-			return err
-		}
-	}
 	// A far peer must start also when the near ones have changed, or are lost.
 	if a.cfg.CopyLater > 0 && (self.CopyLater == 0 || self.Zone != a.cfg.Zone) {
-		if err := member.CheckCopyLater(ctx, a.levels, a.cfg.Zone); err != nil {
+		if err := member.CheckCopyLater(a.roster, a.cfg.Zone); err != nil {
 			return err
 		}
 	}

@@ -40,7 +40,6 @@ func (n *Node) openMembers(knownMembers []cluster.Member) (err error) {
 		Log:    n.log,
 		State:  stateClient,
 		Roster: n.roster,
-		Levels: stateClient.Machine,
 		Group:  stateClient.Group,
 		Grace: absence.GraceTimes{
 			Vanished: cmp.Or(n.cfg.Grace.Vanished, absence.Default.Vanished),

@@ -54,7 +54,7 @@ func (n *Node) openMount() (err error) {
 		Committing:   n.cfg.Machine.Committing,
 		Fragmented:   cyclicDependencyProxy{n}.onFragmented,
 		FragmentsMax: rewrite.FragmentsMax,
-		Inline:       member.InlinePolicy(n.store.Machine, n.keys, n.state.Disk.Encrypted),
+		Inline:       member.InlinePolicy(n.keys, n.state.Disk.Encrypted),
 		SecureNames:  n.logWaiter.SecureNames,
 		CheckLayout:  driveadmin.LayoutLimit{Roster: n.roster, Users: n.cfg.IDs.Users}.CheckAttribute,
 		LayoutSet:    n.AdminAuditLogger.RecordLayoutSet,
