@@ -82,7 +82,7 @@ func (k *roomKeeper) keepRoom(t *plane.Ready) {
 	keeper.kept = keptRoom{task: t.ID, load: need, all: need.memory > keeper.Reservable()}
 	k.keptForAnyone = k.keptForAnyone || t.OnlyPeer == ""
 
-	// Without starts, the level may be too low for the op, or the task only waits for a Take of this plan.
+	// Without attempts, the task only waits for a Take of this plan.
 	if t.OnlyPeer == "" && len(keeper.attempts) > 0 {
 		keeper.kept.choice = &keeperChoice{
 			recorded:             recorded,

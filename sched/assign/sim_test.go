@@ -28,7 +28,7 @@ type simulatedCluster struct {
 	waiting, running []*simulatedTask
 	lastTurns        map[string]uint64 // by owner
 	turns            uint64
-	rooms            map[uint64]plane.KeptRoom // by task; nil: below level.TrueResults
+	rooms            map[uint64]plane.KeptRoom // by task
 }
 
 func simTime(tick int) time.Time { return time.Unix(int64(tick), 0) }
@@ -54,9 +54,7 @@ func (c *simulatedCluster) daemonReply() (reply plane.Reply) {
 	for _, task := range c.running {
 		reply.Attempts = append(reply.Attempts, plane.Attempt{Peer: task.Peer, CPUs: task.CPUs, Memory: task.Memory})
 		reply.Tasks = append(reply.Tasks, plane.Task{Owner: task.Owner, State: plane.TaskRunning, Spec: task.Spec})
-		if c.rooms != nil {
-			reply.Room.Starts = append(reply.Room.Starts, simTime(task.start).UnixNano())
-		}
+		reply.Room.Starts = append(reply.Room.Starts, simTime(task.start).UnixNano())
 	}
 	reply.Room.Kept = slices.Collect(maps.Values(c.rooms))
 	for owner, turn := range c.lastTurns {
@@ -223,10 +221,7 @@ func TestNoMachineIsOverbookedAndNoTaskStarves(t *testing.T) {
 	for seed := range testenv.Seeds(t, testenv.ByTier(3, 20, 300)) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		owners := [][]string{{"root"}, {plane.MemberOwner(1), plane.MemberOwner(2), "root"}}[seed%2]
-		sim := &simulatedCluster{t: t, lastTurns: map[string]uint64{}}
-		if seed%3 > 0 {
-			sim.rooms = map[uint64]plane.KeptRoom{}
-		}
+		sim := &simulatedCluster{t: t, lastTurns: map[string]uint64{}, rooms: map[uint64]plane.KeptRoom{}}
 		for i, slots := range []uint64{8, 8, 4} {
 			sim.machines = append(sim.machines, plane.Report{
 				Peer:      "abc"[i : i+1],

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"dfs/net/clock"
-	"dfs/net/fault"
 	"dfs/sched/plane"
 )
 
@@ -45,12 +44,11 @@ func (p *processHandler) markWaiting(ctx context.Context, match func(plane.Proce
 		}
 		op := &plane.Processes{Do: plane.ProcessPause, PID: uint64(process.PID), Status: 1}
 		// The op continues when ctx ends: otherwise nobody would know whether to show the process as RUNNING again.
-		if _, err := p.log.propose(context.WithoutCancel(ctx), op); err == nil || outcomeUnknown(err) {
-			return uint64(process.PID)
-		} else if fault.KindOf(err) != fault.Unsupported { // some members cannot show it yet
+		if _, err := p.log.propose(context.WithoutCancel(ctx), op); err != nil && !outcomeUnknown(err) {
 			p.log.logger.Warn("cannot show that a process waits", "pid", process.PID, "err", err)
+			return 0
 		}
-		return 0
+		return uint64(process.PID)
 	}
 	return 0
 }

@@ -5,7 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster/level"
 	"dfs/net/fault"
 	"dfs/sched/plane"
 	"dfs/sched/plane/link/linktest"
@@ -14,7 +13,6 @@ import (
 
 func TestMemberKeepsItsNameOnPeersWithoutTheAccount(t *testing.T) {
 	cluster := linktest.New(t)
-	cluster.RaiseLevel(level.SafeDefaults)
 	home := New(cluster.Peer("home"), nil)
 	home.tasks.logins.lookUp = func(uint32) string { return "cy" }
 	other := New(cluster.Peer("other"), nil)

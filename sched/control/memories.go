@@ -105,9 +105,6 @@ func (m *simulatedMemoryHandler) free(ctx context.Context, req ArenaAsk) (Alloca
 		op.Address = *req.Address
 	}
 	res, err := m.log.propose(ctx, op)
-	if fault.KindOf(err) == fault.Unsupported { // members of earlier versions know one block of a name at most
-		res, err = m.log.propose(ctx, &plane.Free{Arena: req.Name, Name: req.Block})
-	}
 	return Allocated{Schema: Schema, Name: req.Name, Block: req.Block, Size: res.Count}, err
 }
 

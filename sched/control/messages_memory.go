@@ -61,12 +61,12 @@ func (m simulatedMemoryJSONAPI) allocate(ctx context.Context, f *jsonRequestFiel
 		return nil, f.err
 	}
 
-	res, err := m.place(ctx, op)
+	res, err := m.log.propose(ctx, op)
 
 	// Another client may create the memory at the same time, so fault.Exist is no error.
 	if fault.KindOf(err) == fault.NotExist {
 		if _, err = m.log.propose(ctx, create); err == nil || fault.KindOf(err) == fault.Exist {
-			res, err = m.place(ctx, op)
+			res, err = m.log.propose(ctx, op)
 		}
 	}
 	if err != nil {
@@ -89,20 +89,6 @@ func (m simulatedMemoryJSONAPI) allocate(ctx context.Context, f *jsonRequestFiel
 		"strategy":      cmp.Or(op.Fit, doc.Fit),
 		"fragmentation": doc.Fragmentation,
 	}, err
-}
-
-// place proposes op. If members of an earlier version do not know it, place proposes Allocate instead, which allows one
-// block for each process and only the strategy of the memory.
-func (m simulatedMemoryJSONAPI) place(ctx context.Context, op *plane.Place) (plane.Result, error) {
-	res, err := m.log.propose(ctx, op)
-	if fault.KindOf(err) != fault.Unsupported {
-		return res, err
-	}
-	r, askErr := m.log.askFresh(ctx, plane.Ask{What: plane.AskArena, Name: op.Arena})
-	if askErr != nil || (op.Fit != "" && op.Fit != r.Arenas[0].Fit) {
-		return res, cmp.Or(askErr, err)
-	}
-	return m.log.propose(ctx, &plane.Allocate{Arena: op.Arena, Name: op.Process, Size: op.Size})
 }
 
 // free frees the block of a process at an address, or all its blocks.

@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster/level"
 	"dfs/sched/plane"
 	"dfs/sched/plane/link/linktest"
 	"dfs/sched/worker"
@@ -80,7 +79,6 @@ func TestLongTimeoutLiftsDefaultCPULimit(t *testing.T) {
 
 func TestProtocolTaskKeepsRequestedCPUsAndMemory(t *testing.T) {
 	cluster := linktest.New(t)
-	cluster.RaiseLevel(level.WayBack)
 	s := startService(t, cluster.Peer("host-a"))
 	gate := must[*Gate](t)(s.NewGate(t.TempDir(), true, func() string { return "" }))
 

@@ -7,7 +7,6 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/net/cluster"
-	"dfs/net/fault"
 	"dfs/osmodel/proc"
 	"dfs/sched/plane"
 )
@@ -25,8 +24,7 @@ func (p *processHandler) machineSession() uint64 {
 	return p.sessions.sessionOfHome(sessionHome(p.log.Self(), hold.PID, hold.Owner))
 }
 
-// bindToMachine binds this peer's created processes to the machine's session. It fails if a member's version is too
-// old.
+// bindToMachine binds this peer's created processes to the machine's session.
 func (p *processHandler) bindToMachine(ctx context.Context) {
 	if p.bindMu.lock(ctx) != nil {
 		return
@@ -54,7 +52,7 @@ func (p *processHandler) unbindFromMachine(id uint64) {
 	op := &plane.Processes{Do: plane.ProcessBind, Other: id, Node: p.log.Self(), Status: 1}
 	opCtx, cancel := context.WithTimeout(context.Background(), cleanupTimeout)
 	defer cancel()
-	if _, err := p.log.Propose(opCtx, op); err != nil && fault.KindOf(err) != fault.Unsupported {
+	if _, err := p.log.Propose(opCtx, op); err != nil {
 		return // it is tried again
 	}
 

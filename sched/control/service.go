@@ -103,11 +103,6 @@ func (s *Service) Work(w *worker.Worker) {
 	s.signals.taskIO = w
 }
 
-// UseStarlark does nothing.
-//
-// Deprecated: The text of a program no longer selects its language.
-func (s *Service) UseStarlark(findStarlarkName func(program []byte) string) {}
-
 // UseDaemon gives the Service a client of the daemon's admin socket. The Service uses it to learn which peers are dead,
 // and to record administrative acts. Call UseDaemon before Register.
 func (s *Service) UseDaemon(daemon *admin.Client) {

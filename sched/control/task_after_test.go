@@ -6,7 +6,6 @@ import (
 	"sync"
 	"testing"
 
-	"dfs/cluster/level"
 	"dfs/net/fault"
 	"dfs/sched/plane"
 	"dfs/sched/plane/link/linktest"
@@ -14,7 +13,6 @@ import (
 
 func TestAfterBatchWaitsForWholeBatch(t *testing.T) {
 	cluster := linktest.New(t)
-	cluster.RaiseLevel(level.WayBack)
 	s := startService(t, cluster.Peer("host-a"))
 	ctx := t.Context()
 	var wg sync.WaitGroup

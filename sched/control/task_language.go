@@ -54,13 +54,7 @@ func (c *languageChooser) choose(ctx context.Context, req TaskAsk) (taskLanguage
 	if err := c.loadAbilities(ctx); err != nil {
 		return taskLanguage{}, err
 	}
-	if c.abilitiesReply.Ready {
-		return c.chooseForScript(ctx, req)
-	}
-	if req.Runtime == plane.Python { // some members know only the older name
-		req.Runtime = "native"
-	}
-	return c.chooseByType(ctx, req)
+	return c.chooseForScript(ctx, req)
 }
 
 // chooseByType returns the language of a task without a look at its source.
@@ -133,12 +127,8 @@ func (c *languageChooser) loadAbilities(ctx context.Context) error {
 		return nil
 	}
 
-	ask := plane.Ask{What: plane.AskAbilities}
-	r, _, err := c.log.Ask(ctx, ask, false)
-	if err != nil || !r.Ready { // this peer's state may be from before the level has risen
-		r, err = c.log.askFresh(ctx, ask)
-	}
-	if err != nil && fault.KindOf(err) != fault.Invalid { // a daemon of an earlier version does not know the question
+	r, _, err := c.log.Ask(ctx, plane.Ask{What: plane.AskAbilities}, false)
+	if err != nil {
 		return err
 	}
 

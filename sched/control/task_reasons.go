@@ -25,7 +25,7 @@ func (t *taskHandler) pendingReasons(ctx context.Context, task plane.Task) ([]st
 	}
 	ready := task.Ready()
 	if i := slices.IndexFunc(r.Work, func(listed plane.Ready) bool { return listed.ID == task.ID }); i >= 0 {
-		ready.Reserves = r.Work[i].Reserves // it depends on the format level
+		ready.Reserves = r.Work[i].Reserves // tasks that were queued by old releases reserve nothing
 	}
 	reasons = append(reasons, missingResources(ready, r.Bank)...)
 	if len(reasons) == 0 {

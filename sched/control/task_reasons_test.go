@@ -5,7 +5,6 @@ import (
 	"strings"
 	"testing"
 
-	"dfs/cluster/level"
 	"dfs/sched/plane"
 	"dfs/sched/plane/link/linktest"
 )
@@ -50,8 +49,7 @@ func TestPendingTaskListsAllReasonsToWait(t *testing.T) {
 		{submit(plane.Submit{}, plane.Spec{Claims: allClaims, Memory: 16 << 20}),
 			[]string{"it claims 2 gpu, and 0 are free: dfsctl bank state",
 				"it claims 1 licence, and 0 are free: dfsctl bank state", "host-a: it cannot run wasm programs",
-				"host-a: it has 8 MiB of memory free, the task may need 16", "host-a: it has 1 task, and room for 1",
-				"host-b: it could run it"}},
+				"host-a: it has 8 MiB of memory for tasks, and the task needs 16", "host-b: it could run it"}},
 		{submit(plane.Submit{}, plane.Spec{After: []uint64{holder, retrying}}),
 			[]string{taskID(holder) + ", which is running", taskID(retrying) + ", which is pending",
 				"host-a: it cannot run wasm programs", "host-a: it has 1 task, and room for 1",
@@ -113,7 +111,6 @@ func TestTaskInRetryBackoffListsOtherReasonsToo(t *testing.T) {
 
 func TestReasonsNameKeptRoom(t *testing.T) {
 	cluster := linktest.New(t)
-	cluster.RaiseLevel(level.WayBack)
 	peer := cluster.Peer("host-a")
 	s := startService(t, peer)
 	if err := peer.ReportCapacity(t.Context(), plane.Report{Slots: 2, Capacity: 2, Runtimes: 1}); err != nil {

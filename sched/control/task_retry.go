@@ -57,7 +57,7 @@ func (s *taskSubmitter) retry(ctx context.Context, req TaskRetry) (Retried, erro
 	case req.Now:
 		_, err = s.log.propose(ctx, &plane.Retry{ID: task.ID})
 	default:
-		err = s.tasks.requeue(ctx, task)
+		_, err = s.log.propose(ctx, &plane.Requeue{ID: task.ID})
 	}
 
 	if fault.KindOf(err) == fault.Refused {
@@ -85,50 +85,4 @@ func (s *taskSubmitter) retryWithLimits(ctx context.Context, task plane.Task, re
 	asSubmitted := &plane.Submit{Owner: task.Owner, Tasks: []plane.Spec{task.Spec}}
 	unfit.add(asSubmitted, task.Private != "", s.runtimes.reports(ctx))
 	return unfit.note(), nil
-}
-
-// requeue proposes a Requeue op. Below level.TrueResults there is only Retry, which starts the task at once.
-func (t *taskHandler) requeue(ctx context.Context, task plane.Task) error {
-	_, err := t.log.propose(ctx, &plane.Requeue{ID: task.ID})
-	if fault.KindOf(err) != fault.Unsupported {
-		return err
-	}
-
-	// The answer stays true until the op arrives, because a task that has succeeded never runs again.
-	if err := t.checkDependenciesDone(ctx, task); err != nil {
-		return err
-	}
-	_, err = t.log.propose(ctx, &plane.Retry{ID: task.ID})
-	return err
-}
-
-// checkDependenciesDone returns fault.Refused unless all tasks that task follows are known to have succeeded.
-func (t *taskHandler) checkDependenciesDone(ctx context.Context, task plane.Task) error {
-	if task.HasStarted() {
-		return nil
-	}
-
-	for _, id := range task.After {
-		_, err := t.find(ctx, taskID(id))
-		if fault.KindOf(err) == fault.NotExist {
-			return fault.New("task retry", fault.Refused, "task %d, which it follows, has left the history", id)
-		} else if err != nil {
-			return err
-		}
-	}
-	for _, first := range task.AfterBatches {
-		_, err := newDependencyResolver(t).openParts(ctx, taskID(first))
-		if fault.KindOf(err) == fault.NotExist {
-			return fault.New("task retry", fault.Refused, "task %d, which it follows, has left the history", first)
-		} else if err != nil {
-			return fault.Wrap("task retry", err)
-		}
-	}
-
-	task.Waits = plane.ForDependency
-	reasons, err := t.prerequisites(ctx, task)
-	if err != nil || len(reasons) == 0 {
-		return err
-	}
-	return fault.New("task retry", fault.Refused, "%s; it can wait again only when all peers are updated", reasons[0])
 }

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"dfs/net/bytetext"
@@ -18,9 +17,8 @@ import (
 // The verbs in this file handle many tasks as a whole.
 
 const (
-	endedWaitMax       = 2 * time.Second        // longest wait of "task/ended"
-	lookupPause        = 200 * time.Microsecond // for each task that "task/ended" has read in vain
-	parallelCancelsMax = 128                    // single Cancel ops that are under way together
+	endedWaitMax = 2 * time.Second        // longest wait of "task/ended"
+	lookupPause  = 200 * time.Microsecond // for each task that "task/ended" has read in vain
 )
 
 // InputVariable begins the variable that names the input of a task of "dfsctl run --each".
@@ -201,9 +199,6 @@ func (t *taskHandler) cancelAll(ctx context.Context, req TaskSet) (Done, error) 
 
 	// If several ops are needed, the running tasks keep their slots until no other task can get one.
 	err = t.cancelTogether(ctx, slices.Concat(pending, running))
-	if fault.KindOf(err) == fault.Unsupported { // a peer has not been updated
-		err = cmp.Or(t.cancelSingly(ctx, pending), t.cancelSingly(ctx, running))
-	}
 
 	if req.Grace != nil {
 		for _, id := range running {
@@ -217,7 +212,7 @@ func (t *taskHandler) cancelAll(ctx context.Context, req TaskSet) (Done, error) 
 func (t *taskHandler) cancelTogether(ctx context.Context, ids []uint64) error {
 	for limit := plane.TasksAtOnce; len(ids) > 0; {
 		n := min(limit, len(ids))
-		switch err := t.proposeCancel(ctx, &plane.CancelAll{IDs: ids[:n]}); {
+		switch err := t.proposeCancel(ctx, ids[:n]); {
 		case err == nil:
 			ids = ids[n:]
 		case fault.KindOf(err) == fault.TooBig && n > 1:
@@ -229,25 +224,9 @@ func (t *taskHandler) cancelTogether(ctx context.Context, ids []uint64) error {
 	return nil
 }
 
-// cancelSingly proposes many Cancel ops at the same time, so that they share entries of the log.
-func (t *taskHandler) cancelSingly(ctx context.Context, ids []uint64) error {
-	for chunk := range slices.Chunk(ids, parallelCancelsMax) {
-		errs := make([]error, len(chunk))
-		var ops sync.WaitGroup
-		for i, id := range chunk {
-			ops.Go(func() { errs[i] = t.proposeCancel(ctx, &plane.Cancel{ID: id}) })
-		}
-		ops.Wait()
-		if cmp.Or(errs...) != nil {
-			return cmp.Or(errs...)
-		}
-	}
-	return nil
-}
-
-func (t *taskHandler) proposeCancel(ctx context.Context, op plane.Op) error {
+func (t *taskHandler) proposeCancel(ctx context.Context, ids []uint64) error {
 	ctx, cancel := context.WithTimeout(ctx, opTimeout)
 	defer cancel()
-	_, err := t.log.proposeUntilKnown(ctx, op)
+	_, err := t.log.proposeUntilKnown(ctx, &plane.CancelAll{IDs: ids})
 	return err
 }

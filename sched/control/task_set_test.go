@@ -11,18 +11,13 @@ import (
 	"dfs/sched/plane/link"
 )
 
-// opCountingLog counts the accepted ops. If earlierLevel is set, it refuses CancelAll as a cluster of an earlier level
-// does.
+// opCountingLog counts the accepted ops.
 type opCountingLog struct {
 	link.State
-	earlierLevel bool
-	ops          atomic.Int64
+	ops atomic.Int64
 }
 
 func (l *opCountingLog) Propose(ctx context.Context, op plane.Op) (plane.Result, error) {
-	if _, isCancelAll := op.(*plane.CancelAll); isCancelAll && l.earlierLevel {
-		return plane.Result{}, fault.New("plane", fault.Unsupported, "")
-	}
 	res, err := l.State.Propose(ctx, op)
 	if err == nil {
 		l.ops.Add(1)
@@ -31,11 +26,8 @@ func (l *opCountingLog) Propose(ctx context.Context, op plane.Op) (plane.Result,
 }
 
 func TestCancelAllUsesFewOpsAndOnlyOwnTasks(t *testing.T) {
-	for _, tc := range []struct {
-		earlierLevel      bool
-		tasks, bytes, ops int
-	}{{false, 1000, 1, 1}, {false, 200, 15_000, 2}, {true, 300, 1, 300}} {
-		log := &opCountingLog{State: newTestPeer(t), earlierLevel: tc.earlierLevel}
+	for _, tc := range []struct{ tasks, bytes, ops int }{{1000, 1, 1}, {200, 15_000, 2}} {
+		log := &opCountingLog{State: newTestPeer(t)}
 		s := New(log, nil)
 		batch := Batch{Tasks: make([]BatchTask, tc.tasks+1)}
 		for i := range batch.Tasks {

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"sync"
 
-	"dfs/net/fault"
 	"dfs/sched/assign"
 	"dfs/sched/plane"
 	"dfs/sched/worker"
@@ -23,28 +22,6 @@ func (s *Service) registerLimits(mux *http.ServeMux) {
 		s.worker.SetLimits(limits)
 		return Done{Schema: Schema}, nil
 	})
-}
-
-// proposeRedacted proposes the op of confidential tasks, whose whole specs are given. The op tells only their sizes.
-// Below level.WayBack memory is not reserved, so the op does not tell that either.
-func (s *taskSubmitter) proposeRedacted(ctx context.Context, op *plane.Submit, whole []plane.Spec) (Submitted, error) {
-	if !slices.ContainsFunc(whole, func(spec plane.Spec) bool { return spec.NeedsWayBack() || spec.Memory > 0 }) {
-		return s.propose(ctx, op)
-	}
-
-	sized := *op
-	sized.Tasks = slices.Clone(op.Tasks)
-	for i, spec := range whole {
-		sized.Tasks[i].CPUs = max(spec.CPUs, 1) // with CPUs, the op waits for the level
-		sized.Tasks[i].Memory = spec.Memory
-	}
-
-	doc, err := s.propose(ctx, &sized)
-	needsLevel := slices.ContainsFunc(whole, func(spec plane.Spec) bool { return spec.NeedsWayBack() })
-	if fault.KindOf(err) == fault.Unsupported && !needsLevel {
-		return s.propose(ctx, op)
-	}
-	return doc, err
 }
 
 // roomReasons says whether a task fits no peer, or a peer keeps room for it or against it. work is the answer to

@@ -261,7 +261,6 @@ func (s *taskSubmitter) proposeConfidential(ctx context.Context, op *plane.Submi
 	}
 
 	var secretNames []string
-	whole := slices.Clone(op.Tasks)
 	for i, spec := range op.Tasks {
 		if len(spec.Claims) > 0 {
 			return doc, fault.New("task submit", fault.Refused,
@@ -281,11 +280,13 @@ func (s *taskSubmitter) proposeConfidential(ctx context.Context, op *plane.Submi
 			After:        spec.After,
 			Network:      spec.Network && plane.IsMember(op.Owner),
 			AfterBatches: spec.AfterBatches,
+			CPUs:         spec.CPUs,
+			Memory:       spec.Memory,
 		}
 	}
 
 	op.Program = nil
-	doc, err = s.proposeRedacted(ctx, op, whole)
+	doc, err = s.propose(ctx, op)
 	if doc.Again && err == nil {
 		// The state already knew the idempotency key. Usually an earlier request has used the key, and the secrets that
 		// were just saved are not needed. But s.propose may also have sent op twice, because the answer to its first

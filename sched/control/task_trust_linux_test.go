@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster/level"
 	"dfs/net/fault"
 	"dfs/sched/plane"
 	"dfs/sched/plane/link/linktest"
@@ -50,7 +49,6 @@ func TestOnlyTheOwnersTasksAreTrusted(t *testing.T) {
 	checkTrusted("another machine's copy", copied, false)
 	checkTrusted("that copy, found by the owner's key", submit(ownerCtx, "key"), false)
 
-	cluster.RaiseLevel(level.SafeDefaults)
 	for id, isTrusted := range map[uint64]bool{ownTask.ID: true, foreignTask.ID: false} {
 		mustPropose(t, stranger, &plane.Cancel{ID: id})
 		limits := RetryLimits{Timeout: time.Hour, Memory: 1 << 30, CPUs: 2}

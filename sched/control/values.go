@@ -13,8 +13,7 @@ import (
 
 // The log stores values and messages as bytes. The JSON protocol returns these bytes as a JSON value if they are valid
 // JSON, and otherwise as a string. So the string "5" would come back as a number. To prevent that, a string that is
-// valid JSON itself is stored with textMark at its end. Earlier versions read the mark as white space. All other
-// interfaces remove the mark.
+// valid JSON itself is stored with textMark at its end. All other interfaces remove the mark.
 const textMark = "\t\r\t\r"
 
 // encodeValue returns the bytes for a JSON value of a client of the JSON protocol.

@@ -30,8 +30,7 @@ const (
 	AskWork      // tasks that can be taken, running attempts, workers, and the schedule
 	AskAccounts  // of users and peers
 	AskInput     // Name: a path on the drive; the daemon answers it, not a View
-	// Reports has the Runtimes of each member that may take tasks, also while it is away. Ready says whether the
-	// cluster has reached level.NoSurprises. The daemon answers it.
+	// Reports has the Runtimes of each member that may take tasks, also while it is away. The daemon answers it.
 	AskAbilities
 )
 

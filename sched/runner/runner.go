@@ -222,8 +222,8 @@ func (r *Runner) workerRunFunc(name string) runFunc {
 }
 
 // runAuto runs a script that was submitted below level.NoSurprises, and so has no language. It must give the answer
-// that the older peers of the cluster give. They try Starlark, and then python3 if the script has failed without any
-// effect.
+// that it would have given before the update. So it tries Starlark, and then python3 if the script has failed without
+// any effect.
 func (r *Runner) runAuto(p *Process) Outcome {
 	starlarkOutcome := r.runInWorker(p, Starlark)
 	if !starlarkOutcome.tryPython || starlarkOutcome.Cause != Exited || p.ctx.Err() != nil {

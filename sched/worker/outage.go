@@ -117,8 +117,8 @@ type renewal struct {
 	mount      link.MountHealth // from before the op; only with extensions
 }
 
-// renewWithExtensions proposes one renewal. It has no extensions if the daemon refuses them, as it does below
-// level.WayBack and before the machine sleeps.
+// renewWithExtensions proposes one renewal. It has no extensions if the daemon refuses them, as it does before
+// the machine sleeps.
 func (w *Worker) renewWithExtensions(ctx context.Context, session uint64) (r renewal, err error) {
 	r.extensions = w.planExtensions(session)
 	if len(r.extensions) > 0 {

@@ -20,7 +20,7 @@ import (
 // outageHost gives a host a mount, and a daemon that may refuse extensions. Its attempts are as old as addedAge.
 type outageHost struct {
 	*workerHost
-	refusesExtensions atomic.Bool // as below the level, or before a sleep
+	refusesExtensions atomic.Bool // as before a sleep
 	stalls            atomic.Bool // proposals wait, as they do for a leader
 
 	mu     sync.Mutex

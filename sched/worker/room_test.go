@@ -4,14 +4,13 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster/level"
 	"dfs/sched/plane"
 )
 
 // A long task, the notebook, starts last, and has its machine to itself. So the room begins there, and has to move.
 func TestKeptRoomMovesAwayFromLongRunningTask(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		sim, advanceTime := startSizedCluster(t, 2, level.TrueResults)
+		sim, advanceTime := startSizedCluster(t, 2)
 		submitPinned := func(peer string, d time.Duration) uint64 {
 			spec := sleepSpec(d)
 			spec.Env = plane.RunOptions{Peer: peer}.Variables(nil)

@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster/level"
 	"dfs/net/testenv"
 	"dfs/sched/plane"
 )
@@ -60,11 +59,9 @@ func (m *sizedMachine) load() (cpus uint64, memory int64) {
 	return cpus, memory
 }
 
-// startSizedCluster returns a cluster at a format level. Its function lets time pass, and checks the machines
-// meanwhile.
-func startSizedCluster(t *testing.T, n int, format uint32) (sim *simulatedCluster, advanceTime func(time.Duration)) {
+// startSizedCluster returns a cluster, and a function that lets time pass and checks the machines meanwhile.
+func startSizedCluster(t *testing.T, n int) (sim *simulatedCluster, advanceTime func(time.Duration)) {
 	sim = startCluster(t, n)
-	sim.state.RaiseLevel(format)
 	var machines []*sizedMachine
 	for _, host := range sim.hosts {
 		m := &sizedMachine{fakeMachine: host.machine}
@@ -83,7 +80,7 @@ func startSizedCluster(t *testing.T, n int, format uint32) (sim *simulatedCluste
 		t.Helper()
 		for deadline := time.Now().Add(d); time.Now().Before(deadline); time.Sleep(100 * time.Millisecond) {
 			for _, m := range machines {
-				if cpus, memory := m.load(); cpus > sizedCPUs || (memory > sizedMemory && format >= level.WayBack) {
+				if cpus, memory := m.load(); cpus > sizedCPUs || memory > sizedMemory {
 					t.Fatalf("%s runs programs with %d CPUs and %d MiB", m.peer, cpus, memory>>20)
 				}
 			}
@@ -95,16 +92,14 @@ func sizedSpec(d time.Duration, cpus uint64, memory int64) plane.Spec {
 	return plane.Spec{Estimate: int64(d), CPUs: cpus, Memory: memory}
 }
 
-// Random histories of tasks of all sizes, under each discipline, while peers are cut off and crash. Below
-// level.WayBack, as beside older peers, tasks have only limits of memory.
+// Random histories of tasks of all sizes, under each discipline, while peers are cut off and crash.
 func TestSizedTasksOverbookNoMachine(t *testing.T) {
 	disciplines := []string{"priority", "rr", "fcfs", "mlfq", "sjf"}
 	for seed := range testenv.Seeds(t, testenv.ByTier(3, 15, 300)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			inVirtualTime(t, func(t *testing.T) {
 				random := rand.New(rand.NewPCG(seed, 0))
-				format := []uint32{level.WayBack, level.WayBack, level.Everyday}[seed%3]
-				sim, advanceTime := startSizedCluster(t, 3, format)
+				sim, advanceTime := startSizedCluster(t, 3)
 				discipline := &plane.SetDiscipline{Discipline: disciplines[seed%5], Quantum: int64(time.Second / 4)}
 				if _, err := sim.hosts[0].daemon.Propose(t.Context(), discipline); err != nil {
 					t.Fatal(err)
@@ -124,9 +119,7 @@ func TestSizedTasksOverbookNoMachine(t *testing.T) {
 						host.daemon.LoseAnswers(2)
 					default:
 						spec := sizedSpec(time.Duration(1+random.IntN(5_000))*time.Millisecond, 0, random.Int64N(7)<<30)
-						if format >= level.WayBack {
-							spec.CPUs = random.Uint64N(sizedCPUs + 1)
-						}
+						spec.CPUs = random.Uint64N(sizedCPUs + 1)
 						ids = append(ids, sim.submitViaClient(spec))
 					}
 					advanceTime(time.Duration(random.IntN(3)) * 100 * time.Millisecond)
@@ -150,7 +143,7 @@ func TestSizedTasksOverbookNoMachine(t *testing.T) {
 func TestLargeTaskIsNotStarvedByLaterSmallOnes(t *testing.T) {
 	for _, length := range []time.Duration{10 * time.Millisecond, time.Second} {
 		inVirtualTime(t, func(t *testing.T) {
-			sim, advanceTime := startSizedCluster(t, 2, level.WayBack)
+			sim, advanceTime := startSizedCluster(t, 2)
 			specs := make([]plane.Spec, 300)
 			for i := range specs {
 				specs[i] = sleepSpec(length * time.Duration(1+i%7))
@@ -172,7 +165,7 @@ func TestLargeTaskIsNotStarvedByLaterSmallOnes(t *testing.T) {
 
 func TestChangedLimitsApplyWithoutRestart(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		sim, advanceTime := startSizedCluster(t, 1, level.WayBack)
+		sim, advanceTime := startSizedCluster(t, 1)
 		w := sim.hosts[0].worker
 		running := sim.submit(sizedSpec(10*time.Second, sizedCPUs, 0))
 		advanceTime(time.Second)
@@ -203,7 +196,7 @@ func TestChangedLimitsApplyWithoutRestart(t *testing.T) {
 
 func TestEvictedAttemptCountsAsLostNotFailed(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		sim, _ := startSizedCluster(t, 1, level.WayBack)
+		sim, _ := startSizedCluster(t, 1)
 		task := sim.waitForEnd(sim.submit(plane.Spec{Name: "evicted"}))
 		if task.State != plane.TaskDone || task.Attempt != 2 || task.Lost != 1 || task.Failures != 0 {
 			t.Errorf("%+v", task)

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"dfs/blockstore/kv/mem"
+	"dfs/cluster/level"
 	"dfs/cluster/raft"
 	"dfs/cluster/state"
 	"dfs/net/cluster"
@@ -40,7 +41,7 @@ type armedAlarm struct {
 	since time.Time
 }
 
-// New makes a cluster without peers.
+// New makes a cluster at the newest level, without peers.
 func New(t testing.TB) *Cluster {
 	c := &Cluster{t: t, peers: map[string]*Peer{}, inputs: map[string]plane.Input{}, alarms: map[uint64]armedAlarm{}}
 	m, err := state.New(mem.New(), state.Options{Parts: map[byte]state.SubStateMachine{state.TagPlane: plane.Part{}}})
@@ -49,17 +50,16 @@ func New(t testing.TB) *Cluster {
 	}
 	c.machine = m
 	m.Subscribe(c)
-	if _, err := c.apply(state.Encode(state.OpenSession{Peer: cluster.PeerID{1}})); err != nil {
-		t.Fatal(err)
+
+	for _, fact := range []state.ClusterFactOp{
+		state.OpenSession{Peer: cluster.PeerID{1}},
+		state.RaiseFormatLevel{Level: level.Newest},
+	} {
+		if _, err := c.apply(state.Encode(fact)); err != nil {
+			t.Fatal(err)
+		}
 	}
 	return c
-}
-
-// RaiseLevel begins a format level. A new cluster is at level.First.
-func (c *Cluster) RaiseLevel(format uint32) {
-	if _, err := c.apply(state.Encode(state.RaiseFormatLevel{Level: format})); err != nil {
-		c.t.Fatal(err)
-	}
 }
 
 func (c *Cluster) apply(body []byte) ([]byte, error) {
