@@ -17,7 +17,6 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cluster/job"
-	"dfs/cluster/level"
 	"dfs/cluster/state"
 	"dfs/net/cluster"
 	"dfs/net/fault"
@@ -40,7 +39,6 @@ const (
 // PlanRegistry keeps the records of backups for admin.ManagedPeer. Set its fields before use.
 type PlanRegistry struct {
 	Self    cluster.PeerID
-	Levels  level.FormatLevelSource
 	Facts   func(func(state.View) error) error
 	Propose func(context.Context, state.ClusterFactOp) ([]byte, error)
 	Member  func(cluster.PeerID) (cluster.Member, bool)
@@ -48,7 +46,8 @@ type PlanRegistry struct {
 	Event   func(kind, text string, pairs ...any)
 	Secrets SecretStore
 
-	Expected func(missed []string) []string // selects the peers whose missing changes are an event
+	Expected   func(missed []string) []string // selects the peers whose missing changes are an event
+	CheckFloor func() error                   // fails while the cluster is below level.Floor
 
 	changeMu sync.Mutex // held while the secrets and the records may disagree
 
@@ -72,10 +71,6 @@ func ID(peer, dir, repository string) string {
 func idText(id state.BackupID) string { return hex.EncodeToString(id[:]) }
 
 func (reg *PlanRegistry) records() (records []state.Backup, err error) {
-	if reg.Levels.Level() < level.Safety {
-		return nil, fault.Advise(fault.New("backup", fault.Unsupported, "all peers must be updated first"),
-			"dfsctl status names the peers with an older version")
-	}
 	err = reg.Facts(func(v state.View) (err error) {
 		records, err = v.Backups()
 		return err
@@ -165,7 +160,7 @@ func (reg *PlanRegistry) BackupStatus() (list []admin.BackupStatus) {
 
 // SetBackup implements admin.ManagedPeer.
 func (reg *PlanRegistry) SetBackup(ctx context.Context, plan admin.BackupPlan) (doc admin.Backup, err error) {
-	if _, err := reg.records(); err != nil {
+	if err := reg.CheckFloor(); err != nil { // before the password is saved
 		return doc, err
 	}
 
@@ -320,7 +315,6 @@ func (reg *PlanRegistry) Jobs() []job.Job {
 			Name:    "overdue backups",
 			Failure: "cannot report an overdue backup",
 			Every:   checkInterval,
-			Level:   level.Safety,
 			Step: func(ctx context.Context) (job.StepResult, error) {
 				return job.Done, reg.reportOverdue(ctx, time.Now())
 			},
@@ -329,7 +323,6 @@ func (reg *PlanRegistry) Jobs() []job.Job {
 			Name:      "passwords of backups",
 			Failure:   "cannot delete the password of a removed backup",
 			Every:     checkInterval,
-			Level:     level.Safety,
 			EveryPeer: true,
 			Step: func(ctx context.Context) (job.StepResult, error) {
 				return job.Done, reg.eraseUnusedSecrets(ctx)

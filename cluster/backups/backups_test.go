@@ -55,7 +55,7 @@ func TestBackupStateAndNextRunFollowHistory(t *testing.T) {
 }
 
 // newRegistries returns the registries of two peers, and the kinds of their events.
-func newRegistries(t *testing.T, formatLevel uint32) (a, b *PlanRegistry, events *[]string) {
+func newRegistries(t *testing.T) (a, b *PlanRegistry, events *[]string) {
 	t.Helper()
 	log, err := statetest.New(mem.New(), nil, 2, 1, time.Now)
 	if err != nil {
@@ -69,7 +69,7 @@ func newRegistries(t *testing.T, formatLevel uint32) (a, b *PlanRegistry, events
 		}
 		return state.DecodeResult(raw)
 	}
-	if _, err := propose(t.Context(), state.RaiseFormatLevel{Level: formatLevel}); err != nil {
+	if _, err := propose(t.Context(), state.RaiseFormatLevel{Level: level.Newest}); err != nil {
 		t.Fatal(err)
 	}
 
@@ -77,17 +77,17 @@ func newRegistries(t *testing.T, formatLevel uint32) (a, b *PlanRegistry, events
 	newRegistry := func(i int) *PlanRegistry {
 		return &PlanRegistry{
 			Self:    log.Peers()[i],
-			Levels:  log.Machine(),
 			Propose: propose,
 			Facts: func(fn func(state.View) error) error {
 				r, _ := log.Machine().At(0)
 				defer r.Close()
 				return fn(state.NewView(r))
 			},
-			Member:  func(cluster.PeerID) (cluster.Member, bool) { return cluster.Member{}, true },
-			Serving: func() bool { return true },
-			Event:   func(kind, _ string, _ ...any) { *events = append(*events, kind) },
-			Secrets: SecretStore{t.TempDir(), crypt.NewLocalCipher(crypt.NewKey())},
+			Member:     func(cluster.PeerID) (cluster.Member, bool) { return cluster.Member{}, true },
+			Serving:    func() bool { return true },
+			Event:      func(kind, _ string, _ ...any) { *events = append(*events, kind) },
+			Secrets:    SecretStore{t.TempDir(), crypt.NewLocalCipher(crypt.NewKey())},
+			CheckFloor: func() error { return nil },
 			Expected: func(missed []string) []string {
 				return slices.DeleteFunc(missed, func(name string) bool { return name == "laptop" })
 			},
@@ -104,7 +104,7 @@ var photosPlan = admin.BackupPlan{
 }
 
 func TestBackupLifecycleUpdatesStatusEventsAndSecrets(t *testing.T) {
-	a, b, events := newRegistries(t, level.Safety)
+	a, b, events := newRegistries(t)
 	ctx := t.Context()
 	must := func(errs ...error) {
 		t.Helper()
@@ -165,16 +165,8 @@ func TestBackupLifecycleUpdatesStatusEventsAndSecrets(t *testing.T) {
 	}
 }
 
-func TestSetBackupIsRefusedBelowFormatLevel(t *testing.T) {
-	a, _, _ := newRegistries(t, level.Safety-1)
-	if _, err := a.SetBackup(t.Context(), photosPlan); !errors.Is(err, fault.Unsupported) ||
-		ScheduledIDs(a.Secrets.Data) != nil {
-		t.Errorf("%v, with the secrets %v", err, ScheduledIDs(a.Secrets.Data))
-	}
-}
-
 func TestBackupThatMissedLaptopRaisesNoWarning(t *testing.T) {
-	reg, _, events := newRegistries(t, level.Safety)
+	reg, _, events := newRegistries(t)
 	backup, err := reg.SetBackup(t.Context(), photosPlan)
 	if err == nil {
 		err = reg.ReportBackup(t.Context(), admin.BackupReport{
@@ -189,7 +181,7 @@ func TestBackupThatMissedLaptopRaisesNoWarning(t *testing.T) {
 }
 
 func TestBackupThatMissedMountIsReportedIncomplete(t *testing.T) {
-	reg, _, events := newRegistries(t, level.Safety)
+	reg, _, events := newRegistries(t)
 	backup, err := reg.SetBackup(t.Context(), photosPlan)
 	if err == nil {
 		err = reg.ReportBackup(t.Context(), admin.BackupReport{ID: backup.ID, Taken: time.Now(), Missed: []string{"b"}})

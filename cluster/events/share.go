@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"dfs/cluster/admin"
-	"dfs/cluster/level"
 	"dfs/cluster/roster"
 	"dfs/cluster/stage"
 	"dfs/cluster/state"
@@ -30,7 +29,6 @@ type ClusterBroadcaster struct {
 	Self   cluster.PeerID
 	Log    *slog.Logger
 	State  *statelog.Client
-	Levels level.FormatLevelSource
 	Roster *roster.Roster
 	Events *RecentRing
 	Paths  PrivateDetailStore
@@ -103,7 +101,7 @@ func (b *ClusterBroadcaster) Run(ctx context.Context) error {
 		}
 
 		// An event that cannot be logged stays first in the queue, so the order is kept.
-		for len(pendingEvents) > 0 && b.Levels.Level() >= level.Absences && b.proposeEvent(ctx, pendingEvents[0]) {
+		for len(pendingEvents) > 0 && b.proposeEvent(ctx, pendingEvents[0]) {
 			pendingEvents = pendingEvents[1:]
 		}
 	}

@@ -154,7 +154,7 @@ func changeStoppedPeer(
 	defer cancel()
 	lock, err := pidlock.TakeWithin(ctx, filepath.Join(dataDir, peerconf.UpLock))
 	if errors.Is(err, fault.Busy) {
-		err = cli.Hint(fault.New("config", fault.Busy, "the peer is starting, stopping, or an older version"),
+		err = cli.Hint(fault.New("config", fault.Busy, "the peer is starting or stopping"),
 			"try again, if need be after dfsd stop --data %s", dataDir)
 	}
 	if err != nil {

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"strings"
@@ -42,9 +41,6 @@ func sendAddresses(c *cobra.Command, dataDir string, addrs []string, settings ma
 	defer cancel()
 	found, err := admin.NewClient(dataDir).FindMembers(ctx, addrs)
 	switch {
-	case errors.Is(err, fault.Unsupported):
-		return cli.Hint(fault.New("join", fault.Unsupported, "the peer in %s runs an older dfsd", dataDir),
-			"dfsd stop --data %s, then this command again", dataDir)
 	case err != nil && fault.NextStep(err) == "":
 		return cli.Hint(err, "the same command in a moment, if the peer is just starting")
 	case err != nil:

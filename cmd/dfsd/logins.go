@@ -56,7 +56,7 @@ func loginsText(logins admin.Logins) string {
 	}
 	if len(logins.Unknown) > 0 {
 		parts = append(parts, "the logins of "+strings.Join(logins.Unknown, ", ")+
-			" are unknown; dfsd doctor compares them when all peers run and are updated")
+			" are unknown; dfsd doctor compares them when all peers run")
 	}
 	return strings.Join(parts, "; ")
 }

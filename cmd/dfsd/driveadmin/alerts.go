@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"dfs/cluster/admin"
-	"dfs/cluster/level"
 	"dfs/cluster/roster"
 	"dfs/net/cluster"
 	"dfs/net/peer"
@@ -15,7 +14,7 @@ import (
 )
 
 const (
-	KindReceipts    = wire.KindAdmin + 46 // asks a peer for the receipts of its hook; needs level.NoSurprises
+	KindReceipts    = wire.KindAdmin + 46 // asks a peer for the receipts of its hook
 	receiptsTimeout = 3 * time.Second     // time limit for a peer's answer
 	receiptsMax     = 64 << 10            // bytes of a message
 )
@@ -32,7 +31,6 @@ func (m *sentAlertsMessage) fields(f *wire.FieldCodec) { wire.CopiedBytes(f, &m.
 type SentAlertExchange struct {
 	Roster   *roster.Roster
 	Net      *peer.Net
-	Levels   level.FormatLevelSource
 	Data     string
 	Receipts func(data string) []string // of this peer's hook; may be nil
 }
@@ -49,10 +47,6 @@ func (a *SentAlertExchange) ServeReceipts(
 
 // SentAlerts implements admin.ManagedPeer. A peer that does not answer has sent nothing.
 func (a *SentAlertExchange) SentAlerts(ctx context.Context) (sent admin.SentAlerts, _ error) {
-	if a.Levels.Level() < level.NoSurprises {
-		return sent, nil
-	}
-
 	ctx, cancel := context.WithTimeout(ctx, a.Net.ScaleTimeout(receiptsTimeout))
 	defer cancel()
 

@@ -11,7 +11,6 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cluster/identity"
-	"dfs/cluster/level"
 	"dfs/cluster/people"
 	"dfs/cluster/roster"
 	"dfs/cluster/state"
@@ -94,9 +93,6 @@ func (a *AdminAuditLogger) Run(ctx context.Context) error {
 }
 
 func (a *AdminAuditLogger) proposeNotice(ctx context.Context, notice state.ClusterEventNotice) bool {
-	if a.store.Machine.Level() < level.Roles {
-		return false
-	}
 	ctx, cancel := context.WithTimeout(ctx, auditTimeout)
 	defer cancel()
 	_, err := a.store.Propose(ctx, state.AddNotice{ClusterEventNotice: notice})

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"slices"
 
-	"dfs/cluster/level"
 	"dfs/cluster/state"
 	"dfs/fs/meta"
 	"dfs/fs/mount/echo"
@@ -19,10 +18,6 @@ var _ echo.CloseChecker = (*FileAdminService)(nil)
 func (svc *FileAdminService) ClosedFiles(
 	ctx context.Context, w echo.FileWriterSessions, inos []meta.Ino,
 ) ([]meta.Ino, uint64, error) {
-	if svc.Machine.Level() < level.Programs {
-		return nil, 0, fault.New("writers", fault.Ended, "older peers cannot tell which writers have died")
-	}
-
 	peer, err := svc.sessionPeer(w.Session)
 	peers := []cluster.PeerID{peer}
 	if err == nil && w.Others {

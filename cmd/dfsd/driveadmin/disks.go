@@ -11,14 +11,13 @@ import (
 
 	"dfs/blockstore/disks"
 	"dfs/cluster/admin"
-	"dfs/cluster/level"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 	"dfs/net/wire"
 )
 
 const (
-	KindDisks    = wire.KindAdmin + 35 // asks a peer for its disks; needs level.Safety
+	KindDisks    = wire.KindAdmin + 35 // asks a peer for its disks
 	disksTimeout = 2 * time.Second     // time limit for a peer's answer
 	disksMax     = 1 << 20             // maximal size of an answer
 )
@@ -110,10 +109,6 @@ func (r *ClusterStatusReporter) Disks(ctx context.Context, localOnly bool) (admi
 
 func (r *ClusterStatusReporter) queryPeerDisks(ctx context.Context, p cluster.Peer) admin.PeerDisks {
 	doc := admin.PeerDisks{Peer: p.ID.String(), Name: p.Name, Disks: []admin.Disk{}}
-	if r.Store.Machine.Level() < level.Safety {
-		doc.Unknown = "not all peers are updated"
-		return doc
-	}
 
 	ctx, cancel := context.WithTimeout(ctx, r.Net.ScaleTimeout(disksTimeout))
 	defer cancel()
@@ -140,10 +135,8 @@ func (r *ClusterStatusReporter) queryPeerDisks(ctx context.Context, p cluster.Pe
 
 // AddDisk implements admin.ManagedPeer.
 func (r *ClusterStatusReporter) AddDisk(_ context.Context, req admin.DiskAsk) (admin.Disk, error) {
-	if r.Store.Machine.Level() < level.Safety {
-		return admin.Disk{}, fault.Advise(fault.New("disk add", fault.Refused, "all peers must be updated first: %s",
-			cmp.Or(r.Levels.HeldBack(), "the leader has not noticed that yet")),
-			"install the newest dfs on every peer")
+	if err := r.CheckFloor(); err != nil {
+		return admin.Disk{}, err
 	}
 	if self, _ := r.Roster.Member(r.ID.ID()); self.NoStore {
 		return admin.Disk{}, fault.Advise(fault.New("disk add", fault.Refused, "this peer stores nothing"),

@@ -9,7 +9,6 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cluster/identity"
-	"dfs/cluster/level"
 	"dfs/cluster/member"
 	"dfs/cluster/roster"
 	"dfs/cluster/state"
@@ -28,20 +27,18 @@ const (
 type EncryptionAdminService struct {
 	ID     *identity.Identity
 	Store  *drive.MetaStore
-	Levels *roster.FormatLevelNegotiator
 	Roster *roster.Roster
 	Jobs   *rewrite.Jobs
 	Rate   int64 // bytes a second that are rewritten; 0: no limit
+
+	CheckFloor func() error // fails while the cluster is below level.Floor
 }
 
 // Encrypt implements admin.ManagedPeer.
 func (e *EncryptionAdminService) Encrypt(ctx context.Context, rotate bool) (admin.Encryption, error) {
 	const op = "cluster encrypt"
-	if e.Levels.Now.Level() < level.Encryption {
-		why := cmp.Or(strings.TrimSpace(e.Levels.HeldBack()), "that changes in a moment")
-		return admin.Encryption{}, fault.Advise(fault.New(op, fault.Unsupported,
-			"not every peer of the cluster can do that yet: %s", why),
-			"install the newest dfs on every machine, then try again")
+	if err := e.CheckFloor(); err != nil {
+		return admin.Encryption{}, err
 	}
 
 	progress, keyCount, err := e.Jobs.Encryption()

@@ -94,9 +94,6 @@ func farTrouble(peers []admin.PeerStatus) string {
 }
 
 // staysOffFarPeers reports whether there are far peers, and data with the layout layout will not be on them in the end.
-func (svc *FileAdminService) staysOffFarPeers(checker *placement.RedundancyChecker, layout placement.Layout) bool {
-	willBeStriped := layout.IsStriped() && int(layout.Data)+int(layout.Parity) <= checker.MemberCount()
-	stripesStay := svc.Machine.Level() < level.Programs
-	return len(checker.FarMembers()) > 0 &&
-		((willBeStriped && stripesStay) || len(checker.FarMembersFor(layout.Goal())) == 0)
+func staysOffFarPeers(checker *placement.RedundancyChecker, layout placement.Layout) bool {
+	return len(checker.FarMembers()) > 0 && len(checker.FarMembersFor(layout.Goal())) == 0
 }

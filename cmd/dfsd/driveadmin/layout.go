@@ -93,7 +93,7 @@ func (svc *FileAdminService) PlanLayout(ctx context.Context, path, text string) 
 
 	checker := placement.RedundancyCheckerFor(svc.Roster.View())
 	plan := layoutCost(layout, checker.MemberCount())
-	if far := len(checker.FarMembers()); !svc.staysOffFarPeers(checker, layout) {
+	if far := len(checker.FarMembers()); !staysOffFarPeers(checker, layout) {
 		plan.Space += float64(far)
 		plan.Failures += far
 	}

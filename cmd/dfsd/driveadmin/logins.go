@@ -13,7 +13,6 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cluster/events"
-	"dfs/cluster/level"
 	"dfs/cluster/people"
 	"dfs/cluster/roster"
 	"dfs/fs/acl"
@@ -28,13 +27,13 @@ import (
 )
 
 const (
-	KindLogins     = wire.KindAdmin + 44 // exchanges the logins of two peers; needs level.Homes
+	KindLogins     = wire.KindAdmin + 44 // exchanges the logins of two peers
 	loginsTimeout  = 3 * time.Second     // time limit for a peer's answer
 	loginsInterval = time.Minute         // between two checks of this machine's accounts
 	loginsMax      = 512 << 10           // bytes of a message
 )
 
-// peerUserAccounts is all that a peer knows of its people. Versions up to 0.5.0 ignore the register.
+// peerUserAccounts is all that a peer knows of its people.
 type peerUserAccounts struct {
 	people.Logins
 	Register people.UnixIDRegistry `json:"register,omitempty"`
@@ -137,9 +136,6 @@ func (e *UserAccountExchange) ServeLogins(
 // exchange calls all peers, or only the living ones that lack this machine's present logins or register.
 func (e *UserAccountExchange) exchange(ctx context.Context, toAll bool) {
 	own := e.readOwnAccounts()
-	if e.Store.Machine.Level() < level.Homes {
-		return
-	}
 
 	ctx, cancel := context.WithTimeout(ctx, e.Net.ScaleTimeout(loginsTimeout))
 	defer cancel()

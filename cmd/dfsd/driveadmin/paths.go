@@ -12,7 +12,6 @@ import (
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
 	"dfs/cluster/admin"
-	"dfs/cluster/level"
 	"dfs/fs/check"
 	"dfs/fs/meta"
 	"dfs/fs/trash"
@@ -254,7 +253,7 @@ func (svc *FileAdminService) unfulfilledNote(layout placement.Layout) string {
 	nearPeers := checker.MemberCount()
 	farPeers := len(checker.FarMembers())
 	var notes []string
-	if svc.staysOffFarPeers(checker, layout) {
+	if staysOffFarPeers(checker, layout) {
 		notes = append(notes, "this layout keeps the data from peers with --copy-later")
 	}
 	if want := int(layout.Copies); want > nearPeers+farPeers {
@@ -291,7 +290,6 @@ func (svc *FileAdminService) SetLayout(ctx context.Context, path, text string) (
 
 	var set meta.SetAttr
 	var rule *meta.SetTrashRetention
-	var oldRedundancy placement.Redundancy
 	layoutText := text
 	user := actorOf(ctx, svc.IDs, svc.Roster.Role())
 	err := svc.withInodeAs(ctx, user, path, func(_ *meta.MaintenanceQueryView, inode meta.Inode) (err error) {
@@ -308,7 +306,6 @@ func (svc *FileAdminService) SetLayout(ctx context.Context, path, text string) (
 		}
 
 		set = meta.SetAttr{Ino: inode.Ino, Mask: meta.SetLayout, Time: meta.Time(time.Now().UnixNano())}
-		oldRedundancy = inode.Layout.Redundancy()
 		set.Layout = inode.Layout
 		if rule, layoutText, err = trash.CutRule(inode.Ino, text); err == nil && (rule == nil || layoutText != "") {
 			set.Layout, err = inode.Layout.With(layoutText)
@@ -337,11 +334,6 @@ func (svc *FileAdminService) SetLayout(ctx context.Context, path, text string) (
 	}
 	if rule != nil && !strings.Contains(layout.Text, "trash=") {
 		layout.Text += ",trash=" + layout.Trash
-	}
-	if oldRedundancy != set.Layout.Redundancy() && svc.Machine.Level() < level.Relayouts {
-		layout.Note = strings.TrimPrefix(layout.Note+
-			"; some peers run an older dfs: what is there already keeps its layout until "+
-			"dfsctl layout convert", "; ")
 	}
 	return layout, err
 }

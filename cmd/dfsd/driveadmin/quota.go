@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"dfs/cluster/admin"
-	"dfs/cluster/level"
 	"dfs/fs/drive"
 	"dfs/fs/meta"
 	"dfs/net/fault"
@@ -93,12 +92,6 @@ func countFullQuotas(s *drive.MetaStore) int {
 func (svc *FileAdminService) SetQuota(
 	ctx context.Context, path string, limits admin.QuotaLimits,
 ) (admin.DirQuotas, error) {
-	if svc.Machine.Level() < level.Safety {
-		return admin.DirQuotas{}, fault.Advise(fault.New("quota", fault.Unsupported,
-			"some peers run an older dfs, and all peers must be updated for quotas on directories"),
-			"dfsctl status names them")
-	}
-
 	op := meta.SetQuota{MaxBytes: meta.SameLimit, MaxFiles: meta.SameLimit}
 	if limits.Bytes != nil {
 		op.MaxBytes = *limits.Bytes

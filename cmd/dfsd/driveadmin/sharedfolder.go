@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"dfs/cluster/admin"
-	"dfs/cluster/level"
 	"dfs/fs/acl"
 	"dfs/fs/meta"
 	"dfs/fs/sharing"
@@ -86,12 +85,6 @@ type sharedFolderSetupRun struct {
 
 // Share implements admin.ManagedPeer.
 func (svc *FileAdminService) Share(ctx context.Context, path string, req admin.ShareAsk) (admin.Sharing, error) {
-	if svc.Machine.Level() < level.Programs {
-		return admin.Sharing{}, fault.Advise(fault.New("shared", fault.Unsupported,
-			"some peers run an older dfs, and all peers must be updated for shared folders"),
-			"dfsctl status names them")
-	}
-
 	setup := sharedFolderSetupRun{
 		service: svc,
 		FolderPermsConversion: sharing.FolderPermsConversion{

@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	"dfs/cluster/admin"
-	"dfs/cluster/level"
 	"dfs/fs/meta"
 )
 
@@ -49,9 +48,6 @@ func (r *ClusterStatusReporter) AcceptShortened(
 	ctx context.Context, top string, confirmed bool,
 ) (doc admin.Shortened, err error) {
 	const op = "repair accept"
-	if err := r.Snapshotter.requireLevel(op, level.OnlyCopy, "a loss can be accepted"); err != nil && confirmed {
-		return doc, err
-	}
 
 	var inos []meta.Ino
 	var seenIndex uint64

@@ -11,7 +11,6 @@ import (
 
 	"dfs/blockstore"
 	"dfs/cluster/admin"
-	"dfs/cluster/level"
 	"dfs/fs/meta"
 	"dfs/net/fault"
 )
@@ -220,21 +219,12 @@ func (c *dirDiskUsageCounter) countFile(to *admin.Size, n meta.Inode) error {
 // collectChanges brings the changes that mounts have answered into this peer's state, without ending a delegation. The
 // note says what may be missing.
 func (svc *FileAdminService) collectChanges(ctx context.Context) (note string, err error) {
-	const missingFormat = "the newest changes of %s may be missing"
 	if err := svc.requireQuorum("ask the other machines for their changes"); err != nil {
 		return "", err
 	}
-	if svc.Machine.Level() >= level.Safety {
-		unflushedPeers, err := svc.Flushes.FlushAll(ctx)
-		if len(unflushedPeers) > 0 {
-			note = fmt.Sprintf(missingFormat, strings.Join(unflushedPeers, ", "))
-		}
-		return note, err
+	unflushedPeers, err := svc.Flushes.FlushAll(ctx)
+	if len(unflushedPeers) > 0 {
+		note = fmt.Sprintf("the newest changes of %s may be missing", strings.Join(unflushedPeers, ", "))
 	}
-	if svc.Delegations != nil {
-		if err := svc.Delegations.WaitLogged(ctx); err != nil {
-			return "", err
-		}
-	}
-	return fmt.Sprintf(missingFormat+" until all peers are updated", "other machines"), svc.Store.CatchUp(ctx)
+	return note, err
 }

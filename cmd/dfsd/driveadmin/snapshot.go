@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"dfs/cluster/admin"
-	"dfs/cluster/level"
 	"dfs/cluster/member"
 	"dfs/cluster/people"
 	"dfs/cluster/roster"
@@ -25,7 +24,6 @@ import (
 type SnapshotAdminService struct {
 	Store   *drive.MetaStore
 	Roster  *roster.Roster
-	Levels  *roster.FormatLevelNegotiator
 	Flushes *drive.ClusterFlusher
 	Taker   *snapshot.Taker
 	Counter *snapshot.SizeCounter
@@ -33,29 +31,11 @@ type SnapshotAdminService struct {
 	Stores  member.CopyVerifier
 }
 
-// checkSupported returns an error unless all members know snapshots.
-func (s *SnapshotAdminService) checkSupported(op string) error {
-	return s.requireLevel(op, level.Safety, "there are snapshots")
-}
-
-// requireLevel returns an error unless the cluster has a format level.
-func (s *SnapshotAdminService) requireLevel(op string, minLevel uint32, feature string) error {
-	if s.Levels.Now.Level() >= minLevel {
-		return nil
-	}
-	why := cmp.Or(strings.TrimSpace(s.Levels.HeldBack()), "that changes in a moment")
-	err := fault.New(op, fault.Unsupported, "all peers must be updated before %s: %s", feature, why)
-	return fault.Advise(err, "install the newest dfs on every machine, then try again")
-}
-
 // withCatalog calls fn with a state that has the changes of all mounts, apart from those of the peers in the result.
 // Unlike FileAdminService.WithInode, it recalls no delegation.
 func (s *SnapshotAdminService) withCatalog(
 	ctx context.Context, op string, user requestingUser, fn func(*snapshotCatalog) error,
 ) ([]string, error) {
-	if err := s.checkSupported(op); err != nil {
-		return nil, err
-	}
 	unflushedPeers, err := s.Flushes.FlushAll(ctx)
 	if err != nil {
 		return nil, fault.Wrap(op, err)
@@ -92,13 +72,9 @@ func checkSnapshotName(op, name string) error {
 }
 
 // checkUserMayTake returns an error if an ordinary user cannot take a snapshot of this name.
-func (s *SnapshotAdminService) checkUserMayTake(op string, user requestingUser, name string) error {
-	switch _, parseErr := time.Parse(snapshot.NameFormat, name); {
-	case user.UID == 0:
-	case s.Levels.Now.Level() < level.Homes:
-		return fault.Advise(fault.New(op, fault.Permission, "users can take snapshots once all peers are updated"),
-			"the same command with sudo")
-	case parseErr == nil || strings.HasPrefix(name, "backup-"):
+func checkUserMayTake(op string, user requestingUser, name string) error {
+	_, parseErr := time.Parse(snapshot.NameFormat, name)
+	if user.UID != 0 && (parseErr == nil || strings.HasPrefix(name, "backup-")) {
 		return fault.Advise(fault.New(op, fault.Permission, "names like %q are for schedules and backups", name),
 			"another name, or none for the present time")
 	}
@@ -111,8 +87,7 @@ func (s *SnapshotAdminService) CreateSnapshot(ctx context.Context, dir, name str
 ) {
 	const op = "snapshot create"
 	user := actorOf(ctx, s.IDs, s.Roster.Role())
-	if err := cmp.Or(s.checkSupported(op), checkSnapshotName(op, name),
-		s.checkUserMayTake(op, user, name)); err != nil {
+	if err := cmp.Or(checkSnapshotName(op, name), checkUserMayTake(op, user, name)); err != nil {
 		return doc, err
 	}
 
@@ -227,9 +202,6 @@ func (s *SnapshotAdminService) ScheduleSnapshots(
 	schedule, err := meta.ParseSchedule(text)
 	if err != nil {
 		return doc, fault.Advise(err, "dfsctl snapshot schedule DIR hourly=24,daily=7, or off")
-	}
-	if err := s.requireLevel(op, level.OnlyCopy, "a schedule has when-full"); err != nil && schedule.Yields {
-		return doc, err
 	}
 
 	var ops []meta.SnapshotSchedule

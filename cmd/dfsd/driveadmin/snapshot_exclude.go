@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"dfs/cluster/admin"
-	"dfs/cluster/level"
 	"dfs/fs/meta"
 	"dfs/net/fault"
 )
@@ -20,10 +19,6 @@ func (s *SnapshotAdminService) ExcludeFromSchedules(ctx context.Context, dir str
 	op := "snapshot exclude"
 	if undo {
 		op = "snapshot include"
-	}
-
-	if err := s.requireLevel(op, level.NoSurprises, "schedules can leave a directory out"); err != nil {
-		return doc, err
 	}
 
 	var inode meta.Inode

@@ -10,7 +10,6 @@ import (
 
 	"dfs/blockstore"
 	"dfs/cluster/admin"
-	"dfs/cluster/level"
 	"dfs/fs/meta"
 	"dfs/fs/trash"
 	"dfs/net/cluster"
@@ -21,9 +20,6 @@ import (
 func (svc *FileAdminService) withTrash(
 	ctx context.Context, fn func(*meta.MaintenanceQueryView, *trash.UserView) error,
 ) error {
-	if svc.Machine.Level() < level.Safety {
-		return trash.UnsupportedError()
-	}
 	if err := svc.requireQuorum("trash"); err != nil {
 		return err
 	}
@@ -365,9 +361,6 @@ func addTrashRule(l *admin.Layout, v *meta.MaintenanceQueryView, dir meta.Inode)
 
 // setTrashRule proposes a rule for a directory.
 func (svc *FileAdminService) setTrashRule(ctx context.Context, set meta.SetTrashRetention) (err error) {
-	if svc.Machine.Level() < level.Safety {
-		return trash.UnsupportedError()
-	}
 	if _, err = svc.Flushes.FlushAll(ctx); err == nil { // earlier removals get the earlier rule
 		_, err = svc.Store.Apply(ctx, set)
 	}

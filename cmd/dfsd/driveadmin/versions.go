@@ -8,10 +8,8 @@ import (
 
 	"dfs/blockstore/placement"
 	"dfs/cluster/admin"
-	"dfs/cluster/level"
 	"dfs/cluster/state"
 	"dfs/fs/meta"
-	"dfs/fs/trash"
 	"dfs/fs/versions"
 	"dfs/net/fault"
 )
@@ -20,9 +18,6 @@ type fileHistoryCallback func(*versions.FileHistory) error
 
 // withHistory runs fn on the past of the drive as the caller sees it.
 func (svc *FileAdminService) withHistory(ctx context.Context, req admin.VersionAsk, fn fileHistoryCallback) error {
-	if svc.Machine.Level() < level.Safety {
-		return trash.UnsupportedError()
-	}
 	v, err := svc.Store.NewestFullView()
 	if err != nil {
 		return err
@@ -82,11 +77,7 @@ func describeVersion(v versions.Version) admin.FileVersion {
 
 // Versions implements admin.ManagedPeer.
 func (svc *FileAdminService) Versions(ctx context.Context, req admin.VersionAsk) (admin.FileVersions, error) {
-	doc := admin.FileVersions{
-		Path:     admin.Path(cleanPath(req.Path)),
-		Versions: []admin.FileVersion{},
-		OldPeer:  svc.Machine.Level() < level.NoSurprises,
-	}
+	doc := admin.FileVersions{Path: admin.Path(cleanPath(req.Path)), Versions: []admin.FileVersion{}}
 	err := svc.withFlushedHistory(ctx, req, func(h *versions.FileHistory) error {
 		current, earlier, err := h.List(ctx, string(doc.Path))
 		if err != nil {

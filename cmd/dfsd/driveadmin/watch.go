@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"dfs/cluster/admin"
-	"dfs/cluster/level"
 	"dfs/cluster/statelog"
 	"dfs/fs/meta"
 	"dfs/fs/watch"
@@ -74,10 +73,6 @@ func (svc *FileAdminService) IsWatched() bool {
 func (svc *FileAdminService) beginWatch(
 	ctx context.Context, user requestingUser, req admin.WatchAsk,
 ) (admin.WatchAsk, error) {
-	if svc.Machine.Level() < level.Safety {
-		return req, fault.Advise(fault.New("watch", fault.Unsupported, "all peers must be updated first"),
-			"install the newest dfs on every peer; dfsctl status shows their versions")
-	}
 	if _, err := svc.collectChanges(ctx); err != nil {
 		return req, err
 	}

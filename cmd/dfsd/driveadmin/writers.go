@@ -7,13 +7,9 @@ import (
 	"strings"
 	"sync"
 
-	"golang.org/x/sync/errgroup"
-
 	"dfs/cluster/admin"
-	"dfs/cluster/level"
 	"dfs/cluster/statelog"
 	"dfs/fs/acl"
-	"dfs/fs/drive/message"
 	"dfs/fs/meta"
 	"dfs/net/cluster"
 	"dfs/net/fault"
@@ -21,9 +17,8 @@ import (
 )
 
 const (
-	KindWriters      = wire.KindAdmin + 57 // asks a peer which of some files it writes; needs level.Programs
-	writersMax       = 1 << 15             // more than fit into a question on the control socket
-	singleQueriesMax = 32                  // questions to an older peer
+	KindWriters = wire.KindAdmin + 57 // asks a peer which of some files it writes
+	writersMax  = 1 << 15             // more than fit into a question on the control socket
 )
 
 // writersQuery has the files in question. In the answer it has those with a writer.
@@ -199,9 +194,6 @@ func (svc *FileAdminService) queryWritersOn(ctx context.Context, peers []cluster
 	markOpen(local...)
 	peers = slices.DeleteFunc(peers, func(p cluster.PeerID) bool { return p == svc.ID.ID() })
 	for i, err := range svc.Flushes.ForEachPeer(ctx, peers, func(ctx context.Context, p cluster.PeerID) error {
-		if svc.Machine.Level() < level.Programs {
-			return svc.queryPerFile(ctx, p, inos, markOpen)
-		}
 		var reply writersQuery
 		err := svc.Net.Call(ctx, p, &writersQuery{Inos: inos}, &reply)
 		if err == nil {
@@ -216,27 +208,4 @@ func (svc *FileAdminService) queryWritersOn(ctx context.Context, peers []cluster
 
 	slices.Sort(silentPeers)
 	return openForWrite, silentPeers, nil
-}
-
-// queryPerFile asks an older peer as lsof does. That leaves out the unflushed bytes of closed files, so a flush
-// follows.
-func (svc *FileAdminService) queryPerFile(
-	ctx context.Context, p cluster.PeerID, inos []meta.Ino, markOpen func(...meta.Ino),
-) error {
-	calls, groupCtx := errgroup.WithContext(ctx)
-	calls.SetLimit(singleQueriesMax)
-	for _, ino := range inos {
-		calls.Go(func() error {
-			var reply fileOpenersResponse
-			err := svc.Net.Call(groupCtx, p, &fileOpenersRequest{ino}, &reply)
-			if err == nil && slices.ContainsFunc(reply.Users, func(u admin.User) bool { return u.Mode != "r" }) {
-				markOpen(ino)
-			}
-			return err
-		})
-	}
-	if err := calls.Wait(); err != nil || svc.Machine.Level() < level.Safety {
-		return err
-	}
-	return svc.Net.Call(ctx, p, &message.FlushRequest{}, &message.FlushReply{})
 }

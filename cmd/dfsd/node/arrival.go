@@ -94,6 +94,7 @@ func (a *peerStartupAnnouncer) announceSettings(ctx context.Context) error {
 	set := state.SetMember{
 		ID:        self.ID,
 		Addr:      addrs[0],
+		Others:    addrs[1:],
 		Capacity:  a.cfg.Capacity,
 		Zone:      a.cfg.Zone,
 		Host:      a.cfg.Machine.ID,
@@ -101,9 +102,6 @@ func (a *peerStartupAnnouncer) announceSettings(ctx context.Context) error {
 		NoStore:   a.cfg.NoStore,
 		CopyLater: a.cfg.CopyLater,
 		Vote:      a.cfg.Vote,
-	}
-	if a.store.Machine.Level() >= level.Addresses {
-		set.Others = addrs[1:]
 	}
 
 	for _, field := range []struct {
@@ -130,7 +128,7 @@ func (a *peerStartupAnnouncer) announceSettings(ctx context.Context) error {
 }
 
 // announceProcessor records whether this machine lacks instructions for AES, so that writers know it also while the
-// machine is off. During an update it waits for the level.
+// machine is off.
 func (a *peerStartupAnnouncer) announceProcessor(ctx context.Context) error {
 	const retryDelay = 10 * time.Second
 	set := state.SetMember{ID: a.id.ID(), Mask: state.SetNoAES, NoAES: a.cfg.Machine.NoAES}
@@ -138,11 +136,9 @@ func (a *peerStartupAnnouncer) announceProcessor(ctx context.Context) error {
 		if m, ok := a.roster.Member(set.ID); !ok || m.NoAES == set.NoAES {
 			return nil
 		}
-		if a.store.Machine.Level() >= level.Programs {
-			attemptCtx, cancel := context.WithTimeout(ctx, retryDelay)
-			_, _ = a.store.Propose(attemptCtx, set) // the roster shows the result
-			cancel()
-		}
+		attemptCtx, cancel := context.WithTimeout(ctx, retryDelay)
+		_, _ = a.store.Propose(attemptCtx, set) // the roster shows the result
+		cancel()
 		if !clock.Sleep(ctx, retryDelay) {
 			return nil
 		}

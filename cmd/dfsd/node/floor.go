@@ -19,15 +19,23 @@ import (
 
 func (n *Node) isBelowFloor() bool { return n.store.Machine.Level() < level.Floor }
 
-// checkOwnProposal refuses changes of files and tasks below the floor, because commands can ask for them before this
-// peer serves. Only the creation of a cluster with Config.BeginOld needs one.
-func (n *Node) checkOwnProposal(body []byte) error {
-	isCreating := n.ca != nil && !n.awaitsFloor.Load()
-	if !n.isBelowFloor() || isCreating || (len(body) > 0 && body[0] == state.TagFacts) {
+// checkFloor refuses a change below the floor, because commands can ask for one before this peer serves.
+func (n *Node) checkFloor() error {
+	if !n.isBelowFloor() {
 		return nil
 	}
 	err := fault.New("change", fault.Unsupported, "this peer waits until all running peers are updated")
 	return fault.Advise(err, "dfsctl status")
+}
+
+// checkOwnProposal is checkFloor for changes of files and tasks. Only the creation of a cluster with Config.BeginOld
+// needs one below the floor.
+func (n *Node) checkOwnProposal(body []byte) error {
+	isCreating := n.ca != nil && !n.awaitsFloor.Load()
+	if isCreating || (len(body) > 0 && body[0] == state.TagFacts) {
+		return nil
+	}
+	return n.checkFloor()
 }
 
 // startAtFloor calls startWork as soon as this peer's state has reached the floor. It does not wait for the session,

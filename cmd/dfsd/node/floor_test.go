@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"dfs/cluster/admin"
+	"dfs/cluster/backups"
 	"dfs/cluster/level"
 	"dfs/cluster/recovery"
 	"dfs/cluster/state"
@@ -73,6 +74,43 @@ func TestCommandsChangeNoFilesBelowFloor(t *testing.T) {
 
 		if !errors.Is(err, fault.Unsupported) || a.pathExists("/f") {
 			t.Errorf("got %v, want a refusal", err)
+		}
+	})
+}
+
+func TestAdminRequestsChangeNothingBelowFloor(t *testing.T) {
+	runOnFakeClock(t, func(t *testing.T) {
+		a := startHeldBackCluster(t).a
+		ctx := t.Context()
+		errorOf := func(_ any, err error) error { return err }
+		files := int64(10)
+		backup := admin.BackupPlan{Path: "/", Repository: "/mnt/usb", Every: 24 * time.Hour}
+		backup.Access.Password = []byte("open sesame")
+		before := a.store.Machine.Applied()
+
+		for request, err := range map[string]error{
+			"backup":            errorOf(a.SetBackup(ctx, backup)),
+			"cluster encrypt":   errorOf(a.Encrypt(ctx, false)),
+			"disk add":          errorOf(a.AddDisk(ctx, admin.DiskAsk{Path: t.TempDir()})),
+			"quota":             errorOf(a.SetQuota(ctx, "/", admin.QuotaLimits{Files: &files})),
+			"snapshot create":   errorOf(a.CreateSnapshot(ctx, "/", "first", false)),
+			"snapshot exclude":  errorOf(a.ExcludeFromSchedules(ctx, "/", false)),
+			"snapshot schedule": errorOf(a.ScheduleSnapshots(ctx, "/", "daily=7")),
+			"trash rule":        errorOf(a.SetLayout(ctx, "/", "trash=1d")),
+		} {
+			if !errors.Is(err, fault.Unsupported) || !strings.Contains(err.Error(), "all running peers are updated") {
+				t.Errorf("%s: got %v, want a refusal that names the wait", request, err)
+			}
+		}
+
+		if after := a.store.Machine.Applied(); after != before {
+			t.Errorf("the log has grown from entry %d to %d", before, after)
+		}
+		if ids := backups.ScheduledIDs(a.data.Path); len(ids) > 0 {
+			t.Errorf("the passwords of the backups %v were saved", ids)
+		}
+		if disks := a.upkeep.Blocks.ExtraDisks(); len(disks) > 0 {
+			t.Errorf("%d disks were added", len(disks))
 		}
 	})
 }

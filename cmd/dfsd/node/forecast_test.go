@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"dfs/cluster/admin"
-	"dfs/cluster/level"
 	"dfs/fs/meta"
 	"dfs/net/cluster"
 	"dfs/net/testenv"
@@ -72,7 +71,6 @@ func TestDurableCoversBytesThatOnlySnapshotsHold(t *testing.T) {
 	testenv.NeedAll(t, "its peers take about a second or more")
 	runOnFakeClock(t, func(t *testing.T) {
 		a, _, c := startThreePeers(t)
-		a.waitUntil("snapshots are possible", func() bool { return a.store.Machine.Level() >= level.Safety })
 
 		c.writeSingleCopy("alone")
 		_, err := c.store.Apply(t.Context(), meta.TakeSnapshot{Dir: meta.Root, Name: "s", Path: "/"})

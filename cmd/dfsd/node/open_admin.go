@@ -34,12 +34,12 @@ func (n *Node) openAdmin() (err error) {
 
 	n.RebalanceAdminService = &driveadmin.RebalanceAdminService{Store: n.store, Jobs: n.rewrites}
 	n.EncryptionAdminService = &driveadmin.EncryptionAdminService{
-		ID:     n.id,
-		Store:  n.store,
-		Levels: n.levels,
-		Jobs:   n.rewrites,
-		Roster: n.roster,
-		Rate:   n.cfg.RepairRate,
+		ID:         n.id,
+		Store:      n.store,
+		Jobs:       n.rewrites,
+		Roster:     n.roster,
+		Rate:       n.cfg.RepairRate,
+		CheckFloor: n.checkFloor,
 	}
 	n.FileAdminService = &driveadmin.FileAdminService{
 		ID:          n.id,
@@ -107,7 +107,6 @@ func (n *Node) openAdmin() (err error) {
 	n.SentAlertExchange = &driveadmin.SentAlertExchange{
 		Roster:   n.roster,
 		Net:      n.net,
-		Levels:   n.store.Machine,
 		Data:     n.data.Path,
 		Receipts: n.cfg.Receipts,
 	}
@@ -142,6 +141,7 @@ func (n *Node) openAdmin() (err error) {
 		Epochs:       n.epochs,
 		Started:      &n.started,
 		AwaitsFloor:  &n.awaitsFloor,
+		CheckFloor:   n.checkFloor,
 		Clocks:       &driveadmin.ClockSkewMonitor{Net: n.net, Now: n.cfg.Machine.Now},
 		Logins:       n.UserAccountExchange,
 		RefreshHints: cyclicDependencyProxy{n}.refreshPresence,

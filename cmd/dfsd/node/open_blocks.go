@@ -12,7 +12,6 @@ import (
 	"dfs/blockstore/segment"
 	"dfs/cluster/absence"
 	"dfs/cluster/datadir"
-	"dfs/cluster/level"
 	"dfs/cluster/roster"
 	"dfs/fs/rewrite"
 	"dfs/fs/upkeep"
@@ -114,7 +113,7 @@ func (n *Node) newPool() *pool.Pool {
 		Silent:  func(id cluster.PeerID) bool { return n.net.IsSilent(id) || n.roster.Stalled(id) },
 		Loaded:  func(id cluster.PeerID) bool { return n.net.IsLoaded(id) && !n.roster.Stalled(id) },
 		Relayed: n.net.IsRelayed,
-		Linked:  func(id cluster.PeerID) bool { return n.store.Machine.Level() >= level.Homes && n.net.IsExternal(id) },
+		Linked:  n.net.IsExternal,
 		Fetched: n.net.FetchedBytes,
 		Answers: func(id cluster.PeerID) bool { return roster.IsResponsive(n.net, id) },
 		Delay:   n.net.Delay,

@@ -28,7 +28,6 @@ func (n *Node) openMembers(knownMembers []cluster.Member) (err error) {
 		Self:   self,
 		Log:    n.log,
 		State:  stateClient,
-		Levels: stateClient.Machine,
 		Roster: n.roster,
 		Events: n.events,
 		Paths:  events.PrivateDetailStore{Dir: n.data.Path, Cipher: n.data.Cipher},

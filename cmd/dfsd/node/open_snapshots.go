@@ -14,7 +14,6 @@ func (n *Node) openSnapshots() {
 	n.SnapshotAdminService = &driveadmin.SnapshotAdminService{
 		Store:   n.store,
 		Roster:  n.roster,
-		Levels:  n.levels,
 		Flushes: flusher,
 		IDs:     n.cfg.IDs,
 		Counter: &snapshot.SizeCounter{View: n.store.NewestFullView, Changes: &n.store.History},

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"dfs/cluster/level"
 	"dfs/net/cluster"
 )
 
@@ -9,8 +8,7 @@ import (
 func (c cyclicDependencyProxy) mayStandBy() (allowed, eager bool) {
 	n := c.node
 	pins, pendingFiles := n.CachePinService.Pins.Counts()
-	return pendingFiles == 0 && n.started.Load() && n.store.Machine.Level() >= level.Programs &&
-			n.roster.IsDispensable(),
+	return pendingFiles == 0 && n.started.Load() && n.roster.IsDispensable(),
 		pins > 0 || n.IsWatched() || n.mounted.Echoes()
 }
 

@@ -5,7 +5,6 @@ import (
 	"math"
 	"time"
 
-	"dfs/cluster/level"
 	"dfs/net/clock"
 	"dfs/net/cluster"
 	"dfs/sched/plane"
@@ -30,15 +29,15 @@ func (p *SidecarBackend) wakeRecorder() {
 	}
 }
 
-// recordAbilities keeps this member's abilities in the state, until ctx ends. If the level or the member's role does
-// not allow that yet, it checks again after each log entry.
+// recordAbilities keeps this member's abilities in the state, until ctx ends. If the member's role does not allow that
+// yet, it checks again after each log entry.
 func (p *SidecarBackend) recordAbilities(ctx context.Context) {
 	if p.NoSidecar { // no report will replace the abilities of an earlier start
 		p.recordedAbilities.Store(math.MaxUint64)
 		p.wakeRecorder()
 	}
 	for clock.Await(ctx, p.abilitiesChanged) {
-		if p.State.Machine.Level() < level.NoSurprises || p.Roster.Role() > cluster.User {
+		if p.Roster.Role() > cluster.User {
 			continue
 		}
 		runtimes := p.reportedAbilities.Load()
@@ -68,7 +67,7 @@ func (p *SidecarBackend) proposeAbilities(ctx context.Context, runtimes uint64) 
 
 // abilities answers plane.AskAbilities.
 func (p *SidecarBackend) abilities(v plane.View) (plane.Reply, error) {
-	reply := plane.Reply{Ready: p.State.Machine.Level() >= level.NoSurprises}
+	reply := plane.Reply{Ready: true} // a sidecar of 0.10.0 chooses no language without it
 	hints := p.Roster.AllHints()
 	for _, m := range p.Roster.View().Peers {
 		if m.Role > cluster.User || m.State == cluster.Draining || m.State == cluster.Lost {
@@ -78,7 +77,7 @@ func (p *SidecarBackend) abilities(v plane.View) (plane.Reply, error) {
 		if err != nil {
 			return reply, err
 		}
-		if runtimes == 0 { // the level has just risen, or the member has just joined
+		if runtimes == 0 { // the member has just joined, or was just updated
 			runtimes = hints[m.ID].Work.Runtimes
 		}
 		reply.Reports = append(reply.Reports, plane.Report{Peer: m.Name, Runtimes: runtimes})

@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"dfs/cluster/level"
 	"dfs/cluster/suspend"
 	"dfs/net/fault"
 	"dfs/sched/plane"
@@ -28,10 +27,10 @@ func (p *SidecarBackend) Sleep(ctx context.Context) {
 // Wake implements suspend.SleepWakeListener.
 func (p *SidecarBackend) Wake() { p.asleep.Store(false) }
 
-// checkExtend refuses extensions below their level, which saves an entry in the log, and between Sleep and Wake.
+// checkExtend refuses extensions between Sleep and Wake.
 func (p *SidecarBackend) checkExtend(op plane.Op) error {
 	_, extends := op.(*plane.ExtendAttempts)
-	if extends && (p.asleep.Load() || p.State.Machine.Level() < level.WayBack) {
+	if extends && p.asleep.Load() {
 		return fault.New("plane", fault.Unsupported, "attempts get no extensions now")
 	}
 	return nil

@@ -3,7 +3,6 @@ package planehost
 import (
 	"time"
 
-	"dfs/cluster/level"
 	"dfs/net/latency"
 	"dfs/sched/plane"
 )
@@ -41,8 +40,7 @@ func (p *SidecarBackend) adaptToDelay(op plane.Op) plane.Op {
 		o.TTL = int64(p.scaleTimeout(time.Duration(o.TTL)))
 	case *plane.Renew:
 		ttl := p.scaleTimeout(shortestTTL)
-		if ttl > shortestTTL && len(o.Sessions) == 1 && p.State.Machine.Level() >= level.Homes &&
-			p.isMachineSession(o.Sessions[0]) {
+		if ttl > shortestTTL && len(o.Sessions) == 1 && p.isMachineSession(o.Sessions[0]) {
 			return &plane.Prolong{Session: o.Sessions[0], TTL: int64(ttl)}
 		}
 	}

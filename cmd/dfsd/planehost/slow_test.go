@@ -17,16 +17,14 @@ import (
 const doublingDelay = 4 * latency.Usual // the delay that doubles the times of sessions
 
 // newBackendWithSession returns a SidecarBackend whose only session was last renewed at time 0.
-func newBackendWithSession(
-	t *testing.T, format uint32, delay time.Duration, home string,
-) (backend *SidecarBackend, session uint64) {
+func newBackendWithSession(t *testing.T, delay time.Duration, home string) (backend *SidecarBackend, session uint64) {
 	local, err := statetest.New(mem.New(), map[byte]state.SubStateMachine{state.TagPlane: plane.Part{}}, 1, 1, time.Now)
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	open := &plane.Open{TTL: int64(shortestTTL), Owner: "owner", Home: home}
-	for _, body := range [][]byte{state.Encode(state.RaiseFormatLevel{Level: format}), plane.Encode(open)} {
+	for _, body := range [][]byte{state.Encode(state.RaiseFormatLevel{Level: level.Newest}), plane.Encode(open)} {
 		if _, err := local.Propose(body); err != nil {
 			t.Fatal(err)
 		}
@@ -46,17 +44,15 @@ func newBackendWithSession(
 
 func TestSessionTTLGrowsOnlyOnSlowMachines(t *testing.T) {
 	for _, c := range []struct {
-		format uint32
-		delay  time.Duration
-		home   string
-		grows  bool
+		delay time.Duration
+		home  string
+		grows bool
 	}{
-		{level.Homes, doublingDelay, "a", true},
-		{level.Homes - 1, doublingDelay, "a", false},
-		{level.Homes, latency.Usual, "a", false},
-		{level.Homes, doublingDelay, "", false},
+		{doublingDelay, "a", true},
+		{latency.Usual, "a", false},
+		{doublingDelay, "", false},
 	} {
-		backend, id := newBackendWithSession(t, c.format, c.delay, c.home)
+		backend, id := newBackendWithSession(t, c.delay, c.home)
 		var want plane.Op = &plane.Renew{Sessions: []uint64{id}}
 		if c.grows {
 			want = &plane.Prolong{Session: id, TTL: int64(2 * shortestTTL)}
@@ -79,7 +75,7 @@ func TestLeaderDelaysExpiryOfMachineSessions(t *testing.T) {
 		{"a", doublingDelay, 2 * shortestTTL, time.Hour, 1},
 		{"", doublingDelay, shortestTTL, 0, 1},
 	} {
-		backend, _ := newBackendWithSession(t, level.Homes, c.delay, c.home)
+		backend, _ := newBackendWithSession(t, c.delay, c.home)
 		if got := backend.expiredAlarms(c.now, c.ledFor); len(got) != c.wantExpired {
 			t.Errorf("%+v: %d alarms ring", c, len(got))
 		}

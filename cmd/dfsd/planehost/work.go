@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	"dfs/cluster/gossip"
-	"dfs/cluster/level"
 	"dfs/cluster/roster"
 	"dfs/net/cluster"
 	"dfs/net/fault"
@@ -70,24 +69,20 @@ func (p *SidecarBackend) workerReports() (reports []plane.Report) {
 		if m.Role != cluster.Admin {
 			work.Runtimes |= plane.RootSquashed
 		}
-		var memory plane.TaskMemory
-		if p.State.Machine.Level() >= level.WayBack { // until then, the sidecar may be of an earlier version
-			memory = plane.TaskMemory{
-				Limit:        work.MemoryLimit,
-				UsedReserved: work.UsedReserved,
-				UsedByOthers: work.UsedByOthers,
-			}
-		}
 		reports = append(reports, plane.Report{
 			Peer: m.Name,
 			Available: m.Available() && m.State == cluster.Alive &&
 				work.Slots > 0 && m.Role <= cluster.User,
-			Slots:      work.Slots,
-			Capacity:   work.Room,
-			OtherLoad:  work.Busy,
-			Memory:     work.Memory,
-			Runtimes:   work.Runtimes,
-			TaskMemory: memory,
+			Slots:     work.Slots,
+			Capacity:  work.Room,
+			OtherLoad: work.Busy,
+			Memory:    work.Memory,
+			Runtimes:  work.Runtimes,
+			TaskMemory: plane.TaskMemory{
+				Limit:        work.MemoryLimit,
+				UsedReserved: work.UsedReserved,
+				UsedByOthers: work.UsedByOthers,
+			},
 		})
 	}
 	slices.SortFunc(reports, func(a, b plane.Report) int { return cmp.Compare(a.Peer, b.Peer) })

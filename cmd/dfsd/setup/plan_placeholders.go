@@ -2,13 +2,11 @@ package setup
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
 	"dfs/cluster/admin"
 	"dfs/cluster/people"
-	"dfs/net/fault"
 )
 
 // readPeople finds since when the drive knows the users of this machine, and the people and groups whose numbers a new
@@ -18,9 +16,6 @@ func (s *machineState) readPeople(ctx context.Context, client *admin.Client) err
 		return nil
 	}
 	doc, err := client.People(ctx)
-	if errors.Is(err, fault.Unsupported) { // an older daemon remembers nobody
-		return nil
-	}
 
 	s.knownSince = map[string]int64{}
 	for _, person := range doc.People {

@@ -254,9 +254,6 @@ func (s *machineState) readFolders(ctx context.Context, client *admin.Client, id
 				gid}
 		}
 	}
-	if errors.Is(err, fault.Unsupported) { // older peers share nothing
-		return nil
-	}
 	return err
 }
 

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"dfs/cluster/admin"
-	"dfs/cluster/level"
 	"dfs/cmd/dfsd/upsocket"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/host/peerconf"
@@ -178,16 +177,6 @@ func (s *Supervisor) printJoined(ctx context.Context, client *admin.Client, stat
 		fmt.Fprintf(s.out, "warning: the further copies need up to %s, and there is room for %s. When that is used, "+
 			"writes to the drive fail.\nnext: dfsctl disk add DIR; or dfsd config set capacity SIZE, or "+
 			"dfsd config set no-store true\n", cluster.FormatBytes(need), cluster.FormatBytes(room))
-	}
-	if len(storingPeers) == 2 && status.Cluster.FormatLevel < level.Homes { // --vote does not work yet
-		for _, p := range storingPeers {
-			if p.Voter && !slices.ContainsFunc(storingPeers, func(p admin.PeerStatus) bool {
-				return p.Role != "admin"
-			}) {
-				fmt.Fprintf(s.out, "note: two peers have one voter (%s). A third storing peer removes this limit.\n",
-					p.Name)
-			}
-		}
 	}
 
 	if below := status.Repair.BytesBelowTarget; below > 0 && cli.IsTerminal(os.Stderr) {

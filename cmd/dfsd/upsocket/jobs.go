@@ -62,7 +62,7 @@ func WatchRestartedJobs(ctx context.Context, out io.Writer, data string, req Rel
 	var watcher sync.WaitGroup
 	watcher.Go(func() {
 		for begun.Jobs == "" && clock.Sleep(ctx, ReadyPollInterval) {
-			_ = peerconf.UpClient(data).PostJSON(ctx, "jobs", req, &begun) // older versions lack the verb
+			_ = peerconf.UpClient(data).PostJSON(ctx, "jobs", req, &begun) // the next poll asks again
 		}
 		printRestartedJobs(out, begun.Jobs)
 	})
@@ -91,8 +91,7 @@ func AwaitJobs(ctx context.Context, progress io.Writer, data string) error {
 		case errors.Is(err, fault.Unreachable): // no task runs without a sidecar
 			return nil
 		case err != nil:
-			return cli.Hint(fault.Wrap("wait for tasks", err),
-				"nothing was changed; try again, or without --wait, which a running peer of 0.8.0 or older lacks")
+			return cli.Hint(fault.Wrap("wait for tasks", err), "nothing was changed; try again, or without --wait")
 		case len(jobs) == 0 && wasIdle: // the first answer lacks a task that was just being taken
 			return nil
 		case len(jobs) > 0 && !announced:
