@@ -33,6 +33,9 @@ import (
 	"dfs/sched/control"
 )
 
+// fakeVoteAdvice is in the status of a fake daemon that has joined.
+const fakeVoteAdvice = "host-a has the only vote"
+
 // The test binary also acts as the programs under test. As dfsd, it runs a peer in memory. As dfsplane, it is a fake
 // sidecar that only reports a runtime, and that first crashes once if planeCrashEnv names a directory.
 func TestMain(m *testing.M) {
@@ -125,6 +128,7 @@ func newFakeDaemon(ctx context.Context, cfg supervisor.DaemonConfig, log *slog.L
 			other.Name = "second"
 			other.Voter = false
 			s.Peers = append(s.Peers, other)
+			s.Cluster.VoteAdvice = fakeVoteAdvice
 		}
 	})
 

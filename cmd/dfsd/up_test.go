@@ -166,9 +166,8 @@ func TestJoinAcceptsOnlyValidTokenFromStdin(t *testing.T) {
 	}
 
 	proc = startDfsd(t, dir, "dfs1good\n", peerArgs("join", data, "-", "--name", "host-b")...)
-	eventually(t, "the last note", func() bool { return strings.Contains(proc.stdout(), "note: two peers") })
-	if out := proc.stdout(); !strings.HasPrefix(out, "joined amber-otter as host-b\n") ||
-		!strings.Contains(out, "note: two peers have one voter (host-a). A third storing peer removes this limit.\n") {
+	eventually(t, "the last note", func() bool { return strings.Contains(proc.stdout(), fakeVoteAdvice+"\n") })
+	if out := proc.stdout(); !strings.HasPrefix(out, "joined amber-otter as host-b\n") {
 		t.Errorf("it printed %q", out)
 	}
 
