@@ -195,19 +195,37 @@ type snapshotReader struct {
 
 var _ stateReader = snapshotReader{}
 
-func (r snapshotReader) Get(key []byte) (value []byte, found bool, err error) {
-	saved := false
-	err = scan(r.live, versionPrefix(key), versionKey(key, r.number), func(k, b []byte) (more bool, err error) {
-		v, err := decodeVersion(r.live, k, b)
-		value = v.value
-		found = v.exists
+func (r snapshotReader) Get(key []byte) ([]byte, bool, error) {
+	v, saved, err := r.findVersion(key)
+	if err != nil || saved {
+		return v.value, v.exists, err
+	}
+	return r.live.Get(key)
+}
+
+// findVersion returns the first version of a key from r.number on, if there is one.
+func (r snapshotReader) findVersion(key []byte) (v keyVersion, saved bool, err error) {
+	info, err := readSnapshotInfo(r.live)
+	if err != nil {
+		return v, false, err
+	}
+
+	// No version has a higher number than the last snapshot. So a look-up is enough there, which costs less than a scan.
+	from := versionKey(key, r.number)
+	if r.number == info.lastNumber {
+		b, saved, err := r.live.Get(from)
+		if saved {
+			v, err = decodeVersion(r.live, from, b)
+		}
+		return v, saved, err
+	}
+
+	err = scan(r.live, versionPrefix(key), from, func(k, b []byte) (more bool, err error) {
+		v, err = decodeVersion(r.live, k, b)
 		saved = true
 		return false, err
 	})
-	if err != nil || saved {
-		return value, found, err
-	}
-	return r.live.Get(key)
+	return v, saved, err
 }
 
 // historyScanBatch is the number of versions that a scan of a snapshotReader reads at once.
@@ -267,11 +285,51 @@ func (r snapshotReader) loadBatch(prefix, from []byte) (l *WriteLayer, next []by
 		}
 
 		found = true
-		v, err := decodeVersion(r.live, k, b)
-		if err != nil || !v.exists {
-			return true, cmp.Or(err, l.Delete(key))
-		}
-		return true, l.Set(key, v.value)
+		return true, r.overlayVersion(l, key, k, b)
 	})
 	return l, next, err
+}
+
+// overlayVersion gives key its old value in l. That is the version b, which the history has under k.
+func (r snapshotReader) overlayVersion(l *WriteLayer, key, k, b []byte) error {
+	v, err := decodeVersion(r.live, k, b)
+	if err != nil || !v.exists {
+		return cmp.Or(err, l.Delete(key))
+	}
+	return l.Set(key, v.value)
+}
+
+// historySkipMax is the number of unwanted versions in a row after which a new scan is cheaper than further steps.
+const historySkipMax = 16
+
+// loadInodes returns the state with the old values of the given inodes, which must be in ascending order. One scan
+// passes all inodes that have no history, so most need no search of their own.
+func (r snapshotReader) loadInodes(inos []Ino) (*WriteLayer, error) {
+	l := &WriteLayer{below: r.live}
+	dropBefore := func(ino Ino) {
+		i, _ := slices.BinarySearch(inos, ino)
+		inos = inos[i:]
+	}
+
+	for skipped := historySkipMax; skipped == historySkipMax && len(inos) > 0; {
+		skipped = 0
+		from := versionKey(inodeKey(inos[0]), r.number)
+		err := scan(r.live, historyKey(keyPrefix('i')), from, func(k, b []byte) (more bool, err error) {
+			key, number := splitVersionKey(k)
+			ino := Ino(uint64At(key, 1))
+			dropBefore(ino)
+
+			skipped++
+			if len(inos) > 0 && inos[0] == ino && number >= r.number {
+				skipped = 0
+				dropBefore(ino + 1) // only the first version from r.number on counts
+				err = r.overlayVersion(l, inodeKey(ino), k, b)
+			}
+			return len(inos) > 0 && skipped < historySkipMax, err
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	return l, nil
 }

@@ -130,26 +130,33 @@ func (r *snapshotAwareReader) readInode(ino Ino) (Inode, bool, error) {
 	}
 
 	// The read above has left the inode's snapshot in the cache.
-	s := r.cachedSnapshot
+	if !r.cachedSnapshot.showInode(&n) {
+		return Inode{}, false, nil
+	}
+	return n, true, nil
+}
+
+// showInode turns a stored inode into the one that s shows. It returns false if s leaves the inode out.
+func (s *Snapshot) showInode(n *Inode) bool {
 	if n.Type == Dir {
-		if s.Omits(LiveIno(ino)) {
-			return Inode{}, false, nil
+		if s.Omits(LiveIno(n.Ino)) {
+			return false
 		}
-		s.subtractExcluded(&n)
+		s.subtractExcluded(n)
 	}
 
-	n.Ino = ino
+	n.Ino = s.slot.inoOf(n.Ino)
 	n.shownSlot = s.shownSlot
 	n.DelegatedTo = 0
 	n.blocksTooHigh = false
 	n.lastChangers = lastChangers{}
 	switch {
-	case ino == s.Root():
+	case n.Ino == s.Root():
 		n.Parent = snapshotDirSlot.inoOf(s.Dir)
 	case n.Type == Dir:
 		n.Parent = s.slot.inoOf(n.Parent)
 	}
-	return n, true, nil
+	return true
 }
 
 // requireReadOnlyInode is opApplier.requireInode for an inode that the op does not change, and that may be in a

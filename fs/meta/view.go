@@ -129,24 +129,33 @@ func (v *MaintenanceQueryView) ListBare(dir Ino, after DirCursor, limit int) ([]
 		return nil, err
 	}
 	list, err := v.reachableEntries(&d, after, limit)
-	if err != nil || !dir.InSnapshot() {
-		return list, err
+	if err == nil && dir.slot() == snapshotDirSlot {
+		return v.withInodes(list) // each entry is in another snapshot, which Inode.ShownIno must know
 	}
-	return v.withInodes(list) // Inode.ShownIno needs them
+	for i := range list {
+		list[i].Inode.shownSlot = d.shownSlot
+	}
+	return list, err
 }
 
 // Entries is List without reading any inode. Of each Dentry.Inode it sets only the number and the type.
 func (v *MaintenanceQueryView) Entries(dir Ino, after DirCursor, limit int) (list []Dentry, err error) {
+	var stored []storedDentry // a Dentry is large, so a list of them is costly to grow
 	err = scan(v.r, dirPrefix(dir), dentKey(dir, after+1), func(k, b []byte) (more bool, err error) {
 		e, err := decodeDent(DirCursor(uint64At(k, 10)), b)
-		if err != nil || len(list) >= limit {
+		if err != nil || len(stored) >= limit {
 			return false, err
 		}
 		if e.ino != 0 {
-			list = append(list, Dentry{Name: e.name, Inode: Inode{Ino: e.ino, Type: e.typ}, Cursor: e.cursor})
+			stored = append(stored, e)
 		}
 		return true, nil
 	})
+
+	list = slices.Grow(list, len(stored))
+	for _, e := range stored {
+		list = append(list, Dentry{Name: e.name, Inode: Inode{Ino: e.ino, Type: e.typ}, Cursor: e.cursor})
+	}
 	return list, err
 }
 

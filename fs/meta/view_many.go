@@ -6,15 +6,79 @@ const inodeScanGapMax = 8
 // StatEach calls fn with each of the inodes and its position in inos, which must be in ascending order. It skips those
 // that are gone. For many inodes it is several times faster than Stat, because it scans runs of similar numbers.
 func (v *MaintenanceQueryView) StatEach(inos []Ino, fn func(i int, n Inode)) error {
+	for first := 0; first < len(inos); {
+		end := first + 1
+		for end < len(inos) && inos[end].slot() == inos[first].slot() {
+			end++
+		}
+
+		err := v.r.readInodes(inos[first:end], func(i int, n Inode) { fn(first+i, n) })
+		if err != nil {
+			return err
+		}
+		first = end
+	}
+	return nil
+}
+
+// readInodes is StatEach for inodes of one slot.
+func (r *snapshotAwareReader) readInodes(inos []Ino, fn func(i int, n Inode)) error {
+	switch slot := inos[0].slot(); {
+	case slot.isSnapshot():
+		return r.readSnapshotInodes(slot, inos, fn)
+	case slot != snapshotDirSlot:
+		return getInodes(r.stateReader, inos, fn)
+	}
+
+	for i, ino := range inos {
+		n, found, err := r.readInode(ino)
+		if err != nil {
+			return err
+		}
+		if found {
+			fn(i, n)
+		}
+	}
+	return nil
+}
+
+// readSnapshotInodes is readInodes for the slot of a snapshot.
+func (r *snapshotAwareReader) readSnapshotInodes(
+	slot inodeNumberSnapshotBits, inos []Ino, fn func(i int, n Inode),
+) error {
+	s, found, err := r.snapshot(slot)
+	if err != nil || !found {
+		return err
+	}
+
+	// The history has the inodes under their live numbers.
+	liveInos := make([]Ino, len(inos))
+	for i, ino := range inos {
+		liveInos[i] = LiveIno(ino)
+	}
+	atSnapshot, err := snapshotReader{r.logged, s.Number}.loadInodes(liveInos)
+	if err != nil {
+		return err
+	}
+
+	return getInodes(atSnapshot, liveInos, func(i int, n Inode) {
+		if s.showInode(&n) {
+			fn(i, n)
+		}
+	})
+}
+
+// getInodes is getInode for inodes in ascending order. It calls fn with those that exist, and their positions.
+func getInodes(r stateReader, inos []Ino, fn func(i int, n Inode)) error {
 	for i := 0; i < len(inos); {
 		end := i + 1
 		for end < len(inos) && inos[end]-inos[end-1] <= inodeScanGapMax {
 			end++
 		}
 
-		if end-i < inodeScanGapMax || inos[i].InSnapshot() {
+		if end-i < inodeScanGapMax {
 			for ; i < end; i++ {
-				n, ok, err := v.r.readInode(inos[i])
+				n, ok, err := getInode(r, inos[i])
 				if err != nil {
 					return err
 				}
@@ -25,7 +89,7 @@ func (v *MaintenanceQueryView) StatEach(inos []Ino, fn func(i int, n Inode)) err
 			continue
 		}
 
-		err := scan(v.r, keyPrefix('i'), inodeKey(inos[i]), func(k, b []byte) (bool, error) {
+		err := scan(r, keyPrefix('i'), inodeKey(inos[i]), func(k, b []byte) (bool, error) {
 			for ino := Ino(uint64At(k, 2)); i < end && inos[i] <= ino; i++ {
 				if inos[i] == ino {
 					n, err := decodeInode(ino, b)

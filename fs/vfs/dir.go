@@ -180,7 +180,7 @@ func statListed(v meta.View, dir *meta.Inode, entries []ListedEntry, fn func(*Li
 	}
 
 	// If the directory is unchanged, every name still has its inode, and the look-ups can be skipped.
-	if current.Changed == dir.Changed && !dir.Ino.InSnapshot() {
+	if current.Changed == dir.Changed {
 		return statAll(v, entries, fn)
 	}
 
