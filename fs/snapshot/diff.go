@@ -47,6 +47,8 @@ type TreeComparison struct {
 	// Found gets the differences in the order of their paths, until it returns false. Of a directory that only one tree
 	// has, it does not get the entries.
 	Found func(Difference) bool
+
+	inodeBuffer []meta.Inode // findEqualFiles reuses it
 }
 
 // errStopEarly ends a comparison early.
@@ -89,16 +91,21 @@ func (c *TreeComparison) compare(ctx context.Context, path string, a, b meta.Ino
 	if err != nil {
 		return err
 	}
+	pairs = slices.DeleteFunc(pairs, func(p entryPair) bool { return len(skip) > 1 && p.name < skip[1] })
+	pairs, err = c.withoutEqualFiles(ctx, pairs)
+	if err != nil {
+		return err
+	}
+	slices.SortFunc(pairs, func(x, y entryPair) int { return strings.Compare(x.name, y.name) })
+
 	for _, p := range pairs {
 		var rest []string
-		if len(skip) > 1 && p.name < skip[1] {
-			continue
-		} else if len(skip) > 1 && p.name == skip[1] {
+		if len(skip) > 1 && p.name == skip[1] {
 			rest = skip[1:]
 		}
 
-		if ctx.Err() != nil {
-			return fault.WrapKind("snapshot diff", fault.KindOfContext(ctx), ctx.Err())
+		if err := checkContext(ctx); err != nil {
+			return err
 		}
 
 		var sides [2]meta.Inode
@@ -117,13 +124,20 @@ func (c *TreeComparison) compare(ctx context.Context, path string, a, b meta.Ino
 	return nil
 }
 
+func checkContext(ctx context.Context) error {
+	if ctx.Err() != nil {
+		return fault.WrapKind("snapshot diff", fault.KindOfContext(ctx), ctx.Err())
+	}
+	return nil
+}
+
 // entryPair is a name in two directories. An inode is 0 where the name is missing.
 type entryPair struct {
 	name string
 	inos [2]meta.Ino
 }
 
-// pairEntries returns the sorted names of two directories.
+// pairEntries returns the names of two directories.
 func (c *TreeComparison) pairEntries(dirs ...meta.Ino) (pairs []entryPair, err error) {
 	const page = 4096
 	indexOf := map[string]int{}
@@ -146,8 +160,67 @@ func (c *TreeComparison) pairEntries(dirs ...meta.Ino) (pairs []entryPair, err e
 			more = len(list) == page
 		}
 	}
-	slices.SortFunc(pairs, func(x, y entryPair) int { return strings.Compare(x.name, y.name) })
 	return pairs, nil
+}
+
+// statBatch is the number of files whose inodes a comparison reads at once.
+const statBatch = 1024
+
+// withoutEqualFiles returns the pairs that are directories or differ, in any order. Most files are unchanged, and
+// reading them in the order of their numbers is several times faster than in that of their names.
+func (c *TreeComparison) withoutEqualFiles(ctx context.Context, pairs []entryPair) (rest []entryPair, _ error) {
+	sameInode := make([]entryPair, 0, len(pairs))
+	for _, p := range pairs {
+		if meta.LiveIno(p.inos[0]) == meta.LiveIno(p.inos[1]) {
+			sameInode = append(sameInode, p)
+		} else {
+			rest = append(rest, p)
+		}
+	}
+	slices.SortFunc(sameInode, func(x, y entryPair) int { return cmp.Compare(x.inos[0], y.inos[0]) })
+
+	for batch := range slices.Chunk(sameInode, statBatch) {
+		if err := checkContext(ctx); err != nil {
+			return nil, err
+		}
+		isEqual, err := c.findEqualFiles(batch)
+		if err != nil {
+			return nil, err
+		}
+		for i, p := range batch {
+			if !isEqual[i] {
+				rest = append(rest, p)
+			}
+		}
+	}
+	return rest, nil
+}
+
+// findEqualFiles reports for each pair whether it is a file without a difference. The inodes must be in ascending
+// order on both sides.
+func (c *TreeComparison) findEqualFiles(pairs []entryPair) (isEqual []bool, firstErr error) {
+	var inos [2][]meta.Ino
+	for _, p := range pairs {
+		inos[0] = append(inos[0], p.inos[0])
+		inos[1] = append(inos[1], p.inos[1])
+	}
+
+	before := slices.Grow(c.inodeBuffer[:0], len(pairs))[:len(pairs)]
+	clear(before)
+	c.inodeBuffer = before
+	if err := c.View.StatEach(inos[0], func(i int, n meta.Inode) { before[i] = n }); err != nil {
+		return nil, err
+	}
+
+	isEqual = make([]bool, len(pairs))
+	err := c.View.StatEach(inos[1], func(i int, n meta.Inode) {
+		if n.Type != meta.Dir {
+			kind, err := c.differenceKind(before[i], n)
+			isEqual[i] = kind == ""
+			firstErr = cmp.Or(firstErr, err)
+		}
+	})
+	return isEqual, cmp.Or(err, firstErr)
 }
 
 // differenceKind returns how two inodes differ, or "". The time and the number of a directory do not count.
