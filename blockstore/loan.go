@@ -10,8 +10,7 @@ const FlagUseAllowance = 2
 
 type spaceLoanContextKey struct{}
 
-// WithOverdraft returns a context whose writes may use up to the given bytes of each peer's allowance. It needs
-// level.Everyday.
+// WithOverdraft returns a context whose writes may use up to the given bytes of each peer's allowance.
 func WithOverdraft(ctx context.Context, bytes int64) context.Context {
 	return context.WithValue(ctx, spaceLoanContextKey{}, bytes)
 }

@@ -35,7 +35,7 @@ func (r CopyRequest) check() error {
 // a rotten one first. The kinds of errors are those of Read, then those of Store.Put.
 //
 // The receiver reads a large extent by itself, so that the caller's link does not limit a repair. If it cannot, because
-// it runs an older version or does not reach the holders, the bytes pass through the caller.
+// it does not reach the holders, the bytes pass through the caller.
 func (p *Pool) Copy(
 	ctx context.Context, s blockstore.Span, owner blockstore.ExtentOwner, from placement.ExtentLocation,
 	to cluster.PeerID,

@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 
-	"dfs/cluster/level"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/net/cluster"
@@ -15,7 +14,7 @@ const notFarYet = "has not reached a peer with --copy-later yet"
 // inFarState reports whether all far peers have a whole state with the changes that d has seen. If none is on its way,
 // it asks for one.
 func (d *durabilityCheck) inFarState(ctx context.Context) (bool, error) {
-	if d.lastFarChange == 0 || d.Store.Machine.Level() < level.Programs {
+	if d.lastFarChange == 0 {
 		return true, nil
 	}
 
@@ -47,6 +46,5 @@ func (d *durabilityCheck) lacksFarShard(ctx context.Context, e extent.Extent) bo
 		far := extent.Extent{Span: e.Span, Location: e.Location.OnPeer(id)}
 		return !slices.Contains(e.Location.Far, id) || !d.confirmsCopy(ctx, far, 0)
 	}
-	return e.Location.IsStriped() && d.Store.Machine.Level() >= level.Programs &&
-		slices.ContainsFunc(d.redundancy.FarMembers(), lacks)
+	return e.Location.IsStriped() && slices.ContainsFunc(d.redundancy.FarMembers(), lacks)
 }

@@ -22,8 +22,7 @@ import (
 // files, which would last for minutes.
 
 const (
-	// GuardedValidity is how long a kernel may cache the attributes of files under a guard. Up to release 0.4.0 it also
-	// held for names, which a daemon may inherit.
+	// GuardedValidity is how long a kernel may cache the attributes of files under a guard.
 	GuardedValidity = 10 * time.Second
 	// GuardMargin is how long before the end of a lease the guard acts, because its process may be woken late. Answers
 	// that are given within this margin may be cached only until the lease ends.

@@ -206,10 +206,9 @@ func (m *Manager) acquireLoop(ctx context.Context) {
 	}
 }
 
-// isAcquireRefused reports whether err means that the cluster does not know the op yet, or that the role of this
-// machine does not permit it.
+// isAcquireRefused reports whether err means that the role of this machine does not permit the op.
 func isAcquireRefused(err error) bool {
-	return errors.Is(err, fault.Unsupported) || errors.Is(err, fault.Permission) || errors.Is(err, fault.ReadOnly)
+	return errors.Is(err, fault.Permission) || errors.Is(err, fault.ReadOnly)
 }
 
 // endFailedAcquire cleans up after a failed AcquireDelegations op. The log may have applied the op, although this mount

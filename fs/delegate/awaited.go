@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"dfs/blockstore/kv"
-	"dfs/cluster/level"
 	"dfs/fs/meta"
 	"dfs/net/fault"
 	"dfs/net/wire"
@@ -86,7 +85,7 @@ func (m *Manager) journalOp(queued *queuedOp, index uint64) error {
 
 func (m *Manager) withConditions(queued *queuedOp, index uint64) meta.Op {
 	switch {
-	case !changesNameOrSize(queued.op) || m.Level() < level.NoSurprises:
+	case !changesNameOrSize(queued.op):
 		return queued.op
 	case queued.callerWaits:
 		return meta.ConditionalOp{Op: queued.op, Holder: m.session}

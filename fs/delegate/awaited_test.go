@@ -9,7 +9,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"dfs/cluster/level"
 	"dfs/fs/delegate"
 	"dfs/fs/fstest"
 	"dfs/fs/lock"
@@ -182,7 +181,6 @@ func TestOpFailsIfLeaseEndsDuringJournalWrite(t *testing.T) {
 		var endCondition atomic.Pointer[func() bool]
 		wrapCoherence := func(l alwaysLeased) delegate.CoherenceDriver { return endingLease{l, &endCondition} }
 		l, manager, fs, j, tree := startCustomMount(t, wrapCoherence, delegate.Options{}, 0)
-		raiseFormatLevel(t, l.Local, level.Newest)
 		_, doc := makeDoc(t, tree)
 		fs.FlushAll(t.Context())
 
@@ -199,23 +197,6 @@ func TestOpFailsIfLeaseEndsDuringJournalWrite(t *testing.T) {
 		if got := readText(t, tree, "doc"); got != "whole" || j.Live() != 0 {
 			t.Errorf("doc has %q, and the journal %d records", got, j.Live())
 		}
-	})
-}
-
-// Older peers could not read the conditions of an op.
-func TestOpsHaveNoConditionsBelowTheirLevel(t *testing.T) {
-	clocktest.Run(t, func(t *testing.T) {
-		mount := newMountAtLevel(t, "", level.NoSurprises-1)
-		mount.log.refuse = func(op meta.Op) bool {
-			_, isConditional := op.(meta.ConditionalOp)
-			return isConditional
-		}
-		tree := mount.startJournaledTree(t)
-		makeDoc(t, tree)
-		must(t, tree.Remove("draft"))
-		must(t, mount.manager.WaitLogged(t.Context()))
-		defer mount.manager.WriteThrough()()
-		must(t, tree.Remove("doc"))
 	})
 }
 

@@ -1,6 +1,8 @@
 package delegate_test
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -11,6 +13,9 @@ import (
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/fs/writeback"
+	"dfs/net/fault"
+	"dfs/net/wire"
 )
 
 // A replay and a late batch keep another mount's chmod, and lose none of their own, whatever that mount's clock says.
@@ -124,9 +129,19 @@ func TestLateChmodYieldsOnlyToALaterHolder(t *testing.T) {
 	applyLateChmod(2, 1)
 }
 
+// intentOf returns the record with which mounts before level.Homes announced a commit.
+func intentOf(commit meta.Commit) journal.Record {
+	last := commit.Extents[len(commit.Extents)-1]
+	body := wire.AppendUint(nil, uint64(commit.Ino))
+	body = wire.AppendUint(body, commit.Record)
+	body = wire.AppendInt(body, last.Off)
+	body = wire.AppendUint(body, uint64(last.Span.First))
+	return journal.Record{Kind: writeback.KindIntent, Body: append(body, last.Span.Extent[:]...)}
+}
+
 // The daemon dies between a commit and the revocation of the record that it completes.
 func TestReplaySkipsRecordSupersededByACommit(t *testing.T) {
-	for _, format := range []uint32{level.Safety, level.Homes} {
+	for _, format := range []uint32{level.Safety, level.Newest} {
 		dir := t.TempDir()
 		ctx := t.Context()
 		mount := newMountAtLevel(t, dir, format)
@@ -145,14 +160,20 @@ func TestReplaySkipsRecordSupersededByACommit(t *testing.T) {
 		mount.manager.MarkEnding(ino) // so the commit is not journaled
 		var leftovers []journal.Leftover
 		mount.log.mu.Lock()
-		mount.log.afterOp = func(op meta.Op) {
-			if c, ok := op.(meta.Commit); ok && c.Ino == ino {
-				leftovers = mount.readLeftovers(dir)
+		mount.log.failCommit = func(commit meta.Commit) error {
+			leftovers = mount.readLeftovers(dir)
+			if format < level.Homes {
+				leftovers[0].Records = append(leftovers[0].Records, intentOf(commit))
+				commit.Record = 0
 			}
+			_, err := mount.log.Local.Apply(ctx, commit)
+			return cmp.Or(err, error(fault.Closed))
 		}
 		mount.log.mu.Unlock()
 
-		must(t, fs.Flush(ctx, opened.Handle))
+		if err := fs.Flush(ctx, opened.Handle); !errors.Is(err, fault.Closed) {
+			t.Fatalf("the flush returns %v, want the daemon's end", err)
+		}
 		replayJournal(t, mount.startSuccessor(""), leftovers)
 
 		if got := readText(t, mount.otherMount(), "f"); leftovers == nil || got != laterText {

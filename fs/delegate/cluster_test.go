@@ -9,7 +9,6 @@ import (
 
 	"dfs/blockstore/kv/mem"
 	"dfs/cluster/lease"
-	"dfs/cluster/level"
 	"dfs/cluster/state"
 	"dfs/fs/coherence"
 	"dfs/fs/delegate"
@@ -186,9 +185,6 @@ func (entryForwarder) Reset(uint64) {}
 func newSimulatedCluster(t *testing.T, seed uint64, mounts int) *simulatedCluster {
 	local, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{Peers: mounts})
 	must(t, err)
-	if seed%4 != 0 {
-		raiseFormatLevel(t, local, level.Newest)
-	}
 	if seed%2 != 0 { // then removals end delegations
 		setTrashRetention(t, &fakeLog{Local: local}, 3600)
 	}

@@ -158,8 +158,6 @@ type Options struct {
 // Manager manages the delegations of one mount. fs/vfs sends all its ops and reads of metadata through the Manager,
 // which passes them on to the log and to fs/coherence if they concern ordinary inodes. It is safe for concurrent use.
 type Manager struct {
-	level atomic.Uint32 // the last result of Level
-
 	metadata     Metadata
 	coherence    CoherenceDriver
 	opts         Options

@@ -3,8 +3,6 @@ package delegate
 import (
 	"slices"
 
-	"dfs/cluster/level"
-	"dfs/cluster/state"
 	"dfs/fs/meta"
 	"dfs/net/fault"
 )
@@ -56,23 +54,12 @@ func (m *Manager) inspectOp(op meta.Op) (touched touchedInodes, err error) {
 	if r, ok := op.(meta.Rename); ok && r.Flags&meta.RenameWhiteout != 0 {
 		return touched, nil // the log gives the whiteout its inode number
 	}
-	if c, ok := op.(meta.Create); ok && meta.IsWhiteout(c.Type, c.Rdev) && !m.hasLevel(level.Safety) {
-		return touched, nil // only the log checks the role, and below that level it refuses the whiteouts of users
-	}
 
 	touched.allDelegated = true
 	for _, ino := range touched.inos {
 		touched.allDelegated = touched.allDelegated && m.isDelegatedLocked(ino) && m.opsViaLog[ino] == 0
 	}
 	return touched, nil
-}
-
-// hasLevel reports whether the cluster has certainly reached a format level.
-func (m *Manager) hasLevel(want uint32) bool {
-	r, _ := m.metadata.Newest()
-	defer r.Close()
-	current, err := state.NewView(r).Level()
-	return err == nil && current >= want
 }
 
 // lookupNames returns the inodes of up to two names, or 0 for a name that does not exist.

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"slices"
 
-	"dfs/cluster/level"
 	"dfs/fs/coherence"
 	"dfs/fs/meta"
 	"dfs/net/clock"
@@ -165,7 +164,7 @@ func (m *Manager) tryLocally(local *localOp, touched touchedInodes) error {
 		return err
 	}
 
-	if o, is := op.(meta.Unlink); is && res.Inode.Nlink > 0 && m.Level() >= level.Programs {
+	if o, is := op.(meta.Unlink); is && res.Inode.Nlink > 0 {
 		o.NotLast = true
 		op = o
 	}

@@ -6,7 +6,6 @@ import (
 	"math/rand/v2"
 	"slices"
 
-	"dfs/cluster/level"
 	"dfs/fs/delegate/journal"
 	"dfs/fs/meta"
 	"dfs/fs/writeback"
@@ -15,12 +14,12 @@ import (
 )
 
 // A refused op counts as applied, so no daemon sends it again. Until its conflict copy has the bytes, another record
-// keeps it in the journal. These kinds exist since level.Homes.
+// keeps it in the journal.
 const (
-	// a random number, then ops: the last known state of a file as a Create (level.Programs), and its commits
+	// a random number, then ops: the last known state of a file as a Create (older journals lack it), and its commits
 	kindOvertaken = 2
 	kindCopied    = 3 // the number of a record of the other two kinds that is no longer needed
-	// a random number, then a record for which FileReplayer.Redo has reported a conflict (level.Programs)
+	// a random number, then a record for which FileReplayer.Redo has reported a conflict
 	kindOutdated = 4
 )
 
@@ -31,10 +30,10 @@ type ConflictCopier interface {
 	CopyRecord(ctx context.Context, body []byte, rights bool, done func()) error
 }
 
-// journalCopy journals a conflict copy until done is called. The kind of record exists since the given level.
-func (m *Manager) journalCopy(kind byte, minLevel uint32, body []byte) (done func()) {
+// journalCopy journals a conflict copy until done is called.
+func (m *Manager) journalCopy(kind byte, body []byte) (done func()) {
 	j := m.opts.Journal
-	if j == nil || m.Level() < minLevel {
+	if j == nil {
 		return func() {}
 	}
 
@@ -60,7 +59,7 @@ func (m *Manager) OwesCopies() bool { return m.owedCopyCount.Load() > 0 }
 func (m *Manager) copyRefusedCommits(
 	ctx context.Context, file meta.LastKnownFileAttrs, commits []meta.Commit, wait bool,
 ) {
-	done := m.journalCopy(kindOvertaken, level.Homes, m.encodeRefusedCommits(file, commits))
+	done := m.journalCopy(kindOvertaken, m.encodeRefusedCommits(file, commits))
 	end := m.exposeCommitBytes(commits)
 	m.opts.Overtaken(ctx, file, commits, wait, func() {
 		end()
@@ -71,7 +70,7 @@ func (m *Manager) copyRefusedCommits(
 // copyConflictingRecord journals a record of an earlier daemon anew, because its copy may take longer than the replay.
 func (m *Manager) copyConflictingRecord(ctx context.Context, files FileReplayer, body []byte, rights bool) {
 	if c, ok := files.(ConflictCopier); ok {
-		done := m.journalCopy(kindOutdated, level.Programs, body)
+		done := m.journalCopy(kindOutdated, body)
 		if err := c.CopyRecord(ctx, body, rights, done); err != nil {
 			m.opts.Log.Error("bytes dropped: the record of a conflict copy cannot be read", "err", err)
 			done()
@@ -87,10 +86,7 @@ func readOutdated(rec journal.Record) journal.Record {
 }
 
 func (m *Manager) encodeRefusedCommits(file meta.LastKnownFileAttrs, commits []meta.Commit) []byte {
-	var ops []meta.Op
-	if m.Level() >= level.Programs {
-		ops = append(ops, meta.Create{Name: file.Name, Type: meta.File, UID: file.UID, GID: file.GID})
-	}
+	ops := []meta.Op{meta.Create{Name: file.Name, Type: meta.File, UID: file.UID, GID: file.GID}}
 	for _, c := range commits {
 		c.Attrs = meta.SetAttr{} // a replay would undo the rights that this mount has set since
 		ops = append(ops, c)

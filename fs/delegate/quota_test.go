@@ -7,8 +7,6 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"dfs/cluster/level"
-	"dfs/cluster/state"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
@@ -22,9 +20,6 @@ const mib = 1 << 20
 func (m *mountFixture) setQuota(bytes, files int64) meta.Ino {
 	m.t.Helper()
 	st, err := fstest.Paths(m.fs).Stat("own")
-	if err == nil {
-		_, err = m.log.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Newest}))
-	}
 	if err == nil {
 		op := meta.SetQuota{Dir: meta.Ino(st.Ino), MaxBytes: bytes, MaxFiles: files}
 		_, err = m.log.Local.Apply(m.t.Context(), op)

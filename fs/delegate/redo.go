@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"dfs/cluster/level"
+	"dfs/cluster/state"
 	"dfs/fs/delegate/journal"
 	"dfs/fs/meta"
 	"dfs/fs/writeback"
@@ -254,7 +255,7 @@ func (m *Manager) changesByOthers(
 	others.journalMarked = slices.ContainsFunc(journals, func(j meta.SessionJournalLocation) bool {
 		return j.Session == leftover.Session && j.Marked
 	})
-	logChecksMarks := m.Level() >= level.Homes
+	logChecksMarks := m.hasLevel(level.Homes)
 
 	for _, rec := range leftover.Records {
 		ino, _ := files.FileOf(rec)
@@ -281,6 +282,14 @@ func (m *Manager) changesByOthers(
 		}
 	}
 	return others, nil
+}
+
+// hasLevel reports whether the state has reached a format level. Salvage replays journals on states of any level.
+func (m *Manager) hasLevel(want uint32) bool {
+	r, _ := m.metadata.Newest()
+	defer r.Close()
+	current, err := state.NewView(r).Level()
+	return err == nil && current >= want
 }
 
 // attrsOf returns the inode whose attributes op sets, or 0. The second result says that op does nothing else.

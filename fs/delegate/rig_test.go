@@ -261,13 +261,9 @@ func newMount(t testing.TB, dir string) *mountFixture { return newMountAtLevel(t
 
 func newMountAtLevel(t testing.TB, dir string, format uint32) *mountFixture {
 	t.Helper()
-	local, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{Peers: 2})
+	local, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{Peers: 2, Level: format})
 	if err != nil {
 		t.Fatal(err)
-	}
-
-	if format > level.First {
-		raiseFormatLevel(t, local, format)
 	}
 
 	b := fstest.NewBlocks()

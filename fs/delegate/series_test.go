@@ -11,6 +11,7 @@ import (
 	"dfs/fs/delegate/journal"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
+	"dfs/net/wire"
 )
 
 // A closed file is opened again and gets so many scattered writes that its flush needs two commits. The daemon dies
@@ -23,10 +24,10 @@ func TestCrashBetweenCommitsKeepsBytesAndMode(t *testing.T) {
 		wantMode               uint32
 		format                 uint32
 	}{
-		"only times":                  {setAtime, setAtime, 0o644, level.Homes},
-		"chmod before the close":      {chmod(0o600), setAtime, 0o600, level.Homes},
-		"chmod after the close":       {chmod(0o640), chmod(0o600), 0o600, level.Homes},
-		"setuid is cleared":           {setAtime, meta.SetAttr{Mask: meta.KillPriv}, 0o644, level.Homes},
+		"only times":                  {setAtime, setAtime, 0o644, level.Newest},
+		"chmod before the close":      {chmod(0o600), setAtime, 0o600, level.Newest},
+		"chmod after the close":       {chmod(0o640), chmod(0o600), 0o600, level.Newest},
+		"setuid is cleared":           {setAtime, meta.SetAttr{Mask: meta.KillPriv}, 0o644, level.Newest},
 		"old: only times":             {setAtime, setAtime, 0o644, level.Safety},
 		"old: chmod before the close": {chmod(0o600), setAtime, 0o600, level.Safety},
 		"old: setuid is cleared":      {setAtime, meta.SetAttr{Mask: meta.KillPriv}, 0o644, level.Safety},
@@ -73,6 +74,9 @@ func TestCrashBetweenCommitsKeepsBytesAndMode(t *testing.T) {
 				return rec.Kind == delegate.KindOp && len(rec.Body) > 1000
 			})
 			leftovers[0].Records = leftovers[0].Records[:firstCommit+1]
+			if tc.format < level.Homes {
+				unnumberCommits(t, leftovers[0].Records)
+			}
 			replayJournal(t, mount.startSuccessor(""), leftovers)
 
 			got := readText(t, mount.otherMount(), "f")
@@ -83,5 +87,27 @@ func TestCrashBetweenCommitsKeepsBytesAndMode(t *testing.T) {
 				t.Errorf("mode %o, want %o: %v", st.Perm, tc.wantMode, err)
 			}
 		})
+	}
+}
+
+// unnumberCommits gives the commits of a journal the form that they had before level.Homes.
+func unnumberCommits(t *testing.T, records []journal.Record) {
+	for i, rec := range records {
+		if rec.Kind != delegate.KindOp {
+			continue
+		}
+
+		body := wire.NewReader(rec.Body)
+		number := wire.AppendUint(nil, body.Uint())
+		op, err := meta.Decode(body.Rest())
+		must(t, err)
+		if commit, ok := op.(meta.Commit); ok {
+			if commit.Partial {
+				commit.Attrs.Mask &= meta.KillPriv
+			}
+			commit.Record = 0
+			commit.Partial = false
+			records[i].Body = append(number, meta.Encode(commit)...)
+		}
 	}
 }

@@ -5,14 +5,13 @@ import (
 	"slices"
 	"time"
 
-	"dfs/cluster/level"
 	"dfs/fs/meta"
 	"dfs/net/clock"
 )
 
 // No ReapOrphans ends the delegation of an inode in the trash. It would use up the room for delegations, and a restore
 // would have to recall it. So the removal of an unused inode ends its delegation. This mount ends the others later,
-// many in one op: those of replaced files, of files that were still in use, and all below level.WayBack.
+// many in one op: those of replaced files, and of files that were still in use.
 
 // canEndDelegation reports whether a tried op may end the delegation of the inode that it removes. A file in use may
 // have confirmed bytes that only a recall would flush. An op whose caller waits may fail, so it ends nothing. The
@@ -20,7 +19,7 @@ import (
 func (m *Manager) canEndDelegation(local *localOp, removed meta.Ino, change *meta.Change) bool {
 	switch local.op.(type) {
 	case meta.Unlink, meta.Rmdir:
-		return !local.callerWaits && slices.Contains(change.Trashed, removed) && m.Level() >= level.WayBack &&
+		return !local.callerWaits && slices.Contains(change.Trashed, removed) &&
 			(m.opts.InUse == nil || !m.opts.InUse(removed))
 	}
 	return false

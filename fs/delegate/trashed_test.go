@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster/level"
 	"dfs/fs/delegate"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
@@ -29,11 +28,10 @@ type trashFixture struct {
 	tree    fstest.Tree
 }
 
-func newTrashFixture(t *testing.T, format uint32) *trashFixture {
+func newTrashFixture(t *testing.T) *trashFixture {
 	f := &trashFixture{t: t}
 	inUse := func(ino meta.Ino) bool { return f.fs.InUse(ino) }
 	f.log, f.manager, f.fs, _, f.tree = startCustomMount(t, plainCoherence, delegate.Options{InUse: inUse}, 0)
-	raiseFormatLevel(t, f.log.Local, format)
 	setTrashRetention(t, f.log, 3600)
 	return f
 }
@@ -71,46 +69,43 @@ func (f *trashFixture) removalEndsDelegation(name string) bool {
 	return loggedInode(f.t, f.log, ino).DelegatedTo == 0
 }
 
-// Each peer applies one op for each removal. Below level.WayBack it must read and write each inode again.
+// Each peer applies one op for each removal.
 func TestRemovalsEndTheirDelegations(t *testing.T) {
 	const count = 100
-	for format, wantEnds := range map[uint32]int32{level.WayBack: 0, level.Everyday: 2 * count} {
-		clocktest.Run(t, func(t *testing.T) {
-			fixture := newTrashFixture(t, format)
-			for i := range count {
-				writeFile(t, fixture.tree, mkdir(t, fixture.tree, fmt.Sprint(i))+"/f", "text")
-			}
-			time.Sleep(5 * time.Second)
+	clocktest.Run(t, func(t *testing.T) {
+		fixture := newTrashFixture(t)
+		for i := range count {
+			writeFile(t, fixture.tree, mkdir(t, fixture.tree, fmt.Sprint(i))+"/f", "text")
+		}
+		time.Sleep(5 * time.Second)
 
-			var endedCount atomic.Int32
-			fixture.log.mu.Lock()
-			fixture.log.ops = 0
-			fixture.log.directOps = 0
-			fixture.log.beforeOp = func(op meta.Op) {
-				if end, ok := op.(meta.EndDelegation); ok {
-					endedCount.Add(int32(len(end.Inos)))
-				}
+		var endedCount atomic.Int32
+		fixture.log.mu.Lock()
+		fixture.log.ops = 0
+		fixture.log.directOps = 0
+		fixture.log.beforeOp = func(op meta.Op) {
+			if end, ok := op.(meta.EndDelegation); ok {
+				endedCount.Add(int32(len(end.Inos)))
 			}
-			fixture.log.mu.Unlock()
+		}
+		fixture.log.mu.Unlock()
 
-			for i := range count {
-				must(t, fixture.tree.Remove(fmt.Sprint(i, "/f")))
-				must(t, fixture.tree.Rmdir(fmt.Sprint(i)))
-			}
-			time.Sleep(time.Minute)
+		for i := range count {
+			must(t, fixture.tree.Remove(fmt.Sprint(i, "/f")))
+			must(t, fixture.tree.Rmdir(fmt.Sprint(i)))
+		}
+		time.Sleep(time.Minute)
 
-			fixture.log.mu.Lock()
-			defer fixture.log.mu.Unlock()
-			if fixture.log.ops != 2*count || endedCount.Load() != wantEnds ||
-				(wantEnds == 0 && fixture.log.directOps != 0) {
-				t.Errorf("level %d: %d ops in batches, and %d others that end %d delegations", format, fixture.log.ops,
-					fixture.log.directOps, endedCount.Load())
-			}
-			if held := fixture.manager.Status().Held; held != 1 {
-				t.Errorf("level %d: %d inodes are delegated, want only the directory", format, held)
-			}
-		})
-	}
+		fixture.log.mu.Lock()
+		defer fixture.log.mu.Unlock()
+		if fixture.log.ops != 2*count || endedCount.Load() != 0 || fixture.log.directOps != 0 {
+			t.Errorf("%d ops in batches, and %d others that end %d delegations", fixture.log.ops,
+				fixture.log.directOps, endedCount.Load())
+		}
+		if held := fixture.manager.Status().Held; held != 1 {
+			t.Errorf("%d inodes are delegated, want only the directory", held)
+		}
+	})
 }
 
 // Once the delegation has ended, another machine can restore the file without a recall. So the delegation must last
@@ -133,7 +128,7 @@ func TestRemovalKeepsTheDelegationOfAFileInUse(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			clocktest.Run(t, func(t *testing.T) {
-				fixture := newTrashFixture(t, level.Newest)
+				fixture := newTrashFixture(t)
 				fixture.writeFlushedFile("f")
 				tc.prepare(fixture)
 				if got := fixture.removalEndsDelegation("f"); got != tc.wantEnded {
@@ -147,7 +142,7 @@ func TestRemovalKeepsTheDelegationOfAFileInUse(t *testing.T) {
 // A program finds a file just before its removal, and opens it just after. Its close then waits for the log.
 func TestFileOpenedDuringItsRemovalIsNotDelegated(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		fixture := newTrashFixture(t, level.Newest)
+		fixture := newTrashFixture(t)
 		ino := fixture.writeFlushedFile("f")
 		must(t, fixture.tree.Remove("f"))
 		opened, err := fixture.fs.Open(t.Context(), ino, vfs.OpenMode{Write: true})
@@ -166,7 +161,7 @@ func TestFileOpenedDuringItsRemovalIsNotDelegated(t *testing.T) {
 // Programs write to files while another removes them. A removed file is never left undelegated without its bytes.
 func TestRemovalRacingWithAWriterLosesNoBytes(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		fixture := newTrashFixture(t, level.Newest)
+		fixture := newTrashFixture(t)
 		for i := range 200 {
 			name := fmt.Sprint(i)
 			ino := fixture.writeFlushedFile(name)
@@ -196,7 +191,7 @@ func TestRemovalRacingWithAWriterLosesNoBytes(t *testing.T) {
 // The log refuses a removal that was to end a delegation. The file stays usable, and the mount can still rest.
 func TestDelegationOutlastsARefusedRemoval(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		fixture := newTrashFixture(t, level.Newest)
+		fixture := newTrashFixture(t)
 		ino := fixture.writeFlushedFile("f")
 
 		fixture.log.mu.Lock()
@@ -224,7 +219,7 @@ func TestDelegationOutlastsARefusedRemoval(t *testing.T) {
 // A recall of a removed file waits for the queued removal. Then another machine can restore the file.
 func TestRemovedFileIsRestorableAfterARecall(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
-		fixture := newTrashFixture(t, level.Newest)
+		fixture := newTrashFixture(t)
 		ino := fixture.writeFlushedFile("f")
 		must(t, fixture.tree.Remove("f"))
 		must(t, fixture.fs.AnswerRecall(t.Context(), ino))

@@ -1,22 +1,18 @@
 package delegate_test
 
 import (
-	"errors"
 	"testing"
 
 	"dfs/blockstore/kv/mem"
-	"dfs/cluster/level"
 	"dfs/cluster/state"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/meta/metatest"
 	"dfs/fs/vfs"
 	"dfs/net/cluster"
-	"dfs/net/fault"
 )
 
-// Below level.Safety the log refuses the whiteouts of the role user. The program must get that error.
-func TestRefusedWhiteoutIsNotAcknowledged(t *testing.T) {
+func TestWhiteoutOfTheRoleUserIsALocalChange(t *testing.T) {
 	admin, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{Peers: 2, UID: 7, GID: 7})
 	must(t, err)
 	_, err = admin.Propose(state.Encode(state.SetRole{ID: admin.Peers()[1], Role: cluster.User}))
@@ -31,14 +27,8 @@ func TestRefusedWhiteoutIsNotAcknowledged(t *testing.T) {
 	must(t, err)
 
 	whiteout := meta.Create{Dir: dir.Inode.Ino, Name: "hidden", Type: meta.CharDev, UID: 7, GID: 7}
-	if _, err := mount.manager.Apply(ctx, whiteout); !errors.Is(err, fault.Permission) {
-		t.Fatalf("below the level: %v; then the log says: %v", err, mount.manager.WaitLogged(ctx))
-	}
-
-	_, err = admin.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Safety}))
-	must(t, err)
 	if res, err := mount.manager.Apply(ctx, whiteout); err != nil || res.Index != 0 {
-		t.Errorf("at the level, a whiteout is no local change: index %d, %v", res.Index, err)
+		t.Errorf("a whiteout is no local change: index %d, %v", res.Index, err)
 	}
 	must(t, mount.manager.WaitLogged(ctx))
 }

@@ -27,7 +27,7 @@ const (
 )
 
 // ClusterFlusher brings the changes that mounts have answered into the log, without ending their delegations. A recall
-// would do that too, but it suspends the delegations for minutes. Flushes needs level.Safety.
+// would do that too, but it suspends the delegations for minutes.
 type ClusterFlusher struct {
 	Self    cluster.PeerID
 	Net     *peer.Net

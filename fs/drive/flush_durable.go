@@ -5,7 +5,6 @@ import (
 	"maps"
 	"slices"
 
-	"dfs/cluster/level"
 	"dfs/fs/drive/message"
 	"dfs/net/cluster"
 	"dfs/net/fault"
@@ -20,7 +19,7 @@ func (f *ClusterFlusher) FlushJournals(ctx context.Context) (failed map[cluster.
 	}
 	journals, err := v.Journals()
 	v.Close()
-	if err != nil || f.Store.Machine.Level() < level.Safety {
+	if err != nil {
 		return nil, err
 	}
 
@@ -32,8 +31,7 @@ func (f *ClusterFlusher) FlushJournals(ctx context.Context) (failed map[cluster.
 	}
 
 	failed = map[cluster.PeerID]error{}
-	for i, err := range f.sendToAll(ctx, peers,
-		&message.FlushRequest{Owed: f.Store.Machine.Level() >= level.OnlyCopy}) {
+	for i, err := range f.sendToAll(ctx, peers, &message.FlushRequest{Owed: true}) {
 		if err != nil {
 			failed[peers[i]] = err
 		}
@@ -67,7 +65,7 @@ func (f *ClusterFlusher) FlushDelegated(ctx context.Context) (flushed []uint64) 
 	}
 	holders, err := v.DelegationHolders()
 	v.Close()
-	if err != nil || f.Store.Machine.Level() < level.OnlyCopy {
+	if err != nil {
 		return nil
 	}
 

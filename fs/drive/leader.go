@@ -180,7 +180,7 @@ func (l *LeaderDuties) expireSessions(ctx context.Context, sessions []state.Sess
 			continue
 		}
 
-		if _, err := l.Store.Propose(ctx, state.EndSession{Session: s.ID, Silent: l.Store.CanReclaim()}); err != nil {
+		if _, err := l.Store.Propose(ctx, state.EndSession{Session: s.ID, Silent: true}); err != nil {
 			return err
 		}
 	}

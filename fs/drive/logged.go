@@ -9,7 +9,6 @@ import (
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
 	"dfs/blockstore/pool"
-	"dfs/cluster/level"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
@@ -40,7 +39,7 @@ var _ vfs.InlineLogWriter = LoggedWritePolicy{}
 func (p LoggedWritePolicy) Seal(
 	data []byte, owner blockstore.ExtentOwner, layout placement.Layout,
 ) (*blockstore.Extent, extent.Extent) {
-	if p.Store.Machine.Level() < level.Safety || p.Store.Cramped.Load() {
+	if p.Store.Cramped.Load() {
 		return nil, extent.Extent{}
 	}
 	if len(data)*len(p.Pool.View().Peers) > broadcastMax {
@@ -77,8 +76,7 @@ func (p LoggedWritePolicy) logMeetsLayout(w placement.Layout) (meets, awaited bo
 	if majoritiesMeetGoal(placement.RedundancyCheckerFor(members), w.Goal(), s.Self, s.Voters) {
 		return true, false
 	}
-	sole := len(s.Voters) == 1 && p.Store.Machine.Level() >= level.Programs
-	return sole && twoLogsMeetLayout(members, w, s.Voters[0]), true
+	return len(s.Voters) == 1 && twoLogsMeetLayout(members, w, s.Voters[0]), true
 }
 
 // twoLogsMeetLayout reports whether an fsync awaits a second log beside that of the only voter, and the two meet the

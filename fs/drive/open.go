@@ -13,7 +13,6 @@ import (
 	"dfs/cluster/datadir"
 	"dfs/cluster/events"
 	"dfs/cluster/identity"
-	"dfs/cluster/level"
 	"dfs/cluster/member"
 	"dfs/cluster/roster"
 	"dfs/fs/coherence"
@@ -163,7 +162,6 @@ func (d *Mount) commonOptions(opts vfs.Options) vfs.Options {
 	opts.Distance = d.distance
 	opts.Room = d.Blocks.BlockPoolAdapter
 	opts.DiskAway = d.Blocks.BlockPoolAdapter.diskAway
-	opts.Origins = func() bool { return d.Store.Machine.Level() >= level.Homes }
 	opts.Cramped = d.Store.Cramped.Load
 	opts.Space = func(w placement.Layout) placement.DriveSpace { return placement.SpaceOf(d.Pool.View(), w) }
 	opts.WithoutTrash = func(w placement.Layout) placement.DriveSpace {
@@ -194,7 +192,6 @@ func (d *Mount) newFS() *vfs.FS {
 	opts.Locks = locking.Options{
 		History:       d.Store,
 		MayReserve:    d.mayReserve,
-		MayEarn:       d.mayEarn,
 		DrainCloses:   d.Recalls.drainCloses,
 		Processes:     mount.ProcessInspector{Point: d.Config.Mount},
 		DatabaseInUse: d.databaseEvents(),

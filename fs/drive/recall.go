@@ -6,7 +6,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"dfs/cluster/level"
 	"dfs/cluster/roster"
 	"dfs/cluster/state"
 	"dfs/fs/drive/message"
@@ -50,7 +49,7 @@ func (r *Recaller) Recall(ctx context.Context, session uint64, ino meta.Ino) err
 // drainCloses implements locking.Options.DrainCloses.
 func (r *Recaller) drainCloses(ctx context.Context, session uint64, ino meta.Ino) error {
 	to, err := r.peerOfSession(session)
-	if err != nil || to == r.Self || r.Net.IsSilent(to) || r.Store.Machine.Level() < level.OnlyCopy {
+	if err != nil || to == r.Self || r.Net.IsSilent(to) {
 		return err
 	}
 

@@ -153,11 +153,8 @@ func (d *Mount) fenceEvents() func(origin.Process, meta.Ino) {
 // mayReserve implements locking.Options.MayReserve.
 func (d *Mount) mayReserve() bool {
 	_, leased := d.Driver.LeaseUntil()
-	return leased && d.Store.Machine.Level() >= level.Programs && d.Roster.Role() != cluster.Reader
+	return leased && d.Roster.Role() != cluster.Reader
 }
-
-// mayEarn implements locking.Options.MayEarn.
-func (d *Mount) mayEarn() bool { return d.Store.Machine.Level() >= level.WayBack }
 
 var _ locking.SessionHistory = (*MetaStore)(nil)
 
@@ -170,7 +167,7 @@ func (s *MetaStore) SessionEnd(session uint64) (index uint64, silent bool, err e
 	return index, silent, err
 }
 
-// CanReclaim implements locking.SessionHistory.
+// CanReclaim implements locking.SessionHistory. Early mounts and first sessions ask it below the floor, too.
 func (s *MetaStore) CanReclaim() bool { return s.Machine.Level() >= level.Homes }
 
 // LeaderReport returns this peer's report to the leader. It reads the mount's progress before the list of open files,

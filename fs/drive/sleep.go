@@ -6,7 +6,6 @@ import (
 	"sync"
 	"time"
 
-	"dfs/cluster/level"
 	"dfs/cluster/state"
 	"dfs/cluster/statelog"
 	"dfs/cluster/suspend"
@@ -119,7 +118,7 @@ func (d *Mount) endReservations(ctx context.Context) {
 func (d *Mount) promiseNoWriters(ctx context.Context) {
 	var err error
 	switch {
-	case !d.Started.Load() || d.Store.Machine.Level() < level.Programs:
+	case !d.Started.Load():
 	case d.FS == nil:
 		err = d.Store.setNoWriters(ctx, true)
 	case d.Driver.Serves():

@@ -102,9 +102,6 @@ func (*unmountedFSMetaStore) LeaseNumber() uint64                 { return 0 }
 func (*unmountedFSMetaStore) AwaitFresh(context.Context) error    { return nil }
 func (*unmountedFSMetaStore) Wake(context.Context)                {}
 
-// Level implements level.FormatLevelSource.
-func (s *unmountedFSMetaStore) Level() uint32 { return s.Machine.Level() }
-
 func (s *unmountedFSMetaStore) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 	return s.propose(ctx, op, s.MetaStore.Apply)
 }

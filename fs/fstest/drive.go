@@ -9,8 +9,6 @@ import (
 
 	"dfs/blockstore/kv"
 	"dfs/blockstore/kv/mem"
-	"dfs/cluster/level"
-	"dfs/cluster/state"
 	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/meta"
 	"dfs/fs/meta/metatest"
@@ -43,8 +41,6 @@ func NewDrive(t testing.TB, opts vfs.Options) *Drive {
 	m, err := metatest.NewLocal(pruningStore{mem.New()},
 		metatest.LocalOptions{Peers: 2, UID: CurrentUser.UID, GID: CurrentUser.GID})
 	d := &Drive{Meta: m, Blocks: NewBlocks(), t: t}
-	d.must(err)
-	_, err = m.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Newest}))
 	d.must(err)
 	m.Machine().Subscribe(&d.mounts)
 	opts.CloneMin = cmp.Or(opts.CloneMin, 64<<10)

@@ -87,9 +87,6 @@ func (d *Drive) setDefaults(opts *vfs.Options) {
 	if opts.Locks.MayReserve == nil {
 		opts.Locks.MayReserve = func() bool { return true }
 	}
-	if opts.Locks.MayEarn == nil {
-		opts.Locks.MayEarn = func() bool { return true }
-	}
 	if opts.Recall == nil {
 		opts.Recall = d.mounts.recall
 	}

@@ -8,7 +8,6 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
-	"dfs/cluster/level"
 	"dfs/cluster/state"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
@@ -17,12 +16,11 @@ import (
 	"dfs/net/latency"
 )
 
-// NewFS returns a file system for a test that has its own metadata s, with the state m. The log index and the level
-// come from m. Other required parts that opts lacks behave as on a healthy peer that is alone, so nobody answers a
-// recall. NewFS adds none of the parts that only a mount has: NewDrive does.
+// NewFS returns a file system for a test that has its own metadata s, with the state m. The log index comes from m.
+// Other required parts that opts lacks behave as on a healthy peer that is alone, so nobody answers a recall. NewFS
+// adds none of the parts that only a mount has: NewDrive does.
 func NewFS(m *state.Machine, s meta.Store, b vfs.BlockPool, c vfs.Coherence, opts vfs.Options) *vfs.FS {
 	opts.Applied = m.Applied
-	opts.Origins = func() bool { return m.Level() >= level.Homes }
 	if opts.Cramped == nil {
 		opts.Cramped = func() bool { return false }
 	}
@@ -30,16 +28,7 @@ func NewFS(m *state.Machine, s meta.Store, b vfs.BlockPool, c vfs.Coherence, opt
 	addPeers(&opts)
 	addSpace(&opts)
 	addListeners(&opts)
-	store, ok := s.(vfs.MetaStore)
-	if !ok {
-		store = leveledStore{s, m}
-	}
-	return vfs.New(store, b, c, opts)
-}
-
-type leveledStore struct {
-	meta.Store
-	level.FormatLevelSource
+	return vfs.New(s, b, c, opts)
 }
 
 // addLog completes opts with a log that is never behind, and that holds no bytes of files.

@@ -8,8 +8,6 @@ import (
 	"time"
 
 	"dfs/blockstore/kv/mem"
-	"dfs/cluster/level"
-	"dfs/cluster/state"
 	"dfs/fs/acl"
 	"dfs/fs/meta"
 	"dfs/fs/meta/metatest"
@@ -27,8 +25,6 @@ type closingDrive struct {
 func newClosingDrive(t *testing.T) *closingDrive {
 	local, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{})
 	d := &closingDrive{Local: local, t: t}
-	d.must(err)
-	_, err = d.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Newest}))
 	d.must(err)
 	return d
 }

@@ -21,8 +21,6 @@ import (
 	"dfs/blockstore/crypt"
 	"dfs/blockstore/kv/mem"
 	"dfs/blockstore/placement"
-	"dfs/cluster/level"
-	"dfs/cluster/state"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/fs/meta/metatest"
@@ -48,8 +46,6 @@ type pinRig struct {
 
 func newRig(t *testing.T, size int64) *pinRig {
 	l, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{Peers: 3})
-	must(t, err)
-	_, err = l.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Newest}))
 	must(t, err)
 	r := &pinRig{Local: l, t: t, dir: t.TempDir(), stop: func() {}}
 	l.Machine().Subscribe(&r.touched)

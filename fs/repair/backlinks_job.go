@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"dfs/cluster/job"
-	"dfs/cluster/level"
 	"dfs/fs/meta"
 	"dfs/net/clock"
 )
@@ -14,7 +13,6 @@ import (
 func (j *Jobs) backlinksJob() job.Job {
 	return job.Job{
 		Name:     "backlinks",
-		Level:    level.Safety,
 		OnChange: true,
 		Pause:    time.Second,
 		PauseMax: time.Minute,

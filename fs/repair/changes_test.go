@@ -30,7 +30,7 @@ func TestConversionVisitsOnlyChangedFiles(t *testing.T) {
 			files.settle()
 			time.Sleep(time.Second)
 			result, err := files.Convert(ctx,
-				rewrite.ConvertOptions{Before: time.Now().Add(-minAge), Rate: 1 << 40, Pack: true, Changes: &changes})
+				rewrite.ConvertOptions{Before: time.Now().Add(-minAge), Rate: 1 << 40, Changes: &changes})
 			if err != nil || result.Packed != want {
 				t.Fatalf("%+v %v, want %d packed", result, err, want)
 			}

@@ -136,7 +136,6 @@ func TestDamagedPackLeavesADrainedPeer(t *testing.T) {
 		result, err := r.Convert(ctx, rewrite.ConvertOptions{
 			Before: time.Now().Add(time.Hour),
 			Rate:   1 << 40,
-			Pack:   true,
 		})
 		if err != nil || result.Packed != 64 {
 			t.Fatalf("%+v, %v", result, err)

@@ -10,8 +10,6 @@ import (
 	"dfs/blockstore"
 	"dfs/blockstore/crypt"
 	"dfs/blockstore/placement"
-	"dfs/cluster/level"
-	"dfs/cluster/state"
 	"dfs/fs/meta"
 	"dfs/fs/rewrite"
 )
@@ -46,7 +44,6 @@ func TestEncryptCoversAllExistingPlainData(t *testing.T) {
 		return map[uint32]crypt.Key{1: {1}}, nil
 	})
 	r := newRigWith(t, 4, ring)
-	r.applyFact(state.RaiseFormatLevel{Level: level.Newest})
 
 	want := map[meta.Ino][]byte{}
 	var inos, striped []meta.Ino
@@ -137,7 +134,6 @@ func TestEncryptDoesNotReuseFreedSharedExtent(t *testing.T) {
 		return map[bool]map[uint32]crypt.Key{true: {1: {1}}}[encrypted.Load()], nil
 	})
 	r := newRigWith(t, 2, ring)
-	r.applyFact(state.RaiseFormatLevel{Level: level.Newest})
 
 	a, b := r.createFile("a", placement.Layout{Copies: 2}), r.createFile("b", placement.Layout{Copies: 2})
 	data := testBlocks(16, 3)

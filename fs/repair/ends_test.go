@@ -21,9 +21,9 @@ type lostTailRig struct {
 	ino meta.Ino
 }
 
+// newLostTailRig returns a rig with a file whose end a mount of level.Programs has committed unsynced.
 func newLostTailRig(t *testing.T, layout placement.Layout) lostTailRig {
-	r := lostTailRig{repairRig: newRig(t, 2)}
-	r.applyFact(state.RaiseFormatLevel{Level: level.Programs})
+	r := lostTailRig{repairRig: newRigAtLevel(t, 2, randomKeyRing(t), level.Programs)}
 	r.ino = r.createFile("f", layout)
 	r.session = 2
 	r.applyFact(state.OpenSession{Peer: r.ids[1]})

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"dfs/cluster/job"
-	"dfs/cluster/level"
 	"dfs/fs/meta"
 )
 
@@ -16,7 +15,6 @@ func (j *Jobs) farOnlyJob() job.Job {
 	return job.Job{
 		Name:     "old bytes of far states",
 		Failure:  "old bytes of far states stay on the near peers",
-		Level:    level.Programs,
 		Every:    time.Second,
 		Pause:    time.Second,
 		PauseMax: time.Minute,

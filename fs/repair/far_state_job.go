@@ -9,7 +9,6 @@ import (
 
 	"dfs/blockstore/placement"
 	"dfs/cluster/job"
-	"dfs/cluster/level"
 	"dfs/fs/meta"
 	"dfs/net/cluster"
 	"dfs/net/fault"
@@ -23,7 +22,6 @@ func (j *Jobs) farStateJob() job.Job {
 	return job.Job{
 		Name:     "far states",
 		Failure:  "the state on the far peers is not renewed",
-		Level:    level.Programs,
 		Every:    time.Second,
 		Pause:    time.Second,
 		PauseMax: time.Minute,

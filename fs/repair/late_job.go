@@ -14,7 +14,6 @@ import (
 	"dfs/blockstore/placement"
 	"dfs/blockstore/pool"
 	"dfs/cluster/job"
-	"dfs/cluster/level"
 	"dfs/cluster/state"
 	"dfs/fs/meta"
 	"dfs/fs/trash"
@@ -115,7 +114,6 @@ func (j *Jobs) farCopiesJob() job.Job {
 	return job.Job{
 		Name:     "late copies",
 		Failure:  "a far peer does not get all its copies",
-		Level:    level.Homes,
 		Every:    2 * time.Second,
 		Pause:    2 * time.Second,
 		PauseMax: time.Minute,
@@ -434,7 +432,6 @@ func (j *Jobs) farLagJob() job.Job {
 	return job.Job{
 		Name:    "age of late copies",
 		Failure: "cannot record how far a peer is behind",
-		Level:   level.Homes,
 		Every:   2 * time.Second,
 		Begin:   func() { clear(waitingSince) },
 		Step:    step,

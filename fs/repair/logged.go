@@ -10,7 +10,6 @@ import (
 	"dfs/blockstore"
 	"dfs/blockstore/pool"
 	"dfs/cluster/job"
-	"dfs/cluster/level"
 	"dfs/fs/meta"
 	"dfs/net/cluster"
 	"dfs/net/fault"
@@ -135,7 +134,6 @@ func confirmStored(
 func (j *Jobs) loggedJob() job.Job {
 	return job.Job{
 		Name:    "logged extents",
-		Level:   level.Safety,
 		Every:   10 * time.Second,
 		Failure: "logged extents still wait for former members",
 		Step: func(ctx context.Context) (job.StepResult, error) {

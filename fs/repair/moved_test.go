@@ -4,8 +4,6 @@ import (
 	"testing"
 
 	"dfs/blockstore/placement"
-	"dfs/cluster/level"
-	"dfs/cluster/state"
 	"dfs/fs/meta"
 )
 
@@ -21,7 +19,6 @@ func TestMovedFilesGetRedundancyOfNewDirectory(t *testing.T) {
 	} {
 		t.Run(tc.from+" to "+tc.to, func(t *testing.T) {
 			r := newRig(t, 4)
-			r.applyFact(state.RaiseFormatLevel{Level: level.Safety})
 			create := func(dir meta.Ino, name string, typ meta.InodeType) meta.Ino {
 				return r.mustApply(meta.Create{Dir: dir, Name: name, Type: typ}).Inode.Ino
 			}

@@ -82,7 +82,7 @@ func (s *smallFilesRig) runPackPass() int {
 	s.t.Helper()
 	s.settle()
 	time.Sleep(time.Second) // IDs have a resolution of milliseconds
-	result, err := s.Convert(ctx, rewrite.ConvertOptions{Before: time.Now(), Rate: 1 << 40, Pack: true})
+	result, err := s.Convert(ctx, rewrite.ConvertOptions{Before: time.Now(), Rate: 1 << 40})
 	if err != nil || result.Left > 0 {
 		s.t.Fatalf("%+v %v", result, err)
 	}
@@ -233,7 +233,7 @@ func TestFailedPacksChangeNothing(t *testing.T) {
 			time.Sleep(time.Hour) // the pool forgets the last failure
 			s.settle()
 			injectFailure()
-			result, err := s.Convert(ctx, rewrite.ConvertOptions{Before: time.Now(), Rate: 1 << 40, Pack: true})
+			result, err := s.Convert(ctx, rewrite.ConvertOptions{Before: time.Now(), Rate: 1 << 40})
 			if err != nil || result.Packed != 0 || !result.Unripe {
 				t.Errorf("%s: %+v, %v", name, result, err)
 			}
@@ -357,7 +357,6 @@ func runRandomPacking(s *smallFilesRig, rng *rand.Rand) {
 		result, err := s.Convert(ctx, rewrite.ConvertOptions{
 			Before: time.Now(),
 			Rate:   1 << 40,
-			Pack:   true,
 			Files:  s.inos(),
 		})
 		packed += result.Packed

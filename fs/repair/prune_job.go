@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"dfs/cluster/job"
-	"dfs/cluster/level"
 	"dfs/fs/meta"
 )
 
@@ -33,7 +32,6 @@ func (j *Jobs) pruneJob() job.Job {
 	p := &snapshotHistoryPruner{repairer: j.repairer}
 	return job.Job{
 		Name:     "history",
-		Level:    level.Safety,
 		Every:    time.Second,
 		Begin:    p.reset,
 		Step:     p.step,

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"dfs/cluster/job"
-	"dfs/cluster/level"
 	"dfs/fs/meta"
 )
 
@@ -15,7 +14,6 @@ const uncountedBatch = 256 // directories in one op
 func (j *Jobs) quotasJob() job.Job {
 	return job.Job{
 		Name:     "quotas",
-		Level:    level.Safety,
 		OnChange: true,
 		Pause:    job.ShortInterval,
 		PauseMax: time.Minute,

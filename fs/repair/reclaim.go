@@ -175,10 +175,7 @@ func (r *ReturnedReplicaRegistrar) proposeAsHolder(ctx context.Context, pieces [
 
 	_, err := r.Propose(ctx, op)
 	if errors.Is(err, fault.Conflict) { // Replace refuses a peer that once had a part of a shared extent
-		if _, retryErr := r.Propose(ctx, meta.AddDamagedExtentReplica{ReplaceExtents: op}); !errors.Is(retryErr,
-			fault.Unsupported) {
-			return retryErr
-		}
+		_, err = r.Propose(ctx, meta.AddDamagedExtentReplica{ReplaceExtents: op})
 	}
 	return err
 }

@@ -6,8 +6,6 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
-	"dfs/cluster/level"
-	"dfs/cluster/state"
 	"dfs/fs/meta"
 )
 
@@ -29,7 +27,6 @@ func (r *repairRig) copiesOf(ino meta.Ino) (least, most int) {
 // number of them. Nothing of the earlier layout remains on any peer.
 func TestDataIsConvertedToEachNewLayout(t *testing.T) {
 	r := newRig(t, 6)
-	r.applyFact(state.RaiseFormatLevel{Level: level.Relayouts})
 	dir := r.mustApply(meta.Create{Dir: meta.Root, Name: "dir", Type: meta.Dir, Mode: 0o755}).Inode.Ino
 	sub := r.mustApply(meta.Create{Dir: dir, Name: "sub", Type: meta.Dir, Mode: 0o755}).Inode.Ino
 

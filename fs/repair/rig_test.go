@@ -17,6 +17,7 @@ import (
 	blockmem "dfs/blockstore/mem"
 	"dfs/blockstore/placement"
 	"dfs/blockstore/pool"
+	"dfs/cluster/level"
 	"dfs/cluster/raft"
 	"dfs/cluster/state"
 	"dfs/fs/extent"
@@ -67,6 +68,11 @@ func newRig(t *testing.T, peers int) *repairRig {
 
 func newRigWith(t *testing.T, peers int, keys pool.KeySource) *repairRig {
 	t.Helper()
+	return newRigAtLevel(t, peers, keys, level.Newest)
+}
+
+func newRigAtLevel(t *testing.T, peers int, keys pool.KeySource, format uint32) *repairRig {
+	t.Helper()
 	r := &repairRig{t: t, keys: keys, seqs: map[uint64]uint64{}, session: 1, away: map[cluster.PeerID]bool{}}
 	m, err := state.New(mem.New(),
 		state.Options{Parts: map[byte]state.SubStateMachine{state.TagMeta: meta.FSStateMachine{}}})
@@ -83,6 +89,7 @@ func newRigWith(t *testing.T, peers int, keys pool.KeySource) *repairRig {
 	}
 
 	r.mustApply(meta.FormatDrive{Mode: 0o755})
+	r.applyFact(state.RaiseFormatLevel{Level: format})
 	return r
 }
 

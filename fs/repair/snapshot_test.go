@@ -11,8 +11,6 @@ import (
 	"dfs/blockstore"
 	"dfs/blockstore/crypt"
 	"dfs/blockstore/placement"
-	"dfs/cluster/level"
-	"dfs/cluster/state"
 	"dfs/fs/meta"
 	"dfs/fs/rewrite"
 	"dfs/net/testenv"
@@ -26,7 +24,6 @@ type snapshotRig struct {
 }
 
 func newSnapshotRig(r *repairRig) *snapshotRig {
-	r.applyFact(state.RaiseFormatLevel{Level: level.Newest})
 	r.mustApply(meta.AddBacklinks{})
 	return &snapshotRig{r, map[string]meta.Ino{}, map[meta.Ino][]byte{}}
 }
@@ -75,7 +72,7 @@ func (s *snapshotRig) runPackPass() {
 	s.t.Helper()
 	s.runUntilIdle()
 	time.Sleep(2 * time.Millisecond) // IDs have a resolution of milliseconds
-	result, err := s.Convert(ctx, rewrite.ConvertOptions{Before: time.Now(), Rate: 1 << 40, Pack: true})
+	result, err := s.Convert(ctx, rewrite.ConvertOptions{Before: time.Now(), Rate: 1 << 40})
 	if err != nil || result.Left > 0 {
 		s.t.Fatalf("%+v %v", result, err)
 	}

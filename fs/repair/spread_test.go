@@ -6,15 +6,13 @@ import (
 	"time"
 
 	"dfs/blockstore/placement"
-	"dfs/cluster/level"
 	"dfs/cluster/state"
 	"dfs/fs/meta"
 )
 
-// newZonedRig returns a rig with one member for each of the zones, at the newest level.
+// newZonedRig returns a rig with one member for each of the zones.
 func newZonedRig(t *testing.T, zones ...string) *repairRig {
 	r := newRig(t, len(zones))
-	r.applyFact(state.RaiseFormatLevel{Level: level.Newest})
 	for i, zone := range zones {
 		r.setZone(i, zone)
 	}

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"dfs/cluster/job"
-	"dfs/cluster/level"
 	"dfs/fs/meta"
 	"dfs/fs/trash"
 )
@@ -35,7 +34,6 @@ func (j *Jobs) trashJob() job.Job {
 
 	return job.Job{
 		Name:    "trash",
-		Level:   level.Safety,
 		Begin:   purger.Begin,
 		Failure: "the trash is not cleared",
 		Step: func(ctx context.Context) (job.StepResult, error) {

@@ -4,14 +4,11 @@ import (
 	"slices"
 	"testing"
 
-	"dfs/cluster/level"
-	"dfs/cluster/state"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
 )
 
 func (r *repairRig) startTrash() {
-	r.applyFact(state.RaiseFormatLevel{Level: level.Newest})
 	r.mustApply(meta.SetTrashRetention{Dir: meta.Root, Keep: 60})
 }
 

@@ -9,7 +9,6 @@ import (
 	"dfs/blockstore"
 	"dfs/cluster/balance"
 	"dfs/cluster/job"
-	"dfs/cluster/level"
 	"dfs/cluster/state"
 	"dfs/fs/repair"
 	"dfs/net/clock"
@@ -46,7 +45,6 @@ func (j *Jobs) balanceJob() job.Job {
 	return job.Job{
 		Name:    "balancing",
 		Every:   min(balancePollInterval, b.startAfter/4),
-		Level:   level.Balance,
 		Failure: "data is not moved",
 		Step:    b.step,
 		Begin: func() {

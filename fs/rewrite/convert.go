@@ -45,7 +45,6 @@ type ConvertOptions struct {
 	Rate   int64     // highest rate of reading, in bytes a second
 	// Files, unless nil, lists the files to convert. They are converted completely, even if the last stripe is small.
 	Files []meta.Ino
-	Pack  bool // small files are packed, too (pack.go)
 	// Changes, unless nil, limits a walk without Files to the files that may have work left.
 	Changes *DirtyFileTracker
 	// From is the Next of the previous walk. Shared pieces before it are left alone.
@@ -193,14 +192,10 @@ func (c *conversionRun) convertFound(ctx context.Context, found meta.RelayoutSca
 	c.result.Plain = c.result.Plain || found.Plain
 
 	for spots := range slices.Chunk(found.Recount, meta.ListMax) {
-		_, err := c.Rewriter.repairOpts.Propose(ctx, meta.UpdateReplicaGoals{Spots: spots})
-		switch {
-		case err == nil:
-			c.result.Recount += len(spots)
-		// older members do not know the op yet: a later walk sees the files again
-		case !errors.Is(err, fault.Unsupported):
+		if _, err := c.Rewriter.repairOpts.Propose(ctx, meta.UpdateReplicaGoals{Spots: spots}); err != nil {
 			return err
 		}
+		c.result.Recount += len(spots)
 	}
 
 	var toReplicate []meta.ExtentNeedingRelayout
@@ -222,7 +217,7 @@ func (c *conversionRun) convertFound(ctx context.Context, found meta.RelayoutSca
 		}
 	}
 
-	if err := c.replicate(ctx, toReplicate); err != nil || !c.opts.Pack {
+	if err := c.replicate(ctx, toReplicate); err != nil {
 		return err
 	}
 	return c.collectSmallPieces(ctx, found)

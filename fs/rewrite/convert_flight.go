@@ -95,7 +95,7 @@ func (c *conversionRun) recordStripe(f *stripeInFlight, err error) error {
 		return nil
 	}
 	c.result.Left += f.pieceCount
-	if err != errNoRoom && (errors.Is(err, fault.NoSpace) || errors.Is(err, fault.Unsupported)) {
+	if err != errNoRoom && errors.Is(err, fault.NoSpace) {
 		return err
 	}
 	if !errors.Is(err, fault.Conflict) {

@@ -9,7 +9,6 @@ import (
 
 	"dfs/blockstore"
 	"dfs/cluster/job"
-	"dfs/cluster/level"
 	"dfs/cluster/striping"
 	"dfs/fs/meta"
 	"dfs/net/clock"
@@ -35,7 +34,6 @@ func (j *Jobs) convertJob() job.Job {
 	return job.Job{
 		Name:    "conversion",
 		Every:   min(max(quietPeriod/4, job.ShortInterval), striping.WalkInterval),
-		Level:   level.Stripes,
 		Step:    func(ctx context.Context) (job.StepResult, error) { return j.convertAll(ctx, quietPeriod, &from) },
 		Failure: "files are not stored as their layouts ask yet",
 	}
@@ -59,7 +57,6 @@ func (j *Jobs) convertAll(
 			ConvertOptions{
 				Before:  began.Add(-quietPeriod),
 				Rate:    convertRate,
-				Pack:    j.canPack(),
 				Changes: &j.Changes,
 				From:    *from,
 			})
@@ -90,9 +87,6 @@ func (j *Jobs) convertAll(
 	}
 	return job.Done, nil
 }
-
-// canPack reports whether all members know packs of small files.
-func (j *Jobs) canPack() bool { return j.opts.Levels.Level() >= level.Packs }
 
 // ConvertStatus is the progress of a conversion that a user has asked for.
 type ConvertStatus struct {
@@ -166,7 +160,7 @@ func (j *Jobs) convertNow(ctx context.Context, r *convertRequest) {
 	var from blockstore.Span
 	for idleTries := 0; ; idleTries++ {
 		result, err := j.rewriter.Convert(ctx,
-			ConvertOptions{Before: before, Rate: requestRate, Files: r.files, Pack: j.canPack(), From: from})
+			ConvertOptions{Before: before, Rate: requestRate, Files: r.files, From: from})
 		err = errors.Join(err, result.Err)
 
 		more := result.Young || result.Left+result.Recount+result.Lacking > 0
@@ -181,7 +175,7 @@ func (j *Jobs) convertNow(ctx context.Context, r *convertRequest) {
 
 		previousLacking = result.Lacking
 		outOfRoom := !backoff.awaitRetry(ctx, result, err) && errors.Is(err, fault.NoSpace)
-		giveUp := outOfRoom || errors.Is(err, fault.Unsupported) || idleTries >= convertTries
+		giveUp := outOfRoom || idleTries >= convertTries
 
 		j.mu.Lock()
 		r.Bytes += result.Bytes

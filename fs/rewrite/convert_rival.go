@@ -44,7 +44,7 @@ func (rw *Rewriter) commitStripe(
 		return err
 	}
 	_, err := rw.repairOpts.ProposeUnder(ctx, session, op)
-	if errors.Is(err, fault.Conflict) || errors.Is(err, fault.Stale) || errors.Is(err, fault.Unsupported) {
+	if errors.Is(err, fault.Conflict) || errors.Is(err, fault.Stale) {
 		rw.deleteShardsLater(&op.Stripe)
 	}
 	return err // after other errors the outcome is unknown, and the sweep deletes the stripe if no map names it

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"dfs/cluster/job"
-	"dfs/cluster/level"
 	"dfs/cluster/state"
 	"dfs/net/cluster"
 	"dfs/net/fault"
@@ -53,7 +52,7 @@ func (j *Jobs) BeginEncryption(ctx context.Context) error {
 // ReportPlainData begins a run if a peer stored plain data after the last one: it did not know of the key yet.
 func (j *Jobs) ReportPlainData(ctx context.Context) {
 	run, keys, err := j.Encryption()
-	if err == nil && keys > 0 && !run.IsRunning() && j.opts.Levels.Level() >= level.Encryption {
+	if err == nil && keys > 0 && !run.IsRunning() {
 		err = j.BeginEncryption(ctx)
 	}
 	if err != nil && ctx.Err() == nil {

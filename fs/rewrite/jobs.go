@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"dfs/cluster/job"
-	"dfs/cluster/level"
 	"dfs/cluster/state"
 	"dfs/fs/repair"
 )
@@ -17,7 +16,6 @@ import (
 type Options struct {
 	repair.ClusterHooks
 	Repair   *repair.Jobs
-	Levels   level.FormatLevelSource
 	Facts    func(func(state.View) error) error // calls its argument with the newest facts
 	Propose  func(context.Context, state.ClusterFactOp) ([]byte, error)
 	Requests func() uint64 // see job.ForegroundLoadYielder

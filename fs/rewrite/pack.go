@@ -156,7 +156,7 @@ func (rw *Rewriter) writePack(ctx context.Context, pack *pendingPack) (int, erro
 
 	r, err := rw.repairOpts.ProposeUnder(ctx, owner.Session,
 		meta.PackSmallFiles{Span: written.Span, Location: written.Location, Pieces: pieces})
-	if errors.Is(err, fault.Conflict) || errors.Is(err, fault.Stale) || errors.Is(err, fault.Unsupported) {
+	if errors.Is(err, fault.Conflict) || errors.Is(err, fault.Stale) {
 		// After other errors the outcome is unknown, and the sweep decides.
 		rw.repairOpts.Pool.DeleteLater(written.Span, pack.peers...)
 	}

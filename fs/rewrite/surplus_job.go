@@ -8,7 +8,6 @@ import (
 
 	"dfs/blockstore/placement"
 	"dfs/cluster/job"
-	"dfs/cluster/level"
 	"dfs/cluster/state"
 	"dfs/fs/repair"
 	"dfs/net/cluster"
@@ -47,7 +46,6 @@ func (j *Jobs) surplusJob() job.Job {
 	return job.Job{
 		Name:  "surplus copies",
 		Every: s.interval,
-		Level: level.Absences,
 		Early: true,
 		Step:  func(ctx context.Context) (job.StepResult, error) { return s.step(ctx), nil },
 		Begin: func() {

@@ -8,6 +8,7 @@ import (
 
 	"dfs/blockstore/disk"
 	"dfs/blockstore/kv/mem"
+	"dfs/cluster/level"
 	"dfs/fs/delegate"
 	"dfs/fs/delegate/journal"
 	"dfs/fs/extent"
@@ -35,10 +36,12 @@ type crashedMount struct {
 	doubtfulInos []meta.Ino // inodes whose newest versions a damaged state may lack
 }
 
-func newCrashedMount(t *testing.T) *crashedMount {
+func newCrashedMount(t *testing.T) *crashedMount { return newCrashedMountAtLevel(t, level.Newest) }
+
+func newCrashedMountAtLevel(t *testing.T, format uint32) *crashedMount {
 	mount := &crashedMount{T: t, dataDir: t.TempDir(), opCount: 1, now: time.Unix(1e9, 0)}
 	var err error
-	mount.log, err = metatest.NewLocal(mem.New(), metatest.LocalOptions{})
+	mount.log, err = metatest.NewLocal(mem.New(), metatest.LocalOptions{Level: format})
 	must(t, err)
 	_, err = mount.log.ApplyBatch(meta.Batch{For: mount.log.Session(), Upto: mount.opCount, Peer: mount.log.Peers()[0]})
 	must(t, err)
@@ -116,7 +119,12 @@ func (m *crashedMount) salvageAndCompare(want map[string]string) Report {
 }
 
 func TestChangesOnlyInJournalAreSalvaged(t *testing.T) {
-	mount := newCrashedMount(t)
+	t.Run("first level", func(t *testing.T) { salvageJournaledChanges(t, level.First) })
+	t.Run("newest level", func(t *testing.T) { salvageJournaledChanges(t, level.Newest) })
+}
+
+func salvageJournaledChanges(t *testing.T, format uint32) {
+	mount := newCrashedMountAtLevel(t, format)
 	ino := mount.applyToLog(meta.ReserveInos{Count: 8})
 	mount.appendToJournal(createFileOp("temporary", ino))
 	mount.journalWrite(ino, 2, "new")

@@ -6,15 +6,11 @@ import (
 	"strings"
 	"testing"
 
-	"dfs/cluster/level"
-	"dfs/cluster/state"
 	"dfs/fs/meta"
 )
 
 func TestSnapshotOfRemovedDirectoryIsSalvaged(t *testing.T) {
 	mount := newCrashedMount(t)
-	_, err := mount.log.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Newest}))
-	must(t, err)
 	dir := mount.applyToLog(meta.Create{Dir: meta.Root, Name: "work", Type: meta.Dir, Mode: 0o755})
 	sub := mount.applyToLog(meta.Create{Dir: dir, Name: "sub", Type: meta.Dir, Mode: 0o755})
 	ino := mount.applyToLog(meta.Create{Dir: sub, Name: "f", Type: meta.File, Mode: 0o644})
@@ -26,6 +22,7 @@ func TestSnapshotOfRemovedDirectoryIsSalvaged(t *testing.T) {
 	mount.appendToJournal(meta.Rmdir{Dir: meta.Root, Name: "work"})
 
 	run := &salvageRun{opts: Options{Progress: func(Progress) {}}}
+	var err error
 	run.target, err = newTargetDir(t.TempDir(), nil)
 	must(t, err)
 	defer run.target.root.Close()

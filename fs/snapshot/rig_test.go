@@ -8,8 +8,6 @@ import (
 	"dfs/blockstore"
 	"dfs/blockstore/kv/mem"
 	"dfs/blockstore/placement"
-	"dfs/cluster/level"
-	"dfs/cluster/state"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/fs/meta/metatest"
@@ -44,8 +42,6 @@ func newRig(t *testing.T) *schedulerRig {
 	now := func() time.Time { return r.now }
 	var err error
 	r.log, err = metatest.NewLocal(mem.New(), metatest.LocalOptions{Now: now})
-	r.must(err)
-	_, err = r.log.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Newest}))
 	r.must(err)
 
 	r.Scheduler = &Scheduler{

@@ -11,7 +11,6 @@ import (
 	"dfs/blockstore/kv/mem"
 	"dfs/blockstore/placement"
 	"dfs/cluster/level"
-	"dfs/cluster/state"
 	"dfs/fs/acl"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
@@ -37,9 +36,7 @@ func newDriveFixture(t *testing.T) *driveFixture { return newDriveFixtureAtLevel
 func newDriveFixtureAtLevel(t *testing.T, formatLevel uint32) *driveFixture {
 	drive := &driveFixture{t: t, now: time.Unix(1e9, 0)}
 	var err error
-	drive.Local, err = metatest.NewLocal(mem.New(), metatest.LocalOptions{Peers: 3})
-	drive.must(err)
-	_, err = drive.Propose(state.Encode(state.RaiseFormatLevel{Level: formatLevel}))
+	drive.Local, err = metatest.NewLocal(mem.New(), metatest.LocalOptions{Peers: 3, Level: formatLevel})
 	drive.must(err)
 	drive.mustApply(meta.SetTrashRetention{Dir: meta.Root, Keep: DefaultRetention})
 	return drive

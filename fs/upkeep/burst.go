@@ -9,7 +9,6 @@ import (
 
 	"dfs/blockstore/disk"
 	"dfs/cluster/job"
-	"dfs/cluster/level"
 	"dfs/net/clock"
 )
 
@@ -52,9 +51,6 @@ func (sm *StoreMaintainer) trackWindowProgress(ctx context.Context) error {
 
 // saveProgress writes a file of the data directory without which the next daemon only repeats some work.
 func (sm *StoreMaintainer) saveProgress(name string, progress any) {
-	if sm.Store.Machine.Level() < level.Homes {
-		return
-	}
 	text, err := json.Marshal(progress)
 	if err == nil {
 		err = disk.Replace(sm.Data.Path, name, text)

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"sync"
 
-	"dfs/cluster/level"
 	"dfs/fs/meta"
 )
 
@@ -35,8 +34,8 @@ func (sm *StoreMaintainer) CutFiles(v *meta.MaintenanceQueryView) ([]meta.Inode,
 	return v.FilesWithLostTail(sm.legacyTruncated.get())
 }
 
-// recordLegacyTruncations finds these files, and enters them in the state once it can. A search reads all inodes, so it
-// follows only the event, which released versions share too, and which each start receives again.
+// recordLegacyTruncations finds these files, and enters them in the state. A search reads all inodes, so it follows
+// only the event, which released versions share too, and which each start receives again.
 func (sm *StoreMaintainer) recordLegacyTruncations(ctx context.Context) error {
 	files := &sm.legacyTruncated
 	recent := sm.Events.Since(files.lastEvent)
@@ -57,7 +56,7 @@ func (sm *StoreMaintainer) recordLegacyTruncations(ctx context.Context) error {
 	}
 
 	files.lastEvent = recent.Next
-	if files.recordedInState || sm.Store.Machine.Level() < level.OnlyCopy {
+	if files.recordedInState {
 		return nil
 	}
 

@@ -11,8 +11,6 @@ import (
 	"dfs/blockstore"
 	"dfs/blockstore/blockset"
 	"dfs/blockstore/disks"
-	"dfs/cluster/level"
-	"dfs/cluster/stage"
 	"dfs/fs/meta"
 	"dfs/fs/repair"
 	"dfs/net/clock"
@@ -63,14 +61,6 @@ func (sm *StoreMaintainer) settledView(ctx context.Context) (*meta.MaintenanceQu
 
 // RoomOfTrash returns the room that the trash can give on this peer. It uses no disk.
 func (sm *StoreMaintainer) RoomOfTrash() int64 { return sm.Store.TrashSize.RoomOn(sm.ID.ID()) }
-
-// expendableRoom is the store's Expendable. Older leaders do not hear that a removal waits.
-func (sm *StoreMaintainer) expendableRoom() int64 {
-	if sm.Store.Machine.Level() < level.Programs {
-		return 0
-	}
-	return sm.RoomOfTrash()
-}
 
 // lostBlocks is the store's Lost.
 func (sm *StoreMaintainer) lostBlocks(id blockstore.ID) blockset.Set {
@@ -176,25 +166,12 @@ func (sm *StoreMaintainer) reclaimReturnedDisks(ctx context.Context) {
 	}
 }
 
-// AddDisks applies the disks in the settings of this start, once the cluster's level permits them. It returns then, or
-// at once if wait is false.
-func (sm *StoreMaintainer) AddDisks(ctx context.Context, settings []disks.DiskSpec, wait bool) {
-	for len(settings) > 0 && sm.Store.Machine.Level() < level.Safety {
-		if !wait {
-			sm.Log.Warn("the disks of --disk are not used until all peers are updated")
-			return
-		}
-		if !clock.Sleep(ctx, stage.CheckInterval) {
-			return
-		}
+// AddDisks applies the disks in the settings of this start.
+func (sm *StoreMaintainer) AddDisks(settings []disks.DiskSpec) {
+	if err := sm.Blocks.Apply(settings); err != nil {
+		sm.Log.Error("a disk of --disk is not used", "err", err, "next", fault.NextStep(err))
+		sm.Events.Add("disk", "a disk of --disk is not used: "+fault.WithoutAdvice(err).Error())
 	}
-
-	sm.disksAdded.Do(func() {
-		if err := sm.Blocks.Apply(settings); err != nil {
-			sm.Log.Error("a disk of --disk is not used", "err", err, "next", fault.NextStep(err))
-			sm.Events.Add("disk", "a disk of --disk is not used: "+fault.WithoutAdvice(err).Error())
-		}
-	})
 }
 
 // RemoveDisk begins to remove a disk. Unless force is set, it refuses to give up a missing or failed disk that may have

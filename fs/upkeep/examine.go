@@ -6,7 +6,6 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/blockset"
-	"dfs/cluster/level"
 	"dfs/fs/meta"
 	"dfs/net/clock"
 	"dfs/net/cluster"
@@ -24,7 +23,7 @@ const (
 type ExtentHealthRequest struct {
 	Extent blockstore.ID
 	Quick  bool // do not read the blocks, unless the peer suspects them
-	Once   bool // an earlier read of the same disk is enough; needs level.NoSurprises
+	Once   bool // an earlier read of the same disk is enough
 }
 
 // ExamineReply is its answer.
@@ -123,7 +122,6 @@ func (sm *StoreMaintainer) sendExamine(
 		return &ExamineReply{}, nil // the replicas of a former member are gone
 	}
 
-	request.Once = request.Once && sm.Store.Machine.Level() >= level.NoSurprises
 	var reply ExamineReply
 	if err := sm.callWhileAlive(ctx, p, &request, &reply); err != nil {
 		return nil, fault.WrapKind("examine", fault.Unreachable, err)

@@ -5,14 +5,13 @@ import (
 	"time"
 
 	"dfs/blockstore"
-	"dfs/cluster/level"
 	"dfs/fs/meta"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 	"dfs/net/wire"
 )
 
-// KindGain asks a peer how much room a deletion would bring. It needs level.WayBack.
+// KindGain asks a peer how much room a deletion would bring.
 const KindGain = wire.KindAdmin + 68
 
 // freeableSpaceTimeout limits that question, because a write waits for it.
@@ -65,9 +64,6 @@ func (sm *StoreMaintainer) ServeFreeableSpace(
 func (sm *StoreMaintainer) FreeableSpaceOn(
 	ctx context.Context, p cluster.PeerID, spans []blockstore.Span,
 ) (bytes int64, useful []bool, err error) {
-	if sm.Store.Machine.Level() < level.WayBack {
-		return 0, nil, fault.New("gain", fault.Unsupported, "some peer runs an older version")
-	}
 	ctx, cancel := context.WithTimeout(ctx, sm.Net.ScaleTimeout(freeableSpaceTimeout))
 	defer cancel()
 

@@ -19,7 +19,7 @@ import (
 	"dfs/net/wire"
 )
 
-// These messages need level.Homes.
+// The kinds of the messages for StoreCondition and Adopt.
 const (
 	KindStanding = wire.KindAdmin + 26
 	KindAdopt    = wire.KindAdmin + 27
@@ -33,8 +33,6 @@ const (
 var (
 	_ repair.PeerStores   = (*StoreMaintainer)(nil)
 	_ member.CopyVerifier = (*StoreMaintainer)(nil)
-
-	errOldPeers = fault.New("ask a peer", fault.Unsupported, "not all peers are updated")
 )
 
 // IntactBlocks implements repair.PeerStores.
@@ -103,8 +101,8 @@ func (sm *StoreMaintainer) StoreCondition(ctx context.Context, p cluster.PeerID)
 	if p == sm.ID.ID() {
 		return sm.localStoreCondition(), nil
 	}
-	if sm.Store.Machine.Level() < level.Homes {
-		return s, errOldPeers
+	if sm.Store.Machine.Level() < level.Homes { // members are removed below the floor, too
+		return s, fault.New("ask a peer", fault.Unsupported, "not all peers are updated")
 	}
 	var reply storeConditionMessage
 	if err = sm.Net.Call(ctx, p, &storeConditionMessage{}, &reply); err == nil {
@@ -175,9 +173,6 @@ func (*storeRemnantsReply) Decode(b []byte) error  { return wire.NewReader(b).Do
 
 // Adopt implements repair.PeerStores.
 func (sm *StoreMaintainer) Adopt(ctx context.Context, p cluster.PeerID, k meta.InodeExtentPair) error {
-	if sm.Store.Machine.Level() < level.Homes { // an older leader would take the remains for a whole copy
-		return errOldPeers
-	}
 	if p == sm.ID.ID() {
 		return sm.Healer.Adopt(ctx, k)
 	}

@@ -5,13 +5,12 @@ import (
 	"slices"
 
 	"dfs/blockstore"
-	"dfs/cluster/level"
 	"dfs/net/cluster"
 	"dfs/net/wire"
 )
 
 const (
-	KindLocate = wire.KindAdmin + 61 // asks a peer which of its disks have some extents; needs level.OnlyCopy
+	KindLocate = wire.KindAdmin + 61 // asks a peer which of its disks have some extents
 	locateMax  = 1024                // extents in a request
 )
 
@@ -74,8 +73,7 @@ func (sm *StoreMaintainer) DisksOf(ctx context.Context, p cluster.PeerID, extent
 	_, member := sm.Roster.Member(p)
 	for part := range slices.Chunk(extents, locateMax) {
 		var reply extentDiskReply
-		if !member || sm.Store.Machine.Level() < level.OnlyCopy ||
-			sm.Net.Call(ctx, p, &extentDiskRequest{part}, &reply) != nil || len(reply.disks) != len(part) {
+		if !member || sm.Net.Call(ctx, p, &extentDiskRequest{part}, &reply) != nil || len(reply.disks) != len(part) {
 			return make([]byte, len(extents))
 		}
 		disks = append(disks, reply.disks...)

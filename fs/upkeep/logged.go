@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"dfs/blockstore"
-	"dfs/cluster/level"
 	"dfs/cluster/statelog"
 	"dfs/fs/meta"
 	"dfs/net/cluster"
@@ -64,8 +63,7 @@ func (sm *StoreMaintainer) storeLoggedExtents(ctx context.Context) (deletable ui
 
 // isTrickling reports whether small writes keep coming, and little waits for the next pass.
 func (sm *StoreMaintainer) isTrickling() bool {
-	// older peers never RequestPromptStore
-	if sm.logCopyProgress.confirmStreak.Load() < trickleAfter || sm.Store.Machine.Level() < level.OnlyCopy {
+	if sm.logCopyProgress.confirmStreak.Load() < trickleAfter {
 		return false
 	}
 	v := sm.Store.FullView(0)

@@ -12,8 +12,7 @@ import (
 // KindPull is the kind of requests to copy an extent.
 const KindPull = wire.KindAdmin + 25
 
-// pullRequest asks a peer to copy an extent from its holders into its own store. Older versions answer
-// fault.Unsupported.
+// pullRequest asks a peer to copy an extent from its holders into its own store.
 type pullRequest pool.CopyRequest
 
 // pullReply is its answer: the copy is on disk.

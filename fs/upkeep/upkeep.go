@@ -103,7 +103,6 @@ type StoreMaintainer struct {
 	diskChanges        atomic.Uint64 // counts the calls of disksChanged
 	checkedDiskChanges uint64        // diskChanges + 1 at the last scrubReturnedDisks, which alone uses it
 	delayedEvents      delayedLossEvents
-	disksAdded         sync.Once
 	// the *repair.PreRemovalReplicaAudit of each member or disk that is about to go, by its ID as text
 	audits sync.Map
 }
@@ -123,7 +122,7 @@ func Open(deps Dependencies, opts disks.Options) (_ *StoreMaintainer, err error)
 
 	opts.Outdated = sm.pruneOutdated
 	opts.Lost = sm.lostBlocks
-	opts.Expendable = sm.expendableRoom
+	opts.Expendable = sm.RoomOfTrash
 	opts.OnChange = sm.disksChanged
 	opts.Reclaims = true
 	opts.First.OnBad = func(id blockstore.ID) { sm.Healer.SuspectRotten(id, 0) } // only while the store runs

@@ -11,8 +11,6 @@ import (
 	"dfs/blockstore"
 	"dfs/blockstore/kv/badger"
 	"dfs/blockstore/placement"
-	"dfs/cluster/level"
-	"dfs/cluster/state"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/fs/meta/metatest"
@@ -43,8 +41,6 @@ func newBenchFixture(b *testing.B) *benchFixture {
 	b.Cleanup(func() { f.store.Close() })
 
 	f.Local, err = metatest.NewLocal(f.store, metatest.LocalOptions{Peers: 2, Now: f.clock})
-	f.must(err)
-	_, err = f.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Newest}))
 	f.must(err)
 	f.mustApply(meta.SetTrashRetention{Dir: meta.Root, Keep: trash.DefaultRetention})
 	return f

@@ -10,7 +10,6 @@ import (
 
 	"dfs/blockstore/kv/mem"
 	"dfs/cluster/level"
-	"dfs/cluster/state"
 	"dfs/fs/acl"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
@@ -31,12 +30,10 @@ type scenario struct {
 func newScenario(t *testing.T) *scenario { return newScenarioAtLevel(t, level.Newest) }
 
 func newScenarioAtLevel(t *testing.T, format uint32) *scenario {
-	local, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{Peers: 2})
+	local, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{Peers: 2, Level: format})
 	s := &scenario{Local: local, t: t}
 	s.must(err)
 
-	_, err = s.Propose(state.Encode(state.RaiseFormatLevel{Level: format}))
-	s.must(err)
 	s.mustApply(meta.SetTrashRetention{Dir: meta.Root, Keep: trash.DefaultRetention})
 	s.mustApply(meta.SetAttr{Ino: meta.Root, Mask: meta.SetUID, UID: teacher})
 	s.create("/out", meta.Dir, 0o777)

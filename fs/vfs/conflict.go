@@ -5,7 +5,6 @@ import (
 	"errors"
 	"time"
 
-	"dfs/cluster/level"
 	"dfs/fs/meta"
 	"dfs/fs/writeback"
 	"dfs/net/fault"
@@ -314,7 +313,7 @@ func (f *FS) beginCopyOfNamed(ctx context.Context, c *conflictCopy, st, dir meta
 	rights := c.attrs
 	rights.Ino = c.ino
 	rights.Mask = rights.Mask & meta.SetRights
-	if f.store.Level() >= level.Homes && rights.Mask != 0 && !c.rightsSet {
+	if rights.Mask != 0 && !c.rightsSet {
 		// In a numbered commit, they yield to rights that another peer has set.
 		op := meta.Commit{Ino: c.ino, TruncGen: st.TruncGen, Attrs: rights, Time: f.now(), Partial: true}
 		if _, err := f.proposer.ApplyUnreleased(ctx, op); err != nil {

@@ -13,7 +13,7 @@ import (
 // An FS with a ledger records its handles there, and the FS of the next daemon inherits them. But programs must find
 // all their writes and locks. If a crash has lost one, the mount ends instead (ended.go).
 
-// Flags of ledger.Handle. The next five are those of package loss and of 0.4.0.
+// Flags of ledger.Handle. The next five belong to package loss, or are no longer used.
 const (
 	flagDir ledger.RecordFlags = 1 << iota
 	flagRead
@@ -27,7 +27,7 @@ const (
 // Flags of ledger.File.
 const (
 	flagAtRisk  ledger.RecordFlags = 1 << iota // it has changes that are neither committed nor in the journal
-	_                                          // used by 0.5.0
+	_                                          // no longer used
 	_                                          // loss.Unreported
 	flagSpooled                                // its spool has all those changes
 	flagTooLate                                // see NoteRefusal

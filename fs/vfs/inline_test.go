@@ -98,16 +98,16 @@ func TestInlineHeadSurvivesGrowthAndCopy(t *testing.T) {
 	}
 }
 
-// Tiny files stay on peers where each block has an extent of its own, and while older peers are in the cluster.
+// Tiny files stay on peers where each block has an extent of its own, and while Options.Inline forbids it.
 func TestTinyFilesStayOnPeersWhenInliningIsOff(t *testing.T) {
-	hasOlderPeers := false
-	d := fstest.NewDrive(t, vfs.Options{Inline: func() bool { return !hasOlderPeers }})
+	isForbidden := false
+	d := fstest.NewDrive(t, vfs.Options{Inline: func() bool { return !isForbidden }})
 	for _, tc := range []struct {
-		name   string
-		older  bool
-		layout placement.Layout
-	}{{"unit", false, placement.Layout{UnitBlocks: 1}}, {"older", true, placement.Layout{}}} {
-		hasOlderPeers = tc.older
+		name      string
+		forbidden bool
+		layout    placement.Layout
+	}{{"unit", false, placement.Layout{UnitBlocks: 1}}, {"forbidden", true, placement.Layout{}}} {
+		isForbidden = tc.forbidden
 		ino, h := createFile(t, d.FS, tc.name)
 		_, err := d.FS.Setattr(bg, ino, meta.SetAttr{Mask: meta.SetLayout, Layout: tc.layout})
 		must(t, err)

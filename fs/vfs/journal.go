@@ -42,9 +42,6 @@ func (f *FS) writeJournalRecords(n *node) (ok bool) {
 				n.journalRefs = n.journalRefs[1:]
 			}
 			f.opts.Journal.Done(ticket)
-		default:
-			// A KindIntent record is needed only while the records that it refers to are live.
-			f.opts.Journal.Done(ticket)
 		}
 	}
 	return ok

@@ -4,8 +4,6 @@ import (
 	"strings"
 	"testing"
 
-	"dfs/cluster/level"
-	"dfs/cluster/state"
 	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/extent"
 	"dfs/fs/fstest"
@@ -25,8 +23,6 @@ type lateWriteFixture struct {
 
 func newLateWriteFixture(t *testing.T) lateWriteFixture {
 	f := lateWriteFixture{MountPair: vfstest.NewMountPair(t), t: t}
-	_, err := f.MetaA.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Newest}))
-	must(t, err)
 	f.B = fstest.NewFS(f.MetaA.Machine(), f.StoreOfB(), f.Blocks, coherencetest.SingleMount{Store: f.MetaB},
 		vfs.Options{
 			Session:  vfstest.SessionOfB,

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"dfs/blockstore/placement"
-	"dfs/cluster/level"
 	"dfs/fs/delegate/journal"
 	"dfs/fs/meta"
 	"dfs/fs/mount/ledger"
@@ -116,16 +115,12 @@ type journalRecordRef struct {
 func (f *FS) lockNode(n *node) writeback.EventContext {
 	applied := f.appliedIndex()
 	n.mu.Lock()
-	event := writeback.EventContext{
+	return writeback.EventContext{
 		Now:     f.opts.Now(),
 		Session: f.session.Load(),
 		Record:  f.lastRecordNumber.Add(1),
 		Applied: applied,
 	}
-	if n.file.Recorded() {
-		event.Numbered = f.store.Level() >= level.Homes
-	}
-	return event
 }
 
 // unlockNode passes on the error and journal records of n.file, updates the count of dirty bytes, and unlocks n.

@@ -65,8 +65,6 @@ type Options struct {
 	WithoutTrash func(placement.Layout) placement.DriveSpace
 	// ShownSpace is for Statfs. It also counts files as free that were just deleted, and may take milliseconds.
 	ShownSpace func(context.Context, placement.Layout) placement.DriveSpace
-	// Origins reports whether removals may have a meta.RemovalOrigin.
-	Origins func() bool
 	// Cramped reports whether the disks of the metadata are nearly full.
 	Cramped func() bool
 	// Inline reports whether the bytes of tiny files may be stored in their inodes instead of in extents.
@@ -150,7 +148,6 @@ func (opts *Options) missingParts() (names []string) {
 		"Space":        opts.Space != nil,
 		"WithoutTrash": opts.WithoutTrash != nil,
 		"ShownSpace":   opts.ShownSpace != nil,
-		"Origins":      opts.Origins != nil,
 		"Cramped":      opts.Cramped != nil,
 		"Inline":       opts.Inline != nil,
 		"Fragmented":   opts.Fragmented != nil,

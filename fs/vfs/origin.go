@@ -34,7 +34,7 @@ func WithActor(ctx context.Context, actor meta.Actor) context.Context {
 	return actorContext{ctx, actor}
 }
 
-// actorOf returns the user of a call, if the ops may name one.
+// actorOf returns the user of a call, or 0.
 func (f *FS) actorOf(ctx context.Context) meta.Actor {
 	c, ok := ctx.(ActorContext)
 	if !ok {
@@ -48,9 +48,6 @@ func (f *FS) actorOf(ctx context.Context) meta.Actor {
 
 // beginRemoval returns the origin of a name that the caller removes; see origin.RemovalTracker.NoteRemoval.
 func (f *FS) beginRemoval(ctx context.Context, name origin.RemovedName) (o meta.RemovalOrigin, done func(error)) {
-	if !f.opts.Origins() {
-		return o, func(error) {}
-	}
 	name.Way = func() []meta.Ino { return f.ancestorsOf(name.Dir) }
 	return f.removalTracker.NoteRemoval(threadOf(ctx), name)
 }

@@ -19,7 +19,7 @@ type unlinkedFileQuotaState struct {
 	countRequested bool   // the log may count it
 	countedByLog   bool   // it does, as long as the following session lasts
 	session        uint64
-	// the log cannot count it, usually because of older peers; its bytes then limit only its own writes
+	// the log has refused to count it; its bytes then limit only its own writes
 	countRefused bool
 }
 
@@ -101,7 +101,7 @@ func (a *quotaAccount) countNameless(ctx context.Context, update meta.ChargeUnli
 		update.Closed = update.Closed[len(op.Closed):]
 
 		_, err := a.fs.store.Apply(ctx, op)
-		refused := errors.Is(err, fault.Unsupported) || errors.Is(err, fault.Permission)
+		refused := errors.Is(err, fault.Permission)
 		if err != nil && !refused {
 			return err
 		}

@@ -7,7 +7,6 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
-	"dfs/cluster/level"
 	"dfs/net/clock"
 )
 
@@ -64,10 +63,7 @@ func (f *FS) Run(ctx context.Context) error {
 
 // flushAtStop is the last FlushAll. It may use the whole allowance, because bytes that find no room now may be lost.
 func (f *FS) flushAtStop(ctx context.Context) {
-	if f.store.Level() >= level.Everyday {
-		ctx = blockstore.WithOverdraft(ctx, placement.WholeAllowance)
-	}
-
+	ctx = blockstore.WithOverdraft(ctx, placement.WholeAllowance)
 	f.FlushAll(ctx)
 	if f.bytesAwaitingSpace.Load() > 0 { // flushes that were already running have not borrowed
 		f.FlushAll(ctx)

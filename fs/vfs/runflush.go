@@ -210,7 +210,6 @@ func (f *FS) readFlushState(ctx context.Context, ino meta.Ino, action writeback.
 			return err
 		}
 
-		state.Level = f.store.Level()
 		state.Writers, err = f.writersOf(state.Inode)
 		if err != nil {
 			return err

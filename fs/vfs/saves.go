@@ -11,7 +11,6 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
-	"dfs/cluster/level"
 	"dfs/fs/meta"
 	"dfs/fs/writeback"
 	"dfs/net/fault"
@@ -56,7 +55,7 @@ func (f *FS) noteWrite(ctx context.Context, h *openHandle, err error) {
 
 // reportRefusal makes the trash hold the old text of a save (meta.IncompletelySavedFile).
 func (f *FS) reportRefusal(ctx context.Context, ino meta.Ino, s *inPlaceSave) error {
-	if !s.hasLogFallback || s.refusalReported.Load() || f.store.Level() < level.WayBack {
+	if !s.hasLogFallback || s.refusalReported.Load() {
 		return nil
 	}
 
@@ -184,7 +183,7 @@ func (t *inProgressRewriteTable) replace(ino meta.Ino, old, s *inPlaceSave) bool
 // beginSave prepares a truncation of n to size 0, and returns further bits for its mask. h may be nil. The caller holds
 // node.flushLock, and has raised node.truncatesInFlight.
 func (f *FS) beginSave(ctx context.Context, n *node, h *openHandle) (mask uint32, err error) {
-	mayBorrow := f.store.Level() >= level.Everyday && f.delegations != nil // a visit would end before its report
+	mayBorrow := f.delegations != nil // a visit would end before its report
 	if h != nil && h.locks.Wrote.Load() {
 		if !mayBorrow {
 			return 0, nil

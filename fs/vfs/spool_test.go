@@ -9,8 +9,6 @@ import (
 	"sync"
 	"testing"
 
-	"dfs/cluster/level"
-	"dfs/cluster/state"
 	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
@@ -114,19 +112,15 @@ func TestSpooledWritesAreReplayedOnceAfterACrash(t *testing.T) {
 
 // An append has its offset when the daemon dies. Another mount appends there while the next daemon repeats the write.
 func TestRepeatedWriteSparesAnAppendOfAnotherMount(t *testing.T) {
-	for _, format := range []uint32{level.Homes, level.Programs, level.Newest} {
-		for _, size := range []int{5, 4096} {
-			repeatBesideAnAppend(t, format, size)
-		}
+	for _, size := range []int{5, 4096} {
+		repeatBesideAnAppend(t, size)
 	}
 }
 
-func repeatBesideAnAppend(t *testing.T, format uint32, size int) {
+func repeatBesideAnAppend(t *testing.T, size int) {
 	mounts := vfstest.NewMountPair(t)
 	memory := make([]byte, 2<<20)
 	otherText := strings.Repeat("t", size)
-	_, err := mounts.MetaA.Propose(state.Encode(state.RaiseFormatLevel{Level: format}))
-	must(t, err)
 	ino, h := createFile(t, mounts.A, "log")
 	must(t, mounts.A.AnswerRecall(bg, ino))
 
@@ -153,7 +147,7 @@ func repeatBesideAnAppend(t *testing.T, format uint32, size int) {
 		return false
 	}))
 	if got := string(readBytes(t, mounts.A, ino, 2*size)); got != otherText || l.Valid() {
-		t.Errorf("level %d, %d bytes: the file begins with %.5q; the mount goes on: %v", format, size, got, l.Valid())
+		t.Errorf("%d bytes: the file begins with %.5q; the mount goes on: %v", size, got, l.Valid())
 	}
 }
 
@@ -163,8 +157,6 @@ func TestRepeatedWriteSparesAnOverwriteOfAnotherMount(t *testing.T) {
 	mounts := vfstest.NewMountPair(t)
 	memory := make([]byte, 2<<20)
 	otherText := strings.Repeat("t", size)
-	_, err := mounts.MetaA.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Programs}))
-	must(t, err)
 	ino, h := createFile(t, mounts.A, "f")
 	writeString(t, mounts.A, h, 0, strings.Repeat("o", size))
 	must(t, mounts.A.AnswerRecall(bg, ino))

@@ -9,7 +9,6 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
-	"dfs/cluster/level"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/fs/vfs/loss"
@@ -129,8 +128,7 @@ func (f *FS) syncCommitted(ctx context.Context, ino meta.Ino) error {
 		}
 	}
 
-	marksEnds := f.store.Level() >= level.Programs
-	if err == nil && (tailState != meta.EndFirm || (len(peers) > 0 && (!marksEnds || ino.InSnapshot()))) {
+	if err == nil && (tailState != meta.EndFirm || (len(peers) > 0 && ino.InSnapshot())) {
 		err = f.verifyExtentsExist(ctx, st, failed)
 	}
 

@@ -6,16 +6,12 @@ import (
 	"time"
 
 	"dfs/blockstore"
-	"dfs/cluster/level"
 	"dfs/fs/meta"
 	"dfs/fs/writeback"
 )
 
 // keepsVersion reports whether the trash shall keep the contents that a truncation of n to size 0 removes.
 func (f *FS) keepsVersion(ctx context.Context, n *node) bool {
-	if f.store.Level() < level.NoSurprises {
-		return false
-	}
 	if f.inNewDir(n) && !f.saveBursts.admit(n.ino, f.opts.Now()) && !f.isNearlyFull(n.ino) {
 		return false
 	}

@@ -65,7 +65,6 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
-	"dfs/cluster/level"
 	"dfs/fs/coherence"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
@@ -77,12 +76,6 @@ import (
 	"dfs/net/cluster"
 	"dfs/net/fault"
 )
-
-// MetaStore is the metadata. Its level says which ops and fields the cluster understands.
-type MetaStore interface {
-	meta.Store
-	level.FormatLevelSource
-}
 
 // BlockPool stores extents at peers and reads them.
 type BlockPool interface {
@@ -214,7 +207,7 @@ type Entry struct {
 // that it proposes. In addition, fault.Stale means that the inode is gone, and fault.Invalid that the handle is
 // unknown.
 type FS struct {
-	store       MetaStore
+	store       meta.Store
 	proposer    Proposer
 	delegations Delegations // nil in a visit; see Options
 	blocks      BlockPool
@@ -262,7 +255,7 @@ type FS struct {
 
 // New returns a file system with its metadata in store and its bytes in blocks. coh decides which state of the metadata
 // may answer a request. It panics if opts lacks a required part.
-func New(store MetaStore, blocks BlockPool, coh Coherence, opts Options) *FS {
+func New(store meta.Store, blocks BlockPool, coh Coherence, opts Options) *FS {
 	if names := opts.missingParts(); len(names) > 0 {
 		panic("vfs: the options lack " + strings.Join(names, ", "))
 	}

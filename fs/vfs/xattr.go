@@ -6,7 +6,6 @@ import (
 	"context"
 	"strings"
 
-	"dfs/cluster/level"
 	"dfs/fs/acl"
 	"dfs/fs/meta"
 	"dfs/fs/trash"
@@ -30,7 +29,7 @@ func (f *FS) Getxattr(ctx context.Context, ino meta.Ino, name string) ([]byte, e
 	if name == meta.PathXattr {
 		return f.pathOf(ctx, ino)
 	}
-	if name == meta.IdentityXattr && f.hasIdentities() {
+	if name == meta.IdentityXattr {
 		return f.identityOf(ctx, ino)
 	}
 
@@ -70,10 +69,6 @@ func (f *FS) pathOf(ctx context.Context, ino meta.Ino) ([]byte, error) {
 		return nil, fault.New("path", fault.Stale, "inode %d has no name", ino)
 	}
 	return []byte(paths[0]), nil
-}
-
-func (f *FS) hasIdentities() bool {
-	return f.store.Level() >= level.Programs
 }
 
 // identityOf returns the value of meta.IdentityXattr.

@@ -9,7 +9,6 @@ import (
 	"testing"
 
 	"dfs/blockstore/kv/mem"
-	"dfs/cluster/level"
 	"dfs/cluster/state"
 	"dfs/fs/acl"
 	"dfs/fs/meta"
@@ -26,9 +25,6 @@ type watchRig struct {
 
 func newRig(t *testing.T) *watchRig {
 	store, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{})
-	if err == nil {
-		_, err = store.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Newest}))
-	}
 	if err != nil {
 		t.Fatal(err)
 	}

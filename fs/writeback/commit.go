@@ -36,9 +36,6 @@ func (f *File) propose(ev EventContext, fl *Flush) FlushAction {
 	proposal.isLastOp = allChunks && len(fl.movedAppends) == 0
 	proposal.op, proposal.committedTo = f.buildCommit(ev, fl, try.chunks[:proposal.chunkCount], allChunks,
 		proposal.isLastOp)
-	if k := len(proposal.op.Extents); proposal.isLastOp && fl.record > 0 && k > 0 && !ev.Numbered {
-		f.pendingRecords = append(f.pendingRecords, intentRecord(f.Ino, fl.record, proposal.op.Extents[k-1]))
-	}
 
 	try.proposal = proposal
 
@@ -105,12 +102,9 @@ func (f *File) buildCommit(
 		op.EndDelegation = fl.endDelegation
 	} else {
 		op.Attrs = fl.attrsAtLastWrite
-		if f.Recorded() && !ev.Numbered { // the replay would take a commit with other attributes for the last one
-			op.Attrs.Mask &= meta.KillPriv
-		}
 	}
 
-	if ev.Numbered && f.Recorded() {
+	if f.Recorded() {
 		op.Record = fl.record
 		if !isLastOp || fl.record == 0 {
 			op.Record = fl.followsRecord

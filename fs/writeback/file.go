@@ -10,11 +10,10 @@ import (
 
 // EventContext holds what a File needs to know about the outside world when an event happens.
 type EventContext struct {
-	Now      time.Time
-	Session  uint64 // of this mount
-	Applied  uint64 // a log index from before the event
-	Record   uint64 // number for a journal record, larger than those of all earlier records
-	Numbered bool   // commits may name journal records (level.Homes)
+	Now     time.Time
+	Session uint64 // of this mount
+	Applied uint64 // a log index from before the event
+	Record  uint64 // number for a journal record, larger than those of all earlier records
 }
 
 func (ev EventContext) time() meta.Time { return meta.Time(ev.Now.UnixNano()) }
@@ -34,14 +33,13 @@ type File struct {
 	flushes     []*Flush         // in the order of their commits; a failed flush stays here until the others have ended
 	overlays    []*commitOverlay // this mount's commits that a view may still lack, in order
 
-	delegated           bool  // this mount alone may change the file
-	resizing            bool  // an op that sets the size is in progress
-	endQueued           bool  // the delegation will be given up soon; a change of the file cancels that
-	committedSize       int64 // committed size of the file; valid while the file is delegated
-	maxLogSize          int64 // the committed size if all proposed ops were applied, even the unanswered ones
-	flushDelayed        bool  // the file was closed, and its flush follows in the background
-	unchangedSinceClose bool  // nothing has changed since such a close
-	writtenSinceClose   bool  // the buffer has taken bytes or a size since the last such close
+	delegated         bool  // this mount alone may change the file
+	resizing          bool  // an op that sets the size is in progress
+	endQueued         bool  // the delegation will be given up soon; a change of the file cancels that
+	committedSize     int64 // committed size of the file; valid while the file is delegated
+	maxLogSize        int64 // the committed size if all proposed ops were applied, even the unanswered ones
+	flushDelayed      bool  // the file was closed, and its flush follows in the background
+	writtenSinceClose bool  // the buffer has taken bytes or a size since the last such close
 
 	otherWriteIndex uint64 // log index of another mount's last write while this File existed; 0: none
 	truncGen        uint64 // the highest known Inode.TruncGen
@@ -257,7 +255,6 @@ func (f *File) noteChange(ev EventContext) {
 		f.firstChange = ev.Now
 	}
 	f.endQueued = false
-	f.unchangedSinceClose = false
 	f.recordUpToDate = false
 }
 

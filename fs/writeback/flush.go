@@ -81,7 +81,6 @@ type commitBase struct {
 	index    uint64 // log index of that state
 	inode    meta.Inode
 	session  uint64
-	level    uint32
 	replaced extent.Map
 }
 

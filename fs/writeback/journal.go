@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"dfs/blockstore"
-	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/net/fault"
 	"dfs/net/wire"
@@ -19,8 +18,8 @@ import (
 // them obsolete.
 //
 // The daemon may die after the commit but before the KindRevoke record. So the commit names the record that it
-// completes (meta.Commit.Record). Below level.Homes, a KindIntent record is written before the commit is proposed. It
-// names one extent of the commit, for which the next daemon looks in the file's map.
+// completes (meta.Commit.Record). Journals from before level.Homes have a KindIntent record before the commit instead.
+// It names one extent of the commit, for which the next daemon looks in the file's map.
 
 // Kinds of records. fs/delegate has the other kinds of the same journal.
 const (
@@ -70,7 +69,6 @@ func (f *File) MayDelay() bool {
 func (f *File) QueueDelayed() bool {
 	added := f.Pending() && !f.flushDelayed
 	f.flushDelayed = f.flushDelayed || added
-	f.unchangedSinceClose = true
 	f.buffered.closeAcked = f.Pending()
 	f.writtenSinceClose = false
 	return added
@@ -146,14 +144,6 @@ func (f *File) revokeRecords(number uint64) {
 	head := wire.AppendUint(wire.AppendUint(nil, uint64(f.Ino)), last)
 	f.pendingRecords = append(f.pendingRecords, JournalRecord{Kind: KindRevoke, Parts: [][]byte{head}, Number: last})
 	f.liveRecords = f.liveRecords[count:]
-}
-
-// intentRecord returns the KindIntent record for a commit that ends with the given extent. The commit covers the
-// KindChanges records up to number.
-func intentRecord(ino meta.Ino, number uint64, last extent.Extent) JournalRecord {
-	head := wire.AppendInt(wire.AppendUint(wire.AppendUint(nil, uint64(ino)), number), last.Off)
-	head = wire.AppendUint(head, uint64(last.Span.First))
-	return JournalRecord{Kind: KindIntent, Parts: [][]byte{head, last.Span.Extent[:]}, Number: number}
 }
 
 func (f *File) lastRecord() uint64 { return f.recordUpTo(infinity) }

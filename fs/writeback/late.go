@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"dfs/cluster/level"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/net/fault"
@@ -233,14 +232,10 @@ func (s ReadFileState) ReplacedBlocks(v meta.View, st meta.Inode) (replaced exte
 
 // setConflictCheck makes the log refuse op after a write that the flush has not seen. Every commit may become late on
 // its way. But a faster writer of the same blocks could starve one that is not late yet. So in the end such a commit
-// passes over the writes that race with it. An older log can only count them in entries, which double with each try.
+// passes over the writes that race with it.
 func (f *File) setConflictCheck(fl *Flush, op *meta.Commit) {
 	try := &fl.attempt
 	if len(op.Extents) == 0 {
-		return
-	}
-	if try.base.level < level.Programs {
-		f.setLegacyConflictCheck(fl, op)
 		return
 	}
 
@@ -249,34 +244,17 @@ func (f *File) setConflictCheck(fl *Flush, op *meta.Commit) {
 		op.YieldsFrom = fl.baseIndex + 1
 	}
 
-	switch {
-	case try.retries < yieldTries || fl.isLate():
-	case try.base.level >= level.OnlyCopy:
+	if try.retries >= yieldTries && !fl.isLate() {
 		op.Races = try.base.inode.Ctime
-	default:
-		op.YieldsFrom = try.base.index + 1<<min(try.retries, 32)
 	}
-	if try.contended && try.base.level >= level.OnlyCopy {
+	if try.contended {
 		op.Over = meta.Fingerprint(try.base.replaced, op.Extents)
-	}
-}
-
-// setLegacyConflictCheck is setConflictCheck for a log that can only compare the size and single blocks.
-func (f *File) setLegacyConflictCheck(fl *Flush, op *meta.Commit) {
-	switch st := fl.attempt.base.inode; {
-	case !fl.isLate() || !fl.attempt.wasOldest || op.Appends() || fl.committedTo > 0 || fl.end <= st.Size:
-	case st.DelegatedTo == 0:
-		op.Append = st.Size == 0
-		op.AppendAt = st.Size
-	case f.unchangedSinceClose && st.Size == 0 && op.Extents[0].Off == 0 &&
-		!slices.Contains(op.Edges, meta.ReadModifyWriteBlock{}):
-		op.Edges = append(op.Edges, meta.ReadModifyWriteBlock{}) // the first block must still be a hole
 	}
 }
 
 // listWritten lists the written bytes in op, if its extents do not show them. op commits those before the offset end.
 func (fl *Flush) listWritten(op *meta.Commit, end int64) {
-	if fl.attempt.base.level < level.OnlyCopy || len(op.Edges) == 0 {
+	if len(op.Edges) == 0 {
 		return
 	}
 	if written := mergeRanges(fl.writtenRanges(end)); len(written) <= meta.WrittenMax &&

@@ -3,44 +3,39 @@ package writeback
 import (
 	"testing"
 
-	"dfs/cluster/level"
 	"dfs/fs/meta"
 	"dfs/net/fault"
 )
 
 // Another mount keeps writing, so that the log refuses one try after the other.
 func TestOnlyTimelyCommitPassesOverOtherWrites(t *testing.T) {
-	for _, formatLevel := range []uint32{level.Programs, level.Newest} {
-		for _, late := range []bool{false, true} {
-			fx := newFileFixture(t)
-			fx.write(0, "draft")
-			if late {
-				fx.file.MarkLate()
-			}
+	for _, late := range []bool{false, true} {
+		fx := newFileFixture(t)
+		fx.write(0, "draft")
+		if late {
+			fx.file.MarkLate()
+		}
 
-			fx.rewriteResult = func(result ActionResult) ActionResult {
-				switch a := result.(type) {
-				case FileStateResult:
-					a.Level = formatLevel
-					a.Inode.Ctime = 5
-					a.Inode.DataGen = a.Index
-					return a
-				case ProposeResult:
-					if len(fx.ops) < 2*yieldTries {
-						return ProposeResult{Err: fault.Conflict}
-					}
+		fx.rewriteResult = func(result ActionResult) ActionResult {
+			switch a := result.(type) {
+			case FileStateResult:
+				a.Inode.Ctime = 5
+				a.Inode.DataGen = a.Index
+				return a
+			case ProposeResult:
+				if len(fx.ops) < 2*yieldTries {
+					return ProposeResult{Err: fault.Conflict}
 				}
-				return result
 			}
+			return result
+		}
 
-			if err := fx.flush(FlushOptions{}); err != nil {
-				t.Fatal(err)
-			}
-			passesOver := func(op meta.Commit) bool { return op.Races != 0 || op.YieldsFrom != 2 }
-			if first, last := passesOver(fx.ops[0]), passesOver(fx.ops[len(fx.ops)-1]); first || last == late {
-				t.Errorf("level %d, late %v: the first try passes over writes: %v, the last: %v",
-					formatLevel, late, first, last)
-			}
+		if err := fx.flush(FlushOptions{}); err != nil {
+			t.Fatal(err)
+		}
+		passesOver := func(op meta.Commit) bool { return op.Races != 0 || op.YieldsFrom != 2 }
+		if first, last := passesOver(fx.ops[0]), passesOver(fx.ops[len(fx.ops)-1]); first || last == late {
+			t.Errorf("late %v: the first try passes over writes: %v, the last: %v", late, first, last)
 		}
 	}
 }

@@ -123,7 +123,6 @@ type (
 		Index   uint64 // log index of the state that was read
 		Inode   meta.Inode
 		Writers ForeignWriteKnowledge
-		Level   uint32     // of the cluster
 		Under   extent.Map // the blocks that the flush replaces; see ReadFileState.ReplacedBlocks
 		// the current extent of each block that ReadFileState.PartialBlocks lists; zero for a hole
 		Blocks []extent.Extent
@@ -359,7 +358,7 @@ func (fl *Flush) handleFileState(ev EventContext, result FileStateResult) {
 	}
 
 	try.hasBase = true
-	try.base = commitBase{result.Index, result.Inode, ev.Session, result.Level, result.Under}
+	try.base = commitBase{result.Index, result.Inode, ev.Session, result.Under}
 	unplaceExpired(fl.parts, ev.Session, fl.committedTo)
 	if len(fl.tail) > 0 {
 		fl.parts = append(slices.DeleteFunc(fl.parts, isPending), newParts(cutDataAt(size, fl.tail))...)

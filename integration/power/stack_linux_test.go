@@ -284,9 +284,6 @@ func (s *storageStack) verify(ctx context.Context) error {
 	return nil
 }
 
-// Level implements level.FormatLevelSource.
-func (s *storageStack) Level() uint32 { return s.machine.Level() }
-
 // runMaintenance runs the background work of a peer and its leader at a high rate: it marks synced extents as stable
 // and deletes replaced ones. It also makes stripes, if the layout has parity, and says how many.
 func (s *storageStack) runMaintenance(ctx context.Context, progress *progressLog) {

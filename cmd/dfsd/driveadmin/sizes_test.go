@@ -11,8 +11,6 @@ import (
 	"dfs/blockstore/kv/badger"
 	"dfs/blockstore/kv/mem"
 	"dfs/cluster/admin"
-	"dfs/cluster/level"
-	"dfs/cluster/state"
 	"dfs/fs/acl"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
@@ -29,9 +27,6 @@ type treeBuilder struct {
 
 func newTreeBuilder(t testing.TB, s kv.Store) treeBuilder {
 	l, err := metatest.NewLocal(s, metatest.LocalOptions{})
-	if err == nil {
-		_, err = l.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Newest}))
-	}
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -51,7 +51,6 @@ func (n *Node) openJobs() {
 	n.rewrites = rewrite.NewJobs(rewrite.New(repairer), rewrite.Options{
 		ClusterHooks: hooks,
 		Repair:       n.repairs,
-		Levels:       n.store.Machine,
 		Facts:        n.store.ReadFacts,
 		Propose:      n.store.Propose,
 		SurplusAfter: n.cfg.SurplusAfter,

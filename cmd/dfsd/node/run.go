@@ -136,13 +136,9 @@ func (n *Node) run(ctx context.Context, fail context.CancelCauseFunc) (err error
 		return err
 	}
 
-	n.upkeep.AddDisks(ctx, n.cfg.Disks, false)
+	n.upkeep.AddDisks(n.cfg.Disks)
 	backgroundStage.Run("processor", announcer.announceProcessor)
 	backgroundStage.Run("logins", n.UserAccountExchange.Run)
-	backgroundStage.Run("new disks", func(ctx context.Context) error {
-		n.upkeep.AddDisks(ctx, n.cfg.Disks, true)
-		return nil
-	})
 
 	n.session.Begun.Store(true)
 	defer n.session.Begun.Store(false)

@@ -109,7 +109,7 @@ func (r reloadCompatibilityQuery) evaluate(c *cobra.Command) error {
 		return err
 	}
 
-	compatible := ledger.CanReadFormat(r.Ledger) && drive.SpeaksProtocol(r.Protocol)
+	compatible := ledger.CanReadFormat(r.Ledger) && r.Protocol == drive.Protocol()
 	if !compatible && old.Mount != "" {
 		return fault.New("reload", fault.Unsupported, "the installed version cannot take over this version's mount")
 	}

@@ -8,6 +8,7 @@ import (
 	"dfs/blockstore"
 	"dfs/blockstore/kv/mem"
 	"dfs/blockstore/placement"
+	"dfs/cluster/level"
 	"dfs/cluster/raft"
 	"dfs/cluster/state"
 	"dfs/cluster/state/statetest"
@@ -53,6 +54,7 @@ func newMachine(sessions int, appends bool) (*realMachine, error) {
 		bodies = append(bodies, meta.Encode(meta.Create{Dir: meta.Root, Name: "log", Type: meta.File, Mode: 0o644}))
 	}
 	bodies = append(bodies, state.Encode(state.Genesis{First: statetest.Member(0)})) // extents are placed on members
+	bodies = append(bodies, state.Encode(state.RaiseFormatLevel{Level: level.Newest}))
 
 	for n := range sessions {
 		open := state.Encode(state.OpenSession{Peer: cluster.PeerID{byte(n + 1)}})

@@ -2,7 +2,7 @@ package message
 
 import "dfs/net/wire"
 
-// KindFlush is the kind of FlushRequest and FlushReply. It is sent from level.Safety on.
+// KindFlush is the kind of FlushRequest and FlushReply.
 const KindFlush = wire.KindRecall + 1
 
 // FlushRequest asks a mount to bring its closed files and its queued ops into the log. The mount keeps its delegations.
@@ -11,7 +11,7 @@ type FlushRequest struct {
 	// begins before the flush.
 	Hold uint64
 	End  bool // only end that period
-	Owed bool // also fail while the journal has changes that cannot be sent now; needs level.OnlyCopy
+	Owed bool // also fail while the journal has changes that cannot be sent now
 }
 
 // FlushReply is its answer.

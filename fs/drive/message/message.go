@@ -12,8 +12,8 @@ type RecallRequest struct {
 	Session uint64
 	Ino     meta.Ino
 	PassOn  bool // the session belongs to another peer, which the sender cannot reach: forward the request
-	Closes  bool // only finish the closes of the file, and end no delegation; needs level.OnlyCopy
-	InUse   bool // instead of Ino, recall the files that are in use, and log all other changes; needs level.OnlyCopy
+	Closes  bool // only finish the closes of the file, and end no delegation
+	InUse   bool // instead of Ino, recall the files that are in use, and log all other changes
 }
 
 // RecallReply is its answer.

@@ -2,10 +2,12 @@
 package metatest
 
 import (
+	"cmp"
 	"context"
 	"time"
 
 	"dfs/blockstore/kv"
+	"dfs/cluster/level"
 	"dfs/cluster/state"
 	"dfs/cluster/state/statetest"
 	"dfs/fs/meta"
@@ -17,6 +19,7 @@ type LocalOptions struct {
 	Session  uint64           // 0 takes 1
 	Peers    int              // number of members; 0 takes 1
 	UID, GID uint32           // owner of the root
+	Level    uint32           // the format level; 0 takes level.Newest
 	Now      func() time.Time // nil takes time.Now
 }
 
@@ -37,7 +40,10 @@ func NewLocal(kvs kv.Store, opts LocalOptions) (*Local, error) {
 	}
 	l := &Local{log}
 	root := meta.FormatDrive{Mode: 0o755, UID: opts.UID, GID: opts.GID, Time: meta.Time(opts.Now().UnixNano())}
-	_, err = l.Apply(context.Background(), root)
+	if _, err := l.Apply(context.Background(), root); err != nil {
+		return nil, err
+	}
+	_, err = l.Propose(state.Encode(state.RaiseFormatLevel{Level: cmp.Or(opts.Level, level.Newest)}))
 	return l, err
 }
 

@@ -12,7 +12,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"dfs/cluster/level"
 	"dfs/cluster/state"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
@@ -44,9 +43,6 @@ type replayFixture struct {
 func runWithReplayer(t *testing.T, test func(*replayFixture)) {
 	clocktest.RunFor(t, 2*clock.Day, func(t *testing.T) {
 		d := fstest.NewDrive(t, vfs.Options{})
-		if _, err := d.Meta.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Newest})); err != nil {
-			t.Fatal(err)
-		}
 		r := &replayFixture{Tree: fstest.Paths(d.FS), t: t, drive: d, watched: map[meta.Ino]bool{meta.Root: true}}
 
 		r.replayer = Replayer{

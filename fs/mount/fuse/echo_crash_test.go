@@ -90,7 +90,7 @@ func endDaemonAtEachRequest(t *testing.T, call int) {
 			round.End, round.EchoEnabled, round.AtRequest; !strings.Contains(out, pastEndLine); plan.AtRequest++ {
 			out += plan.spawnDaemon(t, h)
 			if plan.End != reloaded && h.Format() == ledger.Format {
-				t.Fatal("0.4.0 would take the mount over")
+				t.Fatal("the ledger does not have the format for echoes")
 			}
 		}
 		if plan.End == killedAfterReply &&

@@ -8,7 +8,6 @@ import (
 
 	"dfs/fs/meta"
 	"dfs/fs/mount/ledger"
-	"dfs/net/fault"
 )
 
 // Linux's overlay file system keeps the kernel's entries for the names in its layers, and never looks them up again.
@@ -61,9 +60,6 @@ func (o *overlayWorkDirs) prune(refs *kernelRefs) {
 func (r *rawFS) renameWhiteout(ctx *requestCtx, in *fuse.RenameIn, oldName, newName string) error {
 	dir := meta.Ino(in.NodeId)
 	err := r.fs.RenameAs(ctx, r.callerOf(&in.InHeader), dir, oldName, meta.Ino(in.Newdir), newName, in.Flags)
-	if fault.KindOf(err) == fault.Unsupported { // the format level is too low; EINVAL means "no such flag"
-		return fault.WrapKind("rename", fault.Invalid, err)
-	}
 	if err != nil {
 		return err
 	}

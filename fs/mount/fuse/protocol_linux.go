@@ -14,9 +14,6 @@ import (
 // The kernel sends INIT once for each mount. A later daemon must speak the protocol that the first reply has chosen:
 // its version, its capabilities and the size of requests. The other fields only tune the kernel, and may differ.
 
-// FirstProtocol is the Protocol of 0.4.0, which does not tell it.
-const FirstProtocol = "7.28, capabilities 0x1070d6b47f, writes of 1048576"
-
 // Protocol describes this version's reply to a kernel that offers everything. Versions with the same result can take
 // over each other's mounts.
 func Protocol() string {
@@ -41,8 +38,8 @@ func (s *Server) termsSum(request, reply []byte) [32]byte {
 		s.opts.AllowOther || os.Geteuid() == 0, withoutTuning(request, reply)))
 }
 
-// withoutTuning returns a reply to INIT with fixed values in the fields that may differ. The values are those of 0.4.0,
-// whose ledger has only a sum of its whole reply.
+// withoutTuning returns a reply to INIT with fixed values in the fields that may differ. The values must never change,
+// because the ledgers of running mounts have their sum.
 func withoutTuning(request, reply []byte) []byte {
 	var in fuse.InitIn
 	var out fuse.InitOut

@@ -8,8 +8,9 @@ import (
 
 // An update of go-fuse, or another capability, can change the reply to INIT.
 func TestProtocolMatchesReleasedVersions(t *testing.T) {
-	if got := Protocol(); got != FirstProtocol {
-		t.Errorf("running releases cannot reload into this version: %q, was %q", got, FirstProtocol)
+	const released = "7.28, capabilities 0x1070d6b47f, writes of 1048576"
+	if got := Protocol(); got != released {
+		t.Errorf("running releases cannot reload into this version: %q, was %q", got, released)
 	}
 }
 

@@ -67,9 +67,7 @@ func recordUnfinished(l *ledger.Ledger, request []byte) {
 func recordUnfinishedInboxes(l *ledger.Ledger) {
 	undone := l.UnfinishedRequests()
 	for _, request := range undone.Inboxes {
-		if !undone.Stale || isClose(request[:]) {
-			recordUnfinished(l, request[:])
-		}
+		recordUnfinished(l, request[:])
 	}
 	if undone.Untraced {
 		vfs.NoteLoss(l, 0)

@@ -43,15 +43,13 @@ func (l *Ledger) Inboxes() []RequestInbox { return l.inboxes[:] }
 // UnfinishedRequests has the requests that earlier daemons have read and not carried out.
 type UnfinishedRequests struct {
 	Inboxes  []RequestInbox // some may be empty
-	Stale    bool           // they may also have WRITEs that were carried out, because 0.4.0 leaves those there
 	Untraced bool           // further requests had no inbox
 }
 
 // UnfinishedRequests returns the content of the inboxes.
 func (l *Ledger) UnfinishedRequests() UnfinishedRequests {
-	m := UnfinishedRequests{Inboxes: l.inboxes[:], Stale: true}
+	m := UnfinishedRequests{Inboxes: l.inboxes[:]}
 	for _, e := range l.All(Reader) {
-		m.Stale = m.Stale && e.ID < l.FirstNumber()
 		m.Untraced = m.Untraced || e.Count > 0
 	}
 	return m

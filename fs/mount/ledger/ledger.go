@@ -20,7 +20,7 @@ import (
 // restart. New kinds and flags need no new format if it is safe that older daemons ignore them.
 const Format = 1
 
-// formatEchoes is Format while there are records of the kind Echo. 0.4.0 would take those calls for real.
+// formatEchoes is Format while there are records of the kind Echo. 0.10.0 writes it too.
 const formatEchoes = 2
 
 // CanReadFormat reports whether this version can continue a ledger of a format.
@@ -35,8 +35,8 @@ type RecordKind uint8
 // The kinds, with the fields of RecordContent that they use.
 const (
 	Inode   RecordKind = iota + 1 // the kernel may know Ino; Count: its references, or more
-	Handle                        // ID is an open of Ino by PID; Count: the errors of the file that it has reported
-	File                          // Ino was written; Count: the errors that its handles must report
+	Handle                        // ID is an open of Ino by PID
+	File                          // Ino was written
 	Lock                          // owner ID, of process PID, counts on a lock on the bytes [Count, End) of Ino
 	Locker                        // owner ID has asked for locks on Ino through the handle Count
 	Direct                        // the kernel does not cache the pages of handle ID
@@ -48,7 +48,7 @@ const (
 	// the mount has not accepted changes yet; Count is 1 if it replaces one that has ended
 	Unserved
 	Chunk // part ID of the FileByteBuffer of Ino is the first Count bytes of chunk End
-	_     // used by 0.5.0
+	_     // no longer used
 	_     // likewise
 	_     // likewise
 	Echo  // thread PID, started at Count, only repeats calls; see RequireEchoes
@@ -185,10 +185,8 @@ func Open(memory []byte) *Ledger {
 		return nil
 	}
 
-	for r, e := range l.All(Reader) {
-		if e.ID >= l.FirstNumber() { // no daemon of 0.4.0 has followed it
-			r.id = l.FirstNumber() + numbersPerDaemon
-		}
+	for r := range l.All(Reader) { // 0.10.0 ignores the unfinished WRITEs of a Reader with a lower ID
+		r.id = l.FirstNumber() + numbersPerDaemon
 	}
 
 	l.earlierDaemons.Add(1)

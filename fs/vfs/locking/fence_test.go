@@ -8,8 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster/level"
-	"dfs/cluster/state"
 	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
 	"dfs/fs/lock"
@@ -103,8 +101,6 @@ func (f *fenceFixture) ApplyUnder(ctx context.Context, _ uint64, op meta.Op) (me
 
 func newFenceFixture(t *testing.T, exclusive bool) *fenceFixture {
 	f := &fenceFixture{MountPair: vfstest.NewMountPair(t), t: t, memory: make([]byte, ledger.SizeFor(300))}
-	_, err := f.MetaA.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Newest}))
-	must(t, err)
 	ledger.New(f.memory, ledger.MountTerms{})
 	f.reload()
 	f.db = f.mkdir(meta.Root, "db")

@@ -64,8 +64,6 @@ type Options struct {
 	FenceRefused func(p origin.Process, locked meta.Ino)
 	// MayReserve reports whether the mount has a lease and may propose meta.SwapLocksForReservation. nil: never.
 	MayReserve func() bool
-	// MayEarn reports whether the format level allows meta.ReserveFile. nil: never.
-	MayEarn func() bool
 	// DatabaseInUse is called when a lock of another mount keeps a program out of a mapped database. nil: no calls.
 	DatabaseInUse func(ino meta.Ino, holder lock.Lock)
 }
@@ -87,9 +85,6 @@ type Manager struct {
 func New(mount MountDependencies, buffers BufferControl, opts Options) *Manager {
 	if opts.MayReserve == nil {
 		opts.MayReserve = func() bool { return false }
-	}
-	if opts.MayEarn == nil {
-		opts.MayEarn = func() bool { return false }
 	}
 
 	m := &Manager{lockRegistry: newLockRegistry(), opts: opts, mount: mount, buffers: buffers}

@@ -5,8 +5,6 @@ import (
 	"strings"
 	"testing"
 
-	"dfs/cluster/level"
-	"dfs/cluster/state"
 	"dfs/fs/lock"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
@@ -23,8 +21,6 @@ func presenceLock(l lock.Lock) lock.Lock {
 // newMappedDatabase returns two mounts, of which A has the presence lock on db-shm.
 func newMappedDatabase(t *testing.T) (*vfstest.MountPair, meta.Ino, vfs.Handle) {
 	mounts := vfstest.NewMountPair(t)
-	_, err := mounts.MetaA.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Programs}))
-	must(t, err)
 	ino, h := createFile(t, mounts.A, "db-shm")
 	must(t, mounts.A.Locks().Lock(bg, h, presenceLock(sharedLock(1)), false, nil))
 	return mounts, ino, h

@@ -213,7 +213,6 @@ func (m *Manager) Recover(logged map[meta.Ino][]lock.Lock) (lost bool) {
 			m.rememberDataFiles(holder.ino)
 		}
 
-		m.inheritRelocks(holder.ino, owner)
 		if m.anyBroken(m.handlesOf(holder.ino, holder.ownerKey)) {
 			m.fenceHolders(holder.ino)
 			if data, err := m.dataFilesOf(holder.ino); len(data) > 0 || err != nil {
@@ -240,16 +239,6 @@ func (m *Manager) Recover(logged map[meta.Ino][]lock.Lock) (lost bool) {
 		}
 	}
 	return lost
-}
-
-// inheritRelocks calls fenceSet.noteRelock for the intact exclusive locks of an owner, because 0.6.0 has no such notes.
-func (m *Manager) inheritRelocks(ino meta.Ino, owner *ownerState) {
-	i := slices.IndexFunc(owner.table.Held, isExclusive)
-	for id := range owner.handles {
-		if h, err := m.mount.OpenFile(id); i >= 0 && err == nil && !h.Health.Failed() {
-			m.fences.noteRelock(ino, id, owner.table.Held[i].PID)
-		}
-	}
 }
 
 // subtractRanges returns the parts of l that lie in none of the ranges of others.

@@ -120,11 +120,6 @@ func (grants *localGrantTable) hasEarned(k localGrantKey, l lock.Lock) (ok, excl
 		(!exclusive || now.Sub(history.sharedAt) >= contentionBackoff), exclusive
 }
 
-// mayEarn reports whether the mount may propose meta.ReserveFile now.
-func (grants *localGrantTable) mayEarn() bool {
-	return grants.manager.opts.MayEarn() && grants.isUsable(localGrantKey{}, earned)
-}
-
 // mayBeMapFile reports whether the locks of k may be those of a mapped database, which earn no reservation.
 func (grants *localGrantTable) mayBeMapFile(k localGrantKey) (may bool) {
 	if k.whole {
@@ -142,7 +137,7 @@ func (grants *localGrantTable) reserveEarned(
 	ctx context.Context, k localGrantKey, req *lockRequest,
 ) *localGrantReservation {
 	ok, exclusive := grants.hasEarned(k, req.lock)
-	if !ok || !grants.mayEarn() || grants.isUsable(k, delegated) || grants.mayBeMapFile(k) {
+	if !ok || !grants.isUsable(localGrantKey{}, earned) || grants.isUsable(k, delegated) || grants.mayBeMapFile(k) {
 		return nil
 	}
 	reservation := grants.beginReserve(k, req.sessionID, earned)
@@ -175,7 +170,7 @@ func (grants *localGrantTable) upgradeEarned(
 		return
 	}
 
-	if ok, _ := grants.hasEarned(k, req.lock); ok && grants.mayEarn() {
+	if ok, _ := grants.hasEarned(k, req.lock); ok && grants.isUsable(localGrantKey{}, earned) {
 		grants.proposeEarned(ctx, k, reservation, reservationOf(k, req.lock.PID, true))
 	}
 	grants.endChange(k, reservation, true, grants.mount.Now())

@@ -14,8 +14,6 @@ import (
 	"time"
 
 	"dfs/blockstore/kv/mem"
-	"dfs/cluster/level"
-	"dfs/cluster/state"
 	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
 	"dfs/fs/lock"
@@ -29,16 +27,6 @@ import (
 	"dfs/net/testenv"
 )
 
-// runWithEarning is runWithTies at a level at which locks earn reservations.
-func runWithEarning(t *testing.T, test func(*testing.T, *vfstest.MountPair)) {
-	runWithTies(t, func(t *testing.T, mounts *vfstest.MountPair) {
-		_, err := mounts.MetaA.Propose(state.Encode(state.RaiseFormatLevel{Level: level.WayBack}))
-		must(t, err)
-		mounts.MayEarn.Store(true)
-		test(t, mounts)
-	})
-}
-
 // earnReservation takes and frees l often enough for a reservation.
 func earnReservation(t *testing.T, fs *vfs.FS, h vfs.Handle, l lock.Lock) {
 	t.Helper()
@@ -49,7 +37,7 @@ func earnReservation(t *testing.T, fs *vfs.FS, h vfs.Handle, l lock.Lock) {
 
 func TestEarnedReservationsMatchModelTable(t *testing.T) {
 	rng := rand.New(rand.NewPCG(testenv.Seed(t), 3))
-	runWithEarning(t, func(t *testing.T, mounts *vfstest.MountPair) {
+	runWithTies(t, func(t *testing.T, mounts *vfstest.MountPair) {
 		idleReservations := 0
 		for file := range testenv.ByTier(30, 200, 5000) {
 			ino, a, b := mounts.OpenOnBoth(t, fmt.Sprint("f", file))
@@ -114,7 +102,7 @@ func TestEarnedReservationsMatchModelTable(t *testing.T) {
 
 // Reservations are earned, made exclusive and recalled while other requests are on their way.
 func TestEarnedReservationsKeepMutualExclusion(t *testing.T) {
-	runWithEarning(t, func(t *testing.T, mounts *vfstest.MountPair) {
+	runWithTies(t, func(t *testing.T, mounts *vfstest.MountPair) {
 		mounts.BeforeOp = func(meta.Op) { runtime.Gosched() }
 		const writer = 100
 		var holders atomic.Int32
@@ -166,8 +154,6 @@ func TestLockRecallsManySharedReservationsInTime(t *testing.T) {
 		const readers, recallDelay = 30, 80 * time.Millisecond
 		first, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{Peers: readers + 1})
 		must(t, err)
-		_, err = first.Propose(state.Encode(state.RaiseFormatLevel{Level: level.WayBack}))
-		must(t, err)
 
 		mounts := map[uint64]*vfs.FS{}
 		recall := func(ctx context.Context, session uint64, ino meta.Ino) error {
@@ -179,7 +165,7 @@ func TestLockRecallsManySharedReservationsInTime(t *testing.T) {
 			opts := vfs.Options{
 				Session: store.Session(),
 				Recall:  recall,
-				Locks:   locking.Options{MayReserve: always, MayEarn: always},
+				Locks:   locking.Options{MayReserve: always},
 			}
 			coherence := coherencetest.SingleMount{Store: store}
 			fs := fstest.NewFS(store.Machine(), store, fstest.NewBlocks(), coherence, opts)
@@ -208,18 +194,8 @@ func TestLockRecallsManySharedReservationsInTime(t *testing.T) {
 	})
 }
 
-func TestReservationIsNotEarnedBelowItsLevel(t *testing.T) {
-	runWithTies(t, func(t *testing.T, mounts *vfstest.MountPair) {
-		ino, _, b := mounts.OpenOnBoth(t, "f")
-		earnReservation(t, mounts.B, b, exclusiveFlock(1))
-		if !hasNoLocks(mounts, t, ino) || mounts.Ops.Load() != 12 {
-			t.Fatalf("%d ops: %+v", mounts.Ops.Load(), mounts.LockTable(t, ino))
-		}
-	})
-}
-
 func TestUnlockUnderAnEarnedReservationFlushes(t *testing.T) {
-	runWithEarning(t, func(t *testing.T, mounts *vfstest.MountPair) {
+	runWithTies(t, func(t *testing.T, mounts *vfstest.MountPair) {
 		ino, _, b := mounts.OpenOnBoth(t, "f")
 		other, _, otherOnB := mounts.OpenOnBoth(t, "other")
 		earnReservation(t, mounts.B, b, exclusiveFlock(1))
@@ -235,7 +211,7 @@ func TestUnlockUnderAnEarnedReservationFlushes(t *testing.T) {
 }
 
 func TestEarnedReservationGrantsNothingWithoutALease(t *testing.T) {
-	runWithEarning(t, func(t *testing.T, mounts *vfstest.MountPair) {
+	runWithTies(t, func(t *testing.T, mounts *vfstest.MountPair) {
 		_, _, b := mounts.OpenOnBoth(t, "f")
 		earnReservation(t, mounts.B, b, exclusiveFlock(1))
 		mounts.Leaseless.Store(true)
@@ -244,7 +220,7 @@ func TestEarnedReservationGrantsNothingWithoutALease(t *testing.T) {
 }
 
 func TestDeadlockThroughEarnedReservationIsDetected(t *testing.T) {
-	runWithEarning(t, func(t *testing.T, mounts *vfstest.MountPair) {
+	runWithTies(t, func(t *testing.T, mounts *vfstest.MountPair) {
 		_, fOnA, fOnB := mounts.OpenOnBoth(t, "f")
 		_, gOnA, gOnB := mounts.OpenOnBoth(t, "g")
 		earnReservation(t, mounts.B, fOnB, exclusiveLock(1))
@@ -263,7 +239,7 @@ func TestDeadlockThroughEarnedReservationIsDetected(t *testing.T) {
 // The owner keeps exactly the lock that it had, whether the op made the reservation or made it exclusive.
 func TestUnknownOutcomeOfEarningKeepsTheOldLock(t *testing.T) {
 	for _, streak := range []int{4, 6} {
-		runWithEarning(t, func(t *testing.T, mounts *vfstest.MountPair) {
+		runWithTies(t, func(t *testing.T, mounts *vfstest.MountPair) {
 			ino, _, b := mounts.OpenOnBoth(t, "f")
 			for range streak {
 				must(t, mounts.B.Locks().Lock(bg, b, sharedLock(1), false, nil))
@@ -282,7 +258,7 @@ func TestUnknownOutcomeOfEarningKeepsTheOldLock(t *testing.T) {
 
 // The kernel reports a last close late, so the next flock of a loop may come first.
 func TestLateCloseDoesNotEndAnEarnedReservation(t *testing.T) {
-	runWithEarning(t, func(t *testing.T, mounts *vfstest.MountPair) {
+	runWithTies(t, func(t *testing.T, mounts *vfstest.MountPair) {
 		ino, _, b := mounts.OpenOnBoth(t, "f")
 		earnReservation(t, mounts.B, b, exclusiveFlock(1))
 		must(t, mounts.B.Locks().Lock(bg, b, exclusiveFlock(1), true, nil))
@@ -300,7 +276,7 @@ func TestLateCloseDoesNotEndAnEarnedReservation(t *testing.T) {
 }
 
 func TestPresenceLockEndsAnEarnedReservation(t *testing.T) {
-	runWithEarning(t, func(t *testing.T, mounts *vfstest.MountPair) {
+	runWithTies(t, func(t *testing.T, mounts *vfstest.MountPair) {
 		ino, _, b := mounts.OpenOnBoth(t, "f")
 		earnReservation(t, mounts.B, b, sharedLock(1))
 		must(t, mounts.B.Rename(bg, meta.Root, "f", meta.Root, "f-shm", 0))

@@ -36,9 +36,9 @@ func (grants *localGrantTable) handOver(ctx context.Context, k localGrantKey) er
 // If all these locks are shared, it makes the reservation shared, adds the locks, and ends the reservation last. So no
 // other mount gets an exclusive lock in between.
 //
-// An exclusive lock would conflict with the reservation, so one meta.RegainLocks does both. Below its format level the
-// reservation ends first. A mount that waits for it, because this one was cut off, could then get its lock before ours
-// are in the log. This mount then treats its locks as lost. The other kinds always use meta.RegainLocks.
+// An exclusive lock would conflict with the reservation, so one meta.RegainLocks does both. If the log refuses
+// that, the reservation ends first. A mount that waits for it could then get its lock before ours are in the log. This
+// mount then treats its locks as lost. The other kinds always use meta.RegainLocks.
 func (grants *localGrantTable) replace(ctx context.Context, k localGrantKey, reservation *localGrantReservation) error {
 	if err := grants.manager.flushReserved(ctx, k.ino, reservation); err != nil {
 		return err
@@ -47,9 +47,7 @@ func (grants *localGrantTable) replace(ctx context.Context, k localGrantKey, res
 	session := reservation.session
 	held := reservation.Held
 	shared := len(held) > 0 && !slices.ContainsFunc(held, func(l lock.Lock) bool { return l.Write })
-	if len(held) > 0 &&
-		(reservation.kind != delegated ||
-			(!shared && grants.manager.opts.History != nil && grants.manager.opts.History.CanReclaim())) {
+	if len(held) > 0 && (reservation.kind != delegated || !shared) {
 		op := meta.RegainLocks{Since: math.MaxUint64, Files: []meta.FileLocks{{Ino: k.ino, Held: held}}}
 		if _, err := grants.mount.ApplyUnder(ctx, session, op); !isRefusal(err) {
 			return err

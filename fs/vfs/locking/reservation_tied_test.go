@@ -12,8 +12,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"dfs/cluster/level"
-	"dfs/cluster/state"
 	"dfs/fs/lock"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
@@ -27,8 +25,6 @@ import (
 func runWithTies(t *testing.T, test func(*testing.T, *vfstest.MountPair)) {
 	clocktest.Run(t, func(t *testing.T) {
 		mounts := vfstest.NewMountPair(t)
-		_, err := mounts.MetaA.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Programs}))
-		must(t, err)
 		mounts.MayReserve.Store(true)
 		runInBackground(t, mounts.A)
 		runInBackground(t, mounts.B)

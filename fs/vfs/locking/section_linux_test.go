@@ -7,8 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster/level"
-	"dfs/cluster/state"
 	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
@@ -197,8 +195,6 @@ func TestUnlockFlushesTheHoldersWritesAtAnySize(t *testing.T) {
 	} {
 		for _, reserved := range []bool{false, true} {
 			mounts := vfstest.NewMountPair(t)
-			_, err := mounts.MetaA.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Programs}))
-			must(t, err)
 			mounts.MayReserve.Store(reserved)
 			locked, lockFile, _ := mounts.OpenOnBoth(t, "lock")
 			data, dataFile, _ := mounts.OpenOnBoth(t, "data")

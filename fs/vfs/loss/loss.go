@@ -86,21 +86,16 @@ func New(l *ledger.Ledger, stored []uint64, store func(ino meta.Ino, unreported 
 		dirErrors:        map[meta.Ino]error{},
 	}
 
-	counts := map[uint64]uint64{} // 0.5.0 counts the errors of each file, and those that each handle has reported
 	for r, e := range l.All(ledger.File) {
-		counts[e.Ino] = max(counts[e.Ino], e.Count)
 		if e.Has(Unreported) {
 			t.addUnreported(meta.Ino(e.Ino), r)
 		}
 	}
 
 	for r, e := range l.All(ledger.Handle) {
-		if e.Has(flagErrorPending) || e.Count < counts[e.Ino] { // the daemon may have died before it broke the handle
+		if e.Has(flagErrorPending) { // the daemon may have died before it broke the handle
 			r.SetFlags(flagErrorPending|(flagFailed|flagBroken).If(t.HasUnreportedLoss(meta.Ino(e.Ino))), true)
 		}
-	}
-	for r := range l.All(ledger.File) {
-		r.SetCount(0)
 	}
 
 	for _, ino := range stored {

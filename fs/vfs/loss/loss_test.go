@@ -56,15 +56,3 @@ func TestRecordedErrorsSurviveACrash(t *testing.T) {
 		}
 	}
 }
-
-func TestCountedErrorsOfAReleaseAreReportedOnce(t *testing.T) {
-	for reported, fails := range map[uint64]bool{1: true, 2: false} {
-		memory := ledgerWith(ledger.RecordContent{Kind: ledger.Handle, Ino: ino, Count: reported},
-			ledger.RecordContent{Kind: ledger.File, Ino: ino, Count: 2})
-		for _, want := range []bool{fails, false} {
-			if tracker, h := startTracker(memory); (tracker.Report(Close, ino, h, nil) != nil) != want {
-				t.Errorf("with %d of 2 errors reported, the close should fail: %v", reported, want)
-			}
-		}
-	}
-}

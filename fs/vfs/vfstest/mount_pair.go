@@ -27,7 +27,6 @@ type MountPair struct {
 	Ops          atomic.Int32                 // locks and unlocks that B asked for
 	MuteChanges  atomic.Bool                  // applied changes are not reported
 	MayReserve   atomic.Bool                  // see locking.Options.MayReserve
-	MayEarn      atomic.Bool                  // see locking.Options.MayEarn
 	BeforeOp     func(meta.Op)                // is called before each op of B's store
 	AnswerWith   atomic.Pointer[func() error] // if set, B's ops are applied, but return this function's error
 
@@ -58,7 +57,7 @@ func NewMountPairWith(t *testing.T, delegations func(*MountPair) vfs.Delegations
 	recall := func(fs **vfs.FS) func(context.Context, uint64, meta.Ino) error {
 		return func(ctx context.Context, _ uint64, ino meta.Ino) error { return (*fs).AnswerRecall(ctx, ino) }
 	}
-	locks := locking.Options{MayReserve: m.MayReserve.Load, MayEarn: m.MayEarn.Load}
+	locks := locking.Options{MayReserve: m.MayReserve.Load}
 	m.A = fstest.NewFS(metaA.Machine(), metaA, blocks, coherencetest.SingleMount{Store: metaA},
 		vfs.Options{
 			Session: metaA.Session(),

@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"dfs/cluster/level"
 	"dfs/cluster/state"
 	"dfs/fs/meta"
 	"dfs/fs/writeback"
@@ -84,7 +83,6 @@ func (m *mount) isForeign(session uint64) bool {
 
 // describeWriters completes the answer to a ReadFileState.
 func (m *mount) describeWriters(action writeback.ReadFileState, v meta.View, result *writeback.FileStateResult) {
-	result.Level = level.Newest
 	result.Writers = writeback.ForeignWriteKnowledge{Foreign: m.isForeign(result.Inode.Writer), HeardFrom: m.heardFrom}
 	result.Under, _ = action.ReplacedBlocks(v, result.Inode)
 }

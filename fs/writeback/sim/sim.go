@@ -41,9 +41,7 @@ import (
 	"time"
 
 	"dfs/blockstore/kv/mem"
-	"dfs/cluster/level"
 	"dfs/cluster/raft/rafttest"
-	"dfs/cluster/state"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/fs/meta/metatest"
@@ -205,9 +203,6 @@ func (s *sim) begin() error {
 	if err != nil {
 		return err
 	}
-	if _, err := log.Propose(state.Encode(state.RaiseFormatLevel{Level: level.Newest})); err != nil {
-		return err
-	}
 
 	second, err := log.Join(2, 1)
 	if err != nil {
@@ -350,7 +345,7 @@ func (s *sim) clock() time.Time { return time.Unix(1000, 0).Add(s.now) }
 func (s *sim) eventContext(m *mount) writeback.EventContext {
 	s.lastRecord++
 	skew := time.Duration(m.number) * time.Duration(int(s.opts.Seed%3)-1) * 5 * time.Second
-	event := writeback.EventContext{Now: s.clock().Add(skew), Session: m.session, Record: s.lastRecord, Numbered: true}
+	event := writeback.EventContext{Now: s.clock().Add(skew), Session: m.session, Record: s.lastRecord}
 	event.Applied = m.heardTo
 	if !slices.Contains(m.sessions, m.session) {
 		m.sessions = append(m.sessions, m.session)
