@@ -334,7 +334,7 @@ func (c *evictionChooser) spareAmong(
 
 // helpfulEntries returns the entries of t without the files that free nothing, or only on peers that need no room.
 func (c *evictionChooser) helpfulEntries(t *evictionTrial) (due []meta.TrashEntry, err error) {
-	outcome := predictedFreedSpace{maps.Clone(t.Bytes), c.baseline.missing}
+	outcome := predictedFreedSpace{maps.Clone(t.outcome.freed), c.baseline.missing}
 	forMissing := !t.goal(outcome)
 	if forMissing {
 		outcome.missing = t.Missing
@@ -342,11 +342,12 @@ func (c *evictionChooser) helpfulEntries(t *evictionTrial) (due []meta.TrashEntr
 
 	var peersNeedingRoom []cluster.PeerID
 
-	// A peer needs room if the goal is missed without the bytes that are freed on it.
+	// A peer needs room if the goal is missed without the room that it gains. Bytes that it would not compact must not
+	// count, or it could displace the peer that really gains room.
 	for _, p := range c.members.Peers {
 		outcome.freed[p.ID] = c.baseline.freed[p.ID]
 		if !t.goal(outcome) {
-			outcome.freed[p.ID] = t.Bytes[p.ID]
+			outcome.freed[p.ID] = t.outcome.freed[p.ID]
 			peersNeedingRoom = append(peersNeedingRoom, p.ID)
 		}
 	}

@@ -2,6 +2,7 @@ package trash
 
 import (
 	"context"
+	"slices"
 	"testing"
 	"time"
 
@@ -36,6 +37,23 @@ func TestEvictionSkipsFilesThatCompactionCannotFree(t *testing.T) {
 	drive.createAndRemove(20, "/film", "/more")
 	drive.causeShortage(4)
 	drive.checkPurgeLeaves(fivePaths + " /more")
+}
+
+// The write lacks room on one more peer. A deletion frees bytes on two, but only one of them would compact.
+func TestEvictionCountsOnThePeerThatGainsRoom(t *testing.T) {
+	for scattered := range 2 {
+		drive := newTrashWithFiveFiles(t)
+		drive.purger.Gain = func(_ context.Context, p cluster.PeerID, spans []blockstore.Span) (int64, []bool, error) {
+			if p == drive.peer(scattered).ID {
+				return 0, make([]bool, len(spans)), nil
+			}
+			return int64(len(spans)) * mib, slices.Repeat([]bool{true}, len(spans)), nil
+		}
+
+		drive.leaveRoom(0, 0, 100)
+		drive.requestEviction(2, 4)
+		drive.checkPurgeLeaves("/2 /3 /4 /5")
+	}
 }
 
 func TestAllBytesCountOnAPeerThatDoesNotAnswer(t *testing.T) {
