@@ -8,6 +8,9 @@ func Handlers(n ManagedPeer) (private, public http.Handler) {
 	return c.privateHandler(), c.publicHandler()
 }
 
+// TrashReaderWaitMax lets a test shorten that time.
+var TrashReaderWaitMax = &trashReaderWaitMax
+
 // Verbs returns the names of the verbs.
 func Verbs() (names []string) {
 	for _, v := range routes {

@@ -210,6 +210,9 @@ type ManagedPeer interface {
 
 	// ListTrash returns the entries at Path and below it, the newest first. It uses Limit, Before, Shallow and Brief.
 	ListTrash(ctx context.Context, ask TrashAsk) (TrashList, error)
+	// ListTrashParts is ListTrash without the bound TrashPage. It sends one or more pages, all from one state, which it
+	// holds until it returns. Each has the counts of the whole list, and the Bytes of its own entries.
+	ListTrashParts(ctx context.Context, ask TrashAsk, send func(TrashList) error) error
 	// RestoreTrash brings back the entry at Path with its tree. If Path is a directory that exists, it undoes the last
 	// removal below it. It uses ID, To, Within and All, and returns fault.NotExist, Exist or Permission.
 	RestoreTrash(ctx context.Context, ask TrashAsk) (Restored, error)

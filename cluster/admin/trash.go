@@ -11,7 +11,7 @@ import (
 type TrashAsk struct {
 	Path Path `json:"path"`
 
-	Limit   int    `json:"limit,omitempty"`   // most entries to list; 0 or more than TrashPage: TrashPage
+	Limit   int    `json:"limit,omitempty"`   // most entries to list; 0: all. ListTrash lists at most TrashPage
 	Before  string `json:"before,omitempty"`  // list the entries that are older than the one with this id
 	Shallow bool   `json:"shallow,omitempty"` // list only the entries of the directory Path itself
 	Brief   bool   `json:"brief,omitempty"`   // leave out temporary files and older versions below Path
@@ -25,7 +25,7 @@ type TrashAsk struct {
 	Yes bool `json:"yes,omitempty"`
 }
 
-// TrashPage is the most entries in one TrashList.
+// TrashPage is the most entries in one answer of ListTrash.
 const TrashPage = 20_000
 
 // TrashList is the output of `dfsctl trash list`.
@@ -162,13 +162,15 @@ type TrashStatus struct {
 	GaveWay   *time.Time `json:"gave_way,omitempty"`   // when entries last went early because space was short
 }
 
+var errNoTrashPath = fault.New("trash", fault.Invalid, "which path?")
+
 // withTrashRequest returns an answer that checks the TrashAsk, and passes it to a method.
 func withTrashRequest[D any](
 	method func(ManagedPeer, context.Context, TrashAsk) (D, error),
 ) func(verbCall) (D, error) {
 	return func(r verbCall) (doc D, err error) {
 		if r.Trash == nil || r.Trash.Path == "" {
-			return doc, fault.New("trash", fault.Invalid, "which path?")
+			return doc, errNoTrashPath
 		}
 		return method(r.node, r.ctx, *r.Trash)
 	}

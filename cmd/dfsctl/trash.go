@@ -130,16 +130,7 @@ own users. Writes in place leave no entry.`,
 			By:      *by,
 			Brief:   !*showAll && !cli.WantsJSON(c),
 		}
-		listing, err := client.ListTrash(c.Context(), req)
-		for err == nil && listing.More && len(listing.Entries) != int(*limit) {
-			var next admin.TrashList
-			req.Before = listing.Entries[len(listing.Entries)-1].ID
-			req.Limit = max(0, int(*limit)-len(listing.Entries))
-			next, err = client.ListTrash(c.Context(), req)
-			listing.Entries = append(listing.Entries, next.Entries...)
-			listing.Bytes += next.Bytes
-			listing.More = next.More
-		}
+		listing, err := client.ListWholeTrash(c.Context(), req)
 		if err != nil {
 			return addTrashHint(client, err)
 		}

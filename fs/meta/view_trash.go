@@ -1,6 +1,10 @@
 package meta
 
-import "math"
+import (
+	"math"
+
+	"dfs/net/wire"
+)
 
 // Trash returns the size and the recent history of the trash.
 func (v *MaintenanceQueryView) Trash() (TrashState, error) { return readTrash(v.r) }
@@ -55,13 +59,70 @@ func trashRetentions(r stateReader) (retentions []TrashRetention, err error) {
 
 // TrashAfter returns up to limit entries with the Keep of the given key that were removed after it, the oldest first.
 func (v *MaintenanceQueryView) TrashAfter(after TrashKey, limit int) (list []TrashEntry, err error) {
-	from := after.encode()
-	err = scan(v.r, from[:6], append(from, 0), func(k, b []byte) (bool, error) {
-		e, err := decodeTrashEntry(readTrashKey(k), b)
+	err = v.scanTrashAfter(after, func(stored StoredTrashEntry) (bool, error) {
+		e, err := stored.Decode()
 		list = append(list, e)
 		return len(list) < limit, err
 	})
 	return list, err
+}
+
+// StoredTrashAfter is TrashAfter for callers that decode only some of the entries.
+func (v *MaintenanceQueryView) StoredTrashAfter(after TrashKey, limit int) (list []StoredTrashEntry, err error) {
+	const chunkSize = 8 << 10
+	var chunk []byte // many values share one allocation
+	err = v.scanTrashAfter(after, func(e StoredTrashEntry) (bool, error) {
+		if list == nil {
+			list = make([]StoredTrashEntry, 0, limit)
+		}
+		if len(e.value) > cap(chunk)-len(chunk) {
+			chunk = make([]byte, 0, chunkSize)
+		}
+		chunk = append(chunk, e.value...)
+		list = append(list, StoredTrashEntry{e.Key, chunk[len(chunk)-len(e.value):]})
+		return len(list) < limit, nil
+	})
+	return list, err
+}
+
+// scanTrashAfter calls fn for the entries that follow a key and have its Keep. An entry is valid until fn returns.
+func (v *MaintenanceQueryView) scanTrashAfter(after TrashKey, fn func(StoredTrashEntry) (more bool, err error)) error {
+	from := after.encode()
+	return scan(v.r, from[:6], append(from, 0), func(k, b []byte) (bool, error) {
+		return fn(StoredTrashEntry{readTrashKey(k), b})
+	})
+}
+
+// StoredTrashEntry is an entry of the trash that is not decoded yet.
+type StoredTrashEntry struct {
+	Key   TrashKey
+	value []byte
+}
+
+// Decode returns the whole entry.
+func (e StoredTrashEntry) Decode() (TrashEntry, error) { return decodeTrashEntry(e.Key, e.value) }
+
+// Size returns the bytes of the stored value.
+func (e StoredTrashEntry) Size() int { return len(e.value) }
+
+// TrashEntryHead has the facts of an entry that are much cheaper than Decode.
+type TrashEntryHead struct {
+	Type         InodeType
+	Dir          Ino
+	HasSuccessor bool
+}
+
+// Head decodes the beginning of the entry.
+func (e StoredTrashEntry) Head() (TrashEntryHead, error) {
+	d := wire.NewReader(e.value)
+	typ := InodeType(d.Byte())
+	d.Uint() // the inode
+	head := TrashEntryHead{
+		Type:         typ &^ (hasOrigin | hasSave | isIndexed | hasRemover | hasHeir),
+		Dir:          Ino(d.Uint()),
+		HasSuccessor: typ&hasSave != 0,
+	}
+	return head, wrapCorrupt("trash entry", d.Err())
 }
 
 // NamelessSince returns a log index at which an orphan that has come from the trash already had no name. For other

@@ -29,7 +29,9 @@ func (v *UserView) PlanEmpty(ctx context.Context, path string) (plan EmptyPlan, 
 
 	visibleCount := 0
 	neededDirs := map[meta.Ino]bool{}
-	err = v.forEachAll(ctx, path, files, func(entry PathEntry, visible bool) (err error) {
+	isVersion := func(e meta.TrashEntry) bool { return slices.ContainsFunc(files, e.VersionOf) }
+	selected := selection{path: path, files: files, focus: Focus{path, isVersion}, order: oldestFirst}
+	err = v.forEachAll(ctx, selected, func(entry PathEntry, visible bool) (_ bool, err error) {
 		owned := false
 		if visible {
 			visibleCount++
@@ -39,7 +41,7 @@ func (v *UserView) PlanEmpty(ctx context.Context, path string) (plan EmptyPlan, 
 		named := entry.Path == path || slices.ContainsFunc(files, entry.VersionOf)
 		if owned && (named || !isHeld) {
 			plan.Drop = append(plan.Drop, entry.TrashEntry)
-			return nil
+			return true, nil
 		}
 		if owned {
 			plan.Held = append(plan.Held, entry)
@@ -49,7 +51,7 @@ func (v *UserView) PlanEmpty(ctx context.Context, path string) (plan EmptyPlan, 
 		for dir := entry.Dir; dir != 0 && !neededDirs[dir]; dir = v.removedDirs[dir].Dir {
 			neededDirs[dir] = true
 		}
-		return err
+		return true, err
 	})
 
 	plan.Drop = slices.DeleteFunc(plan.Drop, func(e meta.TrashEntry) bool { return neededDirs[e.Ino] })

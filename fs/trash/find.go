@@ -9,21 +9,16 @@ import (
 )
 
 // Find returns the entry with an ID, or a zero PathEntry if there is none that the user may see. Unless its directory
-// was removed, Find reads no other entries. So the UserView serves only questions about this one.
+// was removed, Find reads no other entries. The UserView reads them when it needs them.
 func Find(ctx context.Context, v *meta.MaintenanceQueryView, who acl.Subject, id string) (*UserView, PathEntry, error) {
-	view := &UserView{
-		view:        v,
-		user:        who,
-		removedDirs: map[meta.Ino]meta.TrashEntry{},
-		dirs:        map[meta.Ino]*ancestorDir{},
-	}
+	view := newUserView(v, who)
 	e, err := entryWithID(v, id)
 	if err != nil || e.Ino == 0 {
 		return view, PathEntry{}, err
 	}
 
 	if dir, err := v.Stat(e.Dir); err != nil || dir.Nlink == 0 {
-		if view, err = Open(ctx, v, who); err != nil {
+		if err := view.load(ctx); err != nil {
 			return view, PathEntry{}, err
 		}
 	}

@@ -10,20 +10,24 @@ import (
 	"dfs/fs/meta"
 )
 
-// listAllPages reads all pages of a list. It returns the names with their older versions, and the counts.
-func (f *driveFixture) listAllPages(subject acl.Subject, query ListQuery) string {
+// listAllPages reads a list in pages of a size. It returns the names with their older versions, and the counts.
+func (f *driveFixture) listAllPages(subject acl.Subject, query ListQuery, size int) string {
 	var text strings.Builder
 	for {
 		page, err := f.trashOf(subject).List(f.t.Context(), query)
 		f.must(err)
-		if len(page.Rows) > query.Limit {
-			f.t.Errorf("%+v: %d rows", query, len(page.Rows))
-		}
-		for _, row := range page.Rows {
+		rows := 0
+		f.must(page.EachRow(f.t.Context(), func(row ListRow) (bool, error) {
 			fmt.Fprintf(&text, "%s%s ", row.Name, strings.Repeat("+", row.Older))
 			query.Before = row.Key
+			rows++
+			return rows < size, nil
+		}))
+
+		if rows != min(size, page.Rows) {
+			f.t.Fatalf("%+v: %d of %d rows in a page of %d", query, rows, page.Rows, size)
 		}
-		if !page.More {
+		if rows == page.Rows {
 			return fmt.Sprintf("%s(%d rows, %d temporary, %d older)", &text, page.Total, page.Temporary, page.Older)
 		}
 	}
@@ -69,8 +73,8 @@ func TestBriefListHidesTemporaryFilesAndOlderVersions(t *testing.T) {
 		{root, ListQuery{Path: "/", Brief: true, Shallow: true}, "(0 rows, 0 temporary, 0 older)"},
 		{user(7), ListQuery{Path: "/", Brief: true}, "(0 rows, 0 temporary, 0 older)"},
 	} {
-		for _, c.query.Limit = range []int{1, 3, 100} {
-			if got := drive.listAllPages(c.subject, c.query); got != c.want {
+		for _, size := range []int{1, 3, 100} {
+			if got := drive.listAllPages(c.subject, c.query, size); got != c.want {
 				t.Errorf("user %d, %+v: %s, want %s", c.subject.UID, c.query, got, c.want)
 			}
 		}
@@ -88,7 +92,7 @@ func TestBriefListShowsOldFileRemovedAsSideFile(t *testing.T) {
 		Origin: meta.RemovalOrigin{Kind: meta.SideFile},
 	})
 	if got := drive.listAllPages(root,
-		ListQuery{Path: "/", Brief: true, Limit: 1}); got != "doc (1 rows, 0 temporary, 0 older)" {
+		ListQuery{Path: "/", Brief: true}, 1); got != "doc (1 rows, 0 temporary, 0 older)" {
 		t.Error(got)
 	}
 }

@@ -46,10 +46,10 @@ func (v *UserView) FileOf(ctx context.Context, entry PathEntry) (meta.Inode, err
 
 	if v.latestSuccessor == nil {
 		latest := map[meta.Ino]meta.Ino{}
-		err := forEachOldestFirst(ctx, v.view, 0, func(e meta.TrashEntry) (bool, error) {
+		err := v.forEachStored(ctx, oldestFirst, decoded(func(e meta.TrashEntry) (bool, error) {
 			latest[e.Document] = e.Successor
 			return true, nil
-		})
+		}))
 		if err != nil {
 			return meta.Inode{}, err
 		}

@@ -13,7 +13,6 @@ package trash
 import (
 	"context"
 	"fmt"
-	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -23,14 +22,12 @@ import (
 	"dfs/net/fault"
 )
 
-// pageSize is the number of entries that are read at once.
-const pageSize = 256
-
-// UserView is the trash in one view of the state, for one user. Its memory grows with the directories of the entries.
-// It is not safe for concurrent use.
+// UserView is the trash in one view of the state, for one user. It reads the trash once, and its memory
+// beyond keptBytesMax grows with the directories of the entries. It is not safe for concurrent use.
 type UserView struct {
 	view            *meta.MaintenanceQueryView
 	user            acl.Subject
+	queues          [][]loadedPage               // nil until load
 	removedDirs     map[meta.Ino]meta.TrashEntry // the directories in the trash
 	dirs            map[meta.Ino]*ancestorDir
 	latestSuccessor map[meta.Ino]meta.Ino // the newest successor of each document; nil until FileOf needs it
@@ -66,8 +63,11 @@ func (e PathEntry) asRemoved() PathEntry {
 }
 
 // isWithin reports whether the entry is at a path or below it.
-func (e PathEntry) isWithin(path string) bool {
-	rest, below := strings.CutPrefix(e.Path, path)
+func (e PathEntry) isWithin(path string) bool { return isWithin(path, e.Path) }
+
+// isWithin reports whether a path is dir, or lies below it. Neither ends with a slash.
+func isWithin(dir, path string) bool {
+	rest, below := strings.CutPrefix(path, dir)
 	return below && (rest == "" || rest[0] == '/')
 }
 
@@ -89,99 +89,17 @@ func ParseID(id string) (meta.TrashKey, error) {
 
 // Open reads the trash of v. The user with the UID 0 has all rights.
 func Open(ctx context.Context, v *meta.MaintenanceQueryView, who acl.Subject) (*UserView, error) {
-	view := &UserView{
+	view := newUserView(v, who)
+	return view, view.load(ctx)
+}
+
+func newUserView(v *meta.MaintenanceQueryView, who acl.Subject) *UserView {
+	return &UserView{
 		view:        v,
 		user:        who,
 		removedDirs: map[meta.Ino]meta.TrashEntry{},
 		dirs:        map[meta.Ino]*ancestorDir{},
 	}
-	return view, forEachOldestFirst(ctx, v, 0, func(e meta.TrashEntry) (bool, error) {
-		if e.Type == meta.Dir {
-			view.removedDirs[e.Ino] = e
-		}
-		return true, nil
-	})
-}
-
-// forEachOldestFirst calls fn for the entries of the trash from a log index on, in the order of their removal, until it
-// returns false.
-func forEachOldestFirst(
-	ctx context.Context, v *meta.MaintenanceQueryView, from uint64, fn func(meta.TrashEntry) (more bool, err error),
-) error {
-	retentions, err := v.TrashRetentions()
-	var queues [][]meta.TrashEntry // for each Keep its next entries
-
-	read := func(after meta.TrashKey) {
-		var list []meta.TrashEntry
-		if list, err = v.TrashAfter(after, pageSize); len(list) > 0 {
-			queues = append(queues, list)
-		}
-		if err == nil && ctx.Err() != nil {
-			err = fault.WrapKind("trash", fault.KindOfContext(ctx), ctx.Err())
-		}
-	}
-
-	for i := 0; i < len(retentions) && err == nil; i++ {
-		read(meta.TrashKey{Keep: retentions[i], Index: max(from, 1) - 1, Op: math.MaxUint32})
-	}
-
-	// Each retention has a list of its own, so the lists are merged by their keys.
-	for err == nil && len(queues) > 0 {
-		first := 0
-		for i, q := range queues {
-			if q[0].Key.Compare(queues[first][0].Key) < 0 {
-				first = i
-			}
-		}
-
-		e := queues[first][0]
-		if more, err := fn(e); err != nil || !more {
-			return err
-		}
-
-		queues[first] = queues[first][1:]
-		if len(queues[first]) == 0 {
-			queues = slices.Delete(queues, first, first+1)
-			read(e.Key)
-		}
-	}
-	return err
-}
-
-// Each calls fn for the entries at a path and below it that the user may see, the oldest first. The path is clean and
-// absolute.
-func (v *UserView) Each(ctx context.Context, path string, fn func(PathEntry) error) error {
-	return v.forEachAll(ctx, path, nil, func(it PathEntry, visible bool) error {
-		if !visible {
-			return nil
-		}
-		return fn(it)
-	})
-}
-
-// forEachAll is Each with the entries that the user may not see, and with all versions of some files.
-func (v *UserView) forEachAll(
-	ctx context.Context, path string, files []meta.Inode, fn func(it PathEntry, visible bool) error,
-) error {
-	path = strings.TrimSuffix(path, "/")
-	return forEachOldestFirst(ctx, v.view, 0, func(e meta.TrashEntry) (bool, error) {
-		entry, err := v.newEntry(e)
-		if !entry.isWithin(path) {
-			entry = entry.asRemoved()
-		}
-		wanted := entry.isWithin(path) || slices.ContainsFunc(files, e.VersionOf)
-		if err == nil && !wanted && len(files) > 0 && entry.Path == path+BackupSuffix {
-			wanted, err = v.IsBackup(entry)
-		}
-		if err != nil || !wanted {
-			return true, err
-		}
-		visible, err := v.maySee(entry)
-		if err == nil {
-			err = fn(entry, visible)
-		}
-		return true, err
-	})
 }
 
 func (v *UserView) newEntry(e meta.TrashEntry) (PathEntry, error) {
@@ -197,6 +115,8 @@ func (v *UserView) newEntry(e meta.TrashEntry) (PathEntry, error) {
 // pathMax limits the paths of directories. Users can build trees of any depth, and each level has its whole path.
 const pathMax = 16 << 10
 
+const lostDirPrefix = "/(lost directory "
+
 // lookupDir describes a directory. If it is gone, which takes a wrong clock or damage, or its path is beyond pathMax,
 // it has a path that only root reaches.
 func (v *UserView) lookupDir(ino meta.Ino) (_ *ancestorDir, err error) {
@@ -209,7 +129,7 @@ func (v *UserView) lookupDir(ino meta.Ino) (_ *ancestorDir, err error) {
 	var unresolved []step // upwards, until a directory that is known or has no name
 	for at := ino; v.dirs[at] == nil && err == nil; {
 		s := step{ancestorDir: &ancestorDir{
-			path:      fmt.Sprintf("/(lost directory %d)", at),
+			path:      fmt.Sprintf("%s%d)", lostDirPrefix, at),
 			reachable: v.user.UID == 0,
 		}}
 		v.dirs[at] = s.ancestorDir

@@ -92,7 +92,12 @@ func (h *FileHistory) onlyTouchedAfter(
 			continue
 		}
 		renamedLater := v.Aside.Arrived > at || v.Aside.Succeeded > at
-		if renamedLater || v.ContentsBegan() > at || !h.writtenBy(p, v, at) {
+		if renamedLater || v.ContentsBegan() > at {
+			continue
+		}
+		if written, err := h.writtenBy(p, v, at); err != nil {
+			return none, err
+		} else if !written {
 			continue
 		}
 		if next.Ino != 0 {

@@ -1,6 +1,7 @@
 package versions
 
 import (
+	"context"
 	"slices"
 
 	"dfs/fs/meta"
@@ -33,10 +34,15 @@ func (pl *restorePlanner) mayDiffer(p pathHistory, v Version) (bool, error) {
 	}
 
 	// v is an entry, or stands in for one that the user may not read.
-	mayBeNewer := func(entry Version) bool {
-		return saveIDOf(entry) == saveIDOf(v) && entry.DataTime == v.DataTime && !pl.writtenBy(p, entry, pl.At)
+	for _, entry := range p.trashed {
+		if saveIDOf(entry) != saveIDOf(v) || entry.DataTime != v.DataTime {
+			continue
+		}
+		if written, err := pl.writtenBy(p, entry, pl.At); err != nil || !written {
+			return true, err
+		}
 	}
-	return slices.ContainsFunc(p.trashed, mayBeNewer), nil
+	return false, nil
 }
 
 // mayBeOlder reports whether nothing shows that the contents of an earlier snapshot lasted until the time of the plan.
@@ -58,39 +64,42 @@ func (pl *restorePlanner) mayBeOlder(p pathHistory, v Version) (bool, error) {
 }
 
 // writtenBy reports whether something shows that the last write to v was not after the time of the restore.
-func (h *FileHistory) writtenBy(p pathHistory, v Version, at meta.Time) bool {
+func (h *FileHistory) writtenBy(p pathHistory, v Version, at meta.Time) (bool, error) {
 	if v.DataTime != 0 {
-		return v.DataTime <= at
+		return v.DataTime <= at, nil
 	}
 
 	// The last write was below level.WayBack, so there are only indirect signs.
 	hadSameSave := func(earlier Version) bool { return earlier.Ctime <= at && saveIDOf(earlier) == saveIDOf(v) }
-	if v.DataGen == 0 || v.DataGen < h.indexAtRestoreTime.index || slices.ContainsFunc(p.all(), hadSameSave) {
-		return true
+	if v.DataGen == 0 || slices.ContainsFunc(p.all(), hadSameSave) {
+		return true, nil
+	}
+	if h.indexAtRestoreTime != nil {
+		if index, err := h.indexAtRestoreTime(); err != nil || v.DataGen < index {
+			return err == nil, err
+		}
 	}
 	if v.Entry != nil && v.Entry.Origin.Kind == meta.Overwritten { // it has kept its ctime, and that is later
-		return false
+		return false, nil
 	}
 
 	// A later change has overwritten the ctime. Only the mtime is left, unless a program is known to have set it.
 	keptMtime := func(earlier Version) bool {
 		return earlier.Btime == v.Btime && earlier.Mtime == v.Mtime && earlier.DataGen < v.DataGen
 	}
-	return v.writtenBetween(v.ContentsBegan()-mtimeSlack, at) && !slices.ContainsFunc(p.snapshots, keptMtime)
+	return v.writtenBetween(v.ContentsBegan()-mtimeSlack, at) && !slices.ContainsFunc(p.snapshots, keptMtime), nil
 }
 
-// logIndexAtTime is an index that the log had reached at a time. Entries of the trash tell it, because they have both.
-type logIndexAtTime struct {
-	at             meta.Time
-	index          uint64
-	pastTargetTime bool // further entries with earlier times have arrived late, or come from a slow clock
-}
-
-// advance takes the entries in the order of the log. One of the very next instant counts, too, because that is how a
-// restore asks for the state before a change.
-func (l *logIndexAtTime) advance(entry trash.PathEntry) {
-	l.pastTargetTime = l.pastTargetTime || entry.Time-1 > l.at
-	if !l.pastTargetTime {
-		l.index = entry.Key.Index
-	}
+// logIndexAt returns an index that the log had reached at a time. Entries of the trash tell it, because they have both.
+// One of the very next instant counts, too, because that is how a restore asks for the state before a change.
+func (h *FileHistory) logIndexAt(ctx context.Context, at meta.Time) (index uint64, err error) {
+	isPast := false // further entries with earlier times have arrived late, or come from a slow clock
+	err = h.trashView.Each(ctx, h.Within, func(entry trash.PathEntry) error {
+		isPast = isPast || entry.Time-1 > at
+		if !isPast {
+			index = entry.Key.Index
+		}
+		return nil
+	})
+	return index, err
 }

@@ -88,7 +88,7 @@ func (h *FileHistory) saveHistoryOf(p *pathHistory, entry trash.PathEntry) (meta
 
 // isSameDocument reports whether the present file of p is the document of an entry.
 func (h *FileHistory) isSameDocument(p *pathHistory, entry trash.PathEntry) bool {
-	return p.current.Type == meta.File && entry.Document == p.current.Document() && isWithin(h.Within, entry.Path)
+	return p.isDocumentOf(entry.TrashEntry) && isWithin(h.Within, entry.Path)
 }
 
 // pathFor returns the last path of which an entry is a version, or "" if that does not concern p.

@@ -18,10 +18,6 @@ func (h *FileHistory) journalsRemovedWith(ctx context.Context, v Version) (list 
 	if v.Type != meta.File || v.Entry == nil || v.Entry.Origin.Kind != meta.Deliberate {
 		return nil, nil
 	}
-	h.trashView, err = trash.Open(ctx, h.View, h.Who)
-	if err != nil { // after trash.Find it knows only v
-		return nil, err
-	}
 
 	err = h.trashView.Each(ctx, path.Dir(v.Entry.Path), func(entry trash.PathEntry) error {
 		suffix, related := strings.CutPrefix(entry.Path, v.Entry.Path)

@@ -150,14 +150,13 @@ func (h *FileHistory) moveFrom(ctx context.Context, at string, last Version) (_ 
 
 // changesBelow returns the changes that the trash shows below a directory, the newest first. Older ones are joined.
 func (h *FileHistory) changesBelow(ctx context.Context, dir string) ([]ChangeBurst, error) {
-	trashView, err := trash.Open(ctx, h.View, h.Who)
-	if err != nil {
+	if err := h.openTrash(ctx); err != nil {
 		return nil, err
 	}
 
 	var series []ChangeBurst
 	lastIndexByKind := map[bool]int{} // the index of the last removal, and of the last save
-	err = trashView.Each(ctx, dir, func(entry trash.PathEntry) error {
+	err := h.trashView.Each(ctx, dir, func(entry trash.PathEntry) error {
 		if entry.Origin.Temporary() || trash.IsInternalName(entry.Name) || entry.InMarkerDir() {
 			return nil
 		}
@@ -183,7 +182,7 @@ func (h *FileHistory) changesBelow(ctx context.Context, dir string) ([]ChangeBur
 		c.Example = entry.Path
 		c.Count++
 
-		by, err := trashView.RemoverOf(ctx, entry)
+		by, err := h.trashView.RemoverOf(ctx, entry)
 		c.addRemover(by)
 		return err
 	})

@@ -13,6 +13,7 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"dfs/fs/acl"
@@ -36,8 +37,8 @@ type FileHistory struct {
 	trashView *trash.UserView
 	// by the path of their directory and by name, the oldest first
 	tenuresByPath      map[string]map[string][]pathTenure
-	indexAtRestoreTime logIndexAtTime // at the time that loadTrash was given
-	restoreTime        meta.Time      // for which paths get their displacements; 0: none
+	indexAtRestoreTime func() (uint64, error) // logIndexAt the time that loadTrash was given; nil before
+	restoreTime        meta.Time              // for which paths get their displacements; 0: none
 }
 
 // SnapshotAtPath is a snapshot under one of the paths of its directory.
@@ -119,11 +120,23 @@ func (p pathHistory) hadType(t meta.InodeType) bool {
 	return slices.ContainsFunc(p.all(), func(v Version) bool { return v.Type == t })
 }
 
+// isDocumentOf reports whether an entry is a version of the present file.
+func (p *pathHistory) isDocumentOf(e meta.TrashEntry) bool {
+	return p.current.Type == meta.File && e.Document == p.current.Document()
+}
+
+// openTrash sets trashView, so that a question reads the trash only once.
+func (h *FileHistory) openTrash(ctx context.Context) (err error) {
+	if h.trashView == nil {
+		h.trashView, err = trash.Open(ctx, h.View, h.Who)
+	}
+	return err
+}
+
 // loadTrash reads the entries of the trash at a path, below it and on the way to it, and returns its history. Of the
 // entries up to the given time, it keeps only the last of each name.
 func (h *FileHistory) loadTrash(ctx context.Context, filePath string, since meta.Time) (_ pathHistory, err error) {
-	h.trashView, err = trash.Open(ctx, h.View, h.Who)
-	if err != nil {
+	if err := h.openTrash(ctx); err != nil {
 		return pathHistory{}, err
 	}
 	p, err := h.historyOf(filePath)
@@ -131,9 +144,9 @@ func (h *FileHistory) loadTrash(ctx context.Context, filePath string, since meta
 		return p, err
 	}
 
-	h.indexAtRestoreTime = logIndexAtTime{at: since}
-	err = h.trashView.Each(ctx, h.Within, func(it trash.PathEntry) error {
-		h.indexAtRestoreTime.advance(it)
+	h.indexAtRestoreTime = sync.OnceValues(func() (uint64, error) { return h.logIndexAt(ctx, since) })
+	focus := trash.Focus{Path: p.path, IsVersion: p.isDocumentOf}
+	err = h.trashView.EachNear(ctx, h.Within, focus, func(it trash.PathEntry) error {
 		return h.addEntry(&p, it, since)
 	})
 	if err != nil {

@@ -156,6 +156,10 @@ func (s Stub) ListTrash(_ context.Context, ask admin.TrashAsk) (admin.TrashList,
 	return callStub[admin.TrashList](s, "ListTrash", ask)
 }
 
+func (s Stub) ListTrashParts(_ context.Context, ask admin.TrashAsk, _ func(admin.TrashList) error) error {
+	return s("ListTrashParts", nil, ask)
+}
+
 func (s Stub) Locks(_ context.Context, path string) (admin.Locks, error) {
 	return callStub[admin.Locks](s, "Locks", path)
 }
