@@ -12,6 +12,8 @@
 #   make bench ONLY=home [ROWS=write,read BASE=b0aa4cbd ROUNDS=3]    slow links and hard disks, see home/
 #   make bench ONLY=home ROWS=cost [BASE=e54a43e9 ROUNDS=3]   only the rows for an idle, far or old drive
 #   make bench ONLY=home ROWS=sync [SCALE=0.1]                synced folders, beside Syncthing and rsync
+#   make bench ONLY=home ROWS=features [BASE=95c38d880 ROUNDS=3 SYSTEMS=base,dfs]
+#                                      snapshots, backups, trash, tasks' output, batches and WebDAV, see DESIGN.md
 #   make bench ONLY=terabytes [SIZES=tiny:200000 ROWS=back]   a large disk goes, returns or dies, see DESIGN.md
 #   make bench ONLY=rounds [BASE=b0aa4cbd ROUNDS=3]           medians beside MooseFS, see rounds.sh
 #   make bench ONLY=old [BASE=e4fa94c3 ROUNDS=3 ROWS=removal]  the same for old folders and removals
@@ -76,7 +78,8 @@ if [ "$only" = terabytes ]; then
   exit
 fi
 if [ "$only" = home ]; then
-  "$work/home" -bin "$top/bin" -base "$base" -rows "${ROWS:-}" -rounds "${ROUNDS:-1}" -scale "${SCALE:-1}"
+  "$work/home" -bin "$top/bin" -base "$base" -rows "${ROWS:-}" -rounds "${ROUNDS:-1}" -scale "${SCALE:-1}" \
+    ${SYSTEMS:+-systems "$SYSTEMS"}
   exit
 fi
 

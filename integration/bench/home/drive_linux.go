@@ -147,7 +147,11 @@ func (d mountedDrive) storeOld(s fileSet) {
 
 // programs returns the directory with the trial's version of dfs.
 func (t *trial) programs() string {
-	dir, err := filepath.Abs(map[string]string{"dfs": *bin, "base": *base}[t.system])
+	dir := *bin
+	if t.system == "base" {
+		dir = *base
+	}
+	dir, err := filepath.Abs(dir)
 	t.check(err)
 	return dir
 }

@@ -1,13 +1,14 @@
 // Command home measures dfs on the hardware of a home: shaped links and modelled disks. Raw TCP and ext4 show the limit
-// of that hardware, and MooseFS, sshfs, Syncthing and rsync run on it too. `make bench ONLY=home` calls it, and -help
-// lists the rows. Those with a size belong to `make bench ONLY=terabytes`, and run only if they are named.
+// of that hardware, and other systems such as MooseFS, sshfs and Syncthing run on it too. `make bench ONLY=home` calls
+// it, and -help lists the rows. Those with a size belong to `make bench ONLY=terabytes`, and run only if they are
+// named.
 //
 // A trial is one row for one system. It is a process with its own mounts, networks and process ids, so several may run
 // at once. Its files are in memory, so that only the shaped or modelled hardware is slow. Trials verify the bytes
 // that they move.
 //
-// It needs root, 4 GiB of memory, /dev/fuse, loop devices, iproute2, nftables, e2fsprogs, inotify-tools, sqlite3,
-// git, rsync, python3, samba and smbclient.
+// It needs root, 6 GiB of memory, /dev/fuse, loop devices, iproute2, nftables, e2fsprogs, inotify-tools, sqlite3,
+// git, rsync, python3, samba, smbclient, curl and restic.
 package main
 
 import (
@@ -29,11 +30,13 @@ import (
 	"dfs/integration/harness"
 )
 
+const allSystems = "tcp,ext4,moosefs,sshfs,syncthing,rsync,restic,rclone,zip,parallel,base,dfs"
+
 var (
 	bin      = flag.String("bin", "bin", "`directory` with the programs to measure")
 	base     = flag.String("base", "", "`directory` with the programs to compare with")
 	rowNames = flag.String("rows", "", "rows to measure, with commas (default all)")
-	systems  = flag.String("systems", "tcp,ext4,moosefs,sshfs,syncthing,rsync,base,dfs", "systems, if a row has them")
+	systems  = flag.String("systems", allSystems, "systems, if a row has them")
 	rounds   = flag.Int("rounds", 1, "rounds, in which the systems alternate")
 	scale    = flag.Float64("scale", 1, "factor for the amounts of data")
 	mbit     = flag.Int("mbit", 100, "rate of the links")
@@ -54,10 +57,16 @@ type benchmark struct {
 	measure     func(*trial)
 }
 
-var rows = slices.Concat(hardwareRows, folderRows, costRows, paceRows, syncRows)
+var rows = slices.Concat(hardwareRows, folderRows, costRows, paceRows, syncRows, featureRows)
 
 // groups are names for several rows.
-var groups = map[string][]benchmark{"old": folderRows, "cost": costRows, "pace": paceRows, "sync": syncRows}
+var groups = map[string][]benchmark{
+	"old":      folderRows,
+	"cost":     costRows,
+	"pace":     paceRows,
+	"sync":     syncRows,
+	"features": featureRows,
+}
 
 var hardwareRows = []benchmark{
 	{"write", "a laptop writes photos to two servers", []string{"tcp", "moosefs"}, laptopWrites},
@@ -124,6 +133,10 @@ var rivalPrograms = []struct{ system, program, packages string }{
 	{"sshfs", "sshd", "openssh-server"},
 	{"syncthing", "syncthing", "syncthing"},
 	{"rsync", "rsync", "rsync"},
+	{"restic", "restic", "restic"},
+	{"rclone", "rclone", "rclone"},
+	{"zip", "zip", "zip"},
+	{"parallel", "parallel", "parallel"},
 }
 
 func main() {

@@ -73,7 +73,7 @@ func (t *resultTable) print(to io.Writer) {
 
 // printSummary writes the medians of the headlines as a table for docs/performance.md, which shows no older version.
 func printSummary(to io.Writer, tables []*resultTable) {
-	columns := []string{"dfs", "sshfs", "MooseFS", "Syncthing", "rsync", "ext4"}
+	columns := []string{"dfs", "sshfs", "MooseFS", "Syncthing", "rsync", "restic", "rclone", "zip", "parallel", "ext4"}
 	columns = slices.DeleteFunc(columns, func(name string) bool {
 		name = strings.ToLower(name)
 		return !slices.ContainsFunc(tables, func(t *resultTable) bool { return slices.Contains(t.systems, name) })

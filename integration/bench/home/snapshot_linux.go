@@ -1,0 +1,140 @@
+package main
+
+import (
+	"encoding/json"
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+const (
+	findFigure   = "find in the present, processor s"
+	diffFigure   = "a diff with one change, processor s"
+	backupFigure = "a backup without a change, processor s"
+)
+
+// snapshotCosts measures find, a diff and a backup on one tree. restic and rsync have it in a plain directory.
+func snapshotCosts(t *trial) {
+	tree := newFileTree("tree", 50_000, 100)
+	switch t.system {
+	case "restic":
+		plainBackup(t, tree)
+		return
+	case "rsync":
+		plainDiff(t, tree)
+		return
+	}
+
+	d := t.startThree()
+	first, second, third := d.machines[0], d.machines[1], d.machines[2]
+	dir := filepath.Join(first.mount, "tree")
+	t.check(tree.forEach(first.mount, fileSet.write))
+	d.awaitDurable(first, fileSet{dir: "tree"})
+	t.ctl(first, "snapshot", "create", dir, "before")
+	t.check(tree.forEach(second.mount, endDelegation))
+
+	// Each find has a follower that has not listed the tree yet.
+	present := t.findCost(third, "tree", tree)
+	past := t.findCost(second, "tree/.snapshots/before", tree)
+	t.headline("find in the snapshot, to the present", past/present)
+	t.report(findFigure, present)
+	t.report("find in the snapshot, processor s", past)
+
+	changed := t.changeOneFile(first.mount, tree)
+	t.headline(diffFigure, t.cost(3, func() {
+		t.wantOutput(first, "modified    "+changed+"\n", "snapshot", "diff", dir, "before")
+	}))
+
+	backup := []string{"backup", "run", dir, "--to", filepath.Join(t.TempDir(), "repository"),
+		"--password-file", t.passwordFile()}
+	t.ctl(first, backup...)
+	t.headline(backupFigure, t.cost(1, func() {
+		var done struct {
+			Files int
+			Read  int `json:"files_read"`
+		}
+		code := first.peer.CtlJSON(&done, backup...)
+		if code != 0 || done.Files != tree.count() || done.Read != 0 {
+			t.Fatalf("the backup has exit code %d and %+v, want %d files and none read", code, done, tree.count())
+		}
+	}))
+}
+
+// endDelegation looks into a folder without listing it.
+func endDelegation(s fileSet, root string) error {
+	_, err := os.Lstat(filepath.Join(root, s.dir, "0000"))
+	return err
+}
+
+// findCost measures find in a directory of a mount, which must have the files of the tree.
+func (t *trial) findCost(m *machine, dir string, tree fileTree) float64 {
+	var out string
+	seconds := t.cost(1, func() {
+		out = t.output(m, "find", filepath.Join(m.mount, dir), "-type", "f", "-printf", "tree/%P\n")
+	})
+
+	var want []string
+	for _, s := range tree {
+		want = append(want, s.names()...)
+	}
+	got := strings.Fields(out)
+	slices.Sort(got)
+	slices.Sort(want)
+	if !slices.Equal(got, want) {
+		t.Fatalf("find in %s printed %d names, which are not the %d of the tree", dir, len(got), len(want))
+	}
+	return seconds
+}
+
+// changeOneFile appends to a file in the middle of the tree, and returns its path in the tree.
+func (t *trial) changeOneFile(root string, tree fileTree) string {
+	name := tree[len(tree)/2].names()[0]
+	f, err := os.OpenFile(filepath.Join(root, name), os.O_WRONLY|os.O_APPEND, 0)
+	t.check(err)
+	_, err = f.WriteString("more")
+	t.check(errors.Join(err, f.Sync(), f.Close()))
+	return strings.TrimPrefix(name, "tree/")
+}
+
+// plainMachine returns a machine whose "mount" is a plain directory with the files.
+func (t *trial) plainMachine(tree fileTree) *machine {
+	m := &machine{mount: t.TempDir()}
+	t.connectAll([]*machine{m})
+	t.check(tree.forEach(m.mount, fileSet.write))
+	return m
+}
+
+func plainDiff(t *trial, tree fileTree) {
+	m := t.plainMachine(tree)
+	t.report(findFigure, t.findCost(m, "tree", tree))
+
+	t.shell(m.mount, "cp -a tree before")
+	want := t.changeOneFile(m.mount, tree) + "\n"
+	t.headline(diffFigure, t.cost(3, func() {
+		got := t.output(m, "rsync", "-an", "--delete", "--out-format=%n", m.mount+"/tree/", m.mount+"/before")
+		if got != want {
+			t.Fatalf("rsync printed %.1000q, want %q", got, want)
+		}
+	}))
+}
+
+func plainBackup(t *trial, tree fileTree) {
+	m := t.plainMachine(tree)
+	flags := []string{"--repo", t.TempDir(), "--cache-dir", t.TempDir(), "--password-file", t.passwordFile()}
+	restic := func(args ...string) string { return t.output(m, "restic", slices.Concat(flags, args)...) }
+	backup := []string{"backup", "--json", "--quiet", filepath.Join(m.mount, "tree")}
+	restic("init")
+	restic(backup...)
+
+	var out string
+	t.headline(backupFigure, t.cost(1, func() { out = restic(backup...) }))
+
+	var summary struct {
+		Unmodified int `json:"files_unmodified"`
+	}
+	if err := json.Unmarshal([]byte(out), &summary); err != nil || summary.Unmodified != tree.count() {
+		t.Fatalf("restic printed %.1000q, want %d unmodified files", out, tree.count())
+	}
+}
