@@ -1,8 +1,10 @@
 package main
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"time"
 
@@ -13,13 +15,17 @@ import (
 )
 
 // featureRows measure the features around the mount, on three peers.
-var featureRows = []benchmark{
+var featureRows = slices.Concat(turnRows, []benchmark{
+	{"batch", "a batch of 10,000 different programs", nil, batchTime},
+})
+
+// turnRows are set up once for all rounds, and measure with eachRound.
+var turnRows = []benchmark{
 	{"snapshot", "a snapshot and a backup of 50,000 files", []string{"restic", "rsync"}, snapshotCosts},
 	{"trash", "a trash that grows to 200,000 entries", nil, trashCosts},
 	{"output", "55 MB of a task's output from another peer", []string{"parallel"}, outputCost},
 	{"output-far", "a task's output at 40 ms", nil, outputFromAfar},
 	{"webdav", "downloads by WebDAV without TLS", []string{"rclone", "zip"}, downloadCosts},
-	{"batch", "a batch of 10,000 different programs", nil, batchTime},
 }
 
 // startThree starts three peers without limits.
@@ -66,15 +72,19 @@ func (t *trial) awaitIdle() {
 	})
 }
 
-// cost waits for the end of background work, and returns the median processor seconds of several runs of work.
-func (t *trial) cost(runs int, work func()) float64 {
-	t.awaitIdle()
+// cost returns the processor seconds that pass during work.
+func (t *trial) cost(work func()) float64 {
+	before := t.processorTime()
+	work()
+	return (t.processorTime() - before).Seconds()
+}
 
+// reportCost reports the cost of work in each round, and returns the median.
+func (t *trial) reportCost(name string, work func()) float64 {
 	var seconds []float64
-	for range runs {
-		before := t.processorTime()
-		work()
-		seconds = append(seconds, (t.processorTime() - before).Seconds())
+	t.eachRound(func() { seconds = append(seconds, t.cost(work)) })
+	for _, s := range seconds {
+		t.headline(name, s)
 	}
 	return median(seconds)
 }
@@ -112,6 +122,19 @@ func (tree fileTree) count() (files int) {
 		files += s.count
 	}
 	return files
+}
+
+// create creates the files of a folder. Empty ones are made with mknod, which takes fewer requests than open and close.
+func create(s fileSet, root string) error {
+	if s.size > 0 {
+		return s.write(root)
+	}
+
+	err := os.MkdirAll(filepath.Join(root, s.dir), 0o755)
+	for _, name := range s.names() {
+		err = errors.Join(err, unix.Mknod(filepath.Join(root, name), unix.S_IFREG|0o644, 0))
+	}
+	return err
 }
 
 // forEach calls use for all folders. Several calls run at once, because a single caller mostly waits for the mount.

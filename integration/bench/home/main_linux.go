@@ -7,8 +7,8 @@
 // at once. Its files are in memory, so that only the shaped or modelled hardware is slow. Trials verify the bytes
 // that they move.
 //
-// It needs root, 6 GiB of memory, /dev/fuse, loop devices, iproute2, nftables, e2fsprogs, inotify-tools, sqlite3,
-// git, rsync, python3, samba, smbclient, curl and restic.
+// It needs root, 4 GiB of memory (the row webdav 12), /dev/fuse, loop devices, iproute2, nftables, e2fsprogs,
+// inotify-tools, sqlite3, git, rsync, python3, samba, smbclient, curl and restic.
 package main
 
 import (
@@ -211,7 +211,11 @@ func compareSystems(ctx context.Context) (failures error) {
 		for n < len(rest) && runTogether(rest[0].row, rest[n].row) {
 			n++
 		}
-		for round := 1; round <= *rounds; round++ {
+		trials := *rounds
+		if takesTurns(rest[0].row) {
+			trials = 1
+		}
+		for round := 1; round <= trials; round++ {
 			failures = errors.Join(failures, runRound(ctx, rest[:n], round))
 			if ctx.Err() != nil {
 				return context.Cause(ctx)
@@ -242,14 +246,18 @@ func runTogether(a, b benchmark) bool {
 	})
 }
 
+func takesTurns(r benchmark) bool {
+	return slices.ContainsFunc(turnRows, func(other benchmark) bool { return other.name == r.name })
+}
+
 // runRound adds one trial of each system to the tables.
 func runRound(ctx context.Context, tables []*resultTable, round int) (failures error) {
 	var running sync.WaitGroup
 	var mu sync.Mutex
-	run := func(results *resultTable, system string) {
+	run := func(results *resultTable, system string, tn turn) {
 		name := fmt.Sprint(results.row.name, ".", system, ".", round)
 		began := time.Now()
-		figures, err := spawnTrial(ctx, name)
+		figures, err := spawnTrial(ctx, name, tn)
 		if ctx.Err() != nil {
 			return
 		}
@@ -270,8 +278,14 @@ func runRound(ctx context.Context, tables []*resultTable, round int) (failures e
 		if round%2 == 0 {
 			slices.Reverse(order)
 		}
+
+		shared := newTurn()
 		for _, system := range order {
-			running.Go(func() { run(results, system) })
+			if takesTurns(results.row) {
+				running.Go(func() { run(results, system, shared) })
+				continue
+			}
+			running.Go(func() { run(results, system, newTurn()) })
 			if !runTogether(results.row, results.row) {
 				running.Wait()
 			}

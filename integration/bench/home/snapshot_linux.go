@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"golang.org/x/sys/unix"
 )
 
 const (
@@ -17,7 +19,7 @@ const (
 
 // snapshotCosts measures find, a diff and a backup on one tree. restic and rsync have it in a plain directory.
 func snapshotCosts(t *trial) {
-	tree := newFileTree("tree", 50_000, 100)
+	tree := newFileTree("tree", 50_000, 0)
 	switch t.system {
 	case "restic":
 		plainBackup(t, tree)
@@ -28,29 +30,30 @@ func snapshotCosts(t *trial) {
 	}
 
 	d := t.startThree()
-	first, second, third := d.machines[0], d.machines[1], d.machines[2]
+	first, second := d.machines[0], d.machines[1]
 	dir := filepath.Join(first.mount, "tree")
-	t.check(tree.forEach(first.mount, fileSet.write))
+	t.check(tree.forEach(first.mount, create))
 	d.awaitDurable(first, fileSet{dir: "tree"})
 	t.ctl(first, "snapshot", "create", dir, "before")
-	t.check(tree.forEach(second.mount, endDelegation))
+	t.shell(second.mount, "find tree") // ends the delegations
 
-	// Each find has a follower that has not listed the tree yet.
-	present := t.findCost(third, "tree", tree)
-	past := t.findCost(second, "tree/.snapshots/before", tree)
-	t.headline("find in the snapshot, to the present", past/present)
-	t.report(findFigure, present)
-	t.report("find in the snapshot, processor s", past)
+	t.eachRound(func() {
+		present := t.findCost(second, "tree", tree)
+		past := t.findCost(second, "tree/.snapshots/before", tree)
+		t.headline("find in the snapshot, to the present", past/present)
+		t.report(findFigure, present)
+		t.report("find in the snapshot, processor s", past)
+	})
 
 	changed := t.changeOneFile(first.mount, tree)
-	t.headline(diffFigure, t.cost(3, func() {
+	t.reportCost(diffFigure, func() {
 		t.wantOutput(first, "modified    "+changed+"\n", "snapshot", "diff", dir, "before")
-	}))
+	})
 
 	backup := []string{"backup", "run", dir, "--to", filepath.Join(t.TempDir(), "repository"),
 		"--password-file", t.passwordFile()}
 	t.ctl(first, backup...)
-	t.headline(backupFigure, t.cost(1, func() {
+	t.reportCost(backupFigure, func() {
 		var done struct {
 			Files int
 			Read  int `json:"files_read"`
@@ -59,19 +62,26 @@ func snapshotCosts(t *trial) {
 		if code != 0 || done.Files != tree.count() || done.Read != 0 {
 			t.Fatalf("the backup has exit code %d and %+v, want %d files and none read", code, done, tree.count())
 		}
-	}))
+	})
 }
 
-// endDelegation looks into a folder without listing it.
-func endDelegation(s fileSet, root string) error {
-	_, err := os.Lstat(filepath.Join(root, s.dir, "0000"))
-	return err
+// evictNames makes the kernel forget the names of a mount. It does that whenever a file system is reconfigured.
+func (t *trial) evictNames(mount string) {
+	fd, err := unix.Fspick(unix.AT_FDCWD, mount, unix.FSPICK_CLOEXEC)
+	t.check(err)
+	defer unix.Close(fd)
+	t.check(unix.FsconfigReconfigure(fd))
+	t.awaitIdle()
 }
 
 // findCost measures find in a directory of a mount, which must have the files of the tree.
 func (t *trial) findCost(m *machine, dir string, tree fileTree) float64 {
+	if m.peer != nil {
+		t.evictNames(m.mount)
+	}
+
 	var out string
-	seconds := t.cost(1, func() {
+	seconds := t.cost(func() {
 		out = t.output(m, "find", filepath.Join(m.mount, dir), "-type", "f", "-printf", "tree/%P\n")
 	})
 
@@ -102,22 +112,22 @@ func (t *trial) changeOneFile(root string, tree fileTree) string {
 func (t *trial) plainMachine(tree fileTree) *machine {
 	m := &machine{mount: t.TempDir()}
 	t.connectAll([]*machine{m})
-	t.check(tree.forEach(m.mount, fileSet.write))
+	t.check(tree.forEach(m.mount, create))
 	return m
 }
 
 func plainDiff(t *trial, tree fileTree) {
 	m := t.plainMachine(tree)
-	t.report(findFigure, t.findCost(m, "tree", tree))
+	t.eachRound(func() { t.report(findFigure, t.findCost(m, "tree", tree)) })
 
 	t.shell(m.mount, "cp -a tree before")
 	want := t.changeOneFile(m.mount, tree) + "\n"
-	t.headline(diffFigure, t.cost(3, func() {
+	t.reportCost(diffFigure, func() {
 		got := t.output(m, "rsync", "-an", "--delete", "--out-format=%n", m.mount+"/tree/", m.mount+"/before")
 		if got != want {
 			t.Fatalf("rsync printed %.1000q, want %q", got, want)
 		}
-	}))
+	})
 }
 
 func plainBackup(t *trial, tree fileTree) {
@@ -128,13 +138,13 @@ func plainBackup(t *trial, tree fileTree) {
 	restic("init")
 	restic(backup...)
 
-	var out string
-	t.headline(backupFigure, t.cost(1, func() { out = restic(backup...) }))
-
-	var summary struct {
-		Unmodified int `json:"files_unmodified"`
-	}
-	if err := json.Unmarshal([]byte(out), &summary); err != nil || summary.Unmodified != tree.count() {
-		t.Fatalf("restic printed %.1000q, want %d unmodified files", out, tree.count())
-	}
+	t.reportCost(backupFigure, func() {
+		var summary struct {
+			Unmodified int `json:"files_unmodified"`
+		}
+		out := restic(backup...)
+		if err := json.Unmarshal([]byte(out), &summary); err != nil || summary.Unmodified != tree.count() {
+			t.Fatalf("restic printed %.1000q, want %d unmodified files", out, tree.count())
+		}
+	})
 }

@@ -34,18 +34,18 @@ func outputCost(t *trial) {
 	if t.system == "parallel" {
 		m := t.plainMachine(nil)
 		t.check(os.Setenv("PARALLEL_HOME", m.mount))
-		t.headline(figure, t.cost(1, func() {
+		t.reportCost(figure, func() {
 			if got := t.output(m, "parallel", command[0], ":::", command[1]); got != want {
 				t.Fatalf("parallel printed %d bytes, which are not the %d of seq: %.1000s", len(got), len(want), got)
 			}
-		}))
+		})
 		return
 	}
 
 	d := t.startThree()
 	client, worker := d.machines[0], d.machines[1]
 	t.runOn(client, worker, []string{"true"}, "") // starts the sandbox's helpers
-	t.headline(figure, t.cost(1, func() { t.runOn(client, worker, command, want) }))
+	t.reportCost(figure, func() { t.runOn(client, worker, command, want) })
 }
 
 // outputFromAfar runs that task behind a shaped link.
@@ -54,11 +54,12 @@ func outputFromAfar(t *trial) {
 	t.start(client, &machine{}, worker)
 	command, want := seqCommand()
 	t.runOn(client, worker, []string{"true"}, "")
-	t.awaitIdle()
 
-	f := measureTransfer(worker.host, float64(len(want)), func() { t.runOn(client, worker, command, want) })
-	t.headline("Mbit/s", 8*f.rate)
-	t.report("bytes sent for each byte", f.sent)
+	t.eachRound(func() {
+		f := measureTransfer(worker.host, float64(len(want)), func() { t.runOn(client, worker, command, want) })
+		t.headline("Mbit/s", 8*f.rate)
+		t.report("bytes sent for each byte", f.sent)
+	})
 }
 
 // batchTime measures task batch until it returns. Its first tasks run meanwhile, and the trial does not await the rest.
@@ -76,7 +77,8 @@ func batchTime(t *trial) {
 	var out string
 	var code int
 	var took []float64
-	processor := t.cost(1, func() {
+	t.awaitIdle()
+	processor := t.cost(func() {
 		took = timeEach(1, func() { out, code = m.peer.Ctl("task", "batch", file) })
 	})
 	t.headline("seconds until it returns", took[0])

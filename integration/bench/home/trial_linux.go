@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -26,7 +27,10 @@ import (
 const trialVariable = "HOME_BENCH_TRIAL"
 
 // spawnTrial runs a trial in new namespaces. The kernel ends its processes and mounts with it.
-func spawnTrial(ctx context.Context, name string) (figures []measurement, err error) {
+func spawnTrial(ctx context.Context, name string, tn turn) ([]measurement, error) {
+	tn.take()
+	defer tn.release()
+
 	dir, err := os.MkdirTemp("", "dfs-home-")
 	if err != nil {
 		return nil, err
@@ -43,11 +47,14 @@ func spawnTrial(ctx context.Context, name string) (figures []measurement, err er
 		Setpgid:      true,
 	}
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
-	out, err := cmd.Output()
-	if err == nil {
-		err = json.Unmarshal(out, &figures)
+	input, inputErr := cmd.StdinPipe()
+	output, outputErr := cmd.StdoutPipe()
+	if err := errors.Join(inputErr, outputErr, cmd.Start()); err != nil {
+		return nil, err
 	}
-	return figures, err
+
+	figures, err := tn.follow(output, input)
+	return figures, cmp.Or(cmd.Wait(), err)
 }
 
 // runTrial is the process that spawnTrial starts. It prints its figures as JSON.

@@ -24,7 +24,7 @@ func downloadCosts(t *trial) {
 	archive := filepath.Join(t.TempDir(), "tree.zip")
 	if t.system == "zip" {
 		m := t.plainMachine(tree)
-		t.headline(zipFigure, t.cost(1, func() { t.shell(m.mount, "zip -0 -qr "+archive+" tree") }))
+		t.reportCost(zipFigure, func() { t.shell(m.mount, "zip -0 -qr - tree >"+archive) })
 		t.checkZip(archive, tree)
 		return
 	}
@@ -39,9 +39,9 @@ func downloadCosts(t *trial) {
 		return
 	}
 
-	t.check(tree.forEach(m.mount, fileSet.write))
+	t.check(tree.forEach(m.mount, create))
 	d.awaitDurable(m, fileSet{dir: "tree"})
-	t.headline(zipFigure, t.cost(1, func() { t.download(m, "/.dfs-page/zip/tree", archive) }))
+	t.reportCost(zipFigure, func() { t.download(m, "/.dfs-page/zip/tree", archive) })
 	t.checkZip(archive, tree)
 }
 
@@ -79,16 +79,19 @@ func (t *trial) reportGet(m *machine, s fileSet) {
 		}
 	}
 
-	t.check(s.forEach(m.mount, os.O_RDONLY, func(f *os.File, _ string) error {
-		return unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED)
-	}))
-	t.headline("GET of 1 GiB, processor s", t.cost(1, get))
-	t.report("the same again, processor s", t.cost(1, get))
+	t.eachRound(func() {
+		t.check(s.forEach(m.mount, os.O_RDONLY, func(f *os.File, _ string) error {
+			return unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED)
+		}))
+		t.headline("GET of 1 GiB, processor s", t.cost(get))
+		t.report("the same again, processor s", t.cost(get))
+	})
 
 	downloads := t.TempDir()
 	t.check(os.Mkdir(filepath.Join(downloads, s.dir), 0o755))
 	t.download(m, "/"+name, filepath.Join(downloads, name))
 	t.check(s.read(downloads))
+	t.check(os.RemoveAll(downloads))
 }
 
 // checkZip checks that an archive has the files of the tree with their bytes, and no others.
