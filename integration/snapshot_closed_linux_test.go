@@ -123,3 +123,26 @@ func TestSnapshotReadersKeepTheirGroups(t *testing.T) {
 		}
 	}
 }
+
+// Only those learn it who could also ask each file.
+func TestSnapshotDirectoriesTellWhetherFilesHaveACLs(t *testing.T) {
+	harness.Parallel(t)
+	harness.NeedProgram(t, "setfacl", "acl")
+	harness.NeedProgram(t, "python3", "python3")
+	programs := installForAllUsers(t)
+	p := harness.Start(t, 1, harness.Options{}).Peer(1)
+	bob := shellUser{t: t, programs: programs, peer: p, id: 3001}
+	ask := func(path string) string { return pythonOS(`getxattr("` + path + `", "user.dfs.file_acls")`) }
+
+	harness.Shell(t, p.Mount, `chmod 755 ../../..; umask 022; mkdir -p plain/sub marked closed; mkdir -m 744 unsearchable
+		touch plain/f marked/f; mkfifo marked/pipe; setfacl -m u:7:r plain/sub marked/pipe`)
+	takeSnapshot(t, p, "", "s")
+	harness.Shell(t, p.Mount, `setfacl -b marked/pipe; setfacl -m u:7:r plain/f; chmod 700 closed`)
+
+	bob.run(ask(".snapshots/s/plain"), 0, "b'0'")
+	bob.run(ask(".snapshots/s/marked"), 0, "b'1'")
+	bob.run(ask(".snapshots/s/closed"), 1, accessDenied)
+	bob.run(ask(".snapshots/s/unsearchable"), 1, accessDenied)
+	bob.run(ask(".snapshots/s/plain/f"), 1, "No data available")
+	bob.run(ask("plain"), 1, "No data available")
+}

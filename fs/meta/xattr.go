@@ -16,6 +16,9 @@ const (
 	ReservedXattrs = "user.dfs."
 	// PathXattr can only be read, and is not listed. It has the path of a file or directory within the drive.
 	PathXattr = ReservedXattrs + "path"
+	// FileACLsXattr can only be read, and is not listed. Directories in snapshots have it: "1" if an entry that is no
+	// directory has an ACL, and otherwise "0". It spares a backup one request for each file.
+	FileACLsXattr = ReservedXattrs + "file_acls"
 )
 
 // XattrPresenceFlags is the set of extended attributes with a meaning that an inode has.

@@ -55,6 +55,14 @@ func (r *rawFS) GetXAttr(_ <-chan struct{}, h *fuse.InHeader, name string, dest 
 		return r.answerSpelling(ctx, meta.Ino(h.NodeId), target, dest)
 	}
 
+	if name == meta.FileACLsXattr {
+		value, err := r.fs.FileACLs(ctx, r.subjectOf(h), ctx.node)
+		if err != nil {
+			return 0, ctx.countFailure(xattrStatus(err))
+		}
+		return fillXattrReply(dest, value)
+	}
+
 	if meta.IsACL(name) { // the kernel caches it until a notify
 		r.refs.markSizeSettled(meta.Ino(h.NodeId))
 	}

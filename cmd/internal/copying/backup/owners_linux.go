@@ -67,6 +67,27 @@ func addOwners(path string, owners map[ownerID]bool) {
 	}
 }
 
+// addFileOwners is addOwners for the files with these names in dir, which ends with a slash. It asks each file for its
+// ACL unless the mount says that none has one.
+func addFileOwners(ctx context.Context, dir string, names []string, owners map[ownerID]bool) {
+	value := make([]byte, 1)
+	_, err := unix.Getxattr(dir, meta.FileACLsXattr, value)
+	mayHaveACLs := err != nil || string(value) != "0"
+
+	for _, name := range names {
+		var st unix.Stat_t
+		switch {
+		case ctx.Err() != nil:
+			return
+		case mayHaveACLs:
+			addOwners(dir+name, owners)
+		case unix.Lstat(dir+name, &st) == nil:
+			owners[userOf(int(st.Uid))] = true
+			owners[groupOf(int(st.Gid))] = true
+		}
+	}
+}
+
 // dropDefaultACL keeps the files that restic creates anew from inheriting numbers that are translated already.
 func dropDefaultACL(dir string) error {
 	_, err := unix.Lgetxattr(dir, meta.DefaultACL, nil)

@@ -2,6 +2,7 @@ package backup
 
 import (
 	"errors"
+	"maps"
 	"os"
 	"testing"
 
@@ -42,5 +43,37 @@ func TestHardLinkIsTranslatedOnce(t *testing.T) {
 	list, err = acl.Parse(got.xattrs[meta.AccessACL])
 	if hasACL && (err != nil || list[1].ID != bob) {
 		t.Errorf("the ACL is %v, want an entry for %d (%v)", list, bob, err)
+	}
+}
+
+// A local directory has the attribute only if it is set, and so stands in for older and newer mounts.
+func TestSurveySkipsACLsOnlyIfTheMountKnowsOfNone(t *testing.T) {
+	const ann = 4321
+	dir := t.TempDir() + "/"
+	if err := os.WriteFile(dir+"file", nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	list := acl.ACL{{Tag: acl.UserObj, Perm: 6, ID: acl.NoID}, {Tag: acl.User, Perm: 4, ID: ann},
+		{Tag: acl.GroupObj, ID: acl.NoID}, {Tag: acl.Mask, Perm: 4, ID: acl.NoID}, {Tag: acl.Other, ID: acl.NoID}}
+	if err := unix.Setxattr(dir+"file", meta.AccessACL, list.Append(nil), 0); err != nil {
+		t.Skipf("needs ACLs: %v", err)
+	}
+
+	for _, value := range []string{"", "1", "0", "00"} {
+		if value != "" {
+			if err := unix.Setxattr(dir, meta.FileACLsXattr, []byte(value), 0); err != nil {
+				t.Skipf("needs extended attributes: %v", err)
+			}
+		}
+		got := map[ownerID]bool{}
+		addFileOwners(t.Context(), dir, []string{"file"}, got)
+
+		want := map[ownerID]bool{userOf(os.Geteuid()): true, groupOf(os.Getegid()): true}
+		if value != "0" {
+			want[userOf(ann)] = true
+		}
+		if !maps.Equal(got, want) {
+			t.Errorf("with the attribute %q: got the owners %v, want %v", value, got, want)
+		}
 	}
 }

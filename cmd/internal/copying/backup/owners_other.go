@@ -9,6 +9,8 @@ const hasOwners = false
 
 func addOwners(string, map[ownerID]bool) {}
 
+func addFileOwners(context.Context, string, []string, map[ownerID]bool) {}
+
 func (*restoreRun) renameTrashes() {}
 
 func dropDefaultACL(string) error { return nil }

@@ -19,12 +19,27 @@ func (r *backupRun) scanSnapshot(ctx context.Context, snap sourceSnapshot, dir s
 	if markedSnapshot(entries) != "" && TargetStateOf(openPath) == Unfinished {
 		return restoringError(filepath.Join(r.status.Self.Mount, r.Dir, dir))
 	}
+
+	var files, subdirs []string
 	for _, e := range entries {
-		if ctx.Err() != nil || r.isExcluded(dir+e.Name()) {
-			continue
-		} else if !e.IsDir() {
-			addOwners(openPath+e.Name(), owners)
-		} else if err := r.scanSnapshot(ctx, snap, dir+e.Name()+"/", owners); err != nil {
+		switch {
+		case r.isExcluded(dir + e.Name()):
+		case e.IsDir():
+			subdirs = append(subdirs, e.Name())
+		default:
+			files = append(files, e.Name())
+		}
+	}
+
+	// The files come first, while the kernel still has their attributes from the listing.
+	if len(files) > 0 {
+		addFileOwners(ctx, openPath, files, owners)
+	}
+	for _, name := range subdirs {
+		if ctx.Err() != nil {
+			break
+		}
+		if err := r.scanSnapshot(ctx, snap, dir+name+"/", owners); err != nil {
 			return err
 		}
 	}
