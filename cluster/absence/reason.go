@@ -20,7 +20,7 @@ func ReasonFact(id cluster.PeerID, reason state.AwayReason) state.ClusterFactOp 
 	}
 }
 
-// DepartureFact returns the fact that a member stops or sleeps now. Before level.WayBack the reason must be NoReason.
+// DepartureFact returns the fact that a member stops or sleeps now.
 func DepartureFact(id cluster.PeerID, now time.Time, reason state.AwayReason) state.ClusterFactOp {
 	fact := state.SetMemberDowntime{
 		Mask:           state.SetAway,

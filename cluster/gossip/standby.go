@@ -22,7 +22,7 @@ const (
 	startingPeerTimeout = time.Second // the time for which Refresh waits for a peer that has just started
 )
 
-// Kinds of the messages for Serve. They need level.Programs.
+// Kinds of the messages for Serve.
 const (
 	KindCheckIn = wire.KindAdmin + 50
 	KindLoss    = wire.KindAdmin + 51

@@ -156,7 +156,7 @@ type HolderReport struct {
 	Seen    LogIndexSet // changes that its kernel has acknowledged
 	Note    []byte      // extra data for the leader, which this package does not read; empty: no change
 	Batches bool        // the peer is idle, and needs the log only in batches; only from level.Safety on
-	Standby bool        // with Batches: it reports only every StandbyReportInterval; only from level.Programs on
+	Standby bool        // with Batches: it reports only every StandbyReportInterval
 	Eager   bool        // with Standby: it still needs each change within IdleReportInterval
 }
 

@@ -72,7 +72,7 @@ func checkMemberPrograms(ctx context.Context, dataDir string) []doctorCheckResul
 	switch {
 	case errors.Is(err, fault.NotExist), errors.Is(err, fault.Unreachable):
 		return nil
-	case err != nil: // an older sidecar refuses the question
+	case err != nil:
 		return []doctorCheckResult{passedCheck("programs", "unknown; sudo dfsd doctor checks them")}
 	}
 	return []doctorCheckResult{evaluateAbilities(abilities, true)}
