@@ -115,7 +115,7 @@ type ManagedPeer interface {
 	Durable(ctx context.Context, path string) (bool, error)
 	// Sizes adds up path, and returns its top largest entries. It returns fault.NotExist or fault.Permission.
 	Sizes(ctx context.Context, path string, top int) (Sizes, error)
-	// Watch returns the next events below a path. It returns fault.Unsupported until all peers are updated.
+	// Watch returns the next events below a path.
 	Watch(ctx context.Context, ask WatchAsk) (FileEvents, error)
 	// Pin carries a request out, and returns the caller's pins of the path, or all of them if there is no path. Root
 	// and the daemon's user get those of all users. Errors: fault.NotExist, Permission; Refused without a cache.
@@ -182,7 +182,7 @@ type ManagedPeer interface {
 	// call at a time.
 	QuotaHistory(ctx context.Context, progress func(HistoryProgress)) (QuotaHistory, error)
 	// SetQuota changes the limits of a directory, and returns the quotas that limit it. Errors: fault.NotDir;
-	// NotExist, also if a quota that does not exist is removed; Unsupported while some peers run an older version.
+	// NotExist, also if a quota that does not exist is removed.
 	SetQuota(ctx context.Context, path string, l QuotaLimits) (DirQuotas, error)
 	// TreeSettings returns the settings of a directory and, without onlyTop, of those below it. fault.NotDir.
 	// First it lets all entries follow the new layouts of their directories, which otherwise takes minutes.
@@ -203,7 +203,7 @@ type ManagedPeer interface {
 	SharedFolders(ctx context.Context) (SharedFolders, error)
 	// Share declares a folder as shared, or ends that, and returns when all its files are converted. It can be
 	// repeated. Errors: fault.NotDir; NotExist, also for ending what is not shared; Refused for the root and for nested
-	// folders; Conflict; Unsupported while some peers run an older version.
+	// folders; Conflict.
 	Share(ctx context.Context, path string, ask ShareAsk) (Sharing, error)
 
 	// The trash. Each method acts with the rights of the CallerCredentials.

@@ -2,7 +2,6 @@
 // decides when steps run:
 //
 //   - Leadership: steps run on the leader, one at a time for each job. A step's context ends with the leader's term.
-//   - Format level: no step runs before all members know the ops that it proposes.
 //   - Pace: the StepResult of a step sets the pause before the next one. Within a step, Throttle limits the share of
 //     the processor, a RateLimiter the bytes per second, and a ForegroundLoadYielder lets programs go first.
 //   - Resumption: a step finds its work in the replicated state, so it may be interrupted at any time. Each term begins
@@ -26,7 +25,6 @@ import (
 	"sync"
 	"time"
 
-	"dfs/cluster/level"
 	"dfs/net/clock"
 )
 
@@ -45,10 +43,9 @@ type Job struct {
 	Pause    time.Duration // see StepResult
 	PauseMax time.Duration // limits the pauses that grow; 0: no limit
 
-	Level     uint32 // lowest format level of the cluster at which it runs
-	OnChange  bool   // after Done, the next step waits until the log has moved
-	Early     bool   // it also runs while this peer does not serve
-	EveryPeer bool   // it runs at all times on each peer, whoever leads; only Every sets its pace
+	OnChange  bool // after Done, the next step waits until the log has moved
+	Early     bool // it also runs while this peer does not serve
+	EveryPeer bool // it runs at all times on each peer, whoever leads; only Every sets its pace
 }
 
 // StepResult says how a step has ended, and so when the next one may begin.
@@ -79,7 +76,6 @@ func (j *Job) pauseAfter(r StepResult, elapsed, lastPause time.Duration) (d time
 
 // Runner runs jobs. Set its fields before Run.
 type Runner struct {
-	Levels  level.FormatLevelSource
 	Index   func() uint64 // of the newest state; 0 while this peer fetches the state
 	Serving func() bool   // this peer has started, and is not stopping
 	Log     *slog.Logger
@@ -132,11 +128,7 @@ func (r *Runner) runJob(ctx context.Context, j *Job) {
 
 	if j.EveryPeer {
 		for wait(ctx) {
-			if j.Level == 0 || r.Levels.Level() >= j.Level {
-				r.runStep(ctx, j)
-			} else {
-				clock.Sleep(ctx, ShortInterval)
-			}
+			r.runStep(ctx, j)
 		}
 		return
 	}
@@ -164,8 +156,7 @@ func (r *Runner) runTerm(runnerCtx, termCtx context.Context, j *Job, wait func(c
 	var backOff time.Duration
 	for ok := ctx.Err() == nil; ok && runnerCtx.Err() == nil; ok = wait(ctx) {
 		index := r.Index()
-		if index == 0 || (j.OnChange && index == doneIndex) || r.Levels.Level() < j.Level ||
-			(!j.Early && !r.Serving()) {
+		if index == 0 || (j.OnChange && index == doneIndex) || (!j.Early && !r.Serving()) {
 			continue
 		}
 

@@ -18,19 +18,15 @@ import (
 // runnerFixture is a runner whose surroundings a test sets.
 type runnerFixture struct {
 	Runner
-	level   atomic.Uint32
 	index   atomic.Uint64
 	serving atomic.Bool
 	logged  bytes.Buffer
 	stop    func() // returns when the runner has ended
 }
 
-func (f *runnerFixture) Level() uint32 { return f.level.Load() }
-
 // startRunner runs jobs on a peer that serves and does not lead.
 func startRunner(t *testing.T, jobs ...Job) *runnerFixture {
 	f := &runnerFixture{}
-	f.Levels = f
 	f.Index = f.index.Load
 	f.Serving = f.serving.Load
 	f.Log = slog.New(slog.NewTextHandler(&f.logged, nil))
@@ -59,7 +55,6 @@ func TestJobRunsOnlyWhenItsConditionsHold(t *testing.T) {
 		jobs := []Job{
 			{Name: "plain"},
 			{Name: "early", Early: true},
-			{Name: "level", Level: 2},
 			{Name: "change", OnChange: true},
 			{Name: "peer", EveryPeer: true},
 		}
@@ -91,12 +86,11 @@ func TestJobRunsOnlyWhenItsConditionsHold(t *testing.T) {
 		expectJobsRun("a leader that starts", "early peer")
 		runner.serving.Store(true)
 		expectJobsRun("it serves", "plain early change peer")
-		runner.level.Store(2)
-		expectJobsRun("the level has risen", "plain early level peer")
+		expectJobsRun("the log stands still", "plain early peer")
 		runner.index.Store(2)
-		expectJobsRun("the log has moved", "plain early level change peer")
+		expectJobsRun("the log has moved", "plain early change peer")
 		runner.SetLeading(true)
-		expectJobsRun("another term", "plain early level change peer")
+		expectJobsRun("another term", "plain early change peer")
 		runner.index.Store(0)
 		expectJobsRun("it has no state", "peer")
 	})

@@ -40,7 +40,7 @@ func (n *Node) newLeaderDuties(repairer *repair.Repairer) *leaderDuties {
 		leading:     &n.leading,
 		leaseLapsed: make(chan struct{}, 1),
 	}
-	l.jobs = &job.Runner{Levels: n.store.Machine, Serving: n.started.Load, Log: n.log, Index: func() uint64 {
+	l.jobs = &job.Runner{Serving: n.started.Load, Log: n.log, Index: func() uint64 {
 		v := n.store.FullView(0)
 		defer v.Close()
 		return v.Index()
