@@ -61,8 +61,8 @@ type Options struct {
 	// directly. nil: no peer is relayed.
 	Relayed func(cluster.PeerID) bool
 
-	// Linked reports whether a peer is reached over a network, not within this machine, and the cluster has
-	// level.Homes. Only such peers get chains and probes. nil: always false.
+	// Linked reports whether a peer is reached over a network, not within this machine. Only such peers get
+	// chains and probes. nil: always false.
 	Linked func(cluster.PeerID) bool
 
 	// Fetched returns how many bytes of answers have arrived so far, from one peer's store and from all. nil: none.

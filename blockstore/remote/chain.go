@@ -13,7 +13,7 @@ import (
 )
 
 // ReplicationChain is one put for several stores, whose bytes leave the writer only once: each holder forwards them to
-// the next as they arrive. Call Feed and Put once for each store, all at the same time. It needs level.Homes.
+// the next as they arrive. Call Feed and Put once for each store, all at the same time.
 type ReplicationChain struct {
 	self        cluster.PeerID
 	stores      []*Store

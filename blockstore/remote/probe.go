@@ -7,8 +7,7 @@ import (
 	"dfs/net/wire"
 )
 
-// Probe sends about the given number of bytes, which the peer discards. Its duration shows the speed of the link. It
-// needs level.Homes.
+// Probe sends about the given number of bytes, which the peer discards. Its duration shows the speed of the link.
 func (s *Store) Probe(ctx context.Context, bytes int) error {
 	return s.call(ctx, "remote probe", &bandwidthProbeRequest{bytes: bytes}, &emptyReply{})
 }

@@ -72,9 +72,3 @@ func CutRule(dir meta.Ino, text string) (set *meta.SetTrashRetention, rest strin
 	}
 	return set, strings.Join(others, ","), nil
 }
-
-// UnsupportedError returns the error for a cluster that has no trash yet.
-func UnsupportedError() error {
-	return fault.Advise(fault.New("trash", fault.Unsupported, "all peers must be updated first"),
-		"dfsctl status names the peers that run an older dfs")
-}
