@@ -1,7 +1,6 @@
 package goapi
 
 import (
-	"fmt"
 	"go/types"
 	"os"
 	"regexp"
@@ -14,46 +13,31 @@ import (
 	"dfs/net/testenv"
 )
 
-// harmless lists, for each release, the reports of apidiff that break no program.
-var harmless = map[string][]string{
-	"0.1.0": {
-		// Each release has its own shade of this colour.
-		`dfs/osmodel/draw: Alarm: value changed from "#e86a5e" to "#f0857a"`,
-		// apidiff does not follow the alias Food, because it is in another package.
-		"dfs/sched/control: FeedAsk.Food: changed from dfs/sched/worker.Food to dfs/sched/worker.StdinChunk",
-		widened("Log"),
-	},
-	"0.2.0": {
-		// Likewise for the alias vault.Key, which calls_test.go uses.
-		"dfs/cluster/vault: removed",
-		"dfs/sched/control: Gate.Lock: changed from dfs/cluster/vault.Key to dfs/cluster/identity/keylock.Key",
-		widened("Daemon"),
-	},
-}
-
-// widened is the report that New accepts more than the interface of one release. TestReleasedCallsOfNewStillWork tries
-// both.
-func widened(name string) string {
-	const signature = "func(dfs/sched/plane/link.%s, *log/slog.Logger) *Service"
-	return fmt.Sprintf("dfs/sched/control: New: changed from "+signature+" to "+signature, name, "State")
+// announced lists the reports of apidiff that the changelog names. A release empties the list.
+var announced = []string{
+	"dfs/sched/control: (*Service).UseStarlark: removed",
+	"dfs/sched/worker: (*Worker).Forget: removed",
+	"dfs/sched/worker: (*Worker).Hidden: removed",
+	"dfs/sched/worker: (*Worker).Hide: removed",
+	"dfs/sched/worker: Job.Keep: removed",
 }
 
 func TestReleasedAPIStays(t *testing.T) {
-	testenv.NeedAll(t, "needs the releases")
-	today := load(t, os.DirFS("../.."))
-	harness.EachRelease(t, func(t *testing.T, r *harness.Release) {
-		changes := breakingChanges(load(t, relocated(t, untar(t, r.Source(t)))), today)
-		for _, change := range changes {
-			if !slices.Contains(harmless[r.Version], change) {
-				t.Error(change)
-			}
+	testenv.NeedAll(t, "needs the last release")
+	released := load(t, untar(t, harness.LastRelease().Source(t)))
+
+	changes := breakingChanges(released, load(t, os.DirFS("../..")))
+
+	for _, change := range changes {
+		if !slices.Contains(announced, change) {
+			t.Error(change)
 		}
-		for _, change := range harmless[r.Version] {
-			if !slices.Contains(changes, change) {
-				t.Errorf("apidiff no longer reports %s", change)
-			}
+	}
+	for _, change := range announced {
+		if !slices.Contains(changes, change) {
+			t.Errorf("apidiff no longer reports %s", change)
 		}
-	})
+	}
 }
 
 // subject finds the name of the object at the start of a message of apidiff, such as T in "(*T).Close: removed".

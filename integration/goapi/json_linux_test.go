@@ -1,8 +1,6 @@
 package goapi
 
 import (
-	"cmp"
-	_ "embed"
 	"fmt"
 	"go/ast"
 	"go/parser"
@@ -25,64 +23,21 @@ import (
 	"dfs/sched/plane/link"
 )
 
-// renamed has today's names of packages.
-var renamed = map[string]string{
-	"cmd/dfsctl/desktoptrash":   "cmd/internal/host/desktoptrash",
-	"cmd/dfsctl/restore":        "cmd/internal/copying/restore",
-	"cmd/dfsctl/synccmd/keeper": "cmd/internal/copying/syncer",
-	"cmd/dfsctl/synccmd/syncer": "cmd/internal/copying/syncer",
-	"cmd/dfsctl/webdav":         "cmd/internal/web/webdav",
-	"cmd/dfsctl/webdav/access":  "cmd/internal/web/webdav/access",
-	"cmd/dfsd":                  "cmd/dfsd/supervisor", // it serves up.sock
-	"cmd/dfsd/child":            "cmd/internal/host/child",
-	"cmd/dfsd/inspect":          "cmd/dfsd/driveadmin",
-	"cmd/dfsd/peerdir":          "cmd/internal/host/peerdir",
-	"cmd/internal/backup":       "cmd/internal/copying/backup",
-	"cmd/internal/carry":        "cmd/internal/copying/carry",
-	"cmd/internal/certificate":  "cmd/internal/web/certificate",
-	"cmd/internal/dashboard":    "cmd/internal/web/dashboard",
-	"cmd/internal/filepage":     "cmd/internal/web/filepage",
-	"cmd/internal/firewall":     "cmd/internal/host/firewall",
-	"cmd/internal/human":        "cmd/internal/cli/human",
-	"cmd/internal/mounttab":     "cmd/internal/host/mounttab",
-	"cmd/internal/peerconf":     "cmd/internal/host/peerconf",
-	"cmd/internal/pidlock":      "cmd/internal/host/pidlock",
-	"cmd/internal/samba":        "cmd/internal/host/samba",
-	"cmd/internal/systemd":      "cmd/internal/host/systemd",
-	"cmd/internal/table":        "cmd/internal/cli/table",
-	"cmd/internal/thumbnail":    "cmd/internal/web/thumbnail",
-	"cmd/internal/window":       "cmd/internal/web/dashboard",
-}
-
-//go:embed testdata/renamed.txt
-var renamedTypes string
-
-// todaysType returns the present name of a released document's type, or "" if it has not changed. Without it, another
-// type with the same fields would hide a loss.
-func todaysType(released string) string {
-	_, rest, _ := strings.Cut(renamedTypes, "\n"+released+" ")
-	name, _, _ := strings.Cut(rest, "\n")
-	return strings.TrimSpace(name)
-}
-
 // private lists directories that offer nothing. The JSON of a jail goes between processes of one program.
 var private = []string{".git", "run", "integration", "sched/runner/jail"}
 
-// Each route of a release is still served, and each of its JSON documents still has all fields.
+// Each route of the last release is still served, and each of its JSON documents still has all fields.
 func TestReleasedRoutesAndFieldsStay(t *testing.T) {
-	testenv.NeedAll(t, "needs the releases")
-	today := offerOf(t, os.DirFS("../.."))
-	harness.EachRelease(t, func(t *testing.T, r *harness.Release) {
-		old := offerOf(t, untar(t, r.Source(t)))
-		t.Logf("%d routes, %d documents", len(old.routes), len(old.documents))
-		if !old.routes["cluster/admin status"] || !old.routes["cluster/admin GET /metrics"] ||
-			old.documents["cluster/admin.Status"] == nil {
-			t.Error("the search misses routes or documents")
-		}
-		for _, loss := range old.lostIn(today) {
-			t.Error(loss)
-		}
-	})
+	testenv.NeedAll(t, "needs the last release")
+	old := offerOf(t, untar(t, harness.LastRelease().Source(t)))
+	if !old.routes["cluster/admin status"] || !old.routes["cluster/admin GET /metrics"] ||
+		old.documents["cluster/admin.Status"] == nil {
+		t.Error("the search misses routes or documents")
+	}
+
+	for _, loss := range old.lostIn(offerOf(t, os.DirFS("../.."))) {
+		t.Error(loss)
+	}
 }
 
 func TestLostRoutesAndFieldsAreFound(t *testing.T) {
@@ -91,16 +46,16 @@ func TestLostRoutesAndFieldsAreFound(t *testing.T) {
 		type part struct { C []int "json:\"c\"" }
 		func f() { mux.Handle("GET /x/{id}", h); handle(mux, "y", h) }
 		func verbs() { _ = map[string]verb{"z": h} }
-		var v = describe(spec[doc]{name: "v", answer: h})
-		var op = describe(spec[doc]{name: "op", apply: h})`
+		var v = registerVerb(spec[doc]{name: "v", answer: h})
+		var op = registerVerb(spec[doc]{name: "op", apply: h})`
 	read := func(text string) offer { return offerOf(t, fstest.MapFS{"p/p.go": {Data: []byte(text)}}) }
 	for _, c := range []struct {
 		old, now string
 		lost     bool
 	}{
 		{"b,omit", "bb,omit", true}, {"A int", "A string", true}, {"part;", "", true}, {"GET", "PUT", true},
-		{`"y"`, `"yy"`, true}, {`"z"`, `"zz"`, true}, {`"v"`, `"vv"`, true}, {"v = describe", "v = other", true},
-		{`"op"`, `"other"`, false},
+		{`"y"`, `"yy"`, true}, {`"z"`, `"zz"`, true}, {`"v"`, `"vv"`, true},
+		{"v = registerVerb", "v = other", true}, {`"op"`, `"other"`, false},
 		{"doc", "other", false}, {"A int", "D bool; E int64", false}, {"{id}", "{key}", false},
 	} {
 		if lost := read(source).lostIn(read(strings.Replace(source, c.old, c.now, 1))); len(lost) > 0 != c.lost {
@@ -137,7 +92,7 @@ func (o offer) lostIn(today offer) (losses []string) {
 	}
 	all := slices.Collect(maps.Values(today.documents))
 	for name, d := range o.documents {
-		now, named := today.documents[cmp.Or(todaysType(name), name)]
+		now, named := today.documents[name]
 		if (!named || strings.Contains(name, ":")) &&
 			slices.ContainsFunc(all, func(other document) bool { return d.lostIn(other) == nil }) {
 			continue
@@ -164,7 +119,7 @@ func offerOf(t *testing.T, files fs.FS) offer {
 		text, err := fs.ReadFile(files, name)
 		must(t, err)
 		fset := token.NewFileSet()
-		pkg := cmp.Or(renamed[path.Dir(name)], path.Dir(name))
+		pkg := path.Dir(name)
 		f, err := parser.ParseFile(fset, path.Base(name), text, parser.SkipObjectResolution)
 		must(t, err)
 
@@ -176,9 +131,6 @@ func offerOf(t *testing.T, files fs.FS) offer {
 				}
 				all[pkg+"."+name] = s
 			} else if route := routeOf(n, above); route != "" {
-				if pkg == "cluster/admin" { // releases have registered some verbs by their whole patterns
-					route = strings.TrimPrefix(route, "POST /v1/")
-				}
 				o.routes[pkg+" "+wildcard.ReplaceAllString(route, "{")] = true
 			} else if entry, ok := n.(*ast.KeyValueExpr); ok && pkg == "cmd/internal/web/filepage" {
 				if m := pageRoute.FindStringSubmatch(types.ExprString(entry.Key)); m != nil {
@@ -217,8 +169,8 @@ func routeOf(n ast.Node, above []ast.Node) string {
 		if registers.MatchString(types.ExprString(parent.Fun)) || types.ExprString(parent.Args[0]) == "mux" {
 			return text
 		}
-	case *ast.BinaryExpr: // the prefix had another name in 0.2.0
-		if prefix := types.ExprString(parent.X); prefix == "link.SidecarVerb" || prefix == "link.NearBy" {
+	case *ast.BinaryExpr:
+		if types.ExprString(parent.X) == "link.SidecarVerb" {
 			whole := &ast.BasicLit{Kind: token.STRING, Value: strconv.Quote(link.SidecarVerb + text)}
 			return routeOf(whole, above[:len(above)-1])
 		}
@@ -234,11 +186,10 @@ func routeOf(n ast.Node, above []ast.Node) string {
 	return ""
 }
 
-// describesVerb reports whether n is a call of registerVerb (up to 0.8.0: describe) with a handler. The descriptions of
-// ops have none.
+// describesVerb reports whether n is a call of registerVerb with a handler.
 func describesVerb(n ast.Node) bool {
 	call, ok := n.(*ast.CallExpr)
-	if !ok || !slices.Contains([]string{"registerVerb", "describe"}, types.ExprString(call.Fun)) {
+	if !ok || types.ExprString(call.Fun) != "registerVerb" {
 		return false
 	}
 	spec, ok := call.Args[0].(*ast.CompositeLit)

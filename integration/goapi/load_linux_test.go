@@ -98,9 +98,6 @@ func load(t *testing.T, files fs.FS) *tree {
 			return err
 		}))
 	}
-	for dir := range moved {
-		parse("dfs/" + dir)
-	}
 
 	tr.outside = compiled(t, tr.fset, slices.Sorted(maps.Keys(outside)))
 	for pkg := range tr.syntax {
@@ -134,4 +131,11 @@ func (tr *tree) Import(path string) (pkg *types.Package, err error) {
 		tr.checked[path], err = config.Check(path, tr.fset, tr.syntax[path], nil)
 	}
 	return tr.checked[path], err
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
 }

@@ -242,18 +242,7 @@ func TestExamplesWorkAsPrinted(t *testing.T) {
 			t.Run(p.name, func(t *testing.T) { runPage(t, c, p) })
 		}
 	}
-
-	t.Run("the first release's protocol", func(t *testing.T) {
-		text, err := os.ReadFile(filepath.Join("testdata", "protocol-0.1.0.md"))
-		if err != nil {
-			t.Fatal(err)
-		}
-		runPage(t, c, parsePage(oldProtocolPage, string(text)))
-	})
 }
-
-// oldProtocolPage is the page of an earlier release: answers may have more fields today.
-const oldProtocolPage = "protocol-0.1.0.md"
 
 // runPage runs the examples of a page in order, in one directory.
 func runPage(t *testing.T, c *harness.Cluster, p page) {
@@ -316,22 +305,6 @@ func goCaches(t *testing.T) (env []string) {
 	return []string{"GOCACHE=" + caches[0], "GOMODCACHE=" + caches[1]}
 }
 
-// dropExtraFields returns got without the fields that want does not have.
-func dropExtraFields(want, got any) any {
-	wantFields, wantIsMap := want.(map[string]any)
-	gotFields, gotIsMap := got.(map[string]any)
-	if !wantIsMap || !gotIsMap {
-		return got
-	}
-	filtered := map[string]any{}
-	for name, value := range wantFields {
-		if gotValue, found := gotFields[name]; found {
-			filtered[name] = dropExtraFields(value, gotValue)
-		}
-	}
-	return filtered
-}
-
 // matchesOutput reports whether got matches the output on a page: a JSON document, or text.
 func matchesOutput(want []string, got string) bool {
 	var wantJSON, gotJSON any
@@ -388,9 +361,6 @@ func (c *protocolClient) runBlock(t *testing.T, page string, b block) {
 		got, err := c.receive()
 		if err != nil {
 			t.Fatalf("%s: %s: %v", page, line, err)
-		}
-		if page == oldProtocolPage {
-			got = dropExtraFields(want, got)
 		}
 		if !c.numbers.matchValue(want, got) {
 			gotJSON, _ := json.Marshal(got)

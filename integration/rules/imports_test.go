@@ -1,7 +1,6 @@
 package rules
 
 import (
-	"slices"
 	"strings"
 	"testing"
 )
@@ -18,9 +17,6 @@ var layers = [][]string{
 	{"cmd"},
 	{"integration"},
 }
-
-// aliases lists the packages that exist only for programs outside the tree.
-var aliases = []string{"dfs/cluster", "dfs/cluster/fault", "dfs/cluster/vault"}
 
 // forbiddenImports lists further imports that a part of the tree must not have.
 var forbiddenImports = map[string][]string{
@@ -100,9 +96,6 @@ func TestImportsPointOneWay(t *testing.T) {
 		for _, imp := range f.Imports {
 			if dir, ours := strings.CutPrefix(imp, "dfs/"); ours && layerOf(dir) > layerOf(f.Dir) {
 				t.Errorf("%s imports %s, which lies above it", f.Path, imp)
-			}
-			if slices.Contains(aliases, imp) && f.Dir != "integration/goapi" {
-				t.Errorf("%s imports %s, which has only aliases", f.Path, imp)
 			}
 			for part, dirs := range forbiddenImports {
 				if Within(f.Dir, part) && anyWithin(imp, dirs) {

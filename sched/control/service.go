@@ -44,7 +44,7 @@ type Service struct {
 	worker    *worker.Worker // nil: this peer runs no tasks
 }
 
-// New makes a Service on a link.Daemon or a link.Log; logger may be nil. Calls that wait need Run.
+// New makes a Service on a link.Daemon; logger may be nil. Calls that wait need Run.
 func New(daemon link.State, logger *slog.Logger) *Service {
 	if logger == nil {
 		logger = slog.New(slog.DiscardHandler)

@@ -42,9 +42,6 @@ type Host struct {
 
 // NewHost returns the Host of an attempt. Close it when the attempt has ended.
 func (s *Service) NewHost(job worker.Job) *Host {
-	if job.SaveCheckpoint == nil {
-		job.SaveCheckpoint = job.Keep
-	}
 	return &Host{
 		service:     s,
 		job:         job,

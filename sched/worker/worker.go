@@ -126,7 +126,6 @@ type Job struct {
 	Output         *Output
 	Feed           *Feed                                         // standard input, or nil
 	SaveCheckpoint func(ctx context.Context, state []byte) error // stores a checkpoint
-	Keep           func(ctx context.Context, state []byte) error // the name of SaveCheckpoint in release 0.1.0
 
 	Trusted bool // see package sched/trust
 }

@@ -302,11 +302,6 @@ func (p *Peer) ReportWhileIdle(ctx context.Context, report plane.Report) error {
 	return nil
 }
 
-// Tell implements link.Log.
-func (p *Peer) Tell(ctx context.Context, w plane.Worker) error {
-	return p.ReportCapacity(ctx, w.Report())
-}
-
 // Relay implements link.Daemon.
 func (p *Peer) Relay(ctx context.Context, peer, verb string, ask []byte) ([]byte, error) {
 	target := p
