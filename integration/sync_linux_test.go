@@ -73,7 +73,7 @@ func (u homeUser) startSync() (stop func(syscall.Signal)) {
 		})
 	}
 	u.t.Cleanup(func() { stop(syscall.SIGTERM) })
-	u.awaitSuccess(fmt.Sprintf("grep -x %d .local/state/dfs/sync/notes.lock", cmd.Process.Pid))
+	u.awaitSuccess(fmt.Sprintf("grep -x %d .local/state/dfs/sync/run.lock", cmd.Process.Pid))
 	return stop
 }
 

@@ -123,8 +123,7 @@ var enteredVerb = registerVerb(verbSpec[noReply]{
 	},
 })
 
-// Entered reports that a browser at an address was let into the dashboard, or not. Older daemons return
-// fault.Unsupported.
+// Entered reports that a browser at an address was let into the dashboard, or not.
 func (c *Client) Entered(ctx context.Context, from string, ok bool) error {
 	return enteredVerb.send(ctx, c, verbArgs{Text: from, Yes: ok}, nil)
 }

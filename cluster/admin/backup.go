@@ -203,7 +203,8 @@ var backupVerb = registerVerb(verbSpec[any]{
 })
 
 func (c *Client) Backups(ctx context.Context) (b Backups, err error) {
-	return b, adviseUpdate(backupVerb.send(ctx, c, verbArgs{}, &b))
+	err = backupVerb.send(ctx, c, verbArgs{}, &b)
+	return b, err
 }
 
 // SnapshotStatus returns Status.Snapshots. Unlike Status it disturbs no peer's standby, so the result may be old.

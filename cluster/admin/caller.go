@@ -32,7 +32,7 @@ func IsCallerKnown(ctx context.Context) bool {
 	return named && user >= 0 && ctx.Value(guestContextKey{}) == nil
 }
 
-// guestHeader marks the requests of ForGuest. Older daemons ignore it.
+// guestHeader marks the requests of ForGuest.
 const guestHeader = "Dfs-Guest"
 
 // guestContextKey is in the context of a request that a server sends for a guest.

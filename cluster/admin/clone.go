@@ -23,7 +23,7 @@ var cloneSourceVerb = registerVerb(verbSpec[CloneSource]{
 	},
 })
 
-// CloneSource asks whether one file may be cloned into another. A daemon up to 0.8.0 answers with an error.
+// CloneSource asks whether one file may be cloned into another.
 func (c *Client) CloneSource(ctx context.Context, from, to string) (CloneSource, error) {
 	return cloneSourceVerb.call(ctx, c, verbArgs{Paths: []Path{Path(from), Path(to)}})
 }

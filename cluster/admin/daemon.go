@@ -2,10 +2,8 @@ package admin
 
 import (
 	"context"
-	"errors"
 	"net/http"
 
-	"dfs/net/fault"
 	"dfs/net/localrpc"
 )
 
@@ -14,12 +12,7 @@ var servingVerb = registerVerb(verbSpec[SelfStatus]{name: "serving", serve: (*co
 // Serving returns the daemon's Status.Self; while it is ready, perhaps only the fields Ready and Mount. Unlike Status,
 // it can be called all the time, because it does not disturb an unused peer.
 func (c *Client) Serving(ctx context.Context) (SelfStatus, error) {
-	self, err := servingVerb.call(ctx, c, verbArgs{})
-	if errors.Is(err, fault.Unsupported) { // an earlier version
-		status, err := c.Status(ctx)
-		return status.Self, err
-	}
-	return self, err
+	return servingVerb.call(ctx, c, verbArgs{})
 }
 
 func (c *controlServer) handleServing(w http.ResponseWriter, r *http.Request) {

@@ -20,9 +20,8 @@ type DirSettings struct {
 }
 
 var treeSettingsVerb = registerVerb(verbSpec[TreeSettings]{
-	name:        "treesettings",
-	needsUpdate: true,
-	answer:      func(r verbCall) (TreeSettings, error) { return r.node.TreeSettings(r.ctx, r.path(), r.Quick) },
+	name:   "treesettings",
+	answer: func(r verbCall) (TreeSettings, error) { return r.node.TreeSettings(r.ctx, r.path(), r.Quick) },
 })
 
 func (c *Client) TreeSettings(ctx context.Context, path string, onlyTop bool) (TreeSettings, error) {

@@ -20,8 +20,7 @@ type StateDropped struct {
 }
 
 var dropStateVerb = registerVerb(verbSpec[StateDropped]{
-	name:        "drop-state",
-	needsUpdate: true,
+	name: "drop-state",
 	action: func(q verbArgs) (auditedClusterChange, bool) {
 		ask := q.DropState
 		return auditedClusterChange{command: "peer drop-state" + flagIf(ask.Force, "--force"), target: ask.Peer},

@@ -79,7 +79,7 @@ var fsckPartsVerb = registerVerb(verbSpec[fsckReplyLine]{
 	serve: (*controlServer).handleFsckParts,
 })
 
-// FsckParts is ManagedPeer.FsckParts. An older daemon answers with one part, which has at most DamagedMax files.
+// FsckParts is ManagedPeer.FsckParts.
 func (c *Client) FsckParts(ctx context.Context, path string, quick bool, send func(FsckPart) error) error {
 	body, _ := json.Marshal(verbArgs{Path: Path(path), Quick: quick}) // every path has an encoding
 	resp, err := c.rpc.Send(ctx, "fsck", http.MethodPost, routePrefix+fsckPartsVerb.name, body)
@@ -87,17 +87,8 @@ func (c *Client) FsckParts(ctx context.Context, path string, quick bool, send fu
 		return err
 	}
 	defer resp.Body.Close()
-
-	// An older daemon does not know this verb, but can answer in one piece.
 	if resp.StatusCode != http.StatusOK {
-		if err := localrpc.ReadError("fsck", resp); fault.KindOf(err) != fault.Unsupported {
-			return err
-		}
-		result, err := c.Fsck(ctx, path, quick)
-		if err != nil {
-			return err
-		}
-		return send(FsckPart{Fsck: result})
+		return localrpc.ReadError("fsck", resp)
 	}
 
 	for decoder := json.NewDecoder(resp.Body); ; {

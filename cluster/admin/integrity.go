@@ -60,7 +60,7 @@ type Fsck struct {
 	Damaged []DamagedFile `json:"damaged"`
 	More    bool          `json:"more"` // Damaged lists only a part
 
-	DamagedFiles uint64 `json:"damaged_files,omitempty"` // listed or not; an older daemon leaves it out
+	DamagedFiles uint64 `json:"damaged_files,omitempty"` // listed or not
 }
 
 // DamagedMax is the largest number of files that ManagedPeer.Fsck lists.
@@ -134,11 +134,5 @@ var eventsVerb = registerVerb(verbSpec[Events]{
 })
 
 func (c *Client) Events(ctx context.Context, after uint64) (Events, error) {
-	e, err := eventsVerb.call(ctx, c, verbArgs{After: after})
-	for i, ev := range e.Events {
-		if ev.Severity == "" { // the daemon is older
-			e.Events[i].Severity = SeverityOf(ev.Kind, ev.Text)
-		}
-	}
-	return e, err
+	return eventsVerb.call(ctx, c, verbArgs{After: after})
 }

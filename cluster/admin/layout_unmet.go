@@ -31,11 +31,10 @@ const FitLayoutsCommand = "dfsctl layout fit"
 const unmetSearchTime = 2 * time.Second
 
 var unmetLayoutsVerb = registerVerb(verbSpec[UnmetLayouts]{
-	name:        "unmet-layouts",
-	access:      checkedByNode,
-	needsUpdate: true,
-	isPassive:   always,
-	answer:      func(r verbCall) (UnmetLayouts, error) { return r.node.UnmetLayouts(r.ctx, r.Timeout) },
+	name:      "unmet-layouts",
+	access:    checkedByNode,
+	isPassive: always,
+	answer:    func(r verbCall) (UnmetLayouts, error) { return r.node.UnmetLayouts(r.ctx, r.Timeout) },
 })
 
 func (c *Client) UnmetLayouts(ctx context.Context, limit time.Duration) (UnmetLayouts, error) {
@@ -55,8 +54,7 @@ func (c *Client) UnmetLayoutsOf(ctx context.Context, status Status) *UnmetLayout
 }
 
 var fitLayoutsVerb = registerVerb(verbSpec[UnmetLayouts]{
-	name:        "fit-layouts",
-	needsUpdate: true,
+	name: "fit-layouts",
 	action: func(q verbArgs) (auditedClusterChange, bool) {
 		return auditedClusterChange{command: "layout fit"}, q.Yes
 	},

@@ -11,7 +11,7 @@ import (
 )
 
 // SetOpening says why the peer is not open yet. Until Run, Client.Serving returns that reason, and other questions
-// wait.
+// wait, except that of Client.NewestLevel.
 func (s *Server) SetOpening(reason string) {
 	s.openingReason.Store(&reason)
 	s.serveOnce.Do(s.serve)
@@ -32,6 +32,10 @@ func (s *Server) delayUntilOpen(newHandler func() http.Handler) http.Handler {
 		}
 		if onControlSocket(r) && r.URL.Path == routePrefix+servingVerb.name {
 			localrpc.WriteReply(w, SelfStatus{Reason: *s.openingReason.Load()}, nil)
+			return
+		}
+		if onControlSocket(r) && r.URL.Path == routePrefix+newestLevelVerb.name {
+			newestLevelVerb.serve(nil, w, r)
 			return
 		}
 		// The context shows that a client has left only once the body is read. The handler refuses a broken body.

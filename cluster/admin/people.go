@@ -26,10 +26,9 @@ type People struct {
 const peoplePerRequest = 250 // they fit into requestBytesMax
 
 var peopleVerb = registerVerb(verbSpec[People]{
-	name:        "people",
-	access:      everybody,
-	needsUpdate: true,
-	answer:      withoutArgs(ManagedPeer.People),
+	name:   "people",
+	access: everybody,
+	answer: withoutArgs(ManagedPeer.People),
 })
 
 func (c *Client) People(ctx context.Context) (People, error) {
@@ -37,8 +36,7 @@ func (c *Client) People(ctx context.Context) (People, error) {
 }
 
 var rememberPeopleVerb = registerVerb(verbSpec[noReply]{
-	name:        "people-remember",
-	needsUpdate: true,
+	name: "people-remember",
 	action: func(verbArgs) (auditedClusterChange, bool) {
 		return auditedClusterChange{command: "people remember"}, true
 	},
@@ -55,8 +53,7 @@ func (c *Client) RememberPeople(ctx context.Context, persons []Person) error {
 }
 
 var forgetPersonVerb = registerVerb(verbSpec[noReply]{
-	name:        "people-forget",
-	needsUpdate: true,
+	name: "people-forget",
 	action: func(q verbArgs) (auditedClusterChange, bool) {
 		return auditedClusterChange{command: "people forget", target: q.Text}, true
 	},

@@ -86,7 +86,7 @@ func (c *Client) QuotaHistory(ctx context.Context, progress func(HistoryProgress
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		return QuotaHistory{}, adviseUpdate(localrpc.ReadError(op, resp))
+		return QuotaHistory{}, localrpc.ReadError(op, resp)
 	}
 
 	for decoder := json.NewDecoder(resp.Body); ; {

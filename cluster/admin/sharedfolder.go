@@ -64,10 +64,9 @@ func (a ShareAsk) command() string {
 }
 
 var sharedFoldersVerb = registerVerb(verbSpec[SharedFolders]{
-	name:        "shared-list",
-	access:      checkedByNode,
-	needsUpdate: true,
-	answer:      withoutArgs(ManagedPeer.SharedFolders),
+	name:   "shared-list",
+	access: checkedByNode,
+	answer: withoutArgs(ManagedPeer.SharedFolders),
 })
 
 func (c *Client) SharedFolders(ctx context.Context) (SharedFolders, error) {
@@ -75,8 +74,7 @@ func (c *Client) SharedFolders(ctx context.Context) (SharedFolders, error) {
 }
 
 var shareVerb = registerVerb(verbSpec[Sharing]{
-	name:        "share",
-	needsUpdate: true,
+	name: "share",
 	action: func(q verbArgs) (auditedClusterChange, bool) {
 		return auditedClusterChange{command: q.Share.command(), target: q.path()}, !q.Share.DryRun
 	},

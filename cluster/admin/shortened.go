@@ -11,8 +11,7 @@ type Shortened struct {
 }
 
 var acceptVerb = registerVerb(verbSpec[Shortened]{
-	name:        "accept",
-	needsUpdate: true,
+	name: "accept",
 	action: func(q verbArgs) (auditedClusterChange, bool) {
 		return auditedClusterChange{command: "repair accept", target: q.path()}, q.Yes
 	},

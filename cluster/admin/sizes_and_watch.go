@@ -74,9 +74,8 @@ type FileEvent struct {
 }
 
 var sizesVerb = registerVerb(verbSpec[Sizes]{
-	name:        "du",
-	access:      checkedByNode,
-	needsUpdate: true,
+	name:   "du",
+	access: checkedByNode,
 	answer: func(r verbCall) (Sizes, error) {
 		return r.node.Sizes(r.ctx, r.path(), min(max(r.Top, 0), SizesMax))
 	},
@@ -87,10 +86,9 @@ func (c *Client) Sizes(ctx context.Context, path string, top int) (Sizes, error)
 }
 
 var watchVerb = registerVerb(verbSpec[FileEvents]{
-	name:        "watch",
-	access:      checkedByNode,
-	needsUpdate: true,
-	isPassive:   func(q verbArgs) bool { return q.Watch != nil && q.Watch.Passive },
+	name:      "watch",
+	access:    checkedByNode,
+	isPassive: func(q verbArgs) bool { return q.Watch != nil && q.Watch.Passive },
 	answer: func(r verbCall) (FileEvents, error) {
 		if r.Watch == nil {
 			return FileEvents{}, fault.New("watch", fault.Invalid, "which path?")

@@ -148,9 +148,8 @@ func snapshotAction(q verbArgs, command string, args ...string) auditedClusterCh
 }
 
 var createSnapshotVerb = registerVerb(verbSpec[SnapshotTaken]{
-	name:        "createsnapshot",
-	access:      checkedByNode,
-	needsUpdate: true,
+	name:   "createsnapshot",
+	access: checkedByNode,
 	action: func(q verbArgs) (auditedClusterChange, bool) {
 		return snapshotAction(q, "create", q.Snapshot.Names...), true
 	},
@@ -165,9 +164,8 @@ func (c *Client) CreateSnapshot(ctx context.Context, dir, name string, replace b
 }
 
 var deleteSnapshotsVerb = registerVerb(verbSpec[SnapshotsDeleted]{
-	name:        "deletesnapshots",
-	access:      checkedByNode,
-	needsUpdate: true,
+	name:   "deletesnapshots",
+	access: checkedByNode,
 	action: func(q verbArgs) (auditedClusterChange, bool) {
 		return snapshotAction(q, "delete", q.Snapshot.Names...), true
 	},
@@ -184,8 +182,7 @@ func (c *Client) DeleteSnapshots(
 }
 
 var scheduleVerb = registerVerb(verbSpec[SnapshotSchedule]{
-	name:        "schedule",
-	needsUpdate: true,
+	name: "schedule",
 	action: func(q verbArgs) (auditedClusterChange, bool) {
 		return snapshotAction(q, "schedule", q.Text), true
 	},
@@ -199,18 +196,16 @@ func (c *Client) ScheduleSnapshots(ctx context.Context, dir, keep string) (Snaps
 }
 
 var excludeVerb = registerVerb(verbSpec[SnapshotExclusion]{
-	name:        "exclude",
-	needsUpdate: true,
-	action:      func(q verbArgs) (auditedClusterChange, bool) { return snapshotAction(q, "exclude"), true },
+	name:   "exclude",
+	action: func(q verbArgs) (auditedClusterChange, bool) { return snapshotAction(q, "exclude"), true },
 	answer: func(r verbCall) (SnapshotExclusion, error) {
 		return r.node.ExcludeFromSchedules(r.ctx, r.path(), false)
 	},
 })
 
 var includeVerb = registerVerb(verbSpec[SnapshotExclusion]{
-	name:        "include",
-	needsUpdate: true,
-	action:      func(q verbArgs) (auditedClusterChange, bool) { return snapshotAction(q, "include"), true },
+	name:   "include",
+	action: func(q verbArgs) (auditedClusterChange, bool) { return snapshotAction(q, "include"), true },
 	answer: func(r verbCall) (SnapshotExclusion, error) {
 		return r.node.ExcludeFromSchedules(r.ctx, r.path(), true)
 	},
@@ -225,10 +220,9 @@ func (c *Client) ExcludeFromSchedules(ctx context.Context, dir string, undo bool
 }
 
 var snapshotsVerb = registerVerb(verbSpec[Snapshots]{
-	name:        "snapshots",
-	access:      checkedByNode,
-	needsUpdate: true,
-	answer:      withPath(ManagedPeer.Snapshots),
+	name:   "snapshots",
+	access: checkedByNode,
+	answer: withPath(ManagedPeer.Snapshots),
 })
 
 func (c *Client) Snapshots(ctx context.Context, path string) (Snapshots, error) {
@@ -236,9 +230,8 @@ func (c *Client) Snapshots(ctx context.Context, path string) (Snapshots, error) 
 }
 
 var findInSnapshotVerb = registerVerb(verbSpec[Version]{
-	name:        "findinsnapshot",
-	access:      checkedByNode,
-	needsUpdate: true,
+	name:   "findinsnapshot",
+	access: checkedByNode,
 	answer: func(r verbCall) (Version, error) {
 		return r.node.FindInSnapshot(r.ctx, r.path(), r.Snapshot.name(0))
 	},
@@ -250,9 +243,8 @@ func (c *Client) FindInSnapshot(ctx context.Context, path, name string) (Version
 }
 
 var diffSnapshotsVerb = registerVerb(verbSpec[SnapshotDiff]{
-	name:        "diffsnapshots",
-	access:      checkedByNode,
-	needsUpdate: true,
+	name:   "diffsnapshots",
+	access: checkedByNode,
 	answer: func(r verbCall) (SnapshotDiff, error) {
 		return r.node.DiffSnapshots(r.ctx, r.path(), r.Snapshot.name(0), r.Snapshot.name(1), r.Snapshot.After)
 	},

@@ -183,15 +183,7 @@ var listTrashVerb = registerVerb(verbSpec[TrashList]{
 })
 
 func (c *Client) ListTrash(ctx context.Context, ask TrashAsk) (TrashList, error) {
-	l, err := listTrashVerb.call(ctx, c, verbArgs{Trash: &ask})
-	if ask.By != "" && ask.Before == "" && fault.KindOf(err) == fault.Invalid {
-		return l, fault.Advise(err, "--by needs a daemon newer than 0.8.0; see dfsctl status")
-	}
-	if ask.Brief && fault.KindOf(err) == fault.Invalid { // an older daemon refuses the field
-		ask.Brief = false
-		return c.ListTrash(ctx, ask)
-	}
-	return l, err
+	return listTrashVerb.call(ctx, c, verbArgs{Trash: &ask})
 }
 
 var restoreTrashVerb = registerVerb(verbSpec[Restored]{

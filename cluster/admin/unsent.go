@@ -47,7 +47,7 @@ var unsentVerb = registerVerb(verbSpec[UnsentFiles]{
 	answer: withoutArgs(ManagedPeer.UnsentFiles),
 })
 
-// UnsentFiles asks the daemon. The result is Unsure if that does not run, is older, or cannot tell.
+// UnsentFiles asks the daemon. The result is Unsure if that does not run, or cannot tell.
 func (c *Client) UnsentFiles(ctx context.Context) UnsentFiles {
 	u, err := unsentVerb.call(ctx, c, verbArgs{})
 	if err != nil {

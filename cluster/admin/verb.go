@@ -4,16 +4,14 @@ import (
 	"context"
 	"net/http"
 
-	"dfs/net/fault"
 	"dfs/net/localrpc"
 )
 
 // verbSpec describes a verb of the control socket whose answer has the type D. Server and client both follow
 // it.
 type verbSpec[D any] struct {
-	name        string // its route is POST /v1/NAME
-	access      accessLevel
-	needsUpdate bool // if the daemon or its cluster is too old for the verb, the client advises an update
+	name   string // its route is POST /v1/NAME
+	access accessLevel
 
 	// isPassive selects the questions that do not wake a resting peer. They are asked all the time, or must also work
 	// without the cluster. Before the others, the peer brings its state up to date.
@@ -156,17 +154,5 @@ func (s *verbSpec[D]) call(ctx context.Context, c *Client, req verbArgs) (doc D,
 
 // send is like call, but decodes the answer into doc, unless doc is nil.
 func (s *verbSpec[D]) send(ctx context.Context, c *Client, req verbArgs, doc any) error {
-	err := c.rpc.PostJSON(ctx, s.name, req, doc)
-	if s.needsUpdate {
-		return adviseUpdate(err)
-	}
-	return err
-}
-
-// adviseUpdate adds the next step to the refusal of an older daemon.
-func adviseUpdate(err error) error {
-	if fault.KindOf(err) == fault.Unsupported && fault.NextStep(err) == "" {
-		return fault.Advise(err, "install the newest dfs on every machine, then try again")
-	}
-	return err
+	return c.rpc.PostJSON(ctx, s.name, req, doc)
 }

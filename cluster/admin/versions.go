@@ -151,10 +151,9 @@ func withVersionRequest[D any](
 }
 
 var versionsVerb = registerVerb(verbSpec[FileVersions]{
-	name:        "versions",
-	access:      checkedByNode,
-	needsUpdate: true,
-	answer:      withVersionRequest(ManagedPeer.Versions),
+	name:   "versions",
+	access: checkedByNode,
+	answer: withVersionRequest(ManagedPeer.Versions),
 })
 
 func (c *Client) Versions(ctx context.Context, ask VersionAsk) (FileVersions, error) {
@@ -162,10 +161,9 @@ func (c *Client) Versions(ctx context.Context, ask VersionAsk) (FileVersions, er
 }
 
 var sourcesVerb = registerVerb(verbSpec[Sources]{
-	name:        "version-sources",
-	access:      checkedByNode,
-	needsUpdate: true,
-	answer:      withVersionRequest(ManagedPeer.Sources),
+	name:   "version-sources",
+	access: checkedByNode,
+	answer: withVersionRequest(ManagedPeer.Sources),
 })
 
 func (c *Client) Sources(ctx context.Context, ask VersionAsk) (Sources, error) {
@@ -173,10 +171,9 @@ func (c *Client) Sources(ctx context.Context, ask VersionAsk) (Sources, error) {
 }
 
 var readVersionVerb = registerVerb(verbSpec[VersionPart]{
-	name:        "version-read",
-	access:      checkedByNode,
-	needsUpdate: true,
-	answer:      withVersionRequest(ManagedPeer.ReadVersion),
+	name:   "version-read",
+	access: checkedByNode,
+	answer: withVersionRequest(ManagedPeer.ReadVersion),
 })
 
 func (c *Client) ReadVersion(ctx context.Context, ask VersionAsk) (VersionPart, error) {
@@ -184,9 +181,8 @@ func (c *Client) ReadVersion(ctx context.Context, ask VersionAsk) (VersionPart, 
 }
 
 var restoreVersionsVerb = registerVerb(verbSpec[VersionsRestored]{
-	name:        "version-restore",
-	access:      checkedByNode,
-	needsUpdate: true,
+	name:   "version-restore",
+	access: checkedByNode,
 	action: func(q verbArgs) (auditedClusterChange, bool) {
 		return auditedClusterChange{
 				command:       "restore",

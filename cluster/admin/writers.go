@@ -23,9 +23,8 @@ const (
 )
 
 var writersVerb = registerVerb(verbSpec[[]Writing]{
-	name:        "writers",
-	access:      checkedByNode,
-	needsUpdate: true,
+	name:   "writers",
+	access: checkedByNode,
 	answer: func(r verbCall) ([]Writing, error) {
 		paths := make([]string, len(r.Paths))
 		for i, p := range r.Paths {

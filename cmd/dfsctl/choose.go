@@ -130,6 +130,14 @@ func (x *app) client(c *cobra.Command) (*admin.Client, error) {
 	return admin.NewClient(dataDir).Through(x.callerName), nil
 }
 
+// clientOfMount returns the client for the peer that serves m.
+func (x *app) clientOfMount(c *cobra.Command, m mounttab.Mount) (*admin.Client, error) {
+	if err := peerconf.CheckVersion(c.Context(), m.Data); err != nil {
+		return nil, err
+	}
+	return admin.NewClient(m.Data).Through(x.callerName), nil
+}
+
 // commandBody is the body of a command.
 type commandBody = func(c *cobra.Command, args []string) error
 
@@ -168,10 +176,13 @@ func (x *app) resolvePath(c *cobra.Command, path string) (*admin.Client, string,
 		return nil, "", err
 	}
 	if m, below, ok := mountOf(mounts, path); ok {
-		return x.resolveInMount(m, below)
+		return x.resolveInMount(c, m, below)
 	}
 
 	client, err := x.client(c)
+	if errors.Is(err, fault.Unsupported) { // the versions differ
+		return nil, "", err
+	}
 	runsUnmounted := err == nil && !lacksControlSocket(client) &&
 		!slices.ContainsFunc(mounts, func(m mounttab.Mount) bool { return m.Data == client.Data() })
 	isDriveRelative := runsUnmounted && path != "" && !startsInLocalDir(path) && isAmongCommands(c, relativeCommands)
@@ -222,10 +233,15 @@ func mountOf(mounts []mounttab.Mount, path string) (m mounttab.Mount, below stri
 func pathFromDriveRoot(typed string) string { return path.Join("/", filepath.ToSlash(typed)) }
 
 // resolveInMount is resolvePath for a path below the mount point of m.
-func (x *app) resolveInMount(m mounttab.Mount, below string) (*admin.Client, string, error) {
+func (x *app) resolveInMount(c *cobra.Command, m mounttab.Mount, below string) (*admin.Client, string, error) {
+	client, err := x.clientOfMount(c, m)
+	if err != nil {
+		return nil, "", err
+	}
+
 	x.pathInMount = true
 	drivePath, err := m.Locate(below)
-	return admin.NewClient(m.Data).Through(x.callerName), drivePath, err
+	return client, drivePath, err
 }
 
 // lacksControlSocket reports whether the peer has no control socket.

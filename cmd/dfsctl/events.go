@@ -86,7 +86,7 @@ func (x *app) eventsTestCmd() *cobra.Command {
 		}{Schema: admin.Schema}
 		err := peerconf.UpClient(client.Data()).PostJSON(c.Context(), "test", *severity, &doc.Event)
 		if errors.Is(err, fault.NotExist) {
-			return cli.Hint(fault.New("events test", fault.NotExist, "this peer has no hook, or is an older dfsd"),
+			return cli.Hint(fault.New("events test", fault.NotExist, "this peer has no hook"),
 				"dfsd config set on-event COMMAND")
 		} else if err != nil {
 			return err

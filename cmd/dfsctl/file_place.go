@@ -1,8 +1,10 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"path"
@@ -23,6 +25,9 @@ import (
 	"dfs/net/fault"
 	"dfs/net/fault/oserr"
 )
+
+// reasonTimeout limits the wait for the cause of an error.
+const reasonTimeout = 10 * time.Second
 
 // driveFileAccessor gives access to the files of a drive: a mount, or a daemon that has none. Paths begin with a slash.
 type driveFileAccessor interface {
@@ -76,8 +81,11 @@ func (x *app) locateFile(c *cobra.Command, name string) (fileLocation, error) {
 	}
 
 	if m, below, ok := mountOf(mounts, name); ok {
+		peer, err := x.clientOfMount(c, m)
+		if err != nil {
+			return fileLocation{}, err
+		}
 		top, err := m.Locate("/")
-		peer := admin.NewClient(m.Data).Through(x.callerName)
 		return fileLocation{
 			files:    mountPointFileAccess(m.Point),
 			peer:     peer,
@@ -161,10 +169,22 @@ func (l fileLocation) addHint(c *cobra.Command, err error) error {
 		return cli.Hint(err, "use a name of at most 255 bytes")
 	case fault.Permission:
 		return cli.Hint(err, "ask its owner for the right")
-	case fault.Unsupported:
-		return cli.Hint(err, "update the peer: dfsd reload")
+	case fault.Other:
+		return l.addUnreadyReason(c.Context(), err)
 	}
 	return err
+}
+
+// addUnreadyReason adds to err why the peer does not serve, if that is so. A mount can only say "input/output error".
+func (l fileLocation) addUnreadyReason(ctx context.Context, err error) error {
+	ctx, cancel := context.WithTimeout(ctx, reasonTimeout)
+	defer cancel()
+	status, statusErr := l.peer.Status(ctx)
+	if statusErr != nil || status.Self.Ready || status.Self.Reason == "" {
+		return err
+	}
+	return cli.Hint(fmt.Errorf("%w; the drive does not serve: %s", err, status.Self.Reason), "%s",
+		cmp.Or(status.Self.Next, "dfsctl status"))
 }
 
 var errnoKinds = map[syscall.Errno]fault.Kind{

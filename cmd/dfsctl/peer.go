@@ -14,7 +14,6 @@ import (
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/cli/human"
 	"dfs/net/cluster"
-	"dfs/net/fault"
 	"dfs/net/plural"
 )
 
@@ -230,10 +229,6 @@ A removed peer that comes back learns that it was removed. It can join again as 
 			removal, err = client.RemovePeer(ctx, req)
 			return err
 		})
-		if err != nil && strings.Contains(err.Error(), `json: unknown field "now"`) {
-			err = fault.New("peer remove", fault.Unsupported, "this peer runs an older dfs, which has no --now")
-			return cli.Hint(err, "%s is still a member; dfsd reload, or the same command on an updated admin", req.Peer)
-		}
 		if err != nil && req.Now && ctx.Err() != nil {
 			return cli.Hint(err, "%s is probably still a member; check with dfsctl status, and try again", req.Peer)
 		}

@@ -219,7 +219,7 @@ type quotaListing struct {
 	History  *admin.HistorySummary `json:"history,omitempty"` // only with --history
 }
 
-// listQuotas asks the daemon and the control plane. One of them may be off, or older.
+// listQuotas asks the daemon and the control plane. One of them may be off.
 func (x *app) listQuotas(c *cobra.Command, client *admin.Client, withHistory bool) error {
 	var dirs admin.DirQuotas
 	var dirsErr error
@@ -236,7 +236,7 @@ func (x *app) listQuotas(c *cobra.Command, client *admin.Client, withHistory boo
 	}
 
 	accounts, accountsErr := planecmd.ListQuotas(c)
-	unavailableKinds := []fault.Kind{fault.Unreachable, fault.NotExist, fault.Unsupported}
+	unavailableKinds := []fault.Kind{fault.Unreachable, fault.NotExist}
 	switch {
 	case accountsErr != nil && (dirsErr != nil || fault.KindOf(accountsErr) != fault.Unreachable):
 		return accountsErr

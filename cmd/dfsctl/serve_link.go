@@ -95,7 +95,7 @@ With --ask-password or --password-file, visitors also need a password. Programs 
 		if err != nil {
 			return err
 		}
-		password, err := linkPassword(c, server, *askPassword)
+		password, err := linkPassword(c, *askPassword)
 		if err != nil {
 			return err
 		}
@@ -112,13 +112,10 @@ With --ask-password or --password-file, visitors also need a password. Programs 
 
 // linkPassword returns the password for a new link, or "" if none is wanted. No flag takes the password itself, because
 // all users can read the arguments of a process.
-func linkPassword(c *cobra.Command, s knownWebDAVServer, prompt bool) (string, error) {
+func linkPassword(c *cobra.Command, prompt bool) (string, error) {
 	switch file := c.Flag("password-file"); {
 	case !prompt && !file.Changed:
 		return "", nil
-	case !s.LinkPasswords && s.isRunning():
-		return "", cli.Hint(fault.New("link", fault.Refused, "the running server is too old for passwords"),
-			"restart it")
 	case file.Changed:
 		return readPassword(file.Value.String())
 	case terminalOf(c.InOrStdin()) == nil:

@@ -38,8 +38,8 @@ type savedWebDAVSettings struct {
 
 	Certificate    admin.Path `json:"certificate,omitempty"` // its file
 	OwnCertificate bool       `json:"own_certificate,omitempty"`
-	LinkPasswords  bool       `json:"link_passwords"` // false if an older version has written the file
-	BoundLogins    bool       `json:"bound_logins"`   // likewise
+	LinkPasswords  bool       `json:"link_passwords"` // always true; dfsctl of 0.10.0 asks for it
+	BoundLogins    bool       `json:"bound_logins"`   // false if 0.10.0 has written the file
 }
 
 func (s *webdavServer) savedSettings(port string) savedWebDAVSettings {

@@ -5,7 +5,6 @@ import (
 	"io"
 
 	"dfs/cluster/admin"
-	"dfs/cluster/level"
 	"dfs/net/cluster"
 )
 
@@ -56,11 +55,7 @@ func printFarPeer(w io.Writer, status admin.Status, p admin.PeerStatus) {
 	}
 
 	if far.ExcludedBytes > 0 {
-		layouts := "copies=1 or zones=1"
-		if status.Cluster.FormatLevel < level.Programs {
-			layouts = "copies=1, zones=1 or ec"
-		}
-		fmt.Fprintf(w, "note: layouts with %s keep %s from %s\n", layouts, cluster.FormatBytes(far.ExcludedBytes),
-			p.Name)
+		fmt.Fprintf(w, "note: layouts with copies=1 or zones=1 keep %s from %s\n",
+			cluster.FormatBytes(far.ExcludedBytes), p.Name)
 	}
 }

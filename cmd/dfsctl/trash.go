@@ -42,7 +42,7 @@ func (x *app) resolveTrashPath(c *cobra.Command, args []string) (*admin.Client, 
 		return nil, "", err
 	}
 	if m, below, ok := nameInMount(mounts, args[0]); ok {
-		client, path, err := x.resolveInMount(m, below)
+		client, path, err := x.resolveInMount(c, m, below)
 		return client, admin.Path(path), err
 	}
 	client, path, err := x.resolvePath(c, resolveDirSymlinks(args[0]))
@@ -439,7 +439,7 @@ and named, and the exit code is 6.`,
 // files.
 func printTrashStatus(w io.Writer, t admin.TrashStatus, now time.Time) {
 	switch {
-	case t.Keep == "": // an older daemon
+	case t.Keep == "":
 		return
 	case t.Keep == "off" && t.Entries == 0:
 		fmt.Fprintln(w, "the trash is off (dfsctl trash keep DIR 7d)")

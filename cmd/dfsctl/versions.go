@@ -64,9 +64,6 @@ func printFileVersions(w io.Writer, p drivePathArgument, doc admin.FileVersions)
 	} else {
 		printVersionsTable(w, p, doc)
 	}
-	if doc.OldPeer {
-		fmt.Fprintln(w, "note: cp and > leave no versions until all peers run 0.7.0 or newer; see dfsctl status")
-	}
 	printExcludedDirs(w, p, doc.LeftOut...)
 }
 

@@ -168,6 +168,10 @@ type sidecarSettings struct {
 // run serves until ctx ends.
 func run(ctx context.Context, settings sidecarSettings) error {
 	data := settings.dataDir
+	if err := peerconf.CheckVersion(ctx, data); err != nil {
+		return err
+	}
+
 	// a killed sidecar may need a moment to release the lock
 	lockCtx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	lock, err := pidlock.TakeWithin(lockCtx, filepath.Join(data, lockName))

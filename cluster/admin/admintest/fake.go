@@ -15,7 +15,7 @@ import (
 
 // Fake is a ManagedPeer with one file, /a.txt, and a status that tests set. It is safe for concurrent use.
 type Fake struct {
-	Stub // refuses the remaining methods, as an older daemon does
+	Stub // refuses the remaining methods
 
 	mu            sync.Mutex
 	status        admin.Status
@@ -247,6 +247,11 @@ func (f *Fake) Fsck(_ context.Context, path string, _ bool) (admin.Fsck, error) 
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return admin.Fsck{Path: path, Files: 1, Extents: 1, Bytes: 512, Damaged: slices.Clone(f.damaged)}, nil
+}
+
+func (f *Fake) FsckParts(ctx context.Context, path string, quick bool, send func(admin.FsckPart) error) error {
+	result, _ := f.Fsck(ctx, path, quick) // it never fails
+	return send(admin.FsckPart{Fsck: result})
 }
 
 // Locks returns one held lock and one waiting request on File.

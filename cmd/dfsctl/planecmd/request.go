@@ -6,13 +6,11 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"regexp"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"dfs/cluster/level"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/cli/human"
 	"dfs/cmd/internal/host/peerconf"
@@ -49,9 +47,6 @@ func newPlaneClient(c *cobra.Command) (*control.Client, error) {
 	return control.NewClient(data), nil
 }
 
-// unknownTaskField matches the error of a sidecar that is older than level.WayBack, for a flag of that level.
-var unknownTaskField = regexp.MustCompile(`json: unknown field "(cpus|log|after_batch)"`)
-
 // addPlaneHint adds a next step to errors that have none.
 func addPlaneHint(err error) error {
 	if fault.KindOf(err) == fault.Unreachable && os.Getenv("DFS_TASK") != "" {
@@ -61,13 +56,8 @@ func addPlaneHint(err error) error {
 	if err == nil || fault.NextStep(err) != "" {
 		return err
 	}
-	if match := unknownTaskField.FindStringSubmatch(err.Error()); match != nil {
-		err = fault.New("task submit", fault.KindOf(err), "--%s needs format level %d, and this peer runs an older dfs",
-			strings.ReplaceAll(match[1], "_", "-"), level.WayBack)
-		return cli.Hint(err, "install the newest dfs on every peer, and reload it: dfsd reload")
-	}
 
-	if strings.Contains(err.Error(), "json: unknown field ") {
+	if strings.Contains(err.Error(), "json: unknown field ") { // a sidecar of the last release
 		return cli.Hint(err, "this peer runs an older dfs; install the newest, and reload it: dfsd reload")
 	}
 

@@ -10,12 +10,11 @@ import (
 
 // After an update, dfsctl is newer than the sidecar until the reload.
 func TestNewFlagOnOlderSidecarAdvisesReload(t *testing.T) {
-	decoder := json.NewDecoder(strings.NewReader(`{"after_batch": ["1"]}`))
+	decoder := json.NewDecoder(strings.NewReader(`{"limits": {}}`))
 	decoder.DisallowUnknownFields()
 
 	err := addPlaneHint(decoder.Decode(&struct{}{}))
-	if !strings.Contains(err.Error(), "--after-batch needs format level 24") ||
-		!strings.Contains(fault.NextStep(err), "dfsd reload") {
+	if !strings.Contains(fault.NextStep(err), "dfsd reload") {
 		t.Error(err, fault.NextStep(err))
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"net/textproto"
 	"os"
 	"os/signal"
-	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -15,13 +14,12 @@ import (
 
 	"dfs/cmd/internal/cli"
 	"dfs/net/clock"
-	"dfs/net/fault"
 	"dfs/sched/control"
 )
 
 const (
 	cancelTimeout    = 10 * time.Second       // time limit for the requests that cancel all tasks of a command
-	attachTimeout    = 3 * time.Second        // sidecars up to 0.4.0 do not confirm that they watch
+	attachTimeout    = 3 * time.Second        // time limit for the sidecar to confirm that it watches
 	sameSignalWindow = 500 * time.Millisecond // signals this close together count as one: timeout(1) sends two
 )
 
@@ -156,20 +154,8 @@ func cancelTasks(c *cobra.Command, ids []string, grace *time.Duration) error {
 
 // cancelAll cancels tasks. grace is the time between SIGTERM and SIGKILL; nil means the task's own setting. Tasks that
 // have already ended cause no error.
-func cancelAll(ctx context.Context, client *control.Client, ids []string, grace *time.Duration) (err error) {
+func cancelAll(ctx context.Context, client *control.Client, ids []string, grace *time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, cancelTimeout)
 	defer cancel()
-	if err := client.Ask(ctx, "task/cancel-all", control.TaskSet{IDs: ids, Grace: grace}, nil); err == nil ||
-		fault.KindOf(err) != fault.Other {
-		return addPlaneHint(err)
-	}
-	// Sidecars up to 0.4.0 lack that verb. The last task comes first, so that it does not get the slot of another.
-	for _, id := range slices.Backward(ids) {
-		var doc control.TaskInfo
-		cancelErr := client.Ask(ctx, "task/cancel", control.TaskName{ID: id, Now: true, Grace: grace}, &doc)
-		if cancelErr != nil && fault.KindOf(cancelErr) != fault.Conflict {
-			err = addPlaneHint(cancelErr)
-		}
-	}
-	return err
+	return addPlaneHint(client.Ask(ctx, "task/cancel-all", control.TaskSet{IDs: ids, Grace: grace}, nil))
 }

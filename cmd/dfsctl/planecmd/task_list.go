@@ -99,11 +99,10 @@ func writeBatches(w io.Writer, tasks []control.TaskInfo) {
 	var order []string
 	batches := map[string][]control.TaskInfo{}
 	for _, t := range tasks {
-		id := cmp.Or(t.Batch, t.ID) // older sidecars name no batch
-		if batches[id] == nil {
-			order = append(order, id)
+		if batches[t.Batch] == nil {
+			order = append(order, t.Batch)
 		}
-		batches[id] = append(batches[id], t)
+		batches[t.Batch] = append(batches[t.Batch], t)
 	}
 
 	fmt.Fprintln(w, taskTableHeader)

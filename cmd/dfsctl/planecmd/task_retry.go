@@ -99,7 +99,7 @@ func retryBatch(c *cobra.Command, batch control.Siblings) error {
 			continue
 		}
 
-		if t.Awaits != "" && !req.Now { // a sidecar of an earlier version would start the task
+		if t.Awaits != "" && !req.Now {
 			printNote(c, fmt.Sprintf("task %s follows task %s, which has not succeeded or is forgotten", t.ID,
 				t.Awaits))
 			refused++

@@ -151,9 +151,6 @@ func (a *addSyncedFolderCommand) register(local, drive string) (f syncer.FolderC
 		}
 	}
 
-	if err := a.checkRunnerVersion(f, nil); err != nil {
-		return f, err
-	}
 	return f, a.addNewFolder(f)
 }
 

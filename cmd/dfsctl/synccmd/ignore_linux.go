@@ -42,16 +42,6 @@ func isInsideFolder(f syncer.FolderConfig, path string) bool {
 	return syncer.Within(path, f.Local) || syncer.Within(path, f.Drive)
 }
 
-// checkRunnerVersion fails if a process of 0.5.0 would get a list by which it removes files, or uploads ignored ones.
-func (a *addSyncedFolderCommand) checkRunnerVersion(f syncer.FolderConfig, dropped []string) error {
-	isNewForm := func(pattern string) bool { return strings.Contains(pattern, "**") || isInsideFolder(f, pattern) }
-	if a.dryRun || (len(dropped) == 0 && !slices.ContainsFunc(f.Ignore, isNewForm)) || !a.store.RunnerIsOld() {
-		return nil
-	}
-	return cli.Hint(fault.New(addOp, fault.Refused, "an older dfs keeps your folders, and would misread this list"),
-		"systemctl --user restart dfs-sync; without that service, restart dfsctl sync run; then repeat this command")
-}
-
 // changePatterns replaces the patterns of a folder. It needs the drive only for the plan.
 func (a *addSyncedFolderCommand) changePatterns(old syncer.FolderConfig, ignore []string) (syncer.FolderConfig, error) {
 	if !a.Flags().Changed("ignore") || (slices.Equal(old.Ignore, ignore) && !a.dryRun) {
@@ -61,9 +51,6 @@ func (a *addSyncedFolderCommand) changePatterns(old syncer.FolderConfig, ignore 
 	f := old
 	f.Ignore = ignore
 	dropped := slices.DeleteFunc(slices.Clone(old.Ignore), func(p string) bool { return slices.Contains(ignore, p) })
-	if err := a.checkRunnerVersion(f, dropped); err != nil {
-		return old, err
-	}
 
 	plan, previewErr := a.comparePair(f.Options(),
 		func(p *synced.FolderPair, ctx context.Context) (synced.SyncPreview, error) {

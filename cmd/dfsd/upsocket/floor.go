@@ -7,6 +7,7 @@ import (
 	"dfs/cluster/admin"
 	"dfs/cluster/level"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/host/peerconf"
 	"dfs/net/fault"
 )
 
@@ -33,7 +34,5 @@ func CheckFloor(ctx context.Context, data string) error {
 	current := max(status.Cluster.FormatLevel, level.First) // the first release reports none
 	return cli.Hint(fault.New("reload", fault.Invalid,
 		"the cluster has format level %d, and below %d its peers cannot be updated one after another",
-		current, level.Floor),
-		"end the programs that use the drive, stop all peers (dfsd stop, or systemctl stop dfsd), "+
-			"install this version on each, and start them")
+		current, level.Floor), "%s", peerconf.UpdateSteps)
 }

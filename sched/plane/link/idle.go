@@ -21,7 +21,7 @@ type Rester interface {
 
 var _ Rester = (*Remote)(nil)
 
-// ReportWhileIdle implements Rester. A daemon of an earlier version answers with an error at once.
+// ReportWhileIdle implements Rester.
 func (r *Remote) ReportWhileIdle(ctx context.Context, report plane.Report) error {
 	_, _, err := r.post(ctx, "/rest", plane.EncodeReport(report))
 	return err

@@ -56,7 +56,7 @@ type Cipher struct {
 // Cipher returns the cipher of this daemon. It asks for the key when that is needed.
 func (r *Remote) Cipher() *Cipher { return &Cipher{remote: r} }
 
-// Local returns the cipher for records. It is nil if the daemon is of a version without one.
+// Local returns the cipher for records. It is nil if the daemon is no Holder.
 func (c *Cipher) Local(ctx context.Context) (*crypt.LocalCipher, error) {
 	c.mu.Lock()
 	local := c.cipher
@@ -97,7 +97,7 @@ func (c *Cipher) Local(ctx context.Context) (*crypt.LocalCipher, error) {
 	return local, nil
 }
 
-// fetchLocalKey asks for the key. A daemon of an earlier version has none.
+// fetchLocalKey asks for the key. A daemon that is no Holder has none.
 func (r *Remote) fetchLocalKey(ctx context.Context) (answer localEncryptionKeyReply, err error) {
 	resp, err := r.rpc.Send(ctx, "plane", http.MethodGet, keyPath, nil)
 	if err != nil {

@@ -5,18 +5,15 @@ import (
 	"io"
 	"net/http"
 	"strconv"
-	"time"
 
-	"dfs/net/clock"
 	"dfs/net/fault"
 	"dfs/net/localrpc"
 	"dfs/sched/plane"
 )
 
 const (
-	bodyMax           = 2 << 20
-	heartbeatInterval = time.Second // interval of the heartbeats that earlier sidecars expect in the stream of changes
-	ageHeader         = "Dfs-Age"   // age of an answer in nanoseconds
+	bodyMax   = 2 << 20
+	ageHeader = "Dfs-Age" // age of an answer in nanoseconds
 )
 
 // Serve returns the handler for the requests of a Remote. daemon may also be a Holder, a Rester and a MountWatcher.
@@ -128,20 +125,12 @@ func streamChanges(w http.ResponseWriter, r *http.Request, daemon Daemon) {
 		})
 	}()
 
-	var heartbeats <-chan time.Time
-	if !r.URL.Query().Has("quiet") {
-		tick := clock.NewAlignedTicker(r.Context(), heartbeatInterval)
-		defer tick.Stop()
-		heartbeats = tick.C
-	}
-
 	encoder := json.NewEncoder(w)
 	controller := http.NewResponseController(w)
 	for {
 		var notice changeNotice
 		select {
 		case notice = <-notices:
-		case <-heartbeats:
 		case <-followDone:
 			return
 		}

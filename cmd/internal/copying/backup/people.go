@@ -2,7 +2,6 @@ package backup
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -10,7 +9,6 @@ import (
 	"dfs/cluster/admin"
 	"dfs/cluster/people"
 	"dfs/cluster/people/nss"
-	"dfs/net/fault"
 )
 
 // ownerID is a user or a group, with the number that a mount shows.
@@ -70,9 +68,6 @@ type accountIndex struct {
 
 func readAccountIndex(ctx context.Context, c *admin.Client) (accountIndex, error) {
 	doc, err := c.People(ctx)
-	if errors.Is(err, fault.Unsupported) { // with an older dfsd, only the accounts count
-		err = nil
-	}
 	return accountIndex{doc.People, accountName, accountNumber}, err
 }
 

@@ -106,7 +106,7 @@ func (r *restoreRun) restoreOwners(ctx context.Context) error {
 	}
 
 	err := r.Client.RememberPeople(ctx, reservedIDs)
-	if errors.Is(err, fault.Unsupported) || errors.Is(err, fault.Quota) {
+	if errors.Is(err, fault.Quota) {
 		r.Note("keep the list above, because the drive cannot remember the unused numbers: " + fault.Text(err))
 		return nil
 	}

@@ -8,7 +8,6 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cluster/backups"
-	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/cli/human"
 	"dfs/net/clock"
 	"dfs/net/fault"
@@ -78,9 +77,5 @@ func (r *backupRun) storeSchedule(ctx context.Context) error {
 	}
 	r.knownToCluster.Store(true)
 	r.result.EverySeconds = b.EverySeconds
-	if b.BackupRules != plan.Rules {
-		return cli.Hint(fault.New("backup", fault.Unsupported, "this peer runs an older dfsd, without --at and --keep"),
-			"dfsd reload, and the same command again")
-	}
 	return nil
 }

@@ -14,7 +14,6 @@ import (
 	"dfs/cluster/admin"
 	"dfs/cluster/backups"
 	"dfs/cmd/internal/host/mounttab"
-	"dfs/net/fault"
 	"dfs/net/fault/oserr"
 )
 
@@ -74,9 +73,7 @@ func (r *backupRun) readSettings(
 		Options:      Options{r.result.At, r.result.Keep, r.result.Exclude},
 	}
 	tree, err := r.Client.TreeSettings(ctx, r.Dir, false)
-	if errors.Is(err, fault.Unsupported) {
-		r.Note("this peer runs an older dfsd, so the backup lacks layouts, trash times, quotas and schedules")
-	} else if err != nil {
+	if err != nil {
 		return settings, err
 	}
 

@@ -15,6 +15,7 @@ import (
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/host/mounttab"
+	"dfs/cmd/internal/host/peerconf"
 	"dfs/fs/synced"
 	"dfs/fs/synced/folder"
 	"dfs/net/clock"
@@ -49,18 +50,13 @@ func (f FolderConfig) Options() synced.Options {
 	}
 }
 
-// CheckDaemon fails unless the peer serves, and can answer this user's questions for writers.
+// CheckDaemon fails unless the peer serves, and its version works with this program.
 func (f FolderConfig) CheckDaemon(ctx context.Context) error {
 	d := daemonClient{driveDir: f.Drive}
 	if _, err := d.Era(ctx); err != nil {
 		return err
 	}
-	_, err := d.queryWriters(ctx, nil)
-	if errors.Is(err, fault.Unsupported) || errors.Is(err, fault.Permission) {
-		return cli.Hint(fault.New("sync", fault.Unsupported, "the peer of this machine runs an older dfs"),
-			"install the newest dfs, and run dfsd reload")
-	}
-	return err
+	return peerconf.CheckVersion(ctx, d.client.Data())
 }
 
 // locate returns the client, and the folder's path within the drive.
@@ -129,7 +125,7 @@ func (d *daemonClient) CloneSource(ctx context.Context, file, draft string) sync
 		return synced.ContentID{}
 	}
 	source, err := client.CloneSource(ctx, d.pathInDrive(rootPath, file), d.pathInDrive(rootPath, draft))
-	if err != nil || source.Written == 0 { // an older daemon cannot tell whether a clone is safe
+	if err != nil || source.Written == 0 {
 		return synced.ContentID{}
 	}
 	era, err := d.Era(ctx)

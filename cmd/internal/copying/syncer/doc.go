@@ -8,7 +8,6 @@
 //	ID.sock    where that process answers commands
 //	ID.report  its last report, for the time when no process runs
 //	run.lock   held by the process that keeps all folders, usually a service
-//	notes.lock held by that process too, unless it is of 0.5.0
 //	edit.lock  held by a command that adds or removes a folder
 //
 // A command that finds no syncer starts one for its own duration. So commands work alike with and without a service.

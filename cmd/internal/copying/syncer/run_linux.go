@@ -45,12 +45,6 @@ func (s FolderStore) Run(ctx context.Context, log *slog.Logger, ready func()) er
 		return err
 	}
 	defer lock.Release()
-
-	versionLock, err := pidlock.TakeWithin(ctx, s.path(versionLockFile))
-	if err != nil {
-		return err
-	}
-	defer versionLock.Release()
 	ready()
 
 	var wg sync.WaitGroup

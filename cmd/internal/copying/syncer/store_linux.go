@@ -18,13 +18,12 @@ import (
 )
 
 const (
-	settingsExt     = ".json"
-	lockExt         = ".lock"
-	socketExt       = ".sock"
-	reportExt       = ".report"
-	runLockFile     = "run.lock"
-	versionLockFile = "notes.lock"
-	editLockFile    = "edit.lock"
+	settingsExt  = ".json"
+	lockExt      = ".lock"
+	socketExt    = ".sock"
+	reportExt    = ".report"
+	runLockFile  = "run.lock"
+	editLockFile = "edit.lock"
 )
 
 // FolderStore has the synced folders of one user. It is not in ~/.config, which people copy to their other machines:
@@ -112,8 +111,3 @@ func (s FolderStore) Lock() (*pidlock.Lock, error) {
 
 // RunnerPID returns the process that is in Run, or 0.
 func (s FolderStore) RunnerPID() int { return pidlock.Holder(s.path(runLockFile)) }
-
-// RunnerIsOld reports whether the process in Run is of 0.5.0, which an update of the programs leaves running.
-func (s FolderStore) RunnerIsOld() bool {
-	return s.RunnerPID() != 0 && pidlock.Holder(s.path(versionLockFile)) == 0
-}

@@ -48,8 +48,6 @@ func boundPath(m Mount) (string, error) {
 		return "", cli.Hint(fault.New(op, fault.Stale, "its daemon has ended"), "%s", RebindHint(m.Point))
 	case unix.ESTALE, unix.ENOENT:
 		err = fault.New(op, fault.Stale, "its source was removed from the drive")
-	case unix.ENODATA:
-		err = fault.New(op, fault.Unsupported, "the daemon is too old to tell its place in the drive")
 	case unix.EACCES:
 		err = fault.WrapKind(op, fault.Permission, err)
 	default:

@@ -1,6 +1,7 @@
 package peerconf
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -45,8 +46,17 @@ func ChooseMount(c *cobra.Command, m mounttab.Mount) {
 	}
 }
 
-// ChosenData returns the data directory of the peer that the user or dfsctl has selected.
+// ChosenData returns the data directory of the peer that the user or dfsctl has selected. It fails if
+// that peer does not pass CheckVersion.
 func ChosenData(c *cobra.Command) (string, error) {
+	data, err := findChosenData(c)
+	if err != nil {
+		return "", err
+	}
+	return data, CheckVersion(cmp.Or(c.Context(), context.Background()), data)
+}
+
+func findChosenData(c *cobra.Command) (string, error) {
 	if ctx := c.Context(); ctx != nil && !IsPeerNamed(c) {
 		if chosen, ok := ctx.Value(selectedPeerContextKey{}).(autoSelectedPeer); ok {
 			return chosen.findDataDir()

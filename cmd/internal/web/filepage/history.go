@@ -123,10 +123,7 @@ func (pr *pageRequest) listTrash() error {
 		list.Entries = append(list.Entries, directEntries.Entries...)
 	}
 
-	if errors.Is(err, fault.Unsupported) { // the cluster has peers without a trash
-		list.Keep = "off"
-		list.KeepLeast = "off"
-	} else if err != nil {
+	if err != nil {
 		return err
 	}
 
