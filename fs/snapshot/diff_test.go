@@ -1,6 +1,7 @@
 package snapshot
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -94,5 +95,43 @@ func TestComparisonHasALimitedDepth(t *testing.T) {
 	r.must(comparison.Run(t.Context(), snapshotRoot, liveRoot, nil))
 	if len(got) != 1 || got[0].Kind != Unreadable || len(got[0].Path) > pathMax+200 {
 		t.Errorf("%.20v", got)
+	}
+}
+
+// The files are read in the order of their numbers, which here is not that of their names.
+func TestDifferencesInALargeDirectoryAreCompleteAndSorted(t *testing.T) {
+	r := newRig(t)
+	var files []meta.Ino
+	for i := 2 * statBatch; i >= 0; i-- {
+		files = append(files, r.create(meta.Root, fmt.Sprintf("%04d", i), meta.File))
+	}
+	slices.Reverse(files)
+	r.mustApply(meta.Link{Ino: files[statBatch], Dir: meta.Root, Name: "link"})
+	r.mustApply(meta.TakeSnapshot{Dir: meta.Root, Name: "s"})
+
+	var want []Difference
+	for _, i := range []int{0, statBatch, statBatch + 1, 2 * statBatch} {
+		r.write(files[i])
+		want = append(want, Difference{Modified, fmt.Sprintf("%04d", i), meta.File})
+	}
+	want = append(want, Difference{Modified, "link", meta.File})
+
+	v, err := r.Taker.View()
+	r.must(err)
+	defer v.Close()
+	snapshotRoot, err := v.Stat(r.snapshots()[0].Root())
+	r.must(err)
+	liveRoot, err := v.Stat(meta.Root)
+	r.must(err)
+
+	var got []Difference
+	comparison := TreeComparison{
+		View:    v,
+		MayList: func(meta.Inode) (bool, error) { return true, nil },
+		Found:   func(d Difference) bool { got = append(got, d); return true },
+	}
+	r.must(comparison.Run(t.Context(), snapshotRoot, liveRoot, nil))
+	if !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
 	}
 }
