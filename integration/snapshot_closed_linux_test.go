@@ -134,8 +134,9 @@ func TestSnapshotDirectoriesTellWhetherFilesHaveACLs(t *testing.T) {
 	bob := shellUser{t: t, programs: programs, peer: p, id: 3001}
 	ask := func(path string) string { return pythonOS(`getxattr("` + path + `", "user.dfs.file_acls")`) }
 
-	harness.Shell(t, p.Mount, `chmod 755 ../../..; umask 022; mkdir -p plain/sub marked closed; mkdir -m 744 unsearchable
-		touch plain/f marked/f; mkfifo marked/pipe; setfacl -m u:7:r plain/sub marked/pipe`)
+	harness.Shell(t, p.Mount, `chmod 755 ../../..; umask 022; mkdir -p plain/sub marked closed
+		mkdir -m 744 unsearchable; touch plain/f marked/f; mkfifo marked/pipe
+		setfacl -m u:7:r plain/sub marked/pipe`)
 	takeSnapshot(t, p, "", "s")
 	harness.Shell(t, p.Mount, `setfacl -b marked/pipe; setfacl -m u:7:r plain/f; chmod 700 closed`)
 

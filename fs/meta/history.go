@@ -210,7 +210,7 @@ func (r snapshotReader) findVersion(key []byte) (v keyVersion, saved bool, err e
 		return v, false, err
 	}
 
-	// No version has a higher number than the last snapshot. So a look-up is enough there, which costs less than a scan.
+	// No version has a higher number than the last snapshot. There a cheap look-up replaces the scan.
 	from := versionKey(key, r.number)
 	if r.number == info.lastNumber {
 		b, saved, err := r.live.Get(from)
