@@ -111,23 +111,41 @@ type memberState struct {
 
 // Propose implements link.State.
 func (l memberState) Propose(ctx context.Context, op plane.Op) (plane.Result, error) {
-	submit, isSubmit := op.(*plane.Submit)
-	if !isSubmit || !plane.IsMember(submit.Owner) {
-		return l.State.Propose(ctx, op)
-	}
-
-	named := *submit
-	named.Tasks = slices.Clone(submit.Tasks)
-	login := cmp.Or(loginOf(ctx), l.logins.of(submit.Owner))
-	for i := range named.Tasks {
-		named.Tasks[i].Login = login
-	}
-
-	res, err := l.State.Propose(ctx, &named)
-	if fault.KindOf(err) == fault.Unsupported { // below level.SafeDefaults, the log has no names
+	named := l.withLogins(ctx, op)
+	res, err := l.State.Propose(ctx, named)
+	if named != op && fault.KindOf(err) == fault.Unsupported { // below level.SafeDefaults, the log has no names
 		return l.State.Propose(ctx, op)
 	}
 	return res, err
+}
+
+// withLogins returns a copy of op in which the tasks of members have their names, or op if it submits no such task.
+func (l memberState) withLogins(ctx context.Context, op plane.Op) plane.Op {
+	switch op := op.(type) {
+	case *plane.Submit:
+		if plane.IsMember(op.Owner) {
+			named := l.withLogin(ctx, *op)
+			return &named
+		}
+	case *plane.SubmitAll:
+		if plane.IsMember(op.All[0].Owner) { // leadingGroup keeps the tasks of a member apart
+			named := &plane.SubmitAll{}
+			for _, submit := range op.All {
+				named.All = append(named.All, l.withLogin(ctx, submit))
+			}
+			return named
+		}
+	}
+	return op
+}
+
+func (l memberState) withLogin(ctx context.Context, submit plane.Submit) plane.Submit {
+	login := cmp.Or(loginOf(ctx), l.logins.of(submit.Owner))
+	submit.Tasks = slices.Clone(submit.Tasks)
+	for i := range submit.Tasks {
+		submit.Tasks[i].Login = login
+	}
+	return submit
 }
 
 // Ask implements link.State.

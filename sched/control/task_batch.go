@@ -3,6 +3,7 @@ package control
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 
 	"dfs/net/fault"
@@ -26,7 +27,7 @@ type BatchTask struct {
 	File string `json:"file,omitempty"`
 }
 
-// batchSubmitChunk is one op of a batch.
+// batchSubmitChunk is the Submit op for those neighbours in a batch that have the same program.
 type batchSubmitChunk struct {
 	*plane.Submit
 	confidential bool
@@ -38,32 +39,106 @@ type batchSubmitChunk struct {
 func (s *taskSubmitter) batch(ctx context.Context, batch Batch) (Submitted, error) {
 	result := Submitted{Schema: Schema, IDs: []string{}}
 	dependencies := newDependencyResolver(s.tasks)
-	ops, err := s.buildBatchOps(ctx, batch, dependencies)
+	chunks, err := s.buildBatchOps(ctx, batch, dependencies)
 	if err != nil {
 		return result, err
 	}
 	result.Notes = dependencies.notes()
 
 	unfit := s.newUnfitTasks(ctx)
-	for _, op := range ops {
-		unfit.add(op.Submit, op.confidential, s.runtimes.reports(ctx))
-		propose := s.propose
-		if op.confidential {
-			propose = s.proposeConfidential
-		}
-		doc, err := s.tasks.submitUnlessClosed(ctx, op.Submit, propose)
+	for _, chunk := range chunks {
+		unfit.add(chunk.Submit, chunk.confidential, s.runtimes.reports(ctx))
+	}
+
+	groupMax := plane.TogetherMax
+	for len(chunks) > 0 {
+		group := leadingGroup(chunks[:min(len(chunks), groupMax)])
+		doc, err := s.submitGroup(ctx, group)
 		result.IDs = append(result.IDs, doc.IDs...)
-		if err != nil {
-			if n := len(result.IDs); n > 0 {
-				err = fault.Advise(err, "dfsctl task list: the first %d of the batch were submitted, %s to %s",
-					n, result.IDs[0], result.IDs[n-1])
-			}
-			return result, dependencies.advise(err)
+
+		switch {
+		case err == nil:
+			chunks = chunks[len(group):]
+		case mayHaveHappened(err) && len(doc.IDs) == 0:
+			return result, adviseOnSubmitted(err, result.IDs, group)
+		case len(group) > 1 && len(doc.IDs) == 0: // one refusal refuses the group, but the tasks before it must pass
+			groupMax = len(group) / 2
+		default:
+			return result, dependencies.advise(adviseOnSubmitted(err, result.IDs, nil))
 		}
 	}
 
 	result.Unfit = unfit.note()
 	return result, nil
+}
+
+// leadingGroup returns as many of the first chunks as can share an op, and at least one.
+func leadingGroup(chunks []batchSubmitChunk) []batchSubmitChunk {
+	batch := chunks[0].batchKey()
+	tasks := 0
+	size := 0
+	for i, c := range chunks {
+		tasks += len(c.Tasks)
+		size += c.size
+		mayJoin := !c.confidential && c.Key == "" && c.batchKey() == batch
+		if !mayJoin || tasks > plane.TasksAtOnce || size > batchOpBytesMax {
+			return chunks[:max(i, 1)]
+		}
+	}
+	return chunks
+}
+
+func (c *batchSubmitChunk) batchKey() batchKey { return batchKeyOf(c.Owner, &c.Tasks[0]) }
+
+// submitGroup submits a result of leadingGroup with one op.
+func (s *taskSubmitter) submitGroup(ctx context.Context, group []batchSubmitChunk) (Submitted, error) {
+	return s.tasks.submitUnlessClosed(ctx, group[0].batchKey(), func() (Submitted, error) {
+		switch {
+		case group[0].confidential:
+			return s.proposeConfidential(ctx, group[0].Submit)
+		case len(group) == 1:
+			return s.propose(ctx, group[0].Submit)
+		}
+
+		op := &plane.SubmitAll{}
+		for _, chunk := range group {
+			op.All = append(op.All, *chunk.Submit)
+		}
+		return s.proposeAll(ctx, op)
+	})
+}
+
+// proposeAll proposes op once, and returns the ids of the tasks in their order.
+func (s *taskSubmitter) proposeAll(ctx context.Context, op *plane.SubmitAll) (doc Submitted, err error) {
+	ctx, cancel := withTimeoutOrDefault(ctx, 0)
+	defer cancel()
+	res, err := proposeAndMark(ctx, op.All, func() (plane.Result, error) { return s.log.Propose(ctx, op) })
+
+	for i, firstID := range res.Tokens {
+		doc.IDs = appendTaskIDs(doc.IDs, firstID, len(op.All[i].Tasks))
+	}
+	return doc, err
+}
+
+// mayHaveHappened reports whether an op that failed with err must not be proposed again.
+func mayHaveHappened(err error) bool { return outcomeUnknown(err) || errors.Is(err, fault.Canceled) }
+
+// adviseOnSubmitted adds to the error of a batch which tasks were submitted. uncertain are the chunks after them whose
+// outcome is unknown.
+func adviseOnSubmitted(err error, ids []string, uncertain []batchSubmitChunk) error {
+	if len(ids) == 0 {
+		return err
+	}
+	text := fmt.Sprintf("the first %d of the batch were submitted, %s to %s", len(ids), ids[0], ids[len(ids)-1])
+
+	count := 0
+	for _, chunk := range uncertain {
+		count += len(chunk.Tasks)
+	}
+	if count > 0 {
+		text += fmt.Sprintf(", and perhaps the next %d", count)
+	}
+	return fault.Advise(err, "dfsctl task list: %s", text)
 }
 
 // buildBatchOps returns the ops for a batch. Neighbours with the same program and owner share an op.

@@ -72,15 +72,15 @@ func (t *taskHandler) closeLocalBatch(ctx context.Context, req TaskName) (Done, 
 	return Done{Schema: Schema}, err
 }
 
-// submitUnlessClosed calls propose, or returns fault.Stale if the batch of op is closed. If the batch is closed
-// meanwhile, it cancels the new tasks.
-func (t *taskHandler) submitUnlessClosed(ctx context.Context, op *plane.Submit,
-	propose func(context.Context, *plane.Submit) (Submitted, error)) (Submitted, error) {
-	key := batchKeyOf(op.Owner, &op.Tasks[0])
+// submitUnlessClosed calls propose, or returns fault.Stale if the batch is closed. If it is closed meanwhile,
+// submitUnlessClosed cancels the new tasks.
+func (t *taskHandler) submitUnlessClosed(
+	ctx context.Context, key batchKey, propose func() (Submitted, error),
+) (Submitted, error) {
 	if t.closedBatches.contains(key) {
 		return Submitted{}, fault.New("task batch", fault.Stale, "it was cancelled")
 	}
-	doc, err := propose(ctx, op)
+	doc, err := propose()
 	if err == nil && t.closedBatches.contains(key) {
 		_, err = t.cancelAll(ctx, TaskSet{IDs: doc.IDs})
 	}

@@ -64,8 +64,8 @@ func TestClosedBatchGetsNoMoreTasks(t *testing.T) {
 
 	op := must[*plane.Submit](t)(s.submitter.buildSubmitOp(ctx, batchPart(1).Tasks[0].TaskAsk,
 		s.submitter.newLanguageChooser()))
-	late := must[Submitted](t)(s.tasks.submitUnlessClosed(ctx, op,
-		func(context.Context, *plane.Submit) (Submitted, error) {
+	late := must[Submitted](t)(s.tasks.submitUnlessClosed(ctx, batchKeyOf(op.Owner, &op.Tasks[0]),
+		func() (Submitted, error) {
 			must[Done](t)(s.tasks.closeBatch(ctx, firstTask))
 			return s.submitter.propose(ctx, op)
 		}))

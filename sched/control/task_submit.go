@@ -216,7 +216,7 @@ func printableName(name string) string {
 func (s *taskSubmitter) propose(ctx context.Context, op *plane.Submit) (doc Submitted, err error) {
 	opCtx, cancel := withTimeoutOrDefault(ctx, 0)
 	defer cancel()
-	res, err := proposeAndMark(opCtx, op, func() (plane.Result, error) {
+	res, err := proposeAndMark(opCtx, []plane.Submit{*op}, func() (plane.Result, error) {
 		if op.Key != "" {
 			return s.log.proposeUntilKnown(opCtx, op)
 		}
@@ -224,10 +224,16 @@ func (s *taskSubmitter) propose(ctx context.Context, op *plane.Submit) (doc Subm
 	})
 
 	doc = Submitted{Schema: Schema, IDs: []string{}, Again: res.Outcome == plane.Repeat, firstID: res.ID}
-	for i := range uint64(res.Count) {
-		doc.IDs = append(doc.IDs, taskID(res.ID+i))
-	}
+	doc.IDs = appendTaskIDs(doc.IDs, res.ID, int(res.Count))
 	return doc, s.adviseOnClaims(ctx, op, err)
+}
+
+// appendTaskIDs appends count consecutive ids.
+func appendTaskIDs(ids []string, first uint64, count int) []string {
+	for i := range uint64(count) {
+		ids = append(ids, taskID(first+i))
+	}
+	return ids
 }
 
 // adviseOnClaims returns err, the error of proposing op. If a task of op claims a resource that the bank lacks, or more

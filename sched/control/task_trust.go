@@ -39,19 +39,28 @@ func (s *taskSubmitter) trustedRuntime(ctx context.Context, runtime string) stri
 	return runtime
 }
 
-// proposeAndMark calls propose, and marks the new tasks of op if their submitter is trusted.
-func proposeAndMark(ctx context.Context, op *plane.Submit,
+// proposeAndMark calls propose, and marks the new tasks if their submitter is trusted. submits has the proposed Submit,
+// or those of a SubmitAll.
+func proposeAndMark(ctx context.Context, submits []plane.Submit,
 	propose func() (plane.Result, error)) (res plane.Result, err error) {
 	registry := trustOf(ctx)
 	if registry == nil {
 		return propose()
 	}
 
-	err = registry.Grant(ctx, func() (_ []trust.Mark, err error) {
+	err = registry.Grant(ctx, func() (marks []trust.Mark, err error) {
 		if res, err = propose(); err != nil || res.Outcome == plane.Repeat { // anybody may have used the key
 			return nil, err
 		}
-		return trust.TaskMarks(res.ID, op.Program, op.Tasks...), nil
+
+		firstIDs := res.Tokens
+		if len(firstIDs) == 0 {
+			firstIDs = []uint64{res.ID}
+		}
+		for i, op := range submits {
+			marks = append(marks, trust.TaskMarks(firstIDs[i], op.Program, op.Tasks...)...)
+		}
+		return marks, nil
 	})
 	return res, err
 }

@@ -49,6 +49,10 @@ func TestOnlyTheOwnersTasksAreTrusted(t *testing.T) {
 	checkTrusted("another machine's copy", copied, false)
 	checkTrusted("that copy, found by the owner's key", submit(ownerCtx, "key"), false)
 
+	for _, id := range must[Submitted](t)(s.submitter.batch(ownerCtx, scriptBatch(3, 0))).IDs {
+		checkTrusted("a task of the owner's batch", must[uint64](t)(strconv.ParseUint(id, 10, 64)), true)
+	}
+
 	for id, isTrusted := range map[uint64]bool{ownTask.ID: true, foreignTask.ID: false} {
 		mustPropose(t, stranger, &plane.Cancel{ID: id})
 		limits := RetryLimits{Timeout: time.Hour, Memory: 1 << 30, CPUs: 2}
