@@ -88,3 +88,9 @@ func (l *LocalCipher) Open(dst, sealed, location []byte) ([]byte, error) {
 	}
 	return plain, nil
 }
+
+// OpenInPlace is Open with the memory of sealed, which it overwrites.
+func (l *LocalCipher) OpenInPlace(sealed, location []byte) ([]byte, error) {
+	start := min(chacha20poly1305.NonceSizeX, len(sealed))
+	return l.Open(sealed[start:start], sealed, location)
+}

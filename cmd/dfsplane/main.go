@@ -257,6 +257,7 @@ func run(ctx context.Context, settings sidecarSettings) error {
 	server.onAddrChange = taskWorker.Changed
 	service.Work(taskWorker)
 	service.UseDaemon(admin.NewClient(data))
+	service.UseOutputFetcher(link.Dial(data))
 
 	serveHealth := func(w http.ResponseWriter, _ *http.Request) {
 		report := abilitiesReport(launcher.Abilities(), wholeSandbox)

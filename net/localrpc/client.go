@@ -81,11 +81,21 @@ func (c *Client) Call(ctx context.Context, op, method, path string, body []byte)
 	if resp.StatusCode != http.StatusOK {
 		return nil, nil, ReadError(op, resp)
 	}
-	answer, err := io.ReadAll(io.LimitReader(resp.Body, c.opts.AnswerMax))
+	answer, err := c.readAnswer(resp)
 	if err != nil {
 		return nil, nil, c.ExchangeError(ctx, op, err)
 	}
 	return answer, resp.Header, nil
+}
+
+// readAnswer returns the body of resp. If its length is known, that takes one allocation.
+func (c *Client) readAnswer(resp *http.Response) ([]byte, error) {
+	if resp.ContentLength < 0 || resp.ContentLength > c.opts.AnswerMax {
+		return io.ReadAll(io.LimitReader(resp.Body, c.opts.AnswerMax))
+	}
+	answer := make([]byte, resp.ContentLength)
+	_, err := io.ReadFull(resp.Body, answer)
+	return answer, err
 }
 
 // Send sends a request, and returns the answer unread, whatever its status.

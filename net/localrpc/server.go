@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"strconv"
 	"time"
 
 	"dfs/net/fault"
@@ -45,6 +46,20 @@ func WriteReply(w http.ResponseWriter, reply any, err error) {
 	}
 	w.Header().Set("Content-Type", "application/json")
 	json.NewEncoder(w).Encode(reply) // an error means that the client has gone
+}
+
+// WriteBytes sends parts as one answer of known length.
+func WriteBytes(w http.ResponseWriter, parts ...[]byte) {
+	length := 0
+	for _, part := range parts {
+		length += len(part)
+	}
+
+	w.Header().Set("Content-Type", "application/octet-stream")
+	w.Header().Set("Content-Length", strconv.Itoa(length))
+	for _, part := range parts {
+		w.Write(part) // an error means that the client has gone
+	}
 }
 
 // Serve runs each server on its listener until ctx ends or one fails. Requests then have one second to finish.

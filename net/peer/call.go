@@ -15,8 +15,8 @@ import (
 	"dfs/net/wire"
 )
 
-// Call sends req and waits for the answer. Messages of block kinds, and those with a payload, use a bulk connection,
-// but few bytes do not wait for its dial.
+// Call sends req and waits for the answer. Messages of block kinds or of wire.KindPlaneBulk, and those with a payload,
+// use a bulk connection, but few bytes do not wait for its dial.
 // A call made before Run waits for Run.
 func (n *Net) Call(ctx context.Context, to cluster.PeerID, req, reply wire.Message) error {
 	deadline, ok := ctx.Deadline() // of the handler
@@ -154,7 +154,7 @@ func (n *Net) Send(to cluster.PeerID, msgs ...wire.Message) {
 }
 
 func isBulk(m wire.Message) bool {
-	if k := m.Kind(); k >= wire.KindBlock && k < wire.KindRecall {
+	if k := m.Kind(); (k >= wire.KindBlock && k < wire.KindRecall) || k == wire.KindPlaneBulk {
 		return true
 	}
 	b, ok := m.(wire.BulkMessage)

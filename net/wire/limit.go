@@ -26,8 +26,10 @@ func DefaultLimits(k Kind) MessageSizeLimit {
 		return MessageSizeLimit{Fields: 64 << 10}
 	case k < KindPlane:
 		return MessageSizeLimit{Fields: 1 << 20}
-	case k < KindPlane+0x100:
+	case k < KindPlaneBulk:
 		return MessageSizeLimit{Fields: 1 << 20, Payload: 1 << 20}
+	case k == KindPlaneBulk:
+		return MessageSizeLimit{Fields: 64 << 10, Payload: 4<<20 + 64<<10}
 	}
 	return MessageSizeLimit{}
 }

@@ -20,6 +20,8 @@ const (
 	KindRecall Kind = 0x050 // fs/drive/message: recall of a delegation
 	KindAdmin  Kind = 0x060 // requests between peers about members and stores, or on behalf of an admin
 	KindPlane  Kind = 0x100 // sched
+
+	KindPlaneBulk Kind = 0x200 // sched: a request with a large answer; a single kind
 )
 
 // Message is one request, reply or notice. A message with a large payload also implements BulkMessage.

@@ -10,6 +10,7 @@ import (
 
 	"dfs/net/fault"
 	"dfs/sched/plane"
+	"dfs/sched/plane/link"
 	"dfs/sched/worker"
 )
 
@@ -195,7 +196,7 @@ const outputBytesMax = 1 << 20
 func (t *taskJSONAPI) readOutput(ctx context.Context, id string) (output any, stderr string) {
 	var stdoutBytes, stderrBytes []byte
 	for ask := (OutputAsk{ID: id, Now: true}); len(stdoutBytes) < outputBytesMax; {
-		doc, err := t.outputs.nextOutput(ctx, ask)
+		doc, err := t.outputs.nextOutput(ctx, ask, link.OutputPartMin)
 		if err != nil || doc.Missing != "" {
 			return nil, ""
 		}

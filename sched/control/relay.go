@@ -14,7 +14,8 @@ import (
 // localTaskIO reads the output of the tasks on this peer, and sends them standard input and signals. *worker.Worker
 // implements it.
 type localTaskIO interface {
-	Read(ctx context.Context, task, attempt uint64, from int64) (ps []worker.Piece, next int64, ended bool, err error)
+	Read(ctx context.Context, task, attempt uint64, from, limit int64) (
+		pieces []worker.Piece, next int64, ended bool, err error)
 	Feed(ctx context.Context, task uint64, chunk worker.StdinChunk) (next int64, err error)
 	Signal(ctx context.Context, task uint64, name string, grace *time.Duration) error
 }
@@ -37,6 +38,14 @@ func askRemote[A, D any](ctx context.Context, log stateClient, peer, verb string
 		err = json.Unmarshal(answer, &doc)
 	}
 	return doc, err
+}
+
+// jsonOutputFetcher fetches output with Relay, which every link.State has.
+type jsonOutputFetcher struct{ log link.State }
+
+// FetchOutput implements link.OutputFetcher.
+func (f jsonOutputFetcher) FetchOutput(ctx context.Context, peer string, ask []byte, _ int64) ([]byte, error) {
+	return f.log.Relay(ctx, peer, link.OutputVerb, ask)
 }
 
 // checkNotConfidential is called before another peer may read a task's output or send it input. It returns an error if

@@ -80,7 +80,7 @@ func New(daemon link.State, logger *slog.Logger) *Service {
 	}
 
 	s.submitter = &taskSubmitter{log: client, tasks: s.tasks, runtimes: &installedRuntimesCache{log: client}}
-	s.outputs = &outputHandler{log: client, topics: s.topics, tasks: s.tasks}
+	s.outputs = &outputHandler{log: client, topics: s.topics, tasks: s.tasks, fetcher: jsonOutputFetcher{client}}
 	s.feeder = &stdinFeeder{log: client, topics: s.topics}
 	return s
 }
@@ -109,6 +109,10 @@ func (s *Service) UseDaemon(daemon *admin.Client) {
 	s.processes.peers = daemon
 	s.audit.recorder = daemon
 }
+
+// UseOutputFetcher lets the Service get the output of other peers' tasks in large parts, and not as JSON. Call it
+// before Register.
+func (s *Service) UseOutputFetcher(fetcher link.OutputFetcher) { s.outputs.fetcher = fetcher }
 
 // Run follows changes of the state, renews sessions and removes old secrets until ctx ends.
 func (s *Service) Run(ctx context.Context) error {

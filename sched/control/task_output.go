@@ -3,6 +3,7 @@ package control
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"net/http"
 	"strconv"
@@ -58,10 +59,11 @@ type remoteOutput struct {
 // outputHandler serves requests for the output of tasks. The output is stored on the peer that ran the task. If that is
 // another peer, this sidecar fetches the output from that peer's sidecar.
 type outputHandler struct {
-	log    stateClient
-	topics *topicWatcher
-	tasks  taskFinder
-	taskIO localTaskIO // nil: this peer runs no tasks
+	log     stateClient
+	topics  *topicWatcher
+	tasks   taskFinder
+	taskIO  localTaskIO // nil: this peer runs no tasks
+	fetcher link.OutputFetcher
 }
 
 // taskFinder is the part of *taskHandler that outputHandler needs.
@@ -71,18 +73,54 @@ type taskFinder interface {
 }
 
 func (o *outputHandler) registerRoutes(mux *http.ServeMux) {
-	handle(mux, "task/output", o.nextOutput)
-	handle(mux, link.SidecarVerb+"output", func(ctx context.Context, req remoteOutputRequest) (remoteOutput, error) {
-		if err := checkNotConfidential(ctx, o.log, "task output", req.Task); err != nil {
-			return remoteOutput{}, err
+	handleOutput(mux, "task/output", o.nextOutput)
+	handleOutput(mux, link.OutputVerb, o.readForPeer)
+}
+
+// readForPeer is readLocal for the sidecar of another peer.
+func (o *outputHandler) readForPeer(ctx context.Context, req remoteOutputRequest, limit int64) (remoteOutput, error) {
+	if err := checkNotConfidential(ctx, o.log, "task output", req.Task); err != nil {
+		return remoteOutput{}, err
+	}
+	return o.readLocal(ctx, req, limit)
+}
+
+// readFrom returns up to limit bytes of the output that a peer stores.
+func (o *outputHandler) readFrom(
+	ctx context.Context, peer string, req remoteOutputRequest, limit int64,
+) (remoteOutput, error) {
+	if peer == o.log.Self() {
+		return o.readLocal(ctx, req, limit)
+	}
+
+	// Large parts share a connection with extents. So they only catch up, and the wait for more asks for a small one.
+	if limit > link.OutputPartMin {
+		atOnce := req
+		atOnce.Now = true
+		doc, err := o.readRemote(ctx, peer, atOnce, limit)
+		if err != nil || len(doc.Pieces) > 0 || doc.Ended || req.Now {
+			return doc, err
 		}
-		return o.readLocal(ctx, req)
-	})
+	}
+	return o.readRemote(ctx, peer, req, link.OutputPartMin)
+}
+
+func (o *outputHandler) readRemote(
+	ctx context.Context, peer string, req remoteOutputRequest, limit int64,
+) (doc remoteOutput, err error) {
+	ask, _ := json.Marshal(req) // it has only numbers and a bool
+	answer, err := o.fetcher.FetchOutput(ctx, peer, ask, limit)
+	if err == nil {
+		err = decodeOutput(answer, &doc)
+	}
+	return doc, err
 }
 
 // readLocal returns output of an attempt that runs or ran on this peer. If there is no new output, it waits for some,
 // but for only half of outputWaitMax, so that the asking sidecar notices changes of the task.
-func (o *outputHandler) readLocal(ctx context.Context, req remoteOutputRequest) (doc remoteOutput, err error) {
+func (o *outputHandler) readLocal(
+	ctx context.Context, req remoteOutputRequest, limit int64,
+) (doc remoteOutput, err error) {
 	if o.taskIO == nil {
 		return doc, fault.New("task output", fault.NotExist, "this peer runs no tasks")
 	}
@@ -92,22 +130,22 @@ func (o *outputHandler) readLocal(ctx context.Context, req remoteOutputRequest) 
 	if req.Now {
 		cancel() // with an ended context, Read returns the available output without waiting
 	}
-	doc.Pieces, doc.Next, doc.Ended, err = o.taskIO.Read(waitCtx, req.Task, req.Attempt, req.From)
+	doc.Pieces, doc.Next, doc.Ended, err = o.taskIO.Read(waitCtx, req.Task, req.Attempt, req.From, limit)
 	return doc, err
 }
 
 // nextOutput serves "task/output". It returns the output that follows position req.From. If there is no such output
 // yet, it waits for up to ten seconds (outputWaitMax). The client repeats the request, with From set to the Next field
 // of the previous answer. The last answer has the field Task, which says how the task ended. By then the client has the
-// whole output of the newest attempt.
-func (o *outputHandler) nextOutput(ctx context.Context, req OutputAsk) (doc Output, err error) {
+// whole output of the newest attempt. One answer has at most limit bytes of it.
+func (o *outputHandler) nextOutput(ctx context.Context, req OutputAsk, limit int64) (doc Output, err error) {
 	t, err := o.findTask(ctx, req)
 	if err != nil {
 		return doc, err
 	}
 
 	if req.Now {
-		doc, _, err = o.fetchOutput(ctx, t, req)
+		doc, _, err = o.fetchOutput(ctx, t, req, limit)
 		doc.Schema = Schema
 		return doc, err
 	}
@@ -124,7 +162,7 @@ func (o *outputHandler) nextOutput(ctx context.Context, req OutputAsk) (doc Outp
 			t = r.Tasks[0]
 			var retryIn time.Duration
 			// The transfer may outlast waitCtx. The daemon ends it if no bytes move.
-			if doc, retryIn, err = o.fetchOutput(ctx, t, req); retryIn == 0 || err != nil {
+			if doc, retryIn, err = o.fetchOutput(ctx, t, req, limit); retryIn == 0 || err != nil {
 				return doc.Task != nil || len(doc.Pieces) > 0, err
 			}
 			if !clock.Sleep(waitCtx, retryIn) {
@@ -158,7 +196,7 @@ func (o *outputHandler) findTask(ctx context.Context, req OutputAsk) (plane.Task
 // retryIn is 0, the caller should wait until the task changes in the replicated state, for example because it starts or
 // ends.
 func (o *outputHandler) fetchOutput(
-	ctx context.Context, t plane.Task, req OutputAsk,
+	ctx context.Context, t plane.Task, req OutputAsk, limit int64,
 ) (doc Output, retryIn time.Duration, err error) {
 	doc = Output{Attempt: t.Attempt, Peer: t.Peer, Pieces: []worker.Piece{}}
 	if t.Attempt == req.Attempt {
@@ -187,7 +225,7 @@ func (o *outputHandler) fetchOutput(
 	}
 
 	remoteReq := remoteOutputRequest{Task: cmp.Or(t.ResultFrom, t.ID), Attempt: t.Attempt, From: doc.Next, Now: req.Now}
-	reply, err := askRemote(ctx, o.log, t.Peer, "output", remoteReq, o.readLocal)
+	reply, err := o.readFrom(ctx, t.Peer, remoteReq, limit)
 	switch {
 	case err == nil:
 		doc.Next = reply.Next

@@ -14,6 +14,7 @@ import (
 	"sync"
 
 	"dfs/blockstore/crypt"
+	"dfs/net/bufpool"
 	"dfs/net/clock"
 	"dfs/net/fault"
 )
@@ -34,10 +35,9 @@ type Piece struct {
 }
 
 const (
-	headerBytes    = 5         // size of the header of a piece: stream and length
-	encryptedFlag  = 1 << 7    // set in the stream byte of an encrypted piece
-	pieceMax       = 64 << 10  // bytes of a piece
-	readMax        = 256 << 10 // bytes of one read
+	headerBytes    = 5        // size of the header of a piece: stream and length
+	encryptedFlag  = 1 << 7   // set in the stream byte of an encrypted piece
+	pieceMax       = 64 << 10 // bytes of a piece
 	outputFilesMax = 1_000
 	outputBytesMax = 256 << 20
 	pruneInterval  = 50 // attempts between two rounds of removing old files
@@ -202,12 +202,17 @@ func (o *Output) appendLocked(stream byte, b []byte) (err error) {
 		}
 	}
 
+	framed := bufpool.Get(headerBytes + len(b) + crypt.LocalOverhead)[:headerBytes]
+	defer bufpool.Put(framed)
 	if o.cipher.Enabled() {
-		b = o.cipher.Seal(nil, b, pieceAssocData(o.name, o.size, stream))
+		framed = o.cipher.Seal(framed, b, pieceAssocData(o.name, o.size, stream))
 		stream |= encryptedFlag
+	} else {
+		framed = append(framed, b...)
 	}
+	framed[0] = stream
+	binary.BigEndian.PutUint32(framed[1:], uint32(len(framed)-headerBytes))
 
-	framed := append(binary.BigEndian.AppendUint32([]byte{stream}, uint32(len(b))), b...)
 	if _, err = o.file.WriteAt(framed, o.size); err != nil { // after a partial write, the next piece overwrites it
 		return fault.WrapKind("task output", fault.NoSpace, err)
 	}
@@ -251,9 +256,10 @@ func (o *Output) Close() error {
 // Read returns the output of an attempt, beginning at position from. next is the position for the next call, and ended
 // reports whether all output has been returned. If there is no new output, Read waits. If ctx ends during that wait,
 // Read returns no pieces and no error. The error is fault.NotExist if the attempt did not run here, or if its output
-// was removed.
-func (w *Worker) Read(ctx context.Context, task, attempt uint64, from int64) (pieces []Piece, next int64, ended bool,
-	err error) {
+// was removed. Read advances by at most limit, which must exceed the size of a piece.
+func (w *Worker) Read(
+	ctx context.Context, task, attempt uint64, from, limit int64,
+) (pieces []Piece, next int64, ended bool, err error) {
 	name := outputName(task, attempt)
 	for {
 		w.outputs.mu.Lock()
@@ -268,7 +274,7 @@ func (w *Worker) Read(ctx context.Context, task, attempt uint64, from int64) (pi
 			liveOutput.mu.Unlock()
 		}
 
-		pieces, next, err = w.outputs.readPieces(name, from)
+		pieces, next, err = w.outputs.readPieces(name, from, limit)
 		if errors.Is(err, fs.ErrNotExist) && (liveOutput != nil || w.outputs.emptyOutputs.has(name)) {
 			err = nil // nothing was written yet
 		} else if errors.Is(err, fs.ErrNotExist) {
@@ -286,7 +292,7 @@ func (w *Worker) Read(ctx context.Context, task, attempt uint64, from int64) (pi
 }
 
 // readPieces reads whole pieces. It leaves out a last piece that is not complete yet.
-func (o *outputStore) readPieces(name string, from int64) (pieces []Piece, next int64, err error) {
+func (o *outputStore) readPieces(name string, from, limit int64) (pieces []Piece, next int64, err error) {
 	path := filepath.Join(o.dir, name)
 	f, err := os.Open(path)
 	if err != nil {
@@ -294,7 +300,12 @@ func (o *outputStore) readPieces(name string, from int64) (pieces []Piece, next 
 	}
 	defer f.Close()
 
-	b := make([]byte, readMax)
+	info, err := f.Stat()
+	if err != nil {
+		return nil, from, fault.WrapKind("task output", fault.Other, err)
+	}
+
+	b := make([]byte, max(1, min(limit, info.Size()-from))) // an empty read would accept any position
 	n, err := o.readAt(f, name, b, from)
 	if err != nil {
 		return nil, from, err
@@ -326,11 +337,12 @@ func (o *outputStore) readPieces(name string, from int64) (pieces []Piece, next 
 	return pieces, next, nil
 }
 
+// decrypt overwrites b.
 func (o *outputStore) decrypt(b, assocData []byte) ([]byte, error) {
 	cipher, err := o.cipher(context.Background())
 	if err != nil {
 		return nil, err
 	}
-	b, err = cipher.Open(nil, b, assocData)
+	b, err = cipher.OpenInPlace(b, assocData)
 	return b, fault.Wrap("task output", err)
 }

@@ -11,6 +11,8 @@ import (
 	"dfs/net/fault"
 )
 
+const readMax = 256 << 10
+
 func openOutputs(t *testing.T, dir string) *Worker {
 	t.Helper()
 	w := New(Options{Dir: dir})
@@ -35,14 +37,14 @@ func TestSilentAttemptHasEmptyOutputAfterRestart(t *testing.T) {
 	}
 
 	for range 2 {
-		if pieces, _, ended, err := w.Read(t.Context(), 1, 1, 0); len(pieces) > 0 || !ended || err != nil {
+		if pieces, _, ended, err := w.Read(t.Context(), 1, 1, 0, readMax); len(pieces) > 0 || !ended || err != nil {
 			t.Error(pieces, ended, err)
 		}
-		if pieces, _, _, err := w.Read(t.Context(), 2, 1, 0); len(pieces) != 1 || string(pieces[0].Data) != "hello" ||
-			err != nil {
+		pieces, _, _, err := w.Read(t.Context(), 2, 1, 0, readMax)
+		if len(pieces) != 1 || string(pieces[0].Data) != "hello" || err != nil {
 			t.Error(pieces, err)
 		}
-		if _, _, _, err := w.Read(t.Context(), 3, 1, 0); !errors.Is(err, fault.NotExist) {
+		if _, _, _, err := w.Read(t.Context(), 3, 1, 0, readMax); !errors.Is(err, fault.NotExist) {
 			t.Error(err)
 		}
 		w = openOutputs(t, dir)
@@ -85,7 +87,7 @@ func TestLostOutputIsNotReportedAsEmpty(t *testing.T) {
 	if err := output.Close(); err != nil {
 		t.Error(err)
 	}
-	if _, _, _, err := w.Read(t.Context(), 1, 1, 0); !errors.Is(err, fault.NotExist) {
+	if _, _, _, err := w.Read(t.Context(), 1, 1, 0, readMax); !errors.Is(err, fault.NotExist) {
 		t.Error(err)
 	}
 }

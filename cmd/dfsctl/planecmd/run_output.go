@@ -190,9 +190,10 @@ func (v *outputViewer) streamFrom(c *cobra.Command, req control.OutputAsk) (_ co
 	}
 
 	printer := newAttemptPrinter(c)
+	reader := v.client.NewOutputReader()
 	var lastOutput []byte
 	for {
-		doc, err := v.nextOutput(c, req)
+		doc, err := v.nextOutput(c, reader, req)
 		if err != nil {
 			return control.TaskInfo{}, err
 		}
@@ -211,7 +212,7 @@ func (v *outputViewer) streamFrom(c *cobra.Command, req control.OutputAsk) (_ co
 			return control.TaskInfo{}, err
 		}
 		for _, p := range doc.Pieces {
-			lastOutput = append(lastOutput, p.Data...)
+			lastOutput = append(lastOutput, p.Data[max(0, len(p.Data)-lastOutputMax):]...)
 			lastOutput = lastOutput[max(0, len(lastOutput)-lastOutputMax):]
 		}
 
@@ -236,7 +237,9 @@ func (v *outputViewer) streamFrom(c *cobra.Command, req control.OutputAsk) (_ co
 }
 
 // nextOutput returns the answer to req. It outlasts a restart of the sidecar.
-func (v *outputViewer) nextOutput(c *cobra.Command, req control.OutputAsk) (control.Output, error) {
+func (v *outputViewer) nextOutput(
+	c *cobra.Command, reader *control.OutputReader, req control.OutputAsk,
+) (control.Output, error) {
 	for {
 		ctx := c.Context()
 		cancel := func() {}
@@ -248,8 +251,7 @@ func (v *outputViewer) nextOutput(c *cobra.Command, req control.OutputAsk) (cont
 			v.explainAfter = 0
 		}
 
-		var doc control.Output
-		err := v.client.Ask(ctx, "task/output", req, &doc)
+		doc, err := reader.Next(ctx, req)
 		timeToExplain := ctx.Err() != nil && c.Context().Err() == nil
 		cancel()
 

@@ -249,11 +249,18 @@ func taskLogsCmd() *cobra.Command {
 			return cmp.Or(err, viewer.outputError(0))
 		}
 
+		client, err := newPlaneClient(c)
+		if err != nil {
+			return err
+		}
+		defer reportStall(c, taskList())()
+
+		reader := client.NewOutputReader()
 		printer := newAttemptPrinter(c)
 		for req := (control.OutputAsk{ID: args[0], Now: true}); ; {
-			doc, err := callPlane[control.Output](c, "task/output", req)
+			doc, err := reader.Next(c.Context(), req)
 			if err != nil {
-				return err
+				return addPlaneHint(err)
 			}
 			if req.Attempt != 0 && doc.Attempt != req.Attempt {
 				return cli.Hint(fault.New("task logs", fault.Conflict, "the task has started again"),

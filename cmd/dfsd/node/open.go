@@ -148,6 +148,8 @@ func (n *Node) servePeerRequests() {
 	n.net.Serve(planehost.KindLocalDo, planehost.KindLocalDo, roster.Guarded(roles.RequireWriter, n.plane.ServeLocal))
 	n.net.Serve(planehost.KindLocalAsk, planehost.KindLocalAsk, n.plane.ServeLocal)
 	n.net.Serve(planehost.KindRelay, planehost.KindRelay, n.plane.ServeRelay)
+	n.net.Serve(planehost.KindSmallOutput, planehost.KindSmallOutput, n.plane.ServeOutput)
+	n.net.Serve(planehost.KindLargeOutput, planehost.KindLargeOutput, n.plane.ServeOutput)
 }
 
 // cleanUpFailedOpen releases the resources of a failed Open.

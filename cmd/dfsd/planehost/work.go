@@ -118,7 +118,7 @@ func (p *SidecarBackend) ServeRelay(
 		return nil, err
 	}
 	// the other verbs feed or signal a task, which needs the right to make changes
-	if verb != link.SidecarVerb+"output" {
+	if verb != link.OutputVerb {
 		if err := (roster.RoleChecker{Roster: p.Roster}).RequireWriter(from); err != nil {
 			return nil, err
 		}

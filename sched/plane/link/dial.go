@@ -113,8 +113,12 @@ func (r *Remote) ReportCapacity(ctx context.Context, report plane.Report) error 
 
 // Relay implements Daemon.
 func (r *Remote) Relay(ctx context.Context, peer, verb string, ask []byte) ([]byte, error) {
-	b, _, err := r.post(ctx, "/relay?"+url.Values{"peer": {peer}, "verb": {verb}}.Encode(), ask)
+	b, _, err := r.post(ctx, relayPath(peer, verb), ask)
 	return b, err
+}
+
+func relayPath(peer, verb string) string {
+	return "/relay?" + url.Values{"peer": {peer}, "verb": {verb}}.Encode()
 }
 
 // Self implements Daemon. It returns "" while the daemon does not answer.

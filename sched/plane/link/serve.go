@@ -16,7 +16,8 @@ const (
 	ageHeader = "Dfs-Age" // age of an answer in nanoseconds
 )
 
-// Serve returns the handler for the requests of a Remote. daemon may also be a Holder, a Rester and a MountWatcher.
+// Serve returns the handler for the requests of a Remote. daemon may also be a Holder, a Rester, a MountWatcher and an
+// OutputFetcher.
 func Serve(daemon Daemon) http.Handler {
 	mux := http.NewServeMux()
 	handle := func(path string, answer func(w http.ResponseWriter, r *http.Request, body []byte) ([]byte, error)) {
@@ -32,7 +33,7 @@ func Serve(daemon Daemon) http.Handler {
 				localrpc.WriteError(w, err)
 				return
 			}
-			w.Write(out) // an error means that the client has gone
+			localrpc.WriteBytes(w, out)
 		})
 	}
 
@@ -78,7 +79,12 @@ func Serve(daemon Daemon) http.Handler {
 	}
 
 	handle("/relay", func(_ http.ResponseWriter, r *http.Request, body []byte) ([]byte, error) {
-		return daemon.Relay(r.Context(), r.URL.Query().Get("peer"), r.URL.Query().Get("verb"), body)
+		query := r.URL.Query()
+		limit, isPlain := OutputLimit(query)
+		if fetcher, ok := daemon.(OutputFetcher); ok && isPlain {
+			return fetcher.FetchOutput(r.Context(), query.Get("peer"), body, limit)
+		}
+		return daemon.Relay(r.Context(), query.Get("peer"), query.Get("verb"), body)
 	})
 	mux.HandleFunc("GET /self", func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, daemon.Self()) })
 	mux.HandleFunc("GET /news", func(w http.ResponseWriter, r *http.Request) {

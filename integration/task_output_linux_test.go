@@ -1,0 +1,43 @@
+package integration
+
+import (
+	"path/filepath"
+	"testing"
+
+	"dfs/integration/harness"
+)
+
+// wantLargeOutput runs a task on a peer, and reads 11 MB of its output on another with the programs in a directory.
+func wantLargeOutput(t *testing.T, programs string, reader, runner *harness.Peer) {
+	t.Helper()
+	const script = `export DFS_DATA=$1
+		job='seq 1000000; for i in $(seq 2000); do echo $i; echo e$i >&2; done; sleep 0.2; seq 600000'
+		sh -c "$job" >want 2>want.err
+		check() { "$0" "$@" </dev/null >got 2>got.err; cmp got want; grep '^e' got.err | cmp - want.err; }
+		check run --peer "$2" -- sh -c "$job"
+		id=$("$0" run --detach --peer "$2" -- sh -c "$job" </dev/null)
+		check task logs --follow $id
+		check task logs $id`
+	harness.Shell(t, t.TempDir(), script, filepath.Join(programs, "dfsctl"), reader.Data, runner.Name())
+}
+
+func TestLargeOutputArrivesWhole(t *testing.T) {
+	harness.Parallel(t)
+	c := harness.Start(t, 2, harness.Options{})
+
+	for _, runner := range c.Peers() {
+		wantLargeOutput(t, harness.Program(""), c.Peer(1), runner)
+	}
+}
+
+func TestLargeOutputCrossesReleases(t *testing.T) {
+	harness.Parallel(t)
+	released := harness.LastRelease().Programs(t)
+	c := harness.Start(t, 1, harness.Options{ProgramsDir: released})
+	older := c.Peer(1)
+	updated := c.AddFrom(older.Token(), "")
+	c.WaitHealthy()
+
+	wantLargeOutput(t, harness.Program(""), older, updated)
+	wantLargeOutput(t, released, updated, older)
+}
