@@ -7,11 +7,11 @@ import (
 	"dfs/integration/harness"
 )
 
-// wantLargeOutput runs a task on a peer, and reads 11 MB of its output on another with the programs in a directory.
+// wantLargeOutput runs a task on a peer, and reads 23 MB of its output on another with the programs in a directory.
 func wantLargeOutput(t *testing.T, programs string, reader, runner *harness.Peer) {
 	t.Helper()
 	const script = `export DFS_DATA=$1
-		job='seq 1000000; for i in $(seq 2000); do echo $i; echo e$i >&2; done; sleep 0.2; seq 600000'
+		job='seq 2500000; for i in $(seq 2000); do echo $i; echo e$i >&2; done; sleep 0.2; seq 600000'
 		sh -c "$job" >want 2>want.err
 		check() { "$0" "$@" </dev/null >got 2>got.err; cmp got want; grep '^e' got.err | cmp - want.err; }
 		check run --peer "$2" -- sh -c "$job"

@@ -16,6 +16,7 @@ import (
 type localTaskIO interface {
 	Read(ctx context.Context, task, attempt uint64, from, limit int64) (
 		pieces []worker.Piece, next int64, ended bool, err error)
+	ReadEnd(task, attempt uint64, from, limit int64) int64
 	Feed(ctx context.Context, task uint64, chunk worker.StdinChunk) (next int64, err error)
 	Signal(ctx context.Context, task uint64, name string, grace *time.Duration) error
 }

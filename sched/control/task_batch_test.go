@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"dfs/cluster/level"
 	"dfs/net/fault"
 	"dfs/sched/plane"
 	"dfs/sched/plane/link/linktest"
@@ -40,9 +39,7 @@ func (p *countingPeer) Propose(ctx context.Context, op plane.Op) (plane.Result, 
 }
 
 func newBatchService(t *testing.T) (*Service, *countingPeer) {
-	cluster := linktest.New(t)
-	cluster.RaiseLevel(level.Newest)
-	peer := &countingPeer{Peer: cluster.Peer("host-a")}
+	peer := &countingPeer{Peer: newTestPeer(t)}
 	return New(peer, nil), peer
 }
 

@@ -40,6 +40,8 @@ type Output struct {
 	Next    int64          `json:"next"`              // the value of From for the next request
 	Missing string         `json:"missing,omitempty"` // why the output cannot be shown
 	Task    *TaskInfo      `json:"task,omitempty"`    // set once the task has ended and all output was returned
+
+	AfterNext int64 `json:"after_next,omitempty"` // for an OutputReader: where the next part will end; 0: unknown
 }
 
 // remoteOutputRequest asks a peer for the output of an attempt that runs or ran on that peer.
@@ -54,6 +56,8 @@ type remoteOutput struct {
 	Pieces []worker.Piece `json:"pieces"`
 	Next   int64          `json:"next"`
 	Ended  bool           `json:"ended"`
+
+	AfterNext int64 `json:"after_next,omitempty"`
 }
 
 // outputHandler serves requests for the output of tasks. The output is stored on the peer that ran the task. If that is
@@ -82,7 +86,12 @@ func (o *outputHandler) readForPeer(ctx context.Context, req remoteOutputRequest
 	if err := checkNotConfidential(ctx, o.log, "task output", req.Task); err != nil {
 		return remoteOutput{}, err
 	}
-	return o.readLocal(ctx, req, limit)
+
+	doc, err := o.readLocal(ctx, req, limit)
+	if err == nil && limit == link.OutputPartMax && len(doc.Pieces) > 0 {
+		doc.AfterNext = o.taskIO.ReadEnd(req.Task, req.Attempt, doc.Next, limit)
+	}
+	return doc, err
 }
 
 // readFrom returns up to limit bytes of the output that a peer stores.
@@ -229,6 +238,7 @@ func (o *outputHandler) fetchOutput(
 	switch {
 	case err == nil:
 		doc.Next = reply.Next
+		doc.AfterNext = reply.AfterNext
 		if len(reply.Pieces) > 0 {
 			doc.Pieces = reply.Pieces
 		} else if reply.Ended {

@@ -38,6 +38,7 @@ const (
 	headerBytes    = 5        // size of the header of a piece: stream and length
 	encryptedFlag  = 1 << 7   // set in the stream byte of an encrypted piece
 	pieceMax       = 64 << 10 // bytes of a piece
+	storedPieceMax = pieceMax + crypt.LocalOverhead
 	outputFilesMax = 1_000
 	outputBytesMax = 256 << 20
 	pruneInterval  = 50 // attempts between two rounds of removing old files
@@ -291,8 +292,36 @@ func (w *Worker) Read(
 	}
 }
 
-// readPieces reads whole pieces. It leaves out a last piece that is not complete yet.
+// ReadEnd returns the position at which a Read with these arguments would end. It returns 0 if it cannot tell, or if
+// that Read would be more than a piece short of its limit.
+func (w *Worker) ReadEnd(task, attempt uint64, from, limit int64) int64 {
+	_, next, err := w.outputs.readStored(outputName(task, attempt), from, limit)
+	if err != nil || next-from < limit-headerBytes-storedPieceMax {
+		return 0
+	}
+	return next
+}
+
+// readPieces reads whole pieces, and decrypts them.
 func (o *outputStore) readPieces(name string, from, limit int64) (pieces []Piece, next int64, err error) {
+	pieces, next, err = o.readStored(name, from, limit)
+	position := from
+	for i, stored := range pieces {
+		if stored.Stream&encryptedFlag != 0 {
+			stream := stored.Stream &^ encryptedFlag
+			data, err := o.decrypt(stored.Data, pieceAssocData(name, position, stream))
+			if err != nil {
+				return nil, from, err
+			}
+			pieces[i] = Piece{stream, data}
+		}
+		position += int64(headerBytes + len(stored.Data))
+	}
+	return pieces, next, err
+}
+
+// readStored reads pieces as they are stored. It leaves out a last piece that is not complete.
+func (o *outputStore) readStored(name string, from, limit int64) (pieces []Piece, next int64, err error) {
 	path := filepath.Join(o.dir, name)
 	f, err := os.Open(path)
 	if err != nil {
@@ -314,23 +343,14 @@ func (o *outputStore) readPieces(name string, from, limit int64) (pieces []Piece
 	next = from
 	for b = b[:n]; len(b) >= headerBytes; {
 		size := int(binary.BigEndian.Uint32(b[1:]))
-		if size > pieceMax+crypt.LocalOverhead {
+		if size > storedPieceMax {
 			return nil, from, fault.New("task output", fault.Corrupt, "%s at %d", path, next)
 		}
 		if len(b) < headerBytes+size {
 			break
 		}
 
-		p := Piece{b[0], b[headerBytes : headerBytes+size]}
-		if p.Stream&encryptedFlag != 0 {
-			p.Stream &^= encryptedFlag
-			p.Data, err = o.decrypt(p.Data, pieceAssocData(name, next, p.Stream))
-			if err != nil {
-				return nil, from, err
-			}
-		}
-
-		pieces = append(pieces, p)
+		pieces = append(pieces, Piece{b[0], b[headerBytes : headerBytes+size]})
 		next += int64(headerBytes + size)
 		b = b[headerBytes+size:]
 	}

@@ -131,3 +131,22 @@ func TestOutputOfFailedTasksStaysLonger(t *testing.T) {
 		}
 	}
 }
+
+func TestReadEndPredictsOnlyFullReads(t *testing.T) {
+	w := openOutputs(t, t.TempDir())
+	output := w.outputs.create(1, 1)
+	defer output.Close()
+	for range 60 {
+		fmt.Fprintf(output.Writer(Stdout), "%9999d", 0)
+	}
+
+	from := int64(0)
+	for _, isFull := range []bool{true, true, false} {
+		got := w.ReadEnd(1, 1, from, readMax)
+		_, next, _, err := w.Read(t.Context(), 1, 1, from, readMax)
+		if err != nil || (isFull && got != next) || (!isFull && got != 0) {
+			t.Errorf("from %d: ReadEnd is %d, and Read ends at %d: %v", from, got, next, err)
+		}
+		from = next
+	}
+}
