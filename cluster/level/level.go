@@ -217,6 +217,7 @@ const (
 	//   - A retry can change the limits of a task: plane.RetryWith, and plane.Spec.RetryCPUs.
 	//   - A member's task has the member's name, whose quota it uses: plane.Spec.Login.
 	//   - An upload to a peer without a mount can keep its date: admin.FileAsk.Mtime.
+	//   - A task's output travels between peers as plain bytes: planehost.KindSmallOutput and KindLargeOutput.
 	SafeDefaults uint32 = 26
 
 	Floor  = TrueResults  // the level of the last release, and the lowest at which this program serves
