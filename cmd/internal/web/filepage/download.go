@@ -46,9 +46,16 @@ func (s RequestAccessScope) inlineType(name string) string {
 
 var errNoFile = fault.New("download", fault.NotExist, "this is no file")
 
-// openFile opens a regular file. O_NONBLOCK keeps a pipe from blocking the call.
+// openFile opens a regular file.
 func (s RequestAccessScope) openFile(name string) (*os.File, fs.FileInfo, error) {
-	f, err := s.Root.OpenFile(name, os.O_RDONLY|syscall.O_NONBLOCK, 0)
+	return s.openFileWith(Open, name)
+}
+
+// openFileWith is openFile with another way to the file. O_NONBLOCK keeps a pipe from blocking the call.
+func (s RequestAccessScope) openFileWith(
+	open func(root *os.Root, name string, flag int) (*os.File, error), name string,
+) (*os.File, fs.FileInfo, error) {
+	f, err := open(s.Root, name, os.O_RDONLY|syscall.O_NONBLOCK)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -69,6 +76,10 @@ func (s RequestAccessScope) openFile(name string) (*os.File, fs.FileInfo, error)
 // ServeContent is http.ServeContent, but If-Modified-Since gives 304 only for the very date of the file. A restore
 // gives a file an earlier date, and a client that kept its copy would undo the restore with its next save.
 func ServeContent(w http.ResponseWriter, r *http.Request, modified time.Time, content io.ReadSeeker) {
+	if f, ok := content.(*os.File); ok {
+		adviseSequential(f)
+	}
+
 	since, err := http.ParseTime(r.Header.Get("If-Modified-Since"))
 	if err == nil && since.Unix() != modified.Unix() {
 		r = r.Clone(r.Context())

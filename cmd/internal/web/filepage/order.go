@@ -3,6 +3,7 @@ package filepage
 import (
 	"context"
 	"encoding/binary"
+	"io/fs"
 	"os"
 	"slices"
 	"strings"
@@ -111,13 +112,13 @@ func readWindow(
 		}
 	}
 
-	err := readNames(root, func(name string, dir bool) bool {
+	err := readNames(root, func(name string, kind fs.FileMode) bool {
 		scanned++
 		if matches(name) && !view.scope.hidesName(name) {
 			w.matchCount++
 
 			// Once the window has been trimmed, a key behind its last one cannot belong to it.
-			if key := view.key(root, name, dir); key > after && (!w.hasMore || key < w.keys[limit-1]) {
+			if key := view.key(root, name, kind.IsDir()); key > after && (!w.hasMore || key < w.keys[limit-1]) {
 				w.keys = append(w.keys, key)
 				if len(w.keys) == 2*limit {
 					trim()

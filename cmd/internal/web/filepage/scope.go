@@ -123,7 +123,7 @@ func Resolve(root *os.Root, name string) (string, error) {
 			return "", errLeadsOut
 		}
 
-		switch info, err := root.Lstat(next); {
+		switch info, err := Lstat(root, next); {
 		case errors.Is(err, fs.ErrNotExist) && !slices.Contains(rest, ".."):
 			return path.Join(next, path.Join(rest...)), nil
 		case err != nil:

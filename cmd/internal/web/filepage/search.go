@@ -103,7 +103,7 @@ func (s *nameSearch) searchDir(ctx context.Context, dir string) error {
 
 	var matchKeys []naturalNameSortKey
 	pendingBefore := len(s.pendingDirs)
-	err = readNames(root, func(name string, isDir bool) bool {
+	err = readNames(root, func(name string, kind fs.FileMode) bool {
 		if s.shouldStop(ctx) {
 			return false
 		}
@@ -112,7 +112,7 @@ func (s *nameSearch) searchDir(ctx context.Context, dir string) error {
 		}
 
 		s.namesLeft--
-		if isDir {
+		if kind.IsDir() {
 			below := path.Join(dir, name)
 			s.pendingDirs = append(s.pendingDirs, below)
 			s.pendingBytes += len(below)
@@ -120,7 +120,7 @@ func (s *nameSearch) searchDir(ctx context.Context, dir string) error {
 		if s.matches(name) {
 			s.listing.Stopped = len(s.listing.Entries)+len(matchKeys) == pageSize
 			if !s.listing.Stopped {
-				matchKeys = append(matchKeys, nameKey(name, isDir))
+				matchKeys = append(matchKeys, nameKey(name, kind.IsDir()))
 			}
 		}
 		return true

@@ -42,7 +42,7 @@ func spellingIn(root *os.Root, dir, base string) string {
 	if !hasUnicodeVariants(base) {
 		return base
 	}
-	if _, err := root.Lstat(path.Join(dir, base)); !errors.Is(err, fs.ErrNotExist) {
+	if _, err := Lstat(root, path.Join(dir, base)); !errors.Is(err, fs.ErrNotExist) {
 		return base
 	}
 
@@ -54,7 +54,7 @@ func spellingIn(root *os.Root, dir, base string) string {
 
 	var found []string
 	composed := norm.NFC.String(base)
-	err = readNames(parent, func(name string, _ bool) bool {
+	err = readNames(parent, func(name string, _ fs.FileMode) bool {
 		if norm.NFC.String(name) == composed {
 			found = append(found, name)
 		}

@@ -4,8 +4,11 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/binary"
+	"io/fs"
 	"os"
 	"syscall"
+
+	"golang.org/x/sys/unix"
 
 	"dfs/cmd/internal/host/mounttab"
 	"dfs/fs/meta"
@@ -13,7 +16,7 @@ import (
 
 // readNames calls visit with the names in a directory, in the order in which it stores them, until visit returns false.
 // os.File.ReadDir would look each name up, because the directory is opened in a root.
-func readNames(root *os.Root, visit func(name string, dir bool) bool) error {
+func readNames(root *os.Root, visit func(name string, kind fs.FileMode) bool) error {
 	d, err := root.Open(".")
 	if err != nil {
 		return err
@@ -32,23 +35,33 @@ func readNames(root *os.Root, visit func(name string, dir bool) bool) error {
 
 		for rest := buffer[:n]; len(rest) > 19; { // struct linux_dirent64: inode, place, length, type, name
 			length := int(binary.NativeEndian.Uint16(rest[16:]))
-			kind := rest[18]
+			direntType := rest[18]
 			text, _, _ := bytes.Cut(rest[19:length], []byte{0})
 			name := string(text)
-			dir := kind == syscall.DT_DIR
 			rest = rest[length:]
 			if name == "." || name == ".." {
 				continue
 			}
-			if kind == syscall.DT_UNKNOWN {
-				info, err := root.Lstat(name)
-				dir = err == nil && info.IsDir()
-			}
-			if !visit(name, dir) {
+			if !visit(name, kindOf(root, name, direntType)) {
 				return nil
 			}
 		}
 	}
+}
+
+// kindOf returns the type bits of an entry. Only those of files and directories are exact.
+func kindOf(root *os.Root, name string, direntType byte) fs.FileMode {
+	switch direntType {
+	case syscall.DT_REG:
+		return 0
+	case syscall.DT_DIR:
+		return fs.ModeDir
+	case syscall.DT_UNKNOWN:
+		if info, err := root.Lstat(name); err == nil {
+			return info.Mode().Type()
+		}
+	}
+	return fs.ModeIrregular
 }
 
 // changeStamp returns a value that changes with a file or a directory, also if a program sets its times back.
@@ -78,4 +91,9 @@ func pathOf(root *os.Root) (string, error) {
 
 func isInSnapshot(info os.FileInfo) bool {
 	return meta.Ino(info.Sys().(*syscall.Stat_t).Ino).InSnapshot()
+}
+
+// adviseSequential doubles the kernel's read-ahead for an open file, and so halves the requests to the daemon.
+func adviseSequential(f *os.File) {
+	_ = unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_SEQUENTIAL) // a failure costs only speed
 }

@@ -4,12 +4,13 @@ package filepage
 
 import (
 	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
 )
 
 // readNames calls visit with the names in a directory until it returns false.
-func readNames(root *os.Root, visit func(name string, dir bool) bool) error {
+func readNames(root *os.Root, visit func(name string, kind fs.FileMode) bool) error {
 	d, err := root.Open(".")
 	if err != nil {
 		return err
@@ -18,7 +19,7 @@ func readNames(root *os.Root, visit func(name string, dir bool) bool) error {
 	for {
 		entries, err := d.ReadDir(4096)
 		for _, e := range entries {
-			if !visit(e.Name(), e.IsDir()) {
+			if !visit(e.Name(), e.Type()) {
 				return nil
 			}
 		}
@@ -38,3 +39,9 @@ func pathOf(root *os.Root) (string, error) { return filepath.Abs(root.Name()) }
 
 // isInSnapshot cannot tell here, so only the names on the way count.
 func isInSnapshot(os.FileInfo) bool { return false }
+
+func adviseSequential(*os.File) {}
+
+const locateOnly = os.O_RDONLY
+
+func openPlain(*os.Root, string, int) (*os.File, error) { return nil, errNoPlainWay }

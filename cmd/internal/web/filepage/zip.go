@@ -11,6 +11,7 @@ import (
 	"io/fs"
 	"math"
 	"net/http"
+	"os"
 	"path"
 	"slices"
 	"strings"
@@ -110,7 +111,7 @@ func (s *zipStream) write(names []string) (err error) {
 		err = s.addBelow(s.req.name)
 	}
 	for i := 0; i < len(names) && err == nil; i++ {
-		err = s.add(names[i])
+		err = s.add(names[i], false)
 	}
 	if err == nil && s.omittedList.Len() > 0 {
 		var w io.Writer
@@ -124,8 +125,9 @@ func (s *zipStream) write(names []string) (err error) {
 	return s.writer.Close()
 }
 
-// add adds a file or a tree. It notes the names that it may not read, and those that are no files.
-func (s *zipStream) add(name string) error {
+// add adds a file or a tree. It notes the names that it may not read, and those that are no files. listedAsFile
+// saves a look at the name, unless it has changed since.
+func (s *zipStream) add(name string, listedAsFile bool) error {
 	if base := path.Base(name); s.req.hidesName(base) || cluster.IsStaged(base) {
 		return nil
 	}
@@ -136,7 +138,13 @@ func (s *zipStream) add(name string) error {
 		return errors.New("too many names")
 	}
 
-	info, err := s.req.Root.Lstat(name)
+	if listedAsFile {
+		if f, info, err := s.req.openFileWith(openPlain, name); err == nil {
+			return cmp.Or(s.copyFile(name, f, info), s.req.r.Context().Err())
+		}
+	}
+
+	info, err := Lstat(s.req.Root, name)
 	if err == nil && info.IsDir() {
 		if _, err = s.create(name+"/", info); err == nil {
 			err = s.addBelow(name)
@@ -176,8 +184,8 @@ func (s *zipStream) addBelow(dir string) error {
 	}
 	defer root.Close()
 	var addErr error
-	err = readNames(root, func(base string, _ bool) bool {
-		addErr = s.add(path.Join(dir, base))
+	err = readNames(root, func(base string, kind fs.FileMode) bool {
+		addErr = s.add(path.Join(dir, base), kind.IsRegular())
 		return addErr == nil
 	})
 	return cmp.Or(addErr, err)
@@ -188,7 +196,16 @@ func (s *zipStream) addFile(name string) error {
 	if err != nil {
 		return err
 	}
+	return s.copyFile(name, f, info)
+}
+
+// copyFile adds an open file, and closes it.
+func (s *zipStream) copyFile(name string, f *os.File, info fs.FileInfo) error {
 	defer f.Close()
+	if info.Size() > zipChunk {
+		adviseSequential(f)
+	}
+
 	w, err := s.create(name, info)
 	var sent int64
 	if err == nil {

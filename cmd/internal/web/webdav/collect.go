@@ -176,7 +176,8 @@ func (q *request) publishNew(d *uploadTempFile, name string) error {
 	if err := q.checkUnlocked(".", false); err != nil {
 		return err
 	}
-	if _, err := q.root.Lstat(filepage.MatchSpelling(q.root, name)); err == nil || q.checkUnlocked(name, true) != nil {
+	if _, err := filepage.Lstat(q.root, filepage.MatchSpelling(q.root, name)); err == nil ||
+		q.checkUnlocked(name, true) != nil {
 		return fs.ErrExist
 	}
 	return q.publish(d, name, false)

@@ -95,7 +95,7 @@ func (q *request) lockTokens() (tokens []string) {
 
 // statVisible returns the file or folder with this name, or nil if there is none.
 func (q *request) statVisible(name string) (fs.FileInfo, error) {
-	info, err := q.root.Stat(name)
+	info, err := filepage.Stat(q.root, name)
 	switch {
 	case isMissing(err), err == nil && q.isHidden(info):
 		return nil, nil

@@ -15,7 +15,7 @@ import (
 
 // open opens a file or a folder. O_NONBLOCK keeps a pipe from blocking the call.
 func (q *request) open(name string, flag int) (*os.File, fs.FileInfo, error) {
-	f, err := q.root.OpenFile(name, flag|syscall.O_NONBLOCK, 0)
+	f, err := filepage.Open(q.root, name, flag|syscall.O_NONBLOCK)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -32,8 +32,10 @@ func (q *request) open(name string, flag int) (*os.File, fs.FileInfo, error) {
 	return f, info, nil
 }
 
-// openDir opens a folder.
-func (q *request) openDir(name string) (*os.File, error) { return q.root.Open(name + "/.") }
+// openDir opens a folder, but not for listing it.
+func (q *request) openDir(name string) (*os.File, error) {
+	return filepage.Open(q.root, name+"/.", os.O_RDONLY)
+}
 
 // listEntry is a file or folder that a client asks about.
 type listEntry struct {
@@ -44,7 +46,7 @@ type listEntry struct {
 
 // forEachEntry calls visit for the names in a folder, except unfinished files. It does not follow links.
 func (q *request) forEachEntry(name string, visit func(listEntry) error) error {
-	dir, err := q.openDir(name)
+	dir, err := q.root.Open(name + "/.")
 	if err != nil {
 		return err
 	}

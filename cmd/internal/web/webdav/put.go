@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"time"
 
+	"dfs/cmd/internal/web/filepage"
 	"dfs/net/drafts"
 )
 
@@ -23,7 +24,7 @@ type uploadTempFile struct {
 // newTempFile creates a temporary file in the folder of name, so that it gets that folder's layout, quota, group and
 // ACL.
 func (q *request) newTempFile(name string, perm fs.FileMode) (*uploadTempFile, error) {
-	dir, err := q.openDir(path.Dir(name))
+	dir, err := filepage.Locate(q.root, path.Dir(name))
 	if err != nil {
 		return nil, asMissingParent(err)
 	}
@@ -238,7 +239,7 @@ func (q *request) commit(draft *uploadTempFile) (info fs.FileInfo, replaced bool
 		return nil, false, err
 	}
 	// The new name has changed the ctime. If a program has changed the file already, the client gets the outdated tag.
-	if published, err := q.root.Stat(q.name); err == nil && os.SameFile(published, info) &&
+	if published, err := filepage.Stat(q.root, q.name); err == nil && os.SameFile(published, info) &&
 		published.Size() == info.Size() &&
 		published.ModTime().Equal(info.ModTime()) {
 		info = published
