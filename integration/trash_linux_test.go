@@ -228,3 +228,34 @@ func TestTrashRestoresThousandsOfFiles(t *testing.T) {
 			float64(dirs*files)/time.Since(removedAt).Seconds(), peer)
 	}
 }
+
+func TestTrashListOfSeveralPartsHasEachEntryOnce(t *testing.T) {
+	harness.Parallel(t)
+	const names = 2100
+	p := harness.Start(t, 1, harness.Options{}).Peer(1)
+	must(t, os.Mkdir(p.Path("d"), 0o755))
+	must(t, writeFile(p.Path("d", "0"), seededBytes(1, 1024)))
+	for i := 1; i < names; i++ {
+		must(t, os.Link(p.Path("d", "0"), p.Path("d", fmt.Sprint(i))))
+	}
+	for i := range names {
+		must(t, os.Remove(p.Path("d", fmt.Sprint(i))))
+	}
+
+	for limit, want := range map[int]int{0: names, 1000: 1000, 1001: 1001, names: names} {
+		list, err := p.Admin.ListWholeTrash(t.Context(), admin.TrashAsk{Path: "/d", Limit: limit})
+		must(t, err)
+
+		if len(list.Entries) != want || list.Total != names || list.More != (want < names) {
+			t.Errorf("limit %d: %d of %d entries, more: %v", limit, len(list.Entries), list.Total, list.More)
+		}
+		if list.Bytes != 1024 {
+			t.Errorf("limit %d: the names of one file of 1024 bytes take %d", limit, list.Bytes)
+		}
+		for i, e := range list.Entries {
+			if e.Path != fmt.Sprint("/d/", names-1-i) {
+				t.Fatalf("limit %d: entry %d is %s", limit, i, e.Path)
+			}
+		}
+	}
+}
