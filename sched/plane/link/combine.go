@@ -4,14 +4,10 @@ import (
 	"context"
 	"errors"
 	"sync"
-	"time"
 
 	"dfs/net/fault"
 	"dfs/sched/plane"
 )
-
-// combineBackoff is how long ops are proposed one by one after the cluster has refused a combined op as unsupported.
-const combineBackoff = 10 * time.Second
 
 // combinedBytesMax limits the bytes of a combined op.
 const combinedBytesMax = 256 << 10
@@ -62,10 +58,9 @@ type proposalBatcher struct {
 	daemon  Daemon
 	combine func([]*queuedProposal) (op plane.Op, split func(plane.Result) []opAnswer)
 
-	mu              sync.Mutex
-	proposing       bool
-	queue           []*queuedProposal
-	uncombinedUntil time.Time // until this time, ops are not combined
+	mu        sync.Mutex
+	proposing bool
+	queue     []*queuedProposal
 }
 
 func (b *proposalBatcher) propose(ctx context.Context, op plane.Op) (plane.Result, error) {
@@ -80,12 +75,8 @@ func (b *proposalBatcher) propose(ctx context.Context, op plane.Op) (plane.Resul
 		answer:    make(chan opAnswer, 1),
 		abandoned: make(chan struct{}),
 	}
-	b.mu.Lock()
-	if time.Now().Before(b.uncombinedUntil) {
-		b.mu.Unlock()
-		return b.daemon.Propose(ctx, op)
-	}
 
+	b.mu.Lock()
 	b.queue = append(b.queue, waiter)
 	if !b.proposing {
 		b.proposing = true
@@ -167,18 +158,14 @@ func (b *proposalBatcher) proposeCombined(batch []*queuedProposal) {
 				waiter.answer <- opAnswer{err: err}
 			}
 			return
-		case fault.Unsupported:
-			b.mu.Lock()
-			b.uncombinedUntil = time.Now().Add(combineBackoff)
-			b.mu.Unlock()
-		default:
-			if err == nil {
-				for i, answer := range split(res) {
-					answer.Index = res.Index
-					batch[i].answer <- answer
-				}
-				return
+		}
+
+		if err == nil {
+			for i, answer := range split(res) {
+				answer.Index = res.Index
+				batch[i].answer <- answer
 			}
+			return
 		}
 	}
 
