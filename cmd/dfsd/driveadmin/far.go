@@ -7,7 +7,6 @@ import (
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
 	"dfs/cluster/admin"
-	"dfs/cluster/level"
 	"dfs/fs/meta"
 	"dfs/net/cluster"
 )
@@ -49,8 +48,6 @@ func (r *ClusterStatusReporter) describeFarState(status *admin.FarStatus, p clus
 		status.StateCurrent = states.Current && newestState == states.Newest()
 	case newestState != nil:
 		status.NoState = "its last one may have gaps, after lost copies or a change of a layout"
-	case r.Store.Machine.Level() < level.Programs:
-		status.NoState = "all peers must be updated first"
 	case status.Full:
 		status.NoState = "it is too full for the first one"
 	case !p.Available():

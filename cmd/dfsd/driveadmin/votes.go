@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"dfs/cluster/level"
 	"dfs/cluster/voters"
 	"dfs/net/cluster"
 )
@@ -14,7 +13,7 @@ import (
 func (r *ClusterStatusReporter) voteAdvice(v cluster.View) string {
 	self := v.Find(v.Self)
 	switch {
-	case self == nil || r.Store.Machine.Level() < level.Homes:
+	case self == nil:
 		return ""
 	case !self.MayVote() && (self.Vote == cluster.VoteYes || self.Vote == cluster.VoteSpare):
 		return "--vote has no effect here, because only admins vote; run on an admin: dfsctl peer role " + self.Name +

@@ -308,8 +308,6 @@ func (m *Manager) CheckHandover() error {
 	switch {
 	case lockCount == 0:
 		return nil
-	case m.opts.History == nil || !m.opts.History.CanReclaim():
-		return fault.New(op, fault.Unsupported, "programs can keep them only when all peers run this version")
 	case lockCount > meta.InheritedLocksMax:
 		return fault.New(op, fault.Unsupported, "programs have %d, and can keep %d", lockCount, meta.InheritedLocksMax)
 	case registry.unconfirmed.Load() != nil || m.mount.CutOff() != nil:
