@@ -13,7 +13,7 @@ import (
 const (
 	copyIdleTimeout   = 30 * time.Second // a put whose failure would leave a replica missing
 	lastResortTimeout = 90 * time.Second // a get, or a request whose failure would be a program's error
-	pullIdleTimeout   = 10 * time.Minute // the receiver has limits of its own, and older versions report no progress
+	pullIdleTimeout   = 10 * time.Minute // the receiver has limits of its own
 )
 
 // isSlow reports whether a peer or its link is slower than the time limits assume.

@@ -25,7 +25,7 @@ const (
 	kindPage      = wire.KindBlock + 10
 	kindStored    = wire.KindBlock + 11
 
-	// Since level.Homes.
+	// For chains and probes.
 	kindPart     = wire.KindBlock + 12
 	kindForward  = wire.KindBlock + 13
 	kindPutParts = wire.KindBlock + 14

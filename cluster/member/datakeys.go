@@ -25,7 +25,8 @@ func NewRing(id *identity.Identity, s *statelog.Client) *crypt.KeyRing {
 }
 
 // NewDataKey returns the fact that adds the next data key, and wraps all data keys under a new wrapping key. The first
-// data key begins the encryption. While some member runs an older dfs, the fact only adds the data key.
+// data key begins the encryption. Keys are also renewed below the floor. Below level.Wrapping, the fact only adds the
+// data key.
 func NewDataKey(id *identity.Identity, v state.View) (state.ClusterFactOp, error) {
 	formatLevel, err := v.Level()
 	if err != nil {

@@ -79,7 +79,7 @@ func (s *MaintenanceService) DrainPeer(ctx context.Context, req admin.Drain) (ad
 		return req,
 			fault.Advise(fault.New(op, fault.Refused, "no other peer is there to take what %s holds", target.Name),
 				"start another peer, then try again")
-	case s.Levels.Level() < level.Absences:
+	case s.Levels.Level() < level.Absences: // a peer that waits for the floor takes this request, too
 		return req, fault.Advise(fault.New(op, fault.Unsupported, "some peers run a dfs that cannot drain"),
 			"dfsctl status")
 	default:

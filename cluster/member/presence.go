@@ -147,7 +147,7 @@ func (g *StatusGossiper) lacksLeader() bool {
 // slowMountID returns gossip.PeerSelfReport.Laggard.
 func (g *StatusGossiper) slowMountID() uint64 {
 	id := g.State.Group.Status().Laggard
-	if id.IsZero() || g.State.Machine.Level() < level.Everyday {
+	if id.IsZero() || g.State.Machine.Level() < level.Everyday { // a leader also gossips below the floor
 		return 0
 	}
 	return id.Raft()

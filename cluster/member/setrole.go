@@ -81,7 +81,8 @@ func isDefiniteRefusal(err error) bool {
 	return slices.Contains(definite, fault.KindOf(err))
 }
 
-// checkRolesSupported returns an error while some member does not know roles.
+// checkRolesSupported returns an error while some member does not know roles. A peer that waits for the floor also
+// creates tokens and sets roles.
 func (a *Admitter) checkRolesSupported(op string) error {
 	if a.State.Machine.Level() >= level.Roles {
 		return nil

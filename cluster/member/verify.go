@@ -37,7 +37,7 @@ type StoreCondition struct {
 }
 
 // VerifiesItself reports whether a leaving member has its data verified before it tells the leader that it has
-// finished.
+// finished. A member may return with an old program at any level of the cluster.
 func VerifiesItself(p *cluster.Peer) bool { return p.Seen != cluster.Dead && p.Level >= level.Homes }
 
 // AwaitsVerification reports whether this peer is to leave, and the other members have not verified all its data yet.

@@ -245,7 +245,7 @@ func (s *SplitBrainGuard) recheckPeersAhead() (stillAhead []cluster.PeerID) {
 // seems to be behind. The history range gives the others their proof. A leader that was merely deposed cannot commit
 // it.
 func (s *SplitBrainGuard) beginHistoryRange(ctx context.Context) bool {
-	if s.epochs.State.Machine.Level() < level.Homes {
+	if s.epochs.State.Machine.Level() < level.Homes { // the guard runs below the floor, and must not raise the level
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, markTimeout)
@@ -333,7 +333,8 @@ func (s *SplitBrainGuard) GossipKey() []byte {
 }
 
 // Confirmed reports whether no storing peer can have a different history unnoticed. Until then an extent that the state
-// does not name may belong to files that were written after this peer's backup.
+// does not name may belong to files that were written after this peer's backup. A state below level.Homes has no
+// history ranges to compare.
 func (s *SplitBrainGuard) Confirmed() bool {
 	if s.epochs.State.Machine.Level() < level.Homes || len(s.epochs.State.Group.Status().Voters) >= 3 {
 		return true

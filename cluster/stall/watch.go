@@ -151,7 +151,7 @@ func (m *DiskMonitor) scaledAge(polls int) int {
 
 // askPeers makes some other peers probe their disks. It returns as soon as half of them were prompt.
 func (m *DiskMonitor) askPeers(ctx context.Context) (r peerDiskPollCounts) {
-	if m.opts.Levels.Level() < level.Safety {
+	if m.opts.Levels.Level() < level.Safety { // the disks are also watched below the floor, beside old programs
 		return r
 	}
 

@@ -11,8 +11,8 @@ import (
 
 const countTimeout = 20 * time.Second
 
-// CountLoss must succeed before data is given up, so that no crash leaves a loss uncounted. Below level.Everyday it
-// does nothing.
+// CountLoss must succeed before data is given up, so that no crash leaves a loss uncounted. Members and disks are
+// also removed below the floor. Below level.Everyday the state has no count, so it does nothing.
 func (s *Client) CountLoss(ctx context.Context) error {
 	if s.Machine.Level() < level.Everyday {
 		return nil

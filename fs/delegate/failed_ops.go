@@ -26,9 +26,13 @@ func newIsLoggedFunc(r kv.Reader, session uint64) (logged func(op uint64) bool, 
 // clearFailedOps removes the failed ops of a batch from the state, once their bytes are rescued or have records of
 // their own. After an error the ops must stay in the journal.
 func (m *Manager) clearFailedOps(ctx context.Context, session, upto uint64) error {
-	if ctx.Err() != nil || !m.hasLevel(level.Programs) { // the end of ctx may have cut the rescue short
+	if ctx.Err() != nil { // the end of ctx may have cut the rescue short
 		return ctx.Err()
 	}
+	if !m.hasLevel(level.Programs) { // salvage has opened a state that lists no failed ops
+		return nil
+	}
+
 	_, err := m.sendUntilDone(ctx, meta.Batch{For: session, Upto: upto})
 	return err
 }

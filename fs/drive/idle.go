@@ -24,7 +24,7 @@ type IdlePolicy struct {
 
 var _ raft.IdlePolicy = IdlePolicy{}
 
-// Batches implements raft.IdlePolicy.
+// Batches implements raft.IdlePolicy. Below the floor, an old leader may read the report that asks for them.
 func (p IdlePolicy) Batches() bool { return p.Levels.Level() >= level.Safety }
 
 // Urgent implements raft.IdlePolicy. Only changes of files can wait: members, roles, keys and tasks concern every peer.

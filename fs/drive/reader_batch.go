@@ -12,7 +12,7 @@ import (
 
 var _ vfs.BatchReader = (*CachingBlockAdapter)(nil)
 
-// ReadsBatches implements vfs.BatchReader. An early mount may read while the cluster is below the floor.
+// ReadsBatches implements vfs.BatchReader. Below the floor, an early mount reads from old programs.
 func (b *CachingBlockAdapter) ReadsBatches() bool {
 	return b.Store.Machine.Level() >= level.TrueResults
 }

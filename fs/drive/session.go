@@ -167,7 +167,8 @@ func (s *MetaStore) SessionEnd(session uint64) (index uint64, silent bool, err e
 	return index, silent, err
 }
 
-// CanReclaim implements locking.SessionHistory. Early mounts and first sessions ask it below the floor, too.
+// CanReclaim implements locking.SessionHistory. An early mount grants shared locks also below the floor. Below
+// level.Homes it must not, because the locks of old programs leave no record there.
 func (s *MetaStore) CanReclaim() bool { return s.Machine.Level() >= level.Homes }
 
 // LeaderReport returns this peer's report to the leader. It reads the mount's progress before the list of open files,

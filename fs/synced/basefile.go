@@ -73,7 +73,7 @@ func (r *baselineLogRecord) fields(f *wire.FieldCodec) {
 	})
 }
 
-// encode prefers the plain format, because a service of dfs 0.5.0 may still run when a newer command adds a folder.
+// encode uses the shorter plain format if no change has a version.
 func (r baselineLogRecord) encode() []byte {
 	r.format = plainFormat
 	if slices.ContainsFunc(r.changes, func(c baselinePathUpdate) bool { return c.version != 0 }) {

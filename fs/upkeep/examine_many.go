@@ -113,7 +113,7 @@ func examineUntilLimit(
 func (sm *StoreMaintainer) ExamineManyAt(
 	ctx context.Context, p cluster.PeerID, ids []blockstore.ID, quick bool,
 ) ([]*ExamineReply, error) {
-	formatLevel := sm.Store.Machine.Level() // the removal of a member asks below the floor, too
+	formatLevel := sm.Store.Machine.Level() // fsck, where and the removal of a member also ask below the floor
 	isUnderstood := formatLevel >= level.TrueResults || (formatLevel >= level.Everyday && !quick)
 	if _, member := sm.Roster.Member(p); !member || !isUnderstood {
 		return sm.examineSingly(ctx, p, ids[:min(len(ids), singleRequestsMax)], quick)

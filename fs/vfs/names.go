@@ -407,10 +407,15 @@ func (f *FS) Rename(
 func (f *FS) RenameAs(
 	ctx context.Context, c Caller, oldDir meta.Ino, oldName string, newDir meta.Ino, newName string, flags uint32,
 ) error {
-	op := meta.Rename{OldDir: oldDir, OldName: oldName, NewDir: newDir, NewName: newName, Flags: flags}
-	op.UID = c.UID
-	op.GID = c.GID
-	return f.rename(ctx, op)
+	return f.rename(ctx, meta.Rename{
+		OldDir:  oldDir,
+		OldName: oldName,
+		NewDir:  newDir,
+		NewName: newName,
+		Flags:   flags,
+		UID:     c.UID,
+		GID:     c.GID,
+	})
 }
 
 func (f *FS) rename(ctx context.Context, op meta.Rename) error {

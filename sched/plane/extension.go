@@ -56,10 +56,10 @@ func extensibleBool(f *wire.FieldCodec, v *bool, extended bool) bool {
 	return boolWithAddedFields(f, v, wayBackFields.when(extended), wayBackFields) != 0
 }
 
-// NeedsWayBack reports whether s uses a field of level.WayBack. Such a task cannot be submitted below that level.
-func (s *Spec) NeedsWayBack() bool { return s.CPUs > 0 || s.Log != "" || len(s.AfterBatches) > 0 }
+// hasWayBackFields reports whether s uses a field that level.WayBack has added to its encoding.
+func (s *Spec) hasWayBackFields() bool { return s.CPUs > 0 || s.Log != "" || len(s.AfterBatches) > 0 }
 
-// needsSafeDefaults is like NeedsWayBack, for level.SafeDefaults.
+// needsSafeDefaults reports whether s uses a field of level.SafeDefaults, and so cannot be submitted below it.
 func (s *Spec) needsSafeDefaults() bool {
 	return s.ErrorLog != "" || s.LogMode != LogMode{} || s.Slurm || s.Login != "" || s.RetryCPUs
 }

@@ -112,7 +112,8 @@ func (c *ClockSkewMonitor) peerLocked(id cluster.PeerID) *peerClock {
 	return c.peers[id]
 }
 
-// queryPeers reads the clocks of the peers that can answer, unless it has just done so.
+// queryPeers reads the clocks of the peers that can answer, unless it has just done so. A status is also shown below
+// level.Floor, beside old programs.
 func (c *ClockSkewMonitor) queryPeers(ctx context.Context, v cluster.View) {
 	var calls sync.WaitGroup
 	for _, p := range v.Peers {

@@ -60,7 +60,7 @@ func (c cyclicDependencyProxy) upkeepWindow() (began time.Time, open bool) {
 }
 
 func (c cyclicDependencyProxy) checkpointDisks() (list []checkpoint.CopyTargetDisk) {
-	if c.node.store.Machine.Level() >= level.Homes {
+	if c.node.store.Machine.Level() >= level.Homes { // checkpoints are also written below the floor
 		for _, d := range c.node.upkeep.Blocks.ExtraDisks() {
 			list = append(list, d)
 		}

@@ -199,7 +199,8 @@ const farDistanceMin = time.Millisecond
 // connections while it travels needs hundreds of pings to reach farDistanceMin.
 const movedRTTMin = 10 * time.Millisecond
 
-// raftLatencySource implements raft.PeerLatencySource.
+// raftLatencySource implements raft.PeerLatencySource. It asks for levels below the floor, because the log runs there
+// beside old programs.
 type raftLatencySource struct {
 	*peer.Net
 	levels level.FormatLevelSource

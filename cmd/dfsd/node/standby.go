@@ -1,15 +1,14 @@
 package node
 
-import (
-	"dfs/net/cluster"
-)
+import "dfs/net/cluster"
 
 // mayStandBy implements raft.IdlePolicy.Standby. Pins and watchers must follow each change within a second.
 func (c cyclicDependencyProxy) mayStandBy() (allowed, eager bool) {
 	n := c.node
 	pins, pendingFiles := n.CachePinService.Pins.Counts()
-	return pendingFiles == 0 && n.started.Load() && n.roster.IsDispensable(),
-		pins > 0 || n.IsWatched() || n.mounted.Echoes()
+	allowed = pendingFiles == 0 && n.started.Load() && n.roster.IsDispensable()
+	eager = pins > 0 || n.IsWatched() || n.mounted.Echoes()
+	return allowed, eager
 }
 
 // setStandby passes the log's decision on to the timers and to gossip.

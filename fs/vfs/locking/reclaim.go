@@ -24,7 +24,7 @@ type SessionHistory interface {
 	// SessionEnd returns the log index at which a session ended, and whether its silence was the reason. It returns
 	// 0 and false for a session that is forgotten.
 	SessionEnd(session uint64) (index uint64, silent bool, err error)
-	// CanReclaim reports whether the format level allows meta.RegainLocks.
+	// CanReclaim reports whether the state records who has locked a file last, which meta.RegainLocks checks.
 	CanReclaim() bool
 }
 

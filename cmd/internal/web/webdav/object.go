@@ -91,7 +91,7 @@ func IsObjectGone(root *os.Root, dir string, link access.Credential) bool {
 	return err == nil && object != link.Object
 }
 
-// hasIdentities is false while the drive has older peers, or is not mounted.
+// hasIdentities is false while the drive is not mounted.
 func hasIdentities(root *os.Root) bool {
 	object, _, _ := objectAt(root, ".")
 	return object != ""
