@@ -162,7 +162,8 @@ func (l fileLocation) addHint(c *cobra.Command, err error) error {
 	case fault.Canceled:
 		return cli.Hint(errCopyInterrupted, "the same command begins again")
 	case fault.ReadOnly:
-		return cli.Hint(err, "use a path outside of snapshots, or see dfsctl status")
+		return cmp.Or(l.withUnreadyReason(c.Context(), err),
+			cli.Hint(err, "use a path outside of snapshots, or see dfsctl status"))
 	case fault.Quota:
 		return cli.Hint(err, "remove files, or raise the limit that dfsctl quota list shows")
 	case fault.NameTooLong:
@@ -170,18 +171,19 @@ func (l fileLocation) addHint(c *cobra.Command, err error) error {
 	case fault.Permission:
 		return cli.Hint(err, "ask its owner for the right")
 	case fault.Other:
-		return l.addUnreadyReason(c.Context(), err)
+		return cmp.Or(l.withUnreadyReason(c.Context(), err), err)
 	}
 	return err
 }
 
-// addUnreadyReason adds to err why the peer does not serve, if that is so. A mount can only say "input/output error".
-func (l fileLocation) addUnreadyReason(ctx context.Context, err error) error {
+// withUnreadyReason returns err with the reason for which the peer does not serve, or nil if it serves. A mount can
+// only say "input/output error" or "read-only file system".
+func (l fileLocation) withUnreadyReason(ctx context.Context, err error) error {
 	ctx, cancel := context.WithTimeout(ctx, reasonTimeout)
 	defer cancel()
 	status, statusErr := l.peer.Status(ctx)
 	if statusErr != nil || status.Self.Ready || status.Self.Reason == "" {
-		return err
+		return nil
 	}
 	return cli.Hint(fmt.Errorf("%w; the drive does not serve: %s", err, status.Self.Reason), "%s",
 		cmp.Or(status.Self.Next, "dfsctl status"))

@@ -92,6 +92,8 @@ func TestAdminRequestsChangeNothingBelowFloor(t *testing.T) {
 			"backup":            errorOf(a.SetBackup(ctx, backup)),
 			"cluster encrypt":   errorOf(a.Encrypt(ctx, false)),
 			"disk add":          errorOf(a.AddDisk(ctx, admin.DiskAsk{Path: t.TempDir()})),
+			"layout convert":    errorOf(a.ConvertLayout(ctx, "/")),
+			"scrub start":       errorOf(a.Scrub(ctx, admin.ScrubStart)),
 			"quota":             errorOf(a.SetQuota(ctx, "/", admin.QuotaLimits{Files: &files})),
 			"snapshot create":   errorOf(a.CreateSnapshot(ctx, "/", "first", false)),
 			"snapshot exclude":  errorOf(a.ExcludeFromSchedules(ctx, "/", false)),
