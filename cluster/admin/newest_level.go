@@ -22,7 +22,8 @@ var newestLevelVerb = registerVerb(verbSpec[uint32]{
 // would not, because old releases and some builds have none. The result is 0 if the daemon does not tell.
 func (c *Client) NewestLevel(ctx context.Context) (uint32, error) {
 	newest, err := newestLevelVerb.call(ctx, c, verbArgs{})
-	if !errors.Is(err, fault.Unsupported) {
+	isUnknownVerb := errors.Is(err, fault.Unsupported) || errors.Is(err, fault.Permission) // the latter for other users
+	if !isUnknownVerb {
 		return newest, err
 	}
 
