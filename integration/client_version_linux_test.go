@@ -42,6 +42,37 @@ func TestClientsWorkOnlyWithDaemonsFromTheLastReleaseOn(t *testing.T) {
 	})
 }
 
+// The public socket of an old daemon refuses an unknown question for lack of rights.
+func TestOtherUsersLearnThatVersionsDiffer(t *testing.T) {
+	harness.Parallel(t)
+	programs := installForAllUsers(t)
+	earlier := harness.Releases[len(harness.Releases)-2]
+	p := harness.Start(t, 1, harness.Options{ProgramsDir: earlier.Programs(t)}).Peer(1)
+
+	shellUser{t: t, programs: programs, peer: p, id: nobody}.run("dfsctl status", 1, "the versions differ")
+}
+
+func TestSyncedFolderPausesWhileVersionsDiffer(t *testing.T) {
+	harness.Parallel(t)
+	harness.NeedFUSE(t)
+	earlier := harness.Releases[len(harness.Releases)-2].Programs(t)
+	p := harness.Start(t, 1, harness.Options{ProgramsDir: earlier}).Peer(1)
+
+	const script = `export HOME=$PWD XDG_STATE_HOME= XDG_RUNTIME_DIR=
+		mkdir local "$2/folder"
+		"$0/dfsctl" sync add local "$2/folder" --no-service >/dev/null
+		echo text >local/letter
+		"$1" sync run >/dev/null 2>&1 &
+		until "$1" sync list 2>&1 | grep -A2 "versions differ" || [ -e "$2/folder/letter" ]; do sleep 0.2; done
+		kill $!
+		wait`
+	out := harness.Shell(t, t.TempDir(), script, earlier, harness.Program("dfsctl"), p.Mount)
+
+	if !namesVersionsAndSteps(out) {
+		t.Errorf("want a pause with the steps:\n%s", out)
+	}
+}
+
 func namesVersionsAndSteps(out string) bool {
 	return strings.Contains(out, "the versions differ") && strings.Contains(out, "stop all peers")
 }

@@ -53,10 +53,8 @@ func (f FolderConfig) Options() synced.Options {
 // CheckDaemon fails unless the peer serves, and its version works with this program.
 func (f FolderConfig) CheckDaemon(ctx context.Context) error {
 	d := daemonClient{driveDir: f.Drive}
-	if _, err := d.Era(ctx); err != nil {
-		return err
-	}
-	return peerconf.CheckVersion(ctx, d.client.Data())
+	_, err := d.Era(ctx)
+	return err
 }
 
 // locate returns the client, and the folder's path within the drive.
@@ -94,6 +92,10 @@ func (d *daemonClient) Era(ctx context.Context) (string, error) {
 	case !st.Self.Ready:
 		return "", cli.Hint(fmt.Errorf("the drive does not serve: %s", st.Self.Reason), "%s",
 			cmp.Or(st.Self.Next, "go on working; changes travel when the drive is back"))
+	}
+
+	if err := peerconf.CheckVersion(ctx, client.Data()); err != nil {
+		return "", err
 	}
 	return synced.Era(st.Cluster.ID, st.Cluster.Epoch, st.Cluster.Losses), nil
 }
