@@ -14,7 +14,7 @@ import (
 // printingTaskIO reports that every attempt has printed hello, and a warning.
 type printingTaskIO struct{ localTaskIO }
 
-func (printingTaskIO) Read(_ context.Context, _, _ uint64, from, _ int64) ([]worker.Piece, int64, bool, error) {
+func (printingTaskIO) ReadPart(_ context.Context, _, _ uint64, from, _ int64) ([]worker.Piece, int64, bool, error) {
 	if from > 0 {
 		return nil, from, true, nil
 	}

@@ -14,7 +14,7 @@ import (
 // localTaskIO reads the output of the tasks on this peer, and sends them standard input and signals. *worker.Worker
 // implements it.
 type localTaskIO interface {
-	Read(ctx context.Context, task, attempt uint64, from, limit int64) (
+	ReadPart(ctx context.Context, task, attempt uint64, from, limit int64) (
 		pieces []worker.Piece, next int64, ended bool, err error)
 	ReadEnd(task, attempt uint64, from, limit int64) int64
 	Feed(ctx context.Context, task uint64, chunk worker.StdinChunk) (next int64, err error)

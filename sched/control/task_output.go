@@ -137,9 +137,9 @@ func (o *outputHandler) readLocal(
 	waitCtx, cancel := context.WithTimeout(ctx, outputWaitMax/2)
 	defer cancel()
 	if req.Now {
-		cancel() // with an ended context, Read returns the available output without waiting
+		cancel() // with an ended context, ReadPart returns the available output without waiting
 	}
-	doc.Pieces, doc.Next, doc.Ended, err = o.taskIO.Read(waitCtx, req.Task, req.Attempt, req.From, limit)
+	doc.Pieces, doc.Next, doc.Ended, err = o.taskIO.ReadPart(waitCtx, req.Task, req.Attempt, req.From, limit)
 	return doc, err
 }
 

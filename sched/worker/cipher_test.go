@@ -67,12 +67,12 @@ func TestOutputAndSecretsAreEncryptedOnceEnabled(t *testing.T) {
 
 	w = openWorker(crypt.NewLocalCipher(crypt.Key{1})) // after a restart
 	for task, text := range []string{"an old text", "a new text"} {
-		pieces, next, _, err := w.Read(t.Context(), uint64(task), 1, 0, readMax)
+		pieces, next, _, err := w.Read(t.Context(), uint64(task), 1, 0)
 		if err != nil || len(pieces) != 2 || string(pieces[0].Data) != text || pieces[1].Stream != Stderr ||
 			string(pieces[1].Data) != text {
 			t.Errorf("%s: %q, %v", text, pieces, err)
 		}
-		if pieces, _, ended, err := w.Read(t.Context(), uint64(task), 1, next, readMax); len(pieces) > 0 || !ended ||
+		if pieces, _, ended, err := w.Read(t.Context(), uint64(task), 1, next); len(pieces) > 0 || !ended ||
 			err != nil {
 			t.Errorf("%s: after the end: %q, %v, %v", text, pieces, ended, err)
 		}
@@ -83,7 +83,7 @@ func TestOutputAndSecretsAreEncryptedOnceEnabled(t *testing.T) {
 	}
 
 	w = openWorker(crypt.NewLocalCipher(crypt.Key{2}))
-	if _, _, _, err := w.Read(t.Context(), 1, 1, 0, readMax); !errors.Is(err, fault.Corrupt) {
+	if _, _, _, err := w.Read(t.Context(), 1, 1, 0); !errors.Is(err, fault.Corrupt) {
 		t.Errorf("output, with another key: %v", err)
 	}
 	if _, err := w.Secret(names[1]); !errors.Is(err, fault.Corrupt) {

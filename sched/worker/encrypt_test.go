@@ -54,7 +54,7 @@ func TestOldOutputAndSecretsAreEncryptedAfterwards(t *testing.T) {
 	readAll := func(task uint64) map[int64][]Piece {
 		piecesByOffset := map[int64][]Piece{}
 		for offset, ended := int64(0), false; !ended; {
-			pieces, next, end, err := w.Read(t.Context(), task, 1, offset, readMax)
+			pieces, next, end, err := w.Read(t.Context(), task, 1, offset)
 			must(err)
 			piecesByOffset[offset] = pieces
 			offset = next
@@ -100,7 +100,7 @@ func TestOldOutputAndSecretsAreEncryptedAfterwards(t *testing.T) {
 	}
 
 	cipher = crypt.NewLocalCipher(crypt.Key{2})
-	if _, _, _, err := w.Read(t.Context(), 1, 1, 0, readMax); !errors.Is(err, fault.Corrupt) {
+	if _, _, _, err := w.Read(t.Context(), 1, 1, 0); !errors.Is(err, fault.Corrupt) {
 		t.Errorf("with another key: %v", err)
 	}
 }

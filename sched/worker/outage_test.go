@@ -355,7 +355,7 @@ func TestOneOutageGivesOneNote(t *testing.T) {
 // readStderr returns the standard error of the first attempt of a task.
 func (h *outageHost) readStderr(t *testing.T, id uint64) string {
 	t.Helper()
-	pieces, _, _, err := h.worker.Read(t.Context(), id, 1, 0, readMax)
+	pieces, _, _, err := h.worker.Read(t.Context(), id, 1, 0)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -35,9 +35,10 @@ type Piece struct {
 }
 
 const (
-	headerBytes    = 5        // size of the header of a piece: stream and length
-	encryptedFlag  = 1 << 7   // set in the stream byte of an encrypted piece
-	pieceMax       = 64 << 10 // bytes of a piece
+	headerBytes    = 5         // size of the header of a piece: stream and length
+	encryptedFlag  = 1 << 7    // set in the stream byte of an encrypted piece
+	pieceMax       = 64 << 10  // bytes of a piece
+	readMax        = 256 << 10 // bytes of one Read
 	storedPieceMax = pieceMax + crypt.LocalOverhead
 	outputFilesMax = 1_000
 	outputBytesMax = 256 << 20
@@ -257,8 +258,15 @@ func (o *Output) Close() error {
 // Read returns the output of an attempt, beginning at position from. next is the position for the next call, and ended
 // reports whether all output has been returned. If there is no new output, Read waits. If ctx ends during that wait,
 // Read returns no pieces and no error. The error is fault.NotExist if the attempt did not run here, or if its output
-// was removed. Read advances by at most limit, which must exceed the size of a piece.
+// was removed.
 func (w *Worker) Read(
+	ctx context.Context, task, attempt uint64, from int64,
+) (pieces []Piece, next int64, ended bool, err error) {
+	return w.ReadPart(ctx, task, attempt, from, readMax)
+}
+
+// ReadPart is like Read, but advances by at most limit, which must exceed the size of a piece.
+func (w *Worker) ReadPart(
 	ctx context.Context, task, attempt uint64, from, limit int64,
 ) (pieces []Piece, next int64, ended bool, err error) {
 	name := outputName(task, attempt)
@@ -292,8 +300,8 @@ func (w *Worker) Read(
 	}
 }
 
-// ReadEnd returns the position at which a Read with these arguments would end. It returns 0 if it cannot tell, or if
-// that Read would be more than a piece short of its limit.
+// ReadEnd returns the position at which ReadPart with these arguments would end. It returns 0 if it cannot tell, or if
+// that part would be more than a piece short of its limit.
 func (w *Worker) ReadEnd(task, attempt uint64, from, limit int64) int64 {
 	_, next, err := w.outputs.readStored(outputName(task, attempt), from, limit)
 	if err != nil || next-from < limit-headerBytes-storedPieceMax {

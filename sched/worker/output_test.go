@@ -11,8 +11,6 @@ import (
 	"dfs/net/fault"
 )
 
-const readMax = 256 << 10
-
 func openOutputs(t *testing.T, dir string) *Worker {
 	t.Helper()
 	w := New(Options{Dir: dir})
@@ -37,14 +35,14 @@ func TestSilentAttemptHasEmptyOutputAfterRestart(t *testing.T) {
 	}
 
 	for range 2 {
-		if pieces, _, ended, err := w.Read(t.Context(), 1, 1, 0, readMax); len(pieces) > 0 || !ended || err != nil {
+		if pieces, _, ended, err := w.Read(t.Context(), 1, 1, 0); len(pieces) > 0 || !ended || err != nil {
 			t.Error(pieces, ended, err)
 		}
-		pieces, _, _, err := w.Read(t.Context(), 2, 1, 0, readMax)
+		pieces, _, _, err := w.Read(t.Context(), 2, 1, 0)
 		if len(pieces) != 1 || string(pieces[0].Data) != "hello" || err != nil {
 			t.Error(pieces, err)
 		}
-		if _, _, _, err := w.Read(t.Context(), 3, 1, 0, readMax); !errors.Is(err, fault.NotExist) {
+		if _, _, _, err := w.Read(t.Context(), 3, 1, 0); !errors.Is(err, fault.NotExist) {
 			t.Error(err)
 		}
 		w = openOutputs(t, dir)
@@ -87,7 +85,7 @@ func TestLostOutputIsNotReportedAsEmpty(t *testing.T) {
 	if err := output.Close(); err != nil {
 		t.Error(err)
 	}
-	if _, _, _, err := w.Read(t.Context(), 1, 1, 0, readMax); !errors.Is(err, fault.NotExist) {
+	if _, _, _, err := w.Read(t.Context(), 1, 1, 0); !errors.Is(err, fault.NotExist) {
 		t.Error(err)
 	}
 }
@@ -143,7 +141,7 @@ func TestReadEndPredictsOnlyFullReads(t *testing.T) {
 	from := int64(0)
 	for _, isFull := range []bool{true, true, false} {
 		got := w.ReadEnd(1, 1, from, readMax)
-		_, next, _, err := w.Read(t.Context(), 1, 1, from, readMax)
+		_, next, _, err := w.Read(t.Context(), 1, 1, from)
 		if err != nil || (isFull && got != next) || (!isFull && got != 0) {
 			t.Errorf("from %d: ReadEnd is %d, and Read ends at %d: %v", from, got, next, err)
 		}

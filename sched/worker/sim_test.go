@@ -383,17 +383,17 @@ func TestOutputIsReadableWhileTaskRuns(t *testing.T) {
 		time.Sleep(time.Second)
 
 		w := sim.hosts[0].worker
-		pieces, next, ended, err := w.Read(t.Context(), id, 1, 0, readMax)
+		pieces, next, ended, err := w.Read(t.Context(), id, 1, 0)
 		if err != nil || ended || len(pieces) != 1 || string(pieces[0].Data) != "attempt 1\n" ||
 			pieces[0].Stream != Stdout {
 			t.Fatal(pieces, ended, err)
 		}
 		// This read waits for the end of the attempt.
-		pieces, _, ended, err = w.Read(t.Context(), id, 1, next, readMax)
+		pieces, _, ended, err = w.Read(t.Context(), id, 1, next)
 		if err != nil || !ended || len(pieces) != 0 {
 			t.Fatal(pieces, ended, err)
 		}
-		if _, _, _, err := w.Read(t.Context(), id, 2, 0, readMax); !errors.Is(err, fault.NotExist) {
+		if _, _, _, err := w.Read(t.Context(), id, 2, 0); !errors.Is(err, fault.NotExist) {
 			t.Fatal(err)
 		}
 	})
@@ -418,7 +418,7 @@ func TestRefusedTaskHasErrorButNoOutput(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		sim := startCluster(t, 1)
 		task := sim.waitForEnd(sim.submit(plane.Spec{Name: "impossible"}))
-		pieces, _, ended, err := sim.hosts[0].worker.Read(t.Context(), task.ID, task.Attempt, 0, readMax)
+		pieces, _, ended, err := sim.hosts[0].worker.Read(t.Context(), task.ID, task.Attempt, 0)
 		if !strings.Contains(task.Error, errImpossible.Error()) || len(pieces) > 0 || !ended || err != nil {
 			t.Errorf("%q, output %v, %v %v", task.Error, pieces, ended, err)
 		}
