@@ -159,6 +159,10 @@ var (
 // routeOf returns the text of a string that registers a handler, that is a key in a table of verbs, or that
 // is the name in the description of a verb.
 func routeOf(n ast.Node, above []ast.Node) string {
+	if name, ok := n.(*ast.SelectorExpr); ok && types.ExprString(name) == "link.OutputVerb" {
+		n = &ast.BasicLit{Kind: token.STRING, Value: strconv.Quote(link.OutputVerb)}
+	}
+
 	literal, ok := n.(*ast.BasicLit)
 	if !ok || literal.Kind != token.STRING {
 		return ""
