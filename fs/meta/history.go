@@ -302,10 +302,18 @@ func (r snapshotReader) overlayVersion(l *WriteLayer, key, k, b []byte) error {
 // historySkipMax is the number of unwanted versions in a row after which a new scan is cheaper than further steps.
 const historySkipMax = 16
 
-// loadInodes returns the state with the old values of the given inodes, which must be in ascending order. One scan
-// passes all inodes that have no history, so most need no search of their own.
+// loadInodes returns the state with the old values of the given inodes, which must be in ascending order.
 func (r snapshotReader) loadInodes(inos []Ino) (*WriteLayer, error) {
 	l := &WriteLayer{below: r.live}
+	err := r.eachInodeVersion(inos, func(ino Ino, k, b []byte) error {
+		return r.overlayVersion(l, inodeKey(ino), k, b)
+	})
+	return l, err
+}
+
+// eachInodeVersion calls fn with the key and the value of each inode's first version from r.number on, if it has one.
+// inos must be in ascending order. One scan passes all inodes without history, so most need no search of their own.
+func (r snapshotReader) eachInodeVersion(inos []Ino, fn func(ino Ino, k, b []byte) error) error {
 	dropBefore := func(ino Ino) {
 		i, _ := slices.BinarySearch(inos, ino)
 		inos = inos[i:]
@@ -323,13 +331,13 @@ func (r snapshotReader) loadInodes(inos []Ino) (*WriteLayer, error) {
 			if len(inos) > 0 && inos[0] == ino && number >= r.number {
 				skipped = 0
 				dropBefore(ino + 1) // only the first version from r.number on counts
-				err = r.overlayVersion(l, inodeKey(ino), k, b)
+				err = fn(ino, k, b)
 			}
 			return len(inos) > 0 && skipped < historySkipMax, err
 		})
 		if err != nil {
-			return nil, err
+			return err
 		}
 	}
-	return l, nil
+	return nil
 }

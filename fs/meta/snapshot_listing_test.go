@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"reflect"
 	"slices"
 	"strconv"
@@ -38,6 +39,7 @@ func TestSnapshotListingsMatchLookups(t *testing.T) {
 				w.applyNamespaceStep()
 				if n%40 == 39 {
 					w.compareListings()
+					w.checkUntouched()
 				}
 			}
 		})
@@ -102,6 +104,52 @@ func (w *snapshotWorkload) compareListings() {
 			sample[i] = inos[w.rng.IntN(len(inos))] // some come twice, like hard links
 		}
 		w.compareStatEach(v, sample)
+	}
+}
+
+// checkUntouched checks for all pairs of trees that the entries and inodes which a diff skips are the same in both.
+func (w *snapshotWorkload) checkUntouched() {
+	v := w.view()
+	defer v.Close()
+
+	for _, snap := range w.snapshots {
+		inos := slices.Sorted(maps.Keys(snap.files))
+		top := snap.slot.inoOf(snap.Dir)
+		otherTops := []Ino{snap.Dir}
+		for _, other := range w.snapshots {
+			otherTops = append(otherTops, other.slot.inoOf(other.Dir))
+		}
+
+		for _, otherTop := range otherTops {
+			changed := must(v.MaybeChanged(top, otherTop, inos))
+			for _, ino := range inos {
+				a := ino.InTreeOf(top)
+				b := ino.InTreeOf(otherTop)
+				x, _, errA := v.r.Get(inodeKey(a))
+				y, _, errB := v.r.Get(inodeKey(b))
+				if err := errors.Join(errA, errB); err != nil {
+					w.t.Fatal(err)
+				}
+
+				if !bytes.Equal(x, y) && !slices.Contains(changed, ino) {
+					w.t.Fatalf("inodes %x and %x differ, but count as unchanged", a, b)
+				}
+				if snap.files[ino].typ == Dir && must(v.HaveSameEntries(a, b)) {
+					w.compareEntries(v, a, b)
+				}
+			}
+		}
+	}
+}
+
+func (w *snapshotWorkload) compareEntries(v *MaintenanceQueryView, a, b Ino) {
+	want := must(v.Entries(a, 0, math.MaxInt))
+	got := must(v.Entries(b, 0, math.MaxInt))
+	for i := range got {
+		got[i].Inode.Ino = got[i].Inode.Ino.InTreeOf(a)
+	}
+	if !reflect.DeepEqual(got, want) {
+		w.t.Fatalf("directory %x has the entries %v, want those of %x: %v", b, got, a, want)
 	}
 }
 

@@ -87,7 +87,7 @@ func (c *TreeComparison) compare(ctx context.Context, path string, a, b meta.Ino
 		return err
 	}
 
-	pairs, err := c.pairEntries(a.Ino, b.Ino)
+	pairs, err := c.pairEntries(a, b)
 	if err != nil {
 		return err
 	}
@@ -133,34 +133,59 @@ func checkContext(ctx context.Context) error {
 
 // entryPair is a name in two directories. An inode is 0 where the name is missing.
 type entryPair struct {
-	name string
-	inos [2]meta.Ino
+	name  string
+	inos  [2]meta.Ino
+	isDir bool // the second inode is a directory
 }
 
 // pairEntries returns the names of two directories.
-func (c *TreeComparison) pairEntries(dirs ...meta.Ino) (pairs []entryPair, err error) {
-	const page = 4096
-	indexOf := map[string]int{}
-	for side, dir := range dirs {
-		for after, more := meta.DirCursor(0), true; more; {
-			list, err := c.View.Entries(dir, after, page)
-			if err != nil {
-				return nil, err
-			}
-			for _, e := range list {
-				i, known := indexOf[e.Name]
-				if !known {
-					i = len(pairs)
-					indexOf[e.Name] = len(pairs)
-					pairs = append(pairs, entryPair{name: e.Name})
-				}
-				pairs[i].inos[side] = e.Inode.Ino
-				after = e.Cursor
-			}
-			more = len(list) == page
-		}
+func (c *TreeComparison) pairEntries(a, b meta.Inode) ([]entryPair, error) {
+	same, err := c.View.HaveSameEntries(a.Ino, b.Ino)
+	if err != nil {
+		return nil, err
 	}
-	return pairs, nil
+
+	pairs := make([]entryPair, 0, b.Size)
+	err = c.eachEntry(b.Ino, func(e *meta.Dentry) {
+		pair := entryPair{name: e.Name, inos: [2]meta.Ino{1: e.Inode.Ino}, isDir: e.Inode.Type == meta.Dir}
+		if same {
+			pair.inos[0] = e.Inode.Ino.InTreeOf(a.Ino)
+		}
+		pairs = append(pairs, pair)
+	})
+	if err != nil || same {
+		return pairs, err
+	}
+
+	indexOf := make(map[string]int, len(pairs))
+	for i, p := range pairs {
+		indexOf[p.name] = i
+	}
+	err = c.eachEntry(a.Ino, func(e *meta.Dentry) {
+		if i, known := indexOf[e.Name]; known {
+			pairs[i].inos[0] = e.Inode.Ino
+		} else {
+			pairs = append(pairs, entryPair{name: e.Name, inos: [2]meta.Ino{0: e.Inode.Ino}})
+		}
+	})
+	return pairs, err
+}
+
+func (c *TreeComparison) eachEntry(dir meta.Ino, fn func(*meta.Dentry)) error {
+	const page = 4096
+	for after := meta.DirCursor(0); ; {
+		list, err := c.View.Entries(dir, after, page)
+		if err != nil {
+			return err
+		}
+		for i := range list {
+			fn(&list[i])
+		}
+		if len(list) < page {
+			return nil
+		}
+		after = list[page-1].Cursor
+	}
 }
 
 // statBatch is the number of files whose inodes a comparison reads at once.
@@ -171,7 +196,7 @@ const statBatch = 1024
 func (c *TreeComparison) withoutEqualFiles(ctx context.Context, pairs []entryPair) (rest []entryPair, _ error) {
 	sameInode := make([]entryPair, 0, len(pairs))
 	for _, p := range pairs {
-		if meta.LiveIno(p.inos[0]) == meta.LiveIno(p.inos[1]) {
+		if !p.isDir && meta.LiveIno(p.inos[0]) == meta.LiveIno(p.inos[1]) {
 			sameInode = append(sameInode, p)
 		} else {
 			rest = append(rest, p)
@@ -181,6 +206,10 @@ func (c *TreeComparison) withoutEqualFiles(ctx context.Context, pairs []entryPai
 
 	for batch := range slices.Chunk(sameInode, statBatch) {
 		if err := checkContext(ctx); err != nil {
+			return nil, err
+		}
+		batch, err := c.keepMaybeChanged(batch)
+		if err != nil {
 			return nil, err
 		}
 		isEqual, err := c.findEqualFiles(batch)
@@ -196,8 +225,25 @@ func (c *TreeComparison) withoutEqualFiles(ctx context.Context, pairs []entryPai
 	return rest, nil
 }
 
-// findEqualFiles reports for each pair whether it is a file without a difference. The inodes must be in ascending
-// order on both sides.
+// keepMaybeChanged removes the files that the history shows to be untouched. There must be at least one pair, and the
+// inodes must be in ascending order.
+func (c *TreeComparison) keepMaybeChanged(pairs []entryPair) ([]entryPair, error) {
+	files := make([]meta.Ino, len(pairs))
+	for i, p := range pairs {
+		files[i] = meta.LiveIno(p.inos[0])
+	}
+	changed, err := c.View.MaybeChanged(pairs[0].inos[0], pairs[0].inos[1], files)
+	if err != nil {
+		return nil, err
+	}
+
+	return slices.DeleteFunc(pairs, func(p entryPair) bool {
+		_, found := slices.BinarySearch(changed, meta.LiveIno(p.inos[0]))
+		return !found
+	}), nil
+}
+
+// findEqualFiles reports for each pair of files whether it has no difference. The inodes must be in ascending order.
 func (c *TreeComparison) findEqualFiles(pairs []entryPair) (isEqual []bool, firstErr error) {
 	var inos [2][]meta.Ino
 	for _, p := range pairs {
@@ -214,11 +260,9 @@ func (c *TreeComparison) findEqualFiles(pairs []entryPair) (isEqual []bool, firs
 
 	isEqual = make([]bool, len(pairs))
 	err := c.View.StatEach(inos[1], func(i int, n meta.Inode) {
-		if n.Type != meta.Dir {
-			kind, err := c.differenceKind(before[i], n)
-			isEqual[i] = kind == ""
-			firstErr = cmp.Or(firstErr, err)
-		}
+		kind, err := c.differenceKind(before[i], n)
+		isEqual[i] = kind == ""
+		firstErr = cmp.Or(firstErr, err)
 	})
 	return isEqual, cmp.Or(err, firstErr)
 }
