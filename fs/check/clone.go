@@ -11,7 +11,7 @@ import (
 
 // IsSafeToClone reports whether, for all that is known, a clone of a file is as safe as a copy that is written now.
 // Such a copy would reach only the members that answer, and the far ones later.
-func (c Checker) IsSafeToClone(ctx context.Context, v *meta.MaintenanceQueryView, file meta.Inode) (bool, error) {
+func (c Checker) IsSafeToClone(ctx context.Context, v *meta.StateView, file meta.Inode) (bool, error) {
 	if unsynced, err := v.Unsynced(file.Ino); err != nil || len(unsynced) > 0 {
 		return false, err
 	}

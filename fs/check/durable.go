@@ -25,7 +25,7 @@ type UnflushedChangeProbes struct {
 
 // Durable reports whether a file, or everything below a directory, is as safe as its layout asks.
 func (c Checker) Durable(
-	ctx context.Context, v *meta.MaintenanceQueryView, top meta.Inode, pending UnflushedChangeProbes,
+	ctx context.Context, v *meta.StateView, top meta.Inode, pending UnflushedChangeProbes,
 ) (bool, error) {
 	if top.Ino == meta.Root {
 		return c.runDurabilityCheck(ctx, v, top, pending, (*durabilityCheck).wholeDriveDurable)
@@ -35,13 +35,13 @@ func (c Checker) Durable(
 
 // DurableByWalk is Durable by a walk through the directories, which is slower for the root.
 func (c Checker) DurableByWalk(
-	ctx context.Context, v *meta.MaintenanceQueryView, top meta.Inode, pending UnflushedChangeProbes,
+	ctx context.Context, v *meta.StateView, top meta.Inode, pending UnflushedChangeProbes,
 ) (bool, error) {
 	return c.runDurabilityCheck(ctx, v, top, pending, (*durabilityCheck).treeDurable)
 }
 
 func (c Checker) runDurabilityCheck(
-	ctx context.Context, v *meta.MaintenanceQueryView, top meta.Inode, pending UnflushedChangeProbes,
+	ctx context.Context, v *meta.StateView, top meta.Inode, pending UnflushedChangeProbes,
 	judge func(*durabilityCheck, context.Context, meta.Inode) (bool, error),
 ) (bool, error) {
 	if dirs, err := v.Moved(meta.MovedDirs, 0, 1); err != nil || len(dirs) > 0 {
@@ -76,7 +76,7 @@ func (d *durabilityCheck) treeDurable(ctx context.Context, top meta.Inode) (ok b
 // durabilityCheck is one answer to Durable.
 type durabilityCheck struct {
 	Checker
-	view         *meta.MaintenanceQueryView
+	view         *meta.StateView
 	members      cluster.View
 	redundancy   *placement.RedundancyChecker
 	hints        map[cluster.PeerID]roster.GossipedPeerStatus
@@ -104,7 +104,7 @@ type safetyVerdictCacheKey struct {
 
 const placementsMax = 1 << 12
 
-func (c Checker) newDurabilityCheck(v *meta.MaintenanceQueryView) *durabilityCheck {
+func (c Checker) newDurabilityCheck(v *meta.StateView) *durabilityCheck {
 	members := c.Roster.View()
 	missedFiles := map[cluster.PeerID]*inoListCursor{}
 	for _, p := range members.Peers {

@@ -20,7 +20,7 @@ import (
 const recallPause = 10 * time.Millisecond
 
 // PathResolver runs fn on the newest state, with the inode at the end of path.
-type PathResolver func(ctx context.Context, path string, fn func(*meta.MaintenanceQueryView, meta.Inode) error) error
+type PathResolver func(ctx context.Context, path string, fn func(*meta.StateView, meta.Inode) error) error
 
 // DurableAt is Durable for a path, after the reachable mounts have sent their changes. It returns fault.Busy with the
 // reason if one of them cannot do that yet, or if the whole drive waits for a scrub.
@@ -61,7 +61,7 @@ func (c Checker) DurableAt(
 		mounts.Unflushed = func(ino meta.Ino) bool { return before[ino] || mount.FS.Unflushed(ino) }
 	}
 
-	err = resolve(ctx, path, func(v *meta.MaintenanceQueryView, i meta.Inode) error {
+	err = resolve(ctx, path, func(v *meta.StateView, i meta.Inode) error {
 		ok, err = c.Durable(ctx, v, i, mounts)
 		return err
 	})

@@ -35,7 +35,7 @@ func (c Checker) eachShadow(dir meta.Inode, visit fileVisitor) error {
 
 // nextShadows returns some shadows of the files below dir, and the last one that it has looked at.
 func nextShadows(
-	v *meta.MaintenanceQueryView, dir, after meta.Ino,
+	v *meta.StateView, dir, after meta.Ino,
 ) (files []meta.Inode, paths []string, last meta.Ino, err error) {
 	top, err := v.Path(dir)
 	if err != nil {
@@ -114,7 +114,7 @@ func (c Checker) eachInTrashPart(
 // filesInTrash calls fn for the files that only the trash keeps and that were removed below a directory, once for each.
 // If only is not nil, it selects among them.
 func filesInTrash(
-	ctx context.Context, v *meta.MaintenanceQueryView, dir meta.Inode, only func(meta.Ino) bool,
+	ctx context.Context, v *meta.StateView, dir meta.Inode, only func(meta.Ino) bool,
 	fn func(path string, st meta.Inode) error,
 ) error {
 	t, err := v.Trash()

@@ -25,7 +25,7 @@ const (
 // UnsafeReasons says for each extent of m why it is less safe than the layout asks, or has "" for it. state gives the
 // state of extent n at place k of its location, which UnsafeReasons may change from OK to Writing.
 func (c Checker) UnsafeReasons(
-	ctx context.Context, v *meta.MaintenanceQueryView, layout placement.Layout, m extent.Map,
+	ctx context.Context, v *meta.StateView, layout placement.Layout, m extent.Map,
 	state func(n, k int) *string,
 ) (reasons []string) {
 	d := c.newDurabilityCheck(v)

@@ -271,7 +271,7 @@ func (m *Manager) acquireAll(ctx context.Context, candidates []acquireCandidate)
 }
 
 // recentlyRecalled reports whether another mount has lately recalled a directory or one above it.
-func (m *Manager) recentlyRecalled(v *meta.MaintenanceQueryView, dir meta.Ino, now time.Duration) bool {
+func (m *Manager) recentlyRecalled(v *meta.StateView, dir meta.Ino, now time.Duration) bool {
 	for range depthMax {
 		if dir == meta.Root || dir == 0 {
 			return false
@@ -349,7 +349,7 @@ func (m *Manager) findCandidates(dir meta.Ino, includeFiles bool, now time.Durat
 // nextEntries returns the entries of dir, if it has fewer than budget. Otherwise it returns the next few that are
 // wanted. Programs remove files in the order of their names or inodes, and not in that of the listing, so each part of
 // a large directory is equally useful.
-func (m *Manager) nextEntries(v *meta.MaintenanceQueryView, dir meta.Ino, budget, wanted int) ([]meta.Dentry, error) {
+func (m *Manager) nextEntries(v *meta.StateView, dir meta.Ino, budget, wanted int) ([]meta.Dentry, error) {
 	planner := &m.acquirePlanner
 	cursor, continues := planner.searchedUntil[dir]
 	if continues {

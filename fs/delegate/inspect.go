@@ -89,7 +89,7 @@ func (m *Manager) isDir(ino meta.Ino) bool {
 }
 
 // view returns the newest state with the overlay. The caller holds mu.
-func (m *Manager) view() *meta.MaintenanceQueryView {
+func (m *Manager) view() *meta.StateView {
 	r, index := m.metadata.Newest()
 	m.dropAcceptedFromOverlay(r)
 	return m.overlay.View(r, index)

@@ -96,7 +96,7 @@ func (m *Manager) RemovedByOthers(ino meta.Ino) bool {
 }
 
 // isNameless reports whether ino is gone in v or has no name there. It closes v.
-func isNameless(v *meta.MaintenanceQueryView, ino meta.Ino) bool {
+func isNameless(v *meta.StateView, ino meta.Ino) bool {
 	defer v.Close()
 	st, err := v.Stat(ino)
 	return v.Index() > 0 && (errors.Is(err, fault.NotExist) || (err == nil && st.Nlink == 0))

@@ -29,7 +29,7 @@ func (m *Manager) reportUndone(refused []refusedOp) {
 }
 
 // undonePaths returns the paths that lack the effect of a refused op.
-func (m *Manager) undonePaths(v *meta.MaintenanceQueryView, op meta.Op) (paths []string) {
+func (m *Manager) undonePaths(v *meta.StateView, op meta.Op) (paths []string) {
 	uses := meta.Touches(op)
 	_, commit := op.(meta.Commit)
 	if (commit && !uses.AttrsOnly) || removedAnyway(v, op) {
@@ -47,7 +47,7 @@ func (m *Manager) undonePaths(v *meta.MaintenanceQueryView, op meta.Op) (paths [
 }
 
 // removedAnyway reports whether op is a removal, and others have removed both its name and its file.
-func removedAnyway(v *meta.MaintenanceQueryView, op meta.Op) bool {
+func removedAnyway(v *meta.StateView, op meta.Op) bool {
 	if meta.TraitsOf(op).Effect != meta.Removal {
 		return false
 	}
@@ -60,7 +60,7 @@ func removedAnyway(v *meta.MaintenanceQueryView, op meta.Op) bool {
 }
 
 // pathOf names an inode for people, even if others have removed it.
-func (m *Manager) pathOf(v *meta.MaintenanceQueryView, ino meta.Ino) string {
+func (m *Manager) pathOf(v *meta.StateView, ino meta.Ino) string {
 	if p, err := v.Path(ino); err == nil && p != "" {
 		return p
 	}

@@ -97,7 +97,7 @@ func (d *MemberDataDependencies) FilesLostWith(id cluster.PeerID, limit int) (pa
 
 // filesWithoutReplica returns the paths of up to limit files with an extent that has no replica on any of the given
 // peers. For a file whose name it does not find, it returns the inode number.
-func filesWithoutReplica(v *meta.MaintenanceQueryView, peers []cluster.PeerID, limit int) (paths []string, err error) {
+func filesWithoutReplica(v *meta.StateView, peers []cluster.PeerID, limit int) (paths []string, err error) {
 	var inos []meta.Ino
 	for at, done := (meta.ExtentScanCursor{}), false; !done && len(inos) < limit; {
 		var more []meta.Ino

@@ -61,7 +61,7 @@ func (d *Mount) revokedRecords(ctx context.Context) (func(journal.Record) bool, 
 }
 
 // awaitFullView returns the newest state, as soon as there is one.
-func (d *Mount) awaitFullView(ctx context.Context) (*meta.MaintenanceQueryView, error) {
+func (d *Mount) awaitFullView(ctx context.Context) (*meta.StateView, error) {
 	for {
 		v, err := d.Store.NewestFullView()
 		if !errors.Is(err, statelog.ErrFetching) || ctx.Err() != nil {

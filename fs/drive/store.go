@@ -45,14 +45,14 @@ var (
 func (s *MetaStore) At(index uint64) (meta.View, error) { return s.FullView(index), nil }
 
 // FullView is At with the queries for background work. 0 is the newest state, even if it is empty.
-func (s *MetaStore) FullView(index uint64) *meta.MaintenanceQueryView {
+func (s *MetaStore) FullView(index uint64) *meta.StateView {
 	r, at := s.Machine.At(index)
 	return meta.NewView(r, at)
 }
 
 // NewestFullView returns the newest state. While this peer is still fetching the state from other peers, its own copy
 // is empty. NewestFullView then returns fault.Busy, so that callers do not conclude that everything was deleted.
-func (s *MetaStore) NewestFullView() (*meta.MaintenanceQueryView, error) {
+func (s *MetaStore) NewestFullView() (*meta.StateView, error) {
 	v := s.FullView(0)
 	if v.Index() == 0 {
 		v.Close()

@@ -3,7 +3,7 @@ package meta
 import "dfs/fs/acl"
 
 // Access returns the owner, mode and access ACL of n, an inode of this view.
-func (v *MaintenanceQueryView) Access(n Inode) (acl.FilePerms, error) { return accessOf(v.r, &n) }
+func (v *StateView) Access(n Inode) (acl.FilePerms, error) { return accessOf(v.r, &n) }
 
 func accessOf(r stateReader, n *Inode) (acl.FilePerms, error) {
 	f := acl.FilePerms{UID: n.UID, GID: n.GID, Mode: n.Mode}

@@ -11,7 +11,7 @@ import (
 )
 
 // compareNames compares the names and paths of all inodes with the model.
-func (w *randomWorkload) compareNames(v *MaintenanceQueryView) {
+func (w *randomWorkload) compareNames(v *StateView) {
 	w.t.Helper()
 	want := map[Ino][]NameInDir{}
 	for dir, f := range w.model.files {

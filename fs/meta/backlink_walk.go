@@ -26,7 +26,7 @@ var addBacklinksOp = registerOp(opSpec[AddBacklinks]{
 var backlinkWalkKey = []byte{tag, 'B'}
 
 // AllBacklinked reports whether Names is complete for every inode that has names.
-func (v *MaintenanceQueryView) AllBacklinked() (bool, error) { return allBacklinked(v.r) }
+func (v *StateView) AllBacklinked() (bool, error) { return allBacklinked(v.r) }
 
 func allBacklinked(r stateReader) (bool, error) {
 	next, begun, err := r.Get(backlinkWalkKey)

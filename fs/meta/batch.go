@@ -66,7 +66,7 @@ type SessionJournalLocation struct {
 }
 
 // Journals returns all of them. Extents that their sessions have placed must not be swept.
-func (v *MaintenanceQueryView) Journals() (journals []SessionJournalLocation, err error) {
+func (v *StateView) Journals() (journals []SessionJournalLocation, err error) {
 	err = v.r.Scan(keyPrefix('q'), nil, func(k, b []byte) bool {
 		journals = append(journals, readJournal(uint64At(k, 2), b))
 		return true

@@ -72,7 +72,7 @@ func (c *RedundancySummaryCache) knowsChangesLocked(from, to uint64) bool {
 }
 
 // Safety is v.Safety.
-func (c *RedundancySummaryCache) Safety(v *MaintenanceQueryView) (s SafetySummary, err error) {
+func (c *RedundancySummaryCache) Safety(v *StateView) (s SafetySummary, err error) {
 	c.queryMu.Lock()
 	defer c.queryMu.Unlock()
 	if v.index == 0 || v.index < c.safetyIndex { // another caller has overtaken this one
@@ -103,7 +103,7 @@ func (c *RedundancySummaryCache) Safety(v *MaintenanceQueryView) (s SafetySummar
 }
 
 // isSafetyUnchanged reports whether only buckets that add nothing to a Safety have changed since it was judged.
-func (c *RedundancySummaryCache) isSafetyUnchanged(v *MaintenanceQueryView) (bool, error) {
+func (c *RedundancySummaryCache) isSafetyUnchanged(v *StateView) (bool, error) {
 	if v.index == c.safetyIndex {
 		return true, nil
 	}
@@ -137,7 +137,7 @@ type DataAvailabilityRisk struct {
 
 // Exposure returns the data at risk in v.
 func (c *RedundancySummaryCache) Exposure(
-	v *MaintenanceQueryView, surelyServing, maybeServing []cluster.PeerID,
+	v *StateView, surelyServing, maybeServing []cluster.PeerID,
 ) (e DataAvailabilityRisk, err error) {
 	c.queryMu.Lock()
 	defer c.queryMu.Unlock()

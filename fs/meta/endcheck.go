@@ -151,29 +151,29 @@ func (checks PowerCutTailChecks) nextCheck(r stateReader, n *Inode) (PowerCutTai
 }
 
 // TailChecks returns the checks of a file, which may be gone.
-func (v *MaintenanceQueryView) TailChecks(ino Ino) (PowerCutTailChecks, error) {
+func (v *StateView) TailChecks(ino Ino) (PowerCutTailChecks, error) {
 	return getTailChecks(v.r, ino)
 }
 
 // NextTailCheck returns the check that a ReportMissingFileTail would add to those of a file.
-func (v *MaintenanceQueryView) NextTailCheck(st Inode, checks PowerCutTailChecks) (PowerCutTailCheck, error) {
+func (v *StateView) NextTailCheck(st Inode, checks PowerCutTailChecks) (PowerCutTailCheck, error) {
 	return checks.nextCheck(v.r, &st)
 }
 
 // isCheckingTail reports whether the peers are checking an end of st that no fsync has covered.
-func (v *MaintenanceQueryView) isCheckingTail(st Inode) (bool, error) {
+func (v *StateView) isCheckingTail(st Inode) (bool, error) {
 	checks, err := getTailChecks(v.r, st.Ino)
 	return slices.ContainsFunc(checks, func(c PowerCutTailCheck) bool { return !c.fsynced && c.from < st.Size }), err
 }
 
 // FilesWithTailChecks returns, in order, up to limit inodes after the given one that have a PowerCutTailCheck.
-func (v *MaintenanceQueryView) FilesWithTailChecks(after Ino, limit int) ([]Ino, error) {
+func (v *StateView) FilesWithTailChecks(after Ino, limit int) ([]Ino, error) {
 	return v.scanInos(keyPrefix('U'), tailChecksKey(after+1), 2, limit)
 }
 
 // CheckedPieces returns the pieces of a check that a file and its shadows still have. more says that a truncation has
 // doomed further pieces, which TrimTruncated may move to a shadow.
-func (v *MaintenanceQueryView) CheckedPieces(
+func (v *StateView) CheckedPieces(
 	ino Ino, c PowerCutTailCheck,
 ) (list []InodeExtentPair, more bool, _ error) {
 	shadows, err := shadowsFrom(v.r, ino, c.minBornAfter)

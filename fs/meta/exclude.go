@@ -88,7 +88,7 @@ func readExclusions(r stateReader) (present, removed []Ino, err error) {
 }
 
 // Exclusions returns the directories that are excluded now.
-func (v *MaintenanceQueryView) Exclusions() ([]Ino, error) {
+func (v *StateView) Exclusions() ([]Ino, error) {
 	present, _, err := readExclusions(v.r)
 	return present, err
 }
@@ -186,7 +186,7 @@ func (s Snapshot) subtractExcluded(dir *Inode) {
 }
 
 // ExcludedPaths returns the paths that s.Excluded had when s was taken, relative to its top.
-func (v *MaintenanceQueryView) ExcludedPaths(s Snapshot) (paths []string, err error) {
+func (v *StateView) ExcludedPaths(s Snapshot) (paths []string, err error) {
 	atSnapshot := snapshotReader{v.r.logged, s.Number}
 	for o := range s.excludedDirs.all {
 		links, err := backlinksUpTo(atSnapshot, o.entry.dir, s.Dir)

@@ -121,7 +121,7 @@ func (a *opApplier) makeFarOnly(n *loadedInode, rec storedFileExtent, j *placeme
 
 // OnlyInFarStates returns a function that reports whether nothing but far states needs a piece: it has no near holder,
 // although the near peers have all other data. That also decides for shared blocks, whose records are unknown.
-func (v *MaintenanceQueryView) OnlyInFarStates() (func(InodeExtentPair) bool, error) {
+func (v *StateView) OnlyInFarStates() (func(InodeExtentPair) bool, error) {
 	members, err := state.NewView(v.r).Members()
 	far := placement.NewRedundancyChecker(members).FarMembers()
 	var near []cluster.PeerID
@@ -142,7 +142,7 @@ func (v *MaintenanceQueryView) OnlyInFarStates() (func(InodeExtentPair) bool, er
 }
 
 // ShadowRecordCursors returns the places of the next FarOnlyMax records of shadows.
-func (v *MaintenanceQueryView) ShadowRecordCursors(after ExtentScanCursor) (list []ExtentScanCursor, err error) {
+func (v *StateView) ShadowRecordCursors(after ExtentScanCursor) (list []ExtentScanCursor, err error) {
 	from := extentKey(max(after.Ino, shadowSlot.inoOf(0)), after.End+1)
 	err = v.r.Scan(keyPrefix('x'), from, func(k, _ []byte) bool {
 		list = append(list, ExtentScanCursor{Ino: Ino(uint64At(k, 2)), End: int64(uint64At(k, 10))})
@@ -152,7 +152,7 @@ func (v *MaintenanceQueryView) ShadowRecordCursors(after ExtentScanCursor) (list
 }
 
 // PlanFarOnly returns the op for up to FarOnlyMax places in shadows, which are in order.
-func (v *MaintenanceQueryView) PlanFarOnly(places []ExtentScanCursor) (op KeepFarOnly, err error) {
+func (v *StateView) PlanFarOnly(places []ExtentScanCursor) (op KeepFarOnly, err error) {
 	states, farErr := v.FarStates()
 	j, judgeErr := v.RedundancyChecker()
 	listedSnapshots, err := v.membershipExcluding(nil)

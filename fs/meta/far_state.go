@@ -102,7 +102,7 @@ func readFarStates(r stateReader) (f FarSiteSnapshotStatus, err error) {
 }
 
 // FarStates returns the far states.
-func (v *MaintenanceQueryView) FarStates() (FarSiteSnapshotStatus, error) { return readFarStates(v.r) }
+func (v *StateView) FarStates() (FarSiteSnapshotStatus, error) { return readFarStates(v.r) }
 
 // Newest returns the newest state, or nil.
 func (f *FarSiteSnapshotStatus) Newest() *FarSiteSnapshot {
@@ -140,7 +140,7 @@ func (f *FarSiteSnapshotStatus) Unfinished() *FarSiteSnapshot {
 // HasFarState reports whether a far peer has synced all bytes that are older than s, and that it should get. It walks
 // over all maps unless nothing waits for the peer. One view must serve the whole walk, because records move between
 // maps.
-func (v *MaintenanceQueryView) HasFarState(id cluster.PeerID, s *FarSiteSnapshot) (bool, error) {
+func (v *StateView) HasFarState(id cluster.PeerID, s *FarSiteSnapshot) (bool, error) {
 	// Bytes from before s must not wait for a sync, or have been missed by this peer.
 	if lowest, found, err := v.UnsyncedCommits(); err != nil || (found && lowest <= s.Index) {
 		return false, err
@@ -185,7 +185,7 @@ func (v *MaintenanceQueryView) HasFarState(id cluster.PeerID, s *FarSiteSnapshot
 
 // FarOffers returns the states that people need if only the given peers are left, the older first. They need them if
 // the home is gone, or if bytes were lost before they reached a far peer.
-func (v *MaintenanceQueryView) FarOffers(survivors []cluster.PeerID) ([]FarSiteSnapshot, error) {
+func (v *StateView) FarOffers(survivors []cluster.PeerID) ([]FarSiteSnapshot, error) {
 	f, err := v.FarStates()
 	survivors = sortPeers(slices.Clone(survivors))
 	offeredStates := slices.DeleteFunc(f.List, func(s FarSiteSnapshot) bool {
@@ -210,7 +210,7 @@ func (v *MaintenanceQueryView) FarOffers(survivors []cluster.PeerID) ([]FarSiteS
 }
 
 // LostForFar reports whether the given peers, which are sorted, lack some data that far peers should get.
-func (v *MaintenanceQueryView) LostForFar(survivors []cluster.PeerID) (lost bool, err error) {
+func (v *StateView) LostForFar(survivors []cluster.PeerID) (lost bool, err error) {
 	err = cmp.Or(
 		eachBucket(v.r, func(b extentCountByPeerSet) {
 			lost = lost || (!b.goal.MayStayNear() && !b.goal.Version && !anyMember(survivors, b.peers))
@@ -220,7 +220,7 @@ func (v *MaintenanceQueryView) LostForFar(survivors []cluster.PeerID) (lost bool
 }
 
 // InFarStates returns a function that reports whether far peers keep a file for a far state. In doubt they do.
-func (v *MaintenanceQueryView) InFarStates() func(Inode) bool {
+func (v *StateView) InFarStates() func(Inode) bool {
 	snapshots, listErr := readSnapshots(v.r)
 	j, judgeErr := v.RedundancyChecker()
 	membership := newSnapshotMembership(v.r, slices.DeleteFunc(snapshots, func(s Snapshot) bool {

@@ -84,7 +84,7 @@ func (b stripeCountByPeerSet) isReadableFrom(peers []cluster.PeerID) bool {
 }
 
 // wholeCopies returns the peers of rec's replicas, or those with the far copy of its stripe.
-func (v *MaintenanceQueryView) wholeCopies(rec storedFileExtent) ([]cluster.PeerID, error) {
+func (v *StateView) wholeCopies(rec storedFileExtent) ([]cluster.PeerID, error) {
 	if !rec.striped() {
 		return rec.Location.Peers, nil
 	}
@@ -92,7 +92,7 @@ func (v *MaintenanceQueryView) wholeCopies(rec storedFileExtent) ([]cluster.Peer
 	return s.Far, err
 }
 
-// wholeCopies is MaintenanceQueryView.wholeCopies within an op.
+// wholeCopies is StateView.wholeCopies within an op.
 func (a *opApplier) wholeCopies(rec storedFileExtent) ([]cluster.PeerID, error) {
 	if !rec.striped() {
 		return rec.Location.Peers, nil

@@ -97,7 +97,7 @@ func (a *opApplier) clearVersionMarks(e TrashEntry, n *loadedInode, budget *int)
 
 // VersionRecordLister returns a function that lists the records of an entry which wait for a far member, although only
 // a version needs them. Stripes are left out, because they travel as a whole.
-func (v *MaintenanceQueryView) VersionRecordLister() (func(TrashEntry) ([]TrashedVersionExtentRef, error), error) {
+func (v *StateView) VersionRecordLister() (func(TrashEntry) ([]TrashedVersionExtentRef, error), error) {
 	snapshots, listErr := readSnapshots(v.r)
 	j, err := v.RedundancyChecker()
 	forecast := &FreeingForecast{view: v, keptSnapshots: newSnapshotMembership(v.r, snapshots)} // with the far states
@@ -118,14 +118,14 @@ func (v *MaintenanceQueryView) VersionRecordLister() (func(TrashEntry) ([]Trashe
 }
 
 // StaysNear reports whether the record that ends at an offset of a file has the mark.
-func (v *MaintenanceQueryView) StaysNear(file Ino, end int64) (bool, error) {
+func (v *StateView) StaysNear(file Ino, end int64) (bool, error) {
 	rec, _, err := getRecord(v.r, file, end)
 	return rec.goal.Version, err
 }
 
 // LostVersions returns the versions with marked records whose peers were all removed, as after the loss of the home.
 // If there are none, it reads only the histogram.
-func (v *MaintenanceQueryView) LostVersions() (list []TrashEntry, err error) {
+func (v *StateView) LostVersions() (list []TrashEntry, err error) {
 	members, err := state.NewView(v.r).Members()
 	if err != nil {
 		return nil, err

@@ -17,7 +17,7 @@ func findMisfolded(r stateReader, dir *Inode, name string) (e storedDentry, ok b
 func oldReleaseFold(name string) string { return foldBy(frozen.Fold17, name) }
 
 // reachableEntries is Entries without those that no look-up reaches, because a misfolded entry has the same name.
-func (v *MaintenanceQueryView) reachableEntries(dir *Inode, after DirCursor, limit int) ([]Dentry, error) {
+func (v *StateView) reachableEntries(dir *Inode, after DirCursor, limit int) ([]Dentry, error) {
 	list, err := v.Entries(dir.Ino, after, limit)
 	if err != nil {
 		return nil, err

@@ -23,7 +23,7 @@ type FragmentedWindow struct {
 // FragmentedWindows checks up to examineLimit extents after a place. It returns the windows with more than limit
 // pieces, and the place to continue; done says that there are no more. A window that is not complete is checked again
 // in the next call, so examineLimit must be larger than blockstore.MaxBlocks.
-func (v *MaintenanceQueryView) FragmentedWindows(
+func (v *StateView) FragmentedWindows(
 	after ExtentScanCursor, examineLimit, limit int,
 ) (list []FragmentedWindow, next ExtentScanCursor, done bool, err error) {
 	next = after

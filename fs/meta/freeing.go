@@ -22,7 +22,7 @@ type FreeingForecast struct {
 	Spans map[cluster.PeerID][]blockstore.Span
 
 	freesNoSpace         map[peerExtent]bool // see MarkIdle
-	view                 *MaintenanceQueryView
+	view                 *StateView
 	keptSnapshots        *snapshotMembership
 	remainingRefs        map[peerExtent]refCounts // references that remain
 	liveBlocks           map[blockstore.ID]uint32 // blocks of stripes that remain
@@ -50,7 +50,7 @@ type peerExtent struct {
 }
 
 // NewFreeingForecast begins a prediction in which the given snapshots are deleted.
-func (v *MaintenanceQueryView) NewFreeingForecast(without []Snapshot) (*FreeingForecast, error) {
+func (v *StateView) NewFreeingForecast(without []Snapshot) (*FreeingForecast, error) {
 	r, err := v.membershipExcluding(without)
 	return &FreeingForecast{
 		view:                 v,
@@ -64,7 +64,7 @@ func (v *MaintenanceQueryView) NewFreeingForecast(without []Snapshot) (*FreeingF
 }
 
 // membershipExcluding leaves out the far states too, because they keep no room on the near peers that is needed.
-func (v *MaintenanceQueryView) membershipExcluding(excluded []Snapshot) (*snapshotMembership, error) {
+func (v *StateView) membershipExcluding(excluded []Snapshot) (*snapshotMembership, error) {
 	all, err := v.Snapshots()
 	return newSnapshotMembership(v.r, slices.DeleteFunc(all, func(s Snapshot) bool {
 		return slices.ContainsFunc(excluded, func(x Snapshot) bool { return x.Number == s.Number })
@@ -173,7 +173,7 @@ func (f *FreeingForecast) DeleteFile(n Inode) error { return f.eachUnneededRecor
 
 // HeldWith is like BytesHeldBy, if some files are deleted too. It always includes the bytes that no snapshot needs any
 // more.
-func (v *MaintenanceQueryView) HeldWith(snapshots []Snapshot, files map[Ino]bool) (int64, error) {
+func (v *StateView) HeldWith(snapshots []Snapshot, files map[Ino]bool) (int64, error) {
 	size, err := v.BytesHeldBy(append([]Snapshot{{}}, snapshots...)) // no snapshot has the number 0
 	if err != nil {
 		return 0, err
@@ -340,7 +340,7 @@ func (s storedFileExtent) blockRun() blockset.Run {
 type SharedBlocks map[blockstore.ID]blockset.Set
 
 // Add adds those of another file, and returns the bytes that were there already.
-func (s SharedBlocks) Add(v *MaintenanceQueryView, n Inode) (duplicate int64, err error) {
+func (s SharedBlocks) Add(v *StateView, n Inode) (duplicate int64, err error) {
 	err = scanRecords(v.r, &n, 0, func(rec storedFileExtent) bool {
 		if id := rec.Span.Extent; rec.shared {
 			had := s[id].Len()

@@ -21,7 +21,7 @@ type driveCounters struct {
 	extents      uint64
 	blocks       uint64
 	newestShared blockstore.ID // the youngest extent that was ever shared; zero if there is none
-	loggedBlocks uint64        // see MaintenanceQueryView.LoggedBlocks
+	loggedBlocks uint64        // see StateView.LoggedBlocks
 }
 
 func readCounters(r stateReader) (c driveCounters, err error) {

@@ -17,7 +17,7 @@ func (s storedFileExtent) wantedFarPeers(j *placement.RedundancyChecker) []clust
 }
 
 // awaitsFarCopy reports whether a far member has yet to get the bytes of rec.
-func (v *MaintenanceQueryView) awaitsFarCopy(farPeer cluster.PeerID, rec storedFileExtent) (bool, error) {
+func (v *StateView) awaitsFarCopy(farPeer cluster.PeerID, rec storedFileExtent) (bool, error) {
 	copyHolders, err := v.wholeCopies(rec)
 	if err != nil || rec.isFarOnly() || rec.goal.Version || slices.Contains(copyHolders, farPeer) {
 		return false, err
@@ -54,7 +54,7 @@ func PlaceOfKey(k string) (ExtentScanCursor, bool) {
 
 // WaitingForFar checks up to examineLimit extents after a place. It returns those that wait for a far member, and the
 // place to continue; done says that there are no more.
-func (v *MaintenanceQueryView) WaitingForFar(
+func (v *StateView) WaitingForFar(
 	far cluster.PeerID, after ExtentScanCursor, examineLimit int,
 ) (waiting []UnderReplicated, next ExtentScanCursor, done bool, err error) {
 	j, err := v.RedundancyChecker()

@@ -89,12 +89,12 @@ func (d *driveFixture) dumpKeys() map[string]string {
 	return m
 }
 
-func (d *driveFixture) view() *MaintenanceQueryView {
+func (d *driveFixture) view() *StateView {
 	v, err := d.At(0)
 	if err != nil {
 		d.t.Fatal(err)
 	}
-	return v.(*MaintenanceQueryView)
+	return v.(*StateView)
 }
 
 func (d *driveFixture) stat(ino Ino) Inode {

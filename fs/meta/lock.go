@@ -377,25 +377,25 @@ func (a *opApplier) adjustLockCount(session uint64, delta int64) error {
 }
 
 // Locks implements View.
-func (v *MaintenanceQueryView) Locks(ino Ino) (lock.Table, error) { return readLocks(v.r, ino) }
+func (v *StateView) Locks(ino Ino) (lock.Table, error) { return readLocks(v.r, ino) }
 
 // Locked returns up to limit inodes after the given one that have locks or waiting requests, in order.
-func (v *MaintenanceQueryView) Locked(after Ino, limit int) ([]Ino, error) {
+func (v *StateView) Locked(after Ino, limit int) ([]Ino, error) {
 	return v.scanInos(keyPrefix('k'), locksKey(after+1), 2, limit)
 }
 
 // Lockers returns the sessions that have locks or wait for them.
-func (v *MaintenanceQueryView) Lockers() ([]uint64, error) {
+func (v *StateView) Lockers() ([]uint64, error) {
 	return v.sessionsUnder(keyPrefix('l'), sessionLocksKey)
 }
 
 // LocksOf returns the number of locks that a session has or waits for.
-func (v *MaintenanceQueryView) LocksOf(session uint64) (uint64, error) {
+func (v *StateView) LocksOf(session uint64) (uint64, error) {
 	return sessionLockCount(v.r, session)
 }
 
 // WaitersFor returns the other sessions that wait for locks of this one. It may return a session more than once.
-func (v *MaintenanceQueryView) WaitersFor(session uint64) (waiters []uint64, err error) {
+func (v *StateView) WaitersFor(session uint64) (waiters []uint64, err error) {
 	inos, err := lockedBy(v.r, session)
 	for _, ino := range inos {
 		if err != nil {

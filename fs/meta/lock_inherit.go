@@ -35,7 +35,7 @@ func (a *opApplier) inheritLocks(ended uint64) error {
 }
 
 // HeldBy returns the locks that a session holds.
-func (v *MaintenanceQueryView) HeldBy(session uint64) (map[Ino][]lock.Lock, error) {
+func (v *StateView) HeldBy(session uint64) (map[Ino][]lock.Lock, error) {
 	inos, err := lockedBy(v.r, session)
 	if err != nil {
 		return nil, err

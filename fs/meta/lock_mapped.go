@@ -47,7 +47,7 @@ func (m mmapDatabaseFilePattern) conflicts(a, b lock.Lock) bool {
 }
 
 // dataFileName returns the name of the data file, or the zero value if ino is no such map file.
-func (m mmapDatabaseFilePattern) dataFileName(v *MaintenanceQueryView, ino Ino) (NameInDir, error) {
+func (m mmapDatabaseFilePattern) dataFileName(v *StateView, ino Ino) (NameInDir, error) {
 	st, found, err := getInode(v.r, ino)
 	if err != nil || !found || (m.commonSuffix && st.Size == 0) {
 		return NameInDir{}, err
@@ -63,7 +63,7 @@ func (m mmapDatabaseFilePattern) dataFileName(v *MaintenanceQueryView, ino Ino) 
 }
 
 // HasMapFileName implements View.
-func (v *MaintenanceQueryView) HasMapFileName(ino Ino) (bool, error) {
+func (v *StateView) HasMapFileName(ino Ino) (bool, error) {
 	for _, m := range mappedDBKinds {
 		m.commonSuffix = false // an empty file may get its bytes at any time
 		if data, err := m.dataFileName(v, ino); err != nil || data.Dir != 0 {
@@ -74,7 +74,7 @@ func (v *MaintenanceQueryView) HasMapFileName(ino Ino) (bool, error) {
 }
 
 // Rival implements View.
-func (v *MaintenanceQueryView) Rival(ino Ino, l lock.Lock) (lock.Lock, bool, error) {
+func (v *StateView) Rival(ino Ino, l lock.Lock) (lock.Lock, bool, error) {
 	t, err := v.Locks(ino)
 	if err != nil {
 		return lock.Lock{}, false, err
@@ -100,7 +100,7 @@ func findRivalLock(r stateReader, ino Ino, t *lock.Table, l lock.Lock) (rival lo
 		if formatLevel, err := state.NewView(r).Level(); err != nil || formatLevel < level.Programs {
 			return lock.Lock{}, false, err
 		}
-		if data, err := m.dataFileName(newMaintenanceQueryView(r, 0), ino); err != nil || data.Dir != 0 {
+		if data, err := m.dataFileName(newStateView(r, 0), ino); err != nil || data.Dir != 0 {
 			return others[i], err == nil, err
 		}
 	}
@@ -121,7 +121,7 @@ func (t *lockTable) checkRivalLocks(l lock.Lock) error {
 }
 
 // MappedData implements View.
-func (v *MaintenanceQueryView) MappedData(ino Ino, written bool) (files []Ino, err error) {
+func (v *StateView) MappedData(ino Ino, written bool) (files []Ino, err error) {
 	for _, m := range mappedDBKinds {
 		m.commonSuffix = m.commonSuffix && !written
 		data, err := m.dataFileName(v, ino)

@@ -48,7 +48,7 @@ func (a *opApplier) reserveLocks(op SwapLocksForReservation) error {
 	}
 
 	for _, m := range mappedDBKinds {
-		data, err := m.dataFileName(newMaintenanceQueryView(a.tx, 0), op.Ino)
+		data, err := m.dataFileName(newStateView(a.tx, 0), op.Ino)
 		if err != nil {
 			return err
 		}
@@ -98,7 +98,7 @@ func (a *opApplier) reserveFile(op ReserveFile) error {
 		return err
 	}
 	if !op.Whole {
-		mapped, err := newMaintenanceQueryView(a.tx, 0).HasMapFileName(op.Ino)
+		mapped, err := newStateView(a.tx, 0).HasMapFileName(op.Ino)
 		if err != nil {
 			return err
 		}

@@ -18,7 +18,7 @@ import (
 const (
 	// LoggedExtentBlocksMax is the size of the largest logged extent: 32 KiB. It is part of the format.
 	LoggedExtentBlocksMax = 64
-	// LoggedMax is the value of MaintenanceQueryView.LoggedBlocks from which mounts log no further extents: 32 MiB.
+	// LoggedMax is the value of StateView.LoggedBlocks from which mounts log no further extents: 32 MiB.
 	LoggedMax = 1 << 16
 	// ConfirmStoredMax is the most extents in one ConfirmLoggedExtents op.
 	ConfirmStoredMax = 256
@@ -176,7 +176,7 @@ func (a *opApplier) dropLoggedExtent(info LoggedExtentInfo) error {
 }
 
 // LoggedExtent returns an extent if the state has its bytes, or else nil.
-func (v *MaintenanceQueryView) LoggedExtent(id blockstore.ID) (*blockstore.Extent, error) {
+func (v *StateView) LoggedExtent(id blockstore.ID) (*blockstore.Extent, error) {
 	b, found, err := v.r.Get(loggedKey(id))
 	if err != nil || !found {
 		return nil, err
@@ -192,19 +192,19 @@ func (v *MaintenanceQueryView) LoggedExtent(id blockstore.ID) (*blockstore.Exten
 }
 
 // AwaitsPeer reports whether an extent is logged, and a peer has yet to store it.
-func (v *MaintenanceQueryView) AwaitsPeer(id blockstore.ID, p cluster.PeerID) (bool, error) {
+func (v *StateView) AwaitsPeer(id blockstore.ID, p cluster.PeerID) (bool, error) {
 	w, _, err := getLoggedInfo(v.r, id)
 	return slices.Contains(w.Waiting, p), err
 }
 
 // LoggedBlocks returns the size of all logged extents. Each counts as at least 4 KiB.
-func (v *MaintenanceQueryView) LoggedBlocks() (uint64, error) {
+func (v *StateView) LoggedBlocks() (uint64, error) {
 	c, err := readCounters(v.r)
 	return c.loggedBlocks, err
 }
 
 // PeersThatFree returns the members that still follow the log for their stores: all but the lost ones.
-func (v *MaintenanceQueryView) PeersThatFree() ([]cluster.PeerID, error) {
+func (v *StateView) PeersThatFree() ([]cluster.PeerID, error) {
 	members, err := readMembers(v.r)
 	if err != nil {
 		return nil, err
@@ -213,7 +213,7 @@ func (v *MaintenanceQueryView) PeersThatFree() ([]cluster.PeerID, error) {
 }
 
 // AllLogged returns the logged extents, oldest first.
-func (v *MaintenanceQueryView) AllLogged() (list []LoggedExtentInfo, err error) {
+func (v *StateView) AllLogged() (list []LoggedExtentInfo, err error) {
 	if n, err := v.LoggedBlocks(); err != nil || n == 0 {
 		return nil, err
 	}

@@ -281,7 +281,7 @@ func (n *Inode) HasLostEnd() bool { return n.Writer == CutWriter(n.Writer) }
 
 // WriterEnded reports whether the session that wrote the pieces of c has ended. Until then its programs may count on
 // the bytes, and must get an error instead of a shorter file.
-func (v *MaintenanceQueryView) WriterEnded(c PowerCutTailCheck) (bool, error) {
+func (v *StateView) WriterEnded(c PowerCutTailCheck) (bool, error) {
 	return writerEnded(v.r, c)
 }
 

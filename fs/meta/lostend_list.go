@@ -103,7 +103,7 @@ func coverAll(list []extent.Extent, size int64) bool {
 
 // FilesWithLostTail returns the files that have a name, and a lost end that nobody has dealt with. Of those without a
 // key it finds only the given ones.
-func (v *MaintenanceQueryView) FilesWithLostTail(unlisted []Ino) (files []Inode, _ error) {
+func (v *StateView) FilesWithLostTail(unlisted []Ino) (files []Inode, _ error) {
 	inos := slices.Clone(unlisted)
 	err := v.r.Scan(keyPrefix('c'), lostEndKey(0), func(k, value []byte) bool {
 		if string(value) == lossOpen {
@@ -125,7 +125,7 @@ func (v *MaintenanceQueryView) FilesWithLostTail(unlisted []Ino) (files []Inode,
 
 // UnlistedLostTails returns the files with a lost end and without a key, among limit inodes after the given one. next
 // is 0 at the end.
-func (v *MaintenanceQueryView) UnlistedLostTails(after Ino, limit int) (found []Ino, next Ino, err error) {
+func (v *StateView) UnlistedLostTails(after Ino, limit int) (found []Ino, next Ino, err error) {
 	err = scan(v.r, keyPrefix('i'), inodeKey(after+1), func(k, b []byte) (bool, error) {
 		ino := Ino(uint64At(k, 2))
 		if ino.slot() != liveSlot {

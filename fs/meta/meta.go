@@ -3,7 +3,7 @@
 // the same ops in the same order produce the same state on every peer.
 //
 // Reads never change anything. They use a View, which is a snapshot of the state at one log index. The type
-// MaintenanceQueryView implements View, and has further queries for the background work, such as repair and the
+// StateView implements View, and has further queries for the background work, such as repair and the
 // deletion of unused blocks. Each applied log entry produces a Change that lists what the entry has changed. Kernel
 // caches, the freeing of blocks, repair and events all react to these Changes.
 //
@@ -177,7 +177,7 @@ type View interface {
 	// ListBare is List, but of each inode it may return no more than Inode.Bare. That saves a read for each entry.
 	// It lists a name only once, even if an earlier release has stored it twice (fold_misfolded.go).
 	ListBare(dir Ino, after DirCursor, max int) ([]Dentry, error)
-	StatEach(inos []Ino, fn func(i int, n Inode)) error // see MaintenanceQueryView.StatEach
+	StatEach(inos []Ino, fn func(i int, n Inode)) error // see StateView.StatEach
 	// Extents returns the pieces of the file's map that overlap [off, off+n), without clipping them to that range. If a
 	// truncation has cut through the last block of a piece, the piece's field Tail says how many bytes of that block
 	// are valid. No piece is beyond the file's last block. In that block, the bytes beyond the file's size read as
@@ -212,11 +212,11 @@ type View interface {
 	HasMapFileName(ino Ino) (bool, error)
 	// QuotasOf returns the quotas that limit st, the innermost first.
 	QuotasOf(st Inode) ([]Quota, error)
-	FallbackOf(file Ino) (*VersionBeforeUnfinishedSave, error) // see MaintenanceQueryView.FallbackOf
-	EachFallback(func(*VersionBeforeUnfinishedSave)) error     // see MaintenanceQueryView.EachFallback
-	RetentionOf(file Inode) (TrashRetention, error)            // see MaintenanceQueryView.RetentionOf
-	Paths(inos ...Ino) ([]string, error)                       // see MaintenanceQueryView.Paths
-	Names(ino Ino) ([]NameInDir, bool, error)                  // see MaintenanceQueryView.Names
+	FallbackOf(file Ino) (*VersionBeforeUnfinishedSave, error) // see StateView.FallbackOf
+	EachFallback(func(*VersionBeforeUnfinishedSave)) error     // see StateView.EachFallback
+	RetentionOf(file Inode) (TrashRetention, error)            // see StateView.RetentionOf
+	Paths(inos ...Ino) ([]string, error)                       // see StateView.Paths
+	Names(ino Ino) ([]NameInDir, bool, error)                  // see StateView.Names
 	Usage() (Usage, error)
 	Close()
 }

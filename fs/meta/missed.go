@@ -59,7 +59,7 @@ func caughtUpKeys(r stateReader, syncedByPeer map[cluster.PeerID]uint64, members
 
 // Missed returns, in order, up to limit inodes after the given one that a peer may lack extents of, because commits to
 // them became stable while it was away.
-func (v *MaintenanceQueryView) Missed(by cluster.PeerID, after Ino, limit int) (list []Ino, err error) {
+func (v *StateView) Missed(by cluster.PeerID, after Ino, limit int) (list []Ino, err error) {
 	err = v.r.Scan(missedPrefix(by), missedKey(by, after+1), func(k, _ []byte) bool {
 		list = append(list, Ino(uint64At(k, 22)))
 		return len(list) < limit

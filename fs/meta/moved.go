@@ -30,12 +30,12 @@ func arrivalPrefix(dir Ino) []byte                 { return appendUint64(keyPref
 func arrivalKey(dir, i Ino) []byte                 { return appendUint64(arrivalPrefix(dir), uint64(i)) }
 
 // Moved returns, in order, up to limit inodes of a stage after the given one.
-func (v *MaintenanceQueryView) Moved(s PostRenameWorkQueue, after Ino, limit int) ([]Ino, error) {
+func (v *StateView) Moved(s PostRenameWorkQueue, after Ino, limit int) ([]Ino, error) {
 	return v.scanInos(movedPrefix(s), movedKey(s, after+1), 3, limit)
 }
 
 // HasPendingMoves reports whether any stage has inodes. The histogram does not know what their data asks for yet.
-func (v *MaintenanceQueryView) HasPendingMoves() (bool, error) {
+func (v *StateView) HasPendingMoves() (bool, error) {
 	list, err := v.scanInos(keyPrefix('r'), nil, 3, 1)
 	return len(list) > 0, err
 }

@@ -24,7 +24,7 @@ type Overlay struct {
 func (o *Overlay) Len() int { return o.writes.Peek().Len() }
 
 // View returns a view of r, the state after index, with the writes so far. Closing the view closes r.
-func (o *Overlay) View(r kv.Reader, index uint64) *MaintenanceQueryView {
+func (o *Overlay) View(r kv.Reader, index uint64) *StateView {
 	o.openViews.Add(1)
 	return NewView(&WriteLayer{below: r, writes: o.writes.Peek().Edit(), openCount: &o.openViews}, index)
 }

@@ -14,7 +14,7 @@ func TestOpenOverlayViewsDoNotChange(t *testing.T) {
 
 	var o Overlay
 	var written []string
-	views := map[int]*MaintenanceQueryView{} // by their number of names
+	views := map[int]*StateView{} // by their number of names
 	for i := 1; i <= 100; i++ {
 		if _, _, err := o.Try(r, d.Session(), uint64(i), Link{Ino: f, Dir: Root, Name: fmt.Sprint(i)}); err != nil {
 			t.Fatal(err)

@@ -156,7 +156,7 @@ func (u *relayoutExtentScanner) liveBlocks(id blockstore.ID) (uint32, error) {
 
 // AloneInPack reports whether e is a small part of a shared extent that no other record names. Such a part can be
 // written anew without taking more room.
-func (v *MaintenanceQueryView) AloneInPack(e extent.Extent) (bool, error) {
+func (v *StateView) AloneInPack(e extent.Extent) (bool, error) {
 	if e.Span.Count > SmallBlocks || e.Location.IsStriped() {
 		return false, nil
 	}

@@ -12,7 +12,7 @@ import (
 )
 
 // snapshotAwareReader is a reader that also has the keys of the inodes in snapshots. So all queries of a
-// MaintenanceQueryView work for them. Only the maps of files need their own code (records).
+// StateView work for them. Only the maps of files need their own code (records).
 type snapshotAwareReader struct {
 	stateReader
 	// logged is the state without a mount's own changes on top. Those have saved no history, and would show in
@@ -254,7 +254,7 @@ func mergeMaps(r stateReader, maps []Ino, snapshot uint64, off, end int64, fn fu
 
 // snapshotDirOf returns the directory with the snapshots of dir, if name asks for it. It returns fault.NotExist
 // otherwise.
-func (v *MaintenanceQueryView) snapshotDirOf(dir Ino, name string) (Inode, error) {
+func (v *StateView) snapshotDirOf(dir Ino, name string) (Inode, error) {
 	if IsRemovedSnapshotsName(dir, name) {
 		return v.snapshotDirOfRemoved(name)
 	}

@@ -7,7 +7,7 @@ import (
 
 // snapshotPath is Path for an inode that is not in the live drive. For a shadow it returns the path of its file in the
 // newest snapshot that reads it. The path begins with the one that the top directory had when that snapshot was taken.
-func (v *MaintenanceQueryView) snapshotPath(ino Ino) (string, error) {
+func (v *StateView) snapshotPath(ino Ino) (string, error) {
 	snapshots, err := v.Snapshots()
 	if err != nil {
 		return "", err
@@ -36,7 +36,7 @@ func (v *MaintenanceQueryView) snapshotPath(ino Ino) (string, error) {
 }
 
 // PathIn returns the path that a live inode has below the top of s, if s contains it.
-func (v *MaintenanceQueryView) PathIn(s Snapshot, ino Ino) (relativePath string, found bool, err error) {
+func (v *StateView) PathIn(s Snapshot, ino Ino) (relativePath string, found bool, err error) {
 	if s.Omits(ino) {
 		return "", false, nil
 	}
@@ -60,7 +60,7 @@ func (sm *snapshotMembership) pathIn(s Snapshot, ino Ino) (relativePath string, 
 }
 
 // fileOfShadow returns the file of a shadow, and the number of its snapshot. Both are 0 if the shadow is gone.
-func (v *MaintenanceQueryView) fileOfShadow(ino Ino) (file Ino, snapshot uint64, err error) {
+func (v *StateView) fileOfShadow(ino Ino) (file Ino, snapshot uint64, err error) {
 	n, _, err := getInode(v.r, ino)
 	if err != nil {
 		return 0, 0, err

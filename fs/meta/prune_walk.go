@@ -46,7 +46,7 @@ type prunePass struct {
 const pruneStepMax = 4 * DropMax
 
 // Next takes one step. The caller must apply op completely, or else go on with a new HistoryPruner. done ends a pass.
-func (p *HistoryPruner) Next(v *MaintenanceQueryView) (op PruneHistory, done bool, err error) {
+func (p *HistoryPruner) Next(v *StateView) (op PruneHistory, done bool, err error) {
 	snapshots, err := readSnapshots(v.r)
 	if err != nil {
 		return op, false, err
@@ -88,7 +88,7 @@ func (p *HistoryPruner) Next(v *MaintenanceQueryView) (op PruneHistory, done boo
 }
 
 // Outdated reports whether a snapshot has been deleted since the last pass began.
-func (p *HistoryPruner) Outdated(v *MaintenanceQueryView) (bool, error) {
+func (p *HistoryPruner) Outdated(v *StateView) (bool, error) {
 	snapshots, err := readSnapshots(v.r)
 	oldSnapshots := p.lastPass.snapshots
 
@@ -215,7 +215,7 @@ func (p *HistoryPruner) findUnneededVersions(
 
 // BytesHeldBy returns how many bytes only the given snapshots hold, without their copies. Deleting these snapshots
 // frees them, except for those that a copy within the drive shares.
-func (v *MaintenanceQueryView) BytesHeldBy(snapshots []Snapshot) (size int64, err error) {
+func (v *StateView) BytesHeldBy(snapshots []Snapshot) (size int64, err error) {
 	membership, err := v.membershipExcluding(snapshots)
 	if err != nil || len(snapshots) == 0 {
 		return 0, err

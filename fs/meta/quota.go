@@ -217,7 +217,7 @@ func (a *opApplier) checkQuotas(op Op) error {
 }
 
 // QuotasOf implements View.
-func (v *MaintenanceQueryView) QuotasOf(st Inode) (list []Quota, err error) {
+func (v *StateView) QuotasOf(st Inode) (list []Quota, err error) {
 	for dir, depth := st.Tree, 0; dir != 0; depth++ {
 		if depth == depthMax {
 			return nil, errTreeLoop
@@ -235,7 +235,7 @@ func (v *MaintenanceQueryView) QuotasOf(st Inode) (list []Quota, err error) {
 }
 
 // Quotas returns the quotas of all directories that have a name.
-func (v *MaintenanceQueryView) Quotas() (list []Quota, err error) {
+func (v *StateView) Quotas() (list []Quota, err error) {
 	err = scan(v.r, keyPrefix('Q'), nil, func(k, b []byte) (bool, error) {
 		t, err := decodeTree(b)
 		if err != nil || !t.hasLimit() || t.files == 0 {

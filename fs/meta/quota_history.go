@@ -23,7 +23,7 @@ var historyRefsMax int64 = 1 << 19
 // CountHistory predicts what the removal of all snapshots and of the whole trash would free, and divides that among the
 // quotas. Bytes belong to the directory in which their file was, or else to the nearest one above it that still has a
 // name. A block that the histories of several quotas share counts for one of them. progress is called for each file.
-func (v *MaintenanceQueryView) CountHistory(
+func (v *StateView) CountHistory(
 	ctx context.Context, progress func(done, total int64),
 ) (HistoryUsage, error) {
 	c := &historyCounter{
@@ -47,7 +47,7 @@ func (v *MaintenanceQueryView) CountHistory(
 // bound that memory, it divides the extents among several passes.
 type historyCounter struct {
 	ctx      context.Context
-	view     *MaintenanceQueryView
+	view     *StateView
 	progress func(done, total int64)
 
 	pass, passes int64

@@ -18,7 +18,7 @@ type SetQuota struct {
 	MaxBytes, MaxFiles int64 // or NoLimit, or SameLimit
 }
 
-// CountQuotaTrees takes the next step for directories that MaintenanceQueryView.DirsAwaitingCount lists. Its work is
+// CountQuotaTrees takes the next step for directories that StateView.DirsAwaitingCount lists. Its work is
 // bounded.
 type CountQuotaTrees struct{ Dirs []Ino }
 
@@ -56,7 +56,7 @@ const (
 func treeWalkKey(dir Ino) []byte { return appendUint64(keyPrefix('y'), uint64(dir)) }
 
 // DirsAwaitingCount returns, in order, up to limit directories after the given one that wait for CountQuotaTrees.
-func (v *MaintenanceQueryView) DirsAwaitingCount(after Ino, limit int) ([]Ino, error) {
+func (v *StateView) DirsAwaitingCount(after Ino, limit int) ([]Ino, error) {
 	return v.scanInos(keyPrefix('y'), treeWalkKey(after+1), 2, limit)
 }
 

@@ -479,7 +479,7 @@ func (w *randomWorkload) compareWithModel() {
 	}
 }
 
-func (w *randomWorkload) compareXattrs(v *MaintenanceQueryView, ino Ino, f *modelInode) {
+func (w *randomWorkload) compareXattrs(v *StateView, ino Ino, f *modelInode) {
 	w.t.Helper()
 	names, err := v.Xattrs(ino)
 	got := map[string]string{}
@@ -495,7 +495,7 @@ func (w *randomWorkload) compareXattrs(v *MaintenanceQueryView, ino Ino, f *mode
 	}
 }
 
-func (w *randomWorkload) compareDir(v *MaintenanceQueryView, ino Ino, n Inode, f *modelInode) {
+func (w *randomWorkload) compareDir(v *StateView, ino Ino, n Inode, f *modelInode) {
 	w.t.Helper()
 	subdirs := 0
 	for _, c := range f.names {

@@ -281,6 +281,6 @@ func (a *opApplier) setGoal(n *loadedInode, rec storedFileExtent, goal placement
 }
 
 // Relayouts returns up to limit directories after a number whose entries must follow a new layout: see PropagateLayout.
-func (v *MaintenanceQueryView) Relayouts(after Ino, limit int) ([]Ino, error) {
+func (v *StateView) Relayouts(after Ino, limit int) ([]Ino, error) {
 	return v.scanInos(keyPrefix('p'), relayoutKey(after+1), 2, limit)
 }

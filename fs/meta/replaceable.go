@@ -19,7 +19,7 @@ const (
 
 // ObstacleWithout returns the worst obstacle to replacing the copies of an absent member. The members in staying
 // remain, and those of them in full take no data. It reads the histogram, not the extents.
-func (v *MaintenanceQueryView) ObstacleWithout(
+func (v *StateView) ObstacleWithout(
 	id cluster.PeerID, staying, full []cluster.PeerID,
 ) (worst RepairObstacle, err error) {
 	j, err := v.RedundancyChecker()

@@ -18,7 +18,7 @@ type InodeExtentPair struct {
 // Replicas checks up to examine extents after a place. It returns those that a peer should have a replica of, and the
 // place to continue; done says that there are no more. A zero peer means all extents. Whole shards come last, as parts
 // of the file Striped.
-func (v *MaintenanceQueryView) Replicas(
+func (v *StateView) Replicas(
 	holder cluster.PeerID, after ExtentScanCursor, examine int,
 ) (list []InodeExtentPair, next ExtentScanCursor, done bool, err error) {
 	var found []repairCandidate
@@ -59,7 +59,7 @@ func (k InodeExtentPair) Place() ExtentScanCursor {
 
 // Pieces returns the pieces of an extent in a file's map within [off, off+n). A deleted file has none. For the file
 // Striped it returns the whole shard for each peer that has it, while its stripe exists.
-func (v *MaintenanceQueryView) Pieces(id blockstore.ID, ino Ino, off, n int64) (list []InodeExtentPair, err error) {
+func (v *StateView) Pieces(id blockstore.ID, ino Ino, off, n int64) (list []InodeExtentPair, err error) {
 	if ino == Striped {
 		s, ok, err := v.Stripe(id)
 		if i := placement.ShardNumber(id); ok && err == nil && i < len(s.Peers) {

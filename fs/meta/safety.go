@@ -9,7 +9,7 @@ import (
 )
 
 // RedundancyChecker returns a checker for the members in this state.
-func (v *MaintenanceQueryView) RedundancyChecker() (*placement.RedundancyChecker, error) {
+func (v *StateView) RedundancyChecker() (*placement.RedundancyChecker, error) {
 	if v.checker == nil {
 		members, err := state.NewView(v.r).Members()
 		if err != nil {
@@ -39,7 +39,7 @@ type SafetySummary struct {
 }
 
 // Safety judges all data. It reads the histogram, not the extents.
-func (v *MaintenanceQueryView) Safety() (s SafetySummary, err error) {
+func (v *StateView) Safety() (s SafetySummary, err error) {
 	j, err := v.RedundancyChecker()
 	if err != nil {
 		return s, err

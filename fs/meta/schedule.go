@@ -184,4 +184,4 @@ func readSchedules(r stateReader) (all []SnapshotSchedule, err error) {
 }
 
 // Schedules returns the schedules of the drive, also those of directories that are gone.
-func (v *MaintenanceQueryView) Schedules() ([]SnapshotSchedule, error) { return readSchedules(v.r) }
+func (v *StateView) Schedules() ([]SnapshotSchedule, error) { return readSchedules(v.r) }

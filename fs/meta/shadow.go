@@ -50,16 +50,16 @@ func shadowsFrom(r stateReader, file Ino, snapshot uint64) (list []Ino, err erro
 }
 
 // Shadows returns the hidden files with the bytes that a file, which may be gone, had in snapshots.
-func (v *MaintenanceQueryView) Shadows(file Ino) ([]Ino, error) { return shadowsFrom(v.r, file, 0) }
+func (v *StateView) Shadows(file Ino) ([]Ino, error) { return shadowsFrom(v.r, file, 0) }
 
 // AllShadows returns, in order, up to limit shadows after the given inode.
-func (v *MaintenanceQueryView) AllShadows(after Ino, limit int) ([]Ino, error) {
+func (v *StateView) AllShadows(after Ino, limit int) ([]Ino, error) {
 	list, err := v.scanInos(keyPrefix('i'), inodeKey(max(after, shadowSlot.inoOf(0))+1), 2, limit)
 	return slices.DeleteFunc(list, func(i Ino) bool { return !i.IsShadow() }), err
 }
 
 // EachShadow calls fn for the shadows with numbers in [from, to), in order.
-func (v *MaintenanceQueryView) EachShadow(from, to Ino, fn func(Inode)) error {
+func (v *StateView) EachShadow(from, to Ino, fn func(Inode)) error {
 	return scan(v.r, keyPrefix('i'), inodeKey(max(from, shadowSlot.inoOf(0))),
 		func(k, b []byte) (more bool, err error) {
 			ino := Ino(uint64At(k, 2))
@@ -213,12 +213,12 @@ func (c *recordAgeComparer) differInAge(x, y storedFileExtent) (_ bool, err erro
 
 // AgeBoundaries returns the offsets in [off, off+n) at which a file's piece is of another age than the piece before it.
 // A ReplaceExtents divides the records of its new extents there.
-func (v *MaintenanceQueryView) AgeBoundaries(ino Ino, off, n int64) ([]int64, error) {
+func (v *StateView) AgeBoundaries(ino Ino, off, n int64) ([]int64, error) {
 	return v.ageBoundaries(recordAgeComparer{r: v.r, inShadow: ino.IsShadow()}, ino, off, n)
 }
 
 // FarAgeBoundaries returns those of the AgeBoundaries that far states cause.
-func (v *MaintenanceQueryView) FarAgeBoundaries(ino Ino, off, n int64) ([]int64, error) {
+func (v *StateView) FarAgeBoundaries(ino Ino, off, n int64) ([]int64, error) {
 	farStates, err := readSnapshots(v.r)
 	if farStates = slices.DeleteFunc(farStates, func(s Snapshot) bool {
 		return !s.isFarState()
@@ -228,7 +228,7 @@ func (v *MaintenanceQueryView) FarAgeBoundaries(ino Ino, off, n int64) ([]int64,
 	return v.ageBoundaries(recordAgeComparer{snapshots: farStates, loaded: true}, ino, off, n)
 }
 
-func (v *MaintenanceQueryView) ageBoundaries(ages recordAgeComparer, ino Ino, off, n int64) (seams []int64, err error) {
+func (v *StateView) ageBoundaries(ages recordAgeComparer, ino Ino, off, n int64) (seams []int64, err error) {
 	var last *storedFileExtent
 	err = scan(v.r, extentPrefix(ino), extentKey(ino, off+1), func(k, b []byte) (more bool, err error) {
 		rec, err := decodeRecord(int64(uint64At(k, 10)), b)

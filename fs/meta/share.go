@@ -355,7 +355,7 @@ func (a *opApplier) isUnshared(id blockstore.ID, list []*peerRefCounts) (bool, e
 }
 
 // EverShared reports whether any replicated extent was ever shared.
-func (v *MaintenanceQueryView) EverShared() (bool, error) {
+func (v *StateView) EverShared() (bool, error) {
 	c, err := readCounters(v.r)
 	return c.newestShared != blockstore.ID{}, err
 }
@@ -368,7 +368,7 @@ type PeerBlocks struct {
 
 // Shared returns the blocks of an extent that each peer should have for records that share it. It does not include the
 // blocks of unshared records.
-func (v *MaintenanceQueryView) Shared(id blockstore.ID) (list []PeerBlocks, err error) {
+func (v *StateView) Shared(id blockstore.ID) (list []PeerBlocks, err error) {
 	err = scan(v.r, sharePrefix(id), nil, func(k, b []byte) (more bool, err error) {
 		counts, err := decodeRefCounts(b)
 		list = append(list, PeerBlocks{Peer: cluster.PeerID(k[18:]), Blocks: counts.blocks()})
@@ -379,7 +379,7 @@ func (v *MaintenanceQueryView) Shared(id blockstore.ID) (list []PeerBlocks, err 
 
 // ClonedBytes returns how many bytes of m, which has no stripes, other records name too. A ReplaceExtents of m does not
 // free them.
-func (v *MaintenanceQueryView) ClonedBytes(m extent.Map) (int64, error) {
+func (v *StateView) ClonedBytes(m extent.Map) (int64, error) {
 	var blocks int64
 	known := map[peerExtent]refCounts{}
 	for _, e := range m {

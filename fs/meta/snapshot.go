@@ -189,7 +189,7 @@ func readSnapshots(r stateReader) (all []Snapshot, err error) {
 }
 
 // Snapshots returns all snapshots of the drive but the far states, the oldest first.
-func (v *MaintenanceQueryView) Snapshots() ([]Snapshot, error) {
+func (v *StateView) Snapshots() ([]Snapshot, error) {
 	all, err := readSnapshots(v.r)
 	return slices.DeleteFunc(all, Snapshot.isFarState), err
 }

@@ -11,7 +11,7 @@ import (
 // that it would take to read the file now. DESIGN.md gives the reasons.
 
 // May reports whether a user has all rights of want to n. It does not check the search of the directories above n.
-func (v *MaintenanceQueryView) May(user acl.Subject, n Inode, want uint32) (bool, error) {
+func (v *StateView) May(user acl.Subject, n Inode, want uint32) (bool, error) {
 	if user.UID == 0 {
 		return true, nil
 	}
@@ -37,7 +37,7 @@ type ClosureVerdict struct {
 //
 // A right that was required in the snapshot too is not checked again. So a user whose groups are unknown loses nothing
 // while rights and places stay the same.
-func (v *MaintenanceQueryView) ClosedSince(user acl.Subject, n Inode) (ClosureVerdict, error) {
+func (v *StateView) ClosedSince(user acl.Subject, n Inode) (ClosureVerdict, error) {
 	if !n.Ino.slot().isSnapshot() || user.UID == 0 || user.UID == n.UID {
 		return ClosureVerdict{}, nil
 	}
@@ -56,7 +56,7 @@ func (v *MaintenanceQueryView) ClosedSince(user acl.Subject, n Inode) (ClosureVe
 
 // closureCheck is one call of ClosedSince.
 type closureCheck struct {
-	view      *MaintenanceQueryView
+	view      *StateView
 	snapshot  Snapshot
 	consulted []Ino
 }

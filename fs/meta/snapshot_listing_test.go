@@ -142,7 +142,7 @@ func (w *snapshotWorkload) checkUntouched() {
 	}
 }
 
-func (w *snapshotWorkload) compareEntries(v *MaintenanceQueryView, a, b Ino) {
+func (w *snapshotWorkload) compareEntries(v *StateView, a, b Ino) {
 	want := must(v.Entries(a, 0, math.MaxInt))
 	got := must(v.Entries(b, 0, math.MaxInt))
 	for i := range got {
@@ -155,7 +155,7 @@ func (w *snapshotWorkload) compareEntries(v *MaintenanceQueryView, a, b Ino) {
 
 // compareVersions checks that each inode and each name of a snapshot is its first version from that snapshot on, or
 // else the live value.
-func (w *snapshotWorkload) compareVersions(v *MaintenanceQueryView, snap modelSnapshot) {
+func (w *snapshotWorkload) compareVersions(v *StateView, snap modelSnapshot) {
 	var keys [][]byte
 	for ino := range snap.files {
 		keys = append(keys, inodeKey(ino))
@@ -178,7 +178,7 @@ func (w *snapshotWorkload) compareVersions(v *MaintenanceQueryView, snap modelSn
 }
 
 // compareListing lists a directory like a mount, in pages of a random size.
-func (w *snapshotWorkload) compareListing(v *MaintenanceQueryView, dir Ino) {
+func (w *snapshotWorkload) compareListing(v *StateView, dir Ino) {
 	listed := int64(0)
 	for after := DirCursor(0); ; {
 		page := must(v.ListBare(dir, after, 1+w.rng.IntN(40)))
@@ -204,7 +204,7 @@ func (w *snapshotWorkload) compareListing(v *MaintenanceQueryView, dir Ino) {
 	}
 }
 
-func (w *snapshotWorkload) compareStatEach(v *MaintenanceQueryView, inos []Ino) {
+func (w *snapshotWorkload) compareStatEach(v *StateView, inos []Ino) {
 	slices.Sort(inos)
 	got := make([]Inode, len(inos))
 	if err := v.StatEach(inos, func(i int, n Inode) { got[i] = n }); err != nil {

@@ -35,7 +35,7 @@ func closeIfRemoved(r stateReader, snapshotDir *Inode) error {
 }
 
 // snapshotDirOfRemoved returns the snapshot directory with a RemovedSnapshotsName, or fault.NotExist.
-func (v *MaintenanceQueryView) snapshotDirOfRemoved(name string) (Inode, error) {
+func (v *StateView) snapshotDirOfRemoved(name string) (Inode, error) {
 	dir, _ := strconv.ParseUint(strings.TrimPrefix(name, removedSnapshotsPrefix), 10, slotShift)
 
 	// The comparison refuses a name that is no number, and other spellings of the number.

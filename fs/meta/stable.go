@@ -181,7 +181,7 @@ func (a *opApplier) markCommitsDurable(op MarkCommitsDurable) (Result, error) {
 
 // WouldSettle reports whether op, applied to this state, would find commits that are synced now, or a peer that has
 // synced the data that it had missed.
-func (v *MaintenanceQueryView) WouldSettle(op MarkCommitsDurable) (settles bool, err error) {
+func (v *StateView) WouldSettle(op MarkCommitsDurable) (settles bool, err error) {
 	members, err := readMembers(v.r)
 	if err != nil {
 		return false, err

@@ -490,7 +490,7 @@ func eachStripeBucket(r stateReader, fn func(stripeCountByPeerSet)) error {
 func (c *counterDelta) addStripe(s *Stripe, n uint64) { c.addTo(stripeBucketKey(s), n, s.Blocks) }
 
 // Stripe returns the stripe that contains a shard, and whether there is one.
-func (v *MaintenanceQueryView) Stripe(shard blockstore.ID) (s Stripe, ok bool, err error) {
+func (v *StateView) Stripe(shard blockstore.ID) (s Stripe, ok bool, err error) {
 	if id := placement.ShardOf(shard, 0); v.lastStripe.ID != id || v.lastStripe.Data == 0 {
 		if s, ok, err = getStripe(v.r, id); err != nil || !ok {
 			return s, false, err
@@ -502,7 +502,7 @@ func (v *MaintenanceQueryView) Stripe(shard blockstore.ID) (s Stripe, ok bool, e
 
 // fillStripePeers adds the peers of the stripes to the striped extents of m, because the records of files do not have
 // them.
-func (v *MaintenanceQueryView) fillStripePeers(m extent.Map) error {
+func (v *StateView) fillStripePeers(m extent.Map) error {
 	for i := range m {
 		if !m[i].Location.IsStriped() {
 			continue
@@ -521,7 +521,7 @@ func (v *MaintenanceQueryView) fillStripePeers(m extent.Map) error {
 
 // eachStripe continues a walk over all extents after the files' maps. It calls fn for the stripes after a place, at
 // most examine of them.
-func (v *MaintenanceQueryView) eachStripe(
+func (v *StateView) eachStripe(
 	after ExtentScanCursor, examine int, fn func(Stripe),
 ) (next ExtentScanCursor, done bool, err error) {
 	next = after

@@ -10,7 +10,7 @@ import (
 
 // Surplus counts the replicas that no layout asks for: those beyond their target, and those on peers in leaving where
 // the others are enough. It reads the histogram.
-func (v *MaintenanceQueryView) Surplus(leaving []cluster.PeerID) (a DataAmount, err error) {
+func (v *StateView) Surplus(leaving []cluster.PeerID) (a DataAmount, err error) {
 	j, err := v.RedundancyChecker()
 	if err != nil {
 		return a, err
@@ -41,7 +41,7 @@ func surplusCopies(
 
 // SurplusIn looks at up to examine extents after place and returns those with a surplus, and where to go on; done says
 // that there are no more. Shards have none.
-func (v *MaintenanceQueryView) SurplusIn(
+func (v *StateView) SurplusIn(
 	leaving []cluster.PeerID, after ExtentScanCursor, examine int,
 ) (list []UnderReplicated, next ExtentScanCursor, done bool, err error) {
 	j, err := v.RedundancyChecker()
@@ -66,7 +66,7 @@ func (v *MaintenanceQueryView) SurplusIn(
 
 // ReplicaImbalance returns the extents of a file with more replicas than wanted, and the number of those that repair
 // has yet to make safe.
-func (v *MaintenanceQueryView) ReplicaImbalance(ino Ino) (extra []UnderReplicated, lacking int, err error) {
+func (v *StateView) ReplicaImbalance(ino Ino) (extra []UnderReplicated, lacking int, err error) {
 	j, err := v.RedundancyChecker()
 	if err != nil {
 		return nil, 0, err
@@ -108,7 +108,7 @@ func (v *MaintenanceQueryView) ReplicaImbalance(ino Ino) (extra []UnderReplicate
 
 // SharedIn checks up to examine extents after a place. It returns the replicated ones that several records may name,
 // and the place to continue; done says that there are no more. If nothing was ever shared, it reads no record.
-func (v *MaintenanceQueryView) SharedIn(
+func (v *StateView) SharedIn(
 	after ExtentScanCursor, examine int,
 ) (list []InodeExtentPair, next ExtentScanCursor, done bool, err error) {
 	if ever, err := v.EverShared(); err != nil || !ever {

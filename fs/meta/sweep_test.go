@@ -8,7 +8,7 @@ import (
 )
 
 func init() {
-	meta.SweepKeepsExtent = func(v *meta.MaintenanceQueryView, s blockstore.Span, owner blockstore.ExtentOwner) bool {
+	meta.SweepKeepsExtent = func(v *meta.StateView, s blockstore.Span, owner blockstore.ExtentOwner) bool {
 		referenced, err := repair.AreReferenced(v, []pool.OrphanReplica{{Span: s, Note: owner}})
 		if err != nil {
 			panic(err)

@@ -8,7 +8,7 @@ import (
 
 // SweepKeepsExtent is the real sweep's verdict on an extent whose writer is gone. The file sweep_test.go sets it,
 // because the tests inside this package cannot import fs/repair.
-var SweepKeepsExtent func(*MaintenanceQueryView, blockstore.Span, blockstore.ExtentOwner) bool
+var SweepKeepsExtent func(*StateView, blockstore.Span, blockstore.ExtentOwner) bool
 
 // crashAndReplay takes the store back to an earlier index, opens it again and replays the log. The state must be the
 // same. The daemon then has a new session, and the leader has forgotten its pruning.

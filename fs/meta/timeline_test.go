@@ -408,7 +408,7 @@ func (w *snapshotWorkload) compareSnapshots() {
 	}
 }
 
-func (w *snapshotWorkload) compareExcluded(v *MaintenanceQueryView, snap modelSnapshot) {
+func (w *snapshotWorkload) compareExcluded(v *StateView, snap modelSnapshot) {
 	got := map[Ino]string{}
 	paths := must(v.ExcludedPaths(snap.Snapshot))
 	for i, dir := range snap.Excluded() {
@@ -419,7 +419,7 @@ func (w *snapshotWorkload) compareExcluded(v *MaintenanceQueryView, snap modelSn
 	}
 }
 
-func (w *snapshotWorkload) comparePath(v *MaintenanceQueryView, snap modelSnapshot, target Ino) {
+func (w *snapshotWorkload) comparePath(v *StateView, snap modelSnapshot, target Ino) {
 	var want []string
 	var collectPaths func(Ino, string)
 	collectPaths = func(ino Ino, inoPath string) {

@@ -103,7 +103,7 @@ func (w *snapshotWorkload) dropTrash(i int) {
 }
 
 // compareTrash compares the entries and the size of the trash, and the orphans, with the model.
-func (w *randomWorkload) compareTrash(v *MaintenanceQueryView) {
+func (w *randomWorkload) compareTrash(v *StateView) {
 	w.t.Helper()
 	var orphans []Ino
 	blocks := uint64(0)

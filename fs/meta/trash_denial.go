@@ -45,7 +45,7 @@ var denyRoomOp = registerOp(opSpec[DenyTrashEviction]{
 })
 
 // LastDenial returns the last DenyTrashEviction, or the zero value.
-func (v *MaintenanceQueryView) LastDenial() (o DenyTrashEviction, err error) {
+func (v *StateView) LastDenial() (o DenyTrashEviction, err error) {
 	b, found, err := v.r.Get(denialKey)
 	if err != nil || !found {
 		return o, err

@@ -109,7 +109,7 @@ func (a *opApplier) deleteFallback(f *VersionBeforeUnfinishedSave) error {
 }
 
 // FallbackOf returns the fallback of a file, or nil.
-func (v *MaintenanceQueryView) FallbackOf(file Ino) (*VersionBeforeUnfinishedSave, error) {
+func (v *StateView) FallbackOf(file Ino) (*VersionBeforeUnfinishedSave, error) {
 	f, err := getFallback(v.r, file)
 	if err != nil || f == nil {
 		return nil, err
@@ -119,7 +119,7 @@ func (v *MaintenanceQueryView) FallbackOf(file Ino) (*VersionBeforeUnfinishedSav
 }
 
 // EachFallback calls fn for the fallbacks of all files.
-func (v *MaintenanceQueryView) EachFallback(fn func(*VersionBeforeUnfinishedSave)) error {
+func (v *StateView) EachFallback(fn func(*VersionBeforeUnfinishedSave)) error {
 	return scan(v.r, keyPrefix('O'), nil, func(k, b []byte) (bool, error) {
 		f, err := decodeFallback(Ino(uint64At(k, 2)), b)
 		if err == nil {

@@ -164,13 +164,13 @@ func getHeldVersion(r stateReader, key TrashKey) (UnevictableTrashVersion, bool,
 }
 
 // HeldVersion returns the text that a VersionBeforeUnfinishedSave names, and whether the trash still has it.
-func (v *MaintenanceQueryView) HeldVersion(key TrashKey) (UnevictableTrashVersion, bool, error) {
+func (v *StateView) HeldVersion(key TrashKey) (UnevictableTrashVersion, bool, error) {
 	return getHeldVersion(v.r, key)
 }
 
 // FailedSaves returns the present files whose old texts the trash holds, in the order of their inodes. Texts count for
 // no quota, and could fill everybody's drive. So once the texts below a quota exceed it, further files there hold none.
-func (v *MaintenanceQueryView) FailedSaves() (list []IncompletelySavedFile, err error) {
+func (v *StateView) FailedSaves() (list []IncompletelySavedFile, err error) {
 	heldBytesByQuota := map[Ino]int64{} // bytes, by the directory of a quota
 	err = scan(v.r, keyPrefix('P'), nil, func(k, _ []byte) (bool, error) {
 		s, err := v.failedSave(Ino(uint64At(k, 2)))
@@ -195,7 +195,7 @@ func (v *MaintenanceQueryView) FailedSaves() (list []IncompletelySavedFile, err 
 	return list, err
 }
 
-func (v *MaintenanceQueryView) failedSave(ino Ino) (IncompletelySavedFile, error) {
+func (v *StateView) failedSave(ino Ino) (IncompletelySavedFile, error) {
 	file, _, err := getInode(v.r, ino)
 	if err != nil || file.Nlink == 0 {
 		return IncompletelySavedFile{}, err

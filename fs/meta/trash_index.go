@@ -53,7 +53,7 @@ func contentsLifetime(e TrashEntry, n *Inode) Time { return max(0, e.Time-n.Cont
 
 // EachVersion calls fn for the versions, until it returns false. Those with the shortest Keep come first, and among
 // them the oldest.
-func (v *MaintenanceQueryView) EachVersion(fn func(TrashVersion) (more bool, err error)) error {
+func (v *StateView) EachVersion(fn func(TrashVersion) (more bool, err error)) error {
 	return scan(v.r, keyPrefix('V'), nil, func(k, b []byte) (bool, error) {
 		key := readTrashKey(k)
 		ino := Ino(uint64At(b, 0))

@@ -121,7 +121,7 @@ func (l purgedTrashCountList) mergeCount(count PurgedTrashEntryCount) purgedTras
 }
 
 // EachDroppedNames calls fn for the losses of all directories.
-func (v *MaintenanceQueryView) EachDroppedNames(fn func(dir Ino, l PurgedTrashEntryCount)) error {
+func (v *StateView) EachDroppedNames(fn func(dir Ino, l PurgedTrashEntryCount)) error {
 	return scan(v.r, keyPrefix('Z'), nil, func(k, b []byte) (bool, error) {
 		var list purgedTrashCountList
 		err := wrapCorrupt("losses", wire.ReadFields(b, list.fields))

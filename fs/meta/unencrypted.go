@@ -6,7 +6,7 @@ import (
 
 // Unencrypted checks up to examine extents after a place, and returns those that are not encrypted. It also returns the
 // place to continue.
-func (v *MaintenanceQueryView) Unencrypted(
+func (v *StateView) Unencrypted(
 	after ExtentScanCursor, examine int,
 ) (list []ExtentNeedingRelayout, next ExtentScanCursor, done bool, err error) {
 	next = after

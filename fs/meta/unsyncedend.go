@@ -160,7 +160,7 @@ const (
 )
 
 // EndState implements View.
-func (v *MaintenanceQueryView) EndState(st Inode) (FileTailDurability, error) {
+func (v *StateView) EndState(st Inode) (FileTailDurability, error) {
 	if checked, err := v.isCheckingTail(st); err != nil || checked {
 		return EndSuspect, err
 	}

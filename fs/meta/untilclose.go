@@ -22,7 +22,7 @@ func (a *opApplier) delegateNew(ino Ino, op Create) error {
 }
 
 // DelegatedUntilClose returns up to limit files of a session whose delegations cannot hide a close.
-func (v *MaintenanceQueryView) DelegatedUntilClose(session uint64, limit int) (inos []Ino, err error) {
+func (v *StateView) DelegatedUntilClose(session uint64, limit int) (inos []Ino, err error) {
 	err = v.r.Scan(delegationPrefix(session), nil, func(k, mark []byte) bool {
 		if bytes.Equal(mark, untilCloseMark) {
 			inos = append(inos, Ino(uint64At(k, 10)))

@@ -9,9 +9,9 @@ import (
 	"dfs/net/fault"
 )
 
-// MaintenanceQueryView is the state after one log index. It implements View, and has further queries for background
+// StateView is the state after one log index. It implements View, and has further queries for background
 // work such as repair.
-type MaintenanceQueryView struct {
+type StateView struct {
 	r         *snapshotAwareReader
 	index     uint64
 	lastInode Inode // the inode read last, cached because a read of its map often follows; empty if Ino is 0
@@ -21,23 +21,23 @@ type MaintenanceQueryView struct {
 	state      snapshotAwareReader          // r points here, which saves an allocation
 }
 
-var _ View = (*MaintenanceQueryView)(nil)
+var _ View = (*StateView)(nil)
 
 // NewView returns a view of r, the state after index. Closing the view closes r.
-func NewView(r kv.Reader, index uint64) *MaintenanceQueryView {
-	return newMaintenanceQueryView(r, index)
+func NewView(r kv.Reader, index uint64) *StateView {
+	return newStateView(r, index)
 }
 
-func newMaintenanceQueryView(r stateReader, index uint64) *MaintenanceQueryView {
-	v := &MaintenanceQueryView{state: newSnapshotAwareReader(r), index: index}
+func newStateView(r stateReader, index uint64) *StateView {
+	v := &StateView{state: newSnapshotAwareReader(r), index: index}
 	v.r = &v.state
 	return v
 }
 
-func (v *MaintenanceQueryView) Index() uint64 { return v.index }
-func (v *MaintenanceQueryView) Close()        { v.r.Close() }
+func (v *StateView) Index() uint64 { return v.index }
+func (v *StateView) Close()        { v.r.Close() }
 
-func (v *MaintenanceQueryView) Stat(ino Ino) (Inode, error) {
+func (v *StateView) Stat(ino Ino) (Inode, error) {
 	if ino != 0 && v.lastInode.Ino == ino {
 		return v.lastInode, nil
 	}
@@ -52,17 +52,17 @@ func (v *MaintenanceQueryView) Stat(ino Ino) (Inode, error) {
 	return n, err
 }
 
-func (v *MaintenanceQueryView) Lookup(dir Ino, name string) (Inode, error) {
+func (v *StateView) Lookup(dir Ino, name string) (Inode, error) {
 	n, _, err := v.lookupWith(dir, name, findDent)
 	return n, err
 }
 
-func (v *MaintenanceQueryView) LookupFold(dir Ino, name string) (Inode, string, error) {
+func (v *StateView) LookupFold(dir Ino, name string) (Inode, string, error) {
 	return v.lookupWith(dir, name, findFolded)
 }
 
 // Child returns the inode number in an entry of a directory, or 0 if there is none. It does not read that inode.
-func (v *MaintenanceQueryView) Child(dir Ino, name string) (Ino, error) {
+func (v *StateView) Child(dir Ino, name string) (Ino, error) {
 	e, _, err := v.findEntry(dir, name, findDent)
 	return e.ino, err
 }
@@ -70,7 +70,7 @@ func (v *MaintenanceQueryView) Child(dir Ino, name string) (Ino, error) {
 // nameLookupFunc is findDent or findFolded.
 type nameLookupFunc func(stateReader, *Inode, string) (storedDentry, bool, error)
 
-func (v *MaintenanceQueryView) findEntry(
+func (v *StateView) findEntry(
 	dir Ino, name string, find nameLookupFunc,
 ) (_ storedDentry, ok bool, err error) {
 	d, err := v.statDir(dir)
@@ -84,7 +84,7 @@ func (v *MaintenanceQueryView) findEntry(
 	return find(v.r, &v.lastInode, name)
 }
 
-func (v *MaintenanceQueryView) lookupWith(dir Ino, name string, find nameLookupFunc) (Inode, string, error) {
+func (v *StateView) lookupWith(dir Ino, name string, find nameLookupFunc) (Inode, string, error) {
 	e, ok, err := v.findEntry(dir, name, find)
 	if err != nil {
 		return Inode{}, "", err
@@ -102,7 +102,7 @@ func (v *MaintenanceQueryView) lookupWith(dir Ino, name string, find nameLookupF
 	return n, e.name, err
 }
 
-func (v *MaintenanceQueryView) List(dir Ino, after DirCursor, limit int) ([]Dentry, error) {
+func (v *StateView) List(dir Ino, after DirCursor, limit int) ([]Dentry, error) {
 	if _, err := v.statDir(dir); err != nil {
 		return nil, err
 	}
@@ -113,7 +113,7 @@ func (v *MaintenanceQueryView) List(dir Ino, after DirCursor, limit int) ([]Dent
 	return v.withInodes(list)
 }
 
-func (v *MaintenanceQueryView) withInodes(list []Dentry) (_ []Dentry, err error) {
+func (v *StateView) withInodes(list []Dentry) (_ []Dentry, err error) {
 	for i := range list {
 		list[i].Inode, err = v.Stat(list[i].Inode.Ino)
 		if err != nil {
@@ -123,7 +123,7 @@ func (v *MaintenanceQueryView) withInodes(list []Dentry) (_ []Dentry, err error)
 	return list, nil
 }
 
-func (v *MaintenanceQueryView) ListBare(dir Ino, after DirCursor, limit int) ([]Dentry, error) {
+func (v *StateView) ListBare(dir Ino, after DirCursor, limit int) ([]Dentry, error) {
 	d, err := v.statDir(dir)
 	if err != nil {
 		return nil, err
@@ -139,7 +139,7 @@ func (v *MaintenanceQueryView) ListBare(dir Ino, after DirCursor, limit int) ([]
 }
 
 // Entries is List without reading any inode. Of each Dentry.Inode it sets only the number and the type.
-func (v *MaintenanceQueryView) Entries(dir Ino, after DirCursor, limit int) (list []Dentry, err error) {
+func (v *StateView) Entries(dir Ino, after DirCursor, limit int) (list []Dentry, err error) {
 	var stored []storedDentry // a Dentry is large, so a list of them is costly to grow
 	err = scan(v.r, dirPrefix(dir), dentKey(dir, after+1), func(k, b []byte) (more bool, err error) {
 		e, err := decodeDent(DirCursor(uint64At(k, 10)), b)
@@ -160,12 +160,12 @@ func (v *MaintenanceQueryView) Entries(dir Ino, after DirCursor, limit int) (lis
 }
 
 // Inodes returns, in order, up to limit inodes of the live drive after the given one.
-func (v *MaintenanceQueryView) Inodes(after Ino, limit int) ([]Ino, error) {
+func (v *StateView) Inodes(after Ino, limit int) ([]Ino, error) {
 	list, err := v.scanInos(keyPrefix('i'), inodeKey(after+1), 2, limit)
 	return slices.DeleteFunc(list, func(i Ino) bool { return i.slot() != liveSlot }), err
 }
 
-func (v *MaintenanceQueryView) statDir(dir Ino) (Inode, error) {
+func (v *StateView) statDir(dir Ino) (Inode, error) {
 	n, err := v.Stat(dir)
 	if err == nil && n.Type != Dir {
 		err = fault.New("directory", fault.NotDir, "inode %d", dir)
@@ -174,11 +174,11 @@ func (v *MaintenanceQueryView) statDir(dir Ino) (Inode, error) {
 }
 
 // Extents implements View. Of a shadow it leaves out the far-only records, which no layout concerns.
-func (v *MaintenanceQueryView) Extents(ino Ino, off, n int64) (extent.Map, error) {
+func (v *StateView) Extents(ino Ino, off, n int64) (extent.Map, error) {
 	return v.extents(ino, off, n, !ino.IsShadow())
 }
 
-func (v *MaintenanceQueryView) extents(ino Ino, off, n int64, withFarOnly bool) (extent.Map, error) {
+func (v *StateView) extents(ino Ino, off, n int64, withFarOnly bool) (extent.Map, error) {
 	file, err := v.Stat(ino)
 	if err != nil || n <= 0 {
 		return nil, err
@@ -204,12 +204,12 @@ func (v *MaintenanceQueryView) extents(ino Ino, off, n int64, withFarOnly bool) 
 	return m, v.fillStripePeers(m)
 }
 
-// blocksScanMax limits the records that MaintenanceQueryView.Blocks reads. That many records take 0.2 s, and describe a
-// tebibyte if the extents have full size. For a file with more records, MaintenanceQueryView.Blocks returns
+// blocksScanMax limits the records that StateView.Blocks reads. That many records take 0.2 s, and describe a
+// tebibyte if the extents have full size. For a file with more records, StateView.Blocks returns
 // Inode.Blocks, which may be too high.
 const blocksScanMax = 1 << 18
 
-func (v *MaintenanceQueryView) Blocks(st Inode) (uint64, error) {
+func (v *StateView) Blocks(st Inode) (uint64, error) {
 	if !st.blocksTooHigh {
 		return st.Blocks, nil
 	}
@@ -234,7 +234,7 @@ func (v *MaintenanceQueryView) Blocks(st Inode) (uint64, error) {
 }
 
 // ExtentsFrom returns, in order, up to limit extents of a file that end after off.
-func (v *MaintenanceQueryView) ExtentsFrom(ino Ino, off int64, limit int) (m extent.Map, err error) {
+func (v *StateView) ExtentsFrom(ino Ino, off int64, limit int) (m extent.Map, err error) {
 	file, err := v.Stat(ino)
 	if err != nil {
 		return nil, err
@@ -250,7 +250,7 @@ func (v *MaintenanceQueryView) ExtentsFrom(ino Ino, off int64, limit int) (m ext
 }
 
 // ExtentCount returns the number of extents of a file.
-func (v *MaintenanceQueryView) ExtentCount(ino Ino) (n uint64, err error) {
+func (v *StateView) ExtentCount(ino Ino) (n uint64, err error) {
 	file, err := v.Stat(ino)
 	if err != nil {
 		return 0, err
@@ -262,7 +262,7 @@ func (v *MaintenanceQueryView) ExtentCount(ino Ino) (n uint64, err error) {
 	return n, err
 }
 
-func (v *MaintenanceQueryView) Usage() (Usage, error) {
+func (v *StateView) Usage() (Usage, error) {
 	t, err := readCounters(v.r)
 	return Usage{Inodes: t.inodes, Blocks: t.blocks, Extents: t.extents}, err
 }

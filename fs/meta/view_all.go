@@ -10,7 +10,7 @@ const inodePageSize = 256
 // The inode is valid until the next call of inode.
 //
 // It reads the keys in their order, which is many times faster than a walk through the directories.
-func (v *MaintenanceQueryView) EachMap(inode func(*Inode) error, piece func(extent.Extent) error) error {
+func (v *StateView) EachMap(inode func(*Inode) error, piece func(extent.Extent) error) error {
 	page := make([]Inode, 0, inodePageSize)
 	for from := Ino(0); ; from, page = page[len(page)-1].Ino+1, page[:0] {
 		err := scan(v.r, keyPrefix('i'), inodeKey(from), func(k, b []byte) (bool, error) {
@@ -28,7 +28,7 @@ func (v *MaintenanceQueryView) EachMap(inode func(*Inode) error, piece func(exte
 }
 
 // eachMapOf is EachMap for some consecutive inodes.
-func (v *MaintenanceQueryView) eachMapOf(
+func (v *StateView) eachMapOf(
 	page []Inode, inode func(*Inode) error, piece func(extent.Extent) error,
 ) error {
 	var n *Inode

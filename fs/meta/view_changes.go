@@ -19,7 +19,7 @@ func (r *snapshotAwareReader) snapshotOf(ino Ino) (_ Snapshot, ok bool, err erro
 }
 
 // HaveSameEntries reports whether a and b are one directory in two trees, and are sure to have the same entries.
-func (v *MaintenanceQueryView) HaveSameEntries(a, b Ino) (same bool, _ error) {
+func (v *StateView) HaveSameEntries(a, b Ino) (same bool, _ error) {
 	x, okA, errA := v.r.snapshotOf(a)
 	y, okB, errB := v.r.snapshotOf(b)
 	if !okA || !okB || LiveIno(a) != LiveIno(b) || x.excludedDirs != y.excludedDirs {
@@ -38,7 +38,7 @@ func (v *MaintenanceQueryView) HaveSameEntries(a, b Ino) (same bool, _ error) {
 
 // MaybeChanged returns those of the files whose inodes may differ between the trees of a and b. Both lists have live
 // numbers in ascending order.
-func (v *MaintenanceQueryView) MaybeChanged(a, b Ino, files []Ino) (changed []Ino, _ error) {
+func (v *StateView) MaybeChanged(a, b Ino, files []Ino) (changed []Ino, _ error) {
 	x, okA, errA := v.r.snapshotOf(a)
 	y, okB, errB := v.r.snapshotOf(b)
 	if !okA || !okB {

@@ -37,7 +37,7 @@ type RelayoutScanResult struct {
 // ToConvert checks up to examine extents after a place, and returns those that were written before a time and do not
 // fit. It also returns the place to continue. It leaves out files with unsynced commits, and blocks of which several
 // files name different parts, because each of them would get blocks of its own.
-func (v *MaintenanceQueryView) ToConvert(
+func (v *StateView) ToConvert(
 	after ExtentScanCursor, examine int, before time.Time,
 ) (found RelayoutScanResult, next ExtentScanCursor, done bool,
 	err error) {
@@ -47,7 +47,7 @@ func (v *MaintenanceQueryView) ToConvert(
 }
 
 // ToConvertIn is ToConvert for the given inodes, which are in order, and need not exist.
-func (v *MaintenanceQueryView) ToConvertIn(
+func (v *StateView) ToConvertIn(
 	inos []Ino, after ExtentScanCursor, examine int, before time.Time,
 ) (found RelayoutScanResult, next ExtentScanCursor,
 	done bool, err error) {
@@ -95,7 +95,7 @@ func (u *relayoutExtentScanner) scan(
 }
 
 // ToConvertOf is ToConvert for all of one file.
-func (v *MaintenanceQueryView) ToConvertOf(ino Ino, before time.Time) (RelayoutScanResult, error) {
+func (v *StateView) ToConvertOf(ino Ino, before time.Time) (RelayoutScanResult, error) {
 	scanner := relayoutExtentScanner{view: v, writtenBefore: before}
 	if err := scanner.loadFile(ino); err != nil {
 		return scanner.found, err
@@ -112,7 +112,7 @@ func (v *MaintenanceQueryView) ToConvertOf(ino Ino, before time.Time) (RelayoutS
 
 // relayoutExtentScanner collects pieces file by file.
 type relayoutExtentScanner struct {
-	view          *MaintenanceQueryView
+	view          *StateView
 	writtenBefore time.Time
 
 	file            Inode
@@ -245,7 +245,7 @@ func (u *relayoutExtentScanner) noteFile() {
 }
 
 // refCount returns how many records name rec's blocks, itself included; 0 if they name different parts of them.
-func (v *MaintenanceQueryView) refCount(rec storedFileExtent) (uint32, error) {
+func (v *StateView) refCount(rec storedFileExtent) (uint32, error) {
 	if !rec.shared {
 		return 1, nil
 	}

@@ -5,7 +5,7 @@ const inodeScanGapMax = 8
 
 // StatEach calls fn with each of the inodes and its position in inos, which must be in ascending order. It skips those
 // that are gone. For many inodes it is several times faster than Stat, because it scans runs of similar numbers.
-func (v *MaintenanceQueryView) StatEach(inos []Ino, fn func(i int, n Inode)) error {
+func (v *StateView) StatEach(inos []Ino, fn func(i int, n Inode)) error {
 	for first := 0; first < len(inos); {
 		end := first + 1
 		for end < len(inos) && inos[end].slot() == inos[first].slot() {

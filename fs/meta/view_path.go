@@ -9,7 +9,7 @@ import (
 
 // Names returns the names of an inode. complete is true if they are as many as the inode has; see AllBacklinked. The
 // root and orphans have no names. The error is fault.NotExist if the inode is gone.
-func (v *MaintenanceQueryView) Names(ino Ino) (names []NameInDir, complete bool, err error) {
+func (v *StateView) Names(ino Ino) (names []NameInDir, complete bool, err error) {
 	n, err := v.Stat(ino)
 	if err != nil {
 		return nil, false, err
@@ -34,7 +34,7 @@ func (v *MaintenanceQueryView) Names(ino Ino) (names []NameInDir, complete bool,
 }
 
 // nameAt returns the name to which l, one of the backlinks of ino, leads.
-func (v *MaintenanceQueryView) nameAt(ino Ino, l backlink, links []backlink) (string, error) {
+func (v *StateView) nameAt(ino Ino, l backlink, links []backlink) (string, error) {
 	e, err := l.findDentry(v.r, ino, links)
 	if err == nil && e.ino != ino {
 		err = fault.New("names", fault.Corrupt, "inode %d is not where it says in directory %d", ino, l.dir)
@@ -44,7 +44,7 @@ func (v *MaintenanceQueryView) nameAt(ino Ino, l backlink, links []backlink) (st
 
 // Path returns one path of an inode, such as "/docs/a.txt". It returns "" if the inode is gone, or if it or a directory
 // above it has no name that Names knows.
-func (v *MaintenanceQueryView) Path(ino Ino) (string, error) {
+func (v *StateView) Path(ino Ino) (string, error) {
 	if ino.slot() != liveSlot {
 		return v.snapshotPath(ino)
 	}
@@ -76,7 +76,7 @@ func (v *MaintenanceQueryView) Path(ino Ino) (string, error) {
 const pathsSearchMax = 1 << 18
 
 // Paths is Path for several inodes. While older names lack backlinks, it also searches a limited part of the tree.
-func (v *MaintenanceQueryView) Paths(inos ...Ino) ([]string, error) {
+func (v *StateView) Paths(inos ...Ino) ([]string, error) {
 	paths := make([]string, len(inos))
 	for i, ino := range inos {
 		var err error

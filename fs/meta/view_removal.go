@@ -33,7 +33,7 @@ type PeerRemovalDataImpact struct {
 
 // EffectOfRemoving returns the effect on the data of the peers in removed if only those in staying were left. It
 // reads the histogram, not the extents.
-func (v *MaintenanceQueryView) EffectOfRemoving(
+func (v *StateView) EffectOfRemoving(
 	removed, staying []cluster.PeerID,
 ) (effect PeerRemovalDataImpact, err error) {
 	staying = sortPeers(slices.Clone(staying))
@@ -100,7 +100,7 @@ func (v *MaintenanceQueryView) EffectOfRemoving(
 
 // RedundanciesOn returns the copies or shards that the data on a peer asks for, as layouts that may repeat. Like
 // EffectOfRemoving it reads the histogram.
-func (v *MaintenanceQueryView) RedundanciesOn(id cluster.PeerID) (layouts []placement.Layout, err error) {
+func (v *StateView) RedundanciesOn(id cluster.PeerID) (layouts []placement.Layout, err error) {
 	err = eachBucket(v.r, func(b extentCountByPeerSet) {
 		if b.goal != farOnlyGoal && isMember(b.peers, id) {
 			layouts = append(layouts, placement.Layout{Copies: b.goal.Copies})
@@ -120,7 +120,7 @@ func (v *MaintenanceQueryView) RedundanciesOn(id cluster.PeerID) (layouts []plac
 
 // SoleHolderAmounts returns, for each of the given peers, the amount of data that would be unreachable if only that
 // peer failed. Like EffectOfRemoving it reads the histogram.
-func (v *MaintenanceQueryView) SoleHolderAmounts(present []cluster.PeerID) (map[cluster.PeerID]DataAmount, error) {
+func (v *StateView) SoleHolderAmounts(present []cluster.PeerID) (map[cluster.PeerID]DataAmount, error) {
 	present = sortPeers(slices.Clone(present))
 	sole := map[cluster.PeerID]DataAmount{}
 	addSoleHolders := func(peers []cluster.PeerID, a DataAmount) {
@@ -156,7 +156,7 @@ func (v *MaintenanceQueryView) SoleHolderAmounts(present []cluster.PeerID) (map[
 
 // Unreadable returns the amount of data that cannot be read from the given peers. Of a stripe it counts the shards that
 // cannot be rebuilt, as if all of them were data shards. Like EffectOfRemoving it reads the histogram.
-func (v *MaintenanceQueryView) Unreadable(peers []cluster.PeerID) (a DataAmount, err error) {
+func (v *StateView) Unreadable(peers []cluster.PeerID) (a DataAmount, err error) {
 	peers = sortPeers(slices.Clone(peers))
 	err = eachBucket(v.r, func(b extentCountByPeerSet) {
 		if have, _ := b.replicaCounts(peers); have == 0 {
@@ -176,7 +176,7 @@ func (v *MaintenanceQueryView) Unreadable(peers []cluster.PeerID) (a DataAmount,
 
 // isReadableFrom reports whether a peer in stay, which is sorted, has rec's blocks, or whether the shards in stay are
 // enough to rebuild them.
-func (v *MaintenanceQueryView) isReadableFrom(rec storedFileExtent, stay []cluster.PeerID) (bool, error) {
+func (v *StateView) isReadableFrom(rec storedFileExtent, stay []cluster.PeerID) (bool, error) {
 	if !rec.striped() {
 		return anyMember(stay, rec.Location.Peers), nil
 	}
@@ -191,7 +191,7 @@ func (v *MaintenanceQueryView) isReadableFrom(rec storedFileExtent, stay []clust
 
 // WithoutReplicaOn returns up to limit files with an extent that has no replica on any of the given peers. It checks up
 // to examine extents after a place, and returns the place to continue; done says that there are no more.
-func (v *MaintenanceQueryView) WithoutReplicaOn(stay []cluster.PeerID, after ExtentScanCursor, examine, limit int) (
+func (v *StateView) WithoutReplicaOn(stay []cluster.PeerID, after ExtentScanCursor, examine, limit int) (
 	inos []Ino, next ExtentScanCursor, done bool, err error,
 ) {
 	stay = sortPeers(slices.Clone(stay))
@@ -220,7 +220,7 @@ func (v *MaintenanceQueryView) WithoutReplicaOn(stay []cluster.PeerID, after Ext
 
 // DistinctAmount returns the size of all extents and the largest share that one peer can have of all stripes: no peer
 // can hold more than that. It reads the histogram.
-func (v *MaintenanceQueryView) DistinctAmount() (a DataAmount, err error) {
+func (v *StateView) DistinctAmount() (a DataAmount, err error) {
 	if err = eachBucket(v.r, func(b extentCountByPeerSet) { a.addBucket(b) }); err != nil {
 		return a, err
 	}
@@ -229,7 +229,7 @@ func (v *MaintenanceQueryView) DistinctAmount() (a DataAmount, err error) {
 }
 
 // BlocksByPeer returns the number of blocks that the maps place on each peer, including removed members.
-func (v *MaintenanceQueryView) BlocksByPeer() (map[cluster.PeerID]uint64, error) {
+func (v *StateView) BlocksByPeer() (map[cluster.PeerID]uint64, error) {
 	held := map[cluster.PeerID]uint64{}
 	err := eachBucket(v.r, func(b extentCountByPeerSet) {
 		for _, p := range b.peers {

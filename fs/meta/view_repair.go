@@ -29,7 +29,7 @@ type UnderReplicated struct {
 // done says that there are no more. A missing or crowded shard is returned whole, as a part of the file Striped. If
 // there are fewer members than a stripe has shards, the pieces of files in it are returned, because they must become
 // replicas again. Safety says whether a walk is worth the cost.
-func (v *MaintenanceQueryView) Repairs(
+func (v *StateView) Repairs(
 	after ExtentScanCursor, examine int,
 ) (unsafeExtents []UnderReplicated, next ExtentScanCursor, done bool, err error) {
 	j, err := v.RedundancyChecker()
@@ -100,7 +100,7 @@ func (s *Stripe) shardsToRepair(j *placement.RedundancyChecker) (list []UnderRep
 
 // eachRecord calls fn for the records of all files after a place, at most examine of them. left is the unused part of
 // examine.
-func (v *MaintenanceQueryView) eachRecord(after ExtentScanCursor, examine int, fn func(Ino, storedFileExtent)) (
+func (v *StateView) eachRecord(after ExtentScanCursor, examine int, fn func(Ino, storedFileExtent)) (
 	left int, next ExtentScanCursor, done bool, err error,
 ) {
 	next = after
@@ -127,7 +127,7 @@ func (v *MaintenanceQueryView) eachRecord(after ExtentScanCursor, examine int, f
 }
 
 // withoutDoomed removes doomed records, which need no repair.
-func (v *MaintenanceQueryView) withoutDoomed(list []repairCandidate) (kept []UnderReplicated, err error) {
+func (v *StateView) withoutDoomed(list []repairCandidate) (kept []UnderReplicated, err error) {
 	var n Inode
 	var truncations pendingTruncations
 	for _, s := range list {

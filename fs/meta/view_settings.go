@@ -8,7 +8,7 @@ import (
 
 // SettingsBelow returns the directories below top that are shared or excluded, or have a quota, a schedule, snapshots
 // or a rule for the trash, and those on the way to them. It reads the settings, not the tree.
-func (v *MaintenanceQueryView) SettingsBelow(top Ino) ([]Ino, error) {
+func (v *StateView) SettingsBelow(top Ino) ([]Ino, error) {
 	var dirs []Ino
 	snapshots, err := v.Snapshots()
 	for _, s := range snapshots {

@@ -7,11 +7,11 @@ import (
 )
 
 // Trash returns the size and the recent history of the trash.
-func (v *MaintenanceQueryView) Trash() (TrashState, error) { return readTrash(v.r) }
+func (v *StateView) Trash() (TrashState, error) { return readTrash(v.r) }
 
 // TrashRule returns how long the trash keeps the names that are removed from dir. from is the directory that has this
 // rule, or 0 if no directory up to the root has one.
-func (v *MaintenanceQueryView) TrashRule(dir Inode) (retention TrashRetention, from Ino, err error) {
+func (v *StateView) TrashRule(dir Inode) (retention TrashRetention, from Ino, err error) {
 	t, err := readTrash(v.r)
 	if err != nil {
 		return 0, 0, err
@@ -24,7 +24,7 @@ func (v *MaintenanceQueryView) TrashRule(dir Inode) (retention TrashRetention, f
 }
 
 // RetentionOf returns how long the trash keeps the overwritten contents of a file.
-func (v *MaintenanceQueryView) RetentionOf(file Inode) (TrashRetention, error) {
+func (v *StateView) RetentionOf(file Inode) (TrashRetention, error) {
 	list, _, err := backlinks(v.r, &file)
 	if err != nil || len(list) == 0 {
 		return 0, err
@@ -38,7 +38,7 @@ func (v *MaintenanceQueryView) RetentionOf(file Inode) (TrashRetention, error) {
 }
 
 // TrashRetentions returns the values of Keep that entries have, in ascending order.
-func (v *MaintenanceQueryView) TrashRetentions() ([]TrashRetention, error) {
+func (v *StateView) TrashRetentions() ([]TrashRetention, error) {
 	return trashRetentions(v.r)
 }
 
@@ -58,7 +58,7 @@ func trashRetentions(r stateReader) (retentions []TrashRetention, err error) {
 }
 
 // TrashAfter returns up to limit entries with the Keep of the given key that were removed after it, the oldest first.
-func (v *MaintenanceQueryView) TrashAfter(after TrashKey, limit int) (list []TrashEntry, err error) {
+func (v *StateView) TrashAfter(after TrashKey, limit int) (list []TrashEntry, err error) {
 	err = v.scanTrashAfter(after, func(stored StoredTrashEntry) (bool, error) {
 		e, err := stored.Decode()
 		list = append(list, e)
@@ -68,7 +68,7 @@ func (v *MaintenanceQueryView) TrashAfter(after TrashKey, limit int) (list []Tra
 }
 
 // StoredTrashAfter is TrashAfter for callers that decode only some of the entries.
-func (v *MaintenanceQueryView) StoredTrashAfter(after TrashKey, limit int) (list []StoredTrashEntry, err error) {
+func (v *StateView) StoredTrashAfter(after TrashKey, limit int) (list []StoredTrashEntry, err error) {
 	const chunkSize = 8 << 10
 	var chunk []byte // many values share one allocation
 	err = v.scanTrashAfter(after, func(e StoredTrashEntry) (bool, error) {
@@ -86,7 +86,7 @@ func (v *MaintenanceQueryView) StoredTrashAfter(after TrashKey, limit int) (list
 }
 
 // scanTrashAfter calls fn for the entries that follow a key and have its Keep. An entry is valid until fn returns.
-func (v *MaintenanceQueryView) scanTrashAfter(after TrashKey, fn func(StoredTrashEntry) (more bool, err error)) error {
+func (v *StateView) scanTrashAfter(after TrashKey, fn func(StoredTrashEntry) (more bool, err error)) error {
 	from := after.encode()
 	return scan(v.r, from[:6], append(from, 0), func(k, b []byte) (bool, error) {
 		return fn(StoredTrashEntry{readTrashKey(k), b})
@@ -127,7 +127,7 @@ func (e StoredTrashEntry) Head() (TrashEntryHead, error) {
 
 // NamelessSince returns a log index at which an orphan that has come from the trash already had no name. For other
 // inodes it returns 0.
-func (v *MaintenanceQueryView) NamelessSince(ino Ino) (uint64, error) {
+func (v *StateView) NamelessSince(ino Ino) (uint64, error) {
 	b, _, err := v.r.Get(orphanKey(ino))
 	return uint64At(b, 8), err
 }

@@ -2,7 +2,7 @@ package meta
 
 // LeastRetentionBelow returns the shortest time for which the trash keeps names that are removed from dir or from any
 // directory below it. It reads the rules, not the tree.
-func (v *MaintenanceQueryView) LeastRetentionBelow(dir Inode) (TrashRetention, error) {
+func (v *StateView) LeastRetentionBelow(dir Inode) (TrashRetention, error) {
 	least, _, err := v.TrashRule(dir)
 	if err != nil {
 		return 0, err

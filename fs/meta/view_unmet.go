@@ -3,7 +3,7 @@ package meta
 import "dfs/blockstore/placement"
 
 // UnmetExtents is Repairs for the replicated extents that ask for more replicas than all members can hold.
-func (v *MaintenanceQueryView) UnmetExtents(
+func (v *StateView) UnmetExtents(
 	after ExtentScanCursor, examine int,
 ) (unmet []UnderReplicated, next ExtentScanCursor, done bool, err error) {
 	j, err := v.RedundancyChecker()
@@ -27,7 +27,7 @@ func (v *MaintenanceQueryView) UnmetExtents(
 
 // UnmetLayouts checks up to examine inodes after the given one, with or without a name. It returns the files,
 // directories and shadows whose layouts ask for more replicas than all members can hold. next is 0 after the last one.
-func (v *MaintenanceQueryView) UnmetLayouts(after Ino, examine int) (unmet []Inode, next Ino, err error) {
+func (v *StateView) UnmetLayouts(after Ino, examine int) (unmet []Inode, next Ino, err error) {
 	j, err := v.RedundancyChecker()
 	if err != nil {
 		return nil, 0, err
@@ -50,14 +50,14 @@ func (v *MaintenanceQueryView) UnmetLayouts(after Ino, examine int) (unmet []Ino
 
 // PlanShadowLayout returns the part of a PruneHistory that only gives a shadow another layout. Its File is 0 if the
 // shadow is gone.
-func (v *MaintenanceQueryView) PlanShadowLayout(shadow Ino, l placement.Layout) (SnapshotShadowMergePlan, error) {
+func (v *StateView) PlanShadowLayout(shadow Ino, l placement.Layout) (SnapshotShadowMergePlan, error) {
 	file, number, err := v.fileOfShadow(shadow)
 	return SnapshotShadowMergePlan{File: file, Number: number, Into: number, Layout: l}, err
 }
 
 // SnapshotsReading returns the file of an extent in a shadow, and the range (after, upto] of the numbers of the
 // snapshots that read the extent if they contain that file.
-func (v *MaintenanceQueryView) SnapshotsReading(e UnderReplicated) (file Ino, after, upto uint64, err error) {
+func (v *StateView) SnapshotsReading(e UnderReplicated) (file Ino, after, upto uint64, err error) {
 	file, upto, err = v.fileOfShadow(e.Ino)
 	return file, e.Born, upto, err
 }

@@ -8,18 +8,18 @@ import (
 )
 
 // Orphans returns, in order, up to limit inodes after the given one that have no name.
-func (v *MaintenanceQueryView) Orphans(after Ino, limit int) ([]Ino, error) {
+func (v *StateView) Orphans(after Ino, limit int) ([]Ino, error) {
 	return v.scanInos(keyPrefix('o'), orphanKey(after+1), 2, limit)
 }
 
 // IsOrphan reports whether Orphans lists an inode.
-func (v *MaintenanceQueryView) IsOrphan(ino Ino) (bool, error) {
+func (v *StateView) IsOrphan(ino Ino) (bool, error) {
 	_, found, err := v.r.Get(orphanKey(ino))
 	return found, err
 }
 
 // TrimPending returns, in order, up to limit inodes after the given one with records left by a truncation.
-func (v *MaintenanceQueryView) TrimPending(after Ino, limit int) (list []Ino, err error) {
+func (v *StateView) TrimPending(after Ino, limit int) (list []Ino, err error) {
 	last := Ino(0)
 	err = v.r.Scan(keyPrefix('t'), cutPrefix(after+1), func(k, _ []byte) bool {
 		if ino := Ino(uint64At(k, 2)); ino != last {
@@ -35,17 +35,17 @@ func (v *MaintenanceQueryView) TrimPending(after Ino, limit int) (list []Ino, er
 }
 
 // DelegatedTo returns, in order, up to limit inodes after the given one that are delegated to a session.
-func (v *MaintenanceQueryView) DelegatedTo(session uint64, after Ino, limit int) ([]Ino, error) {
+func (v *StateView) DelegatedTo(session uint64, after Ino, limit int) ([]Ino, error) {
 	return v.scanInos(delegationPrefix(session), delegationKey(session, after+1), 10, limit)
 }
 
 // DelegationHolders returns the sessions with delegations.
-func (v *MaintenanceQueryView) DelegationHolders() ([]uint64, error) {
+func (v *StateView) DelegationHolders() ([]uint64, error) {
 	return v.sessionsUnder(keyPrefix('g'), func(s uint64) []byte { return delegationKey(s, 0) })
 }
 
 // sessionsUnder returns the sessions that have keys with a prefix. first returns the lowest key of a session.
-func (v *MaintenanceQueryView) sessionsUnder(prefix []byte, first func(uint64) []byte) (sessions []uint64, err error) {
+func (v *StateView) sessionsUnder(prefix []byte, first func(uint64) []byte) (sessions []uint64, err error) {
 	// Each round reads one key, and then jumps over the other keys of that session.
 	for from, more := first(0), true; more && err == nil; {
 		more = false
@@ -60,7 +60,7 @@ func (v *MaintenanceQueryView) sessionsUnder(prefix []byte, first func(uint64) [
 	return sessions, err
 }
 
-func (v *MaintenanceQueryView) scanInos(prefix, from []byte, off, limit int) (list []Ino, err error) {
+func (v *StateView) scanInos(prefix, from []byte, off, limit int) (list []Ino, err error) {
 	err = v.r.Scan(prefix, from, func(k, _ []byte) bool {
 		if len(list) >= limit {
 			return false
@@ -73,7 +73,7 @@ func (v *MaintenanceQueryView) scanInos(prefix, from []byte, off, limit int) (li
 
 // Unsynced returns the peers with extents of ino's unsynced commits, sorted and without duplicates. fsync must sync
 // them, too.
-func (v *MaintenanceQueryView) Unsynced(ino Ino) (peers []cluster.PeerID, err error) {
+func (v *StateView) Unsynced(ino Ino) (peers []cluster.PeerID, err error) {
 	err = scan(v.r, unsyncedPrefix(ino), nil, func(_, b []byte) (more bool, err error) {
 		g, err := decodeUnsyncedAppend(b)
 		peers = append(peers, g.peers...)
@@ -84,7 +84,7 @@ func (v *MaintenanceQueryView) Unsynced(ino Ino) (peers []cluster.PeerID, err er
 
 // Replaced returns the extents that unsynced commits to ino have replaced, completely or partly. They are freed when
 // those commits are stable.
-func (v *MaintenanceQueryView) Replaced(ino Ino) (map[blockstore.ID]bool, error) {
+func (v *StateView) Replaced(ino Ino) (map[blockstore.ID]bool, error) {
 	var commits [][]byte
 	err := v.r.Scan(unsyncedPrefix(ino), nil, func(k, _ []byte) bool {
 		if len(k) == 22 {
@@ -111,7 +111,7 @@ func (v *MaintenanceQueryView) Replaced(ino Ino) (map[blockstore.ID]bool, error)
 }
 
 // UnsyncedInos returns, in order, up to limit inodes after the given one with unsynced commits.
-func (v *MaintenanceQueryView) UnsyncedInos(after Ino, limit int) (list []Ino, err error) {
+func (v *StateView) UnsyncedInos(after Ino, limit int) (list []Ino, err error) {
 	err = v.r.Scan(keyPrefix('w'), unsyncedPrefix(after+1), func(k, _ []byte) bool {
 		if ino := Ino(uint64At(k, 2)); len(list) == 0 || list[len(list)-1] != ino {
 			if len(list) >= limit {
@@ -125,7 +125,7 @@ func (v *MaintenanceQueryView) UnsyncedInos(after Ino, limit int) (list []Ino, e
 }
 
 // UnsyncedCommits reports whether there are unsynced commits, and the lowest index of one.
-func (v *MaintenanceQueryView) UnsyncedCommits() (lowest uint64, found bool, err error) {
+func (v *StateView) UnsyncedCommits() (lowest uint64, found bool, err error) {
 	err = v.r.Scan(keyPrefix('v'), nil, func(k, _ []byte) bool {
 		lowest = uint64At(k, 2)
 		found = true
@@ -143,7 +143,7 @@ type FreedSpansAtIndex struct {
 // FreedFor returns the spans freed on a peer after an index that it has not confirmed yet, in ascending order of their
 // indexes. It returns whole entries, and stops when it has at least limit spans. Several elements may have the same
 // index.
-func (v *MaintenanceQueryView) FreedFor(
+func (v *StateView) FreedFor(
 	peer cluster.PeerID, after uint64, limit int,
 ) (list []FreedSpansAtIndex, err error) {
 	n := 0

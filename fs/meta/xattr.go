@@ -314,7 +314,7 @@ func (a *opApplier) inheritACL(dir, n *loadedInode, mode uint32) error {
 var errNoXattr = fault.New("extended attribute", fault.NotExist, "no attribute has this name")
 
 // Xattr returns an extended attribute, or fault.NotExist.
-func (v *MaintenanceQueryView) Xattr(ino Ino, name string) ([]byte, error) {
+func (v *StateView) Xattr(ino Ino, name string) ([]byte, error) {
 	n, err := v.Stat(ino)
 	if err != nil {
 		return nil, err
@@ -327,7 +327,7 @@ func (v *MaintenanceQueryView) Xattr(ino Ino, name string) ([]byte, error) {
 }
 
 // Xattrs returns the sorted names of an inode's extended attributes.
-func (v *MaintenanceQueryView) Xattrs(ino Ino) (names []string, err error) {
+func (v *StateView) Xattrs(ino Ino) (names []string, err error) {
 	n, err := v.Stat(ino)
 	if err != nil || n.Xattrs == 0 {
 		return nil, err

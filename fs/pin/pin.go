@@ -40,9 +40,9 @@ type Pin struct {
 // ReadAccessChecker checks the rights of a pin's user.
 type ReadAccessChecker interface {
 	// Find returns the inode at a path, if the user may search the directories on the way.
-	Find(v *meta.MaintenanceQueryView, path string) (meta.Inode, error)
+	Find(v *meta.StateView, path string) (meta.Inode, error)
 	// MayRead reports whether the user may read a file, or list and search a directory.
-	MayRead(v *meta.MaintenanceQueryView, n meta.Inode) (bool, error)
+	MayRead(v *meta.StateView, n meta.Inode) (bool, error)
 }
 
 // Options are the parts that a Set uses. All are required.
@@ -51,7 +51,7 @@ type Options struct {
 	Cipher   *crypt.LocalCipher
 	Cache    *cache.Cache
 	Touched  *watch.TouchedInodes
-	View     func() (*meta.MaintenanceQueryView, error) // returns the newest state
+	View     func() (*meta.StateView, error) // returns the newest state
 	RightsOf func(Pin) ReadAccessChecker
 	Fetch    func(ctx context.Context, s blockstore.Span, l placement.ExtentLocation, dst []byte) error
 	// SaveState makes sure that a start without other peers shows a state that is at least as new as the present one.

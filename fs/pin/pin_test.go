@@ -61,7 +61,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-func (r *pinRig) view() (*meta.MaintenanceQueryView, error) {
+func (r *pinRig) view() (*meta.StateView, error) {
 	return meta.NewView(r.Machine().At(0)), nil
 }
 
@@ -104,7 +104,7 @@ func (r *pinRig) start() {
 // unprivilegedUser is a ReadAccessChecker for a user who owns nothing.
 type unprivilegedUser struct{}
 
-func (unprivilegedUser) Find(v *meta.MaintenanceQueryView, path string) (n meta.Inode, err error) {
+func (unprivilegedUser) Find(v *meta.StateView, path string) (n meta.Inode, err error) {
 	n, err = v.Stat(meta.Root)
 	for _, name := range strings.FieldsFunc(path, func(r rune) bool { return r == '/' }) {
 		if err == nil {
@@ -114,7 +114,7 @@ func (unprivilegedUser) Find(v *meta.MaintenanceQueryView, path string) (n meta.
 	return n, err
 }
 
-func (unprivilegedUser) MayRead(_ *meta.MaintenanceQueryView, n meta.Inode) (bool, error) {
+func (unprivilegedUser) MayRead(_ *meta.StateView, n meta.Inode) (bool, error) {
 	return n.Mode&4 != 0, nil
 }
 

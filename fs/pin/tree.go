@@ -80,7 +80,7 @@ func (t *pinnedTree) markOneStale(ino meta.Ino) {
 
 // update looks the path up, and reads up to limit stale inodes. Lost names count only at the end, so that an inode
 // which has moved within the tree stays.
-func (t *pinnedTree) update(v *meta.MaintenanceQueryView, limit int) error {
+func (t *pinnedTree) update(v *meta.StateView, limit int) error {
 	var unnamed []meta.Ino
 	defer func() { t.dropNames(unnamed) }()
 
@@ -111,7 +111,7 @@ func (t *pinnedTree) update(v *meta.MaintenanceQueryView, limit int) error {
 }
 
 // findRoot returns the inode at the pin's path, or 0.
-func (t *pinnedTree) findRoot(v *meta.MaintenanceQueryView) (meta.Ino, error) {
+func (t *pinnedTree) findRoot(v *meta.StateView) (meta.Ino, error) {
 	n, err := FindRoot(v, t.rights, t.Path)
 	t.parentDir = 0
 	if err != nil || n.Type != meta.Dir {
@@ -130,7 +130,7 @@ func (t *pinnedTree) findRoot(v *meta.MaintenanceQueryView) (meta.Ino, error) {
 }
 
 // FindRoot returns the inode at a path, if a user may pin it.
-func FindRoot(v *meta.MaintenanceQueryView, r ReadAccessChecker, path string) (meta.Inode, error) {
+func FindRoot(v *meta.StateView, r ReadAccessChecker, path string) (meta.Inode, error) {
 	n, err := r.Find(v, path)
 	switch {
 	case err != nil:
@@ -151,7 +151,7 @@ func FindRoot(v *meta.MaintenanceQueryView, r ReadAccessChecker, path string) (m
 }
 
 // readNode returns an inode as v has it. childCount is the number of its children so far.
-func (t *pinnedTree) readNode(v *meta.MaintenanceQueryView, ino meta.Ino, childCount int) (n treeNode, err error) {
+func (t *pinnedTree) readNode(v *meta.StateView, ino meta.Ino, childCount int) (n treeNode, err error) {
 	st, err := v.Stat(ino)
 	if errors.Is(err, fault.NotExist) { // its directory is touched too
 		return n, nil
@@ -195,7 +195,7 @@ const pageExtents = 1024
 
 // storedExtents returns some of the extents that peers store of a file, from an offset on. next is the offset at which
 // to continue, or -1.
-func storedExtents(v *meta.MaintenanceQueryView, ino meta.Ino, from int64) (m extent.Map, next int64, err error) {
+func storedExtents(v *meta.StateView, ino meta.Ino, from int64) (m extent.Map, next int64, err error) {
 	next = -1
 	if m, err = v.ExtentsFrom(ino, from, pageExtents); len(m) == pageExtents {
 		next = m[len(m)-1].End()

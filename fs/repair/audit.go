@@ -17,11 +17,11 @@ const auditRetryPause = 500 * time.Millisecond // least pause before copies that
 // PreRemovalReplicaAudit takes all copies of a peer or a disk through the Gate, before they are given up at once.
 type PreRemovalReplicaAudit struct {
 	Gate *ReplicaDropSafetyCheck
-	View func() (*meta.MaintenanceQueryView, error)
+	View func() (*meta.StateView, error)
 	// Find returns the drop requests after a position of the walk over all extents, as
-	// meta.MaintenanceQueryView.Replicas does.
+	// meta.StateView.Replicas does.
 	Find func(
-		*meta.MaintenanceQueryView, meta.ExtentScanCursor,
+		*meta.StateView, meta.ExtentScanCursor,
 	) (list []*DropRequest, next meta.ExtentScanCursor, done bool, err error)
 	// Tries is how often a request may be refused before Run fails. 0 means no limit.
 	Tries int

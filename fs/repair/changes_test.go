@@ -71,7 +71,7 @@ func (c scanCounter) Scan(prefix, from []byte, fn func(k, v []byte) bool) error 
 	return c.Reader.Scan(prefix, from, fn)
 }
 
-func (r *repairRig) scanCountingView(kind byte, scans *int) *meta.MaintenanceQueryView {
+func (r *repairRig) scanCountingView(kind byte, scans *int) *meta.StateView {
 	kvs, at := r.machine.At(0)
 	return meta.NewView(scanCounter{kvs, kind, scans}, at)
 }
@@ -186,7 +186,7 @@ func TestWaitingOrphansAreNotReadAgain(t *testing.T) {
 
 	var reads int
 	opts := r.Options()
-	opts.View = func() (*meta.MaintenanceQueryView, error) { return metatest.CountingView(r.machine, &reads), nil }
+	opts.View = func() (*meta.StateView, error) { return metatest.CountingView(r.machine, &reads), nil }
 	var proposeErr error
 	opts.Propose = func(ctx context.Context, op meta.Op) (meta.Result, error) {
 		if proposeErr != nil {

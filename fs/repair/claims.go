@@ -33,7 +33,7 @@ var (
 // A check costs a microsecond per extent, because the store's index is mostly in memory, and nobody waits for it.
 type MissingReplicaDetector struct {
 	Self    cluster.PeerID
-	View    func() (*meta.MaintenanceQueryView, error)
+	View    func() (*meta.StateView, error)
 	Live    func(context.Context, blockstore.ID) (blockset.Set, error) // asks the store
 	Propose func(context.Context, meta.Op) (meta.Result, error)
 	Damaged func(meta.InodeExtentPair) // called for an extent that is missing here and has no other replica

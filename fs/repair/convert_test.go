@@ -187,7 +187,7 @@ func TestConcurrentConversionsWasteNoSpace(t *testing.T) {
 	opts := r.Options()
 	puts := r.faultyStores[0].Calls(faulty.Put)
 	overtaken := false
-	opts.View = func() (*meta.MaintenanceQueryView, error) {
+	opts.View = func() (*meta.StateView, error) {
 		if !overtaken && r.faultyStores[0].Calls(faulty.Put) > puts { // the shards are written
 			overtaken = true
 			r.convert(inos[:10]...)

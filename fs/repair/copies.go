@@ -147,7 +147,7 @@ func (rp *Repairer) nextPlans(
 }
 
 // plansFor returns the plans for extents of v, which are in the order of the maps.
-func (rp *Repairer) plansFor(v *meta.MaintenanceQueryView, records []meta.UnderReplicated) (_ []CopyPlan, err error) {
+func (rp *Repairer) plansFor(v *meta.StateView, records []meta.UnderReplicated) (_ []CopyPlan, err error) {
 	plans := make([]CopyPlan, len(records))
 	byID := map[blockstore.ID][]*CopyPlan{}
 	var counts PieceCountsByExtent

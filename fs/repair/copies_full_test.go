@@ -17,7 +17,7 @@ func testRepairBacksOffWhilePeersAreFull(t *testing.T) {
 	r := newRig(t, 1)
 	r.mustWrite(r.createFile("f", twoCopies), 0, testBlocks(10, 1))
 	r.addMember()
-	slowView := func() (*meta.MaintenanceQueryView, error) { time.Sleep(time.Second); return r.newestView() }
+	slowView := func() (*meta.StateView, error) { time.Sleep(time.Second); return r.newestView() }
 	jobs := repair.NewJobs(repair.New(repair.Options{
 		Session:      1,
 		View:         slowView,

@@ -12,7 +12,7 @@ import (
 // confirmed their deletion. So none are leaked, however often the peer is away.
 type FreedBlockDeleter struct {
 	Self  cluster.PeerID
-	View  func() (*meta.MaintenanceQueryView, error)
+	View  func() (*meta.StateView, error)
 	Store blockstore.Store
 
 	deletedIndex uint64 // everything freed up to this index is deleted

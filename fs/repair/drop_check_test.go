@@ -215,7 +215,7 @@ func TestOutdatedCopiesGoOnlyIfRepairNeedsTheirRoom(t *testing.T) {
 
 		pruner := repair.OutdatedCopyPruner{
 			Gate: r.newDropCheck(),
-			Latest: func(context.Context) (*meta.MaintenanceQueryView, error) {
+			Latest: func(context.Context) (*meta.StateView, error) {
 				return r.newestView()
 			},
 			ReturnedReplicaRegistrar: repair.ReturnedReplicaRegistrar{

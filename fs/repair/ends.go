@@ -17,7 +17,7 @@ import (
 // meta.PowerCutTailCheck. All fields are required.
 type LostFileTailChecker struct {
 	Self    cluster.PeerID
-	View    func() (*meta.MaintenanceQueryView, error)
+	View    func() (*meta.StateView, error)
 	Store   IndexedStore
 	Whole   func() bool // no disk is away or unreadable, so an extent that Store lacks will not come back
 	Propose func(context.Context, meta.Op) (meta.Result, error)
@@ -27,7 +27,7 @@ type LostFileTailChecker struct {
 // BeginChecks begins the checks after a start. It must succeed before the StartupVerifier runs, and before this peer
 // reports that it has synced anything. Afterwards the state no longer knows which bytes were unsynced.
 func (c *LostFileTailChecker) BeginChecks(ctx context.Context) error {
-	_, err := c.filterFiles((*meta.MaintenanceQueryView).UnsyncedInos, func(ino meta.Ino) (bool, error) {
+	_, err := c.filterFiles((*meta.StateView).UnsyncedInos, func(ino meta.Ino) (bool, error) {
 		_, err := c.proposePlanned(ctx, ino, c.firstReports)
 		if errors.Is(err, fault.Conflict) {
 			err = nil // another peer has begun the check, or a program is writing to the file
@@ -44,7 +44,7 @@ const endSteps = 4
 // ContinueChecks answers the checks that wait for this peer, and removes lost pieces from their files. It returns those
 // files, also after an error.
 func (c *LostFileTailChecker) ContinueChecks(ctx context.Context) (shortened []meta.Ino, err error) {
-	return c.filterFiles((*meta.MaintenanceQueryView).FilesWithTailChecks, func(ino meta.Ino) (changed bool, _ error) {
+	return c.filterFiles((*meta.StateView).FilesWithTailChecks, func(ino meta.Ino) (changed bool, _ error) {
 		for range endSteps {
 			done, err := c.proposePlanned(ctx, ino, c.nextOps)
 			changed = changed || slices.ContainsFunc(done, changesFile)
@@ -61,7 +61,7 @@ func changesFile(op meta.Op) bool { return meta.TraitsOf(op).Effect == meta.Cont
 // filterFiles returns the listed files for which fn returns true. It makes many calls at once, so that their ops share
 // the syncs of the log.
 func (c *LostFileTailChecker) filterFiles(
-	list func(*meta.MaintenanceQueryView, meta.Ino, int) ([]meta.Ino, error), fn func(meta.Ino) (bool, error),
+	list func(*meta.StateView, meta.Ino, int) ([]meta.Ino, error), fn func(meta.Ino) (bool, error),
 ) (matching []meta.Ino, firstErr error) {
 	for after := meta.Ino(0); ; {
 		v, err := c.View()
@@ -89,7 +89,7 @@ func (c *LostFileTailChecker) filterFiles(
 
 // fileUnderTailCheck is a file in one view. If the file is gone, inode has only its number.
 type fileUnderTailCheck struct {
-	view   *meta.MaintenanceQueryView
+	view   *meta.StateView
 	inode  meta.Inode
 	checks meta.PowerCutTailChecks
 }
@@ -179,7 +179,7 @@ type missingTailPieces struct {
 	missing          []meta.InodeExtentPair
 	lossIsCertain    bool // the missing pieces will not come back with a disk
 	othersHoldPieces bool // there are pieces that only other peers hold
-	hasMorePieces    bool // see meta.MaintenanceQueryView.CheckedPieces
+	hasMorePieces    bool // see meta.StateView.CheckedPieces
 	writerEnded      bool
 }
 

@@ -32,7 +32,7 @@ func (j *Jobs) farOnlyJob() job.Job {
 func (rp *Repairer) keepFarOnly(ctx context.Context, changed *job.DirtySet[meta.ExtentScanCursor]) error {
 	positions, scanAll := changed.Take(compareCursors)
 	for chunk := range slices.Chunk(positions, meta.FarOnlyMax) {
-		if err := rp.proposeFarOnly(ctx, func(*meta.MaintenanceQueryView) ([]meta.ExtentScanCursor, error) {
+		if err := rp.proposeFarOnly(ctx, func(*meta.StateView) ([]meta.ExtentScanCursor, error) {
 			return chunk, nil
 		}); err != nil {
 			return err
@@ -40,7 +40,7 @@ func (rp *Repairer) keepFarOnly(ctx context.Context, changed *job.DirtySet[meta.
 	}
 	for pos := (meta.ExtentScanCursor{}); scanAll; {
 		scanAll = false
-		if err := rp.proposeFarOnly(ctx, func(v *meta.MaintenanceQueryView) ([]meta.ExtentScanCursor, error) {
+		if err := rp.proposeFarOnly(ctx, func(v *meta.StateView) ([]meta.ExtentScanCursor, error) {
 			positions, err := v.ShadowRecordCursors(pos)
 			if len(positions) > 0 {
 				pos = positions[len(positions)-1]
@@ -56,7 +56,7 @@ func (rp *Repairer) keepFarOnly(ctx context.Context, changed *job.DirtySet[meta.
 
 // proposeFarOnly proposes the op for the records that find returns, unless the drive has never had a far state.
 func (rp *Repairer) proposeFarOnly(
-	ctx context.Context, find func(*meta.MaintenanceQueryView) ([]meta.ExtentScanCursor, error),
+	ctx context.Context, find func(*meta.StateView) ([]meta.ExtentScanCursor, error),
 ) error {
 	began := time.Now()
 	v, err := rp.opts.View()

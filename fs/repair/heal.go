@@ -56,7 +56,7 @@ type LocalReplicaRepairer struct {
 	Members func() cluster.View
 
 	// Latest returns a view that is at least as new as the call.
-	Latest func(ctx context.Context) (*meta.MaintenanceQueryView, error)
+	Latest func(ctx context.Context) (*meta.StateView, error)
 	// Read reads blocks from other replicas as the stores have them, see pool.ReadStored.
 	Read    func(ctx context.Context, s blockstore.Span, l placement.ExtentLocation, p []byte) error
 	Propose func(context.Context, meta.Op) (meta.Result, error)
@@ -388,7 +388,7 @@ func (rep *LocalReplicaRepairer) recordHealth(s *suspectExtent, health blockstor
 // findFiles finds the files of suspects without one. It uses the notes of the extents, and if necessary one walk over
 // all maps.
 func (rep *LocalReplicaRepairer) findFiles(
-	v *meta.MaintenanceQueryView, list []*suspectExtent, healths []blockstore.ExtentHealth,
+	v *meta.StateView, list []*suspectExtent, healths []blockstore.ExtentHealth,
 ) {
 	withoutFile := map[blockstore.ID]*suspectExtent{}
 	for i, s := range list {

@@ -17,7 +17,7 @@ import (
 
 // healSuspect heals one suspect as far as possible. health is its condition from before v.
 func (rep *LocalReplicaRepairer) healSuspect(
-	ctx context.Context, v *meta.MaintenanceQueryView, s *suspectExtent, health blockstore.ExtentHealth,
+	ctx context.Context, v *meta.StateView, s *suspectExtent, health blockstore.ExtentHealth,
 ) (healOutcome, error) {
 	switch s.ino {
 	case 0:
@@ -103,7 +103,7 @@ func (rep *LocalReplicaRepairer) healSuspect(
 	return outcomeMended, nil
 }
 
-func (rep *LocalReplicaRepairer) awaitsLogged(v *meta.MaintenanceQueryView, s *suspectExtent) (bool, error) {
+func (rep *LocalReplicaRepairer) awaitsLogged(v *meta.StateView, s *suspectExtent) (bool, error) {
 	rep.viewMu.Lock()
 	defer rep.viewMu.Unlock()
 	return v.AwaitsPeer(s.id, rep.Self)
@@ -112,7 +112,7 @@ func (rep *LocalReplicaRepairer) awaitsLogged(v *meta.MaintenanceQueryView, s *s
 // mayBePartial reports whether another file may have an unshared part of a replica that is lost completely. The healed
 // replica of a plain extent ends with the last known piece, and could not take that part later.
 func (rep *LocalReplicaRepairer) mayBePartial(
-	v *meta.MaintenanceQueryView, s *suspectExtent, health blockstore.ExtentHealth, piece meta.InodeExtentPair,
+	v *meta.StateView, s *suspectExtent, health blockstore.ExtentHealth, piece meta.InodeExtentPair,
 ) (bool, error) {
 	if l := piece.Extent.Location; health.Noted || s.foundByWalk || l.IsSealed() || l.IsStriped() {
 		return false, nil
@@ -123,7 +123,7 @@ func (rep *LocalReplicaRepairer) mayBePartial(
 }
 
 // isShared reports whether the blocks of a piece are shared.
-func isShared(v *meta.MaintenanceQueryView, k meta.InodeExtentPair) (bool, error) {
+func isShared(v *meta.StateView, k meta.InodeExtentPair) (bool, error) {
 	shared, err := v.Shared(k.Extent.Span.Extent)
 	return slices.ContainsFunc(shared, func(x meta.PeerBlocks) bool {
 		return len(x.Blocks.Intersect(blocksOf(k.Extent))) > 0
@@ -142,7 +142,7 @@ func (rep *LocalReplicaRepairer) dismiss(s *suspectExtent) healOutcome {
 // expectedPieces returns the parts of the extent that this peer should hold, for the suspect's file and for others that
 // share it. The second result is the number of parts for the suspect's file.
 func (rep *LocalReplicaRepairer) expectedPieces(
-	v *meta.MaintenanceQueryView, s *suspectExtent, health blockstore.ExtentHealth,
+	v *meta.StateView, s *suspectExtent, health blockstore.ExtentHealth,
 ) (all []meta.InodeExtentPair, ownCount int, err error) {
 	rep.viewMu.Lock() // several suspects are healed at once with one view
 	defer rep.viewMu.Unlock()
@@ -220,7 +220,7 @@ func splitByHolders(blocks blockset.Set, shared []meta.PeerBlocks) []blockset.Ru
 
 // ownPieces returns this peer's parts of a suspect that was located in v.
 func (rep *LocalReplicaRepairer) ownPieces(
-	v *meta.MaintenanceQueryView, s *suspectExtent,
+	v *meta.StateView, s *suspectExtent,
 ) ([]meta.InodeExtentPair, error) {
 	shard, isShard, err := v.Stripe(s.id)
 	if err != nil {
@@ -423,7 +423,7 @@ func (rep *LocalReplicaRepairer) deleteFreedBlocks(ctx context.Context, s *suspe
 // retireReplica removes this peer from the locations of the pieces, including those of other files. Before that it
 // reads every block from another peer. A shard moves to another peer.
 func (rep *LocalReplicaRepairer) retireReplica(
-	ctx context.Context, v *meta.MaintenanceQueryView, s *suspectExtent, pieces []meta.InodeExtentPair,
+	ctx context.Context, v *meta.StateView, s *suspectExtent, pieces []meta.InodeExtentPair,
 ) (healOutcome, error) {
 	if pieces[0].Extent.Location.HasFarCopy(s.id, rep.Self) {
 		return outcomeRetryLater, fault.New("heal", fault.NoSpace, "no other peer can take the far copy of %v", s.id)
@@ -459,7 +459,7 @@ func (rep *LocalReplicaRepairer) retireReplica(
 
 // allPieces returns the parts of an extent that this peer should hold for all files. pieces has those for one file.
 func (rep *LocalReplicaRepairer) allPieces(
-	v *meta.MaintenanceQueryView, id blockstore.ID, pieces []meta.InodeExtentPair,
+	v *meta.StateView, id blockstore.ID, pieces []meta.InodeExtentPair,
 ) ([]meta.InodeExtentPair, error) {
 	rep.viewMu.Lock()
 	defer rep.viewMu.Unlock()
@@ -471,7 +471,7 @@ func (rep *LocalReplicaRepairer) allPieces(
 
 // piecesInAllMaps returns the same by a walk over all maps.
 func (rep *LocalReplicaRepairer) piecesInAllMaps(
-	v *meta.MaintenanceQueryView, id blockstore.ID,
+	v *meta.StateView, id blockstore.ID,
 ) (list []meta.InodeExtentPair, err error) {
 	var pos meta.ExtentScanCursor
 	for done := false; !done; {

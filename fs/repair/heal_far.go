@@ -14,7 +14,7 @@ const renewalDelay = 5 * time.Second
 // renewFarState asks for the next far state if a suspect has lost blocks that only the present one needs. Nothing else
 // ends that damage: no peer has the blocks, and no file is left that people could delete.
 func (rep *LocalReplicaRepairer) renewFarState(
-	ctx context.Context, v *meta.MaintenanceQueryView, s *suspectExtent, pieces []meta.InodeExtentPair,
+	ctx context.Context, v *meta.StateView, s *suspectExtent, pieces []meta.InodeExtentPair,
 ) error {
 	due, err := rep.hasLostFarStateBlocks(v, s, pieces)
 	if due && err == nil {
@@ -24,7 +24,7 @@ func (rep *LocalReplicaRepairer) renewFarState(
 }
 
 func (rep *LocalReplicaRepairer) hasLostFarStateBlocks(
-	v *meta.MaintenanceQueryView, s *suspectExtent, pieces []meta.InodeExtentPair,
+	v *meta.StateView, s *suspectExtent, pieces []meta.InodeExtentPair,
 ) (bool, error) {
 	lost := rep.LostBlocks(s.id, renewalDelay)
 	// The last recount had it too.

@@ -30,7 +30,7 @@ func isWhole(k meta.InodeExtentPair) bool {
 // It replaces a shadow by its live file, if that places the rest of the extent here. Only the live map tells of these
 // blocks, while those of the shadow are counted as shared.
 func (rep *LocalReplicaRepairer) locatePieces(
-	v *meta.MaintenanceQueryView, list []*suspectExtent, healths []blockstore.ExtentHealth,
+	v *meta.StateView, list []*suspectExtent, healths []blockstore.ExtentHealth,
 ) error {
 	piecesByFile := map[meta.Ino]map[blockstore.ID][]meta.InodeExtentPair{}
 	liveFileOf := map[*suspectExtent]meta.Ino{}
@@ -80,7 +80,7 @@ func (rep *LocalReplicaRepairer) isHolderOf(k meta.InodeExtentPair) bool {
 
 // locateQuickly looks where the pieces were last, and where the extent was written. It reports whether that sufficed.
 func (s *suspectExtent) locateQuickly(
-	v *meta.MaintenanceQueryView, health blockstore.ExtentHealth,
+	v *meta.StateView, health blockstore.ExtentHealth,
 ) (found bool, err error) {
 	if s.ino == 0 || s.ino == noFile || s.ino == meta.Striped {
 		return true, nil
@@ -108,7 +108,7 @@ func (s *suspectExtent) locateQuickly(
 
 // refreshPieces returns the parts of pieces that v still has in the same places.
 func refreshPieces(
-	v *meta.MaintenanceQueryView, pieces []meta.InodeExtentPair,
+	v *meta.StateView, pieces []meta.InodeExtentPair,
 ) (list []meta.InodeExtentPair, err error) {
 	for _, k := range pieces {
 		current, err := v.Pieces(k.Extent.Span.Extent, k.Ino, k.Extent.Off, k.Extent.Span.Bytes())
@@ -121,7 +121,7 @@ func refreshPieces(
 }
 
 // collectPieces appends the records of a file to the lists of their extents. It ignores extents without a list.
-func collectPieces(v *meta.MaintenanceQueryView, ino meta.Ino, pieces map[blockstore.ID][]meta.InodeExtentPair) error {
+func collectPieces(v *meta.StateView, ino meta.Ino, pieces map[blockstore.ID][]meta.InodeExtentPair) error {
 	for pos, step := (meta.ExtentScanCursor{Ino: ino}), 2; ; step = min(2*step, WalkStep) { // most files are small
 		found, next, done, err := v.Replicas(cluster.PeerID{}, pos, step)
 		for _, k := range found {

@@ -199,7 +199,7 @@ func (rep *LocalReplicaRepairer) queueMarked(ctx context.Context, w *overflowHea
 // filterMarked returns a suspect for each piece that needs a check, and nil for the others. It reads no blocks, so a
 // disk that has returned costs little. It leaves missing pieces that another peer has to the survey.
 func (rep *LocalReplicaRepairer) filterMarked(
-	ctx context.Context, v *meta.MaintenanceQueryView, w *overflowHealPass, pieces []meta.InodeExtentPair,
+	ctx context.Context, v *meta.StateView, w *overflowHealPass, pieces []meta.InodeExtentPair,
 ) []*suspectExtent {
 	list := make([]*suspectExtent, len(pieces))
 	heldElsewhere := make([]bool, len(pieces))

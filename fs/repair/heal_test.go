@@ -62,7 +62,7 @@ func newHealer(r *repairRig, peer int) *healerFixture {
 		MoveShard: r.MoveShard,
 		Intact:    rigHolders{r}.IntactBlocks,
 		Members:   r.clusterView,
-		Latest:    func(context.Context) (*meta.MaintenanceQueryView, error) { return r.newestView() },
+		Latest:    func(context.Context) (*meta.StateView, error) { return r.newestView() },
 		Now:       func() time.Time { healer.mu.Lock(); defer healer.mu.Unlock(); return healer.now },
 		After:     func(time.Duration) <-chan time.Time { c := make(chan time.Time, 1); healer.wakeups <- c; return c },
 		Told: func(event repair.BadReplicaEvent) {

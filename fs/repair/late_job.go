@@ -336,7 +336,7 @@ func cursorOf(s meta.UnderReplicated) meta.ExtentScanCursor {
 
 // waitingAt returns the records at the given places that wait.
 func (f *farPeerCatchUpPass) waitingAt(
-	v *meta.MaintenanceQueryView, cursors []meta.ExtentScanCursor,
+	v *meta.StateView, cursors []meta.ExtentScanCursor,
 ) (waiting []meta.UnderReplicated, err error) {
 	for _, at := range cursors {
 		found, next, _, err := v.WaitingForFar(f.farPeer.ID, meta.ExtentScanCursor{Ino: at.Ino, End: at.End - 1}, 1)

@@ -19,7 +19,7 @@ import (
 // until then.
 type RaftLogExtentFlusher struct {
 	Self  cluster.PeerID
-	View  func() (*meta.MaintenanceQueryView, error)
+	View  func() (*meta.StateView, error)
 	Store interface {
 		blockstore.Store
 		IndexedStore
@@ -68,7 +68,7 @@ func (f *RaftLogExtentFlusher) StorePending(ctx context.Context) (deletable uint
 
 // putAwaited returns the extents that the store has accepted, also after an error.
 func (f *RaftLogExtentFlusher) putAwaited(
-	ctx context.Context, v *meta.MaintenanceQueryView,
+	ctx context.Context, v *meta.StateView,
 ) (ids []blockstore.ID, failure error) {
 	list, err := v.AllLogged()
 	if err != nil {

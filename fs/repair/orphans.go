@@ -149,7 +149,7 @@ func (rp *Repairer) noteSilentMounts(absent []AbsentSession, reports []PeerSyncW
 // nextOrphans returns the next orphans to check, without those to skip. They are among the listed inodes, unless it
 // must read all.
 func (rp *Repairer) nextOrphans(
-	v *meta.MaintenanceQueryView, listed []meta.Ino, all bool, skip func(meta.Ino) bool,
+	v *meta.StateView, listed []meta.Ino, all bool, skip func(meta.Ino) bool,
 ) (list []meta.Ino, err error) {
 	if all {
 		list, err = rp.followingOrphans(v)
@@ -175,7 +175,7 @@ func (rp *Repairer) nextOrphans(
 }
 
 // followingOrphans continues after the last orphan and then starts again, so that open orphans do not block the others.
-func (rp *Repairer) followingOrphans(v *meta.MaintenanceQueryView) ([]meta.Ino, error) {
+func (rp *Repairer) followingOrphans(v *meta.StateView) ([]meta.Ino, error) {
 	list, err := v.Orphans(rp.lastOrphan, orphansMax.Max())
 	rp.lastOrphan = 0
 	if err == nil && orphansMax.Full(len(list)) {
@@ -185,7 +185,7 @@ func (rp *Repairer) followingOrphans(v *meta.MaintenanceQueryView) ([]meta.Ino, 
 }
 
 // listedOrphans returns those of the inodes that are orphans.
-func listedOrphans(v *meta.MaintenanceQueryView, inos []meta.Ino) (list []meta.Ino, err error) {
+func listedOrphans(v *meta.StateView, inos []meta.Ino) (list []meta.Ino, err error) {
 	for _, ino := range inos {
 		if is, err := v.IsOrphan(ino); err != nil {
 			return nil, err

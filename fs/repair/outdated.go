@@ -22,7 +22,7 @@ type OutdatedCopyPruner struct {
 	ReturnedReplicaRegistrar
 	Gate *ReplicaDropSafetyCheck
 	// Latest returns a view that is at least as new as the call, once nobody reads an older one.
-	Latest func(context.Context) (*meta.MaintenanceQueryView, error)
+	Latest func(context.Context) (*meta.StateView, error)
 }
 
 // outdatedBatchMax is the number of spans that are decided with one walk over the maps. Each takes 800 bytes meanwhile.
@@ -149,7 +149,7 @@ func (o *OutdatedCopyPruner) pruneBatch(
 
 // plansWithVerdicts returns the pieces with their verdicts, ordered by extent.
 func (o *OutdatedCopyPruner) plansWithVerdicts(
-	v *meta.MaintenanceQueryView, named []meta.InodeExtentPair,
+	v *meta.StateView, named []meta.InodeExtentPair,
 ) (plans []*CopyPlan, err error) {
 	checker := placement.RedundancyCheckerFor(o.Gate.Members())
 	byID := map[blockstore.ID][]*CopyPlan{}
@@ -230,7 +230,7 @@ func (b blocksByExtent) without(other blocksByExtent) (spans []blockstore.Span) 
 // name the rest. Blocks that were committed once and are unnamed now can never be named again. It returns fault.Busy
 // while a truncation hides records that a snapshot may still get.
 func FindUnreferenced(
-	ctx context.Context, v *meta.MaintenanceQueryView, spans []blockstore.Span,
+	ctx context.Context, v *meta.StateView, spans []blockstore.Span,
 ) (unreferenced []blockstore.Span, referenced []meta.InodeExtentPair, err error) {
 	if pending, err := v.TrimPending(0, 1); err != nil || len(pending) > 0 {
 		return nil, nil, cmp.Or[error](err, fault.New("find unnamed blocks", fault.Busy, "a file is being truncated"))

@@ -48,7 +48,7 @@ func BatchSize(plans []CopyPlan) (n int) {
 }
 
 // FindDropping notes in the plans which of their extents a peer must still delete parts of.
-func FindDropping(v *meta.MaintenanceQueryView, id cluster.PeerID, plans map[blockstore.ID][]*CopyPlan) error {
+func FindDropping(v *meta.StateView, id cluster.PeerID, plans map[blockstore.ID][]*CopyPlan) error {
 	for after := uint64(0); ; {
 		freed, err := v.FreedFor(id, after, freedSpansPerRead)
 		if err != nil || len(freed) == 0 {
@@ -108,7 +108,7 @@ type PieceCountsByExtent struct {
 const pieceDistanceMax = blockstore.MaxBlocks * blockstore.Size
 
 // Count returns the number of pieces of the extent of s in the map. Call it in the order of the map.
-func (w *PieceCountsByExtent) Count(v *meta.MaintenanceQueryView, s meta.UnderReplicated) (int, error) {
+func (w *PieceCountsByExtent) Count(v *meta.StateView, s meta.UnderReplicated) (int, error) {
 	if off := s.Extent.Off; s.Ino != w.ino || off+pieceDistanceMax > w.end {
 		*w = PieceCountsByExtent{
 			ino:   s.Ino,

@@ -27,7 +27,7 @@ type ReturnedDiskStore interface {
 // index, like the survey after a start. The Gate reads such a copy before another one is given up.
 type ReturnedReplicaRegistrar struct {
 	Self    cluster.PeerID
-	View    func() (*meta.MaintenanceQueryView, error)
+	View    func() (*meta.StateView, error)
 	Members func() cluster.View
 	Store   ReturnedDiskStore
 	Propose func(context.Context, meta.Op) (meta.Result, error)

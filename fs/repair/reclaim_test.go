@@ -167,7 +167,7 @@ func TestReturnedCopyDoesNotDisplaceANewMember(t *testing.T) {
 	members := r.clusterView()
 	members = cluster.NewView(r.ids[0], 1, []cluster.Peer{*members.Find(r.ids[0])})
 	registrar.Members = func() cluster.View { return members }
-	registrar.View = func() (*meta.MaintenanceQueryView, error) { // the other peer has joined since the pass began
+	registrar.View = func() (*meta.StateView, error) { // the other peer has joined since the pass began
 		members = r.clusterView()
 		return r.newestView()
 	}

@@ -58,8 +58,8 @@ type BlockDataPlane interface {
 
 // Options are the options of a Repairer.
 type Options struct {
-	Session uint64                                     // session of this peer, recorded with everything that it writes
-	View    func() (*meta.MaintenanceQueryView, error) // the newest state
+	Session uint64                          // session of this peer, recorded with everything that it writes
+	View    func() (*meta.StateView, error) // the newest state
 	Propose func(context.Context, meta.Op) (meta.Result, error)
 	History *meta.SnapshotChangeTracker // subscribed to the state; only the jobs need it
 	// ProposeUnder is Propose of an op that names extents written in a session. If that session has ended, it returns

@@ -228,12 +228,12 @@ func (r *repairRig) store(id cluster.PeerID) blockstore.Store {
 	return nil
 }
 
-func (r *repairRig) newestView() (*meta.MaintenanceQueryView, error) {
+func (r *repairRig) newestView() (*meta.StateView, error) {
 	kvs, at := r.machine.At(0)
 	return meta.NewView(kvs, at), nil
 }
 
-func (r *repairRig) metaView() *meta.MaintenanceQueryView {
+func (r *repairRig) metaView() *meta.StateView {
 	v, _ := r.newestView()
 	return v
 }

@@ -38,9 +38,9 @@ type Scrubber struct {
 	Self   cluster.PeerID
 	Store  blockstore.Mender
 	Disks  ScrubDisks
-	Latest func(ctx context.Context) (*meta.MaintenanceQueryView, error)
+	Latest func(ctx context.Context) (*meta.StateView, error)
 	// this peer's newest state, which has all deletes that it has carried out
-	View    func() (*meta.MaintenanceQueryView, error)
+	View    func() (*meta.StateView, error)
 	Suspect func(id blockstore.ID, ino meta.Ino) // for an extent that lacks blocks
 	Rotten  func(id blockstore.ID, ino meta.Ino) // for one with rotten blocks
 	Stored  func() int64                         // number of bytes in the store
@@ -360,7 +360,7 @@ func (s *Scrubber) wasFreed(k meta.InodeExtentPair, found blockstore.ExtentHealt
 
 // sharedExtents returns the extents of list that several files may name: those of packs, clones and snapshots. After an
 // error, an extent is only read more often.
-func sharedExtents(v *meta.MaintenanceQueryView, list []meta.InodeExtentPair) map[blockstore.ID]bool {
+func sharedExtents(v *meta.StateView, list []meta.InodeExtentPair) map[blockstore.ID]bool {
 	shared := map[blockstore.ID]bool{}
 	for _, k := range list {
 		id := k.Extent.Span.Extent

@@ -20,7 +20,7 @@ func TestScrubCountsNoExtentThatIsFreedMeanwhile(t *testing.T) {
 		old := r.extents(ino)
 
 		scrub := newScrubFixture(r, repair.ScrubState{})
-		scrub.Latest = func(context.Context) (*meta.MaintenanceQueryView, error) {
+		scrub.Latest = func(context.Context) (*meta.StateView, error) {
 			v, err := r.newestView()
 			r.mustWrite(ino, 0, testBlocks(24, 2)) // the first extent, and half of the second
 			half := blockstore.Span{Extent: old[1].Span.Extent, Count: 8}

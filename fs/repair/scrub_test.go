@@ -35,7 +35,7 @@ func newScrubFixture(r *repairRig, savedState repair.ScrubState) *scrubFixture {
 		Stored:  func() int64 { return r.stores[0].Usage().Live },
 		Disks:   idleDisk{},
 		Burst:   &job.DailyMaintenanceWindow{Hours: clock.DailyWindow{Length: clock.Day}, Now: time.Now},
-		Latest:  func(context.Context) (*meta.MaintenanceQueryView, error) { return r.newestView() },
+		Latest:  func(context.Context) (*meta.StateView, error) { return r.newestView() },
 		View:    r.newestView,
 		Suspect: scrub.noteFound,
 		Rotten:  scrub.noteFound,

@@ -39,7 +39,7 @@ type OrphanSweeper struct {
 	Store SweepableStore
 
 	// Latest returns the living sessions and then a view. Neither is older than the call.
-	Latest func(ctx context.Context) (sessions []uint64, v *meta.MaintenanceQueryView, err error)
+	Latest func(ctx context.Context) (sessions []uint64, v *meta.StateView, err error)
 	// Released returns when an index and all earlier ones are released, so that nobody reads an older state any more.
 	Released func(ctx context.Context, index uint64) error
 	// Rest is called between steps with the time that the last one has worked. It returns an error to end the sweep.
@@ -189,7 +189,7 @@ func (s *OrphanSweeper) deleteOrphans(ctx context.Context, list []pool.OrphanRep
 }
 
 // orphansOf returns the orphans in list. v must be newer than list.
-func (s *OrphanSweeper) orphansOf(v *meta.MaintenanceQueryView, sessions []uint64, list []pool.OrphanReplica) (
+func (s *OrphanSweeper) orphansOf(v *meta.StateView, sessions []uint64, list []pool.OrphanReplica) (
 	orphans []blockstore.Span, err error,
 ) {
 	var ofEndedSessions []pool.OrphanReplica
@@ -230,7 +230,7 @@ func (s *OrphanSweeper) orphansOf(v *meta.MaintenanceQueryView, sessions []uint6
 
 // findInAllMaps searches the whole drive for replicas that were copied or healed. Their notes may name a file that
 // shared only a part of the extent, and is gone. Few such replicas ever look like orphans.
-func findInAllMaps(v *meta.MaintenanceQueryView, found map[blockstore.ID]bool) error {
+func findInAllMaps(v *meta.StateView, found map[blockstore.ID]bool) error {
 	shared, err := v.EverShared()
 	var pos meta.ExtentScanCursor
 	for done := !shared || len(found) == 0; !done && err == nil; {
@@ -247,7 +247,7 @@ func findInAllMaps(v *meta.MaintenanceQueryView, found map[blockstore.ID]bool) e
 
 // AreReferenced reports for each extent whether v names it, in the file that it was written for or in another. It also
 // counts an extent that unsynced commits have replaced, because MarkCommitsDurable will free it.
-func AreReferenced(v *meta.MaintenanceQueryView, list []pool.OrphanReplica) ([]bool, error) {
+func AreReferenced(v *meta.StateView, list []pool.OrphanReplica) ([]bool, error) {
 	isReferenced := make([]bool, len(list))
 	replaced := map[uint64]map[blockstore.ID]bool{} // by file, extents that unsynced commits have replaced
 	// By file, extents that were not found near their offset; true if found elsewhere.
@@ -293,7 +293,7 @@ func AreReferenced(v *meta.MaintenanceQueryView, list []pool.OrphanReplica) ([]b
 
 // isNamedAtOffset reports whether x is shared, or named at the offset that it was written for, as it almost always is.
 // This check is fast.
-func isNamedAtOffset(v *meta.MaintenanceQueryView, x pool.OrphanReplica) (bool, error) {
+func isNamedAtOffset(v *meta.StateView, x pool.OrphanReplica) (bool, error) {
 	if shared, err := v.Shared(x.Span.Extent); err != nil || len(shared) > 0 {
 		return true, err // other files share it
 	}
@@ -317,7 +317,7 @@ func isNamedAtOffset(v *meta.MaintenanceQueryView, x pool.OrphanReplica) (bool, 
 const mapStep = 4096 // records of a file's map per read
 
 // findInMap searches a file's map once for the given extents.
-func findInMap(v *meta.MaintenanceQueryView, ino meta.Ino, found map[blockstore.ID]bool) error {
+func findInMap(v *meta.StateView, ino meta.Ino, found map[blockstore.ID]bool) error {
 	for off := int64(0); ; {
 		m, err := v.ExtentsFrom(ino, off, mapStep)
 		if errors.Is(err, fault.NotExist) {

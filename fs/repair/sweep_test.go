@@ -50,7 +50,7 @@ func (r *repairRig) endSession() {
 func (r *repairRig) newSweeper(i int) *repair.OrphanSweeper {
 	return &repair.OrphanSweeper{
 		Store: r.stores[i],
-		Latest: func(context.Context) ([]uint64, *meta.MaintenanceQueryView, error) {
+		Latest: func(context.Context) ([]uint64, *meta.StateView, error) {
 			return []uint64{r.session}, r.metaView(), nil
 		},
 		Released: func(context.Context, uint64) error { return nil },
@@ -281,7 +281,7 @@ func TestSweepDeletesNothingAfterAnError(t *testing.T) {
 			sweeper.Store = unreadableStore{SweepableStore: healthy.Store, ownerErr: injectedErr}
 		},
 		"the state cannot be read": func() {
-			sweeper.Latest = func(context.Context) ([]uint64, *meta.MaintenanceQueryView, error) {
+			sweeper.Latest = func(context.Context) ([]uint64, *meta.StateView, error) {
 				return nil, nil, injectedErr
 			}
 		},

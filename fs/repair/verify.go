@@ -18,7 +18,7 @@ import (
 // those commits would count as safe, and the extents that they replaced would be freed.
 type StartupVerifier struct {
 	Self    cluster.PeerID
-	View    func() (*meta.MaintenanceQueryView, error)
+	View    func() (*meta.StateView, error)
 	Store   IndexedStore
 	Propose func(context.Context, meta.Op) (meta.Result, error)
 	Damaged func(meta.InodeExtentPair) // called for extents that are missing here and have no other replica; may be nil
@@ -143,7 +143,7 @@ func (s *StartupVerifier) findMissing(
 // hasLost reports whether the store of self should have a replica of e, and does not. A rotten block counts as present:
 // the scrub or a reader will have it healed, and the rest of the replica may be the only one.
 func hasLost(
-	ctx context.Context, v *meta.MaintenanceQueryView, s IndexedStore, self cluster.PeerID, e extent.Extent,
+	ctx context.Context, v *meta.StateView, s IndexedStore, self cluster.PeerID, e extent.Extent,
 ) (bool, error) {
 	if !slices.Contains(e.Holders(), self) {
 		return false, nil

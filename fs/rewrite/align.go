@@ -43,14 +43,14 @@ func (rw *Rewriter) alignBatch(
 	aligned, left int, err error,
 ) {
 	members := rw.repairOpts.Members()
-	if err := rw.forEachShared(ctx, mayContinue, func(v *meta.MaintenanceQueryView, list []meta.InodeExtentPair) error {
+	if err := rw.forEachShared(ctx, mayContinue, func(v *meta.StateView, list []meta.InodeExtentPair) error {
 		return findTargets(v, members, list, targets)
 	}); err != nil || len(targets) == 0 {
 		return 0, 0, err
 	}
 
 	var plans []repair.CopyPlan
-	err = rw.forEachShared(ctx, mayContinue, func(v *meta.MaintenanceQueryView, list []meta.InodeExtentPair) error {
+	err = rw.forEachShared(ctx, mayContinue, func(v *meta.StateView, list []meta.InodeExtentPair) error {
 		more, err := rw.planAlignments(v, members, list, targets)
 		plans = append(plans, more...)
 		for err == nil && len(plans) > 0 {
@@ -71,7 +71,7 @@ func (rw *Rewriter) alignBatch(
 
 // forEachShared calls fn for all replicated extents that several records may name, some at a time.
 func (rw *Rewriter) forEachShared(
-	ctx context.Context, mayContinue func() error, fn func(*meta.MaintenanceQueryView, []meta.InodeExtentPair) error,
+	ctx context.Context, mayContinue func() error, fn func(*meta.StateView, []meta.InodeExtentPair) error,
 ) error {
 	var pos meta.ExtentScanCursor
 	for done := false; !done; {
@@ -122,7 +122,7 @@ func (r targetReplicas) isBetter(other targetReplicas) bool {
 
 // findTargets adds the best replicas of those extents in list that have more replicas than a file of theirs names.
 func findTargets(
-	v *meta.MaintenanceQueryView, members cluster.View, list []meta.InodeExtentPair,
+	v *meta.StateView, members cluster.View, list []meta.InodeExtentPair,
 	targets map[blockstore.ID]targetReplicas,
 ) error {
 	for _, record := range list {
@@ -165,7 +165,7 @@ func holdersOf(shared []meta.PeerBlocks, s blockstore.Span) (ids []cluster.PeerI
 
 // planAlignments returns the changes that make the records in list name the replicas of their targets.
 func (rw *Rewriter) planAlignments(
-	v *meta.MaintenanceQueryView, members cluster.View, list []meta.InodeExtentPair,
+	v *meta.StateView, members cluster.View, list []meta.InodeExtentPair,
 	targets map[blockstore.ID]targetReplicas,
 ) (plans []repair.CopyPlan, err error) {
 	checker := placement.RedundancyCheckerFor(members)

@@ -241,7 +241,7 @@ func (rw *Rewriter) chooseMoves(
 }
 
 // newMoveCandidate returns an extent as a plan wants it.
-func newMoveCandidate(v *meta.MaintenanceQueryView, record meta.InodeExtentPair) (balance.MoveCandidate, error) {
+func newMoveCandidate(v *meta.StateView, record meta.InodeExtentPair) (balance.MoveCandidate, error) {
 	e := record.Extent
 	candidate := balance.MoveCandidate{Bytes: e.Span.Bytes(), Holders: e.Holders()}
 	if record.Ino == meta.Striped {
@@ -262,7 +262,7 @@ func newMoveCandidate(v *meta.MaintenanceQueryView, record meta.InodeExtentPair)
 // once. So the record must cover its whole extent, and the new peer must never have had a part of that extent for other
 // records. A file in a pack that has no clones also counts as whole, because the move writes it as a new extent.
 func (rw *Rewriter) canMove(
-	v *meta.MaintenanceQueryView, counts *repair.PieceCountsByExtent, opts BalanceOptions, m *replicaMove,
+	v *meta.StateView, counts *repair.PieceCountsByExtent, opts BalanceOptions, m *replicaMove,
 ) (bool, error) {
 	if m.Ino == meta.Striped {
 		return true, nil
@@ -290,7 +290,7 @@ func (rw *Rewriter) canMove(
 }
 
 // noteDropping notes which of the peers that are to get an extent must still delete parts of it.
-func (rw *Rewriter) noteDropping(v *meta.MaintenanceQueryView, moves []*replicaMove) error {
+func (rw *Rewriter) noteDropping(v *meta.StateView, moves []*replicaMove) error {
 	byPeer := map[cluster.PeerID]map[blockstore.ID][]*repair.CopyPlan{}
 	for _, m := range moves {
 		if byPeer[m.to] == nil {

@@ -115,7 +115,7 @@ func (c *conversionRun) convertAll(ctx context.Context) error {
 	changedFiles, scanAll := changes.takeFiles(usage.Extents)
 	err = walkExtents(ctx, c.Rewriter,
 		func(
-			v *meta.MaintenanceQueryView, at meta.ExtentScanCursor,
+			v *meta.StateView, at meta.ExtentScanCursor,
 		) (meta.RelayoutScanResult, meta.ExtentScanCursor, bool, error) {
 			if scanAll {
 				return v.ToConvert(at, convertViewExtents, c.opts.Before)

@@ -47,7 +47,7 @@ func (rw *Rewriter) Defragment(
 	dirtyWindows, scanAll := changes.dirtyWindows.Take(fileWindow.compare)
 	find :=
 		func(
-			v *meta.MaintenanceQueryView, at meta.ExtentScanCursor,
+			v *meta.StateView, at meta.ExtentScanCursor,
 		) ([]meta.FragmentedWindow, meta.ExtentScanCursor, bool, error) {
 			if !scanAll {
 				passed, _ := slices.BinarySearchFunc(dirtyWindows, fileWindow{at.Ino, at.End}, fileWindow.compare)

@@ -21,12 +21,12 @@ const (
 type defragWindow struct {
 	file   meta.Inode
 	pieces extent.Map // that lie completely in it, and have replicas
-	seams  []int64    // see meta.MaintenanceQueryView.AgeBoundaries
+	seams  []int64    // see meta.StateView.AgeBoundaries
 }
 
 // readWindow returns the window at off. It has no pieces if the file is removed, or consists of single blocks: those
 // cannot be joined, and are the most costly to list.
-func readWindow(v *meta.MaintenanceQueryView, ino meta.Ino, off int64) (w defragWindow, err error) {
+func readWindow(v *meta.StateView, ino meta.Ino, off int64) (w defragWindow, err error) {
 	w.file, err = v.Stat(ino)
 	if err != nil || isRemoved(&w.file) || w.file.Layout.Unit() == 1 {
 		return w, err
@@ -93,7 +93,7 @@ const (
 
 // costOf returns the cost of a stretch. Its old blocks stay if clones name them, or if they are in one encrypted run
 // with blocks of a snapshot.
-func (w *defragWindow) costOf(v *meta.MaintenanceQueryView, m extent.Map) (freeSpaceRequirement, error) {
+func (w *defragWindow) costOf(v *meta.StateView, m extent.Map) (freeSpaceRequirement, error) {
 	if len(w.seams) == 0 {
 		if all, err := v.Snapshots(); err != nil || len(all) == 0 {
 			return costIgnored, err

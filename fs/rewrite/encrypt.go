@@ -49,7 +49,7 @@ func (rw *Rewriter) PlainBytes(ctx context.Context) (bytes int64, err error) {
 func (rw *Rewriter) forEachPlainBatch(ctx context.Context, fn func([]meta.ExtentNeedingRelayout) error) error {
 	return walkExtents(ctx, rw,
 		func(
-			v *meta.MaintenanceQueryView, at meta.ExtentScanCursor,
+			v *meta.StateView, at meta.ExtentScanCursor,
 		) ([]meta.ExtentNeedingRelayout, meta.ExtentScanCursor, bool, error) {
 			return v.Unencrypted(at, repair.WalkStep)
 		}, fn)

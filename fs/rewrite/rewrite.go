@@ -53,7 +53,7 @@ func New(rp *repair.Repairer) *Rewriter {
 // is the end; the time for that is limited to a tenth of a core. Then work gets the result, while no view is open.
 func walkExtents[T any](
 	ctx context.Context, rw *Rewriter,
-	find func(*meta.MaintenanceQueryView, meta.ExtentScanCursor) (T, meta.ExtentScanCursor, bool, error),
+	find func(*meta.StateView, meta.ExtentScanCursor) (T, meta.ExtentScanCursor, bool, error),
 	work func(T) error,
 ) error {
 	var pos meta.ExtentScanCursor

@@ -15,7 +15,7 @@ import (
 // FolderPermsConversion is one such change. Call Survey, and Run once the user has agreed to its findings.
 type FolderPermsConversion struct {
 	Top    meta.Inode // the directory, with the mark and the group that all inodes shall get
-	Newest func() (*meta.MaintenanceQueryView, error)
+	Newest func() (*meta.StateView, error)
 	Apply  func(context.Context, meta.Op) error // it must end the delegations of the op's inodes
 
 	knownPrivate map[meta.Ino]bool // the private inodes that the survey has found
@@ -60,7 +60,7 @@ func (c *FolderPermsConversion) Member() acl.Subject {
 
 // eachUnconverted calls fn for the inodes that differ from the aim. A directory comes before its entries.
 func (c *FolderPermsConversion) eachUnconverted(
-	ctx context.Context, v *meta.MaintenanceQueryView, fn func(*descent.Walker, meta.Dentry) error,
+	ctx context.Context, v *meta.StateView, fn func(*descent.Walker, meta.Dentry) error,
 ) error {
 	top, err := v.Stat(c.Top.Ino)
 	if err != nil {
@@ -78,7 +78,7 @@ func (c *FolderPermsConversion) eachUnconverted(
 
 // Survey counts the inodes that Run would change or skip. Each PathSample gets at most maxPaths paths.
 func (c *FolderPermsConversion) Survey(
-	ctx context.Context, v *meta.MaintenanceQueryView, maxPaths int,
+	ctx context.Context, v *meta.StateView, maxPaths int,
 ) (result PermsChangePreview, err error) {
 	c.knownPrivate = map[meta.Ino]bool{}
 	err = c.eachUnconverted(ctx, v, func(d *descent.Walker, e meta.Dentry) error {
@@ -108,7 +108,7 @@ func (c *FolderPermsConversion) Survey(
 }
 
 // isPrivate reports whether the group cannot read n yet. An empty directory hides nothing.
-func (c *FolderPermsConversion) isPrivate(v *meta.MaintenanceQueryView, n meta.Inode) (bool, error) {
+func (c *FolderPermsConversion) isPrivate(v *meta.StateView, n meta.Inode) (bool, error) {
 	if c.Top.Shared == 0 || (n.Type == meta.Dir && n.Size == 0) {
 		return false, nil
 	}

@@ -57,7 +57,7 @@ func TestPruningReadsOnlyNewHistory(t *testing.T) {
 
 	r.mustApply(meta.DropSnapshot{Dir: meta.Root, Name: "s"})
 	runPrunePass()
-	r.must(r.Taker.withView(func(v *meta.MaintenanceQueryView) error {
+	r.must(r.Taker.withView(func(v *meta.StateView) error {
 		return v.EachShadow(0, 1<<63, func(n meta.Inode) { t.Errorf("shadow %d is left", n.Ino) })
 	}))
 }
@@ -70,7 +70,7 @@ func TestCounterReadsOnlyChangedShadows(t *testing.T) {
 
 		counter := &SizeCounter{
 			Changes: tracker,
-			View: func() (*meta.MaintenanceQueryView, error) {
+			View: func() (*meta.StateView, error) {
 				return metatest.CountingView(r.log.Machine(), &reads), nil
 			},
 		}

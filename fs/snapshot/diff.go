@@ -41,7 +41,7 @@ func SameBytes(a, b meta.Inode) bool {
 
 // TreeComparison compares two trees by their metadata. It reads no bytes.
 type TreeComparison struct {
-	View     *meta.MaintenanceQueryView
+	View     *meta.StateView
 	MayList  func(meta.Inode) (bool, error)
 	Excluded []meta.Ino // live numbers of the directories that either tree leaves out
 	// Found gets the differences in the order of their paths, until it returns false. Of a directory that only one tree

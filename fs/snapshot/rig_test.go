@@ -55,7 +55,7 @@ func newRig(t *testing.T) *schedulerRig {
 			Mounts:  noMounts{},
 			Apply:   r.log.Apply,
 			Members: r.log.Peers,
-			View:    func() (*meta.MaintenanceQueryView, error) { return meta.NewView(r.log.Machine().At(0)), nil },
+			View:    func() (*meta.StateView, error) { return meta.NewView(r.log.Machine().At(0)), nil },
 			Stretch: func(d time.Duration) time.Duration { return d },
 		},
 	}
@@ -138,7 +138,7 @@ func (r *schedulerRig) advance(d, every time.Duration) {
 
 func (r *schedulerRig) snapshots() (all []meta.Snapshot) {
 	r.Helper()
-	r.must(r.Taker.withView(func(v *meta.MaintenanceQueryView) (err error) { all, err = v.Snapshots(); return err }))
+	r.must(r.Taker.withView(func(v *meta.StateView) (err error) { all, err = v.Snapshots(); return err }))
 	return all
 }
 

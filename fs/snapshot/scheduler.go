@@ -51,7 +51,7 @@ func (s *Scheduler) begin() { s.lastFailures = map[meta.Ino]lastFailure{} }
 
 func (s *Scheduler) step(ctx context.Context) (job.StepResult, error) {
 	var schedules []scheduleState
-	err := s.Taker.withView(func(v *meta.MaintenanceQueryView) (err error) {
+	err := s.Taker.withView(func(v *meta.StateView) (err error) {
 		schedules, err = loadSchedules(v)
 		return err
 	})
@@ -73,7 +73,7 @@ type scheduleState struct {
 	snapshots  []meta.Snapshot
 }
 
-func loadSchedules(v *meta.MaintenanceQueryView) (states []scheduleState, err error) {
+func loadSchedules(v *meta.StateView) (states []scheduleState, err error) {
 	schedules, err := v.Schedules()
 	if err != nil || len(schedules) == 0 {
 		return nil, err
@@ -103,7 +103,7 @@ func loadSchedules(v *meta.MaintenanceQueryView) (states []scheduleState, err er
 }
 
 // IsRemoved reports whether a directory has been removed.
-func IsRemoved(v *meta.MaintenanceQueryView, dir meta.Ino) (bool, error) {
+func IsRemoved(v *meta.StateView, dir meta.Ino) (bool, error) {
 	n, err := v.Stat(dir)
 	if errors.Is(err, fault.NotExist) {
 		return true, nil
@@ -123,7 +123,7 @@ func (s *scheduleState) isDue(now time.Time) bool {
 // because a replacement would keep the files that the person is about to delete.
 func (t *Taker) Remove(ctx context.Context, s meta.Snapshot, now time.Time) error {
 	var schedules []meta.SnapshotSchedule
-	err := t.withView(func(v *meta.MaintenanceQueryView) (err error) {
+	err := t.withView(func(v *meta.StateView) (err error) {
 		schedules, err = v.Schedules()
 		return err
 	})
@@ -163,7 +163,7 @@ func (s *Scheduler) applySchedule(ctx context.Context, schedule scheduleState) e
 	takeCtx, cancel := context.WithTimeout(ctx, s.Taker.Stretch(takeTimeout))
 	defer cancel()
 	path := schedule.Path
-	taken, err := s.Taker.take(takeCtx, s.Now, func(v *meta.MaintenanceQueryView) (meta.TakeSnapshot, error) {
+	taken, err := s.Taker.take(takeCtx, s.Now, func(v *meta.StateView) (meta.TakeSnapshot, error) {
 		currentPath, err := v.Path(schedule.Dir)
 		if currentPath != "" {
 			path = currentPath

@@ -143,7 +143,7 @@ func (r *schedulerRig) prune() {
 	var pruner meta.HistoryPruner
 	for done := false; !done; {
 		var op meta.PruneHistory
-		r.must(r.Taker.withView(func(v *meta.MaintenanceQueryView) (err error) {
+		r.must(r.Taker.withView(func(v *meta.StateView) (err error) {
 			op, done, err = pruner.Next(v)
 			return err
 		}))
@@ -300,7 +300,7 @@ func TestDroppedSnapshotsMatchTheMissingSpace(t *testing.T) {
 
 func (r *schedulerRig) emptyTrash(keep meta.TrashRetention) {
 	var entries []meta.TrashEntry
-	r.must(r.Taker.withView(func(v *meta.MaintenanceQueryView) (err error) {
+	r.must(r.Taker.withView(func(v *meta.StateView) (err error) {
 		entries, err = v.TrashAfter(meta.TrashKey{Keep: keep}, 1)
 		return err
 	}))

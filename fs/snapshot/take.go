@@ -33,7 +33,7 @@ type MountFlusher interface {
 // Taker takes snapshots.
 type Taker struct {
 	Mounts  MountFlusher
-	View    func() (*meta.MaintenanceQueryView, error)
+	View    func() (*meta.StateView, error)
 	Apply   func(context.Context, meta.Op) (meta.Result, error)
 	Members func() []cluster.PeerID
 	Sync    func(context.Context, []cluster.PeerID) error // syncs the block stores of peers
@@ -53,13 +53,13 @@ type TakeResult struct {
 // Take flushes all mounts, syncs their bytes, and takes the snapshot that decide describes. decide gets the state after
 // the flush. An empty name stands for the present time.
 func (t *Taker) Take(
-	ctx context.Context, decide func(*meta.MaintenanceQueryView) (meta.TakeSnapshot, error),
+	ctx context.Context, decide func(*meta.StateView) (meta.TakeSnapshot, error),
 ) (TakeResult, error) {
 	return t.take(ctx, time.Now, decide)
 }
 
 func (t *Taker) take(
-	ctx context.Context, wallClock func() time.Time, decide func(*meta.MaintenanceQueryView) (meta.TakeSnapshot, error),
+	ctx context.Context, wallClock func() time.Time, decide func(*meta.StateView) (meta.TakeSnapshot, error),
 ) (s TakeResult, err error) {
 	var index uint64
 	for try := 1; ; try++ {
@@ -69,7 +69,7 @@ func (t *Taker) take(
 			syncCtx, cancel := context.WithTimeout(ctx, t.Stretch(stableTimeout))
 			defer cancel()
 			t.syncPeers(syncCtx) // a snapshot cannot be shortened like a file, so a power cut must not take its bytes
-			if err := t.withView(func(v *meta.MaintenanceQueryView) (err error) {
+			if err := t.withView(func(v *meta.StateView) (err error) {
 				op, err = decide(v)
 				return err
 			}); err != nil {
@@ -112,7 +112,7 @@ func (t *Taker) Drop(ctx context.Context, s meta.Snapshot) error {
 	return err
 }
 
-func (t *Taker) withView(fn func(*meta.MaintenanceQueryView) error) error {
+func (t *Taker) withView(fn func(*meta.StateView) error) error {
 	v, err := t.View()
 	if err != nil {
 		return err
@@ -123,7 +123,7 @@ func (t *Taker) withView(fn func(*meta.MaintenanceQueryView) error) error {
 
 // findSnapshot returns the snapshot that op has taken, or one that has replaced it since.
 func (t *Taker) findSnapshot(op meta.TakeSnapshot) (s meta.Snapshot, err error) {
-	err = t.withView(func(v *meta.MaintenanceQueryView) error {
+	err = t.withView(func(v *meta.StateView) error {
 		all, err := v.Snapshots()
 		i := slices.IndexFunc(all, func(s meta.Snapshot) bool { return s.Dir == op.Dir && s.Name == op.Name })
 		if err == nil && i < 0 {
@@ -147,7 +147,7 @@ func (t *Taker) syncPeers(ctx context.Context) bool {
 // second by themselves, but a request is faster.
 func (t *Taker) awaitDurable(ctx context.Context, index uint64) bool {
 	isStable := func() (stable bool) {
-		err := t.withView(func(v *meta.MaintenanceQueryView) error {
+		err := t.withView(func(v *meta.StateView) error {
 			lowest, found, err := v.UnsyncedCommits()
 			stable = !found || lowest > index
 			return err

@@ -22,7 +22,7 @@ func TestBytesAreSyncedBeforeTheirSnapshotExists(t *testing.T) {
 	synced := false
 	taker.Mounts = onePeer{}
 	taker.Sync = func(context.Context, []cluster.PeerID) error { synced = true; return nil }
-	_, err := taker.Take(t.Context(), func(*meta.MaintenanceQueryView) (meta.TakeSnapshot, error) {
+	_, err := taker.Take(t.Context(), func(*meta.StateView) (meta.TakeSnapshot, error) {
 		if !synced {
 			t.Error("a power cut could take bytes of the snapshot")
 		}

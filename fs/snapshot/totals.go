@@ -31,7 +31,7 @@ type Summary struct {
 // SizeCounter knows the Totals. It counts the bytes in the background: those of all shadows at first, and then those of
 // the groups in which one has changed.
 type SizeCounter struct {
-	View    func() (*meta.MaintenanceQueryView, error)
+	View    func() (*meta.StateView, error)
 	Changes *meta.SnapshotChangeTracker // subscribed to the state
 
 	heldBytes atomic.Pointer[int64]
@@ -87,7 +87,7 @@ func (c *SizeCounter) count(ctx context.Context) (job.StepResult, error) {
 }
 
 // recount counts the groups of the changed shadows, which are in order, or else all.
-func (c *SizeCounter) recount(v *meta.MaintenanceQueryView, changed []meta.Ino, recountAll bool) error {
+func (c *SizeCounter) recount(v *meta.StateView, changed []meta.Ino, recountAll bool) error {
 	add := func(n meta.Inode) {
 		bytes := int64(n.Blocks) * blockstore.Size
 		c.bytesByGroup[n.Ino/groupSize] += bytes

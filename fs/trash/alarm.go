@@ -33,7 +33,7 @@ var (
 
 // SpaceAlarm tells people when they must make room, and how. All exported fields are required.
 type SpaceAlarm struct {
-	View    func() (*meta.MaintenanceQueryView, error)
+	View    func() (*meta.StateView, error)
 	Members func() cluster.View
 	Cramped func() bool // see Purger
 	Size    *SizeEstimator
@@ -92,7 +92,7 @@ func (a *SpaceAlarm) step(ctx context.Context) (job.StepResult, error) {
 }
 
 // reportFailedSaves counts the files with held texts, if there is a new one. Like advice, it names no path.
-func (a *SpaceAlarm) reportFailedSaves(v *meta.MaintenanceQueryView, now time.Time) error {
+func (a *SpaceAlarm) reportFailedSaves(v *meta.StateView, now time.Time) error {
 	if now.Sub(a.failedSaveEventAt) < failedSaveInterval {
 		return nil
 	}
@@ -123,14 +123,14 @@ func (a *SpaceAlarm) reportFailedSaves(v *meta.MaintenanceQueryView, now time.Ti
 }
 
 // IsFull reports whether new names or an extent with the root's layout have no room, even if the trash gives way.
-func (s *SizeEstimator) IsFull(v *meta.MaintenanceQueryView, members cluster.View, metadataFull bool) bool {
+func (s *SizeEstimator) IsFull(v *meta.StateView, members cluster.View, metadataFull bool) bool {
 	root, err := v.Stat(meta.Root)
 	oneExtent := func(*cluster.Peer) int64 { return extentBytes }
 	return metadataFull || (err == nil && isFull(s.AsFree(members, v), root.Layout, oneExtent))
 }
 
 // ShortageNote describes the shortage that concerns writes now, and how to end it, or returns "".
-func (s *SizeEstimator) ShortageNote(v *meta.MaintenanceQueryView, members cluster.View, metadataFull bool) string {
+func (s *SizeEstimator) ShortageNote(v *meta.StateView, members cluster.View, metadataFull bool) string {
 	if !metadataFull && s.IsFull(v, members, false) {
 		return lowSpaceWarning{text: "writes fail until there is room"}.advice(v)
 	}
@@ -142,7 +142,7 @@ func (s *SizeEstimator) ShortageNote(v *meta.MaintenanceQueryView, members clust
 
 // shortages returns those that concern writes, the worst first. The trash counts as free.
 func (s *SizeEstimator) shortages(
-	v *meta.MaintenanceQueryView, members cluster.View, metadataFull bool,
+	v *meta.StateView, members cluster.View, metadataFull bool,
 ) (found []lowSpaceWarning) {
 	if metadataFull {
 		found = append(found, warnNoRoomForNames)
@@ -160,7 +160,7 @@ func (s *SizeEstimator) shortages(
 
 // lacksRoomForCopies predicts whether missing copies will find their peers full. Repair itself may need hours to get
 // that far.
-func (s *SizeEstimator) lacksRoomForCopies(v *meta.MaintenanceQueryView, members cluster.View) (bool, error) {
+func (s *SizeEstimator) lacksRoomForCopies(v *meta.StateView, members cluster.View) (bool, error) {
 	if sum, err := v.Safety(); err != nil || sum.Repairable.Extents == 0 {
 		return false, err
 	}
@@ -176,7 +176,7 @@ func (s *SizeEstimator) lacksRoomForCopies(v *meta.MaintenanceQueryView, members
 }
 
 // advice adds the ways to make room to the text. It names no path, because hooks send it to other services.
-func (s lowSpaceWarning) advice(v *meta.MaintenanceQueryView) string {
+func (s lowSpaceWarning) advice(v *meta.StateView) string {
 	text := s.text + "; next: delete files, then dfsctl trash empty"
 	if all, _ := v.Snapshots(); len(all) > 0 { // last, because a new snapshot would keep the files again
 		text += ", then dfsctl snapshot remove DIR NAME... for all that still keep them (dfsctl snapshot list)"

@@ -20,7 +20,7 @@ func TestSpaceAlarmFiresEarlyAndIsRateLimited(t *testing.T) {
 			Seen:   cluster.Alive,
 		}
 		alarm := (&SpaceAlarm{
-			View: func() (*meta.MaintenanceQueryView, error) {
+			View: func() (*meta.StateView, error) {
 				return meta.NewView(drive.Machine().At(0)), nil
 			},
 			Members: func() cluster.View { return cluster.View{Peers: []cluster.Peer{peer}} },

@@ -29,7 +29,7 @@ type versionSpaceLimitState struct {
 // driveSpace returns the space of the drive under the root's layout, once some bytes are freed. The trash counts as
 // free.
 func (s *SizeEstimator) driveSpace(
-	v *meta.MaintenanceQueryView, members cluster.View, freed map[cluster.PeerID]int64,
+	v *meta.StateView, members cluster.View, freed map[cluster.PeerID]int64,
 ) (placement.DriveSpace, error) {
 	root, err := v.Stat(meta.Root)
 	members.Peers = slices.Clone(s.AsFree(members, v).Peers)

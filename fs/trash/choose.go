@@ -33,7 +33,7 @@ type evictionTrialLimits struct{ snapshots, depth int }
 
 // evictionChooser finds the entries and snapshots that must go for a need, in one view of the state.
 type evictionChooser struct {
-	view              *meta.MaintenanceQueryView
+	view              *meta.StateView
 	members           cluster.View
 	order             *evictionOrder
 	openFiles         map[meta.Ino]bool       // files whose deletion would wait for a program
@@ -171,14 +171,14 @@ func sortedByAge(list []meta.Snapshot) []meta.Snapshot {
 
 // countExpendable returns how many snapshots may be expendable: those that yield, and those that may be surplus. It
 // reads no maps.
-func countExpendable(v *meta.MaintenanceQueryView) (int, error) {
+func countExpendable(v *meta.StateView) (int, error) {
 	yielding, err := yieldingSnapshots(v)
 	limited, _, limitedErr := snapshotsUnderOwnQuota(v)
 	return len(yielding) + len(limited), cmp.Or(err, limitedErr)
 }
 
 // yieldingSnapshots returns the snapshots of schedules that yield, except the newest of each directory.
-func yieldingSnapshots(v *meta.MaintenanceQueryView) ([]meta.Snapshot, error) {
+func yieldingSnapshots(v *meta.StateView) ([]meta.Snapshot, error) {
 	all, err := v.Snapshots()
 	schedules, schedulesErr := v.Schedules()
 	yields := map[meta.Ino]bool{}
@@ -371,7 +371,7 @@ func (c *evictionChooser) helpfulEntries(t *evictionTrial) (due []meta.TrashEntr
 }
 
 // eachUnreaped calls fn for the orphans that no program uses. They may wait long for an absent mount.
-func eachUnreaped(v *meta.MaintenanceQueryView, open map[meta.Ino]bool, fn func(meta.Inode) error) error {
+func eachUnreaped(v *meta.StateView, open map[meta.Ino]bool, fn func(meta.Inode) error) error {
 	for after := meta.Ino(0); ; {
 		orphans, err := v.Orphans(after, pageSize)
 		if err != nil || len(orphans) == 0 {

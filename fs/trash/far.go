@@ -12,7 +12,7 @@ import (
 // room as being freed anyway, so the state must go before anything else does.
 
 // unfinishedFarSnapshot returns the number of that state, or 0.
-func unfinishedFarSnapshot(v *meta.MaintenanceQueryView) (uint64, error) {
+func unfinishedFarSnapshot(v *meta.StateView) (uint64, error) {
 	f, err := v.FarStates()
 	if s := f.Unfinished(); s != nil {
 		return s.Number, err
@@ -21,7 +21,7 @@ func unfinishedFarSnapshot(v *meta.MaintenanceQueryView) (uint64, error) {
 }
 
 // costlyFarSnapshot is unfinishedFarSnapshot if there are old bytes that no listed snapshot needs.
-func costlyFarSnapshot(v *meta.MaintenanceQueryView) (uint64, error) {
+func costlyFarSnapshot(v *meta.StateView) (uint64, error) {
 	number, err := unfinishedFarSnapshot(v)
 	if err != nil || number == 0 {
 		return 0, err

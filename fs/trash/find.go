@@ -10,7 +10,7 @@ import (
 
 // Find returns the entry with an ID, or a zero PathEntry if there is none that the user may see. Unless its directory
 // was removed, Find reads no other entries. The UserView reads them when it needs them.
-func Find(ctx context.Context, v *meta.MaintenanceQueryView, who acl.Subject, id string) (*UserView, PathEntry, error) {
+func Find(ctx context.Context, v *meta.StateView, who acl.Subject, id string) (*UserView, PathEntry, error) {
 	view := newUserView(v, who)
 	e, err := entryWithID(v, id)
 	if err != nil || e.Ino == 0 {
@@ -33,7 +33,7 @@ func Find(ctx context.Context, v *meta.MaintenanceQueryView, who acl.Subject, id
 	return view, entry, nil
 }
 
-func entryWithID(v *meta.MaintenanceQueryView, id string) (none meta.TrashEntry, _ error) {
+func entryWithID(v *meta.StateView, id string) (none meta.TrashEntry, _ error) {
 	key, err := ParseID(id)
 	if err != nil {
 		return none, err

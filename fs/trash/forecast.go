@@ -107,7 +107,7 @@ func (f *UsageForecast) rotatePeriod(now time.Time) {
 
 // Members returns the members as they will report once they have carried out all writes and deletions of v. freeing
 // says that some deletions may not be reported yet. If v cannot be read, the members stay as they are.
-func (f *UsageForecast) Members(members cluster.View, v *meta.MaintenanceQueryView) (_ cluster.View, freeing bool) {
+func (f *UsageForecast) Members(members cluster.View, v *meta.StateView) (_ cluster.View, freeing bool) {
 	holdings, err := f.holdings(members, v)
 	if err != nil || v.Index() == 0 {
 		return members, false
@@ -144,7 +144,7 @@ func (f *UsageForecast) estimateStored(p *cluster.Peer, mapped, freed int64) int
 	return stored
 }
 
-func (f *UsageForecast) holdings(members cluster.View, v *meta.MaintenanceQueryView) (_ *peerHoldings, err error) {
+func (f *UsageForecast) holdings(members cluster.View, v *meta.StateView) (_ *peerHoldings, err error) {
 	if h := f.cachedHoldings.Load(); h != nil && h.index == v.Index() && time.Since(h.at) < time.Second {
 		return h, nil
 	}
@@ -197,7 +197,7 @@ func (f *UsageForecast) closedAndDeleted(within time.Duration) []meta.Ino {
 
 // freedBy returns the bytes that deleted files will still free. While any snapshot exists, the bytes of a reaped file
 // pass through a shadow.
-func freedBy(v *meta.MaintenanceQueryView, files []meta.Ino) (bytesByPeer, error) {
+func freedBy(v *meta.StateView, files []meta.Ino) (bytesByPeer, error) {
 	if len(files) == 0 {
 		return nil, nil
 	}
@@ -222,7 +222,7 @@ func freedBy(v *meta.MaintenanceQueryView, files []meta.Ino) (bytesByPeer, error
 }
 
 // unconfirmedBytes returns freed bytes whose deletion a peer has not confirmed. It reads only the first of them.
-func unconfirmedBytes(v *meta.MaintenanceQueryView, id cluster.PeerID) (bytes int64, err error) {
+func unconfirmedBytes(v *meta.StateView, id cluster.PeerID) (bytes int64, err error) {
 	list, err := v.FreedFor(id, 0, forecastFilesMax)
 	for _, freed := range list {
 		for _, s := range freed.Spans {

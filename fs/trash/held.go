@@ -13,7 +13,7 @@ import (
 // room.
 
 // heldTexts returns those texts by their keys.
-func heldTexts(v *meta.MaintenanceQueryView) (map[meta.TrashKey]meta.UnevictableTrashVersion, error) {
+func heldTexts(v *meta.StateView) (map[meta.TrashKey]meta.UnevictableTrashVersion, error) {
 	saves, err := v.FailedSaves()
 	if err != nil {
 		return nil, err
@@ -33,7 +33,7 @@ type heldCount struct {
 	blocks uint64
 }
 
-func countHeld(v *meta.MaintenanceQueryView) (*heldCount, error) {
+func countHeld(v *meta.StateView) (*heldCount, error) {
 	texts, err := heldTexts(v)
 	count := &heldCount{texts: texts}
 	for _, text := range texts {
@@ -46,7 +46,7 @@ func countHeld(v *meta.MaintenanceQueryView) (*heldCount, error) {
 const heldReadMax = 16
 
 // recountHeld counts the held texts, and remembers the count if they are many.
-func (s *SizeEstimator) recountHeld(v *meta.MaintenanceQueryView) error {
+func (s *SizeEstimator) recountHeld(v *meta.StateView) error {
 	count, err := countHeld(v)
 	if err != nil || len(count.texts) <= heldReadMax {
 		count = nil
@@ -56,7 +56,7 @@ func (s *SizeEstimator) recountHeld(v *meta.MaintenanceQueryView) error {
 }
 
 // held returns the held texts of v. If they are many, it returns those that the job has counted a moment ago.
-func (s *SizeEstimator) held(v *meta.MaintenanceQueryView) (*heldCount, error) {
+func (s *SizeEstimator) held(v *meta.StateView) (*heldCount, error) {
 	if count := s.manyHeld.Load(); count != nil {
 		return count, nil
 	}
@@ -64,7 +64,7 @@ func (s *SizeEstimator) held(v *meta.MaintenanceQueryView) (*heldCount, error) {
 }
 
 // spareTrash is SpareTrash with the texts of s.held.
-func (s *SizeEstimator) spareTrash(v *meta.MaintenanceQueryView) (meta.TrashState, error) {
+func (s *SizeEstimator) spareTrash(v *meta.StateView) (meta.TrashState, error) {
 	t, err := v.Trash()
 	if err != nil || t.Blocks == 0 {
 		return t, err
@@ -75,14 +75,14 @@ func (s *SizeEstimator) spareTrash(v *meta.MaintenanceQueryView) (meta.TrashStat
 }
 
 // SpareTrash returns the state of the trash without the blocks of held texts. It reads all of them.
-func SpareTrash(v *meta.MaintenanceQueryView) (meta.TrashState, error) {
+func SpareTrash(v *meta.StateView) (meta.TrashState, error) {
 	return new(SizeEstimator).spareTrash(v)
 }
 
 // HeldTextPath returns the path of a held text in the trash, or false unless the user may read that text. Unlike Open,
 // it reads no other entries, so only root reaches a text in a removed directory.
 func HeldTextPath(
-	ctx context.Context, v *meta.MaintenanceQueryView, who acl.Subject, text meta.UnevictableTrashVersion,
+	ctx context.Context, v *meta.StateView, who acl.Subject, text meta.UnevictableTrashVersion,
 ) (path string, ok bool) {
 	view := &UserView{view: v, user: who, dirs: map[meta.Ino]*ancestorDir{}}
 	entry, err := view.newEntry(text.TrashEntry)

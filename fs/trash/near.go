@@ -16,7 +16,7 @@ type FarCopyVersionExcluder struct {
 
 // Mark marks the records of the versions that are new since the last call.
 func (excluder *FarCopyVersionExcluder) Mark(
-	ctx context.Context, view func() (*meta.MaintenanceQueryView, error), propose ProposeFunc,
+	ctx context.Context, view func() (*meta.StateView, error), propose ProposeFunc,
 ) error {
 	v, err := view()
 	if err != nil {
@@ -37,7 +37,7 @@ func (excluder *FarCopyVersionExcluder) Mark(
 }
 
 func (excluder *FarCopyVersionExcluder) findNewRecords(
-	ctx context.Context, v *meta.MaintenanceQueryView,
+	ctx context.Context, v *meta.StateView,
 ) (records []meta.TrashedVersionExtentRef, updated FarCopyVersionExcluder, err error) {
 	if v.Index() < excluder.nextIndex {
 		return nil, *excluder, nil

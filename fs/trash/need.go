@@ -173,7 +173,7 @@ type reclaimGracePeriod struct {
 }
 
 // checkMetadataPause ends that pause if the room has come, or if somebody has made more by removing snapshots or files.
-func (pg *Purger) checkMetadataPause(v *meta.MaintenanceQueryView, t meta.TrashState) error {
+func (pg *Purger) checkMetadataPause(v *meta.StateView, t meta.TrashState) error {
 	pause := &pg.metadataPause
 	if pg.stepStart >= pause.until {
 		return nil

@@ -23,7 +23,7 @@ type entryRef struct {
 // other versions of its file. A fallback counts as a removed file. It is left out while its save runs, or if it is
 // held.
 type evictionOrder struct {
-	view            *meta.MaintenanceQueryView
+	view            *meta.StateView
 	excessEntries   []entryRef // the versions beyond their share of the bytes
 	priorityEntries []entryRef
 	priorityKeys    map[meta.TrashKey]bool // the keys in priorityEntries; nil until those beyond quotas were added
@@ -259,7 +259,7 @@ func (o *evictionOrder) addBeyondQuotas(ctx context.Context) error {
 func bytesOf(st meta.Inode) int64 { return int64(st.Blocks) * blockstore.Size }
 
 // statKept returns a file, and whether it has blocks that only the trash keeps.
-func statKept(v *meta.MaintenanceQueryView, ino meta.Ino) (st meta.Inode, kept bool, err error) {
+func statKept(v *meta.StateView, ino meta.Ino) (st meta.Inode, kept bool, err error) {
 	if st, err = v.Stat(ino); errors.Is(err, fault.NotExist) {
 		return st, false, nil
 	}

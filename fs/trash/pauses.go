@@ -76,7 +76,7 @@ func (pg *Purger) prolongEntries(ctx context.Context, due []meta.TrashEntry) err
 // lastBeforePauses returns the briefly kept versions from the log indexes in (after, upto] that no other version of
 // their document has followed within a minute.
 func lastBeforePauses(
-	ctx context.Context, v *meta.MaintenanceQueryView, after, upto uint64,
+	ctx context.Context, v *meta.StateView, after, upto uint64,
 ) (last []meta.TrashEntry, err error) {
 	first, err := v.TrashAfter(meta.TrashKey{Keep: meta.BriefRetention, Index: after, Op: math.MaxUint32}, 1)
 	if err != nil || len(first) == 0 {

@@ -22,7 +22,7 @@ const (
 // Purger drops the entries whose time has come, and lets entries and expendable snapshots give way. It runs on the
 // leader.
 type Purger struct {
-	View    func() (*meta.MaintenanceQueryView, error)
+	View    func() (*meta.StateView, error)
 	Propose ProposeFunc
 	Recall  func(context.Context, meta.Inode) error // ends a delegation
 	Members func() cluster.View
@@ -142,7 +142,7 @@ func (pg *Purger) countUptime(t meta.TrashState) {
 // expiredEntries returns entries whose time is over both by the wall clocks and by the uptime. It skips those that a
 // clock has put into the future.
 func expiredEntries(
-	v *meta.MaintenanceQueryView, now time.Time, uptime time.Duration,
+	v *meta.StateView, now time.Time, uptime time.Duration,
 ) (due []meta.TrashEntry, err error) {
 	retentions, err := v.TrashRetentions()
 	for _, retention := range retentions {

@@ -41,7 +41,7 @@ func newPurgerFixture(t *testing.T) *purgerFixture {
 
 	drive.members = cluster.NewView(cluster.PeerID{}, 0, drive.members.Peers)
 	drive.purger = &Purger{
-		View: func() (*meta.MaintenanceQueryView, error) {
+		View: func() (*meta.StateView, error) {
 			return metatest.CountingView(drive.Machine(), &drive.reads), nil
 		},
 		Propose: drive.Apply,

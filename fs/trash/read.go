@@ -49,7 +49,7 @@ func decoded(fn func(meta.TrashEntry) (more bool, err error)) visitor {
 // forEachOldestFirst calls fn for the entries of the trash from a log index on, in the order of their removal, until it
 // returns false.
 func forEachOldestFirst(
-	ctx context.Context, v *meta.MaintenanceQueryView, from uint64, fn func(meta.TrashEntry) (more bool, err error),
+	ctx context.Context, v *meta.StateView, from uint64, fn func(meta.TrashEntry) (more bool, err error),
 ) error {
 	retentions, err := v.TrashRetentions()
 	if err != nil {

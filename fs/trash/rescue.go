@@ -34,13 +34,13 @@ type lateWriteFinder struct {
 func isDisplaced(e meta.TrashEntry) bool { return e.Type == meta.File && undisplaced(e).Name != e.Name }
 
 // writtenSince returns the file of an entry, and whether only the trash has bytes from after its displacement.
-func (d *displacedNameIndexes) writtenSince(v *meta.MaintenanceQueryView, e meta.TrashEntry) (meta.Inode, bool, error) {
+func (d *displacedNameIndexes) writtenSince(v *meta.StateView, e meta.TrashEntry) (meta.Inode, bool, error) {
 	st, kept, err := statKept(v, e.Ino)
 	return st, kept && st.DataGen > d.displacedAtIndex(e), err
 }
 
 func (l *lateWriteFinder) readAll(
-	ctx context.Context, v *meta.MaintenanceQueryView, displaced *displacedNameIndexes,
+	ctx context.Context, v *meta.StateView, displaced *displacedNameIndexes,
 ) error {
 	l.awaitingRescue = map[meta.Ino]meta.TrashEntry{}
 	l.notDisplaced = map[meta.Ino]bool{}
@@ -59,7 +59,7 @@ func (l *lateWriteFinder) readAll(
 }
 
 func (l *lateWriteFinder) readWritten(
-	ctx context.Context, v *meta.MaintenanceQueryView, displaced *displacedNameIndexes, written []meta.Ino,
+	ctx context.Context, v *meta.StateView, displaced *displacedNameIndexes, written []meta.Ino,
 ) error {
 	candidates := map[meta.Ino]meta.Inode{}
 	for _, ino := range written {
@@ -136,7 +136,7 @@ func (pg *Purger) rescueLateWrites(ctx context.Context) error {
 }
 
 // rescueFile uses the owner's lost+found directory if the old one is gone, or has other rights now.
-func (pg *Purger) rescueFile(ctx context.Context, v *meta.MaintenanceQueryView, e meta.TrashEntry) error {
+func (pg *Purger) rescueFile(ctx context.Context, v *meta.StateView, e meta.TrashEntry) error {
 	st, written, err := pg.Changes.displacedNames.writtenSince(v, e)
 	if !written {
 		return err
@@ -175,7 +175,7 @@ func (pg *Purger) rescueFile(ctx context.Context, v *meta.MaintenanceQueryView, 
 
 // lostFoundParent keeps a file within its quota, because users could otherwise move any file out of it. It passes over
 // directories that would share the file with further people.
-func lostFoundParent(v *meta.MaintenanceQueryView, file meta.Inode) (meta.Ino, error) {
+func lostFoundParent(v *meta.StateView, file meta.Inode) (meta.Ino, error) {
 	quotas, err := v.QuotasOf(file)
 	for _, q := range quotas {
 		if dir, err := v.Stat(q.Dir); err != nil || dir.Shared == 0 || dir.Shared == file.Shared {
@@ -250,7 +250,7 @@ func (l *lateWriteFinder) protectedFiles() map[meta.Ino]bool {
 }
 
 // withoutRescuable leaves out the displaced files that were written, or may still be.
-func (pg *Purger) withoutRescuable(v *meta.MaintenanceQueryView, due []meta.TrashEntry) []meta.TrashEntry {
+func (pg *Purger) withoutRescuable(v *meta.StateView, due []meta.TrashEntry) []meta.TrashEntry {
 	open := sync.OnceValue(pg.Open)
 	return slices.DeleteFunc(due, func(e meta.TrashEntry) bool {
 		if !isDisplaced(e) {

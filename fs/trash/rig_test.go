@@ -58,7 +58,7 @@ func (f *driveFixture) mustApply(op meta.Op) meta.Inode {
 
 func (f *driveFixture) metaTime() meta.Time { return meta.Time(f.now.UnixNano()) }
 
-func (f *driveFixture) view() *meta.MaintenanceQueryView {
+func (f *driveFixture) view() *meta.StateView {
 	v := meta.NewView(f.Machine().At(0))
 	f.t.Cleanup(v.Close)
 	return v

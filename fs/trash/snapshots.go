@@ -9,7 +9,7 @@ import (
 // FreedBy returns the room that the removal of snapshots would give, without copies. The part inTrash belongs to files
 // in the trash, which can then give way.
 func FreedBy(
-	ctx context.Context, v *meta.MaintenanceQueryView, snapshots []meta.Snapshot,
+	ctx context.Context, v *meta.StateView, snapshots []meta.Snapshot,
 ) (bytes, inTrash int64, err error) {
 	baseBytes, baseInTrash, err := freeWithout(ctx, v, nil)
 	if err != nil {
@@ -21,7 +21,7 @@ func FreedBy(
 
 // freeWithout returns the bytes that neither a file nor one of the other snapshots needs, and their part in the trash.
 func freeWithout(
-	ctx context.Context, v *meta.MaintenanceQueryView, removedSnapshots []meta.Snapshot,
+	ctx context.Context, v *meta.StateView, removedSnapshots []meta.Snapshot,
 ) (bytes, inTrash int64, err error) {
 	f, err := v.NewFreeingForecast(removedSnapshots)
 	if err == nil {

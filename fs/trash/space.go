@@ -55,7 +55,7 @@ const (
 )
 
 // Job returns the counting for the runner.
-func (s *SizeEstimator) Job(view func() (*meta.MaintenanceQueryView, error), safety func() meta.SafetySummary) job.Job {
+func (s *SizeEstimator) Job(view func() (*meta.StateView, error), safety func() meta.SafetySummary) job.Job {
 	var heldIndex, index uint64 // of the states that were counted last
 	return job.Job{
 		Name:      "size of the trash",
@@ -89,7 +89,7 @@ func (s *SizeEstimator) Job(view func() (*meta.MaintenanceQueryView, error), saf
 }
 
 func (s *SizeEstimator) recount(
-	ctx context.Context, v *meta.MaintenanceQueryView, underReplicated meta.DataAmount,
+	ctx context.Context, v *meta.StateView, underReplicated meta.DataAmount,
 ) error {
 	t, err := s.spareTrash(v)
 	if err != nil || t.Blocks == 0 {
@@ -132,7 +132,7 @@ func (s *SizeEstimator) recount(
 }
 
 // recounted returns a SizeEstimator with the count that the job would make of v.
-func (s *SizeEstimator) recounted(ctx context.Context, v *meta.MaintenanceQueryView) (*SizeEstimator, error) {
+func (s *SizeEstimator) recounted(ctx context.Context, v *meta.StateView) (*SizeEstimator, error) {
 	fresh := &SizeEstimator{}
 	last := s.lastScan.Load()
 	fresh.lastScan.Store(last)
@@ -141,7 +141,7 @@ func (s *SizeEstimator) recounted(ctx context.Context, v *meta.MaintenanceQueryV
 
 // countFrom counts the files that were removed at a log index or later. It also returns their size.
 func (s *SizeEstimator) countFrom(
-	ctx context.Context, v *meta.MaintenanceQueryView, sums sizeScanFingerprint, from uint64,
+	ctx context.Context, v *meta.StateView, sums sizeScanFingerprint, from uint64,
 ) (scan *trashSizeScan, bytes int64, err error) {
 	f, err := v.NewFreeingForecast(nil)
 	if err != nil {
@@ -178,7 +178,7 @@ func (s *SizeEstimator) countFrom(
 // forEachTrashedFile calls fn once for each file with blocks that has entered the trash at a log index or later, except
 // for some texts.
 func forEachTrashedFile(
-	ctx context.Context, v *meta.MaintenanceQueryView, from uint64,
+	ctx context.Context, v *meta.StateView, from uint64,
 	except map[meta.TrashKey]meta.UnevictableTrashVersion,
 	fn func(meta.Inode) error,
 ) error {
@@ -201,7 +201,7 @@ func forEachTrashedFile(
 // withNewEntries returns a count with the entries that are new in v. Files that have left are assumed to be like all
 // others.
 func (s *SizeEstimator) withNewEntries(
-	ctx context.Context, v *meta.MaintenanceQueryView, last *trashSizeScan, sums sizeScanFingerprint,
+	ctx context.Context, v *meta.StateView, last *trashSizeScan, sums sizeScanFingerprint,
 ) (*trashSizeScan, error) {
 	next, added, err := s.countFrom(ctx, v, sums, last.index+1)
 	if err != nil {
@@ -244,7 +244,7 @@ func (s *SizeEstimator) lastScanAndFraction(t meta.TrashState) (c *trashSizeScan
 }
 
 // UpToDate returns a SizeEstimator that has also counted the newest entries of v, unless they are many.
-func (s *SizeEstimator) UpToDate(ctx context.Context, v *meta.MaintenanceQueryView) *SizeEstimator {
+func (s *SizeEstimator) UpToDate(ctx context.Context, v *meta.StateView) *SizeEstimator {
 	t, err := s.spareTrash(v)
 	if err != nil || t.Blocks == 0 {
 		return s
@@ -298,7 +298,7 @@ func (s *SizeEstimator) RoomOn(id cluster.PeerID) int64 {
 
 // AsFree returns the members as if the spare trash had given way. Files that are not counted yet are assumed to be
 // spread like all data.
-func (s *SizeEstimator) AsFree(members cluster.View, v *meta.MaintenanceQueryView) cluster.View {
+func (s *SizeEstimator) AsFree(members cluster.View, v *meta.StateView) cluster.View {
 	t, err := s.spareTrash(v)
 	usage, usageErr := v.Usage()
 	if err != nil || usageErr != nil || t.Blocks == 0 {
@@ -317,7 +317,7 @@ func (s *SizeEstimator) AsFree(members cluster.View, v *meta.MaintenanceQueryVie
 
 // Limit returns the most bytes that removals can put into the trash: the size of the drive under the root's
 // layout. It returns 1 if files have filled the drive, and 0 while a member or a disk is away.
-func (s *SizeEstimator) Limit(members cluster.View, v *meta.MaintenanceQueryView, root placement.Layout) int64 {
+func (s *SizeEstimator) Limit(members cluster.View, v *meta.StateView, root placement.Layout) int64 {
 	members = placement.WithoutFar(s.AsFree(members, v))
 	members.Peers = slices.Clone(members.Peers)
 	for i := range members.Peers {

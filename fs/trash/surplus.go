@@ -36,7 +36,7 @@ func (o *evictionOrder) surplusSnapshots(ctx context.Context) ([]meta.Snapshot, 
 // snapshotsUnderOwnQuota returns the snapshots of ordinary users that have one of ownQuotas, in one list and by quota.
 // The oldest comes first.
 func snapshotsUnderOwnQuota(
-	v *meta.MaintenanceQueryView,
+	v *meta.StateView,
 ) (limited []meta.Snapshot, byQuota map[meta.Quota][]meta.Snapshot, err error) {
 	all, err := v.Snapshots()
 	if err != nil {
@@ -64,7 +64,7 @@ func snapshotsUnderOwnQuota(
 
 // ownQuotas returns the quotas that limit the bytes in the directory of a snapshot, or did so before its removal. It
 // leaves out those of directories that the snapshot's user does not own, because other people can fill these.
-func ownQuotas(v *meta.MaintenanceQueryView, s meta.Snapshot) (own []meta.Quota, err error) {
+func ownQuotas(v *meta.StateView, s meta.Snapshot) (own []meta.Quota, err error) {
 	dir, err := v.Stat(s.Dir)
 	if errors.Is(err, fault.NotExist) {
 		dir, err = v.Stat(s.Root())

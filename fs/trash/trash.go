@@ -25,7 +25,7 @@ import (
 // UserView is the trash in one view of the state, for one user. It reads the trash once, and its memory
 // beyond keptBytesMax grows with the directories of the entries. It is not safe for concurrent use.
 type UserView struct {
-	view            *meta.MaintenanceQueryView
+	view            *meta.StateView
 	user            acl.Subject
 	queues          [][]loadedPage               // nil until load
 	removedDirs     map[meta.Ino]meta.TrashEntry // the directories in the trash
@@ -88,12 +88,12 @@ func ParseID(id string) (meta.TrashKey, error) {
 }
 
 // Open reads the trash of v. The user with the UID 0 has all rights.
-func Open(ctx context.Context, v *meta.MaintenanceQueryView, who acl.Subject) (*UserView, error) {
+func Open(ctx context.Context, v *meta.StateView, who acl.Subject) (*UserView, error) {
 	view := newUserView(v, who)
 	return view, view.load(ctx)
 }
 
-func newUserView(v *meta.MaintenanceQueryView, who acl.Subject) *UserView {
+func newUserView(v *meta.StateView, who acl.Subject) *UserView {
 	return &UserView{
 		view:        v,
 		user:        who,

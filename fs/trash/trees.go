@@ -14,7 +14,7 @@ import (
 
 // youngInOldTrees returns those entries, for the old directories that were removed after a log index. The list also
 // has the directories on their way, each before its entries, as meta.ProlongTrash needs them.
-func youngInOldTrees(ctx context.Context, v *meta.MaintenanceQueryView, after uint64) ([]meta.TrashEntry, error) {
+func youngInOldTrees(ctx context.Context, v *meta.StateView, after uint64) ([]meta.TrashEntry, error) {
 	first, err := v.TrashAfter(meta.TrashKey{Keep: meta.BriefRetention}, 1)
 	if err != nil || len(first) == 0 {
 		return nil, err
@@ -53,7 +53,7 @@ func partOfRemoval(e meta.TrashEntry) bool {
 
 // oldDirectories returns, by removal, the directories from a log index on that had lasted for meta.BriefLife.
 func oldDirectories(
-	ctx context.Context, v *meta.MaintenanceQueryView, from uint64,
+	ctx context.Context, v *meta.StateView, from uint64,
 ) (map[uint32]map[meta.Ino]bool, error) {
 	oldDirs := map[uint32]map[meta.Ino]bool{}
 	return oldDirs, forEachOldestFirst(ctx, v, from, func(e meta.TrashEntry) (bool, error) {

@@ -31,7 +31,7 @@ const (
 // RoomWaiter lets a write that has found the drive full wait for the space of the trash, of expendable snapshots, and
 // of files that were just deleted.
 type RoomWaiter struct {
-	View    func() (*meta.MaintenanceQueryView, error)
+	View    func() (*meta.StateView, error)
 	Propose ProposeFunc
 	Refusal *FailedEvictionCache // of the mount
 	Layout  placement.Layout

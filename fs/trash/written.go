@@ -100,7 +100,7 @@ func (f *writtenAfterUnlinkFiles) recordIfWritten(st meta.Inode, entries []meta.
 	return true
 }
 
-func (f *writtenAfterUnlinkFiles) readAll(ctx context.Context, v *meta.MaintenanceQueryView) error {
+func (f *writtenAfterUnlinkFiles) readAll(ctx context.Context, v *meta.StateView) error {
 	return forEachOldestFirst(ctx, v, 0, func(e meta.TrashEntry) (bool, error) {
 		if e.Type != meta.File {
 			return true, nil
@@ -115,7 +115,7 @@ func (f *writtenAfterUnlinkFiles) readAll(ctx context.Context, v *meta.Maintenan
 
 // readChanged judges the changed files, and the written files that have lost entries.
 func (f *writtenAfterUnlinkFiles) readChanged(
-	ctx context.Context, v *meta.MaintenanceQueryView, changed []meta.Ino,
+	ctx context.Context, v *meta.StateView, changed []meta.Ino,
 ) error {
 	for _, ino := range changed {
 		delete(f.files, ino)
@@ -141,7 +141,7 @@ func (f *writtenAfterUnlinkFiles) readChanged(
 // ever longer stretches of the log before them. It ends when it has the newest entry of each file, and all of each
 // written file.
 func (f *writtenAfterUnlinkFiles) searchEntries(
-	ctx context.Context, v *meta.MaintenanceQueryView, candidates map[meta.Ino]meta.Inode,
+	ctx context.Context, v *meta.StateView, candidates map[meta.Ino]meta.Inode,
 ) error {
 	end := v.Index() + 1
 	for n := end - min(f.searchedIndex, v.Index()); len(candidates) > 0 && end > 0; n *= 2 {

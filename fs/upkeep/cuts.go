@@ -30,7 +30,7 @@ func (f *legacyTruncatedFiles) get() []meta.Ino {
 }
 
 // CutFiles returns the files with a lost end that nobody has dealt with.
-func (sm *StoreMaintainer) CutFiles(v *meta.MaintenanceQueryView) ([]meta.Inode, error) {
+func (sm *StoreMaintainer) CutFiles(v *meta.StateView) ([]meta.Inode, error) {
 	return v.FilesWithLostTail(sm.legacyTruncated.get())
 }
 

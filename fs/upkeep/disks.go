@@ -46,7 +46,7 @@ func (sm *StoreMaintainer) pruneOutdated(
 }
 
 // settledView returns a view that is at least as new as the call, once nobody reads an older one.
-func (sm *StoreMaintainer) settledView(ctx context.Context) (*meta.MaintenanceQueryView, error) {
+func (sm *StoreMaintainer) settledView(ctx context.Context) (*meta.StateView, error) {
 	ctx, cancel := context.WithTimeout(ctx, sm.Net.ScaleTimeout(referenceCheckTimeout))
 	defer cancel()
 	_, v, err := sm.latestView(ctx)
@@ -181,7 +181,7 @@ func (sm *StoreMaintainer) RemoveDisk(ctx context.Context, d disks.DiskInfo, for
 		audit := &repair.PreRemovalReplicaAudit{Gate: sm.Gate, View: sm.Store.NewestFullView, Tries: auditTries}
 		audit.Find =
 			func(
-				v *meta.MaintenanceQueryView, at meta.ExtentScanCursor,
+				v *meta.StateView, at meta.ExtentScanCursor,
 			) ([]*repair.DropRequest, meta.ExtentScanCursor, bool, error) {
 				return sm.findOnLostDisk(ctx, v, at)
 			}
@@ -212,7 +212,7 @@ const auditTries = 4
 // peer lacks, if the maps still place them here, or if they wait for repair because it has given them up. It leaves out
 // the old bytes of far states: they never have a near copy, and their loss only brings the next state forward.
 func (sm *StoreMaintainer) findOnLostDisk(
-	ctx context.Context, v *meta.MaintenanceQueryView, at meta.ExtentScanCursor,
+	ctx context.Context, v *meta.StateView, at meta.ExtentScanCursor,
 ) ([]*repair.DropRequest, meta.ExtentScanCursor, bool, error) {
 	replicas, next, done, err := v.Replicas(sm.ID.ID(), at, repair.WalkStep)
 	old, oldErr := v.OnlyInFarStates()

@@ -55,7 +55,7 @@ func (sm *StoreMaintainer) newHealer() *repair.LocalReplicaRepairer {
 		Store:  failedDiskSalvageStore{sm.Blocks, sm},
 		Read:   sm.readFromMembers,
 		Intact: sm.IntactBlocks,
-		Latest: func(ctx context.Context) (*meta.MaintenanceQueryView, error) {
+		Latest: func(ctx context.Context) (*meta.StateView, error) {
 			if !sm.Started.Load() {
 				return nil, fault.New("heal", fault.Busy, "starting")
 			}

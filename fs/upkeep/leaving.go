@@ -58,7 +58,7 @@ func (sm *StoreMaintainer) startMemberAudit(ctx context.Context, id cluster.Peer
 	audit := &repair.PreRemovalReplicaAudit{Gate: sm.Gate, View: sm.Store.NewestFullView}
 	audit.Find =
 		func(
-			v *meta.MaintenanceQueryView, at meta.ExtentScanCursor,
+			v *meta.StateView, at meta.ExtentScanCursor,
 		) ([]*repair.DropRequest, meta.ExtentScanCursor, bool, error) {
 			held, next, done, err := v.Replicas(id, at, repair.WalkStep)
 			return sm.dropRequests(id, held), next, done, err

@@ -9,12 +9,12 @@ import (
 )
 
 // latestViewFunc is the type of repair.OrphanSweeper.Latest.
-type latestViewFunc = func(context.Context) ([]uint64, *meta.MaintenanceQueryView, error)
+type latestViewFunc = func(context.Context) ([]uint64, *meta.StateView, error)
 
 // blockSweepIfRestored stops the sweep while this peer may have been restored from a backup. The extents of later
 // files, on a disk that was not restored, then look like orphans.
 func (sm *StoreMaintainer) blockSweepIfRestored(latest latestViewFunc) latestViewFunc {
-	return func(ctx context.Context) ([]uint64, *meta.MaintenanceQueryView, error) {
+	return func(ctx context.Context) ([]uint64, *meta.StateView, error) {
 		if !sm.Confirmed() {
 			return nil, nil, fault.New("sweep", fault.Busy, "a storing member has not compared its history yet")
 		}

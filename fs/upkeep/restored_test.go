@@ -38,7 +38,7 @@ func TestSweepIsBlockedWhileStateMayBeRestored(t *testing.T) {
 	}
 	maintainer.sweeper.Store = store
 	maintainer.sweeper.Latest = maintainer.blockSweepIfRestored(
-		func(context.Context) ([]uint64, *meta.MaintenanceQueryView, error) { return nil, nil, sweepRanErr })
+		func(context.Context) ([]uint64, *meta.StateView, error) { return nil, nil, sweepRanErr })
 
 	requireSweepErr := func(when string, want error) {
 		if _, err := maintainer.sweeper.Pass(t.Context()); !errors.Is(err, want) {

@@ -154,7 +154,7 @@ func (s *sweepSchedule) notePass() {
 // call. The sessions include an ended one if a member still has to replay its journal.
 func (sm *StoreMaintainer) latestView(
 	ctx context.Context,
-) (sessions []uint64, v *meta.MaintenanceQueryView, err error) {
+) (sessions []uint64, v *meta.StateView, err error) {
 	index, err := sm.Store.Applied.Quorum(ctx)
 	if err != nil {
 		return nil, nil, err

@@ -53,9 +53,9 @@ func (f *benchFixture) must(err error) {
 	}
 }
 
-func (f *benchFixture) clock() time.Time                 { return f.now }
-func (f *benchFixture) metaTime() meta.Time              { return meta.Time(f.now.UnixNano()) }
-func (f *benchFixture) view() *meta.MaintenanceQueryView { return meta.NewView(f.Machine().At(0)) }
+func (f *benchFixture) clock() time.Time      { return f.now }
+func (f *benchFixture) metaTime() meta.Time   { return meta.Time(f.now.UnixNano()) }
+func (f *benchFixture) view() *meta.StateView { return meta.NewView(f.Machine().At(0)) }
 
 func (f *benchFixture) mustApply(op meta.Op) meta.Inode {
 	res, err := f.Apply(f.b.Context(), op)
@@ -163,7 +163,7 @@ func (f *benchFixture) rewritePeriodically(interval time.Duration) {
 		Now:     f.clock,
 		Changes: &trash.LateWriteCandidates{},
 		Size:    &trash.SizeEstimator{},
-		View:    func() (*meta.MaintenanceQueryView, error) { return f.view(), nil },
+		View:    func() (*meta.StateView, error) { return f.view(), nil },
 		Members: func() cluster.View { return cluster.View{} },
 		Open:    func() map[meta.Ino]bool { return nil },
 		Stuck:   func() bool { return false },

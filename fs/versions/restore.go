@@ -30,7 +30,7 @@ const (
 // Restorer carries out plans. It checks no rights.
 type Restorer struct {
 	FS    *vfs.FS
-	View  func() (*meta.MaintenanceQueryView, error) // the newest state
+	View  func() (*meta.StateView, error) // the newest state
 	Apply func(context.Context, meta.Op) (meta.Result, error)
 	Now   func() meta.Time
 	Space func(placement.Layout) placement.DriveSpace // with the trash as free
@@ -91,14 +91,14 @@ func (t trashAvailability) canKeep(file meta.Inode) bool {
 	return t.enabled && (t.hasRoom || file.Size == 0)
 }
 
-func (r *Restorer) trashStateOf(v *meta.MaintenanceQueryView, dir meta.Inode, bytes int64) (trashAvailability, error) {
+func (r *Restorer) trashStateOf(v *meta.StateView, dir meta.Inode, bytes int64) (trashAvailability, error) {
 	retention, _, err := v.TrashRule(dir)
 	space := r.Space(dir.Layout)
 	return trashAvailability{enabled: retention > 0, hasRoom: space.Writable >= bytes+space.Total/50}, err
 }
 
 // backupName returns the first free name like "letter.before-restore-2".
-func backupName(v *meta.MaintenanceQueryView, s *RestoreStep) string {
+func backupName(v *meta.StateView, s *RestoreStep) string {
 	for n, suffix := 2, asideSuffix; ; n++ {
 		name := path.Base(s.Path)
 		if room := meta.NameMax - len(suffix); len(name) > room {

@@ -17,7 +17,7 @@ func (s *scenario) restore(plan *RestorePlan, beforeOp func(meta.Op)) {
 	restorer := Restorer{
 		FS: fstest.NewFS(s.Machine(), s.Local, fstest.NewBlocks(), coherencetest.SingleMount{Store: s.Local},
 			vfs.Options{Session: s.Session()}),
-		View: func() (*meta.MaintenanceQueryView, error) { return meta.NewView(s.Machine().At(0)), nil },
+		View: func() (*meta.StateView, error) { return meta.NewView(s.Machine().At(0)), nil },
 		Apply: func(ctx context.Context, op meta.Op) (meta.Result, error) {
 			beforeOp(op)
 			return s.Apply(ctx, op)

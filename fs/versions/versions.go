@@ -25,7 +25,7 @@ import (
 
 // FileHistory answers one question. Paths are clean and absolute, and no symbolic link is followed.
 type FileHistory struct {
-	View      *meta.MaintenanceQueryView
+	View      *meta.StateView
 	Who       acl.Subject      // the UID 0 has all rights
 	GID       uint32           // of the user's new files
 	Snapshots []SnapshotAtPath // that the user can reach, the oldest first

@@ -40,7 +40,7 @@ const (
 // Page returns the first of the selected events, and the index at which to continue. It never divides an entry. v is
 // the state after the last of events.
 func (f Filter) Page(
-	ctx context.Context, v *meta.MaintenanceQueryView, events []LoggedEvent,
+	ctx context.Context, v *meta.StateView, events []LoggedEvent,
 ) (page []Event, next uint64, err error) {
 	builder := pageBuilder{Filter: f, pastTree: newPastTree(v, events)}
 	builder.watchedNames = strings.FieldsFunc(f.Path, func(r rune) bool { return r == '/' })

@@ -12,7 +12,7 @@ import (
 // pastTree is the tree as it was before one of the events that have led to a state. It reads only the inodes that it is
 // asked for.
 type pastTree struct {
-	view           *meta.MaintenanceQueryView
+	view           *meta.StateView
 	events         []LoggedEvent
 	upcomingEvents map[meta.Ino][]int // positions of the events of an inode that have not been passed
 	inodes         map[meta.Ino]*pastInode
@@ -25,7 +25,7 @@ type pastInode struct {
 }
 
 // newPastTree returns the tree before events. v is the state after the last one.
-func newPastTree(v *meta.MaintenanceQueryView, events []LoggedEvent) *pastTree {
+func newPastTree(v *meta.StateView, events []LoggedEvent) *pastTree {
 	p := &pastTree{view: v, events: events, upcomingEvents: map[meta.Ino][]int{}, inodes: map[meta.Ino]*pastInode{}}
 	for i, e := range events {
 		if e.Kind != meta.EventChange || e.Was != nil {

@@ -192,7 +192,7 @@ func TestWritersAvoidAESForAMemberThatIsOff(t *testing.T) {
 		expectCipher := func(path string, chaCha bool) {
 			h.Must(pc.Use(func(d Mount) error { return d.SaveFile(path, letterContent(path)) }))
 			h.Must(pc.Ctl(func(ctx context.Context, n *node.Node) error {
-				return n.WithInode(ctx, path, func(v *meta.MaintenanceQueryView, st meta.Inode) error {
+				return n.WithInode(ctx, path, func(v *meta.StateView, st meta.Inode) error {
 					extents, err := v.Extents(st.Ino, 0, st.Size)
 					if err == nil && (extents[0].Location.Key%2 == 1) != chaCha {
 						t.Errorf("%s has the key %d", path, extents[0].Location.Key)

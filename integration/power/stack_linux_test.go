@@ -176,7 +176,7 @@ func openStack(ctx context.Context, dir string, layout placement.Layout, log *sl
 	return s, s.initialize(ctx, layout)
 }
 
-func (s *storageStack) view() (*meta.MaintenanceQueryView, error) {
+func (s *storageStack) view() (*meta.StateView, error) {
 	r, viewIndex := s.machine.At(0)
 	return meta.NewView(r, viewIndex), nil
 }

@@ -147,7 +147,7 @@ func (a *AdminAuditLogger) RecordLayoutSet(c vfs.Caller, ino meta.Ino, text stri
 }
 
 // dirPath returns the path of a directory, or its inode number if it cannot be found.
-func dirPath(v *meta.MaintenanceQueryView, ino meta.Ino) string {
+func dirPath(v *meta.StateView, ino meta.Ino) string {
 	if paths, err := v.Paths(ino); err == nil && paths[0] != "" {
 		return paths[0]
 	}

@@ -71,12 +71,12 @@ func (u requestingUser) hasRights(perms acl.FilePerms, want uint32) bool {
 }
 
 // canAccess is hasRights for an inode of v, which may be in a snapshot.
-func (u requestingUser) canAccess(v *meta.MaintenanceQueryView, inode meta.Inode, want uint32) (bool, error) {
+func (u requestingUser) canAccess(v *meta.StateView, inode meta.Inode, want uint32) (bool, error) {
 	return v.May(u.Subject, inode, want)
 }
 
 // checkAccess returns fault.Permission unless u has all rights of want to inode, the inode of path.
-func (u requestingUser) checkAccess(v *meta.MaintenanceQueryView, inode meta.Inode, want uint32, path string) error {
+func (u requestingUser) checkAccess(v *meta.StateView, inode meta.Inode, want uint32, path string) error {
 	ok, err := u.canAccess(v, inode, want)
 	if err == nil && !ok {
 		err = fault.Advise(fault.New("path", fault.Permission, "%q", path), "ask its owner for the right")
@@ -86,7 +86,7 @@ func (u requestingUser) checkAccess(v *meta.MaintenanceQueryView, inode meta.Ino
 
 // list is v.List, or returns fault.Permission unless u may read and search the directory.
 func (u requestingUser) list(
-	v *meta.MaintenanceQueryView, dir meta.Ino, after meta.DirCursor, limit int,
+	v *meta.StateView, dir meta.Ino, after meta.DirCursor, limit int,
 ) ([]meta.Dentry, error) {
 	d, err := v.Stat(dir)
 	if err == nil {
@@ -108,22 +108,22 @@ func (u requestingUser) checkOwner(op, name string, owner uint32) error {
 
 // permissionCheckedView is a view in which a user looks up names only in the directories that this user may search.
 type permissionCheckedView struct {
-	*meta.MaintenanceQueryView
+	*meta.StateView
 	user requestingUser
 }
 
 func (v permissionCheckedView) Lookup(dir meta.Ino, name string) (meta.Inode, error) {
 	d, err := v.Stat(dir)
 	if err == nil && d.Type == meta.Dir {
-		err = v.user.checkAccess(v.MaintenanceQueryView, d, acl.MaySearch, name)
+		err = v.user.checkAccess(v.StateView, d, acl.MaySearch, name)
 	}
 	if err != nil {
 		return meta.Inode{}, err
 	}
 
-	n, err := v.MaintenanceQueryView.Lookup(dir, name)
+	n, err := v.StateView.Lookup(dir, name)
 	if err == nil && n.Type == meta.Symlink && n.Ino.InSnapshot() { // following it would tell its target
-		err = v.user.checkAccess(v.MaintenanceQueryView, n, acl.MayRead, name)
+		err = v.user.checkAccess(v.StateView, n, acl.MayRead, name)
 	}
 	return n, err
 }

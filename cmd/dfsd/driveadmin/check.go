@@ -29,7 +29,7 @@ func (svc *FileAdminService) FsckParts(
 	ctx context.Context, path string, quick bool, send func(admin.FsckPart) error,
 ) error {
 	var top meta.Inode
-	err := svc.WithInode(ctx, path, func(_ *meta.MaintenanceQueryView, i meta.Inode) error {
+	err := svc.WithInode(ctx, path, func(_ *meta.StateView, i meta.Inode) error {
 		top = i
 		return nil
 	})
@@ -64,7 +64,7 @@ func (svc *FileAdminService) FsckParts(
 
 // markSafeExtents says which extents of where are safe. extents has the same extents.
 func (svc *FileAdminService) markSafeExtents(
-	ctx context.Context, v *meta.MaintenanceQueryView, where *admin.Where, layout placement.Layout, extents extent.Map,
+	ctx context.Context, v *meta.StateView, where *admin.Where, layout placement.Layout, extents extent.Map,
 ) {
 	ctx, cancel := context.WithTimeout(ctx, svc.Net.ScaleTimeout(whereLogsTimeout))
 	defer cancel()

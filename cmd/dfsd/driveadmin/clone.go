@@ -16,7 +16,7 @@ func (svc *FileAdminService) CloneSource(ctx context.Context, from, to string) (
 
 	user := svc.callerOf(ctx)
 	var target meta.Inode
-	err = svc.withInodeAs(ctx, user, to, func(_ *meta.MaintenanceQueryView, n meta.Inode) error {
+	err = svc.withInodeAs(ctx, user, to, func(_ *meta.StateView, n meta.Inode) error {
 		target = n
 		return nil
 	})
@@ -24,7 +24,7 @@ func (svc *FileAdminService) CloneSource(ctx context.Context, from, to string) (
 		return source, err
 	}
 
-	err = svc.withInodeAs(ctx, user, from, func(v *meta.MaintenanceQueryView, n meta.Inode) error {
+	err = svc.withInodeAs(ctx, user, from, func(v *meta.StateView, n meta.Inode) error {
 		if n.Type != meta.File || n.DataGen != answers[0].Written || !meta.SameLayout(n, target) {
 			return nil
 		}

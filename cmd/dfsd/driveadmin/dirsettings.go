@@ -20,7 +20,7 @@ func (svc *FileAdminService) TreeSettings(
 		return doc, err
 	}
 
-	err = svc.WithInode(ctx, path, func(v *meta.MaintenanceQueryView, top meta.Inode) error {
+	err = svc.WithInode(ctx, path, func(v *meta.StateView, top meta.Inode) error {
 		if top.Type != meta.Dir {
 			return fault.New(path, fault.NotDir, "only directories have settings")
 		}
@@ -65,7 +65,7 @@ func (svc *FileAdminService) TreeSettings(
 }
 
 // indexedSettings returns the quotas, schedules, exclusions and trash times of at least top and all below it.
-func indexedSettings(v *meta.MaintenanceQueryView, top meta.Ino) (map[meta.Ino]admin.DirSettings, error) {
+func indexedSettings(v *meta.StateView, top meta.Ino) (map[meta.Ino]admin.DirSettings, error) {
 	dirs, err := v.SettingsBelow(top)
 	quotas, qerr := v.Quotas()
 	schedules, serr := v.Schedules()

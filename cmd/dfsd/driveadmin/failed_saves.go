@@ -24,7 +24,7 @@ func (r *ClusterStatusReporter) failedSavesStatus(ctx context.Context) admin.Fai
 
 // describeHeldSaves returns the files whose texts stay when the caller empties a directory.
 func (svc *FileAdminService) describeHeldSaves(
-	ctx context.Context, v *meta.MaintenanceQueryView, heldEntries []trash.PathEntry,
+	ctx context.Context, v *meta.StateView, heldEntries []trash.PathEntry,
 ) (admin.FailedSaves, error) {
 	files := map[meta.Ino]bool{}
 	for _, item := range heldEntries {
@@ -37,7 +37,7 @@ func (svc *FileAdminService) describeHeldSaves(
 
 // describeFailedSaves counts all saves. It names a file only to its owner, and to users who may read its old text.
 func describeFailedSaves(
-	ctx context.Context, v *meta.MaintenanceQueryView, user requestingUser, saves []meta.IncompletelySavedFile,
+	ctx context.Context, v *meta.StateView, user requestingUser, saves []meta.IncompletelySavedFile,
 	lowOnSpace bool,
 ) admin.FailedSaves {
 	doc := admin.FailedSaves{Count: len(saves), NamesRefused: lowOnSpace && len(saves) > 0}

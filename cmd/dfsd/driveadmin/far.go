@@ -62,7 +62,7 @@ func (r *ClusterStatusReporter) describeFarState(status *admin.FarStatus, p clus
 }
 
 // hasLostFarData reports whether far peers wait for data that only dead and removed peers have.
-func hasLostFarData(v *meta.MaintenanceQueryView, members cluster.View) bool {
+func hasLostFarData(v *meta.StateView, members cluster.View) bool {
 	var livePeers []cluster.PeerID
 	for _, p := range members.Peers {
 		if p.State != cluster.Dead {

@@ -139,7 +139,7 @@ func (svc *FileAdminService) PlanLayout(ctx context.Context, path, text string) 
 
 // fileUsage returns the number of a file's data bytes without holes, and the disk space of its replicas and its part of
 // stripes.
-func fileUsage(ctx context.Context, v *meta.MaintenanceQueryView, ino meta.Ino) (bytes, stored int64, err error) {
+func fileUsage(ctx context.Context, v *meta.StateView, ino meta.Ino) (bytes, stored int64, err error) {
 	for off := int64(0); ; {
 		extents, err := v.ExtentsFrom(ino, off, wherePage)
 		if err != nil || len(extents) == 0 {
@@ -174,7 +174,7 @@ func layoutCost(layout placement.Layout, members int) admin.LayoutPlan {
 
 // lookupDir returns the inode that a path names, which must be a directory.
 func (svc *FileAdminService) lookupDir(ctx context.Context, path string) (top meta.Inode, err error) {
-	err = svc.WithInode(ctx, path, func(_ *meta.MaintenanceQueryView, i meta.Inode) error {
+	err = svc.WithInode(ctx, path, func(_ *meta.StateView, i meta.Inode) error {
 		top = i
 		if i.Type != meta.Dir {
 			return fault.New(path, fault.NotDir, "a layout is a directory's")

@@ -44,7 +44,7 @@ func (svc *FileAdminService) previewFit(ctx context.Context) (admin.UnmetLayouts
 	}
 
 	for after := meta.Ino(0); ; {
-		err := svc.withPageView(ctx, func(v *meta.MaintenanceQueryView) (err error) {
+		err := svc.withPageView(ctx, func(v *meta.StateView) (err error) {
 			var inodes []meta.Inode
 			inodes, after, err = v.UnmetLayouts(after, unmetPage)
 			doc.Pending += len(inodes)
@@ -57,7 +57,7 @@ func (svc *FileAdminService) previewFit(ctx context.Context) (admin.UnmetLayouts
 }
 
 // withPageView runs one step of a long walk on the newest state.
-func (svc *FileAdminService) withPageView(ctx context.Context, fn func(*meta.MaintenanceQueryView) error) error {
+func (svc *FileAdminService) withPageView(ctx context.Context, fn func(*meta.StateView) error) error {
 	if err := ctx.Err(); err != nil {
 		return fault.WrapKind("layout", fault.KindOfContext(ctx), err)
 	}
@@ -73,7 +73,7 @@ func (svc *FileAdminService) withPageView(ctx context.Context, fn func(*meta.Mai
 func (svc *FileAdminService) lowerLayouts(ctx context.Context) (count int, err error) {
 	for after := meta.Ino(0); ; {
 		var ops []meta.Op
-		err := svc.withPageView(ctx, func(v *meta.MaintenanceQueryView) (err error) {
+		err := svc.withPageView(ctx, func(v *meta.StateView) (err error) {
 			var inodes []meta.Inode
 			if inodes, after, err = v.UnmetLayouts(after, unmetPage); err == nil {
 				ops, err = planLowering(v, inodes)
@@ -107,7 +107,7 @@ func (svc *FileAdminService) lowerLayouts(ctx context.Context) (count int, err e
 }
 
 // planLowering returns for each inode the op that makes its layout fit the members.
-func planLowering(v *meta.MaintenanceQueryView, inodes []meta.Inode) (ops []meta.Op, _ error) {
+func planLowering(v *meta.StateView, inodes []meta.Inode) (ops []meta.Op, _ error) {
 	checker, err := v.RedundancyChecker()
 	if err != nil {
 		return nil, err
@@ -137,7 +137,7 @@ func (svc *FileAdminService) lowerGoals(ctx context.Context) error {
 		var spots []meta.FileOffset
 		var next meta.ExtentScanCursor
 		var done bool
-		err := svc.withPageView(ctx, func(v *meta.MaintenanceQueryView) (err error) {
+		err := svc.withPageView(ctx, func(v *meta.StateView) (err error) {
 			var unmet []meta.UnderReplicated
 			if unmet, next, done, err = v.UnmetExtents(after, unmetPage); err == nil {
 				spots, err = outdatedGoals(v, unmet)
@@ -163,7 +163,7 @@ func (svc *FileAdminService) lowerGoals(ctx context.Context) error {
 }
 
 // outdatedGoals returns the first of the given extents in each file whose layout fits the members.
-func outdatedGoals(v *meta.MaintenanceQueryView, unmet []meta.UnderReplicated) (spots []meta.FileOffset, _ error) {
+func outdatedGoals(v *meta.StateView, unmet []meta.UnderReplicated) (spots []meta.FileOffset, _ error) {
 	checker, err := v.RedundancyChecker()
 	if err != nil {
 		return nil, err

@@ -36,7 +36,7 @@ func (svc *FileAdminService) UnmetLayouts(ctx context.Context, limit time.Durati
 	var err error
 	var after meta.ExtentScanCursor
 	for done := false; !done && !search.isFull() && err == nil; {
-		err = svc.withPageView(searchCtx, func(v *meta.MaintenanceQueryView) (err error) {
+		err = svc.withPageView(searchCtx, func(v *meta.StateView) (err error) {
 			var unmet []meta.UnderReplicated
 			if unmet, after, done, err = v.UnmetExtents(after, unmetPage); err != nil {
 				return err
@@ -45,7 +45,7 @@ func (svc *FileAdminService) UnmetLayouts(ctx context.Context, limit time.Durati
 		})
 	}
 	if err == nil {
-		err = svc.withPageView(searchCtx, func(v *meta.MaintenanceQueryView) error {
+		err = svc.withPageView(searchCtx, func(v *meta.StateView) error {
 			return search.nameTrashed(searchCtx, v)
 		})
 	}
@@ -79,7 +79,7 @@ func (s *unmetSearch) name(f admin.UnmetFile) {
 }
 
 func (s *unmetSearch) addExtents(
-	ctx context.Context, v *meta.MaintenanceQueryView, unmet []meta.UnderReplicated,
+	ctx context.Context, v *meta.StateView, unmet []meta.UnderReplicated,
 ) (err error) {
 	var catalog *snapshotCatalog
 	for _, e := range slices.CompactFunc(unmet, isSameFile) {
@@ -107,7 +107,7 @@ func (s *unmetSearch) addExtents(
 
 func isSameFile(a, b meta.UnderReplicated) bool { return a.Ino == b.Ino }
 
-func (s *unmetSearch) addFile(v *meta.MaintenanceQueryView, ino meta.Ino) error {
+func (s *unmetSearch) addFile(v *meta.StateView, ino meta.Ino) error {
 	file, err := v.Stat(ino)
 	switch {
 	case err != nil || !s.mayName(file):
@@ -150,7 +150,7 @@ func (s *unmetSearch) addShadow(c *snapshotCatalog, e meta.UnderReplicated) erro
 }
 
 // nameTrashed names the files in the trash that the user may see there. It reads the whole trash, so it comes last.
-func (s *unmetSearch) nameTrashed(ctx context.Context, v *meta.MaintenanceQueryView) error {
+func (s *unmetSearch) nameTrashed(ctx context.Context, v *meta.StateView) error {
 	if len(s.trashed) == 0 || s.isFull() {
 		return nil
 	}

@@ -28,7 +28,7 @@ func (svc *FileAdminService) Locks(ctx context.Context, path string) (doc admin.
 	if path == "" {
 		return svc.allLocks(ctx, doc)
 	}
-	err = svc.WithInode(ctx, path, func(v *meta.MaintenanceQueryView, i meta.Inode) error {
+	err = svc.WithInode(ctx, path, func(v *meta.StateView, i meta.Inode) error {
 		if i.Type == meta.Dir {
 			return fault.New(path, fault.IsDir, "say which file in it, or none for all")
 		}
@@ -72,7 +72,7 @@ func (svc *FileAdminService) allLocks(ctx context.Context, doc admin.Locks) (adm
 }
 
 func (svc *FileAdminService) locksOf(
-	ctx context.Context, v *meta.MaintenanceQueryView, ino meta.Ino, silentSessions unresponsiveSessionSet,
+	ctx context.Context, v *meta.StateView, ino meta.Ino, silentSessions unresponsiveSessionSet,
 ) (file admin.LockedFile, err error) {
 	file = admin.LockedFile{Ino: uint64(ino), Held: []admin.Lock{}, Waiting: []admin.Lock{}}
 	table, err := v.Locks(ino)

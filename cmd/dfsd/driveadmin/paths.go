@@ -91,14 +91,14 @@ func pathError(path, name string, err error) error {
 // WithInode runs fn on the newest state, with the inode at the end of path. If an inode on the path is delegated to
 // another mount, that mount must first end the delegation. An ordinary user must have the right to search the path.
 func (svc *FileAdminService) WithInode(
-	ctx context.Context, path string, fn func(*meta.MaintenanceQueryView, meta.Inode) error,
+	ctx context.Context, path string, fn func(*meta.StateView, meta.Inode) error,
 ) error {
 	return svc.withInodeAs(ctx, actorOf(ctx, svc.IDs, svc.Roster.Role()), path, fn)
 }
 
 // withInodeAs is WithInode for a user, who must have the right to search the directories on the way.
 func (svc *FileAdminService) withInodeAs(
-	ctx context.Context, user requestingUser, path string, fn func(*meta.MaintenanceQueryView, meta.Inode) error,
+	ctx context.Context, user requestingUser, path string, fn func(*meta.StateView, meta.Inode) error,
 ) error {
 	for caughtUp := false; ; {
 		if svc.Delegations != nil {
@@ -191,7 +191,7 @@ func (svc *FileAdminService) requireQuorum(op string) error {
 // Stat implements admin.ManagedPeer.
 func (svc *FileAdminService) Stat(ctx context.Context, path string) (stat admin.FileStat, err error) {
 	svc.catchUpUnmounted(ctx)
-	err = svc.WithInode(ctx, path, func(v *meta.MaintenanceQueryView, inode meta.Inode) error {
+	err = svc.WithInode(ctx, path, func(v *meta.StateView, inode meta.Inode) error {
 		extents, err := v.ExtentCount(inode.Ino)
 		if err != nil {
 			return err
@@ -276,7 +276,7 @@ func (svc *FileAdminService) unfulfilledNote(layout placement.Layout) string {
 // Layout implements admin.ManagedPeer.
 func (svc *FileAdminService) Layout(ctx context.Context, path string) (l admin.Layout, err error) {
 	svc.catchUpUnmounted(ctx)
-	err = svc.WithInode(ctx, path, func(v *meta.MaintenanceQueryView, i meta.Inode) error {
+	err = svc.WithInode(ctx, path, func(v *meta.StateView, i meta.Inode) error {
 		l = svc.describeLayout(i.Layout)
 		return addTrashRule(&l, v, i)
 	})
@@ -292,7 +292,7 @@ func (svc *FileAdminService) SetLayout(ctx context.Context, path, text string) (
 	var rule *meta.SetTrashRetention
 	layoutText := text
 	user := actorOf(ctx, svc.IDs, svc.Roster.Role())
-	err := svc.withInodeAs(ctx, user, path, func(_ *meta.MaintenanceQueryView, inode meta.Inode) (err error) {
+	err := svc.withInodeAs(ctx, user, path, func(_ *meta.StateView, inode meta.Inode) (err error) {
 		if err := user.checkOwner("layout set", path, inode.UID); err != nil {
 			return err
 		}
@@ -374,7 +374,7 @@ func (q *peerReplicaQueryBatch) add(id blockstore.ID, piece replicaSpanQuery) {
 // WhereFrom implements admin.ManagedPeer.
 func (svc *FileAdminService) WhereFrom(ctx context.Context, path string, from int64) (where admin.Where, err error) {
 	svc.catchUpUnmounted(ctx)
-	err = svc.WithInode(ctx, path, func(v *meta.MaintenanceQueryView, inode meta.Inode) error {
+	err = svc.WithInode(ctx, path, func(v *meta.StateView, inode meta.Inode) error {
 		if inode.Type == meta.Dir {
 			return fault.New(path, fault.IsDir, "say which file in it")
 		}

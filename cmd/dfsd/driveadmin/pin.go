@@ -36,11 +36,11 @@ func (svc *FileAdminService) PinRights(owner pin.Pin) pin.ReadAccessChecker {
 // pinRights asks for the user each time, because the role of this peer may change.
 type pinRights struct{ currentUser func() requestingUser }
 
-func (r pinRights) Find(v *meta.MaintenanceQueryView, path string) (meta.Inode, error) {
+func (r pinRights) Find(v *meta.StateView, path string) (meta.Inode, error) {
 	return resolveFollowingLink(v, r.currentUser(), path)
 }
 
-func (r pinRights) MayRead(v *meta.MaintenanceQueryView, n meta.Inode) (bool, error) {
+func (r pinRights) MayRead(v *meta.StateView, n meta.Inode) (bool, error) {
 	if n.Type == meta.Dir {
 		return r.currentUser().canAccess(v, n, mayList)
 	}

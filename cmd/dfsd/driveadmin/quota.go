@@ -13,7 +13,7 @@ import (
 
 // Quotas implements admin.ManagedPeer.
 func (svc *FileAdminService) Quotas(ctx context.Context, path string) (doc admin.DirQuotas, err error) {
-	err = svc.WithInode(ctx, path, func(v *meta.MaintenanceQueryView, i meta.Inode) (err error) {
+	err = svc.WithInode(ctx, path, func(v *meta.StateView, i meta.Inode) (err error) {
 		if path == "" {
 			doc, err = allQuotas(v)
 			return err
@@ -27,7 +27,7 @@ func (svc *FileAdminService) Quotas(ctx context.Context, path string) (doc admin
 	return doc, err
 }
 
-func allQuotas(v *meta.MaintenanceQueryView) (admin.DirQuotas, error) {
+func allQuotas(v *meta.StateView) (admin.DirQuotas, error) {
 	list, err := v.Quotas()
 	if err != nil {
 		return admin.DirQuotas{}, err
@@ -37,7 +37,7 @@ func allQuotas(v *meta.MaintenanceQueryView) (admin.DirQuotas, error) {
 	return d, err
 }
 
-func describeQuotas(v *meta.MaintenanceQueryView, list []meta.Quota) (doc admin.DirQuotas, err error) {
+func describeQuotas(v *meta.StateView, list []meta.Quota) (doc admin.DirQuotas, err error) {
 	dirs := make([]meta.Ino, len(list))
 	for i, q := range list {
 		dirs[i] = q.Dir
@@ -100,7 +100,7 @@ func (svc *FileAdminService) SetQuota(
 		op.MaxFiles = *limits.Files
 	}
 
-	err := svc.WithInode(ctx, path, func(_ *meta.MaintenanceQueryView, i meta.Inode) error {
+	err := svc.WithInode(ctx, path, func(_ *meta.StateView, i meta.Inode) error {
 		op.Dir = i.Ino
 		switch {
 		case i.Type != meta.Dir:

@@ -40,7 +40,7 @@ func (svc *FileAdminService) QuotaHistory(
 		}
 	})
 
-	err = svc.withSizingView(ctx, "quota list", func(v *meta.MaintenanceQueryView) error {
+	err = svc.withSizingView(ctx, "quota list", func(v *meta.StateView) error {
 		usage, err := v.CountHistory(ctx, func(files, allFiles int64) {
 			total.Store(allFiles)
 			done.Store(files)
@@ -65,7 +65,7 @@ func (svc *FileAdminService) QuotaHistory(
 // addDesktopTrash adds up the directories /.Trash/UID and /.Trash-UID, with the rights that the caller has for du. The
 // number in a name is that of some machine, so only the owner says whose trash it is.
 func (svc *FileAdminService) addDesktopTrash(
-	ctx context.Context, v *meta.MaintenanceQueryView, summary *admin.HistorySummary,
+	ctx context.Context, v *meta.StateView, summary *admin.HistorySummary,
 ) error {
 	user := svc.callerOf(ctx)
 	summary.DesktopTrash = []admin.DesktopTrash{}
@@ -102,7 +102,7 @@ func countIfUnlisted(summary *admin.HistorySummary, err error) error {
 // eachNumberedDir calls fn for the directories in parent whose names are a prefix and a user's number. Like a file
 // manager, it follows no symbolic link.
 func eachNumberedDir(
-	ctx context.Context, v *meta.MaintenanceQueryView, user requestingUser, parent, prefix string,
+	ctx context.Context, v *meta.StateView, user requestingUser, parent, prefix string,
 	fn func(dirPath string, owner uint32) error,
 ) error {
 	dir, err := v.Stat(meta.Root)

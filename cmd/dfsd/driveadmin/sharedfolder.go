@@ -27,7 +27,7 @@ var stageText = map[meta.FolderSharingProgress]string{
 func (svc *FileAdminService) SharedFolders(ctx context.Context) (l admin.SharedFolders, err error) {
 	svc.catchUp(ctx)
 	user := actorOf(ctx, svc.IDs, svc.Roster.Role())
-	err = svc.WithInode(ctx, "/", func(v *meta.MaintenanceQueryView, _ meta.Inode) error {
+	err = svc.WithInode(ctx, "/", func(v *meta.StateView, _ meta.Inode) error {
 		all, err := svc.sharedFolders(v)
 		l.Folders = slices.DeleteFunc(all, func(f admin.SharedFolder) bool { return !canReach(v, user, f.Path) })
 		return err
@@ -36,13 +36,13 @@ func (svc *FileAdminService) SharedFolders(ctx context.Context) (l admin.SharedF
 }
 
 // canReach reports whether a user may enter all directories above a path.
-func canReach(v *meta.MaintenanceQueryView, user requestingUser, path admin.Path) bool {
+func canReach(v *meta.StateView, user requestingUser, path admin.Path) bool {
 	_, err := resolvePath(permissionCheckedView{v, user}, string(path), func(meta.Inode) bool { return true })
 	return !errors.Is(err, fault.Permission)
 }
 
 // sharedFolders returns the folders that are in the tree, sorted by their paths.
-func (svc *FileAdminService) sharedFolders(v *meta.MaintenanceQueryView) ([]admin.SharedFolder, error) {
+func (svc *FileAdminService) sharedFolders(v *meta.StateView) ([]admin.SharedFolder, error) {
 	all, err := v.SharedFolders()
 	list := []admin.SharedFolder{}
 	for i := 0; i < len(all) && err == nil; i++ {
@@ -56,7 +56,7 @@ func (svc *FileAdminService) sharedFolders(v *meta.MaintenanceQueryView) ([]admi
 }
 
 func (svc *FileAdminService) describeFolder(
-	v *meta.MaintenanceQueryView, f meta.GroupSharedFolder,
+	v *meta.StateView, f meta.GroupSharedFolder,
 ) (admin.SharedFolder, error) {
 	paths, err := v.Paths(f.Dir)
 	if err != nil {
@@ -97,7 +97,7 @@ func (svc *FileAdminService) Share(ctx context.Context, path string, req admin.S
 	}
 
 	svc.catchUp(ctx)
-	err := svc.WithInode(ctx, path, func(v *meta.MaintenanceQueryView, dir meta.Inode) error {
+	err := svc.WithInode(ctx, path, func(v *meta.StateView, dir meta.Inode) error {
 		if err := setup.prepare(v, dir, path, req); err != nil {
 			return err
 		}
@@ -132,7 +132,7 @@ func pathsOf(s sharing.PathSample) []admin.Path {
 
 // prepare checks that the request is possible for dir, and notes its aim.
 func (s *sharedFolderSetupRun) prepare(
-	v *meta.MaintenanceQueryView, dir meta.Inode, path string, req admin.ShareAsk,
+	v *meta.StateView, dir meta.Inode, path string, req admin.ShareAsk,
 ) error {
 	switch {
 	case dir.Type != meta.Dir:

@@ -22,7 +22,7 @@ func (r *ClusterStatusReporter) shortenedStatus(ctx context.Context) admin.Short
 }
 
 // describeShortened counts all files. To ordinary users it names only their own, where they can reach them.
-func describeShortened(v *meta.MaintenanceQueryView, user requestingUser, files []meta.Inode) (s admin.Shortened) {
+func describeShortened(v *meta.StateView, user requestingUser, files []meta.Inode) (s admin.Shortened) {
 	s.Count = len(files)
 	if s.Count > 0 {
 		s.Files = []admin.Path{}
@@ -38,7 +38,7 @@ func describeShortened(v *meta.MaintenanceQueryView, user requestingUser, files 
 	return s
 }
 
-func pathOrNumber(v *meta.MaintenanceQueryView, ino meta.Ino) string {
+func pathOrNumber(v *meta.StateView, ino meta.Ino) string {
 	filePath, _ := v.Path(ino)
 	return cmp.Or(filePath, fmt.Sprintf("/(inode %d)", ino))
 }

@@ -29,7 +29,7 @@ func (svc *FileAdminService) Sizes(ctx context.Context, targetPath string, entri
 	}
 
 	var sizes admin.Sizes
-	err = svc.withSizingView(ctx, "du", func(v *meta.MaintenanceQueryView) (err error) {
+	err = svc.withSizingView(ctx, "du", func(v *meta.StateView) (err error) {
 		sizes, err = sizesOf(ctx, v, svc.callerOf(ctx), targetPath, entriesMax)
 		return err
 	})
@@ -39,7 +39,7 @@ func (svc *FileAdminService) Sizes(ctx context.Context, targetPath string, entri
 
 // withSizingView calls fn with the newest state, as soon as fewer than sizesParallelMax others add up files.
 func (svc *FileAdminService) withSizingView(
-	ctx context.Context, op string, fn func(*meta.MaintenanceQueryView) error,
+	ctx context.Context, op string, fn func(*meta.StateView) error,
 ) error {
 	svc.sizeSlotsOnce.Do(func() { svc.sizeSlots = make(chan struct{}, sizesParallelMax) })
 	select {
@@ -59,7 +59,7 @@ func (svc *FileAdminService) withSizingView(
 
 // resolveFollowingLink returns the inode at the end of a path. It follows a last symbolic link, and ignores
 // delegations.
-func resolveFollowingLink(v *meta.MaintenanceQueryView, user requestingUser, targetPath string) (meta.Inode, error) {
+func resolveFollowingLink(v *meta.StateView, user requestingUser, targetPath string) (meta.Inode, error) {
 	always := func(meta.Inode) bool { return true }
 	n, err := resolvePath(permissionCheckedView{v, user}, targetPath, always)
 	if err == nil && n.Type == meta.Symlink {
@@ -70,7 +70,7 @@ func resolveFollowingLink(v *meta.MaintenanceQueryView, user requestingUser, tar
 
 // dirDiskUsageCounter adds up the entries of one directory.
 type dirDiskUsageCounter struct {
-	view          *meta.MaintenanceQueryView
+	view          *meta.StateView
 	user          requestingUser
 	entries       []admin.SizedEntry    // Path is only the name
 	pendingDirs   []diskUsageQueueEntry // not listed yet
@@ -85,7 +85,7 @@ type diskUsageQueueEntry struct {
 }
 
 func sizesOf(
-	ctx context.Context, v *meta.MaintenanceQueryView, user requestingUser, targetPath string, entriesMax int,
+	ctx context.Context, v *meta.StateView, user requestingUser, targetPath string, entriesMax int,
 ) (admin.Sizes, error) {
 	doc := admin.Sizes{Path: targetPath, Entries: []admin.SizedEntry{}}
 	counter := dirDiskUsageCounter{view: v, user: user, seenHardLinks: map[meta.Ino]bool{}}

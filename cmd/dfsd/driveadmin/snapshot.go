@@ -91,7 +91,7 @@ func (s *SnapshotAdminService) CreateSnapshot(ctx context.Context, dir, name str
 		return doc, err
 	}
 
-	taken, err := s.Taker.Take(ctx, func(v *meta.MaintenanceQueryView) (meta.TakeSnapshot, error) {
+	taken, err := s.Taker.Take(ctx, func(v *meta.StateView) (meta.TakeSnapshot, error) {
 		top, dirPath, err := snapshotTop(op, v, user, dir)
 		return meta.TakeSnapshot{Dir: top, Name: name, Path: dirPath, Replace: replace, Owner: user.UID}, err
 	})
@@ -116,7 +116,7 @@ func (s *SnapshotAdminService) CreateSnapshot(ctx context.Context, dir, name str
 
 // liveDirectory returns the directory at a path outside of snapshots, and its path in the drive.
 func liveDirectory(
-	op string, v *meta.MaintenanceQueryView, user requestingUser, dir string,
+	op string, v *meta.StateView, user requestingUser, dir string,
 ) (meta.Inode, string, error) {
 	n, err := resolvePath(permissionCheckedView{v, user}, dir, func(meta.Inode) bool { return true })
 	switch {
@@ -133,7 +133,7 @@ func liveDirectory(
 }
 
 // snapshotTop is liveDirectory for a directory of which the user can take snapshots.
-func snapshotTop(op string, v *meta.MaintenanceQueryView, user requestingUser, dir string) (meta.Ino, string, error) {
+func snapshotTop(op string, v *meta.StateView, user requestingUser, dir string) (meta.Ino, string, error) {
 	n, dirPath, err := liveDirectory(op, v, user, dir)
 	if err != nil {
 		return 0, "", err

@@ -24,7 +24,7 @@ import (
 // was taken, because the directory may have been renamed or removed since.
 type snapshotCatalog struct {
 	op                 string
-	view               *meta.MaintenanceQueryView
+	view               *meta.StateView
 	user               requestingUser
 	visibleEntries     []snapshotCatalogEntry // the oldest first
 	unreachableEntries []snapshotCatalogEntry // those that the user took, and cannot reach any more
@@ -48,7 +48,7 @@ type snapshottedDirPath struct {
 }
 
 func newCatalog(
-	op string, v *meta.MaintenanceQueryView, user requestingUser, users *people.Map,
+	op string, v *meta.StateView, user requestingUser, users *people.Map,
 ) (*snapshotCatalog, error) {
 	c := &snapshotCatalog{op: op, view: v, user: user, locations: map[meta.Ino]snapshottedDirPath{}}
 	all, err := v.Snapshots()

@@ -58,7 +58,7 @@ func (f unflushableFiles) describe(paths []string) string {
 }
 
 // maySeeFileName reports whether a report may name the file n at a path to u.
-func (u requestingUser) maySeeFileName(v *meta.MaintenanceQueryView, n meta.Inode, filePath string) bool {
+func (u requestingUser) maySeeFileName(v *meta.StateView, n meta.Inode, filePath string) bool {
 	if u.UID == 0 {
 		return true
 	}
@@ -67,7 +67,7 @@ func (u requestingUser) maySeeFileName(v *meta.MaintenanceQueryView, n meta.Inod
 }
 
 // visiblePath returns a path of a live file, or "" if it has none that a report may name to u.
-func (u requestingUser) visiblePath(v *meta.MaintenanceQueryView, ino meta.Ino) string {
+func (u requestingUser) visiblePath(v *meta.StateView, ino meta.Ino) string {
 	n, statErr := v.Stat(ino)
 	filePath, pathErr := v.Path(ino)
 	if statErr != nil || pathErr != nil || !u.maySeeFileName(v, n, filePath) {

@@ -18,7 +18,7 @@ import (
 
 // withTrash runs fn on the trash as the caller sees it. The state has all removals that any mount has answered.
 func (svc *FileAdminService) withTrash(
-	ctx context.Context, fn func(*meta.MaintenanceQueryView, *trash.UserView) error,
+	ctx context.Context, fn func(*meta.StateView, *trash.UserView) error,
 ) error {
 	if err := svc.requireQuorum("trash"); err != nil {
 		return err
@@ -63,7 +63,7 @@ func (svc *FileAdminService) RestoreTrash(ctx context.Context, req admin.TrashAs
 	}
 
 	var plan trash.RestorePlan
-	if err := svc.withTrash(ctx, func(_ *meta.MaintenanceQueryView, userTrash *trash.UserView) (err error) {
+	if err := svc.withTrash(ctx, func(_ *meta.StateView, userTrash *trash.UserView) (err error) {
 		plan, err = userTrash.PlanRestore(ctx, query)
 		return err
 	}); err != nil {
@@ -214,7 +214,7 @@ func (svc *FileAdminService) countRestored(r *admin.Restored, steps []trash.Rest
 func (svc *FileAdminService) EmptyTrash(ctx context.Context, req admin.TrashAsk) (result admin.Emptied, err error) {
 	result.Path = cleanPath(req.Path)
 	var entriesToDrop []meta.TrashEntry
-	err = svc.withTrash(ctx, func(v *meta.MaintenanceQueryView, userTrash *trash.UserView) error {
+	err = svc.withTrash(ctx, func(v *meta.StateView, userTrash *trash.UserView) error {
 		plan, err := userTrash.PlanEmpty(ctx, result.Path)
 		if err != nil {
 			return err
@@ -247,7 +247,7 @@ func (svc *FileAdminService) EmptyTrash(ctx context.Context, req admin.TrashAsk)
 }
 
 // addTrashRule adds the rule of a directory to its layout. The text names it only if somebody has chosen it.
-func addTrashRule(l *admin.Layout, v *meta.MaintenanceQueryView, dir meta.Inode) error {
+func addTrashRule(l *admin.Layout, v *meta.StateView, dir meta.Inode) error {
 	if dir.Type != meta.Dir {
 		return nil
 	}

@@ -43,7 +43,7 @@ func (svc *FileAdminService) listTrash(
 		return err
 	}
 
-	return svc.withTrash(ctx, func(v *meta.MaintenanceQueryView, userTrash *trash.UserView) error {
+	return svc.withTrash(ctx, func(v *meta.StateView, userTrash *trash.UserView) error {
 		found, err := userTrash.List(ctx, query)
 		if err != nil {
 			return err
@@ -101,7 +101,7 @@ func (svc *FileAdminService) parseListQuery(req admin.TrashAsk) (query trash.Lis
 // trashRowDescriber describes the rows of one list.
 type trashRowDescriber struct {
 	service  *FileAdminService
-	view     *meta.MaintenanceQueryView
+	view     *meta.StateView
 	trash    *trash.UserView
 	removers removerDescriber
 	counted  map[meta.Ino]bool // files with several removed names, which take their space only once
@@ -142,7 +142,7 @@ func (d trashRowDescriber) add(ctx context.Context, part *admin.TrashList, row t
 // describeDirectory adds the rule of the listed directory. A path that is neither in the tree nor in the trash is an
 // error, because it is probably misspelled.
 func (svc *FileAdminService) describeDirectory(
-	ctx context.Context, v *meta.MaintenanceQueryView, list *admin.TrashList,
+	ctx context.Context, v *meta.StateView, list *admin.TrashList,
 ) error {
 	dir, err := resolvePath(permissionCheckedView{v, svc.callerOf(ctx)}, list.Path, func(meta.Inode) bool {
 		return true

@@ -88,7 +88,7 @@ func (svc *FileAdminService) localOpeners(ino meta.Ino) (openers []admin.User) {
 // Users implements admin.ManagedPeer.
 func (svc *FileAdminService) Users(ctx context.Context, path string) (doc admin.Users, err error) {
 	doc = admin.Users{Path: path, Open: []admin.User{}, Silent: []string{}}
-	err = svc.WithInode(ctx, path, func(_ *meta.MaintenanceQueryView, i meta.Inode) error {
+	err = svc.WithInode(ctx, path, func(_ *meta.StateView, i meta.Inode) error {
 		doc.Ino = uint64(i.Ino)
 		return nil
 	})

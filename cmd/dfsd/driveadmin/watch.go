@@ -105,7 +105,7 @@ func (svc *FileAdminService) beginWatch(
 }
 
 // watchedPath returns a path without symbolic links, if the user may watch it.
-func watchedPath(v *meta.MaintenanceQueryView, user requestingUser, requested string) (string, error) {
+func watchedPath(v *meta.StateView, user requestingUser, requested string) (string, error) {
 	inSnapshot := fault.New("watch", fault.Invalid, "%q is in a snapshot, which never changes", requested)
 	current := requested
 	for range linksMax + 1 {

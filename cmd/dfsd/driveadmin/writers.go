@@ -78,7 +78,7 @@ func (svc *FileAdminService) Writers(ctx context.Context, paths []string) (_ []a
 	versions := map[meta.Ino]uint64{}
 	for i, path := range paths {
 		answers[i] = lookupAnswer(svc.withInodeAs(ctx, user, path,
-			func(v *meta.MaintenanceQueryView, n meta.Inode) error {
+			func(v *meta.StateView, n meta.Inode) error {
 				err := user.checkAccess(v, n, acl.MayRead, path)
 				if err == nil {
 					answerIndexes[n.Ino] = append(answerIndexes[n.Ino], i)

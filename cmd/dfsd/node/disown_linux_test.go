@@ -55,7 +55,7 @@ func TestFailedDiskGivesUpOnlyReplicatedExtents(t *testing.T) {
 		a.waitUntil("it says that some is only here", a.upkeep.OnlyHere.Load)
 
 		listHolders := func() (peers [][]cluster.PeerID) { // of each extent
-			must(t, a.WithInode(context.Background(), "/f", func(v *meta.MaintenanceQueryView, inode meta.Inode) error {
+			must(t, a.WithInode(context.Background(), "/f", func(v *meta.StateView, inode meta.Inode) error {
 				extents, err := v.Extents(ino, 0, inode.Size)
 				for _, e := range extents {
 					peers = append(peers, e.Location.Peers)

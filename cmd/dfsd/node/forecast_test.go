@@ -77,7 +77,7 @@ func TestDurableCoversBytesThatOnlySnapshotsHold(t *testing.T) {
 		must(t, err)
 		a.waitUntil("all is on disk", a.isDurable)
 
-		must(t, a.WithInode(t.Context(), "/alone", func(_ *meta.MaintenanceQueryView, inode meta.Inode) error {
+		must(t, a.WithInode(t.Context(), "/alone", func(_ *meta.StateView, inode meta.Inode) error {
 			_, err := a.store.Apply(t.Context(), meta.SetAttr{Ino: inode.Ino, Mask: meta.SetSize})
 			return err
 		}))

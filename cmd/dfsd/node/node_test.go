@@ -140,7 +140,7 @@ func (peer *testPeer) writeFile(name string, data []byte) meta.Ino {
 // storesFile reports whether this peer's own store has the whole file.
 func (peer *testPeer) storesFile(path string, want []byte) bool {
 	var got []byte
-	err := peer.WithInode(context.Background(), path, func(v *meta.MaintenanceQueryView, inode meta.Inode) error {
+	err := peer.WithInode(context.Background(), path, func(v *meta.StateView, inode meta.Inode) error {
 		extents, err := v.Extents(inode.Ino, 0, inode.Size)
 		for _, e := range extents {
 			buf := make([]byte, e.Span.Bytes())

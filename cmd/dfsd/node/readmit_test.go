@@ -48,7 +48,7 @@ func TestPeerRestoredFromBackupIsReadmitted(t *testing.T) {
 
 		c = startPeer(t, c.dataDir)
 		c.waitUntil("it has what is new again", func() bool {
-			return c.WithInode(t.Context(), "/f", func(*meta.MaintenanceQueryView, meta.Inode) error {
+			return c.WithInode(t.Context(), "/f", func(*meta.StateView, meta.Inode) error {
 				return nil
 			}) == nil
 		})

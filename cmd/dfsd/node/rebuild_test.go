@@ -40,7 +40,7 @@ func (peer *testPeer) fillLogUntilCompacted() {
 
 func (peer *testPeer) pathExists(path string) bool {
 	return peer.WithInode(peer.t.Context(), path,
-		func(*meta.MaintenanceQueryView, meta.Inode) error { return nil }) == nil
+		func(*meta.StateView, meta.Inode) error { return nil }) == nil
 }
 
 // flipBit inverts a bit of the first file in data that matches.

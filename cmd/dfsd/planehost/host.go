@@ -86,7 +86,7 @@ type Deps struct {
 	Mounts    bool // this peer is set up to mount the drive
 	NoSidecar bool // it is set up without a control plane
 	// At runs a function on the newest state, with the inode at the end of a path.
-	At func(ctx context.Context, path string, fn func(*meta.MaintenanceQueryView, meta.Inode) error) error
+	At func(ctx context.Context, path string, fn func(*meta.StateView, meta.Inode) error) error
 }
 
 // controlPlaneTimeout is a time limit of the control plane. The field startedAt says when this peer began to measure

@@ -16,7 +16,7 @@ const (
 
 // describeInput describes a path, so that a task can run near its data. It reads metadata, and asks no store.
 func (p *SidecarBackend) describeInput(ctx context.Context, path string) (in plane.Input, err error) {
-	err = p.At(ctx, path, func(v *meta.MaintenanceQueryView, i meta.Inode) error {
+	err = p.At(ctx, path, func(v *meta.StateView, i meta.Inode) error {
 		s := inputDataLocalityScan{
 			view:         v,
 			blocksByPeer: map[cluster.PeerID]uint64{},
@@ -38,7 +38,7 @@ func (p *SidecarBackend) describeInput(ctx context.Context, path string) (in pla
 
 // inputDataLocalityScan adds up which peers have the blocks of files.
 type inputDataLocalityScan struct {
-	view                   *meta.MaintenanceQueryView
+	view                   *meta.StateView
 	totalBlocks            uint64
 	blocksByPeer           map[cluster.PeerID]uint64
 	namesLeft, extentsLeft int // how many it may still examine

@@ -7,7 +7,7 @@ import (
 )
 
 // CountingView returns a view of the newest state that adds the number of keys that it reads to *reads.
-func CountingView(m *state.Machine, reads *int) *meta.MaintenanceQueryView {
+func CountingView(m *state.Machine, reads *int) *meta.StateView {
 	r, index := m.At(0)
 	return meta.NewView(countingReader{r, reads}, index)
 }

@@ -32,7 +32,7 @@ type WatchedMount interface {
 
 // MetaSource is this peer's metadata.
 type MetaSource interface {
-	NewestFullView() (*meta.MaintenanceQueryView, error)
+	NewestFullView() (*meta.StateView, error)
 	Released(ctx context.Context, index uint64) error
 }
 

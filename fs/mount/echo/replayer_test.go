@@ -77,7 +77,7 @@ func (r *replayFixture) Released(context.Context, uint64) error {
 	return r.releaseErr
 }
 
-func (r *replayFixture) NewestFullView() (*meta.MaintenanceQueryView, error) {
+func (r *replayFixture) NewestFullView() (*meta.StateView, error) {
 	defer r.lock()()
 	return meta.NewView(r.drive.Meta.Machine().At(0)), nil
 }

@@ -61,7 +61,7 @@ func (m *mount) blackout() {
 		Store:   m.disk,
 		Whole:   func() bool { return true },
 		Propose: m.log.Apply,
-		View: func() (*meta.MaintenanceQueryView, error) {
+		View: func() (*meta.StateView, error) {
 			return meta.NewView(m.log.Machine().At(0)), nil
 		},
 	}
