@@ -46,16 +46,16 @@ func (s RequestAccessScope) inlineType(name string) string {
 
 var errNoFile = fault.New("download", fault.NotExist, "this is no file")
 
+// readFlag opens a file for reading. O_NONBLOCK keeps a pipe from blocking the call.
+const readFlag = os.O_RDONLY | syscall.O_NONBLOCK
+
 // openFile opens a regular file.
 func (s RequestAccessScope) openFile(name string) (*os.File, fs.FileInfo, error) {
-	return s.openFileWith(Open, name)
+	return s.checkOpenedFile(Open(s.Root, name, readFlag))
 }
 
-// openFileWith is openFile with another way to the file. O_NONBLOCK keeps a pipe from blocking the call.
-func (s RequestAccessScope) openFileWith(
-	open func(root *os.Root, name string, flag int) (*os.File, error), name string,
-) (*os.File, fs.FileInfo, error) {
-	f, err := open(s.Root, name, os.O_RDONLY|syscall.O_NONBLOCK)
+// checkOpenedFile takes the result of an open. It closes the file unless that is regular and within the scope.
+func (s RequestAccessScope) checkOpenedFile(f *os.File, err error) (*os.File, fs.FileInfo, error) {
 	if err != nil {
 		return nil, nil, err
 	}

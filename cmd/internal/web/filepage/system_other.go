@@ -45,3 +45,5 @@ func adviseSequential(*os.File) {}
 const locateOnly = os.O_RDONLY
 
 func openPlain(*os.Root, string, int) (*os.File, error) { return nil, errNoPlainWay }
+
+func openPlainFrom(*os.File, string, int) (*os.File, error) { return nil, errNoPlainWay }

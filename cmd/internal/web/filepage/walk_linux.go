@@ -16,17 +16,21 @@ const locateOnly = unix.O_PATH
 // openPlain opens an existing name, and follows no symbolic link. It returns errNoPlainWay for such a link, and for all
 // errors but those of the last element.
 func openPlain(root *os.Root, name string, flag int) (*os.File, error) {
-	elements := strings.Split(name, "/")
-	if slices.Contains(elements, "..") || slices.Contains(elements, "") {
-		return nil, errNoPlainWay
-	}
-	last := len(elements) - 1
-
 	top, err := root.OpenFile(".", locateOnly, 0)
 	if err != nil {
 		return nil, errNoPlainWay
 	}
 	defer top.Close()
+	return openPlainFrom(top, name, flag)
+}
+
+// openPlainFrom is openPlain for a caller that keeps the root's own folder open.
+func openPlainFrom(top *os.File, name string, flag int) (_ *os.File, err error) {
+	elements := strings.Split(name, "/")
+	if slices.Contains(elements, "..") || slices.Contains(elements, "") {
+		return nil, errNoPlainWay
+	}
+	last := len(elements) - 1
 
 	dir := int(top.Fd())
 	if last > 0 {
@@ -38,7 +42,10 @@ func openPlain(root *os.Root, name string, flag int) (*os.File, error) {
 
 	switch fd, err := unix.Openat(dir, elements[last], flag|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0); err {
 	case nil:
-		return os.NewFile(uintptr(fd), path.Join(root.Name(), name)), nil
+		if flag&unix.O_NONBLOCK != 0 { // it has done its job, and would make Go register the file with its poller
+			_, _ = unix.FcntlInt(uintptr(fd), unix.F_SETFL, flag&^unix.O_NONBLOCK) // a failure costs only speed
+		}
+		return os.NewFile(uintptr(fd), path.Join(top.Name(), name)), nil
 	case unix.ELOOP, unix.EINTR:
 		return nil, errNoPlainWay
 	default:

@@ -98,6 +98,7 @@ func dropNestedNames(names []string) (kept []string) {
 // zipStream is a zip file that is being sent.
 type zipStream struct {
 	req         *pageRequest
+	rootDir     *os.File // the folder of req.Root, where the way to each file begins
 	writer      *zip.Writer
 	topName     string // the name of the request's folder in it
 	buffer      []byte
@@ -107,6 +108,12 @@ type zipStream struct {
 }
 
 func (s *zipStream) write(names []string) (err error) {
+	s.rootDir, err = s.req.Root.OpenFile(".", locateOnly, 0)
+	if err != nil {
+		return err
+	}
+	defer s.rootDir.Close()
+
 	if names == nil {
 		err = s.addBelow(s.req.name)
 	}
@@ -139,7 +146,7 @@ func (s *zipStream) add(name string, listedAsFile bool) error {
 	}
 
 	if listedAsFile {
-		if f, info, err := s.req.openFileWith(openPlain, name); err == nil {
+		if f, info, err := s.req.checkOpenedFile(openPlainFrom(s.rootDir, name, readFlag)); err == nil {
 			return cmp.Or(s.copyFile(name, f, info), s.req.r.Context().Err())
 		}
 	}
