@@ -26,7 +26,7 @@ func (f *fixture) download(server *httptest.Server, name, byteRange string) *htt
 func TestLargeDownloadWithoutTLSHasExactBytes(t *testing.T) {
 	f := newFixture(t)
 	var text []byte
-	for len(text) < 3*sendSize {
+	for len(text) < 3*chunkSize {
 		text = fmt.Appendln(text, len(text))
 	}
 	f.writeFile("dir/large", string(text))
@@ -34,9 +34,9 @@ func TestLargeDownloadWithoutTLSHasExactBytes(t *testing.T) {
 	defer server.Close()
 
 	for byteRange, want := range map[string][]byte{
-		"":                           text,
-		"7-":                         text[7:],
-		fmt.Sprint("1-", 2*sendSize): text[1 : 2*sendSize+1],
+		"":                            text,
+		"7-":                          text[7:],
+		fmt.Sprint("1-", 2*chunkSize): text[1 : 2*chunkSize+1],
 	} {
 		response := f.download(server, "dir/large", byteRange)
 		got, err := io.ReadAll(response.Body)
@@ -65,5 +65,28 @@ func TestInterruptedDownloadWithoutTLS(t *testing.T) {
 	}
 	if f.log.Len() > 0 {
 		t.Errorf("a client that leaves is no failure, but the log has %s", &f.log)
+	}
+}
+
+func TestSentDownloadSurvivesTruncation(t *testing.T) {
+	f := newFixture(t)
+	want := bytes.Repeat([]byte("x"), chunkSize+1000) // fits into the buffers of a connection
+	f.writeFile("large", string(want))
+	sent := make(chan struct{})
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		defer close(sent)
+		f.Server.ServeHTTP(w, r)
+	}))
+	defer server.Close()
+
+	response := f.download(server, "large", "")
+	defer response.Body.Close()
+	<-sent
+	f.must(os.Truncate(f.path("large"), chunkSize+1))
+	got, err := io.ReadAll(response.Body)
+
+	if err != nil || !bytes.Equal(got, want) {
+		zeros := bytes.Count(got, []byte{0})
+		t.Errorf("got %d bytes with %d zeros, want %d without: %v", len(got), zeros, len(want), err)
 	}
 }

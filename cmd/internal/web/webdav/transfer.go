@@ -2,23 +2,17 @@ package webdav
 
 import (
 	"cmp"
-	"errors"
 	"io"
-	"net"
 	"net/http"
-	"os"
 	"sync"
-	"syscall"
 	"time"
 
-	"dfs/net/fault/oserr"
 	"dfs/net/localrpc"
 )
 
 const (
 	idleTimeout = 2 * time.Minute // a transfer ends if the client neither sends nor takes bytes for this time
 	chunkSize   = 256 << 10       // bytes of one call to the drive
-	sendSize    = 1 << 20         // bytes of one step of sendFile
 
 	// The limits for the rest of a refused upload.
 	discardTimeout = 10 * time.Second
@@ -125,35 +119,10 @@ func (w *deadlineWriter) Write(p []byte) (int, error) {
 	return n, err
 }
 
+// ReadFrom copies the bytes. With sendfile they would stay in the file's cache until the client takes them, so a later
+// truncation would put zeros into a complete answer.
 func (w *deadlineWriter) ReadFrom(from io.Reader) (n int64, _ error) {
 	w.responseStarted = true
-	if part, ok := from.(*io.LimitedReader); ok && w.conn == nil && part.N > chunkSize && isFile(part.R) {
-		n, w.readFromErr = w.sendFile(part)
-	} else {
-		n, w.readFromErr = copyInChunks(w, from)
-	}
+	n, w.readFromErr = copyInChunks(w, from)
 	return n, w.readFromErr
-}
-
-func isFile(r io.Reader) bool {
-	_, ok := r.(*os.File)
-	return ok
-}
-
-// sendFile lets the kernel send a part of a file from its cache, without copying it.
-func (w *deadlineWriter) sendFile(part *io.LimitedReader) (total int64, err error) {
-	w.extendDeadline()
-	err = http.NewResponseController(w.ResponseWriter).Flush() // or net/http would read the first bytes itself
-	for err == nil && total < part.N {
-		w.extendDeadline()
-		var n int64
-		n, err = io.CopyN(w.ResponseWriter, part.R, min(part.N-total, sendSize))
-		total += n
-	}
-	if err == io.EOF { // the file has shrunk, so net/http cuts the connection
-		return total, nil
-	}
-	w.clientGone = errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, net.ErrClosed) ||
-		oserr.Is(err, syscall.EPIPE, syscall.ECONNRESET)
-	return total, err
 }
