@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"regexp"
+	"strings"
 	"syscall"
 	"time"
 )
@@ -32,7 +33,12 @@ var waitNotice = regexp.MustCompile(`(?m)^dfsctl: task \d+ waits:\r?\n(  .*\n)*`
 
 // StripWaitNotices returns the output of dfsctl run without its explanation why the task waits, which depends on how
 // busy the machine is.
-func StripWaitNotices(output string) string { return waitNotice.ReplaceAllString(output, "") }
+func StripWaitNotices(output string) string {
+	if !strings.Contains(output, " waits:") { // the pattern takes seconds for a large output, which benchmarks time
+		return output
+	}
+	return waitNotice.ReplaceAllString(output, "")
+}
 
 // CtlJSON runs dfsctl --json, decodes its output into doc, and returns its exit code.
 func (p *Peer) CtlJSON(doc any, args ...string) int {
