@@ -29,7 +29,7 @@ func DefaultLimits(k Kind) MessageSizeLimit {
 	case k < KindPlaneBulk:
 		return MessageSizeLimit{Fields: 1 << 20, Payload: 1 << 20}
 	case k == KindPlaneBulk:
-		return MessageSizeLimit{Fields: 64 << 10, Payload: 4<<20 + 64<<10}
+		return MessageSizeLimit{Fields: 64 << 10, Payload: 2<<20 + 64<<10}
 	}
 	return MessageSizeLimit{}
 }

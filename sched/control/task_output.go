@@ -22,6 +22,10 @@ const (
 	unreachableDelay = 500 * time.Millisecond // pause before asking again if the task's peer does not answer
 )
 
+// partsAhead is how many parts a reader may request besides the next one. With only one, both would share the link and
+// end together, and the link would rest until the next requests arrive.
+const partsAhead = 2
+
 // OutputAsk asks for the output of a task. The fields Attempt and From say how far the caller has already read. If the
 // task has begun another attempt since, the answer starts at the beginning of that attempt's output.
 type OutputAsk struct {
@@ -41,7 +45,7 @@ type Output struct {
 	Missing string         `json:"missing,omitempty"` // why the output cannot be shown
 	Task    *TaskInfo      `json:"task,omitempty"`    // set once the task has ended and all output was returned
 
-	AfterNext int64 `json:"after_next,omitempty"` // for an OutputReader: where the next part will end; 0: unknown
+	Ahead []int64 `json:"ahead,omitempty"` // for an OutputReader: where the next parts of the largest size will end
 }
 
 // remoteOutputRequest asks a peer for the output of an attempt that runs or ran on that peer.
@@ -57,7 +61,7 @@ type remoteOutput struct {
 	Next   int64          `json:"next"`
 	Ended  bool           `json:"ended"`
 
-	AfterNext int64 `json:"after_next,omitempty"`
+	Ahead []int64 `json:"ahead,omitempty"`
 }
 
 // outputHandler serves requests for the output of tasks. The output is stored on the peer that ran the task. If that is
@@ -88,10 +92,22 @@ func (o *outputHandler) readForPeer(ctx context.Context, req remoteOutputRequest
 	}
 
 	doc, err := o.readLocal(ctx, req, limit)
-	if err == nil && limit == link.OutputPartMax && len(doc.Pieces) > 0 {
-		doc.AfterNext = o.taskIO.ReadEnd(req.Task, req.Attempt, doc.Next, limit)
+	if err == nil && limit > link.OutputPartMin && len(doc.Pieces) > 0 {
+		doc.Ahead = o.partEnds(req, doc.Next)
 	}
 	return doc, err
+}
+
+// partEnds returns where the parts of the largest size after a position end, for up to partsAhead full ones.
+func (o *outputHandler) partEnds(req remoteOutputRequest, position int64) (ends []int64) {
+	for range partsAhead {
+		position = o.taskIO.ReadEnd(req.Task, req.Attempt, position, link.OutputPartMax)
+		if position == 0 {
+			break
+		}
+		ends = append(ends, position)
+	}
+	return ends
 }
 
 // readFrom returns up to limit bytes of the output that a peer stores.
@@ -238,7 +254,7 @@ func (o *outputHandler) fetchOutput(
 	switch {
 	case err == nil:
 		doc.Next = reply.Next
-		doc.AfterNext = reply.AfterNext
+		doc.Ahead = reply.Ahead
 		if len(reply.Pieces) > 0 {
 			doc.Pieces = reply.Pieces
 		} else if reply.Ended {

@@ -12,11 +12,11 @@ import (
 const partGrowth = 4
 
 // OutputReader reads the output of a task. Its parts grow while it is behind the task, so the first lines arrive soon
-// even on a thin link. At the largest size it keeps two requests under way, so that the link does not rest.
+// even on a thin link. Far behind, it keeps several requests under way, so that the link does not rest.
 type OutputReader struct {
 	client     *Client
 	lastPart   int64                       // bytes
-	prefetched map[OutputAsk]<-chan Output // at most two; a request that has failed yields no pieces
+	prefetched map[OutputAsk]<-chan Output // at most 1+partsAhead; a request that has failed yields no pieces
 }
 
 // NewOutputReader returns an OutputReader.
@@ -44,16 +44,16 @@ func prefetchRequest(id string, attempt uint64, from int64) OutputAsk {
 	return OutputAsk{ID: id, Attempt: attempt, From: from, Now: true}
 }
 
-// prefetchAfter makes sure that the two parts after doc are on their way, if doc says where they begin. It forgets
+// prefetchAfter makes sure that the parts after doc are on their way, if doc says where they begin. It forgets
 // the answers that cannot be next.
 func (r *OutputReader) prefetchAfter(ctx context.Context, id string, doc Output) {
 	earlier := r.prefetched
 	r.prefetched = map[OutputAsk]<-chan Output{}
-	for _, from := range []int64{doc.Next, doc.AfterNext} {
+	for _, from := range append([]int64{doc.Next}, doc.Ahead...) {
 		req := prefetchRequest(id, doc.Attempt, from)
 		if earlier[req] != nil {
 			r.prefetched[req] = earlier[req]
-		} else if doc.AfterNext != 0 {
+		} else if len(doc.Ahead) > 0 {
 			r.prefetched[req] = r.client.prefetchOutput(ctx, req)
 		}
 	}

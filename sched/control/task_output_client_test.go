@@ -28,8 +28,8 @@ func readerOf(t *testing.T, fn func(context.Context, OutputAsk, int64) (Output, 
 }
 
 // letterAt returns an answer with one letter of the alphabet.
-func letterAt(from, afterNext int64) Output {
-	doc := Output{Attempt: 1, Next: from + 1, AfterNext: afterNext}
+func letterAt(from int64, ahead ...int64) Output {
+	doc := Output{Attempt: 1, Next: from + 1, Ahead: ahead}
 	doc.Pieces = append(doc.Pieces, stdoutPiece(string(rune('a'+from))))
 	return doc
 }
@@ -47,27 +47,28 @@ func wantLetters(t *testing.T, reader *OutputReader, want string) {
 	}
 }
 
-// The second part is answered only when the third has been asked for.
-func TestOutputReaderKeepsTwoRequestsUnderWay(t *testing.T) {
+// The second part is answered only when the fourth has been asked for.
+func TestOutputReaderKeepsThreeRequestsUnderWay(t *testing.T) {
 	var requests atomic.Int64
-	thirdAsked := make(chan struct{})
+	fourthAsked := make(chan struct{})
 	reader := readerOf(t, func(_ context.Context, req OutputAsk, _ int64) (Output, error) {
 		requests.Add(1)
 		switch req.From {
 		case 0:
-			return letterAt(0, 2), nil
+			return letterAt(0, 2, 3), nil
 		case 1:
-			<-thirdAsked
-		case 2:
-			close(thirdAsked)
+			<-fourthAsked
+			return letterAt(1, 3), nil
+		case 3:
+			close(fourthAsked)
 		}
-		return letterAt(req.From, 0), nil
+		return letterAt(req.From), nil
 	})
 
-	wantLetters(t, reader, "abcd")
+	wantLetters(t, reader, "abcde")
 
-	if got := requests.Load(); got != 4 {
-		t.Errorf("%d requests, want 4", got)
+	if got := requests.Load(); got != 5 {
+		t.Errorf("%d requests, want 5", got)
 	}
 }
 

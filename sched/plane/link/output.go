@@ -13,8 +13,8 @@ const OutputVerb = SidecarVerb + "output"
 const (
 	// OutputPartMin is small enough for the connection that carries the leases.
 	OutputPartMin = 256 << 10
-	// OutputPartMax takes a third of a second on 100 Mbit/s, so that a round trip adds little.
-	OutputPartMax = 4 << 20
+	// OutputPartMax takes a sixth of a second on 100 Mbit/s, which is longer than most round trips.
+	OutputPartMax = 2 << 20
 )
 
 // outputLimitParameter is in the URL of a request whose sender reads output as plain bytes. Release 0.10.0 ignores it
