@@ -26,6 +26,7 @@ const (
 // Remote is a Daemon in another process.
 type Remote struct {
 	rpc            *localrpc.Client
+	outputRPC      *localrpc.Client // has its own connections, so that readers of output cannot hold up leases
 	cachedPeerName atomic.Pointer[string]
 }
 
@@ -38,7 +39,7 @@ func Dial(dataDir string) *Remote {
 
 // DialWith is like Dial, for a daemon that dial reaches.
 func DialWith(dial func(context.Context) (net.Conn, error)) *Remote {
-	return &Remote{rpc: localrpc.NewClient(localrpc.Options{
+	opts := localrpc.Options{
 		Host:      "machine",
 		Server:    "daemon",
 		Slow:      "cluster",
@@ -51,7 +52,8 @@ func DialWith(dial func(context.Context) (net.Conn, error)) *Remote {
 			}
 			return err
 		},
-	})}
+	}
+	return &Remote{rpc: localrpc.NewClient(opts), outputRPC: localrpc.NewClient(opts)}
 }
 
 // Propose implements Daemon.

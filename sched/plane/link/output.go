@@ -2,6 +2,7 @@ package link
 
 import (
 	"context"
+	"net/http"
 	"net/url"
 	"strconv"
 )
@@ -32,7 +33,8 @@ var _ OutputFetcher = (*Remote)(nil)
 
 // FetchOutput implements OutputFetcher.
 func (r *Remote) FetchOutput(ctx context.Context, peer string, ask []byte, limit int64) ([]byte, error) {
-	b, _, err := r.post(ctx, relayPath(peer, OutputVerb)+"&"+OutputQuery(limit), ask)
+	path := relayPath(peer, OutputVerb) + "&" + OutputQuery(limit)
+	b, _, err := r.outputRPC.Call(ctx, "plane", http.MethodPost, path, ask)
 	return b, err
 }
 
