@@ -126,15 +126,19 @@ func mayHaveHappened(err error) bool { return outcomeUnknown(err) || errors.Is(e
 // adviseOnSubmitted adds to the error of a batch which tasks were submitted. uncertain are the chunks after them whose
 // outcome is unknown.
 func adviseOnSubmitted(err error, ids []string, uncertain []batchSubmitChunk) error {
-	if len(ids) == 0 {
-		return err
-	}
-	text := fmt.Sprintf("the first %d of the batch were submitted, %s to %s", len(ids), ids[0], ids[len(ids)-1])
-
 	count := 0
 	for _, chunk := range uncertain {
 		count += len(chunk.Tasks)
 	}
+
+	switch {
+	case len(ids) == 0 && count == 0:
+		return err
+	case len(ids) == 0:
+		return fault.Advise(err, "dfsctl task list: perhaps the first %d of the batch were submitted", count)
+	}
+
+	text := fmt.Sprintf("the first %d of the batch were submitted, %s to %s", len(ids), ids[0], ids[len(ids)-1])
 	if count > 0 {
 		text += fmt.Sprintf(", and perhaps the next %d", count)
 	}

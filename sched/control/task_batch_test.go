@@ -134,6 +134,17 @@ func TestLostAnswerSubmitsNoTaskOfABatchTwice(t *testing.T) {
 	}
 }
 
+func TestLostFirstAnswerNamesTheUncertainTasks(t *testing.T) {
+	s, peer := newBatchService(t)
+	peer.lostAt = 1
+
+	_, err := s.submitter.batch(t.Context(), scriptBatch(250, 0))
+
+	if got := fault.NextStep(err); !strings.Contains(got, "perhaps the first 100 ") {
+		t.Errorf("got %q, want 100 uncertain tasks", got)
+	}
+}
+
 func TestBatchOfAMemberCountsAgainstItsName(t *testing.T) {
 	s, _ := newBatchService(t)
 	s.tasks.logins.lookUp = func(uint32) string { return "cy" }
