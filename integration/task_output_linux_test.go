@@ -30,6 +30,24 @@ func TestLargeOutputArrivesWhole(t *testing.T) {
 	}
 }
 
+func TestLogsFailWhileTheirPeerIsAway(t *testing.T) {
+	harness.Parallel(t)
+	c := harness.Start(t, 3, harness.Options{})
+	reader, runner := c.Peer(1), c.Peer(3)
+	failed := submitTask(reader, "--peer", runner.Name(), "--", "sh", "-c", "echo text; exit 3")
+	reader.Ctl("task", "wait", failed)
+	running := submitTask(reader, "--peer", runner.Name(), "--", "sh", "-c", "echo text; sleep 600")
+	awaitRunning(t, reader, running)
+
+	runner.Kill()
+
+	for _, args := range [][]string{{running}, {failed}, {"--follow", failed}} {
+		if out, code := reader.Ctl(append([]string{"task", "logs"}, args...)...); code == 0 {
+			t.Errorf("task logs %v: got exit code 0 and %q, want a failure", args, out)
+		}
+	}
+}
+
 func TestLargeOutputCrossesReleases(t *testing.T) {
 	harness.Parallel(t)
 	released := harness.LastRelease().Programs(t)

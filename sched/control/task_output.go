@@ -251,6 +251,7 @@ func (o *outputHandler) fetchOutput(
 
 	remoteReq := remoteOutputRequest{Task: cmp.Or(t.ResultFrom, t.ID), Attempt: t.Attempt, From: doc.Next, Now: req.Now}
 	reply, err := o.readFrom(ctx, t.Peer, remoteReq, limit)
+	mayBeStarting := errors.Is(err, fault.NotExist) && doc.Next == 0
 	switch {
 	case err == nil:
 		doc.Next = reply.Next
@@ -263,10 +264,10 @@ func (o *outputHandler) fetchOutput(
 			retryIn = noOutputDelay // the long wait for output happens within the request, on the task's peer
 		}
 	case ctx.Err() != nil:
-	case t.State.Ended():
+	case t.State.Ended(), req.Now && !mayBeStarting: // with Now, an empty answer would mean that there is no more
 		doc.Missing = fault.Text(err)
 		setTaskIfEnded()
-	case errors.Is(err, fault.NotExist): // usually the peer has taken the task, but not started its program yet
+	case mayBeStarting: // usually the peer has taken the task, but not started its program yet
 		retryIn = noOutputDelay
 	default:
 		retryIn = unreachableDelay

@@ -109,10 +109,12 @@ type outputViewer struct {
 	signalCtx     context.Context // ends with the first signal
 	waitedSeconds map[string]int  // for missing output, by peer; nil: the viewer does not wait
 
+	onlyOutput bool // the exit code tells nothing about the task, so missing output is an error even if it has failed
+
 	sendsInput bool // dfsctl sends its standard input to the task
 	demand     inputDemand
 
-	incompleteTask string // the first successful task whose output is incomplete, or ""
+	incompleteTask string // the first task whose incomplete output is an error, or ""
 	mixedTask      string // the first task of which standard output has more than one attempt, or ""
 
 	firstFailure *failedTask // the first task that has failed
@@ -167,7 +169,9 @@ func (v *outputViewer) recordEnd(doc control.Output, lastOutput []byte) {
 	if v.firstFailure == nil && t.State == "failed" {
 		v.firstFailure = &failedTask{t, string(lastOutput)}
 	}
-	if t.State == "done" && (doc.Missing != "" || strings.HasPrefix(t.Error, worker.OutputNotStored)) {
+
+	isIncomplete := doc.Missing != "" || strings.HasPrefix(t.Error, worker.OutputNotStored)
+	if isIncomplete && (t.State == "done" || v.onlyOutput) {
 		v.incompleteTask = cmp.Or(v.incompleteTask, t.ID)
 	}
 }

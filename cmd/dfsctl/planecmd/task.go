@@ -244,7 +244,7 @@ func taskLogsCmd() *cobra.Command {
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if *follow {
 			defer reportStall(c, taskList(args[0]))()
-			viewer := &outputViewer{signalCtx: c.Context()}
+			viewer := &outputViewer{signalCtx: c.Context(), onlyOutput: true}
 			_, err := viewer.stream(c, args[0])
 			return cmp.Or(err, viewer.outputError(0))
 		}
