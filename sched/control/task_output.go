@@ -175,6 +175,7 @@ func (o *outputHandler) nextOutput(ctx context.Context, req OutputAsk, limit int
 		return doc, err
 	}
 
+	doc = Output{Attempt: req.Attempt, Next: req.From, Pieces: []worker.Piece{}} // if the log does not answer in time
 	waitCtx, cancel := context.WithTimeout(ctx, outputWaitMax)
 	defer cancel()
 	err = o.topics.waitUntil(waitCtx, plane.TopicTask(t.ID), func(waitCtx context.Context) (bool, error) {
