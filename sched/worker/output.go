@@ -303,7 +303,10 @@ func (w *Worker) ReadPart(
 // ReadEnd returns the position at which ReadPart with these arguments would end. It returns 0 if it cannot tell, or if
 // that part would be more than a piece short of its limit.
 func (w *Worker) ReadEnd(task, attempt uint64, from, limit int64) int64 {
-	_, next, err := w.outputs.readStored(outputName(task, attempt), from, limit)
+	buffer := bufpool.Get(int(limit))
+	defer bufpool.Put(buffer)
+
+	_, next, err := w.outputs.readStored(outputName(task, attempt), from, limit, buffer)
 	if err != nil || next-from < limit-headerBytes-storedPieceMax {
 		return 0
 	}
@@ -312,7 +315,7 @@ func (w *Worker) ReadEnd(task, attempt uint64, from, limit int64) int64 {
 
 // readPieces reads whole pieces, and decrypts them.
 func (o *outputStore) readPieces(name string, from, limit int64) (pieces []Piece, next int64, err error) {
-	pieces, next, err = o.readStored(name, from, limit)
+	pieces, next, err = o.readStored(name, from, limit, nil)
 	position := from
 	for i, stored := range pieces {
 		if stored.Stream&encryptedFlag != 0 {
@@ -328,8 +331,11 @@ func (o *outputStore) readPieces(name string, from, limit int64) (pieces []Piece
 	return pieces, next, err
 }
 
-// readStored reads pieces as they are stored. It leaves out a last piece that is not complete.
-func (o *outputStore) readStored(name string, from, limit int64) (pieces []Piece, next int64, err error) {
+// readStored reads pieces as they are stored, into buffer if that has room. It leaves out a last piece that is not
+// complete.
+func (o *outputStore) readStored(
+	name string, from, limit int64, buffer []byte,
+) (pieces []Piece, next int64, err error) {
 	path := filepath.Join(o.dir, name)
 	f, err := os.Open(path)
 	if err != nil {
@@ -342,7 +348,8 @@ func (o *outputStore) readStored(name string, from, limit int64) (pieces []Piece
 		return nil, from, fault.WrapKind("task output", fault.Other, err)
 	}
 
-	b := make([]byte, max(1, min(limit, info.Size()-from))) // an empty read would accept any position
+	length := int(max(1, min(limit, info.Size()-from))) // an empty read would accept any position
+	b := slices.Grow(buffer[:0], length)[:length]
 	n, err := o.readAt(f, name, b, from)
 	if err != nil {
 		return nil, from, err
