@@ -1,10 +1,7 @@
 package raft
 
 import (
-	"cmp"
 	"maps"
-
-	"dfs/cluster/raft/wal"
 
 	etcd "go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -37,21 +34,15 @@ func isFlushDue(logWeight, stateSize int64, keep uint64) bool {
 // considers only a follower whose position in the log is still being probed. A follower that already accepts entries
 // continues with them, however far behind it is. Otherwise a busy log could send it one snapshot after another.
 type catchUpChooser struct {
-	log          *wal.Log
-	stateSize    int64             // size of the state in bytes
-	snapshotCost int64             // fixed cost of a snapshot
-	matchIndex   map[uint64]uint64 // newest entry acknowledged by each follower
+	matchIndex map[uint64]uint64 // newest entry acknowledged by each follower
 	// followers waiting for a snapshot, with the first entry they will need after it
 	awaitingSnapshot map[uint64]uint64
 	// followers installing a snapshot, with the index of the first one they were sent
 	sentSnapshotIndex map[uint64]uint64
 }
 
-func newCatchUpChooser(log *wal.Log, snapshotCost int64) catchUpChooser {
-	snapshotCost = cmp.Or(snapshotCost, stateWeight)
+func newCatchUpChooser() catchUpChooser {
 	return catchUpChooser{
-		log:               log,
-		snapshotCost:      snapshotCost,
 		matchIndex:        map[uint64]uint64{},
 		awaitingSnapshot:  map[uint64]uint64{},
 		sentSnapshotIndex: map[uint64]uint64{},
@@ -59,39 +50,32 @@ func newCatchUpChooser(log *wal.Log, snapshotCost int64) catchUpChooser {
 }
 
 // breakEvenIndex returns the index after which the log is cheaper for a follower than a snapshot.
-func (c *catchUpChooser) breakEvenIndex() uint64 {
-	return c.log.OldestWithin(c.stateSize+c.snapshotCost, entryWeight)
+func (c *Core) breakEvenIndex() uint64 {
+	return c.log.OldestWithin(c.stateSize+c.opts.SnapshotWeight, entryWeight)
 }
 
-// reset clears the state of an earlier term.
-func (c *catchUpChooser) reset() {
-	clear(c.matchIndex)
-	clear(c.awaitingSnapshot)
-	clear(c.sentSnapshotIndex)
-}
-
-// firstVisible returns the first log entry that the follower which sent m may see, or 0 for no restriction. The
-// argument applied is the newest entry that a snapshot can contain.
-func (c *catchUpChooser) firstVisible(node *etcd.RawNode, m *pb.Message, applied uint64) uint64 {
+// firstVisible returns the first log entry that the follower which sent m may see, or 0 for no restriction.
+func (c *Core) firstVisible(m *pb.Message) uint64 {
+	chooser := &c.lead.catchUp
 	id := m.GetFrom()
 	refused := m.GetReject()
 	if m.GetType() == pb.MsgAppResp && !refused {
-		c.matchIndex[id] = max(c.matchIndex[id], m.GetIndex())
+		chooser.matchIndex[id] = max(chooser.matchIndex[id], m.GetIndex())
 
 		// The follower has reached the snapshot's index, so the log need not be kept for it any more.
-		if m.GetIndex() >= c.sentSnapshotIndex[id] {
-			delete(c.sentSnapshotIndex, id)
+		if m.GetIndex() >= chooser.sentSnapshotIndex[id] {
+			delete(chooser.sentSnapshotIndex, id)
 		}
 		return 0
 	}
 
-	firstIndex := min(c.breakEvenIndex(), applied) + 1
-	if !refused && c.matchIndex[id]+1 >= firstIndex {
+	firstIndex := min(c.breakEvenIndex(), c.appliedIndex) + 1
+	if !refused && chooser.matchIndex[id]+1 >= firstIndex {
 		return 0
 	}
 
 	var follower tracker.Progress
-	node.WithProgress(func(progressID uint64, _ etcd.ProgressType, p tracker.Progress) {
+	c.node.WithProgress(func(progressID uint64, _ etcd.ProgressType, p tracker.Progress) {
 		if progressID == id {
 			follower = p
 		}
@@ -99,11 +83,11 @@ func (c *catchUpChooser) firstVisible(node *etcd.RawNode, m *pb.Message, applied
 
 	// The follower installs a snapshot or accepts entries, so there is nothing to choose.
 	if follower.State == tracker.StateSnapshot || (follower.State == tracker.StateReplicate && !refused) {
-		delete(c.awaitingSnapshot, id)
+		delete(chooser.awaitingSnapshot, id)
 		return 0
 	}
 
-	if owed := c.awaitingSnapshot[id]; owed != 0 {
+	if owed := chooser.awaitingSnapshot[id]; owed != 0 {
 		return owed
 	}
 
@@ -117,7 +101,7 @@ func (c *catchUpChooser) firstVisible(node *etcd.RawNode, m *pb.Message, applied
 		return 0
 	}
 
-	c.awaitingSnapshot[id] = firstIndex
+	chooser.awaitingSnapshot[id] = firstIndex
 	return firstIndex
 }
 
@@ -145,7 +129,7 @@ func (c *catchUpChooser) forgetSilent(isResponsive func(id uint64) bool) {
 }
 
 // SetStateSize tells the core the approximate size of a snapshot in bytes.
-func (c *Core) SetStateSize(bytes int64) { c.catchUpChooser.stateSize = bytes }
+func (c *Core) SetStateSize(bytes int64) { c.stateSize = bytes }
 
 // cutLimit returns the index up to which the log may be cut without harm to followers that are catching up. A follower
 // catches up while it installs a snapshot or receives entries. If the log were cut after this index, the follower would
@@ -155,7 +139,7 @@ func (c *Core) cutLimit() uint64 {
 	if !c.leading {
 		return limit
 	}
-	for _, snapIndex := range c.catchUpChooser.sentSnapshotIndex {
+	for _, snapIndex := range c.lead.catchUp.sentSnapshotIndex {
 		limit = min(limit, snapIndex)
 	}
 	c.node.WithProgress(func(id uint64, _ etcd.ProgressType, pr tracker.Progress) {

@@ -51,11 +51,11 @@ type leaselessPeerState struct {
 // recordIdleReport records at the leader whether a peer is idle.
 func (c *Core) recordIdleReport(from cluster.PeerID, r lease.HolderReport) {
 	id := from.Raft()
-	idle := c.idlePeers.byID[id]
+	idle := c.lead.idlePeers.byID[id]
 
 	// The peer no longer wants batches or has left its standby, so it gets all that was held for it.
 	if idle != nil && ((idle.wantsBatches && !r.Batches) || (idle.standby && !r.Standby)) {
-		c.lastAnswer[id] = c.now // its last heartbeat may be old
+		c.lead.lastAnswer[id] = c.now // its last heartbeat may be old
 		c.out.Send = append(c.out.Send, c.takeDelayed(from, nil)...)
 	}
 
@@ -63,12 +63,12 @@ func (c *Core) recordIdleReport(from cluster.PeerID, r lease.HolderReport) {
 	case r.Lease != 0 && idle == nil:
 		return
 	case r.Lease != 0:
-		delete(c.idlePeers.byID, id)
-		c.idlePeers.wakingUntil = c.now + lease.Length
+		delete(c.lead.idlePeers.byID, id)
+		c.lead.idlePeers.wakingUntil = c.now + lease.Length
 		return
 	case idle == nil:
 		idle = &leaselessPeerState{}
-		c.idlePeers.byID[id] = idle
+		c.lead.idlePeers.byID[id] = idle
 	}
 
 	idle.lastReport = c.now
@@ -80,7 +80,7 @@ func (c *Core) recordIdleReport(from cluster.PeerID, r lease.HolderReport) {
 
 // servePromptly makes the leader serve an idle peer like any other for a while, because that peer waits for something.
 func (c *Core) servePromptly(id cluster.PeerID) {
-	if idle := c.idlePeers.byID[id.Raft()]; idle != nil && idle.wantsBatches {
+	if idle := c.lead.idlePeers.byID[id.Raft()]; idle != nil && idle.wantsBatches {
 		idle.noDelayUntil = c.now + lease.IdleReportInterval
 		c.out.Send = append(c.out.Send, c.takeDelayed(id, nil)...)
 	}
@@ -89,7 +89,7 @@ func (c *Core) servePromptly(id cluster.PeerID) {
 // dormantLearner returns the record of a learner that needs few messages now, or nil. While the members change, the
 // leader must know at each moment which peers answer.
 func (c *Core) dormantLearner(id uint64) *leaselessPeerState {
-	idle := c.idlePeers.byID[id]
+	idle := c.lead.idlePeers.byID[id]
 	if idle == nil || !idle.wantsBatches || c.pendingChange != nil || !c.isLearner(id) ||
 		c.now-idle.lastReport >= idleSilenceMax+extraSilence(idle.standby) {
 		return nil
@@ -99,7 +99,7 @@ func (c *Core) dormantLearner(id uint64) *leaselessPeerState {
 
 // mayDelay reports whether a peer's delayed messages may wait for its next heartbeat.
 func (c *Core) mayDelay(id uint64) bool {
-	s := c.idlePeers.byID[id]
+	s := c.lead.idlePeers.byID[id]
 	return s != nil && s.wantsBatches && c.now >= s.noDelayUntil
 }
 
@@ -111,7 +111,7 @@ func (c *Core) getsBatches(id uint64) bool {
 
 // recordUrgent finds the urgent ones among the leader's new entries.
 func (c *Core) recordUrgent(entries []*pb.Entry) {
-	if len(c.idlePeers.byID) == 0 || c.opts.Rests == nil {
+	if len(c.lead.idlePeers.byID) == 0 || c.opts.Rests == nil {
 		return
 	}
 	urgent := func(p Proposal) bool { return c.opts.Rests.Urgent(p.Body) }
@@ -123,14 +123,14 @@ func (c *Core) recordUrgent(entries []*pb.Entry) {
 
 		// An entry without proposals is the log's own, such as a change of members, and is always urgent.
 		if len(ps) == 0 || slices.ContainsFunc(ps, urgent) {
-			c.idlePeers.lastUrgentIndex = e.GetIndex()
+			c.lead.idlePeers.lastUrgentIndex = e.GetIndex()
 		}
 	}
 }
 
 // sendToIdlePeer sends, holds or drops m if its receiver asks for batches. It returns false if m takes the usual way.
 func (c *Core) sendToIdlePeer(to cluster.PeerID, m *pb.Message) (handled bool) {
-	idle := c.idlePeers.byID[m.GetTo()]
+	idle := c.lead.idlePeers.byID[m.GetTo()]
 	if idle == nil || !idle.wantsBatches {
 		return false
 	}
@@ -149,7 +149,7 @@ func (c *Core) sendToIdlePeer(to cluster.PeerID, m *pb.Message) (handled bool) {
 		idle.readIndex = m.GetIndex()
 	case pb.MsgApp:
 		// The peer still lacks an urgent entry or one that its read needs, so this message must not wait.
-		mustSendNow := idle.sentUpTo < max(c.idlePeers.lastUrgentIndex, idle.readIndex)
+		mustSendNow := idle.sentUpTo < max(c.lead.idlePeers.lastUrgentIndex, idle.readIndex)
 		idle.sentUpTo = min(m.GetCommit(), m.GetIndex()+uint64(len(m.GetEntries())))
 		if mustSendNow {
 			c.sendNow(to, m)
@@ -185,7 +185,7 @@ func (c *Core) addToBatch(to cluster.PeerID, m *pb.Message) {
 	}
 
 	limit := batchEntries
-	if c.idlePeers.byID[m.GetTo()].standby {
+	if c.lead.idlePeers.byID[m.GetTo()].standby {
 		limit = standbyEntries
 	}
 	if len(delayed.appendMsg.GetEntries()) >= limit || delayed.bytes >= batchBytes {

@@ -65,34 +65,20 @@ type Core struct {
 	leader      cluster.PeerID // zero: no known leader
 	term        uint64
 	leading     bool
-	termIndex   uint64 // while leading: a committed index of this term, or 0
+	lead        leaderState // empty unless this peer leads
 	commitIndex uint64
 
 	leaseHolder     *lease.Holder
-	leaseTable      *lease.HolderTable // the leases of all peers; nil unless this peer leads
-	leaseRoundBegan time.Duration      // start of the last lease round
-	// when the next lease round begins; 0: no renewal waits for one
-	nextLeaseRound time.Duration
-	lastRemoval    time.Duration // time of the last removal of a peer: it may still hold a lease
-	kernelAcked    lease.LogIndexSet
-	noteForLeader  []byte
-	emptyEntries   []uint64 // applied entries without proposals, above kernelAcked.Prefix; see updateHolder
+	leaseRoundBegan time.Duration // start of the last lease round
+	lastRemoval     time.Duration // time of the last removal of a peer: it may still hold a lease
+	kernelAcked     lease.LogIndexSet
+	noteForLeader   []byte
+	emptyEntries    []uint64 // applied entries without proposals, above kernelAcked.Prefix; see updateHolder
 
-	inFlight []*pendingProposal // this peer's proposals, by Seq
-	lastSeq  uint64
-	queue    []Proposal // at the leader
-	// at the leader: proposals in queue, or in the log and not yet applied
-	acceptedProposals map[proposalKey]struct{}
-	proposalsRefused  bool // the consensus library refused proposals: try again at the next tick
+	inFlight         []*pendingProposal // this peer's proposals, by Seq
+	lastSeq          uint64
+	proposalsRefused bool // the consensus library refused proposals: try again at the next tick
 
-	sessionOwner map[uint64]cluster.PeerID // at the leader: the peer that forwards a session's proposals
-	// at the leader, for each peer: the entries that contain its proposals, until the peer is told of their release
-	awaitedBy       map[cluster.PeerID][]uint64
-	acksEarly       map[cluster.PeerID]bool // at the leader: peers whose kernel acknowledges changes before the commit
-	wantsReleaseNow map[cluster.PeerID]bool // at the leader: peers that asked to hear of the next release immediately
-	// at the leader: number of proposals that each peer has made in this term
-	proposalCounts  map[cluster.PeerID]uint64
-	soloEntry       uint64 // at the leader: the newest entry that was written when all earlier ones were committed
 	delayedMessages []*peerCoalescingBuffer
 	ackedToLeader   uint64 // the newest index acknowledged to this term's leader
 
@@ -102,7 +88,7 @@ type Core struct {
 	preparedLogged   bool                    // the prepared entry is synced, or written if this peer syncs it late
 	prepareSeq       uint64
 	shortcut         fastCommitPathState
-	relayedAcks      relayedAckTracker
+	relayedAcks      map[uint64]uint64 // the newest entry that each follower has acknowledged; see match.go
 
 	pendingReads []uint64 // tokens that wait for a round
 	readRounds   []*readIndexQuorumRound
@@ -113,18 +99,13 @@ type Core struct {
 	lastPreVote       sentVoteRequest // this peer's last request for pre-votes
 	tieWinningPreVote sentVoteRequest // the last one that has won a tie
 	takeOverRequest   sentVoteRequest // see retryTakeOver
-	catchUpChooser    catchUpChooser
-	lastPull          map[uint64]time.Duration // the last time each follower pulled a part of a snapshot
-	lastAnswer        map[uint64]time.Duration // at the leader: the last answer of each follower
-	roundHeartbeat    map[uint64]time.Duration // at the leader: the last heartbeat of a round to each follower
+	stateSize         int64           // approximate size in bytes of a snapshot of this peer
 	snapFrom          cluster.PeerID
 	snapSize          int64 // approximate size in bytes of the snapshot at snapFrom; 0: unknown
 	lag               lagTracker
-	laggards          slowAckMountTracker
 	lateSync          deferredFsyncState
 	delays            latencyAdaptiveTiming
 	idle              idleState
-	idlePeers         leaselessPeerTable
 	pendingWrites     []*LogWrite       // handed out and not yet persisted, oldest first
 	hardState         wal.HardState     // the hard state in the newest write, or in the next one
 	hardUnsaved       bool              // hardState has a commit index that is in no write yet
@@ -190,6 +171,7 @@ type readIndexQuorumRound struct {
 // fit the log.
 func NewCore(opts CoreOptions, log *wal.Log, now time.Duration) (*Core, error) {
 	opts.Log = cmp.Or(opts.Log, slog.New(slog.DiscardHandler))
+	opts.SnapshotWeight = cmp.Or(opts.SnapshotWeight, stateWeight)
 	conf, err := readConfig(log.Conf().Data)
 	if err != nil {
 		return nil, fault.WrapKind("raft open", fault.Corrupt, err)
@@ -221,24 +203,13 @@ func NewCore(opts CoreOptions, log *wal.Log, now time.Duration) (*Core, error) {
 		peerIDs:            map[uint64]cluster.PeerID{},
 		leaseHolder:        lease.NewHolder(opts.Mounted, opts.Lease),
 		lastRemoval:        now - lease.LeaderWait(lease.LengthMax),
-		catchUpChooser:     newCatchUpChooser(log, opts.SnapshotWeight),
-		acceptedProposals:  map[proposalKey]struct{}{},
-		lastPull:           map[uint64]time.Duration{},
-		roundHeartbeat:     map[uint64]time.Duration{},
-		lastAnswer:         map[uint64]time.Duration{},
 		hardState:          hard,
 		unsavedConfChanges: findUnsavedChanges(log),
 		dispatchedIndex:    start,
-		sessionOwner:       map[uint64]cluster.PeerID{},
-		awaitedBy:          map[cluster.PeerID][]uint64{},
-		acksEarly:          map[cluster.PeerID]bool{},
-		wantsReleaseNow:    map[cluster.PeerID]bool{},
-
-		proposalCounts: map[cluster.PeerID]uint64{},
-		relayedAcks:    newRelayedAckTracker(),
-		lateSync:       deferredFsyncState{lastConfChange: log.Last()},
-		idle:           idleState{startedAt: now, lastSlowTick: -1},
-		idlePeers:      leaselessPeerTable{byID: map[uint64]*leaselessPeerState{}},
+		lead:               newLeaderState(),
+		relayedAcks:        map[uint64]uint64{},
+		lateSync:           deferredFsyncState{lastConfChange: log.Last()},
+		idle:               idleState{startedAt: now, lastSlowTick: -1},
 	}
 
 	c.registerPeers(conf.peers...)
@@ -332,8 +303,8 @@ func (c *Core) Tick(now time.Duration) {
 	c.watchSnapshots()
 	c.watchDisk()
 
-	if c.leaseTable != nil {
-		c.leaseTable.Tick(now)
+	if c.lead.leaseTable != nil {
+		c.lead.leaseTable.Tick(now)
 	}
 	c.adaptLeases()
 	c.advanceChange()
@@ -344,11 +315,11 @@ func (c *Core) Tick(now time.Duration) {
 // the wake-ups of an idle peer. It is allowed while no proposal or write is in progress, heartbeats arrive on time, and
 // no lease is near its end.
 func (c *Core) MaySkipTick() bool {
-	if len(c.inFlight) > 0 || len(c.queue) > 0 || len(c.pendingWrites) > 0 || c.pendingChange != nil {
+	if len(c.inFlight) > 0 || len(c.lead.queue) > 0 || len(c.pendingWrites) > 0 || c.pendingChange != nil {
 		return false
 	}
 	if c.leading {
-		return c.leaseTable.IsSteady(c.now)
+		return c.lead.leaseTable.IsSteady(c.now)
 	}
 	return !c.leader.IsZero() && c.ticks-c.heartbeatTick <= 2*heartbeatTicks
 }
@@ -360,10 +331,10 @@ func (c *Core) isRedundantHeartbeat(m *pb.Message) bool {
 		return false
 	}
 	if len(m.GetContext()) > 0 {
-		c.roundHeartbeat[m.GetTo()] = c.now
+		c.lead.roundHeartbeat[m.GetTo()] = c.now
 		return false
 	}
-	at, ok := c.roundHeartbeat[m.GetTo()]
+	at, ok := c.lead.roundHeartbeat[m.GetTo()]
 	return ok && c.now-at < (heartbeatTicks+1)*Tick
 }
 
@@ -442,7 +413,7 @@ func (c *Core) stepLibrary(from cluster.PeerID, m *pb.Message) error {
 	case pb.MsgReadIndex:
 		// Wait for an entry of this term. A single voter would otherwise answer with a commit index that may be too
 		// old.
-		if !c.leading || c.termIndex == 0 {
+		if !c.leading || c.lead.termIndex == 0 {
 			return nil
 		}
 	case pb.MsgSnap:
@@ -468,12 +439,12 @@ func (c *Core) stepLibrary(from cluster.PeerID, m *pb.Message) error {
 	case pb.MsgApp:
 		c.lag.observe(c.appliedIndex, m.GetCommit())
 	case pb.MsgAppResp, pb.MsgHeartbeatResp:
-		c.lastAnswer[m.GetFrom()] = c.now
+		c.lead.lastAnswer[m.GetFrom()] = c.now
 		if m.GetReject() {
 			c.servePromptly(from)
 		}
 		if c.leading {
-			c.storage.firstVisible = c.catchUpChooser.firstVisible(c.node, m, c.appliedIndex)
+			c.storage.firstVisible = c.firstVisible(m)
 			c.forwardMatch(m)
 		}
 	}
@@ -543,7 +514,7 @@ func (c *Core) deliverResponses(ms []*pb.Message) {
 func (c *Core) send(m *pb.Message) {
 	c.unsavedConfChanges.capCommitIndex(m)
 	to, ok := c.peerIDs[m.GetTo()]
-	if !ok || c.withholdSnapshot(to, m) || c.catchUpChooser.shouldWithhold(m) || c.isRedundantHeartbeat(m) ||
+	if !ok || c.withholdSnapshot(to, m) || c.lead.catchUp.shouldWithhold(m) || c.isRedundantHeartbeat(m) ||
 		c.isRepeatedHeartbeat(m) {
 		return
 	}
@@ -556,8 +527,8 @@ func (c *Core) send(m *pb.Message) {
 		c.lastPreVote = sentVoteRequest{m, c.now}
 	}
 	if m.GetType() == pb.MsgSnap {
-		c.lastPull[m.GetTo()] = c.now
-		setSnapshotSize(m, c.catchUpChooser.stateSize)
+		c.lead.lastPull[m.GetTo()] = c.now
+		setSnapshotSize(m, c.stateSize)
 	}
 
 	if !c.holdUntilSynced(m) && !c.sendToIdlePeer(to, m) && !c.delayIfNotUrgent(to, m) {
@@ -596,7 +567,7 @@ func (c *Core) applyOne(e *Entry) {
 	}
 
 	for i, p := range e.Proposals {
-		delete(c.acceptedProposals, proposalKey{p.Session, p.Seq})
+		delete(c.lead.acceptedProposals, proposalKey{p.Session, p.Seq})
 		if p.Session != c.opts.Session || i >= len(e.Results) {
 			continue
 		}
@@ -640,7 +611,7 @@ func (c *Core) SnapshotOpened(now time.Duration, index uint64) {
 // SnapshotPulled reports that a peer has just requested a chunk.
 func (c *Core) SnapshotPulled(now time.Duration, by cluster.PeerID) {
 	c.now = now
-	c.lastPull[by.Raft()] = now
+	c.lead.lastPull[by.Raft()] = now
 }
 
 // Conf returns the configuration as of the newest applied entry. Compaction of the log needs it.

@@ -186,12 +186,12 @@ func (c *Core) observeLeader() {
 	}
 
 	// The commit index is certain to be complete only once an entry of this term is committed.
-	if c.termIndex == 0 {
+	if c.lead.termIndex == 0 {
 		if t, err := c.log.Term(c.commitIndex); err == nil && t == c.term {
-			c.termIndex = c.commitIndex
+			c.lead.termIndex = c.commitIndex
 		}
 	}
-	c.leaseTable.Committed(c.now, c.commitIndex, c.termIndex)
+	c.lead.leaseTable.Committed(c.now, c.commitIndex, c.lead.termIndex)
 	c.watchLaggards()
 }
 
@@ -202,24 +202,8 @@ func (c *Core) leaderChanged(term uint64, leader cluster.PeerID, leading bool) {
 	c.leader = leader
 	c.leading = leading
 
-	// The leader's records are valid for one term only.
 	if newlyLeading || !leading {
-		c.termIndex = 0
-		c.leaseTable = nil
-		c.nextLeaseRound = 0
-		c.shortcut.offer = nil
-		c.queue = nil
-		clear(c.acceptedProposals)
-		clear(c.lastPull)
-		clear(c.lastAnswer)
-		clear(c.roundHeartbeat)
-		c.catchUpChooser.reset()
-		clear(c.sessionOwner)
-		clear(c.awaitedBy)
-		clear(c.acksEarly)
-		clear(c.wantsReleaseNow)
-		clear(c.proposalCounts)
-		c.idlePeers = leaselessPeerTable{byID: map[uint64]*leaselessPeerState{}}
+		c.lead = newLeaderState()
 	}
 
 	if changed {
@@ -227,14 +211,12 @@ func (c *Core) leaderChanged(term uint64, leader cluster.PeerID, leading bool) {
 		c.ackedToLeader = 0
 		c.preparedLogged = false
 		c.heartbeatTick = c.ticks
-		c.relayedAcks = newRelayedAckTracker()
+		clear(c.relayedAcks)
 	}
 
 	if newlyLeading {
 		recentRemoval := c.now-c.lastRemoval < lease.LeaderWait(lease.LengthMax)
-		c.delays.limitKnown = false
-		c.laggards = slowAckMountTracker{mounts: map[cluster.PeerID]ackLateness{}}
-		c.leaseTable = lease.NewHolderTable(c.now, c.conf.peers, recentRemoval)
+		c.lead.leaseTable = lease.NewHolderTable(c.now, c.conf.peers, recentRemoval)
 	}
 
 	if !leading {

@@ -47,7 +47,7 @@ func (c *Core) delayedFor(to cluster.PeerID) *peerCoalescingBuffer {
 	if !c.mayDelay(to.Raft()) {
 		delayed.sendAt = min(delayed.sendAt, c.now+MaxDelay)
 	}
-	if len(c.awaitedBy[to]) > 0 {
+	if len(c.lead.awaitedBy[to]) > 0 {
 		delayed.sendAt = min(delayed.sendAt, c.now+shortDelay)
 	}
 	return delayed
@@ -95,8 +95,8 @@ func (c *Core) Flush(now time.Duration) {
 		if delayed.sendAt > now {
 			continue
 		}
-		if delayed.appendMsg != nil && c.leading && c.leaseTable.LacksAck(delayed.to, c.commitIndex) {
-			delete(c.acksEarly, delayed.to) // it did not acknowledge early, so stop delaying its commit index
+		if delayed.appendMsg != nil && c.leading && c.lead.leaseTable.LacksAck(delayed.to, c.commitIndex) {
+			delete(c.lead.acksEarly, delayed.to) // it did not acknowledge early, so stop delaying its commit index
 		}
 		c.out.Send = append(c.out.Send, c.takeDelayed(delayed.to, nil)...)
 	}
@@ -117,7 +117,8 @@ func (c *Core) delayIfNotUrgent(to cluster.PeerID, m *pb.Message) bool {
 		}
 
 		// The peer's kernel acknowledges only after it hears of the commit, so a delay would hold up the release.
-		if c.leaseTable.LacksAck(to, m.GetCommit()) && !(c.acksEarly[to] && c.soloEntry == m.GetCommit()) {
+		ackIsOnItsWay := c.lead.acksEarly[to] && c.lead.soloEntry == m.GetCommit()
+		if c.lead.leaseTable.LacksAck(to, m.GetCommit()) && !ackIsOnItsWay {
 			return false
 		}
 
@@ -149,7 +150,7 @@ func (c *Core) isChangingMembers() bool {
 
 // nextWake returns the time for the next Flush, or 0 for never.
 func (c *Core) nextWake() (at time.Duration) {
-	at = c.nextLeaseRound
+	at = c.lead.nextLeaseRound
 	for _, w := range c.delayedMessages {
 		if at == 0 || w.sendAt < at {
 			at = w.sendAt

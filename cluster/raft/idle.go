@@ -77,7 +77,7 @@ func (c *Core) TickInterval() time.Duration {
 		return lease.IdleReportInterval
 	case c.scaleTimeout(Tick) != Tick:
 		return Tick
-	case c.leading && c.leaseTable.IsUnused() && c.pendingChange == nil && !c.IsTransferring():
+	case c.leading && c.lead.leaseTable.IsUnused() && c.pendingChange == nil && !c.IsTransferring():
 		return slowTickInterval
 	case !c.leading && c.now-c.idle.lastHeartbeat < 2*slowTickInterval:
 		// later it counts single ticks towards an election
@@ -176,7 +176,7 @@ func (g *Group) FollowPromptly(catchUp func() error) (end func()) {
 
 // isPeerIdle reports whether a peer has just told this leader that it needs no lease.
 func (c *Core) isPeerIdle(id cluster.PeerID) bool {
-	idle := c.idlePeers.byID[id.Raft()]
+	idle := c.lead.idlePeers.byID[id.Raft()]
 	if idle == nil ||
 		(idle.ackedUpTo < idle.requestedUpTo &&
 			c.now-max(idle.requestedAt, idle.lastReport) >= c.idleSilenceLimit(false)) {

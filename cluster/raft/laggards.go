@@ -33,9 +33,9 @@ type ackLateness struct {
 
 // watchLaggards continues the leader's measurement, or begins the next one.
 func (c *Core) watchLaggards() {
-	tracker := &c.laggards
+	tracker := &c.lead.laggards
 	tracker.awaitedMounts = slices.DeleteFunc(tracker.awaitedMounts, func(id cluster.PeerID) bool {
-		if c.leaseTable.LacksAck(id, tracker.sampledIndex) {
+		if c.lead.leaseTable.LacksAck(id, tracker.sampledIndex) {
 			return false
 		}
 		tracker.record(id, c.now)
@@ -47,8 +47,8 @@ func (c *Core) watchLaggards() {
 		tracker.committedAt = c.now
 		for _, id := range c.conf.peers {
 			switch {
-			case slices.Contains(c.awaitedBy[id], tracker.sampledIndex): // its own change
-			case c.leaseTable.LacksAck(id, tracker.sampledIndex):
+			case slices.Contains(c.lead.awaitedBy[id], tracker.sampledIndex): // its own change
+			case c.lead.leaseTable.LacksAck(id, tracker.sampledIndex):
 				tracker.awaitedMounts = append(tracker.awaitedMounts, id)
 			default:
 				tracker.record(id, c.now)
@@ -75,10 +75,10 @@ func (t *slowAckMountTracker) record(id cluster.PeerID, now time.Duration) {
 
 // worstLaggard returns the laggard with the longest waits, or the zero id.
 func (c *Core) worstLaggard() (worst cluster.PeerID) {
-	mounts := c.laggards.mounts
+	mounts := c.lead.laggards.mounts
 	for _, id := range c.conf.peers {
 		m := mounts[id]
-		if m.score >= laggardScoreMin && c.now-m.lastLateAt < laggardScoreTTL && c.leaseTable.IsHolder(id) &&
+		if m.score >= laggardScoreMin && c.now-m.lastLateAt < laggardScoreTTL && c.lead.leaseTable.IsHolder(id) &&
 			m.meanWait > mounts[worst].meanWait {
 			worst = id
 		}

@@ -92,7 +92,7 @@ func (c *Core) receiveLease(from cluster.PeerID, kind wire.Kind, body wire.Undec
 		c.servePromptly(from)
 		c.out.Send = append(c.out.Send, c.takeDelayed(from, nil)...)
 		if c.leading {
-			c.wantsReleaseNow[from] = true
+			c.lead.wantsReleaseNow[from] = true
 		}
 
 	case lease.KindRelease:
@@ -114,7 +114,7 @@ func (c *Core) handleReport(from cluster.PeerID, report lease.HolderReport) {
 		return
 	}
 	c.recordIdleReport(from, report)
-	c.leaseTable.HandleReport(c.now, from, report)
+	c.lead.leaseTable.HandleReport(c.now, from, report)
 	if len(report.Note) > 0 {
 		c.out.Reports = append(c.out.Reports, OpaqueNoteToLeader{from, report.Note})
 	}
@@ -128,7 +128,7 @@ func (c *Core) handleReport(from cluster.PeerID, report lease.HolderReport) {
 
 // collectReleased returns the released entries according to the lease table. It tells every peer if there are new ones.
 func (c *Core) collectReleased() lease.LogIndexSet {
-	released, grown := c.leaseTable.Released()
+	released, grown := c.lead.leaseTable.Released()
 	if grown {
 		c.broadcastRelease(released)
 	}
@@ -145,10 +145,10 @@ func (c *Core) broadcastRelease(released lease.LogIndexSet) {
 			continue
 		}
 		c.delayedFor(id).release = m
-		if unreleased := slices.DeleteFunc(c.awaitedBy[id], released.Has); len(unreleased) < len(c.awaitedBy[id]) ||
-			c.wantsReleaseNow[id] {
-			c.awaitedBy[id] = unreleased
-			delete(c.wantsReleaseNow, id)
+		unreleased := slices.DeleteFunc(c.lead.awaitedBy[id], released.Has)
+		if len(unreleased) < len(c.lead.awaitedBy[id]) || c.lead.wantsReleaseNow[id] {
+			c.lead.awaitedBy[id] = unreleased
+			delete(c.lead.wantsReleaseNow, id)
 			c.out.Send = append(c.out.Send, c.takeDelayed(id, nil)...)
 		}
 	}
@@ -176,11 +176,11 @@ func (c *Core) exchangeLeases() {
 	}
 
 	c.startRenewalRound()
-	if c.leaseTable.TakeLapsed() {
+	if c.lead.leaseTable.TakeLapsed() {
 		c.out.Lapsed = true
 	}
 
-	for _, outgoing := range c.leaseTable.TakeGrants() {
+	for _, outgoing := range c.lead.leaseTable.TakeGrants() {
 		if outgoing.To == c.opts.Self {
 			c.leaseHolder.HandleGrant(c.now, outgoing.Grant)
 		} else {
@@ -199,32 +199,33 @@ const renewalWait = 10 * time.Millisecond
 // until the renewals of all mounts can share one round.
 func (c *Core) startRenewalRound() {
 	minGap := min(time.Duration(len(c.conf.peers))*time.Millisecond, Tick)
-	if c.termIndex == 0 {
+	if c.lead.termIndex == 0 {
 		return
 	}
 
-	waking := c.now < c.idlePeers.wakingUntil && c.leaseTable.IsRoundUrgent(c.now)
+	waking := c.now < c.lead.idlePeers.wakingUntil && c.lead.leaseTable.IsRoundUrgent(c.now)
 	if waking {
 		minGap = min(minGap, wakeGap)
 	}
 	if c.now-c.leaseRoundBegan < minGap {
-		if waking || c.nextLeaseRound != 0 {
-			c.nextLeaseRound = c.leaseRoundBegan + minGap
+		if waking || c.lead.nextLeaseRound != 0 {
+			c.lead.nextLeaseRound = c.leaseRoundBegan + minGap
 		}
 		return
 	}
 
-	if c.leaseTable.HasRenewals() && !c.leaseTable.HasAllRenewals() && !c.leaseTable.IsRoundUrgent(c.now) {
-		if c.nextLeaseRound == 0 {
-			c.nextLeaseRound = c.now + renewalWait
+	table := c.lead.leaseTable
+	if table.HasRenewals() && !table.HasAllRenewals() && !table.IsRoundUrgent(c.now) {
+		if c.lead.nextLeaseRound == 0 {
+			c.lead.nextLeaseRound = c.now + renewalWait
 		}
-		if c.now < c.nextLeaseRound {
+		if c.now < c.lead.nextLeaseRound {
 			return
 		}
 	}
 
-	c.nextLeaseRound = 0
-	if n, wanted := c.leaseTable.NextRound(c.now); wanted {
+	c.lead.nextLeaseRound = 0
+	if n, wanted := table.NextRound(c.now); wanted {
 		c.leaseRoundBegan = c.now
 		c.beginRound(&readIndexQuorumRound{leaseRound: n})
 	}
@@ -280,7 +281,7 @@ func (c *Core) CancelRead(token uint64) {
 
 // startRounds begins one round for all waiting readers.
 func (c *Core) startRounds() {
-	if len(c.pendingReads) == 0 || c.leader.IsZero() || (c.leading && c.termIndex == 0) {
+	if len(c.pendingReads) == 0 || c.leader.IsZero() || (c.leading && c.lead.termIndex == 0) {
 		return
 	}
 
@@ -321,7 +322,7 @@ func (c *Core) roundConfirmed(ctx string, index uint64) {
 
 	// A round of an earlier term belongs to a table that no longer exists.
 	if r.leaseRound > 0 && c.leading && r.term == c.term {
-		c.leaseTable.RoundConfirmed(c.now, r.leaseRound, index)
+		c.lead.leaseTable.RoundConfirmed(c.now, r.leaseRound, index)
 	}
 	for _, token := range r.tokens {
 		c.out.Reads = append(c.out.Reads, ReadIndexResult{token, max(index, c.shortcut.promisedIndex)})

@@ -15,29 +15,19 @@ import (
 // With a sole voter, a commit proves only that one disk has the entry. A proposer that needs more waits for the logs of
 // other followers. The leader passes their acknowledgements on to a distant proposer, which saves it a question.
 
-// relayedAckTracker records the acknowledgements that are passed on, for one leader and term.
-type relayedAckTracker struct {
-	syncedIndex       map[uint64]uint64         // the newest entry that each follower has acknowledged
-	lastProposedIndex map[cluster.PeerID]uint64 // at the leader: the newest entry with a proposal of each follower
-}
-
-func newRelayedAckTracker() relayedAckTracker {
-	return relayedAckTracker{map[uint64]uint64{}, map[cluster.PeerID]uint64{}}
-}
-
 // forwardMatch sends a follower's acknowledgement to the distant proposers whose entries that follower lacked so far.
 func (c *Core) forwardMatch(m *pb.Message) {
 	if m.GetType() != pb.MsgAppResp || m.GetReject() || m.GetTerm() != c.term ||
 		len(c.conf.state.GetVoters()) != 1 || !c.hasShortcuts() {
 		return
 	}
-	oldMatch := c.relayedAcks.syncedIndex[m.GetFrom()]
+	oldMatch := c.relayedAcks[m.GetFrom()]
 	if m.GetIndex() <= oldMatch || c.opts.Delays == nil || !c.opts.Delays.PassesMatches() {
 		return
 	}
-	c.relayedAcks.syncedIndex[m.GetFrom()] = m.GetIndex()
+	c.relayedAcks[m.GetFrom()] = m.GetIndex()
 	for _, id := range c.conf.peers {
-		if id.Raft() != m.GetFrom() && c.relayedAcks.lastProposedIndex[id] > oldMatch && c.opts.Far(id) {
+		if id.Raft() != m.GetFrom() && c.lead.lastProposedIndex[id] > oldMatch && c.opts.Far(id) {
 			c.out.Send = append(c.out.Send, OutgoingMessage{id, &relayedFollowerAck{c.term, m.GetFrom(), m.GetIndex()}})
 		}
 	}
@@ -47,7 +37,7 @@ func (c *Core) receiveMatch(from cluster.PeerID, body wire.UndecodedMessage) err
 	var m relayedFollowerAck
 	err := body.DecodeInto(&m)
 	if _, known := c.peerIDs[m.peer]; err == nil && known && from == c.leader && m.term == c.term {
-		c.relayedAcks.syncedIndex[m.peer] = max(c.relayedAcks.syncedIndex[m.peer], m.index)
+		c.relayedAcks[m.peer] = max(c.relayedAcks[m.peer], m.index)
 	}
 	return err
 }
@@ -56,7 +46,7 @@ func (c *Core) receiveMatch(from cluster.PeerID, body wire.UndecodedMessage) err
 // the acknowledgements that were passed on to it.
 func (c *Core) Match(peer cluster.PeerID) (index uint64) {
 	if !c.leading {
-		return c.relayedAcks.syncedIndex[peer.Raft()]
+		return c.relayedAcks[peer.Raft()]
 	}
 	c.node.WithProgress(func(id uint64, _ etcd.ProgressType, pr tracker.Progress) {
 		if id == peer.Raft() {

@@ -84,7 +84,7 @@ func (c *Core) advanceChange() {
 	switch {
 	case !successor.IsZero():
 		c.node.TransferLeader(successor.Raft())
-	case len(steps) > 0 && (c.termIndex == 0 || c.appliedIndex < c.termIndex):
+	case len(steps) > 0 && (c.lead.termIndex == 0 || c.appliedIndex < c.lead.termIndex):
 		// The library would drop the step, because an entry of an earlier term might be a change too.
 	case len(steps) > 0:
 		peers := append(slices.Clone(c.conf.peers), c.pendingChange.voters...)
@@ -290,7 +290,7 @@ func (c *Core) withholdSnapshot(to cluster.PeerID, m *pb.Message) bool {
 	if m.GetType() != pb.MsgSnap || c.readsSnapshots(to) {
 		return false
 	}
-	delete(c.lastPull, m.GetTo())
+	delete(c.lead.lastPull, m.GetTo())
 	return true
 }
 
@@ -299,14 +299,14 @@ func (c *Core) watchSnapshots() {
 	if !c.leading {
 		return
 	}
-	c.catchUpChooser.forgetSilent(c.isResponsive)
+	c.lead.catchUp.forgetSilent(c.isResponsive)
 	c.node.WithProgress(func(id uint64, _ etcd.ProgressType, pr tracker.Progress) {
 		if pr.State != tracker.StateSnapshot || !c.readsSnapshots(c.peerIDs[id]) {
 			return
 		}
-		lastPull, offered := c.lastPull[id]
+		lastPull, offered := c.lead.lastPull[id]
 		if !offered || c.now-lastPull > latency.ScaleTimeout(snapshotIdleTimeout, c.delayOf(c.peerIDs[id])) {
-			c.lastPull[id] = c.now
+			c.lead.lastPull[id] = c.now
 			c.storage.snap = nil // the next follower pulls from a new snapshot
 			c.node.ReportSnapshot(id, etcd.SnapshotFailure)
 		}
@@ -381,12 +381,12 @@ func (c *Core) Status(now time.Duration) Status {
 
 	status.Changing = c.pendingChange != nil
 	status.Laggard = c.worstLaggard()
-	status.Holders, status.HoldersKnown = c.leaseTable.Holders()
-	status.Proposed = maps.Clone(c.proposalCounts)
+	status.Holders, status.HoldersKnown = c.lead.leaseTable.Holders()
+	status.Proposed = maps.Clone(c.lead.proposalCounts)
 	status.Match = map[cluster.PeerID]ReplicaProgress{}
 	for id, pr := range c.progress() {
 		peer := c.peerIDs[id]
-		status.Match[peer] = ReplicaProgress{pr.Match, pr.RecentActive, c.leaseTable.FirstUnseen(peer),
+		status.Match[peer] = ReplicaProgress{pr.Match, pr.RecentActive, c.lead.leaseTable.FirstUnseen(peer),
 			c.isPeerIdle(peer), c.getsBatches(id)}
 	}
 	return status

@@ -16,7 +16,7 @@ func TestProposalsOfForeignSessionsAreSkipped(t *testing.T) {
 	a, b := cluster.PeerID{1}, cluster.PeerID{2}
 	ownsCalls := 0
 	core := &Core{
-		sessionOwner: map[uint64]cluster.PeerID{},
+		lead: newLeaderState(),
 		opts: CoreOptions{
 			Session: 9,
 			Log:     slog.New(slog.DiscardHandler),

@@ -43,9 +43,9 @@ func (c *Core) recordProposers(entries []*pb.Entry) {
 
 	c.recordUrgent(entries)
 	if entries[0].GetIndex() == c.commitIndex+1 && len(entries) == 1 {
-		c.soloEntry = c.commitIndex + 1
+		c.lead.soloEntry = c.commitIndex + 1
 	}
-	if len(c.sessionOwner) == 0 {
+	if len(c.lead.sessionOwner) == 0 {
 		return
 	}
 
@@ -55,16 +55,16 @@ func (c *Core) recordProposers(entries []*pb.Entry) {
 		}
 		ps, _ := readProposals(e.GetData())
 		for _, p := range ps {
-			from, ok := c.sessionOwner[p.Session]
-			if n := len(c.awaitedBy[from]); ok && (n == 0 || c.awaitedBy[from][n-1] != e.GetIndex()) {
-				c.awaitedBy[from] = append(c.awaitedBy[from], e.GetIndex())
-				c.relayedAcks.lastProposedIndex[from] = e.GetIndex()
+			from, ok := c.lead.sessionOwner[p.Session]
+			if n := len(c.lead.awaitedBy[from]); ok && (n == 0 || c.lead.awaitedBy[from][n-1] != e.GetIndex()) {
+				c.lead.awaitedBy[from] = append(c.lead.awaitedBy[from], e.GetIndex())
+				c.lead.lastProposedIndex[from] = e.GetIndex()
 			}
 		}
 	}
 
-	if c.soloEntry == entries[0].GetIndex() {
-		c.offerShortcut(c.soloEntry)
+	if c.lead.soloEntry == entries[0].GetIndex() {
+		c.offerShortcut(c.lead.soloEntry)
 	}
 }
 
@@ -87,7 +87,7 @@ func (c *Core) prepareNext() {
 	if e == nil || e.GetIndex() != c.dispatchedIndex+1 || e.GetTerm() != c.term {
 		return
 	}
-	if o := c.shortcut.offer; c.leading && (o == nil || o.index != e.GetIndex()) {
+	if o := c.lead.shortcutOffer; c.leading && (o == nil || o.index != e.GetIndex()) {
 		return
 	}
 
@@ -152,7 +152,7 @@ func (c *Core) peerAckedPrepared(from cluster.PeerID, ack lease.EarlyInvalidatio
 	if !c.leading {
 		c.recordPrepareAck(from, ack)
 	} else if ack.Term == c.term {
-		c.acksEarly[from] = true
-		c.leaseTable.HandlePrepareAck(c.now, from, ack)
+		c.lead.acksEarly[from] = true
+		c.lead.leaseTable.HandlePrepareAck(c.now, from, ack)
 	}
 }

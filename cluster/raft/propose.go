@@ -116,15 +116,15 @@ func (c *Core) filterProposals(from cluster.PeerID, ps []Proposal) []Proposal {
 			c.opts.Log.Warn("proposal skipped: its session belongs to another peer", "peer", from.Short())
 			return true
 		}
-		c.sessionOwner[p.Session] = from
+		c.lead.sessionOwner[p.Session] = from
 		return false
 	})
 }
 
 // ownsSession reports whether the session of p belongs to the peer that sent p. It asks the state machine only until a
-// proposal of the session has been accepted. From then on c.sessionOwner has the owner.
+// proposal of the session has been accepted. From then on c.lead.sessionOwner has the owner.
 func (c *Core) ownsSession(from cluster.PeerID, p Proposal) bool {
-	if owner, known := c.sessionOwner[p.Session]; known {
+	if owner, known := c.lead.sessionOwner[p.Session]; known {
 		return owner == from
 	}
 	return p.Session != c.opts.Session && (c.opts.Owns == nil || c.opts.Owns(from, p.Session, p.Body))
@@ -138,12 +138,12 @@ func (c *Core) enqueue(from cluster.PeerID, ps []Proposal) {
 	}
 	for _, p := range ps {
 		key := proposalKey{p.Session, p.Seq}
-		if _, known := c.acceptedProposals[key]; known || len(c.queue) >= queueMax {
+		if _, known := c.lead.acceptedProposals[key]; known || len(c.lead.queue) >= queueMax {
 			continue
 		}
-		c.acceptedProposals[key] = struct{}{}
-		c.proposalCounts[from]++
-		c.queue = append(c.queue, p)
+		c.lead.acceptedProposals[key] = struct{}{}
+		c.lead.proposalCounts[from]++
+		c.lead.queue = append(c.lead.queue, p)
 	}
 }
 
@@ -156,11 +156,11 @@ func (c *Core) flushQueue() {
 		return
 	}
 
-	for len(c.queue) > 0 {
+	for len(c.lead.queue) > 0 {
 		n := 0
 		total := 0
-		for n < len(c.queue) && n < batchMax {
-			size := len(c.queue[n].Body) + 64
+		for n < len(c.lead.queue) && n < batchMax {
+			size := len(c.lead.queue[n].Body) + 64
 			if n > 0 && total+size > batchBytesMax {
 				break
 			}
@@ -168,15 +168,15 @@ func (c *Core) flushQueue() {
 			n++
 		}
 
-		full := n == batchMax || n < len(c.queue)
+		full := n == batchMax || n < len(c.lead.queue)
 		if len(c.pendingWrites) > 0 && !full {
 			return
 		}
-		if err := c.node.Propose(appendProposals(make([]byte, 0, total), c.queue[:n])); err != nil {
+		if err := c.node.Propose(appendProposals(make([]byte, 0, total), c.lead.queue[:n])); err != nil {
 			c.proposalsRefused = true // the leadership is being handed over, or too many entries are uncommitted
 			return
 		}
-		c.queue = c.queue[n:]
+		c.lead.queue = c.lead.queue[n:]
 	}
-	c.queue = nil
+	c.lead.queue = nil
 }

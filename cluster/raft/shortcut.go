@@ -42,7 +42,6 @@ const shortcutPeersMax = 16
 type fastCommitPathState struct {
 	syncedPos wal.LogPosition // the newest entry that this process has synced
 
-	offer *fastCommitOffer // at the leader
 	// at the leader: a proposer may already know that this index is committed; reads must include it
 	promisedIndex uint64
 
@@ -68,14 +67,14 @@ func (c *Core) offerShortcut(index uint64) {
 		return
 	}
 	n := slices.IndexFunc(c.conf.peers, func(id cluster.PeerID) bool {
-		return slices.Contains(c.awaitedBy[id], index) && c.opts.Far(id)
+		return slices.Contains(c.lead.awaitedBy[id], index) && c.opts.Far(id)
 	})
 	if n < 0 {
 		return
 	}
 
 	to := c.conf.peers[n]
-	c.shortcut.offer = &fastCommitOffer{index: index, proposer: to}
+	c.lead.shortcutOffer = &fastCommitOffer{index: index, proposer: to}
 	for _, id := range c.conf.peers {
 		if id != to && id != c.opts.Self {
 			c.out.Send = append(c.out.Send, OutgoingMessage{id, &ackToProposerRequest{index, to.Raft()}})
@@ -88,12 +87,12 @@ func (c *Core) offerShortcut(index uint64) {
 // holders follow in a second message. A holder that applies the entry before its kernel has acknowledged it reports
 // only to the leader. So a last message says when the release waits for the proposer alone.
 func (c *Core) sendRequiredAcks() {
-	offer := c.shortcut.offer
+	offer := c.lead.shortcutOffer
 	if offer == nil {
 		return
 	}
 	if !c.leading || c.leaseHolder.Released().Has(offer.index) || c.isChangingMembers() {
-		c.shortcut.offer = nil
+		c.lead.shortcutOffer = nil
 		return
 	}
 
@@ -107,9 +106,9 @@ func (c *Core) sendRequiredAcks() {
 		index:  offer.index,
 		voters: slices.Clone(c.conf.state.GetVoters()),
 	}
-	if !c.leaseTable.LacksAck(c.opts.Self, offer.index) {
+	if !c.lead.leaseTable.LacksAck(c.opts.Self, offer.index) {
 		var holders []lease.AwaitedHolder
-		holders, required.hasHolders = c.leaseTable.AllowShortcut(offer.index)
+		holders, required.hasHolders = c.lead.leaseTable.AllowShortcut(offer.index)
 		for _, h := range holders {
 			required.holders = append(required.holders, leaseHolder{h.Peer.Raft(), h.Lease})
 		}
@@ -118,7 +117,7 @@ func (c *Core) sendRequiredAcks() {
 	if required.hasHolders && !slices.ContainsFunc(required.holders, func(h leaseHolder) bool {
 		return h.peer != offer.proposer.Raft()
 	}) {
-		c.shortcut.offer = nil
+		c.lead.shortcutOffer = nil
 	} else if offer.votersSent && (offer.holdersSent || !required.hasHolders) {
 		return
 	}

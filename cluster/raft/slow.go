@@ -23,7 +23,6 @@ type PeerLatencySource interface {
 type latencyAdaptiveTiming struct {
 	delay      time.Duration // of the leader and a majority of the voters
 	tickedUpTo time.Duration // the library has had all ticks up to this time
-	limitKnown bool          // while leading: the lease table knows the limit
 }
 
 func (c *Core) delayOf(id cluster.PeerID) time.Duration {
@@ -54,7 +53,7 @@ func (c *Core) scaleTimeout(limit time.Duration) time.Duration {
 // isResponsive reports whether the leader has heard from a follower within that follower's election timeout. An idle
 // learner is asked seldom, and has longer.
 func (c *Core) isResponsive(id uint64) bool {
-	lastAnswer, ok := c.lastAnswer[id]
+	lastAnswer, ok := c.lead.lastAnswer[id]
 	limit := electionTicks * Tick
 	if s := c.dormantLearner(id); s != nil {
 		limit = idleSilenceMax
@@ -83,7 +82,8 @@ func (c *Core) tickLibrary() {
 	}
 
 	// The library's heartbeats are rarer now, but a follower with a fast link still expects them. A round sends some.
-	if c.leading && c.termIndex > 0 && c.ticks%heartbeatTicks == 0 && c.now-c.leaseRoundBegan > 2*lease.RenewInterval {
+	if c.leading && c.lead.termIndex > 0 && c.ticks%heartbeatTicks == 0 &&
+		c.now-c.leaseRoundBegan > 2*lease.RenewInterval {
 		c.beginRound(&readIndexQuorumRound{})
 	}
 }
@@ -94,10 +94,10 @@ func (c *Core) adaptLeases() {
 		return
 	}
 	for _, id := range c.conf.peers {
-		c.leaseTable.SetNeededLength(id, lease.LengthFor(max(c.delays.delay, c.delayOf(id))))
+		c.lead.leaseTable.SetNeededLength(id, lease.LengthFor(max(c.delays.delay, c.delayOf(id))))
 	}
-	if limit, wanted := c.leaseTable.NextLimit(c.now); wanted && c.node.Propose(newLimitEntry(limit)) == nil {
-		c.leaseTable.LimitProposed(limit)
+	if limit, wanted := c.lead.leaseTable.NextLimit(c.now); wanted && c.node.Propose(newLimitEntry(limit)) == nil {
+		c.lead.leaseTable.LimitProposed(limit)
 	}
 }
 
@@ -107,8 +107,8 @@ func (c *Core) applyLimit(e *Entry) {
 	if e.leaseLimit != 0 {
 		c.conf.leaseLimit = e.leaseLimit
 	}
-	if c.leading && c.termIndex > 0 && e.Index >= c.termIndex && (e.leaseLimit != 0 || !c.delays.limitKnown) {
-		c.delays.limitKnown = true
-		c.leaseTable.LimitApplied(c.now, max(c.conf.leaseLimit, lease.Length))
+	if c.leading && c.lead.termIndex > 0 && e.Index >= c.lead.termIndex && (e.leaseLimit != 0 || !c.lead.limitKnown) {
+		c.lead.limitKnown = true
+		c.lead.leaseTable.LimitApplied(c.now, max(c.conf.leaseLimit, lease.Length))
 	}
 }

@@ -48,7 +48,7 @@ func (c *Core) OnStandby() bool { return c.idle.standby }
 // heartbeatInterval returns the time between two heartbeats for a dormant learner. Each takes the learner's batch
 // along, and reveals a lost one.
 func (c *Core) heartbeatInterval(idle *leaselessPeerState) time.Duration {
-	lacksEntries := idle.ackedUpTo < max(c.idlePeers.lastUrgentIndex, idle.requestedUpTo) ||
+	lacksEntries := idle.ackedUpTo < max(c.lead.idlePeers.lastUrgentIndex, idle.requestedUpTo) ||
 		(idle.ackedUpTo < c.commitIndex && (idle.eager || !c.logHasCopy()))
 	if idle.standby && !lacksEntries {
 		return lease.StandbyReportInterval
@@ -58,7 +58,7 @@ func (c *Core) heartbeatInterval(idle *leaselessPeerState) time.Duration {
 
 // maxDelayFor returns the longest delay of a message for a peer.
 func (c *Core) maxDelayFor(id uint64) time.Duration {
-	if s := c.idlePeers.byID[id]; s != nil && s.standby && !s.eager {
+	if s := c.lead.idlePeers.byID[id]; s != nil && s.standby && !s.eager {
 		return lease.StandbyReportInterval
 	}
 	return lease.IdleReportInterval
@@ -67,7 +67,7 @@ func (c *Core) maxDelayFor(id uint64) time.Duration {
 // logHasCopy reports whether a follower answers that is not on standby.
 func (c *Core) logHasCopy() bool {
 	return slices.ContainsFunc(c.conf.peers, func(id cluster.PeerID) bool {
-		s := c.idlePeers.byID[id.Raft()]
+		s := c.lead.idlePeers.byID[id.Raft()]
 		return id != c.opts.Self && (s == nil || !s.standby) && c.isResponsive(id.Raft())
 	})
 }
@@ -76,7 +76,7 @@ func (c *Core) logHasCopy() bool {
 // entries up to index.
 func (c *Core) RequestReports(now time.Duration, index uint64) {
 	c.now = now
-	for _, s := range c.idlePeers.byID {
+	for _, s := range c.lead.idlePeers.byID {
 		if s.ackedUpTo >= s.requestedUpTo {
 			s.requestedAt = now
 		}

@@ -45,7 +45,7 @@ func (g *Group) compactLimit(applied uint64) uint64 {
 	if g.options.Keep > 0 {
 		return min(indexBack(g.options.Keep), followerLimit)
 	}
-	return min(max(g.core.catchUpChooser.breakEvenIndex(), indexBack(keepEntriesMax)), indexBack(keepEntriesMin),
+	return min(max(g.core.breakEvenIndex(), indexBack(keepEntriesMax)), indexBack(keepEntriesMin),
 		followerLimit)
 }
 
