@@ -3,18 +3,15 @@ package raft
 import (
 	"cmp"
 	"log/slog"
-	"slices"
 	"time"
 
 	"dfs/cluster/lease"
 	"dfs/cluster/raft/wal"
 	"dfs/net/cluster"
 	"dfs/net/fault"
-	"dfs/net/wire"
 
 	etcd "go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
-	"google.golang.org/protobuf/proto"
 )
 
 // Tick is the time between two ticks of a Core. The leader sends a heartbeat at every second tick.
@@ -146,27 +143,6 @@ type CoreOptions struct {
 	Rests  IdlePolicy        // nil: idle peers get the log like all others
 }
 
-type proposalKey struct{ session, seq uint64 }
-
-// pendingProposal is a proposal of this peer that is not yet applied here.
-type pendingProposal struct {
-	proposal   Proposal
-	resendAt   time.Duration // when it is sent again
-	retryDelay time.Duration
-}
-
-// appliedProposal is a proposal that was applied here.
-type appliedProposal struct{ seq, index uint64 }
-
-// readIndexQuorumRound is one ReadIndex request. A quorum confirms the leader, and the answer has the commit index.
-type readIndexQuorumRound struct {
-	ctx        string
-	startedAt  time.Duration
-	tokens     []uint64
-	leaseRound uint64 // number of the lease table's round; 0: none
-	term       uint64
-}
-
 // NewCore returns the replica described by log and opts. It returns fault.Conflict when the machine's state does not
 // fit the log.
 func NewCore(opts CoreOptions, log *wal.Log, now time.Duration) (*Core, error) {
@@ -247,41 +223,6 @@ func NewCore(opts CoreOptions, log *wal.Log, now time.Duration) (*Core, error) {
 	return c, nil
 }
 
-// campaignAlone saves the only voter the wait for an election timeout. The library refuses while it has yet to apply
-// changes of the members, so the first ticks try again.
-func (c *Core) campaignAlone() {
-	v := c.conf.state.GetVoters()
-	if len(v) == 1 && v[0] == c.id && len(c.conf.state.GetVotersOutgoing()) == 0 &&
-		c.node.BasicStatus().RaftState == etcd.StateFollower {
-		_ = c.node.Campaign()
-	}
-}
-
-// logHasRemoval reports whether the log still contains the removal of a peer. That peer may hold a lease from before
-// its removal.
-func (c *Core) logHasRemoval() bool {
-	for i := c.log.First(); i <= c.log.Last(); i++ {
-		if kind, ok := c.log.Kind(i); !ok || pb.EntryType(kind) != pb.EntryConfChangeV2 {
-			continue
-		}
-		es, err := c.log.Entries(i, i+1, 0)
-		if err != nil {
-			return true
-		}
-		cc, _, err := decodeChange(es[0].Data)
-		if err != nil || removesPeer(cc) {
-			return true
-		}
-	}
-	return false
-}
-
-func removesPeer(cc *pb.ConfChangeV2) bool {
-	return slices.ContainsFunc(cc.GetChanges(), func(s *pb.ConfChangeSingle) bool {
-		return s.GetType() == pb.ConfChangeRemoveNode
-	})
-}
-
 // registerPeers maps the consensus library's peer numbers to full identities.
 func (c *Core) registerPeers(ids ...cluster.PeerID) {
 	for _, id := range ids {
@@ -324,297 +265,56 @@ func (c *Core) MaySkipTick() bool {
 	return !c.leader.IsZero() && c.ticks-c.heartbeatTick <= 2*heartbeatTicks
 }
 
-// isRedundantHeartbeat reports whether the heartbeat m can be left out. Each ReadIndex round also sends heartbeats, so
-// a follower that has just got one of those needs no periodic heartbeat.
-func (c *Core) isRedundantHeartbeat(m *pb.Message) bool {
-	if m.GetType() != pb.MsgHeartbeat {
-		return false
+// Next returns the actions to carry out now.
+func (c *Core) Next() PendingIOActions {
+	c.observeLeader()
+	c.takeShortcut()
+	c.flushQueue()
+	c.startRounds()
+	c.exchangeLeases()
+
+	// These steps may give the library more work, so they repeat until it has none.
+	for c.node.HasReady() {
+		c.handleReady(c.node.Ready())
+		c.observeLeader()
+		c.flushQueue()
+		c.startRounds()
+		c.exchangeLeases()
 	}
-	if len(m.GetContext()) > 0 {
-		c.lead.roundHeartbeat[m.GetTo()] = c.now
-		return false
+
+	c.sendRequiredAcks()
+	c.completeReleased()
+	c.prepareNext()
+	c.syncIfDue()
+	c.out.Wake = c.nextWake()
+	if c.storage.wantsSnapshot {
+		c.storage.wantsSnapshot = false
+		c.out.Snapshot = true
 	}
-	at, ok := c.lead.roundHeartbeat[m.GetTo()]
-	return ok && c.now-at < (heartbeatTicks+1)*Tick
+
+	out := c.out
+	out.Send = c.withoutShunned(out.Send)
+	c.out = PendingIOActions{}
+	return out
 }
 
-// forgetSilentLeader clears a leader that has been silent for two election timeouts. A voter campaigns earlier. A
-// replica without a vote would otherwise keep the last known leader for ever.
-func (c *Core) forgetSilentLeader() {
-	silent := time.Duration(c.ticks-c.heartbeatTick) * Tick
-	if !c.leading && !c.leader.IsZero() && silent > c.scaleTimeout(2*electionTicks*Tick) {
-		_ = c.node.ForgetLeader() // it fails only when the library manages the leases
+func (c *Core) handleReady(rd etcd.Ready) {
+	for _, rs := range rd.ReadStates {
+		c.roundConfirmed(string(rs.RequestCtx), rs.Index)
 	}
-}
-
-// Receive handles a notice of the kinds that start at KindRaft or KindLease. It returns fault.Invalid for a malformed
-// notice.
-func (c *Core) Receive(now time.Duration, from cluster.PeerID, kind wire.Kind, body wire.UndecodedMessage) error {
-	c.now = now
-
-	// stepLibrary checks the library's messages itself, because the news of a later term must pass.
-	if kind != kindRaft && c.isShunned(from) {
-		return nil
-	}
-
-	switch kind {
-	case kindRaft:
-		var m etcdMessageEnvelope
-		if err := body.DecodeInto(&m); err != nil {
-			return err
-		}
-		return c.stepLibrary(from, m.msg)
-	case kindForward:
-		var m forwardedProposals
-		if err := body.DecodeInto(&m); err != nil {
-			return err
-		}
-		c.servePromptly(from)
-		c.enqueue(from, c.filterProposals(from, m.proposals))
-		return nil
-	case kindCopyTo:
-		var m ackToProposerRequest
-		err := body.DecodeInto(&m)
-		if err == nil && from == c.leader {
-			c.shortcut.ackForwardRequest = m
-		}
-		return err
-	case kindConditions:
-		var m fastCommitRequiredAcks
-		err := body.DecodeInto(&m)
-		if err == nil && from == c.leader && m.term == c.term {
-			c.shortcut.requiredAcks = &m
-		}
-		return err
-	case kindMatch:
-		return c.receiveMatch(from, body)
-	}
-	return c.receiveLease(from, kind, body)
-}
-
-func (c *Core) stepLibrary(from cluster.PeerID, m *pb.Message) error {
-	if m.GetFrom() != from.Raft() || m.GetTo() != c.id {
-		return fault.New("raft message", fault.Invalid, "from %x to %x", m.GetFrom(), m.GetTo())
-	}
-	if isLeaderMessage(m) && !c.mayLead(from) {
-		return fault.New("raft message", fault.Permission, "%s may not lead", from.Short())
-	}
-	if c.winTie(m) || (m.GetTerm() <= c.term && c.isShunned(from)) {
-		return nil
-	}
-
-	c.registerPeers(from)
-	switch m.GetType() {
-	case pb.MsgHeartbeat:
-		if from == c.leader {
-			c.heartbeatTick = c.ticks
-			c.idle.lastHeartbeat = c.now
-		}
-	case pb.MsgReadIndex:
-		// Wait for an entry of this term. A single voter would otherwise answer with a commit index that may be too
-		// old.
-		if !c.leading || c.lead.termIndex == 0 {
-			return nil
-		}
-	case pb.MsgSnap:
-		conf, err := readConfig(m.GetSnapshot().GetData())
-		if err != nil {
-			return err
-		}
-		c.registerPeers(conf.peers...)
-		if c.isInstalling() { // the leader has repeated its offer; the running installation will do
-			return nil
-		}
-		// A change of members is still being applied. The library would install the snapshot's members at once, and
-		// then apply that older change to them. So ignore the snapshot; the leader offers it again.
-		if c.dispatchedConfIndex > c.appliedIndex {
-			return nil
-		}
-
-		c.snapFrom = from
-		c.snapSize = snapshotSize(m)
-		c.lag.observe(c.appliedIndex, m.GetSnapshot().GetMetadata().GetIndex())
-	case pb.MsgTimeoutNow:
-		c.takeOverRequest = sentVoteRequest{m, c.now}
-	case pb.MsgApp:
-		c.lag.observe(c.appliedIndex, m.GetCommit())
-	case pb.MsgAppResp, pb.MsgHeartbeatResp:
-		c.lead.lastAnswer[m.GetFrom()] = c.now
-		if m.GetReject() {
-			c.servePromptly(from)
-		}
-		if c.leading {
-			c.storage.firstVisible = c.firstVisible(m)
-			c.forwardMatch(m)
-		}
-	}
-
-	_ = c.node.Step(m) // it returns errors only for messages that arrive too late
-	c.storage.firstVisible = 0
-	return nil
-}
-
-// isLeaderMessage reports whether only leaders and candidates send messages of m's type.
-func isLeaderMessage(m *pb.Message) bool {
-	switch m.GetType() {
-	case pb.MsgApp, pb.MsgHeartbeat, pb.MsgSnap, pb.MsgTimeoutNow, pb.MsgReadIndexResp, pb.MsgVote, pb.MsgPreVote:
-		return true
-	}
-	return false
-}
-
-// mayLead reports whether a peer may be a leader or a candidate. A current voter always may, because a leader that has
-// lost its role must still hand over.
-func (c *Core) mayLead(id cluster.PeerID) bool {
-	if c.opts.MayLead == nil || c.opts.MayLead(id) {
-		return true
-	}
-	return slices.Contains(c.conf.state.GetVoters(), id.Raft()) ||
-		slices.Contains(c.conf.state.GetVotersOutgoing(), id.Raft())
-}
-
-// isInstalling reports whether a snapshot is being fetched and installed.
-func (c *Core) isInstalling() bool {
-	return slices.ContainsFunc(c.pendingWrites, func(w *LogWrite) bool { return w.Install != nil })
-}
-
-// Persisted reports that w and all writes handed out before it are saved.
-func (c *Core) Persisted(now time.Duration, w *LogWrite) {
-	c.now = now
-	c.pendingWrites = slices.Delete(c.pendingWrites, 0, 1)
-	if install := w.Install; install != nil {
-		c.conf = install.conf
-		c.appliedIndex = install.Index
-		c.confIndex = install.Index
-		c.registerPeers(install.conf.peers...)
-		// The snapshot may hide a removal, and a long lease outlasts an election.
-		if install.conf.leaseLimit > lease.Length {
-			c.lastRemoval = now
-		}
-		c.kernelAcked = lease.NewLogIndexSet(max(install.Index, c.kernelAcked.Prefix), nil)
-		c.emptyEntries = nil
-		c.leaseHolder.SnapshotInstalled(c.kernelAcked.Prefix)
-	}
-
-	c.recordSaved(&w.Batch)
-	c.confChangesSaved(&w.Batch)
-	c.deliverResponses(w.responses)
-}
-
-func (c *Core) deliverResponses(ms []*pb.Message) {
-	for _, m := range ms {
-		if m.GetTo() == c.id {
-			_ = c.node.Step(m)
-		} else {
+	for _, m := range rd.Messages {
+		switch m.GetTo() {
+		case etcd.LocalAppendThread:
+			c.queueWrite(m)
+		case etcd.LocalApplyThread:
+			c.queueApply(m)
+		default:
 			c.send(m)
 		}
 	}
-}
 
-func (c *Core) send(m *pb.Message) {
-	c.unsavedConfChanges.capCommitIndex(m)
-	to, ok := c.peerIDs[m.GetTo()]
-	if !ok || c.withholdSnapshot(to, m) || c.lead.catchUp.shouldWithhold(m) || c.isRedundantHeartbeat(m) ||
-		c.isRepeatedHeartbeat(m) {
-		return
+	// A change of members is committed, and the leader tells nobody before that is on its disk.
+	if c.unsavedConfChanges.anyUpTo(c.hardState.Commit) {
+		c.saveCommit()
 	}
-
-	// A distant proposer may know of a commit before the library does, and a read must include it.
-	if m.GetType() == pb.MsgReadIndexResp {
-		m.Index = new(max(m.GetIndex(), c.shortcut.promisedIndex))
-	}
-	if m.GetType() == pb.MsgPreVote {
-		c.lastPreVote = sentVoteRequest{m, c.now}
-	}
-	if m.GetType() == pb.MsgSnap {
-		c.lead.lastPull[m.GetTo()] = c.now
-		setSnapshotSize(m, c.stateSize)
-	}
-
-	if !c.holdUntilSynced(m) && !c.sendToIdlePeer(to, m) && !c.delayIfNotUrgent(to, m) {
-		c.sendNow(to, m)
-	}
-	c.recordLogged(m)
-}
-
-// Applied reports that the machine contains the entries of batch, and that their results are filled in.
-func (c *Core) Applied(now time.Duration, batch *ApplyBatch) {
-	c.now = now
-	confIndexBefore := c.confIndex
-	for i := range batch.Entries {
-		c.applyOne(&batch.Entries[i])
-	}
-
-	c.deliverResponses(batch.responses)
-
-	// The change may have given this peer the vote that it lacked for a take-over.
-	if c.confIndex != confIndexBefore {
-		c.retryTakeOver()
-	}
-	c.advanceChange()
-}
-
-func (c *Core) applyOne(e *Entry) {
-	c.appliedIndex = e.Index
-	if e.change != nil {
-		c.reconfigure(e)
-	}
-
-	c.applyLimit(e)
-	if len(e.Proposals) == 0 {
-		c.emptyEntries = append(c.emptyEntries, e.Index)
-		c.updateHolder()
-	}
-
-	for i, p := range e.Proposals {
-		delete(c.lead.acceptedProposals, proposalKey{p.Session, p.Seq})
-		if p.Session != c.opts.Session || i >= len(e.Results) {
-			continue
-		}
-
-		// A proposal that was withdrawn, or is in the log twice, is no longer in flight.
-		n, ok := c.findInFlight(p.Seq)
-		if !ok {
-			continue
-		}
-
-		c.inFlight = slices.Delete(c.inFlight, n, n+1)
-		c.out.Applied = append(c.out.Applied, ProposalOutcome{Seq: p.Seq, Index: e.Index, Result: e.Results[i]})
-		c.awaitingRelease = append(c.awaitingRelease, appliedProposal{p.Seq, e.Index})
-	}
-}
-
-func (c *Core) findInFlight(seq uint64) (int, bool) {
-	return slices.BinarySearchFunc(c.inFlight, seq, func(p *pendingProposal, seq uint64) int {
-		return int(int64(p.proposal.Seq) - int64(seq))
-	})
-}
-
-// SnapshotOpened reports that followers can pull a snapshot of the machine as of index. Every Apply up to index must
-// have been passed to Applied before.
-func (c *Core) SnapshotOpened(now time.Duration, index uint64) {
-	c.now = now
-	term, err := c.log.Term(index)
-	if err != nil || index != c.appliedIndex {
-		return // too late; the consensus library will ask again
-	}
-	c.storage.snap = &pb.Snapshot{
-		Data: c.conf.appendTo(nil),
-		Metadata: &pb.SnapshotMetadata{
-			Index:     new(index),
-			Term:      new(term),
-			ConfState: proto.Clone(c.conf.state).(*pb.ConfState),
-		},
-	}
-}
-
-// SnapshotPulled reports that a peer has just requested a chunk.
-func (c *Core) SnapshotPulled(now time.Duration, by cluster.PeerID) {
-	c.now = now
-	c.lead.lastPull[by.Raft()] = now
-}
-
-// Conf returns the configuration as of the newest applied entry. Compaction of the log needs it.
-func (c *Core) Conf() wal.EncodedMembership {
-	return wal.EncodedMembership{Index: c.appliedIndex, Data: c.conf.appendTo(nil)}
 }

@@ -1,10 +1,14 @@
 package raft
 
 import (
+	"slices"
 	"time"
 
 	"dfs/cluster/lease"
 	"dfs/net/cluster"
+	"dfs/net/fault"
+
+	etcd "go.etcd.io/raft/v3"
 )
 
 // leaderState is everything that a leader knows for one term only. The Core replaces it whole when this peer begins or
@@ -55,4 +59,135 @@ func newLeaderState() leaderState {
 		catchUp:           newCatchUpChooser(),
 		idlePeers:         leaselessPeerTable{byID: map[uint64]*leaselessPeerState{}},
 	}
+}
+
+// observeLeader records the current leader and the commit index.
+func (c *Core) observeLeader() {
+	status := c.node.BasicStatus()
+	leading := status.RaftState == etcd.StateLeader
+	term := status.GetTerm()
+	leader := c.peerIDs[status.Lead]
+	c.commitIndex = status.GetCommit()
+	c.lag.observe(c.appliedIndex, c.commitIndex)
+
+	if leading != c.leading || leader != c.leader || term != c.term {
+		c.leaderChanged(term, leader, leading)
+	}
+
+	if !c.leading {
+		return
+	}
+
+	// The commit index is certain to be complete only once an entry of this term is committed.
+	if c.lead.termIndex == 0 {
+		if t, err := c.log.Term(c.commitIndex); err == nil && t == c.term {
+			c.lead.termIndex = c.commitIndex
+		}
+	}
+	c.lead.leaseTable.Committed(c.now, c.commitIndex, c.lead.termIndex)
+	c.watchLaggards()
+}
+
+func (c *Core) leaderChanged(term uint64, leader cluster.PeerID, leading bool) {
+	newlyLeading := leading && (!c.leading || term != c.term)
+	changed := leader != c.leader || term != c.term
+	c.term = term
+	c.leader = leader
+	c.leading = leading
+
+	if newlyLeading || !leading {
+		c.lead = newLeaderState()
+	}
+
+	if changed {
+		c.delayedMessages = nil
+		c.ackedToLeader = 0
+		c.preparedLogged = false
+		c.heartbeatTick = c.ticks
+		clear(c.relayedAcks)
+	}
+
+	if newlyLeading {
+		recentRemoval := c.now-c.lastRemoval < lease.LeaderWait(lease.LengthMax)
+		c.lead.leaseTable = lease.NewHolderTable(c.now, c.conf.peers, recentRemoval)
+	}
+
+	if !leading {
+		c.endChange(fault.New("set members", fault.NotLeader, "%s leads", leader.Short()))
+	}
+
+	if changed && !leader.IsZero() {
+		c.leaseHolder.LeaderChanged()
+		for _, p := range c.inFlight { // proposals sent to the previous leader may be lost
+			p.resendAt = c.now
+			p.retryDelay = c.scaleTimeout(retryFirst)
+		}
+		c.sendDueProposals()
+		c.retryRounds()
+	}
+}
+
+// forgetSilentLeader clears a leader that has been silent for two election timeouts. A voter campaigns earlier. A
+// replica without a vote would otherwise keep the last known leader for ever.
+func (c *Core) forgetSilentLeader() {
+	silent := time.Duration(c.ticks-c.heartbeatTick) * Tick
+	if !c.leading && !c.leader.IsZero() && silent > c.scaleTimeout(2*electionTicks*Tick) {
+		_ = c.node.ForgetLeader() // it fails only when the library manages the leases
+	}
+}
+
+// campaignAlone saves the only voter the wait for an election timeout. The library refuses while it has yet to apply
+// changes of the members, so the first ticks try again.
+func (c *Core) campaignAlone() {
+	v := c.conf.state.GetVoters()
+	if len(v) == 1 && v[0] == c.id && len(c.conf.state.GetVotersOutgoing()) == 0 &&
+		c.node.BasicStatus().RaftState == etcd.StateFollower {
+		_ = c.node.Campaign()
+	}
+}
+
+// Transfer begins to hand leadership to a voter. A zero id selects the voter with the longest log, among those
+// whose disks answer. It returns fault.NotLeader on a follower, and fault.NotExist if there is no such voter.
+func (c *Core) Transfer(now time.Duration, to cluster.PeerID) error {
+	const op = "transfer"
+	c.now = now
+	if !c.leading {
+		return fault.New(op, fault.NotLeader, "%s leads", c.leader.Short())
+	}
+
+	if to.IsZero() {
+		var bestMatch uint64
+		progress := c.progress()
+		for _, id := range c.conf.peers {
+			pr, ok := progress[id.Raft()]
+			isVoter := slices.Contains(c.conf.state.Voters, id.Raft())
+			if ok && isVoter && id != c.opts.Self && pr.RecentActive && pr.Match >= bestMatch && !c.isStalled(id) {
+				to = id
+				bestMatch = pr.Match
+			}
+		}
+	}
+
+	if to.IsZero() || to == c.opts.Self {
+		return fault.New(op, fault.NotExist, "no other voter can lead")
+	}
+	if !slices.Contains(c.conf.state.Voters, to.Raft()) {
+		return fault.New(op, fault.Invalid, "%s does not vote", to.Short())
+	}
+	c.node.TransferLeader(to.Raft())
+	return nil
+}
+
+// IsTransferring reports whether a Transfer is in progress. The consensus library gives it up after an election
+// timeout.
+func (c *Core) IsTransferring() bool { return c.node.BasicStatus().LeadTransferee != etcd.None }
+
+// retryTakeOver repeats the leader's recent request to take over. The library ignores the request until this peer has
+// applied the change that gives it a vote, and the log would stand still until the leader gives up.
+func (c *Core) retryTakeOver() {
+	if m := c.takeOverRequest.msg; m != nil && m.GetTerm() == c.term &&
+		c.now-c.takeOverRequest.sentAt < c.scaleTimeout(electionTicks*Tick) {
+		_ = c.node.Step(m)
+	}
+	c.takeOverRequest = sentVoteRequest{}
 }

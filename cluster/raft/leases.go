@@ -1,7 +1,6 @@
 package raft
 
 import (
-	"encoding/binary"
 	"slices"
 	"time"
 
@@ -260,83 +259,3 @@ func (c *Core) Lease(now time.Duration) (lease.State, time.Duration) {
 
 // Released returns the entries that are known to be released.
 func (c *Core) Released() lease.LogIndexSet { return c.leaseHolder.Released() }
-
-// ReadIndex asks for a log index whose state contains everything that happened before the call. The answer is a
-// ReadIndexResult with the returned token. It may arrive only after a leader is elected.
-func (c *Core) ReadIndex(now time.Duration) (token uint64) {
-	c.now = now
-	c.lastToken++
-	c.pendingReads = append(c.pendingReads, c.lastToken)
-	return c.lastToken
-}
-
-// CancelRead reports that the caller no longer waits for a ReadIndexResult.
-func (c *Core) CancelRead(token uint64) {
-	drop := func(t uint64) bool { return t == token }
-	c.pendingReads = slices.DeleteFunc(c.pendingReads, drop)
-	for _, r := range c.readRounds {
-		r.tokens = slices.DeleteFunc(r.tokens, drop)
-	}
-}
-
-// startRounds begins one round for all waiting readers.
-func (c *Core) startRounds() {
-	if len(c.pendingReads) == 0 || c.leader.IsZero() || (c.leading && c.lead.termIndex == 0) {
-		return
-	}
-
-	readRoundCount := 0 // over slow links, many rounds for leases are in progress too
-	for _, r := range c.readRounds {
-		if r.tokens != nil {
-			readRoundCount++
-		}
-	}
-	if readRoundCount >= roundsMax {
-		return
-	}
-
-	c.beginRound(&readIndexQuorumRound{tokens: c.pendingReads})
-	c.pendingReads = nil
-}
-
-func (c *Core) beginRound(r *readIndexQuorumRound) {
-	c.roundSeq++
-	ctx := binary.BigEndian.AppendUint64(nil, c.opts.Session)
-	ctx = binary.BigEndian.AppendUint64(ctx, c.roundSeq)
-	r.ctx = string(ctx)
-	r.startedAt = c.now
-	r.term = c.term
-	c.readRounds = append(c.readRounds, r)
-	c.node.ReadIndex(ctx)
-}
-
-// roundConfirmed handles the answer to a round.
-func (c *Core) roundConfirmed(ctx string, index uint64) {
-	n := slices.IndexFunc(c.readRounds, func(r *readIndexQuorumRound) bool { return r.ctx == ctx })
-	if n < 0 {
-		return
-	}
-
-	r := c.readRounds[n]
-	c.readRounds = slices.Delete(c.readRounds, n, n+1)
-
-	// A round of an earlier term belongs to a table that no longer exists.
-	if r.leaseRound > 0 && c.leading && r.term == c.term {
-		c.lead.leaseTable.RoundConfirmed(c.now, r.leaseRound, index)
-	}
-	for _, token := range r.tokens {
-		c.out.Reads = append(c.out.Reads, ReadIndexResult{token, max(index, c.shortcut.promisedIndex)})
-	}
-}
-
-// retryRounds gives up rounds that got no answer in time, or that began in an earlier term. Their readers wait for the
-// next round. A round for leases is not repeated, because the next renewal begins another one.
-func (c *Core) retryRounds() {
-	c.readRounds = slices.DeleteFunc(c.readRounds, func(r *readIndexQuorumRound) bool {
-		if r.term == c.term && c.now-r.startedAt < roundRetry+3*c.delays.delay { // a follower needs two round trips
-			return false
-		}
-		c.pendingReads = append(c.pendingReads, r.tokens...)
-		return true
-	})
-}

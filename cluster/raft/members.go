@@ -1,14 +1,12 @@
 package raft
 
 import (
-	"maps"
 	"slices"
 	"time"
 
-	"dfs/cluster/lease"
+	"dfs/cluster/raft/wal"
 	"dfs/net/cluster"
 	"dfs/net/fault"
-	"dfs/net/latency"
 
 	etcd "go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -234,85 +232,6 @@ func (c *Core) reconfigure(e *Entry) {
 	c.conf.peers = slices.DeleteFunc(sortedIDs(known), func(id cluster.PeerID) bool { return !isMember(id) })
 }
 
-// retryTakeOver repeats the leader's recent request to take over. The library ignores the request until this peer has
-// applied the change that gives it a vote, and the log would stand still until the leader gives up.
-func (c *Core) retryTakeOver() {
-	if m := c.takeOverRequest.msg; m != nil && m.GetTerm() == c.term &&
-		c.now-c.takeOverRequest.sentAt < c.scaleTimeout(electionTicks*Tick) {
-		_ = c.node.Step(m)
-	}
-	c.takeOverRequest = sentVoteRequest{}
-}
-
-// Transfer begins to hand leadership to a voter. A zero id selects the voter with the longest log, among those
-// whose disks answer. It returns fault.NotLeader on a follower, and fault.NotExist if there is no such voter.
-func (c *Core) Transfer(now time.Duration, to cluster.PeerID) error {
-	const op = "transfer"
-	c.now = now
-	if !c.leading {
-		return fault.New(op, fault.NotLeader, "%s leads", c.leader.Short())
-	}
-
-	if to.IsZero() {
-		var bestMatch uint64
-		progress := c.progress()
-		for _, id := range c.conf.peers {
-			pr, ok := progress[id.Raft()]
-			isVoter := slices.Contains(c.conf.state.Voters, id.Raft())
-			if ok && isVoter && id != c.opts.Self && pr.RecentActive && pr.Match >= bestMatch && !c.isStalled(id) {
-				to = id
-				bestMatch = pr.Match
-			}
-		}
-	}
-
-	if to.IsZero() || to == c.opts.Self {
-		return fault.New(op, fault.NotExist, "no other voter can lead")
-	}
-	if !slices.Contains(c.conf.state.Voters, to.Raft()) {
-		return fault.New(op, fault.Invalid, "%s does not vote", to.Short())
-	}
-	c.node.TransferLeader(to.Raft())
-	return nil
-}
-
-// IsTransferring reports whether a Transfer is in progress. The consensus library gives it up after an election
-// timeout.
-func (c *Core) IsTransferring() bool { return c.node.BasicStatus().LeadTransferee != etcd.None }
-
-func (c *Core) readsSnapshots(id cluster.PeerID) bool {
-	return c.opts.ReadsSnapshots == nil || c.opts.ReadsSnapshots(id)
-}
-
-// withholdSnapshot reports whether m offers a snapshot to a peer that may misread it. The library then waits for that
-// peer until watchSnapshots lets it offer another one.
-func (c *Core) withholdSnapshot(to cluster.PeerID, m *pb.Message) bool {
-	if m.GetType() != pb.MsgSnap || c.readsSnapshots(to) {
-		return false
-	}
-	delete(c.lead.lastPull, m.GetTo())
-	return true
-}
-
-// watchSnapshots gives up on followers that no longer pull their snapshot, or have not been offered it.
-func (c *Core) watchSnapshots() {
-	if !c.leading {
-		return
-	}
-	c.lead.catchUp.forgetSilent(c.isResponsive)
-	c.node.WithProgress(func(id uint64, _ etcd.ProgressType, pr tracker.Progress) {
-		if pr.State != tracker.StateSnapshot || !c.readsSnapshots(c.peerIDs[id]) {
-			return
-		}
-		lastPull, offered := c.lead.lastPull[id]
-		if !offered || c.now-lastPull > latency.ScaleTimeout(snapshotIdleTimeout, c.delayOf(c.peerIDs[id])) {
-			c.lead.lastPull[id] = c.now
-			c.storage.snap = nil // the next follower pulls from a new snapshot
-			c.node.ReportSnapshot(id, etcd.SnapshotFailure)
-		}
-	})
-}
-
 // Bootstrap returns the beginning of the log of a cluster's first peer, which is the only voter.
 func Bootstrap(self cluster.PeerID) (entry []byte, conf []byte) {
 	cc := &pb.ConfChangeV2{
@@ -327,67 +246,32 @@ func Bootstrap(self cluster.PeerID) (entry []byte, conf []byte) {
 	return entry, c.appendTo(nil)
 }
 
-// Status is a replica's state at one moment.
-type Status struct {
-	Self, Leader     cluster.PeerID // Leader is zero while there is no known leader
-	Leading          bool
-	Term             uint64
-	Commit, Applied  uint64
-	First, Last      uint64
-	Voters, Learners []cluster.PeerID
-	Joint            bool // a change of voters is in progress
-	Changing         bool // on the leader: the last SetMembers is not met yet
-	Released         lease.LogIndexSet
-	Lease            lease.State
-	// on the leader: changes keep waiting for its mount; may be zero
-	Laggard      cluster.PeerID
-	Holders      []cluster.PeerID                   // on the leader: mounts that hold, or may hold, a lease
-	HoldersKnown bool                               // on the leader: no other peer can hold a lease
-	Match        map[cluster.PeerID]ReplicaProgress // on the leader
-	Proposed     map[cluster.PeerID]uint64          // on the leader: proposals of each peer in this term
-	Window       int                                // proposals of this peer in progress
-	CatchUp      CatchUpProgress                    // progress of this replica while it lacks many entries
+// Conf returns the configuration as of the newest applied entry. Compaction of the log needs it.
+func (c *Core) Conf() wal.EncodedMembership {
+	return wal.EncodedMembership{Index: c.appliedIndex, Data: c.conf.appendTo(nil)}
 }
 
-// ReplicaProgress is the position of a replica's log, as known to the leader.
-type ReplicaProgress struct {
-	Match   uint64
-	Recent  bool   // it answered within the last election timeout, or the last seconds if it is idle
-	Unseen  uint64 // see lease.HolderTable.FirstUnseen
-	Rests   bool   // it reports regularly, but needs no lease
-	Batched bool   // it gets the log in batches
+// logHasRemoval reports whether the log still contains the removal of a peer. That peer may hold a lease from before
+// its removal.
+func (c *Core) logHasRemoval() bool {
+	for i := c.log.First(); i <= c.log.Last(); i++ {
+		if kind, ok := c.log.Kind(i); !ok || pb.EntryType(kind) != pb.EntryConfChangeV2 {
+			continue
+		}
+		es, err := c.log.Entries(i, i+1, 0)
+		if err != nil {
+			return true
+		}
+		cc, _, err := decodeChange(es[0].Data)
+		if err != nil || removesPeer(cc) {
+			return true
+		}
+	}
+	return false
 }
 
-// Status returns the replica's state.
-func (c *Core) Status(now time.Duration) Status {
-	status := Status{
-		Self:     c.opts.Self,
-		Leader:   c.leader,
-		Leading:  c.leading,
-		Term:     c.term,
-		Commit:   c.commitIndex,
-		Applied:  c.appliedIndex,
-		First:    c.log.First(),
-		Last:     c.log.Last(),
-		Joint:    len(c.conf.state.GetVotersOutgoing()) > 0,
-		Released: c.leaseHolder.Released(),
-		Window:   len(c.inFlight),
-	}
-	status.Voters, status.Learners = c.Members()
-	status.Lease, _ = c.Lease(now)
-	if !c.leading {
-		return status
-	}
-
-	status.Changing = c.pendingChange != nil
-	status.Laggard = c.worstLaggard()
-	status.Holders, status.HoldersKnown = c.lead.leaseTable.Holders()
-	status.Proposed = maps.Clone(c.lead.proposalCounts)
-	status.Match = map[cluster.PeerID]ReplicaProgress{}
-	for id, pr := range c.progress() {
-		peer := c.peerIDs[id]
-		status.Match[peer] = ReplicaProgress{pr.Match, pr.RecentActive, c.lead.leaseTable.FirstUnseen(peer),
-			c.isPeerIdle(peer), c.getsBatches(id)}
-	}
-	return status
+func removesPeer(cc *pb.ConfChangeV2) bool {
+	return slices.ContainsFunc(cc.GetChanges(), func(s *pb.ConfChangeSingle) bool {
+		return s.GetType() == pb.ConfChangeRemoveNode
+	})
 }

@@ -8,6 +8,18 @@ import (
 	"dfs/net/fault"
 )
 
+type proposalKey struct{ session, seq uint64 }
+
+// pendingProposal is a proposal of this peer that is not yet applied here.
+type pendingProposal struct {
+	proposal   Proposal
+	resendAt   time.Duration // when it is sent again
+	retryDelay time.Duration
+}
+
+// appliedProposal is a proposal that was applied here.
+type appliedProposal struct{ seq, index uint64 }
+
 // Propose begins to add body to the log. It returns the number under which the outcome will be reported. The proposal
 // is sent to the leader when the caller next collects the Core's effects (Core.Next). The proposal is sent again until
 // this peer has applied it, however long that takes. wallTime is the time of day in UTC nanoseconds. Propose returns
@@ -179,4 +191,10 @@ func (c *Core) flushQueue() {
 		c.lead.queue = c.lead.queue[n:]
 	}
 	c.lead.queue = nil
+}
+
+func (c *Core) findInFlight(seq uint64) (int, bool) {
+	return slices.BinarySearchFunc(c.inFlight, seq, func(p *pendingProposal, seq uint64) int {
+		return int(int64(p.proposal.Seq) - int64(seq))
+	})
 }
