@@ -3,7 +3,7 @@
 # starts them anew. Prints the medians. ROWS lists the workloads:
 #
 #   new       those of bench.sh in which dfs and MooseFS are closest: a cold sequential read; create, rename and unlink
-#             from one and from eight threads; rm -rf
+#             from one and from eight threads; create with commit=close; rm -rf
 #   old       nine workloads in folders that another machine has made; each takes CAP seconds, or OLD_FILES files
 #   removal   unlink and rmdir of FILES names in a new folder, with the processor time of a follower
 #   blocks    a write and a cold read on another peer: of BLOCKS_MIB with unit=512, and of LARGE_MIB with unit=64K and
@@ -113,6 +113,12 @@ rows_new() {
       settle
     done
   done
+  if [ "$1" != moosefs ]; then
+    mkdir "$mnt/close"
+    "${programs[$1]}/dfsctl" layout set "$mnt/close" commit=close >/dev/null
+    "$probe" meta "$mnt/close/m" "${FILES:-10000}" 1 0 "${CAP:-6}" | sed -n '/^create/s/ /_commit_close /p'
+    settle
+  fi
   cp -a "$tree" "$mnt/tree"
   settle
   local names began
