@@ -432,20 +432,12 @@ func (m *mount) read() (c fileContent, ok bool) {
 	if err != nil || !m.file.Unambiguous(st.Changed) {
 		return c, false
 	}
-	committed := st.Size
 	overlay, ok := m.file.Overlay(m.view.Index(), st, m.region.Off, m.size())
 	if !ok {
 		return c, false
 	}
 
-	data := make([]byte, m.size())
-	list, _ := m.view.Extents(m.ino, m.region.Off, m.size())
-	for _, e := range list {
-		m.copyPiece(data, writeback.ExtentPiece{
-			Range:  writeback.Range{Off: e.Off, End: min(e.ValidEnd(), committed)},
-			Extent: e,
-		})
-	}
+	data := m.committedBytes(m.view, st.Size)
 	for _, p := range overlay.Committed {
 		m.copyPiece(data, p)
 	}
@@ -454,6 +446,19 @@ func (m *mount) read() (c fileContent, ok bool) {
 	m.file.Stat(m.view.Index(), &st)
 	m.report.Reads++
 	return fileContent{max(0, st.Size-m.region.Off), string(data), st.Mode}, true
+}
+
+// committedBytes returns the region as it is in v, where the file has the given size.
+func (m *mount) committedBytes(v meta.View, size int64) []byte {
+	data := make([]byte, m.size())
+	list, _ := v.Extents(m.ino, m.region.Off, m.size())
+	for _, e := range list {
+		m.copyPiece(data, writeback.ExtentPiece{
+			Range:  writeback.Range{Off: e.Off, End: min(e.ValidEnd(), size)},
+			Extent: e,
+		})
+	}
+	return data
 }
 
 // copyPiece copies the bytes of a piece to data, which is the region.

@@ -15,16 +15,23 @@ import (
 //
 //   - A write never lands if the other mount has changed its slot or truncated the file while the write was late.
 //     The exception is a commit that was made after many tries, when none of its writes was late yet.
+//   - Each slot has the last write that has landed there, or zeros if a truncation has cut it off since. Several slots
+//     share a block, so a commit often carries slots that its mount has not written.
 //   - A mount's last write to a slot lands, or goes into a conflict copy.
 //   - A conflict copy needs a late write, and a write that the other mount has crossed in one of these ways.
 //
 // In all other histories a conflict copy is a fault, unless a snapshot has hidden the log from a mount while it had
 // unclosed bytes that were not only appended. That excuses one copy.
 
-const (
-	slotBytes    = 256
-	starvedAfter = 4 // tries
-)
+const starvedAfter = 4 // tries
+
+// slotBytes returns the size of a slot.
+func (s *sim) slotBytes() int64 {
+	if s.opts.Crowded {
+		return 32
+	}
+	return 256
+}
 
 // rivalWrite is one write of a rival.
 type rivalWrite struct {
@@ -121,7 +128,7 @@ func (m *mount) divert(a writeback.DivertToConflictCopy) writeback.ActionResult 
 		return writeback.ActionStopped{Err: fault.NoSpace}
 	}
 	a.Changes.Each(func(_ int64, data []byte) {
-		for ; m.opts.Rivals && len(data) > 0; data = data[slotBytes:] {
+		for ; m.opts.Rivals && len(data) > 0; data = data[m.slotBytes():] {
 			m.markEnded(m.rivalWrites[binary.BigEndian.Uint32(data)-1])
 		}
 	})
@@ -135,20 +142,20 @@ func (s *sim) rivalProgram(m *mount) func() {
 		case k < 5:
 			w := &rivalWrite{
 				writer: m,
-				slot:   s.rng.Int64N(s.size() / slotBytes),
+				slot:   s.rng.Int64N(s.size() / s.slotBytes()),
 				number: uint32(len(s.rivalWrites) + 1),
 			}
 			s.rivalWrites = append(s.rivalWrites, w)
-			p := make([]byte, slotBytes)
+			p := make([]byte, s.slotBytes())
 			binary.BigEndian.PutUint32(p, w.number)
-			m.file.Write(s.eventContext(m), s.region.Off+w.slot*slotBytes, p)
+			m.file.Write(s.eventContext(m), s.region.Off+w.slot*s.slotBytes(), p)
 		case k < 9 && len(m.flushes) < 3:
 			m.flush(writeback.FlushOptions{})
-		case k == 9:
+		case k == 9 && (!s.opts.Crowded || s.chance(8)):
 			m.loseLease()
-		case k == 10 && s.opts.Seed%4 >= 2 && s.chance(4):
+		case k >= 10 && s.opts.Crowded, k == 10 && s.opts.Seed%4 >= 2 && s.chance(4):
 			m.finishFlushes()
-			m.truncateAsRival(s.rng.Int64N(s.size() / slotBytes))
+			m.truncateAsRival(s.rng.Int64N(s.size() / s.slotBytes()))
 		}
 	}
 }
@@ -176,7 +183,7 @@ func (m *mount) markWritesLate() {
 
 // truncateAsRival cuts the file at a slot. All writes of m have ended.
 func (m *mount) truncateAsRival(slot int64) {
-	op := meta.SetAttr{Ino: m.ino, Mask: meta.SetSize, Size: m.region.Off + slot*slotBytes, Time: 1}
+	op := meta.SetAttr{Ino: m.ino, Mask: meta.SetSize, Size: m.region.Off + slot*m.slotBytes(), Time: 1}
 	if op.Size >= m.stat().Size {
 		return
 	}
@@ -187,6 +194,8 @@ func (m *mount) truncateAsRival(slot int64) {
 	}
 	m.file.Truncated(m.eventContext(m), op, 0)
 	m.report.Truncations++
+	clear(m.slots[slot:])
+	m.compareSlots()
 	for _, w := range m.rivalWrites {
 		w.markCrossed(m)
 	}
@@ -217,7 +226,7 @@ func (s *sim) markEnded(last *rivalWrite) {
 // writesIn returns the writes that land with op.
 func (s *sim) writesIn(op meta.Commit) (writes []*rivalWrite) {
 	for _, e := range op.Extents {
-		for data := range slices.Chunk(s.disk.bytesOf(e), slotBytes) {
+		for data := range slices.Chunk(s.disk.bytesOf(e), int(s.slotBytes())) {
 			if n := binary.BigEndian.Uint32(data); n > 0 && !s.rivalWrites[n-1].ended {
 				writes = append(writes, s.rivalWrites[n-1])
 			}
@@ -238,6 +247,7 @@ func (s *sim) excuseIfStarved(flush *runningFlush, op meta.Commit) {
 func (s *sim) checkRivals(op meta.Commit) {
 	for _, landed := range s.writesIn(op) {
 		s.markEnded(landed)
+		s.slots[landed.slot] = landed.number
 		if landed.overtaken && !slices.Contains(s.starved, &op.Extents[0]) {
 			s.fail("late write %d replaces newer bytes", landed.number)
 		}
@@ -245,6 +255,22 @@ func (s *sim) checkRivals(op meta.Commit) {
 			if w.slot == landed.slot {
 				w.markCrossed(landed.writer)
 			}
+		}
+	}
+	s.compareSlots()
+}
+
+// compareSlots expects that the newest state of the log agrees with sim.slots.
+func (s *sim) compareSlots() {
+	m := s.mounts[0]
+	v := m.newestView()
+	defer v.Close()
+	st, _ := v.Stat(s.ino)
+
+	data := m.committedBytes(v, st.Size)
+	for slot, want := range s.slots {
+		if got := binary.BigEndian.Uint32(data[int64(slot)*s.slotBytes():]); got != want {
+			s.fail("slot %d has write %d, want %d", slot, got, want)
 		}
 	}
 }

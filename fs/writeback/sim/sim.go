@@ -40,6 +40,7 @@ import (
 	"strings"
 	"time"
 
+	"dfs/blockstore"
 	"dfs/blockstore/kv/mem"
 	"dfs/cluster/raft/rafttest"
 	"dfs/fs/extent"
@@ -80,6 +81,7 @@ type Options struct {
 	Appends     bool // both mounts append, and nothing else happens
 	Shared      bool // both mounts write to the file, see cells.go
 	Rivals      bool // both mounts write to the same bytes, see rivals.go
+	Crowded     bool // with Rivals: they write to only 512 bytes, truncate often, and seldom lose their leases
 	// The log is real, see joined.go. Crashes then causes all faults of package rafttest.
 	// A seed repeats only if the caller fixes the election timeouts, see raft.Core.
 	Raft          bool
@@ -125,6 +127,7 @@ type sim struct {
 	model       fileModel
 	cells       []cellVersions   // see Options.Shared
 	rivalWrites []*rivalWrite    // see Options.Rivals
+	slots       []uint32         // with Options.Rivals: the number of the write that each slot must have; 0: zeros
 	starved     []*extent.Extent // the first extent of each commit that may pass over newer writes
 	changes     []meta.Change    // of the log since then
 	faultsEnded bool             // there are no more faults
@@ -232,6 +235,9 @@ func (s *sim) begin() error {
 	}
 
 	s.region.End = 8 << 10
+	if s.opts.Crowded {
+		s.region.End = blockstore.Size
+	}
 	if s.opts.TinyFile {
 		s.region.End = 600
 	} else if s.opts.Seed%2 == 1 && !s.opts.Shared { // around the border between two windows
@@ -240,6 +246,7 @@ func (s *sim) begin() error {
 	}
 
 	s.model = newFileModel(s.size(), res.Inode.Mode)
+	s.slots = make([]uint32, s.size()/s.slotBytes())
 	if s.opts.Shared {
 		s.setUpShared()
 	}

@@ -36,6 +36,8 @@ var historyKinds = []struct {
 	{"Shared", Options{Shared: true}},
 	{"SharedAndFaults", Options{Shared: true, Faults: true}},
 	{"Rivals", Options{Rivals: true, Faults: true}},
+	{"CrowdedRivals", Options{Rivals: true, Crowded: true, Steps: 4000}},
+	{"CrowdedRivalsAndFaults", Options{Rivals: true, Crowded: true, Faults: true}},
 	{"Appends", Options{Appends: true}},
 	{"AppendsAndFaults", Options{Appends: true, Faults: true}},
 	{"Raft", Options{Raft: true, Faults: true}},
