@@ -2,6 +2,7 @@ package cpu
 
 import (
 	"math/rand/v2"
+	"slices"
 	"testing"
 
 	d "dfs/osmodel/cpu/discipline"
@@ -21,6 +22,25 @@ func TestWaitingProcessRunsOnFirstFreeCPU(t *testing.T) {
 				t.Errorf("%s: %s waits %d, want %d", name, p.ID, p.Waiting, want[i])
 			}
 		}
+	}
+}
+
+// A better process that arrives while a CPU is idle takes that CPU, and the running process keeps its own.
+func TestArrivalTakesIdleCPUInsteadOfPreempting(t *testing.T) {
+	processes := []Process{{"long", 0, []int64{10}, 0}, {"short", 3, []int64{2}, 0}}
+
+	r, err := Simulate(processes, Options{Options: d.Options{Name: d.SRTF}, CPUs: 2})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	got := slices.DeleteFunc(r.Gantt, func(s Span) bool { return s.Kind != Run })
+	want := []Span{
+		{ID: "long", Kind: Run, Start: 0, End: 10, CPU: 0},
+		{ID: "short", Kind: Run, Start: 3, End: 5, CPU: 1},
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("the processes run as %+v, want %+v", got, want)
 	}
 }
 
