@@ -25,8 +25,8 @@ const UpdateAdvice = "on each peer with an older dfs, end the programs that use 
 
 // FormatLevelNegotiator knows which format levels the members support, and raises the cluster's level.
 type FormatLevelNegotiator struct {
-	Roster *Roster
-	Now    level.FormatLevelSource
+	Roster  *Roster
+	Current level.FormatLevelSource // the cluster's present level
 
 	Since          time.Time // used only by the leader: since then all support the next level; zero: they do not
 	lastReloggedAt time.Time // used only by the leader: when the level was last logged again
@@ -69,7 +69,7 @@ func (l *FormatLevelNegotiator) PresentOldMembers() string {
 
 // HeldBack names the members that keep the cluster at an earlier level than this program's, or "".
 func (l *FormatLevelNegotiator) HeldBack() string {
-	if l.Now.Level() >= level.Newest {
+	if l.Current.Level() >= level.Newest {
 		return ""
 	}
 	_, behind := l.Roster.Understood()
@@ -80,7 +80,7 @@ func (l *FormatLevelNegotiator) HeldBack() string {
 // prevent it. An older peer that is admitted just before the level rises would be stopped by the new level.
 func (l *FormatLevelNegotiator) Needed() uint32 {
 	next, _ := l.Roster.Understood()
-	return max(next, l.Now.Level(), level.Floor)
+	return max(next, l.Current.Level(), level.Floor)
 }
 
 // proposeFunc carries a fact through the log and returns its result.
@@ -90,7 +90,7 @@ type proposeFunc func(context.Context, state.ClusterFactOp) ([]byte, error)
 // leader calls it.
 func (l *FormatLevelNegotiator) Raise(ctx context.Context, now time.Time, propose proposeFunc) error {
 	next, _ := l.Roster.Understood()
-	current := l.Now.Level()
+	current := l.Current.Level()
 	if l.hasDowngraded(current) && now.Sub(l.lastReloggedAt) >= levelRepeatInterval {
 		l.lastReloggedAt = now
 		_, err := propose(ctx, state.RaiseFormatLevel{Level: current})

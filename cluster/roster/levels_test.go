@@ -48,7 +48,7 @@ func TestFormatLevelWaitsForAllMembers(t *testing.T) {
 			r := New(a, test.members)
 			current := fakeLevel(level.First)
 			r.SetHints(test.hints)
-			negotiator := &FormatLevelNegotiator{Roster: r, Now: &current}
+			negotiator := &FormatLevelNegotiator{Roster: r, Current: &current}
 			propose := func(_ context.Context, f state.ClusterFactOp) ([]byte, error) {
 				current = fakeLevel(f.(state.RaiseFormatLevel).Level)
 				return nil, nil
@@ -97,7 +97,7 @@ func TestFloorWaitsOnlyForPresentMembers(t *testing.T) {
 			r.Linked = func(cluster.PeerID) bool { return test.linked }
 			r.SetHints(map[cluster.PeerID]GossipedPeerStatus{b.ID: {Seen: test.seen, Level: test.reported}})
 			current := fakeLevel(old)
-			negotiator := &FormatLevelNegotiator{Roster: r, Now: &current}
+			negotiator := &FormatLevelNegotiator{Roster: r, Current: &current}
 			propose := func(_ context.Context, f state.ClusterFactOp) ([]byte, error) {
 				current = fakeLevel(f.(state.RaiseFormatLevel).Level)
 				return nil, nil
@@ -145,7 +145,7 @@ func TestJoiningMemberRestartsLevelDelay(t *testing.T) {
 	a, b := cluster.Member{ID: cluster.PeerID{1}, Name: "a"}, cluster.Member{ID: cluster.PeerID{2}, Name: "b"}
 	r := New(a.ID, []cluster.Member{a})
 	current := fakeLevel(level.First)
-	negotiator := &FormatLevelNegotiator{Roster: r, Now: &current}
+	negotiator := &FormatLevelNegotiator{Roster: r, Current: &current}
 	propose := func(context.Context, state.ClusterFactOp) ([]byte, error) { t.Error("raised"); return nil, nil }
 
 	start := time.Unix(1e9, 0)
@@ -162,7 +162,7 @@ func TestDowngradedMemberCausesLevelToBeLoggedAgain(t *testing.T) {
 	a, b := cluster.Member{ID: cluster.PeerID{1}, Name: "a"}, cluster.Member{ID: cluster.PeerID{2}, Name: "b"}
 	r := New(a.ID, []cluster.Member{a, b})
 	current := fakeLevel(level.Newest)
-	negotiator := &FormatLevelNegotiator{Roster: r, Now: &current}
+	negotiator := &FormatLevelNegotiator{Roster: r, Current: &current}
 	var logged []state.ClusterFactOp
 
 	raiseLevel := func(after time.Duration, b GossipedPeerStatus) {

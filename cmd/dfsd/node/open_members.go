@@ -20,7 +20,7 @@ import (
 func (n *Node) openMembers(knownMembers []cluster.Member) (err error) {
 	self := n.id.ID()
 	stateClient := n.store.Client
-	n.levels = &roster.FormatLevelNegotiator{Roster: n.roster, Now: stateClient.Machine}
+	n.levels = &roster.FormatLevelNegotiator{Roster: n.roster, Current: stateClient.Machine}
 	n.keys = member.NewRing(n.id, stateClient)
 	n.keys.AvoidAES = n.roster.AnyLacksAES
 	n.newcomers = &member.NewcomerExchange{Self: self, Net: n.net, State: stateClient, Roster: n.roster}
