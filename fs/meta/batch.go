@@ -11,6 +11,71 @@ import (
 	"dfs/net/wire"
 )
 
+// Batch contains ops that a mount has already carried out, on inodes delegated to it (see fs/delegate). Each op is
+// applied separately, in order. A failed op does not affect the other ops; DecodeBatchFailures returns the failures. If
+// the whole batch touched only inodes delegated to the session, no other kernel can have cached them (Change.Local). A
+// batch may arrive after the delegations have ended. Then an op fails with fault.Conflict if another session has
+// written to the same bytes meanwhile.
+//
+// The field For is the session that carried the ops out. That session numbers its ops without gaps, and Upto is the
+// number of the last op in this batch. The state stores the number of the last applied op for each such session, and
+// skips ops up to that number. So no op is applied twice, even if a later daemon sends it again from the journal. A
+// batch with Upto 0 removes the stored number.
+//
+// The fields Peer and In are set in the first batch of a session, and say where the session's journal is. Peer is the
+// peer that has the journal. A journal is identified by the session that created it, and the field In holds that
+// session. Usually that is the same session as in the field For. It is an earlier one if the daemon has got a new
+// session since it started, or is replaying the journal of an earlier daemon.
+type Batch struct {
+	For  uint64
+	Upto uint64
+	Ops  []Op
+	Peer cluster.PeerID
+	In   uint64
+}
+
+func (Batch) kind() *opDescriptor { return batchOp }
+
+// FSStateMachine.Apply carries out the ops of a batch one by one, each by its own description.
+var batchOp = registerOp(opSpec[Batch]{
+	number:   16,
+	name:     "batch",
+	OpTraits: upkeepTraits,
+	sender:   admins,
+	levelOf: func(o Batch) (lowest uint32) {
+		for _, op := range o.Ops {
+			lowest = max(lowest, levelOf(op))
+		}
+		return lowest
+	},
+	fields: func(f *wire.FieldCodec, o *Batch) {
+		wire.Uints(f, &o.For, &o.Upto)
+		wire.List(f, &o.Ops, BatchMax, func(op *Op) { wire.CheckedField(f, op, appendBatched, readBatched) })
+		if !f.More(!o.Peer.IsZero()) {
+			return
+		}
+		wire.Fixed(f, o.Peer[:])
+		if f.More(o.In != 0) {
+			wire.Uints(f, &o.In)
+		}
+	},
+	apply: withoutResult(func(*opApplier, Batch) error {
+		return fault.New("apply", fault.Invalid, "a batch is no single op")
+	}),
+})
+
+func appendBatched(op Op, b []byte) []byte { return wire.AppendBytes(b, op.kind().append(nil, op)) }
+
+func readBatched(d *wire.Reader) (Op, error) { return decodeBatched(d.Bytes(batchedOpMax)) }
+
+func decodeBatched(b []byte) (Op, error) {
+	op, err := decodeOp(b)
+	if err == nil && op.kind().Route != Batched {
+		err = state.NewerVersionError("op %d in a batch", op.kind().number)
+	}
+	return op, err
+}
+
 // batchedOpMax is the largest size of one op in a Batch.
 const batchedOpMax = 512 << 10
 
@@ -259,81 +324,4 @@ func encodeFailures(failed []BatchFailure) []byte {
 		out = wire.AppendBytes(wire.AppendUint(out, uint64(f.At)), state.EncodeResult(nil, f.Err))
 	}
 	return out
-}
-
-// conflictChecker says how the ops of a batch are checked against the changes of other mounts.
-type conflictChecker struct {
-	journal       uint64 // the session that has carried out the ops
-	proposer      uint64 // that session or, after a crash, a later one of the same mount
-	hasMarks      bool   // inodes have lastChangers
-	compareCtimes bool   // changes from before level.Homes may matter, which only their ctime shows
-}
-
-// checkConflicts refuses an op that would undo a change that another mount has made since the op was carried out. An op
-// that writes or removes a file is refused if others have written to the file. An op on attributes is refused if others
-// have changed the inode, but rights yield only to other rights. A write loses its attributes if others have set
-// rights. A later session compares clocks itself, because the ops that it repeats have other times.
-func (c conflictChecker) checkConflicts(r stateReader, op Op) (Op, error) {
-	touched := Touches(op)
-	ino := touched.Overwrites
-	at := touched.At
-	if ino == 0 || ino == Nothing {
-		return op, nil
-	}
-
-	// While the batch's mount has the delegation, no other mount can have changed the inode.
-	n, ok, err := getInode(r, ino)
-	if err != nil || !ok || n.DelegatedTo == c.journal || n.DelegatedTo == c.proposer {
-		return op, err
-	}
-	ownSessions, err := c.ownSessions(r, &n)
-	if err != nil {
-		return op, err
-	}
-
-	changedByOthers := c.hasMarks && n.ChangedByOthers(ownSessions)
-	writtenByOthers := n.writtenByOthers(ownSessions)
-	if touched.AttrsOnly && changedByOthers && !c.compareCtimes && !n.RightsSetByOthers(ownSessions...) {
-		if rights, has := onlyRights(op, writtenByOthers); has {
-			return rights, nil
-		}
-	}
-
-	switch {
-	case touched.AttrsOnly && (changedByOthers || n.RightsSetByOthers(ownSessions...)),
-		at != 0 && c.compareCtimes && c.journal == c.proposer && n.Ctime > at:
-		return op, fault.New("batch", fault.Conflict, "inode %d was changed by another mount since", ino)
-	case at == 0 && writtenByOthers:
-		return op, errWrittenSince(ino)
-	case n.RightsSetByOthers(ownSessions...):
-		return withoutAttrs(op), nil
-	}
-	return op, nil
-}
-
-// ownSessions returns sessions of the batch's mount, among them all that have left their marks on n.
-func (c conflictChecker) ownSessions(r stateReader, n *Inode) ([]uint64, error) {
-	sessions := []uint64{c.journal, c.proposer}
-	for _, s := range [...]uint64{n.Writer, n.lastChangers.attrSetter, n.lastChangers.acquirer,
-		n.lastChangers.rightsSetter} {
-		if s == 0 || slices.Contains(sessions, s) {
-			continue
-		}
-		b, _, err := r.Get(journalKey(s))
-		if err != nil {
-			return nil, err
-		}
-		if readJournal(s, b).In == c.journal {
-			sessions = append(sessions, s)
-		}
-	}
-	return sessions, nil
-}
-
-func (n *Inode) writtenByOthers(ours []uint64) bool {
-	return n.Writer != 0 && !slices.Contains(ours, n.Writer)
-}
-
-func errWrittenSince(ino Ino) error {
-	return fault.New("batch", fault.Conflict, "inode %d was written by another mount since", ino)
 }

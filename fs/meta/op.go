@@ -238,3 +238,5 @@ func appendResult(b []byte, r Result) []byte {
 	}
 	return appendInode(append(b, 1), r.Inode)
 }
+
+var upkeepTraits = OpTraits{Bookkeeping, FitsAlways, Proposed}

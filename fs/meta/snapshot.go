@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"slices"
 
-	"dfs/net/fault"
 	"dfs/net/wire"
 )
 
@@ -41,66 +40,6 @@ type Snapshot struct {
 
 // Root returns the top directory of s. Every View reads it, and all below it, like live inodes.
 func (s Snapshot) Root() Ino { return s.slot.inoOf(s.Dir) }
-
-// TakeSnapshot takes a snapshot of Dir. With Replace it takes the place of a snapshot of the same name, and shows the
-// same inode numbers to programs. Result.Inode is the directory that lists Dir's snapshots. A Scheduled one leaves out
-// the excluded directories below Dir.
-//
-// Errors: fault.NotExist, NotDir, ReadOnly (Dir is in a snapshot), Exist (the name), Invalid and NameTooLong (the
-// name), TooBig (the drive has SnapshotsMax, or Owner has UserSnapshotsMax), Permission (Dir or the replaced snapshot
-// is not Owner's).
-type TakeSnapshot struct {
-	Dir       Ino
-	Name      string
-	Path      string
-	Time      Time
-	Scheduled bool
-	Replace   bool
-	Owner     uint32 `json:",omitempty"` // since level.Homes
-}
-
-// DropSnapshot deletes a snapshot of Dir, which may be gone. Later PruneHistory ops free its space. Errors:
-// fault.NotExist.
-type DropSnapshot struct {
-	Dir    Ino
-	Name   string
-	Number uint64 // spares a snapshot that has taken the name since; 0: any
-}
-
-func (TakeSnapshot) kind() *opDescriptor { return takeSnapshotOp }
-
-var takeSnapshotOp = registerOp(opSpec[TakeSnapshot]{
-	number:   70,
-	name:     "take a snapshot",
-	OpTraits: OpTraits{Bookkeeping, NeedsRoom, Proposed},
-	sender:   admins,
-	fields: func(f *wire.FieldCodec, o *TakeSnapshot) {
-		wire.Uints(f, &o.Dir)
-		wire.String(f, &o.Name, pathMax)
-		wire.String(f, &o.Path, pathMax)
-		wire.Ints(f, &o.Time)
-		wire.Bools(f, &o.Scheduled, &o.Replace)
-		if f.More(o.Owner != 0) {
-			wire.Uint32s(f, &o.Owner)
-		}
-	},
-	apply: withoutResult((*opApplier).takeSnapshot),
-})
-
-func (DropSnapshot) kind() *opDescriptor { return dropSnapshotOp }
-
-var dropSnapshotOp = registerOp(opSpec[DropSnapshot]{
-	number:   71,
-	name:     "delete a snapshot",
-	OpTraits: upkeepTraits,
-	sender:   admins,
-	fields: func(f *wire.FieldCodec, o *DropSnapshot) {
-		wire.Uints(f, &o.Dir)
-		wire.String(f, &o.Name, pathMax)
-		wire.Uints(f, &o.Number)
-	},
-	apply: withoutResult((*opApplier).dropSnapshot),
-})
 
 // latestSnapshotInfo is the stored state that all ops need to know about snapshots.
 type latestSnapshotInfo struct {
@@ -194,112 +133,6 @@ func (v *StateView) Snapshots() ([]Snapshot, error) {
 	return slices.DeleteFunc(all, Snapshot.isFarState), err
 }
 
-func (a *opApplier) takeSnapshot(op TakeSnapshot) error {
-	if err := checkName(op.Name); err != nil {
-		return err
-	}
-
-	dir, err := a.requireSnapshotRoot(op.Dir)
-	if err != nil {
-		return err
-	}
-
-	snapshots, err := readSnapshots(a.tx)
-	if err != nil {
-		return err
-	}
-	if err := op.checkOwner(dir, snapshots); err != nil {
-		return err
-	}
-
-	s, err := a.beginSnapshotHistory(Snapshot{
-		Dir:       op.Dir,
-		Name:      op.Name,
-		Path:      op.Path,
-		Time:      op.Time,
-		Scheduled: op.Scheduled,
-		Owner:     op.Owner,
-	}, snapshots)
-	if err == nil && op.Scheduled {
-		s.excludedDirs, err = excludedDirsBelow(a.tx, op.Dir)
-	}
-	if err != nil {
-		return err
-	}
-
-	snapshotDir, err := a.loadSnapshotDir(dir, op.Time)
-	if err != nil {
-		return err
-	}
-
-	switch i := findSnapshot(snapshots, op.Dir, op.Name); {
-	case i >= 0 && !op.Replace:
-		return fault.New("snapshot", fault.Exist, "%q", op.Name)
-	case i >= 0:
-		s.shownSlot = snapshots[i].shownSlot
-		if err := a.removeFromSnapshotDir(snapshotDir, snapshots[i], op.Time); err != nil {
-			return err
-		}
-	case len(snapshots) >= SnapshotsMax:
-		return fault.New("snapshot", fault.TooBig, "the drive has %d snapshots", len(snapshots))
-	}
-	return a.addToSnapshotDir(snapshotDir, s, op.Time)
-}
-
-// beginSnapshotHistory gives a new snapshot its number and its slot. Later ops save history for it.
-func (a *opApplier) beginSnapshotHistory(s Snapshot, snapshots []Snapshot) (Snapshot, error) {
-	info, err := readSnapshotInfo(a.tx)
-	if err != nil {
-		return s, err
-	}
-	s.Number = info.lastNumber + 1
-	s.slot = info.lastSlot.nextFree(snapshots)
-	s.shownSlot = s.slot
-	s.allBacklinked, err = allBacklinked(a.tx)
-	info.lastNumber = s.Number
-	info.lastIndex = a.proposal.Index
-	info.lastSlot = s.slot
-	info.newestNumber = s.Number
-	return s, cmp.Or(err, a.tx.Set(snapshotInfoKey, info.encode()))
-}
-
-// addToSnapshotDir stores the record and the name of s.
-func (a *opApplier) addToSnapshotDir(snapshotDir *loadedInode, s Snapshot, now Time) error {
-	name, err := a.vacantEntry(snapshotDir, s.Name)
-	if err != nil {
-		return err
-	}
-
-	name.ino = s.Root()
-	name.typ = Dir
-	a.resultInode = snapshotDir
-	a.countInSnapshotDir(snapshotDir, name, 1, now)
-	return cmp.Or(a.tx.Set(dentKey(snapshotDir.Ino, name.cursor), name.encode()),
-		a.tx.Set(snapshotKey(s.slot), s.encode()))
-}
-
-// requireSnapshotRoot returns a directory of which a snapshot may be taken. It is not loaded as a node, because the op
-// does not change it, and must not end its delegation.
-func (a *opApplier) requireSnapshotRoot(ino Ino) (Inode, error) {
-	c, err := readCounters(a.tx)
-	if err != nil {
-		return Inode{}, err
-	}
-	dir, found, err := getInode(a.tx, ino)
-	switch {
-	case err != nil:
-	case ino.slot() != liveSlot:
-		err = errInSnapshot(ino)
-	case !found || dir.Nlink == 0:
-		err = fault.New("snapshot", fault.NotExist, "inode %d", ino)
-	case dir.Type != Dir:
-		err = fault.New("snapshot", fault.NotDir, "inode %d", ino)
-	case c.nextIno.slot() != liveSlot:
-		err = fault.New("snapshot", fault.TooBig, "the drive has used more than 2^%d inode numbers", slotShift)
-	}
-	return dir, err
-}
-
 func findSnapshot(all []Snapshot, dir Ino, name string) int {
 	return slices.IndexFunc(all, func(s Snapshot) bool { return s.Dir == dir && s.Name == name && !s.isFarState() })
 }
@@ -336,67 +169,10 @@ func (a *opApplier) loadSnapshotDir(dir Inode, now Time) (*loadedInode, error) {
 	return n, nil
 }
 
-// removeFromSnapshotDir deletes the record and the name of s.
-func (a *opApplier) removeFromSnapshotDir(snapshotDir *loadedInode, s Snapshot, now Time) error {
-	name, found, err := findDent(a.tx, &snapshotDir.Inode, s.Name)
-	if err == nil && !found {
-		err = wrapCorrupt("snapshot", fault.New("snapshot", fault.NotExist, "the name %q", s.Name))
-	}
-	if err != nil {
-		return err
-	}
-	a.countInSnapshotDir(snapshotDir, name, -1, now)
-	return cmp.Or(a.deleteEntryKey(snapshotDir, name), a.tx.Delete(snapshotKey(s.slot)))
-}
-
 // countInSnapshotDir updates the attributes of a snapshot directory for an entry more (n is 1) or less (-1).
 func (a *opApplier) countInSnapshotDir(snapshotDir *loadedInode, e storedDentry, n int64, now Time) {
 	snapshotDir.Size += n
 	snapshotDir.Nlink = uint32(2 + snapshotDir.Size)
 	a.touchDir(snapshotDir, now)
 	a.change.Names = append(a.change.Names, NameChange{Dir: snapshotDir.Ino, Name: e.name, Child: e.ino})
-}
-
-func (a *opApplier) dropSnapshot(op DropSnapshot) error {
-	snapshots, err := readSnapshots(a.tx)
-	if err != nil {
-		return err
-	}
-	i := findSnapshot(snapshots, op.Dir, op.Name)
-	if i < 0 || (op.Number != 0 && op.Number != snapshots[i].Number) {
-		return fault.New("snapshot", fault.NotExist, "%q", op.Name)
-	}
-
-	now := Time(a.proposal.Time)
-	snapshotDir, err := a.loadSnapshotDir(Inode{Ino: op.Dir}, now)
-	if err != nil {
-		return err
-	}
-	if err := a.removeFromSnapshotDir(snapshotDir, snapshots[i], now); err != nil {
-		return err
-	}
-
-	// The directory of snapshots exists only while it lists one.
-	snapshotDir.deleted = snapshotDir.Size == 0
-	if snapshotDir.deleted {
-		a.change.Names = append(a.change.Names, NameChange{Dir: op.Dir, Name: SnapshotsName, Child: snapshotDir.Ino})
-	}
-	return a.endSnapshotHistory(snapshots[i], snapshots)
-}
-
-// endSnapshotHistory stops the saving of history for a dropped snapshot.
-func (a *opApplier) endSnapshotHistory(dropped Snapshot, snapshots []Snapshot) error {
-	info, err := readSnapshotInfo(a.tx)
-	if err != nil {
-		return err
-	}
-
-	// The list is in ascending order, so the last remaining snapshot is the newest.
-	info.newestNumber = 0
-	for _, s := range snapshots {
-		if s.Number != dropped.Number {
-			info.newestNumber = s.Number
-		}
-	}
-	return a.tx.Set(snapshotInfoKey, info.encode())
 }

@@ -425,26 +425,25 @@ func (a *opApplier) deleteTrashEntry(e TrashEntry) error {
 	return a.tx.Delete(e.Key.encode())
 }
 
-// setTrashRule replaces the rule of a directory.
-func (a *opApplier) setTrashRule(dir Ino, r dirRetention) error {
-	t, err := a.trashState()
-	switch {
-	case err != nil || (r == 0 && t.ruleCount == 0 && dir != Root):
-		return err
-	case dir == Root:
-		t.rootRule = r
-		return nil
-	}
+func trashKeyFields(f *wire.FieldCodec, k *TrashKey) {
+	wire.Uint32s(f, (*uint32)(&k.Keep), &k.Op)
+	wire.Uints(f, &k.Index)
+}
 
-	old, err := readRule(a.tx, dir)
-	switch {
-	case err != nil || r == old:
-		return err
-	case r == 0:
-		t.ruleCount--
-		return a.tx.Delete(ruleKey(dir))
-	case old == 0:
-		t.ruleCount++
+// loadTrashEntry returns an entry of the trash and its inode. The inode is nil if the entry is gone.
+func (a *opApplier) loadTrashEntry(key TrashKey) (TrashEntry, *loadedInode, error) {
+	e, ok, err := getTrashEntry(a.tx, key)
+	if err == nil && !ok {
+		e, ok, err = a.findProlonged(key)
 	}
-	return a.tx.Set(ruleKey(dir), appendUint64(nil, uint64(r)))
+	if err != nil || !ok {
+		return e, nil, err
+	}
+	n, err := a.requireInode(e.Ino)
+	return e, n, err
+}
+
+// storedBytes returns roughly how many bytes a write of n takes.
+func (n *Inode) storedBytes() int {
+	return inodeBytesApprox + len(n.Target) + len(n.inline) + len(n.Aside.Former.Name)
 }

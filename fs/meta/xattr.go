@@ -3,7 +3,6 @@ package meta
 import (
 	"strings"
 
-	"dfs/fs/acl"
 	"dfs/net/fault"
 )
 
@@ -83,107 +82,6 @@ func xattrError(k fault.Kind, name string) error {
 	return fault.New("extended attribute", k, "%.300q", name)
 }
 
-func (a *opApplier) setXattr(op SetXattr) error {
-	n, err := a.requireInode(op.Ino)
-	if err != nil {
-		return err
-	}
-
-	a.resultInode = n
-	if err := checkXattr(n.Type, op.Name); err != nil {
-		return err
-	}
-	if len(op.Value) > XattrValueMax {
-		return fault.New("extended attribute", fault.TooBig, "%d bytes", len(op.Value))
-	}
-
-	old, exists, err := a.loadXattr(n, op.Name)
-	switch {
-	case err != nil:
-		return err
-	case exists && op.Flags&XattrCreate != 0:
-		return fault.New("extended attribute", fault.Exist, "%q", op.Name)
-	case !exists && op.Flags&XattrReplace != 0:
-		return fault.New("extended attribute", fault.NotExist, "%q", op.Name)
-	}
-
-	n.Ctime = a.nextCtime(n.Ctime, op.Time)
-	a.touch(n)
-	if err := a.recordAttrSetter(n, IsACL(op.Name)); err != nil {
-		return err
-	}
-
-	value := op.Value
-	if IsACL(op.Name) {
-		if value, err = a.applyACL(n, op); err != nil {
-			return err
-		}
-	}
-
-	// The mode says all that this ACL says, so the ACL is not stored.
-	if value == nil && op.Name == AccessACL {
-		return a.dropXattr(n, op.Name, len(old), exists)
-	}
-	return a.putXattr(n, op.Name, value, len(old), exists)
-}
-
-// applyACL applies the other effects of setting an ACL. It returns the value to store, or nil for none.
-func (a *opApplier) applyACL(n *loadedInode, op SetXattr) ([]byte, error) {
-	list, err := acl.Parse(op.Value)
-	if err != nil {
-		return nil, err
-	}
-	if op.Name == DefaultACL {
-		if n.Type != Dir {
-			return nil, fault.New("extended attribute", fault.Permission, "only a directory can have a default ACL")
-		}
-		return list.Append(nil), nil
-	}
-
-	n.Mode = n.Mode&^0o777 | list.Mode()
-	if op.KillSetgid {
-		n.Mode &^= setgid
-	}
-	if n.Shared != 0 {
-		n.Mode = n.SharedMode()
-		list = list.ForGroup().Chmod(n.Mode)
-	}
-	if list.IsTrivial() {
-		return nil, nil
-	}
-	return list.Append(nil), nil
-}
-
-func (a *opApplier) removeXattr(op RemoveXattr) error {
-	n, err := a.requireInode(op.Ino)
-	if err != nil {
-		return err
-	}
-
-	a.resultInode = n
-	if err := checkXattr(n.Type, op.Name); err != nil {
-		return err
-	}
-
-	old, exists, err := a.loadXattr(n, op.Name)
-	if err != nil {
-		return err
-	}
-	switch {
-	case !exists && IsACL(op.Name):
-		return nil
-	case !exists:
-		return fault.New("extended attribute", fault.NotExist, "%q", op.Name)
-	}
-
-	n.Ctime = a.nextCtime(n.Ctime, op.Time)
-	a.touch(n)
-	if err := a.recordAttrSetter(n, IsACL(op.Name)); err != nil {
-		return err
-	}
-	return a.dropXattr(n, op.Name, len(old), exists)
-}
-
 // loadXattr returns an extended attribute of n.
 func (a *opApplier) loadXattr(n *loadedInode, name string) (value []byte, exists bool, err error) {
 	return getXattr(a.tx, &n.Inode, name)
@@ -254,60 +152,6 @@ func (a *opApplier) dropCapability(n *loadedInode) error {
 		return err
 	}
 	return a.dropXattr(n, Capability, len(old), exists)
-}
-
-// syncACLWithMode adapts n's access ACL, if it has one, to its mode.
-func (a *opApplier) syncACLWithMode(n *loadedInode) error {
-	if n.Special&HasAccessACL == 0 {
-		return nil
-	}
-	old, exists, err := a.loadXattr(n, AccessACL)
-	if err != nil {
-		return err
-	}
-
-	list, err := acl.Parse(old)
-	if err != nil {
-		return wrapCorrupt("acl", err)
-	}
-	if list.Mode() == n.Mode&0o777 {
-		return nil
-	}
-	return a.putXattr(n, AccessACL, list.Chmod(n.Mode).Append(nil), len(old), exists)
-}
-
-// inheritACL gives n, which is being created in dir with mode, the ACLs from dir's default ACL.
-func (a *opApplier) inheritACL(dir, n *loadedInode, mode uint32) error {
-	if dir.Special&HasDefaultACL == 0 || n.Type == Symlink {
-		return nil
-	}
-
-	value, _, err := a.loadXattr(dir, DefaultACL)
-	if err != nil {
-		return err
-	}
-	list, err := acl.Parse(value)
-	if err != nil {
-		return wrapCorrupt("acl", err)
-	}
-
-	if dir.Shared != 0 {
-		list = list.ForGroup()
-	}
-
-	// With a default ACL, the umask does not apply, so the mode is that of the request.
-	access, perm := list.Inherit(mode)
-	n.Mode = n.Mode&^0o777 | perm
-	if !access.IsTrivial() {
-		if err := a.putXattr(n, AccessACL, access.Append(nil), 0, false); err != nil {
-			return err
-		}
-	}
-
-	if n.Type != Dir {
-		return nil
-	}
-	return a.putXattr(n, DefaultACL, value, 0, false)
 }
 
 // errNoXattr is created once, because it is the most frequent answer.

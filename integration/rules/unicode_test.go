@@ -22,9 +22,9 @@ var outsideTheFormat = []string{
 	// They read the operating system's texts.
 	"blockstore/disk", "cluster/people/nss", "net/addr/interfaces_linux.go",
 	// They read typed text, before there is an op.
-	"blockstore/placement/layout.go With", "cluster/people/map.go", "fs/meta/schedule.go ParseRetention",
-	"fs/meta/schedule.go ParseSchedule", "fs/meta/schedule.go whenFullPattern", "net/clock/hours.go",
-	"net/clock/parse.go",
+	"blockstore/placement/layout.go With", "cluster/people/map.go", "fs/meta/snapshot_schedule.go ParseRetention",
+	"fs/meta/snapshot_schedule.go ParseSchedule", "fs/meta/snapshot_schedule.go whenFullPattern",
+	"net/clock/hours.go", "net/clock/parse.go",
 	// It reads job scripts before there is an op, and names a task's files where the task runs.
 	"sched/slurm",
 	// They read the simulators' input.

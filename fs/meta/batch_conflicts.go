@@ -1,0 +1,84 @@
+package meta
+
+import (
+	"slices"
+
+	"dfs/net/fault"
+)
+
+// conflictChecker says how the ops of a batch are checked against the changes of other mounts.
+type conflictChecker struct {
+	journal       uint64 // the session that has carried out the ops
+	proposer      uint64 // that session or, after a crash, a later one of the same mount
+	hasMarks      bool   // inodes have lastChangers
+	compareCtimes bool   // changes from before level.Homes may matter, which only their ctime shows
+}
+
+// checkConflicts refuses an op that would undo a change that another mount has made since the op was carried out. An op
+// that writes or removes a file is refused if others have written to the file. An op on attributes is refused if others
+// have changed the inode, but rights yield only to other rights. A write loses its attributes if others have set
+// rights. A later session compares clocks itself, because the ops that it repeats have other times.
+func (c conflictChecker) checkConflicts(r stateReader, op Op) (Op, error) {
+	touched := Touches(op)
+	ino := touched.Overwrites
+	at := touched.At
+	if ino == 0 || ino == Nothing {
+		return op, nil
+	}
+
+	// While the batch's mount has the delegation, no other mount can have changed the inode.
+	n, ok, err := getInode(r, ino)
+	if err != nil || !ok || n.DelegatedTo == c.journal || n.DelegatedTo == c.proposer {
+		return op, err
+	}
+	ownSessions, err := c.ownSessions(r, &n)
+	if err != nil {
+		return op, err
+	}
+
+	changedByOthers := c.hasMarks && n.ChangedByOthers(ownSessions)
+	writtenByOthers := n.writtenByOthers(ownSessions)
+	if touched.AttrsOnly && changedByOthers && !c.compareCtimes && !n.RightsSetByOthers(ownSessions...) {
+		if rights, has := onlyRights(op, writtenByOthers); has {
+			return rights, nil
+		}
+	}
+
+	switch {
+	case touched.AttrsOnly && (changedByOthers || n.RightsSetByOthers(ownSessions...)),
+		at != 0 && c.compareCtimes && c.journal == c.proposer && n.Ctime > at:
+		return op, fault.New("batch", fault.Conflict, "inode %d was changed by another mount since", ino)
+	case at == 0 && writtenByOthers:
+		return op, errWrittenSince(ino)
+	case n.RightsSetByOthers(ownSessions...):
+		return withoutAttrs(op), nil
+	}
+	return op, nil
+}
+
+// ownSessions returns sessions of the batch's mount, among them all that have left their marks on n.
+func (c conflictChecker) ownSessions(r stateReader, n *Inode) ([]uint64, error) {
+	sessions := []uint64{c.journal, c.proposer}
+	for _, s := range [...]uint64{n.Writer, n.lastChangers.attrSetter, n.lastChangers.acquirer,
+		n.lastChangers.rightsSetter} {
+		if s == 0 || slices.Contains(sessions, s) {
+			continue
+		}
+		b, _, err := r.Get(journalKey(s))
+		if err != nil {
+			return nil, err
+		}
+		if readJournal(s, b).In == c.journal {
+			sessions = append(sessions, s)
+		}
+	}
+	return sessions, nil
+}
+
+func (n *Inode) writtenByOthers(ours []uint64) bool {
+	return n.Writer != 0 && !slices.Contains(ours, n.Writer)
+}
+
+func errWrittenSince(ino Ino) error {
+	return fault.New("batch", fault.Conflict, "inode %d was written by another mount since", ino)
+}

@@ -1,0 +1,103 @@
+package meta
+
+import (
+	"slices"
+
+	"dfs/net/fault"
+	"dfs/net/wire"
+)
+
+// AcquireDelegations delegates existing inodes to the session that proposes it. Other mounts must drop what their
+// kernels have cached of them (Change.Acquired). So the session may change them alone from the release of the entry on.
+// Until the delegation ends, changes by other sessions have the error fault.Delegated.
+//
+// The op skips inodes that are gone, delegated or without a name, the root, and directories with the layout option
+// commit=close. It also skips the rest once it has written as much as one op may. Change.Acquired lists the others.
+type AcquireDelegations struct{ Inos []Ino }
+
+func (AcquireDelegations) kind() *opDescriptor { return acquireOp }
+
+var acquireOp = registerOp(opSpec[AcquireDelegations]{
+	number:   30,
+	name:     "delegate",
+	OpTraits: upkeepTraits,
+	sender:   admins,
+	fields:   func(f *wire.FieldCodec, o *AcquireDelegations) { inosFields(f, &o.Inos) },
+	apply:    withoutResult((*opApplier).acquire),
+})
+
+// AcquiredInode is an inode of an AcquireDelegations.
+type AcquiredInode struct {
+	Ino Ino
+	Dir bool
+}
+
+// acquiredMark is the value of a delegation whose inode existed before.
+var acquiredMark = []byte{1}
+
+func (a *opApplier) acquire(op AcquireDelegations) error {
+	if a.proposal.Session == 0 {
+		return fault.New("acquire", fault.Invalid, "no session")
+	}
+	hasReplayMarks, err := a.tracksLastChangers()
+	if err != nil {
+		return err
+	}
+
+	bytes := 0
+	for _, ino := range op.Inos {
+		n, err := a.loadInode(ino)
+		if err != nil {
+			return err
+		}
+		if n == nil || n.DelegatedTo != 0 || n.Nlink == 0 || n.Ino == Root || (n.Type == Dir && n.Layout.CommitClose) {
+			continue
+		}
+
+		// One op may write only a limited amount, so it skips the remaining inodes.
+		bytes += inodeBytesApprox + len(n.Target) + len(n.Aside.Former.Name)
+		if bytes > opBytesMax {
+			return nil
+		}
+
+		n.DelegatedTo = a.proposal.Session
+		n.dirty = true
+		if hasReplayMarks {
+			n.lastChangers.acquirer = a.proposal.Session
+		}
+
+		// The new holder adopts the rights as they are now, so its own late ops do not yield to them.
+		if n.lastChangers.rightsSetter != 0 {
+			n.lastChangers.rightsSetter = a.proposal.Session
+		}
+
+		a.change.Acquired = append(a.change.Acquired, AcquiredInode{n.Ino, n.Type == Dir})
+		if err := a.tx.Set(delegationKey(n.DelegatedTo, n.Ino), acquiredMark); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkNotAcquired returns fault.Delegated if op uses an inode that another session has acquired. Ops that change
+// neither names nor bytes nor attributes for programs are always possible. For inodes that another session has created
+// there is no such check: no mount knows them before it has recalled them.
+func (a *opApplier) checkNotAcquired(op Op) error {
+	if e := op.kind().Effect; e == Bookkeeping || e == AccessTime {
+		return nil
+	}
+	for _, n := range a.inodes {
+		if n.DelegatedTo == 0 || n.DelegatedTo == a.proposal.Session {
+			continue
+		}
+
+		mark, _, err := a.tx.Get(delegationKey(n.DelegatedTo, n.Ino))
+		if err != nil {
+			return err
+		}
+		if slices.Equal(mark, acquiredMark) {
+			return fault.New("change", fault.Delegated, "inode %d, to session %x", n.Ino, n.DelegatedTo)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,61 @@
+package meta
+
+import (
+	"slices"
+
+	"dfs/blockstore"
+	"dfs/cluster/state"
+	"dfs/net/cluster"
+	"dfs/net/wire"
+)
+
+// ConfirmLoggedExtents says that a peer has synced logged extents to its store. The leader also proposes it for a
+// former member that need not be waited for.
+type ConfirmLoggedExtents struct {
+	Peer    cluster.PeerID
+	Extents []blockstore.ID
+}
+
+func (ConfirmLoggedExtents) kind() *opDescriptor { return confirmStoredOp }
+
+var confirmStoredOp = registerOp(opSpec[ConfirmLoggedExtents]{
+	number:   90,
+	name:     "confirm logged extents",
+	OpTraits: upkeepTraits,
+	sender:   admins,
+	readerMay: func(o ConfirmLoggedExtents, c state.ProposalContext) bool {
+		return o.Peer == c.Peer
+	},
+	fields: func(f *wire.FieldCodec, o *ConfirmLoggedExtents) {
+		wire.Fixed(f, o.Peer[:])
+		wire.List(f, &o.Extents, ConfirmStoredMax, func(id *blockstore.ID) { wire.Fixed(f, id[:]) })
+	},
+	apply: withoutResult((*opApplier).confirmStored),
+})
+
+func (a *opApplier) confirmStored(op ConfirmLoggedExtents) error {
+	for _, id := range op.Extents {
+		info, _, err := getLoggedInfo(a.tx, id)
+		if err != nil {
+			return err
+		}
+		i := slices.Index(info.Waiting, op.Peer)
+
+		// The op is a repetition, or the extent was never meant for this peer.
+		if i < 0 {
+			continue
+		}
+
+		info.Waiting = slices.Delete(info.Waiting, i, i+1)
+		info.Stored = true
+		if len(info.Waiting) > 0 {
+			err = a.tx.Set(loggedInfoKey(id), wire.AppendFields(nil, info.fields))
+		} else {
+			err = a.dropLoggedExtent(info)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,58 @@
+package meta
+
+import (
+	"dfs/blockstore/blockset"
+	"dfs/net/fault"
+	"dfs/net/wire"
+)
+
+// ReplaceSharedExtents is ReplaceExtents for an extent that several records name. The first one of them gets a new
+// extent, which is counted as shared from then on. The others follow with Again, and name the same one. If it has been
+// freed meanwhile, the error is fault.Conflict.
+type ReplaceSharedExtents struct {
+	ReplaceExtents
+	Again bool
+}
+
+func (ReplaceSharedExtents) kind() *opDescriptor { return replaceSharedOp }
+
+var replaceSharedOp = registerOp(opSpec[ReplaceSharedExtents]{
+	number:   31,
+	name:     "encrypt shared extents",
+	OpTraits: upkeepTraits,
+	sender:   admins,
+	fields: func(f *wire.FieldCodec, o *ReplaceSharedExtents) {
+		wire.Bools(f, &o.Again)
+		replaceFields(f, &o.ReplaceExtents)
+	},
+	apply: withoutResult(func(a *opApplier, o ReplaceSharedExtents) error {
+		return a.replaceExtents(o.ReplaceExtents, func(n *loadedInode, rec storedFileExtent) error {
+			return a.addSharedExtent(n, rec, o.Again)
+		}, false)
+	}),
+})
+
+// addSharedExtent adds an extent to n's map, and counts it. If alreadyShared is set, another record must name all of
+// it.
+func (a *opApplier) addSharedExtent(n *loadedInode, rec storedFileExtent, alreadyShared bool) error {
+	if err := a.checkHasMember(rec.Location.Peers); err != nil {
+		return err
+	}
+	for _, p := range rec.Location.Peers {
+		s, err := a.loadRefCounts(rec.Span.Extent, p)
+		if err != nil {
+			return err
+		}
+		run := blockset.Run{First: rec.Span.First, End: rec.Span.First + rec.Span.Count}
+		if alreadyShared && !s.counts.blocks().Covers(run) {
+			return fault.New("renew", fault.Conflict, "%v was freed on %s", rec.Span.Extent, p.Short())
+		}
+	}
+
+	if err := a.addRefs(rec.Span, rec.Location.Peers); err != nil {
+		return err
+	}
+	rec.shared = true
+	a.change.Added = append(a.change.Added, InodeExtentPair{n.Ino, rec.Extent})
+	return a.addRecord(n, rec)
+}

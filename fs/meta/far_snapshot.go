@@ -1,0 +1,250 @@
+package meta
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"time"
+
+	"dfs/cluster/state"
+	"dfs/net/cluster"
+	"dfs/net/wire"
+)
+
+// The log reaches a far peer at once, and the bytes later. So its newest tree may have neither version of a file. A far
+// state is an internal snapshot of the whole drive, which stays until the far peers have all bytes of the next one.
+// far_ops.go changes the states, and far_only.go keeps their old bytes off the near peers.
+
+// FarSiteSnapshot is an internal snapshot, and the far peers that have it.
+type FarSiteSnapshot struct {
+	Snapshot
+	Index   uint64           // of the log entry that took it
+	Holders []cluster.PeerID // they have received and synced all its bytes
+	Gapped  []cluster.PeerID // the holders that may have lost some since
+	// Stored has the peers that have all its bytes. They become holders once they know that themselves, because their
+	// own log decides which states are offered after the loss of the home.
+	Stored []cluster.PeerID
+}
+
+// OfferingPeers returns the peers from which s is offered.
+func (s *FarSiteSnapshot) OfferingPeers() []cluster.PeerID {
+	return slices.Concat(s.Holders, withoutPeers(s.Stored, s.Holders))
+}
+
+// IsCompleteOn reports whether a peer has all bytes of s, apart from those that layouts keep from it.
+func (s *FarSiteSnapshot) IsCompleteOn(id cluster.PeerID) bool {
+	return slices.Contains(s.Holders, id) && !slices.Contains(s.Gapped, id)
+}
+
+// TakenAt returns the moment that s shows.
+func (s *FarSiteSnapshot) TakenAt() time.Time { return time.Unix(0, int64(s.Time)).UTC() }
+
+// PublicName returns the name under which s is offered after a loss.
+func (s *FarSiteSnapshot) PublicName() string {
+	return "far-" + s.TakenAt().Format("2006-01-02T15-04-05Z")
+}
+
+// FarSiteSnapshotStatus describes the far states of a drive.
+type FarSiteSnapshotStatus struct {
+	List    []FarSiteSnapshot // at most farStatesMax, the older first
+	Last    Time              // when the last one was taken, which may be gone; 0: there never was one
+	Wanted  bool              // somebody waits for another one
+	Current bool              // programs have changed nothing since the newest in List was taken
+}
+
+const farStatesMax = 2
+
+var farKey = []byte{tag, 'F'}
+
+// isFarState reports whether s is a far state. No directory lists these.
+func (s Snapshot) isFarState() bool { return s.Name == "" }
+
+func (f *FarSiteSnapshotStatus) encode() []byte {
+	b := wire.AppendUint(wire.AppendBool(wire.AppendInt(nil, int64(f.Last)), f.Wanted), uint64(len(f.List)))
+	for _, s := range f.List {
+		b = appendPeers(appendPeers(appendUints(b, uint64(s.slot), s.Index), s.Holders), s.Gapped)
+		b = appendPeers(b, s.Stored)
+	}
+	return b
+}
+
+func readFarStates(r stateReader) (f FarSiteSnapshotStatus, err error) {
+	b, found, err := r.Get(farKey)
+	if err != nil || !found {
+		return f, err
+	}
+
+	d := wire.NewReader(b)
+	f.Last = Time(d.Int())
+	f.Wanted = d.Bool()
+	for range d.Count(farStatesMax) {
+		f.List = append(f.List, FarSiteSnapshot{
+			Snapshot: Snapshot{slot: inodeNumberSnapshotBits(d.Uint())},
+			Index:    d.Uint(),
+			Holders:  readPeers(d, peersMax),
+			Gapped:   readPeers(d, peersMax),
+			Stored:   readPeers(d, peersMax),
+		})
+	}
+
+	for i, s := range f.List {
+		if b, _, err = r.Get(snapshotKey(s.slot)); err == nil {
+			f.List[i].Snapshot, err = decodeSnapshot(s.slot, b)
+		}
+		if err != nil {
+			return FarSiteSnapshotStatus{}, err
+		}
+	}
+
+	e, err := readSnapshotInfo(r)
+	f.Current = e.farStateCurrent
+	return f, cmp.Or(err, wrapCorrupt("far states", d.Done()))
+}
+
+// FarStates returns the far states.
+func (v *StateView) FarStates() (FarSiteSnapshotStatus, error) { return readFarStates(v.r) }
+
+// Newest returns the newest state, or nil.
+func (f *FarSiteSnapshotStatus) Newest() *FarSiteSnapshot {
+	if len(f.List) == 0 {
+		return nil
+	}
+	return &f.List[len(f.List)-1]
+}
+
+// NewestOn returns the newest state of which a peer is a holder, or nil.
+func (f *FarSiteSnapshotStatus) NewestOn(id cluster.PeerID) *FarSiteSnapshot {
+	for i, s := range slices.Backward(f.List) {
+		if slices.Contains(s.Holders, id) {
+			return &f.List[i]
+		}
+	}
+	return nil
+}
+
+// Unfinished returns the state that is still being copied, if dropping it leaves no peer without one. Otherwise it
+// returns nil.
+func (f *FarSiteSnapshotStatus) Unfinished() *FarSiteSnapshot {
+	s := f.Newest()
+	if s == nil || len(s.Holders) == 0 {
+		return s
+	}
+	older := &f.List[0]
+	needed := slices.ContainsFunc(s.Holders, func(id cluster.PeerID) bool { return !older.IsCompleteOn(id) })
+	if needed || len(withoutPeers(older.Holders, s.Holders)) == 0 {
+		return nil
+	}
+	return s
+}
+
+// HasFarState reports whether a far peer has synced all bytes that are older than s, and that it should get. It walks
+// over all maps unless nothing waits for the peer. One view must serve the whole walk, because records move between
+// maps.
+func (v *StateView) HasFarState(id cluster.PeerID, s *FarSiteSnapshot) (bool, error) {
+	// Bytes from before s must not wait for a sync, or have been missed by this peer.
+	if lowest, found, err := v.UnsyncedCommits(); err != nil || (found && lowest <= s.Index) {
+		return false, err
+	}
+	if missed, err := v.Missed(id, 0, 1); err != nil || len(missed) > 0 {
+		return false, err
+	}
+
+	sum, err := v.Safety()
+	if err != nil {
+		return false, err
+	}
+	f, err := v.FarStates()
+	if err != nil {
+		return false, err
+	}
+
+	// A peer cannot withdraw the only replica. So after a loss its far-only records prove nothing, and another state
+	// must follow, if there is room for one.
+	mayHaveGaps := slices.Contains(s.Gapped, id) && len(f.List) < farStatesMax
+	from := extentPrefix(0)
+	lacks := false
+	if sum.Late[id].Extents == 0 { // the histogram leaves out only records of shadows
+		from = extentPrefix(shadowSlot.inoOf(0))
+	}
+
+	err = scan(v.r, keyPrefix('x'), from, func(k, b []byte) (bool, error) {
+		rec, err := decodeRecord(int64(uint64At(k, 10)), b)
+		switch {
+		case err != nil || rec.bornAfter >= s.Number:
+		case !rec.isFarOnly():
+			lacks, err = v.awaitsFarCopy(id, rec)
+		case !rec.hasNoHolder() && (mayHaveGaps || !slices.Contains(rec.Location.Peers, id)):
+			var seenUpto uint64
+			_, seenUpto, err = v.fileOfShadow(Ino(uint64At(k, 2)))
+			lacks = seenUpto >= s.Number
+		}
+		return !lacks, err
+	})
+	return !lacks && err == nil, err
+}
+
+// FarOffers returns the states that people need if only the given peers are left, the older first. They need them if
+// the home is gone, or if bytes were lost before they reached a far peer.
+func (v *StateView) FarOffers(survivors []cluster.PeerID) ([]FarSiteSnapshot, error) {
+	f, err := v.FarStates()
+	survivors = sortPeers(slices.Clone(survivors))
+	offeredStates := slices.DeleteFunc(f.List, func(s FarSiteSnapshot) bool {
+		return !anyMember(survivors, s.OfferingPeers())
+	})
+	if err != nil || len(offeredStates) == 0 {
+		return nil, err
+	}
+
+	members, err := state.NewView(v.r).Members()
+	nearPeerSurvives := slices.ContainsFunc(members, func(m cluster.Member) bool {
+		wasFar := slices.ContainsFunc(offeredStates, func(s FarSiteSnapshot) bool {
+			return slices.Contains(s.OfferingPeers(), m.ID)
+		})
+		return m.CopyLater == 0 && !wasFar && !m.NoStore && isMember(survivors, m.ID)
+	})
+	lost, lostErr := v.LostForFar(survivors)
+	if err = cmp.Or(err, lostErr); err != nil || (nearPeerSurvives && !lost) {
+		return nil, err
+	}
+	return offeredStates, nil
+}
+
+// LostForFar reports whether the given peers, which are sorted, lack some data that far peers should get.
+func (v *StateView) LostForFar(survivors []cluster.PeerID) (lost bool, err error) {
+	err = cmp.Or(
+		eachBucket(v.r, func(b extentCountByPeerSet) {
+			lost = lost || (!b.goal.MayStayNear() && !b.goal.Version && !anyMember(survivors, b.peers))
+		}),
+		eachStripeBucket(v.r, func(b stripeCountByPeerSet) { lost = lost || !b.isReadableFrom(survivors) }))
+	return lost, err
+}
+
+// InFarStates returns a function that reports whether far peers keep a file for a far state. In doubt they do.
+func (v *StateView) InFarStates() func(Inode) bool {
+	snapshots, listErr := readSnapshots(v.r)
+	j, judgeErr := v.RedundancyChecker()
+	membership := newSnapshotMembership(v.r, slices.DeleteFunc(snapshots, func(s Snapshot) bool {
+		return !s.isFarState()
+	}))
+	return func(n Inode) bool {
+		in, err := membership.newestContaining(n.Ino, 0, math.MaxUint64)
+		return cmp.Or(listErr, judgeErr, err) != nil || (in != 0 && len(j.FarMembersFor(n.Layout.Goal())) > 0)
+	}
+}
+
+// onFarStates adapts the function of an op that changes the far states.
+func onFarStates[T Op](fn func(*opApplier, *FarSiteSnapshotStatus, T) error) func(*opApplier, T) (Result, error) {
+	return withoutResult(func(a *opApplier, op T) error {
+		f, err := readFarStates(a.tx)
+		if err == nil {
+			err = fn(a, &f, op)
+		}
+		if err != nil {
+			return err
+		}
+
+		e, err := readSnapshotInfo(a.tx)
+		e.farStateCurrent = f.Current
+		return cmp.Or(err, a.tx.Set(snapshotInfoKey, e.encode()), a.tx.Set(farKey, f.encode()))
+	})
+}

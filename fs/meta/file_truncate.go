@@ -1,0 +1,229 @@
+package meta
+
+import (
+	"dfs/blockstore"
+	"dfs/fs/extent"
+	"dfs/net/fault"
+	"dfs/net/wire"
+)
+
+func (a *opApplier) setSize(n *loadedInode, op SetAttr) error {
+	switch {
+	case n.Type == Dir:
+		return fault.New("set size", fault.IsDir, "inode %d", n.Ino)
+	case n.Type != File || op.Size < 0:
+		return fault.New("set size", fault.Invalid, "%d", op.Size)
+	case op.Size > SizeMax:
+		return fault.New("set size", fault.TooBig, "%d", op.Size)
+	}
+
+	if op.Size == 0 {
+		if err := a.keepBeforeTruncate(n, op); err != nil {
+			return err
+		}
+	}
+	if err := a.settleLossIf(op.Size == 0, n); err != nil {
+		return err
+	}
+
+	n.Mtime = op.Time
+	a.noteReplacedRanges(n, ByteRange{op.Size, SizeMax}) // another mount may have uncommitted bytes there
+	if op.Size == n.Size {
+		if n.Size == 0 { // another mount may have appended to it
+			a.change.Writes = append(a.change.Writes, WrittenRanges{Ino: n.Ino, Emptied: true})
+		}
+		return nil
+	}
+
+	if op.Size < n.Size {
+		limit, err := a.history.dropLimit()
+		if err == nil {
+			_, err = a.truncateRecords(n, op.Size, limit)
+		}
+		if err != nil {
+			return err
+		}
+		a.change.Writes = append(a.change.Writes, WrittenRanges{Ino: n.Ino, TruncGen: n.TruncGen})
+	}
+
+	n.Size = op.Size
+	a.noteWrite(n, op.Time, false)
+	return nil
+}
+
+// pendingTruncation is a truncation with records that are not dropped yet. Records at or after from that are older than
+// gen are doomed: they are no longer part of the file.
+type pendingTruncation struct {
+	gen  uint64
+	from int64
+}
+
+type pendingTruncations []pendingTruncation
+
+func (t pendingTruncations) isDoomed(rec storedFileExtent) bool {
+	for _, c := range t {
+		if rec.truncGen < c.gen && rec.Off >= c.from {
+			return true
+		}
+	}
+	return false
+}
+
+// loadTruncations returns the file's unfinished truncations, oldest first.
+func loadTruncations(r stateReader, n *Inode) (truncations pendingTruncations, err error) {
+	if n.pendingCuts == 0 {
+		return nil, nil
+	}
+	err = scan(r, cutPrefix(n.Ino), cutKey(n.Ino, 1), func(k, v []byte) (more bool, err error) {
+		d := wire.NewReader(v)
+		truncations = append(truncations, pendingTruncation{gen: uint64At(k, 10), from: d.Int()})
+		return true, wrapCorrupt("truncation", d.Done())
+	})
+	return truncations, err
+}
+
+// truncateRecords drops the records of n from size on, at most limit of them. The others are doomed, and left to
+// TrimTruncated.
+func (a *opApplier) truncateRecords(n *loadedInode, size int64, limit int) (dropped int, err error) {
+	earlierCuts, err := loadTruncations(a.tx, &n.Inode)
+	if err != nil {
+		return 0, err
+	}
+
+	n.TruncGen++
+
+	// The inline record stays in its old generation, which is stored as a distance from TruncGen.
+	if n.inline != "" {
+		n.inlineAge++
+	}
+	n.dirty = true
+
+	var toDrop []storedFileExtent
+	more := false
+	err = scanRecords(a.tx, &n.Inode, size, func(rec storedFileExtent) bool {
+		if more = len(toDrop) >= limit; more {
+			return false
+		}
+		toDrop = append(toDrop, rec)
+		return true
+	})
+	if err != nil {
+		return 0, err
+	}
+
+	for _, rec := range toDrop {
+		remove := a.dropRecord
+		if earlierCuts.isDoomed(rec) {
+			remove = a.dropDoomed
+		}
+		if err := remove(n, rec); err != nil {
+			return 0, err
+		}
+
+		// A record that crosses the new end keeps its front.
+		removedPart := rec
+		if left, ok := rec.Clip(rec.Off, size); ok && rec.Off < size && !earlierCuts.isDoomed(rec) {
+			if rest := uint16(size % blockstore.Size); rest != 0 && (left.Tail == 0 || left.Tail > rest) {
+				err = a.addShortened(n, rec.withExtent(left), rest)
+			} else {
+				err = a.addRecord(n, rec.withExtent(left))
+			}
+			if err != nil {
+				return 0, err
+			}
+			rest, ok := rec.Clip(left.End(), rec.End())
+			if !ok {
+				continue
+			}
+			removedPart = rec.withExtent(rest)
+		}
+
+		if err := a.shadowOrFree(n, removedPart); err != nil {
+			return 0, err
+		}
+	}
+
+	// The remaining records beyond the end are hidden now, and dropped by later ops.
+	cut := pendingTruncation{gen: n.TruncGen, from: extent.Ceil(size)}
+	if more {
+		if err := a.markDoomed(n, earlierCuts, cut); err != nil {
+			return 0, err
+		}
+	}
+	return len(toDrop), a.putTruncations(n, earlierCuts, cut, more)
+}
+
+// doomScanMax is the most records that a truncation counts without dropping them. It is part of the format.
+const doomScanMax = 8 * DropMax
+
+// markDoomed subtracts the blocks doomed by cut from n's count. It counts the remaining records or, if there are too
+// many, the doomed ones. If both are too many, in a large fragmented file truncated in the middle, the count is rough
+// until TrimTruncated is done.
+func (a *opApplier) markDoomed(n *loadedInode, old pendingTruncations, cut pendingTruncation) error {
+	total := n.Blocks + n.doomedBlocks
+	countBlocks := func(from, to int64, ok func(storedFileExtent) bool) (blocks uint64, complete bool, err error) {
+		if from >= to { // a scan would step over all the records that were just dropped
+			return 0, true, nil
+		}
+		budget := doomScanMax
+		err = scanRecords(a.tx, &n.Inode, from, func(rec storedFileExtent) bool {
+			if rec.Off >= to {
+				return false
+			}
+			budget--
+			if budget >= 0 && ok(rec) {
+				blocks += uint64(rec.Span.Count)
+			}
+			return budget >= 0
+		})
+		return blocks, budget >= 0, err
+	}
+	keptBlocks, complete, err := countBlocks(0, cut.from, func(rec storedFileExtent) bool { return !old.isDoomed(rec) })
+	if err != nil {
+		return err
+	}
+	if complete {
+		n.Blocks = keptBlocks
+		n.doomedBlocks = total - keptBlocks
+		n.blocksTooHigh = false
+		return nil
+	}
+	doomedBlocks, complete, err := countBlocks(cut.from, SizeMax, func(rec storedFileExtent) bool {
+		return !old.isDoomed(rec)
+	})
+	if err == nil && complete {
+		n.Blocks -= doomedBlocks
+		n.doomedBlocks += doomedBlocks
+	}
+	n.blocksTooHigh = n.blocksTooHigh || !complete
+	return err
+}
+
+// putTruncations deletes the cuts that cut covers. It stores cut if TrimTruncated must drop more records.
+func (a *opApplier) putTruncations(n *loadedInode, old pendingTruncations, cut pendingTruncation, more bool) error {
+	for _, o := range old {
+		if o.from < cut.from {
+			continue
+		}
+		if err := a.tx.Delete(cutKey(n.Ino, o.gen)); err != nil {
+			return err
+		}
+		n.pendingCuts--
+	}
+
+	n.blocksTooHigh = n.blocksTooHigh && (n.pendingCuts > 0 || more)
+	if len(old) > 0 && (n.pendingCuts == 0 || more) {
+		if err := a.tx.Delete(cutKey(n.Ino, 0)); err != nil { // TrimTruncated starts again
+			return err
+		}
+	}
+
+	if !more {
+		return nil
+	}
+	if n.pendingCuts >= CutsMax {
+		return fault.New("set size", fault.Busy, "inode %d: %d truncations wait", n.Ino, n.pendingCuts)
+	}
+	n.pendingCuts++
+	return a.tx.Set(cutKey(n.Ino, cut.gen), wire.AppendInt(nil, cut.from))
+}

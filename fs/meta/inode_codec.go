@@ -1,0 +1,207 @@
+package meta
+
+import (
+	"dfs/blockstore/placement"
+	"dfs/net/fault"
+	"dfs/net/wire"
+)
+
+// The encodings of stored and sent data. Stored values begin with a format number if they may grow.
+const inodeFormat = 1
+
+// appendInode appends n as results have it, and states before level.Inline. See appendCompactInode.
+func appendInode(b []byte, n Inode) []byte {
+	b = append(b, inodeFormat, byte(n.Type))
+	for _, v := range [...]uint64{uint64(n.Ino), uint64(n.Mode), uint64(n.UID), uint64(n.GID),
+		uint64(n.Nlink), n.Blocks, uint64(n.Rdev),
+		n.TruncGen, n.Changed, n.DataGen, n.Writer, n.DelegatedTo, uint64(n.Parent), uint64(n.pendingCuts)} {
+		b = wire.AppendUint(b, v)
+	}
+	for _, v := range [...]int64{n.Size, int64(n.Atime), int64(n.Mtime), int64(n.Ctime), int64(n.Btime)} {
+		b = wire.AppendInt(b, v)
+	}
+	b = n.Layout.Append(wire.AppendString(b, n.Target))
+
+	if n.Xattrs > 0 {
+		b = appendUints(append(b, fieldXattrs, byte(n.Special)), uint64(n.Xattrs), uint64(n.xattrBytes))
+	}
+	if n.Flags != 0 {
+		b = append(b, fieldFlags, byte(n.Flags))
+	}
+	if n.hasFoldedKeys {
+		b = append(b, fieldFolded)
+	}
+	if n.doomedBlocks > 0 {
+		b = wire.AppendUint(append(b, fieldDoomedBlocks), n.doomedBlocks)
+	}
+	if n.blocksTooHigh {
+		b = append(b, fieldBlocksTooHigh)
+	}
+	if n.inline != "" {
+		b = wire.AppendUint(appendInline(append(b, fieldInline), n.inlineSalt, n.inline), n.inlineAge)
+	}
+
+	if n.backlink != (backlink{}) {
+		b = n.backlink.appendCursor(n.backlink.appendDir(append(b, fieldBacklink)))
+	}
+	if n.Tree != 0 {
+		b = wire.AppendUint(append(b, fieldTree), uint64(n.Tree))
+	}
+	if n.trash != (inodeTrashFields{}) {
+		b = n.trash.append(append(b, fieldTrash))
+	}
+	if n.lastChangers != (lastChangers{}) {
+		b = n.lastChangers.append(append(b, fieldReplay))
+	}
+	if n.lineage != (fileLineage{}) {
+		b = n.lineage.append(append(b, fieldLineage))
+	}
+	if n.Loss != (FileStampAfterTailLoss{}) {
+		b = n.Loss.append(append(b, fieldLoss))
+	}
+	if n.Shared != 0 {
+		b = wire.AppendUint(append(b, fieldShared), uint64(n.Shared))
+	}
+	if n.saveTracking != (editorSaveTracking{}) {
+		b = n.saveTracking.append(append(b, fieldSaves))
+	}
+	if n.Aside != (SaveByRenameHistory{}) {
+		b = n.Aside.append(append(b, fieldAside))
+	}
+	if n.DataTime != 0 {
+		b = wire.AppendInt(append(b, fieldDataTime), int64(n.DataTime-n.Ctime))
+	}
+	if n.MovedAt != 0 {
+		b = wire.AppendInt(append(b, fieldMovedAt), int64(n.MovedAt))
+	}
+
+	return b
+}
+
+// Later fields follow an inode's first ones. Each is written after its number, in ascending order, and only if it is
+// not zero.
+const (
+	fieldXattrs        = 1
+	fieldFlags         = 2
+	fieldFolded        = 3
+	fieldDoomedBlocks  = 4
+	fieldBlocksTooHigh = 5
+	fieldInline        = 6
+
+	fieldBacklink = 7
+	fieldTree     = 8
+	fieldTrash    = 9
+	fieldReplay   = 10
+	fieldLineage  = 11
+	fieldLoss     = 12
+	fieldShared   = 13
+	fieldSaves    = 14
+	fieldAside    = 15
+	fieldDataTime = 16
+	fieldMovedAt  = 17
+)
+
+// readFields reads fields up to the end of d.
+func (n *Inode) readFields(d *wire.Reader) error {
+	last := byte(0)
+	for d.Err() == nil && d.Len() > 0 {
+		field := d.Byte()
+		switch {
+		case field <= last:
+			return fault.New("decode inode", fault.Invalid, "field %d after %d", field, last)
+		case field == fieldXattrs:
+			n.Special = XattrPresenceFlags(d.Byte())
+			n.Xattrs = d.Uint32()
+			n.xattrBytes = d.Uint32()
+		case field == fieldFlags:
+			n.Flags = WindowsFlags(d.Byte())
+		case field == fieldFolded:
+			n.hasFoldedKeys = true
+		case field == fieldDoomedBlocks:
+			n.doomedBlocks = d.Uint()
+		case field == fieldBlocksTooHigh:
+			n.blocksTooHigh = true
+		case field == fieldInline:
+			n.inlineSalt, n.inline = readInline(d)
+			n.inlineAge = d.Uint()
+		case field == fieldBacklink:
+			n.backlink.readDir(d)
+			n.backlink.readCursor(d)
+		case field == fieldTree:
+			n.Tree = Ino(d.Uint())
+		case field == fieldTrash:
+			n.trash = readTrashFields(d)
+		case field == fieldReplay:
+			n.lastChangers = readLastChangers(d)
+		case field == fieldLineage:
+			n.lineage = readLineage(d)
+		case field == fieldLoss:
+			n.Loss = readTailLossStamp(d)
+		case field == fieldShared:
+			n.Shared = Ino(d.Uint())
+		case field == fieldSaves:
+			n.saveTracking = readSaveTracking(d)
+		case field == fieldAside:
+			n.Aside = readRenameHistory(d)
+		case field == fieldDataTime:
+			n.DataTime = n.Ctime + Time(d.Int())
+		case field == fieldMovedAt:
+			n.MovedAt = Time(d.Int())
+		default:
+			return fault.New("decode inode", fault.Invalid, "field %d", field)
+		}
+		last = field
+	}
+	return d.Err()
+}
+
+// readInode reads an inode that ends at the end of d.
+func readInode(d *wire.Reader) (Inode, error) {
+	if f := d.Byte(); d.Err() == nil && f != inodeFormat {
+		return Inode{}, fault.New("decode inode", fault.Invalid, "format %d", f)
+	}
+
+	n := Inode{
+		Type:        InodeType(d.Byte()),
+		Ino:         Ino(d.Uint()),
+		Mode:        d.Uint32(),
+		UID:         d.Uint32(),
+		GID:         d.Uint32(),
+		Nlink:       d.Uint32(),
+		Blocks:      d.Uint(),
+		Rdev:        d.Uint32(),
+		TruncGen:    d.Uint(),
+		Changed:     d.Uint(),
+		DataGen:     d.Uint(),
+		Writer:      d.Uint(),
+		DelegatedTo: d.Uint(),
+		Parent:      Ino(d.Uint()),
+		pendingCuts: uint8(d.Uint()),
+	}
+	n.Size = d.Int()
+	n.Atime = Time(d.Int())
+	n.Mtime = Time(d.Int())
+	n.Ctime = Time(d.Int())
+	n.Btime = Time(d.Int())
+	n.Target = d.String(TargetMax)
+	var err error
+	n.Layout, err = placement.ReadLayout(d)
+	if err == nil {
+		err = n.readFields(d)
+	}
+	return n, err
+}
+
+// decodeInode decodes the stored inode ino.
+func decodeInode(ino Ino, b []byte) (n Inode, err error) {
+	d := wire.NewReader(b)
+	if len(b) > 0 && (b[0] == compactFormat || hasBacklink(b[0])) {
+		n, err = readCompactInode(ino, d)
+	} else {
+		n, err = readInode(d)
+	}
+	if err == nil {
+		err = d.Done()
+	}
+	return n, wrapCorrupt("inode", err)
+}

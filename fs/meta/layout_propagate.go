@@ -1,0 +1,229 @@
+package meta
+
+import (
+	"slices"
+
+	"dfs/blockstore/placement"
+	"dfs/cluster/level"
+	"dfs/cluster/state"
+	"dfs/net/wire"
+)
+
+// PropagateLayout gives the entries of a directory its redundancy, if they have one that the directory had before.
+// Others were set separately, and stay. Directories among the entries are then listed in Relayouts, too. The op is
+// bounded: repeat it while the directory is listed there. It changes no timestamps, and moves no data. Since
+// level.Safety it also takes the next step for a directory or file that is listed in a PostRenameWorkQueue.
+type PropagateLayout struct{ Dir Ino }
+
+func (PropagateLayout) kind() *opDescriptor { return relayoutOp }
+
+var relayoutOp = registerOp(opSpec[PropagateLayout]{
+	number:   28,
+	name:     "pass on a layout",
+	OpTraits: upkeepTraits,
+	sender:   admins,
+	fields:   func(f *wire.FieldCodec, o *PropagateLayout) { wire.Uints(f, &o.Dir) },
+	apply:    (*opApplier).propagateLayout,
+})
+
+// relayoutProgress is the stored state of a PropagateLayout.
+type relayoutProgress struct {
+	after           DirCursor // entries up to here have followed
+	oldRedundancies []placement.Redundancy
+}
+
+func relayoutKey(dir Ino) []byte { return appendUint64(keyPrefix('p'), uint64(dir)) }
+
+func (f relayoutProgress) encode() []byte {
+	b := wire.AppendUint(nil, uint64(f.after))
+	for _, r := range f.oldRedundancies {
+		b = append(b, r.Copies, r.Data, r.Parity)
+	}
+	return b
+}
+
+func readRelayoutProgress(r stateReader, dir Ino) (f relayoutProgress, ok bool, err error) {
+	b, ok, err := r.Get(relayoutKey(dir))
+	if err != nil || !ok {
+		return f, false, err
+	}
+	d := wire.NewReader(b)
+	f.after = DirCursor(d.Uint())
+	for d.Err() == nil && d.Len() > 0 {
+		f.oldRedundancies = append(f.oldRedundancies,
+			placement.Redundancy{Copies: d.Byte(), Data: d.Byte(), Parity: d.Byte()})
+	}
+	return f, true, wrapCorrupt("relayout", d.Err())
+}
+
+// scheduleRelayout notes that a directory had another redundancy, so that its entries follow. Before level.Relayouts no
+// member may store that, and the entries keep theirs.
+func (a *opApplier) scheduleRelayout(dir Ino, old placement.Redundancy) error {
+	if formatLevel, err := state.NewView(a.tx).Level(); err != nil || formatLevel < level.Relayouts {
+		return err
+	}
+
+	progress, _, err := readRelayoutProgress(a.tx, dir)
+	if err != nil {
+		return err
+	}
+
+	// The walk starts again, because the entries that have followed already now have an old redundancy, too.
+	progress.after = 0
+	if !slices.Contains(progress.oldRedundancies, old) {
+		progress.oldRedundancies = append(progress.oldRedundancies, old)
+	}
+	return a.tx.Set(relayoutKey(dir), progress.encode())
+}
+
+func (a *opApplier) propagateLayout(op PropagateLayout) (Result, error) {
+	progress, ok, err := readRelayoutProgress(a.tx, op.Dir)
+	if err != nil {
+		return Result{}, err
+	}
+	dir, err := a.loadInode(op.Dir)
+	switch {
+	case err != nil:
+		return Result{}, err
+	case !ok:
+		return a.relayoutFile(op.Dir, dir)
+	case dir == nil:
+		return a.endRelayout(op.Dir)
+	}
+
+	_, dirWasMoved, err := a.tx.Get(movedKey(MovedDirs, op.Dir))
+	if err != nil {
+		return Result{}, err
+	}
+
+	var inos []Ino
+	more := false
+	err = scan(a.tx, dirPrefix(op.Dir), dentKey(op.Dir, progress.after+1), func(k, b []byte) (bool, error) {
+		if more = len(inos) == DropMax; more {
+			return false, nil
+		}
+		e, err := decodeDent(DirCursor(uint64At(k, 10)), b)
+		progress.after = e.cursor
+		if e.ino != 0 && (e.typ == File || e.typ == Dir) {
+			inos = append(inos, e.ino)
+		}
+		return err == nil, err
+	})
+
+	budget := DropMax
+	for _, ino := range inos {
+		var n *loadedInode
+		if err == nil {
+			n, err = a.loadInode(ino)
+		}
+		if n != nil {
+			err = a.followDirLayout(n, dir, progress.oldRedundancies, dirWasMoved, &budget)
+		}
+	}
+
+	if err == nil {
+		err = a.tx.Set(relayoutKey(op.Dir), progress.encode())
+	}
+	if err != nil || more {
+		return Result{More: more}, err
+	}
+	return a.endRelayout(op.Dir)
+}
+
+// followDirLayout gives an entry of dir that directory's redundancy, if its present one is in oldRedundancies. If dir
+// was moved, the rules for moves apply first; see adoptLayout for budget.
+func (a *opApplier) followDirLayout(
+	n, dir *loadedInode, oldRedundancies []placement.Redundancy, moved bool, budget *int,
+) error {
+	dirRedundancy := dir.Layout.Redundancy()
+	inherits := slices.Contains(oldRedundancies, n.Layout.Redundancy())
+	if moved {
+		if err := a.adoptLayout(n, n.layoutAfterMove(dir.Layout, inherits), budget); err != nil {
+			return err
+		}
+		// dir's layout was also set since
+		inherits = inherits && n.Layout.ToleratedFailures() > dir.Layout.ToleratedFailures()
+	}
+
+	current := n.Layout.Redundancy()
+	if current == dirRedundancy || !inherits {
+		return nil
+	}
+	if spared, err := a.keepsOwnLayout(n, dir); err != nil || spared {
+		return err
+	}
+
+	n.Layout = n.Layout.As(dirRedundancy)
+	n.dirty = true
+	if n.Type == Dir {
+		return a.scheduleRelayout(n.Ino, current)
+	}
+	return nil
+}
+
+// protectChosenLayout protects the layout that a directory was just given from weaker ones that are still spreading
+// above it.
+func (a *opApplier) protectChosenLayout(n *loadedInode) error {
+	if formatLevel, err := a.inodeFormat.levelIn(a.tx); err != nil || formatLevel < level.Homes {
+		return err
+	}
+
+	parent, err := a.propagateToParent(n)
+	if err != nil || parent == nil {
+		return err
+	}
+	if _, pending, err := a.tx.Get(relayoutKey(parent.Ino)); err != nil || !pending {
+		return err
+	}
+
+	if n.Layout.Redundancy() == parent.Layout.Redundancy() {
+		return a.tx.Delete(arrivalKey(parent.Ino, n.Ino))
+	}
+	return a.tx.Set(arrivalKey(parent.Ino, n.Ino), nil)
+}
+
+// propagateToParent passes pending layouts down the path to a directory's parent. It returns that parent, or nil. The
+// directories stay out of a.inodes, because their delegations do not hinder a PropagateLayout either.
+func (a *opApplier) propagateToParent(n *loadedInode) (*loadedInode, error) {
+	var ancestors []*loadedInode
+	for current := n; current.Ino != Root && current.Nlink > 0 && len(ancestors) < depthMax; {
+		up, ok, err := getInode(a.tx, current.Parent)
+		if err != nil || !ok {
+			return nil, err
+		}
+		current = &loadedInode{Inode: up}
+		ancestors = append(ancestors, current)
+	}
+	if len(ancestors) == 0 {
+		return nil, nil
+	}
+
+	// The layouts pass from the root downwards, as they would in the walk.
+	for i := len(ancestors) - 1; i > 0; i-- {
+		dir := ancestors[i]
+		entry := ancestors[i-1]
+		progress, pending, err := readRelayoutProgress(a.tx, dir.Ino)
+		if err != nil {
+			return nil, err
+		} else if !pending {
+			continue
+		}
+
+		_, moved, err := a.tx.Get(movedKey(MovedDirs, dir.Ino))
+		if err == nil {
+			err = a.followDirLayout(entry, dir, progress.oldRedundancies, moved, nil)
+		}
+		if err == nil && entry.dirty {
+			err = a.writeInode(&entry.Inode)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return ancestors[0], nil
+}
+
+// Relayouts returns up to limit directories after a number whose entries must follow a new layout: see PropagateLayout.
+func (v *StateView) Relayouts(after Ino, limit int) ([]Ino, error) {
+	return v.scanInos(keyPrefix('p'), relayoutKey(after+1), 2, limit)
+}

@@ -1,0 +1,55 @@
+package meta
+
+import (
+	"dfs/fs/lock"
+	"dfs/net/wire"
+)
+
+// ReleaseEndedSessionLocks removes the remaining locks of an ended session, a bounded number per op (Result.More).
+type ReleaseEndedSessionLocks struct{ Session uint64 }
+
+func (ReleaseEndedSessionLocks) kind() *opDescriptor { return endLocksOp }
+
+var endLocksOp = registerOp(opSpec[ReleaseEndedSessionLocks]{
+	number:   19,
+	name:     "end locks",
+	OpTraits: upkeepTraits,
+	sender:   admins,
+	fields:   func(f *wire.FieldCodec, o *ReleaseEndedSessionLocks) { wire.Uints(f, &o.Session) },
+	apply:    (*opApplier).endLocks,
+})
+
+// endLocks removes as many locks of a session as one op may.
+func (a *opApplier) endLocks(op ReleaseEndedSessionLocks) (Result, error) {
+	inos, err := lockedBy(a.tx, op.Session)
+	if err != nil {
+		return Result{}, err
+	}
+
+	bytes := 0
+	for _, ino := range inos {
+		t, err := a.loadLockTable(ino)
+		if err != nil {
+			return Result{}, err
+		}
+		if bytes > opBytesMax/2 {
+			return Result{More: true}, nil
+		}
+		bytes += t.storedBytes + inodeBytesApprox
+		if err := t.save(t.DropSession(op.Session)); err != nil {
+			return Result{}, err
+		}
+	}
+	return Result{}, nil
+}
+
+// holdsNothing reports whether an owner holds no lock at all.
+func (a *opApplier) holdsNothing(o lock.Owner) (bool, error) {
+	held := false
+	err := scan(a.tx, ownerPrefix(o), nil, func(_, v []byte) (more bool, err error) {
+		n, err := decodeOwnerCount(v)
+		held = n.held > 0
+		return !held, err
+	})
+	return !held, err
+}

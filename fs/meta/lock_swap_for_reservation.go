@@ -1,0 +1,62 @@
+package meta
+
+import (
+	"slices"
+
+	"dfs/fs/lock"
+	"dfs/net/fault"
+	"dfs/net/wire"
+)
+
+// SwapLocksForReservation replaces the range locks of the proposal's session on a file by a reservation
+// (lock.Reservation). RegainLocks is its inverse. Held must be all range locks of the file, in order, and no request
+// may wait. On the map file of a database, one of them must be a presence lock, because other mounts take the
+// reservation for one.
+//
+// Errors: fault.Locked.
+type SwapLocksForReservation struct {
+	Ino  Ino
+	PID  uint32 // of the reservation
+	Held []lock.Lock
+}
+
+func (SwapLocksForReservation) kind() *opDescriptor { return reserveLocksOp }
+
+var reserveLocksOp = registerOp(opSpec[SwapLocksForReservation]{
+	number:   124,
+	name:     "reserve locks",
+	OpTraits: OpTraits{Bookkeeping, FitsAlways, Proposed},
+	sender:   users,
+	fields: func(f *wire.FieldCodec, o *SwapLocksForReservation) {
+		wire.Uints(f, &o.Ino)
+		wire.Uint32s(f, &o.PID)
+		wire.List(f, &o.Held, FileLocksMax, func(l *lock.Lock) {
+			wire.CheckedField(f, l, lock.Lock.Append, lock.ReadLock)
+		})
+	},
+	apply: withoutResult((*opApplier).reserveLocks),
+})
+
+func (a *opApplier) reserveLocks(op SwapLocksForReservation) error {
+	t, err := a.loadLockTable(op.Ino)
+	if err != nil {
+		return err
+	}
+
+	if !slices.Equal(t.Ranges(), op.Held) || !t.Reserve(a.proposal.Session, op.PID) {
+		return fault.New("reserve locks", fault.Locked, "inode %d has other locks", op.Ino)
+	}
+
+	for _, m := range mappedDBKinds {
+		data, err := m.dataFileName(newStateView(a.tx, 0), op.Ino)
+		if err != nil {
+			return err
+		}
+		if data.Dir != 0 && !slices.ContainsFunc(op.Held, func(l lock.Lock) bool { return l.End == m.presenceEnd }) {
+			return fault.New("reserve locks", fault.Locked, "the database of inode %d is not open", op.Ino)
+		}
+	}
+
+	t.lastLocker = a.proposal.Session
+	return t.save(nil)
+}

@@ -1,0 +1,92 @@
+package meta
+
+import (
+	"dfs/blockstore"
+	"dfs/blockstore/placement"
+	"dfs/fs/extent"
+	"dfs/net/cluster"
+	"dfs/net/fault"
+	"dfs/net/wire"
+)
+
+func appendUints(b []byte, vs ...uint64) []byte {
+	for _, v := range vs {
+		b = wire.AppendUint(b, v)
+	}
+	return b
+}
+
+func appendSpan(b []byte, s blockstore.Span) []byte {
+	b = append(b, s.Extent[:]...)
+	return wire.AppendUint(wire.AppendUint(b, uint64(s.First)), uint64(s.Count))
+}
+
+func readSpan(d *wire.Reader) blockstore.Span {
+	return blockstore.Span{Extent: blockstore.ID(d.Fixed(16)), First: d.Uint32(), Count: d.Uint32()}
+}
+
+// appendExtents encodes a list whose neighbours are similar. Offsets are relative to the end of the previous extent,
+// and a location is written only if it differs from the previous one. An extent of one block takes some 21 bytes.
+func appendExtents(b []byte, list []extent.Extent) []byte {
+	b = wire.AppendUint(b, uint64(len(list)))
+	var last extent.Extent
+	for i, e := range list {
+		sameLocation := i > 0 && e.Location.Equal(last.Location)
+		b = wire.AppendBool(b, sameLocation)
+		b = wire.AppendInt(b, e.Off-last.End())
+		b = appendSpan(b, e.Span)
+		b = wire.AppendUint(b, uint64(e.Tail))
+		if !sameLocation {
+			b = e.Location.Append(b)
+		}
+		last = e
+	}
+	return b
+}
+
+func readExtents(d *wire.Reader) []extent.Extent {
+	var list []extent.Extent
+	var last extent.Extent
+	for range d.Count(CommitExtentsMax) {
+		sameLocation := d.Bool()
+		e := extent.Extent{
+			Off:      last.End() + d.Int(),
+			Span:     readSpan(d),
+			Tail:     uint16(min(d.Uint(), 1<<16-1)),
+			Location: last.Location,
+		}
+		if !sameLocation {
+			e.Location = placement.ReadLocation(d)
+		}
+		if d.Err() != nil {
+			return nil
+		}
+		list = append(list, e)
+		last = e
+	}
+	return list
+}
+
+func appendPeers(b []byte, ps []cluster.PeerID) []byte {
+	b = wire.AppendUint(b, uint64(len(ps)))
+	for _, p := range ps {
+		b = append(b, p[:]...)
+	}
+	return b
+}
+
+func readPeers(d *wire.Reader, limit int) []cluster.PeerID {
+	var ps []cluster.PeerID
+	for range d.Count(limit) {
+		ps = append(ps, cluster.PeerID(d.Fixed(20)))
+	}
+	return ps
+}
+
+// wrapCorrupt returns the error for a stored value that cannot be decoded.
+func wrapCorrupt(what string, err error) error {
+	if err == nil {
+		return nil
+	}
+	return fault.WrapKind("meta read "+what, fault.Corrupt, err)
+}

@@ -1,0 +1,86 @@
+package meta
+
+import "dfs/net/wire"
+
+// ReportFileSaveOutcomes reports how saves have ended. It skips those of other peers, and those that began after the
+// log index Seen. A closed file that is shorter than before stays doubtful, because a killed program closes its files
+// too.
+type ReportFileSaveOutcomes struct {
+	Saves []FileSaveOutcome // at most EndSavesMax
+	Seen  uint64
+	Time  Time
+}
+
+// FileSaveOutcome is a part of ReportFileSaveOutcomes.
+type FileSaveOutcome struct {
+	File  Ino
+	State FileSaveProgress
+}
+
+// fallbackBytes is the share of an op's bytes that a fallback takes in a DropTrash, for the further keys that change.
+const fallbackBytes = 4 * inodeBytesApprox
+
+// EndSavesMax is part of the format.
+const EndSavesMax = 256
+
+func (ReportFileSaveOutcomes) kind() *opDescriptor { return endSavesOp }
+
+var endSavesOp = registerOp(opSpec[ReportFileSaveOutcomes]{
+	number:   160,
+	name:     "end saves",
+	OpTraits: upkeepTraits,
+	sender:   users,
+	fields: func(f *wire.FieldCodec, o *ReportFileSaveOutcomes) {
+		wire.List(f, &o.Saves, EndSavesMax, func(s *FileSaveOutcome) {
+			wire.Uints(f, &s.File)
+			wire.Byte(f, &s.State)
+		})
+		wire.Uints(f, &o.Seen)
+		wire.Ints(f, &o.Time)
+	},
+	apply: withoutResult(func(a *opApplier, o ReportFileSaveOutcomes) error {
+		for _, s := range o.Saves {
+			if err := a.applySaveOutcome(s, o); err != nil {
+				return err
+			}
+		}
+		return nil
+	}),
+})
+
+func (a *opApplier) applySaveOutcome(s FileSaveOutcome, op ReportFileSaveOutcomes) error {
+	// The report is outdated if another save has begun since, or if the save has ended already.
+	fallback, err := getFallback(a.tx, s.File)
+	if err != nil || fallback == nil || fallback.State != SaveRuns || fallback.Peer != a.proposal.Peer ||
+		fallback.Index > op.Seen {
+		return err
+	}
+	if s.State == SaveRefused {
+		return a.holdVersions(fallback)
+	}
+
+	file, err := a.peekInode(s.File)
+	if err != nil {
+		return err
+	}
+	keepsHold, err := a.keepsHold(fallback, file.Size)
+	if err != nil {
+		return err
+	}
+	if s.State == SaveClosed && !keepsHold {
+		if file.Size >= fallback.Bytes {
+			return a.deleteFallback(fallback)
+		}
+		if err := a.releaseHeldVersions(fallback); err != nil {
+			return err
+		}
+	}
+
+	fallback.State = SaveDoubtful
+	fallback.Index = a.proposal.Index
+	fallback.Time = op.Time
+	if s.State == SaveFailed {
+		fallback.State = SaveFailed
+	}
+	return a.putFallback(fallback)
+}

@@ -1,0 +1,67 @@
+package meta
+
+import (
+	"dfs/net/fault"
+	"dfs/net/wire"
+)
+
+// ApplyFolderSharingToFiles converts entries like their directories, in order. It skips those that have moved, and
+// those that Inode.CanShareLike excludes. The error is fault.Delegated if one of them is delegated to any session.
+type ApplyFolderSharingToFiles struct {
+	Entries []NameChange // at most ConvertSharedMax
+	Time    Time
+}
+
+func (ApplyFolderSharingToFiles) kind() *opDescriptor { return convertSharedFilesOp }
+
+var convertSharedFilesOp = registerOp(opSpec[ApplyFolderSharingToFiles]{
+	number:   121,
+	name:     "share files",
+	OpTraits: OpTraits{Contents, FitsAlways, Proposed},
+	sender:   admins,
+	touches: func(o ApplyFolderSharingToFiles) (t TouchedInodes) {
+		for _, e := range o.Entries {
+			t.Inos = append(t.Inos, e.Dir, e.Child)
+		}
+		return t
+	},
+	fields: func(f *wire.FieldCodec, o *ApplyFolderSharingToFiles) {
+		wire.List(f, &o.Entries, ConvertSharedMax, func(e *NameChange) {
+			entryFields(f, &e.Dir, &e.Name)
+			wire.Uints(f, &e.Child)
+		})
+		wire.Ints(f, &o.Time)
+	},
+	apply: withoutResult((*opApplier).convertSharedFiles),
+})
+
+// Limits of shared folders. They are part of the format.
+const (
+	ConvertSharedMax = 128
+	foldersMax       = 1024
+)
+
+func (a *opApplier) convertSharedFiles(op ApplyFolderSharingToFiles) error {
+	for _, e := range op.Entries {
+		dir, _, n, err := a.lookupEntry(e.Dir, e.Name, e.Child)
+		if err == nil && !n.IsSharedLike(&dir.Inode) && n.CanShareLike(&dir.Inode) {
+			err = a.convertAndNotify(n, dir.Shared, dir.GID, op.Time)
+		}
+		if err != nil && fault.KindOf(err) != fault.NotExist {
+			return err
+		}
+	}
+	return nil
+}
+
+// convertAndNotify is convertToShared for an op that no kernel has asked for, so that the proposer's must be told like
+// all others. A mount would not notice the change of an inode that is delegated to it.
+func (a *opApplier) convertAndNotify(n *loadedInode, folder Ino, gid uint32, at Time) error {
+	if n.DelegatedTo != 0 {
+		return fault.New("share", fault.Delegated, "inode %d", n.Ino)
+	}
+	a.change.Session = 0
+	a.addEvent(EventChange, n, NameInDir{}, NameInDir{})
+	a.change.Events[len(a.change.Events)-1].Was = a.dirAccess(n)
+	return a.convertToShared(n, folder, gid, at)
+}

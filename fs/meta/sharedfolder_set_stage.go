@@ -1,0 +1,80 @@
+package meta
+
+import (
+	"slices"
+
+	"dfs/net/fault"
+	"dfs/net/wire"
+)
+
+// SetFolderSharingStage takes a folder to a stage. SharingBegins and SharingEnds convert the directory itself. The
+// sender then converts the tree with ApplyFolderSharingToFiles, and finishes with FullyShared or NotShared.
+//
+// Errors: fault.NotExist, NotDir, Invalid (the root, or a directory in a shared folder), Conflict (the stage does not
+// follow the present one), Quota (too many folders), Delegated (to any session).
+type SetFolderSharingStage struct {
+	Folder GroupSharedFolder
+	Time   Time
+}
+
+func (SetFolderSharingStage) kind() *opDescriptor { return setSharingOp }
+
+var setSharingOp = registerOp(opSpec[SetFolderSharingStage]{
+	number:   120,
+	name:     "share a folder",
+	OpTraits: OpTraits{Contents, FitsAlways, Proposed},
+	sender:   admins,
+	touches:  func(o SetFolderSharingStage) TouchedInodes { return TouchedInodes{Inos: []Ino{o.Folder.Dir}} },
+	fields: func(f *wire.FieldCodec, o *SetFolderSharingStage) {
+		o.Folder.fields(f)
+		wire.Ints(f, &o.Time)
+	},
+	apply: withoutResult((*opApplier).setSharing),
+})
+
+func (a *opApplier) setSharing(op SetFolderSharingStage) error {
+	folder := op.Folder
+	dir, err := a.requireDir(folder.Dir)
+	if err != nil {
+		return err
+	}
+
+	list, err := sharedFolders(a.tx, false)
+	if err != nil {
+		return err
+	}
+
+	var previous GroupSharedFolder
+	if i := slices.IndexFunc(list, func(s GroupSharedFolder) bool { return s.Dir == folder.Dir }); i >= 0 {
+		previous = list[i]
+		list = slices.Delete(list, i, i+1)
+	}
+
+	switch outer, err := a.sharedFolderOf(dir.Inode, list); {
+	case err != nil:
+		return err
+	case dir.Ino == Root || (outer != 0 && outer != dir.Ino):
+		return fault.New("share", fault.Invalid, "inode %d is the root, or lies in a shared folder", dir.Ino)
+	case len(list) == foldersMax:
+		return fault.New("share", fault.Quota, "the drive has %d shared folders", len(list))
+	}
+
+	switch {
+	case folder.Stage == SharingBegins:
+		err = a.convertAndNotify(dir, folder.Dir, folder.GID, op.Time)
+	case folder.Stage == SharingEnds && previous.Stage != NotShared:
+		err = a.convertAndNotify(dir, 0, 0, op.Time)
+	case folder.Stage == FullyShared && dir.Shared != 0 && folder.GID == previous.GID,
+		folder.Stage == NotShared && dir.Shared == 0:
+	default:
+		err = fault.New("share", fault.Conflict, "another command has changed the folder meanwhile")
+	}
+	if err != nil {
+		return err
+	}
+
+	if folder.Stage != NotShared {
+		list = append(list, folder)
+	}
+	return a.tx.Set(foldersKey, wire.AppendFields(nil, func(f *wire.FieldCodec) { foldersFields(f, &list) }))
+}

@@ -1,0 +1,257 @@
+package meta
+
+import (
+	"slices"
+
+	"dfs/blockstore"
+	"dfs/cluster/state"
+	"dfs/net/cluster"
+	"dfs/net/fault"
+)
+
+// opApplier is the application of one op. Each inode is loaded once and written once at the end, so that an op that
+// uses an inode in two roles changes the same one.
+type opApplier struct {
+	tx              state.Tx // history
+	history         historyTx
+	proposal        state.ProposalContext
+	change          Change
+	inodes          []*loadedInode
+	scratch         *applierScratch
+	inodesUsed      int          // of scratch.inodes
+	resultInode     *loadedInode // the inode in the result
+	counterDelta    counterDelta
+	trash           loadedTrashState
+	freedSpans      map[cluster.PeerID][]blockstore.Span
+	sharedRefCounts map[blockstore.ID][]*peerRefCounts
+	stripes         map[blockstore.ID]*loadedStripe // by the ID of shard 0
+	pendingBytes    int                             // approximate number of bytes that freed and shares will write
+	members         []cluster.PeerID
+	membersLoaded   bool             // members is loaded
+	foreignInodes   int              // number of loaded inodes that are not delegated to the session
+	inBatch         bool             // the op belongs to a Batch: it was answered before
+	acceptedPeers   []cluster.PeerID // peers that checkHasMember has already accepted
+	inodeFormat     *inodeFormatSelector
+	isUpkeep        bool // the op may change shadows
+	potentialWrites int  // further keys that the op would write if snapshots saw all pieces that it has removed
+	quotaTrees      []*loadedQuotaTree
+	isTry           bool // by Try: only the private keys of its writes are used
+}
+
+// applierScratch serves one op after the other.
+type applierScratch struct {
+	inodes [2]loadedInode // most ops use a directory and a file
+	pair   []byte         // the key and the value of the inode that is being written
+}
+
+// loadedInode is an inode that an op uses.
+type loadedInode struct {
+	Inode
+	dirty   bool
+	deleted bool
+
+	countedBefore     quotaUsage // before the op
+	nlinkBefore       uint32     // likewise
+	wasNameless       bool       // likewise: it was a file without a name, below a quota
+	trashBlocksBefore uint64     // before the op
+}
+
+func newOpApplier(tx state.Tx, c state.ProposalContext) *opApplier {
+	a := &opApplier{inodeFormat: &inodeFormatSelector{}}
+	a.begin(tx, c)
+	return a
+}
+
+// begin prepares a for the next op of the same log entry. The result of the previous op must no longer be used.
+func (a *opApplier) begin(tx state.Tx, c state.ProposalContext) {
+	if a.scratch == nil {
+		a.scratch = new(applierScratch)
+	}
+
+	// The slices of the previous op keep their memory, because a batch has many small ops.
+	*a = opApplier{
+		history:     historyTx{Tx: tx, index: c.Index},
+		proposal:    c,
+		inodeFormat: a.inodeFormat,
+		inodes:      a.inodes[:0],
+		scratch:     a.scratch,
+		change: Change{
+			Index:     c.Index,
+			Session:   c.Session,
+			Attrs:     a.change.Attrs[:0],
+			Names:     a.change.Names[:0],
+			Events:    a.change.Events[:0],
+			Delegated: a.change.Delegated[:0],
+			Orphaned:  a.change.Orphaned[:0],
+			Trashed:   a.change.Trashed[:0],
+			Data:      a.change.Data[:0],
+			Ended:     a.change.Ended[:0],
+		},
+	}
+	a.tx = &a.history
+}
+
+// finish writes the collected changes: inodes, counters and freed spans.
+func (a *opApplier) finish() error {
+	if err := a.updateQuotaUsage(); err != nil {
+		return err
+	}
+
+	for _, n := range a.inodes {
+		var err error
+		switch {
+		case n.deleted:
+			err = a.tx.Delete(inodeKey(n.Ino))
+		case n.dirty:
+			err = a.writeInode(&n.Inode)
+		}
+		if err != nil {
+			return err
+		}
+	}
+
+	if err := a.writeTrash(); err != nil {
+		return err
+	}
+	if err := a.writeShares(); err != nil {
+		return err
+	}
+
+	// writeStripes changes the histogram, so it comes before the counts are written.
+	if err := a.writeStripes(); err != nil {
+		return err
+	}
+	if err := a.counterDelta.write(a.tx); err != nil {
+		return err
+	}
+	return a.writeFreed()
+}
+
+func (a *opApplier) writeInode(n *Inode) error {
+	key := append(a.scratch.pair[:0], inodeKey(n.Ino)...)
+	pair, err := a.inodeFormat.append(key, a.tx, n)
+	if err != nil {
+		return err
+	}
+	a.scratch.pair = pair
+
+	// The key and the value share one buffer, which the next inode uses again.
+	return a.tx.Set(pair[:len(key):len(key)], pair[len(key):])
+}
+
+// allocInode returns a loadedInode that is valid until the next op begins.
+func (a *opApplier) allocInode(in Inode) *loadedInode {
+	if a.inodesUsed == len(a.scratch.inodes) {
+		return &loadedInode{Inode: in}
+	}
+	n := &a.scratch.inodes[a.inodesUsed]
+	*n = loadedInode{Inode: in}
+	a.inodesUsed++
+	return n
+}
+
+// loadInode returns an inode, or nil if there is none. If it belongs to a snapshot, the error is fault.ReadOnly.
+func (a *opApplier) loadInode(ino Ino) (*loadedInode, error) {
+	if ino.InSnapshot() || (ino.IsShadow() && !a.isUpkeep) {
+		return nil, errInSnapshot(ino)
+	}
+	return a.loadAnyInode(ino)
+}
+
+func (a *opApplier) loadAnyInode(ino Ino) (*loadedInode, error) {
+	for _, n := range a.inodes {
+		if n.Ino == ino {
+			if n.deleted {
+				return nil, nil
+			}
+			return n, nil
+		}
+	}
+
+	in, ok, err := getInode(a.tx, ino)
+	if err != nil || !ok {
+		return nil, err
+	}
+
+	n := a.allocInode(in)
+	n.nlinkBefore = in.Nlink
+	n.wasNameless = in.Type == File && in.Nlink == 0 && in.Tree != 0
+	n.countedBefore = n.usage()
+	n.trashBlocksBefore = in.trashBlocks()
+	a.inodes = append(a.inodes, n)
+
+	// Other kernels may have cached such an inode, so the change is not local.
+	if (n.DelegatedTo == 0 || n.DelegatedTo != a.proposal.Session) && !ino.IsShadow() {
+		a.foreignInodes++
+	}
+	return n, nil
+}
+
+// requireInode returns the inode that an op names by number, or fault.Stale if it is gone.
+func (a *opApplier) requireInode(ino Ino) (*loadedInode, error) {
+	n, err := a.loadInode(ino)
+	if err == nil && n == nil {
+		err = fault.New("inode", fault.Stale, "%d is gone", ino)
+	}
+	return n, err
+}
+
+// requireDir returns a directory that may have entries. Otherwise the error is fault.NotExist or NotDir.
+func (a *opApplier) requireDir(ino Ino) (*loadedInode, error) {
+	n, err := a.loadInode(ino)
+	switch {
+	case err != nil:
+		return nil, err
+	case n == nil:
+		return nil, fault.New("directory", fault.NotExist, "inode %d", ino)
+	case n.Type != Dir:
+		return nil, fault.New("directory", fault.NotDir, "inode %d", ino)
+	case n.Nlink == 0:
+		return nil, fault.New("directory", fault.NotExist, "inode %d was removed", ino)
+	}
+	return n, nil
+}
+
+// touch marks the attributes as changed by this op.
+func (a *opApplier) touch(n *loadedInode) {
+	n.dirty = true
+	n.Changed = a.proposal.Index
+	if !slices.Contains(a.change.Attrs, n.Ino) {
+		a.change.Attrs = append(a.change.Attrs, n.Ino)
+	}
+}
+
+func (a *opApplier) editCounters() (*driveCounters, error) {
+	if !a.counterDelta.loaded {
+		c, err := readCounters(a.tx)
+		if err != nil {
+			return nil, err
+		}
+		a.counterDelta.totals = c
+		a.counterDelta.loaded = true
+	}
+	a.counterDelta.changed = true
+	return &a.counterDelta.totals, nil
+}
+
+// allocIno uses up the number of an inode.
+func (a *opApplier) allocIno() (Ino, error) {
+	c, err := a.editCounters()
+	if err != nil {
+		return 0, err
+	}
+	c.nextIno++
+	return c.nextIno - 1, nil
+}
+
+func (a *opApplier) loadMembers() ([]cluster.PeerID, error) {
+	if !a.membersLoaded {
+		m, err := readMembers(a.tx)
+		if err != nil {
+			return nil, err
+		}
+		a.members = m
+		a.membersLoaded = true
+	}
+	return a.members, nil
+}

@@ -1,0 +1,176 @@
+package meta
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+
+	"dfs/blockstore"
+	"dfs/cluster/state"
+	"dfs/net/cluster"
+)
+
+// Keys. Each follows the tag of the part. Numbers are big-endian: the order of keys is the order of numbers.
+//
+//	'C'                          counters
+//	'M'                          members that count
+//	'D'                          members that do not count now, and shall delete what is freed once they are back
+//	'i' ino                      inode
+//	'd' dir cursor               dentry: type, inode, name
+//	'b' ino dir cursor           backlink of a further name
+//	'B'                          how far older names have got their backlinks
+//	'x' ino end                  extent that ends at byte end
+//	'a' ino name                 extended attribute: its value
+//	't' ino gen                  a truncation with records that are not dropped yet: its offset
+//	't' ino 0                    where TrimTruncated continues
+//	'o' ino                      orphan: log index at which it became one; after the trash, also NamelessSince
+//	'T' keep index op            entry of the trash: a removed name
+//	'V' keep index op            the inode, document and blocks of such an entry, if it is a version (trash_index.go)
+//	'O' ino                      the entry that has a file's contents from before an incomplete save
+//	'J'                          the last DenyTrashEviction
+//	'P' ino                      nothing: that fallback holds texts, because a write was refused (trash_held.go)
+//	'Z' dir                      how many names of its last removals the trash has dropped
+//	'R' dir                      how long the trash keeps names that are removed below a directory
+//	'z'                          size and history of the trash, and the rule of the root
+//	'g' session ino              delegation; its value is empty, acquiredMark or untilCloseMark
+//	'q' session                  the number of the newest op of its batches that was applied, and whose it is
+//	'h' copies peers             histogram: extents and blocks with this number of wanted copies on this set of peers
+//	'v' index op n               unsynced commit (n 0), and the pieces that it replaced (all n)
+//	'w' ino index op             the same commit by inode: its peers, and the range that it added to the file
+//	'U' ino                      checks of unsynced ends after power cuts (endcheck.go)
+//	'c' ino                      the file has lost its end: whether people have dealt with that (lostend_list.go)
+//	'u' peer ino                 commits to the file became stable without the peer: the index that it must sync
+//	'L' extent                   a logged extent: its key's number, note, sums and encrypted bytes
+//	'W' extent                   the same without bytes, and the peers that have yet to store it
+//	'f' peer index op n          freed spans that the peer has not confirmed
+//	'k' ino                      locks and waiting requests
+//	'K' ino                      the index and the session of the last lock that was granted
+//	'l' session                  how many of them a session has
+//	'l' session owner ino        what of them an owner has on an inode
+//	's' extent peer              how many records place blocks of a shared extent on a peer
+//	'e' stripe                   shape, peers and live blocks; the key is the ID of its shards without the last byte
+//	'p' dir                      its redundancy changed: the earlier ones, and how far its entries have followed
+//	'n' dir ino                  an entry that has arrived or was set since, and does not follow
+//	'r' stage ino                work that is left after a move; for MovedFiles, the offset at which it continues
+//	'N' dir                      the schedule of its snapshots
+//	'X' dir                      the schedules above leave it out (exclude.go)
+//	'Q' dir                      a quota's tree: the tree around it, its usage and its limits
+//	'G' ino                      a file without a name that counts for its quota: session, exempt blocks, tree, blocks
+//	'y' dir                      its tree number changed: how far its entries have followed
+//	'E'                          the shared folders, their groups, and how far their files are converted
+//	'j' data parity peers far    histogram: stripes of this shape on this set of peers, and blocks per shard
+//	'S'                          the numbers of the last and of the newest snapshot
+//	'S' slot                     snapshot: its number, directory, name and time, and the directories left out
+//	'F'                          the snapshots that are far states, and the peers that have them (far_state.go)
+//	'H' key 0 number             an old value of a key under 'a', 'b', 'd', 'i' or 't' (history.go)
+//	'Y' ino number               the shadow of a file for a snapshot (shadow.go)
+//
+// The blocks of a shard that files name are counted once, under 's' with a peer of zeros.
+//
+// The key of an extent is its end. So the first key after an offset belongs to the first extent that overlaps it.
+//
+// The cursor of a dentry is 54 bits of the hash of its name, plus one, followed by 8 bits that number the names with
+// one hash. A look-up tries these numbers upwards until one is absent. So a removed name leaves an empty value if a
+// later one exists. The first 46 of the 54 bits come from the name's FoldCase, the others from the name itself. So
+// names that differ only in case are adjacent. In older directories all 54 bits come from the name itself.
+const tag = state.TagMeta
+
+var (
+	countersKey = []byte{tag, 'C'}
+	membersKey  = []byte{tag, 'M'}
+	deadKey     = []byte{tag, 'D'}
+)
+
+func appendUint64(b []byte, n uint64) []byte { return binary.BigEndian.AppendUint64(b, n) }
+
+func uint64At(k []byte, off int) uint64 {
+	if len(k) < off+8 {
+		return 0
+	}
+	return binary.BigEndian.Uint64(k[off:])
+}
+
+func keyPrefix(kind byte) []byte { return append(make([]byte, 0, 24), tag, kind) }
+
+func inodeKey(i Ino) []byte               { return appendUint64(keyPrefix('i'), uint64(i)) }
+func dirPrefix(dir Ino) []byte            { return appendUint64(keyPrefix('d'), uint64(dir)) }
+func dentKey(dir Ino, c DirCursor) []byte { return appendUint64(dirPrefix(dir), uint64(c)) }
+func extentPrefix(i Ino) []byte           { return appendUint64(keyPrefix('x'), uint64(i)) }
+
+func extentKey(i Ino, end int64) []byte {
+	return appendUint64(extentPrefix(i), uint64(end))
+}
+func xattrPrefix(i Ino) []byte               { return appendUint64(keyPrefix('a'), uint64(i)) }
+func xattrKey(i Ino, name string) []byte     { return append(xattrPrefix(i), name...) }
+func cutPrefix(i Ino) []byte                 { return appendUint64(keyPrefix('t'), uint64(i)) }
+func cutKey(i Ino, gen uint64) []byte        { return appendUint64(cutPrefix(i), gen) }
+func orphanKey(i Ino) []byte                 { return appendUint64(keyPrefix('o'), uint64(i)) }
+func delegationPrefix(session uint64) []byte { return appendUint64(keyPrefix('g'), session) }
+
+func delegationKey(session uint64, i Ino) []byte {
+	return appendUint64(delegationPrefix(session), uint64(i))
+}
+
+func journalKey(session uint64) []byte { return appendUint64(keyPrefix('q'), session) }
+
+func unsyncedKey(index uint64, op uint32, n uint16) []byte {
+	b := appendUint64(keyPrefix('v'), index)
+	b = binary.BigEndian.AppendUint32(b, op)
+	return binary.BigEndian.AppendUint16(b, n)
+}
+
+func unsyncedPrefix(i Ino) []byte { return appendUint64(keyPrefix('w'), uint64(i)) }
+
+func unsyncedByInoKey(i Ino, index uint64, op uint32) []byte {
+	return binary.BigEndian.AppendUint32(appendUint64(unsyncedPrefix(i), index), op)
+}
+
+func missedPrefix(p cluster.PeerID) []byte { return append(keyPrefix('u'), p[:]...) }
+
+func missedKey(p cluster.PeerID, i Ino) []byte { return appendUint64(missedPrefix(p), uint64(i)) }
+
+func freedPrefix(p cluster.PeerID) []byte { return append(keyPrefix('f'), p[:]...) }
+
+func freedKey(p cluster.PeerID, index uint64, op uint32, n uint16) []byte {
+	b := appendUint64(freedPrefix(p), index)
+	b = binary.BigEndian.AppendUint32(b, op)
+	return binary.BigEndian.AppendUint16(b, n)
+}
+
+func stripeKey(shard blockstore.ID) []byte { return append(keyPrefix('e'), shard[:len(shard)-1]...) }
+
+func sharePrefix(id blockstore.ID) []byte { return append(keyPrefix('s'), id[:]...) }
+
+func shareKey(id blockstore.ID, p cluster.PeerID) []byte { return append(sharePrefix(id), p[:]...) }
+
+// firstCursor returns the first cursor that name may have in a directory. folded says how the directory makes its keys.
+func firstCursor(folded bool, name string) DirCursor { return cursorOf(hashName(folded, name)) }
+
+func cursorOf(hash uint64) DirCursor { return DirCursor(hash>>10+1) << 8 }
+
+// caseVariantRange returns the range of cursors of all names with the given fold.
+func caseVariantRange(fold string) (from, to DirCursor) {
+	const step = 1 << (64 - foldBits - 10)
+	first := hashName(false, fold) >> 10 &^ (step - 1)
+	return DirCursor(first+1) << 8, DirCursor(first+step+1) << 8
+}
+
+// foldBits is the number of bits of a hash that ignore case.
+const foldBits = 46
+
+// hashName returns a hash whose first 54 bits spread names. It is a variable so that a test can make names collide.
+var hashName = func(folded bool, name string) uint64 {
+	if !folded {
+		sum := sha256.Sum256([]byte(name))
+		return binary.BigEndian.Uint64(sum[:])
+	}
+	return hashFolded(FoldCase(name), name)
+}
+
+func hashFolded(fold, name string) uint64 {
+	sum := sha256.Sum256([]byte(fold))
+	own := uint64(14695981039346656037) // FNV-1a
+	for i := range len(name) {
+		own = (own ^ uint64(name[i])) * 1099511628211
+	}
+	return binary.BigEndian.Uint64(sum[:])>>(64-foldBits)<<(64-foldBits) | own>>foldBits
+}

@@ -1,0 +1,100 @@
+package meta
+
+import (
+	"slices"
+
+	"dfs/net/cluster"
+	"dfs/net/wire"
+)
+
+// membersChanged stores the members that count, and deletes the records of blocks freed on removed members.
+func (a *opApplier) membersChanged(members []cluster.Member) error {
+	a.change.Members = true
+	var ids, dead []cluster.PeerID
+	for _, m := range members {
+		if m.Counts() {
+			ids = append(ids, m.ID)
+		} else if m.State == cluster.Dead || m.Drains() {
+			dead = append(dead, m.ID)
+		}
+	}
+
+	if err := a.setDeadPeers(sortPeers(dead)); err != nil {
+		return err
+	}
+
+	ids = sortPeers(ids)
+	a.members = ids
+	a.membersLoaded = true
+	if err := a.tx.Set(membersKey, appendPeers(nil, ids)); err != nil {
+		return err
+	}
+	return a.dropFreedOfNonMembers()
+}
+
+// setDeadPeers records the peers that are away for long or are being drained. Most states have no such key.
+func (a *opApplier) setDeadPeers(ids []cluster.PeerID) error {
+	_, found, err := a.tx.Get(deadKey)
+	switch {
+	case err != nil:
+		return err
+	case len(ids) > 0:
+		return a.tx.Set(deadKey, appendPeers(nil, ids))
+	case found:
+		return a.tx.Delete(deadKey)
+	}
+	return nil
+}
+
+// peersThatFree returns the members that must delete their freed blocks: those that count, and dead ones, which may
+// come back.
+func (a *opApplier) peersThatFree() ([]cluster.PeerID, error) {
+	members, err := a.loadMembers()
+	if err != nil {
+		return nil, err
+	}
+	return withDeadPeers(a.tx, members)
+}
+
+func withDeadPeers(r stateReader, members []cluster.PeerID) ([]cluster.PeerID, error) {
+	b, found, err := r.Get(deadKey)
+	if err != nil || !found {
+		return members, err
+	}
+	d := wire.NewReader(b)
+	dead := readPeers(d, peersMax)
+	return sortPeers(slices.Concat(members, dead)), wrapCorrupt("dead members", d.Done())
+}
+
+// dropFreedOfNonMembers deletes the lists of freed blocks of peers that are no members. It deletes up to DropMax keys,
+// and the rest at the next change.
+func (a *opApplier) dropFreedOfNonMembers() error {
+	freeingPeers, err := a.peersThatFree()
+	if err != nil {
+		return err
+	}
+
+	var keys [][]byte
+	from := keyPrefix('f')
+	for {
+		var next cluster.PeerID
+		found := false
+		err := a.tx.Scan(keyPrefix('f'), from, func(k, _ []byte) bool {
+			p := cluster.PeerID(k[2:22])
+			if isMember(freeingPeers, p) {
+				next = p
+				found = true
+				return false
+			}
+			keys = append(keys, slices.Clone(k))
+			return len(keys) < DropMax
+		})
+
+		if err != nil || !found {
+			return a.deleteAll(keys, err)
+		}
+
+		// The lists of this member stay, so the next scan begins after its last possible key.
+		from = freedKey(next, ^uint64(0), ^uint32(0), ^uint16(0))
+	}
+}

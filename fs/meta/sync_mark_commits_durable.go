@@ -1,0 +1,203 @@
+package meta
+
+import (
+	"math"
+	"slices"
+
+	"dfs/net/cluster"
+	"dfs/net/wire"
+)
+
+// MarkCommitsDurable reports how far peers have synced their extents. The peer Marks[i].Peer has synced everything that
+// it received for commits up to Marks[i].Index. A commit becomes stable when all its peers have synced it. The peers
+// listed in Absent need not sync it, but at least one peer must have done so. A stable commit survives a power cut, so
+// the extents that it replaced are freed. One op does limited work; repeat it while Result.More is true.
+type MarkCommitsDurable struct {
+	Marks  []PeerSyncedIndex
+	Absent []cluster.PeerID
+
+	legacyLimit bool // the op is from an older version, which limited the keys that it reads but not those it writes
+}
+
+// PeerSyncedIndex is the report of a peer that all commits up to Index are on its disk.
+type PeerSyncedIndex struct {
+	Peer  cluster.PeerID
+	Index uint64
+}
+
+func (o MarkCommitsDurable) kind() *opDescriptor {
+	if o.legacyLimit {
+		return legacyMarkDurableOp
+	}
+	return markDurableOp
+}
+
+// MarkCommitsDurable had another number while only its reads were bounded.
+var legacyMarkDurableOp, markDurableOp = registerOp(markDurableSpec(11, true)), registerOp(markDurableSpec(25, false))
+
+func markDurableSpec(number byte, legacyLimit bool) opSpec[MarkCommitsDurable] {
+	return opSpec[MarkCommitsDurable]{
+		number:   number,
+		name:     "settle commits",
+		OpTraits: upkeepTraits,
+		sender:   admins,
+		fields: func(f *wire.FieldCodec, o *MarkCommitsDurable) {
+			o.legacyLimit = legacyLimit
+			wire.List(f, &o.Marks, ListMax, func(m *PeerSyncedIndex) {
+				wire.Fixed(f, m.Peer[:])
+				wire.Uints(f, &m.Index)
+			})
+			wire.List(f, &o.Absent, ListMax, func(p *cluster.PeerID) { wire.Fixed(f, p[:]) })
+		},
+		apply: (*opApplier).markCommitsDurable,
+	}
+}
+
+// Limits of one MarkCommitsDurable op: the parts that it reads, the pieces and missed peers in them, and the
+// approximate number of bytes that it writes. They are part of the format.
+const (
+	stableReadMax  = 4 * DropMax
+	stableFreeMax  = 4 * DropMax
+	stableBytesMax = 256 << 10
+)
+
+// The least cost of a write, whatever its length, and that of a span in a list of freed ones. With these, the limit on
+// bytes also limits the keys.
+const (
+	keyBytes  = 64
+	spanBytes = 26
+)
+
+func (a *opApplier) markCommitsDurable(op MarkCommitsDurable) (Result, error) {
+	members, err := a.loadMembers()
+	if err != nil {
+		return Result{}, err
+	}
+
+	syncedByPeer := op.syncedIndexByPeer()
+	var synced []unsyncedCommitPart
+	examined := 0
+	freed := 0
+	more := false
+	err = scan(a.tx, keyPrefix('v'), nil, func(k, v []byte) (bool, error) {
+		examined++
+		if examined > stableReadMax || freed >= stableFreeMax {
+			more = true
+			return false, nil
+		}
+		w, err := decodeUnsynced(k, v)
+		if err == nil && isSynced(w, syncedByPeer, op.Absent, members) {
+			synced = append(synced, w)
+			freed += 1 + len(w.peers) + len(w.replaced)
+		}
+		return true, err
+	})
+	if err != nil {
+		return Result{}, err
+	}
+
+	// An op of an older version must do exactly what it did then, or replicas of the state would differ.
+	byteBudget := stableBytesMax
+	if op.legacyLimit {
+		byteBudget = math.MaxInt
+	}
+	for _, commit := range synced {
+		if a.pendingBytes >= byteBudget {
+			more = true
+			break
+		}
+		if err := a.recordMissedCommit(commit, syncedByPeer, members); err != nil {
+			return Result{}, err
+		}
+		whole, err := a.freeReplacedPieces(commit, byteBudget)
+		if err != nil {
+			return Result{}, err
+		}
+		more = more || !whole
+	}
+
+	keys, err := caughtUpKeys(a.tx, syncedByPeer, members, DropMax)
+
+	// If no commit was synced, a repetition would read the same records again and change nothing.
+	return Result{More: (more && len(synced) > 0) || len(keys) == DropMax}, a.deleteAll(keys, err)
+}
+
+// WouldSettle reports whether op, applied to this state, would find commits that are synced now, or a peer that has
+// synced the data that it had missed.
+func (v *StateView) WouldSettle(op MarkCommitsDurable) (settles bool, err error) {
+	members, err := readMembers(v.r)
+	if err != nil {
+		return false, err
+	}
+
+	syncedByPeer := op.syncedIndexByPeer()
+	examined := 0
+	err = scan(v.r, keyPrefix('v'), nil, func(k, b []byte) (more bool, err error) {
+		examined++
+		if examined > stableReadMax {
+			return false, nil
+		}
+		w, err := decodeUnsynced(k, b)
+		settles = err == nil && isSynced(w, syncedByPeer, op.Absent, members)
+		return !settles, err
+	})
+	if err != nil || settles {
+		return settles, err
+	}
+
+	keys, err := caughtUpKeys(v.r, syncedByPeer, members, 1)
+	return len(keys) > 0, err
+}
+
+// syncedIndexByPeer returns the highest mark of each peer.
+func (o MarkCommitsDurable) syncedIndexByPeer() map[cluster.PeerID]uint64 {
+	marks := map[cluster.PeerID]uint64{}
+	for _, m := range o.Marks {
+		marks[m.Peer] = max(marks[m.Peer], m.Index)
+	}
+	return marks
+}
+
+// isSynced reports whether the data of a commit survives a power cut. Every peer with a replica must have synced it, or
+// not be waited for, and at least one must have synced. If no peer is a member any more, there is nothing to wait for.
+func isSynced(
+	commit unsyncedCommitPart, syncedByPeer map[cluster.PeerID]uint64, absent, members []cluster.PeerID,
+) bool {
+	synced := false
+	anyMemberLeft := false
+	for _, p := range commit.peers {
+		if !isMember(members, p) {
+			continue
+		}
+		anyMemberLeft = true
+		if syncedByPeer[p] >= commit.index {
+			synced = true
+		} else if !slices.Contains(absent, p) {
+			return false
+		}
+	}
+	return synced || !anyMemberLeft
+}
+
+// freeReplacedPieces frees the pieces that a commit has replaced, because it is synced now, and deletes its record. If
+// there is not enough room for all of them, complete is false, and the rest waits for the next op.
+func (a *opApplier) freeReplacedPieces(commit unsyncedCommitPart, byteBudget int) (complete bool, err error) {
+	a.pendingBytes += (2 + len(commit.peers)) * keyBytes
+	for len(commit.replaced) > 0 && a.pendingBytes < byteBudget {
+		if err := a.freeBlocks(commit.replaced[0]); err != nil {
+			return false, err
+		}
+		commit.replaced = commit.replaced[1:]
+	}
+
+	key := unsyncedKey(commit.index, commit.op, commit.part)
+	if complete = len(commit.replaced) == 0; complete {
+		err = a.tx.Delete(key)
+	} else {
+		err = a.tx.Set(key, commit.encode())
+	}
+	if err != nil {
+		return false, err
+	}
+	return complete, a.tx.Delete(unsyncedByInoKey(commit.ino, commit.index, commit.op))
+}

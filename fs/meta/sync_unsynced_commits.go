@@ -1,0 +1,134 @@
+package meta
+
+import (
+	"encoding/binary"
+	"slices"
+
+	"dfs/net/cluster"
+	"dfs/net/fault"
+	"dfs/net/wire"
+)
+
+// unsyncedCommitPart is a stored record of an unsynced commit. If the commit replaced many pieces, it has several
+// records, numbered by part.
+type unsyncedCommitPart struct {
+	index    uint64
+	op       uint32
+	part     uint16
+	ino      Ino
+	peers    []cluster.PeerID // peers with replicas of the committed extents
+	replaced []FreedSpan
+}
+
+// replacedMax is the most replaced pieces in one part: 64 KiB per value.
+const replacedMax = 512
+
+func (a *opApplier) putUnsynced(ino Ino, commit unsyncedAppend, replaced []FreedSpan) error {
+	if len(commit.peers) > peersMax {
+		return fault.New("commit", fault.TooBig, "%d peers", len(commit.peers))
+	}
+	replaced = slices.DeleteFunc(replaced, func(f FreedSpan) bool { return len(f.Peers) == 0 }) // it was in the inode
+	record := unsyncedCommitPart{index: a.proposal.Index, op: a.proposal.Op, ino: ino, peers: commit.peers}
+	if err := a.tx.Set(unsyncedByInoKey(ino, record.index, record.op), commit.encode()); err != nil {
+		return err
+	}
+
+	// A stored value has a size limit, so a long list is split into several parts.
+	for {
+		record.replaced = replaced
+		if b := record.encode(); len(b) <= 60<<10 {
+			return a.tx.Set(unsyncedKey(record.index, record.op, record.part), b)
+		}
+
+		record.replaced = replaced[:min(replacedMax, (len(replaced)+1)/2)]
+		if len(record.encode()) > 60<<10 {
+			record.replaced = record.replaced[:min(len(record.replaced), 32)]
+		}
+		if err := a.tx.Set(unsyncedKey(record.index, record.op, record.part), record.encode()); err != nil {
+			return err
+		}
+		replaced = replaced[len(record.replaced):]
+		record.part++
+	}
+}
+
+// Properties of a replaced piece.
+const (
+	samePeers   = 1 << iota // the same peers as the previous piece
+	sharedPiece             // its blocks are counted
+)
+
+func (w unsyncedCommitPart) encode() []byte {
+	b := appendPeers(wire.AppendUint(nil, uint64(w.ino)), w.peers)
+	b = wire.AppendUint(b, uint64(len(w.replaced)))
+	var last []cluster.PeerID
+	for i, f := range w.replaced {
+		same := i > 0 && slices.Equal(last, f.Peers)
+		flags := byte(0)
+		if same {
+			flags |= samePeers
+		}
+		if f.shared {
+			flags |= sharedPiece
+		}
+		b = appendSpan(append(b, flags), f.Span)
+		if !same {
+			b = appendPeers(b, f.Peers)
+		}
+		last = f.Peers
+	}
+	return b
+}
+
+func decodeUnsynced(k, v []byte) (unsyncedCommitPart, error) {
+	if len(k) != 16 {
+		return unsyncedCommitPart{}, wrapCorrupt("unsynced commit", fault.New("key", fault.Invalid, "%x", k))
+	}
+
+	d := wire.NewReader(v)
+	w := unsyncedCommitPart{
+		index: uint64At(k, 2),
+		op:    binary.BigEndian.Uint32(k[10:]),
+		part:  binary.BigEndian.Uint16(k[14:]),
+	}
+	w.ino = Ino(d.Uint())
+	w.peers = readPeers(d, peersMax)
+	var last []cluster.PeerID
+	for range d.Count(1 << 16) {
+		flags := d.Byte()
+		if d.Err() == nil && flags > samePeers|sharedPiece {
+			return w, wrapCorrupt("unsynced commit", fault.New("replaced piece", fault.Invalid, "%d", flags))
+		}
+		f := FreedSpan{Span: readSpan(d), Peers: last, shared: flags&sharedPiece != 0}
+		if flags&samePeers == 0 {
+			f.Peers = readPeers(d, peersMax)
+		}
+		last = f.Peers
+		w.replaced = append(w.replaced, f)
+	}
+	return w, wrapCorrupt("unsynced commit", d.Done())
+}
+
+// firstKeys returns up to DropMax keys with a prefix while they satisfy ok, and whether there are more.
+func (a *opApplier) firstKeys(prefix, from []byte, ok func(k []byte) bool) (keys [][]byte, more bool, err error) {
+	err = a.tx.Scan(prefix, from, func(k, _ []byte) bool {
+		if !ok(k) {
+			return false
+		}
+		if more = len(keys) >= DropMax; more {
+			return false
+		}
+		keys = append(keys, slices.Clone(k))
+		return true
+	})
+	return keys, more, err
+}
+
+func (a *opApplier) deleteAll(keys [][]byte, err error) error {
+	for _, k := range keys {
+		if err == nil {
+			err = a.tx.Delete(k)
+		}
+	}
+	return err
+}

@@ -1,0 +1,71 @@
+package meta
+
+import (
+	"errors"
+	"math"
+
+	"dfs/cluster/state"
+	"dfs/net/fault"
+	"dfs/net/wire"
+)
+
+// loadFileAndTailChecks returns the file that the op is about, and its checks.
+func (a *opApplier) loadFileAndTailChecks(ino Ino) (*loadedInode, PowerCutTailChecks, error) {
+	n, err := a.requireInode(ino)
+	if err != nil {
+		return nil, nil, err
+	}
+	a.resultInode = n
+	checks, err := getTailChecks(a.tx, ino)
+	return n, checks, err
+}
+
+// checkWriterGone returns fault.Conflict if c is nil, or a program may count on its pieces.
+func (a *opApplier) checkWriterGone(n *loadedInode, c *PowerCutTailCheck) error {
+	if c != nil && n.DelegatedTo == 0 {
+		if ended, err := writerEnded(a.tx, *c); err != nil || ended {
+			return err
+		}
+	}
+	return fault.New("cut", fault.Conflict, "inode %d has no lost end, or is in use", n.Ino)
+}
+
+// markLoss shows to people and to the writer of c's pieces that n has lost some.
+func (a *opApplier) markLoss(n *loadedInode, c *PowerCutTailCheck) error {
+	a.setWriteTimes(n, n.Mtime, Time(a.proposal.Time))
+	a.setDataTime(n, Time(a.proposal.Time))
+	n.Writer = CutWriter(c.Writer)
+	n.lastChangers.acquirer = 0
+	n.Loss = FileStampAfterTailLoss{n.Writer, n.DataGen}
+	return a.setLossStatus(&n.Inode, lossOpen)
+}
+
+// FileStampAfterTailLoss has the fields of a file just after a TruncateLostFileTail or a PunchLostFileTail.
+type FileStampAfterTailLoss struct{ Writer, DataGen uint64 }
+
+func (l FileStampAfterTailLoss) append(b []byte) []byte { return appendUints(b, l.Writer, l.DataGen) }
+
+func readTailLossStamp(d *wire.Reader) FileStampAfterTailLoss {
+	return FileStampAfterTailLoss{d.Uint(), d.Uint()}
+}
+
+// CutWriter returns the Writer that TruncateLostFileTail gives to a file of this session. Every mount takes it for
+// another session, but the writer can recognize its loss.
+func CutWriter(session uint64) uint64 { return math.MaxUint32<<32 | session }
+
+// HasLostEnd reports whether the last change of the file's bytes was a TruncateLostFileTail or a PunchLostFileTail.
+func (n *Inode) HasLostEnd() bool { return n.Writer == CutWriter(n.Writer) }
+
+// WriterEnded reports whether the session that wrote the pieces of c has ended. Until then its programs may count on
+// the bytes, and must get an error instead of a shorter file.
+func (v *StateView) WriterEnded(c PowerCutTailCheck) (bool, error) {
+	return writerEnded(v.r, c)
+}
+
+func writerEnded(r stateReader, c PowerCutTailCheck) (bool, error) {
+	_, err := state.NewView(r).Session(c.Writer)
+	if errors.Is(err, fault.NotExist) {
+		return true, nil
+	}
+	return false, err
+}

@@ -1,0 +1,67 @@
+package meta
+
+import (
+	"cmp"
+
+	"dfs/cluster/state"
+	"dfs/fs/extent"
+	"dfs/net/cluster"
+	"dfs/net/fault"
+	"dfs/net/wire"
+)
+
+// PunchLostFileTail makes holes of pieces of a PowerCutTailCheck that Peer, their last holder, lacks. It takes the
+// place of TruncateLostFileTail if a program has written to the file since the power cut.
+//
+// fault.Conflict: the pieces have changed, the file is delegated, or the writer of the pieces has not ended.
+type PunchLostFileTail struct {
+	Ino     Ino
+	DataGen uint64 // of the check
+	Peer    cluster.PeerID
+	Missing []extent.Extent // at most ReportMax
+}
+
+func (PunchLostFileTail) kind() *opDescriptor { return punchLostEndOp }
+
+var punchLostEndOp = registerOp(opSpec[PunchLostFileTail]{
+	number:    108,
+	name:      "punch out a lost end",
+	OpTraits:  OpTraits{Contents, FitsAlways, Proposed},
+	sender:    admins,
+	readerMay: func(o PunchLostFileTail, c state.ProposalContext) bool { return o.Peer == c.Peer },
+	touches:   func(o PunchLostFileTail) TouchedInodes { return TouchedInodes{Inos: []Ino{o.Ino}} },
+	fields: func(f *wire.FieldCodec, o *PunchLostFileTail) {
+		wire.Uints(f, &o.Ino)
+		wire.Uints(f, &o.DataGen)
+		wire.Fixed(f, o.Peer[:])
+		wire.Field(f, &o.Missing, appendExtents, readExtents)
+	},
+	apply: withoutResult((*opApplier).punchLostTail),
+})
+
+func (a *opApplier) punchLostTail(op PunchLostFileTail) error {
+	if len(op.Missing) == 0 || len(op.Missing) > ReportMax {
+		return fault.New("punch", fault.Invalid, "%d pieces", len(op.Missing))
+	}
+
+	n, checks, err := a.loadFileAndTailChecks(op.Ino)
+	if err != nil {
+		return err
+	}
+	check := checks.byDataGen(op.DataGen)
+	if err := a.checkWriterGone(n, check); err != nil {
+		return err
+	}
+
+	for _, e := range op.Missing {
+		_, rec, err := a.loadCheckedPiece(n.Ino, check, InodeExtentPair{n.Ino, e}, op.Peer)
+		if err != nil || len(rec.Location.Peers) > 1 {
+			return cmp.Or[error](err, fault.New("punch", fault.Conflict, "%v has other holders", e.Span.Extent))
+		}
+		if err := a.dropLostPiece(n, rec); err != nil {
+			return err
+		}
+	}
+	a.noteWrite(n, Time(a.proposal.Time), false)
+	return a.markLoss(n, check)
+}

@@ -1,0 +1,55 @@
+package meta
+
+import (
+	"slices"
+
+	"dfs/cluster/state"
+	"dfs/net/wire"
+)
+
+// RecordFsync records that an fsync is about to succeed for the first Size bytes of a file. If they are missing later,
+// reads fail, and the file is not shortened. Repeat the op while Result.More.
+type RecordFsync struct {
+	Ino  Ino
+	Size int64
+}
+
+func (RecordFsync) kind() *opDescriptor { return recordFsyncOp }
+
+var recordFsyncOp = registerOp(opSpec[RecordFsync]{
+	number:    105,
+	name:      "record an fsync",
+	OpTraits:  upkeepTraits,
+	sender:    users,
+	readerMay: func(RecordFsync, state.ProposalContext) bool { return true },
+	// it must follow the file's queued commits
+	touches: func(o RecordFsync) TouchedInodes { return TouchedInodes{Inos: []Ino{o.Ino}} },
+	fields: func(f *wire.FieldCodec, o *RecordFsync) {
+		wire.Uints(f, &o.Ino)
+		wire.Ints(f, &o.Size)
+	},
+	apply: (*opApplier).recordFsync,
+})
+
+func (a *opApplier) recordFsync(op RecordFsync) (Result, error) {
+	appends, err := unsyncedAppendsOf(a.tx, op.Ino)
+	if err != nil {
+		return Result{}, err
+	}
+	appends = slices.DeleteFunc(appends, func(g unsyncedAppend) bool { return g.from >= op.Size })
+	for _, g := range appends[:min(len(appends), DropMax)] {
+		g.from = op.Size
+		if err := a.tx.Set(g.key, g.encode()); err != nil {
+			return Result{}, err
+		}
+	}
+
+	checks, err := getTailChecks(a.tx, op.Ino)
+	if err == nil && len(checks) > 0 {
+		for i := range checks {
+			checks[i].fsynced = true
+		}
+		err = a.putTailChecks(op.Ino, checks)
+	}
+	return Result{More: len(appends) > DropMax}, err
+}

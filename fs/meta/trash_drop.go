@@ -1,0 +1,126 @@
+package meta
+
+import (
+	"time"
+
+	"dfs/net/wire"
+)
+
+// DropTrash drops entries of the trash. An inode that has neither a name nor an entry left becomes an orphan. The op
+// skips entries that are gone. It is bounded: repeat it while Result.More is true.
+type DropTrash struct {
+	Keys   []TrashKey // at most ListMax
+	Cause  TrashDropCause
+	Time   Time
+	Uptime time.Duration // raises TrashState.Uptime; only from the leader
+	Seen   uint64        // unless it is 0, the op skips files that were written after this log index
+}
+
+// TrashDropCause says why entries leave the trash. The numbers are sent.
+type TrashDropCause uint8
+
+const (
+	Emptied TrashDropCause = iota // by a user
+	Expired
+	OverLimit
+	GaveWay
+)
+
+func (DropTrash) kind() *opDescriptor { return dropTrashOp }
+
+var dropTrashOp = registerOp(opSpec[DropTrash]{
+	number:   62,
+	name:     "drop trash",
+	OpTraits: upkeepTraits,
+	sender:   users,
+	userMay:  (*opApplier).mayDropTrash,
+	fields: func(f *wire.FieldCodec, o *DropTrash) {
+		wire.List(f, &o.Keys, ListMax, func(k *TrashKey) { trashKeyFields(f, k) })
+		wire.Byte(f, &o.Cause)
+		wire.Ints(f, &o.Time)
+		wire.Ints(f, &o.Uptime)
+		if f.More(o.Seen != 0) { // since level.Programs
+			wire.Uints(f, &o.Seen)
+		}
+	},
+	apply: (*opApplier).dropTrash,
+})
+
+func (a *opApplier) dropTrash(op DropTrash) (Result, error) {
+	trash, err := a.trashState()
+	if err != nil {
+		return Result{}, err
+	}
+
+	trash.Uptime = max(trash.Uptime, op.Uptime)
+	if err := a.prefetchTrashEntries(op.Keys); err != nil {
+		return Result{}, err
+	}
+
+	bytes := 0
+	purgedCounts := purgedTrashCountsByDir{}
+	for _, key := range op.Keys {
+		e, n, err := a.loadTrashEntry(key)
+		if err != nil {
+			return Result{}, err
+		}
+
+		// The op skips an entry that is gone, was written after op.Seen, or has got a longer life since it expired.
+		if n == nil || (op.Seen != 0 && n.DataGen > op.Seen) || (op.Cause == Expired && e.Key != key) {
+			continue
+		}
+
+		bytes += n.storedBytes()
+		if bytes > opBytesMax {
+			return Result{More: true}, purgedCounts.write(a)
+		}
+
+		stays, cost, err := a.isKeptAsFallback(e, op.Cause)
+		if err != nil {
+			return Result{}, err
+		}
+		bytes += cost
+		if stays {
+			bytes -= n.storedBytes() // skipped entries must not keep a repeated op from its end
+			continue
+		}
+
+		noteBytes, err := purgedCounts.add(a, e, &n.Inode)
+		bytes += noteBytes
+		if err != nil {
+			return Result{}, err
+		}
+
+		trash.DroppedAt = op.Time
+		switch op.Cause {
+		case OverLimit:
+			trash.OverLimitAt = op.Time
+		case GaveWay:
+			trash.GaveWayAt = op.Time
+		}
+
+		err = a.takeFromTrash(n, e)
+		if err == nil && n.IsOrphan() {
+			// The removal of its last name was a change, and no later one has given it a name.
+			namelessSince := n.Changed
+			if e.isOverwritten() {
+				namelessSince = 1 // it never had a name, so its room need not wait for absent mounts
+			}
+			err = a.tx.Set(orphanKey(n.Ino), appendUint64(appendUint64(nil, a.proposal.Index), namelessSince))
+		}
+		if err != nil {
+			return Result{}, err
+		}
+	}
+	return Result{}, purgedCounts.write(a)
+}
+
+// mayDropTrash permits the emptying of entries, unless both the file and its directory belong to root.
+func (a *opApplier) mayDropTrash(op DropTrash) (bool, error) {
+	for _, key := range op.Keys {
+		if e, n, err := a.loadTrashEntry(key); err != nil || (n != nil && n.UID == 0 && e.DirUID == 0) {
+			return false, err
+		}
+	}
+	return op.Cause == Emptied && op.Uptime == 0, nil
+}

@@ -1,0 +1,260 @@
+package meta
+
+import (
+	"dfs/fs/acl"
+	"dfs/net/fault"
+	"dfs/net/wire"
+)
+
+// RestoreFromTrash gives names to the inodes of entries of the trash, in order. It skips an entry that is gone, whose
+// new name is taken, or whose new directory is not in the tree. The op is bounded: repeat it while Result.More is true.
+// An inode becomes shared like its new directory. It is skipped if it has a name in another shared folder.
+//
+// Errors: fault.Delegated (one of the inodes is delegated to any session), NameTooLong, Invalid (a name).
+type RestoreFromTrash struct {
+	Names []RestoreTarget // at most RestoreMax
+	Time  Time
+}
+
+// RestoreTarget is an entry of the trash, and its new name.
+type RestoreTarget struct {
+	Key TrashKey
+	To  NameInDir
+}
+
+// RestoreCounts returns how many names a RestoreFromTrash gave, and the sum of the sizes of those that are no
+// directories.
+func (r Result) RestoreCounts() (names int, size int64) { return int(r.Inode.Nlink), r.Inode.Size }
+
+// RestoreMax is the most names in a RestoreFromTrash. It is part of the format.
+const RestoreMax = 512
+
+func (RestoreFromTrash) kind() *opDescriptor { return restoreOp }
+
+var restoreOp = registerOp(opSpec[RestoreFromTrash]{
+	number:   61,
+	name:     "restore",
+	OpTraits: OpTraits{Naming, FitsAlways, Proposed},
+	sender:   users,
+	userMay:  (*opApplier).mayRestore,
+	touches: func(o RestoreFromTrash) (t TouchedInodes) {
+		for _, r := range o.Names {
+			t.Inos = append(t.Inos, r.To.Dir)
+		}
+		return t
+	},
+	fields: func(f *wire.FieldCodec, o *RestoreFromTrash) {
+		wire.List(f, &o.Names, RestoreMax, func(r *RestoreTarget) {
+			trashKeyFields(f, &r.Key)
+			entryFields(f, &r.To.Dir, &r.To.Name)
+		})
+		wire.Ints(f, &o.Time)
+	},
+	apply: (*opApplier).restore,
+})
+
+func (a *opApplier) restore(op RestoreFromTrash) (Result, error) {
+	a.change.Session = 0 // no kernel has asked for these names, so that of the proposer must be told like all others
+	if err := a.prefetchRestoreTargets(op.Names); err != nil {
+		return Result{}, err
+	}
+
+	bytes := 0
+	markBudget := DropMax
+
+	// The inode of the result only carries the counts; see Result.RestoreCounts.
+	result := Result{Inode: Inode{Ino: Root, Type: File}}
+	for _, r := range op.Names {
+		e, n, err := a.loadTrashEntry(r.Key)
+		if err != nil {
+			return Result{}, err
+		}
+		if n == nil || n.Nlink >= LinkMax {
+			continue
+		}
+
+		bytes += n.storedBytes() + len(r.To.Name)
+		if bytes > opBytesMax {
+			result.More = true
+			break
+		}
+
+		// A file loses its version marks before it gets a name, so that no snapshot sees a marked record.
+		result.More, err = a.clearVersionMarks(e, n, &markBudget)
+		if err != nil || result.More {
+			return result, err
+		}
+
+		entriesBefore := n.trash.entries
+		if err := a.restoreOne(e, n, r.To, op.Time); err != nil {
+			return Result{}, err
+		}
+		if n.trash.entries == entriesBefore { // skipped entries must not keep a repeated op from its end
+			bytes -= n.storedBytes() + len(r.To.Name)
+			continue
+		}
+
+		result.Inode.Nlink++
+		if n.Type != Dir {
+			result.Inode.Size += min(n.Size, SizeMax-result.Inode.Size)
+		}
+	}
+	return result, nil
+}
+
+// prefetchTrashEntries reads entries of the trash ahead, and their inodes.
+func (a *opApplier) prefetchTrashEntries(entries []TrashKey) error {
+	keys := make([][]byte, len(entries))
+	for i, key := range entries {
+		keys[i] = key.encode()
+	}
+	err := a.prefetch(keyPrefix('T'), keys)
+
+	keys = keys[:0]
+	for i := 0; i < len(entries) && err == nil; i++ {
+		var e TrashEntry
+		var found bool
+		if e, found, err = getTrashEntry(a.tx, entries[i]); found {
+			keys = append(keys, inodeKey(e.Ino))
+		}
+	}
+	if err != nil {
+		return err
+	}
+	return a.prefetch(keyPrefix('i'), keys)
+}
+
+// prefetchRestoreTargets also reads the places of the new names ahead, in directories that are still small.
+func (a *opApplier) prefetchRestoreTargets(names []RestoreTarget) error {
+	entries := make([]TrashKey, len(names))
+	byDir := map[Ino][]string{}
+	for i, r := range names {
+		entries[i] = r.Key
+		byDir[r.To.Dir] = append(byDir[r.To.Dir], r.To.Name)
+	}
+
+	for ino, list := range byDir {
+		if len(list) < prefetchKeysMin {
+			continue
+		}
+		dir, found, err := getInode(a.tx, ino)
+		if err == nil && found && dir.Size < int64(prefetchSkipMax*len(list)) {
+			keys := make([][]byte, len(list))
+			for i, name := range list {
+				keys[i] = dentKey(ino, firstCursor(dir.hasFoldedKeys, name))
+			}
+			err = a.prefetch(dirPrefix(ino), keys)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return a.prefetchTrashEntries(entries)
+}
+
+func (a *opApplier) restoreOne(e TrashEntry, n *loadedInode, to NameInDir, at Time) error {
+	dir, err := a.requireDir(to.Dir)
+	var entry storedDentry
+	if err == nil {
+		entry, err = a.vacantEntry(dir, to.Name)
+	}
+	if kind := fault.KindOf(err); kind == fault.NotExist || kind == fault.Exist {
+		return nil
+	} else if err != nil {
+		return err
+	}
+
+	if n.StaysInside(dir.Shared) {
+		return nil
+	}
+	// A mount changes its delegated inodes without asking the log, so it might take the name at the same moment.
+	if n.DelegatedTo != 0 || dir.DelegatedTo != 0 {
+		return fault.New("restore", fault.Delegated, "inode %d or its directory", n.Ino)
+	}
+
+	if err := a.takeFromTrash(n, e); err != nil {
+		return err
+	}
+	n.Nlink++
+	if n.Type == Dir {
+		n.Nlink = 2
+		n.Parent = dir.Ino
+		n.trash.restores++
+		dir.Nlink++
+	}
+	n.Ctime = at
+	a.touch(n)
+
+	if to != e.NameInDir {
+		if err := a.recordMove(n, at); err != nil {
+			return err
+		}
+	}
+	if err := a.renewIdentity(n); err != nil {
+		return err
+	}
+	if err := a.renewDocument(n); err != nil {
+		return err
+	}
+	if e.isOverwritten() {
+		if err := a.restrictToOwner(n, e, at); err != nil {
+			return err
+		}
+	}
+	if err := a.matchDirSharing(n, dir, at); err != nil {
+		return err
+	}
+
+	var from *loadedInode // the directory as it was: no PropagateLayout has reached n since
+	if e.inheritedLayout {
+		from = &loadedInode{Inode: Inode{Ino: e.Dir, Layout: n.Layout}}
+	}
+	if err := a.adaptMovedLayout(n, from, dir); err != nil {
+		return err
+	}
+
+	entry.ino = n.Ino
+	entry.typ = n.Type
+	return a.addDirEntry(dir, entry, at)
+}
+
+// mayRestore permits what a rename from the old name to the new one would be permitted. Into a shared folder it
+// permits only what could be copied.
+func (a *opApplier) mayRestore(op RestoreFromTrash) (bool, error) {
+	intoShared := false
+	for _, r := range op.Names {
+		e, n, err := a.loadTrashEntry(r.Key)
+		if err != nil {
+			return false, err
+		}
+		if n == nil {
+			continue
+		}
+
+		// In a sticky directory of root, no other user could have moved a file of root.
+		if e.DirUID == 0 && e.DirMode&acl.Sticky != 0 && n.UID == 0 {
+			return false, nil
+		}
+		if e.isOverwritten() {
+			if ok, err := a.nonRootMay(n.Ino, acl.MayRead); err != nil || !ok {
+				return false, err
+			}
+		}
+
+		if dir, err := a.peekInode(r.To.Dir); err != nil {
+			return false, err
+		} else if dir.Shared != 0 || (dir.Nlink == 0 && intoShared) { // an earlier name may bring that directory in
+			intoShared = true
+			if ok, err := a.nonRootMay(n.Ino, acl.MayRead); err != nil || !ok {
+				return false, err
+			}
+		}
+
+		for _, dir := range []Ino{e.Dir, r.To.Dir} {
+			if ok, err := a.nonRootMay(dir, acl.MayWrite|acl.MaySearch); err != nil || !ok {
+				return false, err
+			}
+		}
+	}
+	return true, nil
+}
