@@ -12,9 +12,9 @@ type SetAccessTimes struct {
 	Times []Time
 }
 
-func (SetAccessTimes) kind() *opDescriptor { return accessedOp }
+func (SetAccessTimes) kind() *opDescriptor { return setAccessTimesOp }
 
-var accessedOp = registerOp(opSpec[SetAccessTimes]{
+var setAccessTimesOp = registerOp(opSpec[SetAccessTimes]{
 	number:   24,
 	name:     "set access times",
 	OpTraits: OpTraits{AccessTime, FitsAlways, Batched},

@@ -15,15 +15,15 @@ import (
 // commit=close. It also skips the rest once it has written as much as one op may. Change.Acquired lists the others.
 type AcquireDelegations struct{ Inos []Ino }
 
-func (AcquireDelegations) kind() *opDescriptor { return acquireOp }
+func (AcquireDelegations) kind() *opDescriptor { return acquireDelegationsOp }
 
-var acquireOp = registerOp(opSpec[AcquireDelegations]{
+var acquireDelegationsOp = registerOp(opSpec[AcquireDelegations]{
 	number:   30,
 	name:     "delegate",
 	OpTraits: upkeepTraits,
 	sender:   admins,
 	fields:   func(f *wire.FieldCodec, o *AcquireDelegations) { inosFields(f, &o.Inos) },
-	apply:    withoutResult((*opApplier).acquire),
+	apply:    withoutResult((*opApplier).acquireDelegations),
 })
 
 // AcquiredInode is an inode of an AcquireDelegations.
@@ -35,7 +35,7 @@ type AcquiredInode struct {
 // acquiredMark is the value of a delegation whose inode existed before.
 var acquiredMark = []byte{1}
 
-func (a *opApplier) acquire(op AcquireDelegations) error {
+func (a *opApplier) acquireDelegations(op AcquireDelegations) error {
 	if a.proposal.Session == 0 {
 		return fault.New("acquire", fault.Invalid, "no session")
 	}

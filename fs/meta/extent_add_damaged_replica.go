@@ -9,20 +9,20 @@ import (
 // holder may be one that has, or had, other parts of their extent. It has mended what was readable into its store.
 type AddDamagedExtentReplica struct{ ReplaceExtents }
 
-func (AddDamagedExtentReplica) kind() *opDescriptor { return addDamagedReplicaOp }
+func (AddDamagedExtentReplica) kind() *opDescriptor { return addDamagedExtentReplicaOp }
 
-var addDamagedReplicaOp = registerOp(opSpec[AddDamagedExtentReplica]{
+var addDamagedExtentReplicaOp = registerOp(opSpec[AddDamagedExtentReplica]{
 	number:   97,
 	name:     "name the remains of extents",
 	OpTraits: upkeepTraits,
 	sender:   admins,
 	fields:   func(f *wire.FieldCodec, o *AddDamagedExtentReplica) { replaceFields(f, &o.ReplaceExtents) },
-	apply:    withoutResult((*opApplier).addDamagedReplica),
+	apply:    withoutResult((*opApplier).addDamagedExtentReplica),
 })
 
-// addDamagedReplica refuses pieces on which a PowerCutTailCheck awaits reports, because a new holder would hide their
-// loss.
-func (a *opApplier) addDamagedReplica(op AddDamagedExtentReplica) error {
+// addDamagedExtentReplica refuses pieces on which a PowerCutTailCheck awaits reports, because a new holder would hide
+// their loss.
+func (a *opApplier) addDamagedExtentReplica(op AddDamagedExtentReplica) error {
 	if err := a.replaceExtents(op.ReplaceExtents, a.addNewExtent, true); err != nil {
 		return err
 	}

@@ -16,9 +16,9 @@ type ConfirmLoggedExtents struct {
 	Extents []blockstore.ID
 }
 
-func (ConfirmLoggedExtents) kind() *opDescriptor { return confirmStoredOp }
+func (ConfirmLoggedExtents) kind() *opDescriptor { return confirmLoggedExtentsOp }
 
-var confirmStoredOp = registerOp(opSpec[ConfirmLoggedExtents]{
+var confirmLoggedExtentsOp = registerOp(opSpec[ConfirmLoggedExtents]{
 	number:   90,
 	name:     "confirm logged extents",
 	OpTraits: upkeepTraits,
@@ -30,10 +30,10 @@ var confirmStoredOp = registerOp(opSpec[ConfirmLoggedExtents]{
 		wire.Fixed(f, o.Peer[:])
 		wire.List(f, &o.Extents, ConfirmStoredMax, func(id *blockstore.ID) { wire.Fixed(f, id[:]) })
 	},
-	apply: withoutResult((*opApplier).confirmStored),
+	apply: withoutResult((*opApplier).confirmLoggedExtents),
 })
 
-func (a *opApplier) confirmStored(op ConfirmLoggedExtents) error {
+func (a *opApplier) confirmLoggedExtents(op ConfirmLoggedExtents) error {
 	for _, id := range op.Extents {
 		info, _, err := getLoggedInfo(a.tx, id)
 		if err != nil {

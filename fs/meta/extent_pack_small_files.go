@@ -34,9 +34,9 @@ type PackSmallFiles struct {
 	Pieces   []PackedPiece
 }
 
-func (PackSmallFiles) kind() *opDescriptor { return packSmallOp }
+func (PackSmallFiles) kind() *opDescriptor { return packSmallFilesOp }
 
-var packSmallOp = registerOp(opSpec[PackSmallFiles]{
+var packSmallFilesOp = registerOp(opSpec[PackSmallFiles]{
 	number:   32,
 	name:     "pack small files",
 	OpTraits: upkeepTraits,
@@ -47,10 +47,10 @@ var packSmallOp = registerOp(opSpec[PackSmallFiles]{
 			placement.ReadLocation)
 		packedFields(f, &o.Pieces)
 	},
-	apply: (*opApplier).packSmall,
+	apply: (*opApplier).packSmallFiles,
 })
 
-func (a *opApplier) packSmall(op PackSmallFiles) (r Result, err error) {
+func (a *opApplier) packSmallFiles(op PackSmallFiles) (r Result, err error) {
 	if err := checkExtents([]extent.Extent{{Span: op.Span, Location: op.Location}}); err != nil {
 		return r, err
 	}

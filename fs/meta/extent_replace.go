@@ -27,9 +27,9 @@ type ReplaceExtents struct {
 	New []extent.Extent
 }
 
-func (ReplaceExtents) kind() *opDescriptor { return replaceOp }
+func (ReplaceExtents) kind() *opDescriptor { return replaceExtentsOp }
 
-var replaceOp = registerOp(opSpec[ReplaceExtents]{
+var replaceExtentsOp = registerOp(opSpec[ReplaceExtents]{
 	number:   12,
 	name:     "replace extents",
 	OpTraits: upkeepTraits,

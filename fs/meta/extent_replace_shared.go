@@ -14,9 +14,9 @@ type ReplaceSharedExtents struct {
 	Again bool
 }
 
-func (ReplaceSharedExtents) kind() *opDescriptor { return replaceSharedOp }
+func (ReplaceSharedExtents) kind() *opDescriptor { return replaceSharedExtentsOp }
 
-var replaceSharedOp = registerOp(opSpec[ReplaceSharedExtents]{
+var replaceSharedExtentsOp = registerOp(opSpec[ReplaceSharedExtents]{
 	number:   31,
 	name:     "encrypt shared extents",
 	OpTraits: upkeepTraits,

@@ -26,9 +26,9 @@ type TrashedVersionExtentRef struct {
 // KeepNearMax is part of the format.
 const KeepNearMax = DropMax / 4
 
-func (KeepVersionsNear) kind() *opDescriptor { return keepNearOp }
+func (KeepVersionsNear) kind() *opDescriptor { return keepVersionsNearOp }
 
-var keepNearOp = registerOp(opSpec[KeepVersionsNear]{
+var keepVersionsNearOp = registerOp(opSpec[KeepVersionsNear]{
 	number:   166,
 	name:     "keep versions near",
 	OpTraits: upkeepTraits,

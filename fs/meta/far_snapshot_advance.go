@@ -31,9 +31,9 @@ const (
 	FarCommitted
 )
 
-func (AdvanceFarSiteSnapshot) kind() *opDescriptor { return advanceFarStateOp }
+func (AdvanceFarSiteSnapshot) kind() *opDescriptor { return advanceFarSiteSnapshotOp }
 
-var advanceFarStateOp = registerOp(opSpec[AdvanceFarSiteSnapshot]{
+var advanceFarSiteSnapshotOp = registerOp(opSpec[AdvanceFarSiteSnapshot]{
 	number:   117,
 	name:     "settle a far state",
 	OpTraits: upkeepTraits,
@@ -43,10 +43,10 @@ var advanceFarStateOp = registerOp(opSpec[AdvanceFarSiteSnapshot]{
 		wire.Byte(f, &o.Step)
 		wire.Fixed(f, o.Peer[:])
 	},
-	apply: onFarStates((*opApplier).advanceFarState),
+	apply: onFarStates((*opApplier).advanceFarSiteSnapshot),
 })
 
-func (a *opApplier) advanceFarState(states *FarSiteSnapshotStatus, op AdvanceFarSiteSnapshot) error {
+func (a *opApplier) advanceFarSiteSnapshot(states *FarSiteSnapshotStatus, op AdvanceFarSiteSnapshot) error {
 	i := slices.IndexFunc(states.List, func(s FarSiteSnapshot) bool { return s.Number == op.Number })
 	if i < 0 {
 		return fault.New("far state", fault.NotExist, "number %d", op.Number)
@@ -69,7 +69,7 @@ func (a *opApplier) advanceFarState(states *FarSiteSnapshotStatus, op AdvanceFar
 
 		// The older state is needed until each of its holders has the newer one without gaps.
 		if older := states.List[0]; i > 0 && len(withoutPeers(older.Holders, withoutPeers(s.Holders, s.Gapped))) == 0 {
-			return a.advanceFarState(states, AdvanceFarSiteSnapshot{Number: older.Number, Step: FarObsolete})
+			return a.advanceFarSiteSnapshot(states, AdvanceFarSiteSnapshot{Number: older.Number, Step: FarObsolete})
 		}
 		return nil
 	case op.Step == FarYields && s != states.Unfinished():

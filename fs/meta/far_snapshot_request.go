@@ -8,9 +8,9 @@ import (
 // RequestFarSiteSnapshot asks the leader for a far state before its time.
 type RequestFarSiteSnapshot struct{}
 
-func (RequestFarSiteSnapshot) kind() *opDescriptor { return requestFarStateOp }
+func (RequestFarSiteSnapshot) kind() *opDescriptor { return requestFarSiteSnapshotOp }
 
-var requestFarStateOp = registerOp(opSpec[RequestFarSiteSnapshot]{
+var requestFarSiteSnapshotOp = registerOp(opSpec[RequestFarSiteSnapshot]{
 	number:    116,
 	name:      "ask for a far state",
 	OpTraits:  upkeepTraits,

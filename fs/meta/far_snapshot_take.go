@@ -10,18 +10,18 @@ import (
 // TakeFarSiteSnapshot takes a far state. Errors: fault.Conflict if there are two.
 type TakeFarSiteSnapshot struct{ Time Time }
 
-func (TakeFarSiteSnapshot) kind() *opDescriptor { return takeFarStateOp }
+func (TakeFarSiteSnapshot) kind() *opDescriptor { return takeFarSiteSnapshotOp }
 
-var takeFarStateOp = registerOp(opSpec[TakeFarSiteSnapshot]{
+var takeFarSiteSnapshotOp = registerOp(opSpec[TakeFarSiteSnapshot]{
 	number:   115,
 	name:     "take a far state",
 	OpTraits: OpTraits{Bookkeeping, NeedsRoom, Proposed},
 	sender:   admins,
 	fields:   func(f *wire.FieldCodec, o *TakeFarSiteSnapshot) { wire.Ints(f, &o.Time) },
-	apply:    onFarStates((*opApplier).takeFarState),
+	apply:    onFarStates((*opApplier).takeFarSiteSnapshot),
 })
 
-func (a *opApplier) takeFarState(f *FarSiteSnapshotStatus, op TakeFarSiteSnapshot) error {
+func (a *opApplier) takeFarSiteSnapshot(f *FarSiteSnapshotStatus, op TakeFarSiteSnapshot) error {
 	if len(f.List) == farStatesMax {
 		return fault.New("far state", fault.Conflict, "the drive has %d", farStatesMax)
 	}

@@ -30,9 +30,9 @@ type CloneRange struct {
 	Time           Time
 }
 
-func (CloneRange) kind() *opDescriptor { return cloneOp }
+func (CloneRange) kind() *opDescriptor { return cloneRangeOp }
 
-var cloneOp = registerOp(opSpec[CloneRange]{
+var cloneRangeOp = registerOp(opSpec[CloneRange]{
 	number:   23,
 	name:     "clone",
 	OpTraits: OpTraits{Contents, NeedsRoom, Proposed},
@@ -44,13 +44,13 @@ var cloneOp = registerOp(opSpec[CloneRange]{
 		wire.Ints(f, &o.SrcOff, &o.DstOff, &o.N)
 		wire.Ints(f, &o.Mtime, &o.Time)
 	},
-	apply: withoutResult((*opApplier).clone),
+	apply: withoutResult((*opApplier).cloneRange),
 })
 
 // CloneMax is the most records of either file that one CloneRange touches. It is part of the format.
 const CloneMax = DropMax
 
-func (a *opApplier) clone(op CloneRange) error {
+func (a *opApplier) cloneRange(op CloneRange) error {
 	src, err := a.requireReadOnlyInode(op.Src)
 	if err != nil {
 		return err

@@ -22,9 +22,9 @@ type PunchHole struct {
 	Time   Time
 }
 
-func (PunchHole) kind() *opDescriptor { return punchOp }
+func (PunchHole) kind() *opDescriptor { return punchHoleOp }
 
-var punchOp = registerOp(opSpec[PunchHole]{
+var punchHoleOp = registerOp(opSpec[PunchHole]{
 	number:   22,
 	name:     "punch a hole",
 	OpTraits: OpTraits{Contents, FitsAlways, Proposed},

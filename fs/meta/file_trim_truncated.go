@@ -6,9 +6,9 @@ import "dfs/net/wire"
 // them; repeat it while Result.More is true.
 type TrimTruncated struct{ Ino Ino }
 
-func (TrimTruncated) kind() *opDescriptor { return trimOp }
+func (TrimTruncated) kind() *opDescriptor { return trimTruncatedOp }
 
-var trimOp = registerOp(opSpec[TrimTruncated]{
+var trimTruncatedOp = registerOp(opSpec[TrimTruncated]{
 	number:   10,
 	name:     "trim",
 	OpTraits: upkeepTraits,

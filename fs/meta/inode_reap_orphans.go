@@ -7,9 +7,9 @@ import "dfs/net/wire"
 // so the leader repeats it while Result.More is true.
 type ReapOrphans struct{ Inos []Ino }
 
-func (ReapOrphans) kind() *opDescriptor { return reapOp }
+func (ReapOrphans) kind() *opDescriptor { return reapOrphansOp }
 
-var reapOp = registerOp(opSpec[ReapOrphans]{
+var reapOrphansOp = registerOp(opSpec[ReapOrphans]{
 	number:   9,
 	name:     "reap",
 	OpTraits: upkeepTraits,

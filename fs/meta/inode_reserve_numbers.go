@@ -9,9 +9,9 @@ import (
 // numbers are never handed out again, even if they stay unused.
 type ReserveInos struct{ Count uint64 }
 
-func (ReserveInos) kind() *opDescriptor { return reserveOp }
+func (ReserveInos) kind() *opDescriptor { return reserveInosOp }
 
-var reserveOp = registerOp(opSpec[ReserveInos]{
+var reserveInosOp = registerOp(opSpec[ReserveInos]{
 	number:   15,
 	name:     "reserve inode numbers",
 	OpTraits: upkeepTraits,

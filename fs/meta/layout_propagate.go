@@ -15,9 +15,9 @@ import (
 // level.Safety it also takes the next step for a directory or file that is listed in a PostRenameWorkQueue.
 type PropagateLayout struct{ Dir Ino }
 
-func (PropagateLayout) kind() *opDescriptor { return relayoutOp }
+func (PropagateLayout) kind() *opDescriptor { return propagateLayoutOp }
 
-var relayoutOp = registerOp(opSpec[PropagateLayout]{
+var propagateLayoutOp = registerOp(opSpec[PropagateLayout]{
 	number:   28,
 	name:     "pass on a layout",
 	OpTraits: upkeepTraits,

@@ -8,19 +8,19 @@ import (
 // ReleaseEndedSessionLocks removes the remaining locks of an ended session, a bounded number per op (Result.More).
 type ReleaseEndedSessionLocks struct{ Session uint64 }
 
-func (ReleaseEndedSessionLocks) kind() *opDescriptor { return endLocksOp }
+func (ReleaseEndedSessionLocks) kind() *opDescriptor { return releaseEndedSessionLocksOp }
 
-var endLocksOp = registerOp(opSpec[ReleaseEndedSessionLocks]{
+var releaseEndedSessionLocksOp = registerOp(opSpec[ReleaseEndedSessionLocks]{
 	number:   19,
 	name:     "end locks",
 	OpTraits: upkeepTraits,
 	sender:   admins,
 	fields:   func(f *wire.FieldCodec, o *ReleaseEndedSessionLocks) { wire.Uints(f, &o.Session) },
-	apply:    (*opApplier).endLocks,
+	apply:    (*opApplier).releaseEndedSessionLocks,
 })
 
-// endLocks removes as many locks of a session as one op may.
-func (a *opApplier) endLocks(op ReleaseEndedSessionLocks) (Result, error) {
+// releaseEndedSessionLocks removes as many locks of a session as one op may.
+func (a *opApplier) releaseEndedSessionLocks(op ReleaseEndedSessionLocks) (Result, error) {
 	inos, err := lockedBy(a.tx, op.Session)
 	if err != nil {
 		return Result{}, err

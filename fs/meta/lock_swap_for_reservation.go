@@ -20,9 +20,9 @@ type SwapLocksForReservation struct {
 	Held []lock.Lock
 }
 
-func (SwapLocksForReservation) kind() *opDescriptor { return reserveLocksOp }
+func (SwapLocksForReservation) kind() *opDescriptor { return swapLocksForReservationOp }
 
-var reserveLocksOp = registerOp(opSpec[SwapLocksForReservation]{
+var swapLocksForReservationOp = registerOp(opSpec[SwapLocksForReservation]{
 	number:   124,
 	name:     "reserve locks",
 	OpTraits: OpTraits{Bookkeeping, FitsAlways, Proposed},
@@ -34,10 +34,10 @@ var reserveLocksOp = registerOp(opSpec[SwapLocksForReservation]{
 			wire.CheckedField(f, l, lock.Lock.Append, lock.ReadLock)
 		})
 	},
-	apply: withoutResult((*opApplier).reserveLocks),
+	apply: withoutResult((*opApplier).swapLocksForReservation),
 })
 
-func (a *opApplier) reserveLocks(op SwapLocksForReservation) error {
+func (a *opApplier) swapLocksForReservation(op SwapLocksForReservation) error {
 	t, err := a.loadLockTable(op.Ino)
 	if err != nil {
 		return err

@@ -96,7 +96,7 @@ func (w *snapshotWorkload) applyRandomStep() {
 	case n < 31:
 		w.rewriteRandomFile()
 	case n < 35:
-		w.packSmall()
+		w.packSmallFiles()
 	case n < 60:
 		w.writeRandomRange()
 	case n < 90:
@@ -344,8 +344,8 @@ func (w *snapshotWorkload) rewriteRandomFile() {
 	}
 }
 
-// packSmall puts pieces of random files and shadows into a pack. The op leaves those that are on other peers.
-func (w *snapshotWorkload) packSmall() {
+// packSmallFiles puts pieces of random files and shadows into a pack. The op leaves those that are on other peers.
+func (w *snapshotWorkload) packSmallFiles() {
 	inos := w.inodesWithExtents()
 	copies := 1 + w.rng.IntN(3)
 	w.rng.Shuffle(len(inos), func(i, j int) { inos[i], inos[j] = inos[j], inos[i] })

@@ -235,7 +235,7 @@ func TestFutureOpsDecodeAsUnknown(t *testing.T) {
 	futureBatch := bytes.Clone(batch)
 	futureBatch[bytes.IndexByte(futureBatch, linkOp.number)] = 99
 	for want, bodies := range map[bool][][]byte{
-		true:  {nil, {trimOp.number}, Encode(TrimTruncated{Ino: 4})[1:], batch},
+		true:  {nil, {trimTruncatedOp.number}, Encode(TrimTruncated{Ino: 4})[1:], batch},
 		false: {{99}, append(Encode(TrimTruncated{Ino: 4})[1:], 1), futureBatch},
 	} {
 		for _, b := range bodies {

@@ -22,9 +22,9 @@ type OpenUnlinkedFile struct {
 // NamelessMax is the longest list in a ChargeUnlinkedFilesToQuota. It is part of the format.
 const NamelessMax = 256
 
-func (ChargeUnlinkedFilesToQuota) kind() *opDescriptor { return chargeUnlinkedOp }
+func (ChargeUnlinkedFilesToQuota) kind() *opDescriptor { return chargeUnlinkedFilesToQuotaOp }
 
-var chargeUnlinkedOp = registerOp(opSpec[ChargeUnlinkedFilesToQuota]{
+var chargeUnlinkedFilesToQuotaOp = registerOp(opSpec[ChargeUnlinkedFilesToQuota]{
 	number:   91,
 	name:     "count files without a name",
 	OpTraits: upkeepTraits,
@@ -37,7 +37,7 @@ var chargeUnlinkedOp = registerOp(opSpec[ChargeUnlinkedFilesToQuota]{
 		})
 		wire.List(f, &o.Closed, NamelessMax, func(ino *Ino) { wire.Uints(f, ino) })
 	},
-	apply: withoutResult((*opApplier).chargeUnlinkedFiles),
+	apply: withoutResult((*opApplier).chargeUnlinkedFilesToQuota),
 })
 
 // unlinkedFileQuotaUsage is the stored record of an OpenUnlinkedFile.
@@ -58,7 +58,7 @@ func readUnlinkedUsage(r stateReader, ino Ino) (usage unlinkedFileQuotaUsage, fo
 	return usage, true, wrapCorrupt("file without a name", d.Done())
 }
 
-func (a *opApplier) chargeUnlinkedFiles(op ChargeUnlinkedFilesToQuota) error {
+func (a *opApplier) chargeUnlinkedFilesToQuota(op ChargeUnlinkedFilesToQuota) error {
 	for _, file := range op.Open {
 		n, err := a.peekInode(file.Ino)
 		if err != nil {

@@ -23,9 +23,9 @@ const fallbackBytes = 4 * inodeBytesApprox
 // EndSavesMax is part of the format.
 const EndSavesMax = 256
 
-func (ReportFileSaveOutcomes) kind() *opDescriptor { return endSavesOp }
+func (ReportFileSaveOutcomes) kind() *opDescriptor { return reportFileSaveOutcomesOp }
 
-var endSavesOp = registerOp(opSpec[ReportFileSaveOutcomes]{
+var reportFileSaveOutcomesOp = registerOp(opSpec[ReportFileSaveOutcomes]{
 	number:   160,
 	name:     "end saves",
 	OpTraits: upkeepTraits,

@@ -12,9 +12,9 @@ type ApplyFolderSharingToFiles struct {
 	Time    Time
 }
 
-func (ApplyFolderSharingToFiles) kind() *opDescriptor { return convertSharedFilesOp }
+func (ApplyFolderSharingToFiles) kind() *opDescriptor { return applyFolderSharingToFilesOp }
 
-var convertSharedFilesOp = registerOp(opSpec[ApplyFolderSharingToFiles]{
+var applyFolderSharingToFilesOp = registerOp(opSpec[ApplyFolderSharingToFiles]{
 	number:   121,
 	name:     "share files",
 	OpTraits: OpTraits{Contents, FitsAlways, Proposed},
@@ -32,7 +32,7 @@ var convertSharedFilesOp = registerOp(opSpec[ApplyFolderSharingToFiles]{
 		})
 		wire.Ints(f, &o.Time)
 	},
-	apply: withoutResult((*opApplier).convertSharedFiles),
+	apply: withoutResult((*opApplier).applyFolderSharingToFiles),
 })
 
 // Limits of shared folders. They are part of the format.
@@ -41,7 +41,7 @@ const (
 	foldersMax       = 1024
 )
 
-func (a *opApplier) convertSharedFiles(op ApplyFolderSharingToFiles) error {
+func (a *opApplier) applyFolderSharingToFiles(op ApplyFolderSharingToFiles) error {
 	for _, e := range op.Entries {
 		dir, _, n, err := a.lookupEntry(e.Dir, e.Name, e.Child)
 		if err == nil && !n.IsSharedLike(&dir.Inode) && n.CanShareLike(&dir.Inode) {

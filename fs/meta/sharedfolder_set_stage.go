@@ -17,9 +17,9 @@ type SetFolderSharingStage struct {
 	Time   Time
 }
 
-func (SetFolderSharingStage) kind() *opDescriptor { return setSharingOp }
+func (SetFolderSharingStage) kind() *opDescriptor { return setFolderSharingStageOp }
 
-var setSharingOp = registerOp(opSpec[SetFolderSharingStage]{
+var setFolderSharingStageOp = registerOp(opSpec[SetFolderSharingStage]{
 	number:   120,
 	name:     "share a folder",
 	OpTraits: OpTraits{Contents, FitsAlways, Proposed},
@@ -29,10 +29,10 @@ var setSharingOp = registerOp(opSpec[SetFolderSharingStage]{
 		o.Folder.fields(f)
 		wire.Ints(f, &o.Time)
 	},
-	apply: withoutResult((*opApplier).setSharing),
+	apply: withoutResult((*opApplier).setFolderSharingStage),
 })
 
-func (a *opApplier) setSharing(op SetFolderSharingStage) error {
+func (a *opApplier) setFolderSharingStage(op SetFolderSharingStage) error {
 	folder := op.Folder
 	dir, err := a.requireDir(folder.Dir)
 	if err != nil {

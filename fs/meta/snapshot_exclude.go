@@ -23,9 +23,9 @@ type ExcludeFromSnapshots struct {
 	Undo bool
 }
 
-func (ExcludeFromSnapshots) kind() *opDescriptor { return excludeOp }
+func (ExcludeFromSnapshots) kind() *opDescriptor { return excludeFromSnapshotsOp }
 
-var excludeOp = registerOp(opSpec[ExcludeFromSnapshots]{
+var excludeFromSnapshotsOp = registerOp(opSpec[ExcludeFromSnapshots]{
 	number:   76,
 	name:     "exclude from schedules",
 	OpTraits: upkeepTraits,
@@ -34,12 +34,12 @@ var excludeOp = registerOp(opSpec[ExcludeFromSnapshots]{
 		wire.Uints(f, &o.Dir)
 		wire.Bools(f, &o.Undo)
 	},
-	apply: withoutResult((*opApplier).exclude),
+	apply: withoutResult((*opApplier).excludeFromSnapshots),
 })
 
 func exclusionKey(dir Ino) []byte { return appendUint64(keyPrefix('X'), uint64(dir)) }
 
-func (a *opApplier) exclude(op ExcludeFromSnapshots) error {
+func (a *opApplier) excludeFromSnapshots(op ExcludeFromSnapshots) error {
 	if op.Undo {
 		return a.tx.Delete(exclusionKey(op.Dir))
 	}

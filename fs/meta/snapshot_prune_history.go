@@ -36,9 +36,9 @@ const (
 	pruneShadowsMax  = DropMax / 4
 )
 
-func (PruneHistory) kind() *opDescriptor { return pruneOp }
+func (PruneHistory) kind() *opDescriptor { return pruneHistoryOp }
 
-var pruneOp = registerOp(opSpec[PruneHistory]{
+var pruneHistoryOp = registerOp(opSpec[PruneHistory]{
 	number:   72,
 	name:     "prune history",
 	OpTraits: upkeepTraits,

@@ -126,15 +126,15 @@ func (s SnapshotSchedule) Text() string {
 	return s.Keep.String()
 }
 
-func (SnapshotSchedule) kind() *opDescriptor { return scheduleOp }
+func (SnapshotSchedule) kind() *opDescriptor { return snapshotScheduleOp }
 
-var scheduleOp = registerOp(opSpec[SnapshotSchedule]{
+var snapshotScheduleOp = registerOp(opSpec[SnapshotSchedule]{
 	number:   75,
 	name:     "schedule snapshots",
 	OpTraits: upkeepTraits,
 	sender:   admins,
 	fields:   func(f *wire.FieldCodec, o *SnapshotSchedule) { o.fields(f) },
-	apply:    withoutResult((*opApplier).setSchedule),
+	apply:    withoutResult((*opApplier).setSnapshotSchedule),
 })
 
 func (s *SnapshotSchedule) fields(f *wire.FieldCodec) {
@@ -151,7 +151,7 @@ func (s *SnapshotSchedule) fields(f *wire.FieldCodec) {
 
 func scheduleKey(dir Ino) []byte { return appendUint64(keyPrefix('N'), uint64(dir)) }
 
-func (a *opApplier) setSchedule(op SnapshotSchedule) error {
+func (a *opApplier) setSnapshotSchedule(op SnapshotSchedule) error {
 	if op.Keep == (SnapshotRetention{}) {
 		return a.tx.Delete(scheduleKey(op.Dir))
 	}

@@ -12,9 +12,9 @@ type FormatDrive struct {
 	Time     Time
 }
 
-func (FormatDrive) kind() *opDescriptor { return formatOp }
+func (FormatDrive) kind() *opDescriptor { return formatDriveOp }
 
-var formatOp = registerOp(opSpec[FormatDrive]{
+var formatDriveOp = registerOp(opSpec[FormatDrive]{
 	number:   14,
 	name:     "format",
 	OpTraits: upkeepTraits,

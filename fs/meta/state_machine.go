@@ -93,7 +93,7 @@ func (FSStateMachine) Event(tx state.Tx, c state.ProposalContext, e state.Member
 			err = a.inheritLocks(e.Session)
 		}
 		if err == nil {
-			_, err = a.endLocks(ReleaseEndedSessionLocks{Session: e.Session})
+			_, err = a.releaseEndedSessionLocks(ReleaseEndedSessionLocks{Session: e.Session})
 		}
 		if err == nil {
 			err = a.unchargeSessionFiles(e.Session)

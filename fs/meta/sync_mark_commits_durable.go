@@ -27,15 +27,18 @@ type PeerSyncedIndex struct {
 
 func (o MarkCommitsDurable) kind() *opDescriptor {
 	if o.legacyLimit {
-		return legacyMarkDurableOp
+		return legacyMarkCommitsDurableOp
 	}
-	return markDurableOp
+	return markCommitsDurableOp
 }
 
 // MarkCommitsDurable had another number while only its reads were bounded.
-var legacyMarkDurableOp, markDurableOp = registerOp(markDurableSpec(11, true)), registerOp(markDurableSpec(25, false))
+var (
+	legacyMarkCommitsDurableOp = registerOp(markCommitsDurableSpec(11, true))
+	markCommitsDurableOp       = registerOp(markCommitsDurableSpec(25, false))
+)
 
-func markDurableSpec(number byte, legacyLimit bool) opSpec[MarkCommitsDurable] {
+func markCommitsDurableSpec(number byte, legacyLimit bool) opSpec[MarkCommitsDurable] {
 	return opSpec[MarkCommitsDurable]{
 		number:   number,
 		name:     "settle commits",

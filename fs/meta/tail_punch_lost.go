@@ -21,9 +21,9 @@ type PunchLostFileTail struct {
 	Missing []extent.Extent // at most ReportMax
 }
 
-func (PunchLostFileTail) kind() *opDescriptor { return punchLostEndOp }
+func (PunchLostFileTail) kind() *opDescriptor { return punchLostFileTailOp }
 
-var punchLostEndOp = registerOp(opSpec[PunchLostFileTail]{
+var punchLostFileTailOp = registerOp(opSpec[PunchLostFileTail]{
 	number:    108,
 	name:      "punch out a lost end",
 	OpTraits:  OpTraits{Contents, FitsAlways, Proposed},
@@ -36,10 +36,10 @@ var punchLostEndOp = registerOp(opSpec[PunchLostFileTail]{
 		wire.Fixed(f, o.Peer[:])
 		wire.Field(f, &o.Missing, appendExtents, readExtents)
 	},
-	apply: withoutResult((*opApplier).punchLostTail),
+	apply: withoutResult((*opApplier).punchLostFileTail),
 })
 
-func (a *opApplier) punchLostTail(op PunchLostFileTail) error {
+func (a *opApplier) punchLostFileTail(op PunchLostFileTail) error {
 	if len(op.Missing) == 0 || len(op.Missing) > ReportMax {
 		return fault.New("punch", fault.Invalid, "%d pieces", len(op.Missing))
 	}

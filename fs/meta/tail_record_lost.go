@@ -28,9 +28,9 @@ type RecordLostFileTails struct {
 	Accept uint64 // losses up to this log index are accepted
 }
 
-func (RecordLostFileTails) kind() *opDescriptor { return noteLostEndsOp }
+func (RecordLostFileTails) kind() *opDescriptor { return recordLostFileTailsOp }
 
-var noteLostEndsOp = registerOp(opSpec[RecordLostFileTails]{
+var recordLostFileTailsOp = registerOp(opSpec[RecordLostFileTails]{
 	number:    150,
 	name:      "note lost ends",
 	OpTraits:  upkeepTraits,
@@ -40,10 +40,10 @@ var noteLostEndsOp = registerOp(opSpec[RecordLostFileTails]{
 		wire.List(f, &o.Inos, ReportMax, func(i *Ino) { wire.Uints(f, i) })
 		wire.Uints(f, &o.Accept)
 	},
-	apply: withoutResult((*opApplier).recordLostTails),
+	apply: withoutResult((*opApplier).recordLostFileTails),
 })
 
-func (a *opApplier) recordLostTails(op RecordLostFileTails) error {
+func (a *opApplier) recordLostFileTails(op RecordLostFileTails) error {
 	for _, ino := range op.Inos {
 		n, open, err := hasOpenLoss(a.tx, ino)
 		switch {

@@ -25,9 +25,9 @@ type ReportMissingFileTail struct {
 	Final   bool            // the peer has nothing more to report
 }
 
-func (ReportMissingFileTail) kind() *opDescriptor { return reportMissingEndOp }
+func (ReportMissingFileTail) kind() *opDescriptor { return reportMissingFileTailOp }
 
-var reportMissingEndOp = registerOp(opSpec[ReportMissingFileTail]{
+var reportMissingFileTailOp = registerOp(opSpec[ReportMissingFileTail]{
 	number:    106,
 	name:      "report on an unsynced end",
 	OpTraits:  upkeepTraits,
@@ -40,13 +40,13 @@ var reportMissingEndOp = registerOp(opSpec[ReportMissingFileTail]{
 		wire.Field(f, &o.Missing, appendExtents, readExtents)
 		wire.Bools(f, &o.Final)
 	},
-	apply: withoutResult((*opApplier).reportMissingTail),
+	apply: withoutResult((*opApplier).reportMissingFileTail),
 })
 
 // ReportMax limits the writes of a ReportMissingFileTail. It is part of the format.
 const ReportMax = 128
 
-func (a *opApplier) reportMissingTail(op ReportMissingFileTail) error {
+func (a *opApplier) reportMissingFileTail(op ReportMissingFileTail) error {
 	if len(op.Missing) > ReportMax {
 		return fault.New("report", fault.TooBig, "%d pieces", len(op.Missing))
 	}

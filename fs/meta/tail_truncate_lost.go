@@ -12,9 +12,9 @@ import (
 // fault.Conflict: nothing is lost, the file is delegated, or its writer has not ended.
 type TruncateLostFileTail struct{ Ino Ino }
 
-func (TruncateLostFileTail) kind() *opDescriptor { return cutLostEndOp }
+func (TruncateLostFileTail) kind() *opDescriptor { return truncateLostFileTailOp }
 
-var cutLostEndOp = registerOp(opSpec[TruncateLostFileTail]{
+var truncateLostFileTailOp = registerOp(opSpec[TruncateLostFileTail]{
 	number:    107,
 	name:      "cut off a lost end",
 	OpTraits:  OpTraits{Contents, FitsAlways, Proposed},
@@ -22,10 +22,10 @@ var cutLostEndOp = registerOp(opSpec[TruncateLostFileTail]{
 	readerMay: func(TruncateLostFileTail, state.ProposalContext) bool { return true },
 	touches:   func(o TruncateLostFileTail) TouchedInodes { return TouchedInodes{Inos: []Ino{o.Ino}} },
 	fields:    func(f *wire.FieldCodec, o *TruncateLostFileTail) { wire.Uints(f, &o.Ino) },
-	apply:     withoutResult((*opApplier).truncateLostTail),
+	apply:     withoutResult((*opApplier).truncateLostFileTail),
 })
 
-func (a *opApplier) truncateLostTail(op TruncateLostFileTail) error {
+func (a *opApplier) truncateLostFileTail(op TruncateLostFileTail) error {
 	n, checks, err := a.loadFileAndTailChecks(op.Ino)
 	if err != nil {
 		return err

@@ -23,7 +23,7 @@ const DeniedMax = 32
 
 var denialKey = []byte{tag, 'J'}
 
-func (DenyTrashEviction) kind() *opDescriptor { return denyRoomOp }
+func (DenyTrashEviction) kind() *opDescriptor { return denyTrashEvictionOp }
 
 func (e *DenyTrashEviction) fields(f *wire.FieldCodec) {
 	wire.List(f, &e.Wants, DeniedMax, func(w *WriteSpaceDemand) {
@@ -33,7 +33,7 @@ func (e *DenyTrashEviction) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &e.Seen)
 }
 
-var denyRoomOp = registerOp(opSpec[DenyTrashEviction]{
+var denyTrashEvictionOp = registerOp(opSpec[DenyTrashEviction]{
 	number:   170,
 	name:     "deny room",
 	OpTraits: upkeepTraits,

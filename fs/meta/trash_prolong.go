@@ -17,9 +17,9 @@ type ProlongTrash struct {
 // ProlongMax is part of the format.
 const ProlongMax = 128
 
-func (ProlongTrash) kind() *opDescriptor { return prolongOp }
+func (ProlongTrash) kind() *opDescriptor { return prolongTrashOp }
 
-var prolongOp = registerOp(opSpec[ProlongTrash]{
+var prolongTrashOp = registerOp(opSpec[ProlongTrash]{
 	number:   165,
 	name:     "prolong entries",
 	OpTraits: upkeepTraits,

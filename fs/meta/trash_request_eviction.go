@@ -12,9 +12,9 @@ type RequestTrashEviction struct {
 	Loan   int64 // since level.Everyday: see placement.WithOverdraft
 }
 
-func (RequestTrashEviction) kind() *opDescriptor { return requestRoomOp }
+func (RequestTrashEviction) kind() *opDescriptor { return requestTrashEvictionOp }
 
-var requestRoomOp = registerOp(opSpec[RequestTrashEviction]{
+var requestTrashEvictionOp = registerOp(opSpec[RequestTrashEviction]{
 	number:   63,
 	name:     "ask for room",
 	OpTraits: upkeepTraits,

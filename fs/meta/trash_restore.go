@@ -29,9 +29,9 @@ func (r Result) RestoreCounts() (names int, size int64) { return int(r.Inode.Nli
 // RestoreMax is the most names in a RestoreFromTrash. It is part of the format.
 const RestoreMax = 512
 
-func (RestoreFromTrash) kind() *opDescriptor { return restoreOp }
+func (RestoreFromTrash) kind() *opDescriptor { return restoreFromTrashOp }
 
-var restoreOp = registerOp(opSpec[RestoreFromTrash]{
+var restoreFromTrashOp = registerOp(opSpec[RestoreFromTrash]{
 	number:   61,
 	name:     "restore",
 	OpTraits: OpTraits{Naming, FitsAlways, Proposed},
@@ -50,10 +50,10 @@ var restoreOp = registerOp(opSpec[RestoreFromTrash]{
 		})
 		wire.Ints(f, &o.Time)
 	},
-	apply: (*opApplier).restore,
+	apply: (*opApplier).restoreFromTrash,
 })
 
-func (a *opApplier) restore(op RestoreFromTrash) (Result, error) {
+func (a *opApplier) restoreFromTrash(op RestoreFromTrash) (Result, error) {
 	a.change.Session = 0 // no kernel has asked for these names, so that of the proposer must be told like all others
 	if err := a.prefetchRestoreTargets(op.Names); err != nil {
 		return Result{}, err

@@ -12,9 +12,9 @@ type SetTrashRetention struct {
 	Inherit bool
 }
 
-func (SetTrashRetention) kind() *opDescriptor { return setTrashOp }
+func (SetTrashRetention) kind() *opDescriptor { return setTrashRetentionOp }
 
-var setTrashOp = registerOp(opSpec[SetTrashRetention]{
+var setTrashRetentionOp = registerOp(opSpec[SetTrashRetention]{
 	number:   60,
 	name:     "set the trash",
 	OpTraits: upkeepTraits,
@@ -26,10 +26,10 @@ var setTrashOp = registerOp(opSpec[SetTrashRetention]{
 		wire.Uint32s(f, (*uint32)(&o.Keep))
 		wire.Bools(f, &o.Inherit)
 	},
-	apply: withoutResult((*opApplier).setTrash),
+	apply: withoutResult((*opApplier).setTrashRetention),
 })
 
-func (a *opApplier) setTrash(op SetTrashRetention) error {
+func (a *opApplier) setTrashRetention(op SetTrashRetention) error {
 	if _, err := a.requireDir(op.Dir); err != nil {
 		return err
 	}
