@@ -10,7 +10,7 @@ import (
 // Background work follows the keys that an entry has written, not its Change. A Change leaves out whatever programs
 // cannot see, and a new op could forget to fill it in.
 
-// kindOfKey returns the kind of a key of this part (keys.go), or else 0.
+// kindOfKey returns the kind of a key of this part (state_keys.go), or else 0.
 func kindOfKey(k string) byte {
 	if len(k) < 2 || k[0] != tag {
 		return 0

@@ -11,7 +11,7 @@ import (
 )
 
 // A pack is a replicated extent with the blocks of several small files. The state has no record of its own for it: it
-// is a shared extent (share.go) of which each file names another part.
+// is a shared extent (extent_refcounts.go) of which each file names another part.
 
 const (
 	SmallBlocks = 8                        // maximum blocks of a file that is packed

@@ -18,8 +18,8 @@ type storedFileExtent struct {
 	extent.Extent
 	truncGen uint64                   // the file's TruncGen when it was written
 	goal     placement.RedundancyGoal // of replicas, as the file's layout was then; see goalOf
-	shared   bool                     // its blocks are counted, and others may name them (share.go)
-	// the newest snapshot when a program wrote its bytes; 0: there was none (shadow.go)
+	shared   bool                     // its blocks are counted, and others may name them (extent_refcounts.go)
+	// the newest snapshot when a program wrote its bytes; 0: there was none (snapshot_shadows.go)
 	bornAfter uint64
 }
 
@@ -30,7 +30,7 @@ const (
 	bornAfterShift = 17
 )
 
-// versionBit is stored above the Tail, since level.Everyday (far_version.go).
+// versionBit is stored above the Tail, since level.Everyday (far_keep_versions_near.go).
 const versionBit = 1 << 16
 
 // goalOf returns the goal that new records of a file get. Zones are stored since level.Safety; without them a record

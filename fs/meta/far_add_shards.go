@@ -13,7 +13,7 @@ import (
 )
 
 // The far copy of a stripe consists of all its data shards. The stripe holds one reference to their blocks on each far
-// peer (share.go), so that far-only records can outlive it.
+// peer (extent_refcounts.go), so that far-only records can outlive it.
 
 // AddFarShards records that a peer has synced all data shards of a stripe. Errors: fault.Conflict if the stripe is
 // gone, or if the peer has a shard of it. Stale if the peer is no member.

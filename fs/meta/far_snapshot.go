@@ -13,7 +13,7 @@ import (
 
 // The log reaches a far peer at once, and the bytes later. So its newest tree may have neither version of a file. A far
 // state is an internal snapshot of the whole drive, which stays until the far peers have all bytes of the next one.
-// far_ops.go changes the states, and far_only.go keeps their old bytes off the near peers.
+// The ops in far_snapshot_*.go change the states, and far_keep_far_only.go keeps their old bytes off the near peers.
 
 // FarSiteSnapshot is an internal snapshot, and the far peers that have it.
 type FarSiteSnapshot struct {

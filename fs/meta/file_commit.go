@@ -55,7 +55,7 @@ type Commit struct {
 	EndDelegation bool
 	Synced        bool
 	Time          Time
-	// Logged, if set, has the bytes of an extent that Extents names and that no block store has yet (logged.go).
+	// Logged, if set, has the bytes of an extent that Extents names and that no block store has yet (extent_logged.go).
 	// Such a commit has no inline extent.
 	Logged *blockstore.Extent
 	// Record is the number of the writer's journal record that the commit makes obsolete; 0: none. If Partial is set,
@@ -63,7 +63,7 @@ type Commit struct {
 	Record  uint64
 	Partial bool
 	// Grows says that the extents are unsynced, and must lie beyond the end of the file (fault.Conflict). If a power
-	// cut takes them, the file gets shorter again; see unsyncedend.go.
+	// cut takes them, the file gets shorter again; see tail_unsynced.go.
 	Grows bool
 	// YieldsFrom is a log index, or 0. If the file's last write has this index or a higher one, and is another
 	// session's, the commit is refused (fault.Conflict).

@@ -16,6 +16,39 @@
 // map takes some 26 bytes, and 20 more for each replica. A CloneRange op, which copies a file without copying its
 // bytes, writes one record for each copied record, and a reference count for each replica of their extents. DESIGN.md
 // has the decisions.
+//
+// # Files
+//
+// A file's name begins with its subject. An op has its type, its encoding and its effect in one file, which is named
+// after it: Unlink is in name_unlink.go, and DropTrash in trash_drop.go.
+//
+//	meta          inodes, View and Store: start here
+//	op            how ops are described, encoded and permitted
+//	state         the state machine, the transaction of one op, and the keys
+//	change        what an applied entry reports to the rest of the daemon
+//	view          StateView and its general queries; the other queries are with their subjects
+//
+//	name          directory entries: create, link, unlink, rmdir, rename; backlinks and case
+//	inode         the numbers, encodings and identities of inodes, and the deletion of orphans
+//	attr, xattr   attributes and times; extended attributes and ACLs
+//	file          a file's map: commit, truncate, punch a hole, clone
+//	lock          the locks of programs
+//	delegation    inodes that one mount may change alone
+//	batch         the ops that such a mount has carried out, and sends later
+//
+//	extent        the records of a map: their replacement, reference counts and freeing
+//	sync          commits that the peers have not synced yet
+//	tail          the unsynced end of a file, and its loss in a power cut
+//	stripe        erasure-coded extents
+//	layout        passing on a directory's layout, and finding extents to rewrite
+//	redundancy    queries for missing and surplus copies
+//	far           copies and snapshots on far peers
+//
+//	snapshot      snapshots, their history and their schedules
+//	trash         removed names and old versions
+//	save          how programs save a file, and the version that is kept until a save has succeeded
+//	quota         limits of directory trees
+//	sharedfolder  folders that a group shares
 package meta
 
 import (
@@ -175,7 +208,7 @@ type View interface {
 	// fewer than max entries mean the end; without "." and ".."
 	List(dir Ino, after DirCursor, max int) ([]Dentry, error)
 	// ListBare is List, but of each inode it may return no more than Inode.Bare. That saves a read for each entry.
-	// It lists a name only once, even if an earlier release has stored it twice (fold_misfolded.go).
+	// It lists a name only once, even if an earlier release has stored it twice (name_case_misfolded.go).
 	ListBare(dir Ino, after DirCursor, max int) ([]Dentry, error)
 	StatEach(inos []Ino, fn func(i int, n Inode)) error // see StateView.StatEach
 	// Extents returns the pieces of the file's map that overlap [off, off+n), without clipping them to that range. If a
@@ -205,7 +238,8 @@ type View interface {
 	// Locks returns the locks of the file and the waiting requests.
 	Locks(ino Ino) (lock.Table, error)
 	// Rival returns a lock of another session that conflicts with l because ino is the map file of a database.
-	// MappedData returns the data files of that database; with written, ino counts as not empty. See lock_mapped.go.
+	// MappedData returns the data files of that database; with written, ino counts as not empty. See
+	// lock_mapped_databases.go.
 	Rival(ino Ino, l lock.Lock) (rival lock.Lock, found bool, err error)
 	MappedData(ino Ino, written bool) ([]Ino, error)
 	// HasMapFileName reports whether ino has a name that the map file of a database may have.

@@ -6,8 +6,8 @@ import (
 	"dfs/blockstore"
 )
 
-// SweepKeepsExtent is the real sweep's verdict on an extent whose writer is gone. The file sweep_test.go sets it,
-// because the tests inside this package cannot import fs/repair.
+// SweepKeepsExtent is the real sweep's verdict on an extent whose writer is gone. The file model_timeline_sweep_test.go
+// sets it, because the tests inside this package cannot import fs/repair.
 var SweepKeepsExtent func(*StateView, blockstore.Span, blockstore.ExtentOwner) bool
 
 // crashAndReplay takes the store back to an earlier index, opens it again and replays the log. The state must be the

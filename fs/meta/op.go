@@ -9,11 +9,12 @@ import (
 	"dfs/net/wire"
 )
 
-// Op is one change. Its effect depends only on its fields and on the state. ops_programs.go and ops_upkeep.go describe
-// each type of op once, and everything else asks that description.
+// Op is one change. Its effect depends only on its fields and on the state. Each type of op is described once, by an
+// opSpec beside its declaration, and everything else asks that description.
 type Op interface{ kind() *opDescriptor }
 
-// opSpec describes the ops of type T. TestOpsHaveCompleteSpecs fails if a required field is missing.
+// opSpec describes the ops of type T. TestOpsHaveCompleteSpecs fails if a required field is missing. An op's
+// new fields are encoded last, behind wire.FieldCodec.More, and need a level.
 type opSpec[T Op] struct {
 	OpTraits
 	number byte   // in logs, and so never changed or used again
@@ -24,7 +25,7 @@ type opSpec[T Op] struct {
 	levelOf func(T) uint32 // the level that its fields need
 
 	sender    senderRole
-	userMay   func(*opApplier, T) (bool, error)   // optional: limits the sender users, see rights.go
+	userMay   func(*opApplier, T) (bool, error)   // optional: limits the sender users, see op_rights.go
 	readerMay func(T, state.ProposalContext) bool // optional: exceptions for every mount and disk, whatever its role
 
 	touches func(T) TouchedInodes // required unless the effect is Bookkeeping
@@ -239,4 +240,5 @@ func appendResult(b []byte, r Result) []byte {
 	return appendInode(append(b, 1), r.Inode)
 }
 
+// upkeepTraits are the traits of the ops of delegations and of background work, which programs do not see.
 var upkeepTraits = OpTraits{Bookkeeping, FitsAlways, Proposed}

@@ -10,7 +10,7 @@ import (
 // A directory with a quota is the top of a tree, whose number is the directory's inode number. Inode.Tree says for
 // which tree an inode counts. Each tree has one key with its limits, its usage and the tree around it. The usage
 // includes the trees inside. No op counts for itself: opApplier.updateQuotaUsage compares each inode before and after
-// the op. quota_walk.go keeps the tree numbers right.
+// the op. quota_trees.go keeps the tree numbers right.
 
 // Values of a limit besides numbers.
 const (

@@ -23,7 +23,7 @@ const (
 	SaveFailed                    // its last write was refused
 	// since level.WayBack, and only in ReportFileSaveOutcomes: a write was refused, but the save may go on
 	SaveRefused
-	// since level.TrueResults, and in no report: the file has replaced one with held texts (trash_heir.go)
+	// since level.TrueResults, and in no report: the file has replaced one with held texts (save_inherit_hold.go)
 	SaveInherited
 )
 
@@ -41,7 +41,8 @@ type VersionBeforeUnfinishedSave struct {
 	Earlier      TrashKey
 	EarlierBytes int64
 
-	// Held has the texts from before saves with a refused write (trash_held.go). The trash may no longer have them.
+	// Held has the texts from before saves with a refused write (save_held_versions.go). The trash may no longer have
+	// them.
 	Held []TrashKey
 
 	heldBytes int64 // the size of the longest of them; not stored, and set only by FallbackOf

@@ -58,7 +58,7 @@ type TrashSuccessorLink struct {
 	Successor Ino    // after a truncation, the truncated file
 	Document  Ino    // of the successor
 	SavedAs   string // the successor's name, if the entry has the name to which an editor had moved the file
-	Heir      Ino    // the last file that has inherited the hold of this text (trash_heir.go), or 0
+	Heir      Ino    // the last file that has inherited the hold of this text (save_inherit_hold.go), or 0
 }
 
 // Holder returns the file whose fallback may name the entry.

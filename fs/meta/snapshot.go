@@ -8,8 +8,9 @@ import (
 )
 
 // A snapshot is a number and a directory. Taking one copies nothing: from then on, ops save the old values of keys
-// (history.go) and move the overwritten pieces of files to shadows (shadow.go). past.go reads a snapshot, and prune.go
-// drops the history that no snapshot needs any more. DESIGN.md has the reasons.
+// (snapshot_history.go) and move the overwritten pieces of files to shadows (snapshot_shadows.go). snapshot_reader.go
+// reads a snapshot, and snapshot_prune_history.go drops the history that no snapshot needs any more. DESIGN.md has the
+// reasons.
 
 // SnapshotsName is the name under which a directory shows its snapshots. Listings leave it out, and a real entry of
 // that name hides it.

@@ -8,9 +8,9 @@ import (
 	"dfs/net/wire"
 )
 
-// A scheduled snapshot records the excluded directories below its top. Readers then find no entry for them (past.go),
-// and pruning treats them like directories outside of the top (reach.go). Both follow only the record, which never
-// changes, so they always agree.
+// A scheduled snapshot records the excluded directories below its top. Readers then find no entry for them
+// (snapshot_reader.go), and pruning treats them like directories outside of the top (snapshot_membership.go). Both
+// follow only the record, which never changes, so they always agree.
 
 // ExclusionsMax is the most excluded directories of a drive. It is part of the format.
 const ExclusionsMax = 256

@@ -24,10 +24,10 @@ import (
 //	't' ino 0                    where TrimTruncated continues
 //	'o' ino                      orphan: log index at which it became one; after the trash, also NamelessSince
 //	'T' keep index op            entry of the trash: a removed name
-//	'V' keep index op            the inode, document and blocks of such an entry, if it is a version (trash_index.go)
+//	'V' keep index op            the inode, document and blocks of an entry that is a version (trash_version_index.go)
 //	'O' ino                      the entry that has a file's contents from before an incomplete save
 //	'J'                          the last DenyTrashEviction
-//	'P' ino                      nothing: that fallback holds texts, because a write was refused (trash_held.go)
+//	'P' ino                      nothing: that fallback holds texts after a refused write (save_held_versions.go)
 //	'Z' dir                      how many names of its last removals the trash has dropped
 //	'R' dir                      how long the trash keeps names that are removed below a directory
 //	'z'                          size and history of the trash, and the rule of the root
@@ -36,8 +36,8 @@ import (
 //	'h' copies peers             histogram: extents and blocks with this number of wanted copies on this set of peers
 //	'v' index op n               unsynced commit (n 0), and the pieces that it replaced (all n)
 //	'w' ino index op             the same commit by inode: its peers, and the range that it added to the file
-//	'U' ino                      checks of unsynced ends after power cuts (endcheck.go)
-//	'c' ino                      the file has lost its end: whether people have dealt with that (lostend_list.go)
+//	'U' ino                      checks of unsynced ends after power cuts (tail_checks.go)
+//	'c' ino                      the file has lost its end: whether people have dealt with that (tail_record_lost.go)
 //	'u' peer ino                 commits to the file became stable without the peer: the index that it must sync
 //	'L' extent                   a logged extent: its key's number, note, sums and encrypted bytes
 //	'W' extent                   the same without bytes, and the peers that have yet to store it
@@ -52,7 +52,7 @@ import (
 //	'n' dir ino                  an entry that has arrived or was set since, and does not follow
 //	'r' stage ino                work that is left after a move; for MovedFiles, the offset at which it continues
 //	'N' dir                      the schedule of its snapshots
-//	'X' dir                      the schedules above leave it out (exclude.go)
+//	'X' dir                      the schedules above leave it out (snapshot_exclude.go)
 //	'Q' dir                      a quota's tree: the tree around it, its usage and its limits
 //	'G' ino                      a file without a name that counts for its quota: session, exempt blocks, tree, blocks
 //	'y' dir                      its tree number changed: how far its entries have followed
@@ -60,9 +60,9 @@ import (
 //	'j' data parity peers far    histogram: stripes of this shape on this set of peers, and blocks per shard
 //	'S'                          the numbers of the last and of the newest snapshot
 //	'S' slot                     snapshot: its number, directory, name and time, and the directories left out
-//	'F'                          the snapshots that are far states, and the peers that have them (far_state.go)
-//	'H' key 0 number             an old value of a key under 'a', 'b', 'd', 'i' or 't' (history.go)
-//	'Y' ino number               the shadow of a file for a snapshot (shadow.go)
+//	'F'                          the snapshots that are far states, and the peers that have them (far_snapshot.go)
+//	'H' key 0 number             an old value of a key under 'a', 'b', 'd', 'i' or 't' (snapshot_history.go)
+//	'Y' ino number               the shadow of a file for a snapshot (snapshot_shadows.go)
 //
 // The blocks of a shard that files name are counted once, under 's' with a peer of zeros.
 //

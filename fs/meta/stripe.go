@@ -23,7 +23,7 @@ type Stripe struct {
 	Live         uint32           // blocks of the data shards that files name
 	Key          uint32           // that the data shards are sealed with, see placement.ExtentLocation; 0: they are not
 
-	Far []cluster.PeerID `json:",omitempty"` // further peers that have all data shards (far_stripe.go)
+	Far []cluster.PeerID `json:",omitempty"` // further peers that have all data shards (far_add_shards.go)
 }
 
 // Location returns the location of extents in s.

@@ -11,7 +11,7 @@ import (
 	"dfs/net/wire"
 )
 
-// PowerCutTailCheck collects the holders' reports on the pieces that were the unsynced end of a file (unsyncedend.go)
+// PowerCutTailCheck collects the holders' reports on the pieces that were the unsynced end of a file (tail_unsynced.go)
 // at a power cut. A holder may stay off for days. So the check outlasts the unsynced commits, later writes, and the
 // file itself, whose pieces a snapshot may keep.
 type PowerCutTailCheck struct {

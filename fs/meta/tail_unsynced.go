@@ -10,7 +10,8 @@ import (
 )
 
 // Mounts of 0.5.0 commit bytes beyond the end of a file before they are synced (Commit.Grows). A power cut can take
-// that end, and a truncation makes the file whole again (lostend.go). This file keeps track of where the end begins.
+// that end, and a truncation makes the file whole again (tail_truncate_lost.go). This file keeps track of where the end
+// begins.
 
 // unsyncedAppend is the entry of an unsynced commit by inode. The commit has added [from, to) to the file, and no fsync
 // has covered that range. It is empty for other commits.

@@ -22,7 +22,7 @@ type TrashRetention uint32
 func (r TrashRetention) Duration() time.Duration { return time.Duration(r) * time.Second }
 
 // A file that has lived less than BriefLife is kept for BriefRetention at most, unless it is part of an older document
-// (saves.go) or tree (ProlongTrash). Both are part of the format.
+// (save_tracking.go) or tree (ProlongTrash). Both are part of the format.
 const (
 	BriefLife                     = Time(time.Minute)
 	BriefRetention TrashRetention = 600

@@ -12,9 +12,10 @@ import (
 	"dfs/net/fault"
 )
 
-// The log lets one mount at a time use a mapped database (fs/meta, lock_mapped.go). A program that opens one first asks
-// whether it is alone. If so, it builds the map anew; otherwise it takes a shared lock and trusts the map. So a program
-// that has met another machine must not get the shared lock, not even if that machine's session has ended meanwhile.
+// The log lets one mount at a time use a mapped database (fs/meta, lock_mapped_databases.go). A program that opens one
+// first asks whether it is alone. If so, it builds the map anew; otherwise it takes a shared lock and trusts the map.
+// So a program that has met another machine must not get the shared lock, not even if that machine's session has ended
+// meanwhile.
 
 // findForeignDBLock returns the lock by which another mount keeps l's program out of a mapped database, and reports
 // that mount to Options.DatabaseInUse. The lock is described as exclusive, so that SQLite does not go on to the shared
