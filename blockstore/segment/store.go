@@ -84,6 +84,7 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/disk"
+	"dfs/blockstore/hotspot"
 	"dfs/blockstore/kv"
 	"dfs/blockstore/kv/badger"
 	"dfs/net/clock"
@@ -196,7 +197,7 @@ type Store struct {
 	lock           io.Closer // nil if the directory is not locked
 	index          kv.Store
 	sums           *checksumCache
-	hotExtents     *hotExtentDetector
+	hotExtents     *hotspot.Counter[blockstore.ID]
 	readAheadQueue chan recordToPrefetch
 
 	listsToComplete chan *segmentFile // see completeList
@@ -295,7 +296,7 @@ func Open(dir string, opts Options) (*Store, error) {
 		pacer:           writePacer{sliceBytes: sliceFirst},
 	}
 	s.sums = newChecksumCache(s.opts.SumsBytes)
-	s.hotExtents = newHotExtentDetector()
+	s.hotExtents = newHotExtentCounter()
 	s.SetCapacity(opts.Capacity)
 	s.readAheadQueue = make(chan recordToPrefetch, readAheadQueueMax)
 	s.listsToComplete = make(chan *segmentFile, 1)

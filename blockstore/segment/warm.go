@@ -1,12 +1,11 @@
 package segment
 
 import (
-	"container/list"
 	"context"
-	"sync"
 
 	"dfs/blockstore"
 	"dfs/blockstore/disk"
+	"dfs/blockstore/hotspot"
 )
 
 const (
@@ -20,44 +19,11 @@ const (
 	largeReadBytes    = 256 << 10 // smaller extents are not read ahead, and larger reads are not counted
 )
 
-// hotExtentDetector counts small reads of large extents. A disk takes as long for 64 KiB as for 4 KiB. If scattered
-// reads return to the same extent, reading all of it into the page cache saves most of their waits. Reads scattered
-// over more than countedExtentsMax extents never reach the threshold, and cause no extra reads.
-type hotExtentDetector struct {
-	mu    sync.Mutex
-	byID  map[blockstore.ID]*list.Element
-	order *list.List // of *extentReadCount, most recently read first
-}
-
-type extentReadCount struct {
-	id    blockstore.ID
-	reads int
-}
-
-func newHotExtentDetector() *hotExtentDetector {
-	return &hotExtentDetector{byID: map[blockstore.ID]*list.Element{}, order: list.New()}
-}
-
-// countRead counts a read and reports whether the extent should be read ahead now.
-func (h *hotExtentDetector) countRead(id blockstore.ID) bool {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	el := h.byID[id]
-	if el == nil {
-		el = h.order.PushFront(&extentReadCount{id: id})
-		h.byID[id] = el
-		if h.order.Len() > countedExtentsMax {
-			delete(h.byID, h.order.Remove(h.order.Back()).(*extentReadCount).id)
-		}
-	}
-
-	h.order.MoveToFront(el)
-	counted := el.Value.(*extentReadCount)
-	counted.reads++
-	if counted.reads == hotReads+hotRepeatReads {
-		counted.reads = hotReads
-	}
-	return counted.reads == hotReads
+// newHotExtentCounter returns a counter for small reads of large extents. A disk takes as long for 64 KiB as for 4 KiB.
+// If scattered reads return to the same extent, reading all of it into the page cache saves most of their waits. Reads
+// scattered over more than countedExtentsMax extents never reach the threshold, and cause no extra reads.
+func newHotExtentCounter() *hotspot.Counter[blockstore.ID] {
+	return hotspot.NewCounter[blockstore.ID](countedExtentsMax, hotReads, hotRepeatReads)
 }
 
 // recordToPrefetch locates the blocks of a record to be read ahead.
@@ -70,7 +36,7 @@ type recordToPrefetch struct {
 func (s *Store) queueReadAhead(seg *segmentFile, span blockstore.Span, e *indexEntry) {
 	h := e.header()
 	dataBytes := h.dataLen()
-	if dataBytes < largeReadBytes || span.Bytes() >= largeReadBytes || !s.hotExtents.countRead(span.Extent) {
+	if dataBytes < largeReadBytes || span.Bytes() >= largeReadBytes || !s.hotExtents.CountRead(span.Extent) {
 		return
 	}
 	select {

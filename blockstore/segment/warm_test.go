@@ -87,13 +87,10 @@ func TestOnlyManySmallReadsStartReadAhead(t *testing.T) {
 			len(large.Data))
 	}
 
-	detector := newHotExtentDetector()
+	counter := newHotExtentCounter()
 	for i := range 10 * hotReads * (countedExtentsMax + 1) {
-		if n := i % (countedExtentsMax + 1); detector.countRead(blockstore.ID{byte(n >> 8), byte(n)}) {
+		if n := i % (countedExtentsMax + 1); counter.CountRead(blockstore.ID{byte(n >> 8), byte(n)}) {
 			t.Fatal("scattered reads made an extent hot")
 		}
-	}
-	if detector.order.Len() != countedExtentsMax || len(detector.byID) != countedExtentsMax {
-		t.Errorf("%d extents are counted", detector.order.Len())
 	}
 }

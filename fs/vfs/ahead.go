@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"dfs/blockstore"
+	"dfs/blockstore/hotspot"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
 	"dfs/net/bufpool"
@@ -132,10 +133,11 @@ func (s *readSequence) requestAhead(
 // never stale. A step is dropped when all of it was read once, because the kernel then has the pages. It is also
 // dropped when its file is closed, or when there is no room.
 type readAheadCache struct {
-	blocks   BlockPool
-	limit    int64
-	tasks    *taskGroup
-	nonEmpty atomic.Bool // steps is not empty
+	blocks     BlockPool
+	limit      int64
+	tasks      *taskGroup
+	readCounts *hotspot.Counter[readAheadStepKey]
+	nonEmpty   atomic.Bool // steps is not empty
 
 	mu            sync.Mutex
 	steps         map[readAheadStepKey]*list.Element // of *readAheadStepBuffer
@@ -143,7 +145,6 @@ type readAheadCache struct {
 	bytes         int64
 	activeFetches int
 	bytesInFlight int64 // bytes that the jobs read
-	readCounts    hotspotFinder[readAheadStepKey]
 }
 
 // readAheadStepKey identifies a part of an extent that is read ahead as a whole: stepBlocks blocks.
@@ -169,11 +170,12 @@ type afterFetchFunc func(e extent.Extent, x *readAheadStepBuffer)
 
 func newReadAheadCache(blocks BlockPool, limit int64, tasks *taskGroup) *readAheadCache {
 	return &readAheadCache{
-		blocks: blocks,
-		limit:  limit,
-		tasks:  tasks,
-		steps:  map[readAheadStepKey]*list.Element{},
-		lru:    list.New(),
+		blocks:     blocks,
+		limit:      limit,
+		tasks:      tasks,
+		readCounts: hotspot.NewCounter[readAheadStepKey](trackedStepsMax, hotReadThreshold, hotReadThreshold),
+		steps:      map[readAheadStepKey]*list.Element{},
+		lru:        list.New(),
 	}
 }
 

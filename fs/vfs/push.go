@@ -6,6 +6,7 @@ import (
 	"math"
 	"sync"
 
+	"dfs/blockstore/hotspot"
 	"dfs/fs/meta"
 	"dfs/net/fault"
 	"dfs/net/progress"
@@ -22,9 +23,10 @@ import (
 // and stops those that are still reading.
 
 const (
-	pushBytes         = 1 << 20
-	pushReadThreshold = 4 // small reads of a stretch after which it is pushed
-	pushesMax         = 4 // pushes at once
+	pushBytes           = 1 << 20
+	pushReadThreshold   = 4    // small reads of a stretch after which it is pushed
+	countedStretchesMax = 1024 // stretches whose reads are counted
+	pushesMax           = 4    // pushes at once
 )
 
 // fileStretch identifies the bytes from index*pushBytes to (index+1)*pushBytes of a file.
@@ -35,10 +37,10 @@ type fileStretch struct {
 
 // kernelCachePreloader has the state of all pushes.
 type kernelCachePreloader struct {
-	fs *FS
+	fs         *FS
+	readCounts *hotspot.Counter[fileStretch]
 
 	mu           sync.Mutex
-	readCounts   hotspotFinder[fileStretch]
 	activePushes int
 	freeBuffers  [][]byte
 }
@@ -78,10 +80,7 @@ func (k *kernelCachePreloader) noteRandomRead(h *openHandle, off int64, size int
 	}
 
 	s := fileStretch{h.node.ino, off / pushBytes}
-	k.mu.Lock()
-	hot := k.readCounts.countRead(s, pushReadThreshold)
-	k.mu.Unlock()
-	if hot {
+	if k.readCounts.CountRead(s) {
 		k.fs.tasks.start(func() { k.push(s) })
 	}
 }

@@ -64,6 +64,7 @@ import (
 	"time"
 
 	"dfs/blockstore"
+	"dfs/blockstore/hotspot"
 	"dfs/blockstore/placement"
 	"dfs/fs/coherence"
 	"dfs/fs/extent"
@@ -276,6 +277,7 @@ func New(store meta.Store, blocks BlockPool, coh Coherence, opts Options) *FS {
 	f.atimes.fs = f
 	f.delayedFlushes.fs = f
 	f.pusher.fs = f
+	f.pusher.readCounts = hotspot.NewCounter[fileStretch](countedStretchesMax, pushReadThreshold, pushReadThreshold)
 	f.files = newOpenFileTable(f)
 	f.quotaAccount = newQuotaAccount(f)
 

@@ -47,7 +47,8 @@ var allowedImporters = map[string][]string{
 	"github.com/Microsoft/go-winio":    {"net/localrpc"},
 	"github.com/dgraph-io/badger":      {"blockstore/kv/badger"},
 	"go.etcd.io/raft":                  {"cluster/raft"},
-	"github.com/hashicorp":             {"cluster/gossip"},
+	"github.com/hashicorp":             {"cluster/gossip", "blockstore/hotspot"},
+	"github.com/hashicorp/memberlist":  {"cluster/gossip"},
 	"github.com/klauspost/reedsolomon": {"blockstore/erasure"},
 	"github.com/klauspost/compress":    {"blockstore/kv/badger"}, // badger's own check of tables does not read the disk
 	"github.com/godbus":                {"cluster/suspend", "cmd/internal/copying/syncer"},
