@@ -5,10 +5,10 @@ import (
 	"slices"
 	"time"
 
-	"dfs/blockstore"
 	"dfs/fs/coherence"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
+	"dfs/fs/vfs/readahead"
 )
 
 // Only root can let the kernel read ahead in large requests. In other mounts a sequential reader is narrow: it causes
@@ -17,9 +17,6 @@ import (
 //
 // The first page of each step is left out. The kernel's request for that page tells how far the reader has come, and is
 // answered from the read-ahead cache.
-
-// narrowBytes is the largest request of a narrow reader: POSIX_FADV_SEQUENTIAL doubles the 128 KiB.
-const narrowBytes = 256 << 10
 
 // With large requests, the kernel reads two windows after each seek, and the program waits for them. So readers of a
 // file of distantFileMinBytes or more are made narrow if its peers are distantRTT away.
@@ -52,35 +49,31 @@ func (f *FS) isDistant(st *meta.Inode) bool {
 	return len(rtts) > 0 && slices.Min(rtts) >= distantRTT
 }
 
-// notePushed counts bytes that the reader gets without a request.
-func (s *readSequence) notePushed(n int64) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.sequentialBytes += n
-}
+var _ readahead.Pusher = (*kernelCachePreloader)(nil)
 
-// pushStep pushes a step of e that was read ahead for s. The pushed bytes then count as read.
-func (k *kernelCachePreloader) pushStep(s *readSequence, e extent.Extent, step *readAheadStepBuffer) {
+// PushStep pushes a step that was read ahead for s, and returns the number of pushed bytes. data has the bytes of e at
+// file offset off.
+func (k *kernelCachePreloader) PushStep(
+	s *readahead.Sequence, ino meta.Ino, e extent.Extent, off int64, data []byte,
+) int64 {
 	page := int64(k.fs.opts.PageBytes)
-	off := e.Off + int64(step.span.First-e.Span.First)*blockstore.Size
 
 	// The range has whole pages only, and leaves out the step's first page.
-	from, to := (off/page+1)*page, min(off+step.span.Bytes(), e.ValidEnd())/page*page
-	if to-from < smallReadBytes {
-		return
+	from, to := (off/page+1)*page, min(off+int64(len(data)), e.ValidEnd())/page*page
+	if to-from < readahead.SmallReadBytes {
+		return 0
 	}
 
 	var pushedBytes int64
-	k.pushWith(step.ino, func(ctx context.Context, n *node) (int64, []byte, error) {
+	k.pushWith(ino, func(ctx context.Context, n *node) (int64, []byte, error) {
 		if same, err := k.stillMapsTo(ctx, n, e, from, to); err != nil || !same {
 			return 0, nil, err
 		}
 		pushedBytes = to - from
-		s.notePushed(pushedBytes)
-		return from, step.data[from-off : to-off], nil
+		s.NotePushed(pushedBytes)
+		return from, data[from-off : to-off], nil
 	})
-
-	k.fs.readAhead.noteConsumed(step, int(pushedBytes))
+	return pushedBytes
 }
 
 // stillMapsTo reports whether a read of [from, to) would now return the bytes of e.

@@ -12,6 +12,7 @@ import (
 	"dfs/fs/mount/ledger"
 	"dfs/fs/vfs/locking"
 	"dfs/fs/vfs/loss"
+	"dfs/fs/vfs/readahead"
 	"dfs/net/fault"
 )
 
@@ -52,7 +53,7 @@ type openHandle struct {
 	dir         meta.Ino
 	listedIndex atomic.Uint64 // log index of the view from which the directory was last listed
 	mode        OpenMode
-	sequences   readSequences
+	sequences   readahead.Sequences
 	lossErrors  loss.HandleErrors
 	save        atomic.Pointer[inPlaceSave] // that it has begun; see joinSave
 
@@ -347,7 +348,7 @@ func (f *FS) Release(id Handle) {
 	defer f.files.unpin(n)
 	n.openCount.Add(-1)
 	if h.countedAsSibling.Load() {
-		f.siblings.cache.forget(n.ino)
+		f.siblings.cache.Forget(n.ino)
 	}
 	if h.mode.allowsWritableMap() {
 		f.releaseMappable(n)

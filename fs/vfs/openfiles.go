@@ -82,7 +82,7 @@ func (t *openFileTable) unpin(n *node) {
 		return
 	}
 
-	t.fs.readAhead.forget(n.ino)
+	t.fs.readAhead.Forget(n.ino)
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.createdInode = nil

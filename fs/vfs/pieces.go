@@ -1,15 +1,15 @@
 package vfs
 
 import (
-	"dfs/blockstore"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
+	"dfs/fs/vfs/readahead"
 )
 
 // piecesToRead returns the joined map of n bytes at off, and of the bytes that are read ahead after them.
 func piecesToRead(v meta.View, st *meta.Inode, off, n, ahead int64) (extent.Map, error) {
 	if ahead > 0 { // a step is fetched only once, so the last one needs all its pieces
-		ahead += stepBlocks * blockstore.Size
+		ahead += readahead.StepBytes
 	}
 	if n = min(off+n+ahead, st.Size) - off; n <= 0 { // the map has nothing beyond the committed size
 		return nil, nil

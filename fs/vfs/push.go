@@ -3,11 +3,12 @@ package vfs
 import (
 	"context"
 	"io"
-	"math"
 	"sync"
+	"time"
 
 	"dfs/blockstore/hotspot"
 	"dfs/fs/meta"
+	"dfs/fs/vfs/readahead"
 	"dfs/net/fault"
 	"dfs/net/progress"
 )
@@ -27,6 +28,7 @@ const (
 	pushReadThreshold   = 4    // small reads of a stretch after which it is pushed
 	countedStretchesMax = 1024 // stretches whose reads are counted
 	pushesMax           = 4    // pushes at once
+	pushTimeout         = 30 * time.Second
 )
 
 // fileStretch identifies the bytes from index*pushBytes to (index+1)*pushBytes of a file.
@@ -72,10 +74,14 @@ func (k *kernelCachePreloader) putBuffer(b []byte) {
 	}
 }
 
+// isSmallRead reports whether a read of n bytes is small. A read of one page always is, because the kernel reads whole
+// pages even if a program asks for less.
+func (f *FS) isSmallRead(n int) bool { return n < readahead.SmallReadBytes || n <= f.opts.PageBytes }
+
 // noteRandomRead counts a small read that is not sequential. After pushReadThreshold such reads, their stretch is
 // pushed.
 func (k *kernelCachePreloader) noteRandomRead(h *openHandle, off int64, size int) {
-	if k.fs.opts.Pusher == nil || h.mode.Uncached || !k.fs.isSmallRead(size) || h.sequences.isSequential() {
+	if k.fs.opts.Pusher == nil || h.mode.Uncached || !k.fs.isSmallRead(size) || h.sequences.IsSequential() {
 		return
 	}
 
@@ -95,9 +101,7 @@ func (k *kernelCachePreloader) push(s fileStretch) {
 	defer k.putBuffer(buf)
 	k.pushWith(s.ino, func(ctx context.Context, n *node) (int64, []byte, error) {
 		h := newFileHandle(n, OpenMode{Read: true, NoAtime: true})
-
-		// No offset is near this one, so the read does not count as sequential and starts no read-ahead.
-		h.sequences.recent = []*readSequence{{nextOffset: math.MinInt64 / 2}}
+		h.sequences.Suppress()
 		got, err := k.fs.readMapped(ctx, h, s.index*pushBytes, buf, nil)
 		return s.index * pushBytes, buf[:got-got%k.fs.opts.PageBytes], err
 	})
@@ -116,7 +120,7 @@ func (k *kernelCachePreloader) pushWith(
 	}
 	defer n.endPush()
 
-	ctx, cancel := progress.WithIdleTimeout(pushCtx, readAheadTimeout)
+	ctx, cancel := progress.WithIdleTimeout(pushCtx, pushTimeout)
 	defer cancel()
 	err := k.fs.opts.Pusher.Push(ino, func() (int64, []byte, error) {
 		off, p, err := read(ctx, n)
@@ -146,7 +150,7 @@ func (f *FS) PushSize(ctx context.Context, ino meta.Ino) (open bool) {
 }
 
 func (f *FS) pushSize(ctx context.Context, n *node) error {
-	ctx, cancel := context.WithTimeout(ctx, readAheadTimeout)
+	ctx, cancel := context.WithTimeout(ctx, pushTimeout)
 	defer cancel()
 	// This waits for the release of the last change. Until then the push would be discarded.
 	if _, err := f.Getattr(ctx, n.ino); err != nil {

@@ -13,12 +13,23 @@ import (
 	"dfs/fs/meta"
 	"dfs/fs/vfs/locking"
 	"dfs/fs/vfs/loss"
+	"dfs/fs/vfs/readahead"
 	"dfs/fs/writeback"
 	"dfs/net/fault"
 )
 
 // rereadsMax limits how often one read looks at the file's map again, because the extents that it found there are gone.
 const rereadsMax = 4
+
+// newReadAheadCache returns a cache of at most maxBytes. It fetches only while Run is running.
+func (f *FS) newReadAheadCache(maxBytes int64) *readahead.Cache {
+	return readahead.NewCache(readahead.Options{
+		Blocks:   f.blocks,
+		Self:     f.opts.Self,
+		MaxBytes: maxBytes,
+		Start:    f.tasks.start,
+	})
+}
 
 // Read fills p with the file's bytes at off, with this mount's own writes, and returns their number. It is less than
 // len(p) only at the end of the file.
@@ -28,7 +39,7 @@ func (f *FS) Read(ctx context.Context, id Handle, off int64, p []byte) (int, err
 
 // ReadLending is Read, but may add some of the bytes to loan instead of p. The caller must return the loan, also after
 // an error.
-func (f *FS) ReadLending(ctx context.Context, id Handle, off int64, p []byte, loan *ReadLoan) (int, error) {
+func (f *FS) ReadLending(ctx context.Context, id Handle, off int64, p []byte, loan *readahead.Loan) (int, error) {
 	h, err := f.files.handle(id)
 	if err != nil {
 		return 0, err
@@ -75,9 +86,9 @@ func (f *FS) readDirty(ctx context.Context, n *node, off int64, p []byte) (done 
 // readMapped fills p from the committed map and this mount's overlay, and returns the number of bytes. If an extent is
 // missing, a newer change may have replaced it, so readMapped reads the map again. If its peers do not answer, a change
 // that this mount does not show yet may have added a replica, or a bad one may have been healed meanwhile.
-func (f *FS) readMapped(ctx context.Context, h *openHandle, off int64, p []byte, loan *ReadLoan) (int, error) {
+func (f *FS) readMapped(ctx context.Context, h *openHandle, off int64, p []byte, loan *readahead.Loan) (int, error) {
 	n := h.node
-	sequence, aheadBytes := h.sequences.noteRead(off, len(p))
+	sequence, aheadBytes := h.sequences.NoteRead(off, len(p))
 	var lastMap extent.Map
 	var unreachableErr error // why lastMap could not be read, if this mount has caught up since
 
@@ -197,8 +208,8 @@ func (f *FS) overlayOf(
 
 // fillWithPriority is fillFromMap for the file st. It makes fetching ahead yield to the reads that programs wait for.
 func (f *FS) fillWithPriority(
-	ctx context.Context, h *openHandle, sequence *readSequence, st *meta.Inode, m extent.Map, off int64, p []byte,
-	loan *ReadLoan,
+	ctx context.Context, h *openHandle, sequence *readahead.Sequence, st *meta.Inode, m extent.Map, off int64,
+	p []byte, loan *readahead.Loan,
 ) error {
 	if st.Size <= siblingSizeMax {
 		f.siblings.noteRead(h, st, m)
@@ -212,35 +223,18 @@ func (f *FS) fillWithPriority(
 // fillFromMap reads [off, off+len(p)) of m into p, several extents at once and holes as zeros. It also starts the
 // read-ahead of sequence.
 func (f *FS) fillFromMap(
-	ctx context.Context, h *openHandle, sequence *readSequence, m extent.Map, off int64, p []byte, loan *ReadLoan,
+	ctx context.Context, h *openHandle, sequence *readahead.Sequence, m extent.Map, off int64, p []byte,
+	loan *readahead.Loan,
 ) error {
 	end := off + int64(len(p))
 	var reads []func() error
 	filledTo := off
-	aheadFull := false
-
-	steady, narrow := sequence.isSteady()
-	var afterFetch afterFetchFunc
-	if narrow && f.opts.Pusher != nil && !h.mode.Uncached {
-		afterFetch = func(e extent.Extent, x *readAheadStepBuffer) { f.pusher.pushStep(sequence, e, x) }
-	}
-
-	// A read of this peer's own disk waits less, so reading it ahead must be more likely to pay.
-	readAhead := func(e extent.Extent) {
-		if local := slices.Contains(e.Holders(), f.opts.Self); e.Inline == "" && (steady || !local) {
-			aheadFull = !sequence.requestAhead(f.readAhead, h.node.ino, e, local && !narrow, afterFetch)
-		}
-	}
 
 	batched := f.readSmallPieces(ctx, h.node.ino, m, off, p)
 	for i, e := range m {
 		// Pieces after the range are in the map only for the read-ahead.
 		if e.Off >= end {
-			if aheadFull {
-				break
-			}
-			readAhead(e)
-			continue
+			break
 		}
 
 		from, to := max(e.Off, off), min(e.End(), end)
@@ -257,10 +251,13 @@ func (f *FS) fillFromMap(
 
 		dst := p[from-off : to-off]
 		reads = append(reads, func() error { return f.readOrLendExtent(ctx, h.node.ino, e, from, dst, loan) })
-		if to < e.End() {
-			readAhead(e)
-		}
 	}
+
+	var pusher readahead.Pusher
+	if f.opts.Pusher != nil && !h.mode.Uncached {
+		pusher = &f.pusher
+	}
+	f.readAhead.ReadAhead(sequence, h.node.ino, m, meta.ByteRange{Off: off, End: end}, pusher)
 
 	clear(p[filledTo-off:])
 	if len(reads) == 1 {
@@ -304,16 +301,16 @@ func (f *FS) readExtent(ctx context.Context, ino meta.Ino, e extent.Extent, off 
 
 // readOrLendExtent is readExtent with a loan, which may be nil.
 func (f *FS) readOrLendExtent(
-	ctx context.Context, ino meta.Ino, e extent.Extent, off int64, p []byte, loan *ReadLoan,
+	ctx context.Context, ino meta.Ino, e extent.Extent, off int64, p []byte, loan *readahead.Loan,
 ) error {
 	if e.Inline != "" {
 		e.CopyInline(off, p)
 		return nil
 	}
 
-	got, err := f.readAhead.read(ctx, ino, e, off, p, loan)
+	got, err := f.readAhead.Read(ctx, ino, e, off, p, loan)
 	if got == 0 && err == nil {
-		got, err = f.siblings.cache.read(ctx, ino, e, off, p, nil)
+		got, err = f.siblings.cache.Read(ctx, ino, e, off, p, nil)
 	}
 	clearBeyondTail(e, off, p[:got])
 	if err != nil || got == len(p) {
@@ -322,7 +319,9 @@ func (f *FS) readOrLendExtent(
 
 	off += int64(got)
 	p = p[got:]
-	f.noteCacheMiss(ino, e, off, len(p))
+	if f.isSmallRead(len(p)) {
+		f.readAhead.NoteMiss(ino, e, off)
+	}
 
 	// Stores read only whole blocks.
 	from, to := extent.Floor(off), extent.Ceil(off+int64(len(p)))

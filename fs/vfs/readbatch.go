@@ -58,8 +58,8 @@ func (f *FS) readSmallPieces(ctx context.Context, ino meta.Ino, m extent.Map, of
 		if e.End() > off+int64(len(p)) {
 			break
 		}
-		if isSmallPiece(e) && e.Off >= off && !f.readAhead.hasAny(ino, m[i:i+1]) &&
-			!f.siblings.cache.hasAny(ino, m[i:i+1]) {
+		if isSmallPiece(e) && e.Off >= off && !f.readAhead.HasAny(ino, m[i:i+1]) &&
+			!f.siblings.cache.HasAny(ino, m[i:i+1]) {
 			wanted = append(wanted, i)
 		}
 	}

@@ -9,28 +9,50 @@ import (
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
 	"dfs/fs/extent"
+	"dfs/fs/vfs/readahead"
 )
 
-// batchPeers is patternPeers with batches, which leave out the extent with the ID 9.
+// batchPeers serves bytes that depend on their position. Its batches leave out the extent with the ID 9.
 type batchPeers struct {
-	patternPeers
+	BlockPool
 	enabled          bool
 	batches, singles atomic.Int32
 }
 
 func (p *batchPeers) ReadsBatches() bool { return p.enabled }
 
-func (p *batchPeers) Read(ctx context.Context, s blockstore.Span, l placement.ExtentLocation, b []byte) error {
+func (p *batchPeers) Read(_ context.Context, s blockstore.Span, _ placement.ExtentLocation, b []byte) error {
 	p.singles.Add(1)
-	return p.patternPeers.Read(ctx, s, l, b)
+	fillPattern(s, b)
+	return nil
 }
 
-func (p *batchPeers) ReadPieces(ctx context.Context, pieces []extent.Extent, bufs [][]byte) (filled []bool) {
+func (p *batchPeers) ReadPieces(_ context.Context, pieces []extent.Extent, bufs [][]byte) (filled []bool) {
 	p.batches.Add(1)
 	for i, e := range pieces {
-		filled = append(filled, e.Span.Extent[0] != 9 && p.patternPeers.Read(ctx, e.Span, e.Location, bufs[i]) == nil)
+		filled = append(filled, e.Span.Extent[0] != 9)
+		if filled[i] {
+			fillPattern(e.Span, bufs[i])
+		}
 	}
 	return filled
+}
+
+func fillPattern(s blockstore.Span, b []byte) {
+	for i := range b {
+		b[i] = byteAt(s.Extent, int64(s.First)*blockstore.Size+int64(i))
+	}
+}
+
+func byteAt(id blockstore.ID, pos int64) byte { return byte(pos/blockstore.Size) ^ byte(pos) ^ id[0] }
+
+// newReadingFS returns as much of a file system as fillFromMap needs, and an open file.
+func newReadingFS(blocks BlockPool) (*FS, *openHandle) {
+	f := &FS{blocks: blocks}
+	f.readAhead = f.newReadAheadCache(64 << 20)
+	f.siblings.cache = f.newReadAheadCache(siblingCacheBytes)
+	f.files = newOpenFileTable(f)
+	return f, &openHandle{node: f.files.pin(7)}
 }
 
 func TestSmallPiecesAreReadInOneBatch(t *testing.T) {
@@ -59,12 +81,11 @@ func TestSmallPiecesAreReadInOneBatch(t *testing.T) {
 		{true, 1, 3}, // the two partial blocks, and the one that the batch has left out
 		{false, 0, pieces - 1},
 	} {
-		fixture := newReadAheadFixture(t, 0, 1<<20)
 		blocks := &batchPeers{enabled: tc.enabled}
-		fixture.fs.blocks = blocks
+		fs, handle := newReadingFS(blocks)
 		got := bytes.Repeat([]byte{0xff}, len(want))
 
-		err := fixture.fs.fillFromMap(t.Context(), fixture.handle, &readSequence{}, m, 7, got, nil)
+		err := fs.fillFromMap(t.Context(), handle, &readahead.Sequence{}, m, 7, got, nil)
 
 		if err != nil || !bytes.Equal(got, want) {
 			t.Errorf("%+v: wrong bytes, or %v", tc, err)

@@ -8,6 +8,7 @@ import (
 
 	"dfs/fs/extent"
 	"dfs/fs/meta"
+	"dfs/fs/vfs/readahead"
 )
 
 // A program that reads small files from other peers would wait a round trip for each. So if it reads the files of a
@@ -38,7 +39,7 @@ const (
 // siblingPrefetcher fetches small files ahead.
 type siblingPrefetcher struct {
 	fs                 *FS
-	cache              *readAheadCache
+	cache              *readahead.Cache
 	largeReadsInFlight atomic.Int32 // reads of larger files from other peers; no fetch begins meanwhile
 
 	mu           sync.Mutex
@@ -56,7 +57,7 @@ func (f *FS) isRemote(e extent.Extent) bool {
 
 // noteRead announces a read of m, a part of the small file st.
 func (s *siblingPrefetcher) noteRead(h *openHandle, st *meta.Inode, m extent.Map) {
-	fetched := s.cache.hasAny(st.Ino, m) // Options.Cached is true for such a file, too
+	fetched := s.cache.HasAny(st.Ino, m) // Options.Cached is true for such a file, too
 	if (fetched || slices.ContainsFunc(m, s.fs.isRemote)) && !h.countedAsSibling.Swap(true) {
 		_ = s.fs.withNewest(func(v meta.View) error { return s.prefetchAfter(v, st, fetched) }) // the read does without
 	}
@@ -122,7 +123,7 @@ func (s *siblingPrefetcher) prefetchAfter(v meta.View, st *meta.Inode, fetched b
 
 // prefetchFile starts to read a file, if that is small and on other peers. It returns false if the file must wait.
 func (s *siblingPrefetcher) prefetchFile(v meta.View, ino meta.Ino) bool {
-	if s.addCredit(0) <= 0 || s.largeReadsInFlight.Load() > 0 || s.cache.isBusy(siblingInFlightMax) {
+	if s.addCredit(0) <= 0 || s.largeReadsInFlight.Load() > 0 || s.cache.IsBusy(siblingInFlightMax) {
 		return false
 	}
 
@@ -136,7 +137,7 @@ func (s *siblingPrefetcher) prefetchFile(v meta.View, ino meta.Ino) bool {
 		s.addCredit(-fetchCost - st.Size)
 	}
 	for _, e := range m {
-		s.cache.fetchRange(ino, e, e.Off, e.End(), nil)
+		s.cache.Fetch(ino, e)
 	}
 	return true
 }
@@ -185,5 +186,5 @@ func (s *siblingPrefetcher) reset() {
 	s.predictors = nil
 	s.idleTimer = nil
 	s.mu.Unlock()
-	s.cache.dropAll()
+	s.cache.DropAll()
 }

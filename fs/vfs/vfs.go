@@ -19,7 +19,7 @@
 // Costs: a WRITE of 1 MiB is one copy into the buffer, without a round trip. The flush of a full window, or of a small
 // file, costs one request to each peer that stores a replica, and at most one Commit op. A READ opens one view of the
 // local metadata. It needs no round trip if the bytes were read ahead, or if programs read the same megabyte again and
-// again (heat.go, push.go). Small files that are read in a row share their round trips (siblings.go).
+// again (package readahead, push.go). Small files that are read in a row share their round trips (siblings.go).
 //
 // A flush ends when this peer has applied its Commit, which is usually before the release. Some calls promise that
 // other mounts see the bytes, so they also wait for the release: close, fsync, locks, Seek, Fallocate and AnswerRecall.
@@ -36,7 +36,7 @@
 //     Such delayed flushes of many files share their requests to the peers (flushbatch.go).
 //
 // FS has the calls of the mount. Parts with a state of their own have their own types: openFileTable (nodes and
-// handles), quotaAccount, pendingAtimes, delayedFlushes, readAheadCache and kernelCachePreloader. File locks are in
+// handles), quotaAccount, pendingAtimes, delayedFlushes and kernelCachePreloader. File locks are in
 // package locking, which changes buffers and handles only through locks_data.go.
 //
 // The tree shows the lock order, outer first; package locking adds its own mutexes to it. Each lock not named mu is a
@@ -45,12 +45,12 @@
 //
 //	quotaAccount.settleLock, fsyncGroup.lock, noWritersPromise.proposeLock
 //	  node.flushLock             orders the flushes and truncations of one file
-//	    delayedFlushes.mu, readSequences.mu and then readSequence.mu
+//	    delayedFlushes.mu, the mu of readahead.Sequences and then of readahead.Sequence
 //	      openFileTable.mu  tables of nodes and handles
 //	        node.mu         one file's state
 //	          the mu of delegate.Manager, under which it calls FS.InUse
-//	          readAheadCache.mu, delegationEndQueue.mu, kernelCachePreloader.mu, siblingPrefetcher.mu
-//	            the mu of pendingAtimes, delayedFlushThrottle, saveBursts, quotaAccount, ReadLoan,
+//	          readahead.Cache.mu, delegationEndQueue.mu, kernelCachePreloader.mu, siblingPrefetcher.mu
+//	            the mu of pendingAtimes, delayedFlushThrottle, saveBursts, quotaAccount, readahead.Loan,
 //	            inProgressRewriteTable, taskGroup, loss; the mutex openFileTable.nodesMu
 package vfs
 
@@ -73,6 +73,7 @@ import (
 	"dfs/fs/vfs/locking"
 	"dfs/fs/vfs/loss"
 	"dfs/fs/vfs/program"
+	"dfs/fs/vfs/readahead"
 	"dfs/net/clock"
 	"dfs/net/cluster"
 	"dfs/net/fault"
@@ -229,7 +230,7 @@ type FS struct {
 	// of access times, ends of delegations and conflict copies; see backgroundWaitMax
 	backgroundCtx    context.Context
 	cancelBackground context.CancelFunc
-	readAhead        *readAheadCache
+	readAhead        *readahead.Cache
 	siblings         siblingPrefetcher
 	pusher           kernelCachePreloader
 	delegationEnds   delegationEndQueue
@@ -285,9 +286,9 @@ func New(store meta.Store, blocks BlockPool, coh Coherence, opts Options) *FS {
 	f.session.Store(opts.Session)
 	f.lastRecordNumber.Store(uint64(opts.Now().UnixNano())) // above the record numbers of earlier daemons
 
-	f.readAhead = newReadAheadCache(blocks, opts.AheadBytes, &f.tasks)
+	f.readAhead = f.newReadAheadCache(opts.AheadBytes)
 	f.siblings.fs = f
-	f.siblings.cache = newReadAheadCache(blocks, siblingCacheBytes, &f.tasks)
+	f.siblings.cache = f.newReadAheadCache(siblingCacheBytes)
 	f.saves.files = map[meta.Ino]*inPlaceSave{}
 	f.delegationEnds.recalled = map[meta.Ino]bool{}
 	f.noWriters.proposeLock = make(chan struct{}, 1)

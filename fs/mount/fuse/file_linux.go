@@ -102,7 +102,7 @@ func (r *rawFS) Read(_ <-chan struct{}, in *fuse.ReadIn, buf []byte) (fuse.ReadR
 	}
 
 	n, err := r.fs.ReadLending(ctx, vfs.Handle(in.Fh), borrowed.off, buf[:min(len(buf), int(in.Size))],
-		&borrowed.ReadLoan)
+		&borrowed.Loan)
 	if !borrowed.Empty() {
 		borrowedByBuffer.Store(&buf[0], borrowed)
 	}

@@ -7,7 +7,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
-	"dfs/fs/vfs"
+	"dfs/fs/vfs/readahead"
 )
 
 // go-fuse copies every reply into one buffer. That would add a tenth to the cost of a sequential read, whose bytes are
@@ -20,7 +20,7 @@ var borrowedByBuffer sync.Map
 
 // borrowedReadBytes has the bytes that are missing in the buffer of a READ.
 type borrowedReadBytes struct {
-	vfs.ReadLoan
+	readahead.Loan
 	off int64
 }
 

@@ -1,4 +1,4 @@
-package vfs
+package readahead
 
 import (
 	"cmp"
@@ -6,11 +6,11 @@ import (
 	"sync"
 )
 
-// ReadLoan lets a read leave bytes in the read-ahead cache, so that a mount can pass them to the kernel without a copy.
+// Loan lets a read leave bytes in the read-ahead cache, so that a mount can pass them to the kernel without a copy.
 // The zero value is empty.
-type ReadLoan struct {
+type Loan struct {
 	mu    sync.Mutex // a read fills several extents at once
-	cache *readAheadCache
+	cache *Cache
 	parts []lentPart
 }
 
@@ -18,11 +18,11 @@ type ReadLoan struct {
 type lentPart struct {
 	off  int64
 	data []byte
-	step *readAheadStepBuffer
+	step *cachedStep
 }
 
 // add keeps data, which belongs to step, until Return. The caller is a user of step.
-func (l *ReadLoan) add(cache *readAheadCache, step *readAheadStepBuffer, off int64, data []byte) {
+func (l *Loan) add(cache *Cache, step *cachedStep, off int64, data []byte) {
 	cache.mu.Lock()
 	step.refs++
 	cache.mu.Unlock()
@@ -34,10 +34,10 @@ func (l *ReadLoan) add(cache *readAheadCache, step *readAheadStepBuffer, off int
 }
 
 // Empty reports whether the read has put all bytes into its buffer.
-func (l *ReadLoan) Empty() bool { return len(l.parts) == 0 }
+func (l *Loan) Empty() bool { return len(l.parts) == 0 }
 
 // Parts returns the bytes of the read at off whose buffer is p, in order. They must not be changed.
-func (l *ReadLoan) Parts(off int64, p []byte) (parts [][]byte) {
+func (l *Loan) Parts(off int64, p []byte) (parts [][]byte) {
 	slices.SortFunc(l.parts, func(a, b lentPart) int { return cmp.Compare(a.off, b.off) })
 	pos := 0
 	for _, part := range l.parts {
@@ -49,7 +49,7 @@ func (l *ReadLoan) Parts(off int64, p []byte) (parts [][]byte) {
 }
 
 // Return ends the use of the parts, and empties l.
-func (l *ReadLoan) Return() {
+func (l *Loan) Return() {
 	if l == nil || l.Empty() {
 		return
 	}

@@ -1,4 +1,4 @@
-package vfs
+package readahead
 
 import (
 	"bytes"
@@ -11,6 +11,7 @@ import (
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
 	"dfs/fs/extent"
+	"dfs/fs/meta"
 	"dfs/net/clock/clocktest"
 	"dfs/net/cluster"
 	"dfs/net/testenv"
@@ -18,7 +19,6 @@ import (
 
 // patternPeers serves bytes that depend on their position, and counts them.
 type patternPeers struct {
-	BlockPool
 	mu        sync.Mutex
 	sent      int64
 	roundTrip time.Duration // of each read
@@ -40,22 +40,28 @@ func byteAt(id blockstore.ID, pos int64) byte { return byte(pos/blockstore.Size)
 // readAheadFixture is a file on other peers whose bytes depend on their position.
 type readAheadFixture struct {
 	patternPeers
-	fs      *FS
-	handle  *openHandle
-	extents extent.Map
+	cache     *Cache
+	sequences Sequences
+	fetches   sync.WaitGroup
+	extents   extent.Map
 }
 
-const fixtureExtentSize = 4 << 20
+const (
+	fixtureIno        = 7
+	fixtureExtentSize = 4 << 20
+)
 
 func newReadAheadFixture(t *testing.T, extents int, aheadBytes int64) *readAheadFixture {
 	f := &readAheadFixture{}
-	f.fs = &FS{blocks: &f.patternPeers}
-	f.fs.opts.Self[0] = 9
-	f.fs.readAhead = newReadAheadCache(&f.patternPeers, aheadBytes, &f.fs.tasks)
-	f.fs.siblings.cache = newReadAheadCache(&f.patternPeers, siblingCacheBytes, &f.fs.tasks)
-	f.fs.files = newOpenFileTable(f.fs)
-	f.fs.pusher.fs = f.fs
-	f.handle = &openHandle{node: f.fs.files.pin(7)}
+	f.cache = NewCache(Options{
+		Blocks:   &f.patternPeers,
+		Self:     cluster.PeerID{9},
+		MaxBytes: aheadBytes,
+		Start: func(fetch func()) bool {
+			f.fetches.Go(fetch)
+			return true
+		},
+	})
 	for i := range extents {
 		f.extents = append(f.extents, extent.Extent{
 			Off:      int64(i) * fixtureExtentSize,
@@ -63,17 +69,16 @@ func newReadAheadFixture(t *testing.T, extents int, aheadBytes int64) *readAhead
 			Location: placement.ExtentLocation{Peers: []cluster.PeerID{{1}}},
 		})
 	}
-	f.fs.tasks.begin()
-	t.Cleanup(f.fs.tasks.end)
+	t.Cleanup(f.fetches.Wait)
 	return f
 }
 
 func (f *readAheadFixture) size() int64 { return int64(len(f.extents)) * fixtureExtentSize }
 
-// read reads like readMapped does with a map.
+// read reads as the package comment describes, and checks the bytes.
 func (f *readAheadFixture) read(t *testing.T, off int64, n int) {
 	t.Helper()
-	sequence, aheadBytes := f.handle.sequences.noteRead(off, n)
+	sequence, aheadBytes := f.sequences.NoteRead(off, n)
 	end := min(off+int64(n)+aheadBytes, f.size())
 	var m extent.Map
 	for _, e := range f.extents {
@@ -88,19 +93,39 @@ func (f *readAheadFixture) read(t *testing.T, off int64, n int) {
 		want[i] = byteAt(blockstore.ID{byte(pos / fixtureExtentSize)}, pos%fixtureExtentSize)
 	}
 
-	var loan ReadLoan
+	var loan Loan
 	defer loan.Return()
-	if err := f.fs.fillFromMap(context.Background(), f.handle, sequence, m, off, got, &loan); err != nil {
-		t.Fatal(err)
+	r := meta.ByteRange{Off: off, End: off + int64(n)}
+	f.cache.ReadAhead(sequence, fixtureIno, m, r, nil)
+	for _, e := range m {
+		if from, to := max(e.Off, r.Off), min(e.End(), r.End); from < to {
+			f.readExtent(t, e, from, got[from-off:to-off], &loan)
+		}
 	}
 	if !bytes.Equal(bytes.Join(loan.Parts(off, got), nil), want) {
 		t.Fatalf("wrong bytes at %d", off)
 	}
 }
 
+// readExtent fills p from the cache, and the rest from the peers. off and len(p) are whole blocks.
+func (f *readAheadFixture) readExtent(t *testing.T, e extent.Extent, off int64, p []byte, loan *Loan) {
+	t.Helper()
+	cached, err := f.cache.Read(t.Context(), fixtureIno, e, off, p, loan)
+	if err == nil && cached < len(p) {
+		off += int64(cached)
+		if len(p)-cached < SmallReadBytes {
+			f.cache.NoteMiss(fixtureIno, e, off)
+		}
+		span := blockstore.Span{Extent: e.Span.Extent, First: uint32((off - e.Off) / blockstore.Size)}
+		err = f.Read(t.Context(), span, e.Location, p[cached:])
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
 func (f *readAheadFixture) awaitSentBytes() int64 {
-	f.fs.tasks.end() // reads in flight are counted, too
-	f.fs.tasks.begin()
+	f.fetches.Wait() // reads in flight are counted, too
 	return f.sent
 }
 
@@ -119,16 +144,16 @@ func TestSequentialReadFetchesEachByteOnce(t *testing.T) {
 			if sent := fixture.awaitSentBytes(); sent != fixture.size() {
 				t.Errorf("%d bytes travelled for %d", sent, fixture.size())
 			}
-			if fixture.fs.readAhead.bytes != 0 || len(fixture.fs.readAhead.steps) != 0 ||
-				fixture.fs.readAhead.lru.Len() != 0 {
-				t.Errorf("%d bytes are kept", fixture.fs.readAhead.bytes)
+			if fixture.cache.bytes != 0 || len(fixture.cache.steps) != 0 ||
+				fixture.cache.lru.Len() != 0 {
+				t.Errorf("%d bytes are kept", fixture.cache.bytes)
 			}
 		})
 	}
 }
 
 // Scattered reads start no read-ahead, not even in a small file, unless they return to the same megabyte again and
-// again (TestScatteredReadsFetchHotSteps).
+// again.
 func TestRandomReadsReadNothingAhead(t *testing.T) {
 	const reads, unit = 60, 4 << 10
 	fixture := newReadAheadFixture(t, 2, 64<<20)
@@ -158,7 +183,7 @@ func TestOnlyForwardReadingIsReadAhead(t *testing.T) {
 				requested += unit
 			}
 		}
-		if sent := fixture.awaitSentBytes(); sent > requested+seekReadAheadBytes {
+		if sent := fixture.awaitSentBytes(); sent > requested+seekStepBytes {
 			t.Errorf("%s: %d bytes travelled for %d", name, sent, requested)
 		}
 	}
@@ -231,18 +256,18 @@ func testInterleavedTracks(t *testing.T) {
 // A step that was pushed to the kernel leaves the cache. The second track must not fetch it again.
 func TestInterleavedTracksShareTheirSteps(t *testing.T) {
 	const turn, lead = 128 << 10, 2 << 20
-	var sequences readSequences
+	var sequences Sequences
 	fixture := newReadAheadFixture(t, 4, 64<<20)
 	for off := int64(0); off+lead < fixture.size(); off += 2 * turn {
 		for _, at := range []int64{off + lead + turn, off} {
-			sequence, _ := sequences.noteRead(at, turn)
+			sequence, _ := sequences.NoteRead(at, turn)
 			for _, e := range fixture.extents {
-				if !sequence.requestAhead(fixture.fs.readAhead, 7, e, false, nil) {
+				if !sequence.requestAhead(fixture.cache, fixtureIno, e, false, nil) {
 					break
 				}
 			}
 			fixture.awaitSentBytes()
-			fixture.fs.readAhead.dropAll()
+			fixture.cache.DropAll()
 		}
 	}
 	if sent := fixture.awaitSentBytes(); sent > fixture.size()+lead {
@@ -259,7 +284,7 @@ func TestReorderedBackwardReadsStartNoReadAhead(t *testing.T) {
 	}
 
 	before := fixture.awaitSentBytes()
-	fixture.fs.readAhead.dropAll()
+	fixture.cache.DropAll()
 	order := []int64{-2, -1, 0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 15, 13, 14}
 	for _, at := range order {
 		fixture.read(t, 20<<20+at*unit, unit)
@@ -277,7 +302,7 @@ func TestReadAheadStartsAfterAReadAtTheEnd(t *testing.T) {
 	for at := int64(0); at < played; at += unit {
 		fixture.read(t, at, unit)
 	}
-	if sent := fixture.awaitSentBytes(); sent < played+readAheadMin {
+	if sent := fixture.awaitSentBytes(); sent < played+distanceMin {
 		t.Errorf("only %d bytes were read", sent)
 	}
 }
@@ -287,19 +312,19 @@ func TestReadAheadIsBounded(t *testing.T) {
 	fixture := newReadAheadFixture(t, 8, 3<<20)
 	for at := int64(0); at < 6<<20; at += 64 << 10 {
 		fixture.read(t, at, 64<<10)
-		if fixture.fs.readAhead.bytes > 3<<20 {
-			t.Fatalf("%d bytes are kept", fixture.fs.readAhead.bytes)
+		if fixture.cache.bytes > 3<<20 {
+			t.Fatalf("%d bytes are kept", fixture.cache.bytes)
 		}
 	}
 
 	fixture.awaitSentBytes()
-	if fixture.fs.readAhead.bytes == 0 {
+	if fixture.cache.bytes == 0 {
 		t.Error("nothing was read ahead")
 	}
 
-	fixture.fs.files.unpin(fixture.handle.node)
-	if fixture.fs.readAhead.bytes != 0 || len(fixture.fs.readAhead.steps) != 0 {
-		t.Errorf("%d bytes of a closed file are kept", fixture.fs.readAhead.bytes)
+	fixture.cache.Forget(fixtureIno)
+	if fixture.cache.bytes != 0 || len(fixture.cache.steps) != 0 {
+		t.Errorf("%d bytes of a closed file are kept", fixture.cache.bytes)
 	}
 }
 
@@ -332,8 +357,8 @@ func testHeaderOfAFilm(t *testing.T) {
 			}
 
 			readAll()
-			aheadBytes := int64(localReadAheadMax)
-			if holder != fixture.fs.opts.Self {
+			aheadBytes := int64(localDistanceMax)
+			if holder != fixture.cache.opts.Self {
 				aheadBytes = 3 * at / 2
 			}
 			if sent := fixture.awaitSentBytes(); sent < at+aheadBytes {

@@ -1,0 +1,108 @@
+package readahead
+
+import (
+	"math"
+	"slices"
+	"sync"
+)
+
+// sequencesMax is the number of streams that may alternate on one handle. Their read-ahead fits the cache together.
+const sequencesMax = 4
+
+// Sequences assigns the reads through one handle to sequences. The zero value is ready for use.
+type Sequences struct {
+	mu     sync.Mutex
+	recent []*Sequence // the one that was read last comes first
+}
+
+// NoteRead records a read. It returns its sequence, and how many bytes after the read should be read ahead.
+func (r *Sequences) NoteRead(off int64, n int) (*Sequence, int64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.recent == nil {
+		r.recent = []*Sequence{{}} // a read of the file's start counts at once
+	}
+
+	end := off + int64(n)
+	i := r.findContinuedLocked(off)
+	if i < 0 {
+		return r.beginLocked(off, end), 0
+	}
+
+	s := r.recent[i]
+	if i > 0 {
+		// A program that walks backwards never returns to a part, so these are streams that alternate.
+		s.resume()
+		for _, other := range r.recent[:i] {
+			other.resume()
+			s.skipRequested(other.requestedAround(off))
+		}
+		copy(r.recent[1:], r.recent[:i])
+		r.recent[0] = s
+	}
+
+	aheadBytes := s.advance(off, n, r.nextSteadyStartLocked(end))
+	r.recent = slices.DeleteFunc(r.recent, s.hasWalkedInto)
+	return s, aheadBytes
+}
+
+// Suppress keeps the next read from counting as sequential, so that it starts no read-ahead.
+func (r *Sequences) Suppress() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.recent = []*Sequence{{nextOffset: math.MinInt64 / 2}} // no offset is near this one
+}
+
+// findContinuedLocked returns the index of the nearest sequence that a read continues, or -1.
+func (r *Sequences) findContinuedLocked(off int64) int {
+	found := -1
+	nearest := int64(math.MaxInt64)
+	for i, s := range r.recent {
+		if distance, continues := s.distanceTo(off); continues && distance < nearest {
+			found = i
+			nearest = distance
+		}
+	}
+	return found
+}
+
+// beginLocked begins a new sequence with a read. A program that walks backwards reads each of its parts forwards, but
+// already has the bytes after them.
+func (r *Sequences) beginLocked(off, end int64) *Sequence {
+	s := &Sequence{start: off, firstRead: end - off, nextOffset: end}
+	last := r.recent[0]
+	next, sequentialBytes := last.progress()
+	if off < last.start && sequentialBytes >= seekSequentialBytes && next-off <= backwardSpanMax {
+		s.pauseFrom = last.start - StepBytes // steps are fetched whole
+		s.resumeAfter = next
+	}
+
+	if next <= 0 { // it has no read
+		r.recent = r.recent[:0]
+	}
+	r.recent = slices.Insert(r.recent[:min(len(r.recent), sequencesMax-1)], 0, s)
+	return s
+}
+
+// nextSteadyStartLocked returns the first offset from off on at which a long sequence began. The kernel has the pages
+// after it.
+func (r *Sequences) nextSteadyStartLocked(off int64) int64 {
+	start := int64(math.MaxInt64)
+	for _, s := range r.recent {
+		if steady, _ := s.isSteady(); steady && s.start >= off {
+			start = min(start, s.start)
+		}
+	}
+	return start
+}
+
+// IsSequential reports whether the last read belonged to a sequence that will go on.
+func (r *Sequences) IsSequential() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if len(r.recent) == 0 {
+		return false
+	}
+	_, sequentialBytes := r.recent[0].progress()
+	return sequentialBytes >= sequentialMinBytes
+}
