@@ -194,6 +194,17 @@ func compareSystems(ctx context.Context) (failures error) {
 		}
 	}
 
+	if slices.ContainsFunc(chosen, func(r benchmark) bool { return r.name == "snapshot" }) {
+		dir, err := os.MkdirTemp("", "dfs-home-repository-")
+		if err != nil {
+			return err
+		}
+		defer os.RemoveAll(dir)
+		if err := shareRepository(dir); err != nil {
+			return err
+		}
+	}
+
 	var tables []*resultTable
 	for _, r := range chosen {
 		order := slices.Concat(r.others, []string{"base", "dfs"})

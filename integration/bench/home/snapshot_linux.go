@@ -3,7 +3,9 @@ package main
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -50,8 +52,7 @@ func snapshotCosts(t *trial) {
 		t.wantOutput(first, "modified    "+changed+"\n", "snapshot", "diff", dir, "before")
 	})
 
-	backup := []string{"backup", "run", dir, "--to", filepath.Join(t.TempDir(), "repository"),
-		"--password-file", t.passwordFile()}
+	backup := []string{"backup", "run", dir, "--to", t.emptyRepository(), "--password-file", t.passwordFile()}
 	t.ctl(first, backup...)
 	t.reportCost(backupFigure, func() {
 		var done struct {
@@ -63,6 +64,27 @@ func snapshotCosts(t *trial) {
 			t.Fatalf("the backup has exit code %d and %+v, want %d files and none read", code, done, tree.count())
 		}
 	})
+}
+
+// repositoryVariable names an empty repository of restic, which the trials copy.
+const repositoryVariable = "HOME_BENCH_REPOSITORY"
+
+// shareRepository creates that repository in dir. All systems need the same one, because restic chooses the cost of
+// its key by the machine's speed at that moment, and pays it in each run.
+func shareRepository(dir string) error {
+	cmd := exec.Command("restic", "init", "--repo", dir)
+	cmd.Env = append(os.Environ(), "RESTIC_PASSWORD="+password)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("restic init: %w: %s", err, out)
+	}
+	return os.Setenv(repositoryVariable, dir)
+}
+
+// emptyRepository returns the trial's own copy of that repository.
+func (t *trial) emptyRepository() string {
+	dir := t.TempDir()
+	t.check(os.CopyFS(dir, os.DirFS(os.Getenv(repositoryVariable))))
+	return dir
 }
 
 // evictNames makes the kernel forget the names of a mount. It does that whenever a file system is reconfigured.
@@ -132,10 +154,9 @@ func plainDiff(t *trial, tree fileTree) {
 
 func plainBackup(t *trial, tree fileTree) {
 	m := t.plainMachine(tree)
-	flags := []string{"--repo", t.TempDir(), "--cache-dir", t.TempDir(), "--password-file", t.passwordFile()}
+	flags := []string{"--repo", t.emptyRepository(), "--cache-dir", t.TempDir(), "--password-file", t.passwordFile()}
 	restic := func(args ...string) string { return t.output(m, "restic", slices.Concat(flags, args)...) }
 	backup := []string{"backup", "--json", "--quiet", filepath.Join(m.mount, "tree")}
-	restic("init")
 	restic(backup...)
 
 	t.reportCost(backupFigure, func() {
