@@ -122,7 +122,7 @@ type CoreOptions struct {
 	Lease   uint64 // number of the first lease, larger than every one before: the wall clock in nanoseconds
 	Log     *slog.Logger
 
-	SnapshotWeight int64 // fixed cost of a snapshot besides its bytes, see balance.go; default 16 MiB
+	SnapshotWeight int64 // fixed cost of a snapshot besides its bytes, see catchup.go; default 16 MiB
 
 	Knows func(body []byte) bool // reports whether a proposal may enter the log, see UnknownOpDetector; nil: all may
 	// returns why a proposal must not enter the log yet, see OpCompatibilityChecker; nil: all may

@@ -186,3 +186,15 @@ func (c *Core) isRedundantHeartbeat(m *pb.Message) bool {
 	at, ok := c.lead.roundHeartbeat[m.GetTo()]
 	return ok && c.now-at < (heartbeatTicks+1)*Tick
 }
+
+// isShunned reports whether this peer leads, and lacks entries that another peer has applied. Then it is either
+// deposed, or was restored from a backup, and the other peer would take new entries for the continuation of its own. So
+// the leader sends that peer nothing, and accepts only the news of a later term from it.
+func (c *Core) isShunned(id cluster.PeerID) bool {
+	return c.leading && c.opts.Ahead != nil && c.opts.Ahead(id)
+}
+
+// withoutShunned removes the messages to shunned peers.
+func (c *Core) withoutShunned(messages []OutgoingMessage) []OutgoingMessage {
+	return slices.DeleteFunc(messages, func(o OutgoingMessage) bool { return c.isShunned(o.To) })
+}

@@ -40,7 +40,7 @@
 //
 // While the leader syncs an entry, it collects new proposals for the next entry, up to 256 ops or 512 KiB.
 //
-// A follower that lacks much of the log gets a snapshot instead, if that is less work (balance.go). From time to time
+// A follower that lacks much of the log gets a snapshot instead, if that is less work (catchup.go). From time to time
 // the state machine writes its state to disk. The log entries that this state contains can then be deleted, and a
 // restart replays only the later entries.
 //

@@ -3,9 +3,6 @@ package raft
 import (
 	"encoding/binary"
 	"hash/fnv"
-	"slices"
-
-	"dfs/net/cluster"
 )
 
 // Fingerprint tells apart two entries with the same term and index, which exist if a majority of the voters was
@@ -50,16 +47,4 @@ func (g *Group) ForEachUnapplied(fn func(index uint64, ps []Proposal)) error {
 		}
 		return nil
 	})
-}
-
-// isShunned reports whether this peer leads, and lacks entries that another peer has applied. Then it is either
-// deposed, or was restored from a backup, and the other peer would take new entries for the continuation of its own. So
-// the leader sends that peer nothing, and accepts only the news of a later term from it.
-func (c *Core) isShunned(id cluster.PeerID) bool {
-	return c.leading && c.opts.Ahead != nil && c.opts.Ahead(id)
-}
-
-// withoutShunned removes the messages to shunned peers.
-func (c *Core) withoutShunned(messages []OutgoingMessage) []OutgoingMessage {
-	return slices.DeleteFunc(messages, func(o OutgoingMessage) bool { return c.isShunned(o.To) })
 }

@@ -47,3 +47,20 @@ func (g *Group) measureState() {
 		g.stateSize.Store(g.flusher.machine.Size())
 	}
 }
+
+// The state is flushed when the log since the last flush weighs as much as the state, within these bounds.
+const (
+	flushWeightMin = 128 << 20
+	flushWeightMax = 512 << 20
+)
+
+// isFlushDue reports whether a state of the given size should be flushed, so that the log before it can be cut and
+// need not be replayed. The argument logWeight is the weight of the entries since the last flush. The argument keep is
+// Options.Keep: a shorter log needs more frequent flushes.
+func isFlushDue(logWeight, stateSize int64, keep uint64) bool {
+	limit := min(max(stateSize, flushWeightMin), flushWeightMax)
+	if keep > 0 {
+		limit = min(limit, int64(min(keep, 1<<20))*10*entryWeight)
+	}
+	return logWeight > limit
+}

@@ -2,7 +2,6 @@ package raft
 
 import (
 	"bytes"
-	"context"
 
 	"dfs/cluster/raft/wal"
 )
@@ -52,13 +51,4 @@ func CompareLogs(a, b *wal.ReadOnlyLog) HistoryRelation {
 		return Unproven
 	}
 	return relation
-}
-
-// ReplayCommitted is Replay without the entries that no log knows to be committed.
-func (ml MergedLog) ReplayCommitted(ctx context.Context, m Machine, onApplied func(index uint64)) error {
-	var commit uint64
-	for _, l := range ml.logs {
-		commit = max(commit, l.Commit)
-	}
-	return ml.replay(ctx, m, commit, onApplied)
 }

@@ -3,7 +3,6 @@ package raft
 import (
 	"context"
 	"errors"
-	"fmt"
 
 	"dfs/cluster/lease"
 	"dfs/net/cluster"
@@ -203,7 +202,6 @@ func (g *Group) Resign() {
 	g.inbox.post(func() { g.core.Resign(g.now) })
 }
 
-func (s Status) String() string {
-	return fmt.Sprintf("term %d, leader %s, log %d-%d, commit %d, applied %d", s.Term, s.Leader.Short(), s.First,
-		s.Last, s.Commit, s.Applied)
+func contextError(op string, ctx context.Context) error {
+	return fault.WrapKind(op, fault.KindOfContext(ctx), ctx.Err())
 }

@@ -1,6 +1,7 @@
 package raft
 
 import (
+	"fmt"
 	"maps"
 	"time"
 
@@ -71,4 +72,9 @@ func (c *Core) Status(now time.Duration) Status {
 			c.isPeerIdle(peer), c.getsBatches(id)}
 	}
 	return status
+}
+
+func (s Status) String() string {
+	return fmt.Sprintf("term %d, leader %s, log %d-%d, commit %d, applied %d", s.Term, s.Leader.Short(), s.First,
+		s.Last, s.Commit, s.Applied)
 }

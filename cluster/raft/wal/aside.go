@@ -53,3 +53,17 @@ func RestartAfter(d disk.Dir, base LogPosition, hard HardState, conf EncodedMemb
 // restartSegmentBytes is the size of the segment that RestartAfter makes. Later segments have the size of the log's
 // options.
 const restartSegmentBytes = 256 << 10
+
+// Discard deletes the segments of the log in d, which must not be open. The log is then empty and keeps its owner.
+func Discard(d disk.Disk) error {
+	names, err := segmentNames(d)
+	for _, name := range names {
+		if err == nil {
+			err = d.Remove(name)
+		}
+	}
+	if err == nil {
+		err = d.Sync()
+	}
+	return disk.WrapError("log discard", err)
+}

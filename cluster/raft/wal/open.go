@@ -1,20 +1,13 @@
 package wal
 
 import (
-	"bytes"
-	"encoding/binary"
 	"errors"
-	"io"
 	"math"
-	"os"
-	"strings"
 
 	"dfs/blockstore/disk"
 	"dfs/net/fault"
 	"dfs/net/wire"
 )
-
-const idName = "id"
 
 // Open opens the log in d, or creates an empty one. The id names the owner of the log.
 //
@@ -70,100 +63,6 @@ func (l *Log) open(id string) error {
 	}
 	l.evictLocked() // no other goroutine knows the log yet
 	return nil
-}
-
-// idNames are the files that name the owner of the log. If one is damaged, it is restored from the other.
-var idNames = []string{idName, idName + ".copy"}
-
-// Owner returns the id of the log in d, or "" if there is none or it cannot be read. It changes nothing.
-func Owner(d disk.Disk) (id string, err error) {
-	id, _, err = readID(d)
-	return id, err
-}
-
-// readID returns the id in the files, or "" if there is none. It also returns the names of the files that must be
-// written.
-func readID(d disk.Disk) (id string, missingFiles []string, err error) {
-	for _, name := range idNames {
-		stored, err := readIDFile(d, name)
-		switch {
-		case err != nil:
-			return "", nil, disk.WrapError("log id", err)
-		case stored == "":
-			missingFiles = append(missingFiles, name)
-		case id == "":
-			id = stored
-		case id != stored:
-			return "", nil, fault.New("log id", fault.Conflict, "the log names two owners: %s and %s", id, stored)
-		}
-	}
-	return id, missingFiles, nil
-}
-
-func readIDFile(d disk.Disk, name string) (id string, err error) {
-	f, err := d.Open(name, false)
-	if errors.Is(err, os.ErrNotExist) {
-		return "", nil
-	}
-	if err != nil {
-		return "", err
-	}
-	defer f.Close()
-	if err := f.Refresh(); err != nil { // the file may exist without ever having been synced
-		return "", err
-	}
-	b, err := readUpTo(f, 1<<10)
-	if rec, ok := parseRecord(b, recordPosition{}); err == nil && ok {
-		id = string(rec.payload)
-	}
-	return id, err
-}
-
-// checkID compares the id files with id. It writes them if there is no log yet.
-func (l *Log) checkID(id string, hasSegments bool) error {
-	stored, missingFiles, err := readID(l.disk)
-	switch {
-	case err != nil:
-		return err
-	case stored != "" && stored != id:
-		return fault.New("log id", fault.Conflict, "the log belongs to %s, not to %s", stored, id)
-	case stored == "" && hasSegments:
-		return fault.New("log id", fault.Conflict, "the log does not name its owner")
-	}
-	out := appendRecord(nil, recordPosition{}, 0, kindHead, func(b []byte) []byte { return append(b, id...) })
-	for _, name := range missingFiles { // one after the other, so that one is intact at any moment
-		f, err := l.disk.Open(name, true)
-		if err != nil {
-			return disk.WrapError("log id", err)
-		}
-		if err = f.Truncate(0); err == nil {
-			err = f.WriteAll(0, out)
-		}
-		if err == nil {
-			err = f.Sync()
-		}
-		f.Close()
-		if err == nil {
-			err = l.disk.Sync()
-		}
-		if err != nil {
-			return disk.WrapError("log id", err)
-		}
-	}
-	return nil
-}
-
-// readUpTo returns the contents of a file, but at most the first limit bytes.
-func readUpTo(f disk.File, limit int64) ([]byte, error) {
-	size, err := f.Size()
-	if err != nil {
-		return nil, err
-	}
-	b := make([]byte, min(size, limit))
-	if n, err := f.ReadAt(b, 0); err != nil && (err != io.EOF || n < len(b)) {
-		return nil, err
-	}
-	return b, nil
 }
 
 // loadSegment replays one segment. The newest segment may contain records that were never synced, or whose sync failed.
@@ -225,54 +124,6 @@ func (l *Log) loadSegment(name string, newest bool) error {
 	}
 	return disk.WrapError("log repair", err)
 }
-
-func parseSegmentName(name string) (uint64, error) {
-	var seq uint64
-	for _, c := range strings.TrimSuffix(name, ".log") {
-		d := strings.IndexRune("0123456789abcdef", c)
-		if d < 0 || seq >= 1<<60 {
-			return 0, fault.Advise(fault.New("log read", fault.Invalid, "%q is not a file of the log", name),
-				"move it out of the log's directory")
-		}
-		seq = seq<<4 | uint64(d)
-	}
-	return seq, nil
-}
-
-type locatedRecord struct {
-	record
-	off int64
-}
-
-// scanRecords returns the valid records from the start of a segment, and the offset at which they end.
-func scanRecords(b []byte, seq uint64) (records []locatedRecord, end int64) {
-	for {
-		rec, ok := parseRecord(b[end:], recordPosition{seq, end})
-		if !ok || (end == 0) != (rec.kind == kindHead) {
-			return records, end
-		}
-		records = append(records, locatedRecord{rec, end})
-		end += rec.size
-	}
-}
-
-// provesDamage reports whether a record after end proves that the bytes at end had been synced.
-func provesDamage(b []byte, seq uint64, end int64) bool {
-	if isAllZeros(b[end:]) { // the usual case, and much faster than the search
-		return false
-	}
-	for off := end; off+headerBytes <= int64(len(b)); off += align {
-		if binary.LittleEndian.Uint64(b[off:]) == 0 {
-			continue
-		}
-		if rec, ok := parseRecord(b[off:], recordPosition{seq, off}); ok && rec.syncedOffset > end {
-			return true
-		}
-	}
-	return false
-}
-
-func isAllZeros(b []byte) bool { return bytes.Count(b, []byte{0}) == len(b) }
 
 // replay adds the records of a segment to the log.
 func (l *Log) replay(seg *segment, records []locatedRecord) error {

@@ -1,7 +1,6 @@
 package wal
 
 import (
-	"fmt"
 	"slices"
 
 	"dfs/blockstore/crypt"
@@ -393,5 +392,3 @@ func (l *Log) removeSegments(segs []*segment) error {
 	}
 	return nil
 }
-
-func segmentName(seq uint64) string { return fmt.Sprintf("%016x.log", seq) }

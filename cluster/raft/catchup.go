@@ -13,22 +13,7 @@ import (
 const (
 	entryWeight = 8 << 10
 	stateWeight = 16 << 20 // fixed cost of a snapshot: the follower's kernel drops all its caches
-
-	// The state is flushed when the log since the last flush weighs as much as the state, within these bounds.
-	flushWeightMin = 128 << 20
-	flushWeightMax = 512 << 20
 )
-
-// isFlushDue reports whether a state of the given size should be flushed, so that the log before it can be cut and
-// need not be replayed. The argument logWeight is the weight of the entries since the last flush. The argument keep is
-// Options.Keep: a shorter log needs more frequent flushes.
-func isFlushDue(logWeight, stateSize int64, keep uint64) bool {
-	limit := min(max(stateSize, flushWeightMin), flushWeightMax)
-	if keep > 0 {
-		limit = min(limit, int64(min(keep, 1<<20))*10*entryWeight)
-	}
-	return logWeight > limit
-}
 
 // catchUpChooser decides on the leader which followers get a snapshot instead of the log, because that is less work. It
 // considers only a follower whose position in the log is still being probed. A follower that already accepts entries

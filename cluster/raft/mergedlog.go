@@ -85,3 +85,12 @@ func (ml MergedLog) provenEntry(index uint64) (Entry, bool) {
 	}
 	return Entry{}, false
 }
+
+// ReplayCommitted is Replay without the entries that no log knows to be committed.
+func (ml MergedLog) ReplayCommitted(ctx context.Context, m Machine, onApplied func(index uint64)) error {
+	var commit uint64
+	for _, l := range ml.logs {
+		commit = max(commit, l.Commit)
+	}
+	return ml.replay(ctx, m, commit, onApplied)
+}

@@ -97,3 +97,33 @@ func (l *Log) updateSyncedOffset() {
 		synced.seg.syncedOffset = max(synced.seg.syncedOffset, synced.end)
 	}
 }
+
+// MarkSynced appends a record which states that all earlier records were synced. A later damage to the newest records
+// can then be told from a torn tail. The record itself makes no promise, so it is not synced. Call MarkSynced when
+// nothing is being saved. Close calls it too.
+func (l *Log) MarkSynced() error {
+	if l.failure != nil {
+		return l.failure
+	}
+
+	l.updateSyncedOffset()
+	seg := l.segs[len(l.segs)-1]
+	if l.syncMarkerWritten || len(l.buf) > 0 || seg.end != seg.syncedOffset {
+		return nil
+	}
+
+	h := l.hard
+	rec := appendRecord(nil, recordPosition{seg.seq, seg.end}, seg.syncedOffset, kindHard,
+		func(p []byte) []byte { return appendHard(p, h) })
+	if seg.end+int64(len(rec)) > seg.size {
+		return nil // the next segment's head will state it
+	}
+
+	if err := seg.file.WriteAll(seg.end, rec); err != nil {
+		l.failure = disk.WrapError("log marker", err)
+		return l.failure
+	}
+	seg.end += int64(len(rec))
+	l.syncMarkerWritten = true
+	return nil
+}

@@ -1,0 +1,76 @@
+package raft
+
+import (
+	"dfs/cluster/raft/wal"
+	"dfs/net/fault"
+	"dfs/net/wire"
+)
+
+// snapshotOpenRequest asks for a snapshot of at least minIndex.
+type snapshotOpenRequest struct{ minIndex uint64 }
+
+func (*snapshotOpenRequest) Kind() wire.Kind          { return kindSnapOpen }
+func (m *snapshotOpenRequest) Append(b []byte) []byte { return wire.AppendUint(b, m.minIndex) }
+func (m *snapshotOpenRequest) Decode(b []byte) error {
+	r := wire.NewReader(b)
+	m.minIndex = r.Uint()
+	return r.Done()
+}
+
+// snapshotOpenReply describes the snapshot that the peer will pull.
+type snapshotOpenReply struct {
+	id, index, term uint64
+	conf            []byte
+}
+
+func (*snapshotOpenReply) Kind() wire.Kind { return kindSnapOpen }
+
+func (m *snapshotOpenReply) Append(b []byte) []byte {
+	b = wire.AppendUint(b, m.id)
+	b = wire.AppendUint(b, m.index)
+	b = wire.AppendUint(b, m.term)
+	return wire.AppendBytes(b, m.conf)
+}
+
+func (m *snapshotOpenReply) Decode(b []byte) error {
+	r := wire.NewReader(b)
+	*m = snapshotOpenReply{id: r.Uint(), index: r.Uint(), term: r.Uint(), conf: r.Bytes(wal.ConfMax)}
+	return r.Done()
+}
+
+// snapshotChunkRequest asks for a chunk. It has a payload, so that the request and its answer use the bulk connection.
+type snapshotChunkRequest struct{ id, number uint64 }
+
+func (*snapshotChunkRequest) Kind() wire.Kind { return kindSnapNext }
+func (m *snapshotChunkRequest) Append(b []byte) []byte {
+	return wire.AppendUint(wire.AppendUint(b, m.id), m.number)
+}
+func (m *snapshotChunkRequest) Decode(b []byte) error {
+	r := wire.NewReader(b)
+	*m = snapshotChunkRequest{id: r.Uint(), number: r.Uint()}
+	return r.Done()
+}
+func (m *snapshotChunkRequest) Payload() [][]byte         { return [][]byte{{0}} }
+func (m *snapshotChunkRequest) SetPayload(p []byte) error { return nil }
+
+// snapshotChunk is a chunk. An empty one marks the end.
+type snapshotChunk struct {
+	number uint64
+	data   []byte
+}
+
+func (*snapshotChunk) Kind() wire.Kind          { return kindSnapNext }
+func (m *snapshotChunk) Append(b []byte) []byte { return wire.AppendUint(b, m.number) }
+func (m *snapshotChunk) Decode(b []byte) error {
+	r := wire.NewReader(b)
+	m.number = r.Uint()
+	return r.Done()
+}
+func (m *snapshotChunk) Payload() [][]byte { return [][]byte{m.data} }
+func (m *snapshotChunk) SetPayload(p []byte) error {
+	if len(p) > chunkMax {
+		return fault.New("snapshot", fault.TooBig, "chunk of %d bytes", len(p))
+	}
+	m.data = p
+	return nil
+}

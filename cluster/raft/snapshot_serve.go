@@ -1,0 +1,240 @@
+package raft
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"dfs/net/cluster"
+	"dfs/net/fault"
+	"dfs/net/wire"
+)
+
+// Limits for snapshots that are being sent.
+const (
+	// Open snapshots. When there are more, the idlest one is closed; snapshots that no peer pulls are closed first.
+	servedMax        = 4
+	unpulledTimeout  = 30 * time.Second // a snapshot without pulls is closed after this time
+	pulledTimeout    = 10 * time.Minute // or after this, if a chunk may still be on its way
+	chunkIdleTimeout = 5 * time.Second  // for a request that stands still
+	chunkTries       = 3
+	chunkRetryDelay  = time.Second // between two rounds of such tries
+	chunkMax         = 1<<20 + 64<<10
+)
+
+// servedSnapshots holds the snapshots that other peers pull from this one.
+type servedSnapshots struct {
+	mu        sync.Mutex
+	lastID    uint64
+	snapshots []*servedSnapshot
+}
+
+// servedSnapshot is one snapshot being pulled.
+type servedSnapshot struct {
+	id       uint64
+	index    uint64
+	puller   cluster.PeerID // zero: not pulled yet
+	lastUsed time.Duration
+
+	mu         sync.Mutex
+	snap       Snapshot
+	lastNumber uint64 // number of the chunk in last
+	lastChunk  []byte
+	closed     bool
+}
+
+// add adds a snapshot for the first peer that asks.
+func (s *servedSnapshots) add(snap Snapshot, index uint64, now time.Duration) *servedSnapshot {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for len(s.snapshots) >= servedMax {
+		s.dropLocked(slices.MinFunc(s.snapshots, func(a, b *servedSnapshot) int {
+			return cmp.Or(cmp.Compare(a.pullerCount(), b.pullerCount()), cmp.Compare(a.lastUsed, b.lastUsed))
+		}))
+	}
+	s.lastID++
+	e := &servedSnapshot{id: s.lastID, index: index, snap: snap, lastUsed: now}
+	s.snapshots = append(s.snapshots, e)
+	return e
+}
+
+// pullerCount returns 1 if a peer has begun to pull the snapshot.
+func (e *servedSnapshot) pullerCount() int {
+	if e.puller.IsZero() {
+		return 0
+	}
+	return 1
+}
+
+// claim returns a snapshot of at least minIndex from which no peer has pulled.
+func (s *servedSnapshots) claim(by cluster.PeerID, minIndex uint64, now time.Duration) *servedSnapshot {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, e := range s.snapshots {
+		if e.puller.IsZero() && e.index >= minIndex {
+			e.puller = by
+			e.lastUsed = now
+			return e
+		}
+	}
+	return nil
+}
+
+func (s *servedSnapshots) find(id uint64, by cluster.PeerID, now time.Duration) *servedSnapshot {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, e := range s.snapshots {
+		if e.id == id && e.puller == by {
+			e.lastUsed = now
+			return e
+		}
+	}
+	return nil
+}
+
+func (s *servedSnapshots) expire(now time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, e := range slices.Clone(s.snapshots) {
+		if idle := now - e.lastUsed; idle > pulledTimeout || (idle > unpulledTimeout && e.puller.IsZero()) {
+			s.dropLocked(e)
+		}
+	}
+}
+
+func (s *servedSnapshots) clear() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, e := range slices.Clone(s.snapshots) {
+		s.dropLocked(e)
+	}
+}
+
+func (s *servedSnapshots) drop(e *servedSnapshot) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.dropLocked(e)
+}
+
+func (s *servedSnapshots) dropLocked(e *servedSnapshot) {
+	s.snapshots = slices.DeleteFunc(s.snapshots, func(x *servedSnapshot) bool { return x == e })
+	e.close()
+}
+
+// close waits for the chunk that is being read, if any.
+func (e *servedSnapshot) close() {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if !e.closed {
+		e.closed = true
+		e.snap.Close()
+	}
+}
+
+// readChunk returns chunk n, or nil at the end. The previous chunk may be requested again.
+func (e *servedSnapshot) readChunk(n uint64) ([]byte, error) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	switch {
+	case e.closed:
+		return nil, fault.New("snapshot", fault.Stale, "closed")
+	case n == e.lastNumber && n > 0:
+		return e.lastChunk, nil
+	case n != e.lastNumber+1:
+		return nil, fault.New("snapshot", fault.Invalid, "chunk %d after %d", n, e.lastNumber)
+	}
+
+	b, err := e.snap.Next()
+	if err != nil {
+		return nil, err
+	}
+	e.lastNumber = n
+	e.lastChunk = b
+	return b, nil
+}
+
+// serveSnapshotOpen begins to send a snapshot.
+func (g *Group) serveSnapshotOpen(
+	ctx context.Context, from cluster.PeerID, body wire.UndecodedMessage,
+) (wire.Message, error) {
+	var req snapshotOpenRequest
+	if err := body.DecodeInto(&req); err != nil {
+		return nil, err
+	}
+
+	served := g.servedSnapshots.claim(from, req.minIndex, g.options.Now())
+	if served == nil {
+		opened := make(chan *servedSnapshot, 1)
+		g.applyQueue.push(applyJob{onSnapshot: func(s Snapshot, index uint64) {
+			opened <- g.servedSnapshots.add(s, index, g.options.Now())
+		}})
+		select {
+		case <-opened:
+		case <-ctx.Done():
+			return nil, contextError("snapshot", ctx)
+		}
+
+		// Another peer may claim the new snapshot first, or it may be too old.
+		if served = g.servedSnapshots.claim(from, req.minIndex, g.options.Now()); served == nil {
+			return nil, fault.New("snapshot", fault.NotExist, "of entry %d or later", req.minIndex)
+		}
+	}
+
+	reply := &snapshotOpenReply{id: served.id, index: served.index}
+	var err error
+	turnErr := g.runInTurn(ctx, func() {
+		// The snapshot is open by now, so it is not of a later format than the state to which the answer refers.
+		if !g.core.readsSnapshots(from) {
+			err = fault.New("snapshot", fault.Refused, "the receiver has not reported that it supports its format")
+			return
+		}
+
+		g.core.SnapshotPulled(g.now, from)
+		reply.term, err = g.log.Term(served.index)
+		if err != nil {
+			return
+		}
+
+		// The core knows only its newest configuration, which must also be that of the snapshot.
+		if g.core.confIndex > served.index {
+			err = fault.New("snapshot", fault.Conflict, "the configuration changed since entry %d", served.index)
+			return
+		}
+		reply.conf = g.core.conf.appendTo(nil)
+	})
+
+	if turnErr != nil {
+		err = turnErr
+	}
+	if err != nil {
+		g.servedSnapshots.drop(served)
+		return nil, err
+	}
+	return reply, nil
+}
+
+// serveChunk sends one chunk.
+func (g *Group) serveChunk(_ context.Context, from cluster.PeerID, body wire.UndecodedMessage) (wire.Message, error) {
+	var req snapshotChunkRequest
+	if err := body.DecodeInto(&req); err != nil {
+		return nil, err
+	}
+
+	served := g.servedSnapshots.find(req.id, from, g.options.Now())
+	if served == nil {
+		return nil, fault.New("snapshot", fault.Stale, "snapshot %d", req.id)
+	}
+
+	b, err := served.readChunk(req.number)
+	if err != nil {
+		g.servedSnapshots.drop(served)
+		return nil, err
+	}
+	if len(b) == 0 {
+		g.servedSnapshots.drop(served)
+	}
+	g.inbox.offer(func() { g.core.SnapshotPulled(g.now, from) })
+	return &snapshotChunk{req.number, b}, nil
+}

@@ -1,0 +1,92 @@
+package wal
+
+import (
+	"errors"
+	"os"
+
+	"dfs/blockstore/disk"
+	"dfs/net/fault"
+)
+
+const idName = "id"
+
+// idNames are the files that name the owner of the log. If one is damaged, it is restored from the other.
+var idNames = []string{idName, idName + ".copy"}
+
+// Owner returns the id of the log in d, or "" if there is none or it cannot be read. It changes nothing.
+func Owner(d disk.Disk) (id string, err error) {
+	id, _, err = readID(d)
+	return id, err
+}
+
+// readID returns the id in the files, or "" if there is none. It also returns the names of the files that must be
+// written.
+func readID(d disk.Disk) (id string, missingFiles []string, err error) {
+	for _, name := range idNames {
+		stored, err := readIDFile(d, name)
+		switch {
+		case err != nil:
+			return "", nil, disk.WrapError("log id", err)
+		case stored == "":
+			missingFiles = append(missingFiles, name)
+		case id == "":
+			id = stored
+		case id != stored:
+			return "", nil, fault.New("log id", fault.Conflict, "the log names two owners: %s and %s", id, stored)
+		}
+	}
+	return id, missingFiles, nil
+}
+
+func readIDFile(d disk.Disk, name string) (id string, err error) {
+	f, err := d.Open(name, false)
+	if errors.Is(err, os.ErrNotExist) {
+		return "", nil
+	}
+	if err != nil {
+		return "", err
+	}
+	defer f.Close()
+	if err := f.Refresh(); err != nil { // the file may exist without ever having been synced
+		return "", err
+	}
+	b, err := readUpTo(f, 1<<10)
+	if rec, ok := parseRecord(b, recordPosition{}); err == nil && ok {
+		id = string(rec.payload)
+	}
+	return id, err
+}
+
+// checkID compares the id files with id. It writes them if there is no log yet.
+func (l *Log) checkID(id string, hasSegments bool) error {
+	stored, missingFiles, err := readID(l.disk)
+	switch {
+	case err != nil:
+		return err
+	case stored != "" && stored != id:
+		return fault.New("log id", fault.Conflict, "the log belongs to %s, not to %s", stored, id)
+	case stored == "" && hasSegments:
+		return fault.New("log id", fault.Conflict, "the log does not name its owner")
+	}
+	out := appendRecord(nil, recordPosition{}, 0, kindHead, func(b []byte) []byte { return append(b, id...) })
+	for _, name := range missingFiles { // one after the other, so that one is intact at any moment
+		f, err := l.disk.Open(name, true)
+		if err != nil {
+			return disk.WrapError("log id", err)
+		}
+		if err = f.Truncate(0); err == nil {
+			err = f.WriteAll(0, out)
+		}
+		if err == nil {
+			err = f.Sync()
+		}
+		f.Close()
+		if err == nil {
+			err = l.disk.Sync()
+		}
+		if err != nil {
+			return disk.WrapError("log id", err)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,98 @@
+package wal
+
+import (
+	"errors"
+
+	"dfs/blockstore/disk"
+	"dfs/net/fault"
+	"dfs/net/wire"
+)
+
+// SalvageResult describes the readable part of a damaged log.
+type SalvageResult struct {
+	Term uint64            // the highest term of any vote or entry
+	Last uint64            // the highest index of an entry
+	Conf EncodedMembership // the newest configuration; without data if none can be read
+	Hole bool              // an unreadable record after Last may have been an entry
+}
+
+// Salvage reads the remains of the log in d, which must not be open. It passes every readable entry to visit, unless
+// visit is nil. It needs no key, so entries whose data is encrypted come without data.
+func Salvage(d disk.Disk, visit func(Entry)) (r SalvageResult, err error) {
+	if visit == nil {
+		visit = func(Entry) {}
+	}
+
+	names, err := segmentNames(d)
+	if err != nil {
+		return r, disk.WrapError("log salvage", err)
+	}
+
+	for _, name := range names {
+		b, seq, err := readSegment(d, name)
+		if err != nil {
+			if errors.Is(err, fault.Corrupt) {
+				continue
+			}
+			return r, disk.WrapError("log salvage", err)
+		}
+
+		for off := int64(0); off+headerBytes <= int64(len(b)); {
+			rec, ok := parseRecord(b[off:], recordPosition{seq, off})
+			if !ok {
+				// Only the record of an entry can hide an entry.
+				if header := b[off : off+headerBytes]; !isAllZeros(header) &&
+					(recordKind(header[16]) == kindEntry || recordKind(header[16]) > kindConf) {
+					r.Hole = true
+				}
+				off += align
+				continue
+			}
+			r.addRecord(rec, visit)
+			off += rec.size
+		}
+	}
+	return r, nil
+}
+
+func (r *SalvageResult) addRecord(rec record, visit func(Entry)) {
+	switch rec.kind {
+	case kindHead:
+		if h, err := readHead(rec.payload); err == nil {
+			r.Term = max(r.Term, h.hard.Term, h.base.Term)
+			r.Last = max(r.Last, h.base.Index)
+			r.updateConf(h.conf)
+		}
+
+	case kindEntry, kindEncrypted:
+		if e, err := readEntry(rec.payload); err == nil {
+			if rec.kind == kindEncrypted {
+				e.Data = nil
+			}
+			visit(e)
+			r.Term = max(r.Term, e.Term)
+			if e.Index > r.Last {
+				r.Last = e.Index
+				r.Hole = false
+			}
+		}
+
+	case kindHard:
+		d := wire.NewReader(rec.payload)
+		if h := readHard(d); d.Done() == nil {
+			r.Term = max(r.Term, h.Term)
+		}
+
+	case kindConf:
+		d := wire.NewReader(rec.payload)
+		if c := readConf(d); d.Done() == nil {
+			r.updateConf(c)
+		}
+	}
+}
+
+func (r *SalvageResult) updateConf(c EncodedMembership) {
+	if c.Index >= r.Conf.Index && len(c.Data) > 0 {
+		r.Conf = c
+	}
+}
