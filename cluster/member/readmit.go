@@ -19,23 +19,23 @@ const KindReadmit = wire.KindAdmin + 11
 // readmitTimeout is how long the leader tries to change the configuration for a request.
 const readmitTimeout = 10 * time.Second
 
-// LostLogRejoinRequest asks the leader to admit this peer again, see cluster/raft/lost.go. nonce identifies this start:
+// ReadmitRequest asks the leader to admit this peer again, see cluster/raft/lost.go. nonce identifies this start:
 // repeated requests with the same nonce mean the same readmission.
-type LostLogRejoinRequest struct{ Nonce uint64 }
+type ReadmitRequest struct{ Nonce uint64 }
 
-// LostLogRejoinReply is the leader's answer.
-type LostLogRejoinReply struct{ raft.LostLogRejoinGrant }
+// ReadmitReply is the leader's answer.
+type ReadmitReply struct{ raft.Admission }
 
-func (*LostLogRejoinRequest) Kind() wire.Kind             { return KindReadmit }
-func (r *LostLogRejoinRequest) Append(b []byte) []byte    { return wire.AppendFields(b, r.fields) }
-func (r *LostLogRejoinRequest) Decode(b []byte) error     { return wire.ReadFields(b, r.fields) }
-func (r *LostLogRejoinRequest) fields(f *wire.FieldCodec) { wire.Uints(f, &r.Nonce) }
+func (*ReadmitRequest) Kind() wire.Kind             { return KindReadmit }
+func (r *ReadmitRequest) Append(b []byte) []byte    { return wire.AppendFields(b, r.fields) }
+func (r *ReadmitRequest) Decode(b []byte) error     { return wire.ReadFields(b, r.fields) }
+func (r *ReadmitRequest) fields(f *wire.FieldCodec) { wire.Uints(f, &r.Nonce) }
 
-func (*LostLogRejoinReply) Kind() wire.Kind          { return KindReadmit }
-func (r *LostLogRejoinReply) Append(b []byte) []byte { return wire.AppendFields(b, r.fields) }
-func (r *LostLogRejoinReply) Decode(b []byte) error  { return wire.ReadFields(b, r.fields) }
+func (*ReadmitReply) Kind() wire.Kind          { return KindReadmit }
+func (r *ReadmitReply) Append(b []byte) []byte { return wire.AppendFields(b, r.fields) }
+func (r *ReadmitReply) Decode(b []byte) error  { return wire.ReadFields(b, r.fields) }
 
-func (r *LostLogRejoinReply) fields(f *wire.FieldCodec) {
+func (r *ReadmitReply) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &r.Index, &r.Term)
 	wire.Fixed(f, r.Leader[:])
 }
@@ -45,7 +45,7 @@ func (r *LostLogRejoinReply) fields(f *wire.FieldCodec) {
 type lostLogRejoinState struct {
 	nonce     uint64
 	done      bool
-	admission raft.LostLogRejoinGrant
+	admission raft.Admission
 }
 
 // ServeReadmit answers once the peer is out of the configuration. RunRound removes it, and then adds it as a
@@ -53,7 +53,7 @@ type lostLogRejoinState struct {
 func (l *LeaderDuties) ServeReadmit(ctx context.Context, from cluster.PeerID, _ wire.Kind,
 	body wire.UndecodedMessage) (wire.Message,
 	error) {
-	var req LostLogRejoinRequest
+	var req ReadmitRequest
 	if err := body.DecodeInto(&req); err != nil {
 		return nil, err
 	}
@@ -73,7 +73,7 @@ func (l *LeaderDuties) ServeReadmit(ctx context.Context, from cluster.PeerID, _ 
 			l.Log.Warn("readmitting a peer that has lost its log", "peer", from.Short())
 		}
 
-		var admission raft.LostLogRejoinGrant
+		var admission raft.Admission
 		done := leading && record.done
 		if done {
 			admission = record.admission
@@ -84,7 +84,7 @@ func (l *LeaderDuties) ServeReadmit(ctx context.Context, from cluster.PeerID, _ 
 		case !leading:
 			return nil, fault.New("readmit", fault.NotLeader, "%s does not lead", l.ID.ID().Short())
 		case done:
-			return &LostLogRejoinReply{admission}, nil
+			return &ReadmitReply{admission}, nil
 		}
 		if !clock.Await(ctx, tick.C) {
 			return nil, fault.New("readmit", fault.Timeout, "the configuration could not be changed in time")
@@ -104,7 +104,7 @@ func (l *LeaderDuties) pendingReadmissions(status raft.Status) (pending []cluste
 			pending = append(pending, id)
 		default:
 			r.done = true
-			r.admission = raft.LostLogRejoinGrant{Index: status.Applied, Term: status.Term, Leader: status.Self}
+			r.admission = raft.Admission{Index: status.Applied, Term: status.Term, Leader: status.Self}
 		}
 	}
 	return pending

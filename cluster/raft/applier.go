@@ -12,7 +12,7 @@ import (
 // applyJob is one job for the goroutine that owns the machine.
 type applyJob struct {
 	apply        *ApplyBatch
-	prepare      *EarlyCacheInvalidation
+	prepare      *PreparedEntry
 	dropPrepared bool // discard the prepared entry
 	callback     func()
 	measureState bool // measure how far the machine is durable
@@ -77,7 +77,7 @@ func (g *Group) applyLoop(ctx context.Context) error {
 }
 
 // prepareEntry makes the machine prepare an entry, if it can.
-func (g *Group) prepareEntry(req *EarlyCacheInvalidation, lastDispatched uint64) {
+func (g *Group) prepareEntry(req *PreparedEntry, lastDispatched uint64) {
 	m, ok := g.options.Machine.(SpeculativeApplier)
 	if !ok || g.options.OnPrepared == nil || req.Index != lastDispatched+1 {
 		return

@@ -15,26 +15,26 @@ import (
 
 const (
 	// A batch is small, because a mount that wakes must apply it before its first answer.
-	batchEntries = 64
-	batchBytes   = 256 << 10
-	// standbyEntries replaces batchEntries on standby. Each entry may count as a message in flight.
-	standbyEntries = inflightMessages - 8
-	// batchVoters is the least number of voters for batches. With fewer, the learners have the only other copies of
+	batchEntriesMax = 64
+	batchBytesMax   = 256 << 10
+	// standbyEntriesMax replaces batchEntriesMax on standby. Each entry may count as a message in flight.
+	standbyEntriesMax = inflightMessages - 8
+	// batchVotersMin is the least number of voters for batches. With fewer, the learners have the only other copies of
 	// the log, and only those on standby get batches.
-	batchVoters = 3
+	batchVotersMin = 3
 	// wakeGap replaces the least time between two lease rounds while a mount wakes.
 	wakeGap = 2 * time.Millisecond
 )
 
-// leaselessPeerTable is the leader's record of the peers without a lease, for one term.
-type leaselessPeerTable struct {
-	byID            map[uint64]*leaselessPeerState
+// idlePeerTable is the leader's record of the peers without a lease, for one term.
+type idlePeerTable struct {
+	byID            map[uint64]*idlePeer
 	lastUrgentIndex uint64        // the newest entry that no peer may learn late
 	wakingUntil     time.Duration // until this time a mount may be waiting for its first grant after an idle period
 }
 
-// leaselessPeerState is a peer whose last report asked for no lease.
-type leaselessPeerState struct {
+// idlePeer is a peer whose last report asked for no lease.
+type idlePeer struct {
 	lastReport    time.Duration
 	wantsBatches  bool          // see lease.HolderReport.Batches
 	noDelayUntil  time.Duration // until this time it waits for something, and its messages are not held
@@ -43,9 +43,9 @@ type leaselessPeerState struct {
 	readIndex     uint64        // the index of its newest read
 
 	standby, eager bool          // see lease.HolderReport
-	ackedUpTo      uint64        // it has reported on the entries up to this index
+	reportedUpTo   uint64        // it has reported on the entries up to this index
 	requestedUpTo  uint64        // see RequestReports
-	requestedAt    time.Duration // since then ackedUpTo is below requestedUpTo
+	requestedAt    time.Duration // since then reportedUpTo is below requestedUpTo
 }
 
 // recordIdleReport records at the leader whether a peer is idle.
@@ -67,7 +67,7 @@ func (c *Core) recordIdleReport(from cluster.PeerID, r lease.HolderReport) {
 		c.lead.idlePeers.wakingUntil = c.now + lease.Length
 		return
 	case idle == nil:
-		idle = &leaselessPeerState{}
+		idle = &idlePeer{}
 		c.lead.idlePeers.byID[id] = idle
 	}
 
@@ -75,7 +75,7 @@ func (c *Core) recordIdleReport(from cluster.PeerID, r lease.HolderReport) {
 	idle.wantsBatches = r.Batches
 	idle.standby = r.Standby
 	idle.eager = r.Eager
-	idle.ackedUpTo = r.Seen.Prefix
+	idle.reportedUpTo = r.Seen.Prefix
 }
 
 // servePromptly makes the leader serve an idle peer like any other for a while, because that peer waits for something.
@@ -86,9 +86,9 @@ func (c *Core) servePromptly(id cluster.PeerID) {
 	}
 }
 
-// dormantLearner returns the record of a learner that needs few messages now, or nil. While the members change, the
+// idleLearner returns the record of a learner that needs few messages now, or nil. While the members change, the
 // leader must know at each moment which peers answer.
-func (c *Core) dormantLearner(id uint64) *leaselessPeerState {
+func (c *Core) idleLearner(id uint64) *idlePeer {
 	idle := c.lead.idlePeers.byID[id]
 	if idle == nil || !idle.wantsBatches || c.pendingChange != nil || !c.isLearner(id) ||
 		c.now-idle.lastReport >= idleSilenceMax+extraSilence(idle.standby) {
@@ -105,16 +105,17 @@ func (c *Core) mayDelay(id uint64) bool {
 
 // getsBatches reports whether a peer's entries are delayed, too.
 func (c *Core) getsBatches(id uint64) bool {
-	s := c.dormantLearner(id)
-	return s != nil && c.mayDelay(id) && (len(c.conf.state.GetVoters()) >= batchVoters || (s.standby && c.logHasCopy()))
+	s := c.idleLearner(id)
+	return s != nil && c.mayDelay(id) &&
+		(len(c.conf.state.GetVoters()) >= batchVotersMin || (s.standby && c.logHasCopy()))
 }
 
 // recordUrgent finds the urgent ones among the leader's new entries.
 func (c *Core) recordUrgent(entries []*pb.Entry) {
-	if len(c.lead.idlePeers.byID) == 0 || c.opts.Rests == nil {
+	if len(c.lead.idlePeers.byID) == 0 || c.opts.IdlePolicy == nil {
 		return
 	}
-	urgent := func(p Proposal) bool { return c.opts.Rests.Urgent(p.Body) }
+	urgent := func(p Proposal) bool { return c.opts.IdlePolicy.Urgent(p.Body) }
 	for _, e := range entries {
 		var ps []Proposal
 		if e.GetType() == pb.EntryNormal {
@@ -137,11 +138,11 @@ func (c *Core) sendToIdlePeer(to cluster.PeerID, m *pb.Message) (handled bool) {
 
 	switch m.GetType() {
 	case pb.MsgHeartbeat:
-		dormant := c.dormantLearner(m.GetTo()) != nil
-		if dormant && c.now >= idle.noDelayUntil && c.now-idle.lastHeartbeat < c.heartbeatInterval(idle)-Tick {
+		isIdleLearner := c.idleLearner(m.GetTo()) != nil
+		if isIdleLearner && c.now >= idle.noDelayUntil && c.now-idle.lastHeartbeat < c.heartbeatInterval(idle)-Tick {
 			return true
 		}
-		if dormant && idle.standby { // the answer to its next report may be a whole period later
+		if isIdleLearner && idle.standby { // the answer to its next report may be a whole period later
 			c.delayedFor(to).release = &lease.AllAckedChangesNotice{Released: c.leaseHolder.Released()}
 		}
 		idle.lastHeartbeat = c.now
@@ -184,11 +185,11 @@ func (c *Core) addToBatch(to cluster.PeerID, m *pb.Message) {
 		delayed.bytes += len(e.GetData())
 	}
 
-	limit := batchEntries
+	limit := batchEntriesMax
 	if c.lead.idlePeers.byID[m.GetTo()].standby {
-		limit = standbyEntries
+		limit = standbyEntriesMax
 	}
-	if len(delayed.appendMsg.GetEntries()) >= limit || delayed.bytes >= batchBytes {
+	if len(delayed.appendMsg.GetEntries()) >= limit || delayed.bytes >= batchBytesMax {
 		c.out.Send = append(c.out.Send, c.takeDelayed(to, nil)...)
 	}
 }

@@ -20,8 +20,8 @@ const (
 	busyLagMax    = 64 // maximum entries that the next leader may lack
 )
 
-// busiestWriterTracker decides when the leadership moves, and to whom. The zero value is ready for use.
-type busiestWriterTracker struct {
+// busiestTracker decides when the leadership moves, and to whom. The zero value is ready for use.
+type busiestTracker struct {
 	term           uint64
 	termStart      time.Duration             // begin of the term, as far as pickLeader knows
 	proposalCounts map[cluster.PeerID]uint64 // proposals at the last check
@@ -29,11 +29,11 @@ type busiestWriterTracker struct {
 
 // pickLeader compares the proposals since the last check. It returns the peer that should lead instead of this one. The
 // given function reports whether a peer is fit to lead.
-func (b *busiestWriterTracker) pickLeader(
+func (b *busiestTracker) pickLeader(
 	now time.Duration, status Status, mayLead func(cluster.PeerID) bool,
 ) (to cluster.PeerID, ok bool) {
 	if !status.Leading {
-		*b = busiestWriterTracker{}
+		*b = busiestTracker{}
 		return to, false
 	}
 
@@ -73,7 +73,7 @@ func (b *busiestWriterTracker) pickLeader(
 // FollowBusiest hands the leadership to the peer that proposes most, until ctx ends. The given function reports whether
 // a peer is fit to lead.
 func (g *Group) FollowBusiest(ctx context.Context, mayLead func(cluster.PeerID) bool) error {
-	var tracker busiestWriterTracker
+	var tracker busiestTracker
 	for clock.Sleep(ctx, busyInterval) {
 		to, ok := tracker.pickLeader(g.options.Now(), g.Status(), mayLead)
 		if !ok {

@@ -63,7 +63,7 @@ func TestBusiestEligibleVoterIsPickedAsLeader(t *testing.T) {
 		}
 
 		mayLead := func(p cluster.PeerID) bool { return p != id(c.unfit) }
-		var tracker busiestWriterTracker
+		var tracker busiestTracker
 		setProposed(0)
 		if to, ok := tracker.pickLeader(time.Hour, status, mayLead); ok {
 			t.Errorf("%s: %d leads at once", c.name, to[0])

@@ -11,8 +11,8 @@ import (
 // The leader compares a snapshot with the log by weight, measured in bytes of state. Applying one entry takes a
 // follower about as long as receiving and installing entryWeight bytes of state. The entry's own bytes are added.
 const (
-	entryWeight = 8 << 10
-	stateWeight = 16 << 20 // fixed cost of a snapshot: the follower's kernel drops all its caches
+	entryWeight           = 8 << 10
+	snapshotWeightDefault = 16 << 20 // fixed cost of a snapshot: the follower's kernel drops all its caches
 )
 
 // catchUpChooser decides on the leader which followers get a snapshot instead of the log, because that is less work. It
@@ -116,10 +116,10 @@ func (c *catchUpChooser) forgetSilent(isResponsive func(id uint64) bool) {
 // SetStateSize tells the core the approximate size of a snapshot in bytes.
 func (c *Core) SetStateSize(bytes int64) { c.stateSize = bytes }
 
-// cutLimit returns the index up to which the log may be cut without harm to followers that are catching up. A follower
-// catches up while it installs a snapshot or receives entries. If the log were cut after this index, the follower would
-// need another snapshot, and might never finish while others write.
-func (c *Core) cutLimit() uint64 {
+// followerCutLimit returns the index up to which the log may be cut without harm to followers that are catching up. A
+// follower catches up while it installs a snapshot or receives entries. If the log were cut after this index, the
+// follower would need another snapshot, and might never finish while others write.
+func (c *Core) followerCutLimit() uint64 {
 	limit := c.appliedIndex
 	if !c.leading {
 		return limit

@@ -14,9 +14,9 @@ import (
 
 // Limits for the contents of the log.
 const (
-	BodyMax       = 1 << 20   // bytes in the body of one proposal
-	batchMax      = 256       // proposals in one entry
-	batchBytesMax = 512 << 10 // bytes of bodies in one entry that has several proposals
+	BodyMax           = 1 << 20   // bytes in the body of one proposal
+	entryProposalsMax = 256       // proposals in one entry
+	entryBytesMax     = 512 << 10 // bytes of bodies in one entry that has several proposals
 
 	membersMax = 1 << 10 // peers in a configuration
 	messageMax = 2<<20 - 1<<10
@@ -24,14 +24,14 @@ const (
 
 // Message kinds between replicas.
 const (
-	kindRaft       = wire.KindRaft     // notice: one message of the consensus library
-	kindForward    = wire.KindRaft + 1 // notice: proposals for the leader
-	kindSnapOpen   = wire.KindRaft + 2 // request: start pulling a snapshot
-	kindSnapNext   = wire.KindRaft + 3 // request: one chunk of the snapshot
-	kindCopyTo     = wire.KindRaft + 4 // notice: acknowledge an entry to its proposer, too
-	kindConditions = wire.KindRaft + 5 // notice: the peers that must acknowledge an entry
-	kindMatch      = wire.KindRaft + 6 // notice: how far another follower has synced the log
-	kindLast       = wire.KindRaft + 15
+	kindLibrary      = wire.KindRaft     // notice: one message of the consensus library
+	kindForward      = wire.KindRaft + 1 // notice: proposals for the leader
+	kindSnapOpen     = wire.KindRaft + 2 // request: start pulling a snapshot
+	kindSnapChunk    = wire.KindRaft + 3 // request: one chunk of the snapshot
+	kindAckCopy      = wire.KindRaft + 4 // notice: acknowledge an entry to its proposer, too
+	kindRequiredAcks = wire.KindRaft + 5 // notice: the peers that must acknowledge an entry
+	kindMatch        = wire.KindRaft + 6 // notice: how far another follower has synced the log
+	kindLast         = wire.KindRaft + 15
 )
 
 func appendProposal(b []byte, p Proposal) []byte {
@@ -60,7 +60,7 @@ func readProposals(b []byte) ([]Proposal, error) {
 		return nil, nil
 	}
 	r := wire.NewReader(b)
-	n := r.Count(batchMax)
+	n := r.Count(entryProposalsMax)
 	ps := make([]Proposal, 0, n)
 	for range n {
 		ps = append(ps, readProposal(r))
@@ -88,12 +88,12 @@ func (m *forwardedProposals) Decode(b []byte) (err error) {
 	return err
 }
 
-// etcdMessageEnvelope carries one message of the consensus library.
-type etcdMessageEnvelope struct{ msg *pb.Message }
+// libraryMessage carries one message of the consensus library.
+type libraryMessage struct{ msg *pb.Message }
 
-func (*etcdMessageEnvelope) Kind() wire.Kind { return kindRaft }
+func (*libraryMessage) Kind() wire.Kind { return kindLibrary }
 
-func (m *etcdMessageEnvelope) Append(b []byte) []byte {
+func (m *libraryMessage) Append(b []byte) []byte {
 	b, err := proto.MarshalOptions{Deterministic: true}.MarshalAppend(b, m.msg)
 	if err != nil {
 		panic(err) // unreachable: the message has no required fields and no invalid text
@@ -101,7 +101,7 @@ func (m *etcdMessageEnvelope) Append(b []byte) []byte {
 	return b
 }
 
-func (m *etcdMessageEnvelope) Decode(b []byte) error {
+func (m *libraryMessage) Decode(b []byte) error {
 	m.msg = &pb.Message{}
 	if len(b) > messageMax {
 		return fault.New("raft message", fault.TooBig, "%d bytes", len(b))

@@ -14,7 +14,7 @@ import (
 // decode after it is encoded again.
 func FuzzMessages(f *testing.F) {
 	f.Add(appendProposals(nil, []Proposal{{Session: 1, Seq: 2, Low: 1, Time: -5, Body: []byte("body")}}))
-	f.Add((&etcdMessageEnvelope{&pb.Message{
+	f.Add((&libraryMessage{&pb.Message{
 		Type:    pb.MsgApp.Enum(),
 		From:    new(uint64(1)),
 		Entries: []*pb.Entry{{Data: []byte("x")}},
@@ -22,9 +22,9 @@ func FuzzMessages(f *testing.F) {
 	f.Add(groupConfig{state: &pb.ConfState{Voters: []uint64{1}}, peers: []cluster.PeerID{{1}}}.appendTo(nil))
 	f.Add((&snapshotOpenReply{id: 1, index: 2, term: 3, conf: []byte("c")}).Append(nil))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		for _, m := range []wire.Message{&etcdMessageEnvelope{}, &forwardedProposals{}, &snapshotOpenRequest{},
-			&snapshotOpenReply{}, &snapshotChunkRequest{}, &snapshotChunk{}, &ackToProposerRequest{},
-			&fastCommitRequiredAcks{}, &relayedFollowerAck{}} {
+		for _, m := range []wire.Message{&libraryMessage{}, &forwardedProposals{}, &snapshotOpenRequest{},
+			&snapshotOpenReply{}, &snapshotChunkRequest{}, &snapshotChunk{}, &ackCopyRequest{},
+			&requiredAcks{}, &relayedMatch{}} {
 			if m.Decode(b) == nil {
 				if err := m.Decode(m.Append(nil)); err != nil {
 					t.Fatalf("%T: %v", m, err)

@@ -6,7 +6,7 @@ import (
 
 type compactionJob struct {
 	cutIndex, cutIndexMax uint64 // the index up to which the log is cut: normally, and if the disk is nearly full
-	conf                  wal.EncodedMembership
+	conf                  wal.Conf
 }
 
 // compact marks the log as synced, and deletes entries that neither this machine nor a reasonably slow follower needs.
@@ -30,7 +30,7 @@ func (g *Group) compact() {
 // up or were away for a while.
 func (g *Group) compactLimit(applied uint64) uint64 {
 	indexBack := func(n uint64) uint64 { return applied - min(applied, n) }
-	followerLimit := max(g.core.cutLimit(), indexBack(holdEntriesMax))
+	followerLimit := max(g.core.followerCutLimit(), indexBack(holdEntriesMax))
 	if g.options.Keep > 0 {
 		return min(indexBack(g.options.Keep), followerLimit)
 	}
@@ -44,7 +44,7 @@ func (g *Group) runCompaction(job *compactionJob) error {
 	}
 
 	encrypts := g.options.Cipher.Enabled()
-	hasPlaintext, err := g.log.HasPlainData()
+	hasPlaintext, err := g.log.HasPlaintext()
 	if err != nil {
 		return err
 	}

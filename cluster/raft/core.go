@@ -21,7 +21,7 @@ const Tick = 50 * time.Millisecond
 const (
 	WindowMax           = 1024 // proposals of this peer that are not yet applied here
 	queueMax            = 8192 // proposals waiting at the leader; it drops more, and their proposers send them again
-	roundsMax           = 16   // read rounds in progress
+	readRoundsMax       = 16   // read rounds in progress
 	retryFirst          = 500 * time.Millisecond
 	retryMax            = 4 * time.Second
 	roundRetry          = 400 * time.Millisecond
@@ -48,7 +48,7 @@ type Core struct {
 	id      uint64
 	node    *etcd.RawNode
 	log     *wal.Log
-	storage *etcdStorageAdapter
+	storage *libraryStorage
 	now     time.Duration
 
 	conf         groupConfig
@@ -76,32 +76,32 @@ type Core struct {
 	lastSeq          uint64
 	proposalsRefused bool // the consensus library refused proposals: try again at the next tick
 
-	delayedMessages []*peerCoalescingBuffer
-	ackedToLeader   uint64 // the newest index acknowledged to this term's leader
+	delayed       []*delayedMessages
+	ackedToLeader uint64 // the newest index acknowledged to this term's leader
 
-	dispatchedIndex  uint64                  // the newest entry that Next has returned for applying
-	lastWrittenEntry *pb.Entry               // the newest entry written since the last Next; nil if it has no proposals
-	prepared         *EarlyCacheInvalidation // the entry last handed out for preparing, until it is applied or dropped
-	preparedLogged   bool                    // the prepared entry is synced, or written if this peer syncs it late
+	dispatchedIndex  uint64         // the newest entry that Next has returned for applying
+	lastWrittenEntry *pb.Entry      // the newest entry written since the last Next; nil if it has no proposals
+	prepared         *PreparedEntry // the entry last handed out for preparing, until it is applied or dropped
+	preparedLogged   bool           // the prepared entry is synced, or written if this peer syncs it late
 	prepareSeq       uint64
-	shortcut         fastCommitPathState
-	relayedAcks      map[uint64]uint64 // the newest entry that each follower has acknowledged; see match.go
+	shortcut         shortcutState
+	relayedMatches   map[uint64]uint64 // the newest entry that each follower has acknowledged; see match.go
 
 	pendingReads []uint64 // tokens that wait for a round
-	readRounds   []*readIndexQuorumRound
+	rounds       []*quorumRound
 	roundSeq     uint64
 	lastToken    uint64
 
 	pendingChange     *memberChange
-	lastPreVote       sentVoteRequest // this peer's last request for pre-votes
-	tieWinningPreVote sentVoteRequest // the last one that has won a tie
-	takeOverRequest   sentVoteRequest // see retryTakeOver
-	stateSize         int64           // approximate size in bytes of a snapshot of this peer
+	lastPreVote       timedMessage // this peer's last request for pre-votes
+	tieWinningPreVote timedMessage // the last one that has won a tie
+	takeOverRequest   timedMessage // see retryTakeOver
+	stateSize         int64        // approximate size in bytes of a snapshot of this peer
 	snapFrom          cluster.PeerID
 	snapSize          int64 // approximate size in bytes of the snapshot at snapFrom; 0: unknown
 	lag               lagTracker
-	lateSync          deferredFsyncState
-	delays            latencyAdaptiveTiming
+	lateSync          lateSyncState
+	timing            timingState
 	idle              idleState
 	pendingWrites     []*LogWrite       // handed out and not yet persisted, oldest first
 	hardState         wal.HardState     // the hard state in the newest write, or in the next one
@@ -110,7 +110,7 @@ type Core struct {
 	ticks             int
 	heartbeatTick     int // tick at which the leader's last heartbeat arrived
 
-	out PendingIOActions
+	out Effects
 }
 
 // CoreOptions are the options of a Core. Self and Session are required.
@@ -138,16 +138,16 @@ type CoreOptions struct {
 	StoresNothing  func() bool                    // see Options
 	ReadsSnapshots func(peer cluster.PeerID) bool // see Options
 
-	Stalls DiskStallReporter // nil: no stalled disk is known
-	Delays PeerLatencySource // nil: no peer is slow
-	Rests  IdlePolicy        // nil: idle peers get the log like all others
+	Stalls     DiskStallReporter // nil: no stalled disk is known
+	Delays     DelaySource       // nil: no peer is slow
+	IdlePolicy IdlePolicy        // nil: idle peers get the log like all others
 }
 
 // NewCore returns the replica described by log and opts. It returns fault.Conflict when the machine's state does not
 // fit the log.
 func NewCore(opts CoreOptions, log *wal.Log, now time.Duration) (*Core, error) {
 	opts.Log = cmp.Or(opts.Log, slog.New(slog.DiscardHandler))
-	opts.SnapshotWeight = cmp.Or(opts.SnapshotWeight, stateWeight)
+	opts.SnapshotWeight = cmp.Or(opts.SnapshotWeight, snapshotWeightDefault)
 	conf, err := readConfig(log.Conf().Data)
 	if err != nil {
 		return nil, fault.WrapKind("raft open", fault.Corrupt, err)
@@ -162,7 +162,7 @@ func NewCore(opts CoreOptions, log *wal.Log, now time.Duration) (*Core, error) {
 
 	// The state and the configuration contain only committed entries, even if the stored index lags.
 	hard.Commit = min(max(hard.Commit, start, opts.Applied), log.Last())
-	storage := &etcdStorageAdapter{log: log, conf: conf.state}
+	storage := &libraryStorage{log: log, conf: conf.state}
 	if hard != (wal.HardState{}) {
 		storage.hard = &pb.HardState{Term: new(hard.Term), Vote: new(hard.Vote), Commit: new(hard.Commit)}
 	}
@@ -183,8 +183,8 @@ func NewCore(opts CoreOptions, log *wal.Log, now time.Duration) (*Core, error) {
 		unsavedConfChanges: findUnsavedChanges(log),
 		dispatchedIndex:    start,
 		lead:               newLeaderState(),
-		relayedAcks:        map[uint64]uint64{},
-		lateSync:           deferredFsyncState{lastConfChange: log.Last()},
+		relayedMatches:     map[uint64]uint64{},
+		lateSync:           lateSyncState{lastConfChange: log.Last()},
 		idle:               idleState{startedAt: now, lastSlowTick: -1},
 	}
 
@@ -212,7 +212,7 @@ func NewCore(opts CoreOptions, log *wal.Log, now time.Duration) (*Core, error) {
 		ReadOnlyOption:            etcd.ReadOnlySafe,
 		DisableProposalForwarding: true,
 		StepDownOnRemoval:         true,
-		Logger:                    etcdSlogAdapter{opts.Log},
+		Logger:                    libraryLogger{opts.Log},
 	})
 	if err != nil {
 		return nil, fault.Wrap("raft open", err)
@@ -266,19 +266,19 @@ func (c *Core) MaySkipTick() bool {
 }
 
 // Next returns the actions to carry out now.
-func (c *Core) Next() PendingIOActions {
+func (c *Core) Next() Effects {
 	c.observeLeader()
 	c.takeShortcut()
-	c.flushQueue()
-	c.startRounds()
+	c.packProposals()
+	c.startReadRound()
 	c.exchangeLeases()
 
 	// These steps may give the library more work, so they repeat until it has none.
 	for c.node.HasReady() {
 		c.handleReady(c.node.Ready())
 		c.observeLeader()
-		c.flushQueue()
-		c.startRounds()
+		c.packProposals()
+		c.startReadRound()
 		c.exchangeLeases()
 	}
 
@@ -294,7 +294,7 @@ func (c *Core) Next() PendingIOActions {
 
 	out := c.out
 	out.Send = c.withoutShunned(out.Send)
-	c.out = PendingIOActions{}
+	c.out = Effects{}
 	return out
 }
 

@@ -15,7 +15,7 @@ func (c *Core) queueApply(m *pb.Message) {
 	for _, e := range m.GetEntries() {
 		entry, err := decodeEntry(e.GetIndex(), e.GetType(), e.GetData())
 		if err != nil {
-			panic(etcdRaftPanic{err.Error()})
+			panic(libraryPanic{err.Error()})
 		}
 		batch.Entries = append(batch.Entries, entry)
 		c.dispatchedIndex = entry.Index

@@ -17,13 +17,13 @@ func (c *Core) Receive(now time.Duration, from cluster.PeerID, kind wire.Kind, b
 	c.now = now
 
 	// stepLibrary checks the library's messages itself, because the news of a later term must pass.
-	if kind != kindRaft && c.isShunned(from) {
+	if kind != kindLibrary && c.isShunned(from) {
 		return nil
 	}
 
 	switch kind {
-	case kindRaft:
-		var m etcdMessageEnvelope
+	case kindLibrary:
+		var m libraryMessage
 		if err := body.DecodeInto(&m); err != nil {
 			return err
 		}
@@ -36,15 +36,15 @@ func (c *Core) Receive(now time.Duration, from cluster.PeerID, kind wire.Kind, b
 		c.servePromptly(from)
 		c.enqueue(from, c.filterProposals(from, m.proposals))
 		return nil
-	case kindCopyTo:
-		var m ackToProposerRequest
+	case kindAckCopy:
+		var m ackCopyRequest
 		err := body.DecodeInto(&m)
 		if err == nil && from == c.leader {
-			c.shortcut.ackForwardRequest = m
+			c.shortcut.ackCopyRequest = m
 		}
 		return err
-	case kindConditions:
-		var m fastCommitRequiredAcks
+	case kindRequiredAcks:
+		var m requiredAcks
 		err := body.DecodeInto(&m)
 		if err == nil && from == c.leader && m.term == c.term {
 			c.shortcut.requiredAcks = &m
@@ -99,7 +99,7 @@ func (c *Core) stepLibrary(from cluster.PeerID, m *pb.Message) error {
 		c.snapSize = snapshotSize(m)
 		c.lag.observe(c.appliedIndex, m.GetSnapshot().GetMetadata().GetIndex())
 	case pb.MsgTimeoutNow:
-		c.takeOverRequest = sentVoteRequest{m, c.now}
+		c.takeOverRequest = timedMessage{m, c.now}
 	case pb.MsgApp:
 		c.lag.observe(c.appliedIndex, m.GetCommit())
 	case pb.MsgAppResp, pb.MsgHeartbeatResp:
@@ -109,7 +109,7 @@ func (c *Core) stepLibrary(from cluster.PeerID, m *pb.Message) error {
 		}
 		if c.leading {
 			c.storage.firstVisible = c.firstVisible(m)
-			c.forwardMatch(m)
+			c.relayMatch(m)
 		}
 	}
 
@@ -160,7 +160,7 @@ func (c *Core) send(m *pb.Message) {
 		m.Index = new(max(m.GetIndex(), c.shortcut.promisedIndex))
 	}
 	if m.GetType() == pb.MsgPreVote {
-		c.lastPreVote = sentVoteRequest{m, c.now}
+		c.lastPreVote = timedMessage{m, c.now}
 	}
 	if m.GetType() == pb.MsgSnap {
 		c.lead.lastPull[m.GetTo()] = c.now

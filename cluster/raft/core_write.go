@@ -44,12 +44,12 @@ func (c *Core) queueWrite(m *pb.Message) {
 	if s := m.GetSnapshot(); !etcd.IsEmptySnap(s) {
 		conf, err := readConfig(s.GetData())
 		if err != nil {
-			panic(etcdRaftPanic{"snapshot: " + err.Error()}) // unreachable: it was checked on arrival
+			panic(libraryPanic{"snapshot: " + err.Error()}) // unreachable: it was checked on arrival
 		}
 		conf.state = s.GetMetadata().GetConfState()
 		base := wal.LogPosition{Index: s.GetMetadata().GetIndex(), Term: s.GetMetadata().GetTerm()}
 		w.Batch.Base = &base
-		w.Batch.Conf = &wal.EncodedMembership{Index: base.Index, Data: conf.appendTo(nil)}
+		w.Batch.Conf = &wal.Conf{Index: base.Index, Data: conf.appendTo(nil)}
 
 		c.dispatchedIndex = max(c.dispatchedIndex, base.Index)
 		c.lastWrittenEntry = nil

@@ -24,8 +24,8 @@ const (
 	shortDelay = time.Millisecond
 )
 
-// peerCoalescingBuffer holds the delayed messages for one peer. Of each kind only the newest matters.
-type peerCoalescingBuffer struct {
+// delayedMessages holds the delayed messages for one peer. Of each kind only the newest matters.
+type delayedMessages struct {
 	to         cluster.PeerID
 	sendAt     time.Duration
 	appendMsg  *pb.Message // MsgApp without entries, or a batch for an idle learner
@@ -35,15 +35,15 @@ type peerCoalescingBuffer struct {
 }
 
 // delayedFor returns the delayed messages for a peer. It creates the record if there is none.
-func (c *Core) delayedFor(to cluster.PeerID) *peerCoalescingBuffer {
-	n := slices.IndexFunc(c.delayedMessages, func(w *peerCoalescingBuffer) bool { return w.to == to })
+func (c *Core) delayedFor(to cluster.PeerID) *delayedMessages {
+	n := slices.IndexFunc(c.delayed, func(w *delayedMessages) bool { return w.to == to })
 	if n < 0 {
-		n = len(c.delayedMessages)
-		c.delayedMessages = append(c.delayedMessages,
-			&peerCoalescingBuffer{to: to, sendAt: c.now + c.maxDelayFor(to.Raft())})
+		n = len(c.delayed)
+		c.delayed = append(c.delayed,
+			&delayedMessages{to: to, sendAt: c.now + c.maxDelayFor(to.Raft())})
 	}
 
-	delayed := c.delayedMessages[n]
+	delayed := c.delayed[n]
 	if !c.mayDelay(to.Raft()) {
 		delayed.sendAt = min(delayed.sendAt, c.now+MaxDelay)
 	}
@@ -64,12 +64,12 @@ func (c *Core) Hurry(now time.Duration) {
 // takeDelayed removes and returns the delayed messages for a peer. The parameter outgoing is the message that the
 // caller is about to send, or nil. takeDelayed omits the delayed messages that this message makes redundant.
 func (c *Core) takeDelayed(to cluster.PeerID, outgoing *pb.Message) (out []OutgoingMessage) {
-	n := slices.IndexFunc(c.delayedMessages, func(w *peerCoalescingBuffer) bool { return w.to == to })
+	n := slices.IndexFunc(c.delayed, func(w *delayedMessages) bool { return w.to == to })
 	if n < 0 {
 		return nil
 	}
-	delayed := c.delayedMessages[n]
-	c.delayedMessages = slices.Delete(c.delayedMessages, n, n+1)
+	delayed := c.delayed[n]
+	c.delayed = slices.Delete(c.delayed, n, n+1)
 
 	covers := func(old *pb.Message, t pb.MessageType) bool {
 		return outgoing != nil && outgoing.GetType() == t && outgoing.GetTerm() == old.GetTerm() &&
@@ -77,10 +77,10 @@ func (c *Core) takeDelayed(to cluster.PeerID, outgoing *pb.Message) (out []Outgo
 	}
 
 	if m := delayed.appendMsg; m != nil && (len(m.GetEntries()) > 0 || !covers(m, pb.MsgApp)) {
-		out = append(out, OutgoingMessage{to, &etcdMessageEnvelope{m}})
+		out = append(out, OutgoingMessage{to, &libraryMessage{m}})
 	}
 	if m := delayed.appendResp; m != nil && !covers(m, pb.MsgAppResp) {
-		out = append(out, OutgoingMessage{to, &etcdMessageEnvelope{m}})
+		out = append(out, OutgoingMessage{to, &libraryMessage{m}})
 	}
 	if delayed.release != nil {
 		out = append(out, OutgoingMessage{to, delayed.release})
@@ -88,10 +88,10 @@ func (c *Core) takeDelayed(to cluster.PeerID, outgoing *pb.Message) (out []Outgo
 	return out
 }
 
-// Flush sends the messages whose delay has ended. Call it at PendingIOActions.Wake.
-func (c *Core) Flush(now time.Duration) {
+// SendDelayed sends the messages whose delay has ended. Call it at Effects.Wake.
+func (c *Core) SendDelayed(now time.Duration) {
 	c.now = now
-	for _, delayed := range slices.Clone(c.delayedMessages) {
+	for _, delayed := range slices.Clone(c.delayed) {
 		if delayed.sendAt > now {
 			continue
 		}
@@ -105,7 +105,7 @@ func (c *Core) Flush(now time.Duration) {
 // sendNow sends m after the delayed messages for its receiver.
 func (c *Core) sendNow(to cluster.PeerID, m *pb.Message) {
 	c.out.Send = append(c.out.Send, c.takeDelayed(to, m)...)
-	c.out.Send = append(c.out.Send, OutgoingMessage{to, &etcdMessageEnvelope{m}})
+	c.out.Send = append(c.out.Send, OutgoingMessage{to, &libraryMessage{m}})
 }
 
 // delayIfNotUrgent reports whether m is not urgent, and then keeps it for later.
@@ -148,10 +148,10 @@ func (c *Core) isChangingMembers() bool {
 	return c.pendingChange != nil || len(c.conf.state.GetVotersOutgoing()) > 0 || c.confIndex == c.commitIndex
 }
 
-// nextWake returns the time for the next Flush, or 0 for never.
+// nextWake returns the time for the next SendDelayed, or 0 for never.
 func (c *Core) nextWake() (at time.Duration) {
 	at = c.lead.nextLeaseRound
-	for _, w := range c.delayedMessages {
+	for _, w := range c.delayed {
 		if at == 0 || w.sendAt < at {
 			at = w.sendAt
 		}

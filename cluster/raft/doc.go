@@ -11,7 +11,7 @@
 // There are two layers:
 //
 //   - Core decides. It owns the consensus library (etcd's, as a pure state machine), this peer's lease, the leader's
-//     table of leases, the pending proposals and the membership. Events go in and PendingIOActions come out. It has no
+//     table of leases, the pending proposals and the membership. Events go in and Effects come out. It has no
 //     goroutine, clock, network or disk, so a simulator can run several Cores against each other and repeat a run
 //     exactly.
 //   - Group acts. It passes events, such as received messages, to the Core, and carries out the effects. Handling one

@@ -10,22 +10,22 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// PendingIOActions lists the actions that the caller must carry out. The caller owns the slices.
-type PendingIOActions struct {
-	Send     []OutgoingMessage       // notices to send now
-	Write    []*LogWrite             // writes to persist in this order; pass each to Persisted afterwards
-	Sync     bool                    // call Log.Sync beside further writes, and then Synced
-	Drop     bool                    // before Apply: the prepared entry will not be applied
-	Apply    []*ApplyBatch           // entries to apply in this order; pass each to Applied afterwards
-	Prepare  *EarlyCacheInvalidation // after Apply: the entry to prepare
-	Wake     time.Duration           // when to call Flush; 0: never
-	Snapshot bool                    // open a snapshot of the machine, then call SnapshotOpened
-	Applied  []ProposalOutcome       // outcomes of this peer's proposals
-	Released []uint64                // Seqs of applied proposals that every mount has acknowledged
-	Reads    []ReadIndexResult       // answers to ReadIndex
-	Changed  []MemberChangeResult    // answers to SetMembers
-	Lapsed   bool                    // on the leader: some peer has certainly lost its lease
-	Reports  []OpaqueNoteToLeader    // on the leader: notes from peers
+// Effects lists the actions that the caller must carry out. The caller owns the slices.
+type Effects struct {
+	Send          []OutgoingMessage    // notices to send now
+	Write         []*LogWrite          // writes to persist in this order; pass each to Persisted afterwards
+	Sync          bool                 // call Log.Sync beside further writes, and then Synced
+	Unprepare     bool                 // before Apply: the prepared entry will not be applied
+	Apply         []*ApplyBatch        // entries to apply in this order; pass each to Applied afterwards
+	Prepare       *PreparedEntry       // after Apply: the entry to prepare
+	Wake          time.Duration        // when to call SendDelayed; 0: never
+	Snapshot      bool                 // open a snapshot of the machine, then call SnapshotOpened
+	Applied       []ProposalOutcome    // outcomes of this peer's proposals
+	Released      []uint64             // Seqs of applied proposals that every mount has acknowledged
+	Reads         []ReadIndexResult    // answers to ReadIndex
+	MemberChanges []MemberChangeResult // answers to SetMembers
+	Lapsed        bool                 // on the leader: some peer has certainly lost its lease
+	Notes         []PeerNote           // on the leader: notes from peers
 }
 
 // OutgoingMessage is a notice to a peer.
@@ -57,9 +57,9 @@ type ApplyBatch struct {
 	responses []*pb.Message
 }
 
-// EarlyCacheInvalidation is the next entry to apply, if it gets committed. The caller makes the kernel drop the
+// PreparedEntry is the next entry to apply, if it gets committed. The caller makes the kernel drop the
 // affected caches now, and then calls KernelAckedPrepared. So the release needs no further round trip.
-type EarlyCacheInvalidation struct {
+type PreparedEntry struct {
 	ID          uint64 // larger than the IDs of earlier ones
 	Index, Term uint64
 	Proposals   []Proposal
@@ -95,8 +95,8 @@ type MemberChangeResult struct {
 	Err   error
 }
 
-// OpaqueNoteToLeader is a peer's note to the leader.
-type OpaqueNoteToLeader struct {
+// PeerNote is a peer's note to the leader.
+type PeerNote struct {
 	From cluster.PeerID
 	Note []byte
 }

@@ -42,7 +42,7 @@ type Options struct {
 	// admit this peer again. Members returns the peers that may have a snapshot. Readmitted is called once Lost no
 	// longer applies.
 	Lost       bool
-	Readmit    func(ctx context.Context) (LostLogRejoinGrant, error)
+	Readmit    func(ctx context.Context) (Admission, error)
 	Members    func() []cluster.PeerID
 	Readmitted func() error
 
@@ -70,9 +70,9 @@ type Options struct {
 	// It must not block. nil: never. The Machine must use SyncUpTo.
 	StoresNothing func() bool
 
-	Stalls DiskStallReporter // nil: no stalled disk is known
-	Delays PeerLatencySource // nil: no peer is slow
-	Rests  IdlePolicy        // nil: idle peers get the log like all others
+	Stalls     DiskStallReporter // nil: no stalled disk is known
+	Delays     DelaySource       // nil: no peer is slow
+	IdlePolicy IdlePolicy        // nil: idle peers get the log like all others
 
 	// Hooks. All may be nil; OnPrepared and OnUnprepared go together.
 	//
@@ -111,16 +111,16 @@ type Group struct {
 	log           *wal.Log
 	proposalSlots chan struct{} // one for each proposal that is not yet applied here
 
-	inbox           *eventQueue
+	inbox           *inbox
 	writeQueue      *jobQueue[writeJob]
-	syncDue         chan struct{} // one slot: see PendingIOActions.Sync
+	syncDue         chan struct{} // one slot: see Effects.Sync
 	applyQueue      *jobQueue[applyJob]
-	duplicateFilter duplicateAppendFilter
+	repeatFilter    repeatFilter
 	servedSnapshots servedSnapshots
 	durableIndex    atomic.Uint64 // the machine's checkpoint
 	stateSize       atomic.Int64  // size of the machine's state in bytes
 	flusher         *stateFlusher // nil if the machine cannot flush
-	pullProgress    snapshotDownloadProgress
+	pullProgress    pullProgress
 	appliedAtOpen   uint64      // newest entry in the machine when the group was opened
 	coreRunning     atomic.Bool // the core runs
 	// newest index passed to OnApplied; this field and the next two belong to the goroutine that applies
@@ -129,8 +129,8 @@ type Group struct {
 	hasPreparedEntry bool   // the machine has prepared an entry
 	// newest snapshot installed while the core ran; belongs to the goroutine that applies
 	restoredSnapshot *snapshotOpenReply
-	flushTimer       *time.Timer   // for Core.Flush
-	flushTimerAt     time.Duration // when the alarm goes off; 0: never. Only used in a turn
+	wakeTimer        *time.Timer   // for Core.SendDelayed
+	wakeAt           time.Duration // when the alarm goes off; 0: never. Only used in a turn
 	closed           chan struct{} // closed when Run has ended
 
 	loopEnd   chan error  // one slot: ends the loop
@@ -146,7 +146,7 @@ type Group struct {
 	leaving          bool
 	failed           bool
 	openingSnapshot  bool // a snapshot for the core is being opened
-	waiters          map[uint64]*proposalWaiter
+	proposalWaiters  map[uint64]*proposalWaiter
 	readWaiters      map[uint64]chan uint64
 	changeWaiters    map[uint64]chan error
 	conditionWaiters []*conditionWaiter
@@ -181,7 +181,7 @@ func Open(opts Options) (*Group, error) {
 			SegmentBytes: opts.SegmentBytes,
 			CacheBytes:   opts.CacheBytes,
 			Cipher:       opts.Cipher,
-			Secret:       proposalsKind,
+			SecretKind:   proposalsKind,
 		})
 	if err != nil {
 		return nil, err
@@ -198,12 +198,12 @@ func Open(opts Options) (*Group, error) {
 		writeQueue:      newJobQueue[writeJob](),
 		applyQueue:      newJobQueue[applyJob](),
 		closed:          make(chan struct{}),
-		waiters:         map[uint64]*proposalWaiter{},
+		proposalWaiters: map[uint64]*proposalWaiter{},
 		readWaiters:     map[uint64]chan uint64{},
 		changeWaiters:   map[uint64]chan error{},
 	}
 	g.tickInterval.Store(int64(Tick))
-	g.inbox = newEventQueue(g.runTurn)
+	g.inbox = newInbox(g.runTurn)
 	if m, ok := opts.Machine.(StateFlusher); ok {
 		g.flusher = newStateFlusher(m, g.measureState, opts.Log)
 	}
@@ -246,7 +246,7 @@ func (g *Group) createCore() (err error) {
 		err := g.log.Save(wal.Batch{
 			Entries: []wal.Entry{{Index: 1, Term: 1, Kind: uint8(pb.EntryConfChangeV2), Data: entry}},
 			Hard:    &wal.HardState{Term: 1, Commit: 1},
-			Conf:    &wal.EncodedMembership{Index: 1, Data: conf},
+			Conf:    &wal.Conf{Index: 1, Data: conf},
 		})
 		if err != nil {
 			return err
@@ -273,7 +273,7 @@ func (g *Group) createCore() (err error) {
 		Far:            g.options.Far,
 		Stalls:         g.options.Stalls,
 		Delays:         g.options.Delays,
-		Rests:          g.options.Rests,
+		IdlePolicy:     g.options.IdlePolicy,
 		Ahead:          g.options.Ahead,
 		StoresNothing:  g.options.StoresNothing,
 		ReadsSnapshots: g.options.ReadsSnapshots,
@@ -304,7 +304,7 @@ func (g *Group) handleMessage(
 	switch kind {
 	case kindSnapOpen:
 		return g.serveSnapshotOpen(ctx, from, body)
-	case kindSnapNext:
+	case kindSnapChunk:
 		return g.serveChunk(ctx, from, body)
 	}
 	g.inbox.offer(func() {

@@ -125,7 +125,7 @@ func (g *Group) propose(ctx context.Context, args proposeArgs) (uint64, []byte, 
 		if seq, err = g.core.Propose(g.now, g.options.Wall().UnixNano(), body); err != nil {
 			panic(err) // unreachable: slots and size were checked before
 		}
-		g.waiters[seq] = waiter
+		g.proposalWaiters[seq] = waiter
 	})
 	return g.awaitOutcome(ctx, args, waiter, &seq)
 }
@@ -179,11 +179,11 @@ func (g *Group) abandonWait(waiter *proposalWaiter, seq *uint64, keepSending boo
 		waiter.abandoned = true
 		switch {
 		case waiter.hasOutcome:
-			delete(g.waiters, *seq)
+			delete(g.proposalWaiters, *seq)
 			g.core.Forget(*seq)
 		case keepSending:
 		case g.core.Withdraw(*seq):
-			delete(g.waiters, *seq)
+			delete(g.proposalWaiters, *seq)
 			<-g.proposalSlots
 		}
 	})

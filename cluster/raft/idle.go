@@ -117,7 +117,7 @@ func (c *Core) isIdle() bool {
 	if c.opts.Mounted {
 		return c.leaseHolder.State(c.now) == lease.Idle
 	}
-	return c.opts.Rests != nil && c.now-c.idle.startedAt >= c.opts.Rests.Unmounted() && !c.idle.resigned
+	return c.opts.IdlePolicy != nil && c.now-c.idle.startedAt >= c.opts.IdlePolicy.Unmounted() && !c.idle.resigned
 }
 
 // updateIdle ends an idle period when this peer could not get a lease at once. The mount then asks for one, and so
@@ -128,7 +128,7 @@ func (c *Core) updateIdle() {
 		c.leaseHolder.AbortIdle()
 		idle = false
 	}
-	c.idle.wantsBatches = idle && c.idle.watchers == 0 && c.opts.Rests != nil && c.opts.Rests.Batches()
+	c.idle.wantsBatches = idle && c.idle.watchers == 0 && c.opts.IdlePolicy != nil && c.opts.IdlePolicy.Batches()
 	c.leaseHolder.WantBatches(c.idle.wantsBatches)
 	c.updateStandby()
 }
@@ -178,7 +178,7 @@ func (g *Group) FollowPromptly(catchUp func() error) (end func()) {
 func (c *Core) isPeerIdle(id cluster.PeerID) bool {
 	idle := c.lead.idlePeers.byID[id.Raft()]
 	if idle == nil ||
-		(idle.ackedUpTo < idle.requestedUpTo &&
+		(idle.reportedUpTo < idle.requestedUpTo &&
 			c.now-max(idle.requestedAt, idle.lastReport) >= c.idleSilenceLimit(false)) {
 		return false
 	}

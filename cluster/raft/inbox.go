@@ -2,11 +2,11 @@ package raft
 
 import "sync"
 
-// eventQueue is the queue of events for the core, in order of arrival. A goroutine that posts while no other works
+// inbox is the queue of events for the core, in order of arrival. A goroutine that posts while no other works
 // becomes the worker. It runs the queued events and those that others post meanwhile, and then continues with its own
 // work. An event therefore needs no switch between goroutines, and a poster never waits for a lock that is held during
 // work.
-type eventQueue struct {
+type inbox struct {
 	run func([]func()) // runs all events, then their consequences
 
 	mu       sync.Mutex
@@ -16,20 +16,20 @@ type eventQueue struct {
 	draining bool // a goroutine works
 }
 
-func newEventQueue(run func([]func())) *eventQueue {
-	q := &eventQueue{run: run}
+func newInbox(run func([]func())) *inbox {
+	q := &inbox{run: run}
 	q.idleCond.L = &q.mu
 	return q
 }
 
 // post adds fn, however long the queue is. The number of posters is limited, and most of them wait for their event.
 // Nothing runs before start.
-func (q *eventQueue) post(fn func()) { q.add(fn, false) }
+func (q *inbox) post(fn func()) { q.add(fn, false) }
 
 // offer adds fn unless the queue is full.
-func (q *eventQueue) offer(fn func()) { q.add(fn, true) }
+func (q *inbox) offer(fn func()) { q.add(fn, true) }
 
-func (q *eventQueue) add(fn func(), bounded bool) {
+func (q *inbox) add(fn func(), bounded bool) {
 	q.mu.Lock()
 	if !bounded || len(q.events) < inboxMax {
 		q.events = append(q.events, fn)
@@ -44,7 +44,7 @@ func (q *eventQueue) add(fn func(), bounded bool) {
 }
 
 // start opens the inbox, with first as the first event.
-func (q *eventQueue) start(first func()) {
+func (q *inbox) start(first func()) {
 	q.mu.Lock()
 	q.events = append([]func(){first}, q.events...)
 	q.started = true
@@ -52,7 +52,7 @@ func (q *eventQueue) start(first func()) {
 }
 
 // stop ends the work. Events posted later never run.
-func (q *eventQueue) stop() {
+func (q *inbox) stop() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.started = false
@@ -62,7 +62,7 @@ func (q *eventQueue) stop() {
 }
 
 // runQueued runs the queued events. The caller holds mu, and runQueued releases it.
-func (q *eventQueue) runQueued() {
+func (q *inbox) runQueued() {
 	q.draining = true
 	defer func() {
 		q.draining = false

@@ -15,8 +15,8 @@ const (
 	laggardScoreTTL  = time.Minute
 )
 
-// slowAckMountTracker has the measurements of one term.
-type slowAckMountTracker struct {
+// laggardTracker has the measurements of one term.
+type laggardTracker struct {
 	sampledIndex    uint64           // of the entry that is measured
 	committedAt     time.Duration    // its time
 	awaitedMounts   []cluster.PeerID // the mounts that still lack it
@@ -59,7 +59,7 @@ func (c *Core) watchLaggards() {
 }
 
 // record notes that the measured entry no longer waits for a mount.
-func (t *slowAckMountTracker) record(id cluster.PeerID, now time.Duration) {
+func (t *laggardTracker) record(id cluster.PeerID, now time.Duration) {
 	lateness := t.mounts[id]
 	wait := now - t.committedAt
 	switch {

@@ -26,8 +26,8 @@ const (
 	lateBytesMax  = inflightBytes / 4
 )
 
-// deferredFsyncState is the part of a Core that syncs late.
-type deferredFsyncState struct {
+// lateSyncState is the part of a Core that syncs late.
+type lateSyncState struct {
 	lastConfChange uint64 // no entry of the log above this index changes the members
 	rejectedAppend bool   // this peer has refused entries, so the leader waits for an answer to the next ones
 
@@ -35,7 +35,7 @@ type deferredFsyncState struct {
 	issuedSeq, writtenSeq, syncStartedSeq, syncedSeq uint64
 	wantedSeq                                        uint64 // somebody waits for the sync of this one
 
-	syncRunning   bool          // PendingIOActions.Sync is not answered yet
+	syncRunning   bool          // Effects.Sync is not answered yet
 	firstWriteAt  time.Duration // of the first write after syncStartedSeq
 	unsyncedBytes int           // of the entries after syncStartedSeq
 
@@ -162,7 +162,7 @@ func (c *Core) syncIfDue() {
 	}
 }
 
-// Synced answers PendingIOActions.Sync.
+// Synced answers Effects.Sync.
 func (c *Core) Synced(now time.Duration) {
 	c.now = now
 	c.lateSync.syncRunning = false
@@ -177,7 +177,7 @@ func (c *Core) requestSyncNow() (isSynced func() bool) {
 	return func() bool { return c.lateSync.syncedSeq >= newest }
 }
 
-// lateSyncLoop is the goroutine that carries out PendingIOActions.Sync.
+// lateSyncLoop is the goroutine that carries out Effects.Sync.
 func (g *Group) lateSyncLoop(ctx context.Context) error {
 	for clock.Await(ctx, g.syncDue) {
 		if err := g.log.Sync(); err != nil {

@@ -23,7 +23,7 @@ type leaderState struct {
 	proposalCounts    map[cluster.PeerID]uint64 // the number of each peer's accepted proposals
 	lastProposedIndex map[cluster.PeerID]uint64 // the newest entry with a proposal of each follower
 	soloEntry         uint64                    // the newest entry written alone, after all others were committed
-	shortcutOffer     *fastCommitOffer          // nil: none is open
+	shortcutOffer     *shortcutOffer            // nil: none is open
 
 	// Leases and releases.
 	leaseTable      *lease.HolderTable          // the leases of all peers; nil unless this peer leads
@@ -32,14 +32,14 @@ type leaderState struct {
 	awaitedBy       map[cluster.PeerID][]uint64 // entries with a peer's proposals, until it hears of their release
 	acksEarly       map[cluster.PeerID]bool     // peers whose kernel acknowledges changes before the commit
 	wantsReleaseNow map[cluster.PeerID]bool     // peers that asked to hear of the next release at once
-	laggards        slowAckMountTracker
+	laggards        laggardTracker
 
 	// Followers.
 	lastAnswer     map[uint64]time.Duration // when each last answered
 	lastPull       map[uint64]time.Duration // when each last pulled a part of a snapshot, or was offered one
 	roundHeartbeat map[uint64]time.Duration // when each was last sent the heartbeat of a round
 	catchUp        catchUpChooser
-	idlePeers      leaselessPeerTable
+	idlePeers      idlePeerTable
 }
 
 // newLeaderState returns an empty state. A peer that begins to lead adds the lease table.
@@ -52,12 +52,12 @@ func newLeaderState() leaderState {
 		awaitedBy:         map[cluster.PeerID][]uint64{},
 		acksEarly:         map[cluster.PeerID]bool{},
 		wantsReleaseNow:   map[cluster.PeerID]bool{},
-		laggards:          slowAckMountTracker{mounts: map[cluster.PeerID]ackLateness{}},
+		laggards:          laggardTracker{mounts: map[cluster.PeerID]ackLateness{}},
 		lastAnswer:        map[uint64]time.Duration{},
 		lastPull:          map[uint64]time.Duration{},
 		roundHeartbeat:    map[uint64]time.Duration{},
 		catchUp:           newCatchUpChooser(),
-		idlePeers:         leaselessPeerTable{byID: map[uint64]*leaselessPeerState{}},
+		idlePeers:         idlePeerTable{byID: map[uint64]*idlePeer{}},
 	}
 }
 
@@ -100,11 +100,11 @@ func (c *Core) leaderChanged(term uint64, leader cluster.PeerID, leading bool) {
 	}
 
 	if changed {
-		c.delayedMessages = nil
+		c.delayed = nil
 		c.ackedToLeader = 0
 		c.preparedLogged = false
 		c.heartbeatTick = c.ticks
-		clear(c.relayedAcks)
+		clear(c.relayedMatches)
 	}
 
 	if newlyLeading {
@@ -186,8 +186,8 @@ func (c *Core) IsTransferring() bool { return c.node.BasicStatus().LeadTransfere
 // applied the change that gives it a vote, and the log would stand still until the leader gives up.
 func (c *Core) retryTakeOver() {
 	if m := c.takeOverRequest.msg; m != nil && m.GetTerm() == c.term &&
-		c.now-c.takeOverRequest.sentAt < c.scaleTimeout(electionTicks*Tick) {
+		c.now-c.takeOverRequest.at < c.scaleTimeout(electionTicks*Tick) {
 		_ = c.node.Step(m)
 	}
-	c.takeOverRequest = sentVoteRequest{}
+	c.takeOverRequest = timedMessage{}
 }

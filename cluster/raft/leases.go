@@ -18,7 +18,7 @@ func (c *Core) KernelAcked(now time.Duration, acked lease.LogIndexSet) {
 }
 
 // SendNote attaches a note of at most 48 KiB to this peer's next report. The leader gets it in
-// PendingIOActions.Reports.
+// Effects.Notes.
 func (c *Core) SendNote(now time.Duration, note []byte) {
 	c.now = now
 	c.noteForLeader = note
@@ -115,7 +115,7 @@ func (c *Core) handleReport(from cluster.PeerID, report lease.HolderReport) {
 	c.recordIdleReport(from, report)
 	c.lead.leaseTable.HandleReport(c.now, from, report)
 	if len(report.Note) > 0 {
-		c.out.Reports = append(c.out.Reports, OpaqueNoteToLeader{from, report.Note})
+		c.out.Notes = append(c.out.Notes, PeerNote{from, report.Note})
 	}
 
 	// A renewal is answered by a grant, which has the released entries. Other reports need their own answer.
@@ -174,7 +174,7 @@ func (c *Core) exchangeLeases() {
 		return
 	}
 
-	c.startRenewalRound()
+	c.startLeaseRound()
 	if c.lead.leaseTable.TakeLapsed() {
 		c.out.Lapsed = true
 	}
@@ -193,10 +193,10 @@ func (c *Core) exchangeLeases() {
 // (clock.AlignedTicker).
 const renewalWait = 10 * time.Millisecond
 
-// startRenewalRound begins a round, in which a quorum confirms that this peer still leads. The leader grants the
-// waiting renewals after that confirmation. A round costs a heartbeat to every peer, so startRenewalRound waits briefly
+// startLeaseRound begins a round, in which a quorum confirms that this peer still leads. The leader grants the
+// waiting renewals after that confirmation. A round costs a heartbeat to every peer, so startLeaseRound waits briefly
 // until the renewals of all mounts can share one round.
-func (c *Core) startRenewalRound() {
+func (c *Core) startLeaseRound() {
 	minGap := min(time.Duration(len(c.conf.peers))*time.Millisecond, Tick)
 	if c.lead.termIndex == 0 {
 		return
@@ -226,11 +226,11 @@ func (c *Core) startRenewalRound() {
 	c.lead.nextLeaseRound = 0
 	if n, wanted := table.NextRound(c.now); wanted {
 		c.leaseRoundBegan = c.now
-		c.beginRound(&readIndexQuorumRound{leaseRound: n})
+		c.beginRound(&quorumRound{leaseRound: n})
 	}
 }
 
-// completeReleased adds this peer's proposals to PendingIOActions.Released, once their entries are released.
+// completeReleased adds this peer's proposals to Effects.Released, once their entries are released.
 func (c *Core) completeReleased() {
 	if len(c.awaitingRelease) == 0 {
 		return

@@ -113,14 +113,14 @@ func (g *Group) loop(ctx, workCtx context.Context) error {
 	stopRequested := ctx.Done()
 	transferDeadline := (<-chan time.Time)(nil)
 
-	g.flushTimer = time.AfterFunc(time.Hour, func() {
+	g.wakeTimer = time.AfterFunc(time.Hour, func() {
 		g.inbox.post(func() {
-			g.flushTimerAt = 0
-			g.core.Flush(g.now)
+			g.wakeAt = 0
+			g.core.SendDelayed(g.now)
 		})
 	})
 	defer g.inbox.stop()
-	defer g.flushTimer.Stop()
+	defer g.wakeTimer.Stop()
 	g.inbox.start(func() {})
 	g.coreRunning.Store(true)
 
@@ -193,7 +193,7 @@ func (g *Group) endLoop(err error) {
 func (g *Group) runTurn(fns []func()) {
 	defer func() {
 		if p := recover(); p != nil {
-			libPanic, ok := p.(etcdRaftPanic)
+			libPanic, ok := p.(libraryPanic)
 			if !ok {
 				panic(p)
 			}
@@ -226,7 +226,7 @@ func (g *Group) runTurn(fns []func()) {
 }
 
 // runEffects performs the core's effects.
-func (g *Group) runEffects(effects PendingIOActions) {
+func (g *Group) runEffects(effects Effects) {
 	for _, w := range effects.Write {
 		g.writeQueue.push(writeJob{write: w})
 	}
@@ -236,7 +236,7 @@ func (g *Group) runEffects(effects PendingIOActions) {
 
 	g.send(effects.Send)
 
-	if effects.Drop {
+	if effects.Unprepare {
 		g.applyQueue.push(applyJob{dropPrepared: true})
 	}
 	for _, a := range effects.Apply {
@@ -246,12 +246,12 @@ func (g *Group) runEffects(effects PendingIOActions) {
 		g.applyQueue.push(applyJob{prepare: effects.Prepare})
 	}
 
-	if effects.Wake != 0 && (g.flushTimerAt == 0 || effects.Wake < g.flushTimerAt) {
-		g.flushTimerAt = effects.Wake
-		g.flushTimer.Reset(max(effects.Wake-g.now, 0))
-	} else if effects.Wake == 0 && g.flushTimerAt != 0 {
-		g.flushTimerAt = 0
-		g.flushTimer.Stop()
+	if effects.Wake != 0 && (g.wakeAt == 0 || effects.Wake < g.wakeAt) {
+		g.wakeAt = effects.Wake
+		g.wakeTimer.Reset(max(effects.Wake-g.now, 0))
+	} else if effects.Wake == 0 && g.wakeAt != 0 {
+		g.wakeAt = 0
+		g.wakeTimer.Stop()
 	}
 
 	if effects.Snapshot && !g.openingSnapshot { // the core asks repeatedly
@@ -267,20 +267,20 @@ func (g *Group) runEffects(effects PendingIOActions) {
 
 	for _, out := range effects.Applied {
 		<-g.proposalSlots
-		w := g.waiters[out.Seq]
+		w := g.proposalWaiters[out.Seq]
 		w.hasOutcome = true
 		w.applied <- out
 
 		// Nobody will wait for the release of this proposal.
 		if w.abandoned || out.Ended {
-			delete(g.waiters, out.Seq)
+			delete(g.proposalWaiters, out.Seq)
 			g.core.Forget(out.Seq)
 		}
 	}
 	for _, seq := range effects.Released {
-		if w := g.waiters[seq]; w != nil {
+		if w := g.proposalWaiters[seq]; w != nil {
 			close(w.released)
-			delete(g.waiters, seq)
+			delete(g.proposalWaiters, seq)
 		}
 	}
 
@@ -290,7 +290,7 @@ func (g *Group) runEffects(effects PendingIOActions) {
 			delete(g.readWaiters, r.Token)
 		}
 	}
-	for _, c := range effects.Changed {
+	for _, c := range effects.MemberChanges {
 		if ch := g.changeWaiters[c.Token]; ch != nil {
 			ch <- c.Err
 			delete(g.changeWaiters, c.Token)
@@ -298,7 +298,7 @@ func (g *Group) runEffects(effects PendingIOActions) {
 	}
 
 	if g.options.OnNote != nil {
-		for _, report := range effects.Reports {
+		for _, report := range effects.Notes {
 			g.options.OnNote(report.From, report.Note)
 		}
 	}
@@ -330,7 +330,7 @@ func (g *Group) send(outgoing []OutgoingMessage) {
 		for _, msg := range outgoing {
 			if msg.To != to {
 				remaining = append(remaining, msg)
-			} else if !g.duplicateFilter.isTooSoon(msg, g.options.Now) {
+			} else if !g.repeatFilter.isTooSoon(msg, g.options.Now) {
 				ms = append(ms, msg.Message)
 			}
 		}

@@ -40,8 +40,8 @@ func (e *ReplicaRolledBackError) Unwrap() error { return e.error }
 // does not have.
 const beyondLogPrefix = "tocommit("
 
-// LostLogRejoinGrant is the leader's answer to a peer that lost its log.
-type LostLogRejoinGrant struct {
+// Admission is the leader's answer to a peer that lost its log.
+type Admission struct {
 	Index  uint64 // the configuration without the peer is committed and applied up to here
 	Term   uint64 // of the leader
 	Leader cluster.PeerID
@@ -111,7 +111,7 @@ func (g *Group) readmitOnce(ctx context.Context) error {
 	}
 	err = g.log.Save(wal.Batch{
 		Base: &wal.LogPosition{Index: snapshot.index, Term: snapshot.term},
-		Conf: &wal.EncodedMembership{Index: snapshot.index, Data: snapshot.conf},
+		Conf: &wal.Conf{Index: snapshot.index, Data: snapshot.conf},
 		Hard: &hard,
 	})
 	if err != nil {
@@ -140,7 +140,7 @@ type LogSummary struct {
 // SummarizeLog reads the log in opts.Dir. It returns the errors of Open that concern the log alone.
 func SummarizeLog(opts Options) (LogSummary, error) {
 	log, err := wal.Open(disk.Dir(opts.Dir), ownerText(opts.Cluster, opts.Self),
-		wal.Options{SegmentBytes: opts.SegmentBytes, Cipher: opts.Cipher, Secret: proposalsKind})
+		wal.Options{SegmentBytes: opts.SegmentBytes, Cipher: opts.Cipher, SecretKind: proposalsKind})
 	if err != nil {
 		return LogSummary{}, err
 	}
@@ -193,7 +193,7 @@ func Salvage(dir string) (salvaged SalvagedLog, err error) {
 		if cc, peers, err := decodeChange(e.Data); err == nil {
 			for _, c := range cc.GetChanges() {
 				if c.GetType() == pb.ConfChangeAddNode {
-					addedVoters = append(addedVoters, peersWithNumber(peers, c.GetNodeId())...)
+					addedVoters = append(addedVoters, peersWithRaftID(peers, c.GetNodeId())...)
 				}
 			}
 		}
@@ -207,13 +207,13 @@ func Salvage(dir string) (salvaged SalvagedLog, err error) {
 		return salvaged, fault.WrapKind("log salvage", fault.Corrupt, err)
 	}
 	for _, n := range append(conf.state.GetVoters(), conf.state.GetVotersOutgoing()...) {
-		salvaged.Voters = append(salvaged.Voters, peersWithNumber(conf.peers, n)...)
+		salvaged.Voters = append(salvaged.Voters, peersWithRaftID(conf.peers, n)...)
 	}
 	salvaged.Voters = sortedIDs(append(salvaged.Voters, addedVoters...))
 	return salvaged, nil
 }
 
-func peersWithNumber(ids []cluster.PeerID, n uint64) []cluster.PeerID {
+func peersWithRaftID(ids []cluster.PeerID, n uint64) []cluster.PeerID {
 	for _, id := range ids {
 		if id.Raft() == n {
 			return []cluster.PeerID{id}
@@ -230,5 +230,5 @@ func RestartLog(dir string, self cluster.PeerID, index uint64, salvaged Salvaged
 	term := max(salvaged.Term, 1)
 	return wal.RestartAfter(disk.Dir(dir), wal.LogPosition{Index: index, Term: term},
 		wal.HardState{Term: term, Commit: index},
-		wal.EncodedMembership{Index: index, Data: conf})
+		wal.Conf{Index: index, Data: conf})
 }

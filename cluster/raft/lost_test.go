@@ -29,13 +29,13 @@ func (c *testCluster) restartWithoutLog(r *replica) {
 		}
 		return ids
 	}
-	r.opts.Readmit = func(ctx context.Context) (raft.LostLogRejoinGrant, error) { return c.readmit(ctx, r) }
+	r.opts.Readmit = func(ctx context.Context) (raft.Admission, error) { return c.readmit(ctx, r) }
 	r.opts.Readmitted = func() error { r.opts.Lost = false; return nil }
 	r.start()
 }
 
 // readmit is the leader's part. It removes the replica from the configuration, and then adds it as a learner.
-func (c *testCluster) readmit(ctx context.Context, returning *replica) (raft.LostLogRejoinGrant, error) {
+func (c *testCluster) readmit(ctx context.Context, returning *replica) (raft.Admission, error) {
 	for _, r := range c.replicas {
 		group := r.latest.Load()
 		st := group.Status()
@@ -47,17 +47,17 @@ func (c *testCluster) readmit(ctx context.Context, returning *replica) (raft.Los
 			return slices.DeleteFunc(slices.Clone(ids), func(id cluster.PeerID) bool { return id == returning.id })
 		}
 		if err := group.SetMembers(ctx, withoutReturning(st.Voters), withoutReturning(st.Learners)); err != nil {
-			return raft.LostLogRejoinGrant{}, err
+			return raft.Admission{}, err
 		}
 
 		after := group.Status()
 		if !after.Leading || slices.Contains(after.Voters, returning.id) {
-			return raft.LostLogRejoinGrant{}, fault.New("readmit", fault.NotLeader, "")
+			return raft.Admission{}, fault.New("readmit", fault.NotLeader, "")
 		}
-		return raft.LostLogRejoinGrant{Index: after.Applied, Term: after.Term, Leader: r.id},
+		return raft.Admission{Index: after.Applied, Term: after.Term, Leader: r.id},
 			group.SetMembers(ctx, after.Voters, append(after.Learners, returning.id))
 	}
-	return raft.LostLogRejoinGrant{}, fault.New("readmit", fault.NotLeader, "")
+	return raft.Admission{}, fault.New("readmit", fault.NotLeader, "")
 }
 
 // A voter that lost its log stays silent until the leader has admitted it again. Together with a replica that lacks

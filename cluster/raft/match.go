@@ -15,29 +15,29 @@ import (
 // With a sole voter, a commit proves only that one disk has the entry. A proposer that needs more waits for the logs of
 // other followers. The leader passes their acknowledgements on to a distant proposer, which saves it a question.
 
-// forwardMatch sends a follower's acknowledgement to the distant proposers whose entries that follower lacked so far.
-func (c *Core) forwardMatch(m *pb.Message) {
+// relayMatch sends a follower's acknowledgement to the distant proposers whose entries that follower lacked so far.
+func (c *Core) relayMatch(m *pb.Message) {
 	if m.GetType() != pb.MsgAppResp || m.GetReject() || m.GetTerm() != c.term ||
 		len(c.conf.state.GetVoters()) != 1 || !c.hasShortcuts() {
 		return
 	}
-	oldMatch := c.relayedAcks[m.GetFrom()]
-	if m.GetIndex() <= oldMatch || c.opts.Delays == nil || !c.opts.Delays.PassesMatches() {
+	oldMatch := c.relayedMatches[m.GetFrom()]
+	if m.GetIndex() <= oldMatch || c.opts.Delays == nil || !c.opts.Delays.RelaysMatches() {
 		return
 	}
-	c.relayedAcks[m.GetFrom()] = m.GetIndex()
+	c.relayedMatches[m.GetFrom()] = m.GetIndex()
 	for _, id := range c.conf.peers {
 		if id.Raft() != m.GetFrom() && c.lead.lastProposedIndex[id] > oldMatch && c.opts.Far(id) {
-			c.out.Send = append(c.out.Send, OutgoingMessage{id, &relayedFollowerAck{c.term, m.GetFrom(), m.GetIndex()}})
+			c.out.Send = append(c.out.Send, OutgoingMessage{id, &relayedMatch{c.term, m.GetFrom(), m.GetIndex()}})
 		}
 	}
 }
 
 func (c *Core) receiveMatch(from cluster.PeerID, body wire.UndecodedMessage) error {
-	var m relayedFollowerAck
+	var m relayedMatch
 	err := body.DecodeInto(&m)
 	if _, known := c.peerIDs[m.peer]; err == nil && known && from == c.leader && m.term == c.term {
-		c.relayedAcks[m.peer] = max(c.relayedAcks[m.peer], m.index)
+		c.relayedMatches[m.peer] = max(c.relayedMatches[m.peer], m.index)
 	}
 	return err
 }
@@ -46,7 +46,7 @@ func (c *Core) receiveMatch(from cluster.PeerID, body wire.UndecodedMessage) err
 // the acknowledgements that were passed on to it.
 func (c *Core) Match(peer cluster.PeerID) (index uint64) {
 	if !c.leading {
-		return c.relayedAcks[peer.Raft()]
+		return c.relayedMatches[peer.Raft()]
 	}
 	c.node.WithProgress(func(id uint64, _ etcd.ProgressType, pr tracker.Progress) {
 		if id == peer.Raft() {
@@ -83,17 +83,17 @@ func (g *Group) AwaitMatch(ctx context.Context, peer cluster.PeerID, index uint6
 	}
 }
 
-// relayedFollowerAck is the leader's message that a follower has synced the log of this term up to index.
-type relayedFollowerAck struct{ term, peer, index uint64 }
+// relayedMatch is the leader's message that a follower has synced the log of this term up to index.
+type relayedMatch struct{ term, peer, index uint64 }
 
-func (*relayedFollowerAck) Kind() wire.Kind { return kindMatch }
+func (*relayedMatch) Kind() wire.Kind { return kindMatch }
 
-func (a *relayedFollowerAck) Append(b []byte) []byte {
+func (a *relayedMatch) Append(b []byte) []byte {
 	return wire.AppendUint(wire.AppendUint(wire.AppendUint(b, a.term), a.peer), a.index)
 }
 
-func (a *relayedFollowerAck) Decode(b []byte) error {
+func (a *relayedMatch) Decode(b []byte) error {
 	r := wire.NewReader(b)
-	*a = relayedFollowerAck{term: r.Uint(), peer: r.Uint(), index: r.Uint()}
+	*a = relayedMatch{term: r.Uint(), peer: r.Uint(), index: r.Uint()}
 	return r.Err()
 }

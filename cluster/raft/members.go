@@ -64,7 +64,7 @@ func (c *Core) endChange(err error) {
 	if c.pendingChange == nil {
 		return
 	}
-	c.out.Changed = append(c.out.Changed, MemberChangeResult{c.pendingChange.token, err})
+	c.out.MemberChanges = append(c.out.MemberChanges, MemberChangeResult{c.pendingChange.token, err})
 	c.pendingChange = nil
 }
 
@@ -247,8 +247,8 @@ func Bootstrap(self cluster.PeerID) (entry []byte, conf []byte) {
 }
 
 // Conf returns the configuration as of the newest applied entry. Compaction of the log needs it.
-func (c *Core) Conf() wal.EncodedMembership {
-	return wal.EncodedMembership{Index: c.appliedIndex, Data: c.conf.appendTo(nil)}
+func (c *Core) Conf() wal.Conf {
+	return wal.Conf{Index: c.appliedIndex, Data: c.conf.appendTo(nil)}
 }
 
 // logHasRemoval reports whether the log still contains the removal of a peer. That peer may hold a lease from before

@@ -13,7 +13,7 @@ import (
 
 // MergedLog joins the stopped logs of peers of one epoch, so that each fills the holes of the others.
 //
-// The log that would win an election decides. As for a QuorumLossSurvivorLog, all its entries count. An entry from
+// The log that would win an election decides. As for a SurvivorLog, all its entries count. An entry from
 // another log is used only if it provably belongs to the same history, because it may be one that a later leader has
 // replaced.
 type MergedLog struct {
@@ -44,7 +44,7 @@ func (ml MergedLog) Last() (last uint64) {
 // EndsAt reports whether an undamaged end of a log confirms that nothing was lost after index.
 func (ml MergedLog) EndsAt(index uint64) bool {
 	return index >= ml.Last() && slices.ContainsFunc(ml.logs, func(l *wal.ReadOnlyLog) bool {
-		return !l.Ragged && l.Last().Index >= index
+		return !l.DamagedEnd && l.Last().Index >= index
 	})
 }
 

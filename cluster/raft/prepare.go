@@ -75,7 +75,7 @@ func (c *Core) dropPrepared() {
 	}
 	c.prepared = nil
 	c.out.Prepare = nil
-	c.out.Drop = true
+	c.out.Unprepare = true
 }
 
 // prepareNext asks the state machine, by a Prepare effect, to prepare the entry that is being written. It does so only
@@ -97,7 +97,7 @@ func (c *Core) prepareNext() {
 	}
 
 	c.prepareSeq++
-	c.prepared = &EarlyCacheInvalidation{ID: c.prepareSeq, Index: e.GetIndex(), Term: e.GetTerm(), Proposals: ps}
+	c.prepared = &PreparedEntry{ID: c.prepareSeq, Index: e.GetIndex(), Term: e.GetTerm(), Proposals: ps}
 	c.preparedLogged = false
 
 	// The applier gets a copy, because turns go on changing c.prepared.
@@ -141,7 +141,7 @@ func (c *Core) sendPrepared() {
 		c.peerAckedPrepared(c.opts.Self, ack)
 	default:
 		c.out.Send = append(c.out.Send, OutgoingMessage{c.leader, &ack})
-		c.forwardPrepareAck(ack)
+		c.sendAckCopy(ack)
 	}
 }
 
@@ -150,7 +150,7 @@ func (c *Core) sendPrepared() {
 // such reports when it counts the acknowledgements of its own proposal (shortcut.go).
 func (c *Core) peerAckedPrepared(from cluster.PeerID, ack lease.EarlyInvalidationAck) {
 	if !c.leading {
-		c.recordPrepareAck(from, ack)
+		c.recordAckCopy(from, ack)
 	} else if ack.Term == c.term {
 		c.lead.acksEarly[from] = true
 		c.lead.leaseTable.HandlePrepareAck(c.now, from, ack)

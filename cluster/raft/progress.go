@@ -52,20 +52,20 @@ func (l *lagTracker) progress(applied uint64) CatchUpProgress {
 	}
 }
 
-// snapshotDownloadProgress counts the bytes of a snapshot that is being installed. It is safe for concurrent use.
-type snapshotDownloadProgress struct {
+// pullProgress counts the bytes of a snapshot that is being installed. It is safe for concurrent use.
+type pullProgress struct {
 	active                atomic.Bool
 	doneBytes, totalBytes atomic.Int64 // total is an estimate, 0: unknown
 }
 
-func (p *snapshotDownloadProgress) begin() {
+func (p *pullProgress) begin() {
 	p.doneBytes.Store(0)
 	p.active.Store(true)
 }
 
-func (p *snapshotDownloadProgress) end() { p.active.Store(false) }
+func (p *pullProgress) end() { p.active.Store(false) }
 
-func (p *snapshotDownloadProgress) progress() CatchUpProgress {
+func (p *pullProgress) progress() CatchUpProgress {
 	return CatchUpProgress{
 		Active: p.active.Load(),
 		Done:   uint64(p.doneBytes.Load()),

@@ -100,7 +100,7 @@ func (c *Core) sendDueProposals() {
 		// Proposals before the oldest one in flight have their answers, so the machine may forget them.
 		p.proposal.Low = c.inFlight[0].proposal.Seq
 
-		if len(batch) == batchMax || batchSize+len(p.proposal.Body) > batchBytesMax {
+		if len(batch) == entryProposalsMax || batchSize+len(p.proposal.Body) > entryBytesMax {
 			flush()
 		}
 		batch = append(batch, p.proposal)
@@ -159,10 +159,10 @@ func (c *Core) enqueue(from cluster.PeerID, ps []Proposal) {
 	}
 }
 
-// flushQueue packs waiting proposals into entries. While a write to the log is in progress, it makes only full entries.
-// Proposals that do not fill an entry stay in the queue, where further proposals can join them. That adds no delay,
-// because the next write cannot begin before the current one ends.
-func (c *Core) flushQueue() {
+// packProposals packs waiting proposals into entries. While a write to the log is in progress, it makes only full
+// entries. Proposals that do not fill an entry stay in the queue, where further proposals can join them. That adds no
+// delay, because the next write cannot begin before the current one ends.
+func (c *Core) packProposals() {
 	c.sendDueProposals()
 	if !c.leading || c.proposalsRefused {
 		return
@@ -171,16 +171,16 @@ func (c *Core) flushQueue() {
 	for len(c.lead.queue) > 0 {
 		n := 0
 		total := 0
-		for n < len(c.lead.queue) && n < batchMax {
+		for n < len(c.lead.queue) && n < entryProposalsMax {
 			size := len(c.lead.queue[n].Body) + 64
-			if n > 0 && total+size > batchBytesMax {
+			if n > 0 && total+size > entryBytesMax {
 				break
 			}
 			total += size
 			n++
 		}
 
-		full := n == batchMax || n < len(c.lead.queue)
+		full := n == entryProposalsMax || n < len(c.lead.queue)
 		if len(c.pendingWrites) > 0 && !full {
 			return
 		}

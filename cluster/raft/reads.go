@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// readIndexQuorumRound is one ReadIndex request. A quorum confirms the leader, and the answer has the commit index.
-type readIndexQuorumRound struct {
+// quorumRound is one ReadIndex request. A quorum confirms the leader, and the answer has the commit index.
+type quorumRound struct {
 	ctx        string
 	startedAt  time.Duration
 	tokens     []uint64
@@ -28,51 +28,51 @@ func (c *Core) ReadIndex(now time.Duration) (token uint64) {
 func (c *Core) CancelRead(token uint64) {
 	drop := func(t uint64) bool { return t == token }
 	c.pendingReads = slices.DeleteFunc(c.pendingReads, drop)
-	for _, r := range c.readRounds {
+	for _, r := range c.rounds {
 		r.tokens = slices.DeleteFunc(r.tokens, drop)
 	}
 }
 
-// startRounds begins one round for all waiting readers.
-func (c *Core) startRounds() {
+// startReadRound begins one round for all waiting readers.
+func (c *Core) startReadRound() {
 	if len(c.pendingReads) == 0 || c.leader.IsZero() || (c.leading && c.lead.termIndex == 0) {
 		return
 	}
 
 	readRoundCount := 0 // over slow links, many rounds for leases are in progress too
-	for _, r := range c.readRounds {
+	for _, r := range c.rounds {
 		if r.tokens != nil {
 			readRoundCount++
 		}
 	}
-	if readRoundCount >= roundsMax {
+	if readRoundCount >= readRoundsMax {
 		return
 	}
 
-	c.beginRound(&readIndexQuorumRound{tokens: c.pendingReads})
+	c.beginRound(&quorumRound{tokens: c.pendingReads})
 	c.pendingReads = nil
 }
 
-func (c *Core) beginRound(r *readIndexQuorumRound) {
+func (c *Core) beginRound(r *quorumRound) {
 	c.roundSeq++
 	ctx := binary.BigEndian.AppendUint64(nil, c.opts.Session)
 	ctx = binary.BigEndian.AppendUint64(ctx, c.roundSeq)
 	r.ctx = string(ctx)
 	r.startedAt = c.now
 	r.term = c.term
-	c.readRounds = append(c.readRounds, r)
+	c.rounds = append(c.rounds, r)
 	c.node.ReadIndex(ctx)
 }
 
 // roundConfirmed handles the answer to a round.
 func (c *Core) roundConfirmed(ctx string, index uint64) {
-	n := slices.IndexFunc(c.readRounds, func(r *readIndexQuorumRound) bool { return r.ctx == ctx })
+	n := slices.IndexFunc(c.rounds, func(r *quorumRound) bool { return r.ctx == ctx })
 	if n < 0 {
 		return
 	}
 
-	r := c.readRounds[n]
-	c.readRounds = slices.Delete(c.readRounds, n, n+1)
+	r := c.rounds[n]
+	c.rounds = slices.Delete(c.rounds, n, n+1)
 
 	// A round of an earlier term belongs to a table that no longer exists.
 	if r.leaseRound > 0 && c.leading && r.term == c.term {
@@ -86,8 +86,8 @@ func (c *Core) roundConfirmed(ctx string, index uint64) {
 // retryRounds gives up rounds that got no answer in time, or that began in an earlier term. Their readers wait for the
 // next round. A round for leases is not repeated, because the next renewal begins another one.
 func (c *Core) retryRounds() {
-	c.readRounds = slices.DeleteFunc(c.readRounds, func(r *readIndexQuorumRound) bool {
-		if r.term == c.term && c.now-r.startedAt < roundRetry+3*c.delays.delay { // a follower needs two round trips
+	c.rounds = slices.DeleteFunc(c.rounds, func(r *quorumRound) bool {
+		if r.term == c.term && c.now-r.startedAt < roundRetry+3*c.timing.delay { // a follower needs two round trips
 			return false
 		}
 		c.pendingReads = append(c.pendingReads, r.tokens...)

@@ -47,7 +47,7 @@ func CompareLogs(a, b *wal.ReadOnlyLog) HistoryRelation {
 		}
 	}
 
-	if a.Ragged || b.Ragged { // a state may go further than its log
+	if a.DamagedEnd || b.DamagedEnd { // a state may go further than its log
 		return Unproven
 	}
 	return relation

@@ -13,22 +13,22 @@ import (
 // delay everything behind them, leases too.
 const largeBytes = 128 << 10
 
-// duplicateAppendFilter thins out large probes. The library repeats a probe for each answer to a heartbeat, and the
+// repeatFilter thins out large probes. The library repeats a probe for each answer to a heartbeat, and the
 // heartbeats that have waited behind the probe are all answered before it is on the follower's disk. The zero value is
 // ready.
-type duplicateAppendFilter struct {
+type repeatFilter struct {
 	mu   sync.Mutex
-	last map[cluster.PeerID]lastLargeAppendSent
+	last map[cluster.PeerID]largeAppend
 }
 
-type lastLargeAppendSent struct {
+type largeAppend struct {
 	term, index uint64
 	sentAt      time.Duration
 }
 
 // isTooSoon reports whether outgoing repeats the last large append to its peer within a second.
-func (f *duplicateAppendFilter) isTooSoon(outgoing OutgoingMessage, now func() time.Duration) bool {
-	m, ok := outgoing.Message.(*etcdMessageEnvelope)
+func (f *repeatFilter) isTooSoon(outgoing OutgoingMessage, now func() time.Duration) bool {
+	m, ok := outgoing.Message.(*libraryMessage)
 	if !ok || m.msg.GetType() != pb.MsgApp {
 		return false
 	}
@@ -43,13 +43,13 @@ func (f *duplicateAppendFilter) isTooSoon(outgoing OutgoingMessage, now func() t
 
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	current := lastLargeAppendSent{m.msg.GetTerm(), m.msg.GetIndex(), now()}
+	current := largeAppend{m.msg.GetTerm(), m.msg.GetIndex(), now()}
 	last := f.last[outgoing.To]
 	if current.term == last.term && current.index == last.index && current.sentAt-last.sentAt < time.Second {
 		return true
 	}
 	if f.last == nil {
-		f.last = map[cluster.PeerID]lastLargeAppendSent{}
+		f.last = map[cluster.PeerID]largeAppend{}
 	}
 	f.last[outgoing.To] = current
 	return false

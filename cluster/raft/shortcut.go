@@ -16,10 +16,10 @@ import (
 // acknowledgements itself, by the leader's rules:
 //
 //  1. With the entry, the leader asks the other followers to send their lease.EarlyInvalidationAck to the proposer too
-//     (ackToProposerRequest).
+//     (ackCopyRequest).
 //  2. The leader prepares the entry like a follower. When it has synced the entry, it tells the proposer whose
 //     acknowledgements to count. It sends a list of the voters and a list of the holders of leases
-//     (fastCommitRequiredAcks).
+//     (requiredAcks).
 //  3. The proposer applies the entry when a majority of the voters has synced it. With three voters, the leader and the
 //     proposer suffice, which takes one round trip. With five, the proposer also needs the lease.EarlyInvalidationAck
 //     of a voter.
@@ -37,22 +37,22 @@ import (
 // shortcutPeersMax is the size of the largest group with shortcuts. They need a link between any two peers.
 const shortcutPeersMax = 16
 
-// fastCommitPathState is a Core's state for the newest shortcut. A peer can take part as the leader, as the proposer,
+// shortcutState is a Core's state for the newest shortcut. A peer can take part as the leader, as the proposer,
 // or as another follower.
-type fastCommitPathState struct {
+type shortcutState struct {
 	syncedPos wal.LogPosition // the newest entry that this process has synced
 
 	// at the leader: a proposer may already know that this index is committed; reads must include it
 	promisedIndex uint64
 
-	ackForwardRequest ackToProposerRequest // at another follower
+	ackCopyRequest ackCopyRequest // at another follower
 
-	requiredAcks *fastCommitRequiredAcks               // at the proposer, until the entry is released
-	prepareAcks  map[uint64]lease.EarlyInvalidationAck // at the proposer: the newest one of each follower
+	requiredAcks *requiredAcks                         // at the proposer, until the entry is released
+	ackCopies    map[uint64]lease.EarlyInvalidationAck // at the proposer: the newest one of each follower
 }
 
-// fastCommitOffer is a shortcut at the leader, until the leader has sent all its conditions.
-type fastCommitOffer struct {
+// shortcutOffer is a shortcut at the leader, until the leader has sent all its conditions.
+type shortcutOffer struct {
 	index       uint64
 	proposer    cluster.PeerID
 	votersSent  bool // the list of voters was sent
@@ -74,10 +74,10 @@ func (c *Core) offerShortcut(index uint64) {
 	}
 
 	to := c.conf.peers[n]
-	c.lead.shortcutOffer = &fastCommitOffer{index: index, proposer: to}
+	c.lead.shortcutOffer = &shortcutOffer{index: index, proposer: to}
 	for _, id := range c.conf.peers {
 		if id != to && id != c.opts.Self {
-			c.out.Send = append(c.out.Send, OutgoingMessage{id, &ackToProposerRequest{index, to.Raft()}})
+			c.out.Send = append(c.out.Send, OutgoingMessage{id, &ackCopyRequest{index, to.Raft()}})
 		}
 	}
 }
@@ -101,7 +101,7 @@ func (c *Core) sendRequiredAcks() {
 		return
 	}
 
-	required := &fastCommitRequiredAcks{
+	required := &requiredAcks{
 		term:   c.term,
 		index:  offer.index,
 		voters: slices.Clone(c.conf.state.GetVoters()),
@@ -110,11 +110,11 @@ func (c *Core) sendRequiredAcks() {
 		var holders []lease.AwaitedHolder
 		holders, required.hasHolders = c.lead.leaseTable.AllowShortcut(offer.index)
 		for _, h := range holders {
-			required.holders = append(required.holders, leaseHolder{h.Peer.Raft(), h.Lease})
+			required.holders = append(required.holders, requiredHolder{h.Peer.Raft(), h.Lease})
 		}
 	}
 	// Once only the proposer is left to wait for, this message is the last. Otherwise only news is sent.
-	if required.hasHolders && !slices.ContainsFunc(required.holders, func(h leaseHolder) bool {
+	if required.hasHolders && !slices.ContainsFunc(required.holders, func(h requiredHolder) bool {
 		return h.peer != offer.proposer.Raft()
 	}) {
 		c.lead.shortcutOffer = nil
@@ -135,20 +135,20 @@ func (c *Core) hasSynced(term, index uint64) bool {
 	return c.shortcut.syncedPos.Term == term && c.shortcut.syncedPos.Index >= index
 }
 
-// forwardPrepareAck sends a follower's acknowledgement to the proposer, if the leader has asked for that.
-func (c *Core) forwardPrepareAck(m lease.EarlyInvalidationAck) {
-	if to, ok := c.peerIDs[c.shortcut.ackForwardRequest.peer]; ok && c.shortcut.ackForwardRequest.index == m.Index {
+// sendAckCopy sends a follower's acknowledgement to the proposer, if the leader has asked for that.
+func (c *Core) sendAckCopy(m lease.EarlyInvalidationAck) {
+	if to, ok := c.peerIDs[c.shortcut.ackCopyRequest.peer]; ok && c.shortcut.ackCopyRequest.index == m.Index {
 		c.out.Send = append(c.out.Send, OutgoingMessage{to, &m})
 	}
 }
 
-// recordPrepareAck records a copy of another follower's acknowledgement.
-func (c *Core) recordPrepareAck(from cluster.PeerID, m lease.EarlyInvalidationAck) {
+// recordAckCopy records a copy of another follower's acknowledgement.
+func (c *Core) recordAckCopy(from cluster.PeerID, m lease.EarlyInvalidationAck) {
 	// forget peers that have left
-	if c.shortcut.prepareAcks == nil || len(c.shortcut.prepareAcks) > 2*shortcutPeersMax {
-		c.shortcut.prepareAcks = map[uint64]lease.EarlyInvalidationAck{}
+	if c.shortcut.ackCopies == nil || len(c.shortcut.ackCopies) > 2*shortcutPeersMax {
+		c.shortcut.ackCopies = map[uint64]lease.EarlyInvalidationAck{}
 	}
-	c.shortcut.prepareAcks[from.Raft()] = m
+	c.shortcut.ackCopies[from.Raft()] = m
 }
 
 // takeShortcut runs at the proposer. It treats the entry as committed once a majority of the voters has synced it. It
@@ -179,7 +179,7 @@ func (c *Core) takeShortcut() {
 			Commit:  new(required.index),
 		})
 	}
-	isAwaited := func(h leaseHolder) bool { return c.lacksAck(required, h) }
+	isAwaited := func(h requiredHolder) bool { return c.lacksAck(required, h) }
 	if c.appliedIndex >= required.index && required.hasHolders && !slices.ContainsFunc(required.holders, isAwaited) {
 		c.leaseHolder.HandleRelease(lease.AllAckedChangesNotice{Released: lease.NewLogIndexSet(required.index, nil)})
 		c.shortcut.requiredAcks = nil
@@ -188,10 +188,10 @@ func (c *Core) takeShortcut() {
 
 // hasMajority reports whether a majority of the voters has synced the entry. The caller has checked that the leader and
 // this peer have synced it.
-func (c *Core) hasMajority(required *fastCommitRequiredAcks) bool {
+func (c *Core) hasMajority(required *requiredAcks) bool {
 	n := 0
 	for _, v := range required.voters {
-		if m := c.shortcut.prepareAcks[v]; v == c.id || v == c.leader.Raft() ||
+		if m := c.shortcut.ackCopies[v]; v == c.id || v == c.leader.Raft() ||
 			(m.Term == required.term && m.Index >= required.index) {
 			n++
 		}
@@ -200,46 +200,46 @@ func (c *Core) hasMajority(required *fastCommitRequiredAcks) bool {
 }
 
 // lacksAck reports whether the proposer still waits for a holder's acknowledgement of the entry.
-func (c *Core) lacksAck(required *fastCommitRequiredAcks, h leaseHolder) bool {
+func (c *Core) lacksAck(required *requiredAcks, h requiredHolder) bool {
 	if h.peer == c.id {
 		return !c.leaseHolder.HasAcknowledged(c.now, h.lease, required.index)
 	}
-	m := c.shortcut.prepareAcks[h.peer]
+	m := c.shortcut.ackCopies[h.peer]
 	return m.Lease != h.lease || m.Term != required.term || m.Index < required.index
 }
 
-// ackToProposerRequest asks a follower to send its lease.EarlyInvalidationAck of an entry to another peer, too.
-type ackToProposerRequest struct{ index, peer uint64 }
+// ackCopyRequest asks a follower to send its lease.EarlyInvalidationAck of an entry to another peer, too.
+type ackCopyRequest struct{ index, peer uint64 }
 
-func (*ackToProposerRequest) Kind() wire.Kind { return kindCopyTo }
+func (*ackCopyRequest) Kind() wire.Kind { return kindAckCopy }
 
-func (m *ackToProposerRequest) Append(b []byte) []byte {
+func (m *ackCopyRequest) Append(b []byte) []byte {
 	return wire.AppendUint(wire.AppendUint(b, m.index), m.peer)
 }
 
-func (m *ackToProposerRequest) Decode(b []byte) error {
+func (m *ackCopyRequest) Decode(b []byte) error {
 	r := wire.NewReader(b)
-	*m = ackToProposerRequest{index: r.Uint(), peer: r.Uint()}
+	*m = ackCopyRequest{index: r.Uint(), peer: r.Uint()}
 	return r.Err()
 }
 
-// fastCommitRequiredAcks is the leader's message to the proposer. It says that the leader has synced an entry, and
+// requiredAcks is the leader's message to the proposer. It says that the leader has synced an entry, and
 // names the peers that must acknowledge the entry.
-type fastCommitRequiredAcks struct {
+type requiredAcks struct {
 	term, index uint64
 	voters      []uint64 // the entry is committed when a majority of these has synced it
 	hasHolders  bool     // holders is valid: the committed entry is released when all of them have acknowledged it
-	holders     []leaseHolder
+	holders     []requiredHolder
 
 	commitReported bool // local to the proposer: it has told its consensus library of the commit
 }
 
-// leaseHolder is a peer with a lease of this number.
-type leaseHolder struct{ peer, lease uint64 }
+// requiredHolder is a peer with a lease of this number.
+type requiredHolder struct{ peer, lease uint64 }
 
-func (*fastCommitRequiredAcks) Kind() wire.Kind { return kindConditions }
+func (*requiredAcks) Kind() wire.Kind { return kindRequiredAcks }
 
-func (m *fastCommitRequiredAcks) Append(b []byte) []byte {
+func (m *requiredAcks) Append(b []byte) []byte {
 	b = wire.AppendUint(wire.AppendUint(b, m.term), m.index)
 	b = wire.AppendUint(b, uint64(len(m.voters)))
 	for _, v := range m.voters {
@@ -252,15 +252,15 @@ func (m *fastCommitRequiredAcks) Append(b []byte) []byte {
 	return b
 }
 
-func (m *fastCommitRequiredAcks) Decode(b []byte) error {
+func (m *requiredAcks) Decode(b []byte) error {
 	r := wire.NewReader(b)
-	*m = fastCommitRequiredAcks{term: r.Uint(), index: r.Uint()}
+	*m = requiredAcks{term: r.Uint(), index: r.Uint()}
 	for range r.Count(membersMax) {
 		m.voters = append(m.voters, r.Uint())
 	}
 	m.hasHolders = r.Bool()
 	for range r.Count(membersMax) {
-		m.holders = append(m.holders, leaseHolder{r.Uint(), r.Uint()})
+		m.holders = append(m.holders, requiredHolder{r.Uint(), r.Uint()})
 	}
 	return r.Err()
 }

@@ -122,7 +122,7 @@ func newIdleLearnerSimWithVoters(t *testing.T, voters int) (s *simulation, leade
 	leader, learner = s.replicas[0], s.replicas[4]
 	learner.After(0, learner.enterIdle)
 	s.RunUntil(s.Now + 3*time.Second)
-	if m := leader.progressOf(learner); m.Batched != (voters > 1) || !m.Rests ||
+	if m := leader.progressOf(learner); m.Batched != (voters > 1) || !m.Idle ||
 		learner.Core.TickInterval() != lease.IdleReportInterval {
 		t.Fatalf("the leader knows %+v, and the learner is %v", m, learner.leaseState())
 	}
@@ -225,7 +225,7 @@ func TestCutOffIdleLearnerAsksForLease(t *testing.T) {
 	s.Net.Cut(learner.ID, leader.ID) // it still hears the leader
 	leader.commit("x")
 	s.RunUntil(s.Now + 7*time.Second)
-	if m := leader.progressOf(learner); learner.leaseState() != lease.Joining || m.Recent || m.Rests {
+	if m := leader.progressOf(learner); learner.leaseState() != lease.Joining || m.Recent || m.Idle {
 		t.Fatalf("the leader knows %+v, and the learner is %v", m, learner.leaseState())
 	}
 
@@ -258,7 +258,7 @@ func TestStandbyLearnerGetsEntriesLateUnlessUrgent(t *testing.T) {
 
 		s.RunUntil(s.Now + lease.StandbyReportInterval)
 		if m := leader.progressOf(learner); learner.LastApplied != index || !learner.Core.OnStandby() ||
-			!m.Recent || !m.Rests {
+			!m.Recent || !m.Idle {
 			t.Errorf("%s: the leader knows %+v, and the learner is %v", reason, m, learner.leaseState())
 		}
 	}

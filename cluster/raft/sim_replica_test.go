@@ -22,7 +22,7 @@ type simReplica struct {
 	indexes        map[uint64]uint64
 	reads          map[uint64]uint64 // by token: the newest index of which a proposer knew when the read began
 	acked          uint64
-	preparedEntry  *raft.EarlyCacheInvalidation
+	preparedEntry  *raft.PreparedEntry
 	earlyAckIndex  uint64 // index that is acknowledged before it is applied; 0: none
 	earlyAckBodies string // the contents of that entry, if it is committed
 }
@@ -76,7 +76,7 @@ func (r *simReplica) propose() {
 	r.bodies[seq] = body
 }
 
-func (r *simReplica) Prepared(p *raft.EarlyCacheInvalidation) {
+func (r *simReplica) Prepared(p *raft.PreparedEntry) {
 	r.preparedEntry = p
 	r.ackPrepared()
 }
@@ -124,7 +124,7 @@ func (r *simReplica) ackPrepared() {
 	r.Core.KernelAckedPrepared(r.Clock(), r.preparedEntry.ID)
 }
 
-func (r *simReplica) HandleEffects(actions raft.PendingIOActions) {
+func (r *simReplica) HandleEffects(actions raft.Effects) {
 	for _, out := range actions.Applied {
 		r.indexes[out.Seq] = out.Index
 		r.onProposalApplied(out.Index)

@@ -41,7 +41,7 @@ func (m *snapshotOpenReply) Decode(b []byte) error {
 // snapshotChunkRequest asks for a chunk. It has a payload, so that the request and its answer use the bulk connection.
 type snapshotChunkRequest struct{ id, number uint64 }
 
-func (*snapshotChunkRequest) Kind() wire.Kind { return kindSnapNext }
+func (*snapshotChunkRequest) Kind() wire.Kind { return kindSnapChunk }
 func (m *snapshotChunkRequest) Append(b []byte) []byte {
 	return wire.AppendUint(wire.AppendUint(b, m.id), m.number)
 }
@@ -59,7 +59,7 @@ type snapshotChunk struct {
 	data   []byte
 }
 
-func (*snapshotChunk) Kind() wire.Kind          { return kindSnapNext }
+func (*snapshotChunk) Kind() wire.Kind          { return kindSnapChunk }
 func (m *snapshotChunk) Append(b []byte) []byte { return wire.AppendUint(b, m.number) }
 func (m *snapshotChunk) Decode(b []byte) error {
 	r := wire.NewReader(b)

@@ -76,7 +76,7 @@ func (g *Group) pullSnapshot(
 		number++
 		var chunk snapshotChunk
 		// A new pull would begin with the first chunk, so waiting for the peer is worth the time that it would lose.
-		for deadline := g.options.Now() + min(pullTime, pulledTimeout); ; {
+		for deadline := g.options.Now() + min(pullTime, claimedTimeout); ; {
 			began := g.options.Now()
 			if callErr = g.callWithRetries(ctx, from, &snapshotChunkRequest{opened.id, number},
 				&chunk); callErr == nil {
@@ -165,6 +165,6 @@ func (g *Group) beginAfter(opened *snapshotOpenReply) error {
 	}
 	return g.log.Save(wal.Batch{
 		Base: &wal.LogPosition{Index: opened.index, Term: opened.term},
-		Conf: &wal.EncodedMembership{Index: opened.index, Data: opened.conf},
+		Conf: &wal.Conf{Index: opened.index, Data: opened.conf},
 	})
 }

@@ -16,8 +16,8 @@ import (
 const (
 	// Open snapshots. When there are more, the idlest one is closed; snapshots that no peer pulls are closed first.
 	servedMax        = 4
-	unpulledTimeout  = 30 * time.Second // a snapshot without pulls is closed after this time
-	pulledTimeout    = 10 * time.Minute // or after this, if a chunk may still be on its way
+	unclaimedTimeout = 30 * time.Second // a snapshot without pulls is closed after this time
+	claimedTimeout   = 10 * time.Minute // or after this, if a chunk may still be on its way
 	chunkIdleTimeout = 5 * time.Second  // for a request that stands still
 	chunkTries       = 3
 	chunkRetryDelay  = time.Second // between two rounds of such tries
@@ -98,7 +98,7 @@ func (s *servedSnapshots) expire(now time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, e := range slices.Clone(s.snapshots) {
-		if idle := now - e.lastUsed; idle > pulledTimeout || (idle > unpulledTimeout && e.puller.IsZero()) {
+		if idle := now - e.lastUsed; idle > claimedTimeout || (idle > unclaimedTimeout && e.puller.IsZero()) {
 			s.dropLocked(e)
 		}
 	}

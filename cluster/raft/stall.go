@@ -15,7 +15,7 @@ type DiskStallReporter interface {
 
 // A leader whose write hangs hands over by its own observation too, because Stalls may know nothing.
 const (
-	fastCommitTicks    = 10  // the other disks are prompt if they commit an entry in this time
+	promptCommitTicks  = 10  // the other disks are prompt if they commit an entry in this time
 	slowWriteTicks     = 40  // then the leader hands over if its own write takes longer than this
 	postCommitTicksMax = 200 // otherwise it does so only if its write lasts for this time after the commit
 )
@@ -53,7 +53,7 @@ func (c *Core) isOwnWriteLagging() bool {
 		if c.opts.Stalls != nil && c.opts.Stalls.Shared() { // the others wrote just before a common disk stalled
 			return false
 		}
-		return (w.committedTick-w.issuedTick <= fastCommitTicks && c.ticks-w.issuedTick >= slowWriteTicks) ||
+		return (w.committedTick-w.issuedTick <= promptCommitTicks && c.ticks-w.issuedTick >= slowWriteTicks) ||
 			c.ticks-w.committedTick >= postCommitTicksMax
 	}
 	return false

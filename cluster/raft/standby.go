@@ -28,13 +28,13 @@ func (c *Core) updateStandby() {
 	idle := &c.idle
 	var allowed, eager bool
 	if idle.wantsBatches && c.isLearner(c.id) && len(c.inFlight) == 0 {
-		allowed, eager = c.opts.Rests.Standby()
+		allowed, eager = c.opts.IdlePolicy.Standby()
 	}
 	if !allowed {
 		idle.lastActiveAt = c.now
 	}
 
-	on := allowed && c.now-idle.lastActiveAt >= c.opts.Rests.StandbyAfter()
+	on := allowed && c.now-idle.lastActiveAt >= c.opts.IdlePolicy.StandbyAfter()
 	if idle.standby && !on {
 		idle.lastRelease = c.now // the shorter silence counts from now
 	}
@@ -45,11 +45,11 @@ func (c *Core) updateStandby() {
 // OnStandby reports whether this peer is on standby.
 func (c *Core) OnStandby() bool { return c.idle.standby }
 
-// heartbeatInterval returns the time between two heartbeats for a dormant learner. Each takes the learner's batch
+// heartbeatInterval returns the time between two heartbeats for an idle learner. Each takes the learner's batch
 // along, and reveals a lost one.
-func (c *Core) heartbeatInterval(idle *leaselessPeerState) time.Duration {
-	lacksEntries := idle.ackedUpTo < max(c.lead.idlePeers.lastUrgentIndex, idle.requestedUpTo) ||
-		(idle.ackedUpTo < c.commitIndex && (idle.eager || !c.logHasCopy()))
+func (c *Core) heartbeatInterval(idle *idlePeer) time.Duration {
+	lacksEntries := idle.reportedUpTo < max(c.lead.idlePeers.lastUrgentIndex, idle.requestedUpTo) ||
+		(idle.reportedUpTo < c.commitIndex && (idle.eager || !c.logHasCopy()))
 	if idle.standby && !lacksEntries {
 		return lease.StandbyReportInterval
 	}
@@ -77,7 +77,7 @@ func (c *Core) logHasCopy() bool {
 func (c *Core) RequestReports(now time.Duration, index uint64) {
 	c.now = now
 	for _, s := range c.lead.idlePeers.byID {
-		if s.ackedUpTo >= s.requestedUpTo {
+		if s.reportedUpTo >= s.requestedUpTo {
 			s.requestedAt = now
 		}
 		s.requestedUpTo = max(s.requestedUpTo, index)

@@ -36,7 +36,7 @@ type ReplicaProgress struct {
 	Match   uint64
 	Recent  bool   // it answered within the last election timeout, or the last seconds if it is idle
 	Unseen  uint64 // see lease.HolderTable.FirstUnseen
-	Rests   bool   // it reports regularly, but needs no lease
+	Idle    bool   // it reports regularly, but needs no lease
 	Batched bool   // it gets the log in batches
 }
 

@@ -75,7 +75,7 @@ func TestRoundReplacesHeartbeat(t *testing.T) {
 		{7, a, nil, true},
 	} {
 		core.now = step.ticks * Tick
-		core.out = PendingIOActions{}
+		core.out = Effects{}
 		core.send(&pb.Message{Type: pb.MsgHeartbeat.Enum(), To: new(step.to.Raft()), Context: step.round})
 		sent := slices.ContainsFunc(core.out.Send, func(out OutgoingMessage) bool { return out.To == step.to })
 		if sent != step.sent {

@@ -10,8 +10,8 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// etcdStorageAdapter presents the log to the consensus library.
-type etcdStorageAdapter struct {
+// libraryStorage presents the log to the consensus library.
+type libraryStorage struct {
 	log  *wal.Log
 	hard *pb.HardState
 	conf *pb.ConfState
@@ -21,15 +21,15 @@ type etcdStorageAdapter struct {
 	firstVisible  uint64       // first entry that the library may see; 0: no restriction
 }
 
-var _ etcd.Storage = (*etcdStorageAdapter)(nil)
+var _ etcd.Storage = (*libraryStorage)(nil)
 
 // InitialState implements etcd.Storage.
-func (s *etcdStorageAdapter) InitialState() (*pb.HardState, *pb.ConfState, error) {
+func (s *libraryStorage) InitialState() (*pb.HardState, *pb.ConfState, error) {
 	return s.hard, s.conf, nil
 }
 
 // Entries implements etcd.Storage.
-func (s *etcdStorageAdapter) Entries(lo, hi, max uint64) ([]*pb.Entry, error) {
+func (s *libraryStorage) Entries(lo, hi, max uint64) ([]*pb.Entry, error) {
 	es, err := s.log.Entries(lo, hi, max)
 	if err != nil {
 		return nil, s.toLibraryError(lo, err)
@@ -41,7 +41,7 @@ func (s *etcdStorageAdapter) Entries(lo, hi, max uint64) ([]*pb.Entry, error) {
 	return out, nil
 }
 
-func (s *etcdStorageAdapter) toLibraryError(lo uint64, err error) error {
+func (s *libraryStorage) toLibraryError(lo uint64, err error) error {
 	switch {
 	case !errors.Is(err, fault.NotExist):
 		return err
@@ -52,7 +52,7 @@ func (s *etcdStorageAdapter) toLibraryError(lo uint64, err error) error {
 }
 
 // Term implements etcd.Storage.
-func (s *etcdStorageAdapter) Term(i uint64) (uint64, error) {
+func (s *libraryStorage) Term(i uint64) (uint64, error) {
 	term, err := s.log.Term(i)
 	if err != nil {
 		return 0, s.toLibraryError(i, err)
@@ -61,16 +61,16 @@ func (s *etcdStorageAdapter) Term(i uint64) (uint64, error) {
 }
 
 // LastIndex implements etcd.Storage.
-func (s *etcdStorageAdapter) LastIndex() (uint64, error) { return s.log.Last(), nil }
+func (s *libraryStorage) LastIndex() (uint64, error) { return s.log.Last(), nil }
 
 // FirstIndex implements etcd.Storage.
-func (s *etcdStorageAdapter) FirstIndex() (uint64, error) {
+func (s *libraryStorage) FirstIndex() (uint64, error) {
 	return max(s.log.First(), s.firstVisible), nil
 }
 
 // Snapshot implements etcd.Storage. It returns only the position of a snapshot. The follower pulls the chunks by
 // itself.
-func (s *etcdStorageAdapter) Snapshot() (*pb.Snapshot, error) {
+func (s *libraryStorage) Snapshot() (*pb.Snapshot, error) {
 	if s.snap == nil || s.snap.GetMetadata().GetIndex()+1 < max(s.log.First(), s.firstVisible) {
 		s.wantsSnapshot = true
 		return nil, etcd.ErrSnapshotTemporarilyUnavailable

@@ -23,20 +23,21 @@ const proposalsKind = uint8(pb.EntryNormal)
 // without the survivor hearing of them.
 const RecoveryIndexGap = 1 << 32
 
-// QuorumLossSurvivorLog is the log of a stopped replica from which a cluster starts again, because the majority of its
+// SurvivorLog is the log of a stopped replica from which a cluster starts again, because the majority of its
 // voters is lost.
 //
 // All its entries count, including those that it does not know to be committed. They may have been committed and
 // acknowledged. An entry that never was committed may take effect this way, as it might have under the next leader.
-type QuorumLossSurvivorLog struct {
+type SurvivorLog struct {
 	log  *wal.Log
 	self cluster.PeerID
 }
 
 // OpenSurvivor opens the log in dir, which must not be open. The cipher is that of Options. It returns the errors of
 // Open.
-func OpenSurvivor(dir, cluster string, self cluster.PeerID, cipher *crypt.LocalCipher) (*QuorumLossSurvivorLog, error) {
-	log, err := wal.Open(disk.Dir(dir), ownerText(cluster, self), wal.Options{Cipher: cipher, Secret: proposalsKind})
+func OpenSurvivor(dir, cluster string, self cluster.PeerID, cipher *crypt.LocalCipher) (*SurvivorLog, error) {
+	log, err := wal.Open(disk.Dir(dir), ownerText(cluster, self),
+		wal.Options{Cipher: cipher, SecretKind: proposalsKind})
 	if err != nil {
 		return nil, err
 	}
@@ -44,22 +45,22 @@ func OpenSurvivor(dir, cluster string, self cluster.PeerID, cipher *crypt.LocalC
 }
 
 // NewSurvivorLog is OpenSurvivor for a log that is already open.
-func NewSurvivorLog(log *wal.Log, self cluster.PeerID) *QuorumLossSurvivorLog {
-	return &QuorumLossSurvivorLog{log, self}
+func NewSurvivorLog(log *wal.Log, self cluster.PeerID) *SurvivorLog {
+	return &SurvivorLog{log, self}
 }
 
 // Close closes the log.
-func (s *QuorumLossSurvivorLog) Close() error { return s.log.Close() }
+func (s *SurvivorLog) Close() error { return s.log.Close() }
 
 // End returns the last entry of the log, and the highest term that this peer knows.
-func (s *QuorumLossSurvivorLog) End() (last wal.LogPosition, term uint64) {
+func (s *SurvivorLog) End() (last wal.LogPosition, term uint64) {
 	last.Index = s.log.Last()
 	last.Term, _ = s.log.Term(last.Index) // the last entry exists
 	return last, max(s.log.Hard().Term, last.Term)
 }
 
 // Check reports why Replay into m would fail, as far as that can be known in advance.
-func (s *QuorumLossSurvivorLog) Check(m Machine) error {
+func (s *SurvivorLog) Check(m Machine) error {
 	const op = "recover"
 	applied := m.Applied()
 	if applied == 0 && s.log.Last() == 0 {
@@ -84,7 +85,7 @@ func (s *QuorumLossSurvivorLog) Check(m Machine) error {
 }
 
 // Replay applies to m every entry that it lacks.
-func (s *QuorumLossSurvivorLog) Replay(m Machine) error {
+func (s *SurvivorLog) Replay(m Machine) error {
 	return s.forEachEntry(m.Applied(), func(e *Entry) error {
 		if len(e.Proposals) == 0 {
 			return nil
@@ -95,7 +96,7 @@ func (s *QuorumLossSurvivorLog) Replay(m Machine) error {
 }
 
 // Find reports whether the log has a proposal that matches.
-func (s *QuorumLossSurvivorLog) Find(match func(body []byte) bool) (bool, error) {
+func (s *SurvivorLog) Find(match func(body []byte) bool) (bool, error) {
 	return findProposal(s.log, match)
 }
 
@@ -116,7 +117,7 @@ func findProposal(log *wal.Log, match func(body []byte) bool) (bool, error) {
 	return false, err
 }
 
-func (s *QuorumLossSurvivorLog) forEachEntry(after uint64, fn func(*Entry) error) error {
+func (s *SurvivorLog) forEachEntry(after uint64, fn func(*Entry) error) error {
 	return forEachEntry(s.log, after, fn)
 }
 
@@ -144,17 +145,17 @@ func forEachEntry(log *wal.Log, after uint64, fn func(*Entry) error) error {
 // RestartAfter replaces the log with one that begins after base, in its term, with this peer as the
 // only voter. The state of base.Index must be on disk, because the old log is deleted. The replacement is atomic: a
 // crash leaves either the old log or the new one.
-func (s *QuorumLossSurvivorLog) RestartAfter(base wal.LogPosition) error {
+func (s *SurvivorLog) RestartAfter(base wal.LogPosition) error {
 	_, conf := Bootstrap(s.self)
 	return s.log.Save(wal.Batch{
 		Base: &base,
-		Conf: &wal.EncodedMembership{Index: base.Index, Data: conf},
+		Conf: &wal.Conf{Index: base.Index, Data: conf},
 		Hard: &wal.HardState{Term: base.Term, Commit: base.Index},
 	})
 }
 
-// LastEntrySummary describes the end of a replica's log for people.
-type LastEntrySummary struct {
+// LogTail describes the end of a replica's log for people.
+type LogTail struct {
 	Last    uint64    // the newest entry, 0: none
 	Term    uint64    // its term
 	Written time.Time // when the newest proposal was made, by its proposer's clock; zero: unknown
@@ -165,9 +166,9 @@ type LastEntrySummary struct {
 const tailSearchMax = 4096
 
 // Tail describes the end of the log. It may be called at any time.
-func (g *Group) Tail() LastEntrySummary { return summarizeTail(g.log) }
+func (g *Group) Tail() LogTail { return summarizeTail(g.log) }
 
-func summarizeTail(log *wal.Log) (t LastEntrySummary) {
+func summarizeTail(log *wal.Log) (t LogTail) {
 	t.Last = log.Last()
 	t.Term, _ = log.Term(t.Last) // 0 if the entry has just been removed
 	for i := t.Last; i >= log.First() && t.Last-i < tailSearchMax; i-- {

@@ -31,7 +31,7 @@ func TestEntriesBeyondEpochAreCountedAfterCompaction(t *testing.T) {
 		batch := wal.Batch{Hard: &wal.HardState{Term: 2}}
 		if c.base > 0 {
 			batch.Base = &wal.LogPosition{Index: c.base, Term: 2}
-			batch.Conf = &wal.EncodedMembership{Index: c.base, Data: []byte{1}}
+			batch.Conf = &wal.Conf{Index: c.base, Data: []byte{1}}
 			batch.Hard.Commit = c.base
 		}
 		if err := log.Save(batch); err != nil {

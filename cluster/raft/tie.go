@@ -17,16 +17,16 @@ import (
 // tieWindow is far shorter than an election timeout, so that a voter that cannot win holds up nobody for long.
 const tieWindow = 4 * Tick
 
-// sentVoteRequest is a message that begins an election, with its time.
-type sentVoteRequest struct {
-	msg    *pb.Message
-	sentAt time.Duration
+// timedMessage is a message that begins an election, with its time.
+type timedMessage struct {
+	msg *pb.Message
+	at  time.Duration
 }
 
 // winTie reports whether this peer ignores m in favour of its own bid, and remembers that.
 func (c *Core) winTie(m *pb.Message) bool {
 	wonEarlierTie := c.tieWinningPreVote.msg.GetTerm() == m.GetTerm() &&
-		c.tieWinningPreVote.sentAt != c.lastPreVote.sentAt
+		c.tieWinningPreVote.at != c.lastPreVote.at
 	if wonEarlierTie || !c.isTie(m) {
 		return false
 	}
@@ -38,7 +38,7 @@ func (c *Core) winTie(m *pb.Message) bool {
 func (c *Core) isTie(m *pb.Message) bool {
 	ownPreVote := c.lastPreVote.msg
 	return m.GetType() == pb.MsgPreVote && ownPreVote != nil &&
-		c.now-c.lastPreVote.sentAt < c.scaleTimeout(tieWindow) &&
+		c.now-c.lastPreVote.at < c.scaleTimeout(tieWindow) &&
 		m.GetFrom() < c.id &&
 		m.GetTerm() == ownPreVote.GetTerm() && m.GetLogTerm() == ownPreVote.GetLogTerm() &&
 		m.GetIndex() == ownPreVote.GetIndex()

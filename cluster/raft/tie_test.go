@@ -41,7 +41,7 @@ func TestOnlyOneOfTwoEqualPreCandidatesIsAnswered(t *testing.T) {
 
 		core.send(newPreVote(core.id, test.from.Raft(), 0))
 		core.now += test.after
-		core.out = PendingIOActions{}
+		core.out = Effects{}
 		if err := core.stepLibrary(test.from, newPreVote(test.from.Raft(), core.id, test.index)); err != nil {
 			t.Fatal(err)
 		}
@@ -51,7 +51,7 @@ func TestOnlyOneOfTwoEqualPreCandidatesIsAnswered(t *testing.T) {
 			core.Persisted(core.now, w)
 		}
 		answered := slices.ContainsFunc(slices.Concat(actions.Send, core.Next().Send), func(out OutgoingMessage) bool {
-			m, ok := out.Message.(*etcdMessageEnvelope)
+			m, ok := out.Message.(*libraryMessage)
 			return ok && m.msg.GetType() == pb.MsgPreVoteResp && !m.msg.GetReject()
 		})
 		if answered != test.answered {

@@ -9,18 +9,18 @@ import (
 	"dfs/net/latency"
 )
 
-// PeerLatencySource tells how slow peers and their links are. Its methods are called in turns, so they must not block.
-type PeerLatencySource interface {
+// DelaySource tells how slow peers and their links are. Its methods are called in turns, so they must not block.
+type DelaySource interface {
 	// Delay returns how long a peer, which may be this one, often takes to answer. See latency.DelayEstimator.
 	Delay(cluster.PeerID) time.Duration
 	// LongLeases reports whether all members understand leases that are longer than lease.Length.
 	LongLeases() bool
-	// PassesMatches reports whether all members understand acknowledgements that the leader passes on (match.go).
-	PassesMatches() bool
+	// RelaysMatches reports whether all members understand acknowledgements that the leader passes on (match.go).
+	RelaysMatches() bool
 }
 
-// latencyAdaptiveTiming is the part of a Core that follows the delays.
-type latencyAdaptiveTiming struct {
+// timingState is the part of a Core that follows the delays.
+type timingState struct {
 	delay      time.Duration // of the leader and a majority of the voters
 	tickedUpTo time.Duration // the library has had all ticks up to this time
 }
@@ -39,15 +39,15 @@ func (c *Core) measureDelay() {
 		delays = append(delays, c.delayOf(c.peerIDs[v]))
 	}
 	slices.Sort(delays)
-	c.delays.delay = c.delayOf(c.leader)
+	c.timing.delay = c.delayOf(c.leader)
 	if len(delays) > 0 {
-		c.delays.delay = max(c.delays.delay, delays[len(delays)/2])
+		c.timing.delay = max(c.timing.delay, delays[len(delays)/2])
 	}
 }
 
 // scaleTimeout scales a time limit for work that needs the leader and a majority.
 func (c *Core) scaleTimeout(limit time.Duration) time.Duration {
-	return latency.ScaleTimeout(limit, c.delays.delay)
+	return latency.ScaleTimeout(limit, c.timing.delay)
 }
 
 // isResponsive reports whether the leader has heard from a follower within that follower's election timeout. An idle
@@ -55,7 +55,7 @@ func (c *Core) scaleTimeout(limit time.Duration) time.Duration {
 func (c *Core) isResponsive(id uint64) bool {
 	lastAnswer, ok := c.lead.lastAnswer[id]
 	limit := electionTicks * Tick
-	if s := c.dormantLearner(id); s != nil {
+	if s := c.idleLearner(id); s != nil {
 		limit = idleSilenceMax
 		lastAnswer += extraSilence(s.standby)
 	}
@@ -71,20 +71,20 @@ func (c *Core) tickLibrary() {
 
 	tick := c.scaleTimeout(Tick)
 	if tick == Tick {
-		c.delays.tickedUpTo = c.now
+		c.timing.tickedUpTo = c.now
 		c.node.Tick()
 		return
 	}
 	// A longer pause says nothing about the other peers.
-	c.delays.tickedUpTo = max(c.delays.tickedUpTo, c.now-c.delays.delay)
-	for ; c.delays.tickedUpTo+tick <= c.now; c.delays.tickedUpTo += tick {
+	c.timing.tickedUpTo = max(c.timing.tickedUpTo, c.now-c.timing.delay)
+	for ; c.timing.tickedUpTo+tick <= c.now; c.timing.tickedUpTo += tick {
 		c.node.Tick()
 	}
 
 	// The library's heartbeats are rarer now, but a follower with a fast link still expects them. A round sends some.
 	if c.leading && c.lead.termIndex > 0 && c.ticks%heartbeatTicks == 0 &&
 		c.now-c.leaseRoundBegan > 2*lease.RenewInterval {
-		c.beginRound(&readIndexQuorumRound{})
+		c.beginRound(&quorumRound{})
 	}
 }
 
@@ -94,7 +94,7 @@ func (c *Core) adaptLeases() {
 		return
 	}
 	for _, id := range c.conf.peers {
-		c.lead.leaseTable.SetNeededLength(id, lease.LengthFor(max(c.delays.delay, c.delayOf(id))))
+		c.lead.leaseTable.SetNeededLength(id, lease.LengthFor(max(c.timing.delay, c.delayOf(id))))
 	}
 	if limit, wanted := c.lead.leaseTable.NextLimit(c.now); wanted && c.node.Propose(newLimitEntry(limit)) == nil {
 		c.lead.leaseTable.LimitProposed(limit)

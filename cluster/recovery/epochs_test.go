@@ -20,7 +20,7 @@ func TestRecoveryNeedsLostMajorityAndNewestLog(t *testing.T) {
 			name:       name,
 			voter:      true,
 			responded:  true,
-			logSummary: logSummary{tail: raft.LastEntrySummary{Last: last, Term: term}},
+			logSummary: logSummary{tail: raft.LogTail{Last: last, Term: term}},
 		}
 		for _, option := range options {
 			option(&m)

@@ -197,28 +197,28 @@ func (l *LogRepairer) Readmitted() error {
 }
 
 // RequestReadmission asks all members, until one is the leader and agrees.
-func (l *LogRepairer) RequestReadmission(ctx context.Context) (raft.LostLogRejoinGrant, error) {
+func (l *LogRepairer) RequestReadmission(ctx context.Context) (raft.Admission, error) {
 	lastErr := error(fault.New("readmit", fault.Unreachable, "no other member is known"))
 	for _, id := range l.Roster.PeersToDial() {
 		if id == l.ID.ID() {
 			continue
 		}
 		callCtx, cancel := context.WithTimeout(ctx, readmitTimeout)
-		var reply member.LostLogRejoinReply
-		err := l.Net.Call(callCtx, id, &member.LostLogRejoinRequest{Nonce: l.nonce}, &reply)
+		var reply member.ReadmitReply
+		err := l.Net.Call(callCtx, id, &member.ReadmitRequest{Nonce: l.nonce}, &reply)
 		cancel()
 		if err == nil {
-			return reply.LostLogRejoinGrant, nil
+			return reply.Admission, nil
 		}
 		if ctx.Err() != nil {
-			return raft.LostLogRejoinGrant{}, ctx.Err()
+			return raft.Admission{}, ctx.Err()
 		}
 		lastErr = err
 		if fault.KindOf(err) != fault.NotLeader && fault.KindOf(err) != fault.Unreachable {
-			return raft.LostLogRejoinGrant{}, err
+			return raft.Admission{}, err
 		}
 	}
-	return raft.LostLogRejoinGrant{}, lastErr
+	return raft.Admission{}, lastErr
 }
 
 // WaitsFor explains what a peer without a log or a state waits for, and what to do if it never comes. It returns "" if

@@ -221,7 +221,7 @@ func removeRequest(data string) error {
 
 // inspect determines where the new log will begin, and whether a recovery is possible at all.
 func (p *OfflineSurvivorPeer) inspect(
-	survivor *raft.QuorumLossSurvivorLog, id *identity.Identity, req *recoveryRequest,
+	survivor *raft.SurvivorLog, id *identity.Identity, req *recoveryRequest,
 ) error {
 	m, close, err := p.openState(id)
 	if err != nil {
@@ -259,7 +259,7 @@ func (p *OfflineSurvivorPeer) openState(id *identity.Identity) (m *state.Machine
 
 // advanceState applies entries up to the beginning of the new log. It returns that index once the state is on disk.
 func (p *OfflineSurvivorPeer) advanceState(
-	survivor *raft.QuorumLossSurvivorLog, id *identity.Identity, req recoveryRequest,
+	survivor *raft.SurvivorLog, id *identity.Identity, req recoveryRequest,
 ) (applied uint64, err error) {
 	m, close, err := p.openState(id)
 	if err != nil {

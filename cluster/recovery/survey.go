@@ -20,7 +20,7 @@ const (
 // logSummary is a member's description of its log. It is used when a person looks for the best survivor of a lost
 // majority.
 type logSummary struct {
-	tail         raft.LastEntrySummary
+	tail         raft.LogTail
 	leader       string // name of the leader that it knows, or ""
 	logLost      bool   // its log was deleted
 	stateMissing bool   // it has no state
@@ -49,7 +49,7 @@ func (w *logSummary) Append(b []byte) []byte {
 
 func (w *logSummary) Decode(b []byte) error {
 	r := wire.NewReader(b)
-	w.tail = raft.LastEntrySummary{Last: r.Uint(), Term: r.Uint(), Written: time.Unix(0, r.Int())}
+	w.tail = raft.LogTail{Last: r.Uint(), Term: r.Uint(), Written: time.Unix(0, r.Int())}
 	w.leader = r.String(300)
 	w.logLost = r.Bool()
 	w.stateMissing = r.Bool()
@@ -72,7 +72,7 @@ func (e *EpochManager) ownLogSummary() logSummary {
 		heldBack: len(e.refuserNames()) > 0 || e.Histories.Stopped(),
 	}
 	if summary.logLost { // its state has all that it knows
-		summary.tail = raft.LastEntrySummary{Last: e.State.Machine.Applied()}
+		summary.tail = raft.LogTail{Last: e.State.Machine.Applied()}
 	}
 	// An empty state is no loss while the log begins with its first entry.
 	summary.stateMissing = (err == nil && !hasDrive) || (e.State.Machine.Applied() == 0 && st.First > 1)

@@ -10,11 +10,11 @@ import (
 
 // TailOf asks a storing member for the synced end of its log, from which a recovery there would begin. It is zero if
 // that log is lost or not in use. Release 0.1.0 answers with fault.Unsupported.
-func (e *EpochManager) TailOf(ctx context.Context, id cluster.PeerID) (raft.LastEntrySummary, error) {
+func (e *EpochManager) TailOf(ctx context.Context, id cluster.PeerID) (raft.LogTail, error) {
 	var summary logSummary
 	if err := e.Net.Call(ctx, id, &logSummaryRequest{}, &summary); err != nil || summary.logLost ||
 		summary.stateMissing || summary.heldBack {
-		return raft.LastEntrySummary{}, err
+		return raft.LogTail{}, err
 	}
 	return summary.tail, nil
 }

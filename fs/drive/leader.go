@@ -104,7 +104,7 @@ func (l *LeaderDuties) RunRound(ctx context.Context, repairer *repair.Repairer, 
 func (l *LeaderDuties) Unseen() map[cluster.PeerID]uint64 {
 	unseen := map[cluster.PeerID]uint64{}
 	for id, m := range l.Store.Group.Status().Match {
-		if !m.Rests { // a resting mount reports like any other
+		if !m.Idle { // an idle mount reports like any other
 			unseen[id] = m.Unseen
 		}
 	}

@@ -35,7 +35,7 @@ type LogReplicaWaiter struct {
 	Log     ReplicatedLog
 	Members func() cluster.View
 	// asks a peer for the synced end of its log
-	TailOf  func(context.Context, cluster.PeerID) (raft.LastEntrySummary, error)
+	TailOf  func(context.Context, cluster.PeerID) (raft.LogTail, error)
 	Silent  func(cluster.PeerID) bool
 	Loaded  func(cluster.PeerID) bool // its link is up and may be full, so that its silence proves nothing
 	CutOff  func() error

@@ -72,8 +72,8 @@ func TestFsyncAwaitsSecondLogWhileItMakesProgress(t *testing.T) {
 				Members: func() cluster.View { return members },
 				Silent:  func(cluster.PeerID) bool { return hasElapsed(tc.silentAfter) },
 				Loaded:  func(cluster.PeerID) bool { return tc.loaded },
-				TailOf: func(context.Context, cluster.PeerID) (raft.LastEntrySummary, error) {
-					return raft.LastEntrySummary{
+				TailOf: func(context.Context, cluster.PeerID) (raft.LogTail, error) {
+					return raft.LogTail{
 						Last: min(10, uint64(time.Since(start)/tc.perEntry)),
 						Term: tc.term,
 					}, nil

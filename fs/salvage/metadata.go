@@ -144,7 +144,7 @@ func (r *salvageRun) metadataOf(ctx context.Context, sources []*sourceDir) (best
 		}
 		peerLogs := r.openLogs(s)
 		logs = append(logs, peerLogs...)
-		logsAreWhole = logsAreWhole && !peerLogs[0].Ragged
+		logsAreWhole = logsAreWhole && !peerLogs[0].DamagedEnd
 	}
 
 	for _, l := range logs {
@@ -211,7 +211,7 @@ func (r *salvageRun) openLogs(s *sourceDir) (logs []*wal.ReadOnlyLog) {
 		case i == 0 && l.Last().Index == 0 && !s.keysOnly:
 			r.report.addNote("%s has no log; changes that only this peer knew are missing", s.path)
 		}
-		l.Ragged = l.Ragged || i > 0 || l.Last().Index == 0 // the end of an earlier log confirms nothing
+		l.DamagedEnd = l.DamagedEnd || i > 0 || l.Last().Index == 0 // the end of an earlier log confirms nothing
 		logs = append(logs, l)
 	}
 	return logs

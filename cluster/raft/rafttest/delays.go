@@ -8,10 +8,10 @@ import (
 	"dfs/net/latency"
 )
 
-// Delay implements raft.PeerLatencySource.
+// Delay implements raft.DelaySource.
 func (r *Replica) Delay(id cluster.PeerID) time.Duration { return r.delays[id] }
 
-// LongLeases implements raft.PeerLatencySource.
+// LongLeases implements raft.DelaySource.
 func (r *Replica) LongLeases() bool { return true }
 
 // SetDelay sets the delay that the replica has measured for a peer. The network does not change.

@@ -19,7 +19,7 @@ const (
 	LatePromoted BrokenRule = "a promoted learner goes on syncing late"
 )
 
-// syncLate carries out PendingIOActions.Sync. The writes between the sync and its report stay unsynced.
+// syncLate carries out Effects.Sync. The writes between the sync and its report stay unsynced.
 func (r *Replica) syncLate() {
 	c := r.cluster
 	r.After(c.RandomDuration(0, 300*time.Millisecond), func() {
@@ -54,7 +54,7 @@ func (r *Replica) batchToSave(w *raft.LogWrite) wal.Batch {
 }
 
 // checkUnsynced checks that nothing counts on entries which a power cut could take from this replica now.
-func (r *Replica) checkUnsynced(actions raft.PendingIOActions) {
+func (r *Replica) checkUnsynced(effects raft.Effects) {
 	c := r.cluster
 	first := r.log.FirstUnsynced()
 	if first == wal.AllSynced {
@@ -65,7 +65,7 @@ func (r *Replica) checkUnsynced(actions raft.PendingIOActions) {
 	if !r.StoresNothing || status.Joint || len(status.Voters) < 3 || slices.Contains(status.Voters, r.ID) {
 		c.failf("replica %d is no bystander, and has not synced entry %d", r.N, first)
 	}
-	for _, out := range actions.Applied {
+	for _, out := range effects.Applied {
 		if out.Index >= first {
 			c.failf("replica %d has not synced its own proposal in entry %d", r.N, out.Index)
 		}
@@ -77,7 +77,7 @@ func (r *Replica) checkUnsynced(actions raft.PendingIOActions) {
 			continue
 		}
 		if leader := other.Core.Status(other.Clock()); leader.Leading && leader.Term == term {
-			r.checkLeader(leader, first, actions.Send)
+			r.checkLeader(leader, first, effects.Send)
 		}
 	}
 }

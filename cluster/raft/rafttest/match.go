@@ -1,7 +1,7 @@
 package rafttest
 
-// PassesMatches implements raft.PeerLatencySource.
-func (r *Replica) PassesMatches() bool { return true }
+// RelaysMatches implements raft.DelaySource.
+func (r *Replica) RelaysMatches() bool { return true }
 
 // CheckMatches checks that other replicas have the applied entries that this follower believes to be in their logs. It
 // returns the number of replicas compared. No replica may have lost its log.

@@ -30,13 +30,13 @@ type Storage interface {
 
 // Mount follows the log, and reports to the Core what its kernel has acknowledged.
 type Mount interface {
-	Started()                                // there is a new Core, with a new Session
-	Prepared(p *raft.EarlyCacheInvalidation) // p is the next entry, if it is committed
-	Unprepared()                             // the prepared entry, if there is one, will not be applied
-	Applied(e *raft.Entry)                   // the machine has e; perhaps it had it before
-	Reset(index uint64)                      // a snapshot has replaced the state
-	DropCaches()                             // the lease is lost; the replica asks for another one afterwards
-	HandleEffects(e raft.PendingIOActions)   // the Core has returned these effects
+	Started()                       // there is a new Core, with a new Session
+	Prepared(p *raft.PreparedEntry) // p is the next entry, if it is committed
+	Unprepared()                    // the prepared entry, if there is one, will not be applied
+	Applied(e *raft.Entry)          // the machine has e; perhaps it had it before
+	Reset(index uint64)             // a snapshot has replaced the state
+	DropCaches()                    // the lease is lost; the replica asks for another one afterwards
+	HandleEffects(e raft.Effects)   // the Core has returned these effects
 }
 
 // Replica is one peer. It carries out the effects of its Core, as raft.Group does.
@@ -136,7 +136,7 @@ func (r *Replica) Start() {
 		r.save(wal.Batch{
 			Entries: []wal.Entry{{Index: 1, Term: 1, Kind: uint8(pb.EntryConfChangeV2), Data: entry}},
 			Hard:    &wal.HardState{Term: 1, Commit: 1},
-			Conf:    &wal.EncodedMembership{Index: 1, Data: conf},
+			Conf:    &wal.Conf{Index: 1, Data: conf},
 		})
 	}
 
@@ -156,7 +156,7 @@ func (r *Replica) Start() {
 		SnapshotWeight: c.snapshotWeight,
 		Far:            func(cluster.PeerID) bool { return c.useShortcuts },
 		Delays:         r,
-		Rests:          c.IdlePolicy,
+		IdlePolicy:     c.IdlePolicy,
 		StoresNothing:  func() bool { return r.StoresNothing },
 	}, log, r.Clock())
 	if !r.checkNoError("start", err) {
@@ -281,25 +281,25 @@ func (r *Replica) tick() {
 // RunEffects carries out the Core's effects. Call it after passing an event to the Core.
 func (r *Replica) RunEffects() {
 	c := r.cluster
-	actions := r.Core.Next()
-	r.checkUnsynced(actions)
-	for _, out := range actions.Send {
+	effects := r.Core.Next()
+	r.checkUnsynced(effects)
+	for _, out := range effects.Send {
 		c.Net.Send(c.Now, r.ID, out.To, out.Message)
 	}
 
-	r.writes = append(r.writes, actions.Write...)
+	r.writes = append(r.writes, effects.Write...)
 	r.startWrites()
-	if actions.Sync {
+	if effects.Sync {
 		r.syncLate()
 	}
 
-	if actions.Drop {
+	if effects.Unprepare {
 		r.enqueue(r.host.Unprepared)
 	}
-	for _, a := range actions.Apply {
+	for _, a := range effects.Apply {
 		r.enqueue(func() { r.apply(a) })
 	}
-	if p := actions.Prepare; p != nil {
+	if p := effects.Prepare; p != nil {
 		r.enqueue(func() {
 			if p.Index == r.LastApplied+1 {
 				r.host.Prepared(p)
@@ -307,14 +307,14 @@ func (r *Replica) RunEffects() {
 		})
 	}
 
-	if actions.Wake != 0 && r.wakeAt == 0 {
-		r.wakeAt = actions.Wake
-		r.After(max(actions.Wake-r.Clock(), 0), func() {
+	if effects.Wake != 0 && r.wakeAt == 0 {
+		r.wakeAt = effects.Wake
+		r.After(max(effects.Wake-r.Clock(), 0), func() {
 			r.wakeAt = 0
-			r.Core.Flush(r.Clock())
+			r.Core.SendDelayed(r.Clock())
 		})
 	}
-	if actions.Snapshot {
+	if effects.Snapshot {
 		r.enqueue(func() {
 			if r.LastApplied == r.Core.Conf().Index {
 				r.Core.SnapshotOpened(r.Clock(), r.LastApplied)
@@ -322,7 +322,7 @@ func (r *Replica) RunEffects() {
 		})
 	}
 
-	r.host.HandleEffects(actions)
+	r.host.HandleEffects(effects)
 	r.watchLease()
 }
 

@@ -24,7 +24,7 @@ func PutAside(d disk.Dir) (aside string, err error) {
 // RestartAfter makes the log in d, which must not be open and may be damaged, begin after base. The new segment is on
 // the disk before the old ones move aside, so a crash leaves a log that opens or can be renewed again. RestartAfter
 // returns the directory with the old segments.
-func RestartAfter(d disk.Dir, base LogPosition, hard HardState, conf EncodedMembership) (aside string, err error) {
+func RestartAfter(d disk.Dir, base LogPosition, hard HardState, conf Conf) (aside string, err error) {
 	names, err := segmentNames(d)
 	if err != nil {
 		return "", disk.WrapError("log renew", err)

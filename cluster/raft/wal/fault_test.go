@@ -28,7 +28,7 @@ func runWorkload(l *Log) (promised []Entry, term uint64, err error) {
 		}
 		promised = append(promised, b.Entries...)
 		if i%50 == 1 && i > 1 {
-			if err := l.Compact(i-20, EncodedMembership{i - 20, []byte("conf")}); err != nil {
+			if err := l.Compact(i-20, Conf{i - 20, []byte("conf")}); err != nil {
 				return promised, term, err
 			}
 		}
@@ -97,7 +97,7 @@ func runWithFailingCall(n int, errno syscall.Errno) (done bool, err error) {
 		return nil
 	})
 
-	opts := Options{SegmentBytes: 1 << 10, CacheBytes: 1 << 9, Cipher: smallOptions.Cipher, Secret: 1}
+	opts := Options{SegmentBytes: 1 << 10, CacheBytes: 1 << 9, Cipher: smallOptions.Cipher, SecretKind: 1}
 	l, err := Open(d, "me", opts)
 	var promised []Entry
 	var term uint64

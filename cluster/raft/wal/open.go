@@ -14,7 +14,7 @@ import (
 // Open returns fault.Conflict when the log has another owner, and changes nothing. It cuts off a torn tail. It
 // returns fault.Corrupt when synced data is missing or damaged, fault.Refused when entries are encrypted with another
 // key than that of Options.Cipher, and fault.Busy when another process has the log open.
-func Open(d disk.Disk, id string, opts Options) (*Log, error) {
+func Open(d disk.Disk, owner string, opts Options) (*Log, error) {
 	if opts.SegmentBytes == 0 {
 		opts.SegmentBytes = 16 << 20
 	}
@@ -29,7 +29,7 @@ func Open(d disk.Disk, id string, opts Options) (*Log, error) {
 	}
 
 	l := &Log{disk: d, lock: lock, opts: opts}
-	if err := l.open(id); err != nil {
+	if err := l.open(owner); err != nil {
 		for _, s := range l.segs {
 			s.file.Close()
 		}
@@ -39,13 +39,13 @@ func Open(d disk.Disk, id string, opts Options) (*Log, error) {
 	return l, nil
 }
 
-func (l *Log) open(id string) error {
+func (l *Log) open(owner string) error {
 	names, err := segmentNames(l.disk)
 	if err != nil {
 		return disk.WrapError("log open", err)
 	}
 
-	if err := l.checkID(id, len(names) > 0); err != nil {
+	if err := l.checkOwner(owner, len(names) > 0); err != nil {
 		return err
 	}
 	for i, name := range names {
@@ -188,7 +188,7 @@ func (l *Log) replayRecord(seg *segment, rec locatedRecord) error {
 		if e.Index != l.last()+1 {
 			return fault.New("entry", fault.Corrupt, "%d after %d", e.Index, l.last())
 		}
-		seg.hasPlaintext = seg.hasPlaintext || l.isUnencryptedSecret(rec.kind, e)
+		seg.hasPlaintext = seg.hasPlaintext || l.isPlaintextSecret(rec.kind, e)
 		data := append([]byte{}, e.Data...) // a copy, so that the whole segment does not stay in memory
 		l.push(entrySlot{term: e.Term, seg: seg, off: rec.off, kind: e.Kind, size: uint32(len(data)), data: data})
 

@@ -8,37 +8,37 @@ import (
 	"dfs/net/fault"
 )
 
-const idName = "id"
+const ownerFile = "id"
 
-// idNames are the files that name the owner of the log. If one is damaged, it is restored from the other.
-var idNames = []string{idName, idName + ".copy"}
+// ownerFiles are the files that name the owner of the log. If one is damaged, it is restored from the other.
+var ownerFiles = []string{ownerFile, ownerFile + ".copy"}
 
 // Owner returns the id of the log in d, or "" if there is none or it cannot be read. It changes nothing.
-func Owner(d disk.Disk) (id string, err error) {
-	id, _, err = readID(d)
-	return id, err
+func Owner(d disk.Disk) (owner string, err error) {
+	owner, _, err = readOwner(d)
+	return owner, err
 }
 
-// readID returns the id in the files, or "" if there is none. It also returns the names of the files that must be
+// readOwner returns the id in the files, or "" if there is none. It also returns the names of the files that must be
 // written.
-func readID(d disk.Disk) (id string, missingFiles []string, err error) {
-	for _, name := range idNames {
-		stored, err := readIDFile(d, name)
+func readOwner(d disk.Disk) (owner string, missingFiles []string, err error) {
+	for _, name := range ownerFiles {
+		stored, err := readOwnerFile(d, name)
 		switch {
 		case err != nil:
 			return "", nil, disk.WrapError("log id", err)
 		case stored == "":
 			missingFiles = append(missingFiles, name)
-		case id == "":
-			id = stored
-		case id != stored:
-			return "", nil, fault.New("log id", fault.Conflict, "the log names two owners: %s and %s", id, stored)
+		case owner == "":
+			owner = stored
+		case owner != stored:
+			return "", nil, fault.New("log id", fault.Conflict, "the log names two owners: %s and %s", owner, stored)
 		}
 	}
-	return id, missingFiles, nil
+	return owner, missingFiles, nil
 }
 
-func readIDFile(d disk.Disk, name string) (id string, err error) {
+func readOwnerFile(d disk.Disk, name string) (owner string, err error) {
 	f, err := d.Open(name, false)
 	if errors.Is(err, os.ErrNotExist) {
 		return "", nil
@@ -52,23 +52,23 @@ func readIDFile(d disk.Disk, name string) (id string, err error) {
 	}
 	b, err := readUpTo(f, 1<<10)
 	if rec, ok := parseRecord(b, recordPosition{}); err == nil && ok {
-		id = string(rec.payload)
+		owner = string(rec.payload)
 	}
-	return id, err
+	return owner, err
 }
 
-// checkID compares the id files with id. It writes them if there is no log yet.
-func (l *Log) checkID(id string, hasSegments bool) error {
-	stored, missingFiles, err := readID(l.disk)
+// checkOwner compares the id files with id. It writes them if there is no log yet.
+func (l *Log) checkOwner(owner string, hasSegments bool) error {
+	stored, missingFiles, err := readOwner(l.disk)
 	switch {
 	case err != nil:
 		return err
-	case stored != "" && stored != id:
-		return fault.New("log id", fault.Conflict, "the log belongs to %s, not to %s", stored, id)
+	case stored != "" && stored != owner:
+		return fault.New("log id", fault.Conflict, "the log belongs to %s, not to %s", stored, owner)
 	case stored == "" && hasSegments:
 		return fault.New("log id", fault.Conflict, "the log does not name its owner")
 	}
-	out := appendRecord(nil, recordPosition{}, 0, kindHead, func(b []byte) []byte { return append(b, id...) })
+	out := appendRecord(nil, recordPosition{}, 0, kindHead, func(b []byte) []byte { return append(b, owner...) })
 	for _, name := range missingFiles { // one after the other, so that one is intact at any moment
 		f, err := l.disk.Open(name, true)
 		if err != nil {

@@ -16,8 +16,8 @@ import (
 type ReadOnlyLog struct {
 	// Commit is the highest index that the log knows to be committed.
 	Commit uint64
-	// Ragged means that the log ends in damage or in a torn record, so that its last entries may be lost.
-	Ragged bool
+	// DamagedEnd means that the log ends in damage or in a torn record, so that its last entries may be lost.
+	DamagedEnd bool
 
 	cipher    *crypt.LocalCipher
 	files     []disk.File
@@ -40,7 +40,7 @@ func OpenReadOnly(d disk.ReadOnlyDir, cipher *crypt.LocalCipher) (*ReadOnlyLog, 
 	names, firstErr := segmentNames(d)
 	for _, name := range names {
 		if err := l.loadSegment(d, name); err != nil {
-			l.Ragged = true
+			l.DamagedEnd = true
 			if firstErr == nil {
 				firstErr = err
 			}
@@ -73,13 +73,13 @@ func (l *ReadOnlyLog) loadSegment(d disk.ReadOnlyDir, name string) error {
 			off += align
 			continue
 		}
-		l.Ragged = l.Ragged || off > end
+		l.DamagedEnd = l.DamagedEnd || off > end
 		l.addRecord(seg, rec, off)
 		off += rec.size
 		end = off
 	}
 
-	l.Ragged = l.Ragged || end == 0 || end == seg.size || !isAllZeros(b[end:]) // a whole segment ends in zeros
+	l.DamagedEnd = l.DamagedEnd || end == 0 || end == seg.size || !isAllZeros(b[end:]) // a whole segment ends in zeros
 	return nil
 }
 
@@ -91,7 +91,7 @@ func (l *ReadOnlyLog) addRecord(seg *segment, rec record, off int64) {
 			return
 		}
 		l.Commit = max(l.Commit, h.hard.Commit)
-		l.Ragged = false
+		l.DamagedEnd = false
 		l.cutFrom(h.base.Index + 1)
 		if last := l.Last(); h.reset || last.Term > h.base.Term || (last.Index == h.base.Index && last != h.base) {
 			l.positions = nil // they are obsolete, or a lost segment had replaced some of them
@@ -104,7 +104,7 @@ func (l *ReadOnlyLog) addRecord(seg *segment, rec record, off int64) {
 		if e, err := readEntry(rec.payload); err == nil {
 			l.cutFrom(e.Index)
 			l.positions = append(l.positions, entryPosition{LogPosition{e.Index, e.Term}, seg, off, len(e.Data)})
-			l.Ragged = false
+			l.DamagedEnd = false
 		}
 
 	case kindHard:

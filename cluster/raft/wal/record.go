@@ -104,7 +104,7 @@ type segmentHead struct {
 	base  LogPosition
 	reset bool // a snapshot: everything before this segment is obsolete
 	hard  HardState
-	conf  EncodedMembership
+	conf  Conf
 }
 
 func (h *segmentHead) appendTo(b []byte) []byte {
@@ -136,12 +136,12 @@ func readHard(r *wire.Reader) HardState {
 	return HardState{Term: r.Uint(), Vote: r.Uint(), Commit: r.Uint()}
 }
 
-func appendConf(b []byte, c EncodedMembership) []byte {
+func appendConf(b []byte, c Conf) []byte {
 	return wire.AppendBytes(wire.AppendUint(b, c.Index), c.Data)
 }
 
-func readConf(r *wire.Reader) EncodedMembership {
-	return EncodedMembership{Index: r.Uint(), Data: append([]byte(nil), r.Bytes(ConfMax)...)}
+func readConf(r *wire.Reader) Conf {
+	return Conf{Index: r.Uint(), Data: append([]byte(nil), r.Bytes(ConfMax)...)}
 }
 
 func appendEntry(b []byte, e Entry) []byte {

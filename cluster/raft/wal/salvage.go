@@ -10,10 +10,10 @@ import (
 
 // SalvageResult describes the readable part of a damaged log.
 type SalvageResult struct {
-	Term uint64            // the highest term of any vote or entry
-	Last uint64            // the highest index of an entry
-	Conf EncodedMembership // the newest configuration; without data if none can be read
-	Hole bool              // an unreadable record after Last may have been an entry
+	Term uint64 // the highest term of any vote or entry
+	Last uint64 // the highest index of an entry
+	Conf Conf   // the newest configuration; without data if none can be read
+	Hole bool   // an unreadable record after Last may have been an entry
 }
 
 // Salvage reads the remains of the log in d, which must not be open. It passes every readable entry to visit, unless
@@ -91,7 +91,7 @@ func (r *SalvageResult) addRecord(rec record, visit func(Entry)) {
 	}
 }
 
-func (r *SalvageResult) updateConf(c EncodedMembership) {
+func (r *SalvageResult) updateConf(c Conf) {
 	if c.Index >= r.Conf.Index && len(c.Data) > 0 {
 		r.Conf = c
 	}

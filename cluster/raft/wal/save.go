@@ -112,7 +112,7 @@ func (l *Log) addEntries(entries []Entry) error {
 		kind := kindEntry
 		size := len(e.Data) + 24
 		payload := func(p []byte) []byte { return appendEntry(p, e) }
-		if e.Kind == l.opts.Secret && len(e.Data) > 0 && l.opts.Cipher.Enabled() {
+		if e.Kind == l.opts.SecretKind && len(e.Data) > 0 && l.opts.Cipher.Enabled() {
 			kind = kindEncrypted
 			size += crypt.LocalOverhead
 			payload = func(p []byte) []byte { return appendEncryptedEntry(p, e, l.opts.Cipher) }
@@ -123,7 +123,7 @@ func (l *Log) addEntries(entries []Entry) error {
 			return err
 		}
 
-		seg.hasPlaintext = seg.hasPlaintext || l.isUnencryptedSecret(kind, e)
+		seg.hasPlaintext = seg.hasPlaintext || l.isPlaintextSecret(kind, e)
 		data := e.Data
 		if data == nil {
 			data = []byte{} // nil means not cached
@@ -167,14 +167,14 @@ func (l *Log) nextSegment(need int64) error {
 	return l.beginSegment(base, false, need)
 }
 
-// isUnencryptedSecret reports whether an entry with data to encrypt is in a plain record.
-func (l *Log) isUnencryptedSecret(k recordKind, e Entry) bool {
-	return k == kindEntry && e.Kind == l.opts.Secret && len(e.Data) > 0
+// isPlaintextSecret reports whether an entry with data to encrypt is in a plain record.
+func (l *Log) isPlaintextSecret(k recordKind, e Entry) bool {
+	return k == kindEntry && e.Kind == l.opts.SecretKind && len(e.Data) > 0
 }
 
-// HasPlainData reports whether the log still has plain data from before it began to encrypt. No such data is in the
+// HasPlaintext reports whether the log still has plain data from before it began to encrypt. No such data is in the
 // newest segment then, so Compact can delete all of it.
-func (l *Log) HasPlainData() (bool, error) {
+func (l *Log) HasPlaintext() (bool, error) {
 	if !l.opts.Cipher.Enabled() || !slices.ContainsFunc(l.segs, func(s *segment) bool { return s.hasPlaintext }) {
 		return false, nil
 	}
@@ -326,7 +326,7 @@ func (l *Log) beginSegment(base LogPosition, reset bool, need int64) error {
 
 // Compact deletes the segments whose entries are all up to index. Conf is the configuration as of index or later, but
 // of an applied entry at most. It is saved first, because the records that it came from may be deleted.
-func (l *Log) Compact(index uint64, conf EncodedMembership) error {
+func (l *Log) Compact(index uint64, conf Conf) error {
 	if l.failure != nil {
 		return l.failure
 	}

@@ -77,23 +77,23 @@ func TestPlainLogContinuesEncrypted(t *testing.T) {
 	if got := readAllEntries(t, l); !sameEntries(got, want) {
 		t.Errorf("after the restart: %v", got)
 	}
-	if plain, err := l.HasPlainData(); plain || err != nil {
+	if plain, err := l.HasPlaintext(); plain || err != nil {
 		t.Errorf("a log that does not encrypt yet has no old data: %v, %v", plain, err)
 	}
 
 	opts.Cipher.Enable()
 	for range 2 {
-		if plain, err := l.HasPlainData(); !plain || err != nil {
+		if plain, err := l.HasPlaintext(); !plain || err != nil {
 			t.Errorf("the log has plain data: %v, %v", plain, err)
 		}
 	}
 
 	mustSave(t, l, batchOf(5, 0, "the latest name"))
-	if err := l.Compact(4, EncodedMembership{4, []byte("conf")}); err != nil {
+	if err := l.Compact(4, Conf{4, []byte("conf")}); err != nil {
 		t.Fatal(err)
 	}
 	for range 2 {
-		if plain, err := l.HasPlainData(); plain || err != nil || diskContains(t, d, "an old name") {
+		if plain, err := l.HasPlaintext(); plain || err != nil || diskContains(t, d, "an old name") {
 			t.Errorf("plain data was not deleted: %v, %v", plain, err)
 		}
 		if got := readAllEntries(t, l); !sameEntries(got, batchOf(5, 0, "the latest name").Entries) {

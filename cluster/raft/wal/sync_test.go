@@ -58,7 +58,7 @@ func TestSegmentStaysOpenDuringItsSync(t *testing.T) {
 			return nil
 		},
 		"snapshot": func(l *Log) error {
-			return l.Save(Batch{Base: &LogPosition{9, 1}, Conf: &EncodedMembership{9, []byte("conf")}})
+			return l.Save(Batch{Base: &LogPosition{9, 1}, Conf: &Conf{9, []byte("conf")}})
 		},
 	} {
 		clocktest.Run(t, func(t *testing.T) {

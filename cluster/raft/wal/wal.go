@@ -49,8 +49,8 @@ type Entry struct {
 // HardState is the election state that a peer must not forget.
 type HardState struct{ Term, Vote, Commit uint64 }
 
-// EncodedMembership is the configuration as of an index. Its encoding is opaque to this package.
-type EncodedMembership struct {
+// Conf is the configuration as of an index. Its encoding is opaque to this package.
+type Conf struct {
 	Index uint64
 	Data  []byte
 }
@@ -68,7 +68,7 @@ type Batch struct {
 	// they overlap.
 	Entries []Entry
 	Hard    *HardState
-	Conf    *EncodedMembership
+	Conf    *Conf
 	// Lazy means that no promise depends on the batch yet. It may wait for the next batch that is not lazy.
 	Lazy bool
 	// SyncLater means that Save only writes the batch. Its entries can be read at once. They are durable after Sync, or
@@ -87,9 +87,9 @@ type Options struct {
 	SegmentBytes int64 // size of a segment file, at least 1 KiB; 0: 16 MiB
 	CacheBytes   int64 // data of entries kept in memory; 0: 8 MiB, as much as may be in flight to a follower
 
-	// Cipher encrypts the data of entries of the kind Secret. Everything else is plain, because Salvage needs it.
-	Cipher *crypt.LocalCipher
-	Secret uint8
+	// Cipher encrypts the data of entries of the kind SecretKind. Everything else is plain, because Salvage needs it.
+	Cipher     *crypt.LocalCipher
+	SecretKind uint8
 }
 
 // Log is an open log. Only one goroutine may call Save, Compact and Close. The other methods are safe for concurrent
@@ -111,7 +111,7 @@ type Log struct {
 	base        LogPosition // the entry before the first
 	slots       []entrySlot // slots[i] is entry base.Index+1+i
 	hard        HardState
-	conf        EncodedMembership
+	conf        Conf
 	firstCached int   // slots before it have no data in memory
 	cachedBytes int64 // bytes of data in memory
 }
@@ -176,7 +176,7 @@ func (l *Log) Hard() HardState {
 }
 
 // Conf returns the newest saved configuration.
-func (l *Log) Conf() EncodedMembership {
+func (l *Log) Conf() Conf {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	return l.conf

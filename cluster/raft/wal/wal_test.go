@@ -28,7 +28,7 @@ func makeEntries(lo, hi, term uint64) []Entry {
 }
 
 // smallOptions are the options of logs with many segments. A third of the entries is encrypted, see makeEntries.
-var smallOptions = Options{SegmentBytes: 4 << 10, CacheBytes: 2 << 10, Cipher: newEnabledCipher(1), Secret: 1}
+var smallOptions = Options{SegmentBytes: 4 << 10, CacheBytes: 2 << 10, Cipher: newEnabledCipher(1), SecretKind: 1}
 
 func newEnabledCipher(key byte) *crypt.LocalCipher {
 	c := crypt.NewLocalCipher(crypt.Key{key})
@@ -77,7 +77,7 @@ func TestReopenedLogKeepsEntriesAndHardState(t *testing.T) {
 			mustSave(t, l, Batch{
 				Entries: makeEntries(1, 300, 1),
 				Hard:    &HardState{1, 7, 12},
-				Conf:    &EncodedMembership{1, []byte("conf")},
+				Conf:    &Conf{1, []byte("conf")},
 			})
 			mustSave(t, l, Batch{Entries: makeEntries(200, 210, 2), Hard: &HardState{2, 9, 150}})
 			want := append(makeEntries(1, 200, 1), makeEntries(200, 210, 2)...)
@@ -103,7 +103,7 @@ func TestReopenedLogKeepsEntriesAndHardState(t *testing.T) {
 				t.Fatal(l.Hard(), l.Conf())
 			}
 
-			if err := l.Compact(150, EncodedMembership{150, []byte("later")}); err != nil {
+			if err := l.Compact(150, Conf{150, []byte("later")}); err != nil {
 				t.Fatal(err)
 			}
 			if l.First() == 1 || l.First() > 151 {
@@ -120,7 +120,7 @@ func TestReopenedLogKeepsEntriesAndHardState(t *testing.T) {
 
 			mustSave(t, l, Batch{
 				Base:    &LogPosition{1000, 5},
-				Conf:    &EncodedMembership{1000, []byte("snap")},
+				Conf:    &Conf{1000, []byte("snap")},
 				Entries: makeEntries(1001, 1003, 5),
 			})
 			l.Close()
@@ -164,7 +164,7 @@ func runPowerCutHistory(t *testing.T, seed uint64) error {
 	var confirmed []Entry // entries whose Save has succeeded
 	term := uint64(1)
 	hard := HardState{}
-	conf := EncodedMembership{}
+	conf := Conf{}
 	var l *Log
 
 	for range 12 {
@@ -219,13 +219,13 @@ func runPowerCutHistory(t *testing.T, seed uint64) error {
 				continue
 			case 2:
 				if len(confirmed) > 0 {
-					c := EncodedMembership{Index: l.Last(), Data: []byte("conf")}
+					c := Conf{Index: l.Last(), Data: []byte("conf")}
 					b.Conf = &c
 				}
 			case 3:
 				if rng.IntN(4) == 0 {
 					at := LogPosition{l.Last() + 10, term}
-					b = Batch{Base: &at, Conf: &EncodedMembership{at.Index, []byte("snap")}}
+					b = Batch{Base: &at, Conf: &Conf{at.Index, []byte("snap")}}
 					next = at.Index + 1
 				}
 			}
@@ -396,7 +396,7 @@ func TestDiscardedLogIsEmptyAndKeepsOwner(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	for _, name := range idNames {
+	for _, name := range ownerFiles {
 		d.FlipBit(name, 26, 3)
 		if id, err := Owner(d); id != "me" || err != nil {
 			t.Fatal(id, err)
@@ -423,7 +423,7 @@ func newDiskWithLog(t *testing.T) *disktest.Memory {
 }
 
 func FuzzRecord(f *testing.F) {
-	h := segmentHead{seq: 3, base: LogPosition{4, 2}, hard: HardState{2, 1, 3}, conf: EncodedMembership{4, []byte("c")}}
+	h := segmentHead{seq: 3, base: LogPosition{4, 2}, hard: HardState{2, 1, 3}, conf: Conf{4, []byte("c")}}
 	f.Add(appendRecord(nil, recordPosition{3, 0}, 0, kindHead, h.appendTo))
 	f.Add(appendRecord(nil, recordPosition{3, 0}, 0, kindEntry,
 		func(b []byte) []byte { return appendEntry(b, Entry{5, 2, 0, []byte("x")}) }))

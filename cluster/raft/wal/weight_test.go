@@ -56,7 +56,7 @@ func TestWeightFollowsAppendsCompactionAndReopen(t *testing.T) {
 	saveEntries(41, 80, 30)
 	checkWeights("replaced")
 
-	if err := l.Compact(50, EncodedMembership{Index: 50}); err != nil || l.First() == 1 {
+	if err := l.Compact(50, Conf{Index: 50}); err != nil || l.First() == 1 {
 		t.Fatal(l.First(), err)
 	}
 	checkWeights("cut")

@@ -141,7 +141,7 @@ func (n *Node) logOptions() raft.Options {
 // openGroup opens the log.
 func (n *Node) openGroup(m *state.Machine) (*raft.Group, error) {
 	fileOpts := n.logOptions()
-	latencySource := raftLatencySource{n.net, m}
+	latencySource := raftDelaySource{n.net, m}
 	idlePolicy := drive.IdlePolicy{
 		Levels: m,
 		After:  cmp.Or(n.cfg.RestAfter, coherence.IdleAfter),
@@ -170,7 +170,7 @@ func (n *Node) openGroup(m *state.Machine) (*raft.Group, error) {
 		DiskNearlyFull: n.data.IsLowOnSpace,
 		Far:            latencySource.isFar,
 		Delays:         latencySource,
-		Rests:          idlePolicy,
+		IdlePolicy:     idlePolicy,
 		StoresNothing:  func() bool { return n.cfg.NoStore && n.roster.StoresNothing() },
 		ReadsSnapshots: func(id cluster.PeerID) bool { return n.roster.HasReported(id, m.Level()) },
 		Lost:           n.logRepairer.Lost.Load(),
@@ -199,19 +199,19 @@ const farDistanceMin = time.Millisecond
 // connections while it travels needs hundreds of pings to reach farDistanceMin.
 const movedRTTMin = 10 * time.Millisecond
 
-// raftLatencySource implements raft.PeerLatencySource. It asks for levels below the floor, because the log runs there
+// raftDelaySource implements raft.DelaySource. It asks for levels below the floor, because the log runs there
 // beside old programs.
-type raftLatencySource struct {
+type raftDelaySource struct {
 	*peer.Net
 	levels level.FormatLevelSource
 }
 
-func (s raftLatencySource) LongLeases() bool { return s.levels.Level() >= level.Safety }
+func (s raftDelaySource) LongLeases() bool { return s.levels.Level() >= level.Safety }
 
-func (s raftLatencySource) PassesMatches() bool { return s.levels.Level() >= level.Programs }
+func (s raftDelaySource) RelaysMatches() bool { return s.levels.Level() >= level.Programs }
 
 // isFar reports whether the proposals of a peer take shortcuts.
-func (s raftLatencySource) isFar(id cluster.PeerID) bool {
+func (s raftDelaySource) isFar(id cluster.PeerID) bool {
 	return s.levels.Level() >= level.Shortcuts && (s.Distance(id) >= farDistanceMin || s.RTT(id) >= movedRTTMin)
 }
 

@@ -163,7 +163,7 @@ func (s stateSubscriber) Applied(a state.AppliedEntry) {
 }
 
 // Prepared implements rafttest.Mount.
-func (d *daemon) Prepared(p *raft.EarlyCacheInvalidation) {
+func (d *daemon) Prepared(p *raft.PreparedEntry) {
 	if d.machine.Prepare(p.Index, p.Proposals) != nil {
 		return // the machine has the entry from a snapshot
 	}
@@ -239,7 +239,7 @@ func (d *daemon) acknowledge() {
 }
 
 // HandleEffects implements rafttest.Mount.
-func (d *daemon) HandleEffects(actions raft.PendingIOActions) {
+func (d *daemon) HandleEffects(actions raft.Effects) {
 	m := d.mount
 	for _, out := range actions.Applied {
 		p := d.proposals[out.Seq]
