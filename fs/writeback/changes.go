@@ -2,6 +2,28 @@ package writeback
 
 import "dfs/fs/meta"
 
+// JournaledWrites has the contents of a KindChanges record, for the daemon that follows a crash.
+type JournaledWrites struct {
+	Ino    meta.Ino
+	Writer uint64 // session that wrote it
+	number uint64
+	change changeSet
+}
+
+// WithoutAttrs returns w without its attributes.
+func (w JournaledWrites) WithoutAttrs() JournaledWrites {
+	w.change.attrs.Mask = 0
+	return w
+}
+
+// ForInode returns w for the file st. If a commit has set newer attributes before the crash, w loses its own.
+func (w JournaledWrites) ForInode(st meta.Inode) JournaledWrites {
+	if number, _ := st.Record(); number == w.number {
+		return w.WithoutAttrs()
+	}
+	return w
+}
+
 // Each calls fn for each range of bytes in the record, in order.
 func (w JournaledWrites) Each(fn func(off int64, data []byte)) {
 	for _, run := range w.change.bytes.allRuns() {

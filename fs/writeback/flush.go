@@ -47,7 +47,7 @@ type Flush struct {
 	loggedExtent *blockstore.Extent // every op that names this extent carries it; may be nil
 
 	isWindow         bool      // it was started for a full window
-	mayMergeWithNext bool      // it may wait for the next flush, and join it; see gather.go
+	mayMergeWithNext bool      // it may wait for the next flush, and join it; see join.go
 	mergeDeadline    time.Time // zero before the first such wait
 
 	attempt commitTry

@@ -178,14 +178,6 @@ func (f *File) RecordFailed(number uint64) {
 // count.
 func (f *File) JournalFailed() { f.liveRecords = nil }
 
-// JournaledWrites has the contents of a KindChanges record, for the daemon that follows a crash.
-type JournaledWrites struct {
-	Ino    meta.Ino
-	Writer uint64 // session that wrote it
-	number uint64
-	change changeSet
-}
-
 // ReadChanges reads a KindChanges record.
 func ReadChanges(body []byte) (r JournaledWrites, err error) {
 	reader := wire.NewReader(body)
@@ -217,20 +209,6 @@ func ReadChanges(body []byte) (r JournaledWrites, err error) {
 		}
 	}
 	return r, reader.Done()
-}
-
-// WithoutAttrs returns w without its attributes.
-func (w JournaledWrites) WithoutAttrs() JournaledWrites {
-	w.change.attrs.Mask = 0
-	return w
-}
-
-// ForInode returns w for the file st. If a commit has set newer attributes before the crash, w loses its own.
-func (w JournaledWrites) ForInode(st meta.Inode) JournaledWrites {
-	if number, _ := st.Record(); number == w.number {
-		return w.WithoutAttrs()
-	}
-	return w
 }
 
 // IsRecordCompleted reports whether the file st has the commit that completes the KindChanges record with this number.

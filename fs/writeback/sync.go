@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"dfs/blockstore/placement"
+	"dfs/fs/extent"
 	"dfs/net/cluster"
 )
 
@@ -39,4 +40,22 @@ func (s SyncExtents) With(other SyncExtents) SyncExtents {
 		sum.At = appendLocation(sum.At, l)
 	}
 	return sum
+}
+
+// AppendLocations adds the locations of extents to the given list, without duplicates. It leaves out erasure-coded
+// extents and bytes that are stored in the inode, because both are on disk once they are committed.
+func AppendLocations(list []placement.ExtentLocation, extents ...extent.Extent) []placement.ExtentLocation {
+	for _, e := range extents {
+		if !e.Location.IsStriped() && e.Inline == "" {
+			list = appendLocation(list, e.Location)
+		}
+	}
+	return list
+}
+
+func appendLocation(list []placement.ExtentLocation, l placement.ExtentLocation) []placement.ExtentLocation {
+	if slices.ContainsFunc(list, func(o placement.ExtentLocation) bool { return slices.Equal(o.Peers, l.Peers) }) {
+		return list
+	}
+	return append(list, l)
 }

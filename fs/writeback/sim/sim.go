@@ -79,10 +79,10 @@ type Options struct {
 	Blackouts   bool // all machines lose power; see blackout.go
 	OldMounts   bool // mounts commit the ends of files unsynced, as those of 0.5.0 do
 	Appends     bool // both mounts append, and nothing else happens
-	Shared      bool // both mounts write to the file, see cells.go
+	Shared      bool // both mounts write to the file, see shared.go
 	Rivals      bool // both mounts write to the same bytes, see rivals.go
 	Crowded     bool // with Rivals: they write to only 512 bytes, truncate often, and seldom lose their leases
-	// The log is real, see joined.go. Crashes then causes all faults of package rafttest.
+	// The log is real, see raft.go. Crashes then causes all faults of package rafttest.
 	// A seed repeats only if the caller fixes the election timeouts, see raft.Core.
 	Raft          bool
 	VaryLeases    bool // with Raft: the lengths of leases vary

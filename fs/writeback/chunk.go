@@ -1,0 +1,74 @@
+package writeback
+
+import (
+	"slices"
+
+	"dfs/fs/extent"
+	"dfs/fs/meta"
+)
+
+// commitChunk has extents of one part that are committed by the same op. A part with too many extents for one op is
+// divided into several chunks.
+type commitChunk struct {
+	part           *blockRangeUpload
+	extents        []extent.Extent
+	expectedBlocks []meta.ReadModifyWriteBlock
+	isLastOfPart   bool // this is the last chunk of its part
+}
+
+// pendingChunks returns the parts that are not committed, as chunks. Each chunk has at most maxExtents extents.
+func pendingChunks(parts []*blockRangeUpload, maxExtents int) []commitChunk {
+	chunks := make([]commitChunk, 0, len(parts))
+	for _, part := range parts {
+		if !part.committed {
+			chunks = append(chunks, commitChunk{
+				part:           part,
+				extents:        part.extents,
+				expectedBlocks: part.expectedBlocks,
+				isLastOfPart:   true,
+			})
+		}
+	}
+	return splitChunks(chunks, maxExtents)
+}
+
+// splitChunks divides the chunks that have more than maxExtents extents.
+func splitChunks(chunks []commitChunk, maxExtents int) []commitChunk {
+	if !slices.ContainsFunc(chunks, func(c commitChunk) bool { return len(c.extents) > maxExtents }) {
+		return chunks
+	}
+	var out []commitChunk
+	for _, c := range chunks {
+		for len(c.extents) > maxExtents {
+			cut := c.extents[maxExtents].Off
+			out = append(out, commitChunk{
+				part:           c.part,
+				extents:        c.extents[:maxExtents],
+				expectedBlocks: edgesWithin(c.expectedBlocks, 0, cut),
+			})
+			c.extents = c.extents[maxExtents:]
+			c.expectedBlocks = edgesWithin(c.expectedBlocks, cut, infinity)
+		}
+		out = append(out, c)
+	}
+	return out
+}
+
+// halveFirstExtent returns chunks with two pieces in place of the first extent.
+func halveFirstExtent(chunks []commitChunk) []commitChunk {
+	chunks = slices.Clone(chunks)
+	c := &chunks[slices.IndexFunc(chunks, func(c commitChunk) bool { return len(c.extents) > 0 })]
+
+	e := c.extents[0]
+	middle := extent.Floor(e.Off + e.Span.Bytes()/2)
+	front, _ := e.Clip(e.Off, middle)
+	back, _ := e.Clip(middle, e.End())
+	c.extents = append([]extent.Extent{front, back}, c.extents[1:]...)
+	return chunks
+}
+
+func edgesWithin(edges []meta.ReadModifyWriteBlock, from, to int64) []meta.ReadModifyWriteBlock {
+	return slices.DeleteFunc(slices.Clone(edges), func(e meta.ReadModifyWriteBlock) bool {
+		return e.Off < from || e.Off >= to
+	})
+}
