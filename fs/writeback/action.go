@@ -90,7 +90,7 @@ func (DivertToConflictCopy) action()  {}
 func (EndFlush) action()              {}
 
 // ActionResult is how an action ended.
-type ActionResult interface{ answer() }
+type ActionResult interface{ result() }
 
 type (
 	// ActionStopped answers any action that failed or was given up.
@@ -152,16 +152,16 @@ type (
 	}
 )
 
-func (ActionStopped) answer()          {}
-func (FlushWaitTimedOut) answer()      {}
-func (CommitOutcomeResult) answer()    {}
-func (FileStateResult) answer()        {}
-func (FetchResult) answer()            {}
-func (PayloadPlacementResult) answer() {}
-func (FenceResult) answer()            {}
-func (ConflictCopyDone) answer()       {}
-func (SyncResult) answer()             {}
-func (ProposeResult) answer()          {}
+func (ActionStopped) result()          {}
+func (FlushWaitTimedOut) result()      {}
+func (CommitOutcomeResult) result()    {}
+func (FileStateResult) result()        {}
+func (FetchResult) result()            {}
+func (PayloadPlacementResult) result() {}
+func (FenceResult) result()            {}
+func (ConflictCopyDone) result()       {}
+func (SyncResult) result()             {}
+func (ProposeResult) result()          {}
 
 // PartialBlock is an existing block of which the flush overwrites only some bytes. The field Shown says how many bytes
 // at the start of the block belong to the file; the rest counts as zeros.

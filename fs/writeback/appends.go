@@ -40,12 +40,12 @@ func (b *writeBuffer) splitByRanges(ranges []Range) (outside writeBuffer, inside
 			if appended.Off >= r.end() {
 				break
 			}
-			part, _ := r.clip(max(appended.Off, handledUpTo), appended.End)
-			if before, ok := r.clip(handledUpTo, part.off); ok {
+			within, _ := r.clip(max(appended.Off, handledUpTo), appended.End)
+			if before, ok := r.clip(handledUpTo, within.off); ok {
 				outside.write(before.off, before.data)
 			}
-			inside = append(inside, part.data...)
-			handledUpTo = part.end()
+			inside = append(inside, within.data...)
+			handledUpTo = within.end()
 		}
 
 		if rest, ok := r.clip(handledUpTo, r.end()); ok {
@@ -64,7 +64,7 @@ func (c *changeSet) endsWithAppend() bool {
 // splitOffAppends takes the offsets away from the appended bytes of c, by moving these bytes to c.tail. It removes all
 // other bytes from c, and returns them as a change that must be committed before c.
 func (c *changeSet) splitOffAppends() (earlierChange changeSet) {
-	earlierChange = changeSet{mtime: c.mtime, closeAcked: c.closeAcked, staleWriteState: c.staleWriteState}
+	earlierChange = changeSet{mtime: c.mtime, promised: c.promised, conflictState: c.conflictState}
 	var tail []byte
 	earlierChange.bytes, tail = c.bytes.splitByRanges(c.appends)
 	c.tail = append(c.tail, tail...)
@@ -83,7 +83,7 @@ func (fl *Flush) cost() int64 { return fl.changeSet.cost() + int64(len(fl.movedA
 // mustMoveAppends reports whether appended bytes need other offsets, because another mount has changed the end of the
 // file.
 func (fl *Flush) mustMoveAppends(size int64) bool {
-	return len(fl.appends) > 0 && fl.attempt.wasOldest && size != fl.expectedSize
+	return len(fl.appends) > 0 && fl.try.wasOldest && size != fl.expectedSize
 }
 
 // moveAppends takes the offsets away from the flush's uncommitted appended bytes, and keeps these bytes in
@@ -92,11 +92,11 @@ func (fl *Flush) mustMoveAppends(size int64) bool {
 func (fl *Flush) moveAppends() {
 	fl.bytes = fl.bytes.copyAfter(fl.committedTo)
 	fl.bytes, fl.movedAppends = fl.bytes.splitByRanges(fl.appends)
-	fl.attempt = commitTry{retries: fl.attempt.retries}
+	fl.try = commitTry{earlierTries: fl.try.earlierTries}
 	fl.appends = nil
 	fl.committedTo = 0
 	fl.end = max(fl.extendTo, fl.bytes.end())
-	fl.parts = append(slices.DeleteFunc(fl.parts, isPending), newParts(cutIntoPieces(fl.bytes.allRuns()))...)
+	fl.pieces = append(slices.DeleteFunc(fl.pieces, isUncommitted), newPieces(blockRangesOf(fl.bytes.allRuns()))...)
 	if fl.end == 0 {
 		fl.continueWithMoved()
 	}
@@ -111,5 +111,5 @@ func (fl *Flush) continueWithMoved() {
 	fl.extendTo = 0
 	fl.end = 0
 	fl.committedTo = 0
-	fl.attempt = commitTry{retries: fl.attempt.retries}
+	fl.try = commitTry{earlierTries: fl.try.earlierTries}
 }

@@ -12,32 +12,32 @@ type blockRange struct {
 	runs      []byteRun // inside [off, off+size), in order
 }
 
-// cutIntoPieces turns sorted runs into pieces. It rounds each run out to whole blocks, and joins runs that then touch
+// blockRangesOf turns sorted runs into pieces. It rounds each run out to whole blocks, and joins runs that then touch
 // within one window.
-func cutIntoPieces(runs []byteRun) []blockRange {
-	var pieces []blockRange
+func blockRangesOf(runs []byteRun) []blockRange {
+	var ranges []blockRange
 	for i := range runs {
 		off, end := extent.Floor(runs[i].off), extent.Ceil(runs[i].end())
-		if k := len(pieces) - 1; k >= 0 && pieces[k].off+pieces[k].size >= off &&
-			pieces[k].off/WindowBytes == off/WindowBytes {
-			pieces[k].size = end - pieces[k].off
-			pieces[k].runs = append(pieces[k].runs, runs[i])
+		if k := len(ranges) - 1; k >= 0 && ranges[k].off+ranges[k].size >= off &&
+			ranges[k].off/WindowBytes == off/WindowBytes {
+			ranges[k].size = end - ranges[k].off
+			ranges[k].runs = append(ranges[k].runs, runs[i])
 			continue
 		}
-		pieces = append(pieces, blockRange{off: off, size: end - off, runs: runs[i : i+1 : i+1]})
+		ranges = append(ranges, blockRange{off: off, size: end - off, runs: runs[i : i+1 : i+1]})
 	}
-	return pieces
+	return ranges
 }
 
-// cutDataAt turns data, which begins at the file offset off, into pieces: one for each window that data touches.
-func cutDataAt(off int64, data []byte) []blockRange {
+// blockRangesAt turns data, which begins at the file offset off, into pieces: one for each window that data touches.
+func blockRangesAt(off int64, data []byte) []blockRange {
 	var runs []byteRun
 	for len(data) > 0 {
 		k := min(int64(len(data)), (off/WindowBytes+1)*WindowBytes-off)
 		runs = append(runs, byteRun{off: off, data: data[:k]})
 		data, off = data[k:], off+k
 	}
-	return cutIntoPieces(runs)
+	return blockRangesOf(runs)
 }
 
 // partialOffsets returns the offsets of the blocks that br's runs cover only in part.
@@ -79,18 +79,18 @@ func (br blockRange) covers(from, to int64) bool {
 // fill returns the contents of br's blocks. Bytes that the runs do not cover come from the given map, which has the
 // file's existing blocks by offset. A block that is not in the map counts as zeros. The result may be the memory of
 // br's only run.
-func (br blockRange) fill(oldBlocks map[int64][]byte) []byte {
+func (br blockRange) fill(oldBytes map[int64][]byte) []byte {
 	if len(br.runs) == 1 && int64(len(br.runs[0].data)) == br.size {
 		return br.runs[0].data
 	}
 	data := make([]byte, br.size)
-	br.fillInto(data, oldBlocks)
+	br.fillInto(data, oldBytes)
 	return data
 }
 
 // fillInto is like blockRange.fill, but writes the result into data, which must be br.size zero bytes.
-func (br blockRange) fillInto(data []byte, oldBlocks map[int64][]byte) {
-	for off, b := range oldBlocks {
+func (br blockRange) fillInto(data []byte, oldBytes map[int64][]byte) {
+	for off, b := range oldBytes {
 		if off >= br.off && off < br.off+br.size {
 			copy(data[off-br.off:], b)
 		}

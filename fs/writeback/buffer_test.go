@@ -27,7 +27,7 @@ func TestWriteBufferMatchesByteArrayModel(t *testing.T) {
 			case 1:
 				runs := buffer.allRuns()
 				buffer = writeBuffer{}
-				checkPieces(t, runs, model, dirty)
+				checkBlockRanges(t, runs, model, dirty)
 				for _, run := range runs {
 					buffer.write(run.off, run.data)
 				}
@@ -85,11 +85,11 @@ func checkBuffer(t *testing.T, buffer *writeBuffer, model []byte, dirty []bool, 
 	}
 }
 
-// checkPieces checks that cutIntoPieces returns whole blocks in order, filled with the old and the written bytes.
-func checkPieces(t *testing.T, runs []byteRun, model []byte, isDirty []bool) {
+// checkBlockRanges checks that blockRangesOf returns whole blocks in order, filled with the old and the written bytes.
+func checkBlockRanges(t *testing.T, runs []byteRun, model []byte, isDirty []bool) {
 	t.Helper()
 	var lastEnd int64
-	for _, p := range cutIntoPieces(runs) {
+	for _, p := range blockRangesOf(runs) {
 		if p.off%512 != 0 || p.size%512 != 0 || p.off < lastEnd || p.size > WindowBytes {
 			t.Fatalf("piece [%d, +%d) after %d", p.off, p.size, lastEnd)
 		}

@@ -10,22 +10,22 @@ import (
 // commitChunk has extents of one part that are committed by the same op. A part with too many extents for one op is
 // divided into several chunks.
 type commitChunk struct {
-	part           *blockRangeUpload
-	extents        []extent.Extent
-	expectedBlocks []meta.ReadModifyWriteBlock
-	isLastOfPart   bool // this is the last chunk of its part
+	piece         *piece
+	extents       []extent.Extent
+	edges         []meta.ReadModifyWriteBlock
+	isLastOfPiece bool // this is the last chunk of its part
 }
 
-// pendingChunks returns the parts that are not committed, as chunks. Each chunk has at most maxExtents extents.
-func pendingChunks(parts []*blockRangeUpload, maxExtents int) []commitChunk {
-	chunks := make([]commitChunk, 0, len(parts))
-	for _, part := range parts {
-		if !part.committed {
+// uncommittedChunks returns the parts that are not committed, as chunks. Each chunk has at most maxExtents extents.
+func uncommittedChunks(pieces []*piece, maxExtents int) []commitChunk {
+	chunks := make([]commitChunk, 0, len(pieces))
+	for _, p := range pieces {
+		if !p.committed {
 			chunks = append(chunks, commitChunk{
-				part:           part,
-				extents:        part.extents,
-				expectedBlocks: part.expectedBlocks,
-				isLastOfPart:   true,
+				piece:         p,
+				extents:       p.extents,
+				edges:         p.edges,
+				isLastOfPiece: true,
 			})
 		}
 	}
@@ -42,12 +42,12 @@ func splitChunks(chunks []commitChunk, maxExtents int) []commitChunk {
 		for len(c.extents) > maxExtents {
 			cut := c.extents[maxExtents].Off
 			out = append(out, commitChunk{
-				part:           c.part,
-				extents:        c.extents[:maxExtents],
-				expectedBlocks: edgesWithin(c.expectedBlocks, 0, cut),
+				piece:   c.piece,
+				extents: c.extents[:maxExtents],
+				edges:   edgesWithin(c.edges, 0, cut),
 			})
 			c.extents = c.extents[maxExtents:]
-			c.expectedBlocks = edgesWithin(c.expectedBlocks, cut, infinity)
+			c.edges = edgesWithin(c.edges, cut, infinity)
 		}
 		out = append(out, c)
 	}

@@ -13,13 +13,13 @@ import (
 // propose returns the op that commits the stored extents. If one op cannot hold all new extents, or would replace too
 // many old ones, propose returns the first of several ops.
 func (f *File) propose(ev EventContext, fl *Flush) FlushAction {
-	try := &fl.attempt
+	try := &fl.try
 	if try.extentLimit == 0 {
 		try.extentLimit = extentsMax
-		try.chunks = pendingChunks(fl.parts, try.extentLimit)
+		try.chunks = uncommittedChunks(fl.pieces, try.extentLimit)
 	}
 
-	proposal := &pendingCommit{baseIndex: try.base.index}
+	proposal := &commitProposal{baseIndex: try.base.index}
 	extents := 0
 	for proposal.chunkCount < len(try.chunks) {
 		next := len(try.chunks[proposal.chunkCount].extents)
@@ -51,7 +51,7 @@ func (f *File) propose(ev EventContext, fl *Flush) FlushAction {
 func (f *File) buildCommit(
 	ev EventContext, fl *Flush, chunks []commitChunk, allChunks, isLastOp bool,
 ) (op *meta.Commit, committedTo int64) {
-	try := &fl.attempt
+	try := &fl.try
 	ino := f.Ino
 	op = &meta.Commit{Ino: ino, TruncGen: try.base.inode.TruncGen, Synced: fl.synced, Time: fl.mtime, End: fl.end}
 	if op.Time == 0 { // The program has set the mtime after its last write. Use the time of that call.
@@ -63,7 +63,7 @@ func (f *File) buildCommit(
 
 	for _, c := range chunks {
 		op.Extents = append(op.Extents, c.extents...)
-		op.Edges = append(op.Edges, c.expectedBlocks...)
+		op.Edges = append(op.Edges, c.edges...)
 	}
 	if logged := fl.loggedExtent; logged != nil &&
 		slices.ContainsFunc(op.Extents, func(e extent.Extent) bool { return e.Span.Extent == logged.ID }) {
@@ -105,8 +105,8 @@ func (f *File) buildCommit(
 	}
 
 	if f.Recorded() {
-		op.Record = fl.record
-		if !isLastOp || fl.record == 0 {
+		op.Record = fl.completesRecord
+		if !isLastOp || fl.completesRecord == 0 {
 			op.Record = fl.followsRecord
 			op.Partial = true
 		}
@@ -120,24 +120,24 @@ func (f *File) buildCommit(
 }
 
 // handleProposed handles the answer to the action ProposeCommit, and returns the next action.
-func (f *File) handleProposed(ev EventContext, fl *Flush, answer ProposeResult) FlushAction {
-	try := &fl.attempt
+func (f *File) handleProposed(ev EventContext, fl *Flush, result ProposeResult) FlushAction {
+	try := &fl.try
 	proposal := try.proposal
-	err := answer.Err
+	err := result.Err
 	try.proposal = nil
 	try.maybeApplied = proposal.op
 
 	var unknown *meta.UnknownOutcome
 	switch {
 	case err == nil:
-		f.recordCommit(fl, proposal, answer)
+		f.noteCommit(fl, proposal, result)
 		if proposal.isLastOp {
 			return f.endFlush(fl, nil, false)
 		}
 
 		fl.markCommitted(proposal.op.Extents)
 		for _, c := range try.chunks[:proposal.chunkCount] {
-			c.part.committed = c.part.committed || c.isLastOfPart
+			c.piece.committed = c.piece.committed || c.isLastOfPiece
 		}
 		try.chunks = try.chunks[proposal.chunkCount:]
 		if len(try.chunks) == 0 {
@@ -145,7 +145,7 @@ func (f *File) handleProposed(ev EventContext, fl *Flush, answer ProposeResult) 
 		}
 		return f.nextAction(ev, fl)
 	case errors.As(err, &unknown):
-		fl.unansweredCommit = &unknownCommit{proposal.op, proposal.baseIndex, try.base.session, proposal.committedTo,
+		fl.unknownCommit = &unknownCommit{proposal.op, proposal.baseIndex, try.base.session, proposal.committedTo,
 			proposal.isLastOp, len(fl.tail) > 0, *unknown}
 		if proposal.op.Appends() {
 			// If the op was applied, the file is longer than this mount knows. So the end of the file is uncertain.
@@ -163,12 +163,12 @@ func (f *File) handleProposed(ev EventContext, fl *Flush, answer ProposeResult) 
 		try.extentLimit = 1
 		try.chunks = splitChunks(halveFirstExtent(try.chunks), 1)
 		return f.nextAction(ev, fl)
-	case errors.Is(err, fault.Stale) && !answer.Gone: // all peers that stored an extent have left the cluster
-		unplaceAll(fl.parts)
+	case errors.Is(err, fault.Stale) && !result.Gone: // all peers that stored an extent have left the cluster
+		unplaceAll(fl.pieces)
 		err = fault.WrapKind("vfs flush", fault.Conflict, err)
 	}
 
-	return f.retryOrEnd(ev, fl, err, answer.Gone)
+	return f.retryOrEnd(ev, fl, err, result.Gone)
 }
 
 // markCommitted removes committed extents from fl.storedExtents, so that they are not discarded when the flush ends.
@@ -205,10 +205,10 @@ func (fl *Flush) unusedExtents(err error) (unused []StoredExtent) {
 	}
 
 	if err == nil {
-		for _, part := range fl.parts {
-			use(part.extents)
+		for _, p := range fl.pieces {
+			use(p.extents)
 		}
-	} else if op := fl.attempt.maybeApplied; op != nil && !errors.Is(err, fault.Stale) {
+	} else if op := fl.try.maybeApplied; op != nil && !errors.Is(err, fault.Stale) {
 		use(op.Extents)
 	}
 

@@ -59,7 +59,7 @@ type changeSet struct {
 	tail             []byte         // appended bytes; the commit determines their offset
 	bytes            writeBuffer    // written bytes with known offsets
 	appends          []Range        // which of them were appended during a delegation; sorted and disjoint
-	unansweredCommit *unknownCommit // an earlier commit that may have applied this change, or a part of it
+	unknownCommit    *unknownCommit // an earlier commit that may have applied this change, or a part of it
 	extendTo         int64          // size to which truncate or fallocate has extended the file; 0: none
 	mtime            meta.Time      // time of the last write; 0: none
 	attrs            meta.SetAttr   // attributes that programs on this mount have set
@@ -67,8 +67,8 @@ type changeSet struct {
 	// the newest journal record at the last write; attrsAtLastWrite supersedes its attributes
 	followsRecord uint64
 	coversRecord  uint64 // the journal records up to this number have nothing of later changes
-	closeAcked    bool   // a close has reported success for some of it
-	staleWriteState
+	promised      bool   // a close has reported success for some of it
+	conflictState
 }
 
 // unknownCommit is a commit whose answer was lost because this mount was cut off. The file's map cannot tell whether
@@ -77,7 +77,7 @@ type changeSet struct {
 // was applied (the action QueryCommitOutcome).
 type unknownCommit struct {
 	op          *meta.Commit
-	notInIndex  uint64 // views up to this index do not contain the op
+	baseIndex   uint64 // views up to this index do not contain the op
 	session     uint64 // in which it was proposed
 	committedTo int64  // the op commits the flush's bytes before this offset
 	isLastOp    bool   // it was the flush's last op, which sets the mtime and all attributes
@@ -89,7 +89,7 @@ type unknownCommit struct {
 // the case if this mount was the last writer, and the file has exactly the size that the op gives it. Otherwise it
 // returns 0.
 func (u *unknownCommit) appendedBytes(st meta.Inode) int64 {
-	if u == nil || st.Writer != u.session || st.DataGen <= u.notInIndex || st.Size != u.op.End {
+	if u == nil || st.Writer != u.session || st.DataGen <= u.baseIndex || st.Size != u.op.End {
 		return 0
 	}
 	return u.op.End - u.op.AppendAt
@@ -103,7 +103,7 @@ func (c *changeSet) empty() bool {
 // commits c. An unanswered op that only appends a tail is no obstacle: if it was applied, its bytes are simply cut from
 // the start of the merged tail.
 func (c *changeSet) isUnmergeable() bool {
-	return c.unansweredCommit != nil && !c.unansweredCommit.tailOnly
+	return c.unknownCommit != nil && !c.unknownCommit.tailOnly
 }
 
 func (c *changeSet) cost() int64 { return c.bytes.cost + int64(len(c.tail)) }
@@ -176,7 +176,7 @@ func (f *File) Write(ev EventContext, off int64, p []byte) bool {
 	if len(f.buffered.tail) > 0 {
 		return false
 	}
-	f.recordBaseState(ev)
+	f.initConflictState(ev)
 	f.buffered.bytes.write(off, p)
 	f.touch(ev)
 	return true
@@ -188,7 +188,7 @@ func (f *File) Write(ev EventContext, off int64, p []byte) bool {
 // tail has room. If a requirement is not met, Append does nothing and returns false; the caller must flush the file and
 // try again.
 func (f *File) Append(ev EventContext, p []byte) bool {
-	f.recordBaseState(ev)
+	f.initConflictState(ev)
 	c := &f.buffered
 	switch offset := f.AppendOffset(); {
 	case offset != AtEnd:
@@ -210,7 +210,7 @@ func (f *File) Grow(ev EventContext, end int64, keepSize bool) bool {
 	if len(f.buffered.tail) > 0 {
 		return false
 	}
-	f.recordBaseState(ev)
+	f.initConflictState(ev)
 	if !keepSize && (!f.delegated || end > max(f.committedSize, f.uncommittedEnd())) {
 		f.buffered.extendTo = max(f.buffered.extendTo, end)
 	}
@@ -329,8 +329,8 @@ func (f *File) cutsTail(size int64) bool { return size == 0 && !f.hasUnknownComm
 
 // hasUnknownCommit reports whether the log may already have some of the pending changes.
 func (f *File) hasUnknownCommit() bool {
-	return f.buffered.unansweredCommit != nil || slices.ContainsFunc(f.retries, func(c changeSet) bool {
-		return c.unansweredCommit != nil
+	return f.buffered.unknownCommit != nil || slices.ContainsFunc(f.retries, func(c changeSet) bool {
+		return c.unknownCommit != nil
 	})
 }
 
@@ -352,7 +352,7 @@ func (f *File) Truncate(ev EventContext, size int64) bool {
 	}
 
 	f.truncateBuffer(size)
-	f.recordBaseState(ev)
+	f.initConflictState(ev)
 	if size > max(f.committedSize, f.uncommittedEnd()) {
 		f.buffered.extendTo = size
 	}
@@ -465,7 +465,7 @@ func (f *File) LoseLocks(reason error) bool {
 
 	f.dropPending()
 	for _, fl := range f.flushes {
-		fl.lostErr = reason
+		fl.dropReason = reason
 	}
 	f.setError(reason)
 	return true

@@ -32,25 +32,25 @@ type Flush struct {
 	syncRequested    bool   // see FlushOptions.Sync
 	sharesSync       bool   // see FlushOptions.Together
 	endDelegation    bool   // give up the delegation with the commit
-	record           uint64 // the commit makes the journal records up to this number obsolete; 0: none
+	completesRecord  uint64 // the commit makes the journal records up to this number obsolete; 0: none
 	sharedWithReader bool   // a reader may still use the memory of the bytes, so it must not be reused
-	lostErr          error  // if not nil, the reason why the bytes must be dropped; see LoseLocks
+	dropReason       error  // if not nil, the reason why the bytes must be dropped; see LoseLocks
 	expectedSize     int64  // size that the flush's next op expects the file to have
 	movedAppends     []byte // appended bytes that need a new offset, because another mount changed the size
 
-	// prerequisite is an earlier flush that must end before this flush reads old blocks, or nil; see changesBaseOf.
+	// prerequisite is an earlier flush that must end before this flush reads old blocks, or nil; see changesOldBlocksOf.
 	prerequisite  *Flush
-	parts         []*blockRangeUpload
+	pieces        []*piece
 	storedExtents []StoredExtent // all extents that were stored for it
 	synced        bool           // all peers of its extents have synced them
 
 	loggedExtent *blockstore.Extent // every op that names this extent carries it; may be nil
 
-	isWindow         bool      // it was started for a full window
-	mayMergeWithNext bool      // it may wait for the next flush, and join it; see join.go
-	mergeDeadline    time.Time // zero before the first such wait
+	isWindow     bool      // it was started for a full window
+	mayJoinNext  bool      // it may wait for the next flush, and join it; see join.go
+	joinDeadline time.Time // zero before the first such wait
 
-	attempt commitTry
+	try commitTry
 
 	allCommitted bool  // nothing is left to do: an earlier op, whose answer was lost, has committed everything
 	committedTo  int64 // bytes before this offset are committed
@@ -60,7 +60,7 @@ type Flush struct {
 
 // commitTry has the state of one try to commit a flush. A try fails if another mount changes the file meanwhile.
 type commitTry struct {
-	retries      int            // number of earlier tries
+	earlierTries int            // number of earlier tries
 	wasOldest    bool           // no earlier flush was in progress when this try read the file's state
 	contended    bool           // other mounts write to the file, so this try reads FileStateResult.Under
 	hasBase      bool           // this try has read the file's state, and the field "base" is set
@@ -73,7 +73,7 @@ type commitTry struct {
 
 	chunks      []commitChunk // extents that are still to be committed; nil before the first proposal
 	extentLimit int           // limit on the extents in one op; 0 before the first proposal
-	proposal    *pendingCommit
+	proposal    *commitProposal
 }
 
 // commitBase is the state on which a commit builds.
@@ -84,9 +84,9 @@ type commitBase struct {
 	replaced extent.Map
 }
 
-// pendingCommit is an op that has been proposed but not answered, so its log index is unknown. The field "baseIndex" is
+// commitProposal is an op that has been proposed but not answered, so its log index is unknown. The field "baseIndex" is
 // the index of the view on which the op builds. Views up to that index do not contain the op.
-type pendingCommit struct {
+type commitProposal struct {
 	op          *meta.Commit
 	baseIndex   uint64
 	chunkCount  int
@@ -169,24 +169,24 @@ func (f *File) TakeFlush(opts FlushOptions) *Flush {
 	// The tail is older than the other bytes, and needs a commit of its own. The rest stays for the next flush.
 	if len(oldest.tail) > 0 && (!oldest.bytes.empty() || oldest.extendTo > 0) {
 		fl.changeSet = changeSet{
-			tail:             oldest.tail,
-			unansweredCommit: oldest.unansweredCommit,
-			mtime:            oldest.mtime,
-			staleWriteState:  oldest.staleWriteState,
-			closeAcked:       oldest.closeAcked,
+			tail:          oldest.tail,
+			unknownCommit: oldest.unknownCommit,
+			mtime:         oldest.mtime,
+			conflictState: oldest.conflictState,
+			promised:      oldest.promised,
 		}
 		fl.takeLeadingAttrs(oldest)
 		oldest.tail = nil
-		oldest.unansweredCommit = nil
+		oldest.unknownCommit = nil
 		return f.startFlush(fl)
 	}
 
 	fl.changeSet = *oldest
 	if len(f.retries) > 0 {
-		fl.record = f.recordUpTo(fl.coversRecord)
+		fl.completesRecord = f.recordUpTo(fl.coversRecord)
 		f.retries = f.retries[1:]
 		if !f.Pending() {
-			fl.record = f.lastRecord()
+			fl.completesRecord = f.lastRecord()
 		}
 		return f.startFlush(fl)
 	}
@@ -194,7 +194,7 @@ func (f *File) TakeFlush(opts FlushOptions) *Flush {
 	f.buffered = changeSet{}
 	f.firstChange = time.Time{}
 	fl.endDelegation = opts.EndDelegation && f.delegated
-	fl.record = f.lastRecord()
+	fl.completesRecord = f.lastRecord()
 	return f.startFlush(fl)
 }
 
@@ -214,7 +214,7 @@ func (f *File) TakeFullWindow(maxBytes int64) *Flush {
 			return f.TakeFlush(FlushOptions{})
 		}
 		fl := f.takeWindow(w)
-		fl.mayMergeWithNext = f.Cost()-f.buffered.cost()+WindowBytes < maxBytes // the next window must have room
+		fl.mayJoinNext = f.Cost()-f.buffered.cost()+WindowBytes < maxBytes // the next window must have room
 		return fl
 	}
 
@@ -231,13 +231,13 @@ func (f *File) takeWindow(w int64) *Flush {
 	from, to := w*WindowBytes, (w+1)*WindowBytes
 	fl.changeSet = changeSet{bytes: c.bytes.takeWindow(w), appends: clipRanges(c.appends, from, to), mtime: c.mtime}
 	c.appends = append(clipRanges(c.appends, 0, from), clipRanges(c.appends, to, infinity)...)
-	fl.closeAcked = c.closeAcked
-	fl.staleWriteState = c.staleWriteState
+	fl.promised = c.promised
+	fl.conflictState = c.conflictState
 	fl.takeLeadingAttrs(c)
 
 	if c.bytes.empty() {
 		c.mtime = 0
-		c.closeAcked = false
+		c.promised = false
 		f.firstChange = time.Time{}
 	}
 	return f.startFlush(fl)
@@ -267,11 +267,11 @@ func (f *File) startFlush(fl *Flush) *Flush {
 	}
 
 	runs := fl.bytes.allRuns()
-	fl.parts = newParts(cutIntoPieces(runs))
+	fl.pieces = newPieces(blockRangesOf(runs))
 
 	// A flush that copies old bytes from a block must wait for the last earlier flush that may change that block.
 	for i := len(f.flushes) - 1; i >= 0 && fl.prerequisite == nil; i-- {
-		if f.flushes[i].changesBaseOf(fl.parts) {
+		if f.flushes[i].changesOldBlocksOf(fl.pieces) {
 			fl.prerequisite = f.flushes[i]
 		}
 	}
@@ -335,11 +335,11 @@ func (f *File) endFlush(fl *Flush, err error, gone bool) EndFlush {
 			recycleWindows(fl.bytes.allRuns())
 		}
 		fl.bytes = writeBuffer{}
-		f.revokeRecords(fl.record)
-	case fl.lostErr != nil:
+		f.revokeRecords(fl.completesRecord)
+	case fl.dropReason != nil:
 		end.Dropped = true
 		f.removeFlush(fl)
-		f.revokeRecords(fl.record)
+		f.revokeRecords(fl.completesRecord)
 	default:
 		f.setError(err)
 		f.failures++
@@ -370,16 +370,16 @@ func (f *File) requeueFailed() {
 	f.retries = nil
 
 	for _, fl := range failed {
-		if fl.lostErr == nil { // otherwise the bytes are dropped; the open handles already have the error
+		if fl.dropReason == nil { // otherwise the bytes are dropped; the open handles already have the error
 			covers := fl.coversRecord
 			fl.coversRecord = 0 // only the last part completes a record
 			f.mergeChanges(fl.changeSet, fl.committedTo)
 			if len(fl.movedAppends) > 0 {
 				f.mergeChanges(changeSet{
-					tail:            fl.movedAppends,
-					mtime:           fl.mtime,
-					closeAcked:      fl.closeAcked,
-					staleWriteState: fl.staleWriteState,
+					tail:          fl.movedAppends,
+					mtime:         fl.mtime,
+					promised:      fl.promised,
+					conflictState: fl.conflictState,
 				}, 0)
 			}
 			f.buffered.coversRecord = max(f.buffered.coversRecord, covers)
@@ -415,9 +415,9 @@ func (f *File) mergeChanges(c changeSet, from int64) {
 	}
 
 	if !older.hasData() {
-		older.staleWriteState = c.staleWriteState
+		older.conflictState = c.conflictState
 	} else if c.hasData() {
-		older.staleWriteState = older.mergedWith(c.staleWriteState)
+		older.conflictState = older.mergedWith(c.conflictState)
 	}
 
 	for _, r := range c.bytes.runsAfter(from) {
@@ -425,12 +425,12 @@ func (f *File) mergeChanges(c changeSet, from int64) {
 	}
 	older.appends = mergeRanges(append(older.appends, c.appends...))
 	older.tail = append(older.tail, c.tail...)
-	if older.unansweredCommit == nil { // keep the oldest unanswered commit
-		older.unansweredCommit = c.unansweredCommit
+	if older.unknownCommit == nil { // keep the oldest unanswered commit
+		older.unknownCommit = c.unknownCommit
 	}
 	older.extendTo = max(older.extendTo, c.extendTo)
 	older.coversRecord = max(older.coversRecord, c.coversRecord)
-	older.closeAcked = older.closeAcked || c.closeAcked
+	older.promised = older.promised || c.promised
 	older.mergeAttrs(&c)
 }
 
@@ -455,28 +455,28 @@ func (c *changeSet) mergeAttrs(newer *changeSet) {
 // handleOutcome handles the answer to the action QueryCommitOutcome, which tells whether an earlier, unanswered commit
 // was applied. If the answer is an error, the flush fails, and the next flush asks again. But fault.Ended means that
 // the outcome can never be found out. The next flush then commits the bytes without asking, perhaps a second time.
-func (f *File) handleOutcome(fl *Flush, answer CommitOutcomeResult) error {
-	if answer.Err != nil && !errors.Is(answer.Err, fault.Ended) {
-		return answer.Err
+func (f *File) handleOutcome(fl *Flush, result CommitOutcomeResult) error {
+	if result.Err != nil && !errors.Is(result.Err, fault.Ended) {
+		return result.Err
 	}
 
-	unknown := fl.unansweredCommit
-	fl.unansweredCommit = nil
+	unknown := fl.unknownCommit
+	fl.unknownCommit = nil
 	switch {
-	case !answer.Happened:
+	case !result.Happened:
 	case unknown.tailOnly:
 		fl.tail = fl.tail[unknown.op.End-unknown.op.AppendAt:]
-		f.addOverlay(unknown.op, answer.Index, nil)
+		f.addOverlay(unknown.op, result.Index, nil)
 		f.growCommittedSize(unknown.op)
 	default:
-		f.recordApplied(fl, unknown, answer.Index)
+		f.noteUnknownApplied(fl, unknown, result.Index)
 	}
-	return answer.Err
+	return result.Err
 }
 
-// recordApplied records that the unanswered commit u was applied at index. It may have committed the whole flush, or
+// noteUnknownApplied records that the unanswered commit u was applied at index. It may have committed the whole flush, or
 // only the bytes before u.committedTo.
-func (f *File) recordApplied(fl *Flush, u *unknownCommit, index uint64) {
+func (f *File) noteUnknownApplied(fl *Flush, u *unknownCommit, index uint64) {
 	f.addOverlay(u.op, index, fl.writtenRanges(u.committedTo))
 	f.growCommittedSize(u.op)
 	fl.expectedSize = max(fl.expectedSize, u.op.End)
@@ -488,8 +488,8 @@ func (f *File) recordApplied(fl *Flush, u *unknownCommit, index uint64) {
 		return
 	}
 	fl.bytes = fl.bytes.copyAfter(u.committedTo)
-	fl.parts = newParts(cutIntoPieces(fl.bytes.allRuns()))
+	fl.pieces = newPieces(blockRangesOf(fl.bytes.allRuns()))
 }
 
 // Lost reports whether the bytes of the flush must be dropped.
-func (fl *Flush) Lost() bool { return fl.lostErr != nil }
+func (fl *Flush) Lost() bool { return fl.dropReason != nil }

@@ -9,8 +9,8 @@ import (
 // flush of a full window gathers: when its bytes are placed, it waits for the next flush, and joins it. The joined
 // flush is like one that took all these bytes at once. A flush for which a caller waits never joins another one.
 
-// mergeWaitMax is the longest time for which placed bytes wait for later ones.
-const mergeWaitMax = time.Second
+// joinWaitMax is the longest time for which placed bytes wait for later ones.
+const joinWaitMax = time.Second
 
 // ExpediteLastFlush returns the newest flush in progress, or nil, for a caller that will wait for its end. That flush
 // stops gathering, so the caller must wake it.
@@ -19,7 +19,7 @@ func (f *File) ExpediteLastFlush() *Flush {
 		return nil
 	}
 	last := f.flushes[len(f.flushes)-1]
-	last.mayMergeWithNext = false
+	last.mayJoinNext = false
 	return last
 }
 
@@ -32,20 +32,20 @@ func (f *File) Streaming() bool {
 
 // storingFlushes returns the number of flushes in progress, without one that only waits for the next.
 func (f *File) storingFlushes() int {
-	if len(f.flushes) > 0 && f.flushes[0].mayMergeWithNext && f.flushes[0].attempt.bytesPlaced {
+	if len(f.flushes) > 0 && f.flushes[0].mayJoinNext && f.flushes[0].try.bytesPlaced {
 		return len(f.flushes) - 1
 	}
 	return len(f.flushes)
 }
 
-// awaitOrMergeNext returns the next action of the oldest flush, which is ready for its commit. It returns nil if the
+// awaitOrJoinNext returns the next action of the oldest flush, which is ready for its commit. It returns nil if the
 // flush must propose that commit now.
-func (f *File) awaitOrMergeNext(ev EventContext, fl *Flush) FlushAction {
-	if !fl.mayMergeWithNext || !fl.isJoinable() {
+func (f *File) awaitOrJoinNext(ev EventContext, fl *Flush) FlushAction {
+	if !fl.mayJoinNext || !fl.isJoinable() {
 		return nil
 	}
-	if fl.mergeDeadline.IsZero() {
-		fl.mergeDeadline = ev.Now.Add(mergeWaitMax)
+	if fl.joinDeadline.IsZero() {
+		fl.joinDeadline = ev.Now.Add(joinWaitMax)
 	}
 
 	if len(f.flushes) > 1 {
@@ -53,31 +53,31 @@ func (f *File) awaitOrMergeNext(ev EventContext, fl *Flush) FlushAction {
 		if !next.isJoinable() || !next.continues(fl) {
 			return nil
 		}
-		if next.attempt.bytesPlaced {
+		if next.try.bytesPlaced {
 			f.joinFlushes(fl, next)
 			return EndFlush{}
 		}
 	}
 
-	if remaining := fl.mergeDeadline.Sub(ev.Now); remaining > 0 {
-		return AwaitFlushWithTimeout{min(remaining, mergeWaitMax)}
+	if remaining := fl.joinDeadline.Sub(ev.Now); remaining > 0 {
+		return AwaitFlushWithTimeout{min(remaining, joinWaitMax)}
 	}
 	return nil
 }
 
 // isJoinable reports whether the flush is a plain write in its first try.
 func (fl *Flush) isJoinable() bool {
-	return !fl.ended && fl.attempt.retries == 0 && fl.lostErr == nil && fl.unansweredCommit == nil &&
+	return !fl.ended && fl.try.earlierTries == 0 && fl.dropReason == nil && fl.unknownCommit == nil &&
 		fl.conflictCopy == nil && len(fl.tail)+len(fl.appends)+len(fl.movedAppends) == 0
 }
 
 // continues reports whether one op can commit the extents of the earlier flush, followed by those of fl.
 func (fl *Flush) continues(earlier *Flush) bool {
-	if len(fl.parts) > 0 && fl.parts[0].off < earlier.end {
+	if len(fl.pieces) > 0 && fl.pieces[0].off < earlier.end {
 		return false
 	}
-	earlierBase, base := &earlier.attempt.base, &fl.attempt.base
-	return !fl.attempt.hasBase ||
+	earlierBase, base := &earlier.try.base, &fl.try.base
+	return !fl.try.hasBase ||
 		(earlierBase.session == base.session && earlierBase.inode.TruncGen == base.inode.TruncGen)
 }
 
@@ -89,23 +89,23 @@ func (f *File) joinFlushes(fl, next *Flush) {
 	joined.bytes.cost += next.bytes.cost
 	joined.extendTo = next.extendTo
 	joined.coversRecord = next.coversRecord
-	joined.closeAcked = joined.closeAcked || next.closeAcked
+	joined.promised = joined.promised || next.promised
 	if next.hasData() {
-		joined.staleWriteState = joined.mergedWith(next.staleWriteState)
+		joined.conflictState = joined.mergedWith(next.conflictState)
 	}
 
-	next.attempt.base.replaced = append(fl.attempt.base.replaced, next.attempt.base.replaced...)
-	next.attempt.contended = next.attempt.contended && fl.attempt.contended
-	next.attempt.base.inode.DataGen = min(next.attempt.base.inode.DataGen, fl.attempt.base.inode.DataGen)
+	next.try.base.replaced = append(fl.try.base.replaced, next.try.base.replaced...)
+	next.try.contended = next.try.contended && fl.try.contended
+	next.try.base.inode.DataGen = min(next.try.base.inode.DataGen, fl.try.base.inode.DataGen)
 
 	joined.mergeAttrs(&next.changeSet)
 	next.changeSet = joined
 	next.expectedSize = fl.expectedSize
 	next.end = max(fl.end, next.end)
-	next.parts = append(fl.parts, next.parts...)
+	next.pieces = append(fl.pieces, next.pieces...)
 	next.storedExtents = append(fl.storedExtents, next.storedExtents...)
 	next.sharedWithReader = next.sharedWithReader || fl.sharedWithReader
-	next.mergeDeadline = fl.mergeDeadline
+	next.joinDeadline = fl.joinDeadline
 
 	// Flushes that waited for fl must now wait for the flush that has its bytes.
 	for _, later := range f.flushes {

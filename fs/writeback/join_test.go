@@ -80,7 +80,7 @@ func TestCloseTakesGatheredWindowsAlong(t *testing.T) {
 func TestGatheredWindowsAreCommittedOnInterruption(t *testing.T) {
 	for name, event := range map[string]func(*fileFixture){
 		"a caller waits": func(fx *fileFixture) { fx.file.ExpediteLastFlush() },
-		"time passes":    func(fx *fileFixture) { fx.event.Now = fx.event.Now.Add(mergeWaitMax) },
+		"time passes":    func(fx *fileFixture) { fx.event.Now = fx.event.Now.Add(joinWaitMax) },
 		"an overwrite":   func(fx *fileFixture) { fx.stepUntil(fx.writeWindow(0), AwaitFlush{}) },
 		"a new session":  func(fx *fileFixture) { fx.event.Session++; fx.stepUntil(fx.writeWindow(2), AwaitFlush{}) },
 		"a failed flush": func(fx *fileFixture) {

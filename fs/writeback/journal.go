@@ -69,7 +69,7 @@ func (f *File) MayDelay() bool {
 func (f *File) QueueDelayed() bool {
 	added := f.Pending() && !f.flushDelayed
 	f.flushDelayed = f.flushDelayed || added
-	f.buffered.closeAcked = f.Pending()
+	f.buffered.promised = f.Pending()
 	f.writtenSinceClose = false
 	return added
 }
@@ -184,8 +184,8 @@ func ReadChanges(body []byte) (r JournaledWrites, err error) {
 	r.Ino = meta.Ino(reader.Uint())
 	r.number = reader.Uint()
 	r.Writer = reader.Uint()
-	r.change.extendTo = reader.Int()
-	r.change.mtime = meta.Time(reader.Int())
+	r.set.extendTo = reader.Int()
+	r.set.mtime = meta.Time(reader.Int())
 
 	op, err := meta.Decode(reader.Bytes(1 << 16))
 	if err != nil {
@@ -195,7 +195,7 @@ func ReadChanges(body []byte) (r JournaledWrites, err error) {
 	if !ok {
 		return r, fault.New("journal", fault.Corrupt, "a record with %T", op)
 	}
-	r.change.attrs = attrs
+	r.set.attrs = attrs
 
 	var runs []byteRun
 	var sizes []int
@@ -205,7 +205,7 @@ func ReadChanges(body []byte) (r JournaledWrites, err error) {
 	}
 	for i, size := range sizes {
 		if data := reader.Fixed(size); runs[i].off >= 0 && runs[i].off <= meta.SizeMax-int64(size) {
-			r.change.bytes.write(runs[i].off, data)
+			r.set.bytes.write(runs[i].off, data)
 		}
 	}
 	return r, reader.Done()
@@ -230,11 +230,11 @@ func (f *File) Adopt(ev EventContext, r JournaledWrites) {
 	f.touch(ev)
 	f.writtenSinceClose = rewritten // the record stands for a close
 
-	r.change.closeAcked = true
-	r.change.staleWriteState = staleWriteState{baseIndex: ev.Applied, truncGen: f.truncGen}
-	r.change.attrsAtLastWrite = r.change.attrs // the record does not say whether they were set before the bytes
-	f.mergeChanges(r.change, 0)
-	f.buffered.mtime = r.change.mtime
+	r.set.promised = true
+	r.set.conflictState = conflictState{priorIndex: ev.Applied, truncGen: f.truncGen}
+	r.set.attrsAtLastWrite = r.set.attrs // the record does not say whether they were set before the bytes
+	f.mergeChanges(r.set, 0)
+	f.buffered.mtime = r.set.mtime
 	f.recordUpToDate = false
 }
 

@@ -18,9 +18,9 @@ import (
 // yieldTries is the number of tries in which a commit that is not late yields to every write of other mounts.
 const yieldTries = 4
 
-// staleWriteState relates a change to the writes of other mounts.
-type staleWriteState struct {
-	baseIndex    uint64 // a log index from before the change
+// conflictState relates a change to the writes of other mounts.
+type conflictState struct {
+	priorIndex   uint64 // a log index from before the change
 	truncGen     uint64 // Inode.TruncGen at that time, or less
 	late         bool
 	overtaken    bool
@@ -28,8 +28,8 @@ type staleWriteState struct {
 }
 
 // mergedWith returns the state of two merged changes.
-func (s staleWriteState) mergedWith(b staleWriteState) staleWriteState {
-	return staleWriteState{min(s.baseIndex, b.baseIndex), min(s.truncGen, b.truncGen), s.late || b.late,
+func (s conflictState) mergedWith(b conflictState) conflictState {
+	return conflictState{min(s.priorIndex, b.priorIndex), min(s.truncGen, b.truncGen), s.late || b.late,
 		s.overtaken || b.overtaken, s.conflictCopy}
 }
 
@@ -42,13 +42,13 @@ type ConflictCopy struct {
 
 func (c *changeSet) hasData() bool { return !c.bytes.empty() || len(c.tail) > 0 || c.extendTo > 0 }
 
-func (c *changeSet) isLate() bool { return c.late || c.closeAcked }
+func (c *changeSet) isLate() bool { return c.late || c.promised }
 
 // uncommitted returns the changes that are still meant for the file, and for each whether it has bytes or a size.
 func (f *File) uncommitted() iter.Seq2[*changeSet, bool] {
 	return func(yield func(*changeSet, bool) bool) {
 		for _, fl := range f.flushes {
-			if fl.lostErr == nil && fl.conflictCopy == nil &&
+			if fl.dropReason == nil && fl.conflictCopy == nil &&
 				!yield(&fl.changeSet, fl.hasData() || len(fl.movedAppends) > 0) {
 				return
 			}
@@ -61,13 +61,13 @@ func (f *File) uncommitted() iter.Seq2[*changeSet, bool] {
 	}
 }
 
-// recordBaseState is called before bytes or a size go into the buffer.
-func (f *File) recordBaseState(ev EventContext) {
+// initConflictState is called before bytes or a size go into the buffer.
+func (f *File) initConflictState(ev EventContext) {
 	if f.failures > 0 && f.Cost() == 0 && len(f.flushes) == 0 && !f.hasUnknownCommit() {
 		f.failures = 0 // the bytes that failed were truncated or dropped
 	}
 	if !f.buffered.hasData() {
-		f.buffered.staleWriteState = staleWriteState{baseIndex: ev.Applied, truncGen: f.truncGen}
+		f.buffered.conflictState = conflictState{priorIndex: ev.Applied, truncGen: f.truncGen}
 	}
 }
 
@@ -126,7 +126,7 @@ type ForeignWriteKnowledge struct {
 func (f *File) Observe(st meta.Inode, w ForeignWriteKnowledge) {
 	f.truncGen = max(f.truncGen, st.TruncGen)
 	for c := range f.uncommitted() {
-		if c.baseIndex < min(w.HeardFrom, st.DataGen) && (w.Foreign || f.otherWriteIndex != 0) {
+		if c.priorIndex < min(w.HeardFrom, st.DataGen) && (w.Foreign || f.otherWriteIndex != 0) {
 			c.overtaken = c.overtaken || st.TruncGen > c.truncGen || c.overlaps(Range{End: infinity})
 		}
 	}
@@ -150,7 +150,7 @@ func (f *File) Diverting() bool {
 
 // MayCommit reports whether the bytes of fl may still go into the file.
 func (f *File) MayCommit(fl *Flush) bool {
-	return fl.lostErr == nil && fl.conflictCopy == nil && !f.hasConflict()
+	return fl.dropReason == nil && fl.conflictCopy == nil && !f.hasConflict()
 }
 
 // DivertAfterRefusal is called when the log has refused queued commits, which fill a conflict copy up to the offset
@@ -200,7 +200,7 @@ func (f *File) divertAction(fl *Flush) DivertToConflictCopy {
 // handleDiverted handles the answer to DivertToConflictCopy.
 func (fl *Flush) handleDiverted() {
 	fl.conflictCopy.size += int64(len(fl.tail) + len(fl.movedAppends))
-	unplaceAll(fl.parts) // an earlier try may have stored the bytes for this file
+	unplaceAll(fl.pieces) // an earlier try may have stored the bytes for this file
 	fl.allCommitted = true
 	fl.endDelegation = false
 }
@@ -208,7 +208,7 @@ func (fl *Flush) handleDiverted() {
 // ReplacedBlocks returns the value of FileStateResult.Under for the file st in the view v. The caller need not hold its
 // lock on the File.
 func (s ReadFileState) ReplacedBlocks(v meta.View, st meta.Inode) (replaced extent.Map, err error) {
-	if !s.flush.attempt.contended {
+	if !s.flush.try.contended {
 		return nil, nil
 	}
 
@@ -222,9 +222,9 @@ func (s ReadFileState) ReplacedBlocks(v meta.View, st meta.Inode) (replaced exte
 		return replaced, err
 	}
 
-	for _, part := range s.flush.parts {
-		if !part.committed {
-			read(part.off, part.size)
+	for _, p := range s.flush.pieces {
+		if !p.committed {
+			read(p.off, p.size)
 		}
 	}
 	return replaced, err
@@ -234,17 +234,17 @@ func (s ReadFileState) ReplacedBlocks(v meta.View, st meta.Inode) (replaced exte
 // its way. But a faster writer of the same blocks could starve one that is not late yet. So in the end such a commit
 // passes over the writes that race with it.
 func (f *File) setConflictCheck(fl *Flush, op *meta.Commit) {
-	try := &fl.attempt
+	try := &fl.try
 	if len(op.Extents) == 0 {
 		return
 	}
 
 	op.YieldsFrom = try.base.inode.DataGen + 1
 	if try.base.inode.DataGen > try.base.index { // a queued op has no index yet
-		op.YieldsFrom = fl.baseIndex + 1
+		op.YieldsFrom = fl.priorIndex + 1
 	}
 
-	if try.retries >= yieldTries && !fl.isLate() {
+	if try.earlierTries >= yieldTries && !fl.isLate() {
 		op.Races = try.base.inode.Ctime
 	}
 	if try.contended {

@@ -32,16 +32,16 @@ func (o *commitOverlay) appliesToSize(size int64) bool { return o.appendAt <= si
 // Range is the bytes [Off, End) of a file.
 type Range = meta.ByteRange
 
-// recordCommit records that this peer has applied the proposed op, which belongs to the flush fl.
-func (f *File) recordCommit(fl *Flush, proposal *pendingCommit, answer ProposeResult) {
-	if !answer.Visible {
-		f.addOverlay(proposal.op, answer.Result.Index, fl.writtenRanges(proposal.committedTo))
+// noteCommit records that this peer has applied the proposed op, which belongs to the flush fl.
+func (f *File) noteCommit(fl *Flush, proposal *commitProposal, result ProposeResult) {
+	if !result.Visible {
+		f.addOverlay(proposal.op, result.Result.Index, fl.writtenRanges(proposal.committedTo))
 	}
 	fl.committedTo = proposal.committedTo
 	fl.expectedSize = max(fl.expectedSize, proposal.op.End)
 	f.growCommittedSize(proposal.op)
 	if f.delegated {
-		f.maxLogSize = max(f.committedSize, answer.Result.Inode.Size) // earlier unanswered ops can no longer apply
+		f.maxLogSize = max(f.committedSize, result.Result.Inode.Size) // earlier unanswered ops can no longer apply
 	}
 }
 
@@ -108,7 +108,7 @@ func (f *File) Released(index uint64) {
 // the op builds, that change may be the op. lastChange is the log index of the file's last change in the view.
 func (f *File) isAmbiguous(lastChange uint64) bool {
 	for _, fl := range f.flushes {
-		if p := fl.attempt.proposal; p != nil && lastChange > p.baseIndex {
+		if p := fl.try.proposal; p != nil && lastChange > p.baseIndex {
 			return true
 		}
 	}
@@ -119,13 +119,13 @@ func (f *File) isAmbiguous(lastChange uint64) bool {
 // bytes from the view. It replaces the ranges in the field Committed with the bytes of their extents, and then calls
 // CopyUncommitted to add the uncommitted bytes.
 type ReadOverlay struct {
-	Committed   []ExtentPiece
+	Committed   []ExtentRange
 	End         int64 // the file's size after all writes of this mount, including those outside the range
 	uncommitted []byteRun
 }
 
-// ExtentPiece is the part of an extent in a range.
-type ExtentPiece struct {
+// ExtentRange is the part of an extent in a range.
+type ExtentRange struct {
 	Range
 	Extent extent.Extent
 }
@@ -173,7 +173,7 @@ func (f *File) Overlay(viewIndex uint64, st meta.Inode, off, size int64) (overla
 	viewSize := st.Size
 	for _, o := range f.overlays {
 		if o.index > viewIndex && o.appliesToSize(viewSize) {
-			overlay.Committed = append(overlay.Committed, o.piecesIn(off, off+size)...)
+			overlay.Committed = append(overlay.Committed, o.extentRangesIn(off, off+size)...)
 			overlay.End = max(overlay.End, o.end)
 			viewSize = max(viewSize, o.end)
 		}
@@ -207,7 +207,7 @@ func (f *File) Overlay(viewIndex uint64, st meta.Inode, off, size int64) (overla
 // uncommitted changes. st is the file in the reader's view; appended bytes that st already contains are left out.
 func (f *File) placeTails(st meta.Inode, size int64, fn func(tail byteRun)) int64 {
 	add := func(c *changeSet) {
-		if tail := c.tail[min(c.unansweredCommit.appendedBytes(st), int64(len(c.tail))):]; len(tail) > 0 {
+		if tail := c.tail[min(c.unknownCommit.appendedBytes(st), int64(len(c.tail))):]; len(tail) > 0 {
 			fn(byteRun{size, tail})
 			size += int64(len(tail))
 		}
@@ -234,18 +234,18 @@ func (f *File) pendingChanges() []*changeSet {
 	return append(out, &f.buffered)
 }
 
-func (o *commitOverlay) piecesIn(off, end int64) (pieces []ExtentPiece) {
+func (o *commitOverlay) extentRangesIn(off, end int64) (ranges []ExtentRange) {
 	for _, w := range o.writtenRanges {
 		if w.End <= off || w.Off >= end {
 			continue
 		}
 		for _, e := range o.extents {
 			if from, to := max(off, w.Off, e.Off), min(end, w.End, e.End()); from < to {
-				pieces = append(pieces, ExtentPiece{Range{Off: from, End: to}, e})
+				ranges = append(ranges, ExtentRange{Range{Off: from, End: to}, e})
 			}
 		}
 	}
-	return pieces
+	return ranges
 }
 
 // Read fills p from the offset off, if one run of the buffered bytes covers all of p. It reports whether it did.

@@ -13,26 +13,26 @@ const sharedExtentBelow = 64 << 10
 // file, or several small ranges joined together, and has at most WindowBytes. It becomes one extent, or several if the
 // layout asks for smaller extents.
 type Payload struct {
-	parts []*blockRangeUpload
-	size  int64
+	pieces []*piece
+	size   int64
 }
 
 // groupPayloads groups the parts that are not stored at peers yet into payloads.
-func groupPayloads(parts []*blockRangeUpload) []Payload {
+func groupPayloads(pieces []*piece) []Payload {
 	var payloads []Payload
 	sharedIndex := -1 // index of the payload that collects small parts; -1: none yet
-	for _, part := range parts {
-		if part.extents != nil {
+	for _, p := range pieces {
+		if p.extents != nil {
 			continue
 		}
 
-		small := part.size < sharedExtentBelow
-		if small && sharedIndex >= 0 && payloads[sharedIndex].size+part.size <= WindowBytes {
-			payloads[sharedIndex].parts = append(payloads[sharedIndex].parts, part)
-			payloads[sharedIndex].size += part.size
+		small := p.size < sharedExtentBelow
+		if small && sharedIndex >= 0 && payloads[sharedIndex].size+p.size <= WindowBytes {
+			payloads[sharedIndex].pieces = append(payloads[sharedIndex].pieces, p)
+			payloads[sharedIndex].size += p.size
 			continue
 		}
-		payloads = append(payloads, Payload{parts: []*blockRangeUpload{part}, size: part.size})
+		payloads = append(payloads, Payload{pieces: []*piece{p}, size: p.size})
 		if small {
 			sharedIndex = len(payloads) - 1
 		}
@@ -42,44 +42,44 @@ func groupPayloads(parts []*blockRangeUpload) []Payload {
 
 // Bytes returns the contents of the payload. The result may share memory with the flush, so the caller must not change
 // it.
-func (l Payload) Bytes() []byte {
-	if len(l.parts) == 1 {
-		return l.parts[0].fill(l.parts[0].oldBytes)
+func (pl Payload) Bytes() []byte {
+	if len(pl.pieces) == 1 {
+		return pl.pieces[0].fill(pl.pieces[0].oldBytes)
 	}
 
-	data := make([]byte, l.size)
+	data := make([]byte, pl.size)
 	off := int64(0)
-	for _, part := range l.parts {
-		part.fillInto(data[off:off+part.size], part.oldBytes)
-		off += part.size
+	for _, p := range pl.pieces {
+		p.fillInto(data[off:off+p.size], p.oldBytes)
+		off += p.size
 	}
 	return data
 }
 
 // Off returns the file offset of the payload's first block, for the note that is stored with its extents. If the
 // payload joins several ranges of the file, the flag blockstore.FlagScattered is set in the result.
-func (l Payload) Off() int64 {
-	if len(l.parts) > 1 {
-		return l.parts[0].off | blockstore.FlagScattered
+func (pl Payload) Off() int64 {
+	if len(pl.pieces) > 1 {
+		return pl.pieces[0].off | blockstore.FlagScattered
 	}
-	return l.parts[0].off
+	return pl.pieces[0].off
 }
 
 // assignExtents gives each part its share of the payload's extents. They cover the payload in order, with
 // offsets relative to the payload's start.
-func (l Payload) assignExtents(extents []extent.Extent, session, since uint64) {
+func (pl Payload) assignExtents(extents []extent.Extent, session, restartMark uint64) {
 	from := int64(0)
-	for _, part := range l.parts {
-		part.samePayload = l.parts
-		part.session = session
-		part.restartMark = since
-		part.extents = make([]extent.Extent, 0, max(1, len(extents)/len(l.parts)))
+	for _, p := range pl.pieces {
+		p.samePayload = pl.pieces
+		p.session = session
+		p.restartMark = restartMark
+		p.extents = make([]extent.Extent, 0, max(1, len(extents)/len(pl.pieces)))
 
-		end := from + part.size
+		end := from + p.size
 		for len(extents) > 0 {
 			if c, ok := extents[0].Clip(from, end); ok {
-				c.Off += part.off - from
-				part.extents = append(part.extents, c)
+				c.Off += p.off - from
+				p.extents = append(p.extents, c)
 			}
 			if extents[0].End() > end {
 				break

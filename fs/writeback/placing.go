@@ -10,7 +10,7 @@ const placingExtentsMax = 2 * WindowBytes / blockstore.Size
 // payloadsWithinLimit returns the first payloads of fl, as many as may be stored now. Earlier flushes go first, so the
 // oldest one never waits.
 func (f *File) payloadsWithinLimit(fl *Flush, payloads []Payload) []Payload {
-	room := placingExtentsMax * int64(fl.attempt.base.inode.Layout.Unit()) * blockstore.Size
+	room := placingExtentsMax * int64(fl.try.base.inode.Layout.Unit()) * blockstore.Size
 	for _, earlier := range f.flushes {
 		if earlier == fl {
 			break
@@ -18,8 +18,8 @@ func (f *File) payloadsWithinLimit(fl *Flush, payloads []Payload) []Payload {
 		room -= earlier.unplacedBytes()
 	}
 
-	for i, p := range payloads {
-		room -= p.size
+	for i, pl := range payloads {
+		room -= pl.size
 		if room < 0 {
 			return payloads[:i]
 		}
@@ -29,9 +29,9 @@ func (f *File) payloadsWithinLimit(fl *Flush, payloads []Payload) []Payload {
 
 // unplacedBytes returns the size of the parts that are not stored at peers yet.
 func (fl *Flush) unplacedBytes() (bytes int64) {
-	for _, part := range fl.parts {
-		if part.extents == nil {
-			bytes += part.size
+	for _, p := range fl.pieces {
+		if p.extents == nil {
+			bytes += p.size
 		}
 	}
 	return bytes

@@ -22,12 +22,12 @@ func (f *File) AppendOffset() int64 {
 // Repeatable reports whether ForEachWrite describes all uncommitted changes, except for the mtime.
 func (f *File) Repeatable() bool {
 	isPlain := func(c *changeSet) bool {
-		return c.attrs.Mask == 0 && c.unansweredCommit == nil && c.conflictCopy == nil &&
+		return c.attrs.Mask == 0 && c.unknownCommit == nil && c.conflictCopy == nil &&
 			(f.delegated || len(c.appends) == 0)
 	}
 	return !f.resizing && !f.Recorded() && !f.hasConflict() && len(f.retries) == 0 && isPlain(&f.buffered) &&
 		!slices.ContainsFunc(f.flushes, func(fl *Flush) bool {
-			return !isPlain(&fl.changeSet) || fl.lostErr != nil || fl.committedTo > 0 || len(fl.movedAppends) > 0
+			return !isPlain(&fl.changeSet) || fl.dropReason != nil || fl.committedTo > 0 || len(fl.movedAppends) > 0
 		})
 }
 
@@ -47,7 +47,7 @@ func (f *File) ForEachWrite(write func(off int64, p []byte)) {
 	}
 
 	for _, fl := range f.flushes {
-		if p := fl.attempt.proposal; p != nil {
+		if p := fl.try.proposal; p != nil {
 			visit(&fl.changeSet, p.op.AppendAt)
 		} else {
 			visit(&fl.changeSet, AtEnd)

@@ -17,14 +17,14 @@ const (
 )
 
 // Step takes the answer to a flush's last action, or nil if the flush begins, and returns the next action.
-func (f *File) Step(ev EventContext, fl *Flush, answer ActionResult) FlushAction {
+func (f *File) Step(ev EventContext, fl *Flush, result ActionResult) FlushAction {
 	var err error
-	switch a := answer.(type) {
+	switch a := result.(type) {
 	case nil:
 	case ActionStopped:
 		return f.retryOrEnd(ev, fl, a.Err, a.Gone)
 	case FlushWaitTimedOut:
-		fl.mayMergeWithNext = false
+		fl.mayJoinNext = false
 	case CommitOutcomeResult:
 		err = f.handleOutcome(fl, a)
 	case FileStateResult:
@@ -54,11 +54,11 @@ func (f *File) Step(ev EventContext, fl *Flush, answer ActionResult) FlushAction
 // state, read the old bytes of partly overwritten blocks, store the bytes at peers, sync them, wait until earlier
 // flushes are committed, and propose the Commit op. DESIGN.md has the details.
 func (f *File) nextAction(ev EventContext, fl *Flush) FlushAction {
-	try := &fl.attempt
+	try := &fl.try
 	previous := f.previousFlush(fl)
 
-	if fl.lostErr != nil {
-		return f.endFlush(fl, fl.lostErr, false)
+	if fl.dropReason != nil {
+		return f.endFlush(fl, fl.dropReason, false)
 	}
 
 	// An ended flush stays in the list only if it has failed. Commits keep their order, so this one fails with it.
@@ -70,7 +70,7 @@ func (f *File) nextAction(ev EventContext, fl *Flush) FlushAction {
 	}
 
 	// An unanswered commit is resolved first: if it was applied, its bytes are already in the file.
-	if fl.unansweredCommit == nil && (fl.conflictCopy != nil || f.hasConflict()) {
+	if fl.unknownCommit == nil && (fl.conflictCopy != nil || f.hasConflict()) {
 		switch {
 		case previous != nil:
 			return AwaitFlush{}
@@ -83,10 +83,10 @@ func (f *File) nextAction(ev EventContext, fl *Flush) FlushAction {
 	// A tail, a retry, or a copy of old bytes needs the state after the earlier flushes, so it waits for them.
 	if !try.hasBase {
 		switch {
-		case previous != nil && (len(fl.tail) > 0 || try.retries > 0 || slices.Contains(f.flushes, fl.prerequisite)):
+		case previous != nil && (len(fl.tail) > 0 || try.earlierTries > 0 || slices.Contains(f.flushes, fl.prerequisite)):
 			return AwaitFlush{}
-		case fl.unansweredCommit != nil:
-			return QueryCommitOutcome{fl.unansweredCommit.UnknownOutcome}
+		case fl.unknownCommit != nil:
+			return QueryCommitOutcome{fl.unknownCommit.UnknownOutcome}
 		}
 		try.wasOldest = previous == nil
 		try.contended = f.otherWriteIndex != 0
@@ -98,17 +98,17 @@ func (f *File) nextAction(ev EventContext, fl *Flush) FlushAction {
 	}
 
 	// flushes that share a commit also share its sync
-	sharesCommit := fl.mayMergeWithNext || (previous != nil && previous.mayMergeWithNext)
-	if toPlace := groupPayloads(fl.parts); len(toPlace) > 0 {
+	sharesCommit := fl.mayJoinNext || (previous != nil && previous.mayJoinNext)
+	if toPlace := groupPayloads(fl.pieces); len(toPlace) > 0 {
 		size := max(try.base.inode.Size+int64(len(fl.tail)), fl.end)
 		try.withSync = len(toPlace) == 1 && !sharesCommit && !fl.sharesSync
-		small := len(toPlace[0].parts) == len(fl.parts) && toPlace[0].size <= meta.LoggedExtentBlocksMax*blockstore.Size
+		small := len(toPlace[0].pieces) == len(fl.pieces) && toPlace[0].size <= meta.LoggedExtentBlocksMax*blockstore.Size
 		// If the log refuses a queued commit, its conflict copy needs the bytes from the peers.
 		mayLog := try.withSync && small && (fl.syncRequested || try.base.inode.DelegatedTo == 0)
 		if toPlace = f.payloadsWithinLimit(fl, toPlace); len(toPlace) == 0 {
 			return AwaitFlush{}
 		}
-		return PlacePayloads{toPlace, try.base.inode.Layout, try.withSync, try.base.session, size, fl.closeAcked,
+		return PlacePayloads{toPlace, try.base.inode.Layout, try.withSync, try.base.session, size, fl.promised,
 			mayLog}
 	}
 
@@ -117,16 +117,16 @@ func (f *File) nextAction(ev EventContext, fl *Flush) FlushAction {
 		if previous != nil {
 			return AwaitFlush{}
 		}
-		if a := f.awaitOrMergeNext(ev, fl); a != nil {
+		if a := f.awaitOrJoinNext(ev, fl); a != nil {
 			return a
 		}
-		fl.mayMergeWithNext = false
+		fl.mayJoinNext = false
 	}
 
 	// The commit may name only extents that at least one peer has synced.
 	if !try.syncDone {
 		if locations := fl.locations(); len(locations) > 0 {
-			return SyncExtents{locations, fl.earliestPlaced()}
+			return SyncExtents{locations, fl.earliestRestartMark()}
 		}
 		try.syncDone = true
 		fl.synced = fl.syncRequested
@@ -139,12 +139,12 @@ func (f *File) nextAction(ev EventContext, fl *Flush) FlushAction {
 	return f.propose(ev, fl)
 }
 
-// changesBaseOf reports whether a later flush must wait for fl before it reads old blocks. The argument has the byte
+// changesOldBlocksOf reports whether a later flush must wait for fl before it reads old blocks. The argument has the byte
 // ranges of the later flush. Where such a range covers only some bytes of a block, the later flush copies the block's
 // other bytes from the file. It must wait if fl may change that block.
-func (fl *Flush) changesBaseOf(parts []*blockRangeUpload) (overlaps bool) {
-	for _, part := range parts {
-		for _, off := range part.partialBlocks {
+func (fl *Flush) changesOldBlocksOf(pieces []*piece) (overlaps bool) {
+	for _, p := range pieces {
+		for _, off := range p.partialBlocks {
 			fl.bytes.forEachIn(off, off+blockstore.Size, func(byteRun) { overlaps = true })
 			if overlaps || len(fl.tail) > 0 { // appended bytes have no offset yet, so they may land in any block
 				return true
@@ -169,9 +169,9 @@ func (s ReadFileState) PartialBlocks(size int64) (blocks []int64) {
 		return blocks
 	}
 
-	for _, part := range fl.parts {
-		if !part.committed {
-			blocks = append(blocks, part.partialBlocks...)
+	for _, p := range fl.pieces {
+		if !p.committed {
+			blocks = append(blocks, p.partialBlocks...)
 		}
 	}
 	return blocks
@@ -181,48 +181,48 @@ func (s ReadFileState) PartialBlocks(size int64) (blocks []int64) {
 // bytes their offset, and lists the old blocks that must be read. If an earlier try has stored bytes that do not fit
 // this state, it marks them to be stored again.
 func (fl *Flush) handleFileState(ev EventContext, result FileStateResult) {
-	try := &fl.attempt
+	try := &fl.try
 	size := result.Inode.Size
 	if fl.mustMoveAppends(size) {
-		fl.moveAppends() // fl.attempt.hasBase stays false, so the next action is another ReadFileState
+		fl.moveAppends() // fl.try.hasBase stays false, so the next action is another ReadFileState
 		return
 	}
 
 	try.hasBase = true
 	try.base = commitBase{result.Index, result.Inode, ev.Session, result.Under}
-	unplaceExpired(fl.parts, ev.Session, fl.committedTo)
+	unplaceExpired(fl.pieces, ev.Session, fl.committedTo)
 	if len(fl.tail) > 0 {
-		fl.parts = append(slices.DeleteFunc(fl.parts, isPending), newParts(cutDataAt(size, fl.tail))...)
+		fl.pieces = append(slices.DeleteFunc(fl.pieces, isUncommitted), newPieces(blockRangesAt(size, fl.tail))...)
 	}
 
-	for _, part := range fl.parts {
-		if part.committed {
+	for _, p := range fl.pieces {
+		if p.committed {
 			continue
 		}
-		part.currentBlocks, result.Blocks = result.Blocks[:len(part.partialBlocks)],
-			result.Blocks[len(part.partialBlocks):]
+		p.currentBlocks, result.Blocks = result.Blocks[:len(p.partialBlocks)],
+			result.Blocks[len(p.partialBlocks):]
 	}
-	unplacePayloads(fl.parts, func(part *blockRangeUpload) bool { return !part.committed && part.baseChanged(size) })
-	for _, part := range fl.parts {
-		if !part.committed && part.extents == nil {
-			try.toFetch = append(try.toFetch, part.preparePartials(size)...)
+	unplaceIf(fl.pieces, func(p *piece) bool { return !p.committed && p.oldBlocksChanged(size) })
+	for _, p := range fl.pieces {
+		if !p.committed && p.extents == nil {
+			try.toFetch = append(try.toFetch, p.prepareOldBlocks(size)...)
 		}
-		part.currentBlocks = nil
+		p.currentBlocks = nil
 	}
 }
 
 // handleFetched handles the answer to the action FetchBlocks: it records which old blocks were read. If some were
 // missed, it returns fault.Conflict, so that the flush starts a new try and finds their new location.
 func (fl *Flush) handleFetched(result FetchResult) error {
-	fl.attempt.toFetch = nil
+	fl.try.toFetch = nil
 	missed := map[int64]bool{}
 	for _, off := range result.Missed {
 		missed[off] = true
 	}
 
-	for _, part := range fl.parts {
-		for i := range part.oldBlocks {
-			part.oldBlocks[i].fetched = part.oldBlocks[i].fetched || !missed[part.partialBlocks[i]]
+	for _, p := range fl.pieces {
+		for i := range p.oldBlocks {
+			p.oldBlocks[i].fetched = p.oldBlocks[i].fetched || !missed[p.partialBlocks[i]]
 		}
 	}
 
@@ -235,17 +235,17 @@ func (fl *Flush) handleFetched(result FetchResult) error {
 // handlePlaced handles the answer to the action PlacePayloads: it records the extents in which the flush's bytes were
 // stored.
 func (fl *Flush) handlePlaced(result PayloadPlacementResult) error {
-	try := &fl.attempt
+	try := &fl.try
 	placedEarlier := false
-	for _, part := range fl.parts {
-		placedEarlier = placedEarlier || part.extents != nil
+	for _, p := range fl.pieces {
+		placedEarlier = placedEarlier || p.extents != nil
 	}
 
 	if result.Logged != nil {
 		fl.loggedExtent = result.Logged
 	}
 
-	toPlace := groupPayloads(fl.parts)
+	toPlace := groupPayloads(fl.pieces)
 	for i, extents := range result.Payloads {
 		if extents == nil {
 			continue
@@ -272,12 +272,12 @@ func (fl *Flush) handlePlaced(result PayloadPlacementResult) error {
 // the sync. If no other peer has synced that extent, handleSynced returns fault.Conflict, and the next try stores all
 // uncommitted bytes again.
 func (fl *Flush) handleSynced(outcome SyncOutcome) error {
-	fl.attempt.syncDone = true
+	fl.try.syncDone = true
 	fl.synced = outcome.AllSynced()
-	for _, part := range fl.parts {
-		for _, e := range part.extents {
-			if !part.committed && e.Inline == "" && !outcome.covers(e.Location) {
-				unplaceAll(fl.parts)
+	for _, p := range fl.pieces {
+		for _, e := range p.extents {
+			if !p.committed && e.Inline == "" && !outcome.covers(e.Location) {
+				unplaceAll(fl.pieces)
 				return fault.New("vfs flush", fault.Conflict, "a peer has restarted before it synced")
 			}
 		}
@@ -288,28 +288,28 @@ func (fl *Flush) handleSynced(outcome SyncOutcome) error {
 // retryOrEnd handles an error of a flush. After fault.Conflict it starts another try, up to triesMax times. Any other
 // error ends the flush.
 func (f *File) retryOrEnd(ev EventContext, fl *Flush, err error, gone bool) FlushAction {
-	if !errors.Is(err, fault.Conflict) || fl.attempt.retries >= triesMax {
+	if !errors.Is(err, fault.Conflict) || fl.try.earlierTries >= triesMax {
 		return f.endFlush(fl, err, gone)
 	}
-	fl.attempt = commitTry{retries: fl.attempt.retries + 1}
+	fl.try = commitTry{earlierTries: fl.try.earlierTries + 1}
 	return f.nextAction(ev, fl)
 }
 
 // locations returns the locations of the flush's extents, without duplicates.
 func (fl *Flush) locations() (list []placement.ExtentLocation) {
-	for _, part := range fl.parts {
-		list = AppendLocations(list, part.extents...)
+	for _, p := range fl.pieces {
+		list = AppendLocations(list, p.extents...)
 	}
 	return list
 }
 
-// earliestPlaced returns the earliest timestamp (vfs.PeerExtentSyncer.RestartMark) at which a part of the flush was
+// earliestRestartMark returns the earliest timestamp (vfs.PeerExtentSyncer.RestartMark) at which a part of the flush was
 // stored.
-func (fl *Flush) earliestPlaced() (since uint64) {
-	for _, part := range fl.parts {
-		if len(part.extents) > 0 {
-			since = earlierMark(since, part.restartMark)
+func (fl *Flush) earliestRestartMark() (mark uint64) {
+	for _, p := range fl.pieces {
+		if len(p.extents) > 0 {
+			mark = earlierMark(mark, p.restartMark)
 		}
 	}
-	return since
+	return mark
 }

@@ -26,8 +26,8 @@ func (m *mount) leaveUnsynced(op *meta.Commit) {
 	}
 }
 
-// settleCommits lets the peers sync by themselves, and the leader record that.
-func (m *mount) settleCommits() {
+// markDurable lets the peers sync by themselves, and the leader record that.
+func (m *mount) markDurable() {
 	v := m.newestView()
 	defer v.Close()
 	st, _ := v.Stat(m.ino)

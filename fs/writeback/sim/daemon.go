@@ -278,38 +278,38 @@ func (d *daemon) propose(body []byte) *proposal {
 }
 
 // commit carries out the Propose of a flush. It returns nil while the flush waits for the outcome.
-func (d *daemon) commit(x *runningFlush, a writeback.ProposeCommit) writeback.ActionResult {
+func (d *daemon) commit(flush *runningFlush, a writeback.ProposeCommit) writeback.ActionResult {
 	m := d.mount
-	if x.proposal == nil {
+	if flush.proposal == nil {
 		if a.Session != d.Session {
 			return writeback.ProposeResult{Err: fault.Conflict}
 		}
 		if !d.hasSession() {
 			return nil
 		}
-		x.proposal = d.propose(meta.Encode(a.Op))
-		m.commits[[2]uint64{d.Session, x.proposal.seq}] = a.Op
-		x.proposal.deadline = m.now + 2*time.Second
+		flush.proposal = d.propose(meta.Encode(a.Op))
+		m.commits[[2]uint64{d.Session, flush.proposal.seq}] = a.Op
+		flush.proposal.deadline = m.now + 2*time.Second
 		if m.faultOccurs(6) {
-			x.proposal.deadline = m.now + m.cluster.RandomDuration(0, 50*time.Millisecond)
+			flush.proposal.deadline = m.now + m.cluster.RandomDuration(0, 50*time.Millisecond)
 		}
 	}
 
-	p := x.proposal
+	p := flush.proposal
 	if !p.done && m.now < p.deadline {
 		return nil
 	}
 
-	x.proposal = nil
+	flush.proposal = nil
 	if !p.done {
 		m.report.UnknownOutcomes++
-		return writeback.ProposeResult{Err: d.unknownOutcome(p, a.Op)}
+		return writeback.ProposeResult{Err: d.unknownOutcomeError(p, a.Op)}
 	}
 
 	res, err := meta.DecodeResult(p.result)
 	switch {
 	case errors.Is(err, fault.Ended) && p.snapshotInstalls != d.snapshotInstalls:
-		m.disk.markExtents(a.Op, func(x *storedExtent) { x.outcomeUnknown = true })
+		m.disk.markExtents(a.Op, func(stored *storedExtent) { stored.outcomeUnknown = true })
 		err = fault.New("propose", fault.Other, "the op may be in a snapshot")
 	case errors.Is(err, fault.Ended):
 		err = fault.Conflict
@@ -317,8 +317,8 @@ func (d *daemon) commit(x *runningFlush, a writeback.ProposeCommit) writeback.Ac
 	return writeback.ProposeResult{Result: res, Err: err}
 }
 
-// unknownOutcome returns the error for a flush that has stopped waiting for p.
-func (d *daemon) unknownOutcome(p *proposal, op meta.Commit) error {
+// unknownOutcomeError returns the error for a flush that has stopped waiting for p.
+func (d *daemon) unknownOutcomeError(p *proposal, op meta.Commit) error {
 	d.mount.disk.markExtents(op, func(stored *storedExtent) { stored.outcomeUnknown = true })
 	timeoutErr := fault.New("propose", fault.Timeout, "no answer yet")
 	if op.Appends() && d.mount.opts.Break == AppendTwice {
@@ -343,6 +343,6 @@ func (s *sim) recordCommit(p raft.Proposal, result []byte) {
 	delete(s.commits, key)
 	if res, err := meta.DecodeResult(result); isFirst && err == nil {
 		s.recordApplied(op)
-		s.tracef("session %x: commit %d at %d", p.Session, len(op.Extents), res.Index)
+		s.tracef("session %flush: commit %d at %d", p.Session, len(op.Extents), res.Index)
 	}
 }

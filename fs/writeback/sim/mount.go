@@ -35,7 +35,7 @@ type mount struct {
 	// appendedInPlace says that uncommitted bytes may have been appended under a delegation.
 	appendedInPlace bool
 	*mountCoherence
-	writeKnowledge
+	writeTracking
 	delayedOp func() // an op whose caller has ended: it is applied before this mount's next op, or never
 }
 
@@ -169,7 +169,7 @@ func (m *mount) performAction(flush *runningFlush) writeback.ActionResult {
 		flush.tries++
 		state.Inode, _ = v.Stat(m.ino)
 		flush.ctime = state.Inode.Ctime
-		m.describeWriters(a, v, &state)
+		m.addWriters(a, v, &state)
 		for _, off := range a.PartialBlocks(state.Inode.Size) {
 			list, _ := v.Extents(m.ino, off, blockstore.Size)
 			state.Blocks = append(state.Blocks, blockAt(list, off))
@@ -280,7 +280,7 @@ func (m *mount) propose(a writeback.ProposeCommit) writeback.ActionResult {
 	case m.faultOccurs(12):
 		return writeback.ProposeResult{Err: fault.Conflict}
 	case m.faultOccurs(12):
-		return m.loseAnswer(a.Op)
+		return m.proposeAndLoseAnswer(a.Op)
 	}
 
 	res, err := m.apply(a.Op)
@@ -310,8 +310,8 @@ func (s *sim) recordApplied(op meta.Commit) {
 	}
 }
 
-// loseAnswer loses the answer of an op.
-func (m *mount) loseAnswer(op meta.Commit) writeback.ActionResult {
+// proposeAndLoseAnswer loses the answer of an op.
+func (m *mount) proposeAndLoseAnswer(op meta.Commit) writeback.ActionResult {
 	m.disk.markExtents(op, func(stored *storedExtent) { stored.outcomeUnknown = true })
 
 	happened := false
@@ -439,7 +439,7 @@ func (m *mount) read() (c fileContent, ok bool) {
 
 	data := m.committedBytes(m.view, st.Size)
 	for _, p := range overlay.Committed {
-		m.copyPiece(data, p)
+		m.copyRange(data, p)
 	}
 
 	overlay.CopyUncommitted(m.region.Off, data)
@@ -453,7 +453,7 @@ func (m *mount) committedBytes(v meta.View, size int64) []byte {
 	data := make([]byte, m.size())
 	list, _ := v.Extents(m.ino, m.region.Off, m.size())
 	for _, e := range list {
-		m.copyPiece(data, writeback.ExtentPiece{
+		m.copyRange(data, writeback.ExtentRange{
 			Range:  writeback.Range{Off: e.Off, End: min(e.ValidEnd(), size)},
 			Extent: e,
 		})
@@ -461,8 +461,8 @@ func (m *mount) committedBytes(v meta.View, size int64) []byte {
 	return data
 }
 
-// copyPiece copies the bytes of a piece to data, which is the region.
-func (m *mount) copyPiece(data []byte, p writeback.ExtentPiece) {
+// copyRange copies the bytes of a piece to data, which is the region.
+func (m *mount) copyRange(data []byte, p writeback.ExtentRange) {
 	from, to := max(p.Off, m.region.Off), min(p.End, m.region.End)
 	if from >= to {
 		return

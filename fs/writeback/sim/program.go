@@ -85,12 +85,12 @@ func (s *sim) nextCall(m *mount) pendingCall {
 		}
 		// The program had a lock since its last close. Of a series of ops the first ones may be in the log.
 		if !s.opts.Crashes && !m.flushWasSplit && s.chance(3) {
-			apart := m.commitsApart()
+			apart := m.mayCommitApart()
 			m.file.LoseLocks(fault.Ended)
 			m.file.EndDelegation()
 			m.writeJournal()
 			m.finishFlushes()
-			s.compareParts(m, apart)
+			s.compareAllowingMix(m, apart)
 			return nil
 		}
 		m.file.EndDelegation()
@@ -100,7 +100,7 @@ func (s *sim) nextCall(m *mount) pendingCall {
 	case (k == 17 || k == 18) && s.opts.Blackouts:
 		m.blackout()
 	case k == 19 && s.opts.Blackouts:
-		m.settleCommits()
+		m.markDurable()
 	default:
 		return m.checkRead()
 	}
@@ -123,7 +123,7 @@ func (m *mount) checkRead() pendingCall {
 			awaited = m.flushAll()
 			return false
 		}
-		got, ok := m.readAnswered()
+		got, ok := m.readCoherently()
 		if ok && got != m.model.newest() {
 			m.fail("mount %d reads\n\t%v, want\n\t%v", m.number, got, m.model.newest())
 		}
@@ -324,17 +324,17 @@ func (s *sim) compare(m *mount) {
 	}
 }
 
-// commitsApart reports whether appended bytes may have been divided from the other bytes of their flush.
-func (m *mount) commitsApart() bool { return m.appendedInPlace && !m.file.Delegated() }
+// mayCommitApart reports whether appended bytes may have been divided from the other bytes of their flush.
+func (m *mount) mayCommitApart() bool { return m.appendedInPlace && !m.file.Delegated() }
 
 func (m *mount) killAndCompare() {
-	apart := m.commitsApart()
+	apart := m.mayCommitApart()
 	m.kill()
-	m.compareParts(m, apart)
+	m.compareAllowingMix(m, apart)
 }
 
-// compareParts is compare. If apart is set, unclosed writes may also have survived in part.
-func (s *sim) compareParts(m *mount, apart bool) {
+// compareAllowingMix is compare. If apart is set, unclosed writes may also have survived in part.
+func (s *sim) compareAllowingMix(m *mount, apart bool) {
 	if got, ok := m.read(); ok && apart && s.model.isMixOfStates(got) {
 		s.model.restart(got)
 	}

@@ -46,8 +46,8 @@ type rivalWrite struct {
 
 func (w *rivalWrite) isLate() bool { return w.late }
 
-// writeKnowledge is a mount's knowledge of the log's writes.
-type writeKnowledge struct {
+// writeTracking is a mount's knowledge of the log's writes.
+type writeTracking struct {
 	heardFrom, heardTo uint64
 	sessions           []uint64
 	fences             int  // times that its handles have failed
@@ -88,8 +88,8 @@ func (m *mount) isForeign(session uint64) bool {
 	return session != 0 && session != m.session && !slices.Contains(m.sessions, session)
 }
 
-// describeWriters completes the answer to a ReadFileState.
-func (m *mount) describeWriters(action writeback.ReadFileState, v meta.View, result *writeback.FileStateResult) {
+// addWriters completes the answer to a ReadFileState.
+func (m *mount) addWriters(action writeback.ReadFileState, v meta.View, result *writeback.FileStateResult) {
 	result.Writers = writeback.ForeignWriteKnowledge{Foreign: m.isForeign(result.Inode.Writer), HeardFrom: m.heardFrom}
 	result.Under, _ = action.ReplacedBlocks(v, result.Inode)
 }
@@ -118,9 +118,9 @@ func (m *mount) hasConflict() bool {
 }
 
 // markClosed tells the model that a close has succeeded, or that the daemon is new.
-func (k *writeKnowledge) markClosed() {
-	k.unclosed = false
-	k.logHidden = false
+func (t *writeTracking) markClosed() {
+	t.unclosed = false
+	t.logHidden = false
 }
 
 func (m *mount) divert(a writeback.DivertToConflictCopy) writeback.ActionResult {

@@ -34,9 +34,9 @@ func (s *sim) turnProgram(m *mount) func() {
 	}
 }
 
-// readAnswered reads the file in the state that coherence permits for its attributes, which every op changes. ok is
+// readCoherently reads the file in the state that coherence permits for its attributes, which every op changes. ok is
 // false if the read must wait.
-func (m *mount) readAnswered() (c fileContent, ok bool) {
+func (m *mount) readCoherently() (c fileContent, ok bool) {
 	if m.daemon != nil && !m.updateView(coherence.NewRetriableObjectRead(coherence.Attr(m.ino))) {
 		return c, false
 	}
@@ -46,7 +46,7 @@ func (m *mount) readAnswered() (c fileContent, ok bool) {
 // observe reads the file on a mount that does not write.
 func (m *mount) observe() pendingCall {
 	return func() bool {
-		got, ok := m.readAnswered()
+		got, ok := m.readCoherently()
 		if ok && !slices.Contains(m.model.states, got) {
 			m.fail("mount %d finds\n\t%v, want one of\n\t%v", m.number, got, m.model.states)
 		}
@@ -62,7 +62,7 @@ func (m *mount) resume() bool {
 	if !m.file.Idle() || !m.daemon.hasSession() || m.released.Prefix < m.core.Applied() {
 		return false
 	}
-	if _, ok := m.readAnswered(); !ok {
+	if _, ok := m.readCoherently(); !ok {
 		return false
 	}
 	m.compare(m)
