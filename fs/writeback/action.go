@@ -40,7 +40,8 @@ type (
 		Session  uint64 // the session that owns the extents until they are committed
 		Size     int64  // size of the file after the flush; a tiny file may be stored in its inode
 		Promised bool   // a close has reported success for some of the bytes, so fewer copies are better than none
-		// there is one small payload, and it may travel in the commit instead; see PayloadPlacementResult.Logged
+		// MayLog says that the only payload is small, and may travel in the commit instead; see
+		// PayloadPlacementResult.Logged.
 		MayLog bool
 	}
 
@@ -89,7 +90,7 @@ func (FenceHandles) action()          {}
 func (DivertToConflictCopy) action()  {}
 func (EndFlush) action()              {}
 
-// ActionResult is how an action ended.
+// ActionResult is the answer to a FlushAction.
 type ActionResult interface{ result() }
 
 type (
@@ -116,7 +117,7 @@ type (
 		Inode   meta.Inode
 		Writers ForeignWriteKnowledge
 		Under   extent.Map // the blocks that the flush replaces; see ReadFileState.ReplacedBlocks
-		// the current extent of each block that ReadFileState.PartialBlocks lists; zero for a hole
+		// Blocks has the current extent of each block that ReadFileState.PartialBlocks lists. It is zero for a hole.
 		Blocks []extent.Extent
 	}
 
@@ -163,12 +164,11 @@ func (ConflictCopyDone) result()       {}
 func (SyncResult) result()             {}
 func (ProposeResult) result()          {}
 
-// PartialBlock is an existing block of which the flush overwrites only some bytes. The field Shown says how many bytes
-// at the start of the block belong to the file; the rest counts as zeros.
+// PartialBlock is an existing block of which the flush overwrites only some bytes, and so must read the others.
 type PartialBlock struct {
 	extent.Extent
 	Block []byte // FetchBlocks reads the content into this buffer
-	Shown int64
+	Shown int64  // so many bytes at the start of the block belong to the file; the rest counts as zeros
 }
 
 // StoredExtent is an extent and the note with which it was stored.

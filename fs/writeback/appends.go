@@ -6,7 +6,7 @@ import "slices"
 // another mount may append at the same offset. So the File remembers which bytes were appended, and their commit checks
 // that the file still has the expected size. If the size differs, the bytes move to the new end.
 
-// markAppended records that [off, end) was appended. The range still counts as appended if a part of it is overwritten
+// markAppended notes that [off, end) was appended. The range still counts as appended if a part of it is overwritten
 // later.
 func (c *changeSet) markAppended(off, end int64) {
 	if k := len(c.appends) - 1; k >= 0 && c.appends[k].End == off {
@@ -61,8 +61,8 @@ func (c *changeSet) endsWithAppend() bool {
 	return len(c.appends) == 1 && c.extendTo == 0 && c.appends[0].End >= c.bytes.end()
 }
 
-// splitOffAppends takes the offsets away from the appended bytes of c, by moving these bytes to c.tail. It removes all
-// other bytes from c, and returns them as a change that must be committed before c.
+// splitOffAppends moves the appended bytes of c to c.tail, where they have no offset. It removes all other bytes from
+// c, and returns them as a change set that must be committed before c.
 func (c *changeSet) splitOffAppends() (earlierChange changeSet) {
 	earlierChange = changeSet{mtime: c.mtime, promised: c.promised, conflictState: c.conflictState}
 	var tail []byte
@@ -78,10 +78,11 @@ func (c *changeSet) splitOffAppends() (earlierChange changeSet) {
 	return earlierChange
 }
 
+// cost returns the memory that the bytes of the flush take.
 func (fl *Flush) cost() int64 { return fl.changeSet.cost() + int64(len(fl.movedAppends)) }
 
-// mustMoveAppends reports whether appended bytes need other offsets, because another mount has changed the end of the
-// file.
+// mustMoveAppends reports whether appended bytes need other offsets, because another mount has changed the size of the
+// file. Only the oldest flush can tell: for a later one, the size still lacks the bytes of earlier flushes.
 func (fl *Flush) mustMoveAppends(size int64) bool {
 	return len(fl.appends) > 0 && fl.try.wasOldest && size != fl.expectedSize
 }
@@ -102,8 +103,8 @@ func (fl *Flush) moveAppends() {
 	}
 }
 
-// continueWithMoved makes the flush append the bytes in fl.movedAppends. It is called when the flush's other bytes are
-// committed.
+// continueWithMoved turns fl.movedAppends into the flush's tail, and starts a try for it. The flush's other bytes must
+// be committed.
 func (fl *Flush) continueWithMoved() {
 	fl.tail = fl.movedAppends
 	fl.movedAppends = nil

@@ -5,15 +5,15 @@ import (
 	"dfs/fs/extent"
 )
 
-// blockRange is a range of whole blocks that is stored together: neighbouring runs of written bytes, extended to the
-// borders of their blocks. Invariants: off and size are multiples of blockstore.Size; size <= WindowBytes.
+// blockRange is a range of whole blocks around neighbouring runs of written bytes. Its off and size are multiples of
+// blockstore.Size, and it lies within one window.
 type blockRange struct {
 	off, size int64
 	runs      []byteRun // inside [off, off+size), in order
 }
 
-// blockRangesOf turns sorted runs into pieces. It rounds each run out to whole blocks, and joins runs that then touch
-// within one window.
+// blockRangesOf returns the block ranges that cover the sorted runs. It rounds each run out to whole blocks, and joins
+// runs that then touch within one window.
 func blockRangesOf(runs []byteRun) []blockRange {
 	var ranges []blockRange
 	for i := range runs {
@@ -29,7 +29,7 @@ func blockRangesOf(runs []byteRun) []blockRange {
 	return ranges
 }
 
-// blockRangesAt turns data, which begins at the file offset off, into pieces: one for each window that data touches.
+// blockRangesAt returns the block ranges for data at the file offset off: one for each window that data touches.
 func blockRangesAt(off int64, data []byte) []blockRange {
 	var runs []byteRun
 	for len(data) > 0 {
@@ -53,7 +53,7 @@ func (br blockRange) partialOffsets() []int64 {
 	for _, r := range br.runs {
 		if r.off > checkedUpTo {
 			// The gap before r touches at most two blocks, because runs with a whole block between them are in
-			// different pieces.
+			// different block ranges.
 			for b := extent.Floor(checkedUpTo); b < r.off; b += blockstore.Size {
 				add(b)
 			}
@@ -76,9 +76,8 @@ func (br blockRange) covers(from, to int64) bool {
 	return from >= to
 }
 
-// fill returns the contents of br's blocks. Bytes that the runs do not cover come from the given map, which has the
-// file's existing blocks by offset. A block that is not in the map counts as zeros. The result may be the memory of
-// br's only run.
+// fill returns the contents of br's blocks. Bytes that the runs do not cover come from oldBytes, which has the file's
+// old blocks by offset. A block that is not there counts as zeros. The result may be the memory of br's only run.
 func (br blockRange) fill(oldBytes map[int64][]byte) []byte {
 	if len(br.runs) == 1 && int64(len(br.runs[0].data)) == br.size {
 		return br.runs[0].data

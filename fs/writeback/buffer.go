@@ -24,7 +24,7 @@ type byteRun struct {
 
 func (r byteRun) end() int64 { return r.off + int64(len(r.data)) }
 
-// clip returns the part of r in [from, to).
+// clip returns the part of r in [from, to), and whether there is one.
 func (r byteRun) clip(from, to int64) (byteRun, bool) {
 	from, to = max(from, r.off), min(to, r.end())
 	if from >= to {
@@ -36,8 +36,8 @@ func (r byteRun) clip(from, to int64) (byteRun, bool) {
 // writeBuffer stores written bytes as runs, grouped by window. The runs of a window are sorted, disjoint and not empty,
 // but may touch each other. No run crosses the border of a window. The zero value is empty.
 type writeBuffer struct {
-	windows map[int64][]byteRun
-	cost    int64 // the length of all runs, plus RunCost for each
+	windows map[int64][]byteRun // by the number of the window
+	cost    int64               // the length of all runs, plus RunCost for each
 }
 
 func (b *writeBuffer) empty() bool { return len(b.windows) == 0 }
@@ -52,6 +52,7 @@ func (b *writeBuffer) write(off int64, p []byte) {
 	}
 }
 
+// writeWindow is write for bytes that lie within the given window.
 func (b *writeBuffer) writeWindow(window, off int64, p []byte) {
 	if b.windows == nil {
 		b.windows = map[int64][]byteRun{}

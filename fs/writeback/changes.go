@@ -2,21 +2,23 @@ package writeback
 
 import "dfs/fs/meta"
 
-// JournaledWrites has the contents of a KindChanges record, for the daemon that follows a crash.
+// JournaledWrites is a copy of uncommitted changes of a file: bytes, a size and attributes. It comes from a KindChanges
+// record after a crash (ReadChanges), or from a flush whose bytes must go into another file (File.Changes).
 type JournaledWrites struct {
 	Ino    meta.Ino
-	Writer uint64 // session that wrote it
-	number uint64
+	Writer uint64 // the session that wrote the record
+	number uint64 // of the record
 	set    changeSet
 }
 
-// WithoutAttrs returns w without its attributes.
+// WithoutAttrs returns the changes without their attributes.
 func (w JournaledWrites) WithoutAttrs() JournaledWrites {
 	w.set.attrs.Mask = 0
 	return w
 }
 
-// ForInode returns w for the file st. If a commit has set newer attributes before the crash, w loses its own.
+// ForInode returns the changes that are still to be applied to the file st. These lack the attributes if a commit that
+// names their record has set newer ones before the crash.
 func (w JournaledWrites) ForInode(st meta.Inode) JournaledWrites {
 	if number, _ := st.Record(); number == w.number {
 		return w.WithoutAttrs()
@@ -24,14 +26,14 @@ func (w JournaledWrites) ForInode(st meta.Inode) JournaledWrites {
 	return w
 }
 
-// Each calls fn for each range of bytes in the record, in order.
+// Each calls fn for each run of written bytes, in the order of their offsets.
 func (w JournaledWrites) Each(fn func(off int64, data []byte)) {
 	for _, run := range w.set.bytes.allRuns() {
 		fn(run.off, run.data)
 	}
 }
 
-// Commit returns the op that gives the file st the size, the times and the attributes in the record, but no bytes.
+// Commit returns an op that gives the file st the new size, times and attributes. The op has no extents.
 func (w JournaledWrites) Commit(st meta.Inode) meta.Commit {
 	c := w.ForInode(st).set
 	op := meta.Commit{
@@ -55,17 +57,18 @@ func ChangesOfWrite(off int64, data []byte, mtime meta.Time) (r JournaledWrites)
 	return r
 }
 
-// HasBytes reports whether w writes any.
+// HasBytes reports whether the changes include written bytes.
 func (w JournaledWrites) HasBytes() bool { return !w.set.bytes.empty() }
 
-// Mtime returns the time of the last write in w, or 0.
+// Mtime returns the time of the last write, or 0.
 func (w JournaledWrites) Mtime() meta.Time { return w.set.mtime }
 
-// Attrs returns the attributes that w sets.
+// Attrs returns the attributes that the changes set.
 func (w JournaledWrites) Attrs() meta.SetAttr { return w.set.attrs }
 
-// AfterOthers returns w for a file that another mount has changed since. Of its attributes w keeps only the rights, and
-// only if st proves that the change was of another kind.
+// AfterOthers returns the changes without the attributes that could undo a newer change of another mount. The mode and
+// the owner stay if st shows that the other mount has changed something else. All other attributes are dropped.
+// sessions lists this mount's sessions.
 func (w JournaledWrites) AfterOthers(st meta.Inode, sessions []uint64) JournaledWrites {
 	if !st.ChangedByOthers(sessions) || st.RightsSetByOthers(sessions...) {
 		return w.WithoutAttrs()
@@ -80,7 +83,8 @@ func (fl *Flush) Promised() bool { return fl.promised }
 // Late reports whether the flush has late changes (late.go).
 func (fl *Flush) Late() bool { return fl.isLate() }
 
-// Changes returns a copy of the flush's changes. Appended bytes without an offset follow the given size.
+// Changes returns a copy of the flush's changes. Appended bytes without an offset are put at the end of a file that has
+// the given size.
 func (f *File) Changes(fl *Flush, size int64) JournaledWrites {
 	r := JournaledWrites{Ino: f.Ino, set: changeSet{extendTo: fl.extendTo, mtime: fl.mtime, attrs: fl.attrs}}
 	if len(fl.tail) > 0 {

@@ -7,16 +7,16 @@ import (
 	"dfs/fs/meta"
 )
 
-// commitChunk has extents of one part that are committed by the same op. A part with too many extents for one op is
-// divided into several chunks.
+// commitChunk has the extents of one piece that are committed by the same op. A piece with too many extents for one op
+// is divided into several chunks.
 type commitChunk struct {
 	piece         *piece
 	extents       []extent.Extent
-	edges         []meta.ReadModifyWriteBlock
-	isLastOfPiece bool // this is the last chunk of its part
+	edges         []meta.ReadModifyWriteBlock // those of piece.edges that lie in these extents
+	isLastOfPiece bool
 }
 
-// uncommittedChunks returns the parts that are not committed, as chunks. Each chunk has at most maxExtents extents.
+// uncommittedChunks returns the uncommitted pieces as chunks of at most maxExtents extents.
 func uncommittedChunks(pieces []*piece, maxExtents int) []commitChunk {
 	chunks := make([]commitChunk, 0, len(pieces))
 	for _, p := range pieces {
@@ -32,7 +32,7 @@ func uncommittedChunks(pieces []*piece, maxExtents int) []commitChunk {
 	return splitChunks(chunks, maxExtents)
 }
 
-// splitChunks divides the chunks that have more than maxExtents extents.
+// splitChunks returns the same extents in chunks of at most maxExtents extents.
 func splitChunks(chunks []commitChunk, maxExtents int) []commitChunk {
 	if !slices.ContainsFunc(chunks, func(c commitChunk) bool { return len(c.extents) > maxExtents }) {
 		return chunks
@@ -54,7 +54,8 @@ func splitChunks(chunks []commitChunk, maxExtents int) []commitChunk {
 	return out
 }
 
-// halveFirstExtent returns chunks with two pieces in place of the first extent.
+// halveFirstExtent returns a copy of chunks in which the first extent is cut into two halves. That extent must have at
+// least two blocks.
 func halveFirstExtent(chunks []commitChunk) []commitChunk {
 	chunks = slices.Clone(chunks)
 	c := &chunks[slices.IndexFunc(chunks, func(c commitChunk) bool { return len(c.extents) > 0 })]
@@ -67,6 +68,7 @@ func halveFirstExtent(chunks []commitChunk) []commitChunk {
 	return chunks
 }
 
+// edgesWithin returns the edges in [from, to).
 func edgesWithin(edges []meta.ReadModifyWriteBlock, from, to int64) []meta.ReadModifyWriteBlock {
 	return slices.DeleteFunc(slices.Clone(edges), func(e meta.ReadModifyWriteBlock) bool {
 		return e.Off < from || e.Off >= to

@@ -10,8 +10,8 @@ import (
 	"dfs/net/fault"
 )
 
-// propose returns the op that commits the stored extents. If one op cannot hold all new extents, or would replace too
-// many old ones, propose returns the first of several ops.
+// propose returns the action that commits the placed extents. If one op cannot hold all new extents, or would replace
+// too many old ones, the action has the first of several ops.
 func (f *File) propose(ev EventContext, fl *Flush) FlushAction {
 	try := &fl.try
 	if try.extentLimit == 0 {
@@ -44,10 +44,9 @@ func (f *File) propose(ev EventContext, fl *Flush) FlushAction {
 	return ProposeCommit{*proposal.op, try.base.session}
 }
 
-// buildCommit builds the Commit op for the given chunks. It also returns the offset up to which the flush is committed
-// after that op. The parameter "allChunks" says that these are all remaining chunks. The parameter "isLastOp" says that
-// this is the flush's last op. The two differ if appended bytes need a new offset (fl.movedAppends), because these
-// bytes get an op of their own.
+// buildCommit returns the Commit op for the given chunks, and the offset up to which the flush is committed after that
+// op. allChunks says that no other chunks remain, and isLastOp that no other op follows. The two differ if the flush
+// has movedAppends, because these bytes get an op of their own.
 func (f *File) buildCommit(
 	ev EventContext, fl *Flush, chunks []commitChunk, allChunks, isLastOp bool,
 ) (op *meta.Commit, committedTo int64) {
@@ -104,6 +103,8 @@ func (f *File) buildCommit(
 		op.Attrs = fl.attrsAtLastWrite
 	}
 
+	// Only the last op of a flush can complete a journal record. After any other op, a replay still needs the record's
+	// bytes, but must not set its older attributes.
 	if f.Recorded() {
 		op.Record = fl.completesRecord
 		if !isLastOp || fl.completesRecord == 0 {
@@ -119,7 +120,7 @@ func (f *File) buildCommit(
 	return op, committedTo
 }
 
-// handleProposed handles the answer to the action ProposeCommit, and returns the next action.
+// handleProposed returns the next action after the answer to ProposeCommit.
 func (f *File) handleProposed(ev EventContext, fl *Flush, result ProposeResult) FlushAction {
 	try := &fl.try
 	proposal := try.proposal
@@ -154,12 +155,13 @@ func (f *File) handleProposed(ev EventContext, fl *Flush, result ProposeResult) 
 			f.endQueued = false
 		}
 	case errors.Is(err, fault.TooBig) && len(proposal.op.Extents) > 1 && len(fl.tail) == 0:
+		// Try half as many extents. A tail is never divided, because another mount could append between its halves.
 		try.extentLimit = len(proposal.op.Extents) / 2
 		try.chunks = splitChunks(try.chunks, try.extentLimit)
 		return f.nextAction(ev, fl)
 	case errors.Is(err, fault.TooBig) && len(proposal.op.Extents) == 1 && proposal.op.Extents[0].Span.Count > 1 &&
 		len(fl.tail) == 0:
-		// The extent replaces thousands of pieces, and each of them may have to be kept for a snapshot.
+		// The extent replaces thousands of small ones, and each of them may have to be kept for a snapshot.
 		try.extentLimit = 1
 		try.chunks = splitChunks(halveFirstExtent(try.chunks), 1)
 		return f.nextAction(ev, fl)
@@ -191,8 +193,8 @@ func (fl *Flush) markCommitted(extents []extent.Extent) {
 	})
 }
 
-// unusedExtents returns the extents that the flush has stored but no file uses. err is the result of the flush. Extents
-// of an op with an unknown outcome count as used, because the op may still be applied.
+// unusedExtents returns the extents that the flush has stored but no file uses. err is the result of the flush. The
+// extents of a failed op count as used, because the op may still be applied. Only fault.Stale rules that out.
 func (fl *Flush) unusedExtents(err error) (unused []StoredExtent) {
 	if len(fl.storedExtents) == 0 {
 		return nil

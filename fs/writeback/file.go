@@ -24,8 +24,8 @@ type File struct {
 	Ino meta.Ino
 
 	buffered changeSet // written, and not in a flush yet
-	// retries has older changes that must be committed separately, in order, before those in the field "buffered". Most
-	// of them come from failed flushes.
+	// retries has older change sets, which must be committed one by one before the buffer. Most of them come from
+	// failed flushes.
 	retries     []changeSet
 	editCount   uint64           // see Edits
 	lastChange  time.Time        // time of the last change
@@ -35,9 +35,9 @@ type File struct {
 
 	delegated         bool  // this mount alone may change the file
 	resizing          bool  // an op that sets the size is in progress
-	endQueued         bool  // the delegation will be given up soon; a change of the file cancels that
+	endQueued         bool  // see QueueEnd
 	committedSize     int64 // committed size of the file; valid while the file is delegated
-	maxLogSize        int64 // the committed size if all proposed ops were applied, even the unanswered ones
+	maxLogSize        int64 // the committed size if all proposed ops were applied, even unknown commits
 	flushDelayed      bool  // the file was closed, and its flush follows in the background
 	writtenSinceClose bool  // the buffer has taken bytes or a size since the last such close
 
@@ -53,28 +53,28 @@ type File struct {
 	failures   int   // failed flushes in a row
 }
 
-// changeSet holds the writes between two flushes. Its bytes are of two kinds: those with known offsets, and the tail,
-// which is appended bytes that have no offset yet. If it has both kinds, the tail is older, and is committed first.
+// changeSet holds the changes that one flush will commit. Its bytes are of two kinds: those with known offsets, and the
+// tail, which is appended bytes that have no offset yet. If it has both kinds, the tail is older, and is committed
+// first.
 type changeSet struct {
 	tail             []byte         // appended bytes; the commit determines their offset
 	bytes            writeBuffer    // written bytes with known offsets
 	appends          []Range        // which of them were appended during a delegation; sorted and disjoint
-	unknownCommit    *unknownCommit // an earlier commit that may have applied this change, or a part of it
+	unknownCommit    *unknownCommit // an earlier commit that may have applied some or all of the changes
 	extendTo         int64          // size to which truncate or fallocate has extended the file; 0: none
 	mtime            meta.Time      // time of the last write; 0: none
 	attrs            meta.SetAttr   // attributes that programs on this mount have set
 	attrsAtLastWrite meta.SetAttr   // the value of "attrs" at the last write; see takeLeadingAttrs
-	// the newest journal record at the last write; attrsAtLastWrite supersedes its attributes
-	followsRecord uint64
-	coversRecord  uint64 // the journal records up to this number have nothing of later changes
-	promised      bool   // a close has reported success for some of it
+	followsRecord    uint64         // the newest journal record at the last write; attrsAtLastWrite is newer
+	coversRecord     uint64         // the journal records up to this number have nothing of later change sets
+	promised         bool           // a close has reported success for some of the changes
 	conflictState
 }
 
-// unknownCommit is a commit whose answer was lost because this mount was cut off. The file's map cannot tell whether
-// the commit was applied, because other mounts may have replaced its blocks since. Committing the bytes a second time
-// could overwrite such newer blocks, or append the bytes twice. So the next flush first finds out whether the commit
-// was applied (the action QueryCommitOutcome).
+// unknownCommit is a commit with an unknown outcome: its answer was lost because this mount was cut off. The file's map
+// cannot tell whether the commit was applied, because other mounts may have replaced its blocks since. Committing the
+// bytes a second time could overwrite such newer blocks, or append the bytes twice. So the next flush first asks for
+// the outcome (the action QueryCommitOutcome).
 type unknownCommit struct {
 	op          *meta.Commit
 	baseIndex   uint64 // views up to this index do not contain the op
@@ -99,13 +99,14 @@ func (c *changeSet) empty() bool {
 	return c.bytes.empty() && len(c.tail) == 0 && c.attrs.Mask == 0 && c.extendTo == 0 && c.mtime == 0
 }
 
-// isUnmergeable reports whether c must not be merged with other changes, because the log may already have an op that
-// commits c. An unanswered op that only appends a tail is no obstacle: if it was applied, its bytes are simply cut from
-// the start of the merged tail.
+// isUnmergeable reports whether c must not be merged with other change sets, because the log may already have an op
+// that commits c. An unknown commit that only appends a tail is no obstacle: if it was applied, its bytes are simply
+// cut from the start of the merged tail.
 func (c *changeSet) isUnmergeable() bool {
 	return c.unknownCommit != nil && !c.unknownCommit.tailOnly
 }
 
+// cost returns the memory that the bytes of c take.
 func (c *changeSet) cost() int64 { return c.bytes.cost + int64(len(c.tail)) }
 
 // end returns the size that the file has at least after c, or 0 if c does not affect the size. Appended bytes that have
@@ -211,6 +212,7 @@ func (f *File) Grow(ev EventContext, end int64, keepSize bool) bool {
 		return false
 	}
 	f.initConflictState(ev)
+	// Without a delegation the size of the file is unknown, so the commit must always ask for the new one.
 	if !keepSize && (!f.delegated || end > max(f.committedSize, f.uncommittedEnd())) {
 		f.buffered.extendTo = max(f.buffered.extendTo, end)
 	}
@@ -248,6 +250,7 @@ func (f *File) touch(ev EventContext) {
 	f.noteChange(ev)
 }
 
+// noteChange restarts the idle time after a change, keeps the delegation, and marks the journal record as outdated.
 func (f *File) noteChange(ev EventContext) {
 	f.editCount++
 	f.lastChange = ev.Now
@@ -282,7 +285,7 @@ func combineAttrs(a, b meta.SetAttr) meta.SetAttr {
 	return a.Merge(b)
 }
 
-// AttrsCommitted records that an op has set the attributes s, which an earlier call of File.Attrs returned.
+// AttrsCommitted notes that an op has set the attributes s, which an earlier call of File.Attrs returned.
 func (f *File) AttrsCommitted(ev EventContext, s meta.SetAttr) {
 	if f.Attrs() == s {
 		f.buffered.attrs = meta.SetAttr{}
@@ -295,7 +298,7 @@ func (f *File) AttrsCommitted(ev EventContext, s meta.SetAttr) {
 	f.renewRecord(ev)
 }
 
-// NoteCtime records that an op has changed an attribute of the file at time t. It keeps the next commit from setting an
+// NoteCtime notes that an op has changed an attribute of the file at time t. It keeps the next commit from setting an
 // older ctime.
 func (f *File) NoteCtime(t meta.Time) {
 	if f.buffered.attrs.Mask != 0 {
@@ -324,7 +327,9 @@ func (f *File) TailCutBy(size int64) int {
 	return 0
 }
 
-// cutsTail reports whether a truncation to size certainly removes all appended bytes that have no offset yet.
+// cutsTail reports whether a truncation to size certainly removes the tail. Only the size 0 does, because the offset of
+// the tail is unknown. Even then, an unknown commit must be resolved first. And a delegated file may be truncated in
+// the buffer alone (Truncate), which leaves the tail in place.
 func (f *File) cutsTail(size int64) bool { return size == 0 && !f.hasUnknownCommit() && !f.delegated }
 
 // hasUnknownCommit reports whether the log may already have some of the pending changes.
@@ -335,7 +340,8 @@ func (f *File) hasUnknownCommit() bool {
 }
 
 // CanEmptyUnflushed reports whether a truncation to size 0 may go on although its flush has failed. It may if the bytes
-// are stuck. The caller must then propose the op, and pass cutTail to Truncated.
+// are stuck, and the log cannot have them. The caller must then propose the op and pass cutTail to Truncated, or else
+// call TruncateFailed.
 func (f *File) CanEmptyUnflushed() (cutTail int, ok bool) {
 	f.resizing = f.Stuck() && !f.hasUnknownCommit()
 	return len(f.buffered.tail), f.resizing
@@ -345,7 +351,7 @@ func (f *File) CanEmptyUnflushed() (cutTail int, ok bool) {
 // new size cuts off no committed bytes. Otherwise Truncate returns false. The caller must then propose an op that sets
 // the size, and report the result by calling Truncated or TruncateFailed.
 func (f *File) Truncate(ev EventContext, size int64) bool {
-	// maxLogSize includes unanswered ops. If one of them may reach beyond the new size, only the log can cut the file.
+	// maxLogSize includes unknown commits. If one of them may reach beyond the new size, only the log can cut the file.
 	f.resizing = !f.delegated || f.maxLogSize > size
 	if f.resizing {
 		return false
@@ -362,12 +368,12 @@ func (f *File) Truncate(ev EventContext, size int64) bool {
 	return true
 }
 
-// MustLogEmptying makes Truncate refuse the size 0, even if the log has no bytes of the file.
+// MustLogEmptying makes Truncate return false for the size 0, even if the log has no bytes of the file. So that
+// truncation becomes an op.
 func (f *File) MustLogEmptying() { f.maxLogSize = max(f.maxLogSize, 1) }
 
-// Truncated records that op has changed the file's size. cutTail is the number of appended bytes
-// without an offset that op has made obsolete, as TailCutBy returned it before op. Bytes that were appended during op
-// stay.
+// Truncated drops the changes that the truncation op has made obsolete. Call it when op is applied. cutTail is the
+// number of such bytes in the tail, as TailCutBy returned it before op. Bytes that were appended during op stay.
 func (f *File) Truncated(ev EventContext, op meta.SetAttr, cutTail int) {
 	size := op.Size
 	cutTail = min(cutTail, len(f.buffered.tail)) // the tail is dropped if the mount loses its locks meanwhile
@@ -378,16 +384,15 @@ func (f *File) Truncated(ev EventContext, op meta.SetAttr, cutTail int) {
 	f.retries = nil // these changes were truncated away, or flushed by BeforeTruncate
 	f.truncateBuffer(size)
 
-	// remaining appended bytes now count as ordinary writes
 	f.resizing = false
-	f.buffered.appends = nil
+	f.buffered.appends = nil // remaining appended bytes now count as ordinary writes
 	f.committedSize = size
 	f.maxLogSize = size
 	f.renewRecord(ev)
 }
 
-// afterTruncation updates attributes that wait for a commit, and are older than the truncation op. Otherwise the commit
-// would bring back an older mtime or a setuid bit.
+// afterTruncation returns the pending attributes, updated by the newer truncation op. Otherwise their commit would
+// bring back an older mtime or a setuid bit.
 func afterTruncation(pending, op meta.SetAttr) meta.SetAttr {
 	if pending.Mask == 0 {
 		return pending
@@ -402,7 +407,7 @@ func afterTruncation(pending, op meta.SetAttr) meta.SetAttr {
 	return pending.Merge(op)
 }
 
-// TruncateFailed records that the op that should set the size has failed.
+// TruncateFailed notes that the op that should set the size has failed.
 func (f *File) TruncateFailed() {
 	f.resizing = false
 	if !f.delegated {
@@ -419,8 +424,7 @@ func (f *File) truncateBuffer(size int64) {
 	f.buffered.appends = clipRanges(f.buffered.appends, 0, size)
 }
 
-// Cloned records that an op has copied a range of another file into this file, by sharing the blocks. This file now has
-// the given size.
+// Cloned notes that the file has the given size, after an op has cloned blocks of another file into it.
 func (f *File) Cloned(size int64) {
 	if f.delegated {
 		f.committedSize = max(f.committedSize, size)
@@ -445,8 +449,8 @@ func (f *File) dropPending() {
 	f.firstChange = time.Time{}
 }
 
-// Discard drops all changes. It is for a file that has been removed and closed. While a flush is in progress, it does
-// nothing and returns false.
+// Discard drops all changes of a file that has been removed and closed. While a flush is in progress, it does nothing
+// and returns false.
 func (f *File) Discard() bool {
 	if len(f.flushes) > 0 {
 		return false
@@ -455,9 +459,8 @@ func (f *File) Discard() bool {
 	return true
 }
 
-// LoseLocks is called when this mount has lost its locks on the file. Another mount may hold them by now, so LoseLocks
-// drops the uncommitted changes, and reports whether there were any. If there were, every open handle gets the given
-// error.
+// LoseLocks drops the uncommitted changes, and reports whether there were any. If there were, every open handle gets
+// the given error. Call it when this mount has lost its locks on the file, because another mount may hold them by now.
 func (f *File) LoseLocks(reason error) bool {
 	if !f.Unflushed() {
 		return false

@@ -34,11 +34,11 @@ type Flush struct {
 	endDelegation    bool   // give up the delegation with the commit
 	completesRecord  uint64 // the commit makes the journal records up to this number obsolete; 0: none
 	sharedWithReader bool   // a reader may still use the memory of the bytes, so it must not be reused
-	dropReason       error  // if not nil, the reason why the bytes must be dropped; see LoseLocks
+	dropReason       error  // if not nil, the bytes must be dropped; see LoseLocks
 	expectedSize     int64  // size that the flush's next op expects the file to have
 	movedAppends     []byte // appended bytes that need a new offset, because another mount changed the size
 
-	// prerequisite is an earlier flush that must end before this flush reads old blocks, or nil; see changesOldBlocksOf.
+	// prerequisite, if not nil, must end before this flush reads old blocks; see changesOldBlocksOf.
 	prerequisite  *Flush
 	pieces        []*piece
 	storedExtents []StoredExtent // all extents that were stored for it
@@ -52,7 +52,7 @@ type Flush struct {
 
 	try commitTry
 
-	allCommitted bool  // nothing is left to do: an earlier op, whose answer was lost, has committed everything
+	allCommitted bool  // nothing is left to do: an unknown commit was applied, or the changes are diverted
 	committedTo  int64 // bytes before this offset are committed
 	ended        bool
 	err          error
@@ -60,7 +60,7 @@ type Flush struct {
 
 // commitTry has the state of one try to commit a flush. A try fails if another mount changes the file meanwhile.
 type commitTry struct {
-	earlierTries int            // number of earlier tries
+	earlierTries int
 	wasOldest    bool           // no earlier flush was in progress when this try read the file's state
 	contended    bool           // other mounts write to the file, so this try reads FileStateResult.Under
 	hasBase      bool           // this try has read the file's state, and the field "base" is set
@@ -71,27 +71,26 @@ type commitTry struct {
 	bytesPlaced  bool           // the bytes are placed, so the flush can join others
 	maybeApplied *meta.Commit   // a failed op that may still be applied
 
-	chunks      []commitChunk // extents that are still to be committed; nil before the first proposal
-	extentLimit int           // limit on the extents in one op; 0 before the first proposal
-	proposal    *commitProposal
+	chunks      []commitChunk   // extents that are still to be committed; nil before the first proposal
+	extentLimit int             // limit on the extents in one op; 0 before the first proposal
+	proposal    *commitProposal // nil unless the flush waits for the answer to an op
 }
 
 // commitBase is the state on which a commit builds.
 type commitBase struct {
 	index    uint64 // log index of that state
 	inode    meta.Inode
-	session  uint64
-	replaced extent.Map
+	session  uint64     // this mount's session when it read that state
+	replaced extent.Map // see FileStateResult.Under
 }
 
-// commitProposal is an op that has been proposed but not answered, so its log index is unknown. The field "baseIndex" is
-// the index of the view on which the op builds. Views up to that index do not contain the op.
+// commitProposal is an op that has been proposed but not answered, so its log index is unknown.
 type commitProposal struct {
 	op          *meta.Commit
-	baseIndex   uint64
-	chunkCount  int
-	isLastOp    bool
-	committedTo int64 // where the bytes begin that are left for later ops
+	baseIndex   uint64 // index of the view on which the op builds; views up to it do not contain the op
+	chunkCount  int    // the op commits this many of commitTry.chunks
+	isLastOp    bool   // it ends the flush
+	committedTo int64  // where the bytes begin that are left for later ops
 }
 
 // FlushOptions selects what a flush does.
@@ -101,7 +100,7 @@ type FlushOptions struct {
 	EndDelegation bool // the Commit op also ends the file's delegation
 }
 
-// Delegate records that only this mount may change the file. The argument is the file's committed size.
+// Delegate notes that only this mount may change the file, which has the given committed size.
 func (f *File) Delegate(size int64) {
 	f.delegated = true
 	f.committedSize = size
@@ -116,7 +115,7 @@ func (f *File) isEndingDelegation() bool {
 	return slices.ContainsFunc(f.flushes, func(fl *Flush) bool { return fl.endDelegation })
 }
 
-// EndDelegation records that other mounts may now change the file, or have already done so. They may append, too. So
+// EndDelegation notes that other mounts may now change the file, or have already done so. They may append, too. So
 // buffered appended bytes lose their offsets, and their commit will put them at the end of the file.
 //
 // In two cases the bytes keep their offsets for now. One is a flush in progress, whose op the log may already have. The
@@ -153,8 +152,8 @@ func (f *File) EndIfQueued() bool {
 }
 
 // TakeFlush starts a flush of all pending changes, or returns nil if there are none. Some changes must be committed
-// separately, such as those left over from failed flushes (File.retries). In that case it takes only the oldest change,
-// and the caller must call it again while Pending returns true.
+// separately, such as those left over from failed flushes (File.retries). In that case it takes only the oldest change
+// set, and the caller must call it again while Pending returns true.
 func (f *File) TakeFlush(opts FlushOptions) *Flush {
 	oldest := &f.buffered
 	if len(f.retries) > 0 {
@@ -225,6 +224,7 @@ func (f *File) TakeFullWindow(maxBytes int64) *Flush {
 	return nil
 }
 
+// takeWindow starts a flush of the buffered bytes in window w.
 func (f *File) takeWindow(w int64) *Flush {
 	c := &f.buffered
 	fl := &Flush{isWindow: true}
@@ -243,10 +243,9 @@ func (f *File) takeWindow(w int64) *Flush {
 	return f.startFlush(fl)
 }
 
-// takeLeadingAttrs is called when c was split off from "rest", and is committed first. It moves the attributes that
-// were set before the last write to c. So the first commit sets the new mode and owner, and clears setuid;
-// File.buildCommit has one exception. If attributes were also set after that write, "rest" keeps all, and sets them
-// again.
+// takeLeadingAttrs moves the attributes that were set before the last write from rest to c. c was split off from rest,
+// and is committed first. So the first commit already sets the new mode and owner, and clears setuid. If attributes
+// were also set after that write, rest keeps all, and sets them again.
 func (c *changeSet) takeLeadingAttrs(rest *changeSet) {
 	c.attrs = rest.attrsAtLastWrite
 	c.attrsAtLastWrite = rest.attrsAtLastWrite
@@ -257,6 +256,7 @@ func (c *changeSet) takeLeadingAttrs(rest *changeSet) {
 	rest.attrsAtLastWrite = meta.SetAttr{}
 }
 
+// startFlush cuts the bytes of fl into pieces, and makes fl the newest flush in progress.
 func (f *File) startFlush(fl *Flush) *Flush {
 	fl.end = max(fl.extendTo, fl.bytes.end())
 
@@ -297,8 +297,8 @@ func (f *File) previousFlush(fl *Flush) *Flush {
 }
 
 // FlushDue reports whether a background flush should start now. It should if the file has not been changed for the time
-// "idle", or if a change has waited for busyMax. The result "failing" says that this flush will be the retry of a
-// failed one. In that case FlushDue also postpones the next retry, for longer after each failure.
+// idle, or if a change has waited for busyMax. failing is true if this flush repeats a failed one. In that case
+// FlushDue also postpones the next one, for longer after each failure.
 func (f *File) FlushDue(now time.Time, idle time.Duration) (due, failing bool) {
 	isIdle := len(f.flushes) == 0 && now.Sub(f.lastChange) >= idle
 	busy := f.storingFlushes() < flushesMax && !f.firstChange.IsZero() && now.Sub(f.firstChange) >= busyMax
@@ -311,8 +311,8 @@ func (f *File) FlushDue(now time.Time, idle time.Duration) (due, failing bool) {
 	return due, failing
 }
 
-// endFlush finishes a flush with the result err, and returns its last action. The parameter "gone" says that the file
-// no longer exists.
+// endFlush ends a flush with the result err, and returns its last action. The changes of a failed flush return to the
+// File, unless they must be dropped. gone says that the file no longer exists.
 func (f *File) endFlush(fl *Flush, err error, gone bool) EndFlush {
 	end := EndFlush{Discard: fl.unusedExtents(err)}
 	if gone {
@@ -372,7 +372,7 @@ func (f *File) requeueFailed() {
 	for _, fl := range failed {
 		if fl.dropReason == nil { // otherwise the bytes are dropped; the open handles already have the error
 			covers := fl.coversRecord
-			fl.coversRecord = 0 // only the last part completes a record
+			fl.coversRecord = 0 // of the change sets that fl becomes, only the last one completes a record
 			f.mergeChanges(fl.changeSet, fl.committedTo)
 			if len(fl.movedAppends) > 0 {
 				f.mergeChanges(changeSet{
@@ -392,11 +392,11 @@ func (f *File) requeueFailed() {
 	f.setAsideDiverted()
 }
 
-// mergeChanges merges c into f.buffered, as the newer change. It leaves out the bytes before the offset "from", which
-// are already committed. If the two changes must be committed separately, for example to keep an append in order, the
-// old f.buffered moves to f.retries first.
+// mergeChanges merges c into f.buffered, as the newer change set. It leaves out the bytes before the offset from, which
+// are already committed. If the two must be committed separately, the old f.buffered moves to f.retries first.
 func (f *File) mergeChanges(c changeSet, from int64) {
 	c.appends = clipRanges(c.appends, from, infinity)
+	// Without a delegation, appended bytes lose their offsets, unless the log may already have them at these offsets.
 	if !f.delegated && !c.isUnmergeable() && c.endsWithAppend() {
 		if from > 0 {
 			c.bytes = c.bytes.copyAfter(from)
@@ -407,6 +407,8 @@ func (f *File) mergeChanges(c changeSet, from int64) {
 		}
 	}
 
+	// Two change sets stay apart if they go into different files, or if an unknown commit may have applied one of them.
+	// A tail must not be merged with older bytes or an older size either, because it would be committed before them.
 	older := &f.buffered
 	keepApart := !older.empty() && (older.conflictCopy != c.conflictCopy || older.isUnmergeable() || c.isUnmergeable())
 	if keepApart || (len(c.tail) > 0 && (!older.bytes.empty() || older.extendTo > 0)) {
@@ -425,7 +427,7 @@ func (f *File) mergeChanges(c changeSet, from int64) {
 	}
 	older.appends = mergeRanges(append(older.appends, c.appends...))
 	older.tail = append(older.tail, c.tail...)
-	if older.unknownCommit == nil { // keep the oldest unanswered commit
+	if older.unknownCommit == nil { // keep the oldest unknown commit
 		older.unknownCommit = c.unknownCommit
 	}
 	older.extendTo = max(older.extendTo, c.extendTo)
@@ -452,9 +454,9 @@ func (c *changeSet) mergeAttrs(newer *changeSet) {
 	c.attrs = combineAttrs(c.attrs, newer.attrs)
 }
 
-// handleOutcome handles the answer to the action QueryCommitOutcome, which tells whether an earlier, unanswered commit
-// was applied. If the answer is an error, the flush fails, and the next flush asks again. But fault.Ended means that
-// the outcome can never be found out. The next flush then commits the bytes without asking, perhaps a second time.
+// handleOutcome resolves the flush's unknown commit with the answer to QueryCommitOutcome. If the answer is an error,
+// the flush fails, and the next flush asks again. But fault.Ended means that the outcome can never be found out. The
+// next flush then commits the bytes without asking, perhaps a second time.
 func (f *File) handleOutcome(fl *Flush, result CommitOutcomeResult) error {
 	if result.Err != nil && !errors.Is(result.Err, fault.Ended) {
 		return result.Err
@@ -474,7 +476,7 @@ func (f *File) handleOutcome(fl *Flush, result CommitOutcomeResult) error {
 	return result.Err
 }
 
-// noteUnknownApplied records that the unanswered commit u was applied at index. It may have committed the whole flush, or
+// noteUnknownApplied notes that the unknown commit u was applied at index. It may have committed the whole flush, or
 // only the bytes before u.committedTo.
 func (f *File) noteUnknownApplied(fl *Flush, u *unknownCommit, index uint64) {
 	f.addOverlay(u.op, index, fl.writtenRanges(u.committedTo))
@@ -491,5 +493,5 @@ func (f *File) noteUnknownApplied(fl *Flush, u *unknownCommit, index uint64) {
 	fl.pieces = newPieces(blockRangesOf(fl.bytes.allRuns()))
 }
 
-// Lost reports whether the bytes of the flush must be dropped.
+// Lost reports whether the bytes of the flush must be dropped, because this mount has lost its locks (LoseLocks).
 func (fl *Flush) Lost() bool { return fl.dropReason != nil }

@@ -5,15 +5,16 @@ import (
 	"time"
 )
 
-// Every commit syncs the stores and the log, and a hard disk takes as long for each as for a window. So the
-// flush of a full window gathers: when its bytes are placed, it waits for the next flush, and joins it. The joined
-// flush is like one that took all these bytes at once. A flush for which a caller waits never joins another one.
+// The flushes of a stream share a commit. Every commit syncs the stores and the log, and a hard disk takes as long for
+// each sync as for writing a window. So when the flush of a full window has placed its bytes, it waits for the next
+// flush, and joins it. The result is like one flush that took all these bytes at once. A flush for which a caller waits
+// never joins a later one.
 
-// joinWaitMax is the longest time for which placed bytes wait for later ones.
+// joinWaitMax is the longest time for which placed bytes wait for later flushes.
 const joinWaitMax = time.Second
 
 // ExpediteLastFlush returns the newest flush in progress, or nil, for a caller that will wait for its end. That flush
-// stops gathering, so the caller must wake it.
+// no longer waits to join a later one, so the caller must wake it.
 func (f *File) ExpediteLastFlush() *Flush {
 	if len(f.flushes) == 0 {
 		return nil
@@ -23,14 +24,14 @@ func (f *File) ExpediteLastFlush() *Flush {
 	return last
 }
 
-// Streaming reports whether flushes of windows have all bytes, except for less than a window. Waiting for these flushes
-// then frees nearly all memory of the file, and saves a commit.
+// Streaming reports whether the newest flush is that of a full window, and less than a window is still buffered.
+// Waiting for the flushes in progress then frees nearly all memory of the file, without an extra commit.
 func (f *File) Streaming() bool {
 	n := len(f.flushes)
 	return n > 0 && f.flushes[n-1].isWindow && !f.flushes[n-1].ended && f.buffered.cost() < WindowBytes
 }
 
-// storingFlushes returns the number of flushes in progress, without one that only waits for the next.
+// storingFlushes returns the number of flushes in progress. A flush that only waits to join the next does not count.
 func (f *File) storingFlushes() int {
 	if len(f.flushes) > 0 && f.flushes[0].mayJoinNext && f.flushes[0].try.bytesPlaced {
 		return len(f.flushes) - 1
@@ -38,8 +39,8 @@ func (f *File) storingFlushes() int {
 	return len(f.flushes)
 }
 
-// awaitOrJoinNext returns the next action of the oldest flush, which is ready for its commit. It returns nil if the
-// flush must propose that commit now.
+// awaitOrJoinNext returns the next action of the oldest flush, whose bytes are placed. That is a wait for the next
+// flush, or EndFlush if fl has joined it. It returns nil if fl must commit its bytes itself.
 func (f *File) awaitOrJoinNext(ev EventContext, fl *Flush) FlushAction {
 	if !fl.mayJoinNext || !fl.isJoinable() {
 		return nil
@@ -65,13 +66,15 @@ func (f *File) awaitOrJoinNext(ev EventContext, fl *Flush) FlushAction {
 	return nil
 }
 
-// isJoinable reports whether the flush is a plain write in its first try.
+// isJoinable reports whether the flush is a plain write in its first try. The others have steps that joinFlushes does
+// not carry over: they check the size for an append, ask for an outcome, or drop or divert their bytes.
 func (fl *Flush) isJoinable() bool {
 	return !fl.ended && fl.try.earlierTries == 0 && fl.dropReason == nil && fl.unknownCommit == nil &&
 		fl.conflictCopy == nil && len(fl.tail)+len(fl.appends)+len(fl.movedAppends) == 0
 }
 
-// continues reports whether one op can commit the extents of the earlier flush, followed by those of fl.
+// continues reports whether one op can commit the extents of the earlier flush, followed by those of fl. The extents of
+// an op must be sorted and disjoint, and an op is valid for only one session and one Inode.TruncGen.
 func (fl *Flush) continues(earlier *Flush) bool {
 	if len(fl.pieces) > 0 && fl.pieces[0].off < earlier.end {
 		return false
@@ -81,8 +84,8 @@ func (fl *Flush) continues(earlier *Flush) bool {
 		(earlierBase.session == base.session && earlierBase.inode.TruncGen == base.inode.TruncGen)
 }
 
-// joinFlushes moves the changes and extents of fl to the next flush, and ends fl. The bytes of a gathering flush end
-// with a window, so the two flushes share none.
+// joinFlushes moves the changes and extents of fl to the next flush, and ends fl. The bytes of fl end at the border of
+// a window, so the two flushes have no window in common.
 func (f *File) joinFlushes(fl, next *Flush) {
 	joined := fl.changeSet
 	maps.Copy(joined.bytes.windows, next.bytes.windows)
@@ -94,6 +97,7 @@ func (f *File) joinFlushes(fl, next *Flush) {
 		joined.conflictState = joined.mergedWith(next.conflictState)
 	}
 
+	// The commit must yield to every write of another mount that either flush has not seen.
 	next.try.base.replaced = append(fl.try.base.replaced, next.try.base.replaced...)
 	next.try.contended = next.try.contended && fl.try.contended
 	next.try.base.inode.DataGen = min(next.try.base.inode.DataGen, fl.try.base.inode.DataGen)

@@ -30,13 +30,13 @@ const (
 
 const (
 	recordBytesMax = 3 * WindowBytes // limit of one record; a file with more uncommitted bytes is flushed at its close
-	recordRunsMax  = 256
+	recordRunsMax  = 256             // likewise, for its runs
 )
 
-// JournalRecord is a journal record. fs/vfs must write it to the journal before it releases its lock on the File.
+// JournalRecord is a record that fs/vfs must write to the journal before it releases its lock on the File.
 type JournalRecord struct {
 	Kind  byte
-	Parts [][]byte
+	Parts [][]byte // concatenated, they are the body
 	// Number identifies a KindChanges record. In a KindRevoke record, it is the number of the last revoked record.
 	Number uint64
 }
@@ -52,6 +52,8 @@ func (f *File) TakeJournal() []JournalRecord {
 // DelayFlush prepares a KindChanges record with all pending changes of a closed file, so that the flush can be delayed.
 // It returns false if the close must flush the file instead.
 func (f *File) DelayFlush(ev EventContext) (ok bool) {
+	// A record covers only the buffer, not the flushes in progress. After a failed flush the close must flush, too, so
+	// that it reports the error if that lasts.
 	if f.failures > 0 || len(f.flushes) > 0 {
 		return false
 	}
@@ -64,8 +66,8 @@ func (f *File) MayDelay() bool {
 		f.buffered.cost() <= recordBytesMax
 }
 
-// QueueDelayed records that the file waits for its delayed flush. It returns false if it waits already, or has no
-// pending changes.
+// QueueDelayed marks the pending changes as promised by a close, and the file as waiting for its delayed flush. It
+// returns false if the file waits already, or has no pending changes.
 func (f *File) QueueDelayed() bool {
 	added := f.Pending() && !f.flushDelayed
 	f.flushDelayed = f.flushDelayed || added
@@ -74,7 +76,7 @@ func (f *File) QueueDelayed() bool {
 	return added
 }
 
-// DequeueDelayed records that the delayed flush begins.
+// DequeueDelayed notes that the delayed flush begins.
 func (f *File) DequeueDelayed() { f.flushDelayed = false }
 
 // prepareRecord prepares a journal record of all pending changes. It returns false if they do not fit into one record.
@@ -106,7 +108,8 @@ func (f *File) prepareRecord(ev EventContext) bool {
 	return true
 }
 
-// Recordable reports whether the pending changes fit into one record.
+// Recordable reports whether the pending changes fit into one record. A record has one change set, and all its bytes
+// have offsets.
 func (f *File) Recordable() bool {
 	return len(f.retries) == 0 && len(f.buffered.tail) == 0 && f.buffered.bytes.cost <= recordBytesMax &&
 		len(f.buffered.bytes.allRuns()) <= recordRunsMax
@@ -146,9 +149,10 @@ func (f *File) revokeRecords(number uint64) {
 	f.liveRecords = f.liveRecords[count:]
 }
 
+// lastRecord returns the number of the newest live record, or 0.
 func (f *File) lastRecord() uint64 { return f.recordUpTo(infinity) }
 
-// recordUpTo returns the newest valid record whose number is at most limit, or 0.
+// recordUpTo returns the highest number of a live record that is at most limit, or 0.
 func (f *File) recordUpTo(limit uint64) uint64 {
 	for _, number := range slices.Backward(f.liveRecords) {
 		if number <= limit {
@@ -158,27 +162,27 @@ func (f *File) recordUpTo(limit uint64) uint64 {
 	return 0
 }
 
-// Recorded reports whether the journal has a valid record of the file.
+// Recorded reports whether the journal has a live record of the file: one that is not revoked.
 func (f *File) Recorded() bool { return len(f.liveRecords) > 0 }
 
 // AtRisk reports whether a crash of the daemon would lose changes.
 func (f *File) AtRisk() bool { return f.Unflushed() && !(f.recordUpToDate && f.Recorded()) }
 
-// Unclosed reports whether the file has uncommitted changes that no close has confirmed. Attributes that were set after
+// Unclosed reports whether the file has uncommitted changes that no close has promised. Attributes that were set after
 // such a close do not count. Unclosed changes need not be at risk: a truncation writes them to the journal.
 func (f *File) Unclosed() bool { return f.Unflushed() && (f.writtenSinceClose || !f.Recorded()) }
 
-// RecordFailed says that a KindChanges record was not written.
+// RecordFailed notes that a KindChanges record was not written.
 func (f *File) RecordFailed(number uint64) {
 	f.liveRecords = slices.DeleteFunc(f.liveRecords, func(n uint64) bool { return n == number })
 	f.recordUpToDate = false
 }
 
-// JournalFailed records that the journal is no longer used after a failed write. The file's records in it no longer
+// JournalFailed notes that the journal is no longer used after a failed write. The file's records in it no longer
 // count.
 func (f *File) JournalFailed() { f.liveRecords = nil }
 
-// ReadChanges reads a KindChanges record.
+// ReadChanges decodes the body of a KindChanges record.
 func ReadChanges(body []byte) (r JournaledWrites, err error) {
 	reader := wire.NewReader(body)
 	r.Ino = meta.Ino(reader.Uint())
@@ -224,7 +228,7 @@ func (f *File) Replay(ev EventContext, r JournaledWrites) bool {
 	return f.prepareRecord(ev)
 }
 
-// Adopt is Replay without a new record.
+// Adopt adds the changes to the File as promised ones, like Replay, but prepares no record for them.
 func (f *File) Adopt(ev EventContext, r JournaledWrites) {
 	rewritten := f.writtenSinceClose
 	f.touch(ev)
@@ -255,7 +259,7 @@ type CommitIntent struct {
 	Span blockstore.Span
 }
 
-// ReadIntent reads a KindIntent record.
+// ReadIntent decodes the body of a KindIntent record.
 func ReadIntent(body []byte) (intent CommitIntent, err error) {
 	d := wire.NewReader(body)
 	intent.Ino = meta.Ino(d.Uint())
@@ -267,9 +271,8 @@ func ReadIntent(body []byte) (intent CommitIntent, err error) {
 	return intent, d.Done()
 }
 
-// JournaledChange is a change of a file in a journal: the body of a KindChanges record, or else a commit or a
-// truncation.
+// JournaledChange is one change of a file that a journal holds. Only one of its fields is set.
 type JournaledChange struct {
-	Record []byte
-	Op     meta.Op
+	Record []byte  // the body of a KindChanges record
+	Op     meta.Op // a commit or a truncation
 }

@@ -18,16 +18,16 @@ import (
 // yieldTries is the number of tries in which a commit that is not late yields to every write of other mounts.
 const yieldTries = 4
 
-// conflictState relates a change to the writes of other mounts.
+// conflictState says whether a change set conflicts with the writes of other mounts.
 type conflictState struct {
-	priorIndex   uint64 // a log index from before the change
+	priorIndex   uint64 // a log index from before its first change
 	truncGen     uint64 // Inode.TruncGen at that time, or less
 	late         bool
 	overtaken    bool
 	conflictCopy *ConflictCopy // if set, the change goes there instead of into the file
 }
 
-// mergedWith returns the state of two merged changes.
+// mergedWith returns the state of two merged change sets. It is late or overtaken if either of them is.
 func (s conflictState) mergedWith(b conflictState) conflictState {
 	return conflictState{min(s.priorIndex, b.priorIndex), min(s.truncGen, b.truncGen), s.late || b.late,
 		s.overtaken || b.overtaken, s.conflictCopy}
@@ -40,11 +40,14 @@ type ConflictCopy struct {
 	size  int64           // appended bytes without an offset go here
 }
 
+// hasData reports whether c has bytes or a size, and not only attributes.
 func (c *changeSet) hasData() bool { return !c.bytes.empty() || len(c.tail) > 0 || c.extendTo > 0 }
 
+// isLate reports whether c is late. Promised changes always are, because their close did not wait for the commit.
 func (c *changeSet) isLate() bool { return c.late || c.promised }
 
-// uncommitted returns the changes that are still meant for the file, and for each whether it has bytes or a size.
+// uncommitted yields the change sets that are still meant for the file, each with whether it has bytes or a size. It
+// leaves out those that will be dropped or go into a conflict copy.
 func (f *File) uncommitted() iter.Seq2[*changeSet, bool] {
 	return func(yield func(*changeSet, bool) bool) {
 		for _, fl := range f.flushes {
@@ -61,7 +64,8 @@ func (f *File) uncommitted() iter.Seq2[*changeSet, bool] {
 	}
 }
 
-// initConflictState is called before bytes or a size go into the buffer.
+// initConflictState starts the buffer's conflict state if the buffer has no data yet. Call it before bytes or a size go
+// into the buffer. It also forgets earlier failures if none of their bytes are left.
 func (f *File) initConflictState(ev EventContext) {
 	if f.failures > 0 && f.Cost() == 0 && len(f.flushes) == 0 && !f.hasUnknownCommit() {
 		f.failures = 0 // the bytes that failed were truncated or dropped
@@ -86,7 +90,8 @@ func (f *File) MarkOvertaken() {
 	}
 }
 
-// NoteOtherWrite reports a write of another mount, when this peer applies it.
+// NoteOtherWrite marks the changes that the write w of another mount overtakes. Call it when this peer applies that
+// write, which has the given log index.
 func (f *File) NoteOtherWrite(index uint64, w meta.WrittenRanges) {
 	f.otherWriteIndex = index
 	f.truncGen = max(f.truncGen, w.TruncGen)
@@ -116,16 +121,20 @@ func (c *changeSet) overlaps(ranges ...Range) (found bool) {
 	return found
 }
 
-// ForeignWriteKnowledge says what the caller knows about the writes that have led to a state of the file.
+// ForeignWriteKnowledge says what the caller knows about the mounts that have written a state of the file.
 type ForeignWriteKnowledge struct {
 	Foreign   bool   // another mount has written last
 	HeardFrom uint64 // File.NoteOtherWrite has got all writes after this log index
 }
 
-// Observe reports a state of the file. Writes of other mounts that NoteOtherWrite has missed may have been anywhere.
+// Observe marks the changes as overtaken if the state st may have writes of other mounts that NoteOtherWrite has
+// missed. Such writes may have been anywhere in the file.
 func (f *File) Observe(st meta.Inode, w ForeignWriteKnowledge) {
 	f.truncGen = max(f.truncGen, st.TruncGen)
 	for c := range f.uncommitted() {
+		// A write may be missed if the file was written after c began, and NoteOtherWrite has not got all writes since
+		// then. The inode names only the last writer. If that is this mount, an earlier writer is suspected only if
+		// another mount is known to write to the file.
 		if c.priorIndex < min(w.HeardFrom, st.DataGen) && (w.Foreign || f.otherWriteIndex != 0) {
 			c.overtaken = c.overtaken || st.TruncGen > c.truncGen || c.overlaps(Range{End: infinity})
 		}
@@ -148,13 +157,14 @@ func (f *File) Diverting() bool {
 		slices.ContainsFunc(f.flushes, func(fl *Flush) bool { return fl.conflictCopy != nil })
 }
 
-// MayCommit reports whether the bytes of fl may still go into the file.
+// MayCommit reports whether the bytes of fl may still go into the file, instead of being dropped or diverted.
 func (f *File) MayCommit(fl *Flush) bool {
 	return fl.dropReason == nil && fl.conflictCopy == nil && !f.hasConflict()
 }
 
-// DivertAfterRefusal is called when the log has refused queued commits, which fill a conflict copy up to the offset
-// end. If the uncommitted changes are late, they belong to the same version, and go there too.
+// DivertAfterRefusal assigns the uncommitted changes to the conflict copy "to" if one of them is late, and reports
+// whether it did. Call it when the log has refused queued commits, which fill that copy up to the offset end. Late
+// changes belong to the same version of the file as those commits.
 func (f *File) DivertAfterRefusal(to *ConflictCopy, end int64) (follows bool) {
 	for c := range f.uncommitted() {
 		if c.isLate() {
@@ -179,7 +189,8 @@ func (f *File) assignToCopy(to *ConflictCopy) {
 	f.setError(fault.New("vfs flush", fault.Conflict, "inode %d was written by another mount since", f.Ino))
 }
 
-// setAsideDiverted keeps later writes apart from buffered changes that go into a conflict copy.
+// setAsideDiverted moves the buffer to File.retries if it goes into a conflict copy, so that later writes are not
+// merged with it.
 func (f *File) setAsideDiverted() {
 	if f.buffered.conflictCopy != nil {
 		f.retries = append(f.retries, f.buffered)
@@ -197,7 +208,7 @@ func (f *File) divertAction(fl *Flush) DivertToConflictCopy {
 	return DivertToConflictCopy{f.Changes(fl, fl.conflictCopy.size), fl.conflictCopy, more}
 }
 
-// handleDiverted handles the answer to DivertToConflictCopy.
+// handleDiverted notes that the conflict copy has the changes of the flush, which leaves nothing to commit.
 func (fl *Flush) handleDiverted() {
 	fl.conflictCopy.size += int64(len(fl.tail) + len(fl.movedAppends))
 	unplaceAll(fl.pieces) // an earlier try may have stored the bytes for this file
@@ -205,8 +216,9 @@ func (fl *Flush) handleDiverted() {
 	fl.endDelegation = false
 }
 
-// ReplacedBlocks returns the value of FileStateResult.Under for the file st in the view v. The caller need not hold its
-// lock on the File.
+// ReplacedBlocks returns the blocks of the file st in the view v that the flush will replace, for
+// FileStateResult.Under. It returns nil unless other mounts write to the file. The caller need not hold its lock on the
+// File.
 func (s ReadFileState) ReplacedBlocks(v meta.View, st meta.Inode) (replaced extent.Map, err error) {
 	if !s.flush.try.contended {
 		return nil, nil
@@ -230,9 +242,11 @@ func (s ReadFileState) ReplacedBlocks(v meta.View, st meta.Inode) (replaced exte
 	return replaced, err
 }
 
-// setConflictCheck makes the log refuse op after a write that the flush has not seen. Every commit may become late on
-// its way. But a faster writer of the same blocks could starve one that is not late yet. So in the end such a commit
-// passes over the writes that race with it.
+// setConflictCheck makes the log refuse op if another mount has made a write that the flush has not seen. Every commit
+// needs this check, because it may become late on its way to the log.
+//
+// But a faster writer of the same blocks could starve the flush. So after yieldTries tries, a commit that is not late
+// passes over the writes that race with it (meta.Commit.Races).
 func (f *File) setConflictCheck(fl *Flush, op *meta.Commit) {
 	try := &fl.try
 	if len(op.Extents) == 0 {
@@ -252,7 +266,8 @@ func (f *File) setConflictCheck(fl *Flush, op *meta.Commit) {
 	}
 }
 
-// listWritten lists the written bytes in op, if its extents do not show them. op commits those before the offset end.
+// listWritten sets op.Written if the extents of op cover more bytes than the program has written. Other mounts then see
+// no conflict with the rest of a partial block. op commits the bytes before the offset end.
 func (fl *Flush) listWritten(op *meta.Commit, end int64) {
 	if len(op.Edges) == 0 {
 		return

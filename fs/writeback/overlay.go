@@ -14,7 +14,7 @@ import (
 
 // commitOverlay has the changes of one committed op. It never changes.
 type commitOverlay struct {
-	index         uint64
+	index         uint64 // log index of the op
 	writtenRanges []Range
 	extents       extent.Map
 	end           int64 // the file has at least this size after the op; 0: no effect on the size
@@ -32,7 +32,7 @@ func (o *commitOverlay) appliesToSize(size int64) bool { return o.appendAt <= si
 // Range is the bytes [Off, End) of a file.
 type Range = meta.ByteRange
 
-// noteCommit records that this peer has applied the proposed op, which belongs to the flush fl.
+// noteCommit notes that this peer has applied an op of fl, and adds an overlay for it if a view may lack it.
 func (f *File) noteCommit(fl *Flush, proposal *commitProposal, result ProposeResult) {
 	if !result.Visible {
 		f.addOverlay(proposal.op, result.Result.Index, fl.writtenRanges(proposal.committedTo))
@@ -41,7 +41,7 @@ func (f *File) noteCommit(fl *Flush, proposal *commitProposal, result ProposeRes
 	fl.expectedSize = max(fl.expectedSize, proposal.op.End)
 	f.growCommittedSize(proposal.op)
 	if f.delegated {
-		f.maxLogSize = max(f.committedSize, result.Result.Inode.Size) // earlier unanswered ops can no longer apply
+		f.maxLogSize = max(f.committedSize, result.Result.Inode.Size) // earlier unknown commits can no longer apply
 	}
 }
 
@@ -63,8 +63,8 @@ func (fl *Flush) writtenRanges(end int64) (ranges []Range) {
 	return ranges
 }
 
-// addOverlay adds an overlay for op, which was applied at index. The last argument has the byte ranges that op has
-// written; it may be nil for an append.
+// addOverlay adds an overlay for op, which was applied at index. written has the byte ranges that op has written.
+// It may be nil for an append.
 func (f *File) addOverlay(op *meta.Commit, index uint64, written []Range) {
 	if index == 0 { // all views contain it
 		return
@@ -98,7 +98,7 @@ func (f *File) Unreleased() (oldest, newest uint64) {
 	return oldest, newest
 }
 
-// Released records that every later view contains the commit at index.
+// Released drops the overlay of the commit at index. Call it when every later view contains that commit.
 func (f *File) Released(index uint64) {
 	f.overlays = slices.DeleteFunc(f.overlays, func(o *commitOverlay) bool { return o.index == index })
 }
@@ -124,7 +124,7 @@ type ReadOverlay struct {
 	uncommitted []byteRun
 }
 
-// ExtentRange is the part of an extent in a range.
+// ExtentRange is a range of the file whose bytes are in Extent.
 type ExtentRange struct {
 	Range
 	Extent extent.Extent
@@ -202,9 +202,9 @@ func (f *File) Overlay(viewIndex uint64, st meta.Inode, off, size int64) (overla
 	return overlay, true
 }
 
-// placeTails computes where the appended bytes that have no offset yet (the tails) would go if they were committed now.
-// It calls fn for each tail, with that offset. It takes the file's committed size, and returns the size after all
-// uncommitted changes. st is the file in the reader's view; appended bytes that st already contains are left out.
+// placeTails returns the size of the file after all uncommitted changes, given its committed size. It calls fn for each
+// tail, with the offset that the tail would get if it were committed now. st is the file in the reader's view; appended
+// bytes that st already contains are left out.
 func (f *File) placeTails(st meta.Inode, size int64, fn func(tail byteRun)) int64 {
 	add := func(c *changeSet) {
 		if tail := c.tail[min(c.unknownCommit.appendedBytes(st), int64(len(c.tail))):]; len(tail) > 0 {
@@ -225,7 +225,7 @@ func (f *File) placeTails(st meta.Inode, size int64, fn func(tail byteRun)) int6
 	return size
 }
 
-// pendingChanges returns the changes that are in no flush yet, in the order of their commits.
+// pendingChanges returns the change sets that are in no flush yet, in the order of their commits.
 func (f *File) pendingChanges() []*changeSet {
 	out := make([]*changeSet, 0, 4)
 	for i := range f.retries {
@@ -234,6 +234,7 @@ func (f *File) pendingChanges() []*changeSet {
 	return append(out, &f.buffered)
 }
 
+// extentRangesIn returns the bytes in [off, end) that the op has written. The rest of a partial block is left out.
 func (o *commitOverlay) extentRangesIn(off, end int64) (ranges []ExtentRange) {
 	for _, w := range o.writtenRanges {
 		if w.End <= off || w.Off >= end {

@@ -9,18 +9,17 @@ import (
 // of 4 KiB need only one request to each peer. The file's map still has an entry for each piece.
 const sharedExtentBelow = 64 << 10
 
-// Payload is a portion of a flush's bytes that is stored with one write to the peers. It is one large range of the
-// file, or several small ranges joined together, and has at most WindowBytes. It becomes one extent, or several if the
-// layout asks for smaller extents.
+// Payload has the bytes of a flush that are stored with one write to the peers: one large piece, or several small ones,
+// with at most WindowBytes in all. It becomes one extent, or several if the layout asks for smaller extents.
 type Payload struct {
 	pieces []*piece
 	size   int64
 }
 
-// groupPayloads groups the parts that are not stored at peers yet into payloads.
+// groupPayloads returns the payloads for the pieces that are not placed yet.
 func groupPayloads(pieces []*piece) []Payload {
 	var payloads []Payload
-	sharedIndex := -1 // index of the payload that collects small parts; -1: none yet
+	sharedIndex := -1 // index of the payload that collects small pieces; -1: none yet
 	for _, p := range pieces {
 		if p.extents != nil {
 			continue
@@ -57,7 +56,7 @@ func (pl Payload) Bytes() []byte {
 }
 
 // Off returns the file offset of the payload's first block, for the note that is stored with its extents. If the
-// payload joins several ranges of the file, the flag blockstore.FlagScattered is set in the result.
+// payload has several pieces, the flag blockstore.FlagScattered is set in the result.
 func (pl Payload) Off() int64 {
 	if len(pl.pieces) > 1 {
 		return pl.pieces[0].off | blockstore.FlagScattered
@@ -65,8 +64,8 @@ func (pl Payload) Off() int64 {
 	return pl.pieces[0].off
 }
 
-// assignExtents gives each part its share of the payload's extents. They cover the payload in order, with
-// offsets relative to the payload's start.
+// assignExtents marks the pieces as placed, and gives each its share of the extents. The extents must cover the payload
+// in order, with offsets from the payload's start.
 func (pl Payload) assignExtents(extents []extent.Extent, session, restartMark uint64) {
 	from := int64(0)
 	for _, p := range pl.pieces {

@@ -8,25 +8,25 @@ import (
 	"dfs/fs/meta"
 )
 
-// piece is one range of whole blocks that a flush writes (a piece), with its progress. A part is first
-// placed (stored at peers), and then committed. A block of which the program has written only some bytes is called
-// partial. Its other bytes are copied from the file's existing block.
+// piece is a range of whole blocks that a flush writes, with its progress. A piece is first placed (stored at peers),
+// and then committed. A block of which the program has written only some bytes is called partial. Its other bytes are
+// copied from the old block, which is the one that the file has at that offset.
 type piece struct {
 	blockRange
 	partialBlocks []int64                     // offsets of the partial blocks
-	edges         []meta.ReadModifyWriteBlock // their existing blocks; the commit fails if the file has others by then
-	oldBytes      map[int64][]byte            // the existing bytes of the partial blocks, by offset
-	// for each partial block: the existing block at the last call of piece.prepareOldBlocks
-	oldBlocks []oldBlock
-	// for each partial block: the existing block now; set only within Flush.handleFileState
-	currentBlocks []extent.Extent
-	extents       []extent.Extent // nil until placed
-	samePayload   []*piece        // parts that were placed in the same payload, including this one
-	session       uint64          // the session in which the part was placed
-	restartMark   uint64          // timestamp (vfs.PeerExtentSyncer.RestartMark) from before the part was placed
-	committed     bool
+	edges         []meta.ReadModifyWriteBlock // their old blocks; the commit fails if the file has others by then
+	oldBytes      map[int64][]byte            // the bytes of the old blocks, by offset
+	oldBlocks     []oldBlock                  // one for each partial block, as of the last prepareOldBlocks
+	currentBlocks []extent.Extent             // the same in the newest state; set only in handleFileState
+
+	extents     []extent.Extent // nil until the piece is placed
+	samePayload []*piece        // the pieces that were placed in the same payload, including this one
+	session     uint64          // the session in which it was placed
+	restartMark uint64          // vfs.PeerExtentSyncer.RestartMark from before it was placed
+	committed   bool
 }
 
+// newPieces returns an unplaced piece for each range.
 func newPieces(ranges []blockRange) []*piece {
 	backing := make([]piece, len(ranges))
 	pieces := make([]*piece, len(ranges))
@@ -40,11 +40,11 @@ func newPieces(ranges []blockRange) []*piece {
 func isCommitted(p *piece) bool   { return p.committed }
 func isUncommitted(p *piece) bool { return !p.committed }
 
-// oldBlock is an existing block that a flush overwrites in part.
+// oldBlock is the file's existing block under a partial block.
 type oldBlock struct {
 	span     blockstore.Span
 	validEnd int64 // file offset at which the block's valid bytes end; the rest counts as zeros
-	fetched  bool  // the block needs no further read: its bytes are in piece.oldBytes, or are not needed
+	fetched  bool  // no further read is needed: the bytes are in piece.oldBytes, or are not used
 }
 
 // oldBlockAt describes e, the existing block at off, in a file of size bytes. Bytes beyond the end of the file count as
@@ -53,8 +53,8 @@ func oldBlockAt(e extent.Extent, off, size int64) oldBlock {
 	return oldBlock{span: e.Span, validEnd: min(size, e.ValidEnd(), off+blockstore.Size)}
 }
 
-// oldBlocksChanged reports whether the existing content of a partial block has changed since the last call of
-// piece.prepareOldBlocks.
+// oldBlocksChanged reports whether a block in p.currentBlocks differs from the one that prepareOldBlocks last saw. size
+// is the current size of the file.
 func (p *piece) oldBlocksChanged(size int64) bool {
 	for i, e := range p.currentBlocks {
 		if i >= len(p.oldBlocks) || !p.oldBlocks[i].equal(oldBlockAt(e, p.partialBlocks[i], size)) {
@@ -64,12 +64,14 @@ func (p *piece) oldBlocksChanged(size int64) bool {
 	return false
 }
 
+// equal reports whether two old blocks have the same contents. The span alone does not tell, because a truncation
+// inside a block keeps the span. Reusing such a block would bring back the bytes that were cut off.
 func (b oldBlock) equal(other oldBlock) bool {
 	return b.span == other.span && b.validEnd == other.validEnd
 }
 
-// prepareOldBlocks prepares the partial blocks for a file of size bytes. It returns the blocks whose old bytes must
-// still be read.
+// prepareOldBlocks returns the old blocks that must be fetched before p can be placed. It also makes p.currentBlocks
+// the old blocks of p, in a file of size bytes.
 func (p *piece) prepareOldBlocks(size int64) (toFetch []PartialBlock) {
 	prevBlocks := p.oldBlocks
 	prevBytes := p.oldBytes
@@ -105,12 +107,11 @@ func (p *piece) prepareOldBlocks(size int64) (toFetch []PartialBlock) {
 	return toFetch
 }
 
-// unplaceIf forgets the extents of the parts for which the function "redo" returns true, so that these parts are
-// stored again.
+// unplaceIf forgets the extents of the pieces for which redo returns true, so that these pieces are placed again.
 //
-// Such a part may share its extent with other parts. These are stored again, too, so that the old extent can be deleted
-// as a whole. Otherwise its unused blocks would never be freed. But if one of the sharing parts is already committed,
-// the old extent must stay anyway, and the other parts keep using it.
+// The other pieces of the same payload are placed again too, so that their shared extent can be deleted as a whole.
+// Otherwise its unused blocks would never be freed. But if one of them is already committed, the extent must stay
+// anyway, and the others keep using it.
 func unplaceIf(pieces []*piece, redo func(*piece) bool) {
 	for _, p := range pieces {
 		if redo(p) ||
@@ -120,10 +121,11 @@ func unplaceIf(pieces []*piece, redo func(*piece) bool) {
 	}
 }
 
-// unplaceExpired forgets the extents of two kinds of parts, so that these parts are stored again:
-//   - Parts that were stored in an earlier session. The uncommitted extents of an ended session may have been deleted.
-//   - A part that earlier ops have committed only up to the given offset. Defragmentation or erasure coding may have
-//     freed its extents since.
+// unplaceExpired forgets the extents that may no longer exist, so that their pieces are placed again. There are two
+// cases:
+//   - The piece was placed in an earlier session. The uncommitted extents of an ended session may have been deleted.
+//   - Earlier ops have committed the beginning of the piece, up to the offset from. Defragmentation or erasure coding
+//     may have freed its extents since.
 func unplaceExpired(pieces []*piece, session uint64, from int64) {
 	for _, p := range pieces {
 		if !p.committed && (p.session != session || p.off < from) {
@@ -132,7 +134,7 @@ func unplaceExpired(pieces []*piece, session uint64, from int64) {
 	}
 }
 
-// unplaceAll forgets the extents of all uncommitted parts, so that these parts are stored again.
+// unplaceAll forgets the extents of all uncommitted pieces, so that they are placed again.
 func unplaceAll(pieces []*piece) {
 	for _, p := range pieces {
 		if !p.committed {

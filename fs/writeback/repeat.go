@@ -2,13 +2,13 @@ package writeback
 
 import "slices"
 
-// The next daemon can repeat uncommitted writes from a copy (fs/vfs/spool.go). It does not learn whether the last
-// commit was applied, so the repetition must give the same file in both cases.
+// The next daemon can repeat the uncommitted writes of this one, from a copy that fs/vfs keeps (fs/vfs/spool.go). It
+// does not learn whether the last commit was applied, so repeating the writes must give the same file in both cases.
 
 // AtEnd stands for the offset of appended bytes that have none yet.
 const AtEnd = int64(-1)
 
-// Edits counts the writes, and the changes of the size and the attributes, that have gone into the buffer.
+// Edits returns how many writes, and changes of the size or the attributes, have gone into the buffer.
 func (f *File) Edits() uint64 { return f.editCount }
 
 // AppendOffset returns the offset that Append would give its bytes now, or AtEnd.
@@ -20,6 +20,11 @@ func (f *File) AppendOffset() int64 {
 }
 
 // Repeatable reports whether ForEachWrite describes all uncommitted changes, except for the mtime.
+//
+// ForEachWrite lists only the bytes and the size, of the buffer and of whole flushes. It cannot describe attributes, a
+// truncation in progress, File.retries, or an op that has or may have committed some of the bytes. Nor can it say that
+// bytes must be dropped, go into a conflict copy, or move to a new end of the file. A file with a journal record is
+// left to the replay of the journal.
 func (f *File) Repeatable() bool {
 	isPlain := func(c *changeSet) bool {
 		return c.attrs.Mask == 0 && c.unknownCommit == nil && c.conflictCopy == nil &&
@@ -56,8 +61,9 @@ func (f *File) ForEachWrite(write func(off int64, p []byte)) {
 	visit(&f.buffered, AtEnd)
 }
 
-// Repeat makes a late change from a write that ForEachWrite has listed. Its result is that of Write. othersWrote says
-// that another mount has written to unknown bytes of the file between that write and ev.Applied.
+// Repeat buffers a write that ForEachWrite has listed in the previous daemon, as a late change. Like Write, it returns
+// false if the caller must flush the file and try again. othersWrote says that another mount has written to unknown
+// bytes of the file between that write and ev.Applied.
 func (f *File) Repeat(ev EventContext, off int64, p []byte, othersWrote bool) (done bool) {
 	switch {
 	case off == AtEnd:
@@ -69,6 +75,7 @@ func (f *File) Repeat(ev EventContext, off int64, p []byte, othersWrote bool) (d
 	}
 
 	if done {
+		// Any other write may have been to the same bytes. A tail replaces none, because it goes to the end.
 		othersWrote = othersWrote || f.otherWriteIndex > ev.Applied
 		f.buffered.late = true
 		f.buffered.overtaken = f.buffered.overtaken || (othersWrote && off != AtEnd)

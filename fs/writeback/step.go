@@ -16,7 +16,7 @@ const (
 	extentsMax = 1024 // maximum extents in one Commit op; a larger flush uses several ops, in the order of offsets
 )
 
-// Step takes the answer to a flush's last action, or nil if the flush begins, and returns the next action.
+// Step returns the next action of a flush. result is the answer to its last action, or nil if the flush begins.
 func (f *File) Step(ev EventContext, fl *Flush, result ActionResult) FlushAction {
 	var err error
 	switch a := result.(type) {
@@ -69,7 +69,7 @@ func (f *File) nextAction(ev EventContext, fl *Flush) FlushAction {
 		return f.endFlush(fl, nil, false)
 	}
 
-	// An unanswered commit is resolved first: if it was applied, its bytes are already in the file.
+	// An unknown commit is resolved first: if it was applied, its bytes are already in the file.
 	if fl.unknownCommit == nil && (fl.conflictCopy != nil || f.hasConflict()) {
 		switch {
 		case previous != nil:
@@ -82,8 +82,9 @@ func (f *File) nextAction(ev EventContext, fl *Flush) FlushAction {
 
 	// A tail, a retry, or a copy of old bytes needs the state after the earlier flushes, so it waits for them.
 	if !try.hasBase {
+		needsEarlier := len(fl.tail) > 0 || try.earlierTries > 0 || slices.Contains(f.flushes, fl.prerequisite)
 		switch {
-		case previous != nil && (len(fl.tail) > 0 || try.earlierTries > 0 || slices.Contains(f.flushes, fl.prerequisite)):
+		case previous != nil && needsEarlier:
 			return AwaitFlush{}
 		case fl.unknownCommit != nil:
 			return QueryCommitOutcome{fl.unknownCommit.UnknownOutcome}
@@ -97,13 +98,16 @@ func (f *File) nextAction(ev EventContext, fl *Flush) FlushAction {
 		return FetchBlocks{try.toFetch}
 	}
 
-	// flushes that share a commit also share its sync
+	// Flushes that share a commit also share its sync.
 	sharesCommit := fl.mayJoinNext || (previous != nil && previous.mayJoinNext)
 	if toPlace := groupPayloads(fl.pieces); len(toPlace) > 0 {
 		size := max(try.base.inode.Size+int64(len(fl.tail)), fl.end)
 		try.withSync = len(toPlace) == 1 && !sharesCommit && !fl.sharesSync
-		small := len(toPlace[0].pieces) == len(fl.pieces) && toPlace[0].size <= meta.LoggedExtentBlocksMax*blockstore.Size
-		// If the log refuses a queued commit, its conflict copy needs the bytes from the peers.
+		small := len(toPlace[0].pieces) == len(fl.pieces) &&
+			toPlace[0].size <= meta.LoggedExtentBlocksMax*blockstore.Size
+
+		// The commit of a delegated file may wait in a queue, unless a program has asked for a sync. If the log then
+		// refuses it, its conflict copy needs the bytes from the peers. So such a commit must not be their only holder.
 		mayLog := try.withSync && small && (fl.syncRequested || try.base.inode.DelegatedTo == 0)
 		if toPlace = f.payloadsWithinLimit(fl, toPlace); len(toPlace) == 0 {
 			return AwaitFlush{}
@@ -139,9 +143,8 @@ func (f *File) nextAction(ev EventContext, fl *Flush) FlushAction {
 	return f.propose(ev, fl)
 }
 
-// changesOldBlocksOf reports whether a later flush must wait for fl before it reads old blocks. The argument has the byte
-// ranges of the later flush. Where such a range covers only some bytes of a block, the later flush copies the block's
-// other bytes from the file. It must wait if fl may change that block.
+// changesOldBlocksOf reports whether fl may change an old block of the given pieces, which belong to a later flush.
+// That flush must then wait for fl before it reads its old blocks.
 func (fl *Flush) changesOldBlocksOf(pieces []*piece) (overlaps bool) {
 	for _, p := range pieces {
 		for _, off := range p.partialBlocks {
@@ -177,9 +180,9 @@ func (s ReadFileState) PartialBlocks(size int64) (blocks []int64) {
 	return blocks
 }
 
-// handleFileState handles the answer to the action ReadFileState, which is the file's current state. It gives appended
-// bytes their offset, and lists the old blocks that must be read. If an earlier try has stored bytes that do not fit
-// this state, it marks them to be stored again.
+// handleFileState makes the answer to ReadFileState the base of the current try. It gives the tail its offset, and
+// lists the old blocks that must be fetched. Pieces that an earlier try has placed are placed again if they do not fit
+// this state.
 func (fl *Flush) handleFileState(ev EventContext, result FileStateResult) {
 	try := &fl.try
 	size := result.Inode.Size
@@ -211,8 +214,8 @@ func (fl *Flush) handleFileState(ev EventContext, result FileStateResult) {
 	}
 }
 
-// handleFetched handles the answer to the action FetchBlocks: it records which old blocks were read. If some were
-// missed, it returns fault.Conflict, so that the flush starts a new try and finds their new location.
+// handleFetched notes which old blocks FetchBlocks has read. If some were missed, it returns fault.Conflict, so that
+// the flush starts a new try and finds their new location.
 func (fl *Flush) handleFetched(result FetchResult) error {
 	fl.try.toFetch = nil
 	missed := map[int64]bool{}
@@ -232,8 +235,8 @@ func (fl *Flush) handleFetched(result FetchResult) error {
 	return nil
 }
 
-// handlePlaced handles the answer to the action PlacePayloads: it records the extents in which the flush's bytes were
-// stored.
+// handlePlaced gives the pieces the extents in which PlacePayloads has stored them, and returns the error of that
+// action.
 func (fl *Flush) handlePlaced(result PayloadPlacementResult) error {
 	try := &fl.try
 	placedEarlier := false
@@ -268,9 +271,9 @@ func (fl *Flush) handlePlaced(result PayloadPlacementResult) error {
 	return result.Err
 }
 
-// handleSynced handles the answer to the action SyncExtents. A peer that has restarted may have lost an extent before
-// the sync. If no other peer has synced that extent, handleSynced returns fault.Conflict, and the next try stores all
-// uncommitted bytes again.
+// handleSynced checks that SyncExtents has synced each extent on at least one peer. A peer that has restarted does not
+// count, because it may have lost the extent before the sync. If the check fails, handleSynced returns fault.Conflict,
+// and the next try places all uncommitted pieces again.
 func (fl *Flush) handleSynced(outcome SyncOutcome) error {
 	fl.try.syncDone = true
 	fl.synced = outcome.AllSynced()
@@ -285,7 +288,7 @@ func (fl *Flush) handleSynced(outcome SyncOutcome) error {
 	return nil
 }
 
-// retryOrEnd handles an error of a flush. After fault.Conflict it starts another try, up to triesMax times. Any other
+// retryOrEnd returns the next action after an error. fault.Conflict starts another try, up to triesMax times. Any other
 // error ends the flush.
 func (f *File) retryOrEnd(ev EventContext, fl *Flush, err error, gone bool) FlushAction {
 	if !errors.Is(err, fault.Conflict) || fl.try.earlierTries >= triesMax {
@@ -303,8 +306,7 @@ func (fl *Flush) locations() (list []placement.ExtentLocation) {
 	return list
 }
 
-// earliestRestartMark returns the earliest timestamp (vfs.PeerExtentSyncer.RestartMark) at which a part of the flush was
-// stored.
+// earliestRestartMark returns the earliest restart mark of the placed pieces, or 0.
 func (fl *Flush) earliestRestartMark() (mark uint64) {
 	for _, p := range fl.pieces {
 		if len(p.extents) > 0 {

@@ -8,8 +8,9 @@ import (
 	"dfs/net/cluster"
 )
 
-// earlierMark returns the earlier of two timestamps (see vfs.PeerExtentSyncer.RestartMark). It ignores an argument
-// that is 0.
+// earlierMark returns the earlier of two restart marks, and ignores one that is 0. A restart mark
+// (vfs.PeerExtentSyncer.RestartMark) is a timestamp from before some extents were stored. It tells a sync which peers
+// have restarted since.
 func earlierMark(a, b uint64) uint64 {
 	if a == 0 || b == 0 {
 		return a + b
@@ -26,14 +27,14 @@ type SyncOutcome struct {
 // AllSynced reports whether all peers certainly have all bytes.
 func (o SyncOutcome) AllSynced() bool { return len(o.Failed)+len(o.Restarted) == 0 }
 
-// covers reports whether a peer of l has certainly synced the extents.
+// covers reports whether at least one peer of l has certainly synced its extents.
 func (o SyncOutcome) covers(l placement.ExtentLocation) bool {
 	return slices.ContainsFunc(l.Peers, func(p cluster.PeerID) bool {
 		return !slices.Contains(o.Failed, p) && !slices.Contains(o.Restarted, p)
 	})
 }
 
-// With returns one action for the extents of s and other.
+// With returns one action that syncs the extents of both s and other.
 func (s SyncExtents) With(other SyncExtents) SyncExtents {
 	sum := SyncExtents{slices.Clone(s.At), earlierMark(s.Since, other.Since)}
 	for _, l := range other.At {
@@ -53,6 +54,7 @@ func AppendLocations(list []placement.ExtentLocation, extents ...extent.Extent) 
 	return list
 }
 
+// appendLocation adds l to the list, unless the list has a location with the same peers.
 func appendLocation(list []placement.ExtentLocation, l placement.ExtentLocation) []placement.ExtentLocation {
 	if slices.ContainsFunc(list, func(o placement.ExtentLocation) bool { return slices.Equal(o.Peers, l.Peers) }) {
 		return list

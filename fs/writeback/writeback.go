@@ -8,6 +8,14 @@
 // passes its result to Step, which returns the next action. Package sim does the same with random faults. DESIGN.md
 // lists the states and the invariants.
 //
+// Written bytes are grouped in several ways:
+//   - A run is a range of consecutive written bytes, and a window is an aligned 4 MiB of the file (buffer.go).
+//   - A changeSet has the runs, the size and the attributes that one flush will commit (file.go).
+//   - A piece is a range of whole blocks around neighbouring runs (piece.go). It is placed, which means stored at
+//     peers, and then committed.
+//   - A Payload has the pieces that are placed by one write (payload.go).
+//   - A chunk has the extents of a piece that are committed by one op (chunk.go).
+//
 // Appends are special, because other mounts may append to the same file. So appended bytes usually get their offset
 // only at their commit. Until then they are called the tail.
 //

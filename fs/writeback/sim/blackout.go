@@ -9,11 +9,11 @@ import (
 	"dfs/fs/repair"
 )
 
-// With Options.Blackouts all machines lose power at once, and with it any of the unsynced extents. The real
-// repair.LostFileTailChecker runs afterwards. Then the file must be readable, and must be its last committed state.
-// With Options.OldMounts it may be a beginning of that, which has at least the bytes from before the peers last synced.
+// With Options.Blackouts all machines lose power at once, and any of the unsynced extents may be lost. The real
+// repair.LostFileTailChecker runs afterwards. Then the file must be readable, and must have its last committed state.
+// With Options.OldMounts its end may be missing, but not the bytes that it had when the peers last synced.
 
-// leaveUnsynced undoes the sync of a commit that only extends the file.
+// leaveUnsynced turns a commit that only extends the file into one with unsynced extents; see Options.OldMounts.
 func (m *mount) leaveUnsynced(op *meta.Commit) {
 	v := m.newestView()
 	defer v.Close()
@@ -26,21 +26,21 @@ func (m *mount) leaveUnsynced(op *meta.Commit) {
 	}
 }
 
-// markDurable lets the peers sync by themselves, and the leader record that.
+// markDurable syncs all extents, as peers do by themselves, and records that in the log, as the leader does.
 func (m *mount) markDurable() {
 	v := m.newestView()
 	defer v.Close()
 	st, _ := v.Stat(m.ino)
 	m.disk.sync()
 	m.model.syncedSize = st.Size - m.region.Off
-	if _, err := m.log.Apply(bg,
-		meta.MarkCommitsDurable{Marks: []meta.PeerSyncedIndex{{Peer: onlyPeer[0], Index: v.Index()}}}); err !=
-		nil {
-		m.fail("stable: %v", err)
+
+	op := meta.MarkCommitsDurable{Marks: []meta.PeerSyncedIndex{{Peer: onlyPeer[0], Index: v.Index()}}}
+	if _, err := m.log.Apply(bg, op); err != nil {
+		m.fail("mark commits as durable: %v", err)
 	}
 }
 
-// blackout cuts the power while m has the file.
+// blackout cuts the power of all machines while m has the file, and checks the file afterwards.
 func (m *mount) blackout() {
 	m.tracef("blackout")
 	for _, other := range m.mounts {
@@ -80,7 +80,7 @@ func (m *mount) blackout() {
 	m.model.restart(got)
 }
 
-// syncSome syncs the extents that the bits select.
+// syncSome syncs each extent whose number, modulo 64, is set in bits.
 func (es *extentStore) syncSome(bits uint64) {
 	for id, stored := range es.extents {
 		stored.synced = stored.synced || bits>>(id[7]%64)&1 == 1

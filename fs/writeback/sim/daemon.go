@@ -26,12 +26,12 @@ type daemon struct {
 	entryChanges  []meta.Change // of the entry that the machine has just applied or prepared
 	endedSessions []uint64      // sessions that this entry ends
 
-	prepared         uint64 // ID of the prepared entry
-	reported         lease.LogIndexSet
+	prepared         uint64               // ID of the prepared entry
+	reported         lease.LogIndexSet    // the kernel's acknowledgements that the Core knows
 	proposals        map[uint64]*proposal // by Seq, until their outcome is known
-	opening          *proposal            // of the session
-	snapshotInstalls int                  // installed snapshots
-	program          func()
+	opening          *proposal            // the op that opens the session
+	snapshotInstalls int                  // counts the installed snapshots
+	program          func()               // continues the program of the mount; nil before its first step
 
 	pages      []byte        // the kernel's cache of the file; nil: empty
 	leaseUntil time.Duration // the kernel uses its cache until then
@@ -47,7 +47,7 @@ type proposal struct {
 	seq              uint64
 	done             bool
 	result           []byte
-	snapshotInstalls int           // daemon.skips when it was proposed
+	snapshotInstalls int           // daemon.snapshotInstalls when it was proposed
 	deadline         time.Duration // when its caller stops waiting
 }
 
@@ -260,7 +260,7 @@ func (d *daemon) HandleEffects(actions raft.Effects) {
 	}
 }
 
-// hasLease reports whether the mount may answer.
+// hasLease reports whether the mount may answer its kernel.
 func (d *daemon) hasLease() bool {
 	st, _ := d.Core.Lease(d.Clock())
 	return st == lease.Held || d.mount.opts.Break == IgnoreLease
@@ -277,7 +277,7 @@ func (d *daemon) propose(body []byte) *proposal {
 	return p
 }
 
-// commit carries out the Propose of a flush. It returns nil while the flush waits for the outcome.
+// commit carries out ProposeCommit on the real log. It returns nil while the flush waits for the outcome.
 func (d *daemon) commit(flush *runningFlush, a writeback.ProposeCommit) writeback.ActionResult {
 	m := d.mount
 	if flush.proposal == nil {

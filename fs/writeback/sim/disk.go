@@ -15,15 +15,16 @@ import (
 type extentStore struct {
 	extents  map[blockstore.ID]*storedExtent
 	lastID   uint64
-	restarts uint64
+	restarts uint64 // counts the power cuts
 }
 
+// storedExtent is an extent that the peers have.
 type storedExtent struct {
 	data           []byte
-	session        uint64
+	session        uint64 // in which it was placed
 	synced         bool
 	referenced     bool // a file has had it
-	outcomeUnknown bool // an op with it may have happened
+	outcomeUnknown bool // an op that names it may have been applied
 }
 
 func newExtentStore() *extentStore { return &extentStore{extents: map[blockstore.ID]*storedExtent{}} }
@@ -34,7 +35,7 @@ func (es *extentStore) newID() (id blockstore.ID) {
 	return id
 }
 
-// seal returns data as a logged extent, which the disk does not have. Zeros at its end stand for the tags.
+// seal returns data as an extent that a commit carries, without storing it. Zeros at its end stand for the tags.
 func (es *extentStore) seal(data []byte) (*blockstore.Extent, extent.Extent) {
 	n := uint32(len(data) / blockstore.Size)
 	stored := &blockstore.Extent{ID: es.newID(), Data: make([]byte, blockstore.SealedBytes(n)), Key: 1}
@@ -49,6 +50,7 @@ func (es *extentStore) store(stored *blockstore.Extent) {
 	es.extents[stored.ID] = &storedExtent{data: stored.Data, synced: true}
 }
 
+// put stores data as one new extent of the given session.
 func (es *extentStore) put(data []byte, session uint64, synced bool) []extent.Extent {
 	id := es.newID()
 	es.extents[id] = &storedExtent{data: slices.Clone(data), session: session, synced: synced}
@@ -77,7 +79,7 @@ func (es *extentStore) sync() {
 	}
 }
 
-// cutPower is a power cut. Extents that are not synced are lost.
+// cutPower deletes the extents that are not synced, as a power cut does.
 func (es *extentStore) cutPower() {
 	es.restarts++
 	for id, stored := range es.extents {
@@ -87,7 +89,7 @@ func (es *extentStore) cutPower() {
 	}
 }
 
-// sweep deletes the extents that a session has placed and no file names. The session has ended.
+// sweep deletes the extents that an ended session has placed, and that no file has had.
 func (es *extentStore) sweep(session uint64) {
 	for id, stored := range es.extents {
 		if stored.session == session && !stored.referenced {
@@ -102,7 +104,7 @@ func (es *extentStore) discard(list []writeback.StoredExtent) {
 	}
 }
 
-// markExtents marks the extents that an op names.
+// markExtents calls mark for each stored extent that op names.
 func (es *extentStore) markExtents(op meta.Commit, mark func(*storedExtent)) {
 	for _, e := range op.Extents {
 		if stored := es.extents[e.Span.Extent]; stored != nil {
@@ -111,8 +113,8 @@ func (es *extentStore) markExtents(op meta.Commit, mark func(*storedExtent)) {
 	}
 }
 
-// countOrphans returns the number of extents that no file has had and that no later op may name. Extents of other
-// sessions are swept.
+// countOrphans returns the number of extents of the given sessions that no file has had, and that no op may have
+// committed. Those of other sessions do not count, because a sweep deletes them.
 func (es *extentStore) countOrphans(sessions ...uint64) (n int) {
 	for _, stored := range es.extents {
 		if !stored.referenced && !stored.outcomeUnknown && slices.Contains(sessions, stored.session) {

@@ -13,6 +13,7 @@ type fileContent struct {
 	mode uint32
 }
 
+// String lists the runs of equal bytes as offset+length:byte, without the zeros.
 func (c fileContent) String() string {
 	var parts []string
 	for i := 0; i < len(c.data); {

@@ -36,7 +36,7 @@ type mount struct {
 	appendedInPlace bool
 	*mountCoherence
 	writeTracking
-	delayedOp func() // an op whose caller has ended: it is applied before this mount's next op, or never
+	delayedOp func() // an op whose answer was lost; it is applied before the next op of this mount, or never
 }
 
 // journalEntry is a record in the journal.
@@ -46,15 +46,15 @@ type journalEntry struct {
 	number uint64
 }
 
-// runningFlush is a running flush.
+// runningFlush is a flush in progress, with the action that the simulator carries out for it.
 type runningFlush struct {
 	flush  *writeback.Flush
-	state  int // number of the model's state that the flush contains
-	sync   bool
+	state  int  // number of the model's state that the flush contains
+	sync   bool // see writeback.FlushOptions.Sync
 	action writeback.FlushAction
-	result writeback.ActionResult
-	tries  int       // one for each try
-	ctime  meta.Time // of the file at its last ReadFileState
+	result writeback.ActionResult // of the action; nil until that is carried out
+	tries  int                    // counts its ReadFileState actions
+	ctime  meta.Time              // of the file at its last ReadFileState
 	begun  bool
 	ended  bool
 	err    error
@@ -103,13 +103,15 @@ func (m *mount) flush(opts writeback.FlushOptions) *runningFlush {
 	return flush
 }
 
+// trackFlush adds fl to the flushes that the simulator steps.
 func (m *mount) trackFlush(fl *writeback.Flush) *runningFlush {
 	flush := &runningFlush{flush: fl, state: m.model.newestNumber()}
 	m.flushes = append(m.flushes, flush)
 	return flush
 }
 
-// stepFlush continues a flush: its next action is carried out, or gets its answer.
+// stepFlush either carries out the action of a flush, or passes its result to File.Step. These are separate steps, so
+// that other events can come between them.
 func (m *mount) stepFlush(flush *runningFlush) {
 	if flush.begun && flush.result == nil {
 		if _, waits := flush.action.(writeback.AwaitFlush); !waits {
@@ -218,6 +220,7 @@ func (m *mount) performAction(flush *runningFlush) writeback.ActionResult {
 	return nil
 }
 
+// blockAt returns the block of list at off, or the zero extent for a hole.
 func blockAt(list extent.Map, off int64) extent.Extent {
 	for _, e := range list {
 		if block, ok := e.Clip(off, off+1); ok {
@@ -227,6 +230,7 @@ func blockAt(list extent.Map, off int64) extent.Extent {
 	return extent.Extent{}
 }
 
+// place carries out PlacePayloads. It puts the bytes into the inode, into the commit or into the extent store.
 func (m *mount) place(action writeback.PlacePayloads) writeback.ActionResult {
 	p := writeback.PayloadPlacementResult{Since: m.disk.restarts + 1}
 	if m.opts.TinyFile && action.Size <= extent.InlineMax {
@@ -261,8 +265,7 @@ func (m *mount) place(action writeback.PlacePayloads) writeback.ActionResult {
 	return p
 }
 
-// propose lets the log apply an op. Its answer may be lost. Then the op is applied before this mount's next op, or
-// never.
+// propose carries out ProposeCommit on the simulated log. With faults, the op may be refused or its answer lost.
 func (m *mount) propose(a writeback.ProposeCommit) writeback.ActionResult {
 	if m.delayedOp != nil && m.chance(2) {
 		m.delayedOp()
@@ -287,6 +290,7 @@ func (m *mount) propose(a writeback.ProposeCommit) writeback.ActionResult {
 	return writeback.ProposeResult{Result: res, Err: err}
 }
 
+// apply applies op to the log, and returns when this mount's replica has it.
 func (m *mount) apply(op meta.Commit) (meta.Result, error) {
 	res, err := m.log.Apply(bg, op)
 	m.catchUp(res.Index)
@@ -297,7 +301,7 @@ func (m *mount) apply(op meta.Commit) (meta.Result, error) {
 	return res, err
 }
 
-// recordApplied records that the log has applied op.
+// recordApplied tells the report, the extent store and the model that the log has applied op.
 func (s *sim) recordApplied(op meta.Commit) {
 	s.report.Commits++
 	if op.Logged != nil {
@@ -310,7 +314,7 @@ func (s *sim) recordApplied(op meta.Commit) {
 	}
 }
 
-// proposeAndLoseAnswer loses the answer of an op.
+// proposeAndLoseAnswer returns an unknown outcome for op. The op is applied now, before this mount's next op, or never.
 func (m *mount) proposeAndLoseAnswer(op meta.Commit) writeback.ActionResult {
 	m.disk.markExtents(op, func(stored *storedExtent) { stored.outcomeUnknown = true })
 
@@ -394,7 +398,7 @@ func (m *mount) kill() {
 	m.finishFlushes()
 }
 
-// renewSession gives the mount its next session. The last one's uncommitted extents are deleted.
+// renewSession gives the mount a new session, and deletes the uncommitted extents of the old one.
 func (m *mount) renewSession() {
 	m.delayedOp = nil
 	m.disk.sweep(m.session)
@@ -461,7 +465,7 @@ func (m *mount) committedBytes(v meta.View, size int64) []byte {
 	return data
 }
 
-// copyRange copies the bytes of a piece to data, which is the region.
+// copyRange copies the bytes of p into data, which holds the region.
 func (m *mount) copyRange(data []byte, p writeback.ExtentRange) {
 	from, to := max(p.Off, m.region.Off), min(p.End, m.region.End)
 	if from >= to {

@@ -12,7 +12,7 @@ import (
 	"dfs/net/fault"
 )
 
-// pendingCall is a running system call. It returns true when it has ended.
+// pendingCall continues a running system call, and reports whether it has ended.
 type pendingCall func() bool
 
 // writerProgram returns the only program that changes the file. Each call continues its system call.
@@ -32,7 +32,7 @@ func (s *sim) writerProgram() func() {
 	}
 }
 
-// nextCall chooses the next system call on m.
+// nextCall begins a random system call on m, or causes a fault. It returns nil if nothing is left to continue.
 func (s *sim) nextCall(m *mount) pendingCall {
 	m.appendedInPlace = m.appendedInPlace && m.file.Unflushed()
 
@@ -139,7 +139,7 @@ func (m *mount) flushAll() *runningFlush {
 	return m.flushes[len(m.flushes)-1]
 }
 
-// change carries out an event that may have to wait for a flush, and records it in the model.
+// change returns a call that repeats event after a flush until it returns true, and then applies update to the model.
 func (m *mount) change(event func(writeback.EventContext) bool, update func(fileContent) fileContent) pendingCall {
 	var awaited *runningFlush
 	fences := m.fences
@@ -166,7 +166,7 @@ func (m *mount) change(event func(writeback.EventContext) bool, update func(file
 	}
 }
 
-// truncate sets the size to size, which is off in the region.
+// truncate returns a call that sets the size of the file. off is the same size, counted from the start of the region.
 func (m *mount) truncate(size, off int64) pendingCall {
 	var priorFlush *runningFlush
 	return func() bool {
@@ -317,23 +317,24 @@ func (s *sim) handOver(m *mount) *mount {
 	return next
 }
 
-// compare expects that a mount without earlier knowledge finds a state that the file may have.
+// compare expects that m, which has no changes of its own, reads one of the states of the model.
 func (s *sim) compare(m *mount) {
 	if got, ok := m.read(); s.fault == "" && (!ok || !s.model.acceptFound(got)) {
 		s.fail("mount %d finds\n\t%v, want one of\n\t%v", m.number, got, s.model.states)
 	}
 }
 
-// mayCommitApart reports whether appended bytes may have been divided from the other bytes of their flush.
+// mayCommitApart reports whether appended bytes may be committed apart from the other bytes of their flush.
 func (m *mount) mayCommitApart() bool { return m.appendedInPlace && !m.file.Delegated() }
 
+// killAndCompare kills the daemon, and expects that the next one reads a state of the model.
 func (m *mount) killAndCompare() {
 	apart := m.mayCommitApart()
 	m.kill()
 	m.compareAllowingMix(m, apart)
 }
 
-// compareAllowingMix is compare. If apart is set, unclosed writes may also have survived in part.
+// compareAllowingMix is like compare. But if apart is set, each byte may come from a different state.
 func (s *sim) compareAllowingMix(m *mount, apart bool) {
 	if got, ok := m.read(); ok && apart && s.model.isMixOfStates(got) {
 		s.model.restart(got)

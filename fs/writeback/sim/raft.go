@@ -14,8 +14,8 @@ import (
 )
 
 // With Options.Raft there are three peers. Each has a real raft.Core with its log and its lease, a real state.Machine,
-// a real coherence.Core, and a mount whose kernel caches the file. Ops, acknowledgements and releases
-// travel as messages, see package rafttest.
+// a real coherence.Core, and a mount whose kernel caches the file. Ops, acknowledgements and releases travel as
+// messages, see package rafttest.
 //
 // The file is not delegated, so a crash may lose its mount's writes since the last close, and nothing else.
 
@@ -59,6 +59,7 @@ func (s *sim) runWithRaft() {
 	s.report.Raft = s.cluster.Counts
 }
 
+// programOf returns the program that the options choose for m.
 func (s *sim) programOf(m *mount) func() {
 	switch {
 	case s.opts.Shared:
@@ -176,7 +177,7 @@ func (s *sim) stepCluster(program func(*mount)) {
 	}
 }
 
-// await runs steps until done returns true.
+// await runs steps until done returns true. It fails the history, naming what, if that takes longer than settleTimeout.
 func (s *sim) await(what string, program func(*mount), done func() bool) {
 	for end := s.now + settleTimeout; s.fault == "" && !done(); s.stepCluster(program) {
 		if s.now > end {
@@ -241,7 +242,7 @@ func (s *sim) settleCluster() {
 	}
 }
 
-// mayLoseUnclosed tells the model that this mount's daemon has ended.
+// mayLoseUnclosed tells the model that this mount's writes since its last close may never reach the file.
 func (m *mount) mayLoseUnclosed() {
 	m.killed = m.killed || m == m.activeMount
 	for i := range m.cells {

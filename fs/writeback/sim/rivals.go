@@ -23,7 +23,8 @@ import (
 // In all other histories a conflict copy is a fault, unless a snapshot has hidden the log from a mount while it had
 // unclosed bytes that were not only appended. That excuses one copy.
 
-const starvedAfter = 4 // tries
+// starvedAfter is the number of tries after which a commit may pass over newer writes.
+const starvedAfter = 4
 
 // slotBytes returns the size of a slot.
 func (s *sim) slotBytes() int64 {
@@ -33,26 +34,27 @@ func (s *sim) slotBytes() int64 {
 	return 256
 }
 
-// rivalWrite is one write of a rival.
+// rivalWrite is one write to a slot, and what has become of it.
 type rivalWrite struct {
-	writer      *mount
-	slot        int64
-	number      uint32
-	late, ended bool
-	flushed     bool // it has ended, and so has its flush, which may take several commits
-	crossed     bool // by the other mount
-	overtaken   bool // crossed while it was late
+	writer    *mount
+	slot      int64
+	number    uint32
+	late      bool
+	ended     bool // it has landed in the file or in a conflict copy
+	flushed   bool // it has ended, and so has its flush, which may take several commits
+	crossed   bool // the other mount has changed its slot, or truncated the file
+	overtaken bool // crossed while it was late
 }
 
 func (w *rivalWrite) isLate() bool { return w.late }
 
-// writeTracking is a mount's knowledge of the log's writes.
+// writeTracking says which writes of the log a mount has heard of, and whether it has unclosed ones of its own.
 type writeTracking struct {
-	heardFrom, heardTo uint64
-	sessions           []uint64
-	fences             int  // times that its handles have failed
-	unclosed           bool // its program has written since its last close
-	logHidden          bool // a snapshot has hidden the log from it meanwhile
+	heardFrom, heardTo uint64   // it has got all changes between these log indexes
+	sessions           []uint64 // all that it has had
+	fences             int      // times that its handles have failed
+	unclosed           bool     // its program has written since its last close
+	logHidden          bool     // a snapshot has hidden the log from it meanwhile
 }
 
 // changeBroadcaster passes each change to all mounts at once.
@@ -70,6 +72,7 @@ func (b changeBroadcaster) Applied(a state.AppliedEntry) {
 	}
 }
 
+// receiveChanges tells the mount's File about the writes of other mounts in these changes.
 func (m *mount) receiveChanges(changes ...meta.Change) {
 	for _, c := range changes {
 		m.heardTo = c.Index
@@ -84,11 +87,12 @@ func (m *mount) receiveChanges(changes ...meta.Change) {
 	}
 }
 
+// isForeign reports whether the session belongs to another mount.
 func (m *mount) isForeign(session uint64) bool {
 	return session != 0 && session != m.session && !slices.Contains(m.sessions, session)
 }
 
-// addWriters completes the answer to a ReadFileState.
+// addWriters adds to the answer of a ReadFileState what the mount knows about other mounts' writes.
 func (m *mount) addWriters(action writeback.ReadFileState, v meta.View, result *writeback.FileStateResult) {
 	result.Writers = writeback.ForeignWriteKnowledge{Foreign: m.isForeign(result.Inode.Writer), HeardFrom: m.heardFrom}
 	result.Under, _ = action.ReplacedBlocks(v, result.Inode)
@@ -123,6 +127,7 @@ func (t *writeTracking) markClosed() {
 	t.logHidden = false
 }
 
+// divert carries out DivertToConflictCopy. The copy is not stored; its writes only count as ended.
 func (m *mount) divert(a writeback.DivertToConflictCopy) writeback.ActionResult {
 	if m.faultOccurs(4) {
 		return writeback.ActionStopped{Err: fault.NoSpace}
@@ -160,6 +165,7 @@ func (s *sim) rivalProgram(m *mount) func() {
 	}
 }
 
+// loseLease makes the mount's uncommitted writes late, in its File and in the model.
 func (m *mount) loseLease() {
 	m.file.MarkLate()
 	if m.opts.Break == CopyAlways {
@@ -168,7 +174,7 @@ func (m *mount) loseLease() {
 	m.markWritesLate()
 }
 
-// markFlushed is called when a flush has succeeded.
+// markFlushed marks the mount's ended writes as flushed, after a flush has succeeded.
 func (m *mount) markFlushed() {
 	for _, w := range m.rivalWrites {
 		w.flushed = w.flushed || (w.writer == m && w.ended)
@@ -235,7 +241,7 @@ func (s *sim) writesIn(op meta.Commit) (writes []*rivalWrite) {
 	return writes
 }
 
-// excuseIfStarved is called when a flush has made a commit.
+// excuseIfStarved allows op to pass over newer writes if its flush has had many tries, and none of its writes is late.
 func (s *sim) excuseIfStarved(flush *runningFlush, op meta.Commit) {
 	writes := s.writesIn(op)
 	if flush.tries >= starvedAfter && len(writes) > 0 && !slices.ContainsFunc(writes, (*rivalWrite).isLate) {
@@ -243,7 +249,7 @@ func (s *sim) excuseIfStarved(flush *runningFlush, op meta.Commit) {
 	}
 }
 
-// checkRivals checks the writes that have landed with op.
+// checkRivals enters the writes that have landed with op in the model, and expects that none of them was overtaken.
 func (s *sim) checkRivals(op meta.Commit) {
 	for _, landed := range s.writesIn(op) {
 		s.markEnded(landed)
@@ -275,6 +281,7 @@ func (s *sim) compareSlots() {
 	}
 }
 
+// settleRivals expects that every write has ended.
 func (s *sim) settleRivals() {
 	for _, w := range s.rivalWrites {
 		if !w.ended {

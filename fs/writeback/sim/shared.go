@@ -21,17 +21,17 @@ import (
 
 const (
 	cellBytes = 100
-	valuesMax = 250 // contents of a cell before they repeat
+	valuesMax = 250 // versions of a cell before their bytes repeat
 )
 
-// cellVersions has the contents of one cell, by number.
+// cellVersions says which versions of one cell a read may show. The writes to a cell are numbered from 1.
 type cellVersions struct {
 	newest int // last written
-	floor  int // an older one must not be read any more
+	floor  int // no mount may read an older one
 	own    int // the writing mount reads no older one; 0 after the end of its daemon
 }
 
-// promise records that no mount may read older contents than n any more.
+// promise records that no mount may read a version before n any more.
 func (c *cellVersions) promise(n int) { c.floor = max(c.floor, n) }
 
 // mountCoherence is a mount's part in the coherence of the drive.
@@ -39,7 +39,7 @@ type mountCoherence struct {
 	core            *coherence.Core
 	nextChange      int                // the first change in sim.changes that this replica does not have
 	pendingNotifies []coherence.Notify // to the kernel
-	begunNotifies   map[uint64]bool    // those that it is carrying out
+	begunNotifies   map[uint64]bool    // those that the kernel is carrying out
 	released        lease.LogIndexSet  // as far as this mount knows
 }
 
@@ -105,12 +105,13 @@ func (m *mount) updateView(q *coherence.RetriableObjectRead) bool {
 	return true
 }
 
-// catchUp applies the log here up to index.
+// catchUp applies the log to this mount's replica, up to index.
 func (m *mount) catchUp(index uint64) {
 	for m.mountCoherence != nil && m.core.Applied() < index && m.applyNext() {
 	}
 }
 
+// applyNext applies the next change to this mount's replica. It returns false if there is none.
 func (m *mount) applyNext() bool {
 	if m.nextChange == len(m.changes) {
 		return false
@@ -191,6 +192,7 @@ func (s *sim) sharedProgram(m *mount) func() {
 	}
 }
 
+// writeCell returns a call that writes the next version of cell i.
 func (m *mount) writeCell(i int) pendingCall {
 	value := (m.cells[i].newest+1)%valuesMax + 1
 	return m.untilDone(func() bool {
@@ -276,6 +278,7 @@ func (m *mount) readPages(q *coherence.RetriableObjectRead) (data string, ok boo
 	return got.data, ok
 }
 
+// checkCell expects that data is a whole version of cell i, and not older than floor.
 func (m *mount) checkCell(i, floor int, data string) {
 	c := &m.cells[i]
 	if i%2 == m.number {

@@ -21,15 +21,18 @@
 // there once, complete, and in the order of its writer. With odd seeds the file has a header, which the first program
 // rewrites, and is delegated to the first mount until that loses its lease.
 //
-// With Options.Shared both mounts write to the file at the same time, and the real coherence.Core of
-// each decides which state it shows.
+// With Options.Shared both mounts write to the file at the same time, and the real coherence.Core of each decides which
+// state it shows.
 //
-// With Options.Raft there are three mounts, and each has a real raft.Core and log. Their messages carry the ops of
-// the flushes, the kernels' acknowledgements, the leases and the releases, and these drive each
-// coherence.Core. Meanwhile leaders change, messages are lost, peers are cut off or crash, and snapshots
-// are installed. The programs and the models are those above, but the file is not delegated and there is no journal.
+// With Options.Rivals both mounts write to the same bytes, and truncate the file. Late writes must never replace newer
+// bytes, and go into conflict copies instead.
 //
-// Break switches one rule off. The model must notice each break within a few seeds.
+// With Options.Raft there are three mounts, and each has a real raft.Core and log. Their messages carry the ops of the
+// flushes, the kernels' acknowledgements, the leases and the releases, and these drive each coherence.Core. Meanwhile
+// leaders change, messages are lost, peers are cut off or crash, and snapshots are installed. The programs and the
+// models are those above, but the file is not delegated and there is no journal.
+//
+// Options.Break switches one rule off. The model must notice each break within a few seeds.
 package sim
 
 import (
@@ -79,11 +82,11 @@ type Options struct {
 	Blackouts   bool // all machines lose power; see blackout.go
 	OldMounts   bool // mounts commit the ends of files unsynced, as those of 0.5.0 do
 	Appends     bool // both mounts append, and nothing else happens
-	Shared      bool // both mounts write to the file, see shared.go
+	Shared      bool // both mounts write to different bytes of the same blocks, see shared.go
 	Rivals      bool // both mounts write to the same bytes, see rivals.go
 	Crowded     bool // with Rivals: they write to only 512 bytes, truncate often, and seldom lose their leases
-	// The log is real, see raft.go. Crashes then causes all faults of package rafttest.
-	// A seed repeats only if the caller fixes the election timeouts, see raft.Core.
+	// Raft makes the log real, see raft.go. Crashes then causes all faults of package rafttest. A seed repeats only if
+	// the caller fixes the election timeouts, see raft.Core.
 	Raft          bool
 	VaryLeases    bool // with Raft: the lengths of leases vary
 	SoleVoter     bool // with Raft: only the first peer votes
@@ -97,7 +100,7 @@ type Options struct {
 
 // Report is the result of a run.
 type Report struct {
-	Fault       string // a broken promise; empty if there is none
+	Fault       string // the first violation of the model; empty if there is none
 	Hash        uint64 // of the history
 	Commits     int
 	Reads       int // states compared with the model
@@ -115,11 +118,12 @@ type Report struct {
 	CachedReads     int // reads that a kernel has answered
 }
 
+// sim is one history in progress: the mounts, the peers' extents and the model.
 type sim struct {
 	opts        Options
 	rng         *rand.Rand
 	now         time.Duration
-	lastRecord  uint64
+	lastRecord  uint64 // the last number for a journal record
 	disk        *extentStore
 	mounts      []*mount
 	ino         meta.Ino
@@ -129,11 +133,11 @@ type sim struct {
 	rivalWrites []*rivalWrite    // see Options.Rivals
 	slots       []uint32         // with Options.Rivals: the number of the write that each slot must have; 0: zeros
 	starved     []*extent.Extent // the first extent of each commit that may pass over newer writes
-	changes     []meta.Change    // of the log since then
+	changes     []meta.Change    // with Options.Shared: the changes of the log since the set-up
 	faultsEnded bool             // there are no more faults
 	fault       string
 	report      Report
-	hash        func(string)
+	hash        func(string) // adds an event to Report.Hash
 
 	activeMount *mount                    // the mount that writes, see turns.go
 	killed      bool                      // activeMount has lost its unclosed bytes, and has not read since
@@ -258,6 +262,7 @@ func (s *sim) begin() error {
 	return nil
 }
 
+// size returns the size of the region that programs write.
 func (s *sim) size() int64 { return s.region.End - s.region.Off }
 
 // step continues a program or a flush by one step.
@@ -349,6 +354,7 @@ func (s *sim) settle() {
 
 func (s *sim) clock() time.Time { return time.Unix(1000, 0).Add(s.now) }
 
+// eventContext returns the context for the next event of m. With most seeds, the mounts' clocks differ by seconds.
 func (s *sim) eventContext(m *mount) writeback.EventContext {
 	s.lastRecord++
 	skew := time.Duration(m.number) * time.Duration(int(s.opts.Seed%3)-1) * 5 * time.Second
@@ -363,11 +369,13 @@ func (s *sim) eventContext(m *mount) writeback.EventContext {
 	return event
 }
 
+// chance returns true once in n calls, on average.
 func (s *sim) chance(n int) bool { return s.rng.IntN(n) == 0 }
 
 // faultOccurs returns true once in n calls, on average, while faults are on.
 func (s *sim) faultOccurs(n int) bool { return s.opts.Faults && !s.faultsEnded && s.chance(n) }
 
+// fail reports a violation of the model, which ends the history. Only the first one counts.
 func (s *sim) fail(format string, args ...any) {
 	if s.fault == "" {
 		s.fault = fmt.Sprintf(format, args...)

@@ -43,7 +43,7 @@ func (m *mount) readCoherently() (c fileContent, ok bool) {
 	return m.read()
 }
 
-// observe reads the file on a mount that does not write.
+// observe returns a call that reads the file on a mount that does not write, and expects a state of the model.
 func (m *mount) observe() pendingCall {
 	return func() bool {
 		got, ok := m.readCoherently()
@@ -54,7 +54,8 @@ func (m *mount) observe() pendingCall {
 	}
 }
 
-// resume finds out which state the last daemon has left. No op of that daemon is applied once the next session is open.
+// resume reads which state the previous daemon has left, and returns false while it must wait. No op of that daemon is
+// applied once the next session is open.
 func (m *mount) resume() bool {
 	if len(m.flushes) == 0 && !m.file.Idle() { // a conflict copy is not complete
 		m.flush(writeback.FlushOptions{})
