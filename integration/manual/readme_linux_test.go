@@ -95,7 +95,8 @@ func (c *repoClone) runBlock(b block, exports string) string {
 // designRowPattern matches the folders and the command of a row in README's table of the design.
 var designRowPattern = regexp.MustCompile("(?m)^\\|[^|]+\\| `([^|]+)` \\| (?:`(.+)` )?\\|$")
 
-// checkDesignTable checks that the table's folders exist, and that its commands succeed.
+// checkDesignTable checks that the table's folders exist, that its commands succeed, and that the row for erasure
+// coding shows shards.
 func (c *repoClone) checkDesignTable(exports string, hasMounts bool) {
 	table := findOnPage(c.t, loadPage(c.t, "README.md"), "(?s)\n## The design\n(.*?)\n## ")
 	rows := designRowPattern.FindAllStringSubmatch(table, -1)
@@ -111,7 +112,25 @@ func (c *repoClone) checkDesignTable(exports string, hasMounts bool) {
 			}
 		}
 		if command := row[2]; command != "" && (hasMounts || !strings.Contains(command, "/mnt")) {
-			c.run(exports + command)
+			output := c.run(exports + command)
+			if strings.Contains(row[1], "blockstore/erasure") {
+				checkShardSpread(c.t, output)
+			}
+		}
+	}
+}
+
+// checkShardSpread checks that `where` shows five blocks, each with shards on three different peers.
+func checkShardSpread(t *testing.T, where string) {
+	t.Helper()
+	rows := regexp.MustCompile(`(?m)  (peer-\d), (peer-\d), (peer-\d); any 2 shards `).FindAllStringSubmatch(where, -1)
+	if len(rows) != 5 {
+		t.Errorf("%d blocks have shards, want 5:\n%s", len(rows), where)
+	}
+
+	for _, row := range rows {
+		if row[1] == row[2] || row[1] == row[3] || row[2] == row[3] {
+			t.Errorf("the shards are on %q, want three different peers", row[1:])
 		}
 	}
 }
