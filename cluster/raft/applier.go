@@ -9,19 +9,20 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// applyJob is one job for the goroutine that owns the machine.
+// applyJob is one job for the applier. Exactly one field is set, except that install comes with done.
 type applyJob struct {
 	apply        *ApplyBatch
 	prepare      *PreparedEntry
-	dropPrepared bool // discard the prepared entry
-	callback     func()
-	measureState bool // measure how far the machine is durable
-	onSnapshot   func(s Snapshot, index uint64)
-	install      *SnapshotInstall
-	done         chan error
+	dropPrepared bool                           // discard the prepared entry
+	callback     func()                         // called when all earlier jobs are done
+	measureState bool                           // measure the machine's size, and how far it is durable
+	onSnapshot   func(s Snapshot, index uint64) // open a snapshot, and pass it to this function
+	install      *SnapshotInstall               // fetch and install a snapshot
+	done         chan error                     // receives the result of install
 }
 
-// applyLoop is the goroutine that owns the machine.
+// applyLoop is the applier: the goroutine that applies entries to the machine, and opens and installs its snapshots. It
+// runs its jobs in order. It returns at the first error of the machine, or when ctx ends.
 func (g *Group) applyLoop(ctx context.Context) error {
 	lastDispatched := g.coreStartIndex // newest entry that was handed out
 	defer g.unprepare()                // a prepared entry holds the machine's store open
@@ -55,6 +56,8 @@ func (g *Group) applyLoop(ctx context.Context) error {
 				if err != nil {
 					return fault.Wrap("raft snapshot", err)
 				}
+
+				// The machine's index may be lower, because it never sees entries without proposals.
 				job.onSnapshot(s, max(lastDispatched, s.Index()))
 			case job.install != nil:
 				// A prepared entry belongs to the state that the snapshot replaces.
@@ -76,7 +79,8 @@ func (g *Group) applyLoop(ctx context.Context) error {
 	}
 }
 
-// prepareEntry makes the machine prepare an entry, if it can.
+// prepareEntry makes the machine prepare an entry, and calls OnPrepared. It does nothing unless the machine can prepare
+// entries, and this entry is the next one to apply.
 func (g *Group) prepareEntry(req *PreparedEntry, lastDispatched uint64) {
 	m, ok := g.options.Machine.(SpeculativeApplier)
 	if !ok || g.options.OnPrepared == nil || req.Index != lastDispatched+1 {
@@ -89,6 +93,7 @@ func (g *Group) prepareEntry(req *PreparedEntry, lastDispatched uint64) {
 	g.options.OnPrepared(req.ID)
 }
 
+// unprepare discards the prepared entry, if there is one, and calls OnUnprepared.
 func (g *Group) unprepare() {
 	if !g.hasPreparedEntry {
 		return
@@ -98,7 +103,8 @@ func (g *Group) unprepare() {
 	g.options.OnUnprepared()
 }
 
-// applyEntry passes an entry to the machine, unless the machine already has it.
+// applyEntry applies e to the machine and fills in e.Results, unless the machine already has the entry. It calls
+// OnApplied once for each index.
 func (g *Group) applyEntry(e *Entry) error {
 	if len(e.Proposals) > 0 && e.Index > g.options.Machine.Applied() {
 		results, err := g.options.Machine.Apply(e.Index, e.Proposals)
@@ -121,12 +127,13 @@ func (g *Group) applyEntry(e *Entry) error {
 	return nil
 }
 
+// decodeWAL decodes an entry as the log has stored it.
 func decodeWAL(e wal.Entry) (Entry, error) {
 	return decodeEntry(e.Index, pb.EntryType(e.Kind), e.Data)
 }
 
-// Replay passes the entry at index to m, if it has proposals. A driver of a Core uses it for a machine that lags
-// behind the log's configuration, to apply the entries up to the index at which the Core begins.
+// Replay applies the entry at index to m, if it has proposals. A caller that drives a Core itself uses it before
+// NewCore, to bring a machine up to the index of the log's configuration.
 func Replay(log *wal.Log, index uint64, m Machine) error {
 	es, err := log.Entries(index, index+1, 0)
 	if err != nil {

@@ -14,10 +14,12 @@ import (
 // into one delayed message (delayed.go). The consensus library does not know of that. To it the learner is merely slow.
 
 const (
-	// A batch is small, because a mount that wakes must apply it before its first answer.
+	// A batch is sent when it has this many entries or bytes. It is small, because a mount that wakes must apply it
+	// before its first answer.
 	batchEntriesMax = 64
 	batchBytesMax   = 256 << 10
-	// standbyEntriesMax replaces batchEntriesMax on standby. Each entry may count as a message in flight.
+	// standbyEntriesMax replaces batchEntriesMax on standby. It stays below the library's limit, because each entry may
+	// count as a message in flight.
 	standbyEntriesMax = inflightMessages - 8
 	// batchVotersMin is the least number of voters for batches. With fewer, the learners have the only other copies of
 	// the log, and only those on standby get batches.
@@ -26,26 +28,26 @@ const (
 	wakeGap = 2 * time.Millisecond
 )
 
-// idlePeerTable is the leader's record of the peers without a lease, for one term.
+// idlePeerTable is the leader's record of the idle peers, for one term.
 type idlePeerTable struct {
 	byID            map[uint64]*idlePeer
 	lastUrgentIndex uint64        // the newest entry that no peer may learn late
 	wakingUntil     time.Duration // until this time a mount may be waiting for its first grant after an idle period
 }
 
-// idlePeer is a peer whose last report asked for no lease.
+// idlePeer is the leader's record of a peer whose last report asked for no lease.
 type idlePeer struct {
-	lastReport    time.Duration
+	lastReport    time.Duration // when its last report arrived
 	wantsBatches  bool          // see lease.HolderReport.Batches
 	noDelayUntil  time.Duration // until this time it waits for something, and its messages are not held
-	lastHeartbeat time.Duration // its last heartbeat
+	lastHeartbeat time.Duration // when it was last sent a heartbeat
 	sentUpTo      uint64        // it was sent the entries up to this index, and their commit
 	readIndex     uint64        // the index of its newest read
 
 	standby, eager bool          // see lease.HolderReport
 	reportedUpTo   uint64        // it has reported on the entries up to this index
-	requestedUpTo  uint64        // see RequestReports
-	requestedAt    time.Duration // since then reportedUpTo is below requestedUpTo
+	requestedUpTo  uint64        // RequestReports wants its report on the entries up to this index
+	requestedAt    time.Duration // since when reportedUpTo is below requestedUpTo
 }
 
 // recordIdleReport records at the leader whether a peer is idle.
@@ -86,8 +88,9 @@ func (c *Core) servePromptly(id cluster.PeerID) {
 	}
 }
 
-// idleLearner returns the record of a learner that needs few messages now, or nil. While the members change, the
-// leader must know at each moment which peers answer.
+// idleLearner returns the record of the peer id if it is a learner that asks for batches and still reports, and
+// otherwise nil. While the members change it always returns nil, because the leader must then know at each moment which
+// peers answer.
 func (c *Core) idleLearner(id uint64) *idlePeer {
 	idle := c.lead.idlePeers.byID[id]
 	if idle == nil || !idle.wantsBatches || c.pendingChange != nil || !c.isLearner(id) ||
@@ -103,14 +106,15 @@ func (c *Core) mayDelay(id uint64) bool {
 	return s != nil && s.wantsBatches && c.now >= s.noDelayUntil
 }
 
-// getsBatches reports whether a peer's entries are delayed, too.
+// getsBatches reports whether a peer's entries are delayed, too. Beside fewer than batchVotersMin voters, a learner's
+// log is needed as a copy. It then gets batches only on standby, and only while logHasCopy holds.
 func (c *Core) getsBatches(id uint64) bool {
 	s := c.idleLearner(id)
 	return s != nil && c.mayDelay(id) &&
 		(len(c.conf.state.GetVoters()) >= batchVotersMin || (s.standby && c.logHasCopy()))
 }
 
-// recordUrgent finds the urgent ones among the leader's new entries.
+// recordUrgent records the newest of the leader's new entries that idle peers must get at once.
 func (c *Core) recordUrgent(entries []*pb.Entry) {
 	if len(c.lead.idlePeers.byID) == 0 || c.opts.IdlePolicy == nil {
 		return
@@ -140,7 +144,7 @@ func (c *Core) sendToIdlePeer(to cluster.PeerID, m *pb.Message) (handled bool) {
 	case pb.MsgHeartbeat:
 		isIdleLearner := c.idleLearner(m.GetTo()) != nil
 		if isIdleLearner && c.now >= idle.noDelayUntil && c.now-idle.lastHeartbeat < c.heartbeatInterval(idle)-Tick {
-			return true
+			return true // dropped, because none is due yet
 		}
 		if isIdleLearner && idle.standby { // the answer to its next report may be a whole period later
 			c.delayedFor(to).release = &lease.AllAckedChangesNotice{Released: c.leaseHolder.Released()}
@@ -167,7 +171,8 @@ func (c *Core) sendToIdlePeer(to cluster.PeerID, m *pb.Message) (handled bool) {
 // addToBatch joins m to the delayed message for a peer, and sends the result when it is full.
 func (c *Core) addToBatch(to cluster.PeerID, m *pb.Message) {
 	delayed := c.delayedFor(to)
-	// The library repeats entries.
+
+	// m does not continue the batch, for example because the library repeats entries. So both go out as they are.
 	if delayed.appendMsg != nil &&
 		delayed.appendMsg.GetIndex()+uint64(len(delayed.appendMsg.GetEntries())) != m.GetIndex() {
 		c.sendNow(to, m)

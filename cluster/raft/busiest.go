@@ -10,25 +10,24 @@ import (
 )
 
 // A change takes the leader one round trip to the others, and any other peer one more to the leader. So the leadership
-// moves to the peer that proposes more than all others together.
+// moves to a peer that proposes far more than all others together.
 const (
 	busyInterval     = 5 * time.Second // the proposals of this interval are compared
-	busyProposalsMin = 20              // with fewer proposals in that time nobody is busy
-	busyFactor       = 2               // how many times the proposals of all others the busiest peer must make
-	// a peer keeps the leadership for this time, because each move stops the log for a moment
-	busyTenureMin = time.Minute
-	busyLagMax    = 64 // maximum entries that the next leader may lack
+	busyProposalsMin = 20              // with fewer proposals in that time no peer is busy
+	busyFactor       = 2               // the busiest peer must make this many times the proposals of all others
+	busyTenureMin    = time.Minute     // a leader stays for this time, because each move stops the log for a moment
+	busyLagMax       = 64              // the next leader may lack this many entries
 )
 
 // busiestTracker decides when the leadership moves, and to whom. The zero value is ready for use.
 type busiestTracker struct {
 	term           uint64
-	termStart      time.Duration             // begin of the term, as far as pickLeader knows
-	proposalCounts map[cluster.PeerID]uint64 // proposals at the last check
+	termStart      time.Duration             // when pickLeader first saw the term
+	proposalCounts map[cluster.PeerID]uint64 // Status.Proposed at the last check
 }
 
-// pickLeader compares the proposals since the last check. It returns the peer that should lead instead of this one. The
-// given function reports whether a peer is fit to lead.
+// pickLeader returns the peer that should lead instead of this one, by the proposals since the last call. ok is false
+// if the leadership should stay. mayLead reports whether a peer is fit to lead.
 func (b *busiestTracker) pickLeader(
 	now time.Duration, status Status, mayLead func(cluster.PeerID) bool,
 ) (to cluster.PeerID, ok bool) {
@@ -61,6 +60,7 @@ func (b *busiestTracker) pickLeader(
 		return cluster.PeerID{}, false
 	}
 
+	// The log stands still during a transfer, so the successor must be a voter that answers and is nearly up to date.
 	m := status.Match[to]
 	for _, id := range status.Voters {
 		if id == to && m.Recent && m.Match+busyLagMax >= status.Commit && mayLead(to) {
@@ -70,8 +70,8 @@ func (b *busiestTracker) pickLeader(
 	return cluster.PeerID{}, false
 }
 
-// FollowBusiest hands the leadership to the peer that proposes most, until ctx ends. The given function reports whether
-// a peer is fit to lead.
+// FollowBusiest hands the leadership to the peer that proposes most, again and again until ctx ends. mayLead reports
+// whether a peer is fit to lead. The result is always nil.
 func (g *Group) FollowBusiest(ctx context.Context, mayLead func(cluster.PeerID) bool) error {
 	var tracker busiestTracker
 	for clock.Sleep(ctx, busyInterval) {

@@ -15,9 +15,9 @@ const (
 	snapshotWeightDefault = 16 << 20 // fixed cost of a snapshot: the follower's kernel drops all its caches
 )
 
-// catchUpChooser decides on the leader which followers get a snapshot instead of the log, because that is less work. It
-// considers only a follower whose position in the log is still being probed. A follower that already accepts entries
-// continues with them, however far behind it is. Otherwise a busy log could send it one snapshot after another.
+// catchUpChooser is the leader's record of the followers that get a snapshot instead of the log, because that is less
+// work. Only a follower whose position in the log is still being probed is considered. A follower that already accepts
+// entries continues with them, however far behind it is. Otherwise a busy log could send it one snapshot after another.
 type catchUpChooser struct {
 	matchIndex map[uint64]uint64 // newest entry acknowledged by each follower
 	// followers waiting for a snapshot, with the first entry they will need after it
@@ -39,7 +39,9 @@ func (c *Core) breakEvenIndex() uint64 {
 	return c.log.OldestWithin(c.stateSize+c.opts.SnapshotWeight, entryWeight)
 }
 
-// firstVisible returns the first log entry that the follower which sent m may see, or 0 for no restriction.
+// firstVisible returns the first entry that the library may see while it handles a follower's answer m, or 0 for no
+// restriction. If the follower needs an earlier entry, the library believes that the log was cut, and offers a
+// snapshot.
 func (c *Core) firstVisible(m *pb.Message) uint64 {
 	chooser := &c.lead.catchUp
 	id := m.GetFrom()
@@ -54,6 +56,7 @@ func (c *Core) firstVisible(m *pb.Message) uint64 {
 		return 0
 	}
 
+	// A snapshot contains only applied entries, so later ones always stay visible.
 	firstIndex := min(c.breakEvenIndex(), c.appliedIndex) + 1
 	if !refused && chooser.matchIndex[id]+1 >= firstIndex {
 		return 0
@@ -72,6 +75,7 @@ func (c *Core) firstVisible(m *pb.Message) uint64 {
 		return 0
 	}
 
+	// A follower that waits for a snapshot keeps its limit, although the log grows meanwhile.
 	if owed := chooser.awaitingSnapshot[id]; owed != 0 {
 		return owed
 	}
@@ -90,8 +94,8 @@ func (c *Core) firstVisible(m *pb.Message) uint64 {
 	return firstIndex
 }
 
-// shouldWithhold records outgoing messages. It reports whether m carries log entries for a follower that will get a
-// snapshot instead. The core treats such a message as lost.
+// shouldWithhold reports whether the outgoing message m carries entries for a follower that will get a snapshot
+// instead. The Core drops such a message. If m offers a snapshot, shouldWithhold records that.
 func (c *catchUpChooser) shouldWithhold(m *pb.Message) bool {
 	id := m.GetTo()
 	switch m.GetType() {
@@ -106,7 +110,8 @@ func (c *catchUpChooser) shouldWithhold(m *pb.Message) bool {
 	return false
 }
 
-// forgetSilent removes silent followers. They are assessed again when they return.
+// forgetSilent forgets the followers that no longer answer, so that the log is not kept for them. They are assessed
+// again when they return.
 func (c *catchUpChooser) forgetSilent(isResponsive func(id uint64) bool) {
 	silent := func(id, _ uint64) bool { return !isResponsive(id) }
 	maps.DeleteFunc(c.awaitingSnapshot, silent)

@@ -9,14 +9,15 @@ type Checkpointer interface {
 	RequestCheckpoint()
 }
 
-// A checkpoint is due when the log since the last one weighs as much as the state. So checkpoints cost each entry the
-// writing of its weight at most, and the log that they hold back is never larger than the state or checkpointWeightMin.
+// A checkpoint is due when the log since the last one weighs as much as the state, and at least checkpointWeightMin.
+// That bounds both the log that a checkpoint holds back, and the bytes that checkpoints write for each entry.
 const (
 	checkpointEntryWeight = 2 << 10 // weight of an entry, beyond its bytes
 	checkpointWeightMin   = 32 << 20
 )
 
-// isCheckpointDue is isFlushDue for checkpoints.
+// isCheckpointDue reports whether a new checkpoint should be made. logWeight is the weight of the entries since the
+// last one. keep is Options.Keep: a shorter log needs more frequent checkpoints.
 func isCheckpointDue(logWeight, stateSize int64, keep uint64) bool {
 	limit := max(stateSize, checkpointWeightMin)
 	if keep > 0 {
@@ -43,6 +44,9 @@ func (g *Group) holdForCheckpoint(job *compactionJob, hasPlaintext bool) {
 
 	weightSince := g.log.Weight(checkpointed, checkpointEntryWeight) - g.log.Weight(max(checkpointed, applied),
 		checkpointEntryWeight)
+
+	// Plaintext can be deleted only behind a new checkpoint. And a checkpoint is useless if the log no longer has the
+	// entries that follow it.
 	if hasPlaintext || checkpointed+1 < g.log.First() || isCheckpointDue(weightSince, size, g.options.Keep) {
 		m.RequestCheckpoint()
 	}

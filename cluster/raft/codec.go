@@ -18,8 +18,8 @@ const (
 	entryProposalsMax = 256       // proposals in one entry
 	entryBytesMax     = 512 << 10 // bytes of bodies in one entry that has several proposals
 
-	membersMax = 1 << 10 // peers in a configuration
-	messageMax = 2<<20 - 1<<10
+	membersMax = 1 << 10       // peers in a configuration
+	messageMax = 2<<20 - 1<<10 // bytes in one message of the library
 )
 
 // Message kinds between replicas.
@@ -46,6 +46,7 @@ func readProposal(r *wire.Reader) Proposal {
 	return Proposal{Session: r.Uint(), Seq: r.Uint(), Low: r.Uint(), Time: r.Int(), Body: r.Bytes(BodyMax)}
 }
 
+// appendProposals appends the encoding of ps. It is the data of an entry, and also the message that forwards proposals.
 func appendProposals(b []byte, ps []Proposal) []byte {
 	b = wire.AppendUint(b, uint64(len(ps)))
 	for _, p := range ps {
@@ -68,12 +69,14 @@ func readProposals(b []byte) ([]Proposal, error) {
 	return ps, r.Done()
 }
 
-// newLimitEntry returns an entry that sets the limit of leases: no proposals, and then the limit. It needs
-// level.Safety.
+// newLimitEntry returns the data of an entry that sets the limit for the length of leases. It has a count of zero
+// proposals, and then the limit. It needs level.Safety.
 func newLimitEntry(limit time.Duration) []byte { return wire.AppendUint([]byte{0}, uint64(limit)) }
 
+// isLimitEntry reports whether b was made by newLimitEntry.
 func isLimitEntry(b []byte) bool { return len(b) > 1 && b[0] == 0 }
 
+// readLimit reads a limit for the length of leases, and caps it at lease.LengthMax.
 func readLimit(r *wire.Reader) time.Duration {
 	return time.Duration(min(r.Uint(), uint64(lease.LengthMax)))
 }
@@ -88,7 +91,7 @@ func (m *forwardedProposals) Decode(b []byte) (err error) {
 	return err
 }
 
-// libraryMessage carries one message of the consensus library.
+// libraryMessage carries one message of the library. Decode refuses the types that are not in sentToPeers.
 type libraryMessage struct{ msg *pb.Message }
 
 func (*libraryMessage) Kind() wire.Kind { return kindLibrary }
@@ -136,9 +139,11 @@ var sentToPeers = map[pb.MessageType]bool{
 type groupConfig struct {
 	state      *pb.ConfState
 	peers      []cluster.PeerID // sorted
-	leaseLimit time.Duration    // no lease is longer than this, or than lease.Length
+	leaseLimit time.Duration    // no lease is longer than the larger of this and lease.Length
 }
 
+// appendTo appends the encoding of c, as it is stored in the log and sent with snapshots. The limit is left out unless
+// leases may be longer than lease.Length.
 func (c groupConfig) appendTo(b []byte) []byte {
 	state, err := proto.MarshalOptions{Deterministic: true}.Marshal(c.state)
 	if err != nil {
@@ -151,6 +156,7 @@ func (c groupConfig) appendTo(b []byte) []byte {
 	return b
 }
 
+// readConfig decodes the output of groupConfig.appendTo. Empty input means a group without members.
 func readConfig(b []byte) (groupConfig, error) {
 	c := groupConfig{state: &pb.ConfState{}}
 	if len(b) == 0 {

@@ -4,12 +4,15 @@ import (
 	"dfs/cluster/raft/wal"
 )
 
+// compactionJob tells the writer how far it may cut the log.
 type compactionJob struct {
-	cutIndex, cutIndexMax uint64 // the index up to which the log is cut: normally, and if the disk is nearly full
-	conf                  wal.Conf
+	cutIndex    uint64   // normally the log is cut up to here, which leaves entries for followers
+	cutIndexMax uint64   // it is never cut further, because this peer needs the later entries itself
+	conf        wal.Conf // as of the newest applied entry
 }
 
-// compact marks the log as synced, and deletes entries that neither this machine nor a reasonably slow follower needs.
+// compact asks the writer to delete the entries that neither this machine nor a reasonably slow follower needs. It also
+// asks for a flush of the state if one is due. It runs in a turn.
 func (g *Group) compact() {
 	g.applyQueue.push(applyJob{measureState: true}) // for the next compaction
 	g.core.SetStateSize(g.stateSize.Load())
@@ -38,6 +41,8 @@ func (g *Group) compactLimit(applied uint64) uint64 {
 		followerLimit)
 }
 
+// runCompaction marks the log as synced and cuts it. It cuts beyond job.cutIndex if the log has plaintext, is larger
+// than Options.KeepBytes, or is on a nearly full disk. It runs on the writer.
 func (g *Group) runCompaction(job *compactionJob) error {
 	if err := g.log.MarkSynced(); err != nil {
 		return err
@@ -62,7 +67,7 @@ func (g *Group) runCompaction(job *compactionJob) error {
 		return err
 	}
 
-	// Plain data must go, and a full disk has no room for entries that only followers need.
+	// Plaintext must go, and a full disk has no room for entries that only followers need.
 	if hasPlaintext || (g.options.DiskNearlyFull != nil && g.options.DiskNearlyFull()) {
 		return g.log.Compact(job.cutIndexMax, job.conf)
 	}

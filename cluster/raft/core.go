@@ -19,98 +19,117 @@ const Tick = 50 * time.Millisecond
 
 // Limits of a Core.
 const (
-	WindowMax           = 1024 // proposals of this peer that are not yet applied here
-	queueMax            = 8192 // proposals waiting at the leader; it drops more, and their proposers send them again
-	readRoundsMax       = 16   // read rounds in progress
-	retryFirst          = 500 * time.Millisecond
-	retryMax            = 4 * time.Second
-	roundRetry          = 400 * time.Millisecond
-	snapshotIdleTimeout = 5 * time.Second // after this time without a pull, a follower is sent its snapshot again
+	WindowMax     = 1024 // proposals of this peer that are not yet applied here
+	queueMax      = 8192 // proposals waiting at the leader; it drops more, and their proposers send them again
+	readRoundsMax = 16   // read rounds in progress
+)
 
+// Times after which a Core tries again.
+const (
+	retryFirst          = 500 * time.Millisecond // a proposal is sent again; the time doubles up to retryMax
+	retryMax            = 4 * time.Second
+	roundRetry          = 400 * time.Millisecond // an unanswered round is given up
+	snapshotIdleTimeout = 5 * time.Second        // a follower that pulls nothing is offered a snapshot again
+)
+
+// Settings of the library.
+const (
 	heartbeatTicks = 2
 	// electionTicks is the shortest election timeout. A random time of up to the same length is added. Ticks are short,
 	// so that two candidates rarely draw the same timeout.
 	electionTicks    = 20
-	inflightMessages = 128
-	inflightBytes    = 8 << 20
-	messageBytes     = 512 << 10
-	applyBytes       = 4 << 20  // committed entries being applied at a time
-	uncommittedBytes = 32 << 20 // at the leader; when it is reached, proposals wait
+	inflightMessages = 128       // messages with entries that one follower has not acknowledged
+	inflightBytes    = 8 << 20   // the entries in those messages
+	messageBytes     = 512 << 10 // the entries in one message
+	applyBytes       = 4 << 20   // committed entries being applied at a time
+	uncommittedBytes = 32 << 20  // at the leader; when it is reached, proposals wait
 )
 
-// Core is one replica without goroutines, clock, network or disk. It receives events, and Next returns the actions
-// that follow from them. The same events produce the same actions, except for the election timeout: the consensus
+// Core is one replica without goroutines, clock, network or disk. It receives events, and Next returns the effects
+// that follow from them. The same events produce the same effects, except for the election timeout: the consensus
 // library takes that from crypto/rand. A test can fix it with testing/cryptotest.SetGlobalRandom.
 //
 // Core is not safe for concurrent use. Call Next after each event or after a few events.
 type Core struct {
 	opts    CoreOptions
-	id      uint64
-	node    *etcd.RawNode
+	id      uint64                    // this peer's number in the library
+	peerIDs map[uint64]cluster.PeerID // by number in the library
+	node    *etcd.RawNode             // the library
 	log     *wal.Log
 	storage *libraryStorage
-	now     time.Duration
+	out     Effects // collected for the next call of Next
 
-	conf         groupConfig
-	appliedIndex uint64
-	confIndex    uint64 // the newest applied entry that changed conf, or the index at which conf was loaded
-	peerIDs      map[uint64]cluster.PeerID
+	// Time.
+	now    time.Duration // of the newest event
+	ticks  int           // since the start
+	timing timingState
+	idle   idleState
 
+	// Leadership.
+	term              uint64
+	leader            cluster.PeerID // zero: no known leader
+	leading           bool
+	lead              leaderState  // valid while this peer leads
+	heartbeatTick     int          // tick at which the leader's last heartbeat arrived
+	lastPreVote       timedMessage // this peer's last request for pre-votes
+	tieWinningPreVote timedMessage // the last such request that has won a tie
+	takeOverRequest   timedMessage // the leader's last request that this peer take over
+
+	// Members.
+	conf                groupConfig   // as of appliedIndex
+	confIndex           uint64        // the newest applied entry that changed conf, or at which conf was loaded
+	dispatchedConfIndex uint64        // the newest change of conf that was handed out for applying
+	pendingChange       *memberChange // the request of SetMembers; nil: none is in progress
+	lastRemoval         time.Duration // when a peer was last removed; it may still hold a lease
 	unsavedConfChanges  unsavedConfChanges
-	dispatchedConfIndex uint64 // the newest change of conf that was handed out for applying
 
-	leader      cluster.PeerID // zero: no known leader
-	term        uint64
-	leading     bool
-	lead        leaderState // empty unless this peer leads
-	commitIndex uint64
-
-	leaseHolder     *lease.Holder
-	leaseRoundBegan time.Duration // start of the last lease round
-	lastRemoval     time.Duration // time of the last removal of a peer: it may still hold a lease
-	kernelAcked     lease.LogIndexSet
-	noteForLeader   []byte
-	emptyEntries    []uint64 // applied entries without proposals, above kernelAcked.Prefix; see updateHolder
-
-	inFlight         []*pendingProposal // this peer's proposals, by Seq
+	// This peer's proposals.
+	inFlight         []*pendingProposal // not yet applied here, ordered by Seq
+	awaitingRelease  []appliedProposal  // applied here, not known to be released
 	lastSeq          uint64
-	proposalsRefused bool // the consensus library refused proposals: try again at the next tick
+	proposalsRefused bool // the library refused an entry: the leader tries again at the next tick
 
-	delayed       []*delayedMessages
-	ackedToLeader uint64 // the newest index acknowledged to this term's leader
+	// Writing the log.
+	pendingWrites []*LogWrite   // handed out and not yet persisted, oldest first
+	hardState     wal.HardState // the hard state in the newest write, or in the next one
+	hardUnsaved   bool          // hardState has a commit index that is in no write yet
+	lateSync      lateSyncState
 
-	dispatchedIndex  uint64         // the newest entry that Next has returned for applying
+	// Applying the log.
+	commitIndex     uint64
+	dispatchedIndex uint64 // the newest entry that was handed out for applying
+	appliedIndex    uint64
+	lag             lagTracker
+
+	// Preparing the next entry.
 	lastWrittenEntry *pb.Entry      // the newest entry written since the last Next; nil if it has no proposals
 	prepared         *PreparedEntry // the entry last handed out for preparing, until it is applied or dropped
 	preparedLogged   bool           // the prepared entry is synced, or written if this peer syncs it late
-	prepareSeq       uint64
+	prepareSeq       uint64         // the ID of the newest prepared entry
 	shortcut         shortcutState
-	relayedMatches   map[uint64]uint64 // the newest entry that each follower has acknowledged; see match.go
 
-	pendingReads []uint64 // tokens that wait for a round
-	rounds       []*quorumRound
-	roundSeq     uint64
-	lastToken    uint64
+	// This peer's lease.
+	leaseHolder   *lease.Holder
+	kernelAcked   lease.LogIndexSet // the entries that this peer's kernel has acknowledged
+	emptyEntries  []uint64          // applied entries without proposals, above kernelAcked.Prefix
+	noteForLeader []byte            // for the next report
 
-	pendingChange     *memberChange
-	lastPreVote       timedMessage // this peer's last request for pre-votes
-	tieWinningPreVote timedMessage // the last one that has won a tie
-	takeOverRequest   timedMessage // see retryTakeOver
-	stateSize         int64        // approximate size in bytes of a snapshot of this peer
-	snapFrom          cluster.PeerID
-	snapSize          int64 // approximate size in bytes of the snapshot at snapFrom; 0: unknown
-	lag               lagTracker
-	lateSync          lateSyncState
-	timing            timingState
-	idle              idleState
-	pendingWrites     []*LogWrite       // handed out and not yet persisted, oldest first
-	hardState         wal.HardState     // the hard state in the newest write, or in the next one
-	hardUnsaved       bool              // hardState has a commit index that is in no write yet
-	awaitingRelease   []appliedProposal // applied here, not known to be released
-	ticks             int
-	heartbeatTick     int // tick at which the leader's last heartbeat arrived
+	// Rounds, in which a quorum confirms the leader.
+	pendingReads    []uint64       // tokens of reads that wait for a round to begin
+	rounds          []*quorumRound // in progress
+	roundSeq        uint64         // the number of the newest round
+	leaseRoundBegan time.Duration  // when this peer last began a round for leases
+	lastToken       uint64         // the newest token of ReadIndex or SetMembers
 
-	out Effects
+	// Messages.
+	delayed        []*delayedMessages // at most one element for each peer
+	ackedToLeader  uint64             // the newest index acknowledged to this term's leader
+	relayedMatches map[uint64]uint64  // the newest entry that each follower has acknowledged; see match.go
+
+	// Snapshots.
+	stateSize int64          // approximate size in bytes of this peer's state
+	snapFrom  cluster.PeerID // the peer that last offered a snapshot
+	snapSize  int64          // approximate size in bytes of that snapshot; 0: unknown
 }
 
 // CoreOptions are the options of a Core. Self and Session are required.
@@ -124,19 +143,20 @@ type CoreOptions struct {
 
 	SnapshotWeight int64 // fixed cost of a snapshot besides its bytes, see catchup.go; default 16 MiB
 
-	Knows func(body []byte) bool // reports whether a proposal may enter the log, see UnknownOpDetector; nil: all may
-	// returns why a proposal must not enter the log yet, see OpCompatibilityChecker; nil: all may
+	// Knows reports whether this version can apply a proposal, see UnknownOpDetector. nil: it can apply all.
+	Knows func(body []byte) bool
+	// Admits returns why a proposal must not enter the log yet, see OpCompatibilityChecker. nil: all may.
 	Admits func(body []byte) error
-	// reports whether a peer may propose in a session, see SessionOwnerChecker; nil: every peer may
+	// Owns reports whether a peer may propose in a session, see SessionOwnerChecker. nil: every peer may.
 	Owns func(peer cluster.PeerID, session uint64, body []byte) bool
-	// reports whether a peer without a vote may become the leader, see SessionOwnerChecker; nil: every peer may
+	// MayLead reports whether a peer without a vote may lead, see SessionOwnerChecker. nil: every peer may.
 	MayLead func(peer cluster.PeerID) bool
-	// reports whether a proposer is so far away that it gets shortcuts, see shortcut.go; nil: none is
-	Far   func(peer cluster.PeerID) bool
-	Ahead func(peer cluster.PeerID) bool // see Options
 
-	StoresNothing  func() bool                    // see Options
-	ReadsSnapshots func(peer cluster.PeerID) bool // see Options
+	// The remaining fields are those of Options.
+	Far            func(peer cluster.PeerID) bool
+	Ahead          func(peer cluster.PeerID) bool
+	StoresNothing  func() bool
+	ReadsSnapshots func(peer cluster.PeerID) bool
 
 	Stalls     DiskStallReporter // nil: no stalled disk is known
 	Delays     DelaySource       // nil: no peer is slow
@@ -152,6 +172,8 @@ func NewCore(opts CoreOptions, log *wal.Log, now time.Duration) (*Core, error) {
 	if err != nil {
 		return nil, fault.WrapKind("raft open", fault.Corrupt, err)
 	}
+
+	// The log must continue the state without a gap, and reach at least as far as the state.
 	if first, last := log.First(), log.Last(); opts.Applied+1 < first || opts.Applied > last {
 		return nil, fault.New("raft open", fault.Conflict, "the state of entry %d does not fit the log of %d to %d",
 			opts.Applied, first, last)
@@ -265,7 +287,7 @@ func (c *Core) MaySkipTick() bool {
 	return !c.leader.IsZero() && c.ticks-c.heartbeatTick <= 2*heartbeatTicks
 }
 
-// Next returns the actions to carry out now.
+// Next returns the effects of the events since its last call. The caller must carry them out.
 func (c *Core) Next() Effects {
 	c.observeLeader()
 	c.takeShortcut()
@@ -298,6 +320,7 @@ func (c *Core) Next() Effects {
 	return out
 }
 
+// handleReady turns the library's output into effects.
 func (c *Core) handleReady(rd etcd.Ready) {
 	for _, rs := range rd.ReadStates {
 		c.roundConfirmed(string(rs.RequestCtx), rs.Index)
@@ -313,7 +336,7 @@ func (c *Core) handleReady(rd etcd.Ready) {
 		}
 	}
 
-	// A change of members is committed, and the leader tells nobody before that is on its disk.
+	// The commit of a change of members is saved at once, because the leader tells nobody of it before then.
 	if c.unsavedConfChanges.anyUpTo(c.hardState.Commit) {
 		c.saveCommit()
 	}

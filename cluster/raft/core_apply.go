@@ -31,6 +31,8 @@ func (c *Core) queueApply(m *pb.Message) {
 	c.out.Apply = append(c.out.Apply, batch)
 }
 
+// decodeEntry decodes an entry of the log: a change of members, a limit for leases, or proposals. The bodies of the
+// proposals alias data.
 func decodeEntry(index uint64, kind pb.EntryType, data []byte) (e Entry, err error) {
 	e.Index = index
 	if kind == pb.EntryConfChangeV2 {
@@ -63,6 +65,7 @@ func (c *Core) Applied(now time.Duration, batch *ApplyBatch) {
 	c.advanceChange()
 }
 
+// applyOne records that the machine has applied e, and reports the outcomes of this peer's proposals in it.
 func (c *Core) applyOne(e *Entry) {
 	c.appliedIndex = e.Index
 	if e.change != nil {
@@ -77,6 +80,9 @@ func (c *Core) applyOne(e *Entry) {
 
 	for i, p := range e.Proposals {
 		delete(c.lead.acceptedProposals, proposalKey{p.Session, p.Seq})
+
+		// Only this peer's proposals have a waiting caller. An entry that the machine had already comes without
+		// results.
 		if p.Session != c.opts.Session || i >= len(e.Results) {
 			continue
 		}

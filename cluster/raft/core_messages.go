@@ -56,6 +56,8 @@ func (c *Core) Receive(now time.Duration, from cluster.PeerID, kind wire.Kind, b
 	return c.receiveLease(from, kind, body)
 }
 
+// stepLibrary passes a peer's message to the library, unless it must be ignored. It returns fault.Invalid if the
+// message names another sender or receiver, and fault.Permission if its sender acts as a leader and may not.
 func (c *Core) stepLibrary(from cluster.PeerID, m *pb.Message) error {
 	if m.GetFrom() != from.Raft() || m.GetTo() != c.id {
 		return fault.New("raft message", fault.Invalid, "from %x to %x", m.GetFrom(), m.GetTo())
@@ -63,6 +65,8 @@ func (c *Core) stepLibrary(from cluster.PeerID, m *pb.Message) error {
 	if isLeaderMessage(m) && !c.mayLead(from) {
 		return fault.New("raft message", fault.Permission, "%s may not lead", from.Short())
 	}
+
+	// A shunned peer is heard only if it brings a later term, which ends this leadership.
 	if c.winTie(m) || (m.GetTerm() <= c.term && c.isShunned(from)) {
 		return nil
 	}
@@ -75,8 +79,8 @@ func (c *Core) stepLibrary(from cluster.PeerID, m *pb.Message) error {
 			c.idle.lastHeartbeat = c.now
 		}
 	case pb.MsgReadIndex:
-		// Wait for an entry of this term. A single voter would otherwise answer with a commit index that may be too
-		// old.
+		// Only a leader answers, and only once an entry of its term is committed. A single voter would otherwise answer
+		// with a commit index that may be too old. The follower asks again.
 		if !c.leading || c.lead.termIndex == 0 {
 			return nil
 		}
@@ -89,8 +93,9 @@ func (c *Core) stepLibrary(from cluster.PeerID, m *pb.Message) error {
 		if c.isInstalling() { // the leader has repeated its offer; the running installation will do
 			return nil
 		}
-		// A change of members is still being applied. The library would install the snapshot's members at once, and
-		// then apply that older change to them. So ignore the snapshot; the leader offers it again.
+
+		// Ignore the snapshot while a change of members is being applied; the leader offers it again. The library would
+		// install the snapshot's members at once, and then apply that older change to them.
 		if c.dispatchedConfIndex > c.appliedIndex {
 			return nil
 		}
@@ -108,6 +113,7 @@ func (c *Core) stepLibrary(from cluster.PeerID, m *pb.Message) error {
 			c.servePromptly(from)
 		}
 		if c.leading {
+			// While the library handles this answer, hide the entries that a snapshot should replace (catchup.go).
 			c.storage.firstVisible = c.firstVisible(m)
 			c.relayMatch(m)
 		}
@@ -137,6 +143,7 @@ func (c *Core) mayLead(id cluster.PeerID) bool {
 		slices.Contains(c.conf.state.GetVotersOutgoing(), id.Raft())
 }
 
+// deliverResponses delivers the library's messages that waited for a write or an apply. Some are for this peer itself.
 func (c *Core) deliverResponses(ms []*pb.Message) {
 	for _, m := range ms {
 		if m.GetTo() == c.id {
@@ -147,6 +154,8 @@ func (c *Core) deliverResponses(ms []*pb.Message) {
 	}
 }
 
+// send sends a message of the library, now or later. It drops a message that must be withheld or is redundant; the
+// library treats that like a loss on the network.
 func (c *Core) send(m *pb.Message) {
 	c.unsavedConfChanges.capCommitIndex(m)
 	to, ok := c.peerIDs[m.GetTo()]
@@ -167,6 +176,7 @@ func (c *Core) send(m *pb.Message) {
 		setSnapshotSize(m, c.stateSize)
 	}
 
+	// Each of the three reports whether it has taken the message over.
 	if !c.holdUntilSynced(m) && !c.sendToIdlePeer(to, m) && !c.delayIfNotUrgent(to, m) {
 		c.sendNow(to, m)
 	}
@@ -187,14 +197,16 @@ func (c *Core) isRedundantHeartbeat(m *pb.Message) bool {
 	return ok && c.now-at < (heartbeatTicks+1)*Tick
 }
 
-// isShunned reports whether this peer leads, and lacks entries that another peer has applied. Then it is either
-// deposed, or was restored from a backup, and the other peer would take new entries for the continuation of its own. So
-// the leader sends that peer nothing, and accepts only the news of a later term from it.
+// isShunned reports whether this peer leads, and lacks entries that the peer id has applied. The leader sends such a
+// peer nothing, and accepts only the news of a later term from it.
+//
+// This leader is either deposed, or was restored from a backup. In the second case the other peer would take new
+// entries for the continuation of its own log.
 func (c *Core) isShunned(id cluster.PeerID) bool {
 	return c.leading && c.opts.Ahead != nil && c.opts.Ahead(id)
 }
 
-// withoutShunned removes the messages to shunned peers.
+// withoutShunned returns messages without those to shunned peers. It reuses the slice.
 func (c *Core) withoutShunned(messages []OutgoingMessage) []OutgoingMessage {
 	return slices.DeleteFunc(messages, func(o OutgoingMessage) bool { return c.isShunned(o.To) })
 }

@@ -11,7 +11,8 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// queueWrite turns the library's request to store entries and hard state into a Write effect.
+// queueWrite turns the library's request to store entries, hard state or a snapshot into a Write effect. The request's
+// responses are delivered when the write is persisted.
 func (c *Core) queueWrite(m *pb.Message) {
 	w := &LogWrite{responses: m.GetResponses(), issuedTick: c.ticks}
 	w.Batch.Entries = toWAL(m.GetEntries())
@@ -24,6 +25,8 @@ func (c *Core) queueWrite(m *pb.Message) {
 		voteChanged = h.Term != c.hardState.Term || h.Vote != c.hardState.Vote
 		c.hardState = h
 		c.hardUnsaved = true
+
+		// Only the commit index has changed. It is no promise to other peers, so it waits for the next write.
 		if !voteChanged && len(w.Batch.Entries) == 0 && etcd.IsEmptySnap(m.GetSnapshot()) {
 			c.respondAfterWrites(w.responses)
 			return
@@ -54,7 +57,9 @@ func (c *Core) queueWrite(m *pb.Message) {
 		c.dispatchedIndex = max(c.dispatchedIndex, base.Index)
 		c.lastWrittenEntry = nil
 		c.dropPrepared()
-		// The snapshot contains the dropped entry, which may be released before the snapshot is installed.
+
+		// The lease must end now. The kernel may have acknowledged the dropped entry, so the leader may release it, but
+		// this peer shows it only when the snapshot is installed.
 		c.leaseHolder.EntriesUndone()
 		w.Install = &SnapshotInstall{
 			Index: base.Index,
@@ -67,8 +72,7 @@ func (c *Core) queueWrite(m *pb.Message) {
 	c.emitWrite(w, voteChanged)
 }
 
-// respondAfterWrites sends responses once the pending writes are on disk, without a write of their own. A new commit
-// index alone needs no sync, so it is stored with the next write.
+// respondAfterWrites delivers responses once the pending writes are on disk, without a write of their own.
 func (c *Core) respondAfterWrites(responses []*pb.Message) {
 	if n := len(c.pendingWrites); n > 0 {
 		c.pendingWrites[n-1].responses = append(c.pendingWrites[n-1].responses, responses...)
@@ -77,7 +81,7 @@ func (c *Core) respondAfterWrites(responses []*pb.Message) {
 	c.deliverResponses(responses)
 }
 
-// Persisted reports that w and all writes handed out before it are saved.
+// Persisted reports that w is saved. Writes must be reported in the order in which Next returned them.
 func (c *Core) Persisted(now time.Duration, w *LogWrite) {
 	c.now = now
 	c.pendingWrites = slices.Delete(c.pendingWrites, 0, 1)
@@ -86,7 +90,9 @@ func (c *Core) Persisted(now time.Duration, w *LogWrite) {
 		c.appliedIndex = install.Index
 		c.confIndex = install.Index
 		c.registerPeers(install.conf.peers...)
-		// The snapshot may hide a removal, and a long lease outlasts an election.
+
+		// The snapshot may hide the removal of a peer whose lease still runs. That matters only with long leases,
+		// because they outlast an election.
 		if install.conf.leaseLimit > lease.Length {
 			c.lastRemoval = now
 		}

@@ -24,17 +24,18 @@ const (
 	shortDelay = time.Millisecond
 )
 
-// delayedMessages holds the delayed messages for one peer. Of each kind only the newest matters.
+// delayedMessages holds the delayed messages for one peer. Of each kind only the newest is kept.
 type delayedMessages struct {
 	to         cluster.PeerID
-	sendAt     time.Duration
-	appendMsg  *pb.Message // MsgApp without entries, or a batch for an idle learner
-	bytes      int         // of the entries in appendMsg
-	appendResp *pb.Message // MsgAppResp that acknowledges nothing new
+	sendAt     time.Duration // when they are sent, unless an urgent message takes them along
+	appendMsg  *pb.Message   // MsgApp without entries, or a batch for an idle learner
+	bytes      int           // of the entries in appendMsg
+	appendResp *pb.Message   // MsgAppResp that acknowledges nothing new
 	release    *lease.AllAckedChangesNotice
 }
 
-// delayedFor returns the delayed messages for a peer. It creates the record if there is none.
+// delayedFor returns the delayed messages for a peer, to which the caller adds one. It creates the record if there is
+// none, and brings its time forward if the peer cannot wait so long.
 func (c *Core) delayedFor(to cluster.PeerID) *delayedMessages {
 	n := slices.IndexFunc(c.delayed, func(w *delayedMessages) bool { return w.to == to })
 	if n < 0 {
@@ -61,8 +62,8 @@ func (c *Core) Hurry(now time.Duration) {
 	}
 }
 
-// takeDelayed removes and returns the delayed messages for a peer. The parameter outgoing is the message that the
-// caller is about to send, or nil. takeDelayed omits the delayed messages that this message makes redundant.
+// takeDelayed removes and returns the delayed messages for a peer. outgoing is the message that the caller is about to
+// send, or nil. Delayed messages that it makes redundant are dropped.
 func (c *Core) takeDelayed(to cluster.PeerID, outgoing *pb.Message) (out []OutgoingMessage) {
 	n := slices.IndexFunc(c.delayed, func(w *delayedMessages) bool { return w.to == to })
 	if n < 0 {
@@ -76,6 +77,7 @@ func (c *Core) takeDelayed(to cluster.PeerID, outgoing *pb.Message) (out []Outgo
 			outgoing.GetCommit() >= old.GetCommit() && outgoing.GetIndex() >= old.GetIndex() && !outgoing.GetReject()
 	}
 
+	// A message with entries is never redundant: the library believes that they were sent.
 	if m := delayed.appendMsg; m != nil && (len(m.GetEntries()) > 0 || !covers(m, pb.MsgApp)) {
 		out = append(out, OutgoingMessage{to, &libraryMessage{m}})
 	}
@@ -116,7 +118,8 @@ func (c *Core) delayIfNotUrgent(to cluster.PeerID, m *pb.Message) bool {
 			return false
 		}
 
-		// The peer's kernel acknowledges only after it hears of the commit, so a delay would hold up the release.
+		// A kernel normally acknowledges only after it hears of the commit, so a delay would hold up the release. That
+		// is not so if the peer acknowledges early, and could prepare this entry.
 		ackIsOnItsWay := c.lead.acksEarly[to] && c.lead.soloEntry == m.GetCommit()
 		if c.lead.leaseTable.LacksAck(to, m.GetCommit()) && !ackIsOnItsWay {
 			return false
@@ -142,13 +145,14 @@ func (c *Core) delayIfNotUrgent(to cluster.PeerID, m *pb.Message) bool {
 	return true
 }
 
-// isChangingMembers reports whether the membership is about to change or has just changed. The other peers must learn
-// of the commit immediately. If this leader died before that, they might be unable to continue without it.
+// isChangingMembers reports whether the membership is about to change or has just changed. The other peers must then
+// learn of each commit at once. If this leader died before that, they might be unable to continue without it.
 func (c *Core) isChangingMembers() bool {
 	return c.pendingChange != nil || len(c.conf.state.GetVotersOutgoing()) > 0 || c.confIndex == c.commitIndex
 }
 
-// nextWake returns the time for the next SendDelayed, or 0 for never.
+// nextWake returns when SendDelayed must be called, or 0 for never. The Next after that call also begins a lease round
+// that is due.
 func (c *Core) nextWake() (at time.Duration) {
 	at = c.lead.nextLeaseRound
 	for _, w := range c.delayed {

@@ -10,13 +10,14 @@
 //
 // There are two layers:
 //
-//   - Core decides. It owns the consensus library (etcd's, as a pure state machine), this peer's lease, the leader's
-//     table of leases, the pending proposals and the membership. Events go in and Effects come out. It has no
+//   - Core decides. It owns the consensus library (etcd's, called "the library" here), this peer's lease, the
+//     leader's table of leases, the pending proposals and the membership. Events go in and Effects come out. It has no
 //     goroutine, clock, network or disk, so a simulator can run several Cores against each other and repeat a run
 //     exactly.
-//   - Group acts. It passes events, such as received messages, to the Core, and carries out the effects. Handling one
-//     event is called a turn. Only one turn runs at a time, in the goroutine that brought the event. Group also has
-//     goroutines of its own: to write the log (package wal), to sync it late, for the Machine, and for the ticks.
+//   - Group acts. It passes events, such as received messages, to the Core, and carries out the effects. A turn is the
+//     handling of the waiting events and their effects. Only one turn runs at a time, in the goroutine that brought an
+//     event. Group also has goroutines of its own: the writer of the log (package wal), the applier, which owns the
+//     Machine, one for late syncs, and one for the ticks.
 //
 // A peer sends a vote, or the acknowledgement of an entry, only after it has synced that vote or entry to its disk. A
 // leader sends entries to the followers while it is still writing them to its own log. A peer applies an entry only
@@ -46,4 +47,18 @@
 //
 // Memory: log data up to wal.Options.CacheBytes, 32 MiB of uncommitted entries, 4 MiB of entries being applied, 1024
 // proposals of this peer, and 8192 of other peers at the leader.
+//
+// The files, by subject:
+//
+//	the Core         core*.go, effects.go, status.go, progress.go; storage.go and logger.go serve the library
+//	the Group        group*.go, loop.go, inbox.go, requests.go, jobs.go, writer.go, applier.go, machine.go
+//	an entry's way   propose.go, prepare.go, leases.go, reads.go, shortcut.go, match.go, latesync.go
+//	leadership       leader.go, tie.go, stall.go, busiest.go
+//	members          members.go, savecommit.go
+//	messages         codec.go, delayed.go, repeats.go
+//	slow peers       timing.go, laggards.go
+//	idle peers       idle.go, batches.go, standby.go
+//	snapshots        catchup.go, snapshot_*.go
+//	cutting the log  compact.go, flush.go, checkpoint.go
+//	recovery         lost.go, survivor.go, mergedlog.go, relation.go, fingerprint.go
 package raft

@@ -10,7 +10,8 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// Effects lists the actions that the caller must carry out. The caller owns the slices.
+// Effects is the result of Core.Next: the actions that the caller must carry out, and the answers to its requests. The
+// caller owns the slices.
 type Effects struct {
 	Send          []OutgoingMessage    // notices to send now
 	Write         []*LogWrite          // writes to persist in this order; pass each to Persisted afterwards
@@ -38,23 +39,23 @@ type OutgoingMessage struct {
 type LogWrite struct {
 	Batch         wal.Batch
 	Install       *SnapshotInstall // first install this snapshot into the machine
-	responses     []*pb.Message
-	issuedTick    int // tick at which it was handed out
-	committedTick int // tick at which the leader found it committed by the others; 0: it has not
+	responses     []*pb.Message    // of the library; delivered when the write is persisted
+	issuedTick    int              // tick at which it was handed out
+	committedTick int              // tick at which the leader found it committed by the others; 0: it has not
 }
 
 // SnapshotInstall is a snapshot to fetch from From, or from any peer that has one of at least Index.
 type SnapshotInstall struct {
 	Index uint64
 	From  cluster.PeerID
-	Bytes int64 // approximate size; 0: unknown
-	conf  groupConfig
+	Bytes int64       // approximate size; 0: unknown
+	conf  groupConfig // as of Index
 }
 
-// ApplyBatch holds committed entries.
+// ApplyBatch is a run of committed entries to apply in order.
 type ApplyBatch struct {
 	Entries   []Entry
-	responses []*pb.Message
+	responses []*pb.Message // of the library; delivered when the entries are applied
 }
 
 // PreparedEntry is the next entry to apply, if it gets committed. The caller makes the kernel drop the
@@ -63,7 +64,7 @@ type PreparedEntry struct {
 	ID          uint64 // larger than the IDs of earlier ones
 	Index, Term uint64
 	Proposals   []Proposal
-	kernelAcked bool
+	kernelAcked bool // KernelAckedPrepared was called for it
 }
 
 // Entry is one committed entry. The caller that applies it fills in Results, one for each proposal, unless the
@@ -72,9 +73,9 @@ type Entry struct {
 	Index      uint64
 	Proposals  []Proposal
 	Results    [][]byte
-	change     *pb.ConfChangeV2
-	peers      []cluster.PeerID
-	leaseLimit time.Duration // of leases, if the entry sets it
+	change     *pb.ConfChangeV2 // nil unless the entry changes the members
+	peers      []cluster.PeerID // the peers that change names
+	leaseLimit time.Duration    // the new limit for the length of leases; 0: unchanged
 }
 
 // ProposalOutcome is the result of a proposal. Ended means that the proposal was never applied, because its session had
@@ -89,13 +90,13 @@ type ProposalOutcome struct {
 // question.
 type ReadIndexResult struct{ Token, Index uint64 }
 
-// MemberChangeResult answers SetMembers.
+// MemberChangeResult answers SetMembers. Err is nil if the group has the requested members.
 type MemberChangeResult struct {
 	Token uint64
 	Err   error
 }
 
-// PeerNote is a peer's note to the leader.
+// PeerNote is a note that a peer has passed to SendNote. This package does not read it.
 type PeerNote struct {
 	From cluster.PeerID
 	Note []byte

@@ -5,8 +5,9 @@ import (
 	"hash/fnv"
 )
 
-// Fingerprint tells apart two entries with the same term and index, which exist if a majority of the voters was
-// restored from backups. The proposals' random sessions and their times do that without the bodies.
+// Fingerprint returns a hash of an entry's proposals. It tells apart two entries with the same term and index, which
+// exist if a majority of the voters was restored from backups. The bodies are left out, because the random sessions and
+// the times suffice.
 func Fingerprint(ps []Proposal) uint64 {
 	h := fnv.New64a()
 	var b [8]byte

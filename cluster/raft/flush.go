@@ -20,7 +20,7 @@ func newStateFlusher(m StateFlusher, onFlushed func(), log *slog.Logger) *stateF
 	return &stateFlusher{machine: m, onFlushed: onFlushed, log: log, requests: make(chan struct{}, 1)}
 }
 
-// request requests a flush, unless one is already requested.
+// request asks for a flush, unless one is already requested. It does not wait.
 func (f *stateFlusher) request() { clock.Wake(f.requests) }
 
 // run flushes on request until ctx ends.
@@ -32,7 +32,7 @@ func (f *stateFlusher) run(ctx context.Context) error {
 		}
 		f.onFlushed()
 		select {
-		case <-f.requests: // requested during the flush
+		case <-f.requests: // dropped: it was made during this flush, and the next compaction repeats it if need be
 		default:
 		}
 	}
@@ -54,9 +54,9 @@ const (
 	flushWeightMax = 512 << 20
 )
 
-// isFlushDue reports whether a state of the given size should be flushed, so that the log before it can be cut and
-// need not be replayed. The argument logWeight is the weight of the entries since the last flush. The argument keep is
-// Options.Keep: a shorter log needs more frequent flushes.
+// isFlushDue reports whether the state should be flushed, so that the log before it can be cut and need not be
+// replayed. logWeight is the weight of the entries since the last flush. keep is Options.Keep: a shorter log needs more
+// frequent flushes.
 func isFlushDue(logWeight, stateSize int64, keep uint64) bool {
 	limit := min(max(stateSize, flushWeightMin), flushWeightMax)
 	if keep > 0 {

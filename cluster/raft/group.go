@@ -38,9 +38,9 @@ type Options struct {
 	Wall      func() time.Time
 	Log       *slog.Logger // default: discard
 
-	// Lost means that this replica's log was corrupt and has been discarded, see lost.go. Readmit asks the leader to
-	// admit this peer again. Members returns the peers that may have a snapshot. Readmitted is called once Lost no
-	// longer applies.
+	// Lost means that this replica's log was corrupt and has been put aside, see lost.go. The three functions are
+	// needed only then. Readmit asks the leader to admit this peer again. Members returns the peers that may have a
+	// snapshot. Readmitted is called once Lost no longer applies.
 	Lost       bool
 	Readmit    func(ctx context.Context) (Admission, error)
 	Members    func() []cluster.PeerID
@@ -95,70 +95,74 @@ type Options struct {
 	OnLapse      func()                                 // on the leader: some peer has certainly lost its lease
 }
 
+// Limits of a Group.
 const (
-	keepEntriesMin      = 10_000
+	keepEntriesMin      = 10_000 // bounds for the default of Options.Keep
 	keepEntriesMax      = 100_000
-	holdEntriesMax      = 400_000 // entries kept for followers that are catching up; each takes 64 bytes of memory
-	inboxMax            = 8192    // waiting events from the network; more are dropped, as a network may do
-	stopTransferTimeout = time.Second
-	transferTries       = 3
-	compactTicks        = 40 // ticks
+	holdEntriesMax      = 400_000     // entries kept for followers that are catching up; each takes 64 bytes of memory
+	inboxMax            = 8192        // waiting events from the network; more are dropped, as a network may do
+	stopTransferTimeout = time.Second // how long a stopping leader tries to hand over
+	transferTries       = 3           // tries of one Transfer
+	compactTicks        = 40          // ticks between two compactions
 )
 
 // Group is one peer's running replica of the log. It is safe for concurrent use.
 type Group struct {
 	options       Options
 	log           *wal.Log
-	proposalSlots chan struct{} // one for each proposal that is not yet applied here
+	appliedAtOpen uint64        // newest entry in the machine when the group was opened
+	flusher       *stateFlusher // nil if the machine cannot flush
 
+	// Work for the group's goroutines.
 	inbox           *inbox
 	writeQueue      *jobQueue[writeJob]
-	syncDue         chan struct{} // one slot: see Effects.Sync
 	applyQueue      *jobQueue[applyJob]
+	syncDue         chan struct{} // one slot: see Effects.Sync
+	intervalChanged chan struct{} // one slot: tickInterval has changed
+	loopEnd         chan error    // one slot: ends the loop
+	closed          chan struct{} // closed when Run has ended
+
+	// Any goroutine may use these fields.
+	proposalSlots   chan struct{} // has one element for each proposal that is not yet applied here
 	repeatFilter    repeatFilter
 	servedSnapshots servedSnapshots
-	durableIndex    atomic.Uint64 // the machine's checkpoint
-	stateSize       atomic.Int64  // size of the machine's state in bytes
-	flusher         *stateFlusher // nil if the machine cannot flush
 	pullProgress    pullProgress
-	appliedAtOpen   uint64      // newest entry in the machine when the group was opened
-	coreRunning     atomic.Bool // the core runs
-	// newest index passed to OnApplied; this field and the next two belong to the goroutine that applies
-	lastReported     uint64
-	coreStartIndex   uint64 // index at which the core started
-	hasPreparedEntry bool   // the machine has prepared an entry
-	// newest snapshot installed while the core ran; belongs to the goroutine that applies
-	restoredSnapshot *snapshotOpenReply
-	wakeTimer        *time.Timer   // for Core.SendDelayed
-	wakeAt           time.Duration // when the alarm goes off; 0: never. Only used in a turn
-	closed           chan struct{} // closed when Run has ended
-
-	loopEnd   chan error  // one slot: ends the loop
-	encrypted atomic.Bool // see Encrypted
-
+	coreRunning     atomic.Bool   // turns have begun
 	tickInterval    atomic.Int64  // see Core.TickInterval
-	intervalChanged chan struct{} // one slot: tickInterval has changed
+	durableIndex    atomic.Uint64 // the last result of Machine.Durable
+	stateSize       atomic.Int64  // size of the machine's state in bytes
+	encrypted       atomic.Bool   // see Encrypted
 
-	// The following fields are only used in a turn. A turn passes the events in the inbox to the core. Only one turn
-	// runs at a time, on the goroutine that has posted an event.
+	// These fields belong to the applier.
+	coreStartIndex   uint64             // index at which the core started
+	lastReported     uint64             // newest index passed to OnApplied
+	hasPreparedEntry bool               // the machine has prepared an entry
+	restoredSnapshot *snapshotOpenReply // newest snapshot installed while the core ran
+
+	// These fields are used only in a turn. A turn passes the events in the inbox to the core. Only one turn runs at a
+	// time, on a goroutine that has posted an event.
 	core             *Core
-	now              time.Duration // start of the turn
-	leaving          bool
-	failed           bool
-	openingSnapshot  bool // a snapshot for the core is being opened
-	proposalWaiters  map[uint64]*proposalWaiter
-	readWaiters      map[uint64]chan uint64
-	changeWaiters    map[uint64]chan error
+	now              time.Duration              // start of the turn
+	wakeTimer        *time.Timer                // calls Core.SendDelayed
+	wakeAt           time.Duration              // when wakeTimer fires; 0: never
+	leaving          bool                       // the shutdown has begun
+	failed           bool                       // the library has panicked
+	openingSnapshot  bool                       // a snapshot for the core is being opened
+	proposalWaiters  map[uint64]*proposalWaiter // by Seq
+	readWaiters      map[uint64]chan uint64     // by token
+	changeWaiters    map[uint64]chan error      // by token
 	conditionWaiters []*conditionWaiter
-	released         lease.LogIndexSet
-	leaseState       lease.State
-	leaseUntil       time.Duration
-	term             uint64
-	leading          bool
-	standby          bool
+
+	// The core's state as the hooks last saw it. These fields too are used only in a turn.
+	released   lease.LogIndexSet
+	leaseState lease.State
+	leaseUntil time.Duration
+	term       uint64
+	leading    bool
+	standby    bool
 
 	mu     sync.Mutex
-	status Status
+	status Status // the last result of Status; guarded by mu
 }
 
 // Open opens the replica's log. Call it before Transport.Run, and then call Run.
@@ -239,7 +243,8 @@ func OwnerOf(dir string) (name string, peer cluster.PeerID, err error) {
 	return name, peer, err
 }
 
-// createCore creates the core, unless the state must be fetched first.
+// createCore creates the core, after writing the first entry of a new cluster's log. It leaves g.core nil if the state
+// must be fetched first.
 func (g *Group) createCore() (err error) {
 	if g.options.Bootstrap && g.log.Last() == 0 {
 		entry, conf := Bootstrap(g.options.Self)
@@ -297,7 +302,8 @@ func (g *Group) createCore() (err error) {
 // lacksState reports whether the machine is empty and the log no longer has its first entry.
 func (g *Group) lacksState() bool { return g.options.Machine.Applied() == 0 && g.log.First() > 1 }
 
-// handleMessage processes messages from other peers.
+// handleMessage answers requests for snapshots, and queues all other messages for the core. It drops those if the inbox
+// is full.
 func (g *Group) handleMessage(
 	ctx context.Context, from cluster.PeerID, kind wire.Kind, body wire.UndecodedMessage,
 ) (wire.Message, error) {

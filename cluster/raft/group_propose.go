@@ -6,11 +6,13 @@ import (
 	"dfs/net/fault"
 )
 
+// proposalWaiter connects a proposal in the core with the caller that waits for it.
 type proposalWaiter struct {
 	applied  chan ProposalOutcome // receives one outcome
 	released chan struct{}        // closed on release
-	// applied has received its outcome; this field and abandoned are only used in a turn
-	hasOutcome bool
+
+	// These fields are used only in a turn.
+	hasOutcome bool // applied has received its outcome
 	abandoned  bool // the caller stopped waiting
 }
 
@@ -80,6 +82,8 @@ type proposeArgs struct {
 	keepSending  bool   // send it until it is applied, even if the caller stops waiting
 }
 
+// propose passes a proposal to the core, and returns the index of its entry and its result. It first waits until fewer
+// than WindowMax proposals are in progress.
 func (g *Group) propose(ctx context.Context, args proposeArgs) (uint64, []byte, error) {
 	const op = "propose"
 	body := args.body
@@ -130,8 +134,8 @@ func (g *Group) propose(ctx context.Context, args proposeArgs) (uint64, []byte, 
 	return g.awaitOutcome(ctx, args, waiter, &seq)
 }
 
-// awaitOutcome waits for the outcome of args. seq points to the proposal's sequence number. That number is set in a
-// turn (the handling of one event; see the package comment), so it may be read only in a turn.
+// awaitOutcome waits until the proposal is applied, and released if args asks for that. It returns the index of its
+// entry and its result. seq points to the proposal's number, which is set in a turn and may be read only in a turn.
 func (g *Group) awaitOutcome(
 	ctx context.Context, args proposeArgs, waiter *proposalWaiter, seq *uint64,
 ) (uint64, []byte, error) {

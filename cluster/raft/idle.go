@@ -21,9 +21,10 @@ const (
 	slowTickInterval = 5 * Tick
 )
 
-// IdlePolicy tells how peers may go idle. Its methods are called in turns, so they must not block.
+// IdlePolicy decides when peers go idle, and which entries they get at once. Its methods are called in turns, so they
+// must not block.
 type IdlePolicy interface {
-	// Batches reports whether all members understand lease.HolderReport.Batches.
+	// Batches reports whether a peer may ask for the log in batches. All members must understand that request.
 	Batches() bool
 	// Urgent reports whether an idle peer must learn of a proposal at once.
 	Urgent(body []byte) bool
@@ -40,9 +41,9 @@ type idleState struct {
 	startedAt    time.Duration // start of the Core
 	lastRelease  time.Duration // when the leader last sent its released entries
 	watchers     int           // callers that need every entry at once
-	resigned     bool
-	wantsBatches bool // this peer asks for the log in batches
-	standby      bool
+	resigned     bool          // Resign was called
+	wantsBatches bool          // this peer asks for the log in batches
+	standby      bool          // this peer is on standby
 	lastActiveAt time.Duration // the last time at which a standby was ruled out
 
 	lastHeartbeat time.Duration // when the leader's last heartbeat arrived
@@ -55,7 +56,7 @@ type idleState struct {
 func (c *Core) EnterIdle(now time.Duration) {
 	c.now = now
 	c.idle.lastRelease = now
-	c.leaseHolder.State(now)
+	c.leaseHolder.State(now) // ends a lease that has run out
 	c.leaseHolder.EnterIdle()
 }
 
@@ -75,19 +76,19 @@ func (c *Core) TickInterval() time.Duration {
 		return Tick
 	case c.isLearner(c.id):
 		return lease.IdleReportInterval
-	case c.scaleTimeout(Tick) != Tick:
+	case c.scaleTimeout(Tick) != Tick: // the library's ticks follow the clock, see tickLibrary
 		return Tick
 	case c.leading && c.lead.leaseTable.IsUnused() && c.pendingChange == nil && !c.IsTransferring():
 		return slowTickInterval
 	case !c.leading && c.now-c.idle.lastHeartbeat < 2*slowTickInterval:
-		// later it counts single ticks towards an election
+		// Once heartbeats are overdue, a follower counts single ticks towards an election again.
 		return slowTickInterval
 	}
 	return Tick
 }
 
-// SlowTick is Tick after a longer TickInterval. A voter makes up for the skipped ticks, so that elections keep their
-// timing.
+// SlowTick replaces Tick while TickInterval is longer than one tick. A voter makes up for the skipped ticks, so that
+// elections keep their timing.
 func (c *Core) SlowTick(now time.Duration) {
 	c.now = now
 	if !c.isLearner(c.id) {
@@ -101,7 +102,8 @@ func (c *Core) SlowTick(now time.Duration) {
 	c.Tick(now)
 }
 
-// isRepeatedHeartbeat reports whether the ticks of one SlowTick have made an earlier heartbeat like m.
+// isRepeatedHeartbeat reports whether the same SlowTick has already sent a heartbeat to the receiver of m. Otherwise it
+// records m.
 func (c *Core) isRepeatedHeartbeat(m *pb.Message) bool {
 	if c.now != c.idle.lastSlowTick || m.GetType() != pb.MsgHeartbeat || len(m.GetContext()) > 0 {
 		return false
@@ -113,6 +115,8 @@ func (c *Core) isRepeatedHeartbeat(m *pb.Message) bool {
 	return false
 }
 
+// isIdle reports whether this peer is idle. A peer with a mount is idle after EnterIdle, and any other peer some time
+// after its start.
 func (c *Core) isIdle() bool {
 	if c.opts.Mounted {
 		return c.leaseHolder.State(c.now) == lease.Idle
@@ -120,8 +124,9 @@ func (c *Core) isIdle() bool {
 	return c.opts.IdlePolicy != nil && c.now-c.idle.startedAt >= c.opts.IdlePolicy.Unmounted() && !c.idle.resigned
 }
 
-// updateIdle ends an idle period when this peer could not get a lease at once. The mount then asks for one, and so
-// notices that it is cut off as early as a mount in use.
+// updateIdle decides whether this peer asks for batches, and whether it is on standby. It ends the idle period if this
+// peer could not get a lease at once. The mount then asks for one, and so notices that it is cut off as early as a
+// mount in use.
 func (c *Core) updateIdle() {
 	idle := c.isIdle()
 	if idle && !c.canFollowLeader() {
@@ -160,7 +165,7 @@ func (g *Group) FollowPromptly(catchUp func() error) (end func()) {
 	wasIdle := make(chan bool, 1)
 	err := g.runInTurn(context.Background(), func() { wasIdle <- g.core.AddWatchers(g.now, 1) })
 	if err == nil && <-wasIdle && catchUp() != nil {
-		// met after the hooks have run
+		// The condition is checked at the end of the turn, so the hooks have reported the loss when the wait ends.
 		waiter := &conditionWaiter{isMet: func() bool { return true }, done: make(chan struct{})}
 		g.inbox.post(func() {
 			g.core.leaseHolder.AbortIdle()
@@ -174,7 +179,8 @@ func (g *Group) FollowPromptly(catchUp func() error) (end func()) {
 	return func() { g.inbox.post(func() { g.core.AddWatchers(g.now, -1) }) }
 }
 
-// isPeerIdle reports whether a peer has just told this leader that it needs no lease.
+// isPeerIdle reports whether a peer has recently told this leader that it needs no lease. A peer on standby may be
+// silent for longer, unless it owes a report that RequestReports has asked for.
 func (c *Core) isPeerIdle(id cluster.PeerID) bool {
 	idle := c.lead.idlePeers.byID[id.Raft()]
 	if idle == nil ||

@@ -2,18 +2,18 @@ package raft
 
 import "sync"
 
-// inbox is the queue of events for the core, in order of arrival. A goroutine that posts while no other works
-// becomes the worker. It runs the queued events and those that others post meanwhile, and then continues with its own
-// work. An event therefore needs no switch between goroutines, and a poster never waits for a lock that is held during
-// work.
+// inbox is the queue of events for the core, in order of arrival. It has no goroutine of its own. A goroutine that
+// posts while no other works becomes the worker. It runs the queued events and those that others post meanwhile, and
+// only then returns. An event therefore needs no switch between goroutines, and a poster never waits for a lock that is
+// held during work.
 type inbox struct {
-	run func([]func()) // runs all events, then their consequences
+	run func([]func()) // runs one turn: the events, and then their effects
 
 	mu       sync.Mutex
-	idleCond sync.Cond // of mu: signals that no goroutine works
+	idleCond sync.Cond // on mu; signals that draining has become false
 	events   []func()
 	started  bool // events may run
-	draining bool // a goroutine works
+	draining bool // a goroutine is running events
 }
 
 func newInbox(run func([]func())) *inbox {
@@ -22,11 +22,11 @@ func newInbox(run func([]func())) *inbox {
 	return q
 }
 
-// post adds fn, however long the queue is. The number of posters is limited, and most of them wait for their event.
-// Nothing runs before start.
+// post queues fn, however long the queue is, and may run it before returning. The queue stays bounded because the
+// number of posters is limited, and most of them wait for their event. Nothing runs before start.
 func (q *inbox) post(fn func()) { q.add(fn, false) }
 
-// offer adds fn unless the queue is full.
+// offer is like post, but drops fn if inboxMax events are waiting.
 func (q *inbox) offer(fn func()) { q.add(fn, true) }
 
 func (q *inbox) add(fn func(), bounded bool) {
@@ -43,7 +43,7 @@ func (q *inbox) add(fn func(), bounded bool) {
 	q.runQueued()
 }
 
-// start opens the inbox, with first as the first event.
+// start lets events run, beginning with first.
 func (q *inbox) start(first func()) {
 	q.mu.Lock()
 	q.events = append([]func(){first}, q.events...)
@@ -51,7 +51,7 @@ func (q *inbox) start(first func()) {
 	q.runQueued()
 }
 
-// stop ends the work. Events posted later never run.
+// stop waits until the running turn has ended. Events that are still queued, or posted later, never run.
 func (q *inbox) stop() {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -2,18 +2,19 @@ package raft
 
 import "sync"
 
-// jobQueue is a queue for one goroutine. The consensus library limits its length, because it limits the number of
+// jobQueue passes jobs to one goroutine, in order. It has no limit of its own, because the library limits the number of
 // operations in flight.
 type jobQueue[T any] struct {
 	mu    sync.Mutex
 	list  []T
-	ready chan struct{} // one slot
+	ready chan struct{} // one slot: list may have jobs
 }
 
 func newJobQueue[T any]() *jobQueue[T] {
 	return &jobQueue[T]{ready: make(chan struct{}, 1)}
 }
 
+// push adds a job. It never blocks.
 func (j *jobQueue[T]) push(t T) {
 	j.mu.Lock()
 	j.list = append(j.list, t)

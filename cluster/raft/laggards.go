@@ -10,17 +10,18 @@ import (
 // A laggard is a mount for which the changes of other peers keep waiting. To find it, the leader measures for some
 // entries how long after the commit each mount acknowledges them.
 const (
-	lateAckThreshold = MaxDelay * 3 / 2 // a prompt mount may hear of a commit only after MaxDelay
-	laggardScoreMin  = 10
-	laggardScoreTTL  = time.Minute
+	// An acknowledgement is late after this time. Even a prompt mount may hear of a commit only after MaxDelay.
+	lateAckThreshold = MaxDelay * 3 / 2
+	laggardScoreMin  = 10          // a mount with this score is a laggard
+	laggardScoreTTL  = time.Minute // it stops being one after this time without a late acknowledgement
 )
 
-// laggardTracker has the measurements of one term.
+// laggardTracker holds the leader's measurements of one term. One entry is measured at a time.
 type laggardTracker struct {
-	sampledIndex    uint64           // of the entry that is measured
-	committedAt     time.Duration    // its time
-	awaitedMounts   []cluster.PeerID // the mounts that still lack it
-	lastCommitIndex uint64           // at the last check
+	sampledIndex    uint64           // the entry that is being measured
+	committedAt     time.Duration    // when it was committed
+	awaitedMounts   []cluster.PeerID // the mounts that have not acknowledged it yet
+	lastCommitIndex uint64           // the commit index at the last check
 	mounts          map[cluster.PeerID]ackLateness
 }
 
@@ -28,10 +29,11 @@ type laggardTracker struct {
 type ackLateness struct {
 	score      int           // rises with each late one, and falls with each prompt one
 	meanWait   time.Duration // moving average of the late ones
-	lastLateAt time.Duration // of the last late one
+	lastLateAt time.Duration // when the last late one arrived
 }
 
-// watchLaggards continues the leader's measurement, or begins the next one.
+// watchLaggards records the mounts that have acknowledged the measured entry. When all have, it begins to measure the
+// next commit, at most once a tick.
 func (c *Core) watchLaggards() {
 	tracker := &c.lead.laggards
 	tracker.awaitedMounts = slices.DeleteFunc(tracker.awaitedMounts, func(id cluster.PeerID) bool {
@@ -47,7 +49,7 @@ func (c *Core) watchLaggards() {
 		tracker.committedAt = c.now
 		for _, id := range c.conf.peers {
 			switch {
-			case slices.Contains(c.lead.awaitedBy[id], tracker.sampledIndex): // its own change
+			case slices.Contains(c.lead.awaitedBy[id], tracker.sampledIndex): // a mount's own change does not count
 			case c.lead.leaseTable.LacksAck(id, tracker.sampledIndex):
 				tracker.awaitedMounts = append(tracker.awaitedMounts, id)
 			default:
@@ -58,7 +60,7 @@ func (c *Core) watchLaggards() {
 	tracker.lastCommitIndex = c.commitIndex
 }
 
-// record notes that the measured entry no longer waits for a mount.
+// record updates the score of a mount that has acknowledged the measured entry at the time now.
 func (t *laggardTracker) record(id cluster.PeerID, now time.Duration) {
 	lateness := t.mounts[id]
 	wait := now - t.committedAt

@@ -18,8 +18,8 @@ import (
 // BystanderVoters is the least number of voters beside which a learner may sync late.
 const BystanderVoters = 3
 
-// A background sync begins at the first of these limits. The leader must get its answer before it runs out of messages
-// or bytes in flight.
+// A background sync begins when one of these limits is reached. They are low enough that the leader gets its answer
+// before it runs out of messages or bytes in flight.
 const (
 	lateDelayMax  = time.Second
 	lateWritesMax = inflightMessages / 4
@@ -33,7 +33,7 @@ type lateSyncState struct {
 
 	// Late writes are numbered from 1. These are the newest ones that have reached each step.
 	issuedSeq, writtenSeq, syncStartedSeq, syncedSeq uint64
-	wantedSeq                                        uint64 // somebody waits for the sync of this one
+	wantedSeq                                        uint64 // a caller or the leader waits for the sync of this one
 
 	syncRunning   bool          // Effects.Sync is not answered yet
 	firstWriteAt  time.Duration // of the first write after syncStartedSeq
@@ -42,7 +42,8 @@ type lateSyncState struct {
 	ackAfterThisSync, ackAfterNextSync *pb.Message // the MsgAppResp that waits for each sync; may be nil
 }
 
-// isBystander reports whether no configuration in this peer's log needs its disk.
+// isBystander reports whether no configuration in this peer's log needs its disk. A change of members that is not yet
+// applied and saved rules that out, because it may give this peer a vote.
 func (c *Core) isBystander() bool {
 	confIsStable := c.appliedIndex >= c.lateSync.lastConfChange && len(c.unsavedConfChanges) == 0 &&
 		len(c.conf.state.GetVotersOutgoing()) == 0
@@ -56,13 +57,16 @@ func (c *Core) maySyncLater() bool {
 	case len(c.inFlight) > 0: // a shortcut or an fsync may count on this log
 		return false
 	case c.shortcut.syncedPos.Term != c.hardState.Term, c.lateSync.rejectedAppend:
-		// the leader searches for the end of this log
+		// The leader may be searching for the end of this log, and sends little more until it has an answer.
 		return false
 	}
+
+	// Without a lease no release waits for this peer, so a late sync would gain nothing.
 	return c.isBystander() && c.leaseHolder.State(c.now) == lease.Held
 }
 
-// emitWrite adds a write to the effects. voteChanged says that it changes the term or the vote.
+// emitWrite adds a write to the effects, and marks it for a late sync if that is allowed. voteChanged says that it
+// changes the term or the vote.
 func (c *Core) emitWrite(w *LogWrite, voteChanged bool) {
 	lateSync := &c.lateSync
 	if w.Install != nil {
@@ -85,7 +89,7 @@ func (c *Core) emitWrite(w *LogWrite, voteChanged bool) {
 	c.out.Write = append(c.out.Write, w)
 }
 
-// recordSaved is called when the log has saved b.
+// recordSaved records that the log has saved b. If b was synced, it sends the acknowledgements that waited for a sync.
 func (c *Core) recordSaved(b *wal.Batch) {
 	lateSync := &c.lateSync
 	switch {
@@ -137,6 +141,7 @@ func (c *Core) holdUntilSynced(m *pb.Message) bool {
 	return true
 }
 
+// sendHeldAck sends and clears an acknowledgement that has waited for a sync. One of an earlier term is dropped.
 func (c *Core) sendHeldAck(heldAck **pb.Message) {
 	m := *heldAck
 	*heldAck = nil
@@ -146,7 +151,8 @@ func (c *Core) sendHeldAck(heldAck **pb.Message) {
 	}
 }
 
-// syncIfDue asks for a background sync.
+// syncIfDue asks for a background sync if late writes have reached a limit, or if a caller or the leader waits for
+// them. One sync runs at a time.
 func (c *Core) syncIfDue() {
 	lateSync := &c.lateSync
 	if lateSync.syncRunning || lateSync.syncStartedSeq == lateSync.writtenSeq {
@@ -162,7 +168,7 @@ func (c *Core) syncIfDue() {
 	}
 }
 
-// Synced answers Effects.Sync.
+// Synced reports that the sync which Effects.Sync asked for is done.
 func (c *Core) Synced(now time.Duration) {
 	c.now = now
 	c.lateSync.syncRunning = false

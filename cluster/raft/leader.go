@@ -61,7 +61,7 @@ func newLeaderState() leaderState {
 	}
 }
 
-// observeLeader records the current leader and the commit index.
+// observeLeader copies the term, the leader and the commit index from the library, and reacts to their changes.
 func (c *Core) observeLeader() {
 	status := c.node.BasicStatus()
 	leading := status.RaftState == etcd.StateLeader
@@ -88,6 +88,8 @@ func (c *Core) observeLeader() {
 	c.watchLaggards()
 }
 
+// leaderChanged begins a new term, or a new leadership within a term. It drops the state that belonged to the old one,
+// and repeats this peer's proposals and reads at the new leader.
 func (c *Core) leaderChanged(term uint64, leader cluster.PeerID, leading bool) {
 	newlyLeading := leading && (!c.leading || term != c.term)
 	changed := leader != c.leader || term != c.term
@@ -108,6 +110,7 @@ func (c *Core) leaderChanged(term uint64, leader cluster.PeerID, leading bool) {
 	}
 
 	if newlyLeading {
+		// A removed peer never reports, so the table must wait until its lease has certainly ended.
 		recentRemoval := c.now-c.lastRemoval < lease.LeaderWait(lease.LengthMax)
 		c.lead.leaseTable = lease.NewHolderTable(c.now, c.conf.peers, recentRemoval)
 	}
@@ -136,8 +139,8 @@ func (c *Core) forgetSilentLeader() {
 	}
 }
 
-// campaignAlone saves the only voter the wait for an election timeout. The library refuses while it has yet to apply
-// changes of the members, so the first ticks try again.
+// campaignAlone begins an election at once if this peer is the only voter, so that it need not wait for a timeout. The
+// library refuses while it has yet to apply changes of the members, so the first ticks try again.
 func (c *Core) campaignAlone() {
 	v := c.conf.state.GetVoters()
 	if len(v) == 1 && v[0] == c.id && len(c.conf.state.GetVotersOutgoing()) == 0 &&
@@ -161,6 +164,8 @@ func (c *Core) Transfer(now time.Duration, to cluster.PeerID) error {
 		for _, id := range c.conf.peers {
 			pr, ok := progress[id.Raft()]
 			isVoter := slices.Contains(c.conf.state.Voters, id.Raft())
+
+			// The successor must answer now, and its disk must work.
 			if ok && isVoter && id != c.opts.Self && pr.RecentActive && pr.Match >= bestMatch && !c.isStalled(id) {
 				to = id
 				bestMatch = pr.Match

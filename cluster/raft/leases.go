@@ -25,10 +25,10 @@ func (c *Core) SendNote(now time.Duration, note []byte) {
 	c.updateHolder()
 }
 
-// Rejoin asks for a new lease after an idle period, or after the old one was lost and every cache was dropped.
+// Rejoin asks for a new lease. Call it after an idle period, or after a lost lease once every cache is dropped.
 func (c *Core) Rejoin(now time.Duration) {
 	c.now = now
-	c.leaseHolder.State(now)
+	c.leaseHolder.State(now) // ends a lease that has run out
 	c.leaseHolder.Rejoin()
 }
 
@@ -39,11 +39,11 @@ func (c *Core) Resign(now time.Duration) {
 	c.leaseHolder.Resign()
 }
 
-// updateHolder passes the acknowledged entries to the lease holder. Entries without proposals change nothing, so they
-// count as acknowledged without the kernel.
+// updateHolder passes the acknowledged entries and the note to the lease holder. Entries without proposals change
+// nothing, so they count as acknowledged without the kernel.
 func (c *Core) updateHolder() {
 	if n := len(c.emptyEntries); n > 1<<10 {
-		c.emptyEntries = slices.Delete(c.emptyEntries, 0, n-1<<10) // this happens only on a peer without a mount
+		c.emptyEntries = slices.Delete(c.emptyEntries, 0, n-1<<10) // only a peer without a mount has so many
 	}
 
 	above := append(slices.Clone(c.kernelAcked.Above), c.emptyEntries...)
@@ -59,7 +59,7 @@ func (c *Core) updateHolder() {
 	c.noteForLeader = nil
 }
 
-// receiveLease handles a message about leases.
+// receiveLease handles a notice of package lease. It returns fault.Invalid for a malformed one or an unknown kind.
 func (c *Core) receiveLease(from cluster.PeerID, kind wire.Kind, body wire.UndecodedMessage) error {
 	switch kind {
 	case lease.KindReport:
@@ -107,7 +107,8 @@ func (c *Core) receiveLease(from cluster.PeerID, kind wire.Kind, body wire.Undec
 	return nil
 }
 
-// handleReport handles a peer's report at the leader.
+// handleReport passes a peer's report to the leader's lease table. It ignores the report unless this peer leads and the
+// sender is a member.
 func (c *Core) handleReport(from cluster.PeerID, report lease.HolderReport) {
 	if !c.leading || !slices.Contains(c.conf.peers, from) {
 		return
@@ -125,7 +126,7 @@ func (c *Core) handleReport(from cluster.PeerID, report lease.HolderReport) {
 	}
 }
 
-// collectReleased returns the released entries according to the lease table. It tells every peer if there are new ones.
+// collectReleased returns the entries that the lease table has released, and tells every peer if there are new ones.
 func (c *Core) collectReleased() lease.LogIndexSet {
 	released, grown := c.lead.leaseTable.Released()
 	if grown {
@@ -156,7 +157,7 @@ func (c *Core) broadcastRelease(released lease.LogIndexSet) {
 // exchangeLeases sends this peer's report to the leader, if one is due. On the leader it also sends grants and
 // releases.
 func (c *Core) exchangeLeases() {
-	// State lets a lease expire that has run out.
+	// State ends a lease that has run out.
 	c.leaseHolder.State(c.now)
 	c.updateIdle()
 
@@ -193,15 +194,16 @@ func (c *Core) exchangeLeases() {
 // (clock.AlignedTicker).
 const renewalWait = 10 * time.Millisecond
 
-// startLeaseRound begins a round, in which a quorum confirms that this peer still leads. The leader grants the
-// waiting renewals after that confirmation. A round costs a heartbeat to every peer, so startLeaseRound waits briefly
-// until the renewals of all mounts can share one round.
+// startLeaseRound begins a round if the lease table wants one, or sets the time at which it will. In a round a quorum
+// confirms that this peer still leads, and only then does the leader grant the waiting renewals. A round costs a
+// heartbeat to every peer, so it waits briefly until the renewals of all mounts can share it.
 func (c *Core) startLeaseRound() {
 	minGap := min(time.Duration(len(c.conf.peers))*time.Millisecond, Tick)
 	if c.lead.termIndex == 0 {
 		return
 	}
 
+	// A mount that wakes answers nothing before its first grant, so rounds may follow each other sooner.
 	waking := c.now < c.lead.idlePeers.wakingUntil && c.lead.leaseTable.IsRoundUrgent(c.now)
 	if waking {
 		minGap = min(minGap, wakeGap)
@@ -213,6 +215,7 @@ func (c *Core) startLeaseRound() {
 		return
 	}
 
+	// Wait for the renewals of the other mounts, for at most renewalWait.
 	table := c.lead.leaseTable
 	if table.HasRenewals() && !table.HasAllRenewals() && !table.IsRoundUrgent(c.now) {
 		if c.lead.nextLeaseRound == 0 {
@@ -245,7 +248,7 @@ func (c *Core) completeReleased() {
 	})
 }
 
-// Forget reports that the caller no longer waits for the release of a proposal.
+// Forget reports that the caller no longer waits for the release of the proposal seq.
 func (c *Core) Forget(seq uint64) {
 	c.awaitingRelease = slices.DeleteFunc(c.awaitingRelease, func(u appliedProposal) bool {
 		return u.seq == seq

@@ -6,11 +6,12 @@ import (
 	"log/slog"
 )
 
-// libraryLogger passes the consensus library's messages to slog, one level lower than the library's own level.
+// libraryLogger passes the library's messages to slog. Its errors become warnings, and its warnings and information
+// become debug messages. Its own debug messages are dropped.
 type libraryLogger struct{ log *slog.Logger }
 
-// libraryPanic is the panic of the consensus library when the log does not contain the entries that it promised. It
-// ends the replica, not the process.
+// libraryPanic is the value with which the library panics, for example when the log lacks entries that this peer has
+// acknowledged. A Group recovers from it, so it ends the replica and not the process.
 type libraryPanic struct{ text string }
 
 func (a libraryLogger) write(level slog.Level, text string) {

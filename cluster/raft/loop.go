@@ -64,7 +64,8 @@ func (g *Group) Run(ctx context.Context) error {
 	return fault.Wrap("raft", err)
 }
 
-// loadState fetches the state if there is none, and applies entries up to the index at which the core begins.
+// loadState brings the machine to the index at which the core begins. If there is no core yet, it first fetches the
+// state from another peer and creates the core.
 func (g *Group) loadState(ctx context.Context) error {
 	if g.core == nil {
 		fetch := g.fetchState
@@ -104,7 +105,8 @@ func (g *Group) loadState(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// loop drives the ticks until the replica ends.
+// loop starts the turns and drives the ticks. It returns when a goroutine of the group has failed (workCtx), or when
+// the shutdown that the end of ctx begins is over.
 func (g *Group) loop(ctx, workCtx context.Context) error {
 	tick := clock.NewAlignedTicker(ctx, Tick)
 	interval := Tick
@@ -136,7 +138,7 @@ func (g *Group) loop(ctx, workCtx context.Context) error {
 				case tickInterval != Tick:
 					g.core.SlowTick(g.now)
 					ticks += int(tickInterval/Tick) - 1
-				case maySkipTick && tickTime.Sub(lastTick) > Tick*3/2:
+				case maySkipTick && tickTime.Sub(lastTick) > Tick*3/2: // make up for the skipped tick
 					g.core.Tick(g.now)
 					ticks++
 					fallthrough
@@ -171,7 +173,8 @@ func (g *Group) loop(ctx, workCtx context.Context) error {
 	}
 }
 
-// beginShutdown begins the shutdown. It gives up the lease, and hands over leadership if another voter can take it.
+// beginShutdown gives up the lease. It ends the loop at once, unless this peer leads and another voter could take over.
+// The following turns then hand over the leadership.
 func (g *Group) beginShutdown() {
 	g.core.Resign(g.now)
 	g.runEffects(g.core.Next())
@@ -181,7 +184,7 @@ func (g *Group) beginShutdown() {
 	g.leaving = true
 }
 
-// endLoop makes the loop return.
+// endLoop makes the loop return err. Only the first call counts.
 func (g *Group) endLoop(err error) {
 	select {
 	case g.loopEnd <- err:
@@ -189,7 +192,8 @@ func (g *Group) endLoop(err error) {
 	}
 }
 
-// runTurn runs the queued events for the core and carries out their effects. One turn runs at a time.
+// runTurn runs the queued events for the core and carries out their effects. One turn runs at a time. A panic of the
+// library ends the loop with fault.Corrupt.
 func (g *Group) runTurn(fns []func()) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -225,7 +229,8 @@ func (g *Group) runTurn(fns []func()) {
 	}
 }
 
-// runEffects performs the core's effects.
+// runEffects carries out the core's effects, calls the hooks, and wakes the callers whose wait is over. It never waits
+// for the disk or the machine: their work is queued.
 func (g *Group) runEffects(effects Effects) {
 	for _, w := range effects.Write {
 		g.writeQueue.push(writeJob{write: w})
@@ -339,7 +344,7 @@ func (g *Group) send(outgoing []OutgoingMessage) {
 	}
 }
 
-// callHooks calls the hooks whose subject has changed.
+// callHooks reports changes of the released entries, the lease, the standby and the leadership to their hooks.
 func (g *Group) callHooks() {
 	released := g.core.Released()
 	if g.options.OnReleased != nil &&

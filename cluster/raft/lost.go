@@ -36,18 +36,17 @@ type ReplicaRolledBackError struct{ error }
 
 func (e *ReplicaRolledBackError) Unwrap() error { return e.error }
 
-// beyondLogPrefix is the beginning of the consensus library's message when the leader relies on entries that the log
-// does not have.
+// beyondLogPrefix begins the library's panic message when the leader relies on entries that the log does not have.
 const beyondLogPrefix = "tocommit("
 
-// Admission is the leader's answer to a peer that lost its log.
+// Admission is the leader's answer to a peer that has lost its log and asks to be admitted again.
 type Admission struct {
 	Index  uint64 // the configuration without the peer is committed and applied up to here
 	Term   uint64 // of the leader
 	Leader cluster.PeerID
 }
 
-// localStorageError is an error of this peer's log or machine, against which another admission does not help.
+// localStorageError is an error of this peer's log or machine. Another admission would not help against it.
 type localStorageError struct{ error }
 
 func (e localStorageError) Unwrap() error { return e.error }
@@ -55,7 +54,8 @@ func (e localStorageError) Unwrap() error { return e.error }
 // readmitRetryDelay is the time between two requests for admission.
 const readmitRetryDelay = 500 * time.Millisecond
 
-// readmit rejoins the group after the log was lost, however long that takes.
+// readmit has this peer admitted again after its log was lost, however long that takes. It gives up only when ctx ends,
+// or on an error that another try cannot mend.
 func (g *Group) readmit(ctx context.Context) error {
 	lastWarning := time.Duration(-time.Hour)
 	for ctx.Err() == nil {
@@ -72,6 +72,8 @@ func (g *Group) readmit(ctx context.Context) error {
 	return ctx.Err()
 }
 
+// readmitOnce makes one attempt at steps 2 and 3 above. If it succeeds, the machine has a snapshot, and the log begins
+// after it.
 func (g *Group) readmitOnce(ctx context.Context) error {
 	admission, err := g.options.Readmit(ctx)
 	if err != nil {
@@ -137,7 +139,7 @@ type LogSummary struct {
 	Peers       []cluster.PeerID // voters and learners
 }
 
-// SummarizeLog reads the log in opts.Dir. It returns the errors of Open that concern the log alone.
+// SummarizeLog returns the summary of the log in opts.Dir. Its errors are those of Open that concern the log alone.
 func SummarizeLog(opts Options) (LogSummary, error) {
 	log, err := wal.Open(disk.Dir(opts.Dir), ownerText(opts.Cluster, opts.Self),
 		wal.Options{SegmentBytes: opts.SegmentBytes, Cipher: opts.Cipher, SecretKind: proposalsKind})
@@ -148,9 +150,9 @@ func SummarizeLog(opts Options) (LogSummary, error) {
 	return LogSummary{log.First(), log.Last(), conf.peers}, errors.Join(err, log.Close())
 }
 
-// ReplayRemains applies to m the readable entries after its state of the corrupt log in dir, up to the first one that
-// is lost. Unless uncommitted is set, it stops at the last one that is known to be committed. It returns the index at
-// which it would have stopped if no entry were lost.
+// ReplayRemains brings m up to date from the corrupt log in dir, until it meets an entry that is lost. It applies only
+// entries that are known to be committed, unless uncommitted is set. It returns the index that m would have reached if
+// no entry were lost.
 func ReplayRemains(dir string, cipher *crypt.LocalCipher, m Machine, uncommitted bool) (last uint64, err error) {
 	log, err := wal.OpenReadOnly(disk.ReadOnlyDir(dir), cipher)
 	if err != nil {
@@ -183,7 +185,7 @@ type SalvagedLog struct {
 	Voters []cluster.PeerID // the newest readable voters, and those that later changes would add
 }
 
-// Salvage reads the remains of the log in dir, which must not be open.
+// Salvage returns what can still be read of the corrupt log in dir, which must not be open.
 func Salvage(dir string) (salvaged SalvagedLog, err error) {
 	var addedVoters []cluster.PeerID
 	salvaged.SalvageResult, err = wal.Salvage(disk.Dir(dir), func(e wal.Entry) {
@@ -213,6 +215,7 @@ func Salvage(dir string) (salvaged SalvagedLog, err error) {
 	return salvaged, nil
 }
 
+// peersWithRaftID returns the peer among ids that has the number n in the library, as a list of one or none.
 func peersWithRaftID(ids []cluster.PeerID, n uint64) []cluster.PeerID {
 	for _, id := range ids {
 		if id.Raft() == n {

@@ -53,6 +53,8 @@ type SpeculativeApplier interface {
 	// Prepare computes the changes of entry index, the next one to apply. Readers do not see them yet. The next Apply
 	// publishes the changes if it is for the same entry. Unprepare, or the Apply of another entry, discards them.
 	Prepare(index uint64, ps []Proposal) error
+
+	// Unprepare discards the prepared changes.
 	Unprepare()
 }
 
@@ -74,10 +76,12 @@ type SessionOwnerChecker interface {
 	MayLead(peer cluster.PeerID) bool
 }
 
-// Snapshot is the state at one index.
+// Snapshot is the state at one index. It is read once, from start to end.
 type Snapshot interface {
+	// Index returns the newest entry in the state.
 	Index() uint64
 	// Next returns the next chunk of at most 1 MiB, or nil at the end. Chunks are self-contained.
 	Next() ([]byte, error)
+	// Close frees the snapshot, also before its end.
 	Close()
 }

@@ -12,11 +12,14 @@ import (
 	"go.etcd.io/raft/v3/tracker"
 )
 
-// With a sole voter, a commit proves only that one disk has the entry. A proposer that needs more waits for the logs of
-// other followers. The leader passes their acknowledgements on to a distant proposer, which saves it a question.
+// A follower's match is the index up to which it has synced the leader's log. With a sole voter, a commit proves only
+// that one disk has the entry, so a proposer that needs more waits for the matches of other followers. The leader
+// relays them to a distant proposer, which saves that proposer the round trip of asking.
 
-// relayMatch sends a follower's acknowledgement to the distant proposers whose entries that follower lacked so far.
+// relayMatch sends the match in a follower's acknowledgement m to each distant proposer whose entries that follower
+// lacked so far. It does so only in a group with one voter.
 func (c *Core) relayMatch(m *pb.Message) {
+	// Only an acceptance in this term proves that the follower has this leader's entries.
 	if m.GetType() != pb.MsgAppResp || m.GetReject() || m.GetTerm() != c.term ||
 		len(c.conf.state.GetVoters()) != 1 || !c.hasShortcuts() {
 		return
@@ -33,6 +36,8 @@ func (c *Core) relayMatch(m *pb.Message) {
 	}
 }
 
+// receiveMatch records a match that the leader has relayed. It ignores those of another leader or term, because they
+// refer to another log.
 func (c *Core) receiveMatch(from cluster.PeerID, body wire.UndecodedMessage) error {
 	var m relayedMatch
 	err := body.DecodeInto(&m)
@@ -43,7 +48,7 @@ func (c *Core) receiveMatch(from cluster.PeerID, body wire.UndecodedMessage) err
 }
 
 // Match returns the index up to which a peer is known to have synced the present leader's log. A follower knows only
-// the acknowledgements that were passed on to it.
+// the matches that were relayed to it.
 func (c *Core) Match(peer cluster.PeerID) (index uint64) {
 	if !c.leading {
 		return c.relayedMatches[peer.Raft()]
@@ -73,7 +78,7 @@ func (g *Group) AwaitMatch(ctx context.Context, peer cluster.PeerID, index uint6
 		g.core.servePromptly(peer)
 		g.conditionWaiters = append(g.conditionWaiters, waiter)
 	})
-	defer context.AfterFunc(ctx, func() { g.inbox.post(func() {}) })() // a turn calls isMet
+	defer context.AfterFunc(ctx, func() { g.inbox.post(func() {}) })() // an empty event makes a turn call isMet
 
 	select {
 	case <-waiter.done:

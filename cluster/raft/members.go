@@ -19,9 +19,9 @@ const catchUpLagMax = 1000
 // memberChange is a requested membership that is not reached yet.
 type memberChange struct {
 	voters, learners []cluster.PeerID // sorted, disjoint
-	token            uint64
-	stepProposed     bool          // a step was proposed
-	proposedAt       time.Duration // when the step was proposed
+	token            uint64           // names the MemberChangeResult
+	stepProposed     bool             // a step is proposed and not yet applied
+	proposedAt       time.Duration    // when the step was proposed
 }
 
 // stepRetryDelay is the time after which a step is proposed again. The first proposal may have been refused.
@@ -59,7 +59,7 @@ func sortedIDs(ids []cluster.PeerID) []cluster.PeerID {
 	return slices.Compact(ids)
 }
 
-// endChange answers the request for the change; nil means success.
+// endChange answers the request of SetMembers with err, if one is in progress. nil means success.
 func (c *Core) endChange(err error) {
 	if c.pendingChange == nil {
 		return
@@ -74,6 +74,8 @@ func (c *Core) advanceChange() {
 	if c.pendingChange == nil || !c.leading || len(c.conf.state.GetVotersOutgoing()) > 0 {
 		return
 	}
+
+	// The last step may still be on its way.
 	if c.pendingChange.stepProposed && c.now-c.pendingChange.proposedAt < c.scaleTimeout(stepRetryDelay) {
 		return
 	}
@@ -104,12 +106,12 @@ func (c *Core) advanceChange() {
 	}
 }
 
-// nextConfSteps returns the changes that are possible now.
+// nextConfSteps returns the changes that are possible now, or else the voter that must take over before the change can
+// go on. It returns neither while the change must wait, or is complete.
 //
 // A leader never removes its own vote. It would step down before the remaining voters know that they may continue
 // without it. They would still need its vote in an election, and it would refuse because its log is longer. So if this
-// peer is to lose its vote, nextConfSteps returns another voter as successor. That voter should take over the
-// leadership, and then remove this peer's vote.
+// peer is to lose its vote, the successor takes over the leadership, and then removes that vote.
 //
 // A leader also never creates a configuration whose majority is absent. No peer could change such a configuration
 // again.
@@ -183,8 +185,8 @@ func (c *Core) isChangeComplete() bool {
 	return slices.Equal(voters, c.pendingChange.voters) && slices.Equal(learners, c.pendingChange.learners)
 }
 
-// progress returns the leader's record of each replica. RecentActive means that the replica answered within the last
-// election timeout. The library's own flag is cleared at the end of each election timeout.
+// progress returns the library's record of each replica, by its number. RecentActive is replaced by the result of
+// isResponsive, because the library clears its own flag at the end of each election timeout.
 func (c *Core) progress() map[uint64]tracker.Progress {
 	replicas := map[uint64]tracker.Progress{}
 	c.node.WithProgress(func(id uint64, _ etcd.ProgressType, pr tracker.Progress) {
@@ -232,7 +234,7 @@ func (c *Core) reconfigure(e *Entry) {
 	c.conf.peers = slices.DeleteFunc(sortedIDs(known), func(id cluster.PeerID) bool { return !isMember(id) })
 }
 
-// Bootstrap returns the beginning of the log of a cluster's first peer, which is the only voter.
+// Bootstrap returns the first entry and the configuration of a new cluster's log. They make self the only voter.
 func Bootstrap(self cluster.PeerID) (entry []byte, conf []byte) {
 	cc := &pb.ConfChangeV2{
 		Changes: []*pb.ConfChangeSingle{{Type: pb.ConfChangeAddNode.Enum(), NodeId: new(self.Raft())}},
@@ -252,7 +254,7 @@ func (c *Core) Conf() wal.Conf {
 }
 
 // logHasRemoval reports whether the log still contains the removal of a peer. That peer may hold a lease from before
-// its removal.
+// its removal. An unreadable change counts as a removal.
 func (c *Core) logHasRemoval() bool {
 	for i := c.log.First(); i <= c.log.Last(); i++ {
 		if kind, ok := c.log.Kind(i); !ok || pb.EntryType(kind) != pb.EntryConfChangeV2 {
@@ -270,6 +272,7 @@ func (c *Core) logHasRemoval() bool {
 	return false
 }
 
+// removesPeer reports whether cc takes a peer out of the group.
 func removesPeer(cc *pb.ConfChangeV2) bool {
 	return slices.ContainsFunc(cc.GetChanges(), func(s *pb.ConfChangeSingle) bool {
 		return s.GetType() == pb.ConfChangeRemoveNode

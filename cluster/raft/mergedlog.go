@@ -17,18 +17,18 @@ import (
 // another log is used only if it provably belongs to the same history, because it may be one that a later leader has
 // replaced.
 type MergedLog struct {
-	logs []*wal.ReadOnlyLog // the most recent first
+	logs []*wal.ReadOnlyLog // in the order in which they would win an election
 }
 
-// NewMergedLog returns the merged log of logs. It does not close them.
+// NewMergedLog returns the merged log of logs. The caller keeps them open while it is used, and closes them.
 func NewMergedLog(logs []*wal.ReadOnlyLog) MergedLog {
 	return MergedLog{slices.SortedStableFunc(slices.Values(logs), func(a, b *wal.ReadOnlyLog) int {
 		return cmp.Or(cmp.Compare(b.Last().Term, a.Last().Term), cmp.Compare(b.Last().Index, a.Last().Index))
 	})}
 }
 
-// Last returns the index that a state should reach. It leaves out uncommitted entries that only a log without its key
-// has.
+// Last returns the index that a state should reach: the end of the first log whose last entry is not locked by a
+// missing key, or the highest known commit if that is higher.
 func (ml MergedLog) Last() (last uint64) {
 	found := false
 	for _, l := range ml.logs {
@@ -41,7 +41,7 @@ func (ml MergedLog) Last() (last uint64) {
 	return last
 }
 
-// EndsAt reports whether an undamaged end of a log confirms that nothing was lost after index.
+// EndsAt reports whether nothing was lost after index. Only a log with an undamaged end can confirm that.
 func (ml MergedLog) EndsAt(index uint64) bool {
 	return index >= ml.Last() && slices.ContainsFunc(ml.logs, func(l *wal.ReadOnlyLog) bool {
 		return !l.DamagedEnd && l.Last().Index >= index
@@ -53,6 +53,7 @@ func (ml MergedLog) Replay(ctx context.Context, m Machine, onApplied func(index 
 	return ml.replay(ctx, m, math.MaxUint64, onApplied)
 }
 
+// replay is Replay, but stops after the entry last.
 func (ml MergedLog) replay(ctx context.Context, m Machine, last uint64, onApplied func(index uint64)) error {
 	for index := m.Applied() + 1; ctx.Err() == nil; index++ {
 		e, ok := ml.provenEntry(index)
@@ -67,9 +68,12 @@ func (ml MergedLog) replay(ctx context.Context, m Machine, last uint64, onApplie
 	return fault.WrapKind("raft replay", fault.KindOfContext(ctx), ctx.Err())
 }
 
+// provenEntry returns the entry at index from the first log that can read it and provably belongs to the history there.
+// It returns false if there is none.
 func (ml MergedLog) provenEntry(index uint64) (Entry, bool) {
-	// One leader wrote all entries of a term, in one sequence. So an entry belongs to the history if it has the term of
-	// an entry of the history at the same or a later index.
+	// The first log defines the history. Another log agrees with it up to an entry that it knows to be committed. It
+	// also agrees up to an entry whose term the history has at index or later, because one leader wrote all entries of
+	// a term, in one sequence.
 	var provenTerms []uint64
 	for i, l := range ml.logs {
 		next := l.FirstFrom(index)
@@ -86,7 +90,7 @@ func (ml MergedLog) provenEntry(index uint64) (Entry, bool) {
 	return Entry{}, false
 }
 
-// ReplayCommitted is Replay without the entries that no log knows to be committed.
+// ReplayCommitted is like Replay, but stops after the newest entry that some log knows to be committed.
 func (ml MergedLog) ReplayCommitted(ctx context.Context, m Machine, onApplied func(index uint64)) error {
 	var commit uint64
 	for _, l := range ml.logs {

@@ -15,8 +15,8 @@ import (
 // term, which identify the entry and all entries before it. The leader uses the report only if its log has the same
 // entry.
 
-// entriesAppended is called with the entries that are about to be written to the log. It discards the prepared entry if
-// they replace it, and remembers the last of them as the candidate for Core.prepareNext.
+// entriesAppended records entries that are about to be written to the log. It discards the prepared entry if they
+// replace it, and remembers the last of them as the candidate for prepareNext.
 func (c *Core) entriesAppended(entries []*pb.Entry) {
 	if len(entries) == 0 {
 		return
@@ -27,6 +27,8 @@ func (c *Core) entriesAppended(entries []*pb.Entry) {
 
 	c.recordProposers(entries)
 	c.lastWrittenEntry = nil
+
+	// Only an entry with proposals changes anything that a kernel caches.
 	if last := entries[len(entries)-1]; last.GetType() == pb.EntryNormal && len(last.GetData()) > 0 &&
 		!isLimitEntry(last.GetData()) {
 		c.lastWrittenEntry = last
@@ -84,6 +86,9 @@ func (c *Core) dropPrepared() {
 func (c *Core) prepareNext() {
 	e := c.lastWrittenEntry
 	c.lastWrittenEntry = nil
+
+	// An entry can be prepared only on the state just before it, and the leader accepts reports only on entries of its
+	// own term.
 	if e == nil || e.GetIndex() != c.dispatchedIndex+1 || e.GetTerm() != c.term {
 		return
 	}
@@ -115,7 +120,8 @@ func (c *Core) KernelAckedPrepared(now time.Duration, id uint64) {
 	}
 }
 
-// recordLogged sends the report on the prepared entry, if m is the library's first acknowledgement of that entry.
+// recordLogged notes that the prepared entry is in the log, if m is the library's first acknowledgement of it. The
+// report on that entry may then be sent.
 func (c *Core) recordLogged(m *pb.Message) {
 	e := c.prepared
 	if e == nil || c.preparedLogged || m.GetType() != pb.MsgAppResp || m.GetReject() {
@@ -131,6 +137,8 @@ func (c *Core) recordLogged(m *pb.Message) {
 // once it has also synced the entry, unless it is a bystander. The leader records its own acknowledgement directly.
 func (c *Core) sendPrepared() {
 	e := c.prepared
+
+	// A distant proposer counts a voter's report as a sync, so the report waits until the entry is logged.
 	if !e.kernelAcked || (!c.preparedLogged && !c.leading) || c.leader.IsZero() {
 		return
 	}

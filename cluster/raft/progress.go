@@ -14,8 +14,7 @@ type CatchUpProgress struct {
 	Done, Total uint64 // entries, or bytes of a snapshot; Total is an estimate, 0: unknown
 }
 
-// Percent returns the finished share, at most 99 while the replica catches up. The result ok is false if the total is
-// unknown.
+// Percent returns the finished share, which is at most 99. ok is false if the total is unknown.
 func (c CatchUpProgress) Percent() (percent int, ok bool) {
 	if c.Total == 0 {
 		return 0, false
@@ -26,7 +25,7 @@ func (c CatchUpProgress) Percent() (percent int, ok bool) {
 // lagTracker measures a replica's progress towards the newest entry that it knows to be committed.
 type lagTracker struct {
 	active                  bool
-	startIndex, targetIndex uint64
+	startIndex, targetIndex uint64 // the applied index when the catch-up began, and the newest committed one
 }
 
 // observe records the applied and the committed index. A catch-up begins when more than catchUpLagMax entries are
@@ -41,6 +40,7 @@ func (l *lagTracker) observe(applied, committed uint64) {
 	l.active = l.active && missing > catchUpLagMax/10
 }
 
+// progress returns the progress in entries, or the zero value if the replica is not catching up.
 func (l *lagTracker) progress(applied uint64) CatchUpProgress {
 	if !l.active {
 		return CatchUpProgress{}
@@ -73,11 +73,11 @@ func (p *pullProgress) progress() CatchUpProgress {
 	}
 }
 
-// A leader adds the approximate size of a snapshot to the message that offers it. The consensus library does not use
-// that field.
-
+// setSnapshotSize adds the approximate size of a snapshot to the message that offers it. It uses the field Context,
+// which the library leaves empty in such a message.
 func setSnapshotSize(m *pb.Message, bytes int64) { m.Context = wire.AppendUint(nil, uint64(bytes)) }
 
+// snapshotSize returns the size that setSnapshotSize has added to m, or 0 if there is none.
 func snapshotSize(m *pb.Message) int64 {
 	r := wire.NewReader(m.GetContext())
 	if n := r.Uint(); r.Done() == nil {

@@ -8,6 +8,7 @@ import (
 	"dfs/net/fault"
 )
 
+// proposalKey identifies a proposal among those of all peers.
 type proposalKey struct{ session, seq uint64 }
 
 // pendingProposal is a proposal of this peer that is not yet applied here.
@@ -17,7 +18,7 @@ type pendingProposal struct {
 	retryDelay time.Duration
 }
 
-// appliedProposal is a proposal that was applied here.
+// appliedProposal is a proposal of this peer that was applied here, in the entry at index.
 type appliedProposal struct{ seq, index uint64 }
 
 // Propose begins to add body to the log. It returns the number under which the outcome will be reported. The proposal
@@ -86,14 +87,14 @@ func (c *Core) sendDueProposals() {
 		batchSize = 0
 	}
 
-	queuedBytes := 0 // bytes up to p, which may still be on their way
+	queuedBytes := 0 // of the bodies up to p, which may still be on their way
 	for _, p := range c.inFlight {
 		queuedBytes += len(p.proposal.Body)
 		if p.resendAt > c.now {
 			continue
 		}
 
-		// Large bodies before this one need time on a thin link, and an early copy would only add to them.
+		// Wait longer behind large bodies. They need time on a thin link, and an early copy would only add to them.
 		p.resendAt = c.now + p.retryDelay + min(time.Duration(queuedBytes/largeBytes)*time.Second, 2*retryMax)
 		p.retryDelay = min(2*p.retryDelay, c.scaleTimeout(retryMax))
 
@@ -139,11 +140,13 @@ func (c *Core) ownsSession(from cluster.PeerID, p Proposal) bool {
 	if owner, known := c.lead.sessionOwner[p.Session]; known {
 		return owner == from
 	}
+
+	// No other peer may use this peer's own session, even before the machine knows of it.
 	return p.Session != c.opts.Session && (c.opts.Owns == nil || c.opts.Owns(from, p.Session, p.Body))
 }
 
-// enqueue accepts a peer's proposals at the leader. It skips those that are already queued, or that are in the log and
-// not yet applied.
+// enqueue queues a peer's proposals at the leader. It skips those that are already queued, or in the log and not yet
+// applied. It drops those beyond queueMax, which their proposers send again.
 func (c *Core) enqueue(from cluster.PeerID, ps []Proposal) {
 	if !c.leading {
 		return
@@ -159,9 +162,10 @@ func (c *Core) enqueue(from cluster.PeerID, ps []Proposal) {
 	}
 }
 
-// packProposals packs waiting proposals into entries. While a write to the log is in progress, it makes only full
-// entries. Proposals that do not fill an entry stay in the queue, where further proposals can join them. That adds no
-// delay, because the next write cannot begin before the current one ends.
+// packProposals sends this peer's due proposals. On the leader it then packs the queued proposals into entries.
+//
+// While a write to the log is in progress, it makes only full entries. The rest stays in the queue, where further
+// proposals can join it. That adds no delay, because the next write cannot begin before the current one ends.
 func (c *Core) packProposals() {
 	c.sendDueProposals()
 	if !c.leading || c.proposalsRefused {
@@ -193,6 +197,7 @@ func (c *Core) packProposals() {
 	c.lead.queue = nil
 }
 
+// findInFlight returns the position in c.inFlight of the proposal seq, and whether it is there.
 func (c *Core) findInFlight(seq uint64) (int, bool) {
 	return slices.BinarySearchFunc(c.inFlight, seq, func(p *pendingProposal, seq uint64) int {
 		return int(int64(p.proposal.Seq) - int64(seq))

@@ -6,13 +6,14 @@ import (
 	"time"
 )
 
-// quorumRound is one ReadIndex request. A quorum confirms the leader, and the answer has the commit index.
+// quorumRound is one ReadIndex request to the library. A quorum confirms that the leader still leads, and the answer
+// has the commit index. A round serves reads, or the renewals of leases, or only sends heartbeats.
 type quorumRound struct {
-	ctx        string
+	ctx        string // identifies the round in the library's answer
 	startedAt  time.Duration
-	tokens     []uint64
-	leaseRound uint64 // number of the lease table's round; 0: none
-	term       uint64
+	tokens     []uint64 // of the reads that it answers
+	leaseRound uint64   // number of the lease table's round; 0: none
+	term       uint64   // in which it began
 }
 
 // ReadIndex asks for a log index whose state contains everything that happened before the call. The answer is a
@@ -33,13 +34,15 @@ func (c *Core) CancelRead(token uint64) {
 	}
 }
 
-// startReadRound begins one round for all waiting readers.
+// startReadRound begins one round for all waiting reads, if a leader can answer it and fewer than readRoundsMax are in
+// progress.
 func (c *Core) startReadRound() {
+	// A leader's commit index may be too old until an entry of its own term is committed.
 	if len(c.pendingReads) == 0 || c.leader.IsZero() || (c.leading && c.lead.termIndex == 0) {
 		return
 	}
 
-	readRoundCount := 0 // over slow links, many rounds for leases are in progress too
+	readRoundCount := 0 // rounds for leases do not count: over slow links there are many
 	for _, r := range c.rounds {
 		if r.tokens != nil {
 			readRoundCount++
@@ -53,6 +56,8 @@ func (c *Core) startReadRound() {
 	c.pendingReads = nil
 }
 
+// beginRound gives r its identity and passes it to the library. The identity includes the session, so that it differs
+// from those of other peers and of earlier runs.
 func (c *Core) beginRound(r *quorumRound) {
 	c.roundSeq++
 	ctx := binary.BigEndian.AppendUint64(nil, c.opts.Session)
@@ -64,7 +69,8 @@ func (c *Core) beginRound(r *quorumRound) {
 	c.node.ReadIndex(ctx)
 }
 
-// roundConfirmed handles the answer to a round.
+// roundConfirmed answers the reads or renewals of the round ctx with the commit index. It ignores a round that was
+// given up.
 func (c *Core) roundConfirmed(ctx string, index uint64) {
 	n := slices.IndexFunc(c.rounds, func(r *quorumRound) bool { return r.ctx == ctx })
 	if n < 0 {
@@ -78,6 +84,8 @@ func (c *Core) roundConfirmed(ctx string, index uint64) {
 	if r.leaseRound > 0 && c.leading && r.term == c.term {
 		c.lead.leaseTable.RoundConfirmed(c.now, r.leaseRound, index)
 	}
+
+	// A read must also include an entry that a distant proposer may already have applied (shortcut.go).
 	for _, token := range r.tokens {
 		c.out.Reads = append(c.out.Reads, ReadIndexResult{token, max(index, c.shortcut.promisedIndex)})
 	}

@@ -6,18 +6,19 @@ import (
 	"dfs/cluster/raft/wal"
 )
 
-// HistoryRelation says whether two stopped peers have the same history. They may not, if a voter was restored from a
-// backup.
+// HistoryRelation says whether two stopped peers have the same history. Their histories can differ if a voter was
+// restored from a backup.
 type HistoryRelation int
 
 // The relations.
 const (
-	Unproven HistoryRelation = iota
-	OneHistory
-	TwoHistories
+	Unproven     HistoryRelation = iota // the logs prove neither of the others
+	OneHistory                          // one log continues the other
+	TwoHistories                        // the logs contradict each other
 )
 
-// CompareLogs compares two stopped logs of one epoch.
+// CompareLogs returns the relation of two stopped logs of one epoch, by the entries that both have. The loser is the
+// log that would lose an election.
 func CompareLogs(a, b *wal.ReadOnlyLog) HistoryRelation {
 	logs := NewMergedLog([]*wal.ReadOnlyLog{a, b}).logs
 	winner := logs[0]
@@ -42,12 +43,12 @@ func CompareLogs(a, b *wal.ReadOnlyLog) HistoryRelation {
 		case !bytes.Equal(winnerEntry.Data, loserEntry.Data):
 			return TwoHistories
 		case winnerEntry.Kind == proposalsKind && len(winnerEntry.Data) > 0 && !isLimitEntry(winnerEntry.Data):
-			// other entries are equal by chance
+			// Only equal proposals prove one history. The log's own entries can be equal by chance.
 			relation = OneHistory
 		}
 	}
 
-	if a.DamagedEnd || b.DamagedEnd { // a state may go further than its log
+	if a.DamagedEnd || b.DamagedEnd { // the state may contain entries that its log has lost
 		return Unproven
 	}
 	return relation

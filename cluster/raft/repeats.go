@@ -9,24 +9,28 @@ import (
 	"dfs/net/cluster"
 )
 
-// largeBytes may need a second on a thin link. Messages of that size are repeated less often, because the copies would
-// delay everything behind them, leases too.
+// largeBytes is the size from which a message may need a second on a thin link. Such messages are repeated less often,
+// because the copies would delay everything behind them, leases too.
 const largeBytes = 128 << 10
 
-// repeatFilter thins out large probes. The library repeats a probe for each answer to a heartbeat, and the
-// heartbeats that have waited behind the probe are all answered before it is on the follower's disk. The zero value is
-// ready.
+// repeatFilter lets a large append be repeated at most once a second. The zero value is ready for use.
+//
+// While the library searches for the end of a follower's log, it repeats its append for each answer to a heartbeat. On
+// a thin link many heartbeats wait behind a large append, and all are answered before that append is on the follower's
+// disk.
 type repeatFilter struct {
 	mu   sync.Mutex
 	last map[cluster.PeerID]largeAppend
 }
 
+// largeAppend identifies a large append by its term and the index before its entries.
 type largeAppend struct {
 	term, index uint64
 	sentAt      time.Duration
 }
 
-// isTooSoon reports whether outgoing repeats the last large append to its peer within a second.
+// isTooSoon reports whether outgoing repeats the last large append to its peer within a second. Otherwise it records a
+// large append as sent.
 func (f *repeatFilter) isTooSoon(outgoing OutgoingMessage, now func() time.Duration) bool {
 	m, ok := outgoing.Message.(*libraryMessage)
 	if !ok || m.msg.GetType() != pb.MsgApp {

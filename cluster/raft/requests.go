@@ -9,10 +9,11 @@ import (
 	"dfs/net/fault"
 )
 
-// conditionWaiter is a caller that waits for a condition. The group calls isMet after each turn (see Group).
+// conditionWaiter is a caller that waits for a condition. The group calls isMet at the end of each turn, and closes
+// done once it is true or the caller has stopped waiting.
 type conditionWaiter struct {
 	isMet     func() bool
-	abandoned bool
+	abandoned bool // the caller stopped waiting
 	done      chan struct{}
 }
 
@@ -45,7 +46,7 @@ func (g *Group) Status() Status {
 		}
 		_ = g.runInTurn(context.Background(), func() {
 			s := g.core.Status(g.now)
-			// the machine's index is more recent, because the core hears of applied entries in batches
+			// The machine's index may be more recent, because the core hears of applied entries in batches.
 			s.CatchUp = g.core.lag.progress(max(s.Applied, g.options.Machine.Applied()))
 			if p := g.pullProgress.progress(); p.Active {
 				s.CatchUp = p
@@ -74,8 +75,8 @@ func (g *Group) statusBeforeCore() Status {
 	return s
 }
 
-// ReadIndex returns an index. A read of the state at that index or later includes everything that had happened before
-// the call. It works on every peer. It returns fault.Timeout when ctx ends first.
+// ReadIndex returns an index from which on the state includes everything that had happened before the call. It works on
+// every peer. It returns fault.Timeout or fault.Canceled when ctx ends first, and fault.Closed when the group stops.
 func (g *Group) ReadIndex(ctx context.Context) (uint64, error) {
 	const op = "read index"
 	ch := make(chan uint64, 1)
@@ -185,7 +186,7 @@ func (g *Group) KernelAcked(acked lease.LogIndexSet) {
 
 // SendNote attaches a note of at most 48 KiB to this peer's next report to the leader. The note may be lost.
 func (g *Group) SendNote(note []byte) {
-	// offer drops the note if the inbox is full; otherwise notes would pile up while the core is not running
+	// offer drops the note if the inbox is full. Otherwise notes would pile up while the core is not running.
 	g.inbox.offer(func() { g.core.SendNote(g.now, note) })
 }
 
@@ -202,6 +203,7 @@ func (g *Group) Resign() {
 	g.inbox.post(func() { g.core.Resign(g.now) })
 }
 
+// contextError returns the error of op for a ctx that has ended: fault.Timeout or fault.Canceled.
 func contextError(op string, ctx context.Context) error {
 	return fault.WrapKind(op, fault.KindOfContext(ctx), ctx.Err())
 }

@@ -33,7 +33,8 @@ func (g *Group) SaveCommit(ctx context.Context) error {
 	}
 }
 
-// saveCommit writes the commit index unless a write has it already. It returns the newest unfinished write, or nil.
+// saveCommit begins a write of the commit index, unless a write has it already. It returns the newest unfinished write,
+// or nil.
 func (c *Core) saveCommit() *LogWrite {
 	if c.hardUnsaved {
 		w := &LogWrite{issuedTick: c.ticks}
@@ -47,10 +48,12 @@ func (c *Core) saveCommit() *LogWrite {
 	return c.pendingWrites[len(c.pendingWrites)-1]
 }
 
-// unsavedConfChanges has the indexes of the changes of members whose commit is not on this peer's disk, in order. Such
-// a commit is saved at once, and a leader tells nobody of it before. DESIGN.md has the reason.
+// unsavedConfChanges lists, in order, the indexes of the changes of members whose commit is not on this peer's disk.
+// Such a commit is saved at once, and a leader tells nobody of it before. Otherwise a leader that loses power could
+// need the vote of a peer that knows it has none, and no leader would ever be elected again.
 type unsavedConfChanges []uint64
 
+// findUnsavedChanges returns the changes of members in log above its saved commit index.
 func findUnsavedChanges(log *wal.Log) (u unsavedConfChanges) {
 	for i := max(log.Hard().Commit+1, log.First()); i <= log.Last(); i++ {
 		if kind, _ := log.Kind(i); pb.EntryType(kind) == pb.EntryConfChangeV2 {
@@ -60,7 +63,7 @@ func findUnsavedChanges(log *wal.Log) (u unsavedConfChanges) {
 	return u
 }
 
-// append notes new entries, which may replace others.
+// append records the changes among new entries, and forgets those that the entries replace.
 func (u *unsavedConfChanges) append(entries []*pb.Entry) {
 	for _, e := range entries {
 		*u = slices.DeleteFunc(*u, func(index uint64) bool { return index >= e.GetIndex() })
@@ -80,8 +83,10 @@ func (u unsavedConfChanges) capCommitIndex(m *pb.Message) {
 	}
 }
 
-// confChangesSaved is called when b is written. A leader then sends the commit index that it has concealed.
+// confChangesSaved forgets the changes whose commit the saved batch b has made durable. A leader then sends the
+// followers the commit index that it has concealed.
 func (c *Core) confChangesSaved(b *wal.Batch) {
+	// A lazy batch may not be on the disk yet.
 	if b.Hard == nil || b.Lazy || !c.unsavedConfChanges.anyUpTo(b.Hard.Commit) {
 		return
 	}

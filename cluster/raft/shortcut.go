@@ -42,26 +42,29 @@ const shortcutPeersMax = 16
 type shortcutState struct {
 	syncedPos wal.LogPosition // the newest entry that this process has synced
 
-	// at the leader: a proposer may already know that this index is committed; reads must include it
+	// promisedIndex is the newest entry for which this peer, as the leader, has sent the list of voters. The proposer
+	// may know of its commit first, so reads must include it, also after this peer has stopped leading.
 	promisedIndex uint64
 
-	ackCopyRequest ackCopyRequest // at another follower
+	ackCopyRequest ackCopyRequest // at another follower: the leader's newest request
 
 	requiredAcks *requiredAcks                         // at the proposer, until the entry is released
 	ackCopies    map[uint64]lease.EarlyInvalidationAck // at the proposer: the newest one of each follower
 }
 
-// shortcutOffer is a shortcut at the leader, until the leader has sent all its conditions.
+// shortcutOffer is the leader's record of a shortcut, until it has sent its last requiredAcks.
 type shortcutOffer struct {
-	index       uint64
+	index       uint64 // of the entry
 	proposer    cluster.PeerID
 	votersSent  bool // the list of voters was sent
-	holdersSent bool // so was a list of holders
+	holdersSent bool // a list of holders was sent
 }
 
+// hasShortcuts reports whether shortcuts are enabled, and the group is small enough for them.
 func (c *Core) hasShortcuts() bool { return c.opts.Far != nil && len(c.conf.peers) <= shortcutPeersMax }
 
-// offerShortcut begins a shortcut at the leader, for an entry whose predecessors are committed.
+// offerShortcut begins a shortcut at the leader, if the entry at index has a proposal of a distant peer. All earlier
+// entries must be committed.
 func (c *Core) offerShortcut(index uint64) {
 	if !c.hasShortcuts() {
 		return
@@ -91,12 +94,15 @@ func (c *Core) sendRequiredAcks() {
 	if offer == nil {
 		return
 	}
+
+	// A released entry needs no shortcut. During a change of members, the proposer might count the wrong voters.
 	if !c.leading || c.leaseHolder.Released().Has(offer.index) || c.isChangingMembers() {
 		c.lead.shortcutOffer = nil
 		return
 	}
 
-	// c.conf has the voters as of the last applied entry. So wait until all entries before this one are applied.
+	// The proposer counts this message as the leader's sync. And c.conf has the voters as of the last applied entry, so
+	// all entries before this one must be applied.
 	if !c.hasSynced(c.term, offer.index) || c.appliedIndex+1 < offer.index {
 		return
 	}
@@ -106,6 +112,8 @@ func (c *Core) sendRequiredAcks() {
 		index:  offer.index,
 		voters: slices.Clone(c.conf.state.GetVoters()),
 	}
+
+	// The leader sends the proposer no acknowledgement of its own, so the holders are listed only after its kernel's.
 	if !c.lead.leaseTable.LacksAck(c.opts.Self, offer.index) {
 		var holders []lease.AwaitedHolder
 		holders, required.hasHolders = c.lead.leaseTable.AllowShortcut(offer.index)
@@ -113,7 +121,9 @@ func (c *Core) sendRequiredAcks() {
 			required.holders = append(required.holders, requiredHolder{h.Peer.Raft(), h.Lease})
 		}
 	}
-	// Once only the proposer is left to wait for, this message is the last. Otherwise only news is sent.
+
+	// If the release waits only for the proposer, this message is the last. Otherwise it is sent only if it tells
+	// something new.
 	if required.hasHolders && !slices.ContainsFunc(required.holders, func(h requiredHolder) bool {
 		return h.peer != offer.proposer.Raft()
 	}) {
@@ -135,16 +145,16 @@ func (c *Core) hasSynced(term, index uint64) bool {
 	return c.shortcut.syncedPos.Term == term && c.shortcut.syncedPos.Index >= index
 }
 
-// sendAckCopy sends a follower's acknowledgement to the proposer, if the leader has asked for that.
+// sendAckCopy sends a copy of this follower's acknowledgement to the proposer, if the leader has asked for that.
 func (c *Core) sendAckCopy(m lease.EarlyInvalidationAck) {
 	if to, ok := c.peerIDs[c.shortcut.ackCopyRequest.peer]; ok && c.shortcut.ackCopyRequest.index == m.Index {
 		c.out.Send = append(c.out.Send, OutgoingMessage{to, &m})
 	}
 }
 
-// recordAckCopy records a copy of another follower's acknowledgement.
+// recordAckCopy keeps the newest copy of another follower's acknowledgement.
 func (c *Core) recordAckCopy(from cluster.PeerID, m lease.EarlyInvalidationAck) {
-	// forget peers that have left
+	// Starting afresh forgets peers that have left. At worst one proposal then takes the normal time.
 	if c.shortcut.ackCopies == nil || len(c.shortcut.ackCopies) > 2*shortcutPeersMax {
 		c.shortcut.ackCopies = map[uint64]lease.EarlyInvalidationAck{}
 	}
@@ -158,6 +168,8 @@ func (c *Core) takeShortcut() {
 	if required == nil {
 		return
 	}
+
+	// The lists are valid only under the leader that sent them, and needless after the release.
 	if required.term != c.term || c.leader.IsZero() || c.leading || c.leaseHolder.Released().Has(required.index) {
 		c.shortcut.requiredAcks = nil
 		return
@@ -168,6 +180,7 @@ func (c *Core) takeShortcut() {
 
 	if c.commitIndex < required.index && !required.commitReported && c.hasMajority(required) {
 		required.commitReported = true
+
 		// Tell the library of the commit with the message that the leader will send anyway.
 		_ = c.node.Step(&pb.Message{
 			Type:    pb.MsgApp.Enum(),
@@ -179,6 +192,7 @@ func (c *Core) takeShortcut() {
 			Commit:  new(required.index),
 		})
 	}
+
 	isAwaited := func(h requiredHolder) bool { return c.lacksAck(required, h) }
 	if c.appliedIndex >= required.index && required.hasHolders && !slices.ContainsFunc(required.holders, isAwaited) {
 		c.leaseHolder.HandleRelease(lease.AllAckedChangesNotice{Released: lease.NewLogIndexSet(required.index, nil)})
@@ -204,6 +218,8 @@ func (c *Core) lacksAck(required *requiredAcks, h requiredHolder) bool {
 	if h.peer == c.id {
 		return !c.leaseHolder.HasAcknowledged(c.now, h.lease, required.index)
 	}
+
+	// An acknowledgement counts only if it was made under the listed lease, and for an entry of the same leader.
 	m := c.shortcut.ackCopies[h.peer]
 	return m.Lease != h.lease || m.Term != required.term || m.Index < required.index
 }
@@ -234,7 +250,7 @@ type requiredAcks struct {
 	commitReported bool // local to the proposer: it has told its consensus library of the commit
 }
 
-// requiredHolder is a peer with a lease of this number.
+// requiredHolder is a peer whose acknowledgement the release needs, with the number of its lease.
 type requiredHolder struct{ peer, lease uint64 }
 
 func (*requiredAcks) Kind() wire.Kind { return kindRequiredAcks }

@@ -6,7 +6,7 @@ import (
 	"dfs/net/wire"
 )
 
-// snapshotOpenRequest asks for a snapshot of at least minIndex.
+// snapshotOpenRequest asks a peer to reserve a snapshot that contains at least the entry minIndex.
 type snapshotOpenRequest struct{ minIndex uint64 }
 
 func (*snapshotOpenRequest) Kind() wire.Kind          { return kindSnapOpen }
@@ -19,8 +19,8 @@ func (m *snapshotOpenRequest) Decode(b []byte) error {
 
 // snapshotOpenReply describes the snapshot that the peer will pull.
 type snapshotOpenReply struct {
-	id, index, term uint64
-	conf            []byte
+	id, index, term uint64 // id names it in requests for chunks; index and term are those of its newest entry
+	conf            []byte // the encoded groupConfig as of index
 }
 
 func (*snapshotOpenReply) Kind() wire.Kind { return kindSnapOpen }
@@ -38,7 +38,8 @@ func (m *snapshotOpenReply) Decode(b []byte) error {
 	return r.Done()
 }
 
-// snapshotChunkRequest asks for a chunk. It has a payload, so that the request and its answer use the bulk connection.
+// snapshotChunkRequest asks for a chunk of the snapshot id. Chunks count from 1. The request has a payload of one byte,
+// so that it and its answer use the bulk connection.
 type snapshotChunkRequest struct{ id, number uint64 }
 
 func (*snapshotChunkRequest) Kind() wire.Kind { return kindSnapChunk }
@@ -53,7 +54,7 @@ func (m *snapshotChunkRequest) Decode(b []byte) error {
 func (m *snapshotChunkRequest) Payload() [][]byte         { return [][]byte{{0}} }
 func (m *snapshotChunkRequest) SetPayload(p []byte) error { return nil }
 
-// snapshotChunk is a chunk. An empty one marks the end.
+// snapshotChunk answers a snapshotChunkRequest. A chunk without data marks the end of the snapshot.
 type snapshotChunk struct {
 	number uint64
 	data   []byte

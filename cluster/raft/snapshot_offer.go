@@ -17,6 +17,8 @@ import (
 func (c *Core) SnapshotOpened(now time.Duration, index uint64) {
 	c.now = now
 	term, err := c.log.Term(index)
+
+	// The offer carries c.conf, which is the configuration as of appliedIndex only.
 	if err != nil || index != c.appliedIndex {
 		return // too late; the consensus library will ask again
 	}
@@ -30,12 +32,13 @@ func (c *Core) SnapshotOpened(now time.Duration, index uint64) {
 	}
 }
 
-// SnapshotPulled reports that a peer has just requested a chunk.
+// SnapshotPulled reports that a peer has just requested a chunk of a snapshot, so its offer need not be repeated.
 func (c *Core) SnapshotPulled(now time.Duration, by cluster.PeerID) {
 	c.now = now
 	c.lead.lastPull[by.Raft()] = now
 }
 
+// readsSnapshots reports whether a peer is known to understand a snapshot of the present state.
 func (c *Core) readsSnapshots(id cluster.PeerID) bool {
 	return c.opts.ReadsSnapshots == nil || c.opts.ReadsSnapshots(id)
 }
@@ -50,7 +53,8 @@ func (c *Core) withholdSnapshot(to cluster.PeerID, m *pb.Message) bool {
 	return true
 }
 
-// watchSnapshots gives up on followers that no longer pull their snapshot, or have not been offered it.
+// watchSnapshots lets the library offer another snapshot to each follower that has stopped pulling its own, or whose
+// offer was withheld and may now be made.
 func (c *Core) watchSnapshots() {
 	if !c.leading {
 		return

@@ -25,6 +25,8 @@ func (g *Group) fetchSnapshot(ctx context.Context, install *SnapshotInstall) err
 	return err
 }
 
+// pullFromAny installs a snapshot of at least minIndex from the first of sources that can send one, and returns its
+// description. It goes through sources again and again, and fails only when ctx ends or the machine fails.
 func (g *Group) pullFromAny(
 	ctx context.Context, sources []cluster.PeerID, minIndex uint64,
 ) (*snapshotOpenReply, error) {
@@ -50,7 +52,8 @@ func (g *Group) pullFromAny(
 	}
 }
 
-// pullSnapshot installs one peer's snapshot. The result machineFailed means that the machine failed, not the peer.
+// pullSnapshot installs one peer's snapshot of at least minIndex, and returns its description. machineFailed says that
+// err comes from this peer's machine, so that another source would not help.
 func (g *Group) pullSnapshot(
 	ctx context.Context, from cluster.PeerID, minIndex uint64,
 ) (opened *snapshotOpenReply, machineFailed bool, err error) {
@@ -71,11 +74,13 @@ func (g *Group) pullSnapshot(
 
 	var callErr error
 	var number uint64
-	var pullTime time.Duration // in the chunks so far
+	var pullTime time.Duration // spent on the chunks so far
 	err = g.options.Machine.Restore(opened.index, func() ([]byte, error) {
 		number++
 		var chunk snapshotChunk
-		// A new pull would begin with the first chunk, so waiting for the peer is worth the time that it would lose.
+
+		// A new pull would begin with the first chunk again. So wait for a silent peer as long as the pull has taken so
+		// far.
 		for deadline := g.options.Now() + min(pullTime, claimedTimeout); ; {
 			began := g.options.Now()
 			if callErr = g.callWithRetries(ctx, from, &snapshotChunkRequest{opened.id, number},
@@ -112,7 +117,7 @@ func (g *Group) pullSnapshot(
 	return opened, false, nil
 }
 
-// callWithRetries sends one request of a pull, and repeats it a few times.
+// callWithRetries sends one request of a pull. If no answer comes, it tries chunkTries times in all.
 func (g *Group) callWithRetries(ctx context.Context, to cluster.PeerID, req, reply wire.Message) (err error) {
 	for range chunkTries {
 		limit := chunkIdleTimeout
@@ -129,11 +134,13 @@ func (g *Group) callWithRetries(ctx context.Context, to cluster.PeerID, req, rep
 	return err
 }
 
+// isUnanswered reports whether err means that the peer gave no answer, as opposed to a refusal.
 func isUnanswered(err error) bool {
 	return err != nil && (fault.KindOf(err) == fault.Timeout || fault.KindOf(err) == fault.Unreachable)
 }
 
-// fetchState fetches the state for a log that no longer has its first entry.
+// fetchState fills an empty machine from another peer's snapshot. That is needed if the log no longer has its first
+// entry.
 func (g *Group) fetchState(ctx context.Context) error {
 	conf, err := readConfig(g.log.Conf().Data)
 	if err != nil {
@@ -151,6 +158,7 @@ func (g *Group) fetchState(ctx context.Context) error {
 // and it may be newer than the log's record. Without this step the log would seem to have lost its end at the next
 // start.
 func (g *Group) alignLog() error {
+	// If the machine has applied entries since the snapshot, the log has reached them too.
 	if g.restoredSnapshot == nil || g.options.Machine.Applied() != g.restoredSnapshot.index {
 		return nil
 	}

@@ -12,40 +12,40 @@ import (
 	"dfs/net/wire"
 )
 
-// Limits for snapshots that are being sent.
+// Limits for the transfer of snapshots.
 const (
-	// Open snapshots. When there are more, the idlest one is closed; snapshots that no peer pulls are closed first.
-	servedMax        = 4
-	unclaimedTimeout = 30 * time.Second // a snapshot without pulls is closed after this time
-	claimedTimeout   = 10 * time.Minute // or after this, if a chunk may still be on its way
-	chunkIdleTimeout = 5 * time.Second  // for a request that stands still
-	chunkTries       = 3
-	chunkRetryDelay  = time.Second // between two rounds of such tries
-	chunkMax         = 1<<20 + 64<<10
+	servedMax        = 4                // snapshots that one peer keeps open for others
+	unclaimedTimeout = 30 * time.Second // a snapshot that no peer has claimed is closed after this time
+	claimedTimeout   = 10 * time.Minute // a claimed one after this time without a pull; a chunk may travel long
+	chunkIdleTimeout = 5 * time.Second  // a request is given up after this time without progress
+	chunkTries       = 3                // tries of one request in a row
+	chunkRetryDelay  = time.Second      // the pause before such tries begin again
+	chunkMax         = 1<<20 + 64<<10   // bytes in a chunk
 )
 
-// servedSnapshots holds the snapshots that other peers pull from this one.
+// servedSnapshots holds the open snapshots that other peers pull from this one. It is safe for concurrent use.
 type servedSnapshots struct {
 	mu        sync.Mutex
 	lastID    uint64
 	snapshots []*servedSnapshot
 }
 
-// servedSnapshot is one snapshot being pulled.
+// servedSnapshot is one open snapshot. It is read once from start to end, so only one peer can claim it.
 type servedSnapshot struct {
 	id       uint64
-	index    uint64
-	puller   cluster.PeerID // zero: not pulled yet
+	index    uint64         // the newest entry that it contains
+	puller   cluster.PeerID // the peer that has claimed it; zero: none yet
 	lastUsed time.Duration
 
-	mu         sync.Mutex
+	mu         sync.Mutex // guards the fields below; servedSnapshots.mu guards those above
 	snap       Snapshot
-	lastNumber uint64 // number of the chunk in last
+	lastNumber uint64 // the number of lastChunk; chunks count from 1
 	lastChunk  []byte
 	closed     bool
 }
 
-// add adds a snapshot for the first peer that asks.
+// add adds an unclaimed snapshot. If servedMax are open, it first closes the one that was unused longest, and prefers
+// an unclaimed one.
 func (s *servedSnapshots) add(snap Snapshot, index uint64, now time.Duration) *servedSnapshot {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -60,7 +60,7 @@ func (s *servedSnapshots) add(snap Snapshot, index uint64, now time.Duration) *s
 	return e
 }
 
-// pullerCount returns 1 if a peer has begun to pull the snapshot.
+// pullerCount returns 1 if a peer has claimed the snapshot, and otherwise 0.
 func (e *servedSnapshot) pullerCount() int {
 	if e.puller.IsZero() {
 		return 0
@@ -68,7 +68,8 @@ func (e *servedSnapshot) pullerCount() int {
 	return 1
 }
 
-// claim returns a snapshot of at least minIndex from which no peer has pulled.
+// claim reserves an unclaimed snapshot of at least minIndex for a peer, and returns it. It returns nil if there is
+// none.
 func (s *servedSnapshots) claim(by cluster.PeerID, minIndex uint64, now time.Duration) *servedSnapshot {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -82,6 +83,7 @@ func (s *servedSnapshots) claim(by cluster.PeerID, minIndex uint64, now time.Dur
 	return nil
 }
 
+// find returns the snapshot id if the peer by has claimed it, and otherwise nil. It counts as a use.
 func (s *servedSnapshots) find(id uint64, by cluster.PeerID, now time.Duration) *servedSnapshot {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -94,6 +96,7 @@ func (s *servedSnapshots) find(id uint64, by cluster.PeerID, now time.Duration) 
 	return nil
 }
 
+// expire closes the snapshots that were unused for too long.
 func (s *servedSnapshots) expire(now time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -104,6 +107,7 @@ func (s *servedSnapshots) expire(now time.Duration) {
 	}
 }
 
+// clear closes all snapshots.
 func (s *servedSnapshots) clear() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -112,6 +116,7 @@ func (s *servedSnapshots) clear() {
 	}
 }
 
+// drop closes a snapshot and forgets it.
 func (s *servedSnapshots) drop(e *servedSnapshot) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -123,7 +128,7 @@ func (s *servedSnapshots) dropLocked(e *servedSnapshot) {
 	e.close()
 }
 
-// close waits for the chunk that is being read, if any.
+// close closes the snapshot once. It waits for a chunk that is being read.
 func (e *servedSnapshot) close() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -133,7 +138,8 @@ func (e *servedSnapshot) close() {
 	}
 }
 
-// readChunk returns chunk n, or nil at the end. The previous chunk may be requested again.
+// readChunk returns chunk n, or nil at the end. Chunks must be read in order, but the last one may be requested again,
+// because its reply may be lost.
 func (e *servedSnapshot) readChunk(n uint64) ([]byte, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -155,7 +161,8 @@ func (e *servedSnapshot) readChunk(n uint64) ([]byte, error) {
 	return b, nil
 }
 
-// serveSnapshotOpen begins to send a snapshot.
+// serveSnapshotOpen reserves a snapshot for the peer from, and returns its description. It opens a new snapshot if no
+// unclaimed one is recent enough.
 func (g *Group) serveSnapshotOpen(
 	ctx context.Context, from cluster.PeerID, body wire.UndecodedMessage,
 ) (wire.Message, error) {
@@ -185,7 +192,8 @@ func (g *Group) serveSnapshotOpen(
 	reply := &snapshotOpenReply{id: served.id, index: served.index}
 	var err error
 	turnErr := g.runInTurn(ctx, func() {
-		// The snapshot is open by now, so it is not of a later format than the state to which the answer refers.
+		// This check comes after the opening. The state's format may rise at any time, and the snapshot's is then no
+		// later than the one that is checked.
 		if !g.core.readsSnapshots(from) {
 			err = fault.New("snapshot", fault.Refused, "the receiver has not reported that it supports its format")
 			return
@@ -215,7 +223,7 @@ func (g *Group) serveSnapshotOpen(
 	return reply, nil
 }
 
-// serveChunk sends one chunk.
+// serveChunk returns the requested chunk. It closes the snapshot at its end, or after an error.
 func (g *Group) serveChunk(_ context.Context, from cluster.PeerID, body wire.UndecodedMessage) (wire.Message, error) {
 	var req snapshotChunkRequest
 	if err := body.DecodeInto(&req); err != nil {

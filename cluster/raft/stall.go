@@ -2,24 +2,25 @@ package raft
 
 import "dfs/net/cluster"
 
-// DiskStallReporter tells which peers have a disk that does not answer while the disks of others do. Its methods are
-// called in turns, so they must not block.
+// DiskStallReporter tells which peers have a stalled disk: one that does not answer while the disks of others do. Its
+// methods are called in turns, so they must not block.
 type DiskStallReporter interface {
-	// Stalled reports that about any disk of a peer, which may be this one. Such a peer should not lead.
+	// Stalled reports whether any disk of a peer, which may be this one, is stalled. Such a peer should not lead.
 	Stalled(cluster.PeerID) bool
-	// LogStalled reports that about the disk of this peer's log, also if it is busy. The peer applies no entry then.
+	// LogStalled reports whether the disk of this peer's log is stalled or busy. The peer applies no entry then.
 	LogStalled() bool
-	// Shared reports that this peer's disk hangs, and the disks of other peers too.
+	// Shared reports whether this peer's disk hangs, and the disks of other peers too.
 	Shared() bool
 }
 
-// A leader whose write hangs hands over by its own observation too, because Stalls may know nothing.
+// Limits for the leader's own writes. It watches them itself, because the DiskStallReporter may know nothing.
 const (
 	promptCommitTicks  = 10  // the other disks are prompt if they commit an entry in this time
-	slowWriteTicks     = 40  // then the leader hands over if its own write takes longer than this
-	postCommitTicksMax = 200 // otherwise it does so only if its write lasts for this time after the commit
+	slowWriteTicks     = 40  // beside prompt disks, the leader hands over if its own write takes this long
+	postCommitTicksMax = 200 // beside slow ones, it does so if its write lasts this long after the commit
 )
 
+// isStalled reports whether a disk of the peer id is known to be stalled.
 func (c *Core) isStalled(id cluster.PeerID) bool {
 	return c.opts.Stalls != nil && c.opts.Stalls.Stalled(id)
 }
@@ -36,9 +37,11 @@ func (c *Core) watchDisk() {
 	}
 }
 
-// isOwnWriteLagging reports whether the leader still writes entries that the others have committed long ago. If all
-// disks are slow, another leader would be no better, and its election would wait for the disks too. Ticks do not count
-// the time for which this process was stopped.
+// isOwnWriteLagging reports whether the leader still writes entries that the others have committed long ago. It looks
+// at the oldest pending write with entries, and records when that was committed.
+//
+// A slow write alone is not enough: if all disks are slow, another leader would be no better, and its election would
+// wait for the disks too. Times are in ticks, which do not count while this process is stopped.
 func (c *Core) isOwnWriteLagging() bool {
 	for _, w := range c.pendingWrites {
 		if len(w.Batch.Entries) == 0 {

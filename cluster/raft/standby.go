@@ -11,11 +11,13 @@ import (
 // Standby is the deepest idle state, for a learner on which no data depends. Its reports, heartbeats and batches are
 // lease.StandbyReportInterval apart. DESIGN.md has the reasons.
 
-// idleSilenceLimit is idleSilenceMax for slow machines and links, and for a standby.
+// idleSilenceLimit returns how long an idle peer and the leader rely on each other without a message. It is
+// idleSilenceMax, extended for slow machines and links, and for a standby.
 func (c *Core) idleSilenceLimit(standby bool) time.Duration {
 	return c.scaleTimeout(idleSilenceMax) + extraSilence(standby)
 }
 
+// extraSilence returns the time that a standby adds to the limits of silence.
 func extraSilence(standby bool) time.Duration {
 	if standby {
 		return lease.StandbyReportInterval
@@ -23,7 +25,8 @@ func extraSilence(standby bool) time.Duration {
 	return 0
 }
 
-// updateStandby begins and ends this peer's standby.
+// updateStandby begins or ends this peer's standby. It begins when it has been allowed for IdlePolicy.StandbyAfter
+// without a break.
 func (c *Core) updateStandby() {
 	idle := &c.idle
 	var allowed, eager bool
@@ -48,6 +51,8 @@ func (c *Core) OnStandby() bool { return c.idle.standby }
 // heartbeatInterval returns the time between two heartbeats for an idle learner. Each takes the learner's batch
 // along, and reveals a lost one.
 func (c *Core) heartbeatInterval(idle *idlePeer) time.Duration {
+	// The learner needs urgent and requested entries. It needs all of them if it is eager, or if its log is the only
+	// copy beside the leader's.
 	lacksEntries := idle.reportedUpTo < max(c.lead.idlePeers.lastUrgentIndex, idle.requestedUpTo) ||
 		(idle.reportedUpTo < c.commitIndex && (idle.eager || !c.logHasCopy()))
 	if idle.standby && !lacksEntries {
@@ -56,7 +61,8 @@ func (c *Core) heartbeatInterval(idle *idlePeer) time.Duration {
 	return lease.IdleReportInterval
 }
 
-// maxDelayFor returns the longest delay of a message for a peer.
+// maxDelayFor returns the longest delay of a message for a peer that gets batches. delayedFor shortens it for other
+// peers.
 func (c *Core) maxDelayFor(id uint64) time.Duration {
 	if s := c.lead.idlePeers.byID[id]; s != nil && s.standby && !s.eager {
 		return lease.StandbyReportInterval
@@ -64,7 +70,7 @@ func (c *Core) maxDelayFor(id uint64) time.Duration {
 	return lease.IdleReportInterval
 }
 
-// logHasCopy reports whether a follower answers that is not on standby.
+// logHasCopy reports whether a second log is kept up to date: some follower answers, and is not on standby.
 func (c *Core) logHasCopy() bool {
 	return slices.ContainsFunc(c.conf.peers, func(id cluster.PeerID) bool {
 		s := c.lead.idlePeers.byID[id.Raft()]

@@ -14,28 +14,29 @@ type Status struct {
 	Self, Leader     cluster.PeerID // Leader is zero while there is no known leader
 	Leading          bool
 	Term             uint64
-	Commit, Applied  uint64
-	First, Last      uint64
+	Commit, Applied  uint64 // the newest committed and the newest applied entry
+	First, Last      uint64 // the oldest and the newest entry in the log
 	Voters, Learners []cluster.PeerID
-	Joint            bool // a change of voters is in progress
-	Changing         bool // on the leader: the last SetMembers is not met yet
-	Released         lease.LogIndexSet
-	Lease            lease.State
-	// on the leader: changes keep waiting for its mount; may be zero
-	Laggard      cluster.PeerID
-	Holders      []cluster.PeerID                   // on the leader: mounts that hold, or may hold, a lease
-	HoldersKnown bool                               // on the leader: no other peer can hold a lease
-	Match        map[cluster.PeerID]ReplicaProgress // on the leader
-	Proposed     map[cluster.PeerID]uint64          // on the leader: proposals of each peer in this term
-	Window       int                                // proposals of this peer in progress
-	CatchUp      CatchUpProgress                    // progress of this replica while it lacks many entries
+	Joint            bool              // a change of voters is in progress
+	Released         lease.LogIndexSet // the entries that are known to be released
+	Lease            lease.State       // of this peer
+	Window           int               // proposals of this peer that are not yet applied here
+	CatchUp          CatchUpProgress   // progress of this replica while it lacks many entries
+
+	// The remaining fields are set only on the leader.
+	Changing     bool                               // the last SetMembers is not met yet
+	Laggard      cluster.PeerID                     // changes keep waiting for its mount; zero: no such peer
+	Holders      []cluster.PeerID                   // mounts that hold, or may hold, a lease
+	HoldersKnown bool                               // no other peer can hold a lease
+	Match        map[cluster.PeerID]ReplicaProgress // of each member
+	Proposed     map[cluster.PeerID]uint64          // the number of each peer's proposals in this term
 }
 
 // ReplicaProgress is the position of a replica's log, as known to the leader.
 type ReplicaProgress struct {
-	Match   uint64
+	Match   uint64 // it has synced the leader's log up to this index
 	Recent  bool   // it answered within the last election timeout, or the last seconds if it is idle
-	Unseen  uint64 // see lease.HolderTable.FirstUnseen
+	Unseen  uint64 // it cannot have shown other mounts' changes from this index on; 0: it may have a lease
 	Idle    bool   // it reports regularly, but needs no lease
 	Batched bool   // it gets the log in batches
 }

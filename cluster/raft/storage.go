@@ -10,11 +10,11 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// libraryStorage presents the log to the consensus library.
+// libraryStorage presents the log to the library. The library only reads it; its writes become effects.
 type libraryStorage struct {
 	log  *wal.Log
-	hard *pb.HardState
-	conf *pb.ConfState
+	hard *pb.HardState // as of the start
+	conf *pb.ConfState // as of the start
 
 	snap          *pb.Snapshot // newest opened snapshot; nil: none
 	wantsSnapshot bool         // the library asked for a snapshot
@@ -41,6 +41,8 @@ func (s *libraryStorage) Entries(lo, hi, max uint64) ([]*pb.Entry, error) {
 	return out, nil
 }
 
+// toLibraryError returns the error that the library expects if the log lacks the entry at lo. Other errors stay as they
+// are.
 func (s *libraryStorage) toLibraryError(lo uint64, err error) error {
 	switch {
 	case !errors.Is(err, fault.NotExist):
@@ -68,8 +70,9 @@ func (s *libraryStorage) FirstIndex() (uint64, error) {
 	return max(s.log.First(), s.firstVisible), nil
 }
 
-// Snapshot implements etcd.Storage. It returns only the position of a snapshot. The follower pulls the chunks by
-// itself.
+// Snapshot implements etcd.Storage. It returns only the position of a snapshot, because the follower pulls the chunks
+// by itself. If no open snapshot reaches the first visible entry, it asks for a new one, and the library tries again
+// later.
 func (s *libraryStorage) Snapshot() (*pb.Snapshot, error) {
 	if s.snap == nil || s.snap.GetMetadata().GetIndex()+1 < max(s.log.First(), s.firstVisible) {
 		s.wantsSnapshot = true
@@ -78,6 +81,7 @@ func (s *libraryStorage) Snapshot() (*pb.Snapshot, error) {
 	return s.snap, nil
 }
 
+// toWAL converts the library's entries into those of the log. The data is shared.
 func toWAL(es []*pb.Entry) []wal.Entry {
 	out := make([]wal.Entry, len(es))
 	for i, e := range es {

@@ -59,13 +59,15 @@ func (s *SurvivorLog) End() (last wal.LogPosition, term uint64) {
 	return last, max(s.log.Hard().Term, last.Term)
 }
 
-// Check reports why Replay into m would fail, as far as that can be known in advance.
+// Check returns the error with which Replay into m would fail, as far as that can be known in advance.
 func (s *SurvivorLog) Check(m Machine) error {
 	const op = "recover"
 	applied := m.Applied()
 	if applied == 0 && s.log.Last() == 0 {
 		return fault.New(op, fault.Refused, "no state here: the log and the state are empty")
 	}
+
+	// The log must continue the state without a gap.
 	if (applied == 0 && s.log.First() > 1) || applied+1 < s.log.First() {
 		return fault.New(op, fault.Refused,
 			"the state is that of entry %d, and the log begins with entry %d: this peer has not the whole drive",
@@ -95,12 +97,12 @@ func (s *SurvivorLog) Replay(m Machine) error {
 	})
 }
 
-// Find reports whether the log has a proposal that matches.
+// Find reports whether the log has a proposal whose body matches.
 func (s *SurvivorLog) Find(match func(body []byte) bool) (bool, error) {
 	return findProposal(s.log, match)
 }
 
-// Find reports whether the log has a proposal that matches. It may be called at any time.
+// Find reports whether the log has a proposal whose body matches. It may be called at any time.
 func (g *Group) Find(match func(body []byte) bool) (bool, error) { return findProposal(g.log, match) }
 
 func findProposal(log *wal.Log, match func(body []byte) bool) (bool, error) {
@@ -121,7 +123,7 @@ func (s *SurvivorLog) forEachEntry(after uint64, fn func(*Entry) error) error {
 	return forEachEntry(s.log, after, fn)
 }
 
-// forEachEntry calls fn for every entry whose index is above the given one.
+// forEachEntry calls fn, in order, for every entry of log whose index is above after. It returns the first error.
 func forEachEntry(log *wal.Log, after uint64, fn func(*Entry) error) error {
 	for next, last := max(after+1, log.First()), log.Last(); next <= last; {
 		es, err := log.Entries(next, last+1, applyBytes)
@@ -165,7 +167,7 @@ type LogTail struct {
 // proposals.
 const tailSearchMax = 4096
 
-// Tail describes the end of the log. It may be called at any time.
+// Tail returns a description of the end of the log. It may be called at any time.
 func (g *Group) Tail() LogTail { return summarizeTail(g.log) }
 
 func summarizeTail(log *wal.Log) (t LogTail) {
@@ -184,13 +186,15 @@ func summarizeTail(log *wal.Log) (t LogTail) {
 	return t
 }
 
-// EntriesBeyond returns the entries that this log has and the survivor of epoch e lacked. It returns their number, and
-// the time at which the first of them was proposed. More means that the log was compacted, and that there were others.
+// EntriesBeyond counts the entries with proposals that this log has and the survivor of epoch e lacked. since is the
+// time at which the first of them was proposed. more means that there may have been others, which compaction has
+// deleted.
 func (g *Group) EntriesBeyond(e cluster.Epoch) (entries uint64, more bool, since time.Time) {
 	return entriesBeyond(g.log, e)
 }
 
 func entriesBeyond(log *wal.Log, e cluster.Epoch) (entries uint64, more bool, since time.Time) {
+	// Search backwards for the first entry that lies beyond the survivor's last one, by its index or its term.
 	first := log.Last() + 1
 	for first > 1 {
 		term, err := log.Term(first - 1)

@@ -15,16 +15,17 @@ type DelaySource interface {
 	Delay(cluster.PeerID) time.Duration
 	// LongLeases reports whether all members understand leases that are longer than lease.Length.
 	LongLeases() bool
-	// RelaysMatches reports whether all members understand acknowledgements that the leader passes on (match.go).
+	// RelaysMatches reports whether all members understand matches that the leader relays (match.go).
 	RelaysMatches() bool
 }
 
-// timingState is the part of a Core that follows the delays.
+// timingState adapts the timeouts of a Core to slow machines and links.
 type timingState struct {
-	delay      time.Duration // of the leader and a majority of the voters
+	delay      time.Duration // the leader and a majority of the voters answer within this time
 	tickedUpTo time.Duration // the library has had all ticks up to this time
 }
 
+// delayOf returns how long a peer often takes to answer, or 0 if that is unknown.
 func (c *Core) delayOf(id cluster.PeerID) time.Duration {
 	if c.opts.Delays == nil {
 		return 0
@@ -32,7 +33,8 @@ func (c *Core) delayOf(id cluster.PeerID) time.Duration {
 	return c.opts.Delays.Delay(id)
 }
 
-// measureDelay finds the delay on which this peer depends. A slow minority slows only itself.
+// measureDelay updates the delay on which this peer depends: that of the leader or of the median voter, whichever is
+// longer. So a slow minority slows only itself.
 func (c *Core) measureDelay() {
 	delays := make([]time.Duration, 0, 8)
 	for _, v := range c.conf.state.GetVoters() {
@@ -45,7 +47,7 @@ func (c *Core) measureDelay() {
 	}
 }
 
-// scaleTimeout scales a time limit for work that needs the leader and a majority.
+// scaleTimeout returns limit, extended for the delay of the leader and a majority.
 func (c *Core) scaleTimeout(limit time.Duration) time.Duration {
 	return latency.ScaleTimeout(limit, c.timing.delay)
 }
@@ -75,7 +77,8 @@ func (c *Core) tickLibrary() {
 		c.node.Tick()
 		return
 	}
-	// A longer pause says nothing about the other peers.
+
+	// Make up for at most one delay. A longer pause of this process says nothing about the other peers.
 	c.timing.tickedUpTo = max(c.timing.tickedUpTo, c.now-c.timing.delay)
 	for ; c.timing.tickedUpTo+tick <= c.now; c.timing.tickedUpTo += tick {
 		c.node.Tick()
@@ -88,7 +91,8 @@ func (c *Core) tickLibrary() {
 	}
 }
 
-// adaptLeases tells the leader's table which leases the mounts need, and logs another limit for them if that is due.
+// adaptLeases tells the lease table how long each mount's lease must be. If the table then wants another limit for the
+// length of leases, adaptLeases appends that limit to the log.
 func (c *Core) adaptLeases() {
 	if !c.leading || c.opts.Delays == nil || !c.opts.Delays.LongLeases() {
 		return
@@ -101,12 +105,14 @@ func (c *Core) adaptLeases() {
 	}
 }
 
-// applyLimit keeps the limit of leases up to date after an entry was applied. A leader knows the limit once it has
-// applied all entries of earlier terms.
+// applyLimit keeps the limit for the length of leases up to date after e was applied.
 func (c *Core) applyLimit(e *Entry) {
 	if e.leaseLimit != 0 {
 		c.conf.leaseLimit = e.leaseLimit
 	}
+
+	// An entry of an earlier term may still change the limit, so the table learns it only when all of those are
+	// applied.
 	if c.leading && c.lead.termIndex > 0 && e.Index >= c.lead.termIndex && (e.leaseLimit != 0 || !c.lead.limitKnown) {
 		c.lead.limitKnown = true
 		c.lead.leaseTable.LimitApplied(c.now, max(c.conf.leaseLimit, lease.Length))

@@ -6,13 +6,14 @@ import (
 	"dfs/cluster/raft/wal"
 )
 
-// writeJob is one job for the writer: a write or a compaction.
+// writeJob is one job for the writer. Exactly one field is set.
 type writeJob struct {
 	write   *LogWrite
 	compact *compactionJob
 }
 
-// writeLoop is the goroutine that persists. It syncs all waiting writes together.
+// writeLoop is the writer: the only goroutine that changes the log. It saves all waiting writes with one sync, and
+// reports them to the core in order. It returns at the first error, or when ctx ends.
 func (g *Group) writeLoop(ctx context.Context) error {
 	for {
 		jobs := g.writeQueue.takeAll(ctx.Done())

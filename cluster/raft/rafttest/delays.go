@@ -17,9 +17,9 @@ func (r *Replica) LongLeases() bool { return true }
 // SetDelay sets the delay that the replica has measured for a peer. The network does not change.
 func (r *Replica) SetDelay(id cluster.PeerID, d time.Duration) { r.delays[id] = d }
 
-// VaryDelays changes the delays that replicas have measured, again and again until EndFaults. They have nothing to do
-// with the network, and replicas disagree: no measurement may endanger a promise. Most of the time a majority is fast,
-// so that elections end while long leases still last.
+// VaryDelays changes the delays that replicas have measured, again and again until EndFaults. The delays are unrelated
+// to the network, and replicas disagree about them, because safety must not depend on a measurement. Most of the time a
+// majority is fast, so that elections end while long leases still last.
 func (c *Cluster) VaryDelays() {
 	if c.FaultsEnded {
 		return
@@ -42,6 +42,7 @@ func (c *Cluster) VaryDelays() {
 	}
 }
 
+// lease returns the state and the end of the replica's lease. A stopped replica has lost it.
 func (r *Replica) lease() (lease.State, time.Duration) {
 	if r.Core == nil {
 		return lease.Lost, 0

@@ -9,9 +9,11 @@ import (
 	"dfs/cluster/raft/wal"
 )
 
-// BrokenRule names a rule of the late sync that the replicas break. The checks of this file must notice each.
+// BrokenRule names a rule of the late sync that the replicas break on purpose, to prove that the checks of this file
+// notice it.
 type BrokenRule string
 
+// The values of Cluster.Break.
 const (
 	SkipSync     BrokenRule = "a background sync is reported without being done"
 	FlushAhead   BrokenRule = "the state is flushed before the log is synced"
@@ -30,7 +32,8 @@ func (r *Replica) syncLate() {
 	})
 }
 
-// batchToSave returns the batch to save for a write.
+// batchToSave returns the batch to save for a write, changed as Cluster.Break demands. The run fails if the Core wants
+// to sync a term or a vote late.
 func (r *Replica) batchToSave(w *raft.LogWrite) wal.Batch {
 	b := w.Batch
 	if b.SyncLater {
@@ -89,13 +92,15 @@ func (r *Replica) checkLeader(leader raft.Status, first uint64, sent []raft.Outg
 	}
 	for _, out := range sent {
 		ack, isAck := out.Message.(*lease.EarlyInvalidationAck)
+
+		// A shortcut counts a voter's early acknowledgement as a sync.
 		if isAck && ack.Index >= first && leader.Applied+1 == ack.Index && slices.Contains(leader.Voters, r.ID) {
 			r.cluster.failf("replica %d votes, and has prepared entry %d without a sync", r.N, ack.Index)
 		}
 	}
 }
 
-// checkRestart checks the state that a replica finds. Only a snapshot may be ahead of the log.
+// checkRestart checks that a power cut has not left the state ahead of the log. Only a snapshot may be ahead.
 func (r *Replica) checkRestart() {
 	last := r.log.Last()
 	if r.unsyncedAtCrash > last {

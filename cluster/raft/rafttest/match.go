@@ -3,8 +3,8 @@ package rafttest
 // RelaysMatches implements raft.DelaySource.
 func (r *Replica) RelaysMatches() bool { return true }
 
-// CheckMatches checks that other replicas have the applied entries that this follower believes to be in their logs. It
-// returns the number of replicas compared. No replica may have lost its log.
+// CheckMatches checks this follower's belief about the other logs: each must have the applied entries up to its relayed
+// match. It returns the number of replicas compared. No replica may have lost its log.
 func (r *Replica) CheckMatches() (compared int) {
 	s := r.Core.Status(r.Clock())
 	for _, other := range r.cluster.Replicas {

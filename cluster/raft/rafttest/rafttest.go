@@ -33,21 +33,22 @@ type Cluster struct {
 	Counts      Counts
 	FaultsEnded bool            // EndFaults was called
 	IdlePolicy  raft.IdlePolicy // for replicas that start from now on; may be nil
-	Break       BrokenRule
+	Break       BrokenRule      // a rule to break on purpose; empty: none
 
 	fail           func(format string, args ...any)
 	failed         bool
-	snapshotWeight int64 // weight of a snapshot
+	snapshotWeight int64 // see raft.CoreOptions.SnapshotWeight
 	useShortcuts   bool  // proposals take shortcuts
 	events         agenda.Queue[func()]
-	trace          hash.Hash
+	trace          hash.Hash // of all events so far
 }
 
-// Counts has the numbers of events in a run. CheapSnapshots were sent although the log would have been enough.
+// Counts has the numbers of events in a run, so that a test can check what its runs have covered. CheapSnapshots were
+// sent although the log would have been enough. Rebuilds are copies of another replica's state at a start.
 type Counts struct {
 	Crashes, PowerCuts, Partitions, Snapshots, CheapSnapshots, Rebuilds, Elections, LostLeases, LongLeases, Events int
 
-	LateWrites int
+	LateWrites int // writes with SyncLater
 	LostTails  int // power cuts that took applied entries from a log
 }
 
@@ -115,6 +116,7 @@ func (c *Cluster) RandomDuration(lo, hi time.Duration) time.Duration {
 // Trace returns a hash of all events so far.
 func (c *Cluster) Trace() string { return fmt.Sprintf("%x", c.trace.Sum(nil)) }
 
+// failf reports a broken rule, and ends the run.
 func (c *Cluster) failf(format string, args ...any) {
 	c.failed = true
 	c.fail(format, args...)
@@ -140,7 +142,7 @@ func (c *Cluster) RunUntil(end time.Duration) {
 	}
 }
 
-// deliver passes the next message to its receiver.
+// deliver passes the next message to its receiver. The message is lost if that replica is stopped or of another epoch.
 func (c *Cluster) deliver() {
 	e, _ := c.Net.Next()
 	c.Now = e.At

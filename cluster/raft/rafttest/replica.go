@@ -51,28 +51,34 @@ type Replica struct {
 
 	StoresNothing bool // as a learner it may sync late
 
-	cluster         *Cluster
-	host            Host
-	machine         raft.Machine
+	cluster    *Cluster
+	host       Host
+	machine    raft.Machine
+	log        *wal.Log
+	startCount int // counts starts; events of an earlier start are dropped
+
+	// The effects in progress.
+	writes    []*raft.LogWrite // not yet saved, in order
+	writing   bool             // finishWrites is scheduled
+	jobs      []func()         // for the machine, in order
+	wakeAt    time.Duration    // when SendDelayed is called; 0: never
+	leaseLost bool             // the lease is lost, and Rejoin is scheduled
+
+	// The clock and the ticks.
+	skew          float64                          // the clock's speed, near 1
+	offset        time.Duration                    // the clock's reading at the start of the run
+	delays        map[cluster.PeerID]time.Duration // see SetDelay
+	maySkipTick   bool                             // the result of MaySkipTick after the last tick
+	tickDeferred  bool                             // a tick was put off
+	sinceSlowTick time.Duration                    // time since the last tick of an idle core
+
+	// Records for compaction, checks and counts.
 	durable         uint64        // the machine's index at its last Flush
 	snapshotIndex   uint64        // the index of the last snapshot
 	unsyncedAtCrash uint64        // the newest applied entry, if it was not synced at the last crash
 	hadLateWrite    bool          // it has had a write with SyncLater
 	hardState       wal.HardState // of the newest write
-	log             *wal.Log
-	startCount      int // counts starts; events of an earlier start are dropped
-	writes          []*raft.LogWrite
-	writing         bool
-	jobs            []func() // for the machine, in order
-	wakeAt          time.Duration
-	leaseLost       bool
-	delays          map[cluster.PeerID]time.Duration // see SetDelay
-	skew            float64
-	offset          time.Duration
 	term            uint64        // the newest term that this replica led
-	maySkipTick     bool          // the core was steady at its last tick
-	tickDeferred    bool          // a tick was put off
-	sinceSlowTick   time.Duration // time since the last tick of an idle core
 }
 
 // Clock returns the time on this replica's machine.
@@ -192,7 +198,8 @@ func (r *Replica) restore() bool {
 
 func (r *Replica) save(b ...wal.Batch) { r.checkNoError("save", r.log.Save(b...)) }
 
-// rebuild copies the state of any other running replica.
+// rebuild copies the state of another running replica whose state this log can continue. It reports whether it found
+// one.
 func (r *Replica) rebuild() bool {
 	for _, from := range r.cluster.Replicas {
 		if from.Core == nil || from == r || from.Epoch != r.Epoch || from.LastApplied+1 < r.log.First() {
@@ -228,6 +235,7 @@ func (r *Replica) copyState(from *Replica) {
 	r.flush()
 }
 
+// flush makes the machine's state durable, after the log up to that state.
 func (r *Replica) flush() {
 	if r.cluster.Break != FlushAhead {
 		r.checkNoError("sync", r.log.SyncUpTo(r.machine.Applied()))
@@ -236,6 +244,8 @@ func (r *Replica) flush() {
 	r.durable = r.machine.Applied()
 }
 
+// tick ticks the Core as raft.Group would, and schedules the next tick. Now and then it flushes the state or compacts
+// the log.
 func (r *Replica) tick() {
 	r.After(raft.Tick, r.tick)
 	if pause := r.Core.TickInterval(); pause != raft.Tick {
@@ -249,7 +259,7 @@ func (r *Replica) tick() {
 		return
 	}
 
-	// Like raft.Group, a steady replica puts off every other tick.
+	// Like raft.Group, a replica without work puts off every other tick.
 	if r.maySkipTick && !r.tickDeferred {
 		r.tickDeferred = true
 		return
@@ -359,11 +369,13 @@ func (r *Replica) startWrites() {
 	r.After(r.cluster.RandomDuration(50*time.Microsecond, 10*time.Millisecond), r.finishWrites)
 }
 
+// finishWrites saves the waiting writes and reports them to the Core. A write with a snapshot is saved alone, after the
+// snapshot is installed.
 func (r *Replica) finishWrites() {
 	writes := r.writes
 	if install := writes[0].Install; install != nil {
 		writes = writes[:1]
-		if len(r.jobs) > 0 { // they come first
+		if len(r.jobs) > 0 { // the machine's earlier jobs come first
 			r.After(time.Millisecond, r.finishWrites)
 			return
 		}
@@ -388,7 +400,8 @@ func (r *Replica) finishWrites() {
 	r.writing = false
 }
 
-// install copies the state of the sender, or of another replica that has applied enough entries.
+// install copies the state of the sender, or of another reachable replica that has applied enough entries. It reports
+// whether it found one.
 func (r *Replica) install(snapshot *raft.SnapshotInstall) bool {
 	c := r.cluster
 	for _, from := range append([]*Replica{c.replica(snapshot.From)}, c.Replicas...) {
@@ -409,6 +422,8 @@ func (r *Replica) install(snapshot *raft.SnapshotInstall) bool {
 	return false
 }
 
+// apply applies committed entries to the machine. The run fails if another replica has applied a different entry at the
+// same index.
 func (r *Replica) apply(batch *raft.ApplyBatch) {
 	for i := range batch.Entries {
 		e := &batch.Entries[i]

@@ -5,7 +5,8 @@ import (
 )
 
 // PutAside moves the segments of the log in d, which must not be open, into a directory of disk.Quarantine, and returns
-// that directory. The log is then empty and keeps its owner. A log that is empty already is only cleared.
+// that directory. The log is then empty and keeps its owner. If there was nothing to keep, the segments are deleted and
+// the result is "".
 func PutAside(d disk.Dir) (aside string, err error) {
 	names, err := segmentNames(d)
 	if err != nil {
@@ -15,15 +16,17 @@ func PutAside(d disk.Dir) (aside string, err error) {
 	if err != nil {
 		return "", err
 	}
+
+	// The log has neither an entry nor a vote, and no damage that could hide one.
 	if r.Last == 0 && r.Term == 0 && Verify(d) == nil {
 		return "", Discard(d)
 	}
 	return disk.Quarantine(string(d), names...)
 }
 
-// RestartAfter makes the log in d, which must not be open and may be damaged, begin after base. The new segment is on
-// the disk before the old ones move aside, so a crash leaves a log that opens or can be renewed again. RestartAfter
-// returns the directory with the old segments.
+// RestartAfter makes the log in d begin after base, and returns the directory to which the old segments have moved. The
+// log must not be open, and may be damaged. The new segment is on the disk before the old ones move, so after a crash
+// the log opens, or RestartAfter can be repeated.
 func RestartAfter(d disk.Dir, base LogPosition, hard HardState, conf Conf) (aside string, err error) {
 	names, err := segmentNames(d)
 	if err != nil {

@@ -9,11 +9,12 @@ import (
 	"dfs/net/wire"
 )
 
-// Open opens the log in d, or creates an empty one. The id names the owner of the log.
+// Open opens the log in d, or creates an empty one. It cuts off a torn tail. owner is any text that names the log's
+// owner.
 //
-// Open returns fault.Conflict when the log has another owner, and changes nothing. It cuts off a torn tail. It
-// returns fault.Corrupt when synced data is missing or damaged, fault.Refused when entries are encrypted with another
-// key than that of Options.Cipher, and fault.Busy when another process has the log open.
+// Open returns fault.Conflict when the log has another owner, and changes nothing. It returns fault.Corrupt when synced
+// data is missing or damaged, fault.Refused when entries are encrypted with another key than that of Options.Cipher,
+// and fault.Busy when another process has the log open.
 func Open(d disk.Disk, owner string, opts Options) (*Log, error) {
 	if opts.SegmentBytes == 0 {
 		opts.SegmentBytes = 16 << 20
@@ -39,6 +40,7 @@ func Open(d disk.Disk, owner string, opts Options) (*Log, error) {
 	return l, nil
 }
 
+// open checks the owner and replays all segments. It creates the first segment of a new log.
 func (l *Log) open(owner string) error {
 	names, err := segmentNames(l.disk)
 	if err != nil {
@@ -65,8 +67,8 @@ func (l *Log) open(owner string) error {
 	return nil
 }
 
-// loadSegment replays one segment. The newest segment may contain records that were never synced, or whose sync failed.
-// It is therefore read from the disk itself, so that only durable records count.
+// loadSegment reads one segment and adds it to the log. The newest segment may contain records that were never synced,
+// or whose sync failed. It is therefore read past the page cache, so that only durable records count.
 func (l *Log) loadSegment(name string, newest bool) error {
 	f, err := l.disk.Open(name, false)
 	if err != nil {
@@ -92,6 +94,9 @@ func (l *Log) loadSegment(name string, newest bool) error {
 	}
 
 	records, end := scanRecords(b, seq)
+
+	// Only the newest segment can be torn, because each is synced before the next one begins. So any other must have
+	// its head, and only zeros after its records.
 	switch {
 	case provesDamage(b, seq, end), !newest && len(records) == 0, !newest && !isAllZeros(b[end:]):
 		f.Close()
@@ -114,8 +119,9 @@ func (l *Log) loadSegment(name string, newest bool) error {
 	if !newest || isAllZeros(b[end:]) {
 		return nil
 	}
-	// New records will be written up to the old bytes after the end. The old bytes must never be taken for records
-	// then.
+
+	// Erase the torn tail. New records will be written over its start, and its rest must never be taken for their
+	// continuation.
 	if err = f.Truncate(end); err == nil {
 		err = f.Allocate(size)
 	}
@@ -125,7 +131,8 @@ func (l *Log) loadSegment(name string, newest bool) error {
 	return disk.WrapError("log repair", err)
 }
 
-// replay adds the records of a segment to the log.
+// replay adds the records of a segment to the log, after cutting the log back to the segment's base. It returns
+// fault.Corrupt if the segment does not continue the log.
 func (l *Log) replay(seg *segment, records []locatedRecord) error {
 	corrupt := func(err error) error { return fault.WrapKind("log replay", fault.Corrupt, err) }
 	head, err := readHead(records[0].payload)
@@ -138,8 +145,8 @@ func (l *Log) replay(seg *segment, records []locatedRecord) error {
 	switch {
 	case !isFirst && seg.seq != l.segs[len(l.segs)-2].seq+1:
 		return fault.New("log replay", fault.Corrupt, "segment %d is missing", seg.seq-1)
-	// the older segments are obsolete, and their removal was interrupted
 	case isFirst || head.reset || head.base.Index < l.base.Index:
+		// The log begins here. Any older segments are obsolete, and a crash has interrupted their removal.
 		if err := l.removeSegments(l.segs[:len(l.segs)-1]); err != nil {
 			return err
 		}
@@ -178,6 +185,7 @@ func (l *Log) replay(seg *segment, records []locatedRecord) error {
 	return nil
 }
 
+// replayRecord adds one record after a segment's head to the log in memory.
 func (l *Log) replayRecord(seg *segment, rec locatedRecord) error {
 	switch rec.kind {
 	case kindEntry, kindEncrypted:

@@ -13,14 +13,14 @@ const ownerFile = "id"
 // ownerFiles are the files that name the owner of the log. If one is damaged, it is restored from the other.
 var ownerFiles = []string{ownerFile, ownerFile + ".copy"}
 
-// Owner returns the id of the log in d, or "" if there is none or it cannot be read. It changes nothing.
+// Owner returns the owner of the log in d, or "" if no intact file names one. It changes nothing.
 func Owner(d disk.Disk) (owner string, err error) {
 	owner, _, err = readOwner(d)
 	return owner, err
 }
 
-// readOwner returns the id in the files, or "" if there is none. It also returns the names of the files that must be
-// written.
+// readOwner returns the owner that the files name, or "" if there is none. It also returns the files that are missing
+// or damaged. It returns fault.Conflict if the files disagree.
 func readOwner(d disk.Disk) (owner string, missingFiles []string, err error) {
 	for _, name := range ownerFiles {
 		stored, err := readOwnerFile(d, name)
@@ -38,6 +38,7 @@ func readOwner(d disk.Disk) (owner string, missingFiles []string, err error) {
 	return owner, missingFiles, nil
 }
 
+// readOwnerFile returns the owner that one file names, or "" if the file is missing or damaged.
 func readOwnerFile(d disk.Disk, name string) (owner string, err error) {
 	f, err := d.Open(name, false)
 	if errors.Is(err, os.ErrNotExist) {
@@ -57,7 +58,8 @@ func readOwnerFile(d disk.Disk, name string) (owner string, err error) {
 	return owner, err
 }
 
-// checkOwner compares the id files with id. It writes them if there is no log yet.
+// checkOwner returns fault.Conflict if the log belongs to another owner, or has segments and names none. Otherwise it
+// writes the owner's files that are missing or damaged.
 func (l *Log) checkOwner(owner string, hasSegments bool) error {
 	stored, missingFiles, err := readOwner(l.disk)
 	switch {

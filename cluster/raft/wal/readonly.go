@@ -11,8 +11,8 @@ import (
 	"dfs/net/wire"
 )
 
-// ReadOnlyLog is a stopped log with any damage. It has the entries that can be read, with holes between them, and keeps
-// only their positions in memory. It never changes the log.
+// ReadOnlyLog reads a stopped log, however damaged, and never changes it. It has the entries that can be read, with
+// holes between them, and keeps only their positions in memory.
 type ReadOnlyLog struct {
 	// Commit is the highest index that the log knows to be committed.
 	Commit uint64
@@ -29,12 +29,13 @@ type ReadOnlyLog struct {
 type entryPosition struct {
 	LogPosition
 	seg  *segment
-	off  int64
-	size int
+	off  int64 // of its record in seg
+	size int   // bytes of data
 }
 
-// OpenReadOnly reads the log in d. cipher may be nil; encrypted entries are then known, but cannot be read. The error
-// tells the first segment that could not be read at all. The result is usable in any case, and must be closed.
+// OpenReadOnly reads the log in d. The result is usable even with an error, and must be closed. The error is that of
+// the first segment that could not be read at all. cipher may be nil; encrypted entries are then known, but cannot be
+// read.
 func OpenReadOnly(d disk.ReadOnlyDir, cipher *crypt.LocalCipher) (*ReadOnlyLog, error) {
 	l := &ReadOnlyLog{cipher: cipher}
 	names, firstErr := segmentNames(d)
@@ -49,6 +50,7 @@ func OpenReadOnly(d disk.ReadOnlyDir, cipher *crypt.LocalCipher) (*ReadOnlyLog, 
 	return l, firstErr
 }
 
+// loadSegment adds all valid records of a segment, and skips the damage between them.
 func (l *ReadOnlyLog) loadSegment(d disk.ReadOnlyDir, name string) error {
 	seq, err := parseSegmentName(name)
 	if err != nil {
@@ -79,10 +81,13 @@ func (l *ReadOnlyLog) loadSegment(d disk.ReadOnlyDir, name string) error {
 		end = off
 	}
 
-	l.DamagedEnd = l.DamagedEnd || end == 0 || end == seg.size || !isAllZeros(b[end:]) // a whole segment ends in zeros
+	// An intact segment has a head, and ends in zeros. One without zeros may have been cut short.
+	l.DamagedEnd = l.DamagedEnd || end == 0 || end == seg.size || !isAllZeros(b[end:])
 	return nil
 }
 
+// addRecord adds a valid record at off in seg. A head or an entry replaces the entries from its position on, and shows
+// that earlier damage was not the end of the log.
 func (l *ReadOnlyLog) addRecord(seg *segment, rec record, off int64) {
 	switch rec.kind {
 	case kindHead:
@@ -93,8 +98,11 @@ func (l *ReadOnlyLog) addRecord(seg *segment, rec record, off int64) {
 		l.Commit = max(l.Commit, h.hard.Commit)
 		l.DamagedEnd = false
 		l.cutFrom(h.base.Index + 1)
+
+		// A reset makes the earlier entries obsolete. If they contradict the head instead, a lost segment had replaced
+		// some of them, and it is unknown which.
 		if last := l.Last(); h.reset || last.Term > h.base.Term || (last.Index == h.base.Index && last != h.base) {
-			l.positions = nil // they are obsolete, or a lost segment had replaced some of them
+			l.positions = nil
 		}
 		if l.Last() != h.base {
 			l.positions = append(l.positions, entryPosition{LogPosition: h.base})
@@ -120,6 +128,7 @@ func (l *ReadOnlyLog) search(index uint64) int {
 	return sort.Search(len(l.positions), func(i int) bool { return l.positions[i].Index >= index })
 }
 
+// cutFrom forgets the entries from index on.
 func (l *ReadOnlyLog) cutFrom(index uint64) {
 	l.positions = slices.Delete(l.positions, l.search(index), len(l.positions))
 }

@@ -24,10 +24,10 @@ const (
 )
 
 const (
-	headerBytes = 24
-	align       = 8
+	headerBytes = 24 // before each record's payload; the package comment has the layout
+	align       = 8  // each record begins at a multiple of this
 	payloadMax  = DataMax + 64 + crypt.LocalOverhead
-	magic       = "dfs log 1"
+	magic       = "dfs log 1" // begins the payload of each head
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -38,7 +38,8 @@ type recordPosition struct {
 	off int64
 }
 
-// checksum returns the checksum of a record, header included.
+// checksum returns the checksum of the record rec at this position. It covers the position, the payload, and the header
+// except for the checksum's own field.
 func (p recordPosition) checksum(rec []byte) uint32 {
 	var prefix [20]byte
 	binary.LittleEndian.PutUint64(prefix[0:], p.seq)
@@ -50,7 +51,7 @@ func (p recordPosition) checksum(rec []byte) uint32 {
 // record is one record as read from the disk.
 type record struct {
 	kind         recordKind
-	syncedOffset int64
+	syncedOffset int64 // the segment was on disk up to here when the record was written
 	payload      []byte
 	size         int64 // bytes in the file, including padding
 }
@@ -98,11 +99,12 @@ func parseRecord(b []byte, p recordPosition) (record, bool) {
 	return r, true
 }
 
-// segmentHead is the first record of a segment.
+// segmentHead is the first record of a segment. It repeats the newest hard state and configuration, so that older
+// segments can be deleted.
 type segmentHead struct {
 	seq   uint64
-	base  LogPosition
-	reset bool // a snapshot: everything before this segment is obsolete
+	base  LogPosition // the entry before the segment's first one
+	reset bool        // a snapshot: everything before this segment is obsolete
 	hard  HardState
 	conf  Conf
 }
@@ -117,6 +119,7 @@ func (h *segmentHead) appendTo(b []byte) []byte {
 	return appendConf(b, h.conf)
 }
 
+// readHead decodes the payload of a head. It returns fault.Corrupt if the magic text is missing.
 func readHead(b []byte) (segmentHead, error) {
 	r := wire.NewReader(b)
 	if r.String(len(magic)) != magic {
@@ -144,6 +147,7 @@ func readConf(r *wire.Reader) Conf {
 	return Conf{Index: r.Uint(), Data: append([]byte(nil), r.Bytes(ConfMax)...)}
 }
 
+// appendEntry appends the payload of an entry's record: index, term, kind, and then the data up to the end.
 func appendEntry(b []byte, e Entry) []byte {
 	b = wire.AppendUint(b, e.Index)
 	b = wire.AppendUint(b, e.Term)
@@ -151,7 +155,7 @@ func appendEntry(b []byte, e Entry) []byte {
 	return append(b, e.Data...)
 }
 
-// appendEncryptedEntry is appendEntry with encrypted data.
+// appendEncryptedEntry is like appendEntry, but encrypts the data.
 func appendEncryptedEntry(b []byte, e Entry, cipher *crypt.LocalCipher) []byte {
 	start := len(b)
 	data := e.Data
@@ -160,7 +164,8 @@ func appendEncryptedEntry(b []byte, e Entry, cipher *crypt.LocalCipher) []byte {
 	return cipher.Seal(b, data, associatedData(b[start:]))
 }
 
-// associatedData returns the associated data of an entry: it belongs to one index, term and kind.
+// associatedData returns the bytes that are authenticated with an entry's encrypted data. description is the encoded
+// index, term and kind, so the data cannot be moved to another entry.
 func associatedData(description []byte) []byte { return append([]byte("log "), description...) }
 
 // decodeEntry decodes the entry in a record. Its data may alias the record. It returns fault.Refused if the data was
@@ -172,7 +177,7 @@ func (r *record) decodeEntry(cipher *crypt.LocalCipher) (Entry, error) {
 	}
 	associated := associatedData(r.payload[:len(r.payload)-len(e.Data)])
 	e.Data, err = cipher.Open(nil, e.Data, associated)
-	if err != nil { // the sum is right, so the bytes are, too
+	if err != nil { // the checksum was right, so the key is wrong
 		return Entry{}, fault.New("log entry", fault.Refused,
 			"entry %d is encrypted with another key than that in identity/", e.Index)
 	}
@@ -193,9 +198,10 @@ func readEntry(b []byte) (Entry, error) {
 	return e, nil
 }
 
-// readEntryAt returns the entry whose record is at off and has n bytes of data.
+// readEntryAt reads the entry whose record is at off and has n bytes of data. It returns fault.Corrupt if the record is
+// damaged or missing.
 func (s *segment) readEntryAt(off int64, n int, cipher *crypt.LocalCipher) (Entry, error) {
-	const varints = 10 + 10 + 1
+	const varints = 10 + 10 + 1 // the longest index and term, and the kind
 	b := make([]byte, min(int64(headerBytes+varints+n+crypt.LocalOverhead+align), s.size-off))
 	if _, err := s.file.ReadAt(b, off); errors.Is(err, io.EOF) {
 		return Entry{}, fault.New("log read", fault.Corrupt, "segment %d is cut short", s.seq)

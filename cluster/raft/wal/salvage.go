@@ -16,8 +16,8 @@ type SalvageResult struct {
 	Hole bool   // an unreadable record after Last may have been an entry
 }
 
-// Salvage reads the remains of the log in d, which must not be open. It passes every readable entry to visit, unless
-// visit is nil. It needs no key, so entries whose data is encrypted come without data.
+// Salvage returns what can still be read of the log in d, which must not be open. It passes every readable entry to
+// visit, unless visit is nil. It needs no key, so entries whose data is encrypted come without data.
 func Salvage(d disk.Disk, visit func(Entry)) (r SalvageResult, err error) {
 	if visit == nil {
 		visit = func(Entry) {}
@@ -40,7 +40,7 @@ func Salvage(d disk.Disk, visit func(Entry)) (r SalvageResult, err error) {
 		for off := int64(0); off+headerBytes <= int64(len(b)); {
 			rec, ok := parseRecord(b[off:], recordPosition{seq, off})
 			if !ok {
-				// Only the record of an entry can hide an entry.
+				// The invalid bytes may have been an entry, unless they are zeros or show the kind of another record.
 				if header := b[off : off+headerBytes]; !isAllZeros(header) &&
 					(recordKind(header[16]) == kindEntry || recordKind(header[16]) > kindConf) {
 					r.Hole = true
@@ -55,6 +55,7 @@ func Salvage(d disk.Disk, visit func(Entry)) (r SalvageResult, err error) {
 	return r, nil
 }
 
+// addRecord adds a valid record to the result. It skips one whose payload cannot be decoded.
 func (r *SalvageResult) addRecord(rec record, visit func(Entry)) {
 	switch rec.kind {
 	case kindHead:
@@ -91,6 +92,7 @@ func (r *SalvageResult) addRecord(rec record, visit func(Entry)) {
 	}
 }
 
+// updateConf keeps c if it is the newest configuration with data so far.
 func (r *SalvageResult) updateConf(c Conf) {
 	if c.Index >= r.Conf.Index && len(c.Data) > 0 {
 		r.Conf = c

@@ -56,6 +56,7 @@ func (l *Log) addBatch(b Batch) error {
 		l.mu.Unlock()
 	}
 
+	// An older configuration does not replace a newer one, unless a snapshot replaces the whole log.
 	if b.Conf != nil && (b.Conf.Index >= l.conf.Index || b.Base != nil) {
 		if len(b.Conf.Data) > ConfMax {
 			return fault.New("log save", fault.TooBig, "configuration of %d bytes", len(b.Conf.Data))
@@ -89,6 +90,8 @@ func (l *Log) addBatch(b Batch) error {
 	return l.addEntries(b.Entries)
 }
 
+// addEntries appends the records of entries to the buffer. It returns fault.Invalid if they would leave a gap, and
+// fault.TooBig for data beyond DataMax.
 func (l *Log) addEntries(entries []Entry) error {
 	for _, e := range entries {
 		if e.Index <= l.base.Index {
@@ -140,7 +143,8 @@ func (l *Log) addEntries(entries []Entry) error {
 	return nil
 }
 
-// addRecord appends one record with at most size bytes of payload. If this segment is full, it begins a new one.
+// addRecord appends one record with at most size bytes of payload to the buffer, and returns its segment and offset. If
+// the newest segment is full, it begins another one.
 func (l *Log) addRecord(k recordKind, size int, payload func([]byte) []byte) (*segment, int64, error) {
 	seg := l.segs[len(l.segs)-1]
 	need := int64(headerBytes + size + align)
@@ -155,7 +159,7 @@ func (l *Log) addRecord(k recordKind, size int, payload func([]byte) []byte) (*s
 	return seg, off, nil
 }
 
-// nextSegment begins a segment after the last entry. The segment has room for the given number of bytes.
+// nextSegment syncs the newest segment, and begins another one with room for at least need bytes.
 func (l *Log) nextSegment(need int64) error {
 	if err := l.flush(); err != nil {
 		return err
@@ -167,13 +171,13 @@ func (l *Log) nextSegment(need int64) error {
 	return l.beginSegment(base, false, need)
 }
 
-// isPlaintextSecret reports whether an entry with data to encrypt is in a plain record.
+// isPlaintextSecret reports whether e has data of the secret kind, and a record of kind k stores it unencrypted.
 func (l *Log) isPlaintextSecret(k recordKind, e Entry) bool {
 	return k == kindEntry && e.Kind == l.opts.SecretKind && len(e.Data) > 0
 }
 
-// HasPlaintext reports whether the log still has plain data from before it began to encrypt. No such data is in the
-// newest segment then, so Compact can delete all of it.
+// HasPlaintext reports whether the log still has plaintext from before it began to encrypt. If the newest segment has
+// some, HasPlaintext begins another one, so that Compact can delete all of it. Only the writing goroutine may call it.
 func (l *Log) HasPlaintext() (bool, error) {
 	if !l.opts.Cipher.Enabled() || !slices.ContainsFunc(l.segs, func(s *segment) bool { return s.hasPlaintext }) {
 		return false, nil
@@ -184,7 +188,7 @@ func (l *Log) HasPlaintext() (bool, error) {
 	return true, l.failure
 }
 
-// flush writes and syncs the buffer and the record written by MarkSynced. The entries can then be read.
+// flush writes the buffer and syncs all records, also that of MarkSynced. The buffered entries can then be read.
 func (l *Log) flush() error {
 	if err := l.writeBuffer(); err != nil {
 		return err
@@ -197,7 +201,7 @@ func (l *Log) flush() error {
 	return nil
 }
 
-// writeBuffer writes the buffer, and leaves all unsynced records to the next Sync.
+// writeBuffer writes the buffer to the newest segment. It does not sync, but records that the next Sync must.
 func (l *Log) writeBuffer() error {
 	seg := l.segs[len(l.segs)-1]
 	if len(l.buf) == 0 && seg.end == seg.syncedOffset {
@@ -239,7 +243,7 @@ func (l *Log) evictLocked() {
 	}
 }
 
-// replaceFrom begins a segment at index. The saved entries from index on become obsolete.
+// replaceFrom drops the entries from index on, and begins a segment for those that replace them.
 func (l *Log) replaceFrom(index uint64) error {
 	if err := l.flush(); err != nil {
 		return err
@@ -285,7 +289,8 @@ func (l *Log) reset(base LogPosition) error {
 	return l.removeSegments(old)
 }
 
-// beginSegment begins a new segment after base. Every earlier segment must be synced.
+// beginSegment durably creates a segment that continues after base, with room for at least need bytes. reset marks all
+// earlier segments as obsolete. Every earlier segment must be synced.
 func (l *Log) beginSegment(base LogPosition, reset bool, need int64) error {
 	head := segmentHead{base: base, reset: reset, hard: l.hard, conf: l.conf, seq: 1}
 	if n := len(l.segs); n > 0 {
@@ -324,8 +329,8 @@ func (l *Log) beginSegment(base LogPosition, reset bool, need int64) error {
 	return disk.WrapError("log create", err)
 }
 
-// Compact deletes the segments whose entries are all up to index. Conf is the configuration as of index or later, but
-// of an applied entry at most. It is saved first, because the records that it came from may be deleted.
+// Compact deletes the oldest segments that have no entry above index. conf is the configuration as of an applied entry,
+// at index or later. It is saved first, because the records that it came from may be deleted.
 func (l *Log) Compact(index uint64, conf Conf) error {
 	if l.failure != nil {
 		return l.failure
@@ -365,8 +370,9 @@ func (l *Log) Compact(index uint64, conf Conf) error {
 	return l.failure
 }
 
-// droppableSegments returns how many of the oldest segments can be deleted. The remaining log must begin at index at
-// the latest. No remaining segment may begin earlier than the first of them.
+// droppableSegments returns how many of the oldest segments can be deleted, so that the log still has all entries above
+// index. A later segment may have replaced entries, and so begin before an earlier one. The first remaining segment
+// must begin no later than any other.
 func (l *Log) droppableSegments(index uint64) int {
 	lowest := ^uint64(0)
 	for n := len(l.segs) - 1; n > 0; n-- {

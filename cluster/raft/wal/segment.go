@@ -12,8 +12,10 @@ import (
 	"dfs/net/fault"
 )
 
+// segmentName returns the file name of the segment seq. Names sort like their numbers.
 func segmentName(seq uint64) string { return fmt.Sprintf("%016x.log", seq) }
 
+// parseSegmentName returns the number of a segment. It returns fault.Invalid for a foreign file.
 func parseSegmentName(name string) (uint64, error) {
 	var seq uint64
 	for _, c := range strings.TrimSuffix(name, ".log") {
@@ -27,6 +29,7 @@ func parseSegmentName(name string) (uint64, error) {
 	return seq, nil
 }
 
+// segmentNames returns the file names of the segments in d, oldest first.
 func segmentNames(d disk.Disk) ([]string, error) {
 	names, err := d.Names()
 	names = slices.DeleteFunc(names, func(n string) bool { return !strings.HasSuffix(n, ".log") })
@@ -34,6 +37,7 @@ func segmentNames(d disk.Disk) ([]string, error) {
 	return names, err
 }
 
+// readSegment returns the contents and the number of a segment.
 func readSegment(d disk.Disk, name string) (b []byte, seq uint64, err error) {
 	if seq, err = parseSegmentName(name); err != nil {
 		return nil, 0, err
@@ -60,12 +64,14 @@ func readUpTo(f disk.File, limit int64) ([]byte, error) {
 	return b, nil
 }
 
+// locatedRecord is a record with its offset in its segment.
 type locatedRecord struct {
 	record
 	off int64
 }
 
-// scanRecords returns the valid records from the start of a segment, and the offset at which they end.
+// scanRecords returns the valid records from the start of the segment b, and the offset at which they end. The first
+// record must be a head, and no other may be.
 func scanRecords(b []byte, seq uint64) (records []locatedRecord, end int64) {
 	for {
 		rec, ok := parseRecord(b[end:], recordPosition{seq, end})
@@ -77,7 +83,8 @@ func scanRecords(b []byte, seq uint64) (records []locatedRecord, end int64) {
 	}
 }
 
-// provesDamage reports whether a record after end proves that the bytes at end had been synced.
+// provesDamage reports whether the invalid bytes at end are damage and not a torn tail: a later, valid record says that
+// they had been synced.
 func provesDamage(b []byte, seq uint64, end int64) bool {
 	if isAllZeros(b[end:]) { // the usual case, and much faster than the search
 		return false

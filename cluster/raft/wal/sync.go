@@ -14,10 +14,10 @@ const AllSynced = math.MaxUint64
 // unsyncedRecords tracks the records that wait for a sync. They are all in the newest segment, because a segment is
 // synced before the next one begins.
 type unsyncedRecords struct {
-	// syncMu is held during each sync of records, and is locked before mu. Of two concurrent syncs of a file, the
-	// system may tell only one of a failure. It also keeps a segment open during its sync.
+	// syncMu is held during each sync of records, because the system may report a failure to only one of two
+	// concurrent syncs of a file. It also keeps a segment open during its sync. It is locked before mu.
 	syncMu  clock.Mutex
-	syncErr error // guarded by syncMu
+	syncErr error // the first failed sync; guarded by syncMu
 
 	mu                    sync.Mutex
 	writtenPos, syncedPos writePosition // equal if nothing waits for a sync
@@ -30,7 +30,7 @@ type writePosition struct {
 	lastIndex uint64 // the index of the newest entry
 }
 
-// recordWrite records a write between two positions.
+// recordWrite records that the bytes between from and to are written, and wait for a sync.
 func (u *unsyncedRecords) recordWrite(from, to writePosition) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -46,7 +46,7 @@ func (u *unsyncedRecords) positions() (written, synced writePosition) {
 	return u.writtenPos, u.syncedPos
 }
 
-// Sync makes the batches with SyncLater durable that were saved before the call. Further ones may be saved meanwhile. A
+// Sync makes all batches durable that were saved with SyncLater before the call. Further ones may be saved meanwhile. A
 // failure is permanent.
 func (l *Log) Sync() error {
 	l.unsynced.syncMu.Lock()
@@ -54,7 +54,7 @@ func (l *Log) Sync() error {
 	return l.unsynced.syncLocked()
 }
 
-// SyncUpTo is Sync, but does nothing unless an entry up to index needs it.
+// SyncUpTo is like Sync, but does nothing unless an entry up to index is unsynced.
 func (l *Log) SyncUpTo(index uint64) error {
 	if index < l.FirstUnsynced() {
 		return nil
@@ -67,6 +67,7 @@ func (l *Log) SyncUpTo(index uint64) error {
 	return l.unsynced.syncLocked()
 }
 
+// syncLocked syncs the records that are written by now, if any need it. The caller holds syncMu.
 func (u *unsyncedRecords) syncLocked() error {
 	written, synced := u.positions()
 	if u.syncErr != nil || written == synced {
@@ -91,7 +92,8 @@ func (l *Log) FirstUnsynced() uint64 {
 	return synced.lastIndex + 1
 }
 
-// updateSyncedOffset lets the next records state how far their segment is synced by now.
+// updateSyncedOffset copies the result of the last Sync into its segment, so that the next records state it. Only the
+// writing goroutine may call it.
 func (l *Log) updateSyncedOffset() {
 	if _, synced := l.unsynced.positions(); synced.seg != nil {
 		synced.seg.syncedOffset = max(synced.seg.syncedOffset, synced.end)
@@ -108,6 +110,9 @@ func (l *Log) MarkSynced() error {
 
 	l.updateSyncedOffset()
 	seg := l.segs[len(l.segs)-1]
+
+	// One marker is enough. And it can be written only when all earlier records are on disk, because that is what it
+	// states.
 	if l.syncMarkerWritten || len(l.buf) > 0 || seg.end != seg.syncedOffset {
 		return nil
 	}

@@ -27,6 +27,8 @@ func Verify(d disk.Disk) error {
 	return fault.Wrap("log verify", err)
 }
 
+// verifySegment returns fault.Corrupt if a synced record of one segment is damaged. A segment that was deleted
+// meanwhile passes.
 func verifySegment(d disk.Disk, name string, newest bool) error {
 	b, seq, err := readSegment(d, name)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -36,7 +38,9 @@ func verifySegment(d disk.Disk, name string, newest bool) error {
 		return err
 	}
 	records, end := scanRecords(b, seq)
-	// A segment that was the newest when it was listed also ends in zeros.
+
+	// Only the newest segment can be torn. Any other was synced whole, so it has its head, and only zeros after its
+	// records.
 	if provesDamage(b, seq, end) || (!newest && (len(records) == 0 || !isAllZeros(b[end:]))) {
 		return fault.New("log read", fault.Corrupt, "segment %d at %d", seq, end)
 	}

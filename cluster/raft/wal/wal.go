@@ -55,11 +55,11 @@ type Conf struct {
 	Data  []byte
 }
 
-// LogPosition is a position in the log.
+// LogPosition identifies an entry by its index and term.
 type LogPosition struct{ Index, Term uint64 }
 
-// Batch is the unit that one Save makes durable. If the power fails, all of it, none of it or a part from its start
-// is durable.
+// Batch is one change of the log for Save. If the power fails, all of it, none of it or a part from its start is
+// durable.
 type Batch struct {
 	// Base, if not nil, replaces the whole log by the position of a snapshot. Entries continue after it. Conf is then
 	// required.
@@ -67,8 +67,8 @@ type Batch struct {
 	// Entries are consecutive, and begin at most one after the last entry of the log. They replace the entries that
 	// they overlap.
 	Entries []Entry
-	Hard    *HardState
-	Conf    *Conf
+	Hard    *HardState // nil: unchanged
+	Conf    *Conf      // nil: unchanged
 	// Lazy means that no promise depends on the batch yet. It may wait for the next batch that is not lazy.
 	Lazy bool
 	// SyncLater means that Save only writes the batch. Its entries can be read at once. They are durable after Sync, or
@@ -76,7 +76,7 @@ type Batch struct {
 	SyncLater bool
 }
 
-// Limits.
+// Limits for the contents of a Log.
 const (
 	DataMax = 4 << 20  // bytes of data in an entry
 	ConfMax = 64 << 10 // bytes of a configuration
@@ -104,8 +104,8 @@ type Log struct {
 	segs              []*segment  // the last one is being written
 	buf               []byte      // records not yet written
 	bufferedSlots     []entrySlot // the entries in buf
-	failure           error
-	syncMarkerWritten bool // no save since the last MarkSynced
+	failure           error       // the first failed write or sync; it ends the Log
+	syncMarkerWritten bool        // no save since the last MarkSynced
 
 	mu          sync.RWMutex
 	base        LogPosition // the entry before the first
@@ -116,23 +116,23 @@ type Log struct {
 	cachedBytes int64 // bytes of data in memory
 }
 
-// segment is one file.
+// segment is one file of the log.
 type segment struct {
-	seq          uint64
-	base         LogPosition
+	seq          uint64      // its number, which is also its name
+	base         LogPosition // the entry before its first one
 	file         disk.File
-	size         int64
+	size         int64 // of the file
 	end          int64 // offset of the next record
 	prealloc     disk.PreallocWriter
-	syncedOffset int64
-	hasPlaintext bool // has data that would be encrypted now
+	syncedOffset int64 // the records before this offset are known to be on disk
+	hasPlaintext bool  // has data that would be encrypted now
 }
 
-// entrySlot is the position and the description of an entry.
+// entrySlot describes an entry in memory, and says where its record is.
 type entrySlot struct {
 	term           uint64
 	seg            *segment
-	off            int64
+	off            int64 // of its record in seg
 	kind           uint8
 	size           uint32 // bytes of data
 	cumulativeSize int64  // total size of this entry and of all entries pushed before it, see push
@@ -182,8 +182,8 @@ func (l *Log) Conf() Conf {
 	return l.conf
 }
 
-// Entries returns the entries [lo, hi). It ends early to stay within max bytes of data, but returns at least one
-// entry. The caller must not change the data. Entries returns fault.NotExist when an entry is not in the log, and
+// Entries returns the entries [lo, hi). It ends early to stay within max bytes of data, but returns at least one entry.
+// The caller must not change the data. Entries returns fault.NotExist when an entry is not in the log, and
 // fault.Corrupt when the disk has lost it.
 func (l *Log) Entries(lo, hi, max uint64) ([]Entry, error) {
 	l.mu.RLock()

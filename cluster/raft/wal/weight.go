@@ -2,8 +2,8 @@ package wal
 
 import "sort"
 
-// push appends slots, and adds up the sizes of their data. The caller holds mu, or no other goroutine knows the log
-// yet.
+// push appends slots to the log in memory, and sets their cumulativeSize. The caller holds mu, or no other goroutine
+// knows the log yet.
 func (l *Log) push(slots ...entrySlot) {
 	var sum int64
 	if n := len(l.slots); n > 0 {
@@ -16,13 +16,14 @@ func (l *Log) push(slots ...entrySlot) {
 	}
 }
 
-// Weight returns the weight of the entries after index. An entry weighs the bytes of its data plus the overhead.
+// Weight returns the weight of the entries after index. An entry weighs the bytes of its data plus overhead.
 func (l *Log) Weight(index uint64, overhead int64) int64 {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	return l.weight(index, overhead)
 }
 
+// weight is Weight for a caller that holds mu.
 func (l *Log) weight(index uint64, overhead int64) int64 {
 	n := len(l.slots)
 	skip := int(min(max(index, l.base.Index)-l.base.Index, uint64(n)))
@@ -33,7 +34,7 @@ func (l *Log) weight(index uint64, overhead int64) int64 {
 	return bytes + int64(n-skip)*overhead
 }
 
-// OldestWithin returns the lowest index after which all entries together weigh at most limit.
+// OldestWithin returns the lowest index after which all entries together weigh at most limit, see Weight.
 func (l *Log) OldestWithin(limit, overhead int64) uint64 {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
