@@ -39,11 +39,14 @@ func (c *Core) Resign(now time.Duration) {
 	c.leaseHolder.Resign()
 }
 
+// emptyEntriesMax bounds Core.emptyEntries. Only a peer without a mount collects so many.
+const emptyEntriesMax = 1 << 10
+
 // updateHolder passes the acknowledged entries and the note to the lease holder. Entries without proposals change
 // nothing, so they count as acknowledged without the kernel.
 func (c *Core) updateHolder() {
-	if n := len(c.emptyEntries); n > 1<<10 {
-		c.emptyEntries = slices.Delete(c.emptyEntries, 0, n-1<<10) // only a peer without a mount has so many
+	if n := len(c.emptyEntries); n > emptyEntriesMax {
+		c.emptyEntries = slices.Delete(c.emptyEntries, 0, n-emptyEntriesMax)
 	}
 
 	above := append(slices.Clone(c.kernelAcked.Above), c.emptyEntries...)

@@ -8,6 +8,9 @@ import (
 	"dfs/net/fault"
 )
 
+// proposalOverhead is an upper bound for the encoded size of a proposal without its body.
+const proposalOverhead = 64
+
 // proposalKey identifies a proposal among those of all peers.
 type proposalKey struct{ session, seq uint64 }
 
@@ -105,7 +108,7 @@ func (c *Core) sendDueProposals() {
 			flush()
 		}
 		batch = append(batch, p.proposal)
-		batchSize += len(p.proposal.Body) + 64
+		batchSize += len(p.proposal.Body) + proposalOverhead
 	}
 	flush()
 }
@@ -176,7 +179,7 @@ func (c *Core) packProposals() {
 		n := 0
 		total := 0
 		for n < len(c.lead.queue) && n < entryProposalsMax {
-			size := len(c.lead.queue[n].Body) + 64
+			size := len(c.lead.queue[n].Body) + proposalOverhead
 			if n > 0 && total+size > entryBytesMax {
 				break
 			}
