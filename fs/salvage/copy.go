@@ -255,7 +255,7 @@ func (c *treeCopier) writeFile(ctx context.Context, st meta.Inode, staged *stage
 	// Bytes that only a journal has are newer than the map, so they are written last.
 	end = st.Size
 	for _, rec := range c.drive.journaledWrites[st.Ino] {
-		rec.Each(func(off int64, p []byte) {
+		rec.ForEachRun(func(off int64, p []byte) {
 			if err == nil {
 				err = writeData(off, p)
 			}

@@ -17,8 +17,8 @@ import (
 // recoveredMetadata is the metadata of the files to copy.
 type recoveredMetadata struct {
 	view            *meta.StateView
-	journaledWrites map[meta.Ino][]writeback.JournaledWrites // bytes that only a journal has, the oldest first
-	doubtReasons    map[meta.Ino]string                      // files that may not be whole, with the reason
+	journaledWrites map[meta.Ino][]writeback.Changes // bytes that only a journal has, the oldest first
+	doubtReasons    map[meta.Ino]string              // files that may not be whole, with the reason
 	// sessions whose journal is absent, damaged or cannot be decrypted
 	unreadSessions map[uint64]bool
 

@@ -24,7 +24,7 @@ func (r *salvageRun) applyJournals(ctx context.Context, metadata *tempMetadataSt
 	reader, index := metadata.machine.At(0)
 	layer := meta.NewWriteLayer(reader, meta.WriteSet{})
 	drive := &recoveredMetadata{
-		journaledWrites: map[meta.Ino][]writeback.JournaledWrites{},
+		journaledWrites: map[meta.Ino][]writeback.Changes{},
 		doubtReasons:    map[meta.Ino]string{},
 		unreadSessions:  map[uint64]bool{},
 		gaps:            metadata.gaps,

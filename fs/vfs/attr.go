@@ -366,7 +366,7 @@ func (f *FS) truncate(
 		return 0, err
 	}
 
-	n.file.Observe(res.Inode, writeback.ForeignWriteKnowledge{})
+	n.file.Observe(res.Inode, writeback.Writers{})
 	n.file.Truncated(event, *s, cutTail)
 	s.Mask = 0
 	return res.Index, nil

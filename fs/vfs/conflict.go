@@ -44,7 +44,7 @@ const (
 	conflictPauseMax = 16 * time.Second
 )
 
-func (f *FS) newConflictCopy(r writeback.JournaledWrites) *conflictCopy {
+func (f *FS) newConflictCopy(r writeback.Changes) *conflictCopy {
 	c := &conflictCopy{original: f.lastKnownFile(r.Ino), attrs: r.Attrs(), onCopied: func() {}}
 	c.ino = r.Ino
 	c.add(r)
@@ -130,7 +130,7 @@ func (f *FS) copyIfRemoved(ctx context.Context, run *flushRun) (*conflictCopy, e
 
 	run.node.mu.Lock()
 	r := run.node.file.Changes(run.flush, size)
-	promised := run.flush.Promised() && !run.flush.Lost()
+	promised := run.flush.Promised() && !run.flush.MustDrop()
 	run.node.mu.Unlock()
 	if promised {
 		c := f.newConflictCopy(r)

@@ -234,7 +234,7 @@ func (f *FS) RenewSession(session uint64) {
 // changes. sendDelegationEnds later gives up many such delegations in one op.
 func (f *FS) queueDelegationEnd(n *node) {
 	n.mu.Lock()
-	queued := n.file.QueueEnd()
+	queued := n.file.QueueDelegationEnd()
 	n.mu.Unlock()
 	if !queued {
 		return
@@ -264,7 +264,7 @@ func (f *FS) sendDelegationEnds() {
 	var inos []meta.Ino
 	for _, n := range nodes {
 		n.mu.Lock()
-		if n.file.EndIfQueued() {
+		if n.file.EndDelegationIfQueued() {
 			inos = append(inos, n.ino)
 		}
 		n.mu.Unlock()

@@ -50,7 +50,7 @@ func (f *FS) awaitsDeletion(n *node, st meta.Inode) bool {
 // takes them while the file is open or in the trash, but nobody would look for them there.
 func (f *FS) isLateForNameless(run *flushRun) bool {
 	run.node.mu.Lock()
-	late := run.flush.Late() && !run.flush.Promised() && !run.flush.Lost()
+	late := run.flush.Late() && !run.flush.Promised() && !run.flush.MustDrop()
 	run.node.mu.Unlock()
 	return late && run.node.lastName.Load() != nil && f.lostLastName(run.node.ino)
 }
@@ -84,7 +84,7 @@ func (f *FS) namelessInLog(ino meta.Ino) (nameless bool) {
 // copyUnclosed is copyIfRemoved for the bytes that no close has confirmed. deleted says that the file's other bytes are
 // gone, or soon will be.
 func (f *FS) copyUnclosed(ctx context.Context, run *flushRun, deleted bool) (*conflictCopy, error) {
-	var r writeback.JournaledWrites
+	var r writeback.Changes
 	run.node.mu.Lock()
 	if !run.flush.Promised() {
 		r = run.node.file.Changes(run.flush, 0)

@@ -29,7 +29,7 @@ func (f *FS) flushBatch(ctx context.Context, files []closedFileAwaitingFlush) {
 		}
 
 		f.lockNode(n)
-		fl := n.file.TakeFlush(writeback.FlushOptions{Together: true})
+		fl := n.file.TakeFlush(writeback.FlushOptions{SharesSync: true})
 		f.unlockNode(n)
 		n.unlockFlush()
 		if fl == nil {
@@ -126,9 +126,9 @@ func (f *FS) placeInOneRequest(ctx context.Context, runs []*flushRun, layout pla
 
 	for i, run := range runs {
 		f.stepFlush(run, writeback.PayloadPlacementResult{
-			Payloads: [][]extent.Extent{placed[i]},
-			Notes:    owners[i : i+1],
-			Since:    restartMark,
+			Payloads:    [][]extent.Extent{placed[i]},
+			Notes:       owners[i : i+1],
+			RestartMark: restartMark,
 		})
 	}
 }

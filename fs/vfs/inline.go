@@ -32,7 +32,7 @@ func (f *FS) placeInline(
 	e := extent.NewInline(rand.Uint32(), string(action.Payloads[0].Bytes()[:action.Size]))
 	result.Payloads = [][]extent.Extent{{e}}
 	result.Notes = []blockstore.ExtentOwner{f.extentOwner(ino, action.Payloads[0], action.Session)}
-	result.Since = f.blocks.RestartMark()
+	result.RestartMark = f.blocks.RestartMark()
 	return result, true
 }
 

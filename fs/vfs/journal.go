@@ -163,7 +163,7 @@ func (f *FS) Redo(ctx context.Context, sessions []uint64, body []byte, changed b
 }
 
 // replayIntoBuffer writes r to the buffer of n, and reports whether the journal has it.
-func (f *FS) replayIntoBuffer(ctx context.Context, n *node, r writeback.JournaledWrites) (journaled bool, err error) {
+func (f *FS) replayIntoBuffer(ctx context.Context, n *node, r writeback.Changes) (journaled bool, err error) {
 	if err := n.lockFlushAndDrain(ctx); err != nil {
 		return false, err
 	}

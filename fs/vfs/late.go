@@ -86,14 +86,14 @@ func (f *FS) appliedIndex() uint64 {
 
 // writersOf describes the writes that have led to st. It also returns fault.Busy in the moment before the node has
 // learned of the last one.
-func (f *FS) writersOf(st meta.Inode) (writeback.ForeignWriteKnowledge, error) {
-	w := writeback.ForeignWriteKnowledge{
-		Foreign:   st.Writer != 0 && f.isForeignSession(st.Writer),
-		HeardFrom: math.MaxUint64,
+func (f *FS) writersOf(st meta.Inode) (writeback.Writers, error) {
+	w := writeback.Writers{
+		OtherWroteLast: st.Writer != 0 && f.isForeignSession(st.Writer),
+		HeardFrom:      math.MaxUint64,
 	}
 	if to := f.writesSeen.to.Load(); to != 0 {
 		w.HeardFrom = f.writesSeen.from.Load()
-		if w.Foreign && st.DataGen > to {
+		if w.OtherWroteLast && st.DataGen > to {
 			return w, fault.New("vfs", fault.Busy, "a write of inode %d is being applied", st.Ino)
 		}
 	}

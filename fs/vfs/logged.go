@@ -35,10 +35,10 @@ func (f *FS) placeInLog(n *node, action writeback.PlacePayloads) (result writeba
 
 	n.loggedLayout.Store(&action.Layout)
 	return writeback.PayloadPlacementResult{
-		Payloads: [][]extent.Extent{{piece}},
-		Notes:    []blockstore.ExtentOwner{owner},
-		Since:    f.blocks.RestartMark(),
-		Logged:   sealed,
+		Payloads:    [][]extent.Extent{{piece}},
+		Notes:       []blockstore.ExtentOwner{owner},
+		RestartMark: f.blocks.RestartMark(),
+		Logged:      sealed,
 	}, true
 }
 

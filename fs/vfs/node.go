@@ -187,7 +187,7 @@ func (n *node) hasUnflushed() bool {
 func (n *node) wasEdited() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.file.Edits() > 0
+	return n.file.EditCount() > 0
 }
 
 // lockFlush locks n.turn. The caller needs that lock to begin a flush or to truncate the file. unlockFlush must follow.

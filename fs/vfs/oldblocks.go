@@ -72,7 +72,7 @@ func (f *FS) readBlockGroup(
 		data := make([]byte, span.Bytes())
 		if f.blocks.Read(ctx, span, group[0].Location, data) == nil {
 			for _, b := range group {
-				copy(b.Block[:b.Shown], data[(b.Span.First-span.First)*blockstore.Size:])
+				copy(b.Block[:b.ValidBytes], data[(b.Span.First-span.First)*blockstore.Size:])
 			}
 			return nil, nil
 		}
@@ -94,7 +94,7 @@ func (f *FS) readBlockGroup(
 func (f *FS) readOldBlock(ctx context.Context, ino meta.Ino, b writeback.PartialBlock) error {
 	for isRetry := false; ; isRetry = true {
 		err := f.blocks.Read(ctx, b.Span, b.Location, b.Block)
-		clear(b.Block[b.Shown:])
+		clear(b.Block[b.ValidBytes:])
 		switch {
 		case isRetry && fault.KindOf(err) == fault.NotExist:
 			return fault.WrapKind("vfs read", fault.Damaged, err)

@@ -28,9 +28,9 @@ type rescuedPiece struct {
 }
 
 // add adds the bytes of a record or a flush.
-func (b *rescuedBytes) add(r writeback.JournaledWrites) {
+func (b *rescuedBytes) add(r writeback.Changes) {
 	b.mtime = max(b.mtime, r.Mtime())
-	r.Each(func(off int64, data []byte) {
+	r.ForEachRun(func(off int64, data []byte) {
 		b.pieces = append(b.pieces, rescuedPiece{off: off, end: off + int64(len(data)), data: data})
 	})
 }

@@ -94,7 +94,7 @@ func (f *FS) doAction(ctx context.Context, run *flushRun) writeback.ActionResult
 	case writeback.FetchBlocks:
 		return f.fetchOldBlocks(ctx, run.node.ino, a.Blocks)
 	case writeback.SyncExtents:
-		o, err := f.syncExtents(ctx, a.At, a.Since)
+		o, err := f.syncExtents(ctx, a.Locations, a.RestartMark)
 		if err != nil {
 			return writeback.ActionStopped{Err: err}
 		}
@@ -163,7 +163,7 @@ func (f *FS) stepFlush(run *flushRun, answer writeback.ActionResult) {
 
 	switch a := run.nextAction.(type) {
 	case writeback.AwaitFlush:
-		if !waited { // the flush before this one may be gathering
+		if !waited { // the flush before this one may wait to join it
 			n.flushProgress.Send()
 		}
 		run.progress = n.flushProgress.C()
@@ -214,7 +214,7 @@ func (f *FS) readFlushState(ctx context.Context, ino meta.Ino, action writeback.
 		if err != nil {
 			return err
 		}
-		state.Under, err = action.ReplacedBlocks(v, state.Inode)
+		state.Replaced, err = action.ReplacedBlocks(v, state.Inode)
 		if err != nil {
 			return err
 		}
@@ -250,9 +250,9 @@ func (f *FS) placePayloads(ctx context.Context, n *node, action writeback.PlaceP
 	}
 
 	result := writeback.PayloadPlacementResult{
-		Payloads: make([][]extent.Extent, len(action.Payloads)),
-		Notes:    make([]blockstore.ExtentOwner, len(action.Payloads)),
-		Since:    f.blocks.RestartMark(),
+		Payloads:    make([][]extent.Extent, len(action.Payloads)),
+		Notes:       make([]blockstore.ExtentOwner, len(action.Payloads)),
+		RestartMark: f.blocks.RestartMark(),
 	}
 
 	writes := make([]func() error, len(action.Payloads))

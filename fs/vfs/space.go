@@ -135,7 +135,7 @@ func (f *FS) storePayload(
 		ctx = blockstore.WithOverdraft(ctx, placement.WholeAllowance)
 	}
 
-	stored, firstErr := f.blocks.Write(ctx, data, owner, layout, action.Hard)
+	stored, firstErr := f.blocks.Write(ctx, data, owner, layout, action.WithSync)
 	err := firstErr
 	for action.Promised && errors.Is(err, fault.NoSpace) && layout.Replicas() != 1 {
 		// The spread over zones is given up first, and then one copy at a time.
@@ -144,7 +144,7 @@ func (f *FS) storePayload(
 		} else {
 			layout = layout.As(placement.Redundancy{Copies: max(layout.Replicas(), 2) - 1})
 		}
-		stored, err = f.blocks.Write(ctx, data, owner, layout, action.Hard)
+		stored, err = f.blocks.Write(ctx, data, owner, layout, action.WithSync)
 	}
 
 	if firstErr != nil && err == nil {

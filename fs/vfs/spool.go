@@ -84,7 +84,7 @@ func (f *FS) fillSpool(n *node, limit int64) {
 	f.clearSpool(n)
 	if !n.file.Unflushed() || (f.spooling.Load() && n.file.Cost() <= limit && n.file.Repeatable()) {
 		n.spool.incomplete = false
-		n.spool.editCount = n.file.Edits()
+		n.spool.editCount = n.file.EditCount()
 		n.file.ForEachWrite(func(off int64, p []byte) { f.addToSpool(n, off, p) })
 	}
 }
@@ -92,7 +92,7 @@ func (f *FS) fillSpool(n *node, limit int64) {
 // checkSpool brings the copy up to date after any event, and reports whether it has all changes.
 func (f *FS) checkSpool(n *node) bool {
 	s := &n.spool
-	if s.incomplete || s.editCount != n.file.Edits() || !n.file.Unflushed() || !n.file.Repeatable() {
+	if s.incomplete || s.editCount != n.file.EditCount() || !n.file.Unflushed() || !n.file.Repeatable() {
 		f.fillSpool(n, spoolWriteMax)
 	}
 	return !s.incomplete

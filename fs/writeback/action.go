@@ -36,7 +36,7 @@ type (
 	PlacePayloads struct {
 		Payloads []Payload
 		Layout   placement.Layout
-		Hard     bool   // sync the extents before the answer
+		WithSync bool   // sync the extents before the answer
 		Session  uint64 // the session that owns the extents until they are committed
 		Size     int64  // size of the file after the flush; a tiny file may be stored in its inode
 		Promised bool   // a close has reported success for some of the bytes, so fewer copies are better than none
@@ -45,11 +45,10 @@ type (
 		MayLog bool
 	}
 
-	// SyncExtents: sync the extents at these locations, which were stored after the timestamp Since. Answer with
-	// SyncResult.
+	// SyncExtents: sync the extents at these locations, which were stored after RestartMark. Answer with SyncResult.
 	SyncExtents struct {
-		At    []placement.ExtentLocation
-		Since uint64
+		Locations   []placement.ExtentLocation
+		RestartMark uint64
 	}
 
 	// ProposeCommit: propose Op to the log, which must refuse it if Session has ended. Answer with ProposeResult.
@@ -65,7 +64,7 @@ type (
 	// DivertToConflictCopy: put the changes into a conflict copy, because the file has newer bytes. Answer with
 	// ConflictCopyDone.
 	DivertToConflictCopy struct {
-		Changes JournaledWrites
+		Changes Changes
 		To      *ConflictCopy
 		More    bool // later flushes add to the same copy
 	}
@@ -113,10 +112,10 @@ type (
 
 	// FileStateResult answers ReadFileState.
 	FileStateResult struct {
-		Index   uint64 // log index of the state that was read
-		Inode   meta.Inode
-		Writers ForeignWriteKnowledge
-		Under   extent.Map // the blocks that the flush replaces; see ReadFileState.ReplacedBlocks
+		Index    uint64 // log index of the state that was read
+		Inode    meta.Inode
+		Writers  Writers
+		Replaced extent.Map // the blocks that the flush replaces; see ReadFileState.ReplacedBlocks
 		// Blocks has the current extent of each block that ReadFileState.PartialBlocks lists. It is zero for a hole.
 		Blocks []extent.Extent
 	}
@@ -127,10 +126,10 @@ type (
 
 	// PayloadPlacementResult answers PlacePayloads. Even if Err is set, some payloads may have been stored.
 	PayloadPlacementResult struct {
-		Payloads [][]extent.Extent        // each payload's extents, with offsets from its start; nil if it failed
-		Notes    []blockstore.ExtentOwner // for each payload, the note that was stored with its extents
-		Since    uint64                   // vfs.PeerExtentSyncer.RestartMark from before the extents were stored
-		Err      error
+		Payloads    [][]extent.Extent        // each payload's extents, with offsets from its start; nil if it failed
+		Notes       []blockstore.ExtentOwner // for each payload, the note that was stored with its extents
+		RestartMark uint64                   // vfs.PeerExtentSyncer.RestartMark from before the extents were stored
+		Err         error
 		// Logged is set if no peer was asked. The commit must carry this extent, which counts as synced then.
 		Logged *blockstore.Extent
 	}
@@ -167,8 +166,8 @@ func (ProposeResult) result()          {}
 // PartialBlock is an existing block of which the flush overwrites only some bytes, and so must read the others.
 type PartialBlock struct {
 	extent.Extent
-	Block []byte // FetchBlocks reads the content into this buffer
-	Shown int64  // so many bytes at the start of the block belong to the file; the rest counts as zeros
+	Block      []byte // FetchBlocks reads the content into this buffer
+	ValidBytes int64  // so many bytes at the start of the block belong to the file; the rest counts as zeros
 }
 
 // StoredExtent is an extent and the note with which it was stored.

@@ -27,7 +27,7 @@ type File struct {
 	// retries has older change sets, which must be committed one by one before the buffer. Most of them come from
 	// failed flushes.
 	retries     []changeSet
-	editCount   uint64           // see Edits
+	editCount   uint64           // see EditCount
 	lastChange  time.Time        // time of the last change
 	firstChange time.Time        // time of the oldest buffered change, or earlier; zero: none
 	flushes     []*Flush         // in the order of their commits; a failed flush stays here until the others have ended
@@ -35,7 +35,7 @@ type File struct {
 
 	delegated         bool  // this mount alone may change the file
 	resizing          bool  // an op that sets the size is in progress
-	endQueued         bool  // see QueueEnd
+	endQueued         bool  // see QueueDelegationEnd
 	committedSize     int64 // committed size of the file; valid while the file is delegated
 	maxLogSize        int64 // the committed size if all proposed ops were applied, even unknown commits
 	flushDelayed      bool  // the file was closed, and its flush follows in the background

@@ -89,7 +89,7 @@ func (fx *fileFixture) performAction(action FlushAction) ActionResult {
 			Blocks: make([]extent.Extent, len(a.PartialBlocks(fx.committedSize))),
 		}
 	case PlacePayloads:
-		p := PayloadPlacementResult{Since: 1}
+		p := PayloadPlacementResult{RestartMark: 1}
 		for _, payload := range a.Payloads {
 			fx.lastExtentID++
 			span := blockstore.Span{

@@ -30,7 +30,7 @@ type Flush struct {
 	changeSet
 	end              int64  // the file has at least this size afterwards; 0: no effect on the size
 	syncRequested    bool   // see FlushOptions.Sync
-	sharesSync       bool   // see FlushOptions.Together
+	sharesSync       bool   // see FlushOptions.SharesSync
 	endDelegation    bool   // give up the delegation with the commit
 	completesRecord  uint64 // the commit makes the journal records up to this number obsolete; 0: none
 	sharedWithReader bool   // a reader may still use the memory of the bytes, so it must not be reused
@@ -62,11 +62,11 @@ type Flush struct {
 type commitTry struct {
 	earlierTries int
 	wasOldest    bool           // no earlier flush was in progress when this try read the file's state
-	contended    bool           // other mounts write to the file, so this try reads FileStateResult.Under
+	contended    bool           // other mounts write to the file, so this try reads FileStateResult.Replaced
 	hasBase      bool           // this try has read the file's state, and the field "base" is set
 	base         commitBase     // the state on which the commit builds
 	toFetch      []PartialBlock // existing blocks that must still be read
-	withSync     bool           // see PlacePayloads.Hard
+	withSync     bool           // see PlacePayloads.WithSync
 	syncDone     bool           // at least one holder of each extent has synced it
 	bytesPlaced  bool           // the bytes are placed, so the flush can join others
 	maybeApplied *meta.Commit   // a failed op that may still be applied
@@ -81,7 +81,7 @@ type commitBase struct {
 	index    uint64 // log index of that state
 	inode    meta.Inode
 	session  uint64     // this mount's session when it read that state
-	replaced extent.Map // see FileStateResult.Under
+	replaced extent.Map // see FileStateResult.Replaced
 }
 
 // commitProposal is an op that has been proposed but not answered, so its log index is unknown.
@@ -96,7 +96,7 @@ type commitProposal struct {
 // FlushOptions selects what a flush does.
 type FlushOptions struct {
 	Sync          bool // a program asks for the bytes to be durable
-	Together      bool // the caller answers the SyncExtents actions of several files with one sync
+	SharesSync    bool // the caller answers the SyncExtents actions of several files with one sync
 	EndDelegation bool // the Commit op also ends the file's delegation
 }
 
@@ -132,10 +132,10 @@ func (f *File) EndDelegation() {
 	}
 }
 
-// QueueEnd marks the delegation as no longer needed. The caller collects such files, and ends their delegations in one
-// op. Any change of the file clears the mark. QueueEnd returns false if the file is not delegated, is already marked,
-// or has uncommitted changes.
-func (f *File) QueueEnd() bool {
+// QueueDelegationEnd marks the delegation as no longer needed. The caller collects such files, and ends their
+// delegations in one op. Any change of the file clears the mark. QueueDelegationEnd returns false if the file is not
+// delegated, is already marked, or has uncommitted changes.
+func (f *File) QueueDelegationEnd() bool {
 	if !f.delegated || f.endQueued || f.Unflushed() {
 		return false
 	}
@@ -143,8 +143,8 @@ func (f *File) QueueEnd() bool {
 	return true
 }
 
-// EndIfQueued ends the delegation if the mark of QueueEnd is still set, and reports whether it did.
-func (f *File) EndIfQueued() bool {
+// EndDelegationIfQueued ends the delegation if the mark of QueueDelegationEnd is still set, and reports whether it did.
+func (f *File) EndDelegationIfQueued() bool {
 	ended := f.endQueued && f.delegated && !f.Unflushed()
 	f.delegated = f.delegated && !ended
 	f.endQueued = false
@@ -163,7 +163,7 @@ func (f *File) TakeFlush(opts FlushOptions) *Flush {
 		return nil
 	}
 
-	fl := &Flush{syncRequested: opts.Sync, sharesSync: opts.Together}
+	fl := &Flush{syncRequested: opts.Sync, sharesSync: opts.SharesSync}
 
 	// The tail is older than the other bytes, and needs a commit of its own. The rest stays for the next flush.
 	if len(oldest.tail) > 0 && (!oldest.bytes.empty() || oldest.extendTo > 0) {
@@ -493,5 +493,5 @@ func (f *File) noteUnknownApplied(fl *Flush, u *unknownCommit, index uint64) {
 	fl.pieces = newPieces(blockRangesOf(fl.bytes.allRuns()))
 }
 
-// Lost reports whether the bytes of the flush must be dropped, because this mount has lost its locks (LoseLocks).
-func (fl *Flush) Lost() bool { return fl.dropReason != nil }
+// MustDrop reports whether the bytes of the flush must be dropped, because this mount has lost its locks (LoseLocks).
+func (fl *Flush) MustDrop() bool { return fl.dropReason != nil }

@@ -33,8 +33,8 @@ func (fx *fileFixture) stepUntil(flush *Flush, want FlushAction) {
 	}
 }
 
-// gatherWindows returns a flush that has the first n windows.
-func (fx *fileFixture) gatherWindows(n int64) *Flush {
+// joinWindows returns a flush that has the first n windows.
+func (fx *fileFixture) joinWindows(n int64) *Flush {
 	fx.Helper()
 	flush := fx.writeWindow(0)
 	for w := int64(1); w < n; w++ {
@@ -49,17 +49,17 @@ func (fx *fileFixture) gatherWindows(n int64) *Flush {
 
 func TestWindowsShareACommitUntilTheBufferIsFull(t *testing.T) {
 	fx := newFileFixture(t)
-	fx.stepUntil(fx.gatherWindows(7), EndFlush{})
+	fx.stepUntil(fx.joinWindows(7), EndFlush{})
 	if len(fx.ops) != 1 || len(fx.ops[0].Extents) != 7 || fx.committedSize != 7*WindowBytes || fx.file.Cost() != 0 {
 		t.Errorf("ops %+v leave %d bytes", fx.ops, fx.file.Cost())
 	}
 }
 
-func TestCloseTakesGatheredWindowsAlong(t *testing.T) {
+func TestCloseTakesJoinedWindowsAlong(t *testing.T) {
 	fx := newFileFixture(t)
 	fx.file.Delegate(0)
 	fx.file.SetAttrs(fx.nextEvent(), meta.SetAttr{Mask: meta.SetMode, Mode: 0o600})
-	flush := fx.gatherWindows(2)
+	flush := fx.joinWindows(2)
 	fx.file.SetAttrs(fx.nextEvent(), meta.SetAttr{Mask: meta.SetMtime, Mtime: 5})
 
 	last := fx.file.TakeFlush(FlushOptions{EndDelegation: true})
@@ -77,7 +77,7 @@ func TestCloseTakesGatheredWindowsAlong(t *testing.T) {
 	}
 }
 
-func TestGatheredWindowsAreCommittedOnInterruption(t *testing.T) {
+func TestJoinedWindowsAreCommittedOnInterruption(t *testing.T) {
 	for name, event := range map[string]func(*fileFixture){
 		"a caller waits": func(fx *fileFixture) { fx.file.ExpediteLastFlush() },
 		"time passes":    func(fx *fileFixture) { fx.event.Now = fx.event.Now.Add(joinWaitMax) },
@@ -89,7 +89,7 @@ func TestGatheredWindowsAreCommittedOnInterruption(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			fx := newFileFixture(t)
-			flush := fx.gatherWindows(2)
+			flush := fx.joinWindows(2)
 			fx.stepUntil(flush, AwaitFlushWithTimeout{})
 			event(fx)
 			fx.stepUntil(flush, EndFlush{})
@@ -112,9 +112,9 @@ func TestPartialBlockWaitsForTheJoinedFlush(t *testing.T) {
 	}
 }
 
-func TestFailedCommitKeepsAllGatheredWindows(t *testing.T) {
+func TestFailedCommitKeepsAllJoinedWindows(t *testing.T) {
 	fx := newFileFixture(t)
-	flush := fx.gatherWindows(3)
+	flush := fx.joinWindows(3)
 	fx.rewriteResult = fx.loseProposeResult
 	if fx.runFlush(flush) == nil {
 		t.Fatal("the flush hides its failure")

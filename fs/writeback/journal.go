@@ -183,23 +183,23 @@ func (f *File) RecordFailed(number uint64) {
 func (f *File) JournalFailed() { f.liveRecords = nil }
 
 // ReadChanges decodes the body of a KindChanges record.
-func ReadChanges(body []byte) (r JournaledWrites, err error) {
+func ReadChanges(body []byte) (c Changes, err error) {
 	reader := wire.NewReader(body)
-	r.Ino = meta.Ino(reader.Uint())
-	r.number = reader.Uint()
-	r.Writer = reader.Uint()
-	r.set.extendTo = reader.Int()
-	r.set.mtime = meta.Time(reader.Int())
+	c.Ino = meta.Ino(reader.Uint())
+	c.number = reader.Uint()
+	c.Writer = reader.Uint()
+	c.set.extendTo = reader.Int()
+	c.set.mtime = meta.Time(reader.Int())
 
 	op, err := meta.Decode(reader.Bytes(1 << 16))
 	if err != nil {
-		return r, err
+		return c, err
 	}
 	attrs, ok := op.(meta.SetAttr)
 	if !ok {
-		return r, fault.New("journal", fault.Corrupt, "a record with %T", op)
+		return c, fault.New("journal", fault.Corrupt, "a record with %T", op)
 	}
-	r.set.attrs = attrs
+	c.set.attrs = attrs
 
 	var runs []byteRun
 	var sizes []int
@@ -209,10 +209,10 @@ func ReadChanges(body []byte) (r JournaledWrites, err error) {
 	}
 	for i, size := range sizes {
 		if data := reader.Fixed(size); runs[i].off >= 0 && runs[i].off <= meta.SizeMax-int64(size) {
-			r.set.bytes.write(runs[i].off, data)
+			c.set.bytes.write(runs[i].off, data)
 		}
 	}
-	return r, reader.Done()
+	return c, reader.Done()
 }
 
 // IsRecordCompleted reports whether the file st has the commit that completes the KindChanges record with this number.
@@ -223,22 +223,22 @@ func IsRecordCompleted(st meta.Inode, number uint64) bool {
 
 // Replay adds the changes of a record to the File, and reports whether it has prepared a new record for them. No flush
 // may be in progress, because its commit would revoke the new record.
-func (f *File) Replay(ev EventContext, r JournaledWrites) bool {
-	f.Adopt(ev, r)
+func (f *File) Replay(ev EventContext, c Changes) bool {
+	f.Adopt(ev, c)
 	return f.prepareRecord(ev)
 }
 
 // Adopt adds the changes to the File as promised ones, like Replay, but prepares no record for them.
-func (f *File) Adopt(ev EventContext, r JournaledWrites) {
+func (f *File) Adopt(ev EventContext, c Changes) {
 	rewritten := f.writtenSinceClose
 	f.touch(ev)
 	f.writtenSinceClose = rewritten // the record stands for a close
 
-	r.set.promised = true
-	r.set.conflictState = conflictState{priorIndex: ev.Applied, truncGen: f.truncGen}
-	r.set.attrsAtLastWrite = r.set.attrs // the record does not say whether they were set before the bytes
-	f.mergeChanges(r.set, 0)
-	f.buffered.mtime = r.set.mtime
+	c.set.promised = true
+	c.set.conflictState = conflictState{priorIndex: ev.Applied, truncGen: f.truncGen}
+	c.set.attrsAtLastWrite = c.set.attrs // the record does not say whether they were set before the bytes
+	f.mergeChanges(c.set, 0)
+	f.buffered.mtime = c.set.mtime
 	f.recordUpToDate = false
 }
 

@@ -121,21 +121,21 @@ func (c *changeSet) overlaps(ranges ...Range) (found bool) {
 	return found
 }
 
-// ForeignWriteKnowledge says what the caller knows about the mounts that have written a state of the file.
-type ForeignWriteKnowledge struct {
-	Foreign   bool   // another mount has written last
-	HeardFrom uint64 // File.NoteOtherWrite has got all writes after this log index
+// Writers says what the caller knows about the mounts that have written a state of the file.
+type Writers struct {
+	OtherWroteLast bool   // another mount has written last
+	HeardFrom      uint64 // File.NoteOtherWrite has got all writes after this log index
 }
 
 // Observe marks the changes as overtaken if the state st may have writes of other mounts that NoteOtherWrite has
 // missed. Such writes may have been anywhere in the file.
-func (f *File) Observe(st meta.Inode, w ForeignWriteKnowledge) {
+func (f *File) Observe(st meta.Inode, w Writers) {
 	f.truncGen = max(f.truncGen, st.TruncGen)
 	for c := range f.uncommitted() {
 		// A write may be missed if the file was written after c began, and NoteOtherWrite has not got all writes since
 		// then. The inode names only the last writer. If that is this mount, an earlier writer is suspected only if
 		// another mount is known to write to the file.
-		if c.priorIndex < min(w.HeardFrom, st.DataGen) && (w.Foreign || f.otherWriteIndex != 0) {
+		if c.priorIndex < min(w.HeardFrom, st.DataGen) && (w.OtherWroteLast || f.otherWriteIndex != 0) {
 			c.overtaken = c.overtaken || st.TruncGen > c.truncGen || c.overlaps(Range{End: infinity})
 		}
 	}
@@ -217,8 +217,8 @@ func (fl *Flush) handleDiverted() {
 }
 
 // ReplacedBlocks returns the blocks of the file st in the view v that the flush will replace, for
-// FileStateResult.Under. It returns nil unless other mounts write to the file. The caller need not hold its lock on the
-// File.
+// FileStateResult.Replaced. It returns nil unless other mounts write to the file. The caller need not hold its lock on
+// the File.
 func (s ReadFileState) ReplacedBlocks(v meta.View, st meta.Inode) (replaced extent.Map, err error) {
 	if !s.flush.try.contended {
 		return nil, nil

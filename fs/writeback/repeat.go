@@ -8,8 +8,8 @@ import "slices"
 // AtEnd stands for the offset of appended bytes that have none yet.
 const AtEnd = int64(-1)
 
-// Edits returns how many writes, and changes of the size or the attributes, have gone into the buffer.
-func (f *File) Edits() uint64 { return f.editCount }
+// EditCount returns how many writes, and changes of the size or the attributes, have gone into the buffer.
+func (f *File) EditCount() uint64 { return f.editCount }
 
 // AppendOffset returns the offset that Append would give its bytes now, or AtEnd.
 func (f *File) AppendOffset() int64 {

@@ -192,7 +192,7 @@ func (fl *Flush) handleFileState(ev EventContext, result FileStateResult) {
 	}
 
 	try.hasBase = true
-	try.base = commitBase{result.Index, result.Inode, ev.Session, result.Under}
+	try.base = commitBase{result.Index, result.Inode, ev.Session, result.Replaced}
 	unplaceExpired(fl.pieces, ev.Session, fl.committedTo)
 	if len(fl.tail) > 0 {
 		fl.pieces = append(slices.DeleteFunc(fl.pieces, isUncommitted), newPieces(blockRangesAt(size, fl.tail))...)
@@ -262,10 +262,10 @@ func (fl *Flush) handlePlaced(result PayloadPlacementResult) error {
 			note.Off += e.Off
 			fl.storedExtents = append(fl.storedExtents, StoredExtent{e, note})
 		}
-		toPlace[i].assignExtents(extents, try.base.session, result.Since)
+		toPlace[i].assignExtents(extents, try.base.session, result.RestartMark)
 	}
 
-	// PlacePayloads.Hard syncs the new extents, but not those that an earlier try has stored.
+	// PlacePayloads.WithSync syncs the new extents, but not those that an earlier try has stored.
 	fl.synced = result.Err == nil && try.withSync && (fl.synced || !placedEarlier)
 	try.syncDone = fl.synced
 	return result.Err

@@ -36,9 +36,9 @@ func (o SyncOutcome) covers(l placement.ExtentLocation) bool {
 
 // With returns one action that syncs the extents of both s and other.
 func (s SyncExtents) With(other SyncExtents) SyncExtents {
-	sum := SyncExtents{slices.Clone(s.At), earlierMark(s.Since, other.Since)}
-	for _, l := range other.At {
-		sum.At = appendLocation(sum.At, l)
+	sum := SyncExtents{slices.Clone(s.Locations), earlierMark(s.RestartMark, other.RestartMark)}
+	for _, l := range other.Locations {
+		sum.Locations = appendLocation(sum.Locations, l)
 	}
 	return sum
 }

@@ -13,7 +13,7 @@ func TestWindowsShareOneSync(t *testing.T) {
 			}
 			return result
 		}
-		if err := fx.runFlush(fx.gatherWindows(7)); err != nil || len(fx.ops) != 1 || syncs != 1 || !fx.ops[0].Synced {
+		if err := fx.runFlush(fx.joinWindows(7)); err != nil || len(fx.ops) != 1 || syncs != 1 || !fx.ops[0].Synced {
 			t.Errorf("over %d bytes: %d commits, %d syncs, %v", size, len(fx.ops), syncs, err)
 		}
 	}

@@ -193,14 +193,14 @@ func (m *mount) performAction(flush *runningFlush) writeback.ActionResult {
 				m.fail("a block to be completed is lost")
 				return writeback.ActionStopped{Err: fault.Damaged}
 			}
-			copy(b.Block[:b.Shown], data)
+			copy(b.Block[:b.ValidBytes], data)
 		}
 		return writeback.FetchResult{Missed: missed}
 	case writeback.PlacePayloads:
 		return m.place(a)
 	case writeback.SyncExtents:
 		var outcome writeback.SyncOutcome
-		if a.Since <= m.disk.restarts {
+		if a.RestartMark <= m.disk.restarts {
 			outcome.Restarted = onlyPeer
 		}
 		m.disk.sync()
@@ -232,7 +232,7 @@ func blockAt(list extent.Map, off int64) extent.Extent {
 
 // place carries out PlacePayloads. It puts the bytes into the inode, into the commit or into the extent store.
 func (m *mount) place(action writeback.PlacePayloads) writeback.ActionResult {
-	p := writeback.PayloadPlacementResult{Since: m.disk.restarts + 1}
+	p := writeback.PayloadPlacementResult{RestartMark: m.disk.restarts + 1}
 	if m.opts.TinyFile && action.Size <= extent.InlineMax {
 		e := extent.NewInline(m.rng.Uint32(), string(action.Payloads[0].Bytes()[:action.Size]))
 		p.Payloads = [][]extent.Extent{{e}}
@@ -260,7 +260,8 @@ func (m *mount) place(action writeback.PlacePayloads) writeback.ActionResult {
 		if m.opts.Break == KeepSessionExtents {
 			session = m.session
 		}
-		p.Payloads = append(p.Payloads, m.disk.put(payload.Bytes(), session, action.Hard && m.opts.Break != SkipSync))
+		synced := action.WithSync && m.opts.Break != SkipSync
+		p.Payloads = append(p.Payloads, m.disk.put(payload.Bytes(), session, synced))
 	}
 	return p
 }

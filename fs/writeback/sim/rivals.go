@@ -94,8 +94,8 @@ func (m *mount) isForeign(session uint64) bool {
 
 // addWriters adds to the answer of a ReadFileState what the mount knows about other mounts' writes.
 func (m *mount) addWriters(action writeback.ReadFileState, v meta.View, result *writeback.FileStateResult) {
-	result.Writers = writeback.ForeignWriteKnowledge{Foreign: m.isForeign(result.Inode.Writer), HeardFrom: m.heardFrom}
-	result.Under, _ = action.ReplacedBlocks(v, result.Inode)
+	result.Writers = writeback.Writers{OtherWroteLast: m.isForeign(result.Inode.Writer), HeardFrom: m.heardFrom}
+	result.Replaced, _ = action.ReplacedBlocks(v, result.Inode)
 }
 
 // recordFence tells the model that the mount's unclosed bytes will not reach the file.
@@ -132,7 +132,7 @@ func (m *mount) divert(a writeback.DivertToConflictCopy) writeback.ActionResult 
 	if m.faultOccurs(4) {
 		return writeback.ActionStopped{Err: fault.NoSpace}
 	}
-	a.Changes.Each(func(_ int64, data []byte) {
+	a.Changes.ForEachRun(func(_ int64, data []byte) {
 		for ; m.opts.Rivals && len(data) > 0; data = data[m.slotBytes():] {
 			m.markEnded(m.rivalWrites[binary.BigEndian.Uint32(data)-1])
 		}
