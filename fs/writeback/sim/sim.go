@@ -82,7 +82,7 @@ type Options struct {
 	Blackouts   bool // all machines lose power; see blackout.go
 	OldMounts   bool // mounts commit the ends of files unsynced, as those of 0.5.0 do
 	Appends     bool // both mounts append, and nothing else happens
-	Shared      bool // both mounts write to different bytes of the same blocks, see shared.go
+	Shared      bool // both mounts write to different bytes of the same blocks, see cells.go
 	Rivals      bool // both mounts write to the same bytes, see rivals.go
 	Crowded     bool // with Rivals: they write to only 512 bytes, truncate often, and seldom lose their leases
 	// Raft makes the log real, see raft.go. Crashes then causes all faults of package rafttest. A seed repeats only if
