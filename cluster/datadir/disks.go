@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"dfs/blockstore/disks"
-	"dfs/cluster/mountinfo"
 	"dfs/net/fault"
+	"dfs/net/mountinfo"
 )
 
 // DiskOptions returns the options of the disks of a peer that do not depend on its cluster. mount is its mount point.

@@ -5,7 +5,7 @@ package datadir
 import (
 	"testing"
 
-	"dfs/cluster/mountinfo"
+	"dfs/net/mountinfo"
 )
 
 func TestAllowDiskRefusesUnmountedDisksAndDrives(t *testing.T) {

@@ -13,11 +13,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"dfs/cluster/mountinfo"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/host/firewall"
 	"dfs/cmd/internal/host/samba"
 	"dfs/net/fault"
+	"dfs/net/mountinfo"
 )
 
 func (x *app) serveSambaCmd() *cobra.Command {

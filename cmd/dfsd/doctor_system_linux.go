@@ -11,11 +11,11 @@ import (
 	"strings"
 
 	"dfs/blockstore/disks"
-	"dfs/cluster/mountinfo"
 	"dfs/cluster/suspend"
 	"dfs/cmd/internal/host/peerconf"
 	"dfs/cmd/internal/host/samba"
 	"dfs/net/cluster"
+	"dfs/net/mountinfo"
 )
 
 // checkSystem checks the other programs of this machine that can harm a peer. Absent ones give no finding.

@@ -5,10 +5,10 @@ import (
 	"testing"
 	"testing/fstest"
 
-	"dfs/cluster/mountinfo"
 	"dfs/cluster/suspend"
 	"dfs/cmd/internal/host/peerconf"
 	"dfs/net/cluster"
+	"dfs/net/mountinfo"
 )
 
 func TestDoctorNamesPathsThatTimeshiftRollsBack(t *testing.T) {

@@ -5,8 +5,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"dfs/cluster/mountinfo"
 	"dfs/net/clock"
+	"dfs/net/mountinfo"
 )
 
 // watchMount calls changed whenever the drive may have been mounted or unmounted, until ctx ends.

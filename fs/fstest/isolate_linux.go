@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"dfs/cluster/mountinfo"
+	"dfs/net/mountinfo"
 	"dfs/net/testenv"
 )
 

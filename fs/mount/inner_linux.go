@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"dfs/cluster/mountinfo"
+	"dfs/net/mountinfo"
 )
 
 // NestedMountFinder finds the file systems that are mounted inside a drive, in the mount namespaces of all processes

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"dfs/cluster/mountinfo"
+	"dfs/net/mountinfo"
 )
 
 func TestNestedMountsOnTheDriveAreFound(t *testing.T) {

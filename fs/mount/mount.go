@@ -9,8 +9,8 @@ import (
 	"errors"
 	"path/filepath"
 
-	"dfs/cluster/mountinfo"
 	"dfs/net/fault"
+	"dfs/net/mountinfo"
 )
 
 // CheckPoint returns nil if a drive can be mounted at point. On Windows, point must be a free drive letter or a

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"dfs/cluster/mountinfo"
+	"dfs/net/mountinfo"
 	"dfs/net/procstat"
 )
 

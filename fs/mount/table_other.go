@@ -2,7 +2,7 @@
 
 package mount
 
-import "dfs/cluster/mountinfo"
+import "dfs/net/mountinfo"
 
 // Table returns nothing, because this package cannot read this system's mounts.
 func Table() ([]mountinfo.Mount, error) { return nil, nil }

@@ -10,9 +10,9 @@ import (
 	"testing"
 
 	"dfs/cluster/admin"
-	"dfs/cluster/mountinfo"
 	"dfs/cmd/internal/copying/backup"
 	"dfs/net/cluster"
+	"dfs/net/mountinfo"
 	"dfs/net/testenv"
 )
 

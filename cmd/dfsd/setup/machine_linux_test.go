@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"dfs/cluster/admin"
-	"dfs/cluster/mountinfo"
 	"dfs/cmd/dfsd/hook"
+	"dfs/net/mountinfo"
 )
 
 // newScriptedTerminal returns a terminal that gives these lines, and then Enter.

@@ -7,13 +7,13 @@ import (
 	"slices"
 	"strings"
 
-	"dfs/cluster/mountinfo"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/host/mounttab"
 	"dfs/cmd/internal/host/peerconf"
 	"dfs/cmd/internal/host/peerdir"
 	"dfs/net/cluster"
 	"dfs/net/fault"
+	"dfs/net/mountinfo"
 )
 
 // dataFolder is the data directory at the top of a further disk.

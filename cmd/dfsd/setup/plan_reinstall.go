@@ -9,11 +9,11 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cluster/datadir"
-	"dfs/cluster/mountinfo"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/host/peerdir"
 	"dfs/net/cluster"
 	"dfs/net/fault"
+	"dfs/net/mountinfo"
 )
 
 // keptDataQuestion has no flag of its own: a script names the directory in --data.

@@ -13,8 +13,8 @@ import (
 	"strconv"
 	"strings"
 
-	"dfs/cluster/mountinfo"
 	"dfs/net/fault"
+	"dfs/net/mountinfo"
 )
 
 // ownGroupName is the name of the child for the processes of dfs itself.

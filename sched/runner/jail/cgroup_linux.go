@@ -16,8 +16,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"dfs/cluster/mountinfo"
 	"dfs/net/fault"
+	"dfs/net/mountinfo"
 	"dfs/sched/runner/cgroup"
 )
 

@@ -18,8 +18,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"dfs/cluster/mountinfo"
 	"dfs/net/fault"
+	"dfs/net/mountinfo"
 	"dfs/net/procstat"
 	"dfs/sched/runner/prereq"
 )

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"dfs/cluster/mountinfo"
+	"dfs/net/mountinfo"
 	"dfs/sched/runner/cgroup"
 )
 

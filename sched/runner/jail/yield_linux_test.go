@@ -6,7 +6,7 @@ import (
 	"os/exec"
 	"testing"
 
-	"dfs/cluster/mountinfo"
+	"dfs/net/mountinfo"
 	"dfs/net/testenv"
 )
 

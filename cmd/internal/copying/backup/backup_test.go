@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"dfs/cluster/admin"
-	"dfs/cluster/mountinfo"
+	"dfs/net/mountinfo"
 )
 
 func needUnixPaths(t *testing.T) {

@@ -14,11 +14,11 @@ import (
 	"time"
 
 	"dfs/cluster/admin"
-	"dfs/cluster/mountinfo"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/host/mounttab"
 	"dfs/cmd/internal/host/peerconf"
 	"dfs/net/fault"
+	"dfs/net/mountinfo"
 )
 
 // Repository is the place of a repository as restic writes it: an absolute path, or SCHEME:ADDRESS. It has no secret.

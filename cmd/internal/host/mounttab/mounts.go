@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 
-	"dfs/cluster/mountinfo"
 	"dfs/cmd/internal/cli"
+	"dfs/net/mountinfo"
 )
 
 // Mount is one of our mounts, as the kernel lists it.

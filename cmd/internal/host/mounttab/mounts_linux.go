@@ -10,11 +10,11 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"dfs/cluster/mountinfo"
 	"dfs/cmd/internal/cli"
 	"dfs/fs/meta"
 	"dfs/fs/mount"
 	"dfs/net/fault"
+	"dfs/net/mountinfo"
 )
 
 // Mounts lists our mounts on this machine, in this process's mount namespace.
