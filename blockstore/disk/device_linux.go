@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"dfs/net/mountinfo"
 )
 
 // devicesOf returns the directories in sysfs of the block device that holds dir, and then of those beneath it. It
@@ -19,7 +21,7 @@ func devicesOf(dir string) []string {
 	}
 	dev := uint64(st.Dev)
 	if unix.Major(dev) == 0 { // btrfs invents device numbers
-		source, _ := mountOf(dir)
+		source := mountOf(dir).Source
 		if !strings.HasPrefix(source, "/dev/") || unix.Stat(source, &st) != nil || st.Mode&unix.S_IFMT != unix.S_IFBLK {
 			return nil
 		}
@@ -28,33 +30,22 @@ func devicesOf(dir string) []string {
 	return withLowerDevices(fmt.Sprintf("/sys/dev/block/%d:%d", unix.Major(dev), unix.Minor(dev)))
 }
 
-// mountOf returns the source and the type of the file system that is mounted at or above dir.
-func mountOf(dir string) (source, fsType string) {
+// mountOf returns the mount that holds dir, or the zero Mount.
+func mountOf(dir string) mountinfo.Mount {
 	dir, _ = filepath.Abs(dir)
 	dir, _ = filepath.EvalSymlinks(dir)
-	table, _ := os.ReadFile("/proc/self/mounts")
-	longest := 0
-	for line := range strings.Lines(string(table)) { // later mounts cover earlier ones
-		device, rest, _ := strings.Cut(line, " ")
-		point, rest, _ := strings.Cut(rest, " ")
-		point = strings.TrimSuffix(strings.ReplaceAll(point, `\040`, " "), "/") + "/"
-		if len(point) >= longest && strings.HasPrefix(dir+"/", point) {
-			source = device
-			longest = len(point)
-			fsType, _, _ = strings.Cut(rest, " ")
-		}
-	}
-	return source, fsType
+	mounts, _ := mountinfo.Read(mountinfo.Self)
+	return mountinfo.Containing(mounts, dir)
 }
 
 // poolOf names the space that dir shares with other subvolumes or datasets, or returns "". Each of them has a device
 // number of its own.
 func poolOf(dir string) string {
-	switch source, kind := mountOf(dir); kind {
+	switch m := mountOf(dir); m.Type {
 	case "btrfs":
-		return "btrfs " + source
+		return "btrfs " + m.Source
 	case "zfs":
-		pool, _, _ := strings.Cut(source, "/")
+		pool, _, _ := strings.Cut(m.Source, "/")
 		return "zfs " + pool
 	}
 	return ""

@@ -107,12 +107,7 @@ func checkTimeshift(root fs.FS, mounts []mountinfo.Mount, cfg peerconf.Config) [
 
 // snapshotsDir reports whether dir is mounted from a subvolume that Timeshift replaces.
 func (t timeshiftRollbackConfig) snapshotsDir(mounts []mountinfo.Mount, dir string) bool {
-	var containing mountinfo.Mount
-	for _, m := range mounts {
-		if strings.HasPrefix(dir+"/", strings.TrimSuffix(m.Point, "/")+"/") && len(m.Point) >= len(containing.Point) {
-			containing = m
-		}
-	}
+	containing := mountinfo.Containing(mounts, dir)
 	top, _, _ := strings.Cut(strings.TrimPrefix(containing.Root, "/"), "/")
 	return containing.Type == "btrfs" && (top == "@" || (top == "@home" && t.BtrfsHome))
 }

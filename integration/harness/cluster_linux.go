@@ -19,6 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"dfs/cluster/admin"
+	"dfs/net/mountinfo"
 	"dfs/net/porttest"
 	"dfs/net/procstat"
 )
@@ -416,15 +417,11 @@ func (c *Cluster) RestartAll() {
 
 // Mounts returns the mount points at or below dir, the latest first.
 func Mounts(dir string) []string {
-	table, err := os.ReadFile("/proc/self/mounts")
-	if err != nil {
-		return nil
-	}
+	mounts, _ := mountinfo.Read(mountinfo.Self)
 	var points []string
-	for line := range strings.Lines(string(table)) {
-		fields := strings.Fields(line)
-		if len(fields) > 1 && (fields[1] == dir || strings.HasPrefix(fields[1], dir+"/")) {
-			points = append([]string{fields[1]}, points...)
+	for _, m := range slices.Backward(mounts) {
+		if m.Point == dir || strings.HasPrefix(m.Point, dir+"/") {
+			points = append(points, m.Point)
 		}
 	}
 	return points

@@ -62,6 +62,16 @@ func Parse(table string) (mounts []Mount, err error) {
 	return mounts, err
 }
 
+// Containing returns the mount that holds path, or the zero Mount. The path must be absolute and free of links.
+func Containing(mounts []Mount, path string) (containing Mount) {
+	for _, m := range mounts { // at the same point, a later mount covers an earlier one
+		if strings.HasPrefix(path+"/", strings.TrimSuffix(m.Point, "/")+"/") && len(m.Point) >= len(containing.Point) {
+			containing = m
+		}
+	}
+	return containing
+}
+
 // unescape decodes the kernel's octal escapes of space, tab, newline and backslash.
 func unescape(s string) string {
 	if !strings.Contains(s, `\`) {

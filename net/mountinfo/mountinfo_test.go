@@ -29,6 +29,16 @@ func TestParse(t *testing.T) {
 	}
 }
 
+func TestContainingFindsTheInnermostAndLatestMount(t *testing.T) {
+	mounts := []Mount{{ID: "root", Point: "/"}, {ID: "covered", Point: "/a"}, {ID: "a", Point: "/a"}}
+
+	for path, want := range map[string]string{"/": "root", "/ab": "root", "/a": "a", "/a/b": "a"} {
+		if got := Containing(mounts, path).ID; got != want {
+			t.Errorf("%s lies in %q, want %q", path, got, want)
+		}
+	}
+}
+
 func FuzzParse(f *testing.F) {
 	f.Add(sample)
 	f.Add(`1 2 3 / \777\1 rw - x \`)

@@ -36,7 +36,7 @@ var diskQuestion = &question{flag: "data", parse: func(text string) (string, err
 // extraDiskMountPoints returns one mount point for each local disk, except the disk of data. It leaves out those that a
 // desktop has mounted.
 func extraDiskMountPoints(mounts []mountinfo.Mount, data string) (points []string) {
-	seen := map[string]bool{mountOf(mounts, data).Device: true}
+	seen := map[string]bool{mountinfo.Containing(mounts, data).Device: true}
 	for _, m := range mounts {
 		usable := isLocalDisk(m) && !isRemovableMount(m.Point) && strings.HasPrefix(m.Options, "rw")
 		if usable && !seen[m.Device] && !isBelow(m.Point, "/boot") {
@@ -45,17 +45,6 @@ func extraDiskMountPoints(mounts []mountinfo.Mount, data string) (points []strin
 		}
 	}
 	return points
-}
-
-// mountOf returns the mount that holds data.
-func mountOf(mounts []mountinfo.Mount, data string) mountinfo.Mount {
-	var longestMatch mountinfo.Mount
-	for _, m := range mounts {
-		if (m.Point == "/" || isBelow(data, m.Point)) && len(m.Point) >= len(longestMatch.Point) {
-			longestMatch = m
-		}
-	}
-	return longestMatch
 }
 
 func isLocalDisk(m mountinfo.Mount) bool {

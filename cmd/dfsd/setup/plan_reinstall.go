@@ -67,7 +67,7 @@ func isPrivate(info os.FileInfo) bool {
 // nothing on a stick or an image that a user has mounted, and such mounts are always nosuid.
 func isUntrustedDir(mounts []mountinfo.Mount, data string) bool {
 	data, err := filepath.EvalSymlinks(data)
-	if err != nil || slices.Contains(strings.Split(mountOf(mounts, data).Options, ","), "nosuid") {
+	if err != nil || slices.Contains(strings.Split(mountinfo.Containing(mounts, data).Options, ","), "nosuid") {
 		return true
 	}
 	for dir := data; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {

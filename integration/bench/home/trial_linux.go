@@ -21,6 +21,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"dfs/integration/harness"
+	"dfs/net/mountinfo"
 )
 
 // trialVariable makes the program run one trial. Its value is ROW.SYSTEM.ROUND.
@@ -119,10 +120,9 @@ func prepareMounts() error {
 // abortMounts fails all requests to the trial's FUSE mounts. This process serves the disks, so it could not exit while
 // one of its threads waits for them.
 func abortMounts() {
-	table, _ := os.ReadFile("/proc/self/mountinfo")
-	for line := range strings.Lines(string(table)) {
-		f := strings.Fields(line)
-		if minor, ok := strings.CutPrefix(f[2], "0:"); ok && strings.HasPrefix(f[4], os.TempDir()+"/") {
+	mounts, _ := mountinfo.Read(mountinfo.Self)
+	for _, m := range mounts {
+		if minor, ok := strings.CutPrefix(m.Device, "0:"); ok && strings.HasPrefix(m.Point, os.TempDir()+"/") {
 			_ = os.WriteFile(filepath.Join(connectionsDir(), minor, "abort"), []byte("1"), 0) // not all are FUSE
 		}
 	}
