@@ -1,12 +1,9 @@
 package machine
 
 import (
-	"bytes"
-	"os"
-	"strconv"
-	"strings"
 	"time"
 
+	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 )
 
@@ -28,57 +25,51 @@ func usableCPUs() map[int]bool {
 	return cpus
 }
 
-const tick = 10 * time.Millisecond // of the counts of the kernel: USER_HZ
-
 // BusyTime returns how long the CPUs that this process may use have worked since the machine started, 0 if that is
 // unknown.
-func BusyTime() (sum time.Duration) {
-	stat, err := os.ReadFile("/proc/stat")
+func BusyTime() time.Duration {
+	stat, err := readProc(procfs.FS.Stat)
 	if err != nil {
 		return 0
 	}
 
-	usable := usableCPUs()
-	for line := range bytes.Lines(stat) {
-		fields := strings.Fields(string(line))
-		if len(fields) < 9 || !strings.HasPrefix(fields[0], "cpu") {
-			continue
-		}
-		if n, err := strconv.Atoi(fields[0][3:]); err != nil || !usable[n] {
-			continue
-		}
-
-		for i, text := range fields[1:9] { // user nice system idle iowait irq softirq steal
-			if v, _ := strconv.ParseInt(text, 10, 64); i != 3 && i != 4 {
-				sum += time.Duration(v) * tick
-			}
-		}
+	var seconds float64
+	for number := range usableCPUs() {
+		cpu := stat.CPU[int64(number)]
+		seconds += cpu.User + cpu.Nice + cpu.System + cpu.IRQ + cpu.SoftIRQ + cpu.Steal
 	}
-	return sum
+	return time.Duration(seconds * float64(time.Second)).Round(time.Millisecond)
 }
 
-// MemoryFree returns the bytes that programs can use without swapping.
+// MemoryAvailable returns the bytes that programs can use without swapping, and whether the kernel tells them.
+func MemoryAvailable() (bytes uint64, ok bool) {
+	info, err := readProc(procfs.FS.Meminfo)
+	if err != nil || info.MemAvailableBytes == nil {
+		return 0, false
+	}
+	return *info.MemAvailableBytes, true
+}
+
+// MemoryFree returns MemoryAvailable, rounded down to memoryUnit.
 func MemoryFree() uint64 {
-	info, err := os.ReadFile("/proc/meminfo")
-	if err != nil {
-		return 0
-	}
-	_, rest, _ := strings.Cut(string(info), "MemAvailable:")
-	f := strings.Fields(rest)
-	if len(f) == 0 {
-		return 0
-	}
-	kib, _ := strconv.ParseUint(f[0], 10, 64)
-	return kib << 10 / memoryUnit * memoryUnit
+	bytes, _ := MemoryAvailable()
+	return bytes / memoryUnit * memoryUnit
 }
 
 // Load returns the machine's load average of the last minute.
 func Load() float64 {
-	b, err := os.ReadFile("/proc/loadavg")
+	load, err := readProc(procfs.FS.LoadAvg)
 	if err != nil {
 		return 0
 	}
-	one, _, _ := strings.Cut(string(b), " ")
-	f, _ := strconv.ParseFloat(one, 64)
-	return f
+	return load.Load1
+}
+
+// readProc calls read for /proc.
+func readProc[T any](read func(procfs.FS) (T, error)) (result T, err error) {
+	proc, err := procfs.NewDefaultFS()
+	if err != nil {
+		return result, err
+	}
+	return read(proc)
 }

@@ -1,18 +1,17 @@
 package main
 
 import (
-	"bytes"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 
 	"golang.org/x/sys/unix"
 
 	"dfs/blockstore/disks"
 	"dfs/cluster/datadir"
+	"dfs/cluster/machine"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/host/mounttab"
 	"dfs/cmd/internal/host/peerconf"
@@ -162,29 +161,15 @@ func isLeftBehind(m mounttab.Mount) bool {
 }
 
 func checkMemory() doctorCheckResult {
-	free, ok := memoryAvailable()
+	free, ok := machine.MemoryAvailable()
 	if !ok {
 		return passedCheck("memory", "unknown")
 	}
 	if free < memoryMin {
 		return failedCheck("memory", "end other programs: a peer needs about "+cluster.FormatBytes(memoryMin),
-			"%s available", cluster.FormatBytes(free))
+			"%s available", cluster.FormatBytes(int64(free)))
 	}
-	return passedCheck("memory", "%s available", cluster.FormatBytes(free))
-}
-
-func memoryAvailable() (int64, bool) {
-	text, err := os.ReadFile("/proc/meminfo")
-	if err != nil {
-		return 0, false
-	}
-	for line := range bytes.Lines(text) {
-		if rest, ok := strings.CutPrefix(string(line), "MemAvailable:"); ok {
-			kib, err := strconv.ParseInt(strings.TrimSpace(strings.TrimSuffix(strings.TrimSpace(rest), "kB")), 10, 64)
-			return kib << 10, err == nil
-		}
-	}
-	return 0, false
+	return passedCheck("memory", "%s available", cluster.FormatBytes(int64(free)))
 }
 
 // baseDescriptors is the number of descriptors that a peer needs beside those of its segments.

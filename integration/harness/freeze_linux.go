@@ -1,7 +1,6 @@
 package harness
 
 import (
-	"bytes"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -11,6 +10,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"dfs/net/procstat"
 )
 
 // Freeze stops the peer like a suspended machine: it sends SIGSTOP to `dfsd up` and the processes that it started.
@@ -37,7 +38,7 @@ func (p *Peer) freeze(pids ...int) {
 func hasNoStoppedThread(pid int) bool {
 	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", pid))
 	for _, name := range threads {
-		if status, _ := os.ReadFile(name); bytes.Contains(status, []byte("\nState:\tT")) {
+		if status, _ := os.ReadFile(name); procstat.Status(status).HasState(procstat.Stopped) {
 			return false
 		}
 	}

@@ -64,8 +64,11 @@ var allowedImporters = map[string][]string{
 	"golang.org/x/net":                 {"sched/runner", "net/memnet"}, // filters of system calls; a contract test
 	"golang.org/x/term":                {"cmd"},                        // raw mode for dfsctl run -it
 	"golang.org/x/text":                {"cmd"},                        // the two encodings of accents
-	"github.com/prometheus":            {"cluster/admin"},
 	"google.golang.org/protobuf":       {"cluster/raft"},
+
+	"github.com/prometheus/client_golang": {"cluster/admin"},
+	"github.com/prometheus/procfs":        {"cluster/machine", "cmd", "sched/runner", "integration"},
+
 	// fs/mount starts fusermount3 and guards before the mount serves, and test helpers start child processes.
 	"os/exec": {"cmd", "sched", "integration", "fs/mount", "fs/fstest",
 		"cluster/suspend/suspendtest", "cluster/people/nss"},

@@ -4,10 +4,11 @@ import (
 	"cmp"
 	"fmt"
 	"io"
-	"os"
 	"os/exec"
 	"slices"
 	"time"
+
+	"github.com/prometheus/procfs"
 )
 
 // namedDuration is the time of a stage or a test.
@@ -64,11 +65,10 @@ func processorTime(cmd *exec.Cmd) time.Duration {
 
 // machineBusy returns the processor time of all processes since the boot, or 0 if the system does not tell.
 func machineBusy() time.Duration {
-	const tick = 10 * time.Millisecond
-	var user, nice, system time.Duration
-	text, _ := os.ReadFile("/proc/stat")
-	if _, err := fmt.Sscanf(string(text), "cpu %d %d %d", &user, &nice, &system); err != nil {
+	proc, err := procfs.NewDefaultFS()
+	if err != nil {
 		return 0
 	}
-	return (user + nice + system) * tick
+	stat, _ := proc.Stat() // zero after an error
+	return time.Duration((stat.CPUTotal.User + stat.CPUTotal.Nice + stat.CPUTotal.System) * float64(time.Second))
 }

@@ -7,12 +7,12 @@ import (
 	"os"
 	"runtime"
 	"strconv"
-	"strings"
 	"sync"
 	"syscall"
 	"time"
 
 	"dfs/net/clock"
+	"dfs/net/procstat"
 )
 
 // The longest times of a stress. Each actual time is drawn at random.
@@ -91,20 +91,12 @@ type processStatus struct {
 	stopped, stopping, traced bool
 }
 
-func readProcess(pid int) (p processStatus) {
-	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
-	for line := range strings.Lines(string(status)) {
-		switch name, value, _ := strings.Cut(strings.TrimSpace(line), ":\t"); name {
-		case "PPid":
-			p.parent, _ = strconv.Atoi(value)
-		case "State":
-			p.stopped = strings.HasPrefix(value, "T")
-		case "TracerPid":
-			p.traced = value != "0"
-		case "ShdPnd":
-			pending, _ := strconv.ParseUint(value, 16, 64)
-			p.stopping = pending&(1<<(syscall.SIGSTOP-1)) != 0
-		}
+func readProcess(pid int) processStatus {
+	status := procstat.ReadStatus(pid)
+	return processStatus{
+		parent:   int(status.ID("PPid")),
+		stopped:  status.HasState(procstat.Stopped),
+		stopping: status.IsPending(syscall.SIGSTOP),
+		traced:   status.ID("TracerPid") != 0,
 	}
-	return p
 }

@@ -1,5 +1,6 @@
-// Package procstat reads the status of a process or thread from /proc/PID/stat, as proc_pid_stat(5) describes it. On a
-// system without that file, Read fails.
+// Package procstat reads /proc/PID/stat and /proc/PID/status of a process or thread. It is for the callers that need a
+// field which github.com/prometheus/procfs lacks, such as the exit code, the groups or the pending signals. On a system
+// without these files, Read fails and a Status is empty.
 package procstat
 
 import (
@@ -17,6 +18,7 @@ const Tick = 10 * time.Millisecond
 // States of a process.
 const (
 	Running = 'R'
+	Stopped = 'T'
 	Zombie  = 'Z'
 	Dead    = 'X'
 )
@@ -33,7 +35,7 @@ const (
 	exitCodeField    = 52
 )
 
-// Stat has the fields that dfs uses.
+// Stat has the fields of proc_pid_stat(5) that dfs uses.
 type Stat struct {
 	State      byte
 	CPU        time.Duration // in user and system mode

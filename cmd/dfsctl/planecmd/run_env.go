@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"dfs/cmd/internal/cli"
+	"dfs/net/procstat"
 	"dfs/sched/plane"
 )
 
@@ -40,10 +41,8 @@ func (x *SubcommandFactory) homeEnv() []string {
 
 // umask returns the umask of this process, or nil on other systems than Linux. The system call would change it.
 var umask = sync.OnceValue(func() *uint32 {
-	status, _ := os.ReadFile("/proc/self/status")
-	_, rest, _ := strings.Cut(string(status), "\nUmask:")
 	var mask uint32
-	if _, err := fmt.Sscanf(rest, "%o", &mask); err != nil {
+	if _, err := fmt.Sscanf(procstat.ReadOwnStatus().Field("Umask"), "%o", &mask); err != nil {
 		return nil
 	}
 	return &mask

@@ -3,10 +3,7 @@ package fuse
 import (
 	"context"
 	"maps"
-	"os"
 	"slices"
-	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -163,12 +160,7 @@ func isDying(pid uint32) bool {
 		return false
 	}
 
-	status, err := os.ReadFile("/proc/" + strconv.FormatUint(uint64(pid), 10) + "/status")
-	if err != nil {
-		return false
-	}
-
-	killed, exiting := parseDyingStatus(string(status))
+	killed, exiting := parseDyingStatus(procstat.ReadStatus(int(pid)))
 	if killed || !exiting {
 		return killed
 	}
@@ -182,25 +174,9 @@ func isDying(pid uint32) bool {
 
 // parseDyingStatus reads a proc_pid_status(5). killed means that a SIGKILL is pending. exiting means that the thread
 // has no memory left and is no kernel thread, so it is closing its files.
-func parseDyingStatus(text string) (killed, exiting bool) {
-	var pendingSignals uint64
-	hasMemory := false
-	isKernelThread := false
-
-	for line := range strings.Lines(text) {
-		name, value, _ := strings.Cut(strings.TrimSpace(line), ":")
-		value = strings.TrimSpace(value)
-		switch name {
-		case "SigPnd", "ShdPnd":
-			n, _ := strconv.ParseUint(value, 16, 64)
-			pendingSignals |= n
-		case "VmSize":
-			hasMemory = true
-		case "PPid":
-			isKernelThread = isKernelThread || value == "2" || value == "0"
-		case "Kthread":
-			isKernelThread = isKernelThread || value == "1"
-		}
-	}
-	return pendingSignals&(1<<(uint(unix.SIGKILL)-1)) != 0, !hasMemory && !isKernelThread && text != ""
+func parseDyingStatus(status procstat.Status) (killed, exiting bool) {
+	parent := status.Field("PPid")
+	isKernelThread := parent == "0" || parent == "2" || status.Field("Kthread") == "1"
+	hasMemory := status.Field("VmSize") != ""
+	return status.IsPending(unix.SIGKILL), !hasMemory && !isKernelThread && status != ""
 }

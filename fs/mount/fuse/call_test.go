@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"dfs/fs/fstest"
+	"dfs/net/procstat"
 )
 
 func TestDyingThreadIsDetectedFromProcStatus(t *testing.T) {
@@ -37,7 +38,7 @@ func TestDyingThreadIsDetectedFromProcStatus(t *testing.T) {
 		{"Name:\tnfsd\nPPid:\t77\nKthread:\t1\nSigPnd:\t" + none + "\n", false, false},
 		{"", false, false},
 	} {
-		if killed, ending := parseDyingStatus(c.text); killed != c.killed || ending != c.ending {
+		if killed, ending := parseDyingStatus(procstat.Status(c.text)); killed != c.killed || ending != c.ending {
 			t.Errorf("%q: killed %v, ending %v", c.text, killed, ending)
 		}
 	}

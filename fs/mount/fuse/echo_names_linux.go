@@ -1,7 +1,6 @@
 package fuse
 
 import (
-	"bytes"
 	"fmt"
 	"os"
 	"slices"
@@ -16,6 +15,7 @@ import (
 	"dfs/fs/mount/echo"
 	"dfs/fs/vfs"
 	"dfs/net/clock"
+	"dfs/net/procstat"
 )
 
 // The answer "absent" drops the kernel's entry for a name. That would detach the mounts there, fail getcwd, and take a
@@ -166,6 +166,5 @@ func (r stepResponder) linkLeadsInto(link string) bool {
 }
 
 func isRunnable(thread uint32) bool {
-	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", thread)) // it may have ended
-	return bytes.Contains(status, []byte("\nState:\tR"))
+	return procstat.ReadStatus(int(thread)).HasState(procstat.Running)
 }

@@ -1,10 +1,7 @@
 package fuse
 
 import (
-	"os"
 	"slices"
-	"strconv"
-	"strings"
 	"sync"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
@@ -12,6 +9,7 @@ import (
 	"dfs/cluster/people"
 	"dfs/fs/acl"
 	"dfs/fs/meta"
+	"dfs/net/procstat"
 )
 
 // Requests and replies have this machine's numbers of users and groups, and package vfs has those of the drive.
@@ -34,8 +32,7 @@ func (r *rawFS) translateACL(name string, value []byte, translate func(*people.M
 func (r *rawFS) subjectOf(h *fuse.InHeader) acl.Subject {
 	uid, gid, thread := h.Uid, h.Gid, h.Pid
 	furtherGroups := sync.OnceValue(func() []uint32 { // only few decisions depend on them
-		status, _ := os.ReadFile("/proc/" + strconv.FormatUint(uint64(thread), 10) + "/status")
-		return parseGroups(string(status), uid)
+		return parseGroups(procstat.ReadStatus(int(thread)), uid)
 	})
 
 	return acl.Subject{UID: r.ids.Users.Drive(uid), In: func(group uint32) bool {
@@ -49,23 +46,10 @@ func (r *rawFS) subjectOf(h *fuse.InHeader) acl.Subject {
 
 // parseGroups returns the supplementary groups in a proc_pid_status(5), which FUSE does not send. It returns none if
 // the thread acts for another user than its own, as those of the kernel's NFS server do.
-func parseGroups(status string, uid uint32) (groups []uint32) {
+func parseGroups(status procstat.Status, uid uint32) []uint32 {
 	const fsuidField = 3
-	isOwnUser := false
-
-	for line := range strings.Lines(status) {
-		name, value, _ := strings.Cut(line, ":")
-		switch name {
-		case "Uid":
-			ids := strings.Fields(value)
-			isOwnUser = len(ids) > fsuidField && ids[fsuidField] == strconv.FormatUint(uint64(uid), 10)
-		case "Groups":
-			for field := range strings.FieldsSeq(value) {
-				if group, err := strconv.ParseUint(field, 10, 32); err == nil && isOwnUser {
-					groups = append(groups, uint32(group))
-				}
-			}
-		}
+	if users := status.IDs("Uid"); len(users) <= fsuidField || users[fsuidField] != uid {
+		return nil
 	}
-	return groups
+	return status.IDs("Groups")
 }

@@ -7,10 +7,10 @@ import (
 	"os"
 	"os/signal"
 	"path"
-	"strconv"
 	"strings"
 	"unsafe"
 
+	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 )
 
@@ -169,19 +169,16 @@ func readMemory(pid uint32, address uint64, b []byte) error {
 
 // dupSocket returns a descriptor of our own for one of a thread of the program.
 func dupSocket(thread uint32, fd int) (int, error) {
-	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", thread))
+	proc, err := procfs.NewProc(int(thread))
+	if err != nil {
+		return -1, unix.ESRCH
+	}
+	status, err := proc.NewStatus()
 	if err != nil {
 		return -1, unix.ESRCH
 	}
 
-	_, rest, _ := strings.Cut(string(status), "\nTgid:")
-	line, _, _ := strings.Cut(rest, "\n")
-	pid, err := strconv.Atoi(strings.TrimSpace(line))
-	if err != nil {
-		return -1, unix.ESRCH
-	}
-
-	pidFD, err := unix.PidfdOpen(pid, 0)
+	pidFD, err := unix.PidfdOpen(status.TGID, 0)
 	if err != nil {
 		return -1, err
 	}

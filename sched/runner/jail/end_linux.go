@@ -1,12 +1,11 @@
 package jail
 
 import (
-	"fmt"
-	"os"
 	"slices"
-	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"dfs/net/procstat"
 )
 
 // awaitLastReport reads the reports of process 1 until the sandbox ends. It returns false if there was none.
@@ -98,10 +97,8 @@ func (b *Sandbox) processNames() (names []string) {
 			continue
 		}
 
-		status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
-		if err == nil && !strings.Contains(string(status), "\nState:\tZ") {
-			firstLine, _, _ := strings.Cut(string(status), "\n")
-			names = append(names, strings.TrimPrefix(firstLine, "Name:\t"))
+		if status := procstat.ReadStatus(pid); status != "" && !status.HasState(procstat.Zombie) {
+			names = append(names, status.Field("Name"))
 		}
 	}
 	return names

@@ -1,17 +1,16 @@
 package jail
 
 import (
-	"bytes"
-	"fmt"
+	"errors"
 	"os"
 	"os/exec"
 	"runtime/debug"
-	"strconv"
 	"syscall"
 	"time"
 
 	"github.com/landlock-lsm/go-landlock/landlock"
 	llsyscall "github.com/landlock-lsm/go-landlock/landlock/syscall"
+	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 
 	"dfs/net/fault"
@@ -166,15 +165,13 @@ func landlockABI() int {
 
 // dataBytes returns the memory of this process that RLIMIT_DATA counts.
 func dataBytes() (int64, error) {
-	status, err := os.ReadFile("/proc/self/status")
+	self, err := procfs.Self()
 	if err != nil {
 		return 0, err
 	}
-	_, after, _ := bytes.Cut(status, []byte("VmData:"))
-	fields := bytes.Fields(after)
-	if len(fields) == 0 {
-		return 0, fmt.Errorf("no VmData in /proc/self/status")
+	status, err := self.NewStatus()
+	if err == nil && status.VmData == 0 {
+		err = errors.New("no VmData in /proc/self/status")
 	}
-	kib, err := strconv.ParseInt(string(fields[0]), 10, 64)
-	return kib << 10, err
+	return int64(status.VmData), err
 }

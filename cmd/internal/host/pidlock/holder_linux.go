@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 )
 
@@ -27,20 +28,20 @@ func localPID(path string, pid int) int {
 		switch local, _ := strconv.Atoi(f[4]); {
 		case local == pid:
 			return pid
-		case local > 0 && namespacePID(local) == strconv.Itoa(pid):
+		case local > 0 && hasOwnPID(local, pid):
 			found = local
 		}
 	}
 	return found
 }
 
-// namespacePID returns the id that a process has in its own namespace, or "".
-func namespacePID(pid int) string {
-	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid)) // it may have ended
-	for line := range strings.Lines(string(status)) {
-		if f := strings.Fields(line); len(f) > 1 && f[0] == "NSpid:" {
-			return f[len(f)-1]
-		}
+// hasOwnPID reports whether the process local has the id pid in its own namespace. It is false if it has ended.
+func hasOwnPID(local, pid int) bool {
+	process, err := procfs.NewProc(local)
+	if err != nil {
+		return false
 	}
-	return ""
+	status, err := process.NewStatus()
+	ids := status.NSpids // from the outermost namespace to its own
+	return err == nil && len(ids) > 0 && ids[len(ids)-1] == uint64(pid)
 }
