@@ -63,7 +63,7 @@ var allowedImporters = map[string][]string{
 	"golang.org/x/image":               {"cmd/internal/web/thumbnail"},
 	"golang.org/x/net":                 {"sched/runner", "net/memnet"}, // filters of system calls; a contract test
 	"golang.org/x/term":                {"cmd"},                        // raw mode for dfsctl run -it
-	"golang.org/x/text":                {"cmd"},                        // the two encodings of accents
+	"golang.org/x/text":                {"cmd"},                        // UTF-16, and both encodings of accents
 	"google.golang.org/protobuf":       {"cluster/raft"},
 
 	"github.com/prometheus/client_golang": {"cluster/admin"},

@@ -1,11 +1,9 @@
 package trace
 
 import (
-	"encoding/binary"
 	"slices"
 	"strings"
 	"testing"
-	"unicode/utf16"
 )
 
 var processForm = Form{Columns: []Column{
@@ -13,44 +11,33 @@ var processForm = Form{Columns: []Column{
 	{Names: []string{"priority"}, Optional: true},
 }}
 
-func encodeUTF16(text string, order binary.AppendByteOrder) string {
-	var b []byte
-	for _, u := range utf16.Encode([]rune(text)) {
-		b = order.AppendUint16(b, u)
-	}
-	return string(b)
-}
-
 // A table is read as the same words, whichever editor or spreadsheet has saved it.
 func TestFormReadsTablesInAnySavedFormat(t *testing.T) {
 	const want = "P1 0 24 3|P2 1 3 1"
 	plain := "ID,Arrival,Burst,Priority\nP1,0,24,3\nP2,1,3,1\n"
 	for name, text := range map[string]string{
-		"spaces":           "P1 0 24 3\nP2 1 3 1",
-		"tabs":             "P1\t0\t24\t3\nP2\t\t1\t3\t1\n",
-		"commas":           "P1,0,24,3\nP2,1,3,1\n",
-		"commas, spaces":   "P1, 0, 24, 3\nP2 , 1 , 3 , 1\n",
-		"semicolons":       "P1;0;24;3\nP2; 1; 3; 1\n",
-		"header":           plain,
-		"byte order mark":  "\ufeff" + plain,
-		"UTF-16, Windows":  encodeUTF16("\ufeff"+plain, binary.LittleEndian),
-		"UTF-16, network":  encodeUTF16("\ufeff"+plain, binary.BigEndian),
-		"UTF-16, unmarked": encodeUTF16(plain, binary.LittleEndian),
-		"Windows":          strings.ReplaceAll(plain, "\n", "\r\n"),
-		"old Mac":          strings.ReplaceAll(plain, "\n", "\r"),
-		"empty lines":      "\n" + strings.ReplaceAll(plain, "\n", "\n\n,,,\n \n"),
-		"quotes":           "\"P1\",\"0\",\"24\",\"3\"\n\"P2\",\"1\",\"3\",\"1\"\n",
-		"quotes, spaces":   "\"P1\" \"0\" \"24\" \"3\"\n\"P2\" \"1\" \"3\" \"1\"\n",
-		"separator line":   "sep=;\n" + strings.ReplaceAll(plain, ",", ";"),
-		"padding":          "P1,0,24,3,,\nP2,1,3,1,\n",
-		"title":            "Homework on scheduling\n\n" + plain,
-		"title alone":      "Homework on scheduling\nP1 0 24 3\nP2 1 3 1",
-		"details":          "Exported 2026-03-01\nby,Ann\n" + plain,
-		"other order":      "burst;id;arrival;priority\n24;P1;0;3\n3;P2;1;1\n",
-		"other columns":    "Room\tProcess\tArrival Time\tBurst\tPriority\n1\tP1\t0\t24\t3\n2\tP2\t1\t3\t1\n",
-		"other case":       "PROCESS  ARRIVAL TIME  BURST  PRIORITY\nP1 0 24 3\nP2 1 3 1",
-		"cells of lines":   "\"P1 0 24 3\"\nP2 1 3 1,\n",
-		"fence":            "```\n" + plain + "```\n",
+		"spaces":          "P1 0 24 3\nP2 1 3 1",
+		"tabs":            "P1\t0\t24\t3\nP2\t\t1\t3\t1\n",
+		"commas":          "P1,0,24,3\nP2,1,3,1\n",
+		"commas, spaces":  "P1, 0, 24, 3\nP2 , 1 , 3 , 1\n",
+		"semicolons":      "P1;0;24;3\nP2; 1; 3; 1\n",
+		"header":          plain,
+		"byte order mark": "\ufeff" + plain,
+		"Windows":         strings.ReplaceAll(plain, "\n", "\r\n"),
+		"old Mac":         strings.ReplaceAll(plain, "\n", "\r"),
+		"empty lines":     "\n" + strings.ReplaceAll(plain, "\n", "\n\n,,,\n \n"),
+		"quotes":          "\"P1\",\"0\",\"24\",\"3\"\n\"P2\",\"1\",\"3\",\"1\"\n",
+		"quotes, spaces":  "\"P1\" \"0\" \"24\" \"3\"\n\"P2\" \"1\" \"3\" \"1\"\n",
+		"separator line":  "sep=;\n" + strings.ReplaceAll(plain, ",", ";"),
+		"padding":         "P1,0,24,3,,\nP2,1,3,1,\n",
+		"title":           "Homework on scheduling\n\n" + plain,
+		"title alone":     "Homework on scheduling\nP1 0 24 3\nP2 1 3 1",
+		"details":         "Exported 2026-03-01\nby,Ann\n" + plain,
+		"other order":     "burst;id;arrival;priority\n24;P1;0;3\n3;P2;1;1\n",
+		"other columns":   "Room\tProcess\tArrival Time\tBurst\tPriority\n1\tP1\t0\t24\t3\n2\tP2\t1\t3\t1\n",
+		"other case":      "PROCESS  ARRIVAL TIME  BURST  PRIORITY\nP1 0 24 3\nP2 1 3 1",
+		"cells of lines":  "\"P1 0 24 3\"\nP2 1 3 1,\n",
+		"fence":           "```\n" + plain + "```\n",
 	} {
 		lines, err := processForm.Read(strings.NewReader(text))
 		var got []string
@@ -70,6 +57,7 @@ func TestTableErrorsNameTheirLine(t *testing.T) {
 		"P1 0 24\nid arrival burst\nP2 0 3\n":     "trace: line 1: data above the header: begin a title with #",
 		"P1,0,24\nP2,#REF!,3\n":                   "trace: line 2: #REF! is an error in a cell of the spreadsheet",
 		"id,arrival,burst\n\nP1,0,24,this one\n":  "trace: line 3: 4 words, and the header has 3",
+		"P\x001\x00 \x000\x00":                    "trace: this text has zero bytes, as in UTF-16: save it as UTF-8",
 		"PK\x03\x04\x14\x00":                      "trace: this is a workbook: save the sheet as CSV or text",
 	} {
 		if _, err := processForm.Read(strings.NewReader(text)); err == nil || err.Error() != want {

@@ -104,6 +104,7 @@ func readBatchFile(c *cobra.Command, name string) (text []byte, err error) {
 
 // readBatch builds the tasks of a batch file.
 func (b *requestBuilder) readBatch(text []byte) (drafts []*taskDraft, err error) {
+	text = []byte(cli.DecodeText(string(text)))
 	err = forEachJSONObject(text, func(line int, object json.RawMessage) error {
 		d, err := parseBatchTask(object)
 		if err != nil {

@@ -35,7 +35,7 @@ func TestBatchInputIsParsedOrRefusedByLine(t *testing.T) {
 	for _, text := range []string{
 		first + "\n" + second + "\n", first + second, first + " " + second,
 		"\n" + first + "\n\n" + second, "[" + first + "," + second + "]",
-		"[\n" + first + ",\n" + second + "\n]\n", "[" + first + "]\n" + second,
+		"[\n" + first + ",\n" + second + "\n]\n", "[" + first + "]\n" + second, "\ufeff" + first + "\r\n" + second,
 	} {
 		tasks, err := readBatch(t, text)
 		if err != nil || len(tasks) != 2 || string(tasks[0].Program) != "print(1)" || len(tasks[1].Command) != 2 {

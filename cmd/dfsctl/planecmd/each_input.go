@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"golang.org/x/term"
-	"golang.org/x/text/encoding/unicode"
 
 	"dfs/cmd/internal/cli"
 	"dfs/net/fault"
@@ -142,9 +141,7 @@ func countCombinations(lists []inputList) (int, error) {
 // at those instead, and keeps all other bytes. A bare CR ends a line only in a text without LF, because the name of a
 // file may contain one.
 func parseList(list string) []string {
-	if strings.HasPrefix(list, "\xff\xfe") || strings.HasPrefix(list, "\xfe\xff") { // as PowerShell writes
-		list, _ = unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewDecoder().String(list) // it replaces errors
-	}
+	list = cli.DecodeText(list)
 	if strings.Contains(list, "\x00") {
 		return strings.FieldsFunc(list, func(r rune) bool { return r == 0 })
 	}
@@ -153,7 +150,7 @@ func parseList(list string) []string {
 	}
 
 	var lines []string
-	for line := range strings.Lines(strings.TrimPrefix(list, "\ufeff")) {
+	for line := range strings.Lines(list) {
 		if strings.TrimSpace(line) != "" {
 			lines = append(lines, strings.TrimRight(line, "\r\n"))
 		}

@@ -94,7 +94,7 @@ func parseNumbers(ctx context.Context, text string, count int) (numbers []int, e
 		if err != nil {
 			return nil, fault.Wrap("--numbers", err)
 		}
-		text = string(content)
+		text = cli.DecodeText(string(content))
 	}
 
 	errBadNumbers := cli.Hint(fault.New("run", fault.Invalid, "--numbers needs one number for each input, %d in all",

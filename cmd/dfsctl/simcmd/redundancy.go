@@ -16,7 +16,6 @@ import (
 	"dfs/cmd/internal/cli/human"
 	"dfs/cmd/internal/host/peerconf"
 	"dfs/net/cluster"
-	"dfs/osmodel/trace"
 )
 
 const runsMax = 1_000_000
@@ -216,19 +215,14 @@ func redundancyConfig(c *cobra.Command, flags *pflag.FlagSet) (config redundancy
 
 func readSteps(c *cobra.Command, flags *pflag.FlagSet) (steps []redundancy.ScenarioEvent, err error) {
 	name, _ := flags.GetString("trace")
-	problem := ""
-	if name == "-" {
-		problem, err = trace.Text(cli.Input(c))
-	} else {
-		problem, err = readTraceFile(c, name)
-	}
+	problem, err := readTrace(c, name)
 	if err != nil {
 		return nil, err
 	}
 
 	lines, err := eventLines(problem)
 	if err != nil {
-		return nil, err
+		return nil, withEncodingAdvice(err, problem)
 	}
 	if len(lines) == 0 { // no error, because releases have accepted it
 		fmt.Fprintln(c.ErrOrStderr(), `note: the trace has no events; write lines such as "10d die 3"`)
@@ -242,7 +236,7 @@ func readSteps(c *cobra.Command, flags *pflag.FlagSet) (steps []redundancy.Scena
 			Wrong:    l.Errorf,
 		}.Read(l.Words)
 		if err != nil {
-			return nil, err
+			return nil, withEncodingAdvice(err, problem)
 		}
 		steps = append(steps, s)
 	}

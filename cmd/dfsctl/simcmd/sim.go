@@ -5,6 +5,7 @@ package simcmd
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -131,7 +133,7 @@ func newSimulatorCmd(s simulator) *cobra.Command {
 		}
 		sol, err := s.solve(f, trace.WithoutFullStops(text))
 		if err != nil {
-			return asUsageError(c, err)
+			return asUsageError(c, withEncodingAdvice(err, text))
 		}
 		for _, note := range sol.notes {
 			fmt.Fprintf(c.ErrOrStderr(), "note: %s\n", cli.PrintableText(note))
@@ -145,7 +147,8 @@ func newSimulatorCmd(s simulator) *cobra.Command {
 // are.
 func asUsageError(c *cobra.Command, err error) error {
 	if _, ok := errors.AsType[*trace.Error](err); ok || fault.KindOf(err) == fault.Other {
-		return cli.Hint(fault.WrapKind(cli.SubcommandPath(c), fault.Invalid, err), "%s --help", c.CommandPath())
+		next := cmp.Or(fault.NextStep(err), c.CommandPath()+" --help")
+		return cli.Hint(fault.WrapKind(cli.SubcommandPath(c), fault.Invalid, err), "%s", next)
 	}
 	return err
 }
@@ -185,10 +188,8 @@ func loadProblem(c *cobra.Command, kind string) (string, error) {
 			return "", cli.Hint(err, "dfsctl sim list")
 		}
 		return e.Trace, applyExerciseFlags(f, e.Flags)
-	case file == "-":
-		return trace.Text(cli.Input(c))
 	case f.Changed("trace"):
-		return cli.AwaitRead(c.Context(), func() (string, error) { return readTraceFile(c, file) })
+		return readTrace(c, file)
 	case f.Changed("seed"):
 		if object, err := f.GetString("object"); err == nil {
 			kind += "-" + object // the calls depend on the object
@@ -201,6 +202,14 @@ func loadProblem(c *cobra.Command, kind string) (string, error) {
 	return "", cli.Hint(err, "%s --seed 1", cli.CorrectedCommand(c, c.CommandPath()))
 }
 
+// readTrace returns the text of a file, or of standard input for "-".
+func readTrace(c *cobra.Command, name string) (string, error) {
+	if name == "-" {
+		return trace.Text(cli.TextReader(cli.Input(c)))
+	}
+	return cli.AwaitRead(c.Context(), func() (string, error) { return readTraceFile(c, name) })
+}
+
 func readTraceFile(c *cobra.Command, name string) (string, error) {
 	file, err := os.Open(name)
 	if errors.Is(err, os.ErrNotExist) {
@@ -209,7 +218,16 @@ func readTraceFile(c *cobra.Command, name string) (string, error) {
 		return "", fault.WrapKind(cli.SubcommandPath(c), fault.Other, err)
 	}
 	defer file.Close()
-	return trace.Text(file)
+	return trace.Text(cli.TextReader(file))
+}
+
+// withEncodingAdvice adds advice on saving to a mistake in a trace that is not UTF-8. Such a trace is not refused at
+// once, because its other bytes may all be in titles and comments.
+func withEncodingAdvice(err error, text string) error {
+	if _, ok := errors.AsType[*trace.Error](err); ok && !utf8.ValidString(text) {
+		return cli.Hint(err, "save the trace as UTF-8, because it has another encoding")
+	}
+	return err
 }
 
 // applyExerciseFlags sets the flags of an exercise that the user did not set. The user may have chosen another

@@ -253,14 +253,16 @@ func TestSimDeadlockJSONListsBlockedProcesses(t *testing.T) {
 func TestSimReadsSavedProblems(t *testing.T) {
 	inUTF16 := func(text string) string {
 		b := []byte{0xff, 0xfe}
-		for _, r := range text { // ASCII
-			b = append(b, byte(r), 0)
+		for _, r := range text { // none needs a surrogate
+			b = append(b, byte(r), byte(r>>8))
 		}
 		return string(b)
 	}
 
 	for _, c := range []struct{ kind, plain, saved string }{
 		{"sched", "P1 0 24\nP2 1 3\n", inUTF16("Burst;Process;Arrival\r\n24,0;P1;0,0\r\n3,0;P2;1,0\r\n")},
+		{"deadlock", "Юля holds принтер\n", inUTF16("Юля\tholds\tпринтер\r\n")},
+		{"deadlock", "A holds R\n", "# \xde\xeb\xff, in Windows-1251\nA holds R\n"},
 		{"mem", "allocate A 300\nfree A\n", "Op,Name,Size\rAllocate,A,300\rFree,A,\r"},
 		{"paging", "7 0 1 7", "\ufeffReference string\n7, 0, 1, 7\n"},
 		{"banker", "total 3 1\nprocess A max 2 1 allocated 1 0\nrequest A 1 1\n",
@@ -275,6 +277,8 @@ func TestSimReadsSavedProblems(t *testing.T) {
 	for text, want := range map[string]string{
 		"ID,ARRIVAL,BURST\nP1,0,1.000\n": `line 2: BURST "1.000" can be read in two ways`,
 		"P1,0,24\nP2,,3\n":               "line 2: ARRIVAL is missing",
+		inUTF16("Редактор 1 3\n")[2:]:    "as in UTF-16: save it as UTF-8",
+		"P1,0,1\xa0200\n":                "save the trace as UTF-8",
 	} {
 		if code, _, stderr := runSim(t, text, "sched", "--trace", "-"); code != cli.Usage ||
 			!strings.Contains(stderr, want) {

@@ -654,10 +654,11 @@ func readTOML(path string) (map[string]string, error) {
 	return parseTOML(path, text)
 }
 
-func parseTOML(path string, text []byte) (map[string]string, error) {
+func parseTOML(path string, saved []byte) (map[string]string, error) {
+	text := cli.DecodeText(string(saved))
 	var raw map[string]any
-	if err := toml.Unmarshal(text, &raw); err != nil {
-		return nil, syntaxError(path, string(text), err)
+	if _, err := toml.Decode(text, &raw); err != nil {
+		return nil, syntaxError(path, text, err)
 	}
 
 	values := map[string]string{}

@@ -31,7 +31,7 @@ var (
 // syntaxError returns the error for a settings file that is not TOML. If the intent of the wrong line is clear, the
 // next step is that line as it should be written.
 func syntaxError(path, text string, err error) error {
-	lines := strings.Split(strings.TrimPrefix(text, "\ufeff"), "\n")
+	lines := strings.Split(text, "\n")
 	if parse, ok := errors.AsType[toml.ParseError](err); ok {
 		// For a mistake at a line break, the parser's number may be off by one.
 		for n := max(1, parse.Position.Line-1); n <= min(len(lines), parse.Position.Line+1); n++ {

@@ -190,8 +190,10 @@ func tomlStatement(name, text string) string {
 	return strings.TrimSpace(string(line))
 }
 
-// replaceStatement replaces or adds the statement of a setting in valid TOML; "" deletes it. All comments stay.
-func replaceStatement(text, name, replacement string) string {
+// replaceStatement replaces or adds the statement of a setting in valid TOML; "" deletes it. All comments stay. A
+// changed text is plain UTF-8.
+func replaceStatement(saved, name, replacement string) string {
+	text := cli.DecodeText(saved)
 	start := 0
 	end := 0
 	for line := range strings.Lines(text) {
@@ -210,7 +212,7 @@ func replaceStatement(text, name, replacement string) string {
 	}
 
 	if replacement == "" {
-		return text
+		return saved
 	}
 	if text != "" && !strings.HasSuffix(text, "\n") {
 		text += "\n"

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"dfs/cmd/internal/cli"
 	"dfs/osmodel/exercises"
 	"dfs/osmodel/trace"
 )
@@ -134,7 +135,7 @@ func settingsOf(words []string) map[string]string {
 
 // handleText answers with the text of a file from an editor or a spreadsheet, as the simulators read it.
 func handleText(w http.ResponseWriter, r *http.Request) {
-	t, err := trace.Text(http.MaxBytesReader(w, r.Body, requestMax/2))
+	t, err := trace.Text(cli.TextReader(http.MaxBytesReader(w, r.Body, requestMax/2)))
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
