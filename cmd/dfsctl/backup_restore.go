@@ -126,7 +126,7 @@ func (x *app) resolveRealPath(c *cobra.Command, dir string) (*admin.Client, stri
 
 // newRestorePrompt returns a backup.RestoreJob.Ask.
 func newRestorePrompt(c *cobra.Command) func(context.Context, string) (string, error) {
-	tty := terminalOf(c.InOrStdin())
+	tty := cli.TerminalOf(c.InOrStdin())
 	if tty == nil {
 		return nil
 	}

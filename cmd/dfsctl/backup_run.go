@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"io"
@@ -10,7 +9,6 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/term"
 
 	"dfs/cluster/admin"
 	"dfs/cluster/backups"
@@ -164,58 +162,13 @@ func collectBackupAccess(
 	return access, err
 }
 
-// terminalOf returns a stream's file if it is a terminal, or else nil.
-func terminalOf(stream any) *os.File {
-	if f, ok := stream.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
-		return f
-	}
-	return nil
-}
-
 // promptRepoPassword reads the password of a repository from the terminal.
 func promptRepoPassword(ctx context.Context, c *cobra.Command, askTwice bool) ([]byte, error) {
-	if terminalOf(c.InOrStdin()) == nil {
+	if cli.TerminalOf(c.InOrStdin()) == nil {
 		return nil, cli.Hint(fault.New("backup", fault.Invalid, "the repository needs a password"),
 			"add --password-file FILE, or set RESTIC_PASSWORD")
 	}
-	return promptPassword(ctx, c, "backup", "password of the repository: ", askTwice)
-}
-
-// promptPassword asks for a password that is not shown. Standard input must be a terminal.
-func promptPassword(ctx context.Context, c *cobra.Command, op, question string, askTwice bool) ([]byte, error) {
-	tty := terminalOf(c.InOrStdin())
-	oldState, err := term.MakeRaw(int(tty.Fd()))
-	if err != nil {
-		return nil, fault.WrapKind("terminal", fault.Other, err)
-	}
-	defer term.Restore(int(tty.Fd()), oldState)
-
-	screen := term.NewTerminal(struct {
-		io.Reader
-		io.Writer
-	}{tty, c.ErrOrStderr()}, "")
-	readPassword := func(prompt string) []byte {
-		answer := make(chan string, 1)
-		go func() { // ends with the answer, or with the process
-			text, _ := screen.ReadPassword(prompt) // empty after Ctrl-C
-			answer <- text
-		}()
-		select {
-		case text := <-answer:
-			return []byte(text)
-		case <-ctx.Done():
-			return nil
-		}
-	}
-
-	password := readPassword(question)
-	switch {
-	case len(password) == 0:
-		return nil, cli.Hint(fault.New(op, fault.Invalid, "no password was given"), "try again")
-	case askTwice && !bytes.Equal(password, readPassword("once more: ")):
-		return nil, cli.Hint(fault.New(op, fault.Invalid, "the two passwords differ"), "try again")
-	}
-	return password, nil
+	return cli.PromptPassword(ctx, c, "backup", "password of the repository: ", askTwice)
 }
 
 func formatBackupProgress(p admin.BackupProgress) string {

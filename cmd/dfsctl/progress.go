@@ -20,7 +20,7 @@ type progressLine struct {
 }
 
 func newProgressLine(w io.Writer) *progressLine {
-	return &progressLine{w: w, isTerminal: terminalOf(w) != nil, lastPrinted: time.Now()}
+	return &progressLine{w: w, isTerminal: cli.TerminalOf(w) != nil, lastPrinted: time.Now()}
 }
 
 // newSyncProgress is a synccmd.ProgressLineFactory.

@@ -118,11 +118,11 @@ func linkPassword(c *cobra.Command, prompt bool) (string, error) {
 		return "", nil
 	case file.Changed:
 		return readPassword(file.Value.String())
-	case terminalOf(c.InOrStdin()) == nil:
+	case cli.TerminalOf(c.InOrStdin()) == nil:
 		return "", cli.Hint(fault.New("link", fault.Invalid, "--ask-password needs a terminal"),
 			"use --password-file FILE, or --password-file /dev/stdin")
 	}
-	password, err := promptPassword(c.Context(), c, "link", "password of the link: ", true)
+	password, err := cli.PromptPassword(c.Context(), c, "link", "password of the link: ", true)
 	return string(password), err
 }
 
@@ -191,7 +191,7 @@ func printNewLink(c *cobra.Command, s knownWebDAVServer, link webdavCredentialRo
 		if link.HasPassword {
 			fmt.Fprintln(w, "Visitors need the password. Send it by another way than the address.")
 		}
-		if m := bareMinutes.FindStringSubmatch(c.Flag("for").Value.String()); m != nil {
+		if m := human.BareMinutes.FindStringSubmatch(c.Flag("for").Value.String()); m != nil {
 			fmt.Fprintf(w, "note: m means minutes; for months: --for %smo\n", m[1])
 		}
 	})

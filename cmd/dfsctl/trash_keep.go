@@ -4,13 +4,13 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"regexp"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/cli/human"
 	"dfs/fs/trash"
 	"dfs/net/clock"
 	"dfs/net/fault"
@@ -78,9 +78,6 @@ func retentionSetting(timeArg string) (string, error) {
 	return "trash=" + trash.FormatRetention(keep), err
 }
 
-// bareMinutes matches a time in minutes that may have been meant as months.
-var bareMinutes = regexp.MustCompile(`^\s*(\d\d?)\s*m\s*$`)
-
 // printTrashRetention describes the rule that the daemon reports for dir. It uses the units that the user typed, if
 // they agree.
 func printTrashRetention(w io.Writer, dir, timeArg, rule string) {
@@ -92,7 +89,7 @@ func printTrashRetention(w io.Writer, dir, timeArg, rule string) {
 		rule = timeArg
 	}
 	fmt.Fprintf(w, "files that are removed in %s are kept for %s\n", cli.Printable(dir), clock.InWords(rule))
-	if m := bareMinutes.FindStringSubmatch(timeArg); m != nil {
+	if m := human.BareMinutes.FindStringSubmatch(timeArg); m != nil {
 		fmt.Fprintf(w, "note: m means minutes; for months: dfsctl trash keep %s %smo\n", cli.ShellQuote(dir), m[1])
 	}
 }

@@ -48,6 +48,14 @@ func ProgressLine(total, left int64, spent time.Duration) string {
 // IsTerminal reports whether f is a terminal.
 func IsTerminal(f *os.File) bool { return term.IsTerminal(int(f.Fd())) }
 
+// TerminalOf returns a stream's file if it is a terminal, or else nil.
+func TerminalOf(stream any) *os.File {
+	if f, ok := stream.(*os.File); ok && IsTerminal(f) {
+		return f
+	}
+	return nil
+}
+
 // Confirm asks a question on the terminal that is the command's input, and reports whether the answer is yes.
 func Confirm(c *cobra.Command, question string) bool {
 	fmt.Fprintf(c.ErrOrStderr(), "%s [y/N] ", question)

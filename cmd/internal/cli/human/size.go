@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -117,6 +118,9 @@ func FormatUsed(used, limit int64) string {
 	}
 	return text
 }
+
+// BareMinutes matches a time in minutes that may have been meant as months.
+var BareMinutes = regexp.MustCompile(`^\s*(\d\d?)\s*m\s*$`)
 
 // ParseDuration is clock.ParseDuration.
 func ParseDuration(s string) (time.Duration, error) { return clock.ParseDuration(s) }
