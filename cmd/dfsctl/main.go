@@ -5,7 +5,7 @@
 // stable format for scripts.
 //
 // This package has the commands for the drive and its cluster. Those for the control plane are in planecmd, those
-// for synced folders in synccmd, and the simulators in simcmd.
+// for synced folders in synccmd, those for other devices in servecmd, and the simulators in simcmd.
 package main
 
 import (
@@ -19,6 +19,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cmd/dfsctl/planecmd"
+	"dfs/cmd/dfsctl/servecmd"
 	"dfs/cmd/dfsctl/simcmd"
 	"dfs/cmd/dfsctl/synccmd"
 	"dfs/cmd/internal/cli"
@@ -98,7 +99,7 @@ Exit codes: 0 ok, 1 failed, 2 usage, 3 not found, 4 refused, 5 timed out, 6 degr
 
 	cli.AddSection(c, "Files", x.fileCmd(), x.whereCmd(), x.statCmd(), x.duCmd(), x.watchCmd(), x.layoutCmd(),
 		x.lockCmd(), x.lsofCmd(), x.fsckCmd(), x.versionsCmd(), x.restoreCmd(), x.trashCmd(), x.snapshotCmd(),
-		x.quotaCmd(), x.sharedCmd(), x.pinCmd(), synccmd.Command(newSyncProgress), x.serveCmd())
+		x.quotaCmd(), x.sharedCmd(), x.pinCmd(), synccmd.Command(newSyncProgress), servecmd.Command(x.listMounts))
 	cli.AddSection(c, "Cluster", x.statusCmd(), x.waitCmd(), x.eventsCmd(), x.explainCmd(), x.peerCmd(), x.diskCmd(),
 		x.tokenCmd(), x.peopleCmd(), x.sessionCmd(), x.repairCmd(), x.rebalanceCmd(), x.scrubCmd(), x.backupCmd(),
 		x.clusterCmd(), x.dashboardCmd(), x.topCmd(), x.activityCmd(), x.bundleCmd(), cli.VersionCommand())

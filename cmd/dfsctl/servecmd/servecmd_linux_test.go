@@ -1,4 +1,4 @@
-package main
+package servecmd
 
 import (
 	"os"
@@ -7,12 +7,38 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/spf13/cobra"
+
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/host/mounttab"
 	"dfs/cmd/internal/host/systemd"
 )
 
+// fakeDrive is a directory that counts as the mount of a drive.
+type fakeDrive struct{ data, mnt string }
+
+func newFakeDrive(t *testing.T) fakeDrive {
+	t.Setenv("HOME", t.TempDir())
+	return fakeDrive{data: t.TempDir(), mnt: t.TempDir()}
+}
+
+// runCtl runs a dfsctl that has only the command serve.
+func (p fakeDrive) runCtl(t *testing.T, args ...string) (code int, stdout, stderr string) {
+	root := cli.Group(&cobra.Command{Use: "dfsctl"}, Command(func() ([]mounttab.Mount, error) {
+		return []mounttab.Mount{{Point: p.mnt, Data: p.data}}, nil
+	}))
+	root.PersistentFlags().Bool("json", false, "print JSON")
+
+	var out, errOut strings.Builder
+	root.SetOut(&out)
+	root.SetErr(&errOut)
+	root.SetArgs(args)
+	code = cli.Main(t.Context(), root, &errOut)
+	return code, out.String(), errOut.String()
+}
+
 // expectOutput runs a command, and checks its exit code and a part of its output.
-func (p fakePeer) expectOutput(t *testing.T, code int, want string, args ...string) string {
+func (p fakeDrive) expectOutput(t *testing.T, code int, want string, args ...string) string {
 	t.Helper()
 	got, out, stderr := p.runCtl(t, args...)
 	if got != code || !strings.Contains(out+stderr, want) {
@@ -50,7 +76,7 @@ func TestParseListenAddress(t *testing.T) {
 }
 
 func TestServeRefusesBadInput(t *testing.T) {
-	p := startFakePeer(t)
+	p := newFakeDrive(t)
 	home := t.TempDir()
 	t.Setenv("XDG_CONFIG_HOME", home)
 	inMount := func(name string) string { return filepath.Join(p.mnt, name) }
@@ -112,7 +138,7 @@ func TestSambaShareRefusesConfigInjection(t *testing.T) {
 }
 
 func TestShareNamesOnlyInstalledModules(t *testing.T) {
-	p := startFakePeer(t)
+	p := newFakeDrive(t)
 	samba := t.TempDir()
 	t.Setenv("PATH", samba+":"+os.Getenv("PATH"))
 	requireNoErrors(t, os.Mkdir(filepath.Join(samba, "vfs"), 0o755),
@@ -125,7 +151,7 @@ func TestShareNamesOnlyInstalledModules(t *testing.T) {
 }
 
 func TestWebDAVServiceInstallsRollsBackAndUninstalls(t *testing.T) {
-	p := startFakePeer(t)
+	p := newFakeDrive(t)
 	tools := t.TempDir()
 	units := filepath.Join(tools, "systemd", "user")
 	realMachineUnits := systemd.MachineUnits

@@ -1,4 +1,4 @@
-package main
+package servecmd
 
 import (
 	"os"
@@ -12,7 +12,7 @@ import (
 )
 
 func TestServeCommandsManageLoginsAndLinks(t *testing.T) {
-	p := startFakePeer(t)
+	p := newFakeDrive(t)
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
 	t.Setenv("SUDO_USER", "")
 	t.Chdir(p.mnt)

@@ -1,4 +1,4 @@
-package main
+package servecmd
 
 import (
 	"encoding/json"
@@ -16,13 +16,13 @@ import (
 // loginFixture is the state directory of a WebDAV server for the whole drive, with the login bob.
 type loginFixture struct {
 	t     *testing.T
-	peer  fakePeer
+	drive fakeDrive
 	state string
 }
 
 func newLoginFixture(t *testing.T) loginFixture {
-	f := loginFixture{t: t, peer: startFakePeer(t), state: t.TempDir()}
-	t.Chdir(f.peer.mnt)
+	f := loginFixture{t: t, drive: newFakeDrive(t), state: t.TempDir()}
+	t.Chdir(f.drive.mnt)
 	f.saveSettings(savedWebDAVSettings{BoundLogins: true})
 	f.runUser(cli.OK, "hidden", "add bob . --account "+access.CurrentAccount())
 	return f
@@ -30,7 +30,7 @@ func newLoginFixture(t *testing.T) loginFixture {
 
 func (f loginFixture) saveSettings(settings savedWebDAVSettings) {
 	f.t.Helper()
-	settings.Path = admin.Path(f.peer.mnt)
+	settings.Path = admin.Path(f.drive.mnt)
 	settings.Listen = "nas:1"
 	text, err := json.Marshal(settings)
 	requireNoErrors(f.t, err, os.WriteFile(filepath.Join(f.state, serverSettingsFile), text, 0o600))
@@ -38,7 +38,7 @@ func (f loginFixture) saveSettings(settings savedWebDAVSettings) {
 
 func (f loginFixture) runUser(code int, want, line string) {
 	f.t.Helper()
-	f.peer.expectOutput(f.t, code, want, append(strings.Fields("serve user "+line), "--state", f.state)...)
+	f.drive.expectOutput(f.t, code, want, append(strings.Fields("serve user "+line), "--state", f.state)...)
 }
 
 func TestLoginListShowsHistoryWhileOlderServerRuns(t *testing.T) {
@@ -63,7 +63,7 @@ func TestRenewRefusesToHideHistoryFromOwner(t *testing.T) {
 	_, err := store.AddLogin(access.Credential{
 		Kind:    access.Writer,
 		Name:    owner,
-		Path:    admin.Path(f.peer.mnt),
+		Path:    admin.Path(f.drive.mnt),
 		Account: owner,
 	})
 	requireNoErrors(t, err)

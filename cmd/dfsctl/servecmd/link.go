@@ -1,4 +1,4 @@
-package main
+package servecmd
 
 import (
 	"cmp"
@@ -22,7 +22,7 @@ import (
 
 const linkEndLayout = "2006-01-02 15:04"
 
-func (x *app) serveLinkCmd() *cobra.Command {
+func (x *commands) serveLinkCmd() *cobra.Command {
 	return withStateFlag(cli.Group(&cobra.Command{Use: "link", Short: "share a file or a folder, or collect uploads"},
 		x.serveLinkAddCmd(),
 		&cobra.Command{Use: "list", Short: "the links, without their addresses", Args: cobra.NoArgs, RunE: listLinks},
@@ -34,7 +34,7 @@ func (x *app) serveLinkCmd() *cobra.Command {
 		}))
 }
 
-func (x *app) serveLinkAddCmd() *cobra.Command {
+func (x *commands) serveLinkAddCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "add PATH",
 		Short: "make a link, and print its address",

@@ -1,4 +1,4 @@
-package main
+package servecmd
 
 import (
 	"cmp"
@@ -13,7 +13,7 @@ import (
 	"dfs/net/fault"
 )
 
-func (x *app) serveUserRenewCmd() *cobra.Command {
+func (x *commands) serveUserRenewCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "renew NAME|--all",
 		Short: "bind a login to the folder that has its path now, or change its history",
@@ -64,7 +64,7 @@ stays. Read-only logins never see history.`,
 func isWriter(login webdavCredentialRow) bool { return login.Kind == access.Writer }
 
 // renewLogins renews all logins that it can, prints these, and returns the first failure.
-func (x *app) renewLogins(c *cobra.Command, logins []webdavCredentialRow) error {
+func (x *commands) renewLogins(c *cobra.Command, logins []webdavCredentialRow) error {
 	renewed := []loginStatus{}
 	var failure error
 	for _, login := range logins {
@@ -95,7 +95,7 @@ func (x *app) renewLogins(c *cobra.Command, logins []webdavCredentialRow) error 
 }
 
 // renewLogin binds a login to the folder at its path, and stores its History.
-func (x *app) renewLogin(c *cobra.Command, login *webdavCredentialRow) error {
+func (x *commands) renewLogin(c *cobra.Command, login *webdavCredentialRow) error {
 	if err := login.server.checkBindsLogins(); err != nil {
 		return err
 	}

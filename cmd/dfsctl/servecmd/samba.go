@@ -1,4 +1,4 @@
-package main
+package servecmd
 
 import (
 	"cmp"
@@ -20,7 +20,7 @@ import (
 	"dfs/net/mountinfo"
 )
 
-func (x *app) serveSambaCmd() *cobra.Command {
+func (x *commands) serveSambaCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "samba DIR --print",
 		Short: "print a share for Samba, with snapshots as Previous Versions",
@@ -76,7 +76,7 @@ default names as Previous Versions. Each user needs a password for Samba, which 
 			fmt.Fprintln(c.ErrOrStderr(), "note: if the firewall is on:", open)
 		}
 
-		return x.printResult(c, map[string]any{"schema": 1, "name": s.name, "path": s.path, "config": text},
+		return cli.PrintResult(c, map[string]any{"schema": 1, "name": s.name, "path": s.path, "config": text},
 			func(w io.Writer) { io.WriteString(w, text) })
 	}
 	return c

@@ -1,4 +1,4 @@
-package main
+package servecmd
 
 import (
 	"os"
@@ -7,17 +7,10 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"github.com/spf13/cobra"
-
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/host/mounttab"
 	"dfs/net/fault"
 )
-
-func (x *app) serveCmd() *cobra.Command {
-	return cli.Group(&cobra.Command{Use: "serve", Short: "give a directory to phones, Macs and Windows"},
-		x.serveWebdavCmd(), x.serveUserCmd(), x.serveLinkCmd(), x.serveSambaCmd())
-}
 
 // networkSharedDir is a directory of the drive that other devices get.
 type networkSharedDir struct {
@@ -29,7 +22,7 @@ type networkSharedDir struct {
 
 // locateSharedDir returns the place in the drive that a user means. Links that lead into the drive are followed. Links
 // within it are not, because other users could point them anywhere.
-func (x *app) locateSharedDir(arg string) (*networkSharedDir, error) {
+func (x *commands) locateSharedDir(arg string) (*networkSharedDir, error) {
 	abs, err := filepath.Abs(arg)
 	if err != nil {
 		return nil, fault.WrapKind("serve", fault.Invalid, err)
@@ -66,7 +59,7 @@ func (x *app) locateSharedDir(arg string) (*networkSharedDir, error) {
 }
 
 // findUsableSharedDir is locateSharedDir for a directory that must be usable.
-func (x *app) findUsableSharedDir(arg string) (*networkSharedDir, error) {
+func (x *commands) findUsableSharedDir(arg string) (*networkSharedDir, error) {
 	d, err := x.locateSharedDir(arg)
 	if err != nil {
 		return d, err

@@ -1,4 +1,4 @@
-package main
+package servecmd
 
 import (
 	"cmp"
@@ -19,7 +19,7 @@ import (
 	"dfs/net/fault"
 )
 
-func (x *app) serveUserCmd() *cobra.Command {
+func (x *commands) serveUserCmd() *cobra.Command {
 	return withStateFlag(cli.Group(&cobra.Command{Use: "user", Short: "give each person a login to the WebDAV server"},
 		x.serveUserAddCmd(),
 		&cobra.Command{Use: "list", Short: "the logins", Args: cobra.NoArgs, RunE: x.listLogins},
@@ -35,7 +35,7 @@ func (x *app) serveUserCmd() *cobra.Command {
 // loginName allows only ASCII, because clients differ in how they encode other letters.
 var loginName = regexp.MustCompile(`^\w[\w.@-]{0,63}$`)
 
-func (x *app) serveUserAddCmd() *cobra.Command {
+func (x *commands) serveUserAddCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "add NAME DIR",
 		Short: "make a login for a directory, and print its password",
@@ -150,7 +150,7 @@ type loginFolder struct {
 	writable, seesHistory bool
 }
 
-func (x *app) inspectFolder(login access.Credential) (folder loginFolder, err error) {
+func (x *commands) inspectFolder(login access.Credential) (folder loginFolder, err error) {
 	dir, err := x.findUsableSharedDir(string(login.Path))
 	if err != nil {
 		return folder, err
@@ -185,7 +185,7 @@ type loginStatus struct {
 	Problem     string `json:"problem,omitempty"`
 }
 
-func (x *app) statusOfLogin(login webdavCredentialRow) loginStatus {
+func (x *commands) statusOfLogin(login webdavCredentialRow) loginStatus {
 	status := loginStatus{webdavCredentialRow: login, State: loginWorks}
 	folder, err := x.inspectFolder(login.Credential)
 	status.SeesHistory = isWriter(login) && !login.server.ReadOnly &&
@@ -206,7 +206,7 @@ func (x *app) statusOfLogin(login webdavCredentialRow) loginStatus {
 	return status
 }
 
-func (x *app) listLogins(c *cobra.Command, _ []string) error {
+func (x *commands) listLogins(c *cobra.Command, _ []string) error {
 	rows, err := listCredentials(c, access.GrantKind.IsLogin)
 	if err != nil {
 		return err

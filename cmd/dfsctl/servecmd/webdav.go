@@ -1,4 +1,4 @@
-package main
+package servecmd
 
 import (
 	"crypto/sha256"
@@ -50,7 +50,7 @@ type webdavServer struct {
 	log               *slog.Logger
 }
 
-func (x *app) serveWebdavCmd() *cobra.Command {
+func (x *commands) serveWebdavCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "webdav DIR",
 		Short: "serve a directory by WebDAV, and as a page for browsers",
