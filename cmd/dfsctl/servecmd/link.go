@@ -22,9 +22,9 @@ import (
 
 const linkEndLayout = "2006-01-02 15:04"
 
-func (x *commands) serveLinkCmd() *cobra.Command {
+func (x *commands) linkCmd() *cobra.Command {
 	return withStateFlag(cli.Group(&cobra.Command{Use: "link", Short: "share a file or a folder, or collect uploads"},
-		x.serveLinkAddCmd(),
+		x.linkAddCmd(),
 		&cobra.Command{Use: "list", Short: "the links, without their addresses", Args: cobra.NoArgs, RunE: listLinks},
 		&cobra.Command{
 			Use:   "remove ID|ADDRESS",
@@ -34,7 +34,7 @@ func (x *commands) serveLinkCmd() *cobra.Command {
 		}))
 }
 
-func (x *commands) serveLinkAddCmd() *cobra.Command {
+func (x *commands) linkAddCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "add PATH",
 		Short: "make a link, and print its address",

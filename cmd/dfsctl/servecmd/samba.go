@@ -20,7 +20,7 @@ import (
 	"dfs/net/mountinfo"
 )
 
-func (x *commands) serveSambaCmd() *cobra.Command {
+func (x *commands) sambaCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "samba DIR --print",
 		Short: "print a share for Samba, with snapshots as Previous Versions",

@@ -19,5 +19,5 @@ type commands struct {
 func Command(listMounts func() ([]mounttab.Mount, error)) *cobra.Command {
 	x := &commands{listMounts: listMounts}
 	return cli.Group(&cobra.Command{Use: "serve", Short: "give a directory to phones, Macs and Windows"},
-		x.serveWebdavCmd(), x.serveUserCmd(), x.serveLinkCmd(), x.serveSambaCmd())
+		x.webdavCmd(), x.userCmd(), x.linkCmd(), x.sambaCmd())
 }

@@ -19,11 +19,11 @@ import (
 	"dfs/net/fault"
 )
 
-func (x *commands) serveUserCmd() *cobra.Command {
+func (x *commands) userCmd() *cobra.Command {
 	return withStateFlag(cli.Group(&cobra.Command{Use: "user", Short: "give each person a login to the WebDAV server"},
-		x.serveUserAddCmd(),
+		x.userAddCmd(),
 		&cobra.Command{Use: "list", Short: "the logins", Args: cobra.NoArgs, RunE: x.listLogins},
-		x.serveUserRenewCmd(),
+		x.userRenewCmd(),
 		&cobra.Command{
 			Use:   "remove NAME",
 			Short: "end a login, and the links that it has made; its files stay",
@@ -35,7 +35,7 @@ func (x *commands) serveUserCmd() *cobra.Command {
 // loginName allows only ASCII, because clients differ in how they encode other letters.
 var loginName = regexp.MustCompile(`^\w[\w.@-]{0,63}$`)
 
-func (x *commands) serveUserAddCmd() *cobra.Command {
+func (x *commands) userAddCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "add NAME DIR",
 		Short: "make a login for a directory, and print its password",

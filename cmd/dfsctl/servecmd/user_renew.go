@@ -13,7 +13,7 @@ import (
 	"dfs/net/fault"
 )
 
-func (x *commands) serveUserRenewCmd() *cobra.Command {
+func (x *commands) userRenewCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "renew NAME|--all",
 		Short: "bind a login to the folder that has its path now, or change its history",

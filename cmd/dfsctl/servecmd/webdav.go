@@ -50,7 +50,7 @@ type webdavServer struct {
 	log               *slog.Logger
 }
 
-func (x *commands) serveWebdavCmd() *cobra.Command {
+func (x *commands) webdavCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "webdav DIR",
 		Short: "serve a directory by WebDAV, and as a page for browsers",
