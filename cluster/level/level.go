@@ -120,7 +120,7 @@ const (
 	//   - The state knows the unsynced ends of files: Commit.Grows, and the ops RecordFsync, ReportMissingFileTail,
 	//     TruncateLostFileTail, PunchLostFileTail.
 	//   - The locks of different machines on a mapped database conflict.
-	//   - Far peers keep a whole earlier state (meta.FarSiteSnapshot), and the data shards of stripes.
+	//   - Far peers keep a whole earlier state (meta.FarState), and the data shards of stripes.
 	//   - Inodes carry the identities to which shared links bind, and Rename names its user.
 	//   - Restricted members may create lost+found-UID, and conflict copies in the journal have a name and an owner.
 	//   - The state lists the refused ops of a batch until its sender has rescued their bytes.
@@ -159,7 +159,7 @@ const (
 	NoSurprises uint32 = 22
 
 	// Everyday adds rules for ordinary days, on which drives fill up and machines differ.
-	//   - The old contents of a file outlast shortages during its save: meta.VersionBeforeUnfinishedSave, Saving and
+	//   - The old contents of a file outlast shortages during its save: meta.Fallback, Saving and
 	//     the op ReportFileSaveOutcomes.
 	//   - One request can ask a peer about many extents: upkeep.KindExamineMany.
 	//   - Saves borrow from an allowance of full stores: blockstore.FlagUseAllowance, and
@@ -170,20 +170,20 @@ const (
 	//   - Versions of all saves have an index with their sizes. One of each minute and the last before a pause get the
 	//     full time (meta.ProlongTrash), and their bytes get no far copy (meta.KeepVersionsNear).
 	//   - Young files that are removed with an old directory get the trash's full time. The trash's losses record the
-	//     oldest birth among their files: meta.PurgedTrashEntryCount.Born.
+	//     oldest birth among their files: meta.DroppedNames.Born.
 	//   - The state counts how often data was given up: state.RecordAcceptedDataLoss.
 	//   - The leader's gossip report names a mount for which changes keep waiting.
 	Everyday uint32 = 23
 
 	// WayBack adds rules that keep the earlier contents that people want back, and others for tasks, offices and speed.
-	//   - A file that was moved aside for a successor records its former name, and the time: meta.SaveByRenameHistory.
+	//   - A file that was moved aside for a successor records its former name, and the time: meta.MovedAside.
 	//     A successor that comes by a rename records that time too.
 	//   - A file records the time of its last write, which outlasts its removal: meta.Inode.DataTime.
 	//   - Removals, renames and truncations name their user, and the trash records it with the peer: meta.Remover.
 	//   - A removal into the trash can end its inode's delegation: meta.Unlink.EndDelegation, and that of meta.Rmdir.
 	//   - A restore replaces a file in one op, so a quota counts only the difference: meta.LinkAndReplace.
 	//   - The trash holds the old text of a save with a refused write: meta.SaveRefused, and
-	//     meta.VersionBeforeUnfinishedSave.Held.
+	//     meta.Fallback.Held.
 	//   - The index of versions says how long their contents have lasted: meta.TrashVersion.Lasted.
 	//   - Stores predict the room of a deletion, and the leader denies hopeless writes: upkeep.KindGain,
 	//     meta.DenyTrashEviction.
@@ -201,7 +201,7 @@ const (
 	// TrueResults adds rules with which saves, restores and tasks report only what has really happened, and requests
 	// for many small extents.
 	//   - A save ends a hold only if it is at least as long as the longest held text, and a fifth text displaces the
-	//     shortest after the first: meta.VersionBeforeUnfinishedSave.Held.
+	//     shortest after the first: meta.Fallback.Held.
 	//   - A file that replaces one with held texts inherits them: meta.SaveInherited, and meta.TrashSuccessorLink.Heir.
 	//   - A retried task waits for the tasks that it follows: plane.Requeue.
 	//   - The log names the peer that keeps room for a large task: plane.KeepRoom, and plane.Reply.Room.

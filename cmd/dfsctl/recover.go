@@ -67,7 +67,7 @@ The lost peers remain members until "dfsctl peer remove". If one comes back, it 
 			if err != nil {
 				return err
 			}
-			awaitFarSnapshot(c.Context(), client, recovery.FarState)
+			awaitFarState(c.Context(), client, recovery.FarState)
 		}
 		if err := x.printResult(c, recovery, func(w io.Writer) { printRecovery(w, recovery) }); err != nil {
 			return err
@@ -125,7 +125,7 @@ func printRecovery(w io.Writer, recovery admin.Recovery) {
 		}
 		fmt.Fprintln(w)
 		printRecoveryWarning(w, recovery)
-		printFarSnapshot(w, recovery)
+		printFarState(w, recovery)
 
 		if len(recovery.Unreachable) > 0 {
 			fmt.Fprintf(w, "still away: %s; dfsctl peer remove ends the membership of a lost machine\n",
@@ -176,7 +176,7 @@ func printRecovery(w io.Writer, recovery admin.Recovery) {
 
 	if recovery.Refused == "" {
 		printRecoveryWarning(w, recovery)
-		printFarSnapshot(w, recovery)
+		printFarState(w, recovery)
 		if recovery.Rival != "" {
 			fmt.Fprintf(w, "%s\n", recovery.Rival)
 		}
@@ -193,8 +193,8 @@ func printRecoveryWarning(w io.Writer, r admin.Recovery) {
 	}
 }
 
-// printFarSnapshot tells of the earlier state that a far peer has beside the newest one.
-func printFarSnapshot(w io.Writer, r admin.Recovery) {
+// printFarState tells of the earlier state that a far peer has beside the newest one.
+func printFarState(w io.Writer, r admin.Recovery) {
 	s := r.FarState
 	if s == nil {
 		return
@@ -212,8 +212,8 @@ func printFarSnapshot(w io.Writer, r admin.Recovery) {
 	fmt.Fprintf(w, "  to take a file or folder from it: dfsctl snapshot restore PATH %s\n", s.Snapshot)
 }
 
-// awaitFarSnapshot gives the new leader a moment to list the snapshot. The recovery has succeeded in any case.
-func awaitFarSnapshot(ctx context.Context, client *admin.Client, offer *admin.FarOffer) {
+// awaitFarState gives the new leader a moment to list the snapshot. The recovery has succeeded in any case.
+func awaitFarState(ctx context.Context, client *admin.Client, offer *admin.FarOffer) {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
 	for offer != nil && clock.Sleep(ctx, 100*time.Millisecond) {

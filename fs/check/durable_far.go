@@ -19,7 +19,7 @@ func (d *durabilityCheck) inFarState(ctx context.Context) (bool, error) {
 	}
 
 	states, err := d.view.FarStates()
-	covers := func(s *meta.FarSiteSnapshot) bool {
+	covers := func(s *meta.FarState) bool {
 		return s != nil && (d.lastFarChange < s.Index || (states.Current && s == states.Newest()))
 	}
 	if err != nil || !slices.ContainsFunc(d.redundancy.FarMembers(), func(id cluster.PeerID) bool {
@@ -35,7 +35,7 @@ func (d *durabilityCheck) inFarState(ctx context.Context) (bool, error) {
 	}
 	if !states.Wanted && !states.Current &&
 		(!covers(newest) || len(newest.Gapped) > 0 || slices.ContainsFunc(d.redundancy.FarMembers(), joinedLater)) {
-		_, _ = d.Store.Apply(ctx, meta.RequestFarSiteSnapshot{}) // the caller asks again
+		_, _ = d.Store.Apply(ctx, meta.RequestFarState{}) // the caller asks again
 	}
 	return false, nil
 }

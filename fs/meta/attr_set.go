@@ -23,9 +23,9 @@ const (
 	KillPriv
 	KeepOld // since level.NoSurprises: with the size 0, the trash keeps the contents if it can (trash_version.go)
 
-	// since level.Everyday: with the size 0, the file has a VersionBeforeUnfinishedSave until ReportFileSaveOutcomes
+	// since level.Everyday: with the size 0, the file has a Fallback until ReportFileSaveOutcomes
 	Saving
-	SavingAgain // with Saving: the sender's last save of the file has failed, so its VersionBeforeUnfinishedSave stays
+	SavingAgain // with Saving: the sender's last save of the file has failed, so its Fallback stays
 )
 
 // SetAttr changes attributes. A new Size truncates or extends the file (with a hole). Truncation raises TruncGen. One

@@ -63,7 +63,7 @@ func (a *opApplier) keepFarOnly(op KeepFarOnly) error {
 		return err
 	}
 	// The plan holds only for the far states on which it was made.
-	if !slices.EqualFunc(states.List, op.States, func(s FarSiteSnapshot, n uint64) bool { return s.Number == n }) {
+	if !slices.EqualFunc(states.List, op.States, func(s FarState, n uint64) bool { return s.Number == n }) {
 		return fault.New("far state", fault.Conflict, "the states have changed")
 	}
 

@@ -14,11 +14,11 @@ import (
 
 // KeepVersionsNear marks records of versions. It skips those that are gone.
 type KeepVersionsNear struct {
-	Records []TrashedVersionExtentRef // at most KeepNearMax
+	Records []VersionRecord // at most KeepNearMax
 }
 
-// TrashedVersionExtentRef is the record that ends at an offset of an entry's file.
-type TrashedVersionExtentRef struct {
+// VersionRecord is the record that ends at an offset of an entry's file.
+type VersionRecord struct {
 	Key TrashKey
 	End int64
 }
@@ -34,7 +34,7 @@ var keepVersionsNearOp = registerOp(opSpec[KeepVersionsNear]{
 	OpTraits: upkeepTraits,
 	sender:   admins,
 	fields: func(f *wire.FieldCodec, o *KeepVersionsNear) {
-		wire.List(f, &o.Records, KeepNearMax, func(r *TrashedVersionExtentRef) {
+		wire.List(f, &o.Records, KeepNearMax, func(r *VersionRecord) {
 			trashKeyFields(f, &r.Key)
 			wire.Ints(f, &r.End)
 		})
@@ -54,7 +54,7 @@ func (e *TrashEntry) isSoleHolder(n *Inode) bool {
 	return e.IsVersion() && n.InTrash() && n.trash.entries == 1
 }
 
-func (a *opApplier) keepVersionNear(r TrashedVersionExtentRef) error {
+func (a *opApplier) keepVersionNear(r VersionRecord) error {
 	e, n, err := a.loadTrashEntry(r.Key)
 	if err != nil || n == nil || !e.isSoleHolder(&n.Inode) {
 		return err
@@ -97,11 +97,11 @@ func (a *opApplier) clearVersionMarks(e TrashEntry, n *loadedInode, budget *int)
 
 // VersionRecordLister returns a function that lists the records of an entry which wait for a far member, although only
 // a version needs them. Stripes are left out, because they travel as a whole.
-func (v *StateView) VersionRecordLister() (func(TrashEntry) ([]TrashedVersionExtentRef, error), error) {
+func (v *StateView) VersionRecordLister() (func(TrashEntry) ([]VersionRecord, error), error) {
 	snapshots, listErr := readSnapshots(v.r)
 	j, err := v.RedundancyChecker()
 	forecast := &FreeingForecast{view: v, keptSnapshots: newSnapshotMembership(v.r, snapshots)} // with the far states
-	return func(e TrashEntry) (list []TrashedVersionExtentRef, err error) {
+	return func(e TrashEntry) (list []VersionRecord, err error) {
 		n, found, err := getInode(v.r, e.Ino)
 		if err != nil || !found || !e.isSoleHolder(&n) {
 			return nil, err
@@ -109,7 +109,7 @@ func (v *StateView) VersionRecordLister() (func(TrashEntry) ([]TrashedVersionExt
 
 		err = forecast.eachUnneededRecord(&n, func(rec storedFileExtent) error {
 			if !rec.striped() && j.Verdict(rec.goal, rec.Location.Peers).Late > 0 {
-				list = append(list, TrashedVersionExtentRef{e.Key, rec.End()})
+				list = append(list, VersionRecord{e.Key, rec.End()})
 			}
 			return nil
 		})

@@ -25,7 +25,7 @@ func TestRestoreClearsKeepNearMarksBeforeNamingVersion(t *testing.T) {
 		for chunk := range slices.Chunk(extents, KeepNearMax) {
 			var op KeepVersionsNear
 			for _, e := range chunk {
-				op.Records = append(op.Records, TrashedVersionExtentRef{key, e.End()})
+				op.Records = append(op.Records, VersionRecord{key, e.End()})
 			}
 			d.mustApply(op)
 		}
@@ -57,13 +57,13 @@ func TestSnapshotsAndRemovedFilesStillGetFarCopies(t *testing.T) {
 	d.write(ino, later)
 	d.write(d.createFile("new"), d.newExtent(0, 1, 2))
 	d.mustApply(Rename{OldDir: Root, OldName: "new", NewDir: Root, NewName: "f"})
-	want := []TrashedVersionExtentRef{{d.trashEntries()[0].Key, later.End()}}
+	want := []VersionRecord{{d.trashEntries()[0].Key, later.End()}}
 	d.mustApply(Unlink{Dir: Root, Name: "f"})
 
 	v := d.view()
 	defer v.Close()
 	recordsOf := must(v.VersionRecordLister())
-	var near []TrashedVersionExtentRef
+	var near []VersionRecord
 	for _, e := range d.trashEntries() {
 		near = append(near, must(recordsOf(e))...)
 	}

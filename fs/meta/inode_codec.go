@@ -62,10 +62,10 @@ func appendInode(b []byte, n Inode) []byte {
 	if n.Shared != 0 {
 		b = wire.AppendUint(append(b, fieldShared), uint64(n.Shared))
 	}
-	if n.saveTracking != (editorSaveTracking{}) {
+	if n.saveTracking != (saveTracking{}) {
 		b = n.saveTracking.append(append(b, fieldSaves))
 	}
-	if n.Aside != (SaveByRenameHistory{}) {
+	if n.Aside != (MovedAside{}) {
 		b = n.Aside.append(append(b, fieldAside))
 	}
 	if n.DataTime != 0 {
@@ -142,7 +142,7 @@ func (n *Inode) readFields(d *wire.Reader) error {
 		case field == fieldSaves:
 			n.saveTracking = readSaveTracking(d)
 		case field == fieldAside:
-			n.Aside = readRenameHistory(d)
+			n.Aside = readMovedAside(d)
 		case field == fieldDataTime:
 			n.DataTime = n.Ctime + Time(d.Int())
 		case field == fieldMovedAt:

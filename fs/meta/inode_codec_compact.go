@@ -194,10 +194,10 @@ func appendCompactInode(to []byte, n *Inode) []byte {
 		b = n.Loss.append(b)
 	}
 	putUint(hasShared, uint64(n.Shared), 0)
-	if markField(hasSaves, n.saveTracking != editorSaveTracking{}) {
+	if markField(hasSaves, n.saveTracking != saveTracking{}) {
 		b = n.saveTracking.append(b)
 	}
-	if markField(hasAside, n.Aside != SaveByRenameHistory{}) {
+	if markField(hasAside, n.Aside != MovedAside{}) {
 		b = n.Aside.append(b)
 	}
 	if markField(hasDataTime, n.DataTime != n.impliedDataTime(format)) {
@@ -311,7 +311,7 @@ func readCompactInode(ino Ino, d *wire.Reader) (n Inode, err error) {
 		n.saveTracking = readSaveTracking(d)
 	}
 	if fieldSet&hasAside != 0 {
-		n.Aside = readRenameHistory(d)
+		n.Aside = readMovedAside(d)
 	}
 	n.DataTime = n.impliedDataTime(format)
 	if fieldSet&hasDataTime != 0 {

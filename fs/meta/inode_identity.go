@@ -187,7 +187,7 @@ func (a *opApplier) passIdentities(
 ) error {
 	if has, err := a.hasLineage(n); !has {
 		if err == nil && op.Flags == RenameExchange {
-			target.Aside = SaveByRenameHistory{}
+			target.Aside = MovedAside{}
 			err = a.renewIdentity(target)
 		}
 		return err
@@ -210,7 +210,7 @@ func (a *opApplier) passIdentities(
 		n.takeIdentity(target.identity())
 		if op.Flags == RenameExchange {
 			target.takeIdentity(oldIdentity)
-			target.Aside = SaveByRenameHistory{}
+			target.Aside = MovedAside{}
 			if err := a.passHoldInExchange(&n.Inode, &target.Inode); err != nil {
 				return err
 			}

@@ -50,9 +50,9 @@ func (v *StateView) UnmetLayouts(after Ino, examine int) (unmet []Inode, next In
 
 // PlanShadowLayout returns the part of a PruneHistory that only gives a shadow another layout. Its File is 0 if the
 // shadow is gone.
-func (v *StateView) PlanShadowLayout(shadow Ino, l placement.Layout) (SnapshotShadowMergePlan, error) {
+func (v *StateView) PlanShadowLayout(shadow Ino, l placement.Layout) (ShadowMerge, error) {
 	file, number, err := v.fileOfShadow(shadow)
-	return SnapshotShadowMergePlan{File: file, Number: number, Into: number, Layout: l}, err
+	return ShadowMerge{File: file, Number: number, Into: number, Layout: l}, err
 }
 
 // SnapshotsReading returns the file of an extent in a shadow, and the range (after, upto] of the numbers of the

@@ -16,8 +16,8 @@ import (
 // between two kernels. Each of them holds a shared lock that ends with a certain byte of this file: its presence lock.
 // Since level.Programs, a presence lock conflicts with all locks of other sessions on that byte.
 
-// mmapDatabaseFilePattern describes the map file of one kind of database.
-type mmapDatabaseFilePattern struct {
+// mappedDBKind describes the map file of one kind of database.
+type mappedDBKind struct {
 	suffix       string
 	presenceEnd  uint64 // of the presence lock
 	dataSuffix   string // replaces suffix in the name of the data file, which programs write without locking it
@@ -25,7 +25,7 @@ type mmapDatabaseFilePattern struct {
 }
 
 // mappedDBKinds are part of the format.
-var mappedDBKinds = []mmapDatabaseFilePattern{
+var mappedDBKinds = []mappedDBKind{
 	{suffix: "-shm", presenceEnd: 129, dataSuffix: "-wal"},       // SQLite in WAL mode
 	{suffix: "lock.mdb", presenceEnd: 1, dataSuffix: "data.mdb"}, // LMDB
 	{suffix: "-lock", presenceEnd: 1, commonSuffix: true},        // LMDB with MDB_NOSUBDIR
@@ -33,12 +33,12 @@ var mappedDBKinds = []mmapDatabaseFilePattern{
 
 // MayBePresenceLock reports whether l would be a presence lock on some kind of map file.
 func MayBePresenceLock(l lock.Lock) bool {
-	return slices.ContainsFunc(mappedDBKinds, func(m mmapDatabaseFilePattern) bool { return l.End == m.presenceEnd })
+	return slices.ContainsFunc(mappedDBKinds, func(m mappedDBKind) bool { return l.End == m.presenceEnd })
 }
 
 // conflicts reports whether two locks on such a file conflict, whatever their modes are. If b is a reservation, it
 // stands for a presence lock.
-func (m mmapDatabaseFilePattern) conflicts(a, b lock.Lock) bool {
+func (m mappedDBKind) conflicts(a, b lock.Lock) bool {
 	if b.Owner.ID == lock.Reservation {
 		b.End = m.presenceEnd
 	}
@@ -47,7 +47,7 @@ func (m mmapDatabaseFilePattern) conflicts(a, b lock.Lock) bool {
 }
 
 // dataFileName returns the name of the data file, or the zero value if ino is no such map file.
-func (m mmapDatabaseFilePattern) dataFileName(v *StateView, ino Ino) (NameInDir, error) {
+func (m mappedDBKind) dataFileName(v *StateView, ino Ino) (NameInDir, error) {
 	st, found, err := getInode(v.r, ino)
 	if err != nil || !found || (m.commonSuffix && st.Size == 0) {
 		return NameInDir{}, err

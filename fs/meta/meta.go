@@ -144,7 +144,7 @@ type Inode struct {
 	Tree    Ino // the nearest directory with a quota, for which it counts; 0: none
 	Shared  Ino // the shared folder whose rules hold for it; 0: none
 
-	Aside SaveByRenameHistory // of a file that was renamed to make way for another one
+	Aside MovedAside // of a file that was renamed to make way for another one
 
 	// MovedAt is when a directory last got another name or parent. It is 0 for other inodes, and for moves below
 	// level.SafeDefaults.
@@ -155,7 +155,7 @@ type Inode struct {
 	trash        inodeTrashFields
 	lastChangers lastChangers
 	lineage      fileLineage
-	saveTracking editorSaveTracking
+	saveTracking saveTracking
 
 	// A truncation of a large file deletes only some of the records beyond the new end. The others are called doomed:
 	// reads skip them, and later TrimTruncated ops delete them. This field counts their blocks.
@@ -167,9 +167,9 @@ type Inode struct {
 	hasFoldedKeys bool
 	// the file's first bytes, if they are stored in the inode; the rest of that block is zeros
 	inline     string
-	inlineSalt uint32                  // part of the extent ID of the inline bytes (see extent.NewInline)
-	inlineAge  uint64                  // number of truncations since the inline bytes were written
-	shownSlot  inodeNumberSnapshotBits // in a snapshot: see ShownIno; it is not stored
+	inlineSalt uint32  // part of the extent ID of the inline bytes (see extent.NewInline)
+	inlineAge  uint64  // number of truncations since the inline bytes were written
+	shownSlot  inoSlot // in a snapshot: see ShownIno; it is not stored
 }
 
 // WindowsFlags are attributes that Windows programs set and read. The drive does not obey them. The numbers are stored
@@ -246,11 +246,11 @@ type View interface {
 	HasMapFileName(ino Ino) (bool, error)
 	// QuotasOf returns the quotas that limit st, the innermost first.
 	QuotasOf(st Inode) ([]Quota, error)
-	FallbackOf(file Ino) (*VersionBeforeUnfinishedSave, error) // see StateView.FallbackOf
-	EachFallback(func(*VersionBeforeUnfinishedSave)) error     // see StateView.EachFallback
-	RetentionOf(file Inode) (TrashRetention, error)            // see StateView.RetentionOf
-	Paths(inos ...Ino) ([]string, error)                       // see StateView.Paths
-	Names(ino Ino) ([]NameInDir, bool, error)                  // see StateView.Names
+	FallbackOf(file Ino) (*Fallback, error)         // see StateView.FallbackOf
+	EachFallback(func(*Fallback)) error             // see StateView.EachFallback
+	RetentionOf(file Inode) (TrashRetention, error) // see StateView.RetentionOf
+	Paths(inos ...Ino) ([]string, error)            // see StateView.Paths
+	Names(ino Ino) ([]NameInDir, bool, error)       // see StateView.Names
 	Usage() (Usage, error)
 	Close()
 }

@@ -13,7 +13,7 @@ type treeModel struct {
 	nextIno Ino
 	trash   []modelTrashEntry // the oldest first
 
-	marksSaves bool // the level has editorSaveTracking
+	marksSaves bool // the level has saveTracking
 	thinsSaves bool // it keeps one of the rapid saves in each minute
 	endsSave   bool // the op removes a file that an editor had moved aside
 }

@@ -317,8 +317,8 @@ func TestInodesSurviveEncodingRoundTrip(t *testing.T) {
 		lineage:       fileLineage{37, fileIdentity{38, 39, true}, "z", true},
 		Loss:          FileStampAfterTailLoss{40, 41},
 		Shared:        42,
-		saveTracking:  editorSaveTracking{43, 44, 45, true, true, 46, 47},
-		Aside:         SaveByRenameHistory{48, NameInDir{49, "f"}, 50, 52, Remover{53, [20]byte{54}}},
+		saveTracking:  saveTracking{43, 44, 45, true, true, 46, 47},
+		Aside:         MovedAside{48, NameInDir{49, "f"}, 50, 52, Remover{53, [20]byte{54}}},
 		DataTime:      51,
 		MovedAt:       55,
 	}

@@ -9,7 +9,7 @@ import (
 // file's bytes were written after its removal, and when it is closed. A file counts until then, or until it gets a
 // name, or the session ends. The op skips files that have a name or are gone.
 type ChargeUnlinkedFilesToQuota struct {
-	Open   []OpenUnlinkedFile // at most NamelessMax
+	Open   []OpenUnlinkedFile // at most UnlinkedFilesMax
 	Closed []Ino              // likewise
 }
 
@@ -19,8 +19,8 @@ type OpenUnlinkedFile struct {
 	Exempt uint64 // the blocks that it had when it lost its name
 }
 
-// NamelessMax is the longest list in a ChargeUnlinkedFilesToQuota. It is part of the format.
-const NamelessMax = 256
+// UnlinkedFilesMax is the longest list in a ChargeUnlinkedFilesToQuota. It is part of the format.
+const UnlinkedFilesMax = 256
 
 func (ChargeUnlinkedFilesToQuota) kind() *opDescriptor { return chargeUnlinkedFilesToQuotaOp }
 
@@ -31,30 +31,30 @@ var chargeUnlinkedFilesToQuotaOp = registerOp(opSpec[ChargeUnlinkedFilesToQuota]
 	sender:   users,
 	userMay:  (*opApplier).mayChargeUnlinkedFiles,
 	fields: func(f *wire.FieldCodec, o *ChargeUnlinkedFilesToQuota) {
-		wire.List(f, &o.Open, NamelessMax, func(g *OpenUnlinkedFile) {
+		wire.List(f, &o.Open, UnlinkedFilesMax, func(g *OpenUnlinkedFile) {
 			wire.Uints(f, &g.Ino)
 			wire.Uints(f, &g.Exempt)
 		})
-		wire.List(f, &o.Closed, NamelessMax, func(ino *Ino) { wire.Uints(f, ino) })
+		wire.List(f, &o.Closed, UnlinkedFilesMax, func(ino *Ino) { wire.Uints(f, ino) })
 	},
 	apply: withoutResult((*opApplier).chargeUnlinkedFilesToQuota),
 })
 
-// unlinkedFileQuotaUsage is the stored record of an OpenUnlinkedFile.
-type unlinkedFileQuotaUsage struct {
+// unlinkedCharge is the stored record of an OpenUnlinkedFile.
+type unlinkedCharge struct {
 	session, exemptBlocks uint64
 	chargedUsage          quotaUsage
 }
 
-func unlinkedUsageKey(ino Ino) []byte { return appendUint64(keyPrefix('G'), uint64(ino)) }
+func unlinkedChargeKey(ino Ino) []byte { return appendUint64(keyPrefix('G'), uint64(ino)) }
 
-func readUnlinkedUsage(r stateReader, ino Ino) (usage unlinkedFileQuotaUsage, found bool, err error) {
-	b, found, err := r.Get(unlinkedUsageKey(ino))
+func readUnlinkedCharge(r stateReader, ino Ino) (usage unlinkedCharge, found bool, err error) {
+	b, found, err := r.Get(unlinkedChargeKey(ino))
 	if err != nil || !found {
 		return usage, false, err
 	}
 	d := wire.NewReader(b)
-	usage = unlinkedFileQuotaUsage{d.Uint(), d.Uint(), quotaUsage{tree: Ino(d.Uint()), blocks: int64(d.Uint())}}
+	usage = unlinkedCharge{d.Uint(), d.Uint(), quotaUsage{tree: Ino(d.Uint()), blocks: int64(d.Uint())}}
 	return usage, true, wrapCorrupt("file without a name", d.Done())
 }
 
@@ -64,9 +64,9 @@ func (a *opApplier) chargeUnlinkedFilesToQuota(op ChargeUnlinkedFilesToQuota) er
 		if err != nil {
 			return err
 		}
-		_, found, err := readUnlinkedUsage(a.tx, file.Ino)
+		_, found, err := readUnlinkedCharge(a.tx, file.Ino)
 		if err == nil && !found && n.Type == File && n.Nlink == 0 && n.Tree != 0 {
-			err = a.saveUnlinkedUsage(&n, unlinkedFileQuotaUsage{
+			err = a.saveUnlinkedCharge(&n, unlinkedCharge{
 				session:      a.proposal.Session,
 				exemptBlocks: file.Exempt,
 			})
@@ -81,9 +81,9 @@ func (a *opApplier) chargeUnlinkedFilesToQuota(op ChargeUnlinkedFilesToQuota) er
 // unchargeUnlinkedFiles ends the counting of those files for which a session has begun it.
 func (a *opApplier) unchargeUnlinkedFiles(session uint64, files []Ino) error {
 	for _, ino := range files {
-		usage, found, err := readUnlinkedUsage(a.tx, ino)
+		usage, found, err := readUnlinkedCharge(a.tx, ino)
 		if err == nil && found && usage.session == session {
-			err = a.dropUnlinkedUsage(ino, usage)
+			err = a.dropUnlinkedCharge(ino, usage)
 		}
 		if err != nil {
 			return err
@@ -92,14 +92,14 @@ func (a *opApplier) unchargeUnlinkedFiles(session uint64, files []Ino) error {
 	return nil
 }
 
-// unchargeSessionFiles follows the end of a session. Files beyond NamelessMax count until they are reaped.
+// unchargeSessionFiles follows the end of a session. Files beyond UnlinkedFilesMax count until they are reaped.
 func (a *opApplier) unchargeSessionFiles(session uint64) error {
 	var files []Ino
 	err := a.tx.Scan(keyPrefix('G'), nil, func(k, b []byte) bool {
 		if wire.NewReader(b).Uint() == session {
 			files = append(files, Ino(uint64At(k, 2)))
 		}
-		return len(files) < NamelessMax
+		return len(files) < UnlinkedFilesMax
 	})
 	if err != nil {
 		return err
@@ -109,30 +109,30 @@ func (a *opApplier) unchargeSessionFiles(session uint64) error {
 
 // updateUnlinkedCharge updates the count of a file that had no name before the op.
 func (a *opApplier) updateUnlinkedCharge(n *loadedInode) error {
-	usage, found, err := readUnlinkedUsage(a.tx, n.Ino)
+	usage, found, err := readUnlinkedCharge(a.tx, n.Ino)
 	switch {
 	case err != nil || !found:
 		return err
 	case n.deleted || n.Nlink > 0:
-		return a.dropUnlinkedUsage(n.Ino, usage)
+		return a.dropUnlinkedCharge(n.Ino, usage)
 	}
-	return a.saveUnlinkedUsage(&n.Inode, usage)
+	return a.saveUnlinkedCharge(&n.Inode, usage)
 }
 
-func (a *opApplier) saveUnlinkedUsage(n *Inode, usage unlinkedFileQuotaUsage) error {
+func (a *opApplier) saveUnlinkedCharge(n *Inode, usage unlinkedCharge) error {
 	current := quotaUsage{tree: n.Tree, blocks: int64(n.Blocks - min(n.Blocks, usage.exemptBlocks))}
 	if err := a.moveUsage(usage.chargedUsage, current); err != nil || current == usage.chargedUsage {
 		return err
 	}
-	return a.tx.Set(unlinkedUsageKey(n.Ino), appendUints(nil, usage.session, usage.exemptBlocks, uint64(current.tree),
+	return a.tx.Set(unlinkedChargeKey(n.Ino), appendUints(nil, usage.session, usage.exemptBlocks, uint64(current.tree),
 		uint64(current.blocks)))
 }
 
-func (a *opApplier) dropUnlinkedUsage(ino Ino, usage unlinkedFileQuotaUsage) error {
+func (a *opApplier) dropUnlinkedCharge(ino Ino, usage unlinkedCharge) error {
 	if err := a.moveUsage(usage.chargedUsage, quotaUsage{}); err != nil {
 		return err
 	}
-	return a.tx.Delete(unlinkedUsageKey(ino))
+	return a.tx.Delete(unlinkedChargeKey(ino))
 }
 
 // mayChargeUnlinkedFiles permits the counting of the files that the sender may write to.

@@ -31,7 +31,7 @@ func (v *StateView) CountHistory(
 		view:        v,
 		progress:    progress,
 		bytesByTree: map[Ino]int64{},
-		trees:       map[snapshotDirCacheKey]Ino{},
+		trees:       map[dirInSnapshot]Ino{},
 	}
 	err := c.plan()
 	for ; err == nil && c.pass < c.passes; c.pass++ {
@@ -53,7 +53,7 @@ type historyCounter struct {
 	pass, passes int64
 	done, total  int64 // shadows, orphans and entries of the trash, in all passes
 	forecast     *FreeingForecast
-	trees        map[snapshotDirCacheKey]Ino // a cache for treeOfDir
+	trees        map[dirInSnapshot]Ino // a cache for treeOfDir
 	bytesByTree  map[Ino]int64
 }
 
@@ -149,7 +149,7 @@ func (c *historyCounter) countShadow(s shadowIndexEntry) error {
 		c.bytesByTree[file.Tree] += bytes
 		return nil
 	}
-	return c.addToDir(snapshotDirCacheKey{seenBy, links[0].dir}, bytes)
+	return c.addToDir(dirInSnapshot{seenBy, links[0].dir}, bytes)
 }
 
 func (c *historyCounter) countTrash() error {
@@ -194,7 +194,7 @@ func (c *historyCounter) countTrashEntry(e TrashEntry, counted map[Ino]bool) err
 	if err != nil || bytes == 0 {
 		return err
 	}
-	return c.addToDir(snapshotDirCacheKey{dir: e.Dir}, bytes)
+	return c.addToDir(dirInSnapshot{dir: e.Dir}, bytes)
 }
 
 // release drops those records of n that belong to this pass. It returns the bytes that thereby lose their last record,
@@ -221,7 +221,7 @@ func (c *historyCounter) release(n *Inode, snapshot uint64) (bytes int64, err er
 	return bytes, err
 }
 
-func (c *historyCounter) addToDir(at snapshotDirCacheKey, bytes int64) (err error) {
+func (c *historyCounter) addToDir(at dirInSnapshot, bytes int64) (err error) {
 	tree, known := c.trees[at]
 	if !known {
 		if tree, err = c.treeOfDir(at.dir, at.snapshot); err != nil {

@@ -13,29 +13,29 @@ import (
 // FallbackMax is the size of the largest file that gets a fallback. It is part of the format.
 const FallbackMax = 16 << 20
 
-// FileSaveProgress says how far a save has got. The numbers are stored.
-type FileSaveProgress uint8
+// SaveState says how far a save has got. The numbers are stored.
+type SaveState uint8
 
 const (
-	SaveRuns     FileSaveProgress = iota
-	SaveClosed                    // the file is closed, and all its bytes are committed
-	SaveDoubtful                  // likewise, but the new contents may be incomplete
-	SaveFailed                    // its last write was refused
+	SaveRuns     SaveState = iota
+	SaveClosed             // the file is closed, and all its bytes are committed
+	SaveDoubtful           // likewise, but the new contents may be incomplete
+	SaveFailed             // its last write was refused
 	// since level.WayBack, and only in ReportFileSaveOutcomes: a write was refused, but the save may go on
 	SaveRefused
 	// since level.TrueResults, and in no report: the file has replaced one with held texts (save_inherit_hold.go)
 	SaveInherited
 )
 
-// VersionBeforeUnfinishedSave is the version that a file had before a save that is not known to be complete.
-type VersionBeforeUnfinishedSave struct {
+// Fallback is the version that a file had before a save that is not known to be complete.
+type Fallback struct {
 	File  Ino
 	Key   TrashKey
 	Bytes int64 // the size of the version
 	Peer  cluster.PeerID
-	State FileSaveProgress // never SaveClosed
-	Index uint64           // of the log entry that set State
-	Time  Time             // of that op
+	State SaveState // never SaveClosed
+	Index uint64    // of the log entry that set State
+	Time  Time      // of that op
 
 	// Earlier is the fallback before this one, if this one may be a fragment. The trash may no longer have it.
 	Earlier      TrashKey
@@ -50,24 +50,24 @@ type VersionBeforeUnfinishedSave struct {
 
 // MayBeFragment reports whether the present contents of s's file may be the fragment of a killed program, so that the
 // next save must keep both. A large fragment would leave that save too little to borrow.
-func (s *VersionBeforeUnfinishedSave) MayBeFragment(file *Inode) bool {
+func (s *Fallback) MayBeFragment(file *Inode) bool {
 	return file.Size < s.Bytes && file.Size <= FallbackMax/2
 }
 
 // ServesNextSave reports whether s also serves the next save of its file, whose present contents are not worth a
 // fallback.
-func (s *VersionBeforeUnfinishedSave) ServesNextSave(file *Inode) bool {
+func (s *Fallback) ServesNextSave(file *Inode) bool {
 	return file.Size == 0 || (s.State == SaveFailed && file.DataGen <= s.Index)
 }
 
 // OldSize returns the size of the longest text that s keeps.
-func (s *VersionBeforeUnfinishedSave) OldSize() int64 {
+func (s *Fallback) OldSize() int64 {
 	return max(s.Bytes, s.EarlierBytes, s.heldBytes)
 }
 
 func fallbackKey(file Ino) []byte { return appendUint64(keyPrefix('O'), uint64(file)) }
 
-func (s *VersionBeforeUnfinishedSave) fields(w *wire.FieldCodec) {
+func (s *Fallback) fields(w *wire.FieldCodec) {
 	trashKeyFields(w, &s.Key)
 	wire.Ints(w, &s.Bytes)
 	for i := range s.Peer {
@@ -83,14 +83,14 @@ func (s *VersionBeforeUnfinishedSave) fields(w *wire.FieldCodec) {
 	}
 }
 
-func decodeFallback(file Ino, b []byte) (*VersionBeforeUnfinishedSave, error) {
-	f := &VersionBeforeUnfinishedSave{File: file}
+func decodeFallback(file Ino, b []byte) (*Fallback, error) {
+	f := &Fallback{File: file}
 	d := wire.NewReader(b)
 	f.fields(d.Fields())
 	return f, wrapCorrupt("fallback", d.Done())
 }
 
-func getFallback(r stateReader, file Ino) (*VersionBeforeUnfinishedSave, error) {
+func getFallback(r stateReader, file Ino) (*Fallback, error) {
 	b, found, err := r.Get(fallbackKey(file))
 	if err != nil || !found {
 		return nil, err
@@ -98,11 +98,11 @@ func getFallback(r stateReader, file Ino) (*VersionBeforeUnfinishedSave, error) 
 	return decodeFallback(file, b)
 }
 
-func (a *opApplier) putFallback(f *VersionBeforeUnfinishedSave) error {
+func (a *opApplier) putFallback(f *Fallback) error {
 	return a.tx.Set(fallbackKey(f.File), wire.AppendFields(nil, f.fields))
 }
 
-func (a *opApplier) deleteFallback(f *VersionBeforeUnfinishedSave) error {
+func (a *opApplier) deleteFallback(f *Fallback) error {
 	if err := a.releaseHeldVersions(f); err != nil {
 		return err
 	}
@@ -110,7 +110,7 @@ func (a *opApplier) deleteFallback(f *VersionBeforeUnfinishedSave) error {
 }
 
 // FallbackOf returns the fallback of a file, or nil.
-func (v *StateView) FallbackOf(file Ino) (*VersionBeforeUnfinishedSave, error) {
+func (v *StateView) FallbackOf(file Ino) (*Fallback, error) {
 	f, err := getFallback(v.r, file)
 	if err != nil || f == nil {
 		return nil, err
@@ -120,7 +120,7 @@ func (v *StateView) FallbackOf(file Ino) (*VersionBeforeUnfinishedSave, error) {
 }
 
 // EachFallback calls fn for the fallbacks of all files.
-func (v *StateView) EachFallback(fn func(*VersionBeforeUnfinishedSave)) error {
+func (v *StateView) EachFallback(fn func(*Fallback)) error {
 	return scan(v.r, keyPrefix('O'), nil, func(k, b []byte) (bool, error) {
 		f, err := decodeFallback(Ino(uint64At(k, 2)), b)
 		if err == nil {
@@ -152,7 +152,7 @@ func (a *opApplier) beginSave(n *loadedInode, op SetAttr, version TrashKey) erro
 		}
 	default:
 		previous := fallback
-		fallback = &VersionBeforeUnfinishedSave{File: n.Ino, Key: version, Bytes: n.Size}
+		fallback = &Fallback{File: n.Ino, Key: version, Bytes: n.Size}
 		if previous != nil && previous.MayBeFragment(&n.Inode) {
 			fallback.Earlier = previous.Key
 			fallback.EarlierBytes = previous.Bytes
@@ -170,7 +170,7 @@ func (a *opApplier) beginSave(n *loadedInode, op SetAttr, version TrashKey) erro
 }
 
 // fallbackForEntry returns the fallback that an entry is, or nil.
-func (a *opApplier) fallbackForEntry(e TrashEntry) (*VersionBeforeUnfinishedSave, error) {
+func (a *opApplier) fallbackForEntry(e TrashEntry) (*Fallback, error) {
 	if !e.isOverwritten() {
 		return nil, nil
 	}

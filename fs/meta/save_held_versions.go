@@ -8,9 +8,9 @@ import (
 )
 
 // After a save with a refused write, the file is a fragment, and its old text is the user's only copy. Since
-// level.WayBack the file's VersionBeforeUnfinishedSave holds that text until a later save has no error. Since
+// level.WayBack the file's Fallback holds that text until a later save has no error. Since
 // level.TrueResults that save must also be long enough (keepsHold). Such files have an index, because df needs them,
-// and every file that has become shorter has a VersionBeforeUnfinishedSave too.
+// and every file that has become shorter has a Fallback too.
 
 // heldVersionsMax is the most texts that one file holds. It is part of the format.
 const heldVersionsMax = 4
@@ -18,7 +18,7 @@ const heldVersionsMax = 4
 func heldKey(file Ino) []byte { return appendUint64(keyPrefix('P'), uint64(file)) }
 
 // holdVersions notes that the save of f had a refused write.
-func (a *opApplier) holdVersions(f *VersionBeforeUnfinishedSave) error {
+func (a *opApplier) holdVersions(f *Fallback) error {
 	keys := []TrashKey{f.Key}
 	if f.EarlierBytes > 0 && len(f.Held) == 0 {
 		keys = []TrashKey{f.Earlier, f.Key} // f.Key may be the fragment of a killed program
@@ -27,7 +27,7 @@ func (a *opApplier) holdVersions(f *VersionBeforeUnfinishedSave) error {
 }
 
 // addHeldVersions adds texts to those that f holds, and stores f.
-func (a *opApplier) addHeldVersions(f *VersionBeforeUnfinishedSave, keys []TrashKey) error {
+func (a *opApplier) addHeldVersions(f *Fallback, keys []TrashKey) error {
 	for _, key := range keys {
 		if slices.Contains(f.Held, key) {
 			continue
@@ -48,7 +48,7 @@ func (a *opApplier) addHeldVersions(f *VersionBeforeUnfinishedSave, keys []Trash
 
 // releaseOneVersion makes room for another held text. The first one always stays. The shortest of the others goes, or
 // below level.TrueResults the last.
-func (a *opApplier) releaseOneVersion(f *VersionBeforeUnfinishedSave) error {
+func (a *opApplier) releaseOneVersion(f *Fallback) error {
 	formatLevel, err := a.inodeFormat.levelIn(a.tx)
 	if err != nil {
 		return err
@@ -68,7 +68,7 @@ func (a *opApplier) releaseOneVersion(f *VersionBeforeUnfinishedSave) error {
 
 // keepsHold reports whether a save of the given size is too short to end the hold of f. A program that runs again
 // after a failure reads the fragment, and saves its result without an error.
-func (a *opApplier) keepsHold(f *VersionBeforeUnfinishedSave, size int64) (bool, error) {
+func (a *opApplier) keepsHold(f *Fallback, size int64) (bool, error) {
 	formatLevel, err := a.inodeFormat.levelIn(a.tx)
 	if err != nil || formatLevel < level.TrueResults {
 		return false, err
@@ -78,7 +78,7 @@ func (a *opApplier) keepsHold(f *VersionBeforeUnfinishedSave, size int64) (bool,
 }
 
 // longestHeld returns the size of the longest text that f holds, or 0.
-func longestHeld(r stateReader, f *VersionBeforeUnfinishedSave) (int64, error) {
+func longestHeld(r stateReader, f *Fallback) (int64, error) {
 	sizes, err := heldSizes(r, f.Held)
 	if err != nil || len(sizes) == 0 {
 		return 0, err
@@ -100,7 +100,7 @@ func heldSizes(r stateReader, keys []TrashKey) ([]int64, error) {
 }
 
 // releaseHeldVersions ends the hold of f. The caller stores or deletes f.
-func (a *opApplier) releaseHeldVersions(f *VersionBeforeUnfinishedSave) error {
+func (a *opApplier) releaseHeldVersions(f *Fallback) error {
 	if len(f.Held) == 0 {
 		return nil
 	}
@@ -110,7 +110,7 @@ func (a *opApplier) releaseHeldVersions(f *VersionBeforeUnfinishedSave) error {
 
 // replaceOrDropFallback is called when the entry f.Key leaves the trash. Another held text takes its place, if there is
 // one.
-func (a *opApplier) replaceOrDropFallback(f *VersionBeforeUnfinishedSave) error {
+func (a *opApplier) replaceOrDropFallback(f *Fallback) error {
 	for _, key := range f.Held {
 		version, found, err := getHeldVersion(a.tx, key)
 		if err != nil {
@@ -140,41 +140,41 @@ func (a *opApplier) releaseAfterExchange(file Ino) error {
 	return a.deleteFallback(f)
 }
 
-// IncompletelySavedFile is a present file whose save had a refused write.
-type IncompletelySavedFile struct {
-	File  Inode
-	Texts []UnevictableTrashVersion // at least one, the oldest first; that one is from before all incomplete saves
+// FailedSave is a present file whose save had a refused write.
+type FailedSave struct {
+	File     Inode
+	Versions []HeldVersion // at least one, the oldest first; that one is from before all incomplete saves
 }
 
-// UnevictableTrashVersion is a version that is no spare room.
-type UnevictableTrashVersion struct {
+// HeldVersion is a version that is no spare room.
+type HeldVersion struct {
 	TrashEntry
 	Blocks uint64
 	Ctime  Time // of the file, before the save
 	size   int64
 }
 
-func getHeldVersion(r stateReader, key TrashKey) (UnevictableTrashVersion, bool, error) {
+func getHeldVersion(r stateReader, key TrashKey) (HeldVersion, bool, error) {
 	e, found, err := getTrashEntry(r, key)
 	if err != nil || !found {
-		return UnevictableTrashVersion{}, false, err
+		return HeldVersion{}, false, err
 	}
 	inode, _, err := getInode(r, e.Ino)
-	return UnevictableTrashVersion{e, inode.Blocks, inode.Ctime, inode.Size}, err == nil, err
+	return HeldVersion{e, inode.Blocks, inode.Ctime, inode.Size}, err == nil, err
 }
 
-// HeldVersion returns the text that a VersionBeforeUnfinishedSave names, and whether the trash still has it.
-func (v *StateView) HeldVersion(key TrashKey) (UnevictableTrashVersion, bool, error) {
+// HeldVersion returns the text that a Fallback names, and whether the trash still has it.
+func (v *StateView) HeldVersion(key TrashKey) (HeldVersion, bool, error) {
 	return getHeldVersion(v.r, key)
 }
 
 // FailedSaves returns the present files whose old texts the trash holds, in the order of their inodes. Texts count for
 // no quota, and could fill everybody's drive. So once the texts below a quota exceed it, further files there hold none.
-func (v *StateView) FailedSaves() (list []IncompletelySavedFile, err error) {
+func (v *StateView) FailedSaves() (list []FailedSave, err error) {
 	heldBytesByQuota := map[Ino]int64{} // bytes, by the directory of a quota
 	err = scan(v.r, keyPrefix('P'), nil, func(k, _ []byte) (bool, error) {
 		s, err := v.failedSave(Ino(uint64At(k, 2)))
-		if err != nil || len(s.Texts) == 0 {
+		if err != nil || len(s.Versions) == 0 {
 			return true, err
 		}
 
@@ -184,7 +184,7 @@ func (v *StateView) FailedSaves() (list []IncompletelySavedFile, err error) {
 			return true, err
 		}
 		for _, q := range quotas {
-			for _, text := range s.Texts {
+			for _, text := range s.Versions {
 				heldBytesByQuota[q.Dir] += int64(text.Blocks) * blockstore.Size
 			}
 		}
@@ -195,28 +195,28 @@ func (v *StateView) FailedSaves() (list []IncompletelySavedFile, err error) {
 	return list, err
 }
 
-func (v *StateView) failedSave(ino Ino) (IncompletelySavedFile, error) {
+func (v *StateView) failedSave(ino Ino) (FailedSave, error) {
 	file, _, err := getInode(v.r, ino)
 	if err != nil || file.Nlink == 0 {
-		return IncompletelySavedFile{}, err
+		return FailedSave{}, err
 	}
 	f, err := getFallback(v.r, ino)
 	if err != nil || f == nil {
-		return IncompletelySavedFile{}, err
+		return FailedSave{}, err
 	}
 
 	if outgrown, err := isOutgrown(v.r, f, file.Size); err != nil || outgrown {
-		return IncompletelySavedFile{}, err
+		return FailedSave{}, err
 	}
 
-	s := IncompletelySavedFile{File: file}
+	s := FailedSave{File: file}
 	for _, key := range f.Held {
 		version, found, err := getHeldVersion(v.r, key)
 		if err != nil {
-			return IncompletelySavedFile{}, err
+			return FailedSave{}, err
 		}
 		if found {
-			s.Texts = append(s.Texts, version)
+			s.Versions = append(s.Versions, version)
 		}
 	}
 	return s, nil

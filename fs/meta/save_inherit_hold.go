@@ -11,7 +11,7 @@ import (
 // delegated directory the bytes may follow the rename. So each reader of the hold compares the sizes (isOutgrown).
 
 // isOutgrown reports whether f has only inherited texts, and its file has become long enough to end their hold.
-func isOutgrown(r stateReader, f *VersionBeforeUnfinishedSave, size int64) (bool, error) {
+func isOutgrown(r stateReader, f *Fallback, size int64) (bool, error) {
 	if f.State != SaveInherited {
 		return false, nil
 	}
@@ -21,7 +21,7 @@ func isOutgrown(r stateReader, f *VersionBeforeUnfinishedSave, size int64) (bool
 
 // currentFallback returns the fallback of a file, or nil. It deletes an outgrown one, so that the hold does not return
 // when the file shrinks.
-func (a *opApplier) currentFallback(file *Inode) (*VersionBeforeUnfinishedSave, error) {
+func (a *opApplier) currentFallback(file *Inode) (*Fallback, error) {
 	f, err := getFallback(a.tx, file.Ino)
 	if err != nil || f == nil {
 		return nil, err
@@ -35,7 +35,7 @@ func (a *opApplier) currentFallback(file *Inode) (*VersionBeforeUnfinishedSave, 
 
 // holdToPass returns the fallback of a file that is about to lose a name, if it has a hold for an heir. A file with
 // further names keeps its hold.
-func (a *opApplier) holdToPass(file *Inode) (*VersionBeforeUnfinishedSave, error) {
+func (a *opApplier) holdToPass(file *Inode) (*Fallback, error) {
 	formatLevel, err := a.inodeFormat.levelIn(a.tx)
 	if err != nil || formatLevel < level.TrueResults || a.isTry || file.Nlink != 1 {
 		return nil, err
@@ -106,7 +106,7 @@ func (a *opApplier) passHoldInExchange(first, second *Inode) error {
 }
 
 // inheritHold moves the texts of old to the fallback of heir, before those that heir holds itself.
-func (a *opApplier) inheritHold(old *VersionBeforeUnfinishedSave, heir *Inode) error {
+func (a *opApplier) inheritHold(old *Fallback, heir *Inode) error {
 	inherited := old.Held
 	if err := a.deleteFallback(old); err != nil {
 		return err
@@ -132,7 +132,7 @@ func (a *opApplier) inheritHold(old *VersionBeforeUnfinishedSave, heir *Inode) e
 		}
 		texts = append(texts, key)
 		if f == nil {
-			f = &VersionBeforeUnfinishedSave{File: heir.Ino, Key: key, Bytes: text.size, State: SaveInherited}
+			f = &Fallback{File: heir.Ino, Key: key, Bytes: text.size, State: SaveInherited}
 		}
 	}
 	if len(texts) == 0 {

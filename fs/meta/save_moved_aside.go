@@ -11,8 +11,8 @@ import (
 // or never. Since level.WayBack the moved file remembers the name that it has lost, and the time. These marks do not
 // change its entry in the trash. They are in the inode, because a program can still write to a removed file.
 
-// SaveByRenameHistory records when a file was moved aside, and the name that it had.
-type SaveByRenameHistory struct {
+// MovedAside records when a file was moved aside, and the name that it had.
+type MovedAside struct {
 	Succeeded Time // when a successor took the name that the file has left by its last rename
 
 	Former NameInDir // a name that the file had with its present contents
@@ -24,9 +24,9 @@ type SaveByRenameHistory struct {
 }
 
 // HasSuccessor reports whether the marks tell of a file that took a name from this one.
-func (h SaveByRenameHistory) HasSuccessor() bool { return h.Succeeded != 0 || h.Until != 0 }
+func (h MovedAside) HasSuccessor() bool { return h.Succeeded != 0 || h.Until != 0 }
 
-func (h SaveByRenameHistory) append(b []byte) []byte {
+func (h MovedAside) append(b []byte) []byte {
 	b = wire.AppendInt(b, int64(h.Succeeded))
 	b = wire.AppendUint(b, uint64(h.Former.Dir))
 	b = wire.AppendString(b, h.Former.Name)
@@ -39,8 +39,8 @@ func (h SaveByRenameHistory) append(b []byte) []byte {
 	return b
 }
 
-func readRenameHistory(d *wire.Reader) SaveByRenameHistory {
-	h := SaveByRenameHistory{
+func readMovedAside(d *wire.Reader) MovedAside {
+	h := MovedAside{
 		Succeeded: Time(d.Int()),
 		Former:    NameInDir{Ino(d.Uint()), d.String(NameMax)},
 		Until:     Time(d.Int()),
@@ -80,12 +80,12 @@ func (a *opApplier) noteSuccessor(n, next *Inode, name NameInDir, at Time, by Ac
 }
 
 // forgetFormerName is for a file whose contents change.
-func (h *SaveByRenameHistory) forgetFormerName() {
-	*h = SaveByRenameHistory{Succeeded: h.Succeeded, Arrived: h.Arrived}
+func (h *MovedAside) forgetFormerName() {
+	*h = MovedAside{Succeeded: h.Succeeded, Arrived: h.Arrived}
 }
 
 // followRename ends the marks, unless the rename only rotates a numbered backup, as from x.blend1 to x.blend2.
-func (h *SaveByRenameHistory) followRename(from, to NameInDir) {
+func (h *MovedAside) followRename(from, to NameInDir) {
 	h.Succeeded = 0
 
 	isBackupName := to.Dir == h.Former.Dir && to.Name != h.Former.Name && strings.HasPrefix(to.Name, h.Former.Name)

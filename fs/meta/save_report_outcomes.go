@@ -6,7 +6,7 @@ import "dfs/net/wire"
 // log index Seen. A closed file that is shorter than before stays doubtful, because a killed program closes its files
 // too.
 type ReportFileSaveOutcomes struct {
-	Saves []FileSaveOutcome // at most EndSavesMax
+	Saves []FileSaveOutcome // at most SaveOutcomesMax
 	Seen  uint64
 	Time  Time
 }
@@ -14,14 +14,14 @@ type ReportFileSaveOutcomes struct {
 // FileSaveOutcome is a part of ReportFileSaveOutcomes.
 type FileSaveOutcome struct {
 	File  Ino
-	State FileSaveProgress
+	State SaveState
 }
 
 // fallbackBytes is the share of an op's bytes that a fallback takes in a DropTrash, for the further keys that change.
 const fallbackBytes = 4 * inodeBytesApprox
 
-// EndSavesMax is part of the format.
-const EndSavesMax = 256
+// SaveOutcomesMax is part of the format.
+const SaveOutcomesMax = 256
 
 func (ReportFileSaveOutcomes) kind() *opDescriptor { return reportFileSaveOutcomesOp }
 
@@ -31,7 +31,7 @@ var reportFileSaveOutcomesOp = registerOp(opSpec[ReportFileSaveOutcomes]{
 	OpTraits: upkeepTraits,
 	sender:   users,
 	fields: func(f *wire.FieldCodec, o *ReportFileSaveOutcomes) {
-		wire.List(f, &o.Saves, EndSavesMax, func(s *FileSaveOutcome) {
+		wire.List(f, &o.Saves, SaveOutcomesMax, func(s *FileSaveOutcome) {
 			wire.Uints(f, &s.File)
 			wire.Byte(f, &s.State)
 		})

@@ -12,8 +12,8 @@ import (
 // saves. They tell which entries of the trash are versions of a file, and whether a young file is part of an old
 // document.
 
-// editorSaveTracking are those fields of a file. Unlike its identity, they outlast renames.
-type editorSaveTracking struct {
+// saveTracking are those fields of a file. Unlike its identity, they outlast renames.
+type saveTracking struct {
 	documentID        Ino  // see Inode.Document; Nothing once a successor has taken it
 	successor         Ino  // has taken the name from which the file was last moved
 	emptiedAt         Time // when a save last truncated the file
@@ -25,14 +25,14 @@ type editorSaveTracking struct {
 	removedAt       Time
 }
 
-func (t editorSaveTracking) append(b []byte) []byte {
+func (t saveTracking) append(b []byte) []byte {
 	b = wire.AppendInt(appendUints(b, uint64(t.documentID), uint64(t.successor)), int64(t.emptiedAt))
 	b = wire.AppendBool(wire.AppendBool(b, t.replacedAnother), t.previousLongLived)
 	return wire.AppendInt(wire.AppendUint(b, t.removedNameHash), int64(t.removedAt))
 }
 
-func readSaveTracking(d *wire.Reader) editorSaveTracking {
-	return editorSaveTracking{Ino(d.Uint()), Ino(d.Uint()), Time(d.Int()), d.Bool(), d.Bool(), d.Uint(), Time(d.Int())}
+func readSaveTracking(d *wire.Reader) saveTracking {
+	return saveTracking{Ino(d.Uint()), Ino(d.Uint()), Time(d.Int()), d.Bool(), d.Bool(), d.Uint(), Time(d.Int())}
 }
 
 // Document returns a number that a file keeps through saves and renames.
@@ -72,7 +72,7 @@ func (s TrashSuccessorLink) VersionOf(file Inode) bool {
 // isBrief reports whether less than BriefLife lies between two times.
 func isBrief(from, to Time) bool { return -clockSkewMax < to-from && to-from < BriefLife }
 
-// tracksSaves reports whether ops maintain the editorSaveTracking of n.
+// tracksSaves reports whether ops maintain the saveTracking of n.
 func (a *opApplier) tracksSaves(n *Inode) (bool, error) {
 	formatLevel, err := a.inodeFormat.levelIn(a.tx)
 	return n.Type == File && formatLevel >= level.NoSurprises, err
@@ -97,7 +97,7 @@ func (n *Inode) passDocument(next *Inode) TrashSuccessorLink {
 // renewDocument makes a restored file a document of its own, if a successor has taken its number.
 func (a *opApplier) renewDocument(n *loadedInode) (err error) {
 	n.saveTracking.successor = 0
-	n.Aside = SaveByRenameHistory{}
+	n.Aside = MovedAside{}
 	if n.saveTracking.documentID == Nothing {
 		n.saveTracking.documentID, err = a.allocIno()
 	}
@@ -128,7 +128,7 @@ func (a *opApplier) noteRemoval(dir, n *loadedInode, e storedDentry, op Unlink) 
 }
 
 // justRemoved reports whether a directory has lost an old file of this name within BriefLife.
-func (t editorSaveTracking) justRemoved(e storedDentry, at Time) bool {
+func (t saveTracking) justRemoved(e storedDentry, at Time) bool {
 	return t.removedAt != 0 && t.removedNameHash == e.nameHash() && isBrief(t.removedAt, at)
 }
 

@@ -8,7 +8,7 @@ import (
 // ApplyFolderSharingToFiles converts entries like their directories, in order. It skips those that have moved, and
 // those that Inode.CanShareLike excludes. The error is fault.Delegated if one of them is delegated to any session.
 type ApplyFolderSharingToFiles struct {
-	Entries []NameChange // at most ConvertSharedMax
+	Entries []NameChange // at most SharingEntriesMax
 	Time    Time
 }
 
@@ -26,7 +26,7 @@ var applyFolderSharingToFilesOp = registerOp(opSpec[ApplyFolderSharingToFiles]{
 		return t
 	},
 	fields: func(f *wire.FieldCodec, o *ApplyFolderSharingToFiles) {
-		wire.List(f, &o.Entries, ConvertSharedMax, func(e *NameChange) {
+		wire.List(f, &o.Entries, SharingEntriesMax, func(e *NameChange) {
 			entryFields(f, &e.Dir, &e.Name)
 			wire.Uints(f, &e.Child)
 		})
@@ -37,8 +37,8 @@ var applyFolderSharingToFilesOp = registerOp(opSpec[ApplyFolderSharingToFiles]{
 
 // Limits of shared folders. They are part of the format.
 const (
-	ConvertSharedMax = 128
-	foldersMax       = 1024
+	SharingEntriesMax = 128
+	sharedFoldersMax  = 1024
 )
 
 func (a *opApplier) applyFolderSharingToFiles(op ApplyFolderSharingToFiles) error {

@@ -2,45 +2,45 @@ package meta
 
 import "dfs/net/wire"
 
-// GroupSharedFolder is a directory that was declared as shared by a group.
-type GroupSharedFolder struct {
+// SharedFolder is a directory that was declared as shared by a group.
+type SharedFolder struct {
 	Dir   Ino
 	GID   uint32
-	Stage FolderSharingProgress
+	Stage SharingStage
 }
 
-// FolderSharingProgress says how far the files of a GroupSharedFolder are converted. The numbers are stored and sent.
-type FolderSharingProgress uint8
+// SharingStage says how far the files of a SharedFolder are converted. The numbers are stored and sent.
+type SharingStage uint8
 
 const (
-	NotShared     FolderSharingProgress = iota
-	SharingBegins                       // some inodes may lack the mark
+	NotShared     SharingStage = iota
+	SharingBegins              // some inodes may lack the mark
 	FullyShared
 	SharingEnds // some inodes may still have the mark
 )
 
-func (s *GroupSharedFolder) fields(f *wire.FieldCodec) {
+func (s *SharedFolder) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &s.Dir)
 	wire.Uint32s(f, &s.GID)
 	wire.Byte(f, &s.Stage)
 }
 
-var foldersKey = []byte{tag, 'E'}
+var sharedFoldersKey = []byte{tag, 'E'}
 
-func foldersFields(f *wire.FieldCodec, list *[]GroupSharedFolder) {
-	wire.List(f, list, foldersMax, func(s *GroupSharedFolder) { s.fields(f) })
+func sharedFoldersFields(f *wire.FieldCodec, list *[]SharedFolder) {
+	wire.List(f, list, sharedFoldersMax, func(s *SharedFolder) { s.fields(f) })
 }
 
 // sharedFolders returns the folders whose declaration holds, also those in the trash.
-func sharedFolders(r stateReader, onlyUnfinished bool) (valid []GroupSharedFolder, err error) {
-	b, found, err := r.Get(foldersKey)
+func sharedFolders(r stateReader, onlyUnfinished bool) (valid []SharedFolder, err error) {
+	b, found, err := r.Get(sharedFoldersKey)
 	if err != nil || !found {
 		return nil, err
 	}
 
-	var list []GroupSharedFolder
+	var list []SharedFolder
 	d := wire.NewReader(b)
-	foldersFields(d.Fields(), &list)
+	sharedFoldersFields(d.Fields(), &list)
 	for _, f := range list {
 		if onlyUnfinished && f.Stage == FullyShared {
 			continue
@@ -57,6 +57,6 @@ func sharedFolders(r stateReader, onlyUnfinished bool) (valid []GroupSharedFolde
 }
 
 // SharedFolders returns all shared folders, also those in the trash.
-func (v *StateView) SharedFolders() ([]GroupSharedFolder, error) {
+func (v *StateView) SharedFolders() ([]SharedFolder, error) {
 	return sharedFolders(v.r, false)
 }

@@ -13,7 +13,7 @@ import (
 // Errors: fault.NotExist, NotDir, Invalid (the root, or a directory in a shared folder), Conflict (the stage does not
 // follow the present one), Quota (too many folders), Delegated (to any session).
 type SetFolderSharingStage struct {
-	Folder GroupSharedFolder
+	Folder SharedFolder
 	Time   Time
 }
 
@@ -44,8 +44,8 @@ func (a *opApplier) setFolderSharingStage(op SetFolderSharingStage) error {
 		return err
 	}
 
-	var previous GroupSharedFolder
-	if i := slices.IndexFunc(list, func(s GroupSharedFolder) bool { return s.Dir == folder.Dir }); i >= 0 {
+	var previous SharedFolder
+	if i := slices.IndexFunc(list, func(s SharedFolder) bool { return s.Dir == folder.Dir }); i >= 0 {
 		previous = list[i]
 		list = slices.Delete(list, i, i+1)
 	}
@@ -55,7 +55,7 @@ func (a *opApplier) setFolderSharingStage(op SetFolderSharingStage) error {
 		return err
 	case dir.Ino == Root || (outer != 0 && outer != dir.Ino):
 		return fault.New("share", fault.Invalid, "inode %d is the root, or lies in a shared folder", dir.Ino)
-	case len(list) == foldersMax:
+	case len(list) == sharedFoldersMax:
 		return fault.New("share", fault.Quota, "the drive has %d shared folders", len(list))
 	}
 
@@ -76,5 +76,7 @@ func (a *opApplier) setFolderSharingStage(op SetFolderSharingStage) error {
 	if folder.Stage != NotShared {
 		list = append(list, folder)
 	}
-	return a.tx.Set(foldersKey, wire.AppendFields(nil, func(f *wire.FieldCodec) { foldersFields(f, &list) }))
+	return a.tx.Set(sharedFoldersKey, wire.AppendFields(nil, func(f *wire.FieldCodec) {
+		sharedFoldersFields(f, &list)
+	}))
 }

@@ -8,9 +8,9 @@ import (
 
 const familyGID = 4000
 
-func (d *driveFixture) setSharingStage(dir Ino, stage FolderSharingProgress) {
+func (d *driveFixture) setSharingStage(dir Ino, stage SharingStage) {
 	d.t.Helper()
-	d.mustApply(SetFolderSharingStage{Folder: GroupSharedFolder{dir, familyGID, stage}})
+	d.mustApply(SetFolderSharingStage{Folder: SharedFolder{dir, familyGID, stage}})
 }
 
 func (d *driveFixture) checkSharedRights(ino, folder Ino, gid, mode uint32) {
@@ -27,7 +27,7 @@ func TestPartlySharedFolderRefusesMovesAcrossItsBoundary(t *testing.T) {
 	f := d.createFilledFile(sub, "f", 0)
 	d.createFilledFile(Root, "outside", 0)
 
-	for _, stage := range []FolderSharingProgress{SharingBegins, SharingEnds} {
+	for _, stage := range []SharingStage{SharingBegins, SharingEnds} {
 		d.setSharingStage(top, stage)
 		d.requireRefused(fault.Cross, Rename{OldDir: Root, OldName: "outside", NewDir: sub, NewName: "in"})
 		d.requireRefused(fault.Cross, Rename{
@@ -38,7 +38,7 @@ func TestPartlySharedFolderRefusesMovesAcrossItsBoundary(t *testing.T) {
 			Flags:   RenameExchange,
 		})
 		d.requireRefused(fault.Cross, Rename{OldDir: top, OldName: "sub", NewDir: Root, NewName: "out"})
-		d.requireRefused(fault.Invalid, SetFolderSharingStage{Folder: GroupSharedFolder{sub, familyGID, SharingBegins}})
+		d.requireRefused(fault.Invalid, SetFolderSharingStage{Folder: SharedFolder{sub, familyGID, SharingBegins}})
 		d.move(sub, top, "f")
 		d.move(top, sub, "f")
 		d.mustApply(ApplyFolderSharingToFiles{
@@ -47,7 +47,7 @@ func TestPartlySharedFolderRefusesMovesAcrossItsBoundary(t *testing.T) {
 		d.checkSharedRights(f, d.stat(top).Shared, familyGID, 0o664)
 	}
 
-	d.requireRefused(fault.Conflict, SetFolderSharingStage{Folder: GroupSharedFolder{top, familyGID, FullyShared}})
+	d.requireRefused(fault.Conflict, SetFolderSharingStage{Folder: SharedFolder{top, familyGID, FullyShared}})
 	d.setSharingStage(top, NotShared)
 	d.move(top, Root, "sub")
 }

@@ -32,8 +32,8 @@ type Snapshot struct {
 	Scheduled bool   // a schedule has taken it, and may drop it
 	Owner     uint32 // the ordinary user who has taken it; 0: an administrator
 
-	slot      inodeNumberSnapshotBits // in the numbers of its inodes
-	shownSlot inodeNumberSnapshotBits // in the numbers that programs see; it stays when the snapshot is replaced
+	slot      inoSlot // in the numbers of its inodes
+	shownSlot inoSlot // in the numbers that programs see; it stays when the snapshot is replaced
 
 	allBacklinked bool            // all its names have backlinks
 	excludedDirs  excludedDirList // see ExcludeFromSnapshots
@@ -42,39 +42,39 @@ type Snapshot struct {
 // Root returns the top directory of s. Every View reads it, and all below it, like live inodes.
 func (s Snapshot) Root() Ino { return s.slot.inoOf(s.Dir) }
 
-// latestSnapshotInfo is the stored state that all ops need to know about snapshots.
-type latestSnapshotInfo struct {
-	lastNumber   uint64                  // number of the last snapshot that was taken; it may be gone
-	lastIndex    uint64                  // log index at which that happened
-	lastSlot     inodeNumberSnapshotBits // and its slot
-	newestNumber uint64                  // number of the newest snapshot that exists; 0: there is none
+// snapshotInfo is the stored state that all ops need to know about snapshots.
+type snapshotInfo struct {
+	lastNumber   uint64  // number of the last snapshot that was taken; it may be gone
+	lastIndex    uint64  // log index at which that happened
+	lastSlot     inoSlot // and its slot
+	newestNumber uint64  // number of the newest snapshot that exists; 0: there is none
 
-	farStateCurrent bool // see FarSiteSnapshotStatus.Current
+	farStateCurrent bool // see FarStates.Current
 }
 
 var snapshotInfoKey = []byte{tag, 'S'}
 
-func snapshotKey(s inodeNumberSnapshotBits) []byte {
+func snapshotKey(s inoSlot) []byte {
 	return append(keyPrefix('S'), byte(s>>8), byte(s))
 }
 
-func readSnapshotInfo(r stateReader) (latestSnapshotInfo, error) {
+func readSnapshotInfo(r stateReader) (snapshotInfo, error) {
 	b, ok, err := r.Get(snapshotInfoKey)
 	if err != nil || !ok {
-		return latestSnapshotInfo{}, err
+		return snapshotInfo{}, err
 	}
 	d := wire.NewReader(b)
-	e := latestSnapshotInfo{
+	e := snapshotInfo{
 		lastNumber:   d.Uint(),
 		lastIndex:    d.Uint(),
-		lastSlot:     inodeNumberSnapshotBits(d.Uint()),
+		lastSlot:     inoSlot(d.Uint()),
 		newestNumber: d.Uint(),
 	}
 	e.farStateCurrent = d.Len() > 0 && d.Bool()
 	return e, wrapCorrupt("snapshots", d.Done())
 }
 
-func (l latestSnapshotInfo) encode() []byte {
+func (l snapshotInfo) encode() []byte {
 	b := appendUints(nil, l.lastNumber, l.lastIndex, uint64(l.lastSlot), l.newestNumber)
 	if l.farStateCurrent {
 		b = wire.AppendBool(b, true)
@@ -95,13 +95,13 @@ func (s Snapshot) encode() []byte {
 	return b
 }
 
-func decodeSnapshot(slot inodeNumberSnapshotBits, b []byte) (Snapshot, error) {
+func decodeSnapshot(slot inoSlot, b []byte) (Snapshot, error) {
 	d := wire.NewReader(b)
 	s := Snapshot{
 		slot:          slot,
 		Number:        d.Uint(),
 		Dir:           Ino(d.Uint()),
-		shownSlot:     inodeNumberSnapshotBits(d.Uint()),
+		shownSlot:     inoSlot(d.Uint()),
 		Time:          Time(d.Int()),
 		Scheduled:     d.Bool(),
 		allBacklinked: d.Bool(),
@@ -120,7 +120,7 @@ func decodeSnapshot(slot inodeNumberSnapshotBits, b []byte) (Snapshot, error) {
 // readSnapshots returns all snapshots, the oldest first.
 func readSnapshots(r stateReader) (all []Snapshot, err error) {
 	err = scan(r, keyPrefix('S'), snapshotKey(0), func(k, b []byte) (more bool, err error) {
-		s, err := decodeSnapshot(inodeNumberSnapshotBits(k[2])<<8|inodeNumberSnapshotBits(k[3]), b)
+		s, err := decodeSnapshot(inoSlot(k[2])<<8|inoSlot(k[3]), b)
 		all = append(all, s)
 		return true, err
 	})

@@ -77,7 +77,7 @@ func TestExclusionAppliesOnlyToScheduledSnapshotsAbove(t *testing.T) {
 	d.mustApply(ExcludeFromSnapshots{Dir: camera})
 	d.takeSnapshot(Root, "by hand")
 	d.takeScheduledSnapshot(camera, "own")
-	d.mustApply(TakeFarSiteSnapshot{})
+	d.mustApply(TakeFarState{})
 	excluding := d.takeScheduledSnapshot(Root, "without")
 	d.mustApply(ExcludeFromSnapshots{Dir: camera, Undo: true})
 	d.takeScheduledSnapshot(Root, "later")

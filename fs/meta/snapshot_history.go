@@ -20,11 +20,11 @@ func hasHistory(key []byte) bool {
 	if len(key) < 10 || Ino(uint64At(key, 2)).slot() != liveSlot {
 		return false
 	}
-	return isOfInode(key[1])
+	return isInodeKeyKind(key[1])
 }
 
-// isOfInode reports whether the keys of a kind describe an inode, its names or its attributes.
-func isOfInode(kind byte) bool {
+// isInodeKeyKind reports whether the keys of a kind describe an inode, its names or its attributes.
+func isInodeKeyKind(kind byte) bool {
 	return kind == 'i' || kind == 'd' || kind == 'a' || kind == 't' || kind == 'b'
 }
 
@@ -81,14 +81,14 @@ type historyTx struct {
 	state.Tx
 	index        uint64 // of the log entry
 	infoLoaded   bool   // snapshotInfo is loaded
-	snapshotInfo latestSnapshotInfo
+	snapshotInfo snapshotInfo
 	bytesWritten int // approximate number of bytes that the op has written for snapshots
 }
 
 var _ state.Tx = (*historyTx)(nil)
 
 // loadSnapshotInfo returns the state of the snapshots when the op began.
-func (t *historyTx) loadSnapshotInfo() (_ latestSnapshotInfo, err error) {
+func (t *historyTx) loadSnapshotInfo() (_ snapshotInfo, err error) {
 	if !t.infoLoaded {
 		t.snapshotInfo, err = readSnapshotInfo(t.Tx)
 		t.infoLoaded = err == nil

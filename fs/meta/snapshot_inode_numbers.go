@@ -2,36 +2,36 @@ package meta
 
 import "dfs/net/fault"
 
-// inodeNumberSnapshotBits is bits 40 to 55 of an inode's number. It says where the inode belongs: to the live drive, to
+// inoSlot is bits 40 to 55 of an inode's number. It says where the inode belongs: to the live drive, to
 // one snapshot, or to the two kinds of inodes that snapshots need for themselves.
-type inodeNumberSnapshotBits uint16
+type inoSlot uint16
 
 const (
 	slotShift = 40
 
-	liveSlot   inodeNumberSnapshotBits = 0
-	shadowSlot inodeNumberSnapshotBits = 0xfffe // hidden files with the bytes that only snapshots hold
+	liveSlot   inoSlot = 0
+	shadowSlot inoSlot = 0xfffe // hidden files with the bytes that only snapshots hold
 	// the directories with the name SnapshotsName; the low bits are those of the parent
-	snapshotDirSlot inodeNumberSnapshotBits = 0xffff
+	snapshotDirSlot inoSlot = 0xffff
 )
 
-func (i Ino) slot() inodeNumberSnapshotBits {
+func (i Ino) slot() inoSlot {
 	if i>>56 != 0 { // no inode, but a mark such as Striped
 		return liveSlot
 	}
-	return inodeNumberSnapshotBits(i >> slotShift)
+	return inoSlot(i >> slotShift)
 }
 
 // inoOf returns the number that the live inode i has in the slot.
-func (s inodeNumberSnapshotBits) inoOf(i Ino) Ino { return i | Ino(s)<<slotShift }
+func (s inoSlot) inoOf(i Ino) Ino { return i | Ino(s)<<slotShift }
 
 // isSnapshot reports whether s may belong to a snapshot.
-func (s inodeNumberSnapshotBits) isSnapshot() bool { return s != liveSlot && s < shadowSlot }
+func (s inoSlot) isSnapshot() bool { return s != liveSlot && s < shadowSlot }
 
 // nextFree returns the first slot after s that none of the snapshots uses. Slots are used in turn, so that kernels have
 // long forgotten a slot's inodes when it is used again.
-func (s inodeNumberSnapshotBits) nextFree(snapshots []Snapshot) inodeNumberSnapshotBits {
-	used := make(map[inodeNumberSnapshotBits]bool, len(snapshots))
+func (s inoSlot) nextFree(snapshots []Snapshot) inoSlot {
+	used := make(map[inoSlot]bool, len(snapshots))
 	for _, x := range snapshots {
 		used[x.slot] = true
 		used[x.shownSlot] = true

@@ -14,10 +14,10 @@ import (
 type snapshotMembership struct {
 	state     stateReader
 	snapshots []Snapshot
-	cache     map[snapshotDirCacheKey]bool
+	cache     map[dirInSnapshot]bool
 }
 
-type snapshotDirCacheKey struct {
+type dirInSnapshot struct {
 	snapshot uint64
 	dir      Ino
 }
@@ -26,7 +26,7 @@ type snapshotDirCacheKey struct {
 const membershipCacheMax = 1 << 16
 
 func newSnapshotMembership(r stateReader, snapshots []Snapshot) *snapshotMembership {
-	return &snapshotMembership{state: r, snapshots: snapshots, cache: map[snapshotDirCacheKey]bool{}}
+	return &snapshotMembership{state: r, snapshots: snapshots, cache: map[dirInSnapshot]bool{}}
 }
 
 // newestContaining returns the highest number in (after, upto] of a snapshot that contains ino, or 0.
@@ -111,7 +111,7 @@ func (sm *snapshotMembership) nameIn(s Snapshot, n *Inode) (name NameInDir, comp
 }
 
 func (sm *snapshotMembership) containsDir(s Snapshot, dir Ino) (in bool, err error) {
-	key := snapshotDirCacheKey{s.Number, dir}
+	key := dirInSnapshot{s.Number, dir}
 	if in, known := sm.cache[key]; known {
 		return in, nil
 	}

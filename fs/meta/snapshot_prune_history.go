@@ -15,13 +15,13 @@ import (
 // while Result.More is true. It skips versions and shadows that are gone.
 type PruneHistory struct {
 	Versions [][]byte // their keys, without the prefix of the history
-	Shadows  []SnapshotShadowMergePlan
+	Shadows  []ShadowMerge
 }
 
-// SnapshotShadowMergePlan is the future of the shadow of File for the snapshot Number. Into is the newest snapshot that
+// ShadowMerge is the future of the shadow of File for the snapshot Number. Into is the newest snapshot that
 // needs it, or 0 if there is none. The records that this snapshot sees move to its shadow, and the others are freed.
 // The remaining shadow gets the given Layout.
-type SnapshotShadowMergePlan struct {
+type ShadowMerge struct {
 	File         Ino
 	Number, Into uint64
 	Layout       placement.Layout
@@ -45,7 +45,7 @@ var pruneHistoryOp = registerOp(opSpec[PruneHistory]{
 	sender:   admins,
 	fields: func(f *wire.FieldCodec, o *PruneHistory) {
 		wire.List(f, &o.Versions, pruneVersionsMax, func(k *[]byte) { wire.Bytes(f, k, kv.MaxKey/2) })
-		wire.List(f, &o.Shadows, pruneShadowsMax, func(m *SnapshotShadowMergePlan) {
+		wire.List(f, &o.Shadows, pruneShadowsMax, func(m *ShadowMerge) {
 			wire.Uints(f, &m.File)
 			wire.Uints(f, &m.Number, &m.Into)
 			wire.CheckedField(f, &m.Layout, placement.Layout.Append, placement.ReadLayout)
@@ -87,20 +87,20 @@ func (a *opApplier) pruneHistory(op PruneHistory) (Result, error) {
 
 // validMerges leaves out the merges into a snapshot that was deleted since they were found. Records of different ages
 // may have been joined then, and would displace those in its shadow. The pass after the deletion judges them again.
-func (a *opApplier) validMerges(merges []SnapshotShadowMergePlan) ([]SnapshotShadowMergePlan, error) {
+func (a *opApplier) validMerges(merges []ShadowMerge) ([]ShadowMerge, error) {
 	formatLevel, err := a.inodeFormat.levelIn(a.tx)
 	if err != nil || formatLevel < level.Homes || len(merges) == 0 {
 		return merges, err
 	}
 	snapshots, err := readSnapshots(a.tx)
-	return slices.DeleteFunc(slices.Clone(merges), func(m SnapshotShadowMergePlan) bool {
+	return slices.DeleteFunc(slices.Clone(merges), func(m ShadowMerge) bool {
 		isTarget := func(s Snapshot) bool { return s.Number == m.Into }
 		return 0 < m.Into && m.Into < m.Number && !slices.ContainsFunc(snapshots, isTarget)
 	}), err
 }
 
 // mergeShadow carries out m for up to budget records.
-func (a *opApplier) mergeShadow(m SnapshotShadowMergePlan, budget *int) (more bool, err error) {
+func (a *opApplier) mergeShadow(m ShadowMerge, budget *int) (more bool, err error) {
 	if m.Into > m.Number {
 		return false, fault.New("prune", fault.Invalid, "snapshot %d is after %d", m.Into, m.Number)
 	}

@@ -151,7 +151,7 @@ func (sm *snapshotMembership) planKey(k []byte, op *PruneHistory) error {
 // planShadowMerges judges the next shadows.
 func (p *HistoryPruner) planShadowMerges(
 	membership *snapshotMembership, needsCheck pruneCandidateFilter,
-) (list []SnapshotShadowMergePlan, err error) {
+) (list []ShadowMerge, err error) {
 	// The first kind of versions.
 	next := append(keyPrefix('H'), 'a')
 	examined := 0
@@ -250,8 +250,8 @@ func (v *StateView) BytesHeldBy(snapshots []Snapshot) (size int64, err error) {
 // planMerge returns the future of a shadow, and whether that needs an op.
 func (sm *snapshotMembership) planMerge(
 	s shadowIndexEntry,
-) (m SnapshotShadowMergePlan, needed bool, err error) {
-	m = SnapshotShadowMergePlan{File: s.file, Number: s.number}
+) (m ShadowMerge, needed bool, err error) {
+	m = ShadowMerge{File: s.file, Number: s.number}
 	m.Into, err = sm.newestContaining(s.file, 0, s.number)
 	if err != nil || m.Into == 0 {
 		return m, true, err

@@ -38,7 +38,7 @@ func (r *snapshotAwareReader) Close() {
 }
 
 // snapshot returns the snapshot in a slot, and whether there is one.
-func (r *snapshotAwareReader) snapshot(slot inodeNumberSnapshotBits) (_ Snapshot, found bool, err error) {
+func (r *snapshotAwareReader) snapshot(slot inoSlot) (_ Snapshot, found bool, err error) {
 	if r.cachedSnapshot.slot == slot {
 		return r.cachedSnapshot, true, nil
 	}
@@ -54,15 +54,15 @@ func (r *snapshotAwareReader) snapshot(slot inodeNumberSnapshotBits) (_ Snapshot
 }
 
 // slotOfKey returns the slot of the inode that a key, or a prefix of keys, describes.
-func slotOfKey(key []byte) inodeNumberSnapshotBits {
-	if len(key) < 10 || key[0] != tag || !isOfInode(key[1]) {
+func slotOfKey(key []byte) inoSlot {
+	if len(key) < 10 || key[0] != tag || !isInodeKeyKind(key[1]) {
 		return liveSlot
 	}
 	return Ino(uint64At(key, 2)).slot()
 }
 
 // inSlot returns a copy of a key, in which its inode is in the given slot.
-func inSlot(key []byte, s inodeNumberSnapshotBits) []byte {
+func inSlot(key []byte, s inoSlot) []byte {
 	if len(key) < 10 {
 		return nil
 	}

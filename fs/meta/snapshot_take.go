@@ -153,8 +153,9 @@ func (a *opApplier) requireSnapshotRoot(ino Ino) (Inode, error) {
 const (
 	// UserSnapshotsMax is the most snapshots that one ordinary user can have.
 	UserSnapshotsMax = 32
-	// allUsersMax leaves room for schedules and backups. One person may command many user numbers, as for containers.
-	allUsersMax = SnapshotsMax / 4
+	// allUsersSnapshotsMax leaves room for schedules and backups. One person may command many user numbers, as for
+	// containers.
+	allUsersSnapshotsMax = SnapshotsMax / 4
 )
 
 // checkOwner returns an error unless the owner of op may take it. snapshots has all those of the drive.
@@ -182,7 +183,7 @@ func (op TakeSnapshot) checkOwner(dir Inode, snapshots []Snapshot) error {
 	case i >= 0: // the number does not grow
 	case ownerCount >= UserSnapshotsMax:
 		return fault.New("snapshot", fault.TooBig, "you have %d snapshots, the most for one user", ownerCount)
-	case allUsersCount >= allUsersMax:
+	case allUsersCount >= allUsersSnapshotsMax:
 		return fault.New("snapshot", fault.TooBig, "all users together have %d snapshots", allUsersCount)
 	}
 	return nil

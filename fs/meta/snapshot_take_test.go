@@ -18,7 +18,7 @@ func TestUserSnapshotsAreLimitedByOwnerAndCount(t *testing.T) {
 	d.requireRefused(fault.Permission, TakeSnapshot{Dir: lastHome, Name: "root's", Replace: true, Owner: 1000})
 	d.requireRefused(fault.Permission, TakeSnapshot{Dir: lastHome, Name: "new", Owner: 1})
 
-	for user := uint32(1); user <= allUsersMax/UserSnapshotsMax; user++ {
+	for user := uint32(1); user <= allUsersSnapshotsMax/UserSnapshotsMax; user++ {
 		dir := createHome(user)
 		for i := range UserSnapshotsMax {
 			d.mustApply(TakeSnapshot{Dir: dir, Name: fmt.Sprint(i), Owner: user})

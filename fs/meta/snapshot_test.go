@@ -140,7 +140,7 @@ func TestReplacedSnapshotKeepsShownInodeNumbers(t *testing.T) {
 
 func TestSnapshotSlotsAreAllocatedRoundRobin(t *testing.T) {
 	used := []Snapshot{{slot: 1, shownSlot: 2}, {slot: 4, shownSlot: 4}}
-	for last, want := range map[inodeNumberSnapshotBits]inodeNumberSnapshotBits{0: 3, 3: 5, 9: 10, shadowSlot - 1: 3} {
+	for last, want := range map[inoSlot]inoSlot{0: 3, 3: 5, 9: 10, shadowSlot - 1: 3} {
 		if got := last.nextFree(used); got != want {
 			t.Errorf("after %d comes %d, want %d", last, got, want)
 		}

@@ -60,7 +60,7 @@ import (
 //	'j' data parity peers far    histogram: stripes of this shape on this set of peers, and blocks per shard
 //	'S'                          the numbers of the last and of the newest snapshot
 //	'S' slot                     snapshot: its number, directory, name and time, and the directories left out
-//	'F'                          the snapshots that are far states, and the peers that have them (far_snapshot.go)
+//	'F'                          the snapshots that are far states, and the peers that have them (far_state.go)
 //	'H' key 0 number             an old value of a key under 'a', 'b', 'd', 'i' or 't' (snapshot_history.go)
 //	'Y' ino number               the shadow of a file for a snapshot (snapshot_shadows.go)
 //

@@ -111,11 +111,11 @@ func (e *TrashEntry) Expires() Time { return e.Time + Time(e.Key.Keep.Duration()
 
 // These bits in the type of a stored entry say which fields come before the name, and whether it is indexed.
 const (
-	hasOrigin  = 0x80
-	hasSave    = 0x40 // since level.NoSurprises
-	isIndexed  = 0x20 // since level.Everyday
-	hasRemover = 0x10 // since level.WayBack
-	hasHeir    = 0x08 // since level.TrueResults
+	hasOrigin    = 0x80
+	hasSuccessor = 0x40 // since level.NoSurprises
+	isIndexed    = 0x20 // since level.Everyday
+	hasRemover   = 0x10 // since level.WayBack
+	hasHeir      = 0x08 // since level.TrueResults
 )
 
 func (e *TrashEntry) encode() []byte {
@@ -128,7 +128,7 @@ func (e *TrashEntry) encode() []byte {
 		b = append(wire.AppendUint(b, uint64(e.Origin.Removal)), byte(e.Origin.Kind))
 	}
 	if e.Successor != 0 {
-		b[0] |= hasSave
+		b[0] |= hasSuccessor
 		b = wire.AppendString(appendUints(b, uint64(e.Successor), uint64(e.Document)), e.SavedAs)
 	}
 	if e.By.IsRecorded() {
@@ -161,10 +161,10 @@ func decodeTrashEntry(key TrashKey, b []byte) (TrashEntry, error) {
 	}
 	if e.Type&hasOrigin != 0 {
 		e.Type = e.Type &^ hasOrigin
-		e.Origin = RemovalOrigin{d.Uint32(), RemovalCause(d.Byte())}
+		e.Origin = RemovalOrigin{d.Uint32(), RemovalKind(d.Byte())}
 	}
-	if e.Type&hasSave != 0 {
-		e.Type = e.Type &^ hasSave
+	if e.Type&hasSuccessor != 0 {
+		e.Type = e.Type &^ hasSuccessor
 		e.TrashSuccessorLink = TrashSuccessorLink{
 			Successor: Ino(d.Uint()),
 			Document:  Ino(d.Uint()),
@@ -209,17 +209,17 @@ type TrashState struct {
 	WantedAt   Time
 	WantedLoan int64
 
-	rootRule  dirRetention // the rule of the root is here, so that most removals read no other
-	ruleCount uint64       // of other directories
+	rootRule  trashRule // the rule of the root is here, so that most removals read no other
+	ruleCount uint64    // of other directories
 }
 
 // Bytes returns the size of the blocks.
 func (t *TrashState) Bytes() int64 { return int64(t.Blocks) * blockstore.Size }
 
-// dirRetention is the setting of one directory: 0 if it has none, and otherwise its Keep plus one.
-type dirRetention uint64
+// trashRule is the setting of one directory: 0 if it has none, and otherwise its Keep plus one.
+type trashRule uint64
 
-func (r dirRetention) retention() TrashRetention { return TrashRetention(max(r, 1) - 1) }
+func (r trashRule) retention() TrashRetention { return TrashRetention(max(r, 1) - 1) }
 
 var trashStateKey = []byte{tag, 'z'}
 
@@ -247,7 +247,7 @@ func readTrash(r stateReader) (t TrashState, err error) {
 	t = TrashState{
 		Entries:     d.Uint(),
 		Blocks:      d.Uint(),
-		rootRule:    dirRetention(d.Uint()),
+		rootRule:    trashRule(d.Uint()),
 		ruleCount:   d.Uint(),
 		DroppedAt:   Time(d.Int()),
 		OverLimitAt: Time(d.Int()),
@@ -262,14 +262,14 @@ func readTrash(r stateReader) (t TrashState, err error) {
 	return t, wrapCorrupt("trash", cmp.Or(err, d.Done()))
 }
 
-func readRule(r stateReader, dir Ino) (dirRetention, error) {
+func readRule(r stateReader, dir Ino) (trashRule, error) {
 	b, _, err := r.Get(ruleKey(dir))
-	return dirRetention(uint64At(b, 0)), err
+	return trashRule(uint64At(b, 0)), err
 }
 
 // ruleFor returns the rule of dir or of the nearest directory above it, and that directory. It loads no inode into an
 // op, because the op would then count as a change of inodes that are not delegated.
-func (t *TrashState) ruleFor(r stateReader, dir Inode) (dirRetention, Ino, error) {
+func (t *TrashState) ruleFor(r stateReader, dir Inode) (trashRule, Ino, error) {
 	for depth := 0; t.ruleCount > 0 && dir.Ino > Root && depth < depthMax; depth++ {
 		own, err := readRule(r, dir.Ino)
 		if err != nil || own != 0 {

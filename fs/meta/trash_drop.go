@@ -58,7 +58,7 @@ func (a *opApplier) dropTrash(op DropTrash) (Result, error) {
 	}
 
 	bytes := 0
-	purgedCounts := purgedTrashCountsByDir{}
+	dropped := droppedNamesByDir{}
 	for _, key := range op.Keys {
 		e, n, err := a.loadTrashEntry(key)
 		if err != nil {
@@ -72,7 +72,7 @@ func (a *opApplier) dropTrash(op DropTrash) (Result, error) {
 
 		bytes += n.storedBytes()
 		if bytes > opBytesMax {
-			return Result{More: true}, purgedCounts.write(a)
+			return Result{More: true}, dropped.write(a)
 		}
 
 		stays, cost, err := a.isKeptAsFallback(e, op.Cause)
@@ -85,7 +85,7 @@ func (a *opApplier) dropTrash(op DropTrash) (Result, error) {
 			continue
 		}
 
-		noteBytes, err := purgedCounts.add(a, e, &n.Inode)
+		noteBytes, err := dropped.add(a, e, &n.Inode)
 		bytes += noteBytes
 		if err != nil {
 			return Result{}, err
@@ -112,7 +112,7 @@ func (a *opApplier) dropTrash(op DropTrash) (Result, error) {
 			return Result{}, err
 		}
 	}
-	return Result{}, purgedCounts.write(a)
+	return Result{}, dropped.write(a)
 }
 
 // mayDropTrash permits the emptying of entries, unless both the file and its directory belong to root.

@@ -15,19 +15,19 @@ import (
 type RemovalOrigin struct {
 	// Removal is a random number that the names of one act share, such as those of one rm -r. The mount chooses it.
 	Removal uint32
-	Kind    RemovalCause
+	Kind    RemovalKind
 }
 
-// RemovalCause tells the removals of users from the housekeeping of programs. The numbers are stored.
-type RemovalCause uint8
+// RemovalKind tells the removals of users from the housekeeping of programs. The numbers are stored.
+type RemovalKind uint8
 
 const (
-	Unrecorded  RemovalCause = iota
-	Deliberate               // none of the following
-	OwnFile                  // its remover had just written it, and has never listed its directory: probably a lock
-	SideFile                 // its remover had just written it, and still writes to a file beside it: a journal
-	Superseded               // a rename has replaced it
-	Overwritten              // since level.NoSurprises: it is a clone of a file that was then truncated to size 0
+	Unrecorded  RemovalKind = iota
+	Deliberate              // none of the following
+	OwnFile                 // its remover had just written it, and has never listed its directory: probably a lock
+	SideFile                // its remover had just written it, and still writes to a file beside it: a journal
+	Superseded              // a rename has replaced it
+	Overwritten             // since level.NoSurprises: it is a clone of a file that was then truncated to size 0
 )
 
 // Replaced reports whether the entry has contents that a save has replaced.
@@ -69,9 +69,9 @@ func (a *opApplier) trashRenameTarget(n, next, dir *loadedInode, name string, op
 // FirstDir returns the directory of one of n's names, or 0 if none is known.
 func (n *Inode) FirstDir() Ino { return n.backlink.dir }
 
-// PurgedTrashEntryCount counts the names of one removal that the trash has dropped from a directory, and from the
+// DroppedNames counts the names of one removal that the trash has dropped from a directory, and from the
 // dropped directories below it.
-type PurgedTrashEntryCount struct {
+type DroppedNames struct {
 	Removal uint32
 	Names   uint64
 	Last    TrashKey // of the name that was removed last
@@ -81,31 +81,31 @@ type PurgedTrashEntryCount struct {
 
 // A directory remembers the losses of its newest removals. The limits are part of the format.
 const (
-	purgeCountsMax  = 32
-	purgeCountBytes = 32 // approximate size of one
-	bornBytes       = 9  // and of its field Born
+	droppedNamesMax   = 32
+	droppedNamesBytes = 32 // approximate size of one
+	bornBytes         = 9  // and of its field Born
 )
 
 func droppedNamesKey(dir Ino) []byte { return appendUint64(keyPrefix('Z'), uint64(dir)) }
 
-type purgedTrashCountList []PurgedTrashEntryCount // the oldest first
+type droppedNamesList []DroppedNames // the oldest first
 
-func (l *purgedTrashCountList) fields(f *wire.FieldCodec) {
-	wire.List(f, (*[]PurgedTrashEntryCount)(l), purgeCountsMax, func(x *PurgedTrashEntryCount) {
+func (l *droppedNamesList) fields(f *wire.FieldCodec) {
+	wire.List(f, (*[]DroppedNames)(l), droppedNamesMax, func(x *DroppedNames) {
 		wire.Uint32s(f, &x.Removal)
 		wire.Uints(f, &x.Names)
 		trashKeyFields(f, &x.Last)
 		wire.Ints(f, &x.Time)
 	})
-	if f.More(slices.ContainsFunc(*l, func(x PurgedTrashEntryCount) bool { return x.Born != 0 })) {
+	if f.More(slices.ContainsFunc(*l, func(x DroppedNames) bool { return x.Born != 0 })) {
 		for i := range *l {
 			wire.Ints(f, &(*l)[i].Born)
 		}
 	}
 }
 
-func (l purgedTrashCountList) mergeCount(count PurgedTrashEntryCount) purgedTrashCountList {
-	if i := slices.IndexFunc(l, func(y PurgedTrashEntryCount) bool { return y.Removal == count.Removal }); i >= 0 {
+func (l droppedNamesList) mergeCount(count DroppedNames) droppedNamesList {
+	if i := slices.IndexFunc(l, func(y DroppedNames) bool { return y.Removal == count.Removal }); i >= 0 {
 		count.Names += l[i].Names
 		count.Born = min(count.Born, l[i].Born)
 		if l[i].Last.Compare(count.Last) > 0 {
@@ -113,17 +113,17 @@ func (l purgedTrashCountList) mergeCount(count PurgedTrashEntryCount) purgedTras
 			count.Time = l[i].Time
 		}
 		l = slices.Delete(l, i, i+1)
-	} else if len(l) == purgeCountsMax {
+	} else if len(l) == droppedNamesMax {
 		l = l[1:]
 	}
-	i, _ := slices.BinarySearchFunc(l, count, func(a, b PurgedTrashEntryCount) int { return a.Last.Compare(b.Last) })
+	i, _ := slices.BinarySearchFunc(l, count, func(a, b DroppedNames) int { return a.Last.Compare(b.Last) })
 	return slices.Insert(l, i, count)
 }
 
 // EachDroppedNames calls fn for the losses of all directories.
-func (v *StateView) EachDroppedNames(fn func(dir Ino, l PurgedTrashEntryCount)) error {
+func (v *StateView) EachDroppedNames(fn func(dir Ino, l DroppedNames)) error {
 	return scan(v.r, keyPrefix('Z'), nil, func(k, b []byte) (bool, error) {
-		var list purgedTrashCountList
+		var list droppedNamesList
 		err := wrapCorrupt("losses", wire.ReadFields(b, list.fields))
 		for _, l := range list {
 			fn(Ino(uint64At(k, 2)), l)
@@ -132,10 +132,10 @@ func (v *StateView) EachDroppedNames(fn func(dir Ino, l PurgedTrashEntryCount)) 
 	})
 }
 
-// purgedTrashCountsByDir has the losses that one op changes, by directory.
-type purgedTrashCountsByDir map[Ino]purgedTrashCountList
+// droppedNamesByDir has the losses that one op changes, by directory.
+type droppedNamesByDir map[Ino]droppedNamesList
 
-func (d purgedTrashCountsByDir) load(r stateReader, dir Ino) (purgedTrashCountList, error) {
+func (d droppedNamesByDir) load(r stateReader, dir Ino) (droppedNamesList, error) {
 	list, changed := d[dir]
 	if changed {
 		return list, nil
@@ -149,20 +149,20 @@ func (d purgedTrashCountsByDir) load(r stateReader, dir Ino) (purgedTrashCountLi
 
 // add counts a dropped entry, and returns about how many more bytes the op will write. A directory passes its own
 // losses on. That is also the end of their key, because a directory that had entries in the trash goes there itself.
-func (d purgedTrashCountsByDir) add(a *opApplier, e TrashEntry, n *Inode) (bytes int, err error) {
+func (d droppedNamesByDir) add(a *opApplier, e TrashEntry, n *Inode) (bytes int, err error) {
 	formatLevel, err := a.inodeFormat.levelIn(a.tx)
 	if err != nil {
 		return 0, err
 	}
 
-	entryCount := PurgedTrashEntryCount{Removal: e.Origin.Removal, Names: 1, Last: e.Key, Time: e.Time}
-	size := purgeCountBytes
+	entryCount := DroppedNames{Removal: e.Origin.Removal, Names: 1, Last: e.Key, Time: e.Time}
+	size := droppedNamesBytes
 	if formatLevel >= level.Everyday {
 		entryCount.Born = n.FirstBirth()
-		size = purgeCountBytes + bornBytes
+		size = droppedNamesBytes + bornBytes
 	}
 
-	var counts purgedTrashCountList
+	var counts droppedNamesList
 	if e.Type == Dir {
 		if counts, err = d.load(a.tx, e.Ino); len(counts) > 0 {
 			d[e.Ino] = nil
@@ -192,7 +192,7 @@ func (d purgedTrashCountsByDir) add(a *opApplier, e TrashEntry, n *Inode) (bytes
 	return (len(list) - before) * size, err
 }
 
-func (d purgedTrashCountsByDir) write(a *opApplier) (err error) {
+func (d droppedNamesByDir) write(a *opApplier) (err error) {
 	for _, dir := range slices.Sorted(maps.Keys(d)) {
 		if list := d[dir]; list == nil {
 			err = cmp.Or(err, a.tx.Delete(droppedNamesKey(dir)))

@@ -118,9 +118,9 @@ func (e StoredTrashEntry) Head() (TrashEntryHead, error) {
 	typ := InodeType(d.Byte())
 	d.Uint() // the inode
 	head := TrashEntryHead{
-		Type:         typ &^ (hasOrigin | hasSave | isIndexed | hasRemover | hasHeir),
+		Type:         typ &^ (hasOrigin | hasSuccessor | isIndexed | hasRemover | hasHeir),
 		Dir:          Ino(d.Uint()),
-		HasSuccessor: typ&hasSave != 0,
+		HasSuccessor: typ&hasSuccessor != 0,
 	}
 	return head, wrapCorrupt("trash entry", d.Err())
 }
@@ -143,7 +143,7 @@ func (v *StateView) LeastRetentionBelow(dir Inode) (TrashRetention, error) {
 	var shorterRuleDirs []Ino
 	retentions := map[Ino]TrashRetention{}
 	err = scan(v.r, keyPrefix('R'), keyPrefix('R'), func(k, b []byte) (bool, error) {
-		if ino, keep := Ino(uint64At(k, 2)), dirRetention(uint64At(b, 0)).retention(); keep < least {
+		if ino, keep := Ino(uint64At(k, 2)), trashRule(uint64At(b, 0)).retention(); keep < least {
 			shorterRuleDirs = append(shorterRuleDirs, ino)
 			retentions[ino] = keep
 		}

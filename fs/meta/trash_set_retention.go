@@ -36,11 +36,11 @@ func (a *opApplier) setTrashRetention(op SetTrashRetention) error {
 	if op.Inherit {
 		return a.setTrashRule(op.Dir, 0)
 	}
-	return a.setTrashRule(op.Dir, dirRetention(op.Keep)+1)
+	return a.setTrashRule(op.Dir, trashRule(op.Keep)+1)
 }
 
 // setTrashRule replaces the rule of a directory.
-func (a *opApplier) setTrashRule(dir Ino, r dirRetention) error {
+func (a *opApplier) setTrashRule(dir Ino, r trashRule) error {
 	t, err := a.trashState()
 	switch {
 	case err != nil || (r == 0 && t.ruleCount == 0 && dir != Root):

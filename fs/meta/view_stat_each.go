@@ -44,7 +44,7 @@ func (r *snapshotAwareReader) readInodes(inos []Ino, fn func(i int, n Inode)) er
 
 // readSnapshotInodes is readInodes for the slot of a snapshot.
 func (r *snapshotAwareReader) readSnapshotInodes(
-	slot inodeNumberSnapshotBits, inos []Ino, fn func(i int, n Inode),
+	slot inoSlot, inos []Ino, fn func(i int, n Inode),
 ) error {
 	s, found, err := r.snapshot(slot)
 	if err != nil || !found {

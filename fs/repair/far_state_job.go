@@ -72,7 +72,7 @@ func (j *Jobs) renewFarStates(ctx context.Context) error {
 	}
 
 	_, err = j.hooks.Hold(ctx, func() error {
-		_, err := j.repairer.opts.Propose(ctx, meta.TakeFarSiteSnapshot{Time: meta.Time(time.Now().UnixNano())})
+		_, err := j.repairer.opts.Propose(ctx, meta.TakeFarState{Time: meta.Time(time.Now().UnixNano())})
 		return err
 	})
 	return err
@@ -81,7 +81,7 @@ func (j *Jobs) renewFarStates(ctx context.Context) error {
 // farStates returns the states, and those of them that people need now.
 func (j *Jobs) farStates(
 	members cluster.View,
-) (f meta.FarSiteSnapshotStatus, offers []meta.FarSiteSnapshot, err error) {
+) (f meta.FarStates, offers []meta.FarState, err error) {
 	v, err := j.repairer.opts.View()
 	if err != nil {
 		return f, nil, err
@@ -102,7 +102,7 @@ func (j *Jobs) farStates(
 }
 
 // obsoleteFarState returns a state that no member with --copy-later needs, or nil.
-func obsoleteFarState(f meta.FarSiteSnapshotStatus, members cluster.View) *meta.FarSiteSnapshot {
+func obsoleteFarState(f meta.FarStates, members cluster.View) *meta.FarState {
 	for i := range f.List {
 		s := &f.List[i]
 		newest := f.Newest()
@@ -116,12 +116,12 @@ func obsoleteFarState(f meta.FarSiteSnapshotStatus, members cluster.View) *meta.
 	return nil
 }
 
-func (j *Jobs) advanceFarState(ctx context.Context, s *meta.FarSiteSnapshot, step meta.FarSnapshotStep) error {
-	_, err := j.repairer.opts.Propose(ctx, meta.AdvanceFarSiteSnapshot{Number: s.Number, Step: step})
+func (j *Jobs) advanceFarState(ctx context.Context, s *meta.FarState, step meta.FarStateStep) error {
+	_, err := j.repairer.opts.Propose(ctx, meta.AdvanceFarState{Number: s.Number, Step: step})
 	return err
 }
 
-func (j *Jobs) publishFarState(ctx context.Context, s *meta.FarSiteSnapshot) error {
+func (j *Jobs) publishFarState(ctx context.Context, s *meta.FarState) error {
 	err := j.advanceFarState(ctx, s, meta.FarPublished)
 	if err == nil {
 		j.hooks.Event("far state offered",
@@ -170,7 +170,7 @@ func (j *Jobs) recordFarStateArrival(ctx context.Context, id cluster.PeerID) err
 		return err
 	}
 	// Each step waits until the peer's log has the one before.
-	for _, step := range []meta.FarSnapshotStep{meta.FarStored, meta.FarCommitted, meta.FarArrived} {
+	for _, step := range []meta.FarStateStep{meta.FarStored, meta.FarCommitted, meta.FarArrived} {
 		has, err := j.hooks.Logged(ctx, index, func(logs []cluster.PeerID) bool { return slices.Contains(logs, id) })
 		if !has || err != nil {
 			return err
@@ -180,7 +180,7 @@ func (j *Jobs) recordFarStateArrival(ctx context.Context, id cluster.PeerID) err
 				return err
 			}
 		}
-		r, err := j.repairer.opts.Propose(ctx, meta.AdvanceFarSiteSnapshot{Number: number, Step: step, Peer: id})
+		r, err := j.repairer.opts.Propose(ctx, meta.AdvanceFarState{Number: number, Step: step, Peer: id})
 		if err != nil {
 			return err
 		}

@@ -21,7 +21,7 @@ func TestFarStateIsIncompleteIfCopyIsWithdrawnMeanwhile(t *testing.T) {
 		r.mustWrite(ino, 0, testBlocks(8, 1))
 		r.settle()
 		r.applyFact(state.SetMember{ID: farPeer, Mask: state.SetCopyLater, CopyLater: int64(time.Hour)})
-		r.mustApply(meta.TakeFarSiteSnapshot{Time: 1})
+		r.mustApply(meta.TakeFarState{Time: 1})
 
 		waits := 0
 		awaitLog := func(context.Context, uint64, func([]cluster.PeerID) bool) (bool, error) {

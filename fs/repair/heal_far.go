@@ -18,7 +18,7 @@ func (rep *LocalReplicaRepairer) renewFarState(
 ) error {
 	due, err := rep.hasLostFarStateBlocks(v, s, pieces)
 	if due && err == nil {
-		_, err = rep.Propose(ctx, meta.RequestFarSiteSnapshot{})
+		_, err = rep.Propose(ctx, meta.RequestFarState{})
 	}
 	return err
 }

@@ -43,7 +43,7 @@ func (r *salvageRun) noteSnapshots(d *recoveredMetadata) {
 }
 
 // asSnapshot returns a far state with the name that a recovery would give it.
-func asSnapshot(s meta.FarSiteSnapshot) meta.Snapshot {
+func asSnapshot(s meta.FarState) meta.Snapshot {
 	s.Name = s.PublicName()
 	return s.Snapshot
 }

@@ -35,7 +35,7 @@ type PathSample struct {
 }
 
 // Run converts the folder, and returns its new stage. After an error, a new FolderPermsConversion completes the work.
-func (c *FolderPermsConversion) Run(ctx context.Context) (meta.FolderSharingProgress, error) {
+func (c *FolderPermsConversion) Run(ctx context.Context) (meta.SharingStage, error) {
 	begin := meta.SharingBegins
 	end := meta.FullyShared
 	if c.Top.Shared == 0 {
@@ -153,7 +153,7 @@ func (c *FolderPermsConversion) convertPass(ctx context.Context) (found bool, er
 			return nil
 		}
 		entries = append(entries, meta.NameChange{Dir: d.Dir(), Name: e.Name, Child: e.Inode.Ino})
-		if len(entries) < meta.ConvertSharedMax {
+		if len(entries) < meta.SharingEntriesMax {
 			return nil
 		}
 		return send()
@@ -166,7 +166,7 @@ func (c *FolderPermsConversion) convertPass(ctx context.Context) (found bool, er
 }
 
 // setStage takes the folder to a stage.
-func (c *FolderPermsConversion) setStage(ctx context.Context, stage meta.FolderSharingProgress) error {
-	folder := meta.GroupSharedFolder{Dir: c.Top.Ino, GID: c.Top.GID, Stage: stage}
+func (c *FolderPermsConversion) setStage(ctx context.Context, stage meta.SharingStage) error {
+	folder := meta.SharedFolder{Dir: c.Top.Ino, GID: c.Top.GID, Stage: stage}
 	return c.Apply(ctx, meta.SetFolderSharingStage{Folder: folder, Time: meta.Time(time.Now().UnixNano())})
 }

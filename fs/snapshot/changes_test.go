@@ -94,7 +94,7 @@ func TestCounterReadsOnlyChangedShadows(t *testing.T) {
 			t.Errorf("%d keys were read", reads)
 		}
 
-		r.mustApply(meta.PruneHistory{Shadows: []meta.SnapshotShadowMergePlan{{File: meta.Root + 1, Number: 1}}})
+		r.mustApply(meta.PruneHistory{Shadows: []meta.ShadowMerge{{File: meta.Root + 1, Number: 1}}})
 		requireHeldBytes(files - 1)
 	})
 }

@@ -50,11 +50,11 @@ type evictionChooser struct {
 
 // evictionChoice is what goes early.
 type evictionChoice struct {
-	entries           []meta.TrashEntry
-	snapshots         []meta.Snapshot
-	farSnapshotNumber uint64                   // if set, only the far state with this number goes
-	freed             map[cluster.PeerID]int64 // with the bytes that are freed anyway
-	denial            meta.DenyTrashEviction   // if nothing goes: the writes that wait in vain
+	entries        []meta.TrashEntry
+	snapshots      []meta.Snapshot
+	farStateNumber uint64                   // if set, only the far state with this number goes
+	freed          map[cluster.PeerID]int64 // with the bytes that are freed anyway
+	denial         meta.DenyTrashEviction   // if nothing goes: the writes that wait in vain
 }
 
 // countFreed counts all deletions that a peer has not confirmed. With fewer, entries would go for room that is coming.

@@ -89,8 +89,8 @@ func (pg *Purger) evictEarly(ctx context.Context, trash meta.TrashState, now tim
 		_, err := pg.Propose(ctx, choice.denial)
 		return false, err
 	}
-	if choice.farSnapshotNumber != 0 {
-		return true, pg.dropFarSnapshot(ctx, choice.farSnapshotNumber)
+	if choice.farStateNumber != 0 {
+		return true, pg.dropFarState(ctx, choice.farStateNumber)
 	}
 
 	if len(choice.entries) > 0 && cause == meta.GaveWay {
@@ -116,13 +116,13 @@ func (pg *Purger) chooseEviction(
 	ctx context.Context, chooser *evictionChooser, needs []roomNeed, trash meta.TrashState,
 ) (_ evictionChoice, fruitless bool, err error) {
 	previousFreedBytes := pg.pendingFreedBytes
-	farSnapshotNumber, err := costlyFarSnapshot(chooser.view)
+	farStateNumber, err := costlyFarState(chooser.view)
 	if err != nil {
 		return evictionChoice{}, false, err
 	}
 
 	expendable, err := countExpendable(chooser.view)
-	nothingToDrop := trash.Entries == 0 && expendable == 0 && farSnapshotNumber == 0
+	nothingToDrop := trash.Entries == 0 && expendable == 0 && farStateNumber == 0
 	if err != nil || (nothingToDrop && len(pg.evictionRequests) == 0) { // a write still needs its denial
 		pg.pendingFreedBytes = nil
 		return evictionChoice{}, false, err
@@ -154,8 +154,8 @@ func (pg *Purger) chooseEviction(
 		if !ok && need.write != nil && len(denial.Wants) < meta.DeniedMax {
 			denial.Wants = append(denial.Wants, *need.write)
 		}
-		if ok && farSnapshotNumber != 0 {
-			return evictionChoice{farSnapshotNumber: farSnapshotNumber}, false, err
+		if ok && farStateNumber != 0 {
+			return evictionChoice{farStateNumber: farStateNumber}, false, err
 		}
 
 		if err == nil && need.forMetadata && len(chooser.noYieldPeers) == 0 {

@@ -13,13 +13,13 @@ func (f *driveFixture) beginSave(p string) {
 }
 
 // endSave ends a save after which the file has so many bytes.
-func (f *driveFixture) endSave(p string, size int64, state meta.FileSaveProgress) {
+func (f *driveFixture) endSave(p string, size int64, state meta.SaveState) {
 	ino := f.stat(p).Ino
 	f.mustApply(meta.SetAttr{Ino: ino, Mask: meta.SetSize, Size: size, Time: f.metaTime()})
 	f.reportSave(p, state)
 }
 
-func (f *driveFixture) reportSave(p string, state meta.FileSaveProgress) {
+func (f *driveFixture) reportSave(p string, state meta.SaveState) {
 	f.mustApply(meta.ReportFileSaveOutcomes{
 		Saves: []meta.FileSaveOutcome{{File: f.stat(p).Ino, State: state}},
 		Seen:  f.Index(),
@@ -46,13 +46,13 @@ func TestFallbackOfRunningSaveIsNeverEvicted(t *testing.T) {
 
 	drive.emptyAs(0, "/doc")
 	drive.checkTrashPaths(root, "/", "")
-	drive.must(drive.view().EachFallback(func(f *meta.VersionBeforeUnfinishedSave) { t.Errorf("%+v has no entry", f) }))
+	drive.must(drive.view().EachFallback(func(f *meta.Fallback) { t.Errorf("%+v has no entry", f) }))
 }
 
 func TestFallbackOfIncompleteSaveCountsAsRemovedFile(t *testing.T) {
 	for name, c := range map[string]struct {
 		size  int64
-		state meta.FileSaveProgress
+		state meta.SaveState
 		want  string
 	}{
 		"complete": {8 * mib, meta.SaveClosed, "/photo"},
@@ -117,7 +117,7 @@ func TestSaveAfterKilledSaveKeepsBothFallbacks(t *testing.T) {
 
 func TestFallbackOfFailedSaveGetsFullRetention(t *testing.T) {
 	drive := newPurgerFixture(t)
-	for p, state := range map[string]meta.FileSaveProgress{"/failed": meta.SaveFailed, "/saved": meta.SaveClosed} {
+	for p, state := range map[string]meta.SaveState{"/failed": meta.SaveFailed, "/saved": meta.SaveClosed} {
 		drive.createWithSize(p, 1)
 		drive.beginSave(p)
 		drive.endSave(p, mib, state)

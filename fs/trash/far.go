@@ -11,8 +11,8 @@ import (
 // An unfinished far state keeps overwritten and deleted bytes until the far peers have them. Predictions count that
 // room as being freed anyway, so the state must go before anything else does.
 
-// unfinishedFarSnapshot returns the number of that state, or 0.
-func unfinishedFarSnapshot(v *meta.StateView) (uint64, error) {
+// unfinishedFarState returns the number of that state, or 0.
+func unfinishedFarState(v *meta.StateView) (uint64, error) {
 	f, err := v.FarStates()
 	if s := f.Unfinished(); s != nil {
 		return s.Number, err
@@ -20,9 +20,9 @@ func unfinishedFarSnapshot(v *meta.StateView) (uint64, error) {
 	return 0, err
 }
 
-// costlyFarSnapshot is unfinishedFarSnapshot if there are old bytes that no listed snapshot needs.
-func costlyFarSnapshot(v *meta.StateView) (uint64, error) {
-	number, err := unfinishedFarSnapshot(v)
+// costlyFarState is unfinishedFarState if there are old bytes that no listed snapshot needs.
+func costlyFarState(v *meta.StateView) (uint64, error) {
+	number, err := unfinishedFarState(v)
 	if err != nil || number == 0 {
 		return 0, err
 	}
@@ -32,8 +32,8 @@ func costlyFarSnapshot(v *meta.StateView) (uint64, error) {
 	return number, nil
 }
 
-func (pg *Purger) dropFarSnapshot(ctx context.Context, number uint64) error {
-	_, err := pg.Propose(ctx, meta.AdvanceFarSiteSnapshot{Number: number, Step: meta.FarYields})
+func (pg *Purger) dropFarState(ctx context.Context, number uint64) error {
+	_, err := pg.Propose(ctx, meta.AdvanceFarState{Number: number, Step: meta.FarYields})
 	if err == nil {
 		pg.Event("far state dropped", "space is short, so the unfinished state for the far copy is given up")
 	} else if errors.Is(err, fault.NotExist) || errors.Is(err, fault.Conflict) { // it has gone or arrived meanwhile

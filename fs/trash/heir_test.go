@@ -62,7 +62,8 @@ var replacements = map[string]func(drive *driveFixture, size int){
 func (f *driveFixture) requireHold(p string, text meta.TrashKey) {
 	f.t.Helper()
 	saves, err := f.view().FailedSaves()
-	if err != nil || len(saves) != 1 || saves[0].File.Ino != f.stat(p).Ino || saves[0].Texts[0].Key.Compare(text) != 0 {
+	if err != nil || len(saves) != 1 || saves[0].File.Ino != f.stat(p).Ino ||
+		saves[0].Versions[0].Key.Compare(text) != 0 {
 		f.t.Fatalf("%s should hold %v, but the failed saves are %+v (%v)", p, text, saves, err)
 	}
 }
@@ -94,7 +95,7 @@ func TestShorterReplacementInheritsHold(t *testing.T) {
 			drive.emptyAs(0, "/d/renamed")
 
 			drive.requireNoHold()
-			drive.must(drive.view().EachFallback(func(f *meta.VersionBeforeUnfinishedSave) {
+			drive.must(drive.view().EachFallback(func(f *meta.Fallback) {
 				t.Errorf("%+v is left", f)
 			}))
 		})
@@ -166,7 +167,7 @@ func TestRenameOfFailedSaveDoesNotEndHold(t *testing.T) {
 	drive.move("/d/new", "/d/doc")
 
 	drive.requireHold("/d/doc", original)
-	if saves, _ := drive.view().FailedSaves(); len(saves[0].Texts) != 2 {
+	if saves, _ := drive.view().FailedSaves(); len(saves[0].Versions) != 2 {
 		t.Errorf("the heir has lost its own text: %+v", saves)
 	}
 }

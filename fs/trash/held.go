@@ -9,18 +9,18 @@ import (
 	"dfs/fs/meta"
 )
 
-// After a save with a refused write, the trash holds the old text (meta.IncompletelySavedFile). That text is no spare
+// After a save with a refused write, the trash holds the old text (meta.FailedSave). That text is no spare
 // room.
 
 // heldTexts returns those texts by their keys.
-func heldTexts(v *meta.StateView) (map[meta.TrashKey]meta.UnevictableTrashVersion, error) {
+func heldTexts(v *meta.StateView) (map[meta.TrashKey]meta.HeldVersion, error) {
 	saves, err := v.FailedSaves()
 	if err != nil {
 		return nil, err
 	}
-	texts := map[meta.TrashKey]meta.UnevictableTrashVersion{}
+	texts := map[meta.TrashKey]meta.HeldVersion{}
 	for _, s := range saves {
-		for _, text := range s.Texts {
+		for _, text := range s.Versions {
 			texts[text.Key] = text
 		}
 	}
@@ -29,7 +29,7 @@ func heldTexts(v *meta.StateView) (map[meta.TrashKey]meta.UnevictableTrashVersio
 
 // heldCount is the result of reading all held texts. It never changes.
 type heldCount struct {
-	texts  map[meta.TrashKey]meta.UnevictableTrashVersion
+	texts  map[meta.TrashKey]meta.HeldVersion
 	blocks uint64
 }
 
@@ -82,7 +82,7 @@ func SpareTrash(v *meta.StateView) (meta.TrashState, error) {
 // HeldTextPath returns the path of a held text in the trash, or false unless the user may read that text. Unlike Open,
 // it reads no other entries, so only root reaches a text in a removed directory.
 func HeldTextPath(
-	ctx context.Context, v *meta.StateView, who acl.Subject, text meta.UnevictableTrashVersion,
+	ctx context.Context, v *meta.StateView, who acl.Subject, text meta.HeldVersion,
 ) (path string, ok bool) {
 	view := &UserView{view: v, user: who, dirs: map[meta.Ino]*ancestorDir{}}
 	entry, err := view.newEntry(text.TrashEntry)

@@ -98,13 +98,13 @@ func TestHoldEndsOnRemovalFullSaveEmptyingOrExpiry(t *testing.T) {
 }
 
 // firstHeld returns the first held text of the only file that has one.
-func (f *driveFixture) firstHeld() meta.UnevictableTrashVersion {
+func (f *driveFixture) firstHeld() meta.HeldVersion {
 	f.t.Helper()
 	saves, err := f.view().FailedSaves()
 	if err != nil || len(saves) != 1 {
 		f.t.Fatalf("the failed saves are %+v (%v)", saves, err)
 	}
-	return saves[0].Texts[0]
+	return saves[0].Versions[0]
 }
 
 func (f *driveFixture) saveOfSize(p string, size int64) {
@@ -207,7 +207,7 @@ func TestFurtherFailedSavesKeepTheFirstText(t *testing.T) {
 	drive.emptyAs(0, "/d")
 
 	saves, err := drive.view().FailedSaves()
-	if err != nil || len(saves) != 1 || saves[0].Texts[0].Key != first {
+	if err != nil || len(saves) != 1 || saves[0].Versions[0].Key != first {
 		t.Errorf("%+v, %v", saves, err)
 	}
 }
@@ -274,7 +274,7 @@ func TestWholeTextIsHeldBeforeFragmentOfKilledSave(t *testing.T) {
 	drive.failSave("/d/doc", 0)
 
 	saves, err := drive.view().FailedSaves()
-	if err != nil || len(saves) != 1 || len(saves[0].Texts) != 2 || saves[0].Texts[0].Key != wholeText {
+	if err != nil || len(saves) != 1 || len(saves[0].Versions) != 2 || saves[0].Versions[0].Key != wholeText {
 		t.Errorf("%+v, %v", saves, err)
 	}
 }
@@ -287,10 +287,10 @@ func TestFirstTextStaysHeldWhenLaterOneIsDropped(t *testing.T) {
 	saves, err := drive.view().FailedSaves()
 	drive.must(err)
 
-	fragment := saves[0].Texts[1].TrashEntry
+	fragment := saves[0].Versions[1].TrashEntry
 	drive.must(ProposeFunc(drive.Apply).Drop(t.Context(), []meta.TrashEntry{fragment}, meta.Emptied, drive.metaTime()))
 	saves, err = drive.view().FailedSaves()
-	if err != nil || len(saves) != 1 || len(saves[0].Texts) != 1 || saves[0].Texts[0].Key != first {
+	if err != nil || len(saves) != 1 || len(saves[0].Versions) != 1 || saves[0].Versions[0].Key != first {
 		t.Errorf("%+v, %v", saves, err)
 	}
 }
@@ -347,7 +347,7 @@ func TestOnlyReadersGetThePathOfAHeldText(t *testing.T) {
 		drive.failSave("/d/in/doc", 0)
 		saves, err := drive.view().FailedSaves()
 		drive.must(err)
-		got, _ := HeldTextPath(t.Context(), drive.view(), user(2), saves[1].Texts[0])
+		got, _ := HeldTextPath(t.Context(), drive.view(), user(2), saves[1].Versions[0])
 		if got != want {
 			t.Errorf("with the mode %o, another user gets %q", mode, got)
 		}

@@ -37,7 +37,7 @@ func TestBriefListHidesTemporaryFilesAndOlderVersions(t *testing.T) {
 	drive := newDriveFixture(t)
 	drive.create(0, 0o700, "/d/")
 	dir := drive.stat("/d").Ino
-	createAndUnlink := func(name string, mib int, kind meta.RemovalCause) {
+	createAndUnlink := func(name string, mib int, kind meta.RemovalKind) {
 		drive.createWithSize("/d/"+name, mib)
 		drive.mustApply(meta.Unlink{
 			Dir:    dir,

@@ -38,7 +38,7 @@ func (excluder *FarCopyVersionExcluder) Mark(
 
 func (excluder *FarCopyVersionExcluder) findNewRecords(
 	ctx context.Context, v *meta.StateView,
-) (records []meta.TrashedVersionExtentRef, updated FarCopyVersionExcluder, err error) {
+) (records []meta.VersionRecord, updated FarCopyVersionExcluder, err error) {
 	if v.Index() < excluder.nextIndex {
 		return nil, *excluder, nil
 	}
@@ -76,7 +76,7 @@ func (excluder *FarCopyVersionExcluder) findNewRecords(
 }
 
 // hasOnlyText reports whether a version may be the only whole text of f's file. Its Keep may have changed.
-func hasOnlyText(f *meta.VersionBeforeUnfinishedSave, version meta.TrashKey) bool {
+func hasOnlyText(f *meta.Fallback, version meta.TrashKey) bool {
 	is := func(key meta.TrashKey) bool { return key.Compare(version) == 0 }
 	return (is(f.Key) && f.State != meta.SaveDoubtful) || slices.ContainsFunc(f.Held, is)
 }

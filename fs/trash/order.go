@@ -32,7 +32,7 @@ type evictionOrder struct {
 	deferredKeys map[meta.TrashKey]bool     // the keys of those entries
 
 	fallbacks            map[meta.TrashKey]bool // true: it must stay
-	heldVersions         map[meta.TrashKey]meta.UnevictableTrashVersion
+	heldVersions         map[meta.TrashKey]meta.HeldVersion
 	hasTransientFallback bool // some fallback stays only until a write asks again
 }
 
@@ -49,7 +49,7 @@ func (o *evictionOrder) findFallbacks(now time.Time, wantedAt meta.Time) (err er
 
 	o.fallbacks = map[meta.TrashKey]bool{}
 	var statErr error
-	err = o.view.EachFallback(func(f *meta.VersionBeforeUnfinishedSave) {
+	err = o.view.EachFallback(func(f *meta.Fallback) {
 		recent := now.Sub(time.Unix(0, int64(f.Time))).Abs() < killedSaveGrace
 		isTransient := f.State == meta.SaveDoubtful && wantedAt < f.Time && recent
 		o.hasTransientFallback = o.hasTransientFallback || isTransient
@@ -76,7 +76,7 @@ func (o *evictionOrder) findFallbacks(now time.Time, wantedAt meta.Time) (err er
 
 // holdUnmarked adds to o.heldVersions the text of a save that has failed below level.WayBack, and reports whether it
 // did.
-func (o *evictionOrder) holdUnmarked(f *meta.VersionBeforeUnfinishedSave) (bool, error) {
+func (o *evictionOrder) holdUnmarked(f *meta.Fallback) (bool, error) {
 	file, err := ignoreMissing(o.view.Stat(f.File))
 	if err != nil || file.Nlink == 0 {
 		return false, err

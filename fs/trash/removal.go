@@ -22,7 +22,7 @@ const dirRemovalLagMax = meta.Time(time.Minute)
 type treeUndeleteCandidates struct {
 	*UserView
 	entries []PathEntry
-	losses  []meta.PurgedTrashEntryCount
+	losses  []meta.DroppedNames
 
 	chosenRemovals map[uint32]bool // the removals to undo
 	oldestChosen   meta.TrashEntry // their oldest entry
@@ -63,8 +63,8 @@ func (v *UserView) undeleteCandidates(
 		remainingRemovals[it.Origin.Removal] = true
 	}
 
-	byDir := map[meta.Ino][]meta.PurgedTrashEntryCount{}
-	err = cmp.Or(err, v.view.EachDroppedNames(func(dir meta.Ino, l meta.PurgedTrashEntryCount) {
+	byDir := map[meta.Ino][]meta.DroppedNames{}
+	err = cmp.Or(err, v.view.EachDroppedNames(func(dir meta.Ino, l meta.DroppedNames) {
 		_, removed := v.removedDirs[dir]
 		later := len(h.entries) > 0 && l.Last.Compare(h.entries[0].Key) > 0
 		if l.Time >= req.Since && (removed || later || remainingRemovals[l.Removal] || req.Since != 0) {
@@ -81,7 +81,7 @@ func (v *UserView) undeleteCandidates(
 			}
 		}
 	}
-	slices.SortFunc(h.losses, func(a, b meta.PurgedTrashEntryCount) int { return a.Last.Compare(b.Last) })
+	slices.SortFunc(h.losses, func(a, b meta.DroppedNames) int { return a.Last.Compare(b.Last) })
 	return h, err
 }
 

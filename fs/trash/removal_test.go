@@ -59,7 +59,7 @@ func TestPurgedEntriesCountAsMissingInTheirTree(t *testing.T) {
 
 	drive.removeAs(3, "/d")
 	drive.evictAt("/")
-	drive.must(drive.view().EachDroppedNames(func(dir meta.Ino, count meta.PurgedTrashEntryCount) {
+	drive.must(drive.view().EachDroppedNames(func(dir meta.Ino, count meta.DroppedNames) {
 		if dir != meta.Root {
 			t.Errorf("the dropped directory %d has left %+v", dir, count)
 		}

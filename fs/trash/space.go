@@ -179,7 +179,7 @@ func (s *SizeEstimator) countFrom(
 // for some texts.
 func forEachTrashedFile(
 	ctx context.Context, v *meta.StateView, from uint64,
-	except map[meta.TrashKey]meta.UnevictableTrashVersion,
+	except map[meta.TrashKey]meta.HeldVersion,
 	fn func(meta.Inode) error,
 ) error {
 	linked := map[meta.Ino]bool{}

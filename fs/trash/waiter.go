@@ -81,7 +81,7 @@ func (w *RoomWaiter) readSupply() (t meta.TrashState, s evictableSupply, err err
 
 	expendable, err := countExpendable(v)
 	listed, listErr := v.Snapshots()
-	farState, farErr := unfinishedFarSnapshot(v)
+	farState, farErr := unfinishedFarState(v)
 	s = (evictableSupply{t.Blocks, expendable, t.DroppedAt, len(listed)})
 	if farState != 0 {
 		s.snapshots++

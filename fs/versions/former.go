@@ -66,7 +66,7 @@ func (h *FileHistory) tenuresOf(p *pathHistory, entry trash.PathEntry) ([]pathTe
 }
 
 // replacedAt returns when an entry lost its Path. Blender removes a backup only at its next save.
-func replacedAt(entry trash.PathEntry, saveHistory meta.SaveByRenameHistory) meta.Time {
+func replacedAt(entry trash.PathEntry, saveHistory meta.MovedAside) meta.Time {
 	if entry.SavedAs == "" || saveHistory.Succeeded == 0 {
 		return entry.Time
 	}
@@ -74,12 +74,12 @@ func replacedAt(entry trash.PathEntry, saveHistory meta.SaveByRenameHistory) met
 }
 
 // saveHistoryOf returns the marks of an entry's file. It reads no inode for an entry that cannot concern p.
-func (h *FileHistory) saveHistoryOf(p *pathHistory, entry trash.PathEntry) (meta.SaveByRenameHistory, error) {
+func (h *FileHistory) saveHistoryOf(p *pathHistory, entry trash.PathEntry) (meta.MovedAside, error) {
 	if entry.Type != meta.File || entry.Origin.Kind == meta.Overwritten {
-		return meta.SaveByRenameHistory{}, nil
+		return meta.MovedAside{}, nil
 	}
 	if !isWithin(p.path, entry.Path) && path.Dir(entry.Path) != path.Dir(p.path) && !h.isSameDocument(p, entry) {
-		return meta.SaveByRenameHistory{}, nil
+		return meta.MovedAside{}, nil
 	}
 
 	file, err := h.View.Stat(entry.Ino)
@@ -93,7 +93,7 @@ func (h *FileHistory) isSameDocument(p *pathHistory, entry trash.PathEntry) bool
 
 // pathFor returns the last path of which an entry is a version, or "" if that does not concern p.
 func (h *FileHistory) pathFor(
-	p *pathHistory, entry trash.PathEntry, saveHistory meta.SaveByRenameHistory,
+	p *pathHistory, entry trash.PathEntry, saveHistory meta.MovedAside,
 ) (string, error) {
 	if h.isSameDocument(p, entry) {
 		return p.path, nil

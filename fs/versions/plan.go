@@ -123,7 +123,7 @@ type restorePlanner struct {
 	dirs              map[string]*targetDir
 	excludedDirs      []meta.Ino
 	movedDirs         map[meta.Ino]bool // directories that were found at other paths
-	purgedByDir       map[meta.Ino][]meta.PurgedTrashEntryCount
+	purgedByDir       map[meta.Ino][]meta.DroppedNames
 	snapshotOnlyNames int  // names that only snapshots have; see noteDropped
 	namesOtherFolders bool // see noteOtherFolder
 }
@@ -289,8 +289,8 @@ func (pl *restorePlanner) planTopFolder(ctx context.Context, p pathHistory) (err
 		pl.plan.Skips = append(pl.plan.Skips, skipFor(p.path, OtherType))
 	}
 
-	pl.purgedByDir = map[meta.Ino][]meta.PurgedTrashEntryCount{}
-	err = pl.View.EachDroppedNames(func(dir meta.Ino, l meta.PurgedTrashEntryCount) {
+	pl.purgedByDir = map[meta.Ino][]meta.DroppedNames{}
+	err = pl.View.EachDroppedNames(func(dir meta.Ino, l meta.DroppedNames) {
 		pl.purgedByDir[dir] = append(pl.purgedByDir[dir], l)
 	})
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 func newSharedFolderScenario(t *testing.T) *scenario {
 	s := newScenario(t)
 	s.create("/all", meta.Dir, 0o775)
-	s.mustApply(meta.SetFolderSharingStage{Folder: meta.GroupSharedFolder{
+	s.mustApply(meta.SetFolderSharingStage{Folder: meta.SharedFolder{
 		Dir:   s.stat("/all").Ino,
 		GID:   pupil,
 		Stage: meta.SharingBegins,

@@ -94,8 +94,8 @@ func (a *quotaAccount) countNameless(ctx context.Context, update meta.ChargeUnli
 	session := a.fs.session.Load()
 	for len(update.Open)+len(update.Closed) > 0 {
 		op := meta.ChargeUnlinkedFilesToQuota{
-			Open:   update.Open[:min(len(update.Open), meta.NamelessMax)],
-			Closed: update.Closed[:min(len(update.Closed), meta.NamelessMax)],
+			Open:   update.Open[:min(len(update.Open), meta.UnlinkedFilesMax)],
+			Closed: update.Closed[:min(len(update.Closed), meta.UnlinkedFilesMax)],
 		}
 		update.Open = update.Open[len(op.Open):]
 		update.Closed = update.Closed[len(op.Closed):]

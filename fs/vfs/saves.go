@@ -18,7 +18,7 @@ import (
 
 // inPlaceSave lasts from the truncation of a file to size 0 until the handle that has emptied it is
 // released, and its bytes are committed. Meanwhile the trash keeps the old contents through any shortage
-// (meta.VersionBeforeUnfinishedSave).
+// (meta.Fallback).
 type inPlaceSave struct {
 	hasLogFallback bool // the log may have a fallback for it
 
@@ -53,7 +53,7 @@ func (f *FS) noteWrite(ctx context.Context, h *openHandle, err error) {
 	_ = f.reportRefusal(ctx, h.node.ino, s) // endSaves repeats it
 }
 
-// reportRefusal makes the trash hold the old text of a save (meta.IncompletelySavedFile).
+// reportRefusal makes the trash hold the old text of a save (meta.FailedSave).
 func (f *FS) reportRefusal(ctx context.Context, ino meta.Ino, s *inPlaceSave) error {
 	if !s.hasLogFallback || s.refusalReported.Load() {
 		return nil
@@ -99,7 +99,7 @@ func (s *inPlaceSave) mayBorrow(end int64) bool {
 	return s != nil && (s.oldSizeCovers(end) || end <= roundToDiskBlocks(s.admittedEnd.Load()))
 }
 
-func (s *inPlaceSave) outcome() meta.FileSaveProgress {
+func (s *inPlaceSave) outcome() meta.SaveState {
 	switch {
 	case s.lastWriteFailed.Load():
 		return meta.SaveFailed
@@ -318,7 +318,7 @@ func (f *FS) flushStuckBytes(ctx context.Context, n *node) error {
 	}
 }
 
-func (f *FS) fallbackOf(ino meta.Ino) (st meta.Inode, fallback *meta.VersionBeforeUnfinishedSave, err error) {
+func (f *FS) fallbackOf(ino meta.Ino) (st meta.Inode, fallback *meta.Fallback, err error) {
 	err = f.withNewest(func(v meta.View) (err error) {
 		if st, err = v.Stat(ino); err == nil {
 			fallback, err = v.FallbackOf(ino)
@@ -381,7 +381,7 @@ func (f *FS) endSaves() {
 	outcomes = slices.DeleteFunc(outcomes, func(e meta.FileSaveOutcome) bool {
 		return f.saves.get(e.File) != saves[e.File]
 	})
-	for part := range slices.Chunk(outcomes, meta.EndSavesMax) {
+	for part := range slices.Chunk(outcomes, meta.SaveOutcomesMax) {
 		op := meta.ReportFileSaveOutcomes{Saves: part, Seen: appliedIndex, Time: f.now()}
 		if _, err := f.proposer.ApplyUnreleased(f.backgroundCtx, op); err != nil {
 			f.opts.Log.Debug("cannot report the end of saves", "err", err)
@@ -405,7 +405,7 @@ func (f *FS) inheritLoggedSaves() error {
 	return f.withNewest(func(v meta.View) error { return v.EachFallback(f.inheritSave) })
 }
 
-func (f *FS) inheritSave(old *meta.VersionBeforeUnfinishedSave) {
+func (f *FS) inheritSave(old *meta.Fallback) {
 	if old.State != meta.SaveRuns || old.Peer != f.opts.Self {
 		return
 	}

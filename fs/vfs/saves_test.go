@@ -34,7 +34,7 @@ func (d *tightDrive) closeFile(t *testing.T, h vfs.Handle) {
 
 // requireSaveState checks the state of a file's save after its report. Unless the save is complete, sampleText must be
 // its fallback.
-func (d *tightDrive) requireSaveState(t *testing.T, ino meta.Ino, want meta.FileSaveProgress) {
+func (d *tightDrive) requireSaveState(t *testing.T, ino meta.Ino, want meta.SaveState) {
 	t.Helper()
 	time.Sleep(6 * time.Second)
 	v, err := d.Meta.At(0)

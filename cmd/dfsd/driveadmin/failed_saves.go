@@ -31,20 +31,20 @@ func (svc *FileAdminService) describeHeldSaves(
 		files[item.Holder()] = true
 	}
 	saves, err := v.FailedSaves()
-	saves = slices.DeleteFunc(saves, func(s meta.IncompletelySavedFile) bool { return !files[s.File.Ino] })
+	saves = slices.DeleteFunc(saves, func(s meta.FailedSave) bool { return !files[s.File.Ino] })
 	return describeFailedSaves(ctx, v, svc.callerOf(ctx), saves, svc.Store.Cramped.Load()), err
 }
 
 // describeFailedSaves counts all saves. It names a file only to its owner, and to users who may read its old text.
 func describeFailedSaves(
-	ctx context.Context, v *meta.StateView, user requestingUser, saves []meta.IncompletelySavedFile,
+	ctx context.Context, v *meta.StateView, user requestingUser, saves []meta.FailedSave,
 	lowOnSpace bool,
 ) admin.FailedSaves {
 	doc := admin.FailedSaves{Count: len(saves), NamesRefused: lowOnSpace && len(saves) > 0}
 	var visible []savedFileAtPath
 	for _, s := range saves {
 		path := pathOrNumber(v, s.File.Ino)
-		text := s.Texts[0]
+		text := s.Versions[0]
 		trashPath, readable := trash.HeldTextPath(ctx, v, user.Subject, text)
 		if !user.maySeeFileName(v, s.File, path) && (!readable || trashPath != path) {
 			continue
@@ -75,7 +75,7 @@ func describeFailedSaves(
 // savedFileAtPath is a file with its first held text.
 type savedFileAtPath struct {
 	path       string
-	text       meta.UnevictableTrashVersion
+	text       meta.HeldVersion
 	restorable bool // the restore of a folder does not skip it
 }
 

@@ -24,7 +24,7 @@ func (s *SnapshotAdminService) DropFarState(
 		return doc, err
 	}
 
-	var states meta.FarSiteSnapshotStatus
+	var states meta.FarStates
 	var risk string
 	silentPeers, err := s.Flushes.FlushAll(ctx) // gossip needs seconds to notice a dead peer
 	if err == nil {
@@ -61,16 +61,16 @@ func (s *SnapshotAdminService) DropFarState(
 // planDrop returns the ops that free a peer of its states. One that no peer has yet goes too, because it may hold
 // deleted files. Far peers share their states, so others may lose theirs.
 func planDrop(
-	states meta.FarSiteSnapshotStatus, id cluster.PeerID, members cluster.View,
+	states meta.FarStates, id cluster.PeerID, members cluster.View,
 ) (doc admin.StateDropped, ops []meta.Op) {
-	var remaining meta.FarSiteSnapshotStatus
+	var remaining meta.FarStates
 	for _, s := range states.List {
 		switch {
 		case slices.Contains(s.Holders, id):
 			doc.State = s.TakenAt()
-			ops = append(ops, meta.AdvanceFarSiteSnapshot{Number: s.Number, Step: meta.FarObsolete})
+			ops = append(ops, meta.AdvanceFarState{Number: s.Number, Step: meta.FarObsolete})
 		case len(s.OfferingPeers()) == 0:
-			ops = append(ops, meta.AdvanceFarSiteSnapshot{Number: s.Number, Step: meta.FarYields})
+			ops = append(ops, meta.AdvanceFarState{Number: s.Number, Step: meta.FarYields})
 		default:
 			remaining.List = append(remaining.List, s)
 		}
@@ -80,14 +80,14 @@ func planDrop(
 			doc.Peers = append(doc.Peers, p.Name)
 		}
 	}
-	return doc, append(ops, meta.RequestFarSiteSnapshot{})
+	return doc, append(ops, meta.RequestFarState{})
 }
 
 // farStatesAndRisk returns the far states, and the reason why the near peers may lack data, or "". Only peers count
 // that have answered, and that vouch for all their copies.
 func (s *SnapshotAdminService) farStatesAndRisk(
 	ctx context.Context, silentPeers []string,
-) (states meta.FarSiteSnapshotStatus, _ string, _ error) {
+) (states meta.FarStates, _ string, _ error) {
 	hints := s.Roster.AllHints() // before the state: a peer withdraws lost replicas before it ends its survey
 	var verifiedPeers []cluster.PeerID
 	for _, p := range placement.WithoutFar(s.Roster.View()).Peers {

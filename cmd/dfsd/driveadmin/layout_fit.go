@@ -123,7 +123,7 @@ func planLowering(v *meta.StateView, inodes []meta.Inode) (ops []meta.Op, _ erro
 		if err != nil {
 			return nil, err
 		}
-		ops = append(ops, meta.PruneHistory{Shadows: []meta.SnapshotShadowMergePlan{plan}})
+		ops = append(ops, meta.PruneHistory{Shadows: []meta.ShadowMerge{plan}})
 	}
 	return ops, nil
 }

@@ -16,7 +16,7 @@ import (
 	"dfs/net/fault"
 )
 
-var stageText = map[meta.FolderSharingProgress]string{
+var stageText = map[meta.SharingStage]string{
 	meta.NotShared:     admin.FolderNone,
 	meta.SharingBegins: admin.FolderAdding,
 	meta.FullyShared:   admin.FolderShared,
@@ -56,7 +56,7 @@ func (svc *FileAdminService) sharedFolders(v *meta.StateView) ([]admin.SharedFol
 }
 
 func (svc *FileAdminService) describeFolder(
-	v *meta.StateView, f meta.GroupSharedFolder,
+	v *meta.StateView, f meta.SharedFolder,
 ) (admin.SharedFolder, error) {
 	paths, err := v.Paths(f.Dir)
 	if err != nil {
@@ -150,7 +150,7 @@ func (s *sharedFolderSetupRun) prepare(
 
 	folders, err := s.service.sharedFolders(v)
 	if err == nil {
-		s.doc.SharedFolder, err = s.service.describeFolder(v, meta.GroupSharedFolder{Dir: dir.Ino, GID: s.Top.GID})
+		s.doc.SharedFolder, err = s.service.describeFolder(v, meta.SharedFolder{Dir: dir.Ino, GID: s.Top.GID})
 	}
 	if err != nil {
 		return err

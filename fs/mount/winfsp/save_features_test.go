@@ -92,7 +92,7 @@ func TestSaveRespectsSharedFolderAndSnapshot(t *testing.T) {
 	_, err := d.Meta.Apply(f.ctx, meta.Create{Dir: meta.Root, Name: "all", Type: meta.Dir, Mode: 0o700, UID: bob})
 	f.must("mkdir", err)
 	_, err = d.Meta.Apply(f.ctx,
-		meta.SetFolderSharingStage{Folder: meta.GroupSharedFolder{
+		meta.SetFolderSharingStage{Folder: meta.SharedFolder{
 			Dir:   f.attrs("/all").Ino,
 			GID:   family,
 			Stage: meta.SharingBegins,

@@ -95,7 +95,7 @@ func TestRelatedUnlinksAreGroupedIntoOneRemoval(t *testing.T) {
 func TestRemovalCauseIdentifiesTemporaryFiles(t *testing.T) {
 	for name, c := range map[string]struct {
 		before func(*trackerFixture)
-		want   meta.RemovalCause
+		want   meta.RemovalKind
 	}{
 		"a lock": {func(f *trackerFixture) { f.NoteClose(2, f.openForWrite(2, file)) }, meta.OwnFile},
 		"old": {func(f *trackerFixture) {

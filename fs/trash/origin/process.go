@@ -148,7 +148,7 @@ func commonAncestor(a, b []Process) int {
 
 // kindOf says whether p removes a file as its own housekeeping. A process that lists the directory after writing may
 // have found the file there like any other, as a file server does for its client.
-func (p *trackedProcess) kindOf(ino, dir meta.Ino, now time.Time) meta.RemovalCause {
+func (p *trackedProcess) kindOf(ino, dir meta.Ino, now time.Time) meta.RemovalKind {
 	file := p.writtenFiles.byIno[ino]
 	list := p.listedDirs.byIno[dir]
 	if file == nil || !file.usedWithin(memoryDuration, now) ||

@@ -7,21 +7,21 @@ import (
 	"dfs/net/wire"
 )
 
-// TakeFarSiteSnapshot takes a far state. Errors: fault.Conflict if there are two.
-type TakeFarSiteSnapshot struct{ Time Time }
+// TakeFarState takes a far state. Errors: fault.Conflict if there are two.
+type TakeFarState struct{ Time Time }
 
-func (TakeFarSiteSnapshot) kind() *opDescriptor { return takeFarSiteSnapshotOp }
+func (TakeFarState) kind() *opDescriptor { return takeFarStateOp }
 
-var takeFarSiteSnapshotOp = registerOp(opSpec[TakeFarSiteSnapshot]{
+var takeFarStateOp = registerOp(opSpec[TakeFarState]{
 	number:   115,
 	name:     "take a far state",
 	OpTraits: OpTraits{Bookkeeping, NeedsRoom, Proposed},
 	sender:   admins,
-	fields:   func(f *wire.FieldCodec, o *TakeFarSiteSnapshot) { wire.Ints(f, &o.Time) },
-	apply:    onFarStates((*opApplier).takeFarSiteSnapshot),
+	fields:   func(f *wire.FieldCodec, o *TakeFarState) { wire.Ints(f, &o.Time) },
+	apply:    onFarStates((*opApplier).takeFarState),
 })
 
-func (a *opApplier) takeFarSiteSnapshot(f *FarSiteSnapshotStatus, op TakeFarSiteSnapshot) error {
+func (a *opApplier) takeFarState(f *FarStates, op TakeFarState) error {
 	if len(f.List) == farStatesMax {
 		return fault.New("far state", fault.Conflict, "the drive has %d", farStatesMax)
 	}
@@ -34,8 +34,8 @@ func (a *opApplier) takeFarSiteSnapshot(f *FarSiteSnapshotStatus, op TakeFarSite
 		return err
 	}
 	s, err := a.beginSnapshotHistory(Snapshot{Dir: Root, Path: "/", Time: op.Time}, snapshots)
-	*f = FarSiteSnapshotStatus{
-		List:    append(f.List, FarSiteSnapshot{Snapshot: s, Index: a.proposal.Index}),
+	*f = FarStates{
+		List:    append(f.List, FarState{Snapshot: s, Index: a.proposal.Index}),
 		Last:    op.Time,
 		Current: true,
 	}

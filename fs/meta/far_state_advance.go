@@ -9,21 +9,21 @@ import (
 	"dfs/net/wire"
 )
 
-// AdvanceFarSiteSnapshot takes one step in the life of a far state. Errors: fault.NotExist; Conflict (see FarYields).
-type AdvanceFarSiteSnapshot struct {
+// AdvanceFarState takes one step in the life of a far state. Errors: fault.NotExist; Conflict (see FarYields).
+type AdvanceFarState struct {
 	Number uint64
-	Step   FarSnapshotStep
+	Step   FarStateStep
 	Peer   cluster.PeerID // for FarStored and FarArrived
 }
 
-// FarSnapshotStep is a step in the life of a far state.
-type FarSnapshotStep uint8
+// FarStateStep is a step in the life of a far state.
+type FarStateStep uint8
 
 const (
 	// the peer knows of FarStored; the older state goes with its last holder
-	FarArrived  FarSnapshotStep = iota + 1
-	FarObsolete                 // it is dropped
-	FarYields                   // it is dropped if it is still FarSiteSnapshotStatus.Unfinished
+	FarArrived  FarStateStep = iota + 1
+	FarObsolete              // it is dropped
+	FarYields                // it is dropped if it is still FarStates.Unfinished
 	// it becomes an ordinary snapshot of the root, under its PublicName
 	FarPublished
 	FarStored // the peer has all its bytes
@@ -31,23 +31,23 @@ const (
 	FarCommitted
 )
 
-func (AdvanceFarSiteSnapshot) kind() *opDescriptor { return advanceFarSiteSnapshotOp }
+func (AdvanceFarState) kind() *opDescriptor { return advanceFarStateOp }
 
-var advanceFarSiteSnapshotOp = registerOp(opSpec[AdvanceFarSiteSnapshot]{
+var advanceFarStateOp = registerOp(opSpec[AdvanceFarState]{
 	number:   117,
 	name:     "settle a far state",
 	OpTraits: upkeepTraits,
 	sender:   admins,
-	fields: func(f *wire.FieldCodec, o *AdvanceFarSiteSnapshot) {
+	fields: func(f *wire.FieldCodec, o *AdvanceFarState) {
 		wire.Uints(f, &o.Number)
 		wire.Byte(f, &o.Step)
 		wire.Fixed(f, o.Peer[:])
 	},
-	apply: onFarStates((*opApplier).advanceFarSiteSnapshot),
+	apply: onFarStates((*opApplier).advanceFarState),
 })
 
-func (a *opApplier) advanceFarSiteSnapshot(states *FarSiteSnapshotStatus, op AdvanceFarSiteSnapshot) error {
-	i := slices.IndexFunc(states.List, func(s FarSiteSnapshot) bool { return s.Number == op.Number })
+func (a *opApplier) advanceFarState(states *FarStates, op AdvanceFarState) error {
+	i := slices.IndexFunc(states.List, func(s FarState) bool { return s.Number == op.Number })
 	if i < 0 {
 		return fault.New("far state", fault.NotExist, "number %d", op.Number)
 	}
@@ -69,7 +69,7 @@ func (a *opApplier) advanceFarSiteSnapshot(states *FarSiteSnapshotStatus, op Adv
 
 		// The older state is needed until each of its holders has the newer one without gaps.
 		if older := states.List[0]; i > 0 && len(withoutPeers(older.Holders, withoutPeers(s.Holders, s.Gapped))) == 0 {
-			return a.advanceFarSiteSnapshot(states, AdvanceFarSiteSnapshot{Number: older.Number, Step: FarObsolete})
+			return a.advanceFarState(states, AdvanceFarState{Number: older.Number, Step: FarObsolete})
 		}
 		return nil
 	case op.Step == FarYields && s != states.Unfinished():
@@ -88,7 +88,7 @@ func (a *opApplier) advanceFarSiteSnapshot(states *FarSiteSnapshotStatus, op Adv
 	return err
 }
 
-func (a *opApplier) publishFarState(s *FarSiteSnapshot, snapshots []Snapshot) error {
+func (a *opApplier) publishFarState(s *FarState, snapshots []Snapshot) error {
 	root, err := a.requireSnapshotRoot(Root)
 	if err != nil {
 		return err
@@ -142,7 +142,7 @@ func (a *opApplier) markFarGaps(rec storedFileExtent, lacks func(cluster.PeerID)
 	if err != nil || !changed {
 		return err
 	}
-	return a.tx.Set(farKey, states.encode())
+	return a.tx.Set(farStatesKey, states.encode())
 }
 
 // markGapsAfterReplace is markFarGaps for the peers that have rec, but not all of the extents that replace it.

@@ -13,10 +13,10 @@ import (
 
 // The log reaches a far peer at once, and the bytes later. So its newest tree may have neither version of a file. A far
 // state is an internal snapshot of the whole drive, which stays until the far peers have all bytes of the next one.
-// The ops in far_snapshot_*.go change the states, and far_keep_far_only.go keeps their old bytes off the near peers.
+// The ops in far_state_*.go change the states, and far_keep_far_only.go keeps their old bytes off the near peers.
 
-// FarSiteSnapshot is an internal snapshot, and the far peers that have it.
-type FarSiteSnapshot struct {
+// FarState is an internal snapshot, and the far peers that have it.
+type FarState struct {
 	Snapshot
 	Index   uint64           // of the log entry that took it
 	Holders []cluster.PeerID // they have received and synced all its bytes
@@ -27,39 +27,39 @@ type FarSiteSnapshot struct {
 }
 
 // OfferingPeers returns the peers from which s is offered.
-func (s *FarSiteSnapshot) OfferingPeers() []cluster.PeerID {
+func (s *FarState) OfferingPeers() []cluster.PeerID {
 	return slices.Concat(s.Holders, withoutPeers(s.Stored, s.Holders))
 }
 
 // IsCompleteOn reports whether a peer has all bytes of s, apart from those that layouts keep from it.
-func (s *FarSiteSnapshot) IsCompleteOn(id cluster.PeerID) bool {
+func (s *FarState) IsCompleteOn(id cluster.PeerID) bool {
 	return slices.Contains(s.Holders, id) && !slices.Contains(s.Gapped, id)
 }
 
 // TakenAt returns the moment that s shows.
-func (s *FarSiteSnapshot) TakenAt() time.Time { return time.Unix(0, int64(s.Time)).UTC() }
+func (s *FarState) TakenAt() time.Time { return time.Unix(0, int64(s.Time)).UTC() }
 
 // PublicName returns the name under which s is offered after a loss.
-func (s *FarSiteSnapshot) PublicName() string {
+func (s *FarState) PublicName() string {
 	return "far-" + s.TakenAt().Format("2006-01-02T15-04-05Z")
 }
 
-// FarSiteSnapshotStatus describes the far states of a drive.
-type FarSiteSnapshotStatus struct {
-	List    []FarSiteSnapshot // at most farStatesMax, the older first
-	Last    Time              // when the last one was taken, which may be gone; 0: there never was one
-	Wanted  bool              // somebody waits for another one
-	Current bool              // programs have changed nothing since the newest in List was taken
+// FarStates describes the far states of a drive.
+type FarStates struct {
+	List    []FarState // at most farStatesMax, the older first
+	Last    Time       // when the last one was taken, which may be gone; 0: there never was one
+	Wanted  bool       // somebody waits for another one
+	Current bool       // programs have changed nothing since the newest in List was taken
 }
 
 const farStatesMax = 2
 
-var farKey = []byte{tag, 'F'}
+var farStatesKey = []byte{tag, 'F'}
 
 // isFarState reports whether s is a far state. No directory lists these.
 func (s Snapshot) isFarState() bool { return s.Name == "" }
 
-func (f *FarSiteSnapshotStatus) encode() []byte {
+func (f *FarStates) encode() []byte {
 	b := wire.AppendUint(wire.AppendBool(wire.AppendInt(nil, int64(f.Last)), f.Wanted), uint64(len(f.List)))
 	for _, s := range f.List {
 		b = appendPeers(appendPeers(appendUints(b, uint64(s.slot), s.Index), s.Holders), s.Gapped)
@@ -68,8 +68,8 @@ func (f *FarSiteSnapshotStatus) encode() []byte {
 	return b
 }
 
-func readFarStates(r stateReader) (f FarSiteSnapshotStatus, err error) {
-	b, found, err := r.Get(farKey)
+func readFarStates(r stateReader) (f FarStates, err error) {
+	b, found, err := r.Get(farStatesKey)
 	if err != nil || !found {
 		return f, err
 	}
@@ -78,8 +78,8 @@ func readFarStates(r stateReader) (f FarSiteSnapshotStatus, err error) {
 	f.Last = Time(d.Int())
 	f.Wanted = d.Bool()
 	for range d.Count(farStatesMax) {
-		f.List = append(f.List, FarSiteSnapshot{
-			Snapshot: Snapshot{slot: inodeNumberSnapshotBits(d.Uint())},
+		f.List = append(f.List, FarState{
+			Snapshot: Snapshot{slot: inoSlot(d.Uint())},
 			Index:    d.Uint(),
 			Holders:  readPeers(d, peersMax),
 			Gapped:   readPeers(d, peersMax),
@@ -92,7 +92,7 @@ func readFarStates(r stateReader) (f FarSiteSnapshotStatus, err error) {
 			f.List[i].Snapshot, err = decodeSnapshot(s.slot, b)
 		}
 		if err != nil {
-			return FarSiteSnapshotStatus{}, err
+			return FarStates{}, err
 		}
 	}
 
@@ -102,10 +102,10 @@ func readFarStates(r stateReader) (f FarSiteSnapshotStatus, err error) {
 }
 
 // FarStates returns the far states.
-func (v *StateView) FarStates() (FarSiteSnapshotStatus, error) { return readFarStates(v.r) }
+func (v *StateView) FarStates() (FarStates, error) { return readFarStates(v.r) }
 
 // Newest returns the newest state, or nil.
-func (f *FarSiteSnapshotStatus) Newest() *FarSiteSnapshot {
+func (f *FarStates) Newest() *FarState {
 	if len(f.List) == 0 {
 		return nil
 	}
@@ -113,7 +113,7 @@ func (f *FarSiteSnapshotStatus) Newest() *FarSiteSnapshot {
 }
 
 // NewestOn returns the newest state of which a peer is a holder, or nil.
-func (f *FarSiteSnapshotStatus) NewestOn(id cluster.PeerID) *FarSiteSnapshot {
+func (f *FarStates) NewestOn(id cluster.PeerID) *FarState {
 	for i, s := range slices.Backward(f.List) {
 		if slices.Contains(s.Holders, id) {
 			return &f.List[i]
@@ -124,7 +124,7 @@ func (f *FarSiteSnapshotStatus) NewestOn(id cluster.PeerID) *FarSiteSnapshot {
 
 // Unfinished returns the state that is still being copied, if dropping it leaves no peer without one. Otherwise it
 // returns nil.
-func (f *FarSiteSnapshotStatus) Unfinished() *FarSiteSnapshot {
+func (f *FarStates) Unfinished() *FarState {
 	s := f.Newest()
 	if s == nil || len(s.Holders) == 0 {
 		return s
@@ -140,7 +140,7 @@ func (f *FarSiteSnapshotStatus) Unfinished() *FarSiteSnapshot {
 // HasFarState reports whether a far peer has synced all bytes that are older than s, and that it should get. It walks
 // over all maps unless nothing waits for the peer. One view must serve the whole walk, because records move between
 // maps.
-func (v *StateView) HasFarState(id cluster.PeerID, s *FarSiteSnapshot) (bool, error) {
+func (v *StateView) HasFarState(id cluster.PeerID, s *FarState) (bool, error) {
 	// Bytes from before s must not wait for a sync, or have been missed by this peer.
 	if lowest, found, err := v.UnsyncedCommits(); err != nil || (found && lowest <= s.Index) {
 		return false, err
@@ -185,10 +185,10 @@ func (v *StateView) HasFarState(id cluster.PeerID, s *FarSiteSnapshot) (bool, er
 
 // FarOffers returns the states that people need if only the given peers are left, the older first. They need them if
 // the home is gone, or if bytes were lost before they reached a far peer.
-func (v *StateView) FarOffers(survivors []cluster.PeerID) ([]FarSiteSnapshot, error) {
+func (v *StateView) FarOffers(survivors []cluster.PeerID) ([]FarState, error) {
 	f, err := v.FarStates()
 	survivors = sortPeers(slices.Clone(survivors))
-	offeredStates := slices.DeleteFunc(f.List, func(s FarSiteSnapshot) bool {
+	offeredStates := slices.DeleteFunc(f.List, func(s FarState) bool {
 		return !anyMember(survivors, s.OfferingPeers())
 	})
 	if err != nil || len(offeredStates) == 0 {
@@ -197,7 +197,7 @@ func (v *StateView) FarOffers(survivors []cluster.PeerID) ([]FarSiteSnapshot, er
 
 	members, err := state.NewView(v.r).Members()
 	nearPeerSurvives := slices.ContainsFunc(members, func(m cluster.Member) bool {
-		wasFar := slices.ContainsFunc(offeredStates, func(s FarSiteSnapshot) bool {
+		wasFar := slices.ContainsFunc(offeredStates, func(s FarState) bool {
 			return slices.Contains(s.OfferingPeers(), m.ID)
 		})
 		return m.CopyLater == 0 && !wasFar && !m.NoStore && isMember(survivors, m.ID)
@@ -233,7 +233,7 @@ func (v *StateView) InFarStates() func(Inode) bool {
 }
 
 // onFarStates adapts the function of an op that changes the far states.
-func onFarStates[T Op](fn func(*opApplier, *FarSiteSnapshotStatus, T) error) func(*opApplier, T) (Result, error) {
+func onFarStates[T Op](fn func(*opApplier, *FarStates, T) error) func(*opApplier, T) (Result, error) {
 	return withoutResult(func(a *opApplier, op T) error {
 		f, err := readFarStates(a.tx)
 		if err == nil {
@@ -245,6 +245,6 @@ func onFarStates[T Op](fn func(*opApplier, *FarSiteSnapshotStatus, T) error) fun
 
 		e, err := readSnapshotInfo(a.tx)
 		e.farStateCurrent = f.Current
-		return cmp.Or(err, a.tx.Set(snapshotInfoKey, e.encode()), a.tx.Set(farKey, f.encode()))
+		return cmp.Or(err, a.tx.Set(snapshotInfoKey, e.encode()), a.tx.Set(farStatesKey, f.encode()))
 	})
 }
