@@ -42,39 +42,39 @@ var addFarShardsOp = registerOp(opSpec[AddFarShards]{
 	}),
 })
 
-func (a *opApplier) addFarShards(s *loadedStripe, id cluster.PeerID) error {
-	if s == nil || slices.Contains(s.Peers, id) || slices.Contains(s.Far, id) {
+func (a *opApplier) addFarShards(s *loadedStripe, peer cluster.PeerID) error {
+	if s == nil || slices.Contains(s.Peers, peer) || slices.Contains(s.Far, peer) {
 		return fault.New("far copy", fault.Conflict, "the stripe has changed")
 	}
-	err := a.checkMember(id)
-	s.Far = sortPeers(append(slices.Clone(s.Far), id))
+	err := a.checkMember(peer)
+	s.Far = sortPeers(append(slices.Clone(s.Far), peer))
 	for i := 0; i < int(s.Data) && err == nil; i++ {
-		shard, _ := s.ShardOn(i, id)
+		shard, _ := s.ShardOn(i, peer)
 		a.change.Added = append(a.change.Added, InodeExtentPair{Striped, shard})
-		err = a.addRefs(shard.Span, []cluster.PeerID{id})
+		err = a.addRefs(shard.Span, []cluster.PeerID{peer})
 	}
 	return err
 }
 
 // ShardOn returns shard i, and whether a peer has it. For a far copy the location names that peer as the shard's
 // holder. So the peer checks and heals it like any shard.
-func (s *Stripe) ShardOn(i int, id cluster.PeerID) (extent.Extent, bool) {
+func (s *Stripe) ShardOn(i int, peer cluster.PeerID) (extent.Extent, bool) {
 	e := s.Shard(i)
-	if e.Location.HasFarCopy(e.Span.Extent, id) {
+	if e.Location.HasFarCopy(e.Span.Extent, peer) {
 		e.Location.Peers = slices.Clone(s.Peers)
-		e.Location.Peers[i] = id
+		e.Location.Peers[i] = peer
 	}
-	return e, slices.Contains(e.Holders(), id)
+	return e, slices.Contains(e.Holders(), peer)
 }
 
 // needsFarCopy reports whether repair must write the files of s anew, because it cannot restore the shards: too few
 // are left, or a peer that could take one has the far copy.
-func (s *Stripe) needsFarCopy(j *placement.RedundancyChecker) bool {
+func (s *Stripe) needsFarCopy(checker *placement.RedundancyChecker) bool {
 	if len(s.Far) == 0 {
 		return false
 	}
-	v := j.Verdict(placement.RedundancyGoal{Data: s.Data, Parity: s.Parity}, s.Peers)
-	return v.SparePieces() < 0 || (!v.Safe() && slices.ContainsFunc(s.Far, j.Counts))
+	verdict := checker.Verdict(placement.RedundancyGoal{Data: s.Data, Parity: s.Parity}, s.Peers)
+	return verdict.SparePieces() < 0 || (!verdict.Safe() && slices.ContainsFunc(s.Far, checker.Counts))
 }
 
 // isReadableFrom reports whether the given peers, which are sorted, have all data of the stripes.
@@ -110,6 +110,6 @@ func (a *opApplier) farPeersWithoutCopy(s Stripe) ([]cluster.PeerID, error) {
 	if formatLevel, err := a.inodeFormat.levelIn(a.tx); err != nil || formatLevel < level.Programs {
 		return nil, err
 	}
-	j, err := a.newRedundancyChecker()
-	return withoutPeers(j.FarMembers(), s.Far), err
+	checker, err := a.newRedundancyChecker()
+	return withoutPeers(checker.FarMembers(), s.Far), err
 }

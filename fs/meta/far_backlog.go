@@ -9,11 +9,11 @@ import (
 )
 
 // wantedFarPeers returns the far members that should have the bytes of rec.
-func (s storedFileExtent) wantedFarPeers(j *placement.RedundancyChecker) []cluster.PeerID {
+func (s storedFileExtent) wantedFarPeers(checker *placement.RedundancyChecker) []cluster.PeerID {
 	if s.striped() {
-		return j.FarMembers()
+		return checker.FarMembers()
 	}
-	return j.FarMembersFor(s.goal)
+	return checker.FarMembersFor(s.goal)
 }
 
 // awaitsFarCopy reports whether a far member has yet to get the bytes of rec.
@@ -22,24 +22,26 @@ func (v *StateView) awaitsFarCopy(farPeer cluster.PeerID, rec storedFileExtent) 
 	if err != nil || rec.isFarOnly() || rec.goal.Version || slices.Contains(copyHolders, farPeer) {
 		return false, err
 	}
-	j, err := v.RedundancyChecker()
-	return err == nil && slices.Contains(rec.wantedFarPeers(j), farPeer), err
+	checker, err := v.RedundancyChecker()
+	return err == nil && slices.Contains(rec.wantedFarPeers(checker), farPeer), err
 }
 
 // addFarBacklog counts data that the members in far should have, and that the given peers have.
-func (s *SafetySummary) addFarBacklog(j *placement.RedundancyChecker, far, peers []cluster.PeerID, a DataAmount) {
-	if len(far) < len(j.FarMembers()) {
-		s.KeptNear.addAmount(a)
+func (s *SafetySummary) addFarBacklog(
+	checker *placement.RedundancyChecker, far, holders []cluster.PeerID, amount DataAmount,
+) {
+	if len(far) < len(checker.FarMembers()) {
+		s.KeptNear.addAmount(amount)
 	}
 	for _, id := range far {
-		if slices.Contains(peers, id) {
+		if slices.Contains(holders, id) {
 			continue
 		}
 		if s.Late == nil {
 			s.Late = map[cluster.PeerID]DataAmount{}
 		}
 		sum := s.Late[id]
-		sum.addAmount(a)
+		sum.addAmount(amount)
 		s.Late[id] = sum
 	}
 }
@@ -57,7 +59,7 @@ func PlaceOfKey(k string) (ExtentScanCursor, bool) {
 func (v *StateView) WaitingForFar(
 	far cluster.PeerID, after ExtentScanCursor, examineLimit int,
 ) (waiting []UnderReplicated, next ExtentScanCursor, done bool, err error) {
-	j, err := v.RedundancyChecker()
+	checker, err := v.RedundancyChecker()
 	if err != nil {
 		return nil, after, false, err
 	}
@@ -68,9 +70,9 @@ func (v *StateView) WaitingForFar(
 		waits, err := v.awaitsFarCopy(far, rec)
 		firstErr = cmp.Or(firstErr, err)
 		if waits {
-			verdict := j.Verdict(rec.goal, rec.Location.Peers)
-			found = append(found, repairCandidate{UnderReplicated{ino, rec.Extent, rec.goal, rec.bornAfter, verdict},
-				rec})
+			verdict := checker.Verdict(rec.goal, rec.Location.Peers)
+			piece := UnderReplicated{ino, rec.Extent, rec.goal, rec.bornAfter, verdict}
+			found = append(found, repairCandidate{piece, rec})
 		}
 	})
 

@@ -67,22 +67,22 @@ func (a *opApplier) keepFarOnly(op KeepFarOnly) error {
 		return fault.New("far state", fault.Conflict, "the states have changed")
 	}
 
-	j, err := a.newRedundancyChecker()
+	checker, err := a.newRedundancyChecker()
 	if err != nil {
 		return err
 	}
 
 	for i, at := range slices.Concat(op.Leave, op.Return) {
-		n, nodeErr := a.loadInode(at.Ino)
+		n, inodeErr := a.loadInode(at.Ino)
 		rec, found, err := a.loadRecord(at.Ino, at.End)
 		switch leaves := i < len(op.Leave); {
 		case err != nil || n == nil || !found || !at.Ino.IsShadow() || rec.isFarOnly() == leaves:
 		case leaves:
-			err = a.makeFarOnly(n, rec, j)
+			err = a.makeFarOnly(n, rec, checker)
 		default:
 			err = a.setGoal(n, rec, n.Layout.Goal())
 		}
-		if err = cmp.Or(nodeErr, err); err != nil {
+		if err = cmp.Or(inodeErr, err); err != nil {
 			return err
 		}
 	}
@@ -90,10 +90,10 @@ func (a *opApplier) keepFarOnly(op KeepFarOnly) error {
 }
 
 // makeFarOnly makes rec far-only. A piece of a stripe then names the far copy of its shard as a replica.
-func (a *opApplier) makeFarOnly(n *loadedInode, rec storedFileExtent, j *placement.RedundancyChecker) error {
+func (a *opApplier) makeFarOnly(n *loadedInode, rec storedFileExtent, checker *placement.RedundancyChecker) error {
 	copyHolders, err := a.wholeCopies(rec)
-	farPeers := rec.wantedFarPeers(j)
-	if err != nil || len(j.FarMembers()) == 0 || len(withoutPeers(farPeers, copyHolders)) > 0 {
+	farPeers := rec.wantedFarPeers(checker)
+	if err != nil || len(checker.FarMembers()) == 0 || len(withoutPeers(farPeers, copyHolders)) > 0 {
 		return err
 	}
 
@@ -136,8 +136,8 @@ func (v *StateView) OnlyInFarStates() (func(InodeExtentPair) bool, error) {
 		lacking, err = v.Unreadable(near)
 	}
 	nearPeersHaveAll := err == nil && len(far) > 0 && lacking.Blocks == 0
-	return func(k InodeExtentPair) bool {
-		return nearPeersHaveAll && k.Ino != Striped && len(withoutPeers(k.Extent.Location.Peers, far)) == 0
+	return func(piece InodeExtentPair) bool {
+		return nearPeersHaveAll && piece.Ino != Striped && len(withoutPeers(piece.Extent.Location.Peers, far)) == 0
 	}, err
 }
 
@@ -154,9 +154,9 @@ func (v *StateView) ShadowRecordCursors(after ExtentScanCursor) (list []ExtentSc
 // PlanFarOnly returns the op for up to FarOnlyMax places in shadows, which are in order.
 func (v *StateView) PlanFarOnly(places []ExtentScanCursor) (op KeepFarOnly, err error) {
 	states, farErr := v.FarStates()
-	j, judgeErr := v.RedundancyChecker()
+	checker, checkerErr := v.RedundancyChecker()
 	listedSnapshots, err := v.membershipExcluding(nil)
-	if err = cmp.Or(err, farErr, judgeErr); err != nil {
+	if err = cmp.Or(err, farErr, checkerErr); err != nil {
 		return op, err
 	}
 
@@ -185,11 +185,11 @@ func (v *StateView) PlanFarOnly(places []ExtentScanCursor) (op KeepFarOnly, err 
 		case needed && rec.isFarOnly():
 			op.Return = append(op.Return, at)
 		case !needed && !rec.isFarOnly() && len(states.List) > 0:
-			have, err := v.wholeCopies(rec)
+			copyHolders, err := v.wholeCopies(rec)
 			if err != nil {
 				return op, err
 			}
-			if len(withoutPeers(rec.wantedFarPeers(j), have)) == 0 {
+			if len(withoutPeers(rec.wantedFarPeers(checker), copyHolders)) == 0 {
 				op.Leave = append(op.Leave, at)
 			}
 		}

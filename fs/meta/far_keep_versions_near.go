@@ -99,7 +99,7 @@ func (a *opApplier) clearVersionMarks(e TrashEntry, n *loadedInode, budget *int)
 // a version needs them. Stripes are left out, because they travel as a whole.
 func (v *StateView) VersionRecordLister() (func(TrashEntry) ([]VersionRecord, error), error) {
 	snapshots, listErr := readSnapshots(v.r)
-	j, err := v.RedundancyChecker()
+	checker, err := v.RedundancyChecker()
 	forecast := &FreeingForecast{view: v, keptSnapshots: newSnapshotMembership(v.r, snapshots)} // with the far states
 	return func(e TrashEntry) (list []VersionRecord, err error) {
 		n, found, err := getInode(v.r, e.Ino)
@@ -108,7 +108,7 @@ func (v *StateView) VersionRecordLister() (func(TrashEntry) ([]VersionRecord, er
 		}
 
 		err = forecast.eachUnneededRecord(&n, func(rec storedFileExtent) error {
-			if !rec.striped() && j.Verdict(rec.goal, rec.Location.Peers).Late > 0 {
+			if !rec.striped() && checker.Verdict(rec.goal, rec.Location.Peers).Late > 0 {
 				list = append(list, VersionRecord{e.Key, rec.End()})
 			}
 			return nil

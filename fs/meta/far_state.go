@@ -32,8 +32,8 @@ func (s *FarState) OfferingPeers() []cluster.PeerID {
 }
 
 // IsCompleteOn reports whether a peer has all bytes of s, apart from those that layouts keep from it.
-func (s *FarState) IsCompleteOn(id cluster.PeerID) bool {
-	return slices.Contains(s.Holders, id) && !slices.Contains(s.Gapped, id)
+func (s *FarState) IsCompleteOn(peer cluster.PeerID) bool {
+	return slices.Contains(s.Holders, peer) && !slices.Contains(s.Gapped, peer)
 }
 
 // TakenAt returns the moment that s shows.
@@ -96,8 +96,8 @@ func readFarStates(r stateReader) (f FarStates, err error) {
 		}
 	}
 
-	e, err := readSnapshotInfo(r)
-	f.Current = e.farStateCurrent
+	info, err := readSnapshotInfo(r)
+	f.Current = info.farStateCurrent
 	return f, cmp.Or(err, wrapCorrupt("far states", d.Done()))
 }
 
@@ -113,9 +113,9 @@ func (f *FarStates) Newest() *FarState {
 }
 
 // NewestOn returns the newest state of which a peer is a holder, or nil.
-func (f *FarStates) NewestOn(id cluster.PeerID) *FarState {
+func (f *FarStates) NewestOn(peer cluster.PeerID) *FarState {
 	for i, s := range slices.Backward(f.List) {
-		if slices.Contains(s.Holders, id) {
+		if slices.Contains(s.Holders, peer) {
 			return &f.List[i]
 		}
 	}
@@ -140,30 +140,30 @@ func (f *FarStates) Unfinished() *FarState {
 // HasFarState reports whether a far peer has synced all bytes that are older than s, and that it should get. It walks
 // over all maps unless nothing waits for the peer. One view must serve the whole walk, because records move between
 // maps.
-func (v *StateView) HasFarState(id cluster.PeerID, s *FarState) (bool, error) {
+func (v *StateView) HasFarState(peer cluster.PeerID, s *FarState) (bool, error) {
 	// Bytes from before s must not wait for a sync, or have been missed by this peer.
 	if lowest, found, err := v.UnsyncedCommits(); err != nil || (found && lowest <= s.Index) {
 		return false, err
 	}
-	if missed, err := v.Missed(id, 0, 1); err != nil || len(missed) > 0 {
+	if missed, err := v.Missed(peer, 0, 1); err != nil || len(missed) > 0 {
 		return false, err
 	}
 
-	sum, err := v.Safety()
+	safety, err := v.Safety()
 	if err != nil {
 		return false, err
 	}
-	f, err := v.FarStates()
+	states, err := v.FarStates()
 	if err != nil {
 		return false, err
 	}
 
 	// A peer cannot withdraw the only replica. So after a loss its far-only records prove nothing, and another state
 	// must follow, if there is room for one.
-	mayHaveGaps := slices.Contains(s.Gapped, id) && len(f.List) < farStatesMax
+	mayHaveGaps := slices.Contains(s.Gapped, peer) && len(states.List) < farStatesMax
 	from := extentPrefix(0)
 	lacks := false
-	if sum.Late[id].Extents == 0 { // the histogram leaves out only records of shadows
+	if safety.Late[peer].Extents == 0 { // the histogram leaves out only records of shadows
 		from = extentPrefix(shadowSlot.inoOf(0))
 	}
 
@@ -172,8 +172,8 @@ func (v *StateView) HasFarState(id cluster.PeerID, s *FarState) (bool, error) {
 		switch {
 		case err != nil || rec.bornAfter >= s.Number:
 		case !rec.isFarOnly():
-			lacks, err = v.awaitsFarCopy(id, rec)
-		case !rec.hasNoHolder() && (mayHaveGaps || !slices.Contains(rec.Location.Peers, id)):
+			lacks, err = v.awaitsFarCopy(peer, rec)
+		case !rec.hasNoHolder() && (mayHaveGaps || !slices.Contains(rec.Location.Peers, peer)):
 			var seenUpto uint64
 			_, seenUpto, err = v.fileOfShadow(Ino(uint64At(k, 2)))
 			lacks = seenUpto >= s.Number
@@ -186,9 +186,9 @@ func (v *StateView) HasFarState(id cluster.PeerID, s *FarState) (bool, error) {
 // FarOffers returns the states that people need if only the given peers are left, the older first. They need them if
 // the home is gone, or if bytes were lost before they reached a far peer.
 func (v *StateView) FarOffers(survivors []cluster.PeerID) ([]FarState, error) {
-	f, err := v.FarStates()
+	states, err := v.FarStates()
 	survivors = sortPeers(slices.Clone(survivors))
-	offeredStates := slices.DeleteFunc(f.List, func(s FarState) bool {
+	offeredStates := slices.DeleteFunc(states.List, func(s FarState) bool {
 		return !anyMember(survivors, s.OfferingPeers())
 	})
 	if err != nil || len(offeredStates) == 0 {
@@ -222,29 +222,30 @@ func (v *StateView) LostForFar(survivors []cluster.PeerID) (lost bool, err error
 // InFarStates returns a function that reports whether far peers keep a file for a far state. In doubt they do.
 func (v *StateView) InFarStates() func(Inode) bool {
 	snapshots, listErr := readSnapshots(v.r)
-	j, judgeErr := v.RedundancyChecker()
+	checker, checkerErr := v.RedundancyChecker()
 	membership := newSnapshotMembership(v.r, slices.DeleteFunc(snapshots, func(s Snapshot) bool {
 		return !s.isFarState()
 	}))
 	return func(n Inode) bool {
-		in, err := membership.newestContaining(n.Ino, 0, math.MaxUint64)
-		return cmp.Or(listErr, judgeErr, err) != nil || (in != 0 && len(j.FarMembersFor(n.Layout.Goal())) > 0)
+		seenBy, err := membership.newestContaining(n.Ino, 0, math.MaxUint64)
+		return cmp.Or(listErr, checkerErr, err) != nil ||
+			(seenBy != 0 && len(checker.FarMembersFor(n.Layout.Goal())) > 0)
 	}
 }
 
 // onFarStates adapts the function of an op that changes the far states.
 func onFarStates[T Op](fn func(*opApplier, *FarStates, T) error) func(*opApplier, T) (Result, error) {
 	return withoutResult(func(a *opApplier, op T) error {
-		f, err := readFarStates(a.tx)
+		states, err := readFarStates(a.tx)
 		if err == nil {
-			err = fn(a, &f, op)
+			err = fn(a, &states, op)
 		}
 		if err != nil {
 			return err
 		}
 
-		e, err := readSnapshotInfo(a.tx)
-		e.farStateCurrent = f.Current
-		return cmp.Or(err, a.tx.Set(snapshotInfoKey, e.encode()), a.tx.Set(farStatesKey, f.encode()))
+		info, err := readSnapshotInfo(a.tx)
+		info.farStateCurrent = states.Current
+		return cmp.Or(err, a.tx.Set(snapshotInfoKey, info.encode()), a.tx.Set(farStatesKey, states.encode()))
 	})
 }

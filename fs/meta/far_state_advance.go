@@ -110,7 +110,7 @@ func (a *opApplier) outdateFarState(effect OpVisibilityToPrograms) error {
 	if effect == Bookkeeping || effect == AccessTime {
 		return nil
 	}
-	if e, err := a.history.loadSnapshotInfo(); err != nil || !e.farStateCurrent {
+	if info, err := a.history.loadSnapshotInfo(); err != nil || !info.farStateCurrent {
 		return err
 	}
 	a.history.snapshotInfo.farStateCurrent = false

@@ -21,8 +21,8 @@ var takeFarStateOp = registerOp(opSpec[TakeFarState]{
 	apply:    onFarStates((*opApplier).takeFarState),
 })
 
-func (a *opApplier) takeFarState(f *FarStates, op TakeFarState) error {
-	if len(f.List) == farStatesMax {
+func (a *opApplier) takeFarState(states *FarStates, op TakeFarState) error {
+	if len(states.List) == farStatesMax {
 		return fault.New("far state", fault.Conflict, "the drive has %d", farStatesMax)
 	}
 	if _, err := a.requireSnapshotRoot(Root); err != nil {
@@ -34,8 +34,8 @@ func (a *opApplier) takeFarState(f *FarStates, op TakeFarState) error {
 		return err
 	}
 	s, err := a.beginSnapshotHistory(Snapshot{Dir: Root, Path: "/", Time: op.Time}, snapshots)
-	*f = FarStates{
-		List:    append(f.List, FarState{Snapshot: s, Index: a.proposal.Index}),
+	*states = FarStates{
+		List:    append(states.List, FarState{Snapshot: s, Index: a.proposal.Index}),
 		Last:    op.Time,
 		Current: true,
 	}

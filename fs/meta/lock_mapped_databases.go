@@ -33,30 +33,30 @@ var mappedDBKinds = []mappedDBKind{
 
 // MayBePresenceLock reports whether l would be a presence lock on some kind of map file.
 func MayBePresenceLock(l lock.Lock) bool {
-	return slices.ContainsFunc(mappedDBKinds, func(m mappedDBKind) bool { return l.End == m.presenceEnd })
+	return slices.ContainsFunc(mappedDBKinds, func(db mappedDBKind) bool { return l.End == db.presenceEnd })
 }
 
 // conflicts reports whether two locks on such a file conflict, whatever their modes are. If b is a reservation, it
 // stands for a presence lock.
-func (m mappedDBKind) conflicts(a, b lock.Lock) bool {
+func (db mappedDBKind) conflicts(a, b lock.Lock) bool {
 	if b.Owner.ID == lock.Reservation {
-		b.End = m.presenceEnd
+		b.End = db.presenceEnd
 	}
 	return a.Owner.Session != b.Owner.Session && !a.Whole && !b.Whole &&
-		min(a.End, b.End) == m.presenceEnd && max(a.From, b.From) < m.presenceEnd
+		min(a.End, b.End) == db.presenceEnd && max(a.From, b.From) < db.presenceEnd
 }
 
 // dataFileName returns the name of the data file, or the zero value if ino is no such map file.
-func (m mappedDBKind) dataFileName(v *StateView, ino Ino) (NameInDir, error) {
+func (db mappedDBKind) dataFileName(v *StateView, ino Ino) (NameInDir, error) {
 	st, found, err := getInode(v.r, ino)
-	if err != nil || !found || (m.commonSuffix && st.Size == 0) {
+	if err != nil || !found || (db.commonSuffix && st.Size == 0) {
 		return NameInDir{}, err
 	}
 
 	names, _, err := v.Names(ino)
 	for _, e := range names {
-		if stem, ok := strings.CutSuffix(e.Name, m.suffix); ok && stem+m.dataSuffix != "" {
-			return NameInDir{e.Dir, stem + m.dataSuffix}, nil
+		if stem, ok := strings.CutSuffix(e.Name, db.suffix); ok && stem+db.dataSuffix != "" {
+			return NameInDir{e.Dir, stem + db.dataSuffix}, nil
 		}
 	}
 	return NameInDir{}, err
@@ -64,9 +64,9 @@ func (m mappedDBKind) dataFileName(v *StateView, ino Ino) (NameInDir, error) {
 
 // HasMapFileName implements View.
 func (v *StateView) HasMapFileName(ino Ino) (bool, error) {
-	for _, m := range mappedDBKinds {
-		m.commonSuffix = false // an empty file may get its bytes at any time
-		if data, err := m.dataFileName(v, ino); err != nil || data.Dir != 0 {
+	for _, db := range mappedDBKinds {
+		db.commonSuffix = false // an empty file may get its bytes at any time
+		if data, err := db.dataFileName(v, ino); err != nil || data.Dir != 0 {
 			return err == nil, err
 		}
 	}
@@ -92,15 +92,15 @@ func findRivalLock(r stateReader, ino Ino, t *lock.Table, l lock.Lock) (rival lo
 		}
 	}
 
-	for _, m := range mappedDBKinds {
-		i := slices.IndexFunc(others, func(o lock.Lock) bool { return m.conflicts(l, o) })
+	for _, db := range mappedDBKinds {
+		i := slices.IndexFunc(others, func(o lock.Lock) bool { return db.conflicts(l, o) })
 		if i < 0 || ino.InSnapshot() {
 			continue
 		}
 		if formatLevel, err := state.NewView(r).Level(); err != nil || formatLevel < level.Programs {
 			return lock.Lock{}, false, err
 		}
-		if data, err := m.dataFileName(newStateView(r, 0), ino); err != nil || data.Dir != 0 {
+		if data, err := db.dataFileName(newStateView(r, 0), ino); err != nil || data.Dir != 0 {
 			return others[i], err == nil, err
 		}
 	}
@@ -122,9 +122,9 @@ func (t *lockTable) checkRivalLocks(l lock.Lock) error {
 
 // MappedData implements View.
 func (v *StateView) MappedData(ino Ino, written bool) (files []Ino, err error) {
-	for _, m := range mappedDBKinds {
-		m.commonSuffix = m.commonSuffix && !written
-		data, err := m.dataFileName(v, ino)
+	for _, db := range mappedDBKinds {
+		db.commonSuffix = db.commonSuffix && !written
+		data, err := db.dataFileName(v, ino)
 		if err != nil {
 			return nil, err
 		}

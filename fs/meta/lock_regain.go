@@ -97,11 +97,11 @@ func (t *lockTable) grantAll(locks []lock.Lock) error {
 		if err := t.checkRivalLocks(l); err != nil {
 			return err
 		}
-		ok, more := t.TryLock(l)
+		ok, alsoWoken := t.TryLock(l)
 		if !ok {
 			return errUsedByOther(t.ino, "locked")
 		}
-		woken = append(woken, more...)
+		woken = append(woken, alsoWoken...)
 	}
 
 	t.lastLocker = t.applier.proposal.Session

@@ -47,12 +47,12 @@ func (a *opApplier) swapLocksForReservation(op SwapLocksForReservation) error {
 		return fault.New("reserve locks", fault.Locked, "inode %d has other locks", op.Ino)
 	}
 
-	for _, m := range mappedDBKinds {
-		data, err := m.dataFileName(newStateView(a.tx, 0), op.Ino)
+	for _, db := range mappedDBKinds {
+		data, err := db.dataFileName(newStateView(a.tx, 0), op.Ino)
 		if err != nil {
 			return err
 		}
-		if data.Dir != 0 && !slices.ContainsFunc(op.Held, func(l lock.Lock) bool { return l.End == m.presenceEnd }) {
+		if data.Dir != 0 && !slices.ContainsFunc(op.Held, func(l lock.Lock) bool { return l.End == db.presenceEnd }) {
 			return fault.New("reserve locks", fault.Locked, "the database of inode %d is not open", op.Ino)
 		}
 	}

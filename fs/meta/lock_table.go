@@ -204,8 +204,8 @@ func (v *StateView) WaitersFor(session uint64) (waiters []uint64, err error) {
 		var t lock.Table
 		t, err = readLocks(v.r, ino)
 		for _, w := range t.Waits {
-			mine := func(h lock.Lock) bool { return h.Owner.Session == session }
-			if !mine(w.Lock) && slices.ContainsFunc(t.Blockers(w.Lock), mine) {
+			ofSession := func(h lock.Lock) bool { return h.Owner.Session == session }
+			if !ofSession(w.Lock) && slices.ContainsFunc(t.Blockers(w.Lock), ofSession) {
 				waiters = append(waiters, w.Owner.Session)
 			}
 		}

@@ -95,15 +95,15 @@ func (a *opApplier) create(op Create) error {
 	}
 
 	// A mount that has answered the op already brings a reserved number.
-	c, err := a.editCounters()
+	counters, err := a.editCounters()
 	if err != nil {
 		return err
 	}
 	ino := op.Ino
 	if ino == 0 {
-		ino = c.nextIno
-		c.nextIno++
-	} else if err := a.checkReserved(ino, c.nextIno); err != nil {
+		ino = counters.nextIno
+		counters.nextIno++
+	} else if err := a.checkReserved(ino, counters.nextIno); err != nil {
 		return err
 	}
 
@@ -181,11 +181,11 @@ func (a *opApplier) create(op Create) error {
 
 // addInode adds a new inode to the state.
 func (a *opApplier) addInode(n *loadedInode) error {
-	c, err := a.editCounters()
+	counters, err := a.editCounters()
 	if err != nil {
 		return err
 	}
-	c.inodes++
+	counters.inodes++
 	a.inodes = append(a.inodes, n)
 	a.resultInode = n
 	a.touch(n)

@@ -135,8 +135,8 @@ func (a *opApplier) dropName(n *loadedInode, at Time) error {
 
 	a.touch(n)
 	if n.Nlink > 0 {
-		has, err := a.hasLineage(n)
-		n.lineage.lostHardLink = has
+		tracked, err := a.hasLineage(n)
+		n.lineage.lostHardLink = tracked
 		return err
 	}
 	return a.markOrphan(n)

@@ -290,14 +290,14 @@ func (a *opApplier) checkNoLoop(n, dir *loadedInode) error {
 		if ancestor.Ino == Root {
 			return nil
 		}
-		up, ok, err := getInode(a.tx, ancestor.Parent)
+		parent, ok, err := getInode(a.tx, ancestor.Parent)
 		if err != nil {
 			return err
 		}
 		if !ok {
 			return fault.New("rename", fault.Corrupt, "directory %d has no parent", ancestor.Ino)
 		}
-		ancestor = up
+		ancestor = parent
 	}
 	return fault.New("rename", fault.Loop, "more than %d directories deep", depthMax)
 }

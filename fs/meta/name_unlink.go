@@ -98,7 +98,7 @@ func (a *opApplier) unlink(op Unlink) error {
 	if err := a.passHoldOfBackup(&n.Inode); err != nil {
 		return err
 	}
-	save, err := a.endMoveAsideSave(n, dir, op.Time)
+	successorLink, err := a.endMoveAsideSave(n, dir, op.Time)
 	if err != nil {
 		return err
 	}
@@ -107,7 +107,7 @@ func (a *opApplier) unlink(op Unlink) error {
 		Time:               op.Time,
 		Origin:             op.Origin,
 		By:                 Remover{User: op.By},
-		TrashSuccessorLink: save,
+		TrashSuccessorLink: successorLink,
 	})
 	if err != nil || !op.EndDelegation {
 		return err

@@ -19,12 +19,12 @@ func (op Rename) whiteout() Create {
 // leaveWhiteout creates a whiteout under the name that a rename has just freed.
 func (a *opApplier) leaveWhiteout(op Rename) error {
 	moved := a.resultInode
-	names := len(a.change.Names)
+	namesBefore := len(a.change.Names)
 	if err := a.create(op.whiteout()); err != nil {
 		return err
 	}
 	// The name is listed already, and a rename lists exactly two.
-	a.resultInode, a.change.Names = moved, a.change.Names[:names]
+	a.resultInode, a.change.Names = moved, a.change.Names[:namesBefore]
 	return nil
 }
 

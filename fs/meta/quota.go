@@ -185,7 +185,7 @@ func (a *opApplier) updateQuotaUsage() error {
 // answered before the log saw them are never refused; that includes each Commit, for which fs/vfs checks the limit.
 func (a *opApplier) checkQuotas(op Op) error {
 	_, isCommit := op.(Commit)
-	if e := op.kind().Effect; a.inBatch || isCommit || e == Bookkeeping || e == Removal {
+	if effect := op.kind().Effect; a.inBatch || isCommit || effect == Bookkeeping || effect == Removal {
 		return nil
 	}
 

@@ -31,9 +31,9 @@ var chargeUnlinkedFilesToQuotaOp = registerOp(opSpec[ChargeUnlinkedFilesToQuota]
 	sender:   users,
 	userMay:  (*opApplier).mayChargeUnlinkedFiles,
 	fields: func(f *wire.FieldCodec, o *ChargeUnlinkedFilesToQuota) {
-		wire.List(f, &o.Open, UnlinkedFilesMax, func(g *OpenUnlinkedFile) {
-			wire.Uints(f, &g.Ino)
-			wire.Uints(f, &g.Exempt)
+		wire.List(f, &o.Open, UnlinkedFilesMax, func(file *OpenUnlinkedFile) {
+			wire.Uints(f, &file.Ino)
+			wire.Uints(f, &file.Exempt)
 		})
 		wire.List(f, &o.Closed, UnlinkedFilesMax, func(ino *Ino) { wire.Uints(f, ino) })
 	},
@@ -48,14 +48,14 @@ type unlinkedCharge struct {
 
 func unlinkedChargeKey(ino Ino) []byte { return appendUint64(keyPrefix('G'), uint64(ino)) }
 
-func readUnlinkedCharge(r stateReader, ino Ino) (usage unlinkedCharge, found bool, err error) {
+func readUnlinkedCharge(r stateReader, ino Ino) (charge unlinkedCharge, found bool, err error) {
 	b, found, err := r.Get(unlinkedChargeKey(ino))
 	if err != nil || !found {
-		return usage, false, err
+		return charge, false, err
 	}
 	d := wire.NewReader(b)
-	usage = unlinkedCharge{d.Uint(), d.Uint(), quotaUsage{tree: Ino(d.Uint()), blocks: int64(d.Uint())}}
-	return usage, true, wrapCorrupt("file without a name", d.Done())
+	charge = unlinkedCharge{d.Uint(), d.Uint(), quotaUsage{tree: Ino(d.Uint()), blocks: int64(d.Uint())}}
+	return charge, true, wrapCorrupt("file without a name", d.Done())
 }
 
 func (a *opApplier) chargeUnlinkedFilesToQuota(op ChargeUnlinkedFilesToQuota) error {
@@ -81,9 +81,9 @@ func (a *opApplier) chargeUnlinkedFilesToQuota(op ChargeUnlinkedFilesToQuota) er
 // unchargeUnlinkedFiles ends the counting of those files for which a session has begun it.
 func (a *opApplier) unchargeUnlinkedFiles(session uint64, files []Ino) error {
 	for _, ino := range files {
-		usage, found, err := readUnlinkedCharge(a.tx, ino)
-		if err == nil && found && usage.session == session {
-			err = a.dropUnlinkedCharge(ino, usage)
+		charge, found, err := readUnlinkedCharge(a.tx, ino)
+		if err == nil && found && charge.session == session {
+			err = a.dropUnlinkedCharge(ino, charge)
 		}
 		if err != nil {
 			return err
@@ -109,27 +109,27 @@ func (a *opApplier) unchargeSessionFiles(session uint64) error {
 
 // updateUnlinkedCharge updates the count of a file that had no name before the op.
 func (a *opApplier) updateUnlinkedCharge(n *loadedInode) error {
-	usage, found, err := readUnlinkedCharge(a.tx, n.Ino)
+	charge, found, err := readUnlinkedCharge(a.tx, n.Ino)
 	switch {
 	case err != nil || !found:
 		return err
 	case n.deleted || n.Nlink > 0:
-		return a.dropUnlinkedCharge(n.Ino, usage)
+		return a.dropUnlinkedCharge(n.Ino, charge)
 	}
-	return a.saveUnlinkedCharge(&n.Inode, usage)
+	return a.saveUnlinkedCharge(&n.Inode, charge)
 }
 
-func (a *opApplier) saveUnlinkedCharge(n *Inode, usage unlinkedCharge) error {
-	current := quotaUsage{tree: n.Tree, blocks: int64(n.Blocks - min(n.Blocks, usage.exemptBlocks))}
-	if err := a.moveUsage(usage.chargedUsage, current); err != nil || current == usage.chargedUsage {
+func (a *opApplier) saveUnlinkedCharge(n *Inode, charge unlinkedCharge) error {
+	current := quotaUsage{tree: n.Tree, blocks: int64(n.Blocks - min(n.Blocks, charge.exemptBlocks))}
+	if err := a.moveUsage(charge.chargedUsage, current); err != nil || current == charge.chargedUsage {
 		return err
 	}
-	return a.tx.Set(unlinkedChargeKey(n.Ino), appendUints(nil, usage.session, usage.exemptBlocks, uint64(current.tree),
-		uint64(current.blocks)))
+	value := appendUints(nil, charge.session, charge.exemptBlocks, uint64(current.tree), uint64(current.blocks))
+	return a.tx.Set(unlinkedChargeKey(n.Ino), value)
 }
 
-func (a *opApplier) dropUnlinkedCharge(ino Ino, usage unlinkedCharge) error {
-	if err := a.moveUsage(usage.chargedUsage, quotaUsage{}); err != nil {
+func (a *opApplier) dropUnlinkedCharge(ino Ino, charge unlinkedCharge) error {
+	if err := a.moveUsage(charge.chargedUsage, quotaUsage{}); err != nil {
 		return err
 	}
 	return a.tx.Delete(unlinkedChargeKey(ino))

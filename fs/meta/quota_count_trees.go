@@ -98,7 +98,7 @@ func (a *opApplier) propagateQuotaTree(ino Ino, after DirCursor, budget *int) er
 	if err := a.tx.Delete(treeWalkKey(ino)); err != nil {
 		return err
 	}
-	if top, err := a.hasQuota(&dir.Inode); err != nil || !top {
+	if isTop, err := a.hasQuota(&dir.Inode); err != nil || !isTop {
 		return err
 	}
 	return a.nestInParentTree(dir)

@@ -25,8 +25,8 @@ func (a *opApplier) parentQuotaTree(dir *loadedInode) (Ino, error) {
 	if dir.Ino == Root {
 		return 0, nil
 	}
-	up, err := a.peekInode(dir.Parent)
-	return up.Tree, err
+	parent, err := a.peekInode(dir.Parent)
+	return parent.Tree, err
 }
 
 // hasQuota reports whether n is the top of a tree.
@@ -40,9 +40,9 @@ func (a *opApplier) hasQuota(n *Inode) (bool, error) {
 
 // joinQuotaTree makes n count for the tree of dir, in which it has a name.
 func (a *opApplier) joinQuotaTree(n, dir *loadedInode) error {
-	if top, err := a.hasQuota(&n.Inode); err != nil {
+	if isTop, err := a.hasQuota(&n.Inode); err != nil {
 		return err
-	} else if top {
+	} else if isTop {
 		return a.nestQuotaTree(n, dir.Tree)
 	}
 	if n.Type != Dir && n.Nlink > 1 && n.Tree != 0 && n.Tree != dir.Tree {
@@ -147,11 +147,11 @@ func (a *opApplier) checkQuotaBorder(n, from, to *loadedInode) error {
 	if a.inBatch || from.Tree == to.Tree || (n.Type != Dir && n.Nlink < 2) {
 		return nil
 	}
-	old, err := a.treeAfterWalks(from.Inode)
+	oldTree, err := a.treeAfterWalks(from.Inode)
 	if err != nil {
 		return err
 	}
-	if next, err := a.treeAfterWalks(to.Inode); err != nil || next == old {
+	if newTree, err := a.treeAfterWalks(to.Inode); err != nil || newTree == oldTree {
 		return err
 	}
 	return fault.New("rename", fault.Cross, "inode %d would count for another quota", n.Ino)
@@ -160,7 +160,7 @@ func (a *opApplier) checkQuotaBorder(n, from, to *loadedInode) error {
 // treeAfterWalks returns the number that dir will have when all walks have ended.
 func (a *opApplier) treeAfterWalks(dir Inode) (Ino, error) {
 	for range depthMax {
-		if top, err := a.hasQuota(&dir); err != nil || top {
+		if isTop, err := a.hasQuota(&dir); err != nil || isTop {
 			return dir.Ino, err
 		}
 		if dir.Ino <= Root {

@@ -50,36 +50,36 @@ type Fallback struct {
 
 // MayBeFragment reports whether the present contents of s's file may be the fragment of a killed program, so that the
 // next save must keep both. A large fragment would leave that save too little to borrow.
-func (s *Fallback) MayBeFragment(file *Inode) bool {
-	return file.Size < s.Bytes && file.Size <= FallbackMax/2
+func (f *Fallback) MayBeFragment(file *Inode) bool {
+	return file.Size < f.Bytes && file.Size <= FallbackMax/2
 }
 
 // ServesNextSave reports whether s also serves the next save of its file, whose present contents are not worth a
 // fallback.
-func (s *Fallback) ServesNextSave(file *Inode) bool {
-	return file.Size == 0 || (s.State == SaveFailed && file.DataGen <= s.Index)
+func (f *Fallback) ServesNextSave(file *Inode) bool {
+	return file.Size == 0 || (f.State == SaveFailed && file.DataGen <= f.Index)
 }
 
 // OldSize returns the size of the longest text that s keeps.
-func (s *Fallback) OldSize() int64 {
-	return max(s.Bytes, s.EarlierBytes, s.heldBytes)
+func (f *Fallback) OldSize() int64 {
+	return max(f.Bytes, f.EarlierBytes, f.heldBytes)
 }
 
 func fallbackKey(file Ino) []byte { return appendUint64(keyPrefix('O'), uint64(file)) }
 
-func (s *Fallback) fields(w *wire.FieldCodec) {
-	trashKeyFields(w, &s.Key)
-	wire.Ints(w, &s.Bytes)
-	for i := range s.Peer {
-		wire.Byte(w, &s.Peer[i])
+func (f *Fallback) fields(codec *wire.FieldCodec) {
+	trashKeyFields(codec, &f.Key)
+	wire.Ints(codec, &f.Bytes)
+	for i := range f.Peer {
+		wire.Byte(codec, &f.Peer[i])
 	}
-	wire.Byte(w, &s.State)
-	wire.Uints(w, &s.Index)
-	wire.Ints(w, &s.Time)
-	trashKeyFields(w, &s.Earlier)
-	wire.Ints(w, &s.EarlierBytes)
-	if w.More(len(s.Held) > 0) { // since level.WayBack
-		wire.List(w, &s.Held, heldVersionsMax, func(k *TrashKey) { trashKeyFields(w, k) })
+	wire.Byte(codec, &f.State)
+	wire.Uints(codec, &f.Index)
+	wire.Ints(codec, &f.Time)
+	trashKeyFields(codec, &f.Earlier)
+	wire.Ints(codec, &f.EarlierBytes)
+	if codec.More(len(f.Held) > 0) { // since level.WayBack
+		wire.List(codec, &f.Held, heldVersionsMax, func(k *TrashKey) { trashKeyFields(codec, k) })
 	}
 }
 

@@ -184,8 +184,8 @@ func (v *StateView) FailedSaves() (list []FailedSave, err error) {
 			return true, err
 		}
 		for _, q := range quotas {
-			for _, text := range s.Versions {
-				heldBytesByQuota[q.Dir] += int64(text.Blocks) * blockstore.Size
+			for _, version := range s.Versions {
+				heldBytesByQuota[q.Dir] += int64(version.Blocks) * blockstore.Size
 			}
 		}
 

@@ -116,9 +116,9 @@ func (a *opApplier) inheritHold(old *Fallback, heir *Inode) error {
 		return err
 	}
 
-	var texts []TrashKey
+	var held []TrashKey
 	for _, key := range inherited {
-		text, found, err := getHeldVersion(a.tx, key)
+		version, found, err := getHeldVersion(a.tx, key)
 		if err != nil {
 			return err
 		}
@@ -126,16 +126,16 @@ func (a *opApplier) inheritHold(old *Fallback, heir *Inode) error {
 			continue
 		}
 
-		text.Heir = heir.Ino
-		if err := a.tx.Set(key.encode(), text.encode()); err != nil {
+		version.Heir = heir.Ino
+		if err := a.tx.Set(key.encode(), version.encode()); err != nil {
 			return err
 		}
-		texts = append(texts, key)
+		held = append(held, key)
 		if f == nil {
-			f = &Fallback{File: heir.Ino, Key: key, Bytes: text.size, State: SaveInherited}
+			f = &Fallback{File: heir.Ino, Key: key, Bytes: version.size, State: SaveInherited}
 		}
 	}
-	if len(texts) == 0 {
+	if len(held) == 0 {
 		return nil
 	}
 
@@ -143,9 +143,9 @@ func (a *opApplier) inheritHold(old *Fallback, heir *Inode) error {
 	if f.State == SaveDoubtful && len(f.Held) == 0 {
 		f.State = SaveInherited
 	}
-	texts = slices.Concat(texts, f.Held)
+	held = slices.Concat(held, f.Held)
 	f.Held = nil
-	if err := a.addHeldVersions(f, texts); err != nil {
+	if err := a.addHeldVersions(f, held); err != nil {
 		return err
 	}
 	_, err = a.currentFallback(heir)

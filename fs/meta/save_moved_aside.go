@@ -24,32 +24,32 @@ type MovedAside struct {
 }
 
 // HasSuccessor reports whether the marks tell of a file that took a name from this one.
-func (h MovedAside) HasSuccessor() bool { return h.Succeeded != 0 || h.Until != 0 }
+func (m MovedAside) HasSuccessor() bool { return m.Succeeded != 0 || m.Until != 0 }
 
-func (h MovedAside) append(b []byte) []byte {
-	b = wire.AppendInt(b, int64(h.Succeeded))
-	b = wire.AppendUint(b, uint64(h.Former.Dir))
-	b = wire.AppendString(b, h.Former.Name)
-	b = wire.AppendInt(b, int64(h.Until))
-	b = wire.AppendInt(b, int64(h.Arrived))
-	b = wire.AppendBool(b, h.By.IsRecorded())
-	if h.By.IsRecorded() {
-		b = h.By.append(b)
+func (m MovedAside) append(b []byte) []byte {
+	b = wire.AppendInt(b, int64(m.Succeeded))
+	b = wire.AppendUint(b, uint64(m.Former.Dir))
+	b = wire.AppendString(b, m.Former.Name)
+	b = wire.AppendInt(b, int64(m.Until))
+	b = wire.AppendInt(b, int64(m.Arrived))
+	b = wire.AppendBool(b, m.By.IsRecorded())
+	if m.By.IsRecorded() {
+		b = m.By.append(b)
 	}
 	return b
 }
 
 func readMovedAside(d *wire.Reader) MovedAside {
-	h := MovedAside{
+	m := MovedAside{
 		Succeeded: Time(d.Int()),
 		Former:    NameInDir{Ino(d.Uint()), d.String(NameMax)},
 		Until:     Time(d.Int()),
 		Arrived:   Time(d.Int()),
 	}
 	if d.Bool() {
-		h.By = readRemover(d)
+		m.By = readRemover(d)
 	}
-	return h
+	return m
 }
 
 // noteSuccessor records that next has just taken a name from which n was moved.
@@ -80,17 +80,17 @@ func (a *opApplier) noteSuccessor(n, next *Inode, name NameInDir, at Time, by Ac
 }
 
 // forgetFormerName is for a file whose contents change.
-func (h *MovedAside) forgetFormerName() {
-	*h = MovedAside{Succeeded: h.Succeeded, Arrived: h.Arrived}
+func (m *MovedAside) forgetFormerName() {
+	*m = MovedAside{Succeeded: m.Succeeded, Arrived: m.Arrived}
 }
 
 // followRename ends the marks, unless the rename only rotates a numbered backup, as from x.blend1 to x.blend2.
-func (h *MovedAside) followRename(from, to NameInDir) {
-	h.Succeeded = 0
+func (m *MovedAside) followRename(from, to NameInDir) {
+	m.Succeeded = 0
 
-	isBackupName := to.Dir == h.Former.Dir && to.Name != h.Former.Name && strings.HasPrefix(to.Name, h.Former.Name)
+	isBackupName := to.Dir == m.Former.Dir && to.Name != m.Former.Name && strings.HasPrefix(to.Name, m.Former.Name)
 	isNewBackup := strings.HasPrefix(to.Name, from.Name)
 	if !isBackupName || isNewBackup {
-		h.forgetFormerName()
+		m.forgetFormerName()
 	}
 }

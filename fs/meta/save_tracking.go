@@ -106,8 +106,8 @@ func (a *opApplier) renewDocument(n *loadedInode) (err error) {
 
 // recordMovedAside notes that n has taken the name from which a file was just moved.
 func (a *opApplier) recordMovedAside(moved *Inode, n *loadedInode, name NameInDir, at Time, by Actor) error {
-	marks, err := a.tracksSaves(moved)
-	if !marks || moved.Ino == n.Ino {
+	tracked, err := a.tracksSaves(moved)
+	if !tracked || moved.Ino == n.Ino {
 		return err
 	}
 	n.markSuccessorOf(moved, at)
@@ -119,8 +119,8 @@ func (a *opApplier) recordMovedAside(moved *Inode, n *loadedInode, name NameInDi
 
 // noteRemoval remembers the name of an old file, because install, tar and git begin a save by removing it.
 func (a *opApplier) noteRemoval(dir, n *loadedInode, e storedDentry, op Unlink) error {
-	marks, err := a.tracksSaves(&n.Inode)
-	if marks && !isBrief(n.Btime, op.Time) && !op.Origin.Temporary() {
+	tracked, err := a.tracksSaves(&n.Inode)
+	if tracked && !isBrief(n.Btime, op.Time) && !op.Origin.Temporary() {
 		dir.saveTracking.removedNameHash = e.nameHash()
 		dir.saveTracking.removedAt = op.Time
 	}
@@ -158,9 +158,9 @@ func (a *opApplier) endMoveAsideSave(n, dir *loadedInode, at Time) (TrashSuccess
 		return TrashSuccessorLink{}, err
 	}
 
-	save := n.passDocument(&next)
-	save.SavedAs = name.Name
-	return save, a.updateHiddenFields(next.Ino, func(m *Inode) { m.saveTracking = next.saveTracking })
+	link := n.passDocument(&next)
+	link.SavedAs = name.Name
+	return link, a.updateHiddenFields(next.Ino, func(m *Inode) { m.saveTracking = next.saveTracking })
 }
 
 // crossesMinute reports whether contents have lasted over the turn of a minute. Of rapid saves, these get the full
@@ -172,9 +172,9 @@ func (a *opApplier) crossesMinute(from, to Time) (bool, error) {
 
 // isShortLived reports whether the entry e of n in dir is kept for BriefRetention at most.
 func (a *opApplier) isShortLived(n, dir *loadedInode, e *TrashEntry) (bool, error) {
-	marks, err := a.tracksSaves(&n.Inode)
+	tracked, err := a.tracksSaves(&n.Inode)
 	young := isBrief(n.Btime, e.Time)
-	if !marks || !young {
+	if !tracked || !young {
 		return young, err
 	}
 

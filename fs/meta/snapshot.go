@@ -64,19 +64,19 @@ func readSnapshotInfo(r stateReader) (snapshotInfo, error) {
 		return snapshotInfo{}, err
 	}
 	d := wire.NewReader(b)
-	e := snapshotInfo{
+	info := snapshotInfo{
 		lastNumber:   d.Uint(),
 		lastIndex:    d.Uint(),
 		lastSlot:     inoSlot(d.Uint()),
 		newestNumber: d.Uint(),
 	}
-	e.farStateCurrent = d.Len() > 0 && d.Bool()
-	return e, wrapCorrupt("snapshots", d.Done())
+	info.farStateCurrent = d.Len() > 0 && d.Bool()
+	return info, wrapCorrupt("snapshots", d.Done())
 }
 
-func (l snapshotInfo) encode() []byte {
-	b := appendUints(nil, l.lastNumber, l.lastIndex, uint64(l.lastSlot), l.newestNumber)
-	if l.farStateCurrent {
+func (info snapshotInfo) encode() []byte {
+	b := appendUints(nil, info.lastNumber, info.lastIndex, uint64(info.lastSlot), info.newestNumber)
+	if info.farStateCurrent {
 		b = wire.AppendBool(b, true)
 	}
 	return b
@@ -171,8 +171,8 @@ func (a *opApplier) loadSnapshotDir(dir Inode, now Time) (*loadedInode, error) {
 }
 
 // countInSnapshotDir updates the attributes of a snapshot directory for an entry more (n is 1) or less (-1).
-func (a *opApplier) countInSnapshotDir(snapshotDir *loadedInode, e storedDentry, n int64, now Time) {
-	snapshotDir.Size += n
+func (a *opApplier) countInSnapshotDir(snapshotDir *loadedInode, e storedDentry, delta int64, now Time) {
+	snapshotDir.Size += delta
 	snapshotDir.Nlink = uint32(2 + snapshotDir.Size)
 	a.touchDir(snapshotDir, now)
 	a.change.Names = append(a.change.Names, NameChange{Dir: snapshotDir.Ino, Name: e.name, Child: e.ino})

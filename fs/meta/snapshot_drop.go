@@ -59,15 +59,15 @@ func (a *opApplier) dropSnapshot(op DropSnapshot) error {
 
 // removeFromSnapshotDir deletes the record and the name of s.
 func (a *opApplier) removeFromSnapshotDir(snapshotDir *loadedInode, s Snapshot, now Time) error {
-	name, found, err := findDent(a.tx, &snapshotDir.Inode, s.Name)
+	entry, found, err := findDent(a.tx, &snapshotDir.Inode, s.Name)
 	if err == nil && !found {
 		err = wrapCorrupt("snapshot", fault.New("snapshot", fault.NotExist, "the name %q", s.Name))
 	}
 	if err != nil {
 		return err
 	}
-	a.countInSnapshotDir(snapshotDir, name, -1, now)
-	return cmp.Or(a.deleteEntryKey(snapshotDir, name), a.tx.Delete(snapshotKey(s.slot)))
+	a.countInSnapshotDir(snapshotDir, entry, -1, now)
+	return cmp.Or(a.deleteEntryKey(snapshotDir, entry), a.tx.Delete(snapshotKey(s.slot)))
 }
 
 // endSnapshotHistory stops the saving of history for a dropped snapshot.

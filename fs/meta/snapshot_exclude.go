@@ -159,16 +159,16 @@ func backlinksUpTo(r stateReader, dir, top Ino) (chain []backlink, err error) {
 
 // Excluded returns the live numbers of the directories that s leaves out, with all that was below them.
 func (s Snapshot) Excluded() (dirs []Ino) {
-	for o := range s.excludedDirs.all {
-		dirs = append(dirs, o.dir)
+	for excluded := range s.excludedDirs.all {
+		dirs = append(dirs, excluded.dir)
 	}
 	return dirs
 }
 
 // Omits reports whether dir is one of s.Excluded.
 func (s Snapshot) Omits(dir Ino) bool {
-	for o := range s.excludedDirs.all {
-		if o.dir == dir {
+	for excluded := range s.excludedDirs.all {
+		if excluded.dir == dir {
 			return true
 		}
 	}
@@ -177,8 +177,8 @@ func (s Snapshot) Omits(dir Ino) bool {
 
 // subtractExcluded corrects the attributes of a directory of s for the entries that s hides.
 func (s Snapshot) subtractExcluded(dir *Inode) {
-	for o := range s.excludedDirs.all {
-		if o.entry.dir == LiveIno(dir.Ino) {
+	for excluded := range s.excludedDirs.all {
+		if excluded.entry.dir == LiveIno(dir.Ino) {
 			dir.Size--
 			dir.Nlink--
 		}
@@ -188,14 +188,14 @@ func (s Snapshot) subtractExcluded(dir *Inode) {
 // ExcludedPaths returns the paths that s.Excluded had when s was taken, relative to its top.
 func (v *StateView) ExcludedPaths(s Snapshot) (paths []string, err error) {
 	atSnapshot := snapshotReader{v.r.logged, s.Number}
-	for o := range s.excludedDirs.all {
-		links, err := backlinksUpTo(atSnapshot, o.entry.dir, s.Dir)
+	for excluded := range s.excludedDirs.all {
+		links, err := backlinksUpTo(atSnapshot, excluded.entry.dir, s.Dir)
 		if err != nil {
 			return nil, err
 		}
 
 		var names []string
-		for _, l := range slices.Backward(slices.Insert(links, 0, o.entry)) {
+		for _, l := range slices.Backward(slices.Insert(links, 0, excluded.entry)) {
 			e, err := l.findDentry(atSnapshot, 0, nil) // the backlink of a directory is never truncated
 			if err != nil {
 				return nil, err

@@ -41,7 +41,7 @@ func versionKey(key []byte, snapshot uint64) []byte {
 }
 
 // splitVersionKey is the inverse of versionKey. The key that it returns has no tag.
-func splitVersionKey(k []byte) (key []byte, n uint64) {
+func splitVersionKey(k []byte) (key []byte, snapshot uint64) {
 	return k[2:max(2, len(k)-9)], uint64At(k, max(0, len(k)-8))
 }
 
@@ -116,8 +116,8 @@ func (t *historyTx) saveOldValue(key []byte, deleting bool) error {
 		return nil
 	}
 
-	e, err := t.loadSnapshotInfo()
-	if err != nil || e.newestNumber == 0 {
+	info, err := t.loadSnapshotInfo()
+	if err != nil || info.newestNumber == 0 {
 		return err
 	}
 
@@ -130,13 +130,13 @@ func (t *historyTx) saveOldValue(key []byte, deleting bool) error {
 		if !exists {
 			return nil
 		}
-		if n, err := decodeInode(Ino(uint64At(key, 2)), value); err != nil || n.Changed > e.lastIndex {
+		if n, err := decodeInode(Ino(uint64At(key, 2)), value); err != nil || n.Changed > info.lastIndex {
 			return err
 		}
 	}
 
 	// Only the first change after a snapshot saves a version.
-	k := versionKey(key, e.lastNumber)
+	k := versionKey(key, info.lastNumber)
 	b, saved, err := t.Tx.Get(k)
 	switch {
 	case err != nil:
@@ -180,8 +180,8 @@ func (t *historyTx) isOverBudget() bool { return t.bytesWritten >= 256<<10 }
 
 // dropLimit returns how many records a bounded op may drop. Moving a record to a shadow writes more than dropping it.
 func (t *historyTx) dropLimit() (int, error) {
-	e, err := t.loadSnapshotInfo()
-	if e.newestNumber != 0 {
+	info, err := t.loadSnapshotInfo()
+	if info.newestNumber != 0 {
 		return DropMax / 4, err
 	}
 	return DropMax, err
@@ -237,11 +237,11 @@ func (r snapshotReader) Scan(prefix, from []byte, fn func(key, value []byte) boo
 		from = prefix
 	}
 	for more := true; more && from != nil; {
-		l, next, err := r.loadBatch(prefix, from)
+		layer, next, err := r.loadBatch(prefix, from)
 		if err != nil {
 			return err
 		}
-		err = l.Scan(prefix, from, func(k, v []byte) bool {
+		err = layer.Scan(prefix, from, func(k, v []byte) bool {
 			if next != nil && bytes.Compare(k, next) >= 0 {
 				return false
 			}
@@ -258,14 +258,14 @@ func (r snapshotReader) Scan(prefix, from []byte, fn func(key, value []byte) boo
 
 // loadBatch returns the state with the old values of the keys in [from, next). If next is nil, that is all keys from
 // there.
-func (r snapshotReader) loadBatch(prefix, from []byte) (l *WriteLayer, next []byte, err error) {
-	l = &WriteLayer{below: r.live}
+func (r snapshotReader) loadBatch(prefix, from []byte) (layer *WriteLayer, next []byte, err error) {
+	layer = &WriteLayer{below: r.live}
 	var key []byte
 	examined := 0
 	found := false
 
 	err = scan(r.live, historyKey(prefix), historyKey(from), func(k, b []byte) (more bool, err error) {
-		versionedKey, n := splitVersionKey(k)
+		versionedKey, number := splitVersionKey(k)
 		if key == nil || !bytes.Equal(versionedKey, key[1:]) {
 			key = slices.Concat([]byte{tag}, versionedKey)
 			found = false
@@ -280,23 +280,23 @@ func (r snapshotReader) loadBatch(prefix, from []byte) (l *WriteLayer, next []by
 		examined++
 
 		// A key's versions are in the order of their snapshots. Only the first one from r.number on counts.
-		if found || n < r.number {
+		if found || number < r.number {
 			return true, nil
 		}
 
 		found = true
-		return true, r.overlayVersion(l, key, k, b)
+		return true, r.overlayVersion(layer, key, k, b)
 	})
-	return l, next, err
+	return layer, next, err
 }
 
 // overlayVersion gives key its old value in l. That is the version b, which the history has under k.
-func (r snapshotReader) overlayVersion(l *WriteLayer, key, k, b []byte) error {
+func (r snapshotReader) overlayVersion(layer *WriteLayer, key, k, b []byte) error {
 	v, err := decodeVersion(r.live, k, b)
 	if err != nil || !v.exists {
-		return cmp.Or(err, l.Delete(key))
+		return cmp.Or(err, layer.Delete(key))
 	}
-	return l.Set(key, v.value)
+	return layer.Set(key, v.value)
 }
 
 // historySkipMax is the number of unwanted versions in a row after which a new scan is cheaper than further steps.
@@ -304,11 +304,11 @@ const historySkipMax = 16
 
 // loadInodes returns the state with the old values of the given inodes, which must be in ascending order.
 func (r snapshotReader) loadInodes(inos []Ino) (*WriteLayer, error) {
-	l := &WriteLayer{below: r.live}
+	layer := &WriteLayer{below: r.live}
 	err := r.eachInodeVersion(inos, func(ino Ino, k, b []byte) error {
-		return r.overlayVersion(l, inodeKey(ino), k, b)
+		return r.overlayVersion(layer, inodeKey(ino), k, b)
 	})
-	return l, err
+	return layer, err
 }
 
 // eachInodeVersion calls fn with the key and the value of each inode's first version from r.number on, if it has one.

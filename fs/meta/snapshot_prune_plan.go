@@ -27,12 +27,12 @@ type HistoryPruner struct {
 
 // Follow lets the next pass read only the history that has changed, if no snapshot has been deleted. Call it before
 // each pass or before none, and open the view for the first step afterwards.
-func (p *HistoryPruner) Follow(h *SnapshotChangeTracker) {
-	p.pendingUpTo = h.lastIndex.Load()
-	todo, everything := h.changedKeys.Take(func(a, b string) int { // shadows first
+func (p *HistoryPruner) Follow(changes *SnapshotChangeTracker) {
+	p.pendingUpTo = changes.lastIndex.Load()
+	changedKeys, everything := changes.changedKeys.Take(func(a, b string) int { // shadows first
 		return cmp.Or(cmp.Compare(b[1], a[1]), cmp.Compare(a, b))
 	})
-	p.pendingKeys = todo
+	p.pendingKeys = changedKeys
 	p.onlyPendingKeys = !everything && p.lastPass.index > 0
 }
 
@@ -71,14 +71,14 @@ func (p *HistoryPruner) Next(v *StateView) (op PruneHistory, done bool, err erro
 		return index > p.lastPass.index || slices.ContainsFunc(deletedSnapshots, needed)
 	}
 
-	switch r := newSnapshotMembership(v.r, snapshots); {
+	switch membership := newSnapshotMembership(v.r, snapshots); {
 	case p.onlyPendingKeys && len(deletedSnapshots) == 0:
 		p.currentPass.index = max(p.lastPass.index, p.pendingUpTo)
-		op, err = p.planPendingKeys(r)
+		op, err = p.planPendingKeys(membership)
 	case p.resumeKey[1] == 'Y':
-		op.Shadows, err = p.planShadowMerges(r, needsCheck)
+		op.Shadows, err = p.planShadowMerges(membership, needsCheck)
 	default:
-		op.Versions, err = p.findUnneededVersions(r, needsCheck)
+		op.Versions, err = p.findUnneededVersions(membership, needsCheck)
 	}
 
 	if done = err == nil && p.resumeKey == nil; done {
@@ -135,13 +135,13 @@ func (sm *snapshotMembership) planKey(k []byte, op *PruneHistory) error {
 		return err
 	}
 
-	versionedKey, n := splitVersionKey(k)
-	after, err := sm.lastVersionBefore(slices.Concat([]byte{tag}, versionedKey), n)
+	versionedKey, number := splitVersionKey(k)
+	after, err := sm.lastVersionBefore(slices.Concat([]byte{tag}, versionedKey), number)
 	if err != nil {
 		return err
 	}
 
-	neededBy, err := sm.newestContaining(Ino(uint64At(k, 3)), after, n)
+	neededBy, err := sm.newestContaining(Ino(uint64At(k, 3)), after, number)
 	if neededBy == 0 {
 		op.Versions = append(op.Versions, k[2:])
 	}
@@ -184,7 +184,7 @@ func (p *HistoryPruner) findUnneededVersions(
 	examined := 0
 	prevVersion := uint64(0)
 	err = scan(membership.state, keyPrefix('H'), p.resumeKey, func(k, b []byte) (more bool, err error) {
-		versionedKey, n := splitVersionKey(k)
+		versionedKey, number := splitVersionKey(k)
 		examined++
 		if !bytes.Equal(versionedKey, key) {
 			key = bytes.Clone(versionedKey)
@@ -197,13 +197,13 @@ func (p *HistoryPruner) findUnneededVersions(
 		}
 
 		after := prevVersion
-		prevVersion = n
+		prevVersion = number
 		v, err := decodeVersion(membership.state, k, b)
-		if err != nil || !needsCheck(v.index, after, n) {
+		if err != nil || !needsCheck(v.index, after, number) {
 			return true, err
 		}
 
-		neededBy, err := membership.newestContaining(Ino(uint64At(k, 3)), after, n)
+		neededBy, err := membership.newestContaining(Ino(uint64At(k, 3)), after, number)
 		if neededBy == 0 {
 			list = append(list, bytes.Clone(k[2:]))
 		}

@@ -165,8 +165,8 @@ func (a *opApplier) requireReadOnlyInode(ino Ino) (*loadedInode, error) {
 	if !ino.InSnapshot() {
 		return a.requireInode(ino)
 	}
-	w := newSnapshotAwareReader(a.tx)
-	n, found, err := w.readInode(ino)
+	reader := newSnapshotAwareReader(a.tx)
+	n, found, err := reader.readInode(ino)
 	if err == nil && !found {
 		err = fault.New("inode", fault.Stale, "%d is gone", ino)
 	}
@@ -242,8 +242,8 @@ func mergeMaps(r stateReader, maps []Ino, snapshot uint64, off, end int64, fn fu
 		}
 		// Records beyond upto wait for the next round, because another map may have earlier ones that are not read yet.
 		slices.SortFunc(list, func(x, y extentRecordWithOwner) int { return cmp.Compare(x.End(), y.End()) })
-		for _, o := range list {
-			if o.End() <= readUpTo && !fn(o) {
+		for _, rec := range list {
+			if rec.End() <= readUpTo && !fn(rec) {
 				return nil
 			}
 		}

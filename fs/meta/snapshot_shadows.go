@@ -81,15 +81,15 @@ func (a *opApplier) loadShadow(file Ino, snapshot uint64) (*loadedInode, error) 
 	if err != nil || !exists {
 		return nil, err
 	}
-	s, err := decodeShadow(k, b)
+	entry, err := decodeShadow(k, b)
 	if err != nil {
 		return nil, err
 	}
-	found, err := a.loadAnyInode(s.ino)
-	if err == nil && found == nil {
-		err = wrapCorrupt("shadow", fault.New("shadow", fault.NotExist, "inode %d", s.ino))
+	shadow, err := a.loadAnyInode(entry.ino)
+	if err == nil && shadow == nil {
+		err = wrapCorrupt("shadow", fault.New("shadow", fault.NotExist, "inode %d", entry.ino))
 	}
-	return found, err
+	return shadow, err
 }
 
 // newShadow creates such a shadow.
@@ -98,7 +98,7 @@ func (a *opApplier) newShadow(file Ino, snapshot uint64, layout placement.Layout
 	if err != nil {
 		return nil, err
 	}
-	s := &loadedInode{
+	shadow := &loadedInode{
 		Inode: Inode{
 			Ino:    shadowSlot.inoOf(inoNumber),
 			Type:   File,
@@ -108,17 +108,17 @@ func (a *opApplier) newShadow(file Ino, snapshot uint64, layout placement.Layout
 		},
 		dirty: true,
 	}
-	a.inodes = append(a.inodes, s)
+	a.inodes = append(a.inodes, shadow)
 	a.history.bytesWritten += 2 * keyBytes
-	return s, a.tx.Set(shadowKey(file, snapshot), appendUints(nil, uint64(inoNumber), a.proposal.Index))
+	return shadow, a.tx.Set(shadowKey(file, snapshot), appendUints(nil, uint64(inoNumber), a.proposal.Index))
 }
 
 // moveToShadow adds rec, which was just dropped from a map, to a file's shadow for a snapshot. The record counts as
 // shared from now on, because its extent is no longer in the file that it was written for, where a sweep would seek it.
 func (a *opApplier) moveToShadow(file Ino, snapshot uint64, layout placement.Layout, rec storedFileExtent) error {
-	s, err := a.loadShadow(file, snapshot)
-	if err == nil && s == nil {
-		s, err = a.newShadow(file, snapshot, layout)
+	shadow, err := a.loadShadow(file, snapshot)
+	if err == nil && shadow == nil {
+		shadow, err = a.newShadow(file, snapshot, layout)
 	}
 	if err == nil && !rec.shared {
 		rec.shared, err = true, a.addRefs(rec.Span, rec.holders())
@@ -127,16 +127,16 @@ func (a *opApplier) moveToShadow(file Ino, snapshot uint64, layout placement.Lay
 		return err
 	}
 
-	s.Size = max(s.Size, rec.End())
+	shadow.Size = max(shadow.Size, rec.End())
 	a.history.bytesWritten += (2 + len(rec.holders())) * keyBytes
-	a.change.Added = append(a.change.Added, InodeExtentPair{s.Ino, rec.Extent})
-	return a.addRecord(s, rec)
+	a.change.Added = append(a.change.Added, InodeExtentPair{shadow.Ino, rec.Extent})
+	return a.addRecord(shadow, rec)
 }
 
 // isSeenBySnapshot reports whether a snapshot sees rec. Inline bytes are in the history of their inode instead.
 func (a *opApplier) isSeenBySnapshot(rec storedFileExtent) (bool, error) {
-	e, err := a.history.loadSnapshotInfo()
-	return rec.Inline == "" && rec.bornAfter < e.newestNumber, err
+	info, err := a.history.loadSnapshotInfo()
+	return rec.Inline == "" && rec.bornAfter < info.newestNumber, err
 }
 
 // shadowIfSeen moves a piece that a program has removed from n's map to a shadow, if a snapshot sees it. Otherwise the
@@ -228,21 +228,21 @@ func (v *StateView) FarAgeBoundaries(ino Ino, off, n int64) ([]int64, error) {
 	return v.ageBoundaries(recordAgeComparer{snapshots: farStates, loaded: true}, ino, off, n)
 }
 
-func (v *StateView) ageBoundaries(ages recordAgeComparer, ino Ino, off, n int64) (seams []int64, err error) {
+func (v *StateView) ageBoundaries(ages recordAgeComparer, ino Ino, off, n int64) (boundaries []int64, err error) {
 	var last *storedFileExtent
 	err = scan(v.r, extentPrefix(ino), extentKey(ino, off+1), func(k, b []byte) (more bool, err error) {
 		rec, err := decodeRecord(int64(uint64At(k, 10)), b)
-		seam := false
+		differs := false
 		if err == nil && last != nil {
-			seam, err = ages.differInAge(*last, rec)
+			differs, err = ages.differInAge(*last, rec)
 		}
 		last = &rec
-		if seam {
-			seams = append(seams, rec.Off)
+		if differs {
+			boundaries = append(boundaries, rec.Off)
 		}
 		return rec.End() < off+n, err
 	})
-	return seams, err
+	return boundaries, err
 }
 
 // replacementRecords returns the records for e, a new extent of a ReplaceExtents. old begins with the first record that
@@ -264,9 +264,9 @@ func (c *recordAgeComparer) replacementRecords(
 		if rec.Off >= e.End() {
 			break
 		}
-		if seam, err := c.differInAge(first, rec); err != nil {
+		if differs, err := c.differInAge(first, rec); err != nil {
 			return nil, err
-		} else if seam {
+		} else if differs {
 			add(first.Off, rec.Off)
 			first = rec
 		}

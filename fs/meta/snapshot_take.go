@@ -115,23 +115,23 @@ func (a *opApplier) beginSnapshotHistory(s Snapshot, snapshots []Snapshot) (Snap
 
 // addToSnapshotDir stores the record and the name of s.
 func (a *opApplier) addToSnapshotDir(snapshotDir *loadedInode, s Snapshot, now Time) error {
-	name, err := a.vacantEntry(snapshotDir, s.Name)
+	entry, err := a.vacantEntry(snapshotDir, s.Name)
 	if err != nil {
 		return err
 	}
 
-	name.ino = s.Root()
-	name.typ = Dir
+	entry.ino = s.Root()
+	entry.typ = Dir
 	a.resultInode = snapshotDir
-	a.countInSnapshotDir(snapshotDir, name, 1, now)
-	return cmp.Or(a.tx.Set(dentKey(snapshotDir.Ino, name.cursor), name.encode()),
+	a.countInSnapshotDir(snapshotDir, entry, 1, now)
+	return cmp.Or(a.tx.Set(dentKey(snapshotDir.Ino, entry.cursor), entry.encode()),
 		a.tx.Set(snapshotKey(s.slot), s.encode()))
 }
 
 // requireSnapshotRoot returns a directory of which a snapshot may be taken. It is not loaded as a node, because the op
 // does not change it, and must not end its delegation.
 func (a *opApplier) requireSnapshotRoot(ino Ino) (Inode, error) {
-	c, err := readCounters(a.tx)
+	counters, err := readCounters(a.tx)
 	if err != nil {
 		return Inode{}, err
 	}
@@ -144,7 +144,7 @@ func (a *opApplier) requireSnapshotRoot(ino Ino) (Inode, error) {
 		err = fault.New("snapshot", fault.NotExist, "inode %d", ino)
 	case dir.Type != Dir:
 		err = fault.New("snapshot", fault.NotDir, "inode %d", ino)
-	case c.nextIno.slot() != liveSlot:
+	case counters.nextIno.slot() != liveSlot:
 		err = fault.New("snapshot", fault.TooBig, "the drive has used more than 2^%d inode numbers", slotShift)
 	}
 	return dir, err

@@ -85,8 +85,8 @@ func (a *opApplier) dropTrash(op DropTrash) (Result, error) {
 			continue
 		}
 
-		noteBytes, err := dropped.add(a, e, &n.Inode)
-		bytes += noteBytes
+		countBytes, err := dropped.add(a, e, &n.Inode)
+		bytes += countBytes
 		if err != nil {
 			return Result{}, err
 		}

@@ -121,12 +121,12 @@ func (l droppedNamesList) mergeCount(count DroppedNames) droppedNamesList {
 }
 
 // EachDroppedNames calls fn for the losses of all directories.
-func (v *StateView) EachDroppedNames(fn func(dir Ino, l DroppedNames)) error {
+func (v *StateView) EachDroppedNames(fn func(dir Ino, names DroppedNames)) error {
 	return scan(v.r, keyPrefix('Z'), nil, func(k, b []byte) (bool, error) {
 		var list droppedNamesList
 		err := wrapCorrupt("losses", wire.ReadFields(b, list.fields))
-		for _, l := range list {
-			fn(Ino(uint64At(k, 2)), l)
+		for _, names := range list {
+			fn(Ino(uint64At(k, 2)), names)
 		}
 		return true, err
 	})
@@ -185,8 +185,8 @@ func (d droppedNamesByDir) add(a *opApplier, e TrashEntry, n *Inode) (bytes int,
 	}
 
 	list, err := d.load(a.tx, e.Dir)
-	for _, l := range counts {
-		list = list.mergeCount(l)
+	for _, count := range counts {
+		list = list.mergeCount(count)
 	}
 	d[e.Dir] = list
 	return (len(list) - before) * size, err

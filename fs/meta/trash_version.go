@@ -144,15 +144,15 @@ func (a *opApplier) clonableRecords(n *loadedInode) (list []extentRecordWithOwne
 
 	keys := 0
 	// The clone may add a reference for each of its records, and addRefs must not refuse one.
-	nearLimit := func(t refCountRun) bool { return t.refs > refsMax-CloneMax }
+	nearLimit := func(run refCountRun) bool { return run.refs > refsMax-CloneMax }
 	for _, rec := range list {
 		if rec.hasNoHolder() {
 			return nil, false, err
 		}
 		keys += 2 + len(rec.holders())
 		for _, p := range rec.holders() {
-			s, err := a.loadRefCounts(rec.Span.Extent, p)
-			if err != nil || slices.ContainsFunc(s.counts, nearLimit) {
+			refs, err := a.loadRefCounts(rec.Span.Extent, p)
+			if err != nil || slices.ContainsFunc(refs.counts, nearLimit) {
 				return nil, false, err
 			}
 		}
@@ -173,8 +173,8 @@ func (a *opApplier) restrictToOwner(n *loadedInode, e TrashEntry, at Time) error
 		return err
 	}
 
-	same := current.GID == old.GID && ClearSetID(current.Mode) == old.Mode && slices.Equal(current.List, old.List)
-	if same && file.Document() == e.Document {
+	sameRights := current.GID == old.GID && ClearSetID(current.Mode) == old.Mode && slices.Equal(current.List, old.List)
+	if sameRights && file.Document() == e.Document {
 		return nil
 	}
 	return a.applyAttrs(n, SetAttr{Mask: SetMode, Mode: n.Mode & 0o700, Time: at})

@@ -48,7 +48,7 @@ func IsACL(name string) bool { return name == AccessACL || name == DefaultACL }
 // CheckXattr refuses names that no extended attribute may have: fault.Invalid, NameTooLong, Unsupported (the
 // namespace).
 func CheckXattr(name string) error {
-	space, rest, _ := strings.Cut(name, ".")
+	namespace, rest, _ := strings.Cut(name, ".")
 	switch {
 	case name == "" || strings.IndexByte(name, 0) >= 0:
 		return xattrError(fault.Invalid, name)
@@ -56,7 +56,7 @@ func CheckXattr(name string) error {
 		return xattrError(fault.NameTooLong, name)
 	case IsACL(name):
 		return nil
-	case space != "user" && space != "trusted" && space != "security":
+	case namespace != "user" && namespace != "trusted" && namespace != "security":
 		return xattrError(fault.Unsupported, name)
 	case rest == "":
 		return xattrError(fault.Invalid, name)

@@ -90,11 +90,11 @@ func (a *opApplier) inheritACL(dir, n *loadedInode, mode uint32) error {
 func (v *StateView) Access(n Inode) (acl.FilePerms, error) { return accessOf(v.r, &n) }
 
 func accessOf(r stateReader, n *Inode) (acl.FilePerms, error) {
-	f := acl.FilePerms{UID: n.UID, GID: n.GID, Mode: n.Mode}
+	perms := acl.FilePerms{UID: n.UID, GID: n.GID, Mode: n.Mode}
 	value, found, err := getXattr(r, n, AccessACL)
 	if err != nil || !found {
-		return f, err
+		return perms, err
 	}
-	f.List, err = acl.Parse(value)
-	return f, wrapCorrupt("acl", err)
+	perms.List, err = acl.Parse(value)
+	return perms, wrapCorrupt("acl", err)
 }
