@@ -101,6 +101,17 @@ func (a *opApplier) lock(op Lock) (Result, error) {
 	return Result{More: !ok}, table.save(woken)
 }
 
+// holdsNothing reports whether an owner holds no lock at all.
+func (a *opApplier) holdsNothing(o lock.Owner) (bool, error) {
+	held := false
+	err := scan(a.tx, ownerPrefix(o), nil, func(_, v []byte) (more bool, err error) {
+		n, err := decodeOwnerCount(v)
+		held = n.held > 0
+		return !held, err
+	})
+	return !held, err
+}
+
 // wouldDeadlock reports whether l would finally wait for its own owner, if it waited for the locks that block it in t.
 // Open file description locks take part in this search, unlike on other systems, because a FUSE daemon cannot
 // distinguish them.

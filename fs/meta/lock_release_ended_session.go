@@ -1,9 +1,6 @@
 package meta
 
-import (
-	"dfs/fs/lock"
-	"dfs/net/wire"
-)
+import "dfs/net/wire"
 
 // ReleaseEndedSessionLocks removes the remaining locks of an ended session, a bounded number per op (Result.More).
 type ReleaseEndedSessionLocks struct{ Session uint64 }
@@ -41,15 +38,4 @@ func (a *opApplier) releaseEndedSessionLocks(op ReleaseEndedSessionLocks) (Resul
 		}
 	}
 	return Result{}, nil
-}
-
-// holdsNothing reports whether an owner holds no lock at all.
-func (a *opApplier) holdsNothing(o lock.Owner) (bool, error) {
-	held := false
-	err := scan(a.tx, ownerPrefix(o), nil, func(_, v []byte) (more bool, err error) {
-		n, err := decodeOwnerCount(v)
-		held = n.held > 0
-		return !held, err
-	})
-	return !held, err
 }

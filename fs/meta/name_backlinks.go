@@ -120,6 +120,9 @@ func backlinks(r stateReader, n *Inode) (list []backlink, complete bool, err err
 	return list, err == nil && len(list) == n.nameCount(), err
 }
 
+// FirstDir returns the directory of one of n's names, or 0 if none is known.
+func (n *Inode) FirstDir() Ino { return n.backlink.dir }
+
 // firstName returns one of n's names, or the zero NameInDir if none is known.
 func firstName(r stateReader, n *Inode) (NameInDir, error) {
 	list, _, err := backlinks(r, n)

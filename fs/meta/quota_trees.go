@@ -11,15 +11,6 @@ import (
 // a directory gets another number, it is listed for a walk that passes the number on. Each new name takes the present
 // number of its directory, so programs may change anything during a walk.
 
-// peekInode returns an inode as the op has left it so far, without making the op use it. A missing inode is empty.
-func (a *opApplier) peekInode(ino Ino) (Inode, error) {
-	if i := slices.IndexFunc(a.inodes, func(n *loadedInode) bool { return n.Ino == ino }); i >= 0 {
-		return a.inodes[i].Inode, nil
-	}
-	n, _, err := getInode(a.tx, ino)
-	return n, err
-}
-
 // parentQuotaTree returns the tree number of dir's parent.
 func (a *opApplier) parentQuotaTree(dir *loadedInode) (Ino, error) {
 	if dir.Ino == Root {

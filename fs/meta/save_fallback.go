@@ -181,6 +181,9 @@ func (a *opApplier) fallbackForEntry(e TrashEntry) (*Fallback, error) {
 	return f, nil
 }
 
+// fallbackBytes is the share of an op's bytes that a fallback takes in a DropTrash, for the further keys that change.
+const fallbackBytes = 4 * inodeBytesApprox
+
 // isKeptAsFallback reports whether a DropTrash leaves e in the trash, and the bytes that a fallback adds to that op.
 func (a *opApplier) isKeptAsFallback(e TrashEntry, cause TrashDropCause) (stays bool, bytes int, err error) {
 	if !e.isOverwritten() {

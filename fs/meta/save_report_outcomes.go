@@ -17,9 +17,6 @@ type FileSaveOutcome struct {
 	State SaveState
 }
 
-// fallbackBytes is the share of an op's bytes that a fallback takes in a DropTrash, for the further keys that change.
-const fallbackBytes = 4 * inodeBytesApprox
-
 // SaveOutcomesMax is part of the format.
 const SaveOutcomesMax = 256
 

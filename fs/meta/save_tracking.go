@@ -187,25 +187,3 @@ func (a *opApplier) isShortLived(n, dir *loadedInode, e *TrashEntry) (bool, erro
 		dir.saveTracking.removedNameHash == storedDentry{cursor: firstCursor(dir.hasFoldedKeys, e.Name)}.nameHash()
 	return !n.saveTracking.replacedAnother && !isMinuteSample, err
 }
-
-// updateHiddenFields changes marks that programs cannot see, in an inode that the op need not have loaded. That inode
-// may be delegated to another mount or to none, so it must neither count as touched nor get into an overlay.
-func (a *opApplier) updateHiddenFields(ino Ino, change func(*Inode)) error {
-	for _, n := range a.inodes {
-		if n.Ino == ino {
-			change(&n.Inode)
-			n.dirty = true
-			return nil
-		}
-	}
-
-	if a.isTry {
-		return nil
-	}
-	n, found, err := getInode(a.tx, ino)
-	if err != nil || !found {
-		return err
-	}
-	change(&n)
-	return a.writeInode(&n)
-}

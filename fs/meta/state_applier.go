@@ -255,3 +255,39 @@ func (a *opApplier) loadMembers() ([]cluster.PeerID, error) {
 	}
 	return a.members, nil
 }
+
+// peekInode returns an inode as the op has left it so far, without making the op use it. A missing inode is empty.
+func (a *opApplier) peekInode(ino Ino) (Inode, error) {
+	if i := slices.IndexFunc(a.inodes, func(n *loadedInode) bool { return n.Ino == ino }); i >= 0 {
+		return a.inodes[i].Inode, nil
+	}
+	n, _, err := getInode(a.tx, ino)
+	return n, err
+}
+
+// updateHiddenFields changes marks that programs cannot see, in an inode that the op need not have loaded. That inode
+// may be delegated to another mount or to none, so it must neither count as touched nor get into an overlay.
+func (a *opApplier) updateHiddenFields(ino Ino, change func(*Inode)) error {
+	for _, n := range a.inodes {
+		if n.Ino == ino {
+			change(&n.Inode)
+			n.dirty = true
+			return nil
+		}
+	}
+
+	if a.isTry {
+		return nil
+	}
+	n, found, err := getInode(a.tx, ino)
+	if err != nil || !found {
+		return err
+	}
+	change(&n)
+	return a.writeInode(&n)
+}
+
+// storedBytes returns roughly how many bytes a write of n takes.
+func (n *Inode) storedBytes() int {
+	return inodeBytesApprox + len(n.Target) + len(n.inline) + len(n.Aside.Former.Name)
+}

@@ -442,8 +442,3 @@ func (a *opApplier) loadTrashEntry(key TrashKey) (TrashEntry, *loadedInode, erro
 	n, err := a.requireInode(e.Ino)
 	return e, n, err
 }
-
-// storedBytes returns roughly how many bytes a write of n takes.
-func (n *Inode) storedBytes() int {
-	return inodeBytesApprox + len(n.Target) + len(n.inline) + len(n.Aside.Former.Name)
-}

@@ -66,9 +66,6 @@ func (a *opApplier) trashRenameTarget(n, next, dir *loadedInode, name string, op
 	return a.dropNameToTrash(n, dir, e)
 }
 
-// FirstDir returns the directory of one of n's names, or 0 if none is known.
-func (n *Inode) FirstDir() Ino { return n.backlink.dir }
-
 // DroppedNames counts the names of one removal that the trash has dropped from a directory, and from the
 // dropped directories below it.
 type DroppedNames struct {
