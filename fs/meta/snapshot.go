@@ -7,10 +7,10 @@ import (
 	"dfs/net/wire"
 )
 
-// A snapshot is a number and a directory. Taking one copies nothing: from then on, ops save the old values of keys
-// (snapshot_history.go) and move the overwritten pieces of files to shadows (snapshot_shadows.go). snapshot_reader.go
-// reads a snapshot, and snapshot_prune_history.go drops the history that no snapshot needs any more. DESIGN.md has the
-// reasons.
+// A snapshot shows a directory tree as it was at one moment. Taking one copies nothing: it only stores a Snapshot with
+// a new number. From then on, ops save the old values of the keys that they change (snapshot_history.go), and move the
+// overwritten pieces of files to hidden files, called shadows (snapshot_shadows.go). snapshot_reader.go reads a
+// snapshot, and snapshot_prune_history.go drops the history that no snapshot needs any more. DESIGN.md has the reasons.
 
 // SnapshotsName is the name under which a directory shows its snapshots. Listings leave it out, and a real entry of
 // that name hides it.
@@ -25,28 +25,28 @@ const pathMax = 8192
 // Snapshot is a tree as it was at one moment.
 type Snapshot struct {
 	Number    uint64 // grows with each snapshot of the drive
-	Dir       Ino    // the live directory, which may be gone
+	Dir       Ino    // its top directory in the live drive, which may be gone
 	Name      string
 	Path      string // of Dir at that moment
 	Time      Time
 	Scheduled bool   // a schedule has taken it, and may drop it
 	Owner     uint32 // the ordinary user who has taken it; 0: an administrator
 
-	slot      inoSlot // in the numbers of its inodes
-	shownSlot inoSlot // in the numbers that programs see; it stays when the snapshot is replaced
+	slot      inoSlot // part of the numbers of its inodes
+	shownSlot inoSlot // part of the numbers that programs see; it stays when the snapshot is replaced
 
-	allBacklinked bool            // all its names have backlinks
+	allBacklinked bool            // every name of the drive had a backlink when the snapshot was taken
 	excludedDirs  excludedDirList // see ExcludeFromSnapshots
 }
 
 // Root returns the top directory of s. Every View reads it, and all below it, like live inodes.
 func (s Snapshot) Root() Ino { return s.slot.inoOf(s.Dir) }
 
-// snapshotInfo is the stored state that all ops need to know about snapshots.
+// snapshotInfo is the summary of all snapshots that an op needs to save history. It is stored under one key.
 type snapshotInfo struct {
 	lastNumber   uint64  // number of the last snapshot that was taken; it may be gone
-	lastIndex    uint64  // log index at which that happened
-	lastSlot     inoSlot // and its slot
+	lastIndex    uint64  // log index at which that snapshot was taken
+	lastSlot     inoSlot // slot of that snapshot
 	newestNumber uint64  // number of the newest snapshot that exists; 0: there is none
 
 	farStateCurrent bool // see FarStates.Current
@@ -117,7 +117,7 @@ func decodeSnapshot(slot inoSlot, b []byte) (Snapshot, error) {
 	return s, wrapCorrupt("snapshot", d.Done())
 }
 
-// readSnapshots returns all snapshots, the oldest first.
+// readSnapshots returns all snapshots, including the far states, the oldest first.
 func readSnapshots(r stateReader) (all []Snapshot, err error) {
 	err = scan(r, keyPrefix('S'), snapshotKey(0), func(k, b []byte) (more bool, err error) {
 		s, err := decodeSnapshot(inoSlot(k[2])<<8|inoSlot(k[3]), b)
@@ -128,20 +128,23 @@ func readSnapshots(r stateReader) (all []Snapshot, err error) {
 	return all, err
 }
 
-// Snapshots returns all snapshots of the drive but the far states, the oldest first.
+// Snapshots returns all snapshots except the far states (far_state.go), the oldest first.
 func (v *StateView) Snapshots() ([]Snapshot, error) {
 	all, err := readSnapshots(v.r)
 	return slices.DeleteFunc(all, Snapshot.isFarState), err
 }
 
+// findSnapshot returns the position in all of the snapshot of dir with this name, or -1. It never finds a far state.
 func findSnapshot(all []Snapshot, dir Ino, name string) int {
 	return slices.IndexFunc(all, func(s Snapshot) bool { return s.Dir == dir && s.Name == name && !s.isFarState() })
 }
 
-// loadSnapshotDir returns the directory that lists the snapshots of dir, and creates it if there is none. It is stored
-// like any directory, but has no entry in dir.
+// loadSnapshotDir returns the snapshot directory of dir, and creates it if there is none. That directory lists the
+// snapshots of dir, and appears as SnapshotsName. It is stored like any directory, but has no entry in dir.
 func (a *opApplier) loadSnapshotDir(dir Inode, now Time) (*loadedInode, error) {
-	a.change.Session = 0 // no request of a kernel has caused the op, so the proposer's kernel must be told, too
+	// No request of a kernel has caused the op, so the proposer's kernel must be notified like all others.
+	a.change.Session = 0
+
 	in, found, err := getInode(a.tx, snapshotDirSlot.inoOf(dir.Ino))
 	if err != nil {
 		return nil, err
@@ -170,7 +173,8 @@ func (a *opApplier) loadSnapshotDir(dir Inode, now Time) (*loadedInode, error) {
 	return n, nil
 }
 
-// countInSnapshotDir updates the attributes of a snapshot directory for an entry more (n is 1) or less (-1).
+// countInSnapshotDir updates the size, link count and times of a snapshot directory that gains the entry e (delta is 1)
+// or loses it (delta is -1). It also reports the name in the Change.
 func (a *opApplier) countInSnapshotDir(snapshotDir *loadedInode, e storedDentry, delta int64, now Time) {
 	snapshotDir.Size += delta
 	snapshotDir.Nlink = uint32(2 + snapshotDir.Size)

@@ -7,12 +7,13 @@ import (
 	"dfs/net/wire"
 )
 
-// DropSnapshot deletes a snapshot of Dir, which may be gone. Later PruneHistory ops free its space. Errors:
-// fault.NotExist.
+// DropSnapshot deletes a snapshot of Dir, even if Dir is gone. Later PruneHistory ops free its space.
+//
+// Errors: fault.NotExist.
 type DropSnapshot struct {
 	Dir    Ino
 	Name   string
-	Number uint64 // spares a snapshot that has taken the name since; 0: any
+	Number uint64 // unless it is 0, the snapshot must have this number, so that a newer one of the name stays
 }
 
 func (DropSnapshot) kind() *opDescriptor { return dropSnapshotOp }
@@ -49,7 +50,7 @@ func (a *opApplier) dropSnapshot(op DropSnapshot) error {
 		return err
 	}
 
-	// The directory of snapshots exists only while it lists one.
+	// A snapshot directory exists only while it lists a snapshot.
 	snapshotDir.deleted = snapshotDir.Size == 0
 	if snapshotDir.deleted {
 		a.change.Names = append(a.change.Names, NameChange{Dir: op.Dir, Name: SnapshotsName, Child: snapshotDir.Ino})
@@ -57,7 +58,7 @@ func (a *opApplier) dropSnapshot(op DropSnapshot) error {
 	return a.endSnapshotHistory(snapshots[i], snapshots)
 }
 
-// removeFromSnapshotDir deletes the record and the name of s.
+// removeFromSnapshotDir deletes the stored Snapshot s, and its entry in the snapshot directory.
 func (a *opApplier) removeFromSnapshotDir(snapshotDir *loadedInode, s Snapshot, now Time) error {
 	entry, found, err := findDent(a.tx, &snapshotDir.Inode, s.Name)
 	if err == nil && !found {
@@ -70,7 +71,8 @@ func (a *opApplier) removeFromSnapshotDir(snapshotDir *loadedInode, s Snapshot, 
 	return cmp.Or(a.deleteEntryKey(snapshotDir, entry), a.tx.Delete(snapshotKey(s.slot)))
 }
 
-// endSnapshotHistory stops the saving of history for a dropped snapshot.
+// endSnapshotHistory stops ops from saving history for the dropped snapshot. snapshots is the list from before the
+// drop.
 func (a *opApplier) endSnapshotHistory(dropped Snapshot, snapshots []Snapshot) error {
 	info, err := readSnapshotInfo(a.tx)
 	if err != nil {

@@ -8,14 +8,15 @@ import (
 	"dfs/net/wire"
 )
 
-// A scheduled snapshot records the excluded directories below its top. Readers then find no entry for them
-// (snapshot_reader.go), and pruning treats them like directories outside of the top (snapshot_membership.go). Both
-// follow only the record, which never changes, so they always agree.
+// A scheduled snapshot stores the list of the excluded directories below its top. Readers of the snapshot find no entry
+// for these directories (snapshot_reader.go), and pruning treats them like directories outside of the top
+// (snapshot_membership.go). Both use only the stored list, which never changes, so they always agree.
 
 // ExclusionsMax is the most excluded directories of a drive. It is part of the format.
 const ExclusionsMax = 256
 
-// ExcludeFromSnapshots leaves Dir out of the later scheduled snapshots of all directories above it. Undo ends that.
+// ExcludeFromSnapshots leaves Dir out of the later scheduled snapshots of all directories above it. With Undo, the op
+// ends that exclusion.
 //
 // Errors: those of TakeSnapshot for Dir, Invalid (Dir is the root), TooBig (the drive has ExclusionsMax).
 type ExcludeFromSnapshots struct {
@@ -64,8 +65,8 @@ func (a *opApplier) excludeFromSnapshots(op ExcludeFromSnapshots) error {
 	return a.tx.Set(exclusionKey(op.Dir), nil)
 }
 
-// readExclusions returns the excluded directories, in order. A removed one may return from the trash, so it keeps its
-// key until another needs the place.
+// readExclusions returns the excluded directories in ascending order: those in the tree, and those that were removed. A
+// removed directory may return from the trash, so it stays excluded until a new exclusion needs its place.
 func readExclusions(r stateReader) (present, removed []Ino, err error) {
 	var excluded []Ino
 	err = r.Scan(keyPrefix('X'), nil, func(k, _ []byte) bool {
@@ -99,11 +100,13 @@ type excludedDir struct {
 	entry backlink
 }
 
-// excludedDirList is a list of them in its stored form, which keeps a Snapshot comparable.
+// excludedDirList is a list of excludedDir values in its stored form. Unlike a slice, a string keeps Snapshot
+// comparable.
 type excludedDirList string
 
 const excludedDirBytes = 3 * 8
 
+// withDir returns the list with one more directory.
 func (list excludedDirList) withDir(excluded excludedDir) excludedDirList {
 	b := appendUint64(nil, uint64(excluded.dir))
 	b = appendUint64(b, uint64(excluded.entry.dir))
@@ -111,6 +114,7 @@ func (list excludedDirList) withDir(excluded excludedDir) excludedDirList {
 	return list + excludedDirList(b)
 }
 
+// all iterates over the directories of the list.
 func (list excludedDirList) all(yield func(excludedDir) bool) {
 	for ; len(list) >= excludedDirBytes; list = list[excludedDirBytes:] {
 		b := []byte(list[:excludedDirBytes])
@@ -139,8 +143,8 @@ func excludedDirsBelow(r stateReader, top Ino) (list excludedDirList, err error)
 	return list, err
 }
 
-// backlinksUpTo returns the places of the entries of dir and of the directories between it and top. It returns none if
-// dir is not below top, or if one of them has no backlink yet.
+// backlinksUpTo returns the backlinks on the way from dir up to top, beginning with that of dir. It returns none if dir
+// is not below top, or if a directory on the way has no backlink yet.
 func backlinksUpTo(r stateReader, dir, top Ino) (chain []backlink, err error) {
 	for dir != top {
 		n, found, err := getInode(r, dir)
@@ -157,7 +161,7 @@ func backlinksUpTo(r stateReader, dir, top Ino) (chain []backlink, err error) {
 	return chain, nil
 }
 
-// Excluded returns the live numbers of the directories that s leaves out, with all that was below them.
+// Excluded returns the live numbers of the directories that s leaves out. Everything below them is left out too.
 func (s Snapshot) Excluded() (dirs []Ino) {
 	for excluded := range s.excludedDirs.all {
 		dirs = append(dirs, excluded.dir)
@@ -175,7 +179,7 @@ func (s Snapshot) Omits(dir Ino) bool {
 	return false
 }
 
-// subtractExcluded corrects the attributes of a directory of s for the entries that s hides.
+// subtractExcluded lowers the size and the link count of a directory in s by its excluded subdirectories.
 func (s Snapshot) subtractExcluded(dir *Inode) {
 	for excluded := range s.excludedDirs.all {
 		if excluded.entry.dir == LiveIno(dir.Ino) {
@@ -185,7 +189,7 @@ func (s Snapshot) subtractExcluded(dir *Inode) {
 	}
 }
 
-// ExcludedPaths returns the paths that s.Excluded had when s was taken, relative to its top.
+// ExcludedPaths returns the paths that the directories of s.Excluded had when s was taken, relative to the top of s.
 func (v *StateView) ExcludedPaths(s Snapshot) (paths []string, err error) {
 	atSnapshot := snapshotReader{v.r.logged, s.Number}
 	for excluded := range s.excludedDirs.all {

@@ -11,11 +11,13 @@ import (
 	"dfs/net/wire"
 )
 
-// The history has the old values of the keys that snapshots read, except for the maps of files. The first change of a
-// key after a snapshot saves its value, or its absence, as a version under (key, number of the last snapshot). So the
-// value of a key in snapshot s is its first version with a number from s on, or else the live value.
+// The history has the old values of the keys that snapshots read, except for the maps of files (snapshot_shadows.go).
+// The first change of a key after a snapshot saves the key's value, or its absence. Such an old value is called a
+// version of the key, and is stored under (key, number of the last snapshot). So the value of a key in snapshot s is
+// its first version with a number from s on. If there is no such version, it is the live value.
 
-// hasHistory reports whether a key is saved before it changes. All such keys begin with the number of their inode.
+// hasHistory reports whether the old value of a key must be saved before the key changes. That holds for the keys that
+// describe a live inode.
 func hasHistory(key []byte) bool {
 	if len(key) < 10 || Ino(uint64At(key, 2)).slot() != liveSlot {
 		return false
@@ -23,17 +25,19 @@ func hasHistory(key []byte) bool {
 	return isInodeKeyKind(key[1])
 }
 
-// isInodeKeyKind reports whether the keys of a kind describe an inode, its names or its attributes.
+// isInodeKeyKind reports whether the keys of a kind describe one inode: its attributes, its entries, its extended
+// attributes, its truncations or its backlinks. All such keys begin with the inode's number.
 func isInodeKeyKind(kind byte) bool {
 	return kind == 'i' || kind == 'd' || kind == 'a' || kind == 't' || kind == 'b'
 }
 
-// historyKey returns the place of a key, or of a prefix of keys, in the history. It keeps their order.
+// historyKey returns the place of a key, or of a prefix of keys, in the history. The results sort like the keys.
 func historyKey(key []byte) []byte {
 	return append(append(make([]byte, 0, len(key)+10), tag, 'H'), key[1:]...)
 }
 
-// versionPrefix returns the prefix of a key's versions. The zero byte ends the name of an extended attribute.
+// versionPrefix returns the prefix of a key's versions. Its zero byte ends the name of an extended attribute, which
+// might otherwise be the beginning of a longer name.
 func versionPrefix(key []byte) []byte { return append(historyKey(key), 0) }
 
 func versionKey(key []byte, snapshot uint64) []byte {
@@ -45,7 +49,7 @@ func splitVersionKey(k []byte) (key []byte, snapshot uint64) {
 	return k[2:max(2, len(k)-9)], uint64At(k, max(0, len(k)-8))
 }
 
-// overflowKey returns the key with the end of a version that does not fit into one value.
+// overflowKey returns the key that stores the rest of a version that does not fit into one value.
 func overflowKey(versionKey []byte) []byte {
 	return append(append(keyPrefix('H'), '+'), versionKey[2:]...)
 }
@@ -53,7 +57,7 @@ func overflowKey(versionKey []byte) []byte {
 // keyVersion is an old value of a key.
 type keyVersion struct {
 	index  uint64 // of the log entry that saved it
-	exists bool
+	exists bool   // false: the key was absent
 	value  []byte
 }
 
@@ -61,7 +65,8 @@ func (v keyVersion) encode() []byte {
 	return append(wire.AppendBool(wire.AppendUint(make([]byte, 0, 10+len(v.value)), v.index), v.exists), v.value...)
 }
 
-// decodeVersion decodes the version b, which r has under k. The value is a copy.
+// decodeVersion decodes the version b, which is stored under k. It reads the rest of a long version from r. The
+// returned value does not share memory with b.
 func decodeVersion(r stateReader, k, b []byte) (keyVersion, error) {
 	d := wire.NewReader(b)
 	v := keyVersion{index: d.Uint(), exists: d.Bool(), value: bytes.Clone(d.Rest())}
@@ -76,7 +81,8 @@ func decodeVersion(r stateReader, k, b []byte) (keyVersion, error) {
 	return v, err
 }
 
-// historyTx is a transaction that saves history. Without snapshots it costs one read for each op or batch.
+// historyTx is a transaction that saves the old value of a key before it sets or deletes the key. Without snapshots it
+// costs one read for each op or batch.
 type historyTx struct {
 	state.Tx
 	index        uint64 // of the log entry
@@ -87,7 +93,7 @@ type historyTx struct {
 
 var _ state.Tx = (*historyTx)(nil)
 
-// loadSnapshotInfo returns the state of the snapshots when the op began.
+// loadSnapshotInfo returns the snapshotInfo. Only the first call of an op reads it.
 func (t *historyTx) loadSnapshotInfo() (_ snapshotInfo, err error) {
 	if !t.infoLoaded {
 		t.snapshotInfo, err = readSnapshotInfo(t.Tx)
@@ -126,7 +132,8 @@ func (t *historyTx) saveOldValue(key []byte, deleting bool) error {
 		return err
 	}
 	if key[1] == 'i' {
-		// No name in a snapshot leads to a new inode, and an inode that has changed since the snapshot is saved.
+		// A new inode needs no version, because no name in a snapshot leads to it. An inode that has changed since the
+		// last snapshot needs no further one.
 		if !exists {
 			return nil
 		}
@@ -147,11 +154,13 @@ func (t *historyTx) saveOldValue(key []byte, deleting bool) error {
 		return nil
 	}
 
+	// A key that was created after the snapshot is now absent again, and needs no version. So temporary files leave no
+	// history.
 	v, err := decodeVersion(t.Tx, k, b)
 	if err != nil || v.exists {
 		return err
 	}
-	return t.Tx.Delete(k) // the key is absent again, so temporary files leave no history
+	return t.Tx.Delete(k)
 }
 
 // putVersion stores an encoded version.
@@ -168,7 +177,7 @@ func (t *historyTx) putVersion(k, b []byte) error {
 	return t.Tx.Set(k, b)
 }
 
-// chargeInode counts the version of an inode, which is saved only when the op finishes.
+// chargeInode adds the version of n to bytesWritten in advance, because inodes are written only when the op finishes.
 func (t *historyTx) chargeInode(n *loadedInode) {
 	if t.snapshotInfo.newestNumber != 0 {
 		t.bytesWritten += n.storedBytes()
@@ -231,7 +240,8 @@ func (r snapshotReader) findVersion(key []byte) (v keyVersion, saved bool, err e
 // historyScanBatch is the number of versions that a scan of a snapshotReader reads at once.
 const historyScanBatch = 256
 
-// Scan reads the history in steps, and lays each step over the live keys of the same range.
+// Scan calls fn for the keys of the snapshot. It reads the history in batches, and lays each batch over the live keys
+// of the same range.
 func (r snapshotReader) Scan(prefix, from []byte, fn func(key, value []byte) bool) error {
 	if bytes.Compare(from, prefix) < 0 {
 		from = prefix
@@ -256,8 +266,8 @@ func (r snapshotReader) Scan(prefix, from []byte, fn func(key, value []byte) boo
 	return nil
 }
 
-// loadBatch returns the state with the old values of the keys in [from, next). If next is nil, that is all keys from
-// there.
+// loadBatch returns the live state, overlaid with the old values of the keys in [from, next). It chooses next, at which
+// the following batch begins. After the last batch, next is nil.
 func (r snapshotReader) loadBatch(prefix, from []byte) (layer *WriteLayer, next []byte, err error) {
 	layer = &WriteLayer{below: r.live}
 	var key []byte
@@ -270,7 +280,7 @@ func (r snapshotReader) loadBatch(prefix, from []byte) (layer *WriteLayer, next 
 			key = slices.Concat([]byte{tag}, versionedKey)
 			found = false
 
-			// A step ends only between two keys, never between the versions of one key.
+			// A batch ends only between two keys, never between the versions of one key.
 			if examined >= historyScanBatch {
 				next = key
 				return false, nil
@@ -290,7 +300,7 @@ func (r snapshotReader) loadBatch(prefix, from []byte) (layer *WriteLayer, next 
 	return layer, next, err
 }
 
-// overlayVersion gives key its old value in l. That is the version b, which the history has under k.
+// overlayVersion sets or deletes key in layer, as its version b says. k is the key of that version in the history.
 func (r snapshotReader) overlayVersion(layer *WriteLayer, key, k, b []byte) error {
 	v, err := decodeVersion(r.live, k, b)
 	if err != nil || !v.exists {
@@ -302,7 +312,7 @@ func (r snapshotReader) overlayVersion(layer *WriteLayer, key, k, b []byte) erro
 // historySkipMax is the number of unwanted versions in a row after which a new scan is cheaper than further steps.
 const historySkipMax = 16
 
-// loadInodes returns the state with the old values of the given inodes, which must be in ascending order.
+// loadInodes returns the live state, overlaid with the old values of the given inodes. inos must be in ascending order.
 func (r snapshotReader) loadInodes(inos []Ino) (*WriteLayer, error) {
 	layer := &WriteLayer{below: r.live}
 	err := r.eachInodeVersion(inos, func(ino Ino, k, b []byte) error {
@@ -312,7 +322,8 @@ func (r snapshotReader) loadInodes(inos []Ino) (*WriteLayer, error) {
 }
 
 // eachInodeVersion calls fn with the key and the value of each inode's first version from r.number on, if it has one.
-// inos must be in ascending order. One scan passes all inodes without history, so most need no search of their own.
+// inos must be in ascending order. The inodes share a scan, and a new one begins only after historySkipMax unwanted
+// versions in a row.
 func (r snapshotReader) eachInodeVersion(inos []Ino, fn func(ino Ino, k, b []byte) error) error {
 	dropBefore := func(ino Ino) {
 		i, _ := slices.BinarySearch(inos, ino)

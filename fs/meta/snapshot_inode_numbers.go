@@ -2,17 +2,17 @@ package meta
 
 import "dfs/net/fault"
 
-// inoSlot is bits 40 to 55 of an inode's number. It says where the inode belongs: to the live drive, to
-// one snapshot, or to the two kinds of inodes that snapshots need for themselves.
+// inoSlot is bits 40 to 55 of an inode's number. It says where the inode belongs: to the live drive, to one snapshot,
+// to the shadows, or to the snapshot directories. An inode of a snapshot has its live number, combined with the slot of
+// that snapshot.
 type inoSlot uint16
 
 const (
 	slotShift = 40
 
-	liveSlot   inoSlot = 0
-	shadowSlot inoSlot = 0xfffe // hidden files with the bytes that only snapshots hold
-	// the directories with the name SnapshotsName; the low bits are those of the parent
-	snapshotDirSlot inoSlot = 0xffff
+	liveSlot        inoSlot = 0
+	shadowSlot      inoSlot = 0xfffe // hidden files with the bytes that only snapshots hold
+	snapshotDirSlot inoSlot = 0xffff // directories named SnapshotsName; the low bits are the number of the parent
 )
 
 func (i Ino) slot() inoSlot {
@@ -25,7 +25,7 @@ func (i Ino) slot() inoSlot {
 // inoOf returns the number that the live inode i has in the slot.
 func (s inoSlot) inoOf(i Ino) Ino { return i | Ino(s)<<slotShift }
 
-// isSnapshot reports whether s may belong to a snapshot.
+// isSnapshot reports whether s is in the range of slots that snapshots get.
 func (s inoSlot) isSnapshot() bool { return s != liveSlot && s < shadowSlot }
 
 // nextFree returns the first slot after s that none of the snapshots uses. Slots are used in turn, so that kernels have
@@ -42,14 +42,15 @@ func (s inoSlot) nextFree(snapshots []Snapshot) inoSlot {
 	return s
 }
 
-// InSnapshot reports whether i belongs to a snapshot, or is the directory that lists snapshots. No op changes it.
+// InSnapshot reports whether i belongs to a snapshot, or is a snapshot directory. Such inodes are read-only.
 func (i Ino) InSnapshot() bool { return i.slot().isSnapshot() || i.slot() == snapshotDirSlot }
 
 // IsShadow reports whether i is a hidden file with bytes that only snapshots hold. Its Inode.Parent is the file that
 // had the bytes.
 func (i Ino) IsShadow() bool { return i.slot() == shadowSlot }
 
-// LiveIno returns the number that an inode of a snapshot has, or had, in the live drive.
+// LiveIno returns the number that an inode of a snapshot has, or had, in the live drive. It returns other numbers
+// unchanged.
 func LiveIno(i Ino) Ino {
 	if i.slot().isSnapshot() {
 		return i & (1<<slotShift - 1)
@@ -66,7 +67,7 @@ func (n *Inode) ShownIno() uint64 {
 	return uint64(n.shownSlot.inoOf(LiveIno(n.Ino)))
 }
 
-// Bare returns n without anything but its numbers and its type.
+// Bare returns a copy of n that has only its type and its numbers, Ino and ShownIno.
 func (n *Inode) Bare() Inode { return Inode{Ino: n.Ino, Type: n.Type, shownSlot: n.shownSlot} }
 
 func errInSnapshot(i Ino) error {

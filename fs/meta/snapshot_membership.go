@@ -5,18 +5,19 @@ import (
 	"slices"
 )
 
-// snapshotMembership finds out which snapshots contain an inode, by following its backlinks up to their top
-// directories.
+// snapshotMembership finds out which snapshots contain an inode. It follows the inode's backlinks, as they were in a
+// snapshot, up to the top directory of that snapshot.
 //
-// The history of inodes outside of a snapshot may be pruned, so their values in that snapshot can be wrong. A step up
-// therefore counts only if the directory has the entry. The history of an inode inside is whole, so no wrong value
-// makes it look like one outside.
+// The history of inodes outside of a snapshot may be pruned, so their backlinks in that snapshot can be wrong. A step
+// up therefore counts only if the directory really has the entry. The history of an inode inside the snapshot is
+// complete, so such an inode is never taken for one outside.
 type snapshotMembership struct {
 	state     stateReader
 	snapshots []Snapshot
-	cache     map[dirInSnapshot]bool
+	cache     map[dirInSnapshot]bool // the answers of containsDir
 }
 
+// dirInSnapshot is a directory as it was in the snapshot with the given number.
 type dirInSnapshot struct {
 	snapshot uint64
 	dir      Ino
@@ -37,11 +38,13 @@ func (sm *snapshotMembership) newestContaining(ino Ino, after, upto uint64) (uin
 
 	var n Inode
 	var found bool
-	validAfter := uint64(math.MaxUint64) // n holds for the snapshots after this number
+	validAfter := uint64(math.MaxUint64) // n is the inode's value in the snapshots after this number
 	for _, s := range slices.Backward(sm.snapshots) {
 		if s.Number <= after || s.Number > upto {
 			continue
 		}
+
+		// Read the inode again only if this snapshot has another version of it.
 		var err error
 		if s.Number <= validAfter {
 			if n, found, err = getInode(snapshotReader{sm.state, s.Number}, ino); err == nil {
@@ -60,7 +63,7 @@ func (sm *snapshotMembership) newestContaining(ino Ino, after, upto uint64) (uin
 	return 0, nil
 }
 
-// lastVersionBefore returns the number of the last version of a key before a snapshot, or 0.
+// lastVersionBefore returns the highest number below snapshot with which the history has a version of key, or 0.
 func (sm *snapshotMembership) lastVersionBefore(key []byte, snapshot uint64) (last uint64, err error) {
 	err = sm.state.Scan(versionPrefix(key), nil, func(k, _ []byte) bool {
 		_, n := splitVersionKey(k)
@@ -72,7 +75,8 @@ func (sm *snapshotMembership) lastVersionBefore(key []byte, snapshot uint64) (la
 	return last, err
 }
 
-// contains reports whether s contains n, which was read from s. If the names of a file are not known, it may.
+// contains reports whether s contains n, which was read from s. If a file has names without backlinks, the answer is
+// true, so that history is never pruned on a guess.
 func (sm *snapshotMembership) contains(s Snapshot, n *Inode) (bool, error) {
 	if n.Ino == s.Dir {
 		return true, nil
@@ -90,7 +94,8 @@ func (sm *snapshotMembership) contains(s Snapshot, n *Inode) (bool, error) {
 	return true, nil
 }
 
-// nameIn returns a name that n has in s, or the zero value if it finds none. complete says that it knows all names.
+// nameIn returns a name that n has below the top of s, or the zero value if it finds none. complete reports whether all
+// names of n have backlinks.
 func (sm *snapshotMembership) nameIn(s Snapshot, n *Inode) (name NameInDir, complete bool, err error) {
 	atSnapshot := snapshotReader{sm.state, s.Number}
 	links, complete, err := backlinks(atSnapshot, n)
@@ -110,12 +115,13 @@ func (sm *snapshotMembership) nameIn(s Snapshot, n *Inode) (name NameInDir, comp
 	return NameInDir{}, complete, err
 }
 
+// containsDir is contains for the directory with a live number. It caches its answers.
 func (sm *snapshotMembership) containsDir(s Snapshot, dir Ino) (in bool, err error) {
 	key := dirInSnapshot{s.Number, dir}
 	if in, known := sm.cache[key]; known {
 		return in, nil
 	}
-	sm.cache[key] = false // wrong values may form a cycle
+	sm.cache[key] = false // ends the recursion if wrong backlinks form a cycle
 	n, found, err := getInode(snapshotReader{sm.state, s.Number}, dir)
 	if found {
 		in, err = sm.contains(s, &n)

@@ -5,8 +5,9 @@ import (
 	"slices"
 )
 
-// snapshotPath is Path for an inode that is not in the live drive. For a shadow it returns the path of its file in the
-// newest snapshot that reads it. The path begins with the one that the top directory had when that snapshot was taken.
+// snapshotPath returns the path of an inode in a snapshot, or "" if it finds none. For a shadow it returns the path of
+// its file in the newest snapshot that reads the shadow. The path begins with Snapshot.Path, even if the top directory
+// has moved since.
 func (v *StateView) snapshotPath(ino Ino) (string, error) {
 	snapshots, err := v.Snapshots()
 	if err != nil {
@@ -35,7 +36,8 @@ func (v *StateView) snapshotPath(ino Ino) (string, error) {
 	return path.Join(s.Path, SnapshotsName, s.Name, relativePath), nil
 }
 
-// PathIn returns the path that a live inode has below the top of s, if s contains it.
+// PathIn returns the path that an inode has in s, relative to the top of s. ino is its live number. found is false if s
+// does not contain the inode.
 func (v *StateView) PathIn(s Snapshot, ino Ino) (relativePath string, found bool, err error) {
 	if s.Omits(ino) {
 		return "", false, nil
@@ -59,7 +61,8 @@ func (sm *snapshotMembership) pathIn(s Snapshot, ino Ino) (relativePath string, 
 	return relativePath, true, nil
 }
 
-// fileOfShadow returns the file of a shadow, and the number of its snapshot. Both are 0 if the shadow is gone.
+// fileOfShadow returns the file whose old bytes a shadow holds, and the number of the snapshot for which it holds them.
+// Both are 0 if the shadow is gone.
 func (v *StateView) fileOfShadow(ino Ino) (file Ino, snapshot uint64, err error) {
 	n, _, err := getInode(v.r, ino)
 	if err != nil {

@@ -11,16 +11,16 @@ import (
 	"dfs/net/wire"
 )
 
-// PruneHistory drops history that no snapshot needs; a HistoryPruner finds it. One op does limited work: repeat it
-// while Result.More is true. It skips versions and shadows that are gone.
+// PruneHistory drops history that no snapshot needs, as a HistoryPruner has planned. It skips versions and shadows that
+// are gone. The op is bounded: repeat it while Result.More is true.
 type PruneHistory struct {
-	Versions [][]byte // their keys, without the prefix of the history
+	Versions [][]byte // the keys of the versions to delete, without the prefix of the history
 	Shadows  []ShadowMerge
 }
 
-// ShadowMerge is the future of the shadow of File for the snapshot Number. Into is the newest snapshot that
-// needs it, or 0 if there is none. The records that this snapshot sees move to its shadow, and the others are freed.
-// The remaining shadow gets the given Layout.
+// ShadowMerge says what becomes of the shadow that File has for the snapshot Number. Into is the newest snapshot that
+// still needs the shadow, or 0 if there is none. The records that Into sees move to the shadow for Into, and the others
+// are freed. If Into equals Number, the shadow stays and gets Layout. A shadow that the merge creates gets Layout too.
 type ShadowMerge struct {
 	File         Ino
 	Number, Into uint64
@@ -58,7 +58,7 @@ func (a *opApplier) pruneHistory(op PruneHistory) (Result, error) {
 	for _, k := range op.Versions {
 		k = append(keyPrefix('H'), k...)
 
-		// A version that fills a whole value goes on under a second key.
+		// A version that fills a whole value continues under a second key.
 		b, found, err := a.tx.Get(k)
 		if err == nil && len(b) == kv.MaxValue {
 			err = a.tx.Delete(overflowKey(k))
@@ -85,8 +85,9 @@ func (a *opApplier) pruneHistory(op PruneHistory) (Result, error) {
 	return Result{}, nil
 }
 
-// validMerges leaves out the merges into a snapshot that was deleted since they were found. Records of different ages
-// may have been joined then, and would displace those in its shadow. The pass after the deletion judges them again.
+// validMerges returns the merges without those into a snapshot that was deleted after they were planned. Records of
+// different ages may have been joined since the deletion, and would displace the records in the shadow for that
+// snapshot. The pass that follows the deletion plans these merges again.
 func (a *opApplier) validMerges(merges []ShadowMerge) ([]ShadowMerge, error) {
 	formatLevel, err := a.inodeFormat.levelIn(a.tx)
 	if err != nil || formatLevel < level.Homes || len(merges) == 0 {
@@ -99,7 +100,8 @@ func (a *opApplier) validMerges(merges []ShadowMerge) ([]ShadowMerge, error) {
 	}), err
 }
 
-// mergeShadow carries out m for up to budget records.
+// mergeShadow carries out m for up to budget records, and subtracts their number from budget. It reports whether
+// records remain.
 func (a *opApplier) mergeShadow(m ShadowMerge, budget *int) (more bool, err error) {
 	if m.Into > m.Number {
 		return false, fault.New("prune", fault.Invalid, "snapshot %d is after %d", m.Into, m.Number)

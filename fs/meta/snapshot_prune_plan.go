@@ -9,20 +9,21 @@ import (
 	"dfs/blockstore/placement"
 )
 
-// HistoryPruner walks over the history, and finds the parts that no snapshot needs. Ops save history for the whole
-// drive, so these are the parts outside of the snapshots' trees, and those of deleted snapshots. The zero value is
-// ready.
+// HistoryPruner finds the versions and shadows that no snapshot needs, and plans the PruneHistory ops that drop them.
+// Ops save history for the whole drive, so history is unneeded if it lies outside of the snapshots' trees, or if its
+// snapshots were deleted. The zero value is ready.
 //
-// A verdict holds until a snapshot is deleted. So a pass only judges the history that is newer than the previous pass,
-// or that a deleted snapshot has needed. Only for the latter must it read all history; see Follow.
+// The pruner works in passes, and Next takes one step of a pass. History that a pass has kept stays needed until a
+// snapshot is deleted. So a pass checks only the history that is newer than the previous pass, or that a deleted
+// snapshot has needed. Only for the latter must it read all history; see Follow.
 type HistoryPruner struct {
 	lastPass    prunePass // the last complete pass
-	currentPass prunePass // the one in progress
-	resumeKey   []byte    // where it goes on; nil before its first step
+	currentPass prunePass // the pass in progress
+	resumeKey   []byte    // where the current pass continues; nil before its first step
 
-	onlyPendingKeys bool     // the pass needs only these keys:
-	pendingKeys     []string // the history that is newer than the previous pass
-	pendingUpTo     uint64   // the list is complete up to this log index
+	onlyPendingKeys bool     // pendingKeys is complete, so the pass needs no scan unless a snapshot was deleted
+	pendingKeys     []string // keys of the versions and shadows that are newer than the previous pass
+	pendingUpTo     uint64   // the log index up to which pendingKeys was collected
 }
 
 // Follow lets the next pass read only the history that has changed, if no snapshot has been deleted. Call it before
@@ -36,7 +37,7 @@ func (p *HistoryPruner) Follow(changes *SnapshotChangeTracker) {
 	p.onlyPendingKeys = !everything && p.lastPass.index > 0
 }
 
-// prunePass is the state in which a pass began.
+// prunePass is the log index at which a pass began, and the numbers of the snapshots at that index.
 type prunePass struct {
 	index     uint64
 	snapshots []uint64
@@ -45,7 +46,8 @@ type prunePass struct {
 // pruneStepMax is the number of versions or shadows that one step reads.
 const pruneStepMax = 4 * DropMax
 
-// Next takes one step. The caller must apply op completely, or else go on with a new HistoryPruner. done ends a pass.
+// Next takes one step, and returns the op for it. done reports that the step has ended a pass. The caller must apply op
+// completely, or else continue with a new HistoryPruner.
 func (p *HistoryPruner) Next(v *StateView) (op PruneHistory, done bool, err error) {
 	snapshots, err := readSnapshots(v.r)
 	if err != nil {
@@ -53,7 +55,7 @@ func (p *HistoryPruner) Next(v *StateView) (op PruneHistory, done bool, err erro
 	}
 
 	if p.resumeKey == nil {
-		// shadows come first, because they hold the space
+		// Shadows come first, because they hold the space.
 		p.currentPass = prunePass{index: v.index}
 		p.resumeKey = keyPrefix('Y')
 		for _, s := range snapshots {
@@ -61,7 +63,7 @@ func (p *HistoryPruner) Next(v *StateView) (op PruneHistory, done bool, err erro
 		}
 	}
 
-	// History that a deleted snapshot has needed must be judged again.
+	// History that a deleted snapshot has needed must be checked again.
 	deletedSnapshots := slices.DeleteFunc(slices.Clone(p.lastPass.snapshots), func(n uint64) bool {
 		_, stays := slices.BinarySearch(p.currentPass.snapshots, n)
 		return stays
@@ -97,11 +99,11 @@ func (p *HistoryPruner) Outdated(v *StateView) (bool, error) {
 		snapshots[len(oldSnapshots)-1].Number != oldSnapshots[len(oldSnapshots)-1]), err
 }
 
-// pruneCandidateFilter reports whether a part of the history must be judged. It was saved at a log index, for the
-// snapshots with numbers in (after, upto].
+// pruneCandidateFilter reports whether a pass must check a version or a shadow. That was saved at the log index
+// "index", and serves the snapshots with numbers in (after, upto].
 type pruneCandidateFilter func(index, after, upto uint64) bool
 
-// planPendingKeys judges the next of the listed keys.
+// planPendingKeys returns the op for the next of p.pendingKeys, and removes these from the list.
 func (p *HistoryPruner) planPendingKeys(membership *snapshotMembership) (op PruneHistory, err error) {
 	for n := 0; len(p.pendingKeys) > 0 && n < pruneStepMax && err == nil; n++ {
 		if len(op.Versions) == pruneVersionsMax || len(op.Shadows) == pruneShadowsMax {
@@ -116,7 +118,7 @@ func (p *HistoryPruner) planPendingKeys(membership *snapshotMembership) (op Prun
 	return op, err
 }
 
-// planKey adds the version or shadow under a key to op, if it is still there and needs an op.
+// planKey adds the version or shadow under the key k to op, if it still exists and must be dropped or merged.
 func (sm *snapshotMembership) planKey(k []byte, op *PruneHistory) error {
 	b, found, err := sm.state.Get(k)
 	if err != nil || !found || bytes.HasPrefix(k, overflowKey(keyPrefix('H'))) {
@@ -148,11 +150,11 @@ func (sm *snapshotMembership) planKey(k []byte, op *PruneHistory) error {
 	return err
 }
 
-// planShadowMerges judges the next shadows.
+// planShadowMerges returns the merges for the next shadows from p.resumeKey on, and advances that key.
 func (p *HistoryPruner) planShadowMerges(
 	membership *snapshotMembership, needsCheck pruneCandidateFilter,
 ) (list []ShadowMerge, err error) {
-	// The first kind of versions.
+	// After the last shadow, the pass continues with the versions. Those of extended attributes sort first.
 	next := append(keyPrefix('H'), 'a')
 	examined := 0
 	err = scan(membership.state, keyPrefix('Y'), p.resumeKey, func(k, b []byte) (more bool, err error) {
@@ -175,8 +177,9 @@ func (p *HistoryPruner) planShadowMerges(
 	return list, err
 }
 
-// findUnneededVersions judges the next versions. It stops only between two keys, because the snapshots that read a
-// version follow from the version before it.
+// findUnneededVersions returns the keys of the next unneeded versions from p.resumeKey on, and advances that key. A
+// step always begins with the first version of a key, because the snapshots that read a version follow from the version
+// before it.
 func (p *HistoryPruner) findUnneededVersions(
 	membership *snapshotMembership, needsCheck pruneCandidateFilter,
 ) (list [][]byte, err error) {
@@ -213,8 +216,8 @@ func (p *HistoryPruner) findUnneededVersions(
 	return list, err
 }
 
-// BytesHeldBy returns how many bytes only the given snapshots hold, without their copies. Deleting these snapshots
-// frees them, except for those that a copy within the drive shares.
+// BytesHeldBy returns how many bytes only the given snapshots hold, counted without replicas. Deleting these snapshots
+// frees the bytes, except for those that a clone shares.
 func (v *StateView) BytesHeldBy(snapshots []Snapshot) (size int64, err error) {
 	membership, err := v.membershipExcluding(snapshots)
 	if err != nil || len(snapshots) == 0 {
@@ -227,6 +230,7 @@ func (v *StateView) BytesHeldBy(snapshots []Snapshot) (size int64, err error) {
 			return false, err
 		}
 
+		// A shadow is freed except for the records that the newest remaining snapshot sees.
 		neededBy, err := membership.newestContaining(s.file, 0, s.number)
 		if err != nil || neededBy == s.number {
 			return true, err
@@ -247,7 +251,7 @@ func (v *StateView) BytesHeldBy(snapshots []Snapshot) (size int64, err error) {
 	return size, err
 }
 
-// planMerge returns the future of a shadow, and whether that needs an op.
+// planMerge returns what becomes of a shadow. needed is false if the shadow stays as it is.
 func (sm *snapshotMembership) planMerge(
 	s shadowIndexEntry,
 ) (m ShadowMerge, needed bool, err error) {
@@ -263,9 +267,9 @@ func (sm *snapshotMembership) planMerge(
 	return m, m.Into != m.Number || m.Layout != n.Layout, err
 }
 
-// shadowLayout returns the layout that a file's shadow should have instead of its present one. That is the file's. If
-// the file is gone, and had the redundancy of its directory, it is the one that this directory, or the next above, has
-// now.
+// shadowLayout returns the layout that the shadow of a file should have. While the file has a name, that is the file's
+// layout. If the file is gone, and had the redundancy of its directory, the shadow follows the present redundancy of
+// the nearest surviving directory. Otherwise the result is current.
 func (sm *snapshotMembership) shadowLayout(
 	snapshot uint64, file Ino, current placement.Layout,
 ) (placement.Layout, error) {

@@ -11,14 +11,15 @@ import (
 	"dfs/net/fault"
 )
 
-// snapshotAwareReader is a reader that also has the keys of the inodes in snapshots. So all queries of a
-// StateView work for them. Only the maps of files need their own code (records).
+// snapshotAwareReader reads the state as if the inodes of snapshots had keys of their own. It answers for such a key
+// from the history. So all queries of a StateView also work in snapshots. Only the maps of files need their own code,
+// in eachLiveRecord.
 type snapshotAwareReader struct {
 	stateReader
-	// logged is the state without a mount's own changes on top. Those have saved no history, and would show in
-	// snapshots.
+	// logged is the state below a mount's overlay. Snapshots are read from it, because the overlay has saved no
+	// history, and its changes would show in them.
 	logged         stateReader
-	cachedSnapshot Snapshot // the snapshot read last, cached
+	cachedSnapshot Snapshot // the last result of the method snapshot
 }
 
 var _ kv.Reader = (*snapshotAwareReader)(nil)
@@ -61,7 +62,7 @@ func slotOfKey(key []byte) inoSlot {
 	return Ino(uint64At(key, 2)).slot()
 }
 
-// inSlot returns a copy of a key, in which its inode is in the given slot.
+// inSlot returns a copy of a key with its inode moved to the slot s, or nil if the key is too short to name an inode.
 func inSlot(key []byte, s inoSlot) []byte {
 	if len(key) < 10 {
 		return nil
@@ -71,8 +72,9 @@ func inSlot(key []byte, s inoSlot) []byte {
 	return key
 }
 
-// valueInSnapshot returns the value of a key as s shows it. An entry of a directory names its inode in the slot of s.
-// That of an excluded directory looks like a removed one, which keeps its place for others with the same hash.
+// valueInSnapshot returns the value of a key as s shows it. Only directory entries differ: they name their inodes in
+// the slot of s. The entry of an excluded directory becomes an empty value, like a removed name, so that a look-up
+// still finds later names with the same hash.
 func (s Snapshot) valueInSnapshot(key, value []byte) ([]byte, error) {
 	if key[1] != 'd' || len(value) == 0 {
 		return value, nil
@@ -119,7 +121,7 @@ func (r *snapshotAwareReader) Scan(prefix, from []byte, fn func(key, value []byt
 		})
 }
 
-// readInode is getInode, also for an inode in a snapshot.
+// readInode returns an inode as programs see it, also if it is in a snapshot, and whether it exists.
 func (r *snapshotAwareReader) readInode(ino Ino) (Inode, bool, error) {
 	n, found, err := getInode(r, ino)
 	if err == nil && found && ino.slot() == snapshotDirSlot {
@@ -136,7 +138,7 @@ func (r *snapshotAwareReader) readInode(ino Ino) (Inode, bool, error) {
 	return n, true, nil
 }
 
-// showInode turns a stored inode into the one that s shows. It returns false if s leaves the inode out.
+// showInode changes the stored inode n into the one that s shows. It returns false if s leaves the inode out.
 func (s *Snapshot) showInode(n *Inode) bool {
 	if n.Type == Dir {
 		if s.Omits(LiveIno(n.Ino)) {
@@ -159,8 +161,8 @@ func (s *Snapshot) showInode(n *Inode) bool {
 	return true
 }
 
-// requireReadOnlyInode is opApplier.requireInode for an inode that the op does not change, and that may be in a
-// snapshot.
+// requireReadOnlyInode returns an inode that the op does not change, or fault.Stale. Unlike requireInode, it accepts an
+// inode in a snapshot.
 func (a *opApplier) requireReadOnlyInode(ino Ino) (*loadedInode, error) {
 	if !ino.InSnapshot() {
 		return a.requireInode(ino)
@@ -173,14 +175,15 @@ func (a *opApplier) requireReadOnlyInode(ino Ino) (*loadedInode, error) {
 	return &loadedInode{Inode: n}, err
 }
 
-// extentRecordWithOwner is a record, and the inode whose map has it.
+// extentRecordWithOwner is a record, and the inode whose map has it. For a file in a snapshot, that may be the live
+// file or a shadow.
 type extentRecordWithOwner struct {
 	owner Ino
 	storedFileExtent
 }
 
 // eachLiveRecord calls fn, in order, for the records of n that overlap [off, end) and are not doomed, until fn returns
-// false.
+// false. n may be in a snapshot.
 func (r *snapshotAwareReader) eachLiveRecord(n *Inode, off, end int64, fn func(extentRecordWithOwner) bool) error {
 	truncations, err := loadTruncations(r, n)
 	if err != nil {
@@ -192,7 +195,8 @@ func (r *snapshotAwareReader) eachLiveRecord(n *Inode, off, end int64, fn func(e
 		more = rec.Off < end && (truncations.isDoomed(rec.storedFileExtent) || fn(rec))
 		return more
 	}
-	// In a snapshot this finds only inline bytes.
+
+	// This scan finds all records of a live file. Of a file in a snapshot, it finds only the inline bytes.
 	err = scanRecords(r, n, off, func(rec storedFileExtent) bool { return visit(extentRecordWithOwner{n.Ino, rec}) })
 	if err != nil || !more || !n.Ino.slot().isSnapshot() || n.isAllInline() {
 		return err
@@ -240,7 +244,9 @@ func mergeMaps(r stateReader, maps []Ino, snapshot uint64, off, end int64, fn fu
 				return err
 			}
 		}
-		// Records beyond upto wait for the next round, because another map may have earlier ones that are not read yet.
+
+		// Records beyond readUpTo wait for the next round, because another map may have earlier ones that are not read
+		// yet.
 		slices.SortFunc(list, func(x, y extentRecordWithOwner) int { return cmp.Compare(x.End(), y.End()) })
 		for _, rec := range list {
 			if rec.End() <= readUpTo && !fn(rec) {
@@ -252,8 +258,8 @@ func mergeMaps(r stateReader, maps []Ino, snapshot uint64, off, end int64, fn fu
 	return nil
 }
 
-// snapshotDirOf returns the directory with the snapshots of dir, if name asks for it. It returns fault.NotExist
-// otherwise.
+// snapshotDirOf returns the snapshot directory to which a name in dir leads: SnapshotsName, or a RemovedSnapshotsName
+// in the root. For other names, and if there are no snapshots, the error is fault.NotExist.
 func (v *StateView) snapshotDirOf(dir Ino, name string) (Inode, error) {
 	if IsRemovedSnapshotsName(dir, name) {
 		return v.snapshotDirOfRemoved(name)

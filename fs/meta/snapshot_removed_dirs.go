@@ -7,24 +7,25 @@ import (
 	"dfs/net/fault"
 )
 
-// The root shows the snapshots of a removed directory under a name of their own, which listings leave
-// out like SnapshotsName. The directories that once protected them may be gone too, so only root and the owner of the
-// removed directory may enter there.
+// The snapshots of a removed directory stay reachable in the root, under a name like ".snapshots-1234". Listings leave
+// that name out, like SnapshotsName. The directories that once protected these snapshots may be gone too, so only root
+// and the owner of the removed directory may enter.
 
 const removedSnapshotsPrefix = SnapshotsName + "-"
 
-// RemovedSnapshotsName returns the name in the root under which the snapshots of dir are, once dir is removed.
+// RemovedSnapshotsName returns the name in the root that leads to the snapshots of dir, once dir is removed.
 func RemovedSnapshotsName(dir Ino) string {
 	return removedSnapshotsPrefix + strconv.FormatUint(uint64(dir), 10)
 }
 
-// IsRemovedSnapshotsName reports whether a name may lead to such snapshots. No Change says when it begins or ends to do
-// so.
+// IsRemovedSnapshotsName reports whether a name in dir has the form of a RemovedSnapshotsName. A mount must not cache
+// such a name, because no Change reports when it appears or disappears.
 func IsRemovedSnapshotsName(dir Ino, name string) bool {
 	return dir == Root && strings.HasPrefix(name, removedSnapshotsPrefix)
 }
 
-// closeIfRemoved closes a snapshot directory to other users if its directory is removed, and moves it into the root.
+// closeIfRemoved makes a snapshot directory private to its owner, and a child of the root, if the directory whose
+// snapshots it lists is removed. It changes only the given copy of the inode.
 func closeIfRemoved(r stateReader, snapshotDir *Inode) error {
 	dir, _, err := getInode(r, snapshotDir.Parent)
 	if err == nil && dir.Nlink == 0 {
@@ -38,7 +39,8 @@ func closeIfRemoved(r stateReader, snapshotDir *Inode) error {
 func (v *StateView) snapshotDirOfRemoved(name string) (Inode, error) {
 	dir, _ := strconv.ParseUint(strings.TrimPrefix(name, removedSnapshotsPrefix), 10, slotShift)
 
-	// The comparison refuses a name that is no number, and other spellings of the number.
+	// The comparison refuses a name that is no number, and other spellings of the number. readInode changes Parent only
+	// if the directory is removed, so the name leads nowhere before that.
 	if RemovedSnapshotsName(Ino(dir)) == name {
 		if n, found, err := v.r.readInode(snapshotDirSlot.inoOf(Ino(dir))); err != nil ||
 			(found && n.Parent != Ino(dir)) {

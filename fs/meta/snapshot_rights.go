@@ -7,10 +7,12 @@ import (
 	"dfs/net/fault"
 )
 
-// Closing a file closes it in snapshots too. A reader of a snapshot needs the rights that the file has there, and those
-// that it would take to read the file now. DESIGN.md gives the reasons.
+// A user who loses the right to read a file also loses it for that file in snapshots. The file is then called closed to
+// the user. So a reader of a snapshot needs the rights that the file has there, and also those that it would take to
+// read the file now. DESIGN.md gives the reasons.
 
-// May reports whether a user has all rights of want to n. It does not check the search of the directories above n.
+// May reports whether a user has all rights of want to n. It does not check the right to search the directories above
+// n.
 func (v *StateView) May(user acl.Subject, n Inode, want uint32) (bool, error) {
 	if user.UID == 0 {
 		return true, nil
@@ -32,11 +34,11 @@ type ClosureVerdict struct {
 	Consulted []Ino // the live inodes on which the verdict depends
 }
 
-// ClosedSince reports whether n is in a snapshot, and has been closed to a user since. It is never closed to root or to
-// its owner in the snapshot. The caller checks the rights that n and its directories have in the snapshot.
+// ClosedSince reports whether n is in a snapshot, and has been closed to a user since. It is never closed to root, or
+// to its owner in the snapshot. The caller must check the rights that n and its directories have in the snapshot.
 //
-// A right that was required in the snapshot too is not checked again. So a user whose groups are unknown loses nothing
-// while rights and places stay the same.
+// A right that the snapshot requires too is not checked again, because the caller has checked it. So a user whose
+// groups are unknown here loses no access as long as the rights and the place of the file stay the same.
 func (v *StateView) ClosedSince(user acl.Subject, n Inode) (ClosureVerdict, error) {
 	if !n.Ino.slot().isSnapshot() || user.UID == 0 || user.UID == n.UID {
 		return ClosureVerdict{}, nil
@@ -54,13 +56,14 @@ func (v *StateView) ClosedSince(user acl.Subject, n Inode) (ClosureVerdict, erro
 	return ClosureVerdict{Closed: closed, Consulted: check.consulted}, err
 }
 
-// closureCheck is one call of ClosedSince.
+// closureCheck is the state of one call of ClosedSince.
 type closureCheck struct {
 	view      *StateView
 	snapshot  Snapshot
-	consulted []Ino
+	consulted []Ino // see ClosureVerdict.Consulted
 }
 
+// isClosed reports whether the user lacks a right that n requires now, and did not require in the snapshot.
 func (c *closureCheck) isClosed(user acl.Subject, n Inode) (bool, error) {
 	standIns, err := c.standInsOf(n)
 	if err != nil {
@@ -87,7 +90,8 @@ func (c *closureCheck) isClosed(user acl.Subject, n Inode) (bool, error) {
 		}
 	}
 
-	// The user has passed one of the paths in the snapshot, but it is unknown which.
+	// The user has reached n by one of its paths in the snapshot, but it is unknown by which. So each of these paths
+	// must require all the rights that the user seems to lack on some present path.
 	links, err := c.linksInSnapshot(n)
 	if err != nil {
 		return false, err
@@ -115,7 +119,8 @@ func allAmong(rights, passed []acl.RequiredRight) bool {
 	return true
 }
 
-// requiredRights returns a right to n, and the rights to search dir and all directories above it.
+// requiredRights returns the rights that it takes to use n through dir: the given right to n itself, and the right to
+// search dir and each directory above it.
 func (c *closureCheck) requiredRights(n Inode, right uint32, dir Ino) ([]acl.RequiredRight, error) {
 	perms, err := c.view.Access(n)
 	if err != nil {
@@ -133,7 +138,8 @@ func (c *closureCheck) requiredRights(n Inode, right uint32, dir Ino) ([]acl.Req
 		}
 		dir = parentOrNone(d)
 
-		// The path of a snapshot leads through its live top, whose changes count like those of any other directory.
+		// The path into a snapshot leads through the snapshot directory and the live top. Their rights are left out
+		// here, so that a change of the top's rights counts like that of any other directory.
 		if d.Ino.slot() == snapshotDirSlot || (d.Ino == c.snapshot.Dir && n.Ino.InSnapshot()) {
 			continue
 		}
@@ -179,8 +185,8 @@ func dirsOfLinks(links []backlink) []Ino {
 	return slices.Compact(dirs)
 }
 
-// linksInSnapshot returns the places of the names that n has in the snapshot. Their directories have the numbers of the
-// snapshot.
+// linksInSnapshot returns the backlinks of the names that n has inside the snapshot. Their directories have inode
+// numbers of the snapshot.
 func (c *closureCheck) linksInSnapshot(n Inode) (inside []backlink, _ error) {
 	if n.Type == Dir {
 		return []backlink{{dir: n.Parent, cursor: n.backlink.cursor}}, nil
@@ -192,6 +198,7 @@ func (c *closureCheck) linksInSnapshot(n Inode) (inside []backlink, _ error) {
 
 	membership := newSnapshotMembership(c.view.r.logged, nil)
 	for _, l := range links {
+		// Only a file with several names can have one outside of the snapshot.
 		isInside := true
 		if n.Nlink > 1 {
 			isInside, err = membership.containsDir(c.snapshot, l.dir)

@@ -2,16 +2,19 @@ package meta
 
 import "dfs/fs/acl"
 
-// standIn is the live inode by whose rights an inode of a snapshot is judged: that inode itself, or its successor, or
-// its nearest surviving directory.
+// standIn is the live inode whose present rights decide who may read an inode of a snapshot. It is the first of these
+// that exists:
+//   - the same inode, if it still has a name;
+//   - its successor, which has taken its name, as in an editor's save;
+//   - the nearest surviving directory above it.
 type standIn struct {
 	Inode
 	right      uint32 // the right that readers need to it
-	isAncestor bool   // it is that directory
+	isAncestor bool   // it is the nearest surviving directory
 }
 
-// standInsOf returns the stand-in of n. An inode that is gone has one for each of its known names in the snapshot, and
-// a directory always has exactly one.
+// standInsOf returns the stand-ins of n. A file that is gone has one for each of its known names in the snapshot. All
+// other inodes have exactly one.
 func (c *closureCheck) standInsOf(n Inode) (standIns []standIn, _ error) {
 	live, err := c.liveInode(LiveIno(n.Ino))
 	if err != nil || live.Nlink > 0 {
@@ -36,7 +39,8 @@ func (c *closureCheck) standInsOf(n Inode) (standIns []standIn, _ error) {
 	return standIns, nil
 }
 
-// standInAt returns the stand-in for one name of n, which is gone.
+// standInAt returns the stand-in of n, which is gone, for its name at l: the successor under that name, or else a
+// directory.
 func (c *closureCheck) standInAt(l backlink, n Inode) (standIn, error) {
 	oldDir, err := c.view.Stat(l.dir)
 	if err != nil {
@@ -55,7 +59,9 @@ func (c *closureCheck) standInAt(l backlink, n Inode) (standIn, error) {
 	if err != nil {
 		return standIn{}, err
 	}
-	if dir.isAncestor && n.Type == Dir { // saves replace no directories, so a deleted tree needs no names
+
+	// Saves replace no directories, so a directory in a deleted tree has no successor.
+	if dir.isAncestor && n.Type == Dir {
 		return ancestor, nil
 	}
 
@@ -64,6 +70,7 @@ func (c *closureCheck) standInAt(l backlink, n Inode) (standIn, error) {
 		return ancestor, err
 	}
 
+	// The successor has the name now, or had it and has moved on.
 	var successor Inode
 	if !dir.isAncestor {
 		successor, err = c.liveChild(dir.Inode, entry.name)
@@ -77,8 +84,8 @@ func (c *closureCheck) standInAt(l backlink, n Inode) (standIn, error) {
 	return standIn{Inode: successor, right: acl.MayRead}, err
 }
 
-// asAncestor turns the stand-in of oldDir into that of the files which were deleted from it. Their readers must be able
-// to list it, unless its rights are still those of the snapshot.
+// asAncestor returns the stand-in for the files that were deleted from oldDir. dir is the stand-in of oldDir itself.
+// Readers must be able to search dir, and also to list it if its rights have changed since the snapshot.
 func (c *closureCheck) asAncestor(dir standIn, oldDir Inode) (standIn, error) {
 	if dir.isAncestor {
 		return dir, nil
@@ -120,7 +127,7 @@ func (c *closureCheck) ancestorAfterMove(n, oldDir Inode) (standIn, error) {
 	return standIn{}, nil
 }
 
-// lastDirOf returns the directory in which the newest snapshot has an inode that is gone, or 0.
+// lastDirOf returns the last directory in which the history shows an inode that is gone, or 0.
 func (c *closureCheck) lastDirOf(ino Ino) (dir Ino, _ error) {
 	err := c.eachLaterValue(inodeKey(ino), func(value []byte) error {
 		n, err := decodeInode(ino, value)
@@ -136,7 +143,8 @@ func (c *closureCheck) lastDirOf(ino Ino) (dir Ino, _ error) {
 	return dir, err
 }
 
-// eachLaterValue calls fn with the former values of a key, from that in the snapshot on.
+// eachLaterValue calls fn with the values that the history has of a key from c.snapshot on, the oldest first. It skips
+// absent and empty values.
 func (c *closureCheck) eachLaterValue(key []byte, fn func(value []byte) error) error {
 	logged := c.view.r.logged
 	return scan(logged, versionPrefix(key), versionKey(key, c.snapshot.Number), func(k, b []byte) (bool, error) {
@@ -148,14 +156,14 @@ func (c *closureCheck) eachLaterValue(key []byte, fn func(value []byte) error) e
 	})
 }
 
-// liveInode returns the present state of an inode. Its Nlink is 0 if it is gone.
+// liveInode returns the present state of an inode, and notes it as consulted. Its Nlink is 0 if it is gone.
 func (c *closureCheck) liveInode(ino Ino) (Inode, error) {
 	c.consulted = append(c.consulted, ino)
 	n, _, err := getInode(c.view.r, ino)
 	return n, err
 }
 
-// liveChild is liveInode for a name.
+// liveChild is liveInode for the inode that has a name in dir now.
 func (c *closureCheck) liveChild(dir Inode, name string) (Inode, error) {
 	entry, found, err := findDent(c.view.r, &dir, name)
 	if err != nil || !found {
@@ -199,8 +207,8 @@ func (c *closureCheck) followSaves(ino Ino) (Inode, error) {
 }
 
 // trashEntryOf returns an entry of the trash that names n, or the zero value. The trash has no index by inode. But the
-// entry is usually from the last change of n, or precedes it by as little as a delayed atime. So the search goes back
-// from there in growing steps.
+// entry is usually from the last change of n, or from shortly before if a delayed atime has followed. So the search
+// goes back from that change in growing steps.
 func trashEntryOf(r stateReader, n *Inode) (found TrashEntry, _ error) {
 	retentions, err := trashRetentions(r)
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 	"dfs/net/wire"
 )
 
-// SchedulePeriod is a length of time in a schedule. The numbers are stored.
+// SchedulePeriod is an interval at which a schedule takes snapshots. The numbers are stored.
 type SchedulePeriod int
 
 const (
@@ -27,11 +27,11 @@ var periodNames = [periodCount]string{"hourly", "daily", "weekly", "monthly"}
 // Limits of schedules. They are part of the format.
 const (
 	RetentionMax = 1000 // snapshots of one SchedulePeriod
-	SchedulesMax = 1024 // of a drive
+	SchedulesMax = 1024 // schedules of a drive
 )
 
-// SnapshotRetention says, for each SchedulePeriod, of how many of them a snapshot is kept. The zero value is no
-// schedule.
+// SnapshotRetention says, for each SchedulePeriod, for how many of the last such periods a snapshot is kept. The zero
+// value means no schedule.
 type SnapshotRetention [periodCount]uint32
 
 // String returns r as ParseRetention reads it.
@@ -80,14 +80,14 @@ func ParseRetention(text string) (r SnapshotRetention, err error) {
 	return r, nil
 }
 
-// SnapshotSchedule says that the leader takes snapshots of a directory, and how many it keeps. As an op it replaces the
-// schedule of Dir, or with a zero Keep removes it; then Dir may be gone.
+// SnapshotSchedule makes the leader take snapshots of a directory, and says how many it keeps. As an op it replaces the
+// schedule of Dir. With a zero Keep it removes the schedule, even if Dir is gone.
 //
 // Errors: those of TakeSnapshot for Dir, Invalid (more than RetentionMax), TooBig (the drive has SchedulesMax).
 type SnapshotSchedule struct {
 	Dir  Ino
 	Path string // of Dir when the schedule was set
-	Time Time   // and that moment; or the end of a period whose snapshot a person has removed
+	Time Time   // when the schedule was set, or the end of a period whose snapshot a person has removed
 	Keep SnapshotRetention
 	// Yields lets a full drive delete the scheduled snapshots of Dir, except the newest. Since level.OnlyCopy.
 	Yields bool `json:",omitempty"`

@@ -11,18 +11,19 @@ import (
 	"dfs/net/wire"
 )
 
-// Each record has the number of the newest snapshot at the time when a program wrote its bytes
-// (storedFileExtent.bornAfter). Later snapshots see the record. When a program overwrites or deletes such a piece, its
-// record moves to a shadow: a hidden file with the pieces that one file had in one snapshot. So the map of a file in
-// snapshot s consists of the records born before s, in the live file and in its shadows from s on. Shadows have
-// ordinary maps, and all background work covers them.
+// A shadow is a hidden file with the pieces that one file had in one snapshot, and has lost since.
+//
+// Each record of a map stores bornAfter: the number of the newest snapshot at the time when a program wrote its bytes.
+// Snapshots with higher numbers see the record. When a program overwrites or deletes a piece that a snapshot sees, the
+// record moves to a shadow. So the map of a file in snapshot s consists of the records born before s, both in the live
+// file and in its shadows from s on. Shadows have ordinary maps, so all background work covers them.
 
-// shadowIndexEntry is an entry of the index of shadows.
+// shadowIndexEntry leads from a file and a snapshot to their shadow.
 type shadowIndexEntry struct {
 	file   Ino
-	number uint64 // of the newest snapshot that sees its records
-	ino    Ino
-	index  uint64 // of the log entry that created it
+	number uint64 // of the newest snapshot that sees the shadow's records
+	ino    Ino    // of the shadow
+	index  uint64 // of the log entry that created the shadow
 }
 
 func shadowPrefix(file Ino) []byte               { return appendUint64(keyPrefix('Y'), uint64(file)) }
@@ -39,7 +40,7 @@ func decodeShadow(k, b []byte) (shadowIndexEntry, error) {
 	return s, wrapCorrupt("shadow", d.Done())
 }
 
-// shadowsFrom returns the shadows of a file from a snapshot's number on.
+// shadowsFrom returns the shadows that a file has for the given snapshot and for all later ones.
 func shadowsFrom(r stateReader, file Ino, snapshot uint64) (list []Ino, err error) {
 	err = scan(r, shadowPrefix(file), shadowKey(file, snapshot), func(k, b []byte) (more bool, err error) {
 		s, err := decodeShadow(k, b)
@@ -49,7 +50,7 @@ func shadowsFrom(r stateReader, file Ino, snapshot uint64) (list []Ino, err erro
 	return list, err
 }
 
-// Shadows returns the hidden files with the bytes that a file, which may be gone, had in snapshots.
+// Shadows returns all shadows of a file, even if the file is gone.
 func (v *StateView) Shadows(file Ino) ([]Ino, error) { return shadowsFrom(v.r, file, 0) }
 
 // AllShadows returns, in order, up to limit shadows after the given inode.
@@ -92,7 +93,7 @@ func (a *opApplier) loadShadow(file Ino, snapshot uint64) (*loadedInode, error) 
 	return shadow, err
 }
 
-// newShadow creates such a shadow.
+// newShadow creates an empty shadow of a file for the snapshot with the given number.
 func (a *opApplier) newShadow(file Ino, snapshot uint64, layout placement.Layout) (*loadedInode, error) {
 	inoNumber, err := a.allocIno()
 	if err != nil {
@@ -113,8 +114,9 @@ func (a *opApplier) newShadow(file Ino, snapshot uint64, layout placement.Layout
 	return shadow, a.tx.Set(shadowKey(file, snapshot), appendUints(nil, uint64(inoNumber), a.proposal.Index))
 }
 
-// moveToShadow adds rec, which was just dropped from a map, to a file's shadow for a snapshot. The record counts as
-// shared from now on, because its extent is no longer in the file that it was written for, where a sweep would seek it.
+// moveToShadow adds rec, which was just dropped from a map, to a file's shadow for a snapshot. If there is no such
+// shadow, it creates one with the given layout. The record counts as shared from now on, because a sweep seeks an
+// unshared extent only in the file that it was written for.
 func (a *opApplier) moveToShadow(file Ino, snapshot uint64, layout placement.Layout, rec storedFileExtent) error {
 	shadow, err := a.loadShadow(file, snapshot)
 	if err == nil && shadow == nil {
@@ -133,14 +135,15 @@ func (a *opApplier) moveToShadow(file Ino, snapshot uint64, layout placement.Lay
 	return a.addRecord(shadow, rec)
 }
 
-// isSeenBySnapshot reports whether a snapshot sees rec. Inline bytes are in the history of their inode instead.
+// isSeenBySnapshot reports whether a snapshot may see rec, so that its blocks must be kept. It is false for inline
+// bytes, because the history of their inode keeps them.
 func (a *opApplier) isSeenBySnapshot(rec storedFileExtent) (bool, error) {
 	info, err := a.history.loadSnapshotInfo()
 	return rec.Inline == "" && rec.bornAfter < info.newestNumber, err
 }
 
-// shadowIfSeen moves a piece that a program has removed from n's map to a shadow, if a snapshot sees it. Otherwise the
-// caller must free its blocks.
+// shadowIfSeen moves a piece that a program has removed from n's map to a shadow, if a snapshot sees it. If moved is
+// false, the caller must free its blocks.
 func (a *opApplier) shadowIfSeen(n *loadedInode, rec storedFileExtent) (moved bool, err error) {
 	a.potentialWrites += 1 + len(rec.holders())
 	if moved, err = a.isSeenBySnapshot(rec); err != nil || !moved {
@@ -149,7 +152,8 @@ func (a *opApplier) shadowIfSeen(n *loadedInode, rec storedFileExtent) (moved bo
 	return true, a.moveToShadow(n.Ino, a.history.snapshotInfo.newestNumber, n.Layout, rec)
 }
 
-// shadowOrFree is shadowIfSeen, and frees the blocks of a piece that no snapshot sees.
+// shadowOrFree moves a piece that a program has removed from n's map to a shadow, or frees its blocks if no snapshot
+// sees it.
 func (a *opApplier) shadowOrFree(n *loadedInode, rec storedFileExtent) error {
 	if moved, err := a.shadowIfSeen(n, rec); err != nil || moved {
 		return err
@@ -157,8 +161,9 @@ func (a *opApplier) shadowOrFree(n *loadedInode, rec storedFileExtent) error {
 	return a.freeBlocks(rec.toFreedSpan())
 }
 
-// addShortened adds rec to n's map with a lower Tail. If a snapshot sees rec, it needs the bytes that the new Tail
-// hides. Then the last block gets a record of its own, which is both in the shadow and in the live map.
+// addShortened adds rec to n's map with a lower Tail. A snapshot that sees rec still needs the bytes that the new Tail
+// hides. In that case the last block gets two records of its own: one with the old Tail in the shadow, and one with the
+// new Tail in the live map.
 func (a *opApplier) addShortened(n *loadedInode, rec storedFileExtent, tail uint16) error {
 	seen, err := a.isSeenBySnapshot(rec)
 	if err != nil {
@@ -185,16 +190,17 @@ func (a *opApplier) addShortened(n *loadedInode, rec storedFileExtent, tail uint
 	return a.addRecord(n, rec)
 }
 
-// recordAgeComparer tells which records of a file the same snapshots see. Only those may be joined.
+// recordAgeComparer compares the ages of the records of one file. Two records have the same age if the same snapshots
+// see them. Only such records may be joined.
 type recordAgeComparer struct {
 	r         stateReader
-	inShadow  bool
-	snapshots []Snapshot
+	inShadow  bool       // the file is a shadow
+	snapshots []Snapshot // read from r on first use
 	loaded    bool
 }
 
-// differInAge reports whether two records are of different ages. A shadow may have records that a truncation had doomed
-// in some snapshots, so their generations count, too.
+// differInAge reports whether two records differ in age. In a shadow they also differ if their truncGen does, because a
+// truncation may have doomed only one of them in some snapshots.
 func (c *recordAgeComparer) differInAge(x, y storedFileExtent) (_ bool, err error) {
 	if c.inShadow && x.truncGen != y.truncGen {
 		return true, nil
@@ -246,7 +252,7 @@ func (v *StateView) ageBoundaries(ages recordAgeComparer, ino Ino, off, n int64)
 }
 
 // replacementRecords returns the records for e, a new extent of a ReplaceExtents. old begins with the first record that
-// e replaces. The records keep the goal and the age of the old ones, so there are several if these differ in age.
+// e replaces. The new records keep the goal and the age of the old ones, so e is divided wherever these differ in age.
 func (c *recordAgeComparer) replacementRecords(
 	n *loadedInode, e extent.Extent, old []storedFileExtent,
 ) (list []storedFileExtent, err error) {

@@ -7,9 +7,9 @@ import (
 	"dfs/net/wire"
 )
 
-// TakeSnapshot takes a snapshot of Dir. With Replace it takes the place of a snapshot of the same name, and shows the
-// same inode numbers to programs. Result.Inode is the directory that lists Dir's snapshots. A Scheduled one leaves out
-// the excluded directories below Dir.
+// TakeSnapshot takes a snapshot of Dir. With Replace, it takes the place of a snapshot of the same name, and shows the
+// same inode numbers to programs. A Scheduled snapshot leaves out the excluded directories below Dir. Result.Inode is
+// the snapshot directory of Dir.
 //
 // Errors: fault.NotExist, NotDir, ReadOnly (Dir is in a snapshot), Exist (the name), Invalid and NameTooLong (the
 // name), TooBig (the drive has SnapshotsMax, or Owner has UserSnapshotsMax), Permission (Dir or the replaced snapshot
@@ -17,11 +17,11 @@ import (
 type TakeSnapshot struct {
 	Dir       Ino
 	Name      string
-	Path      string
+	Path      string // of Dir
 	Time      Time
 	Scheduled bool
 	Replace   bool
-	Owner     uint32 `json:",omitempty"` // since level.Homes
+	Owner     uint32 `json:",omitempty"` // as in Snapshot; since level.Homes
 }
 
 func (TakeSnapshot) kind() *opDescriptor { return takeSnapshotOp }
@@ -96,7 +96,8 @@ func (a *opApplier) takeSnapshot(op TakeSnapshot) error {
 	return a.addToSnapshotDir(snapshotDir, s, op.Time)
 }
 
-// beginSnapshotHistory gives a new snapshot its number and its slot. Later ops save history for it.
+// beginSnapshotHistory returns s with a new number and a free slot, and makes later ops save history for it. The caller
+// must store s.
 func (a *opApplier) beginSnapshotHistory(s Snapshot, snapshots []Snapshot) (Snapshot, error) {
 	info, err := readSnapshotInfo(a.tx)
 	if err != nil {
@@ -113,7 +114,7 @@ func (a *opApplier) beginSnapshotHistory(s Snapshot, snapshots []Snapshot) (Snap
 	return s, cmp.Or(err, a.tx.Set(snapshotInfoKey, info.encode()))
 }
 
-// addToSnapshotDir stores the record and the name of s.
+// addToSnapshotDir stores the Snapshot s, and its entry in the snapshot directory.
 func (a *opApplier) addToSnapshotDir(snapshotDir *loadedInode, s Snapshot, now Time) error {
 	entry, err := a.vacantEntry(snapshotDir, s.Name)
 	if err != nil {
@@ -128,8 +129,8 @@ func (a *opApplier) addToSnapshotDir(snapshotDir *loadedInode, s Snapshot, now T
 		a.tx.Set(snapshotKey(s.slot), s.encode()))
 }
 
-// requireSnapshotRoot returns a directory of which a snapshot may be taken. It is not loaded as a node, because the op
-// does not change it, and must not end its delegation.
+// requireSnapshotRoot returns the directory ino, or an error if no snapshot of it may be taken. It does not load the
+// inode into the op, because the op does not change the directory, and must not end its delegation.
 func (a *opApplier) requireSnapshotRoot(ino Ino) (Inode, error) {
 	counters, err := readCounters(a.tx)
 	if err != nil {
@@ -144,7 +145,7 @@ func (a *opApplier) requireSnapshotRoot(ino Ino) (Inode, error) {
 		err = fault.New("snapshot", fault.NotExist, "inode %d", ino)
 	case dir.Type != Dir:
 		err = fault.New("snapshot", fault.NotDir, "inode %d", ino)
-	case counters.nextIno.slot() != liveSlot:
+	case counters.nextIno.slot() != liveSlot: // live numbers would collide with those in snapshots
 		err = fault.New("snapshot", fault.TooBig, "the drive has used more than 2^%d inode numbers", slotShift)
 	}
 	return dir, err
@@ -153,12 +154,12 @@ func (a *opApplier) requireSnapshotRoot(ino Ino) (Inode, error) {
 const (
 	// UserSnapshotsMax is the most snapshots that one ordinary user can have.
 	UserSnapshotsMax = 32
-	// allUsersSnapshotsMax leaves room for schedules and backups. One person may command many user numbers, as for
-	// containers.
+	// allUsersSnapshotsMax is the most snapshots of all ordinary users together. It leaves room for schedules and
+	// backups, even if one person has many user numbers, as for containers.
 	allUsersSnapshotsMax = SnapshotsMax / 4
 )
 
-// checkOwner returns an error unless the owner of op may take it. snapshots has all those of the drive.
+// checkOwner returns an error unless op.Owner may take the snapshot of dir. snapshots lists all snapshots of the drive.
 func (op TakeSnapshot) checkOwner(dir Inode, snapshots []Snapshot) error {
 	if op.Owner == 0 {
 		return nil
@@ -180,7 +181,7 @@ func (op TakeSnapshot) checkOwner(dir Inode, snapshots []Snapshot) error {
 		return fault.New("snapshot", fault.Permission, "the directory belongs to another user")
 	case i >= 0 && op.Replace && snapshots[i].Owner != op.Owner:
 		return fault.New("snapshot", fault.Permission, "you have not taken %q", op.Name)
-	case i >= 0: // the number does not grow
+	case i >= 0: // the name exists, so the number of snapshots does not grow
 	case ownerCount >= UserSnapshotsMax:
 		return fault.New("snapshot", fault.TooBig, "you have %d snapshots, the most for one user", ownerCount)
 	case allUsersCount >= allUsersSnapshotsMax:
