@@ -12,11 +12,14 @@ import (
 	"dfs/net/wire"
 )
 
-// The far copy of a stripe consists of all its data shards. The stripe holds one reference to their blocks on each far
-// peer (extent_refcounts.go), so that far-only records can outlive it.
+// A far peer gets no shard of its own in a stripe. Instead it stores all data shards, and these are the far copy of the
+// stripe. The stripe holds one reference to their blocks on each far peer (extent_refcounts.go). So far-only records,
+// which add their own references, can outlive the stripe.
 
-// AddFarShards records that a peer has synced all data shards of a stripe. Errors: fault.Conflict if the stripe is
-// gone, or if the peer has a shard of it. Stale if the peer is no member.
+// AddFarShards records that a peer has synced the far copy of a stripe.
+//
+// Errors: fault.Conflict (the stripe is gone, or the peer has a shard or the far copy already), Stale (the peer is no
+// member).
 type AddFarShards struct {
 	Stripe blockstore.ID
 	Peer   cluster.PeerID
@@ -56,8 +59,8 @@ func (a *opApplier) addFarShards(s *loadedStripe, peer cluster.PeerID) error {
 	return err
 }
 
-// ShardOn returns shard i, and whether a peer has it. For a far copy the location names that peer as the shard's
-// holder. So the peer checks and heals it like any shard.
+// ShardOn returns shard i, and whether a peer has it. If the peer has it as part of a far copy, the returned location
+// names that peer as the shard's holder. So the peer checks and heals it like any shard.
 func (s *Stripe) ShardOn(i int, peer cluster.PeerID) (extent.Extent, bool) {
 	e := s.Shard(i)
 	if e.Location.HasFarCopy(e.Span.Extent, peer) {
@@ -67,8 +70,8 @@ func (s *Stripe) ShardOn(i int, peer cluster.PeerID) (extent.Extent, bool) {
 	return e, slices.Contains(e.Holders(), peer)
 }
 
-// needsFarCopy reports whether repair must write the files of s anew, because it cannot restore the shards: too few
-// are left, or a peer that could take one has the far copy.
+// needsFarCopy reports whether repair must rewrite the files of s from its far copy, because it cannot restore the
+// shards. Either too few shards are left, or a peer that could take one has the far copy.
 func (s *Stripe) needsFarCopy(checker *placement.RedundancyChecker) bool {
 	if len(s.Far) == 0 {
 		return false
@@ -77,13 +80,15 @@ func (s *Stripe) needsFarCopy(checker *placement.RedundancyChecker) bool {
 	return verdict.SparePieces() < 0 || (!verdict.Safe() && slices.ContainsFunc(s.Far, checker.Counts))
 }
 
-// isReadableFrom reports whether the given peers, which are sorted, have all data of the stripes.
+// isReadableFrom reports whether the given peers have all data of the stripes in b: enough shards, or a far copy. peers
+// must be sorted.
 func (b stripeCountByPeerSet) isReadableFrom(peers []cluster.PeerID) bool {
 	have, _ := b.shardCounts(peers)
 	return have >= int(b.data) || anyMember(peers, b.far)
 }
 
-// wholeCopies returns the peers of rec's replicas, or those with the far copy of its stripe.
+// wholeCopies returns the peers that each have all bytes of rec: those with a replica or, for a piece of a stripe,
+// those with the far copy.
 func (v *StateView) wholeCopies(rec storedFileExtent) ([]cluster.PeerID, error) {
 	if !rec.striped() {
 		return rec.Location.Peers, nil
@@ -104,8 +109,8 @@ func (a *opApplier) wholeCopies(rec storedFileExtent) ([]cluster.PeerID, error) 
 	return s.Far, nil
 }
 
-// farPeersWithoutCopy returns the far members that get no copy of a new stripe. It must not take a piece that they
-// have.
+// farPeersWithoutCopy returns the far members that get no far copy of the new stripe s. A piece of which one of them
+// has a replica must not move into s, because that peer would lose its copy.
 func (a *opApplier) farPeersWithoutCopy(s Stripe) ([]cluster.PeerID, error) {
 	if formatLevel, err := a.inodeFormat.levelIn(a.tx); err != nil || formatLevel < level.Programs {
 		return nil, err

@@ -8,6 +8,8 @@ import (
 	"dfs/net/cluster"
 )
 
+// The backlog of a far peer is the data that it should have, and has not received yet.
+
 // wantedFarPeers returns the far members that should have the bytes of rec.
 func (s storedFileExtent) wantedFarPeers(checker *placement.RedundancyChecker) []cluster.PeerID {
 	if s.striped() {
@@ -16,7 +18,8 @@ func (s storedFileExtent) wantedFarPeers(checker *placement.RedundancyChecker) [
 	return checker.FarMembersFor(s.goal)
 }
 
-// awaitsFarCopy reports whether a far member has yet to get the bytes of rec.
+// awaitsFarCopy reports whether a far member has yet to get the bytes of rec. Far-only records and those of versions
+// get no new far copy.
 func (v *StateView) awaitsFarCopy(farPeer cluster.PeerID, rec storedFileExtent) (bool, error) {
 	copyHolders, err := v.wholeCopies(rec)
 	if err != nil || rec.isFarOnly() || rec.goal.Version || slices.Contains(copyHolders, farPeer) {
@@ -26,7 +29,8 @@ func (v *StateView) awaitsFarCopy(farPeer cluster.PeerID, rec storedFileExtent) 
 	return err == nil && slices.Contains(rec.wantedFarPeers(checker), farPeer), err
 }
 
-// addFarBacklog counts data that the members in far should have, and that the given peers have.
+// addFarBacklog adds an amount of data to the backlog of each member in far that is not among its holders. far lists
+// the far members that should have the data. If that is not all of them, the data also counts as kept near.
 func (s *SafetySummary) addFarBacklog(
 	checker *placement.RedundancyChecker, far, holders []cluster.PeerID, amount DataAmount,
 ) {
@@ -46,7 +50,8 @@ func (s *SafetySummary) addFarBacklog(
 	}
 }
 
-// PlaceOfKey returns the place of a record of a map, if k is the key of one.
+// PlaceOfKey returns the file and the end of the record under the key k. It returns false if k is no key of a file's
+// map.
 func PlaceOfKey(k string) (ExtentScanCursor, bool) {
 	if kindOfKey(k) != 'x' {
 		return ExtentScanCursor{}, false
@@ -54,8 +59,8 @@ func PlaceOfKey(k string) (ExtentScanCursor, bool) {
 	return ExtentScanCursor{Ino: Ino(uint64At([]byte(k), 2)), End: int64(uint64At([]byte(k), 10))}, true
 }
 
-// WaitingForFar checks up to examineLimit extents after a place. It returns those that wait for a far member, and the
-// place to continue; done says that there are no more.
+// WaitingForFar returns the pieces that a far member has yet to get, among the next examineLimit records after a
+// cursor. The walk continues at next, unless done is true.
 func (v *StateView) WaitingForFar(
 	far cluster.PeerID, after ExtentScanCursor, examineLimit int,
 ) (waiting []UnderReplicated, next ExtentScanCursor, done bool, err error) {

@@ -12,25 +12,28 @@ import (
 	"dfs/net/wire"
 )
 
-// Old bytes that only far states need take no room at home, once the far peers have them. Their records in the shadows
-// are then far-only: they name only far peers, count in no total, and are neither repaired nor rewritten. If a layout
-// keeps the bytes from the far peers, the record names no peer at all, so that a read fails and shows no zeros.
+// Old bytes that only far states need are freed on the near peers, once the far peers have them. Their records in the
+// shadows are then called far-only. Such a record names only far peers, counts in no total, and is neither repaired nor
+// rewritten. If its layout allows no far copy, the record stays and names no peer at all, so that a read fails instead
+// of showing zeros.
 
-// farOnlyGoal marks such a record. No layout asks for so many copies.
+// farOnlyGoal is the goal that marks a record as far-only. No layout asks for so many copies.
 var farOnlyGoal = placement.RedundancyGoal{Copies: math.MaxUint8}
 
 func (s storedFileExtent) isFarOnly() bool   { return s.goal == farOnlyGoal }
 func (s storedFileExtent) hasNoHolder() bool { return s.isFarOnly() && len(s.Location.Peers) == 0 }
 
-// KeepFarOnly makes the records of shadows at Leave far-only, and those at Return ordinary again. It skips records that
-// a far peer lacks. Errors: fault.Conflict if the far states are no longer those in States, because one of them may
-// have been published.
+// KeepFarOnly makes records of shadows far-only, or ordinary again. It skips records that are gone, and those that a
+// far peer has yet to get. PlanFarOnly plans the op.
+//
+// Errors: fault.Conflict if the far states have changed since the plan. One of them may have been published, and then
+// needs its near copies.
 type KeepFarOnly struct {
-	States        []uint64
-	Leave, Return []ExtentScanCursor
+	States        []uint64           // the numbers of the far states when the op was planned
+	Leave, Return []ExtentScanCursor // the records that become far-only, and those that become ordinary
 }
 
-// FarOnlyMax is the most places in each list of a KeepFarOnly.
+// FarOnlyMax is the most records in each list of a KeepFarOnly.
 const FarOnlyMax = DropMax / 4
 
 func (KeepFarOnly) kind() *opDescriptor { return keepFarOnlyOp }
@@ -62,7 +65,6 @@ func (a *opApplier) keepFarOnly(op KeepFarOnly) error {
 	if err != nil {
 		return err
 	}
-	// The plan holds only for the far states on which it was made.
 	if !slices.EqualFunc(states.List, op.States, func(s FarState, n uint64) bool { return s.Number == n }) {
 		return fault.New("far state", fault.Conflict, "the states have changed")
 	}
@@ -77,6 +79,7 @@ func (a *opApplier) keepFarOnly(op KeepFarOnly) error {
 		rec, found, err := a.loadRecord(at.Ino, at.End)
 		switch leaves := i < len(op.Leave); {
 		case err != nil || n == nil || !found || !at.Ino.IsShadow() || rec.isFarOnly() == leaves:
+			// The record is gone or needs no change. A record of a live file must never lose its near copies.
 		case leaves:
 			err = a.makeFarOnly(n, rec, checker)
 		default:
@@ -89,8 +92,10 @@ func (a *opApplier) keepFarOnly(op KeepFarOnly) error {
 	return nil
 }
 
-// makeFarOnly makes rec far-only. A piece of a stripe then names the far copy of its shard as a replica.
+// makeFarOnly makes rec far-only, and frees its blocks on the near peers. A piece of a stripe then names the far copy
+// of its shard as a replica.
 func (a *opApplier) makeFarOnly(n *loadedInode, rec storedFileExtent, checker *placement.RedundancyChecker) error {
+	// The near copies stay unless the drive has far members, and each one that should have the bytes has them.
 	copyHolders, err := a.wholeCopies(rec)
 	farPeers := rec.wantedFarPeers(checker)
 	if err != nil || len(checker.FarMembers()) == 0 || len(withoutPeers(farPeers, copyHolders)) > 0 {
@@ -119,8 +124,9 @@ func (a *opApplier) makeFarOnly(n *loadedInode, rec storedFileExtent, checker *p
 	return cmp.Or(err, a.dropRecord(n, rec), a.freeBlocks(freed), a.addRecord(n, farOnlyRec))
 }
 
-// OnlyInFarStates returns a function that reports whether nothing but far states needs a piece: it has no near holder,
-// although the near peers have all other data. That also decides for shared blocks, whose records are unknown.
+// OnlyInFarStates returns a function that reports whether only far states need a piece. That is so if the piece has no
+// near holder, although the near peers have all other data. This test needs no record, so it also works for shared
+// blocks, whose records are unknown.
 func (v *StateView) OnlyInFarStates() (func(InodeExtentPair) bool, error) {
 	members, err := state.NewView(v.r).Members()
 	far := placement.NewRedundancyChecker(members).FarMembers()
@@ -141,7 +147,7 @@ func (v *StateView) OnlyInFarStates() (func(InodeExtentPair) bool, error) {
 	}, err
 }
 
-// ShadowRecordCursors returns the places of the next FarOnlyMax records of shadows.
+// ShadowRecordCursors returns the places of up to FarOnlyMax records of shadows after the given one, in order.
 func (v *StateView) ShadowRecordCursors(after ExtentScanCursor) (list []ExtentScanCursor, err error) {
 	from := extentKey(max(after.Ino, shadowSlot.inoOf(0)), after.End+1)
 	err = v.r.Scan(keyPrefix('x'), from, func(k, _ []byte) bool {
@@ -151,7 +157,8 @@ func (v *StateView) ShadowRecordCursors(after ExtentScanCursor) (list []ExtentSc
 	return list, err
 }
 
-// PlanFarOnly returns the op for up to FarOnlyMax places in shadows, which are in order.
+// PlanFarOnly returns the KeepFarOnly op for the records at the given places in shadows. A record leaves the near peers
+// if no listed snapshot needs it, and returns if one does. places must be in order, and at most FarOnlyMax.
 func (v *StateView) PlanFarOnly(places []ExtentScanCursor) (op KeepFarOnly, err error) {
 	states, farErr := v.FarStates()
 	checker, checkerErr := v.RedundancyChecker()

@@ -9,21 +9,23 @@ import (
 	"dfs/net/wire"
 )
 
-// Bytes that only versions hold get no new far copy. The leader marks their records (placement.RedundancyGoal.Version).
-// No snapshot ever sees a marked record, because a file loses its marks before it gets a name.
+// Bytes that only versions in the trash hold get no new far copy. The leader marks their records with
+// placement.RedundancyGoal.Version. No snapshot ever sees a marked record, because a restored file loses its marks
+// before it gets a name.
 
-// KeepVersionsNear marks records of versions. It skips those that are gone.
+// KeepVersionsNear marks records of versions, so that they get no far copy. It skips records that are gone, inline or
+// in a stripe, and those of files that have a name or a further entry of the trash.
 type KeepVersionsNear struct {
 	Records []VersionRecord // at most KeepNearMax
 }
 
-// VersionRecord is the record that ends at an offset of an entry's file.
+// VersionRecord identifies a record of a version: by the entry of the trash, and the offset at which the record ends.
 type VersionRecord struct {
 	Key TrashKey
 	End int64
 }
 
-// KeepNearMax is part of the format.
+// KeepNearMax is the most records in a KeepVersionsNear. It is part of the format.
 const KeepNearMax = DropMax / 4
 
 func (KeepVersionsNear) kind() *opDescriptor { return keepVersionsNearOp }
@@ -49,7 +51,7 @@ var keepVersionsNearOp = registerOp(opSpec[KeepVersionsNear]{
 	}),
 })
 
-// isSoleHolder reports whether nothing but the version e keeps its inode n.
+// isSoleHolder reports whether e is a version, and its inode n has neither a name nor another entry of the trash.
 func (e *TrashEntry) isSoleHolder(n *Inode) bool {
 	return e.IsVersion() && n.InTrash() && n.trash.entries == 1
 }
@@ -66,6 +68,7 @@ func (a *opApplier) keepVersionNear(r VersionRecord) error {
 	return a.markAsVersion(n, rec, true)
 }
 
+// markAsVersion sets or clears the mark of rec in n's map.
 func (a *opApplier) markAsVersion(n *loadedInode, rec storedFileExtent, mark bool) error {
 	if err := a.dropRecord(n, rec); err != nil {
 		return err
@@ -74,7 +77,8 @@ func (a *opApplier) markAsVersion(n *loadedInode, rec storedFileExtent, mark boo
 	return a.addRecord(n, rec)
 }
 
-// clearVersionMarks takes the marks from up to budget records of an entry's file, and reports whether some remain.
+// clearVersionMarks clears the marks of up to budget records of n, the file of e, and subtracts their number from
+// budget. It reports whether marked records remain.
 func (a *opApplier) clearVersionMarks(e TrashEntry, n *loadedInode, budget *int) (more bool, err error) {
 	if !e.IsVersion() {
 		return false, nil
@@ -95,8 +99,9 @@ func (a *opApplier) clearVersionMarks(e TrashEntry, n *loadedInode, budget *int)
 	return len(marked) > 0, err
 }
 
-// VersionRecordLister returns a function that lists the records of an entry which wait for a far member, although only
-// a version needs them. Stripes are left out, because they travel as a whole.
+// VersionRecordLister returns a function that lists the records of an entry for KeepVersionsNear: those that wait for a
+// far copy, although only the version needs them. Pieces of stripes are left out, because a stripe is copied as a
+// whole.
 func (v *StateView) VersionRecordLister() (func(TrashEntry) ([]VersionRecord, error), error) {
 	snapshots, listErr := readSnapshots(v.r)
 	checker, err := v.RedundancyChecker()
@@ -117,14 +122,14 @@ func (v *StateView) VersionRecordLister() (func(TrashEntry) ([]VersionRecord, er
 	}, cmp.Or(err, listErr)
 }
 
-// StaysNear reports whether the record that ends at an offset of a file has the mark.
+// StaysNear reports whether KeepVersionsNear has marked the record that ends at an offset of a file.
 func (v *StateView) StaysNear(file Ino, end int64) (bool, error) {
 	rec, _, err := getRecord(v.r, file, end)
 	return rec.goal.Version, err
 }
 
-// LostVersions returns the versions with marked records whose peers were all removed, as after the loss of the home.
-// If there are none, it reads only the histogram.
+// LostVersions returns the versions that have a marked record whose peers were all removed, as after the loss of the
+// home. The entries have only their Key. If there are none, it reads only the histogram.
 func (v *StateView) LostVersions() (list []TrashEntry, err error) {
 	members, err := state.NewView(v.r).Members()
 	if err != nil {

@@ -11,27 +11,29 @@ import (
 	"dfs/net/wire"
 )
 
-// The log reaches a far peer at once, and the bytes later. So its newest tree may have neither version of a file. A far
-// state is an internal snapshot of the whole drive, which stays until the far peers have all bytes of the next one.
-// The ops in far_state_*.go change the states, and far_keep_far_only.go keeps their old bytes off the near peers.
+// A far peer gets the log at once, but the bytes of files only later. So if the near peers, called the home, are lost,
+// the far peer may have neither the old nor the new contents of a file. A far state prevents that. It is a snapshot of
+// the whole drive that has no name, and it stays until the far peers have all bytes of the next one.
+//
+// The ops in far_state_*.go take and advance far states. far_keep_far_only.go frees their old bytes on the near peers.
 
-// FarState is an internal snapshot, and the far peers that have it.
+// FarState is an internal snapshot of the whole drive, with the far peers that have its bytes.
 type FarState struct {
 	Snapshot
 	Index   uint64           // of the log entry that took it
-	Holders []cluster.PeerID // they have received and synced all its bytes
-	Gapped  []cluster.PeerID // the holders that may have lost some since
-	// Stored has the peers that have all its bytes. They become holders once they know that themselves, because their
-	// own log decides which states are offered after the loss of the home.
+	Holders []cluster.PeerID // peers that have synced all its bytes, and know that
+	Gapped  []cluster.PeerID // the holders that may have lost some bytes since
+	// Stored lists the peers that have all its bytes. Such a peer becomes a holder only when its own log says so,
+	// because that log decides which states are offered after the loss of the home.
 	Stored []cluster.PeerID
 }
 
-// OfferingPeers returns the peers from which s is offered.
+// OfferingPeers returns the peers that can offer s after the loss of the home: those in Holders or Stored.
 func (s *FarState) OfferingPeers() []cluster.PeerID {
 	return slices.Concat(s.Holders, withoutPeers(s.Stored, s.Holders))
 }
 
-// IsCompleteOn reports whether a peer has all bytes of s, apart from those that layouts keep from it.
+// IsCompleteOn reports whether a peer has all bytes of s, apart from those that their layouts keep on the near peers.
 func (s *FarState) IsCompleteOn(peer cluster.PeerID) bool {
 	return slices.Contains(s.Holders, peer) && !slices.Contains(s.Gapped, peer)
 }
@@ -39,16 +41,16 @@ func (s *FarState) IsCompleteOn(peer cluster.PeerID) bool {
 // TakenAt returns the moment that s shows.
 func (s *FarState) TakenAt() time.Time { return time.Unix(0, int64(s.Time)).UTC() }
 
-// PublicName returns the name under which s is offered after a loss.
+// PublicName returns the name that s gets when it becomes an ordinary snapshot after a loss.
 func (s *FarState) PublicName() string {
 	return "far-" + s.TakenAt().Format("2006-01-02T15-04-05Z")
 }
 
-// FarStates describes the far states of a drive.
+// FarStates lists the far states of a drive, and says whether another one is due.
 type FarStates struct {
 	List    []FarState // at most farStatesMax, the older first
-	Last    Time       // when the last one was taken, which may be gone; 0: there never was one
-	Wanted  bool       // somebody waits for another one
+	Last    Time       // when the last state was taken, even if it is gone; 0: there never was one
+	Wanted  bool       // a RequestFarState waits for another state
 	Current bool       // programs have changed nothing since the newest in List was taken
 }
 
@@ -56,7 +58,7 @@ const farStatesMax = 2
 
 var farStatesKey = []byte{tag, 'F'}
 
-// isFarState reports whether s is a far state. No directory lists these.
+// isFarState reports whether s is a far state. A far state has no name, and no directory lists it.
 func (s Snapshot) isFarState() bool { return s.Name == "" }
 
 func (f *FarStates) encode() []byte {
@@ -87,6 +89,7 @@ func readFarStates(r stateReader) (f FarStates, err error) {
 		})
 	}
 
+	// The value has only the slots. The snapshots themselves are stored like all others.
 	for i, s := range f.List {
 		if b, _, err = r.Get(snapshotKey(s.slot)); err == nil {
 			f.List[i].Snapshot, err = decodeSnapshot(s.slot, b)
@@ -122,13 +125,16 @@ func (f *FarStates) NewestOn(peer cluster.PeerID) *FarState {
 	return nil
 }
 
-// Unfinished returns the state that is still being copied, if dropping it leaves no peer without one. Otherwise it
-// returns nil.
+// Unfinished returns the newest state if it is still being copied, and no peer depends on it. Otherwise it returns nil.
+// The caller may drop that state to make room.
 func (f *FarStates) Unfinished() *FarState {
 	s := f.Newest()
 	if s == nil || len(s.Holders) == 0 {
 		return s
 	}
+
+	// Some peers hold s. It must stay if one of them has no complete older state, or if all holders of the older state
+	// have s.
 	older := &f.List[0]
 	needed := slices.ContainsFunc(s.Holders, func(id cluster.PeerID) bool { return !older.IsCompleteOn(id) })
 	if needed || len(withoutPeers(older.Holders, s.Holders)) == 0 {
@@ -137,11 +143,10 @@ func (f *FarStates) Unfinished() *FarState {
 	return s
 }
 
-// HasFarState reports whether a far peer has synced all bytes that are older than s, and that it should get. It walks
-// over all maps unless nothing waits for the peer. One view must serve the whole walk, because records move between
-// maps.
+// HasFarState reports whether a far peer has synced all bytes that it should get and that are older than s. Unless
+// nothing waits for the peer, it walks over all maps. The whole walk uses one view, because records move between maps.
 func (v *StateView) HasFarState(peer cluster.PeerID, s *FarState) (bool, error) {
-	// Bytes from before s must not wait for a sync, or have been missed by this peer.
+	// The maps prove nothing while commits from before s are unsynced, or while the peer has missed a sync.
 	if lowest, found, err := v.UnsyncedCommits(); err != nil || (found && lowest <= s.Index) {
 		return false, err
 	}
@@ -158,22 +163,25 @@ func (v *StateView) HasFarState(peer cluster.PeerID, s *FarState) (bool, error) 
 		return false, err
 	}
 
-	// A peer cannot withdraw the only replica. So after a loss its far-only records prove nothing, and another state
-	// must follow, if there is room for one.
+	// A peer that loses the only replica of an extent stays in its record. So the far-only records of a gapped peer
+	// prove nothing, and another state must follow if there is room for one.
 	mayHaveGaps := slices.Contains(s.Gapped, peer) && len(states.List) < farStatesMax
 	from := extentPrefix(0)
 	lacks := false
-	if safety.Late[peer].Extents == 0 { // the histogram leaves out only records of shadows
+
+	// If the histogram shows no backlog, only the shadows need the walk, because it leaves out only their records.
+	if safety.Late[peer].Extents == 0 {
 		from = extentPrefix(shadowSlot.inoOf(0))
 	}
 
 	err = scan(v.r, keyPrefix('x'), from, func(k, b []byte) (bool, error) {
 		rec, err := decodeRecord(int64(uint64At(k, 10)), b)
 		switch {
-		case err != nil || rec.bornAfter >= s.Number:
+		case err != nil || rec.bornAfter >= s.Number: // s does not see the record
 		case !rec.isFarOnly():
 			lacks, err = v.awaitsFarCopy(peer, rec)
 		case !rec.hasNoHolder() && (mayHaveGaps || !slices.Contains(rec.Location.Peers, peer)):
+			// The peer may lack these far-only bytes. That matters only if s reads their shadow.
 			var seenUpto uint64
 			_, seenUpto, err = v.fileOfShadow(Ino(uint64At(k, 2)))
 			lacks = seenUpto >= s.Number
@@ -183,8 +191,8 @@ func (v *StateView) HasFarState(peer cluster.PeerID, s *FarState) (bool, error) 
 	return !lacks && err == nil, err
 }
 
-// FarOffers returns the states that people need if only the given peers are left, the older first. They need them if
-// the home is gone, or if bytes were lost before they reached a far peer.
+// FarOffers returns the states that should be offered to people if only the given peers are left, the older first. It
+// returns none unless the home is gone, or bytes were lost before they reached a far peer.
 func (v *StateView) FarOffers(survivors []cluster.PeerID) ([]FarState, error) {
 	states, err := v.FarStates()
 	survivors = sortPeers(slices.Clone(survivors))
@@ -209,7 +217,7 @@ func (v *StateView) FarOffers(survivors []cluster.PeerID) ([]FarState, error) {
 	return offeredStates, nil
 }
 
-// LostForFar reports whether the given peers, which are sorted, lack some data that far peers should get.
+// LostForFar reports whether the survivors lack some data that should have had a far copy. survivors must be sorted.
 func (v *StateView) LostForFar(survivors []cluster.PeerID) (lost bool, err error) {
 	err = cmp.Or(
 		eachBucket(v.r, func(b extentCountByPeerSet) {
@@ -219,7 +227,8 @@ func (v *StateView) LostForFar(survivors []cluster.PeerID) (lost bool, err error
 	return lost, err
 }
 
-// InFarStates returns a function that reports whether far peers keep a file for a far state. In doubt they do.
+// InFarStates returns a function that reports whether far peers keep a file for a far state. After an error of the
+// store, that function returns true.
 func (v *StateView) InFarStates() func(Inode) bool {
 	snapshots, listErr := readSnapshots(v.r)
 	checker, checkerErr := v.RedundancyChecker()
@@ -233,7 +242,8 @@ func (v *StateView) InFarStates() func(Inode) bool {
 	}
 }
 
-// onFarStates adapts the function of an op that changes the far states.
+// onFarStates returns the apply function of an op that changes the far states. It reads them, lets fn change them, and
+// stores them.
 func onFarStates[T Op](fn func(*opApplier, *FarStates, T) error) func(*opApplier, T) (Result, error) {
 	return withoutResult(func(a *opApplier, op T) error {
 		states, err := readFarStates(a.tx)

@@ -9,25 +9,32 @@ import (
 	"dfs/net/wire"
 )
 
-// AdvanceFarState takes one step in the life of a far state. Errors: fault.NotExist; Conflict (see FarYields).
+// AdvanceFarState takes one step in the life of the far state with this Number.
+//
+// Errors: fault.NotExist, Conflict (see FarYields), Invalid (an unknown step).
 type AdvanceFarState struct {
 	Number uint64
 	Step   FarStateStep
 	Peer   cluster.PeerID // for FarStored and FarArrived
 }
 
-// FarStateStep is a step in the life of a far state.
+// FarStateStep is a step in the life of a far state. For each peer, the order is FarStored, FarCommitted and
+// FarArrived. The other steps end the state. The numbers are sent.
 type FarStateStep uint8
 
 const (
-	// the peer knows of FarStored; the older state goes with its last holder
-	FarArrived  FarStateStep = iota + 1
-	FarObsolete              // it is dropped
-	FarYields                // it is dropped if it is still FarStates.Unfinished
-	// it becomes an ordinary snapshot of the root, under its PublicName
+	// FarArrived makes the peer a holder, once its log has FarStored. The older state is dropped when all its holders
+	// have the newer one.
+	FarArrived FarStateStep = iota + 1
+	// FarObsolete drops the state.
+	FarObsolete
+	// FarYields drops the state if it is still FarStates.Unfinished, and otherwise fails with fault.Conflict.
+	FarYields
+	// FarPublished turns the state into an ordinary snapshot of the root, under its PublicName.
 	FarPublished
-	FarStored // the peer has all its bytes
-	// changes nothing: only a later entry tells a peer that FarStored is committed
+	// FarStored records that the peer has all bytes of the state.
+	FarStored
+	// FarCommitted changes nothing. It exists because only a later log entry tells a peer that FarStored is committed.
 	FarCommitted
 )
 
@@ -61,7 +68,7 @@ func (a *opApplier) advanceFarState(states *FarStates, op AdvanceFarState) error
 		return nil
 	case op.Step == FarCommitted:
 		return nil
-	case op.Step == FarArrived && !slices.Contains(s.Stored, op.Peer): // it has lost a copy since
+	case op.Step == FarArrived && !slices.Contains(s.Stored, op.Peer): // the peer has lost a copy since
 		return nil
 	case op.Step == FarArrived:
 		s.Holders = sortPeers(append(s.Holders, op.Peer))
@@ -88,6 +95,7 @@ func (a *opApplier) advanceFarState(states *FarStates, op AdvanceFarState) error
 	return err
 }
 
+// publishFarState gives s a name in the snapshot directory of the root.
 func (a *opApplier) publishFarState(s *FarState, snapshots []Snapshot) error {
 	root, err := a.requireSnapshotRoot(Root)
 	if err != nil {
@@ -105,7 +113,8 @@ func (a *opApplier) publishFarState(s *FarState, snapshots []Snapshot) error {
 	return a.addToSnapshotDir(snapshotDir, s.Snapshot, Time(a.proposal.Time))
 }
 
-// outdateFarState notes that a program has changed the drive since the newest far state.
+// outdateFarState clears FarStates.Current if an op with this effect changes what programs see, apart from access
+// times.
 func (a *opApplier) outdateFarState(effect OpVisibilityToPrograms) error {
 	if effect == Bookkeeping || effect == AccessTime {
 		return nil
@@ -117,8 +126,8 @@ func (a *opApplier) outdateFarState(effect OpVisibilityToPrograms) error {
 	return a.tx.Set(snapshotInfoKey, a.history.snapshotInfo.encode())
 }
 
-// markFarGaps marks the far states that may contain rec as gapped on the holders for which lacks is true. The leader
-// then checks them again.
+// markFarGaps records that the peers for which lacks returns true do not have rec. In each far state that may contain
+// rec, these peers leave Stored, and holders become gapped. The leader then checks them again.
 func (a *opApplier) markFarGaps(rec storedFileExtent, lacks func(cluster.PeerID) bool) error {
 	if seen, err := a.isSeenBySnapshot(rec); err != nil || !seen {
 		return err
@@ -145,7 +154,7 @@ func (a *opApplier) markFarGaps(rec storedFileExtent, lacks func(cluster.PeerID)
 	return a.tx.Set(farStatesKey, states.encode())
 }
 
-// markGapsAfterReplace is markFarGaps for the peers that have rec, but not all of the extents that replace it.
+// markGapsAfterReplace calls markFarGaps for the peers that have rec, but lack one of the extents that replace it.
 func (a *opApplier) markGapsAfterReplace(rec storedFileExtent, replacement ReplaceExtents) error {
 	oldHolders, err := a.wholeCopies(rec)
 	var lostHolders []cluster.PeerID

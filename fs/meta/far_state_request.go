@@ -5,7 +5,8 @@ import (
 	"dfs/net/wire"
 )
 
-// RequestFarState asks the leader for a far state before its time.
+// RequestFarState asks the leader to take the next far state without waiting for the usual interval. It has no effect
+// if programs have changed nothing since the newest state.
 type RequestFarState struct{}
 
 func (RequestFarState) kind() *opDescriptor { return requestFarStateOp }

@@ -7,7 +7,9 @@ import (
 	"dfs/net/wire"
 )
 
-// TakeFarState takes a far state. Errors: fault.Conflict if there are two.
+// TakeFarState takes a far state, which shows the whole drive at Time.
+//
+// Errors: fault.Conflict if the drive has two already.
 type TakeFarState struct{ Time Time }
 
 func (TakeFarState) kind() *opDescriptor { return takeFarStateOp }
