@@ -11,9 +11,12 @@ import (
 	"dfs/net/wire"
 )
 
-// The trash delays the ReapOrphans of removed files. Where a rule asks for it (SetTrashRetention), the removal of a
-// name writes an entry of the trash, and no orphan's key. An inode without a name stays as long as it has such an
-// entry. Rules exist only since level.Safety, so the state of an older cluster has none of these keys and fields.
+// The trash delays the deletion of removed files. If a rule of a directory asks for it (SetTrashRetention), the removal
+// of a name there writes an entry of the trash. An inode without a name stays as long as it has such an entry. Only
+// then does it become an orphan, which ReapOrphans deletes.
+//
+// Rules exist only since level.Safety, so the state of an older cluster has none of these keys and fields. fs/trash
+// decides when entries go, and its DESIGN.md has the reasons.
 
 // TrashRetention is a number of seconds for which the trash keeps a removed name.
 type TrashRetention uint32
@@ -21,8 +24,9 @@ type TrashRetention uint32
 // Duration returns r as a duration.
 func (r TrashRetention) Duration() time.Duration { return time.Duration(r) * time.Second }
 
-// A file that has lived less than BriefLife is kept for BriefRetention at most, unless it is part of an older document
-// (save_tracking.go) or tree (ProlongTrash). Both are part of the format.
+// A file that has lived for less than BriefLife is kept for BriefRetention at most. It gets the full retention of its
+// rule only if it is part of an older document (save_tracking.go) or an older tree (ProlongTrash). Both constants are
+// part of the format.
 const (
 	BriefLife                     = Time(time.Minute)
 	BriefRetention TrashRetention = 600
@@ -30,8 +34,8 @@ const (
 
 // inodeTrashFields are the fields of an inode that concern the trash.
 type inodeTrashFields struct {
-	entries uint32 // of the trash that name the inode
-	// of a directory: the longest Keep of a name that was removed from it; see also prolongKey
+	entries uint32 // number of entries of the trash that name the inode
+	// longestRetention is, for a directory, the longest Keep of a name that was removed from it; see also prolongKey.
 	longestRetention TrashRetention
 	restores         uint32 // of a directory: how often it was restored
 }
@@ -67,9 +71,9 @@ func (n *Inode) trashBlocks() uint64 {
 // TrashKey identifies an entry of the trash. Entries with the same Keep are stored in the order of their removal, which
 // is also the order in which they expire.
 type TrashKey struct {
-	Keep  TrashRetention
-	Index uint64 // of the log entry that removed the name
-	Op    uint32 // number of the op in that entry
+	Keep  TrashRetention // how long the entry is kept
+	Index uint64         // of the log entry that removed the name
+	Op    uint32         // number of the op in that entry
 }
 
 // Compare orders entries by their removal.
@@ -86,8 +90,8 @@ func readTrashKey(k []byte) TrashKey {
 	return TrashKey{TrashRetention(binary.BigEndian.Uint32(k[2:])), uint64At(k, 6), binary.BigEndian.Uint32(k[14:])}
 }
 
-// TrashEntry is an entry of the trash: a removed name. Its directory is in the tree, or stays in the trash at least as
-// long.
+// TrashEntry is an entry of the trash: a removed name, or the overwritten contents of a file (trash_version.go). Its
+// directory is in the tree, or stays in the trash at least as long as the entry.
 type TrashEntry struct {
 	Key TrashKey
 	NameInDir
@@ -99,7 +103,7 @@ type TrashEntry struct {
 	By     Remover
 	TrashSuccessorLink
 
-	DirUID, DirGID, DirMode uint32 // of the directory, at that time
+	DirUID, DirGID, DirMode uint32 // of the directory, at the removal
 
 	inheritedLayout bool // the inode had the redundancy of its directory
 	inVersionIndex  bool // see IsVersion
@@ -109,7 +113,8 @@ type TrashEntry struct {
 // Expires returns the time from which the entry may be dropped.
 func (e *TrashEntry) Expires() Time { return e.Time + Time(e.Key.Keep.Duration()) }
 
-// These bits in the type of a stored entry say which fields come before the name, and whether it is indexed.
+// The first byte of a stored entry has its Type and these flags. They say which optional fields come before the name,
+// and whether the entry is in the index of versions.
 const (
 	hasOrigin    = 0x80
 	hasSuccessor = 0x40 // since level.NoSurprises
@@ -198,25 +203,27 @@ type TrashState struct {
 	Entries uint64
 	Blocks  uint64 // of the inodes that only the trash keeps
 
-	// Uptime is how long leaders have run while the trash had entries. No wall clock has a part in it.
+	// Uptime is how long leaders have run while the trash had entries. Expiry depends on it too, because a wall clock
+	// may be wrong.
 	Uptime time.Duration
 
 	DroppedAt   Time // when entries were last dropped, for any cause
 	OverLimitAt Time // when entries last went early because the trash was too large
 	GaveWayAt   Time // when entries last went early because space was short
 
-	Wanted     placement.Layout // the layout of the last RequestTrashEviction
+	// The fields of the last RequestTrashEviction.
+	Wanted     placement.Layout
 	WantedAt   Time
 	WantedLoan int64
 
-	rootRule  trashRule // the rule of the root is here, so that most removals read no other
-	ruleCount uint64    // of other directories
+	rootRule  trashRule // stored here, so that most removals read no other rule
+	ruleCount uint64    // number of other directories with a rule
 }
 
-// Bytes returns the size of the blocks.
+// Bytes returns t.Blocks in bytes.
 func (t *TrashState) Bytes() int64 { return int64(t.Blocks) * blockstore.Size }
 
-// trashRule is the setting of one directory: 0 if it has none, and otherwise its Keep plus one.
+// trashRule is the stored rule of one directory: its retention plus one, or 0 if the directory has no rule.
 type trashRule uint64
 
 func (r trashRule) retention() TrashRetention { return TrashRetention(max(r, 1) - 1) }
@@ -267,8 +274,8 @@ func readRule(r stateReader, dir Ino) (trashRule, error) {
 	return trashRule(uint64At(b, 0)), err
 }
 
-// ruleFor returns the rule of dir or of the nearest directory above it, and that directory. It loads no inode into an
-// op, because the op would then count as a change of inodes that are not delegated.
+// ruleFor returns the rule that holds in dir, and the directory that has it: dir itself, or the nearest one above. It
+// loads no inode into an op, because the op would then count as a change of inodes that are not delegated.
 func (t *TrashState) ruleFor(r stateReader, dir Inode) (trashRule, Ino, error) {
 	for depth := 0; t.ruleCount > 0 && dir.Ino > Root && depth < depthMax; depth++ {
 		own, err := readRule(r, dir.Ino)
@@ -284,12 +291,12 @@ func (t *TrashState) ruleFor(r stateReader, dir Inode) (trashRule, Ino, error) {
 
 // loadedTrashState is the state of the trash during one op.
 type loadedTrashState struct {
-	before, current TrashState
+	before, current TrashState // writeTrash stores current if it differs
 	loaded          bool
-	retentions      []TrashRetention // see findProlonged
+	retentions      []TrashRetention // a cache for findProlonged
 }
 
-// trashState returns the state of the trash. finish writes it if the caller has changed it.
+// trashState returns the state of the trash. The caller may change it, and finish then stores it.
 func (a *opApplier) trashState() (_ *TrashState, err error) {
 	if t := &a.trash; !t.loaded {
 		t.before, err = readTrash(a.tx)
@@ -299,8 +306,8 @@ func (a *opApplier) trashState() (_ *TrashState, err error) {
 	return &a.trash.current, err
 }
 
-// writeTrash stores the state of the trash. Its size follows the inodes of the op, so that it is also right when a
-// program goes on writing to a removed file.
+// writeTrash stores the state of the trash, if the op has changed it. It derives the change of the size from the op's
+// inodes, so the size stays right even if a program goes on writing to a removed file.
 func (a *opApplier) writeTrash() error {
 	for _, n := range a.inodes {
 		if blocks := n.trashBlocks(); blocks != n.trashBlocksBefore {
@@ -319,7 +326,7 @@ func (a *opApplier) writeTrash() error {
 	return a.tx.Set(trashStateKey, a.trash.current.encode())
 }
 
-// putInTrash gives a name of n that has just left dir an entry of the trash, if a rule asks for that.
+// putInTrash stores the entry e for a name of n that has just left dir. It does nothing if no rule keeps the name.
 func (a *opApplier) putInTrash(n, dir *loadedInode, e TrashEntry) error {
 	shortLived, err := a.isShortLived(n, dir, &e)
 	if err != nil {
@@ -327,14 +334,16 @@ func (a *opApplier) putInTrash(n, dir *loadedInode, e TrashEntry) error {
 	}
 
 	retention, err := a.retentionIn(&dir.Inode, shortLived)
-	retention = max(retention, n.trash.longestRetention) // the paths of other entries lead through a directory
+	// A directory stays as long as the names that were removed from it, because their paths lead through it.
+	retention = max(retention, n.trash.longestRetention)
 	if err != nil || retention == 0 {
 		return err
 	}
 	return a.addTrashEntry(n, &dir.Inode, e, retention)
 }
 
-// retentionIn returns the time for which the rules keep a new entry of dir.
+// retentionIn returns how long the rules keep a new entry of dir. For a short-lived file, that is BriefRetention at
+// most.
 func (a *opApplier) retentionIn(dir *Inode, shortLived bool) (TrashRetention, error) {
 	t, err := a.trashState()
 	if err != nil {
@@ -363,7 +372,8 @@ func (a *opApplier) addTrashEntry(n *loadedInode, dir *Inode, e TrashEntry, rete
 		return err
 	}
 
-	// The entry counts as a version only if a save has replaced the file, and nothing else keeps its inode.
+	// The entry counts as a version only if a save has replaced the file, and no other name or entry keeps its inode. A
+	// file that a restore has replaced counts as removed.
 	e.inVersionIndex = formatLevel >= level.Everyday && e.Successor != 0 && !e.byRestore && n.Nlink <= 1 &&
 		n.trash.entries == 0
 	n.trash.entries++
@@ -380,7 +390,7 @@ func (a *opApplier) addTrashEntry(n *loadedInode, dir *Inode, e TrashEntry, rete
 	return a.storeTrashEntry(dir, e, n.Blocks)
 }
 
-// storeTrashEntry writes the keys of an entry of dir, whose inode has the given number of blocks.
+// storeTrashEntry writes the entry e of dir, and adds a version to the index. blocks is the size of its inode.
 func (a *opApplier) storeTrashEntry(dir *Inode, e TrashEntry, blocks uint64) error {
 	// The directory must stay in the trash as long as its names do, so it remembers their longest retention.
 	if dir.trash.longestRetention < e.Key.Keep {
@@ -396,7 +406,7 @@ func (a *opApplier) storeTrashEntry(dir *Inode, e TrashEntry, blocks uint64) err
 	return a.tx.Set(e.Key.encode(), e.encode())
 }
 
-// takeFromTrash deletes an entry of n.
+// takeFromTrash deletes the entry e of n, and lowers the counts of entries.
 func (a *opApplier) takeFromTrash(n *loadedInode, e TrashEntry) error {
 	t, err := a.trashState()
 	if err != nil {
@@ -408,7 +418,8 @@ func (a *opApplier) takeFromTrash(n *loadedInode, e TrashEntry) error {
 	return a.deleteTrashEntry(e)
 }
 
-// deleteTrashEntry deletes the keys of an entry.
+// deleteTrashEntry deletes the entry e and its place in the index of versions. If e is a file's fallback, that is
+// replaced or ends. It changes no counts.
 func (a *opApplier) deleteTrashEntry(e TrashEntry) error {
 	f, err := a.fallbackForEntry(e)
 	if f != nil {
@@ -430,7 +441,8 @@ func trashKeyFields(f *wire.FieldCodec, k *TrashKey) {
 	wire.Uints(f, &k.Index)
 }
 
-// loadTrashEntry returns an entry of the trash and its inode. The inode is nil if the entry is gone.
+// loadTrashEntry returns an entry of the trash and its inode. It also finds an entry that was prolonged, whose Key then
+// differs from key. The inode is nil if the entry is gone.
 func (a *opApplier) loadTrashEntry(key TrashKey) (TrashEntry, *loadedInode, error) {
 	e, ok, err := getTrashEntry(a.tx, key)
 	if err == nil && !ok {

@@ -5,11 +5,11 @@ import (
 	"dfs/net/wire"
 )
 
-// DenyTrashEviction is the leader's answer to RequestTrashEviction ops for which nothing can give way. The state keeps
-// the last one.
+// DenyTrashEviction is the leader's answer to RequestTrashEviction ops for which the trash cannot free enough room.
+// Their writers can then stop waiting. The state keeps only the last denial.
 type DenyTrashEviction struct {
-	Wants []WriteSpaceDemand // at most DeniedMax
-	Seen  uint64             // the log index of the state that the leader has judged
+	Wants []WriteSpaceDemand // the denied requests; at most DeniedMax
+	Seen  uint64             // the log index of the state on which the leader has decided
 }
 
 // WriteSpaceDemand is a RequestTrashEviction without its time.
@@ -18,7 +18,7 @@ type WriteSpaceDemand struct {
 	Loan   int64
 }
 
-// DeniedMax is part of the format.
+// DeniedMax is the most requests in a DenyTrashEviction. It is part of the format.
 const DeniedMax = 32
 
 var denialKey = []byte{tag, 'J'}

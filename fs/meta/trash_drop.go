@@ -7,7 +7,8 @@ import (
 )
 
 // DropTrash drops entries of the trash. An inode that has neither a name nor an entry left becomes an orphan. The op
-// skips entries that are gone. It is bounded: repeat it while Result.More is true.
+// skips entries that are gone, and some fallbacks (see isKeptAsFallback). It is bounded: repeat it while Result.More is
+// true.
 type DropTrash struct {
 	Keys   []TrashKey // at most ListMax
 	Cause  TrashDropCause
@@ -20,10 +21,10 @@ type DropTrash struct {
 type TrashDropCause uint8
 
 const (
-	Emptied TrashDropCause = iota // by a user
-	Expired
-	OverLimit
-	GaveWay
+	Emptied   TrashDropCause = iota // by a user
+	Expired                         // their retention is over
+	OverLimit                       // the trash is too large
+	GaveWay                         // space is short
 )
 
 func (DropTrash) kind() *opDescriptor { return dropTrashOp }
@@ -65,7 +66,8 @@ func (a *opApplier) dropTrash(op DropTrash) (Result, error) {
 			return Result{}, err
 		}
 
-		// The op skips an entry that is gone, was written after op.Seen, or has got a longer life since it expired.
+		// The sender has chosen the keys on an older state. So the op skips an entry that is gone, that was written
+		// after op.Seen, or that was prolonged after it had expired.
 		if n == nil || (op.Seen != 0 && n.DataGen > op.Seen) || (op.Cause == Expired && e.Key != key) {
 			continue
 		}
@@ -81,7 +83,7 @@ func (a *opApplier) dropTrash(op DropTrash) (Result, error) {
 		}
 		bytes += cost
 		if stays {
-			bytes -= n.storedBytes() // skipped entries must not keep a repeated op from its end
+			bytes -= n.storedBytes() // otherwise a repeated op might never get past the skipped entries
 			continue
 		}
 
@@ -101,7 +103,7 @@ func (a *opApplier) dropTrash(op DropTrash) (Result, error) {
 
 		err = a.takeFromTrash(n, e)
 		if err == nil && n.IsOrphan() {
-			// The removal of its last name was a change, and no later one has given it a name.
+			// Losing its last name has changed the inode, so it had no name at its last change (see NamelessSince).
 			namelessSince := n.Changed
 			if e.isOverwritten() {
 				namelessSince = 1 // it never had a name, so its room need not wait for absent mounts
@@ -115,7 +117,8 @@ func (a *opApplier) dropTrash(op DropTrash) (Result, error) {
 	return Result{}, dropped.write(a)
 }
 
-// mayDropTrash permits the emptying of entries, unless both the file and its directory belong to root.
+// mayDropTrash reports whether a peer with the role User may propose op. It may only empty entries, and none whose file
+// and directory both belong to root.
 func (a *opApplier) mayDropTrash(op DropTrash) (bool, error) {
 	for _, key := range op.Keys {
 		if e, n, err := a.loadTrashEntry(key); err != nil || (n != nil && n.UID == 0 && e.DirUID == 0) {

@@ -13,12 +13,12 @@ import (
 
 // RemovalOrigin says how a name came into the trash. It is zero below level.Homes.
 type RemovalOrigin struct {
-	// Removal is a random number that the names of one act share, such as those of one rm -r. The mount chooses it.
+	// Removal is a random number that all names of one removal share, such as those of one rm -r. The mount chooses it.
 	Removal uint32
 	Kind    RemovalKind
 }
 
-// RemovalKind tells the removals of users from the housekeeping of programs. The numbers are stored.
+// RemovalKind distinguishes the removals of users from the housekeeping of programs. The numbers are stored.
 type RemovalKind uint8
 
 const (
@@ -43,7 +43,8 @@ func (o *RemovalOrigin) fields(f *wire.FieldCodec) {
 	wire.Byte(f, &o.Kind)
 }
 
-// trashRenameTarget is dropNameToTrash for the target of the rename of next.
+// trashRenameTarget takes a name in dir from n, and puts it into the trash, because op renames next over it. If both
+// are files, that counts as a save: next inherits the document and the held versions of n.
 func (a *opApplier) trashRenameTarget(n, next, dir *loadedInode, name string, op Rename) error {
 	formatLevel, err := a.inodeFormat.levelIn(a.tx)
 	if err != nil {
@@ -66,8 +67,8 @@ func (a *opApplier) trashRenameTarget(n, next, dir *loadedInode, name string, op
 	return a.dropNameToTrash(n, dir, e)
 }
 
-// DroppedNames counts the names of one removal that the trash has dropped from a directory, and from the
-// dropped directories below it.
+// DroppedNames counts the names of one removal that the trash has dropped from a directory, and from the dropped
+// directories below it. With these counts, a restore can tell that a part of the removal is missing.
 type DroppedNames struct {
 	Removal uint32
 	Names   uint64
@@ -76,16 +77,17 @@ type DroppedNames struct {
 	Born    Time     // since level.Everyday: none of the files or their predecessors is older; 0: unknown
 }
 
-// A directory remembers the losses of its newest removals. The limits are part of the format.
+// A directory remembers the DroppedNames of its newest removals. The limits are part of the format.
 const (
-	droppedNamesMax   = 32
-	droppedNamesBytes = 32 // approximate size of one
-	bornBytes         = 9  // and of its field Born
+	droppedNamesMax   = 32 // removals for each directory
+	droppedNamesBytes = 32 // approximate stored size of one DroppedNames
+	bornBytes         = 9  // further size of its field Born
 )
 
 func droppedNamesKey(dir Ino) []byte { return appendUint64(keyPrefix('Z'), uint64(dir)) }
 
-type droppedNamesList []DroppedNames // the oldest first
+// droppedNamesList is the stored DroppedNames of one directory, the oldest removal first.
+type droppedNamesList []DroppedNames
 
 func (l *droppedNamesList) fields(f *wire.FieldCodec) {
 	wire.List(f, (*[]DroppedNames)(l), droppedNamesMax, func(x *DroppedNames) {
@@ -101,6 +103,8 @@ func (l *droppedNamesList) fields(f *wire.FieldCodec) {
 	}
 }
 
+// mergeCount returns l with count added to the element of the same removal, or as a new element. If l is full, a new
+// element displaces the oldest.
 func (l droppedNamesList) mergeCount(count DroppedNames) droppedNamesList {
 	if i := slices.IndexFunc(l, func(y DroppedNames) bool { return y.Removal == count.Removal }); i >= 0 {
 		count.Names += l[i].Names
@@ -117,7 +121,7 @@ func (l droppedNamesList) mergeCount(count DroppedNames) droppedNamesList {
 	return slices.Insert(l, i, count)
 }
 
-// EachDroppedNames calls fn for the losses of all directories.
+// EachDroppedNames calls fn for each DroppedNames of each directory.
 func (v *StateView) EachDroppedNames(fn func(dir Ino, names DroppedNames)) error {
 	return scan(v.r, keyPrefix('Z'), nil, func(k, b []byte) (bool, error) {
 		var list droppedNamesList
@@ -129,9 +133,10 @@ func (v *StateView) EachDroppedNames(fn func(dir Ino, names DroppedNames)) error
 	})
 }
 
-// droppedNamesByDir has the losses that one op changes, by directory.
+// droppedNamesByDir has the lists that one op has changed, by directory. A nil list will be deleted.
 type droppedNamesByDir map[Ino]droppedNamesList
 
+// load returns the list of a directory, including the changes in d.
 func (d droppedNamesByDir) load(r stateReader, dir Ino) (droppedNamesList, error) {
 	list, changed := d[dir]
 	if changed {
@@ -144,8 +149,11 @@ func (d droppedNamesByDir) load(r stateReader, dir Ino) (droppedNamesList, error
 	return list, err
 }
 
-// add counts a dropped entry, and returns about how many more bytes the op will write. A directory passes its own
-// losses on. That is also the end of their key, because a directory that had entries in the trash goes there itself.
+// add counts the dropped entry e of the inode n for its directory, and returns about how many more bytes the op will
+// write. Only deliberate removals are counted.
+//
+// If n is a directory, its own list is merged into that of its parent, and deleted. No list is left behind, because a
+// directory that had entries in the trash goes there itself.
 func (d droppedNamesByDir) add(a *opApplier, e TrashEntry, n *Inode) (bytes int, err error) {
 	formatLevel, err := a.inodeFormat.levelIn(a.tx)
 	if err != nil {
@@ -174,7 +182,7 @@ func (d droppedNamesByDir) add(a *opApplier, e TrashEntry, n *Inode) (bytes int,
 
 	before := len(d[e.Dir])
 
-	// An orphaned directory cannot be restored, so nobody needs its losses.
+	// An orphaned directory cannot be restored, so nobody needs its counts.
 	if before == 0 {
 		if dir, err := a.peekInode(e.Dir); err != nil || dir.IsOrphan() {
 			return 0, err
@@ -189,6 +197,7 @@ func (d droppedNamesByDir) add(a *opApplier, e TrashEntry, n *Inode) (bytes int,
 	return (len(list) - before) * size, err
 }
 
+// write stores or deletes the changed lists.
 func (d droppedNamesByDir) write(a *opApplier) (err error) {
 	for _, dir := range slices.Sorted(maps.Keys(d)) {
 		if list := d[dir]; list == nil {

@@ -5,16 +5,18 @@ import (
 	"dfs/net/wire"
 )
 
-// Only later events show that a briefly kept entry matters: its save fails, no further save follows, or its removal
-// goes on to an old directory. The entry then moves to the queue with the full time.
+// An entry of a young file is kept only for BriefRetention. But later events can show that it matters: its save fails,
+// no further save follows, or its removal goes on to an old directory. The entry is then prolonged: it gets the full
+// retention of its directory's rule.
 
-// ProlongTrash gives briefly kept entries the full time, in order. It skips entries that are gone. No entry outlives
-// its directory, so the key of a removed directory must come first, even if that has the full time already.
+// ProlongTrash gives briefly kept entries the full retention, in order. It skips entries that are gone. No entry may
+// outlive its directory. So the key of a removed directory must come before those of its names, even if the directory
+// has the full retention already.
 type ProlongTrash struct {
 	Keys []TrashKey // at most ProlongMax
 }
 
-// ProlongMax is part of the format.
+// ProlongMax is the most keys in a ProlongTrash. It is part of the format.
 const ProlongMax = 128
 
 func (ProlongTrash) kind() *opDescriptor { return prolongTrashOp }
@@ -37,6 +39,7 @@ var prolongTrashOp = registerOp(opSpec[ProlongTrash]{
 	}),
 })
 
+// prolongKey prolongs the entry under key, if it exists and is kept briefly.
 func (a *opApplier) prolongKey(key TrashKey) error {
 	e, found, err := getTrashEntry(a.tx, key)
 	if found && key.Keep == BriefRetention {
@@ -45,11 +48,13 @@ func (a *opApplier) prolongKey(key TrashKey) error {
 	if err != nil || !found || e.Type != Dir {
 		return err
 	}
-	// The names in a directory cannot find its entry, so its inode tells them how long they may stay.
+
+	// The names in a removed directory cannot find its entry, so its inode tells them how long they may stay.
 	return a.updateHiddenFields(e.Ino, func(d *Inode) { d.trash.longestRetention = e.Key.Keep })
 }
 
-// prolongEntry gives e the full time, and reports whether that is longer.
+// prolongEntry gives e the full retention, and reports whether that is longer than its present one. If so, e.Key
+// changes.
 func (a *opApplier) prolongEntry(e *TrashEntry) (bool, error) {
 	dir, err := a.peekInode(e.Dir)
 	if err != nil || dir.IsOrphan() {
@@ -81,7 +86,8 @@ func (a *opApplier) prolongEntry(e *TrashEntry) (bool, error) {
 	return true, a.storeTrashEntry(&dir, *e, n.Blocks)
 }
 
-// findProlonged returns the entry that had a key before it was prolonged. An op may have been planned before that.
+// findProlonged returns the entry that had the given key before it was prolonged. An op that was planned earlier still
+// names that key.
 func (a *opApplier) findProlonged(key TrashKey) (e TrashEntry, found bool, err error) {
 	formatLevel, err := a.inodeFormat.levelIn(a.tx)
 	if err != nil || formatLevel < level.Everyday || key.Keep != BriefRetention {

@@ -23,7 +23,8 @@ func (v *StateView) TrashRule(dir Inode) (retention TrashRetention, from Ino, er
 	return r.retention(), from, err
 }
 
-// RetentionOf returns how long the trash keeps the overwritten contents of a file.
+// RetentionOf returns how long the trash keeps the overwritten contents of a file. The directory of its first name
+// decides. If no name is known, the result is 0.
 func (v *StateView) RetentionOf(file Inode) (TrashRetention, error) {
 	list, _, err := backlinks(v.r, &file)
 	if err != nil || len(list) == 0 {
@@ -105,7 +106,7 @@ func (e StoredTrashEntry) Decode() (TrashEntry, error) { return decodeTrashEntry
 // Size returns the bytes of the stored value.
 func (e StoredTrashEntry) Size() int { return len(e.value) }
 
-// TrashEntryHead has the facts of an entry that are much cheaper than Decode.
+// TrashEntryHead has the fields of an entry that can be read much faster than Decode reads all of them.
 type TrashEntryHead struct {
 	Type         InodeType
 	Dir          Ino
@@ -125,7 +126,7 @@ func (e StoredTrashEntry) Head() (TrashEntryHead, error) {
 	return head, wrapCorrupt("trash entry", d.Err())
 }
 
-// NamelessSince returns a log index at which an orphan that has come from the trash already had no name. For other
+// NamelessSince returns a log index at which an orphan already had no name, if it has come from the trash. For other
 // inodes it returns 0.
 func (v *StateView) NamelessSince(ino Ino) (uint64, error) {
 	b, _, err := v.r.Get(orphanKey(ino))
@@ -150,6 +151,7 @@ func (v *StateView) LeastRetentionBelow(dir Inode) (TrashRetention, error) {
 		return true, nil
 	})
 
+	// A shorter rule counts only if its directory lies below dir.
 	for _, ruleDir := range shorterRuleDirs {
 		ancestor := ruleDir
 		for depth := 0; err == nil && ancestor != dir.Ino && ancestor > Root && depth < depthMax; depth++ {

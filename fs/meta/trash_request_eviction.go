@@ -5,11 +5,13 @@ import (
 	"dfs/net/wire"
 )
 
-// RequestTrashEviction tells the leader that a write with this layout waits for the trash to give way.
+// RequestTrashEviction tells the leader that a write with this layout has found no room, and waits for entries of the
+// trash to be dropped. The op only records the request in TrashState. The leader answers with DropTrash or
+// DenyTrashEviction.
 type RequestTrashEviction struct {
 	Layout placement.Layout
 	Time   Time
-	Loan   int64 // since level.Everyday: see placement.WithOverdraft
+	Loan   int64 // since level.Everyday: the bytes that a save may borrow; see placement.WithOverdraft
 }
 
 func (RequestTrashEviction) kind() *opDescriptor { return requestTrashEvictionOp }

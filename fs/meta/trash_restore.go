@@ -8,7 +8,9 @@ import (
 
 // RestoreFromTrash gives names to the inodes of entries of the trash, in order. It skips an entry that is gone, whose
 // new name is taken, or whose new directory is not in the tree. The op is bounded: repeat it while Result.More is true.
-// An inode becomes shared like its new directory. It is skipped if it has a name in another shared folder.
+//
+// A restored inode joins the shared folder of its new directory. It is skipped if it has a name in another shared
+// folder.
 //
 // Errors: fault.Delegated (one of the inodes is delegated to any session), NameTooLong, Invalid (a name).
 type RestoreFromTrash struct {
@@ -22,7 +24,7 @@ type RestoreTarget struct {
 	To  NameInDir
 }
 
-// RestoreCounts returns how many names a RestoreFromTrash gave, and the sum of the sizes of those that are no
+// RestoreCounts returns how many names a RestoreFromTrash has restored, and the total size of those that are not
 // directories.
 func (r Result) RestoreCounts() (names int, size int64) { return int(r.Inode.Nlink), r.Inode.Size }
 
@@ -54,7 +56,9 @@ var restoreFromTrashOp = registerOp(opSpec[RestoreFromTrash]{
 })
 
 func (a *opApplier) restoreFromTrash(op RestoreFromTrash) (Result, error) {
-	a.change.Session = 0 // no kernel has asked for these names, so that of the proposer must be told like all others
+	// No kernel has asked for these names, so the proposer's kernel must be notified like all others.
+	a.change.Session = 0
+
 	if err := a.prefetchRestoreTargets(op.Names); err != nil {
 		return Result{}, err
 	}
@@ -89,7 +93,9 @@ func (a *opApplier) restoreFromTrash(op RestoreFromTrash) (Result, error) {
 		if err := a.restoreOne(e, n, r.To, op.Time); err != nil {
 			return Result{}, err
 		}
-		if n.trash.entries == entriesBefore { // skipped entries must not keep a repeated op from its end
+
+		// A skipped entry does not count for the limit, or a repeated op might never get past it.
+		if n.trash.entries == entriesBefore {
 			bytes -= n.storedBytes() + len(r.To.Name)
 			continue
 		}
@@ -102,7 +108,7 @@ func (a *opApplier) restoreFromTrash(op RestoreFromTrash) (Result, error) {
 	return result, nil
 }
 
-// prefetchTrashEntries reads entries of the trash ahead, and their inodes.
+// prefetchTrashEntries prefetches entries of the trash, and their inodes.
 func (a *opApplier) prefetchTrashEntries(entries []TrashKey) error {
 	keys := make([][]byte, len(entries))
 	for i, key := range entries {
@@ -124,7 +130,8 @@ func (a *opApplier) prefetchTrashEntries(entries []TrashKey) error {
 	return a.prefetch(keyPrefix('i'), keys)
 }
 
-// prefetchRestoreTargets also reads the places of the new names ahead, in directories that are still small.
+// prefetchRestoreTargets prefetches the entries and their inodes. In directories that are still small, it also
+// prefetches the keys of the new names.
 func (a *opApplier) prefetchRestoreTargets(names []RestoreTarget) error {
 	entries := make([]TrashKey, len(names))
 	byDir := map[Ino][]string{}
@@ -152,6 +159,8 @@ func (a *opApplier) prefetchRestoreTargets(names []RestoreTarget) error {
 	return a.prefetchTrashEntries(entries)
 }
 
+// restoreOne takes the entry e of n from the trash, and gives n the name "to". If the entry must be skipped, it changes
+// nothing and returns nil.
 func (a *opApplier) restoreOne(e TrashEntry, n *loadedInode, to NameInDir, at Time) error {
 	dir, err := a.requireDir(to.Dir)
 	var entry storedDentry
@@ -205,7 +214,9 @@ func (a *opApplier) restoreOne(e TrashEntry, n *loadedInode, to NameInDir, at Ti
 		return err
 	}
 
-	var from *loadedInode // the directory as it was: no PropagateLayout has reached n since
+	// If n had the redundancy of its directory, the restore is like a move from a directory with n's layout. The real
+	// directory would not do: no PropagateLayout has reached n in the trash.
+	var from *loadedInode
 	if e.inheritedLayout {
 		from = &loadedInode{Inode: Inode{Ino: e.Dir, Layout: n.Layout}}
 	}
@@ -218,8 +229,9 @@ func (a *opApplier) restoreOne(e TrashEntry, n *loadedInode, to NameInDir, at Ti
 	return a.addDirEntry(dir, entry, at)
 }
 
-// mayRestore permits what a rename from the old name to the new one would be permitted. Into a shared folder it
-// permits only what could be copied.
+// mayRestore reports whether a peer with the role User may propose op. Each restore needs the rights of a rename from
+// the old name to the new one. Overwritten contents, and a restore into a shared folder, also need the right to read
+// the inode.
 func (a *opApplier) mayRestore(op RestoreFromTrash) (bool, error) {
 	intoShared := false
 	for _, r := range op.Names {

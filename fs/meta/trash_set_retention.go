@@ -2,8 +2,9 @@ package meta
 
 import "dfs/net/wire"
 
-// SetTrashRetention sets how long the trash keeps the names that are removed from now on in a directory and below it,
-// down to the next directory with a rule. With Keep 0 it keeps none. With Inherit, the directory loses its rule.
+// SetTrashRetention sets the rule of a directory: how long the trash keeps the names that are removed from now on. The
+// rule holds in Dir and below it, down to the next directory with a rule. With Keep 0 the trash keeps no names. With
+// Inherit, Dir loses its rule.
 //
 // Errors: fault.NotExist, NotDir.
 type SetTrashRetention struct {
@@ -39,11 +40,11 @@ func (a *opApplier) setTrashRetention(op SetTrashRetention) error {
 	return a.setTrashRule(op.Dir, trashRule(op.Keep)+1)
 }
 
-// setTrashRule replaces the rule of a directory.
+// setTrashRule replaces the rule of a directory, or removes it if r is 0.
 func (a *opApplier) setTrashRule(dir Ino, r trashRule) error {
 	t, err := a.trashState()
 	switch {
-	case err != nil || (r == 0 && t.ruleCount == 0 && dir != Root):
+	case err != nil || (r == 0 && t.ruleCount == 0 && dir != Root): // there is no rule to remove
 		return err
 	case dir == Root:
 		t.rootRule = r

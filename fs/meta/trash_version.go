@@ -9,8 +9,10 @@ import (
 	"dfs/net/fault"
 )
 
-// A truncation with KeepOld first clones the file into an inode without a name, and gives that an entry of the trash
-// with the kind Overwritten. Like a shadow, the clone arises only in the log, so no mount knows or holds it.
+// A version is an entry of the trash with contents that a save has replaced. This file makes the versions of files that
+// are overwritten in place. A truncation with KeepOld first clones the file into an inode without a name, and gives
+// that inode an entry of the kind Overwritten. Like a shadow, the clone is created only when the log applies the op, so
+// no mount knows it or has it open.
 
 // A file whose clone would write more than this gets none, so that the truncation itself always fits into its op. The
 // limits are part of the format.
@@ -19,10 +21,12 @@ const (
 	versionCloneBytesMax = 512 << 10 // of reference counts
 )
 
-// isOverwritten reports whether e is such an entry. The kind alone is not enough, because an Unlink can name any.
+// isOverwritten reports whether e is the clone of a truncated file. The kind alone does not prove that, because an
+// Unlink can name any kind.
 func (e *TrashEntry) isOverwritten() bool { return e.Origin.Kind == Overwritten && e.Successor != 0 }
 
-// keepBeforeTruncate keeps the contents of n as op asks.
+// keepBeforeTruncate keeps the contents of n as a version (KeepOld) and as a fallback (Saving), as far as op asks for
+// that.
 func (a *opApplier) keepBeforeTruncate(n *loadedInode, op SetAttr) (err error) {
 	var version TrashKey
 	if op.Mask&KeepOld != 0 {
@@ -33,13 +37,16 @@ func (a *opApplier) keepBeforeTruncate(n *loadedInode, op SetAttr) (err error) {
 	return a.beginSave(n, op, version)
 }
 
-// keepOverwritten keeps the contents of n, which is about to be emptied. It returns their entry, if they get one.
+// keepOverwritten puts a clone of n, which is about to be emptied, into the trash. It returns the key of the new entry.
+// That is zero if n is empty or has no known name, if no rule keeps it, or if it cannot be cloned.
 func (a *opApplier) keepOverwritten(n *loadedInode, at Time, by Actor) (TrashKey, error) {
 	if n.Size == 0 {
 		n.saveTracking.emptiedAt = at
 		return TrashKey{}, nil
 	}
 
+	// Rapid saves are thinned: young contents are kept only briefly, unless they follow long-lived ones, or have lasted
+	// over the turn of a minute.
 	contentsBegan := n.ContentsBegan()
 	young := isBrief(contentsBegan, at)
 	isMinuteSample, err := a.crossesMinute(contentsBegan, at)
@@ -80,8 +87,8 @@ func (a *opApplier) keepOverwritten(n *loadedInode, at Time, by Actor) (TrashKey
 	return TrashKey{retention, a.proposal.Index, a.proposal.Op}, a.addTrashEntry(version, &dir, e, retention)
 }
 
-// cloneWhole returns a new inode with the bytes, the times and the rights of n, or nil if it cannot be cloned. The
-// clone belongs to no quota, and never runs with the rights of its owner.
+// cloneWhole returns a new inode with the bytes, the times and the rights of n, or nil if n cannot be cloned. The clone
+// counts for no quota, and loses the setuid and setgid bits as in ClearSetID.
 func (a *opApplier) cloneWhole(n *loadedInode) (*loadedInode, error) {
 	list, ok, err := a.clonableRecords(n)
 	if err != nil || !ok {
@@ -160,8 +167,9 @@ func (a *opApplier) clonableRecords(n *loadedInode) (list []extentRecordWithOwne
 	return list, keys <= versionCloneKeysMax && a.pendingBytes <= versionCloneBytesMax, err
 }
 
-// restrictToOwner leaves n, the restored contents of an overwritten file, only to its owner, unless that file still has
-// the same rights. Somebody may have made it private since.
+// restrictToOwner closes n, a restored version of an overwritten file, to everybody but its owner. It leaves n as it is
+// if that file is still the same document with the same rights. Otherwise somebody may have made the file private since
+// the version was taken.
 func (a *opApplier) restrictToOwner(n *loadedInode, e TrashEntry, at Time) error {
 	file, err := a.peekInode(e.Successor)
 	if err != nil {

@@ -7,15 +7,17 @@ import (
 	"dfs/cluster/level"
 )
 
-// Versions have an index, so that a shortage need not read the whole trash. Below level.Everyday it has only the
-// inodes of overwritten contents. Since then it has the versions of all kinds of saves, with document and size. Since
-// level.WayBack it also says how long their contents have lasted.
+// The versions in the trash have an index, so that the leader can choose among them without reading the whole trash
+// when space is short. A value of the index has:
+//   - below level.Everyday: the inode, and only for overwritten contents;
+//   - since level.Everyday: also the document and the blocks, for all kinds of saves;
+//   - since level.WayBack: also how long the contents have lasted.
 
-// IsVersion reports whether a save has replaced the contents of e, and the rules for versions apply. A file that a
-// restore has replaced counts as removed, and so does one with further names.
+// IsVersion reports whether e has contents that a save has replaced, so that the rules for versions apply. A file that
+// a restore has replaced counts as removed instead, and so does a file with further names.
 func (e *TrashEntry) IsVersion() bool { return e.inVersionIndex || e.isOverwritten() }
 
-// TrashVersion is an entry of that index.
+// TrashVersion is an entry of the index of versions.
 type TrashVersion struct {
 	Key           TrashKey
 	Ino, Document Ino
@@ -25,6 +27,7 @@ type TrashVersion struct {
 
 func versionIndexKey(k TrashKey) []byte { return append(keyPrefix('V'), k.encode()[2:]...) }
 
+// indexVersion adds e, whose inode has the given number of blocks, to the index of versions.
 func (a *opApplier) indexVersion(e TrashEntry, blocks uint64) error {
 	b := appendUint64(nil, uint64(e.Ino))
 	if e.inVersionIndex {
@@ -48,7 +51,7 @@ func (a *opApplier) indexVersion(e TrashEntry, blocks uint64) error {
 // wholeVersionBytes is the size of a value of the index that has all fields.
 const wholeVersionBytes = 32
 
-// contentsLifetime returns for how long a file had the contents n, which e has put into the trash.
+// contentsLifetime returns for how long a file had the contents that are now the inode n of the entry e.
 func contentsLifetime(e TrashEntry, n *Inode) Time { return max(0, e.Time-n.ContentsBegan()) }
 
 // EachVersion calls fn for the versions, until it returns false. Those with the shortest Keep come first, and among
