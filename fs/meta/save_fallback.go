@@ -7,8 +7,9 @@ import (
 	"dfs/net/wire"
 )
 
-// Between the truncation of a file and the commit of its new contents, a version has the only whole text. Since
-// level.Everyday the state marks that version as the file's fallback, until the mount reports a complete save.
+// Many programs save a file by truncating it and writing it again. Until the new contents are committed, the version in
+// the trash is the only whole copy. Since level.Everyday the state marks that version as the file's fallback, so that
+// no shortage of space drops it while the save runs. The mark stays until the mount reports a complete save.
 
 // FallbackMax is the size of the largest file that gets a fallback. It is part of the format.
 const FallbackMax = 16 << 20
@@ -17,50 +18,54 @@ const FallbackMax = 16 << 20
 type SaveState uint8
 
 const (
-	SaveRuns     SaveState = iota
-	SaveClosed             // the file is closed, and all its bytes are committed
-	SaveDoubtful           // likewise, but the new contents may be incomplete
-	SaveFailed             // its last write was refused
-	// since level.WayBack, and only in ReportFileSaveOutcomes: a write was refused, but the save may go on
+	SaveRuns     SaveState = iota // the mount has not reported the end of the save
+	SaveClosed                    // the file is closed, and all its bytes are committed
+	SaveDoubtful                  // the file is closed, but the new contents may be incomplete
+	SaveFailed                    // the last write of the save was refused
+	// SaveRefused says that a write was refused, but the save may go on. It occurs only in ReportFileSaveOutcomes,
+	// since level.WayBack.
 	SaveRefused
-	// since level.TrueResults, and in no report: the file has replaced one with held texts (save_inherit_hold.go)
+	// SaveInherited says that the file has replaced one with held versions (save_inherit_hold.go). It occurs only in
+	// the state, since level.TrueResults.
 	SaveInherited
 )
 
 // Fallback is the version that a file had before a save that is not known to be complete.
 type Fallback struct {
 	File  Ino
-	Key   TrashKey
-	Bytes int64 // the size of the version
-	Peer  cluster.PeerID
-	State SaveState // never SaveClosed
-	Index uint64    // of the log entry that set State
-	Time  Time      // of that op
+	Key   TrashKey       // of the version
+	Bytes int64          // the size of the version
+	Peer  cluster.PeerID // the peer that runs the save
+	State SaveState      // never SaveClosed
+	Index uint64         // of the log entry that set State
+	Time  Time           // of that op
 
-	// Earlier is the fallback before this one, if this one may be a fragment. The trash may no longer have it.
+	// Earlier is the key of the previous fallback, if the version under Key may be a fragment (see MayBeFragment). The
+	// trash may no longer have it.
 	Earlier      TrashKey
 	EarlierBytes int64
 
-	// Held has the texts from before saves with a refused write (save_held_versions.go). The trash may no longer have
-	// them.
+	// Held lists the versions from before saves with a refused write (save_held_versions.go). The trash may no longer
+	// have them.
 	Held []TrashKey
 
-	heldBytes int64 // the size of the longest of them; not stored, and set only by FallbackOf
+	heldBytes int64 // the size of the longest held version; not stored, and set only by FallbackOf
 }
 
-// MayBeFragment reports whether the present contents of s's file may be the fragment of a killed program, so that the
-// next save must keep both. A large fragment would leave that save too little to borrow.
+// MayBeFragment reports whether the present contents of f's file may be the fragment that a killed program has left.
+// The next save must then keep both f and these contents. A large file never counts as a fragment, because keeping both
+// would leave that save too little room to borrow.
 func (f *Fallback) MayBeFragment(file *Inode) bool {
 	return file.Size < f.Bytes && file.Size <= FallbackMax/2
 }
 
-// ServesNextSave reports whether s also serves the next save of its file, whose present contents are not worth a
-// fallback.
+// ServesNextSave reports whether f should stay the fallback during the next save of its file. That is so if the file is
+// empty, or has not changed since a failed save.
 func (f *Fallback) ServesNextSave(file *Inode) bool {
 	return file.Size == 0 || (f.State == SaveFailed && file.DataGen <= f.Index)
 }
 
-// OldSize returns the size of the longest text that s keeps.
+// OldSize returns the size of the longest version that f keeps.
 func (f *Fallback) OldSize() int64 {
 	return max(f.Bytes, f.EarlierBytes, f.heldBytes)
 }
@@ -90,6 +95,7 @@ func decodeFallback(file Ino, b []byte) (*Fallback, error) {
 	return f, wrapCorrupt("fallback", d.Done())
 }
 
+// getFallback returns the stored fallback of a file, or nil.
 func getFallback(r stateReader, file Ino) (*Fallback, error) {
 	b, found, err := r.Get(fallbackKey(file))
 	if err != nil || !found {
@@ -102,6 +108,7 @@ func (a *opApplier) putFallback(f *Fallback) error {
 	return a.tx.Set(fallbackKey(f.File), wire.AppendFields(nil, f.fields))
 }
 
+// deleteFallback deletes f and ends its hold. Its versions stay in the trash as ordinary ones.
 func (a *opApplier) deleteFallback(f *Fallback) error {
 	if err := a.releaseHeldVersions(f); err != nil {
 		return err
@@ -130,7 +137,8 @@ func (v *StateView) EachFallback(fn func(*Fallback)) error {
 	})
 }
 
-// beginSave gives n, which is about to be emptied, a fallback. version is zero if its contents are not kept.
+// beginSave records that a save of n begins, if op has the bit Saving. n is about to be emptied. version is the entry
+// with its contents, which becomes the fallback, or zero if the trash does not keep them.
 func (a *opApplier) beginSave(n *loadedInode, op SetAttr, version TrashKey) error {
 	if op.Mask&Saving == 0 || a.isTry {
 		return nil
@@ -141,13 +149,14 @@ func (a *opApplier) beginSave(n *loadedInode, op SetAttr, version TrashKey) erro
 		return err
 	}
 
-	// After a failed or empty save, the old fallback still has the last whole text, so it stays.
+	// After a failed or empty save, the old fallback still has the last whole contents, so it stays.
 	retry := fallback != nil &&
 		(fallback.ServesNextSave(&n.Inode) || (op.Mask&SavingAgain != 0 && fallback.Peer == a.proposal.Peer))
 	switch {
 	case retry:
 	case version == (TrashKey{}) || n.Size > FallbackMax:
-		if fallback == nil || len(fallback.Held) == 0 { // otherwise the end of this save decides about the held texts
+		// The contents get no fallback. But the end of this save must still decide about held versions.
+		if fallback == nil || len(fallback.Held) == 0 {
 			return nil
 		}
 	default:
@@ -169,7 +178,7 @@ func (a *opApplier) beginSave(n *loadedInode, op SetAttr, version TrashKey) erro
 	return a.putFallback(fallback)
 }
 
-// fallbackForEntry returns the fallback that an entry is, or nil.
+// fallbackForEntry returns the fallback whose Key is the entry e, or nil.
 func (a *opApplier) fallbackForEntry(e TrashEntry) (*Fallback, error) {
 	if !e.isOverwritten() {
 		return nil, nil
@@ -181,10 +190,12 @@ func (a *opApplier) fallbackForEntry(e TrashEntry) (*Fallback, error) {
 	return f, nil
 }
 
-// fallbackBytes is the share of an op's bytes that a fallback takes in a DropTrash, for the further keys that change.
+// fallbackBytes is about how many more bytes a DropTrash writes for an entry that belongs to a fallback.
 const fallbackBytes = 4 * inodeBytesApprox
 
-// isKeptAsFallback reports whether a DropTrash leaves e in the trash, and the bytes that a fallback adds to that op.
+// isKeptAsFallback reports whether a DropTrash with this cause must leave e in the trash, because e is a fallback or a
+// held version. An expired entry is prolonged instead, if that is possible. While its save runs, an entry never gives
+// way to a shortage. bytes is the amount that the op writes in addition.
 func (a *opApplier) isKeptAsFallback(e TrashEntry, cause TrashDropCause) (stays bool, bytes int, err error) {
 	if !e.isOverwritten() {
 		return false, 0, nil
@@ -202,7 +213,7 @@ func (a *opApplier) isKeptAsFallback(e TrashEntry, cause TrashDropCause) (stays 
 	return stays, fallbackBytes, err
 }
 
-// moveFallback lets the fallback of a file follow one of its versions to another Keep.
+// moveFallback updates the keys by which a fallback names e, because e is about to get another retention.
 func (a *opApplier) moveFallback(e TrashEntry, retention TrashRetention) error {
 	f, err := getFallback(a.tx, e.Holder())
 	if err != nil || f == nil {

@@ -7,17 +7,20 @@ import (
 	"dfs/cluster/level"
 )
 
-// After a save with a refused write, the file is a fragment, and its old text is the user's only copy. Since
-// level.WayBack the file's Fallback holds that text until a later save has no error. Since
-// level.TrueResults that save must also be long enough (keepsHold). Such files have an index, because df needs them,
-// and every file that has become shorter has a Fallback too.
+// After a save with a refused write, the file is a fragment, and its old version is the user's only copy. Since
+// level.WayBack the file's Fallback holds that version: it no longer counts as free space. The hold ends with a later
+// save that has no error. Since level.TrueResults that save must also be long enough (keepsHold). fs/trash calls such
+// versions held texts.
+//
+// Files with a hold have an index, because df needs them. A scan of all fallbacks would not do, because every file that
+// a save has made shorter has one.
 
-// heldVersionsMax is the most texts that one file holds. It is part of the format.
+// heldVersionsMax is the most versions that one file holds. It is part of the format.
 const heldVersionsMax = 4
 
 func heldKey(file Ino) []byte { return appendUint64(keyPrefix('P'), uint64(file)) }
 
-// holdVersions notes that the save of f had a refused write.
+// holdVersions holds the version of f, because its save had a refused write.
 func (a *opApplier) holdVersions(f *Fallback) error {
 	keys := []TrashKey{f.Key}
 	if f.EarlierBytes > 0 && len(f.Held) == 0 {
@@ -26,7 +29,7 @@ func (a *opApplier) holdVersions(f *Fallback) error {
 	return a.addHeldVersions(f, keys)
 }
 
-// addHeldVersions adds texts to those that f holds, and stores f.
+// addHeldVersions adds versions to those that f holds, and stores f.
 func (a *opApplier) addHeldVersions(f *Fallback, keys []TrashKey) error {
 	for _, key := range keys {
 		if slices.Contains(f.Held, key) {
@@ -46,8 +49,8 @@ func (a *opApplier) addHeldVersions(f *Fallback, keys []TrashKey) error {
 	return a.putFallback(f)
 }
 
-// releaseOneVersion makes room for another held text. The first one always stays. The shortest of the others goes, or
-// below level.TrueResults the last.
+// releaseOneVersion removes one version from f.Held to make room for another. It removes the shortest, or below
+// level.TrueResults the last. The first always stays, because it is from before all failed saves.
 func (a *opApplier) releaseOneVersion(f *Fallback) error {
 	formatLevel, err := a.inodeFormat.levelIn(a.tx)
 	if err != nil {
@@ -66,8 +69,8 @@ func (a *opApplier) releaseOneVersion(f *Fallback) error {
 	return nil
 }
 
-// keepsHold reports whether a save of the given size is too short to end the hold of f. A program that runs again
-// after a failure reads the fragment, and saves its result without an error.
+// keepsHold reports whether a save of the given size is too short to end the hold of f. The absence of an error proves
+// too little: a program that runs again after a failure reads the fragment, and saves a short result without an error.
 func (a *opApplier) keepsHold(f *Fallback, size int64) (bool, error) {
 	formatLevel, err := a.inodeFormat.levelIn(a.tx)
 	if err != nil || formatLevel < level.TrueResults {
@@ -77,7 +80,7 @@ func (a *opApplier) keepsHold(f *Fallback, size int64) (bool, error) {
 	return size < longest, err
 }
 
-// longestHeld returns the size of the longest text that f holds, or 0.
+// longestHeld returns the size of the longest version that f holds, or 0.
 func longestHeld(r stateReader, f *Fallback) (int64, error) {
 	sizes, err := heldSizes(r, f.Held)
 	if err != nil || len(sizes) == 0 {
@@ -86,7 +89,7 @@ func longestHeld(r stateReader, f *Fallback) (int64, error) {
 	return slices.Max(sizes), nil
 }
 
-// heldSizes returns the size of each text. A text that has left the trash has the size 0.
+// heldSizes returns the size of each version. A version that has left the trash has the size 0.
 func heldSizes(r stateReader, keys []TrashKey) ([]int64, error) {
 	sizes := make([]int64, len(keys))
 	for i, key := range keys {
@@ -108,8 +111,8 @@ func (a *opApplier) releaseHeldVersions(f *Fallback) error {
 	return a.tx.Delete(heldKey(f.File))
 }
 
-// replaceOrDropFallback is called when the entry f.Key leaves the trash. Another held text takes its place, if there is
-// one.
+// replaceOrDropFallback makes another held version the fallback, because the entry f.Key leaves the trash. If there is
+// none, it deletes f.
 func (a *opApplier) replaceOrDropFallback(f *Fallback) error {
 	for _, key := range f.Held {
 		version, found, err := getHeldVersion(a.tx, key)
@@ -127,8 +130,8 @@ func (a *opApplier) replaceOrDropFallback(f *Fallback) error {
 	return a.deleteFallback(f)
 }
 
-// releaseAfterExchange ends the hold of a file whose name another one has taken by an exchange, below
-// level.TrueResults.
+// releaseAfterExchange ends the hold of a file that has lost its name in an exchange. It serves only levels below
+// level.TrueResults, at which holds are not inherited.
 func (a *opApplier) releaseAfterExchange(file Ino) error {
 	if a.isTry {
 		return nil
@@ -140,13 +143,13 @@ func (a *opApplier) releaseAfterExchange(file Ino) error {
 	return a.deleteFallback(f)
 }
 
-// FailedSave is a present file whose save had a refused write.
+// FailedSave is a present file whose save had a refused write, with its held versions.
 type FailedSave struct {
 	File     Inode
-	Versions []HeldVersion // at least one, the oldest first; that one is from before all incomplete saves
+	Versions []HeldVersion // at least one, the oldest first; that one is from before all failed saves
 }
 
-// HeldVersion is a version that is no spare room.
+// HeldVersion is a version that a Fallback holds. Unlike other entries of the trash, it does not count as free space.
 type HeldVersion struct {
 	TrashEntry
 	Blocks uint64
@@ -163,15 +166,16 @@ func getHeldVersion(r stateReader, key TrashKey) (HeldVersion, bool, error) {
 	return HeldVersion{e, inode.Blocks, inode.Ctime, inode.Size}, err == nil, err
 }
 
-// HeldVersion returns the text that a Fallback names, and whether the trash still has it.
+// HeldVersion returns the version under a key of a Fallback, and whether the trash still has it.
 func (v *StateView) HeldVersion(key TrashKey) (HeldVersion, bool, error) {
 	return getHeldVersion(v.r, key)
 }
 
-// FailedSaves returns the present files whose old texts the trash holds, in the order of their inodes. Texts count for
-// no quota, and could fill everybody's drive. So once the texts below a quota exceed it, further files there hold none.
+// FailedSaves returns the present files with held versions, in the order of their inodes. Held versions count for no
+// quota, so one user could fill the drive with them. Therefore, once the held versions below a quota exceed it, further
+// files there are left out.
 func (v *StateView) FailedSaves() (list []FailedSave, err error) {
-	heldBytesByQuota := map[Ino]int64{} // bytes, by the directory of a quota
+	heldBytesByQuota := map[Ino]int64{} // by the directory of the quota
 	err = scan(v.r, keyPrefix('P'), nil, func(k, _ []byte) (bool, error) {
 		s, err := v.failedSave(Ino(uint64At(k, 2)))
 		if err != nil || len(s.Versions) == 0 {
@@ -195,6 +199,7 @@ func (v *StateView) FailedSaves() (list []FailedSave, err error) {
 	return list, err
 }
 
+// failedSave returns a file with its held versions. It has none if it was removed, or has outgrown them.
 func (v *StateView) failedSave(ino Ino) (FailedSave, error) {
 	file, _, err := getInode(v.r, ino)
 	if err != nil || file.Nlink == 0 {

@@ -6,11 +6,14 @@ import (
 	"dfs/cluster/level"
 )
 
-// A save by rename and a restore replace a file. Since level.TrueResults the file that takes its place inherits its
-// held texts, and holds them while it is shorter than the longest. No mount reports the end of such a save, and in a
-// delegated directory the bytes may follow the rename. So each reader of the hold compares the sizes (isOutgrown).
+// A save by rename replaces a file, and so does a restore. Since level.TrueResults the new file, called the heir,
+// inherits the held versions of the replaced one. It holds them while it is shorter than the longest of them.
+//
+// No op can end such a hold in time: no mount reports the end of a save by rename, and in a delegated directory the
+// bytes may follow the rename. So all code that reads a hold compares the sizes itself, with isOutgrown.
 
-// isOutgrown reports whether f has only inherited texts, and its file has become long enough to end their hold.
+// isOutgrown reports whether f has only inherited versions, and its file, which has the given size, is at least as long
+// as all of them. Then the hold is over.
 func isOutgrown(r stateReader, f *Fallback, size int64) (bool, error) {
 	if f.State != SaveInherited {
 		return false, nil
@@ -33,8 +36,8 @@ func (a *opApplier) currentFallback(file *Inode) (*Fallback, error) {
 	return nil, a.deleteFallback(f)
 }
 
-// holdToPass returns the fallback of a file that is about to lose a name, if it has a hold for an heir. A file with
-// further names keeps its hold.
+// holdToPass returns the fallback of a file that is about to lose a name, if it has held versions for an heir.
+// Otherwise it returns nil. A file with further names keeps its hold.
 func (a *opApplier) holdToPass(file *Inode) (*Fallback, error) {
 	formatLevel, err := a.inodeFormat.levelIn(a.tx)
 	if err != nil || formatLevel < level.TrueResults || a.isTry || file.Nlink != 1 {
@@ -47,7 +50,7 @@ func (a *opApplier) holdToPass(file *Inode) (*Fallback, error) {
 	return f, nil
 }
 
-// passHold gives the held texts of a file to the one that replaces it.
+// passHold moves the held versions of a replaced file to its heir.
 func (a *opApplier) passHold(replaced, heir *Inode) error {
 	f, err := a.holdToPass(replaced)
 	if err != nil || f == nil {
@@ -56,9 +59,9 @@ func (a *opApplier) passHold(replaced, heir *Inode) error {
 	return a.inheritHold(f, heir)
 }
 
-// passHoldOfBackup is for a file that is about to be removed. If an editor has moved it aside, the file under its
-// former name is the heir. Until now the backup has kept the hold, because an editor whose write fails removes the new
-// file, and moves the backup back.
+// passHoldOfBackup moves the held versions of a backup, which is about to be removed, to the file under its former
+// name. A backup is a file that an editor has moved aside; for other files it does nothing. The hold is not passed
+// earlier, because an editor whose write fails removes the new file and moves the backup back.
 func (a *opApplier) passHoldOfBackup(backup *Inode) error {
 	former := backup.Aside.Former
 	if former.Name == "" {
@@ -84,8 +87,8 @@ func (a *opApplier) passHoldOfBackup(backup *Inode) error {
 	return a.inheritHold(f, &heir)
 }
 
-// passHoldInExchange is passHold for two files that exchange their names. Either may be the new one. A restore on a
-// full drive replaces the second in that way.
+// passHoldInExchange is passHold for two files that exchange their names. Either may be the new one. The second is
+// tried first as the replaced file, because a restore on a full drive replaces it in that way.
 func (a *opApplier) passHoldInExchange(first, second *Inode) error {
 	formatLevel, err := a.inodeFormat.levelIn(a.tx)
 	if err != nil {
@@ -105,7 +108,7 @@ func (a *opApplier) passHoldInExchange(first, second *Inode) error {
 	return a.inheritHold(f, first)
 }
 
-// inheritHold moves the texts of old to the fallback of heir, before those that heir holds itself.
+// inheritHold deletes old, and adds its held versions to the fallback of heir, before those that heir holds itself.
 func (a *opApplier) inheritHold(old *Fallback, heir *Inode) error {
 	inherited := old.Held
 	if err := a.deleteFallback(old); err != nil {
@@ -139,7 +142,8 @@ func (a *opApplier) inheritHold(old *Fallback, heir *Inode) error {
 		return nil
 	}
 
-	// The length of an heir proves nothing while its own save runs, or after that has failed.
+	// Only a fallback in the state SaveInherited can be outgrown. The heir's own fallback gets that state only if its
+	// save has ended without a refused write. Otherwise the length of the heir proves nothing.
 	if f.State == SaveDoubtful && len(f.Held) == 0 {
 		f.State = SaveInherited
 	}
@@ -148,6 +152,8 @@ func (a *opApplier) inheritHold(old *Fallback, heir *Inode) error {
 	if err := a.addHeldVersions(f, held); err != nil {
 		return err
 	}
+
+	// The heir may be long enough already.
 	_, err = a.currentFallback(heir)
 	return err
 }

@@ -7,11 +7,14 @@ import (
 	"dfs/net/wire"
 )
 
-// Blender and sed -i.bak move a file aside, give its name to a new one at once, and remove it only at their next save,
-// or never. Since level.WayBack the moved file remembers the name that it has lost, and the time. These marks do not
-// change its entry in the trash. They are in the inode, because a program can still write to a removed file.
+// Some programs, such as Blender and sed -i.bak, save a file by renaming it to a backup's name, and giving its old name
+// to a new file, the successor. They remove the backup only at their next save, or never. Since level.WayBack the moved
+// file remembers the name that it has lost, and the time, so that it can be found as a version of that name.
+//
+// These marks do not change the file's entry in the trash. They are in the inode, because a write clears the former
+// name, and a program can still write to a removed file.
 
-// MovedAside records when a file was moved aside, and the name that it had.
+// MovedAside has the marks of a file that was moved aside for a successor, or that is such a successor.
 type MovedAside struct {
 	Succeeded Time // when a successor took the name that the file has left by its last rename
 
@@ -52,7 +55,7 @@ func readMovedAside(d *wire.Reader) MovedAside {
 	return m
 }
 
-// noteSuccessor records that next has just taken a name from which n was moved.
+// noteSuccessor marks both files after next has taken the name from which n was moved.
 func (a *opApplier) noteSuccessor(n, next *Inode, name NameInDir, at Time, by Actor) error {
 	formatLevel, err := a.inodeFormat.levelIn(a.tx)
 	if err != nil || formatLevel < level.WayBack {
@@ -64,7 +67,8 @@ func (a *opApplier) noteSuccessor(n, next *Inode, name NameInDir, at Time, by Ac
 		return err
 	}
 
-	// The birth of a new file dates its arrival. A rotated backup is a version of its former name.
+	// A new file needs no time of arrival, because its birth tells that. A backup that was renamed onward gets none,
+	// because it remains a version of its former name.
 	if next.Btime < at && next.Aside.Former.Name == "" {
 		next.Aside.Arrived = at
 	}
@@ -79,12 +83,13 @@ func (a *opApplier) noteSuccessor(n, next *Inode, name NameInDir, at Time, by Ac
 	})
 }
 
-// forgetFormerName is for a file whose contents change.
+// forgetFormerName clears Former, Until and By, because the file no longer is a version of that name.
 func (m *MovedAside) forgetFormerName() {
 	*m = MovedAside{Succeeded: m.Succeeded, Arrived: m.Arrived}
 }
 
-// followRename ends the marks, unless the rename only rotates a numbered backup, as from x.blend1 to x.blend2.
+// followRename updates the marks for a rename of the file. The file forgets its former name, unless the rename only
+// rotates a numbered backup, as from x.blend1 to x.blend2.
 func (m *MovedAside) followRename(from, to NameInDir) {
 	m.Succeeded = 0
 

@@ -2,22 +2,22 @@ package meta
 
 import "dfs/net/wire"
 
-// ReportFileSaveOutcomes reports how saves have ended. It skips those of other peers, and those that began after the
-// log index Seen. A closed file that is shorter than before stays doubtful, because a killed program closes its files
-// too.
+// ReportFileSaveOutcomes reports how saves have ended. A complete save deletes the fallback of its file. But a closed
+// file that is shorter than before keeps it as SaveDoubtful, because a killed program closes its files too. The op
+// skips the saves of other peers, and those that began after the log index Seen.
 type ReportFileSaveOutcomes struct {
 	Saves []FileSaveOutcome // at most SaveOutcomesMax
 	Seen  uint64
 	Time  Time
 }
 
-// FileSaveOutcome is a part of ReportFileSaveOutcomes.
+// FileSaveOutcome is the state that the save of one file has reached.
 type FileSaveOutcome struct {
 	File  Ino
 	State SaveState
 }
 
-// SaveOutcomesMax is part of the format.
+// SaveOutcomesMax is the most saves in a ReportFileSaveOutcomes. It is part of the format.
 const SaveOutcomesMax = 256
 
 func (ReportFileSaveOutcomes) kind() *opDescriptor { return reportFileSaveOutcomesOp }
@@ -64,6 +64,9 @@ func (a *opApplier) applySaveOutcome(s FileSaveOutcome, op ReportFileSaveOutcome
 	if err != nil {
 		return err
 	}
+
+	// A save without an error ends the hold, if it is long enough. It ends the fallback too, unless the file has
+	// shrunk.
 	if s.State == SaveClosed && !keepsHold {
 		if file.Size >= fallback.Bytes {
 			return a.deleteFallback(fallback)

@@ -7,20 +7,26 @@ import (
 	"dfs/net/wire"
 )
 
-// Programs save a document in four ways: they empty its file, rename a new file over it, remove it and create it anew,
-// or move it aside and remove it once a new file has its name. Since level.NoSurprises, inodes have marks of these
-// saves. They tell which entries of the trash are versions of a file, and whether a young file is part of an old
+// Programs save a document in four ways:
+//   - they empty its file, and write it again;
+//   - they rename a new file over it;
+//   - they remove it, and create it anew;
+//   - they move it aside, and remove it once a new file has its name.
+//
+// In the last three the document gets a new inode, the successor. Since level.NoSurprises, inodes have marks of these
+// saves. The marks tell which entries of the trash are versions of a file, and whether a young file continues an old
 // document.
 
-// saveTracking are those fields of a file. Unlike its identity, they outlast renames.
+// saveTracking has an inode's marks of saves. Unlike the identity of a file, they outlast renames.
 type saveTracking struct {
 	documentID        Ino  // see Inode.Document; Nothing once a successor has taken it
-	successor         Ino  // has taken the name from which the file was last moved
+	successor         Ino  // the file that has taken the name from which this one was last moved
 	emptiedAt         Time // when a save last truncated the file
-	replacedAnother   bool // it has taken the name of another file
+	replacedAnother   bool // the file has taken the name of another file
 	previousLongLived bool // the contents before the present ones had lasted for BriefLife
 
-	// A directory has only these. They describe its last removal of a file that had lasted for BriefLife.
+	// Directories use only the following fields. They describe the last removal of a file that had lasted for
+	// BriefLife.
 	removedNameHash uint64 // the hash of the name
 	removedAt       Time
 }
@@ -35,16 +41,16 @@ func readSaveTracking(d *wire.Reader) saveTracking {
 	return saveTracking{Ino(d.Uint()), Ino(d.Uint()), Time(d.Int()), d.Bool(), d.Bool(), d.Uint(), Time(d.Int())}
 }
 
-// Document returns a number that a file keeps through saves and renames.
+// Document returns the number of the document of which n has the contents. It stays the same through saves and renames.
 func (n *Inode) Document() Ino { return cmp.Or(n.saveTracking.documentID, n.Ino) }
 
 // ContentsBegan returns the time of the last known save that has emptied the file, or else its birth.
 func (n *Inode) ContentsBegan() Time { return cmp.Or(n.saveTracking.emptiedAt, n.Btime) }
 
-// EverReplaced is HasReplaced for any name that the file has had.
+// EverReplaced reports whether n has taken the name of another file. Unlike HasReplaced, it stays true after a rename.
 func (n *Inode) EverReplaced() bool { return n.saveTracking.replacedAnother || n.HasReplaced() }
 
-// FirstBirth returns the birth of n, or 0 if it continues a file of unknown age.
+// FirstBirth returns the birth time of n, or 0 if n has replaced another file, whose age is unknown.
 func (n *Inode) FirstBirth() Time {
 	if n.EverReplaced() {
 		return 0
@@ -55,21 +61,22 @@ func (n *Inode) FirstBirth() Time {
 // TrashSuccessorLink links an entry of the trash to the file that has replaced its contents. It is zero for other
 // entries.
 type TrashSuccessorLink struct {
-	Successor Ino    // after a truncation, the truncated file
+	Successor Ino    // the replacing file; after a truncation, the truncated file itself
 	Document  Ino    // of the successor
 	SavedAs   string // the successor's name, if the entry has the name to which an editor had moved the file
-	Heir      Ino    // the last file that has inherited the hold of this text (save_inherit_hold.go), or 0
+	Heir      Ino    // the last file that has inherited the hold of this version (save_inherit_hold.go), or 0
 }
 
 // Holder returns the file whose fallback may name the entry.
 func (s TrashSuccessorLink) Holder() Ino { return cmp.Or(s.Heir, s.Successor) }
 
-// VersionOf reports whether the entry has earlier contents of a file, whatever its name is now.
+// VersionOf reports whether the entry has earlier contents of a file, even if that has been renamed since.
 func (s TrashSuccessorLink) VersionOf(file Inode) bool {
 	return s.Successor != 0 && (s.Successor == file.Ino || s.Holder() == file.Ino || s.Document == file.Document())
 }
 
-// isBrief reports whether less than BriefLife lies between two times.
+// isBrief reports whether "to" is less than BriefLife after "from". The times may come from different clocks, so "to"
+// may also be earlier by less than clockSkewMax.
 func isBrief(from, to Time) bool { return -clockSkewMax < to-from && to-from < BriefLife }
 
 // tracksSaves reports whether ops maintain the saveTracking of n.
@@ -84,8 +91,8 @@ func (n *Inode) markSuccessorOf(old *Inode, at Time) {
 	n.saveTracking.previousLongLived = !isBrief(old.Btime, at)
 }
 
-// passDocument returns the link to next for the entry of n, which is about to lose a name. A file with further names
-// remains a document of its own.
+// passDocument gives the document of n, which is about to lose a name, to its successor next. It returns the link for
+// n's entry in the trash. If n has further names, it keeps its document.
 func (n *Inode) passDocument(next *Inode) TrashSuccessorLink {
 	if n.Nlink == 1 {
 		next.saveTracking.documentID = n.Document()
@@ -94,7 +101,8 @@ func (n *Inode) passDocument(next *Inode) TrashSuccessorLink {
 	return TrashSuccessorLink{Successor: next.Ino, Document: next.Document()}
 }
 
-// renewDocument makes a restored file a document of its own, if a successor has taken its number.
+// renewDocument clears the marks of a restored file that tell of a successor. If that successor has taken its document,
+// the file gets a new one.
 func (a *opApplier) renewDocument(n *loadedInode) (err error) {
 	n.saveTracking.successor = 0
 	n.Aside = MovedAside{}
@@ -117,7 +125,8 @@ func (a *opApplier) recordMovedAside(moved *Inode, n *loadedInode, name NameInDi
 	return a.updateHiddenFields(moved.Ino, func(m *Inode) { m.saveTracking.successor = n.Ino })
 }
 
-// noteRemoval remembers the name of an old file, because install, tar and git begin a save by removing it.
+// noteRemoval remembers in dir that the old file n has lost the name e, because install, tar and git begin a save by
+// removing the file. Young and temporary files are not remembered.
 func (a *opApplier) noteRemoval(dir, n *loadedInode, e storedDentry, op Unlink) error {
 	tracked, err := a.tracksSaves(&n.Inode)
 	if tracked && !isBrief(n.Btime, op.Time) && !op.Origin.Temporary() {
@@ -132,8 +141,8 @@ func (t saveTracking) justRemoved(e storedDentry, at Time) bool {
 	return t.removedAt != 0 && t.removedNameHash == e.nameHash() && isBrief(t.removedAt, at)
 }
 
-// recordExchangeAsSave notes that two files have exchanged their names. Programs usually name the new contents first.
-// name is the one that the second file has lost.
+// recordExchangeAsSave marks two files that have exchanged their names, as if first had replaced second. Programs
+// usually name the new contents first. name is the one that second has lost.
 func (a *opApplier) recordExchangeAsSave(first, second *loadedInode, name NameInDir, at Time, by Actor) (err error) {
 	second.saveTracking.replacedAnother, err = a.tracksSaves(&second.Inode)
 	if err != nil {
@@ -142,7 +151,8 @@ func (a *opApplier) recordExchangeAsSave(first, second *loadedInode, name NameIn
 	return a.recordMovedAside(&second.Inode, first, name, at, by)
 }
 
-// endMoveAsideSave returns the link for the entry of n, if its removal from dir ends the save that has moved it aside.
+// endMoveAsideSave passes the document of n to its successor, if the removal of n from dir ends a save that has moved n
+// aside. It returns the link for n's entry in the trash, or the zero value for any other removal.
 func (a *opApplier) endMoveAsideSave(n, dir *loadedInode, at Time) (TrashSuccessorLink, error) {
 	movedAt := cmp.Or(n.Aside.Succeeded, n.Ctime) // a write or a chmod also moves the ctime
 	if n.saveTracking.successor == 0 || !isBrief(movedAt, at) {
@@ -163,14 +173,15 @@ func (a *opApplier) endMoveAsideSave(n, dir *loadedInode, at Time) (TrashSuccess
 	return link, a.updateHiddenFields(next.Ino, func(m *Inode) { m.saveTracking = next.saveTracking })
 }
 
-// crossesMinute reports whether contents have lasted over the turn of a minute. Of rapid saves, these get the full
-// time.
+// crossesMinute reports whether a minute of the clock begins between two times. Among rapid saves, the contents that
+// have lasted over such a moment get the full retention. So one version of each minute stays.
 func (a *opApplier) crossesMinute(from, to Time) (bool, error) {
 	formatLevel, err := a.inodeFormat.levelIn(a.tx)
 	return formatLevel >= level.Everyday && from/BriefLife < to/BriefLife, err
 }
 
-// isShortLived reports whether the entry e of n in dir is kept for BriefRetention at most.
+// isShortLived reports whether the entry e of n in dir is kept for BriefRetention at most. That holds for young inodes,
+// except for files that continue an older document.
 func (a *opApplier) isShortLived(n, dir *loadedInode, e *TrashEntry) (bool, error) {
 	tracked, err := a.tracksSaves(&n.Inode)
 	young := isBrief(n.Btime, e.Time)
@@ -179,10 +190,14 @@ func (a *opApplier) isShortLived(n, dir *loadedInode, e *TrashEntry) (bool, erro
 	}
 
 	isMinuteSample, err := a.crossesMinute(n.Btime, e.Time)
+	// A save has replaced the file. It gets the full retention if it is the first of rapid saves or their sample of a
+	// minute, or if a restore has replaced it.
 	if e.Successor != 0 {
 		return !n.saveTracking.previousLongLived && !isMinuteSample && !e.byRestore, err
 	}
-	// A file under the name of a removed old one is probably a save of it.
+
+	// The file was removed. If it has the name of the last old file that was removed here, it is probably a save of
+	// that file.
 	isMinuteSample = isMinuteSample &&
 		dir.saveTracking.removedNameHash == storedDentry{cursor: firstCursor(dir.hasFoldedKeys, e.Name)}.nameHash()
 	return !n.saveTracking.replacedAnother && !isMinuteSample, err

@@ -256,7 +256,8 @@ func (a *opApplier) loadMembers() ([]cluster.PeerID, error) {
 	return a.members, nil
 }
 
-// peekInode returns an inode as the op has left it so far, without making the op use it. A missing inode is empty.
+// peekInode returns an inode with the changes of the op so far, without loading it into the op. For a missing inode it
+// returns the zero value.
 func (a *opApplier) peekInode(ino Ino) (Inode, error) {
 	if i := slices.IndexFunc(a.inodes, func(n *loadedInode) bool { return n.Ino == ino }); i >= 0 {
 		return a.inodes[i].Inode, nil
@@ -265,8 +266,8 @@ func (a *opApplier) peekInode(ino Ino) (Inode, error) {
 	return n, err
 }
 
-// updateHiddenFields changes marks that programs cannot see, in an inode that the op need not have loaded. That inode
-// may be delegated to another mount or to none, so it must neither count as touched nor get into an overlay.
+// updateHiddenFields changes fields of an inode that programs cannot see. The op need not have loaded the inode. It may
+// be delegated to another mount or to none, so it neither counts as touched nor gets into a mount's overlay.
 func (a *opApplier) updateHiddenFields(ino Ino, change func(*Inode)) error {
 	for _, n := range a.inodes {
 		if n.Ino == ino {
