@@ -7,12 +7,14 @@ import (
 	"dfs/net/wire"
 )
 
-// A directory with a quota is the top of a tree, whose number is the directory's inode number. Inode.Tree says for
-// which tree an inode counts. Each tree has one key with its limits, its usage and the tree around it. The usage
-// includes the trees inside. No op counts for itself: opApplier.updateQuotaUsage compares each inode before and after
-// the op. quota_trees.go keeps the tree numbers right.
+// A directory with a quota is the top of a quota tree. The tree's number is the inode number of that directory, and
+// Inode.Tree says for which tree an inode counts. Each tree has one key with its limits, its usage and the tree around
+// it. The usage includes the trees inside.
+//
+// Ops do not update the usage themselves: opApplier.updateQuotaUsage compares each inode before and after the op.
+// quota_trees.go keeps the tree numbers right.
 
-// Values of a limit besides numbers.
+// Special values of a limit.
 const (
 	NoLimit   = -1
 	SameLimit = -2 // in SetQuota: the limit stays
@@ -32,6 +34,7 @@ type quotaUsage struct {
 	blocks, files int64
 }
 
+// usage returns what l adds to its tree. An inode without a name adds nothing.
 func (l *loadedInode) usage() quotaUsage {
 	if l.deleted || l.Nlink == 0 || l.Tree == 0 {
 		return quotaUsage{}
@@ -42,7 +45,7 @@ func (l *loadedInode) usage() quotaUsage {
 // quotaTree is the stored state of a tree. After the removal of its quota, it stays until no inode counts for it.
 type quotaTree struct {
 	parent             Ino   // the tree around it; 0: none
-	blocks, files      int64 // with the top directory
+	blocks, files      int64 // the usage, including the top directory itself
 	maxBytes, maxFiles int64
 }
 
@@ -70,6 +73,7 @@ func decodeTree(b []byte) (quotaTree, error) {
 	return t, wrapCorrupt("quota", d.Done())
 }
 
+// readTree returns the tree of dir. If none is stored, it returns an empty tree without limits.
 func readTree(r stateReader, dir Ino) (quotaTree, error) {
 	b, ok, err := r.Get(treeKey(dir))
 	if err != nil || !ok {
@@ -87,6 +91,7 @@ type loadedQuotaTree struct {
 	beforeOp quotaTree
 }
 
+// loadTree returns the tree of dir. The caller may change it, and updateQuotaUsage then stores it.
 func (a *opApplier) loadTree(dir Ino) (*loadedQuotaTree, error) {
 	if i := slices.IndexFunc(a.quotaTrees, func(t *loadedQuotaTree) bool { return t.dir == dir }); i >= 0 {
 		return a.quotaTrees[i], nil
@@ -113,7 +118,7 @@ func (a *opApplier) eachEnclosingTree(dir Ino, fn func(*loadedQuotaTree)) error 
 	return nil
 }
 
-// moveUsage replaces one usage by another.
+// moveUsage subtracts "from" from its tree, and adds "to" to its tree. The trees around them follow.
 func (a *opApplier) moveUsage(from, to quotaUsage) error {
 	if from == to {
 		return nil
@@ -131,8 +136,8 @@ func (a *opApplier) moveUsage(from, to quotaUsage) error {
 	})
 }
 
-// updateQuotaUsage updates the usage of the trees for all inodes that the op has changed. It runs before they are
-// written.
+// updateQuotaUsage updates and stores the usage of the trees for all inodes that the op has changed. It must run before
+// the inodes are written, because it may change their trees.
 func (a *opApplier) updateQuotaUsage() error {
 	for _, n := range a.inodes {
 		if n.wasNameless {
@@ -155,7 +160,9 @@ func (a *opApplier) updateQuotaUsage() error {
 		if err := a.moveUsage(n.countedBefore, n.usage()); err != nil {
 			return err
 		}
-		if n.deleted && n.Tree == n.Ino { // until then the directory may come back from the trash, with its quota
+
+		// A quota ends only when its directory is deleted. Until then the directory may come back from the trash.
+		if n.deleted && n.Tree == n.Ino {
 			t, err := a.loadTree(n.Ino)
 			if err != nil {
 				return err
@@ -181,8 +188,11 @@ func (a *opApplier) updateQuotaUsage() error {
 	return nil
 }
 
-// checkQuotas returns fault.Quota if op has taken a tree over a limit. It follows updateQuotaUsage. Ops that were
-// answered before the log saw them are never refused; that includes each Commit, for which fs/vfs checks the limit.
+// checkQuotas returns fault.Quota if op has taken a tree over a limit. Otherwise it notes in the Change how many such
+// ops the quotas have room for. It must run after updateQuotaUsage.
+//
+// Ops that a mount has answered before the log saw them are never refused. That includes each Commit, for which fs/vfs
+// checks the limit. Removals and bookkeeping are never refused either.
 func (a *opApplier) checkQuotas(op Op) error {
 	_, isCommit := op.(Commit)
 	if effect := op.kind().Effect; a.inBatch || isCommit || effect == Bookkeeping || effect == Removal {
@@ -200,10 +210,8 @@ func (a *opApplier) checkQuotas(op Op) error {
 			return fault.New("change", fault.Quota, "directory %d may hold %d bytes", q.Dir, q.MaxBytes)
 		case moreFiles && q.MaxFiles != NoLimit && q.Files > q.MaxFiles:
 			return fault.New("change", fault.Quota, "directory %d may hold %d files", q.Dir, q.MaxFiles)
-
-			// The mount needs no count if the op takes nothing that this tree limits.
 		case !t.hasLimit() || (!moreBytes && !moreFiles) || (isCreate && q.MaxFiles == NoLimit):
-			continue
+			continue // the op takes nothing that this tree limits
 		case isCreate:
 			opsThatFit = q.MaxFiles - q.Files + 1
 		}
@@ -241,7 +249,7 @@ func (v *StateView) Quotas() (list []Quota, err error) {
 		if err != nil || !t.hasLimit() || t.files == 0 {
 			return true, err
 		}
-		// Until the walks end, a removed directory may still count files that have moved out of it.
+		// Until CountQuotaTrees has finished, a removed directory may still count files that have moved out of it.
 		dir, _, err := getInode(v.r, Ino(uint64At(k, 2)))
 		if dir.Nlink > 0 {
 			list = append(list, t.quota(dir.Ino))

@@ -5,18 +5,20 @@ import (
 	"dfs/net/wire"
 )
 
-// ChargeUnlinkedFilesToQuota says which files without a name count for their quotas. Only a mount knows which of a
-// file's bytes were written after its removal, and when it is closed. A file counts until then, or until it gets a
-// name, or the session ends. The op skips files that have a name or are gone.
+// ChargeUnlinkedFilesToQuota makes open files without a name count for their quotas, or ends that. The mount must send
+// it, because only the mount knows which bytes of a file were written after its removal, and when the file is closed.
+//
+// A charge ends when the file is closed, gets a name or is deleted, or when the session ends. The op skips files that
+// have a name or are gone.
 type ChargeUnlinkedFilesToQuota struct {
-	Open   []OpenUnlinkedFile // at most UnlinkedFilesMax
-	Closed []Ino              // likewise
+	Open   []OpenUnlinkedFile // files to charge; at most UnlinkedFilesMax
+	Closed []Ino              // files whose charge ends; at most UnlinkedFilesMax
 }
 
 // OpenUnlinkedFile is a file without a name that a program writes to.
 type OpenUnlinkedFile struct {
 	Ino    Ino
-	Exempt uint64 // the blocks that it had when it lost its name
+	Exempt uint64 // the blocks that it had when it lost its name; they are not charged
 }
 
 // UnlinkedFilesMax is the longest list in a ChargeUnlinkedFilesToQuota. It is part of the format.
@@ -40,10 +42,10 @@ var chargeUnlinkedFilesToQuotaOp = registerOp(opSpec[ChargeUnlinkedFilesToQuota]
 	apply: withoutResult((*opApplier).chargeUnlinkedFilesToQuota),
 })
 
-// unlinkedCharge is the stored record of an OpenUnlinkedFile.
+// unlinkedCharge is the stored charge of an OpenUnlinkedFile.
 type unlinkedCharge struct {
 	session, exemptBlocks uint64
-	chargedUsage          quotaUsage
+	chargedUsage          quotaUsage // what the file adds to its tree at present
 }
 
 func unlinkedChargeKey(ino Ino) []byte { return appendUint64(keyPrefix('G'), uint64(ino)) }
@@ -78,7 +80,7 @@ func (a *opApplier) chargeUnlinkedFilesToQuota(op ChargeUnlinkedFilesToQuota) er
 	return a.unchargeUnlinkedFiles(a.proposal.Session, op.Closed)
 }
 
-// unchargeUnlinkedFiles ends the counting of those files for which a session has begun it.
+// unchargeUnlinkedFiles ends the charges of the given files. It skips those that another session has charged.
 func (a *opApplier) unchargeUnlinkedFiles(session uint64, files []Ino) error {
 	for _, ino := range files {
 		charge, found, err := readUnlinkedCharge(a.tx, ino)
@@ -92,7 +94,8 @@ func (a *opApplier) unchargeUnlinkedFiles(session uint64, files []Ino) error {
 	return nil
 }
 
-// unchargeSessionFiles follows the end of a session. Files beyond UnlinkedFilesMax count until they are reaped.
+// unchargeSessionFiles ends up to UnlinkedFilesMax charges of a session that has ended. Further files count until they
+// are reaped.
 func (a *opApplier) unchargeSessionFiles(session uint64) error {
 	var files []Ino
 	err := a.tx.Scan(keyPrefix('G'), nil, func(k, b []byte) bool {
@@ -107,7 +110,7 @@ func (a *opApplier) unchargeSessionFiles(session uint64) error {
 	return a.unchargeUnlinkedFiles(session, files)
 }
 
-// updateUnlinkedCharge updates the count of a file that had no name before the op.
+// updateUnlinkedCharge updates or ends the charge of a file that had no name before the op, if it has one.
 func (a *opApplier) updateUnlinkedCharge(n *loadedInode) error {
 	charge, found, err := readUnlinkedCharge(a.tx, n.Ino)
 	switch {
@@ -119,6 +122,7 @@ func (a *opApplier) updateUnlinkedCharge(n *loadedInode) error {
 	return a.saveUnlinkedCharge(&n.Inode, charge)
 }
 
+// saveUnlinkedCharge charges the present blocks of n, less the exempt ones, to its tree, and stores the charge.
 func (a *opApplier) saveUnlinkedCharge(n *Inode, charge unlinkedCharge) error {
 	current := quotaUsage{tree: n.Tree, blocks: int64(n.Blocks - min(n.Blocks, charge.exemptBlocks))}
 	if err := a.moveUsage(charge.chargedUsage, current); err != nil || current == charge.chargedUsage {
@@ -135,7 +139,8 @@ func (a *opApplier) dropUnlinkedCharge(ino Ino, charge unlinkedCharge) error {
 	return a.tx.Delete(unlinkedChargeKey(ino))
 }
 
-// mayChargeUnlinkedFiles permits the counting of the files that the sender may write to.
+// mayChargeUnlinkedFiles reports whether a peer with the role User may propose op. It may charge only files that it may
+// write to.
 func (a *opApplier) mayChargeUnlinkedFiles(op ChargeUnlinkedFilesToQuota) (bool, error) {
 	for _, file := range op.Open {
 		if ok, err := a.nonRootMay(file.Ino, acl.MayWrite); err != nil || !ok {

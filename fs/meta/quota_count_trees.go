@@ -2,8 +2,8 @@ package meta
 
 import "dfs/net/wire"
 
-// CountQuotaTrees takes the next step for directories that StateView.DirsAwaitingCount lists. Its work is
-// bounded.
+// CountQuotaTrees takes the next step of the walk that passes tree numbers from directories on to their entries. Dirs
+// come from StateView.DirsAwaitingCount. One op does limited work, so repeat it until that list is empty.
 type CountQuotaTrees struct{ Dirs []Ino }
 
 func (CountQuotaTrees) kind() *opDescriptor { return countQuotaTreesOp }
@@ -20,9 +20,11 @@ var countQuotaTreesOp = registerOp(opSpec[CountQuotaTrees]{
 // Limits of the walk. They are part of the format.
 const (
 	treeWalkBytes = 128 << 10 // of the inodes that one op looks at
-	treeNamesMax  = 64        // names of a file that decide about its tree
+	treeNamesMax  = 64        // names of a file that chooseTreeForHardLinks looks at
 )
 
+// treeWalkKey returns the key that lists a directory for the walk. Its value is the cursor of the last entry that is
+// done, or empty.
 func treeWalkKey(dir Ino) []byte { return appendUint64(keyPrefix('y'), uint64(dir)) }
 
 // DirsAwaitingCount returns, in order, up to limit directories after the given one that wait for CountQuotaTrees.
@@ -48,8 +50,8 @@ func (a *opApplier) countQuotaTrees(op CountQuotaTrees) error {
 	return nil
 }
 
-// propagateQuotaTree passes a directory's number on to its entries after a cursor, as far as the bytes that are left
-// allow.
+// propagateQuotaTree passes a directory's tree number on to its entries after a cursor. It subtracts the bytes of their
+// inodes from budget, and stores the cursor if that runs out.
 func (a *opApplier) propagateQuotaTree(ino Ino, after DirCursor, budget *int) error {
 	dir, err := a.loadInode(ino)
 	if err != nil {
@@ -98,6 +100,8 @@ func (a *opApplier) propagateQuotaTree(ino Ino, after DirCursor, budget *int) er
 	if err := a.tx.Delete(treeWalkKey(ino)); err != nil {
 		return err
 	}
+
+	// nestQuotaTree may have put off the nesting of this tree until now.
 	if isTop, err := a.hasQuota(&dir.Inode); err != nil || !isTop {
 		return err
 	}

@@ -10,10 +10,10 @@ import (
 	"dfs/net/fault"
 )
 
-// HistoryUsage is the bytes that only snapshots and the trash hold, without their copies. It counts for no limit.
+// HistoryUsage is the bytes that only snapshots and the trash hold, counted without replicas. They count for no limit.
 type HistoryUsage struct {
 	ByQuota map[Ino]int64 // by the directories of Quotas; each includes the quotas inside
-	Outside int64         // of all quotas
+	Outside int64         // bytes outside of all quotas
 	Total   int64
 }
 
@@ -68,6 +68,7 @@ func (c *historyCounter) plan() error {
 	return cmp.Or(sharedErr, shadowsErr, orphansErr, trashErr)
 }
 
+// countKeys returns the number of keys of a kind; see state_keys.go.
 func (c *historyCounter) countKeys(kind byte) (n int64, err error) {
 	err = scan(c.view.r, keyPrefix(kind), nil, func(_, _ []byte) (bool, error) {
 		n++
@@ -83,13 +84,14 @@ func (c *historyCounter) checkContext() error {
 	return fault.WrapKind("count history", fault.KindOfContext(c.ctx), c.ctx.Err())
 }
 
-// advance notes the beginning of the next file.
+// advance reports the progress before the next file. It returns an error if the context has ended.
 func (c *historyCounter) advance() error {
 	c.done++
 	c.progress(c.done, c.total)
 	return c.checkContext()
 }
 
+// countPass counts the extents of the current pass in all shadows, orphans and entries of the trash.
 func (c *historyCounter) countPass() (err error) {
 	c.forecast, err = c.view.NewFreeingForecast(nil)
 	if err != nil {
@@ -121,7 +123,8 @@ func (c *historyCounter) countPass() (err error) {
 	return c.countTrash()
 }
 
-// countShadow leaves out the pieces that no snapshot needs. They wait for pruning, or belong to a far state.
+// countShadow counts the bytes of a shadow, or of an orphan, for the directory in which a snapshot has its file. It
+// leaves out the pieces that no listed snapshot needs: they wait for pruning, or belong to a far state.
 func (c *historyCounter) countShadow(s shadowIndexEntry) error {
 	shadow, found, err := getInode(c.view.r, s.ino)
 	if err != nil || !found || shadow.Type != File || shadow.InTrash() {
@@ -178,6 +181,8 @@ func (c *historyCounter) countTrash() error {
 	return nil
 }
 
+// countTrashEntry counts the bytes of a file that only the trash keeps for the directory of e. counted has the files
+// with several entries that are done.
 func (c *historyCounter) countTrashEntry(e TrashEntry, counted map[Ino]bool) error {
 	if e.Type != File || counted[e.Ino] {
 		return nil
@@ -197,8 +202,8 @@ func (c *historyCounter) countTrashEntry(e TrashEntry, counted map[Ino]bool) err
 	return c.addToDir(dirInSnapshot{dir: e.Dir}, bytes)
 }
 
-// release drops those records of n that belong to this pass. It returns the bytes that thereby lose their last record,
-// and that were written before a snapshot.
+// release drops, in the forecast, the references of those records of n that belong to this pass. It returns the bytes
+// that thereby lose their last reference, and that were written before the given snapshot.
 func (c *historyCounter) release(n *Inode, snapshot uint64) (bytes int64, err error) {
 	err = c.forecast.eachRecordBornSince(n, 0, func(rec storedFileExtent) error {
 		if int64(crc32.ChecksumIEEE(rec.Span.Extent[:]))%c.passes != c.pass {
@@ -221,6 +226,7 @@ func (c *historyCounter) release(n *Inode, snapshot uint64) (bytes int64, err er
 	return bytes, err
 }
 
+// addToDir adds bytes to the quota tree of a directory.
 func (c *historyCounter) addToDir(at dirInSnapshot, bytes int64) (err error) {
 	tree, known := c.trees[at]
 	if !known {
@@ -236,8 +242,9 @@ func (c *historyCounter) addToDir(at dirInSnapshot, bytes int64) (err error) {
 	return nil
 }
 
-// treeOfDir returns the present tree of a directory of a snapshot, or of the trash if snapshot is 0. The tree numbers
-// of removed and earlier inodes would not do: they miss quotas that were set since, and versions have none.
+// treeOfDir returns the present quota tree of a directory in a snapshot, or in the trash if snapshot is 0. It walks up
+// to the nearest directory that still has a name. The tree numbers in old inodes would not do: they miss quotas that
+// were set since, and versions have none.
 func (c *historyCounter) treeOfDir(ino Ino, snapshot uint64) (tree Ino, _ error) {
 	for range depthMax {
 		dir, found, err := getInode(c.view.r, ino)
@@ -256,6 +263,7 @@ func (c *historyCounter) treeOfDir(ino Ino, snapshot uint64) (tree Ino, _ error)
 	return tree, nil
 }
 
+// sumByQuota returns the result: the bytes of each tree count for all quotas around it.
 func (c *historyCounter) sumByQuota() (HistoryUsage, error) {
 	usage := HistoryUsage{ByQuota: map[Ino]int64{}}
 	quotas, err := c.view.Quotas()

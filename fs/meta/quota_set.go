@@ -5,8 +5,10 @@ import (
 	"dfs/net/wire"
 )
 
-// SetQuota changes the limits of a directory; with NoLimit for both, the directory has no quota. The op counts a small
-// directory at once, and leaves the rest to CountQuotaTrees. Errors: fault.NotExist, NotDir, Invalid.
+// SetQuota changes the limits of a directory. With NoLimit for both, the directory has no quota. The op counts the
+// usage of a small directory at once, and leaves the rest to CountQuotaTrees.
+//
+// Errors: fault.NotExist, NotDir, Invalid.
 type SetQuota struct {
 	Dir                Ino
 	MaxBytes, MaxFiles int64 // or NoLimit, or SameLimit
@@ -48,7 +50,7 @@ func (a *opApplier) setQuota(op SetQuota) error {
 		t.maxFiles = op.MaxFiles
 	}
 
-	// If only the numbers of the limits change, all inodes stay in their trees.
+	// Unless the quota begins or ends, all inodes stay in their trees.
 	if t.hasLimit() == t.beforeOp.hasLimit() {
 		return nil
 	}

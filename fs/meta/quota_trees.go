@@ -7,9 +7,10 @@ import (
 	"dfs/net/wire"
 )
 
-// An entry has the tree number of its directory, unless it is the top of a tree or has names in other trees. Whenever
-// a directory gets another number, it is listed for a walk that passes the number on. Each new name takes the present
-// number of its directory, so programs may change anything during a walk.
+// An inode has the tree number of its directory, unless it is the top of a quota tree, or also has names in other
+// trees. When a directory gets another number, it is listed for a walk that passes the number on to its entries
+// (CountQuotaTrees). Each new name takes the present number of its directory, so programs may change anything during a
+// walk.
 
 // parentQuotaTree returns the tree number of dir's parent.
 func (a *opApplier) parentQuotaTree(dir *loadedInode) (Ino, error) {
@@ -20,7 +21,7 @@ func (a *opApplier) parentQuotaTree(dir *loadedInode) (Ino, error) {
 	return parent.Tree, err
 }
 
-// hasQuota reports whether n is the top of a tree.
+// hasQuota reports whether n is a directory with a quota, and so the top of a tree.
 func (a *opApplier) hasQuota(n *Inode) (bool, error) {
 	if n.Tree != n.Ino {
 		return false, nil
@@ -29,7 +30,8 @@ func (a *opApplier) hasQuota(n *Inode) (bool, error) {
 	return t.hasLimit(), err
 }
 
-// joinQuotaTree makes n count for the tree of dir, in which it has a name.
+// joinQuotaTree makes n count for the tree of dir, in which it has a name. A directory with a quota keeps its own tree,
+// which is nested instead. A file with further names may stay in another tree.
 func (a *opApplier) joinQuotaTree(n, dir *loadedInode) error {
 	if isTop, err := a.hasQuota(&n.Inode); err != nil {
 		return err
@@ -42,7 +44,7 @@ func (a *opApplier) joinQuotaTree(n, dir *loadedInode) error {
 	return a.setQuotaTree(n, dir.Tree)
 }
 
-// setQuotaTree gives n a tree number.
+// setQuotaTree gives n a tree number, and lists a directory with entries for the walk.
 func (a *opApplier) setQuotaTree(n *loadedInode, newTree Ino) error {
 	if n.Tree == newTree {
 		return nil
@@ -98,8 +100,9 @@ func (a *opApplier) chooseTreeForHardLinks(n *loadedInode, namedIn Ino) error {
 	return a.setQuotaTree(n, newTree)
 }
 
-// nestQuotaTree puts the tree of the directory top inside another one. While walks are unfinished, the numbers may say
-// that this outer tree lies inside top's. Then top is listed, and the end of its walk tries again.
+// nestQuotaTree puts the tree of the directory top inside the tree outer, and moves its usage there. During a walk,
+// outdated numbers may say that outer lies inside top's tree. Nesting would then form a loop. So top is listed for the
+// walk instead, whose end tries again.
 func (a *opApplier) nestQuotaTree(top *loadedInode, outer Ino) error {
 	t, err := a.loadTree(top.Ino)
 	if err != nil || t.parent == outer {
@@ -124,6 +127,7 @@ func (a *opApplier) nestQuotaTree(top *loadedInode, outer Ino) error {
 	return a.moveUsage(from, quotaUsage{outer, t.blocks, t.files})
 }
 
+// nestInParentTree puts the tree of the directory top inside that of its parent directory.
 func (a *opApplier) nestInParentTree(top *loadedInode) error {
 	outer, err := a.parentQuotaTree(top)
 	if err != nil {
@@ -133,7 +137,7 @@ func (a *opApplier) nestInParentTree(top *loadedInode) error {
 }
 
 // checkQuotaBorder returns fault.Cross if a rename would take a directory, or one of a file's several names, to another
-// tree. A move that a mount has answered already is accepted, and a walk counts it.
+// tree. A move that a mount has answered already is accepted, and a walk corrects the usage.
 func (a *opApplier) checkQuotaBorder(n, from, to *loadedInode) error {
 	if a.inBatch || from.Tree == to.Tree || (n.Type != Dir && n.Nlink < 2) {
 		return nil
@@ -148,7 +152,8 @@ func (a *opApplier) checkQuotaBorder(n, from, to *loadedInode) error {
 	return fault.New("rename", fault.Cross, "inode %d would count for another quota", n.Ino)
 }
 
-// treeAfterWalks returns the number that dir will have when all walks have ended.
+// treeAfterWalks returns the tree number that dir will have when all walks have ended: the nearest directory with a
+// quota, from dir upwards, or 0.
 func (a *opApplier) treeAfterWalks(dir Inode) (Ino, error) {
 	for range depthMax {
 		if isTop, err := a.hasQuota(&dir); err != nil || isTop {
@@ -165,8 +170,8 @@ func (a *opApplier) treeAfterWalks(dir Inode) (Ino, error) {
 	return 0, nil
 }
 
-// checkLinkBorder returns fault.Cross if a further name of n would be in another tree. During a walk the numbers cannot
-// tell that, and the link is accepted.
+// checkLinkBorder returns fault.Cross if a further name of n in dir would be in another tree. It accepts a link that a
+// mount has answered already, and any link during a walk, because the numbers may be outdated then.
 func (a *opApplier) checkLinkBorder(n, dir *loadedInode) error {
 	if a.inBatch || n.Nlink == 0 || n.Tree == dir.Tree {
 		return nil
