@@ -20,12 +20,15 @@ const (
 	SetLayout
 	SetFlags
 	SetBtime
-	KillPriv
-	KeepOld // since level.NoSurprises: with the size 0, the trash keeps the contents if it can (trash_version.go)
-
-	// since level.Everyday: with the size 0, the file has a Fallback until ReportFileSaveOutcomes
+	KillPriv // clears the setuid and setgid bits; see ClearSetID
+	// KeepOld asks the trash to keep the contents of a file that is set to the size 0 (trash_version.go). Since
+	// level.NoSurprises.
+	KeepOld
+	// Saving says that a save begins with the size 0. The file then has a Fallback until ReportFileSaveOutcomes ends
+	// it. Since level.Everyday.
 	Saving
-	SavingAgain // with Saving: the sender's last save of the file has failed, so its Fallback stays
+	// SavingAgain, with Saving, says that the sender's last save of the file has failed, so its Fallback stays.
+	SavingAgain
 )
 
 // SetAttr changes attributes. A new Size truncates or extends the file (with a hole). Truncation raises TruncGen. One
@@ -45,17 +48,17 @@ const (
 // Busy (too many truncations wait for TrimTruncated).
 type SetAttr struct {
 	Ino          Ino
-	Mask         uint32
+	Mask         uint32 // selects the fields that the op sets
 	Mode         uint32
 	UID, GID     uint32
 	Size         int64
 	Atime, Mtime Time
 	Ctime        Time
 	Layout       placement.Layout
-	Time         Time
+	Time         Time // of the call
 	Flags        WindowsFlags
 	Btime        Time
-	By           Actor // with KeepOld
+	By           Actor // with KeepOld: the user who overwrites the file
 }
 
 func (SetAttr) kind() *opDescriptor { return setAttrOp }
@@ -71,7 +74,8 @@ var setAttrOp = registerOp(opSpec[SetAttr]{
 	apply:    withoutResult((*opApplier).setAttr),
 })
 
-// touchedByAttrs returns what an op touches that sets attributes of one inode.
+// touchedByAttrs returns the TouchedInodes of an op that sets attributes of one inode. attrsOnly says that it changes
+// no bytes.
 func touchedByAttrs(ino Ino, attrsOnly bool, at Time) TouchedInodes {
 	t := TouchedInodes{Inos: []Ino{ino}, Overwrites: ino, AttrsOnly: attrsOnly}
 	if attrsOnly {
@@ -81,7 +85,9 @@ func touchedByAttrs(ino Ino, attrsOnly bool, at Time) TouchedInodes {
 }
 
 func setAttrFields(f *wire.FieldCodec, o *SetAttr) {
-	const hasActor = 1 << 31 // only in the encoded mask, since level.WayBack; in a Commit further fields follow
+	// Since level.WayBack, this bit of the encoded mask says that By follows. wire.FieldCodec.More cannot do that,
+	// because in a Commit further fields follow.
+	const hasActor = 1 << 31
 	mask := o.Mask
 	if o.By != 0 {
 		mask |= hasActor
@@ -128,7 +134,7 @@ func (a *opApplier) applyAttrs(n *loadedInode, op SetAttr) error {
 	}
 
 	oldRedundancy := n.Layout.Redundancy()
-	// A change that waited for a commit may be older than a rename.
+	// The ctime must not go back, although a change that waited for a commit may be older than a rename.
 	op.applyWithCtime(&n.Inode, a.nextCtime(n.Ctime, op.Time))
 	a.touch(n)
 	a.change.NewLayout = a.change.NewLayout || op.Mask&SetLayout != 0
@@ -157,7 +163,7 @@ func (a *opApplier) applyAttrs(n *loadedInode, op SetAttr) error {
 	return nil
 }
 
-// ApplyTo sets the attributes of s in n, except the size, like applying s.
+// ApplyTo sets the attributes of s in n as the op would, except for the size. It does not touch the state.
 func (s SetAttr) ApplyTo(n *Inode) {
 	s.applyWithCtime(n, MonotonicTime(n.Ctime, cmp.Or(s.Time, n.Ctime)))
 }
@@ -177,7 +183,7 @@ func (s SetAttr) applyWithCtime(n *Inode, ctime Time) {
 	if s.Mask&SetUID != 0 {
 		n.UID = s.UID
 	}
-	if s.Mask&SetGID != 0 && n.Shared == 0 {
+	if s.Mask&SetGID != 0 && n.Shared == 0 { // an inode in a shared folder keeps the folder's group
 		n.GID = s.GID
 	}
 	if s.Mask&SetAtime != 0 {
@@ -252,14 +258,19 @@ func ClearSetID(mode uint32) uint32 {
 	return mode
 }
 
+// maySetAttrs reports whether a peer with the role User may set these attributes of an inode.
 func (a *opApplier) maySetAttrs(ino Ino, s SetAttr) (bool, error) {
 	n, err := a.loadInode(ino)
 	if err != nil || n == nil {
 		return err == nil, err
 	}
+
+	// Only root may change the owner, or give an inode to root's group.
 	if (s.Mask&SetUID != 0 && s.UID != n.UID) || (s.Mask&SetGID != 0 && s.GID != n.GID && s.GID == 0) {
 		return false, nil
 	}
+
+	// The size and the times need the right to write. All other attributes need the owner.
 	if s.Mask&^(writeAttrsMask|SetAtime|SetMtime|SetCtime) != 0 {
 		return n.UID != 0, nil
 	}

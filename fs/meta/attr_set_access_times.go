@@ -47,7 +47,8 @@ func (a *opApplier) setAccessTimes(op SetAccessTimes) error {
 			continue
 		}
 
-		// An atime after the ctime may have been set by a program.
+		// An atime goes back only if the stored one is from a fast clock. One after the ctime stays even then, because
+		// a program may have set it.
 		if n.Atime >= op.Times[i] && (n.Atime > n.Ctime || !a.isFromFastClock(n.Atime, op.Times[i])) {
 			continue
 		}

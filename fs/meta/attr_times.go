@@ -6,8 +6,8 @@ import (
 	"dfs/net/clock"
 )
 
-// noteWrite notes that n's bytes changed at the time "at". The flag "bypassedCache" says that the write bypassed the
-// page cache of the writer's kernel.
+// noteWrite records in n and in the Change that the bytes of n changed at the time "at". bypassedCache says that the
+// write bypassed the page cache of the writer's kernel.
 func (a *opApplier) noteWrite(n *loadedInode, at Time, bypassedCache bool) {
 	a.change.Data = append(a.change.Data, DataChange{
 		Ino:    n.Ino,
@@ -20,9 +20,9 @@ func (a *opApplier) noteWrite(n *loadedInode, at Time, bypassedCache bool) {
 	n.Aside.forgetFormerName()
 }
 
-// setDataTime records the time of a write. That is the time in the op, and neither that of the log entry nor the new
-// ctime: a delayed flush or a batch arrives later, perhaps after a rename. Flushes can overtake each other, so the
-// latest time stays.
+// setDataTime sets n.DataTime for a write at the time "at", which comes from the op. The time of the log entry and the
+// new ctime would be too late: a delayed flush or a batch arrives later, perhaps after a rename. Flushes can overtake
+// each other, so the latest time stays.
 func (a *opApplier) setDataTime(n *loadedInode, at Time) {
 	formatLevel, _ := a.inodeFormat.levelIn(a.tx) // an error of the store stops the replica anyway
 	if formatLevel < level.WayBack || at == 0 {
@@ -32,7 +32,7 @@ func (a *opApplier) setDataTime(n *loadedInode, at Time) {
 	n.DataTime = a.nextCtime(n.DataTime, at)
 }
 
-// setWriteTimes sets the times of n after its bytes changed.
+// setWriteTimes sets the mtime and the ctime of n after its bytes changed. With an mtime of 0, it sets only the ctime.
 func (a *opApplier) setWriteTimes(n *loadedInode, mtime, now Time) {
 	if mtime != 0 {
 		// The mtime must change, because a kernel that has missed a notify compares it to find out that its pages are
@@ -46,7 +46,8 @@ func (a *opApplier) setWriteTimes(n *loadedInode, mtime, now Time) {
 // A time that is further in the future than clockSkewMax was set by a program, or by a wrong clock.
 const clockSkewMax = Time(clock.SkewMax)
 
-// nextCtime returns the ctime for a change made at the time "at". It is not before earliest, unless that is ahead.
+// nextCtime returns the ctime for a change made at the time "at". The result is not before earliest, so that ctimes do
+// not go back, unless earliest is from a fast clock.
 func (a *opApplier) nextCtime(earliest, at Time) Time {
 	if a.isFromFastClock(earliest, at) {
 		return at
@@ -54,8 +55,9 @@ func (a *opApplier) nextCtime(earliest, at Time) Time {
 	return max(earliest, at)
 }
 
-// isFromFastClock reports whether a stored time is from a wrong clock, judged by a change made at the time "at". The
-// change may have waited long, so the time of its proposal counts, too. Before level.Safety no time is ahead.
+// isFromFastClock reports whether a stored time is more than clockSkewMax ahead of a change made at the time "at". The
+// change may have waited long, so the stored time must also be that far ahead of its proposal. Below level.Safety the
+// answer is always false.
 func (a *opApplier) isFromFastClock(stored, at Time) bool {
 	if at == 0 || stored-max(at, Time(a.proposal.Time)) <= clockSkewMax {
 		return false
@@ -64,9 +66,9 @@ func (a *opApplier) isFromFastClock(stored, at Time) bool {
 	return formatLevel >= level.Safety
 }
 
-// MonotonicTime returns the time for a change made at the time "at". The result is not before earliest, which
-// follows the previous change, because the clock of another peer may have been ahead then. An earliest time that is far
-// in the future is ignored.
+// MonotonicTime returns the time to store for a change made at the time "at". The result is not before earliest, so
+// that times do not go back if the previous change came from a clock that is a little ahead. If earliest is more than
+// clockSkewMax ahead, it is ignored.
 func MonotonicTime(earliest, at Time) Time {
 	if earliest-at > clockSkewMax {
 		return at

@@ -19,8 +19,8 @@ const (
 const deadlockSearchMax = 1000
 
 // Lock locks a part of a file, or all of it, for an owner in the proposal's session; Lock.Owner.Session is ignored.
-// With Wait, a request that cannot be granted is queued, and Result.More is true. Woken in a Change, or Unlock, ends
-// the wait. ID distinguishes the waiting requests of a session, and must not be 0.
+// With Wait, a request that cannot be granted is queued, and Result.More is true. The wait ends when Change.Woken lists
+// the request, or when an Unlock cancels it. ID distinguishes the waiting requests of a session, and must not be 0.
 //
 // Errors: fault.Locked (with Wait only for a mapped database), fault.Deadlock (of range locks, with Wait),
 // fault.TooManyLocks, fault.Stale, fault.Invalid.
@@ -48,10 +48,9 @@ var lockOp = registerOp(opSpec[Lock]{
 	apply: (*opApplier).lock,
 })
 
-// GrantedLockWait is a request that waited and was granted.
+// GrantedLockWait identifies a request for a lock that waited and was granted.
 type GrantedLockWait struct{ Session, ID uint64 }
 
-// lock applies a Lock.
 func (a *opApplier) lock(op Lock) (Result, error) {
 	l := op.Lock
 	l.Owner.Session = a.proposal.Session
@@ -93,7 +92,7 @@ func (a *opApplier) lock(op Lock) (Result, error) {
 		return Result{}, err
 	}
 
-	// A whole lock that the owner holds is released here, so others may be granted theirs even if this request waits.
+	// LockOrQueue first releases a whole lock that the owner holds. So it may wake others even if this request waits.
 	ok, woken := table.LockOrQueue(w)
 	if ok {
 		table.lastLocker = a.proposal.Session
@@ -101,7 +100,8 @@ func (a *opApplier) lock(op Lock) (Result, error) {
 	return Result{More: !ok}, table.save(woken)
 }
 
-// holdsNothing reports whether an owner holds no lock at all.
+// holdsNothing reports whether an owner holds no lock on any file. Only such an owner must respect the queue, because
+// no request there can wait for it.
 func (a *opApplier) holdsNothing(o lock.Owner) (bool, error) {
 	held := false
 	err := scan(a.tx, ownerPrefix(o), nil, func(_, v []byte) (more bool, err error) {
@@ -112,9 +112,9 @@ func (a *opApplier) holdsNothing(o lock.Owner) (bool, error) {
 	return !held, err
 }
 
-// wouldDeadlock reports whether l would finally wait for its own owner, if it waited for the locks that block it in t.
-// Open file description locks take part in this search, unlike on other systems, because a FUSE daemon cannot
-// distinguish them.
+// wouldDeadlock reports whether waiting for l would close a cycle: an owner whose lock in t blocks l waits, perhaps
+// through others, for the owner of l. Unlike on other systems, open file description locks take part in this search,
+// because a FUSE daemon cannot distinguish them.
 func (a *opApplier) wouldDeadlock(t *lock.Table, l lock.Lock) (bool, error) {
 	if l.Whole {
 		return false, nil
@@ -152,7 +152,7 @@ func (a *opApplier) wouldDeadlock(t *lock.Table, l lock.Lock) (bool, error) {
 	return false, nil
 }
 
-// awaitedInodes returns the inodes for whose locks an owner waits.
+// awaitedInodes returns the inodes on which an owner has waiting requests.
 func awaitedInodes(r stateReader, o lock.Owner) (inos []Ino, err error) {
 	err = scan(r, ownerPrefix(o), nil, func(k, v []byte) (more bool, err error) {
 		n, err := decodeOwnerCount(v)

@@ -2,12 +2,12 @@ package meta
 
 import "dfs/fs/lock"
 
-// InheritedLocksMax is the number of locks that a session can usually pass on. One op must rewrite their tables, which
-// also have the locks of other sessions.
+// InheritedLocksMax is the most locks that an ended session can pass on to its successor. It may be fewer, because one
+// op must rewrite their tables, which also have the locks of other sessions.
 const InheritedLocksMax = 1024
 
-// inheritLocks gives the locks of an ended session to the proposal's session, as far as one op can. Waiting requests of
-// others stay in their queues.
+// inheritLocks gives the locks of an ended session to the proposal's session, and drops its waiting requests. Those of
+// others stay in their queues. It stops at the limits of one op, and leaves the remaining locks with the ended session.
 func (a *opApplier) inheritLocks(ended uint64) error {
 	inos, err := lockedBy(a.tx, ended)
 	if err != nil {
@@ -34,7 +34,7 @@ func (a *opApplier) inheritLocks(ended uint64) error {
 	return nil
 }
 
-// HeldBy returns the locks that a session holds.
+// HeldBy returns the locks that a session holds, by file.
 func (v *StateView) HeldBy(session uint64) (map[Ino][]lock.Lock, error) {
 	inos, err := lockedBy(v.r, session)
 	if err != nil {

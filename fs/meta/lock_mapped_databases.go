@@ -12,19 +12,22 @@ import (
 	"dfs/net/fault"
 )
 
-// The programs that use a mapped database coordinate through a shared memory map of its map file. That cannot work
-// between two kernels. Each of them holds a shared lock that ends with a certain byte of this file: its presence lock.
-// Since level.Programs, a presence lock conflicts with all locks of other sessions on that byte.
+// A mapped database, such as SQLite in WAL mode or LMDB, has a map file. Its programs coordinate through a shared
+// memory map of that file, which cannot work between two kernels. So only one machine at a time may use the database.
+//
+// Each of its programs holds a shared lock that ends at a known byte of the map file: its presence lock. Since
+// level.Programs, a presence lock conflicts with all locks of other sessions on that byte. Such a lock of another
+// session is called a rival.
 
 // mappedDBKind describes the map file of one kind of database.
 type mappedDBKind struct {
-	suffix       string
-	presenceEnd  uint64 // of the presence lock
+	suffix       string // of the name of the map file
+	presenceEnd  uint64 // the End of the presence lock
 	dataSuffix   string // replaces suffix in the name of the data file, which programs write without locking it
 	commonSuffix bool   // ordinary lock files have this suffix too, but they are empty
 }
 
-// mappedDBKinds are part of the format.
+// mappedDBKinds lists the databases that the log recognizes. It is part of the format.
 var mappedDBKinds = []mappedDBKind{
 	{suffix: "-shm", presenceEnd: 129, dataSuffix: "-wal"},       // SQLite in WAL mode
 	{suffix: "lock.mdb", presenceEnd: 1, dataSuffix: "data.mdb"}, // LMDB
@@ -36,7 +39,8 @@ func MayBePresenceLock(l lock.Lock) bool {
 	return slices.ContainsFunc(mappedDBKinds, func(db mappedDBKind) bool { return l.End == db.presenceEnd })
 }
 
-// conflicts reports whether two locks on such a file conflict, whatever their modes are. If b is a reservation, it
+// conflicts reports whether two locks on a map file of this kind conflict, whatever their modes are. They do if they
+// belong to different sessions, and one is a presence lock whose last byte the other covers. If b is a reservation, it
 // stands for a presence lock.
 func (db mappedDBKind) conflicts(a, b lock.Lock) bool {
 	if b.Owner.ID == lock.Reservation {
@@ -46,7 +50,7 @@ func (db mappedDBKind) conflicts(a, b lock.Lock) bool {
 		min(a.End, b.End) == db.presenceEnd && max(a.From, b.From) < db.presenceEnd
 }
 
-// dataFileName returns the name of the data file, or the zero value if ino is no such map file.
+// dataFileName returns the name of the database's data file, or the zero value if ino is no map file of this kind.
 func (db mappedDBKind) dataFileName(v *StateView, ino Ino) (NameInDir, error) {
 	st, found, err := getInode(v.r, ino)
 	if err != nil || !found || (db.commonSuffix && st.Size == 0) {
@@ -82,8 +86,8 @@ func (v *StateView) Rival(ino Ino, l lock.Lock) (lock.Lock, bool, error) {
 	return findRivalLock(v.r, ino, &t, l)
 }
 
-// findRivalLock is Rival for the given table. It reads names only if the ranges fit, so ordinary locks cost nothing
-// more.
+// findRivalLock returns a rival of l in t, the table of ino. It reads the names of ino only if the ranges fit a
+// presence lock, so ordinary locks cost nothing more.
 func findRivalLock(r stateReader, ino Ino, t *lock.Table, l lock.Lock) (rival lock.Lock, found bool, err error) {
 	others := slices.Clip(t.Held)
 	for _, w := range t.Waits {
@@ -107,8 +111,8 @@ func findRivalLock(r stateReader, ino Ino, t *lock.Table, l lock.Lock) (rival lo
 	return lock.Lock{}, false, nil
 }
 
-// checkRivalLocks returns fault.Locked if l is shared and has a rival. Such a request must not wait: the program would
-// later take the map for one that is in use, and trust its contents.
+// checkRivalLocks returns fault.Locked if l is shared and has a rival. Such a request must fail rather than wait: its
+// program would later take the map for one that is in use, and trust contents that the other machine has left.
 func (t *lockTable) checkRivalLocks(l lock.Lock) error {
 	if l.Write {
 		return nil

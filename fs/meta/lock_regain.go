@@ -11,13 +11,15 @@ import (
 	"dfs/net/wire"
 )
 
-// RegainMax limits the files of a RegainLocks.
+// RegainMax is the most files in a RegainLocks.
 const RegainMax = 1024
 
-// RegainLocks gives the proposal's session all of these locks, or none. Its programs count on them although the log
-// does not have them, because their session has ended or their mount was cut off. That has done no harm if no other
-// session has locked or changed any of the files after the index Since. Repeating the op changes nothing. The locks
-// replace a reservation of the session that has the kind of the first one; below level.WayBack only an exclusive one.
+// RegainLocks gives the proposal's session all of these locks, or none. Programs of its mount count on them although
+// the log does not have them, because their session has ended or the mount was cut off. That has done no harm if no
+// other session has locked or changed any of the files after the log index Since. Repeating the op changes nothing.
+//
+// The op also ends a reservation: a file's locks replace the session's reservation of the same kind (whole or range) as
+// the first of them. Below level.WayBack they replace only an exclusive reservation.
 //
 // Errors: fault.Locked if another session has used a file, fault.TooManyLocks, fault.Invalid.
 type RegainLocks struct {
@@ -81,7 +83,8 @@ func (a *opApplier) regainLocks(op RegainLocks) error {
 	return nil
 }
 
-// grantAll gives the locks to the proposal's session, and saves the table.
+// grantAll gives the locks to the proposal's session, in place of its reservation, and saves the table. It returns
+// fault.Locked if one of them conflicts with a lock of another owner.
 func (t *lockTable) grantAll(locks []lock.Lock) error {
 	formatLevel, err := t.applier.inodeFormat.levelIn(t.applier.tx)
 	if err != nil {
@@ -137,7 +140,8 @@ func errUsedByOther(ino Ino, verb string) error {
 	return fault.New("regain locks", fault.Locked, "another machine has %s inode %d", verb, ino)
 }
 
-// noteLocker records that a session has got a lock on a file. The record lasts as long as the file.
+// noteLocker records that a session has just got a lock on a file, so that checkUnused can tell even after the lock has
+// ended. The record lasts as long as the file.
 func (a *opApplier) noteLocker(ino Ino, session uint64) error {
 	if session == 0 || ino.InSnapshot() {
 		return nil
@@ -148,7 +152,7 @@ func (a *opApplier) noteLocker(ino Ino, session uint64) error {
 	return a.tx.Set(lastLockKey(ino), appendUints(nil, a.proposal.Index, session))
 }
 
-// forgetLocker removes that record of a deleted file.
+// forgetLocker deletes the record that noteLocker has written for a file.
 func (a *opApplier) forgetLocker(ino Ino) error {
 	if _, found, err := a.tx.Get(lastLockKey(ino)); err != nil || !found {
 		return err

@@ -2,7 +2,8 @@ package meta
 
 import "dfs/net/wire"
 
-// ReleaseEndedSessionLocks removes the remaining locks of an ended session, a bounded number per op (Result.More).
+// ReleaseEndedSessionLocks removes the remaining locks and waiting requests of an ended session. The op is bounded:
+// repeat it while Result.More is true.
 type ReleaseEndedSessionLocks struct{ Session uint64 }
 
 func (ReleaseEndedSessionLocks) kind() *opDescriptor { return releaseEndedSessionLocksOp }

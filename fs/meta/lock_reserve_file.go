@@ -8,10 +8,13 @@ import (
 	"dfs/net/wire"
 )
 
-// ReserveFile replaces the locks of one kind that the proposal's session has on a file by a reservation
-// (lock.Reservation). Held must be those locks, in order. There may be none, or a shared reservation. No request may
-// wait, and no lock of another session may conflict. The ranges of a database's map file cannot be reserved in this
-// way. RegainLocks is the inverse, or Unlock if no locks remain.
+// ReserveFile gives the proposal's session a reservation of a file (lock.Reservation), under which its mount grants
+// locks without the log. The reservation replaces the session's locks of one kind: whole locks if Whole is set, and
+// otherwise range locks. RegainLocks is the inverse, or Unlock if no locks remain.
+//
+// Held must list the replaced locks, in order. It may be empty, or have a shared reservation. No request may wait, and
+// no lock of another session may conflict. The ranges of a database's map file cannot be reserved in this way; see
+// SwapLocksForReservation.
 //
 // Errors: fault.Locked, fault.TooManyLocks, fault.Stale.
 type ReserveFile struct {

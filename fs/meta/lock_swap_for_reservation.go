@@ -8,10 +8,11 @@ import (
 	"dfs/net/wire"
 )
 
-// SwapLocksForReservation replaces the range locks of the proposal's session on a file by a reservation
-// (lock.Reservation). RegainLocks is its inverse. Held must be all range locks of the file, in order, and no request
-// may wait. On the map file of a database, one of them must be a presence lock, because other mounts take the
-// reservation for one.
+// SwapLocksForReservation replaces the range locks of the proposal's session on a file by an exclusive reservation
+// (lock.Reservation), under which its mount grants locks without the log. RegainLocks is the inverse.
+//
+// Held must list all range locks of the file, in order, and no request may wait. On the map file of a database, one of
+// them must be a presence lock, because other mounts take the reservation for one (lock_mapped_databases.go).
 //
 // Errors: fault.Locked.
 type SwapLocksForReservation struct {

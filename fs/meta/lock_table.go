@@ -9,6 +9,9 @@ import (
 	"dfs/net/wire"
 )
 
+// The locks and the waiting requests of a file are stored as one value, its table. Further keys count them for each
+// owner and for each session. With these, the end of a session and the search for a deadlock need not read all tables.
+
 // deleteLocks removes the locks of a deleted inode.
 func (a *opApplier) deleteLocks(ino Ino) error {
 	if err := a.forgetLocker(ino); err != nil {
@@ -38,12 +41,13 @@ type lockTable struct {
 	lock.Table
 	applier      *opApplier
 	ino          Ino
-	countsBefore map[lock.Owner]ownerLockCount
-	lenBefore    int
-	storedBytes  int    // stored size
-	lastLocker   uint64 // the session that has last got a lock in this op; 0: none
+	countsBefore map[lock.Owner]ownerLockCount // when the table was loaded
+	lenBefore    int                           // likewise
+	storedBytes  int                           // size of the loaded value
+	lastLocker   uint64                        // the session that has last got a lock in this op; 0: none
 }
 
+// loadLockTable returns the table of an inode, which is empty if it has no locks. Changes take effect with save.
 func (a *opApplier) loadLockTable(ino Ino) (*lockTable, error) {
 	b, ok, err := a.tx.Get(locksKey(ino))
 	if err != nil {
@@ -85,7 +89,8 @@ func countByOwner(t *lock.Table) map[lock.Owner]ownerLockCount {
 	return m
 }
 
-// save writes the table, and the counts of its owners and their sessions. It adds woken to the Change.
+// save stores the table, and updates the counts of its owners and their sessions. It reports the woken requests in the
+// Change. The error is fault.TooManyLocks if the table or the session has grown beyond its limit.
 func (t *lockTable) save(woken []lock.Waiter) error {
 	a := t.applier
 
@@ -141,7 +146,7 @@ func (t *lockTable) save(woken []lock.Waiter) error {
 	return a.tx.Set(locksKey(t.ino), t.Append(nil))
 }
 
-// sessionLockCount returns the number of locks of a session.
+// sessionLockCount returns the number of locks and waiting requests of a session.
 func sessionLockCount(r stateReader, session uint64) (n uint64, err error) {
 	b, ok, err := r.Get(sessionLocksKey(session))
 	if err != nil || !ok {
@@ -152,7 +157,7 @@ func sessionLockCount(r stateReader, session uint64) (n uint64, err error) {
 	return n, wrapCorrupt("count of locks", d.Done())
 }
 
-// adjustLockCount changes the number of locks of a session.
+// adjustLockCount adds delta to the sessionLockCount of a session.
 func (a *opApplier) adjustLockCount(session uint64, delta int64) error {
 	if delta == 0 {
 		return nil

@@ -7,11 +7,13 @@ import (
 	"dfs/net/wire"
 )
 
-// Unlock releases the locks of an owner in the proposal's session on the bytes [From, End). With Cancel it removes that
-// request from the queue instead. Result.More then says that the request was still queued; otherwise it was granted, or
-// never existed. It is no error if there is nothing to release, or if the file is gone.
+// Unlock releases the locks of an owner in the proposal's session on the bytes [From, End). It is no error if there is
+// nothing to release, or if the file is gone.
 //
-// Errors: fault.Invalid; fault.TooManyLocks if a lock would be split in two.
+// If Cancel is not 0, the op instead removes the waiting request with that ID. Result.More then says that the request
+// was still queued; otherwise it was granted, or never existed.
+//
+// Errors: fault.Invalid; fault.TooManyLocks if splitting a lock in two would exceed a limit.
 type Unlock struct {
 	Ino       Ino
 	Owner     uint64
@@ -37,7 +39,6 @@ var unlockOp = registerOp(opSpec[Unlock]{
 	apply: (*opApplier).unlock,
 })
 
-// unlock applies an Unlock.
 func (a *opApplier) unlock(op Unlock) (r Result, err error) {
 	o := lock.Owner{Session: a.proposal.Session, ID: op.Owner}
 	t, err := a.loadLockTable(op.Ino)

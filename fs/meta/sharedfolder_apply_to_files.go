@@ -5,8 +5,10 @@ import (
 	"dfs/net/wire"
 )
 
-// ApplyFolderSharingToFiles converts entries like their directories, in order. It skips those that have moved, and
-// those that Inode.CanShareLike excludes. The error is fault.Delegated if one of them is delegated to any session.
+// ApplyFolderSharingToFiles converts inodes to match their directories, in order (see sharedfolder.go). It skips names
+// that no longer refer to their Child, and inodes that Inode.CanShareLike excludes.
+//
+// Errors: fault.Delegated if one of the inodes is delegated to any session.
 type ApplyFolderSharingToFiles struct {
 	Entries []NameChange // at most SharingEntriesMax
 	Time    Time
@@ -37,8 +39,8 @@ var applyFolderSharingToFilesOp = registerOp(opSpec[ApplyFolderSharingToFiles]{
 
 // Limits of shared folders. They are part of the format.
 const (
-	SharingEntriesMax = 128
-	sharedFoldersMax  = 1024
+	SharingEntriesMax = 128  // entries in an ApplyFolderSharingToFiles
+	sharedFoldersMax  = 1024 // shared folders of a drive
 )
 
 func (a *opApplier) applyFolderSharingToFiles(op ApplyFolderSharingToFiles) error {
@@ -54,8 +56,8 @@ func (a *opApplier) applyFolderSharingToFiles(op ApplyFolderSharingToFiles) erro
 	return nil
 }
 
-// convertAndNotify is convertToShared for an op that no kernel has asked for, so that the proposer's must be told like
-// all others. A mount would not notice the change of an inode that is delegated to it.
+// convertAndNotify converts n, and has all kernels notified. That includes the proposer's, because no kernel has asked
+// for the op. It returns fault.Delegated for a delegated inode, whose mount would not notice the change.
 func (a *opApplier) convertAndNotify(n *loadedInode, folder Ino, gid uint32, at Time) error {
 	if n.DelegatedTo != 0 {
 		return fault.New("share", fault.Delegated, "inode %d", n.Ino)

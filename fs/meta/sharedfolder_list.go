@@ -2,7 +2,7 @@ package meta
 
 import "dfs/net/wire"
 
-// SharedFolder is a directory that was declared as shared by a group.
+// SharedFolder is a directory that was declared as shared by the group GID; see sharedfolder.go.
 type SharedFolder struct {
 	Dir   Ino
 	GID   uint32
@@ -25,13 +25,15 @@ func (s *SharedFolder) fields(f *wire.FieldCodec) {
 	wire.Byte(f, &s.Stage)
 }
 
+// sharedFoldersKey stores the list of all shared folders as one value.
 var sharedFoldersKey = []byte{tag, 'E'}
 
 func sharedFoldersFields(f *wire.FieldCodec, list *[]SharedFolder) {
 	wire.List(f, list, sharedFoldersMax, func(s *SharedFolder) { s.fields(f) })
 }
 
-// sharedFolders returns the folders whose declaration holds, also those in the trash.
+// sharedFolders returns the shared folders, also those in the trash. With onlyUnfinished, it leaves out those that are
+// FullyShared.
 func sharedFolders(r stateReader, onlyUnfinished bool) (valid []SharedFolder, err error) {
 	b, found, err := r.Get(sharedFoldersKey)
 	if err != nil || !found {
@@ -49,6 +51,9 @@ func sharedFolders(r stateReader, onlyUnfinished bool) (valid []SharedFolder, er
 		if err != nil {
 			return nil, err
 		}
+
+		// The stored list may be outdated. A folder counts only if its directory exists and has its own mark, or has
+		// lost the mark because its sharing ends.
 		if found && (dir.Shared == f.Dir || (dir.Shared == 0 && f.Stage == SharingEnds)) {
 			valid = append(valid, f)
 		}

@@ -7,8 +7,9 @@ import (
 	"dfs/net/wire"
 )
 
-// SetFolderSharingStage takes a folder to a stage. SharingBegins and SharingEnds convert the directory itself. The
-// sender then converts the tree with ApplyFolderSharingToFiles, and finishes with FullyShared or NotShared.
+// SetFolderSharingStage begins, ends or completes the conversion of a shared folder. With the stages SharingBegins and
+// SharingEnds, the op converts the directory itself. The sender then converts the tree with ApplyFolderSharingToFiles,
+// and finishes with the stage FullyShared or NotShared.
 //
 // Errors: fault.NotExist, NotDir, Invalid (the root, or a directory in a shared folder), Conflict (the stage does not
 // follow the present one), Quota (too many folders), Delegated (to any session).
@@ -66,6 +67,7 @@ func (a *opApplier) setFolderSharingStage(op SetFolderSharingStage) error {
 		err = a.convertAndNotify(dir, 0, 0, op.Time)
 	case folder.Stage == FullyShared && dir.Shared != 0 && folder.GID == previous.GID,
 		folder.Stage == NotShared && dir.Shared == 0:
+		// The conversion is finished, and the directory still is as its beginning has left it.
 	default:
 		err = fault.New("share", fault.Conflict, "another command has changed the folder meanwhile")
 	}

@@ -20,16 +20,17 @@ const (
 	FileACLsXattr = ReservedXattrs + "file_acls"
 )
 
-// XattrPresenceFlags is the set of extended attributes with a meaning that an inode has.
+// XattrPresenceFlags says which of the extended attributes with a meaning an inode has. It is stored in Inode.Special,
+// so that asking for a missing one needs no read.
 type XattrPresenceFlags uint8
 
 const (
-	HasAccessACL  XattrPresenceFlags = 1 << iota // a mode cannot express it
-	HasDefaultACL                                // new files in the directory inherit it
-	// capabilities of a program, which end with a change of the owner or the bytes
-	HasCapability
+	HasAccessACL XattrPresenceFlags = 1 << iota // only stored if the mode cannot express it
+	HasDefaultACL
+	HasCapability // a change of the owner or the bytes removes it
 )
 
+// presenceFlagOf returns the flag of an extended attribute, or 0 if it has none.
 func presenceFlagOf(name string) XattrPresenceFlags {
 	switch name {
 	case AccessACL:
@@ -45,8 +46,8 @@ func presenceFlagOf(name string) XattrPresenceFlags {
 // IsACL reports whether name is one of the two ACLs.
 func IsACL(name string) bool { return name == AccessACL || name == DefaultACL }
 
-// CheckXattr refuses names that no extended attribute may have: fault.Invalid, NameTooLong, Unsupported (the
-// namespace).
+// CheckXattr returns an error if no extended attribute may have this name: fault.Invalid, NameTooLong, or Unsupported
+// for its namespace.
 func CheckXattr(name string) error {
 	namespace, rest, _ := strings.Cut(name, ".")
 	switch {
@@ -64,7 +65,7 @@ func CheckXattr(name string) error {
 	return nil
 }
 
-// checkXattr refuses attributes that an inode of type t must not have.
+// checkXattr returns an error if an inode of type t must not have an extended attribute of this name.
 func checkXattr(t InodeType, name string) error {
 	err := CheckXattr(name)
 	switch {
@@ -95,7 +96,8 @@ func getXattr(r stateReader, n *Inode, name string) (value []byte, exists bool, 
 	return r.Get(xattrKey(n.Ino, name))
 }
 
-// putXattr stores an extended attribute. If it exists, oldSize is its old size.
+// putXattr stores an extended attribute of n. exists says that it replaces a value of oldSize bytes. The error is
+// fault.NoSpace if n would exceed XattrListMax or XattrSumMax.
 func (a *opApplier) putXattr(n *loadedInode, name string, value []byte, oldSize int, exists bool) error {
 	if !exists {
 		n.Xattrs += uint32(len(name) + 1)
@@ -111,7 +113,7 @@ func (a *opApplier) putXattr(n *loadedInode, name string, value []byte, oldSize 
 	return a.tx.Set(xattrKey(n.Ino, name), value)
 }
 
-// dropXattr removes an extended attribute of the given size, if it exists.
+// dropXattr removes an extended attribute of n, whose value has size bytes. It does nothing unless exists is true.
 func (a *opApplier) dropXattr(n *loadedInode, name string, size int, exists bool) error {
 	if !exists {
 		return nil

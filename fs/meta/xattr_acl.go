@@ -5,7 +5,8 @@ import (
 	"dfs/net/fault"
 )
 
-// applyACL applies the other effects of setting an ACL. It returns the value to store, or nil for none.
+// applyACL checks the ACL that op sets, and changes the mode of n to match an access ACL. It returns the value to
+// store, or nil if the mode expresses the whole ACL.
 func (a *opApplier) applyACL(n *loadedInode, op SetXattr) ([]byte, error) {
 	list, err := acl.Parse(op.Value)
 	if err != nil {
@@ -22,6 +23,8 @@ func (a *opApplier) applyACL(n *loadedInode, op SetXattr) ([]byte, error) {
 	if op.KillSetgid {
 		n.Mode &^= setgid
 	}
+
+	// In a shared folder, the group keeps the owner's rights whatever the ACL says.
 	if n.Shared != 0 {
 		n.Mode = n.SharedMode()
 		list = list.ForGroup().Chmod(n.Mode)
@@ -32,7 +35,7 @@ func (a *opApplier) applyACL(n *loadedInode, op SetXattr) ([]byte, error) {
 	return list.Append(nil), nil
 }
 
-// syncACLWithMode adapts n's access ACL, if it has one, to its mode.
+// syncACLWithMode changes the access ACL of n, if it has one, to match its mode.
 func (a *opApplier) syncACLWithMode(n *loadedInode) error {
 	if n.Special&HasAccessACL == 0 {
 		return nil
@@ -52,7 +55,8 @@ func (a *opApplier) syncACLWithMode(n *loadedInode) error {
 	return a.putXattr(n, AccessACL, list.Chmod(n.Mode).Append(nil), len(old), exists)
 }
 
-// inheritACL gives n, which is being created in dir with mode, the ACLs from dir's default ACL.
+// inheritACL gives the new inode n the ACLs that follow from the default ACL of its directory, if that has one. mode is
+// the mode that the program has asked for.
 func (a *opApplier) inheritACL(dir, n *loadedInode, mode uint32) error {
 	if dir.Special&HasDefaultACL == 0 || n.Type == Symlink {
 		return nil

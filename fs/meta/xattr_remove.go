@@ -6,8 +6,9 @@ import (
 	"dfs/net/wire"
 )
 
-// RemoveXattr removes an extended attribute. It is no error if an ACL does not exist. Errors: fault.Stale, NotExist,
-// and the errors that SetXattr returns for a bad name.
+// RemoveXattr removes an extended attribute. Removing an ACL that does not exist is no error.
+//
+// Errors: fault.Stale, NotExist, and the errors that SetXattr returns for a bad name.
 type RemoveXattr struct {
 	Ino  Ino
 	Name string
@@ -60,8 +61,10 @@ func (a *opApplier) removeXattr(op RemoveXattr) error {
 	return a.dropXattr(n, op.Name, len(old), exists)
 }
 
+// mayRemoveXattr reports whether a peer with the role User may propose op.
 func (a *opApplier) mayRemoveXattr(op RemoveXattr) (bool, error) {
-	if op.Name == Capability { // kernels remove them before a program is changed
+	// Every writer may remove capabilities, because its kernel does that before the write.
+	if op.Name == Capability {
 		return a.nonRootMay(op.Ino, acl.MayWrite)
 	}
 	return a.mayChangeXattr(op.Ino, op.Name)
