@@ -25,7 +25,7 @@ var addBacklinksOp = registerOp(opSpec[AddBacklinks]{
 // The value of backlinkWalkKey is the key of the dentry at which the walk continues. It is empty after the walk.
 var backlinkWalkKey = []byte{tag, 'B'}
 
-// AllBacklinked reports whether Names is complete for every inode that has names.
+// AllBacklinked reports whether every name of the drive has a backlink, so that Names always returns all of them.
 func (v *StateView) AllBacklinked() (bool, error) { return allBacklinked(v.r) }
 
 func allBacklinked(r stateReader) (bool, error) {
@@ -33,7 +33,7 @@ func allBacklinked(r stateReader) (bool, error) {
 	return begun && len(next) == 0, err
 }
 
-// skipBacklinkWalk notes that a new drive has no older names.
+// skipBacklinkWalk marks the walk as finished, because a new drive has no names without backlinks.
 func (a *opApplier) skipBacklinkWalk() error {
 	if formatLevel, err := a.inodeFormat.levelIn(a.tx); err != nil || formatLevel < level.Safety {
 		return err
@@ -76,6 +76,7 @@ func (a *opApplier) addBacklinks(AddBacklinks) (Result, error) {
 		}
 
 		l := backlink{Ino(uint64At(k, 2)), DirCursor(uint64At(k, 10))}
+		// Skip an empty value, and a name whose backlink is in its inode.
 		if n == nil || n.backlink == l || n.backlink == l.truncated() {
 			continue
 		}

@@ -9,9 +9,9 @@ import (
 	"dfs/net/wire"
 )
 
-// Since level.Safety, each name has a backlink: the way from an inode to its entry in a directory. One backlink is in
-// the inode, and those of further hard links have keys of their own. A backlink is always true. But a name from before
-// that level has none until AddBacklinks has reached it.
+// A backlink leads from an inode to one of its entries in a directory. One backlink is stored in the inode, and those
+// of further hard links have keys of their own. Backlinks exist since level.Safety. They are never outdated, but a name
+// from before that level has none until AddBacklinks has reached it.
 
 // backlink is the place of a dentry. The zero value is no place.
 type backlink struct {
@@ -43,7 +43,7 @@ func (l backlink) truncated() backlink {
 	return l
 }
 
-// appendDir and appendCursor append the two parts of l in an inode.
+// appendDir appends the directory of l, with a bit that says whether l is truncated. appendCursor appends the rest.
 func (l backlink) appendDir(b []byte) []byte {
 	return wire.AppendUint(b, uint64(l.dir)<<1|uint64(l.cursor>>63))
 }
@@ -69,8 +69,8 @@ func (l *backlink) readCursor(d *wire.Reader) {
 	}
 }
 
-// findDentry returns the dentry of ino to which l leads, or one without an inode. known has the backlinks of ino,
-// because further names may be in the range of a truncated one.
+// findDentry returns the dentry to which l, a backlink of ino, leads. If there is none, the result has the inode 0.
+// known lists the backlinks of ino, so that a truncated one is not taken for another name of ino in the same range.
 func (l backlink) findDentry(r stateReader, ino Ino, known []backlink) (found storedDentry, err error) {
 	key := dentKey(l.dir, l.cursor&^truncatedCursorMark)
 	if !l.isTruncated() {
@@ -103,8 +103,7 @@ func (n *Inode) nameCount() int {
 	return int(n.Nlink)
 }
 
-// backlinks returns the recorded places of n's names, without reading any dentry. They are complete if they are as many
-// as n has names.
+// backlinks returns the backlinks of n, without reading any dentry. complete reports whether each name of n has one.
 func backlinks(r stateReader, n *Inode) (list []backlink, complete bool, err error) {
 	if n.backlink != (backlink{}) {
 		list = append(list, n.backlink)
@@ -136,7 +135,8 @@ func firstName(r stateReader, n *Inode) (NameInDir, error) {
 	return NameInDir{list[0].dir, e.name}, nil
 }
 
-// addBacklink records a name of n that has no backlink yet. It is no change for programs.
+// addBacklink records the backlink of a name of n that has none yet. It does not touch n, because programs see no
+// change.
 func (a *opApplier) addBacklink(n *loadedInode, l backlink) error {
 	if formatLevel, err := a.inodeFormat.levelIn(a.tx); err != nil || formatLevel < level.Safety {
 		return err
@@ -146,7 +146,9 @@ func (a *opApplier) addBacklink(n *loadedInode, l backlink) error {
 	if n.backlink != (backlink{}) {
 		return a.tx.Set(backlinkKey(n.Ino, l), nil)
 	}
-	if n.Type != Dir && n.Nlink == 1 { // so each other name will have a key, and cannot be taken for this one
+
+	// Only the backlink of a file's sole name is truncated. Later names get keys, and so cannot be taken for this one.
+	if n.Type != Dir && n.Nlink == 1 {
 		l = l.truncated()
 	}
 	n.backlink = l
@@ -156,6 +158,8 @@ func (a *opApplier) addBacklink(n *loadedInode, l backlink) error {
 
 // dropBacklink removes the backlink of a name of n, if it has one. n.Nlink must still count that name.
 func (a *opApplier) dropBacklink(n *loadedInode, l backlink) error {
+	// Unless the backlink in the inode is certainly that of this name, look for a key first: a truncated backlink may
+	// match several names.
 	if n.backlink != l && !(n.backlink.isTruncated() && n.Nlink == 1) {
 		switch _, found, err := a.tx.Get(backlinkKey(n.Ino, l)); {
 		case err != nil:

@@ -2,9 +2,9 @@ package meta
 
 import "dfs/net/frozen"
 
-// Releases up to 0.7.0 took their folds from the compiler. Built with Go 1.27, they stored a few names under other
-// keys. Such an entry is misfolded. It stays in its place, to which backlinks and snapshots lead, until its name is
-// removed. DESIGN.md has the reasons.
+// Releases up to 0.7.0 took their case folding from the Unicode tables of the compiler. If they were built with Go
+// 1.27, they stored a few names under other keys than FoldCase gives. Such an entry is called misfolded. It stays under
+// its key until its name is removed, because backlinks and snapshots lead there. DESIGN.md has the reasons.
 
 // findMisfolded returns the misfolded entry with a name, if there is one. For most names it reads nothing.
 func findMisfolded(r stateReader, dir *Inode, name string) (e storedDentry, ok bool, err error) {
@@ -14,9 +14,11 @@ func findMisfolded(r stateReader, dir *Inode, name string) (e storedDentry, ok b
 	return probeDent(r, dir.Ino, cursorOf(hashFolded(oldReleaseFold(name), name)), name)
 }
 
+// oldReleaseFold returns the fold that those builds gave to a name.
 func oldReleaseFold(name string) string { return foldBy(frozen.Fold17, name) }
 
-// reachableEntries is Entries without those that no look-up reaches, because a misfolded entry has the same name.
+// reachableEntries is Entries, but lists each name only once. It leaves out an entry that no look-up reaches, because a
+// misfolded entry has the same name.
 func (v *StateView) reachableEntries(dir *Inode, after DirCursor, limit int) ([]Dentry, error) {
 	list, err := v.Entries(dir.Ino, after, limit)
 	if err != nil {

@@ -9,11 +9,13 @@ import (
 	"dfs/net/fault"
 )
 
-// CreateConflictCopy applies op under the first free name like "letter.conflict-1.txt", and returns that name.
+// CreateConflictCopy creates the file of op beside the one that has its name, and returns the name that it has used.
+// For "letter.txt", it tries "letter.conflict-1.txt", "letter.conflict-2.txt" and so on, until one is free. The new
+// file is not delegated.
 func CreateConflictCopy(op Create, apply func(Op) (Result, error)) (name string, r Result, err error) {
 	ext := path.Ext(op.Name)
 
-	// A name like ".profile" has no extension, and a very long one would leave no room for the stem.
+	// A name like ".profile" has no extension, and a very long extension would leave no room for the stem.
 	if ext == op.Name || len(ext) > NameMax/2 {
 		ext = ""
 	}
@@ -23,7 +25,7 @@ func CreateConflictCopy(op Create, apply func(Op) (Result, error)) (name string,
 	for n := 1; ; n++ {
 		suffix := fmt.Sprintf(".conflict-%d%s", n, ext)
 		if room := NameMax - len(suffix); len(stem) > room {
-			// The cut may divide a character.
+			// The cut may divide a character, whose remaining bytes must go too.
 			stem = strings.ToValidUTF8(stem[:room], "")
 		}
 		op.Name = stem + suffix

@@ -62,7 +62,7 @@ var createOp = registerOp(opSpec[Create]{
 // Nameless is the name with which Create creates a file without a name. No entry can have this name.
 const Nameless = "/"
 
-// Mode bits that the machine uses itself.
+// Mode bits that ops interpret.
 const (
 	modeBits  = 07777
 	setuid    = 04000
@@ -94,7 +94,7 @@ func (a *opApplier) create(op Create) error {
 		return fault.New("create", fault.Invalid, "a symlink needs a target, and other types must not have one")
 	}
 
-	// A mount that has answered the op already brings a reserved number.
+	// A mount that has answered the call already has chosen one of its reserved numbers.
 	counters, err := a.editCounters()
 	if err != nil {
 		return err
@@ -159,7 +159,7 @@ func (a *opApplier) create(op Create) error {
 		}
 	}
 
-	// A file without a name remembers its directory. That tells it from a file that has lost its last name.
+	// A file without a name remembers its directory. That distinguishes it from a file that has lost its last name.
 	if nameless {
 		n.Nlink = 0
 		n.Parent = dir.Ino
@@ -179,7 +179,7 @@ func (a *opApplier) create(op Create) error {
 	return a.addDirEntry(dir, entry, op.Time)
 }
 
-// addInode adds a new inode to the state.
+// addInode adds a new inode to the state, and makes it the result of the op.
 func (a *opApplier) addInode(n *loadedInode) error {
 	counters, err := a.editCounters()
 	if err != nil {
@@ -192,6 +192,7 @@ func (a *opApplier) addInode(n *loadedInode) error {
 	return nil
 }
 
+// mayCreate reports whether a peer with the role User may propose op. The new inode must not belong to root.
 func (a *opApplier) mayCreate(op Create) (bool, error) {
 	if ok, err := a.mayCreateType(op); err != nil || !ok || op.UID == 0 {
 		return false, err
@@ -202,6 +203,8 @@ func (a *opApplier) mayCreate(op Create) (bool, error) {
 	if ok, err := a.nonRootMay(op.Dir, acl.MayWrite|acl.MaySearch); err != nil || !ok || op.GID != 0 {
 		return ok, err
 	}
+
+	// The op names root's group. That is harmless only if the directory decides the group instead.
 	dir, err := a.loadInode(op.Dir)
-	return dir == nil || dir.Mode&setgid != 0 || dir.Shared != 0, err // then the directory decides the group
+	return dir == nil || dir.Mode&setgid != 0 || dir.Shared != 0, err
 }

@@ -2,7 +2,8 @@ package meta
 
 import "dfs/net/fault"
 
-// vacantEntry returns the entry for a new name, or fault.Exist.
+// vacantEntry returns the free place for a new name in dir, as an entry without an inode. The error is fault.Exist if
+// the name is taken.
 func (a *opApplier) vacantEntry(dir *loadedInode, name string) (storedDentry, error) {
 	if err := checkName(name); err != nil {
 		return storedDentry{}, err
@@ -14,8 +15,8 @@ func (a *opApplier) vacantEntry(dir *loadedInode, name string) (storedDentry, er
 	return e, err
 }
 
-// lookupEntry returns a directory, one of its entries, and the entry's inode. If the number "want" is not 0, the inode
-// must have that number. Otherwise the error is fault.NotExist.
+// lookupEntry returns a directory, its entry with this name, and the inode of that entry. The error is fault.NotExist
+// if there is no such name, or if want is not 0 and the name refers to another inode.
 func (a *opApplier) lookupEntry(dir Ino, name string, want Ino) (*loadedInode, storedDentry, *loadedInode, error) {
 	d, err := a.requireDir(dir)
 	if err != nil {
@@ -40,7 +41,7 @@ func (a *opApplier) lookupEntry(dir Ino, name string, want Ino) (*loadedInode, s
 	return d, e, n, err
 }
 
-// addDirEntry adds an entry to dir.
+// addDirEntry adds the new name e to dir, and reports it as an EventCreate.
 func (a *opApplier) addDirEntry(dir *loadedInode, e storedDentry, at Time) error {
 	n, err := a.requireInode(e.ino)
 	if err != nil {
@@ -51,8 +52,9 @@ func (a *opApplier) addDirEntry(dir *loadedInode, e storedDentry, at Time) error
 	return a.writeDirEntry(dir, e, e.ino, at)
 }
 
-// writeDirEntry writes an entry. The parameter previous is the previous inode of the name, or the new one if the name
-// is new. The caller has dropped the backlink of the previous inode.
+// writeDirEntry stores the entry e in dir, and gives its inode the backlink and the quota tree of that name. previous
+// is the inode that had the name before, or e.ino for a new name. The caller must have dropped the backlink of a
+// previous inode, and must update the size of dir.
 func (a *opApplier) writeDirEntry(dir *loadedInode, e storedDentry, previous Ino, at Time) error {
 	a.touchDir(dir, at)
 	a.change.Names = append(a.change.Names, NameChange{Dir: dir.Ino, Name: e.name, Child: previous})
@@ -70,7 +72,8 @@ func (a *opApplier) writeDirEntry(dir *loadedInode, e storedDentry, previous Ino
 	return a.tx.Set(dentKey(dir.Ino, e.cursor), e.encode())
 }
 
-// removeDirEntry removes an entry from dir.
+// removeDirEntry removes the entry e from dir, and its backlink. It leaves the link count of the entry's inode to the
+// caller.
 func (a *opApplier) removeDirEntry(dir *loadedInode, e storedDentry, at Time) error {
 	dir.Size--
 	a.touchDir(dir, at)
@@ -109,14 +112,14 @@ func (a *opApplier) deleteEntryKey(dir *loadedInode, e storedDentry) error {
 	}
 }
 
-// touchDir updates a directory's times. mtime strictly increases.
+// touchDir updates the times of a directory whose names have changed. Its mtime strictly increases.
 func (a *opApplier) touchDir(dir *loadedInode, at Time) {
 	dir.Mtime = MonotonicTime(dir.Mtime+1, at)
 	dir.Ctime = a.nextCtime(dir.Ctime+1, at)
 	a.touch(dir)
 }
 
-// dropNameToTrash is dropName for a name that the trash may keep.
+// dropNameToTrash puts the name e of n into the trash, if a rule keeps it, and then calls dropName.
 func (a *opApplier) dropNameToTrash(n, dir *loadedInode, e TrashEntry) error {
 	if err := a.putInTrash(n, dir, e); err != nil {
 		return err
@@ -124,8 +127,8 @@ func (a *opApplier) dropNameToTrash(n, dir *loadedInode, e TrashEntry) error {
 	return a.dropName(n, e.Time)
 }
 
-// dropName removes one name from n. Without names, n becomes an orphan unless the trash keeps it; a directory has only
-// one name.
+// dropName lowers the link count of n, which has lost a name. A directory has only one. Without names, n becomes an
+// orphan unless the trash keeps it.
 func (a *opApplier) dropName(n *loadedInode, at Time) error {
 	n.Ctime = at
 	n.Nlink--
@@ -142,7 +145,7 @@ func (a *opApplier) dropName(n *loadedInode, at Time) error {
 	return a.markOrphan(n)
 }
 
-// markOrphan records that n has no name.
+// markOrphan reports in the Change that n has no name, and lists n for ReapOrphans unless the trash keeps it.
 func (a *opApplier) markOrphan(n *loadedInode) error {
 	a.change.Orphaned = append(a.change.Orphaned, n.Ino)
 	if n.InTrash() {

@@ -5,9 +5,11 @@ import (
 	"dfs/net/wire"
 )
 
-// LinkAndReplace puts a file without a name in the place of another file. It is a Link to the free name Via and a
-// Rename from there, but in one op. So quotas count only the difference between the files, and a failure leaves no name
-// behind.
+// LinkAndReplace puts a file without a name in the place of the file Name. It is a Link to the free name Via, followed
+// by a Rename from there, but in one op. So quotas count only the difference between the files, and a failure leaves no
+// name behind.
+//
+// Errors: those of Link and Rename, fault.Stale, and Invalid (the file has a name, or Via equals Name).
 type LinkAndReplace struct {
 	Ino       Ino
 	Dir       Ino
@@ -48,7 +50,7 @@ func (a *opApplier) linkAndReplace(op LinkAndReplace) error {
 	if n.Nlink > 0 {
 		return fault.New("supplant", fault.Invalid, "inode %d has a name", op.Ino)
 	}
-	if op.Via == op.Name { // the rename would list no name
+	if op.Via == op.Name { // the rename would do nothing, and the Change would list no name
 		return fault.New("supplant", fault.Invalid, "both names are %q", op.Name)
 	}
 
@@ -56,7 +58,9 @@ func (a *opApplier) linkAndReplace(op LinkAndReplace) error {
 	if err := a.link(Link{Ino: op.Ino, Dir: op.Dir, Name: op.Via, Time: op.Time}); err != nil {
 		return err
 	}
-	a.change.Names = a.change.Names[:namesBefore] // the rename lists that name again, and mounts expect exactly its two
+
+	// Mounts expect exactly the two names of a rename in the Change, and the rename lists Via again.
+	a.change.Names = a.change.Names[:namesBefore]
 	return a.rename(Rename{
 		OldDir:  op.Dir,
 		OldName: op.Via,

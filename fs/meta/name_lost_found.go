@@ -9,18 +9,19 @@ import (
 	"dfs/net/fault"
 )
 
-// Late bytes whose file or directory is gone go into a directory like /lost+found-1000, which only that user may open.
-// Any directory nearer to their old place might have more readers than that place had.
+// A mount may flush bytes after another mount has removed their file or its directory. It then rescues them into a
+// directory like /lost+found-1000, which only the file's owner may open. A directory nearer to their old place might
+// have more readers than that place had.
 
 const lostFoundPrefix = "lost+found-"
 
-// IsLostFound reports whether a name is that of such a directory.
+// IsLostFound reports whether a name has the form of a lost+found directory.
 func IsLostFound(name string) bool {
 	numbers, ok := strings.CutPrefix(name, lostFoundPrefix)
 	return ok && numbers != "" && strings.Trim(numbers, "0123456789-") == ""
 }
 
-// LastKnownFileAttrs is what a mount remembers of a file, in case others remove it.
+// LastKnownFileAttrs is what a mount remembers of a file, so that it can rescue its bytes if another mount removes it.
 type LastKnownFileAttrs struct {
 	Name     string
 	UID, GID uint32
@@ -40,8 +41,9 @@ func (l *LastKnownFileAttrs) Set(s SetAttr) {
 	}
 }
 
-// CreateInLostFound applies op in the lost+found directory of its owner, and returns its place there. It reads the
-// newest state of s.
+// CreateInLostFound creates the file of op in the lost+found directory of its owner, and returns its name there. If
+// op.Name is taken, the file gets the name of a conflict copy. It reads the newest state of s, and proposes its ops
+// through apply.
 func CreateInLostFound(op Create, s Store, apply func(Op) (Result, error)) (NameInDir, Result, error) {
 	return CreateInLostFoundOf(Root, op, s, apply)
 }
@@ -61,7 +63,8 @@ func CreateInLostFoundOf(
 	return NameInDir{op.Dir, op.Name}, r, err
 }
 
-// ensureLostFound finds or creates the directory for a file. It passes over names that others could open.
+// ensureLostFound returns the lost+found directory in parent for the owner of a file, and creates it if necessary. If
+// its name is taken by something that others could open, it tries the name with -2, -3 and so on.
 func ensureLostFound(parent Ino, file Create, s Store, apply func(Op) (Result, error)) (Ino, error) {
 	first := fmt.Sprint(lostFoundPrefix, file.UID)
 	op := Create{Dir: parent, Name: first, Type: Dir, Mode: 0o700, UID: file.UID, GID: file.GID, Time: file.Time}
@@ -87,7 +90,8 @@ func ensureLostFound(parent Ino, file Create, s Store, apply func(Op) (Result, e
 	}
 }
 
-// createsLostFound reports whether op creates such a directory. A peer with the role User may do that in any root.
+// createsLostFound reports whether op creates a private lost+found directory in the root. A peer with the role User may
+// do that even without the right to write there.
 func (a *opApplier) createsLostFound(op Create) (bool, error) {
 	if op.Dir != Root || op.Type != Dir || op.Mode != 0o700 || op.GID == 0 || !IsLostFound(op.Name) {
 		return false, nil

@@ -15,10 +15,13 @@ const (
 
 // Rename renames an inode, and replaces the one under the new name. The rules of rename(2) hold: files replace files,
 // empty directories replace directories, two names of one inode stay as they are, and a directory never moves below
-// itself. If the field Ino is not 0, the old name must refer to that inode. If the field Over is not 0, the new name
-// must refer to that inode; the special value Nothing requires that the new name does not exist.
+// itself.
+//
+// If the field Ino is not 0, the old name must refer to that inode. If the field Over is not 0, the new name must refer
+// to that inode; the special value Nothing requires that the new name does not exist.
+//
 // With RenameWhiteout, the old name gets a new whiteout (see IsWhiteout) that belongs to UID and GID. Since
-// level.Programs, UID also names the mover (see vacancyKey).
+// level.Programs, UID also names the user who moves the file (see inheritVacatedName).
 //
 // Errors: fault.NotExist (also if the field Ino does not match), Exist (with RenameNoReplace), NotDir, IsDir, NotEmpty,
 // Loop, Conflict (the field Over does not match).
@@ -151,7 +154,7 @@ func (a *opApplier) rename(op Rename) error {
 	return a.leaveWhiteout(op)
 }
 
-// checkReplaceable checks whether a rename may replace target.
+// checkReplaceable returns fault.NotDir, NotEmpty or IsDir if a rename of n must not replace target.
 func (a *opApplier) checkReplaceable(n, target *loadedInode) error {
 	if n.Type == Dir {
 		return a.checkEmptyDir(target)
@@ -162,6 +165,7 @@ func (a *opApplier) checkReplaceable(n, target *loadedInode) error {
 	return nil
 }
 
+// moveEntry moves n from oldEntry to newEntry. target is the inode that loses the new name, or nil.
 func (a *opApplier) moveEntry(
 	op Rename, oldDir, newDir *loadedInode, oldEntry, newEntry storedDentry, n, target *loadedInode,
 ) error {
@@ -208,6 +212,7 @@ func (a *opApplier) moveEntry(
 	return a.writeDirEntry(newDir, newEntry, previous, op.Time)
 }
 
+// exchangeEntries gives n the name of target, and target the name of n.
 func (a *opApplier) exchangeEntries(
 	op Rename, oldDir, newDir *loadedInode, oldEntry, newEntry storedDentry, n, target *loadedInode,
 ) error {
@@ -244,7 +249,8 @@ func (a *opApplier) exchangeEntries(
 	return a.writeDirEntry(newDir, newEntry, target.Ino, op.Time)
 }
 
-// reparent updates the parents and link counts of directories, and the layout of n.
+// reparent updates n and both directories for a move of n between them: the ctime, the parent, the link counts and the
+// layout. It returns fault.Cross if the move must not cross the border of a quota or a shared folder.
 func (a *opApplier) reparent(n, from, to *loadedInode, at Time) error {
 	if err := a.checkQuotaBorder(n, from, to); err != nil {
 		return err
@@ -302,6 +308,7 @@ func (a *opApplier) checkNoLoop(n, dir *loadedInode) error {
 	return fault.New("rename", fault.Loop, "more than %d directories deep", depthMax)
 }
 
+// mayRename reports whether a peer with the role User may propose op. It must be allowed to remove both names.
 func (a *opApplier) mayRename(op Rename) (bool, error) {
 	if ok, err := a.mayRemoveName(op.OldDir, op.OldName); err != nil || !ok {
 		return ok, err

@@ -5,8 +5,10 @@ import (
 	"dfs/net/wire"
 )
 
-// Rmdir removes an empty directory. Ino and EndDelegation have the same meaning as in Unlink. Errors: fault.NotExist,
-// NotDir, NotEmpty.
+// Rmdir removes an empty directory, which may go into the trash. Ino and EndDelegation have the same meaning as in
+// Unlink.
+//
+// Errors: fault.NotExist, NotDir, NotEmpty.
 type Rmdir struct {
 	Dir  Ino
 	Name string

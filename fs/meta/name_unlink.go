@@ -6,8 +6,9 @@ import (
 )
 
 // Unlink removes the name of a file. An inode that loses its last name goes into the trash, or else becomes an orphan,
-// which exists until a ReapOrphans op deletes it. If Ino is not 0, the name must refer to that inode. Errors:
-// fault.NotExist, IsDir.
+// which exists until a ReapOrphans op deletes it. If Ino is not 0, the name must refer to that inode.
+//
+// Errors: fault.NotExist, IsDir, Conflict (see NotLast).
 type Unlink struct {
 	Dir  Ino
 	Name string
@@ -17,8 +18,8 @@ type Unlink struct {
 	// bypasses the trash, so that the mount may drop them. Since level.Safety.
 	Unflushed bool
 	Origin    RemovalOrigin
-	// NotLast makes the op fail with fault.Conflict if the file has no other name. The log may have refused the Link
-	// that came before it in a late batch. Since level.Programs.
+	// NotLast makes the op fail with fault.Conflict if the file has no other name. It protects a file whose Link to
+	// another name was queued before this op, and which the log may have refused. Since level.Programs.
 	NotLast bool
 	By      Actor
 	// EndDelegation also ends the proposer's delegation of the inode, if only the trash keeps it then. The mount must
@@ -59,7 +60,7 @@ var unlinkOp = registerOp(opSpec[Unlink]{
 	apply: withoutResult((*opApplier).unlink),
 })
 
-// lastRemovalFields are the fields that Unlink and Rmdir have since level.WayBack.
+// lastRemovalFields encodes or decodes the last fields of Unlink and Rmdir, which they have since level.WayBack.
 func lastRemovalFields(f *wire.FieldCodec, by *Actor, endDelegation *bool) {
 	if f.More(*by != 0 || *endDelegation) {
 		wire.Uint32s(f, by)

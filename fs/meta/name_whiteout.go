@@ -11,7 +11,7 @@ import (
 // IsWhiteout reports whether a file of this type and device number is a whiteout.
 func IsWhiteout(t InodeType, rdev uint32) bool { return t == CharDev && rdev == 0 }
 
-// whiteout returns the creation that follows a rename with RenameWhiteout.
+// whiteout returns the Create for the whiteout that a rename with RenameWhiteout leaves behind.
 func (op Rename) whiteout() Create {
 	return Create{Dir: op.OldDir, Name: op.OldName, Type: CharDev, UID: op.UID, GID: op.GID, Time: op.Time}
 }
@@ -23,7 +23,8 @@ func (a *opApplier) leaveWhiteout(op Rename) error {
 	if err := a.create(op.whiteout()); err != nil {
 		return err
 	}
-	// The name is listed already, and a rename lists exactly two.
+
+	// The result stays that of the rename. The Change lists the name already, and must list exactly two for a rename.
 	a.resultInode, a.change.Names = moved, a.change.Names[:namesBefore]
 	return nil
 }
