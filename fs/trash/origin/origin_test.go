@@ -92,7 +92,7 @@ func TestRelatedUnlinksAreGroupedIntoOneRemoval(t *testing.T) {
 	}
 }
 
-func TestRemovalCauseIdentifiesTemporaryFiles(t *testing.T) {
+func TestRemovalKindIdentifiesTemporaryFiles(t *testing.T) {
 	for name, c := range map[string]struct {
 		before func(*trackerFixture)
 		want   meta.RemovalKind
