@@ -37,7 +37,7 @@ func snapshotCosts(t *trial) {
 	t.check(tree.forEach(first.mount, create))
 	d.awaitDurable(first, fileSet{dir: "tree"})
 	t.ctl(first, "snapshot", "create", dir, "before")
-	t.shell(second.mount, "find tree") // ends the delegations
+	t.shell(second.mount, "find tree -size +1") // ends the delegations, also those of the files
 
 	t.eachRound(func() {
 		present := t.findCost(second, "tree", tree)
