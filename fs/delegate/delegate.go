@@ -298,19 +298,19 @@ func (m *Manager) initTables() {
 // the replica has applied the entry. Applied must not block, because that would stall the log. So it does not take mu,
 // which may be held during a write to the journal.
 func (m *Manager) Applied(c meta.Change) {
-	if len(c.Delegated)+len(c.Acquired)+len(c.Ended)+len(c.Gone)+len(c.Retreed)+len(c.Trashed) == 0 {
+	if len(c.Delegated)+len(c.Acquired)+len(c.Ended)+len(c.Gone)+len(c.QuotaChanged)+len(c.Trashed) == 0 {
 		return
 	}
 
 	// The lists are used after this call has returned, so they are copied.
 	c = meta.Change{
-		Session:   c.Session,
-		Delegated: slices.Clone(c.Delegated),
-		Acquired:  slices.Clone(c.Acquired),
-		Ended:     slices.Clone(c.Ended),
-		Gone:      slices.Clone(c.Gone),
-		Retreed:   slices.Clone(c.Retreed),
-		Trashed:   slices.Clone(c.Trashed),
+		Session:      c.Session,
+		Delegated:    slices.Clone(c.Delegated),
+		Acquired:     slices.Clone(c.Acquired),
+		Ended:        slices.Clone(c.Ended),
+		Gone:         slices.Clone(c.Gone),
+		QuotaChanged: slices.Clone(c.QuotaChanged),
+		Trashed:      slices.Clone(c.Trashed),
 	}
 
 	m.incomingMu.Lock()
@@ -346,7 +346,7 @@ func (m *Manager) processChange(c meta.Change) {
 		}
 	}
 
-	m.noteQuotaChange(c.Retreed)
+	m.noteQuotaChange(c.QuotaChanged)
 	for _, ino := range c.Ended {
 		if held := m.delegations[ino]; held != nil && !((held.ending || held.removed) && c.Session == m.session) {
 			m.keepLastKnown(ino, held)

@@ -66,7 +66,8 @@ func (m *Manager) applyOp(ctx context.Context, op meta.Op, submit submitOpFunc) 
 		}
 
 		c, commit := op.(meta.Commit)
-		fsync := c.Synced && !c.Numbered() && m.activeFsyncs.Load() > 0 // overwrites are synced too, but need not wait
+		// Overwrites are synced too, but need not wait.
+		fsync := c.Synced && !c.NamesRecord() && m.activeFsyncs.Load() > 0
 		if commit && (fsync || len(c.Extents) >= directExtents) && m.lastAppliedOp == m.lastOp {
 			return m.commitDirectly(ctx, c, touched, submit) // unlocks
 		}

@@ -21,7 +21,7 @@ func (m *Manager) isNearQuota(change *meta.Change, err error) bool {
 	if err != nil {
 		return queued > 0 && errors.Is(err, fault.Quota)
 	}
-	return change.Limited && queued >= change.Fits
+	return change.UsesQuota && queued >= change.OpsThatFit
 }
 
 // waitQueue waits until the log has applied all earlier local ops.

@@ -47,7 +47,7 @@ func (p LoggedWritePolicy) Seal(
 	}
 
 	meetsLayout, needsSecondLog := p.logMeetsLayout(layout)
-	if n, err := p.loggedBlocks(); err != nil || n >= meta.LoggedMax || !meetsLayout {
+	if n, err := p.loggedBlocks(); err != nil || n >= meta.LoggedBlocksMax || !meetsLayout {
 		return nil, extent.Extent{}
 	}
 

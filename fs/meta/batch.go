@@ -139,12 +139,12 @@ func (v *StateView) Journals() (journals []SessionJournalLocation, err error) {
 	return journals, err
 }
 
-const uptoLen = 8 // followed by the peer, by In if that is another session, or by In and a byte if Marked
+const uptoBytes = 8 // followed by the peer, by In if that is another session, or by In and a byte if Marked
 
 func readJournal(session uint64, b []byte) SessionJournalLocation {
 	j := SessionJournalLocation{Session: session, In: session}
-	if peerEnd := uptoLen + len(j.Peer); len(b) >= peerEnd {
-		j.Peer = cluster.PeerID(b[uptoLen:peerEnd])
+	if peerEnd := uptoBytes + len(j.Peer); len(b) >= peerEnd {
+		j.Peer = cluster.PeerID(b[uptoBytes:peerEnd])
 		if len(b) > peerEnd {
 			j.In = uint64At(b, peerEnd)
 			j.Marked = len(b) > peerEnd+8
@@ -204,11 +204,11 @@ func applyBatch(tx state.Tx, c state.ProposalContext, b Batch) ([]byte, any, err
 		return encodeFailures(failures), nil, err
 	}
 
-	ownerBytes := stored[min(uptoLen, len(stored)):]
+	location := stored[min(uptoBytes, len(stored)):]
 	if !b.Peer.IsZero() {
-		ownerBytes = b.Peer[:]
+		location = b.Peer[:]
 		if b.In != 0 && b.In != b.For {
-			ownerBytes = appendUint64(ownerBytes[:len(ownerBytes):len(ownerBytes)], b.In)
+			location = appendUint64(location[:len(location):len(location)], b.In)
 		}
 	}
 
@@ -230,25 +230,25 @@ func applyBatch(tx state.Tx, c state.ProposalContext, b Batch) ([]byte, any, err
 	}
 	a := newOpApplier(tx, c)
 	writes := &opWriteBuffer{base: tx}
-	era, err := readSnapshotInfo(tx) // no op of a batch changes it
+	snapshots, err := readSnapshotInfo(tx) // no op of a batch changes it
 	if err != nil {
 		return nil, nil, err
 	}
 
-	hasReplayMarks, err := a.tracksLastChangers()
+	tracksChangers, err := a.tracksLastChangers()
 	if err != nil {
 		return nil, nil, err
 	}
 
 	checker := conflictChecker{
-		journal:       b.For,
-		proposer:      c.Session,
-		hasMarks:      hasReplayMarks,
-		compareCtimes: !readJournal(b.For, stored).Marked,
+		journal:        b.For,
+		proposer:       c.Session,
+		tracksChangers: tracksChangers,
+		compareCtimes:  !readJournal(b.For, stored).Marked,
 	}
-	if hasReplayMarks && b.For == c.Session {
-		j := readJournal(b.For, append(appendUint64(nil, b.Upto), ownerBytes...))
-		ownerBytes = append(appendUint64(j.Peer[:], j.In), 1)
+	if tracksChangers && b.For == c.Session {
+		j := readJournal(b.For, append(appendUint64(nil, b.Upto), location...))
+		location = append(appendUint64(j.Peer[:], j.In), 1)
 	}
 
 	// Each op writes into a buffer first, so that a refused op leaves no writes behind.
@@ -271,7 +271,7 @@ func applyBatch(tx state.Tx, c state.ProposalContext, b Batch) ([]byte, any, err
 		if err == nil {
 			a.begin(writes, opCtx)
 			a.inBatch = true
-			a.history.snapshotInfo = era
+			a.history.snapshotInfo = snapshots
 			a.history.infoLoaded = true
 			r, ch, err = applyOne(a, op)
 		}
@@ -296,7 +296,7 @@ func applyBatch(tx state.Tx, c state.ProposalContext, b Batch) ([]byte, any, err
 	}
 
 	// The journal's record keeps a repeated batch from being applied twice.
-	record := append(appendUint64(nil, b.Upto), ownerBytes...)
+	record := append(appendUint64(nil, b.Upto), location...)
 	if len(failedOps) > 0 && len(record) == failedOpsOffset {
 		if formatLevel, err := a.inodeFormat.levelIn(tx); err != nil {
 			return nil, nil, err

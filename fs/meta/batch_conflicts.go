@@ -8,10 +8,10 @@ import (
 
 // conflictChecker says how the ops of a batch are checked against the changes of other mounts.
 type conflictChecker struct {
-	journal       uint64 // the session that has carried out the ops
-	proposer      uint64 // that session or, after a crash, a later one of the same mount
-	hasMarks      bool   // inodes have lastChangers
-	compareCtimes bool   // changes from before level.Homes may matter, which only their ctime shows
+	journal        uint64 // the session that has carried out the ops
+	proposer       uint64 // that session or, after a crash, a later one of the same mount
+	tracksChangers bool   // inodes have lastChangers
+	compareCtimes  bool   // changes from before level.Homes may matter, which only their ctime shows
 }
 
 // checkConflicts refuses an op that would undo a change that another mount has made since the op was carried out. An op
@@ -36,7 +36,7 @@ func (c conflictChecker) checkConflicts(r stateReader, op Op) (Op, error) {
 		return op, err
 	}
 
-	changedByOthers := c.hasMarks && n.ChangedByOthers(ownSessions)
+	changedByOthers := c.tracksChangers && n.ChangedByOthers(ownSessions)
 	writtenByOthers := n.writtenByOthers(ownSessions)
 	if touched.AttrsOnly && changedByOthers && !c.compareCtimes && !n.RightsSetByOthers(ownSessions...) {
 		if rights, has := onlyRights(op, writtenByOthers); has {

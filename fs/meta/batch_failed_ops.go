@@ -17,7 +17,7 @@ type FailedOp struct {
 }
 
 // failedOpsOffset is the length of the record of a marked journal without failed ops.
-const failedOpsOffset = uptoLen + len(cluster.PeerID{}) + 8 + 1
+const failedOpsOffset = uptoBytes + len(cluster.PeerID{}) + 8 + 1
 
 // Err returns the error of a refused op.
 func (o FailedOp) Err() error { return fault.New("batch", o.Why, "op %d was refused earlier", o.Op) }
@@ -43,8 +43,8 @@ func splitFailedOps(record []byte) (head []byte, failedOps []FailedOp) {
 
 func appendFailedOps(head []byte, failedOps []FailedOp) []byte {
 	b := wire.AppendUint(head, uint64(len(failedOps)))
-	for _, s := range failedOps {
-		b = wire.AppendUint(wire.AppendBool(wire.AppendUint(b, s.Op), s.Refused), uint64(s.Why))
+	for _, op := range failedOps {
+		b = wire.AppendUint(wire.AppendBool(wire.AppendUint(b, op.Op), op.Refused), uint64(op.Why))
 	}
 	return b
 }
@@ -52,13 +52,13 @@ func appendFailedOps(head []byte, failedOps []FailedOp) []byte {
 // repeatedFailures returns the earlier failed ops that b repeats, and the refusals among them.
 func (b Batch) repeatedFailures(earlier []FailedOp) (repeated []FailedOp, failed []BatchFailure) {
 	first := b.Upto - uint64(len(b.Ops)) + 1
-	for _, s := range earlier {
-		if s.Op < first || s.Op > b.Upto {
+	for _, op := range earlier {
+		if op.Op < first || op.Op > b.Upto {
 			continue
 		}
-		repeated = append(repeated, s)
-		if s.Refused {
-			failed = append(failed, BatchFailure{int(s.Op - first), s.Err()})
+		repeated = append(repeated, op)
+		if op.Refused {
+			failed = append(failed, BatchFailure{int(op.Op - first), op.Err()})
 		}
 	}
 	return repeated, failed

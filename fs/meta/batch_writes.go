@@ -46,11 +46,11 @@ func (w *opWriteBuffer) Get(key []byte) ([]byte, bool, error) {
 	if w.layer != nil {
 		return w.layer.Get(key)
 	}
-	switch x := w.find(key); {
-	case x == nil:
+	switch write := w.find(key); {
+	case write == nil:
 		return w.base.Get(key)
-	case x.isSet:
-		return append([]byte{}, x.value...), true, nil
+	case write.isSet:
+		return append([]byte{}, write.value...), true, nil
 	}
 	return nil, false, nil
 }
@@ -75,18 +75,18 @@ func (w *opWriteBuffer) add(write keyWrite) error {
 	return nil
 }
 
-func (x keyWrite) applyTo(tx state.Tx) error {
-	if x.isSet {
-		return tx.Set(x.key, x.value)
+func (write keyWrite) applyTo(tx state.Tx) error {
+	if write.isSet {
+		return tx.Set(write.key, write.value)
 	}
-	return tx.Delete(x.key)
+	return tx.Delete(write.key)
 }
 
 func (w *opWriteBuffer) asLayer() *WriteLayer {
 	if w.layer == nil {
 		w.layer = &WriteLayer{below: w.base}
-		for _, x := range w.list {
-			_ = x.applyTo(w.layer) // a WriteLayer takes every write
+		for _, write := range w.list {
+			_ = write.applyTo(w.layer) // a WriteLayer takes every write
 		}
 	}
 	return w.layer
@@ -112,8 +112,8 @@ func (w *opWriteBuffer) each(fn func(key, value []byte, set bool)) {
 	}
 	// A WriteLayer returns its keys in order, and the list must do the same.
 	slices.SortFunc(w.list, func(a, b keyWrite) int { return bytes.Compare(a.key, b.key) })
-	for _, x := range w.list {
-		fn(x.key, x.value, x.isSet)
+	for _, write := range w.list {
+		fn(write.key, write.value, write.isSet)
 	}
 }
 

@@ -37,11 +37,11 @@ type Change struct {
 	// reveal any earlier change. For example, fault.Exist reveals that a name was created.
 	ShowsEarlier bool
 
-	Retreed []Ino // delegated inodes that count for another quota now
-	// For Try: Limited says that the op uses room of a quota. Fits is the number of such ops for which the quotas
-	// had room, or 0 if ops of this type differ in size.
-	Limited bool
-	Fits    int64
+	QuotaChanged []Ino // delegated inodes that count for another quota now
+	// For Try: UsesQuota says that the op uses room of a quota. OpsThatFit is the number of such ops for which the
+	// quotas had room, or 0 if ops of this type differ in size.
+	UsesQuota  bool
+	OpsThatFit int64
 }
 
 // DataChange says that the bytes of a file changed. Normally the writer's kernel may keep its cached pages, because
@@ -117,7 +117,7 @@ func (c *Change) merge(o *Change) {
 	c.Locked = append(c.Locked, o.Locked...)
 	c.Contested = append(c.Contested, o.Contested...)
 	c.Woken = append(c.Woken, o.Woken...)
-	c.Retreed = append(c.Retreed, o.Retreed...)
+	c.QuotaChanged = append(c.QuotaChanged, o.QuotaChanged...)
 	c.Members = c.Members || o.Members
 	c.NewLayout = c.NewLayout || o.NewLayout
 }
@@ -125,7 +125,7 @@ func (c *Change) merge(o *Change) {
 // orNil returns the change for subscribers: nil if nothing changed.
 func (c *Change) orNil() any {
 	if len(c.Attrs)+len(c.Data)+len(c.Names)+len(c.Orphaned)+len(c.Gone)+len(c.Delegated)+len(c.Acquired)+
-		len(c.Ended)+len(c.Freed)+len(c.Added)+len(c.Locked)+len(c.Retreed) == 0 && !c.Members {
+		len(c.Ended)+len(c.Freed)+len(c.Added)+len(c.Locked)+len(c.QuotaChanged) == 0 && !c.Members {
 		return nil
 	}
 	return c

@@ -56,20 +56,20 @@ func (a *opApplier) dirAccess(n *loadedInode) *acl.FilePerms {
 
 // applyWithEvents applies op, and lists the events of changed bytes and attributes. The ops on names list their own.
 func (a *opApplier) applyWithEvents(op Op) (Result, error) {
-	k := op.kind()
-	if k.Effect != Contents && k.Effect != Xattrs {
-		return k.apply(a, op)
+	desc := op.kind()
+	if desc.Effect != Contents && desc.Effect != Xattrs {
+		return desc.apply(a, op)
 	}
 
 	// The op may change the rights, and the event needs the earlier ones.
 	var accessBefore *acl.FilePerms
-	target := k.touches(op).Overwrites
+	target := desc.touches(op).Overwrites
 	if target != 0 {
 		n, _ := a.loadInode(target) // the op meets the same error
 		accessBefore = a.dirAccess(n)
 	}
 
-	r, err := k.apply(a, op)
+	r, err := desc.apply(a, op)
 	if len(a.change.Events) > 0 { // it has changed several inodes, and has listed them
 		return r, err
 	}

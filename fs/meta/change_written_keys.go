@@ -38,8 +38,8 @@ func OrphanOfKey(k string) (ino Ino, ok bool) {
 // IsSnapshotKey reports whether a key is the record of a snapshot.
 func IsSnapshotKey(k string) bool { return kindOfKey(k) == 'S' && len(k) > len(snapshotInfoKey) }
 
-// IsShareKey reports whether a key counts the names of the blocks of a pack, a stripe or a clone.
-func IsShareKey(k string) bool { return kindOfKey(k) == 's' }
+// IsRefCountsKey reports whether a key counts the names of the blocks of a pack, a stripe or a clone.
+func IsRefCountsKey(k string) bool { return kindOfKey(k) == 's' }
 
 // SnapshotChangeTracker follows the changes of the snapshots and their history. It is safe for concurrent use.
 type SnapshotChangeTracker struct {

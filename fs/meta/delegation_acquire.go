@@ -39,7 +39,7 @@ func (a *opApplier) acquireDelegations(op AcquireDelegations) error {
 	if a.proposal.Session == 0 {
 		return fault.New("acquire", fault.Invalid, "no session")
 	}
-	hasReplayMarks, err := a.tracksLastChangers()
+	tracksChangers, err := a.tracksLastChangers()
 	if err != nil {
 		return err
 	}
@@ -62,7 +62,7 @@ func (a *opApplier) acquireDelegations(op AcquireDelegations) error {
 
 		n.DelegatedTo = a.proposal.Session
 		n.dirty = true
-		if hasReplayMarks {
+		if tracksChangers {
 			n.lastChangers.acquirer = a.proposal.Session
 		}
 

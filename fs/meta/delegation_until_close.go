@@ -10,11 +10,11 @@ var untilCloseMark = []byte{2}
 func (a *opApplier) delegateNew(ino Ino, op Create) error {
 	var mark []byte
 	if op.Type == File && op.Ino == 0 {
-		marks, err := a.tracksLastChangers()
+		hasLevel, err := a.tracksLastChangers()
 		if err != nil {
 			return err
 		}
-		if marks {
+		if hasLevel {
 			mark = untilCloseMark
 		}
 	}

@@ -28,7 +28,7 @@ var confirmLoggedExtentsOp = registerOp(opSpec[ConfirmLoggedExtents]{
 	},
 	fields: func(f *wire.FieldCodec, o *ConfirmLoggedExtents) {
 		wire.Fixed(f, o.Peer[:])
-		wire.List(f, &o.Extents, ConfirmStoredMax, func(id *blockstore.ID) { wire.Fixed(f, id[:]) })
+		wire.List(f, &o.Extents, ConfirmLoggedMax, func(id *blockstore.ID) { wire.Fixed(f, id[:]) })
 	},
 	apply: withoutResult((*opApplier).confirmLoggedExtents),
 })

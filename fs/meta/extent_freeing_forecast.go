@@ -21,7 +21,7 @@ type FreeingForecast struct {
 	// Spans has the freed blocks of each peer, if the caller has made the map. A list ends after FreedSpansMax+1.
 	Spans map[cluster.PeerID][]blockstore.Span
 
-	freesNoSpace         map[peerExtent]bool // see MarkIdle
+	freesNoSpace         map[peerExtent]bool // see SetFreesNoSpace
 	view                 *StateView
 	keptSnapshots        *snapshotMembership
 	remainingRefs        map[peerExtent]refCounts // references that remain
@@ -38,8 +38,9 @@ func (f *FreeingForecast) noteSpan(p cluster.PeerID, span blockstore.Span) {
 	}
 }
 
-// MarkIdle says whether the deletion of an extent's blocks brings no room on a peer. Helps takes that into account.
-func (f *FreeingForecast) MarkIdle(id blockstore.ID, p cluster.PeerID, idle bool) {
+// SetFreesNoSpace says whether the deletion of an extent's blocks brings no room on a peer. Helps takes that into
+// account.
+func (f *FreeingForecast) SetFreesNoSpace(id blockstore.ID, p cluster.PeerID, idle bool) {
 	f.freesNoSpace[peerExtent{id, p}] = idle
 }
 
@@ -51,10 +52,10 @@ type peerExtent struct {
 
 // NewFreeingForecast begins a prediction in which the given snapshots are deleted.
 func (v *StateView) NewFreeingForecast(without []Snapshot) (*FreeingForecast, error) {
-	r, err := v.membershipExcluding(without)
+	kept, err := v.membershipExcluding(without)
 	return &FreeingForecast{
 		view:                 v,
-		keptSnapshots:        r,
+		keptSnapshots:        kept,
 		Bytes:                map[cluster.PeerID]int64{},
 		remainingRefs:        map[peerExtent]refCounts{},
 		liveBlocks:           map[blockstore.ID]uint32{},
@@ -72,23 +73,23 @@ func (v *StateView) membershipExcluding(excluded []Snapshot) (*snapshotMembershi
 }
 
 // CountMissing fills Missing. It must come before all deletions.
-func (f *FreeingForecast) CountMissing(j *placement.RedundancyChecker) error {
+func (f *FreeingForecast) CountMissing(checker *placement.RedundancyChecker) error {
 	byPeers := map[string][]int{}
 	add := func(key []byte, g placement.RedundancyGoal, peers []cluster.PeerID, blocks uint64) {
-		if !j.Verdict(g, peers).Repairable {
+		if !checker.Verdict(g, peers).Repairable {
 			return
 		}
 		if set := string(appendPeers(nil, peers)); g.Parity == 0 {
 			byPeers[set] = append(byPeers[set], len(f.Missing))
 		}
 		f.missingIndexByBucket[string(key)] = len(f.Missing)
-		f.Missing = append(f.Missing, j.RepairNeedOf(g, peers, int64(blocks)*blockstore.Size))
+		f.Missing = append(f.Missing, checker.RepairNeedOf(g, peers, int64(blocks)*blockstore.Size))
 	}
-	err := eachBucket(f.view.r, func(b extentCountByPeerSet) {
+	err := eachBucket(f.view.r, func(b extentBucket) {
 		add(bucketKey(b.goal, b.peers), b.goal, b.peers, b.blocks)
 	})
 	if err == nil {
-		err = eachStripeBucket(f.view.r, func(b stripeCountByPeerSet) {
+		err = eachStripeBucket(f.view.r, func(b stripeBucket) {
 			key := stripeBucketKey(&Stripe{Data: b.data, Parity: b.parity, Peers: b.peers, Far: b.far})
 			add(key, placement.RedundancyGoal{Data: b.data, Parity: b.parity}, b.peers, b.blocks)
 		})
@@ -129,8 +130,8 @@ func eachMultiplyShared(r stateReader, fn func(peers []cluster.PeerID, bytes int
 
 		counts, err := decodeRefCounts(b)
 		var blocks int64
-		for _, t := range counts {
-			blocks += int64(t.refs-1) * int64(t.end-t.first)
+		for _, run := range counts {
+			blocks += int64(run.refs-1) * int64(run.end-run.first)
 		}
 		if len(counts) > 0 {
 			peers = append(peers, cluster.PeerID(k[2+len(id):]))
@@ -171,9 +172,9 @@ func (f *FreeingForecast) deleteShadowsUnder(keys []byte) error {
 // DeleteFile deletes a file. Call it at most once for each.
 func (f *FreeingForecast) DeleteFile(n Inode) error { return f.eachUnneededRecord(&n, f.releaseRecord) }
 
-// HeldWith is like BytesHeldBy, if some files are deleted too. It always includes the bytes that no snapshot needs any
-// more.
-func (v *StateView) HeldWith(snapshots []Snapshot, files map[Ino]bool) (int64, error) {
+// BytesHeldWith is like BytesHeldBy, if some files are deleted too. It always includes the bytes that no snapshot needs
+// any more.
+func (v *StateView) BytesHeldWith(snapshots []Snapshot, files map[Ino]bool) (int64, error) {
 	size, err := v.BytesHeldBy(append([]Snapshot{{}}, snapshots...)) // no snapshot has the number 0
 	if err != nil {
 		return 0, err
@@ -187,7 +188,7 @@ func (v *StateView) HeldWith(snapshots []Snapshot, files map[Ino]bool) (int64, e
 	for ino := range files {
 		n, found, err := getInode(v.r, ino)
 		if err == nil && found {
-			err = f.eachUnneededRecord(&n, func(rec storedFileExtent) error { size += rec.Span.Bytes(); return nil })
+			err = f.eachUnneededRecord(&n, func(rec extentRecord) error { size += rec.Span.Bytes(); return nil })
 		}
 		if err != nil {
 			return 0, err
@@ -197,7 +198,7 @@ func (v *StateView) HeldWith(snapshots []Snapshot, files map[Ino]bool) (int64, e
 }
 
 // eachUnneededRecord calls fn for the records of a file that no remaining snapshot needs.
-func (f *FreeingForecast) eachUnneededRecord(n *Inode, fn func(storedFileExtent) error) error {
+func (f *FreeingForecast) eachUnneededRecord(n *Inode, fn func(extentRecord) error) error {
 	if n.Type != File || n.isAllInline() {
 		return nil
 	}
@@ -209,9 +210,9 @@ func (f *FreeingForecast) eachUnneededRecord(n *Inode, fn func(storedFileExtent)
 }
 
 func (f *FreeingForecast) eachRecordBornSince(
-	n *Inode, snapshot uint64, fn func(storedFileExtent) error,
+	n *Inode, snapshot uint64, fn func(extentRecord) error,
 ) (fnErr error) {
-	if err := scanRecords(f.view.r, n, 0, func(rec storedFileExtent) bool {
+	if err := scanRecords(f.view.r, n, 0, func(rec extentRecord) bool {
 		if rec.Inline == "" && !rec.isFarOnly() && rec.bornAfter >= snapshot {
 			fnErr = fn(rec)
 		}
@@ -222,7 +223,7 @@ func (f *FreeingForecast) eachRecordBornSince(
 	return fnErr
 }
 
-func (f *FreeingForecast) releaseRecord(rec storedFileExtent) error {
+func (f *FreeingForecast) releaseRecord(rec extentRecord) error {
 	var freedBytes int64
 	for _, p := range rec.holders() {
 		gone, err := f.dropRefs(rec, p)
@@ -249,7 +250,7 @@ func (f *FreeingForecast) releaseRecord(rec storedFileExtent) error {
 }
 
 // dropRefs removes rec's references on a peer, and returns the blocks that have none left.
-func (f *FreeingForecast) dropRefs(rec storedFileExtent, p cluster.PeerID) (blockset.Set, error) {
+func (f *FreeingForecast) dropRefs(rec extentRecord, p cluster.PeerID) (blockset.Set, error) {
 	if !rec.shared {
 		return blockset.Set{rec.blockRun()}, nil
 	}
@@ -257,7 +258,7 @@ func (f *FreeingForecast) dropRefs(rec storedFileExtent, p cluster.PeerID) (bloc
 	key := peerExtent{rec.Span.Extent, p}
 	counts, known := f.remainingRefs[key]
 	if !known {
-		b, _, err := f.view.r.Get(shareKey(key.id, p))
+		b, _, err := f.view.r.Get(refCountsKey(key.id, p))
 		if err == nil {
 			counts, err = decodeRefCounts(b)
 		}
@@ -310,7 +311,7 @@ func (f *FreeingForecast) Helps(n Inode, peers []cluster.PeerID, missing bool) (
 		helps = helps || (missing && lacks) || (slices.Contains(peers, p) && !f.freesNoSpace[peerExtent{id, p}])
 	}
 
-	err = f.eachUnneededRecord(&n, func(rec storedFileExtent) error {
+	err = f.eachUnneededRecord(&n, func(rec extentRecord) error {
 		if helps {
 			return nil
 		}
@@ -332,8 +333,8 @@ func (f *FreeingForecast) Helps(n Inode, peers []cluster.PeerID, missing bool) (
 	return helps, err
 }
 
-func (s storedFileExtent) blockRun() blockset.Run {
-	return blockset.Run{First: s.Span.First, End: s.Span.First + s.Span.Count}
+func (rec extentRecord) blockRun() blockset.Run {
+	return blockset.Run{First: rec.Span.First, End: rec.Span.First + rec.Span.Count}
 }
 
 // SharedBlocks is the shared blocks of some files.
@@ -341,7 +342,7 @@ type SharedBlocks map[blockstore.ID]blockset.Set
 
 // Add adds those of another file, and returns the bytes that were there already.
 func (s SharedBlocks) Add(v *StateView, n Inode) (duplicate int64, err error) {
-	err = scanRecords(v.r, &n, 0, func(rec storedFileExtent) bool {
+	err = scanRecords(v.r, &n, 0, func(rec extentRecord) bool {
 		if id := rec.Span.Extent; rec.shared {
 			had := s[id].Len()
 			s[id] = s[id].Add(rec.blockRun())

@@ -17,10 +17,10 @@ import (
 const (
 	// LoggedExtentBlocksMax is the size of the largest logged extent: 32 KiB. It is part of the format.
 	LoggedExtentBlocksMax = 64
-	// LoggedMax is the value of StateView.LoggedBlocks from which mounts log no further extents: 32 MiB.
-	LoggedMax = 1 << 16
-	// ConfirmStoredMax is the most extents in one ConfirmLoggedExtents op.
-	ConfirmStoredMax = 256
+	// LoggedBlocksMax is the value of StateView.LoggedBlocks from which mounts log no further extents: 32 MiB.
+	LoggedBlocksMax = 1 << 16
+	// ConfirmLoggedMax is the most extents in one ConfirmLoggedExtents op.
+	ConfirmLoggedMax = 256
 )
 
 // LoggedExtentInfo describes a logged extent without its bytes.
@@ -31,7 +31,7 @@ type LoggedExtentInfo struct {
 	Stored  bool             // another peer has
 }
 
-// chargedBlocks returns the blocks that l counts for LoggedMax. Its minimum limits the number of logged extents.
+// chargedBlocks returns the blocks that l counts for LoggedBlocksMax. Its minimum limits the number of logged extents.
 func (l *LoggedExtentInfo) chargedBlocks() uint64 {
 	return uint64(max(l.Span.Count, blockstore.RunBlocks))
 }
@@ -60,9 +60,9 @@ func loggedKey(id blockstore.ID) []byte     { return append(keyPrefix('L'), id[:
 func loggedInfoKey(id blockstore.ID) []byte { return append(keyPrefix('W'), id[:]...) }
 
 func decodeLoggedInfo(id blockstore.ID, b []byte) (LoggedExtentInfo, error) {
-	w := LoggedExtentInfo{Span: blockstore.Span{Extent: id}}
-	err := wire.ReadFields(b, w.fields)
-	return w, wrapCorrupt("logged extent", err)
+	info := LoggedExtentInfo{Span: blockstore.Span{Extent: id}}
+	err := wire.ReadFields(b, info.fields)
+	return info, wrapCorrupt("logged extent", err)
 }
 
 func getLoggedInfo(r stateReader, id blockstore.ID) (info LoggedExtentInfo, found bool, err error) {
@@ -141,8 +141,8 @@ func (v *StateView) LoggedExtent(id blockstore.ID) (*blockstore.Extent, error) {
 
 // AwaitsPeer reports whether an extent is logged, and a peer has yet to store it.
 func (v *StateView) AwaitsPeer(id blockstore.ID, p cluster.PeerID) (bool, error) {
-	w, _, err := getLoggedInfo(v.r, id)
-	return slices.Contains(w.Waiting, p), err
+	info, _, err := getLoggedInfo(v.r, id)
+	return slices.Contains(info.Waiting, p), err
 }
 
 // LoggedBlocks returns the size of all logged extents. Each counts as at least 4 KiB.
@@ -166,8 +166,8 @@ func (v *StateView) AllLogged() (list []LoggedExtentInfo, err error) {
 		return nil, err
 	}
 	err = scan(v.r, keyPrefix('W'), nil, func(k, b []byte) (more bool, err error) {
-		w, err := decodeLoggedInfo(blockstore.ID(k[2:]), b)
-		list = append(list, w)
+		info, err := decodeLoggedInfo(blockstore.ID(k[2:]), b)
+		list = append(list, info)
 		return true, err
 	})
 	return list, err

@@ -126,48 +126,48 @@ type PackCandidate struct {
 
 // notePackCandidate notes rec if it is alone in its extent and its file is small, or if it is in a sparse pack. Only
 // encrypted packs count as sparse, because a store frees the blocks of a plain one singly.
-func (u *relayoutExtentScanner) notePackCandidate(rec storedFileExtent) error {
-	if rec.Span.Count > SmallBlocks || u.file.Layout.IsStriped() || u.file.Layout.Unit() < packBlocks {
+func (sc *relayoutExtentScanner) notePackCandidate(rec extentRecord) error {
+	if rec.Span.Count > SmallBlocks || sc.file.Layout.IsStriped() || sc.file.Layout.Unit() < packBlocks {
 		return nil
 	}
 
-	tiny := u.file.Size <= SmallBlocks*blockstore.Size
+	small := sc.file.Size <= SmallBlocks*blockstore.Size
 	live := rec.Span.Count
 	if rec.shared {
 		var err error
-		if live, err = u.liveBlocks(rec.Span.Extent); err != nil {
+		if live, err = sc.liveBlocks(rec.Span.Extent); err != nil {
 			return err
 		}
 	}
 
 	sparse := rec.shared && rec.Location.Blocks <= packBlocks && striping.IsSparse(live, 1, rec.Location.Blocks)
-	if !sparse && (!tiny || live > rec.Span.Count) {
+	if !sparse && (!small || live > rec.Span.Count) {
 		return nil
 	}
 
-	piece, tooYoung, err := u.asRewritable(rec)
-	u.found.Unripe = u.found.Unripe || tooYoung
+	piece, tooYoung, err := sc.asRewritable(rec)
+	sc.found.YoungSmall = sc.found.YoungSmall || tooYoung
 	if piece != nil {
-		u.found.Small = append(u.found.Small, PackCandidate{*piece, sparse})
+		sc.found.Small = append(sc.found.Small, PackCandidate{*piece, sparse})
 	}
 	return err
 }
 
 // liveBlocks returns the number of blocks of a shared extent that any record names.
-func (u *relayoutExtentScanner) liveBlocks(id blockstore.ID) (uint32, error) {
-	if n, known := u.liveBlockCounts[id]; known {
+func (sc *relayoutExtentScanner) liveBlocks(id blockstore.ID) (uint32, error) {
+	if n, known := sc.liveBlockCounts[id]; known {
 		return n, nil
 	}
 
-	list, err := u.view.Shared(id)
+	list, err := sc.view.Shared(id)
 	var live blockset.Set
 	for _, h := range list {
 		live = live.Union(h.Blocks)
 	}
-	if u.liveBlockCounts == nil {
-		u.liveBlockCounts = map[blockstore.ID]uint32{}
+	if sc.liveBlockCounts == nil {
+		sc.liveBlockCounts = map[blockstore.ID]uint32{}
 	}
-	u.liveBlockCounts[id] = live.Len()
+	sc.liveBlockCounts[id] = live.Len()
 	return live.Len(), err
 }
 
@@ -177,6 +177,6 @@ func (v *StateView) AloneInPack(e extent.Extent) (bool, error) {
 	if e.Span.Count > SmallBlocks || e.Location.IsStriped() {
 		return false, nil
 	}
-	names, err := v.refCount(storedFileExtent{Extent: e, shared: true})
+	names, err := v.refCount(extentRecord{Extent: e, shared: true})
 	return names == 1, err
 }

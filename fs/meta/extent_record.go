@@ -13,8 +13,8 @@ import (
 	"dfs/net/wire"
 )
 
-// storedFileExtent is a stored extent of a file.
-type storedFileExtent struct {
+// extentRecord is a stored extent of a file.
+type extentRecord struct {
 	extent.Extent
 	truncGen uint64                   // the file's TruncGen when it was written
 	goal     placement.RedundancyGoal // of replicas, as the file's layout was then; see goalOf
@@ -48,31 +48,31 @@ func goalOf(r stateReader, file *Inode) (placement.RedundancyGoal, error) {
 }
 
 // newRecord returns the record, without its extent, for bytes that a program writes to n now.
-func (a *opApplier) newRecord(n *loadedInode) (storedFileExtent, error) {
+func (a *opApplier) newRecord(n *loadedInode) (extentRecord, error) {
 	goal, err := goalOf(a.tx, &n.Inode)
 	if err != nil {
-		return storedFileExtent{}, err
+		return extentRecord{}, err
 	}
-	e, err := a.history.loadSnapshotInfo()
-	return storedFileExtent{truncGen: n.TruncGen, goal: goal, bornAfter: e.newestNumber}, err
+	snapshots, err := a.history.loadSnapshotInfo()
+	return extentRecord{truncGen: n.TruncGen, goal: goal, bornAfter: snapshots.newestNumber}, err
 }
 
-func (s storedFileExtent) encode() []byte {
-	copies := uint64(s.goal.Copies) | uint64(s.goal.Zones)<<zonesShift | s.bornAfter<<bornAfterShift
-	if s.shared {
+func (rec extentRecord) encode() []byte {
+	copies := uint64(rec.goal.Copies) | uint64(rec.goal.Zones)<<zonesShift | rec.bornAfter<<bornAfterShift
+	if rec.shared {
 		copies |= sharedBit
 	}
-	tail := uint64(s.Tail)
-	if s.goal.Version {
+	tail := uint64(rec.Tail)
+	if rec.goal.Version {
 		tail |= versionBit
 	}
-	b := appendUints(nil, s.truncGen, copies, tail)
-	return s.Location.Append(appendSpan(b, s.Span))
+	b := appendUints(nil, rec.truncGen, copies, tail)
+	return rec.Location.Append(appendSpan(b, rec.Span))
 }
 
-func decodeRecord(end int64, b []byte) (storedFileExtent, error) {
+func decodeRecord(end int64, b []byte) (extentRecord, error) {
 	d := wire.NewReader(b)
-	rec := storedFileExtent{truncGen: d.Uint()}
+	rec := extentRecord{truncGen: d.Uint()}
 	copies := d.Uint()
 	rec.goal = placement.RedundancyGoal{Copies: uint8(copies), Zones: uint8(copies >> zonesShift)}
 	rec.shared = copies&sharedBit != 0
@@ -88,12 +88,12 @@ func decodeRecord(end int64, b []byte) (storedFileExtent, error) {
 
 // scanRecords calls fn for the records of n that end after off, in order, until fn returns false. It includes records
 // that a truncation has doomed.
-func scanRecords(r stateReader, n *Inode, off int64, fn func(storedFileExtent) bool) error {
+func scanRecords(r stateReader, n *Inode, off int64, fn func(extentRecord) bool) error {
 	if (n.inline != "" && off < blockstore.Size && !fn(n.inlineRecord())) || n.isAllInline() {
 		return nil
 	}
 	// The first commit of each file comes here, and a scan is slow. Far-only records have no part in Blocks.
-	if n.Blocks+n.doomedBlocks == 0 && n.pendingCuts == 0 && !n.Ino.IsShadow() {
+	if n.Blocks+n.doomedBlocks == 0 && n.truncationsLeft == 0 && !n.Ino.IsShadow() {
 		return nil
 	}
 	return scan(r, extentPrefix(n.Ino), extentKey(n.Ino, off+1), func(k, v []byte) (more bool, err error) {
@@ -103,7 +103,7 @@ func scanRecords(r stateReader, n *Inode, off int64, fn func(storedFileExtent) b
 }
 
 // addRecord adds rec to n's map. Its place must be empty.
-func (a *opApplier) addRecord(n *loadedInode, rec storedFileExtent) error {
+func (a *opApplier) addRecord(n *loadedInode, rec extentRecord) error {
 	if remapped := a.change.Remapped; len(remapped) == 0 || remapped[len(remapped)-1] != n.Ino {
 		a.change.Remapped = append(remapped, n.Ino)
 	}
@@ -115,7 +115,7 @@ func (a *opApplier) addRecord(n *loadedInode, rec storedFileExtent) error {
 }
 
 // dropRecord removes rec from n's map. The caller must free its blocks.
-func (a *opApplier) dropRecord(n *loadedInode, rec storedFileExtent) error {
+func (a *opApplier) dropRecord(n *loadedInode, rec extentRecord) error {
 	if rec.Inline != "" {
 		n.inline = ""
 		n.inlineSalt = 0
@@ -126,14 +126,14 @@ func (a *opApplier) dropRecord(n *loadedInode, rec storedFileExtent) error {
 }
 
 // dropDoomed is dropRecord for a doomed record, which no longer counts for the file.
-func (a *opApplier) dropDoomed(n *loadedInode, rec storedFileExtent) error {
+func (a *opApplier) dropDoomed(n *loadedInode, rec extentRecord) error {
 	counted := min(n.doomedBlocks, uint64(rec.Span.Count))
 	n.doomedBlocks -= counted
 	n.Blocks += counted
 	return a.dropRecord(n, rec)
 }
 
-func (a *opApplier) countRecord(n *loadedInode, rec storedFileExtent, count uint64, err error) error {
+func (a *opApplier) countRecord(n *loadedInode, rec extentRecord, count uint64, err error) error {
 	n.dirty = true
 	if err != nil || rec.isFarOnly() {
 		return err

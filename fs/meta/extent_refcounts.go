@@ -14,7 +14,7 @@ import (
 
 // Shared extents. An extent is shared when a CloneRange has made further records of it. The state counts, for each
 // peer, the records that place each of its blocks there. Replaced pieces that wait for a MarkCommitsDurable op count,
-// too. A block is freed on a peer when its count becomes zero. Counted records are marked (storedFileExtent.shared), so
+// too. A block is freed on a peer when its count becomes zero. Counted records are marked (extentRecord.shared), so
 // an extent that was never shared costs nothing. DESIGN.md has the rules.
 
 // refCountRun says that refs records name the blocks [first, end).
@@ -77,16 +77,16 @@ func (c refCounts) dropRef(first, end uint32) (next refCounts, unreferenced bloc
 
 // blocks returns the blocks with references.
 func (c refCounts) blocks() (s blockset.Set) {
-	for _, t := range c {
-		s = s.Add(blockset.Run{First: t.first, End: t.end})
+	for _, run := range c {
+		s = s.Add(blockset.Run{First: run.first, End: run.end})
 	}
 	return s
 }
 
 // multiplyReferenced returns the number of blocks in [first, end) that have several references.
 func (c refCounts) multiplyReferenced(first, end uint32) (n uint32) {
-	for _, t := range c {
-		if from, to := max(t.first, first), min(t.end, end); from < to && t.refs > 1 {
+	for _, run := range c {
+		if from, to := max(run.first, first), min(run.end, end); from < to && run.refs > 1 {
 			n += to - from
 		}
 	}
@@ -95,9 +95,9 @@ func (c refCounts) multiplyReferenced(first, end uint32) (n uint32) {
 
 func (c refCounts) encode() (b []byte) {
 	at := uint32(0)
-	for _, t := range c {
-		b = appendUints(b, uint64(t.first-at), uint64(t.end-t.first), uint64(t.refs))
-		at = t.end
+	for _, run := range c {
+		b = appendUints(b, uint64(run.first-at), uint64(run.end-run.first), uint64(run.refs))
+		at = run.end
 	}
 	return b
 }
@@ -130,20 +130,20 @@ type peerRefCounts struct {
 }
 
 func (a *opApplier) loadRefCounts(id blockstore.ID, peer cluster.PeerID) (*peerRefCounts, error) {
-	for _, s := range a.sharedRefCounts[id] {
-		if s.peer == peer {
-			return s, nil
+	for _, refs := range a.sharedRefCounts[id] {
+		if refs.peer == peer {
+			return refs, nil
 		}
 	}
 
-	s := &peerRefCounts{id: id, peer: peer}
-	b, ok, err := a.tx.Get(shareKey(id, peer))
+	refs := &peerRefCounts{id: id, peer: peer}
+	b, ok, err := a.tx.Get(refCountsKey(id, peer))
 	if err != nil {
 		return nil, err
 	}
-	s.stored = ok
+	refs.stored = ok
 	if ok {
-		s.counts, err = decodeRefCounts(b)
+		refs.counts, err = decodeRefCounts(b)
 		if err != nil {
 			return nil, err
 		}
@@ -152,9 +152,9 @@ func (a *opApplier) loadRefCounts(id blockstore.ID, peer cluster.PeerID) (*peerR
 	if a.sharedRefCounts == nil {
 		a.sharedRefCounts = map[blockstore.ID][]*peerRefCounts{}
 	}
-	a.sharedRefCounts[id] = append(a.sharedRefCounts[id], s)
+	a.sharedRefCounts[id] = append(a.sharedRefCounts[id], refs)
 	a.pendingBytes += keyBytes + len(b)
-	return s, nil
+	return refs, nil
 }
 
 // isShared reports whether any part of an extent is counted. An extent that is younger than every shared one, as most
@@ -169,7 +169,7 @@ func (a *opApplier) isShared(id blockstore.ID) (bool, error) {
 	}
 
 	found := false
-	err = a.tx.Scan(sharePrefix(id), nil, func(_, _ []byte) bool {
+	err = a.tx.Scan(refCountsPrefix(id), nil, func(_, _ []byte) bool {
 		found = true
 		return false
 	})
@@ -264,18 +264,18 @@ func (a *opApplier) freeAllBlocks(list []FreedSpan) error {
 }
 
 // toFreedSpan returns rec as an argument for freeBlocks.
-func (s storedFileExtent) toFreedSpan() FreedSpan {
-	return FreedSpan{Span: s.Span, Peers: s.holders(), shared: s.shared}
+func (rec extentRecord) toFreedSpan() FreedSpan {
+	return FreedSpan{Span: rec.Span, Peers: rec.holders(), shared: rec.shared}
 }
 
 // withExtent returns a part of rec as a record.
-func (s storedFileExtent) withExtent(part extent.Extent) storedFileExtent {
-	s.Extent = part
-	return s
+func (rec extentRecord) withExtent(part extent.Extent) extentRecord {
+	rec.Extent = part
+	return rec
 }
 
 // addNewExtent adds an extent named by an op to n's map. The extent is counted if it is shared.
-func (a *opApplier) addNewExtent(n *loadedInode, rec storedFileExtent) error {
+func (a *opApplier) addNewExtent(n *loadedInode, rec extentRecord) error {
 	if rec.Inline != "" {
 		return a.addRecord(n, rec)
 	}
@@ -298,15 +298,15 @@ func (a *opApplier) addNewExtent(n *loadedInode, rec storedFileExtent) error {
 	return a.addRecord(n, rec)
 }
 
-// writeShares writes the changed counts, and deletes those of extents without any reference on any peer.
-func (a *opApplier) writeShares() error {
+// writeRefCounts writes the changed counts, and deletes those of extents without any reference on any peer.
+func (a *opApplier) writeRefCounts() error {
 	for id, list := range a.sharedRefCounts {
 		unshared, err := a.isUnshared(id, list)
 		if err != nil {
 			return err
 		}
 		for _, s := range list {
-			key := shareKey(id, s.peer)
+			key := refCountsKey(id, s.peer)
 			switch {
 			case unshared:
 				continue
@@ -319,7 +319,7 @@ func (a *opApplier) writeShares() error {
 		}
 
 		if unshared {
-			keys, _, err := a.firstKeys(sharePrefix(id), nil, func([]byte) bool { return true })
+			keys, _, err := a.firstKeys(refCountsPrefix(id), nil, func([]byte) bool { return true })
 			if err := a.deleteAll(keys, err); err != nil {
 				return err
 			}
@@ -331,11 +331,11 @@ func (a *opApplier) writeShares() error {
 // isUnshared reports whether an op has removed the last count of an extent on all peers.
 func (a *opApplier) isUnshared(id blockstore.ID, list []*peerRefCounts) (bool, error) {
 	emptied := false
-	for _, s := range list {
-		if len(s.counts) > 0 {
+	for _, refs := range list {
+		if len(refs.counts) > 0 {
 			return false, nil
 		}
-		emptied = emptied || (s.changed && s.stored)
+		emptied = emptied || (refs.changed && refs.stored)
 	}
 	if !emptied {
 		return false, nil
@@ -343,10 +343,10 @@ func (a *opApplier) isUnshared(id blockstore.ID, list []*peerRefCounts) (bool, e
 
 	// Peers that this op has not loaded may still have counts.
 	unshared := true
-	err := a.tx.Scan(sharePrefix(id), nil, func(k, b []byte) bool {
+	err := a.tx.Scan(refCountsPrefix(id), nil, func(k, b []byte) bool {
 		known := false
-		for _, s := range list {
-			known = known || bytes.Equal(k, shareKey(id, s.peer))
+		for _, refs := range list {
+			known = known || bytes.Equal(k, refCountsKey(id, refs.peer))
 		}
 		unshared = known || len(b) == 0
 		return unshared
@@ -369,7 +369,7 @@ type PeerBlocks struct {
 // Shared returns the blocks of an extent that each peer should have for records that share it. It does not include the
 // blocks of unshared records.
 func (v *StateView) Shared(id blockstore.ID) (list []PeerBlocks, err error) {
-	err = scan(v.r, sharePrefix(id), nil, func(k, b []byte) (more bool, err error) {
+	err = scan(v.r, refCountsPrefix(id), nil, func(k, b []byte) (more bool, err error) {
 		counts, err := decodeRefCounts(b)
 		list = append(list, PeerBlocks{Peer: cluster.PeerID(k[18:]), Blocks: counts.blocks()})
 		return true, err
@@ -387,7 +387,7 @@ func (v *StateView) ClonedBytes(m extent.Map) (int64, error) {
 		for _, p := range e.Location.Peers {
 			key := peerExtent{e.Span.Extent, p}
 			if _, ok := known[key]; !ok {
-				b, _, err := v.r.Get(shareKey(key.id, p))
+				b, _, err := v.r.Get(refCountsKey(key.id, p))
 				if err == nil {
 					known[key], err = decodeRefCounts(b)
 				}

@@ -53,7 +53,7 @@ func replaceFields(f *wire.FieldCodec, o *ReplaceExtents) {
 // replaceExtents replaces records by others with the same bytes. add adds new extents to the file's map. isDamaged is
 // set for AddDamagedExtentReplica.
 func (a *opApplier) replaceExtents(
-	op ReplaceExtents, add func(*loadedInode, storedFileExtent) error, isDamaged bool,
+	op ReplaceExtents, add func(*loadedInode, extentRecord) error, isDamaged bool,
 ) error {
 	n, err := a.requireInode(op.Ino)
 	if err != nil {
@@ -83,7 +83,7 @@ func (a *opApplier) replaceExtents(
 	}
 
 	// The map must still have exactly the records that the proposer has read.
-	old := make([]storedFileExtent, len(op.Old))
+	old := make([]extentRecord, len(op.Old))
 	for i, e := range op.Old {
 		rec, ok, err := a.loadRecord(n.Ino, e.End())
 		if err != nil {
@@ -117,7 +117,7 @@ func (a *opApplier) replaceExtents(
 	ages := recordAgeComparer{r: a.tx, inShadow: n.Ino.IsShadow()}
 	for _, e := range op.New {
 		// Find the first old record that ends after the start of e.
-		i, _ := slices.BinarySearchFunc(old, e.Off+1, func(rec storedFileExtent, off int64) int {
+		i, _ := slices.BinarySearchFunc(old, e.Off+1, func(rec extentRecord, off int64) int {
 			if rec.End() < off {
 				return -1
 			}
@@ -144,7 +144,7 @@ func (a *opApplier) replaceExtents(
 // addKeptRecord adds next to n's map. It has the same span as old, and may name other peers. If the extent is shared,
 // the new replicas are counted. A peer that has, or had, only a part of the extent for other files is refused, because
 // freed blocks are about to be deleted there.
-func (a *opApplier) addKeptRecord(n *loadedInode, next, old storedFileExtent, isDamaged bool) error {
+func (a *opApplier) addKeptRecord(n *loadedInode, next, old extentRecord, isDamaged bool) error {
 	if len(withoutPeers(next.Location.Peers, old.Location.Peers)) > 0 {
 		if err := a.checkHasMember(next.Location.Peers); err != nil {
 			return err
@@ -160,13 +160,13 @@ func (a *opApplier) addKeptRecord(n *loadedInode, next, old storedFileExtent, is
 	}
 
 	for _, p := range withoutPeers(next.Location.Peers, old.Location.Peers) {
-		s, err := a.loadRefCounts(next.Span.Extent, p)
+		refs, err := a.loadRefCounts(next.Span.Extent, p)
 		if err != nil {
 			return err
 		}
 		run := blockset.Run{First: next.Span.First, End: next.Span.First + next.Span.Count}
-		if !isDamaged && s.stored && !s.counts.blocks().Covers(run) {
-			return fault.New("replace", fault.Conflict, "%s has, or had, a part of %v", p.Short(), s.id)
+		if !isDamaged && refs.stored && !refs.counts.blocks().Covers(run) {
+			return fault.New("replace", fault.Conflict, "%s has, or had, a part of %v", p.Short(), refs.id)
 		}
 		if err := a.addRefs(next.Span, []cluster.PeerID{p}); err != nil {
 			return err
@@ -177,13 +177,13 @@ func (a *opApplier) addKeptRecord(n *loadedInode, next, old storedFileExtent, is
 
 // checkNoOtherPart refuses a new peer for a record that is not shared, if the peer has, or had, another part of the
 // extent for other files. Its store cannot have taken this part, too.
-func (a *opApplier) checkNoOtherPart(next, old storedFileExtent) error {
+func (a *opApplier) checkNoOtherPart(next, old extentRecord) error {
 	for _, p := range withoutPeers(next.Location.Peers, old.Location.Peers) {
 		formatLevel, err := a.inodeFormat.levelIn(a.tx)
 		if err != nil || formatLevel < level.Safety {
 			return err
 		}
-		if _, counted, err := a.tx.Get(shareKey(next.Span.Extent, p)); err != nil || counted {
+		if _, counted, err := a.tx.Get(refCountsKey(next.Span.Extent, p)); err != nil || counted {
 			return cmp.Or[error](err,
 				fault.New("replace", fault.Conflict, "%s has, or had, a part of %v", p.Short(), next.Span.Extent))
 		}
@@ -193,21 +193,21 @@ func (a *opApplier) checkNoOtherPart(next, old storedFileExtent) error {
 
 // matches reports whether rec is the record that a view returned as e. Views add the peers and the key of a stripe,
 // records do not have them.
-func (s storedFileExtent) matches(e extent.Extent) bool {
-	if s.striped() {
+func (rec extentRecord) matches(e extent.Extent) bool {
+	if rec.striped() {
 		e.Location = placement.ExtentLocation{Data: e.Location.Data, Parity: e.Location.Parity}
 	}
-	return s.Same(e)
+	return rec.Same(e)
 }
 
-func (a *opApplier) loadRecord(ino Ino, end int64) (storedFileExtent, bool, error) {
+func (a *opApplier) loadRecord(ino Ino, end int64) (extentRecord, bool, error) {
 	return getRecord(a.tx, ino, end)
 }
 
-func getRecord(r stateReader, ino Ino, end int64) (storedFileExtent, bool, error) {
+func getRecord(r stateReader, ino Ino, end int64) (extentRecord, bool, error) {
 	b, ok, err := r.Get(extentKey(ino, end))
 	if err != nil || !ok {
-		return storedFileExtent{}, false, err
+		return extentRecord{}, false, err
 	}
 	rec, err := decodeRecord(end, b)
 	return rec, err == nil, err
@@ -240,7 +240,7 @@ func indexOfPiece(list []extent.Extent, e extent.Extent) int {
 }
 
 // checkNoPartialReuse refuses new records that keep a part of an old extent, or move it.
-func checkNoPartialReuse(list []extent.Extent, old []storedFileExtent) error {
+func checkNoPartialReuse(list []extent.Extent, old []extentRecord) error {
 	spans := map[blockstore.ID][]extent.Extent{}
 	for _, rec := range old {
 		spans[rec.Span.Extent] = append(spans[rec.Span.Extent], rec.Extent)

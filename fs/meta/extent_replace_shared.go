@@ -26,7 +26,7 @@ var replaceSharedExtentsOp = registerOp(opSpec[ReplaceSharedExtents]{
 		replaceFields(f, &o.ReplaceExtents)
 	},
 	apply: withoutResult(func(a *opApplier, o ReplaceSharedExtents) error {
-		return a.replaceExtents(o.ReplaceExtents, func(n *loadedInode, rec storedFileExtent) error {
+		return a.replaceExtents(o.ReplaceExtents, func(n *loadedInode, rec extentRecord) error {
 			return a.addSharedExtent(n, rec, o.Again)
 		}, false)
 	}),
@@ -34,17 +34,17 @@ var replaceSharedExtentsOp = registerOp(opSpec[ReplaceSharedExtents]{
 
 // addSharedExtent adds an extent to n's map, and counts it. If alreadyShared is set, another record must name all of
 // it.
-func (a *opApplier) addSharedExtent(n *loadedInode, rec storedFileExtent, alreadyShared bool) error {
+func (a *opApplier) addSharedExtent(n *loadedInode, rec extentRecord, alreadyShared bool) error {
 	if err := a.checkHasMember(rec.Location.Peers); err != nil {
 		return err
 	}
 	for _, p := range rec.Location.Peers {
-		s, err := a.loadRefCounts(rec.Span.Extent, p)
+		refs, err := a.loadRefCounts(rec.Span.Extent, p)
 		if err != nil {
 			return err
 		}
 		run := blockset.Run{First: rec.Span.First, End: rec.Span.First + rec.Span.Count}
-		if alreadyShared && !s.counts.blocks().Covers(run) {
+		if alreadyShared && !refs.counts.blocks().Covers(run) {
 			return fault.New("renew", fault.Conflict, "%v was freed on %s", rec.Span.Extent, p.Short())
 		}
 	}

@@ -82,14 +82,14 @@ func (s *Stripe) needsFarCopy(checker *placement.RedundancyChecker) bool {
 
 // isReadableFrom reports whether the given peers have all data of the stripes in b: enough shards, or a far copy. peers
 // must be sorted.
-func (b stripeCountByPeerSet) isReadableFrom(peers []cluster.PeerID) bool {
+func (b stripeBucket) isReadableFrom(peers []cluster.PeerID) bool {
 	have, _ := b.shardCounts(peers)
 	return have >= int(b.data) || anyMember(peers, b.far)
 }
 
 // wholeCopies returns the peers that each have all bytes of rec: those with a replica or, for a piece of a stripe,
 // those with the far copy.
-func (v *StateView) wholeCopies(rec storedFileExtent) ([]cluster.PeerID, error) {
+func (v *StateView) wholeCopies(rec extentRecord) ([]cluster.PeerID, error) {
 	if !rec.striped() {
 		return rec.Location.Peers, nil
 	}
@@ -98,7 +98,7 @@ func (v *StateView) wholeCopies(rec storedFileExtent) ([]cluster.PeerID, error) 
 }
 
 // wholeCopies is StateView.wholeCopies within an op.
-func (a *opApplier) wholeCopies(rec storedFileExtent) ([]cluster.PeerID, error) {
+func (a *opApplier) wholeCopies(rec extentRecord) ([]cluster.PeerID, error) {
 	if !rec.striped() {
 		return rec.Location.Peers, nil
 	}

@@ -11,16 +11,16 @@ import (
 // The backlog of a far peer is the data that it should have, and has not received yet.
 
 // wantedFarPeers returns the far members that should have the bytes of rec.
-func (s storedFileExtent) wantedFarPeers(checker *placement.RedundancyChecker) []cluster.PeerID {
-	if s.striped() {
+func (rec extentRecord) wantedFarPeers(checker *placement.RedundancyChecker) []cluster.PeerID {
+	if rec.striped() {
 		return checker.FarMembers()
 	}
-	return checker.FarMembersFor(s.goal)
+	return checker.FarMembersFor(rec.goal)
 }
 
 // awaitsFarCopy reports whether a far member has yet to get the bytes of rec. Far-only records and those of versions
 // get no new far copy.
-func (v *StateView) awaitsFarCopy(farPeer cluster.PeerID, rec storedFileExtent) (bool, error) {
+func (v *StateView) awaitsFarCopy(farPeer cluster.PeerID, rec extentRecord) (bool, error) {
 	copyHolders, err := v.wholeCopies(rec)
 	if err != nil || rec.isFarOnly() || rec.goal.Version || slices.Contains(copyHolders, farPeer) {
 		return false, err
@@ -71,7 +71,7 @@ func (v *StateView) WaitingForFar(
 
 	var found []repairCandidate
 	var firstErr error
-	_, next, done, err = v.eachRecord(after, examineLimit, func(ino Ino, rec storedFileExtent) {
+	_, next, done, err = v.eachRecord(after, examineLimit, func(ino Ino, rec extentRecord) {
 		waits, err := v.awaitsFarCopy(far, rec)
 		firstErr = cmp.Or(firstErr, err)
 		if waits {

@@ -20,8 +20,8 @@ import (
 // farOnlyGoal is the goal that marks a record as far-only. No layout asks for so many copies.
 var farOnlyGoal = placement.RedundancyGoal{Copies: math.MaxUint8}
 
-func (s storedFileExtent) isFarOnly() bool   { return s.goal == farOnlyGoal }
-func (s storedFileExtent) hasNoHolder() bool { return s.isFarOnly() && len(s.Location.Peers) == 0 }
+func (rec extentRecord) isFarOnly() bool   { return rec.goal == farOnlyGoal }
+func (rec extentRecord) hasNoHolder() bool { return rec.isFarOnly() && len(rec.Location.Peers) == 0 }
 
 // KeepFarOnly makes records of shadows far-only, or ordinary again. It skips records that are gone, and those that a
 // far peer has yet to get. PlanFarOnly plans the op.
@@ -94,7 +94,7 @@ func (a *opApplier) keepFarOnly(op KeepFarOnly) error {
 
 // makeFarOnly makes rec far-only, and frees its blocks on the near peers. A piece of a stripe then names the far copy
 // of its shard as a replica.
-func (a *opApplier) makeFarOnly(n *loadedInode, rec storedFileExtent, checker *placement.RedundancyChecker) error {
+func (a *opApplier) makeFarOnly(n *loadedInode, rec extentRecord, checker *placement.RedundancyChecker) error {
 	// The near copies stay unless the drive has far members, and each one that should have the bytes has them.
 	copyHolders, err := a.wholeCopies(rec)
 	farPeers := rec.wantedFarPeers(checker)

@@ -69,7 +69,7 @@ func (a *opApplier) keepVersionNear(r VersionRecord) error {
 }
 
 // markAsVersion sets or clears the mark of rec in n's map.
-func (a *opApplier) markAsVersion(n *loadedInode, rec storedFileExtent, mark bool) error {
+func (a *opApplier) markAsVersion(n *loadedInode, rec extentRecord, mark bool) error {
 	if err := a.dropRecord(n, rec); err != nil {
 		return err
 	}
@@ -84,8 +84,8 @@ func (a *opApplier) clearVersionMarks(e TrashEntry, n *loadedInode, budget *int)
 		return false, nil
 	}
 
-	var marked []storedFileExtent
-	err = scanRecords(a.tx, &n.Inode, 0, func(rec storedFileExtent) bool {
+	var marked []extentRecord
+	err = scanRecords(a.tx, &n.Inode, 0, func(rec extentRecord) bool {
 		if rec.goal.Version {
 			marked = append(marked, rec)
 		}
@@ -112,7 +112,7 @@ func (v *StateView) VersionRecordLister() (func(TrashEntry) ([]VersionRecord, er
 			return nil, err
 		}
 
-		err = forecast.eachUnneededRecord(&n, func(rec storedFileExtent) error {
+		err = forecast.eachUnneededRecord(&n, func(rec extentRecord) error {
 			if !rec.striped() && checker.Verdict(rec.goal, rec.Location.Peers).Late > 0 {
 				list = append(list, VersionRecord{e.Key, rec.End()})
 			}
@@ -141,7 +141,7 @@ func (v *StateView) LostVersions() (list []TrashEntry, err error) {
 	}
 
 	anyLost := false
-	err = eachBucket(v.r, func(b extentCountByPeerSet) {
+	err = eachBucket(v.r, func(b extentBucket) {
 		anyLost = anyLost || (b.goal.Version && allPeersRemoved(b.peers))
 	})
 	if err != nil || !anyLost {
@@ -153,7 +153,7 @@ func (v *StateView) LostVersions() (list []TrashEntry, err error) {
 		if err != nil {
 			return false, err
 		}
-		return true, scanRecords(v.r, &n, 0, func(rec storedFileExtent) bool {
+		return true, scanRecords(v.r, &n, 0, func(rec extentRecord) bool {
 			lost := rec.goal.Version && allPeersRemoved(rec.Location.Peers)
 			if lost {
 				list = append(list, TrashEntry{Key: version.Key})

@@ -220,10 +220,10 @@ func (v *StateView) FarOffers(survivors []cluster.PeerID) ([]FarState, error) {
 // LostForFar reports whether the survivors lack some data that should have had a far copy. survivors must be sorted.
 func (v *StateView) LostForFar(survivors []cluster.PeerID) (lost bool, err error) {
 	err = cmp.Or(
-		eachBucket(v.r, func(b extentCountByPeerSet) {
+		eachBucket(v.r, func(b extentBucket) {
 			lost = lost || (!b.goal.MayStayNear() && !b.goal.Version && !anyMember(survivors, b.peers))
 		}),
-		eachStripeBucket(v.r, func(b stripeCountByPeerSet) { lost = lost || !b.isReadableFrom(survivors) }))
+		eachStripeBucket(v.r, func(b stripeBucket) { lost = lost || !b.isReadableFrom(survivors) }))
 	return lost, err
 }
 

@@ -128,7 +128,7 @@ func (a *opApplier) outdateFarState(effect OpVisibilityToPrograms) error {
 
 // markFarGaps records that the peers for which lacks returns true do not have rec. In each far state that may contain
 // rec, these peers leave Stored, and holders become gapped. The leader then checks them again.
-func (a *opApplier) markFarGaps(rec storedFileExtent, lacks func(cluster.PeerID) bool) error {
+func (a *opApplier) markFarGaps(rec extentRecord, lacks func(cluster.PeerID) bool) error {
 	if seen, err := a.isSeenBySnapshot(rec); err != nil || !seen {
 		return err
 	}
@@ -155,7 +155,7 @@ func (a *opApplier) markFarGaps(rec storedFileExtent, lacks func(cluster.PeerID)
 }
 
 // markGapsAfterReplace calls markFarGaps for the peers that have rec, but lack one of the extents that replace it.
-func (a *opApplier) markGapsAfterReplace(rec storedFileExtent, replacement ReplaceExtents) error {
+func (a *opApplier) markGapsAfterReplace(rec extentRecord, replacement ReplaceExtents) error {
 	oldHolders, err := a.wholeCopies(rec)
 	var lostHolders []cluster.PeerID
 	for _, e := range replacement.New {

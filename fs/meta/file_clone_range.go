@@ -132,7 +132,7 @@ func SameLayout(a, b Inode) bool {
 // cloneRecords marks the source's records in the range as shared, and returns the records for dst.
 func (a *opApplier) cloneRecords(
 	list []extentRecordWithOwner, dst *loadedInode, op CloneRange,
-) (copies []storedFileExtent, err error) {
+) (copies []extentRecord, err error) {
 	template, err := a.newRecord(dst)
 	if err != nil {
 		return nil, err
@@ -148,7 +148,7 @@ func (a *opApplier) cloneRecords(
 			return nil, fault.New("clone", fault.Unsupported, "no peer has the bytes of inode %d", op.Src)
 		}
 
-		if err = a.markShared(rec.owner, &rec.storedFileExtent); err != nil {
+		if err = a.markShared(rec.owner, &rec.extentRecord); err != nil {
 			return nil, err
 		}
 
@@ -168,7 +168,7 @@ func (a *opApplier) cloneRecords(
 }
 
 // addCopies adds the result of cloneRecords to the map of dst.
-func (a *opApplier) addCopies(dst *loadedInode, copies []storedFileExtent) error {
+func (a *opApplier) addCopies(dst *loadedInode, copies []extentRecord) error {
 	for _, rec := range copies {
 		if rec.Inline == "" {
 			if err := a.addRefs(rec.Span, rec.holders()); err != nil {
@@ -187,14 +187,14 @@ func (a *opApplier) addCopies(dst *loadedInode, copies []storedFileExtent) error
 func (a *opApplier) sourceRecords(src *loadedInode, from, to int64) (list []extentRecordWithOwner, err error) {
 	more := false
 	if src.Ino.InSnapshot() {
-		w := newSnapshotAwareReader(a.tx)
-		err = w.eachLiveRecord(&src.Inode, from, to, func(rec extentRecordWithOwner) bool {
+		reader := newSnapshotAwareReader(a.tx)
+		err = reader.eachLiveRecord(&src.Inode, from, to, func(rec extentRecordWithOwner) bool {
 			list = append(list, rec)
 			more = len(list) > CloneMax
 			return !more
 		})
 	} else {
-		var records []storedFileExtent
+		var records []extentRecord
 		var truncations pendingTruncations
 		if truncations, err = loadTruncations(a.tx, &src.Inode); err == nil {
 			records, more, err = a.firstOverlapping(src, from, to, CloneMax)
@@ -210,7 +210,7 @@ func (a *opApplier) sourceRecords(src *loadedInode, from, to int64) (list []exte
 }
 
 // markShared counts rec, which is in the map of ino, as shared from now on.
-func (a *opApplier) markShared(ino Ino, rec *storedFileExtent) error {
+func (a *opApplier) markShared(ino Ino, rec *extentRecord) error {
 	if rec.shared || rec.Inline != "" {
 		return nil
 	}
@@ -239,7 +239,7 @@ func (a *opApplier) clearRange(n *loadedInode, from, to int64) ([]FreedSpan, err
 
 // freeReplacedByClone frees the replaced pieces. If some data of src may not be on disk on all its peers, the clone is
 // unsynced, too, and the replaced pieces wait.
-func (a *opApplier) freeReplacedByClone(src, dst *loadedInode, copies []storedFileExtent, replaced []FreedSpan) error {
+func (a *opApplier) freeReplacedByClone(src, dst *loadedInode, copies []extentRecord, replaced []FreedSpan) error {
 	var peers []cluster.PeerID
 	for _, rec := range copies {
 		for _, p := range rec.Location.Peers {
@@ -260,5 +260,5 @@ func (a *opApplier) freeReplacedByClone(src, dst *loadedInode, copies []storedFi
 	case !unsynced:
 		return a.freeAllBlocks(replaced)
 	}
-	return a.putUnsynced(dst.Ino, unsyncedAppend{peers: sortPeers(peers)}, replaced)
+	return a.putUnsynced(dst.Ino, unsyncedCommit{peers: sortPeers(peers)}, replaced)
 }

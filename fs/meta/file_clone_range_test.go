@@ -131,7 +131,7 @@ func (w *randomWorkload) replaceRandomExtent() {
 }
 
 func (w *randomWorkload) hasRefCount(id blockstore.ID, p cluster.PeerID) bool {
-	_, ok := w.dumpKeys()[string(shareKey(id, p))]
+	_, ok := w.dumpKeys()[string(refCountsKey(id, p))]
 	return ok
 }
 

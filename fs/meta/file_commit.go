@@ -156,7 +156,7 @@ func commitOptionalFields(f *wire.FieldCodec, o *Commit) {
 	if o.Attrs.Mask != 0 {
 		fieldSet |= hasAttrs
 	}
-	if o.Numbered() {
+	if o.NamesRecord() {
 		fieldSet |= hasRecord
 	}
 	if o.Grows {
@@ -233,7 +233,7 @@ func (a *opApplier) commit(op Commit) error {
 	if err := a.storeLoggedExtent(op); err != nil {
 		return err
 	}
-	if err := a.extendUnsyncedEnd(n, op); err != nil {
+	if err := a.extendUnsyncedTail(n, op); err != nil {
 		return err
 	}
 
@@ -323,7 +323,7 @@ func (a *opApplier) checkEdges(n *loadedInode, truncations pendingTruncations, o
 			return fault.New("commit", fault.Invalid, "an edge at %d", e.Off)
 		}
 		var current blockstore.Span
-		err := scanRecords(a.tx, &n.Inode, e.Off, func(rec storedFileExtent) bool {
+		err := scanRecords(a.tx, &n.Inode, e.Off, func(rec extentRecord) bool {
 			if rec.Off <= e.Off && !truncations.isDoomed(rec) {
 				current = rec.Block(e.Off)
 			}

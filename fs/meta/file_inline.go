@@ -13,17 +13,17 @@ import (
 
 // inlineRecord returns the record that n has instead of one under 'x'. It is never doomed: every truncation drops it at
 // once if it must go, because it comes first.
-func (n *Inode) inlineRecord() storedFileExtent {
-	return storedFileExtent{Extent: extent.NewInline(n.inlineSalt, n.inline), truncGen: n.TruncGen - n.inlineAge}
+func (n *Inode) inlineRecord() extentRecord {
+	return extentRecord{Extent: extent.NewInline(n.inlineSalt, n.inline), truncGen: n.TruncGen - n.inlineAge}
 }
 
 // isAllInline reports whether n has no record under 'x'.
 func (n *Inode) isAllInline() bool {
-	return n.inline != "" && n.Blocks == 1 && n.doomedBlocks == 0 && n.pendingCuts == 0
+	return n.inline != "" && n.Blocks == 1 && n.doomedBlocks == 0 && n.truncationsLeft == 0
 }
 
 // setInline stores rec in n, without the bytes that a truncation has removed.
-func (n *Inode) setInline(rec storedFileExtent) {
+func (n *Inode) setInline(rec extentRecord) {
 	n.inlineSalt = rec.Salt()
 	n.inline = rec.Inline
 	n.inlineAge = n.TruncGen - rec.truncGen

@@ -72,7 +72,7 @@ const scanSkipMax = 12
 
 // recordsUnder returns the records of n's map that overlap the sorted extents, doomed ones included. One scan serves
 // many extents. It ends where the next extent seems to be more than scanSkipMax records away.
-func recordsUnder(r stateReader, n *Inode, extents []extent.Extent) (overlapping []storedFileExtent, err error) {
+func recordsUnder(r stateReader, n *Inode, extents []extent.Extent) (overlapping []extentRecord, err error) {
 	var seen, seenBytes int64 // records, and their bytes
 	skipTo := func(off int64) {
 		for len(extents) > 0 && extents[0].End() <= off {
@@ -80,11 +80,11 @@ func recordsUnder(r stateReader, n *Inode, extents []extent.Extent) (overlapping
 		}
 	}
 
-	overlapping = make([]storedFileExtent, 0, len(extents))
+	overlapping = make([]extentRecord, 0, len(extents))
 	for rescan := len(extents) > 0; rescan && err == nil; {
 		rescan = false
 		skippedRecords := 0
-		err = scanRecords(r, n, extents[0].Off, func(rec storedFileExtent) bool {
+		err = scanRecords(r, n, extents[0].Off, func(rec extentRecord) bool {
 			seen++
 			seenBytes += rec.Span.Bytes()
 			skippedRecords++
@@ -112,7 +112,7 @@ func recordsUnder(r stateReader, n *Inode, extents []extent.Extent) (overlapping
 // pieces, whose blocks the caller must free, except those that it has moved to a shadow. A record that a truncation has
 // already cut off (a doomed record) is not returned: removeRange removes it whole, and discards it.
 func (a *opApplier) removeRange(
-	n *loadedInode, truncations pendingTruncations, overlapping []storedFileExtent, from, to int64,
+	n *loadedInode, truncations pendingTruncations, overlapping []extentRecord, from, to int64,
 ) (replaced []FreedSpan, err error) {
 	for _, rec := range overlapping {
 		if truncations.isDoomed(rec) {
@@ -155,8 +155,8 @@ func (a *opApplier) removeRange(
 // whether there are more. It includes records that a truncation has cut off.
 func (a *opApplier) firstOverlapping(
 	n *loadedInode, from, to int64, limit int,
-) (list []storedFileExtent, more bool, err error) {
-	err = scanRecords(a.tx, &n.Inode, from, func(rec storedFileExtent) bool {
+) (list []extentRecord, more bool, err error) {
+	err = scanRecords(a.tx, &n.Inode, from, func(rec extentRecord) bool {
 		if rec.Off >= to {
 			return false
 		}
@@ -189,7 +189,7 @@ func (a *opApplier) freeReplacedWhenSynced(n *loadedInode, op Commit, replaced [
 		}
 	}
 
-	unsynced := unsyncedAppend{peers: sortPeers(peers)}
+	unsynced := unsyncedCommit{peers: sortPeers(peers)}
 	if op.Grows {
 		unsynced.from = n.Size
 		unsynced.to = op.End

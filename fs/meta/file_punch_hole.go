@@ -74,7 +74,7 @@ func (a *opApplier) punchHole(op PunchHole) (Result, error) {
 		return Result{}, err
 	}
 	// Reads skip doomed records, so removing only those changes no bytes.
-	if slices.ContainsFunc(overlapping, func(rec storedFileExtent) bool { return !truncations.isDoomed(rec) }) {
+	if slices.ContainsFunc(overlapping, func(rec extentRecord) bool { return !truncations.isDoomed(rec) }) {
 		a.noteWrite(n, op.Time, false)
 	}
 	a.noteReplacedRanges(n, ByteRange{op.Off, op.Off + op.N})

@@ -20,7 +20,7 @@ var trimTruncatedOp = registerOp(opSpec[TrimTruncated]{
 // trimTruncated applies a TrimTruncated.
 func (a *opApplier) trimTruncated(op TrimTruncated) (Result, error) {
 	n, err := a.loadInode(op.Ino)
-	if err != nil || n == nil || n.pendingCuts == 0 {
+	if err != nil || n == nil || n.truncationsLeft == 0 {
 		return Result{}, err
 	}
 	a.resultInode = n
@@ -28,7 +28,7 @@ func (a *opApplier) trimTruncated(op TrimTruncated) (Result, error) {
 		return Result{}, err
 	}
 	a.touch(n)
-	return Result{More: n.pendingCuts > 0}, nil
+	return Result{More: n.truncationsLeft > 0}, nil
 }
 
 // trimScanMax is the most records that one TrimTruncated reads.
@@ -43,10 +43,10 @@ func (a *opApplier) dropDoomedBatch(n *loadedInode) error {
 
 	// The scan begins at the lowest truncation, or where the last op has stopped.
 	off := truncations[0].from
-	for _, c := range truncations {
-		off = min(off, c.from)
+	for _, t := range truncations {
+		off = min(off, t.from)
 	}
-	if b, ok, err := a.tx.Get(cutKey(n.Ino, 0)); err != nil {
+	if b, ok, err := a.tx.Get(truncationKey(n.Ino, 0)); err != nil {
 		return err
 	} else if ok {
 		d := wire.NewReader(b)
@@ -61,10 +61,10 @@ func (a *opApplier) dropDoomedBatch(n *loadedInode) error {
 		return err
 	}
 
-	var toDrop []storedFileExtent
+	var toDrop []extentRecord
 	examined := 0
 	more := false
-	err = scanRecords(a.tx, &n.Inode, off, func(rec storedFileExtent) bool {
+	err = scanRecords(a.tx, &n.Inode, off, func(rec extentRecord) bool {
 		if more = len(toDrop) >= limit || examined >= trimScanMax; more {
 			return false
 		}
@@ -89,13 +89,13 @@ func (a *opApplier) dropDoomedBatch(n *loadedInode) error {
 	}
 
 	if more {
-		return a.tx.Set(cutKey(n.Ino, 0), wire.AppendInt(nil, off))
+		return a.tx.Set(truncationKey(n.Ino, 0), wire.AppendInt(nil, off))
 	}
 
 	// The scan has reached the end of the map, so no truncation has doomed records left.
-	n.pendingCuts = 0
+	n.truncationsLeft = 0
 	n.blocksTooHigh = false
 	n.dirty = true
-	keys, _, err := a.firstKeys(cutPrefix(n.Ino), nil, func([]byte) bool { return true })
+	keys, _, err := a.firstKeys(truncationPrefix(n.Ino), nil, func([]byte) bool { return true })
 	return a.deleteAll(keys, err)
 }

@@ -60,9 +60,9 @@ type pendingTruncation struct {
 
 type pendingTruncations []pendingTruncation
 
-func (t pendingTruncations) isDoomed(rec storedFileExtent) bool {
-	for _, c := range t {
-		if rec.truncGen < c.gen && rec.Off >= c.from {
+func (list pendingTruncations) isDoomed(rec extentRecord) bool {
+	for _, t := range list {
+		if rec.truncGen < t.gen && rec.Off >= t.from {
 			return true
 		}
 	}
@@ -71,10 +71,10 @@ func (t pendingTruncations) isDoomed(rec storedFileExtent) bool {
 
 // loadTruncations returns the file's unfinished truncations, oldest first.
 func loadTruncations(r stateReader, n *Inode) (truncations pendingTruncations, err error) {
-	if n.pendingCuts == 0 {
+	if n.truncationsLeft == 0 {
 		return nil, nil
 	}
-	err = scan(r, cutPrefix(n.Ino), cutKey(n.Ino, 1), func(k, v []byte) (more bool, err error) {
+	err = scan(r, truncationPrefix(n.Ino), truncationKey(n.Ino, 1), func(k, v []byte) (more bool, err error) {
 		d := wire.NewReader(v)
 		truncations = append(truncations, pendingTruncation{gen: uint64At(k, 10), from: d.Int()})
 		return true, wrapCorrupt("truncation", d.Done())
@@ -85,7 +85,7 @@ func loadTruncations(r stateReader, n *Inode) (truncations pendingTruncations, e
 // truncateRecords drops the records of n from size on, at most limit of them. The others are doomed, and left to
 // TrimTruncated.
 func (a *opApplier) truncateRecords(n *loadedInode, size int64, limit int) (dropped int, err error) {
-	earlierCuts, err := loadTruncations(a.tx, &n.Inode)
+	earlier, err := loadTruncations(a.tx, &n.Inode)
 	if err != nil {
 		return 0, err
 	}
@@ -98,9 +98,9 @@ func (a *opApplier) truncateRecords(n *loadedInode, size int64, limit int) (drop
 	}
 	n.dirty = true
 
-	var toDrop []storedFileExtent
+	var toDrop []extentRecord
 	more := false
-	err = scanRecords(a.tx, &n.Inode, size, func(rec storedFileExtent) bool {
+	err = scanRecords(a.tx, &n.Inode, size, func(rec extentRecord) bool {
 		if more = len(toDrop) >= limit; more {
 			return false
 		}
@@ -113,7 +113,7 @@ func (a *opApplier) truncateRecords(n *loadedInode, size int64, limit int) (drop
 
 	for _, rec := range toDrop {
 		remove := a.dropRecord
-		if earlierCuts.isDoomed(rec) {
+		if earlier.isDoomed(rec) {
 			remove = a.dropDoomed
 		}
 		if err := remove(n, rec); err != nil {
@@ -122,7 +122,7 @@ func (a *opApplier) truncateRecords(n *loadedInode, size int64, limit int) (drop
 
 		// A record that crosses the new end keeps its front.
 		removedPart := rec
-		if left, ok := rec.Clip(rec.Off, size); ok && rec.Off < size && !earlierCuts.isDoomed(rec) {
+		if left, ok := rec.Clip(rec.Off, size); ok && rec.Off < size && !earlier.isDoomed(rec) {
 			if rest := uint16(size % blockstore.Size); rest != 0 && (left.Tail == 0 || left.Tail > rest) {
 				err = a.addShortened(n, rec.withExtent(left), rest)
 			} else {
@@ -144,13 +144,13 @@ func (a *opApplier) truncateRecords(n *loadedInode, size int64, limit int) (drop
 	}
 
 	// The remaining records beyond the end are hidden now, and dropped by later ops.
-	cut := pendingTruncation{gen: n.TruncGen, from: extent.Ceil(size)}
+	latest := pendingTruncation{gen: n.TruncGen, from: extent.Ceil(size)}
 	if more {
-		if err := a.markDoomed(n, earlierCuts, cut); err != nil {
+		if err := a.markDoomed(n, earlier, latest); err != nil {
 			return 0, err
 		}
 	}
-	return len(toDrop), a.putTruncations(n, earlierCuts, cut, more)
+	return len(toDrop), a.putTruncations(n, earlier, latest, more)
 }
 
 // doomScanMax is the most records that a truncation counts without dropping them. It is part of the format.
@@ -159,14 +159,14 @@ const doomScanMax = 8 * DropMax
 // markDoomed subtracts the blocks doomed by cut from n's count. It counts the remaining records or, if there are too
 // many, the doomed ones. If both are too many, in a large fragmented file truncated in the middle, the count is rough
 // until TrimTruncated is done.
-func (a *opApplier) markDoomed(n *loadedInode, old pendingTruncations, cut pendingTruncation) error {
+func (a *opApplier) markDoomed(n *loadedInode, old pendingTruncations, latest pendingTruncation) error {
 	total := n.Blocks + n.doomedBlocks
-	countBlocks := func(from, to int64, ok func(storedFileExtent) bool) (blocks uint64, complete bool, err error) {
+	countBlocks := func(from, to int64, ok func(extentRecord) bool) (blocks uint64, complete bool, err error) {
 		if from >= to { // a scan would step over all the records that were just dropped
 			return 0, true, nil
 		}
 		budget := doomScanMax
-		err = scanRecords(a.tx, &n.Inode, from, func(rec storedFileExtent) bool {
+		err = scanRecords(a.tx, &n.Inode, from, func(rec extentRecord) bool {
 			if rec.Off >= to {
 				return false
 			}
@@ -178,7 +178,7 @@ func (a *opApplier) markDoomed(n *loadedInode, old pendingTruncations, cut pendi
 		})
 		return blocks, budget >= 0, err
 	}
-	keptBlocks, complete, err := countBlocks(0, cut.from, func(rec storedFileExtent) bool { return !old.isDoomed(rec) })
+	keptBlocks, complete, err := countBlocks(0, latest.from, func(rec extentRecord) bool { return !old.isDoomed(rec) })
 	if err != nil {
 		return err
 	}
@@ -188,7 +188,7 @@ func (a *opApplier) markDoomed(n *loadedInode, old pendingTruncations, cut pendi
 		n.blocksTooHigh = false
 		return nil
 	}
-	doomedBlocks, complete, err := countBlocks(cut.from, SizeMax, func(rec storedFileExtent) bool {
+	doomedBlocks, complete, err := countBlocks(latest.from, SizeMax, func(rec extentRecord) bool {
 		return !old.isDoomed(rec)
 	})
 	if err == nil && complete {
@@ -200,20 +200,20 @@ func (a *opApplier) markDoomed(n *loadedInode, old pendingTruncations, cut pendi
 }
 
 // putTruncations deletes the cuts that cut covers. It stores cut if TrimTruncated must drop more records.
-func (a *opApplier) putTruncations(n *loadedInode, old pendingTruncations, cut pendingTruncation, more bool) error {
+func (a *opApplier) putTruncations(n *loadedInode, old pendingTruncations, latest pendingTruncation, more bool) error {
 	for _, o := range old {
-		if o.from < cut.from {
+		if o.from < latest.from {
 			continue
 		}
-		if err := a.tx.Delete(cutKey(n.Ino, o.gen)); err != nil {
+		if err := a.tx.Delete(truncationKey(n.Ino, o.gen)); err != nil {
 			return err
 		}
-		n.pendingCuts--
+		n.truncationsLeft--
 	}
 
-	n.blocksTooHigh = n.blocksTooHigh && (n.pendingCuts > 0 || more)
-	if len(old) > 0 && (n.pendingCuts == 0 || more) {
-		if err := a.tx.Delete(cutKey(n.Ino, 0)); err != nil { // TrimTruncated starts again
+	n.blocksTooHigh = n.blocksTooHigh && (n.truncationsLeft > 0 || more)
+	if len(old) > 0 && (n.truncationsLeft == 0 || more) {
+		if err := a.tx.Delete(truncationKey(n.Ino, 0)); err != nil { // TrimTruncated starts again
 			return err
 		}
 	}
@@ -221,9 +221,9 @@ func (a *opApplier) putTruncations(n *loadedInode, old pendingTruncations, cut p
 	if !more {
 		return nil
 	}
-	if n.pendingCuts >= CutsMax {
-		return fault.New("set size", fault.Busy, "inode %d: %d truncations wait", n.Ino, n.pendingCuts)
+	if n.truncationsLeft >= TruncationsMax {
+		return fault.New("set size", fault.Busy, "inode %d: %d truncations wait", n.Ino, n.truncationsLeft)
 	}
-	n.pendingCuts++
-	return a.tx.Set(cutKey(n.Ino, cut.gen), wire.AppendInt(nil, cut.from))
+	n.truncationsLeft++
+	return a.tx.Set(truncationKey(n.Ino, latest.gen), wire.AppendInt(nil, latest.from))
 }

@@ -14,7 +14,7 @@ func appendInode(b []byte, n Inode) []byte {
 	b = append(b, inodeFormat, byte(n.Type))
 	for _, v := range [...]uint64{uint64(n.Ino), uint64(n.Mode), uint64(n.UID), uint64(n.GID),
 		uint64(n.Nlink), n.Blocks, uint64(n.Rdev),
-		n.TruncGen, n.Changed, n.DataGen, n.Writer, n.DelegatedTo, uint64(n.Parent), uint64(n.pendingCuts)} {
+		n.TruncGen, n.Changed, n.DataGen, n.Writer, n.DelegatedTo, uint64(n.Parent), uint64(n.truncationsLeft)} {
 		b = wire.AppendUint(b, v)
 	}
 	for _, v := range [...]int64{n.Size, int64(n.Atime), int64(n.Mtime), int64(n.Ctime), int64(n.Btime)} {
@@ -51,7 +51,7 @@ func appendInode(b []byte, n Inode) []byte {
 		b = n.trash.append(append(b, fieldTrash))
 	}
 	if n.lastChangers != (lastChangers{}) {
-		b = n.lastChangers.append(append(b, fieldReplay))
+		b = n.lastChangers.append(append(b, fieldLastChangers))
 	}
 	if n.lineage != (fileLineage{}) {
 		b = n.lineage.append(append(b, fieldLineage))
@@ -88,17 +88,17 @@ const (
 	fieldBlocksTooHigh = 5
 	fieldInline        = 6
 
-	fieldBacklink = 7
-	fieldTree     = 8
-	fieldTrash    = 9
-	fieldReplay   = 10
-	fieldLineage  = 11
-	fieldLoss     = 12
-	fieldShared   = 13
-	fieldSaves    = 14
-	fieldAside    = 15
-	fieldDataTime = 16
-	fieldMovedAt  = 17
+	fieldBacklink     = 7
+	fieldTree         = 8
+	fieldTrash        = 9
+	fieldLastChangers = 10
+	fieldLineage      = 11
+	fieldLoss         = 12
+	fieldShared       = 13
+	fieldSaves        = 14
+	fieldAside        = 15
+	fieldDataTime     = 16
+	fieldMovedAt      = 17
 )
 
 // readFields reads fields up to the end of d.
@@ -131,7 +131,7 @@ func (n *Inode) readFields(d *wire.Reader) error {
 			n.Tree = Ino(d.Uint())
 		case field == fieldTrash:
 			n.trash = readTrashFields(d)
-		case field == fieldReplay:
+		case field == fieldLastChangers:
 			n.lastChangers = readLastChangers(d)
 		case field == fieldLineage:
 			n.lineage = readLineage(d)
@@ -162,21 +162,21 @@ func readInode(d *wire.Reader) (Inode, error) {
 	}
 
 	n := Inode{
-		Type:        InodeType(d.Byte()),
-		Ino:         Ino(d.Uint()),
-		Mode:        d.Uint32(),
-		UID:         d.Uint32(),
-		GID:         d.Uint32(),
-		Nlink:       d.Uint32(),
-		Blocks:      d.Uint(),
-		Rdev:        d.Uint32(),
-		TruncGen:    d.Uint(),
-		Changed:     d.Uint(),
-		DataGen:     d.Uint(),
-		Writer:      d.Uint(),
-		DelegatedTo: d.Uint(),
-		Parent:      Ino(d.Uint()),
-		pendingCuts: uint8(d.Uint()),
+		Type:            InodeType(d.Byte()),
+		Ino:             Ino(d.Uint()),
+		Mode:            d.Uint32(),
+		UID:             d.Uint32(),
+		GID:             d.Uint32(),
+		Nlink:           d.Uint32(),
+		Blocks:          d.Uint(),
+		Rdev:            d.Uint32(),
+		TruncGen:        d.Uint(),
+		Changed:         d.Uint(),
+		DataGen:         d.Uint(),
+		Writer:          d.Uint(),
+		DelegatedTo:     d.Uint(),
+		Parent:          Ino(d.Uint()),
+		truncationsLeft: uint8(d.Uint()),
 	}
 	n.Size = d.Int()
 	n.Atime = Time(d.Int())

@@ -76,7 +76,7 @@ const (
 
 	hasTruncGen
 	hasInlineAge
-	hasPendingCuts
+	hasTruncations
 	hasRdev
 	hasTarget
 	hasXattrs
@@ -84,15 +84,15 @@ const (
 
 	hasTree
 	hasTrash
-	hasReplay   // since level.Homes
-	hasLineage  // since level.Programs
-	hasLoss     // likewise
-	hasShared   // likewise
-	hasSaves    // since level.NoSurprises
-	hasAside    // since level.WayBack
-	hasDataTime // likewise; not the one that the format implies
-	hasMovedAt  // since level.SafeDefaults
-	allFields   = 1<<iota - 1
+	hasLastChangers // since level.Homes
+	hasLineage      // since level.Programs
+	hasLoss         // likewise
+	hasShared       // likewise
+	hasSaves        // since level.NoSurprises
+	hasAside        // since level.WayBack
+	hasDataTime     // likewise; not the one that the format implies
+	hasMovedAt      // since level.SafeDefaults
+	allFields       = 1<<iota - 1
 )
 
 // defaultCounts returns the number of names of a new inode, and of blocks in a file without holes.
@@ -166,8 +166,8 @@ func appendCompactInode(to []byte, n *Inode) []byte {
 	markField(hasFolded, n.hasFoldedKeys)
 	putUint(hasTruncGen, n.TruncGen, 0)
 	putUint(hasInlineAge, n.inlineAge, 0)
-	if markField(hasPendingCuts, n.pendingCuts > 0 || n.doomedBlocks > 0 || n.blocksTooHigh) {
-		b = wire.AppendBool(appendUints(b, uint64(n.pendingCuts), n.doomedBlocks), n.blocksTooHigh)
+	if markField(hasTruncations, n.truncationsLeft > 0 || n.doomedBlocks > 0 || n.blocksTooHigh) {
+		b = wire.AppendBool(appendUints(b, uint64(n.truncationsLeft), n.doomedBlocks), n.blocksTooHigh)
 	}
 	putUint(hasRdev, uint64(n.Rdev), 0)
 	if markField(hasTarget, n.Target != "") {
@@ -184,7 +184,7 @@ func appendCompactInode(to []byte, n *Inode) []byte {
 	if markField(hasTrash, n.trash != inodeTrashFields{}) {
 		b = n.trash.append(b)
 	}
-	if markField(hasReplay, n.lastChangers != lastChangers{}) {
+	if markField(hasLastChangers, n.lastChangers != lastChangers{}) {
 		b = n.lastChangers.append(b)
 	}
 	if markField(hasLineage, n.lineage != fileLineage{}) {
@@ -275,8 +275,8 @@ func readCompactInode(ino Ino, d *wire.Reader) (n Inode, err error) {
 	n.hasFoldedKeys = fieldSet&hasFolded != 0
 	n.TruncGen = getUint(hasTruncGen, 0)
 	n.inlineAge = getUint(hasInlineAge, 0)
-	if fieldSet&hasPendingCuts != 0 {
-		n.pendingCuts = uint8(d.Uint())
+	if fieldSet&hasTruncations != 0 {
+		n.truncationsLeft = uint8(d.Uint())
 		n.doomedBlocks = d.Uint()
 		n.blocksTooHigh = d.Bool()
 	}
@@ -297,7 +297,7 @@ func readCompactInode(ino Ino, d *wire.Reader) (n Inode, err error) {
 	if fieldSet&hasTrash != 0 {
 		n.trash = readTrashFields(d)
 	}
-	if fieldSet&hasReplay != 0 {
+	if fieldSet&hasLastChangers != 0 {
 		n.lastChangers = readLastChangers(d)
 	}
 	if fieldSet&hasLineage != 0 {

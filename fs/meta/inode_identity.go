@@ -17,8 +17,8 @@ import (
 const IdentityXattr = ReservedXattrs + "identity"
 
 const (
-	refillWindow = 5 * time.Second // an editor that has moved a file aside fills its name again
-	vacanciesMax = 4               // in one directory
+	refillWindow    = 5 * time.Second // an editor that has moved a file aside fills its name again
+	vacatedNamesMax = 4               // in one directory
 )
 
 // fileIdentity is an inode, and the number of moves after which it had the name.
@@ -47,7 +47,7 @@ type fileLineage struct {
 
 // vacatedName is a name from which a file has just moved away.
 type vacatedName struct {
-	key      uint64 // see vacancyKey
+	key      uint64 // see vacatedNameKey
 	movedAt  Time
 	identity fileIdentity
 	movedIno Ino
@@ -59,7 +59,7 @@ func (l *fileLineage) append(b []byte) []byte {
 }
 
 func readLineage(d *wire.Reader) fileLineage {
-	return fileLineage{d.Uint32(), readIdentity(d), d.String(64 * vacanciesMax), d.Bool()}
+	return fileLineage{d.Uint32(), readIdentity(d), d.String(64 * vacatedNamesMax), d.Bool()}
 }
 
 // recentVacatedNames returns the vacancies that can still be filled.
@@ -74,8 +74,8 @@ func (l *fileLineage) recentVacatedNames(now Time) (list []vacatedName) {
 }
 
 func (l *fileLineage) setVacatedNames(list []vacatedName) {
-	b := make([]byte, 0, 64*vacanciesMax)
-	for _, v := range list[max(0, len(list)-vacanciesMax):] {
+	b := make([]byte, 0, 64*vacatedNamesMax)
+	for _, v := range list[max(0, len(list)-vacatedNamesMax):] {
 		b = wire.AppendInt(wire.AppendUint(b, v.key), int64(v.movedAt))
 		b = wire.AppendUint(v.identity.append(b), uint64(v.movedIno))
 	}
@@ -123,8 +123,8 @@ func (a *opApplier) hasLineage(n *loadedInode) (bool, error) {
 
 func (d storedDentry) nameHash() uint64 { return uint64(d.cursor >> 8) }
 
-// vacancyKey mixes the hash of a name with its mover, which is a user on one mount.
-func (a *opApplier) vacancyKey(entry storedDentry, uid uint32) uint64 {
+// vacatedNameKey mixes the hash of a name with its mover, which is a user on one mount.
+func (a *opApplier) vacatedNameKey(entry storedDentry, uid uint32) uint64 {
 	const odd = 0x9e3779b97f4a7c15
 	return (entry.nameHash()*odd+a.proposal.Session)*odd + uint64(uid)
 }
@@ -145,7 +145,7 @@ func (a *opApplier) inheritVacatedName(dir, n *loadedInode, entry storedDentry, 
 		return nil
 	}
 
-	key := a.vacancyKey(entry, uid)
+	key := a.vacatedNameKey(entry, uid)
 	var refilledName vacatedName
 	dir.lineage.setVacatedNames(slices.DeleteFunc(dir.lineage.recentVacatedNames(at), func(v vacatedName) bool {
 		fills := v.key == key || v.key == key^knownMover
@@ -220,7 +220,7 @@ func (a *opApplier) passIdentities(
 
 	// The old name is free now. An editor may be about to fill it with the new version.
 	if op.Flags != RenameExchange {
-		vacated := vacatedName{a.vacancyKey(old, op.UID), op.Time, oldIdentity, n.Ino}
+		vacated := vacatedName{a.vacatedNameKey(old, op.UID), op.Time, oldIdentity, n.Ino}
 		if op.By != 0 && op.By == ActorOf(op.UID) {
 			vacated.key ^= knownMover
 		}

@@ -63,8 +63,8 @@ func (n *Inode) RightsSetByOthers(sessions ...uint64) bool {
 	return n.lastChangers.rightsSetter != 0 && !slices.Contains(sessions, n.lastChangers.rightsSetter)
 }
 
-// Numbered reports whether c says what it means for the journal record of its file.
-func (c Commit) Numbered() bool { return c.Record != 0 || c.Partial }
+// NamesRecord reports whether c says what it means for the journal record of its file.
+func (c Commit) NamesRecord() bool { return c.Record != 0 || c.Partial }
 
 // tracksLastChangers reports whether inodes get lastChangers.
 func (a *opApplier) tracksLastChangers() (bool, error) {
@@ -82,8 +82,8 @@ func (s *lastChangers) noteChangeBy(session uint64) {
 // recordAttrSetter notes that the op sets attributes of n.
 func (a *opApplier) recordAttrSetter(n *loadedInode, rights bool) error {
 	// While its creator has the delegation, no other mount knows the inode, so it needs no marks.
-	marks, err := a.tracksLastChangers()
-	if creator := n.DelegatedTo == a.proposal.Session && n.lastChangers.acquirer == 0; marks && !creator {
+	tracks, err := a.tracksLastChangers()
+	if creator := n.DelegatedTo == a.proposal.Session && n.lastChangers.acquirer == 0; tracks && !creator {
 		if rights {
 			n.lastChangers.rightsSetter = a.proposal.Session
 		}
@@ -110,7 +110,7 @@ func (a *opApplier) noteJournalRecord(n *loadedInode, op Commit) {
 // as when its machine has slept. It leaves alone the rights that another peer has set since.
 // It never makes the bytes of another peer setuid.
 func (a *opApplier) commitAttrs(n *loadedInode, op Commit) error {
-	if !op.Numbered() {
+	if !op.NamesRecord() {
 		return a.applyAttrs(n, op.Attrs)
 	}
 

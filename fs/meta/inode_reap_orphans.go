@@ -84,7 +84,7 @@ func (a *opApplier) dropOrphanRecords(n *loadedInode, limit int) (int, error) {
 
 // deleteInode deletes an inode without data.
 func (a *opApplier) deleteInode(n *loadedInode) error {
-	keys, _, err := a.firstKeys(cutPrefix(n.Ino), nil, func([]byte) bool { return true })
+	keys, _, err := a.firstKeys(truncationPrefix(n.Ino), nil, func([]byte) bool { return true })
 	if err := a.deleteAll(append(keys, orphanKey(n.Ino)), err); err != nil {
 		return err
 	}

@@ -11,27 +11,27 @@ import (
 )
 
 // Since level.Safety, a file or directory that gets a name in a safer directory takes that directory's redundancy (see
-// placement.Layout.MovedTo). The op that names it changes only its inode, and lists it in a PostRenameWorkQueue. Ops of
+// placement.Layout.MovedTo). The op that names it changes only its inode, and lists it in a MoveStage. Ops of
 // the type PropagateLayout do the rest in bounded steps.
 
-// PostRenameWorkQueue is a list of inodes with work left after a move.
-type PostRenameWorkQueue byte
+// MoveStage is a list of inodes with work left after a move.
+type MoveStage byte
 
 const (
-	MovedDirs  PostRenameWorkQueue = iota // their entries have yet to follow
-	MovedFiles                            // their extents have yet to want more replicas
+	MovedDirs  MoveStage = iota // their entries have yet to follow
+	MovedFiles                  // their extents have yet to want more replicas
 	// files in stripes with too little parity: convert them before their PropagateLayout
 	MovedStripes
 )
 
-func movedPrefix(s PostRenameWorkQueue) []byte     { return append(keyPrefix('r'), byte(s)) }
-func movedKey(s PostRenameWorkQueue, i Ino) []byte { return appendUint64(movedPrefix(s), uint64(i)) }
-func arrivalPrefix(dir Ino) []byte                 { return appendUint64(keyPrefix('n'), uint64(dir)) }
-func arrivalKey(dir, i Ino) []byte                 { return appendUint64(arrivalPrefix(dir), uint64(i)) }
+func movedPrefix(stage MoveStage) []byte     { return append(keyPrefix('r'), byte(stage)) }
+func movedKey(stage MoveStage, i Ino) []byte { return appendUint64(movedPrefix(stage), uint64(i)) }
+func arrivalPrefix(dir Ino) []byte           { return appendUint64(keyPrefix('n'), uint64(dir)) }
+func arrivalKey(dir, i Ino) []byte           { return appendUint64(arrivalPrefix(dir), uint64(i)) }
 
 // Moved returns, in order, up to limit inodes of a stage after the given one.
-func (v *StateView) Moved(s PostRenameWorkQueue, after Ino, limit int) ([]Ino, error) {
-	return v.scanInos(movedPrefix(s), movedKey(s, after+1), 3, limit)
+func (v *StateView) Moved(stage MoveStage, after Ino, limit int) ([]Ino, error) {
+	return v.scanInos(movedPrefix(stage), movedKey(stage, after+1), 3, limit)
 }
 
 // HasPendingMoves reports whether any stage has inodes. The histogram does not know what their data asks for yet.
@@ -60,13 +60,13 @@ func (a *opApplier) adaptMovedLayout(n, from, to *loadedInode) error {
 
 	inherits := false
 	if from != nil {
-		f, _, err := readRelayoutProgress(a.tx, from.Ino)
+		progress, _, err := readRelayoutProgress(a.tx, from.Ino)
 		if err != nil {
 			return err
 		}
 
 		// The inode may still have an earlier layout of its directory, if the last change has not reached it yet.
-		inherits = ownRedundancy == from.Layout.Redundancy() || slices.Contains(f.oldRedundancies, ownRedundancy)
+		inherits = ownRedundancy == from.Layout.Redundancy() || slices.Contains(progress.oldRedundancies, ownRedundancy)
 	}
 
 	if err := a.adoptLayout(n, n.layoutAfterMove(to.Layout, inherits), nil); err != nil {
@@ -84,15 +84,15 @@ func (a *opApplier) adaptMovedLayout(n, from, to *loadedInode) error {
 
 // layoutAfterMove returns the layout that l gets if it, or a directory above it, is moved to a directory with the
 // layout dir. inherits says that l had the layout of its directory.
-func (l *loadedInode) layoutAfterMove(dir placement.Layout, inherits bool) placement.Layout {
-	if l.Type == Dir && !inherits {
-		return l.Layout
+func (n *loadedInode) layoutAfterMove(dir placement.Layout, inherits bool) placement.Layout {
+	if n.Type == Dir && !inherits {
+		return n.Layout
 	}
-	return l.Layout.MovedTo(dir, inherits && !l.isHardLinked())
+	return n.Layout.MovedTo(dir, inherits && !n.isHardLinked())
 }
 
 // isHardLinked reports whether l is a file with several names.
-func (l *loadedInode) isHardLinked() bool { return l.Type == File && l.Nlink > 1 }
+func (n *loadedInode) isHardLinked() bool { return n.Type == File && n.Nlink > 1 }
 
 // adoptLayout gives n the layout that it has after a move. If budget is not nil, it may change up to budget extents at
 // once.

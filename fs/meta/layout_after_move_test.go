@@ -34,7 +34,7 @@ func (d *driveFixture) propagateMovedLayouts() {
 	d.t.Helper()
 	for again := true; again; {
 		again = false
-		for _, stage := range []PostRenameWorkQueue{MovedDirs, MovedFiles} {
+		for _, stage := range []MoveStage{MovedDirs, MovedFiles} {
 			v := d.view()
 			list, err := v.Moved(stage, 0, 1)
 			v.Close()
@@ -104,7 +104,7 @@ func TestMovedDirectoryPropagatesLayoutToEntries(t *testing.T) {
 
 	v := d.view()
 	defer v.Close()
-	err := eachBucket(v.r, func(b extentCountByPeerSet) {
+	err := eachBucket(v.r, func(b extentBucket) {
 		if b.goal.Copies != 3 {
 			t.Errorf("%d extents want %d copies", b.extents, b.goal.Copies)
 		}

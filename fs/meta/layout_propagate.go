@@ -12,7 +12,7 @@ import (
 // PropagateLayout gives the entries of a directory its redundancy, if they have one that the directory had before.
 // Others were set separately, and stay. Directories among the entries are then listed in Relayouts, too. The op is
 // bounded: repeat it while the directory is listed there. It changes no timestamps, and moves no data. Since
-// level.Safety it also takes the next step for a directory or file that is listed in a PostRenameWorkQueue.
+// level.Safety it also takes the next step for a directory or file that is listed in a MoveStage.
 type PropagateLayout struct{ Dir Ino }
 
 func (PropagateLayout) kind() *opDescriptor { return propagateLayoutOp }
@@ -34,26 +34,26 @@ type relayoutProgress struct {
 
 func relayoutKey(dir Ino) []byte { return appendUint64(keyPrefix('p'), uint64(dir)) }
 
-func (f relayoutProgress) encode() []byte {
-	b := wire.AppendUint(nil, uint64(f.after))
-	for _, r := range f.oldRedundancies {
+func (progress relayoutProgress) encode() []byte {
+	b := wire.AppendUint(nil, uint64(progress.after))
+	for _, r := range progress.oldRedundancies {
 		b = append(b, r.Copies, r.Data, r.Parity)
 	}
 	return b
 }
 
-func readRelayoutProgress(r stateReader, dir Ino) (f relayoutProgress, ok bool, err error) {
+func readRelayoutProgress(r stateReader, dir Ino) (progress relayoutProgress, ok bool, err error) {
 	b, ok, err := r.Get(relayoutKey(dir))
 	if err != nil || !ok {
-		return f, false, err
+		return progress, false, err
 	}
 	d := wire.NewReader(b)
-	f.after = DirCursor(d.Uint())
+	progress.after = DirCursor(d.Uint())
 	for d.Err() == nil && d.Len() > 0 {
-		f.oldRedundancies = append(f.oldRedundancies,
+		progress.oldRedundancies = append(progress.oldRedundancies,
 			placement.Redundancy{Copies: d.Byte(), Data: d.Byte(), Parity: d.Byte()})
 	}
-	return f, true, wrapCorrupt("relayout", d.Err())
+	return progress, true, wrapCorrupt("relayout", d.Err())
 }
 
 // scheduleRelayout notes that a directory had another redundancy, so that its entries follow. Before level.Relayouts no
@@ -149,7 +149,7 @@ func (a *opApplier) followDirLayout(
 	if current == dirRedundancy || !inherits {
 		return nil
 	}
-	if spared, err := a.keepsOwnLayout(n, dir); err != nil || spared {
+	if keeps, err := a.keepsOwnLayout(n, dir); err != nil || keeps {
 		return err
 	}
 

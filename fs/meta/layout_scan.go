@@ -23,32 +23,32 @@ type ExtentNeedingRelayout struct {
 
 // RelayoutScanResult is the result of a walk over extents.
 type RelayoutScanResult struct {
-	Pieces  []ExtentNeedingRelayout
-	Recount []FileOffset // files with extents that have another goal than the file's layout
-	Young   bool         // some pieces were written too recently, or may not be on disk yet
-	Plain   bool         // some replicas are not encrypted
+	Pieces     []ExtentNeedingRelayout
+	WrongGoals []FileOffset // files with extents that have another goal than the file's layout
+	Young      bool         // some pieces were written too recently, or may not be on disk yet
+	Plain      bool         // some replicas are not encrypted
 
-	Small  []PackCandidate // pieces that fit, and are worth packing
-	Unripe bool            // Young for such pieces
+	Small      []PackCandidate // pieces that fit, and are worth packing
+	YoungSmall bool            // Young for such pieces
 
 	Files []Ino // those with any of the above, except Plain, or with pieces that only their sharing keeps out
 }
 
-// ToConvert checks up to examine extents after a place, and returns those that were written before a time and do not
+// ToConvert checks up to scanLimit extents after a place, and returns those that were written before a time and do not
 // fit. It also returns the place to continue. It leaves out files with unsynced commits, and blocks of which several
 // files name different parts, because each of them would get blocks of its own.
 func (v *StateView) ToConvert(
-	after ExtentScanCursor, examine int, before time.Time,
+	after ExtentScanCursor, scanLimit int, before time.Time,
 ) (found RelayoutScanResult, next ExtentScanCursor, done bool,
 	err error) {
 	scanner := relayoutExtentScanner{view: v, writtenBefore: before}
-	next, done, err = scanner.scan(keyPrefix('x'), after, &examine)
+	next, done, err = scanner.scan(keyPrefix('x'), after, &scanLimit)
 	return scanner.found, next, done, err
 }
 
 // ToConvertIn is ToConvert for the given inodes, which are in order, and need not exist.
 func (v *StateView) ToConvertIn(
-	inos []Ino, after ExtentScanCursor, examine int, before time.Time,
+	inos []Ino, after ExtentScanCursor, scanLimit int, before time.Time,
 ) (found RelayoutScanResult, next ExtentScanCursor,
 	done bool, err error) {
 	scanner := relayoutExtentScanner{view: v, writtenBefore: before}
@@ -56,38 +56,38 @@ func (v *StateView) ToConvertIn(
 	for _, ino := range inos[first:] {
 		if ino != after.Ino {
 			after = ExtentScanCursor{Ino: ino}
-			examine--
-			if examine <= 0 {
+			scanLimit--
+			if scanLimit <= 0 {
 				return scanner.found, after, false, nil
 			}
 		}
-		if after, done, err = scanner.scan(extentPrefix(ino), after, &examine); err != nil || !done {
+		if after, done, err = scanner.scan(extentPrefix(ino), after, &scanLimit); err != nil || !done {
 			return scanner.found, after, false, err
 		}
 	}
 	return scanner.found, after, true, nil
 }
 
-// scan looks at the extents after a place whose keys have a prefix, and subtracts their number from examine.
-func (u *relayoutExtentScanner) scan(
-	prefix []byte, after ExtentScanCursor, examine *int,
+// scan looks at the extents after a place whose keys have a prefix, and subtracts their number from scanLimit.
+func (sc *relayoutExtentScanner) scan(
+	prefix []byte, after ExtentScanCursor, scanLimit *int,
 ) (next ExtentScanCursor, done bool, err error) {
 	next = after
 	done = true
-	err = scan(u.view.r, prefix, extentKey(after.Ino, after.End+1), func(k, b []byte) (more bool, err error) {
-		*examine--
-		if *examine < 0 {
+	err = scan(sc.view.r, prefix, extentKey(after.Ino, after.End+1), func(k, b []byte) (more bool, err error) {
+		*scanLimit--
+		if *scanLimit < 0 {
 			done = false
 			return false, nil
 		}
 
 		next = ExtentScanCursor{Ino: Ino(uint64At(k, 2)), End: int64(uint64At(k, 10))}
-		if err = u.loadFile(next.Ino); err != nil {
+		if err = sc.loadFile(next.Ino); err != nil {
 			return false, err
 		}
 		rec, err := decodeRecord(next.End, b)
 		if err == nil {
-			err = u.examineRecord(rec)
+			err = sc.examineRecord(rec)
 		}
 		return err == nil, err
 	})
@@ -124,135 +124,136 @@ type relayoutExtentScanner struct {
 	liveBlockCounts map[blockstore.ID]uint32 // see liveBlocks
 }
 
-func (u *relayoutExtentScanner) loadFile(ino Ino) (err error) {
-	if u.file.Ino == ino {
+func (sc *relayoutExtentScanner) loadFile(ino Ino) (err error) {
+	if sc.file.Ino == ino {
 		return nil
 	}
-	u.file, err = u.view.Stat(ino)
+	sc.file, err = sc.view.Stat(ino)
 	if err != nil {
 		return err
 	}
-	u.unsyncedKnown = false
-	u.goal, err = goalOf(u.view.r, &u.file)
+	sc.unsyncedKnown = false
+	sc.goal, err = goalOf(sc.view.r, &sc.file)
 	if err != nil {
 		return err
 	}
-	u.truncations, err = loadTruncations(u.view.r, &u.file)
+	sc.truncations, err = loadTruncations(sc.view.r, &sc.file)
 	return err
 }
 
-func (u *relayoutExtentScanner) examineRecord(rec storedFileExtent) error {
-	if u.file.IsOrphan() || u.truncations.isDoomed(rec) || rec.isFarOnly() {
+func (sc *relayoutExtentScanner) examineRecord(rec extentRecord) error {
+	if sc.file.IsOrphan() || sc.truncations.isDoomed(rec) || rec.isFarOnly() {
 		return nil
 	}
 
-	u.found.Plain = u.found.Plain || (!rec.striped() && !rec.Location.IsSealed())
+	sc.found.Plain = sc.found.Plain || (!rec.striped() && !rec.Location.IsSealed())
 	if rec.goal.Version { // a stripe or a pack would take it to the far peers
 		return nil
 	}
 
-	want := u.file.Layout
+	want := sc.file.Layout
 	// A piece that becomes a stripe keeps the replicas that it has.
-	hasWrongGoal := !want.IsStriped() && rec.goal != u.goal
-	fits, err := u.fitsLayout(rec)
+	hasWrongGoal := !want.IsStriped() && rec.goal != sc.goal
+	fits, err := sc.fitsLayout(rec)
 	if err != nil {
 		return err
 	}
 	if hasWrongGoal {
-		u.noteWrongGoal(rec)
+		sc.noteWrongGoal(rec)
 	}
 
 	switch {
 	case fits && hasWrongGoal:
 		return nil
 	case fits:
-		return u.notePackCandidate(rec)
+		return sc.notePackCandidate(rec)
 	}
 
-	piece, tooYoung, err := u.asRewritable(rec)
-	u.found.Young = u.found.Young || tooYoung
+	piece, tooYoung, err := sc.asRewritable(rec)
+	sc.found.Young = sc.found.Young || tooYoung
 	if piece != nil {
-		u.found.Pieces = append(u.found.Pieces, *piece)
+		sc.found.Pieces = append(sc.found.Pieces, *piece)
 	}
 	return err
 }
 
 // asRewritable returns rec as a piece that may be written anew, or nil. young says that it may be later.
-func (u *relayoutExtentScanner) asRewritable(
-	rec storedFileExtent,
+func (sc *relayoutExtentScanner) asRewritable(
+	rec extentRecord,
 ) (piece *ExtentNeedingRelayout, young bool, err error) {
-	u.noteFile()
-	if !u.unsyncedKnown {
-		u.unsynced, err = isUnsynced(u.view.r, u.file.Ino)
+	sc.noteFile()
+	if !sc.unsyncedKnown {
+		sc.unsynced, err = isUnsynced(sc.view.r, sc.file.Ino)
 		if err != nil {
 			return nil, false, err
 		}
-		u.unsyncedKnown = true
+		sc.unsyncedKnown = true
 	}
 
-	if u.unsynced || !striping.IsOldEnough(extentCreationTime(rec.Span.Extent), u.writtenBefore) {
+	if sc.unsynced || !striping.IsOldEnough(extentCreationTime(rec.Span.Extent), sc.writtenBefore) {
 		return nil, true, nil
 	}
-	refs, err := u.view.refCount(rec)
+	refs, err := sc.view.refCount(rec)
 	if err != nil || refs == 0 {
 		return nil, false, err
 	}
 
 	m := extent.Map{rec.Extent}
-	if err := u.view.fillStripePeers(m); err != nil {
+	if err := sc.view.fillStripePeers(m); err != nil {
 		return nil, false, err
 	}
 	return &ExtentNeedingRelayout{
-			Ino:         u.file.Ino,
+			Ino:         sc.file.Ino,
 			Extent:      m[0],
-			Layout:      u.file.Layout,
-			DelegatedTo: u.file.DelegatedTo,
+			Layout:      sc.file.Layout,
+			DelegatedTo: sc.file.DelegatedTo,
 			Names:       refs,
 		},
 		false, nil
 }
 
 // fitsLayout reports whether rec is stored as the file's layout asks, apart from the number of replicas.
-func (u *relayoutExtentScanner) fitsLayout(rec storedFileExtent) (bool, error) {
+func (sc *relayoutExtentScanner) fitsLayout(rec extentRecord) (bool, error) {
 	sparse := false
-	if u.file.Layout.IsStriped() && rec.striped() {
-		s, ok, err := u.view.Stripe(rec.Span.Extent)
+	if sc.file.Layout.IsStriped() && rec.striped() {
+		s, ok, err := sc.view.Stripe(rec.Span.Extent)
 		if err != nil || !ok {
 			return false, err
 		}
-		j, err := u.view.RedundancyChecker()
+		checker, err := sc.view.RedundancyChecker()
 		if err != nil {
 			return false, err
 		}
-		sparse = s.Sparse() || slices.ContainsFunc(s.Far, j.Counts) // the far copy on a near peer wastes room, too
+		// A far copy on a near peer wastes room, too.
+		sparse = s.Sparse() || slices.ContainsFunc(s.Far, checker.Counts)
 	}
-	return striping.Fits(u.file.Layout, rec.Location, sparse), nil
+	return striping.Fits(sc.file.Layout, rec.Location, sparse), nil
 }
 
 // noteWrongGoal notes that the file's extents from rec on are to be recounted. UpdateReplicaGoals reads DropMax
 // extents, so the next ones that do not fit are found after it.
-func (u *relayoutExtentScanner) noteWrongGoal(rec storedFileExtent) {
-	u.noteFile()
-	if k := len(u.found.Recount) - 1; k < 0 || u.found.Recount[k].Ino != u.file.Ino {
-		u.found.Recount = append(u.found.Recount, FileOffset{Ino: u.file.Ino, Off: rec.Off})
+func (sc *relayoutExtentScanner) noteWrongGoal(rec extentRecord) {
+	sc.noteFile()
+	if k := len(sc.found.WrongGoals) - 1; k < 0 || sc.found.WrongGoals[k].Ino != sc.file.Ino {
+		sc.found.WrongGoals = append(sc.found.WrongGoals, FileOffset{Ino: sc.file.Ino, Off: rec.Off})
 	}
 }
 
-func (u *relayoutExtentScanner) noteFile() {
-	if k := len(u.found.Files) - 1; k < 0 || u.found.Files[k] != u.file.Ino {
-		u.found.Files = append(u.found.Files, u.file.Ino)
+func (sc *relayoutExtentScanner) noteFile() {
+	if k := len(sc.found.Files) - 1; k < 0 || sc.found.Files[k] != sc.file.Ino {
+		sc.found.Files = append(sc.found.Files, sc.file.Ino)
 	}
 }
 
 // refCount returns how many records name rec's blocks, itself included; 0 if they name different parts of them.
-func (v *StateView) refCount(rec storedFileExtent) (uint32, error) {
+func (v *StateView) refCount(rec extentRecord) (uint32, error) {
 	if !rec.shared {
 		return 1, nil
 	}
 
 	refs := uint32(0)
 	for i, p := range rec.holders() {
-		b, ok, err := v.r.Get(shareKey(rec.Span.Extent, p))
+		b, ok, err := v.r.Get(refCountsKey(rec.Span.Extent, p))
 		if err != nil || !ok {
 			return 0, err
 		}
@@ -261,15 +262,15 @@ func (v *StateView) refCount(rec storedFileExtent) (uint32, error) {
 			return 0, err
 		}
 
-		for _, t := range counts {
-			if t.end <= rec.Span.First || t.first >= rec.Span.First+rec.Span.Count {
+		for _, run := range counts {
+			if run.end <= rec.Span.First || run.first >= rec.Span.First+rec.Span.Count {
 				continue
 			}
-			if whole := t.first <= rec.Span.First && t.end >= rec.Span.First+rec.Span.Count; !whole ||
-				(i > 0 && t.refs != refs) {
+			if whole := run.first <= rec.Span.First && run.end >= rec.Span.First+rec.Span.Count; !whole ||
+				(i > 0 && run.refs != refs) {
 				return 0, nil
 			}
-			refs = t.refs
+			refs = run.refs
 		}
 	}
 	return refs, nil

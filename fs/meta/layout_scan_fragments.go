@@ -20,11 +20,11 @@ type FragmentedWindow struct {
 	Newest time.Time // when the youngest piece was written, by its writer's clock
 }
 
-// FragmentedWindows checks up to examineLimit extents after a place. It returns the windows with more than limit
+// FragmentedWindows checks up to scanLimit extents after a place. It returns the windows with more than limit
 // pieces, and the place to continue; done says that there are no more. A window that is not complete is checked again
-// in the next call, so examineLimit must be larger than blockstore.MaxBlocks.
+// in the next call, so scanLimit must be larger than blockstore.MaxBlocks.
 func (v *StateView) FragmentedWindows(
-	after ExtentScanCursor, examineLimit, limit int,
+	after ExtentScanCursor, scanLimit, limit int,
 ) (list []FragmentedWindow, next ExtentScanCursor, done bool, err error) {
 	next = after
 	done = true
@@ -33,7 +33,7 @@ func (v *StateView) FragmentedWindows(
 	windowStart := after
 	lastCursor := after
 	var window FragmentedWindow
-	var previous storedFileExtent
+	var previous extentRecord
 	ages := recordAgeComparer{r: v.r}
 	finishWindow := func() {
 		if window.Pieces > limit {
@@ -42,8 +42,8 @@ func (v *StateView) FragmentedWindows(
 	}
 
 	err = scan(v.r, keyPrefix('x'), extentKey(after.Ino, after.End+1), func(k, b []byte) (more bool, err error) {
-		examineLimit--
-		if examineLimit < 0 {
+		scanLimit--
+		if scanLimit < 0 {
 			done = false
 			return false, nil
 		}

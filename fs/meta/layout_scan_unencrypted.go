@@ -2,17 +2,17 @@ package meta
 
 import "dfs/fs/extent"
 
-// Unencrypted checks up to examine extents after a place, and returns those that are not encrypted. It also returns the
-// place to continue.
+// Unencrypted checks up to scanLimit extents after a place, and returns those that are not encrypted. It also returns
+// the place to continue.
 func (v *StateView) Unencrypted(
-	after ExtentScanCursor, examine int,
+	after ExtentScanCursor, scanLimit int,
 ) (list []ExtentNeedingRelayout, next ExtentScanCursor, done bool, err error) {
 	next = after
 	done = true
 	scanner := relayoutExtentScanner{view: v}
 	err = scan(v.r, keyPrefix('x'), extentKey(after.Ino, after.End+1), func(k, b []byte) (more bool, err error) {
-		examine--
-		if examine < 0 {
+		scanLimit--
+		if scanLimit < 0 {
 			done = false
 			return false, nil
 		}
@@ -36,20 +36,20 @@ func (v *StateView) Unencrypted(
 }
 
 // asUnencrypted returns rec if its blocks are not encrypted. The records of a stripe do not tell that.
-func (u *relayoutExtentScanner) asUnencrypted(rec storedFileExtent) (ExtentNeedingRelayout, bool, error) {
-	if u.file.IsOrphan() || u.truncations.isDoomed(rec) || rec.isFarOnly() { // they are deleted soon
+func (sc *relayoutExtentScanner) asUnencrypted(rec extentRecord) (ExtentNeedingRelayout, bool, error) {
+	if sc.file.IsOrphan() || sc.truncations.isDoomed(rec) || rec.isFarOnly() { // they are deleted soon
 		return ExtentNeedingRelayout{}, false, nil
 	}
 	m := extent.Map{rec.Extent}
-	if err := u.view.fillStripePeers(m); err != nil || m[0].Location.IsSealed() {
+	if err := sc.view.fillStripePeers(m); err != nil || m[0].Location.IsSealed() {
 		return ExtentNeedingRelayout{}, false, err
 	}
-	refs, err := u.view.refCount(rec)
+	refs, err := sc.view.refCount(rec)
 	found := ExtentNeedingRelayout{
-		Ino:         u.file.Ino,
+		Ino:         sc.file.Ino,
 		Extent:      m[0],
-		Layout:      u.file.Layout,
-		DelegatedTo: u.file.DelegatedTo,
+		Layout:      sc.file.Layout,
+		DelegatedTo: sc.file.DelegatedTo,
 		Names:       refs,
 	}
 	return found, err == nil, err

@@ -4,16 +4,16 @@ import "dfs/blockstore/placement"
 
 // UnmetExtents is Repairs for the replicated extents that ask for more replicas than all members can hold.
 func (v *StateView) UnmetExtents(
-	after ExtentScanCursor, examine int,
+	after ExtentScanCursor, scanLimit int,
 ) (unmet []UnderReplicated, next ExtentScanCursor, done bool, err error) {
-	j, err := v.RedundancyChecker()
+	checker, err := v.RedundancyChecker()
 	if err != nil {
 		return nil, after, false, err
 	}
 
 	var list []repairCandidate
-	_, next, done, err = v.eachRecord(after, examine, func(ino Ino, rec storedFileExtent) {
-		if j.IsBeyondMembers(rec.goal.Copies) && !rec.isFarOnly() && !rec.striped() && rec.Inline == "" {
+	_, next, done, err = v.eachRecord(after, scanLimit, func(ino Ino, rec extentRecord) {
+		if checker.IsBeyondMembers(rec.goal.Copies) && !rec.isFarOnly() && !rec.striped() && rec.Inline == "" {
 			piece := UnderReplicated{Ino: ino, Extent: rec.Extent, Goal: rec.goal, Born: rec.bornAfter}
 			list = append(list, repairCandidate{piece, rec})
 		}
@@ -25,10 +25,10 @@ func (v *StateView) UnmetExtents(
 	return unmet, next, done, err
 }
 
-// UnmetLayouts checks up to examine inodes after the given one, with or without a name. It returns the files,
+// UnmetLayouts checks up to scanLimit inodes after the given one, with or without a name. It returns the files,
 // directories and shadows whose layouts ask for more replicas than all members can hold. next is 0 after the last one.
-func (v *StateView) UnmetLayouts(after Ino, examine int) (unmet []Inode, next Ino, err error) {
-	j, err := v.RedundancyChecker()
+func (v *StateView) UnmetLayouts(after Ino, scanLimit int) (unmet []Inode, next Ino, err error) {
+	checker, err := v.RedundancyChecker()
 	if err != nil {
 		return nil, 0, err
 	}
@@ -36,14 +36,14 @@ func (v *StateView) UnmetLayouts(after Ino, examine int) (unmet []Inode, next In
 	err = scan(v.r, keyPrefix('i'), inodeKey(after+1), func(k, b []byte) (more bool, err error) {
 		ino := Ino(uint64At(k, 2))
 		n, err := decodeInode(ino, b)
-		if err == nil && (n.Type == File || n.Type == Dir) && j.IsBeyondMembers(n.Layout.Replicas()) {
+		if err == nil && (n.Type == File || n.Type == Dir) && checker.IsBeyondMembers(n.Layout.Replicas()) {
 			unmet = append(unmet, n)
 		}
-		examine--
-		if examine == 0 {
+		scanLimit--
+		if scanLimit == 0 {
 			next = ino
 		}
-		return examine > 0, err
+		return scanLimit > 0, err
 	})
 	return unmet, next, err
 }

@@ -77,7 +77,7 @@ func (a *opApplier) updateReplicaGoals(op UpdateReplicaGoals) error {
 	return nil
 }
 
-func (a *opApplier) setGoal(n *loadedInode, rec storedFileExtent, goal placement.RedundancyGoal) error {
+func (a *opApplier) setGoal(n *loadedInode, rec extentRecord, goal placement.RedundancyGoal) error {
 	if err := a.dropRecord(n, rec); err != nil {
 		return err
 	}

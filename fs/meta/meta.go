@@ -159,10 +159,10 @@ type Inode struct {
 
 	// A truncation of a large file deletes only some of the records beyond the new end. The others are called doomed:
 	// reads skip them, and later TrimTruncated ops delete them. This field counts their blocks.
-	doomedBlocks  uint64
-	pendingCuts   uint8  // number of truncations that still have doomed records
-	blocksTooHigh bool   // the field Blocks is too high, because it includes some doomed blocks
-	xattrBytes    uint32 // bytes of the values of its extended attributes
+	doomedBlocks    uint64
+	truncationsLeft uint8  // number of truncations that still have doomed records
+	blocksTooHigh   bool   // the field Blocks is too high, because it includes some doomed blocks
+	xattrBytes      uint32 // bytes of the values of its extended attributes
 	// of a directory: its keys support look-ups without regard to case (see FoldCase)
 	hasFoldedKeys bool
 	// the file's first bytes, if they are stored in the inode; the rest of that block is zeros
@@ -229,8 +229,8 @@ type View interface {
 	ClosedSince(user acl.Subject, n Inode) (ClosureVerdict, error)
 	// Unsynced returns the peers with extents of the file that may not be synced.
 	Unsynced(ino Ino) ([]cluster.PeerID, error)
-	// EndState says whether a power cut could shorten the file.
-	EndState(st Inode) (FileTailDurability, error)
+	// TailDurability says whether a power cut could shorten the file.
+	TailDurability(st Inode) (FileTailDurability, error)
 	// LoggedExtent returns the bytes of an extent while the state has them, or else nil. Awaits reports whether a peer
 	// has yet to store them.
 	LoggedExtent(id blockstore.ID) (*blockstore.Extent, error)
@@ -303,5 +303,5 @@ const (
 	CommitExtentsMax = 8192 // extents in a Commit or ReplaceExtents
 	ListMax          = 1024 // inodes in an EndDelegation or ReapOrphans, peers in a MarkCommitsDurable
 	DropMax          = 1024 // extents, lists of spans, or delegations that one bounded op drops
-	CutsMax          = 16   // truncations of one file that may wait for TrimTruncated
+	TruncationsMax   = 16   // truncations of one file that may wait for TrimTruncated
 )

@@ -125,40 +125,40 @@ func registerOp[T Op](s opSpec[T]) *opDescriptor {
 		panic(fmt.Sprintf("meta: the ops %+q and %+q both have the number %d", other.name, s.name, s.number))
 	}
 
-	k := &opDescriptor{OpTraits: s.OpTraits, number: s.number, name: s.name, sender: s.sender, spec: s}
-	k.level = func(op Op) uint32 {
+	desc := &opDescriptor{OpTraits: s.OpTraits, number: s.number, name: s.name, sender: s.sender, spec: s}
+	desc.level = func(op Op) uint32 {
 		if s.levelOf == nil {
 			return s.level
 		}
 		return max(s.level, s.levelOf(op.(T)))
 	}
 
-	k.userMay = func(a *opApplier, op Op) (bool, error) {
+	desc.userMay = func(a *opApplier, op Op) (bool, error) {
 		if s.sender != users || s.userMay == nil {
 			return s.sender == users, nil
 		}
 		return s.userMay(a, op.(T))
 	}
-	k.readerMay = func(op Op, c state.ProposalContext) bool { return s.readerMay != nil && s.readerMay(op.(T), c) }
-	k.touches = func(op Op) (t TouchedInodes) {
+	desc.readerMay = func(op Op, c state.ProposalContext) bool { return s.readerMay != nil && s.readerMay(op.(T), c) }
+	desc.touches = func(op Op) (t TouchedInodes) {
 		if s.touches != nil {
 			t = s.touches(op.(T))
 		}
 		return t
 	}
 
-	k.append = func(b []byte, op Op) []byte {
+	desc.append = func(b []byte, op Op) []byte {
 		o := op.(T)
 		return wire.AppendFields(append(b, s.number), func(f *wire.FieldCodec) { s.fields(f, &o) })
 	}
-	k.read = func(d *wire.Reader) Op {
+	desc.read = func(d *wire.Reader) Op {
 		var o T
 		s.fields(d.Fields(), &o)
 		return o
 	}
-	k.apply = func(a *opApplier, op Op) (Result, error) { return s.apply(a, op.(T)) }
-	opsByNumber[s.number] = k
-	return k
+	desc.apply = func(a *opApplier, op Op) (Result, error) { return s.apply(a, op.(T)) }
+	opsByNumber[s.number] = desc
+	return desc
 }
 
 // withoutResult adapts the function of an op that has no result of its own.

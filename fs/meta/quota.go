@@ -216,9 +216,9 @@ func (a *opApplier) checkQuotas(op Op) error {
 			opsThatFit = q.MaxFiles - q.Files + 1
 		}
 
-		if !a.change.Limited || opsThatFit < a.change.Fits {
-			a.change.Limited = true
-			a.change.Fits = opsThatFit
+		if !a.change.UsesQuota || opsThatFit < a.change.OpsThatFit {
+			a.change.UsesQuota = true
+			a.change.OpsThatFit = opsThatFit
 		}
 	}
 	return nil

@@ -205,7 +205,7 @@ func (c *historyCounter) countTrashEntry(e TrashEntry, counted map[Ino]bool) err
 // release drops, in the forecast, the references of those records of n that belong to this pass. It returns the bytes
 // that thereby lose their last reference, and that were written before the given snapshot.
 func (c *historyCounter) release(n *Inode, snapshot uint64) (bytes int64, err error) {
-	err = c.forecast.eachRecordBornSince(n, 0, func(rec storedFileExtent) error {
+	err = c.forecast.eachRecordBornSince(n, 0, func(rec extentRecord) error {
 		if int64(crc32.ChecksumIEEE(rec.Span.Extent[:]))%c.passes != c.pass {
 			return nil
 		}

@@ -52,7 +52,7 @@ func (a *opApplier) setQuotaTree(n *loadedInode, newTree Ino) error {
 	n.Tree = newTree
 	n.dirty = true
 	if n.DelegatedTo != 0 && n.nlinkBefore > 0 {
-		a.change.Retreed = append(a.change.Retreed, n.Ino)
+		a.change.QuotaChanged = append(a.change.QuotaChanged, n.Ino)
 	}
 
 	// The entries of a directory get the number later, from a walk.

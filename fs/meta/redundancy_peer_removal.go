@@ -15,7 +15,7 @@ type DataAmount struct{ Extents, Blocks uint64 }
 // Bytes returns the size of the blocks.
 func (a DataAmount) Bytes() int64 { return int64(a.Blocks) * blockstore.Size }
 
-func (a *DataAmount) addBucket(b extentCountByPeerSet) { a.addAmount(DataAmount{b.extents, b.blocks}) }
+func (a *DataAmount) addBucket(b extentBucket) { a.addAmount(DataAmount{b.extents, b.blocks}) }
 
 func (a *DataAmount) addAmount(b DataAmount) {
 	a.Extents += b.Extents
@@ -37,20 +37,20 @@ func (v *StateView) EffectOfRemoving(
 	removed, staying []cluster.PeerID,
 ) (effect PeerRemovalDataImpact, err error) {
 	staying = sortPeers(slices.Clone(staying))
-	j, err := v.RedundancyChecker()
+	checker, err := v.RedundancyChecker()
 	if err != nil {
 		return effect, err
 	}
 	near := slices.DeleteFunc(slices.Clone(staying), func(id cluster.PeerID) bool {
-		return slices.Contains(j.FarMembers(), id)
+		return slices.Contains(checker.FarMembers(), id)
 	})
-	err = eachBucket(v.r, func(b extentCountByPeerSet) {
+	err = eachBucket(v.r, func(b extentBucket) {
 		if !slices.ContainsFunc(b.peers, func(id cluster.PeerID) bool { return slices.Contains(removed, id) }) {
 			return
 		}
 		effect.Held.addBucket(b)
 		effect.TooFew = effect.TooFew ||
-			(b.goal != farOnlyGoal && j.HasTooFewMembers(placement.Layout{Copies: b.goal.Copies}))
+			(b.goal != farOnlyGoal && checker.HasTooFewMembers(placement.Layout{Copies: b.goal.Copies}))
 
 		have, want := b.replicaCounts(staying)
 		availablePeers := len(staying)
@@ -68,7 +68,7 @@ func (v *StateView) EffectOfRemoving(
 		return PeerRemovalDataImpact{}, err
 	}
 
-	err = eachStripeBucket(v.r, func(b stripeCountByPeerSet) {
+	err = eachStripeBucket(v.r, func(b stripeBucket) {
 		leaving := 0
 		for _, id := range b.peers {
 			if slices.Contains(removed, id) {
@@ -85,7 +85,7 @@ func (v *StateView) EffectOfRemoving(
 		}
 
 		effect.Held.addAmount(b.shardsSize(leaving))
-		effect.TooFew = effect.TooFew || j.HasTooFewMembers(placement.Layout{Data: b.data, Parity: b.parity})
+		effect.TooFew = effect.TooFew || checker.HasTooFewMembers(placement.Layout{Data: b.data, Parity: b.parity})
 		have, want := b.shardCounts(staying)
 		if !b.isReadableFrom(staying) {
 			// Nothing of it can be read, or only the shards on the remaining peers.
@@ -101,7 +101,7 @@ func (v *StateView) EffectOfRemoving(
 // RedundanciesOn returns the copies or shards that the data on a peer asks for, as layouts that may repeat. Like
 // EffectOfRemoving it reads the histogram.
 func (v *StateView) RedundanciesOn(id cluster.PeerID) (layouts []placement.Layout, err error) {
-	err = eachBucket(v.r, func(b extentCountByPeerSet) {
+	err = eachBucket(v.r, func(b extentBucket) {
 		if b.goal != farOnlyGoal && isMember(b.peers, id) {
 			layouts = append(layouts, placement.Layout{Copies: b.goal.Copies})
 		}
@@ -110,7 +110,7 @@ func (v *StateView) RedundanciesOn(id cluster.PeerID) (layouts []placement.Layou
 		return nil, err
 	}
 
-	err = eachStripeBucket(v.r, func(b stripeCountByPeerSet) {
+	err = eachStripeBucket(v.r, func(b stripeBucket) {
 		if isMember(b.peers, id) || isMember(b.far, id) {
 			layouts = append(layouts, placement.Layout{Data: b.data, Parity: b.parity})
 		}
@@ -133,7 +133,7 @@ func (v *StateView) SoleHolderAmounts(present []cluster.PeerID) (map[cluster.Pee
 		}
 	}
 
-	err := eachBucket(v.r, func(b extentCountByPeerSet) {
+	err := eachBucket(v.r, func(b extentBucket) {
 		if have, _ := b.replicaCounts(present); have == 1 {
 			addSoleHolders(b.peers, DataAmount{b.extents, b.blocks})
 		}
@@ -142,8 +142,8 @@ func (v *StateView) SoleHolderAmounts(present []cluster.PeerID) (map[cluster.Pee
 		return nil, err
 	}
 
-	err = eachStripeBucket(v.r, func(b stripeCountByPeerSet) {
-		far, _ := stripeCountByPeerSet{peers: b.far}.shardCounts(present)
+	err = eachStripeBucket(v.r, func(b stripeBucket) {
+		far, _ := stripeBucket{peers: b.far}.shardCounts(present)
 		if have, _ := b.shardCounts(present); have < int(b.data) && far == 1 {
 			addSoleHolders(b.far, b.shardsSize(int(b.data)))
 		} else if have == int(b.data) && far == 0 {
@@ -158,7 +158,7 @@ func (v *StateView) SoleHolderAmounts(present []cluster.PeerID) (map[cluster.Pee
 // cannot be rebuilt, as if all of them were data shards. Like EffectOfRemoving it reads the histogram.
 func (v *StateView) Unreadable(peers []cluster.PeerID) (a DataAmount, err error) {
 	peers = sortPeers(slices.Clone(peers))
-	err = eachBucket(v.r, func(b extentCountByPeerSet) {
+	err = eachBucket(v.r, func(b extentBucket) {
 		if have, _ := b.replicaCounts(peers); have == 0 {
 			a.addBucket(b)
 		}
@@ -166,7 +166,7 @@ func (v *StateView) Unreadable(peers []cluster.PeerID) (a DataAmount, err error)
 	if err != nil {
 		return a, err
 	}
-	err = eachStripeBucket(v.r, func(b stripeCountByPeerSet) {
+	err = eachStripeBucket(v.r, func(b stripeBucket) {
 		if have, all := b.shardCounts(peers); !b.isReadableFrom(peers) {
 			a.addAmount(b.shardsSize(min(all-have, int(b.data))))
 		}
@@ -176,7 +176,7 @@ func (v *StateView) Unreadable(peers []cluster.PeerID) (a DataAmount, err error)
 
 // isReadableFrom reports whether a peer in stay, which is sorted, has rec's blocks, or whether the shards in stay are
 // enough to rebuild them.
-func (v *StateView) isReadableFrom(rec storedFileExtent, stay []cluster.PeerID) (bool, error) {
+func (v *StateView) isReadableFrom(rec extentRecord, stay []cluster.PeerID) (bool, error) {
 	if !rec.striped() {
 		return anyMember(stay, rec.Location.Peers), nil
 	}
@@ -185,21 +185,21 @@ func (v *StateView) isReadableFrom(rec storedFileExtent, stay []cluster.PeerID) 
 		return false, err
 	}
 	l := m[0].Location
-	return stripeCountByPeerSet{data: l.Data, peers: l.Peers, far: l.Far}.isReadableFrom(stay) ||
+	return stripeBucket{data: l.Data, peers: l.Peers, far: l.Far}.isReadableFrom(stay) ||
 		isMember(stay, m[0].Holders()[0]), nil
 }
 
 // WithoutReplicaOn returns up to limit files with an extent that has no replica on any of the given peers. It checks up
-// to examine extents after a place, and returns the place to continue; done says that there are no more.
-func (v *StateView) WithoutReplicaOn(stay []cluster.PeerID, after ExtentScanCursor, examine, limit int) (
+// to scanLimit extents after a place, and returns the place to continue; done says that there are no more.
+func (v *StateView) WithoutReplicaOn(stay []cluster.PeerID, after ExtentScanCursor, scanLimit, limit int) (
 	inos []Ino, next ExtentScanCursor, done bool, err error,
 ) {
 	stay = sortPeers(slices.Clone(stay))
 	next = after
 	done = true
 	err = scan(v.r, keyPrefix('x'), extentKey(after.Ino, after.End+1), func(k, b []byte) (more bool, err error) {
-		examine--
-		if examine < 0 || len(inos) >= limit {
+		scanLimit--
+		if scanLimit < 0 || len(inos) >= limit {
 			done = false
 			return false, nil
 		}
@@ -221,17 +221,17 @@ func (v *StateView) WithoutReplicaOn(stay []cluster.PeerID, after ExtentScanCurs
 // DistinctAmount returns the size of all extents and the largest share that one peer can have of all stripes: no peer
 // can hold more than that. It reads the histogram.
 func (v *StateView) DistinctAmount() (a DataAmount, err error) {
-	if err = eachBucket(v.r, func(b extentCountByPeerSet) { a.addBucket(b) }); err != nil {
+	if err = eachBucket(v.r, func(b extentBucket) { a.addBucket(b) }); err != nil {
 		return a, err
 	}
-	err = eachStripeBucket(v.r, func(b stripeCountByPeerSet) { a.addAmount(b.shardsSize(1)) })
+	err = eachStripeBucket(v.r, func(b stripeBucket) { a.addAmount(b.shardsSize(1)) })
 	return a, err
 }
 
 // BlocksByPeer returns the number of blocks that the maps place on each peer, including removed members.
 func (v *StateView) BlocksByPeer() (map[cluster.PeerID]uint64, error) {
 	held := map[cluster.PeerID]uint64{}
-	err := eachBucket(v.r, func(b extentCountByPeerSet) {
+	err := eachBucket(v.r, func(b extentBucket) {
 		for _, p := range b.peers {
 			held[p] += b.blocks
 		}
@@ -239,7 +239,7 @@ func (v *StateView) BlocksByPeer() (map[cluster.PeerID]uint64, error) {
 	if err != nil {
 		return nil, err
 	}
-	err = eachStripeBucket(v.r, func(b stripeCountByPeerSet) {
+	err = eachStripeBucket(v.r, func(b stripeBucket) {
 		for _, p := range b.peers {
 			held[p] += b.blocks
 		}

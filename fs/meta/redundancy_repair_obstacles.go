@@ -22,18 +22,18 @@ const (
 func (v *StateView) ObstacleWithout(
 	id cluster.PeerID, staying, full []cluster.PeerID,
 ) (worst RepairObstacle, err error) {
-	j, err := v.RedundancyChecker()
+	checker, err := v.RedundancyChecker()
 	if err != nil {
 		return worst, err
 	}
 
-	j = j.WithAbsent()
+	checker = checker.WithAbsent()
 	root, err := v.Stat(Root)
 	if err != nil {
 		return worst, err
 	}
 
-	if len(staying) < j.TargetCopies(root.Layout) { // names and tiny files are in no bucket
+	if len(staying) < checker.TargetCopies(root.Layout) { // names and tiny files are in no bucket
 		worst = FewMembers
 	}
 
@@ -61,13 +61,13 @@ func (v *StateView) ObstacleWithout(
 		}
 	}
 
-	if err := eachBucket(v.r, func(b extentCountByPeerSet) {
-		checkBucket(b.peers, 1, j.TargetCopies(placement.Layout{Copies: b.goal.Copies}))
+	if err := eachBucket(v.r, func(b extentBucket) {
+		checkBucket(b.peers, 1, checker.TargetCopies(placement.Layout{Copies: b.goal.Copies}))
 	}); err != nil {
 		return worst, err
 	}
 
-	err = eachStripeBucket(v.r, func(b stripeCountByPeerSet) {
+	err = eachStripeBucket(v.r, func(b stripeBucket) {
 		want := int(b.data) + int(b.parity)
 		if want > len(staying) { // the stripe becomes replicas
 			want = int(b.parity) + 1

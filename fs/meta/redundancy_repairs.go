@@ -25,34 +25,34 @@ type UnderReplicated struct {
 	placement.RedundancyVerdict
 }
 
-// Repairs checks up to examine extents after a place. It returns those that are not safe, and the place to continue;
+// Repairs checks up to scanLimit extents after a place. It returns those that are not safe, and the place to continue;
 // done says that there are no more. A missing or crowded shard is returned whole, as a part of the file Striped. If
 // there are fewer members than a stripe has shards, the pieces of files in it are returned, because they must become
 // replicas again. Safety says whether a walk is worth the cost.
 func (v *StateView) Repairs(
-	after ExtentScanCursor, examine int,
+	after ExtentScanCursor, scanLimit int,
 ) (unsafeExtents []UnderReplicated, next ExtentScanCursor, done bool, err error) {
-	j, err := v.RedundancyChecker()
+	checker, err := v.RedundancyChecker()
 	if err != nil {
 		return nil, after, false, err
 	}
 
 	var list []repairCandidate
 	var firstErr error
-	needsFarCopy := func(rec storedFileExtent) bool {
+	needsFarCopy := func(rec extentRecord) bool {
 		s, _, err := v.Stripe(rec.Span.Extent)
 		firstErr = cmp.Or(firstErr, err)
-		return s.needsFarCopy(j)
+		return s.needsFarCopy(checker)
 	}
 
-	examine, next, done, err = v.eachRecord(after, examine, func(ino Ino, rec storedFileExtent) {
+	scanLimit, next, done, err = v.eachRecord(after, scanLimit, func(ino Ino, rec extentRecord) {
 		piece := UnderReplicated{Ino: ino, Extent: rec.Extent, Goal: rec.goal, Born: rec.bornAfter}
 		switch l := rec.Location; {
 		case rec.isFarOnly():
 		case !rec.striped():
-			piece.RedundancyVerdict = j.Verdict(rec.goal, l.Peers)
-		case int(l.Data)+int(l.Parity) > j.MemberCount() || needsFarCopy(rec):
-			want := min(int(l.Parity)+1, j.MemberCount())
+			piece.RedundancyVerdict = checker.Verdict(rec.goal, l.Peers)
+		case int(l.Data)+int(l.Parity) > checker.MemberCount() || needsFarCopy(rec):
+			want := min(int(l.Parity)+1, checker.MemberCount())
 			piece.RedundancyVerdict = placement.RedundancyVerdict{
 				Have:       want - 1,
 				Want:       want,
@@ -71,22 +71,22 @@ func (v *StateView) Repairs(
 	if unsafeExtents, err = v.withoutDoomed(list); err != nil || !done {
 		return unsafeExtents, next, done, err
 	}
-	next, done, err = v.eachStripe(next, examine, func(s Stripe) {
-		unsafeExtents = append(unsafeExtents, s.shardsToRepair(j)...)
+	next, done, err = v.eachStripe(next, scanLimit, func(s Stripe) {
+		unsafeExtents = append(unsafeExtents, s.shardsToRepair(checker)...)
 	})
 	return unsafeExtents, next, done, err
 }
 
 // shardsToRepair returns the missing shards of s, or else a crowded one. It returns none if s must become replicas.
-func (s *Stripe) shardsToRepair(j *placement.RedundancyChecker) (list []UnderReplicated) {
+func (s *Stripe) shardsToRepair(checker *placement.RedundancyChecker) (list []UnderReplicated) {
 	goal := placement.RedundancyGoal{Data: s.Data, Parity: s.Parity}
-	verdict := j.Verdict(goal, s.Peers)
-	if verdict.Safe() || len(s.Peers) > j.MemberCount() || s.needsFarCopy(j) {
+	verdict := checker.Verdict(goal, s.Peers)
+	if verdict.Safe() || len(s.Peers) > checker.MemberCount() || s.needsFarCopy(checker) {
 		return nil
 	}
-	crowded, _ := j.FindUncrowdingMove(goal, s.Peers)
+	crowded, _ := checker.FindUncrowdingMove(goal, s.Peers)
 	for i, p := range s.Peers {
-		if !j.Counts(p) || p == crowded {
+		if !checker.Counts(p) || p == crowded {
 			list = append(list, UnderReplicated{
 				Ino:               Striped,
 				Extent:            s.Shard(i),
@@ -98,9 +98,9 @@ func (s *Stripe) shardsToRepair(j *placement.RedundancyChecker) (list []UnderRep
 	return list
 }
 
-// eachRecord calls fn for the records of all files after a place, at most examine of them. left is the unused part of
-// examine.
-func (v *StateView) eachRecord(after ExtentScanCursor, examine int, fn func(Ino, storedFileExtent)) (
+// eachRecord calls fn for the records of all files after a place, at most scanLimit of them. left is the unused part of
+// scanLimit.
+func (v *StateView) eachRecord(after ExtentScanCursor, scanLimit int, fn func(Ino, extentRecord)) (
 	left int, next ExtentScanCursor, done bool, err error,
 ) {
 	next = after
@@ -108,11 +108,11 @@ func (v *StateView) eachRecord(after ExtentScanCursor, examine int, fn func(Ino,
 
 	// The walk has passed the maps of all files, and is among the stripes.
 	if after.Stripe != (blockstore.ID{}) {
-		return examine, next, true, nil
+		return scanLimit, next, true, nil
 	}
 	err = scan(v.r, keyPrefix('x'), extentKey(after.Ino, after.End+1), func(k, b []byte) (more bool, err error) {
-		examine--
-		if examine < 0 {
+		scanLimit--
+		if scanLimit < 0 {
 			done = false
 			return false, nil
 		}
@@ -123,16 +123,16 @@ func (v *StateView) eachRecord(after ExtentScanCursor, examine int, fn func(Ino,
 		}
 		return err == nil, err
 	})
-	return examine, next, done, err
+	return scanLimit, next, done, err
 }
 
 // withoutDoomed removes doomed records, which need no repair.
 func (v *StateView) withoutDoomed(list []repairCandidate) (kept []UnderReplicated, err error) {
 	var n Inode
 	var truncations pendingTruncations
-	for _, s := range list {
-		if s.Ino != n.Ino {
-			if n, err = v.Stat(s.Ino); err != nil {
+	for _, candidate := range list {
+		if candidate.Ino != n.Ino {
+			if n, err = v.Stat(candidate.Ino); err != nil {
 				return nil, err
 			}
 			if truncations, err = loadTruncations(v.r, &n); err != nil {
@@ -140,15 +140,15 @@ func (v *StateView) withoutDoomed(list []repairCandidate) (kept []UnderReplicate
 			}
 		}
 
-		if truncations.isDoomed(s.rec) {
+		if truncations.isDoomed(candidate.rec) {
 			continue
 		}
-		m := extent.Map{s.Extent}
+		m := extent.Map{candidate.Extent}
 		if err := v.fillStripePeers(m); err != nil {
 			return nil, err
 		}
-		s.Extent = m[0]
-		kept = append(kept, s.UnderReplicated)
+		candidate.Extent = m[0]
+		kept = append(kept, candidate.UnderReplicated)
 	}
 	return kept, nil
 }
@@ -156,5 +156,5 @@ func (v *StateView) withoutDoomed(list []repairCandidate) (kept []UnderReplicate
 // repairCandidate is an UnderReplicated with its whole record.
 type repairCandidate struct {
 	UnderReplicated
-	rec storedFileExtent
+	rec extentRecord
 }

@@ -15,14 +15,14 @@ type InodeExtentPair struct {
 	Extent extent.Extent
 }
 
-// Replicas checks up to examine extents after a place. It returns those that a peer should have a replica of, and the
+// Replicas checks up to scanLimit extents after a place. It returns those that a peer should have a replica of, and the
 // place to continue; done says that there are no more. A zero peer means all extents. Whole shards come last, as parts
 // of the file Striped.
 func (v *StateView) Replicas(
-	holder cluster.PeerID, after ExtentScanCursor, examine int,
+	holder cluster.PeerID, after ExtentScanCursor, scanLimit int,
 ) (list []InodeExtentPair, next ExtentScanCursor, done bool, err error) {
 	var found []repairCandidate
-	examine, next, done, err = v.eachRecord(after, examine, func(ino Ino, rec storedFileExtent) {
+	scanLimit, next, done, err = v.eachRecord(after, scanLimit, func(ino Ino, rec extentRecord) {
 		if !rec.striped() && !rec.hasNoHolder() && (holder.IsZero() || slices.Contains(rec.Location.Peers, holder)) {
 			found = append(found, repairCandidate{UnderReplicated{Ino: ino, Extent: rec.Extent}, rec})
 		}
@@ -39,7 +39,7 @@ func (v *StateView) Replicas(
 		return list, next, done, err
 	}
 
-	next, done, err = v.eachStripe(next, examine, func(s Stripe) {
+	next, done, err = v.eachStripe(next, scanLimit, func(s Stripe) {
 		for i := range s.Peers {
 			if shard, has := s.ShardOn(i, holder); has || holder.IsZero() {
 				list = append(list, InodeExtentPair{Striped, shard})
@@ -50,11 +50,11 @@ func (v *StateView) Replicas(
 }
 
 // Place returns the place after k in the walk over all extents.
-func (k InodeExtentPair) Place() ExtentScanCursor {
-	if k.Ino == Striped {
-		return ExtentScanCursor{Stripe: placement.ShardOf(k.Extent.Span.Extent, 0)}
+func (p InodeExtentPair) Place() ExtentScanCursor {
+	if p.Ino == Striped {
+		return ExtentScanCursor{Stripe: placement.ShardOf(p.Extent.Span.Extent, 0)}
 	}
-	return ExtentScanCursor{Ino: k.Ino, End: k.Extent.End()}
+	return ExtentScanCursor{Ino: p.Ino, End: p.Extent.End()}
 }
 
 // Pieces returns the pieces of an extent in a file's map within [off, off+n). A deleted file has none. For the file

@@ -29,7 +29,7 @@ type SafetySummary struct {
 	// Spares has the different values of placement.RedundancyVerdict.SparePieces in Repairable, the most endangered
 	// first. Lost extents are left out.
 	Spares []int
-	Moving bool // some moved files ask for more than their extents know yet, see PostRenameWorkQueue
+	Moving bool // some moved files ask for more than their extents know yet, see MoveStage
 	// Leftover says that some data has more replicas than it wants, or has some on peers that do not count.
 	Leftover bool
 
@@ -40,29 +40,29 @@ type SafetySummary struct {
 
 // Safety judges all data. It reads the histogram, not the extents.
 func (v *StateView) Safety() (s SafetySummary, err error) {
-	j, err := v.RedundancyChecker()
+	checker, err := v.RedundancyChecker()
 	if err != nil {
 		return s, err
 	}
 
-	err = eachBucket(v.r, func(b extentCountByPeerSet) {
-		s.add(j.Verdict(b.goal, b.peers), b.peers, DataAmount{b.extents, b.blocks})
-		if j.IsBeyondMembers(b.goal.Copies) {
+	err = eachBucket(v.r, func(b extentBucket) {
+		s.add(checker.Verdict(b.goal, b.peers), b.peers, DataAmount{b.extents, b.blocks})
+		if checker.IsBeyondMembers(b.goal.Copies) {
 			s.Unmet.addBucket(b)
 		}
 		if !b.goal.Version {
-			s.addFarBacklog(j, j.FarMembersFor(b.goal), b.peers, DataAmount{b.extents, b.blocks})
+			s.addFarBacklog(checker, checker.FarMembersFor(b.goal), b.peers, DataAmount{b.extents, b.blocks})
 		}
 	})
 	if err != nil {
 		return s, err
 	}
 
-	farMembers := j.FarMembers()
-	err = eachStripeBucket(v.r, func(b stripeCountByPeerSet) {
+	farMembers := checker.FarMembers()
+	err = eachStripeBucket(v.r, func(b stripeBucket) {
 		goal := placement.RedundancyGoal{Data: b.data, Parity: b.parity}
-		verdict := j.Verdict(goal, b.peers)
-		s.addFarBacklog(j, farMembers, b.far, b.shardsSize(int(b.data)))
+		verdict := checker.Verdict(goal, b.peers)
+		s.addFarBacklog(checker, farMembers, b.far, b.shardsSize(int(b.data)))
 		s.add(verdict, b.peers, b.shardsSize(verdict.Want-verdict.Have+verdict.Crowded))
 	})
 

@@ -21,7 +21,7 @@ type RedundancySummaryCache struct {
 
 	safety                      SafetySummary
 	safetyIndex                 uint64 // index of the state that safety describes; 0: none
-	exposure                    DataAvailabilityRisk
+	exposure                    Exposure
 	exposureIndex               uint64 // the same for exposure
 	surelyServing, maybeServing []cluster.PeerID
 
@@ -117,19 +117,19 @@ func (c *RedundancySummaryCache) isSafetyUnchanged(v *StateView) (bool, error) {
 		return known, nil
 	}
 
-	j, err := v.RedundancyChecker()
+	checker, err := v.RedundancyChecker()
 	return err == nil && !slices.ContainsFunc(keys, func(k string) bool {
 		goal, peers := splitBucketKey([]byte(k))
-		verdict := j.Verdict(goal, peers)
+		verdict := checker.Verdict(goal, peers)
 		if goal.Parity > 0 && len(peers) > verdict.Want { // stripes with a far copy
 			return true
 		}
-		return !verdict.Safe() || verdict.Far < len(j.FarMembers()) || hasLeftover(verdict, peers)
+		return !verdict.Safe() || verdict.Far < len(checker.FarMembers()) || hasLeftover(verdict, peers)
 	}), err
 }
 
-// DataAvailabilityRisk tells which data depends on the peers that serve now.
-type DataAvailabilityRisk struct {
+// Exposure tells which data depends on the peers that serve now.
+type Exposure struct {
 	Stranded DataAmount                    // Unreadable from the peers that surely serve
 	Gone     DataAmount                    // Unreadable from those that may serve
 	Sole     map[cluster.PeerID]DataAmount // of those that surely serve; it must not be changed
@@ -138,7 +138,7 @@ type DataAvailabilityRisk struct {
 // Exposure returns the data at risk in v.
 func (c *RedundancySummaryCache) Exposure(
 	v *StateView, surelyServing, maybeServing []cluster.PeerID,
-) (e DataAvailabilityRisk, err error) {
+) (e Exposure, err error) {
 	c.queryMu.Lock()
 	defer c.queryMu.Unlock()
 

@@ -11,12 +11,12 @@ import (
 // Surplus counts the replicas that no layout asks for: those beyond their target, and those on peers in leaving where
 // the others are enough. It reads the histogram.
 func (v *StateView) Surplus(leaving []cluster.PeerID) (a DataAmount, err error) {
-	j, err := v.RedundancyChecker()
+	checker, err := v.RedundancyChecker()
 	if err != nil {
 		return a, err
 	}
-	err = eachBucket(v.r, func(b extentCountByPeerSet) {
-		if n := uint64(surplusCopies(j, b.goal, j.Verdict(b.goal, b.peers), b.peers, leaving)); n > 0 {
+	err = eachBucket(v.r, func(b extentBucket) {
+		if n := uint64(surplusCopies(checker, b.goal, checker.Verdict(b.goal, b.peers), b.peers, leaving)); n > 0 {
 			a.addAmount(DataAmount{b.extents * n, b.blocks * n})
 		}
 	})
@@ -24,35 +24,35 @@ func (v *StateView) Surplus(leaving []cluster.PeerID) (a DataAmount, err error) 
 }
 
 func surplusCopies(
-	j *placement.RedundancyChecker, g placement.RedundancyGoal, v placement.RedundancyVerdict,
+	checker *placement.RedundancyChecker, g placement.RedundancyGoal, v placement.RedundancyVerdict,
 	holders, leaving []cluster.PeerID,
 ) (n int) {
-	if v.Have < v.Want || (v.Late > 0 && j.NeedsFar(g)) {
+	if v.Have < v.Want || (v.Late > 0 && checker.NeedsFar(g)) {
 		return 0
 	}
 	n = v.Have - v.Want - v.Far
 	for _, id := range holders {
-		if (slices.Contains(leaving, id) && !j.Counts(id)) || slices.Contains(j.FarMembers(), id) {
+		if (slices.Contains(leaving, id) && !checker.Counts(id)) || slices.Contains(checker.FarMembers(), id) {
 			n++
 		}
 	}
 	return n
 }
 
-// SurplusIn looks at up to examine extents after place and returns those with a surplus, and where to go on; done says
-// that there are no more. Shards have none.
+// SurplusIn looks at up to scanLimit extents after place and returns those with a surplus, and where to go on; done
+// says that there are no more. Shards have none.
 func (v *StateView) SurplusIn(
-	leaving []cluster.PeerID, after ExtentScanCursor, examine int,
+	leaving []cluster.PeerID, after ExtentScanCursor, scanLimit int,
 ) (list []UnderReplicated, next ExtentScanCursor, done bool, err error) {
-	j, err := v.RedundancyChecker()
+	checker, err := v.RedundancyChecker()
 	if err != nil {
 		return nil, after, false, err
 	}
 
 	var found []repairCandidate
-	_, next, done, err = v.eachRecord(after, examine, func(ino Ino, rec storedFileExtent) {
-		verdict := j.Verdict(rec.goal, rec.Location.Peers)
-		if !rec.isFarOnly() && surplusCopies(j, rec.goal, verdict, rec.Location.Peers, leaving) > 0 {
+	_, next, done, err = v.eachRecord(after, scanLimit, func(ino Ino, rec extentRecord) {
+		verdict := checker.Verdict(rec.goal, rec.Location.Peers)
+		if !rec.isFarOnly() && surplusCopies(checker, rec.goal, verdict, rec.Location.Peers, leaving) > 0 {
 			found = append(found, repairCandidate{UnderReplicated{ino, rec.Extent, rec.goal, rec.bornAfter, verdict},
 				rec})
 		}
@@ -67,7 +67,7 @@ func (v *StateView) SurplusIn(
 // ReplicaImbalance returns the extents of a file with more replicas than wanted, and the number of those that repair
 // has yet to make safe.
 func (v *StateView) ReplicaImbalance(ino Ino) (extra []UnderReplicated, lacking int, err error) {
-	j, err := v.RedundancyChecker()
+	checker, err := v.RedundancyChecker()
 	if err != nil {
 		return nil, 0, err
 	}
@@ -82,8 +82,8 @@ func (v *StateView) ReplicaImbalance(ino Ino) (extra []UnderReplicated, lacking 
 	}
 
 	var shards extent.Map
-	err = scanRecords(v.r, &file, 0, func(rec storedFileExtent) bool {
-		switch verdict := j.Verdict(rec.goal, rec.Location.Peers); {
+	err = scanRecords(v.r, &file, 0, func(rec extentRecord) bool {
+		switch verdict := checker.Verdict(rec.goal, rec.Location.Peers); {
 		case rec.Inline != "" || truncations.isDoomed(rec) || rec.isFarOnly():
 		case rec.striped():
 			shards = append(shards, rec.Extent)
@@ -99,24 +99,24 @@ func (v *StateView) ReplicaImbalance(ino Ino) (extra []UnderReplicated, lacking 
 		err = v.fillStripePeers(shards)
 	}
 	for _, e := range shards {
-		if j.Verdict(file.Layout.GoalOf(e.Location), e.Location.Peers).Crowded > 0 {
+		if checker.Verdict(file.Layout.GoalOf(e.Location), e.Location.Peers).Crowded > 0 {
 			lacking++
 		}
 	}
 	return extra, lacking, err
 }
 
-// SharedIn checks up to examine extents after a place. It returns the replicated ones that several records may name,
+// SharedIn checks up to scanLimit extents after a place. It returns the replicated ones that several records may name,
 // and the place to continue; done says that there are no more. If nothing was ever shared, it reads no record.
 func (v *StateView) SharedIn(
-	after ExtentScanCursor, examine int,
+	after ExtentScanCursor, scanLimit int,
 ) (list []InodeExtentPair, next ExtentScanCursor, done bool, err error) {
 	if ever, err := v.EverShared(); err != nil || !ever {
 		return nil, after, true, err
 	}
 
 	var found []repairCandidate
-	_, next, done, err = v.eachRecord(after, examine, func(ino Ino, rec storedFileExtent) {
+	_, next, done, err = v.eachRecord(after, scanLimit, func(ino Ino, rec extentRecord) {
 		if rec.shared && !rec.striped() && !rec.isFarOnly() {
 			found = append(found, repairCandidate{UnderReplicated{Ino: ino, Extent: rec.Extent}, rec})
 		}

@@ -241,7 +241,7 @@ func (v *StateView) BytesHeldBy(snapshots []Snapshot) (size int64, err error) {
 			size += int64(n.Blocks) * blockstore.Size
 			return true, err
 		}
-		return true, scanRecords(v.r, &n, 0, func(rec storedFileExtent) bool {
+		return true, scanRecords(v.r, &n, 0, func(rec extentRecord) bool {
 			if rec.bornAfter >= neededBy && !rec.isFarOnly() {
 				size += rec.Span.Bytes()
 			}

@@ -179,7 +179,7 @@ func (a *opApplier) requireReadOnlyInode(ino Ino) (*loadedInode, error) {
 // file or a shadow.
 type extentRecordWithOwner struct {
 	owner Ino
-	storedFileExtent
+	extentRecord
 }
 
 // eachLiveRecord calls fn, in order, for the records of n that overlap [off, end) and are not doomed, until fn returns
@@ -192,12 +192,12 @@ func (r *snapshotAwareReader) eachLiveRecord(n *Inode, off, end int64, fn func(e
 
 	more := true
 	visit := func(rec extentRecordWithOwner) bool {
-		more = rec.Off < end && (truncations.isDoomed(rec.storedFileExtent) || fn(rec))
+		more = rec.Off < end && (truncations.isDoomed(rec.extentRecord) || fn(rec))
 		return more
 	}
 
 	// This scan finds all records of a live file. Of a file in a snapshot, it finds only the inline bytes.
-	err = scanRecords(r, n, off, func(rec storedFileExtent) bool { return visit(extentRecordWithOwner{n.Ino, rec}) })
+	err = scanRecords(r, n, off, func(rec extentRecord) bool { return visit(extentRecordWithOwner{n.Ino, rec}) })
 	if err != nil || !more || !n.Ino.slot().isSnapshot() || n.isAllInline() {
 		return err
 	}

@@ -117,7 +117,7 @@ func (a *opApplier) newShadow(file Ino, snapshot uint64, layout placement.Layout
 // moveToShadow adds rec, which was just dropped from a map, to a file's shadow for a snapshot. If there is no such
 // shadow, it creates one with the given layout. The record counts as shared from now on, because a sweep seeks an
 // unshared extent only in the file that it was written for.
-func (a *opApplier) moveToShadow(file Ino, snapshot uint64, layout placement.Layout, rec storedFileExtent) error {
+func (a *opApplier) moveToShadow(file Ino, snapshot uint64, layout placement.Layout, rec extentRecord) error {
 	shadow, err := a.loadShadow(file, snapshot)
 	if err == nil && shadow == nil {
 		shadow, err = a.newShadow(file, snapshot, layout)
@@ -137,14 +137,14 @@ func (a *opApplier) moveToShadow(file Ino, snapshot uint64, layout placement.Lay
 
 // isSeenBySnapshot reports whether a snapshot may see rec, so that its blocks must be kept. It is false for inline
 // bytes, because the history of their inode keeps them.
-func (a *opApplier) isSeenBySnapshot(rec storedFileExtent) (bool, error) {
+func (a *opApplier) isSeenBySnapshot(rec extentRecord) (bool, error) {
 	info, err := a.history.loadSnapshotInfo()
 	return rec.Inline == "" && rec.bornAfter < info.newestNumber, err
 }
 
 // shadowIfSeen moves a piece that a program has removed from n's map to a shadow, if a snapshot sees it. If moved is
 // false, the caller must free its blocks.
-func (a *opApplier) shadowIfSeen(n *loadedInode, rec storedFileExtent) (moved bool, err error) {
+func (a *opApplier) shadowIfSeen(n *loadedInode, rec extentRecord) (moved bool, err error) {
 	a.potentialWrites += 1 + len(rec.holders())
 	if moved, err = a.isSeenBySnapshot(rec); err != nil || !moved {
 		return false, err
@@ -154,7 +154,7 @@ func (a *opApplier) shadowIfSeen(n *loadedInode, rec storedFileExtent) (moved bo
 
 // shadowOrFree moves a piece that a program has removed from n's map to a shadow, or frees its blocks if no snapshot
 // sees it.
-func (a *opApplier) shadowOrFree(n *loadedInode, rec storedFileExtent) error {
+func (a *opApplier) shadowOrFree(n *loadedInode, rec extentRecord) error {
 	if moved, err := a.shadowIfSeen(n, rec); err != nil || moved {
 		return err
 	}
@@ -164,7 +164,7 @@ func (a *opApplier) shadowOrFree(n *loadedInode, rec storedFileExtent) error {
 // addShortened adds rec to n's map with a lower Tail. A snapshot that sees rec still needs the bytes that the new Tail
 // hides. In that case the last block gets two records of its own: one with the old Tail in the shadow, and one with the
 // new Tail in the live map.
-func (a *opApplier) addShortened(n *loadedInode, rec storedFileExtent, tail uint16) error {
+func (a *opApplier) addShortened(n *loadedInode, rec extentRecord, tail uint16) error {
 	seen, err := a.isSeenBySnapshot(rec)
 	if err != nil {
 		return err
@@ -201,7 +201,7 @@ type recordAgeComparer struct {
 
 // differInAge reports whether two records differ in age. In a shadow they also differ if their truncGen does, because a
 // truncation may have doomed only one of them in some snapshots.
-func (c *recordAgeComparer) differInAge(x, y storedFileExtent) (_ bool, err error) {
+func (c *recordAgeComparer) differInAge(x, y extentRecord) (_ bool, err error) {
 	if c.inShadow && x.truncGen != y.truncGen {
 		return true, nil
 	}
@@ -235,7 +235,7 @@ func (v *StateView) FarAgeBoundaries(ino Ino, off, n int64) ([]int64, error) {
 }
 
 func (v *StateView) ageBoundaries(ages recordAgeComparer, ino Ino, off, n int64) (boundaries []int64, err error) {
-	var last *storedFileExtent
+	var last *extentRecord
 	err = scan(v.r, extentPrefix(ino), extentKey(ino, off+1), func(k, b []byte) (more bool, err error) {
 		rec, err := decodeRecord(int64(uint64At(k, 10)), b)
 		differs := false
@@ -254,12 +254,12 @@ func (v *StateView) ageBoundaries(ages recordAgeComparer, ino Ino, off, n int64)
 // replacementRecords returns the records for e, a new extent of a ReplaceExtents. old begins with the first record that
 // e replaces. The new records keep the goal and the age of the old ones, so e is divided wherever these differ in age.
 func (c *recordAgeComparer) replacementRecords(
-	n *loadedInode, e extent.Extent, old []storedFileExtent,
-) (list []storedFileExtent, err error) {
+	n *loadedInode, e extent.Extent, old []extentRecord,
+) (list []extentRecord, err error) {
 	first := old[0]
 	add := func(from, to int64) {
 		part, _ := e.Clip(from, to)
-		rec := storedFileExtent{Extent: part, truncGen: n.TruncGen, goal: first.goal, bornAfter: first.bornAfter}
+		rec := extentRecord{Extent: part, truncGen: n.TruncGen, goal: first.goal, bornAfter: first.bornAfter}
 		if c.inShadow {
 			rec.truncGen = first.truncGen
 		}

@@ -113,7 +113,7 @@ func (a *opApplier) finish() error {
 	if err := a.writeTrash(); err != nil {
 		return err
 	}
-	if err := a.writeShares(); err != nil {
+	if err := a.writeRefCounts(); err != nil {
 		return err
 	}
 

@@ -51,9 +51,9 @@ func (c driveCounters) encode() []byte {
 	return b
 }
 
-// extentCountByPeerSet counts the extents, and their blocks, with one goal on one set of peers. The buckets tell
+// extentBucket counts the extents, and their blocks, with one goal on one set of peers. The buckets tell
 // how many extents are not safe, whatever members join or leave.
-type extentCountByPeerSet struct {
+type extentBucket struct {
 	goal    placement.RedundancyGoal
 	peers   []cluster.PeerID // sorted
 	extents uint64
@@ -61,7 +61,7 @@ type extentCountByPeerSet struct {
 }
 
 // replicaCounts returns the number of replicas on members, and the number that there should be.
-func (b extentCountByPeerSet) replicaCounts(members []cluster.PeerID) (have, want int) {
+func (b extentBucket) replicaCounts(members []cluster.PeerID) (have, want int) {
 	for _, p := range b.peers {
 		if isMember(members, p) {
 			have++
@@ -105,11 +105,11 @@ func splitBucketKey(k []byte) (g placement.RedundancyGoal, peers []cluster.PeerI
 	return g, peers
 }
 
-func eachBucket(r stateReader, fn func(extentCountByPeerSet)) error {
+func eachBucket(r stateReader, fn func(extentBucket)) error {
 	return scan(r, keyPrefix('h'), nil, func(k, v []byte) (more bool, err error) {
 		d := wire.NewReader(v)
 		goal, peers := splitBucketKey(k)
-		fn(extentCountByPeerSet{goal: goal, peers: peers, extents: d.Uint(), blocks: d.Uint()})
+		fn(extentBucket{goal: goal, peers: peers, extents: d.Uint(), blocks: d.Uint()})
 		return true, wrapCorrupt("histogram", d.Done())
 	})
 }
@@ -145,11 +145,11 @@ type counterDelta struct {
 	totals  driveCounters
 	loaded  bool
 	changed bool
-	buckets map[string]extentCountByPeerSet // differences, modulo 1<<64
+	buckets map[string]extentBucket // differences, modulo 1<<64
 }
 
 // add counts n extents (1, or -1 as an unsigned number) like rec.
-func (c *counterDelta) add(rec storedFileExtent, n uint64) {
+func (c *counterDelta) add(rec extentRecord, n uint64) {
 	if !rec.striped() && rec.Inline == "" { // stripes are counted separately, and every peer has the inodes
 		c.addTo(bucketKey(rec.goal, rec.Location.Peers), n, rec.Span.Count)
 	}
@@ -158,7 +158,7 @@ func (c *counterDelta) add(rec storedFileExtent, n uint64) {
 // addTo counts n extents of the given size in blocks in the bucket with that key.
 func (c *counterDelta) addTo(key []byte, n uint64, blocks uint32) {
 	if c.buckets == nil {
-		c.buckets = map[string]extentCountByPeerSet{}
+		c.buckets = map[string]extentBucket{}
 	}
 	b := c.buckets[string(key)]
 	b.extents += n

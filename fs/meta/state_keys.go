@@ -101,8 +101,8 @@ func extentKey(i Ino, end int64) []byte {
 }
 func xattrPrefix(i Ino) []byte               { return appendUint64(keyPrefix('a'), uint64(i)) }
 func xattrKey(i Ino, name string) []byte     { return append(xattrPrefix(i), name...) }
-func cutPrefix(i Ino) []byte                 { return appendUint64(keyPrefix('t'), uint64(i)) }
-func cutKey(i Ino, gen uint64) []byte        { return appendUint64(cutPrefix(i), gen) }
+func truncationPrefix(i Ino) []byte          { return appendUint64(keyPrefix('t'), uint64(i)) }
+func truncationKey(i Ino, gen uint64) []byte { return appendUint64(truncationPrefix(i), gen) }
 func orphanKey(i Ino) []byte                 { return appendUint64(keyPrefix('o'), uint64(i)) }
 func delegationPrefix(session uint64) []byte { return appendUint64(keyPrefix('g'), session) }
 
@@ -138,9 +138,11 @@ func freedKey(p cluster.PeerID, index uint64, op uint32, n uint16) []byte {
 
 func stripeKey(shard blockstore.ID) []byte { return append(keyPrefix('e'), shard[:len(shard)-1]...) }
 
-func sharePrefix(id blockstore.ID) []byte { return append(keyPrefix('s'), id[:]...) }
+func refCountsPrefix(id blockstore.ID) []byte { return append(keyPrefix('s'), id[:]...) }
 
-func shareKey(id blockstore.ID, p cluster.PeerID) []byte { return append(sharePrefix(id), p[:]...) }
+func refCountsKey(id blockstore.ID, p cluster.PeerID) []byte {
+	return append(refCountsPrefix(id), p[:]...)
+}
 
 // firstCursor returns the first cursor that name may have in a directory. folded says how the directory makes its keys.
 func firstCursor(folded bool, name string) DirCursor { return cursorOf(hashName(folded, name)) }

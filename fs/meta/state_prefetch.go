@@ -26,13 +26,13 @@ func (a *opApplier) prefetch(prefix []byte, keys [][]byte) error {
 	if len(keys) < prefetchKeysMin {
 		return nil
 	}
-	r, ok := a.history.Tx.(*prefetchTx)
+	cache, ok := a.history.Tx.(*prefetchTx)
 	if !ok {
-		r = &prefetchTx{a.history.Tx, make(map[string][]byte, 3*len(keys))}
-		a.history.Tx = r
+		cache = &prefetchTx{a.history.Tx, make(map[string][]byte, 3*len(keys))}
+		a.history.Tx = cache
 	}
 	slices.SortFunc(keys, bytes.Compare)
-	return r.load(prefix, keys)
+	return cache.load(prefix, keys)
 }
 
 // prefetchInodes returns tx, in which reads of the inodes are cheap if they have similar numbers. Files that were
@@ -43,7 +43,7 @@ func prefetchInodes(tx state.Tx, inos []Ino) (state.Tx, error) {
 	}
 
 	inos = slices.Compact(slices.Sorted(slices.Values(inos)))
-	r := &prefetchTx{tx, make(map[string][]byte, len(inos))}
+	cache := &prefetchTx{tx, make(map[string][]byte, len(inos))}
 	var run [][]byte
 	for i, ino := range inos {
 		run = append(run, inodeKey(ino))
@@ -51,13 +51,13 @@ func prefetchInodes(tx state.Tx, inos []Ino) (state.Tx, error) {
 			continue
 		}
 		if len(run) >= inodeScanGapMax {
-			if err := r.load(keyPrefix('i'), run); err != nil {
+			if err := cache.load(keyPrefix('i'), run); err != nil {
 				return nil, err
 			}
 		}
 		run = run[:0]
 	}
-	return r, nil
+	return cache, nil
 }
 
 // namedInodes returns the inodes that a batch creates, renames or removes.

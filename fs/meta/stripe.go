@@ -121,17 +121,17 @@ func decodeStripe(id blockstore.ID, b []byte) (Stripe, error) {
 }
 
 // striped reports whether rec names a span of a shard.
-func (s storedFileExtent) striped() bool { return s.Location.IsStriped() }
+func (rec extentRecord) striped() bool { return rec.Location.IsStriped() }
 
 // noPeer is the peer under which the named blocks of a stripe are counted: once, wherever the shards are.
 var noPeer = []cluster.PeerID{{}}
 
 // holders returns the peers under which rec's blocks are counted and freed.
-func (s storedFileExtent) holders() []cluster.PeerID {
-	if s.striped() {
+func (rec extentRecord) holders() []cluster.PeerID {
+	if rec.striped() {
 		return noPeer
 	}
-	return s.Location.Peers
+	return rec.Location.Peers
 }
 
 // loadedStripe is a stripe that an op uses.
@@ -227,8 +227,8 @@ func (a *opApplier) checkMember(p cluster.PeerID) error {
 	return err
 }
 
-// stripeCountByPeerSet counts the stripes of one shape on one set of peers, like extentCountByPeerSet for replicas.
-type stripeCountByPeerSet struct {
+// stripeBucket counts the stripes of one shape on one set of peers, like extentBucket for replicas.
+type stripeBucket struct {
 	data, parity uint8
 	peers, far   []cluster.PeerID // sorted
 	stripes      uint64
@@ -236,7 +236,7 @@ type stripeCountByPeerSet struct {
 }
 
 // shardCounts returns the number of shards on members, and the number that there should be.
-func (b stripeCountByPeerSet) shardCounts(members []cluster.PeerID) (have, want int) {
+func (b stripeBucket) shardCounts(members []cluster.PeerID) (have, want int) {
 	for _, p := range b.peers {
 		if isMember(members, p) {
 			have++
@@ -246,7 +246,7 @@ func (b stripeCountByPeerSet) shardCounts(members []cluster.PeerID) (have, want 
 }
 
 // shardsSize returns the size of n shards of each stripe.
-func (b stripeCountByPeerSet) shardsSize(n int) DataAmount {
+func (b stripeBucket) shardsSize(n int) DataAmount {
 	return DataAmount{Extents: b.stripes * uint64(n), Blocks: b.blocks * uint64(n)}
 }
 
@@ -258,12 +258,12 @@ func stripeBucketKey(s *Stripe) []byte {
 	return b
 }
 
-func eachStripeBucket(r stateReader, fn func(stripeCountByPeerSet)) error {
+func eachStripeBucket(r stateReader, fn func(stripeBucket)) error {
 	return scan(r, keyPrefix('j'), nil, func(k, v []byte) (more bool, err error) {
 		d := wire.NewReader(v)
 		g, peers := splitBucketKey(k)
 		n := min(len(peers), int(g.Data)+int(g.Parity))
-		fn(stripeCountByPeerSet{
+		fn(stripeBucket{
 			data:    g.Data,
 			parity:  g.Parity,
 			peers:   peers[:n:n],
@@ -309,9 +309,9 @@ func (v *StateView) fillStripePeers(m extent.Map) error {
 }
 
 // eachStripe continues a walk over all extents after the files' maps. It calls fn for the stripes after a place, at
-// most examine of them.
+// most scanLimit of them.
 func (v *StateView) eachStripe(
-	after ExtentScanCursor, examine int, fn func(Stripe),
+	after ExtentScanCursor, scanLimit int, fn func(Stripe),
 ) (next ExtentScanCursor, done bool, err error) {
 	next = after
 	done = true
@@ -323,8 +323,8 @@ func (v *StateView) eachStripe(
 		if id == after.Stripe {
 			return true, nil
 		}
-		examine--
-		if examine < 0 {
+		scanLimit--
+		if scanLimit < 0 {
 			done = false
 			return false, nil
 		}

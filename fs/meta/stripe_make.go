@@ -136,14 +136,14 @@ func checkPackedPieces(pieces []PackedPiece, room uint64) error {
 
 // loadUnchangedPiece returns the file and the record of a piece. The file is nil if the piece has changed, or may be
 // about to.
-func (a *opApplier) loadUnchangedPiece(p PackedPiece) (*loadedInode, storedFileExtent, error) {
+func (a *opApplier) loadUnchangedPiece(p PackedPiece) (*loadedInode, extentRecord, error) {
 	n, err := a.loadInode(p.Ino)
 	if err != nil || n == nil || n.Type != File || n.DelegatedTo != 0 {
-		return nil, storedFileExtent{}, err
+		return nil, extentRecord{}, err
 	}
 	truncations, err := loadTruncations(a.tx, &n.Inode)
 	if err != nil {
-		return nil, storedFileExtent{}, err
+		return nil, extentRecord{}, err
 	}
 
 	old := extent.Extent{Off: p.Off, Span: p.Span, Tail: p.Tail}
@@ -179,7 +179,7 @@ func (a *opApplier) movePieceToStripe(s *loadedStripe, p PackedPiece, uncoveredF
 		return err
 	}
 
-	next := storedFileExtent{
+	next := extentRecord{
 		truncGen:  rec.truncGen,
 		bornAfter: rec.bornAfter,
 		goal:      placement.RedundancyGoal{Copies: n.Layout.Replicas()},

@@ -88,10 +88,10 @@ func (a *opApplier) markCommitsDurable(op MarkCommitsDurable) (Result, error) {
 			more = true
 			return false, nil
 		}
-		w, err := decodeUnsynced(k, v)
-		if err == nil && isSynced(w, syncedByPeer, op.Absent, members) {
-			synced = append(synced, w)
-			freed += 1 + len(w.peers) + len(w.replaced)
+		part, err := decodeUnsyncedPart(k, v)
+		if err == nil && isStable(part, syncedByPeer, op.Absent, members) {
+			synced = append(synced, part)
+			freed += 1 + len(part.peers) + len(part.replaced)
 		}
 		return true, err
 	})
@@ -140,8 +140,8 @@ func (v *StateView) WouldSettle(op MarkCommitsDurable) (settles bool, err error)
 		if examined > stableReadMax {
 			return false, nil
 		}
-		w, err := decodeUnsynced(k, b)
-		settles = err == nil && isSynced(w, syncedByPeer, op.Absent, members)
+		part, err := decodeUnsyncedPart(k, b)
+		settles = err == nil && isStable(part, syncedByPeer, op.Absent, members)
 		return !settles, err
 	})
 	if err != nil || settles {
@@ -161,9 +161,9 @@ func (o MarkCommitsDurable) syncedIndexByPeer() map[cluster.PeerID]uint64 {
 	return marks
 }
 
-// isSynced reports whether the data of a commit survives a power cut. Every peer with a replica must have synced it, or
+// isStable reports whether the data of a commit survives a power cut. Every peer with a replica must have synced it, or
 // not be waited for, and at least one must have synced. If no peer is a member any more, there is nothing to wait for.
-func isSynced(
+func isStable(
 	commit unsyncedCommitPart, syncedByPeer map[cluster.PeerID]uint64, absent, members []cluster.PeerID,
 ) bool {
 	synced := false
@@ -193,7 +193,7 @@ func (a *opApplier) freeReplacedPieces(commit unsyncedCommitPart, byteBudget int
 		commit.replaced = commit.replaced[1:]
 	}
 
-	key := unsyncedKey(commit.index, commit.op, commit.part)
+	key := unsyncedKey(commit.index, commit.op, commit.number)
 	if complete = len(commit.replaced) == 0; complete {
 		err = a.tx.Delete(key)
 	} else {

@@ -10,11 +10,11 @@ import (
 )
 
 // unsyncedCommitPart is a stored record of an unsynced commit. If the commit replaced many pieces, it has several
-// records, numbered by part.
+// records, which are numbered.
 type unsyncedCommitPart struct {
 	index    uint64
 	op       uint32
-	part     uint16
+	number   uint16
 	ino      Ino
 	peers    []cluster.PeerID // peers with replicas of the committed extents
 	replaced []FreedSpan
@@ -23,7 +23,7 @@ type unsyncedCommitPart struct {
 // replacedMax is the most replaced pieces in one part: 64 KiB per value.
 const replacedMax = 512
 
-func (a *opApplier) putUnsynced(ino Ino, commit unsyncedAppend, replaced []FreedSpan) error {
+func (a *opApplier) putUnsynced(ino Ino, commit unsyncedCommit, replaced []FreedSpan) error {
 	if len(commit.peers) > peersMax {
 		return fault.New("commit", fault.TooBig, "%d peers", len(commit.peers))
 	}
@@ -37,18 +37,18 @@ func (a *opApplier) putUnsynced(ino Ino, commit unsyncedAppend, replaced []Freed
 	for {
 		record.replaced = replaced
 		if b := record.encode(); len(b) <= 60<<10 {
-			return a.tx.Set(unsyncedKey(record.index, record.op, record.part), b)
+			return a.tx.Set(unsyncedKey(record.index, record.op, record.number), b)
 		}
 
 		record.replaced = replaced[:min(replacedMax, (len(replaced)+1)/2)]
 		if len(record.encode()) > 60<<10 {
 			record.replaced = record.replaced[:min(len(record.replaced), 32)]
 		}
-		if err := a.tx.Set(unsyncedKey(record.index, record.op, record.part), record.encode()); err != nil {
+		if err := a.tx.Set(unsyncedKey(record.index, record.op, record.number), record.encode()); err != nil {
 			return err
 		}
 		replaced = replaced[len(record.replaced):]
-		record.part++
+		record.number++
 	}
 }
 
@@ -58,11 +58,11 @@ const (
 	sharedPiece             // its blocks are counted
 )
 
-func (w unsyncedCommitPart) encode() []byte {
-	b := appendPeers(wire.AppendUint(nil, uint64(w.ino)), w.peers)
-	b = wire.AppendUint(b, uint64(len(w.replaced)))
+func (part unsyncedCommitPart) encode() []byte {
+	b := appendPeers(wire.AppendUint(nil, uint64(part.ino)), part.peers)
+	b = wire.AppendUint(b, uint64(len(part.replaced)))
 	var last []cluster.PeerID
-	for i, f := range w.replaced {
+	for i, f := range part.replaced {
 		same := i > 0 && slices.Equal(last, f.Peers)
 		flags := byte(0)
 		if same {
@@ -80,33 +80,33 @@ func (w unsyncedCommitPart) encode() []byte {
 	return b
 }
 
-func decodeUnsynced(k, v []byte) (unsyncedCommitPart, error) {
+func decodeUnsyncedPart(k, v []byte) (unsyncedCommitPart, error) {
 	if len(k) != 16 {
 		return unsyncedCommitPart{}, wrapCorrupt("unsynced commit", fault.New("key", fault.Invalid, "%x", k))
 	}
 
 	d := wire.NewReader(v)
-	w := unsyncedCommitPart{
-		index: uint64At(k, 2),
-		op:    binary.BigEndian.Uint32(k[10:]),
-		part:  binary.BigEndian.Uint16(k[14:]),
+	part := unsyncedCommitPart{
+		index:  uint64At(k, 2),
+		op:     binary.BigEndian.Uint32(k[10:]),
+		number: binary.BigEndian.Uint16(k[14:]),
 	}
-	w.ino = Ino(d.Uint())
-	w.peers = readPeers(d, peersMax)
+	part.ino = Ino(d.Uint())
+	part.peers = readPeers(d, peersMax)
 	var last []cluster.PeerID
 	for range d.Count(1 << 16) {
 		flags := d.Byte()
 		if d.Err() == nil && flags > samePeers|sharedPiece {
-			return w, wrapCorrupt("unsynced commit", fault.New("replaced piece", fault.Invalid, "%d", flags))
+			return part, wrapCorrupt("unsynced commit", fault.New("replaced piece", fault.Invalid, "%d", flags))
 		}
 		f := FreedSpan{Span: readSpan(d), Peers: last, shared: flags&sharedPiece != 0}
 		if flags&samePeers == 0 {
 			f.Peers = readPeers(d, peersMax)
 		}
 		last = f.Peers
-		w.replaced = append(w.replaced, f)
+		part.replaced = append(part.replaced, f)
 	}
-	return w, wrapCorrupt("unsynced commit", d.Done())
+	return part, wrapCorrupt("unsynced commit", d.Done())
 }
 
 // firstKeys returns up to DropMax keys with a prefix while they satisfy ok, and whether there are more.

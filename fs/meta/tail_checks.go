@@ -27,17 +27,17 @@ type PowerCutTailCheck struct {
 }
 
 // covers reports whether rec, from the map of the file or shadow "in", is one of the checked pieces.
-func (c PowerCutTailCheck) covers(in Ino, rec storedFileExtent) bool {
+func (c PowerCutTailCheck) covers(in Ino, rec extentRecord) bool {
 	return (in.IsShadow() || !c.fsynced) && c.isInRange(rec) && rec.bornAfter >= c.minBornAfter &&
 		bytes.Compare(rec.Span.Extent[:], c.newestExtent[:]) <= 0
 }
 
-func (c PowerCutTailCheck) isInRange(rec storedFileExtent) bool {
+func (c PowerCutTailCheck) isInRange(rec extentRecord) bool {
 	return c.from <= rec.Off && rec.Off < c.to && rec.Inline == "" && !rec.striped() && !rec.isFarOnly()
 }
 
-// CanCut reports whether the file st has a lost end, and has not changed since.
-func (c PowerCutTailCheck) CanCut(st Inode) bool {
+// CanTruncate reports whether the file st has a lost end, and has not changed since.
+func (c PowerCutTailCheck) CanTruncate(st Inode) bool {
 	return c.DataGen == st.DataGen && c.Lost < st.Size && !c.fsynced
 }
 
@@ -125,7 +125,7 @@ func (checks PowerCutTailChecks) nextCheck(r stateReader, n *Inode) (PowerCutTai
 		to:           n.Size,
 		minBornAfter: math.MaxUint64,
 	}
-	unsyncedCommits, err := unsyncedEnd(r, n, DropMax)
+	unsyncedCommits, err := unsyncedTail(r, n, DropMax)
 	if err != nil || len(checks) == tailChecksMax {
 		return c, err
 	}
@@ -137,9 +137,9 @@ func (checks PowerCutTailChecks) nextCheck(r stateReader, n *Inode) (PowerCutTai
 		}
 	}
 
-	w := newSnapshotAwareReader(r)
-	err = w.eachLiveRecord(n, c.from, c.to, func(rec extentRecordWithOwner) bool {
-		if id := rec.Span.Extent; c.isInRange(rec.storedFileExtent) {
+	reader := newSnapshotAwareReader(r)
+	err = reader.eachLiveRecord(n, c.from, c.to, func(rec extentRecordWithOwner) bool {
+		if id := rec.Span.Extent; c.isInRange(rec.extentRecord) {
 			c.minBornAfter = min(c.minBornAfter, rec.bornAfter)
 			if bytes.Compare(id[:], c.newestExtent[:]) > 0 {
 				c.newestExtent = id
@@ -190,7 +190,7 @@ func (v *StateView) CheckedPieces(
 		}
 
 		truncations, err := loadTruncations(v.r, &n)
-		err = cmp.Or(err, scanRecords(v.r, &n, c.from, func(rec storedFileExtent) bool {
+		err = cmp.Or(err, scanRecords(v.r, &n, c.from, func(rec extentRecord) bool {
 			if truncations.isDoomed(rec) {
 				more = true
 			} else if c.covers(ownerIno, rec) {

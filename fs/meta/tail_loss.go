@@ -34,7 +34,7 @@ func (a *opApplier) checkWriterGone(n *loadedInode, c *PowerCutTailCheck) error 
 func (a *opApplier) markLoss(n *loadedInode, c *PowerCutTailCheck) error {
 	a.setWriteTimes(n, n.Mtime, Time(a.proposal.Time))
 	a.setDataTime(n, Time(a.proposal.Time))
-	n.Writer = CutWriter(c.Writer)
+	n.Writer = LostTailWriter(c.Writer)
 	n.lastChangers.acquirer = 0
 	n.Loss = FileStampAfterTailLoss{n.Writer, n.DataGen}
 	return a.setLossStatus(&n.Inode, lossOpen)
@@ -49,12 +49,12 @@ func readTailLossStamp(d *wire.Reader) FileStampAfterTailLoss {
 	return FileStampAfterTailLoss{d.Uint(), d.Uint()}
 }
 
-// CutWriter returns the Writer that TruncateLostFileTail gives to a file of this session. Every mount takes it for
+// LostTailWriter returns the Writer that TruncateLostFileTail gives to a file of this session. Every mount takes it for
 // another session, but the writer can recognize its loss.
-func CutWriter(session uint64) uint64 { return math.MaxUint32<<32 | session }
+func LostTailWriter(session uint64) uint64 { return math.MaxUint32<<32 | session }
 
-// HasLostEnd reports whether the last change of the file's bytes was a TruncateLostFileTail or a PunchLostFileTail.
-func (n *Inode) HasLostEnd() bool { return n.Writer == CutWriter(n.Writer) }
+// HasLostTail reports whether the last change of the file's bytes was a TruncateLostFileTail or a PunchLostFileTail.
+func (n *Inode) HasLostTail() bool { return n.Writer == LostTailWriter(n.Writer) }
 
 // WriterEnded reports whether the session that wrote the pieces of c has ended. Until then its programs may count on
 // the bytes, and must get an error instead of a shorter file.

@@ -36,10 +36,10 @@ func (a *opApplier) recordFsync(op RecordFsync) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	appends = slices.DeleteFunc(appends, func(g unsyncedAppend) bool { return g.from >= op.Size })
-	for _, g := range appends[:min(len(appends), DropMax)] {
-		g.from = op.Size
-		if err := a.tx.Set(g.key, g.encode()); err != nil {
+	appends = slices.DeleteFunc(appends, func(commit unsyncedCommit) bool { return commit.from >= op.Size })
+	for _, commit := range appends[:min(len(appends), DropMax)] {
+		commit.from = op.Size
+		if err := a.tx.Set(commit.key, commit.encode()); err != nil {
 			return Result{}, err
 		}
 	}

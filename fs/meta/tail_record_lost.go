@@ -11,7 +11,7 @@ import (
 )
 
 // A file that has lost its end looks sound. So since level.OnlyCopy it has a key, which says whether people have dealt
-// with the loss. An older loss shows only in Inode.HasLostEnd, until a RecordLostFileTails gives it a key.
+// with the loss. An older loss shows only in Inode.HasLostTail, until a RecordLostFileTails gives it a key.
 
 // The values of the key.
 const (
@@ -19,7 +19,7 @@ const (
 	lossSettled = "s" // the file was rewritten, or the loss accepted
 )
 
-func lostEndKey(i Ino) []byte { return appendUint64(keyPrefix('c'), uint64(i)) }
+func lostTailKey(i Ino) []byte { return appendUint64(keyPrefix('c'), uint64(i)) }
 
 // RecordLostFileTails lists files that have lost their ends before level.OnlyCopy, or accepts losses. It skips other
 // files.
@@ -66,8 +66,8 @@ func hasOpenLoss(r stateReader, ino Ino) (Inode, bool, error) {
 	if err != nil || !found {
 		return n, false, err
 	}
-	value, listed, err := r.Get(lostEndKey(ino))
-	return n, string(value) == lossOpen || (!listed && n.HasLostEnd()), err
+	value, listed, err := r.Get(lostTailKey(ino))
+	return n, string(value) == lossOpen || (!listed && n.HasLostTail()), err
 }
 
 // setLossStatus sets the key of a file that has ever lost its end. The value "" deletes it.
@@ -79,9 +79,9 @@ func (a *opApplier) setLossStatus(n *Inode, value string) error {
 		return err
 	}
 	if value == "" {
-		return a.tx.Delete(lostEndKey(n.Ino))
+		return a.tx.Delete(lostTailKey(n.Ino))
 	}
-	return a.tx.Set(lostEndKey(n.Ino), []byte(value))
+	return a.tx.Set(lostTailKey(n.Ino), []byte(value))
 }
 
 // settleLossIf settles the loss of a file if all its bytes are replaced. Appends and patches bring nothing back.
@@ -105,7 +105,7 @@ func coverAll(list []extent.Extent, size int64) bool {
 // key it finds only the given ones.
 func (v *StateView) FilesWithLostTail(unlisted []Ino) (files []Inode, _ error) {
 	inos := slices.Clone(unlisted)
-	err := v.r.Scan(keyPrefix('c'), lostEndKey(0), func(k, value []byte) bool {
+	err := v.r.Scan(keyPrefix('c'), lostTailKey(0), func(k, value []byte) bool {
 		if string(value) == lossOpen {
 			inos = append(inos, Ino(uint64At(k, 2)))
 		}
@@ -132,7 +132,7 @@ func (v *StateView) UnlistedLostTails(after Ino, limit int) (found []Ino, next I
 			return false, nil
 		}
 		n, err := decodeInode(ino, b)
-		if n.HasLostEnd() {
+		if n.HasLostTail() {
 			found = append(found, ino)
 		}
 		limit--
@@ -143,7 +143,7 @@ func (v *StateView) UnlistedLostTails(after Ino, limit int) (found []Ino, next I
 	})
 
 	found = slices.DeleteFunc(found, func(ino Ino) bool {
-		_, listed, readErr := v.r.Get(lostEndKey(ino))
+		_, listed, readErr := v.r.Get(lostTailKey(ino))
 		err = cmp.Or(err, readErr)
 		return listed
 	})

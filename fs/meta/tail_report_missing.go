@@ -106,26 +106,26 @@ func (a *opApplier) loadOrBeginTailCheck(ino Ino, dataGen uint64) (PowerCutTailC
 // peer.
 func (a *opApplier) loadCheckedPiece(
 	file Ino, c *PowerCutTailCheck, m InodeExtentPair, holder cluster.PeerID,
-) (*loadedInode, storedFileExtent, error) {
+) (*loadedInode, extentRecord, error) {
 	errChanged := fault.New("report", fault.Conflict, "inode %d changed at %d", m.Ino, m.Extent.Off)
 	n, err := a.loadInode(m.Ino)
 	if err != nil || n == nil || (n.Ino != file && !(n.Ino.IsShadow() && n.Parent == file)) {
-		return nil, storedFileExtent{}, cmp.Or[error](err, errChanged)
+		return nil, extentRecord{}, cmp.Or[error](err, errChanged)
 	}
 
 	truncations, err := loadTruncations(a.tx, &n.Inode)
 	if err != nil {
-		return nil, storedFileExtent{}, err
+		return nil, extentRecord{}, err
 	}
 	rec, found, err := a.loadRecord(n.Ino, m.Extent.End())
 	if !found || rec.Span != m.Extent.Span || truncations.isDoomed(rec) || !c.covers(n.Ino, rec) ||
 		!slices.Contains(rec.Location.Peers, holder) {
-		return nil, storedFileExtent{}, cmp.Or[error](err, errChanged)
+		return nil, extentRecord{}, cmp.Or[error](err, errChanged)
 	}
 	return n, rec, nil
 }
 
 // dropLostPiece makes a hole of a lost piece, also in the snapshots that see it.
-func (a *opApplier) dropLostPiece(n *loadedInode, rec storedFileExtent) error {
+func (a *opApplier) dropLostPiece(n *loadedInode, rec extentRecord) error {
 	return cmp.Or(a.dropRecord(n, rec), a.freeBlocks(rec.toFreedSpan()))
 }

@@ -35,7 +35,7 @@ func (a *opApplier) truncateLostFileTail(op TruncateLostFileTail) error {
 	if err := a.checkWriterGone(n, check); err != nil {
 		return err
 	}
-	if !check.CanCut(n.Inode) {
+	if !check.CanTruncate(n.Inode) {
 		return fault.New("cut", fault.Conflict, "inode %d has no lost end", n.Ino)
 	}
 

@@ -13,51 +13,51 @@ import (
 // that end, and a truncation makes the file whole again (tail_truncate_lost.go). This file keeps track of where the end
 // begins.
 
-// unsyncedAppend is the entry of an unsynced commit by inode. The commit has added [from, to) to the file, and no fsync
+// unsyncedCommit is the entry of an unsynced commit by inode. The commit has added [from, to) to the file, and no fsync
 // has covered that range. It is empty for other commits.
-type unsyncedAppend struct {
+type unsyncedCommit struct {
 	key      []byte
 	peers    []cluster.PeerID
 	from, to int64
 }
 
 // index returns the log index of the commit.
-func (g unsyncedAppend) index() uint64 { return uint64At(g.key, 10) }
+func (commit unsyncedCommit) index() uint64 { return uint64At(commit.key, 10) }
 
-func (g unsyncedAppend) encode() []byte {
-	b := appendPeers(nil, g.peers)
-	if g.from < g.to { // since level.Programs
-		b = wire.AppendInt(wire.AppendInt(b, g.from), g.to)
+func (commit unsyncedCommit) encode() []byte {
+	b := appendPeers(nil, commit.peers)
+	if commit.from < commit.to { // since level.Programs
+		b = wire.AppendInt(wire.AppendInt(b, commit.from), commit.to)
 	}
 	return b
 }
 
-func decodeUnsyncedAppend(b []byte) (unsyncedAppend, error) {
+func decodeUnsyncedCommit(b []byte) (unsyncedCommit, error) {
 	d := wire.NewReader(b)
-	g := unsyncedAppend{peers: readPeers(d, peersMax)}
+	commit := unsyncedCommit{peers: readPeers(d, peersMax)}
 	if d.Fields().More(false) {
-		g.from = d.Int()
-		g.to = d.Int()
+		commit.from = d.Int()
+		commit.to = d.Int()
 	}
-	return g, wrapCorrupt("unsynced commit", d.Done())
+	return commit, wrapCorrupt("unsynced commit", d.Done())
 }
 
 // unsyncedAppendsOf returns the entries of a file that have a range, oldest first.
-func unsyncedAppendsOf(r stateReader, ino Ino) (list []unsyncedAppend, err error) {
+func unsyncedAppendsOf(r stateReader, ino Ino) (list []unsyncedCommit, err error) {
 	err = scan(r, unsyncedPrefix(ino), nil, func(k, b []byte) (more bool, err error) {
-		g, err := decodeUnsyncedAppend(b)
-		if g.from < g.to {
-			g.key = slices.Clone(k)
-			list = append(list, g)
+		commit, err := decodeUnsyncedCommit(b)
+		if commit.from < commit.to {
+			commit.key = slices.Clone(k)
+			list = append(list, commit)
 		}
 		return true, err
 	})
 	return list, err
 }
 
-// unsyncedEnd returns up to limit entries, newest first, that together have added all pieces from some offset on. Bytes
-// that a stable commit has added, and all before them, are never part of the unsynced end.
-func unsyncedEnd(r stateReader, n *Inode, limit int) (end []unsyncedAppend, err error) {
+// unsyncedTail returns up to limit entries, newest first, that together have added all pieces from some offset on.
+// Bytes that a stable commit has added, and all before them, are never part of the unsynced end.
+func unsyncedTail(r stateReader, n *Inode, limit int) (end []unsyncedCommit, err error) {
 	appends, err := unsyncedAppendsOf(r, n.Ino)
 	if err != nil || len(appends) == 0 {
 		return nil, err
@@ -69,7 +69,7 @@ func unsyncedEnd(r stateReader, n *Inode, limit int) (end []unsyncedAppend, err 
 	for _, commit := range slices.Backward(appends) {
 		// A live record between two of these commits is from a stable one, so the unsynced end begins after it.
 		if gap := extent.Ceil(commit.to); err == nil && gap < from {
-			err = scanRecords(r, n, gap, func(rec storedFileExtent) bool {
+			err = scanRecords(r, n, gap, func(rec extentRecord) bool {
 				interrupted = rec.Off < from && !truncations.isDoomed(rec)
 				return rec.Off < from && !interrupted
 			})
@@ -83,21 +83,21 @@ func unsyncedEnd(r stateReader, n *Inode, limit int) (end []unsyncedAppend, err 
 	return end, err
 }
 
-// extendMax limits the writes of extendUnsyncedEnd. It is part of the format.
+// extendMax limits the writes of extendUnsyncedTail. It is part of the format.
 const extendMax = 32
 
-// extendUnsyncedEnd lets the unsynced end of n include the bytes that op is about to put behind it, or into its holes.
+// extendUnsyncedTail lets the unsynced end of n include the bytes that op is about to put behind it, or into its holes.
 // The mount has synced them, for example because they begin inside a block. But they go if earlier bytes are lost.
-func (a *opApplier) extendUnsyncedEnd(n *loadedInode, op Commit) error {
+func (a *opApplier) extendUnsyncedTail(n *loadedInode, op Commit) error {
 	onlyReplaces := op.End <= n.Size && int64(n.Blocks)*blockstore.Size >= n.Size
 	if op.Grows || onlyReplaces || n.Size == 0 || len(op.Extents) == 0 {
 		return nil
 	}
-	tailCommits, err := unsyncedEnd(a.tx, &n.Inode, extendMax)
-	for _, g := range tailCommits {
-		if size := max(n.Size, op.End); err == nil && g.to < size {
-			g.to = size
-			err = a.tx.Set(g.key, g.encode())
+	tailCommits, err := unsyncedTail(a.tx, &n.Inode, extendMax)
+	for _, commit := range tailCommits {
+		if size := max(n.Size, op.End); err == nil && commit.to < size {
+			commit.to = size
+			err = a.tx.Set(commit.key, commit.encode())
 		}
 	}
 	return err
@@ -107,19 +107,19 @@ func (a *opApplier) extendUnsyncedEnd(n *loadedInode, op Commit) error {
 type FileTailDurability uint8
 
 const (
-	EndFirm     FileTailDurability = iota // no
-	EndUnsynced                           // yes, until a RecordFsync
-	EndSuspect                            // likewise, and some bytes may be lost already: there is a PowerCutTailCheck
+	TailFirm     FileTailDurability = iota // no
+	TailUnsynced                           // yes, until a RecordFsync
+	TailSuspect                            // likewise, and some bytes may be lost already: there is a PowerCutTailCheck
 )
 
-// EndState implements View.
-func (v *StateView) EndState(st Inode) (FileTailDurability, error) {
+// TailDurability implements View.
+func (v *StateView) TailDurability(st Inode) (FileTailDurability, error) {
 	if checked, err := v.isCheckingTail(st); err != nil || checked {
-		return EndSuspect, err
+		return TailSuspect, err
 	}
 	appends, err := unsyncedAppendsOf(v.r, st.Ino)
-	if slices.ContainsFunc(appends, func(g unsyncedAppend) bool { return g.from < st.Size }) {
-		return EndUnsynced, err
+	if slices.ContainsFunc(appends, func(commit unsyncedCommit) bool { return commit.from < st.Size }) {
+		return TailUnsynced, err
 	}
-	return EndFirm, err
+	return TailFirm, err
 }

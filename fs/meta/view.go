@@ -220,7 +220,7 @@ func (v *StateView) Blocks(st Inode) (uint64, error) {
 
 	blocks := uint64(0)
 	budget := blocksScanMax
-	err = scanRecords(v.r, &st, 0, func(rec storedFileExtent) bool {
+	err = scanRecords(v.r, &st, 0, func(rec extentRecord) bool {
 		budget--
 		if budget >= 0 && !truncations.isDoomed(rec) {
 			blocks += uint64(rec.Span.Count)
@@ -263,6 +263,6 @@ func (v *StateView) ExtentCount(ino Ino) (n uint64, err error) {
 }
 
 func (v *StateView) Usage() (Usage, error) {
-	t, err := readCounters(v.r)
-	return Usage{Inodes: t.inodes, Blocks: t.blocks, Extents: t.extents}, err
+	counters, err := readCounters(v.r)
+	return Usage{Inodes: counters.inodes, Blocks: counters.blocks, Extents: counters.extents}, err
 }

@@ -34,7 +34,7 @@ func (v *StateView) eachMapOf(
 	var n *Inode
 	var truncations pendingTruncations
 
-	visit := func(rec storedFileExtent) error {
+	visit := func(rec extentRecord) error {
 		if rec.Off >= n.Size || truncations.isDoomed(rec) || (n.Ino.IsShadow() && rec.isFarOnly()) {
 			return nil
 		}

@@ -21,7 +21,7 @@ func (v *StateView) IsOrphan(ino Ino) (bool, error) {
 // TrimPending returns, in order, up to limit inodes after the given one with records left by a truncation.
 func (v *StateView) TrimPending(after Ino, limit int) (list []Ino, err error) {
 	last := Ino(0)
-	err = v.r.Scan(keyPrefix('t'), cutPrefix(after+1), func(k, _ []byte) bool {
+	err = v.r.Scan(keyPrefix('t'), truncationPrefix(after+1), func(k, _ []byte) bool {
 		if ino := Ino(uint64At(k, 2)); ino != last {
 			if len(list) >= limit {
 				return false
@@ -75,8 +75,8 @@ func (v *StateView) scanInos(prefix, from []byte, off, limit int) (list []Ino, e
 // them, too.
 func (v *StateView) Unsynced(ino Ino) (peers []cluster.PeerID, err error) {
 	err = scan(v.r, unsyncedPrefix(ino), nil, func(_, b []byte) (more bool, err error) {
-		g, err := decodeUnsyncedAppend(b)
-		peers = append(peers, g.peers...)
+		commit, err := decodeUnsyncedCommit(b)
+		peers = append(peers, commit.peers...)
 		return true, err
 	})
 	return sortPeers(peers), err
@@ -100,8 +100,8 @@ func (v *StateView) Replaced(ino Ino) (map[blockstore.ID]bool, error) {
 			return nil, err
 		}
 		err = scan(v.r, c, nil, func(k, b []byte) (more bool, err error) {
-			w, err := decodeUnsynced(k, b)
-			for _, f := range w.replaced {
+			part, err := decodeUnsyncedPart(k, b)
+			for _, f := range part.replaced {
 				list[f.Span.Extent] = true
 			}
 			return true, err

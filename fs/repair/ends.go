@@ -150,7 +150,7 @@ func (c *LostFileTailChecker) firstReports(ctx context.Context, f fileUnderTailC
 // nextOps returns the ops of the first check that this peer can advance.
 func (c *LostFileTailChecker) nextOps(ctx context.Context, f fileUnderTailCheck) ([]meta.Op, error) {
 	for _, check := range f.checks {
-		if check.CanCut(f.inode) {
+		if check.CanTruncate(f.inode) {
 			if ended, err := f.view.WriterEnded(check); err != nil || ended {
 				return []meta.Op{meta.TruncateLostFileTail{Ino: f.inode.Ino}}, err
 			}

@@ -122,7 +122,7 @@ func confirmStored(
 	ctx context.Context, propose func(context.Context, meta.Op) (meta.Result, error), p cluster.PeerID,
 	ids []blockstore.ID,
 ) error {
-	for batch := range slices.Chunk(ids, meta.ConfirmStoredMax) {
+	for batch := range slices.Chunk(ids, meta.ConfirmLoggedMax) {
 		if _, err := propose(ctx, meta.ConfirmLoggedExtents{Peer: p, Extents: batch}); err != nil {
 			return err
 		}

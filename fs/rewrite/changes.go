@@ -40,7 +40,7 @@ func (t *DirtyFileTracker) Applied(e state.AppliedEntry) {
 	for _, k := range e.Keys {
 		if ino, is := meta.InodeOfKey(k); is {
 			t.dirtyFiles.Add(ino)
-		} else if meta.IsShareKey(k) {
+		} else if meta.IsRefCountsKey(k) {
 			t.shareChanges.Add(1)
 		}
 	}

@@ -191,7 +191,7 @@ func (c *conversionRun) convertFound(ctx context.Context, found meta.RelayoutSca
 	c.result.Young = c.result.Young || found.Young
 	c.result.Plain = c.result.Plain || found.Plain
 
-	for spots := range slices.Chunk(found.Recount, meta.ListMax) {
+	for spots := range slices.Chunk(found.WrongGoals, meta.ListMax) {
 		if _, err := c.Rewriter.repairOpts.Propose(ctx, meta.UpdateReplicaGoals{Spots: spots}); err != nil {
 			return err
 		}

@@ -20,7 +20,7 @@ const (
 // FollowMoves passes the layouts of moved directories on to their entries, and those of moved files to their extents.
 // Repair then makes the copies.
 func (rw *Rewriter) FollowMoves(ctx context.Context) error {
-	for _, stage := range []meta.PostRenameWorkQueue{meta.MovedDirs, meta.MovedFiles} {
+	for _, stage := range []meta.MoveStage{meta.MovedDirs, meta.MovedFiles} {
 		for {
 			list, err := rw.listMoved(stage, 0)
 			if err == nil {
@@ -60,7 +60,7 @@ func (rw *Rewriter) ConvertMoved(ctx context.Context, rate int64) (lastErr error
 	}
 }
 
-func (rw *Rewriter) listMoved(stage meta.PostRenameWorkQueue, after meta.Ino) ([]meta.Ino, error) {
+func (rw *Rewriter) listMoved(stage meta.MoveStage, after meta.Ino) ([]meta.Ino, error) {
 	v, err := rw.repairOpts.View()
 	if err != nil {
 		return nil, err

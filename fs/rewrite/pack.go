@@ -46,7 +46,7 @@ func peersKey(peers []cluster.PeerID) string {
 
 // collectSmallPieces collects the small pieces that were found in a view, and makes the packs that are full.
 func (c *conversionRun) collectSmallPieces(ctx context.Context, found meta.RelayoutScanResult) error {
-	c.result.Unripe = c.result.Unripe || found.Unripe
+	c.result.Unripe = c.result.Unripe || found.YoungSmall
 	checker := placement.RedundancyCheckerFor(c.Rewriter.repairOpts.Members())
 	for _, s := range found.Small {
 		peers := s.Extent.Location.Peers

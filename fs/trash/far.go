@@ -26,7 +26,7 @@ func costlyFarState(v *meta.StateView) (uint64, error) {
 	if err != nil || number == 0 {
 		return 0, err
 	}
-	if held, err := v.HeldWith(nil, nil); err != nil || held == 0 {
+	if held, err := v.BytesHeldWith(nil, nil); err != nil || held == 0 {
 		return 0, err
 	}
 	return number, nil

@@ -42,7 +42,7 @@ func (c *evictionChooser) afterCompaction(ctx context.Context, f *meta.FreeingFo
 		}
 		o.freed[p.ID] = bytes
 		for i, span := range spans {
-			f.MarkIdle(span.Extent, p.ID, useful != nil && !useful[i])
+			f.SetFreesNoSpace(span.Extent, p.ID, useful != nil && !useful[i])
 		}
 	}
 	return o

@@ -112,5 +112,5 @@ func (o *evictionOrder) freedBy(ctx context.Context, snapshots []meta.Snapshot) 
 	for _, e := range o.priorityEntries {
 		files[e.ino] = true
 	}
-	return o.view.HeldWith(snapshots, files)
+	return o.view.BytesHeldWith(snapshots, files)
 }

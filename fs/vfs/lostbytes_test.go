@@ -53,7 +53,7 @@ func loggedInode(t *testing.T, d *fstest.Drive, ino meta.Ino) (meta.Inode, meta.
 	defer v.Close()
 	st, err := v.Stat(ino)
 	must(t, err)
-	end, err := v.EndState(st)
+	end, err := v.TailDurability(st)
 	must(t, err)
 	return st, end
 }
@@ -76,7 +76,7 @@ func TestFsyncMakesAnUnsyncedEndDurable(t *testing.T) {
 	ino, h := createUnsynced(t, d, "f", "bytes")
 	must(t, d.FS.Fsync(bg, h))
 	d.Blocks.CutPower()
-	if _, end := loggedInode(t, d, ino); end != meta.EndFirm || readContent(t, d.FS, ino) != "bytes" {
+	if _, end := loggedInode(t, d, ino); end != meta.TailFirm || readContent(t, d.FS, ino) != "bytes" {
 		t.Errorf("the end has the state %d", end)
 	}
 }

@@ -112,7 +112,7 @@ func (f *FS) syncCommitted(ctx context.Context, ino meta.Ino) error {
 	var peers []cluster.PeerID
 	err := f.awaitNewest(ctx, func(v meta.View) (err error) {
 		if st, err = v.Stat(ino); err == nil && st.Size > 0 {
-			if tailState, err = v.EndState(st); err == nil {
+			if tailState, err = v.TailDurability(st); err == nil {
 				peers, err = v.Unsynced(meta.LiveIno(ino))
 			}
 		}
@@ -128,12 +128,12 @@ func (f *FS) syncCommitted(ctx context.Context, ino meta.Ino) error {
 		}
 	}
 
-	if err == nil && (tailState != meta.EndFirm || (len(peers) > 0 && ino.InSnapshot())) {
+	if err == nil && (tailState != meta.TailFirm || (len(peers) > 0 && ino.InSnapshot())) {
 		err = f.verifyExtentsExist(ctx, st, failed)
 	}
 
 	// One op may do only a part of the work, so it is repeated while the result asks for more.
-	for r := (meta.Result{More: tailState != meta.EndFirm}); r.More && err == nil; {
+	for r := (meta.Result{More: tailState != meta.TailFirm}); r.More && err == nil; {
 		r, err = f.proposer.ApplyUnreleased(ctx, meta.RecordFsync{Ino: ino, Size: st.Size})
 	}
 
