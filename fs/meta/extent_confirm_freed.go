@@ -1,6 +1,9 @@
 package meta
 
 import (
+	"slices"
+
+	"dfs/blockstore"
 	"dfs/net/cluster"
 	"dfs/net/wire"
 )
@@ -32,4 +35,72 @@ func (a *opApplier) confirmFreed(op ConfirmFreed) (Result, error) {
 		return uint64At(k, 22) <= op.Index
 	})
 	return Result{More: more}, a.deleteAll(keys, err)
+}
+
+// freeSpan records that nothing names these blocks on these peers any more.
+func (a *opApplier) freeSpan(s blockstore.Span, peers []cluster.PeerID) {
+	if len(peers) == 0 {
+		return
+	}
+	if a.freedSpans == nil {
+		a.freedSpans = map[cluster.PeerID][]blockstore.Span{}
+	}
+
+	a.change.Freed = append(a.change.Freed, FreedSpan{Span: s, Peers: peers})
+	a.pendingBytes += len(peers) * spanBytes
+	for _, p := range peers {
+		list := a.freedSpans[p]
+
+		// Adjacent spans of one extent are joined, which keeps the stored list short.
+		if i := len(list) - 1; i >= 0 && list[i].Extent == s.Extent && list[i].First+list[i].Count == s.First {
+			list[i].Count += s.Count
+			continue
+		}
+		a.freedSpans[p] = append(list, s)
+	}
+}
+
+// spansMax is the most spans in one stored value: at most 26 bytes each, and 64 KiB per value.
+const spansMax = 1024
+
+// writeFreed records the blocks that each member's store must delete, until the member confirms that.
+func (a *opApplier) writeFreed() error {
+	if len(a.freedSpans) == 0 {
+		return nil
+	}
+	members, err := a.peersThatFree()
+	if err != nil {
+		return err
+	}
+
+	for p, list := range a.freedSpans {
+		if !isMember(members, p) {
+			continue
+		}
+		n := uint16(0)
+		for part := range slices.Chunk(list, spansMax) {
+			if err := a.tx.Set(freedKey(p, a.proposal.Index, a.proposal.Op, n), encodeSpans(part)); err != nil {
+				return err
+			}
+			n++
+		}
+	}
+	return nil
+}
+
+func encodeSpans(list []blockstore.Span) []byte {
+	b := wire.AppendUint(nil, uint64(len(list)))
+	for _, s := range list {
+		b = appendSpan(b, s)
+	}
+	return b
+}
+
+func decodeSpans(b []byte) ([]blockstore.Span, error) {
+	d := wire.NewReader(b)
+	var list []blockstore.Span
+	for range d.Count(spansMax) {
+		list = append(list, readSpan(d))
+	}
+	return list, wrapCorrupt("freed spans", d.Done())
 }

@@ -151,15 +151,6 @@ func (v *StateView) LoggedBlocks() (uint64, error) {
 	return c.loggedBlocks, err
 }
 
-// PeersThatFree returns the members that still follow the log for their stores: all but the lost ones.
-func (v *StateView) PeersThatFree() ([]cluster.PeerID, error) {
-	members, err := readMembers(v.r)
-	if err != nil {
-		return nil, err
-	}
-	return withDeadPeers(v.r, members)
-}
-
 // AllLogged returns the logged extents, oldest first.
 func (v *StateView) AllLogged() (list []LoggedExtentInfo, err error) {
 	if n, err := v.LoggedBlocks(); err != nil || n == 0 {

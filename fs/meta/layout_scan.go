@@ -244,34 +244,3 @@ func (sc *relayoutExtentScanner) noteFile() {
 		sc.found.Files = append(sc.found.Files, sc.file.Ino)
 	}
 }
-
-// refCount returns how many records name rec's blocks, itself included; 0 if they name different parts of them.
-func (v *StateView) refCount(rec extentRecord) (uint32, error) {
-	if !rec.shared {
-		return 1, nil
-	}
-
-	refs := uint32(0)
-	for i, p := range rec.holders() {
-		b, ok, err := v.r.Get(refCountsKey(rec.Span.Extent, p))
-		if err != nil || !ok {
-			return 0, err
-		}
-		counts, err := decodeRefCounts(b)
-		if err != nil {
-			return 0, err
-		}
-
-		for _, run := range counts {
-			if run.end <= rec.Span.First || run.first >= rec.Span.First+rec.Span.Count {
-				continue
-			}
-			if whole := run.first <= rec.Span.First && run.end >= rec.Span.First+rec.Span.Count; !whole ||
-				(i > 0 && run.refs != refs) {
-				return 0, nil
-			}
-			refs = run.refs
-		}
-	}
-	return refs, nil
-}

@@ -292,3 +292,27 @@ func (a *opApplier) updateHiddenFields(ino Ino, change func(*Inode)) error {
 func (n *Inode) storedBytes() int {
 	return inodeBytesApprox + len(n.Target) + len(n.inline) + len(n.Aside.Former.Name)
 }
+
+// firstKeys returns up to DropMax keys with a prefix while they satisfy ok, and whether there are more.
+func (a *opApplier) firstKeys(prefix, from []byte, ok func(k []byte) bool) (keys [][]byte, more bool, err error) {
+	err = a.tx.Scan(prefix, from, func(k, _ []byte) bool {
+		if !ok(k) {
+			return false
+		}
+		if more = len(keys) >= DropMax; more {
+			return false
+		}
+		keys = append(keys, slices.Clone(k))
+		return true
+	})
+	return keys, more, err
+}
+
+func (a *opApplier) deleteAll(keys [][]byte, err error) error {
+	for _, k := range keys {
+		if err == nil {
+			err = a.tx.Delete(k)
+		}
+	}
+	return err
+}

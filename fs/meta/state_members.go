@@ -98,3 +98,12 @@ func (a *opApplier) dropFreedOfNonMembers() error {
 		from = freedKey(next, ^uint64(0), ^uint32(0), ^uint16(0))
 	}
 }
+
+// PeersThatFree returns the members that still follow the log for their stores: all but the lost ones.
+func (v *StateView) PeersThatFree() ([]cluster.PeerID, error) {
+	members, err := readMembers(v.r)
+	if err != nil {
+		return nil, err
+	}
+	return withDeadPeers(v.r, members)
+}

@@ -209,12 +209,3 @@ func (a *opApplier) movePieceToStripe(s *loadedStripe, p PackedPiece, uncoveredF
 	}
 	return nil
 }
-
-// isUnsynced reports whether a file has unsynced commits.
-func isUnsynced(r stateReader, ino Ino) (unsynced bool, err error) {
-	err = r.Scan(unsyncedPrefix(ino), nil, func(_, _ []byte) bool {
-		unsynced = true
-		return false
-	})
-	return unsynced, err
-}

@@ -109,26 +109,11 @@ func decodeUnsyncedPart(k, v []byte) (unsyncedCommitPart, error) {
 	return part, wrapCorrupt("unsynced commit", d.Done())
 }
 
-// firstKeys returns up to DropMax keys with a prefix while they satisfy ok, and whether there are more.
-func (a *opApplier) firstKeys(prefix, from []byte, ok func(k []byte) bool) (keys [][]byte, more bool, err error) {
-	err = a.tx.Scan(prefix, from, func(k, _ []byte) bool {
-		if !ok(k) {
-			return false
-		}
-		if more = len(keys) >= DropMax; more {
-			return false
-		}
-		keys = append(keys, slices.Clone(k))
-		return true
+// isUnsynced reports whether a file has unsynced commits.
+func isUnsynced(r stateReader, ino Ino) (unsynced bool, err error) {
+	err = r.Scan(unsyncedPrefix(ino), nil, func(_, _ []byte) bool {
+		unsynced = true
+		return false
 	})
-	return keys, more, err
-}
-
-func (a *opApplier) deleteAll(keys [][]byte, err error) error {
-	for _, k := range keys {
-		if err == nil {
-			err = a.tx.Delete(k)
-		}
-	}
-	return err
+	return unsynced, err
 }
