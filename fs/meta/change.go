@@ -31,15 +31,16 @@ type Change struct {
 	Woken     []GrantedLockWait // waiting requests for locks that were granted
 	Members   bool              // the list of members, or the data about a member, changed
 	NewLayout bool              // an inode may have got another layout
-	Local     bool              // it touched only inodes delegated to Session
-	Batched   bool              // it is a Batch, whose mount has already shown its ops to programs
+	Local     bool              // the entry touched only inodes delegated to Session
+	Batched   bool              // the entry is a Batch, whose mount has already shown its ops to programs
 	// ShowsEarlier is set if an op of the entry failed, was repeated or changed nothing. The reply to such an op may
 	// reveal any earlier change. For example, fault.Exist reveals that a name was created.
 	ShowsEarlier bool
 
-	QuotaChanged []Ino // delegated inodes that count for another quota now
-	// For Try: UsesQuota says that the op uses room of a quota. OpsThatFit is the number of such ops for which the
-	// quotas had room, or 0 if ops of this type differ in size.
+	QuotaChanged []Ino // delegated inodes that now count for another quota
+	// UsesQuota says that the op takes room that a quota limits. OpsThatFit is the number of such ops, this one
+	// included, for which the quotas had room, or 0 if ops of this type differ in size. A mount reads both after
+	// Overlay.Try, to decide whether the op must go through the log.
 	UsesQuota  bool
 	OpsThatFit int64
 }
@@ -70,7 +71,7 @@ type FreedSpan struct {
 }
 
 // ChangeOf returns the effect of one log entry on the metadata as one Change. If the entry has ops of several sessions,
-// Session is 0 and all data counts as merged.
+// Session is 0 and every DataChange is Merged, so that all kernels drop their pages.
 func ChangeOf(e state.AppliedEntry) Change {
 	c := Change{Index: e.Index, ShowsEarlier: e.ShowsEarlier}
 	first := true
@@ -99,6 +100,7 @@ func ChangeOf(e state.AppliedEntry) Change {
 	return c
 }
 
+// merge adds the lists and the flags Members and NewLayout of o to c. The caller combines the other fields.
 func (c *Change) merge(o *Change) {
 	c.Attrs = append(c.Attrs, o.Attrs...)
 	c.Data = append(c.Data, o.Data...)
@@ -122,7 +124,7 @@ func (c *Change) merge(o *Change) {
 	c.NewLayout = c.NewLayout || o.NewLayout
 }
 
-// orNil returns the change for subscribers: nil if nothing changed.
+// orNil returns c as the state machine reports it: an untyped nil if nothing has changed.
 func (c *Change) orNil() any {
 	if len(c.Attrs)+len(c.Data)+len(c.Names)+len(c.Orphaned)+len(c.Gone)+len(c.Delegated)+len(c.Acquired)+
 		len(c.Ended)+len(c.Freed)+len(c.Added)+len(c.Locked)+len(c.QuotaChanged) == 0 && !c.Members {

@@ -6,14 +6,14 @@ import (
 	"dfs/fs/acl"
 )
 
-// FileChangeEvent is one change of a file as programs see it. Unlike Change.Names, events say what has happened. They
-// are not stored.
+// FileChangeEvent is one change of a file as programs see it. Change.Names only says which names have changed; an event
+// also says how, such as by a rename. Events are not stored.
 type FileChangeEvent struct {
 	Kind FileChangeKind
 	Type InodeType
 	Ino  Ino
-	From NameInDir // the name that it lost; Dir is 0 if there is none
-	To   NameInDir // the name that it got
+	From NameInDir // the name that the inode lost; Dir is 0 if there is none
+	To   NameInDir // the name that it got; likewise
 	Time Time      // by the clock of the peer that proposed the op
 	// Was is set if a directory was changed or lost its name. It has the owner, mode and ACL before the event.
 	Was *acl.FilePerms
@@ -32,7 +32,7 @@ const (
 	EventExchange
 )
 
-// addEvent lists an event of n.
+// addEvent adds an event of n to the op's Change. If a directory loses its name, the event keeps its rights in Was.
 func (a *opApplier) addEvent(kind FileChangeKind, n *loadedInode, from, to NameInDir) {
 	e := FileChangeEvent{Kind: kind, Type: n.Type, Ino: n.Ino, From: from, To: to, Time: Time(a.proposal.Time)}
 	if to.Dir == 0 && from.Dir != 0 {
@@ -41,8 +41,8 @@ func (a *opApplier) addEvent(kind FileChangeKind, n *loadedInode, from, to NameI
 	a.change.Events = append(a.change.Events, e)
 }
 
-// dirAccess returns the present rights to n, or nil if it is no directory. Events must not make an op fail, so only
-// root has rights to a directory whose ACL cannot be read.
+// dirAccess returns the owner, mode and ACL of n, or nil if n is no directory. If the ACL cannot be read, the result
+// gives rights only to root, because an event must not make its op fail.
 func (a *opApplier) dirAccess(n *loadedInode) *acl.FilePerms {
 	if n == nil || n.Type != Dir {
 		return nil
@@ -54,7 +54,8 @@ func (a *opApplier) dirAccess(n *loadedInode) *acl.FilePerms {
 	return &f
 }
 
-// applyWithEvents applies op, and lists the events of changed bytes and attributes. The ops on names list their own.
+// applyWithEvents applies op, and adds an EventChange for each named inode whose bytes or attributes it has changed.
+// Ops on names add their events themselves.
 func (a *opApplier) applyWithEvents(op Op) (Result, error) {
 	desc := op.kind()
 	if desc.Effect != Contents && desc.Effect != Xattrs {
@@ -65,12 +66,12 @@ func (a *opApplier) applyWithEvents(op Op) (Result, error) {
 	var accessBefore *acl.FilePerms
 	target := desc.touches(op).Overwrites
 	if target != 0 {
-		n, _ := a.loadInode(target) // the op meets the same error
+		n, _ := a.loadInode(target) // the op reports this error itself
 		accessBefore = a.dirAccess(n)
 	}
 
 	r, err := desc.apply(a, op)
-	if len(a.change.Events) > 0 { // it has changed several inodes, and has listed them
+	if len(a.change.Events) > 0 { // the op has changed several inodes, and has added their events itself
 		return r, err
 	}
 

@@ -7,10 +7,10 @@ import (
 	"dfs/cluster/state"
 )
 
-// Background work follows the keys that an entry has written, not its Change. A Change leaves out whatever programs
-// cannot see, and a new op could forget to fill it in.
+// Background work finds out what has changed from the keys that a log entry has written, and not from its Change. A
+// Change leaves out whatever programs cannot see, and a new op could forget to fill it in.
 
-// kindOfKey returns the kind of a key of this part (state_keys.go), or else 0.
+// kindOfKey returns the letter that says what a key of the metadata holds (state_keys.go), or 0 for any other key.
 func kindOfKey(k string) byte {
 	if len(k) < 2 || k[0] != tag {
 		return 0
@@ -18,8 +18,8 @@ func kindOfKey(k string) byte {
 	return k[1]
 }
 
-// InodeOfKey returns the inode that is stored under a key, if it is such a key. An inode is also written when its map
-// changes.
+// InodeOfKey returns the inode that is stored under k. ok is false for other kinds of keys. An inode's key is also
+// written when its map changes.
 func InodeOfKey(k string) (ino Ino, ok bool) {
 	if kindOfKey(k) != 'i' {
 		return 0, false
@@ -27,7 +27,7 @@ func InodeOfKey(k string) (ino Ino, ok bool) {
 	return Ino(uint64At([]byte(k), 2)), true
 }
 
-// OrphanOfKey returns the inode that a key marks as an orphan, if it is such a key.
+// OrphanOfKey returns the inode that k marks as an orphan. ok is false for other kinds of keys.
 func OrphanOfKey(k string) (ino Ino, ok bool) {
 	if kindOfKey(k) != 'o' {
 		return 0, false
@@ -35,26 +35,27 @@ func OrphanOfKey(k string) (ino Ino, ok bool) {
 	return Ino(uint64At([]byte(k), 2)), true
 }
 
-// IsSnapshotKey reports whether a key is the record of a snapshot.
+// IsSnapshotKey reports whether k holds the record of one snapshot.
 func IsSnapshotKey(k string) bool { return kindOfKey(k) == 'S' && len(k) > len(snapshotInfoKey) }
 
-// IsRefCountsKey reports whether a key counts the names of the blocks of a pack, a stripe or a clone.
+// IsRefCountsKey reports whether k holds the reference counts of a pack, a stripe or a cloned extent.
 func IsRefCountsKey(k string) bool { return kindOfKey(k) == 's' }
 
-// SnapshotChangeTracker follows the changes of the snapshots and their history. It is safe for concurrent use.
+// SnapshotChangeTracker records what has changed in the snapshots and their history, so that pruning need not read all
+// of it. It must be subscribed to the state, and is safe for concurrent use.
 type SnapshotChangeTracker struct {
-	Shadows job.DirtySet[Ino] // whose inodes were written
+	Shadows job.DirtySet[Ino] // shadows whose inodes were written
 
 	changeCount       atomic.Uint64
 	layoutChangeCount atomic.Uint64
-	changedKeys       job.DirtySet[string] // of versions, and of the index of shadows
-	lastIndex         atomic.Uint64        // of the last entry whose keys were added
+	changedKeys       job.DirtySet[string] // written keys of the history, and of the index of shadows
+	lastIndex         atomic.Uint64        // log index of the last entry whose keys were recorded
 }
 
 var _ state.Subscriber = (*SnapshotChangeTracker)(nil)
 
-// Count returns a number that grows with each change, and is never 0. A view that is opened after the call has the
-// counted changes.
+// Count returns a number that grows with each change of the snapshots, their history or their shadows. It is never 0. A
+// view that is opened after the call contains the counted changes.
 func (t *SnapshotChangeTracker) Count() uint64 { return 1 + t.changeCount.Load() }
 
 // Layouts returns a number that grows when a file or directory gets another layout, which shadows must follow.

@@ -8,7 +8,8 @@
 // caches, the freeing of blocks, repair and events all react to these Changes.
 //
 // A file's map lists its extents by offset. Each entry of the map is stored as one record, and is also called a piece.
-// An orphan is an inode without a name; it exists as long as a mount has it open.
+// A doomed record is one that a truncation has hidden, and that is not deleted yet. An orphan is an inode without a
+// name; it exists as long as a mount has it open. The histogram counts extents by their wanted copies and their peers.
 //
 // Estimated costs in the key-value store: a create writes 4 keys (the inode, its directory, the name, and the drive's
 // counters). A commit of one extent writes 6 (the inode, the record, two keys with counters, and two keys that exist
@@ -38,7 +39,7 @@
 //
 //	extent        the records of a map: their replacement, reference counts and freeing
 //	sync          commits that the peers have not synced yet
-//	tail          the unsynced end of a file, and its loss in a power cut
+//	tail          the unsynced tail of a file, and its loss in a power cut
 //	stripe        erasure-coded extents
 //	layout        passing on a directory's layout, and finding extents to rewrite
 //	redundancy    queries for missing and surplus copies
@@ -129,10 +130,11 @@ type Inode struct {
 	TruncGen uint64 // number of truncations; a Commit with another number is refused
 	Changed  uint64 // log index of the last change of these attributes
 	DataGen  uint64 // log index of the last change of the file's bytes
-	// time of that change, which no program can set; 0: unknown, as below level.WayBack
+	// DataTime is when the file's bytes last changed. No program can set it. It is 0 if unknown, as below
+	// level.WayBack.
 	DataTime    Time
 	Writer      uint64                 // session that last changed the file's bytes
-	Loss        FileStampAfterTailLoss // the last one; it outlasts later writes
+	Loss        FileStampAfterTailLoss // the last loss of its tail; it outlasts later writes
 	DelegatedTo uint64                 // session to which it is delegated; 0: none
 	// parent directory, of a directory or of a file that never had a name; otherwise 0
 	Parent  Ino
@@ -169,7 +171,7 @@ type Inode struct {
 	inline     string
 	inlineSalt uint32  // part of the extent ID of the inline bytes (see extent.NewInline)
 	inlineAge  uint64  // number of truncations since the inline bytes were written
-	shownSlot  inoSlot // in a snapshot: see ShownIno; it is not stored
+	shownSlot  inoSlot // only for an inode of a snapshot, see ShownIno; not stored
 }
 
 // WindowsFlags are attributes that Windows programs set and read. The drive does not obey them. The numbers are stored
@@ -205,7 +207,7 @@ type View interface {
 	// than Lookup, whatever the size of the directory. Only in a directory that an older version of dfs has created
 	// must it read all names.
 	LookupFold(dir Ino, name string) (Inode, string, error)
-	// fewer than max entries mean the end; without "." and ".."
+	// List returns up to max entries after the cursor, without "." and "..". Fewer than max entries mean the end.
 	List(dir Ino, after DirCursor, max int) ([]Dentry, error)
 	// ListBare is List, but of each inode it may return no more than Inode.Bare. That saves a read for each entry.
 	// It lists a name only once, even if an earlier release has stored it twice (name_case_misfolded.go).
@@ -225,22 +227,22 @@ type View interface {
 	Blocks(st Inode) (uint64, error)
 	Xattr(ino Ino, name string) ([]byte, error) // fault.NotExist
 	Xattrs(ino Ino) ([]string, error)           // the sorted names
-	// ClosedSince reports whether n is in a snapshot, and has been closed to a user since.
+	// ClosedSince reports whether n is in a snapshot, and the user has since lost the right to read the live file.
 	ClosedSince(user acl.Subject, n Inode) (ClosureVerdict, error)
 	// Unsynced returns the peers with extents of the file that may not be synced.
 	Unsynced(ino Ino) ([]cluster.PeerID, error)
 	// TailDurability says whether a power cut could shorten the file.
 	TailDurability(st Inode) (FileTailDurability, error)
-	// LoggedExtent returns the bytes of an extent while the state has them, or else nil. Awaits reports whether a peer
-	// has yet to store them.
+	// LoggedExtent returns the bytes of a logged extent while the state has them, or else nil.
 	LoggedExtent(id blockstore.ID) (*blockstore.Extent, error)
+	// AwaitsPeer reports whether an extent is logged, and the peer has yet to store it.
 	AwaitsPeer(id blockstore.ID, p cluster.PeerID) (bool, error)
 	// Locks returns the locks of the file and the waiting requests.
 	Locks(ino Ino) (lock.Table, error)
-	// Rival returns a lock of another session that conflicts with l because ino is the map file of a database.
-	// MappedData returns the data files of that database; with written, ino counts as not empty. See
+	// Rival returns a lock of another session that conflicts with l because ino is the map file of a database. See
 	// lock_mapped_databases.go.
 	Rival(ino Ino, l lock.Lock) (rival lock.Lock, found bool, err error)
+	// MappedData returns the data files of the database whose map file is ino. With written, ino counts as not empty.
 	MappedData(ino Ino, written bool) ([]Ino, error)
 	// HasMapFileName reports whether ino has a name that the map file of a database may have.
 	HasMapFileName(ino Ino) (bool, error)
@@ -262,7 +264,8 @@ type Usage struct {
 	Extents uint64 // in all maps
 }
 
-// Store is the metadata for the file system: views of this peer's replica, and ops through the log.
+// Store is how the file system uses the metadata: it reads views of this peer's state, and changes it by ops in the
+// log.
 type Store interface {
 	// At returns the state after index; 0 means the newest applied one.
 	At(index uint64) (View, error)
@@ -298,10 +301,10 @@ type Result struct {
 
 // Limits of ops. They are part of the format.
 const (
-	BatchMax         = 1024 // ops in a Batch
-	ReserveMax       = 1 << 20
-	CommitExtentsMax = 8192 // extents in a Commit or ReplaceExtents
-	ListMax          = 1024 // inodes in an EndDelegation or ReapOrphans, peers in a MarkCommitsDurable
-	DropMax          = 1024 // extents, lists of spans, or delegations that one bounded op drops
-	TruncationsMax   = 16   // truncations of one file that may wait for TrimTruncated
+	BatchMax         = 1024    // ops in a Batch
+	ReserveMax       = 1 << 20 // inode numbers in a ReserveInos
+	CommitExtentsMax = 8192    // extents in a Commit or ReplaceExtents
+	ListMax          = 1024    // inodes in an EndDelegation or ReapOrphans, peers in a MarkCommitsDurable
+	DropMax          = 1024    // extents, lists of spans, or delegations that one bounded op drops
+	TruncationsMax   = 16      // truncations of one file that may wait for TrimTruncated
 )

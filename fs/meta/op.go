@@ -9,28 +9,28 @@ import (
 	"dfs/net/wire"
 )
 
-// Op is one change. Its effect depends only on its fields and on the state. Each type of op is described once, by an
-// opSpec beside its declaration, and everything else asks that description.
+// Op is one change of the metadata. Its effect depends only on its fields and on the state. Each type of op is
+// described once, by an opSpec beside its declaration, and all other code asks that description.
 type Op interface{ kind() *opDescriptor }
 
-// opSpec describes the ops of type T. TestOpsHaveCompleteSpecs fails if a required field is missing. An op's
-// new fields are encoded last, behind wire.FieldCodec.More, and need a level.
+// opSpec describes the ops of type T. TestOpsHaveCompleteSpecs fails if a required field is missing. New fields of an
+// existing op are encoded last, behind wire.FieldCodec.More, and need a level.
 type opSpec[T Op] struct {
 	OpTraits
-	number byte   // in logs, and so never changed or used again
-	name   string // in messages for people
+	number byte   // identifies the type in logs, so it is never changed or used again
+	name   string // names the op in messages for people
 
-	// Only what is later than level.Floor declares a level.
+	// Only ops and fields that are newer than level.Floor declare a level.
 	level   uint32         // the format level that added the op
 	levelOf func(T) uint32 // the level that its fields need
 
-	sender    senderRole
-	userMay   func(*opApplier, T) (bool, error)   // optional: limits the sender users, see op_rights.go
-	readerMay func(T, state.ProposalContext) bool // optional: exceptions for every mount and disk, whatever its role
+	sender    senderRole                          // the lowest role that may propose the op
+	userMay   func(*opApplier, T) (bool, error)   // optional: limits the role User further (op_rights.go)
+	readerMay func(T, state.ProposalContext) bool // optional: cases in which every role may propose the op
 
-	touches func(T) TouchedInodes // required unless the effect is Bookkeeping
-	fields  func(*wire.FieldCodec, *T)
-	apply   func(*opApplier, T) (Result, error)
+	touches func(T) TouchedInodes               // required unless the effect is Bookkeeping
+	fields  func(*wire.FieldCodec, *T)          // encodes and decodes the op
+	apply   func(*opApplier, T) (Result, error) // after an error its writes are discarded
 }
 
 // OpTraits are the properties that all ops of a type share. No zero value is valid.
@@ -59,8 +59,8 @@ func (p OpVisibilityToPrograms) ChangesNames() bool { return p == Naming || p ==
 type LowDiskAdmission uint8
 
 const (
-	NeedsRoom LowDiskAdmission = iota + 1 // it takes space for good
-	// it takes little, or frees some, or the block stores refuse its data earlier
+	NeedsRoom LowDiskAdmission = iota + 1 // refused then, because it takes space for good
+	// FitsAlways is accepted: the op takes little space or frees some, or the block stores refuse its data earlier.
 	FitsAlways
 )
 
@@ -86,20 +86,22 @@ type NameInDir struct {
 	Name string
 }
 
-// TouchedInodes lists the inodes that an op uses, for delegations.
+// TouchedInodes lists the inodes and names that an op uses. A mount compares them with its delegations.
 type TouchedInodes struct {
 	New    NameInDir   // the name that it creates; Dir is 0 if there is none
 	Inos   []Ino       // further inodes that it names by number
 	Old    []NameInDir // the names that it removes or moves, and then the one that it replaces
 	Ending []Ino       // inodes whose delegation it ends
 
-	// A late op must not undo what other mounts have done to this inode since, see checkConflicts.
+	// Overwrites is the inode whose bytes or attributes the op replaces, or 0. A late op must not undo what other
+	// mounts have done to it since; see checkConflicts.
 	Overwrites Ino
-	AttrsOnly  bool // it sets attributes of that inode, and nothing else
-	At         Time // when that was requested
+	AttrsOnly  bool // the op sets attributes of that inode, and nothing else
+	At         Time // when a program asked for these attributes
 }
 
-// opDescriptor is an opSpec without its type.
+// opDescriptor is an opSpec whose functions take any Op, so that the specs of all types fit into one table. Optional
+// functions are never nil here.
 type opDescriptor struct {
 	OpTraits
 	number byte
@@ -116,10 +118,10 @@ type opDescriptor struct {
 	apply     func(*opApplier, Op) (Result, error)
 }
 
-// opsByNumber has the ops by their numbers.
+// opsByNumber has the descriptor for each op number, or nil.
 var opsByNumber [256]*opDescriptor
 
-// registerOp registers a type of op.
+// registerOp enters a type of op in opsByNumber, and returns its descriptor. It panics if the number is taken.
 func registerOp[T Op](s opSpec[T]) *opDescriptor {
 	if other := opsByNumber[s.number]; other != nil {
 		panic(fmt.Sprintf("meta: the ops %+q and %+q both have the number %d", other.name, s.name, s.number))
@@ -199,6 +201,7 @@ func Decode(body []byte) (Op, error) {
 	return decodeOp(body[1:])
 }
 
+// decodeOp is Decode for a body without its tag.
 func decodeOp(b []byte) (Op, error) {
 	d := wire.NewReader(b)
 	n := d.Byte()
@@ -215,7 +218,7 @@ func decodeOp(b []byte) (Op, error) {
 	return op, nil
 }
 
-// DecodeResult decodes the result of a proposal: that of the op, or its error with its kind.
+// DecodeResult returns the Result of a proposed op, or the op's error with its fault.Kind.
 func DecodeResult(raw []byte) (Result, error) {
 	b, err := state.DecodeResult(raw)
 	if err != nil {
@@ -232,6 +235,7 @@ func DecodeResult(raw []byte) (Result, error) {
 	return r, d.Done()
 }
 
+// appendResult appends r as DecodeResult reads it. The inode is left out if there is none.
 func appendResult(b []byte, r Result) []byte {
 	b = wire.AppendBool(wire.AppendUint(b, r.Index), r.More)
 	if r.Inode.Ino == 0 {

@@ -9,6 +9,7 @@ import (
 	"dfs/net/wire"
 )
 
+// appendUints appends each number as a varint.
 func appendUints(b []byte, vs ...uint64) []byte {
 	for _, v := range vs {
 		b = wire.AppendUint(b, v)
@@ -16,6 +17,7 @@ func appendUints(b []byte, vs ...uint64) []byte {
 	return b
 }
 
+// appendSpan appends the ID of the span's extent, its first block and its number of blocks.
 func appendSpan(b []byte, s blockstore.Span) []byte {
 	b = append(b, s.Extent[:]...)
 	return wire.AppendUint(wire.AppendUint(b, uint64(s.First)), uint64(s.Count))
@@ -25,8 +27,9 @@ func readSpan(d *wire.Reader) blockstore.Span {
 	return blockstore.Span{Extent: blockstore.ID(d.Fixed(16)), First: d.Uint32(), Count: d.Uint32()}
 }
 
-// appendExtents encodes a list whose neighbours are similar. Offsets are relative to the end of the previous extent,
-// and a location is written only if it differs from the previous one. An extent of one block takes some 21 bytes.
+// appendExtents appends a list of extents, which is short if neighbours are similar. Offsets are relative to the end of
+// the previous extent, and a location is written only if it differs from the previous one. An extent of one block takes
+// some 21 bytes.
 func appendExtents(b []byte, list []extent.Extent) []byte {
 	b = wire.AppendUint(b, uint64(len(list)))
 	var last extent.Extent
@@ -44,6 +47,7 @@ func appendExtents(b []byte, list []extent.Extent) []byte {
 	return b
 }
 
+// readExtents is the inverse of appendExtents. It does not validate the extents; see checkExtents.
 func readExtents(d *wire.Reader) []extent.Extent {
 	var list []extent.Extent
 	var last extent.Extent
@@ -75,6 +79,7 @@ func appendPeers(b []byte, ps []cluster.PeerID) []byte {
 	return b
 }
 
+// readPeers is the inverse of appendPeers. d fails if the list has more than limit peers.
 func readPeers(d *wire.Reader, limit int) []cluster.PeerID {
 	var ps []cluster.PeerID
 	for range d.Count(limit) {
@@ -83,7 +88,7 @@ func readPeers(d *wire.Reader, limit int) []cluster.PeerID {
 	return ps
 }
 
-// wrapCorrupt returns the error for a stored value that cannot be decoded.
+// wrapCorrupt returns err as fault.Corrupt, for a stored value that cannot be decoded. It returns nil if err is nil.
 func wrapCorrupt(what string, err error) error {
 	if err == nil {
 		return nil

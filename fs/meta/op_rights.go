@@ -9,10 +9,10 @@ import (
 	"dfs/net/fault"
 )
 
-// The log checks what the machine of a member may change. It knows the machine and not the user: the mount there
-// decides which user a program belongs to. So for the role User an op must be one that some user other than root could
-// make. Nothing that belongs to root alone changes, and nothing new belongs to root. Where an op
-// names something that is gone, it is permitted, and fails by itself.
+// The log checks what the machine of a member may change. It knows the machine's role, but not the user: the mount
+// there decides which user a program belongs to. So for the role User, an op is permitted only if some user other than
+// root could make it. Nothing that belongs to root alone changes, and nothing new belongs to root. An op that names
+// something that is gone is permitted, and then fails by itself.
 
 // checkRole returns fault.Permission, or fault.ReadOnly for a reader, unless the proposer's role permits op.
 func (a *opApplier) checkRole(op Op) error {
@@ -29,7 +29,8 @@ func (a *opApplier) checkRole(op Op) error {
 	return err
 }
 
-// reportsLostReplica reports whether op only says that a peer has lost its replica.
+// reportsLostReplica reports whether op only removes peer from the holders of one piece. Every peer may report that of
+// itself, whatever its role.
 func reportsLostReplica(op ReplaceExtents, peer cluster.PeerID) bool {
 	if len(op.Old) != 1 || len(op.New) != 1 {
 		return false
@@ -40,7 +41,8 @@ func reportsLostReplica(op ReplaceExtents, peer cluster.PeerID) bool {
 	return expected.Same(op.New[0])
 }
 
-// nonRootMay reports whether someone other than root has all rights of want. An owner can always get them.
+// nonRootMay reports whether some user other than root has all the rights in want on an inode. That holds for every
+// inode that root does not own, because its owner can change the mode.
 func (a *opApplier) nonRootMay(ino Ino, want uint32) (bool, error) {
 	n, err := a.loadInode(ino)
 	if err != nil || n == nil || n.UID != 0 {
@@ -71,13 +73,13 @@ func (a *opApplier) nonRootMay(ino Ino, want uint32) (bool, error) {
 	}), nil
 }
 
-// isOwnedByNonRoot reports whether an inode belongs to someone other than root.
+// isOwnedByNonRoot reports whether an inode belongs to a user other than root, or is gone.
 func (a *opApplier) isOwnedByNonRoot(ino Ino) (bool, error) {
 	n, err := a.loadInode(ino)
 	return n == nil || n.UID != 0, err
 }
 
-// mayRemoveName reports whether a name may be removed, or given to another inode.
+// mayRemoveName reports whether a user other than root could remove a name, or give it to another inode.
 func (a *opApplier) mayRemoveName(dir Ino, name string) (bool, error) {
 	if ok, err := a.nonRootMay(dir, acl.MayWrite|acl.MaySearch); err != nil || !ok {
 		return ok, err
@@ -95,7 +97,7 @@ func (a *opApplier) mayRemoveName(dir Ino, name string) (bool, error) {
 	return a.isOwnedByNonRoot(e.ino)
 }
 
-// mayChangeXattr reports whether an extended attribute of this name may be changed.
+// mayChangeXattr reports whether a user other than root could set or remove the extended attribute with this name.
 func (a *opApplier) mayChangeXattr(ino Ino, name string) (bool, error) {
 	switch {
 	case IsACL(name):

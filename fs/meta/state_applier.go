@@ -9,53 +9,55 @@ import (
 	"dfs/net/fault"
 )
 
-// opApplier is the application of one op. Each inode is loaded once and written once at the end, so that an op that
-// uses an inode in two roles changes the same one.
+// opApplier is the transaction of one op. It loads inodes, counters, reference counts and stripes on their first use,
+// and finish writes them once at the end. So an op that uses an inode in two roles changes the same copy.
 type opApplier struct {
-	tx              state.Tx // history
-	history         historyTx
+	tx              state.Tx  // points to history; all reads and writes use it
+	history         historyTx // saves old values for snapshots
 	proposal        state.ProposalContext
-	change          Change
+	change          Change // what the op reports to subscribers
 	inodes          []*loadedInode
 	scratch         *applierScratch
-	inodesUsed      int          // of scratch.inodes
+	inodesUsed      int          // number of scratch.inodes in use
 	resultInode     *loadedInode // the inode in the result
 	counterDelta    counterDelta
 	trash           loadedTrashState
-	freedSpans      map[cluster.PeerID][]blockstore.Span
+	freedSpans      map[cluster.PeerID][]blockstore.Span // for writeFreed
 	sharedRefCounts map[blockstore.ID][]*peerRefCounts
 	stripes         map[blockstore.ID]*loadedStripe // by the ID of shard 0
-	pendingBytes    int                             // approximate number of bytes that freed and shares will write
-	members         []cluster.PeerID
-	membersLoaded   bool             // members is loaded
+	pendingBytes    int                             // rough size of the writes for freed and shared blocks
+	members         []cluster.PeerID                // those that count; see loadMembers
+	membersLoaded   bool
 	foreignInodes   int              // number of loaded inodes that are not delegated to the session
-	inBatch         bool             // the op belongs to a Batch: it was answered before
+	inBatch         bool             // the op is part of a Batch, so its mount has already answered it
 	acceptedPeers   []cluster.PeerID // peers that checkHasMember has already accepted
 	inodeFormat     *inodeFormatSelector
-	isUpkeep        bool // the op may change shadows
+	isUpkeep        bool // programs do not see the op, so it may change shadows
 	potentialWrites int  // further keys that the op would write if snapshots saw all pieces that it has removed
 	quotaTrees      []*loadedQuotaTree
-	isTry           bool // by Try: only the private keys of its writes are used
+	isTry           bool // a mount tries the op without the log, and uses only its private keys
 }
 
-// applierScratch serves one op after the other.
+// applierScratch is memory that consecutive ops reuse, to save allocations.
 type applierScratch struct {
 	inodes [2]loadedInode // most ops use a directory and a file
 	pair   []byte         // the key and the value of the inode that is being written
 }
 
-// loadedInode is an inode that an op uses.
+// loadedInode is the op's copy of an inode. finish writes it if it is dirty, or removes it if it is deleted.
 type loadedInode struct {
 	Inode
 	dirty   bool
 	deleted bool
 
-	countedBefore     quotaUsage // before the op
-	nlinkBefore       uint32     // likewise
-	wasNameless       bool       // likewise: it was a file without a name, below a quota
-	trashBlocksBefore uint64     // before the op
+	// The inode as it was before the op, from which finish computes the changes of the quotas and the trash.
+	countedBefore     quotaUsage
+	nlinkBefore       uint32
+	wasNameless       bool // it was a file without a name, below a quota
+	trashBlocksBefore uint64
 }
 
+// newOpApplier returns an applier that is ready for the first op of a proposal.
 func newOpApplier(tx state.Tx, c state.ProposalContext) *opApplier {
 	a := &opApplier{inodeFormat: &inodeFormatSelector{}}
 	a.begin(tx, c)
@@ -91,7 +93,8 @@ func (a *opApplier) begin(tx state.Tx, c state.ProposalContext) {
 	a.tx = &a.history
 }
 
-// finish writes the collected changes: inodes, counters and freed spans.
+// finish writes all that the op has changed in memory: quotas, inodes, the trash, reference counts, stripes, counters
+// and freed spans.
 func (a *opApplier) finish() error {
 	if err := a.updateQuotaUsage(); err != nil {
 		return err
@@ -127,6 +130,7 @@ func (a *opApplier) finish() error {
 	return a.writeFreed()
 }
 
+// writeInode stores n at once. Ops usually mark a loadedInode as dirty instead.
 func (a *opApplier) writeInode(n *Inode) error {
 	key := append(a.scratch.pair[:0], inodeKey(n.Ino)...)
 	pair, err := a.inodeFormat.append(key, a.tx, n)
@@ -150,7 +154,8 @@ func (a *opApplier) allocInode(in Inode) *loadedInode {
 	return n
 }
 
-// loadInode returns an inode, or nil if there is none. If it belongs to a snapshot, the error is fault.ReadOnly.
+// loadInode returns the op's copy of an inode, or nil if there is none. The error is fault.ReadOnly for an inode of a
+// snapshot, and for a shadow unless the op is upkeep.
 func (a *opApplier) loadInode(ino Ino) (*loadedInode, error) {
 	if ino.InSnapshot() || (ino.IsShadow() && !a.isUpkeep) {
 		return nil, errInSnapshot(ino)
@@ -158,6 +163,7 @@ func (a *opApplier) loadInode(ino Ino) (*loadedInode, error) {
 	return a.loadAnyInode(ino)
 }
 
+// loadAnyInode is loadInode without the protection of snapshots and shadows.
 func (a *opApplier) loadAnyInode(ino Ino) (*loadedInode, error) {
 	for _, n := range a.inodes {
 		if n.Ino == ino {
@@ -212,7 +218,7 @@ func (a *opApplier) requireDir(ino Ino) (*loadedInode, error) {
 	return n, nil
 }
 
-// touch marks the attributes as changed by this op.
+// touch marks n as dirty, and reports in the op's Change that its attributes have changed. It sets no timestamp.
 func (a *opApplier) touch(n *loadedInode) {
 	n.dirty = true
 	n.Changed = a.proposal.Index
@@ -221,6 +227,7 @@ func (a *opApplier) touch(n *loadedInode) {
 	}
 }
 
+// editCounters returns the drive's counters for the op to change. finish writes them.
 func (a *opApplier) editCounters() (*driveCounters, error) {
 	if !a.counterDelta.loaded {
 		c, err := readCounters(a.tx)
@@ -234,7 +241,7 @@ func (a *opApplier) editCounters() (*driveCounters, error) {
 	return &a.counterDelta.totals, nil
 }
 
-// allocIno uses up the number of an inode.
+// allocIno returns an inode number that was never used.
 func (a *opApplier) allocIno() (Ino, error) {
 	c, err := a.editCounters()
 	if err != nil {
@@ -244,6 +251,7 @@ func (a *opApplier) allocIno() (Ino, error) {
 	return c.nextIno - 1, nil
 }
 
+// loadMembers returns the members that count, sorted. It reads them once for each op.
 func (a *opApplier) loadMembers() ([]cluster.PeerID, error) {
 	if !a.membersLoaded {
 		m, err := readMembers(a.tx)
@@ -293,7 +301,8 @@ func (n *Inode) storedBytes() int {
 	return inodeBytesApprox + len(n.Target) + len(n.inline) + len(n.Aside.Former.Name)
 }
 
-// firstKeys returns up to DropMax keys with a prefix while they satisfy ok, and whether there are more.
+// firstKeys returns the first keys with a prefix, from the key from on. It stops at a key for which ok is false, or
+// after DropMax keys; more reports the latter.
 func (a *opApplier) firstKeys(prefix, from []byte, ok func(k []byte) bool) (keys [][]byte, more bool, err error) {
 	err = a.tx.Scan(prefix, from, func(k, _ []byte) bool {
 		if !ok(k) {
@@ -308,6 +317,7 @@ func (a *opApplier) firstKeys(prefix, from []byte, ok func(k []byte) bool) (keys
 	return keys, more, err
 }
 
+// deleteAll deletes the keys. err is that of the scan that has found them; if it is set, deleteAll only returns it.
 func (a *opApplier) deleteAll(keys [][]byte, err error) error {
 	for _, k := range keys {
 		if err == nil {

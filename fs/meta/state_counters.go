@@ -11,7 +11,7 @@ import (
 	"dfs/net/wire"
 )
 
-// peersMax is the longest list of peers.
+// peersMax is the most peers in a stored list.
 const peersMax = 1024
 
 // driveCounters are the drive's totals and the next inode number.
@@ -24,6 +24,7 @@ type driveCounters struct {
 	loggedBlocks uint64        // see StateView.LoggedBlocks
 }
 
+// readCounters returns the drive's counters, or those of an empty drive if none are stored.
 func readCounters(r stateReader) (c driveCounters, err error) {
 	b, ok, err := r.Get(countersKey)
 	if err != nil || !ok {
@@ -40,6 +41,7 @@ func readCounters(r stateReader) (c driveCounters, err error) {
 	return c, wrapCorrupt("counters", d.Done())
 }
 
+// encode returns the stored form of c. The last two fields are left out while they are zero.
 func (c driveCounters) encode() []byte {
 	b := appendUints(make([]byte, 0, 16), uint64(c.nextIno), c.inodes, c.extents, c.blocks)
 	if c.newestShared != (blockstore.ID{}) || c.loggedBlocks > 0 {
@@ -51,8 +53,8 @@ func (c driveCounters) encode() []byte {
 	return b
 }
 
-// extentBucket counts the extents, and their blocks, with one goal on one set of peers. The buckets tell
-// how many extents are not safe, whatever members join or leave.
+// extentBucket is a bucket of the histogram. It counts the records, and their blocks, that have one goal and one set of
+// peers. So the histogram tells how much data is not safe without a walk over the maps, whatever members join or leave.
 type extentBucket struct {
 	goal    placement.RedundancyGoal
 	peers   []cluster.PeerID // sorted
@@ -70,7 +72,8 @@ func (b extentBucket) replicaCounts(members []cluster.PeerID) (have, want int) {
 	return have, placement.TargetCopies(placement.Layout{Copies: b.goal.Copies}, len(members))
 }
 
-// bucketKey returns the key of a bucket. Zones and the mark of versions come last, and only if they are needed.
+// bucketKey returns the key of the extentBucket for a goal and its peers. The goal's Zones and Version come last, and
+// only if they are set.
 func bucketKey(g placement.RedundancyGoal, peers []cluster.PeerID) []byte {
 	b := append(keyPrefix('h'), g.Copies)
 	for _, p := range sortPeers(slices.Clone(peers)) {
@@ -105,6 +108,7 @@ func splitBucketKey(k []byte) (g placement.RedundancyGoal, peers []cluster.PeerI
 	return g, peers
 }
 
+// eachBucket calls fn for each bucket of replicated extents. Stripes have eachStripeBucket.
 func eachBucket(r stateReader, fn func(extentBucket)) error {
 	return scan(r, keyPrefix('h'), nil, func(k, v []byte) (more bool, err error) {
 		d := wire.NewReader(v)
@@ -125,11 +129,13 @@ func readMembers(r stateReader) ([]cluster.PeerID, error) {
 	return ps, wrapCorrupt("members", d.Done())
 }
 
+// isMember reports whether p is in members, which must be sorted.
 func isMember(members []cluster.PeerID, p cluster.PeerID) bool {
 	_, ok := slices.BinarySearchFunc(members, p, cluster.PeerID.Compare)
 	return ok
 }
 
+// anyMember reports whether one of ps is in members, which must be sorted.
 func anyMember(members, ps []cluster.PeerID) bool {
 	return slices.ContainsFunc(ps, func(p cluster.PeerID) bool { return isMember(members, p) })
 }
@@ -142,15 +148,16 @@ func sortPeers(ps []cluster.PeerID) []cluster.PeerID {
 
 // counterDelta collects the changes of an op to the counters and buckets, and writes them once.
 type counterDelta struct {
-	totals  driveCounters
+	totals  driveCounters // the new values; valid if loaded is set
 	loaded  bool
 	changed bool
-	buckets map[string]extentBucket // differences, modulo 1<<64
+	buckets map[string]extentBucket // differences by key, modulo 1<<64
 }
 
-// add counts n extents (1, or -1 as an unsigned number) like rec.
+// add counts rec in its bucket. n is 1, or -1 as an unsigned number.
 func (c *counterDelta) add(rec extentRecord, n uint64) {
-	if !rec.striped() && rec.Inline == "" { // stripes are counted separately, and every peer has the inodes
+	// Stripes have buckets of their own, and every peer has the inline bytes.
+	if !rec.striped() && rec.Inline == "" {
 		c.addTo(bucketKey(rec.goal, rec.Location.Peers), n, rec.Span.Count)
 	}
 }
@@ -166,6 +173,7 @@ func (c *counterDelta) addTo(key []byte, n uint64, blocks uint32) {
 	c.buckets[string(key)] = b
 }
 
+// write adds the differences to the stored buckets, and stores the counters if the op has edited them.
 func (c *counterDelta) write(tx state.Tx) error {
 	for k, diff := range c.buckets {
 		// Additions and removals of one op may cancel out.

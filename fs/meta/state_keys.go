@@ -9,18 +9,19 @@ import (
 	"dfs/net/cluster"
 )
 
-// Keys. Each follows the tag of the part. Numbers are big-endian: the order of keys is the order of numbers.
+// tag is the first byte of every key of the metadata. The second byte is the kind of the key. The table has each kind
+// with the rest of its key, and its value. Numbers are big-endian, so keys are in the order of their numbers.
 //
 //	'C'                          counters
 //	'M'                          members that count
-//	'D'                          members that do not count now, and shall delete what is freed once they are back
+//	'D'                          dead and draining members, which must still delete their freed blocks
 //	'i' ino                      inode
 //	'd' dir cursor               dentry: type, inode, name
 //	'b' ino dir cursor           backlink of a further name
 //	'B'                          how far older names have got their backlinks
-//	'x' ino end                  extent that ends at byte end
+//	'x' ino end                  record of the file's map that ends at byte end
 //	'a' ino name                 extended attribute: its value
-//	't' ino gen                  a truncation with records that are not dropped yet: its offset
+//	't' ino gen                  pending truncation, which has left doomed records: its offset
 //	't' ino 0                    where TrimTruncated continues
 //	'o' ino                      orphan: log index at which it became one; after the trash, also NamelessSince
 //	'T' keep index op            entry of the trash: a removed name
@@ -32,24 +33,24 @@ import (
 //	'R' dir                      how long the trash keeps names that are removed below a directory
 //	'z'                          size and history of the trash, and the rule of the root
 //	'g' session ino              delegation; its value is empty, acquiredMark or untilCloseMark
-//	'q' session                  the number of the newest op of its batches that was applied, and whose it is
+//	'q' session                  journal record: the last applied op of its batches, and where its journal is
 //	'h' copies peers             histogram: extents and blocks with this number of wanted copies on this set of peers
 //	'v' index op n               unsynced commit (n 0), and the pieces that it replaced (all n)
 //	'w' ino index op             the same commit by inode: its peers, and the range that it added to the file
-//	'U' ino                      checks of unsynced ends after power cuts (tail_checks.go)
-//	'c' ino                      the file has lost its end: whether people have dealt with that (tail_record_lost.go)
+//	'U' ino                      checks of unsynced tails after power cuts (tail_checks.go)
+//	'c' ino                      the file has lost its tail: whether people have dealt with it (tail_record_lost.go)
 //	'u' peer ino                 commits to the file became stable without the peer: the index that it must sync
 //	'L' extent                   a logged extent: its key's number, note, sums and encrypted bytes
 //	'W' extent                   the same without bytes, and the peers that have yet to store it
 //	'f' peer index op n          freed spans that the peer has not confirmed
 //	'k' ino                      locks and waiting requests
 //	'K' ino                      the index and the session of the last lock that was granted
-//	'l' session                  how many of them a session has
-//	'l' session owner ino        what of them an owner has on an inode
-//	's' extent peer              how many records place blocks of a shared extent on a peer
+//	'l' session                  how many locks and waiting requests a session has
+//	'l' session owner ino        which of them an owner has on an inode
+//	's' extent peer              reference counts of the blocks of a shared extent on a peer
 //	'e' stripe                   shape, peers and live blocks; the key is the ID of its shards without the last byte
 //	'p' dir                      its redundancy changed: the earlier ones, and how far its entries have followed
-//	'n' dir ino                  an entry that has arrived or was set since, and does not follow
+//	'n' dir ino                  arrival: an entry that came or got its layout since, and does not follow
 //	'r' stage ino                work that is left after a move; for MovedFiles, the offset at which it continues
 //	'N' dir                      the schedule of its snapshots
 //	'X' dir                      the schedules above leave it out (snapshot_exclude.go)
@@ -66,7 +67,7 @@ import (
 //
 // The blocks of a shard that files name are counted once, under 's' with a peer of zeros.
 //
-// The key of an extent is its end. So the first key after an offset belongs to the first extent that overlaps it.
+// The key of a record has its end. So the first key after an offset belongs to the first record that overlaps it.
 //
 // The cursor of a dentry is 54 bits of the hash of its name, plus one, followed by 8 bits that number the names with
 // one hash. A look-up tries these numbers upwards until one is absent. So a removed name leaves an empty value if a
@@ -82,6 +83,7 @@ var (
 
 func appendUint64(b []byte, n uint64) []byte { return binary.BigEndian.AppendUint64(b, n) }
 
+// uint64At returns the big-endian number at an offset of k, or 0 if k is too short.
 func uint64At(k []byte, off int) uint64 {
 	if len(k) < off+8 {
 		return 0
@@ -89,6 +91,7 @@ func uint64At(k []byte, off int) uint64 {
 	return binary.BigEndian.Uint64(k[off:])
 }
 
+// keyPrefix returns the start of all keys of one kind, with room to append the rest.
 func keyPrefix(kind byte) []byte { return append(make([]byte, 0, 24), tag, kind) }
 
 func inodeKey(i Ino) []byte               { return appendUint64(keyPrefix('i'), uint64(i)) }
@@ -144,9 +147,10 @@ func refCountsKey(id blockstore.ID, p cluster.PeerID) []byte {
 	return append(refCountsPrefix(id), p[:]...)
 }
 
-// firstCursor returns the first cursor that name may have in a directory. folded says how the directory makes its keys.
+// firstCursor returns the first cursor that name may have in a directory. folded is the directory's hasFoldedKeys.
 func firstCursor(folded bool, name string) DirCursor { return cursorOf(hashName(folded, name)) }
 
+// cursorOf returns the first of the 256 cursors for names with this hash.
 func cursorOf(hash uint64) DirCursor { return DirCursor(hash>>10+1) << 8 }
 
 // caseVariantRange returns the range of cursors of all names with the given fold.
@@ -159,7 +163,8 @@ func caseVariantRange(fold string) (from, to DirCursor) {
 // foldBits is the number of bits of a hash that ignore case.
 const foldBits = 46
 
-// hashName returns a hash whose first 54 bits spread names. It is a variable so that a test can make names collide.
+// hashName returns the hash of a name, of which cursors use the first 54 bits. It is a variable so that a test can make
+// names collide.
 var hashName = func(folded bool, name string) uint64 {
 	if !folded {
 		sum := sha256.Sum256([]byte(name))
@@ -168,6 +173,7 @@ var hashName = func(folded bool, name string) uint64 {
 	return hashFolded(FoldCase(name), name)
 }
 
+// hashFolded returns a hash whose first foldBits bits depend only on fold, and whose other bits depend on name.
 func hashFolded(fold, name string) uint64 {
 	sum := sha256.Sum256([]byte(fold))
 	own := uint64(14695981039346656037) // FNV-1a

@@ -27,7 +27,7 @@ func (FSStateMachine) LevelOf(body []byte) uint32 {
 	return levelOf(op)
 }
 
-// Apply applies one op.
+// Apply applies the encoded op in body. It returns the encoded result, and a *Change or nil.
 func (FSStateMachine) Apply(tx state.Tx, c state.ProposalContext, body []byte) ([]byte, any, error) {
 	op, err := decodeOp(body)
 	if err != nil {
@@ -49,14 +49,16 @@ func (FSStateMachine) Apply(tx state.Tx, c state.ProposalContext, body []byte) (
 	return appendResult(nil, r), ch.orNil(), nil
 }
 
-// applyOne applies one op. After an error the caller must discard its writes.
+// applyOne checks and applies one op that is no Batch. The Change is valid until a begins its next op. After an error
+// the caller must discard the op's writes.
 func applyOne(a *opApplier, op Op) (Result, *Change, error) {
 	a.isUpkeep = op.kind().Effect == Bookkeeping
 	if err := a.checkRole(op); err != nil {
 		return Result{}, nil, err
 	}
 
-	// The first error skips the remaining steps, and the caller discards the writes.
+	// Delegations and quotas are checked after the op has run, because only then is it known which inodes it uses, and
+	// how much room.
 	r, err := a.applyWithEvents(op)
 	if err == nil {
 		err = a.checkNotAcquired(op)
@@ -82,8 +84,9 @@ func applyOne(a *opApplier, op Op) (Result, *Change, error) {
 	return r, &a.change, nil
 }
 
-// Event follows the facts. Delegations and locks end with their session, and the members determine which extents have
-// too few copies.
+// Event updates the metadata after a change in the cluster. The end of a session ends its delegations and locks, and
+// the quota charges of its files without a name. A change of the members is stored, because they determine which
+// extents have too few copies.
 func (FSStateMachine) Event(tx state.Tx, c state.ProposalContext, e state.MembershipEvent) (any, error) {
 	a := newOpApplier(tx, c)
 	var err error

@@ -7,7 +7,8 @@ import (
 	"dfs/net/wire"
 )
 
-// membersChanged stores the members that count, and deletes the records of blocks freed on removed members.
+// membersChanged stores two lists: the members that count, and the dead or draining ones. It also deletes the lists of
+// freed blocks of all other peers.
 func (a *opApplier) membersChanged(members []cluster.Member) error {
 	a.change.Members = true
 	var ids, dead []cluster.PeerID
@@ -32,7 +33,8 @@ func (a *opApplier) membersChanged(members []cluster.Member) error {
 	return a.dropFreedOfNonMembers()
 }
 
-// setDeadPeers records the peers that are away for long or are being drained. Most states have no such key.
+// setDeadPeers stores the members that do not count now, but still have a store: they are away for long, or are being
+// drained. Without such members the key is deleted.
 func (a *opApplier) setDeadPeers(ids []cluster.PeerID) error {
 	_, found, err := a.tx.Get(deadKey)
 	switch {
@@ -46,8 +48,8 @@ func (a *opApplier) setDeadPeers(ids []cluster.PeerID) error {
 	return nil
 }
 
-// peersThatFree returns the members that must delete their freed blocks: those that count, and dead ones, which may
-// come back.
+// peersThatFree returns, sorted, the members that must delete their freed blocks: those that count, and those of
+// setDeadPeers, which still have their stores.
 func (a *opApplier) peersThatFree() ([]cluster.PeerID, error) {
 	members, err := a.loadMembers()
 	if err != nil {
@@ -56,6 +58,7 @@ func (a *opApplier) peersThatFree() ([]cluster.PeerID, error) {
 	return withDeadPeers(a.tx, members)
 }
 
+// withDeadPeers returns the sorted members together with the peers of setDeadPeers.
 func withDeadPeers(r stateReader, members []cluster.PeerID) ([]cluster.PeerID, error) {
 	b, found, err := r.Get(deadKey)
 	if err != nil || !found {
@@ -66,8 +69,8 @@ func withDeadPeers(r stateReader, members []cluster.PeerID) ([]cluster.PeerID, e
 	return sortPeers(slices.Concat(members, dead)), wrapCorrupt("dead members", d.Done())
 }
 
-// dropFreedOfNonMembers deletes the lists of freed blocks of peers that are no members. It deletes up to DropMax keys,
-// and the rest at the next change.
+// dropFreedOfNonMembers deletes the lists of freed blocks of removed peers, which will never confirm them. It deletes
+// up to DropMax keys, and the rest at the next change of the members.
 func (a *opApplier) dropFreedOfNonMembers() error {
 	freeingPeers, err := a.peersThatFree()
 	if err != nil {
@@ -99,7 +102,7 @@ func (a *opApplier) dropFreedOfNonMembers() error {
 	}
 }
 
-// PeersThatFree returns the members that still follow the log for their stores: all but the lost ones.
+// PeersThatFree returns the members whose stores still follow the log: all but the lost ones.
 func (v *StateView) PeersThatFree() ([]cluster.PeerID, error) {
 	members, err := readMembers(v.r)
 	if err != nil {

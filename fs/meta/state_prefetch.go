@@ -21,7 +21,7 @@ type prefetchTx struct {
 	values map[string][]byte // nil: the key does not exist
 }
 
-// prefetch makes the op's later reads of the keys cheap. The keys have the same prefix. It sorts them.
+// prefetch makes the op's later reads of the keys cheap. All keys must have the given prefix. It sorts them in place.
 func (a *opApplier) prefetch(prefix []byte, keys [][]byte) error {
 	if len(keys) < prefetchKeysMin {
 		return nil
@@ -35,8 +35,8 @@ func (a *opApplier) prefetch(prefix []byte, keys [][]byte) error {
 	return cache.load(prefix, keys)
 }
 
-// prefetchInodes returns tx, in which reads of the inodes are cheap if they have similar numbers. Files that were
-// created together have such numbers.
+// prefetchInodes returns a wrapper of tx in which reads of these inodes are cheap, as far as they have similar numbers.
+// Files that were created together have such numbers.
 func prefetchInodes(tx state.Tx, inos []Ino) (state.Tx, error) {
 	if len(inos) < prefetchKeysMin {
 		return tx, nil
@@ -78,7 +78,8 @@ func (b Batch) namedInodes() []Ino {
 	return inos
 }
 
-// load reads the keys, which are sorted and have the prefix. It gives up if they are too far apart.
+// load reads the keys with one scan, and remembers their values. They must be sorted and have the prefix. It gives up
+// if they are too far apart; Get then reads the rest one by one.
 func (t *prefetchTx) load(prefix []byte, keys [][]byte) error {
 	// Each decided key earns credit, and each key of the scan costs one. So a scan through sparse keys ends early.
 	credit := prefetchKeysMin
@@ -98,7 +99,7 @@ func (t *prefetchTx) load(prefix []byte, keys [][]byte) error {
 	})
 
 	if err == nil && !stopped {
-		for _, k := range keys { // they are behind the last key
+		for _, k := range keys { // the scan has ended before these keys, so they do not exist
 			t.values[string(k)] = nil
 		}
 	}

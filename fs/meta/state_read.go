@@ -8,7 +8,7 @@ import (
 	"dfs/net/wire"
 )
 
-// stateReader is the part of the map that reads need. Views and ops use the same reads.
+// stateReader is the reading half of the key-value store. With it, views and ops share the same code for reads.
 type stateReader interface {
 	Get(key []byte) ([]byte, bool, error)
 	Scan(prefix, from []byte, fn func(key, value []byte) bool) error
@@ -27,6 +27,7 @@ func scan(r stateReader, prefix, from []byte, fn func(key, value []byte) (more b
 	return fnErr
 }
 
+// getInode returns a stored inode, and whether it exists.
 func getInode(r stateReader, ino Ino) (Inode, bool, error) {
 	b, ok, err := r.Get(inodeKey(ino))
 	if err != nil || !ok {
@@ -36,7 +37,7 @@ func getInode(r stateReader, ino Ino) (Inode, bool, error) {
 	return n, err == nil, err
 }
 
-// checkName refuses names that no entry may have.
+// checkName returns fault.NameTooLong or Invalid for a name that no entry may have.
 func checkName(name string) error {
 	switch {
 	case len(name) > NameMax:
@@ -49,8 +50,8 @@ func checkName(name string) error {
 	return nil
 }
 
-// storedDentry is a stored directory entry. ino 0 marks a removed one that keeps its place for others with the same
-// hash.
+// storedDentry is a stored directory entry. ino 0 marks a removed entry, which keeps its place so that a look-up goes
+// on to later names with the same hash.
 type storedDentry struct {
 	cursor DirCursor
 	name   string
@@ -75,8 +76,8 @@ func decodeDent(cursor DirCursor, b []byte) (storedDentry, error) {
 	return e, wrapCorrupt("dentry", d.Err())
 }
 
-// findDent returns the entry of a directory with a name. If there is none, it returns the place for a new one, which
-// may be after the last one.
+// findDent returns the entry of dir with a name. If ok is false, there is none, and e has the cursor at which to store
+// a new one.
 func findDent(r stateReader, dir *Inode, name string) (e storedDentry, ok bool, err error) {
 	if e, ok, err = findMisfolded(r, dir, name); ok || err != nil {
 		return e, ok, err
@@ -121,13 +122,14 @@ func probeDent(r stateReader, dir Ino, first DirCursor, name string) (e storedDe
 	}
 }
 
-// findFolded returns the entry of a directory whose name equals name without regard to case. It prefers name itself,
-// then the first match.
+// findFolded returns the entry of a directory whose name equals name without regard to case. It prefers an exact match,
+// and otherwise takes the first one.
 func findFolded(r stateReader, dir *Inode, name string) (e storedDentry, ok bool, err error) {
 	if e, ok, err = findDent(r, dir, name); ok || err != nil {
 		return e, ok, err
 	}
 	fold := FoldCase(name)
+	// An old release may have stored the name under another fold (name_case_misfolded.go).
 	if frozen.FoldsDiffer(name) {
 		if e, ok, err = findCaseVariant(r, dir, oldReleaseFold(name), fold); ok || err != nil {
 			return e, ok, err
@@ -139,7 +141,7 @@ func findFolded(r stateReader, dir *Inode, name string) (e storedDentry, ok bool
 // findCaseVariant returns the first entry whose name has the given fold, among those whose keys were made from keyFold.
 func findCaseVariant(r stateReader, dir *Inode, keyFold, fold string) (e storedDentry, ok bool, err error) {
 	from, to := caseVariantRange(keyFold)
-	if !dir.hasFoldedKeys { // older than folds: the names may be anywhere
+	if !dir.hasFoldedKeys { // an older directory, in which the name may be anywhere
 		from = 0
 		to = DirCursor(1) << 62
 	}

@@ -12,7 +12,7 @@ import (
 // one does not affect the others.
 type WriteSet struct{ tree treap.Tree }
 
-// The first byte of a value in the tree.
+// The first byte of a value in the tree says whether its key is deleted or set.
 const (
 	tombstoneByte = 0
 	valueByte     = 1
@@ -29,12 +29,12 @@ func (w WriteSet) Each(fn func(key, value []byte, set bool)) {
 	})
 }
 
-// WriteLayer is a state with Writes over it. It is a state.Tx that collects its writes, and a kv.Reader. It is not safe
-// for concurrent use.
+// WriteLayer shows writes on top of a state that it leaves unchanged. It is a state.Tx that collects its writes, and a
+// kv.Reader. It is not safe for concurrent use.
 type WriteLayer struct {
 	below     stateReader
 	writes    treap.Editor
-	openCount *atomic.Int32 // counts the layer until it is closed; may be nil
+	openCount *atomic.Int32 // Close decrements it; may be nil
 }
 
 var _ kv.Reader = (*WriteLayer)(nil)
@@ -44,7 +44,7 @@ func NewWriteLayer(below kv.Reader, w WriteSet) *WriteLayer {
 	return &WriteLayer{below: below, writes: w.tree.Edit()}
 }
 
-// Writes returns all writes so far. Later ones do not change it.
+// Writes returns all writes so far. Later writes do not change the returned set.
 func (l *WriteLayer) Writes() WriteSet { return WriteSet{l.writes.Tree()} }
 
 // Get returns a copy of the value of key.
@@ -64,6 +64,7 @@ func (l *WriteLayer) Set(key, value []byte) error {
 	return nil
 }
 
+// Delete hides key, also if the state below has it.
 func (l *WriteLayer) Delete(key []byte) error {
 	l.writes.Set(layerPair(key, nil, false))
 	return nil
@@ -78,7 +79,8 @@ func layerPair(key, value []byte, set bool) (k, v []byte) {
 	return b[:len(key):len(key)], append(b[len(key):], value...)
 }
 
-// Scan merges the writes with the state below, in order.
+// Scan calls fn for the keys with a prefix in order, from the key from on, until fn returns false. A write hides the
+// same key of the state below.
 func (l *WriteLayer) Scan(prefix, from []byte, fn func(key, value []byte) bool) error {
 	if bytes.Compare(from, prefix) < 0 {
 		from = prefix

@@ -23,7 +23,7 @@ type StateView struct {
 
 var _ View = (*StateView)(nil)
 
-// NewView returns a view of r, the state after index. Closing the view closes r.
+// NewView returns a view of r, the state after index. It is not safe for concurrent use. Closing the view closes r.
 func NewView(r kv.Reader, index uint64) *StateView {
 	return newStateView(r, index)
 }
@@ -37,6 +37,7 @@ func newStateView(r stateReader, index uint64) *StateView {
 func (v *StateView) Index() uint64 { return v.index }
 func (v *StateView) Close()        { v.r.Close() }
 
+// Stat implements View.
 func (v *StateView) Stat(ino Ino) (Inode, error) {
 	if ino != 0 && v.lastInode.Ino == ino {
 		return v.lastInode, nil
@@ -52,11 +53,13 @@ func (v *StateView) Stat(ino Ino) (Inode, error) {
 	return n, err
 }
 
+// Lookup implements View.
 func (v *StateView) Lookup(dir Ino, name string) (Inode, error) {
 	n, _, err := v.lookupWith(dir, name, findDent)
 	return n, err
 }
 
+// LookupFold implements View.
 func (v *StateView) LookupFold(dir Ino, name string) (Inode, string, error) {
 	return v.lookupWith(dir, name, findFolded)
 }
@@ -70,6 +73,8 @@ func (v *StateView) Child(dir Ino, name string) (Ino, error) {
 // nameLookupFunc is findDent or findFolded.
 type nameLookupFunc func(stateReader, *Inode, string) (storedDentry, bool, error)
 
+// findEntry returns the entry that find finds for a name in dir. It fails if dir is no directory, or the name is too
+// long.
 func (v *StateView) findEntry(
 	dir Ino, name string, find nameLookupFunc,
 ) (_ storedDentry, ok bool, err error) {
@@ -84,6 +89,7 @@ func (v *StateView) findEntry(
 	return find(v.r, &v.lastInode, name)
 }
 
+// lookupWith returns the inode that find finds for a name in dir, and the name as it is spelled there.
 func (v *StateView) lookupWith(dir Ino, name string, find nameLookupFunc) (Inode, string, error) {
 	e, ok, err := v.findEntry(dir, name, find)
 	if err != nil {
@@ -102,6 +108,7 @@ func (v *StateView) lookupWith(dir Ino, name string, find nameLookupFunc) (Inode
 	return n, e.name, err
 }
 
+// List implements View.
 func (v *StateView) List(dir Ino, after DirCursor, limit int) ([]Dentry, error) {
 	if _, err := v.statDir(dir); err != nil {
 		return nil, err
@@ -113,6 +120,7 @@ func (v *StateView) List(dir Ino, after DirCursor, limit int) ([]Dentry, error) 
 	return v.withInodes(list)
 }
 
+// withInodes fills in the whole inode of each entry in a result of Entries.
 func (v *StateView) withInodes(list []Dentry) (_ []Dentry, err error) {
 	for i := range list {
 		list[i].Inode, err = v.Stat(list[i].Inode.Ino)
@@ -123,6 +131,7 @@ func (v *StateView) withInodes(list []Dentry) (_ []Dentry, err error) {
 	return list, nil
 }
 
+// ListBare implements View.
 func (v *StateView) ListBare(dir Ino, after DirCursor, limit int) ([]Dentry, error) {
 	d, err := v.statDir(dir)
 	if err != nil {
@@ -165,6 +174,7 @@ func (v *StateView) Inodes(after Ino, limit int) ([]Ino, error) {
 	return slices.DeleteFunc(list, func(i Ino) bool { return i.slot() != liveSlot }), err
 }
 
+// statDir is Stat, but fails with fault.NotDir if the inode is no directory.
 func (v *StateView) statDir(dir Ino) (Inode, error) {
 	n, err := v.Stat(dir)
 	if err == nil && n.Type != Dir {
@@ -173,11 +183,12 @@ func (v *StateView) statDir(dir Ino) (Inode, error) {
 	return n, err
 }
 
-// Extents implements View. Of a shadow it leaves out the far-only records, which no layout concerns.
+// Extents implements View. For a shadow it leaves out the far-only records, to which no layout applies.
 func (v *StateView) Extents(ino Ino, off, n int64) (extent.Map, error) {
 	return v.extents(ino, off, n, !ino.IsShadow())
 }
 
+// extents is Extents, but lets the caller choose whether to include far-only records.
 func (v *StateView) extents(ino Ino, off, n int64, withFarOnly bool) (extent.Map, error) {
 	file, err := v.Stat(ino)
 	if err != nil || n <= 0 {
@@ -209,6 +220,7 @@ func (v *StateView) extents(ino Ino, off, n int64, withFarOnly bool) (extent.Map
 // Inode.Blocks, which may be too high.
 const blocksScanMax = 1 << 18
 
+// Blocks implements View.
 func (v *StateView) Blocks(st Inode) (uint64, error) {
 	if !st.blocksTooHigh {
 		return st.Blocks, nil
@@ -249,7 +261,7 @@ func (v *StateView) ExtentsFrom(ino Ino, off int64, limit int) (m extent.Map, er
 	return m, v.fillStripePeers(m)
 }
 
-// ExtentCount returns the number of extents of a file.
+// ExtentCount returns the number of pieces in a file's map. It reads all of them.
 func (v *StateView) ExtentCount(ino Ino) (n uint64, err error) {
 	file, err := v.Stat(ino)
 	if err != nil {
@@ -262,6 +274,7 @@ func (v *StateView) ExtentCount(ino Ino) (n uint64, err error) {
 	return n, err
 }
 
+// Usage implements View.
 func (v *StateView) Usage() (Usage, error) {
 	counters, err := readCounters(v.r)
 	return Usage{Inodes: counters.inodes, Blocks: counters.blocks, Extents: counters.extents}, err

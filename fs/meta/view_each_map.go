@@ -6,10 +6,10 @@ import "dfs/fs/extent"
 const inodePageSize = 256
 
 // EachMap calls inode for all stored inodes in the order of their numbers, including orphans, the trash and shadows.
-// After each one it calls piece for the extents that Extents returns up to its size. It ends at the first error.
-// The inode is valid until the next call of inode.
+// After each call it calls piece for the pieces of that inode, as Extents would return them. The *Inode is valid until
+// the next call of inode. The first error ends the walk, and is returned.
 //
-// It reads the keys in their order, which is many times faster than a walk through the directories.
+// EachMap reads the keys in their order, which is many times faster than a walk through the directories.
 func (v *StateView) EachMap(inode func(*Inode) error, piece func(extent.Extent) error) error {
 	page := make([]Inode, 0, inodePageSize)
 	for from := Ino(0); ; from, page = page[len(page)-1].Ino+1, page[:0] {
@@ -34,6 +34,7 @@ func (v *StateView) eachMapOf(
 	var n *Inode
 	var truncations pendingTruncations
 
+	// visit passes a record of the current inode n to piece, unless Extents would leave it out.
 	visit := func(rec extentRecord) error {
 		if rec.Off >= n.Size || truncations.isDoomed(rec) || (n.Ino.IsShadow() && rec.isFarOnly()) {
 			return nil
@@ -45,6 +46,7 @@ func (v *StateView) eachMapOf(
 		return piece(m[0])
 	}
 
+	// advance passes the inodes of the page up to the given one to inode. The last of them becomes n.
 	advance := func(to Ino) (err error) {
 		for err == nil && len(page) > 0 && page[0].Ino <= to {
 			n = &page[0]

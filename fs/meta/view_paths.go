@@ -7,8 +7,8 @@ import (
 	"dfs/net/fault"
 )
 
-// Names returns the names of an inode. complete is true if they are as many as the inode has; see AllBacklinked. The
-// root and orphans have no names. The error is fault.NotExist if the inode is gone.
+// Names returns the names of an inode. complete is false if some are missing, because they are older than backlinks;
+// see AllBacklinked. The root and orphans have no names. The error is fault.NotExist if the inode is gone.
 func (v *StateView) Names(ino Ino) (names []NameInDir, complete bool, err error) {
 	n, err := v.Stat(ino)
 	if err != nil {
@@ -33,7 +33,7 @@ func (v *StateView) Names(ino Ino) (names []NameInDir, complete bool, err error)
 	return names, complete, nil
 }
 
-// nameAt returns the name to which l, one of the backlinks of ino, leads.
+// nameAt returns the name to which the backlink l leads. links has all backlinks of ino, l among them.
 func (v *StateView) nameAt(ino Ino, l backlink, links []backlink) (string, error) {
 	e, err := l.findDentry(v.r, ino, links)
 	if err == nil && e.ino != ino {
@@ -72,7 +72,7 @@ func (v *StateView) Path(ino Ino) (string, error) {
 	return "/" + strings.Join(names, "/"), nil
 }
 
-// pathsSearchMax limits the names that Paths searches.
+// pathsSearchMax is the most directory entries that Paths reads in its search.
 const pathsSearchMax = 1 << 18
 
 // Paths is Path for several inodes. While older names lack backlinks, it also searches a limited part of the tree.

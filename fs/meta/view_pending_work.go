@@ -7,7 +7,7 @@ import (
 	"dfs/net/cluster"
 )
 
-// Orphans returns, in order, up to limit inodes after the given one that have no name.
+// Orphans returns, in order, up to limit inodes after the given one that have no name and wait for ReapOrphans.
 func (v *StateView) Orphans(after Ino, limit int) ([]Ino, error) {
 	return v.scanInos(keyPrefix('o'), orphanKey(after+1), 2, limit)
 }
@@ -18,7 +18,7 @@ func (v *StateView) IsOrphan(ino Ino) (bool, error) {
 	return found, err
 }
 
-// TrimPending returns, in order, up to limit inodes after the given one with records left by a truncation.
+// TrimPending returns, in order, up to limit inodes after the given one that wait for TrimTruncated.
 func (v *StateView) TrimPending(after Ino, limit int) (list []Ino, err error) {
 	last := Ino(0)
 	err = v.r.Scan(keyPrefix('t'), truncationPrefix(after+1), func(k, _ []byte) bool {
@@ -44,7 +44,8 @@ func (v *StateView) DelegationHolders() ([]uint64, error) {
 	return v.sessionsUnder(keyPrefix('g'), func(s uint64) []byte { return delegationKey(s, 0) })
 }
 
-// sessionsUnder returns the sessions that have keys with a prefix. first returns the lowest key of a session.
+// sessionsUnder returns, in order, the sessions that have keys with a prefix. first must return the lowest possible key
+// of a session.
 func (v *StateView) sessionsUnder(prefix []byte, first func(uint64) []byte) (sessions []uint64, err error) {
 	// Each round reads one key, and then jumps over the other keys of that session.
 	for from, more := first(0), true; more && err == nil; {
@@ -60,6 +61,8 @@ func (v *StateView) sessionsUnder(prefix []byte, first func(uint64) []byte) (ses
 	return sessions, err
 }
 
+// scanInos returns the inode numbers in up to limit keys with a prefix, from the key from on. off is the position of
+// the number in a key.
 func (v *StateView) scanInos(prefix, from []byte, off, limit int) (list []Ino, err error) {
 	err = v.r.Scan(prefix, from, func(k, _ []byte) bool {
 		if len(list) >= limit {
@@ -140,9 +143,9 @@ type FreedSpansAtIndex struct {
 	Spans []blockstore.Span
 }
 
-// FreedFor returns the spans freed on a peer after an index that it has not confirmed yet, in ascending order of their
-// indexes. It returns whole entries, and stops when it has at least limit spans. Several elements may have the same
-// index.
+// FreedFor returns the spans that a peer has yet to delete and confirm, from the log entries after the given index,
+// oldest first. It never divides a log entry, and stops when it has at least limit spans. Several elements may have the
+// same index.
 func (v *StateView) FreedFor(
 	peer cluster.PeerID, after uint64, limit int,
 ) (list []FreedSpansAtIndex, err error) {

@@ -6,8 +6,9 @@ import (
 	"slices"
 )
 
-// SettingsBelow returns the directories below top that are shared or excluded, or have a quota, a schedule, snapshots
-// or a rule for the trash, and those on the way to them. It reads the settings, not the tree.
+// SettingsBelow returns, in order, the directories below top that have a setting of their own, and all directories
+// between them and top. A setting is a shared folder, a quota, a snapshot, a schedule of snapshots or an exclusion from
+// it, or a rule for the trash. It reads the lists of these settings, and does not walk the tree.
 func (v *StateView) SettingsBelow(top Ino) ([]Ino, error) {
 	var dirs []Ino
 	snapshots, err := v.Snapshots()
@@ -21,6 +22,7 @@ func (v *StateView) SettingsBelow(top Ino) ([]Ino, error) {
 		dirs = append(dirs, f.Dir)
 	}
 
+	// These keys name the directories with quotas, schedules, rules for the trash and exclusions.
 	for _, kind := range []byte{'Q', 'N', 'R', 'X'} {
 		err = errors.Join(err, v.r.Scan(keyPrefix(kind), nil, func(k, _ []byte) bool {
 			dirs = append(dirs, Ino(uint64At(k, 2)))
@@ -28,6 +30,7 @@ func (v *StateView) SettingsBelow(top Ino) ([]Ino, error) {
 		}))
 	}
 
+	// Walk up from each directory, and keep the chain if it reaches top.
 	slices.Sort(dirs)
 	below := map[Ino]bool{}
 	for _, dir := range slices.Compact(dirs) {

@@ -1,6 +1,6 @@
 package meta
 
-// inodeScanGapMax is the distance between inode numbers up to which a scan is cheaper than a look-up.
+// inodeScanGapMax is the distance between inode numbers up to which a scan is cheaper than a look-up of each.
 const inodeScanGapMax = 8
 
 // StatEach calls fn with each of the inodes and its position in inos, which must be in ascending order. It skips those
@@ -21,7 +21,7 @@ func (v *StateView) StatEach(inos []Ino, fn func(i int, n Inode)) error {
 	return nil
 }
 
-// readInodes is StatEach for inodes of one slot.
+// readInodes is StatEach for inodes of one slot: all are live, or in the same snapshot, or directories of snapshots.
 func (r *snapshotAwareReader) readInodes(inos []Ino, fn func(i int, n Inode)) error {
 	switch slot := inos[0].slot(); {
 	case slot.isSnapshot():
@@ -76,6 +76,7 @@ func getInodes(r stateReader, inos []Ino, fn func(i int, n Inode)) error {
 			end++
 		}
 
+		// A short run does not pay for a scan.
 		if end-i < inodeScanGapMax {
 			for ; i < end; i++ {
 				n, ok, err := getInode(r, inos[i])
