@@ -18,9 +18,9 @@ import (
 // written to the same bytes meanwhile.
 //
 // The field For is the session that carried the ops out. That session numbers its ops without gaps, and Upto is the
-// number of the last op in this batch. The state stores the number of the last applied op for each such session, and
-// skips ops up to that number. So no op is applied twice, even if a later daemon sends it again from the journal. A
-// batch with Upto 0 removes the stored number.
+// number of the last op in this batch. The state has a journal record for each such session, with the number of the
+// last applied op, and skips ops up to that number. So no op is applied twice, even if a later daemon sends it again
+// from the journal. A batch with Upto 0 removes the record.
 //
 // The fields Peer and In are set in the first batch of a session, and say where the session's journal is. Peer is the
 // peer that has the journal. A journal is identified by the session that created it, and the field In holds that
@@ -36,7 +36,8 @@ type Batch struct {
 
 func (Batch) kind() *opDescriptor { return batchOp }
 
-// FSStateMachine.Apply carries out the ops of a batch one by one, each by its own description.
+// batchOp only encodes a Batch. FSStateMachine.Apply passes it to applyBatch, which applies each op by its own
+// descriptor.
 var batchOp = registerOp(opSpec[Batch]{
 	number:   16,
 	name:     "batch",
@@ -68,6 +69,7 @@ func appendBatched(op Op, b []byte) []byte { return wire.AppendBytes(b, op.kind(
 
 func readBatched(d *wire.Reader) (Op, error) { return decodeBatched(d.Bytes(batchedOpMax)) }
 
+// decodeBatched decodes one op of a Batch. A type that this version never batches counts as an op of a newer version.
 func decodeBatched(b []byte) (Op, error) {
 	op, err := decodeOp(b)
 	if err == nil && op.kind().Route != Batched {
@@ -79,12 +81,12 @@ func decodeBatched(b []byte) (Op, error) {
 // batchedOpMax is the largest size of one op in a Batch.
 const batchedOpMax = 512 << 10
 
-// triedWritesMax limits the keys of a tried op, because the log must not refuse an op that was already answered. For a
-// commit it includes the keys for a snapshot, which may be taken before the commit reaches the log. The writer divides
-// a commit that is too big.
+// triedWritesMax is the most keys that a tried op may write. It is below the log's limit, because the log must not
+// refuse an op that a mount has already answered. For a commit it includes the keys for a snapshot, which may be taken
+// before the commit reaches the log. The writer divides a commit that is too big.
 const triedWritesMax = state.OpWrites * 3 / 4
 
-// TryOp carries out op on layer like FSStateMachine, for session and without a log. opNumber must differ for each op
+// TryOp applies op to layer, as FSStateMachine would for session, but without a log. opNumber must differ for each op
 // whose writes are in layer. The result and the writes equal those of applying op later, as long as nobody else changes
 // the inodes that it touches. Exceptions are the drive's counters and the log indexes (Inode.Changed and DataGen;
 // Result.Index is 0). After an error layer is unchanged.
@@ -98,7 +100,7 @@ func TryOp(layer *WriteLayer, session, opNumber uint64, op Op) (Result, *Change,
 	return r, ch, err
 }
 
-// tryOp carries out op, and leaves only its writes in w.
+// tryOp is TryOp, but leaves the op's writes in w instead of flushing them. It drops the earlier contents of w.
 func (a *opApplier) tryOp(w *opWriteBuffer, session, opNumber uint64, op Op) (Result, *Change, error) {
 	w.reset()
 
@@ -120,17 +122,19 @@ func (a *opApplier) tryOp(w *opWriteBuffer, session, opNumber uint64, op Op) (Re
 	return r, ch, nil
 }
 
-// SessionJournalLocation is a session that has sent batches and may send more, perhaps only from its journal after a
-// crash.
+// SessionJournalLocation says where the journal of a session is. The session has sent batches, and more may follow,
+// after a crash also from a daemon that replays the journal.
 type SessionJournalLocation struct {
 	Session uint64
 	Peer    cluster.PeerID // the peer of the session
-	In      uint64         // the session whose journal it writes to: itself, or one that was ended before it
-	// Marked says that it has sent a batch since level.Homes, so Inode.ChangedByOthers knows all later changes.
+	In      uint64         // the session that created the journal: this one, or one that ended before it
+	// Marked says that the session has sent a batch since level.Homes. From then on inodes record their last changers,
+	// so Inode.ChangedByOthers knows all changes that matter to its ops.
 	Marked bool
 }
 
-// Journals returns all of them. Extents that their sessions have placed must not be swept.
+// Journals returns the journals of all sessions that may still send batches. The sweep must spare the extents that
+// these sessions have stored, because a later batch may commit them.
 func (v *StateView) Journals() (journals []SessionJournalLocation, err error) {
 	err = v.r.Scan(keyPrefix('q'), nil, func(k, b []byte) bool {
 		journals = append(journals, readJournal(uint64At(k, 2), b))
@@ -139,8 +143,15 @@ func (v *StateView) Journals() (journals []SessionJournalLocation, err error) {
 	return journals, err
 }
 
-const uptoBytes = 8 // followed by the peer, by In if that is another session, or by In and a byte if Marked
+// uptoBytes is the length of Batch.Upto at the start of a journal record. These parts may follow, each only after the
+// one before it:
+//   - the peer of the journal
+//   - In, if it is another session, or if the record is marked
+//   - one byte, if the record is marked (SessionJournalLocation.Marked)
+//   - the failed ops of the last batch
+const uptoBytes = 8
 
+// readJournal decodes the journal record of a session. b may be empty; then the peer is zero.
 func readJournal(session uint64, b []byte) SessionJournalLocation {
 	j := SessionJournalLocation{Session: session, In: session}
 	if peerEnd := uptoBytes + len(j.Peer); len(b) >= peerEnd {
@@ -187,7 +198,8 @@ func DecodeBatchFailures(raw []byte) ([]BatchFailure, error) {
 	return out, d.Done()
 }
 
-// applyBatch applies the ops of a Batch one by one. An error means that the whole batch was refused.
+// applyBatch applies the ops of a Batch one by one. It returns the encoded failures, and the Change of the other ops.
+// An error means that the whole batch was refused.
 func applyBatch(tx state.Tx, c state.ProposalContext, b Batch) ([]byte, any, error) {
 	key := journalKey(b.For)
 	stored, _, err := tx.Get(key)
@@ -197,13 +209,17 @@ func applyBatch(tx state.Tx, c state.ProposalContext, b Batch) ([]byte, any, err
 
 	stored, earlierFailedOps := splitFailedOps(stored)
 	failedOps, failures := b.repeatedFailures(earlierFailedOps)
-	if b.Upto > 0 && uint64At(stored, 0) >= b.Upto { // it was already applied under another session
+
+	// The whole batch was already applied, under another session.
+	if b.Upto > 0 && uint64At(stored, 0) >= b.Upto {
+		// An empty batch with the same Upto says that the mount has dealt with the failed ops, so they are removed.
 		if len(earlierFailedOps) > 0 && len(b.Ops) == 0 && uint64At(stored, 0) == b.Upto {
 			err = tx.Set(key, slices.Clone(stored))
 		}
 		return encodeFailures(failures), nil, err
 	}
 
+	// The location of the journal stays as stored, unless the batch brings one.
 	location := stored[min(uptoBytes, len(stored)):]
 	if !b.Peer.IsZero() {
 		location = b.Peer[:]
@@ -212,7 +228,7 @@ func applyBatch(tx state.Tx, c state.ProposalContext, b Batch) ([]byte, any, err
 		}
 	}
 
-	// This may be inside the batch: its first ops may have come in an earlier one with an unknown outcome.
+	// The first ops may have come in an earlier batch with an unknown outcome, so appliedUpto can lie inside this one.
 	appliedUpto := uint64At(stored, 0)
 	opNumberBase := b.Upto - uint64(len(b.Ops))
 	combined := Change{
@@ -246,6 +262,8 @@ func applyBatch(tx state.Tx, c state.ProposalContext, b Batch) ([]byte, any, err
 		tracksChangers: tracksChangers,
 		compareCtimes:  !readJournal(b.For, stored).Marked,
 	}
+
+	// A session's own batch marks its record. The checker above has seen the record without the mark.
 	if tracksChangers && b.For == c.Session {
 		j := readJournal(b.For, append(appendUint64(nil, b.Upto), location...))
 		location = append(appendUint64(j.Peer[:], j.In), 1)
@@ -295,7 +313,8 @@ func applyBatch(tx state.Tx, c state.ProposalContext, b Batch) ([]byte, any, err
 		combined.merge(ch)
 	}
 
-	// The journal's record keeps a repeated batch from being applied twice.
+	// The journal record keeps a repeated batch from being applied twice. Only a marked record can hold failed ops,
+	// because they have a fixed offset.
 	record := append(appendUint64(nil, b.Upto), location...)
 	if len(failedOps) > 0 && len(record) == failedOpsOffset {
 		if formatLevel, err := a.inodeFormat.levelIn(tx); err != nil {
@@ -318,6 +337,7 @@ func applyBatch(tx state.Tx, c state.ProposalContext, b Batch) ([]byte, any, err
 	return encodeFailures(failures), combined.orNil(), nil
 }
 
+// encodeFailures returns the result of a Batch, which DecodeBatchFailures reads.
 func encodeFailures(failed []BatchFailure) []byte {
 	out := wire.AppendUint(nil, uint64(len(failed)))
 	for _, f := range failed {

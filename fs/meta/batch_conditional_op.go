@@ -5,15 +5,15 @@ import (
 	"dfs/net/wire"
 )
 
-// ConditionalOp is an op of a Batch or a journal, with the conditions under which the log may apply it late. Otherwise
-// the error is fault.Conflict.
+// ConditionalOp wraps an op of a Batch or a journal with conditions. The log applies the op only if they still hold
+// when it arrives, which may be long after the mount has tried it. Otherwise the error is fault.Conflict.
 type ConditionalOp struct {
 	Op Op
-	// Index is that of the state on which the mount has tried Op. Other mounts must not have written since to a file
-	// that Op removes, truncates, moves or replaces.
+	// Index is the log index of the state on which the mount has tried Op. Other mounts must not have written to any of
+	// the op's Targets since.
 	Index uint64
-	// Holder is set if Op's caller waits for the log, and so may get an error. All inodes of Op must then still be
-	// delegated to this session.
+	// Holder is the mount's session if Op's caller waits for the log, and so can still get an error. Otherwise it is 0.
+	// All inodes of Op must still be delegated to this session.
 	Holder uint64
 }
 
@@ -34,7 +34,8 @@ var conditionalOp = registerOp(opSpec[ConditionalOp]{
 	}),
 })
 
-// readConditionalOp reads ConditionalOp.Op. It looks at the op's number first, so that ops cannot nest without limit.
+// readConditionalOp reads ConditionalOp.Op. It refuses ops with the effect Bookkeeping before it decodes them. These
+// include ConditionalOp itself, so ops cannot nest without limit.
 func readConditionalOp(d *wire.Reader) (Op, error) {
 	b := d.Bytes(batchedOpMax)
 	if len(b) > 0 && opsByNumber[b[0]] != nil && opsByNumber[b[0]].Effect == Bookkeeping {
@@ -51,7 +52,7 @@ func AsConditional(op Op) ConditionalOp {
 	return ConditionalOp{Op: op}
 }
 
-// IsAwaited reports whether the op's caller has waited for the log.
+// IsAwaited reports whether the op's caller waits for the log's answer.
 func (o ConditionalOp) IsAwaited() bool { return o.Holder != 0 }
 
 // Targets returns the inodes that a queued op removes, truncates, moves or replaces.
@@ -86,7 +87,8 @@ func (o ConditionalOp) Inodes() []Ino {
 	return inos
 }
 
-// checkHolder refuses an awaited op if one of its delegations has ended. Other mounts may have gone on without it.
+// checkHolder returns fault.Conflict unless all inodes of an awaited op are still delegated to its Holder. After the
+// end of a delegation, other mounts may have worked on the inode without seeing the op.
 func (o ConditionalOp) checkHolder(r stateReader) error {
 	for _, ino := range o.Inodes() {
 		n, found, err := getInode(r, ino)
@@ -100,7 +102,8 @@ func (o ConditionalOp) checkHolder(r stateReader) error {
 	return nil
 }
 
-// admitOp returns the op that the log applies for an op of a batch, or the reason to refuse it.
+// admitOp returns the op that the log is to apply for an op of a batch, or the reason to refuse it. It unwraps a
+// ConditionalOp, and strips the attributes from a write or truncation if another mount has set the file's rights.
 func (c conflictChecker) admitOp(r stateReader, op Op) (Op, error) {
 	cond, ok := op.(ConditionalOp)
 	if !ok {
@@ -117,7 +120,8 @@ func (c conflictChecker) admitOp(r stateReader, op Op) (Op, error) {
 			return op, err
 		}
 
-		// Nobody has written to the inode since the try, or set its rights, so the sessions need not be read.
+		// There is no conflict if nobody has written to the inode since the try, and nobody has set its rights. This
+		// saves reading the sessions.
 		if !found || (n.DataGen <= cond.Index && n.lastChangers.rightsSetter == 0) {
 			continue
 		}

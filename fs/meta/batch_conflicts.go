@@ -6,18 +6,23 @@ import (
 	"dfs/net/fault"
 )
 
-// conflictChecker says how the ops of a batch are checked against the changes of other mounts.
+// conflictChecker checks the ops of one batch against the changes that other mounts have made meanwhile.
 type conflictChecker struct {
 	journal        uint64 // the session that has carried out the ops
 	proposer       uint64 // that session or, after a crash, a later one of the same mount
-	tracksChangers bool   // inodes have lastChangers
-	compareCtimes  bool   // changes from before level.Homes may matter, which only their ctime shows
+	tracksChangers bool   // the format level is high enough for inodes to have lastChangers
+	compareCtimes  bool   // the journal may be older than lastChangers, so only ctimes show some changes
 }
 
-// checkConflicts refuses an op that would undo a change that another mount has made since the op was carried out. An op
-// that writes or removes a file is refused if others have written to the file. An op on attributes is refused if others
-// have changed the inode, but rights yield only to other rights. A write loses its attributes if others have set
-// rights. A later session compares clocks itself, because the ops that it repeats have other times.
+// checkConflicts returns the part of op that undoes no change by another mount, or fault.Conflict if there is no such
+// part. The rules are:
+//   - An op that writes or removes a file is refused if others have written to the file.
+//   - An op on attributes is refused if others have changed the inode. But its mode, owner and ACLs still apply, unless
+//     others have set rights too.
+//   - A write loses its attributes if others have set rights.
+//
+// Ctimes are compared only for a session's own batches. A later session that replays the journal compares clocks
+// itself, because the ops that it repeats have other times.
 func (c conflictChecker) checkConflicts(r stateReader, op Op) (Op, error) {
 	touched := Touches(op)
 	ino := touched.Overwrites
@@ -38,6 +43,8 @@ func (c conflictChecker) checkConflicts(r stateReader, op Op) (Op, error) {
 
 	changedByOthers := c.tracksChangers && n.ChangedByOthers(ownSessions)
 	writtenByOthers := n.writtenByOthers(ownSessions)
+
+	// Others have changed only the bytes or other attributes, so the op's rights still apply.
 	if touched.AttrsOnly && changedByOthers && !c.compareCtimes && !n.RightsSetByOthers(ownSessions...) {
 		if rights, has := onlyRights(op, writtenByOthers); has {
 			return rights, nil
@@ -56,7 +63,8 @@ func (c conflictChecker) checkConflicts(r stateReader, op Op) (Op, error) {
 	return op, nil
 }
 
-// ownSessions returns sessions of the batch's mount, among them all that have left their marks on n.
+// ownSessions returns the sessions that count as the batch's own mount: its journal's, its proposer's, and those among
+// the last changers of n that have written to the same journal.
 func (c conflictChecker) ownSessions(r stateReader, n *Inode) ([]uint64, error) {
 	sessions := []uint64{c.journal, c.proposer}
 	for _, s := range [...]uint64{n.Writer, n.lastChangers.attrSetter, n.lastChangers.acquirer,
@@ -75,6 +83,7 @@ func (c conflictChecker) ownSessions(r stateReader, n *Inode) ([]uint64, error) 
 	return sessions, nil
 }
 
+// writtenByOthers reports whether the last write to n came from a session that is not in ours.
 func (n *Inode) writtenByOthers(ours []uint64) bool {
 	return n.Writer != 0 && !slices.Contains(ours, n.Writer)
 }

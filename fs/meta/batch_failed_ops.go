@@ -7,16 +7,16 @@ import (
 	"dfs/net/wire"
 )
 
-// FailedOp is an op of a Batch that was refused, or a commit that went into a file without a name. Its mount must
-// rescue the bytes, but may die first or miss the answer. So from level.Programs on, the record of a journal ends with
-// the failed ops of its last batch. The next batch replaces them, and an empty one with the same Upto removes them.
+// FailedOp is an op of a Batch that was refused, or a commit that went into a file without a name. The op's mount must
+// rescue the bytes, but it may die first or miss the answer. So from level.Programs on, the journal record ends with
+// the failed ops of the last batch. The next batch replaces them, and an empty one with the same Upto removes them.
 type FailedOp struct {
-	Op      uint64 // its number in the journal
-	Refused bool
-	Why     fault.Kind
+	Op      uint64     // the op's number in the journal
+	Refused bool       // false for a commit into a file without a name
+	Why     fault.Kind // the kind of the refusal
 }
 
-// failedOpsOffset is the length of the record of a marked journal without failed ops.
+// failedOpsOffset is where the failed ops begin in a journal record: after Upto, the peer, In and the mark.
 const failedOpsOffset = uptoBytes + len(cluster.PeerID{}) + 8 + 1
 
 // Err returns the error of a refused op.
@@ -29,7 +29,7 @@ func FailedOpsOf(r kv.Reader, session uint64) ([]FailedOp, error) {
 	return failedOps, err
 }
 
-// splitFailedOps divides the record of a journal.
+// splitFailedOps returns a journal record without its failed ops, and those ops.
 func splitFailedOps(record []byte) (head []byte, failedOps []FailedOp) {
 	if len(record) <= failedOpsOffset {
 		return record, nil
@@ -41,6 +41,7 @@ func splitFailedOps(record []byte) (head []byte, failedOps []FailedOp) {
 	return record[:failedOpsOffset:failedOpsOffset], failedOps
 }
 
+// appendFailedOps is the inverse of splitFailedOps. head must have failedOpsOffset bytes.
 func appendFailedOps(head []byte, failedOps []FailedOp) []byte {
 	b := wire.AppendUint(head, uint64(len(failedOps)))
 	for _, op := range failedOps {
@@ -49,7 +50,8 @@ func appendFailedOps(head []byte, failedOps []FailedOp) []byte {
 	return b
 }
 
-// repeatedFailures returns the earlier failed ops that b repeats, and the refusals among them.
+// repeatedFailures returns those of the earlier failed ops that b contains again, and a BatchFailure for each one that
+// was refused. So a repeated batch gets the same answer as the first time.
 func (b Batch) repeatedFailures(earlier []FailedOp) (repeated []FailedOp, failed []BatchFailure) {
 	first := b.Upto - uint64(len(b.Ops)) + 1
 	for _, op := range earlier {

@@ -7,13 +7,13 @@ import (
 	treap "dfs/blockstore/kv/tree"
 )
 
-// Overlay has the writes of ops that a mount has tried, until the state contains them. The zero value is empty. It is
-// not safe for concurrent use, but its views may be read and closed while it changes.
+// Overlay holds the writes of the ops that a mount has tried, until the state contains them. The zero value is empty.
+// It is not safe for concurrent use, but its views may be read and closed while it changes.
 type Overlay struct {
 	writes    treap.Editor
-	openViews atomic.Int32 // open ones
+	openViews atomic.Int32 // number of views that are not closed yet
 
-	// All tries use the same memory.
+	// Scratch space, which all tries reuse.
 	base       WriteLayer
 	lastWrites opWriteBuffer
 	applier    opApplier
@@ -29,7 +29,8 @@ func (o *Overlay) View(r kv.Reader, index uint64) *StateView {
 	return NewView(&WriteLayer{below: r, writes: o.writes.Peek().Edit(), openCount: &o.openViews}, index)
 }
 
-// edit returns the writes for a change. Usually no view is open, and the change need not copy any node of the tree.
+// edit returns the tree of writes, ready to be changed without affecting open views. Usually no view is open, and a
+// change copies no node of the tree.
 func (o *Overlay) edit() *treap.Editor {
 	// Taking the tree freezes its nodes, so that open views do not see the change.
 	if o.openViews.Load() > 0 {
@@ -38,8 +39,8 @@ func (o *Overlay) edit() *treap.Editor {
 	return &o.writes
 }
 
-// Try is the function TryOp on r with the overlay, but only AcceptLastTry adds the op's writes. The Change is valid
-// until the next try.
+// Try applies op to r plus the overlay, like TryOp, and returns its result. The overlay stays unchanged until
+// AcceptLastTry. The Change is valid until the next try.
 func (o *Overlay) Try(r kv.Reader, session, opNumber uint64, op Op) (Result, *Change, error) {
 	o.base = WriteLayer{below: r, writes: o.writes.Peek().Edit()}
 	o.lastWrites.base = &o.base
@@ -49,7 +50,8 @@ func (o *Overlay) Try(r kv.Reader, session, opNumber uint64, op Op) (Result, *Ch
 	return res, ch, err
 }
 
-// AcceptLastTry adds the private writes of the last try, which must have succeeded.
+// AcceptLastTry adds the writes of the last try to the overlay, as far as their keys are private (see isPrivateKey).
+// That try must have succeeded.
 func (o *Overlay) AcceptLastTry() {
 	e := o.edit()
 	o.lastWrites.each(func(key, value []byte, set bool) {
@@ -59,7 +61,7 @@ func (o *Overlay) AcceptLastTry() {
 	})
 }
 
-// LastTryWrites returns the keys of the private writes of the last try, and the size of all its writes.
+// LastTryWrites returns the private keys that the last try has written, and the size in bytes of all its writes.
 func (o *Overlay) LastTryWrites() (keys []string, bytes int) {
 	keys = make([]string, 0, o.lastWrites.len())
 	o.lastWrites.each(func(key, value []byte, _ bool) {
@@ -79,8 +81,8 @@ func (o *Overlay) Drop(keys []string) {
 	}
 }
 
-// isPrivateKey reports whether a key written by an op belongs to the inodes that the op touched, and not to the drive
-// as a whole.
+// isPrivateKey reports whether a key belongs to the inodes that an op has touched. Other keys, such as counters, belong
+// to the whole drive, and other mounts change them too. state_keys.go explains the letters.
 func isPrivateKey(key []byte) bool {
 	if len(key) < 2 {
 		return false

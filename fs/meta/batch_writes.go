@@ -7,23 +7,25 @@ import (
 	"dfs/cluster/state"
 )
 
-// listWritesMax is the number of writes up to which a list is faster than a WriteLayer.
+// listWritesMax is the number of writes up to which searching a list is faster than a WriteLayer.
 const listWritesMax = 16
 
-// opWriteBuffer collects the writes of one op, so that they can be dropped if the op fails. Most ops write a few keys
-// and scan nothing, so it keeps them in a list whose memory serves all ops. For the others it turns into a WriteLayer.
+// opWriteBuffer is a transaction that collects the writes of one op, so that they can be dropped if the op fails. Most
+// ops write a few keys and scan nothing. Their writes stay in a list, whose memory is reused for the next op. If an op
+// writes more or scans, its writes move to a WriteLayer.
 type opWriteBuffer struct {
-	base       state.Tx
-	list       []keyWrite  // each key once
-	listMemory []byte      // the memory of list
-	layer      *WriteLayer // if it is not nil, it has all writes
+	base       state.Tx    // reads fall through to it, and flush writes to it
+	list       []keyWrite  // at most one write for each key
+	listMemory []byte      // backs the keys and values in list
+	layer      *WriteLayer // has all writes instead of list, unless it is nil
 }
 
 var _ state.Tx = (*opWriteBuffer)(nil)
 
+// keyWrite is one Set or Delete.
 type keyWrite struct {
 	key, value []byte
-	isSet      bool // else deleted
+	isSet      bool // false for a Delete
 }
 
 // reset drops all writes.
@@ -33,6 +35,7 @@ func (w *opWriteBuffer) reset() {
 	w.layer = nil
 }
 
+// find returns the write of key in the list, or nil.
 func (w *opWriteBuffer) find(key []byte) *keyWrite {
 	for i := range w.list {
 		if bytes.Equal(w.list[i].key, key) {
@@ -58,6 +61,7 @@ func (w *opWriteBuffer) Get(key []byte) ([]byte, bool, error) {
 func (w *opWriteBuffer) Set(key, value []byte) error { return w.add(keyWrite{key, value, true}) }
 func (w *opWriteBuffer) Delete(key []byte) error     { return w.add(keyWrite{key: key}) }
 
+// add records a write, which replaces an earlier one of the same key.
 func (w *opWriteBuffer) add(write keyWrite) error {
 	if w.layer != nil || len(w.list) == listWritesMax {
 		return write.applyTo(w.asLayer())
@@ -82,6 +86,7 @@ func (write keyWrite) applyTo(tx state.Tx) error {
 	return tx.Delete(write.key)
 }
 
+// asLayer returns the WriteLayer with all writes. The first call makes it from the list.
 func (w *opWriteBuffer) asLayer() *WriteLayer {
 	if w.layer == nil {
 		w.layer = &WriteLayer{below: w.base}
@@ -104,7 +109,7 @@ func (w *opWriteBuffer) len() int {
 	return len(w.list)
 }
 
-// each is like WriteSet.Each.
+// each calls fn for every written key in order. set is false for a deleted key.
 func (w *opWriteBuffer) each(fn func(key, value []byte, set bool)) {
 	if w.layer != nil {
 		w.layer.Writes().Each(fn)

@@ -8,11 +8,12 @@ import (
 )
 
 // AcquireDelegations delegates existing inodes to the session that proposes it. Other mounts must drop what their
-// kernels have cached of them (Change.Acquired). So the session may change them alone from the release of the entry on.
-// Until the delegation ends, changes by other sessions have the error fault.Delegated.
+// kernels have cached of these inodes. Once the entry is released, the session may change them alone. Until the
+// delegation ends, changes by other sessions fail with fault.Delegated.
 //
 // The op skips inodes that are gone, delegated or without a name, the root, and directories with the layout option
-// commit=close. It also skips the rest once it has written as much as one op may. Change.Acquired lists the others.
+// commit=close. It also skips the rest once it has written as much as one op may. Change.Acquired lists the inodes that
+// it has delegated.
 type AcquireDelegations struct{ Inos []Ino }
 
 func (AcquireDelegations) kind() *opDescriptor { return acquireDelegationsOp }
@@ -26,13 +27,13 @@ var acquireDelegationsOp = registerOp(opSpec[AcquireDelegations]{
 	apply:    withoutResult((*opApplier).acquireDelegations),
 })
 
-// AcquiredInode is an inode of an AcquireDelegations.
+// AcquiredInode is an inode that an AcquireDelegations has delegated.
 type AcquiredInode struct {
 	Ino Ino
 	Dir bool
 }
 
-// acquiredMark is the value of a delegation whose inode existed before.
+// acquiredMark is the value under the key of a delegation that was acquired, and did not come with a new inode.
 var acquiredMark = []byte{1}
 
 func (a *opApplier) acquireDelegations(op AcquireDelegations) error {
@@ -79,9 +80,9 @@ func (a *opApplier) acquireDelegations(op AcquireDelegations) error {
 	return nil
 }
 
-// checkNotAcquired returns fault.Delegated if op uses an inode that another session has acquired. Ops that change
-// neither names nor bytes nor attributes for programs are always possible. For inodes that another session has created
-// there is no such check: no mount knows them before it has recalled them.
+// checkNotAcquired returns fault.Delegated if op has loaded an inode that another session has acquired. Ops that
+// programs cannot see, or that change only atimes, always pass. So do ops on inodes that are delegated to their
+// creator: another mount learns of such an inode only after it has recalled it.
 func (a *opApplier) checkNotAcquired(op Op) error {
 	if e := op.kind().Effect; e == Bookkeeping || e == AccessTime {
 		return nil

@@ -29,13 +29,14 @@ var endDelegationOp = registerOp(opSpec[EndDelegation]{
 	apply: (*opApplier).endDelegation,
 })
 
-// Limits for the writes that end a session's delegations at once. It may be part of the entry that ends the session.
+// These limit the writes of an op that acquires delegations or ends all of a session. The latter may be part of the log
+// entry that ends the session.
 const (
 	opBytesMax       = 256 << 10
 	inodeBytesApprox = 200 // approximate size of an inode and the record of its delegation
 )
 
-// endDelegation ends delegations: the named ones, or as many of a session as one op may.
+// endDelegation ends the listed delegations or, without a list, as many of the session's as one op may.
 func (a *opApplier) endDelegation(op EndDelegation) (r Result, err error) {
 	inos := op.Inos
 	wholeSession := len(op.Inos) == 0
@@ -74,6 +75,7 @@ func (a *opApplier) endDelegation(op EndDelegation) (r Result, err error) {
 	return r, nil
 }
 
+// undelegate ends the delegation of n, whichever session has it.
 func (a *opApplier) undelegate(n *loadedInode) error {
 	a.change.Ended = append(a.change.Ended, n.Ino)
 	holder := n.DelegatedTo
@@ -82,8 +84,9 @@ func (a *opApplier) undelegate(n *loadedInode) error {
 	return a.tx.Delete(delegationKey(holder, n.Ino))
 }
 
-// undelegateTrashed ends the proposer's delegation of n, if only the trash keeps n. A late removal may find another
-// holder, whose changes the proposer does not know. The delegation of an orphan ends with ReapOrphans.
+// undelegateTrashed ends the proposer's delegation of n if only the trash keeps n. Another session's delegation stays:
+// a late removal may find a new holder, whose changes the proposer does not know. The delegation of an orphan ends with
+// ReapOrphans instead.
 func (a *opApplier) undelegateTrashed(n *loadedInode) error {
 	if !n.InTrash() || n.DelegatedTo == 0 || n.DelegatedTo != a.proposal.Session {
 		return nil

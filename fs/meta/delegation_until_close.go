@@ -2,11 +2,12 @@ package meta
 
 import "bytes"
 
-// untilCloseMark is the value of the delegation of a file that was not created by a local op, since level.Homes. The
-// close of such a file waits for the log.
+// untilCloseMark is the value under the key of a delegation if the file was created through the log, and not by a local
+// op of its mount. The close of such a file waits for the log. The mark exists since level.Homes.
 var untilCloseMark = []byte{2}
 
-// delegateNew records the delegation of the inode that op has created.
+// delegateNew stores the proposer's delegation of the inode that op has created. Only a local op brings its own inode
+// number, so a file without one gets untilCloseMark.
 func (a *opApplier) delegateNew(ino Ino, op Create) error {
 	var mark []byte
 	if op.Type == File && op.Ino == 0 {
@@ -21,7 +22,8 @@ func (a *opApplier) delegateNew(ino Ino, op Create) error {
 	return a.tx.Set(delegationKey(a.proposal.Session, ino), mark)
 }
 
-// DelegatedUntilClose returns up to limit files of a session whose delegations cannot hide a close.
+// DelegatedUntilClose returns up to limit files whose delegations to a session have untilCloseMark. Their mount cannot
+// have answered a close that the log lacks, so the leader ends these delegations as soon as the mount has no lease.
 func (v *StateView) DelegatedUntilClose(session uint64, limit int) (inos []Ino, err error) {
 	err = v.r.Scan(delegationPrefix(session), nil, func(k, mark []byte) bool {
 		if bytes.Equal(mark, untilCloseMark) {

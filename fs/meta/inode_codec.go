@@ -6,10 +6,11 @@ import (
 	"dfs/net/wire"
 )
 
-// The encodings of stored and sent data. Stored values begin with a format number if they may grow.
+// inodeFormat is the first byte of an inode in its full encoding. inode_codec_compact.go has the later formats.
 const inodeFormat = 1
 
-// appendInode appends n as results have it, and states before level.Inline. See appendCompactInode.
+// appendInode appends the full encoding of n. The results of ops use it, and so do states below level.Inline. Later
+// states use appendCompactInode.
 func appendInode(b []byte, n Inode) []byte {
 	b = append(b, inodeFormat, byte(n.Type))
 	for _, v := range [...]uint64{uint64(n.Ino), uint64(n.Mode), uint64(n.UID), uint64(n.GID),
@@ -78,8 +79,8 @@ func appendInode(b []byte, n Inode) []byte {
 	return b
 }
 
-// Later fields follow an inode's first ones. Each is written after its number, in ascending order, and only if it is
-// not zero.
+// The numbers of an inode's optional fields, which follow the fixed ones. Each is written after its number, in
+// ascending order, and only if it is not zero.
 const (
 	fieldXattrs        = 1
 	fieldFlags         = 2
@@ -101,7 +102,7 @@ const (
 	fieldMovedAt      = 17
 )
 
-// readFields reads fields up to the end of d.
+// readFields reads the optional fields of n, up to the end of d. An unknown or misplaced field is fault.Invalid.
 func (n *Inode) readFields(d *wire.Reader) error {
 	last := byte(0)
 	for d.Err() == nil && d.Len() > 0 {
@@ -155,7 +156,7 @@ func (n *Inode) readFields(d *wire.Reader) error {
 	return d.Err()
 }
 
-// readInode reads an inode that ends at the end of d.
+// readInode is the inverse of appendInode. The inode must be the last thing in d.
 func readInode(d *wire.Reader) (Inode, error) {
 	if f := d.Byte(); d.Err() == nil && f != inodeFormat {
 		return Inode{}, fault.New("decode inode", fault.Invalid, "format %d", f)
@@ -192,7 +193,7 @@ func readInode(d *wire.Reader) (Inode, error) {
 	return n, err
 }
 
-// decodeInode decodes the stored inode ino.
+// decodeInode decodes the stored inode ino, in any of its formats. The error is fault.Corrupt.
 func decodeInode(ino Ino, b []byte) (n Inode, err error) {
 	d := wire.NewReader(b)
 	if len(b) > 0 && (b[0] == compactFormat || hasBacklink(b[0])) {

@@ -12,24 +12,26 @@ import (
 	"dfs/net/wire"
 )
 
-// compactFormat is the format of stored inodes since level.Inline. It has the type with the mode, the index of the last
-// change, the time of the creation, and a set of the fields that differ from their most likely values. Only those
-// follow, in this order. Times are differences, and the number of the inode is in its key.
+// compactFormat is the format of stored inodes since level.Inline. It leaves out the fields that have their usual
+// values. It begins with the type and mode, the log index of the last change, and the field set, whose bits say which
+// fields follow. Then come the time of the creation, and those fields. Other times are stored as differences, and the
+// number of the inode is only in its key.
 const compactFormat = 2
 
-// backlinkFormat is compactFormat for inodes with a backlink, so since level.Safety. Nearly every inode has one, and a
-// bit for it would make the set two or three bytes longer. The directory, the owner and the writer come before the time
-// of the creation: neighbours share them, and one long repetition is compressed better than several. The inline bytes
-// come last, so they need no length.
+// backlinkFormat is compactFormat for inodes with a backlink, which exist since level.Safety. Nearly every inode has
+// one, and a bit for it would make the field set two or three bytes longer. The directory, the owner and the writer
+// come before the time of the creation: neighbouring inodes share them, and one long repetition is compressed better
+// than several. The inline bytes come last, so they need no length.
 const backlinkFormat = 3
 
-// These formats are backlinkFormat for a file whose DataTime equals another of its times, so since level.WayBack. That
-// holds for nearly every file, and the bit for DataTime would make the set four bytes longer.
+// These formats are backlinkFormat for a file whose DataTime equals another of its times. They exist since
+// level.WayBack. Nearly every file has such a DataTime, and the bit for it would make the field set four bytes longer.
 const (
 	dataAtMtimeFormat = 4
 	dataAtCtimeFormat = 5 // as after cp -p
 )
 
+// hasBacklink reports whether format is backlinkFormat or one of its variants.
 func hasBacklink(format byte) bool { return backlinkFormat <= format && format <= dataAtCtimeFormat }
 
 // storedFormat returns the format in which appendCompactInode stores n.
@@ -45,7 +47,7 @@ func (n *Inode) storedFormat() byte {
 	return backlinkFormat
 }
 
-// impliedDataTime returns the DataTime that n has in a format, unless the set has a bit for it.
+// impliedDataTime returns the DataTime that a format implies for n. Only another value needs the bit hasDataTime.
 func (n *Inode) impliedDataTime(format byte) Time {
 	switch format {
 	case dataAtMtimeFormat:
@@ -56,19 +58,20 @@ func (n *Inode) impliedDataTime(format byte) Time {
 	return 0
 }
 
-// The bits of the set. The ones that small files have come first, because the set is a varint.
+// The bits of the field set. A bit is set if its field differs from the usual value, which is zero unless a comment
+// names another. The bits that small files need come first, because the set is a varint.
 const (
 	hasUID = 1 << iota
 	hasInline
-	hasMtime // not the time of the creation
+	hasMtime // usually Btime
 	hasWriter
-	hasSize   // not that of the inline bytes
-	hasBlocks // not those that the size needs
-	hasGID    // not the number of the owner
+	hasSize   // usually the length of the inline bytes
+	hasBlocks // usually as many as the size needs
+	hasGID    // usually UID
 
-	hasCtime // not mtime
-	hasAtime // not the time of the creation
-	hasNlink // not that of a new inode
+	hasCtime // usually Mtime
+	hasAtime // usually Btime
+	hasNlink // usually that of a new inode
 	hasDelegation
 	hasParent
 	hasLayout
@@ -90,12 +93,12 @@ const (
 	hasShared       // likewise
 	hasSaves        // since level.NoSurprises
 	hasAside        // since level.WayBack
-	hasDataTime     // likewise; not the one that the format implies
+	hasDataTime     // likewise; usually the one that the format implies
 	hasMovedAt      // since level.SafeDefaults
 	allFields       = 1<<iota - 1
 )
 
-// defaultCounts returns the number of names of a new inode, and of blocks in a file without holes.
+// defaultCounts returns the usual Nlink and Blocks for n's type and size: those of a new inode without holes.
 func (n *Inode) defaultCounts() (nlink uint32, blocks uint64) {
 	switch n.Type {
 	case Dir:
@@ -106,7 +109,7 @@ func (n *Inode) defaultCounts() (nlink uint32, blocks uint64) {
 	return 1, 0
 }
 
-// appendCompactInode appends the stored form of n.
+// appendCompactInode appends n in compactFormat, or in the variant of it that storedFormat chooses.
 func appendCompactInode(to []byte, n *Inode) []byte {
 	fieldSet := uint64(0)
 	b := make([]byte, 0, 128+extent.InlineMax) // the fields; a constant size keeps them on the stack
@@ -335,11 +338,11 @@ func readCompactInode(ino Ino, d *wire.Reader) (n Inode, err error) {
 	return n, d.Err()
 }
 
-// inodeFormatSelector selects the format in which an op stores inodes. The ops of a batch share one, because the level
-// cannot change between them.
+// inodeFormatSelector caches the format level, and selects the format in which an op stores inodes. The ops of a batch
+// share one, because the level cannot change between them.
 type inodeFormatSelector struct{ level uint32 } // 0: not read yet
 
-// levelIn returns the format level of the state behind r.
+// levelIn returns the format level of the state behind r. Only the first call reads it.
 func (s *inodeFormatSelector) levelIn(r stateReader) (uint32, error) {
 	if s.level == 0 {
 		formatLevel, err := state.NewView(r).Level()
@@ -351,7 +354,7 @@ func (s *inodeFormatSelector) levelIn(r stateReader) (uint32, error) {
 	return s.level, nil
 }
 
-// append appends n as the state behind r stores it.
+// append appends n in the newest format that the level of the state behind r permits.
 func (s *inodeFormatSelector) append(b []byte, r stateReader, n *Inode) ([]byte, error) {
 	formatLevel, err := s.levelIn(r)
 	if formatLevel >= level.Inline {

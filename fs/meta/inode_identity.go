@@ -10,22 +10,25 @@ import (
 	"dfs/net/wire"
 )
 
-// An identity tells whether a path still has the object that somebody has shared. That of a directory is its inode. But
-// editors save a file as a new inode, so a file takes the identity of the one that it replaces.
+// An identity tells whether a path still leads to the file or directory that somebody has shared by a link. A
+// directory's identity is its inode. A file's cannot be, because editors save a file as a new inode. So a file inherits
+// the identity of the file that it replaces, and gets a new one when it moves to another name.
 
-// IdentityXattr can only be read, and is not listed. It has the identity of a file or directory, since level.Programs.
+// IdentityXattr is the extended attribute with the identity of a file or directory, since level.Programs. It can only
+// be read, and is not listed.
 const IdentityXattr = ReservedXattrs + "identity"
 
 const (
-	refillWindow    = 5 * time.Second // an editor that has moved a file aside fills its name again
-	vacatedNamesMax = 4               // in one directory
+	refillWindow    = 5 * time.Second // time in which an editor that has moved a file aside fills its name again
+	vacatedNamesMax = 4               // vacated names that one directory remembers
 )
 
-// fileIdentity is an inode, and the number of moves after which it had the name.
+// fileIdentity is an identity: the inode that had it first, and how often that inode had moved by then.
 type fileIdentity struct {
 	ino   Ino
 	moves uint32
-	// It has had several names, and may have ended at one of them. So a file inherits it only for a single name.
+	// wasHardLinked says that the identity has been at several names, and may have ended at one of them. So only a file
+	// with a single name may inherit it.
 	wasHardLinked bool
 }
 
@@ -37,19 +40,20 @@ func readIdentity(d *wire.Reader) fileIdentity {
 	return fileIdentity{Ino(d.Uint()), d.Uint32(), d.Bool()}
 }
 
-// fileLineage is the part of an inode from which identities follow.
+// fileLineage has the fields of an inode from which identities follow.
 type fileLineage struct {
 	moves        uint32       // of a file: its renames and restores
 	inherited    fileIdentity // of a file that has replaced another one
-	vacatedNames string       // of a directory, the oldest first; encoded, so that inodes can be compared
+	vacatedNames string       // of a directory, oldest first; encoded, so that inodes stay comparable
 	lostHardLink bool         // of a file that has lost one of several names
 }
 
-// vacatedName is a name from which a file has just moved away.
+// vacatedName is a name from which a file has just moved away. A file that takes the name within refillWindow inherits
+// the identity.
 type vacatedName struct {
 	key      uint64 // see vacatedNameKey
 	movedAt  Time
-	identity fileIdentity
+	identity fileIdentity // of the file before it moved
 	movedIno Ino
 }
 
@@ -62,7 +66,7 @@ func readLineage(d *wire.Reader) fileLineage {
 	return fileLineage{d.Uint32(), readIdentity(d), d.String(64 * vacatedNamesMax), d.Bool()}
 }
 
-// recentVacatedNames returns the vacancies that can still be filled.
+// recentVacatedNames returns the directory's vacated names that are within refillWindow of now.
 func (l *fileLineage) recentVacatedNames(now Time) (list []vacatedName) {
 	for d := wire.NewReader([]byte(l.vacatedNames)); d.Len() > 0 && d.Err() == nil; {
 		v := vacatedName{d.Uint(), Time(d.Int()), readIdentity(d), Ino(d.Uint())}
@@ -73,6 +77,7 @@ func (l *fileLineage) recentVacatedNames(now Time) (list []vacatedName) {
 	return list
 }
 
+// setVacatedNames stores the last vacatedNamesMax names of list.
 func (l *fileLineage) setVacatedNames(list []vacatedName) {
 	b := make([]byte, 0, 64*vacatedNamesMax)
 	for _, v := range list[max(0, len(list)-vacatedNamesMax):] {
@@ -82,6 +87,7 @@ func (l *fileLineage) setVacatedNames(list []vacatedName) {
 	l.vacatedNames = string(b)
 }
 
+// identity returns the identity that n has inherited, or else its own.
 func (n *Inode) identity() fileIdentity {
 	id := n.lineage.inherited
 	if id.ino == 0 {
@@ -91,14 +97,15 @@ func (n *Inode) identity() fileIdentity {
 	return id
 }
 
-// takeIdentity gives n the identity of a file that it replaces, unless that could revive it at another name of n.
+// takeIdentity gives n the identity of a file that it replaces. It does nothing if both have had several names, because
+// the identity could come back at a name where it has ended.
 func (n *Inode) takeIdentity(id fileIdentity) {
 	if !id.wasHardLinked || n.Nlink == 1 {
 		n.lineage.inherited = id
 	}
 }
 
-// Identity returns the value of IdentityXattr. The root tells drives apart.
+// Identity returns the value of IdentityXattr. It includes the creation time of the root, which tells drives apart.
 func (n *Inode) Identity(root *Inode) []byte {
 	id := n.identity()
 	return fmt.Appendf(nil, "%x-%d-%d", root.Btime, id.ino, id.moves)
@@ -115,27 +122,29 @@ func (n *Inode) WasMoved() bool { return n.lineage.moves > 0 }
 // HasReplaced reports whether a file got its name from another one, as in an editor's save.
 func (n *Inode) HasReplaced() bool { return n.lineage.inherited.ino != 0 }
 
-// hasLineage reports whether ops maintain the identity of n.
+// hasLineage reports whether ops maintain the lineage of n: it must be a file, and the level at least level.Programs.
 func (a *opApplier) hasLineage(n *loadedInode) (bool, error) {
 	formatLevel, err := a.inodeFormat.levelIn(a.tx)
 	return n.Type == File && formatLevel >= level.Programs, err
 }
 
+// nameHash returns the part of the entry's cursor that comes from its name.
 func (d storedDentry) nameHash() uint64 { return uint64(d.cursor >> 8) }
 
-// vacatedNameKey mixes the hash of a name with its mover, which is a user on one mount.
+// vacatedNameKey returns a hash of a name, the op's session and a user. So only the same user on the same mount can
+// refill a vacated name.
 func (a *opApplier) vacatedNameKey(entry storedDentry, uid uint32) uint64 {
 	const odd = 0x9e3779b97f4a7c15
 	return (entry.nameHash()*odd+a.proposal.Session)*odd + uint64(uid)
 }
 
-// knownMover is flipped in the key of a vacancy whose user is the rename's Actor. Otherwise that number may be only the
-// owner whom a mount gives to new files.
+// knownMover is a bit that is flipped in vacatedName.key if the user in the key is the rename's Actor. Otherwise that
+// user may be only the owner whom a mount gives to new files.
 const knownMover = 1 << 63
 
-// inheritVacatedName gives n the identity of the file that the same mover has just moved away from its new name, unless
-// that file has been removed since. An editor keeps it until the new one is written. After a removal, n gets only a
-// mark.
+// inheritVacatedName gives n, which gets the name entry in dir, the identity of the file that the same user has just
+// moved away from that name. That file must still have a name, because an editor keeps it until the new one is written.
+// If the name's last file was removed instead, n is only marked as its replacement.
 func (a *opApplier) inheritVacatedName(dir, n *loadedInode, entry storedDentry, uid uint32, at Time) error {
 	if n.Type == File && dir.saveTracking.justRemoved(entry, at) {
 		n.saveTracking.replacedAnother = true
@@ -171,8 +180,8 @@ func (a *opApplier) inheritVacatedName(dir, n *loadedInode, entry storedDentry, 
 	return a.recordMovedAside(&moved, n, NameInDir{dir.Ino, entry.name}, at, mover)
 }
 
-// renewIdentity gives a file with a new name an identity that it never had. One with further names keeps theirs,
-// unless it has inherited that for a single name.
+// renewIdentity gives a file that moves to a new name an identity that it never had. A file with further names keeps
+// its identity, which these names still need, unless it has inherited that for a single name.
 func (a *opApplier) renewIdentity(n *loadedInode) error {
 	has, err := a.hasLineage(n)
 	if has && (n.Nlink == 1 || n.lineage.inherited.wasHardLinked) {
@@ -181,7 +190,9 @@ func (a *opApplier) renewIdentity(n *loadedInode) error {
 	return err
 }
 
-// passIdentities leaves the identities of files with their names, before a rename. target may be nil.
+// passIdentities updates the identities for a rename of n, so that they stay with the names: n takes that of its new
+// name, and the old name remembers n's former one. target is the inode that has the new name, or nil. Call it before
+// the entries change.
 func (a *opApplier) passIdentities(
 	op Rename, oldDir, newDir *loadedInode, old, newEntry storedDentry, n, target *loadedInode,
 ) error {

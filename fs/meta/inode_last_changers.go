@@ -8,14 +8,16 @@ import (
 	"dfs/net/wire"
 )
 
-// lastChangers let a mount that sends changes late, or replays its journal, find out what has happened to
-// an inode meanwhile. They exist since level.Homes. Most inodes have none.
+// lastChangers records which sessions have last changed an inode. From that, a mount that sends changes late or replays
+// its journal learns whether it would undo another mount's change. The fields exist since level.Homes, and are zero in
+// most inodes.
 type lastChangers struct {
 	attrSetter      uint64 // session that last set attributes, unless the inode was still delegated to its creator
 	acquirer        uint64 // session that last acquired the inode, unless another one has changed it since
 	journalRecord   uint64 // see Inode.Record
 	recordIsPartial bool
-	// like attrSetter, for the mode, the owner and ACLs; a session that acquires the inode adopts them
+	// rightsSetter is like attrSetter, but only for rights: the mode, the owner and ACLs. A session that acquires the
+	// inode becomes their setter.
 	rightsSetter uint64
 }
 
@@ -28,13 +30,13 @@ func readLastChangers(d *wire.Reader) lastChangers {
 	return lastChangers{d.Uint(), d.Uint(), d.Uint(), d.Bool(), d.Uint()}
 }
 
-// Record returns the fields Record and Partial of the file's last commit that named a record. Commits of batches that
-// are not partial do not count, because the journal itself has them.
+// Record returns the fields Record and Partial of the last commit to n that named a journal record. It ignores the
+// complete commits of batches, because the journal itself has these.
 func (n *Inode) Record() (number uint64, partial bool) {
 	return n.lastChangers.journalRecord, n.lastChangers.recordIsPartial
 }
 
-// ChangedByOthers reports whether another mount has written to n or set attributes of it, since n was last delegated to
+// ChangedByOthers reports whether another mount has written to n or set its attributes, since n was last delegated to
 // the mount with these sessions.
 func (n *Inode) ChangedByOthers(sessions []uint64) bool {
 	other := func(s uint64) bool { return s != 0 && !slices.Contains(sessions, s) }
@@ -58,36 +60,38 @@ func (n *Inode) AcquiredBy(sessions []uint64) bool {
 // SetRights has the attributes that decide who may use a file.
 const SetRights = SetMode | SetUID | SetGID
 
-// RightsSetByOthers is ChangedByOthers for the mode, the owner and ACLs.
+// RightsSetByOthers reports whether a session other than these has last set the mode, the owner or an ACL of n.
 func (n *Inode) RightsSetByOthers(sessions ...uint64) bool {
 	return n.lastChangers.rightsSetter != 0 && !slices.Contains(sessions, n.lastChangers.rightsSetter)
 }
 
-// NamesRecord reports whether c says what it means for the journal record of its file.
+// NamesRecord reports whether c refers to a record in its writer's journal; see Commit.Record.
 func (c Commit) NamesRecord() bool { return c.Record != 0 || c.Partial }
 
-// tracksLastChangers reports whether inodes get lastChangers.
+// tracksLastChangers reports whether the format level permits inodes to have lastChangers.
 func (a *opApplier) tracksLastChangers() (bool, error) {
 	formatLevel, err := a.inodeFormat.levelIn(a.tx)
 	return formatLevel >= level.Homes, err
 }
 
-// noteChangeBy notes that a session has changed the inode.
+// noteChangeBy forgets the acquirer if another session changes the inode.
 func (s *lastChangers) noteChangeBy(session uint64) {
 	if s.acquirer != session {
 		s.acquirer = 0
 	}
 }
 
-// recordAttrSetter notes that the op sets attributes of n.
+// recordAttrSetter records the op's session as the last to set attributes of n. rights says that they include the mode,
+// the owner or an ACL.
 func (a *opApplier) recordAttrSetter(n *loadedInode, rights bool) error {
-	// While its creator has the delegation, no other mount knows the inode, so it needs no marks.
+	// While its creator has the delegation, no other mount knows the inode, so nothing needs recording.
 	tracks, err := a.tracksLastChangers()
 	if creator := n.DelegatedTo == a.proposal.Session && n.lastChangers.acquirer == 0; tracks && !creator {
 		if rights {
 			n.lastChangers.rightsSetter = a.proposal.Session
 		}
-		// Late rights are older than the changes of the present setter, which must hold against further late ops.
+		// Rights that come late in a batch are older than the changes of the present attrSetter. That session stays the
+		// setter, so that further late ops still yield to its changes.
 		if !a.inBatch || !rights || n.lastChangers.attrSetter == 0 || n.lastChangers.acquirer == a.proposal.Session {
 			n.lastChangers.attrSetter = a.proposal.Session
 		}
@@ -96,7 +100,8 @@ func (a *opApplier) recordAttrSetter(n *loadedInode, rights bool) error {
 	return err
 }
 
-// noteJournalRecord notes the journal record that a commit names.
+// noteJournalRecord stores in n which journal record a commit makes obsolete, for Inode.Record. A partial commit never
+// replaces what n already says about the same record.
 func (a *opApplier) noteJournalRecord(n *loadedInode, op Commit) {
 	batched := a.inBatch || a.isTry
 	if op.Record != 0 && ((op.Partial && n.lastChangers.journalRecord != op.Record) || (!op.Partial && !batched)) {
@@ -106,9 +111,9 @@ func (a *opApplier) noteJournalRecord(n *loadedInode, op Commit) {
 	}
 }
 
-// commitAttrs sets the attributes of a commit. The delayed commit of a closed file may come long after its delegation,
-// as when its machine has slept. It leaves alone the rights that another peer has set since.
-// It never makes the bytes of another peer setuid.
+// commitAttrs sets the attributes that a commit carries. A commit that names a journal record may come long after its
+// delegation has ended, as when its machine has slept. Such a commit leaves alone the rights that another peer has set
+// since, and never makes the bytes of another peer setuid or setgid.
 func (a *opApplier) commitAttrs(n *loadedInode, op Commit) error {
 	if !op.NamesRecord() {
 		return a.applyAttrs(n, op.Attrs)
@@ -128,13 +133,14 @@ func (a *opApplier) commitAttrs(n *loadedInode, op Commit) error {
 	}
 	if setter := n.lastChangers.attrSetter; rightsByOther {
 		op.Attrs.Mask &^= SetRights
-		defer func() { n.lastChangers.attrSetter = setter }() // it must also hold against further ops
+		defer func() { n.lastChangers.attrSetter = setter }() // further late ops must yield to it too
 	}
 
 	return a.applyAttrs(n, op.Attrs)
 }
 
-// isOtherPeerSession reports whether a session, which may be 0 for none, is not known to be of the proposer's peer.
+// isOtherPeerSession reports whether session may belong to another peer than the proposer's. It is true unless the
+// journal records of both sessions name the same peer. It is false for the session 0, which stands for none.
 func (a *opApplier) isOtherPeerSession(session uint64) (bool, error) {
 	if session == 0 || session == a.proposal.Session {
 		return false, nil
@@ -150,8 +156,8 @@ func (a *opApplier) isOtherPeerSession(session uint64) (bool, error) {
 	return peers[0].IsZero() || peers[0] != peers[1], nil
 }
 
-// onlyRights returns the part of an op on attributes that sets the mode, the owner or an ACL, if there is one. written
-// says that the file has bytes of another mount, which must not become setuid.
+// onlyRights returns the part of an op on attributes that sets the mode, the owner or an ACL, and whether there is such
+// a part. written says that the file has bytes of another mount; then the mode loses its setuid and setgid bits.
 func onlyRights(op Op, written bool) (_ Op, has bool) {
 	switch o := op.(type) {
 	case SetAttr:
@@ -171,7 +177,7 @@ func onlyRights(op Op, written bool) (_ Op, has bool) {
 // writeAttrsMask has the attributes that follow from a write or a truncation.
 const writeAttrsMask = SetSize | KillPriv | KeepOld | Saving | SavingAgain
 
-// withoutAttrs returns an op that writes or truncates without the further attributes that it sets.
+// withoutAttrs returns a Commit or SetAttr that keeps only the attributes in writeAttrsMask. Other ops are unchanged.
 func withoutAttrs(op Op) Op {
 	switch o := op.(type) {
 	case Commit:

@@ -18,13 +18,13 @@ var reapOrphansOp = registerOp(opSpec[ReapOrphans]{
 	apply:    (*opApplier).reapOrphans,
 })
 
-// IsNewTmpfile reports whether a file was created without a name and is still delegated to its creator. The creator may
-// not have had time to report that it has the file open.
+// IsNewTmpfile reports whether a file was created without a name and is still delegated to its creator. Such a file
+// must not be reaped, because the creator may not have had time to report that it has the file open.
 func (n *Inode) IsNewTmpfile() bool {
 	return n.Type == File && n.Nlink == 0 && n.Parent != 0 && n.DelegatedTo != 0
 }
 
-// reapOrphans drops as many orphans as one op may.
+// reapOrphans deletes as many of the listed orphans as one op may. A large one may take several ops.
 func (a *opApplier) reapOrphans(op ReapOrphans) (r Result, err error) {
 	budget, err := a.history.dropLimit()
 	if err != nil {
@@ -70,7 +70,8 @@ func (a *opApplier) reapOrphans(op ReapOrphans) (r Result, err error) {
 	return r, nil
 }
 
-// dropOrphanRecords drops up to limit records of an orphan and returns their number. The others are doomed.
+// dropOrphanRecords truncates an orphan to 0 bytes, and returns the number of dropped records. It drops at most limit
+// of them, and the others become doomed.
 func (a *opApplier) dropOrphanRecords(n *loadedInode, limit int) (int, error) {
 	if n.Blocks+n.doomedBlocks == 0 {
 		return 0, nil
@@ -82,7 +83,8 @@ func (a *opApplier) dropOrphanRecords(n *loadedInode, limit int) (int, error) {
 	return dropped, err
 }
 
-// deleteInode deletes an inode without data.
+// deleteInode deletes an inode and the keys that belong to it, such as its delegation and its locks. Its records and
+// extended attributes must be gone already.
 func (a *opApplier) deleteInode(n *loadedInode) error {
 	keys, _, err := a.firstKeys(truncationPrefix(n.Ino), nil, func([]byte) bool { return true })
 	if err := a.deleteAll(append(keys, orphanKey(n.Ino)), err); err != nil {

@@ -5,8 +5,8 @@ import (
 	"dfs/net/wire"
 )
 
-// ReserveInos reserves inode numbers for Create ops that set Ino. Result.Inode.Ino is the first of Count numbers. The
-// numbers are never handed out again, even if they stay unused.
+// ReserveInos reserves inode numbers, so that a mount can create inodes without asking the log (Create.Ino).
+// Result.Inode.Ino is the first of Count numbers. They are never handed out again, even if they stay unused.
 type ReserveInos struct{ Count uint64 }
 
 func (ReserveInos) kind() *opDescriptor { return reserveInosOp }
@@ -33,7 +33,8 @@ func (a *opApplier) reserveInos(op ReserveInos) (Result, error) {
 	return Result{Inode: Inode{Ino: first, Type: File}}, nil
 }
 
-// checkReserved returns fault.Invalid unless ino was reserved and is unused.
+// checkReserved returns fault.Invalid unless ino was handed out and no inode has it. next is the first number that was
+// not handed out yet.
 func (a *opApplier) checkReserved(ino, next Ino) error {
 	if ino <= Root || ino >= next {
 		return fault.New("create", fault.Invalid, "inode %d is not reserved", ino)
