@@ -5,8 +5,9 @@ import (
 	"dfs/net/wire"
 )
 
-// AddDamagedExtentReplica is a ReplaceExtents that adds a holder to damaged pieces. They cannot be written anew, so the
-// holder may be one that has, or had, other parts of their extent. It has mended what was readable into its store.
+// AddDamagedExtentReplica is a ReplaceExtents that adds a peer to the holders of damaged pieces. That peer has put the
+// readable blocks into its store. Unlike ReplaceExtents, the op accepts a peer that has, or had, other parts of the
+// same extent, because a damaged piece cannot be copied to a new extent instead.
 type AddDamagedExtentReplica struct{ ReplaceExtents }
 
 func (AddDamagedExtentReplica) kind() *opDescriptor { return addDamagedExtentReplicaOp }
@@ -20,13 +21,14 @@ var addDamagedExtentReplicaOp = registerOp(opSpec[AddDamagedExtentReplica]{
 	apply:    withoutResult((*opApplier).addDamagedExtentReplica),
 })
 
-// addDamagedExtentReplica refuses pieces on which a PowerCutTailCheck awaits reports, because a new holder would hide
-// their loss.
+// addDamagedExtentReplica returns fault.Conflict for pieces on which a PowerCutTailCheck awaits reports, because a new
+// holder would hide their loss.
 func (a *opApplier) addDamagedExtentReplica(op AddDamagedExtentReplica) error {
 	if err := a.replaceExtents(op.ReplaceExtents, a.addNewExtent, true); err != nil {
 		return err
 	}
 
+	// The checks of a shadow's pieces are stored under its file.
 	file := op.Ino
 	if file.IsShadow() {
 		file = a.resultInode.Parent

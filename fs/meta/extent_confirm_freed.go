@@ -8,8 +8,8 @@ import (
 	"dfs/net/wire"
 )
 
-// ConfirmFreed says that a peer's store has deleted the blocks freed up to an index. The state then drops its list of
-// these blocks. One op does limited work; repeat it while Result.More is true.
+// ConfirmFreed says that a peer's store has deleted the blocks that were freed up to the log index Index. The state
+// then drops its lists of these blocks. One op does limited work; repeat it while Result.More is true.
 type ConfirmFreed struct {
 	Peer  cluster.PeerID
 	Index uint64
@@ -29,7 +29,7 @@ var confirmFreedOp = registerOp(opSpec[ConfirmFreed]{
 	apply: (*opApplier).confirmFreed,
 })
 
-// confirmFreed deletes the records of blocks that a peer has deleted.
+// confirmFreed deletes up to DropMax of the peer's lists of freed blocks, the oldest first.
 func (a *opApplier) confirmFreed(op ConfirmFreed) (Result, error) {
 	keys, more, err := a.firstKeys(freedPrefix(op.Peer), nil, func(k []byte) bool {
 		return uint64At(k, 22) <= op.Index
@@ -37,7 +37,8 @@ func (a *opApplier) confirmFreed(op ConfirmFreed) (Result, error) {
 	return Result{More: more}, a.deleteAll(keys, err)
 }
 
-// freeSpan records that nothing names these blocks on these peers any more.
+// freeSpan tells the peers to delete the blocks of s: writeFreed stores that when the op ends. It ignores reference
+// counts, so use freeBlocks for the blocks of a record.
 func (a *opApplier) freeSpan(s blockstore.Span, peers []cluster.PeerID) {
 	if len(peers) == 0 {
 		return
@@ -63,7 +64,8 @@ func (a *opApplier) freeSpan(s blockstore.Span, peers []cluster.PeerID) {
 // spansMax is the most spans in one stored value: at most 26 bytes each, and 64 KiB per value.
 const spansMax = 1024
 
-// writeFreed records the blocks that each member's store must delete, until the member confirms that.
+// writeFreed stores, for each peer, the spans that the op has freed there. They stay until the peer's ConfirmFreed.
+// Peers that were removed get no list.
 func (a *opApplier) writeFreed() error {
 	if len(a.freedSpans) == 0 {
 		return nil

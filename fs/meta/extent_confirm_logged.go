@@ -9,8 +9,9 @@ import (
 	"dfs/net/wire"
 )
 
-// ConfirmLoggedExtents says that a peer has synced logged extents to its store. The leader also proposes it for a
-// former member that need not be waited for.
+// ConfirmLoggedExtents says that a peer has synced logged extents (extent_logged.go) to its store. The state drops the
+// bytes of an extent when its last peer has confirmed. The leader also proposes the op on behalf of a former member
+// that need not be waited for.
 type ConfirmLoggedExtents struct {
 	Peer    cluster.PeerID
 	Extents []blockstore.ID

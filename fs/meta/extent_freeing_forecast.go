@@ -10,36 +10,38 @@ import (
 	"dfs/net/cluster"
 )
 
-// FreeingForecast predicts what the deletion of files and snapshots would free on each peer. A block counts once, with
-// the last record that names it, and a stripe with its last block. It changes nothing in the state. Its memory grows
-// with the shared extents that it has met.
+// FreeingForecast predicts how much room the deletion of files and snapshots would free on each peer. It changes
+// nothing in the state: its Delete methods only add to the prediction. A shared block counts as freed with the last
+// record that names it, and a stripe with its last live block. The memory grows with the shared extents that it has
+// met.
 type FreeingForecast struct {
-	Bytes map[cluster.PeerID]int64
-	Size  int64 // of the freed blocks, without copies and parity
-	// Missing has the data that repair would still have to copy, after a call of CountMissing.
+	Bytes map[cluster.PeerID]int64 // bytes freed on each peer
+	Size  int64                    // bytes of the freed blocks, without copies and parity
+	// Missing has the data that repair would still have to copy after the deletions. It needs a call of CountMissing.
 	Missing []placement.RepairSpaceDemand
-	// Spans has the freed blocks of each peer, if the caller has made the map. A list ends after FreedSpansMax+1.
+	// Spans has the freed blocks of each peer, if the caller has made the map. A list stops growing at FreedSpansMax+1
+	// spans, which shows that it is incomplete.
 	Spans map[cluster.PeerID][]blockstore.Span
 
 	freesNoSpace         map[peerExtent]bool // see SetFreesNoSpace
 	view                 *StateView
 	keptSnapshots        *snapshotMembership
-	remainingRefs        map[peerExtent]refCounts // references that remain
-	liveBlocks           map[blockstore.ID]uint32 // blocks of stripes that remain
-	missingIndexByBucket map[string]int           // places in Missing, by the keys of the histogram
+	remainingRefs        map[peerExtent]refCounts // reference counts after the deletions so far
+	liveBlocks           map[blockstore.ID]uint32 // likewise, the live blocks of each stripe
+	missingIndexByBucket map[string]int           // indexes in Missing, by the keys of the histogram
 }
 
-// FreedSpansMax is the most spans about which a peer can be asked.
+// FreedSpansMax is the most spans in a complete list of FreeingForecast.Spans. A peer can be asked about that many.
 const FreedSpansMax = 16 << 10
 
+// noteSpan adds a freed span to Spans, if the caller wants them and the peer's list has room.
 func (f *FreeingForecast) noteSpan(p cluster.PeerID, span blockstore.Span) {
 	if f.Spans != nil && len(f.Spans[p]) <= FreedSpansMax {
 		f.Spans[p] = append(f.Spans[p], span)
 	}
 }
 
-// SetFreesNoSpace says whether the deletion of an extent's blocks brings no room on a peer. Helps takes that into
-// account.
+// SetFreesNoSpace records whether deleting the blocks of an extent brings no room on a peer. If so, Helps ignores them.
 func (f *FreeingForecast) SetFreesNoSpace(id blockstore.ID, p cluster.PeerID, idle bool) {
 	f.freesNoSpace[peerExtent{id, p}] = idle
 }
@@ -50,7 +52,7 @@ type peerExtent struct {
 	peer cluster.PeerID
 }
 
-// NewFreeingForecast begins a prediction in which the given snapshots are deleted.
+// NewFreeingForecast returns a forecast that treats the given snapshots as deleted. DeleteShadows adds their bytes.
 func (v *StateView) NewFreeingForecast(without []Snapshot) (*FreeingForecast, error) {
 	kept, err := v.membershipExcluding(without)
 	return &FreeingForecast{
@@ -64,7 +66,8 @@ func (v *StateView) NewFreeingForecast(without []Snapshot) (*FreeingForecast, er
 	}, err
 }
 
-// membershipExcluding leaves out the far states too, because they keep no room on the near peers that is needed.
+// membershipExcluding returns the membership of inodes in all snapshots but the excluded ones. It leaves out the far
+// states too, because their old bytes need not stay on the near peers.
 func (v *StateView) membershipExcluding(excluded []Snapshot) (*snapshotMembership, error) {
 	all, err := v.Snapshots()
 	return newSnapshotMembership(v.r, slices.DeleteFunc(all, func(s Snapshot) bool {
@@ -72,7 +75,7 @@ func (v *StateView) membershipExcluding(excluded []Snapshot) (*snapshotMembershi
 	})), err
 }
 
-// CountMissing fills Missing. It must come before all deletions.
+// CountMissing fills Missing with the data that repair can and must copy now. Call it before any Delete method.
 func (f *FreeingForecast) CountMissing(checker *placement.RedundancyChecker) error {
 	byPeers := map[string][]int{}
 	add := func(key []byte, g placement.RedundancyGoal, peers []cluster.PeerID, blocks uint64) {
@@ -98,7 +101,9 @@ func (f *FreeingForecast) CountMissing(checker *placement.RedundancyChecker) err
 	if err != nil || len(byPeers) == 0 {
 		return err
 	}
-	return eachMultiplyShared(f.view.r, func(peers []cluster.PeerID, bytes int64) { // the histogram counts each record
+
+	// The histogram counts a shared block once for each record, but repair copies it only once.
+	return eachMultiplyShared(f.view.r, func(peers []cluster.PeerID, bytes int64) {
 		for _, i := range byPeers[string(appendPeers(nil, peers))] {
 			reduction := min(bytes, f.Missing[i].Bytes)
 			f.Missing[i].Bytes -= reduction
@@ -141,7 +146,7 @@ func eachMultiplyShared(r stateReader, fn func(peers []cluster.PeerID, bytes int
 	})
 }
 
-// DeleteShadows deletes the old bytes of files that no remaining snapshot needs. Call it at most once.
+// DeleteShadows adds the old bytes of files that no remaining snapshot needs to the forecast. Call it at most once.
 func (f *FreeingForecast) DeleteShadows() error { return f.deleteShadowsUnder(keyPrefix('Y')) }
 
 // DeleteShadowsOf is DeleteShadows for one file, which may be gone.
@@ -149,6 +154,7 @@ func (f *FreeingForecast) DeleteShadowsOf(file Ino) error {
 	return f.deleteShadowsUnder(shadowPrefix(file))
 }
 
+// deleteShadowsUnder is DeleteShadows for the shadows whose keys have the given prefix.
 func (f *FreeingForecast) deleteShadowsUnder(keys []byte) error {
 	return scan(f.view.r, keys, nil, func(k, b []byte) (bool, error) {
 		s, err := decodeShadow(k, b)
@@ -156,6 +162,7 @@ func (f *FreeingForecast) deleteShadowsUnder(keys []byte) error {
 			return false, err
 		}
 
+		// A shadow is needed whole while its own snapshot stays. Otherwise older snapshots may still see a part of it.
 		seenBy, err := f.keptSnapshots.newestContaining(s.file, 0, s.number)
 		if err != nil || seenBy == s.number {
 			return true, err
@@ -169,13 +176,15 @@ func (f *FreeingForecast) deleteShadowsUnder(keys []byte) error {
 	})
 }
 
-// DeleteFile deletes a file. Call it at most once for each.
+// DeleteFile adds the bytes of a file that no remaining snapshot needs to the forecast. Call it at most once for each
+// file.
 func (f *FreeingForecast) DeleteFile(n Inode) error { return f.eachUnneededRecord(&n, f.releaseRecord) }
 
-// BytesHeldWith is like BytesHeldBy, if some files are deleted too. It always includes the bytes that no snapshot needs
-// any more.
+// BytesHeldWith returns how many bytes, without their copies, nothing needs once the given snapshots and files are
+// deleted. Unlike BytesHeldBy, it always includes the old bytes that no snapshot needs even now.
 func (v *StateView) BytesHeldWith(snapshots []Snapshot, files map[Ino]bool) (int64, error) {
-	size, err := v.BytesHeldBy(append([]Snapshot{{}}, snapshots...)) // no snapshot has the number 0
+	// BytesHeldBy returns 0 for an empty list, so add a snapshot that does not exist: none has the number 0.
+	size, err := v.BytesHeldBy(append([]Snapshot{{}}, snapshots...))
 	if err != nil {
 		return 0, err
 	}
@@ -209,6 +218,8 @@ func (f *FreeingForecast) eachUnneededRecord(n *Inode, fn func(extentRecord) err
 	return f.eachRecordBornSince(n, seenBy, fn)
 }
 
+// eachRecordBornSince calls fn for the records of n that were written after the snapshot with this number. It skips
+// inline and far-only records, which take no room in the near stores.
 func (f *FreeingForecast) eachRecordBornSince(
 	n *Inode, snapshot uint64, fn func(extentRecord) error,
 ) (fnErr error) {
@@ -223,6 +234,7 @@ func (f *FreeingForecast) eachRecordBornSince(
 	return fnErr
 }
 
+// releaseRecord adds the blocks that the deletion of rec would free to the forecast.
 func (f *FreeingForecast) releaseRecord(rec extentRecord) error {
 	var freedBytes int64
 	for _, p := range rec.holders() {
@@ -272,6 +284,8 @@ func (f *FreeingForecast) dropRefs(rec extentRecord, p cluster.PeerID) (blockset
 	return gone, nil
 }
 
+// releaseShard takes blocks from the live ones of a shard's stripe. If none are left, it adds the stripe to the
+// forecast.
 func (f *FreeingForecast) releaseShard(shard blockstore.ID, blocks uint32) error {
 	s, found, err := f.view.Stripe(shard)
 	if err != nil || !found {
@@ -303,8 +317,8 @@ func (f *FreeingForecast) reduceMissing(bucket []byte, bytes int64) {
 	}
 }
 
-// Helps reports whether a file that was given to DeleteFile has a part in the bytes that are freed on one of the peers,
-// or, if missing is set, in the decrease of Missing.
+// Helps reports whether the deletion of n, which must have been passed to DeleteFile, frees room on one of the peers.
+// If missing is set, it is also enough that the deletion leaves repair less to copy.
 func (f *FreeingForecast) Helps(n Inode, peers []cluster.PeerID, missing bool) (helps bool, err error) {
 	noteFreed := func(bucket []byte, id blockstore.ID, p cluster.PeerID) {
 		_, lacks := f.missingIndexByBucket[string(bucket)]
@@ -324,6 +338,7 @@ func (f *FreeingForecast) Helps(n Inode, peers []cluster.PeerID, missing bool) (
 		}
 
 		for _, p := range rec.Location.Peers {
+			// A shared record frees nothing on p while other records still name all its blocks.
 			if !rec.shared || !f.remainingRefs[peerExtent{rec.Span.Extent, p}].blocks().Covers(rec.blockRun()) {
 				noteFreed(bucketKey(rec.goal, rec.Location.Peers), rec.Span.Extent, p)
 			}
@@ -337,10 +352,10 @@ func (rec extentRecord) blockRun() blockset.Run {
 	return blockset.Run{First: rec.Span.First, End: rec.Span.First + rec.Span.Count}
 }
 
-// SharedBlocks is the shared blocks of some files.
+// SharedBlocks is a set of the shared blocks that some files name. It serves to count each such block once.
 type SharedBlocks map[blockstore.ID]blockset.Set
 
-// Add adds those of another file, and returns the bytes that were there already.
+// Add adds the shared blocks of the file n, and returns the size in bytes of those that were in the set already.
 func (s SharedBlocks) Add(v *StateView, n Inode) (duplicate int64, err error) {
 	err = scanRecords(v.r, &n, 0, func(rec extentRecord) bool {
 		if id := rec.Span.Extent; rec.shared {

@@ -28,14 +28,16 @@ type LoggedExtentInfo struct {
 	Span    blockstore.Span // the whole extent
 	Note    blockstore.ExtentOwner
 	Waiting []cluster.PeerID // the peers that have not stored it yet
-	Stored  bool             // another peer has
+	Stored  bool             // at least one peer has stored it
 }
 
-// chargedBlocks returns the blocks that l counts for LoggedBlocksMax. Its minimum limits the number of logged extents.
+// chargedBlocks returns how many blocks l counts towards LoggedBlocksMax. Small extents are rounded up, which also
+// limits the number of logged extents.
 func (l *LoggedExtentInfo) chargedBlocks() uint64 {
 	return uint64(max(l.Span.Count, blockstore.RunBlocks))
 }
 
+// loggedFields encodes or decodes a logged extent with its bytes, in a Commit and in the state.
 func loggedFields(f *wire.FieldCodec, x *blockstore.Extent) {
 	wire.Fixed(f, x.ID[:])
 	wire.Uint32s(f, &x.Key)
@@ -65,6 +67,7 @@ func decodeLoggedInfo(id blockstore.ID, b []byte) (LoggedExtentInfo, error) {
 	return info, wrapCorrupt("logged extent", err)
 }
 
+// getLoggedInfo returns the description of a logged extent. found is false once all its peers have stored it.
 func getLoggedInfo(r stateReader, id blockstore.ID) (info LoggedExtentInfo, found bool, err error) {
 	b, found, err := r.Get(loggedInfoKey(id))
 	if err != nil || !found {
@@ -74,7 +77,8 @@ func getLoggedInfo(r stateReader, id blockstore.ID) (info LoggedExtentInfo, foun
 	return info, err == nil, err
 }
 
-// storeLoggedExtent saves the bytes of a commit's logged extent.
+// storeLoggedExtent puts the bytes of a commit's logged extent into the state, with the peers that must store them. It
+// does nothing for other commits. The error is fault.Invalid if the bytes do not fit the piece that names them.
 func (a *opApplier) storeLoggedExtent(op Commit) error {
 	logged := op.Logged
 	if logged == nil {
@@ -114,6 +118,7 @@ func (a *opApplier) storeLoggedExtent(op Commit) error {
 	return a.tx.Set(loggedKey(logged.ID), wire.AppendFields(nil, func(f *wire.FieldCodec) { loggedFields(f, logged) }))
 }
 
+// dropLoggedExtent deletes the bytes and the description of a logged extent from the state.
 func (a *opApplier) dropLoggedExtent(info LoggedExtentInfo) error {
 	c, err := a.editCounters()
 	if err != nil {
@@ -145,7 +150,7 @@ func (v *StateView) AwaitsPeer(id blockstore.ID, p cluster.PeerID) (bool, error)
 	return slices.Contains(info.Waiting, p), err
 }
 
-// LoggedBlocks returns the size of all logged extents. Each counts as at least 4 KiB.
+// LoggedBlocks returns the number of blocks of all logged extents. Each extent counts as at least 4 KiB.
 func (v *StateView) LoggedBlocks() (uint64, error) {
 	c, err := readCounters(v.r)
 	return c.loggedBlocks, err

@@ -9,13 +9,13 @@ import (
 	"dfs/net/fault"
 )
 
-// A writer may not know yet that a peer was removed, and commit extents that only this peer has. Such an op is refused,
-// because its proposer still has the bytes and can place them elsewhere.
+// A writer may not know yet that a peer was removed, and commit extents that only this peer has. The log refuses such
+// an op, because its proposer still has the bytes and can store them elsewhere.
 
 // checkHasMember returns fault.Stale if none of the peers with a replica is a member. It accepts the ops of a Batch
-// anyway. Their writer has already been told of success and no longer has the bytes, so it could not store them
-// elsewhere. Reads of such an extent fail.
+// anyway: their writer has already been told of success, and no longer has the bytes. Reads of such an extent fail.
 func (a *opApplier) checkHasMember(peers []cluster.PeerID) error {
+	// The extents of one op mostly have the same peers, so the last accepted list needs no second look-up.
 	if a.inBatch || (len(peers) > 0 && slices.Equal(peers, a.acceptedPeers)) {
 		return nil
 	}
@@ -26,6 +26,8 @@ func (a *opApplier) checkHasMember(peers []cluster.PeerID) error {
 		if err == nil {
 			a.acceptedPeers = peers
 		}
+
+		// One member is enough, and ends the search without an error.
 		if !errors.Is(err, fault.NotExist) {
 			return err
 		}

@@ -19,7 +19,7 @@ const (
 	packBlocks  = PackPlaces * SmallBlocks // maximum blocks in a pack
 )
 
-// InPack stands for the file in the note of a pack, which belongs to no single file.
+// InPack is the inode number in the blockstore.ExtentOwner of a pack, which belongs to no single file.
 const InPack = ^Ino(2)
 
 // PackSmallFiles makes files name the blocks of a new pack instead of their current ones. The pack is already on the
@@ -60,6 +60,8 @@ func (a *opApplier) packSmallFiles(op PackSmallFiles) (r Result, err error) {
 	if err := checkPackedPieces(op.Pieces, uint64(op.Span.Count)); err != nil {
 		return r, err
 	}
+
+	// Only an earlier proposal of this op can have given the pack reference counts.
 	if shared, err := a.isShared(op.Span.Extent); err != nil {
 		return r, err
 	} else if shared {
@@ -89,7 +91,7 @@ func (a *opApplier) packSmallFiles(op PackSmallFiles) (r Result, err error) {
 	return r, nil
 }
 
-// packPiece makes a file name the pack for one of its pieces, unless the piece must stay.
+// packPiece points one piece of a file at its place in the pack. packed is false if the piece must stay as it is.
 func (a *opApplier) packPiece(op PackSmallFiles, p PackedPiece) (packed bool, err error) {
 	n, rec, err := a.loadUnchangedPiece(p)
 	if err != nil || n == nil {
@@ -112,7 +114,7 @@ func (a *opApplier) packPiece(op PackSmallFiles, p PackedPiece) (packed bool, er
 	}
 
 	rec.Span = blockstore.Span{Extent: op.Span.Extent, First: p.At, Count: p.Span.Count}
-	// the order of its peers stays
+	// The record keeps its own list of peers. They are the pack's, perhaps in another order.
 	rec.Location.Key = op.Location.Key
 	rec.Location.Blocks = op.Location.Blocks
 	return true, a.addSharedExtent(n, rec, false)
@@ -121,11 +123,12 @@ func (a *opApplier) packPiece(op PackSmallFiles, p PackedPiece) (packed bool, er
 // PackCandidate is a piece that would take less room in a new pack.
 type PackCandidate struct {
 	ExtentNeedingRelayout
-	Sparse bool // it is in a pack of which less than half is live
+	Sparse bool // the piece is in a pack of which less than half is live
 }
 
-// notePackCandidate notes rec if it is alone in its extent and its file is small, or if it is in a sparse pack. Only
-// encrypted packs count as sparse, because a store frees the blocks of a plain one singly.
+// notePackCandidate adds rec to the scan's result if packing it would save room: it is alone in its extent and its file
+// is small, or it is in a sparse pack. Only encrypted packs count as sparse, because a store frees the blocks of a
+// plain one singly.
 func (sc *relayoutExtentScanner) notePackCandidate(rec extentRecord) error {
 	if rec.Span.Count > SmallBlocks || sc.file.Layout.IsStriped() || sc.file.Layout.Unit() < packBlocks {
 		return nil
@@ -171,8 +174,8 @@ func (sc *relayoutExtentScanner) liveBlocks(id blockstore.ID) (uint32, error) {
 	return live.Len(), err
 }
 
-// AloneInPack reports whether e is a small part of a shared extent that no other record names. Such a part can be
-// written anew without taking more room.
+// AloneInPack reports whether e is a small part of a shared extent, and no other record names that part. Such a part
+// can be written anew without taking more room.
 func (v *StateView) AloneInPack(e extent.Extent) (bool, error) {
 	if e.Span.Count > SmallBlocks || e.Location.IsStriped() {
 		return false, nil

@@ -12,28 +12,30 @@ import (
 	"dfs/net/wire"
 )
 
-// extentRecord is a stored extent of a file.
+// extentRecord is one entry of a file's map, as the state stores it: a piece of an extent at an offset of the file.
 type extentRecord struct {
 	extent.Extent
-	truncGen uint64                   // the file's TruncGen when it was written
-	goal     placement.RedundancyGoal // of replicas, as the file's layout was then; see goalOf
-	shared   bool                     // its blocks are counted, and others may name them (extent_refcounts.go)
-	// the newest snapshot when a program wrote its bytes; 0: there was none (snapshot_shadows.go)
+	truncGen uint64                   // the file's TruncGen when the record was written
+	goal     placement.RedundancyGoal // the replicas that the file's layout asked for then; see goalOf
+	shared   bool                     // its blocks have reference counts (extent_refcounts.go)
+	// bornAfter is the number of the newest snapshot when a program wrote the bytes, or 0 if there was none. Only later
+	// snapshots see them (snapshot_shadows.go).
 	bornAfter uint64
 }
 
-// One stored number has the copies of a record's goal, and above them these fields.
+// A record stores four fields in one number. From the lowest bit up they are goal.Copies, shared, goal.Zones and
+// bornAfter.
 const (
 	sharedBit      = 1 << 8
 	zonesShift     = 9
 	bornAfterShift = 17
 )
 
-// versionBit is stored above the Tail, since level.Everyday (far_keep_versions_near.go).
+// versionBit stores goal.Version in the same number as the Tail, since level.Everyday (far_keep_versions_near.go).
 const versionBit = 1 << 16
 
-// goalOf returns the goal that new records of a file get. Zones are stored since level.Safety; without them a record
-// asks for as many as possible.
+// goalOf returns the goal that new records of a file get. Below level.Safety records cannot store a number of zones, so
+// the goal then has 0, which asks for as many as possible.
 func goalOf(r stateReader, file *Inode) (placement.RedundancyGoal, error) {
 	g := file.Layout.Goal()
 	if g.Zones == 0 {
@@ -69,6 +71,7 @@ func (rec extentRecord) encode() []byte {
 	return rec.Location.Append(appendSpan(b, rec.Span))
 }
 
+// decodeRecord is the inverse of encode. end is the offset from the record's key, at which the piece ends.
 func decodeRecord(end int64, b []byte) (extentRecord, error) {
 	d := wire.NewReader(b)
 	rec := extentRecord{truncGen: d.Uint()}
@@ -91,7 +94,8 @@ func scanRecords(r stateReader, n *Inode, off int64, fn func(extentRecord) bool)
 	if (n.inline != "" && off < blockstore.Size && !fn(n.inlineRecord())) || n.isAllInline() {
 		return nil
 	}
-	// The first commit of each file comes here, and a scan is slow. Far-only records have no part in Blocks.
+	// An empty map needs no scan, which saves time in the first commit of each file. A shadow may have records although
+	// it counts no blocks, because far-only records are not counted.
 	if n.Blocks+n.doomedBlocks == 0 && n.truncationsLeft == 0 && !n.Ino.IsShadow() {
 		return nil
 	}
@@ -101,7 +105,7 @@ func scanRecords(r stateReader, n *Inode, off int64, fn func(extentRecord) bool)
 	})
 }
 
-// addRecord adds rec to n's map. Its place must be empty.
+// addRecord adds rec to n's map and to the counters. No other record may overlap it. It changes no reference counts.
 func (a *opApplier) addRecord(n *loadedInode, rec extentRecord) error {
 	if remapped := a.change.Remapped; len(remapped) == 0 || remapped[len(remapped)-1] != n.Ino {
 		a.change.Remapped = append(remapped, n.Ino)
@@ -113,7 +117,7 @@ func (a *opApplier) addRecord(n *loadedInode, rec extentRecord) error {
 	return a.countRecord(n, rec, 1, a.tx.Set(extentKey(n.Ino, rec.End()), rec.encode()))
 }
 
-// dropRecord removes rec from n's map. The caller must free its blocks.
+// dropRecord removes rec from n's map and from the counters. The caller must free its blocks.
 func (a *opApplier) dropRecord(n *loadedInode, rec extentRecord) error {
 	if rec.Inline != "" {
 		n.inline = ""
@@ -124,14 +128,17 @@ func (a *opApplier) dropRecord(n *loadedInode, rec extentRecord) error {
 	return a.countRecord(n, rec, ^uint64(0), a.tx.Delete(extentKey(n.Ino, rec.End())))
 }
 
-// dropDoomed is dropRecord for a doomed record, which no longer counts for the file.
+// dropDoomed is dropRecord for a doomed record, whose blocks usually count in n.doomedBlocks instead of n.Blocks.
 func (a *opApplier) dropDoomed(n *loadedInode, rec extentRecord) error {
+	// doomedBlocks lacks some blocks while blocksTooHigh is set. Those are still in n.Blocks.
 	counted := min(n.doomedBlocks, uint64(rec.Span.Count))
 	n.doomedBlocks -= counted
 	n.Blocks += counted
 	return a.dropRecord(n, rec)
 }
 
+// countRecord adds rec to the counts of n, of the drive and of the histogram. count is 1, or -1 as an unsigned number.
+// err is that of the caller's write; if it is set, countRecord only returns it.
 func (a *opApplier) countRecord(n *loadedInode, rec extentRecord, count uint64, err error) error {
 	n.dirty = true
 	if err != nil || rec.isFarOnly() {
@@ -150,7 +157,8 @@ func (a *opApplier) countRecord(n *loadedInode, rec extentRecord, count uint64, 
 	return nil
 }
 
-// checkExtents validates extents that a peer wants to add to a map.
+// checkExtents returns an error unless an op may add these extents to a map. They must be sorted and disjoint. Each
+// must be inline, or replicated on at least one peer: only MakeStripe makes records of stripes.
 func checkExtents(list []extent.Extent) error {
 	if len(list) > CommitExtentsMax {
 		return fault.New("extents", fault.TooBig, "%d extents", len(list))
@@ -167,6 +175,8 @@ func checkExtents(list []extent.Extent) error {
 		if l.Data != 1 || l.Parity != 0 {
 			return fault.New("extents", fault.Unsupported, "layout %d+%d", l.Data, l.Parity)
 		}
+
+		// Only an encrypted extent has its length in its location, and the piece must lie within that.
 		if last := e.Span.First + e.Span.Count; (l.IsSealed() &&
 			(last > l.Blocks || l.Blocks > blockstore.MaxBlocks)) ||
 			(!l.IsSealed() && l.Blocks != 0) {

@@ -12,22 +12,23 @@ import (
 	"dfs/net/wire"
 )
 
-// Shared extents. An extent is shared when a CloneRange has made further records of it. The state counts, for each
-// peer, the records that place each of its blocks there. Replaced pieces that wait for a MarkCommitsDurable op count,
-// too. A block is freed on a peer when its count becomes zero. Counted records are marked (extentRecord.shared), so
-// an extent that was never shared costs nothing. DESIGN.md has the rules.
+// An extent is shared if several records may name its blocks, as after a CloneRange, or in a pack or a stripe. The
+// state counts, for each peer, the records that place each of its blocks there. Replaced pieces that wait for a
+// MarkCommitsDurable op count, too. A block is freed on a peer when its count becomes zero. Counted records are marked
+// (extentRecord.shared), so an extent that was never shared costs nothing. DESIGN.md has the rules.
 
 // refCountRun says that refs records name the blocks [first, end).
 type refCountRun struct{ first, end, refs uint32 }
 
-// refCounts is the counts of an extent's blocks on one peer. They are sorted, disjoint and not empty, refs is above 0,
-// and adjacent ones differ. It is a value.
+// refCounts has the reference counts of an extent's blocks on one peer. Its runs are sorted, disjoint and not empty,
+// their refs are above 0, and adjacent runs differ in refs. addRef and dropRef leave their receiver unchanged.
 type refCounts []refCountRun
 
 // refsMax is the most records that may name one block.
 const refsMax = 1 << 20
 
-// push appends a run, or merges it with an equal last run.
+// push returns c with a run added at its end. It skips an empty run, and joins a run to an adjacent one with equal
+// refs.
 func (c refCounts) push(run refCountRun) refCounts {
 	if run.first >= run.end || run.refs == 0 {
 		return c
@@ -119,16 +120,18 @@ func decodeRefCounts(b []byte) (counts refCounts, err error) {
 	return counts, wrapCorrupt("shares", d.Err())
 }
 
-// peerRefCounts is the counts of one shared extent on one peer. An empty one stays while the extent is shared on any
-// peer. It says that blocks were freed there, so that nobody uses them again.
+// peerRefCounts has the reference counts of one shared extent on one peer, as an op has loaded them. Empty counts stay
+// in the state while the extent is shared on any peer. They show that blocks were freed there, so that no new replica
+// relies on blocks that the peer is about to delete.
 type peerRefCounts struct {
 	id      blockstore.ID
 	peer    cluster.PeerID
 	counts  refCounts
-	stored  bool
-	changed bool
+	stored  bool // the state had a key for them before the op
+	changed bool // the op must write them
 }
 
+// loadRefCounts returns the op's copy of the counts of an extent on a peer. They are empty if the state has none.
 func (a *opApplier) loadRefCounts(id blockstore.ID, peer cluster.PeerID) (*peerRefCounts, error) {
 	for _, refs := range a.sharedRefCounts[id] {
 		if refs.peer == peer {
@@ -157,8 +160,8 @@ func (a *opApplier) loadRefCounts(id blockstore.ID, peer cluster.PeerID) (*peerR
 	return refs, nil
 }
 
-// isShared reports whether any part of an extent is counted. An extent that is younger than every shared one, as most
-// are, costs no read.
+// isShared reports whether any block of an extent has a reference count. An extent that is younger than every shared
+// one, as most are, costs no read.
 func (a *opApplier) isShared(id blockstore.ID) (bool, error) {
 	c, err := a.editCounters()
 	if err != nil || bytes.Compare(id[:], c.newestShared[:]) > 0 {
@@ -176,8 +179,8 @@ func (a *opApplier) isShared(id blockstore.ID) (bool, error) {
 	return found, err
 }
 
-// addRefs counts one more record that places s on peers. If a block has more than refsMax, the error is
-// fault.TooManyLinks.
+// addRefs adds one reference to the blocks of s on each of the peers. If a block would have more than refsMax, the
+// error is fault.TooManyLinks.
 func (a *opApplier) addRefs(s blockstore.Span, peers []cluster.PeerID) error {
 	c, err := a.editCounters()
 	if err != nil {
@@ -207,7 +210,7 @@ func (a *opApplier) addRefs(s blockstore.Span, peers []cluster.PeerID) error {
 // releaseRefs undoes addRefs. It frees the blocks on each peer that no record places there any more.
 func (a *opApplier) releaseRefs(s blockstore.Span, peers []cluster.PeerID) error {
 	var freeBlocks blockset.Set
-	var freeOn []cluster.PeerID // the peers on which last is free
+	var freeOn []cluster.PeerID // the peers on which freeBlocks have become free
 	flushFreed := func() error {
 		for _, r := range freeBlocks {
 			gone := blockstore.Span{Extent: s.Extent, First: r.First, Count: r.End - r.First}
@@ -263,18 +266,19 @@ func (a *opApplier) freeAllBlocks(list []FreedSpan) error {
 	return nil
 }
 
-// toFreedSpan returns rec as an argument for freeBlocks.
+// toFreedSpan returns the blocks and peers of rec, as freeBlocks takes them.
 func (rec extentRecord) toFreedSpan() FreedSpan {
 	return FreedSpan{Span: rec.Span, Peers: rec.holders(), shared: rec.shared}
 }
 
-// withExtent returns a part of rec as a record.
+// withExtent returns a copy of rec for another extent, usually a part of its own.
 func (rec extentRecord) withExtent(part extent.Extent) extentRecord {
 	rec.Extent = part
 	return rec
 }
 
-// addNewExtent adds an extent named by an op to n's map. The extent is counted if it is shared.
+// addNewExtent adds a record for an extent that an op has brought to n's map. Usually the extent is new. But a repeated
+// commit may bring one that was cloned meanwhile, and then the record gets reference counts.
 func (a *opApplier) addNewExtent(n *loadedInode, rec extentRecord) error {
 	if rec.Inline != "" {
 		return a.addRecord(n, rec)
@@ -328,7 +332,8 @@ func (a *opApplier) writeRefCounts() error {
 	return nil
 }
 
-// isUnshared reports whether an op has removed the last count of an extent on all peers.
+// isUnshared reports whether the op has removed the last reference to an extent, so that no peer has counts left. list
+// has the counts that the op has loaded.
 func (a *opApplier) isUnshared(id blockstore.ID, list []*peerRefCounts) (bool, error) {
 	emptied := false
 	for _, refs := range list {
@@ -366,8 +371,8 @@ type PeerBlocks struct {
 	Blocks blockset.Set // empty if the peer had some, and they were freed
 }
 
-// Shared returns the blocks of an extent that each peer should have for records that share it. It does not include the
-// blocks of unshared records.
+// Shared returns, for each peer, the blocks of an extent that have references there. It does not include the blocks of
+// unshared records.
 func (v *StateView) Shared(id blockstore.ID) (list []PeerBlocks, err error) {
 	err = scan(v.r, refCountsPrefix(id), nil, func(k, b []byte) (more bool, err error) {
 		counts, err := decodeRefCounts(b)
@@ -377,8 +382,8 @@ func (v *StateView) Shared(id blockstore.ID) (list []PeerBlocks, err error) {
 	return list, err
 }
 
-// ClonedBytes returns how many bytes of m, which has no stripes, other records name too. A ReplaceExtents of m does not
-// free them.
+// ClonedBytes returns how many bytes of m other records name too, so that a ReplaceExtents of m would not free them. m
+// must have no stripes.
 func (v *StateView) ClonedBytes(m extent.Map) (int64, error) {
 	var blocks int64
 	known := map[peerExtent]refCounts{}
@@ -402,7 +407,8 @@ func (v *StateView) ClonedBytes(m extent.Map) (int64, error) {
 	return blocks * blockstore.Size, nil
 }
 
-// refCount returns how many records name rec's blocks, itself included; 0 if they name different parts of them.
+// refCount returns how many records name rec's blocks, rec included. It returns 0 if that number is not the same for
+// all these blocks and on all their peers, as when the records name different parts of the extent.
 func (v *StateView) refCount(rec extentRecord) (uint32, error) {
 	if !rec.shared {
 		return 1, nil

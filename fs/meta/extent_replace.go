@@ -50,8 +50,8 @@ func replaceFields(f *wire.FieldCodec, o *ReplaceExtents) {
 	wire.Field(f, &o.New, appendExtents, readExtents)
 }
 
-// replaceExtents replaces records by others with the same bytes. add adds new extents to the file's map. isDamaged is
-// set for AddDamagedExtentReplica.
+// replaceExtents carries out a ReplaceExtents or one of its variants. It calls add for each new record that names other
+// blocks than before. isDamaged is set for AddDamagedExtentReplica; see addKeptRecord.
 func (a *opApplier) replaceExtents(
 	op ReplaceExtents, add func(*loadedInode, extentRecord) error, isDamaged bool,
 ) error {
@@ -71,7 +71,8 @@ func (a *opApplier) replaceExtents(
 		return fault.New("replace", fault.Invalid, "new records cover other bytes")
 	}
 
-	// A delegated file may get other peers for its extents, but no other extents.
+	// A delegated file may get other peers for its extents, but no other extents, because its mount may have changed
+	// these blocks in ops that it has not sent yet.
 	if n.DelegatedTo != 0 && !extent.Map(op.Old).SameSpans(op.New) {
 		return fault.New("replace", fault.Conflict,
 			"inode %d is delegated to a mount, which may have written to these blocks", n.Ino)
@@ -82,7 +83,8 @@ func (a *opApplier) replaceExtents(
 		return err
 	}
 
-	// The map must still have exactly the records that the proposer has read.
+	// The map must still have exactly the records that the proposer has read. A far-only record may change its peers,
+	// but is never rewritten.
 	old := make([]extentRecord, len(op.Old))
 	for i, e := range op.Old {
 		rec, ok, err := a.loadRecord(n.Ino, e.End())
@@ -142,8 +144,8 @@ func (a *opApplier) replaceExtents(
 }
 
 // addKeptRecord adds next to n's map. It has the same span as old, and may name other peers. If the extent is shared,
-// the new replicas are counted. A peer that has, or had, only a part of the extent for other files is refused, because
-// freed blocks are about to be deleted there.
+// the new replicas get reference counts. Unless isDamaged is set, a new peer that has, or had, only another part of the
+// extent is refused with fault.Conflict, because freed blocks may be about to be deleted there.
 func (a *opApplier) addKeptRecord(n *loadedInode, next, old extentRecord, isDamaged bool) error {
 	if len(withoutPeers(next.Location.Peers, old.Location.Peers)) > 0 {
 		if err := a.checkHasMember(next.Location.Peers); err != nil {
@@ -175,8 +177,8 @@ func (a *opApplier) addKeptRecord(n *loadedInode, next, old extentRecord, isDama
 	return a.addRecord(n, next)
 }
 
-// checkNoOtherPart refuses a new peer for a record that is not shared, if the peer has, or had, another part of the
-// extent for other files. Its store cannot have taken this part, too.
+// checkNoOtherPart returns fault.Conflict if an unshared record gets a new peer that has, or had, another part of the
+// same extent for other files. That peer's store cannot have taken this part, too. The check begins at level.Safety.
 func (a *opApplier) checkNoOtherPart(next, old extentRecord) error {
 	for _, p := range withoutPeers(next.Location.Peers, old.Location.Peers) {
 		formatLevel, err := a.inodeFormat.levelIn(a.tx)
@@ -191,8 +193,8 @@ func (a *opApplier) checkNoOtherPart(next, old extentRecord) error {
 	return nil
 }
 
-// matches reports whether rec is the record that a view returned as e. Views add the peers and the key of a stripe,
-// records do not have them.
+// matches reports whether rec is the record that a view has returned as e. It ignores the peers and the key of a
+// stripe, which views add and records do not store.
 func (rec extentRecord) matches(e extent.Extent) bool {
 	if rec.striped() {
 		e.Location = placement.ExtentLocation{Data: e.Location.Data, Parity: e.Location.Parity}
@@ -204,6 +206,7 @@ func (a *opApplier) loadRecord(ino Ino, end int64) (extentRecord, bool, error) {
 	return getRecord(a.tx, ino, end)
 }
 
+// getRecord returns the record of a file that ends at the offset end, and whether there is one. It may be doomed.
 func getRecord(r stateReader, ino Ino, end int64) (extentRecord, bool, error) {
 	b, ok, err := r.Get(extentKey(ino, end))
 	if err != nil || !ok {
@@ -222,6 +225,7 @@ type contiguousByteRange struct {
 	tail     uint16
 }
 
+// coveredRanges returns the bytes that m covers, in as few ranges as possible.
 func coveredRanges(m extent.Map) (list []contiguousByteRange) {
 	for _, e := range m {
 		if k := len(list) - 1; k >= 0 && list[k].end == e.Off && list[k].tail == 0 {
@@ -239,7 +243,8 @@ func indexOfPiece(list []extent.Extent, e extent.Extent) int {
 	return slices.IndexFunc(list, func(x extent.Extent) bool { return x.Span == e.Span && x.Off == e.Off })
 }
 
-// checkNoPartialReuse refuses new records that keep a part of an old extent, or move it.
+// checkNoPartialReuse returns fault.Invalid if a new record uses blocks of an old one without being the same piece at
+// the same offset, or if it names an old shard. replaceExtents would free these blocks although they are in use.
 func checkNoPartialReuse(list []extent.Extent, old []extentRecord) error {
 	spans := map[blockstore.ID][]extent.Extent{}
 	for _, rec := range old {
@@ -263,6 +268,7 @@ func checkNoPartialReuse(list []extent.Extent, old []extentRecord) error {
 	return nil
 }
 
+// withoutPeers returns a new list of the peers in ps that are not excluded.
 func withoutPeers(ps, excluded []cluster.PeerID) (rest []cluster.PeerID) {
 	for _, p := range ps {
 		if !slices.Contains(excluded, p) {

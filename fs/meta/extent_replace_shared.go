@@ -6,9 +6,10 @@ import (
 	"dfs/net/wire"
 )
 
-// ReplaceSharedExtents is ReplaceExtents for an extent that several records name. The first one of them gets a new
-// extent, which is counted as shared from then on. The others follow with Again, and name the same one. If it has been
-// freed meanwhile, the error is fault.Conflict.
+// ReplaceSharedExtents is ReplaceExtents for an extent that several records name, so that they also share its
+// replacement. The op for the first record brings the new extent, which has reference counts from then on. The ops for
+// the other records set Again, and name the same new extent. If that has been freed meanwhile, the error is
+// fault.Conflict.
 type ReplaceSharedExtents struct {
 	ReplaceExtents
 	Again bool
@@ -32,8 +33,8 @@ var replaceSharedExtentsOp = registerOp(opSpec[ReplaceSharedExtents]{
 	}),
 })
 
-// addSharedExtent adds an extent to n's map, and counts it. If alreadyShared is set, another record must name all of
-// it.
+// addSharedExtent adds rec to n's map, with reference counts. If alreadyShared is set, all its blocks must have
+// references on all its peers. Otherwise they were freed, and the error is fault.Conflict.
 func (a *opApplier) addSharedExtent(n *loadedInode, rec extentRecord, alreadyShared bool) error {
 	if err := a.checkHasMember(rec.Location.Peers); err != nil {
 		return err

@@ -96,6 +96,7 @@ func (a *opApplier) cloneRange(op CloneRange) error {
 	return nil
 }
 
+// checkClone makes the checks of a CloneRange that need only the op and the inodes, not their maps.
 func checkClone(src, dst *loadedInode, op CloneRange) error {
 	if err := checkRange("clone", src, op.SrcOff, op.N); err != nil {
 		return err
@@ -123,13 +124,13 @@ func checkClone(src, dst *loadedInode, op CloneRange) error {
 func SameLayout(a, b Inode) bool {
 	x := a.Layout
 	y := b.Layout
-	// how a close waits does not matter for blocks
+	// Whether a close waits for the log does not matter for the blocks.
 	x.CommitClose = false
 	y.CommitClose = false
 	return x == y
 }
 
-// cloneRecords marks the source's records in the range as shared, and returns the records for dst.
+// cloneRecords marks the source's records in list as shared, and returns their copies for dst, clipped to the range.
 func (a *opApplier) cloneRecords(
 	list []extentRecordWithOwner, dst *loadedInode, op CloneRange,
 ) (copies []extentRecord, err error) {
@@ -167,7 +168,7 @@ func (a *opApplier) cloneRecords(
 	return copies, nil
 }
 
-// addCopies adds the result of cloneRecords to the map of dst.
+// addCopies adds the result of cloneRecords to the map of dst, with a reference for each copy.
 func (a *opApplier) addCopies(dst *loadedInode, copies []extentRecord) error {
 	for _, rec := range copies {
 		if rec.Inline == "" {
@@ -183,7 +184,8 @@ func (a *opApplier) addCopies(dst *loadedInode, copies []extentRecord) error {
 	return nil
 }
 
-// sourceRecords returns the records of src in [from, to) that are not doomed.
+// sourceRecords returns the records of src in [from, to) that are not doomed. If src is in a snapshot, some may belong
+// to shadows. If there are more than CloneMax, the error is fault.TooBig.
 func (a *opApplier) sourceRecords(src *loadedInode, from, to int64) (list []extentRecordWithOwner, err error) {
 	more := false
 	if src.Ino.InSnapshot() {
@@ -209,7 +211,8 @@ func (a *opApplier) sourceRecords(src *loadedInode, from, to int64) (list []exte
 	return list, err
 }
 
-// markShared counts rec, which is in the map of ino, as shared from now on.
+// markShared gives rec, which is in the map of ino, its first reference, and stores it as shared. It does nothing for a
+// record that is shared already, or inline.
 func (a *opApplier) markShared(ino Ino, rec *extentRecord) error {
 	if rec.shared || rec.Inline != "" {
 		return nil
@@ -221,7 +224,8 @@ func (a *opApplier) markShared(ino Ino, rec *extentRecord) error {
 	return a.tx.Set(extentKey(ino, rec.End()), rec.encode())
 }
 
-// clearRange removes [from, to) from n's map and returns the removed pieces.
+// clearRange removes [from, to) from n's map, and returns the pieces that the caller must free. If the range has more
+// than CloneMax records, the error is fault.TooBig.
 func (a *opApplier) clearRange(n *loadedInode, from, to int64) ([]FreedSpan, error) {
 	truncations, err := loadTruncations(a.tx, &n.Inode)
 	if err != nil {
@@ -237,8 +241,8 @@ func (a *opApplier) clearRange(n *loadedInode, from, to int64) ([]FreedSpan, err
 	return a.removeRange(n, truncations, overlapping, from, to)
 }
 
-// freeReplacedByClone frees the replaced pieces. If some data of src may not be on disk on all its peers, the clone is
-// unsynced, too, and the replaced pieces wait.
+// freeReplacedByClone frees the pieces that a clone has replaced in dst. But if some data of src may not be on disk on
+// all its peers, a power cut could take the copies. Then the clone becomes an unsynced commit, and the pieces wait.
 func (a *opApplier) freeReplacedByClone(src, dst *loadedInode, copies []extentRecord, replaced []FreedSpan) error {
 	var peers []cluster.PeerID
 	for _, rec := range copies {

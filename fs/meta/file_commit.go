@@ -58,20 +58,22 @@ type Commit struct {
 	// Logged, if set, has the bytes of an extent that Extents names and that no block store has yet (extent_logged.go).
 	// Such a commit has no inline extent.
 	Logged *blockstore.Extent
-	// Record is the number of the writer's journal record that the commit makes obsolete; 0: none. If Partial is set,
-	// the bytes of the file's record are still needed, and Record makes only its attributes obsolete.
+	// Record is the number of the writer's journal record that the commit makes obsolete, or 0. If Partial is set, only
+	// the attributes in that record are obsolete, and its bytes are still needed.
 	Record  uint64
 	Partial bool
 	// Grows says that the extents are unsynced, and must lie beyond the end of the file (fault.Conflict). If a power
 	// cut takes them, the file gets shorter again; see tail_unsynced.go.
 	Grows bool
-	// YieldsFrom is a log index, or 0. If the file's last write has this index or a higher one, and is another
-	// session's, the commit is refused (fault.Conflict).
+	// YieldsFrom protects writes that the writer has not seen. It is a log index after the last write that the writer
+	// knows, or 0 for no check. If the file's last write has this index or a higher one, and is another session's, the
+	// commit is refused (fault.Conflict).
 	YieldsFrom uint64
-	// Over is 0, or the Fingerprint of the blocks that Extents replace. Then YieldsFrom refuses the commit only if
-	// these blocks have changed, whoever has written last.
+	// Over narrows that check. It is 0, or the Fingerprint of the blocks that Extents replace. A newer write then
+	// refuses the commit only if these blocks have changed, whichever session has written last.
 	Over uint64
-	// Races is 0, or a Ctime that the file has had. Then YieldsFrom ignores the writes of the next RaceWindow.
+	// Races relaxes that check, so that a faster writer cannot starve this one. It is 0, or a Ctime that the file has
+	// had. Writes within RaceWindow after that time do not refuse the commit.
 	Races Time
 	// Written lists the bytes that the program has written, if the other fields do not show them; see Ranges.
 	Written []ByteRange
@@ -107,6 +109,7 @@ var commitOp = registerOp(opSpec[Commit]{
 	apply:  withoutResult((*opApplier).commit),
 })
 
+// commitFields encodes or decodes a Commit. The inline and the logged extent were added later, so they come last.
 func commitFields(f *wire.FieldCodec, o *Commit) {
 	wire.Uints(f, &o.Ino)
 	wire.Uints(f, &o.TruncGen)
@@ -148,8 +151,8 @@ func commitFields(f *wire.FieldCodec, o *Commit) {
 	}
 }
 
-// commitOptionalFields encodes Attrs and the fields from Record on. Before level.Homes their set was a boolean for
-// Attrs.
+// commitOptionalFields encodes Attrs and the fields from Record on, after a byte that says which of them are present.
+// Before level.Homes that byte was a boolean for Attrs, so Attrs has the lowest bit.
 func commitOptionalFields(f *wire.FieldCodec, o *Commit) {
 	const hasAttrs, hasRecord, grows, yields, hasOver, hasWritten, races = 1, 2, 4, 8, 16, 32, 64
 	var fieldSet byte
@@ -245,7 +248,7 @@ func (a *opApplier) commit(op Commit) error {
 		return err
 	}
 
-	// A commit that overwrites the whole file ends an earlier loss of its end.
+	// A commit that overwrites the whole file settles an earlier loss of its tail.
 	if err := a.settleLossIf(!op.Append && coverAll(op.Extents, n.Size), n); err != nil {
 		return err
 	}
@@ -339,6 +342,7 @@ func (a *opApplier) checkEdges(n *loadedInode, truncations pendingTruncations, o
 	return nil
 }
 
+// mayCommit reports whether a user other than root could write to the file, and set the commit's attributes.
 func (a *opApplier) mayCommit(op Commit) (bool, error) {
 	if op.Attrs.Mask != 0 {
 		if ok, err := a.maySetAttrs(op.Ino, op.Attrs); err != nil || !ok {

@@ -10,13 +10,13 @@ import (
 	"dfs/net/fault"
 )
 
-// A mount that returns must not overwrite newer bytes (fs/writeback/late.go). So each op says which bytes it has
-// changed, and a commit can require that the blocks under it are unchanged.
+// A mount that comes back after an absence must not overwrite newer bytes with its late commits (fs/writeback/late.go).
+// So each op reports which bytes it has changed, and a commit can require that the blocks under it are unchanged.
 
 // ByteRange is the bytes [Off, End) of a file.
 type ByteRange struct{ Off, End int64 }
 
-// WrittenMax limits Commit.Written.
+// WrittenMax is the most ranges in Commit.Written.
 const WrittenMax = 2 * CommitExtentsMax
 
 // RaceWindow is the time within which two writes count as simultaneous; see Commit.Races. It is part of the format.
@@ -30,11 +30,13 @@ type WrittenRanges struct {
 	Emptied  bool   // the op has truncated an empty file, which leaves no trace in the inode
 }
 
+// noteReplacedRanges reports in the op's Change that it has replaced these bytes of n.
 func (a *opApplier) noteReplacedRanges(n *loadedInode, ranges ...ByteRange) {
 	a.change.Writes = append(a.change.Writes, WrittenRanges{Ino: n.Ino, Ranges: ranges})
 }
 
-// Ranges returns the bytes that c writes. Without c.Written, they may include the rest of their blocks.
+// Ranges returns the bytes that c writes. Without c.Written they follow from the extents, and so may include the rest
+// of a partly written block.
 func (c Commit) Ranges() (list []ByteRange) {
 	if len(c.Written) > 0 {
 		return c.Written
@@ -56,8 +58,8 @@ func (c Commit) Ranges() (list []ByteRange) {
 	return list
 }
 
-// Fingerprint identifies the blocks of the map old that lie under the given extents. It is never 0, and is part of the
-// format.
+// Fingerprint returns a hash of the blocks of the map old that lie under the given extents, for Commit.Over. It is
+// never 0, and is part of the format.
 func Fingerprint(old extent.Map, extents []extent.Extent) uint64 {
 	sum := fnv.New64a()
 	var b []byte
@@ -75,12 +77,16 @@ func Fingerprint(old extent.Map, extents []extent.Extent) uint64 {
 	return sum.Sum64() | 1
 }
 
-// checkYield checks Commit.YieldsFrom, Over and Races.
+// checkYield returns fault.Conflict if op would overwrite a write that its writer has not seen. See Commit.YieldsFrom,
+// Over and Races.
 func (a *opApplier) checkYield(n *loadedInode, truncations pendingTruncations, op Commit) error {
+	// The op asks for no check, or the writer has seen the last write, or has made it. With Over the last case is not
+	// enough: the blocks are compared, whoever has written last.
 	if op.YieldsFrom == 0 || n.DataGen < op.YieldsFrom || (op.Over == 0 && n.Writer == a.proposal.Session) {
 		return nil
 	}
-	// An unchanged ctime proves nothing: the writer's clock may be behind it.
+	// The last write has raced with this one, and may be overwritten. That needs a ctime that has moved: an unchanged
+	// one proves nothing, because the last writer's clock may be behind it.
 	if op.Races != 0 && n.Ctime > op.Races && n.Ctime-op.Races <= RaceWindow {
 		return nil
 	}

@@ -7,22 +7,22 @@ import (
 	"dfs/net/wire"
 )
 
-// The first block of a tiny file is in its inode, if the writer has put it there (extent.NewInline). It is a record of
-// the file's map like any other: scanRecords returns it first, and addRecord and dropRecord change the inode. Walks
-// over the records of all files do not meet it, because no peer stores an extent of it.
+// The bytes of a tiny file are in its inode, if the writer has put them there (extent.NewInline). They count as the
+// first record of the file's map: scanRecords returns it first, and addRecord and dropRecord change the inode. All
+// other records have keys of the kind 'x'. Walks over those keys never meet an inline record, which needs no repair.
 
-// inlineRecord returns the record that n has instead of one under 'x'. It is never doomed: every truncation drops it at
-// once if it must go, because it comes first.
+// inlineRecord returns n's inline bytes as a record. It is never doomed, because a truncation drops the first records
+// beyond the new end at once.
 func (n *Inode) inlineRecord() extentRecord {
 	return extentRecord{Extent: extent.NewInline(n.inlineSalt, n.inline), truncGen: n.TruncGen - n.inlineAge}
 }
 
-// isAllInline reports whether n has no record under 'x'.
+// isAllInline reports whether the inline record is the only record of n, so that its map needs no scan.
 func (n *Inode) isAllInline() bool {
 	return n.inline != "" && n.Blocks == 1 && n.doomedBlocks == 0 && n.truncationsLeft == 0
 }
 
-// setInline stores rec in n, without the bytes that a truncation has removed.
+// setInline makes rec the inline record of n. It leaves out the bytes beyond rec.Tail, which a truncation has removed.
 func (n *Inode) setInline(rec extentRecord) {
 	n.inlineSalt = rec.Salt()
 	n.inline = rec.Inline
@@ -32,7 +32,8 @@ func (n *Inode) setInline(rec extentRecord) {
 	}
 }
 
-// splitInline divides the extents of a commit into the one with its bytes, which can only be the first, and the others.
+// splitInline returns the inline extent of a commit, or nil, and the extents that are placed on peers. Only the first
+// extent can be inline.
 func splitInline(list []extent.Extent) (first *extent.Extent, placed []extent.Extent) {
 	if len(list) > 0 && list[0].Inline != "" {
 		return &list[0], list[1:]
@@ -46,6 +47,7 @@ func appendInline(b []byte, salt uint32, data string) []byte {
 	return append(append(b, byte(len(data)-1)), data...)
 }
 
+// readInline is the inverse of appendInline.
 func readInline(d *wire.Reader) (salt uint32, data string) {
 	salt = binary.BigEndian.Uint32(d.Fixed(4))
 	data = string(d.Fixed(int(d.Byte()) + 1))

@@ -9,10 +9,8 @@ import (
 )
 
 // insertExtents enters a commit's extents in the file's map, and returns the pieces of old extents that they replace.
-//
-// The map may also have doomed records: entries that a truncation has cut off, and that the background clean-up (the op
-// TrimTruncated) has not removed yet. truncations tells which records are doomed. If a new extent overlaps a doomed
-// record, insertExtents removes the record and frees its blocks at once, instead of returning it.
+// The caller must free those. Doomed records (see pendingTruncation) under the new extents are not returned: they are
+// removed whole, and freed or moved to a shadow at once.
 func (a *opApplier) insertExtents(
 	n *loadedInode, truncations pendingTruncations, extents []extent.Extent,
 ) (replaced []FreedSpan, err error) {
@@ -67,7 +65,7 @@ func (a *opApplier) insertExtents(
 	return replaced, nil
 }
 
-// scanSkipMax is the number of records that cost as much to pass as a new scan costs to begin.
+// scanSkipMax is the most records that are cheaper to step over than to skip with a new scan.
 const scanSkipMax = 12
 
 // recordsUnder returns the records of n's map that overlap the sorted extents, doomed ones included. One scan serves
@@ -108,9 +106,9 @@ func recordsUnder(r stateReader, n *Inode, extents []extent.Extent) (overlapping
 	return overlapping, err
 }
 
-// removeRange removes the byte range [from, to) from the given records of the file's map. It returns the removed
-// pieces, whose blocks the caller must free, except those that it has moved to a shadow. A record that a truncation has
-// already cut off (a doomed record) is not returned: removeRange removes it whole, and discards it.
+// removeRange removes the bytes [from, to) from the given records of the file's map, and returns the removed pieces
+// whose blocks the caller must free. Pieces that a snapshot sees move to a shadow instead. A doomed record is not
+// returned either: it is removed whole, and freed or moved to a shadow at once.
 func (a *opApplier) removeRange(
 	n *loadedInode, truncations pendingTruncations, overlapping []extentRecord, from, to int64,
 ) (replaced []FreedSpan, err error) {
@@ -151,8 +149,8 @@ func (a *opApplier) removeRange(
 	return replaced, nil
 }
 
-// firstOverlapping returns the records of the file's map that overlap [from, to), up to the given limit, and reports
-// whether there are more. It includes records that a truncation has cut off.
+// firstOverlapping returns up to limit records of n's map that overlap [from, to), doomed ones included, and reports
+// whether there are more.
 func (a *opApplier) firstOverlapping(
 	n *loadedInode, from, to int64, limit int,
 ) (list []extentRecord, more bool, err error) {

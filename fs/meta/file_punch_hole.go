@@ -9,10 +9,9 @@ import (
 	"dfs/net/wire"
 )
 
-// PunchHole makes a hole of the whole blocks in [Off, Off+N). They read as zeros, and are no longer part of the file.
-// The size does not change. One op removes at most DropMax records, from the beginning on: repeat it while Result.More.
-// The blocks are freed at once, as with a truncation, because there is no new version that could be lost. A hole beyond
-// the end is no error.
+// PunchHole removes the blocks in [Off, Off+N) from a file, so that they read as zeros. The size does not change. One
+// op removes the first DropMax records at most; repeat it while Result.More is true. The blocks are freed at once, as
+// with a truncation, because there is no new version that a power cut could lose. A hole beyond the end is no error.
 //
 // Errors: fault.Stale, IsDir; Invalid: not a file, or not whole blocks; TooBig.
 type PunchHole struct {
@@ -82,7 +81,8 @@ func (a *opApplier) punchHole(op PunchHole) (Result, error) {
 	return Result{More: more}, nil
 }
 
-// checkRange refuses ranges that are not blocks of a file.
+// checkRange returns an error unless n is a regular file, and the range is not empty, begins at a block boundary and
+// ends within SizeMax. what names the op in the error.
 func checkRange(what string, n *loadedInode, off, size int64) error {
 	switch {
 	case n.Type == Dir:

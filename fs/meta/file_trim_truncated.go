@@ -2,8 +2,8 @@ package meta
 
 import "dfs/net/wire"
 
-// TrimTruncated drops extents that a truncation has left beyond the end of the file. One op drops a limited number of
-// them; repeat it while Result.More is true.
+// TrimTruncated drops the doomed records of a file: those that a long truncation has hidden but left in the map
+// (file_truncate.go). One op drops a limited number of them; repeat it while Result.More is true.
 type TrimTruncated struct{ Ino Ino }
 
 func (TrimTruncated) kind() *opDescriptor { return trimTruncatedOp }
@@ -17,7 +17,6 @@ var trimTruncatedOp = registerOp(opSpec[TrimTruncated]{
 	apply:    (*opApplier).trimTruncated,
 })
 
-// trimTruncated applies a TrimTruncated.
 func (a *opApplier) trimTruncated(op TrimTruncated) (Result, error) {
 	n, err := a.loadInode(op.Ino)
 	if err != nil || n == nil || n.truncationsLeft == 0 {
@@ -34,7 +33,8 @@ func (a *opApplier) trimTruncated(op TrimTruncated) (Result, error) {
 // trimScanMax is the most records that one TrimTruncated reads.
 const trimScanMax = 4 * DropMax
 
-// dropDoomedBatch drops up to DropMax doomed records, from the position of the last TrimTruncated on.
+// dropDoomedBatch drops as many doomed records of n as one op may, and stores where the next op must go on. At the end
+// of the map it deletes the file's pending truncations instead.
 func (a *opApplier) dropDoomedBatch(n *loadedInode) error {
 	truncations, err := loadTruncations(a.tx, &n.Inode)
 	if err != nil || len(truncations) == 0 {

@@ -7,6 +7,7 @@ import (
 	"dfs/net/wire"
 )
 
+// setSize truncates or extends the file n to op.Size. A truncation to 0 may first keep the old contents in the trash.
 func (a *opApplier) setSize(n *loadedInode, op SetAttr) error {
 	switch {
 	case n.Type == Dir:
@@ -51,15 +52,17 @@ func (a *opApplier) setSize(n *loadedInode, op SetAttr) error {
 	return nil
 }
 
-// pendingTruncation is a truncation with records that are not dropped yet. Records at or after from that are older than
-// gen are doomed: they are no longer part of the file.
+// pendingTruncation is a truncation that has removed too many records for one op to drop. The records that begin at or
+// after from, and are older than gen, are doomed: they are no longer part of the file, and wait for TrimTruncated.
 type pendingTruncation struct {
-	gen  uint64
-	from int64
+	gen  uint64 // the file's TruncGen after the truncation
+	from int64  // the new size, rounded up to a block
 }
 
+// pendingTruncations are those of one file, oldest first.
 type pendingTruncations []pendingTruncation
 
+// isDoomed reports whether one of the truncations has removed rec from the file.
 func (list pendingTruncations) isDoomed(rec extentRecord) bool {
 	for _, t := range list {
 		if rec.truncGen < t.gen && rec.Off >= t.from {
@@ -69,7 +72,7 @@ func (list pendingTruncations) isDoomed(rec extentRecord) bool {
 	return false
 }
 
-// loadTruncations returns the file's unfinished truncations, oldest first.
+// loadTruncations returns the pending truncations of n. It reads nothing if there are none.
 func loadTruncations(r stateReader, n *Inode) (truncations pendingTruncations, err error) {
 	if n.truncationsLeft == 0 {
 		return nil, nil
@@ -82,8 +85,8 @@ func loadTruncations(r stateReader, n *Inode) (truncations pendingTruncations, e
 	return truncations, err
 }
 
-// truncateRecords drops the records of n from size on, at most limit of them. The others are doomed, and left to
-// TrimTruncated.
+// truncateRecords removes the bytes from size on from n's map, and returns the number of dropped records. It drops at
+// most limit of them. The others become doomed, and are left to TrimTruncated. The caller sets n.Size.
 func (a *opApplier) truncateRecords(n *loadedInode, size int64, limit int) (dropped int, err error) {
 	earlier, err := loadTruncations(a.tx, &n.Inode)
 	if err != nil {
@@ -123,6 +126,8 @@ func (a *opApplier) truncateRecords(n *loadedInode, size int64, limit int) (drop
 		// A record that crosses the new end keeps its front.
 		removedPart := rec
 		if left, ok := rec.Clip(rec.Off, size); ok && rec.Off < size && !earlier.isDoomed(rec) {
+			// The size falls inside a block, whose further bytes a Tail must hide. A lower Tail stays, or bytes that an
+			// earlier truncation has removed would come back.
 			if rest := uint16(size % blockstore.Size); rest != 0 && (left.Tail == 0 || left.Tail > rest) {
 				err = a.addShortened(n, rec.withExtent(left), rest)
 			} else {
@@ -156,9 +161,9 @@ func (a *opApplier) truncateRecords(n *loadedInode, size int64, limit int) (drop
 // doomScanMax is the most records that a truncation counts without dropping them. It is part of the format.
 const doomScanMax = 8 * DropMax
 
-// markDoomed subtracts the blocks doomed by cut from n's count. It counts the remaining records or, if there are too
-// many, the doomed ones. If both are too many, in a large fragmented file truncated in the middle, the count is rough
-// until TrimTruncated is done.
+// markDoomed moves the blocks that the latest truncation dooms from n.Blocks to n.doomedBlocks. It counts the remaining
+// records or, if there are too many, the doomed ones. Both are too many if a large fragmented file is truncated in the
+// middle. Then it sets n.blocksTooHigh until TrimTruncated is done.
 func (a *opApplier) markDoomed(n *loadedInode, old pendingTruncations, latest pendingTruncation) error {
 	total := n.Blocks + n.doomedBlocks
 	countBlocks := func(from, to int64, ok func(extentRecord) bool) (blocks uint64, complete bool, err error) {
@@ -199,7 +204,9 @@ func (a *opApplier) markDoomed(n *loadedInode, old pendingTruncations, latest pe
 	return err
 }
 
-// putTruncations deletes the cuts that cut covers. It stores cut if TrimTruncated must drop more records.
+// putTruncations stores the latest truncation as pending if more says that it has left doomed records. It deletes the
+// old ones at the same or a higher offset, whose records the latest has dropped or doomed too. If TruncationsMax are
+// pending already, the error is fault.Busy.
 func (a *opApplier) putTruncations(n *loadedInode, old pendingTruncations, latest pendingTruncation, more bool) error {
 	for _, o := range old {
 		if o.from < latest.from {
@@ -212,8 +219,11 @@ func (a *opApplier) putTruncations(n *loadedInode, old pendingTruncations, lates
 	}
 
 	n.blocksTooHigh = n.blocksTooHigh && (n.truncationsLeft > 0 || more)
+
+	// Forget where TrimTruncated has stopped: nothing is left to trim, or the newly doomed records may lie before that
+	// place.
 	if len(old) > 0 && (n.truncationsLeft == 0 || more) {
-		if err := a.tx.Delete(truncationKey(n.Ino, 0)); err != nil { // TrimTruncated starts again
+		if err := a.tx.Delete(truncationKey(n.Ino, 0)); err != nil {
 			return err
 		}
 	}

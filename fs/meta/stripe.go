@@ -12,16 +12,16 @@ import (
 	"dfs/net/wire"
 )
 
-// Stripe consists of data and parity shards of one length, each on a peer of its own. All data can be rebuilt from any
-// Data shards. Each shard is an ordinary extent. The IDs of a stripe's shards differ in the last byte, which is the
-// number of the shard; data shards come first. DESIGN.md has the rules.
+// Stripe is erasure-coded data: Data data shards and Parity parity shards of one length, each on a peer of its own. Any
+// Data of the shards are enough to rebuild the others. Each shard is an ordinary extent. The IDs of a stripe's shards
+// differ in the last byte, which is the number of the shard; data shards come first. DESIGN.md has the rules.
 type Stripe struct {
 	ID           blockstore.ID // of shard 0
 	Data, Parity uint8
 	Blocks       uint32           // of each shard
 	Peers        []cluster.PeerID // one for each shard, all different
 	Live         uint32           // blocks of the data shards that files name
-	Key          uint32           // that the data shards are sealed with, see placement.ExtentLocation; 0: they are not
+	Key          uint32           // number of the data shards' encryption key; 0: not encrypted
 
 	Far []cluster.PeerID `json:",omitempty"` // further peers that have all data shards (far_add_shards.go)
 }
@@ -43,11 +43,11 @@ func (s *Stripe) Shard(i int) extent.Extent {
 	}
 }
 
-// Striped stands for the file of a whole shard, which belongs to no single file.
+// Striped is the inode number that stands for the file of a whole shard, which belongs to no single file.
 const Striped = ^Ino(1)
 
-// The first byte of a stored stripe is its format. In the second one the key follows the peers. In the third
-// one the key and the far peers do.
+// The first byte of a stored stripe is its format. stripeSealed adds the key after the peers, and stripeFar adds the
+// key and the far peers.
 const (
 	stripeFormat = 1
 	stripeSealed = 2
@@ -88,6 +88,7 @@ func readStripe(d *wire.Reader) (s Stripe, err error) {
 	return s, d.Err()
 }
 
+// check returns fault.Invalid unless s has a permitted shape and size, and a different peer for each shard.
 func (s *Stripe) check() error {
 	switch {
 	case s.Data < 2 || s.Data > placement.MaxData || s.Parity < 1 || s.Parity > placement.MaxParity:
@@ -123,10 +124,11 @@ func decodeStripe(id blockstore.ID, b []byte) (Stripe, error) {
 // striped reports whether rec names a span of a shard.
 func (rec extentRecord) striped() bool { return rec.Location.IsStriped() }
 
-// noPeer is the peer under which the named blocks of a stripe are counted: once, wherever the shards are.
+// noPeer is a list with the zero peer. The reference counts of a stripe's blocks are stored under it, so that they
+// exist once, wherever the shards are.
 var noPeer = []cluster.PeerID{{}}
 
-// holders returns the peers under which rec's blocks are counted and freed.
+// holders returns the peers under which rec's blocks are counted and freed: those of its replicas, or noPeer.
 func (rec extentRecord) holders() []cluster.PeerID {
 	if rec.striped() {
 		return noPeer
@@ -134,10 +136,10 @@ func (rec extentRecord) holders() []cluster.PeerID {
 	return rec.Location.Peers
 }
 
-// loadedStripe is a stripe that an op uses.
+// loadedStripe is the op's copy of a stripe, which writeStripes stores at the end.
 type loadedStripe struct {
 	Stripe
-	stored *Stripe // its stored state; nil if it is new
+	stored *Stripe // the stripe before the op; nil if it is new
 }
 
 // loadStripe returns the stripe that contains a shard, or nil.
@@ -157,6 +159,7 @@ func (a *opApplier) loadStripe(shard blockstore.ID) (*loadedStripe, error) {
 	return s, nil
 }
 
+// cacheStripe adds s to the stripes that writeStripes considers.
 func (a *opApplier) cacheStripe(s *loadedStripe) {
 	if a.stripes == nil {
 		a.stripes = map[blockstore.ID]*loadedStripe{}
@@ -165,8 +168,8 @@ func (a *opApplier) cacheStripe(s *loadedStripe) {
 	a.pendingBytes += keyBytes + 20*len(s.Peers)
 }
 
-// releaseShardBlocks records that no file names some blocks of a shard any more. The blocks stay until nothing of the
-// stripe is named, because other shards are rebuilt from them.
+// releaseShardBlocks takes blocks of a shard, which no file names any more, from the live blocks of its stripe. They
+// stay on disk, because other shards are rebuilt from them. With the last live block, all shards are freed.
 func (a *opApplier) releaseShardBlocks(gone blockstore.Span) error {
 	s, err := a.loadStripe(gone.Extent)
 	if err != nil {
@@ -218,7 +221,7 @@ func (a *opApplier) writeStripes() error {
 // Sparse reports whether less than half of s is live, so that rewriting it is worth the cost.
 func (s *Stripe) Sparse() bool { return striping.IsSparse(s.Live, s.Data, s.Blocks) }
 
-// checkMember refuses a peer that is no member, or whose replicas do not count any more.
+// checkMember returns fault.Stale unless p is a member whose replicas count.
 func (a *opApplier) checkMember(p cluster.PeerID) error {
 	members, err := a.loadMembers()
 	if err == nil && !isMember(members, p) {
@@ -227,7 +230,7 @@ func (a *opApplier) checkMember(p cluster.PeerID) error {
 	return err
 }
 
-// stripeBucket counts the stripes of one shape on one set of peers, like extentBucket for replicas.
+// stripeBucket is a bucket of the histogram that counts the stripes of one shape on one set of peers.
 type stripeBucket struct {
 	data, parity uint8
 	peers, far   []cluster.PeerID // sorted
@@ -250,6 +253,7 @@ func (b stripeBucket) shardsSize(n int) DataAmount {
 	return DataAmount{Extents: b.stripes * uint64(n), Blocks: b.blocks * uint64(n)}
 }
 
+// stripeBucketKey returns the key of the bucket that counts s.
 func stripeBucketKey(s *Stripe) []byte {
 	b := append(keyPrefix('j'), s.Data, s.Parity)
 	for _, p := range append(sortPeers(slices.Clone(s.Peers)), s.Far...) {
@@ -275,7 +279,7 @@ func eachStripeBucket(r stateReader, fn func(stripeBucket)) error {
 	})
 }
 
-// addStripe counts n stripes (1, or -1 as an unsigned number) like s.
+// addStripe counts s in its bucket. n is 1, or -1 as an unsigned number.
 func (c *counterDelta) addStripe(s *Stripe, n uint64) { c.addTo(stripeBucketKey(s), n, s.Blocks) }
 
 // Stripe returns the stripe that contains a shard, and whether there is one.
@@ -308,8 +312,8 @@ func (v *StateView) fillStripePeers(m extent.Map) error {
 	return nil
 }
 
-// eachStripe continues a walk over all extents after the files' maps. It calls fn for the stripes after a place, at
-// most scanLimit of them.
+// eachStripe calls fn for up to scanLimit stripes after the cursor, and returns the next cursor; done says that no
+// stripes are left. It continues a walk that eachRecord has finished.
 func (v *StateView) eachStripe(
 	after ExtentScanCursor, scanLimit int, fn func(Stripe),
 ) (next ExtentScanCursor, done bool, err error) {

@@ -20,14 +20,14 @@ type MakeStripe struct {
 	Pieces []PackedPiece
 }
 
-// PackedPiece is a piece of a file and its place in a stripe or a pack: the number of its first block, counted over all
-// data shards. The places must be ascending. Pieces with the same span may have the same place.
+// PackedPiece is a piece of a file and its place in a new stripe or pack. The places in a list must be ascending.
+// Pieces with the same span may have the same place.
 type PackedPiece struct {
 	Ino  Ino
 	Off  int64
 	Span blockstore.Span
 	Tail uint16
-	At   uint32
+	At   uint32 // the place: the number of its first block, counted over all data shards
 }
 
 // PackMax is the most pieces in one MakeStripe. It is part of the format.
@@ -77,6 +77,7 @@ func (a *opApplier) makeStripe(op MakeStripe) error {
 		}
 	}
 
+	// Only an earlier proposal of this op can have made the stripe.
 	if old, err := a.loadStripe(s.ID); err != nil {
 		return err
 	} else if old != nil {
@@ -115,7 +116,8 @@ func (a *opApplier) makeStripe(op MakeStripe) error {
 	return nil
 }
 
-// checkPackedPieces refuses invalid pieces, and pieces that would share blocks by mistake. room is in blocks.
+// checkPackedPieces returns fault.Invalid unless there are 1 to PackMax valid pieces, whose places ascend, overlap only
+// for equal spans, and end within room blocks.
 func checkPackedPieces(pieces []PackedPiece, room uint64) error {
 	end := uint64(0)
 	for i, p := range pieces {
@@ -134,8 +136,9 @@ func checkPackedPieces(pieces []PackedPiece, room uint64) error {
 	return nil
 }
 
-// loadUnchangedPiece returns the file and the record of a piece. The file is nil if the piece has changed, or may be
-// about to.
+// loadUnchangedPiece returns the file and the record of a piece that may move to a stripe or a pack. The file is nil if
+// the piece must stay: it has changed since the proposer read it, it is far-only, or its file is delegated or has
+// unsynced commits, and so may be about to change.
 func (a *opApplier) loadUnchangedPiece(p PackedPiece) (*loadedInode, extentRecord, error) {
 	n, err := a.loadInode(p.Ino)
 	if err != nil || n == nil || n.Type != File || n.DelegatedTo != 0 {
@@ -159,8 +162,8 @@ func (a *opApplier) loadUnchangedPiece(p PackedPiece) (*loadedInode, extentRecor
 	return n, rec, nil
 }
 
-// movePieceToStripe makes a file name s for one of its pieces, if it has not changed and no peer in uncoveredFarPeers
-// has it.
+// movePieceToStripe points one piece of a file at its place in s, and frees its old blocks. It skips a piece that
+// loadUnchangedPiece refuses, or that a peer in uncoveredFarPeers has.
 func (a *opApplier) movePieceToStripe(s *loadedStripe, p PackedPiece, uncoveredFarPeers []cluster.PeerID) error {
 	n, rec, err := a.loadUnchangedPiece(p)
 	if err != nil || n == nil {

@@ -10,8 +10,10 @@ import (
 	"dfs/net/wire"
 )
 
-// MoveShard records that a shard is on another peer, which has it on disk. The old peer deletes it. Errors:
-// fault.Conflict if the shard is not on From, or if the stripe has a shard on To. Stale if To is no member.
+// MoveShard moves a shard from the peer From to the peer To, which must already have it on disk. From then deletes it.
+//
+// Errors: fault.Conflict if the shard is not on From, or if To has a shard or the far copy of the stripe. Stale if To
+// is no member.
 type MoveShard struct {
 	Shard    blockstore.ID
 	From, To cluster.PeerID
@@ -42,6 +44,9 @@ func (a *opApplier) moveShard(op MoveShard) error {
 	}
 
 	i := placement.ShardNumber(op.Shard)
+
+	// The proposer's plan may be outdated. A stripe has at most one shard on each peer, so that one failure costs one
+	// shard.
 	if s == nil || i >= len(s.Peers) || s.Peers[i] != op.From || slices.Contains(slices.Concat(s.Peers, s.Far), op.To) {
 		return fault.New("move shard", fault.Conflict, "%v changed", op.Shard)
 	}
