@@ -32,12 +32,13 @@ func (o MarkCommitsDurable) kind() *opDescriptor {
 	return markCommitsDurableOp
 }
 
-// MarkCommitsDurable had another number while only its reads were bounded.
+// The op has two numbers. Log entries with the old one must keep their effect, in which only the reads are limited.
 var (
 	legacyMarkCommitsDurableOp = registerOp(markCommitsDurableSpec(11, true))
 	markCommitsDurableOp       = registerOp(markCommitsDurableSpec(25, false))
 )
 
+// markCommitsDurableSpec returns the description of the op under one of its two numbers.
 func markCommitsDurableSpec(number byte, legacyLimit bool) opSpec[MarkCommitsDurable] {
 	return opSpec[MarkCommitsDurable]{
 		number:   number,
@@ -56,19 +57,17 @@ func markCommitsDurableSpec(number byte, legacyLimit bool) opSpec[MarkCommitsDur
 	}
 }
 
-// Limits of one MarkCommitsDurable op: the parts that it reads, the pieces and missed peers in them, and the
-// approximate number of bytes that it writes. They are part of the format.
+// Limits of one MarkCommitsDurable op. They are part of the format.
 const (
-	stableReadMax  = 4 * DropMax
-	stableFreeMax  = 4 * DropMax
-	stableBytesMax = 256 << 10
+	stableReadMax  = 4 * DropMax // parts of unsynced commits that it reads
+	stableFreeMax  = 4 * DropMax // parts that it finds stable, plus their peers and replaced pieces
+	stableBytesMax = 256 << 10   // approximate bytes that it writes
 )
 
-// The least cost of a write, whatever its length, and that of a span in a list of freed ones. With these, the limit on
-// bytes also limits the keys.
+// Estimates for opApplier.pendingBytes. Each write has a minimum cost, so the limit on bytes also limits the keys.
 const (
-	keyBytes  = 64
-	spanBytes = 26
+	keyBytes  = 64 // the least cost of a write
+	spanBytes = 26 // one span in a list of freed ones
 )
 
 func (a *opApplier) markCommitsDurable(op MarkCommitsDurable) (Result, error) {
@@ -125,8 +124,8 @@ func (a *opApplier) markCommitsDurable(op MarkCommitsDurable) (Result, error) {
 	return Result{More: (more && len(synced) > 0) || len(keys) == DropMax}, a.deleteAll(keys, err)
 }
 
-// WouldSettle reports whether op, applied to this state, would find commits that are synced now, or a peer that has
-// synced the data that it had missed.
+// WouldSettle reports whether op would change this state: it would make a commit stable, or find that a peer has synced
+// the files that it had missed.
 func (v *StateView) WouldSettle(op MarkCommitsDurable) (settles bool, err error) {
 	members, err := readMembers(v.r)
 	if err != nil {
@@ -161,8 +160,9 @@ func (o MarkCommitsDurable) syncedIndexByPeer() map[cluster.PeerID]uint64 {
 	return marks
 }
 
-// isStable reports whether the data of a commit survives a power cut. Every peer with a replica must have synced it, or
-// not be waited for, and at least one must have synced. If no peer is a member any more, there is nothing to wait for.
+// isStable reports whether the data of a commit survives a power cut. Every member with a replica must have synced it
+// or be absent, and at least one must have synced. If none of its peers is a member any more, there is nothing to wait
+// for.
 func isStable(
 	commit unsyncedCommitPart, syncedByPeer map[cluster.PeerID]uint64, absent, members []cluster.PeerID,
 ) bool {
@@ -182,8 +182,8 @@ func isStable(
 	return synced || !anyMemberLeft
 }
 
-// freeReplacedPieces frees the pieces that a commit has replaced, because it is synced now, and deletes its record. If
-// there is not enough room for all of them, complete is false, and the rest waits for the next op.
+// freeReplacedPieces frees the pieces that a stable commit has replaced, and deletes its record. If the op reaches
+// byteBudget first, complete is false, and the record keeps the remaining pieces for the next op.
 func (a *opApplier) freeReplacedPieces(commit unsyncedCommitPart, byteBudget int) (complete bool, err error) {
 	a.pendingBytes += (2 + len(commit.peers)) * keyBytes
 	for len(commit.replaced) > 0 && a.pendingBytes < byteBudget {

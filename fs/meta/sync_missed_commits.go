@@ -8,10 +8,11 @@ import (
 )
 
 // A commit becomes stable without waiting for absent peers. If such a peer lost power before it had synced the commit's
-// data, it comes back without a replica that everybody counts on. So the file is recorded for the peer, until it has
-// checked and synced.
+// data, it comes back without a replica that everybody counts on. So the state lists the file as missed by that peer,
+// until the peer has checked the file and synced.
 
-// syncedUpTo returns the index up to which p has synced its data. A peer that is no member has nothing to sync.
+// syncedUpTo returns the log index up to which p has synced its data. For a peer that is no member it returns the
+// highest index, because nothing waits for that peer.
 func syncedUpTo(p cluster.PeerID, syncedByPeer map[cluster.PeerID]uint64, members []cluster.PeerID) uint64 {
 	if !isMember(members, p) {
 		return math.MaxUint64
@@ -19,7 +20,8 @@ func syncedUpTo(p cluster.PeerID, syncedByPeer map[cluster.PeerID]uint64, member
 	return syncedByPeer[p]
 }
 
-// recordMissedCommit records a commit's file for the peers that had not synced when it became stable.
+// recordMissedCommit lists the file of a commit that becomes stable as missed by each of its peers that has not synced
+// it. The key holds the log index up to which the peer must sync.
 func (a *opApplier) recordMissedCommit(
 	commit unsyncedCommitPart, syncedByPeer map[cluster.PeerID]uint64, members []cluster.PeerID,
 ) error {
@@ -34,7 +36,7 @@ func (a *opApplier) recordMissedCommit(
 	return nil
 }
 
-// isMissedByAny reports whether any of ps may lack parts of a file.
+// isMissedByAny reports whether a file is listed as missed by one of ps, which may then lack parts of it.
 func (a *opApplier) isMissedByAny(ino Ino, ps []cluster.PeerID) (bool, error) {
 	for _, p := range ps {
 		if _, found, err := a.tx.Get(missedKey(p, ino)); found || err != nil {
@@ -44,7 +46,8 @@ func (a *opApplier) isMissedByAny(ino Ino, ps []cluster.PeerID) (bool, error) {
 	return false, nil
 }
 
-// caughtUpKeys returns up to limit keys of recorded files that their peers have synced by now.
+// caughtUpKeys returns up to limit keys of missed files that can be deleted, because their peers have synced far
+// enough.
 func caughtUpKeys(r stateReader, syncedByPeer map[cluster.PeerID]uint64, members []cluster.PeerID, limit int) (
 	keys [][]byte, err error,
 ) {

@@ -9,25 +9,30 @@ import (
 	"dfs/net/wire"
 )
 
-// unsyncedCommitPart is a stored record of an unsynced commit. If the commit replaced many pieces, it has several
-// records, which are numbered.
+// unsyncedCommitPart is a stored record of a commit that its peers may not have synced yet. It keeps the pieces that
+// the commit has replaced, until MarkCommitsDurable frees them. A commit that has replaced many pieces has several
+// parts.
 type unsyncedCommitPart struct {
-	index    uint64
-	op       uint32
-	number   uint16
+	index    uint64 // log index of the commit
+	op       uint32 // number of the commit in its log entry
+	number   uint16 // of this part, from 0
 	ino      Ino
 	peers    []cluster.PeerID // peers with replicas of the committed extents
 	replaced []FreedSpan
 }
 
-// replacedMax is the most replaced pieces in one part: 64 KiB per value.
+// replacedMax is the most replaced pieces in a part of a list that was split. A stored value may have 64 KiB.
 const replacedMax = 512
 
+// putUnsynced records the op as an unsynced commit to ino: once by inode, and once by log index with the replaced
+// pieces. These stay allocated until the commit is stable.
 func (a *opApplier) putUnsynced(ino Ino, commit unsyncedCommit, replaced []FreedSpan) error {
 	if len(commit.peers) > peersMax {
 		return fault.New("commit", fault.TooBig, "%d peers", len(commit.peers))
 	}
-	replaced = slices.DeleteFunc(replaced, func(f FreedSpan) bool { return len(f.Peers) == 0 }) // it was in the inode
+
+	// A piece without peers was inline, and has nothing to free.
+	replaced = slices.DeleteFunc(replaced, func(f FreedSpan) bool { return len(f.Peers) == 0 })
 	record := unsyncedCommitPart{index: a.proposal.Index, op: a.proposal.Op, ino: ino, peers: commit.peers}
 	if err := a.tx.Set(unsyncedByInoKey(ino, record.index, record.op), commit.encode()); err != nil {
 		return err
@@ -41,6 +46,7 @@ func (a *opApplier) putUnsynced(ino Ino, commit unsyncedCommit, replaced []Freed
 		}
 
 		record.replaced = replaced[:min(replacedMax, (len(replaced)+1)/2)]
+		// Long lists of peers can make even that many pieces too large.
 		if len(record.encode()) > 60<<10 {
 			record.replaced = record.replaced[:min(len(record.replaced), 32)]
 		}
@@ -52,10 +58,10 @@ func (a *opApplier) putUnsynced(ino Ino, commit unsyncedCommit, replaced []Freed
 	}
 }
 
-// Properties of a replaced piece.
+// The flags that are stored before each replaced piece.
 const (
 	samePeers   = 1 << iota // the same peers as the previous piece
-	sharedPiece             // its blocks are counted
+	sharedPiece             // its blocks have reference counts
 )
 
 func (part unsyncedCommitPart) encode() []byte {

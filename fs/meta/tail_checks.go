@@ -11,32 +11,35 @@ import (
 	"dfs/net/wire"
 )
 
-// PowerCutTailCheck collects the holders' reports on the pieces that were the unsynced end of a file (tail_unsynced.go)
-// at a power cut. A holder may stay off for days. So the check outlasts the unsynced commits, later writes, and the
-// file itself, whose pieces a snapshot may keep.
+// PowerCutTailCheck finds out whether a power cut has taken the unsynced tail of a file (tail_unsynced.go). It collects
+// reports from the peers that should hold the tail's pieces. A holder may stay off for days. So the check outlasts the
+// unsynced commits, later writes, and the file itself, whose pieces a snapshot may keep.
 type PowerCutTailCheck struct {
-	DataGen uint64           // of the file with that end; it names the check
-	Writer  uint64           // the session that wrote the end
+	DataGen uint64           // the file's DataGen with that tail; it identifies the check
+	Writer  uint64           // the session that wrote the tail
 	Lost    int64            // offset of the first piece that all its holders lack; SizeMax: none
 	Waiting []cluster.PeerID // peers that have not reported, or are the last holder of a lost piece
 
-	from, to     int64
+	from, to     int64         // the bytes of the tail
 	minBornAfter uint64        // the lowest bornAfter of the pieces; older bytes of the range may be in shadows
 	newestExtent blockstore.ID // of the pieces; later writes to the range have higher IDs
 	fsynced      bool          // the file was whole at an fsync, so only its shadows are left to check
 }
 
-// covers reports whether rec, from the map of the file or shadow "in", is one of the checked pieces.
+// covers reports whether rec, from the map of the file or shadow "in", is one of the checked pieces. Older and newer
+// bytes at the same offsets are not, and after an fsync neither is anything in the file itself.
 func (c PowerCutTailCheck) covers(in Ino, rec extentRecord) bool {
 	return (in.IsShadow() || !c.fsynced) && c.isInRange(rec) && rec.bornAfter >= c.minBornAfter &&
 		bytes.Compare(rec.Span.Extent[:], c.newestExtent[:]) <= 0
 }
 
+// isInRange reports whether rec begins in the tail, and is an ordinary replicated record.
 func (c PowerCutTailCheck) isInRange(rec extentRecord) bool {
 	return c.from <= rec.Off && rec.Off < c.to && rec.Inline == "" && !rec.striped() && !rec.isFarOnly()
 }
 
-// CanTruncate reports whether the file st has a lost end, and has not changed since.
+// CanTruncate reports whether TruncateLostFileTail may shorten the file st: a piece is lost, the file has not been
+// written since, and no fsync has covered it.
 func (c PowerCutTailCheck) CanTruncate(st Inode) bool {
 	return c.DataGen == st.DataGen && c.Lost < st.Size && !c.fsynced
 }
@@ -70,6 +73,7 @@ const tailChecksMax = 16
 
 func tailChecksKey(i Ino) []byte { return appendUint64(keyPrefix('U'), uint64(i)) }
 
+// getTailChecks returns the checks of a file, without the removed peers in their Waiting lists.
 func getTailChecks(r stateReader, ino Ino) (PowerCutTailChecks, error) {
 	b, found, err := r.Get(tailChecksKey(ino))
 	if err != nil || !found {
@@ -92,7 +96,7 @@ func getTailChecks(r stateReader, ino Ino) (PowerCutTailChecks, error) {
 	return checks, cmp.Or(err, wrapCorrupt("check of an end", d.Done()))
 }
 
-// putTailChecks stores the checks that wait for a peer.
+// putTailChecks stores the checks of a file. It drops those that wait for no peer, because they are finished.
 func (a *opApplier) putTailChecks(ino Ino, checks PowerCutTailChecks) error {
 	if checks = slices.DeleteFunc(checks, func(c PowerCutTailCheck) bool {
 		return len(c.Waiting) == 0
@@ -114,8 +118,8 @@ func (checks PowerCutTailChecks) byDataGen(dataGen uint64) *PowerCutTailCheck {
 	return nil
 }
 
-// nextCheck returns the check for the unsynced end that n has got since its other checks began. Without such an end, it
-// waits for no peer.
+// nextCheck returns a new check for the unsynced tail that n has got since its other checks began. The check waits for
+// no peer if there is no such tail, or if the file has tailChecksMax checks already.
 func (checks PowerCutTailChecks) nextCheck(r stateReader, n *Inode) (PowerCutTailCheck, error) {
 	c := PowerCutTailCheck{
 		DataGen:      n.DataGen,
@@ -131,12 +135,14 @@ func (checks PowerCutTailChecks) nextCheck(r stateReader, n *Inode) (PowerCutTai
 	}
 
 	for _, commit := range unsyncedCommits {
+		// Skip commits whose bytes were truncated since, and those that an earlier check covers.
 		if commit.from < n.Size && (len(checks) == 0 || commit.index() > checks[0].DataGen) {
 			c.from = min(c.from, commit.from)
 			c.Waiting = sortPeers(append(c.Waiting, commit.peers...))
 		}
 	}
 
+	// Note the age of the tail's pieces, by which covers tells them from other bytes at the same offsets.
 	reader := newSnapshotAwareReader(r)
 	err = reader.eachLiveRecord(n, c.from, c.to, func(rec extentRecordWithOwner) bool {
 		if id := rec.Span.Extent; c.isInRange(rec.extentRecord) {
@@ -160,7 +166,7 @@ func (v *StateView) NextTailCheck(st Inode, checks PowerCutTailChecks) (PowerCut
 	return checks.nextCheck(v.r, &st)
 }
 
-// isCheckingTail reports whether the peers are checking an end of st that no fsync has covered.
+// isCheckingTail reports whether the peers are checking a tail of st that no fsync has covered.
 func (v *StateView) isCheckingTail(st Inode) (bool, error) {
 	checks, err := getTailChecks(v.r, st.Ino)
 	return slices.ContainsFunc(checks, func(c PowerCutTailCheck) bool { return !c.fsynced && c.from < st.Size }), err

@@ -9,7 +9,7 @@ import (
 	"dfs/net/wire"
 )
 
-// loadFileAndTailChecks returns the file that the op is about, and its checks.
+// loadFileAndTailChecks returns a file and its checks, and makes the file the inode of the op's Result.
 func (a *opApplier) loadFileAndTailChecks(ino Ino) (*loadedInode, PowerCutTailChecks, error) {
 	n, err := a.requireInode(ino)
 	if err != nil {
@@ -20,7 +20,9 @@ func (a *opApplier) loadFileAndTailChecks(ino Ino) (*loadedInode, PowerCutTailCh
 	return n, checks, err
 }
 
-// checkWriterGone returns fault.Conflict if c is nil, or a program may count on its pieces.
+// checkWriterGone returns fault.Conflict unless the lost pieces of the check c may be given up. No program may count on
+// them any more: the file must not be delegated, and the session that wrote them must have ended. c may be nil, which
+// is a conflict too.
 func (a *opApplier) checkWriterGone(n *loadedInode, c *PowerCutTailCheck) error {
 	if c != nil && n.DelegatedTo == 0 {
 		if ended, err := writerEnded(a.tx, *c); err != nil || ended {
@@ -30,7 +32,8 @@ func (a *opApplier) checkWriterGone(n *loadedInode, c *PowerCutTailCheck) error 
 	return fault.New("cut", fault.Conflict, "inode %d has no lost end, or is in use", n.Ino)
 }
 
-// markLoss shows to people and to the writer of c's pieces that n has lost some.
+// markLoss records in n that it has lost pieces of the check c. The file is listed in FilesWithLostTail from now on,
+// and the session that wrote the pieces can recognize the loss by Inode.Writer.
 func (a *opApplier) markLoss(n *loadedInode, c *PowerCutTailCheck) error {
 	a.setWriteTimes(n, n.Mtime, Time(a.proposal.Time))
 	a.setDataTime(n, Time(a.proposal.Time))
@@ -40,7 +43,7 @@ func (a *opApplier) markLoss(n *loadedInode, c *PowerCutTailCheck) error {
 	return a.setLossStatus(&n.Inode, lossOpen)
 }
 
-// FileStampAfterTailLoss has the fields of a file just after a TruncateLostFileTail or a PunchLostFileTail.
+// FileStampAfterTailLoss has the Writer and DataGen of a file just after a TruncateLostFileTail or a PunchLostFileTail.
 type FileStampAfterTailLoss struct{ Writer, DataGen uint64 }
 
 func (l FileStampAfterTailLoss) append(b []byte) []byte { return appendUints(b, l.Writer, l.DataGen) }
@@ -49,8 +52,8 @@ func readTailLossStamp(d *wire.Reader) FileStampAfterTailLoss {
 	return FileStampAfterTailLoss{d.Uint(), d.Uint()}
 }
 
-// LostTailWriter returns the Writer that TruncateLostFileTail gives to a file of this session. Every mount takes it for
-// another session, but the writer can recognize its loss.
+// LostTailWriter returns the Inode.Writer of a file that has lost a tail which this session wrote. Every mount takes
+// the value for another session, but the writer can recognize its own in it.
 func LostTailWriter(session uint64) uint64 { return math.MaxUint32<<32 | session }
 
 // HasLostTail reports whether the last change of the file's bytes was a TruncateLostFileTail or a PunchLostFileTail.

@@ -10,8 +10,9 @@ import (
 	"dfs/net/wire"
 )
 
-// PunchLostFileTail makes holes of pieces of a PowerCutTailCheck that Peer, their last holder, lacks. It takes the
-// place of TruncateLostFileTail if a program has written to the file since the power cut.
+// PunchLostFileTail turns lost pieces of a PowerCutTailCheck into holes. Peer is their last holder, and lacks them. The
+// op takes the place of TruncateLostFileTail if a program has written to the file since the power cut, because a
+// truncation would take those bytes too.
 //
 // fault.Conflict: the pieces have changed, the file is delegated, or the writer of the pieces has not ended.
 type PunchLostFileTail struct {
@@ -55,6 +56,7 @@ func (a *opApplier) punchLostFileTail(op PunchLostFileTail) error {
 
 	for _, e := range op.Missing {
 		_, rec, err := a.loadCheckedPiece(n.Ino, check, InodeExtentPair{n.Ino, e}, op.Peer)
+		// A piece is lost only if Peer is its last holder. Another holder may still have it.
 		if err != nil || len(rec.Location.Peers) > 1 {
 			return cmp.Or[error](err, fault.New("punch", fault.Conflict, "%v has other holders", e.Span.Extent))
 		}

@@ -10,19 +10,20 @@ import (
 	"dfs/net/wire"
 )
 
-// A file that has lost its end looks sound. So since level.OnlyCopy it has a key, which says whether people have dealt
-// with the loss. An older loss shows only in Inode.HasLostTail, until a RecordLostFileTails gives it a key.
+// A file that has lost its tail looks sound, so people must be told. Since level.OnlyCopy such a file has a key, which
+// says whether they have dealt with the loss. An older loss shows only in Inode.HasLostTail, until a
+// RecordLostFileTails gives it a key.
 
-// The values of the key.
+// The values under lostTailKey.
 const (
-	lossOpen    = "o"
+	lossOpen    = "o" // nobody has dealt with the loss
 	lossSettled = "s" // the file was rewritten, or the loss accepted
 )
 
 func lostTailKey(i Ino) []byte { return appendUint64(keyPrefix('c'), uint64(i)) }
 
-// RecordLostFileTails lists files that have lost their ends before level.OnlyCopy, or accepts losses. It skips other
-// files.
+// RecordLostFileTails updates the keys of files with an open loss. It settles the losses that happened up to Accept.
+// The others stay open, and get a key if they are from before level.OnlyCopy. It skips files without an open loss.
 type RecordLostFileTails struct {
 	Inos   []Ino  // at most ReportMax
 	Accept uint64 // losses up to this log index are accepted
@@ -70,7 +71,8 @@ func hasOpenLoss(r stateReader, ino Ino) (Inode, bool, error) {
 	return n, string(value) == lossOpen || (!listed && n.HasLostTail()), err
 }
 
-// setLossStatus sets the key of a file that has ever lost its end. The value "" deletes it.
+// setLossStatus stores lossOpen or lossSettled for n, or deletes its key if value is "". It does nothing for a file
+// that has never lost its tail, or below level.OnlyCopy.
 func (a *opApplier) setLossStatus(n *Inode, value string) error {
 	if n.Loss == (FileStampAfterTailLoss{}) {
 		return nil
@@ -84,7 +86,8 @@ func (a *opApplier) setLossStatus(n *Inode, value string) error {
 	return a.tx.Set(lostTailKey(n.Ino), []byte(value))
 }
 
-// settleLossIf settles the loss of a file if all its bytes are replaced. Appends and patches bring nothing back.
+// settleLossIf settles the loss of a file if rewritten says that the op replaces all its bytes. Appends and partial
+// writes bring nothing back, so they leave the loss open.
 func (a *opApplier) settleLossIf(rewritten bool, n *loadedInode) error {
 	if !rewritten {
 		return nil
@@ -92,7 +95,7 @@ func (a *opApplier) settleLossIf(rewritten bool, n *loadedInode) error {
 	return a.setLossStatus(&n.Inode, lossSettled)
 }
 
-// coverAll reports whether sorted extents leave no byte of a file of this size.
+// coverAll reports whether the sorted extents cover a file of this size from its start, without a gap.
 func coverAll(list []extent.Extent, size int64) bool {
 	var end int64
 	for i := 0; i < len(list) && list[i].Off == end; i++ {
@@ -101,8 +104,8 @@ func coverAll(list []extent.Extent, size int64) bool {
 	return end > 0 && end >= size
 }
 
-// FilesWithLostTail returns the files that have a name, and a lost end that nobody has dealt with. Of those without a
-// key it finds only the given ones.
+// FilesWithLostTail returns the files that have a name and an open loss. It finds files without a key only among
+// unlisted; see UnlistedLostTails.
 func (v *StateView) FilesWithLostTail(unlisted []Ino) (files []Inode, _ error) {
 	inos := slices.Clone(unlisted)
 	err := v.r.Scan(keyPrefix('c'), lostTailKey(0), func(k, value []byte) bool {
@@ -123,8 +126,8 @@ func (v *StateView) FilesWithLostTail(unlisted []Ino) (files []Inode, _ error) {
 	return files, err
 }
 
-// UnlistedLostTails returns the files with a lost end and without a key, among limit inodes after the given one. next
-// is 0 at the end.
+// UnlistedLostTails returns the files that have lost their tails, but have no key. It reads up to limit inodes after
+// the given one. next is the inode after which to go on, or 0 at the end.
 func (v *StateView) UnlistedLostTails(after Ino, limit int) (found []Ino, next Ino, err error) {
 	err = scan(v.r, keyPrefix('i'), inodeKey(after+1), func(k, b []byte) (bool, error) {
 		ino := Ino(uint64At(k, 2))

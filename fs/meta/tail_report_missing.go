@@ -12,8 +12,8 @@ import (
 )
 
 // ReportMissingFileTail says which pieces of a PowerCutTailCheck a peer lacks, and begins the check if necessary. The
-// peer leaves the locations of the pieces. If it is the last holder of one, that piece is lost. In a shadow it becomes
-// a hole at once, and in the file it waits for a TruncateLostFileTail or a PunchLostFileTail.
+// peer is removed from the holders of these pieces. If it is the last holder of one, that piece is lost. A lost piece
+// of a shadow becomes a hole at once. One of the file waits for a TruncateLostFileTail or a PunchLostFileTail.
 //
 // fault.Conflict: the file has changed since the peer has looked.
 type ReportMissingFileTail struct {
@@ -43,7 +43,7 @@ var reportMissingFileTailOp = registerOp(opSpec[ReportMissingFileTail]{
 	apply: withoutResult((*opApplier).reportMissingFileTail),
 })
 
-// ReportMax limits the writes of a ReportMissingFileTail. It is part of the format.
+// ReportMax is the most pieces or files in one op about lost tails, which limits its writes. It is part of the format.
 const ReportMax = 128
 
 func (a *opApplier) reportMissingFileTail(op ReportMissingFileTail) error {
@@ -81,14 +81,15 @@ func (a *opApplier) reportMissingFileTail(op ReportMissingFileTail) error {
 		}
 	}
 
-	// The last holder of a lost piece keeps waiting, so the check lasts until the file is cut or punched.
+	// The last holder of a lost piece stays in Waiting, so the check lasts until the file is truncated or punched.
 	if op.Final {
 		check.Waiting = withoutPeers(check.Waiting, reporter)
 	}
 	return a.putTailChecks(op.Ino, checks)
 }
 
-// loadOrBeginTailCheck returns the checks of a file. It adds the one with the given DataGen, if that has not begun.
+// loadOrBeginTailCheck returns the checks of a file, with one for the given DataGen among them. If that check must
+// begin, the file must still have this DataGen; otherwise the error is fault.Conflict.
 func (a *opApplier) loadOrBeginTailCheck(ino Ino, dataGen uint64) (PowerCutTailChecks, error) {
 	checks, err := getTailChecks(a.tx, ino)
 	if err != nil || checks.byDataGen(dataGen) != nil {
@@ -102,8 +103,8 @@ func (a *opApplier) loadOrBeginTailCheck(ino Ino, dataGen uint64) (PowerCutTailC
 	return slices.Insert(checks, 0, c), err
 }
 
-// loadCheckedPiece returns the record of m and the inode that has it, if a check of the file covers it and names the
-// peer.
+// loadCheckedPiece returns the inode and the record of the piece m. The error is fault.Conflict unless the piece is
+// still in the map of the file or of one of its shadows, is covered by the check c, and names holder.
 func (a *opApplier) loadCheckedPiece(
 	file Ino, c *PowerCutTailCheck, m InodeExtentPair, holder cluster.PeerID,
 ) (*loadedInode, extentRecord, error) {

@@ -6,8 +6,8 @@ import (
 	"dfs/net/wire"
 )
 
-// TruncateLostFileTail truncates a file at PowerCutTailCheck.Lost. The state has all the proof, so every peer may
-// propose it.
+// TruncateLostFileTail truncates a file at the first piece that a power cut has taken (PowerCutTailCheck.Lost). The
+// state has all the proof, so every peer may propose it.
 //
 // fault.Conflict: nothing is lost, the file is delegated, or its writer has not ended.
 type TruncateLostFileTail struct{ Ino Ino }
@@ -46,6 +46,7 @@ func (a *opApplier) truncateLostFileTail(op TruncateLostFileTail) error {
 		return err
 	}
 
-	check.DataGen = n.DataGen // another holder may have lost an earlier piece
+	// The check follows the truncated file, because another holder may yet report the loss of an earlier piece.
+	check.DataGen = n.DataGen
 	return a.putTailChecks(n.Ino, checks)
 }

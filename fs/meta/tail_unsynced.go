@@ -9,16 +9,15 @@ import (
 	"dfs/net/wire"
 )
 
-// Mounts of 0.5.0 commit bytes beyond the end of a file before they are synced (Commit.Grows). A power cut can take
-// that end, and a truncation makes the file whole again (tail_truncate_lost.go). This file keeps track of where the end
-// begins.
+// Mounts of 0.5.0 commit bytes beyond the end of a file before they are synced (Commit.Grows). These bytes are the
+// file's unsynced tail. A power cut can take them, and a truncation then makes the file whole again
+// (tail_truncate_lost.go). This file keeps track of where the tail begins.
 
-// unsyncedCommit is the entry of an unsynced commit by inode. The commit has added [from, to) to the file, and no fsync
-// has covered that range. It is empty for other commits.
+// unsyncedCommit is the entry that an unsynced commit has under its inode.
 type unsyncedCommit struct {
-	key      []byte
-	peers    []cluster.PeerID
-	from, to int64
+	key      []byte           // set by unsyncedAppendsOf
+	peers    []cluster.PeerID // peers with replicas of the committed extents
+	from, to int64            // bytes that it has appended, and that no fsync has covered; empty for other commits
 }
 
 // index returns the log index of the commit.
@@ -42,7 +41,7 @@ func decodeUnsyncedCommit(b []byte) (unsyncedCommit, error) {
 	return commit, wrapCorrupt("unsynced commit", d.Done())
 }
 
-// unsyncedAppendsOf returns the entries of a file that have a range, oldest first.
+// unsyncedAppendsOf returns the unsynced commits of a file whose ranges are not empty, oldest first.
 func unsyncedAppendsOf(r stateReader, ino Ino) (list []unsyncedCommit, err error) {
 	err = scan(r, unsyncedPrefix(ino), nil, func(k, b []byte) (more bool, err error) {
 		commit, err := decodeUnsyncedCommit(b)
@@ -55,8 +54,9 @@ func unsyncedAppendsOf(r stateReader, ino Ino) (list []unsyncedCommit, err error
 	return list, err
 }
 
-// unsyncedTail returns up to limit entries, newest first, that together have added all pieces from some offset on.
-// Bytes that a stable commit has added, and all before them, are never part of the unsynced end.
+// unsyncedTail returns up to limit commits, newest first, that make up the unsynced tail of n: together they have added
+// all pieces from some offset on. Bytes that a stable commit has added, and all before them, are never part of the
+// tail.
 func unsyncedTail(r stateReader, n *Inode, limit int) (end []unsyncedCommit, err error) {
 	appends, err := unsyncedAppendsOf(r, n.Ino)
 	if err != nil || len(appends) == 0 {
@@ -67,7 +67,7 @@ func unsyncedTail(r stateReader, n *Inode, limit int) (end []unsyncedCommit, err
 	from := n.Size
 	interrupted := false
 	for _, commit := range slices.Backward(appends) {
-		// A live record between two of these commits is from a stable one, so the unsynced end begins after it.
+		// A live record between two of these commits is from a stable one, so the unsynced tail begins after it.
 		if gap := extent.Ceil(commit.to); err == nil && gap < from {
 			err = scanRecords(r, n, gap, func(rec extentRecord) bool {
 				interrupted = rec.Off < from && !truncations.isDoomed(rec)
@@ -83,12 +83,14 @@ func unsyncedTail(r stateReader, n *Inode, limit int) (end []unsyncedCommit, err
 	return end, err
 }
 
-// extendMax limits the writes of extendUnsyncedTail. It is part of the format.
+// extendMax is the most commits that extendUnsyncedTail updates. It is part of the format.
 const extendMax = 32
 
-// extendUnsyncedTail lets the unsynced end of n include the bytes that op is about to put behind it, or into its holes.
-// The mount has synced them, for example because they begin inside a block. But they go if earlier bytes are lost.
+// extendUnsyncedTail makes the unsynced tail of n include the bytes that op is about to put behind it, or into its
+// holes. The mount has synced these bytes, for example because they begin inside a block. But a truncation at an
+// earlier lost piece removes them too.
 func (a *opApplier) extendUnsyncedTail(n *loadedInode, op Commit) error {
+	// A commit with Grows records its own range. One that stays inside a file without holes adds no bytes to the tail.
 	onlyReplaces := op.End <= n.Size && int64(n.Blocks)*blockstore.Size >= n.Size
 	if op.Grows || onlyReplaces || n.Size == 0 || len(op.Extents) == 0 {
 		return nil
@@ -107,8 +109,8 @@ func (a *opApplier) extendUnsyncedTail(n *loadedInode, op Commit) error {
 type FileTailDurability uint8
 
 const (
-	TailFirm     FileTailDurability = iota // no
-	TailUnsynced                           // yes, until a RecordFsync
+	TailFirm     FileTailDurability = iota // it could not
+	TailUnsynced                           // it could, until a RecordFsync
 	TailSuspect                            // likewise, and some bytes may be lost already: there is a PowerCutTailCheck
 )
 
