@@ -11,43 +11,46 @@ import (
 )
 
 // Since level.Safety, a file or directory that gets a name in a safer directory takes that directory's redundancy (see
-// placement.Layout.MovedTo). The op that names it changes only its inode, and lists it in a MoveStage. Ops of
-// the type PropagateLayout do the rest in bounded steps.
+// placement.Layout.MovedTo). The op that gives the name changes only the inode, and lists it in a MoveStage.
+// PropagateLayout ops do the rest in bounded steps.
 
-// MoveStage is a list of inodes with work left after a move.
+// MoveStage names one of the stored lists of inodes that have work left after a move.
 type MoveStage byte
 
 const (
-	MovedDirs  MoveStage = iota // their entries have yet to follow
-	MovedFiles                  // their extents have yet to want more replicas
-	// files in stripes with too little parity: convert them before their PropagateLayout
+	MovedDirs  MoveStage = iota // directories whose entries have yet to take the new layout
+	MovedFiles                  // files whose records have yet to get the higher goal
+	// MovedStripes lists files in stripes with too little parity. Convert them before their PropagateLayout, which
+	// takes them off the list.
 	MovedStripes
 )
 
 func movedPrefix(stage MoveStage) []byte     { return append(keyPrefix('r'), byte(stage)) }
 func movedKey(stage MoveStage, i Ino) []byte { return appendUint64(movedPrefix(stage), uint64(i)) }
-func arrivalPrefix(dir Ino) []byte           { return appendUint64(keyPrefix('n'), uint64(dir)) }
-func arrivalKey(dir, i Ino) []byte           { return appendUint64(arrivalPrefix(dir), uint64(i)) }
+
+// An arrival key exempts one entry of a directory from following the directory's pending change to a weaker layout.
+func arrivalPrefix(dir Ino) []byte { return appendUint64(keyPrefix('n'), uint64(dir)) }
+func arrivalKey(dir, i Ino) []byte { return appendUint64(arrivalPrefix(dir), uint64(i)) }
 
 // Moved returns, in order, up to limit inodes of a stage after the given one.
 func (v *StateView) Moved(stage MoveStage, after Ino, limit int) ([]Ino, error) {
 	return v.scanInos(movedPrefix(stage), movedKey(stage, after+1), 3, limit)
 }
 
-// HasPendingMoves reports whether any stage has inodes. The histogram does not know what their data asks for yet.
+// HasPendingMoves reports whether any stage has inodes. Their data may need more copies than the histogram shows yet.
 func (v *StateView) HasPendingMoves() (bool, error) {
 	list, err := v.scanInos(keyPrefix('r'), nil, 3, 1)
 	return len(list) > 0, err
 }
 
-// layoutsFollowMoves reports whether the cluster has reached the level for these rules.
+// layoutsFollowMoves reports whether the format level permits a move to change a layout.
 func (a *opApplier) layoutsFollowMoves() (bool, error) {
 	formatLevel, err := state.NewView(a.tx).Level()
 	return formatLevel >= level.Safety, err
 }
 
-// adaptMovedLayout adapts the layout of n, which has got a name in the directory "to". from is the directory that it
-// has left, or nil. A directory whose layout was set separately keeps it.
+// adaptMovedLayout raises the layout of n, which has got a name in the directory "to", if that directory is safer. from
+// is the directory that n has left, or nil. A directory whose layout was set separately keeps it.
 func (a *opApplier) adaptMovedLayout(n, from, to *loadedInode) error {
 	ownRedundancy := n.Layout.Redundancy()
 	if (n.Type != File && n.Type != Dir) ||
@@ -75,15 +78,16 @@ func (a *opApplier) adaptMovedLayout(n, from, to *loadedInode) error {
 	if from == to || n.Layout.ToleratedFailures() <= to.Layout.ToleratedFailures() {
 		return nil
 	}
-	// The entries of "to" may be about to follow it to a weaker layout, and n must not be taken for one of them.
+	// n is safer than "to", whose entries may be about to follow it to a weaker layout. An arrival key exempts n from
+	// that.
 	if _, pending, err := a.tx.Get(relayoutKey(to.Ino)); err != nil || !pending {
 		return err
 	}
 	return a.tx.Set(arrivalKey(to.Ino, n.Ino), nil)
 }
 
-// layoutAfterMove returns the layout that l gets if it, or a directory above it, is moved to a directory with the
-// layout dir. inherits says that l had the layout of its directory.
+// layoutAfterMove returns the layout that n gets if it, or a directory above it, is moved into a directory with the
+// layout dir. inherits says that n had the layout of its old directory, and none of its own.
 func (n *loadedInode) layoutAfterMove(dir placement.Layout, inherits bool) placement.Layout {
 	if n.Type == Dir && !inherits {
 		return n.Layout
@@ -91,11 +95,11 @@ func (n *loadedInode) layoutAfterMove(dir placement.Layout, inherits bool) place
 	return n.Layout.MovedTo(dir, inherits && !n.isHardLinked())
 }
 
-// isHardLinked reports whether l is a file with several names.
+// isHardLinked reports whether n is a file with several names.
 func (n *loadedInode) isHardLinked() bool { return n.Type == File && n.Nlink > 1 }
 
-// adoptLayout gives n the layout that it has after a move. If budget is not nil, it may change up to budget extents at
-// once.
+// adoptLayout gives n the layout next after a move, and lists n in the stage that brings its entries or records up to
+// date. If budget is not nil, it updates up to *budget records of a file at once, and subtracts their number.
 func (a *opApplier) adoptLayout(n *loadedInode, next placement.Layout, budget *int) error {
 	old := n.Layout
 	if next == old {
@@ -120,7 +124,8 @@ func (a *opApplier) adoptLayout(n *loadedInode, next placement.Layout, budget *i
 	return a.tx.Set(movedKey(MovedFiles, n.Ino), wire.AppendInt(nil, 0))
 }
 
-// relayoutFile is a PropagateLayout of a file, or of an inode that is gone, in which case n is nil.
+// relayoutFile takes the next step of a PropagateLayout for a moved file: it raises the goals of further records or,
+// after the last ones, takes the file off MovedStripes. n is nil if the inode is gone.
 func (a *opApplier) relayoutFile(ino Ino, n *loadedInode) (Result, error) {
 	b, listed, err := a.tx.Get(movedKey(MovedFiles, ino))
 	switch {
@@ -140,8 +145,8 @@ func (a *opApplier) relayoutFile(ino Ino, n *loadedInode) (Result, error) {
 	return Result{More: more}, err
 }
 
-// raiseRedundancyGoals makes the extents of n after off want what its layout asks for, unless they want more. It looks
-// at up to budget extents, and lists n in the stages that remain.
+// raiseRedundancyGoals gives the records of n after off the goal of its layout, unless theirs is safer. It reads up to
+// *budget records, subtracts their number, and reports whether there are more. It lists n in the stages that remain.
 func (a *opApplier) raiseRedundancyGoals(n *loadedInode, off int64, budget *int) (more bool, err error) {
 	truncations, err := loadTruncations(a.tx, &n.Inode)
 	if err != nil {
@@ -178,9 +183,9 @@ func (a *opApplier) raiseRedundancyGoals(n *loadedInode, off int64, budget *int)
 	return more, err
 }
 
-// keepsOwnLayout reports whether an entry keeps its layout although its directory has got another one. A file with
-// several names may be in a safer directory, too, and an entry that has arrived or was set since the change was not
-// meant.
+// keepsOwnLayout reports whether the entry n keeps its layout although dir has got a weaker one. A file with several
+// names does, because it may be in a safer directory too. So does an entry that has arrived or got its layout after the
+// change, because the change was not meant for it.
 func (a *opApplier) keepsOwnLayout(n, dir *loadedInode) (bool, error) {
 	if dir.Layout.ToleratedFailures() >= n.Layout.ToleratedFailures() {
 		return false, nil
@@ -192,7 +197,8 @@ func (a *opApplier) keepsOwnLayout(n, dir *loadedInode) (bool, error) {
 	return arrived, err
 }
 
-// endRelayout removes the notes of a directory whose entries have followed, or that is gone.
+// endRelayout deletes the progress and the arrival keys of a directory whose entries have followed, or that is gone.
+// Result.More says that arrival keys remain.
 func (a *opApplier) endRelayout(dir Ino) (Result, error) {
 	var keys [][]byte
 	err := a.tx.Scan(arrivalPrefix(dir), nil, func(k, _ []byte) bool {

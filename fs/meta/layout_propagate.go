@@ -9,10 +9,10 @@ import (
 	"dfs/net/wire"
 )
 
-// PropagateLayout gives the entries of a directory its redundancy, if they have one that the directory had before.
-// Others were set separately, and stay. Directories among the entries are then listed in Relayouts, too. The op is
-// bounded: repeat it while the directory is listed there. It changes no timestamps, and moves no data. Since
-// level.Safety it also takes the next step for a directory or file that is listed in a MoveStage.
+// PropagateLayout passes a directory's new redundancy on to its entries. It changes the entries that have a redundancy
+// which the directory had before. The others were set separately, and stay. Changed directories are then listed in
+// Relayouts themselves. The op is bounded: repeat it while Dir is listed there. It changes no timestamps, and moves no
+// data. Since level.Safety it also takes the next step for a directory or file that is listed in a MoveStage.
 type PropagateLayout struct{ Dir Ino }
 
 func (PropagateLayout) kind() *opDescriptor { return propagateLayoutOp }
@@ -26,10 +26,10 @@ var propagateLayoutOp = registerOp(opSpec[PropagateLayout]{
 	apply:    (*opApplier).propagateLayout,
 })
 
-// relayoutProgress is the stored state of a PropagateLayout.
+// relayoutProgress is stored for a directory while its entries have yet to follow its layout.
 type relayoutProgress struct {
-	after           DirCursor // entries up to here have followed
-	oldRedundancies []placement.Redundancy
+	after           DirCursor              // the entries up to here have followed
+	oldRedundancies []placement.Redundancy // entries with one of these must follow
 }
 
 func relayoutKey(dir Ino) []byte { return appendUint64(keyPrefix('p'), uint64(dir)) }
@@ -42,6 +42,7 @@ func (progress relayoutProgress) encode() []byte {
 	return b
 }
 
+// readRelayoutProgress returns the progress of dir. ok is false if its entries have nothing to follow.
 func readRelayoutProgress(r stateReader, dir Ino) (progress relayoutProgress, ok bool, err error) {
 	b, ok, err := r.Get(relayoutKey(dir))
 	if err != nil || !ok {
@@ -56,8 +57,8 @@ func readRelayoutProgress(r stateReader, dir Ino) (progress relayoutProgress, ok
 	return progress, true, wrapCorrupt("relayout", d.Err())
 }
 
-// scheduleRelayout notes that a directory had another redundancy, so that its entries follow. Before level.Relayouts no
-// member may store that, and the entries keep theirs.
+// scheduleRelayout lists a directory in Relayouts, so that its entries with the redundancy old follow its new one.
+// Below level.Relayouts it does nothing, and the entries keep theirs.
 func (a *opApplier) scheduleRelayout(dir Ino, old placement.Redundancy) error {
 	if formatLevel, err := state.NewView(a.tx).Level(); err != nil || formatLevel < level.Relayouts {
 		return err
@@ -96,6 +97,7 @@ func (a *opApplier) propagateLayout(op PropagateLayout) (Result, error) {
 		return Result{}, err
 	}
 
+	// Collect the next files and directories among the entries.
 	var inos []Ino
 	more := false
 	err = scan(a.tx, dirPrefix(op.Dir), dentKey(op.Dir, progress.after+1), func(k, b []byte) (bool, error) {
@@ -110,6 +112,7 @@ func (a *opApplier) propagateLayout(op PropagateLayout) (Result, error) {
 		return err == nil, err
 	})
 
+	// All entries share one budget for the records that the op changes.
 	budget := DropMax
 	for _, ino := range inos {
 		var n *loadedInode
@@ -130,8 +133,8 @@ func (a *opApplier) propagateLayout(op PropagateLayout) (Result, error) {
 	return a.endRelayout(op.Dir)
 }
 
-// followDirLayout gives an entry of dir that directory's redundancy, if its present one is in oldRedundancies. If dir
-// was moved, the rules for moves apply first; see adoptLayout for budget.
+// followDirLayout gives the entry n the redundancy of dir, if its present one is in oldRedundancies. If dir was moved,
+// the rules for moves apply first; see adoptLayout for budget.
 func (a *opApplier) followDirLayout(
 	n, dir *loadedInode, oldRedundancies []placement.Redundancy, moved bool, budget *int,
 ) error {
@@ -141,7 +144,8 @@ func (a *opApplier) followDirLayout(
 		if err := a.adoptLayout(n, n.layoutAfterMove(dir.Layout, inherits), budget); err != nil {
 			return err
 		}
-		// dir's layout was also set since
+		// A move never weakens a layout. So if n is still safer than dir, dir's layout was also set since, and n
+		// follows that change below.
 		inherits = inherits && n.Layout.ToleratedFailures() > dir.Layout.ToleratedFailures()
 	}
 
@@ -161,8 +165,8 @@ func (a *opApplier) followDirLayout(
 	return nil
 }
 
-// protectChosenLayout protects the layout that a directory was just given from weaker ones that are still spreading
-// above it.
+// protectChosenLayout makes sure that the directory n keeps the layout that it was just given. Without its arrival key,
+// a weaker layout that is still spreading from a directory above could overwrite it.
 func (a *opApplier) protectChosenLayout(n *loadedInode) error {
 	if formatLevel, err := a.inodeFormat.levelIn(a.tx); err != nil || formatLevel < level.Homes {
 		return err
@@ -182,8 +186,9 @@ func (a *opApplier) protectChosenLayout(n *loadedInode) error {
 	return a.tx.Set(arrivalKey(parent.Ino, n.Ino), nil)
 }
 
-// propagateToParent passes pending layouts down the path to a directory's parent. It returns that parent, or nil. The
-// directories stay out of a.inodes, because their delegations do not hinder a PropagateLayout either.
+// propagateToParent brings the layouts of the directories above n up to date at once, and returns n's parent, or nil.
+// It loads these directories past a.inodes, so that their delegations do not refuse the op; they do not hinder a
+// PropagateLayout either.
 func (a *opApplier) propagateToParent(n *loadedInode) (*loadedInode, error) {
 	var ancestors []*loadedInode
 	for current := n; current.Ino != Root && current.Nlink > 0 && len(ancestors) < depthMax; {
@@ -223,7 +228,7 @@ func (a *opApplier) propagateToParent(n *loadedInode) (*loadedInode, error) {
 	return ancestors[0], nil
 }
 
-// Relayouts returns up to limit directories after a number whose entries must follow a new layout: see PropagateLayout.
+// Relayouts returns, in order, up to limit directories after the given one that wait for a PropagateLayout.
 func (v *StateView) Relayouts(after Ino, limit int) ([]Ino, error) {
 	return v.scanInos(keyPrefix('p'), relayoutKey(after+1), 2, limit)
 }

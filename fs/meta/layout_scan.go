@@ -10,9 +10,8 @@ import (
 	"dfs/fs/extent"
 )
 
-// ExtentNeedingRelayout is a piece of a file that is not stored as the file's layout asks. It should be in a new
-// stripe, because it has replicas, or is in a sparse stripe or in one of another shape. Or it should have replicas, and
-// is in a stripe.
+// ExtentNeedingRelayout is a piece of a file that should be written anew. Usually it is not stored as the file's layout
+// asks: it has replicas instead of a stripe or the reverse, or its stripe is sparse or of another shape.
 type ExtentNeedingRelayout struct {
 	Ino         Ino
 	Extent      extent.Extent
@@ -21,22 +20,23 @@ type ExtentNeedingRelayout struct {
 	Names       uint32           // number of pieces, in this and other files, that name the same blocks
 }
 
-// RelayoutScanResult is the result of a walk over extents.
+// RelayoutScanResult is the work that ToConvert has found.
 type RelayoutScanResult struct {
-	Pieces     []ExtentNeedingRelayout
-	WrongGoals []FileOffset // files with extents that have another goal than the file's layout
-	Young      bool         // some pieces were written too recently, or may not be on disk yet
-	Plain      bool         // some replicas are not encrypted
+	Pieces     []ExtentNeedingRelayout // pieces that do not fit their file's layout
+	WrongGoals []FileOffset            // the first record of each file whose goal differs from the layout's
+	Young      bool                    // further pieces do not fit, but are too new, or may not be on disk yet
+	Plain      bool                    // some replicas are not encrypted
 
-	Small      []PackCandidate // pieces that fit, and are worth packing
-	YoungSmall bool            // Young for such pieces
+	Small      []PackCandidate // pieces that fit their layout, and are worth packing
+	YoungSmall bool            // further such pieces are too new, or may not be on disk yet
 
-	Files []Ino // those with any of the above, except Plain, or with pieces that only their sharing keeps out
+	Files []Ino // the files with any of the above except Plain, or with pieces left out only because they are shared
 }
 
-// ToConvert checks up to scanLimit extents after a place, and returns those that were written before a time and do not
-// fit. It also returns the place to continue. It leaves out files with unsynced commits, and blocks of which several
-// files name different parts, because each of them would get blocks of its own.
+// ToConvert returns the pieces that do not fit their file's layout, and were written before the given time. It reads up
+// to scanLimit records after the cursor, and also returns the next cursor; done says that no records are left. It
+// leaves out files with unsynced commits, and blocks of which several files name different parts, because each file
+// would get blocks of its own.
 func (v *StateView) ToConvert(
 	after ExtentScanCursor, scanLimit int, before time.Time,
 ) (found RelayoutScanResult, next ExtentScanCursor, done bool,
@@ -68,7 +68,8 @@ func (v *StateView) ToConvertIn(
 	return scanner.found, after, true, nil
 }
 
-// scan looks at the extents after a place whose keys have a prefix, and subtracts their number from scanLimit.
+// scan examines the records after the cursor whose keys have the prefix, and subtracts their number from *scanLimit.
+// done is false if that limit has ended the scan.
 func (sc *relayoutExtentScanner) scan(
 	prefix []byte, after ExtentScanCursor, scanLimit *int,
 ) (next ExtentScanCursor, done bool, err error) {
@@ -94,7 +95,7 @@ func (sc *relayoutExtentScanner) scan(
 	return next, done, err
 }
 
-// ToConvertOf is ToConvert for all of one file.
+// ToConvertOf is ToConvert for all records of one file.
 func (v *StateView) ToConvertOf(ino Ino, before time.Time) (RelayoutScanResult, error) {
 	scanner := relayoutExtentScanner{view: v, writtenBefore: before}
 	if err := scanner.loadFile(ino); err != nil {
@@ -110,20 +111,22 @@ func (v *StateView) ToConvertOf(ino Ino, before time.Time) (RelayoutScanResult, 
 	return scanner.found, err
 }
 
-// relayoutExtentScanner collects pieces file by file.
+// relayoutExtentScanner collects a RelayoutScanResult from records that come in the order of their keys. It caches what
+// it needs of the current file.
 type relayoutExtentScanner struct {
 	view          *StateView
 	writtenBefore time.Time
 
 	file            Inode
 	truncations     pendingTruncations
-	goal            placement.RedundancyGoal // of its new records
-	unsyncedKnown   bool                     // unsynced is known
+	goal            placement.RedundancyGoal // that the file's layout asks for
+	unsyncedKnown   bool                     // unsynced has been read for this file
 	unsynced        bool                     // the file has unsynced commits
 	found           RelayoutScanResult
-	liveBlockCounts map[blockstore.ID]uint32 // see liveBlocks
+	liveBlockCounts map[blockstore.ID]uint32 // cache of liveBlocks
 }
 
+// loadFile makes ino the current file, unless it is already.
 func (sc *relayoutExtentScanner) loadFile(ino Ino) (err error) {
 	if sc.file.Ino == ino {
 		return nil
@@ -141,13 +144,16 @@ func (sc *relayoutExtentScanner) loadFile(ino Ino) (err error) {
 	return err
 }
 
+// examineRecord adds a record of the current file to the result, if it needs any work.
 func (sc *relayoutExtentScanner) examineRecord(rec extentRecord) error {
+	// Orphans and doomed records are about to be deleted, and far-only records are never rewritten.
 	if sc.file.IsOrphan() || sc.truncations.isDoomed(rec) || rec.isFarOnly() {
 		return nil
 	}
 
 	sc.found.Plain = sc.found.Plain || (!rec.striped() && !rec.Location.IsSealed())
-	if rec.goal.Version { // a stripe or a pack would take it to the far peers
+	// The bytes of a version stay on the near peers. A stripe or a pack would take them to the far ones.
+	if rec.goal.Version {
 		return nil
 	}
 
@@ -177,7 +183,8 @@ func (sc *relayoutExtentScanner) examineRecord(rec extentRecord) error {
 	return err
 }
 
-// asRewritable returns rec as a piece that may be written anew, or nil. young says that it may be later.
+// asRewritable returns rec as a piece that may be written anew now, or nil. young says that it only has to wait: it is
+// too new, or its file has unsynced commits.
 func (sc *relayoutExtentScanner) asRewritable(
 	rec extentRecord,
 ) (piece *ExtentNeedingRelayout, young bool, err error) {
@@ -230,8 +237,8 @@ func (sc *relayoutExtentScanner) fitsLayout(rec extentRecord) (bool, error) {
 	return striping.Fits(sc.file.Layout, rec.Location, sparse), nil
 }
 
-// noteWrongGoal notes that the file's extents from rec on are to be recounted. UpdateReplicaGoals reads DropMax
-// extents, so the next ones that do not fit are found after it.
+// noteWrongGoal adds rec's place to WrongGoals, unless its file is there already. One place is enough, because
+// UpdateReplicaGoals goes on from there. A later scan finds the records beyond that op's limit.
 func (sc *relayoutExtentScanner) noteWrongGoal(rec extentRecord) {
 	sc.noteFile()
 	if k := len(sc.found.WrongGoals) - 1; k < 0 || sc.found.WrongGoals[k].Ino != sc.file.Ino {
@@ -239,6 +246,7 @@ func (sc *relayoutExtentScanner) noteWrongGoal(rec extentRecord) {
 	}
 }
 
+// noteFile adds the current file to the result's Files, once.
 func (sc *relayoutExtentScanner) noteFile() {
 	if k := len(sc.found.Files) - 1; k < 0 || sc.found.Files[k] != sc.file.Ino {
 		sc.found.Files = append(sc.found.Files, sc.file.Ino)

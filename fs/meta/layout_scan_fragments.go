@@ -12,24 +12,25 @@ import (
 // largest extent.
 const WindowBytes = blockstore.MaxBlocks * blockstore.Size
 
-// FragmentedWindow is a fragmented window of a file. Records that only a seam divides count as one piece.
+// FragmentedWindow is a window of a file with so many pieces that joining them is worth the cost. Adjacent records that
+// cannot be joined, because different snapshots see them, count as one piece.
 type FragmentedWindow struct {
 	Ino    Ino
-	Off    int64     // of the window
+	Off    int64     // where the window begins
 	Pieces int       // a lower bound if the walk began inside the window
 	Newest time.Time // when the youngest piece was written, by its writer's clock
 }
 
-// FragmentedWindows checks up to scanLimit extents after a place. It returns the windows with more than limit
-// pieces, and the place to continue; done says that there are no more. A window that is not complete is checked again
-// in the next call, so scanLimit must be larger than blockstore.MaxBlocks.
+// FragmentedWindows returns the windows with more than limit pieces. It reads up to scanLimit records after the cursor,
+// and also returns the next cursor; done says that no records are left. The next call reads an incomplete window again,
+// so scanLimit must be larger than blockstore.MaxBlocks.
 func (v *StateView) FragmentedWindows(
 	after ExtentScanCursor, scanLimit, limit int,
 ) (list []FragmentedWindow, next ExtentScanCursor, done bool, err error) {
 	next = after
 	done = true
 
-	// The place where the window began; the last extent seen.
+	// windowStart is the cursor before the current window, and lastCursor that of the last record seen.
 	windowStart := after
 	lastCursor := after
 	var window FragmentedWindow
@@ -61,7 +62,7 @@ func (v *StateView) FragmentedWindows(
 			return false, err
 		}
 		lastCursor = cursor
-		if rec.striped() || rec.isFarOnly() { // these stay
+		if rec.striped() || rec.isFarOnly() { // defragmentation leaves these alone
 			return true, nil
 		}
 

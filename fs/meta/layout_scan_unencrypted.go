@@ -2,8 +2,8 @@ package meta
 
 import "dfs/fs/extent"
 
-// Unencrypted checks up to scanLimit extents after a place, and returns those that are not encrypted. It also returns
-// the place to continue.
+// Unencrypted returns the pieces that are not encrypted. It reads up to scanLimit records after the cursor, and also
+// returns the next cursor; done says that no records are left.
 func (v *StateView) Unencrypted(
 	after ExtentScanCursor, scanLimit int,
 ) (list []ExtentNeedingRelayout, next ExtentScanCursor, done bool, err error) {
@@ -35,9 +35,11 @@ func (v *StateView) Unencrypted(
 	return list, next, done, err
 }
 
-// asUnencrypted returns rec if its blocks are not encrypted. The records of a stripe do not tell that.
+// asUnencrypted returns rec as a piece, and whether it needs encrypting. For a record of a stripe it reads the stripe,
+// which alone has the key.
 func (sc *relayoutExtentScanner) asUnencrypted(rec extentRecord) (ExtentNeedingRelayout, bool, error) {
-	if sc.file.IsOrphan() || sc.truncations.isDoomed(rec) || rec.isFarOnly() { // they are deleted soon
+	// These records are about to be deleted.
+	if sc.file.IsOrphan() || sc.truncations.isDoomed(rec) || rec.isFarOnly() {
 		return ExtentNeedingRelayout{}, false, nil
 	}
 	m := extent.Map{rec.Extent}

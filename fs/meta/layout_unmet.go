@@ -2,7 +2,8 @@ package meta
 
 import "dfs/blockstore/placement"
 
-// UnmetExtents is Repairs for the replicated extents that ask for more replicas than all members can hold.
+// UnmetExtents returns the replicated pieces that ask for more replicas than all members can hold. It reads up to
+// scanLimit records after the cursor, and also returns the next cursor; done says that no records are left.
 func (v *StateView) UnmetExtents(
 	after ExtentScanCursor, scanLimit int,
 ) (unmet []UnderReplicated, next ExtentScanCursor, done bool, err error) {
@@ -25,8 +26,9 @@ func (v *StateView) UnmetExtents(
 	return unmet, next, done, err
 }
 
-// UnmetLayouts checks up to scanLimit inodes after the given one, with or without a name. It returns the files,
-// directories and shadows whose layouts ask for more replicas than all members can hold. next is 0 after the last one.
+// UnmetLayouts returns the files, directories and shadows whose layouts ask for more replicas than all members can
+// hold. It reads up to scanLimit inodes after the given one, with or without a name. next is the inode after which to
+// go on, or 0 at the end.
 func (v *StateView) UnmetLayouts(after Ino, scanLimit int) (unmet []Inode, next Ino, err error) {
 	checker, err := v.RedundancyChecker()
 	if err != nil {
@@ -48,15 +50,15 @@ func (v *StateView) UnmetLayouts(after Ino, scanLimit int) (unmet []Inode, next 
 	return unmet, next, err
 }
 
-// PlanShadowLayout returns the part of a PruneHistory that only gives a shadow another layout. Its File is 0 if the
-// shadow is gone.
+// PlanShadowLayout returns a plan for PruneHistory that gives a shadow the layout l, and merges nothing. The plan's
+// File is 0 if the shadow is gone.
 func (v *StateView) PlanShadowLayout(shadow Ino, l placement.Layout) (ShadowMerge, error) {
 	file, number, err := v.fileOfShadow(shadow)
 	return ShadowMerge{File: file, Number: number, Into: number, Layout: l}, err
 }
 
-// SnapshotsReading returns the file of an extent in a shadow, and the range (after, upto] of the numbers of the
-// snapshots that read the extent if they contain that file.
+// SnapshotsReading tells who reads e, a piece in a shadow: the snapshots that contain the returned file, and whose
+// numbers are in (after, upto].
 func (v *StateView) SnapshotsReading(e UnderReplicated) (file Ino, after, upto uint64, err error) {
 	file, upto, err = v.fileOfShadow(e.Ino)
 	return file, e.Born, upto, err

@@ -9,12 +9,12 @@ import (
 	"dfs/net/wire"
 )
 
-// UpdateReplicaGoals makes the extents of files want the replicas and zones that the files' layouts ask for. Repair
-// then makes or removes replicas. Each op changes at most DropMax extents. There may be at most ListMax spots, in
-// ascending order.
+// UpdateReplicaGoals sets the goals of records to the replicas and zones that their files' layouts ask for. Repair then
+// makes or removes replicas. The op begins at each of the Spots, and reads at most DropMax records in all. There may be
+// at most ListMax spots, in ascending order.
 type UpdateReplicaGoals struct{ Spots []FileOffset }
 
-// FileOffset is a place in a file. UpdateReplicaGoals looks at extents that end after Off.
+// FileOffset is a place in a file. UpdateReplicaGoals reads the records that end after Off.
 type FileOffset struct {
 	Ino Ino
 	Off int64
@@ -61,6 +61,7 @@ func (a *opApplier) updateReplicaGoals(op UpdateReplicaGoals) error {
 			return err
 		}
 		for _, rec := range list {
+			// Doomed and inline records need no replicas. A far-only record must keep its goal, which is what marks it.
 			if truncations.isDoomed(rec) || rec.Inline != "" || rec.goal == goal || rec.isFarOnly() {
 				continue
 			}
@@ -77,11 +78,15 @@ func (a *opApplier) updateReplicaGoals(op UpdateReplicaGoals) error {
 	return nil
 }
 
+// setGoal stores rec with another goal. It drops and adds the record, so that it moves to its new bucket of the
+// histogram.
 func (a *opApplier) setGoal(n *loadedInode, rec extentRecord, goal placement.RedundancyGoal) error {
 	if err := a.dropRecord(n, rec); err != nil {
 		return err
 	}
-	if !rec.striped() && rec.goal.MayStayNear() { // far peers may be owed a copy now
+
+	// The old goal may have kept the bytes from the far peers, which may be owed a copy now.
+	if !rec.striped() && rec.goal.MayStayNear() {
 		lacks := func(id cluster.PeerID) bool { return !slices.Contains(rec.Location.Peers, id) }
 		if err := a.markFarGaps(rec, lacks); err != nil {
 			return err

@@ -22,17 +22,17 @@ func (a *DataAmount) addAmount(b DataAmount) {
 	a.Blocks += b.Blocks
 }
 
-// PeerRemovalDataImpact is the effect of removing some peers.
+// PeerRemovalDataImpact says what the removal of some peers would do to the data.
 type PeerRemovalDataImpact struct {
-	Held DataAmount // data that the maps place on one of them
-	Only DataAmount // the part without a replica on the remaining peers, which would be lost; not versions kept near
-	Less DataAmount // the part with fewer replicas than wanted, although the remaining peers are enough for more
+	Held DataAmount // the data that the maps place on any of these peers
+	Only DataAmount // the part that would be lost, without the versions that are kept near
+	Less DataAmount // the part that would lack copies, which the remaining peers are enough to restore
 
-	TooFew bool // the members that count are too few for the copies of some of the held data
+	TooFew bool // some of the held data asks for more copies than there are members that count
 }
 
-// EffectOfRemoving returns the effect on the data of the peers in removed if only those in staying were left. It
-// reads the histogram, not the extents.
+// EffectOfRemoving returns what would become of the data on the peers in removed, if only those in staying were left.
+// It reads the histogram, not the records.
 func (v *StateView) EffectOfRemoving(
 	removed, staying []cluster.PeerID,
 ) (effect PeerRemovalDataImpact, err error) {
@@ -98,8 +98,8 @@ func (v *StateView) EffectOfRemoving(
 	return effect, err
 }
 
-// RedundanciesOn returns the copies or shards that the data on a peer asks for, as layouts that may repeat. Like
-// EffectOfRemoving it reads the histogram.
+// RedundanciesOn returns the copies or shards that the data on a peer asks for, as layouts that may repeat. It reads
+// the histogram.
 func (v *StateView) RedundanciesOn(id cluster.PeerID) (layouts []placement.Layout, err error) {
 	err = eachBucket(v.r, func(b extentBucket) {
 		if b.goal != farOnlyGoal && isMember(b.peers, id) {
@@ -118,8 +118,8 @@ func (v *StateView) RedundanciesOn(id cluster.PeerID) (layouts []placement.Layou
 	return layouts, err
 }
 
-// SoleHolderAmounts returns, for each of the given peers, the amount of data that would be unreachable if only that
-// peer failed. Like EffectOfRemoving it reads the histogram.
+// SoleHolderAmounts returns, for each of the present peers, the amount of data that would be unreachable if that peer
+// failed too. It reads the histogram.
 func (v *StateView) SoleHolderAmounts(present []cluster.PeerID) (map[cluster.PeerID]DataAmount, error) {
 	present = sortPeers(slices.Clone(present))
 	sole := map[cluster.PeerID]DataAmount{}
@@ -143,6 +143,8 @@ func (v *StateView) SoleHolderAmounts(present []cluster.PeerID) (map[cluster.Pee
 	}
 
 	err = eachStripeBucket(v.r, func(b stripeBucket) {
+		// A stripe depends on a single far copy if its shards are too few. It depends on each shard if they are just
+		// enough, and there is no far copy.
 		far, _ := stripeBucket{peers: b.far}.shardCounts(present)
 		if have, _ := b.shardCounts(present); have < int(b.data) && far == 1 {
 			addSoleHolders(b.far, b.shardsSize(int(b.data)))
@@ -155,7 +157,7 @@ func (v *StateView) SoleHolderAmounts(present []cluster.PeerID) (map[cluster.Pee
 }
 
 // Unreadable returns the amount of data that cannot be read from the given peers. Of a stripe it counts the shards that
-// cannot be rebuilt, as if all of them were data shards. Like EffectOfRemoving it reads the histogram.
+// cannot be rebuilt, as if all of them were data shards. It reads the histogram.
 func (v *StateView) Unreadable(peers []cluster.PeerID) (a DataAmount, err error) {
 	peers = sortPeers(slices.Clone(peers))
 	err = eachBucket(v.r, func(b extentBucket) {
@@ -189,8 +191,9 @@ func (v *StateView) isReadableFrom(rec extentRecord, stay []cluster.PeerID) (boo
 		isMember(stay, m[0].Holders()[0]), nil
 }
 
-// WithoutReplicaOn returns up to limit files with an extent that has no replica on any of the given peers. It checks up
-// to scanLimit extents after a place, and returns the place to continue; done says that there are no more.
+// WithoutReplicaOn returns up to limit files with a piece that cannot be read from the peers in stay. It ignores
+// far-only records, and versions that are kept near. It reads up to scanLimit records after the cursor, and also
+// returns the next cursor; done says that no records are left.
 func (v *StateView) WithoutReplicaOn(stay []cluster.PeerID, after ExtentScanCursor, scanLimit, limit int) (
 	inos []Ino, next ExtentScanCursor, done bool, err error,
 ) {
@@ -218,8 +221,8 @@ func (v *StateView) WithoutReplicaOn(stay []cluster.PeerID, after ExtentScanCurs
 	return inos, next, done, err
 }
 
-// DistinctAmount returns the size of all extents and the largest share that one peer can have of all stripes: no peer
-// can hold more than that. It reads the histogram.
+// DistinctAmount returns the most data that one peer can hold: one replica of every extent, and one shard of every
+// stripe. It reads the histogram.
 func (v *StateView) DistinctAmount() (a DataAmount, err error) {
 	if err = eachBucket(v.r, func(b extentBucket) { a.addBucket(b) }); err != nil {
 		return a, err

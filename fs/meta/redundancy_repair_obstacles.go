@@ -17,8 +17,8 @@ const (
 	NoSource                  // some data cannot be read without the member
 )
 
-// ObstacleWithout returns the worst obstacle to replacing the copies of an absent member. The members in staying
-// remain, and those of them in full take no data. It reads the histogram, not the extents.
+// ObstacleWithout returns the worst obstacle to replacing the copies of the absent member id. The members in staying
+// remain, and those of them in full take no data. It reads the histogram, not the records.
 func (v *StateView) ObstacleWithout(
 	id cluster.PeerID, staying, full []cluster.PeerID,
 ) (worst RepairObstacle, err error) {
@@ -33,10 +33,12 @@ func (v *StateView) ObstacleWithout(
 		return worst, err
 	}
 
-	if len(staying) < checker.TargetCopies(root.Layout) { // names and tiny files are in no bucket
+	// Names and tiny files are in no bucket, so the root's layout stands for them.
+	if len(staying) < checker.TargetCopies(root.Layout) {
 		worst = FewMembers
 	}
 
+	// A read of the bucket's data takes need copies or shards, and its goal is want.
 	checkBucket := func(holders []cluster.PeerID, need, want int) {
 		if !slices.Contains(holders, id) {
 			return
@@ -69,7 +71,7 @@ func (v *StateView) ObstacleWithout(
 
 	err = eachStripeBucket(v.r, func(b stripeBucket) {
 		want := int(b.data) + int(b.parity)
-		if want > len(staying) { // the stripe becomes replicas
+		if want > len(staying) { // too few peers for the shards, so the stripe would become replicas
 			want = int(b.parity) + 1
 		}
 		checkBucket(b.peers, int(b.data), want)

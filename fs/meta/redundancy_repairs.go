@@ -8,27 +8,30 @@ import (
 	"dfs/fs/extent"
 )
 
-// ExtentScanCursor is a position in the walk over all extents. The zero value is the start.
+// ExtentScanCursor is a position in the walk over the records of all files, and then over all stripes. The zero value
+// is the start.
 type ExtentScanCursor struct {
 	Ino Ino
-	End int64 // of the last extent seen
-	// Stripe is the last stripe seen. Stripes come after the files' maps.
+	End int64 // end offset of the last record seen, which is in the map of Ino
+	// Stripe is the last stripe seen. It is zero while the walk is among the records.
 	Stripe blockstore.ID `json:",omitzero"`
 }
 
-// UnderReplicated is an extent that is not where its layout wants it.
+// UnderReplicated is a piece or a shard with the verdict on its copies. Repairs returns those that lack copies or are
+// crowded; other walks use the type for pieces with too many.
 type UnderReplicated struct {
 	Ino    Ino
 	Extent extent.Extent
 	Goal   placement.RedundancyGoal
-	Born   uint64 // snapshots with higher numbers may see it
+	Born   uint64 // the newest snapshot when it was written; only later ones may see it
 	placement.RedundancyVerdict
 }
 
-// Repairs checks up to scanLimit extents after a place. It returns those that are not safe, and the place to continue;
-// done says that there are no more. A missing or crowded shard is returned whole, as a part of the file Striped. If
-// there are fewer members than a stripe has shards, the pieces of files in it are returned, because they must become
-// replicas again. Safety says whether a walk is worth the cost.
+// Repairs returns the pieces and shards that are not safe. It reads up to scanLimit records and stripes after the
+// cursor, and also returns the next cursor; done says that none are left. Safety says whether a walk is worth the cost.
+//
+// A missing or crowded shard is returned whole, as a part of the file Striped. If there are fewer members than a stripe
+// has shards, the pieces of files in it are returned instead, because they must become replicas again.
 func (v *StateView) Repairs(
 	after ExtentScanCursor, scanLimit int,
 ) (unsafeExtents []UnderReplicated, next ExtentScanCursor, done bool, err error) {
@@ -52,6 +55,8 @@ func (v *StateView) Repairs(
 		case !rec.striped():
 			piece.RedundancyVerdict = checker.Verdict(rec.goal, l.Peers)
 		case int(l.Data)+int(l.Parity) > checker.MemberCount() || needsFarCopy(rec):
+			// The stripe cannot be restored in place. Report the piece as one replica short, so that repair writes it
+			// anew.
 			want := min(int(l.Parity)+1, checker.MemberCount())
 			piece.RedundancyVerdict = placement.RedundancyVerdict{
 				Have:       want - 1,
@@ -98,8 +103,8 @@ func (s *Stripe) shardsToRepair(checker *placement.RedundancyChecker) (list []Un
 	return list
 }
 
-// eachRecord calls fn for the records of all files after a place, at most scanLimit of them. left is the unused part of
-// scanLimit.
+// eachRecord calls fn for up to scanLimit records of all files after the cursor, doomed ones included. It returns the
+// unused part of scanLimit and the next cursor; done says that no records are left.
 func (v *StateView) eachRecord(after ExtentScanCursor, scanLimit int, fn func(Ino, extentRecord)) (
 	left int, next ExtentScanCursor, done bool, err error,
 ) {
@@ -126,7 +131,8 @@ func (v *StateView) eachRecord(after ExtentScanCursor, scanLimit int, fn func(In
 	return scanLimit, next, done, err
 }
 
-// withoutDoomed removes doomed records, which need no repair.
+// withoutDoomed returns the candidates that are not doomed, with the peers of their stripes filled in. Doomed records
+// are about to be deleted, and need no repair.
 func (v *StateView) withoutDoomed(list []repairCandidate) (kept []UnderReplicated, err error) {
 	var n Inode
 	var truncations pendingTruncations
@@ -153,7 +159,7 @@ func (v *StateView) withoutDoomed(list []repairCandidate) (kept []UnderReplicate
 	return kept, nil
 }
 
-// repairCandidate is an UnderReplicated with its whole record.
+// repairCandidate is an UnderReplicated with its whole record, which withoutDoomed needs.
 type repairCandidate struct {
 	UnderReplicated
 	rec extentRecord

@@ -15,9 +15,9 @@ type InodeExtentPair struct {
 	Extent extent.Extent
 }
 
-// Replicas checks up to scanLimit extents after a place. It returns those that a peer should have a replica of, and the
-// place to continue; done says that there are no more. A zero peer means all extents. Whole shards come last, as parts
-// of the file Striped.
+// Replicas returns the pieces and shards that holder should have, or all of them if holder is zero. Whole shards come
+// last, as parts of the file Striped. It reads up to scanLimit records and stripes after the cursor, and also returns
+// the next cursor; done says that none are left.
 func (v *StateView) Replicas(
 	holder cluster.PeerID, after ExtentScanCursor, scanLimit int,
 ) (list []InodeExtentPair, next ExtentScanCursor, done bool, err error) {
@@ -49,7 +49,7 @@ func (v *StateView) Replicas(
 	return list, next, done, err
 }
 
-// Place returns the place after k in the walk over all extents.
+// Place returns the cursor that continues a walk after p.
 func (p InodeExtentPair) Place() ExtentScanCursor {
 	if p.Ino == Striped {
 		return ExtentScanCursor{Stripe: placement.ShardOf(p.Extent.Span.Extent, 0)}
@@ -57,7 +57,7 @@ func (p InodeExtentPair) Place() ExtentScanCursor {
 	return ExtentScanCursor{Ino: p.Ino, End: p.Extent.End()}
 }
 
-// Pieces returns the pieces of an extent in a file's map within [off, off+n). A deleted file has none. For the file
+// Pieces returns the pieces of the extent id in a file's map within [off, off+n). A deleted file has none. For the file
 // Striped it returns the whole shard for each peer that has it, while its stripe exists.
 func (v *StateView) Pieces(id blockstore.ID, ino Ino, off, n int64) (list []InodeExtentPair, err error) {
 	if ino == Striped {

@@ -22,23 +22,23 @@ func (v *StateView) RedundancyChecker() (*placement.RedundancyChecker, error) {
 
 // SafetySummary is the sum of the verdicts on all data. Of a stripe it counts the shards that are missing or crowded.
 type SafetySummary struct {
-	Below      DataAmount // not where its layout wants it
+	Below      DataAmount // data that lacks copies, or whose copies are crowded
 	Crowded    DataAmount // the part of Below that has all copies, but too close together
 	Repairable DataAmount // the part of Below that the members could make safer
 	Unmet      DataAmount // the part of Below that asks for more replicas than all members can hold
-	// Spares has the different values of placement.RedundancyVerdict.SparePieces in Repairable, the most endangered
+	// Spares lists how many further copies or shards the data in Repairable can lose: each number once, the lowest
 	// first. Lost extents are left out.
 	Spares []int
-	Moving bool // some moved files ask for more than their extents know yet, see MoveStage
+	Moving bool // some moved files need more copies than the amounts show yet; see MoveStage
 	// Leftover says that some data has more replicas than it wants, or has some on peers that do not count.
 	Leftover bool
 
-	// The amounts above are about the near members.
+	// The amounts above concern only the near members, and those below the far ones.
 	Late     map[cluster.PeerID]DataAmount // data that waits for each far member; the map must not be changed
 	KeptNear DataAmount                    // data that its layout keeps from the far members, if there are any
 }
 
-// Safety judges all data. It reads the histogram, not the extents.
+// Safety returns the summary for all data of the drive. It reads the histogram, not the records.
 func (v *StateView) Safety() (s SafetySummary, err error) {
 	checker, err := v.RedundancyChecker()
 	if err != nil {
@@ -73,10 +73,12 @@ func (v *StateView) Safety() (s SafetySummary, err error) {
 	return s, err
 }
 
+// hasLeftover reports whether the peers of some data are more than the wanted and far copies that its verdict counts.
 func hasLeftover(v placement.RedundancyVerdict, peers []cluster.PeerID) bool {
 	return len(peers) > min(v.Have, v.Want)+v.Far
 }
 
+// add adds an amount of data on these peers, with the verdict v, to the summary.
 func (s *SafetySummary) add(v placement.RedundancyVerdict, peers []cluster.PeerID, a DataAmount) {
 	s.Leftover = s.Leftover || hasLeftover(v, peers)
 	if v.Safe() {

@@ -13,22 +13,22 @@ import (
 // histogram again.
 const changedBucketsMax = 1 << 12
 
-// RedundancySummaryCache answers the questions that are asked all the time about the histogram, which has a bucket for
-// each set of peers. It gives the answers of the view, but reads the histogram again only if a change may have altered
-// them. It must be subscribed to the state to save anything. The zero value is ready, and safe for concurrent use.
+// RedundancySummaryCache caches the two summaries of the histogram that are asked for all the time: Safety and
+// Exposure. It gives the same answers as a view, but reads the histogram again only if a change may have altered them.
+// It saves work only if it is subscribed to the state. The zero value is ready, and safe for concurrent use.
 type RedundancySummaryCache struct {
 	queryMu sync.Mutex // held while a view is read; guards the next group; locked before mu
 
 	safety                      SafetySummary
 	safetyIndex                 uint64 // index of the state that safety describes; 0: none
 	exposure                    Exposure
-	exposureIndex               uint64 // the same for exposure
-	surelyServing, maybeServing []cluster.PeerID
+	exposureIndex               uint64           // the same for exposure
+	surelyServing, maybeServing []cluster.PeerID // the arguments for which exposure holds
 
-	mu               sync.Mutex
+	mu               sync.Mutex        // guards the fields below
 	lastIndex        uint64            // index of the last entry
 	lastBucketChange uint64            // index of the last entry that has changed a bucket
-	invalidUpTo      uint64            // the entries up to here may have changed anything
+	invalidUpTo      uint64            // changedBuckets lacks the entries up to this index
 	changedBuckets   map[string]uint64 // by the key of a bucket, the index of its last change
 }
 
@@ -66,16 +66,18 @@ func (c *RedundancySummaryCache) Reset(index uint64) {
 	c.changedBuckets = nil
 }
 
-// knowsChangesLocked reports whether c knows all changes from one state to another.
+// knowsChangesLocked reports whether c has followed every entry after the log index from and up to to, and none of them
+// has invalidated everything.
 func (c *RedundancySummaryCache) knowsChangesLocked(from, to uint64) bool {
 	return from != 0 && from <= to && c.invalidUpTo <= from && to <= c.lastIndex
 }
 
-// Safety is v.Safety.
+// Safety returns v.Safety, from the cache if possible.
 func (c *RedundancySummaryCache) Safety(v *StateView) (s SafetySummary, err error) {
 	c.queryMu.Lock()
 	defer c.queryMu.Unlock()
-	if v.index == 0 || v.index < c.safetyIndex { // another caller has overtaken this one
+	// Only the newest view is cached. Another caller may have overtaken this one.
+	if v.index == 0 || v.index < c.safetyIndex {
 		return v.Safety()
 	}
 
@@ -102,7 +104,9 @@ func (c *RedundancySummaryCache) Safety(v *StateView) (s SafetySummary, err erro
 	return s, nil
 }
 
-// isSafetyUnchanged reports whether only buckets that add nothing to a Safety have changed since it was judged.
+// isSafetyUnchanged reports whether the cached summary holds for v. It does if every bucket that has changed since is
+// safe, has its far copies, and has no leftovers, because the amount of data in such a bucket does not enter the
+// summary.
 func (c *RedundancySummaryCache) isSafetyUnchanged(v *StateView) (bool, error) {
 	if v.index == c.safetyIndex {
 		return true, nil
@@ -128,14 +132,14 @@ func (c *RedundancySummaryCache) isSafetyUnchanged(v *StateView) (bool, error) {
 	}), err
 }
 
-// Exposure tells which data depends on the peers that serve now.
+// Exposure says which data is unreachable, or one failure away from that, with the peers that serve now.
 type Exposure struct {
-	Stranded DataAmount                    // Unreadable from the peers that surely serve
-	Gone     DataAmount                    // Unreadable from those that may serve
-	Sole     map[cluster.PeerID]DataAmount // of those that surely serve; it must not be changed
+	Stranded DataAmount                    // unreadable from the peers that surely serve
+	Gone     DataAmount                    // unreadable even from those that may serve
+	Sole     map[cluster.PeerID]DataAmount // see SoleHolderAmounts, for those that surely serve; must not be changed
 }
 
-// Exposure returns the data at risk in v.
+// Exposure returns the data at risk in v. It uses the last answer if neither a bucket nor the peers have changed.
 func (c *RedundancySummaryCache) Exposure(
 	v *StateView, surelyServing, maybeServing []cluster.PeerID,
 ) (e Exposure, err error) {

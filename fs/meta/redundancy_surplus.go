@@ -8,8 +8,8 @@ import (
 	"dfs/net/cluster"
 )
 
-// Surplus counts the replicas that no layout asks for: those beyond their target, and those on peers in leaving where
-// the others are enough. It reads the histogram.
+// Surplus returns the amount of replicas that no layout asks for: those beyond their goal, and those on the peers in
+// leaving if the others are enough. It reads the histogram.
 func (v *StateView) Surplus(leaving []cluster.PeerID) (a DataAmount, err error) {
 	checker, err := v.RedundancyChecker()
 	if err != nil {
@@ -23,10 +23,12 @@ func (v *StateView) Surplus(leaving []cluster.PeerID) (a DataAmount, err error) 
 	return a, err
 }
 
+// surplusCopies returns how many replicas on the holders could go, for data with the goal g and the verdict v.
 func surplusCopies(
 	checker *placement.RedundancyChecker, g placement.RedundancyGoal, v placement.RedundancyVerdict,
 	holders, leaving []cluster.PeerID,
 ) (n int) {
+	// Nothing goes while a copy is missing. That includes a far copy which stands in for a near one.
 	if v.Have < v.Want || (v.Late > 0 && checker.NeedsFar(g)) {
 		return 0
 	}
@@ -39,8 +41,8 @@ func surplusCopies(
 	return n
 }
 
-// SurplusIn looks at up to scanLimit extents after place and returns those with a surplus, and where to go on; done
-// says that there are no more. Shards have none.
+// SurplusIn returns the pieces that have replicas which Surplus counts. Shards never do. It reads up to scanLimit
+// records after the cursor, and also returns the next cursor; done says that no records are left.
 func (v *StateView) SurplusIn(
 	leaving []cluster.PeerID, after ExtentScanCursor, scanLimit int,
 ) (list []UnderReplicated, next ExtentScanCursor, done bool, err error) {
@@ -64,7 +66,7 @@ func (v *StateView) SurplusIn(
 	return list, next, done, err
 }
 
-// ReplicaImbalance returns the extents of a file with more replicas than wanted, and the number of those that repair
+// ReplicaImbalance returns the pieces of a file with more replicas than wanted, and the number of pieces that repair
 // has yet to make safe.
 func (v *StateView) ReplicaImbalance(ino Ino) (extra []UnderReplicated, lacking int, err error) {
 	checker, err := v.RedundancyChecker()
@@ -106,8 +108,8 @@ func (v *StateView) ReplicaImbalance(ino Ino) (extra []UnderReplicated, lacking 
 	return extra, lacking, err
 }
 
-// SharedIn checks up to scanLimit extents after a place. It returns the replicated ones that several records may name,
-// and the place to continue; done says that there are no more. If nothing was ever shared, it reads no record.
+// SharedIn returns the replicated pieces that have reference counts. It reads up to scanLimit records after the cursor,
+// and also returns the next cursor; done says that no records are left. If nothing was ever shared, it reads no record.
 func (v *StateView) SharedIn(
 	after ExtentScanCursor, scanLimit int,
 ) (list []InodeExtentPair, next ExtentScanCursor, done bool, err error) {
