@@ -78,7 +78,7 @@ func (m *Manager) forgetLostFiles() {
 	}
 }
 
-// Label implements vfs.LastKnownNameLookup.
+// Label implements vfs.FileLabels.
 func (m *Manager) Label(ino meta.Ino) meta.LastKnownFileAttrs {
 	m.lock()
 	defer m.mu.Unlock()
@@ -88,7 +88,7 @@ func (m *Manager) Label(ino meta.Ino) meta.LastKnownFileAttrs {
 	return m.lostFiles[ino]
 }
 
-// RemovedByOthers implements vfs.LastKnownNameLookup.
+// RemovedByOthers implements vfs.FileLabels.
 func (m *Manager) RemovedByOthers(ino meta.Ino) bool {
 	m.lock()
 	defer m.mu.Unlock()

@@ -33,9 +33,9 @@ type LoggedWritePolicy struct {
 	Logs  *LogReplicaWaiter
 }
 
-var _ vfs.InlineLogWriter = LoggedWritePolicy{}
+var _ vfs.LogCarrier = LoggedWritePolicy{}
 
-// Seal implements vfs.InlineLogWriter.
+// Seal implements vfs.LogCarrier.
 func (p LoggedWritePolicy) Seal(
 	data []byte, owner blockstore.ExtentOwner, layout placement.Layout,
 ) (*blockstore.Extent, extent.Extent) {
@@ -120,7 +120,7 @@ func everyMajoritySuffices(self cluster.PeerID, voters []cluster.PeerID, enough 
 	return true
 }
 
-// Secure implements vfs.InlineLogWriter. Like any fsync, it does without peers that are away or do not sync in time:
+// Secure implements vfs.LogCarrier. Like any fsync, it does without peers that are away or do not sync in time:
 // this peer's own log has the bytes.
 func (p LoggedWritePolicy) Secure(ctx context.Context, ino meta.Ino, w placement.Layout) error {
 	if meets, _ := p.logMeetsLayout(w); meets {

@@ -82,9 +82,9 @@ type cachingLogPolicy struct {
 	blocks *CachingBlockAdapter
 }
 
-var _ vfs.InlineLogWriter = cachingLogPolicy{}
+var _ vfs.LogCarrier = cachingLogPolicy{}
 
-// Seal implements vfs.InlineLogWriter.
+// Seal implements vfs.LogCarrier.
 func (c cachingLogPolicy) Seal(
 	data []byte, owner blockstore.ExtentOwner, layout placement.Layout,
 ) (*blockstore.Extent, extent.Extent) {

@@ -127,7 +127,7 @@ func (waitingProposer) Released(context.Context, uint64) error { return nil }
 // decliningCarrier leaves all bytes to the peers, as the daemon's carrier does when the log is full.
 type decliningCarrier struct{}
 
-var _ vfs.InlineLogWriter = decliningCarrier{}
+var _ vfs.LogCarrier = decliningCarrier{}
 
 func (decliningCarrier) Seal([]byte, blockstore.ExtentOwner, placement.Layout) (*blockstore.Extent, extent.Extent) {
 	return nil, extent.Extent{}

@@ -18,24 +18,24 @@ const (
 	backlogRateTTL = 10 * time.Second // an older rate may be that of another network
 )
 
-// delayedFlushThrottle counts the bytes of delayed flushes, and learns how many of them the peers take in about a
+// flushBacklog counts the bytes of delayed flushes, and learns how many of them the peers take in about a
 // second. Its lock is the innermost one.
-type delayedFlushThrottle struct {
+type flushBacklog struct {
 	mu            sync.Mutex
-	entries       []*delayedFlushCharge         // in the order of their closes
-	newestByNode  map[*node]*delayedFlushCharge // of each file, until it ends
-	bytes         int64                         // of all entries
-	storedBytes   int64                         // bytes that delayed flushes have stored so far
+	entries       []*backlogEntry         // in the order of their closes
+	newestByNode  map[*node]*backlogEntry // of each file, until it ends
+	bytes         int64                   // of all entries
+	storedBytes   int64                   // bytes that delayed flushes have stored so far
 	limit         int64
 	measuredAt    time.Time
 	backlogShrank clock.ChangeBroadcaster
 }
 
-// delayedFlushCharge accounts for one delayed flush, from the close until the end of the flush.
-type delayedFlushCharge struct {
+// backlogEntry accounts for one delayed flush, from the close until the end of the flush.
+type backlogEntry struct {
 	bytes         int64
 	closedAt      time.Time
-	storedAtClose int64 // delayedFlushThrottle.storedBytes at the close
+	storedAtClose int64 // flushBacklog.storedBytes at the close
 	ended         bool
 
 	// These are closedAt and storedAtClose of the oldest entry at the close, which may be this one.
@@ -43,63 +43,63 @@ type delayedFlushCharge struct {
 	oldestStoredAtClose int64
 }
 
-func (t *delayedFlushThrottle) add(n *node, bytes int64, now time.Time) *delayedFlushCharge {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.newestByNode == nil {
-		t.newestByNode = map[*node]*delayedFlushCharge{}
+func (b *flushBacklog) add(n *node, bytes int64, now time.Time) *backlogEntry {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.newestByNode == nil {
+		b.newestByNode = map[*node]*backlogEntry{}
 	}
-	if now.Sub(t.measuredAt) > backlogRateTTL {
-		t.limit = backlogFloor
+	if now.Sub(b.measuredAt) > backlogRateTTL {
+		b.limit = backlogFloor
 	}
 
-	entry := &delayedFlushCharge{bytes: bytes, closedAt: now, storedAtClose: t.storedBytes}
-	t.entries = append(t.entries, entry)
-	t.newestByNode[n] = entry
-	entry.oldestClosedAt = t.entries[0].closedAt
-	entry.oldestStoredAtClose = t.entries[0].storedAtClose
-	t.bytes += bytes
+	entry := &backlogEntry{bytes: bytes, closedAt: now, storedAtClose: b.storedBytes}
+	b.entries = append(b.entries, entry)
+	b.newestByNode[n] = entry
+	entry.oldestClosedAt = b.entries[0].closedAt
+	entry.oldestStoredAtClose = b.entries[0].storedAtClose
+	b.bytes += bytes
 	return entry
 }
 
 // resize changes the bytes that the delayed flush of n has to store, if there is such a flush.
-func (t *delayedFlushThrottle) resize(n *node, bytes int64) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if d := t.newestByNode[n]; d != nil {
-		t.bytes += bytes - d.bytes
-		d.bytes = bytes
+func (b *flushBacklog) resize(n *node, bytes int64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if e := b.newestByNode[n]; e != nil {
+		b.bytes += bytes - e.bytes
+		e.bytes = bytes
 	}
 }
 
 // noteFlushed removes files that were flushed together. The rate since the first of their closes corrects the limit.
 // That rate is too low if programs had little to write, so only a late flush lowers the limit.
-func (t *delayedFlushThrottle) noteFlushed(files []closedFileAwaitingFlush, now time.Time) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
+func (b *flushBacklog) noteFlushed(files []closedFile, now time.Time) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
 	for _, c := range files {
 		c.backlogEntry.ended = true
-		t.bytes -= c.backlogEntry.bytes
-		t.storedBytes += c.backlogEntry.bytes
-		if t.newestByNode[c.node] == c.backlogEntry {
-			delete(t.newestByNode, c.node)
+		b.bytes -= c.backlogEntry.bytes
+		b.storedBytes += c.backlogEntry.bytes
+		if b.newestByNode[c.node] == c.backlogEntry {
+			delete(b.newestByNode, c.node)
 		}
 	}
-	t.entries = slices.DeleteFunc(t.entries, func(d *delayedFlushCharge) bool { return d.ended })
+	b.entries = slices.DeleteFunc(b.entries, func(e *backlogEntry) bool { return e.ended })
 
 	first := files[0].backlogEntry
 	elapsed := now.Sub(first.closedAt)
-	newLimit := bytesInTargetTime(t.storedBytes-first.storedAtClose, elapsed)
-	if newLimit >= t.limit { // a quick flush may have seen the end of older ones, whose bytes took much longer
-		newLimit = max(t.limit, min(newLimit,
-			bytesInTargetTime(t.storedBytes-first.oldestStoredAtClose, now.Sub(first.oldestClosedAt))))
+	newLimit := bytesInTargetTime(b.storedBytes-first.storedAtClose, elapsed)
+	if newLimit >= b.limit { // a quick flush may have seen the end of older ones, whose bytes took much longer
+		newLimit = max(b.limit, min(newLimit,
+			bytesInTargetTime(b.storedBytes-first.oldestStoredAtClose, now.Sub(first.oldestClosedAt))))
 	}
-	if newLimit >= t.limit || elapsed > slowFlushThreshold {
-		t.limit = min(max(newLimit, backlogFloor), backlogMax)
+	if newLimit >= b.limit || elapsed > slowFlushThreshold {
+		b.limit = min(max(newLimit, backlogFloor), backlogMax)
 	}
 
-	t.measuredAt = now
-	t.backlogShrank.Send()
+	b.measuredAt = now
+	b.backlogShrank.Send()
 }
 
 // bytesInTargetTime returns the bytes that the peers take in backlogTarget, at the given rate.
@@ -108,33 +108,33 @@ func bytesInTargetTime(bytes int64, took time.Duration) int64 {
 }
 
 // isHalfFull reports whether flushes should start at once, so that closes need not wait.
-func (t *delayedFlushThrottle) isHalfFull() bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.bytes > t.limit/2
+func (b *flushBacklog) isHalfFull() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.bytes > b.limit/2
 }
 
 // isOversized reports whether a file of the given size exceeds the limit by itself.
-func (t *delayedFlushThrottle) isOversized(bytes int64) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return bytes > t.limit
+func (b *flushBacklog) isOversized(bytes int64) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return bytes > b.limit
 }
 
 // shouldOvertake reports whether a file of the given size is small, and would queue behind an oversized one.
-func (t *delayedFlushThrottle) shouldOvertake(bytes int64) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return bytes <= backlogFloor && t.bytes > t.limit &&
-		slices.ContainsFunc(t.entries, func(d *delayedFlushCharge) bool { return d.bytes > t.limit })
+func (b *flushBacklog) shouldOvertake(bytes int64) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return bytes <= backlogFloor && b.bytes > b.limit &&
+		slices.ContainsFunc(b.entries, func(e *backlogEntry) bool { return e.bytes > b.limit })
 }
 
 // closeBlocker returns nil if the close of n may return. Otherwise ask again when the channel is closed.
-func (t *delayedFlushThrottle) closeBlocker(n *node, now time.Time) <-chan struct{} {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.newestByNode[n] == nil || (t.bytes <= t.limit && now.Sub(t.entries[0].closedAt) <= slowFlushThreshold) {
+func (b *flushBacklog) closeBlocker(n *node, now time.Time) <-chan struct{} {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.newestByNode[n] == nil || (b.bytes <= b.limit && now.Sub(b.entries[0].closedAt) <= slowFlushThreshold) {
 		return nil
 	}
-	return t.backlogShrank.C()
+	return b.backlogShrank.C()
 }

@@ -16,9 +16,9 @@ import (
 // a copy of bytes that only tasks have written: a later attempt has replaced them, and programs would take a copy
 // beside the file for one of the results.
 
-// LastKnownNameLookup remembers the files in new directories beyond the loss of their delegation. fs/delegate
+// FileLabels remembers the files in new directories beyond the loss of their delegation. fs/delegate
 // implements it.
-type LastKnownNameLookup interface {
+type FileLabels interface {
 	// Label returns the last known name and owner of a file. It has no name if the file is unknown, or if this mount
 	// has removed it.
 	Label(ino meta.Ino) meta.LastKnownFileAttrs
@@ -209,7 +209,7 @@ func (f *FS) copyNowOrLater(ctx context.Context, c *conflictCopy) {
 func (f *FS) copyLater(c *conflictCopy) { f.retryConflictCopy(c, conflictPauseMin) }
 
 func (f *FS) retryConflictCopy(c *conflictCopy, pause time.Duration) {
-	started := f.tasks.start(func() {
+	started := f.background.start(func() {
 		next := conflictPauseMin
 		if f.opts.CutOff() == nil {
 			err := f.makeConflictCopy(f.backgroundCtx, c)

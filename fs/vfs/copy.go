@@ -62,7 +62,7 @@ func (f *FS) CopyRange(
 		lockFiles: []*locking.OpenFile{&src.locks, &dst.locks},
 	}
 	n, err := c.copy(ctx, fromOff, toOff, size)
-	f.noteWrite(ctx, dst, err)
+	f.noteSaveWrite(ctx, dst, err)
 	if n == 0 {
 		return 0, err
 	}

@@ -19,10 +19,10 @@ const (
 // delayedFlushes is the queue of closed files that must be flushed, in the order of their closes.
 type delayedFlushes struct {
 	fs      *FS
-	backlog delayedFlushThrottle
+	backlog flushBacklog
 
 	mu          sync.Mutex
-	queue       []closedFileAwaitingFlush
+	queue       []closedFile
 	workers     int
 	flushBefore time.Time // files that were closed before this time are flushed now
 	// replayFlushFailed is set if a file that was restored from the journal after a crash could not be flushed. The
@@ -37,12 +37,12 @@ func (d *delayedFlushes) hasQueued() bool {
 	return len(d.queue) > 0
 }
 
-// closedFileAwaitingFlush is an entry of delayedFlushes.
-type closedFileAwaitingFlush struct {
+// closedFile is an entry of delayedFlushes.
+type closedFile struct {
 	*node        // pinned
 	closedAt     time.Time
 	slot         uint64 // the place of its commit in the queue of ops; see Delegations.ReserveSlot
-	backlogEntry *delayedFlushCharge
+	backlogEntry *backlogEntry
 }
 
 // inNewDir reports whether n is a delegated file in a delegated directory that this mount has created. The close of
@@ -63,7 +63,7 @@ func (d *delayedFlushes) add(n *node) bool {
 	delayed := d.writeThroughCallers.Load() == 0 && !overtakes && n.file.DelayFlush(event) &&
 		d.fs.writeJournalRecords(n)
 	enqueue := delayed && n.file.QueueDelayed()
-	closed := closedFileAwaitingFlush{node: n, closedAt: d.fs.opts.Now()}
+	closed := closedFile{node: n, closedAt: d.fs.opts.Now()}
 	if enqueue {
 		closed.slot = d.fs.delegations.ReserveSlot(n.ino) // under the node's lock, so that no flush begins first
 		closed.backlogEntry = d.backlog.add(n, n.file.Cost(), closed.closedAt)
@@ -83,7 +83,7 @@ func (d *delayedFlushes) add(n *node) bool {
 
 	// The queue pins the node until a worker has flushed it.
 	d.fs.files.mu.Lock()
-	n.refs++
+	n.pins++
 	d.fs.files.mu.Unlock()
 
 	d.mu.Lock()
@@ -132,14 +132,14 @@ func (d *delayedFlushes) startWorker(filesPerWorker int) bool {
 	d.mu.Unlock()
 
 	if start {
-		d.fs.tasks.run(d.runWorker)
+		d.fs.background.run(d.runWorker)
 	}
 	return start
 }
 
 // isDue reports whether c must be flushed now: c has waited for the given delay, room is short, or FlushClosed was
 // called after its close. The caller holds f.delayed.mu.
-func (d *delayedFlushes) isDue(c closedFileAwaitingFlush, delay time.Duration) bool {
+func (d *delayedFlushes) isDue(c closedFile, delay time.Duration) bool {
 	return d.isUnderPressure() || d.fs.opts.Now().Sub(c.closedAt) >= delay || !c.closedAt.After(d.flushBefore)
 }
 
@@ -149,7 +149,7 @@ func (f *FS) FlushClosed() {
 	f.delayedFlushes.mu.Lock()
 	f.delayedFlushes.flushBefore = f.opts.Now()
 	f.delayedFlushes.mu.Unlock()
-	f.tasks.start(f.delayedFlushes.flushDue) // does nothing once FS.Run has ended; all files are flushed by then
+	f.background.start(f.delayedFlushes.flushDue) // does nothing once FS.Run has ended; all files are flushed by then
 }
 
 // runWorker carries out delayed flushes, many at a time, until none is due.
@@ -179,7 +179,7 @@ func (d *delayedFlushes) runWorker() {
 
 // takeBatch takes the worker's next files from the queue. If no file is due, the worker must end, and takeBatch
 // lowers the number of workers.
-func (d *delayedFlushes) takeBatch() (files []closedFileAwaitingFlush) {
+func (d *delayedFlushes) takeBatch() (files []closedFile) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 

@@ -242,7 +242,7 @@ func (f *FS) queueDelegationEnd(n *node) {
 
 	// The queue pins the node until sendDelegationEnds has dealt with it.
 	f.files.mu.Lock()
-	n.refs++
+	n.pins++
 	f.files.mu.Unlock()
 
 	f.delegationEnds.mu.Lock()
@@ -250,7 +250,7 @@ func (f *FS) queueDelegationEnd(n *node) {
 	full := len(f.delegationEnds.queued) >= delegationEndsMax
 	f.delegationEnds.mu.Unlock()
 	if full {
-		f.tasks.run(f.sendDelegationEnds)
+		f.background.run(f.sendDelegationEnds)
 	}
 }
 

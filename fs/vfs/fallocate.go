@@ -58,13 +58,13 @@ func (f *FS) Fallocate(
 
 	if mode != Punch {
 		if _, err := f.quotaAccount.checkQuotas(ctx, n, off, size, false); err != nil {
-			f.noteWrite(ctx, h, err)
+			f.noteSaveWrite(ctx, h, err)
 			return err
 		}
 
 		// A save may borrow the room of the file's old contents, so it passes even on a full drive.
 		if err := f.checkRoom(ctx, n.ino, off, off+size); err != nil && !h.save.Load().oldSizeCovers(off+size) {
-			f.noteWrite(ctx, h, err)
+			f.noteSaveWrite(ctx, h, err)
 			return err
 		}
 	}

@@ -30,10 +30,10 @@ func (f *FS) flushNode(ctx context.Context, n *node, opts flushOptions) error {
 
 	// The flush may outlive this call, so it needs a pin of its own.
 	f.files.mu.Lock()
-	n.refs++
+	n.pins++
 	f.files.mu.Unlock()
 	done := make(chan error, 1)
-	f.tasks.run(func() {
+	f.background.run(func() {
 		defer f.files.unpin(n)
 		done <- f.flushNow(flushCtx, n, opts)
 	})
@@ -150,7 +150,7 @@ func (f *FS) flushFullWindows(n *node) {
 	for n.tryLockFlush() {
 		f.lockNode(n)
 		fl := n.file.TakeFullWindow(f.opts.FileBytes)
-		if fl != nil && !f.tasks.isRunning() { // the writer itself carries the flush out, so no later one can come
+		if fl != nil && !f.background.isRunning() { // the writer itself carries the flush out, so no later one can come
 			n.expediteFlushLocked()
 		}
 		f.unlockNode(n)
@@ -167,9 +167,9 @@ func (f *FS) flushFullWindows(n *node) {
 // directly.) After fn has returned, it starts flushes of the windows of n that are full by then.
 func (f *FS) runInBackground(n *node, fn func(context.Context)) {
 	f.files.mu.Lock()
-	n.refs++
+	n.pins++
 	f.files.mu.Unlock()
-	f.tasks.run(func() {
+	f.background.run(func() {
 		fn(context.Background())
 		f.flushFullWindows(n)
 		f.files.unpin(n)

@@ -12,7 +12,7 @@ import (
 // flushBatch flushes closed files, and does not wait until other mounts see them. The bytes of a small file are
 // usually a single writeback.Payload. All such files are stored together, with few requests to each peer. All
 // files share one sync.
-func (f *FS) flushBatch(ctx context.Context, files []closedFileAwaitingFlush) {
+func (f *FS) flushBatch(ctx context.Context, files []closedFile) {
 	var runs []*flushRun
 	var slowFlushes []func() error
 	for _, c := range files {

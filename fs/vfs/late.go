@@ -13,8 +13,8 @@ import (
 
 // Late bytes never replace newer ones (fs/writeback/late.go). This file tells each node what other mounts write.
 
-// writesSeenLogRange is the part (from, to] of the log whose writes the nodes know. A snapshot of the state ends it.
-type writesSeenLogRange struct {
+// logRange is the part (from, to] of the log whose writes the nodes know. A snapshot of the state ends it.
+type logRange struct {
 	from atomic.Uint64
 	to   atomic.Uint64 // 0: no entry was observed yet
 }

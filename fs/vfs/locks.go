@@ -28,8 +28,8 @@ func (f *FS) newLockManager() *locking.Manager {
 		AwaitOldPages: f.awaitOldPages,
 		Thread:        threadOf,
 		Process:       f.callerOf,
-		Go:            f.tasks.run,
-		Chores:        f.backgroundCtx,
+		Go:            f.background.run,
+		Background:    f.backgroundCtx,
 		Now:           f.opts.Now,
 		Boot:          f.opts.Boot,
 		Stretch:       f.opts.Stretch,
@@ -94,7 +94,7 @@ func (v lockStateView) DirtyFiles() (files []locking.DirtyFile) {
 			files = append(files, locking.DirtyFile{
 				Ino:   n.ino,
 				Bytes: n.file.Cost(),
-				Stamp: n.writeAttribution.Clone(),
+				Stamp: n.writeStamp.Clone(),
 			})
 		}
 		n.mu.Unlock()

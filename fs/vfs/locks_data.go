@@ -15,39 +15,39 @@ type lockBuffers struct{ fs *FS }
 var _ locking.BufferControl = lockBuffers{}
 
 // withPinnedNode calls fn with the node of ino, if there is one.
-func (d lockBuffers) withPinnedNode(ino meta.Ino, fn func(*node) error) error {
-	n := d.fs.files.pinExisting(ino)
+func (b lockBuffers) withPinnedNode(ino meta.Ino, fn func(*node) error) error {
+	n := b.fs.files.pinExisting(ino)
 	if n == nil {
 		return nil
 	}
-	defer d.fs.files.unpin(n)
+	defer b.fs.files.unpin(n)
 	return fn(n)
 }
 
-func (d lockBuffers) Commit(ctx context.Context, ino meta.Ino) error {
-	return d.withPinnedNode(ino, func(n *node) error { return d.fs.flushNode(ctx, n, flushOptions{skipRelease: true}) })
+func (b lockBuffers) Commit(ctx context.Context, ino meta.Ino) error {
+	return b.withPinnedNode(ino, func(n *node) error { return b.fs.flushNode(ctx, n, flushOptions{skipRelease: true}) })
 }
 
-func (d lockBuffers) Flush(ctx context.Context, ino meta.Ino) error {
-	return d.withPinnedNode(ino, func(n *node) error { return d.fs.flushNode(ctx, n, flushOptions{}) })
+func (b lockBuffers) Flush(ctx context.Context, ino meta.Ino) error {
+	return b.withPinnedNode(ino, func(n *node) error { return b.fs.flushNode(ctx, n, flushOptions{}) })
 }
 
-func (d lockBuffers) Publish(ctx context.Context, ino meta.Ino) error {
-	return d.withPinnedNode(ino, func(n *node) error { return d.fs.publish(ctx, n) })
+func (b lockBuffers) Publish(ctx context.Context, ino meta.Ino) error {
+	return b.withPinnedNode(ino, func(n *node) error { return b.fs.publish(ctx, n) })
 }
 
-func (d lockBuffers) TryPublish(ctx context.Context, ino meta.Ino) {
-	d.fs.tryPublish(ctx, ino)
+func (b lockBuffers) TryPublish(ctx context.Context, ino meta.Ino) {
+	b.fs.tryPublish(ctx, ino)
 }
 
-func (d lockBuffers) Background(ino meta.Ino, fn func(context.Context)) {
-	n := d.fs.files.pin(ino)
-	defer d.fs.files.unpin(n)
-	d.fs.runInBackground(n, fn)
+func (b lockBuffers) Background(ino meta.Ino, fn func(context.Context)) {
+	n := b.fs.files.pin(ino)
+	defer b.fs.files.unpin(n)
+	b.fs.runInBackground(n, fn)
 }
 
-func (d lockBuffers) DropUnclosed(ino meta.Ino) {
-	f := d.fs
+func (b lockBuffers) DropUnclosed(ino meta.Ino) {
+	f := b.fs
 	n := f.files.pinExisting(ino)
 	if n == nil {
 		return
@@ -77,22 +77,22 @@ func (d lockBuffers) DropUnclosed(ino meta.Ino) {
 	}
 }
 
-func (d lockBuffers) DivertUnflushed(ino meta.Ino) {
-	d.fs.files.withNode(ino, func(n *node) { n.file.MarkOvertaken() })
+func (b lockBuffers) DivertUnflushed(ino meta.Ino) {
+	b.fs.files.withNode(ino, func(n *node) { n.file.MarkOvertaken() })
 }
 
-func (d lockBuffers) DivertUnclosed(ino meta.Ino) {
-	d.fs.files.withNode(ino, func(n *node) {
+func (b lockBuffers) DivertUnclosed(ino meta.Ino) {
+	b.fs.files.withNode(ino, func(n *node) {
 		if n.file.Unclosed() {
 			n.file.MarkOvertaken()
 		}
 	})
 }
 
-func (d lockBuffers) FailHandles(ids []Handle) { d.fs.files.failHandles(ids) }
+func (b lockBuffers) FailHandles(ids []Handle) { b.fs.files.failHandles(ids) }
 
-func (d lockBuffers) FailFile(ino meta.Ino) {
-	d.fs.losses.Record(ino, loss.FailForGood, nil)
+func (b lockBuffers) FailFile(ino meta.Ino) {
+	b.fs.losses.Record(ino, loss.FailForGood, nil)
 }
 
-func (d lockBuffers) CloseOrphan(id Handle) { d.fs.Release(id) }
+func (b lockBuffers) CloseOrphan(id Handle) { b.fs.Release(id) }

@@ -10,9 +10,9 @@ import (
 	"dfs/fs/writeback"
 )
 
-// InlineLogWriter lets small synced writes travel in the log, so that an fsync waits for no block store. See
+// LogCarrier lets small synced writes travel in the log, so that an fsync waits for no block store. See
 // meta.Commit.Logged.
-type InlineLogWriter interface {
+type LogCarrier interface {
 	// Seal returns data as an extent for the log, and as a piece at offset 0. The extent is nil if the bytes must be
 	// stored at peers first.
 	Seal(data []byte, note blockstore.ExtentOwner, w placement.Layout) (*blockstore.Extent, extent.Extent)

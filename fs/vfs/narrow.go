@@ -49,14 +49,14 @@ func (f *FS) isDistant(st *meta.Inode) bool {
 	return len(rtts) > 0 && slices.Min(rtts) >= distantRTT
 }
 
-var _ readahead.Pusher = (*kernelCachePreloader)(nil)
+var _ readahead.Pusher = (*cachePusher)(nil)
 
 // PushStep pushes a step that was read ahead for s, and returns the number of pushed bytes. data has the bytes of e at
 // file offset off.
-func (k *kernelCachePreloader) PushStep(
+func (c *cachePusher) PushStep(
 	s *readahead.Sequence, ino meta.Ino, e extent.Extent, off int64, data []byte,
 ) int64 {
-	page := int64(k.fs.opts.PageBytes)
+	page := int64(c.fs.opts.PageBytes)
 
 	// The range has whole pages only, and leaves out the step's first page.
 	from, to := (off/page+1)*page, min(off+int64(len(data)), e.ValidEnd())/page*page
@@ -65,8 +65,8 @@ func (k *kernelCachePreloader) PushStep(
 	}
 
 	var pushedBytes int64
-	k.pushWith(ino, func(ctx context.Context, n *node) (int64, []byte, error) {
-		if same, err := k.stillMapsTo(ctx, n, e, from, to); err != nil || !same {
+	c.pushWith(ino, func(ctx context.Context, n *node) (int64, []byte, error) {
+		if same, err := c.stillMapsTo(ctx, n, e, from, to); err != nil || !same {
 			return 0, nil, err
 		}
 		pushedBytes = to - from
@@ -77,14 +77,14 @@ func (k *kernelCachePreloader) PushStep(
 }
 
 // stillMapsTo reports whether a read of [from, to) would now return the bytes of e.
-func (k *kernelCachePreloader) stillMapsTo(
+func (c *cachePusher) stillMapsTo(
 	ctx context.Context, n *node, e extent.Extent, from, to int64,
 ) (bool, error) {
 	var m extent.Map
 	var st meta.Inode
 	var viewIndex uint64
-	mergeCount := k.fs.mergeCounts.count(n.ino)
-	_, err := k.fs.coherence.Read(ctx, coherence.Bytes(n.ino), func(v meta.View) (err error) {
+	mergeCount := c.fs.mergeCounts.count(n.ino)
+	_, err := c.fs.coherence.Read(ctx, coherence.Bytes(n.ino), func(v meta.View) (err error) {
 		viewIndex = v.Index()
 		if st, err = v.Stat(n.ino); err == nil {
 			m, err = piecesToRead(v, &st, from, to-from, 0)
@@ -101,6 +101,6 @@ func (k *kernelCachePreloader) stillMapsTo(
 	}
 
 	// The file has no unflushed bytes during a push, but the view may still lack a commit.
-	overlay, err := k.fs.overlayOf(ctx, n, viewIndex, st, from, to-from)
-	return len(overlay.Committed) == 0 && mergeCount == k.fs.mergeCounts.count(n.ino), err
+	overlay, err := c.fs.overlayOf(ctx, n, viewIndex, st, from, to-from)
+	return len(overlay.Committed) == 0 && mergeCount == c.fs.mergeCounts.count(n.ino), err
 }

@@ -23,7 +23,7 @@ import (
 type node struct {
 	ino       meta.Ino
 	flushLock chan struct{} // a lock that orders the file's flushes and truncations; see lockFlush
-	refs      int           // number of handles, requests and flushes that use the node; guarded by openFileTable.mu
+	pins      int           // number of handles, requests and flushes that use the node; guarded by openFileTable.mu
 
 	rescueOnly bool // it belongs to a rescue, and neither openFileTable, the ledger nor the counters of FS know it
 
@@ -38,21 +38,21 @@ type node struct {
 	lastRetryAt time.Time   // when FS.Run last repeated a failed flush; only its goroutine uses this
 	nameless    atomic.Bool // it was seen without a name while the log had all locks of this mount
 
-	mu               sync.Mutex
-	file             writeback.File // uncommitted writes; lock with FS.lockNode to change them
-	writeAttribution locking.DirtyWriteAttribution
-	authors          program.Kind // of the uncommitted changes
-	mappers          program.Kind // of the handles that could ever map it for writing
-	countedUsage     bufferUsage
+	mu           sync.Mutex
+	file         writeback.File // uncommitted writes; lock with FS.lockNode to change them
+	writeStamp   locking.WriteStamp
+	authors      program.Kind // of the uncommitted changes
+	mappers      program.Kind // of the handles that could ever map it for writing
+	countedUsage bufferUsage
 	// signalled when a flush ends, begins to wait, or gets the answer to its op
 	flushProgress    clock.ChangeBroadcaster
 	journalRefs      []journalRecordRef           // the file's journal records that are still needed, in order
 	lastRead         meta.Time                    // when uncommitted bytes were last read
 	writers          int                          // handles open for writing
-	readWriteRaces   *refill.ReadWriteRaceTracker // nil without writers
-	mmapHoles        mmapDirtyHoles
+	refills          *refill.ReadWriteRaceTracker // nil without writers
+	mappable         mappableState
 	extentsPerWindow map[int64]int
-	pushState        fileCachePreloadState
+	pushes           filePushes
 	createdInode     *meta.Inode    // the new inode, if this mount created the file; nil after the last close
 	ledgerRecord     *ledger.Record // nil until the file is written
 	spool            writeSpool
@@ -75,7 +75,7 @@ func (n *node) addHandle(h *openHandle) {
 		n.countWriters(1)
 	}
 	if h.mode.allowsWritableMap() {
-		n.mmapHoles.mappableHandles++
+		n.mappable.handles++
 		n.mappers |= h.writerKind()
 	}
 }
@@ -84,14 +84,14 @@ func (n *node) addHandle(h *openHandle) {
 func (n *node) countWriters(delta int) {
 	n.writers += delta
 	if n.writers == 0 {
-		n.readWriteRaces = nil
-	} else if n.readWriteRaces == nil {
-		n.readWriteRaces = new(refill.ReadWriteRaceTracker)
+		n.refills = nil
+	} else if n.refills == nil {
+		n.refills = new(refill.ReadWriteRaceTracker)
 	}
 }
 
 // bufferUsage has the parts of one file in the counters of FS with these names.
-type bufferUsage struct{ dirtyBytes, stuckBytes, bytesAwaitingSpace int64 }
+type bufferUsage struct{ dirtyBytes, stuckBytes, bytesAwaitingRoom int64 }
 
 func usageOf(file *writeback.File) bufferUsage {
 	u := bufferUsage{dirtyBytes: file.Cost()}
@@ -99,7 +99,7 @@ func usageOf(file *writeback.File) bufferUsage {
 		u.stuckBytes = u.dirtyBytes
 	}
 	if file.WaitsForRoom() {
-		u.bytesAwaitingSpace = u.dirtyBytes
+		u.bytesAwaitingRoom = u.dirtyBytes
 	}
 	return u
 }
@@ -141,7 +141,7 @@ func (f *FS) unlockNode(n *node) {
 	f.dirtyBytes.Add(usage.dirtyBytes - n.countedUsage.dirtyBytes)
 	if usage.stuckBytes > 0 || n.countedUsage.stuckBytes > 0 {
 		f.stuckBytes.Add(usage.stuckBytes - n.countedUsage.stuckBytes)
-		f.bytesAwaitingSpace.Add(usage.bytesAwaitingSpace - n.countedUsage.bytesAwaitingSpace)
+		f.bytesAwaitingRoom.Add(usage.bytesAwaitingRoom - n.countedUsage.bytesAwaitingRoom)
 	}
 	n.countedUsage = usage
 	n.mu.Unlock()

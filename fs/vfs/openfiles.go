@@ -39,7 +39,7 @@ func (t *openFileTable) pin(ino meta.Ino) *node {
 		t.nodes[ino] = n
 		t.nodesMu.Unlock()
 	}
-	n.refs++
+	n.pins++
 	return n
 }
 
@@ -49,7 +49,7 @@ func (t *openFileTable) pinExisting(ino meta.Ino) *node {
 	defer t.mu.Unlock()
 	n := t.nodes[ino]
 	if n != nil {
-		n.refs++
+		n.pins++
 	}
 	return n
 }
@@ -77,8 +77,8 @@ func (t *openFileTable) withNode(ino meta.Ino, fn func(*node)) {
 func (t *openFileTable) unpin(n *node) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	n.refs--
-	if n.refs > 0 {
+	n.pins--
+	if n.pins > 0 {
 		return
 	}
 
@@ -102,7 +102,7 @@ func (t *openFileTable) forgetIfUnused(n *node) bool {
 	defer t.mu.Unlock()
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	unused := n.refs == 1 && n.file.Idle()
+	unused := n.pins == 1 && n.file.Idle()
 	if unused {
 		n.file.EndDelegation()
 	}
@@ -115,7 +115,7 @@ func (t *openFileTable) pinAll() []*node {
 	defer t.mu.Unlock()
 	out := make([]*node, 0, len(t.nodes))
 	for _, n := range t.nodes {
-		n.refs++
+		n.pins++
 		out = append(out, n)
 	}
 	return out

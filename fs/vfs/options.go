@@ -34,7 +34,7 @@ type Options struct {
 	// Proposer changes the metadata without waiting for the release.
 	Proposer Proposer
 	// Carrier lets small synced writes travel in the log.
-	Carrier InlineLogWriter
+	Carrier LogCarrier
 	// Applied returns the log index of the newest state.
 	Applied func() uint64
 	// Barrier returns when the newest state has all ops that any mount has seen applied.
@@ -83,7 +83,7 @@ type Options struct {
 	// Delegations are this mount's delegated directories. nil: only new files are delegated, until their close.
 	Delegations Delegations
 	// Labels knows the files of lost delegations. nil: late bytes of removed files are dropped.
-	Labels LastKnownNameLookup
+	Labels FileLabels
 	// Journal has the bytes of closed files that are not flushed yet. nil: every close flushes.
 	Journal *journal.Journal
 	// Ledger records the handles for the next daemon, and has those of the last one. nil: they end with this FS.

@@ -8,11 +8,11 @@ import (
 	"dfs/fs/trash/origin"
 )
 
-// CallerThreadIDContext is the context of a call whose thread is known.
-type CallerThreadIDContext interface{ Thread() uint32 }
+// ThreadContext is the context of a call whose thread is known.
+type ThreadContext interface{ Thread() uint32 }
 
 func threadOf(ctx context.Context) uint32 {
-	if r, ok := ctx.(CallerThreadIDContext); ok {
+	if r, ok := ctx.(ThreadContext); ok {
 		return r.Thread()
 	}
 	return 0

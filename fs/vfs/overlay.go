@@ -14,13 +14,13 @@ import (
 // commit in a delegated directory takes effect before it has a log index. So the counters in FS.mergeCounts count these
 // moves. A reader notes the count before it opens its view, and starts again if the count has changed afterwards.
 
-// overlayMergeGenerations counts how often an overlay was merged into the state. Many files share a counter.
-type overlayMergeGenerations [64]atomic.Uint64
+// overlayMergeCounts counts how often an overlay was merged into the state. Many files share a counter.
+type overlayMergeCounts [64]atomic.Uint64
 
 // count returns the count for ino.
-func (h *overlayMergeGenerations) count(ino meta.Ino) uint64 { return h[ino%meta.Ino(len(h))].Load() }
+func (c *overlayMergeCounts) count(ino meta.Ino) uint64 { return c[ino%meta.Ino(len(c))].Load() }
 
-func (h *overlayMergeGenerations) increment(ino meta.Ino) { h[ino%meta.Ino(len(h))].Add(1) }
+func (c *overlayMergeCounts) increment(ino meta.Ino) { c[ino%meta.Ino(len(c))].Add(1) }
 
 // applyOverlay overwrites p, which holds the file's bytes from the offset off on, with this mount's changes in overlay.
 func (f *FS) applyOverlay(ctx context.Context, ino meta.Ino, overlay writeback.ReadOverlay, off int64, p []byte) error {

@@ -37,8 +37,8 @@ type fileStretch struct {
 	index int64
 }
 
-// kernelCachePreloader has the state of all pushes.
-type kernelCachePreloader struct {
+// cachePusher has the state of all pushes.
+type cachePusher struct {
 	fs         *FS
 	readCounts *hotspot.Counter[fileStretch]
 
@@ -48,29 +48,29 @@ type kernelCachePreloader struct {
 }
 
 // takeBuffer returns a buffer for a push, or nil if there are too many pushes.
-func (k *kernelCachePreloader) takeBuffer() []byte {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if k.activePushes == pushesMax {
+func (c *cachePusher) takeBuffer() []byte {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.activePushes == pushesMax {
 		return nil
 	}
-	k.activePushes++
-	if n := len(k.freeBuffers); n > 0 {
-		b := k.freeBuffers[n-1]
-		k.freeBuffers = k.freeBuffers[:n-1]
+	c.activePushes++
+	if n := len(c.freeBuffers); n > 0 {
+		b := c.freeBuffers[n-1]
+		c.freeBuffers = c.freeBuffers[:n-1]
 		return b
 	}
 	return make([]byte, pushBytes)
 }
 
 // putBuffer returns a buffer. Free buffers are kept only while other pushes are in progress.
-func (k *kernelCachePreloader) putBuffer(b []byte) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.freeBuffers = append(k.freeBuffers, b)
-	k.activePushes--
-	if k.activePushes == 0 {
-		k.freeBuffers = nil
+func (c *cachePusher) putBuffer(b []byte) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.freeBuffers = append(c.freeBuffers, b)
+	c.activePushes--
+	if c.activePushes == 0 {
+		c.freeBuffers = nil
 	}
 }
 
@@ -80,39 +80,39 @@ func (f *FS) isSmallRead(n int) bool { return n < readahead.SmallReadBytes || n 
 
 // noteRandomRead counts a small read that is not sequential. After pushReadThreshold such reads, their stretch is
 // pushed.
-func (k *kernelCachePreloader) noteRandomRead(h *openHandle, off int64, size int) {
-	if k.fs.opts.Pusher == nil || h.mode.Uncached || !k.fs.isSmallRead(size) || h.sequences.IsSequential() {
+func (c *cachePusher) noteRandomRead(h *openHandle, off int64, size int) {
+	if c.fs.opts.Pusher == nil || h.mode.Uncached || !c.fs.isSmallRead(size) || h.sequences.IsSequential() {
 		return
 	}
 
 	s := fileStretch{h.node.ino, off / pushBytes}
-	if k.readCounts.CountRead(s) {
-		k.fs.tasks.start(func() { k.push(s) })
+	if c.readCounts.CountRead(s) {
+		c.fs.background.start(func() { c.push(s) })
 	}
 }
 
 // push puts the whole pages of a stretch into the kernel's cache, unless there are too many pushes or programs here may
 // write the file.
-func (k *kernelCachePreloader) push(s fileStretch) {
-	buf := k.takeBuffer()
+func (c *cachePusher) push(s fileStretch) {
+	buf := c.takeBuffer()
 	if buf == nil {
 		return
 	}
-	defer k.putBuffer(buf)
-	k.pushWith(s.ino, func(ctx context.Context, n *node) (int64, []byte, error) {
+	defer c.putBuffer(buf)
+	c.pushWith(s.ino, func(ctx context.Context, n *node) (int64, []byte, error) {
 		h := newFileHandle(n, OpenMode{Read: true, NoAtime: true})
 		h.sequences.Suppress()
-		got, err := k.fs.readMapped(ctx, h, s.index*pushBytes, buf, nil)
-		return s.index * pushBytes, buf[:got-got%k.fs.opts.PageBytes], err
+		got, err := c.fs.readFromMap(ctx, h, s.index*pushBytes, buf, nil)
+		return s.index * pushBytes, buf[:got-got%c.fs.opts.PageBytes], err
 	})
 }
 
 // pushWith pushes the whole pages that read returns, unless programs here may write the file.
-func (k *kernelCachePreloader) pushWith(
+func (c *cachePusher) pushWith(
 	ino meta.Ino, read func(context.Context, *node) (off int64, p []byte, err error),
 ) {
-	n := k.fs.files.pin(ino) // keep the node even if the file is closed, so that a new writer finds this push
-	defer k.fs.files.unpin(n)
+	n := c.fs.files.pin(ino) // keep the node even if the file is closed, so that a new writer finds this push
+	defer c.fs.files.unpin(n)
 
 	pushCtx, ok := n.beginPush(true)
 	if !ok {
@@ -122,7 +122,7 @@ func (k *kernelCachePreloader) pushWith(
 
 	ctx, cancel := progress.WithIdleTimeout(pushCtx, pushTimeout)
 	defer cancel()
-	err := k.fs.opts.Pusher.Push(ino, func() (int64, []byte, error) {
+	err := c.fs.opts.Pusher.Push(ino, func() (int64, []byte, error) {
 		off, p, err := read(ctx, n)
 		if err == nil && len(p) == 0 { // an empty push would set the size
 			err = io.EOF
@@ -130,7 +130,7 @@ func (k *kernelCachePreloader) pushWith(
 		return off, p, err
 	})
 	if err != nil {
-		k.fs.opts.Log.Debug("cannot push pages into the kernel's cache", "ino", ino, "err", err)
+		c.fs.opts.Log.Debug("cannot push pages into the kernel's cache", "ino", ino, "err", err)
 	}
 }
 
@@ -170,8 +170,8 @@ func (f *FS) pushSize(ctx context.Context, n *node) error {
 	})
 }
 
-// fileCachePreloadState has the pushes of one file. Guarded by node.mu.
-type fileCachePreloadState struct {
+// filePushes has the pushes of one file. Guarded by node.mu.
+type filePushes struct {
 	activePushes int
 	done         chan struct{}      // closed when no push is in progress
 	ctx          context.Context    // ends when somebody waits for done
@@ -184,7 +184,7 @@ type fileCachePreloadState struct {
 func (n *node) beginPush(pages bool) (pushCtx context.Context, ok bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	p := &n.pushState
+	p := &n.pushes
 	if p.blockers > 0 || (pages && (n.writers > 0 || n.file.Unflushed())) {
 		return nil, false
 	}
@@ -200,7 +200,7 @@ func (n *node) beginPush(pages bool) (pushCtx context.Context, ok bool) {
 func (n *node) endPush() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	p := &n.pushState
+	p := &n.pushes
 	p.activePushes--
 	if p.activePushes == 0 {
 		p.stop()
@@ -214,14 +214,14 @@ func (n *node) blockPushes(ctx context.Context) (unblock func(), err error) {
 	unblock = func() {
 		n.mu.Lock()
 		defer n.mu.Unlock()
-		n.pushState.blockers--
+		n.pushes.blockers--
 	}
 
 	n.mu.Lock()
-	n.pushState.blockers++
-	active := n.pushState.activePushes
-	done := n.pushState.done
-	stop := n.pushState.stop
+	n.pushes.blockers++
+	active := n.pushes.activePushes
+	done := n.pushes.done
+	stop := n.pushes.stop
 	n.mu.Unlock()
 	if active == 0 {
 		return unblock, nil

@@ -42,7 +42,7 @@ type quotaAccount struct {
 	totalCharged int64
 	newBytes     int64 // since the last settling began
 
-	unlinkedFiles map[meta.Ino]*unlinkedFileQuotaState
+	namelessFiles map[meta.Ino]*namelessFile
 }
 
 // fileCharge is the account of one file.
@@ -58,7 +58,7 @@ func newQuotaAccount(f *FS) quotaAccount {
 		settleLock:    make(chan struct{}, 1),
 		chargeByFile:  map[meta.Ino]*fileCharge{},
 		chargeByDir:   map[meta.Ino]int64{},
-		unlinkedFiles: map[meta.Ino]*unlinkedFileQuotaState{},
+		namelessFiles: map[meta.Ino]*namelessFile{},
 	}
 }
 
@@ -118,7 +118,7 @@ func (a *quotaAccount) endWrite(ino meta.Ino, bytes int64) {
 }
 
 func (a *quotaAccount) settleLater() {
-	a.fs.tasks.run(func() {
+	a.fs.background.run(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), logWaitMax)
 		defer cancel()
 		_ = a.settle(ctx, nil) // after an error the charges stay, and a later write settles them

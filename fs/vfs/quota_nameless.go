@@ -11,10 +11,10 @@ import (
 	"dfs/net/fault"
 )
 
-// unlinkedFileQuotaState describes an open file without a name that this mount has written to, below a quota. Its
+// namelessFile describes an open file without a name that this mount has written to, below a quota. Its
 // writes are charged like all others. Before the charges are lowered, the log is asked to count the file. So a
 // short-lived one costs no op.
-type unlinkedFileQuotaState struct {
+type namelessFile struct {
 	exemptBlocks   uint64 // see meta.OpenUnlinkedFile
 	countRequested bool   // the log may count it
 	countedByLog   bool   // it does, as long as the following session lasts
@@ -26,7 +26,7 @@ type unlinkedFileQuotaState struct {
 // noteNameless remembers a file without a name before its first write. It adds the bytes that the log has refused to
 // count to the quotas.
 func (a *quotaAccount) noteNameless(st meta.Inode, quotas []meta.Quota) (err error) {
-	file := &unlinkedFileQuotaState{}
+	file := &namelessFile{}
 	for retry := st.Parent == 0; retry && err == nil; { // it had a name
 		merges := a.fs.mergeCounts.count(st.Ino)
 		err = a.fs.withNewest(func(v meta.View) error {
@@ -41,8 +41,8 @@ func (a *quotaAccount) noteNameless(st meta.Inode, quotas []meta.Quota) (err err
 
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if known := a.unlinkedFiles[st.Ino]; known == nil && err == nil {
-		a.unlinkedFiles[st.Ino] = file
+	if known := a.namelessFiles[st.Ino]; known == nil && err == nil {
+		a.namelessFiles[st.Ino] = file
 	} else if known != nil && known.countRefused {
 		for i := range quotas {
 			quotas[i].Bytes += int64(st.Blocks-min(st.Blocks, known.exemptBlocks)) * blockstore.Size
@@ -55,14 +55,14 @@ func (a *quotaAccount) noteNameless(st meta.Inode, quotas []meta.Quota) (err err
 func (a *quotaAccount) forgetNameless(ino meta.Ino) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	delete(a.unlinkedFiles, ino)
+	delete(a.namelessFiles, ino)
 }
 
 // namelessUpdate returns what the log must learn. With recount, that includes the counted files that were written
 // since: the mount that had asked first may have closed them.
 func (a *quotaAccount) namelessUpdate(recount bool) (op meta.ChargeUnlinkedFilesToQuota) {
 	a.mu.Lock()
-	files := slices.Collect(maps.Keys(a.unlinkedFiles))
+	files := slices.Collect(maps.Keys(a.namelessFiles))
 	a.mu.Unlock()
 	if len(files) == 0 {
 		return op
@@ -75,12 +75,12 @@ func (a *quotaAccount) namelessUpdate(recount bool) (op meta.ChargeUnlinkedFiles
 	defer a.mu.Unlock()
 	for _, ino := range files {
 		_, isOpen := slices.BinarySearch(open, ino)
-		switch file := a.unlinkedFiles[ino]; {
+		switch file := a.namelessFiles[ino]; {
 		case file == nil:
 		case !isOpen && file.countRequested:
 			op.Closed = append(op.Closed, ino)
 		case !isOpen:
-			delete(a.unlinkedFiles, ino)
+			delete(a.namelessFiles, ino)
 		case !file.countedByLog || file.session != a.fs.session.Load() || (recount && a.chargeByFile[ino] != nil):
 			op.Open = append(op.Open, meta.OpenUnlinkedFile{Ino: ino, Exempt: file.exemptBlocks})
 			file.countRequested = true
@@ -108,14 +108,14 @@ func (a *quotaAccount) countNameless(ctx context.Context, update meta.ChargeUnli
 
 		a.mu.Lock()
 		for _, opened := range op.Open {
-			if file := a.unlinkedFiles[opened.Ino]; file != nil {
+			if file := a.namelessFiles[opened.Ino]; file != nil {
 				file.countedByLog = true
 				file.session = session
 				file.countRefused = refused
 			}
 		}
 		for _, ino := range op.Closed {
-			delete(a.unlinkedFiles, ino)
+			delete(a.namelessFiles, ino)
 		}
 		a.mu.Unlock()
 		a.unloggedChanges.Add(1)

@@ -27,7 +27,7 @@ func (f *FS) newReadAheadCache(maxBytes int64) *readahead.Cache {
 		Blocks:   f.blocks,
 		Self:     f.opts.Self,
 		MaxBytes: maxBytes,
-		Start:    f.tasks.start,
+		Start:    f.background.start,
 	})
 }
 
@@ -56,7 +56,7 @@ func (f *FS) ReadLending(ctx context.Context, id Handle, off int64, p []byte, lo
 		return 0, nil
 	}
 
-	if done, err := f.readDirty(ctx, n, off, p); done || err != nil {
+	if done, err := f.readBuffered(ctx, n, off, p); done || err != nil {
 		if err == nil && !h.mode.NoAtime {
 			f.atimes.noteBufferRead(n)
 		}
@@ -64,13 +64,13 @@ func (f *FS) ReadLending(ctx context.Context, id Handle, off int64, p []byte, lo
 	}
 
 	f.pusher.noteRandomRead(h, off, len(p))
-	return f.readMapped(ctx, h, off, p, loan)
+	return f.readFromMap(ctx, h, off, p, loan)
 }
 
-// readDirty fills p from the buffer, if one unflushed run of bytes covers all of p. Appended bytes are committed first,
+// readBuffered fills p from the buffer, if one unflushed run of bytes covers all of p. Appended bytes are committed first,
 // because only the commit determines their offset. If that commit fails, reads show them at the current end of the
 // file.
-func (f *FS) readDirty(ctx context.Context, n *node, off int64, p []byte) (done bool, err error) {
+func (f *FS) readBuffered(ctx context.Context, n *node, off int64, p []byte) (done bool, err error) {
 	n.mu.Lock()
 	for err == nil && n.file.Appending() {
 		n.mu.Unlock()
@@ -83,10 +83,10 @@ func (f *FS) readDirty(ctx context.Context, n *node, off int64, p []byte) (done 
 	return n.file.Read(off, p), nil
 }
 
-// readMapped fills p from the committed map and this mount's overlay, and returns the number of bytes. If an extent is
-// missing, a newer change may have replaced it, so readMapped reads the map again. If its peers do not answer, a change
+// readFromMap fills p from the committed map and this mount's overlay, and returns the number of bytes. If an extent is
+// missing, a newer change may have replaced it, so readFromMap reads the map again. If its peers do not answer, a change
 // that this mount does not show yet may have added a replica, or a bad one may have been healed meanwhile.
-func (f *FS) readMapped(ctx context.Context, h *openHandle, off int64, p []byte, loan *readahead.Loan) (int, error) {
+func (f *FS) readFromMap(ctx context.Context, h *openHandle, off int64, p []byte, loan *readahead.Loan) (int, error) {
 	n := h.node
 	sequence, aheadBytes := h.sequences.NoteRead(off, len(p))
 	var lastMap extent.Map

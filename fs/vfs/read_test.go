@@ -12,8 +12,8 @@ import (
 func TestReadAheadServesReadsUntilTheLastClose(t *testing.T) {
 	const unit, played = 128 << 10, 1 << 20
 	fs, handle := newReadingFS(&batchPeers{})
-	fs.tasks.begin()
-	defer fs.tasks.end()
+	fs.background.begin()
+	defer fs.background.end()
 	m := extent.Map{
 		{Span: blockstore.Span{Extent: blockstore.ID{1}, Count: played / blockstore.Size}},
 		{Off: played, Span: blockstore.Span{Extent: blockstore.ID{2}, Count: played / blockstore.Size}},

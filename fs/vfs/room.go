@@ -81,16 +81,16 @@ func (f *FS) claimRoom(ctx context.Context, h *openHandle, off, size int64) (cla
 		return 0, nil
 	}
 
-	loanCtx := ctx
+	overdraftCtx := ctx
 	save := h.save.Load()
 	if save != nil {
 		// Stores lend only after their other room, on which accepted bytes may count.
 		f.flushOthers(ctx, func(o *node) bool { return f.saves.get(o.ino) == nil })
-		loanCtx = blockstore.WithOverdraft(ctx, save.overdraftBytes(end))
+		overdraftCtx = blockstore.WithOverdraft(ctx, save.overdraftBytes(end))
 	}
-	fits := func() bool { return hasRoom(loanCtx) || f.trashMakesRoom(loanCtx, layout, f.claimedBytes()) }
+	fits := func() bool { return hasRoom(overdraftCtx) || f.trashMakesRoom(overdraftCtx, layout, f.claimedBytes()) }
 	if refused || !f.roomClaims.grantIf(need, fits) {
-		if err := f.awaitRoom(loanCtx, n, layout, need); err != nil {
+		if err := f.awaitRoom(overdraftCtx, n, layout, need); err != nil {
 			return 0, err
 		}
 	}
@@ -193,12 +193,12 @@ func (f *FS) stillLacksRoom(n *node) bool {
 	return refused && f.opts.WithoutTrash(f.layoutOf(n.ino)).Writable < bytes
 }
 
-type spaceProbeContextKey struct{}
+type probeKey struct{}
 
 // IsProbe reports whether a call of BlockPool.Write repeats one that has found the drive full, with little hope. It
 // must not wait for room, because a recall, a snapshot or a stop may be waiting for it.
-func IsProbe(ctx context.Context) bool { return ctx.Value(spaceProbeContextKey{}) != nil }
+func IsProbe(ctx context.Context) bool { return ctx.Value(probeKey{}) != nil }
 
 func withProbe(ctx context.Context) context.Context {
-	return context.WithValue(ctx, spaceProbeContextKey{}, true)
+	return context.WithValue(ctx, probeKey{}, true)
 }

@@ -11,30 +11,30 @@ import (
 
 const (
 	// files that are read one after the other are in a row if they are no further apart in some order
-	sequenceGapMax   = 16
+	rowGapMax        = 16
 	prefetchFilesMax = 32 // this number of files after the last one may be fetched
 )
 
-// dirReadPredictor follows the reads of one directory's files, and predicts the next ones. Files are numbered by their
+// siblingPredictor follows the reads of one directory's files, and predicts the next ones. Files are numbered by their
 // inodes.
-type dirReadPredictor struct {
+type siblingPredictor struct {
 	dir      meta.Ino
 	inUse    bool     // a read works with the fields below; guarded by siblingPrefetcher.mu
 	lastRead meta.Ino // the file that was read last
 	reads    int
 
 	inos         []meta.Ino // ascending; nil until listDir has run
-	statuses     []siblingPrefetchStatus
+	statuses     []siblingStatus
 	orders       [4]fileOrder
 	currentOrder int // which of them the reader seems to follow
 }
 
-type siblingPrefetchStatus uint8
+type siblingStatus uint8
 
 const (
-	siblingUntouched  siblingPrefetchStatus = iota
-	siblingConsidered                       // it was fetched ahead, or need not be
-	siblingRead                             // a program has read it
+	siblingUntouched  siblingStatus = iota
+	siblingConsidered               // it was fetched ahead, or need not be
+	siblingRead                     // a program has read it
 )
 
 // fileOrder has the numbers of a row's files in one order, and the position of each file in that list.
@@ -56,11 +56,11 @@ func collationRune(c rune) rune {
 }
 
 // listDir reads the directory.
-func (r *dirReadPredictor) listDir(v meta.View) error {
+func (p *siblingPredictor) listDir(v meta.View) error {
 	const page = 256
 	var files []fileSortKeys
 	for after, more := meta.DirCursor(0), true; more; {
-		entries, err := v.ListBare(r.dir, after, page)
+		entries, err := v.ListBare(p.dir, after, page)
 		if err != nil {
 			return err
 		}
@@ -73,13 +73,13 @@ func (r *dirReadPredictor) listDir(v meta.View) error {
 		more = len(entries) == page
 	}
 	slices.SortFunc(files, func(a, b fileSortKeys) int { return cmp.Compare(a.ino, b.ino) })
-	r.inos = make([]meta.Ino, len(files))
-	r.statuses = make([]siblingPrefetchStatus, len(files))
+	p.inos = make([]meta.Ino, len(files))
+	p.statuses = make([]siblingStatus, len(files))
 	for i := range files {
-		r.inos[i] = files[i].ino
+		p.inos[i] = files[i].ino
 	}
 
-	r.orders = [...]fileOrder{
+	p.orders = [...]fileOrder{
 		orderBy(len(files), func(i int32) meta.DirCursor { return files[i].cursor }), // tar, find, grep -r
 		orderBy(len(files), func(i int32) meta.Ino { return files[i].ino }),          // cp -r
 		orderBy(len(files), func(i int32) string { return files[i].name }),           // rsync, git
@@ -102,43 +102,43 @@ func orderBy[K cmp.Ordered](n int, key func(file int32) K) fileOrder {
 
 // predictNext records that ino was read after the file previous, which is 0 for the first one. It returns the files
 // that will probably follow.
-func (r *dirReadPredictor) predictNext(previous, ino meta.Ino) []int32 {
-	to, listed := slices.BinarySearch(r.inos, ino)
+func (p *siblingPredictor) predictNext(previous, ino meta.Ino) []int32 {
+	to, listed := slices.BinarySearch(p.inos, ino)
 	if !listed { // the directory has changed
-		r.inos = nil
-		r.reads = 0
+		p.inos = nil
+		p.reads = 0
 		return nil
 	}
 
-	if r.statuses[to] == siblingRead { // the directory is read once more
-		clear(r.statuses)
+	if p.statuses[to] == siblingRead { // the directory is read once more
+		clear(p.statuses)
 	}
-	r.statuses[to] = siblingRead
-	if from, listed := slices.BinarySearch(r.inos, previous); listed {
-		r.statuses[from] = siblingRead
-		if !r.chooseOrder(from, to) {
+	p.statuses[to] = siblingRead
+	if from, listed := slices.BinarySearch(p.inos, previous); listed {
+		p.statuses[from] = siblingRead
+		if !p.chooseOrder(from, to) {
 			return nil
 		}
 	}
 
-	o := r.orders[r.currentOrder]
+	o := p.orders[p.currentOrder]
 	rest := o.files[o.positions[to]+1:]
 	return rest[:min(len(rest), prefetchFilesMax)]
 }
 
 // chooseOrder finds the order in which one file follows another most closely, and reports whether they are in a row.
-func (r *dirReadPredictor) chooseOrder(from, to int) bool {
+func (p *siblingPredictor) chooseOrder(from, to int) bool {
 	// huge if backwards
-	gap := func(k int) uint32 { return uint32(r.orders[k].positions[to] - r.orders[k].positions[from]) }
-	best := r.currentOrder
-	for k := range r.orders {
+	gap := func(k int) uint32 { return uint32(p.orders[k].positions[to] - p.orders[k].positions[from]) }
+	best := p.currentOrder
+	for k := range p.orders {
 		if gap(k) < gap(best) {
 			best = k
 		}
 	}
-	if gap(best) > sequenceGapMax {
+	if gap(best) > rowGapMax {
 		return false
 	}
-	r.currentOrder = best
+	p.currentOrder = best
 	return true
 }

@@ -21,7 +21,7 @@ const backgroundWaitMax = 2 * time.Second
 // long, retries failed flushes, and gives up delegations in batches. When ctx ends, it flushes everything once more. It
 // returns when its last goroutine has ended.
 func (f *FS) Run(ctx context.Context) error {
-	f.tasks.begin()
+	f.background.begin()
 	f.checkSpace()
 
 	endsTicker := clock.NewAlignedTicker(ctx, delegationEndsInterval)
@@ -34,7 +34,7 @@ func (f *FS) Run(ctx context.Context) error {
 		case <-endsTicker.C:
 			hasEnds := f.delegationEnds.hasQueued()
 			if hasEnds { // an idle mount starts no goroutines
-				f.tasks.run(f.sendDelegationEnds)
+				f.background.run(f.sendDelegationEnds)
 			}
 			endsTicker.SetIdle(!hasEnds && !f.delayedFlushes.hasQueued())
 			f.delayedFlushes.flushDue()
@@ -44,15 +44,15 @@ func (f *FS) Run(ctx context.Context) error {
 			f.quotaAccount.checkNameless()
 			f.locks.Tick()
 			if f.saves.isDue(f.opts.Now(), f.nearlyFull.anyPeer.Load()) {
-				f.tasks.run(f.endSaves)
+				f.background.run(f.endSaves)
 			}
 			if f.atimes.nonEmpty.Load() {
-				f.tasks.run(f.atimes.send)
+				f.background.run(f.atimes.send)
 			}
 		case <-ctx.Done():
 			cancelTimer := time.AfterFunc(f.opts.Stretch(backgroundWaitMax), f.cancelBackground)
 			f.flushAtStop(context.WithoutCancel(ctx))
-			f.tasks.end()
+			f.background.end()
 			f.endSaves()
 			cancelTimer.Stop()
 			f.recordLossesAtStop()
@@ -65,7 +65,7 @@ func (f *FS) Run(ctx context.Context) error {
 func (f *FS) flushAtStop(ctx context.Context) {
 	ctx = blockstore.WithOverdraft(ctx, placement.WholeAllowance)
 	f.FlushAll(ctx)
-	if f.bytesAwaitingSpace.Load() > 0 { // flushes that were already running have not borrowed
+	if f.bytesAwaitingRoom.Load() > 0 { // flushes that were already running have not borrowed
 		f.FlushAll(ctx)
 	}
 }

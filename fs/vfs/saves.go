@@ -31,9 +31,9 @@ type inPlaceSave struct {
 	refusalReported atomic.Bool  // the log knows of a refusal, or of stuck bytes
 }
 
-// noteWrite notes the result of a write through h in its save, if it has one. The log learns of a refusal before the
+// noteSaveWrite notes the result of a write through h in its save, if it has one. The log learns of a refusal before the
 // program does, which may then empty the trash, or keep the file open for days.
-func (f *FS) noteWrite(ctx context.Context, h *openHandle, err error) {
+func (f *FS) noteSaveWrite(ctx context.Context, h *openHandle, err error) {
 	s := h.save.Load()
 	if s == nil {
 		return
@@ -48,7 +48,7 @@ func (f *FS) noteWrite(ctx context.Context, h *openHandle, err error) {
 		return // a program repeats an interrupted write
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, queueTimeout)
+	ctx, cancel := context.WithTimeout(ctx, queuedOpsTimeout)
 	defer cancel()
 	_ = f.reportRefusal(ctx, h.node.ino, s) // endSaves repeats it
 }
@@ -94,8 +94,8 @@ func (s *inPlaceSave) overdraftBytes(end int64) int64 {
 	return s.oldSize.Load()
 }
 
-// mayBorrow reports whether a flush may store bytes up to end in the allowance. s may be nil.
-func (s *inPlaceSave) mayBorrow(end int64) bool {
+// mayOverdraw reports whether a flush may store bytes up to end in the allowance. s may be nil.
+func (s *inPlaceSave) mayOverdraw(end int64) bool {
 	return s != nil && (s.oldSizeCovers(end) || end <= roundToDiskBlocks(s.admittedEnd.Load()))
 }
 
@@ -122,8 +122,8 @@ func (h *openHandle) joinSave(s *inPlaceSave) {
 	}
 }
 
-// inProgressRewriteTable has the newest save of each file, until the log knows its end.
-type inProgressRewriteTable struct {
+// saveTable has the newest save of each file, until the log knows its end.
+type saveTable struct {
 	mayHaveInherited atomic.Bool // the log may have saves of the last daemon
 	endRunning       atomic.Bool // endSaves is running
 
@@ -132,13 +132,13 @@ type inProgressRewriteTable struct {
 	lastDueAt time.Time // when isDue was last true
 }
 
-func (t *inProgressRewriteTable) get(ino meta.Ino) *inPlaceSave {
+func (t *saveTable) get(ino meta.Ino) *inPlaceSave {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.files[ino]
 }
 
-func (t *inProgressRewriteTable) snapshot() map[meta.Ino]*inPlaceSave {
+func (t *saveTable) snapshot() map[meta.Ino]*inPlaceSave {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return maps.Clone(t.files)
@@ -148,7 +148,7 @@ func (t *inProgressRewriteTable) snapshot() map[meta.Ino]*inPlaceSave {
 const endSavesInterval = 5 * time.Second
 
 // isDue reports whether endSaves shall run now.
-func (t *inProgressRewriteTable) isDue(now time.Time, nearlyFull bool) bool {
+func (t *saveTable) isDue(now time.Time, nearlyFull bool) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	pending := len(t.files) > 0 || t.mayHaveInherited.Load()
@@ -159,14 +159,14 @@ func (t *inProgressRewriteTable) isDue(now time.Time, nearlyFull bool) bool {
 	return true
 }
 
-func (t *inProgressRewriteTable) set(ino meta.Ino, s *inPlaceSave) {
+func (t *saveTable) set(ino meta.Ino, s *inPlaceSave) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.files[ino] = s
 }
 
 // replace sets the save of a file if it is still old, and reports whether it did. nil stands for none.
-func (t *inProgressRewriteTable) replace(ino meta.Ino, old, s *inPlaceSave) bool {
+func (t *saveTable) replace(ino meta.Ino, old, s *inPlaceSave) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.files[ino] != old {
@@ -183,9 +183,9 @@ func (t *inProgressRewriteTable) replace(ino meta.Ino, old, s *inPlaceSave) bool
 // beginSave prepares a truncation of n to size 0, and returns further bits for its mask. h may be nil. The caller holds
 // node.flushLock, and has raised node.truncatesInFlight.
 func (f *FS) beginSave(ctx context.Context, n *node, h *openHandle) (mask uint32, err error) {
-	mayBorrow := f.delegations != nil // a visit would end before its report
+	mayOverdraw := f.delegations != nil // a visit would end before its report
 	if h != nil && h.locks.Wrote.Load() {
-		if !mayBorrow {
+		if !mayOverdraw {
 			return 0, nil
 		}
 		return 0, f.beginRepeatedSave(ctx, n, h)
@@ -196,7 +196,7 @@ func (f *FS) beginSave(ctx context.Context, n *node, h *openHandle) (mask uint32
 		f.flushLastSave(ctx, n)
 	}
 
-	if !mayBorrow {
+	if !mayOverdraw {
 		return mask, nil
 	}
 

@@ -89,13 +89,13 @@ func (f *FS) seekWithoutHoles(ctx context.Context, ino meta.Ino, off int64, hole
 	return off, nil
 }
 
-// mapStep is the number of extents that are read from a file's map at a time.
-const mapStep = 4096
+// mapPartExtents is the number of extents that are read from a file's map at a time.
+const mapPartExtents = 4096
 
 // mapFrom returns a part of a file's map that begins at off, and the offset up to which it is complete, at most size.
 // Repeated calls from there on read every extent once, so the number of calls does not depend on the file's size.
 func mapFrom(v meta.View, ino meta.Ino, off, size int64) (m extent.Map, end int64, err error) {
-	if m, err = v.ExtentsFrom(ino, off, mapStep); len(m) < mapStep {
+	if m, err = v.ExtentsFrom(ino, off, mapPartExtents); len(m) < mapPartExtents {
 		return m, size, err
 	}
 	return m, min(size, m[len(m)-1].End()), nil

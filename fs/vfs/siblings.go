@@ -30,8 +30,8 @@ const (
 	initialCredit = 128 << 10 // with more credit, the first read in a directory counts as a row
 	creditMax     = 1 << 20
 
-	predictorsMax = 8       // directories that are followed
-	entriesMax    = 100_000 // larger directories are not listed
+	predictorsMax    = 8       // directories that are followed
+	listedEntriesMax = 100_000 // larger directories are not listed
 	// others are listed after one read per this number of entries, which limits the wasted work
 	entriesPerRead = 512
 )
@@ -43,7 +43,7 @@ type siblingPrefetcher struct {
 	largeReadsInFlight atomic.Int32 // reads of larger files from other peers; no fetch begins meanwhile
 
 	mu           sync.Mutex
-	predictors   []*dirReadPredictor // the most recently used one is last
+	predictors   []*siblingPredictor // the most recently used one is last
 	initialOrder int                 // with which a new predictor begins
 	credit       int64
 	idleTimer    *time.Timer // nil before the first read, and after reset
@@ -97,7 +97,7 @@ func (s *siblingPrefetcher) prefetchAfter(v meta.View, st *meta.Inode, fetched b
 
 	if predictor.inos == nil {
 		d, err := v.Stat(dir)
-		if err != nil || d.Size > min(entriesMax, int64(predictor.reads)*entriesPerRead) {
+		if err != nil || d.Size > min(listedEntriesMax, int64(predictor.reads)*entriesPerRead) {
 			return err
 		}
 		if err := predictor.listDir(v); err != nil {
@@ -152,7 +152,7 @@ func (s *siblingPrefetcher) addCredit(n int64) int64 {
 
 // takePredictor returns the predictor of a directory, or nil if another read has it. prefetchPaidOff says that recent
 // fetches were used.
-func (s *siblingPrefetcher) takePredictor(dir meta.Ino) (r *dirReadPredictor, prefetchPaidOff bool) {
+func (s *siblingPrefetcher) takePredictor(dir meta.Ino) (p *siblingPredictor, prefetchPaidOff bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.idleTimer == nil {
@@ -160,24 +160,24 @@ func (s *siblingPrefetcher) takePredictor(dir meta.Ino) (r *dirReadPredictor, pr
 		s.idleTimer = time.AfterFunc(siblingIdleTimeout, s.reset)
 	}
 	s.idleTimer.Reset(siblingIdleTimeout)
-	if i := slices.IndexFunc(s.predictors, func(r *dirReadPredictor) bool { return r.dir == dir }); i < 0 {
-		r = &dirReadPredictor{dir: dir, currentOrder: s.initialOrder}
+	if i := slices.IndexFunc(s.predictors, func(p *siblingPredictor) bool { return p.dir == dir }); i < 0 {
+		p = &siblingPredictor{dir: dir, currentOrder: s.initialOrder}
 		s.predictors = slices.Delete(s.predictors, 0, max(0, len(s.predictors)+1-predictorsMax))
-	} else if r = s.predictors[i]; r.inUse {
+	} else if p = s.predictors[i]; p.inUse {
 		return nil, false
 	} else {
 		s.predictors = slices.Delete(s.predictors, i, i+1)
 	}
-	r.inUse = true
-	s.predictors = append(s.predictors, r)
-	return r, s.credit > initialCredit
+	p.inUse = true
+	s.predictors = append(s.predictors, p)
+	return p, s.credit > initialCredit
 }
 
-func (s *siblingPrefetcher) returnPredictor(r *dirReadPredictor) {
+func (s *siblingPrefetcher) returnPredictor(p *siblingPredictor) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	r.inUse = false
-	s.initialOrder = r.currentOrder
+	p.inUse = false
+	s.initialOrder = p.currentOrder
 }
 
 // reset frees all memory.

@@ -58,12 +58,12 @@ func (f *FS) shownSpace(ctx context.Context, ino meta.Ino) placement.DriveSpace 
 	return f.opts.ShownSpace(ctx, f.layoutOf(ino))
 }
 
-// pendingUnlinkCounts counts the files that this mount has removed. In a delegated directory, the log learns of that
+// unlinkCounts counts the files that this mount has removed. In a delegated directory, the log learns of that
 // later.
-type pendingUnlinkCounts struct{ total, awaited atomic.Uint64 }
+type unlinkCounts struct{ total, awaited atomic.Uint64 }
 
-// queueTimeout limits awaitQueuedOps, because df must also answer without the other peers.
-const queueTimeout = 5 * time.Second
+// queuedOpsTimeout limits awaitQueuedOps, because df must also answer without the other peers.
+const queuedOpsTimeout = 5 * time.Second
 
 // awaitQueuedOps waits until the state has this mount's removals, so that their room counts. On a nearly full drive its
 // last commits matter too.
@@ -74,7 +74,7 @@ func (f *FS) awaitQueuedOps(ctx context.Context) {
 		return
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, queueTimeout)
+	ctx, cancel := context.WithTimeout(ctx, queuedOpsTimeout)
 	defer cancel()
 	_ = f.delegations.WaitLogged(ctx) // refused ops are reported to their files
 	f.unlinks.awaited.Store(total)
@@ -90,8 +90,8 @@ func (f *FS) layoutOf(ino meta.Ino) (layout placement.Layout) {
 	return layout
 }
 
-// nearlyFullLayoutCache remembers the layouts under which the drive is nearly full. checkSpace renews it.
-type nearlyFullLayoutCache struct {
+// nearlyFullCache remembers the layouts under which the drive is nearly full. checkSpace renews it.
+type nearlyFullCache struct {
 	anyPeer atomic.Bool // some peer is nearly full; otherwise no layout is
 	layouts sync.Map    // placement.Layout to bool
 }
@@ -131,7 +131,7 @@ func (f *FS) storePayload(
 	ctx context.Context, n *node, action writeback.PlacePayloads, data []byte, owner blockstore.ExtentOwner,
 ) ([]extent.Extent, error) {
 	layout := action.Layout
-	if f.saves.get(n.ino).mayBorrow(extent.Floor(owner.Off) + int64(len(data))) {
+	if f.saves.get(n.ino).mayOverdraw(extent.Floor(owner.Off) + int64(len(data))) {
 		ctx = blockstore.WithOverdraft(ctx, placement.WholeAllowance)
 	}
 

@@ -11,42 +11,42 @@ import (
 	"dfs/net/fault"
 )
 
-// powerCutJournalBytes has the bytes of a file that a power cut has left in the journal, or in extents that only the
+// powerCutRescue has the bytes of a file that a power cut has left in the journal, or in extents that only the
 // journal names.
-type powerCutJournalBytes struct {
+type powerCutRescue struct {
 	rescueCopy
 	original meta.LastKnownFileAttrs
 }
 
-// newPowerCutJournalBytes leaves out the records that the file st has committed.
-func newPowerCutJournalBytes(
+// newPowerCutRescue leaves out the records that the file st has committed.
+func newPowerCutRescue(
 	st meta.Inode, original meta.LastKnownFileAttrs, changes []writeback.JournaledChange,
-) powerCutJournalBytes {
-	s := powerCutJournalBytes{original: original}
+) powerCutRescue {
+	r := powerCutRescue{original: original}
 	for _, c := range changes {
 		switch op := c.Op.(type) {
 		case meta.Commit:
-			s.size = max(s.size, op.End)
-			s.mtime = max(s.mtime, op.Time)
+			r.size = max(r.size, op.End)
+			r.mtime = max(r.mtime, op.Time)
 			for _, e := range op.Extents {
-				s.pieces = append(s.pieces, rescuedPiece{off: e.Off, end: min(e.End(), s.size), extent: e})
+				r.pieces = append(r.pieces, rescuedPiece{off: e.Off, end: min(e.End(), r.size), extent: e})
 			}
 		case meta.SetAttr:
-			s.size = op.Size
-			for i := range s.pieces {
-				s.pieces[i].end = min(s.pieces[i].end, s.size)
+			r.size = op.Size
+			for i := range r.pieces {
+				r.pieces[i].end = min(r.pieces[i].end, r.size)
 			}
 		default:
 			_, number, _ := writeback.ReadNumbers(c.Record)
-			if r, err := writeback.ReadChanges(c.Record); err == nil && !writeback.IsRecordCompleted(st, number) {
-				s.original.Set(r.Attrs())
-				s.size = max(s.size, r.Commit(st).End)
-				s.add(r)
+			if writes, err := writeback.ReadChanges(c.Record); err == nil && !writeback.IsRecordCompleted(st, number) {
+				r.original.Set(writes.Attrs())
+				r.size = max(r.size, writes.Commit(st).End)
+				r.add(writes)
 			}
 		}
 	}
-	s.pieces = slices.DeleteFunc(s.pieces, func(p rescuedPiece) bool { return p.end <= p.off })
-	return s
+	r.pieces = slices.DeleteFunc(r.pieces, func(p rescuedPiece) bool { return p.end <= p.off })
+	return r
 }
 
 // Rescue copies changes of ino from an unsealed journal into the lost+found directory of their owner, and never touches
@@ -63,21 +63,21 @@ func (f *FS) Rescue(
 		return 0, false, err
 	}
 
-	s := newPowerCutJournalBytes(st, original, changes)
-	s.ino = ino
-	if len(s.pieces) == 0 {
+	r := newPowerCutRescue(st, original, changes)
+	r.ino = ino
+	if len(r.pieces) == 0 {
 		return 0, false, nil
 	}
 
-	if st.Size >= s.size {
-		if has, err := f.containsBytes(ctx, ino, &s.rescuedBytes); err != nil || (has && !s.anyLost()) {
+	if st.Size >= r.size {
+		if has, err := f.containsBytes(ctx, ino, &r.rescuedBytes); err != nil || (has && !r.anyLost()) {
 			return 0, false, err
 		}
 	}
 
-	if err := f.rescueInLostFound(ctx, &s.rescueCopy, s.original); err != nil {
+	if err := f.rescueInLostFound(ctx, &r.rescueCopy, r.original); err != nil {
 		return 0, false, err
 	}
-	err = cmp.Or(f.proposer.Released(ctx, s.namedIndex), f.secureNames(ctx, s.copyIno))
-	return s.copyIno, s.completeUpTo() < max(s.size, s.original.Size), err
+	err = cmp.Or(f.proposer.Released(ctx, r.namedIndex), f.secureNames(ctx, r.copyIno))
+	return r.copyIno, r.completeUpTo() < max(r.size, r.original.Size), err
 }

@@ -58,12 +58,12 @@ func (n *node) waitsForRoom() bool {
 
 // bufferedBytes returns the bytes that count against Options.DirtyBytes.
 func (f *FS) bufferedBytes() int64 {
-	return f.dirtyBytes.Load() - min(f.bytesAwaitingSpace.Load(), stuckBytesFactor*f.opts.DirtyBytes)
+	return f.dirtyBytes.Load() - min(f.bytesAwaitingRoom.Load(), stuckBytesFactor*f.opts.DirtyBytes)
 }
 
 // canBufferMoreStuck reports whether n waits for room, and the memory for such bytes can take more.
 func (f *FS) canBufferMoreStuck(n *node) bool {
-	return n.waitsForRoom() && f.bytesAwaitingSpace.Load() < stuckBytesFactor*f.opts.DirtyBytes
+	return n.waitsForRoom() && f.bytesAwaitingRoom.Load() < stuckBytesFactor*f.opts.DirtyBytes
 }
 
 // worthRetrying reports whether Run should repeat the failed flush of n now. A flush that fits only in part would take
@@ -145,7 +145,7 @@ func (f *FS) dropIfClosed(n *node) bool {
 	defer f.unlockNode(n)
 
 	// Any further pin is a handle or a request that may still need the bytes.
-	if n.refs > 1 || !n.file.Discard() {
+	if n.pins > 1 || !n.file.Discard() {
 		return false
 	}
 	f.delayedFlushes.backlog.resize(n, 0) // these bytes say nothing about the link

@@ -36,7 +36,7 @@
 //     Such delayed flushes of many files share their requests to the peers (flushbatch.go).
 //
 // FS has the calls of the mount. Parts with a state of their own have their own types: openFileTable (nodes and
-// handles), quotaAccount, pendingAtimes, delayedFlushes and kernelCachePreloader. File locks are in
+// handles), quotaAccount, pendingAtimes, delayedFlushes and cachePusher. File locks are in
 // package locking, which changes buffers and handles only through locks_data.go.
 //
 // The tree shows the lock order, outer first; package locking adds its own mutexes to it. Each lock not named mu is a
@@ -49,9 +49,9 @@
 //	      openFileTable.mu  tables of nodes and handles
 //	        node.mu         one file's state
 //	          the mu of delegate.Manager, under which it calls FS.InUse
-//	          readahead.Cache.mu, delegationEndQueue.mu, kernelCachePreloader.mu, siblingPrefetcher.mu
-//	            the mu of pendingAtimes, delayedFlushThrottle, saveBursts, quotaAccount, readahead.Loan,
-//	            inProgressRewriteTable, taskGroup, loss; the mutex openFileTable.nodesMu
+//	          readahead.Cache.mu, delegationEndQueue.mu, cachePusher.mu, siblingPrefetcher.mu
+//	            the mu of pendingAtimes, flushBacklog, saveBursts, quotaAccount, readahead.Loan,
+//	            saveTable, backgroundGroup, loss; the mutex openFileTable.nodesMu
 package vfs
 
 import (
@@ -218,33 +218,33 @@ type FS struct {
 	coherence   Coherence
 	opts        Options
 
-	session            atomic.Uint64
-	sessions           sync.Map     // has the present session and all earlier ones as keys
-	dirtyBytes         atomic.Int64 // memory that the buffers of all files use, in bytes
-	stuckBytes         atomic.Int64 // the part of it that the drive refuses (stuck.go)
-	bytesAwaitingSpace atomic.Int64 // the part of that which waits for room
-	pendingCopies      sync.Map     // has the conflict copies of copyFromMemory as keys
-	spooling           atomic.Bool  // set by Resume: small writes are copied into the ledger
-	lastReadErrorLog   atomic.Int64 // when a failed read was last logged
-	tasks              taskGroup
+	session           atomic.Uint64
+	sessions          sync.Map     // has the present session and all earlier ones as keys
+	dirtyBytes        atomic.Int64 // memory that the buffers of all files use, in bytes
+	stuckBytes        atomic.Int64 // the part of it that the drive refuses (stuck.go)
+	bytesAwaitingRoom atomic.Int64 // the part of that which waits for room
+	pendingCopies     sync.Map     // has the conflict copies of copyFromMemory as keys
+	spooling          atomic.Bool  // set by Resume: small writes are copied into the ledger
+	lastReadErrorLog  atomic.Int64 // when a failed read was last logged
+	background        backgroundGroup
 	// of access times, ends of delegations and conflict copies; see backgroundWaitMax
 	backgroundCtx    context.Context
 	cancelBackground context.CancelFunc
 	readAhead        *readahead.Cache
 	siblings         siblingPrefetcher
-	pusher           kernelCachePreloader
+	pusher           cachePusher
 	delegationEnds   delegationEndQueue
 	delayedFlushes   delayedFlushes
 	saveBursts       saveBursts
-	saves            inProgressRewriteTable
-	nearlyFull       nearlyFullLayoutCache
+	saves            saveTable
+	nearlyFull       nearlyFullCache
 	roomClaims       roomClaims
-	unlinks          pendingUnlinkCounts
+	unlinks          unlinkCounts
 	removalsInFlight atomic.Int32 // running calls that may still reach noteRemovedHere
 	quotaAccount     quotaAccount
 	lastRecordNumber atomic.Uint64 // number of the newest journal record
-	mergeCounts      overlayMergeGenerations
-	writesSeen       writesSeenLogRange
+	mergeCounts      overlayMergeCounts
+	writesSeen       logRange
 	locks            *locking.Manager
 	atimes           pendingAtimes
 	removalTracker   *origin.RemovalTracker

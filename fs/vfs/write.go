@@ -68,7 +68,7 @@ func (f *FS) WriteMapped(ctx context.Context, id Handle, off int64, p []byte, ki
 // Refills returns the record to which Linux's reads and writes of a file must be reported. It is nil if no program here
 // can write to the file.
 func (f *FS) Refills(ino meta.Ino) (record *refill.ReadWriteRaceTracker) {
-	f.files.withNode(ino, func(n *node) { record = n.readWriteRaces })
+	f.files.withNode(ino, func(n *node) { record = n.refills })
 	return record
 }
 
@@ -80,7 +80,7 @@ func (f *FS) writeHandle(
 		return 0, err
 	}
 	written, err := f.checkAndWrite(ctx, id, h, off, p, killPriv, mapped)
-	f.noteWrite(ctx, h, err)
+	f.noteSaveWrite(ctx, h, err)
 	return written, err
 }
 
@@ -225,7 +225,7 @@ func (f *FS) modifyFile(ctx context.Context, h *openHandle, fn func(writeback.Ev
 			kind |= n.mappers
 		}
 		f.noteAuthors(n, kind)
-		f.locks.Stamp(&n.writeAttribution, author, n.file.Idle())
+		f.locks.Stamp(&n.writeStamp, author, n.file.Idle())
 		done := fn(event)
 		if f.leaseLosses.Load() > 0 {
 			n.file.MarkLate()

@@ -38,7 +38,7 @@ type processContext struct {
 	id uint32
 }
 
-var _ vfs.CallerThreadIDContext = processContext{}
+var _ vfs.ThreadContext = processContext{}
 
 func (p processContext) Thread() uint32 { return p.id }
 

@@ -397,7 +397,7 @@ func (a poolAdapter) Sync(ctx context.Context, locations []placement.ExtentLocat
 	return a.SyncLocations(ctx, locations)
 }
 
-// Seal implements vfs.InlineLogWriter. Every second size is stored at the peers first, so that the cuts meet both ways.
+// Seal implements vfs.LogCarrier. Every second size is stored at the peers first, so that the cuts meet both ways.
 func (a poolAdapter) Seal(
 	data []byte, owner blockstore.ExtentOwner, layout placement.Layout,
 ) (*blockstore.Extent, extent.Extent) {

@@ -2,7 +2,7 @@ package fuse
 
 import "dfs/fs/vfs"
 
-var _ vfs.CallerThreadIDContext = (*requestCtx)(nil)
+var _ vfs.ThreadContext = (*requestCtx)(nil)
 
-// Thread implements vfs.CallerThreadIDContext.
+// Thread implements vfs.ThreadContext.
 func (c *requestCtx) Thread() uint32 { return c.thread }

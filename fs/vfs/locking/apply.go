@@ -20,23 +20,23 @@ func (m *Manager) ApplyCreate(ctx context.Context, exclusive bool, op meta.Op) (
 	if !m.fences.inUse.Load() || m.mount.Thread(ctx) == 0 {
 		return m.mount.Apply(ctx, op)
 	}
-	edit := editOf(op)
-	edit.createsExclusively = edit.createsExclusively || exclusive
-	return m.applyAndAwaitRelease(ctx, op, edit)
+	change := changeOf(op)
+	change.createsExclusively = change.createsExclusively || exclusive
+	return m.applyAndAwaitRelease(ctx, op, change)
 }
 
 // ApplyLocked is like Apply, for an op that changes bytes which may be locked through the given handles. Some handles
 // may be nil. The log applies the op only in the session that has the locks. Otherwise a mount whose session has ended
 // could overwrite the bytes of the lock's next holder. It returns fault.Ended if the locks are lost.
 func (m *Manager) ApplyLocked(ctx context.Context, op meta.Op, handles ...*OpenFile) (meta.Result, error) {
-	return m.applyAndAwaitRelease(ctx, op, editOf(op), handles...)
+	return m.applyAndAwaitRelease(ctx, op, changeOf(op), handles...)
 }
 
 // applyAndAwaitRelease is ApplyLocked with a description of op for the fences.
 func (m *Manager) applyAndAwaitRelease(
-	ctx context.Context, op meta.Op, edit fenceCheckedChange, handles ...*OpenFile,
+	ctx context.Context, op meta.Op, change fencedChange, handles ...*OpenFile,
 ) (meta.Result, error) {
-	res, err := m.applyEdit(ctx, op, edit, handles)
+	res, err := m.applyChecked(ctx, op, change, handles)
 	if err == nil || res.Index != 0 { // a refusal may reveal an unreleased change
 		err = cmp.Or(m.mount.Released(ctx, res.Index), err)
 	}
@@ -45,11 +45,11 @@ func (m *Manager) applyAndAwaitRelease(
 
 // ApplyLockedUnreleased is ApplyLocked without the wait for the release. The caller may wait with Released.
 func (m *Manager) ApplyLockedUnreleased(ctx context.Context, op meta.Op, handles ...*OpenFile) (meta.Result, error) {
-	return m.applyEdit(ctx, op, editOf(op), handles)
+	return m.applyChecked(ctx, op, changeOf(op), handles)
 }
 
-func (m *Manager) applyEdit(
-	ctx context.Context, op meta.Op, edit fenceCheckedChange, handles []*OpenFile,
+func (m *Manager) applyChecked(
+	ctx context.Context, op meta.Op, change fencedChange, handles []*OpenFile,
 ) (res meta.Result, err error) {
 	fences := &m.fences
 	for range 2 { // if the op is refused because its session has ended, the next one is open
@@ -63,7 +63,7 @@ func (m *Manager) applyEdit(
 				return meta.Result{}, RevokedError(h.Ino)
 			}
 		}
-		permits, refusal := fences.check(ctx, m.mount.Thread(ctx), edit)
+		permits, refusal := fences.check(ctx, m.mount.Thread(ctx), change)
 		if refusal != nil {
 			return meta.Result{}, refusal
 		}
@@ -72,7 +72,7 @@ func (m *Manager) applyEdit(
 		beforeOp := fences.now()
 		if res, err = m.mount.ApplyUnder(ctx, session, op); err == nil {
 			fences.confirm(beforeOp)
-			fences.recordEdit(permits, edit, createdBy(op, res))
+			fences.recordChange(permits, change, createdBy(op, res))
 		}
 		if !errors.Is(err, fault.Conflict) {
 			break

@@ -15,12 +15,12 @@ import (
 
 // CheckOpen returns nil if the caller may open a file for writing.
 func (m *Manager) CheckOpen(ctx context.Context, ino meta.Ino) error {
-	return m.fences.admit(ctx, fenceCheckedChange{ino: ino, onlyOpens: true})
+	return m.fences.admit(ctx, fencedChange{ino: ino, onlyOpens: true})
 }
 
 // CheckChange returns nil if the caller may change an inode.
 func (m *Manager) CheckChange(ctx context.Context, ino meta.Ino) error {
-	return m.fences.admit(ctx, fenceCheckedChange{ino: ino})
+	return m.fences.admit(ctx, fencedChange{ino: ino})
 }
 
 // SkipsTruncation reports whether a covered caller opens the empty file of the lost lock. Scripts do that with O_TRUNC
@@ -36,7 +36,7 @@ func (m *Manager) CheckWrite(ctx context.Context, h *OpenFile) error {
 	if m.fences.inUse.Load() && h.writerPID.Load() == 0 {
 		h.writerPID.Store(processOf(m.mount.Thread(ctx)))
 	}
-	return m.fences.admit(ctx, fenceCheckedChange{ino: h.Ino})
+	return m.fences.admit(ctx, fencedChange{ino: h.Ino})
 }
 
 // CheckMappedWrite is CheckChange for mapped pages. The kernel names no thread for them, so they count as the opener's.
@@ -45,7 +45,7 @@ func (m *Manager) CheckMappedWrite(ctx context.Context, id Handle) error {
 	if err != nil || h.Ino == 0 {
 		return err
 	}
-	return m.fences.admitFor(ctx, cmp.Or(h.writerPID.Load(), h.Opener), fenceCheckedChange{ino: h.Ino})
+	return m.fences.admitFor(ctx, cmp.Or(h.writerPID.Load(), h.Opener), fencedChange{ino: h.Ino})
 }
 
 // CheckRead returns nil if a read through h may return the bytes of st.
@@ -85,7 +85,7 @@ func (m *Manager) CheckAck(ctx context.Context, h *OpenFile) error {
 		return RevokedError(h.Ino)
 	}
 
-	return m.fences.admit(ctx, fenceCheckedChange{ino: h.Ino, onlyAcknowledges: true})
+	return m.fences.admit(ctx, fencedChange{ino: h.Ino, onlyAcknowledges: true})
 }
 
 // RevokedError returns the error of a call through a handle that has lost locks or written bytes.

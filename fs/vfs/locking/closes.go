@@ -28,10 +28,10 @@ func (m *Manager) DrainCloses(ctx context.Context, ino meta.Ino) {
 }
 
 // pendingUnlocksOf returns the done channels of a file's pendingUnlocks.
-func (lr *lockRegistry) pendingUnlocksOf(ino meta.Ino) (signals []chan struct{}) {
-	lr.mu.Lock()
-	defer lr.mu.Unlock()
-	for h, u := range lr.unlocksInFlight {
+func (reg *lockRegistry) pendingUnlocksOf(ino meta.Ino) (signals []chan struct{}) {
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	for h, u := range reg.unlocksInFlight {
 		if h.ino == ino {
 			signals = append(signals, u.done)
 		}

@@ -62,7 +62,7 @@ func (m *Manager) lockOffline(req *lockRequest) error {
 	writers := m.mount.Writers()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if req.sessionNumber != m.sessionCount {
+	if req.epoch != m.epoch {
 		return errRetryLock
 	}
 
@@ -75,11 +75,11 @@ func (m *Manager) lockOffline(req *lockRequest) error {
 }
 
 // forgetIfAllQueued forgets an owner if all its locks have an unlock in the queue. Its bytes must be flushed.
-func (lr *lockRegistry) forgetIfAllQueued(ino meta.Ino, owner ownerKey) {
-	lr.mu.Lock()
-	defer lr.mu.Unlock()
-	if holder := lr.ownersByFile[ino][owner]; holder != nil && holder.table.Empty() {
+func (reg *lockRegistry) forgetIfAllQueued(ino meta.Ino, owner ownerKey) {
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	if holder := reg.ownersByFile[ino][owner]; holder != nil && holder.table.Empty() {
 		holder.holdsLocks = false
-		lr.forgetIfIdle(ino, owner)
+		reg.forgetIfIdle(ino, owner)
 	}
 }

@@ -11,9 +11,9 @@ import (
 	"dfs/net/fault"
 )
 
-// lockedFileParents knows the directories of the files on which programs of this mount hold exclusive locks. It looks
+// lockedDirSet knows the directories of the files on which programs of this mount hold exclusive locks. It looks
 // them up only when it is asked, so a lock costs no read of the state.
-type lockedFileParents struct {
+type lockedDirSet struct {
 	nonEmpty atomic.Bool // dirsByFile is not empty
 
 	mu             sync.Mutex // taken last
@@ -23,8 +23,8 @@ type lockedFileParents struct {
 	lastMark       uint64
 }
 
-func newLockedFileParents() lockedFileParents {
-	return lockedFileParents{
+func newLockedDirSet() lockedDirSet {
+	return lockedDirSet{
 		dirsByFile:     map[meta.Ino][]meta.Ino{},
 		fileCountByDir: map[meta.Ino]int{},
 		staleFiles:     map[meta.Ino]uint64{},
@@ -93,71 +93,71 @@ func (m *Manager) dirsOf(ino meta.Ino) (dirs []meta.Ino, err error) {
 }
 
 // setLocked records whether a file has an exclusive lock.
-func (p *lockedFileParents) setLocked(ino meta.Ino, locked bool) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if _, wasLocked := p.dirsByFile[ino]; wasLocked == locked {
+func (d *lockedDirSet) setLocked(ino meta.Ino, locked bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if _, wasLocked := d.dirsByFile[ino]; wasLocked == locked {
 		return
 	}
 
-	p.replaceDirsLocked(ino, nil)
+	d.replaceDirsLocked(ino, nil)
 	if locked {
-		p.markStaleLocked(ino)
+		d.markStaleLocked(ino)
 	} else {
-		delete(p.dirsByFile, ino)
-		delete(p.staleFiles, ino)
+		delete(d.dirsByFile, ino)
+		delete(d.staleFiles, ino)
 	}
-	p.nonEmpty.Store(len(p.dirsByFile) > 0)
+	d.nonEmpty.Store(len(d.dirsByFile) > 0)
 }
 
 // markRenamed marks the files whose names c may have changed.
-func (p *lockedFileParents) markRenamed(c meta.Change) {
-	if !p.nonEmpty.Load() || len(c.Names) == 0 {
+func (d *lockedDirSet) markRenamed(c meta.Change) {
+	if !d.nonEmpty.Load() || len(c.Names) == 0 {
 		return
 	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
+	d.mu.Lock()
+	defer d.mu.Unlock()
 	for _, ino := range c.Attrs {
-		if _, locked := p.dirsByFile[ino]; locked {
-			p.markStaleLocked(ino)
+		if _, locked := d.dirsByFile[ino]; locked {
+			d.markStaleLocked(ino)
 		}
 	}
 }
 
 // markAllStale marks all files.
-func (p *lockedFileParents) markAllStale() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for ino := range p.dirsByFile {
-		p.markStaleLocked(ino)
+func (d *lockedDirSet) markAllStale() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for ino := range d.dirsByFile {
+		d.markStaleLocked(ino)
 	}
 }
 
-func (p *lockedFileParents) markStaleLocked(ino meta.Ino) {
-	p.lastMark++
-	p.staleFiles[ino] = p.lastMark
+func (d *lockedDirSet) markStaleLocked(ino meta.Ino) {
+	d.lastMark++
+	d.staleFiles[ino] = d.lastMark
 }
 
 // storeDirs stores the directories of a file, unless it was marked again or unlocked meanwhile.
-func (p *lockedFileParents) storeDirs(ino meta.Ino, mark uint64, dirs []meta.Ino) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.staleFiles[ino] == mark {
-		delete(p.staleFiles, ino)
-		p.replaceDirsLocked(ino, dirs)
+func (d *lockedDirSet) storeDirs(ino meta.Ino, mark uint64, dirs []meta.Ino) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.staleFiles[ino] == mark {
+		delete(d.staleFiles, ino)
+		d.replaceDirsLocked(ino, dirs)
 	}
 }
 
-func (p *lockedFileParents) replaceDirsLocked(ino meta.Ino, dirs []meta.Ino) {
-	for _, dir := range p.dirsByFile[ino] {
-		p.fileCountByDir[dir]--
-		if p.fileCountByDir[dir] == 0 {
-			delete(p.fileCountByDir, dir)
+func (d *lockedDirSet) replaceDirsLocked(ino meta.Ino, dirs []meta.Ino) {
+	for _, dir := range d.dirsByFile[ino] {
+		d.fileCountByDir[dir]--
+		if d.fileCountByDir[dir] == 0 {
+			delete(d.fileCountByDir, dir)
 		}
 	}
-	p.dirsByFile[ino] = dirs
+	d.dirsByFile[ino] = dirs
 	for _, dir := range dirs {
-		p.fileCountByDir[dir]++
+		d.fileCountByDir[dir]++
 	}
 }
 

@@ -53,9 +53,9 @@ type lostLockFence struct {
 	reportOnce     sync.Once   // the first refusal
 	reported       atomic.Bool // by ReportFenced
 	record         *ledger.Record
-	facts          map[fenceLedgerFactKey]fenceLedgerFact // nil when the fence has ended
-	coverCache     map[uint32]uint32                      // see fenceSet.coveringProcess
-	cacheClearedAt time.Time                              // when coverCache was last emptied
+	facts          map[factKey]fenceFact // nil when the fence has ended
+	coverCache     map[uint32]uint32     // see fenceSet.coveringProcess
+	cacheClearedAt time.Time             // when coverCache was last emptied
 }
 
 // Kinds of facts, which are the flags of ledger.FenceNote.
@@ -67,12 +67,12 @@ const (
 	factRelocked                                // a descendant that has taken the lock anew; the value is that time
 )
 
-type fenceLedgerFactKey struct {
+type factKey struct {
 	kind ledger.RecordFlags
 	id   uint64
 }
 
-type fenceLedgerFact struct {
+type fenceFact struct {
 	value  uint64
 	record *ledger.Record
 }
@@ -132,7 +132,7 @@ func (set *fenceSet) addFences(ino meta.Ino, owner *ownerState, index uint64) (n
 	defer set.mu.Unlock()
 	for id := range owner.handles {
 		candidate, found := set.candidates[id]
-		if !found || slices.ContainsFunc(set.activeFences, func(x *lostLockFence) bool { return x.handle == id }) {
+		if !found || slices.ContainsFunc(set.activeFences, func(f *lostLockFence) bool { return f.handle == id }) {
 			continue
 		}
 
@@ -182,7 +182,7 @@ func (set *fenceSet) stopWriters(newFences []*lostLockFence) {
 			removed := m.mount.NamelessInLog(h.Ino) || m.firstDirOf(h.Ino) == 0
 			if removed && m.mount.Status(h.Ino).HadName { // nobody would read the bytes
 				m.buffers.FailFile(h.Ino)
-			} else if verdict, err := set.evaluate(f, fenceCheckedChange{ino: h.Ino}); err != nil || verdict.refused {
+			} else if verdict, err := set.evaluate(f, fencedChange{ino: h.Ino}); err != nil || verdict.refused {
 				m.buffers.DivertUnclosed(h.Ino) // the file may be a document that only lies beside the locked one
 			} else {
 				set.noteChanged(f, verdict.unprotectedInos)
@@ -201,7 +201,7 @@ func (m *Manager) Unfence(id Handle) {
 	set.mu.Lock()
 	defer set.mu.Unlock()
 	delete(set.candidates, id)
-	if i := slices.IndexFunc(set.activeFences, func(x *lostLockFence) bool { return x.handle == id }); i >= 0 {
+	if i := slices.IndexFunc(set.activeFences, func(f *lostLockFence) bool { return f.handle == id }); i >= 0 {
 		fence := set.activeFences[i]
 		set.mount.Ledger.Remove(fence.record)
 		for _, fact := range fence.facts {

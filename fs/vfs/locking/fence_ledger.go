@@ -8,32 +8,32 @@ import (
 )
 
 // writeToLedger writes a new fence into the ledger.
-func (x *lostLockFence) writeToLedger(l *ledger.Ledger) {
+func (f *lostLockFence) writeToLedger(l *ledger.Ledger) {
 	note := l.Add(ledger.RecordContent{
 		Kind:  ledger.FenceNote,
 		Flags: factCandidate,
-		ID:    uint64(x.handle),
-		PID:   x.openerPID,
-		Ino:   uint64(x.lockedDir),
-		Count: uint64(x.requestedAt),
+		ID:    uint64(f.handle),
+		PID:   f.openerPID,
+		Ino:   uint64(f.lockedDir),
+		Count: uint64(f.requestedAt),
 	})
-	key := fenceLedgerFactKey{factCandidate, uint64(x.lockedDir)}
-	x.facts = map[fenceLedgerFactKey]fenceLedgerFact{key: {record: note}}
+	key := factKey{factCandidate, uint64(f.lockedDir)}
+	f.facts = map[factKey]fenceFact{key: {record: note}}
 
-	x.record = l.Add(ledger.RecordContent{
+	f.record = l.Add(ledger.RecordContent{
 		Kind:  ledger.Fence,
-		ID:    uint64(x.handle),
-		PID:   x.lockerPID,
-		Ino:   uint64(x.ino),
-		Count: x.lockHeldUntil.index,
-		End:   uint64(x.lockHeldUntil.time),
+		ID:    uint64(f.handle),
+		PID:   f.lockerPID,
+		Ino:   uint64(f.ino),
+		Count: f.lockHeldUntil.index,
+		End:   uint64(f.lockHeldUntil.time),
 	})
 }
 
 func (set *fenceSet) setFact(f *lostLockFence, kind ledger.RecordFlags, id, value uint64) {
 	set.mu.Lock()
 	defer set.mu.Unlock()
-	fact, found := f.facts[fenceLedgerFactKey{kind, id}]
+	fact, found := f.facts[factKey{kind, id}]
 	if !found {
 		if f.facts == nil || len(f.facts) >= factsMax {
 			return
@@ -47,13 +47,13 @@ func (set *fenceSet) setFact(f *lostLockFence, kind ledger.RecordFlags, id, valu
 	}
 
 	fact.record.SetCount(value)
-	f.facts[fenceLedgerFactKey{kind, id}] = fenceLedgerFact{value, fact.record}
+	f.facts[factKey{kind, id}] = fenceFact{value, fact.record}
 }
 
 func (set *fenceSet) lookupFact(f *lostLockFence, kind ledger.RecordFlags, id uint64) (value uint64, found bool) {
 	set.mu.Lock()
 	defer set.mu.Unlock()
-	fact, found := f.facts[fenceLedgerFactKey{kind, id}]
+	fact, found := f.facts[factKey{kind, id}]
 	return fact.value, found
 }
 
@@ -62,7 +62,7 @@ func (set *fenceSet) forgetChanged(f *lostLockFence, inos []meta.Ino) {
 	set.mu.Lock()
 	defer set.mu.Unlock()
 	for _, ino := range inos {
-		key := fenceLedgerFactKey{factChanged, uint64(ino)}
+		key := factKey{factChanged, uint64(ino)}
 		set.mount.Ledger.Remove(f.facts[key].record)
 		delete(f.facts, key)
 	}
@@ -83,7 +83,7 @@ func (set *fenceSet) restoreFromLedger(l *ledger.Ledger) {
 			lockerPID:     e.PID,
 			record:        r,
 			lockHeldUntil: timedLogIndex{e.Count, meta.Time(e.End)},
-			facts:         map[fenceLedgerFactKey]fenceLedgerFact{},
+			facts:         map[factKey]fenceFact{},
 		}
 		set.activeFences = append(set.activeFences, byHandle[e.ID])
 		set.inUse.Store(true)
@@ -95,7 +95,7 @@ func (set *fenceSet) restoreFromLedger(l *ledger.Ledger) {
 			l.Remove(r)
 			continue
 		}
-		f.facts[fenceLedgerFactKey{e.Flags, e.Ino}] = fenceLedgerFact{e.Count, r}
+		f.facts[factKey{e.Flags, e.Ino}] = fenceFact{e.Count, r}
 		if e.Flags == factCandidate {
 			f.fenceCandidate = fenceCandidate{meta.Ino(e.Ino), e.PID, time.Duration(e.Count)}
 		}

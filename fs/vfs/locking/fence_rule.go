@@ -15,8 +15,8 @@ import (
 // directories that others have changed since. Files that a covered process has created exclusively are exempt, and so
 // are their names.
 
-// fenceCheckedChange describes a change that the fences must check.
-type fenceCheckedChange struct {
+// fencedChange describes a change that the fences must check.
+type fencedChange struct {
 	ino                meta.Ino         // it changes this inode, or gives it a name; may be 0
 	names              []meta.NameInDir // it adds, removes or replaces these
 	createsExclusively bool             // it creates a file with O_EXCL, or without a name
@@ -25,42 +25,42 @@ type fenceCheckedChange struct {
 }
 
 // isChange reports whether c itself changes anything.
-func (c fenceCheckedChange) isChange() bool { return !c.onlyOpens && !c.onlyAcknowledges }
+func (c fencedChange) isChange() bool { return !c.onlyOpens && !c.onlyAcknowledges }
 
-func editOf(op meta.Op) fenceCheckedChange {
+func changeOf(op meta.Op) fencedChange {
 	switch op := op.(type) {
 	case meta.Create:
 		if op.Name == meta.Nameless {
-			return fenceCheckedChange{createsExclusively: true}
+			return fencedChange{createsExclusively: true}
 		}
-		return fenceCheckedChange{names: []meta.NameInDir{{Dir: op.Dir, Name: op.Name}}}
+		return fencedChange{names: []meta.NameInDir{{Dir: op.Dir, Name: op.Name}}}
 	case meta.Link:
-		return fenceCheckedChange{ino: op.Ino, names: []meta.NameInDir{{Dir: op.Dir, Name: op.Name}}}
+		return fencedChange{ino: op.Ino, names: []meta.NameInDir{{Dir: op.Dir, Name: op.Name}}}
 	case meta.Unlink:
-		return fenceCheckedChange{names: []meta.NameInDir{{Dir: op.Dir, Name: op.Name}}}
+		return fencedChange{names: []meta.NameInDir{{Dir: op.Dir, Name: op.Name}}}
 	case meta.Rmdir:
-		return fenceCheckedChange{names: []meta.NameInDir{{Dir: op.Dir, Name: op.Name}}}
+		return fencedChange{names: []meta.NameInDir{{Dir: op.Dir, Name: op.Name}}}
 	case meta.Rename:
-		return fenceCheckedChange{names: []meta.NameInDir{
+		return fencedChange{names: []meta.NameInDir{
 			{Dir: op.OldDir, Name: op.OldName},
 			{Dir: op.NewDir, Name: op.NewName},
 		}}
 	case meta.SetAttr:
-		return fenceCheckedChange{ino: op.Ino}
+		return fencedChange{ino: op.Ino}
 	case meta.SetXattr:
-		return fenceCheckedChange{ino: op.Ino}
+		return fencedChange{ino: op.Ino}
 	case meta.RemoveXattr:
-		return fenceCheckedChange{ino: op.Ino}
+		return fencedChange{ino: op.Ino}
 	case meta.PunchHole:
-		return fenceCheckedChange{ino: op.Ino}
+		return fencedChange{ino: op.Ino}
 	case meta.CloneRange:
-		return fenceCheckedChange{ino: op.Dst}
+		return fencedChange{ino: op.Dst}
 	}
-	return fenceCheckedChange{}
+	return fencedChange{}
 }
 
 // inodes returns the existing inodes that c changes, and the directories of its names.
-func (c fenceCheckedChange) inodes(v meta.View) (subjects, dirs []meta.Inode, statErr error) {
+func (c fencedChange) inodes(v meta.View) (subjects, dirs []meta.Inode, statErr error) {
 	existing := func(st meta.Inode, err error) []meta.Inode {
 		if err == nil {
 			return []meta.Inode{st}
@@ -87,7 +87,7 @@ type fenceVerdict struct {
 	unprotectedInos []meta.Ino // the edit's inodes further down that others have not changed
 }
 
-func (set *fenceSet) evaluate(f *lostLockFence, change fenceCheckedChange) (verdict fenceVerdict, err error) {
+func (set *fenceSet) evaluate(f *lostLockFence, change fencedChange) (verdict fenceVerdict, err error) {
 	if change.onlyOpens && change.ino == f.ino { // the program may want to read, or to ask for the lock
 		return verdict, nil
 	}
@@ -172,13 +172,13 @@ func (set *fenceSet) noteChanged(f *lostLockFence, inos []meta.Ino) {
 	}
 }
 
-// fenceExemptInodes has the fences that cover the maker of an edit, each with its fenceVerdict.unprotectedInos.
-type fenceExemptInodes map[*lostLockFence][]meta.Ino
+// fencePermits has the fences that cover the maker of an edit, each with its fenceVerdict.unprotectedInos.
+type fencePermits map[*lostLockFence][]meta.Ino
 
 // check returns fault.Ended if a fence refuses the edit of a thread.
 func (set *fenceSet) check(
-	ctx context.Context, thread uint32, change fenceCheckedChange,
-) (permits fenceExemptInodes, err error) {
+	ctx context.Context, thread uint32, change fencedChange,
+) (permits fencePermits, err error) {
 	for _, f := range set.list() {
 		verdict, err := set.evaluate(f, change)
 		switch {
@@ -196,7 +196,7 @@ func (set *fenceSet) check(
 				return nil, fault.New("vfs", fault.Ended, "the process has lost its lock on inode %d", f.ino)
 			}
 		case permits == nil:
-			permits = fenceExemptInodes{f: verdict.unprotectedInos}
+			permits = fencePermits{f: verdict.unprotectedInos}
 		default:
 			permits[f] = verdict.unprotectedInos
 		}
@@ -213,8 +213,8 @@ func createdBy(op meta.Op, res meta.Result) meta.Ino {
 	return 0
 }
 
-// recordEdit records a permitted edit. created is the inode that it has created, or 0.
-func (set *fenceSet) recordEdit(permits fenceExemptInodes, change fenceCheckedChange, created meta.Ino) {
+// recordChange records a permitted edit. created is the inode that it has created, or 0.
+func (set *fenceSet) recordChange(permits fencePermits, change fencedChange, created meta.Ino) {
 	for f, inos := range permits {
 		if created != 0 && change.createsExclusively {
 			set.setFact(f, factCreated, uint64(created), 0)
@@ -226,11 +226,11 @@ func (set *fenceSet) recordEdit(permits fenceExemptInodes, change fenceCheckedCh
 }
 
 // admit returns nil if the caller may make an edit that needs no op of its own.
-func (set *fenceSet) admit(ctx context.Context, e fenceCheckedChange) error {
-	return set.admitFor(ctx, set.mount.Thread(ctx), e)
+func (set *fenceSet) admit(ctx context.Context, change fencedChange) error {
+	return set.admitFor(ctx, set.mount.Thread(ctx), change)
 }
 
-func (set *fenceSet) admitFor(ctx context.Context, thread uint32, e fenceCheckedChange) error {
+func (set *fenceSet) admitFor(ctx context.Context, thread uint32, change fencedChange) error {
 	if !set.inUse.Load() || thread == 0 {
 		return nil
 	}
@@ -238,9 +238,9 @@ func (set *fenceSet) admitFor(ctx context.Context, thread uint32, e fenceChecked
 		return err
 	}
 
-	permits, err := set.check(ctx, thread, e)
-	if e.isChange() {
-		set.recordEdit(permits, e, 0)
+	permits, err := set.check(ctx, thread, change)
+	if change.isChange() {
+		set.recordChange(permits, change, 0)
 	}
 	return err
 }

@@ -11,8 +11,8 @@ import (
 // locks are reclaimed or lost together. Two files are in one group if they share a directory, or if a holder of a lock
 // and its descendants use both. Groups with a common file are one.
 
-// lockOrWriteUse is one reason why a file is in an attempt: an owner of locks, or a handle that can write.
-type lockOrWriteUse struct {
+// fileUse is one reason why a file is in an attempt: an owner of locks, or a handle that can write.
+type fileUse struct {
 	ino        meta.Ino
 	dirs       []meta.Ino // in which the file was locked
 	threads    []uint32   // that have opened, locked or written it
@@ -72,13 +72,13 @@ func (m *Manager) groupFiles(attempt *reclaimAttempt) (groups [][]meta.FileLocks
 }
 
 // listFileUses lists the reasons for the files of an attempt.
-func (m *Manager) listFileUses(attempt *reclaimAttempt) (uses []lockOrWriteUse) {
+func (m *Manager) listFileUses(attempt *reclaimAttempt) (uses []fileUse) {
 	for id, h := range attempt.writers {
 		_, err := m.mount.OpenFile(id)
 		opener := h.Opener
 		writer := h.writerPID.Load()
 		exited := opener != 0 && processEnded(int(opener)) && (writer == 0 || processEnded(int(writer)))
-		uses = append(uses, lockOrWriteUse{
+		uses = append(uses, fileUse{
 			ino:       h.Ino,
 			threads:   []uint32{opener, writer},
 			usersGone: err != nil || exited,
@@ -86,7 +86,7 @@ func (m *Manager) listFileUses(attempt *reclaimAttempt) (uses []lockOrWriteUse) 
 	}
 
 	for _, owner := range attempt.owners {
-		use := lockOrWriteUse{
+		use := fileUse{
 			ino:        owner.ino,
 			threads:    slices.Clone(owner.lockerPIDs),
 			holdsLocks: true,
@@ -107,7 +107,7 @@ func (m *Manager) listFileUses(attempt *reclaimAttempt) (uses []lockOrWriteUse) 
 
 // joinByProcess joins each file with the holders of locks among its users and their ancestors. It returns false if
 // all users of an open file may be hidden.
-func (s disjointSets) joinByProcess(uses []lockOrWriteUse) bool {
+func (s disjointSets) joinByProcess(uses []fileUse) bool {
 	lineages := map[uint32][]uint32{}
 	holders := map[uint32]bool{}
 	for _, u := range uses {
@@ -139,7 +139,7 @@ func (s disjointSets) joinByProcess(uses []lockOrWriteUse) bool {
 }
 
 // joinByDirectory joins each file with its directories. It returns false if it cannot read them.
-func (m *Manager) joinByDirectory(sets disjointSets, uses []lockOrWriteUse) bool {
+func (m *Manager) joinByDirectory(sets disjointSets, uses []fileUse) bool {
 	for _, u := range uses {
 		dirs, err := m.dirsOf(u.ino)
 		if err != nil {

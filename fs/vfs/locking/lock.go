@@ -216,7 +216,7 @@ func (m *Manager) newRequest(
 
 		req, unlocksDone := m.beginRequest(h.Ino, id, l, offline)
 		if req != nil {
-			req.sessionID = session
+			req.session = session
 			return req, nil
 		}
 		select {
@@ -251,7 +251,7 @@ func (m *Manager) sendRequest(ctx context.Context, req *lockRequest, wait bool, 
 	index := res.Index
 	if res.More {
 		// If this recall fails, the holder of a reservation learns of the request from the log.
-		m.mount.Go(func() { _, _ = m.blockers(m.mount.Chores, req.ino, req.lock) })
+		m.mount.Go(func() { _, _ = m.blockers(m.mount.Background, req.ino, req.lock) })
 		if index, err = m.awaitGrant(ctx, req, interrupt); err != nil {
 			return err
 		}
@@ -269,7 +269,7 @@ func (m *Manager) decideRequest(
 	ctx context.Context, req *lockRequest, wait bool,
 ) (res meta.Result, decidedHere bool, err error) {
 	reservations := &m.reservations
-	key := localGrantKey{req.ino, req.lock.Whole}
+	key := reservationKey{req.ino, req.lock.Whole}
 
 	// A reservation may begin between tryLock and the proposal. The request then goes round again.
 	for {
@@ -298,7 +298,7 @@ func (m *Manager) proposeLock(ctx context.Context, req *lockRequest, wait bool) 
 		})
 	}
 
-	res, err := m.mount.ApplyUnder(ctx, req.sessionID, meta.Lock{Ino: req.ino, Lock: req.lock, Wait: wait, ID: req.id})
+	res, err := m.mount.ApplyUnder(ctx, req.session, meta.Lock{Ino: req.ino, Lock: req.lock, Wait: wait, ID: req.id})
 	if errors.Is(err, fault.Conflict) {
 		return res, errRetryLock
 	}
@@ -413,7 +413,7 @@ func (m *Manager) Applied(changes ...meta.Change) {
 		}
 		for _, ino := range c.Locked {
 			if c.Session != m.mount.Session() {
-				m.reservations.markUsedByOthers(localGrantKey{ino: ino})
+				m.reservations.markUsedByOthers(reservationKey{ino: ino})
 				m.reservations.noteForeignLock(ino, slices.Contains(c.Contested, ino))
 			}
 		}

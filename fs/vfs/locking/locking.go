@@ -34,9 +34,9 @@
 //	    lockRecovery.mu         may be held while the state is read
 //	      openFiles.mu and node.mu of vfs
 //	        lockRegistry.mu
-//	          fenceSet.mu, lockedFileParents.mu, localGrantTable.mu
+//	          fenceSet.mu, lockedDirSet.mu, reservationTable.mu
 //
-// fs/delegate calls Reserved under its own mutex, so nothing may be called under localGrantTable.mu but the clock.
+// fs/delegate calls Reserved under its own mutex, so nothing may be called under reservationTable.mu but the clock.
 package locking
 
 import (
@@ -75,7 +75,7 @@ type Manager struct {
 	mount   MountDependencies
 	buffers BufferControl
 
-	reservations localGrantTable
+	reservations reservationTable
 	fences       fenceSet
 	recovery     lockRecovery
 	closeDrain   atomic.Pointer[func(context.Context, meta.Ino)] // see SetCloseDrain
@@ -89,7 +89,7 @@ func New(mount MountDependencies, buffers BufferControl, opts Options) *Manager 
 
 	m := &Manager{lockRegistry: newLockRegistry(), opts: opts, mount: mount, buffers: buffers}
 	m.ledger = mount.Ledger
-	m.reservations = newLocalGrantTable(m)
+	m.reservations = newReservationTable(m)
 	m.fences = fenceSet{manager: m, mount: &m.mount, candidates: map[Handle]fenceCandidate{}}
 	m.readLedger()
 	return m

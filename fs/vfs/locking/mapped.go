@@ -51,11 +51,11 @@ func (m *Manager) findForeignDBLock(
 
 // isMapInvalid reports whether l is a presence lock on a map that has lost bytes, or whose data files have. Nobody may
 // trust that map until a program has got the exclusive lock, under which it builds the map anew.
-func (lr *lockRegistry) isMapInvalid(ino meta.Ino, l lock.Lock) bool {
+func (reg *lockRegistry) isMapInvalid(ino meta.Ino, l lock.Lock) bool {
 	if !meta.MayBePresenceLock(l) {
 		return false
 	}
-	_, broken := lr.invalidMaps.Load(ino)
+	_, broken := reg.invalidMaps.Load(ino)
 	return broken
 }
 
@@ -139,19 +139,19 @@ func (m *Manager) keepsPresenceLock(ino meta.Ino, owner ownerKey, end uint64) bo
 }
 
 // hasPresenceLock reports whether some program of this mount has a presence lock on a map file.
-func (lr *lockRegistry) hasPresenceLock(ino meta.Ino) bool {
-	return lr.anyOwnerHolds(ino, meta.MayBePresenceLock)
+func (reg *lockRegistry) hasPresenceLock(ino meta.Ino) bool {
+	return reg.anyOwnerHolds(ino, meta.MayBePresenceLock)
 }
 
 // anyOwnerHolds reports whether some program of this mount has a matching lock on a file.
-func (lr *lockRegistry) anyOwnerHolds(ino meta.Ino, match func(lock.Lock) bool) bool {
-	lr.mu.Lock()
-	defer lr.mu.Unlock()
-	return lr.anyOwnerHoldsLocked(ino, match)
+func (reg *lockRegistry) anyOwnerHolds(ino meta.Ino, match func(lock.Lock) bool) bool {
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	return reg.anyOwnerHoldsLocked(ino, match)
 }
 
-func (lr *lockRegistry) anyOwnerHoldsLocked(ino meta.Ino, match func(lock.Lock) bool) bool {
-	for _, owner := range lr.ownersByFile[ino] {
+func (reg *lockRegistry) anyOwnerHoldsLocked(ino meta.Ino, match func(lock.Lock) bool) bool {
+	for _, owner := range reg.ownersByFile[ino] {
 		if slices.ContainsFunc(owner.table.Held, match) {
 			return true
 		}

@@ -41,8 +41,8 @@ type MountDependencies struct {
 	// Process returns that thread's process, or "likely" if there is no thread.
 	Process func(request context.Context, likely uint32) uint32
 
-	Go     func(func())    // runs a function in a goroutine that ends before the mount
-	Chores context.Context // for work that the end of the mount may cut short
+	Go         func(func())    // runs a function in a goroutine that ends before the mount
+	Background context.Context // for work that the end of the mount may cut short
 
 	Now          func() time.Time                  // wall clock
 	Boot         func() time.Duration              // clock of leases
@@ -105,7 +105,7 @@ type WriteBufferStatus struct {
 type DirtyFile struct {
 	Ino   meta.Ino
 	Bytes int64 // in its buffer
-	Stamp DirtyWriteAttribution
+	Stamp WriteStamp
 }
 
 // StateReader reads the newest applied metadata, even if it is not released yet.

@@ -113,9 +113,9 @@ func (r *lockRecovery) liveOrphans() []ledger.RecordContent {
 	return slices.Collect(maps.Values(r.orphans))
 }
 
-// isOrphaned reports whether the locks of x are from an ended mount.
-func (x *ownerState) isOrphaned() bool {
-	for id := range x.handles {
+// isOrphaned reports whether the locks of owner are from an ended mount.
+func (owner *ownerState) isOrphaned() bool {
+	for id := range owner.handles {
 		if id >= firstOrphanHandle {
 			return true
 		}

@@ -27,11 +27,11 @@ type lockRegistry struct {
 	sawForeignDBLock sync.Map                         // has handles as keys; see Manager.checkNoForeignDBLock
 	invalidMaps      sync.Map                         // has inodes as keys; see lockRegistry.isMapInvalid
 	ledger           *ledger.Ledger
-	lockedDirs       lockedFileParents
+	lockedDirs       lockedDirSet
 
 	mu              sync.Mutex
 	lastRequestID   uint64 // number of the newest request
-	sessionCount    uint64 // number of sessions so far
+	epoch           uint64 // number of sessions so far
 	ownersByFile    map[meta.Ino]map[ownerKey]*ownerState
 	dataFiles       map[meta.Ino][]meta.Ino // of the map files among them; see Manager.rememberDataFiles
 	requests        map[uint64]*lockRequest
@@ -64,11 +64,11 @@ type ownerState struct {
 }
 
 // recordGrant records a granted lock.
-func (x *ownerState) recordGrant(l lock.Lock) {
+func (owner *ownerState) recordGrant(l lock.Lock) {
 	l.Owner.Session = 0
-	x.table.TryLock(l)
-	x.grantCount++
-	x.holdsLocks = true
+	owner.table.TryLock(l)
+	owner.grantCount++
+	owner.holdsLocks = true
 }
 
 // holderKey is an owner of locks on one file.
@@ -87,8 +87,8 @@ type pendingUnlocks struct {
 // lockRequest is a request for a lock that is in progress.
 type lockRequest struct {
 	id            uint64
-	sessionNumber uint64 // number of the session in which it was made
-	sessionID     uint64 // that session
+	epoch         uint64 // number of the session in which it was made
+	session       uint64 // that session
 	offline       bool   // the mount is cut off, and decides by itself
 	ino           meta.Ino
 	lock          lock.Lock
@@ -102,7 +102,7 @@ type lockRequest struct {
 func newLockRegistry() lockRegistry {
 	return lockRegistry{
 		sendLock:   make(chan struct{}, 1),
-		lockedDirs: newLockedFileParents(),
+		lockedDirs: newLockedDirSet(),
 
 		lastRequestID:   rand.Uint64() >> 1, // other daemons of this peer use other numbers
 		ownersByFile:    map[meta.Ino]map[ownerKey]*ownerState{},
@@ -114,62 +114,62 @@ func newLockRegistry() lockRegistry {
 }
 
 // hasQueuedUnlocks reports whether unlocks are queued.
-func (lr *lockRegistry) hasQueuedUnlocks() bool {
-	lr.mu.Lock()
-	defer lr.mu.Unlock()
-	return len(lr.queuedUnlocks) > 0
+func (reg *lockRegistry) hasQueuedUnlocks() bool {
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	return len(reg.queuedUnlocks) > 0
 }
 
 // nextRequestID returns a number that no request has.
-func (lr *lockRegistry) nextRequestID() uint64 {
-	lr.mu.Lock()
-	defer lr.mu.Unlock()
-	lr.lastRequestID++
-	return lr.lastRequestID
+func (reg *lockRegistry) nextRequestID() uint64 {
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	reg.lastRequestID++
+	return reg.lastRequestID
 }
 
 // beginRequest registers a request for l through a handle. Until the request ends, its owner counts as one that may
 // have locks. If unlocks of the same owner are pending, beginRequest returns no request, but a channel that is closed
 // when they have ended.
-func (lr *lockRegistry) beginRequest(
+func (reg *lockRegistry) beginRequest(
 	ino meta.Ino, id Handle, l lock.Lock, offline bool,
 ) (req *lockRequest, unlocksDone <-chan struct{}) {
-	lr.mu.Lock()
-	defer lr.mu.Unlock()
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
 	key := ownerKey{l.Owner.ID, l.Whole}
-	if pending := lr.unlocksInFlight[holderKey{ino, key}]; pending != nil {
+	if pending := reg.unlocksInFlight[holderKey{ino, key}]; pending != nil {
 		return nil, pending.done
 	}
 
-	lr.lastRequestID++
+	reg.lastRequestID++
 	req = &lockRequest{
-		id:            lr.lastRequestID,
-		sessionNumber: lr.sessionCount,
-		offline:       offline,
-		ino:           ino,
-		lock:          l,
-		granted:       make(chan uint64, 1),
+		id:      reg.lastRequestID,
+		epoch:   reg.epoch,
+		offline: offline,
+		ino:     ino,
+		lock:    l,
+		granted: make(chan uint64, 1),
 	}
-	lr.requests[req.id] = req
+	reg.requests[req.id] = req
 
-	if !l.Whole && !lr.allRangeLocked {
-		lr.rangeLocked[ino] = struct{}{}
-		lr.allRangeLocked = len(lr.rangeLocked) > rangeLockedMax
+	if !l.Whole && !reg.allRangeLocked {
+		reg.rangeLocked[ino] = struct{}{}
+		reg.allRangeLocked = len(reg.rangeLocked) > rangeLockedMax
 	}
 
-	if lr.ownersByFile[ino] == nil {
-		lr.ownersByFile[ino] = map[ownerKey]*ownerState{}
+	if reg.ownersByFile[ino] == nil {
+		reg.ownersByFile[ino] = map[ownerKey]*ownerState{}
 	}
-	owner := lr.ownersByFile[ino][key]
+	owner := reg.ownersByFile[ino][key]
 	if owner == nil {
 		owner = &ownerState{handles: map[Handle]*ledger.Record{}}
-		lr.ownersByFile[ino][key] = owner
+		reg.ownersByFile[ino][key] = owner
 	}
 
 	owner.activeRequests++
 	owner.inLog = owner.inLog || !offline
 	if _, known := owner.handles[id]; !known {
-		owner.handles[id] = lr.ledger.Add(ledger.RecordContent{
+		owner.handles[id] = reg.ledger.Add(ledger.RecordContent{
 			Kind:  ledger.Locker,
 			Flags: flagWholeFile.If(key.whole),
 			Ino:   uint64(ino),
@@ -180,7 +180,7 @@ func (lr *lockRegistry) beginRequest(
 
 	owner.converting = l.Whole && !owner.table.Empty() && owner.table.Held[0].Write != l.Write
 	if owner.converting {
-		lr.recordOwner(ino, owner)
+		reg.recordOwner(ino, owner)
 	}
 
 	req.hadLocks = owner.holdsLocks
@@ -188,106 +188,106 @@ func (lr *lockRegistry) beginRequest(
 }
 
 // handlesOf returns the handles through which an owner has asked for locks.
-func (lr *lockRegistry) handlesOf(ino meta.Ino, key ownerKey) []Handle {
-	lr.mu.Lock()
-	defer lr.mu.Unlock()
-	if owner := lr.ownersByFile[ino][key]; owner != nil {
+func (reg *lockRegistry) handlesOf(ino meta.Ino, key ownerKey) []Handle {
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	if owner := reg.ownersByFile[ino][key]; owner != nil {
 		return slices.Collect(maps.Keys(owner.handles))
 	}
 	return nil
 }
 
 // hasQueuedUnlock reports whether an unlock is queued that would end l.
-func (lr *lockRegistry) hasQueuedUnlock(ino meta.Ino, l lock.Lock) bool {
-	lr.mu.Lock()
-	defer lr.mu.Unlock()
-	return slices.ContainsFunc(lr.queuedUnlocks, func(op meta.Unlock) bool {
+func (reg *lockRegistry) hasQueuedUnlock(ino meta.Ino, l lock.Lock) bool {
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	return slices.ContainsFunc(reg.queuedUnlocks, func(op meta.Unlock) bool {
 		return op.Cancel == 0 && op.Ino == ino && op.Owner == l.Owner.ID && op.Whole == l.Whole
 	})
 }
 
 // endRequest records the end of a request. It returns false if its session has ended meanwhile.
-func (lr *lockRegistry) endRequest(req *lockRequest, granted bool) bool {
-	lr.mu.Lock()
-	defer lr.mu.Unlock()
-	delete(lr.requests, req.id)
+func (reg *lockRegistry) endRequest(req *lockRequest, granted bool) bool {
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	delete(reg.requests, req.id)
 	key := ownerKey{req.lock.Owner.ID, req.lock.Whole}
 
 	// restartRequestsLocked has already reset the owner's count of requests, and may have removed the owner.
-	if req.sessionNumber != lr.sessionCount {
+	if req.epoch != reg.epoch {
 		return false
 	}
 
-	owner := lr.ownersByFile[req.ino][key]
+	owner := reg.ownersByFile[req.ino][key]
 	owner.activeRequests--
 	if granted {
 		if req.lock.Write && !slices.ContainsFunc(owner.table.Held, isExclusive) {
-			owner.section = lr.lastSection.Add(1)
+			owner.section = reg.lastSection.Add(1)
 		}
 		owner.recordGrant(req.lock)
 		owner.lockedWhileWritable = owner.lockedWhileWritable || !req.offline
 		owner.converting = false
-		lr.recordOwner(req.ino, owner)
+		reg.recordOwner(req.ino, owner)
 	}
 
-	lr.forgetIfIdle(req.ino, key)
+	reg.forgetIfIdle(req.ino, key)
 	return true
 }
 
 // releaseRange records that an owner no longer counts on its locks on the bytes [from, end). It reports whether the log
 // may have them.
-func (lr *lockRegistry) releaseRange(ino meta.Ino, key ownerKey, from, end uint64) (inLog bool) {
-	lr.mu.Lock()
-	defer lr.mu.Unlock()
-	owner := lr.ownersByFile[ino][key]
+func (reg *lockRegistry) releaseRange(ino meta.Ino, key ownerKey, from, end uint64) (inLog bool) {
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	owner := reg.ownersByFile[ino][key]
 	if owner == nil {
 		return false
 	}
 
 	owner.table.Release(lock.Owner{ID: key.id}, key.whole, from, end)
-	lr.recordOwner(ino, owner)
+	reg.recordOwner(ino, owner)
 	if !owner.inLog && owner.table.Empty() {
 		owner.holdsLocks = false
-		lr.forgetIfIdle(ino, key)
+		reg.forgetIfIdle(ino, key)
 	}
 	return owner.inLog
 }
 
 // markHoldsNothing records that an owner has no locks. grantCount is the owner's count of grants when the caller found
 // that out. If the owner has got another lock since, or has unconfirmed ones, markHoldsNothing does nothing.
-func (lr *lockRegistry) markHoldsNothing(ino meta.Ino, key ownerKey, grantCount uint64) {
-	lr.mu.Lock()
-	defer lr.mu.Unlock()
-	if owner := lr.ownersByFile[ino][key]; owner != nil && owner.activeRequests == 0 &&
+func (reg *lockRegistry) markHoldsNothing(ino meta.Ino, key ownerKey, grantCount uint64) {
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	if owner := reg.ownersByFile[ino][key]; owner != nil && owner.activeRequests == 0 &&
 		owner.grantCount == grantCount &&
 		owner.table.Empty() {
 		owner.holdsLocks = false
-		lr.forgetIfIdle(ino, key)
+		reg.forgetIfIdle(ino, key)
 	}
 }
 
 // forgetIfIdle removes an owner without locks and requests. The caller holds mu.
-func (lr *lockRegistry) forgetIfIdle(ino meta.Ino, key ownerKey) {
-	if owner := lr.ownersByFile[ino][key]; owner.holdsLocks || owner.activeRequests > 0 {
+func (reg *lockRegistry) forgetIfIdle(ino meta.Ino, key ownerKey) {
+	if owner := reg.ownersByFile[ino][key]; owner.holdsLocks || owner.activeRequests > 0 {
 		return
 	}
 
-	lr.unrecordOwner(lr.ownersByFile[ino][key])
-	delete(lr.ownersByFile[ino], key)
-	if len(lr.ownersByFile[ino]) == 0 {
-		delete(lr.ownersByFile, ino)
-		delete(lr.dataFiles, ino)
-		if u := lr.unconfirmed.Load(); u != nil {
+	reg.unrecordOwner(reg.ownersByFile[ino][key])
+	delete(reg.ownersByFile[ino], key)
+	if len(reg.ownersByFile[ino]) == 0 {
+		delete(reg.ownersByFile, ino)
+		delete(reg.dataFiles, ino)
+		if u := reg.unconfirmed.Load(); u != nil {
 			delete(u.lockedOffline, ino)
 		}
 	}
 }
 
 // grantState returns how often an owner was granted locks, and whether it may have some.
-func (lr *lockRegistry) grantState(ino meta.Ino, key ownerKey) (grantCount uint64, mayHold bool) {
-	lr.mu.Lock()
-	defer lr.mu.Unlock()
-	owner := lr.ownersByFile[ino][key]
+func (reg *lockRegistry) grantState(ino meta.Ino, key ownerKey) (grantCount uint64, mayHold bool) {
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	owner := reg.ownersByFile[ino][key]
 	if owner == nil {
 		return 0, false
 	}
@@ -301,15 +301,15 @@ func (m *Manager) hasLocks(ino meta.Ino) bool {
 	return len(m.ownersByFile[ino]) > 0
 }
 
-func (lr *lockRegistry) mayHold(ino meta.Ino, key ownerKey) bool {
-	_, has := lr.grantState(ino, key)
+func (reg *lockRegistry) mayHold(ino meta.Ino, key ownerKey) bool {
+	_, has := reg.grantState(ino, key)
 	return has
 }
 
-func (lr *lockRegistry) ownerHolds(ino meta.Ino, key ownerKey, match func(lock.Lock) bool) bool {
-	lr.mu.Lock()
-	defer lr.mu.Unlock()
-	owner := lr.ownersByFile[ino][key]
+func (reg *lockRegistry) ownerHolds(ino meta.Ino, key ownerKey, match func(lock.Lock) bool) bool {
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	owner := reg.ownersByFile[ino][key]
 	return owner != nil && slices.ContainsFunc(owner.table.Held, match)
 }
 
@@ -317,18 +317,18 @@ func isExclusive(l lock.Lock) bool { return l.Write }
 
 // closeHandle forgets a closed handle. It returns the owners that have asked for locks through no other open handle.
 // The caller must give up their locks, and then call endUnlock for each.
-func (lr *lockRegistry) closeHandle(ino meta.Ino, id Handle) (owners []ownerKey) {
-	lr.sawForeignDBLock.Delete(id)
-	lr.mu.Lock()
-	defer lr.mu.Unlock()
-	for key, owner := range lr.ownersByFile[ino] {
+func (reg *lockRegistry) closeHandle(ino meta.Ino, id Handle) (owners []ownerKey) {
+	reg.sawForeignDBLock.Delete(id)
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	for key, owner := range reg.ownersByFile[ino] {
 		if _, ok := owner.handles[id]; !ok {
 			continue
 		}
-		lr.ledger.Remove(owner.handles[id])
+		reg.ledger.Remove(owner.handles[id])
 		delete(owner.handles, id)
 		if len(owner.handles) == 0 {
-			lr.beginUnlockLocked(holderKey{ino, key})
+			reg.beginUnlockLocked(holderKey{ino, key})
 			owners = append(owners, key)
 		}
 	}
@@ -336,27 +336,27 @@ func (lr *lockRegistry) closeHandle(ino meta.Ino, id Handle) (owners []ownerKey)
 }
 
 // beginUnlock records an unlock of h's locks for which no program waits. endUnlock must follow.
-func (lr *lockRegistry) beginUnlock(h holderKey) {
-	lr.mu.Lock()
-	defer lr.mu.Unlock()
-	lr.beginUnlockLocked(h)
+func (reg *lockRegistry) beginUnlock(h holderKey) {
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	reg.beginUnlockLocked(h)
 }
 
-func (lr *lockRegistry) beginUnlockLocked(h holderKey) {
-	if lr.unlocksInFlight[h] == nil {
-		lr.unlocksInFlight[h] = &pendingUnlocks{done: make(chan struct{})}
+func (reg *lockRegistry) beginUnlockLocked(h holderKey) {
+	if reg.unlocksInFlight[h] == nil {
+		reg.unlocksInFlight[h] = &pendingUnlocks{done: make(chan struct{})}
 	}
-	lr.unlocksInFlight[h].count++
+	reg.unlocksInFlight[h].count++
 }
 
 // endUnlock records the end of such an unlock.
-func (lr *lockRegistry) endUnlock(h holderKey) {
-	lr.mu.Lock()
-	defer lr.mu.Unlock()
-	pending := lr.unlocksInFlight[h]
+func (reg *lockRegistry) endUnlock(h holderKey) {
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	pending := reg.unlocksInFlight[h]
 	pending.count--
 	if pending.count == 0 {
-		delete(lr.unlocksInFlight, h)
+		delete(reg.unlocksInFlight, h)
 		close(pending.done)
 	}
 }
@@ -370,10 +370,10 @@ func (m *Manager) NeverRangeLocked(ino meta.Ino) bool {
 }
 
 // wakeGranted wakes the request that w names.
-func (lr *lockRegistry) wakeGranted(w meta.GrantedLockWait, index uint64) {
-	lr.mu.Lock()
-	defer lr.mu.Unlock()
-	if req := lr.requests[w.ID]; req != nil {
+func (reg *lockRegistry) wakeGranted(w meta.GrantedLockWait, index uint64) {
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	if req := reg.requests[w.ID]; req != nil {
 		select {
 		case req.granted <- index:
 		default: // it knows already
@@ -382,33 +382,33 @@ func (lr *lockRegistry) wakeGranted(w meta.GrantedLockWait, index uint64) {
 }
 
 // restartRequest makes a waiting request start again.
-func (lr *lockRegistry) restartRequest(req *lockRequest) {
-	lr.mu.Lock()
-	defer lr.mu.Unlock()
-	if lr.requests[req.id] == req {
-		delete(lr.requests, req.id) // so that wakeGranted does not find it
+func (reg *lockRegistry) restartRequest(req *lockRequest) {
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	if reg.requests[req.id] == req {
+		delete(reg.requests, req.id) // so that wakeGranted does not find it
 		close(req.granted)
 	}
 }
 
 // allRequests returns the requests in progress.
-func (lr *lockRegistry) allRequests() []*lockRequest {
-	lr.mu.Lock()
-	defer lr.mu.Unlock()
-	return slices.Collect(maps.Values(lr.requests))
+func (reg *lockRegistry) allRequests() []*lockRequest {
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	return slices.Collect(maps.Values(reg.requests))
 }
 
 // restartRequestsLocked makes all requests start again. Afterwards ownersByFile has only owners with locks.
-func (lr *lockRegistry) restartRequestsLocked() {
-	for _, req := range lr.requests {
+func (reg *lockRegistry) restartRequestsLocked() {
+	for _, req := range reg.requests {
 		close(req.granted)
 	}
-	clear(lr.requests)
-	lr.sessionCount++
-	for ino, owners := range lr.ownersByFile {
+	clear(reg.requests)
+	reg.epoch++
+	for ino, owners := range reg.ownersByFile {
 		for key, owner := range owners {
 			owner.activeRequests = 0
-			lr.forgetIfIdle(ino, key)
+			reg.forgetIfIdle(ino, key)
 		}
 	}
 }

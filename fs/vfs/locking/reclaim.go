@@ -39,22 +39,22 @@ type unconfirmedLocks struct {
 }
 
 // markUnconfirmedLocked makes the locks unconfirmed, if they are not yet. The caller must add the reason.
-func (lr *lockRegistry) markUnconfirmedLocked(writers map[Handle]*OpenFile) *unconfirmedLocks {
-	u := lr.unconfirmed.Load()
+func (reg *lockRegistry) markUnconfirmedLocked(writers map[Handle]*OpenFile) *unconfirmedLocks {
+	u := reg.unconfirmed.Load()
 	if u == nil {
 		u = &unconfirmedLocks{lockedOffline: map[meta.Ino]uint64{}, writers: writers, decided: make(chan struct{})}
 		for _, h := range writers {
 			u.writtenFiles = append(u.writtenFiles, h.Ino)
 		}
-		lr.unconfirmed.Store(u)
+		reg.unconfirmed.Store(u)
 	}
 	u.generation++
 	return u
 }
 
 // endUnconfirmedLocked lets the waiting calls go on.
-func (lr *lockRegistry) endUnconfirmedLocked() {
-	if u := lr.unconfirmed.Swap(nil); u != nil {
+func (reg *lockRegistry) endUnconfirmedLocked() {
+	if u := reg.unconfirmed.Swap(nil); u != nil {
 		close(u.decided)
 	}
 }
@@ -114,11 +114,11 @@ func (m *Manager) AwaitReclaim(ctx context.Context, ino meta.Ino) error {
 }
 
 // unconfirmedProtects reports whether unconfirmed locks may protect the unflushed bytes of a file.
-func (lr *lockRegistry) unconfirmedProtects(ino meta.Ino) bool {
-	lr.mu.Lock()
-	defer lr.mu.Unlock()
-	u := lr.unconfirmed.Load()
-	return u != nil && (len(lr.ownersByFile[ino]) > 0 || slices.Contains(u.writtenFiles, ino))
+func (reg *lockRegistry) unconfirmedProtects(ino meta.Ino) bool {
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	u := reg.unconfirmed.Load()
+	return u != nil && (len(reg.ownersByFile[ino]) > 0 || slices.Contains(u.writtenFiles, ino))
 }
 
 // reclaimAttempt is one try to reclaim the locks.
@@ -145,15 +145,15 @@ type Revocation struct {
 }
 
 // newReclaimAttempt returns the unconfirmed locks, or false if there are none.
-func (lr *lockRegistry) newReclaimAttempt() (attempt reclaimAttempt, ok bool) {
-	lr.mu.Lock()
-	defer lr.mu.Unlock()
-	u := lr.unconfirmed.Load()
+func (reg *lockRegistry) newReclaimAttempt() (attempt reclaimAttempt, ok bool) {
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	u := reg.unconfirmed.Load()
 	if u == nil {
 		return attempt, false
 	}
-	if len(lr.ownersByFile) == 0 || len(u.endedSessions)+len(u.lockedOffline) == 0 {
-		lr.endUnconfirmedLocked()
+	if len(reg.ownersByFile) == 0 || len(u.endedSessions)+len(u.lockedOffline) == 0 {
+		reg.endUnconfirmedLocked()
 		return attempt, false
 	}
 
@@ -165,11 +165,11 @@ func (lr *lockRegistry) newReclaimAttempt() (attempt reclaimAttempt, ok bool) {
 		attempt.Since = min(attempt.Since, index)
 	}
 
-	inos := slices.AppendSeq(slices.Clone(u.writtenFiles), maps.Keys(lr.ownersByFile))
+	inos := slices.AppendSeq(slices.Clone(u.writtenFiles), maps.Keys(reg.ownersByFile))
 	slices.Sort(inos)
 	for _, ino := range slices.Compact(inos) {
 		file := meta.FileLocks{Ino: ino}
-		for _, state := range lr.ownersByFile[ino] {
+		for _, state := range reg.ownersByFile[ino] {
 			file.Held = append(file.Held, state.table.Held...)
 			state.inLog = true
 			owner := reclaimOwner{ino: ino, handles: slices.Collect(maps.Keys(state.handles))}

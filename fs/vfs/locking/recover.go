@@ -58,11 +58,11 @@ const (
 	flagExclusive
 )
 
-// recordOwner brings the ledger and lr.dirs up to date with the locks of an owner. A crash in between leaves the old
+// recordOwner brings the ledger and reg.dirs up to date with the locks of an owner. A crash in between leaves the old
 // and the new locks. The caller holds mu.
-func (lr *lockRegistry) recordOwner(ino meta.Ino, owner *ownerState) {
-	lr.lockedDirs.setLocked(ino, lr.anyOwnerHoldsLocked(ino, isExclusive))
-	if lr.ledger == nil {
+func (reg *lockRegistry) recordOwner(ino meta.Ino, owner *ownerState) {
+	reg.lockedDirs.setLocked(ino, reg.anyOwnerHoldsLocked(ino, isExclusive))
+	if reg.ledger == nil {
 		return
 	}
 
@@ -77,7 +77,7 @@ func (lr *lockRegistry) recordOwner(ino meta.Ino, owner *ownerState) {
 		r, found := old[l]
 		delete(old, l)
 		if !found {
-			r = lr.ledger.Add(ledger.RecordContent{
+			r = reg.ledger.Add(ledger.RecordContent{
 				Kind:  ledger.Lock,
 				Flags: flagWholeFile.If(l.Whole) | flagExclusive.If(l.Write),
 				PID:   l.PID,
@@ -92,17 +92,17 @@ func (lr *lockRegistry) recordOwner(ino meta.Ino, owner *ownerState) {
 
 	// Old records go only after the new ones are written, so the ledger never has fewer locks than the program.
 	for _, r := range old {
-		lr.ledger.Remove(r)
+		reg.ledger.Remove(r)
 	}
 }
 
 // unrecordOwner removes an owner from the ledger.
-func (lr *lockRegistry) unrecordOwner(owner *ownerState) {
+func (reg *lockRegistry) unrecordOwner(owner *ownerState) {
 	for _, r := range owner.records {
-		lr.ledger.Remove(r)
+		reg.ledger.Remove(r)
 	}
 	for _, r := range owner.handles {
-		lr.ledger.Remove(r)
+		reg.ledger.Remove(r)
 	}
 }
 
@@ -225,7 +225,7 @@ func (m *Manager) Recover(logged map[meta.Ino][]lock.Lock) (lost bool) {
 	for ino, held := range logged {
 		for _, l := range held {
 			if l.Owner.ID == lock.Reservation {
-				m.reservations.inheritReservation(localGrantKey{ino, l.Whole}, owners)
+				m.reservations.inheritReservation(reservationKey{ino, l.Whole}, owners)
 				continue
 			}
 
@@ -261,35 +261,35 @@ func coversLocks(wanted, logged []lock.Lock, exact bool) bool {
 	})
 }
 
-func (lr *lockRegistry) adoptOwner(h holderKey, owner *ownerState) {
-	lr.mu.Lock()
-	defer lr.mu.Unlock()
-	if lr.ownersByFile[h.ino] == nil {
-		lr.ownersByFile[h.ino] = map[ownerKey]*ownerState{}
+func (reg *lockRegistry) adoptOwner(h holderKey, owner *ownerState) {
+	reg.mu.Lock()
+	defer reg.mu.Unlock()
+	if reg.ownersByFile[h.ino] == nil {
+		reg.ownersByFile[h.ino] = map[ownerKey]*ownerState{}
 	}
-	lr.ownersByFile[h.ino][h.ownerKey] = owner
+	reg.ownersByFile[h.ino][h.ownerKey] = owner
 	if !h.whole {
-		lr.rangeLocked[h.ino] = struct{}{}
+		reg.rangeLocked[h.ino] = struct{}{}
 	}
-	lr.recordOwner(h.ino, owner)
+	reg.recordOwner(h.ino, owner)
 }
 
 // inheritReservation restores a reservation. Tick replaces it.
-func (grants *localGrantTable) inheritReservation(k localGrantKey, owners map[holderKey]*ownerState) {
-	r := &localGrantReservation{session: grants.mount.Session(), kind: delegated, handoverPending: true}
+func (r *reservationTable) inheritReservation(k reservationKey, owners map[holderKey]*ownerState) {
+	reservation := &fileReservation{session: r.mount.Session(), kind: delegated, handoverPending: true}
 	for holder, owner := range owners {
 		if holder.ino == k.ino && holder.whole == k.whole {
 			for _, l := range owner.table.Held {
-				if ok, _ := r.TryLock(l); !ok { // the ledger lacks a call that made another owner's lock shared
-					grants.manager.buffers.FailHandles(slices.Collect(maps.Keys(owner.handles)))
+				if ok, _ := reservation.TryLock(l); !ok { // the ledger lacks a call that made another owner's lock shared
+					r.manager.buffers.FailHandles(slices.Collect(maps.Keys(owner.handles)))
 				}
 			}
 		}
 	}
 
-	grants.mu.Lock()
-	defer grants.mu.Unlock()
-	grants.byKey[k] = r
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.byKey[k] = reservation
 }
 
 // CheckHandover returns the reason why the next daemon could not inherit the locks of this mount's programs, or nil.

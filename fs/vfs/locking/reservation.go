@@ -31,14 +31,14 @@ const (
 	contentionBackoff = 10 * time.Second
 )
 
-// localGrantKey identifies one of the two independent kinds of locks on a file.
-type localGrantKey struct {
+// reservationKey identifies one of the two independent kinds of locks on a file.
+type reservationKey struct {
 	ino   meta.Ino
 	whole bool
 }
 
 // keysOf returns both keys of a file.
-func keysOf(ino meta.Ino) [2]localGrantKey { return [2]localGrantKey{{ino, false}, {ino, true}} }
+func keysOf(ino meta.Ino) [2]reservationKey { return [2]reservationKey{{ino, false}, {ino, true}} }
 
 // reservationKind is the reason for a reservation.
 type reservationKind uint8
@@ -50,8 +50,8 @@ const (
 	earned                     // by a streak of locks
 )
 
-// localGrantReservation is the reservation of a file whose locks of one kind are granted here.
-type localGrantReservation struct {
+// fileReservation is the reservation of a file whose locks of one kind are granted here.
+type fileReservation struct {
 	lock.Table                    // the locks granted here, without a queue; the session of their owners is 0
 	session         uint64        // in which it was made
 	lastUsed        time.Time     // last request
@@ -63,7 +63,7 @@ type localGrantReservation struct {
 
 	kind         reservationKind
 	presenceLock lock.Lock // to which it is tied, if that is valid
-	tieIndex     uint64    // of the op that made a tied or earned reservation
+	logIndex     uint64    // of the op that made a tied or earned reservation
 
 	// Only for an earned one:
 	shared        bool      // it covers only shared locks
@@ -72,84 +72,84 @@ type localGrantReservation struct {
 	contended     bool // it ends because somebody wants a lock
 }
 
-// localGrantTable has the reservations of one mount.
-type localGrantTable struct {
+// reservationTable has the reservations of one mount.
+type reservationTable struct {
 	manager *Manager
 	mount   *MountDependencies
 
 	mu          sync.Mutex
-	byKey       map[localGrantKey]*localGrantReservation
-	contendedAt map[localGrantKey]time.Time    // see contentionBackoff; at most reservationsMax
-	histories   map[localGrantKey]*lockHistory // at most historiesMax
-	opsInFlight map[localGrantKey]int          // locks and unlocks on their way to the log
-	opsReturned clock.ChangeBroadcaster        // the last of them for some file has returned
+	byKey       map[reservationKey]*fileReservation
+	contendedAt map[reservationKey]time.Time    // see contentionBackoff; at most reservationsMax
+	histories   map[reservationKey]*lockHistory // at most historiesMax
+	opsInFlight map[reservationKey]int          // locks and unlocks on their way to the log
+	opsReturned clock.ChangeBroadcaster         // the last of them for some file has returned
 }
 
-func newLocalGrantTable(m *Manager) localGrantTable {
-	return localGrantTable{
+func newReservationTable(m *Manager) reservationTable {
+	return reservationTable{
 		manager:     m,
 		mount:       &m.mount,
-		byKey:       map[localGrantKey]*localGrantReservation{},
-		contendedAt: map[localGrantKey]time.Time{},
-		opsInFlight: map[localGrantKey]int{},
-		histories:   map[localGrantKey]*lockHistory{},
+		byKey:       map[reservationKey]*fileReservation{},
+		contendedAt: map[reservationKey]time.Time{},
+		opsInFlight: map[reservationKey]int{},
+		histories:   map[reservationKey]*lockHistory{},
 	}
 }
 
 // markContended notes that k is not worth a reservation for a while.
-func (grants *localGrantTable) markContended(k localGrantKey) {
-	grants.mu.Lock()
-	defer grants.mu.Unlock()
-	grants.interruptStreak(k)
-	grants.markUsedByOthersLocked(k)
+func (r *reservationTable) markContended(k reservationKey) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.interruptStreak(k)
+	r.markUsedByOthersLocked(k)
 }
 
 // markUsedByOthers is markContended, but still lets k earn a shared reservation.
-func (grants *localGrantTable) markUsedByOthers(k localGrantKey) {
-	grants.mu.Lock()
-	defer grants.mu.Unlock()
-	grants.markUsedByOthersLocked(k)
+func (r *reservationTable) markUsedByOthers(k reservationKey) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.markUsedByOthersLocked(k)
 }
 
-func (grants *localGrantTable) markUsedByOthersLocked(k localGrantKey) {
-	if len(grants.contendedAt) >= reservationsMax {
-		clear(grants.contendedAt)
+func (r *reservationTable) markUsedByOthersLocked(k reservationKey) {
+	if len(r.contendedAt) >= reservationsMax {
+		clear(r.contendedAt)
 	}
-	grants.contendedAt[k] = grants.mount.Now()
-	if reserved := grants.byKey[k]; reserved != nil && reserved.kind == tied {
+	r.contendedAt[k] = r.mount.Now()
+	if reserved := r.byKey[k]; reserved != nil && reserved.kind == tied {
 		reserved.handoverPending = true
 	}
 }
 
 // sendUnlessReserved calls send, unless there is a reservation of k. A new reservation waits until send has returned.
-func (grants *localGrantTable) sendUnlessReserved(k localGrantKey, send func()) (called bool) {
-	grants.mu.Lock()
-	if grants.byKey[k] != nil {
-		grants.mu.Unlock()
+func (r *reservationTable) sendUnlessReserved(k reservationKey, send func()) (called bool) {
+	r.mu.Lock()
+	if r.byKey[k] != nil {
+		r.mu.Unlock()
 		return false
 	}
 
-	grants.opsInFlight[k]++
-	grants.mu.Unlock()
+	r.opsInFlight[k]++
+	r.mu.Unlock()
 	send()
 
-	grants.mu.Lock()
-	defer grants.mu.Unlock()
-	grants.opsInFlight[k]--
-	if grants.opsInFlight[k] == 0 {
-		delete(grants.opsInFlight, k)
-		grants.opsReturned.Send()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.opsInFlight[k]--
+	if r.opsInFlight[k] == 0 {
+		delete(r.opsInFlight, k)
+		r.opsReturned.Send()
 	}
 	return true
 }
 
 // awaitSent waits for the calls of sendUnlessReserved. It returns false if ctx ends first.
-func (grants *localGrantTable) awaitSent(ctx context.Context, k localGrantKey) bool {
+func (r *reservationTable) awaitSent(ctx context.Context, k reservationKey) bool {
 	for {
-		grants.mu.Lock()
-		n := grants.opsInFlight[k]
-		sent := grants.opsReturned.C()
-		grants.mu.Unlock()
+		r.mu.Lock()
+		n := r.opsInFlight[k]
+		sent := r.opsReturned.C()
+		r.mu.Unlock()
 		if n == 0 {
 			return true
 		}
@@ -162,16 +162,16 @@ func (grants *localGrantTable) awaitSent(ctx context.Context, k localGrantKey) b
 }
 
 // getSettled returns the reservation of k, once no change of it is under way; nil if there is none.
-func (grants *localGrantTable) getSettled(ctx context.Context, k localGrantKey) (*localGrantReservation, error) {
+func (r *reservationTable) getSettled(ctx context.Context, k reservationKey) (*fileReservation, error) {
 	for {
-		grants.mu.Lock()
-		reservation := grants.byKey[k]
+		r.mu.Lock()
+		reservation := r.byKey[k]
 		if reservation == nil || reservation.changeDone == nil {
-			grants.mu.Unlock()
+			r.mu.Unlock()
 			return reservation, nil
 		}
 		changed := reservation.changeDone
-		grants.mu.Unlock()
+		r.mu.Unlock()
 		select {
 		case <-changed:
 		case <-ctx.Done():
@@ -182,29 +182,29 @@ func (grants *localGrantTable) getSettled(ctx context.Context, k localGrantKey) 
 
 // beginReserve begins to make a reservation. The result is nil if there is one, or too many, or if the file is
 // contended. The caller must call endChange.
-func (grants *localGrantTable) beginReserve(
-	k localGrantKey, session uint64, kind reservationKind,
-) *localGrantReservation {
-	grants.mu.Lock()
-	defer grants.mu.Unlock()
-	contended := kind != earned && grants.mount.Now().Sub(grants.contendedAt[k]) < contentionBackoff // see hasEarned
-	if contended || grants.byKey[k] != nil || len(grants.byKey) >= reservationsMax {
+func (r *reservationTable) beginReserve(
+	k reservationKey, session uint64, kind reservationKind,
+) *fileReservation {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	contended := kind != earned && r.mount.Now().Sub(r.contendedAt[k]) < contentionBackoff // see hasEarned
+	if contended || r.byKey[k] != nil || len(r.byKey) >= reservationsMax {
 		return nil
 	}
 
-	reservation := &localGrantReservation{session: session, kind: kind, changeDone: make(chan struct{})}
-	grants.byKey[k] = reservation
+	reservation := &fileReservation{session: session, kind: kind, changeDone: make(chan struct{})}
+	r.byKey[k] = reservation
 	return reservation
 }
 
-// beginReplace begins to replace a reservation. The result is nil if it has changed meanwhile. The caller must call
+// beginHandover begins to replace a reservation. The result is nil if it has changed meanwhile. The caller must call
 // endChange.
-func (grants *localGrantTable) beginReplace(
-	k localGrantKey, reservation *localGrantReservation,
-) *localGrantReservation {
-	grants.mu.Lock()
-	defer grants.mu.Unlock()
-	if grants.byKey[k] != reservation || reservation.changeDone != nil {
+func (r *reservationTable) beginHandover(
+	k reservationKey, reservation *fileReservation,
+) *fileReservation {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.byKey[k] != reservation || reservation.changeDone != nil {
 		return nil
 	}
 	reservation.changeDone = make(chan struct{})
@@ -212,17 +212,17 @@ func (grants *localGrantTable) beginReplace(
 	return reservation
 }
 
-// endChange ends a change that beginReserve or beginReplace has begun. exists says whether the reservation exists
+// endChange ends a change that beginReserve or beginHandover has begun. exists says whether the reservation exists
 // afterwards.
-func (grants *localGrantTable) endChange(
-	k localGrantKey, reservation *localGrantReservation, exists bool, now time.Time,
+func (r *reservationTable) endChange(
+	k reservationKey, reservation *fileReservation, exists bool, now time.Time,
 ) {
-	grants.mu.Lock()
-	defer grants.mu.Unlock()
-	if !exists && grants.byKey[k] == reservation {
-		delete(grants.byKey, k)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !exists && r.byKey[k] == reservation {
+		delete(r.byKey, k)
 		if reservation.kind == earned {
-			grants.notePayoff(k, reservation)
+			r.notePayoff(k, reservation)
 		}
 	}
 	close(reservation.changeDone)
@@ -231,10 +231,10 @@ func (grants *localGrantTable) endChange(
 }
 
 // updateIfGranting runs fn on the locks granted here, if locks of k are granted here now.
-func (grants *localGrantTable) updateIfGranting(k localGrantKey, fn func(*localGrantReservation)) (done bool) {
-	grants.mu.Lock()
-	defer grants.mu.Unlock()
-	reservation := grants.byKey[k]
+func (r *reservationTable) updateIfGranting(k reservationKey, fn func(*fileReservation)) (done bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	reservation := r.byKey[k]
 	if reservation == nil || reservation.changeDone != nil || reservation.handoverPending {
 		return false
 	}
@@ -243,33 +243,33 @@ func (grants *localGrantTable) updateIfGranting(k localGrantKey, fn func(*localG
 }
 
 // forgetAll forgets all reservations, because their session has ended.
-func (grants *localGrantTable) forgetAll() {
-	grants.mu.Lock()
-	defer grants.mu.Unlock()
-	clear(grants.byKey)
+func (r *reservationTable) forgetAll() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	clear(r.byKey)
 }
 
 // forget forgets a reservation whose locks are lost.
-func (grants *localGrantTable) forget(k localGrantKey) {
-	grants.mu.Lock()
-	defer grants.mu.Unlock()
-	delete(grants.byKey, k)
+func (r *reservationTable) forget(k reservationKey) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.byKey, k)
 }
 
 // keys returns what is reserved.
-func (grants *localGrantTable) keys() (keys []localGrantKey) {
-	grants.mu.Lock()
-	defer grants.mu.Unlock()
-	return slices.Collect(maps.Keys(grants.byKey))
+func (r *reservationTable) keys() (keys []reservationKey) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.Collect(maps.Keys(r.byKey))
 }
 
 // mergeInto puts the locks granted here into t, the locks of an inode in the log, in place of this mount's
 // reservations.
-func (grants *localGrantTable) mergeInto(t *lock.Table, ino meta.Ino, session uint64) {
-	grants.mu.Lock()
-	defer grants.mu.Unlock()
+func (r *reservationTable) mergeInto(t *lock.Table, ino meta.Ino, session uint64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	for _, whole := range []bool{false, true} {
-		if reserved := grants.byKey[localGrantKey{ino, whole}]; reserved != nil {
+		if reserved := r.byKey[reservationKey{ino, whole}]; reserved != nil {
 			t.Release(lock.Owner{Session: session, ID: lock.Reservation}, whole, 0, lock.EndOfAll)
 			for _, l := range reserved.Held {
 				l.Owner.Session = session
@@ -280,41 +280,41 @@ func (grants *localGrantTable) mergeInto(t *lock.Table, ino meta.Ino, session ui
 }
 
 // isUsable reports whether this mount may now answer from a reservation of k.
-func (grants *localGrantTable) isUsable(k localGrantKey, kind reservationKind) bool {
+func (r *reservationTable) isUsable(k reservationKey, kind reservationKind) bool {
 	if kind == tied || kind == earned {
-		return grants.manager.opts.MayReserve() && grants.manager.unconfirmed.Load() == nil
+		return r.manager.opts.MayReserve() && r.manager.unconfirmed.Load() == nil
 	}
-	return grants.mount.InNewDir(k.ino)
+	return r.mount.InNewDir(k.ino)
 }
 
 // tryLock decides a request here if the file is reserved, or can be. If decided is false, the log must decide, and has
 // all locks that were granted here.
-func (grants *localGrantTable) tryLock(ctx context.Context, req *lockRequest, wait bool) (decided bool, err error) {
-	k := localGrantKey{req.ino, req.lock.Whole}
-	reservation, err := grants.getSettled(ctx, k)
+func (r *reservationTable) tryLock(ctx context.Context, req *lockRequest, wait bool) (decided bool, err error) {
+	k := reservationKey{req.ino, req.lock.Whole}
+	reservation, err := r.getSettled(ctx, k)
 	if err != nil {
 		return true, err
 	}
 	if reservation == nil {
-		reservation = grants.reserveEarned(ctx, k, req)
+		reservation = r.reserveEarned(ctx, k, req)
 	}
 	if reservation == nil {
-		reservation = grants.reserve(ctx, k, req, wait)
+		reservation = r.reserve(ctx, k, req, wait)
 	}
-	if reservation == nil && grants.kindOf(k) == earned { // by another request just now; beforeQueue would end it
-		return grants.tryLock(ctx, req, wait)
+	if reservation == nil && r.kindOf(k) == earned { // by another request just now; beforeQueue would end it
+		return r.tryLock(ctx, req, wait)
 	}
 	if reservation == nil {
 		return false, nil
 	}
 	if reservation.kind == earned && req.lock.Write {
-		grants.upgradeEarned(ctx, k, reservation, req)
+		r.upgradeEarned(ctx, k, reservation, req)
 	}
 
-	decided, granted, err := grants.grant(ctx, k, reservation, req)
+	decided, granted, err := r.grant(ctx, k, reservation, req)
 	if decided && !granted && wait && reservation.kind == earned {
-		grants.manager.DrainCloses(ctx, req.ino) // a loop of open, flock and close may overtake its own last close
-		decided, granted, err = grants.grant(ctx, k, reservation, req)
+		r.manager.DrainCloses(ctx, req.ino) // a loop of open, flock and close may overtake its own last close
+		decided, granted, err = r.grant(ctx, k, reservation, req)
 	}
 
 	switch {
@@ -323,42 +323,42 @@ func (grants *localGrantTable) tryLock(ctx context.Context, req *lockRequest, wa
 	case decided && !wait:
 		return true, fault.New("vfs lock", fault.Locked, "inode %d", req.ino)
 	case decided:
-		grants.markContended(k)
+		r.markContended(k)
 	}
 
 	// The log must decide, so it needs the locks that were granted here.
-	err = grants.handOver(ctx, k)
+	err = r.handOver(ctx, k)
 	return err != nil, err
 }
 
 // grant decides a request under a reservation, unless that has ended or does not cover it.
-func (grants *localGrantTable) grant(
-	ctx context.Context, k localGrantKey, reservation *localGrantReservation, req *lockRequest,
+func (r *reservationTable) grant(
+	ctx context.Context, k reservationKey, reservation *fileReservation, req *lockRequest,
 ) (decided, granted bool, err error) {
-	grants.mu.Lock()
-	index := reservation.tieIndex
-	grants.mu.Unlock()
-	if err := grants.manager.awaitCaughtUp(ctx, req.ino, index); err != nil {
+	r.mu.Lock()
+	index := reservation.logIndex
+	r.mu.Unlock()
+	if err := r.manager.awaitCaughtUp(ctx, req.ino, index); err != nil {
 		return false, false, err
 	}
 
 	l := req.lock
 	l.Owner.Session = 0
-	renamedToMap := reservation.kind == earned && meta.MayBePresenceLock(l) && grants.mayBeMapFile(k)
-	if renamedToMap || !grants.isUsable(k, reservation.kind) {
+	renamedToMap := reservation.kind == earned && meta.MayBePresenceLock(l) && r.mayBeMapFile(k)
+	if renamedToMap || !r.isUsable(k, reservation.kind) {
 		return false, false, nil
 	}
 
 	// A recall that begins from now on brings this lock into the log.
-	grants.updateIfGranting(k, func(current *localGrantReservation) {
-		decided = current == reservation && reservation.session == req.sessionID && reservation.tieIndex == index &&
+	r.updateIfGranting(k, func(current *fileReservation) {
+		decided = current == reservation && reservation.session == req.session && reservation.logIndex == index &&
 			reservation.covers(l) && (reservation.kind == delegated || reservation.Len() < tiedLocksMax)
 		if !decided {
 			return
 		}
 
 		granted, _ = reservation.TryLock(l)
-		reservation.lastUsed = grants.mount.Now()
+		reservation.lastUsed = r.mount.Now()
 		reservation.grants++
 		if l.Write {
 			reservation.lastExclusive = reservation.lastUsed
@@ -368,58 +368,58 @@ func (grants *localGrantTable) grant(
 }
 
 // covers reports whether no other mount can have a lock that conflicts with l.
-func (x *localGrantReservation) covers(l lock.Lock) bool { return !x.shared || !l.Write }
+func (res *fileReservation) covers(l lock.Lock) bool { return !res.shared || !l.Write }
 
 // postponesFlushes reports whether the flushes of a section wait until x ends.
-func (x *localGrantReservation) postponesFlushes() bool { return x.kind != earned }
+func (res *fileReservation) postponesFlushes() bool { return res.kind != earned }
 
 // reserve makes a tied reservation, or one in a new directory. The result is nil if it could not.
-func (grants *localGrantTable) reserve(
-	ctx context.Context, k localGrantKey, req *lockRequest, wait bool,
-) *localGrantReservation {
+func (r *reservationTable) reserve(
+	ctx context.Context, k reservationKey, req *lockRequest, wait bool,
+) *fileReservation {
 	kind := delegated
-	if grants.mayReserveTied(req) {
+	if r.mayReserveTied(req) {
 		kind = tied
-	} else if !grants.isUsable(k, delegated) {
+	} else if !r.isUsable(k, delegated) {
 		return nil
 	}
 
-	reservation := grants.beginReserve(k, req.sessionID, kind)
+	reservation := r.beginReserve(k, req.session, kind)
 	if reservation == nil {
 		return nil
 	}
 
-	ok := grants.awaitSent(ctx, k) &&
-		((kind == tied && grants.reserveTied(ctx, k, reservation, req, wait)) ||
-			(kind == delegated && grants.reserveUnlocked(ctx, k, req)))
-	grants.endChange(k, reservation, ok, grants.mount.Now())
+	ok := r.awaitSent(ctx, k) &&
+		((kind == tied && r.reserveTied(ctx, k, reservation, req, wait)) ||
+			(kind == delegated && r.reserveDelegated(ctx, k, req)))
+	r.endChange(k, reservation, ok, r.mount.Now())
 	if !ok {
 		return nil
 	}
 	return reservation
 }
 
-// reserveUnlocked enters the reservation of a file without locks in the log, and reports whether it could.
-func (grants *localGrantTable) reserveUnlocked(ctx context.Context, k localGrantKey, req *lockRequest) bool {
-	t, err := grants.manager.Table(k.ino)
+// reserveDelegated enters the reservation of a file without locks in the log, and reports whether it could.
+func (r *reservationTable) reserveDelegated(ctx context.Context, k reservationKey, req *lockRequest) bool {
+	t, err := r.manager.Table(k.ino)
 	l := reservationOf(k, req.lock.PID, true)
 	sameKind := func(l lock.Lock) bool { return l.Whole == k.whole }
 	if err != nil || slices.ContainsFunc(t.Held, sameKind) || len(t.Waits) > 0 ||
-		grants.manager.hasQueuedUnlock(k.ino, l) {
+		r.manager.hasQueuedUnlock(k.ino, l) {
 		return false // locks of the file are in the log
 	}
 
-	_, err = grants.mount.ApplyUnder(ctx, req.sessionID,
-		meta.Lock{Ino: k.ino, Lock: l, ID: grants.manager.nextRequestID()})
+	_, err = r.mount.ApplyUnder(ctx, req.session,
+		meta.Lock{Ino: k.ino, Lock: l, ID: r.manager.nextRequestID()})
 
 	// The outcome is unknown, so the log may have the reservation.
 	if err != nil && !isRefusal(err) {
-		grants.manager.queueUnlock(unreserveOp(k))
+		r.manager.queueUnlock(unreserveOp(k))
 	}
 	return err == nil
 }
 
-func reservationOf(k localGrantKey, pid uint32, write bool) lock.Lock {
+func reservationOf(k reservationKey, pid uint32, write bool) lock.Lock {
 	return lock.Lock{
 		Owner: lock.Owner{ID: lock.Reservation},
 		PID:   pid,
@@ -429,21 +429,21 @@ func reservationOf(k localGrantKey, pid uint32, write bool) lock.Lock {
 	}
 }
 
-func unreserveOp(k localGrantKey) meta.Unlock {
+func unreserveOp(k reservationKey) meta.Unlock {
 	return meta.Unlock{Ino: k.ino, Owner: lock.Reservation, Whole: k.whole, End: lock.EndOfAll}
 }
 
 // unlock gives up locks that were granted here. If it returns false, they are in the log.
-func (grants *localGrantTable) unlock(ctx context.Context, op meta.Unlock) (done bool, err error) {
-	k := localGrantKey{op.Ino, op.Whole}
+func (r *reservationTable) unlock(ctx context.Context, op meta.Unlock) (done bool, err error) {
+	k := reservationKey{op.Ino, op.Whole}
 	stillReserved := false
-	if _, err := grants.getSettled(ctx, k); err != nil {
+	if _, err := r.getSettled(ctx, k); err != nil {
 		return false, err
 	}
 
-	done = grants.updateIfGranting(k, func(reserved *localGrantReservation) {
+	done = r.updateIfGranting(k, func(reserved *fileReservation) {
 		reserved.Release(lock.Owner{ID: op.Owner}, op.Whole, op.From, op.End)
-		reserved.lastUsed = grants.mount.Now()
+		reserved.lastUsed = r.mount.Now()
 		reserved.handoverPending = reserved.tiedLocksEnded() ||
 			(reserved.kind != delegated && reserved.Len() > tiedLocksMax)
 		stillReserved = !reserved.handoverPending
@@ -451,18 +451,18 @@ func (grants *localGrantTable) unlock(ctx context.Context, op meta.Unlock) (done
 	if stillReserved {
 		return true, nil
 	}
-	return done, grants.handOver(ctx, k)
+	return done, r.handOver(ctx, k)
 }
 
 // findBlocker returns a lock that keeps l's owner from getting l, if locks of the file are granted here.
-func (grants *localGrantTable) findBlocker(ino meta.Ino, l lock.Lock) (held lock.Lock, locked, decidedHere bool) {
-	k := localGrantKey{ino, l.Whole}
+func (r *reservationTable) findBlocker(ino meta.Ino, l lock.Lock) (held lock.Lock, locked, decidedHere bool) {
+	k := reservationKey{ino, l.Whole}
 	l.Owner.Session = 0
-	if !grants.isUsable(k, grants.kindOf(k)) {
+	if !r.isUsable(k, r.kindOf(k)) {
 		return held, false, false
 	}
 
-	grants.updateIfGranting(k, func(reserved *localGrantReservation) {
+	r.updateIfGranting(k, func(reserved *fileReservation) {
 		if list := reserved.Blockers(l); len(list) > 0 {
 			held = list[0]
 			locked = true
@@ -475,14 +475,14 @@ func (grants *localGrantTable) findBlocker(ino meta.Ino, l lock.Lock) (held lock
 // Reserved reports whether a reservation depends on the delegation of an inode. The caller may hold any mutex of the
 // mount.
 func (m *Manager) Reserved(ino meta.Ino) bool {
-	return m.reservations.kindOf(localGrantKey{ino, false}) == delegated ||
-		m.reservations.kindOf(localGrantKey{ino, true}) == delegated
+	return m.reservations.kindOf(reservationKey{ino, false}) == delegated ||
+		m.reservations.kindOf(reservationKey{ino, true}) == delegated
 }
 
-func (grants *localGrantTable) kindOf(k localGrantKey) reservationKind {
-	grants.mu.Lock()
-	defer grants.mu.Unlock()
-	if reservation := grants.byKey[k]; reservation != nil {
+func (r *reservationTable) kindOf(k reservationKey) reservationKind {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if reservation := r.byKey[k]; reservation != nil {
 		return reservation.kind
 	}
 	return unreserved

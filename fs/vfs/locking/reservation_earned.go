@@ -41,24 +41,24 @@ type lockHistory struct {
 }
 
 // historyOf returns the history of k, which it creates if necessary. The caller holds mu.
-func (grants *localGrantTable) historyOf(k localGrantKey) *lockHistory {
-	history := grants.histories[k]
+func (r *reservationTable) historyOf(k reservationKey) *lockHistory {
+	history := r.histories[k]
 	if history == nil {
-		if len(grants.histories) >= historiesMax {
-			clear(grants.histories)
+		if len(r.histories) >= historiesMax {
+			clear(r.histories)
 		}
 		history = &lockHistory{needed: streakMin}
-		grants.histories[k] = history
+		r.histories[k] = history
 	}
 	return history
 }
 
 // noteGrant records a lock that a program of this mount has got.
-func (grants *localGrantTable) noteGrant(ino meta.Ino, l lock.Lock) {
-	now := grants.mount.Now()
-	grants.mu.Lock()
-	defer grants.mu.Unlock()
-	history := grants.historyOf(localGrantKey{ino, l.Whole})
+func (r *reservationTable) noteGrant(ino meta.Ino, l lock.Lock) {
+	now := r.mount.Now()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	history := r.historyOf(reservationKey{ino, l.Whole})
 	if now.Sub(history.lastGrant) >= reservationIdleTTL {
 		history.streak = 0
 	}
@@ -71,24 +71,24 @@ func (grants *localGrantTable) noteGrant(ino meta.Ino, l lock.Lock) {
 
 // noteForeignLock records that another mount has changed the locks of a file. contested says that they now include an
 // exclusive one, or a waiting request.
-func (grants *localGrantTable) noteForeignLock(ino meta.Ino, contested bool) {
-	now := grants.mount.Now()
-	grants.mu.Lock()
-	defer grants.mu.Unlock()
+func (r *reservationTable) noteForeignLock(ino meta.Ino, contested bool) {
+	now := r.mount.Now()
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	for _, k := range keysOf(ino) {
-		grants.historyOf(k).sharedAt = now
+		r.historyOf(k).sharedAt = now
 		if contested {
-			grants.interruptStreak(k)
+			r.interruptStreak(k)
 		}
 	}
 }
 
 // interruptStreak keeps k from earning a reservation for a while, and lets an earned one end. The caller holds mu.
-func (grants *localGrantTable) interruptStreak(k localGrantKey) {
-	history := grants.historyOf(k)
-	history.contendedAt = grants.mount.Now()
+func (r *reservationTable) interruptStreak(k reservationKey) {
+	history := r.historyOf(k)
+	history.contendedAt = r.mount.Now()
 	history.streak = 0
-	if reservation := grants.byKey[k]; reservation != nil && reservation.kind == earned {
+	if reservation := r.byKey[k]; reservation != nil && reservation.kind == earned {
 		reservation.handoverPending = true
 		reservation.contended = true
 	}
@@ -96,8 +96,8 @@ func (grants *localGrantTable) interruptStreak(k localGrantKey) {
 
 // notePayoff is called at the end of an earned reservation. If that has cost more ops than it has saved, the next one
 // needs a longer streak. So machines that take short turns soon stop reserving. The caller holds mu.
-func (grants *localGrantTable) notePayoff(k localGrantKey, reservation *localGrantReservation) {
-	history := grants.historyOf(k)
+func (r *reservationTable) notePayoff(k reservationKey, reservation *fileReservation) {
+	history := r.historyOf(k)
 	switch {
 	case reservation.grants >= payoffLocks:
 		history.needed = streakMin
@@ -108,24 +108,24 @@ func (grants *localGrantTable) notePayoff(k localGrantKey, reservation *localGra
 }
 
 // hasEarned reports whether a request completes a streak, and whether its reservation must be exclusive.
-func (grants *localGrantTable) hasEarned(k localGrantKey, l lock.Lock) (ok, exclusive bool) {
-	now := grants.mount.Now()
-	grants.mu.Lock()
-	defer grants.mu.Unlock()
-	history := grants.historyOf(k)
+func (r *reservationTable) hasEarned(k reservationKey, l lock.Lock) (ok, exclusive bool) {
+	now := r.mount.Now()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	history := r.historyOf(k)
 	exclusive = l.Write || now.Sub(history.lastExclusive) < reservationIdleTTL
-	hasRoom := len(grants.byKey) < earnedMax || grants.byKey[k] != nil
+	hasRoom := len(r.byKey) < earnedMax || r.byKey[k] != nil
 	return hasRoom && history.streak >= history.needed && now.Sub(history.lastGrant) < reservationIdleTTL &&
 		now.Sub(history.contendedAt) >= contentionBackoff &&
 		(!exclusive || now.Sub(history.sharedAt) >= contentionBackoff), exclusive
 }
 
 // mayBeMapFile reports whether the locks of k may be those of a mapped database, which earn no reservation.
-func (grants *localGrantTable) mayBeMapFile(k localGrantKey) (may bool) {
+func (r *reservationTable) mayBeMapFile(k reservationKey) (may bool) {
 	if k.whole {
 		return false
 	}
-	err := grants.mount.Newest(func(v meta.View) (err error) {
+	err := r.mount.Newest(func(v meta.View) (err error) {
 		may, err = v.HasMapFileName(k.ino)
 		return err
 	})
@@ -133,22 +133,22 @@ func (grants *localGrantTable) mayBeMapFile(k localGrantKey) (may bool) {
 }
 
 // reserveEarned makes a reservation, if the request has earned one. The result is nil if there is none.
-func (grants *localGrantTable) reserveEarned(
-	ctx context.Context, k localGrantKey, req *lockRequest,
-) *localGrantReservation {
-	ok, exclusive := grants.hasEarned(k, req.lock)
-	if !ok || !grants.isUsable(localGrantKey{}, earned) || grants.isUsable(k, delegated) || grants.mayBeMapFile(k) {
+func (r *reservationTable) reserveEarned(
+	ctx context.Context, k reservationKey, req *lockRequest,
+) *fileReservation {
+	ok, exclusive := r.hasEarned(k, req.lock)
+	if !ok || !r.isUsable(reservationKey{}, earned) || r.isUsable(k, delegated) || r.mayBeMapFile(k) {
 		return nil
 	}
-	reservation := grants.beginReserve(k, req.sessionID, earned)
+	reservation := r.beginReserve(k, req.session, earned)
 	if reservation == nil {
 		return nil
 	}
 
 	// A queued unlock may be the end of an earlier reservation, and would end this one too.
-	ok = grants.awaitSent(ctx, k) && !grants.manager.hasQueuedUnlocks() &&
-		grants.proposeEarned(ctx, k, reservation, reservationOf(k, req.lock.PID, exclusive))
-	grants.endChange(k, reservation, ok, grants.mount.Now())
+	ok = r.awaitSent(ctx, k) && !r.manager.hasQueuedUnlocks() &&
+		r.proposeEarned(ctx, k, reservation, reservationOf(k, req.lock.PID, exclusive))
+	r.endChange(k, reservation, ok, r.mount.Now())
 	if !ok {
 		return nil
 	}
@@ -156,11 +156,11 @@ func (grants *localGrantTable) reserveEarned(
 }
 
 // upgradeEarned tries to make a shared reservation exclusive.
-func (grants *localGrantTable) upgradeEarned(
-	ctx context.Context, k localGrantKey, reservation *localGrantReservation, req *lockRequest,
+func (r *reservationTable) upgradeEarned(
+	ctx context.Context, k reservationKey, reservation *fileReservation, req *lockRequest,
 ) {
 	begun := false
-	grants.updateIfGranting(k, func(current *localGrantReservation) {
+	r.updateIfGranting(k, func(current *fileReservation) {
 		if current == reservation && reservation.shared {
 			reservation.changeDone = make(chan struct{})
 			begun = true
@@ -170,19 +170,19 @@ func (grants *localGrantTable) upgradeEarned(
 		return
 	}
 
-	if ok, _ := grants.hasEarned(k, req.lock); ok && grants.isUsable(localGrantKey{}, earned) {
-		grants.proposeEarned(ctx, k, reservation, reservationOf(k, req.lock.PID, true))
+	if ok, _ := r.hasEarned(k, req.lock); ok && r.isUsable(reservationKey{}, earned) {
+		r.proposeEarned(ctx, k, reservation, reservationOf(k, req.lock.PID, true))
 	}
-	grants.endChange(k, reservation, true, grants.mount.Now())
+	r.endChange(k, reservation, true, r.mount.Now())
 }
 
 // proposeEarned replaces all that this mount has of k in the log by the reservation "wanted". That is either the locks
 // of its programs, or a shared reservation. It reports whether the log may have done so. The caller has begun a change.
-func (grants *localGrantTable) proposeEarned(
-	ctx context.Context, k localGrantKey, reservation *localGrantReservation, wanted lock.Lock,
+func (r *reservationTable) proposeEarned(
+	ctx context.Context, k reservationKey, reservation *fileReservation, wanted lock.Lock,
 ) bool {
 	var table lock.Table
-	err := grants.mount.Newest(func(v meta.View) (err error) {
+	err := r.mount.Newest(func(v meta.View) (err error) {
 		table, err = v.Locks(k.ino)
 		return err
 	})
@@ -190,39 +190,40 @@ func (grants *localGrantTable) proposeEarned(
 	wanted.Owner.Session = reservation.session
 	held := table.HeldIn(reservation.session, k.whole)
 	wanted.Write = wanted.Write || slices.ContainsFunc(held, isExclusive)
-	if err != nil || len(held) >= tiedLocksMax || (!k.whole && grants.manager.anyMayQueue(held)) ||
+	if err != nil || len(held) >= tiedLocksMax || (!k.whole && r.manager.anyMayQueue(held)) ||
 		!table.ReserveAs(wanted) {
 		return false
 	}
 
-	grants.mu.Lock()
+	r.mu.Lock()
 	for _, l := range held {
 		if l.Owner.ID != lock.Reservation {
 			l.Owner.Session = 0
 			reservation.TryLock(l)
 		}
 	}
-	grants.mu.Unlock()
+	r.mu.Unlock()
 
 	op := meta.ReserveFile{Ino: k.ino, PID: wanted.PID, Whole: k.whole, Write: wanted.Write, Held: held}
-	res, err := grants.mount.ApplyUnder(ctx, reservation.session, op)
+	res, err := r.mount.ApplyUnder(ctx, reservation.session, op)
 
-	grants.mu.Lock()
-	defer grants.mu.Unlock()
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	if isRefusal(err) || errors.Is(err, fault.Conflict) || errors.Is(err, fault.Permission) {
-		grants.interruptStreak(k)
+		r.interruptStreak(k)
 		return false
 	}
 	reservation.shared = !wanted.Write
-	reservation.tieIndex = res.Index
-	reservation.lastExclusive = grants.mount.Now()
+	reservation.logIndex = res.Index
+	reservation.lastExclusive = r.mount.Now()
 	reservation.handoverPending = reservation.handoverPending || err != nil // replace undoes either outcome
 	return true
 }
 
 // hasOutlivedWriters reports whether an exclusive reservation serves only shared locks any more.
-func (x *localGrantReservation) hasOutlivedWriters(now time.Time) bool {
-	return !x.shared && now.Sub(x.lastExclusive) >= reservationIdleTTL && !slices.ContainsFunc(x.Held, isExclusive)
+func (res *fileReservation) hasOutlivedWriters(now time.Time) bool {
+	return !res.shared && now.Sub(res.lastExclusive) >= reservationIdleTTL &&
+		!slices.ContainsFunc(res.Held, isExclusive)
 }
 
 // EndEarned replaces the earned reservations, so that they block nobody while this machine sleeps.

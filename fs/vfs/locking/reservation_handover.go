@@ -13,20 +13,20 @@ import (
 )
 
 // handOver replaces a reservation by the locks that were granted here. After an error the reservation is still there.
-func (grants *localGrantTable) handOver(ctx context.Context, k localGrantKey) error {
+func (r *reservationTable) handOver(ctx context.Context, k reservationKey) error {
 	for {
-		reservation, err := grants.getSettled(ctx, k)
+		reservation, err := r.getSettled(ctx, k)
 		if reservation == nil || err != nil {
 			return err
 		}
-		if grants.beginReplace(k, reservation) == nil {
+		if r.beginHandover(k, reservation) == nil {
 			continue // somebody else replaces it
 		}
 
-		if err = grants.replace(ctx, k, reservation); errors.Is(err, fault.Conflict) {
+		if err = r.proposeHandover(ctx, k, reservation); errors.Is(err, fault.Conflict) {
 			err = nil // the reservation has ended with its session
 		}
-		grants.endChange(k, reservation, err != nil, grants.mount.Now())
+		r.endChange(k, reservation, err != nil, r.mount.Now())
 		return err
 	}
 }
@@ -39,8 +39,8 @@ func (grants *localGrantTable) handOver(ctx context.Context, k localGrantKey) er
 // An exclusive lock would conflict with the reservation, so one meta.RegainLocks does both. If the log refuses
 // that, the reservation ends first. A mount that waits for it could then get its lock before ours are in the log. This
 // mount then treats its locks as lost. The other kinds always use meta.RegainLocks.
-func (grants *localGrantTable) replace(ctx context.Context, k localGrantKey, reservation *localGrantReservation) error {
-	if err := grants.manager.flushReserved(ctx, k.ino, reservation); err != nil {
+func (r *reservationTable) proposeHandover(ctx context.Context, k reservationKey, reservation *fileReservation) error {
+	if err := r.manager.flushReserved(ctx, k.ino, reservation); err != nil {
 		return err
 	}
 
@@ -49,28 +49,28 @@ func (grants *localGrantTable) replace(ctx context.Context, k localGrantKey, res
 	shared := len(held) > 0 && !slices.ContainsFunc(held, func(l lock.Lock) bool { return l.Write })
 	if len(held) > 0 && (reservation.kind != delegated || !shared) {
 		op := meta.RegainLocks{Since: math.MaxUint64, Files: []meta.FileLocks{{Ino: k.ino, Held: held}}}
-		if _, err := grants.mount.ApplyUnder(ctx, session, op); !isRefusal(err) {
+		if _, err := r.mount.ApplyUnder(ctx, session, op); !isRefusal(err) {
 			return err
 		}
 	}
 
 	if shared {
-		op := meta.Lock{Ino: k.ino, Lock: reservationOf(k, held[0].PID, false), ID: grants.manager.nextRequestID()}
-		if _, err := grants.mount.ApplyUnder(ctx, session, op); err != nil && !isRefusal(err) {
+		op := meta.Lock{Ino: k.ino, Lock: reservationOf(k, held[0].PID, false), ID: r.manager.nextRequestID()}
+		if _, err := r.mount.ApplyUnder(ctx, session, op); err != nil && !isRefusal(err) {
 			return err
 		}
-	} else if _, err := grants.mount.ApplyUnder(ctx, session, unreserveOp(k)); err != nil && !isRefusal(err) {
+	} else if _, err := r.mount.ApplyUnder(ctx, session, unreserveOp(k)); err != nil && !isRefusal(err) {
 		return err
 	}
 
 	for _, l := range held {
-		_, err := grants.mount.ApplyUnder(ctx, session,
-			meta.Lock{Ino: k.ino, Lock: l, ID: grants.manager.nextRequestID()})
+		_, err := r.mount.ApplyUnder(ctx, session,
+			meta.Lock{Ino: k.ino, Lock: l, ID: r.manager.nextRequestID()})
 		switch {
 		case err == nil, errors.Is(err, fault.Stale): // Stale: the file is gone
 		case isRefusal(err):
-			grants.mount.Log.Warn("a lock was lost: another machine has it", "ino", k.ino, "err", err)
-			grants.manager.failOwner(holderKey{k.ino, ownerKey{l.Owner.ID, l.Whole}})
+			r.mount.Log.Warn("a lock was lost: another machine has it", "ino", k.ino, "err", err)
+			r.manager.failOwner(holderKey{k.ino, ownerKey{l.Owner.ID, l.Whole}})
 		default:
 			return err
 		}
@@ -79,7 +79,7 @@ func (grants *localGrantTable) replace(ctx context.Context, k localGrantKey, res
 	if !shared {
 		return nil
 	}
-	_, err := grants.mount.ApplyUnder(ctx, session, unreserveOp(k))
+	_, err := r.mount.ApplyUnder(ctx, session, unreserveOp(k))
 	if isRefusal(err) {
 		return nil
 	}
@@ -101,8 +101,8 @@ func (m *Manager) ReturnDelegation(ctx context.Context, ino meta.Ino) error {
 
 // Recall replaces all reservations of an inode, because another mount needs the file.
 func (m *Manager) Recall(ctx context.Context, ino meta.Ino) error {
-	return cmp.Or(m.reservations.handOverContended(ctx, localGrantKey{ino, false}),
-		m.reservations.handOverContended(ctx, localGrantKey{ino, true}), m.ReturnDelegation(ctx, ino))
+	return cmp.Or(m.reservations.handOverContended(ctx, reservationKey{ino, false}),
+		m.reservations.handOverContended(ctx, reservationKey{ino, true}), m.ReturnDelegation(ctx, ino))
 }
 
 // RecallAll replaces every reservation, so that the log has all locks. It returns the first error.
@@ -114,38 +114,38 @@ func (m *Manager) RecallAll(ctx context.Context) (err error) {
 }
 
 // isObsolete reports whether the reservation of k is unused, is wanted by others, or has lost its reason.
-func (grants *localGrantTable) isObsolete(k localGrantKey) bool {
-	inNewDir := grants.isUsable(k, delegated)
-	grants.mu.Lock()
-	defer grants.mu.Unlock()
-	reservation := grants.byKey[k]
+func (r *reservationTable) isObsolete(k reservationKey) bool {
+	inNewDir := r.isUsable(k, delegated)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	reservation := r.byKey[k]
 	if reservation == nil || reservation.changeDone != nil {
 		return false
 	}
 
-	unused := grants.mount.Now().Sub(reservation.lastUsed) >= reservationIdleTTL
+	unused := r.mount.Now().Sub(reservation.lastUsed) >= reservationIdleTTL
 	switch reservation.kind {
 	case tied:
 		return reservation.handoverPending || reservation.tiedLocksEnded() ||
 			(unused && !reservation.presenceLock.Valid())
 	case earned:
-		return reservation.handoverPending || unused || reservation.hasOutlivedWriters(grants.mount.Now())
+		return reservation.handoverPending || unused || reservation.hasOutlivedWriters(r.mount.Now())
 	}
 	return reservation.handoverPending || !inNewDir || (unused && reservation.Empty())
 }
 
 // expire replaces the reservations that are obsolete.
-func (grants *localGrantTable) expire() {
-	if grants.mount.CutOff() != nil {
+func (r *reservationTable) expire() {
+	if r.mount.CutOff() != nil {
 		return
 	}
-	for _, k := range grants.keys() {
-		if !grants.isObsolete(k) {
+	for _, k := range r.keys() {
+		if !r.isObsolete(k) {
 			continue
 		}
-		ctx, cancel := context.WithTimeout(context.Background(), grants.mount.Stretch(lockOpTimeout))
-		if err := grants.handOver(ctx, k); err != nil {
-			grants.mount.Log.Info("cannot write the locks of a file to the log yet", "ino", k.ino, "err", err)
+		ctx, cancel := context.WithTimeout(context.Background(), r.mount.Stretch(lockOpTimeout))
+		if err := r.handOver(ctx, k); err != nil {
+			r.mount.Log.Info("cannot write the locks of a file to the log yet", "ino", k.ino, "err", err)
 		}
 		cancel()
 	}

@@ -26,19 +26,19 @@ const (
 )
 
 // mayReserveTied reports whether a request is a reason for a tied reservation.
-func (grants *localGrantTable) mayReserveTied(req *lockRequest) bool {
+func (r *reservationTable) mayReserveTied(req *lockRequest) bool {
 	match := func(l lock.Lock) bool { return !l.Whole && (req.lock.Write || meta.MayBePresenceLock(l)) }
-	return !req.lock.Whole && grants.manager.anyOwnerHolds(req.ino, match) && grants.manager.opts.MayReserve() &&
-		!grants.manager.hasQueuedUnlocks()
+	return !req.lock.Whole && r.manager.anyOwnerHolds(req.ino, match) && r.manager.opts.MayReserve() &&
+		!r.manager.hasQueuedUnlocks()
 }
 
 // reserveTied replaces this mount's locks in the log by a reservation. It reports whether the log may have it.
-func (grants *localGrantTable) reserveTied(
-	ctx context.Context, k localGrantKey, reservation *localGrantReservation, req *lockRequest, wait bool,
+func (r *reservationTable) reserveTied(
+	ctx context.Context, k reservationKey, reservation *fileReservation, req *lockRequest, wait bool,
 ) bool {
 	var table lock.Table
 	var presence lock.Lock
-	err := grants.mount.Newest(func(v meta.View) (err error) {
+	err := r.mount.Newest(func(v meta.View) (err error) {
 		if table, err = v.Locks(k.ino); err == nil {
 			presence, _, err = v.Rival(k.ino, lock.Lock{End: lock.EndOfAll})
 		}
@@ -56,54 +56,54 @@ func (grants *localGrantTable) reserveTied(
 
 	l.Owner.Session = reservation.session
 	if (!l.Write && !presence.Valid()) || len(op.Held) >= tiedLocksMax || (wait && len(table.Blockers(l)) > 0) ||
-		grants.manager.anyMayQueue(op.Held) || !table.Reserve(reservation.session, op.PID) {
-		grants.markContended(k)
+		r.manager.anyMayQueue(op.Held) || !table.Reserve(reservation.session, op.PID) {
+		r.markContended(k)
 		return false
 	}
 
-	grants.mu.Lock()
+	r.mu.Lock()
 	for _, l := range op.Held {
 		l.Owner.Session = 0
 		reservation.TryLock(l)
 	}
-	grants.mu.Unlock()
+	r.mu.Unlock()
 
-	res, err := grants.mount.ApplyUnder(ctx, reservation.session, op)
+	res, err := r.mount.ApplyUnder(ctx, reservation.session, op)
 	if isRefusal(err) || errors.Is(err, fault.Conflict) {
-		grants.markContended(k)
+		r.markContended(k)
 		return false
 	}
 
-	grants.mu.Lock()
-	defer grants.mu.Unlock()
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	reservation.presenceLock = presence
-	reservation.tieIndex = res.Index
+	reservation.logIndex = res.Index
 	reservation.handoverPending = reservation.handoverPending || err != nil // meta.RegainLocks undoes either outcome
 	return true
 }
 
 // tiedLocksEnded reports whether the locks to which x is tied have ended.
-func (x *localGrantReservation) tiedLocksEnded() bool {
-	return x.kind == tied && !slices.ContainsFunc(x.Held, func(l lock.Lock) bool {
-		return !x.presenceLock.Valid() || (l.Owner.ID == x.presenceLock.Owner.ID && l.End == x.presenceLock.End)
+func (res *fileReservation) tiedLocksEnded() bool {
+	return res.kind == tied && !slices.ContainsFunc(res.Held, func(l lock.Lock) bool {
+		return !res.presenceLock.Valid() || (l.Owner.ID == res.presenceLock.Owner.ID && l.End == res.presenceLock.End)
 	})
 }
 
 // handOverContended replaces a tied or earned reservation, if there is one, and prevents another for a while.
-func (grants *localGrantTable) handOverContended(ctx context.Context, k localGrantKey) error {
-	if kind := grants.kindOf(k); kind != tied && kind != earned {
+func (r *reservationTable) handOverContended(ctx context.Context, k reservationKey) error {
+	if kind := r.kindOf(k); kind != tied && kind != earned {
 		return nil
 	}
-	grants.markContended(k)
-	return grants.handOver(ctx, k)
+	r.markContended(k)
+	return r.handOver(ctx, k)
 }
 
 // beforeQueue puts the range locks of a request's owner into the log, which needs them to find deadlocks.
-func (grants *localGrantTable) beforeQueue(ctx context.Context, req *lockRequest) error {
+func (r *reservationTable) beforeQueue(ctx context.Context, req *lockRequest) error {
 	req.mayQueue.Store(true)
-	for _, k := range grants.keys() {
-		if !k.whole && grants.manager.mayHold(k.ino, ownerKey{id: req.lock.Owner.ID}) {
-			if err := grants.handOverContended(ctx, k); err != nil {
+	for _, k := range r.keys() {
+		if !k.whole && r.manager.mayHold(k.ino, ownerKey{id: req.lock.Owner.ID}) {
+			if err := r.handOverContended(ctx, k); err != nil {
 				return err
 			}
 		}
@@ -112,8 +112,8 @@ func (grants *localGrantTable) beforeQueue(ctx context.Context, req *lockRequest
 }
 
 // anyMayQueue reports whether the owner of one of these locks has a request that may wait in the log.
-func (lr *lockRegistry) anyMayQueue(held []lock.Lock) bool {
-	return slices.ContainsFunc(lr.allRequests(), func(req *lockRequest) bool {
+func (reg *lockRegistry) anyMayQueue(held []lock.Lock) bool {
+	return slices.ContainsFunc(reg.allRequests(), func(req *lockRequest) bool {
 		return req.mayQueue.Load() &&
 			slices.ContainsFunc(held, func(l lock.Lock) bool { return l.Owner.ID == req.lock.Owner.ID })
 	})

@@ -61,20 +61,20 @@ func (s *criticalSection) mayInvolve(process uint32) bool {
 	return s.heldBy(0) || len(ancestry) == 0 || slices.ContainsFunc(ancestry, s.heldBy)
 }
 
-// DirtyWriteAttribution says when and by whom the unflushed changes of a file were made. The file's mutex guards it.
-type DirtyWriteAttribution struct {
+// WriteStamp says when and by whom the unflushed changes of a file were made. The file's mutex guards it.
+type WriteStamp struct {
 	section   uint64 // lockRegistry.lastSection at the last change
 	processes processSet
 }
 
 // Clone returns a copy that needs no mutex.
-func (w *DirtyWriteAttribution) Clone() DirtyWriteAttribution {
-	return DirtyWriteAttribution{w.section, slices.Clone(w.processes)}
+func (w *WriteStamp) Clone() WriteStamp {
+	return WriteStamp{w.section, slices.Clone(w.processes)}
 }
 
 // Stamp is called before a process changes a file. clean says that the file has no unflushed changes so far. Stamp
 // takes no mutex, and the caller may hold the file's.
-func (m *Manager) Stamp(w *DirtyWriteAttribution, process uint32, clean bool) {
+func (m *Manager) Stamp(w *WriteStamp, process uint32, clean bool) {
 	if clean {
 		w.processes = w.processes[:0]
 	}
@@ -115,9 +115,9 @@ func (m *Manager) leaveSection(ctx context.Context, ino meta.Ino, owner ownerKey
 	section.holders.add(m.mount.Process(ctx, section.holders[0]))
 	// Under a reservation no other mount can get the lock, so the flush can wait until the reservation ends.
 	postponed := false
-	m.reservations.updateIfGranting(localGrantKey{ino, owner.whole}, func(x *localGrantReservation) {
-		if postponed = x.postponesFlushes(); postponed {
-			x.unflushedSection.include(section)
+	m.reservations.updateIfGranting(reservationKey{ino, owner.whole}, func(reservation *fileReservation) {
+		if postponed = reservation.postponesFlushes(); postponed {
+			reservation.unflushedSection.include(section)
 		}
 	})
 	if postponed {
@@ -131,7 +131,7 @@ func (m *Manager) leaveSection(ctx context.Context, ino meta.Ino, owner ownerKey
 
 // flushReserved is called before each try to replace a reservation. All tries wait for the same flushes. It fails only
 // if ctx ends.
-func (m *Manager) flushReserved(ctx context.Context, ino meta.Ino, reservation *localGrantReservation) error {
+func (m *Manager) flushReserved(ctx context.Context, ino meta.Ino, reservation *fileReservation) error {
 	if m.unconfirmed.Load() != nil { // commits wait until the locks are reclaimed, which needs this replacement
 		return nil
 	}

@@ -109,7 +109,7 @@ func (m *Manager) applyUnlock(ctx context.Context, op meta.Unlock) (err error) {
 		send()
 		return err
 	}
-	for !m.reservations.sendUnlessReserved(localGrantKey{op.Ino, op.Whole}, send) {
+	for !m.reservations.sendUnlessReserved(reservationKey{op.Ino, op.Whole}, send) {
 		if doneLocally, err := m.reservations.unlock(ctx, op); doneLocally || err != nil {
 			return err
 		}
