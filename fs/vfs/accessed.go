@@ -19,7 +19,7 @@ const (
 	pendingAtimesMax = 4 * meta.ListMax
 )
 
-// pendingAtimes has the times of reads that the state does not have yet.
+// pendingAtimes has the atimes that reads on this mount have set, and that are not committed yet.
 type pendingAtimes struct {
 	fs *FS
 
@@ -27,8 +27,8 @@ type pendingAtimes struct {
 	mu       sync.Mutex
 	// times has at most pendingAtimesMax entries. Beyond that, reads are not recorded until there is room.
 	times    map[meta.Ino]meta.Time
-	inFlight map[meta.Ino]bool
-	sendDone chan struct{} // closed when all of inFlight is in the state; nil: nothing is sent
+	inFlight map[meta.Ino]bool // the inodes whose times are being sent
+	sendDone chan struct{}     // closed when those times are committed; nil: nothing is being sent
 }
 
 // applyTo sets the atime in st if the inode was read later.
@@ -74,7 +74,7 @@ func needsAtimeUpdate(atime, mtime, ctime, now meta.Time) bool {
 	return atime <= mtime || atime <= ctime || now-atime >= meta.Time(atimeAgeMax)
 }
 
-// noteRead records a read of an inode. st includes all changes of this mount.
+// noteRead records a new atime for st if the rules of relatime ask for one. st must include all changes of this mount.
 func (a *pendingAtimes) noteRead(st *meta.Inode) {
 	now := a.fs.now()
 	if !needsAtimeUpdate(st.Atime, st.Mtime, st.Ctime, now) || st.Ino.InSnapshot() || a.fs.Writable() != nil {
@@ -159,7 +159,8 @@ func (a *pendingAtimes) send() {
 	a.sendDone = nil
 }
 
-// takeOps returns these ops, or nil if there are no times or others are being sent.
+// takeOps returns the two ops for send, either of which may be empty. It returns nil if there are no times, if others
+// are being sent, or if this peer is cut off.
 func (a *pendingAtimes) takeOps() []meta.SetAccessTimes {
 	if !a.nonEmpty.Load() || a.fs.opts.CutOff() != nil {
 		return nil
@@ -194,7 +195,8 @@ func (f *FS) hasUnflushed(ino meta.Ino) bool {
 	return n.hasUnflushed()
 }
 
-// takeTimes returns the times that are sent next.
+// takeTimes returns up to meta.ListMax times, and marks them as in flight. It returns nil if there are none, or if an
+// earlier batch is still in flight.
 func (a *pendingAtimes) takeTimes() map[meta.Ino]meta.Time {
 	a.mu.Lock()
 	defer a.mu.Unlock()

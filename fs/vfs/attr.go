@@ -80,8 +80,8 @@ func (f *FS) stat(ctx context.Context, ino meta.Ino, refs KernelRefs, onView fun
 			continue
 		}
 
-		// A peer that is cut off and read-only cannot recall a delegation. It answers from its own state, without
-		// caching.
+		// A file that is delegated elsewhere needs a recall first. But a peer that is cut off and read-only cannot
+		// recall it, so that peer answers from its own state, without caching.
 		if err == nil && (!f.delegatedElsewhere(st) || errors.Is(f.opts.CutOff(), fault.ReadOnly)) {
 			if f.delegatedElsewhere(st) {
 				cacheUntil = 0
@@ -91,7 +91,7 @@ func (f *FS) stat(ctx context.Context, ino meta.Ino, refs KernelRefs, onView fun
 				return a, nil
 			}
 
-			// After a merge, neither the view nor the overlay may have had a commit, so the loop reads again.
+			// A commit has left the overlay since the view was opened, so both may lack it (overlay.go). Read again.
 			dropRef(refs, ino)
 			if err != nil {
 				return Attr{}, err
@@ -320,8 +320,8 @@ func (f *FS) resizeUnreleased(ctx context.Context, n *node, h *openHandle, s *me
 	}
 }
 
-// truncateUnflushed ends a truncation whose flush has failed. A stuck file can still be emptied, because that removes
-// all its bytes anyway.
+// truncateUnflushed finishes a truncation after the flush before it has failed with flushErr. It returns flushErr,
+// unless the truncation empties a stuck file: that removes the unflushed bytes anyway.
 func (f *FS) truncateUnflushed(
 	ctx context.Context, n *node, h *openHandle, s *meta.SetAttr, flushErr error,
 ) (uint64, error) {
@@ -347,7 +347,8 @@ func (f *FS) truncate(
 		st, err = v.Stat(n.ino)
 		return err
 	})
-	f.observeInode(n, st) // the op hides who has written last
+	// Tell the node of other mounts' writes now, because the op makes this mount the file's last writer.
+	f.observeInode(n, st)
 
 	if s.Mask&meta.KeepOld != 0 {
 		s.By = f.actorOf(ctx)

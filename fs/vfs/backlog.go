@@ -8,26 +8,29 @@ import (
 	"dfs/net/clock"
 )
 
+// The backlog is the bytes of closed files whose flush is delayed (delay.go). A recall or a stop must wait for them, so
+// the backlog is limited to what the peers store in about a second. Beyond the limit, closes wait.
+
 const (
-	backlogTarget      = 750 * time.Millisecond // for flushing the backlog; its commits need the rest of a second
+	backlogTarget      = 750 * time.Millisecond // time in which the peers shall store it; the commits need the rest
 	slowFlushThreshold = time.Second            // a flush that takes longer shows that the limit is too high
 	backlogFloor       = 256 << 10              // the limit while the rate is unknown, and the lowest one
-	// more would fill the buffers, and writes would flush one file at a time
+	// backlogMax is the highest limit. More would fill the buffers, and writes would flush one file at a time.
 	backlogMax     = 48 << 20
 	backlogGrowth  = 16               // the limit is at most this multiple of the bytes that were measured
 	backlogRateTTL = 10 * time.Second // an older rate may be that of another network
 )
 
-// flushBacklog counts the bytes of delayed flushes, and learns how many of them the peers take in about a
-// second. Its lock is the innermost one.
+// flushBacklog counts the bytes of delayed flushes, and derives their limit from the measured rate of the peers. No
+// other mutex is taken under mu.
 type flushBacklog struct {
 	mu            sync.Mutex
 	entries       []*backlogEntry         // in the order of their closes
-	newestByNode  map[*node]*backlogEntry // of each file, until it ends
-	bytes         int64                   // of all entries
+	newestByNode  map[*node]*backlogEntry // each file's newest entry, until its flush ends
+	bytes         int64                   // sum of all entries
 	storedBytes   int64                   // bytes that delayed flushes have stored so far
-	limit         int64
-	measuredAt    time.Time
+	limit         int64                   // for bytes; closes wait beyond it
+	measuredAt    time.Time               // when the rate was last measured
 	backlogShrank clock.ChangeBroadcaster
 }
 
@@ -43,6 +46,7 @@ type backlogEntry struct {
 	oldestStoredAtClose int64
 }
 
+// add returns a new entry for the delayed flush of n. If the measured rate is too old, the limit starts anew.
 func (b *flushBacklog) add(n *node, bytes int64, now time.Time) *backlogEntry {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -72,8 +76,8 @@ func (b *flushBacklog) resize(n *node, bytes int64) {
 	}
 }
 
-// noteFlushed removes files that were flushed together. The rate since the first of their closes corrects the limit.
-// That rate is too low if programs had little to write, so only a late flush lowers the limit.
+// noteFlushed removes the entries of files that were flushed together, and adapts the limit to the rate since the first
+// of their closes. That rate is too low if programs had little to write, so only a slow flush lowers the limit.
 func (b *flushBacklog) noteFlushed(files []closedFile, now time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -129,7 +133,8 @@ func (b *flushBacklog) shouldOvertake(bytes int64) bool {
 		slices.ContainsFunc(b.entries, func(e *backlogEntry) bool { return e.bytes > b.limit })
 }
 
-// closeBlocker returns nil if the close of n may return. Otherwise ask again when the channel is closed.
+// closeBlocker returns nil if the close of n may return: its flush has ended, or the backlog is neither too large nor
+// too old. Otherwise it returns a channel that is closed when the caller should ask again.
 func (b *flushBacklog) closeBlocker(n *node, now time.Time) <-chan struct{} {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -5,14 +5,14 @@ import (
 	"context"
 )
 
-// WriteThrough makes every close flush its file at once, until the caller calls end.
+// WriteThrough turns delayed flushes off until the caller calls end. Meanwhile every close flushes its file at once.
 func (f *FS) WriteThrough() (end func()) {
 	f.delayedFlushes.writeThroughCallers.Add(1)
 	return func() { f.delayedFlushes.writeThroughCallers.Add(-1) }
 }
 
-// LogClosed returns when the log has all changes that were answered before the call, apart from the bytes of files that
-// have not been closed since. It ends no delegation.
+// LogClosed returns when the log has all changes for which programs were told of success before the call. Written bytes
+// count only if their file has been closed since. LogClosed ends no delegation.
 func (f *FS) LogClosed(ctx context.Context) error {
 	if f.delegations == nil {
 		return nil // every close has committed its file
@@ -20,7 +20,8 @@ func (f *FS) LogClosed(ctx context.Context) error {
 
 	var pendingNodes []*node
 	for _, n := range f.files.pinAll() {
-		// It takes the node's lock, so a close that has missed WriteThrough has its slot by now.
+		// This takes the node's lock. So a close that began before WriteThrough has reserved the place of its commit in
+		// the queue of ops by now, and WaitLogged waits for it.
 		if n.hasAckedUnflushed() {
 			pendingNodes = append(pendingNodes, n)
 		} else {

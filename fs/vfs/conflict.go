@@ -11,13 +11,14 @@ import (
 	"dfs/net/progress"
 )
 
-// If another mount has overtaken late bytes (late.go), the file keeps the newer bytes, and the late ones go into a
-// conflict copy. If the other mount has removed the file, the copy goes into its owner's lost+found directory. So does
-// a copy of bytes that only tasks have written: a later attempt has replaced them, and programs would take a copy
-// beside the file for one of the results.
+// Late bytes are those that could not be committed in time, as after a lost lease (late.go). If another mount has
+// written the file meanwhile, it has overtaken them: the file keeps the newer bytes, and the late ones go into a
+// conflict copy beside it. If the other mount has removed the file, the copy goes into its owner's lost+found
+// directory. So does a copy of bytes that only tasks have written: a later attempt has replaced them, and programs
+// would take a copy beside the file for one of the results.
 
-// FileLabels remembers the files in new directories beyond the loss of their delegation. fs/delegate
-// implements it.
+// FileLabels remembers the names and owners of the files in new directories, even after their delegation is lost.
+// fs/delegate implements it.
 type FileLabels interface {
 	// Label returns the last known name and owner of a file. It has no name if the file is unknown, or if this mount
 	// has removed it.
@@ -26,16 +27,16 @@ type FileLabels interface {
 	RemovedByOthers(ino meta.Ino) bool
 }
 
-// conflictCopy has bytes of one file that wait for their copy.
+// conflictCopy is a conflict copy that is still to be made. It keeps its progress between tries.
 type conflictCopy struct {
 	rescueCopy
-	original    meta.LastKnownFileAttrs
-	attrs       meta.SetAttr
-	byTasks     bool   // only tasks have written the bytes
-	moreFollows bool   // further bytes will follow, so the copy is not announced yet
-	fromReplay  bool   // an earlier daemon may have put the bytes into the file itself
-	rightsSet   bool   // on the original; a further try must not undo a later chmod
-	onCopied    func() // called when the copy has the bytes
+	original    meta.LastKnownFileAttrs // name and owner of the original, in case it is gone
+	attrs       meta.SetAttr            // uncommitted attributes that came with the bytes
+	byTasks     bool                    // only tasks have written the bytes
+	moreFollows bool                    // further bytes will follow, so the copy is not announced yet
+	fromReplay  bool                    // an earlier daemon may have put the bytes into the file itself
+	rightsSet   bool                    // the original has got its rights; a retry must not undo a later chmod
+	onCopied    func()                  // called when the copy has the bytes
 }
 
 // Pauses between the tries of a conflict copy.
@@ -44,6 +45,7 @@ const (
 	conflictPauseMax = 16 * time.Second
 )
 
+// newConflictCopy returns a copy, not yet begun, for the changes in r.
 func (f *FS) newConflictCopy(r writeback.Changes) *conflictCopy {
 	c := &conflictCopy{original: f.lastKnownFile(r.Ino), attrs: r.Attrs(), onCopied: func() {}}
 	c.ino = r.Ino
@@ -51,6 +53,7 @@ func (f *FS) newConflictCopy(r writeback.Changes) *conflictCopy {
 	return c
 }
 
+// lastKnownFile returns the last known name and owner of ino. The name is empty if they are unknown.
 func (f *FS) lastKnownFile(ino meta.Ino) meta.LastKnownFileAttrs {
 	if f.opts.Labels == nil {
 		return meta.LastKnownFileAttrs{}
@@ -62,8 +65,10 @@ func (f *FS) removedByOthers(ino meta.Ino) bool {
 	return f.opts.Labels != nil && f.opts.Labels.RemovedByOthers(ino)
 }
 
-// rescueIfRemoved sees each answer to a flush, and copies the bytes of a file that others have removed. If that fails
-// and the file is gone, it returns another answer, with which the flush keeps its bytes.
+// rescueIfRemoved returns the answer that a flush gets for its last action. Usually that is answer itself. But if the
+// flush has committed or has found its file gone, and others have removed that file, it first puts the bytes into a
+// conflict copy. If that fails and the file is gone, it returns an error as the answer, so that the flush keeps its
+// bytes.
 func (f *FS) rescueIfRemoved(ctx context.Context, run *flushRun, answer writeback.ActionResult) writeback.ActionResult {
 	stopped, _ := answer.(writeback.ActionStopped)
 	proposed, isProposed := answer.(writeback.ProposeResult)
@@ -78,6 +83,8 @@ func (f *FS) rescueIfRemoved(ctx context.Context, run *flushRun, answer writebac
 		return writeback.ActionStopped{Err: fault.New("vfs rescue", fault.Busy, "the copy %d is gone", run.node.ino)}
 	}
 
+	// Bytes whose close has succeeded are copied first. The others need a copy too if nobody would find them in the
+	// file, because it is deleted or has lost its name.
 	c, err := f.copyIfRemoved(ctx, run)
 	deleted := gone || f.awaitsDeletion(run.node, proposed.Result.Inode)
 	if err == nil && (deleted || f.isLateForNameless(run)) {
@@ -99,7 +106,8 @@ func (f *FS) rescueIfRemoved(ctx context.Context, run *flushRun, answer writebac
 	return answer
 }
 
-// rescueFailedAnswer returns the answer to a Propose with which the flush keeps its bytes, whatever the kind of err is.
+// rescueFailedAnswer returns an answer to ProposeCommit that makes the flush keep its bytes. It hides the kind of err,
+// except for fault.NoSpace, so that the flush does not take the error for one about its own file.
 func rescueFailedAnswer(err error) writeback.ProposeResult {
 	if errors.Is(err, fault.NoSpace) {
 		return writeback.ProposeResult{Err: fault.New("vfs rescue", fault.NoSpace, "%v", err)}
@@ -107,8 +115,8 @@ func rescueFailedAnswer(err error) writeback.ProposeResult {
 	return writeback.ProposeResult{Err: fault.New("vfs rescue", fault.Other, "%v", err)}
 }
 
-// wasRemovedUnnoticed reports whether another mount has removed a file whose flush has failed. That can follow a recall
-// on a full drive, after which Labels no longer knows the file.
+// wasRemovedUnnoticed reports whether another mount has removed a file whose flush has failed, although Options.Labels
+// does not know of that. It happens on a full drive, where a recall ends the delegation before the bytes are stored.
 func (f *FS) wasRemovedUnnoticed(n *node) bool {
 	n.mu.Lock()
 	failing := n.file.Failing()
@@ -116,15 +124,15 @@ func (f *FS) wasRemovedUnnoticed(n *node) bool {
 	return failing && n.lastName.Load() != nil && f.lostLastName(n.ino)
 }
 
-// copyIfRemoved copies the closed bytes of a flush once, if others have removed its file. With an error it returns the
-// unfinished copy.
+// copyIfRemoved puts the bytes of a flush into a conflict copy if their close has succeeded and others have removed the
+// file. It does so at most once for each flush. With an error it also returns the unfinished copy.
 func (f *FS) copyIfRemoved(ctx context.Context, run *flushRun) (*conflictCopy, error) {
 	if run.closedBytesRescued || !(f.removedByOthers(run.node.ino) || f.wasRemovedUnnoticed(run.node)) {
 		return nil, nil
 	}
 
 	size := f.lastKnownFile(run.node.ino).Size
-	if size == meta.SizeMax {
+	if size == meta.SizeMax { // the size is unknown; see rememberName
 		size = 0
 	}
 
@@ -146,7 +154,10 @@ func (f *FS) copyIfRemoved(ctx context.Context, run *flushRun) (*conflictCopy, e
 	return nil, nil
 }
 
-// Overtaken implements delegate.Options.Overtaken. The extents are copied, because their notes name the original file.
+// Overtaken makes a conflict copy from queued commits of one file that the log has refused, and calls done when the
+// copy has the bytes. With wait, it makes the first try before it returns. It implements delegate.Options.Overtaken.
+//
+// The copy cannot share the extents of the commits, because their notes name the original file.
 func (f *FS) Overtaken(
 	ctx context.Context, file meta.LastKnownFileAttrs, commits []meta.Commit, wait bool, done func(),
 ) {
@@ -174,7 +185,9 @@ func (f *FS) Overtaken(
 	}
 }
 
-// CopyRecord implements delegate.ConflictCopier.
+// CopyRecord makes a conflict copy from the journal record body, and calls done when the copy has the bytes. If the
+// first try fails, it goes on in the background. The record's attributes count only if rights is true and the file
+// still exists. CopyRecord implements delegate.ConflictCopier.
 func (f *FS) CopyRecord(ctx context.Context, body []byte, rights bool, done func()) error {
 	r, err := writeback.ReadChanges(body)
 	if err != nil {
@@ -208,6 +221,8 @@ func (f *FS) copyNowOrLater(ctx context.Context, c *conflictCopy) {
 // copyLater makes a conflict copy in the background, and retries until Run ends.
 func (f *FS) copyLater(c *conflictCopy) { f.retryConflictCopy(c, conflictPauseMin) }
 
+// retryConflictCopy tries to make c in the background. After a failure it waits for pause, and tries again with a
+// longer one. While this peer is cut off, it only waits.
 func (f *FS) retryConflictCopy(c *conflictCopy, pause time.Duration) {
 	started := f.background.start(func() {
 		next := conflictPauseMin
@@ -227,7 +242,8 @@ func (f *FS) retryConflictCopy(c *conflictCopy, pause time.Duration) {
 	}
 }
 
-// copyFromMemory is copyLater for bytes that neither a journal nor a buffer has any more.
+// copyFromMemory is copyLater for bytes that neither a journal nor a buffer has any more. PendingCopies lists them
+// until their copy is made.
 func (f *FS) copyFromMemory(c *conflictCopy) {
 	f.pendingCopies.Store(c, nil)
 	c.onCopied = func() { f.pendingCopies.Delete(c) }
@@ -303,7 +319,7 @@ func (f *FS) beginCopy(ctx context.Context, c *conflictCopy) error {
 	return f.rescueInLostFound(ctx, &c.rescueCopy, original)
 }
 
-// isPlaceRefused reports whether a copy needs another directory.
+// isPlaceRefused reports whether err says that rights or a quota keep a copy out of its directory.
 func isPlaceRefused(err error) bool {
 	return errors.Is(err, fault.Permission) || errors.Is(err, fault.Quota)
 }
@@ -314,7 +330,7 @@ func (f *FS) beginCopyOfNamed(ctx context.Context, c *conflictCopy, st, dir meta
 	rights.Ino = c.ino
 	rights.Mask = rights.Mask & meta.SetRights
 	if rights.Mask != 0 && !c.rightsSet {
-		// In a numbered commit, they yield to rights that another peer has set.
+		// The rights travel in a commit, because there they yield to rights that another peer has set since.
 		op := meta.Commit{Ino: c.ino, TruncGen: st.TruncGen, Attrs: rights, Time: f.now(), Partial: true}
 		if _, err := f.proposer.ApplyUnreleased(ctx, op); err != nil {
 			return err
@@ -334,6 +350,8 @@ func (f *FS) beginCopyOfNamed(ctx context.Context, c *conflictCopy, st, dir meta
 		}
 	}
 
+	// A copy that is created in a shared directory is shared like it. That must not expose the bytes of an original
+	// that is not.
 	isSharedLikeDir := dir.Shared == 0 || st.IsSharedLike(&dir)
 	rights.ApplyTo(&st)
 	if c.byTasks {

@@ -97,7 +97,7 @@ func (f *FS) copyHandles(from, to Handle) (src, dst *openHandle, err error) {
 	return src, dst, nil
 }
 
-// rangeCopy is one CopyRange.
+// rangeCopy has the files and options of one call of CopyRange.
 type rangeCopy struct {
 	fs                   *FS
 	srcHandle, dstHandle Handle
@@ -106,7 +106,8 @@ type rangeCopy struct {
 	killPriv             bool
 }
 
-// copy copies as much as possible of a range inside src.
+// copy copies the start of a range that lies inside src, and returns the number of bytes. It shares whole blocks where
+// it can, and copies the rest through memory.
 func (c *rangeCopy) copy(ctx context.Context, fromOff, toOff, size int64) (int64, error) {
 	if err := c.fs.Writable(); err != nil {
 		return 0, err
@@ -159,7 +160,7 @@ func (c *rangeCopy) haveSameLayout(ctx context.Context) (same bool, err error) {
 	return same, asStale(err)
 }
 
-// copyThroughMemory copies bytes through memory.
+// copyThroughMemory copies a range with Read and Write, and returns the number of bytes. It stops at the end of src.
 func (c *rangeCopy) copyThroughMemory(ctx context.Context, fromOff, toOff, size int64) (copied int64, err error) {
 	buf := make([]byte, min(size, 1<<20))
 	for copied < size {
@@ -225,7 +226,8 @@ func (c *rangeCopy) flushBoth(ctx context.Context) error {
 	return nil
 }
 
-// nextCloneOp returns the next op. Its N is 0 if less than a block is left, which must be copied through memory.
+// nextCloneOp returns the op that clones the start of a range, up to cloneExtentsMax extents. Its N is 0 if less than a
+// block is left, which must be copied through memory.
 func (c *rangeCopy) nextCloneOp(ctx context.Context, fromOff, toOff, size int64) (op meta.CloneRange, err error) {
 	now := c.fs.now()
 	op = meta.CloneRange{Src: c.src.ino, Dst: c.dst.ino, SrcOff: fromOff, DstOff: toOff, Mtime: now, Time: now}

@@ -2,9 +2,9 @@ package vfs
 
 import "dfs/fs/meta"
 
-// timeAfterCtime returns the time for a change of n's mtime that is made at the time now. It differs from n's ctime
-// even if this machine's clock is behind, because only the ctime reveals a write whose mtime was set back. The op
-// carries the result, so a later commit does not move the ctime again.
+// timeAfterCtime returns the ctime for a change of n's mtime that is made at the time now. The result differs from the
+// present ctime even if this machine's clock is behind, because only the ctime reveals a write whose mtime was set
+// back. The op carries the result, so a later commit does not move the ctime again.
 func (f *FS) timeAfterCtime(n *node, now meta.Time) meta.Time {
 	for {
 		var st meta.Inode
@@ -23,6 +23,7 @@ func (f *FS) timeAfterCtime(n *node, now meta.Time) meta.Time {
 		ctime := meta.MonotonicTime(max(st.Ctime, n.lastCtime)+1, now)
 		n.lastCtime = ctime
 		n.mu.Unlock()
+		// If a commit has left the overlay meanwhile, st may lack its ctime (overlay.go).
 		if mergeCount == f.mergeCounts.count(n.ino) {
 			return ctime
 		}

@@ -7,12 +7,15 @@ import (
 	"time"
 )
 
+// In a delegated directory that this mount has created, a close only writes the file's bytes to the journal. Workers
+// flush such files a moment later, many at a time, so that they share their requests to the peers (flushbatch.go).
+
 const (
 	flushDelay      = 100 * time.Millisecond // delay between the close of a file and its flush
 	delayWorkersMax = 8                      // goroutines that carry out delayed flushes
 	batchFilesMax   = 64                     // files that a worker flushes together
 	batchBytesMax   = 32 << 20               // maximum bytes that a worker flushes together; a larger file goes alone
-	// flushes start at once if the buffers exceed 1/eagerFlushDivisor of their limit
+	// Flushes start at once if the buffers exceed 1/eagerFlushDivisor of their limit.
 	eagerFlushDivisor = 4
 )
 
@@ -23,7 +26,7 @@ type delayedFlushes struct {
 
 	mu          sync.Mutex
 	queue       []closedFile
-	workers     int
+	workers     int       // running calls of runWorker
 	flushBefore time.Time // files that were closed before this time are flushed now
 	// replayFlushFailed is set if a file that was restored from the journal after a crash could not be flushed. The
 	// replay of the journal (FS.Redo) then no longer waits for flushes.
@@ -53,13 +56,16 @@ func (f *FS) inNewDir(n *node) bool { return f.delegations != nil && f.delegatio
 // now. The flush of a file that locks (flock, fcntl) protect is never delayed. If this mount lost the locks, the
 // uncommitted bytes might never reach the file, although close had already reported success for them.
 func (d *delayedFlushes) add(n *node) bool {
+	// The close must also flush a file that fits into its inode, since a delay would save nothing, and on a nearly full
+	// drive, so that it can report ENOSPC.
 	if d.fs.opts.Journal == nil || !d.fs.inNewDir(n) || d.fs.locks.MayDrop(n.ino) || d.fs.flushesInline(n) ||
 		d.fs.isNearlyFull(n.ino) {
 		return false
 	}
 
 	event := d.fs.lockNode(n)
-	overtakes := n.file.AtRisk() && d.backlog.shouldOvertake(n.file.Cost()) // its close would have to wait anyway
+	// A small file behind an oversized one is flushed at once, because its close would have to wait anyway.
+	overtakes := n.file.AtRisk() && d.backlog.shouldOvertake(n.file.Cost())
 	delayed := d.writeThroughCallers.Load() == 0 && !overtakes && n.file.DelayFlush(event) &&
 		d.fs.writeJournalRecords(n)
 	enqueue := delayed && n.file.QueueDelayed()
@@ -138,7 +144,7 @@ func (d *delayedFlushes) startWorker(filesPerWorker int) bool {
 }
 
 // isDue reports whether c must be flushed now: c has waited for the given delay, room is short, or FlushClosed was
-// called after its close. The caller holds f.delayed.mu.
+// called after its close. The caller holds d.mu.
 func (d *delayedFlushes) isDue(c closedFile, delay time.Duration) bool {
 	return d.isUnderPressure() || d.fs.opts.Now().Sub(c.closedAt) >= delay || !c.closedAt.After(d.flushBefore)
 }

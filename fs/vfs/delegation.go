@@ -39,6 +39,7 @@ func (q *delegationEndQueue) hasQueued() bool {
 	return len(q.queued) > 0
 }
 
+// beginCreate records the start of a create. endCreate must follow.
 func (q *delegationEndQueue) beginCreate() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -82,7 +83,7 @@ type delegationRecaller struct {
 	timeout        time.Duration // replaces Options.RecallWait unless it is 0
 	tries          int
 	lastProgressAt time.Duration
-
+	// ends a recall that can never succeed
 	denials coherence.FutileRecallDetector
 }
 
@@ -134,7 +135,7 @@ func (r *delegationRecaller) recall(ctx context.Context, f *FS, st meta.Inode) e
 }
 
 // AnswerRecall flushes ino and gives up its delegation, because another mount wants to look at it. When it returns nil,
-// the file is not delegated. It also replaces the file's reservations.
+// the file is not delegated, and the log has all locks that this mount has granted on it.
 func (f *FS) AnswerRecall(ctx context.Context, ino meta.Ino) error {
 	f.delegationEnds.noteRecall(ino)
 	if f.delegations != nil {
@@ -284,6 +285,7 @@ func (f *FS) sendDelegationEnds() {
 	}
 }
 
+// giveUpDelegation ends the delegation of ino in the log, after the queued ops. It flushes nothing.
 func (f *FS) giveUpDelegation(ctx context.Context, ino meta.Ino) error {
 	if f.delegations == nil {
 		return f.endDelegations(ctx, []meta.Ino{ino})
@@ -291,6 +293,7 @@ func (f *FS) giveUpDelegation(ctx context.Context, ino meta.Ino) error {
 	return f.delegations.GiveUp(ctx, ino)
 }
 
+// endDelegations ends the delegations of inos with one op. It is no error if a file is gone.
 func (f *FS) endDelegations(ctx context.Context, inos []meta.Ino) error {
 	_, err := f.proposer.ApplyUnreleased(ctx, meta.EndDelegation{Session: f.session.Load(), Inos: inos})
 	if errors.Is(err, fault.NotExist) {

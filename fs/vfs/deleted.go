@@ -9,8 +9,9 @@ import (
 	"dfs/net/fault"
 )
 
-// The drive does not keep the open files of a mount that is away for long. If others delete such a file, its unflushed
-// bytes go into the owner's lost+found directory. Its programs get errors, because its other bytes are gone.
+// An open file normally outlives its last name. But the drive does not keep the open files of a mount that is away for
+// long. If others delete such a file, its unflushed bytes go into a conflict copy in the owner's lost+found directory.
+// Its programs get errors, because its other bytes are gone.
 
 // lastKnownName is a name that a file had while it was open for writing, and this mount's session at that time.
 type lastKnownName struct {
@@ -18,11 +19,14 @@ type lastKnownName struct {
 	session uint64
 }
 
+// rememberName records the name and owner of n, which its conflict copy needs if the file is deleted. The size is
+// recorded as meta.SizeMax, which stands for an unknown one.
 func (f *FS) rememberName(n *node, st meta.Inode, name string) {
 	n.lastName.Store(&lastKnownName{meta.LastKnownFileAttrs{Name: name, UID: st.UID, GID: st.GID, Size: meta.SizeMax},
 		f.session.Load()})
 }
 
+// refreshName is rememberName with the file's first name in v. It does nothing if the file has none.
 func (f *FS) refreshName(v meta.View, n *node) {
 	st, err := v.Stat(n.ino)
 	if names, _, _ := v.Names(n.ino); err == nil && len(names) > 0 {
@@ -30,7 +34,8 @@ func (f *FS) refreshName(v meta.View, n *node) {
 	}
 }
 
-// findMissingName covers inherited handles, and files that got their first name after the open.
+// findMissingName records the name of a file that is open for writing, if none is known yet. That concerns inherited
+// handles, and files that got their first name after the open.
 func (f *FS) findMissingName(v meta.View, n *node) {
 	n.mu.Lock()
 	openForWrite := n.writers > 0
@@ -40,7 +45,8 @@ func (f *FS) findMissingName(v meta.View, n *node) {
 	}
 }
 
-// awaitsDeletion reports whether a file that was open during an absence is neither in the tree nor in the trash.
+// awaitsDeletion reports whether the file st of n is about to be deleted although it is open here. It is neither in the
+// tree nor in the trash, and the session in which its name was recorded has ended.
 func (f *FS) awaitsDeletion(n *node, st meta.Inode) bool {
 	lastName := n.lastName.Load()
 	return st.Ino == n.ino && st.IsOrphan() && lastName != nil && lastName.session != f.session.Load()
@@ -81,8 +87,9 @@ func (f *FS) namelessInLog(ino meta.Ino) (nameless bool) {
 	return nameless
 }
 
-// copyUnclosed is copyIfRemoved for the bytes that no close has confirmed. deleted says that the file's other bytes are
-// gone, or soon will be.
+// copyUnclosed puts the bytes of a flush into a conflict copy if no close has confirmed them. It does so at most once
+// for each flush. With an error it also returns the unfinished copy. If deleted is true, the file's other bytes are
+// gone or soon will be, so its handles fail.
 func (f *FS) copyUnclosed(ctx context.Context, run *flushRun, deleted bool) (*conflictCopy, error) {
 	var r writeback.Changes
 	run.node.mu.Lock()

@@ -146,6 +146,7 @@ func (f *FS) addAttributes(dir *meta.Inode, entries []ListedEntry, until time.Du
 
 	for i := range entries {
 		l := &entries[i]
+		// The attributes count only if the inode had no unreleased change, and no commit has left its overlay.
 		l.Full = l.Full && cleanBefore[i] && isClean(l) && mergeCount[i] == f.mergeCounts.count(l.Inode.Ino)
 	}
 

@@ -8,13 +8,14 @@ import (
 	"dfs/net/fault"
 )
 
-// CreateDraft creates a file without a name that has the bytes of src, which may be in the trash or in a snapshot. The
-// files share their blocks if their layouts allow that. prepare runs while the draft is empty, and finish when it is
-// whole. Unless finish gives it a name, the draft is deleted like any orphan. CreateDraft checks no rights.
+// CreateDraft copies src into a draft, which is a new file without a name. src may be in the trash or in a snapshot.
+// The files share their blocks if their layouts allow that. prepare runs while the draft is empty, and finish when it
+// is whole and synced. Unless finish gives it a name, the draft is deleted like any orphan. CreateDraft checks no
+// rights.
 func (f *FS) CreateDraft(
 	ctx context.Context, src meta.Inode, file meta.Create, prepare, finish func(meta.Inode) error,
 ) error {
-	defer f.files.unpin(f.files.pin(src.Ino)) // see OpenOrphans
+	defer f.files.unpin(f.files.pin(src.Ino)) // the pin keeps src from being deleted; see OpenOrphans
 	file.Name = meta.Nameless
 	file.Type = meta.File
 	created, err := f.proposer.ApplyUnreleased(ctx, file)
@@ -49,6 +50,7 @@ func (f *FS) CreateDraft(
 	return finish(draft)
 }
 
+// cloneWhole makes the empty file dst share all blocks of src, with one op for every cloneExtentsMax extents.
 func (f *FS) cloneWhole(ctx context.Context, src meta.Inode, dst meta.Ino) error {
 	for off := int64(0); off < src.Size; {
 		op := meta.CloneRange{Src: src.Ino, Dst: dst, SrcOff: off, DstOff: off, N: src.Size - off, Time: f.now()}
@@ -71,6 +73,7 @@ func (f *FS) cloneWhole(ctx context.Context, src meta.Inode, dst meta.Ino) error
 	return nil
 }
 
+// copyWhole reads all bytes of src and stores them in dst. It returns fault.Damaged if no peer has some of them.
 func (f *FS) copyWhole(ctx context.Context, src meta.Inode, dst meta.Ino) error {
 	contents := rescuedBytes{ino: src.Ino, size: src.Size, mtime: src.Mtime}
 	err := f.awaitNewest(ctx, func(v meta.View) error {
@@ -93,8 +96,8 @@ func (f *FS) copyWhole(ctx context.Context, src meta.Inode, dst meta.Ino) error 
 	return nil
 }
 
-// checkUnchanged returns fault.Conflict unless a file still has all bytes that it had. The map of an orphan may be
-// partly deleted, which would look like holes.
+// checkUnchanged returns fault.Conflict unless the file still has the bytes that it had as before. An orphan counts as
+// changed, because its map may be partly deleted, which would look like holes.
 func (f *FS) checkUnchanged(ctx context.Context, before meta.Inode) error {
 	return f.awaitNewest(ctx, func(v meta.View) error {
 		current, err := v.Stat(before.Ino)

@@ -8,18 +8,21 @@ import (
 	"dfs/fs/vfs/loss"
 )
 
-// Losses counts the losses of bytes and locks since the start of this daemon, and the failed flushes of files that a
-// task may have had open.
+// Losses returns how often programs have lost bytes or locks since the start of this daemon. Failed flushes count too,
+// if a task may have had the file open.
 func (f *FS) Losses() uint64 { return f.losses.Count() + f.files.failedHandles.Load() }
 
-// failLostWrites tells programs that written bytes of ino are lost: its open handles and its next fsync fail. If a node
-// drops the bytes, record loss.FailNextSync before it is unlocked, and then call breakHandles.
+// failLostWrites tells programs that written bytes of ino are lost: its open handles and its next fsync fail. The
+// caller holds no lock.
+//
+// Code that drops the bytes of a locked node takes the two steps itself. It records loss.FailNextSync before the
+// unlock, so that no fsync succeeds in between, and calls breakHandles afterwards.
 func (f *FS) failLostWrites(ino meta.Ino) {
 	f.losses.Record(ino, loss.FailNextSync, nil)
 	f.breakHandles(ino)
 }
 
-// reportDropped tells people that accepted bytes of ino are lost. The caller holds no lock.
+// reportDropped logs that accepted bytes of ino are lost, and calls Options.Dropped. The caller holds no lock.
 func (f *FS) reportDropped(ino meta.Ino, why string) {
 	f.opts.Log.Error("bytes dropped: "+why, "ino", ino)
 	var name string
@@ -39,8 +42,9 @@ func (f *FS) breakHandles(ino meta.Ino) {
 	f.losses.Record(ino, loss.FailForGood, nil)
 }
 
-// failIfOpenForWrite is called when bytes of ino have gone into a conflict copy. For a program that is still writing
-// the file, they are lost.
+// failIfOpenForWrite makes the handles of ino fail if one of them can write. Call it when bytes of ino have gone into a
+// conflict copy: for a program that is still writing the file, they are lost. The kernel's pages of the file count as
+// stale in any case.
 func (f *FS) failIfOpenForWrite(ino meta.Ino) {
 	f.losses.Record(ino, loss.Pages, nil)
 	if slices.Contains(f.files.openForWriting(), ino) {
@@ -48,7 +52,8 @@ func (f *FS) failIfOpenForWrite(ino meta.Ino) {
 	}
 }
 
-// recordLossesAtStop records the loss of the bytes that the last flush of a daemon has left.
+// recordLossesAtStop makes the next fsync fail for each file with bytes that are neither committed nor in the journal.
+// Run calls it after its last flush, because such bytes end with the daemon.
 func (f *FS) recordLossesAtStop() {
 	for _, n := range f.files.pinAll() {
 		n.mu.Lock()
@@ -60,7 +65,8 @@ func (f *FS) recordLossesAtStop() {
 	}
 }
 
-// openLosses returns the losses that earlier daemons have not reported.
+// openLosses returns the tracker of lost bytes. It begins with the losses that earlier daemons have not reported to a
+// program yet, and stores new ones beside the journal.
 func openLosses(opts *Options) *loss.Tracker {
 	if opts.Journal == nil {
 		return loss.New(opts.Ledger, nil, func(meta.Ino, bool) {})

@@ -7,10 +7,12 @@ import (
 	"dfs/fs/vfs/loss"
 )
 
-// A mount ends if a crash has lost something that a program saw succeed. Its programs live on, and may reach the next
-// mount by path. So that mount takes over two things: the notes on lost bytes, and the exclusive locks.
+// A mount normally outlives a crash of its daemon (inherit.go). But it ends if the crash has lost something that a
+// program saw succeed. Its programs live on, and may reach the next mount by path. So that mount takes over two things
+// from the old ledger: the records of lost bytes, and the exclusive locks.
 
-// HasLostWrites reports whether written bytes were lost with the last daemon of a ledger.
+// HasLostWrites reports whether written bytes were lost with the last daemon of a ledger: some file had changes that
+// neither the log, the journal nor its spool has.
 func HasLostWrites(l *ledger.Ledger) bool {
 	for _, e := range l.All(ledger.File) {
 		if e.Has(flagAtRisk) && !e.Has(flagSpooled) {
@@ -20,12 +22,14 @@ func HasLostWrites(l *ledger.Ledger) bool {
 	return false
 }
 
-// LostFiles returns the files that have lost bytes with an ended mount. The result refusedInos has those of
-// NoteRefusal. Both are from before the replay of the journal, whose conflict copies lose nothing.
+// LostFiles returns the files that have lost changes with an ended mount. refusedInos has those that NoteRefusal has
+// recorded, and lostInos the others. Both lists date from before the replay of the journal, whose conflict copies lose
+// nothing.
 func (f *FS) LostFiles() (lostInos, refusedInos []uint64) {
 	return f.inherited.lostInos, f.inherited.refusedInos
 }
 
+// lostFiles reads the results of FS.LostFiles from a ledger.
 func lostFiles(l *ledger.Ledger) (lostInos, refusedInos []uint64) {
 	for _, e := range l.All(ledger.File) {
 		switch {
@@ -38,7 +42,8 @@ func lostFiles(l *ledger.Ledger) (lostInos, refusedInos []uint64) {
 	return lostInos, refusedInos
 }
 
-// NoteRefusal is NoteLoss for a change that came after that of another mount. Its bytes, if any, are in a copy.
+// NoteRefusal is NoteLoss for a change that was refused because another mount had changed the file first. Its bytes, if
+// any, are in a conflict copy.
 func NoteRefusal(l *ledger.Ledger, ino meta.Ino) {
 	l.Invalidate()
 	l.Add(ledger.RecordContent{Kind: ledger.File, Ino: uint64(ino), Flags: loss.Unreported | flagTooLate})
@@ -65,7 +70,8 @@ func CarryOverLedger(oldLedger, newLedger *ledger.Ledger) {
 	locking.AdoptOrphans(oldLedger, newLedger)
 }
 
-// carryOverLosses enters one record for each file whose next fsync must fail.
+// carryOverLosses enters into newLedger one record for each file whose next fsync must fail. The record counts as a
+// refusal only if the file has no other bytes at risk.
 func carryOverLosses(oldLedger, newLedger *ledger.Ledger) {
 	files := map[uint64]ledger.RecordFlags{}
 	for _, e := range oldLedger.All(ledger.File) {

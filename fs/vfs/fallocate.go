@@ -95,7 +95,8 @@ func (f *FS) checkRoom(ctx context.Context, ino meta.Ino, off, end int64) error 
 	return err
 }
 
-// holeBytes returns the bytes of [off, end) that the map of ino lacks. It stops looking once they are at most stopAt.
+// holeBytes returns how many bytes of [off, end) are holes in the map of ino. It stops reading the map once that number
+// has fallen to stopAt, so a result of at most stopAt is only an upper bound.
 func (f *FS) holeBytes(ctx context.Context, ino meta.Ino, off, end, stopAt int64) (int64, error) {
 	need := end - off
 	for pos := off; need > stopAt && pos < end; {
@@ -174,7 +175,8 @@ func (f *FS) zeroRange(ctx context.Context, h *openHandle, off, end int64) error
 	return nil
 }
 
-// partialBlocks returns the parts of [off, end) that are less than a block and not in a hole.
+// partialBlocks returns the ranges at the two ends of [off, end) that cover only a part of a block. It leaves out those
+// in holes or beyond the end of the file, which read as zeros already.
 func (f *FS) partialBlocks(ctx context.Context, ino meta.Ino, off, end int64) (edges []writeback.Range, err error) {
 	parts := []writeback.Range{
 		{Off: off, End: min(extent.Ceil(off), end)},

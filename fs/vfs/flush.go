@@ -87,7 +87,8 @@ func (f *FS) flushNow(ctx context.Context, n *node, opts flushOptions) error {
 	return f.waitReleased(ctx, n)
 }
 
-// expediteFlushLocked returns the newest flush of n, or nil, and keeps it from waiting for later ones.
+// expediteFlushLocked returns the newest running flush of n, or nil. A flush may wait for later ones in order to share
+// their commit; this one stops doing so. The caller holds n.mu.
 func (n *node) expediteFlushLocked() *writeback.Flush {
 	n.flushProgress.Send()
 	return n.file.ExpediteLastFlush()
@@ -207,7 +208,7 @@ func (f *FS) makeBufferRoom(ctx context.Context, n *node, bytes int64) error {
 
 // awaitWindows reports whether the buffers have room for a write to n. If the flushes of n's full windows take that
 // room, it waits for them first.
-func (f *FS) awaitWindows(ctx context.Context, n *node, bytes int64) (fits bool, err error) {
+func (f *FS) awaitWindows(ctx context.Context, n *node, bytes int64) (fits bool, err error) { // the size is unknown
 	for {
 		n.mu.Lock()
 		fits = n.file.Cost()+bytes <= f.opts.FileBytes && f.bufferedBytes()+bytes <= f.opts.DirtyBytes
@@ -243,7 +244,7 @@ func (f *FS) flushLargest(ctx context.Context) (found bool, err error) {
 
 		found = true
 		err = f.flushNode(ctx, candidates[i], flushOptions{skipRelease: true})
-		if candidates[i].waitsForRoom() { // its bytes have left the count of the buffers
+		if candidates[i].waitsForRoom() { // bufferedBytes no longer counts its bytes, so there is room now
 			return found, nil
 		}
 		if err == nil || ctx.Err() != nil {

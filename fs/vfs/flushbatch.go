@@ -67,10 +67,11 @@ func (f *FS) flushBatch(ctx context.Context, files []closedFile) {
 	_ = inParallel(slowFlushes)
 }
 
-// batchRequestMax limits the bytes of the files that share one request.
+// batchRequestMax limits the bytes of the files that share one request to a peer.
 const batchRequestMax = 1 << 20
 
-// placeBatch stores the bytes of all flushes that are ready for that.
+// placeBatch carries out the action PlacePayloads for all flushes that wait for it. Flushes with the same layout share
+// requests of up to batchRequestMax bytes, which run in parallel.
 func (f *FS) placeBatch(ctx context.Context, runs []*flushRun) {
 	type request struct {
 		flushes []*flushRun

@@ -5,9 +5,10 @@ import (
 	"dfs/fs/writeback"
 )
 
-// countFragmentsLocked counts the extents that this mount has committed to each window of n. It returns the windows
-// whose count now exceeds the limit, and resets their counts. The counts are lost with the node; the leader's
-// background scan (fs/rewrite) finds the windows that are missed.
+// countFragmentsLocked adds newly committed extents to the counts of n's windows, and returns the offsets of the
+// windows that need defragmentation because their count exceeds limit. Those counts start anew. The caller holds n.mu.
+//
+// The counts are lost with the node. The leader's background scan (fs/rewrite) finds the windows that are missed.
 func (n *node) countFragmentsLocked(list []extent.Extent, limit int) (windows []int64) {
 	for _, e := range list {
 		off := e.Off / writeback.WindowBytes * writeback.WindowBytes

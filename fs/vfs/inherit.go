@@ -10,10 +10,10 @@ import (
 	"dfs/net/fault"
 )
 
-// An FS with a ledger records its handles there, and the FS of the next daemon inherits them. But programs must find
-// all their writes and locks. If a crash has lost one, the mount ends instead (ended.go).
+// A mount can outlive its daemon. The FS records its handles in the ledger, and the FS of the next daemon inherits
+// them. But programs must find all their writes and locks. If a crash has lost one, the mount ends instead (ended.go).
 
-// Flags of ledger.Handle. The next five belong to package loss, or are no longer used.
+// Flags of a ledger.Handle record. The five bits after these belong to package loss, or are no longer used.
 const (
 	flagDir ledger.RecordFlags = 1 << iota
 	flagRead
@@ -24,13 +24,13 @@ const (
 	flagUncached
 )
 
-// Flags of ledger.File.
+// Flags of a ledger.File record.
 const (
-	flagAtRisk  ledger.RecordFlags = 1 << iota // it has changes that are neither committed nor in the journal
+	flagAtRisk  ledger.RecordFlags = 1 << iota // the file has changes that are neither committed nor in the journal
 	_                                          // no longer used
 	_                                          // loss.Unreported
-	flagSpooled                                // its spool has all those changes
-	flagTooLate                                // see NoteRefusal
+	flagSpooled                                // its spool has all those changes (spool.go)
+	flagTooLate                                // a change was refused; see NoteRefusal
 )
 
 // inheritedState is what remains to be done about the files of the last daemon.
@@ -42,6 +42,7 @@ type inheritedState struct {
 	lostInos, refusedInos []uint64 // see FS.LostFiles
 }
 
+// ledgerEntry returns the record from which the next daemon restores h.
 func (h *openHandle) ledgerEntry(id Handle) ledger.RecordContent {
 	m := h.mode
 	e := ledger.RecordContent{Kind: ledger.Handle, ID: uint64(id), Ino: uint64(h.dir), PID: m.PID}
@@ -77,7 +78,7 @@ func (f *FS) updateLedgerRecord(n *node) {
 	n.ledgerRecord.SetFlags(^flags, false) // last, so that the record never promises too much
 }
 
-// restoreFromLedger restores the state that the ledger describes. A crash in between loses nothing.
+// restoreFromLedger restores the handles and files of the last daemon. A crash during the call loses nothing.
 func (f *FS) restoreFromLedger() {
 	l := f.opts.Ledger
 	f.inherited.lostInos, f.inherited.refusedInos = lostFiles(l)
@@ -97,6 +98,7 @@ func (f *FS) restoreFromLedger() {
 		f.inheritFile(r, e)
 	}
 
+	// The locks of an ended mount hang on handles that no kernel knows (locking/orphans.go).
 	for r, e := range l.All(ledger.Orphan) {
 		h := newFileHandle(f.files.pin(meta.Ino(e.Ino)), OpenMode{PID: uint32(e.Count)})
 		h.ledgerRecord = r
@@ -113,6 +115,7 @@ func (f *FS) restoreFromLedger() {
 	}
 }
 
+// inheritHandle restores the handle that the record r with the content e describes.
 func (f *FS) inheritHandle(r *ledger.Record, e ledger.RecordContent) {
 	if e.Has(flagDir) {
 		f.files.handles[Handle(e.ID)] = &openHandle{ledgerRecord: r, dir: meta.Ino(e.Ino)}
@@ -134,9 +137,11 @@ func (f *FS) inheritHandle(r *ledger.Record, e ledger.RecordContent) {
 	h.locks.Overwrites.Store(h.mode.Write)
 }
 
+// inheritFile takes over the record r of a written file. A spooled file waits for Resume, and the record of a file that
+// is no longer open is removed.
 func (f *FS) inheritFile(r *ledger.Record, e ledger.RecordContent) {
 	switch n := f.files.nodes[meta.Ino(e.Ino)]; {
-	case e.Has(loss.Unreported): // FS.losses has it
+	case e.Has(loss.Unreported): // FS.losses has taken over the record
 	case e.Has(flagSpooled):
 		f.inherited.spools[meta.Ino(e.Ino)] = r
 	case n == nil:
@@ -147,8 +152,9 @@ func (f *FS) inheritFile(r *ledger.Record, e ledger.RecordContent) {
 	}
 }
 
-// Resume finishes the work of the last daemon. Call it after the replay of the journal, and before the mount is served.
-// If changes turn out to be lost, the ledger becomes void.
+// Resume finishes the work of the last daemon: it continues its saves, repeats its spooled writes, and gives up the
+// locks that nobody needs. Call it after the replay of the journal, and before the mount is served. If changes turn out
+// to be lost, the ledger becomes invalid, and the mount must end.
 func (f *FS) Resume(ctx context.Context) error {
 	if f.inherited.openPagesDropped != nil {
 		_ = f.inheritLoggedSaves() // Run looks again
@@ -158,8 +164,8 @@ func (f *FS) Resume(ctx context.Context) error {
 	return f.locks.Resume(ctx)
 }
 
-// OpenPagesDropped reports that the kernel has no page of an inherited handle's file from before this daemon. Requests
-// for locks wait for that. Call it once, if the ledger is inherited.
+// OpenPagesDropped tells the FS that the kernel has dropped the pages that inherited open files had before this daemon.
+// Requests for locks wait for that. Call it once, if the ledger is inherited.
 func (f *FS) OpenPagesDropped() { close(f.inherited.openPagesDropped) }
 
 // awaitOldPages waits for OpenPagesDropped.
@@ -173,7 +179,7 @@ func (f *FS) awaitOldPages(ctx context.Context) error {
 // AllPagesDropped is OpenPagesDropped for all files. Until then, each open drops the pages of its file.
 func (f *FS) AllPagesDropped() { close(f.inherited.allPagesDropped) }
 
-// isPending reports whether a channel of inheritedState is still open.
+// isPending reports whether the event of a channel in inheritedState is still to come. A nil channel has none.
 func isPending(c chan struct{}) bool {
 	select {
 	case <-c:

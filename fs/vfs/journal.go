@@ -29,7 +29,8 @@ func (f *FS) writeJournalRecords(n *node) (ok bool) {
 			n.file.RecordFailed(r.Number) // so the close must flush
 			ok = false
 		case err != nil:
-			// A revocation was not written. The journal must be given up, or a replay would bring back old bytes.
+			// A record that revokes older ones was not written. The journal must be given up, or a replay would bring
+			// back old bytes.
 			f.opts.Log.Error("cannot write to the journal; from now on, closing a file waits for the log", "err", err)
 			f.opts.Journal.Disable()
 			n.file.JournalFailed()
@@ -58,6 +59,7 @@ func RevokedRecords(leftovers []journal.Leftover, v meta.View) (func(journal.Rec
 				continue
 			}
 
+			// A file's records are obsolete up to one that revokes them, or whose commit the state already has.
 			obsolete := r.Kind == writeback.KindRevoke
 			switch r.Kind {
 			case writeback.KindIntent:
@@ -97,7 +99,7 @@ func intentApplied(r journal.Record, v meta.View) (bool, error) {
 	return e.Span == p.Span, err
 }
 
-// FileOf returns the file whose bytes a record has, or false if the record has no bytes.
+// FileOf returns the file whose bytes a journal record has, or false if the record has no bytes.
 func (f *FS) FileOf(r journal.Record) (meta.Ino, bool) {
 	if r.Kind != writeback.KindChanges {
 		return 0, false
@@ -132,7 +134,8 @@ func (f *FS) Redo(ctx context.Context, sessions []uint64, body []byte, changed b
 		return err
 	}
 
-	// The last writer must be one of this mount's sessions, or the one that the record already knew.
+	// The record would overwrite newer bytes, unless the last writer is a session of this mount or the one that the
+	// record already knew.
 	if st.Writer != 0 && !slices.Contains(append(sessions, r.Writer, f.session.Load()), st.Writer) {
 		return fault.New("journal", fault.Conflict, "inode %d was written by another mount since", r.Ino)
 	}
@@ -162,7 +165,7 @@ func (f *FS) Redo(ctx context.Context, sessions []uint64, body []byte, changed b
 	return nil
 }
 
-// replayIntoBuffer writes r to the buffer of n, and reports whether the journal has it.
+// replayIntoBuffer writes the changes r to the buffer of n, and reports whether this daemon's journal has them now.
 func (f *FS) replayIntoBuffer(ctx context.Context, n *node, r writeback.Changes) (journaled bool, err error) {
 	if err := n.lockFlushAndDrain(ctx); err != nil {
 		return false, err
@@ -174,7 +177,8 @@ func (f *FS) replayIntoBuffer(ctx context.Context, n *node, r writeback.Changes)
 	return n.file.Replay(event, r) && f.writeJournalRecords(n), nil
 }
 
-// Unsent returns the number of uncommitted bytes in the journal, and the files with changes that it lacks.
+// Unsent returns the number of uncommitted bytes that are safe in the journal, and the files with uncommitted changes
+// that the journal lacks.
 func (f *FS) Unsent() (journaled int64, atRisk []meta.Ino) {
 	for _, n := range f.files.pinAll() {
 		n.mu.Lock()

@@ -11,9 +11,12 @@ import (
 	"dfs/net/fault"
 )
 
-// Late bytes never replace newer ones (fs/writeback/late.go). This file tells each node what other mounts write.
+// Written bytes are late if their commit comes after a failed flush, a lost lease, an ended session, or a close that
+// did not wait for it. They must never replace newer bytes of another mount, and go into a conflict copy instead
+// (conflict.go). Package writeback decides that. This file tells it what other mounts have written.
 
-// logRange is the part (from, to] of the log whose writes the nodes know. A snapshot of the state ends it.
+// logRange is the range (from, to] of log indexes whose writes the nodes have been told of. A new range begins when a
+// snapshot replaces the state.
 type logRange struct {
 	from atomic.Uint64
 	to   atomic.Uint64 // 0: no entry was observed yet
@@ -32,14 +35,16 @@ func (f *FS) Reset() {
 	f.locks.Reset()
 }
 
-// noteRenewedLease ends the time in which new changes are late at once. It asks for the lease only during that time.
+// noteRenewedLease resets leaseLosses if the mount has its lease again. Until then, every new change counts as late. It
+// costs one atomic load while no lease is lost.
 func (f *FS) noteRenewedLease() {
 	if losses := f.leaseLosses.Load(); losses > 0 && (f.opts.HasLease == nil || f.opts.HasLease()) {
 		f.leaseLosses.CompareAndSwap(losses, 0)
 	}
 }
 
-// noteForeignWrites passes the writes of one log entry to the nodes.
+// noteForeignWrites tells the nodes of the writes that other mounts have made in one log entry, and adds that entry to
+// writesSeen.
 func (f *FS) noteForeignWrites(changes []meta.Change) {
 	var index uint64
 	for _, c := range changes {
@@ -66,13 +71,13 @@ func (f *FS) noteForeignWrites(changes []meta.Change) {
 	f.writesSeen.to.Store(index)
 }
 
-// isForeignSession reports whether a session is not one of this daemon.
+// isForeignSession reports whether a session is neither the present nor an earlier one of this daemon.
 func (f *FS) isForeignSession(session uint64) bool {
 	_, own := f.sessions.Load(session)
 	return !own
 }
 
-// appliedIndex returns a log index from before the call.
+// appliedIndex returns a log index that this peer had applied before the call, or 0 if it has no state yet.
 func (f *FS) appliedIndex() uint64 {
 	index := f.writesSeen.to.Load()
 	if index == 0 {
@@ -84,8 +89,9 @@ func (f *FS) appliedIndex() uint64 {
 	return index
 }
 
-// writersOf describes the writes that have led to st. It also returns fault.Busy in the moment before the node has
-// learned of the last one.
+// writersOf returns whether another mount has written st last, and since which log index the nodes know all such
+// writes. It also returns fault.Busy in the short time in which the state has that write, but its node has not been
+// told yet.
 func (f *FS) writersOf(st meta.Inode) (writeback.Writers, error) {
 	w := writeback.Writers{
 		OtherWroteLast: st.Writer != 0 && f.isForeignSession(st.Writer),
@@ -100,8 +106,8 @@ func (f *FS) writersOf(st meta.Inode) (writeback.Writers, error) {
 	return w, nil
 }
 
-// observeInode shows the state st to n, and reports whether n has changes that belong in a conflict copy. They would
-// hide a part of the newer version, so nobody may read the file until they have left.
+// observeInode shows the state st to n, and reports whether n has changes that belong in a conflict copy. Nobody may
+// read the file until they have left the buffer, because they would hide a part of the newer version.
 func (f *FS) observeInode(n *node, st meta.Inode) (diverting bool) {
 	w, _ := f.writersOf(st) // n learns of the write before its next commit
 	n.mu.Lock()
@@ -110,8 +116,9 @@ func (f *FS) observeInode(n *node, st meta.Inode) (diverting bool) {
 	return n.file.Diverting()
 }
 
-// divertLateChanges is called for bytes from a queue or a journal that go into the copy c, and end at the given offset.
-// The file's late changes follow them, and its next fsync fails.
+// divertLateChanges sends the file's late changes into the conflict copy c too, and makes its next fsync fail. c has
+// earlier bytes of the same version, from the queue of ops or a journal, which end at the offset end. Nothing happens
+// if c has no bytes, or if the file is removed.
 func (f *FS) divertLateChanges(c *conflictCopy, end int64) {
 	if len(c.pieces) == 0 || f.removedByOthers(c.ino) || f.isGone(c.ino) {
 		return
@@ -139,7 +146,8 @@ func (f *FS) divertLateChanges(c *conflictCopy, end int64) {
 	c.willGrow = n.file.DivertAfterRefusal(target, end)
 }
 
-// divertToCopy carries out the action DivertToConflictCopy.
+// divertToCopy carries out the action DivertToConflictCopy: it stores the bytes of a flush in a new conflict copy, or
+// adds them to the one that the action names.
 func (f *FS) divertToCopy(ctx context.Context, n *node, action writeback.DivertToConflictCopy) writeback.ActionResult {
 	if action.To.After != nil {
 		if err := await(ctx, action.To.After); err != nil {

@@ -11,6 +11,7 @@ import (
 // Locks returns the manager of this mount's file locks.
 func (f *FS) Locks() *locking.Manager { return f.locks }
 
+// newLockManager returns a lock manager that sees this FS through lockStateView, and changes it through lockBuffers.
 func (f *FS) newLockManager() *locking.Manager {
 	view := lockStateView{f}
 	return locking.New(locking.MountDependencies{
@@ -37,7 +38,8 @@ func (f *FS) newLockManager() *locking.Manager {
 	}, lockBuffers{f}, f.opts.Locks)
 }
 
-// lockStateView answers the lock manager's questions. Its interfaces describe the methods.
+// lockStateView gives the lock manager read access to handles, buffers, metadata and sessions. The interfaces in
+// package locking describe its methods.
 type lockStateView struct{ fs *FS }
 
 var (
@@ -60,6 +62,7 @@ func (v lockStateView) Writers() map[Handle]*locking.OpenFile {
 	return lockFilesOf(v.fs.files.writers())
 }
 
+// lockFilesOf returns the parts of handles that the lock manager knows.
 func lockFilesOf(handles map[Handle]*openHandle) map[Handle]*locking.OpenFile {
 	files := make(map[Handle]*locking.OpenFile, len(handles))
 	for id, h := range handles {

@@ -8,8 +8,8 @@ import (
 	"dfs/fs/vfs/loss"
 )
 
-// lockBuffers carries out the lock manager's decisions about written bytes. Its interface describes the
-// methods.
+// lockBuffers lets the lock manager flush, drop and divert written bytes, and make handles fail. locking.BufferControl
+// describes its methods.
 type lockBuffers struct{ fs *FS }
 
 var _ locking.BufferControl = lockBuffers{}

@@ -12,17 +12,18 @@ import (
 // writable map needs a handle that reads and writes, and the kernel must fill a page before a program can change it. So
 // while a file has such a handle, the pages that the kernel has filled count as data.
 
-// mappableState is the part of a node that knows which holes may be dirty in the kernel.
+// mappableState is the part of a node that knows which holes of the file may be dirty pages in the kernel.
 type mappableState struct {
-	handles        int         // that can read and write
-	filledPages    pageset.Set // empty without handles
+	handles        int         // handles that can read and write, and so allow a writable map
+	filledPages    pageset.Set // pages that the kernel has filled; empty without such handles
 	pagesAdopted   bool        // adoptPages has dealt with the pages from before the first handle
-	blocksInflated bool        // a reply has counted more blocks because of filledPages
+	blocksInflated bool        // a reply to stat has counted filledPages as blocks
 }
 
 func (m OpenMode) allowsWritableMap() bool { return m.Read && m.Write }
 
-// PagesFilled must be called before the kernel gets the bytes [off, end) of a file for its cache.
+// PagesFilled records that the kernel is about to cache the bytes [off, end) of a file. Call it before the kernel gets
+// them.
 func (f *FS) PagesFilled(ino meta.Ino, off, end int64) {
 	f.files.withNode(ino, func(n *node) {
 		if n.mappable.handles > 0 {
@@ -36,8 +37,9 @@ func (f *FS) PagesDiscarded(ino meta.Ino, off, end int64) {
 	f.files.withNode(ino, func(n *node) { n.mappable.filledPages = n.mappable.filledPages.Remove(off, end) })
 }
 
-// adoptPages reports whether the kernel may keep its pages of st for a new mappable handle. Nobody knows which of them
-// it has filled before, so they must not be in holes. The last one can get a hole when the file grows.
+// adoptPages reports whether the kernel may keep its cached pages of the file st when a mappable handle is opened.
+// Nobody knows which pages it has filled before the first such handle, so it may keep them only if the file has no
+// holes. The last page then counts as filled, because it can get a hole when the file grows.
 func (n *node) adoptPages(st meta.Inode) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -53,6 +55,7 @@ func (n *node) adoptPages(st meta.Inode) bool {
 	return true
 }
 
+// hasHoles reports whether st has fewer blocks than its size needs.
 func hasHoles(st meta.Inode) bool { return int64(st.Blocks) < extent.Ceil(st.Size)/blockstore.Size }
 
 // maybeDirtyPages returns the pages of n that must not count as holes. The caller holds n.mu.
@@ -83,7 +86,8 @@ func (f *FS) countDirtyPages(n *node, a *Attr) {
 	}
 }
 
-// releaseMappable ends a mappable handle of n. The kernel sends all dirty pages before it releases the last one.
+// releaseMappable records the end of a mappable handle of n. After the last one no page counts as dirty, because the
+// kernel sends all dirty pages before it releases that handle.
 func (f *FS) releaseMappable(n *node) {
 	n.mu.Lock()
 	n.mappable.handles--

@@ -18,6 +18,7 @@ func (f *FS) Lookup(ctx context.Context, dir meta.Ino, name string, refs KernelR
 	return f.lookup(ctx, dir, name, refs)
 }
 
+// lookup is Lookup for a caller that has already called Coherence.Hold.
 func (f *FS) lookup(ctx context.Context, dir meta.Ino, name string, refs KernelRefs) (Entry, error) {
 	for try := 0; ; try++ {
 		var st meta.Inode
@@ -27,6 +28,7 @@ func (f *FS) lookup(ctx context.Context, dir meta.Ino, name string, refs KernelR
 			return err
 		})
 
+		// The name may lead to the snapshots of a removed directory. No invalidation would announce a change of that.
 		if meta.IsRemovedSnapshotsName(dir, name) {
 			cacheUntil = 0
 		}
@@ -300,6 +302,7 @@ func (f *FS) Symlink(ctx context.Context, c Caller, dir meta.Ino, name, target s
 	}, refs)
 }
 
+// createInode applies op, and returns the entry of the new inode, which has a reference in refs.
 func (f *FS) createInode(ctx context.Context, op meta.Create, refs KernelRefs) (Entry, error) {
 	defer f.coherence.Hold(true, op.Dir)()
 	op.Time = f.now()
@@ -418,6 +421,7 @@ func (f *FS) RenameAs(
 	})
 }
 
+// rename implements Rename and RenameAs.
 func (f *FS) rename(ctx context.Context, op meta.Rename) error {
 	// This look-up may see an unreleased state. That is harmless, because it only decides which directories are
 	// reported to fs/coherence as locked by the kernel (Hold), and whether to sync. The op checks the names again.

@@ -11,9 +11,9 @@ import (
 	"dfs/fs/vfs/readahead"
 )
 
-// Only root can let the kernel read ahead in large requests. In other mounts a sequential reader is narrow: it causes
-// one request for every 128 KiB. For such a reader the daemon pushes each step that it has read ahead into the kernel's
-// cache (push.go has the rules).
+// A reader is narrow if the kernel sends its sequential reads in small requests, one for every 128 KiB. That is so in
+// every mount but those of root, because only root can let the kernel read ahead in large requests. For a narrow reader
+// the daemon pushes each step that it has read ahead into the kernel's cache (push.go has the rules).
 //
 // The first page of each step is left out. The kernel's request for that page tells how far the reader has come, and is
 // answered from the read-ahead cache.
@@ -25,7 +25,8 @@ const (
 	distantRTT          = 10 * time.Millisecond
 )
 
-// isDistant reports whether st is such a file. It judges by the middle, because a cache often has only the header.
+// isDistant reports whether the file st is large, and even its nearest peer is distantRTT away. It judges by the extent
+// in the middle, because a local cache often has only the file's header.
 func (f *FS) isDistant(st *meta.Inode) bool {
 	if st.Size < distantFileMinBytes {
 		return false
@@ -92,7 +93,8 @@ func (c *cachePusher) stillMapsTo(
 		return err
 	})
 
-	// One piece must still cover the whole range.
+	// The file may have changed since the step was fetched. One piece must still cover the whole range, with the same
+	// blocks as e.
 	if err != nil || len(m) != 1 || st.Size < to || m[0].Off > from || m[0].ValidEnd() < to {
 		return false, err
 	}

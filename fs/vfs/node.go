@@ -23,42 +23,44 @@ import (
 type node struct {
 	ino       meta.Ino
 	flushLock chan struct{} // a lock that orders the file's flushes and truncations; see lockFlush
-	pins      int           // number of handles, requests and flushes that use the node; guarded by openFileTable.mu
+	pins      int           // handles, requests and flushes that use the node; guarded by openFileTable.mu
 
-	rescueOnly bool // it belongs to a rescue, and neither openFileTable, the ledger nor the counters of FS know it
+	// rescueOnly marks the private node of a rescue (see storeRescuedBytes). Neither openFileTable, the ledger nor the
+	// counters of FS know such a node.
+	rescueOnly bool
 
-	quotas       atomic.Pointer[knownQuotas]
-	loggedLayout atomic.Pointer[placement.Layout] // under which the last extent was logged; nil: none was
-	lastName     atomic.Pointer[lastKnownName]
+	quotas       atomic.Pointer[knownQuotas]      // cached result of quotaAccount.byteQuotas
+	loggedLayout atomic.Pointer[placement.Layout] // layout of the last bytes that travelled in the log; nil: none did
+	lastName     atomic.Pointer[lastKnownName]    // nil if it is unknown, or if this mount has removed the file
 	fsyncs       fsyncGroup
 	openCount    atomic.Int32 // number of handles
 
-	truncatesInFlight atomic.Int32 // calls that begin a save, which may have no handle yet
+	truncatesInFlight atomic.Int32 // running truncations to size 0, whose save may have no handle yet
 
 	lastRetryAt time.Time   // when FS.Run last repeated a failed flush; only its goroutine uses this
-	nameless    atomic.Bool // it was seen without a name while the log had all locks of this mount
+	nameless    atomic.Bool // the file was seen without a name while the log had all locks of this mount
 
 	mu           sync.Mutex
 	file         writeback.File // uncommitted writes; lock with FS.lockNode to change them
 	writeStamp   locking.WriteStamp
-	authors      program.Kind // of the uncommitted changes
-	mappers      program.Kind // of the handles that could ever map it for writing
-	countedUsage bufferUsage
-	// signalled when a flush ends, begins to wait, or gets the answer to its op
+	authors      program.Kind // kinds of the programs that have made the uncommitted changes
+	mappers      program.Kind // kinds of the programs whose handles could ever map the file for writing
+	countedUsage bufferUsage  // what the counters of FS include for this file
+	// flushProgress is signalled when a flush ends, begins to wait, or gets the answer to its op.
 	flushProgress    clock.ChangeBroadcaster
 	journalRefs      []journalRecordRef           // the file's journal records that are still needed, in order
 	lastRead         meta.Time                    // when uncommitted bytes were last read
 	writers          int                          // handles open for writing
 	refills          *refill.ReadWriteRaceTracker // nil without writers
 	mappable         mappableState
-	extentsPerWindow map[int64]int
+	extentsPerWindow map[int64]int // by the window's offset; see countFragmentsLocked
 	pushes           filePushes
 	createdInode     *meta.Inode    // the new inode, if this mount created the file; nil after the last close
 	ledgerRecord     *ledger.Record // nil until the file is written
 	spool            writeSpool
 
-	// The last result of timeAfterCtime, guarded by mu. A write drops an uncommitted change of the mtime with its
-	// ctime.
+	// lastCtime is the last result of timeAfterCtime, and is guarded by mu. The buffer cannot keep it, because a write
+	// drops an uncommitted change of the mtime together with its ctime.
 	lastCtime meta.Time
 }
 
@@ -90,7 +92,7 @@ func (n *node) countWriters(delta int) {
 	}
 }
 
-// bufferUsage has the parts of one file in the counters of FS with these names.
+// bufferUsage is one file's share of the counters of FS that have the same names.
 type bufferUsage struct{ dirtyBytes, stuckBytes, bytesAwaitingRoom int64 }
 
 func usageOf(file *writeback.File) bufferUsage {
@@ -123,7 +125,8 @@ func (f *FS) lockNode(n *node) writeback.EventContext {
 	}
 }
 
-// unlockNode passes on the error and journal records of n.file, updates the count of dirty bytes, and unlocks n.
+// unlockNode ends a change of n.file. It passes a new flush error to the handles, writes the pending journal records,
+// updates the ledger and the counts of dirty bytes, and unlocks n.
 func (f *FS) unlockNode(n *node) {
 	if n.rescueOnly {
 		n.mu.Unlock()
@@ -190,7 +193,8 @@ func (n *node) wasEdited() bool {
 	return n.file.EditCount() > 0
 }
 
-// lockFlush locks n.turn. The caller needs that lock to begin a flush or to truncate the file. unlockFlush must follow.
+// lockFlush locks n.flushLock, which the caller needs to begin a flush or to truncate the file. Unless it fails,
+// unlockFlush must follow.
 func (n *node) lockFlush(ctx context.Context) error {
 	select {
 	case n.flushLock <- struct{}{}:
@@ -200,7 +204,7 @@ func (n *node) lockFlush(ctx context.Context) error {
 	}
 }
 
-// tryLockFlush locks n.turn if that needs no waiting, and reports whether it did.
+// tryLockFlush locks n.flushLock if that needs no waiting, and reports whether it did.
 func (n *node) tryLockFlush() bool {
 	select {
 	case n.flushLock <- struct{}{}:
@@ -212,7 +216,7 @@ func (n *node) tryLockFlush() bool {
 
 func (n *node) unlockFlush() { <-n.flushLock }
 
-// lockFlushAndDrain locks n.turn, and waits until no flush is in progress. No new flush begins until unlockFlush.
+// lockFlushAndDrain locks n.flushLock, and waits until no flush is in progress. No new flush begins until unlockFlush.
 func (n *node) lockFlushAndDrain(ctx context.Context) error {
 	if err := n.lockFlush(ctx); err != nil {
 		return err

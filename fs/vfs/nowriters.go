@@ -7,14 +7,15 @@ import (
 	"dfs/net/fault"
 )
 
-// noWritersPromise is this mount's promise in the log that it has no file open for writing. The others then need not
-// ask it while it sleeps. The next open for writing first takes the promise back.
+// noWritersPromise is this mount's promise in the log that it has no file open for writing. Other peers then need not
+// ask this mount about its open files while it sleeps. The next open for writing first takes the promise back.
 type noWritersPromise struct {
 	proposeLock   chan struct{} // a lock that orders the proposals
 	promised      atomic.Bool   // the log may have the promise
 	opensInFlight atomic.Int64  // opens for writing that may have no handle yet
 }
 
+// withLock calls fn under proposeLock, unless ctx ends first.
 func (p *noWritersPromise) withLock(ctx context.Context, fn func() error) error {
 	select {
 	case p.proposeLock <- struct{}{}:
@@ -25,7 +26,8 @@ func (p *noWritersPromise) withLock(ctx context.Context, fn func() error) error 
 	}
 }
 
-// PromiseNoWriters gives that promise, unless a file is open for writing or hasUnlogged reports unlogged changes.
+// PromiseNoWriters enters in the log that this mount has no file open for writing. It does nothing if a file is open
+// for writing or is being opened, or if hasUnlogged reports changes that the log lacks.
 func (f *FS) PromiseNoWriters(ctx context.Context, hasUnlogged func() bool) error {
 	p := &f.noWriters
 	return p.withLock(ctx, func() error {
@@ -43,7 +45,7 @@ func (f *FS) hasWriter() bool {
 	return len(open) > 0
 }
 
-// beginOpen takes the promise back if m allows writes. Unless it fails, endOpen must follow.
+// beginOpen announces an open, and takes the promise back if m allows writes. Unless it fails, endOpen must follow.
 func (f *FS) beginOpen(ctx context.Context, m OpenMode) error {
 	if !m.Write {
 		return nil
@@ -70,6 +72,7 @@ func (f *FS) beginOpen(ctx context.Context, m OpenMode) error {
 	return err
 }
 
+// endOpen records that an open has failed or has got its handle.
 func (f *FS) endOpen(m OpenMode) {
 	if m.Write {
 		f.noWriters.opensInFlight.Add(-1)

@@ -21,7 +21,8 @@ const (
 	groupBytesMax = 1 << 20 // limit on the bytes of such a request
 )
 
-// fetchOldBlocks reads the old bytes of blocks that are overwritten in part, several at once.
+// fetchOldBlocks carries out the action FetchBlocks. A flush that overwrites only a part of a block must store the
+// whole block, so it needs the old bytes. The result lists the blocks that were freed or moved meanwhile.
 func (f *FS) fetchOldBlocks(ctx context.Context, ino meta.Ino, blocks []writeback.PartialBlock) writeback.ActionResult {
 	var reads []func() error
 	var mu sync.Mutex
@@ -42,7 +43,8 @@ func (f *FS) fetchOldBlocks(ctx context.Context, ino meta.Ino, blocks []writebac
 	return answer
 }
 
-// groupNearBlocks divides blocks, in order, into groups that are close together in one extent.
+// groupNearBlocks divides blocks, in order, into groups that one request can read: the blocks of a group lie close
+// together in one extent.
 func groupNearBlocks(blocks []writeback.PartialBlock) (groups [][]writeback.PartialBlock) {
 	begin := 0
 	for i := range blocks {
@@ -89,8 +91,8 @@ func (f *FS) readBlockGroup(
 	return movedOffsets, nil
 }
 
-// readOldBlock reads the old bytes of one block. fault.Conflict: the block was freed or moved meanwhile. fault.Damaged:
-// it is lost.
+// readOldBlock reads the old bytes of one block into b.Block. It returns fault.Conflict if the block was freed or moved
+// meanwhile, and fault.Damaged if it is lost.
 func (f *FS) readOldBlock(ctx context.Context, ino meta.Ino, b writeback.PartialBlock) error {
 	for isRetry := false; ; isRetry = true {
 		err := f.blocks.Read(ctx, b.Span, b.Location, b.Block)

@@ -48,19 +48,20 @@ type OpenResult struct {
 	NoFlush bool
 }
 
+// openHandle is the state behind a Handle.
 type openHandle struct {
-	node        *node // nil for a directory
-	dir         meta.Ino
+	node        *node         // nil for a directory
+	dir         meta.Ino      // 0 for a file
 	listedIndex atomic.Uint64 // log index of the view from which the directory was last listed
 	mode        OpenMode
-	sequences   readahead.Sequences
-	lossErrors  loss.HandleErrors
-	save        atomic.Pointer[inPlaceSave] // that it has begun; see joinSave
+	sequences   readahead.Sequences         // of its reads, for the read-ahead
+	lossErrors  loss.HandleErrors           // the lost bytes and locks that its calls must report
+	save        atomic.Pointer[inPlaceSave] // the save that lasts as long as this handle; see joinSave
 
 	countedAsSibling atomic.Bool // FS.siblings has counted its read
 	locks            locking.OpenFile
 
-	ledgerRecord *ledger.Record
+	ledgerRecord *ledger.Record // describes the handle for the next daemon
 }
 
 func newFileHandle(n *node, m OpenMode) *openHandle {
@@ -240,6 +241,8 @@ func (f *FS) Flush(ctx context.Context, id Handle) error {
 		defer f.removalTracker.NoteClose(threadOf(ctx), uint64(id))
 	}
 
+	// If a lock may protect the file, the close waits for the log. Otherwise its flush is delayed where that is
+	// allowed.
 	if h.mode.Write && f.changedBesideLock(n) {
 		return report(f.flushToLog(ctx, h))
 	}
@@ -287,7 +290,8 @@ func (f *FS) flushToLog(ctx context.Context, h *openHandle) error {
 	return f.awaitLogged(ctx, h)
 }
 
-// awaitLogged waits until the log has all queued commits. It fails if the bytes of h have lost their lock.
+// awaitLogged waits until the log has all queued commits. It fails if a lock that protected the bytes of h is lost,
+// because the lock's next holder has not seen them.
 func (f *FS) awaitLogged(ctx context.Context, h *openHandle) error {
 	if err := f.delegations.WaitLogged(ctx); err != nil {
 		return err

@@ -26,6 +26,7 @@ func (f *FS) Openers(ino meta.Ino) (openers []OpenerInfo) {
 	}
 	f.files.mu.Unlock()
 
+	// A handle may know only the thread that has opened it. /proc is read for its process outside the mutex.
 	for i := range openers {
 		if openers[i].PID != 0 {
 			openers[i].PID = cmp.Or(origin.Describe(openers[i].PID).ID, openers[i].PID)

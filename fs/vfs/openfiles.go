@@ -11,14 +11,14 @@ import (
 
 // openFileTable has the handles of a mount, and the nodes of the inodes that are open, pinned or not yet flushed.
 type openFileTable struct {
-	failedHandles atomic.Uint64 // counts those of failHandles
+	failedHandles atomic.Uint64 // number of handles that failHandles has failed
 
 	fs *FS
 
 	mu         sync.Mutex
 	nodes      map[meta.Ino]*node
 	handles    map[Handle]*openHandle
-	lastHandle Handle
+	lastHandle Handle // the newest number of a handle
 
 	nodesMu sync.Mutex // a change of nodes holds this and mu, so either suffices to read it
 }
@@ -95,8 +95,9 @@ func (t *openFileTable) unpin(n *node) {
 	}
 }
 
-// forgetIfUnused forgets the delegation of n if nothing else but the caller's pin keeps n, and reports whether it did.
-// The file must have no name, or FS.delegations must know it. n would otherwise stay until a recall of this very file.
+// forgetIfUnused reports whether n has no changes and only the caller's pin. It then makes n forget its delegation, so
+// that unpin removes the node; otherwise n would stay until a recall of this very file. The file must have no name, or
+// FS.delegations must know of its delegation.
 func (t *openFileTable) forgetIfUnused(n *node) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -109,7 +110,7 @@ func (t *openFileTable) forgetIfUnused(n *node) bool {
 	return unused
 }
 
-// pinAll returns all nodes, pinned.
+// pinAll pins and returns all nodes. The caller must unpin each.
 func (t *openFileTable) pinAll() []*node {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -121,6 +122,7 @@ func (t *openFileTable) pinAll() []*node {
 	return out
 }
 
+// newHandle enters h in the table and the ledger, and returns its number.
 func (t *openFileTable) newHandle(h *openHandle) Handle {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -135,6 +137,7 @@ func (t *openFileTable) newHandle(h *openHandle) Handle {
 	return t.lastHandle
 }
 
+// handle returns an open handle, or fault.Invalid.
 func (t *openFileTable) handle(id Handle) (*openHandle, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -145,6 +148,7 @@ func (t *openFileTable) handle(id Handle) (*openHandle, error) {
 	return h, nil
 }
 
+// handlesOf returns the open handles of the file ino.
 func (t *openFileTable) handlesOf(ino meta.Ino) map[Handle]*openHandle {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -169,6 +173,7 @@ func (t *openFileTable) failHandles(ids []Handle) {
 	}
 }
 
+// openForWriting returns the file of each handle that writers returns. A file may occur several times.
 func (t *openFileTable) openForWriting() (inos []meta.Ino) {
 	for _, h := range t.writers() {
 		inos = append(inos, h.node.ino)
@@ -176,7 +181,7 @@ func (t *openFileTable) openForWriting() (inos []meta.Ino) {
 	return inos
 }
 
-// writers returns the handles that can write.
+// writers returns the handles that can write, and have not failed.
 func (t *openFileTable) writers() map[Handle]*openHandle {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -11,6 +11,7 @@ import (
 // ThreadContext is the context of a call whose thread is known.
 type ThreadContext interface{ Thread() uint32 }
 
+// threadOf returns the thread that has made a request, or 0 if it is unknown.
 func threadOf(ctx context.Context) uint32 {
 	if r, ok := ctx.(ThreadContext); ok {
 		return r.Thread()
@@ -34,7 +35,8 @@ func WithActor(ctx context.Context, actor meta.Actor) context.Context {
 	return actorContext{ctx, actor}
 }
 
-// actorOf returns the user of a call, or 0.
+// actorOf returns the user that the trash records for a call. It returns 0 if the user is unknown, or if the calling
+// thread acts for a guest.
 func (f *FS) actorOf(ctx context.Context) meta.Actor {
 	c, ok := ctx.(ActorContext)
 	if !ok {
@@ -46,7 +48,8 @@ func (f *FS) actorOf(ctx context.Context) meta.Actor {
 	return c.Actor()
 }
 
-// beginRemoval returns the origin of a name that the caller removes; see origin.RemovalTracker.NoteRemoval.
+// beginRemoval returns the origin that the trash records for a name that the caller is about to remove. The caller must
+// pass the result of the removal to done. See origin.RemovalTracker.NoteRemoval.
 func (f *FS) beginRemoval(ctx context.Context, name origin.RemovedName) (o meta.RemovalOrigin, done func(error)) {
 	name.Way = func() []meta.Ino { return f.ancestorsOf(name.Dir) }
 	return f.removalTracker.NoteRemoval(threadOf(ctx), name)
@@ -62,7 +65,7 @@ func (f *FS) inoOf(dir meta.Ino, name string) (ino meta.Ino) {
 	return ino
 }
 
-// ancestorsOf returns a directory and the nearest ones above it.
+// ancestorsOf returns dir and the directories above it, nearest first, and at most 32.
 func (f *FS) ancestorsOf(dir meta.Ino) []meta.Ino {
 	const depthMax = 32
 	dirs := []meta.Ino{dir}

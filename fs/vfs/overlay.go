@@ -14,12 +14,14 @@ import (
 // commit in a delegated directory takes effect before it has a log index. So the counters in FS.mergeCounts count these
 // moves. A reader notes the count before it opens its view, and starts again if the count has changed afterwards.
 
-// overlayMergeCounts counts how often an overlay was merged into the state. Many files share a counter.
+// overlayMergeCounts counts how often an overlay was merged into the state. Many files share a counter, which at worst
+// causes a needless second read.
 type overlayMergeCounts [64]atomic.Uint64
 
 // count returns the count for ino.
 func (c *overlayMergeCounts) count(ino meta.Ino) uint64 { return c[ino%meta.Ino(len(c))].Load() }
 
+// increment counts a merge for ino. Call it before the overlay is dropped.
 func (c *overlayMergeCounts) increment(ino meta.Ino) { c[ino%meta.Ino(len(c))].Add(1) }
 
 // applyOverlay overwrites p, which holds the file's bytes from the offset off on, with this mount's changes in overlay.
@@ -63,8 +65,8 @@ func (f *FS) tryOverlayAttrs(a Attr, viewIndex uint64) (result Attr, ok bool) {
 	return a, true
 }
 
-// addUncommitted adds the file's uncommitted changes to the attributes. It returns false if a commit is in flight, and
-// it is not known yet whether the view that supplied the attributes contains that commit.
+// addUncommitted adds the file's uncommitted changes to a. It returns false if a commit is in flight, and it is not
+// known yet whether the view that supplied the attributes contains that commit. The caller holds n.mu.
 func (f *FS) addUncommitted(n *node, a *Attr, viewIndex uint64) bool {
 	if !n.file.Unambiguous(a.Inode.Changed) {
 		return false

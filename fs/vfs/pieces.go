@@ -6,7 +6,8 @@ import (
 	"dfs/fs/vfs/readahead"
 )
 
-// piecesToRead returns the joined map of n bytes at off, and of the bytes that are read ahead after them.
+// piecesToRead returns the pieces of the file st that hold n bytes at off, and ahead further bytes for the read-ahead.
+// A piece is an entry of the file's map: a run of blocks in one extent. Adjacent pieces of an extent are joined.
 func piecesToRead(v meta.View, st *meta.Inode, off, n, ahead int64) (extent.Map, error) {
 	if ahead > 0 { // a step is fetched only once, so the last one needs all its pieces
 		ahead += readahead.StepBytes

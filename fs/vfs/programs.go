@@ -10,8 +10,9 @@ import (
 	"dfs/fs/vfs/program"
 )
 
-// The mount tells tasks from other programs for two decisions; DESIGN.md has the reasons. A failed flush concerns tasks
-// only if one may have the file open. And a conflict copy goes into lost+found if only tasks have written its bytes.
+// The mount tells the programs of the scheduler's tasks from other programs, for two decisions. A failed flush restarts
+// tasks only if one may have the file open. And a conflict copy goes into lost+found if only tasks have written its
+// bytes. DESIGN.md has the reasons.
 
 // Programs returns the classifier of this mount's callers.
 func (f *FS) Programs() *program.Classifier { return f.programs }
@@ -21,7 +22,8 @@ func (h *openHandle) writerKind() program.Kind {
 	return cmp.Or(h.lossErrors.Opener.Kind, program.Unknown)
 }
 
-// noteWriteOpen keeps FS.taskFiles up to date. Truncations and copies change a file without a write.
+// noteWriteOpen updates FS.taskFiles when a program opens ino for writing; isNew says that it has created the file. The
+// open counts like a write, because truncations and copies change a file without one.
 func (f *FS) noteWriteOpen(ino meta.Ino, kind program.Kind, isNew bool) {
 	switch {
 	case !kind.OnlyTasks():
@@ -31,7 +33,8 @@ func (f *FS) noteWriteOpen(ino meta.Ino, kind program.Kind, isNew bool) {
 	}
 }
 
-// authorKind returns the kinds of the opener of h and of a process that writes through h, as far as they matter.
+// authorKind returns the kinds of programs that count as authors of a change by process through h. That is the kind of
+// the opener. If a task has opened h, the kind of another process that writes through h is added.
 func (f *FS) authorKind(ctx context.Context, h *openHandle, process uint32) program.Kind {
 	kind := h.writerKind()
 	if kind.OnlyTasks() && process != h.mode.PID {
@@ -40,7 +43,8 @@ func (f *FS) authorKind(ctx context.Context, h *openHandle, process uint32) prog
 	return kind
 }
 
-// noteAuthors is called before programs of these kinds change the buffer of n. The caller holds n.mu.
+// noteAuthors adds kind to the authors of n's uncommitted changes, and updates FS.taskFiles. Call it before the buffer
+// changes. The caller holds n.mu.
 func (f *FS) noteAuthors(n *node, kind program.Kind) {
 	if !n.file.Unflushed() {
 		n.authors = 0
@@ -68,7 +72,8 @@ func (n *node) hasOnlyTaskBytes() bool {
 // knows all such files whose ops are still queued.
 func (f *FS) IsTaskFile(ino meta.Ino) bool { return f.taskFiles.has(ino) }
 
-// recordFlushError passes the error of a flush to the handles of ino. If bytes are lost, that is recorded separately.
+// recordFlushError makes each open handle of ino report err once. It counts in FS.Losses only if a task may have the
+// file open. If bytes are lost, the caller records that separately.
 func (f *FS) recordFlushError(ino meta.Ino, err error) {
 	if f.mayTaskHaveOpen(ino) {
 		f.losses.Record(ino, loss.FailOnce, err)
@@ -87,7 +92,8 @@ func (f *FS) mayTaskHaveOpen(ino meta.Ino) bool {
 	return false
 }
 
-// openerKind returns the kind of an opener. That of a reader is found only now, which keeps its open cheap.
+// openerKind returns the kind of the program that has opened a handle. A reader is classified only now, which keeps its
+// open cheap.
 func (f *FS) openerKind(opener loss.Opener) program.Kind {
 	if opener.Kind == 0 || opener.Kind == program.Unknown {
 		return f.programs.Kind(opener.Thread)
@@ -112,7 +118,8 @@ func (f *FS) UnsettledForTasks() (inos []meta.Ino) {
 	return inos
 }
 
-// taskFilesMax is the size of a generation of taskFileSet. The queue of fs/delegate has no more ops.
+// taskFilesMax is the number of files in one generation of taskFileSet. The queue of fs/delegate holds no more ops than
+// that, so the set knows all files with queued ops.
 const taskFilesMax = 1 << 14
 
 // taskFileSet has the files of FS.IsTaskFile. It outlasts their nodes, because the log may refuse the queued ops of a
@@ -136,7 +143,7 @@ func (s *taskFileSet) addLocked(ino meta.Ino) {
 	s.newer[ino] = true
 }
 
-// refresh keeps a file of the set for longer.
+// refresh moves ino into the newer generation, if the set has it.
 func (s *taskFileSet) refresh(ino meta.Ino) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -6,8 +6,9 @@ import (
 	"dfs/fs/meta"
 )
 
-// publish flushes the file and returns when every mount sees the bytes. It does nothing for a delegated file,
-// unless a flush has failed: a recall on a full drive would not wait for those bytes.
+// publish flushes n, and returns when every mount sees its bytes. It skips a delegated file, because another mount
+// recalls that before it looks. But it does flush one whose last flush has failed: on a full drive, the recall would
+// not wait for those bytes.
 func (f *FS) publish(ctx context.Context, n *node) error {
 	n.mu.Lock()
 	_, unreleased := n.file.Unreleased()
@@ -20,8 +21,9 @@ func (f *FS) publish(ctx context.Context, n *node) error {
 	return f.flushNode(ctx, n, flushOptions{})
 }
 
-// tryPublish is publish for a call that may hand the file over to another machine, but must not fail because of its
-// bytes. Their writer gets the error. Stuck bytes are not tried again, because that can take long.
+// tryPublish is publish for a call after which another machine may use the file, but which must not fail because of the
+// file's bytes. Only their writer gets the error. It skips stuck bytes, because another try can take long, and files in
+// new directories.
 func (f *FS) tryPublish(ctx context.Context, ino meta.Ino) {
 	n := f.files.pinExisting(ino)
 	if n == nil {
@@ -37,9 +39,9 @@ func (f *FS) tryPublish(ctx context.Context, ino meta.Ino) {
 // way. A linker writes through a memory map after its close, so nothing else has flushed its bytes yet.
 func (f *FS) publishBeforeNewName(ctx context.Context, ino meta.Ino) { f.tryPublish(ctx, ino) }
 
-// changedBesideLock reports whether n is a changed file in a new directory that has an exclusively locked file. The log
-// has its truncation or its name already. So after an early answer to its close, the lock's next holder might find it
-// empty.
+// changedBesideLock reports whether n is a changed file in a new directory in which a program holds an exclusive lock.
+// The close of such a file must wait for the log. The log already has the file's name or truncation, so the lock's next
+// holder might otherwise find the file empty.
 func (f *FS) changedBesideLock(n *node) bool {
 	return f.inNewDir(n) && n.wasEdited() && f.locks.LockedBeside(n.ino)
 }

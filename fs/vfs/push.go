@@ -37,7 +37,8 @@ type fileStretch struct {
 	index int64
 }
 
-// cachePusher has the state of all pushes.
+// cachePusher pushes pages of files into the kernel's cache. It counts the reads of stretches, and limits the pushes
+// that run at once.
 type cachePusher struct {
 	fs         *FS
 	readCounts *hotspot.Counter[fileStretch]
@@ -47,7 +48,7 @@ type cachePusher struct {
 	freeBuffers  [][]byte
 }
 
-// takeBuffer returns a buffer for a push, or nil if there are too many pushes.
+// takeBuffer begins a push and returns its buffer, or nil if there are too many pushes. putBuffer must follow.
 func (c *cachePusher) takeBuffer() []byte {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -63,7 +64,7 @@ func (c *cachePusher) takeBuffer() []byte {
 	return make([]byte, pushBytes)
 }
 
-// putBuffer returns a buffer. Free buffers are kept only while other pushes are in progress.
+// putBuffer ends a push. Its buffer is kept for reuse only while other pushes are in progress.
 func (c *cachePusher) putBuffer(b []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -134,7 +135,8 @@ func (c *cachePusher) pushWith(
 	}
 }
 
-// PushSize tries to tell the kernel the size of a file, if a program here has it open. It reports whether one has.
+// PushSize tries to tell the kernel the size of a file, and reports whether the file is in use on this mount. It does
+// nothing for other files.
 func (f *FS) PushSize(ctx context.Context, ino meta.Ino) (open bool) {
 	n := f.files.pinExisting(ino)
 	if n == nil {
@@ -149,6 +151,7 @@ func (f *FS) PushSize(ctx context.Context, ino meta.Ino) (open bool) {
 	return true
 }
 
+// pushSize gives the kernel the present size of n, without any pages.
 func (f *FS) pushSize(ctx context.Context, n *node) error {
 	ctx, cancel := context.WithTimeout(ctx, pushTimeout)
 	defer cancel()
@@ -170,7 +173,7 @@ func (f *FS) pushSize(ctx context.Context, n *node) error {
 	})
 }
 
-// filePushes has the pushes of one file. Guarded by node.mu.
+// filePushes has the running pushes of one file. node.mu guards it.
 type filePushes struct {
 	activePushes int
 	done         chan struct{}      // closed when no push is in progress
@@ -179,8 +182,9 @@ type filePushes struct {
 	blockers     int                // requests that are about to change the file
 }
 
-// beginPush registers a push of n. It returns false if pushes are blocked, and for pages also if programs here may
-// change the file or have uncommitted changes. endPush must follow. When pushCtx ends, the push must stop reading.
+// beginPush registers a push of n: of pages if pages is true, and otherwise of the size. It returns false if pushes are
+// blocked. For pages it also does if programs here can write the file or have uncommitted changes, which the push would
+// replace. After true, endPush must follow, and the push must stop reading when pushCtx ends.
 func (n *node) beginPush(pages bool) (pushCtx context.Context, ok bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

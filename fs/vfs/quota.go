@@ -22,32 +22,32 @@ import (
 // state does not count yet. Each write is charged in full. Settling lowers the charges to the true numbers.
 
 const (
-	chargedMax       = 64 << 20 // all charges of a mount; a quota is passed by at most this for each mount
+	chargedMax       = 64 << 20 // limit on all charges of a mount, and so on its excess over a quota
 	settleAfterBytes = 16 << 20 // new charges after which they are settled in the background
-	settleTries      = 3        // before a write is refused although other writes are under way
+	settleTries      = 3        // settlings before a write is refused although other writes are charged
 )
 
 // quotaAccount is the account of this mount's writes below directories with a limit on bytes.
 type quotaAccount struct {
 	fs *FS
 
-	settleLock      chan struct{} // a lock for settling
-	settleCount     atomic.Uint64 // how often charges were lowered; changed under mu
-	unloggedChanges atomic.Uint64 // changes of files without a name that the log index may not show
-	lastQuotas      atomic.Pointer[knownQuotas]
+	settleLock      chan struct{}               // a lock that lets one settling run at a time
+	settleCount     atomic.Uint64               // how often charges were lowered; changed under mu
+	unloggedChanges atomic.Uint64               // changes of files without a name that the log index may not show
+	lastQuotas      atomic.Pointer[knownQuotas] // of the last file with a name; see inheritQuotas
 
 	mu           sync.Mutex
 	chargeByFile map[meta.Ino]*fileCharge
 	chargeByDir  map[meta.Ino]int64 // sums, by the directory with the quota
 	totalCharged int64
-	newBytes     int64 // since the last settling began
+	newBytes     int64 // charged since the last settling began
 
 	namelessFiles map[meta.Ino]*namelessFile
 }
 
-// fileCharge is the account of one file.
+// fileCharge is the charge of one file: an upper bound of its accepted bytes that the state does not count yet.
 type fileCharge struct {
-	quotas        []meta.Quota
+	quotas        []meta.Quota // the quotas that the charge counts for
 	bytes         int64
 	inFlightBytes int64 // the part of bytes that is not in the file's buffer yet
 }
@@ -62,7 +62,7 @@ func newQuotaAccount(f *FS) quotaAccount {
 	}
 }
 
-// adjust adds bytes to a charge. The caller holds mu.
+// adjust adds bytes, which may be negative, to the charge of a file and to the sums. The caller holds mu.
 func (a *quotaAccount) adjust(file *fileCharge, bytes int64) {
 	file.bytes += bytes
 	a.totalCharged += bytes
@@ -100,7 +100,8 @@ func (a *quotaAccount) addCharge(ino meta.Ino, quotas []meta.Quota, bytes int64)
 	a.newBytes += bytes
 }
 
-// endWrite ends a write for which bytes were charged.
+// endWrite records that a write with the given charge is in the buffer or has failed. It starts a settling if one is
+// due.
 func (a *quotaAccount) endWrite(ino meta.Ino, bytes int64) {
 	if bytes == 0 {
 		return
@@ -117,6 +118,7 @@ func (a *quotaAccount) endWrite(ino meta.Ino, bytes int64) {
 	}
 }
 
+// settleLater settles the charges in the background, without flushing any file.
 func (a *quotaAccount) settleLater() {
 	a.fs.background.run(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), logWaitMax)
@@ -142,7 +144,7 @@ func (a *quotaAccount) checkQuotas(
 		need = extent.Ceil(size)
 	}
 
-	needIsExact := off == AtEnd // need cannot be lowered
+	needIsExact := off == AtEnd // otherwise need may still be lowered to the holes in the range
 	for fullTries, chargeLimitTries := 0, 0; ; {
 		settledBefore := a.settleCount.Load()
 		quotas, err := a.byteQuotas(ctx, n)
@@ -150,7 +152,8 @@ func (a *quotaAccount) checkQuotas(
 			return 0, err
 		}
 
-		// A write is refused only after settling, because the charges overestimate the usage.
+		// A write is refused only after settling, because the charges overestimate the usage. One settling is enough if
+		// it has left no charge below the quota, since the usage is then exact.
 		a.mu.Lock()
 		stale := settledBefore != a.settleCount.Load() // the usage may lack bytes that are no longer charged
 		exceeded := a.exceededQuota(quotas, need)
@@ -193,7 +196,8 @@ func (a *quotaAccount) checkQuotas(
 	}
 }
 
-// settleAtChargedMax lowers charges that have reached chargedMax. Each further try does more.
+// settleAtChargedMax lowers charges that have reached chargedMax. The first try only settles. Later ones also flush all
+// charged files, and from try settleTries on their errors are returned.
 func (a *quotaAccount) settleAtChargedMax(ctx context.Context, try int) error {
 	if try == 0 {
 		return a.settle(ctx, nil)
@@ -245,22 +249,23 @@ func (a *quotaAccount) byteQuotas(ctx context.Context, n *node) (quotas []meta.Q
 	return quotas, nil
 }
 
-// knownQuotas is the result of byteQuotas at a log index.
+// knownQuotas is a cached result of byteQuotas, with the log index and the count of unlogged changes at that time.
 type knownQuotas struct {
 	index, unloggedChanges uint64
 	tree                   meta.Ino
 	quotas                 []meta.Quota
 }
 
-// inheritQuotas saves a new file the reading of its quotas, if the last file has had the same.
+// inheritQuotas gives the new file st the cached quotas of the last written file, if both lie below the same quotas.
+// That saves its first write a read of the state.
 func (a *quotaAccount) inheritQuotas(n *node, st meta.Inode) {
 	if known := a.lastQuotas.Load(); known != nil && known.tree == st.Tree && st.Nlink > 0 {
 		n.quotas.Store(known)
 	}
 }
 
-// settle lowers the charges to the bytes that the state lacks, and brings queued removals into the state. It first
-// flushes the files that the function flush selects; that function may be nil.
+// settle lowers the charges to the bytes that the state still lacks, and brings queued removals into the state. If
+// flush is not nil, settle first flushes the files for which it returns true. A failed flush does not stop it.
 func (a *quotaAccount) settle(ctx context.Context, flush func(*fileCharge) bool) (flushErr error) {
 	select {
 	case a.settleLock <- struct{}{}:
@@ -376,7 +381,8 @@ func (a *quotaAccount) flushBeforeCrossing(ctx context.Context, ino, dir meta.In
 	return a.fs.flushNode(ctx, n, flushOptions{skipRelease: true})
 }
 
-// applyQuotas makes s describe the quotas with the least room.
+// applyQuotas replaces the sizes in s by those of the quota with the least room for bytes, and the numbers of inodes by
+// those of the quota with the least room for files.
 func (s *DriveSpace) applyQuotas(quotas []meta.Quota) {
 	bytes := int64(math.MaxInt64)
 	files := int64(math.MaxInt64)

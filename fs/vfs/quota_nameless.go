@@ -11,23 +11,24 @@ import (
 	"dfs/net/fault"
 )
 
-// namelessFile describes an open file without a name that this mount has written to, below a quota. Its
-// writes are charged like all others. Before the charges are lowered, the log is asked to count the file. So a
-// short-lived one costs no op.
+// namelessFile describes an open file without a name, below a quota, that this mount has written to. The log counts
+// such a file only on request. Its writes are charged like all others, and the request is made before the charges are
+// lowered. So a short-lived file costs no op.
 type namelessFile struct {
-	exemptBlocks   uint64 // see meta.OpenUnlinkedFile
-	countRequested bool   // the log may count it
-	countedByLog   bool   // it does, as long as the following session lasts
+	exemptBlocks   uint64 // blocks that it had when it lost its name; see meta.OpenUnlinkedFile
+	countRequested bool   // the log was asked to count it, and may do so
+	countedByLog   bool   // the log has answered; that holds as long as session lasts
 	session        uint64
-	// the log has refused to count it; its bytes then limit only its own writes
+	// countRefused says that the log has refused to count the file. Its bytes then limit only its own writes.
 	countRefused bool
 }
 
-// noteNameless remembers a file without a name before its first write. It adds the bytes that the log has refused to
-// count to the quotas.
+// noteNameless enters the file st in namelessFiles, before its first write without a name. If the log has refused to
+// count the file, noteNameless adds its bytes to the usage in quotas instead.
 func (a *quotaAccount) noteNameless(st meta.Inode, quotas []meta.Quota) (err error) {
 	file := &namelessFile{}
-	for retry := st.Parent == 0; retry && err == nil; { // it had a name
+	// The blocks of a file that had a name are exempt. They are counted again if a commit leaves the overlay meanwhile.
+	for retry := st.Parent == 0; retry && err == nil; {
 		merges := a.fs.mergeCounts.count(st.Ino)
 		err = a.fs.withNewest(func(v meta.View) error {
 			current, err := v.Stat(st.Ino)
@@ -58,8 +59,9 @@ func (a *quotaAccount) forgetNameless(ino meta.Ino) {
 	delete(a.namelessFiles, ino)
 }
 
-// namelessUpdate returns what the log must learn. With recount, that includes the counted files that were written
-// since: the mount that had asked first may have closed them.
+// namelessUpdate returns the op that tells the log which nameless files to count, and which of them are closed now.
+// With recount, it also repeats the counted files that were written since. Another mount may have asked for them first,
+// and have ended their counting with its close.
 func (a *quotaAccount) namelessUpdate(recount bool) (op meta.ChargeUnlinkedFilesToQuota) {
 	a.mu.Lock()
 	files := slices.Collect(maps.Keys(a.namelessFiles))
@@ -89,7 +91,8 @@ func (a *quotaAccount) namelessUpdate(recount bool) (op meta.ChargeUnlinkedFiles
 	return op
 }
 
-// countNameless proposes the update. The caller holds settleLock, and the log has all queued ops.
+// countNameless proposes the result of namelessUpdate, in several ops if it is long, and records the answers. The
+// caller holds settleLock, and the log has all queued ops.
 func (a *quotaAccount) countNameless(ctx context.Context, update meta.ChargeUnlinkedFilesToQuota) error {
 	session := a.fs.session.Load()
 	for len(update.Open)+len(update.Closed) > 0 {
@@ -123,7 +126,8 @@ func (a *quotaAccount) countNameless(ctx context.Context, update meta.ChargeUnli
 	return nil
 }
 
-// checkNameless lets other mounts see such files, and their end.
+// checkNameless starts a settling if the log must learn of a nameless file or of its close. Other mounts then see the
+// right usage.
 func (a *quotaAccount) checkNameless() {
 	if update := a.namelessUpdate(false); len(update.Open)+len(update.Closed) > 0 && len(a.settleLock) == 0 {
 		a.settleLater()

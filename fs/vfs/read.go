@@ -67,9 +67,9 @@ func (f *FS) ReadLending(ctx context.Context, id Handle, off int64, p []byte, lo
 	return f.readFromMap(ctx, h, off, p, loan)
 }
 
-// readBuffered fills p from the buffer, if one unflushed run of bytes covers all of p. Appended bytes are committed first,
-// because only the commit determines their offset. If that commit fails, reads show them at the current end of the
-// file.
+// readBuffered fills p from the buffer if one unflushed run of bytes covers all of p, and reports whether it did.
+// Appended bytes are committed first, because only the commit determines their offset. If that commit fails, reads show
+// them at the current end of the file.
 func (f *FS) readBuffered(ctx context.Context, n *node, off int64, p []byte) (done bool, err error) {
 	n.mu.Lock()
 	for err == nil && n.file.Appending() {
@@ -83,9 +83,11 @@ func (f *FS) readBuffered(ctx context.Context, n *node, off int64, p []byte) (do
 	return n.file.Read(off, p), nil
 }
 
-// readFromMap fills p from the committed map and this mount's overlay, and returns the number of bytes. If an extent is
-// missing, a newer change may have replaced it, so readFromMap reads the map again. If its peers do not answer, a change
-// that this mount does not show yet may have added a replica, or a bad one may have been healed meanwhile.
+// readFromMap fills p from the committed map and this mount's overlay, and returns the number of bytes.
+//
+// It reads the map again after two kinds of errors. If an extent is missing, a newer change may have replaced it. If
+// the extent's peers do not answer, a change that this mount has not applied yet may have added a replica, or a bad
+// replica may have been healed meanwhile.
 func (f *FS) readFromMap(ctx context.Context, h *openHandle, off int64, p []byte, loan *readahead.Loan) (int, error) {
 	n := h.node
 	sequence, aheadBytes := h.sequences.NoteRead(off, len(p))
@@ -129,7 +131,8 @@ func (f *FS) readFromMap(ctx context.Context, h *openHandle, off int64, p []byte
 			return 0, loss.LostBytesError(n.ino)
 		}
 
-		// With an unchanged map, another try would ask the same silent peers.
+		// With an unchanged map, another try would ask the same silent peers. It is worth while only if one of them has
+		// answered with a bad or missing replica, which may be healed by now.
 		mayBeHealed := errors.Is(unreachableErr, fault.Corrupt) || errors.Is(unreachableErr, fault.NotExist)
 		if unreachableErr != nil && !mayBeHealed && len(m) > 0 && slices.EqualFunc(m, lastMap, extent.Extent.Same) {
 			f.logReadError(ctx, n, unreachableErr)
@@ -144,7 +147,8 @@ func (f *FS) readFromMap(ctx context.Context, h *openHandle, off int64, p []byte
 			loan = nil // some of the map's bytes are replaced below
 		}
 
-		// The kernel drops a file's pages after each write, so editors often read their own bytes again.
+		// Bytes at the two ends that the overlay replaces are not fetched. That is common: the kernel drops a file's
+		// pages after each write, so editors often read their own bytes again.
 		needed := overlay.Trim(meta.ByteRange{Off: off, End: off + int64(length)})
 		err = f.fillWithPriority(ctx, h, sequence, &st, m, needed.Off, p[needed.Off-off:needed.End-off], loan)
 		if err == nil {
@@ -206,7 +210,9 @@ func (f *FS) overlayOf(
 	return overlay, err
 }
 
-// fillWithPriority is fillFromMap for the file st. It makes fetching ahead yield to the reads that programs wait for.
+// fillWithPriority is fillFromMap, and also informs FS.siblings. The read of a small file may start to fetch the next
+// files. During the read of a larger one from other peers, no such fetch begins, because the program would wait behind
+// it.
 func (f *FS) fillWithPriority(
 	ctx context.Context, h *openHandle, sequence *readahead.Sequence, st *meta.Inode, m extent.Map, off int64,
 	p []byte, loan *readahead.Loan,
@@ -299,7 +305,8 @@ func (f *FS) readExtent(ctx context.Context, ino meta.Ino, e extent.Extent, off 
 	return f.readOrLendExtent(ctx, ino, e, off, p, nil)
 }
 
-// readOrLendExtent is readExtent with a loan, which may be nil.
+// readOrLendExtent is readExtent, but may add cached bytes to loan instead of p. loan may be nil. It asks the
+// read-ahead cache first, then the cache of siblings, and reads the rest from the peers.
 func (f *FS) readOrLendExtent(
 	ctx context.Context, ino meta.Ino, e extent.Extent, off int64, p []byte, loan *readahead.Loan,
 ) error {

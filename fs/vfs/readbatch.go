@@ -23,7 +23,7 @@ type BatchReader interface {
 	ReadPieces(ctx context.Context, pieces []extent.Extent, bufs [][]byte) (filled []bool)
 }
 
-// batchReader returns nil if the pieces must be read one by one.
+// batchReader returns the BlockPool as a BatchReader, or nil if pieces must be read one by one.
 func (f *FS) batchReader() BatchReader {
 	if reader, ok := f.blocks.(BatchReader); ok && reader.ReadsBatches() {
 		return reader
@@ -31,6 +31,7 @@ func (f *FS) batchReader() BatchReader {
 	return nil
 }
 
+// isSmallPiece reports whether e is stored at peers, and is small enough for a batch.
 func isSmallPiece(e extent.Extent) bool { return e.Span.Count <= smallPieceBlocks && e.Inline == "" }
 
 // mapForRead is piecesToRead for a program's read. A file of small extents gets no read-ahead: its steps would be

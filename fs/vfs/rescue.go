@@ -9,9 +9,10 @@ import (
 	"dfs/net/fault"
 )
 
-// One routine copies all bytes that cannot go into their file, whatever the cause. It fills a draft without a name,
-// syncs it, and only then names it. Until that moment the caller keeps the bytes. So a rescue can be repeated after any
-// error or crash: a draft is deleted like any orphan, and a finished copy is recognised by its bytes.
+// A rescue stores bytes that cannot go into their own file in a new file, the copy. All conflict copies are made in
+// this way, whatever the cause. The rescue fills a draft without a name, syncs it, and only then names it. Until that
+// moment the caller keeps the bytes. So a rescue can be repeated after any error or crash: a draft is deleted like any
+// orphan, and a finished copy is recognised by its bytes.
 
 // rescueCopy tracks one copy while it is being made.
 type rescueCopy struct {
@@ -19,7 +20,7 @@ type rescueCopy struct {
 	copyIno meta.Ino // 0 until it has a name
 	// willGrow says that later bytes will be added to the copy. An existing file must then not be taken for it.
 	willGrow   bool
-	namedIndex uint64 // log index at which the copy got its name; 0: it had one
+	namedIndex uint64 // log index at which the copy got its name; 0: an existing file was taken
 }
 
 // rescueBeside makes the copy under the first free name like "letter.conflict-1.txt".
@@ -42,7 +43,8 @@ func (f *FS) rescueInLostFound(ctx context.Context, r *rescueCopy, original meta
 	return err
 }
 
-// rescueApplier returns a function that applies a meta.Create, and gives a new file the bytes of r.
+// rescueApplier returns the function with which fs/meta tries names for the copy r. It takes a meta.Create: a file is
+// made by rescueAs, and a directory by the op itself.
 func (f *FS) rescueApplier(ctx context.Context, r *rescueCopy) func(meta.Op) (meta.Result, error) {
 	return func(op meta.Op) (meta.Result, error) {
 		if file := op.(meta.Create); file.Type == meta.File {
@@ -73,6 +75,8 @@ func (f *FS) rescueAs(ctx context.Context, r *rescueCopy, file meta.Create) erro
 		return fault.Exist
 	case err != nil:
 		return err
+	// An existing file may be the copy of an earlier try. But it must be a regular file of the same owner, and later
+	// bytes must never be added to a file that only looks like the copy.
 	case r.willGrow || st.Type != meta.File || st.UID != file.UID:
 		return fault.Exist
 	case st.Ino == r.ino || st.DelegatedTo != 0: // the view may show queued commits, even the refused ones of r
@@ -91,6 +95,8 @@ func (f *FS) rescueAs(ctx context.Context, r *rescueCopy, file meta.Create) erro
 	return nil
 }
 
+// draftAndName stores the bytes of r in a new file without a name, and then links it under the name in file. It returns
+// fault.Exist if that name is taken by then.
 func (f *FS) draftAndName(ctx context.Context, r *rescueCopy, file meta.Create) error {
 	session := f.session.Load() // the drive keeps the draft only while this session lasts
 	link := meta.Link{Dir: file.Dir, Name: file.Name}

@@ -11,23 +11,24 @@ import (
 	"dfs/net/fault"
 )
 
-// rescuedBytes has the bytes of one file that need a rescue. They are in memory, or in extents that no file names.
+// rescuedBytes has the bytes of one file that need a rescue. They are in memory, or in orphaned extents.
 type rescuedBytes struct {
-	ino    meta.Ino
+	ino    meta.Ino       // the original file
 	pieces []rescuedPiece // later ones replace earlier ones
 	size   int64          // the copy is at least this long
 	mtime  meta.Time
 }
 
+// rescuedPiece is the range [off, end) of rescuedBytes.
 type rescuedPiece struct {
 	off, end     int64
 	data         []byte // nil: the bytes are in the extent
 	extent       extent.Extent
-	paddingBytes int64 // this number of bytes before the end may be padding, until the piece has been read
+	paddingBytes int64 // so many bytes before end may be padding of the last block; 0 after a read
 	lost         bool  // its last read found that no peer has the extent
 }
 
-// add adds the bytes of a record or a flush.
+// add appends the writes of a journal record or a flush as pieces.
 func (b *rescuedBytes) add(r writeback.Changes) {
 	b.mtime = max(b.mtime, r.Mtime())
 	r.ForEachRun(func(off int64, data []byte) {
@@ -35,7 +36,8 @@ func (b *rescuedBytes) add(r writeback.Changes) {
 	})
 }
 
-// end returns the size of the copy, once all pieces have been read.
+// end returns the size of the copy. It may still grow until all pieces have been read, if bytes that might have been
+// padding turn out to be data.
 func (b *rescuedBytes) end() int64 {
 	end := b.size
 	for _, p := range b.pieces {
@@ -54,12 +56,13 @@ func (b *rescuedBytes) completeUpTo() (end int64) {
 	return end
 }
 
-// anyLost reports whether some piece could not be read for good.
+// anyLost reports whether readPiece has found that some piece is lost.
 func (b *rescuedBytes) anyLost() bool {
 	return slices.ContainsFunc(b.pieces, func(p rescuedPiece) bool { return p.lost })
 }
 
-// readPiece returns the bytes of p. If its peers answer, but have lost them, it marks p and returns none.
+// readPiece returns the bytes of p, a piece of the file ino. If the peers answer but have lost the bytes, it sets
+// p.lost, and returns neither bytes nor an error.
 func (f *FS) readPiece(ctx context.Context, ino meta.Ino, p *rescuedPiece) ([]byte, error) {
 	if p.data != nil {
 		return p.data[:p.end-p.off], nil
@@ -89,14 +92,14 @@ func (f *FS) readPiece(ctx context.Context, ino meta.Ino, p *rescuedPiece) ([]by
 	return data, nil
 }
 
-// isGoneForGood reports whether a read has failed although all holders have answered.
+// isGoneForGood reports whether err says that all peers of an extent have answered a read, and none has valid bytes.
 func isGoneForGood(err error) bool {
 	kind := fault.KindOf(err)
 	return kind == fault.NotExist || kind == fault.Damaged
 }
 
-// containsBytes reports whether the committed bytes of a file certainly include all of rescued that can still be read.
-// An error says that rescued cannot be read now.
+// containsBytes reports whether the committed bytes of the file ino certainly include all of rescued, apart from lost
+// pieces. It returns an error if rescued cannot be read now, and false if the file cannot.
 func (f *FS) containsBytes(ctx context.Context, ino meta.Ino, rescued *rescuedBytes) (bool, error) {
 	for i := len(rescued.pieces) - 1; i >= 0; i-- {
 		p := &rescued.pieces[i]
@@ -113,7 +116,7 @@ func (f *FS) containsBytes(ctx context.Context, ino meta.Ino, rescued *rescuedBy
 			return false, nil // a second copy is better than none
 		}
 
-		for _, later := range rescued.pieces[i+1:] { // these bytes have been compared
+		for _, later := range rescued.pieces[i+1:] { // where a later piece replaces p, its own bytes were compared
 			if from, to := max(later.off, p.off)-p.off, min(later.end, p.end)-p.off; from < to && !later.lost {
 				copy(got[from:to], want[from:to])
 			}

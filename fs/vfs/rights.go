@@ -9,9 +9,9 @@ import (
 	"dfs/net/fault"
 )
 
-// Access returns the newest attributes of an inode and its access list, nil if it has none. Unlike Getattr it never
-// waits for other mounts: a front checks rights with it, while the kernel holds locks for the request. It may fail with
-// fault.Stale.
+// Access returns the newest attributes of an inode and its ACL, which is nil if it has none. Unlike Getattr it never
+// waits for other mounts, so a mount can check rights with it while the kernel holds locks for the request. It may fail
+// with fault.Stale.
 func (f *FS) Access(ctx context.Context, ino meta.Ino) (st meta.Inode, list acl.ACL, err error) {
 	n := f.files.pin(ino)
 	defer f.files.unpin(n)

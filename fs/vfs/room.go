@@ -10,16 +10,19 @@ import (
 	"dfs/net/fault"
 )
 
-// Many programs ignore the result of close. So a write fails if the drive is known to have no room for it.
+// Many programs ignore the result of close. So a write fails if the drive is known to have no room for it. Only a save
+// in place (saves.go) may exceed that room: it gets an overdraft, which the stores take from an allowance that they
+// keep free.
 
 // RoomChecker tells from the peers' reports whether they can store bytes. Peers that are away never make the drive
-// full. The room includes the loan of the context (blockstore.WithOverdraft).
+// full. The room includes the overdraft of the context (blockstore.WithOverdraft).
 type RoomChecker interface {
 	// IsScarce reports whether the peers may be too full for the given further bytes. It does not wait.
 	IsScarce(ctx context.Context, w placement.Layout, bytes int64) bool
-	// AwaitReports waits a moment if recent writes, which the reports may still lack, decide whether they are.
+	// AwaitReports waits a moment for newer reports, if recent writes that they may still lack decide whether the bytes
+	// fit.
 	AwaitReports(ctx context.Context, w placement.Layout, bytes int64)
-	// AwaitRoom returns fault.NoSpace if they are too full, and the trash does not give way.
+	// AwaitRoom returns fault.NoSpace if the peers are too full for the bytes, even after the trash was asked for room.
 	AwaitRoom(ctx context.Context, w placement.Layout, bytes int64) error
 }
 
@@ -39,7 +42,7 @@ func roundToDiskBlocks(size int64) int64 {
 // roomClaims counts the room of writes to a nearly full drive that are in no buffer yet. A write adds its own claim
 // before it reads the others, so that no two writes count on the same room.
 type roomClaims struct {
-	grantedBytes, waitingBytes atomic.Int64
+	grantedBytes, waitingBytes atomic.Int64  // of the writes that have got room, and of those that wait for it
 	grantsAfterWait            atomic.Uint64 // counts the writes that got room after a wait
 }
 
@@ -49,8 +52,9 @@ func (f *FS) acceptedBytes() int64 {
 	return f.roomClaims.grantedBytes.Load() + f.dirtyBytes.Load() - f.stuckBytes.Load()
 }
 
-// claimRoom returns fault.NoSpace if the drive has no room for a write through h. off may be AtEnd. The caller must
-// take the result off roomClaims.grantedBytes once the bytes are in the buffer.
+// claimRoom claims room on the drive for a write through h, and returns the claimed bytes, or fault.NoSpace. off may be
+// AtEnd. The claim is 0 if the drive is far from full. The caller must subtract it from roomClaims.grantedBytes once
+// the bytes are in the buffer.
 func (f *FS) claimRoom(ctx context.Context, h *openHandle, off, size int64) (claimed int64, err error) {
 	n := h.node
 
@@ -84,7 +88,8 @@ func (f *FS) claimRoom(ctx context.Context, h *openHandle, off, size int64) (cla
 	overdraftCtx := ctx
 	save := h.save.Load()
 	if save != nil {
-		// Stores lend only after their other room, on which accepted bytes may count.
+		// A store gives an overdraft only when its other room is used up. The accepted bytes of other files may count
+		// on that room, so they are stored first.
 		f.flushOthers(ctx, func(o *node) bool { return f.saves.get(o.ino) == nil })
 		overdraftCtx = blockstore.WithOverdraft(ctx, save.overdraftBytes(end))
 	}
@@ -104,7 +109,7 @@ func (f *FS) claimRoom(ctx context.Context, h *openHandle, off, size int64) (cla
 // claimedBytes is acceptedBytes with the room of the writes that wait.
 func (f *FS) claimedBytes() int64 { return f.roomClaims.waitingBytes.Load() + f.acceptedBytes() }
 
-// grantIf claims room, and gives it up again unless fits returns true.
+// grantIf adds need to the granted bytes, and reports whether fits returns true then. If not, it takes them off again.
 func (c *roomClaims) grantIf(need int64, fits func() bool) bool {
 	c.grantedBytes.Add(need)
 	if fits() {
@@ -120,7 +125,7 @@ func (f *FS) awaitRoom(ctx context.Context, n *node, layout placement.Layout, ne
 	claims := &f.roomClaims
 	claims.waitingBytes.Add(need)
 	defer claims.waitingBytes.Add(-need)
-	flushCtx := blockstore.WithOverdraft(ctx, 0) // each flush finds its own loan
+	flushCtx := blockstore.WithOverdraft(ctx, 0) // each flush decides on its own overdraft
 
 	for {
 		grantsBefore := claims.grantsAfterWait.Load()
@@ -140,7 +145,8 @@ func (f *FS) awaitRoom(ctx context.Context, n *node, layout placement.Layout, ne
 		}
 
 		fits := func() bool {
-			// While room is scarce, only one of the waiting writes may pass in each round.
+			// While room is scarce, only one of the waiting writes may pass in each round. None may if writes were
+			// still on their way into a buffer, because the flushes above have missed them.
 			if f.opts.Room.IsScarce(ctx, layout, f.acceptedBytes()) {
 				return unbuffered == 0 && claims.grantsAfterWait.CompareAndSwap(grantsBefore, grantsBefore+1)
 			}
@@ -157,7 +163,7 @@ func (f *FS) awaitRoom(ctx context.Context, n *node, layout placement.Layout, ne
 	}
 }
 
-// flushOthers flushes the chosen files, except those whose last flush failed.
+// flushOthers flushes the files that shouldFlush selects, except those whose last flush failed.
 func (f *FS) flushOthers(ctx context.Context, shouldFlush func(*node) bool) {
 	for _, n := range f.files.pinAll() {
 		n.mu.Lock()
@@ -174,8 +180,9 @@ func (f *FS) flushOthers(ctx context.Context, shouldFlush func(*node) bool) {
 // part of that room: one in trashMarginShare of the drive, and at most trashMarginMax bytes.
 const trashMarginShare, trashMarginMax = 4, 1 << 30
 
-// trashMakesRoom is the quick path for a drive that only its trash fills. Only WithoutTrash counts the bytes in flight,
-// and only ShownSpace knows whether a snapshot holds the files that were just removed.
+// trashMakesRoom reports whether the bytes fit once the trash has given up its room. It spares a write the flushes of
+// awaitRoom on a drive that only its trash fills. It asks for two estimates, because only WithoutTrash counts the bytes
+// in flight, and only ShownSpace knows whether a snapshot holds the files that were just removed.
 func (f *FS) trashMakesRoom(ctx context.Context, layout placement.Layout, bytes int64) bool {
 	isEnough := func(s placement.DriveSpace) bool {
 		return s.Writable-min(s.Total/trashMarginShare, trashMarginMax) >= bytes
@@ -195,8 +202,9 @@ func (f *FS) stillLacksRoom(n *node) bool {
 
 type probeKey struct{}
 
-// IsProbe reports whether a call of BlockPool.Write repeats one that has found the drive full, with little hope. It
-// must not wait for room, because a recall, a snapshot or a stop may be waiting for it.
+// IsProbe reports whether ctx belongs to a probe: a call of BlockPool.Write that repeats one which has found the drive
+// full, although no room is in sight. A probe must not wait for room, because a recall, a snapshot or a stop may be
+// waiting for it.
 func IsProbe(ctx context.Context) bool { return ctx.Value(probeKey{}) != nil }
 
 func withProbe(ctx context.Context) context.Context {

@@ -10,25 +10,26 @@ import (
 )
 
 const (
-	// files that are read one after the other are in a row if they are no further apart in some order
+	// Two files are read in a row if the second follows the first by at most rowGapMax places in some order.
 	rowGapMax        = 16
-	prefetchFilesMax = 32 // this number of files after the last one may be fetched
+	prefetchFilesMax = 32 // files after the one just read that may be fetched
 )
 
-// siblingPredictor follows the reads of one directory's files, and predicts the next ones. Files are numbered by their
-// inodes.
+// siblingPredictor follows the reads of one directory's files, and predicts the next ones. It refers to a file by its
+// index in inos.
 type siblingPredictor struct {
 	dir      meta.Ino
 	inUse    bool     // a read works with the fields below; guarded by siblingPrefetcher.mu
 	lastRead meta.Ino // the file that was read last
-	reads    int
+	reads    int      // number of files read so far
 
-	inos         []meta.Ino // ascending; nil until listDir has run
-	statuses     []siblingStatus
-	orders       [4]fileOrder
-	currentOrder int // which of them the reader seems to follow
+	inos         []meta.Ino      // ascending; nil until listDir has run
+	statuses     []siblingStatus // by index
+	orders       [4]fileOrder    // the orders in which common programs read; see listDir
+	currentOrder int             // which of them the reader seems to follow
 }
 
+// siblingStatus says what has happened to one file of a directory.
 type siblingStatus uint8
 
 const (
@@ -37,7 +38,7 @@ const (
 	siblingRead                     // a program has read it
 )
 
-// fileOrder has the numbers of a row's files in one order, and the position of each file in that list.
+// fileOrder is one order of a directory's files. files has their indexes in that order, and positions is its inverse.
 type fileOrder struct{ files, positions []int32 }
 
 // fileSortKeys has the keys by which programs sort a file.
@@ -47,7 +48,7 @@ type fileSortKeys struct {
 	name, collatedName string
 }
 
-// collationRune approximates the locales, which sort without regard to case and punctuation.
+// collationRune maps c as for the sorting of a locale, which ignores case and punctuation. -1 drops the rune.
 func collationRune(c rune) rune {
 	if unicode.IsLetter(c) || unicode.IsDigit(c) {
 		return unicode.ToLower(c)
@@ -55,7 +56,7 @@ func collationRune(c rune) rune {
 	return -1
 }
 
-// listDir reads the directory.
+// listDir lists the regular files of the directory, and sorts them in each of the orders.
 func (p *siblingPredictor) listDir(v meta.View) error {
 	const page = 256
 	var files []fileSortKeys
@@ -88,6 +89,7 @@ func (p *siblingPredictor) listDir(v meta.View) error {
 	return nil
 }
 
+// orderBy returns the order of n files by key.
 func orderBy[K cmp.Ordered](n int, key func(file int32) K) fileOrder {
 	o := fileOrder{make([]int32, n), make([]int32, n)}
 	for i := range o.files {
@@ -100,8 +102,8 @@ func orderBy[K cmp.Ordered](n int, key func(file int32) K) fileOrder {
 	return o
 }
 
-// predictNext records that ino was read after the file previous, which is 0 for the first one. It returns the files
-// that will probably follow.
+// predictNext records that ino was read after the file previous, which is 0 for the first one. It returns the indexes
+// of the files that will probably follow, or nil if the two reads are not in a row.
 func (p *siblingPredictor) predictNext(previous, ino meta.Ino) []int32 {
 	to, listed := slices.BinarySearch(p.inos, ino)
 	if !listed { // the directory has changed
@@ -126,9 +128,10 @@ func (p *siblingPredictor) predictNext(previous, ino meta.Ino) []int32 {
 	return rest[:min(len(rest), prefetchFilesMax)]
 }
 
-// chooseOrder finds the order in which one file follows another most closely, and reports whether they are in a row.
+// chooseOrder reports whether the files with the indexes from and to are in a row. If so, it switches to the order in
+// which they are closest.
 func (p *siblingPredictor) chooseOrder(from, to int) bool {
-	// huge if backwards
+	// A step backwards wraps around, and so gives a huge gap.
 	gap := func(k int) uint32 { return uint32(p.orders[k].positions[to] - p.orders[k].positions[from]) }
 	best := p.currentOrder
 	for k := range p.orders {

@@ -61,16 +61,18 @@ func (f *FS) Run(ctx context.Context) error {
 	}
 }
 
-// flushAtStop is the last FlushAll. It may use the whole allowance, because bytes that find no room now may be lost.
+// flushAtStop is the last FlushAll. It may use the stores' whole allowance for overdrafts (room.go), because bytes that
+// find no room now may be lost.
 func (f *FS) flushAtStop(ctx context.Context) {
 	ctx = blockstore.WithOverdraft(ctx, placement.WholeAllowance)
 	f.FlushAll(ctx)
-	if f.bytesAwaitingRoom.Load() > 0 { // flushes that were already running have not borrowed
+	if f.bytesAwaitingRoom.Load() > 0 { // flushes that were already running had no overdraft
 		f.FlushAll(ctx)
 	}
 }
 
-// flushIdle starts the flushes that are due, in the background.
+// flushIdle starts the flushes that are due, in the background. It also drops released overlays, the failing bytes of
+// removed files, and unused nodes.
 func (f *FS) flushIdle(now time.Time) {
 	if f.opts.CutOff() != nil {
 		return // no commit can succeed, so a flush would only leave orphaned extents
@@ -82,11 +84,11 @@ func (f *FS) flushIdle(now time.Time) {
 		stuck := n.file.Stuck()
 		n.mu.Unlock()
 		switch {
-		case (failing || stuck) && f.discardAndUndelegate(n):
-		case failing && !f.worthRetrying(n, now):
+		case (failing || stuck) && f.discardAndUndelegate(n): // the file is removed, so nothing is left to flush
+		case failing && !f.worthRetrying(n, now): // the retry waits for room
 		case due:
 			f.runInBackground(n, func(ctx context.Context) { _ = f.flushNode(ctx, n, flushOptions{skipRelease: true}) })
-		case f.inOldDir(n): // not at its close, which rsync follows with changes of the attributes
+		case f.inOldDir(n): // the node has outlasted the close, because rsync changes the attributes afterwards
 			f.files.forgetIfUnused(n)
 		}
 		f.files.unpin(n)

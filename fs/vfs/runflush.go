@@ -57,9 +57,9 @@ func (f *FS) finishFlush(ctx context.Context, run *flushRun) error {
 	}
 }
 
-// doAction carries out the next action of a flush, which may stand still for FlushTimeout. Some actions have limits of
-// their own: PlacePayloads, which sends bytes to peers, and AwaitFlush and AwaitFlushWithTimeout, which wait for other
-// flushes of the file.
+// doAction carries out the next action of a flush, and returns its result. The action fails if it makes no progress for
+// FlushTimeout. Some actions have limits of their own instead: PlacePayloads, which sends bytes to peers, and
+// AwaitFlush and AwaitFlushWithTimeout, which wait for other flushes of the file.
 func (f *FS) doAction(ctx context.Context, run *flushRun) writeback.ActionResult {
 	switch a := run.nextAction.(type) {
 	case writeback.AwaitFlush:
@@ -103,7 +103,7 @@ func (f *FS) doAction(ctx context.Context, run *flushRun) writeback.ActionResult
 		if err := f.checkMayCommit(ctx, run); err != nil {
 			return writeback.ProposeResult{Err: err}
 		}
-		if _, err := f.copyIfRemoved(ctx, run); err != nil { // first, because the commit ends the record in the journal
+		if _, err := f.copyIfRemoved(ctx, run); err != nil { // first: the commit revokes the journal record
 			return rescueFailedAnswer(err)
 		}
 		return f.rescueIfRemoved(ctx, run, f.proposeCommit(ctx, run.node.ino, a))
@@ -111,8 +111,8 @@ func (f *FS) doAction(ctx context.Context, run *flushRun) writeback.ActionResult
 	return nil
 }
 
-// checkMayCommit waits while the locks are unconfirmed. If the bytes may no longer land, it returns fault.Conflict, and
-// the next try ends the flush.
+// checkMayCommit returns nil if the flush may propose its commit. It first waits while locks that may protect the file
+// are unconfirmed. If the bytes must stay out of the file, it returns fault.Conflict, and the next try ends the flush.
 func (f *FS) checkMayCommit(ctx context.Context, run *flushRun) error {
 	if err := f.locks.AwaitReclaim(ctx, run.node.ino); err != nil {
 		return err
@@ -125,7 +125,8 @@ func (f *FS) checkMayCommit(ctx context.Context, run *flushRun) error {
 	return nil
 }
 
-// stepFlush passes the result of the last action to package writeback, and stores the flush's next action in run.next.
+// stepFlush passes the result of the last action to package writeback, and stores the flush's next action in
+// run.nextAction. It also wakes those who wait for the flush.
 func (f *FS) stepFlush(run *flushRun, answer writeback.ActionResult) {
 	n := run.node
 	var fragmentedWindows []int64
@@ -163,7 +164,7 @@ func (f *FS) stepFlush(run *flushRun, answer writeback.ActionResult) {
 
 	switch a := run.nextAction.(type) {
 	case writeback.AwaitFlush:
-		if !waited { // the flush before this one may wait to join it
+		if !waited { // the flush before this one may be waiting to share its commit
 			n.flushProgress.Send()
 		}
 		run.progress = n.flushProgress.C()
@@ -181,7 +182,8 @@ func (f *FS) stepFlush(run *flushRun, answer writeback.ActionResult) {
 	}
 }
 
-// afterFlush deletes unused extents, drops overlays and logs errors after a flush.
+// afterFlush cleans up after a flush, and returns its error. It discards unused extents and drops released overlays. If
+// the flush has dropped its bytes, the file's handles fail.
 func (f *FS) afterFlush(n *node, e writeback.EndFlush) error {
 	for _, s := range e.Discard {
 		f.blocks.Discard(s.Span, s.Note, s.Location.Peers)

@@ -16,23 +16,26 @@ import (
 	"dfs/net/fault"
 )
 
-// inPlaceSave lasts from the truncation of a file to size 0 until the handle that has emptied it is
-// released, and its bytes are committed. Meanwhile the trash keeps the old contents through any shortage
-// (meta.Fallback).
-type inPlaceSave struct {
-	hasLogFallback bool // the log may have a fallback for it
+// Many programs save a file in place: they empty it, and then write the new text. On a full drive that could lose both
+// texts. So the truncation marks the old text as the file's fallback, which the trash keeps through any shortage, and
+// the new text may use an overdraft (room.go). DESIGN.md has the rules.
 
-	oldSize         atomic.Int64
-	handles         atomic.Int32
-	admittedEnd     atomic.Int64 // the end of the writes that were accepted with a loan
-	mayLackBytes    atomic.Bool  // bytes may be missing
+// inPlaceSave is one save. It lasts from the truncation of a file to size 0 until the handle that has emptied the file
+// is released, and its bytes are committed.
+type inPlaceSave struct {
+	hasLogFallback bool // the log may have a fallback for it (meta.Fallback)
+
+	oldSize         atomic.Int64 // size of the old text, which limits the overdraft
+	handles         atomic.Int32 // number of handles that keep the save running
+	admittedEnd     atomic.Int64 // the end of the writes that were accepted with an overdraft
+	mayLackBytes    atomic.Bool  // the new text may be incomplete
 	lastWriteFailed atomic.Bool  // its last write was refused
-	anyWriteRefused atomic.Bool  // some write was
+	anyWriteRefused atomic.Bool  // some write was refused, not merely interrupted
 	refusalReported atomic.Bool  // the log knows of a refusal, or of stuck bytes
 }
 
-// noteSaveWrite notes the result of a write through h in its save, if it has one. The log learns of a refusal before the
-// program does, which may then empty the trash, or keep the file open for days.
+// noteSaveWrite records the result of a write through h in its save, if it has one. The log learns of the first refusal
+// before the program does, because the program may then empty the trash, or keep the file open for days.
 func (f *FS) noteSaveWrite(ctx context.Context, h *openHandle, err error) {
 	s := h.save.Load()
 	if s == nil {
@@ -53,7 +56,8 @@ func (f *FS) noteSaveWrite(ctx context.Context, h *openHandle, err error) {
 	_ = f.reportRefusal(ctx, h.node.ino, s) // endSaves repeats it
 }
 
-// reportRefusal makes the trash hold the old text of a save (meta.FailedSave).
+// reportRefusal tells the log once that a write of the save s was refused. The trash then holds the old text
+// (meta.FailedSave).
 func (f *FS) reportRefusal(ctx context.Context, ino meta.Ino, s *inPlaceSave) error {
 	if !s.hasLogFallback || s.refusalReported.Load() {
 		return nil
@@ -85,8 +89,8 @@ func (s *inPlaceSave) oldSizeCovers(end int64) bool {
 	return s != nil && end <= roundToDiskBlocks(max(s.oldSize.Load(), 1))
 }
 
-// overdraftBytes returns the room that may be borrowed for a write that ends at end. A longer file must find room as if
-// the old contents were gone.
+// overdraftBytes returns the overdraft for a write that ends at end. A text that is no longer than the old one may use
+// the whole allowance. A longer one must find room as if the old text were gone.
 func (s *inPlaceSave) overdraftBytes(end int64) int64 {
 	if s.oldSizeCovers(end) {
 		return placement.WholeAllowance
@@ -94,11 +98,12 @@ func (s *inPlaceSave) overdraftBytes(end int64) int64 {
 	return s.oldSize.Load()
 }
 
-// mayOverdraw reports whether a flush may store bytes up to end in the allowance. s may be nil.
+// mayOverdraw reports whether a flush may use an overdraft for bytes up to end. s may be nil.
 func (s *inPlaceSave) mayOverdraw(end int64) bool {
 	return s != nil && (s.oldSizeCovers(end) || end <= roundToDiskBlocks(s.admittedEnd.Load()))
 }
 
+// outcome returns the state that the log gets for a finished save.
 func (s *inPlaceSave) outcome() meta.SaveState {
 	switch {
 	case s.lastWriteFailed.Load():
@@ -147,7 +152,8 @@ func (t *saveTable) snapshot() map[meta.Ino]*inPlaceSave {
 // endSavesInterval is the pause between reports while there is room, because each costs a sync of the log.
 const endSavesInterval = 5 * time.Second
 
-// isDue reports whether endSaves shall run now.
+// isDue reports whether endSaves shall run now, and if so records that time. On a nearly full drive there is no pause
+// between the runs.
 func (t *saveTable) isDue(now time.Time, nearlyFull bool) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -165,7 +171,7 @@ func (t *saveTable) set(ino meta.Ino, s *inPlaceSave) {
 	t.files[ino] = s
 }
 
-// replace sets the save of a file if it is still old, and reports whether it did. nil stands for none.
+// replace replaces the save of a file by s if it is still old, and reports whether it did. nil stands for no save.
 func (t *saveTable) replace(ino meta.Ino, old, s *inPlaceSave) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -180,10 +186,11 @@ func (t *saveTable) replace(ino meta.Ino, old, s *inPlaceSave) bool {
 	return true
 }
 
-// beginSave prepares a truncation of n to size 0, and returns further bits for its mask. h may be nil. The caller holds
-// node.flushLock, and has raised node.truncatesInFlight.
+// beginSave begins a save before n is truncated to size 0. It returns the bits that the truncation must add to its
+// mask, so that the log keeps a version or a fallback. h may be nil. The caller holds node.flushLock, and has raised
+// node.truncatesInFlight.
 func (f *FS) beginSave(ctx context.Context, n *node, h *openHandle) (mask uint32, err error) {
-	mayOverdraw := f.delegations != nil // a visit would end before its report
+	mayOverdraw := f.delegations != nil // a visit (see Options) would end before it reports the save
 	if h != nil && h.locks.Wrote.Load() {
 		if !mayOverdraw {
 			return 0, nil
@@ -201,6 +208,7 @@ func (f *FS) beginSave(ctx context.Context, n *node, h *openHandle) (mask uint32
 	}
 
 	previous := f.saves.get(n.ino)
+	// The old text can become a version only if it is stored. The fragment of a failed save is not worth that.
 	if mask != 0 && (previous == nil || !previous.lastWriteFailed.Load()) {
 		if err := f.flushStuckBytes(ctx, n); err != nil {
 			return 0, err
@@ -216,15 +224,18 @@ func (f *FS) beginSave(ctx context.Context, n *node, h *openHandle) (mask uint32
 		if previous.hasLogFallback {
 			mask |= meta.Saving | meta.SavingAgain
 		}
+	// The same holds if the log's fallback says so, for a save that the table no longer has.
 	case fallback != nil && fallback.ServesNextSave(&st):
 		oldSize = fallback.OldSize()
 		mask |= meta.Saving
-	case fallback != nil && len(fallback.Held) > 0: // the end of this save decides about them
+	// The trash holds earlier texts, and the end of this save decides on them.
+	case fallback != nil && len(fallback.Held) > 0:
 		oldSize = max(min(oldSize, meta.FallbackMax), fallback.OldSize())
 		mask |= meta.Saving
+	// There is no old text, or it is too large for a fallback.
 	case err != nil || st.Size == 0 || st.Size > meta.FallbackMax:
 		return mask, nil
-	case mask != 0:
+	case mask != 0: // the present text becomes the fallback
 		mask |= meta.Saving
 		if fallback != nil && fallback.MayBeFragment(&st) {
 			oldSize = fallback.Bytes
@@ -249,7 +260,7 @@ func (f *FS) beginSave(ctx context.Context, n *node, h *openHandle) (mask uint32
 }
 
 // beginRepeatedSave is beginSave for a handle that has written already. The program may be reusing a journal or a
-// scratch file, so the contents leave no version. But it may also be saving a document again, so it borrows.
+// scratch file, so the contents leave no version. But it may also be saving a document again, so it gets an overdraft.
 func (f *FS) beginRepeatedSave(ctx context.Context, n *node, h *openHandle) error {
 	st, err := f.localAttrs(ctx, n)
 	if err != nil {
@@ -267,7 +278,8 @@ func (f *FS) beginRepeatedSave(ctx context.Context, n *node, h *openHandle) erro
 	case save.handles.Load() == 0: // endSaves may be about to forget it
 		save = save.successor()
 	case save == h.save.Load() && save.anyWriteRefused.Load():
-		// the next write decides: the program may only be cleaning up
+		// After a refusal the program may only be cleaning up. So the save counts as failed until a further write
+		// succeeds.
 		save.lastWriteFailed.Store(true)
 		save.mayLackBytes.Store(false)
 	}
@@ -281,7 +293,7 @@ func (f *FS) beginRepeatedSave(ctx context.Context, n *node, h *openHandle) erro
 	return nil
 }
 
-// successor returns a save that takes the place of s.
+// successor returns a new save with the old size and the failures of s, but without handles.
 func (s *inPlaceSave) successor() *inPlaceSave {
 	next := &inPlaceSave{hasLogFallback: s.hasLogFallback}
 	next.oldSize.Store(s.oldSize.Load())
@@ -291,7 +303,7 @@ func (s *inPlaceSave) successor() *inPlaceSave {
 	return next
 }
 
-// flushStuckBytes flushes into the allowance the bytes of n that wait for room although their close has succeeded.
+// flushStuckBytes flushes, with an overdraft, the bytes of n that wait for room although their close has succeeded.
 // After an error the file must not be emptied, because no version has its text. The caller holds node.flushLock.
 func (f *FS) flushStuckBytes(ctx context.Context, n *node) error {
 	if !n.waitsForRoom() {
@@ -318,6 +330,7 @@ func (f *FS) flushStuckBytes(ctx context.Context, n *node) error {
 	}
 }
 
+// fallbackOf returns the newest attributes of a file, and its fallback, which is nil if it has none.
 func (f *FS) fallbackOf(ino meta.Ino) (st meta.Inode, fallback *meta.Fallback, err error) {
 	err = f.withNewest(func(v meta.View) (err error) {
 		if st, err = v.Stat(ino); err == nil {
@@ -328,8 +341,9 @@ func (f *FS) fallbackOf(ino meta.Ino) (st meta.Inode, fallback *meta.Fallback, e
 	return st, fallback, err
 }
 
-// saveProgress reports whether s is closed and committed, or else waits for room. It does not wait for the bytes of
-// another program that keeps the file open, because an emptied log must give room.
+// saveProgress reports whether s is finished, which means that its handles are released and its bytes committed. It
+// also reports whether the file's bytes wait for room. The bytes of another program that keeps the file open do not
+// count, because emptying a log file that is in use must free its room.
 func (f *FS) saveProgress(ino meta.Ino, s *inPlaceSave) (finished, stuck bool) {
 	finished = true
 	f.files.withNode(ino, func(n *node) {
@@ -401,10 +415,13 @@ func (f *FS) inheritSaves() error {
 	return f.inheritLoggedSaves()
 }
 
+// inheritLoggedSaves is inheritSaves without the wait for queued ops.
 func (f *FS) inheritLoggedSaves() error {
 	return f.withNewest(func(v meta.View) error { return v.EachFallback(f.inheritSave) })
 }
 
+// inheritSave continues the save of a fallback, if it has begun on this peer and is still running. A newer save of the
+// file stays in place.
 func (f *FS) inheritSave(old *meta.Fallback) {
 	if old.State != meta.SaveRuns || old.Peer != f.opts.Self {
 		return

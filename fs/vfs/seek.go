@@ -13,9 +13,12 @@ import (
 	"dfs/net/fault"
 )
 
-// Seek returns the first offset from off on that has data, or with hole the first one in a hole. The end of the file
-// counts as a hole. It returns fault.NotExist if there is none, and for a negative offset, like local file systems. It
-// first flushes the file and waits for the release: then the map has all bytes, except for dirty pages (mappable.go).
+// Seek implements SEEK_DATA and SEEK_HOLE. It returns the first offset from off on that has data, or, if hole is true,
+// the first one in a hole. The end of the file counts as a hole. If there is no such offset, or off is negative, it
+// returns fault.NotExist, like local file systems.
+//
+// Seek first flushes the file and waits for the release. The map then has all bytes, except for dirty pages
+// (mappable.go).
 func (f *FS) Seek(ctx context.Context, id Handle, off int64, hole bool) (int64, error) {
 	h, err := f.files.handle(id)
 	if err != nil {
@@ -28,8 +31,10 @@ func (f *FS) Seek(ctx context.Context, id Handle, off int64, hole bool) (int64, 
 		return 0, fault.New("vfs seek", fault.NotExist, "offset %d", off)
 	}
 
+	// Take the pages that may be dirty before the flush. The pages that have left this set by then are in the buffer,
+	// so the flush includes them.
 	h.node.mu.Lock()
-	dirty := f.maybeDirtyPages(h.node) // before the flush, which then has the pages that have left this set
+	dirty := f.maybeDirtyPages(h.node)
 	h.node.mu.Unlock()
 
 	stuck := h.node.isStuck()
@@ -74,8 +79,8 @@ func (f *FS) Seek(ctx context.Context, id Handle, off int64, hole bool) (int64, 
 	}
 }
 
-// seekWithoutHoles is Seek for a file with stuck bytes, which its map lacks. Programs must be able to copy it to
-// another disk.
+// seekWithoutHoles is Seek for a file with stuck bytes. Its map lacks them, so the whole file counts as data. An error
+// would keep programs from copying the file to another disk.
 func (f *FS) seekWithoutHoles(ctx context.Context, ino meta.Ino, off int64, hole bool) (int64, error) {
 	a, err := f.Getattr(ctx, ino)
 	switch {
@@ -114,7 +119,8 @@ func dataRanges(m extent.Map, dirty pageset.Set, off, end int64) []writeback.Ran
 	return data
 }
 
-// findDataOrHole returns the first data or hole of [off, end).
+// findDataOrHole returns the first offset in [off, end) that lies in one of the sorted ranges data, or, if hole is
+// true, in none of them. It returns false if there is no such offset.
 func findDataOrHole(data []writeback.Range, off, end int64, hole bool) (int64, bool) {
 	for _, e := range data {
 		if e.End <= off {

@@ -12,7 +12,7 @@ import (
 )
 
 // A program that reads small files from other peers would wait a round trip for each. So if it reads the files of a
-// directory in a row (row.go), the next ones are fetched ahead.
+// directory in a row (row.go), the next ones, called siblings, are fetched ahead.
 //
 // Predictions use the newest state, and neither wait for a lease nor recall a delegation. That is safe because only
 // parts of extents are kept: a read gets the file's map as always, and finds nothing here if the map has changed.
@@ -23,7 +23,7 @@ import (
 const (
 	siblingSizeMax     = 256 << 10        // size of the largest file that is fetched ahead
 	siblingCacheBytes  = 4 << 20          // limit on the fetched bytes that wait for their reads
-	siblingInFlightMax = 512 << 10        // no fetch begins while siblingInFlightMax bytes are in flight
+	siblingInFlightMax = 512 << 10        // no fetch begins while this many bytes are in flight
 	siblingIdleTimeout = 10 * time.Second // after this time without reads, everything is forgotten
 
 	fetchCost     = 16 << 10  // credit for a file, besides its bytes
@@ -32,7 +32,7 @@ const (
 
 	predictorsMax    = 8       // directories that are followed
 	listedEntriesMax = 100_000 // larger directories are not listed
-	// others are listed after one read per this number of entries, which limits the wasted work
+	// A directory is listed only after one read for every entriesPerRead entries, which limits the wasted work.
 	entriesPerRead = 512
 )
 
@@ -44,9 +44,9 @@ type siblingPrefetcher struct {
 
 	mu           sync.Mutex
 	predictors   []*siblingPredictor // the most recently used one is last
-	initialOrder int                 // with which a new predictor begins
-	credit       int64
-	idleTimer    *time.Timer // nil before the first read, and after reset
+	initialOrder int                 // the order with which a new predictor begins: the one used last
+	credit       int64               // in bytes; nothing is fetched unless it is positive
+	idleTimer    *time.Timer         // nil before the first read, and after reset
 }
 
 // isRemote reports whether a read of e needs another peer.
@@ -55,15 +55,17 @@ func (f *FS) isRemote(e extent.Extent) bool {
 		(f.opts.Cached == nil || !f.opts.Cached(e.Span))
 }
 
-// noteRead announces a read of m, a part of the small file st.
+// noteRead may start to fetch the siblings of the small file st, whose pieces m are being read through h. Only the
+// first read of a handle counts, and only if the file comes from other peers.
 func (s *siblingPrefetcher) noteRead(h *openHandle, st *meta.Inode, m extent.Map) {
 	fetched := s.cache.HasAny(st.Ino, m) // Options.Cached is true for such a file, too
 	if (fetched || slices.ContainsFunc(m, s.fs.isRemote)) && !h.countedAsSibling.Swap(true) {
-		_ = s.fs.withNewest(func(v meta.View) error { return s.prefetchAfter(v, st, fetched) }) // the read does without
+		_ = s.fs.withNewest(func(v meta.View) error { return s.prefetchAfter(v, st, fetched) }) // only speed is lost
 	}
 }
 
-// prefetchAfter records the read of a small file, and fetches the next ones.
+// prefetchAfter records the read of the small file st, and starts to fetch the files that will probably follow. fetched
+// says that st itself was fetched ahead.
 func (s *siblingPrefetcher) prefetchAfter(v meta.View, st *meta.Inode, fetched bool) error {
 	dir := st.FirstDir()
 	if st.Ino.InSnapshot() {
@@ -121,7 +123,8 @@ func (s *siblingPrefetcher) prefetchAfter(v meta.View, st *meta.Inode, fetched b
 	return nil
 }
 
-// prefetchFile starts to read a file, if that is small and on other peers. It returns false if the file must wait.
+// prefetchFile starts to read a file if it is small and on other peers. It returns false if no fetch may begin now, so
+// that the caller tries the file again later.
 func (s *siblingPrefetcher) prefetchFile(v meta.View, ino meta.Ino) bool {
 	if s.addCredit(0) <= 0 || s.largeReadsInFlight.Load() > 0 || s.cache.IsBusy(siblingInFlightMax) {
 		return false
@@ -142,7 +145,7 @@ func (s *siblingPrefetcher) prefetchFile(v meta.View, ino meta.Ino) bool {
 	return true
 }
 
-// addCredit changes the credit, and returns it.
+// addCredit adds n, which may be negative, to the credit, and returns the sum.
 func (s *siblingPrefetcher) addCredit(n int64) int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -150,8 +153,8 @@ func (s *siblingPrefetcher) addCredit(n int64) int64 {
 	return s.credit
 }
 
-// takePredictor returns the predictor of a directory, or nil if another read has it. prefetchPaidOff says that recent
-// fetches were used.
+// takePredictor returns the predictor of a directory for exclusive use until returnPredictor, or nil if another read
+// has it. prefetchPaidOff says that recent fetches were used.
 func (s *siblingPrefetcher) takePredictor(dir meta.Ino) (p *siblingPredictor, prefetchPaidOff bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -180,7 +183,7 @@ func (s *siblingPrefetcher) returnPredictor(p *siblingPredictor) {
 	s.initialOrder = p.currentOrder
 }
 
-// reset frees all memory.
+// reset forgets all predictors and fetched bytes. It runs after siblingIdleTimeout without reads.
 func (s *siblingPrefetcher) reset() {
 	s.mu.Lock()
 	s.predictors = nil

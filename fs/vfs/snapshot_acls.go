@@ -13,8 +13,9 @@ import (
 // aclScanPage is the number of entries that filesHaveACLs reads at once.
 const aclScanPage = 4096
 
-// FileACLs returns the value of meta.FileACLsXattr. It returns fault.NotExist unless dir is a directory in a snapshot,
-// and fault.Permission if the user may not search it.
+// FileACLs returns the value of meta.FileACLsXattr for a directory in a snapshot: "1" if one of its files has an ACL,
+// and otherwise "0". It returns fault.NotExist if dir is no such directory, and fault.Permission if the user may not
+// search it.
 func (f *FS) FileACLs(ctx context.Context, user acl.Subject, dir meta.Ino) ([]byte, error) {
 	st, list, err := f.Access(ctx, dir)
 	perms := acl.FilePerms{UID: st.UID, GID: st.GID, Mode: st.Mode, List: list}
@@ -41,6 +42,7 @@ func (f *FS) FileACLs(ctx context.Context, user acl.Subject, dir meta.Ino) ([]by
 	return []byte("0"), nil
 }
 
+// filesHaveACLs reports whether an entry of dir, other than a subdirectory, has an access ACL.
 func filesHaveACLs(v meta.View, dir meta.Ino) (found bool, _ error) {
 	for after := meta.DirCursor(0); ; {
 		entries, err := v.ListBare(dir, after, aclScanPage)

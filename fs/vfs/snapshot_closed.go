@@ -9,11 +9,13 @@ import (
 	"dfs/net/fault"
 )
 
+// A snapshot keeps the old rights of its files. But a user who has since lost the right to read a file must not read it
+// in a snapshot either. Such a file is called closed to that user (see meta.View.ClosedSince).
+
 var errClosedSince = fault.New("snapshot", fault.Permission, "the file has been closed to this user since")
 
-// CheckSnapshotRead returns fault.Permission if ino is in a snapshot, and has been closed to the user since (see
-// meta.View.ClosedSince). It waits for unreleased changes of the present file and its directories, but recalls no
-// delegation.
+// CheckSnapshotRead returns fault.Permission if ino is in a snapshot, and has been closed to the user since. It waits
+// for unreleased changes of the present file and its directories, but recalls no delegation.
 func (f *FS) CheckSnapshotRead(ctx context.Context, user acl.Subject, ino meta.Ino) error {
 	if !ino.InSnapshot() || user.UID == 0 {
 		return nil
@@ -71,7 +73,7 @@ func (f *FS) CheckSnapshotEntry(user acl.Subject, n meta.Inode) error {
 	return err
 }
 
-// closedSince returns the verdict of the newest state, and the index of that state.
+// closedSince returns whether the newest state closes the snapshot's file n to the user, and the index of that state.
 func (f *FS) closedSince(user acl.Subject, n meta.Inode) (verdict meta.ClosureVerdict, index uint64, err error) {
 	err = f.withNewest(func(v meta.View) (err error) {
 		index = v.Index()

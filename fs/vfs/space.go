@@ -53,13 +53,14 @@ func (f *FS) Statfs(ctx context.Context, ino meta.Ino) (DriveSpace, error) {
 	return s, err
 }
 
+// shownSpace returns the space that df shows under the layout of ino. It includes the room of this mount's removals.
 func (f *FS) shownSpace(ctx context.Context, ino meta.Ino) placement.DriveSpace {
 	f.awaitQueuedOps(ctx)
 	return f.opts.ShownSpace(ctx, f.layoutOf(ino))
 }
 
-// unlinkCounts counts the files that this mount has removed. In a delegated directory, the log learns of that
-// later.
+// unlinkCounts tells whether removals of this mount may still be in the queue of ops. total counts the removed files,
+// and awaited is the value that total had at the last wait for the log.
 type unlinkCounts struct{ total, awaited atomic.Uint64 }
 
 // queuedOpsTimeout limits awaitQueuedOps, because df must also answer without the other peers.
@@ -90,13 +91,13 @@ func (f *FS) layoutOf(ino meta.Ino) (layout placement.Layout) {
 	return layout
 }
 
-// nearlyFullCache remembers the layouts under which the drive is nearly full. checkSpace renews it.
+// nearlyFullCache remembers the layouts under which the drive is nearly full, until the next checkSpace.
 type nearlyFullCache struct {
 	anyPeer atomic.Bool // some peer is nearly full; otherwise no layout is
 	layouts sync.Map    // placement.Layout to bool
 }
 
-// checkSpace checks whether some peer is nearly full.
+// checkSpace records in FS.nearlyFull whether some peer is nearly full, and forgets the answers for single layouts.
 func (f *FS) checkSpace() {
 	f.nearlyFull.layouts.Clear()
 
@@ -104,6 +105,7 @@ func (f *FS) checkSpace() {
 	f.nearlyFull.anyPeer.Store(f.isShortOfSpace(placement.Layout{Copies: math.MaxUint8}))
 }
 
+// isShortOfSpace reports whether the room under a layout is less than four times what the buffers can hold.
 func (f *FS) isShortOfSpace(layout placement.Layout) bool {
 	return f.opts.Space(layout).Writable < 4*f.opts.DirtyBytes
 }
@@ -124,9 +126,9 @@ func (f *FS) isNearlyFull(ino meta.Ino) bool {
 	return isShort.(bool)
 }
 
-// storePayload stores one payload of a. If the drive is too full for the layout, and a close has already reported
-// success for the bytes, it stores as many copies as fit; fs/repair adds the others later. Programs that have the file
-// open for writing still get the error.
+// storePayload stores the bytes of one payload at peers, and returns their extents. If the drive is too full for the
+// layout, and a close has already reported success for the bytes, it stores as many copies as fit; fs/repair adds the
+// others later. Programs that have the file open for writing still get the error.
 func (f *FS) storePayload(
 	ctx context.Context, n *node, action writeback.PlacePayloads, data []byte, owner blockstore.ExtentOwner,
 ) ([]extent.Extent, error) {

@@ -10,29 +10,31 @@ import (
 	"dfs/fs/writeback"
 )
 
-// Databases and logs nearly always have unflushed bytes, so nearly every crash would end their mount. Therefore small
-// writes are also copied into the ledger, and the next daemon repeats them. Streams are left alone: a copy would slow
-// them down.
+// Databases and logs nearly always have unflushed bytes, so nearly every crash of the daemon would end their mount.
+// Therefore small writes are also copied into the ledger, and the next daemon repeats them. That copy is the file's
+// spool. Streams get none, because it would slow them down.
 //
-// A file's spool has either all its uncommitted writes or none. It never has a write whose commit is known, because
+// A spool has either all uncommitted writes of its file or none. It never has a write whose commit is known, because
 // another mount may have replaced those bytes since. It consists of pairs of numbers: first the session and a log index
 // from before the writes, and then the offset and the length of each write, followed by its bytes.
 
 const (
 	spoolWriteMax = 64 << 10 // the largest write that is copied
 	spoolBytesMax = 8 << 20  // the longest spool
-	pairBytes     = 16
+	pairBytes     = 16       // a pair of 64-bit numbers
 )
 
 // writeSpool is the copy of a node's uncommitted writes. node.mu guards it.
 type writeSpool struct {
 	ledger.FileByteBuffer
-	incomplete bool   // there are changes, and no copy
-	editCount  uint64 // the file's count that the copy includes
-	startIndex uint64 // the log index
+	incomplete bool   // the file has changes, but the spool is empty
+	editCount  uint64 // the value of File.Edits up to which the spool has the changes
+	startIndex uint64 // a log index from before its first write
 }
 
-// spoolWrite copies a write that has just gone into the buffer of n. applied is a log index from before the write.
+// spoolWrite adds to the spool a write that has just gone into the buffer of n. A large write empties the spool
+// instead. applied is a log index from before the write. The caller holds n.mu, as for all functions that change a
+// spool.
 func (f *FS) spoolWrite(n *node, applied uint64, off int64, p []byte) {
 	s := &n.spool
 	if s.Len() == 0 && !s.incomplete {
@@ -51,6 +53,7 @@ func (f *FS) spoolWrite(n *node, applied uint64, off int64, p []byte) {
 	}
 }
 
+// addToSpool appends one write, after the header if the spool is empty. If the ledger has no room, it clears the spool.
 func (f *FS) addToSpool(n *node, off int64, p []byte) {
 	s := &n.spool
 	l := f.opts.Ledger
@@ -66,20 +69,23 @@ func (f *FS) addToSpool(n *node, off int64, p []byte) {
 	}
 }
 
+// clearSpool empties the spool of n, and marks it as incomplete.
 func (f *FS) clearSpool(n *node) {
-	n.ledgerRecord.SetFlags(flagSpooled, false) // first, so that nobody repeats a part
+	n.ledgerRecord.SetFlags(flagSpooled, false) // first, so that the next daemon never repeats only a part
 	f.opts.Ledger.Clear(&n.spool.FileByteBuffer)
 	n.spool.incomplete = true
 }
 
-// renewSpool replaces an existing copy, after a flush has committed some writes or has given them an offset.
+// renewSpool rebuilds the spool of n, if it has one, after a flush has committed some writes or has given them an
+// offset.
 func (f *FS) renewSpool(n *node) {
 	if n.spool.Len() > 0 {
 		f.fillSpool(n, spoolBytesMax/2)
 	}
 }
 
-// fillSpool copies all uncommitted writes anew, unless they exceed limit.
+// fillSpool rebuilds the spool from all uncommitted writes. It stays incomplete if they exceed limit, or if the file
+// has other changes that a repetition of the writes would miss.
 func (f *FS) fillSpool(n *node, limit int64) {
 	f.clearSpool(n)
 	if !n.file.Unflushed() || (f.spooling.Load() && n.file.Cost() <= limit && n.file.Repeatable()) {
@@ -89,7 +95,7 @@ func (f *FS) fillSpool(n *node, limit int64) {
 	}
 }
 
-// checkSpool brings the copy up to date after any event, and reports whether it has all changes.
+// checkSpool reports whether the spool has all changes of n. It first rebuilds a spool that may be out of date.
 func (f *FS) checkSpool(n *node) bool {
 	s := &n.spool
 	if s.incomplete || s.editCount != n.file.EditCount() || !n.file.Unflushed() || !n.file.Repeatable() {

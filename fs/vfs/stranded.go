@@ -11,14 +11,15 @@ import (
 	"dfs/net/fault"
 )
 
-// powerCutRescue has the bytes of a file that a power cut has left in the journal, or in extents that only the
-// journal names.
+// powerCutRescue is the rescue of the bytes that a power cut has left in the journal of a file, or in extents that only
+// the journal names.
 type powerCutRescue struct {
 	rescueCopy
 	original meta.LastKnownFileAttrs
 }
 
-// newPowerCutRescue leaves out the records that the file st has committed.
+// newPowerCutRescue collects the bytes of the journaled changes, in order. It leaves out the records that the file st
+// has committed.
 func newPowerCutRescue(
 	st meta.Inode, original meta.LastKnownFileAttrs, changes []writeback.JournaledChange,
 ) powerCutRescue {
@@ -31,12 +32,12 @@ func newPowerCutRescue(
 			for _, e := range op.Extents {
 				r.pieces = append(r.pieces, rescuedPiece{off: e.Off, end: min(e.End(), r.size), extent: e})
 			}
-		case meta.SetAttr:
+		case meta.SetAttr: // a truncation
 			r.size = op.Size
 			for i := range r.pieces {
 				r.pieces[i].end = min(r.pieces[i].end, r.size)
 			}
-		default:
+		default: // a record with the bytes of a delayed flush
 			_, number, _ := writeback.ReadNumbers(c.Record)
 			if writes, err := writeback.ReadChanges(c.Record); err == nil && !writeback.IsRecordCompleted(st, number) {
 				r.original.Set(writes.Attrs())
@@ -49,9 +50,9 @@ func newPowerCutRescue(
 	return r
 }
 
-// Rescue copies changes of ino from an unsealed journal into the lost+found directory of their owner, and never touches
-// the file itself. It returns the durable copy, or 0 if none is needed. partial says that the copy may lack bytes. A
-// call that has failed or was cut short can be repeated.
+// Rescue copies changes of ino into the lost+found directory of their owner, and never touches the file itself. They
+// are from an unsealed journal, which a power cut may have left incomplete. Rescue returns the durable copy, or 0 if
+// none is needed. partial says that the copy may lack bytes. A call that has failed or was cut short can be repeated.
 func (f *FS) Rescue(
 	ctx context.Context, ino meta.Ino, original meta.LastKnownFileAttrs, changes []writeback.JournaledChange,
 ) (copy meta.Ino, partial bool, err error) {
@@ -69,6 +70,7 @@ func (f *FS) Rescue(
 		return 0, false, nil
 	}
 
+	// No copy is needed if the file has all the bytes. Lost pieces cannot be compared, so they prove nothing.
 	if st.Size >= r.size {
 		if has, err := f.containsBytes(ctx, ino, &r.rescuedBytes); err != nil || (has && !r.anyLost()) {
 			return 0, false, err

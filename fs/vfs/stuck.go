@@ -13,7 +13,7 @@ import (
 
 const (
 	probeInterval = time.Minute // pause between the retries of a flush while no room is in sight
-	// bytes without room may take this multiple of Options.DirtyBytes besides the buffers
+	// Bytes that wait for room do not count against Options.DirtyBytes, up to stuckBytesFactor times that limit.
 	stuckBytesFactor = 3
 )
 
@@ -50,6 +50,7 @@ func (n *node) isStuck() bool {
 	return n.file.Stuck()
 }
 
+// waitsForRoom reports whether the bytes of n are stuck because the drive is full.
 func (n *node) waitsForRoom() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -66,8 +67,8 @@ func (f *FS) canBufferMoreStuck(n *node) bool {
 	return n.waitsForRoom() && f.bytesAwaitingRoom.Load() < stuckBytesFactor*f.opts.DirtyBytes
 }
 
-// worthRetrying reports whether Run should repeat the failed flush of n now. A flush that fits only in part would take
-// the last room from other files again and again.
+// worthRetrying reports whether Run should repeat the failed flush of n now. While no room is in sight, that is only
+// once in probeInterval: a flush that fits only in part would take the last room from other files again and again.
 func (f *FS) worthRetrying(n *node, now time.Time) bool {
 	if f.stillLacksRoom(n) && now.Sub(n.lastRetryAt).Abs() < probeInterval {
 		return false
@@ -76,7 +77,8 @@ func (f *FS) worthRetrying(n *node, now time.Time) bool {
 	return true
 }
 
-// noteRemovedHere is called after this mount has removed the last name of a file. Its bytes need no rescue.
+// noteRemovedHere records that this mount has removed the last name of a file, so that its bytes get no rescue. If they
+// are stuck and the file is closed, they are dropped.
 func (f *FS) noteRemovedHere(ino meta.Ino) {
 	n := f.files.pinExisting(ino)
 	if n == nil {
@@ -118,8 +120,11 @@ func (f *FS) discardIfRemoved(n *node) bool {
 	n.mu.Unlock()
 
 	localRemovalRunning := f.removalsInFlight.Load() > 0 // must be read before n.lastName
-	// Another mount has removed the file, or a call that is still running.
+	// noteRemovedHere has not cleared the name. So another mount has removed the file, or a call here that is still
+	// running.
 	removedUnnoticed := failing && n.lastName.Load() != nil
+	// Keep the bytes until it is known who has removed the file, and those that a flush can still rescue or bring into
+	// the trash.
 	if (removedUnnoticed && (localRemovalRunning || journaled || !stuck)) || (st.InTrash() && !stuck) {
 		return false
 	}

@@ -20,12 +20,12 @@ import (
 // fsyncGroup lets concurrent fsyncs of one file share their work. One runs at a time, and covers all that were called
 // before it began.
 type fsyncGroup struct {
-	lock          chan struct{} // a lock
+	lock          chan struct{} // held during a run
 	lastStarted   atomic.Uint64 // number of the newest run
 	lastSucceeded uint64        // number of the newest run that has succeeded; guarded by lock
 }
 
-// syncNode flushes n, and syncs all its bytes.
+// syncNode flushes n, and returns when all its bytes are synced on their peers. Concurrent calls share the work.
 func (f *FS) syncNode(ctx context.Context, n *node) error {
 	group := &n.fsyncs
 	startedBefore := group.lastStarted.Load()
@@ -70,7 +70,8 @@ func (f *FS) flushBeforeReplace(ctx context.Context, st meta.Inode) error {
 	return f.losses.Report(loss.Sync, n.ino, nil, f.syncCommitted(ctx, n.ino))
 }
 
-// secureNames is the last step of an fsync. The changes of the file or directory must be in the log.
+// secureNames returns when the log, as far as it is applied here, is on as many peers as the layout of ino asks for. It
+// is the last step of an fsync, so the changes of the file or directory must be in the log already.
 func (f *FS) secureNames(ctx context.Context, ino meta.Ino) error {
 	var st meta.Inode
 	err := f.awaitNewest(ctx, func(v meta.View) (err error) {
@@ -103,9 +104,11 @@ func (f *FS) syncExtents(
 	return o, nil
 }
 
-// syncCommitted asks the holders that have missed the sync of a commit again. Mounts up to 0.5.0 also commit bytes that
-// no holder has synced. syncCommitted fails if a power cut has taken such bytes, and otherwise ensures that the file is
-// never shortened for them.
+// syncCommitted makes the committed bytes of ino durable. It repeats the sync on the peers that have missed the sync of
+// a commit.
+//
+// Mounts up to 0.5.0 also commit bytes that no peer has synced. syncCommitted fails if a power cut has taken such
+// bytes. Otherwise it records the fsync in the log, so that the file is never shortened for them.
 func (f *FS) syncCommitted(ctx context.Context, ino meta.Ino) error {
 	var st meta.Inode
 	var tailState meta.FileTailDurability
@@ -144,8 +147,9 @@ func (f *FS) syncCommitted(ctx context.Context, ino meta.Ino) error {
 	return err
 }
 
-// verifyExtentsExist checks that each replicated extent of a file is on a holder whose sync has not failed. A peer that
-// has lost power answers a sync without an error. It loses an extent whole or not at all, so one block of each is read.
+// verifyExtentsExist returns nil if each replicated extent of the file st is on a peer that is not in failed. A
+// successful sync does not prove that, because a peer that has lost power answers it without an error. Such a peer
+// loses an extent whole or not at all, so one block of each is read.
 func (f *FS) verifyExtentsExist(ctx context.Context, st meta.Inode, failed []cluster.PeerID) (err error) {
 	seen := map[blockstore.ID]bool{}
 	for off := int64(0); off < st.Size && err == nil; {
@@ -167,6 +171,8 @@ func (f *FS) verifyExtentsExist(ctx context.Context, st meta.Inode, failed []clu
 	return err
 }
 
+// verifyExtentExists is verifyExtentsExist for one extent. It returns fault.Unreachable if all its peers are in failed,
+// and fault.Damaged if the others have lost it.
 func (f *FS) verifyExtentExists(ctx context.Context, ino meta.Ino, e extent.Extent, failed []cluster.PeerID) error {
 	firstBlock := e.Span
 	location := e.Location

@@ -2,22 +2,22 @@ package vfs
 
 import "sync"
 
-// backgroundGroup owns the goroutines of background work. While Run is not running, callers do the work themselves, so no
-// goroutine outlives Run and no work is lost.
+// backgroundGroup owns the goroutines of background work. While FS.Run is not running, callers do the work themselves,
+// so no goroutine outlives Run and no work is lost.
 type backgroundGroup struct {
 	mu      sync.Mutex
 	running bool
 	wg      sync.WaitGroup
 }
 
-// run runs fn in a goroutine of Run, or in the caller's if Run is not running.
+// run runs fn in a new goroutine, or in the caller's if FS.Run is not running.
 func (g *backgroundGroup) run(fn func()) {
 	if !g.start(fn) {
 		fn()
 	}
 }
 
-// start runs fn in a goroutine of Run. It returns false if Run is not running.
+// start runs fn in a new goroutine. If FS.Run is not running, it returns false and does not call fn.
 func (g *backgroundGroup) start(fn func()) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -34,7 +34,7 @@ func (g *backgroundGroup) isRunning() bool {
 	return g.running
 }
 
-// begin makes start succeed.
+// begin records that FS.Run has begun, so that start succeeds from now on.
 func (g *backgroundGroup) begin() {
 	g.mu.Lock()
 	defer g.mu.Unlock()

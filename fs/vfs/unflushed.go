@@ -50,9 +50,9 @@ func (f *FS) TrackedFiles() (inos []meta.Ino) {
 	return inos
 }
 
-// NoteRefused is called when the log refuses a change of ino after the program was told that it had succeeded. If ino
-// is a file, its next close or fsync returns err. If it is a directory, its next fsync does. 0 stands for all open
-// files.
+// NoteRefused records that the log has refused a change of ino after the program was told that it had succeeded. If ino
+// is a file, its next close or fsync returns err. If it is a directory, its next fsync does. 0 stands for all files
+// that are open for writing.
 func (f *FS) NoteRefused(ino meta.Ino, err error) {
 	if ino == 0 {
 		for _, ino := range f.files.openForWriting() {

@@ -17,6 +17,7 @@ type KernelRefs interface {
 	Drop(ino meta.Ino)
 }
 
+// addRef adds a reference to ino. It does nothing if r is nil or ino is 0, and neither does dropRef.
 func addRef(r KernelRefs, ino meta.Ino) {
 	if r != nil && ino != 0 {
 		r.Add(ino)
@@ -29,7 +30,8 @@ func dropRef(r KernelRefs, ino meta.Ino) {
 	}
 }
 
-// Remaining returns the time that remains before the given deadline. Call it just before the reply is sent.
+// Remaining returns how long the kernel may still cache an answer with the deadline until. Call it just before the
+// reply is sent.
 func (f *FS) Remaining(until time.Duration) time.Duration {
 	if until == 0 {
 		return 0

@@ -10,8 +10,10 @@ import (
 	"dfs/fs/writeback"
 )
 
-// keepsVersion reports whether the trash shall keep the contents that a truncation of n to size 0 removes.
+// keepsVersion reports whether the trash shall keep the contents that a truncation of n to size 0 removes. It does not
+// in a burst of saves, without a retention time, or if the version would take room that is short.
 func (f *FS) keepsVersion(ctx context.Context, n *node) bool {
+	// On a nearly full drive even a save in a burst needs its version, because the save may fail.
 	if f.inNewDir(n) && !f.saveBursts.admit(n.ino, f.opts.Now()) && !f.isNearlyFull(n.ino) {
 		return false
 	}
@@ -30,14 +32,17 @@ func (f *FS) keepsVersion(ctx context.Context, n *node) bool {
 
 	need := roomForWrite(int64(st.Blocks) * blockstore.Size)
 	scarce := func() bool { return f.opts.Room.IsScarce(ctx, st.Layout, need) }
-	if st.Size > meta.FallbackMax { // without room for both texts, the save would only wait until the old one goes
+	// A large text gets no fallback. Without room for both texts, the save would only wait until the version is
+	// dropped.
+	if st.Size > meta.FallbackMax {
 		return !f.opts.Cramped() && (!scarce() || f.opts.WithoutTrash(st.Layout).Writable >= need)
 	}
 
 	if !f.opts.Cramped() {
 		return true
 	}
-	// Only saves that may fail are worth the last room for metadata. Nothing would stop a loop of tiny ones.
+	// The disks of the metadata are nearly full. Only saves that may fail are worth their last room. Tiny files that
+	// are rewritten often get no version, because no shortage of blocks would stop a loop of such saves.
 	recentlyRewritten := time.Duration(f.now()-st.ContentsBegan()).Abs() < time.Minute
 	return scarce() && !(recentlyRewritten && f.fitsInline(st.Size, st.Layout))
 }
@@ -56,8 +61,8 @@ type saveBurst struct {
 	lastSaveAt, lastVersionAt time.Time
 }
 
-// saveBursts has the latest bursts. They outlast the nodes, which may be forgotten between two saves. Files that share
-// a slot only get more versions.
+// saveBursts has the latest burst of each file, in a slot that its inode number selects. Bursts outlast the nodes,
+// which may be forgotten between two saves. Files that share a slot only get more versions.
 type saveBursts struct {
 	mu    sync.Mutex
 	slots [256]saveBurst

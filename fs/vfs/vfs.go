@@ -9,6 +9,11 @@
 // show it (fs/coherence). An inode is delegated to a mount if only that mount may change it. Another mount that needs
 // the inode must first recall the delegation (fs/delegate).
 //
+// The kernel may cache answers only while the mount has its lease, which it renews with the leader. A session is one
+// daemon's membership in the cluster; it ends after a long silence, and takes the mount's locks and delegations with
+// it. Two local stores outlive a daemon: the journal has closed files that are not committed yet (journal.go), and the
+// ledger has the handles and locks that the next daemon inherits (inherit.go).
+//
 // Package writeback decides what happens to written bytes, and this package carries out its actions (runflush.go). The
 // handles of a file share one buffer. A flush takes bytes from the buffer, stores them at peers as extents, and enters
 // them in the file's map with a Commit op. A file is flushed when it is closed or synced, when memory is short, and
@@ -218,16 +223,17 @@ type FS struct {
 	coherence   Coherence
 	opts        Options
 
-	session           atomic.Uint64
-	sessions          sync.Map     // has the present session and all earlier ones as keys
-	dirtyBytes        atomic.Int64 // memory that the buffers of all files use, in bytes
-	stuckBytes        atomic.Int64 // the part of it that the drive refuses (stuck.go)
-	bytesAwaitingRoom atomic.Int64 // the part of that which waits for room
-	pendingCopies     sync.Map     // has the conflict copies of copyFromMemory as keys
-	spooling          atomic.Bool  // set by Resume: small writes are copied into the ledger
-	lastReadErrorLog  atomic.Int64 // when a failed read was last logged
+	session           atomic.Uint64 // the present session
+	sessions          sync.Map      // has the present session and all earlier ones as keys
+	dirtyBytes        atomic.Int64  // memory that the buffers of all files use, in bytes
+	stuckBytes        atomic.Int64  // the part of dirtyBytes whose flush the drive refuses (stuck.go)
+	bytesAwaitingRoom atomic.Int64  // the part of stuckBytes that is refused because the drive is full
+	pendingCopies     sync.Map      // has as keys the conflict copies whose bytes are only in memory
+	spooling          atomic.Bool   // set by Resume: small writes are copied into the ledger
+	lastReadErrorLog  atomic.Int64  // when a failed read was last logged
 	background        backgroundGroup
-	// of access times, ends of delegations and conflict copies; see backgroundWaitMax
+	// backgroundCtx is for work that a stop may cut short: atimes, ends of delegations and conflict copies. It ends
+	// backgroundWaitMax after the context of Run.
 	backgroundCtx    context.Context
 	cancelBackground context.CancelFunc
 	readAhead        *readahead.Cache
@@ -240,15 +246,15 @@ type FS struct {
 	nearlyFull       nearlyFullCache
 	roomClaims       roomClaims
 	unlinks          unlinkCounts
-	removalsInFlight atomic.Int32 // running calls that may still reach noteRemovedHere
+	removalsInFlight atomic.Int32 // running unlinks and renames, which may still call noteRemovedHere
 	quotaAccount     quotaAccount
 	lastRecordNumber atomic.Uint64 // number of the newest journal record
 	mergeCounts      overlayMergeCounts
-	writesSeen       logRange
+	writesSeen       logRange // the entries whose writes the nodes have been told of
 	locks            *locking.Manager
 	atimes           pendingAtimes
 	removalTracker   *origin.RemovalTracker
-	leaseLosses      atomic.Uint64 // 0 once a write has found the lease renewed
+	leaseLosses      atomic.Uint64 // counts lost leases; reset to 0 when a write finds the lease renewed
 	programs         *program.Classifier
 	taskFiles        taskFileSet
 	inherited        inheritedState

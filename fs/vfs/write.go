@@ -56,7 +56,8 @@ func (f *FS) WriteMapped(ctx context.Context, id Handle, off int64, p []byte, ki
 		return n, err
 	}
 
-	// The kernel drops the unwritten pages, so the loss must be reported here.
+	// The kernel drops the unwritten pages, so the loss must be reported here. A broken handle has reported its own
+	// already, but the pages may belong to another writer of the file.
 	h, _ := f.files.handle(id)
 	if h != nil && h.node != nil && (!h.lossErrors.Broken() || slices.Contains(f.files.openForWriting(), h.node.ino)) {
 		f.reportDropped(h.node.ino, fmt.Sprintf("mapped pages cannot be written (%v)", fault.KindOf(err)))
@@ -65,13 +66,15 @@ func (f *FS) WriteMapped(ctx context.Context, id Handle, off int64, p []byte, ki
 	return n, err
 }
 
-// Refills returns the record to which Linux's reads and writes of a file must be reported. It is nil if no program here
-// can write to the file.
+// Refills returns the tracker to which a Linux mount must report the reads and writes of a file (see package refill).
+// It is nil if no program here can write to the file.
 func (f *FS) Refills(ino meta.Ino) (record *refill.ReadWriteRaceTracker) {
 	f.files.withNode(ino, func(n *node) { record = n.refills })
 	return record
 }
 
+// writeHandle implements Write and its variants, and records the result in the handle's save. mapped says that the
+// bytes may be pages of a memory map.
 func (f *FS) writeHandle(
 	ctx context.Context, id Handle, off int64, p []byte, killPriv, mapped bool,
 ) (int, error) {
@@ -84,6 +87,7 @@ func (f *FS) writeHandle(
 	return written, err
 }
 
+// checkAndWrite checks the handle, the locks and the room on the drive, and then copies p into the buffer.
 func (f *FS) checkAndWrite(
 	ctx context.Context, id Handle, h *openHandle, off int64, p []byte, killPriv, mapped bool,
 ) (int, error) {
@@ -189,7 +193,7 @@ func (f *FS) writePart(ctx context.Context, h *openHandle, off int64, p []byte, 
 	return nil
 }
 
-// copyToBuffer is writePart without the checks for room.
+// copyToBuffer copies p into the buffer and the spool of h's file. The caller has made room for it.
 func (f *FS) copyToBuffer(ctx context.Context, h *openHandle, off int64, p []byte) error {
 	n := h.node
 	applied := f.opts.Applied()

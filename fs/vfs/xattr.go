@@ -13,15 +13,15 @@ import (
 )
 
 // Extended attributes follow the same coherence rules as other attributes. An inode records whether it has any, so a
-// file without them costs only a stat. Each change is an op of its own. For a delegated inode this mount applies it by
-// itself.
+// file without them costs only a stat. Each change is an op of its own. If the inode is delegated, this mount applies
+// the op locally, without waiting for the log.
 
 // LayoutXattr is the attribute of a directory with its layout, in the words of dfsctl layout. It is not listed, so
 // programs that copy a directory with its attributes do not copy it.
 const LayoutXattr = meta.ReservedXattrs + "layout"
 
-// Getxattr returns an extended attribute. fault.NotExist: there is none. fault.Stale: there is no inode. Other
-// errors are those of meta.CheckXattr.
+// Getxattr returns the value of an extended attribute. It returns fault.NotExist if there is no such attribute, and
+// fault.Stale if the inode is gone. Other errors are those of meta.CheckXattr.
 func (f *FS) Getxattr(ctx context.Context, ino meta.Ino, name string) ([]byte, error) {
 	if err := meta.CheckXattr(name); err != nil {
 		return nil, err
@@ -57,7 +57,8 @@ func (f *FS) Getxattr(ctx context.Context, ino meta.Ino, name string) ([]byte, e
 	return list.Chmod(a.Inode.Mode).Append(nil), nil // with the uncommitted mode
 }
 
-// pathOf returns the value of meta.PathXattr. fault.Stale: the inode has no name.
+// pathOf returns the value of meta.PathXattr, which is the first path of ino. It returns fault.Stale if the inode has
+// no name.
 func (f *FS) pathOf(ctx context.Context, ino meta.Ino) ([]byte, error) {
 	var paths []string
 	var viewErr error
@@ -114,7 +115,8 @@ func (f *FS) Setxattr(ctx context.Context, c Caller, ino meta.Ino, op meta.SetXa
 	return f.changeXattr(ctx, ino, op.Name, op.Time, op)
 }
 
-// Removexattr removes an extended attribute. fault.NotExist, those of meta.RemoveXattr.
+// Removexattr removes an extended attribute. It returns fault.NotExist if there is none. Other errors are those of
+// meta.RemoveXattr.
 func (f *FS) Removexattr(ctx context.Context, ino meta.Ino, name string) error {
 	if meta.IsACL(name) { // cp removes the default ACL of a copied directory even if there is none
 		if a, err := f.Getattr(ctx, ino); err != nil || (a.Inode.Xattrs == 0 && a.Inode.Type != meta.Symlink) {
@@ -125,6 +127,7 @@ func (f *FS) Removexattr(ctx context.Context, ino meta.Ino, name string) error {
 	return f.changeXattr(ctx, ino, name, now, meta.RemoveXattr{Ino: ino, Name: name, Time: now})
 }
 
+// changeXattr applies op, which sets or removes the attribute name of ino at the time now.
 func (f *FS) changeXattr(ctx context.Context, ino meta.Ino, name string, now meta.Time, op meta.Op) error {
 	if err := f.Writable(); err != nil {
 		return err
@@ -157,8 +160,9 @@ func (f *FS) changeXattr(ctx context.Context, ino meta.Ino, name string, now met
 	return nil
 }
 
-// setModeLocally handles an ACL that says no more than a mode, which cp sets on every file. If the file is delegated,
-// setModeLocally stores the mode for the file's next commit, so that no op is needed.
+// setModeLocally reports whether it has carried out op without the log. It can if the file is delegated and has no ACL,
+// and op sets an ACL that says no more than a mode, as cp does for every file. The mode then becomes part of the file's
+// next commit.
 func (f *FS) setModeLocally(ctx context.Context, n *node, op meta.SetXattr) bool {
 	if op.Name != meta.AccessACL || op.Flags != 0 {
 		return false
@@ -180,7 +184,8 @@ func (f *FS) setModeLocally(ctx context.Context, n *node, op meta.SetXattr) bool
 	return f.setLocally(n, meta.SetAttr{Ino: n.ino, Mask: meta.SetMode, Mode: mode, Time: op.Time})
 }
 
-// commitPendingAttrs commits the attributes that wait for the file's next commit.
+// commitPendingAttrs commits the attributes that wait for the file's next commit. If possible, it leaves the bytes in
+// the buffer.
 func (f *FS) commitPendingAttrs(ctx context.Context, n *node) error {
 	if err := n.lockFlushAndDrain(ctx); err != nil {
 		return err
@@ -209,7 +214,8 @@ func (f *FS) commitPendingAttrs(ctx context.Context, n *node) error {
 	return nil
 }
 
-// setLayout sets the layout of a directory for new entries.
+// setLayout sets the layout that a directory gives to new entries. text is the value of LayoutXattr, and may also have
+// a rule for the trash. Only the owner and root may set it.
 func (f *FS) setLayout(ctx context.Context, c Caller, ino meta.Ino, text string) error {
 	a, err := f.Getattr(ctx, ino)
 	switch {

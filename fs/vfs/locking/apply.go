@@ -9,13 +9,14 @@ import (
 	"dfs/net/fault"
 )
 
-// Apply applies the op of a program and waits for its release, unless a fence refuses it.
+// Apply applies the op of a program, and waits for its release. It returns fault.Ended if a fence refuses the op.
 func (m *Manager) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 	return m.ApplyCreate(ctx, false, op)
 }
 
-// ApplyCreate is Apply for an op that may create a file with O_EXCL. While programs have exclusive locks, the op is
-// bound to its session. Otherwise a machine that wakes would repeat it in the next one, before it has any fence.
+// ApplyCreate is Apply for an op that may create a file; exclusive stands for O_EXCL. While programs here have
+// exclusive locks, the op is valid only in the present session. Otherwise a machine that wakes would repeat it in the
+// next session, before it knows of lost locks and has raised their fences.
 func (m *Manager) ApplyCreate(ctx context.Context, exclusive bool, op meta.Op) (meta.Result, error) {
 	if !m.fences.inUse.Load() || m.mount.Thread(ctx) == 0 {
 		return m.mount.Apply(ctx, op)
@@ -32,12 +33,12 @@ func (m *Manager) ApplyLocked(ctx context.Context, op meta.Op, handles ...*OpenF
 	return m.applyAndAwaitRelease(ctx, op, changeOf(op), handles...)
 }
 
-// applyAndAwaitRelease is ApplyLocked with a description of op for the fences.
+// applyAndAwaitRelease is ApplyLocked, for a caller that supplies the change which the fences check.
 func (m *Manager) applyAndAwaitRelease(
 	ctx context.Context, op meta.Op, change fencedChange, handles ...*OpenFile,
 ) (meta.Result, error) {
 	res, err := m.applyChecked(ctx, op, change, handles)
-	if err == nil || res.Index != 0 { // a refusal may reveal an unreleased change
+	if err == nil || res.Index != 0 { // an error from the log may reveal an unreleased change too
 		err = cmp.Or(m.mount.Released(ctx, res.Index), err)
 	}
 	return res, err
@@ -48,11 +49,13 @@ func (m *Manager) ApplyLockedUnreleased(ctx context.Context, op meta.Op, handles
 	return m.applyChecked(ctx, op, changeOf(op), handles)
 }
 
+// applyChecked applies op in the session that has the locks, unless one of the handles has failed or a fence refuses
+// the change. It waits while the locks are unconfirmed, but not for the release.
 func (m *Manager) applyChecked(
 	ctx context.Context, op meta.Op, change fencedChange, handles []*OpenFile,
 ) (res meta.Result, err error) {
 	fences := &m.fences
-	for range 2 { // if the op is refused because its session has ended, the next one is open
+	for range 2 { // if the op is refused because its session has ended, it is tried once in the next one
 		session := m.mount.Session() // read it first: the locks become unconfirmed before the next session
 		if err := m.awaitConfirmed(ctx); err != nil {
 			return meta.Result{}, err

@@ -9,9 +9,10 @@ import (
 	"dfs/net/fault"
 )
 
-// The mount asks these questions for the calls of programs that need no op of their own. Each check may wait while the
-// locks are unconfirmed, and returns fault.Ended if the call depends on a lost lock. Every write asks, so CheckWrite
-// and CheckChange take no mutex and allocate nothing until a program here has asked for an exclusive lock.
+// The mount calls these checks for the calls of programs that need no op of their own. Each check may wait while the
+// locks are unconfirmed (reclaim.go), and returns fault.Ended if the call depends on a lost lock. Every write is
+// checked, so CheckWrite and CheckChange take no mutex and allocate nothing until a program here has asked for an
+// exclusive lock.
 
 // CheckOpen returns nil if the caller may open a file for writing.
 func (m *Manager) CheckOpen(ctx context.Context, ino meta.Ino) error {
@@ -23,8 +24,9 @@ func (m *Manager) CheckChange(ctx context.Context, ino meta.Ino) error {
 	return m.fences.admit(ctx, fencedChange{ino: ino})
 }
 
-// SkipsTruncation reports whether a covered caller opens the empty file of the lost lock. Scripts do that with O_TRUNC
-// before they take the lock anew, and the truncation would be refused.
+// SkipsTruncation reports whether an open of st must ignore O_TRUNC. That is so if st is empty, and the caller is
+// fenced for a lost lock on this very file. Scripts open their lock file with O_TRUNC before they take the lock anew,
+// and the fence would refuse the truncation.
 func (m *Manager) SkipsTruncation(ctx context.Context, st meta.Inode) bool {
 	return st.Size == 0 && m.fences.inUse.Load() && slices.ContainsFunc(m.fences.list(), func(f *lostLockFence) bool {
 		return f.ino == st.Ino && m.fences.covers(f, m.mount.Thread(ctx))
@@ -48,13 +50,14 @@ func (m *Manager) CheckMappedWrite(ctx context.Context, id Handle) error {
 	return m.fences.admitFor(ctx, cmp.Or(h.writerPID.Load(), h.Opener), fencedChange{ino: h.Ino})
 }
 
-// CheckRead returns nil if a read through h may return the bytes of st.
+// CheckRead returns nil if a read through h may return the bytes of st. It fails if h has lost a lock.
 func (m *Manager) CheckRead(ctx context.Context, h *OpenFile, st *meta.Inode) error {
 	if m.unconfirmed.Load() != nil {
 		m.mu.Lock()
 		unconfirmed := m.unconfirmed.Load()
 
-		// Bytes that are newer than an unconfirmed lock may be those of its next holder.
+		// The read waits if the file is locked here, and its bytes may be those of the lock's next holder. That is
+		// possible if a session has ended, or if the lock was granted offline and the file has changed since.
 		mustWait := unconfirmed != nil && len(m.ownersByFile[st.Ino]) > 0 &&
 			st.DataGen > unconfirmed.lockedOffline[st.Ino] &&
 			(len(unconfirmed.endedSessions) > 0 || unconfirmed.lockedOffline[st.Ino] > 0)
@@ -72,8 +75,9 @@ func (m *Manager) CheckRead(ctx context.Context, h *OpenFile, st *meta.Inode) er
 	return nil
 }
 
-// CheckAck returns nil if a call that has waited for the log may report success for the bytes of h's file. A
-// queued commit also reaches the log after the end of its session, when the lock's next holder has gone on without it.
+// CheckAck returns nil if a close or fsync that has waited for the log may report success for the bytes of h's file.
+// Reaching the log is not enough: a queued commit also gets there after the end of its session, when the lock's next
+// holder has gone on without it.
 func (m *Manager) CheckAck(ctx context.Context, h *OpenFile) error {
 	wrote := h.Wrote.Load()
 	if wrote {

@@ -7,10 +7,12 @@ import (
 	"dfs/fs/meta"
 )
 
-// The lock of an open file ends with its last close, but the kernel reports that close only after it has returned. So
-// before a lock counts as an obstacle, its holder's mount carries out the closes that have already returned there.
+// The lock of an open file ends with its last close, but the kernel reports that close only after it has returned to
+// the program. So before a lock counts as an obstacle, its holder's mount drains the closes: it carries out those that
+// have already returned there.
 
-// SetCloseDrain sets a function that waits until Release was called for each close of ino that has returned.
+// SetCloseDrain sets the function with which DrainCloses waits for the kernel. It must return when Release has been
+// called for each close of ino that has returned to its program.
 func (m *Manager) SetCloseDrain(drain func(ctx context.Context, ino meta.Ino)) {
 	m.closeDrain.Store(&drain)
 }
@@ -27,7 +29,7 @@ func (m *Manager) DrainCloses(ctx context.Context, ino meta.Ino) {
 	}
 }
 
-// pendingUnlocksOf returns the done channels of a file's pendingUnlocks.
+// pendingUnlocksOf returns a channel for each owner with running unlocks of ino. It is closed when they have ended.
 func (reg *lockRegistry) pendingUnlocksOf(ino meta.Ino) (signals []chan struct{}) {
 	reg.mu.Lock()
 	defer reg.mu.Unlock()
@@ -39,8 +41,8 @@ func (reg *lockRegistry) pendingUnlocksOf(ino meta.Ino) (signals []chan struct{}
 	return signals
 }
 
-// blockersAfterCloses is blockers, but the first lock of the result has outlasted DrainCloses, or its mount does not
-// answer.
+// blockersAfterCloses returns the locks that conflict with l, like blockers. It first drains the closes on the mount of
+// the first lock in the result, so that this lock is really held, unless that mount does not answer.
 func (m *Manager) blockersAfterCloses(ctx context.Context, ino meta.Ino, l lock.Lock) ([]lock.Lock, error) {
 	for drainedSessions := map[uint64]bool{}; ; {
 		blockers, err := m.blockers(ctx, ino, l)
@@ -56,6 +58,7 @@ func (m *Manager) blockersAfterCloses(ctx context.Context, ino meta.Ino, l lock.
 	}
 }
 
+// drainClosesOf runs DrainCloses on the mount with the given session, and reports whether that mount has answered.
 func (m *Manager) drainClosesOf(ctx context.Context, session uint64, ino meta.Ino) (answered bool) {
 	if session == m.mount.Session() {
 		m.DrainCloses(ctx, ino)

@@ -9,19 +9,20 @@ import (
 	"dfs/net/fault"
 )
 
-// A mount that is cut off and read-only grants shared locks by itself, because databases take one for every query. They
-// are unconfirmed until the mount is back (reclaim.go).
+// A mount that is cut off and read-only grants shared locks by itself ("offline"), because databases take one for every
+// query. The log lacks these locks, so they are unconfirmed until the mount is back (reclaim.go).
 
 // grantsOffline reports whether this mount now grants shared locks by itself.
 func (m *Manager) grantsOffline() bool { return m.grantsOfflineAfter(m.mount.CutOff()) }
 
-// grantsOfflineAfter is grantsOffline for a request that the log cannot get because of err.
+// grantsOfflineAfter reports whether a shared lock is granted offline after its request has failed with err. That
+// requires a read-only mount that can later reclaim the lock.
 func (m *Manager) grantsOfflineAfter(err error) bool {
 	return errors.Is(err, fault.ReadOnly) && m.opts.History != nil && m.opts.History.CanReclaim()
 }
 
 // blockersOffline returns the locks that conflict with l: those of programs here, and the last known ones of other
-// mounts. It also returns the index of that knowledge.
+// mounts. It also returns the log index of the state that it has read.
 func (m *Manager) blockersOffline(ino meta.Ino, l lock.Lock) (list []lock.Lock, index uint64, err error) {
 	var table lock.Table
 	err = m.mount.Newest(func(v meta.View) (err error) {
@@ -62,6 +63,7 @@ func (m *Manager) lockOffline(req *lockRequest) error {
 	writers := m.mount.Writers()
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	// The requests were restarted meanwhile, so the owner may no longer be registered.
 	if req.epoch != m.epoch {
 		return errRetryLock
 	}
@@ -69,12 +71,13 @@ func (m *Manager) lockOffline(req *lockRequest) error {
 	if u := m.markUnconfirmedLocked(writers); u.lockedOffline[req.ino] == 0 {
 		u.lockedOffline[req.ino] = index
 	}
-	// now, so that no attempt lacks it
+	// Record the lock under the same mutex, so that no attempt to reclaim the locks lacks it.
 	m.ownersByFile[req.ino][ownerKey{req.lock.Owner.ID, req.lock.Whole}].recordGrant(req.lock)
 	return nil
 }
 
-// forgetIfAllQueued forgets an owner if all its locks have an unlock in the queue. Its bytes must be flushed.
+// forgetIfAllQueued forgets an owner whose program has given up all its locks, although their unlocks still wait in the
+// queue. The caller must have flushed its bytes.
 func (reg *lockRegistry) forgetIfAllQueued(ino meta.Ino, owner ownerKey) {
 	reg.mu.Lock()
 	defer reg.mu.Unlock()

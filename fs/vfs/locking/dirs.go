@@ -11,16 +11,17 @@ import (
 	"dfs/net/fault"
 )
 
-// lockedDirSet knows the directories of the files on which programs of this mount hold exclusive locks. It looks
-// them up only when it is asked, so a lock costs no read of the state.
+// lockedDirSet knows the directories of the files on which programs of this mount hold exclusive locks. A newly locked
+// or renamed file is only marked as stale. LockedIn looks up its directories later, so a lock costs no read of the
+// state.
 type lockedDirSet struct {
 	nonEmpty atomic.Bool // dirsByFile is not empty
 
-	mu             sync.Mutex // taken last
-	dirsByFile     map[meta.Ino][]meta.Ino
-	fileCountByDir map[meta.Ino]int    // how often a directory occurs in dirsByFile
-	staleFiles     map[meta.Ino]uint64 // files that may have other directories, each with the number of its last mark
-	lastMark       uint64
+	mu             sync.Mutex              // no other mutex is taken under it
+	dirsByFile     map[meta.Ino][]meta.Ino // has all files with exclusive locks
+	fileCountByDir map[meta.Ino]int        // how often a directory occurs in dirsByFile
+	staleFiles     map[meta.Ino]uint64     // files whose directories may have changed, each with its last mark
+	lastMark       uint64                  // number of the newest mark
 }
 
 func newLockedDirSet() lockedDirSet {
@@ -59,7 +60,7 @@ func (m *Manager) LockedIn(dir meta.Ino) bool {
 	return d.fileCountByDir[dir] > 0
 }
 
-// LockedBeside is LockedIn for the directories of a file.
+// LockedBeside reports whether LockedIn is true for a directory in which the file ino has a name.
 func (m *Manager) LockedBeside(ino meta.Ino) bool {
 	if !m.lockedDirs.nonEmpty.Load() {
 		return false
@@ -110,7 +111,7 @@ func (d *lockedDirSet) setLocked(ino meta.Ino, locked bool) {
 	d.nonEmpty.Store(len(d.dirsByFile) > 0)
 }
 
-// markRenamed marks the files whose names c may have changed.
+// markRenamed marks as stale the locked files whose names c may have changed.
 func (d *lockedDirSet) markRenamed(c meta.Change) {
 	if !d.nonEmpty.Load() || len(c.Names) == 0 {
 		return
@@ -124,7 +125,7 @@ func (d *lockedDirSet) markRenamed(c meta.Change) {
 	}
 }
 
-// markAllStale marks all files.
+// markAllStale marks all locked files as stale.
 func (d *lockedDirSet) markAllStale() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -138,7 +139,8 @@ func (d *lockedDirSet) markStaleLocked(ino meta.Ino) {
 	d.staleFiles[ino] = d.lastMark
 }
 
-// storeDirs stores the directories of a file, unless it was marked again or unlocked meanwhile.
+// storeDirs stores the directories that were looked up for a stale file. It does nothing if the file has got a newer
+// mark or was unlocked meanwhile.
 func (d *lockedDirSet) storeDirs(ino meta.Ino, mark uint64, dirs []meta.Ino) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -148,6 +150,7 @@ func (d *lockedDirSet) storeDirs(ino meta.Ino, mark uint64, dirs []meta.Ino) {
 	}
 }
 
+// replaceDirsLocked sets the directories of a file, and updates their counts. The caller holds mu.
 func (d *lockedDirSet) replaceDirsLocked(ino meta.Ino, dirs []meta.Ino) {
 	for _, dir := range d.dirsByFile[ino] {
 		d.fileCountByDir[dir]--
@@ -161,7 +164,7 @@ func (d *lockedDirSet) replaceDirsLocked(ino meta.Ino, dirs []meta.Ino) {
 	}
 }
 
-// firstDirOf returns the directory of a file, or 0 if it has no name.
+// firstDirOf returns the directory of a file's first name, or 0 if it has no name.
 func (m *Manager) firstDirOf(ino meta.Ino) (dir meta.Ino) {
 	_ = m.mount.Newest(func(v meta.View) error { // it fails for a deleted file
 		st, err := v.Stat(ino)

@@ -13,9 +13,10 @@ import (
 	"dfs/fs/trash/origin"
 )
 
-// A program may lock one file to protect a whole directory, and never use that descriptor again. So a handle that loses
-// an exclusive lock gets a fence, which lasts until the handle ends. fence_process.go says which processes it covers,
-// and fence_rule.go which of their changes it refuses.
+// A program may lock one file to protect a whole directory, and never use that descriptor again. It would not notice
+// the loss of that lock. So a handle that loses an exclusive lock gets a fence, which refuses the program's changes
+// around the file until the handle ends. fence_process.go says which processes a fence covers, and fence_rule.go which
+// of their changes it refuses.
 
 // fenceSet has the fences of a mount.
 type fenceSet struct {
@@ -23,42 +24,45 @@ type fenceSet struct {
 	mount   *MountDependencies
 	inUse   atomic.Bool // there are candidates or fences
 
-	mu            sync.Mutex // taken last; it also guards the maps of each fence
+	mu            sync.Mutex // no other mutex is taken under it; it also guards the maps of each fence
 	candidates    map[Handle]fenceCandidate
-	activeFences  []*lostLockFence // replaced for each change
-	lastConfirmed timedLogIndex    // the log still had the locks then
+	activeFences  []*lostLockFence // replaced for each change, so that readers need no copy
+	lastConfirmed timedLogIndex    // the last moment at which the log certainly had the locks
 }
 
-// fenceCandidate is kept for a handle from its first request for an exclusive lock. By the time that the lock is lost,
-// another machine may have removed the file, and the opening thread may have ended.
+// fenceCandidate has what a fence will need if a handle loses its exclusive lock. It is recorded at the first request
+// for such a lock, because by the time of the loss another machine may have removed the file, and the opening thread
+// may have ended.
 type fenceCandidate struct {
-	lockedDir   meta.Ino      // 0: the file had no name
-	openerPID   uint32        // the process
+	lockedDir   meta.Ino      // directory of the locked file; 0: the file had no name
+	openerPID   uint32        // the process that has opened the handle
 	requestedAt time.Duration // the last request, on the clock MountDependencies.Boot
 }
 
-// timedLogIndex is a log index, and a time of this machine.
+// timedLogIndex is one moment, as a log index and as a time of this machine.
 type timedLogIndex struct {
 	index uint64
 	time  meta.Time
 }
 
+// lostLockFence is the fence of one handle that has lost an exclusive lock on the file ino.
 type lostLockFence struct {
 	fenceCandidate
 	handle        Handle
 	ino           meta.Ino
-	lockerPID     uint32        // the process
+	lockerPID     uint32        // the process that has taken the lock
 	lockHeldUntil timedLogIndex // later changes may be those of the lock's next holder
 
-	reportOnce     sync.Once   // the first refusal
-	reported       atomic.Bool // by ReportFenced
+	reportOnce     sync.Once   // reports the first refusal
+	reported       atomic.Bool // ReportFenced has listed its processes
 	record         *ledger.Record
 	facts          map[factKey]fenceFact // nil when the fence has ended
 	coverCache     map[uint32]uint32     // see fenceSet.coveringProcess
 	cacheClearedAt time.Time             // when coverCache was last emptied
 }
 
-// Kinds of facts, which are the flags of ledger.FenceNote.
+// A fact is something that a fence has learned since the loss. Facts are also in the ledger, as ledger.FenceNote
+// records whose flags are one of these kinds.
 const (
 	factCandidate ledger.RecordFlags = iota + 1 // has the fenceCandidate; only in the ledger
 	factSession                                 // a session of this mount
@@ -67,11 +71,13 @@ const (
 	factRelocked                                // a descendant that has taken the lock anew; the value is that time
 )
 
+// factKey identifies a fact by its kind, and by the inode, session or process that it is about.
 type factKey struct {
 	kind ledger.RecordFlags
 	id   uint64
 }
 
+// fenceFact is the value of a fact, and its record in the ledger.
 type fenceFact struct {
 	value  uint64
 	record *ledger.Record
@@ -80,6 +86,7 @@ type fenceFact struct {
 // factsMax limits the facts of a fence. Beyond it, the changes of its processes count as those of others.
 const factsMax = 1 << 17
 
+// list returns the fences. The caller must not change the slice.
 func (set *fenceSet) list() []*lostLockFence {
 	set.mu.Lock()
 	defer set.mu.Unlock()
@@ -90,14 +97,15 @@ func (set *fenceSet) now() timedLogIndex {
 	return timedLogIndex{time: meta.Time(set.mount.Now().UnixNano()), index: set.mount.AppliedIndex()}
 }
 
-// confirm records that the session of the locks has lasted beyond m.
+// confirm records that the session of the locks has lasted at least until the moment m.
 func (set *fenceSet) confirm(m timedLogIndex) {
 	set.mu.Lock()
 	defer set.mu.Unlock()
 	set.lastConfirmed = timedLogIndex{max(set.lastConfirmed.index, m.index), max(set.lastConfirmed.time, m.time)}
 }
 
-// addCandidate is called before a handle gets an exclusive lock.
+// addCandidate records the fenceCandidate of a handle, or renews its time. Call it before each request for an exclusive
+// lock.
 func (set *fenceSet) addCandidate(id Handle, h *OpenFile) {
 	set.mu.Lock()
 	candidate, known := set.candidates[id]
@@ -120,8 +128,9 @@ func (set *fenceSet) candidateOf(id Handle) fenceCandidate {
 	return set.candidates[id]
 }
 
-// addFences gives fences to the handles of an owner that has an exclusive lock on ino. The lock has lasted at least
-// until the given index. The caller holds lockRegistry.mu, unless lockRegistry.ownersByFile lacks the owner.
+// addFences raises fences for the handles of an owner that has an exclusive lock on ino, and returns the new ones. The
+// lock has lasted at least until the given index. The caller holds lockRegistry.mu, unless lockRegistry.ownersByFile
+// lacks the owner.
 func (set *fenceSet) addFences(ino meta.Ino, owner *ownerState, index uint64) (newFences []*lostLockFence) {
 	i := slices.IndexFunc(owner.table.Held, func(l lock.Lock) bool { return l.Write && l.PID != 0 })
 	if i < 0 {
@@ -150,7 +159,7 @@ func (set *fenceSet) addFences(ino meta.Ino, owner *ownerState, index uint64) (n
 	return newFences
 }
 
-// fenceHolders raises the fences for the exclusive locks on ino, whose handles fail now.
+// fenceHolders raises fences for all exclusive locks on ino. Call it when the file's handles are about to fail.
 func (m *Manager) fenceHolders(ino meta.Ino) {
 	index := m.fences.now().index
 	m.mu.Lock()
@@ -160,7 +169,8 @@ func (m *Manager) fenceHolders(ino meta.Ino) {
 	}
 }
 
-// failOwner makes the handles of an owner fail, which has lost a lock although the session lives.
+// failOwner fences an owner and makes its handles fail. It is for an owner that has lost a lock although the session
+// lives.
 func (m *Manager) failOwner(h holderKey) {
 	m.mu.Lock()
 	if owner := m.ownersByFile[h.ino][h.ownerKey]; owner != nil {
@@ -170,7 +180,8 @@ func (m *Manager) failOwner(h holderKey) {
 	m.buffers.FailHandles(m.handlesOf(h.ino, h.ownerKey))
 }
 
-// stopWriters applies new fences to the bytes that their processes have written before the loss was known.
+// stopWriters applies new fences to the bytes that their processes have written before the loss was known. Unclosed
+// bytes of a protected file go into a conflict copy, and the handles of a removed file fail.
 func (set *fenceSet) stopWriters(newFences []*lostLockFence) {
 	m := set.manager
 	for _, h := range m.mount.Writers() {
@@ -230,8 +241,8 @@ func (m *Manager) ReportFenced() (processes []origin.Process) {
 	return processes
 }
 
-// reportRefusal tells people why a process and its descendants get errors. A fence that a failed flush has raised has
-// had no event yet.
+// reportRefusal logs why a process and its descendants get errors. It also calls Options.FenceRefused, unless
+// ReportFenced has named the process already. That has not happened if a failed flush has raised the fence.
 func (set *fenceSet) reportRefusal(f *lostLockFence, process uint32) {
 	opts := &set.manager.opts
 	set.mount.Log.Warn("changes refused: a process has lost its lock, and must close that file", "process", process,

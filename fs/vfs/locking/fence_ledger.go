@@ -7,7 +7,7 @@ import (
 	"dfs/fs/mount/ledger"
 )
 
-// writeToLedger writes a new fence into the ledger.
+// writeToLedger records a new fence and its candidate in the ledger, for the next daemon.
 func (f *lostLockFence) writeToLedger(l *ledger.Ledger) {
 	note := l.Add(ledger.RecordContent{
 		Kind:  ledger.FenceNote,
@@ -30,6 +30,7 @@ func (f *lostLockFence) writeToLedger(l *ledger.Ledger) {
 	})
 }
 
+// setFact stores a fact of f in memory and in the ledger. A new fact is dropped if f has ended or has factsMax facts.
 func (set *fenceSet) setFact(f *lostLockFence, kind ledger.RecordFlags, id, value uint64) {
 	set.mu.Lock()
 	defer set.mu.Unlock()
@@ -50,6 +51,7 @@ func (set *fenceSet) setFact(f *lostLockFence, kind ledger.RecordFlags, id, valu
 	f.facts[factKey{kind, id}] = fenceFact{value, fact.record}
 }
 
+// lookupFact returns the value of a fact of f.
 func (set *fenceSet) lookupFact(f *lostLockFence, kind ledger.RecordFlags, id uint64) (value uint64, found bool) {
 	set.mu.Lock()
 	defer set.mu.Unlock()
@@ -57,7 +59,8 @@ func (set *fenceSet) lookupFact(f *lostLockFence, kind ledger.RecordFlags, id ui
 	return fact.value, found
 }
 
-// forgetChanged is called when a process that f does not cover changes inodes.
+// forgetChanged removes the facts that covered processes have changed inos last. Call it when a process that f does not
+// cover changes them.
 func (set *fenceSet) forgetChanged(f *lostLockFence, inos []meta.Ino) {
 	set.mu.Lock()
 	defer set.mu.Unlock()

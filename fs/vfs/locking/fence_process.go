@@ -41,8 +41,8 @@ func lineage(thread uint32) iter.Seq[uint32] {
 	}
 }
 
-// covers reports whether f covers a thread. It uses a cache, so its answer is good enough to permit a change, but not
-// to refuse one.
+// covers reports whether f applies to the changes of a thread. It uses a cache, so its answer is good enough to permit
+// a change, but not to refuse one.
 func (set *fenceSet) covers(f *lostLockFence, thread uint32) bool {
 	return set.coveringProcess(f, thread, true) != 0
 }
@@ -81,7 +81,7 @@ func (set *fenceSet) coveringProcess(f *lostLockFence, thread uint32, useCache b
 	return coveringPID
 }
 
-// cachedCover returns a recent result of coveringProcess.
+// cachedCover returns a result of coveringProcess that is at most coverCacheTTL old.
 func (set *fenceSet) cachedCover(f *lostLockFence, thread uint32) (covering uint32, found bool) {
 	set.mu.Lock()
 	defer set.mu.Unlock()
@@ -93,8 +93,9 @@ func (set *fenceSet) cachedCover(f *lostLockFence, thread uint32) (covering uint
 	return covering, found
 }
 
-// noteRelock is called when a process has an exclusive lock on ino through a handle. It and the handle's opener then no
-// longer count on the lost lock of an ancestor.
+// noteRelock records that the process locker has got an exclusive lock on ino through the handle id. That frees it and
+// the handle's opener from the fences of their ancestors on this file, because they no longer count on the lost lock. A
+// process that has lost the lock itself stays fenced.
 func (set *fenceSet) noteRelock(ino meta.Ino, id Handle, locker uint32) {
 	for _, f := range set.list() {
 		if f.ino != ino || f.handle == id {
@@ -111,7 +112,8 @@ func (set *fenceSet) noteRelock(ino meta.Ino, id Handle, locker uint32) {
 	}
 }
 
-// wasRunningAt reports whether a process had its number already at a time of the clock MountDependencies.Boot.
+// wasRunningAt reports whether a process had started by the time at, on the clock MountDependencies.Boot. That tells it
+// from a later process with the same number.
 func (set *fenceSet) wasRunningAt(process uint32, at time.Duration) bool {
 	return set.manager.opts.Processes == nil || set.manager.opts.Processes.StartTime(process) <= at
 }
@@ -121,7 +123,8 @@ func (set *fenceSet) openedOrLocked(f *lostLockFence, process uint32) bool {
 	return (process == f.lockerPID || process == f.openerPID) && set.wasRunningAt(process, f.requestedAt)
 }
 
-// keepsOpen reports whether a thread of a process has a descriptor of the handle of f.
+// keepsOpen reports whether a thread of a process has a descriptor of the handle of f. If its descriptors cannot be
+// seen, only the processes that have opened or locked the handle count.
 func (set *fenceSet) keepsOpen(f *lostLockFence, thread, process uint32) bool {
 	if _, err := set.mount.OpenFile(f.handle); err != nil {
 		return false
@@ -142,9 +145,9 @@ func (set *fenceSet) keepsOpen(f *lostLockFence, thread, process uint32) bool {
 	return isHolder || set.inheritedFile(f, process)
 }
 
-// inheritedFile reports whether a process that has the file of f open has got it from the holder of the lock, like the
-// command of flock(1). The kernel does not tell the handle of a descriptor, so the nearest ancestor decides that has
-// opened the file.
+// inheritedFile reports whether a process that has the file of f open has inherited it from the holder of the lock,
+// like the command of flock(1). The kernel does not tell the handle of a descriptor. So if the file has several
+// handles, the nearest ancestor that has opened one of them decides.
 func (set *fenceSet) inheritedFile(f *lostLockFence, process uint32) bool {
 	otherOpeners := map[uint32]bool{}
 	onlyHandle := true
@@ -160,6 +163,7 @@ func (set *fenceSet) inheritedFile(f *lostLockFence, process uint32) bool {
 			return true
 		}
 	}
-	// A daemon has no ancestors, but may be the next holder.
+	// No such ancestor was found, as for a process that has detached itself. It counts as an heir unless the file is
+	// locked again, because it may then be the next holder.
 	return onlyHandle || (!otherOpeners[process] && !set.manager.hasLocks(f.ino))
 }

@@ -15,7 +15,7 @@ import (
 // directories that others have changed since. Files that a covered process has created exclusively are exempt, and so
 // are their names.
 
-// fencedChange describes a change that the fences must check.
+// fencedChange describes a change of a program, as far as fences must check it.
 type fencedChange struct {
 	ino                meta.Ino         // it changes this inode, or gives it a name; may be 0
 	names              []meta.NameInDir // it adds, removes or replaces these
@@ -27,6 +27,7 @@ type fencedChange struct {
 // isChange reports whether c itself changes anything.
 func (c fencedChange) isChange() bool { return !c.onlyOpens && !c.onlyAcknowledges }
 
+// changeOf returns the change that op makes. It is empty for ops that no fence refuses.
 func changeOf(op meta.Op) fencedChange {
 	switch op := op.(type) {
 	case meta.Create:
@@ -81,12 +82,13 @@ func (c fencedChange) inodes(v meta.View) (subjects, dirs []meta.Inode, statErr 
 	return subjects, dirs, statErr
 }
 
-// fenceVerdict is the answer of a fence to an edit of a covered process.
+// fenceVerdict is the answer of a fence to a change of a covered process.
 type fenceVerdict struct {
 	refused         bool
-	unprotectedInos []meta.Ino // the edit's inodes further down that others have not changed
+	unprotectedInos []meta.Ino // the change's inodes further down that others have not changed
 }
 
+// evaluate returns the verdict of f on a change, assuming that f covers its process. It reads the newest state.
 func (set *fenceSet) evaluate(f *lostLockFence, change fencedChange) (verdict fenceVerdict, err error) {
 	if change.onlyOpens && change.ino == f.ino { // the program may want to read, or to ask for the lock
 		return verdict, nil
@@ -94,6 +96,7 @@ func (set *fenceSet) evaluate(f *lostLockFence, change fencedChange) (verdict fe
 
 	err = set.mount.Newest(func(v meta.View) error {
 		subjects, dirs, err := change.inodes(v)
+		// A change is exempt if it creates a file exclusively, or if it concerns only files that were created so.
 		exempt := change.createsExclusively ||
 			(len(subjects) > 0 && !slices.ContainsFunc(subjects, func(st meta.Inode) bool {
 				_, created := set.lookupFact(f, factCreated, uint64(st.Ino))
@@ -114,7 +117,8 @@ func (set *fenceSet) evaluate(f *lostLockFence, change fencedChange) (verdict fe
 	return verdict, err
 }
 
-// locateInTree reports whether st is the directory lockedDir or one of its files, or else lies further down.
+// locateInTree reports where st lies. inside says that it is the directory lockedDir or one of its files. below says
+// that it lies anywhere in that tree.
 func locateInTree(v meta.View, st meta.Inode, lockedDir meta.Ino) (inside, below bool, err error) {
 	names := []meta.NameInDir{{Dir: st.FirstDir()}}
 	switch {
@@ -144,21 +148,21 @@ func (set *fenceSet) changedByOthers(f *lostLockFence, st meta.Inode) bool {
 	written := st.Type == meta.File && st.DataGen > f.lockHeldUntil.index
 
 	switch {
-	case changedByCovered && st.Type == meta.File:
+	case changedByCovered && st.Type == meta.File: // only a write of another mount counts after its own
 		return written && !writtenHere && st.Writer != 0 && st.Writer != set.mount.Session()
-	case changedByCovered:
+	case changedByCovered: // any further change of the directory has moved its ctime
 		return st.Ctime != meta.Time(ctime)
 	case written:
 		return true
 	case st.Type == meta.File && st.Ctime == st.Mtime && st.Btime <= f.lockHeldUntil.time:
-		// an earlier write set the ctime
+		// A write from before the loss has set the ctime, so the attributes have not changed since.
 		return false
 	}
-	// reads and delegations change only the index
+	// The index alone proves nothing, because reads and delegations change it too.
 	return st.Changed > f.lockHeldUntil.index && st.Ctime > f.lockHeldUntil.time
 }
 
-// noteChanged records that a covered process has changed inodes.
+// noteChanged records that a covered process has changed inos, so that changedByOthers does not count these changes.
 func (set *fenceSet) noteChanged(f *lostLockFence, inos []meta.Ino) {
 	set.setFact(f, factSession, set.mount.Session(), 0)
 	for _, ino := range inos {
@@ -172,16 +176,19 @@ func (set *fenceSet) noteChanged(f *lostLockFence, inos []meta.Ino) {
 	}
 }
 
-// fencePermits has the fences that cover the maker of an edit, each with its fenceVerdict.unprotectedInos.
+// fencePermits has the fences that cover the maker of a change and permit it, each with its
+// fenceVerdict.unprotectedInos.
 type fencePermits map[*lostLockFence][]meta.Ino
 
-// check returns fault.Ended if a fence refuses the edit of a thread.
+// check returns fault.Ended if a fence refuses the change of a thread. Otherwise it returns the permits, which the
+// caller passes to recordChange once the change is made.
 func (set *fenceSet) check(
 	ctx context.Context, thread uint32, change fencedChange,
 ) (permits fencePermits, err error) {
 	for _, f := range set.list() {
 		verdict, err := set.evaluate(f, change)
 		switch {
+		// The fence has nothing to refuse or to record, so it need not find out whether it covers the thread.
 		case err == nil && !verdict.refused && !change.createsExclusively && len(verdict.unprotectedInos) == 0:
 		case !set.covers(f, thread):
 			if change.isChange() {
@@ -213,7 +220,7 @@ func createdBy(op meta.Op, res meta.Result) meta.Ino {
 	return 0
 }
 
-// recordChange records a permitted edit. created is the inode that it has created, or 0.
+// recordChange records a permitted change in the facts of its fences. created is the inode that it has created, or 0.
 func (set *fenceSet) recordChange(permits fencePermits, change fencedChange, created meta.Ino) {
 	for f, inos := range permits {
 		if created != 0 && change.createsExclusively {
@@ -225,11 +232,12 @@ func (set *fenceSet) recordChange(permits fencePermits, change fencedChange, cre
 	}
 }
 
-// admit returns nil if the caller may make an edit that needs no op of its own.
+// admit returns nil if the caller may make a change that needs no op of its own, and records that change.
 func (set *fenceSet) admit(ctx context.Context, change fencedChange) error {
 	return set.admitFor(ctx, set.mount.Thread(ctx), change)
 }
 
+// admitFor is admit for the given thread. No fence covers thread 0.
 func (set *fenceSet) admitFor(ctx context.Context, thread uint32, change fencedChange) error {
 	if !set.inUse.Load() || thread == 0 {
 		return nil

@@ -11,13 +11,15 @@ import (
 // locks are reclaimed or lost together. Two files are in one group if they share a directory, or if a holder of a lock
 // and its descendants use both. Groups with a common file are one.
 
-// fileUse is one reason why a file is in an attempt: an owner of locks, or a handle that can write.
+// fileUse is one reason why a file is in a reclaimAttempt: an owner of locks, or a handle that can write.
 type fileUse struct {
 	ino        meta.Ino
-	dirs       []meta.Ino // in which the file was locked
-	threads    []uint32   // that have opened, locked or written it
+	dirs       []meta.Ino // the directories in which the file was locked
+	threads    []uint32   // the threads that have opened, locked or written it
 	holdsLocks bool
-	usersGone  bool // its handles have ended, or it has no lock and its processes have ended; so none is hidden
+	// usersGone says that the use has no process any more, as opposed to a hidden one. Its handles have ended, or it
+	// has no lock and its processes have ended.
+	usersGone bool
 }
 
 // groupMember is an inode or a process.
@@ -26,9 +28,11 @@ type groupMember struct {
 	process uint32
 }
 
-// disjointSets has disjoint sets. It maps each member to another of its set, except for the set's representative.
+// disjointSets is a union-find structure. It maps each member to another of its set, except for the set's
+// representative.
 type disjointSets map[groupMember]groupMember
 
+// find returns the representative of m's set.
 func (s disjointSets) find(m groupMember) groupMember {
 	next, found := s[m]
 	if !found {
@@ -38,14 +42,15 @@ func (s disjointSets) find(m groupMember) groupMember {
 	return s[m]
 }
 
+// join merges the sets of a and b.
 func (s disjointSets) join(a, b groupMember) {
 	if a, b := s.find(a), s.find(b); a != b {
 		s[a] = b
 	}
 }
 
-// groupFiles divides the files of an attempt. The result unprotected has those that no lock may protect. If the mount
-// cannot tell who uses a file, or where it is, all files are one group.
+// groupFiles divides the files of an attempt into groups that have locks. The result unprotected has the remaining
+// files, which no lock can protect. If the mount cannot tell who uses a file, or where it is, all files are one group.
 func (m *Manager) groupFiles(attempt *reclaimAttempt) (groups [][]meta.FileLocks, unprotected []meta.FileLocks) {
 	uses := m.listFileUses(attempt)
 	sets := disjointSets{}
@@ -71,7 +76,7 @@ func (m *Manager) groupFiles(attempt *reclaimAttempt) (groups [][]meta.FileLocks
 	return slices.Collect(maps.Values(filesBySet)), unprotected
 }
 
-// listFileUses lists the reasons for the files of an attempt.
+// listFileUses returns a fileUse for each writing handle and each owner of locks in an attempt.
 func (m *Manager) listFileUses(attempt *reclaimAttempt) (uses []fileUse) {
 	for id, h := range attempt.writers {
 		_, err := m.mount.OpenFile(id)

@@ -44,7 +44,7 @@ func (m *Manager) Lock(ctx context.Context, id Handle, l lock.Lock, wait bool, i
 		m.fences.addCandidate(id, h)
 	}
 
-	// It becomes shared: others may read.
+	// The request may turn an exclusive lock into a shared one. Others may then read, so they must see the bytes.
 	if owner := (ownerKey{l.Owner.ID, l.Whole}); !l.Write && m.mayHold(h.Ino, owner) {
 		if err := m.publishBeforeUnlock(ctx, h.Ino, owner, l.End); err != nil {
 			return err
@@ -70,6 +70,7 @@ func (m *Manager) Lock(ctx context.Context, id Handle, l lock.Lock, wait bool, i
 		if err == nil {
 			err = m.sendRequest(ctx, req, wait, interrupt)
 		}
+		// The lock is never reported to the program; see StopGranting.
 		if m.grantsStopped.Load() {
 			return awaitSignal(ctx, nil)
 		}
@@ -88,6 +89,7 @@ func (m *Manager) Lock(ctx context.Context, id Handle, l lock.Lock, wait bool, i
 		if err == nil && meta.MayBePresenceLock(l) {
 			m.rememberDataFiles(req.ino)
 		}
+		// Under this exclusive lock the program builds the database's map anew.
 		if err == nil && l.Write && !h.Health.Failed() && m.isMapInvalid(req.ino, l) {
 			m.invalidMaps.Delete(req.ino)
 		}
@@ -106,10 +108,10 @@ func (m *Manager) Lock(ctx context.Context, id Handle, l lock.Lock, wait bool, i
 	}
 }
 
-// commitDelayedFlushes runs before a request for a lock. It flushes the bytes of earlier closes whose flush was
-// delayed, also in the data files of a mapped database. Otherwise a loss of the lock could keep these bytes out of
-// their file, although their close had reported success. So no lock is granted while that flush fails. Nor is an
-// exclusive one on an unlocked file with stuck bytes, because its unlock would drop them.
+// commitDelayedFlushes commits the bytes that the end of the lock l must not drop. Call it before the request. These
+// are the bytes of earlier closes whose flush was delayed, also in the data files of a mapped database: their close has
+// reported success. For an exclusive lock on an unlocked file they include stuck bytes, because its unlock would drop
+// them. No lock is granted while this flush fails.
 func (m *Manager) commitDelayedFlushes(ctx context.Context, ino meta.Ino, l lock.Lock) error {
 	if meta.MayBePresenceLock(l) {
 		files, _ := m.dataFilesOf(ino) // after an error, DropUnclosed still spares their closed bytes
@@ -183,7 +185,7 @@ func (m *Manager) TestLock(ctx context.Context, id Handle, l lock.Lock) (held lo
 	return held, true, nil
 }
 
-// lockableFile returns the handle if it is a file's.
+// lockableFile returns the open file of a handle, or fault.Invalid for a directory.
 func (m *Manager) lockableFile(id Handle) (*OpenFile, error) {
 	h, err := m.mount.OpenFile(id)
 	if err == nil && h.Ino == 0 {
@@ -195,7 +197,8 @@ func (m *Manager) lockableFile(id Handle) (*OpenFile, error) {
 // errRetryLock means that a request ended with its session. Repeat it in the next one.
 var errRetryLock = errors.New("ask again")
 
-// newRequest registers a request as soon as no unlock of the same owner is pending.
+// newRequest returns a registered request for l. It first waits until the locks are confirmed, and until no unlock of
+// the same owner is pending, because that could end the new lock too.
 func (m *Manager) newRequest(
 	ctx context.Context, h *OpenFile, id Handle, l lock.Lock, interrupt <-chan struct{},
 ) (*lockRequest, error) {
@@ -231,7 +234,8 @@ func (m *Manager) newRequest(
 
 func interruptedError() error { return fault.New("vfs lock", fault.Canceled, "interrupted") }
 
-// sendRequest sends one request, and returns when the lock is granted.
+// sendRequest returns nil when the request is granted, and the kernel shows nothing older than the grant. If a refusal
+// came only from a reservation or a finished close, it asks again.
 func (m *Manager) sendRequest(ctx context.Context, req *lockRequest, wait bool, interrupt <-chan struct{}) error {
 	if req.offline {
 		return m.lockOffline(req)
@@ -249,7 +253,7 @@ func (m *Manager) sendRequest(ctx context.Context, req *lockRequest, wait bool, 
 	}
 
 	index := res.Index
-	if res.More {
+	if res.More { // the request waits in the log's queue
 		// If this recall fails, the holder of a reservation learns of the request from the log.
 		m.mount.Go(func() { _, _ = m.blockers(m.mount.Background, req.ino, req.lock) })
 		if index, err = m.awaitGrant(ctx, req, interrupt); err != nil {
@@ -264,7 +268,8 @@ func (m *Manager) sendRequest(ctx context.Context, req *lockRequest, wait bool, 
 	return nil
 }
 
-// decideRequest grants, refuses or queues a request, here or in the log.
+// decideRequest has a request granted, refused or queued. decidedHere says that a reservation has decided it; otherwise
+// res is the log's answer.
 func (m *Manager) decideRequest(
 	ctx context.Context, req *lockRequest, wait bool,
 ) (res meta.Result, decidedHere bool, err error) {
@@ -284,7 +289,8 @@ func (m *Manager) decideRequest(
 	}
 }
 
-// proposeLock sends a request to the log.
+// proposeLock sends a request to the log, and returns its answer. It returns errRetryLock if the request's session has
+// ended.
 func (m *Manager) proposeLock(ctx context.Context, req *lockRequest, wait bool) (meta.Result, error) {
 	// Remember the owner's locks on these bytes, so that withdrawRequest can leave them in place.
 	if req.hadLocks && !req.lock.Whole {
@@ -319,7 +325,8 @@ func isRefusal(err error) bool {
 	return false
 }
 
-// awaitGrant waits until a queued request is granted, and returns the index of the op that granted it.
+// awaitGrant waits until a queued request is granted, and returns the index of the op that granted it. If the wait is
+// interrupted, it withdraws the request. A grant that comes before the withdrawal still counts.
 func (m *Manager) awaitGrant(
 	ctx context.Context, req *lockRequest, interrupt <-chan struct{},
 ) (index uint64, err error) {

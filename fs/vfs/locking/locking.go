@@ -32,7 +32,7 @@
 //	lockRecovery.orphanEndMu         held while orphans are given up
 //	  the channel locks of vfs
 //	    lockRecovery.mu         may be held while the state is read
-//	      openFiles.mu and node.mu of vfs
+//	      openFileTable.mu and node.mu of vfs
 //	        lockRegistry.mu
 //	          fenceSet.mu, lockedDirSet.mu, reservationTable.mu
 //
@@ -60,7 +60,7 @@ type Options struct {
 	History SessionHistory
 	// Processes tells who has a descriptor that has lost a lock. nil: the processes that opened and locked it.
 	Processes ProcessInspector
-	// FenceRefused is called at the first refusal of a fence, unless ReportFenced has listed p. nil: no calls.
+	// FenceRefused is called when a fence first refuses a change of p, unless ReportFenced has listed p. nil: no calls.
 	FenceRefused func(p origin.Process, locked meta.Ino)
 	// MayReserve reports whether the mount has a lease and may propose meta.SwapLocksForReservation. nil: never.
 	MayReserve func() bool

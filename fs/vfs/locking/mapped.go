@@ -12,10 +12,13 @@ import (
 	"dfs/net/fault"
 )
 
-// The log lets one mount at a time use a mapped database (fs/meta, lock_mapped_databases.go). A program that opens one
-// first asks whether it is alone. If so, it builds the map anew; otherwise it takes a shared lock and trusts the map.
-// So a program that has met another machine must not get the shared lock, not even if that machine's session has ended
-// meanwhile.
+// A mapped database, such as SQLite in WAL mode or LMDB, shares a map file between its programs through memory. The map
+// describes its data files. Each program holds a presence lock on the map file while it uses the database.
+//
+// Memory is not shared between machines, so the log lets one mount at a time use such a database (see meta.View.Rival).
+// A program that opens one first asks whether it is alone. If so, it builds the map anew; otherwise it takes a shared
+// lock and trusts the map. So a program that has met another machine must not get the shared lock, not even if that
+// machine's session has ended meanwhile.
 
 // findForeignDBLock returns the lock by which another mount keeps l's program out of a mapped database, and reports
 // that mount to Options.DatabaseInUse. The lock is described as exclusive, so that SQLite does not go on to the shared
@@ -69,8 +72,8 @@ func (m *Manager) dataFilesOf(ino meta.Ino) (data []meta.Ino, err error) {
 	return data, err
 }
 
-// rememberDataFiles notes the data files of a map file at a presence lock. By the time that this lock is lost, another
-// machine may have renamed or removed some of the files.
+// rememberDataFiles records the data files of the map file ino, when a program has got a presence lock on it. By the
+// time that this lock is lost, another machine may have renamed or removed some of the files.
 func (m *Manager) rememberDataFiles(ino meta.Ino) {
 	data, err := m.dataFilesOf(ino)
 	if err != nil {
@@ -99,8 +102,8 @@ func (m *Manager) MayDrop(ino meta.Ino) bool {
 	return len(m.ownersByFile[ino]) > 0
 }
 
-// flushMappedData flushes and returns the data files, if an unlock of [from, end) ends a presence lock. SQLite closes
-// them only afterwards, when the next machine may already be writing to them.
+// flushMappedData flushes and returns the data files of the map file ino, if an unlock of [from, end) ends a presence
+// lock. SQLite closes them only afterwards, when the next machine may already be writing to them.
 func (m *Manager) flushMappedData(
 	ctx context.Context, ino meta.Ino, owner ownerKey, from, end uint64,
 ) ([]meta.Ino, error) {
@@ -116,8 +119,9 @@ func (m *Manager) flushMappedData(
 	return data, err
 }
 
-// publishBeforeUnlock is FileFlusher.Publish before owner changes its locks below the offset end. A map may wait for
-// room as long as owner's presence lock keeps other machines out. SQLite changes such locks for every query.
+// publishBeforeUnlock makes every mount see the bytes of ino, before owner changes its locks below the offset end. On a
+// full drive it spares a map file on which owner keeps a presence lock, because no other machine can use that map.
+// SQLite changes its other locks there for every query, and would otherwise fail.
 func (m *Manager) publishBeforeUnlock(ctx context.Context, ino meta.Ino, owner ownerKey, end uint64) error {
 	if m.mount.Status(ino).WaitsForRoom && m.keepsPresenceLock(ino, owner, end) {
 		return nil
@@ -174,14 +178,16 @@ func (m *Manager) checkNoForeignDBLock(ctx context.Context, id Handle, ino meta.
 	if found && l.Write {
 		m.sawForeignDBLock.Store(id, nil)
 	}
+	// A program that waits for the shared lock after it has met another machine would trust that machine's map.
 	if found || (sawForeignLock && wait) || (!l.Write && m.isMapInvalid(ino, l)) {
 		return fault.New("vfs lock", fault.Locked, "the database of inode %d is in use", ino)
 	}
 	return err
 }
 
-// invalidateMaps marks the selected maps as broken, and returns the handles that can write to their databases. Their
-// programs count on the presence lock, and would overwrite whatever the next machine writes.
+// invalidateMaps marks the selected map files as invalid, and returns the handles that can write to their databases.
+// The caller must make them fail: their programs count on the presence lock, and would overwrite whatever the next
+// machine writes.
 func (m *Manager) invalidateMaps(selected func(meta.Ino) bool) map[meta.Ino][]Handle {
 	var files []meta.Ino
 	for _, database := range m.mappedDatabases() {

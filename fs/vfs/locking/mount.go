@@ -38,7 +38,7 @@ type MountDependencies struct {
 
 	// Thread returns the thread that has made a request, or 0.
 	Thread func(request context.Context) uint32
-	// Process returns that thread's process, or "likely" if there is no thread.
+	// Process returns that thread's process, or the value of likely if there is no thread.
 	Process func(request context.Context, likely uint32) uint32
 
 	Go         func(func())    // runs a function in a goroutine that ends before the mount
@@ -47,7 +47,7 @@ type MountDependencies struct {
 	Now          func() time.Time                  // wall clock
 	Boot         func() time.Duration              // clock of leases
 	Stretch      func(time.Duration) time.Duration // lengthens time limits on slow machines and links
-	FlushTimeout time.Duration
+	FlushTimeout time.Duration                     // limits the unlock of a closed handle, with its flush
 }
 
 // Handle identifies one open file or directory of the mount.
@@ -60,7 +60,7 @@ type OpenFile struct {
 	Writable bool
 	Health   HandleHealth
 
-	Wrote      atomic.Bool
+	Wrote      atomic.Bool // a program has written through it
 	Overwrites atomic.Bool // it has written at an offset, and not only appended
 
 	writerPID atomic.Uint32 // the first process that wrote through it while fenceSet.inUse was set
@@ -92,11 +92,11 @@ type WriteBuffers interface {
 	DirtyFiles() []DirtyFile
 }
 
-// WriteBufferStatus is the mount's knowledge of a file.
+// WriteBufferStatus describes the buffer and the name of one file.
 type WriteBufferStatus struct {
 	Journaled    bool // it has unflushed bytes whose close has succeeded
 	Stuck        bool // the drive refuses its bytes
-	WaitsForRoom bool // because the drive is full
+	WaitsForRoom bool // it refuses them because it is full
 	HadName      bool // the mount has seen it under a name
 	Unlinked     bool // it was seen without a name while the log had all locks of this mount
 }

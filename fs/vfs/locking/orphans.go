@@ -13,10 +13,11 @@ import (
 // A mount ends if a crash has lost something that a program saw succeed. Its programs live on, and may reach the next
 // mount by path. So that mount takes over their exclusive locks.
 //
-// Such a lock is an orphan. It hangs on a handle that no kernel knows, and which is released when the lock's process
-// ends. Until then it is inherited, reclaimed and evicted like any other lock.
+// Such a lock is an orphan. It belongs to a handle that no kernel knows, and which is released when the lock's process
+// ends. Until then it is inherited, reclaimed and evicted like any other lock. In its ledger.Orphan record, PID is the
+// process that has locked, and Count the one that has opened the file, or 0.
 
-// firstOrphanHandle is the number of the first such handle.
+// firstOrphanHandle is the lowest number of an orphan's handle. The kernel's handles stay below it.
 const firstOrphanHandle = 1 << 63
 
 // AdoptOrphans enters into the ledger of a new mount the exclusive locks and fences that outlive an ended one.
@@ -85,7 +86,7 @@ func (m *Manager) endOrphansFor(ino meta.Ino, l lock.Lock) {
 	})
 }
 
-// endOrphans gives up the selected orphans.
+// endOrphans closes the handles of the selected orphans, and returns when their locks are given up.
 func (m *Manager) endOrphans(selected func(ledger.RecordContent) bool) {
 	if len(m.recovery.liveOrphans()) == 0 {
 		return

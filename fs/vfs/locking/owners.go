@@ -16,13 +16,13 @@ import (
 // kernel must report every close (see vfs.OpenResult.NoFlush).
 const rangeLockedMax = 1 << 16
 
-// lockRegistry knows which programs of this mount may have locks, so that closing a file that nobody locked costs
-// nothing.
+// lockRegistry has the owners of locks on this mount, and their running requests and unlocks. It knows which programs
+// may have locks, so closing a file that nobody locked costs nothing.
 type lockRegistry struct {
 	sendLock         chan struct{}                    // a lock: its holder sends the queued unlocks
 	unconfirmed      atomic.Pointer[unconfirmedLocks] // nil while the log has all locks; changed under mu
 	waiters          atomic.Int32                     // see Manager.Waiters
-	lastSection      atomic.Uint64                    // number of the newest section
+	lastSection      atomic.Uint64                    // number of the newest criticalSection
 	grantsStopped    atomic.Bool                      // see Manager.StopGranting
 	sawForeignDBLock sync.Map                         // has handles as keys; see Manager.checkNoForeignDBLock
 	invalidMaps      sync.Map                         // has inodes as keys; see lockRegistry.isMapInvalid
@@ -31,12 +31,12 @@ type lockRegistry struct {
 
 	mu              sync.Mutex
 	lastRequestID   uint64 // number of the newest request
-	epoch           uint64 // number of sessions so far
+	epoch           uint64 // counts the calls of restartRequestsLocked
 	ownersByFile    map[meta.Ino]map[ownerKey]*ownerState
-	dataFiles       map[meta.Ino][]meta.Ino // of the map files among them; see Manager.rememberDataFiles
+	dataFiles       map[meta.Ino][]meta.Ino // by locked map file; see Manager.rememberDataFiles
 	requests        map[uint64]*lockRequest
 	unlocksInFlight map[holderKey]*pendingUnlocks
-	queuedUnlocks   []meta.Unlock         // queued, in order
+	queuedUnlocks   []meta.Unlock         // wait for the log, in order
 	rangeLocked     map[meta.Ino]struct{} // files of which a range was locked here
 	allRangeLocked  bool                  // rangeLocked is full: every close is reported
 }
@@ -47,23 +47,23 @@ type ownerKey struct {
 	whole bool
 }
 
-// ownerState is an owner that may have locks on a file.
+// ownerState is the state of one owner that may have locks on a file.
 type ownerState struct {
 	grantCount     uint64                    // number of locks granted so far
-	section        uint64                    // number of the section of its exclusive locks
+	section        uint64                    // number of the criticalSection of its exclusive locks
 	holdsLocks     bool                      // it was granted locks, and has not given up all
-	activeRequests int                       // in progress
+	activeRequests int                       // its requests in progress
 	handles        map[Handle]*ledger.Record // open handles through which it has asked for locks
-	// the locks on which its program counts; the session of their owner is 0
+	// table has the locks on which its program counts. Their Owner.Session is 0, because they may outlive a session.
 	table               lock.Table
 	inLog               bool // the log may have some of them
 	lockedWhileWritable bool // it got a lock while the mount accepted writes
 
-	records    map[lock.Lock]*ledger.Record // of table
+	records    map[lock.Lock]*ledger.Record // the ledger's record of each lock in table
 	converting bool                         // it has asked for the other mode of its flock, which ends the old one
 }
 
-// recordGrant records a granted lock.
+// recordGrant adds a granted lock to the owner's table.
 func (owner *ownerState) recordGrant(l lock.Lock) {
 	l.Owner.Session = 0
 	owner.table.TryLock(l)
@@ -71,7 +71,7 @@ func (owner *ownerState) recordGrant(l lock.Lock) {
 	owner.holdsLocks = true
 }
 
-// holderKey is an owner of locks on one file.
+// holderKey identifies an owner of locks on one file.
 type holderKey struct {
 	ino meta.Ino
 	ownerKey
@@ -87,15 +87,15 @@ type pendingUnlocks struct {
 // lockRequest is a request for a lock that is in progress.
 type lockRequest struct {
 	id            uint64
-	epoch         uint64 // number of the session in which it was made
-	session       uint64 // that session
+	epoch         uint64 // lockRegistry.epoch at its start; a later epoch makes it void
+	session       uint64 // the session in which it was made
 	offline       bool   // the mount is cut off, and decides by itself
 	ino           meta.Ino
 	lock          lock.Lock
 	mayQueue      atomic.Bool // it goes to the log, and may wait there
 	hadLocks      bool        // its owner had locks on the file
 	previousLocks []lock.Lock // the range locks that its owner had on these bytes, sorted
-	// one slot: index of the op that granted it, if it had to wait; closed: repeat the request
+	// granted gets the index of the op that grants a waiting request. It is closed if the request must be repeated.
 	granted chan uint64
 }
 
@@ -235,7 +235,7 @@ func (reg *lockRegistry) endRequest(req *lockRequest, granted bool) bool {
 }
 
 // releaseRange records that an owner no longer counts on its locks on the bytes [from, end). It reports whether the log
-// may have them.
+// may have them, and so needs an unlock.
 func (reg *lockRegistry) releaseRange(ino meta.Ino, key ownerKey, from, end uint64) (inLog bool) {
 	reg.mu.Lock()
 	defer reg.mu.Unlock()
@@ -301,11 +301,13 @@ func (m *Manager) hasLocks(ino meta.Ino) bool {
 	return len(m.ownersByFile[ino]) > 0
 }
 
+// mayHold reports whether an owner may have locks on ino, or is asking for one.
 func (reg *lockRegistry) mayHold(ino meta.Ino, key ownerKey) bool {
 	_, has := reg.grantState(ino, key)
 	return has
 }
 
+// ownerHolds reports whether an owner has a matching lock on ino.
 func (reg *lockRegistry) ownerHolds(ino meta.Ino, key ownerKey, match func(lock.Lock) bool) bool {
 	reg.mu.Lock()
 	defer reg.mu.Unlock()
@@ -349,7 +351,7 @@ func (reg *lockRegistry) beginUnlockLocked(h holderKey) {
 	reg.unlocksInFlight[h].count++
 }
 
-// endUnlock records the end of such an unlock.
+// endUnlock records the end of an unlock that beginUnlock or closeHandle has announced.
 func (reg *lockRegistry) endUnlock(h holderKey) {
 	reg.mu.Lock()
 	defer reg.mu.Unlock()
@@ -369,7 +371,7 @@ func (m *Manager) NeverRangeLocked(ino meta.Ino) bool {
 	return !rangeLocked && !m.allRangeLocked
 }
 
-// wakeGranted wakes the request that w names.
+// wakeGranted tells the waiting request that w names that the op at index has granted it.
 func (reg *lockRegistry) wakeGranted(w meta.GrantedLockWait, index uint64) {
 	reg.mu.Lock()
 	defer reg.mu.Unlock()
@@ -398,7 +400,8 @@ func (reg *lockRegistry) allRequests() []*lockRequest {
 	return slices.Collect(maps.Values(reg.requests))
 }
 
-// restartRequestsLocked makes all requests start again. Afterwards ownersByFile has only owners with locks.
+// restartRequestsLocked begins a new epoch, so that all running requests start again. Afterwards ownersByFile has only
+// owners with locks. The caller holds mu.
 func (reg *lockRegistry) restartRequestsLocked() {
 	for _, req := range reg.requests {
 		close(req.granted)

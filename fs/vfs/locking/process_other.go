@@ -2,5 +2,5 @@
 
 package locking
 
-// processEnded returns false. Only on Linux do locks outlive their mount.
+// processEnded always returns false. Only on Linux do locks outlive their mount, so no orphan waits for a process here.
 func processEnded(int) bool { return false }

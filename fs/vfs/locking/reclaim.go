@@ -32,13 +32,14 @@ type SessionHistory interface {
 type unconfirmedLocks struct {
 	endedSessions []uint64             // sessions that have ended since the log had the locks
 	lockedOffline map[meta.Ino]uint64  // files that were locked while cut off, and the index of the state at that time
-	writers       map[Handle]*OpenFile // those that could write at the beginning; never changed
+	writers       map[Handle]*OpenFile // the handles that could write at the beginning; never changed
 	writtenFiles  []meta.Ino           // their files
 	generation    int                  // counts the additions to endedSessions and lockedOffline
-	decided       chan struct{}
+	decided       chan struct{}        // closed when each lock is reclaimed or lost
 }
 
-// markUnconfirmedLocked makes the locks unconfirmed, if they are not yet. The caller must add the reason.
+// markUnconfirmedLocked makes the locks unconfirmed, if they are not yet. The caller must add the reason to the result:
+// an ended session, or a file that was locked offline.
 func (reg *lockRegistry) markUnconfirmedLocked(writers map[Handle]*OpenFile) *unconfirmedLocks {
 	u := reg.unconfirmed.Load()
 	if u == nil {
@@ -52,15 +53,15 @@ func (reg *lockRegistry) markUnconfirmedLocked(writers map[Handle]*OpenFile) *un
 	return u
 }
 
-// endUnconfirmedLocked lets the waiting calls go on.
+// endUnconfirmedLocked records that each lock is reclaimed or lost, and lets the waiting calls go on.
 func (reg *lockRegistry) endUnconfirmedLocked() {
 	if u := reg.unconfirmed.Swap(nil); u != nil {
 		close(u.decided)
 	}
 }
 
-// SessionEnded reports that a session of this mount has ended, and its locks with it. It does not block, and may be
-// repeated.
+// SessionEnded tells the Manager that a session of this mount has ended, and its locks with it. They become
+// unconfirmed, or are revoked if they cannot be reclaimed. It does not block, and may be repeated.
 func (m *Manager) SessionEnded(session uint64) {
 	if m.opts.History == nil {
 		m.RevokeAll()
@@ -121,21 +122,22 @@ func (reg *lockRegistry) unconfirmedProtects(ino meta.Ino) bool {
 	return u != nil && (len(reg.ownersByFile[ino]) > 0 || slices.Contains(u.writtenFiles, ino))
 }
 
-// reclaimAttempt is one try to reclaim the locks.
+// reclaimAttempt is one try to reclaim the locks. It has the op that asks for all of them, and a copy of
+// unconfirmedLocks from its beginning.
 type reclaimAttempt struct {
 	meta.RegainLocks
 	endedSessions []uint64
 	generation    int
 	writers       map[Handle]*OpenFile
 	owners        []reclaimOwner
-	revocation    Revocation
+	revocation    Revocation // the locks that it has given up so far
 }
 
 // reclaimOwner describes an ownerState at the beginning of an attempt.
 type reclaimOwner struct {
 	ino        meta.Ino
 	handles    []Handle
-	lockerPIDs []uint32 // processes
+	lockerPIDs []uint32 // the processes that have taken its locks
 }
 
 // Revocation names the files whose locks a mount could not reclaim.
@@ -144,7 +146,8 @@ type Revocation struct {
 	Why   error // the first reason; nil if no lock was lost
 }
 
-// newReclaimAttempt returns the unconfirmed locks, or false if there are none.
+// newReclaimAttempt returns an attempt for all unconfirmed locks, or false if there are none. Its op also lists the
+// files that were open for writing, because a lock may have protected them.
 func (reg *lockRegistry) newReclaimAttempt() (attempt reclaimAttempt, ok bool) {
 	reg.mu.Lock()
 	defer reg.mu.Unlock()
@@ -184,8 +187,9 @@ func (reg *lockRegistry) newReclaimAttempt() (attempt reclaimAttempt, ok bool) {
 	return attempt, true
 }
 
-// Reclaim decides on unconfirmed locks. Call it regularly, from one goroutine, while the session is open. If the
-// log does not answer, the remaining locks stay unconfirmed.
+// Reclaim tries to enter the unconfirmed locks in the log, and revokes and returns those that the log refuses. Call it
+// regularly, from one goroutine, while the session is open. If the log does not answer, the remaining locks stay
+// unconfirmed.
 func (m *Manager) Reclaim(ctx context.Context) Revocation {
 	if m.unconfirmed.Load() == nil || m.mount.CutOff() != nil {
 		return Revocation{}
@@ -213,7 +217,8 @@ func (m *Manager) Reclaim(ctx context.Context) Revocation {
 	return attempt.revocation
 }
 
-// runReclaim completes an attempt and carries it out. If it returns nil, each lock is reclaimed or lost.
+// runReclaim carries out an attempt, after it has found the index since which the log has lacked the locks. If it
+// returns nil, each lock is reclaimed or lost.
 func (m *Manager) runReclaim(ctx context.Context, attempt *reclaimAttempt) error {
 	evicted := false
 	for i, session := range attempt.endedSessions {
@@ -255,7 +260,8 @@ func (m *Manager) runReclaim(ctx context.Context, attempt *reclaimAttempt) error
 	return m.reclaimGroups(ctx, attempt, groups)
 }
 
-// reclaimGroups finds the lost groups by bisection, so that many intact ones need few ops.
+// reclaimGroups reclaims or revokes each group. It finds the lost ones by bisection, so that many intact ones need few
+// ops.
 func (m *Manager) reclaimGroups(ctx context.Context, attempt *reclaimAttempt, groups [][]meta.FileLocks) error {
 	err := m.proposeReclaim(ctx, attempt.Since, groups...)
 	if !cannotReclaim(err) {
@@ -273,7 +279,8 @@ func (m *Manager) reclaimGroups(ctx context.Context, attempt *reclaimAttempt, gr
 	return m.reclaimGroups(ctx, attempt, groups[half:])
 }
 
-// proposeReclaim asks the log for all locks of some groups, or none.
+// proposeReclaim asks the log for the locks of the given groups: for all of them or none. The log refuses if another
+// mount has used one of their files after the index since.
 func (m *Manager) proposeReclaim(ctx context.Context, since uint64, groups ...[]meta.FileLocks) error {
 	files := slices.DeleteFunc(slices.Concat(groups...), func(f meta.FileLocks) bool { return m.wasTemporary(f.Ino) })
 	if len(files) > meta.RegainMax {
@@ -288,7 +295,8 @@ func cannotReclaim(err error) bool {
 	return isRefusal(err) || errors.Is(err, fault.TooBig) || errors.Is(err, fault.Permission)
 }
 
-// revokeGroup gives up the locks of a group, and notes that in the attempt.
+// revokeGroup revokes the locks on files, fails the writers of those that others have changed, and records the loss in
+// the attempt.
 func (m *Manager) revokeGroup(attempt *reclaimAttempt, files []meta.FileLocks, reason error) {
 	attempt.revocation.Why = cmp.Or(attempt.revocation.Why, reason)
 	for _, file := range files {
@@ -327,6 +335,7 @@ func (m *Manager) failStaleWriters(files []meta.FileLocks, since uint64) {
 		})
 
 		own := m.mount.OwnSession(st.Writer)
+		// A handle that only appends overwrites nothing, and so keeps working.
 		if err == nil && !own && st.DataGen > since && listed(st.Ino) && h.Overwrites.Load() {
 			m.mount.Log.Warn("an open file fails: another machine has changed it during an absence", "ino", st.Ino)
 			m.buffers.FailHandles([]Handle{id})
@@ -343,7 +352,8 @@ func (m *Manager) RevokeAll() {
 	m.endUnconfirmedLocked()
 }
 
-// revoke is RevokeAll for the selected files. Their locks have lasted until the index since.
+// revoke is RevokeAll for the selected files, whose locks have lasted until the index since. It also fences their
+// holders, and queues unlocks in case the log still has some of the locks.
 func (m *Manager) revoke(selected func(meta.Ino) bool, since uint64) {
 	for _, k := range m.reservations.keys() {
 		if selected(k.ino) {
@@ -367,6 +377,7 @@ func (m *Manager) revoke(selected func(meta.Ino) bool, since uint64) {
 		for key, owner := range owners {
 			handlesToFail[ino] = slices.AppendSeq(handlesToFail[ino], maps.Keys(owner.handles))
 			newFences = append(newFences, m.fences.addFences(ino, owner, since)...)
+			// An owner that has locked only offline has written nothing under its locks.
 			if owner.lockedWhileWritable {
 				filesToDrop = append(filesToDrop, ino)
 			}

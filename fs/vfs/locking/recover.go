@@ -17,9 +17,10 @@ import (
 	"dfs/net/fault"
 )
 
-// The ledger has the locks on which programs count. The op that opens the next daemon's session gives it the locks that
-// the log has (state.OpenSession). Recover compares the two. The log may have more, because of calls that the
-// crash has ended; these locks are given up. If it has fewer, the mount must end.
+// A new daemon recovers the locks of the last one from two sources. The ledger has the locks on which programs count.
+// The op that opens the new session gives it the locks that the log has (state.OpenSession). Recover compares the two.
+// The log may have more, because of calls that the crash has ended; these locks are given up. If it has fewer, the
+// mount must end.
 
 // lockRecovery has the locks of the last daemon.
 type lockRecovery struct {
@@ -58,8 +59,8 @@ const (
 	flagExclusive
 )
 
-// recordOwner brings the ledger and reg.dirs up to date with the locks of an owner. A crash in between leaves the old
-// and the new locks. The caller holds mu.
+// recordOwner brings the ledger and lockedDirs up to date with the locks of an owner. A crash in between leaves both
+// the old and the new locks. The caller holds mu.
 func (reg *lockRegistry) recordOwner(ino meta.Ino, owner *ownerState) {
 	reg.lockedDirs.setLocked(ino, reg.anyOwnerHoldsLocked(ino, isExclusive))
 	if reg.ledger == nil {
@@ -167,7 +168,8 @@ func (m *Manager) NeedsRecovery() bool {
 	return len(m.recovery.inheritedOwners) > 0
 }
 
-// Unrecoverable reports whether programs on this mount count on locks of the last daemon that are not among logged.
+// Unrecoverable reports whether programs count on locks of the last daemon that are not among logged, the locks in the
+// log. The mount must then end.
 func (m *Manager) Unrecoverable(logged map[meta.Ino][]lock.Lock) bool {
 	m.recovery.mu.Lock()
 	defer m.recovery.mu.Unlock()
@@ -179,8 +181,9 @@ func (m *Manager) Unrecoverable(logged map[meta.Ino][]lock.Lock) bool {
 	return false
 }
 
-// Recover continues the locks of the last daemon, unless Unrecoverable. logged has the locks with which this daemon's
-// first session has begun. It reports whether locks from an ended mount are lost.
+// Recover takes over the locks of the last daemon, and queues unlocks for those on which no program counts. Call it
+// only if Unrecoverable is false. logged has the locks with which this daemon's first session has begun. The result
+// reports whether orphans, the locks from an ended mount, are lost.
 func (m *Manager) Recover(logged map[meta.Ino][]lock.Lock) (lost bool) {
 	m.recovery.mu.Lock()
 	defer m.recovery.mu.Unlock()
@@ -203,7 +206,8 @@ func (m *Manager) Recover(logged map[meta.Ino][]lock.Lock) (lost bool) {
 			delete(owners, holder)
 			continue
 		}
-		// A call that has failed made a lock shared; see withdrawRequest.
+		// The log has a shared lock where the program counts on an exclusive one. A call that has failed made it
+		// shared; see withdrawRequest.
 		if !coversLocks(owner.table.Held, logged[holder.ino], true) {
 			m.buffers.FailHandles(slices.Collect(maps.Keys(owner.handles)))
 		}
@@ -213,6 +217,7 @@ func (m *Manager) Recover(logged map[meta.Ino][]lock.Lock) (lost bool) {
 			m.rememberDataFiles(holder.ino)
 		}
 
+		// The owner has lost bytes under the last daemon, so it gets the same treatment as in WritesLost.
 		if m.anyBroken(m.handlesOf(holder.ino, holder.ownerKey)) {
 			m.fenceHolders(holder.ino)
 			if data, err := m.dataFilesOf(holder.ino); len(data) > 0 || err != nil {
@@ -250,8 +255,8 @@ func subtractRanges(l lock.Lock, others []lock.Lock) []lock.Lock {
 	return t.Held
 }
 
-// coversLocks reports whether a session's logged locks include the wanted ones. Unless exact is set, a shared lock
-// counts for an exclusive one.
+// coversLocks reports whether a session's logged locks include all wanted ones. A reservation counts for every owner.
+// Unless exact is set, a shared lock counts for an exclusive one.
 func coversLocks(wanted, logged []lock.Lock, exact bool) bool {
 	return !slices.ContainsFunc(wanted, func(w lock.Lock) bool {
 		return len(subtractRanges(w, slices.DeleteFunc(slices.Clone(logged), func(l lock.Lock) bool {
@@ -261,6 +266,7 @@ func coversLocks(wanted, logged []lock.Lock, exact bool) bool {
 	})
 }
 
+// adoptOwner enters an owner of the last daemon in the registry.
 func (reg *lockRegistry) adoptOwner(h holderKey, owner *ownerState) {
 	reg.mu.Lock()
 	defer reg.mu.Unlock()
@@ -274,13 +280,15 @@ func (reg *lockRegistry) adoptOwner(h holderKey, owner *ownerState) {
 	reg.recordOwner(h.ino, owner)
 }
 
-// inheritReservation restores a reservation. Tick replaces it.
+// inheritReservation restores a reservation that the log has, with the inherited locks that were granted under it. It
+// grants no further lock, and Tick hands it over.
 func (r *reservationTable) inheritReservation(k reservationKey, owners map[holderKey]*ownerState) {
 	reservation := &fileReservation{session: r.mount.Session(), kind: delegated, handoverPending: true}
 	for holder, owner := range owners {
 		if holder.ino == k.ino && holder.whole == k.whole {
 			for _, l := range owner.table.Held {
-				if ok, _ := reservation.TryLock(l); !ok { // the ledger lacks a call that made another owner's lock shared
+				// A conflict means that the ledger lacks a call which has made another owner's lock shared.
+				if ok, _ := reservation.TryLock(l); !ok {
 					r.manager.buffers.FailHandles(slices.Collect(maps.Keys(owner.handles)))
 				}
 			}
@@ -317,7 +325,7 @@ func (m *Manager) CheckHandover() error {
 	return nil
 }
 
-// lockingPrograms names some of the programs that hold locks.
+// lockingPrograms returns the names of some programs that hold locks, for an error message.
 func (m *Manager) lockingPrograms() string {
 	const namesMax = 8
 	lockers := map[uint32][]Handle{}
@@ -355,10 +363,11 @@ func (m *Manager) lockingPrograms() string {
 // Waiters returns the number of requests that are queued for a lock.
 func (m *Manager) Waiters() int { return int(m.waiters.Load()) }
 
-// StopGranting makes queued requests wait on even if the log grants them, because the kernel may keep old pages from
-// now on. The next daemon gives such locks up.
+// StopGranting keeps all requests waiting from now on, even if the log grants them, because the kernel may keep old
+// pages. The next daemon gives such locks up.
 func (m *Manager) StopGranting() { m.grantsStopped.Store(true) }
 
+// anyBroken reports whether one of the handles is open and has lost bytes.
 func (m *Manager) anyBroken(ids []Handle) bool {
 	return slices.ContainsFunc(ids, func(id Handle) bool {
 		h, err := m.mount.OpenFile(id)

@@ -19,19 +19,21 @@ import (
 // even if this mount loses the delegation or its lease. If this machine dies, others wait for the reservation as they
 // wait for any lock.
 //
-// Before another mount may look at the file, the locks granted here replace the reservation in the log. The same
-// happens when a program here has to wait for a lock, because the log has the queue and finds deadlocks.
+// Before another mount may look at the file, the reservation is handed over: the locks granted here replace it in the
+// log (reservation_handover.go). The same happens when a program here has to wait for a lock, because the log has the
+// queue and finds deadlocks.
 //
 // Files in other directories have reservations with stricter rules (reservation_tied.go and reservation_earned.go).
 
 const (
 	reservationIdleTTL = time.Second // an unused reservation ends after this time
 	reservationsMax    = 1024        // maximum reservations: beyond that, locks are taken in the log
-	// after a program had to wait for a lock, or another mount wanted one, the file is not reserved for this time
+	// After a program had to wait for a lock, or another mount wanted one, the file is not reserved for this time.
 	contentionBackoff = 10 * time.Second
 )
 
-// reservationKey identifies one of the two independent kinds of locks on a file.
+// reservationKey identifies what one reservation covers: either the flocks of a file (whole), or its range locks. The
+// two kinds are independent.
 type reservationKey struct {
 	ino   meta.Ino
 	whole bool
@@ -46,30 +48,30 @@ type reservationKind uint8
 const (
 	unreserved reservationKind = iota
 	delegated                  // the file is in a new directory, or the last daemon has left the reservation
-	tied                       // to locks that are held
-	earned                     // by a streak of locks
+	tied                       // it lasts as long as locks that are held (reservation_tied.go)
+	earned                     // a streak of locks has earned it (reservation_earned.go)
 )
 
-// fileReservation is the reservation of a file whose locks of one kind are granted here.
+// fileReservation is one reservation, with the locks that were granted under it. reservationTable.mu guards it.
 type fileReservation struct {
 	lock.Table                    // the locks granted here, without a queue; the session of their owners is 0
-	session         uint64        // in which it was made
-	lastUsed        time.Time     // last request
-	changeDone      chan struct{} // it is being made or replaced; closed when that is over
-	handoverPending bool          // it was not replaced completely: no more locks are granted here
+	session         uint64        // the session in which it was made
+	lastUsed        time.Time     // time of the last request
+	changeDone      chan struct{} // not nil while it is being made or handed over; closed afterwards
+	handoverPending bool          // it must be handed over, so no more locks are granted here
 
 	unflushedSection criticalSection // covers the exclusive locks that have ended here
 	flushDone        <-chan struct{} // see flushReserved
 
 	kind         reservationKind
-	presenceLock lock.Lock // to which it is tied, if that is valid
+	presenceLock lock.Lock // the lock of a mapped database to which it is tied, if Valid
 	logIndex     uint64    // of the op that made a tied or earned reservation
 
-	// Only for an earned one:
+	// The remaining fields matter only for an earned reservation.
 	shared        bool      // it covers only shared locks
 	lastExclusive time.Time // last grant of an exclusive lock
-	grants        int
-	contended     bool // it ends because somebody wants a lock
+	grants        int       // requests that were decided under it
+	contended     bool      // it ends because somebody wants a lock
 }
 
 // reservationTable has the reservations of one mount.
@@ -82,7 +84,7 @@ type reservationTable struct {
 	contendedAt map[reservationKey]time.Time    // see contentionBackoff; at most reservationsMax
 	histories   map[reservationKey]*lockHistory // at most historiesMax
 	opsInFlight map[reservationKey]int          // locks and unlocks on their way to the log
-	opsReturned clock.ChangeBroadcaster         // the last of them for some file has returned
+	opsReturned clock.ChangeBroadcaster         // signalled when the last of them for some key has returned
 }
 
 func newReservationTable(m *Manager) reservationTable {
@@ -96,7 +98,8 @@ func newReservationTable(m *Manager) reservationTable {
 	}
 }
 
-// markContended notes that k is not worth a reservation for a while.
+// markContended records that somebody has to wait for a lock of k. A tied or earned reservation ends, and k gets no new
+// one for contentionBackoff.
 func (r *reservationTable) markContended(k reservationKey) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -121,7 +124,8 @@ func (r *reservationTable) markUsedByOthersLocked(k reservationKey) {
 	}
 }
 
-// sendUnlessReserved calls send, unless there is a reservation of k. A new reservation waits until send has returned.
+// sendUnlessReserved calls send, which sends a lock or unlock of k to the log, and reports whether it did. It does not
+// if k is reserved. A new reservation waits until send has returned, so that it sees the op's result.
 func (r *reservationTable) sendUnlessReserved(k reservationKey, send func()) (called bool) {
 	r.mu.Lock()
 	if r.byKey[k] != nil {
@@ -143,7 +147,7 @@ func (r *reservationTable) sendUnlessReserved(k reservationKey, send func()) (ca
 	return true
 }
 
-// awaitSent waits for the calls of sendUnlessReserved. It returns false if ctx ends first.
+// awaitSent waits until no call of sendUnlessReserved for k is running. It returns false if ctx ends first.
 func (r *reservationTable) awaitSent(ctx context.Context, k reservationKey) bool {
 	for {
 		r.mu.Lock()
@@ -180,14 +184,15 @@ func (r *reservationTable) getSettled(ctx context.Context, k reservationKey) (*f
 	}
 }
 
-// beginReserve begins to make a reservation. The result is nil if there is one, or too many, or if the file is
-// contended. The caller must call endChange.
+// beginReserve returns a new reservation that the log does not have yet. The caller must propose it, and then call
+// endChange. The result is nil if k is reserved or contended, or if there are too many reservations.
 func (r *reservationTable) beginReserve(
 	k reservationKey, session uint64, kind reservationKind,
 ) *fileReservation {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	contended := kind != earned && r.mount.Now().Sub(r.contendedAt[k]) < contentionBackoff // see hasEarned
+	// hasEarned has already checked an earned reservation for contention.
+	contended := kind != earned && r.mount.Now().Sub(r.contendedAt[k]) < contentionBackoff
 	if contended || r.byKey[k] != nil || len(r.byKey) >= reservationsMax {
 		return nil
 	}
@@ -197,8 +202,8 @@ func (r *reservationTable) beginReserve(
 	return reservation
 }
 
-// beginHandover begins to replace a reservation. The result is nil if it has changed meanwhile. The caller must call
-// endChange.
+// beginHandover stops the grants under a reservation, and returns it. The caller must then call endChange. The result
+// is nil if the reservation has ended or is being changed.
 func (r *reservationTable) beginHandover(
 	k reservationKey, reservation *fileReservation,
 ) *fileReservation {
@@ -230,7 +235,8 @@ func (r *reservationTable) endChange(
 	reservation.lastUsed = now
 }
 
-// updateIfGranting runs fn on the locks granted here, if locks of k are granted here now.
+// updateIfGranting calls fn with the reservation of k under the mutex, and reports whether it did. It does not if there
+// is none, or if it grants no locks now.
 func (r *reservationTable) updateIfGranting(k reservationKey, fn func(*fileReservation)) (done bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -256,7 +262,7 @@ func (r *reservationTable) forget(k reservationKey) {
 	delete(r.byKey, k)
 }
 
-// keys returns what is reserved.
+// keys returns the keys of all reservations.
 func (r *reservationTable) keys() (keys []reservationKey) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -279,7 +285,8 @@ func (r *reservationTable) mergeInto(t *lock.Table, ino meta.Ino, session uint64
 	}
 }
 
-// isUsable reports whether this mount may now answer from a reservation of k.
+// isUsable reports whether this mount may now grant locks of k under a reservation of the given kind. A tied or earned
+// one needs a lease and confirmed locks, and any other the delegation of the file's directory.
 func (r *reservationTable) isUsable(k reservationKey, kind reservationKind) bool {
 	if kind == tied || kind == earned {
 		return r.manager.opts.MayReserve() && r.manager.unconfirmed.Load() == nil
@@ -331,7 +338,8 @@ func (r *reservationTable) tryLock(ctx context.Context, req *lockRequest, wait b
 	return err != nil, err
 }
 
-// grant decides a request under a reservation, unless that has ended or does not cover it.
+// grant decides a request under a reservation. decided is false if the reservation has ended or does not cover the
+// request, so that the log must decide.
 func (r *reservationTable) grant(
 	ctx context.Context, k reservationKey, reservation *fileReservation, req *lockRequest,
 ) (decided, granted bool, err error) {
@@ -344,12 +352,15 @@ func (r *reservationTable) grant(
 
 	l := req.lock
 	l.Owner.Session = 0
+	// The file may have got the name of a map file since its reservation was earned. There a reservation would stand
+	// for a presence lock, so it must end.
 	renamedToMap := reservation.kind == earned && meta.MayBePresenceLock(l) && r.mayBeMapFile(k)
 	if renamedToMap || !r.isUsable(k, reservation.kind) {
 		return false, false, nil
 	}
 
-	// A recall that begins from now on brings this lock into the log.
+	// A recall that begins from now on brings this lock into the log. But the reservation may have changed during the
+	// wait above. It must still be the same one, of the request's session, and one op must be able to hand it over.
 	r.updateIfGranting(k, func(current *fileReservation) {
 		decided = current == reservation && reservation.session == req.session && reservation.logIndex == index &&
 			reservation.covers(l) && (reservation.kind == delegated || reservation.Len() < tiedLocksMax)
@@ -370,10 +381,10 @@ func (r *reservationTable) grant(
 // covers reports whether no other mount can have a lock that conflicts with l.
 func (res *fileReservation) covers(l lock.Lock) bool { return !res.shared || !l.Write }
 
-// postponesFlushes reports whether the flushes of a section wait until x ends.
+// postponesFlushes reports whether the flushes at the end of a criticalSection wait until the reservation ends.
 func (res *fileReservation) postponesFlushes() bool { return res.kind != earned }
 
-// reserve makes a tied reservation, or one in a new directory. The result is nil if it could not.
+// reserve returns a new tied or delegated reservation for a request, or nil if neither can be made.
 func (r *reservationTable) reserve(
 	ctx context.Context, k reservationKey, req *lockRequest, wait bool,
 ) *fileReservation {
@@ -399,7 +410,8 @@ func (r *reservationTable) reserve(
 	return reservation
 }
 
-// reserveDelegated enters the reservation of a file without locks in the log, and reports whether it could.
+// reserveDelegated enters a delegated reservation in the log, and reports whether it could. It cannot if the log has
+// locks of this kind or waiting requests for the file.
 func (r *reservationTable) reserveDelegated(ctx context.Context, k reservationKey, req *lockRequest) bool {
 	t, err := r.manager.Table(k.ino)
 	l := reservationOf(k, req.lock.PID, true)
@@ -419,6 +431,7 @@ func (r *reservationTable) reserveDelegated(ctx context.Context, k reservationKe
 	return err == nil
 }
 
+// reservationOf returns the lock that stands for a reservation of k in the log.
 func reservationOf(k reservationKey, pid uint32, write bool) lock.Lock {
 	return lock.Lock{
 		Owner: lock.Owner{ID: lock.Reservation},
@@ -429,11 +442,13 @@ func reservationOf(k reservationKey, pid uint32, write bool) lock.Lock {
 	}
 }
 
+// unreserveOp returns the op that ends the reservation of k.
 func unreserveOp(k reservationKey) meta.Unlock {
 	return meta.Unlock{Ino: k.ino, Owner: lock.Reservation, Whole: k.whole, End: lock.EndOfAll}
 }
 
-// unlock gives up locks that were granted here. If it returns false, they are in the log.
+// unlock gives up locks that were granted here. If it returns false, they are in the log, and the caller must send op
+// there.
 func (r *reservationTable) unlock(ctx context.Context, op meta.Unlock) (done bool, err error) {
 	k := reservationKey{op.Ino, op.Whole}
 	stillReserved := false
@@ -444,6 +459,7 @@ func (r *reservationTable) unlock(ctx context.Context, op meta.Unlock) (done boo
 	done = r.updateIfGranting(k, func(reserved *fileReservation) {
 		reserved.Release(lock.Owner{ID: op.Owner}, op.Whole, op.From, op.End)
 		reserved.lastUsed = r.mount.Now()
+		// A tied reservation ends with its locks. An unlock may also split a range, and so exceed tiedLocksMax.
 		reserved.handoverPending = reserved.tiedLocksEnded() ||
 			(reserved.kind != delegated && reserved.Len() > tiedLocksMax)
 		stillReserved = !reserved.handoverPending
@@ -479,6 +495,7 @@ func (m *Manager) Reserved(ino meta.Ino) bool {
 		m.reservations.kindOf(reservationKey{ino, true}) == delegated
 }
 
+// kindOf returns the kind of k's reservation, or unreserved.
 func (r *reservationTable) kindOf(k reservationKey) reservationKind {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -23,21 +23,21 @@ const (
 	streakMax = 512 // the same, after many reservations that have not paid off
 	// payoffLocks is the number of locks under a reservation that outweighs the cost of its recall.
 	payoffLocks  = 8
-	historiesMax = 4096
-	// earnedMax is the number of reservations from which none is earned. After a crash, they count for
+	historiesMax = 4096 // entries of reservationTable.histories
+	// No reservation is earned while the mount has earnedMax of any kind. After a crash they count for
 	// meta.InheritedLocksMax, and must leave room for the locks of programs.
 	earnedMax = 128
 )
 
-// lockHistory says whether the locks of one kind on a file are worth a reservation.
+// lockHistory has the recent use of one reservationKey, from which hasEarned decides.
 type lockHistory struct {
 	streak        int // locks of this mount, without a pause or contention between them
 	needed        int // the streak that earns a reservation
 	lastGrant     time.Time
 	lastExclusive time.Time
 
-	sharedAt    time.Time // another mount has changed its locks
-	contendedAt time.Time // another mount had an exclusive lock, or somebody wanted a lock of this one
+	sharedAt    time.Time // when another mount last changed the file's locks
+	contendedAt time.Time // when another mount last had an exclusive lock, or somebody had to wait
 }
 
 // historyOf returns the history of k, which it creates if necessary. The caller holds mu.
@@ -53,7 +53,7 @@ func (r *reservationTable) historyOf(k reservationKey) *lockHistory {
 	return history
 }
 
-// noteGrant records a lock that a program of this mount has got.
+// noteGrant adds a lock that a program of this mount has got to the streak of its file. A pause begins a new streak.
 func (r *reservationTable) noteGrant(ino meta.Ino, l lock.Lock) {
 	now := r.mount.Now()
 	r.mu.Lock()
@@ -94,8 +94,9 @@ func (r *reservationTable) interruptStreak(k reservationKey) {
 	}
 }
 
-// notePayoff is called at the end of an earned reservation. If that has cost more ops than it has saved, the next one
-// needs a longer streak. So machines that take short turns soon stop reserving. The caller holds mu.
+// notePayoff adapts the streak that k needs, at the end of an earned reservation. If that has cost more ops than it has
+// saved, the next one needs a longer streak. So machines that take short turns soon stop reserving. The caller holds
+// mu.
 func (r *reservationTable) notePayoff(k reservationKey, reservation *fileReservation) {
 	history := r.historyOf(k)
 	switch {
@@ -107,7 +108,9 @@ func (r *reservationTable) notePayoff(k reservationKey, reservation *fileReserva
 	}
 }
 
-// hasEarned reports whether a request completes a streak, and whether its reservation must be exclusive.
+// hasEarned reports whether the request l completes a streak, and whether its reservation must be exclusive. The file
+// must have been uncontended for contentionBackoff. For an exclusive reservation, other mounts must not have locked it
+// at all in that time.
 func (r *reservationTable) hasEarned(k reservationKey, l lock.Lock) (ok, exclusive bool) {
 	now := r.mount.Now()
 	r.mu.Lock()
@@ -132,7 +135,7 @@ func (r *reservationTable) mayBeMapFile(k reservationKey) (may bool) {
 	return may || err != nil
 }
 
-// reserveEarned makes a reservation, if the request has earned one. The result is nil if there is none.
+// reserveEarned returns a new reservation if the request has earned one and the log takes it, and otherwise nil.
 func (r *reservationTable) reserveEarned(
 	ctx context.Context, k reservationKey, req *lockRequest,
 ) *fileReservation {
@@ -176,8 +179,9 @@ func (r *reservationTable) upgradeEarned(
 	r.endChange(k, reservation, true, r.mount.Now())
 }
 
-// proposeEarned replaces all that this mount has of k in the log by the reservation "wanted". That is either the locks
-// of its programs, or a shared reservation. It reports whether the log may have done so. The caller has begun a change.
+// proposeEarned asks the log to replace what this mount holds of k by the reservation wanted. The mount holds either
+// the locks of its programs, or a shared reservation. The result reports whether the log may have done so. The caller
+// has set reservation.changeDone.
 func (r *reservationTable) proposeEarned(
 	ctx context.Context, k reservationKey, reservation *fileReservation, wanted lock.Lock,
 ) bool {
@@ -190,6 +194,8 @@ func (r *reservationTable) proposeEarned(
 	wanted.Owner.Session = reservation.session
 	held := table.HeldIn(reservation.session, k.whole)
 	wanted.Write = wanted.Write || slices.ContainsFunc(held, isExclusive)
+	// Give up if one op could not hand the locks over again, if the log needs them to find a deadlock, or if it would
+	// refuse the reservation.
 	if err != nil || len(held) >= tiedLocksMax || (!k.whole && r.manager.anyMayQueue(held)) ||
 		!table.ReserveAs(wanted) {
 		return false
@@ -216,17 +222,17 @@ func (r *reservationTable) proposeEarned(
 	reservation.shared = !wanted.Write
 	reservation.logIndex = res.Index
 	reservation.lastExclusive = r.mount.Now()
-	reservation.handoverPending = reservation.handoverPending || err != nil // replace undoes either outcome
+	reservation.handoverPending = reservation.handoverPending || err != nil // a handover suits either outcome
 	return true
 }
 
-// hasOutlivedWriters reports whether an exclusive reservation serves only shared locks any more.
+// hasOutlivedWriters reports whether an exclusive reservation has served only shared locks for reservationIdleTTL.
 func (res *fileReservation) hasOutlivedWriters(now time.Time) bool {
 	return !res.shared && now.Sub(res.lastExclusive) >= reservationIdleTTL &&
 		!slices.ContainsFunc(res.Held, isExclusive)
 }
 
-// EndEarned replaces the earned reservations, so that they block nobody while this machine sleeps.
+// EndEarned hands over the earned reservations, so that they block nobody while this machine sleeps.
 func (m *Manager) EndEarned(ctx context.Context) (err error) {
 	for _, k := range m.reservations.keys() {
 		if m.reservations.kindOf(k) == earned {

@@ -12,7 +12,8 @@ import (
 	"dfs/net/fault"
 )
 
-// handOver replaces a reservation by the locks that were granted here. After an error the reservation is still there.
+// handOver ends the reservation of k, if there is one: in the log, the locks that were granted here take its place.
+// After an error the reservation is still there, but grants no more locks.
 func (r *reservationTable) handOver(ctx context.Context, k reservationKey) error {
 	for {
 		reservation, err := r.getSettled(ctx, k)
@@ -20,7 +21,7 @@ func (r *reservationTable) handOver(ctx context.Context, k reservationKey) error
 			return err
 		}
 		if r.beginHandover(k, reservation) == nil {
-			continue // somebody else replaces it
+			continue // another caller is handing it over
 		}
 
 		if err = r.proposeHandover(ctx, k, reservation); errors.Is(err, fault.Conflict) {
@@ -31,14 +32,15 @@ func (r *reservationTable) handOver(ctx context.Context, k reservationKey) error
 	}
 }
 
-// replace puts the locks that were granted here into the log, in place of their reservation.
+// proposeHandover puts the locks that were granted here into the log, in place of their reservation. It first waits for
+// the flushes that the reservation has postponed.
 //
-// If all these locks are shared, it makes the reservation shared, adds the locks, and ends the reservation last. So no
-// other mount gets an exclusive lock in between.
+// Usually one meta.RegainLocks does both steps, because an exclusive lock would conflict with the reservation. If the
+// log refuses that op, the reservation ends first, and the locks follow one by one. A mount that waits could then get
+// its lock before ours are in the log. This mount then treats its locks as lost.
 //
-// An exclusive lock would conflict with the reservation, so one meta.RegainLocks does both. If the log refuses
-// that, the reservation ends first. A mount that waits for it could then get its lock before ours are in the log. This
-// mount then treats its locks as lost. The other kinds always use meta.RegainLocks.
+// A delegated reservation with only shared locks takes another way: it becomes shared, the locks are added, and it ends
+// last. So no other mount gets an exclusive lock in between.
 func (r *reservationTable) proposeHandover(ctx context.Context, k reservationKey, reservation *fileReservation) error {
 	if err := r.manager.flushReserved(ctx, k.ino, reservation); err != nil {
 		return err
@@ -86,7 +88,8 @@ func (r *reservationTable) proposeHandover(ctx context.Context, k reservationKey
 	return err
 }
 
-// ReturnDelegation replaces the reservations that depend on the delegation of an inode.
+// ReturnDelegation hands over the reservations that depend on the delegation of an inode. Call it before that
+// delegation ends.
 func (m *Manager) ReturnDelegation(ctx context.Context, ino meta.Ino) error {
 	for _, k := range keysOf(ino) {
 		if m.reservations.kindOf(k) != delegated {
@@ -99,13 +102,13 @@ func (m *Manager) ReturnDelegation(ctx context.Context, ino meta.Ino) error {
 	return nil
 }
 
-// Recall replaces all reservations of an inode, because another mount needs the file.
+// Recall hands over all reservations of an inode, because another mount needs the file.
 func (m *Manager) Recall(ctx context.Context, ino meta.Ino) error {
 	return cmp.Or(m.reservations.handOverContended(ctx, reservationKey{ino, false}),
 		m.reservations.handOverContended(ctx, reservationKey{ino, true}), m.ReturnDelegation(ctx, ino))
 }
 
-// RecallAll replaces every reservation, so that the log has all locks. It returns the first error.
+// RecallAll hands over every reservation, so that the log has all locks. It returns the first error.
 func (m *Manager) RecallAll(ctx context.Context) (err error) {
 	for _, k := range m.reservations.keys() {
 		err = cmp.Or(err, m.reservations.handOver(ctx, k))
@@ -134,7 +137,7 @@ func (r *reservationTable) isObsolete(k reservationKey) bool {
 	return reservation.handoverPending || !inNewDir || (unused && reservation.Empty())
 }
 
-// expire replaces the reservations that are obsolete.
+// expire hands over the reservations that are obsolete. Tick repeats it after an error.
 func (r *reservationTable) expire() {
 	if r.mount.CutOff() != nil {
 		return

@@ -25,7 +25,8 @@ const (
 	lockRecallTimeout = 2 * time.Second
 )
 
-// mayReserveTied reports whether a request is a reason for a tied reservation.
+// mayReserveTied reports whether a request may begin a tied reservation. It must be for a range of a file that has
+// range locks here already. A shared request counts only if one of those is a presence lock.
 func (r *reservationTable) mayReserveTied(req *lockRequest) bool {
 	match := func(l lock.Lock) bool { return !l.Whole && (req.lock.Write || meta.MayBePresenceLock(l)) }
 	return !req.lock.Whole && r.manager.anyOwnerHolds(req.ino, match) && r.manager.opts.MayReserve() &&
@@ -55,6 +56,8 @@ func (r *reservationTable) reserveTied(
 	}
 
 	l.Owner.Session = reservation.session
+	// Give up for a reader of an ordinary file, or if one op could not hand the locks over again. Also give up if the
+	// log needs the locks, to queue this request or to find a deadlock, or if it would refuse the reservation.
 	if (!l.Write && !presence.Valid()) || len(op.Held) >= tiedLocksMax || (wait && len(table.Blockers(l)) > 0) ||
 		r.manager.anyMayQueue(op.Held) || !table.Reserve(reservation.session, op.PID) {
 		r.markContended(k)
@@ -78,18 +81,19 @@ func (r *reservationTable) reserveTied(
 	defer r.mu.Unlock()
 	reservation.presenceLock = presence
 	reservation.logIndex = res.Index
-	reservation.handoverPending = reservation.handoverPending || err != nil // meta.RegainLocks undoes either outcome
+	reservation.handoverPending = reservation.handoverPending || err != nil // a handover suits either outcome
 	return true
 }
 
-// tiedLocksEnded reports whether the locks to which x is tied have ended.
+// tiedLocksEnded reports whether a reservation is tied, and has lost its reason: its presence lock if it has one, and
+// otherwise its last lock.
 func (res *fileReservation) tiedLocksEnded() bool {
 	return res.kind == tied && !slices.ContainsFunc(res.Held, func(l lock.Lock) bool {
 		return !res.presenceLock.Valid() || (l.Owner.ID == res.presenceLock.Owner.ID && l.End == res.presenceLock.End)
 	})
 }
 
-// handOverContended replaces a tied or earned reservation, if there is one, and prevents another for a while.
+// handOverContended hands over a tied or earned reservation, if there is one, and prevents another for a while.
 func (r *reservationTable) handOverContended(ctx context.Context, k reservationKey) error {
 	if kind := r.kindOf(k); kind != tied && kind != earned {
 		return nil
@@ -98,7 +102,8 @@ func (r *reservationTable) handOverContended(ctx context.Context, k reservationK
 	return r.handOver(ctx, k)
 }
 
-// beforeQueue puts the range locks of a request's owner into the log, which needs them to find deadlocks.
+// beforeQueue hands over the reservations under which a request's owner may have range locks. Call it before the
+// request may wait in the log, which needs those locks to find deadlocks.
 func (r *reservationTable) beforeQueue(ctx context.Context, req *lockRequest) error {
 	req.mayQueue.Store(true)
 	for _, k := range r.keys() {
@@ -121,8 +126,8 @@ func (reg *lockRegistry) anyMayQueue(held []lock.Lock) bool {
 
 // reservationRecall is the recall of one session's reservation.
 type reservationRecall struct {
-	try    func(ctx context.Context, session uint64) error
-	failed bool
+	try    func(ctx context.Context, session uint64) error // see SessionInfo.NewRecall
+	failed bool                                            // the reservation then counts as a lock
 }
 
 // blockers returns the locks that conflict with l. It first recalls the reservations of other mounts among them. Many

@@ -9,21 +9,23 @@ import (
 	"dfs/fs/meta"
 )
 
-// A program may lock one file to protect others. So before another mount can get an exclusive lock's range, this mount
-// tries once to flush the files that were changed while the lock was held. Under a reservation that can wait until the
-// reservation ends, unless it is an earned one. The mount cannot know which files a lock protects, so a failed flush
-// drops nothing, and the lock ends all the same.
+// A program may lock one file to protect others. So before another mount can get the range of an exclusive lock, this
+// mount tries once to flush the files that were changed in its critical section: while the lock was held. Under a
+// reservation, the flush waits until the reservation ends, unless that is an earned one. The mount cannot know which
+// files a lock protects, so a failed flush drops nothing, and the lock ends all the same.
 
 const (
-	// bulkBytes is the buffer size above which only the files of holders and their descendants are flushed.
+	// A file with more than bulkBytes in its buffer is flushed only if a holder of the lock or a descendant may have
+	// written it. So an unrelated large copy delays no unlock.
 	bulkBytes         = 256 << 10
-	processesMax      = 64 // in a processSet
-	sectionFlushesMax = 16 // at a time
+	processesMax      = 64 // members of a processSet
+	sectionFlushesMax = 16 // flushes that run at once
 )
 
 // processSet is a small set of processes. The member 0 stands for unknown ones.
 type processSet []uint32
 
+// add adds a process. A full set gets the member 0 instead.
 func (p *processSet) add(process uint32) {
 	if slices.Contains(*p, process) {
 		return
@@ -35,10 +37,11 @@ func (p *processSet) add(process uint32) {
 	*p = append(*p, process)
 }
 
-// criticalSection is the time since an owner has got an exclusive lock. The zero value is none.
+// criticalSection is the time since an owner has got an exclusive lock. Sections are numbered in the order of their
+// beginnings. The zero value is none.
 type criticalSection struct {
 	number  uint64     // see lockRegistry.lastSection; 0: it began under an earlier daemon
-	holders processSet // that have opened, locked or unlocked the file
+	holders processSet // the processes that have opened, locked or unlocked the file
 }
 
 func (s *criticalSection) isZero() bool { return len(s.holders) == 0 }
@@ -55,7 +58,7 @@ func (s *criticalSection) include(other criticalSection) {
 
 func (s *criticalSection) heldBy(process uint32) bool { return slices.Contains(s.holders, process) }
 
-// mayInvolve reports whether a process may be a holder or its descendant.
+// mayInvolve reports whether a process may be a holder or its descendant. It returns true if either is unknown.
 func (s *criticalSection) mayInvolve(process uint32) bool {
 	ancestry := slices.Collect(lineage(process))
 	return s.heldBy(0) || len(ancestry) == 0 || slices.ContainsFunc(ancestry, s.heldBy)
@@ -72,8 +75,8 @@ func (w *WriteStamp) Clone() WriteStamp {
 	return WriteStamp{w.section, slices.Clone(w.processes)}
 }
 
-// Stamp is called before a process changes a file. clean says that the file has no unflushed changes so far. Stamp
-// takes no mutex, and the caller may hold the file's.
+// Stamp records in w that a process is about to change a file. clean says that the file has no unflushed changes so
+// far. Stamp takes no mutex, and the caller may hold the file's.
 func (m *Manager) Stamp(w *WriteStamp, process uint32, clean bool) {
 	if clean {
 		w.processes = w.processes[:0]
@@ -82,7 +85,7 @@ func (m *Manager) Stamp(w *WriteStamp, process uint32, clean bool) {
 	w.processes.add(process)
 }
 
-// sectionOf returns the section of an owner that has an exclusive lock in [from, end), and none otherwise.
+// sectionOf returns the section of an owner that has an exclusive lock in [from, end), and otherwise the zero value.
 func (m *Manager) sectionOf(ino meta.Ino, key ownerKey, from, end uint64) (s criticalSection) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -104,7 +107,8 @@ func (m *Manager) sectionOf(ino meta.Ino, key ownerKey, from, end uint64) (s cri
 	return s
 }
 
-// leaveSection is called before an owner gives up its locks on [from, end), or makes them shared. It fails only if ctx
+// leaveSection flushes the other files that an exclusive lock of owner in [from, end) may protect, or leaves that to
+// the end of a reservation. Call it before the owner gives up these locks, or makes them shared. It fails only if ctx
 // ends.
 func (m *Manager) leaveSection(ctx context.Context, ino meta.Ino, owner ownerKey, from, end uint64) error {
 	section := m.sectionOf(ino, owner, from, end)
@@ -129,10 +133,10 @@ func (m *Manager) leaveSection(ctx context.Context, ino meta.Ino, owner ownerKey
 	return nil
 }
 
-// flushReserved is called before each try to replace a reservation. All tries wait for the same flushes. It fails only
-// if ctx ends.
+// flushReserved starts the flushes that a reservation has postponed, and waits for them. Call it before each try of a
+// handover; all tries wait for the same flushes. It fails only if ctx ends.
 func (m *Manager) flushReserved(ctx context.Context, ino meta.Ino, reservation *fileReservation) error {
-	if m.unconfirmed.Load() != nil { // commits wait until the locks are reclaimed, which needs this replacement
+	if m.unconfirmed.Load() != nil { // commits wait until the locks are reclaimed, which needs this handover
 		return nil
 	}
 	if !reservation.unflushedSection.isZero() {
@@ -179,7 +183,8 @@ func (m *Manager) flushSection(lockedIno meta.Ino, s criticalSection) <-chan str
 	return done
 }
 
-// isChangedIn reports whether a file has unpublished changes that the lock of s may protect.
+// isChangedIn reports whether a file has unpublished changes that the lock of s may protect. Files in new directories
+// do not count, because another mount recalls them before it looks.
 func (m *Manager) isChangedIn(file DirtyFile, s criticalSection) bool {
 	if file.Stamp.section < s.number || m.mount.InNewDir(file.Ino) {
 		return false

@@ -32,8 +32,8 @@ func (m *Manager) Unlock(ctx context.Context, id Handle, l lock.Lock) error {
 	return err
 }
 
-// UnlockOnClose records that owner has closed a descriptor of the handle's file. As POSIX demands, all its range locks
-// on the file end.
+// UnlockOnClose gives up all range locks that owner has on the handle's file. POSIX demands that when the owner closes
+// any descriptor of the file.
 func (m *Manager) UnlockOnClose(ctx context.Context, id Handle, owner uint64) error {
 	h, err := m.mount.OpenFile(id)
 	if err != nil || h.Ino == 0 || !m.mayHold(h.Ino, ownerKey{id: owner}) {
@@ -42,7 +42,8 @@ func (m *Manager) UnlockOnClose(ctx context.Context, id Handle, owner uint64) er
 	return m.unlock(ctx, h.Ino, ownerKey{id: owner}, 0, lock.EndOfAll)
 }
 
-// unlock gives up the locks that an owner has on the bytes [from, end) of a file.
+// unlock flushes what the locks of an owner protect, and then gives up those on the bytes [from, end) of a file. It
+// returns the error of the flush, or the log's refusal. An unlock that does not reach the log is queued.
 func (m *Manager) unlock(ctx context.Context, ino meta.Ino, owner ownerKey, from, end uint64) error {
 	grantCount, mayHold := m.grantState(ino, owner)
 	if !mayHold {
@@ -71,6 +72,7 @@ func (m *Manager) unlock(ctx context.Context, ino meta.Ino, owner ownerKey, from
 
 	op := meta.Unlock{Ino: ino, Owner: owner.id, Whole: owner.whole, From: from, End: end}
 	inLog := m.releaseRange(ino, owner, from, end)
+	// The same holds for all files of a mapped database, once this mount's last presence lock is gone.
 	if flushErr != nil && len(dataFiles) > 0 && !m.hasPresenceLock(ino) {
 		for _, file := range append(dataFiles, ino) {
 			m.buffers.DropUnclosed(file)
@@ -102,7 +104,7 @@ func (m *Manager) unlock(ctx context.Context, ino meta.Ino, owner ownerKey, from
 	return flushErr
 }
 
-// applyUnlock applies op where its locks are: here or in the log.
+// applyUnlock applies op where its locks are: under a reservation, or in the log.
 func (m *Manager) applyUnlock(ctx context.Context, op meta.Unlock) (err error) {
 	send := func() { _, err = m.mount.ApplyUnreleased(ctx, op) }
 	if op.Cancel != 0 || op.Owner == lock.Reservation {
@@ -131,9 +133,10 @@ func (m *Manager) Release(id Handle, h *OpenFile) {
 	}
 }
 
-// withdrawRequest withdraws a request that may or may not have been granted. As fcntl(2) demands, the owner keeps the
-// locks that it had before. If the request has made them exclusive, they stay exclusive. If it may have made an
-// exclusive lock shared, another program may have got a shared lock meanwhile. In that case the owner's handles fail.
+// withdrawRequest queues the unlocks that undo a request which may or may not have been granted. As fcntl(2) demands,
+// the owner keeps the locks that it had before. If the request has made them exclusive, they stay exclusive. If it may
+// have made an exclusive lock shared, another program may have got a shared lock meanwhile. In that case the owner's
+// handles fail.
 func (m *Manager) withdrawRequest(req *lockRequest) {
 	m.queueUnlock(meta.Unlock{Ino: req.ino, Owner: req.lock.Owner.ID, Whole: req.lock.Whole, Cancel: req.id})
 	keep := req.previousLocks

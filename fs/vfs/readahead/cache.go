@@ -26,7 +26,7 @@ const (
 	stepBlocks       = StepBytes / blockstore.Size
 	fetchesMax       = 16               // steps that are read at once; further ones are left out
 	fetchIdleTimeout = 30 * time.Second // a fetch fails after this time without progress
-	lendMin          = 32 << 10         // smaller parts are copied, so a reply has far fewer than writev(2) takes
+	lendMin          = 32 << 10         // smaller parts are copied, so a reply stays far below writev(2)'s limit
 )
 
 // BlockReader reads blocks from the peers that store them.
@@ -54,7 +54,7 @@ type Cache struct {
 	mu            sync.Mutex
 	steps         map[stepKey]*list.Element // of *cachedStep
 	lru           *list.List                // most recently used first
-	bytes         int64
+	bytes         int64                     // size of all cached steps
 	activeFetches int
 	bytesInFlight int64 // bytes of the active fetches
 }
@@ -93,8 +93,8 @@ func NewCache(opts Options) *Cache {
 // Fetch starts to read all of e, and does not wait for it. Steps are left out if too many are being read already.
 func (c *Cache) Fetch(ino meta.Ino, e extent.Extent) { c.fetchRange(ino, e, e.Off, e.End(), nil) }
 
-// fetchRange starts to read the steps of e that begin between two file offsets. It returns how far it got, which is
-// less if there are too many reads already.
+// fetchRange starts to read the steps of e that begin between the file offsets from and until. It returns the offset up
+// to which steps are requested, which is lower if too many fetches are running.
 func (c *Cache) fetchRange(ino meta.Ino, e extent.Extent, from, until int64, afterFetch afterFetchFunc) int64 {
 	end := e.Span.First + e.Span.Count
 	for first := e.Span.First + uint32(max(0, from-e.Off)/blockstore.Size); first < end; {
@@ -172,7 +172,7 @@ func (c *Cache) IsBusy(maxBytes int64) bool {
 	return c.activeFetches >= fetchesMax || c.bytesInFlight >= maxBytes
 }
 
-// HasAny reports whether the first step of a piece of m is cached or being read.
+// HasAny reports whether some piece of m has its first step in the cache, even if that is still being fetched.
 func (c *Cache) HasAny(ino meta.Ino, m extent.Map) bool {
 	if !c.nonEmpty.Load() {
 		return false
@@ -212,7 +212,7 @@ func (c *Cache) dropLocked(step *cachedStep) {
 	step.unrefLocked()
 }
 
-// unrefLocked ends one use of step. The last one gives its memory back.
+// unrefLocked drops one reference to step, and frees its memory after the last one. The caller holds Cache.mu.
 func (step *cachedStep) unrefLocked() {
 	step.refs--
 	if step.refs == 0 {
@@ -279,7 +279,7 @@ func (c *Cache) Read(
 	return got, nil
 }
 
-// unrefSteps ends a reader's use of steps.
+// unrefSteps drops a reader's references to steps.
 func (c *Cache) unrefSteps(steps []*cachedStep) {
 	if len(steps) == 0 {
 		return
@@ -291,7 +291,7 @@ func (c *Cache) unrefSteps(steps []*cachedStep) {
 	}
 }
 
-// noteConsumed records that n bytes of step were read.
+// noteConsumed records that n bytes of step were read, and drops the step when all were.
 func (c *Cache) noteConsumed(step *cachedStep, n int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -6,8 +6,8 @@ import (
 	"dfs/fs/meta"
 )
 
-// SmallReadBytes is the size below which a read is small. Only small reads make a step hot, and a step that is small
-// itself is not worth a fetch.
+// SmallReadBytes is the size below which a read is small. A step is hot if many small reads have missed it, and is then
+// fetched as a whole. A step that is small itself is not worth that.
 const SmallReadBytes = 64 << 10
 
 const (

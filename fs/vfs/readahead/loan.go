@@ -7,7 +7,7 @@ import (
 )
 
 // Loan lets a read leave bytes in the read-ahead cache, so that a mount can pass them to the kernel without a copy.
-// The zero value is empty.
+// After the read, Parts yields the whole result, and Return frees the cached bytes. The zero value is empty.
 type Loan struct {
 	mu    sync.Mutex // a read fills several extents at once
 	cache *Cache
@@ -21,7 +21,7 @@ type lentPart struct {
 	step *cachedStep
 }
 
-// add keeps data, which belongs to step, until Return. The caller is a user of step.
+// add lends data, the bytes of step at file offset off, until Return. The caller holds a reference to step.
 func (l *Loan) add(cache *Cache, step *cachedStep, off int64, data []byte) {
 	cache.mu.Lock()
 	step.refs++
@@ -36,7 +36,8 @@ func (l *Loan) add(cache *Cache, step *cachedStep, off int64, data []byte) {
 // Empty reports whether the read has put all bytes into its buffer.
 func (l *Loan) Empty() bool { return len(l.parts) == 0 }
 
-// Parts returns the bytes of the read at off whose buffer is p, in order. They must not be changed.
+// Parts returns the result of the read at off whose buffer is p, in order. Lent parts alternate with the parts of p
+// between them. They must not be changed.
 func (l *Loan) Parts(off int64, p []byte) (parts [][]byte) {
 	slices.SortFunc(l.parts, func(a, b lentPart) int { return cmp.Compare(a.off, b.off) })
 	pos := 0
@@ -48,7 +49,7 @@ func (l *Loan) Parts(off int64, p []byte) (parts [][]byte) {
 	return append(parts, p[pos:])
 }
 
-// Return ends the use of the parts, and empties l.
+// Return gives the lent parts back to the cache, and empties l. l may be nil.
 func (l *Loan) Return() {
 	if l == nil || l.Empty() {
 		return

@@ -14,10 +14,10 @@ const (
 	distanceMax = 12 << 20
 )
 
-// pace measures the speed of a sequential reader. Every other read waits behind the bytes that are on their way to
-// that reader, and distanceMax would occupy a slow link for seconds.
+// pace measures the speed of a sequential reader, so that a slow one gets a short read-ahead. All other reads wait
+// behind the bytes that are being fetched, and distanceMax would occupy a slow link for seconds.
 type pace struct {
-	bytes, seconds float64 // sums in which the past fades
+	bytes, seconds float64 // sums over its reads, which decay with paceDecayTime
 	lastReadAt     time.Time
 }
 

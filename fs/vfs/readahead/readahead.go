@@ -29,7 +29,8 @@ type Pusher interface {
 }
 
 // ReadAhead starts to fetch the steps that are due after the read r of the sequence s, and does not wait for them. m is
-// the file's map from r on. If the reader is narrow and pusher is not nil, pusher gets each step that arrives.
+// the file's map from r on. If the reader is narrow (see Pusher) and pusher is not nil, pusher gets each step that
+// arrives.
 func (c *Cache) ReadAhead(s *Sequence, ino meta.Ino, m extent.Map, r meta.ByteRange, pusher Pusher) {
 	steady, narrow := s.isSteady()
 	var afterFetch afterFetchFunc
@@ -41,12 +42,13 @@ func (c *Cache) ReadAhead(s *Sequence, ino meta.Ino, m extent.Map, r meta.ByteRa
 	}
 
 	for _, e := range m {
+		// Inline bytes need no fetch, and the read itself fetches the pieces that end within its range.
 		readEndsInside := r.Off < r.End && r.End < e.End()
 		if e.Inline != "" || (e.Off < r.End && !readEndsInside) {
 			continue
 		}
 
-		// A read of this peer's own disk waits less, so reading it ahead must be more likely to pay.
+		// Reading ahead saves less on this peer's own disk, so it is done only for a steady reader.
 		local := c.isLocal(e)
 		if local && !steady {
 			continue

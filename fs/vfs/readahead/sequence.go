@@ -26,11 +26,14 @@ const (
 	// localDistanceMax is distanceMax for this peer's own disk. Bytes that wait longer leave the processor's caches.
 	localDistanceMax = 2 << 20
 
-	reorderSlackBytes = 4 << 20  // reads this far apart still count as sequential: the kernel's arrive in any order
-	backwardSpanMax   = 12 << 20 // two parts of a program that walks backwards span at most this
+	reorderSlackBytes = 4 << 20  // reads this far apart count as sequential, since the kernel reorders them
+	backwardSpanMax   = 12 << 20 // two successive parts of a backward walk span at most this
 )
 
 // Sequence is one run of sequential reads through a handle. The zero value reads nothing ahead.
+//
+// A program that walks backwards through a file reads each part forwards, so each part is a sequence. Its read-ahead
+// pauses before the part that was read last, because the program has those bytes already.
 type Sequence struct {
 	start int64 // offset at which the sequence began; it never changes
 
@@ -92,8 +95,8 @@ func (s *Sequence) advance(off int64, n int, limit int64) int64 {
 	return max(0, s.readAheadEnd-end)
 }
 
-// isSteady reports whether the sequence has read most bytes of a long range. It is also narrow if none of its reads was
-// larger than narrowBytes.
+// isSteady reports whether the sequence is steady: it has read at least steadyBytes, and has skipped at most half of
+// its range. A steady sequence is also narrow if none of its reads was larger than narrowBytes.
 func (s *Sequence) isSteady() (steady, narrow bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -101,8 +104,8 @@ func (s *Sequence) isSteady() (steady, narrow bool) {
 	return steady, steady && s.largestRead <= narrowBytes
 }
 
-// requestAhead reads ahead the part of e that is due, unless this sequence has requested it before. It returns false if
-// the extents after e must not be requested, because a part is left. local limits the distance to localDistanceMax.
+// requestAhead starts to fetch the part of e that is due, unless this sequence has requested it before. It returns
+// false if a part of e is left, so that the extents after e must wait. local limits the distance to localDistanceMax.
 func (s *Sequence) requestAhead(
 	cache *Cache, ino meta.Ino, e extent.Extent, local bool, afterFetch afterFetchFunc,
 ) bool {
@@ -133,8 +136,9 @@ func (s *Sequence) NotePushed(n int64) {
 	s.sequentialBytes += n
 }
 
-// distanceTo returns how far a read is from the end of the sequence, and whether it belongs to the sequence. A sequence
-// skips at most half of its bytes, as the larger of two interleaved tracks does.
+// distanceTo returns how far a read at off is from the end of the sequence, and whether it continues the sequence. A
+// read may skip ahead as long as the sequence reads half of its range, as for the larger of two tracks that are
+// interleaved in a media file. It may also lie a little behind, because the kernel's requests arrive in any order.
 func (s *Sequence) distanceTo(off int64) (distance int64, continues bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -170,8 +174,8 @@ func (s *Sequence) requestedAround(off int64) int64 {
 	return s.requestedEnd
 }
 
-// skipRequested leaves the bytes before end to the sequence of an interleaved track. Its steps may have left the cache
-// already, because they were pushed to the kernel.
+// skipRequested makes s request no bytes before end, because the sequence of an interleaved track has requested them.
+// The cache cannot tell that: their steps may have left it already, when they were pushed to the kernel.
 func (s *Sequence) skipRequested(end int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -6,7 +6,7 @@ import (
 	"sync"
 )
 
-// sequencesMax is the number of streams that may alternate on one handle. Their read-ahead fits the cache together.
+// sequencesMax is the number of sequences that may alternate on one handle. Their read-ahead fits the cache together.
 const sequencesMax = 4
 
 // Sequences assigns the reads through one handle to sequences. The zero value is ready for use.
@@ -66,8 +66,9 @@ func (r *Sequences) findContinuedLocked(off int64) int {
 	return found
 }
 
-// beginLocked begins a new sequence with a read. A program that walks backwards reads each of its parts forwards, but
-// already has the bytes after them.
+// beginLocked returns a new sequence that begins with the read [off, end), and forgets the oldest one if there are too
+// many. If the read looks like the next part of a backward walk, the read-ahead pauses before the last part, whose
+// bytes the program already has.
 func (r *Sequences) beginLocked(off, end int64) *Sequence {
 	s := &Sequence{start: off, firstRead: end - off, nextOffset: end}
 	last := r.recent[0]
@@ -77,15 +78,15 @@ func (r *Sequences) beginLocked(off, end int64) *Sequence {
 		s.resumeAfter = next
 	}
 
-	if next <= 0 { // it has no read
+	if next <= 0 { // last is the initial sequence, and has had no read
 		r.recent = r.recent[:0]
 	}
 	r.recent = slices.Insert(r.recent[:min(len(r.recent), sequencesMax-1)], 0, s)
 	return s
 }
 
-// nextSteadyStartLocked returns the first offset from off on at which a long sequence began. The kernel has the pages
-// after it.
+// nextSteadyStartLocked returns the first offset from off on at which a steady sequence began, or math.MaxInt64. The
+// read-ahead stops there, because the kernel has the pages after it.
 func (r *Sequences) nextSteadyStartLocked(off int64) int64 {
 	start := int64(math.MaxInt64)
 	for _, s := range r.recent {
