@@ -169,7 +169,7 @@ func (a *pendingAtimes) takeOps() []meta.SetAccessTimes {
 	batch := a.takeTimes()
 	ops := make([]meta.SetAccessTimes, 2)
 	for ino, t := range batch {
-		if a.fs.hasUnflushed(ino) { // its commit may set an atime from before the read
+		if a.fs.Unflushed(ino) { // its commit may set an atime from before the read
 			continue
 		}
 		op := &ops[0]
@@ -184,15 +184,6 @@ func (a *pendingAtimes) takeOps() []meta.SetAccessTimes {
 		return nil
 	}
 	return ops
-}
-
-func (f *FS) hasUnflushed(ino meta.Ino) bool {
-	n := f.files.pinExisting(ino)
-	if n == nil {
-		return false
-	}
-	defer f.files.unpin(n)
-	return n.hasUnflushed()
 }
 
 // takeTimes returns up to meta.ListMax times, and marks them as in flight. It returns nil if there are none, or if an
