@@ -142,13 +142,13 @@ func (set *fenceSet) keepsOpen(f *lostLockFence, thread, process uint32) bool {
 	case !open || f.handle >= firstOrphanHandle: // the descriptor of an orphan belongs to another mount
 		return false
 	}
-	return isHolder || set.inheritedFile(f, process)
+	return isHolder || set.isHeir(f, process)
 }
 
-// inheritedFile reports whether a process that has the file of f open has inherited it from the holder of the lock,
+// isHeir reports whether a process that has the file of f open has inherited it from the holder of the lock,
 // like the command of flock(1). The kernel does not tell the handle of a descriptor. So if the file has several
 // handles, the nearest ancestor that has opened one of them decides.
-func (set *fenceSet) inheritedFile(f *lostLockFence, process uint32) bool {
+func (set *fenceSet) isHeir(f *lostLockFence, process uint32) bool {
 	otherOpeners := map[uint32]bool{}
 	onlyHandle := true
 	for id, h := range set.mount.OpenFilesOf(f.ino) {

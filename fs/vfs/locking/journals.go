@@ -17,15 +17,15 @@ import (
 // ApplyUnlink is Apply for the removal of a name. If process 0 removes NAME-SUFFIX, it returns fault.Ended while that
 // process's newest writable handle of NAME has failed.
 func (m *Manager) ApplyUnlink(ctx context.Context, op meta.Unlink) (meta.Result, error) {
-	if database := m.databaseOf(ctx, op.Dir, op.Name); database != nil {
+	if database := m.databaseHandleOf(ctx, op.Dir, op.Name); database != nil {
 		return m.ApplyLocked(ctx, op, database)
 	}
 	return m.Apply(ctx, op)
 }
 
-// databaseOf returns the newest writable handle that process 0 has of the file NAME, for a name of the form NAME-SUFFIX
-// in dir. It returns nil if there is none, or if the caller is another process.
-func (m *Manager) databaseOf(ctx context.Context, dir meta.Ino, name string) *OpenFile {
+// databaseHandleOf returns the newest writable handle that process 0 has of the file NAME, for a name of the form
+// NAME-SUFFIX in dir. It returns nil if there is none, or if the caller is another process.
+func (m *Manager) databaseHandleOf(ctx context.Context, dir meta.Ino, name string) *OpenFile {
 	dash := strings.LastIndexByte(name, '-')
 	if dash <= 0 || m.mount.Thread(ctx) != 0 {
 		return nil

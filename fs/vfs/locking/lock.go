@@ -158,8 +158,8 @@ func (m *Manager) TestLock(ctx context.Context, id Handle, l lock.Lock) (held lo
 		err = m.mount.Barrier(ctx)
 	}
 	if err == nil || m.grantsOffline() {
-		if rival, found, err := m.findForeignDBLock(ctx, h.Ino, l); found || err != nil {
-			return rival, found, err
+		if foreign, found, err := m.findForeignDBLock(ctx, h.Ino, l); found || err != nil {
+			return foreign, found, err
 		}
 	}
 
@@ -279,7 +279,7 @@ func (m *Manager) decideRequest(
 	// A reservation may begin between tryLock and the proposal. The request then goes round again.
 	for {
 		if decidedHere, err = reservations.tryLock(ctx, req, wait); !decidedHere && wait {
-			err = reservations.beforeQueue(ctx, req)
+			err = reservations.handOverBeforeQueue(ctx, req)
 		}
 		if decidedHere || err != nil || reservations.sendUnlessReserved(key, func() {
 			res, err = m.proposeLock(ctx, req, wait)

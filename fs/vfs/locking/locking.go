@@ -104,8 +104,8 @@ func (m *Manager) Tick() {
 	if len(m.reservations.keys()) > 0 {
 		m.mount.Go(m.reservations.expire)
 	}
-	if slices.ContainsFunc(m.recovery.liveOrphans(), isOwnerless) && m.mount.CutOff() == nil {
-		m.mount.Go(func() { m.endOrphans(isOwnerless) })
+	if slices.ContainsFunc(m.recovery.liveOrphans(), isAbandoned) && m.mount.CutOff() == nil {
+		m.mount.Go(func() { m.endOrphans(isAbandoned) })
 	}
 }
 

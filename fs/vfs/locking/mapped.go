@@ -25,11 +25,11 @@ import (
 // lock.
 func (m *Manager) findForeignDBLock(
 	ctx context.Context, ino meta.Ino, l lock.Lock,
-) (rival lock.Lock, found bool, err error) {
+) (foreign lock.Lock, found bool, err error) {
 	lookUp := func(v meta.View) (err error) {
 		l.Owner.Session = m.mount.Session()
-		if rival, found, err = v.Rival(ino, l); found {
-			found = !m.mount.OwnSession(rival.Owner.Session)
+		if foreign, found, err = v.Rival(ino, l); found {
+			found = !m.mount.OwnSession(foreign.Owner.Session)
 		}
 		return err
 	}
@@ -45,11 +45,11 @@ func (m *Manager) findForeignDBLock(
 	}
 
 	if m.opts.DatabaseInUse != nil {
-		m.opts.DatabaseInUse(ino, rival)
+		m.opts.DatabaseInUse(ino, foreign)
 	}
-	rival.Write = true
-	rival.PID = 0
-	return rival, true, nil
+	foreign.Write = true
+	foreign.PID = 0
+	return foreign, true, nil
 }
 
 // isMapInvalid reports whether l is a presence lock on a map that has lost bytes, or whose data files have. Nobody may
@@ -58,8 +58,8 @@ func (reg *lockRegistry) isMapInvalid(ino meta.Ino, l lock.Lock) bool {
 	if !meta.MayBePresenceLock(l) {
 		return false
 	}
-	_, broken := reg.invalidMaps.Load(ino)
-	return broken
+	_, invalid := reg.invalidMaps.Load(ino)
+	return invalid
 }
 
 // dataFilesOf returns the data files of a map file, and none for other files.

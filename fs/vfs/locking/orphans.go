@@ -71,9 +71,9 @@ func lockOpeners(l *ledger.Ledger) map[holderKey]uint32 {
 	return openers
 }
 
-// isOwnerless reports whether the processes of an orphan have ended. A process outside the daemon's namespace has the
+// isAbandoned reports whether the processes of an orphan have ended. A process outside the daemon's namespace has the
 // number 0, and is never known to have ended.
-func isOwnerless(orphan ledger.RecordContent) bool {
+func isAbandoned(orphan ledger.RecordContent) bool {
 	return orphan.PID != 0 && processEnded(int(orphan.PID)) && (orphan.Count == 0 || processEnded(int(orphan.Count)))
 }
 
@@ -82,7 +82,7 @@ func isOwnerless(orphan ledger.RecordContent) bool {
 func (m *Manager) endOrphansFor(ino meta.Ino, l lock.Lock) {
 	m.endOrphans(func(e ledger.RecordContent) bool {
 		sameProcess := l.PID != 0 && e.PID == l.PID
-		return meta.Ino(e.Ino) == ino && ((sameProcess && !l.Whole && !e.Has(flagWholeFile)) || isOwnerless(e))
+		return meta.Ino(e.Ino) == ino && ((sameProcess && !l.Whole && !e.Has(flagWholeFile)) || isAbandoned(e))
 	})
 }
 

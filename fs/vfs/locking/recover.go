@@ -43,7 +43,7 @@ func (m *Manager) readLedger() {
 
 // Resume gives up the locks of the last daemon on which no program counts. Call it before the mount is served.
 func (m *Manager) Resume(ctx context.Context) error {
-	m.endOrphans(isOwnerless)
+	m.endOrphans(isAbandoned)
 	// The shared locks of an ended mount must be gone. SQLite would take them as proof that its index is valid.
 	for m.sendUnlocks(ctx) != nil {
 		if !clock.Sleep(ctx, statePollInterval) {

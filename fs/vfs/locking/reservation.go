@@ -70,7 +70,7 @@ type fileReservation struct {
 	// The remaining fields matter only for an earned reservation.
 	shared        bool      // it covers only shared locks
 	lastExclusive time.Time // last grant of an exclusive lock
-	grants        int       // requests that were decided under it
+	requestCount  int       // requests that were decided under it
 	contended     bool      // it ends because somebody wants a lock
 }
 
@@ -79,22 +79,22 @@ type reservationTable struct {
 	manager *Manager
 	mount   *MountDependencies
 
-	mu          sync.Mutex
-	byKey       map[reservationKey]*fileReservation
-	contendedAt map[reservationKey]time.Time    // see contentionBackoff; at most reservationsMax
-	histories   map[reservationKey]*lockHistory // at most historiesMax
-	opsInFlight map[reservationKey]int          // locks and unlocks on their way to the log
-	opsReturned clock.ChangeBroadcaster         // signalled when the last of them for some key has returned
+	mu             sync.Mutex
+	byKey          map[reservationKey]*fileReservation
+	usedByOthersAt map[reservationKey]time.Time    // see contentionBackoff; at most reservationsMax
+	histories      map[reservationKey]*lockHistory // at most historiesMax
+	opsInFlight    map[reservationKey]int          // locks and unlocks on their way to the log
+	opsReturned    clock.ChangeBroadcaster         // signalled when the last of them for some key has returned
 }
 
 func newReservationTable(m *Manager) reservationTable {
 	return reservationTable{
-		manager:     m,
-		mount:       &m.mount,
-		byKey:       map[reservationKey]*fileReservation{},
-		contendedAt: map[reservationKey]time.Time{},
-		opsInFlight: map[reservationKey]int{},
-		histories:   map[reservationKey]*lockHistory{},
+		manager:        m,
+		mount:          &m.mount,
+		byKey:          map[reservationKey]*fileReservation{},
+		usedByOthersAt: map[reservationKey]time.Time{},
+		opsInFlight:    map[reservationKey]int{},
+		histories:      map[reservationKey]*lockHistory{},
 	}
 }
 
@@ -115,10 +115,10 @@ func (r *reservationTable) markUsedByOthers(k reservationKey) {
 }
 
 func (r *reservationTable) markUsedByOthersLocked(k reservationKey) {
-	if len(r.contendedAt) >= reservationsMax {
-		clear(r.contendedAt)
+	if len(r.usedByOthersAt) >= reservationsMax {
+		clear(r.usedByOthersAt)
 	}
-	r.contendedAt[k] = r.mount.Now()
+	r.usedByOthersAt[k] = r.mount.Now()
 	if reserved := r.byKey[k]; reserved != nil && reserved.kind == tied {
 		reserved.handoverPending = true
 	}
@@ -192,7 +192,7 @@ func (r *reservationTable) beginReserve(
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	// hasEarned has already checked an earned reservation for contention.
-	contended := kind != earned && r.mount.Now().Sub(r.contendedAt[k]) < contentionBackoff
+	contended := kind != earned && r.mount.Now().Sub(r.usedByOthersAt[k]) < contentionBackoff
 	if contended || r.byKey[k] != nil || len(r.byKey) >= reservationsMax {
 		return nil
 	}
@@ -308,7 +308,7 @@ func (r *reservationTable) tryLock(ctx context.Context, req *lockRequest, wait b
 	if reservation == nil {
 		reservation = r.reserve(ctx, k, req, wait)
 	}
-	if reservation == nil && r.kindOf(k) == earned { // by another request just now; beforeQueue would end it
+	if reservation == nil && r.kindOf(k) == earned { // by another request just now; handOverBeforeQueue would end it
 		return r.tryLock(ctx, req, wait)
 	}
 	if reservation == nil {
@@ -370,7 +370,7 @@ func (r *reservationTable) grant(
 
 		granted, _ = reservation.TryLock(l)
 		reservation.lastUsed = r.mount.Now()
-		reservation.grants++
+		reservation.requestCount++
 		if l.Write {
 			reservation.lastExclusive = reservation.lastUsed
 		}

@@ -36,8 +36,8 @@ type lockHistory struct {
 	lastGrant     time.Time
 	lastExclusive time.Time
 
-	sharedAt    time.Time // when another mount last changed the file's locks
-	contendedAt time.Time // when another mount last had an exclusive lock, or somebody had to wait
+	foreignLockAt time.Time // when another mount last changed the file's locks
+	contendedAt   time.Time // when another mount last had an exclusive lock, or somebody had to wait
 }
 
 // historyOf returns the history of k, which it creates if necessary. The caller holds mu.
@@ -76,7 +76,7 @@ func (r *reservationTable) noteForeignLock(ino meta.Ino, contested bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, k := range keysOf(ino) {
-		r.historyOf(k).sharedAt = now
+		r.historyOf(k).foreignLockAt = now
 		if contested {
 			r.interruptStreak(k)
 		}
@@ -100,7 +100,7 @@ func (r *reservationTable) interruptStreak(k reservationKey) {
 func (r *reservationTable) notePayoff(k reservationKey, reservation *fileReservation) {
 	history := r.historyOf(k)
 	switch {
-	case reservation.grants >= payoffLocks:
+	case reservation.requestCount >= payoffLocks:
 		history.needed = streakMin
 	case reservation.contended || !reservation.Empty():
 		history.needed = min(2*history.needed, streakMax)
@@ -120,7 +120,7 @@ func (r *reservationTable) hasEarned(k reservationKey, l lock.Lock) (ok, exclusi
 	hasRoom := len(r.byKey) < earnedMax || r.byKey[k] != nil
 	return hasRoom && history.streak >= history.needed && now.Sub(history.lastGrant) < reservationIdleTTL &&
 		now.Sub(history.contendedAt) >= contentionBackoff &&
-		(!exclusive || now.Sub(history.sharedAt) >= contentionBackoff), exclusive
+		(!exclusive || now.Sub(history.foreignLockAt) >= contentionBackoff), exclusive
 }
 
 // mayBeMapFile reports whether the locks of k may be those of a mapped database, which earn no reservation.

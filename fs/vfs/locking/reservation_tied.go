@@ -102,9 +102,9 @@ func (r *reservationTable) handOverContended(ctx context.Context, k reservationK
 	return r.handOver(ctx, k)
 }
 
-// beforeQueue hands over the reservations under which a request's owner may have range locks. Call it before the
-// request may wait in the log, which needs those locks to find deadlocks.
-func (r *reservationTable) beforeQueue(ctx context.Context, req *lockRequest) error {
+// handOverBeforeQueue hands over the reservations under which a request's owner may have range locks. Call it before
+// the request may wait in the log, which needs those locks to find deadlocks.
+func (r *reservationTable) handOverBeforeQueue(ctx context.Context, req *lockRequest) error {
 	req.mayQueue.Store(true)
 	for _, k := range r.keys() {
 		if !k.whole && r.manager.mayHold(k.ino, ownerKey{id: req.lock.Owner.ID}) {
