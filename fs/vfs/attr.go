@@ -242,8 +242,9 @@ func (f *FS) setattr(ctx context.Context, ino meta.Ino, h *openHandle, s meta.Se
 func (f *FS) pendingWithoutWriter(n *node) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	// A failing flush of stuck bytes must not fail a call whose own change is in the log already.
 	if n.file.Stuck() && n.file.Attrs().Mask == 0 {
-		return false // the log has the caller's change, and Run retries the bytes
+		return false // Run retries the bytes
 	}
 	return n.writers == 0 && n.file.Pending()
 }

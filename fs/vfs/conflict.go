@@ -61,6 +61,7 @@ func (f *FS) lastKnownFile(ino meta.Ino) meta.LastKnownFileAttrs {
 	return f.opts.Labels.Label(ino)
 }
 
+// removedByOthers reports whether another mount has removed ino since this mount lost its delegation.
 func (f *FS) removedByOthers(ino meta.Ino) bool {
 	return f.opts.Labels != nil && f.opts.Labels.RemovedByOthers(ino)
 }
@@ -354,6 +355,7 @@ func (f *FS) beginCopyOfNamed(ctx context.Context, c *conflictCopy, st, dir meta
 	// that is not.
 	isSharedLikeDir := dir.Shared == 0 || st.IsSharedLike(&dir)
 	rights.ApplyTo(&st)
+	// The bytes of tasks go into lost+found, and lie beside the file only if that directory refuses them.
 	if c.byTasks {
 		original := meta.LastKnownFileAttrs{Name: name.Name, UID: st.UID, GID: st.GID}
 		if err := f.rescueInLostFound(ctx, &c.rescueCopy, original); !isPlaceRefused(err) {

@@ -62,7 +62,7 @@ func (f *FS) Fallocate(
 			return err
 		}
 
-		// A save may borrow the room of the file's old contents, so it passes even on a full drive.
+		// A save gets an overdraft up to the file's old size, so it passes even on a full drive.
 		if err := f.checkRoom(ctx, n.ino, off, off+size); err != nil && !h.save.Load().oldSizeCovers(off+size) {
 			f.noteSaveWrite(ctx, h, err)
 			return err

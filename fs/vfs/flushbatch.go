@@ -9,9 +9,8 @@ import (
 	"dfs/fs/writeback"
 )
 
-// flushBatch flushes closed files, and does not wait until other mounts see them. The bytes of a small file are
-// usually a single writeback.Payload. All such files are stored together, with few requests to each peer. All
-// files share one sync.
+// flushBatch flushes closed files together, and does not wait until other mounts see them. The bytes of a small file
+// are usually a single writeback.Payload, and many of those share one request to each peer. All files share one sync.
 func (f *FS) flushBatch(ctx context.Context, files []closedFile) {
 	var runs []*flushRun
 	var slowFlushes []func() error

@@ -36,7 +36,7 @@ const (
 // inheritedState is what remains to be done about the files of the last daemon.
 type inheritedState struct {
 	openPagesDropped chan struct{}               // closed by OpenPagesDropped; nil if nothing was inherited
-	allPagesDropped  chan struct{}               // closed by AllPagesDropped; likewise
+	allPagesDropped  chan struct{}               // closed by AllPagesDropped; nil if nothing was inherited
 	spools           map[meta.Ino]*ledger.Record // the records of the files that were spooled; never changed
 
 	lostInos, refusedInos []uint64 // see FS.LostFiles

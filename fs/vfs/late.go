@@ -29,7 +29,7 @@ func (f *FS) Applied(changes ...meta.Change) {
 	f.locks.Applied(changes...)
 }
 
-// Reset reports that a snapshot has replaced the state.
+// Reset tells the FS that a snapshot has replaced the state, so that it has missed the changes of some entries.
 func (f *FS) Reset() {
 	f.writesSeen.to.Store(0)
 	f.locks.Reset()

@@ -46,6 +46,7 @@ func (b lockBuffers) Background(ino meta.Ino, fn func(context.Context)) {
 	b.fs.runInBackground(n, fn)
 }
 
+// DropUnclosed records the loss while the node is locked, so that no fsync succeeds after the bytes are gone.
 func (b lockBuffers) DropUnclosed(ino meta.Ino) {
 	f := b.fs
 	n := f.files.pinExisting(ino)

@@ -20,6 +20,7 @@ type mappableState struct {
 	blocksInflated bool        // a reply to stat has counted filledPages as blocks
 }
 
+// allowsWritableMap reports whether a handle with the mode m is mappable: it allows a shared, writable map.
 func (m OpenMode) allowsWritableMap() bool { return m.Read && m.Write }
 
 // PagesFilled records that the kernel is about to cache the bytes [off, end) of a file. Call it before the kernel gets
@@ -32,7 +33,7 @@ func (f *FS) PagesFilled(ino meta.Ino, off, end int64) {
 	})
 }
 
-// PagesDiscarded reports that the kernel is about to discard the pages within [off, end), also dirty ones.
+// PagesDiscarded records that the kernel is about to discard the pages within [off, end), even dirty ones.
 func (f *FS) PagesDiscarded(ino meta.Ino, off, end int64) {
 	f.files.withNode(ino, func(n *node) { n.mappable.filledPages = n.mappable.filledPages.Remove(off, end) })
 }

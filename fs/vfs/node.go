@@ -82,7 +82,8 @@ func (n *node) addHandle(h *openHandle) {
 	}
 }
 
-// countWriters changes the number of handles that can write. The caller holds n.mu.
+// countWriters adds delta to the number of handles that can write, and keeps n.refills only while there is one. The
+// caller holds n.mu.
 func (n *node) countWriters(delta int) {
 	n.writers += delta
 	if n.writers == 0 {
@@ -95,6 +96,7 @@ func (n *node) countWriters(delta int) {
 // bufferUsage is one file's share of the counters of FS that have the same names.
 type bufferUsage struct{ dirtyBytes, stuckBytes, bytesAwaitingRoom int64 }
 
+// usageOf returns the share that file has in those counters now.
 func usageOf(file *writeback.File) bufferUsage {
 	u := bufferUsage{dirtyBytes: file.Cost()}
 	if file.Stuck() {
@@ -186,7 +188,7 @@ func (n *node) hasUnflushed() bool {
 	return n.file.Unflushed()
 }
 
-// wasEdited reports whether a program has changed n.
+// wasEdited reports whether a program has changed the file's buffer since the node was created.
 func (n *node) wasEdited() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()

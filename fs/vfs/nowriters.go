@@ -40,6 +40,7 @@ func (f *FS) PromiseNoWriters(ctx context.Context, hasUnlogged func() bool) erro
 	})
 }
 
+// hasWriter reports whether any file is open for writing.
 func (f *FS) hasWriter() bool {
 	open, _ := f.BeingWritten(f.TrackedFiles())
 	return len(open) > 0

@@ -272,8 +272,8 @@ func (f *FS) fillFromMap(
 	return inParallel(reads)
 }
 
-// inParallel runs fns, at most parallelExtentsMax at a time, and returns the error of one that fails. Then some of the
-// others might not run.
+// inParallel runs fns, at most parallelExtentsMax at a time, and returns the error of one that fails. After an error,
+// some of the others may not run.
 func inParallel(fns []func() error) error {
 	errs := make([]error, parallelExtentsMax)
 	var wg sync.WaitGroup

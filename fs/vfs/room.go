@@ -26,8 +26,8 @@ type RoomChecker interface {
 	AwaitRoom(ctx context.Context, w placement.Layout, bytes int64) error
 }
 
-// roomForWrite returns the room that a write needs, with the blocks that it fills in part and the record of its extent.
-// All small writes need the same, so that they get the same answer.
+// roomForWrite returns the room that a write of size bytes needs on the drive. That includes the blocks that it fills
+// in part, and the record of its extent. All small writes need the same, so that they get the same answer.
 func roomForWrite(size int64) int64 {
 	const overhead = 8 << 10
 	return roundToDiskBlocks(size) + overhead
@@ -207,6 +207,7 @@ type probeKey struct{}
 // waiting for it.
 func IsProbe(ctx context.Context) bool { return ctx.Value(probeKey{}) != nil }
 
+// withProbe returns a context for which IsProbe is true.
 func withProbe(ctx context.Context) context.Context {
 	return context.WithValue(ctx, probeKey{}, true)
 }

@@ -48,7 +48,7 @@ func (f *FS) noteSaveWrite(ctx context.Context, h *openHandle, err error) {
 
 	s.mayLackBytes.Store(true)
 	if errors.Is(err, fault.Canceled) || s.anyWriteRefused.Swap(true) || f.opts.CutOff() != nil {
-		return // a program repeats an interrupted write
+		return // programs repeat an interrupted write, and endSaves reports what is left
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, queuedOpsTimeout)

@@ -44,6 +44,7 @@ func (f *FS) StuckFiles() (files []StuckFile) {
 	return files
 }
 
+// isStuck reports whether n has stuck bytes.
 func (n *node) isStuck() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()

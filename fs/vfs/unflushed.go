@@ -39,8 +39,8 @@ func (f *FS) InUse(ino meta.Ino) bool {
 	return f.files.hasNode(ino) || f.locks.Reserved(ino)
 }
 
-// TrackedFiles returns the files for which this mount keeps a state. Besides the open ones, these are closed files that
-// it has just created in an existing delegated directory.
+// TrackedFiles returns the files that have a node. Besides the open and unflushed ones, these are closed files that
+// this mount has just created in an existing delegated directory.
 func (f *FS) TrackedFiles() (inos []meta.Ino) {
 	f.files.mu.Lock()
 	defer f.files.mu.Unlock()

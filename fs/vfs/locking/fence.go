@@ -93,6 +93,7 @@ func (set *fenceSet) list() []*lostLockFence {
 	return set.activeFences
 }
 
+// now returns the present moment.
 func (set *fenceSet) now() timedLogIndex {
 	return timedLogIndex{time: meta.Time(set.mount.Now().UnixNano()), index: set.mount.AppliedIndex()}
 }
@@ -122,6 +123,7 @@ func (set *fenceSet) addCandidate(id Handle, h *OpenFile) {
 	set.inUse.Store(true)
 }
 
+// candidateOf returns the candidate of a handle, which is zero if it has never asked for an exclusive lock.
 func (set *fenceSet) candidateOf(id Handle) fenceCandidate {
 	set.mu.Lock()
 	defer set.mu.Unlock()

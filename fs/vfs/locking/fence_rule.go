@@ -24,7 +24,7 @@ type fencedChange struct {
 	onlyAcknowledges   bool             // it only reports success for earlier writes to ino
 }
 
-// isChange reports whether c itself changes anything.
+// isChange reports whether c changes anything, and does not only open a file or acknowledge earlier writes.
 func (c fencedChange) isChange() bool { return !c.onlyOpens && !c.onlyAcknowledges }
 
 // changeOf returns the change that op makes. It is empty for ops that no fence refuses.

@@ -22,7 +22,7 @@ type fileUse struct {
 	usersGone bool
 }
 
-// groupMember is an inode or a process.
+// groupMember is a file, a directory or a process. Directories and processes only connect files.
 type groupMember struct {
 	ino     meta.Ino
 	process uint32

@@ -101,6 +101,7 @@ func (m *Manager) Lock(ctx context.Context, id Handle, l lock.Lock, wait bool, i
 		case err == errRetryLock:
 			m.queueUnlock(meta.Unlock{Ino: req.ino, Owner: l.Owner.ID, Cancel: req.id})
 			continue
+		// The mount was cut off during the request, so the next try grants the lock offline.
 		case !req.offline && !l.Write && errors.Is(err, fault.ReadOnly) && m.grantsOffline(): // cut off meanwhile
 			continue
 		}
@@ -394,7 +395,8 @@ func (m *Manager) mayBeUnreleased(ino meta.Ino) bool {
 	return !m.mount.IsClean(coherence.Attr(ino)) || !m.mount.IsClean(coherence.Bytes(ino))
 }
 
-// Table returns the locks on a file as this mount knows them: those in the newest state, and those granted here.
+// Table returns the locks on a file as this mount knows them: those in the newest state, with the locks granted here in
+// place of their reservations.
 func (m *Manager) Table(ino meta.Ino) (t lock.Table, err error) {
 	reservationOwner := lock.Owner{Session: m.mount.Session(), ID: lock.Reservation}
 	for range 2 { // the reservation may be replaced between the two steps
@@ -427,8 +429,8 @@ func (m *Manager) Applied(changes ...meta.Change) {
 	}
 }
 
-// Reset reports that a snapshot has replaced the state. Each waiting request checks in the new state whether its lock
-// was granted.
+// Reset tells the Manager that a snapshot has replaced the state, so that it may have missed grants. Each request that
+// no longer waits in the new state starts again.
 func (m *Manager) Reset() {
 	m.lockedDirs.markAllStale()
 	for _, k := range m.reservations.keys() {

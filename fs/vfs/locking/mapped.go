@@ -36,7 +36,7 @@ func (m *Manager) findForeignDBLock(
 
 	err = m.mount.Newest(lookUp)
 	if found && !m.grantsOffline() {
-		if err = m.mount.Barrier(ctx); err == nil { // the rival may just have left
+		if err = m.mount.Barrier(ctx); err == nil { // the other mount may just have left
 			err = m.mount.Newest(lookUp)
 		}
 	}
@@ -52,8 +52,8 @@ func (m *Manager) findForeignDBLock(
 	return foreign, true, nil
 }
 
-// isMapInvalid reports whether l is a presence lock on a map that has lost bytes, or whose data files have. Nobody may
-// trust that map until a program has got the exclusive lock, under which it builds the map anew.
+// isMapInvalid reports whether l is a presence lock on an invalid map: one that has lost bytes, or whose data files
+// have. Nobody may trust that map until a program has got the exclusive lock, under which it builds the map anew.
 func (reg *lockRegistry) isMapInvalid(ino meta.Ino, l lock.Lock) bool {
 	if !meta.MayBePresenceLock(l) {
 		return false
@@ -164,7 +164,7 @@ func (reg *lockRegistry) anyOwnerHoldsLocked(ino meta.Ino, match func(lock.Lock)
 }
 
 // checkNoForeignDBLock returns fault.Locked if the request would let its program trust the map of another machine, or a
-// broken one. LMDB tries an exclusive lock, and then waits for a shared one.
+// map that is invalid. LMDB tries an exclusive lock, and then waits for a shared one.
 func (m *Manager) checkNoForeignDBLock(ctx context.Context, id Handle, ino meta.Ino, l lock.Lock, wait bool) error {
 	if !meta.MayBePresenceLock(l) {
 		return nil

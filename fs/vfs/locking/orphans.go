@@ -114,7 +114,7 @@ func (r *lockRecovery) liveOrphans() []ledger.RecordContent {
 	return slices.Collect(maps.Values(r.orphans))
 }
 
-// isOrphaned reports whether the locks of owner are from an ended mount.
+// isOrphaned reports whether the owner's locks are orphans, from an ended mount.
 func (owner *ownerState) isOrphaned() bool {
 	for id := range owner.handles {
 		if id >= firstOrphanHandle {

@@ -317,7 +317,7 @@ func (reg *lockRegistry) ownerHolds(ino meta.Ino, key ownerKey, match func(lock.
 
 func isExclusive(l lock.Lock) bool { return l.Write }
 
-// closeHandle forgets a closed handle. It returns the owners that have asked for locks through no other open handle.
+// closeHandle forgets a closed handle, and returns the owners that have asked for locks through no other open handle.
 // The caller must give up their locks, and then call endUnlock for each.
 func (reg *lockRegistry) closeHandle(ino meta.Ino, id Handle) (owners []ownerKey) {
 	reg.sawForeignDBLock.Delete(id)
@@ -363,7 +363,7 @@ func (reg *lockRegistry) endUnlock(h holderKey) {
 	}
 }
 
-// NeverRangeLocked reports whether no range of ino was ever locked here.
+// NeverRangeLocked reports whether it is certain that no program here has ever locked a range of ino.
 func (m *Manager) NeverRangeLocked(ino meta.Ino) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()

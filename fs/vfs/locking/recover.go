@@ -31,7 +31,7 @@ type lockRecovery struct {
 	orphans         map[Handle]ledger.RecordContent
 }
 
-// readLedger restores the locks and fences of the inherited handles.
+// readLedger loads the orphans, locks and fences of the last daemon. The locks wait in recovery until Recover.
 func (m *Manager) readLedger() {
 	m.recovery.orphans = map[Handle]ledger.RecordContent{}
 	for _, e := range m.mount.Ledger.All(ledger.Orphan) {
@@ -116,7 +116,8 @@ func holderOf(e ledger.RecordContent) holderKey {
 	return holderKey{meta.Ino(e.Ino), ownerKey{e.ID, e.Has(flagWholeFile)}}
 }
 
-// recordedOwners returns the owners in the ledger that still have an open handle.
+// recordedOwners returns the owners in the ledger that still have a lock and an open handle. It removes the records of
+// all others.
 func (m *Manager) recordedOwners() map[holderKey]*ownerState {
 	owners := map[holderKey]*ownerState{}
 	for r, e := range m.mount.Ledger.All(ledger.Locker) {

@@ -107,7 +107,8 @@ func (r *reservationTable) markContended(k reservationKey) {
 	r.markUsedByOthersLocked(k)
 }
 
-// markUsedByOthers is markContended, but still lets k earn a shared reservation.
+// markUsedByOthers records that another mount uses the locks of k. A tied reservation ends, and k gets no tied or
+// delegated one for contentionBackoff. Unlike with markContended, it can still earn a shared one.
 func (r *reservationTable) markUsedByOthers(k reservationKey) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -294,8 +295,8 @@ func (r *reservationTable) isUsable(k reservationKey, kind reservationKind) bool
 	return r.mount.InNewDir(k.ino)
 }
 
-// tryLock decides a request here if the file is reserved, or can be. If decided is false, the log must decide, and has
-// all locks that were granted here.
+// tryLock decides a request here if the file is reserved, or can be. If decided is false, the request must go to the
+// log, which by then has all locks that were granted here.
 func (r *reservationTable) tryLock(ctx context.Context, req *lockRequest, wait bool) (decided bool, err error) {
 	k := reservationKey{req.ino, req.lock.Whole}
 	reservation, err := r.getSettled(ctx, k)
@@ -470,7 +471,8 @@ func (r *reservationTable) unlock(ctx context.Context, op meta.Unlock) (done boo
 	return done, r.handOver(ctx, k)
 }
 
-// findBlocker returns a lock that keeps l's owner from getting l, if locks of the file are granted here.
+// findBlocker returns a lock granted here that keeps l's owner from getting l. If decidedHere is false, no reservation
+// covers l, and the caller must look in the log.
 func (r *reservationTable) findBlocker(ino meta.Ino, l lock.Lock) (held lock.Lock, locked, decidedHere bool) {
 	k := reservationKey{ino, l.Whole}
 	l.Owner.Session = 0

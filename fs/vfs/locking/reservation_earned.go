@@ -158,7 +158,7 @@ func (r *reservationTable) reserveEarned(
 	return reservation
 }
 
-// upgradeEarned tries to make a shared reservation exclusive.
+// upgradeEarned makes a shared reservation exclusive, if the request has earned that and the log agrees.
 func (r *reservationTable) upgradeEarned(
 	ctx context.Context, k reservationKey, reservation *fileReservation, req *lockRequest,
 ) {

@@ -33,7 +33,8 @@ func (r *reservationTable) mayReserveTied(req *lockRequest) bool {
 		!r.manager.hasQueuedUnlocks()
 }
 
-// reserveTied replaces this mount's locks in the log by a reservation. It reports whether the log may have it.
+// reserveTied asks the log to replace this mount's range locks on a file by a tied reservation, and moves them into
+// reservation. It reports whether the log may have done so.
 func (r *reservationTable) reserveTied(
 	ctx context.Context, k reservationKey, reservation *fileReservation, req *lockRequest, wait bool,
 ) bool {
@@ -164,7 +165,8 @@ func (m *Manager) blockers(ctx context.Context, ino meta.Ino, l lock.Lock) ([]lo
 	}
 }
 
-// isFreeAfterRecall reports whether a refused lock is free once reservations are recalled and closes are finished.
+// isFreeAfterRecall reports whether a refused request is worth repeating: nothing blocks it once the reservations of
+// other mounts are recalled, and their closes drained.
 func (m *Manager) isFreeAfterRecall(ctx context.Context, req *lockRequest) bool {
 	if list, err := m.blockersAfterCloses(ctx, req.ino, req.lock); err != nil || len(list) > 0 {
 		return false
