@@ -11,7 +11,7 @@ import (
 	"dfs/net/progress"
 )
 
-// Late bytes are those that could not be committed in time, as after a lost lease (late.go). If another mount has
+// Late bytes are those that could not be committed in time, as after a lost lease (late_bytes.go). If another mount has
 // written the file meanwhile, it has overtaken them: the file keeps the newer bytes, and the late ones go into a
 // conflict copy beside it. If the other mount has removed the file, the copy goes into its owner's lost+found
 // directory. So does a copy of bytes that only tasks have written: a later attempt has replaced them, and programs

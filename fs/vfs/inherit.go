@@ -11,7 +11,8 @@ import (
 )
 
 // A mount can outlive its daemon. The FS records its handles in the ledger, and the FS of the next daemon inherits
-// them. But programs must find all their writes and locks. If a crash has lost one, the mount ends instead (ended.go).
+// them. But programs must find all their writes and locks. If a crash has lost one, the mount ends instead
+// (inherit_ended.go).
 
 // Flags of a ledger.Handle record. The five bits after these belong to package loss, or are no longer used.
 const (

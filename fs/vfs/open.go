@@ -39,7 +39,7 @@ type OpenResult struct {
 	Handle    Handle
 	Direct    bool // the kernel must not cache this open's reads and writes
 	KeepCache bool // the kernel may keep the file's pages in its cache
-	Distant   bool // the file is large and far away, so the kernel should read little ahead (narrow.go)
+	Distant   bool // the file is large and far away, so the kernel should read little ahead (push_narrow.go)
 	// NoFlush tells the kernel not to send FLUSH when the program closes the file, which saves a request. For a file
 	// that is opened read-only, the only job of FLUSH is to end the program's range locks (fcntl). So NoFlush is set if
 	// the open is read-only and no program on this mount has locked a range of the file so far. If the program locks a

@@ -61,8 +61,8 @@ func (f *FS) Run(ctx context.Context) error {
 	}
 }
 
-// flushAtStop is the last FlushAll. It may use the stores' whole allowance for overdrafts (room.go), because bytes that
-// find no room now may be lost.
+// flushAtStop is the last FlushAll. It may use the stores' whole allowance for overdrafts (write_room.go), because
+// bytes that find no room now may be lost.
 func (f *FS) flushAtStop(ctx context.Context) {
 	ctx = blockstore.WithOverdraft(ctx, placement.WholeAllowance)
 	f.FlushAll(ctx)

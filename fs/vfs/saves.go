@@ -18,7 +18,7 @@ import (
 
 // Many programs save a file in place: they empty it, and then write the new text. On a full drive that could lose both
 // texts. So the truncation marks the old text as the file's fallback, which the trash keeps through any shortage, and
-// the new text may use an overdraft (room.go). DESIGN.md has the rules.
+// the new text may use an overdraft (write_room.go). DESIGN.md has the rules.
 
 // inPlaceSave is one save. It lasts from the truncation of a file to size 0 until the handle that has emptied the file
 // is released, and its bytes are committed.

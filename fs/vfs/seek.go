@@ -18,7 +18,7 @@ import (
 // returns fault.NotExist, like local file systems.
 //
 // Seek first flushes the file and waits for the release. The map then has all bytes, except for dirty pages
-// (mappable.go).
+// (mmap_holes.go).
 func (f *FS) Seek(ctx context.Context, id Handle, off int64, hole bool) (int64, error) {
 	h, err := f.files.handle(id)
 	if err != nil {

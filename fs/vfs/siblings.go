@@ -12,7 +12,7 @@ import (
 )
 
 // A program that reads small files from other peers would wait a round trip for each. So if it reads the files of a
-// directory in a row (row.go), the next ones, called siblings, are fetched ahead.
+// directory in a row (siblings_predict.go), the next ones, called siblings, are fetched ahead.
 //
 // Predictions use the newest state, and neither wait for a lease nor recall a delegation. That is safe because only
 // parts of extents are kept: a read gets the file's map as always, and finds nothing here if the map has changed.

@@ -14,7 +14,7 @@
 // it. Two local stores outlive a daemon: the journal has closed files that are not committed yet (journal.go), and the
 // ledger has the handles and locks that the next daemon inherits (inherit.go).
 //
-// Package writeback decides what happens to written bytes, and this package carries out its actions (runflush.go). The
+// Package writeback decides what happens to written bytes, and this package carries out its actions (flush_run.go). The
 // handles of a file share one buffer. A flush takes bytes from the buffer, stores them at peers as extents, and enters
 // them in the file's map with a Commit op. A file is flushed when it is closed or synced, when memory is short, and
 // when another mount recalls it (AnswerRecall). It is also flushed after one second without writes, or after five
@@ -37,12 +37,12 @@
 //   - In an ordinary directory, close commits the file and ends its delegation.
 //   - In an existing directory that is delegated to this mount, close commits the file, and the file stays delegated.
 //   - In a delegated directory that this mount has created, close only writes the bytes to a journal on the local disk
-//     (journal.go). The flush follows a tenth of a second later, or when another mount recalls the file (delay.go).
-//     Such delayed flushes of many files share their requests to the peers (flushbatch.go).
+//     (journal.go). The flush follows a tenth of a second later, or when another mount recalls the file. Such
+//     delayed flushes of many files share their requests to the peers (flush_delayed.go, flush_batch.go).
 //
 // FS has the calls of the mount. Parts with a state of their own have their own types: openFileTable (nodes and
 // handles), quotaAccount, pendingAtimes, delayedFlushes and cachePusher. File locks are in
-// package locking, which changes buffers and handles only through locks_data.go.
+// package locking, which changes buffers and handles only through locks_buffers.go.
 //
 // The tree shows the lock order, outer first; package locking adds its own mutexes to it. Each lock not named mu is a
 // channel with one slot, so that a wait for it can be canceled. None named mu may be held during a call of meta.Store,
@@ -226,7 +226,7 @@ type FS struct {
 	session           atomic.Uint64 // the present session
 	sessions          sync.Map      // has the present session and all earlier ones as keys
 	dirtyBytes        atomic.Int64  // memory that the buffers of all files use, in bytes
-	stuckBytes        atomic.Int64  // the part of dirtyBytes whose flush the drive refuses (stuck.go)
+	stuckBytes        atomic.Int64  // the part of dirtyBytes whose flush the drive refuses (stuck_bytes.go)
 	bytesAwaitingRoom atomic.Int64  // the part of stuckBytes that is refused because the drive is full
 	pendingCopies     sync.Map      // has as keys the conflict copies whose bytes are only in memory
 	spooling          atomic.Bool   // set by Resume: small writes are copied into the ledger

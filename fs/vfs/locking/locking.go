@@ -1,6 +1,6 @@
 // Package locking is the lock manager of a mount. It implements flock and fcntl locks across machines, and fences the
-// programs that have lost one. Package vfs owns the handles and buffers. data.go lists all that locks can do to them,
-// and mount.go all that locks know of them. DESIGN.md has the rules for particular cases.
+// programs that have lost one. Package vfs owns the handles and buffers. buffer_control.go lists all that locks can do
+// to them, and mount.go all that locks know of them. DESIGN.md has the rules for particular cases.
 //
 // Locks of programs on files (fs/lock) are part of the metadata. Each peer decides who has a lock, and who waits, when
 // it applies the log, so all peers decide alike. Taking a free lock costs one round of the log. So does giving it up.
@@ -9,8 +9,8 @@
 //
 // Whoever gets a lock sees what others wrote while they held it. Before this mount gives up a lock, or turns an
 // exclusive one into a shared one, it flushes the file and waits until every mount sees the bytes. An exclusive lock
-// also covers other files (section.go). A lock is granted only under a lease, and after this mount's kernel has
-// dropped everything older than the grant.
+// also covers other files (critical_section.go). A lock is granted only under a lease, and after this mount's kernel
+// has dropped everything older than the grant.
 //
 // A file that is delegated to this mount is not flushed with an unlock: another mount that looks at it recalls the
 // delegation first.

@@ -15,9 +15,9 @@ import (
 )
 
 // Programs may count on locks that the log does not have. Their session may have ended while the machine slept, or the
-// mount may have granted them while it was cut off (cutoff.go). Then all locks of the mount are unconfirmed, until
+// mount may have granted them while it was cut off (offline.go). Then all locks of the mount are unconfirmed, until
 // meta.RegainLocks has entered them in the log or has failed. Meanwhile requests for locks wait, and so do reads and
-// commits that may depend on the locks. It is all or none for each group of files (groups.go).
+// commits that may depend on the locks. It is all or none for each group of files (reclaim_groups.go).
 
 // SessionHistory answers what a mount must know to reclaim its locks.
 type SessionHistory interface {

@@ -8,7 +8,7 @@ import (
 )
 
 // In a delegated directory that this mount has created, a close only writes the file's bytes to the journal. Workers
-// flush such files a moment later, many at a time, so that they share their requests to the peers (flushbatch.go).
+// flush such files a moment later, many at a time, so that they share their requests to the peers (flush_batch.go).
 
 const (
 	flushDelay      = 100 * time.Millisecond // delay between the close of a file and its flush

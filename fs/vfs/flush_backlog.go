@@ -8,8 +8,8 @@ import (
 	"dfs/net/clock"
 )
 
-// The backlog is the bytes of closed files whose flush is delayed (delay.go). A recall or a stop must wait for them, so
-// the backlog is limited to what the peers store in about a second. Beyond the limit, closes wait.
+// The backlog is the bytes of closed files whose flush is delayed (flush_delayed.go). A recall or a stop must wait for
+// them, so the backlog is limited to what the peers store in about a second. Beyond the limit, closes wait.
 
 const (
 	backlogTarget      = 750 * time.Millisecond // time in which the peers shall store it; the commits need the rest
