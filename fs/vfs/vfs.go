@@ -41,15 +41,22 @@
 //     delayed flushes of many files share their requests to the peers (flush_delayed.go, flush_batch.go).
 //
 // FS has the calls of the mount. Parts with a state of their own have their own types: openFileTable (nodes and
-// handles), quotaAccount, pendingAtimes, delayedFlushes and cachePusher. File locks are in
-// package locking, which changes buffers and handles only through locks_buffers.go.
+// handles), quotaAccount, pendingAtimes, delayedFlushes and cachePusher. File locks are in package locking, which
+// changes buffers and handles only through locks_buffers.go. The files of one subject have a common beginning:
+//
+//	names, dir, attr, xattr, open   the calls on names, attributes and handles
+//	read, siblings, push            reads, and bytes that are fetched before programs ask for them
+//	write, quota, space, saves      writes, and the room that they need
+//	flush, sync, journal            the way of written bytes to the peers and to disk
+//	conflict, rescue                copies of bytes that cannot go into their file
+//	inherit, spool                  what the next daemon takes over
 //
 // The tree shows the lock order, outer first; package locking adds its own mutexes to it. Each lock not named mu is a
 // channel with one slot, so that a wait for it can be canceled. None named mu may be held during a call of meta.Store,
 // BlockPool or Coherence.
 //
 //	quotaAccount.settleLock, fsyncGroup.lock, noWritersPromise.proposeLock
-//	  node.flushLock             orders the flushes and truncations of one file
+//	  node.flushLock      orders the flushes and truncations of one file
 //	    delayedFlushes.mu, the mu of readahead.Sequences and then of readahead.Sequence
 //	      openFileTable.mu  tables of nodes and handles
 //	        node.mu         one file's state
