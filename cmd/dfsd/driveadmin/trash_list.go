@@ -3,6 +3,7 @@ package driveadmin
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"dfs/cluster/admin"
 	"dfs/fs/meta"
@@ -65,25 +66,27 @@ func (svc *FileAdminService) listTrash(
 			return err
 		}
 
-		rows := trashRowDescriber{svc, v, userTrash, svc.newRemoverDescriber(), map[meta.Ino]bool{}}
-		part := head
+		describer := trashRowDescriber{svc, v, userTrash, svc.newRemoverDescriber(), map[meta.Ino]bool{}}
+		var rows []trash.ListRow // of the next part
 		listed := 0
 		pathBytes := 0
 		return found.EachRow(ctx, func(row trash.ListRow) (bool, error) {
-			if err := rows.add(ctx, &part, row); err != nil {
-				return false, err
-			}
+			rows = append(rows, row)
 			listed++
 			pathBytes += len(row.Path)
 			isLast := listed == found.Rows || listed == req.Limit
-			if !isLast && len(part.Entries) < partSize && pathBytes < listBytesMax {
+			if !isLast && len(rows) < partSize && pathBytes < listBytesMax {
 				return true, nil
 			}
 
+			part := head
 			part.More = listed < found.Rows
-			more, err := send(part)
-			part = head
+			if err := describer.addAll(ctx, &part, rows); err != nil {
+				return false, err
+			}
+			rows = rows[:0]
 			pathBytes = 0
+			more, err := send(part)
 			return more && !isLast, err
 		})
 	})
@@ -107,12 +110,33 @@ type trashRowDescriber struct {
 	counted  map[meta.Ino]bool // files with several removed names, which take their space only once
 }
 
-// add appends a row to a part of the list.
-func (d trashRowDescriber) add(ctx context.Context, part *admin.TrashList, row trash.ListRow) error {
-	inode, err := d.view.Stat(row.Ino)
-	if err != nil {
+// addAll appends rows to a part of the list. It reads their inodes together, because files that were removed together
+// mostly have similar numbers.
+func (d trashRowDescriber) addAll(ctx context.Context, part *admin.TrashList, rows []trash.ListRow) error {
+	inos := make([]meta.Ino, len(rows))
+	for i, row := range rows {
+		inos[i] = row.Ino
+	}
+	slices.Sort(inos)
+
+	inodes := make([]meta.Inode, len(inos))
+	if err := d.view.StatEach(inos, func(i int, inode meta.Inode) { inodes[i] = inode }); err != nil {
 		return err
 	}
+
+	for _, row := range rows {
+		i, _ := slices.BinarySearch(inos, row.Ino)
+		if inodes[i].Ino != row.Ino {
+			return fault.New("trash list", fault.NotExist, "inode %d", row.Ino)
+		}
+		if err := d.add(ctx, part, row, inodes[i]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (d trashRowDescriber) add(ctx context.Context, part *admin.TrashList, row trash.ListRow, inode meta.Inode) error {
 	by, err := d.trash.RemoverOf(ctx, row.PathEntry)
 	if err != nil {
 		return err
