@@ -36,22 +36,22 @@ const (
 func (a *opApplier) addEvent(kind FileChangeKind, n *loadedInode, from, to NameInDir) {
 	e := FileChangeEvent{Kind: kind, Type: n.Type, Ino: n.Ino, From: from, To: to, Time: Time(a.proposal.Time)}
 	if to.Dir == 0 && from.Dir != 0 {
-		e.Was = a.dirAccess(n)
+		e.Was = a.dirPerms(n)
 	}
 	a.change.Events = append(a.change.Events, e)
 }
 
-// dirAccess returns the owner, mode and ACL of n, or nil if n is no directory. If the ACL cannot be read, the result
+// dirPerms returns the owner, mode and ACL of n, or nil if n is no directory. If the ACL cannot be read, the result
 // gives rights only to root, because an event must not make its op fail.
-func (a *opApplier) dirAccess(n *loadedInode) *acl.FilePerms {
+func (a *opApplier) dirPerms(n *loadedInode) *acl.FilePerms {
 	if n == nil || n.Type != Dir {
 		return nil
 	}
-	f, err := accessOf(a.tx, &n.Inode)
+	perms, err := accessOf(a.tx, &n.Inode)
 	if err != nil {
-		f = acl.FilePerms{}
+		perms = acl.FilePerms{}
 	}
-	return &f
+	return &perms
 }
 
 // applyWithEvents applies op, and adds an EventChange for each named inode whose bytes or attributes it has changed.
@@ -63,11 +63,11 @@ func (a *opApplier) applyWithEvents(op Op) (Result, error) {
 	}
 
 	// The op may change the rights, and the event needs the earlier ones.
-	var accessBefore *acl.FilePerms
+	var permsBefore *acl.FilePerms
 	target := desc.touches(op).Overwrites
 	if target != 0 {
 		n, _ := a.loadInode(target) // the op reports this error itself
-		accessBefore = a.dirAccess(n)
+		permsBefore = a.dirPerms(n)
 	}
 
 	r, err := desc.apply(a, op)
@@ -79,7 +79,7 @@ func (a *opApplier) applyWithEvents(op Op) (Result, error) {
 		if slices.Contains(a.change.Attrs, n.Ino) && n.Nlink > 0 {
 			a.addEvent(EventChange, n, NameInDir{}, NameInDir{})
 			if n.Ino == target {
-				a.change.Events[len(a.change.Events)-1].Was = accessBefore
+				a.change.Events[len(a.change.Events)-1].Was = permsBefore
 			}
 		}
 	}

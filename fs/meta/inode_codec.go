@@ -30,7 +30,7 @@ func appendInode(b []byte, n Inode) []byte {
 		b = append(b, fieldFlags, byte(n.Flags))
 	}
 	if n.hasFoldedKeys {
-		b = append(b, fieldFolded)
+		b = append(b, fieldFoldedKeys)
 	}
 	if n.doomedBlocks > 0 {
 		b = wire.AppendUint(append(b, fieldDoomedBlocks), n.doomedBlocks)
@@ -58,16 +58,16 @@ func appendInode(b []byte, n Inode) []byte {
 		b = n.lineage.append(append(b, fieldLineage))
 	}
 	if n.Loss != (FileStampAfterTailLoss{}) {
-		b = n.Loss.append(append(b, fieldLoss))
+		b = n.Loss.append(append(b, fieldTailLoss))
 	}
 	if n.Shared != 0 {
 		b = wire.AppendUint(append(b, fieldShared), uint64(n.Shared))
 	}
 	if n.saveTracking != (saveTracking{}) {
-		b = n.saveTracking.append(append(b, fieldSaves))
+		b = n.saveTracking.append(append(b, fieldSaveTracking))
 	}
 	if n.Aside != (MovedAside{}) {
-		b = n.Aside.append(append(b, fieldAside))
+		b = n.Aside.append(append(b, fieldMovedAside))
 	}
 	if n.DataTime != 0 {
 		b = wire.AppendInt(append(b, fieldDataTime), int64(n.DataTime-n.Ctime))
@@ -84,7 +84,7 @@ func appendInode(b []byte, n Inode) []byte {
 const (
 	fieldXattrs        = 1
 	fieldFlags         = 2
-	fieldFolded        = 3
+	fieldFoldedKeys    = 3
 	fieldDoomedBlocks  = 4
 	fieldBlocksTooHigh = 5
 	fieldInline        = 6
@@ -94,10 +94,10 @@ const (
 	fieldTrash        = 9
 	fieldLastChangers = 10
 	fieldLineage      = 11
-	fieldLoss         = 12
+	fieldTailLoss     = 12
 	fieldShared       = 13
-	fieldSaves        = 14
-	fieldAside        = 15
+	fieldSaveTracking = 14
+	fieldMovedAside   = 15
 	fieldDataTime     = 16
 	fieldMovedAt      = 17
 )
@@ -116,7 +116,7 @@ func (n *Inode) readFields(d *wire.Reader) error {
 			n.xattrBytes = d.Uint32()
 		case field == fieldFlags:
 			n.Flags = WindowsFlags(d.Byte())
-		case field == fieldFolded:
+		case field == fieldFoldedKeys:
 			n.hasFoldedKeys = true
 		case field == fieldDoomedBlocks:
 			n.doomedBlocks = d.Uint()
@@ -136,13 +136,13 @@ func (n *Inode) readFields(d *wire.Reader) error {
 			n.lastChangers = readLastChangers(d)
 		case field == fieldLineage:
 			n.lineage = readLineage(d)
-		case field == fieldLoss:
+		case field == fieldTailLoss:
 			n.Loss = readTailLossStamp(d)
 		case field == fieldShared:
 			n.Shared = Ino(d.Uint())
-		case field == fieldSaves:
+		case field == fieldSaveTracking:
 			n.saveTracking = readSaveTracking(d)
-		case field == fieldAside:
+		case field == fieldMovedAside:
 			n.Aside = readMovedAside(d)
 		case field == fieldDataTime:
 			n.DataTime = n.Ctime + Time(d.Int())
@@ -158,8 +158,8 @@ func (n *Inode) readFields(d *wire.Reader) error {
 
 // readInode is the inverse of appendInode. The inode must be the last thing in d.
 func readInode(d *wire.Reader) (Inode, error) {
-	if f := d.Byte(); d.Err() == nil && f != inodeFormat {
-		return Inode{}, fault.New("decode inode", fault.Invalid, "format %d", f)
+	if format := d.Byte(); d.Err() == nil && format != inodeFormat {
+		return Inode{}, fault.New("decode inode", fault.Invalid, "format %d", format)
 	}
 
 	n := Inode{

@@ -54,11 +54,11 @@ func (a *opApplier) punchLostFileTail(op PunchLostFileTail) error {
 		return err
 	}
 
-	for _, e := range op.Missing {
-		_, rec, err := a.loadCheckedPiece(n.Ino, check, InodeExtentPair{n.Ino, e}, op.Peer)
+	for _, piece := range op.Missing {
+		_, rec, err := a.loadCheckedPiece(n.Ino, check, InodeExtentPair{n.Ino, piece}, op.Peer)
 		// A piece is lost only if Peer is its last holder. Another holder may still have it.
 		if err != nil || len(rec.Location.Peers) > 1 {
-			return cmp.Or[error](err, fault.New("punch", fault.Conflict, "%v has other holders", e.Span.Extent))
+			return cmp.Or[error](err, fault.New("punch", fault.Conflict, "%v has other holders", piece.Span.Extent))
 		}
 		if err := a.dropLostPiece(n, rec); err != nil {
 			return err

@@ -44,16 +44,16 @@ func (v *StateView) DelegationHolders() ([]uint64, error) {
 	return v.sessionsUnder(keyPrefix('g'), func(s uint64) []byte { return delegationKey(s, 0) })
 }
 
-// sessionsUnder returns, in order, the sessions that have keys with a prefix. first must return the lowest possible key
-// of a session.
-func (v *StateView) sessionsUnder(prefix []byte, first func(uint64) []byte) (sessions []uint64, err error) {
+// sessionsUnder returns, in order, the sessions that have keys with a prefix. firstKey must return the lowest possible
+// key of a session.
+func (v *StateView) sessionsUnder(prefix []byte, firstKey func(uint64) []byte) (sessions []uint64, err error) {
 	// Each round reads one key, and then jumps over the other keys of that session.
-	for from, more := first(0), true; more && err == nil; {
+	for from, more := firstKey(0), true; more && err == nil; {
 		more = false
 		err = v.r.Scan(prefix, from, func(k, _ []byte) bool {
 			s := uint64At(k, 2)
 			sessions = append(sessions, s)
-			from = first(s + 1)
+			from = firstKey(s + 1)
 			more = s+1 != 0
 			return false
 		})
@@ -88,29 +88,29 @@ func (v *StateView) Unsynced(ino Ino) (peers []cluster.PeerID, err error) {
 // Replaced returns the extents that unsynced commits to ino have replaced, completely or partly. They are freed when
 // those commits are stable.
 func (v *StateView) Replaced(ino Ino) (map[blockstore.ID]bool, error) {
-	var commits [][]byte
+	var commitPrefixes [][]byte
 	err := v.r.Scan(unsyncedPrefix(ino), nil, func(k, _ []byte) bool {
 		if len(k) == 22 {
 			key := unsyncedKey(uint64At(k, 10), binary.BigEndian.Uint32(k[18:]), 0)
-			commits = append(commits, key[:len(key)-2]) // all its parts
+			commitPrefixes = append(commitPrefixes, key[:len(key)-2]) // all its parts
 		}
 		return true
 	})
 
-	list := map[blockstore.ID]bool{}
-	for _, c := range commits {
+	replaced := map[blockstore.ID]bool{}
+	for _, prefix := range commitPrefixes {
 		if err != nil {
 			return nil, err
 		}
-		err = scan(v.r, c, nil, func(k, b []byte) (more bool, err error) {
+		err = scan(v.r, prefix, nil, func(k, b []byte) (more bool, err error) {
 			part, err := decodeUnsyncedPart(k, b)
-			for _, f := range part.replaced {
-				list[f.Span.Extent] = true
+			for _, piece := range part.replaced {
+				replaced[piece.Span.Extent] = true
 			}
 			return true, err
 		})
 	}
-	return list, err
+	return replaced, err
 }
 
 // UnsyncedInos returns, in order, up to limit inodes after the given one with unsynced commits.
@@ -149,15 +149,15 @@ type FreedSpansAtIndex struct {
 func (v *StateView) FreedFor(
 	peer cluster.PeerID, after uint64, limit int,
 ) (list []FreedSpansAtIndex, err error) {
-	n := 0
+	spanCount := 0
 	err = scan(v.r, freedPrefix(peer), freedKey(peer, after+1, 0, 0), func(k, b []byte) (more bool, err error) {
 		index := uint64At(k, 22)
-		if n >= limit && list[len(list)-1].Index != index {
+		if spanCount >= limit && list[len(list)-1].Index != index {
 			return false, nil
 		}
 		spans, err := decodeSpans(b)
 		list = append(list, FreedSpansAtIndex{Index: index, Spans: spans})
-		n += len(spans)
+		spanCount += len(spans)
 		return true, err
 	})
 	return list, err

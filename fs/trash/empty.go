@@ -22,7 +22,7 @@ func (v *UserView) PlanEmpty(ctx context.Context, path string) (plan EmptyPlan, 
 	if err != nil {
 		return plan, err
 	}
-	held, err := heldTexts(v.view)
+	held, err := readHeldVersions(v.view)
 	if err != nil {
 		return plan, err
 	}

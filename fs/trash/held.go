@@ -9,53 +9,53 @@ import (
 	"dfs/fs/meta"
 )
 
-// After a save with a refused write, the trash holds the old text (meta.FailedSave). That text is no spare
+// After a save with a refused write, the trash holds the old version (meta.FailedSave). That version is no spare
 // room.
 
-// heldTexts returns those texts by their keys.
-func heldTexts(v *meta.StateView) (map[meta.TrashKey]meta.HeldVersion, error) {
+// readHeldVersions returns those versions by their keys.
+func readHeldVersions(v *meta.StateView) (map[meta.TrashKey]meta.HeldVersion, error) {
 	saves, err := v.FailedSaves()
 	if err != nil {
 		return nil, err
 	}
-	texts := map[meta.TrashKey]meta.HeldVersion{}
+	versions := map[meta.TrashKey]meta.HeldVersion{}
 	for _, s := range saves {
-		for _, text := range s.Versions {
-			texts[text.Key] = text
+		for _, version := range s.Versions {
+			versions[version.Key] = version
 		}
 	}
-	return texts, nil
+	return versions, nil
 }
 
-// heldCount is the result of reading all held texts. It never changes.
+// heldCount is the result of reading all held versions. It never changes.
 type heldCount struct {
-	texts  map[meta.TrashKey]meta.HeldVersion
-	blocks uint64
+	versions map[meta.TrashKey]meta.HeldVersion
+	blocks   uint64
 }
 
 func countHeld(v *meta.StateView) (*heldCount, error) {
-	texts, err := heldTexts(v)
-	count := &heldCount{texts: texts}
-	for _, text := range texts {
-		count.blocks += text.Blocks
+	versions, err := readHeldVersions(v)
+	count := &heldCount{versions: versions}
+	for _, version := range versions {
+		count.blocks += version.Blocks
 	}
 	return count, err
 }
 
-// heldReadMax is the most held texts that are read while a program waits.
+// heldReadMax is the most held versions that are read while a program waits.
 const heldReadMax = 16
 
-// recountHeld counts the held texts, and remembers the count if they are many.
+// recountHeld counts the held versions, and remembers the count if they are many.
 func (s *SizeEstimator) recountHeld(v *meta.StateView) error {
 	count, err := countHeld(v)
-	if err != nil || len(count.texts) <= heldReadMax {
+	if err != nil || len(count.versions) <= heldReadMax {
 		count = nil
 	}
 	s.manyHeld.Store(count)
 	return err
 }
 
-// held returns the held texts of v. If they are many, it returns those that the job has counted a moment ago.
+// held returns the held versions of v. If they are many, it returns those that the job has counted a moment ago.
 func (s *SizeEstimator) held(v *meta.StateView) (*heldCount, error) {
 	if count := s.manyHeld.Load(); count != nil {
 		return count, nil
@@ -63,7 +63,7 @@ func (s *SizeEstimator) held(v *meta.StateView) (*heldCount, error) {
 	return countHeld(v)
 }
 
-// spareTrash is SpareTrash with the texts of s.held.
+// spareTrash is SpareTrash with the versions of s.held.
 func (s *SizeEstimator) spareTrash(v *meta.StateView) (meta.TrashState, error) {
 	t, err := v.Trash()
 	if err != nil || t.Blocks == 0 {
@@ -74,18 +74,18 @@ func (s *SizeEstimator) spareTrash(v *meta.StateView) (meta.TrashState, error) {
 	return t, err
 }
 
-// SpareTrash returns the state of the trash without the blocks of held texts. It reads all of them.
+// SpareTrash returns the state of the trash without the blocks of held versions. It reads all of them.
 func SpareTrash(v *meta.StateView) (meta.TrashState, error) {
 	return new(SizeEstimator).spareTrash(v)
 }
 
-// HeldTextPath returns the path of a held text in the trash, or false unless the user may read that text. Unlike Open,
-// it reads no other entries, so only root reaches a text in a removed directory.
+// HeldTextPath returns the path of a held version in the trash, or false unless the user may read that version. Unlike
+// Open, it reads no other entries, so only root reaches a version in a removed directory.
 func HeldTextPath(
-	ctx context.Context, v *meta.StateView, who acl.Subject, text meta.HeldVersion,
+	ctx context.Context, v *meta.StateView, who acl.Subject, version meta.HeldVersion,
 ) (path string, ok bool) {
 	view := &UserView{view: v, user: who, dirs: map[meta.Ino]*ancestorDir{}}
-	entry, err := view.newEntry(text.TrashEntry)
+	entry, err := view.newEntry(version.TrashEntry)
 	if err != nil {
 		return "", false
 	}
@@ -96,7 +96,7 @@ func HeldTextPath(
 }
 
 // chooseWithHeld is the last choice for a repair. It makes room only for the missing copies of present files, and takes
-// held texts after all other entries.
+// held versions after all other entries.
 func (c *evictionChooser) chooseWithHeld(
 	ctx context.Context, need roomNeed, snapshots []meta.Snapshot,
 ) (*evictionTrial, error) {
@@ -122,7 +122,7 @@ func (c *evictionChooser) chooseWithHeld(
 	return t, nil
 }
 
-// eachHeld calls fn for the held texts whose files are not being saved, the oldest first, until it returns false.
+// eachHeld calls fn for the held versions whose files are not being saved, the oldest first, until it returns false.
 func (o *evictionOrder) eachHeld(fn func(entryRef) (more bool, err error)) error {
 	for _, key := range slices.SortedFunc(maps.Keys(o.heldVersions), meta.TrashKey.Compare) {
 		if more, err := fn(entryRef{key, o.heldVersions[key].Ino}); err != nil || !more {

@@ -57,7 +57,7 @@ func (excluder *FarCopyVersionExcluder) findNewRecords(
 		if err != nil {
 			return false, err
 		}
-		if f != nil && hasOnlyText(f, e.Key) {
+		if f != nil && mayBeOnlyWhole(f, e.Key) {
 			updated.deferredVersions = append(updated.deferredVersions, e)
 			return true, nil
 		}
@@ -75,8 +75,8 @@ func (excluder *FarCopyVersionExcluder) findNewRecords(
 	return records, updated, err
 }
 
-// hasOnlyText reports whether a version may be the only whole text of f's file. Its Keep may have changed.
-func hasOnlyText(f *meta.Fallback, version meta.TrashKey) bool {
+// mayBeOnlyWhole reports whether a version may be the only whole text of f's file. Its Keep may have changed.
+func mayBeOnlyWhole(f *meta.Fallback, version meta.TrashKey) bool {
 	is := func(key meta.TrashKey) bool { return key.Compare(version) == 0 }
 	return (is(f.Key) && f.State != meta.SaveDoubtful) || slices.ContainsFunc(f.Held, is)
 }

@@ -42,7 +42,7 @@ const killedSaveGrace = evictionRequestTTL + evictionRequestInterval
 
 // findFallbacks fills o.fallbacks and o.heldVersions. wantedAt is the time at which a write last asked for room.
 func (o *evictionOrder) findFallbacks(now time.Time, wantedAt meta.Time) (err error) {
-	o.heldVersions, err = heldTexts(o.view)
+	o.heldVersions, err = readHeldVersions(o.view)
 	if err != nil {
 		return err
 	}
@@ -82,9 +82,9 @@ func (o *evictionOrder) holdUnmarked(f *meta.Fallback) (bool, error) {
 		return false, err
 	}
 
-	text, found, err := o.view.HeldVersion(f.Key)
+	version, found, err := o.view.HeldVersion(f.Key)
 	if found {
-		o.heldVersions[f.Key] = text
+		o.heldVersions[f.Key] = version
 	}
 	return found, err
 }

@@ -30,7 +30,7 @@ func freeWithout(
 	if err != nil {
 		return 0, 0, err
 	}
-	held, err := heldTexts(v)
+	held, err := readHeldVersions(v)
 	if err != nil {
 		return 0, 0, err
 	}

@@ -161,7 +161,7 @@ func (s *SizeEstimator) countFrom(
 	}
 
 	shared := meta.SharedBlocks{}
-	err = forEachTrashedFile(ctx, v, from, held.texts, func(st meta.Inode) error {
+	err = forEachTrashedFile(ctx, v, from, held.versions, func(st meta.Inode) error {
 		duplicated, err := shared.Add(v, st)
 		scan.duplicatedBytes += duplicated
 		bytes += bytesOf(st)

@@ -123,11 +123,11 @@ func (f *FS) Open(ctx context.Context, ino meta.Ino, mode OpenMode) (OpenResult,
 	if mode.Trunc && !f.locks.SkipsTruncation(ctx, attr.Inode) {
 		n.truncatesInFlight.Add(1)
 		defer n.truncatesInFlight.Add(-1)
-		s := meta.SetAttr{Mask: meta.SetSize, Time: f.now()}
+		truncation := meta.SetAttr{Mask: meta.SetSize, Time: f.now()}
 		if mode.KillPriv {
-			s.Mask |= meta.KillPriv
+			truncation.Mask |= meta.KillPriv
 		}
-		if _, err := f.Setattr(ctx, ino, s); err != nil {
+		if _, err := f.Setattr(ctx, ino, truncation); err != nil {
 			f.files.unpin(n)
 			return OpenResult{}, err
 		}
@@ -373,9 +373,9 @@ func (f *FS) Release(id Handle) {
 	newDir := f.inNewDir(n)
 	oldDir := f.inOldDir(n)
 	n.mu.Lock()
-	uncommitted := n.file.Pending() && !n.file.Failing()
+	needsFlush := n.file.Pending() && !n.file.Failing()
 	n.mu.Unlock()
-	if uncommitted {
+	if needsFlush {
 		flushOpts := flushOptions{endDelegation: !newDir && !oldDir, skipRelease: newDir}
 		f.runInBackground(n, func(ctx context.Context) { _ = f.flushNode(ctx, n, flushOpts) })
 	} else if !newDir && !oldDir {
@@ -401,14 +401,14 @@ func (f *FS) OpenInodes() []meta.Ino {
 // OpenOrphans returns the inodes that have lost their last name, but that this mount still uses. They must not be
 // deleted yet.
 func (f *FS) OpenOrphans() []meta.Ino {
-	var out []meta.Ino
+	var orphans []meta.Ino
 	nodes := f.files.pinAll()
 	err := f.withNewest(func(v meta.View) error {
 		for _, n := range nodes {
 			f.findMissingName(v, n)
 			if st, err := v.Stat(n.ino); err == nil && st.Nlink == 0 && !f.files.forgetIfUnused(n) {
 				n.nameless.CompareAndSwap(false, f.locks.Confirmed())
-				out = append(out, n.ino)
+				orphans = append(orphans, n.ino)
 			}
 		}
 		return nil
@@ -416,9 +416,9 @@ func (f *FS) OpenOrphans() []meta.Ino {
 
 	for _, n := range nodes {
 		if err != nil { // the state is unreadable, so protect every inode that is in use
-			out = append(out, n.ino)
+			orphans = append(orphans, n.ino)
 		}
 		f.files.unpin(n)
 	}
-	return out
+	return orphans
 }
