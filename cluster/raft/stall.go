@@ -3,21 +3,23 @@ package raft
 import "dfs/net/cluster"
 
 // DiskStallReporter tells which peers have a stalled disk: one that does not answer while the disks of others do. Its
-// methods are called in turns, so they must not block.
+// methods must not block, because a Group calls them during a turn (see the package comment), and handles no other
+// event meanwhile.
 type DiskStallReporter interface {
 	// Stalled reports whether any disk of a peer, which may be this one, is stalled. Such a peer should not lead.
 	Stalled(cluster.PeerID) bool
 	// LogStalled reports whether the disk of this peer's log is stalled or busy. The peer applies no entry then.
 	LogStalled() bool
-	// Shared reports whether this peer's disk hangs, and the disks of other peers too.
+	// Shared reports whether neither this peer's disk nor those of other peers answer. Another leader would not help
+	// then.
 	Shared() bool
 }
 
 // Limits for the leader's own writes. It watches them itself, because the DiskStallReporter may know nothing.
 const (
-	promptCommitTicks  = 10  // the other disks are prompt if they commit an entry in this time
-	slowWriteTicks     = 40  // beside prompt disks, the leader hands over if its own write takes this long
-	postCommitTicksMax = 200 // beside slow ones, it does so if its write lasts this long after the commit
+	promptCommitTicks  = 10  // the followers are prompt if an entry is committed within this time
+	slowWriteTicks     = 40  // with prompt followers, the leader hands over if its own write takes this long
+	postCommitTicksMax = 200 // with any followers, it does so if its write lasts this long after the commit
 )
 
 // isStalled reports whether a disk of the peer id is known to be stalled.
@@ -25,8 +27,9 @@ func (c *Core) isStalled(id cluster.PeerID) bool {
 	return c.opts.Stalls != nil && c.opts.Stalls.Stalled(id)
 }
 
-// watchDisk gives up the lease and the leadership while this peer's disk hangs. The heartbeats continue, so no other
-// peer would take over by itself. The lease goes first, or the next leader would wait for this peer's mount.
+// watchDisk gives up the lease and the leadership while this peer's disk is stalled or lags. The heartbeats continue,
+// so no other peer would take over by itself. The lease goes first, or the next leader would wait for this peer's
+// mount.
 func (c *Core) watchDisk() {
 	c.leaseHolder.Abstain(c.opts.Stalls != nil && c.opts.Stalls.LogStalled())
 	if !c.leading || (!c.isOwnWriteLagging() && !c.isStalled(c.opts.Self)) || c.IsTransferring() {

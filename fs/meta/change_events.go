@@ -32,7 +32,8 @@ const (
 	EventExchange
 )
 
-// addEvent adds an event of n to the op's Change. If a directory loses its name, the event keeps its rights in Was.
+// addEvent adds an event of n to the op's Change. If a directory loses its name, the event keeps its permissions in
+// Was.
 func (a *opApplier) addEvent(kind FileChangeKind, n *loadedInode, from, to NameInDir) {
 	e := FileChangeEvent{Kind: kind, Type: n.Type, Ino: n.Ino, From: from, To: to, Time: Time(a.proposal.Time)}
 	if to.Dir == 0 && from.Dir != 0 {
@@ -62,7 +63,7 @@ func (a *opApplier) applyWithEvents(op Op) (Result, error) {
 		return desc.apply(a, op)
 	}
 
-	// The op may change the rights, and the event needs the earlier ones.
+	// The op may change the permissions, and the event needs the earlier ones.
 	var permsBefore *acl.FilePerms
 	target := desc.touches(op).Overwrites
 	if target != 0 {

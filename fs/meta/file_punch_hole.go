@@ -18,7 +18,7 @@ type PunchHole struct {
 	Ino    Ino
 	Off, N int64
 	Mtime  Time // strictly increases, as with a Commit; 0 does not change it
-	Time   Time
+	Time   Time // when the hole was punched, for the ctime
 }
 
 func (PunchHole) kind() *opDescriptor { return punchHoleOp }

@@ -10,16 +10,17 @@ import (
 	"dfs/net/wire"
 )
 
-// PunchLostFileTail turns lost pieces of a PowerCutTailCheck into holes. Peer is their last holder, and lacks them. The
-// op takes the place of TruncateLostFileTail if a program has written to the file since the power cut, because a
-// truncation would take those bytes too.
+// PunchLostFileTail turns lost pieces of a PowerCutTailCheck into holes. It is used instead of
+// TruncateLostFileTail if a program has written to the file since the power cut, because a truncation would remove
+// those newer bytes too.
 //
-// fault.Conflict: the pieces have changed, the file is delegated, or the writer of the pieces has not ended.
+// Errors: fault.Conflict if a piece has changed or has another holder, the file is delegated, or the session that wrote
+// the pieces has not ended; fault.Invalid for no pieces or too many.
 type PunchLostFileTail struct {
 	Ino     Ino
-	DataGen uint64 // of the check
-	Peer    cluster.PeerID
-	Missing []extent.Extent // at most ReportMax
+	DataGen uint64          // identifies the PowerCutTailCheck
+	Peer    cluster.PeerID  // the last holder of the pieces, which has found that it lacks them
+	Missing []extent.Extent // the lost pieces; at most ReportMax
 }
 
 func (PunchLostFileTail) kind() *opDescriptor { return punchLostFileTailOp }

@@ -27,14 +27,15 @@ func (v *StateView) EachMap(onInode func(*Inode) error, onPiece func(extent.Exte
 	}
 }
 
-// eachMapInPage is EachMap for some consecutive inodes.
+// eachMapInPage is EachMap for a page of consecutive inodes, which must not be empty.
 func (v *StateView) eachMapInPage(
 	page []Inode, onInode func(*Inode) error, onPiece func(extent.Extent) error,
 ) error {
 	var n *Inode
 	var truncations pendingTruncations
 
-	// visitRecord passes a record of the current inode n to onPiece, unless Extents would leave it out.
+	// visitRecord passes a record of the current inode n to onPiece, unless Extents would leave it out: a truncation
+	// has removed it, or it is a far-only record of a shadow.
 	visitRecord := func(rec extentRecord) error {
 		if rec.Off >= n.Size || truncations.isDoomed(rec) || (n.Ino.IsShadow() && rec.isFarOnly()) {
 			return nil
@@ -64,6 +65,8 @@ func (v *StateView) eachMapInPage(
 	last := page[len(page)-1].Ino
 	err := scan(v.r, keyPrefix('x'), extentPrefix(page[0].Ino), func(k, b []byte) (bool, error) {
 		ino := Ino(uint64At(k, 2))
+
+		// Skip a record whose inode is not in the page. The scan ends once it has passed the page.
 		if err := advanceTo(ino); err != nil || ino != n.Ino {
 			return ino < last, err
 		}
@@ -77,6 +80,6 @@ func (v *StateView) eachMapInPage(
 		return err
 	}
 
-	// Inodes without records come up in no key of the scan.
+	// The scan has not reached the inodes after its last record.
 	return advanceTo(last)
 }

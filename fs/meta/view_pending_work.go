@@ -54,7 +54,7 @@ func (v *StateView) sessionsUnder(prefix []byte, firstKey func(uint64) []byte) (
 			s := uint64At(k, 2)
 			sessions = append(sessions, s)
 			from = firstKey(s + 1)
-			more = s+1 != 0
+			more = s+1 != 0 // no session follows the highest number
 			return false
 		})
 	}
@@ -85,14 +85,15 @@ func (v *StateView) Unsynced(ino Ino) (peers []cluster.PeerID, err error) {
 	return sortPeers(peers), err
 }
 
-// Replaced returns the extents that unsynced commits to ino have replaced, completely or partly. They are freed when
-// those commits are stable.
+// Replaced returns the extents that unsynced commits to ino have replaced, completely or partly. They are freed only
+// when those commits are stable (see isStable), because a power cut could still lose the new bytes.
 func (v *StateView) Replaced(ino Ino) (map[blockstore.ID]bool, error) {
+	// The keys by inode only name the commits. The replaced pieces are in the commits' parts (state_keys.go).
 	var commitPrefixes [][]byte
 	err := v.r.Scan(unsyncedPrefix(ino), nil, func(k, _ []byte) bool {
-		if len(k) == 22 {
+		if len(k) == 22 { // the length of an unsyncedByInoKey
 			key := unsyncedKey(uint64At(k, 10), binary.BigEndian.Uint32(k[18:]), 0)
-			commitPrefixes = append(commitPrefixes, key[:len(key)-2]) // all its parts
+			commitPrefixes = append(commitPrefixes, key[:len(key)-2]) // without the number of the part
 		}
 		return true
 	})
@@ -127,7 +128,7 @@ func (v *StateView) UnsyncedInos(after Ino, limit int) (list []Ino, err error) {
 	return list, err
 }
 
-// UnsyncedCommits reports whether there are unsynced commits, and the lowest index of one.
+// UnsyncedCommits returns the log index of the oldest unsynced commit, and whether there is one.
 func (v *StateView) UnsyncedCommits() (lowest uint64, found bool, err error) {
 	err = v.r.Scan(keyPrefix('v'), nil, func(k, _ []byte) bool {
 		lowest = uint64At(k, 2)
@@ -144,8 +145,8 @@ type FreedSpansAtIndex struct {
 }
 
 // FreedFor returns the spans that a peer has yet to delete and confirm, from the log entries after the given index,
-// oldest first. It never divides a log entry, and stops when it has at least limit spans. Several elements may have the
-// same index.
+// oldest first. It never divides a log entry, and stops when it has at least limit spans; limit must be positive.
+// Several elements may have the same index.
 func (v *StateView) FreedFor(
 	peer cluster.PeerID, after uint64, limit int,
 ) (list []FreedSpansAtIndex, err error) {

@@ -34,7 +34,7 @@ type OpenMode struct {
 	Changing        bool   // another mount will probably change the file again soon
 }
 
-// OpenResult is the result of an open.
+// OpenResult has the handle of an open, and tells the kernel how to cache the file.
 type OpenResult struct {
 	Handle    Handle
 	Direct    bool // the kernel must not cache this open's reads and writes
@@ -54,7 +54,7 @@ type openHandle struct {
 	dir         meta.Ino      // 0 for a file
 	listedIndex atomic.Uint64 // log index of the view from which the directory was last listed
 	mode        OpenMode
-	sequences   readahead.Sequences         // of its reads, for the read-ahead
+	sequences   readahead.Sequences         // the sequences of its reads, for the read-ahead
 	lossErrors  loss.HandleErrors           // the lost bytes and locks that its calls must report
 	save        atomic.Pointer[inPlaceSave] // the save that lasts as long as this handle; see joinSave
 
@@ -64,6 +64,7 @@ type openHandle struct {
 	ledgerRecord *ledger.Record // describes the handle for the next daemon
 }
 
+// newFileHandle returns the state of an open of n. It does not register the handle; see createHandle.
 func newFileHandle(n *node, m OpenMode) *openHandle {
 	h := &openHandle{node: n, mode: m}
 	h.locks = locking.OpenFile{Ino: n.ino, Opener: m.PID, Writable: m.Write, Health: &h.lossErrors}
@@ -79,8 +80,8 @@ func (h *openHandle) lockFile() *locking.OpenFile {
 	return &h.locks
 }
 
-// Open opens a file. If the file is delegated to another mount, Open recalls the delegation first. It may fail with
-// fault.Stale or IsDir.
+// Open opens a file. If the file is delegated to another mount, Open recalls the delegation first. Among its errors are
+// fault.Stale, fault.IsDir and fault.ReadOnly.
 func (f *FS) Open(ctx context.Context, ino meta.Ino, mode OpenMode) (OpenResult, error) {
 	if mode.Write || mode.Trunc {
 		if err := f.checkChangeable(ino); err != nil {
@@ -168,6 +169,8 @@ func (f *FS) Open(ctx context.Context, ino meta.Ino, mode OpenMode) (OpenResult,
 	// A read from cached pages does not reach the daemon, so it does not update the atime. An atime before the file's
 	// creation was set by a program, which may check that a read updates it. So drop the cached pages of such a file.
 	result.KeepCache = result.KeepCache && (attr.Inode.Atime >= attr.Inode.Btime || ino.InSnapshot())
+
+	// A writable map can dirty any cached page, so the mount must know which pages over holes the kernel has filled.
 	if mode.allowsWritableMap() && !mode.Trunc && !n.adoptPages(attr.Inode) {
 		result.KeepCache = false
 	}
@@ -265,6 +268,7 @@ func (f *FS) Flush(ctx context.Context, id Handle) error {
 	if f.inOldDir(n) {
 		// Keep the delegation. The commit of a delegated file needs no release. flushNode learns that from the result
 		// of the op, and does not wait.
+		// A writer's close still fails if a lock that protected its bytes is lost.
 		if err = f.flushNode(ctx, n, flushOptions{}); err == nil && !clean && h.mode.Write {
 			err = f.locks.CheckAck(ctx, &h.locks)
 		}
@@ -282,7 +286,7 @@ func (f *FS) Flush(ctx context.Context, id Handle) error {
 	return report(err)
 }
 
-// flushToLog flushes a file of a new directory, and waits until the log has its commit.
+// flushToLog flushes a file of a new delegated directory (see inNewDir), and waits until the log has its commit.
 func (f *FS) flushToLog(ctx context.Context, h *openHandle) error {
 	if err := f.flushNode(ctx, h.node, flushOptions{skipRelease: true}); err != nil {
 		return err
@@ -406,6 +410,8 @@ func (f *FS) OpenOrphans() []meta.Ino {
 	err := f.withNewest(func(v meta.View) error {
 		for _, n := range nodes {
 			f.findMissingName(v, n)
+
+			// A node without changes that only this call has pinned is not in use, and must not keep its file alive.
 			if st, err := v.Stat(n.ino); err == nil && st.Nlink == 0 && !f.files.forgetIfUnused(n) {
 				n.nameless.CompareAndSwap(false, f.locks.Confirmed())
 				orphans = append(orphans, n.ino)
