@@ -85,7 +85,7 @@ func (f *FS) rescueIfRemoved(ctx context.Context, run *flushRun, answer writebac
 	}
 
 	// Bytes whose close has succeeded are copied first. The others need a copy too if nobody would find them in the
-	// file, because it is deleted or has lost its name.
+	// file: it is deleted, or they are late and it has lost its name.
 	c, err := f.copyIfRemoved(ctx, run)
 	deleted := gone || f.awaitsDeletion(run.node, proposed.Result.Inode)
 	if err == nil && (deleted || f.isLateForNameless(run)) {

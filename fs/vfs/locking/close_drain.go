@@ -42,7 +42,8 @@ func (reg *lockRegistry) pendingUnlocksOf(ino meta.Ino) (signals []chan struct{}
 }
 
 // blockersAfterCloses returns the locks that conflict with l, like blockers. It first drains the closes on the mount of
-// the first lock in the result, so that this lock is really held, unless that mount does not answer.
+// the first lock in the result, so that this lock is really held. There are two exceptions: the lock is a reservation,
+// or its mount does not answer.
 func (m *Manager) blockersAfterCloses(ctx context.Context, ino meta.Ino, l lock.Lock) ([]lock.Lock, error) {
 	for drainedSessions := map[uint64]bool{}; ; {
 		blockers, err := m.blockers(ctx, ino, l)
