@@ -182,7 +182,7 @@ const (
 	//   - Removals, renames and truncations name their user, and the trash records it with the peer: meta.Remover.
 	//   - A removal into the trash can end its inode's delegation: meta.Unlink.EndDelegation, and that of meta.Rmdir.
 	//   - A restore replaces a file in one op, so a quota counts only the difference: meta.LinkAndReplace.
-	//   - The trash holds the old text of a save with a refused write: meta.SaveRefused, and
+	//   - The trash holds the old version of a save with a refused write: meta.SaveRefused, and
 	//     meta.Fallback.Held.
 	//   - The index of versions says how long their contents have lasted: meta.TrashVersion.Lasted.
 	//   - Stores predict the room of a deletion, and the leader denies hopeless writes: upkeep.KindGain,
@@ -200,9 +200,10 @@ const (
 
 	// TrueResults adds rules with which saves, restores and tasks report only what has really happened, and requests
 	// for many small extents.
-	//   - A save ends a hold only if it is at least as long as the longest held text, and a fifth text displaces the
+	//   - A save ends a hold only if it is at least as long as the longest held version, and a fifth one displaces the
 	//     shortest after the first: meta.Fallback.Held.
-	//   - A file that replaces one with held texts inherits them: meta.SaveInherited, and meta.TrashSuccessorLink.Heir.
+	//   - A file that replaces one with held versions inherits them: meta.SaveInherited, and
+	//     meta.TrashSuccessorLink.Heir.
 	//   - A retried task waits for the tasks that it follows: plane.Requeue.
 	//   - The log names the peer that keeps room for a large task: plane.KeepRoom, and plane.Reply.Room.
 	//   - Tasks have labels, and the end of an attempt has the notes of dfs: plane.Spec.Label and plane.Ending.Notes.

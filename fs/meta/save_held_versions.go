@@ -9,8 +9,7 @@ import (
 
 // After a save with a refused write, the file is a fragment, and its old version is the user's only copy. Since
 // level.WayBack the file's Fallback holds that version: it no longer counts as free space. The hold ends with a later
-// save that has no error. Since level.TrueResults that save must also be long enough (keepsHold). fs/trash calls such
-// versions held texts.
+// save that has no error. Since level.TrueResults that save must also be long enough (keepsHold).
 //
 // Files with a hold have an index, because df needs them. A scan of all fallbacks would not do, because every file that
 // a save has made shorter has one.

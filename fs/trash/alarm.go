@@ -91,7 +91,7 @@ func (a *SpaceAlarm) step(ctx context.Context) (job.StepResult, error) {
 	return job.Fruitless, cmp.Or(err, a.reportFailedSaves(v, now)) // during a repair, a step reads all shared blocks
 }
 
-// reportFailedSaves counts the files with held texts, if there is a new one. Like advice, it names no path.
+// reportFailedSaves counts the files with held versions, if there is a new one. Like advice, it names no path.
 func (a *SpaceAlarm) reportFailedSaves(v *meta.StateView, now time.Time) error {
 	if now.Sub(a.failedSaveEventAt) < failedSaveInterval {
 		return nil

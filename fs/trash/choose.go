@@ -17,7 +17,7 @@ import (
 
 var freedPageCap = caps.New("unconfirmed deletions in memory", 4096, 1)
 
-// The depths of trials that may use only the versions beyond their share, all spare entries, or held texts too.
+// The depths of trials that may use only the versions beyond their share, all spare entries, or held versions too.
 const (
 	depthExcessOnly = 0
 	depthWholeTrash = depthWithHeld - 1

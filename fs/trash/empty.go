@@ -10,13 +10,13 @@ import (
 // EmptyPlan is a plan to empty a part of the trash.
 type EmptyPlan struct {
 	Drop []meta.TrashEntry // the oldest first
-	Held []PathEntry       // the user's held texts, which stay
+	Held []PathEntry       // the user's held versions, which stay
 	Left int               // further entries that the user sees and that stay
 }
 
 // PlanEmpty plans to drop the entries at a path and below it whose file or directory belongs to the user. A removed
 // directory stays as long as one of its entries does. The path of a file also means its versions under earlier names.
-// Only such a path drops a held text.
+// Only such a path drops a held version.
 func (v *UserView) PlanEmpty(ctx context.Context, path string) (plan EmptyPlan, err error) {
 	files, err := v.filesAt(ctx, path)
 	if err != nil {

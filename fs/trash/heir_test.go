@@ -180,7 +180,7 @@ func TestInheritedHoldSurvivesProlongedRetention(t *testing.T) {
 	original := drive.firstHeld().Key
 
 	replacements["rename"](drive.driveFixture, 1)
-	drive.checkTrashAfter(time.Hour, "/d/doc /d/doc") // the text and the fragment
+	drive.checkTrashAfter(time.Hour, "/d/doc /d/doc") // the held version and the fragment
 
 	drive.requireHold("/d/doc", original)
 	if keep := drive.firstHeld().Key.Keep; original.Keep != meta.BriefRetention || keep != DefaultRetention {

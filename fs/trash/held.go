@@ -9,10 +9,9 @@ import (
 	"dfs/fs/meta"
 )
 
-// After a save with a refused write, the trash holds the old version (meta.FailedSave). That version is no spare
-// room.
+// After a save with a refused write, the trash holds the old version (meta.FailedSave). That version is no spare room.
 
-// readHeldVersions returns those versions by their keys.
+// readHeldVersions returns the held versions by their keys.
 func readHeldVersions(v *meta.StateView) (map[meta.TrashKey]meta.HeldVersion, error) {
 	saves, err := v.FailedSaves()
 	if err != nil {

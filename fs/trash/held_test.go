@@ -21,7 +21,7 @@ func (f *driveFixture) failSave(p string, size int64) {
 	f.endSave(p, size, meta.SaveDoubtful)
 }
 
-// newTrashWithHeldText returns a trash whose oldest entry is the 8 MiB text of /d/doc, held after a failed save.
+// newTrashWithHeldText returns a trash whose oldest entry is the 8 MiB version of /d/doc, held after a failed save.
 func newTrashWithHeldText(t *testing.T) *purgerFixture {
 	drive := newPurgerFixture(t)
 	drive.create(0, 0o755, "/d/")
@@ -97,7 +97,7 @@ func TestHoldEndsOnRemovalFullSaveEmptyingOrExpiry(t *testing.T) {
 	}
 }
 
-// firstHeld returns the first held text of the only file that has one.
+// firstHeld returns the first held version of the only file that has one.
 func (f *driveFixture) firstHeld() meta.HeldVersion {
 	f.t.Helper()
 	saves, err := f.view().FailedSaves()

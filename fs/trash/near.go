@@ -75,7 +75,7 @@ func (excluder *FarCopyVersionExcluder) findNewRecords(
 	return records, updated, err
 }
 
-// mayBeOnlyWhole reports whether a version may be the only whole text of f's file. Its Keep may have changed.
+// mayBeOnlyWhole reports whether a version may have the only whole contents of f's file. Its Keep may have changed.
 func mayBeOnlyWhole(f *meta.Fallback, version meta.TrashKey) bool {
 	is := func(key meta.TrashKey) bool { return key.Compare(version) == 0 }
 	return (is(f.Key) && f.State != meta.SaveDoubtful) || slices.ContainsFunc(f.Held, is)

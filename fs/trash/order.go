@@ -74,8 +74,8 @@ func (o *evictionOrder) findFallbacks(now time.Time, wantedAt meta.Time) (err er
 	return cmp.Or(err, statErr)
 }
 
-// holdUnmarked adds to o.heldVersions the text of a save that has failed below level.WayBack, and reports whether it
-// did.
+// holdUnmarked adds to o.heldVersions the old version of a save that has failed below level.WayBack, and reports
+// whether it did.
 func (o *evictionOrder) holdUnmarked(f *meta.Fallback) (bool, error) {
 	file, err := ignoreMissing(o.view.Stat(f.File))
 	if err != nil || file.Nlink == 0 {

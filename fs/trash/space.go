@@ -21,7 +21,7 @@ import (
 type SizeEstimator struct {
 	lastScan     atomic.Pointer[trashSizeScan]
 	onDemandScan atomic.Pointer[extendedSizeScan]
-	manyHeld     atomic.Pointer[heldCount] // nil while the held texts are few
+	manyHeld     atomic.Pointer[heldCount] // nil while the held versions are few
 }
 
 // extendedSizeScan is a count with the entries that the job has not read yet.
@@ -176,7 +176,7 @@ func (s *SizeEstimator) countFrom(
 }
 
 // forEachTrashedFile calls fn once for each file with blocks that has entered the trash at a log index or later, except
-// for some texts.
+// for the versions in except.
 func forEachTrashedFile(
 	ctx context.Context, v *meta.StateView, from uint64,
 	except map[meta.TrashKey]meta.HeldVersion,
