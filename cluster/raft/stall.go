@@ -27,9 +27,9 @@ func (c *Core) isStalled(id cluster.PeerID) bool {
 	return c.opts.Stalls != nil && c.opts.Stalls.Stalled(id)
 }
 
-// watchDisk gives up the lease and the leadership while this peer's disk is stalled or lags. The heartbeats continue,
-// so no other peer would take over by itself. The lease goes first, or the next leader would wait for this peer's
-// mount.
+// watchDisk gives up the lease while the disk of this peer's log is stalled or busy, and the leadership if any of its
+// disks is stalled or its own write lags. The heartbeats continue, so no other peer would take over by itself. The
+// lease goes first, or the next leader would wait for this peer's mount.
 func (c *Core) watchDisk() {
 	c.leaseHolder.Abstain(c.opts.Stalls != nil && c.opts.Stalls.LogStalled())
 	if !c.leading || (!c.isOwnWriteLagging() && !c.isStalled(c.opts.Self)) || c.IsTransferring() {
