@@ -19,7 +19,7 @@ func TestBoundedBufferExampleWorksOnTwoPeers(t *testing.T) {
 	testenv.NeedAll(t, "starts a cluster")
 	c := harness.Start(t, 2, harness.Options{})
 
-	page := loadPage(t, "docs/tasks.md")
+	page := loadPage(t, "docs/objects.md")
 	first := slices.IndexFunc(page.blocks, func(b block) bool { return b.file == "producer.sh" })
 	producer, consumer, create := page.blocks[first], page.blocks[first+1], page.blocks[first+2]
 	runStep(t, c, t.TempDir(), page.name, create.steps()[0])
