@@ -343,6 +343,6 @@ func (s *sim) recordCommit(p raft.Proposal, result []byte) {
 	delete(s.commits, key)
 	if res, err := meta.DecodeResult(result); isFirst && err == nil {
 		s.recordApplied(op)
-		s.tracef("session %flush: commit %d at %d", p.Session, len(op.Extents), res.Index)
+		s.tracef("session %x: commit %d at %d", p.Session, len(op.Extents), res.Index)
 	}
 }
