@@ -141,7 +141,11 @@ func countCombinations(lists []inputList) (int, error) {
 // at those instead, and keeps all other bytes. A bare CR ends a line only in a text without LF, because the name of a
 // file may contain one.
 func parseList(list string) []string {
-	list = cli.DecodeText(list)
+	// No editor saves a list with zero bytes as UTF-8, so a mark there is part of the first name.
+	if !strings.HasPrefix(list, "\ufeff") || !strings.Contains(list, "\x00") {
+		list = cli.DecodeText(list)
+	}
+
 	if strings.Contains(list, "\x00") {
 		return strings.FieldsFunc(list, func(r rune) bool { return r == 0 })
 	}

@@ -21,6 +21,10 @@ func TestInputListsAreDecodedOrRefused(t *testing.T) {
 		t.Errorf("a name with CR is read as %q", got)
 	}
 
+	if got, want := parseList("\ufeffa\x00a\x00"), []string{"\ufeffa", "a"}; !slices.Equal(got, want) {
+		t.Errorf("a list with zero bytes is read as %q, want %q", got, want)
+	}
+
 	thousand := strings.Repeat(" x", 1000)
 	for _, line := range []string{
 		"::: a", "echo ::::", "echo :::: nowhere", "echo ::: a ::::+ nowhere", "echo :::+ a",
