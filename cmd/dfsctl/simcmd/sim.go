@@ -221,10 +221,10 @@ func readTraceFile(c *cobra.Command, name string) (string, error) {
 	return trace.Text(cli.TextReader(file))
 }
 
-// withEncodingAdvice adds advice on saving to a mistake in a trace that is not UTF-8. Such a trace is not refused at
-// once, because its other bytes may all be in titles and comments.
+// withEncodingAdvice adds advice on saving to a mistake in a trace that is not UTF-8, or in which a decoder has put
+// U+FFFD for invalid bytes. Such a trace is not refused at once, because those bytes may all be in titles and comments.
 func withEncodingAdvice(err error, text string) error {
-	if _, ok := errors.AsType[*trace.Error](err); ok && !utf8.ValidString(text) {
+	if _, ok := errors.AsType[*trace.Error](err); ok && strings.ContainsRune(text, utf8.RuneError) {
 		return cli.Hint(err, "save the trace as UTF-8, because it has another encoding")
 	}
 	return err

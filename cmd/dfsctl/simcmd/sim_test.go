@@ -278,6 +278,8 @@ func TestSimReadsSavedProblems(t *testing.T) {
 		"ID,ARRIVAL,BURST\nP1,0,1.000\n": `line 2: BURST "1.000" can be read in two ways`,
 		"P1,0,24\nP2,,3\n":               "line 2: ARRIVAL is missing",
 		inUTF16("Редактор 1 3\n")[2:]:    "as in UTF-16: save it as UTF-8",
+		inUTF16("P1 0 3\n") + "P2 1 3\n": "save the trace as UTF-8",
+		"\ufffd 0 3\n":                   "save the trace as UTF-8", // as the lab shows a name in Windows-1251
 		"P1,0,1\xa0200\n":                "save the trace as UTF-8",
 	} {
 		if code, _, stderr := runSim(t, text, "sched", "--trace", "-"); code != cli.Usage ||
