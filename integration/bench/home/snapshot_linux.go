@@ -36,8 +36,8 @@ func snapshotCosts(t *trial) {
 	dir := filepath.Join(first.mount, "tree")
 	t.check(tree.forEach(first.mount, create))
 	d.awaitDurable(first, fileSet{dir: "tree"})
-	t.ctl(first, "snapshot", "create", dir, "before")
 	t.shell(second.mount, "find tree -size +1") // ends the delegations, also those of the files
+	t.ctl(first, "snapshot", "create", dir, "before")
 
 	t.eachRound(func() {
 		present := t.findCost(second, "tree", tree)

@@ -88,10 +88,11 @@ func batchTime(t *trial) {
 	if code != 0 || len(ids) != count {
 		t.Fatalf("task batch has exit code %d and %d ids, want %d: %.1000s", code, len(ids), count, out)
 	}
-	for _, i := range []int{0, count - 1} {
-		t.ctl(m, "task", "wait", ids[i])
-		t.wantOutput(m, fmt.Sprintln(i), "task", "logs", ids[i])
-	}
+
+	// Peers keep only the newest outputs, so that of the first task may be gone after a slow submission.
+	last := ids[count-1]
+	t.ctl(m, "task", "wait", last)
+	t.wantOutput(m, fmt.Sprintln(count-1), "task", "logs", last)
 	t.checkLabels(m, ids)
 }
 
