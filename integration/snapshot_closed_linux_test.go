@@ -92,6 +92,25 @@ func TestClosingFileClosesItInSnapshots(t *testing.T) {
 	bobs[0].run(inSnapshot+"ls doctor; readlink doctor/link; cat doctor/2026/letter", 0, "SECRET\nSECRET")
 }
 
+// The directory is new, so the save and the move have not reached the log when Bob reads.
+func TestSavedAndMovedFileIsClosedInSnapshotsAtOnce(t *testing.T) {
+	harness.Parallel(t)
+	programs := installForAllUsers(t)
+	p := harness.Start(t, 1, harness.Options{}).Peer(1)
+	ann := shellUser{t: t, programs: programs, peer: p, id: 3000}
+	bob := shellUser{t: t, programs: programs, peer: p, id: 3001}
+
+	harness.Shell(t, p.Mount, `chmod 755 ../../..; install -d -m 755 -o 3000 ann`)
+	ann.run("umask 022; cd ann; mkdir -m 700 private; echo SECRET | tee a b c d e", 0, "")
+	takeSnapshot(t, p, "", "s")
+
+	for _, file := range []string{"a", "b", "c", "d", "e"} {
+		bob.run("cat .snapshots/s/ann/"+file, 0, "SECRET")
+		ann.run("cd ann; sed -i s/S/s/ "+file+"; mv "+file+" private", 0, "")
+		bob.run("cat .snapshots/s/ann/"+file, 1, accessDenied)
+	}
+}
+
 // The family is 4000 on the drive, and 4001 on the laptop.
 func TestSnapshotReadersKeepTheirGroups(t *testing.T) {
 	harness.Parallel(t)

@@ -32,6 +32,10 @@ func (v *StateView) May(user acl.Subject, n Inode, want uint32) (bool, error) {
 type ClosureVerdict struct {
 	Closed    bool
 	Consulted []Ino // the live inodes on which the verdict depends
+
+	// UsedTrash says that the file is gone, and that the trash was asked for its successor. A mount's overlay does not
+	// have the final entries of the trash, so such a verdict counts only once the mount's own ops are in the log.
+	UsedTrash bool
 }
 
 // ClosedSince reports whether n is in a snapshot, and has been closed to a user since. It is never closed to root, or
@@ -53,7 +57,7 @@ func (v *StateView) ClosedSince(user acl.Subject, n Inode) (ClosureVerdict, erro
 
 	check := closureCheck{view: v, snapshot: s}
 	closed, err := check.isClosed(user, n)
-	return ClosureVerdict{Closed: closed, Consulted: check.consulted}, err
+	return ClosureVerdict{Closed: closed, Consulted: check.consulted, UsedTrash: check.usedTrash}, err
 }
 
 // closureCheck is the state of one call of ClosedSince.
@@ -61,6 +65,7 @@ type closureCheck struct {
 	view      *StateView
 	snapshot  Snapshot
 	consulted []Ino // see ClosureVerdict.Consulted
+	usedTrash bool  // see ClosureVerdict.UsedTrash
 }
 
 // isClosed reports whether the user lacks a right that n requires now, and did not require in the snapshot.

@@ -32,10 +32,19 @@ func (f *FS) CheckSnapshotRead(ctx context.Context, user acl.Subject, ino meta.I
 	// A chmod on another mount may return before this peer has applied it. So a verdict counts only if the state has
 	// all changes of its inodes that were pending when the request began.
 	awaited := map[meta.Ino]bool{}
+	ownOpsLogged := f.delegations == nil
 	for {
 		verdict, index, err := f.closedSince(user, n)
 		if err != nil {
 			return err
+		}
+
+		if verdict.UsedTrash && !ownOpsLogged {
+			if err := f.delegations.WaitLogged(ctx); err != nil {
+				return err
+			}
+			ownOpsLogged = true
+			continue
 		}
 
 		isOutdated := false
