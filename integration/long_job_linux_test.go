@@ -68,8 +68,11 @@ func TestLongJobsOutliveACutLink(t *testing.T) {
 	})
 	client, host := c.Peer(1), c.Peer(3)
 	file := client.Path("lines")
+
+	// A listing fails as soon as the mount is cut off. A close that was under way may wait longer, and then succeed.
+	const listings = `while true; do ls "${1%/*}" >/dev/null 2>&1; sleep 0.1; done & `
 	jobID := submitTask(client, "--peer", host.Name(), "--input", client.Path(), "--", "sh", "-c",
-		countingJob, "sh", file)
+		listings+countingJob, "sh", file)
 
 	// wantAttempts lets the job write for more than two seconds, in which a renewal extends all attempts.
 	wantAttempts := func(want int) {
