@@ -39,6 +39,14 @@ func isReserved(t *testing.T, mounts *vfstest.MountPair, ino meta.Ino) bool {
 	})
 }
 
+// outlastEarned waits until an unused reservation has ended. A streak of locks may have earned one, which unlike a tied
+// one stays for a moment after the last lock.
+func outlastEarned(t *testing.T, mounts *vfstest.MountPair, ino meta.Ino) {
+	if isReserved(t, mounts, ino) {
+		time.Sleep(1500 * time.Millisecond)
+	}
+}
+
 // openReservedFile returns a file that B has reserved. Its owner 1 has locked the bytes 0 and 1.
 func openReservedFile(t *testing.T, mounts *vfstest.MountPair, name string) (ino meta.Ino, a, b vfs.Handle) {
 	t.Helper()
@@ -94,6 +102,9 @@ func TestTiedReservationsMatchModelTable(t *testing.T) {
 				}
 			}
 
+			if model.Empty() {
+				outlastEarned(t, mounts, ino)
+			}
 			if model.Empty() != hasNoLocks(mounts, t, ino) {
 				t.Fatalf("step %d: the log has %+v, and the model %+v", step, mounts.LockTable(t, ino), model)
 			}
@@ -141,6 +152,7 @@ func TestTiedReservationsKeepMutualExclusion(t *testing.T) {
 			}
 			work(mounts.A, a, 9, round%2 == 0)
 			wg.Wait()
+			outlastEarned(t, mounts, ino)
 			if !hasNoLocks(mounts, t, ino) {
 				t.Fatalf("round %d has left %+v", round, mounts.LockTable(t, ino))
 			}
