@@ -17,7 +17,10 @@ func TestDelegationEndsByCommitOpOrSessionEnd(t *testing.T) {
 	create := func(name string) Ino {
 		return d.mustApply(Create{Dir: Root, Name: name, Type: File, Delegate: true}).Inode.Ino
 	}
-	a, b, c, e := create("a"), create("b"), create("c"), create("e")
+	a := create("a")
+	b := create("b")
+	c := create("c")
+	e := create("e")
 	if ch := d.lastChange(); !slices.Equal(ch.Delegated, []Ino{e}) {
 		t.Fatalf("%+v", ch)
 	}

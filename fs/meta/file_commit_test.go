@@ -15,7 +15,9 @@ import (
 func TestCommitsMergeAndConflictingOnesAreRefused(t *testing.T) {
 	d := newDrive(t, 1)
 	f := d.createFile("f")
-	a, b, c := d.newExtent(0, 4, 1), d.newExtent(10, 2, 1), d.newExtent(2, 9, 1)
+	a := d.newExtent(0, 4, 1)
+	b := d.newExtent(10, 2, 1)
+	c := d.newExtent(2, 9, 1)
 	d.write(f, a)
 	d.write(f, b)
 	d.mustApply(Commit{Ino: f, Extents: []extent.Extent{d.newExtent(20, 1, 1)}, End: 20*512 + 7, Mtime: 50})

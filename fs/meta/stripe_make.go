@@ -191,7 +191,9 @@ func (a *opApplier) movePieceToStripe(s *loadedStripe, p PackedPiece, uncoveredF
 	next.Location = placement.ExtentLocation{Data: s.Data, Parity: s.Parity}
 
 	// A piece that crosses the end of a shard needs one record for each shard.
-	for off, at, left := rec.Off, p.At, rec.Span.Count; left > 0; {
+	off := rec.Off
+	at := p.At
+	for left := rec.Span.Count; left > 0; {
 		first := at % s.Blocks
 		count := min(left, s.Blocks-first)
 		next.Extent.Off = off
