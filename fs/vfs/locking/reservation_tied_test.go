@@ -39,12 +39,12 @@ func isReserved(t *testing.T, mounts *vfstest.MountPair, ino meta.Ino) bool {
 	})
 }
 
-// outlastEarned waits until an unused reservation has ended. A streak of locks may have earned one, which unlike a tied
-// one stays for a moment after the last lock.
-func outlastEarned(t *testing.T, mounts *vfstest.MountPair, ino meta.Ino) {
-	if isReserved(t, mounts, ino) {
-		time.Sleep(1500 * time.Millisecond)
-	}
+// endEarned ends the reservations that a streak of locks has earned, because they outlast the last lock. A tied one
+// stays as it is.
+func endEarned(t *testing.T, mounts *vfstest.MountPair) {
+	t.Helper()
+	must(t, mounts.A.Locks().EndEarned(bg))
+	must(t, mounts.B.Locks().EndEarned(bg))
 }
 
 // openReservedFile returns a file that B has reserved. Its owner 1 has locked the bytes 0 and 1.
@@ -103,7 +103,7 @@ func TestTiedReservationsMatchModelTable(t *testing.T) {
 			}
 
 			if model.Empty() {
-				outlastEarned(t, mounts, ino)
+				endEarned(t, mounts)
 			}
 			if model.Empty() != hasNoLocks(mounts, t, ino) {
 				t.Fatalf("step %d: the log has %+v, and the model %+v", step, mounts.LockTable(t, ino), model)
@@ -152,7 +152,7 @@ func TestTiedReservationsKeepMutualExclusion(t *testing.T) {
 			}
 			work(mounts.A, a, 9, round%2 == 0)
 			wg.Wait()
-			outlastEarned(t, mounts, ino)
+			endEarned(t, mounts)
 			if !hasNoLocks(mounts, t, ino) {
 				t.Fatalf("round %d has left %+v", round, mounts.LockTable(t, ino))
 			}
