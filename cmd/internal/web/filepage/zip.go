@@ -218,8 +218,8 @@ func (s *zipStream) copyFile(name string, f *os.File, info fs.FileInfo) error {
 	if err == nil {
 		sent, err = io.CopyBuffer(w, io.LimitReader(f, info.Size()), s.buffer)
 	}
-	if err == nil && needsZip64(sent) != needsZip64(info.Size()) {
-		err = io.ErrUnexpectedEOF // the file has shrunk, so its header is wrong
+	if err == nil && sent < info.Size() {
+		err = io.ErrUnexpectedEOF // the file has shrunk, so the archive would have only a part of it
 	}
 	if err != nil {
 		return errors.New(errorText(err)) // without its kind, because a file that has begun cannot be left out

@@ -75,3 +75,26 @@ func TestZipWithHugeFileCanBeStreamed(t *testing.T) {
 		t.Errorf("the directory at the end is wrong: %v", err)
 	}
 }
+
+// truncatingResponse is a response that empties a file whenever a part of the body arrives.
+type truncatingResponse struct {
+	http.ResponseWriter
+	path string
+}
+
+func (r truncatingResponse) Write(b []byte) (int, error) { return len(b), os.Truncate(r.path, 0) }
+
+func TestZipFailsIfFileShrinks(t *testing.T) {
+	p := newPageFixture(t)
+	w := truncatingResponse{httptest.NewRecorder(), p.drive + "/log"}
+	if err := os.WriteFile(w.path, make([]byte, 8*zipChunk), 0o600); err != nil {
+		t.Fatal(err)
+	}
+
+	defer func() {
+		if got := recover(); got != http.ErrAbortHandler {
+			t.Errorf("the download ended with %v, want it aborted", got)
+		}
+	}()
+	p.handler.Serve(w, httptest.NewRequest("GET", "/zip/", nil), p.scope)
+}
