@@ -102,12 +102,18 @@ func TestSavedAndMovedFileIsClosedInSnapshotsAtOnce(t *testing.T) {
 
 	harness.Shell(t, p.Mount, `chmod 755 ../../..; install -d -m 755 -o 3000 ann`)
 	ann.run("umask 022; cd ann; mkdir -m 700 private; echo SECRET | tee a b c d e", 0, "")
+	ann.run("cd ann; for file in a b c d e; do ln -s SECRET $file.link; done", 0, "")
 	takeSnapshot(t, p, "", "s")
 
 	for _, file := range []string{"a", "b", "c", "d", "e"} {
 		bob.run("cat .snapshots/s/ann/"+file, 0, "SECRET")
 		ann.run("cd ann; sed -i s/S/s/ "+file+"; mv "+file+" private", 0, "")
 		bob.run("cat .snapshots/s/ann/"+file, 1, accessDenied)
+
+		link := file + ".link"
+		bob.run("readlink -v .snapshots/s/ann/"+link, 0, "SECRET")
+		ann.run("cd ann; mv "+link+" private", 0, "")
+		bob.run("readlink -v .snapshots/s/ann/"+link, 1, accessDenied)
 	}
 }
 
