@@ -197,3 +197,11 @@ func TestAfterWithEmptyVariableNamesTheMissingID(t *testing.T) {
 		ann.run("id=; dfsctl run --after $id "+rest, 125, "check that the earlier tasks were submitted")
 	}
 }
+
+func TestDfsctlInTaskSaysWhyItHasNoPeer(t *testing.T) {
+	_, ann, _ := startTaskGroup(t)
+	ann.run(`cd ann; cp "$(command -v dfsctl)" .`, 0, "")
+
+	ann.run("cd ann; dfsctl run -- sh -c '! ./dfsctl status'", 0, "a task cannot reach the daemon")
+	ann.run("cd ann; dfsctl run -- sh -c '! ./dfsctl task list'", 0, "a task cannot reach the control plane")
+}

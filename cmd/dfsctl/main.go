@@ -133,6 +133,8 @@ func hintIfNotRunning(client *admin.Client, err error) error {
 		if (statErr != nil && !os.IsPermission(statErr)) || fault.KindOf(err) == fault.Unreachable {
 			data := client.Data()
 			switch {
+			case os.Getenv("DFS_TASK") != "":
+				return cli.Hint(err, "run this command outside of tasks: a task cannot reach the daemon")
 			case !peerconf.HasNoPeer(data):
 				return cli.Hint(err, "%s", peerconf.StartCommand(data))
 			case peerconf.IsDefaultData(data):
