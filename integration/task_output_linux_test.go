@@ -2,6 +2,7 @@ package integration
 
 import (
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"dfs/integration/harness"
@@ -42,8 +43,9 @@ func TestLogsFailWhileTheirPeerIsAway(t *testing.T) {
 	runner.Kill()
 
 	for _, args := range [][]string{{running}, {failed}, {"--follow", failed}} {
-		if out, code := reader.Ctl(append([]string{"task", "logs"}, args...)...); code == 0 {
-			t.Errorf("task logs %v: got exit code 0 and %q, want a failure", args, out)
+		out, code := reader.Ctl(append([]string{"task", "logs"}, args...)...)
+		if code == 0 || strings.Contains(out, "does not exist") {
+			t.Errorf("task logs %v: got exit code %d and %q, want a failure that names the cause", args, code, out)
 		}
 	}
 }

@@ -271,8 +271,8 @@ func taskLogsCmd() *cobra.Command {
 			}
 
 			if doc.Missing != "" {
-				return cli.Hint(fault.New("task logs", fault.NotExist, "%s", doc.Missing), "dfsctl task info %s",
-					args[0])
+				err := fault.New("task logs", fault.NotExist, "%s, so the output cannot be shown", doc.Missing)
+				return cli.Hint(err, "dfsctl task info %s", args[0])
 			}
 			if len(doc.Pieces) == 0 {
 				return nil
