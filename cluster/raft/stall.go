@@ -10,9 +10,9 @@ type DiskStallReporter interface {
 	Stalled(cluster.PeerID) bool
 	// LogStalled reports whether the disk of this peer's log is stalled or busy. The peer applies no entry then.
 	LogStalled() bool
-	// Shared reports whether neither this peer's disk nor those of other peers answer. Another leader would not help
-	// then.
-	Shared() bool
+	// PeersStalledToo reports whether neither this peer's disk nor those of other peers answer. Another leader would
+	// not help then.
+	PeersStalledToo() bool
 }
 
 // Limits for the leader's own writes. It watches them itself, because the DiskStallReporter may know nothing.
@@ -56,8 +56,8 @@ func (c *Core) isOwnWriteLagging() bool {
 			}
 			return false
 		}
-		if c.opts.Stalls != nil && c.opts.Stalls.Shared() { // the others wrote just before a common disk stalled
-			return false
+		if c.opts.Stalls != nil && c.opts.Stalls.PeersStalledToo() {
+			return false // the others wrote just before a common disk stalled
 		}
 		return (w.committedTick-w.issuedTick <= promptCommitTicks && c.ticks-w.issuedTick >= slowWriteTicks) ||
 			c.ticks-w.committedTick >= postCommitTicksMax

@@ -14,13 +14,13 @@ import (
 
 // fakeStalls is a set of peers with stalled disks.
 type fakeStalls struct {
-	ids    sync.Map
-	shared atomic.Bool
+	ids             sync.Map
+	peersStalledToo atomic.Bool
 }
 
 func (s *fakeStalls) Stalled(id cluster.PeerID) bool { _, stalled := s.ids.Load(id); return stalled }
 func (s *fakeStalls) LogStalled() bool               { return false }
-func (s *fakeStalls) Shared() bool                   { return s.shared.Load() }
+func (s *fakeStalls) PeersStalledToo() bool          { return s.peersStalledToo.Load() }
 
 // Two of five voters have stalled disks. The leadership goes to a third one, and not back and forth between the two.
 func TestStalledLeaderHandsOverToHealthyVoter(t *testing.T) {
@@ -104,14 +104,14 @@ func TestLeaderStaysWhileAllDisksHang(t *testing.T) {
 			return nil
 		}
 
-		stalls.shared.Store(true)
+		stalls.peersStalledToo.Store(true)
 		go leader.Propose(t.Context(), []byte("late"))
 		time.Sleep(time.Minute)
 		if s := leader.Status(); !s.Leading || s.Term != term {
 			t.Fatalf("after term %d: %v", term, s)
 		}
 
-		stalls.shared.Store(false)
+		stalls.peersStalledToo.Store(false)
 		time.Sleep(5 * time.Second)
 		if s := c.waitForLeader().Status(); s.Self == leader.id {
 			t.Errorf("the leader stays although only its disk hangs: %v", s)

@@ -74,8 +74,9 @@ func (m *DiskMonitor) LogStalled() bool { return m.logStalled.Load() }
 // Busy reports whether a disk answers late, but makes progress.
 func (m *DiskMonitor) Busy() bool { return m.busy.Load() }
 
-// Shared reports whether a disk of this peer does not answer, and those of the peers that it asked do not either.
-func (m *DiskMonitor) Shared() bool { return m.peersAlsoSlow.Load() }
+// PeersStalledToo reports whether a disk of this peer does not answer, and those of the peers that it asked do not
+// either.
+func (m *DiskMonitor) PeersStalledToo() bool { return m.peersAlsoSlow.Load() }
 
 // Changed returns a channel that receives after the verdict has changed. It is for one receiver.
 func (m *DiskMonitor) Changed() <-chan struct{} { return m.verdictChanged }

@@ -272,7 +272,7 @@ func TestStallIsSharedOnlyWhileOtherDisksHang(t *testing.T) {
 		c.logs[2].hang(2 * time.Second)
 		for i, want := range []bool{true, false, false} {
 			time.Sleep(1500 * time.Millisecond)
-			if got := c.monitors[0].Shared(); got != want {
+			if got := c.monitors[0].PeersStalledToo(); got != want {
 				t.Errorf("at look %d: %v", i, got)
 			}
 		}

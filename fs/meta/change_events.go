@@ -15,8 +15,8 @@ type FileChangeEvent struct {
 	From NameInDir // the name that the inode lost; Dir is 0 if there is none
 	To   NameInDir // the name that it got; likewise
 	Time Time      // by the clock of the peer that proposed the op
-	// Was is set if a directory was changed or lost its name. It has the owner, mode and ACL before the event.
-	Was *acl.FilePerms
+	// PermsBefore is set if a directory was changed or lost its name. It has the owner, mode and ACL before the event.
+	PermsBefore *acl.FilePerms
 }
 
 // FileChangeKind says what has happened to the inode of a FileChangeEvent.
@@ -33,11 +33,11 @@ const (
 )
 
 // addEvent adds an event of n to the op's Change. If a directory loses its name, the event keeps its permissions in
-// Was.
+// PermsBefore.
 func (a *opApplier) addEvent(kind FileChangeKind, n *loadedInode, from, to NameInDir) {
 	e := FileChangeEvent{Kind: kind, Type: n.Type, Ino: n.Ino, From: from, To: to, Time: Time(a.proposal.Time)}
 	if to.Dir == 0 && from.Dir != 0 {
-		e.Was = a.dirPerms(n)
+		e.PermsBefore = a.dirPerms(n)
 	}
 	a.change.Events = append(a.change.Events, e)
 }
@@ -80,7 +80,7 @@ func (a *opApplier) applyWithEvents(op Op) (Result, error) {
 		if slices.Contains(a.change.Attrs, n.Ino) && n.Nlink > 0 {
 			a.addEvent(EventChange, n, NameInDir{}, NameInDir{})
 			if n.Ino == target {
-				a.change.Events[len(a.change.Events)-1].Was = permsBefore
+				a.change.Events[len(a.change.Events)-1].PermsBefore = permsBefore
 			}
 		}
 	}

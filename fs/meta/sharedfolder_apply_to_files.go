@@ -64,6 +64,6 @@ func (a *opApplier) convertAndNotify(n *loadedInode, folder Ino, gid uint32, at 
 	}
 	a.change.Session = 0
 	a.addEvent(EventChange, n, NameInDir{}, NameInDir{})
-	a.change.Events[len(a.change.Events)-1].Was = a.dirPerms(n)
+	a.change.Events[len(a.change.Events)-1].PermsBefore = a.dirPerms(n)
 	return a.convertToShared(n, folder, gid, at)
 }

@@ -85,9 +85,9 @@ func (v *StateView) Unsynced(ino Ino) (peers []cluster.PeerID, err error) {
 	return sortPeers(peers), err
 }
 
-// Replaced returns the extents that unsynced commits to ino have replaced, completely or partly. They are freed only
-// when those commits are stable (see isStable), because a power cut could still lose the new bytes.
-func (v *StateView) Replaced(ino Ino) (map[blockstore.ID]bool, error) {
+// ReplacedExtents returns the extents that unsynced commits to ino have replaced, completely or partly. They are
+// freed only when those commits are stable (see isStable), because a power cut could still lose the new bytes.
+func (v *StateView) ReplacedExtents(ino Ino) (map[blockstore.ID]bool, error) {
 	// The keys by inode only name the commits. The replaced pieces are in the commits' parts (state_keys.go).
 	var commitPrefixes [][]byte
 	err := v.r.Scan(unsyncedPrefix(ino), nil, func(k, _ []byte) bool {

@@ -256,7 +256,7 @@ func AreReferenced(v *meta.StateView, list []pool.OrphanReplica) ([]bool, error)
 		ino := x.Note.Ino
 		var err error
 		if replaced[ino] == nil {
-			replaced[ino], err = v.Replaced(meta.Ino(ino))
+			replaced[ino], err = v.ReplacedExtents(meta.Ino(ino))
 			if err != nil {
 				return nil, err
 			}

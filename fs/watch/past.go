@@ -28,7 +28,7 @@ type pastInode struct {
 func newPastTree(v *meta.StateView, events []LoggedEvent) *pastTree {
 	p := &pastTree{view: v, events: events, upcomingEvents: map[meta.Ino][]int{}, inodes: map[meta.Ino]*pastInode{}}
 	for i, e := range events {
-		if e.Kind != meta.EventChange || e.Was != nil {
+		if e.Kind != meta.EventChange || e.PermsBefore != nil {
 			p.upcomingEvents[e.Ino] = append(p.upcomingEvents[e.Ino], i)
 		}
 	}
@@ -43,7 +43,7 @@ func (p *pastTree) advance(i int) {
 	}
 	if n := p.inodes[e.Ino]; n != nil {
 		n.rename(e.From, e.To)
-		if e.Was != nil {
+		if e.PermsBefore != nil {
 			n.access = n.access[1:]
 		}
 	}
@@ -80,8 +80,8 @@ func (p *pastTree) inode(ino meta.Ino) (*pastInode, error) {
 	for _, i := range slices.Backward(p.upcomingEvents[ino]) {
 		e := p.events[i]
 		past.rename(e.To, e.From)
-		if e.Was != nil {
-			past.access = append(past.access, *e.Was)
+		if e.PermsBefore != nil {
+			past.access = append(past.access, *e.PermsBefore)
 		}
 	}
 	slices.Reverse(past.access)
