@@ -256,7 +256,7 @@ func printRemoval(w io.Writer, req admin.RemoveAsk, r admin.Removal) {
 	}
 
 	if kept := r.HeldBytes - r.LostBytes; kept > 0 {
-		fmt.Fprintf(w, "%s that it held have other replicas and are copied from there (dfsctl status)\n",
+		fmt.Fprintf(w, "%s that it held have other replicas; dfsctl status shows how many\n",
 			cluster.FormatBytes(kept))
 	}
 	if r.LostExtents > 0 && (r.State == "dead" || req.Now) {
