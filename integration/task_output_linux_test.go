@@ -44,8 +44,11 @@ func TestLogsFailWhileTheirPeerIsAway(t *testing.T) {
 
 	for _, args := range [][]string{{running}, {failed}, {"--follow", failed}} {
 		out, code := reader.Ctl(append([]string{"task", "logs"}, args...)...)
-		if code == 0 || strings.Contains(out, "does not exist") {
-			t.Errorf("task logs %v: got exit code %d and %q, want a failure that names the cause", args, code, out)
+		if code == 0 {
+			t.Errorf("task logs %v: got exit code 0 and %q, want a failure", args, out)
+		}
+		if strings.Contains(out, "does not exist") {
+			t.Errorf("task logs %v: got %q, although the output exists", args, out)
 		}
 	}
 }
