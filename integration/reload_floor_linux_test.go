@@ -74,6 +74,11 @@ func TestDaemonInheritsOnlyMountsFromTheFloorOn(t *testing.T) {
 	harness.Parallel(t)
 	harness.EachRelease(t, func(t *testing.T, release *harness.Release) {
 		p, programs := startReplaceable(t, release)
+
+		// The next daemon goes by the level in the stored state, which a new cluster may still have only in its log.
+		p.Terminate()
+		p.Restart()
+
 		py := startPython(t, p.Mount)
 		py.Must(t, `f = rw("f"); os.write(f, b"a"); os.fsync(f)`)
 
