@@ -75,10 +75,10 @@ func (ctl ctlClient) awaitNames(dir string, want ...string) {
 }
 
 func (ctl ctlClient) dialPlane() *client.Client {
-	waitUntil(ctl.t, "the control plane listens", func() bool { return ctl.Status().Self.Plane != "" })
+	address := ctl.PlaneAddress()
 	token, err := client.Token(ctl.Data)
 	must(ctl.t, err)
-	plane, err := client.Dial(ctl.t.Context(), ctl.Status().Self.Plane, token)
+	plane, err := client.Dial(ctl.t.Context(), address, token)
 	must(ctl.t, err)
 	ctl.t.Cleanup(func() { plane.Close() })
 	return plane

@@ -16,7 +16,7 @@ func TestPythonClientTakesCommandsWithFlags(t *testing.T) {
 	harness.Parallel(t)
 	harness.NeedProgram(t, "python3", "python3")
 	peer := harness.Start(t, 1, harness.Options{}).Peer(1)
-	host, port, _ := net.SplitHostPort(peer.Status().Self.Plane)
+	host, port, _ := net.SplitHostPort(peer.PlaneAddress())
 	script, err := filepath.Abs("../sched/client/dfs.py")
 	if err != nil {
 		t.Fatal(err)

@@ -111,19 +111,13 @@ func awaitRunning(t *testing.T, p *harness.Peer, id string) int {
 // A client in another language uses the JSON protocol.
 func checkJSONProtocol(t *testing.T, c *harness.Cluster) {
 	python := harness.NeedProgram(t, "python3", "python3")
-	eventually(t, "the sidecar listens", func() error {
-		if c.Peer(1).Status().Self.Plane == "" {
-			return errors.New("it does not listen yet")
-		}
-		return nil
-	})
+	_, port, _ := net.SplitHostPort(c.Peer(1).PlaneAddress())
 
 	token, err := os.ReadFile(filepath.Join(c.Peer(1).Data, "plane.token"))
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	_, port, _ := net.SplitHostPort(c.Peer(1).Status().Self.Plane)
 	identity := filepath.Join(c.Peer(3).Data, "identity") // the identity of any member is accepted
 	out, err := exec.Command(python, "testdata/client.py", port, strings.TrimSpace(string(token)),
 		identity).CombinedOutput()

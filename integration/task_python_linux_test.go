@@ -145,8 +145,7 @@ func TestEverySubmissionChoosesSameScriptLanguage(t *testing.T) {
 // runByProtocol runs a task through the JSON protocol of a peer that has --plane-open.
 func runByProtocol(t *testing.T, p *harness.Peer, task client.Task) client.Result {
 	t.Helper()
-	waitUntil(t, "the JSON protocol listens", func() bool { return p.Status().Self.Plane != "" })
-	plane, err := client.Dial(t.Context(), p.Status().Self.Plane, "")
+	plane, err := client.Dial(t.Context(), p.PlaneAddress(), "")
 	if err != nil {
 		t.Fatal(err)
 	}

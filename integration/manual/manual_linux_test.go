@@ -280,7 +280,7 @@ func runStep(t *testing.T, c *harness.Cluster, dir, page string, s step) {
 	places := []string{"~/dfs", peer.Mount, "~/src/dfs", repoRoot(t)}
 	cmd := exec.CommandContext(ctx, "bash", "-c", strings.NewReplacer(places...).Replace(s.command))
 	cmd.Dir = dir
-	cmd.Env = append(os.Environ(), "HOME="+dir, "DFS_DATA="+peer.Data, "DFS_PLANE="+peer.Status().Self.Plane,
+	cmd.Env = append(os.Environ(), "HOME="+dir, "DFS_DATA="+peer.Data, "DFS_PLANE="+peer.PlaneAddress(),
 		"PATH="+filepath.Dir(harness.Program("dfsd"))+":"+os.Getenv("PATH"))
 	if strings.HasPrefix(s.command, "go ") {
 		cmd.Env = append(cmd.Env, goCaches(t)...)
@@ -324,11 +324,12 @@ type protocolClient struct {
 
 func dialProtocol(t *testing.T, peer *harness.Peer) *protocolClient {
 	t.Helper()
+	address := peer.PlaneAddress()
 	token, err := os.ReadFile(filepath.Join(peer.Data, "plane.token"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	conn, err := net.Dial("tcp", peer.Status().Self.Plane)
+	conn, err := net.Dial("tcp", address)
 	if err != nil {
 		t.Fatal(err)
 	}
