@@ -177,7 +177,7 @@ func (x *app) peerRemoveCmd() *cobra.Command {
 		Use:   "remove PEER",
 		Short: "end the membership of a peer that will not come back",
 		Long: `remove ends the membership of a peer, with its name, its sessions and its vote. New copies of its data
-are made from the other peers' replicas.
+are made from the other peers' replicas, if another peer can take them.
 
 A member that is away is removed without reading any data. The command only waits for peers that still check their
 stores after a start. It refuses if some data may exist only on that member. With --force-lost it neither waits nor
@@ -256,7 +256,7 @@ func printRemoval(w io.Writer, req admin.RemoveAsk, r admin.Removal) {
 	}
 
 	if kept := r.HeldBytes - r.LostBytes; kept > 0 {
-		fmt.Fprintf(w, "%s that it held have other replicas; dfsctl status shows how many\n",
+		fmt.Fprintf(w, "%s that it held have other replicas; dfsctl status shows whether copies are missing\n",
 			cluster.FormatBytes(kept))
 	}
 	if r.LostExtents > 0 && (r.State == "dead" || req.Now) {
