@@ -274,13 +274,15 @@ const stepTimeout = time.Minute
 // runStep runs one command. The first peer is mounted at ~/dfs.
 func runStep(t *testing.T, c *harness.Cluster, dir, page string, s step) {
 	t.Helper()
+	peer := c.Peer(1)
+	plane := peer.PlaneAddress()
+
 	ctx, cancel := context.WithTimeout(t.Context(), stepTimeout)
 	defer cancel()
-	peer := c.Peer(1)
 	places := []string{"~/dfs", peer.Mount, "~/src/dfs", repoRoot(t)}
 	cmd := exec.CommandContext(ctx, "bash", "-c", strings.NewReplacer(places...).Replace(s.command))
 	cmd.Dir = dir
-	cmd.Env = append(os.Environ(), "HOME="+dir, "DFS_DATA="+peer.Data, "DFS_PLANE="+peer.PlaneAddress(),
+	cmd.Env = append(os.Environ(), "HOME="+dir, "DFS_DATA="+peer.Data, "DFS_PLANE="+plane,
 		"PATH="+filepath.Dir(harness.Program("dfsd"))+":"+os.Getenv("PATH"))
 	if strings.HasPrefix(s.command, "go ") {
 		cmd.Env = append(cmd.Env, goCaches(t)...)
