@@ -75,7 +75,7 @@ func TestDaemonInheritsOnlyMountsFromTheFloorOn(t *testing.T) {
 	harness.EachRelease(t, func(t *testing.T, release *harness.Release) {
 		p, programs := startReplaceable(t, release)
 
-		// The next daemon goes by the level in the stored state, which a new cluster may still have only in its log.
+		// A clean stop writes the format level from the log to the stored state, where the next daemon reads it.
 		p.Terminate()
 		p.Restart()
 
