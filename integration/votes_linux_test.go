@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"dfs/cluster/admin"
 	"dfs/integration/harness"
 	"dfs/net/testenv"
 )
@@ -113,6 +114,30 @@ func TestSpareVoteLetsTwoPeersStopInTurn(t *testing.T) {
 	stopping.Terminate()
 	waitUntil(t, "the last peer says that it must come on first", func() bool {
 		return strings.Contains(running.Status().Self.IfStopped, "must come on first")
+	})
+}
+
+func TestStatusListsTheVotersThatItCounts(t *testing.T) {
+	harness.Parallel(t)
+	c := harness.Start(t, 2, harness.Options{})
+	c.Add()
+
+	waitUntil(t, "all peers are healthy with three voters", func() bool {
+		settled := true
+		for _, p := range c.Peers() {
+			status := p.Status()
+			listed := 0
+			for _, member := range status.Peers {
+				if member.Voter {
+					listed++
+				}
+			}
+			if listed != status.Cluster.Voters {
+				t.Fatalf("%s lists %d voters, want the %d that it counts", p.Name(), listed, status.Cluster.Voters)
+			}
+			settled = settled && listed == 3 && status.Cluster.Health == admin.Healthy
+		}
+		return settled
 	})
 }
 

@@ -80,6 +80,7 @@ func (r *ClusterStatusReporter) Status(ctx context.Context) (admin.Status, error
 	clockProblem := r.Clocks.describeSkew(ctx, r.Roster.View())
 	view := r.Roster.View()
 	logStatus := r.Store.Group.Status()
+	markVoters(view.Peers, logStatus.Voters)
 	// The hints come before the state, because a peer withdraws lost replicas before it ends its survey.
 	hints := forgetEmptySurveys(r.Store, r.Roster.AllHints())
 	safety := r.Store.Safety()
@@ -223,6 +224,9 @@ func (r *ClusterStatusReporter) Status(ctx context.Context) (admin.Status, error
 	checkpointCopyErr := r.Upkeep.Checkpoints.CopyProblem()
 	switch names, unreadyPeer := SurveyingPeers(view, hints), r.Absences.UnreadyHeir(); {
 	case status.Cluster.Health != admin.Healthy:
+	case logStatus.Joint: // a commit still needs a majority of the old voters, too
+		status.Cluster.Health = admin.Degraded
+		status.Cluster.Reason = "the voters are changing"
 	case len(names) > 0:
 		status.Cluster.Health = admin.Degraded
 		status.Cluster.Reason = names[0] + " is checking its copies after a start"
@@ -274,6 +278,14 @@ func (r *ClusterStatusReporter) Status(ctx context.Context) (admin.Status, error
 	}
 
 	return status, r.addForecast(&status, view, hints)
+}
+
+// markVoters replaces the roster's copy of the voters, which is renewed only with the hints. Otherwise a status could
+// count the new voters for its health, and the old ones for its list of peers and its forecast.
+func markVoters(peers []cluster.Peer, voterIDs []cluster.PeerID) {
+	for i := range peers {
+		peers[i].Voter = slices.Contains(voterIDs, peers[i].ID)
+	}
 }
 
 // outageAccessAdvice says how to get at the files if this peer does not serve because most voters are silent.
@@ -370,6 +382,7 @@ func (r *ClusterStatusReporter) PeerInfo(ctx context.Context, peerName string) (
 	}
 
 	logStatus := r.Store.Group.Status()
+	p.Voter = slices.Contains(logStatus.Voters, p.ID) // see markVoters
 	info = admin.PeerInfo{
 		PeerStatus:  r.peerStatus(p),
 		Addrs:       r.Addresses.Of(p.ID),
