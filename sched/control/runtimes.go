@@ -15,7 +15,8 @@ const reportsCacheTTL = time.Second // how long reports are cached; peers renew 
 
 // installedRuntimesCache knows which runtimes the peers have. Safe for concurrent use.
 type installedRuntimesCache struct {
-	log stateClient
+	log            stateClient
+	ensureReported func(context.Context) // see worker.EnsureReported; nil: this peer runs no tasks
 
 	mu            sync.Mutex
 	fetchedAt     time.Time
@@ -72,6 +73,9 @@ func (o *installedRuntimesCache) reports(ctx context.Context) []plane.Report {
 	}
 	o.mu.Unlock()
 
+	if o.ensureReported != nil {
+		o.ensureReported(ctx)
+	}
 	r, _, err := o.log.Ask(ctx, plane.Ask{What: plane.AskWork}, false)
 	if err != nil {
 		return nil

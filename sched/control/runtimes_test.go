@@ -1,11 +1,13 @@
 package control
 
 import (
+	"strings"
 	"testing"
 
 	"dfs/net/fault"
 	"dfs/sched/plane"
 	"dfs/sched/plane/link/linktest"
+	"dfs/sched/worker"
 )
 
 // A peer that cannot run commands must not get any while another one can.
@@ -61,6 +63,33 @@ func TestCommandsGoToPeersThatRunThem(t *testing.T) {
 	} {
 		if got := runtimeFor(tc.ask); got != tc.want {
 			t.Errorf("%+v needs %s, want %s", tc.ask, got, tc.want)
+		}
+	}
+}
+
+// nativeOnlyLauncher is for a worker that does not run.
+type nativeOnlyLauncher struct{ worker.Launcher }
+
+func (nativeOnlyLauncher) Runtimes() []string { return []string{"native"} }
+
+func TestSubmitCountsOwnPeerBeforeItsWorkLoopReports(t *testing.T) {
+	for cpus, wantUnfit := range map[uint64]bool{4: false, 5: true} {
+		cluster := linktest.New(t)
+		small := plane.Report{Slots: 1, Capacity: 1, Runtimes: plane.RuntimesOf("native")}
+		if err := cluster.Peer("small").ReportCapacity(t.Context(), small); err != nil {
+			t.Fatal(err)
+		}
+		own := cluster.Peer("own")
+		s := New(own, nil)
+		s.Work(worker.New(worker.Options{Daemon: own, Launcher: nativeOnlyLauncher{}, Slots: 4, Dir: t.TempDir()}))
+
+		doc := must[Submitted](t)(s.submitter.submit(t.Context(), TaskAsk{Command: []string{"true"}, CPUs: cpus}))
+
+		if isUnfit := doc.Unfit != ""; isUnfit != wantUnfit {
+			t.Errorf("%d CPUs: the note is %q, want a note: %t", cpus, doc.Unfit, wantUnfit)
+		}
+		if wantUnfit && !strings.Contains(doc.Unfit, "own: ") {
+			t.Errorf("%d CPUs: the note is %q, want a reason for the peer own", cpus, doc.Unfit)
 		}
 	}
 }

@@ -95,6 +95,7 @@ func (s *Service) Work(w *worker.Worker) {
 	s.submitter.idMapping = w.IDs()
 	s.submitter.checkReadable = w.Readable
 	s.submitter.abilities = w.Abilities
+	s.submitter.runtimes.ensureReported = w.EnsureReported
 	s.worker = w
 	s.trust = w.Trust()
 	s.feeder.trust = w.Trust()

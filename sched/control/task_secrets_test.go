@@ -13,7 +13,7 @@ import (
 func TestConfidentialSubmitSurvivesLostAnswer(t *testing.T) {
 	peer := newTestPeer(t)
 	s := New(peer, nil)
-	s.Work(worker.New(worker.Options{Daemon: peer, Dir: t.TempDir()}))
+	s.Work(worker.New(worker.Options{Daemon: peer, Launcher: nativeOnlyLauncher{}, Dir: t.TempDir()}))
 	ask := TaskAsk{Command: []string{"true"}, Confidential: true, Key: "k"}
 
 	peer.LoseAnswers(1)

@@ -115,17 +115,36 @@ func (w *Worker) awaitRoom(ctx context.Context) {
 }
 
 // reportCapacity sends the capacity of this machine to the daemon, which gossips it to the other peers.
-func (w *Worker) reportCapacity(ctx context.Context) {
-	opCtx, cancel := context.WithTimeout(ctx, reportInterval)
-	defer cancel()
-	_ = w.opts.Daemon.ReportCapacity(opCtx, w.capacityReport()) // no retry: the next report follows in a second
+func (w *Worker) reportCapacity(ctx context.Context) { w.sendReport(ctx, w.capacityReport()) }
+
+// EnsureReported sends the first report of this machine's capacity, unless the daemon has got one. The work loop sends
+// it only after a round trip to the leader, and tasks can be submitted before that.
+func (w *Worker) EnsureReported(ctx context.Context) {
+	if !w.hasReported.Load() {
+		w.sendReport(ctx, w.reportWithoutLoad())
+	}
 }
 
+// sendReport does not retry, because the next report follows in a second.
+func (w *Worker) sendReport(ctx context.Context, report plane.Report) {
+	opCtx, cancel := context.WithTimeout(ctx, reportInterval)
+	defer cancel()
+	if w.opts.Daemon.ReportCapacity(opCtx, report) == nil {
+		w.hasReported.Store(true)
+	}
+}
+
+// capacityReport is only for the work loop, which owns the load meter.
 func (w *Worker) capacityReport() plane.Report {
+	report := w.reportWithoutLoad()
+	report.OtherLoad = w.loadMeter.OtherLoad(w.cpuTime())
+	return report
+}
+
+func (w *Worker) reportWithoutLoad() plane.Report {
 	report := w.memoryReport()
 	report.Slots = uint64(w.slotCount())
 	report.Capacity = w.capacity()
-	report.OtherLoad = w.loadMeter.OtherLoad(w.cpuTime())
 	report.Gate = w.opts.Gate()
 	report.Runtimes = w.Abilities()
 	if w.limits.Load().NoTasks {

@@ -166,6 +166,7 @@ type Worker struct {
 	slots          *cpuSlotScheduler
 	limits         atomic.Pointer[Limits]
 	limitsChanged  atomic.Bool    // since the last report
+	hasReported    atomic.Bool    // the daemon has got a report of the capacity
 	attemptsWG     sync.WaitGroup // counts the goroutines that run attempts
 	closersWG      sync.WaitGroup // counts the goroutines that close abandoned sessions
 	secretsMu      sync.RWMutex   // for confidential tasks' files: shared to change one, exclusive to encrypt all
