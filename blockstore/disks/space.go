@@ -61,7 +61,7 @@ func (s *Store) measureSpace(d *diskWithOpenStore) {
 	if limit > 0 {
 		d.SetCapacity(limit)
 	} else if free, err := s.opts.Free(d.dir); err == nil {
-		d.SetCapacity(DefaultCapacity(free, d.Usage().Disk))
+		d.SetCapacity(DefaultCapacity(d.FreeAfterRemoval(free), d.Usage().Disk))
 	}
 
 	u := d.Usage()

@@ -41,7 +41,6 @@ func (s *Store) compactLoop(ctx context.Context) {
 			if !compacted || err != nil {
 				break
 			}
-			s.commitFreedSpace()
 		}
 
 		s.outOfRoom.Store(false)
@@ -441,6 +440,8 @@ func (s *Store) copyTombstone(ctx context.Context, victim *segmentFile, r *scann
 // retireSegment removes a segment whose live records have all been moved and synced, and releases the caller's
 // reference. If live records are left, the scan could not read them, and the segment stays.
 func (s *Store) retireSegment(victim *segmentFile) error {
+	removal := s.measureRemoval(victim)
+
 	s.mu.Lock()
 	if left := victim.liveBytes; left != 0 {
 		victim.unreadable = true
@@ -458,7 +459,9 @@ func (s *Store) retireSegment(victim *segmentFile) error {
 	s.diskBytes -= victim.size
 	s.clearVictimLocked(victim)
 	s.segmentToRemove = victim.number
+	s.removal = removal
 	s.mu.Unlock()
+	defer s.endRemoval()
 
 	s.release(victim)
 	<-readersDone // current readers finish after one read each

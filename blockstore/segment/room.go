@@ -48,14 +48,51 @@ func Measure(dir string) (files, bytes int64) {
 }
 
 // DiskLeft returns how many bytes of the disk puts may still use. That is the free space minus Options.Reserve, and
-// minus one segment, which compaction needs to free any space. The result is negative if other programs have filled the
-// disk further.
+// minus one segment, which compaction needs to free any space. A segment that is being removed counts as free. The
+// result is negative if other programs have filled the disk further.
 func (s *Store) DiskLeft() (int64, error) {
 	if s.opts.Free == nil {
 		return math.MaxInt64, nil
 	}
 	free, err := s.opts.Free()
-	return free - s.opts.Reserve - s.segmentBytes.Load(), err
+	return s.FreeAfterRemoval(free) - s.opts.Reserve - s.segmentBytes.Load(), err
+}
+
+// segmentRemoval describes a segment that the store no longer counts, but whose space the file system may not show as
+// free yet. That takes seconds on a busy disk. The zero value means that there is none.
+type segmentRemoval struct {
+	size        int64
+	freeAndUsed int64 // the free space plus the bytes of all segments, before the removal
+}
+
+// FreeAfterRemoval corrects the free space that the file system shows by the segment that is being removed. Puts may
+// use that space at once, because DiskLeft keeps one segment free.
+func (s *Store) FreeAfterRemoval(free int64) int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	missing := s.removal.freeAndUsed - s.diskBytes - free
+	return free + min(max(missing, 0), s.removal.size)
+}
+
+// measureRemoval returns the segmentRemoval for a segment that the store still counts.
+func (s *Store) measureRemoval(seg *segmentFile) segmentRemoval {
+	if s.opts.Free == nil {
+		return segmentRemoval{}
+	}
+	used := s.Usage().Disk // read first, so that the bytes of a concurrent put are not counted twice
+	free, err := s.opts.Free()
+	if err != nil {
+		return segmentRemoval{}
+	}
+	return segmentRemoval{size: seg.size, freeAndUsed: free + used}
+}
+
+// endRemoval lets the free space of the file system count alone again.
+func (s *Store) endRemoval() {
+	s.commitFreedSpace()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.removal = segmentRemoval{}
 }
 
 // Room returns how many more bytes of blocks the store takes in large extents. That includes the space which compaction
@@ -139,7 +176,8 @@ func (s *Store) reclaimableLocked(seg *segmentFile, live int64) int64 {
 // commitFreedSpace lets a full file system count a removed segment at once, because puts may wait for its room.
 func (s *Store) commitFreedSpace() {
 	d, can := s.disk.(interface{ CommitFreedSpace() error })
-	if room, err := s.DiskLeft(); !can || err != nil || (room > s.segmentBytes.Load() && !s.outOfRoom.Load()) {
+	// The room includes the removed segment.
+	if room, err := s.DiskLeft(); !can || err != nil || (room > 2*s.segmentBytes.Load() && !s.outOfRoom.Load()) {
 		return
 	}
 	if err := d.CommitFreedSpace(); err != nil {

@@ -1,9 +1,11 @@
 package segment
 
 import (
+	"slices"
 	"testing"
 
 	"dfs/blockstore"
+	"dfs/blockstore/disk"
 	"dfs/blockstore/disk/disktest"
 	"dfs/blockstore/kv/mem"
 	"dfs/blockstore/storetest"
@@ -145,5 +147,77 @@ func TestPredictGainMatchesRoomAfterDeletes(t *testing.T) {
 		if (gain > 0) != c.wantGain || useful[0] != c.wantGain || max(diff, -diff) > tombstones {
 			t.Errorf("%s: the prediction was %d, and the room has gone from %d to %d", name, gain, before, after)
 		}
+	}
+}
+
+// observedRemovals is a disk that calls observe before and after it removes a file.
+type observedRemovals struct {
+	disk.Disk
+	observe func()
+}
+
+func (d *observedRemovals) Remove(name string) error {
+	d.observe()
+	defer d.observe()
+	return d.Disk.Remove(name)
+}
+
+// bytesOn returns the size of all segments on a disk.
+func bytesOn(t *testing.T, d disk.Disk) (bytes int64) {
+	names, err := d.Names()
+	must(t, err)
+	for _, name := range names {
+		if _, isSegment := parseSegmentName(name); !isSegment {
+			continue
+		}
+		f, err := d.Open(name, false)
+		must(t, err)
+		size, err := f.Size()
+		must(t, err)
+		must(t, f.Close())
+		bytes += size
+	}
+	return bytes
+}
+
+// Too little room would let waiting writes fail, and too much would admit writes that do not fit.
+func TestRoomStaysWhileSegmentIsRemoved(t *testing.T) {
+	const blocks = 100
+	d := &observedRemovals{Disk: disktest.NewMemory(), observe: func() {}}
+	total := int64(8 << 20)
+	s := openStore(t, "", Options{
+		Disk:         d,
+		KV:           mem.New(),
+		SegmentBytes: 1 << 20,
+		Reserve:      2 << 20,
+		Free:         func() (int64, error) { return total - bytesOn(t, d), nil },
+	})
+	for n := uint64(0); s.Put(ctx, storetest.Extent(n, blocks)) == nil; n++ {
+	}
+	for n := range uint64(12) {
+		must(t, s.Delete(ctx, blockstore.Span{Extent: storetest.Extent(n, blocks).ID, Count: blocks}))
+	}
+
+	room := func() int64 {
+		bytes, err := s.Room()
+		must(t, err)
+		return bytes
+	}
+	var during []int64
+	d.observe = func() {
+		during = append(during, room())
+
+		total -= 2 << 20 // another program fills the disk
+		if left := room(); left != 0 {
+			t.Errorf("a full disk has room for %d bytes", left)
+		}
+		total += 2 << 20
+	}
+	_, err := s.Compact(ctx)
+	must(t, err)
+
+	after := room()
+	if after < 10*blocks*blockstore.Size || !slices.Equal(slices.Compact(during), []int64{after}) {
+		t.Errorf("the room is %d during the removal, and %d after it", during, after)
 	}
 }

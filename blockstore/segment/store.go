@@ -226,6 +226,7 @@ type Store struct {
 	liveBytes         int64  // bytes of all live blocks
 	unsyncedBytes     int64  // bytes appended since the last sync began
 
+	removal          segmentRemoval  // while retireSegment runs
 	partlyUnreadable []blockstore.ID // extents with blocks that opening could not read
 	// changes that the index's inventory lacks; used only by opening and by flushIndex
 	inventoryChanges segmentSizesByNumber
