@@ -116,6 +116,9 @@ func (pg *Purger) chooseEviction(
 	ctx context.Context, chooser *evictionChooser, needs []roomNeed, trash meta.TrashState,
 ) (_ evictionChoice, fruitless bool, err error) {
 	previousFreedBytes := pg.pendingFreedBytes
+	droppedSinceCheck := trash.DroppedAt != pg.checkedDropAt
+	pg.checkedDropAt = trash.DroppedAt
+
 	farStateNumber, err := costlyFarState(chooser.view)
 	if err != nil {
 		return evictionChoice{}, false, err
@@ -191,7 +194,9 @@ func (pg *Purger) chooseEviction(
 		return chosen, false, nil
 	}
 
-	if chooser.order.hasTransientFallback {
+	// A denial would be premature while a version may yet give way, or the peers may not have reported the room of
+	// entries that have just expired, or were deleted for another reason.
+	if chooser.order.hasTransientFallback || droppedSinceCheck {
 		return evictionChoice{}, true, nil
 	}
 	return evictionChoice{denial: denial}, true, nil

@@ -110,3 +110,25 @@ func TestWriteFailsSoonAfterTrashIsEmptied(t *testing.T) {
 		}
 	})
 }
+
+// The write needs the room of all five files. Three of them go between two checks, and the peers report that late.
+func TestWriteIsNotDeniedBeforePeersReportDroppedEntries(t *testing.T) {
+	drive := newTrashWithFiveFiles(t)
+	drive.causeShortage(45)
+	drive.checkTrashAfter(peerReportDelay, fivePaths)
+
+	for _, p := range []string{"/1", "/2", "/3"} {
+		drive.emptyAs(0, p)
+	}
+	drive.reapOrphans()
+	drive.checkTrashAfter(peerReportDelay, "/4 /5")
+
+	denial, err := drive.view().LastDenial()
+	drive.must(err)
+	if len(denial.Wants) > 0 {
+		t.Errorf("the leader has denied %v", denial.Wants)
+	}
+
+	drive.causeShortage(15)
+	drive.checkPurgeLeaves("")
+}

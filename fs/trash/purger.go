@@ -50,6 +50,7 @@ type purgerState struct {
 	lateWrites   lateWriteFinder
 	// room that was being freed at the last check; nil: there was no shortage
 	pendingFreedBytes map[cluster.PeerID]int64
+	checkedDropAt     meta.Time // meta.TrashState.DroppedAt at the last check
 	lastRequestAt     meta.Time // of the last RequestTrashEviction
 	batchStreak       int       // batches that were freed in a row
 	yields            map[cluster.PeerID]*deletionYield
