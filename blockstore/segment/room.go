@@ -87,7 +87,7 @@ func (s *Store) measureRemoval(seg *segmentFile) segmentRemoval {
 	return segmentRemoval{size: seg.size, freeAndUsed: free + used}
 }
 
-// endRemoval lets the free space of the file system count alone again.
+// endRemoval commits the freed space, and ends the correction by FreeAfterRemoval.
 func (s *Store) endRemoval() {
 	s.commitFreedSpace()
 	s.mu.Lock()

@@ -217,7 +217,10 @@ func TestRoomStaysWhileSegmentIsRemoved(t *testing.T) {
 	must(t, err)
 
 	after := room()
-	if after < 10*blocks*blockstore.Size || !slices.Equal(slices.Compact(during), []int64{after}) {
+	if after < 10*blocks*blockstore.Size {
+		t.Errorf("the room is %d after the removal, want that of ten extents or more", after)
+	}
+	if slices.Min(during) != after || slices.Max(during) != after {
 		t.Errorf("the room is %d during the removal, and %d after it", during, after)
 	}
 }
