@@ -44,9 +44,11 @@ func (f filePage) wantContent(name, want string) {
 	}
 }
 
-// click waits until a control with a text or a label is ready, and clicks it.
+// click waits until a control with a text or a label is ready, and clicks it. The page shows the earlier clicks first,
+// because a control acts on what was shown with it.
 func (f filePage) click(within, label string) {
 	f.t.Helper()
+	f.AwaitFrame()
 	f.Wait(label+" in "+within, fmt.Sprintf(`(x => x && !x.click())([...document.querySelectorAll(
 		'%s :is(a, button, input)')].find(x => [x.textContent, x.ariaLabel].includes(%q) &&
 		!x.disabled && !x.ariaBusy))`, within, label))
