@@ -14,13 +14,7 @@ import (
 )
 
 // announced lists the reports of apidiff that the changelog names. A release empties the list.
-var announced = []string{
-	"dfs/sched/control: (*Service).UseStarlark: removed",
-	"dfs/sched/worker: (*Worker).Forget: removed",
-	"dfs/sched/worker: (*Worker).Hidden: removed",
-	"dfs/sched/worker: (*Worker).Hide: removed",
-	"dfs/sched/worker: Job.Keep: removed",
-}
+var announced []string
 
 func TestReleasedAPIStays(t *testing.T) {
 	testenv.NeedAll(t, "needs the last release")

@@ -38,6 +38,7 @@ var Releases = []*Release{
 	{Version: "0.8.0", Commit: "e4fa94c3", Level: level.Everyday},
 	{Version: "0.9.0", Commit: "3d91b2825", Level: level.WayBack},
 	{Version: "0.10.0", Commit: "95c38d880", Level: level.TrueResults},
+	{Version: "0.11.0", Commit: "63fa22dff", Level: level.SafeDefaults},
 }
 
 // LastRelease returns the release from which peers are reloaded, and updated one after another.
