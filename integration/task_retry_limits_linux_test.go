@@ -1,15 +1,11 @@
 package integration
 
 import (
-	"os"
 	"os/user"
-	"slices"
 	"strings"
 	"testing"
 
-	"dfs/cluster/level"
 	"dfs/integration/harness"
-	"dfs/sched/control"
 )
 
 func TestRetryGivesTasksNewLimits(t *testing.T) {
@@ -82,28 +78,4 @@ func TestNameCoversMemberInQuotasAndLists(t *testing.T) {
 	root.run("dfsctl quota set user:"+name+" tasks=9/1h", 0, "")
 	member.run(`echo '{"command": ["true"], "log": "/family/%u.log"}' | dfsctl task batch --wait -; ls family`,
 		0, name+".log")
-}
-
-func TestNamedMemberRunsTasksBesideOlderPeers(t *testing.T) {
-	account, err := user.LookupId("1")
-	if err != nil {
-		t.Skip(err)
-	}
-	programs := installForAllUsers(t)
-	i := slices.IndexFunc(harness.Releases, func(r *harness.Release) bool { return r.Level == level.TrueResults })
-	c := harness.Start(t, 1, harness.Options{ProgramsDir: harness.Releases[i].Programs(t)})
-	peer := c.AddFrom(c.Peer(1).Token(), "")
-	taskClient{t, peer}.setConfig("task-group", "4000")
-	eventually(t, "the members' socket", func() error {
-		_, err := os.Stat(control.MemberSocket(peer.Data))
-		return err
-	})
-	member := shellUser{t: t, programs: programs, peer: peer, id: 1, groups: []uint32{4000}}
-
-	id := strings.TrimSpace(member.run("dfsctl run --detach -- false 2>/dev/null", 0, ""))
-	member.run("dfsctl task wait "+id, 1, "failed")
-
-	member.run("dfsctl task history --owner "+account.Username, 0, account.Username)
-	member.run("! dfsctl task retry --memory 1G "+id, 0, "level")
-	member.run("dfsctl task info "+id, 0, "is failed")
 }

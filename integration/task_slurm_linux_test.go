@@ -5,7 +5,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"runtime"
-	"slices"
 	"strings"
 	"testing"
 
@@ -83,22 +82,5 @@ func TestJobScriptsRunAsTheyAre(t *testing.T) {
 				t.Errorf("got:\n%s\nwant:\n%s", got, want)
 			}
 		})
-	}
-}
-
-// A peer of 0.10.0 would run the script without its variables and files.
-func TestJobScriptIsRefusedBesideOlderPeers(t *testing.T) {
-	older := harness.Releases[slices.IndexFunc(harness.Releases, func(r *harness.Release) bool {
-		return r.Version == "0.10.0"
-	})]
-	c := harness.Start(t, 1, harness.Options{ProgramsDir: older.Programs(t), Args: []string{"--weaker-sandbox"}})
-	peer := c.AddFrom(c.Peer(1).Token(), "")
-	script := filepath.Join(t.TempDir(), "job.sh")
-	must(t, os.WriteFile(script, []byte("#!/bin/sh\n#SBATCH -t 5\necho $SLURM_JOB_ID\n"), 0o666))
-
-	out, code := peer.Ctl("run", script)
-
-	if code != 125 || !strings.Contains(out, "level 26") {
-		t.Errorf("exit code %d: %s", code, out)
 	}
 }

@@ -59,21 +59,6 @@ func TestRunFailsIfTaskMissesItsInput(t *testing.T) {
 	}
 }
 
-// A cluster with a peer of 0.10.0 cannot record that a task has read its input.
-func TestMissedInputGetsNoteBesideOlderPeers(t *testing.T) {
-	harness.Parallel(t)
-	c := harness.Start(t, 1, harness.Options{ProgramsDir: harness.Releases[9].Programs(t)})
-	updated := c.AddFrom(c.Peer(1).Token(), "")
-	c.WaitHealthy()
-
-	for _, p := range c.Peers() {
-		got := runBeside(t, updated, "run --peer "+p.Name()+" -- cat <<<a; echo $?")
-		if !strings.HasSuffix(got, "</dev/null ends this note\n0\n") {
-			t.Errorf("on %s: %q, want the note and exit code 0", p.Name(), got)
-		}
-	}
-}
-
 func TestPipeGetsOutputOfOneAttempt(t *testing.T) {
 	harness.Parallel(t)
 	p := harness.Start(t, 1, harness.Options{}).Peer(1)

@@ -224,8 +224,8 @@ const (
 	// Cooperation adds rules with which programs on several machines work together as they do on one.
 	Cooperation uint32 = 27
 
-	Floor  = TrueResults // the level of the last release, and the lowest at which this program serves
-	Newest = Cooperation // the highest level that this program understands
+	Floor  = SafeDefaults // the level of the last release, and the lowest at which this program serves
+	Newest = Cooperation  // the highest level that this program understands
 )
 
 // FormatLevelSource returns the level of the cluster as known to this peer. The level never goes down. state.Machine is

@@ -125,13 +125,6 @@ func (o *Finish) fields(f *wire.FieldCodec) {
 }
 func (*Finish) check() error { return nil }
 
-func (o *Finish) level() uint32 {
-	if o.Stdin != StdinUnknown {
-		return level.SafeDefaults
-	}
-	return 0
-}
-
 func (o *Finish) apply(m *stateMutator) (Result, error) {
 	schedule := m.loadSchedule()
 	if err := o.recordEnd(m, schedule); err != nil {

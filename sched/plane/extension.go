@@ -59,8 +59,8 @@ func extensibleBool(f *wire.FieldCodec, v *bool, extended bool) bool {
 // hasWayBackFields reports whether s uses a field that level.WayBack has added to its encoding.
 func (s *Spec) hasWayBackFields() bool { return s.CPUs > 0 || s.Log != "" || len(s.AfterBatches) > 0 }
 
-// needsSafeDefaults reports whether s uses a field of level.SafeDefaults, and so cannot be submitted below it.
-func (s *Spec) needsSafeDefaults() bool {
+// hasSafeDefaultsFields reports whether s uses a field that level.SafeDefaults has added to its encoding.
+func (s *Spec) hasSafeDefaultsFields() bool {
 	return s.ErrorLog != "" || s.LogMode != LogMode{} || s.Slurm || s.Login != "" || s.RetryCPUs
 }
 

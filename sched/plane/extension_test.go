@@ -31,14 +31,14 @@ func TestAddedFieldsAreEncoded(t *testing.T) {
 				t.Errorf("%s.%s is read as %+v, %v", kind.Name(), kind.Field(i).Name, read, err)
 			}
 
-			var op leveledOp
+			var op Op
 			switch read := read.(type) {
 			case *Spec:
 				op = &Submit{Tasks: []Spec{*read}}
 			case *Ending:
 				op = &FinishAll{Ends: []Finish{{}, {Ending: *read}}}
 			}
-			if op != nil && uint32(fieldLevel) > level.Floor && op.level() != uint32(fieldLevel) {
+			if op != nil && uint32(fieldLevel) > level.Floor && (Part{}).LevelOf(Encode(op)[1:]) != uint32(fieldLevel) {
 				t.Errorf("%s.%s does not wait for its level", kind.Name(), kind.Field(i).Name)
 			}
 		}

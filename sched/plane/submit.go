@@ -29,13 +29,6 @@ func (o *Submit) fields(f *wire.FieldCodec) {
 	wire.List(f, &o.Tasks, TasksAtOnce, func(s *Spec) { s.fields(f) })
 }
 
-func (o *Submit) level() uint32 {
-	if slices.ContainsFunc(o.Tasks, func(s Spec) bool { return s.needsSafeDefaults() }) {
-		return level.SafeDefaults
-	}
-	return 0
-}
-
 func (o *Submit) check() error {
 	if len(o.Tasks) == 0 {
 		return fault.New("task submit", fault.Invalid, "no task")

@@ -186,7 +186,7 @@ func (s *Spec) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &s.Parent)
 	wire.CopiedBytes(f, &s.Same, cacheKeyMax)
 	added := wayBackFields.when(s.hasWayBackFields()) | trueResultsFields.when(s.Label != "") |
-		safeDefaultsFields.when(s.needsSafeDefaults())
+		safeDefaultsFields.when(s.hasSafeDefaultsFields())
 	added = boolWithAddedFields(f, &s.TrustCache, added, wayBackFields|trueResultsFields|safeDefaultsFields)
 	wire.List(f, &s.Like, similarityHashesMax, func(v *uint64) { wire.Uints(f, v) })
 

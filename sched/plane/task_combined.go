@@ -15,14 +15,6 @@ func (o *FinishAll) fields(f *wire.FieldCodec) {
 }
 func (*FinishAll) check() error { return nil }
 
-func (o *FinishAll) level() uint32 {
-	var minLevel uint32
-	for i := range o.Ends {
-		minLevel = max(minLevel, o.Ends[i].level())
-	}
-	return minLevel
-}
-
 func (o *FinishAll) apply(m *stateMutator) (res Result, err error) {
 	schedule := m.loadSchedule()
 	m.cachedProcesses = m.loadProcesses()
@@ -47,14 +39,6 @@ type SubmitAll struct{ All []Submit }
 
 func (o *SubmitAll) fields(f *wire.FieldCodec) {
 	wire.List(f, &o.All, TogetherMax, func(s *Submit) { s.fields(f) })
-}
-
-func (o *SubmitAll) level() uint32 {
-	var minLevel uint32
-	for i := range o.All {
-		minLevel = max(minLevel, o.All[i].level())
-	}
-	return minLevel
 }
 
 func (o *SubmitAll) check() error {

@@ -3,7 +3,6 @@ package plane
 import (
 	"cmp"
 
-	"dfs/cluster/level"
 	"dfs/net/fault"
 	"dfs/net/wire"
 )
@@ -83,8 +82,6 @@ func (o *RetryWith) fields(f *wire.FieldCodec) {
 	wire.Ints(f, &o.Timeout, &o.Memory)
 	wire.Bools(f, &o.Now)
 }
-
-func (*RetryWith) level() uint32 { return level.SafeDefaults }
 
 func (o *RetryWith) check() error {
 	spec := Spec{Timeout: o.Timeout, Memory: o.Memory, CPUs: o.CPUs}
