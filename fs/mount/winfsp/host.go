@@ -283,7 +283,7 @@ func (h *cgofuseHost) Read(_ string, p []byte, off int64, fh uint64) int {
 
 func (h *cgofuseHost) Write(_ string, p []byte, off int64, fh uint64) int {
 	n, err := h.writeAt(fh, off, p, h.killPriv())
-	if err != nil && n == 0 {
+	if err != nil {
 		return errc(err)
 	}
 	return n

@@ -505,8 +505,11 @@ func (pf *pathFS) readAt(fh uint64, off int64, p []byte) (int, error) {
 	return pf.fs.Read(pf.ctx, vfs.Handle(fh), off, p)
 }
 
-// writeAt writes through a handle. Windows writes the changed pages of a file through the handle that mapped it first,
-// even if that handle can only read. The pages of an earlier writer need no right, so that a chmod does not lose them.
+// writeAt writes all of p through a handle, or returns an error. WinFsp would report a short write as a success, and
+// Windows programs do not check the count.
+//
+// Windows writes the changed pages of a file through the handle that mapped it first, even if that handle can only
+// read. The pages of an earlier writer need no right, so that a chmod does not lose them.
 func (pf *pathFS) writeAt(fh uint64, off int64, p []byte, killPriv bool) (int, error) {
 	h := vfs.Handle(fh)
 	if f := pf.fileOfHandle(fh); pf.usesWindowsRules && f != nil && f.readOnly {
@@ -520,7 +523,15 @@ func (pf *pathFS) writeAt(fh uint64, off int64, p []byte, killPriv bool) (int, e
 		h = o.Handle
 		defer pf.fs.Release(h) // flushes in the background
 	}
-	return pf.fs.WriteMaybeMapped(pf.ctx, h, off, p, killPriv)
+
+	// A short write has no error. The write of the rest returns it, unless its cause has passed.
+	for done := 0; ; {
+		n, err := pf.fs.WriteMaybeMapped(pf.ctx, h, off+int64(done), p[done:], killPriv)
+		done += n
+		if err != nil || done == len(p) {
+			return done, err
+		}
+	}
 }
 
 func (pf *pathFS) opendir(path string) (uint64, error) {

@@ -388,3 +388,21 @@ func TestPathCacheIsBoundedAndKeepsNewestPaths(t *testing.T) {
 		}
 	}
 }
+
+func TestWriteThatFitsOnlyInPartFails(t *testing.T) {
+	const partBytes = 32 << 10 // vfs splits a write into halves of the file's buffer
+	d := fstest.NewDrive(t, vfs.Options{FileBytes: 2 * partBytes})
+	f := pathFixture{newPathFS(t.Context(), d.FS, true), t}
+	_, err := d.Meta.Apply(f.ctx, meta.SetQuota{Dir: meta.Root, MaxBytes: 4 * partBytes, MaxFiles: meta.NoLimit})
+	f.must("set the quota", err)
+	fh, _, err := f.create(vfs.Caller{}, "/large", 0o600, vfs.OpenMode{Read: true, Write: true})
+	f.must("create", err)
+	defer f.release(fh)
+
+	n, err := f.writeAt(fh, 0, make([]byte, 6*partBytes), false)
+
+	f.requireKind("write", err, fault.Quota)
+	if n != 4*partBytes {
+		t.Errorf("%d bytes were written before the error, want %d", n, 4*partBytes)
+	}
+}
