@@ -99,9 +99,9 @@ func (f *FS) checkRoom(ctx context.Context, ino meta.Ino, off, end int64) error 
 // has fallen to stopAt, so a result of at most stopAt is only an upper bound.
 func (f *FS) holeBytes(ctx context.Context, ino meta.Ino, off, end, stopAt int64) (int64, error) {
 	need := end - off
-	for pos := off; need > stopAt && pos < end; {
+	for pos, limit := off, mapPartMin; need > stopAt && pos < end; limit = nextMapPart(limit) {
 		err := f.awaitNewest(ctx, func(v meta.View) error {
-			m, next, err := mapFrom(v, ino, pos, end)
+			m, next, err := mapFrom(v, ino, pos, end, limit)
 			need -= m.Slice(pos, next-pos).Bytes()
 			pos = next
 			return err

@@ -50,7 +50,7 @@ func (f *FS) Seek(ctx context.Context, id Handle, off int64, hole bool) (int64, 
 		return 0, err
 	}
 
-	for pos := off; ; {
+	for pos, limit := off, mapPartMin; ; limit = nextMapPart(limit) {
 		var st meta.Inode
 		var m extent.Map
 		var end int64
@@ -58,7 +58,7 @@ func (f *FS) Seek(ctx context.Context, id Handle, off int64, hole bool) (int64, 
 			if st, err = v.Stat(h.node.ino); err != nil || pos >= st.Size {
 				return err
 			}
-			m, end, err = mapFrom(v, h.node.ino, pos, st.Size)
+			m, end, err = mapFrom(v, h.node.ino, pos, st.Size, limit)
 			return err
 		})
 		if err != nil {
@@ -94,13 +94,20 @@ func (f *FS) seekWithoutHoles(ctx context.Context, ino meta.Ino, off int64, hole
 	return off, nil
 }
 
-// mapPartExtents is the number of extents that are read from a file's map at a time.
-const mapPartExtents = 4096
+// Bounds of the number of extents that are read from a file's map at a time. A walk that may end early begins with the
+// minimum and doubles it, so that its cost is proportional to the extents that it passes.
+const (
+	mapPartMin = 2
+	mapPartMax = 4096
+)
 
-// mapFrom returns a part of a file's map that begins at off, and the offset up to which it is complete, at most size.
-// Repeated calls from there on read every extent once, so the number of calls does not depend on the file's size.
-func mapFrom(v meta.View, ino meta.Ino, off, size int64) (m extent.Map, end int64, err error) {
-	if m, err = v.ExtentsFrom(ino, off, mapPartExtents); len(m) < mapPartExtents {
+// nextMapPart returns the number of extents to read after a part of limit extents.
+func nextMapPart(limit int) int { return min(2*limit, mapPartMax) }
+
+// mapFrom returns up to limit extents of a file's map from off on, and the offset up to which they are complete, at
+// most size. Repeated calls from there on read every extent once, so their number does not depend on the file's size.
+func mapFrom(v meta.View, ino meta.Ino, off, size int64, limit int) (m extent.Map, end int64, err error) {
+	if m, err = v.ExtentsFrom(ino, off, limit); len(m) < limit {
 		return m, size, err
 	}
 	return m, min(size, m[len(m)-1].End()), nil

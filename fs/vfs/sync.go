@@ -155,7 +155,7 @@ func (f *FS) verifyExtentsExist(ctx context.Context, st meta.Inode, failed []clu
 	for off := int64(0); off < st.Size && err == nil; {
 		var m extent.Map
 		err = f.awaitNewest(ctx, func(v meta.View) (err error) {
-			m, off, err = mapFrom(v, st.Ino, off, st.Size)
+			m, off, err = mapFrom(v, st.Ino, off, st.Size, mapPartMax)
 			return err
 		})
 
