@@ -114,39 +114,34 @@ func TestAppendDuringARecallLosesNoBytes(t *testing.T) {
 	}
 }
 
-// releaseHookStore is a store that calls a function after each flush.
-type releaseHookStore struct {
-	*gatedStore
-	onRelease func()
-}
-
-func (s *releaseHookStore) Released(ctx context.Context, index uint64) error {
-	if hook := s.onRelease; hook != nil {
-		s.onRelease = nil
-		hook()
-	}
-	return s.gatedStore.Released(ctx, index)
-}
-
 // A writer does not get NoSpace because another writer has taken the room that it made.
 func TestWriteSucceedsIfAnotherTakesItsBufferRoom(t *testing.T) {
-	opts := vfs.Options{DirtyBytes: 16 << 10, FileBytes: 8 << 10}
+	opts := vfs.Options{DirtyBytes: 160 << 10, FileBytes: 80 << 10}
 	d := fstest.NewDrive(t, opts)
-	s := &releaseHookStore{gatedStore: newGatedStore(d.Meta)}
+	s := newGatedStore(d.Meta)
 	opts.Proposer = s
 	fs := d.NewPlainFSOn(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, opts)
-
-	part := strings.Repeat("x", 7<<10)
-	var handles []vfs.Handle
-	for _, name := range []string{"a", "b", "c", "d"} {
+	_, writer := createFile(t, fs, "writer")
+	_, rival := createFile(t, fs, "rival")
+	for _, name := range []string{"a", "b", "c", "d", "e"} {
 		_, h := createFile(t, fs, name)
-		handles = append(handles, h)
+		writeString(t, fs, h, 0, strings.Repeat("x", 25<<10))
 	}
 
-	writeString(t, fs, handles[0], 0, part)
-	writeString(t, fs, handles[1], 0, part)
-	s.onRelease = func() { writeString(t, fs, handles[2], 0, part) }
-	writeString(t, fs, handles[3], 0, part)
+	// During the first flush, the rival buffers more than that flush frees.
+	var rivalWrote atomic.Bool
+	s.onApplied = func(meta.Op) {
+		if rivalWrote.CompareAndSwap(false, true) {
+			if _, err := fs.Write(bg, rival, 0, make([]byte, 30<<10), false); err != nil {
+				t.Errorf("the rival's write: %v", err)
+			}
+		}
+	}
+	writeString(t, fs, writer, 0, strings.Repeat("x", 40<<10))
+
+	if !rivalWrote.Load() {
+		t.Error("the write flushed no file, so the rival did not write")
+	}
 }
 
 // A writer that makes room skips files whose flushes fail. It gets an error only if no file can be flushed.

@@ -246,21 +246,29 @@ func TestSlowFrameDoesNotTimeOutWhileBytesFlow(t *testing.T) {
 	})
 }
 
-// A peer that does not read cannot make this side store more than a connection's queue.
+// A peer that does not read cannot make this side hold more replies than fit into the connection's queue, and one for
+// each handler. No reply leaves, so the test counts those that are produced.
 func TestSlowReadersUseLimitedMemory(t *testing.T) {
+	const handlers, replyBytes = 4, 4 << 20
 	nets := newGroup(t, 2, func(_ int, opts *Options) {
+		opts.Handlers = handlers
 		opts.Ping = 5 * time.Millisecond
 		opts.FrameTime = 200 * time.Millisecond
 	})
 
-	reply := make([]byte, 4<<20)
+	reply := make([]byte, replyBytes)
+	var heldBytes atomic.Int64
 	nets[1].Serve(wire.KindBlock, wire.KindBlock,
-		func(context.Context, cluster.PeerID, wire.Kind, wire.UndecodedMessage) (wire.Message, error) {
+		func(ctx context.Context, _ cluster.PeerID, _ wire.Kind, _ wire.UndecodedMessage) (wire.Message, error) {
+			if ctx.Err() == nil { // a closed connection drops its replies
+				heldBytes.Add(replyBytes)
+			}
 			return blobMessage{reply}, nil
 		})
 	runNets(t, nets[1])
 
 	c := dialRaw(t, nets[0].opts.Identity, nets[1], protoBulk)
+	mustPing(t, c) // after the answer the connection is registered, so its absence means that it was closed
 	for i := range 100 {
 		b, _, _ := wire.Encode(nil, wire.Header{Type: wire.Request, Kind: wire.KindBlock, ID: uint64(i)}, nil,
 			wire.MessageSizeLimit{})
@@ -271,8 +279,14 @@ func TestSlowReadersUseLimitedMemory(t *testing.T) {
 	eventually(t, "the connection is given up", func() bool {
 		nets[1].mu.Lock()
 		defer nets[1].mu.Unlock()
-		return nets[1].acceptCount.Load() == 1 && len(nets[1].conns) == 0
+		return len(nets[1].conns) == 0
 	})
+
+	const socketBytes = 48 << 20 // more than the kernel buffers on both sides
+	const limit = sendQueueBytes + handlers*replyBytes + socketBytes
+	if got := heldBytes.Load(); got == 0 || got > limit {
+		t.Errorf("replies of %d bytes were produced, want 1 to %d", got, limit)
+	}
 }
 
 func TestConnectionsOfOnePeerAreLimited(t *testing.T) {
