@@ -17,9 +17,10 @@ jobs:
     timeout-minutes: ${{ github.event_name == 'schedule' && 240 || 90 }}
     # The tests install Debian's packages, and need FUSE, namespaces and loop devices. The sandbox of tasks
     # needs the host's control groups: the top of a private tree has processes, so it cannot hand down controllers.
+    # The temporary directories are volumes, because overlayfs has no idmapped mounts.
     container:
       image: golang:1.26-bookworm
-      options: --privileged --cgroupns=host --init --shm-size 6g --volume /dev:/dev --volume /tmp
+      options: --privileged --cgroupns=host --init --shm-size 6g --volume /dev:/dev --volume /tmp --volume /var/tmp
     steps:
       - uses: actions/checkout@v5
         with:

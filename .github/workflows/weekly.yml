@@ -27,7 +27,7 @@ jobs:
     # ci.yml explains the container and the steps.
     container:
       image: golang:1.26-bookworm
-      options: --privileged --cgroupns=host --init --shm-size 6g --volume /dev:/dev --volume /tmp
+      options: --privileged --cgroupns=host --init --shm-size 6g --volume /dev:/dev --volume /tmp --volume /var/tmp
     steps:
       - uses: actions/checkout@v5
         with:
