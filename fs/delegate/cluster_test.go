@@ -214,12 +214,13 @@ func newSimulatedCluster(t *testing.T, seed uint64, mounts int) *simulatedCluste
 		j, _, err := journal.Open(t.TempDir(), l.Session(), journal.Options{Boot: fixedBoot("this")})
 		must(t, err)
 		mount.manager = delegate.New(mount.log, mount.driver, delegate.Options{
-			Session:     l.Session(),
-			Peer:        l.Peers()[i],
-			Recall:      sim.recall,
-			Journal:     j,
-			InUse:       func(ino meta.Ino) bool { return mount.fs.InUse(ino) },
-			FlushClosed: func() { mount.fs.FlushClosed() },
+			Session:      l.Session(),
+			Peer:         l.Peers()[i],
+			Recall:       sim.recall,
+			Journal:      j,
+			BeforeGiveUp: func(ino meta.Ino) { mount.fs.PublishDeferred(ino) },
+			InUse:        func(ino meta.Ino) bool { return mount.fs.InUse(ino) },
+			FlushClosed:  func() { mount.fs.FlushClosed() },
 		})
 
 		opts := fsOptions(mount.manager, l.Session(), j)

@@ -137,9 +137,12 @@ type Options struct {
 	Overtaken func(ctx context.Context, file meta.LastKnownFileAttrs, commits []meta.Commit, wait bool, done func())
 	// Rescued is called for an inode that is kept under another name than programs have given it. It may be nil.
 	Rescued func(ino meta.Ino, partial bool)
-	// InUse reports whether a file is open, or has bytes that are not committed. It must not call the Manager, nor wait
-	// for a caller of it. nil means never.
+	// InUse reports whether an inode may need a flush before its delegation ends, as an open file does. Only GiveUp of
+	// that very inode then ends it. InUse must not call the Manager, nor wait for a caller of it. nil means never.
 	InUse func(meta.Ino) bool
+	// BeforeGiveUp is called when GiveUp has marked a delegation as ending. It flushes the writes that other mounts
+	// must see together with the changes of a directory. It may be nil.
+	BeforeGiveUp func(meta.Ino)
 	// IsTaskFile reports whether only tasks have created and written a file. nil means never.
 	IsTaskFile func(meta.Ino) bool
 	// DelegatedMax limits the number of delegated inodes. Near the limit, the least recently used delegations end.
@@ -221,6 +224,7 @@ type delegation struct {
 	unreleased   bool   // its AcquireDelegations op is not known to be released, so other kernels may still cache it
 	confirmed    bool   // the state contains the delegation
 	ending       bool   // the end of the delegation was requested
+	recalled     bool   // GiveUp has requested it, so it stays requested
 	removed      bool   // a queued removal ends the delegation; see trashed.go
 	attrsCached  bool   // the kernel may have cached its attributes since the newest op
 	harmlessUpTo uint64 // the queued ops on it up to this number only create it or set its atime

@@ -37,11 +37,16 @@ func (m *Manager) GiveUp(ctx context.Context, ino meta.Ino) error {
 		return err
 	}
 
+	// The other mount waits only briefly for an answer, and then repeats its recall. The flush and the op must continue
+	// meanwhile. The repeated recall waits for them in awaitEnd.
+	defer m.announceEnd(ino)()
+	if m.opts.BeforeGiveUp != nil {
+		m.opts.BeforeGiveUp(ino)
+	}
+
 	next := m.likelyNextRecalls(ino)
 	first := min(len(next), endFirstCount)
 
-	// The other mount waits only briefly for an answer, and then repeats its recall. The op must continue meanwhile.
-	// The repeated recall waits for it in awaitEnd.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), m.opts.Stretch(endTimeout))
 	defer cancel()
 	err = m.endDelegations(ctx, append([]meta.Ino{ino}, m.claimForEnding(next[:first], false)...))
@@ -52,6 +57,20 @@ func (m *Manager) GiveUp(ctx context.Context, ino meta.Ino) error {
 		}
 	}
 	return err
+}
+
+// announceEnd makes awaitEnd wait for ino until the caller calls done.
+func (m *Manager) announceEnd(ino meta.Ino) (done func()) {
+	inos := []meta.Ino{ino}
+	m.lock()
+	defer m.mu.Unlock()
+	m.delegationEnds.begin(inos)
+
+	return func() {
+		m.lock()
+		defer m.mu.Unlock()
+		m.delegationEnds.end(inos)
+	}
 }
 
 // endingDelegationTracker tracks the ops in flight that end delegations. Manager.mu guards its maps and signals.
@@ -119,6 +138,7 @@ func (m *Manager) markRecalled(ino meta.Ino) (ours bool, err error) {
 	m.acquirePlanner.recordRecall(m.now(), ino, m.delegations[ino])
 	if h := m.delegations[ino]; h != nil {
 		h.ending = true
+		h.recalled = true
 		return true, nil
 	}
 
@@ -256,7 +276,7 @@ func (m *Manager) claimForEnding(inos []meta.Ino, skipQueued bool) (claimed []me
 	defer m.mu.Unlock()
 	for _, ino := range used {
 		if h := m.delegations[ino]; h != nil {
-			h.ending = false
+			h.ending = h.recalled
 		}
 	}
 	return claimed

@@ -144,8 +144,9 @@ func (d *Mount) newDelegations() *delegate.Manager {
 		Overtaken: func(ctx context.Context, file meta.LastKnownFileAttrs, cs []meta.Commit, wait bool, done func()) {
 			d.FS.Overtaken(ctx, file, cs, wait, done)
 		},
-		FlushClosed: func() { d.FS.FlushClosed() },
-		IsTaskFile:  func(ino meta.Ino) bool { return d.FS.IsTaskFile(ino) },
+		BeforeGiveUp: func(ino meta.Ino) { d.FS.PublishDeferred(ino) },
+		FlushClosed:  func() { d.FS.FlushClosed() },
+		IsTaskFile:   func(ino meta.Ino) bool { return d.FS.IsTaskFile(ino) },
 	})
 }
 

@@ -36,8 +36,8 @@ func (b lockBuffers) Publish(ctx context.Context, ino meta.Ino) error {
 	return b.withPinnedNode(ino, func(n *node) error { return b.fs.publish(ctx, n) })
 }
 
-func (b lockBuffers) TryPublish(ctx context.Context, ino meta.Ino) {
-	b.fs.tryPublish(ctx, ino)
+func (b lockBuffers) TryPublish(inos []meta.Ino) <-chan struct{} {
+	return b.fs.flushEach(inos, b.fs.tryPublish)
 }
 
 func (b lockBuffers) Background(ino meta.Ino, fn func(context.Context)) {

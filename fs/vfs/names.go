@@ -120,6 +120,10 @@ func (f *FS) Create(
 	}
 	defer f.endOpen(mode)
 
+	if err := f.publishBeforeNameChange(ctx, 0, dir); err != nil {
+		return Entry{}, OpenResult{}, err
+	}
+
 	for try := 0; ; try++ {
 		// Another mount may recall the new file before the op returns its inode number.
 		f.delegationEnds.beginCreate()
@@ -305,6 +309,10 @@ func (f *FS) Symlink(ctx context.Context, c Caller, dir meta.Ino, name, target s
 // createInode applies op, and returns the entry of the new inode, which has a reference in refs.
 func (f *FS) createInode(ctx context.Context, op meta.Create, refs KernelRefs) (Entry, error) {
 	defer f.coherence.Hold(true, op.Dir)()
+	if err := f.publishBeforeNameChange(ctx, 0, op.Dir); err != nil {
+		return Entry{}, err
+	}
+
 	op.Time = f.now()
 	res, err := f.locks.Apply(ctx, op)
 	if err != nil {
@@ -335,6 +343,10 @@ func (f *FS) Link(ctx context.Context, ino, dir meta.Ino, name string, refs Kern
 	}
 
 	f.publishBeforeNewName(ctx, ino)
+	if err := f.publishBeforeNameChange(ctx, 0, dir); err != nil {
+		return Entry{}, err
+	}
+
 	addRef(refs, ino)
 	res, err := f.locks.Apply(ctx, meta.Link{Ino: ino, Dir: dir, Name: name, Time: f.now()})
 	if err != nil {
@@ -358,6 +370,10 @@ func (f *FS) Link(ctx context.Context, ino, dir meta.Ino, name string, refs Kern
 func (f *FS) Unlink(ctx context.Context, dir meta.Ino, name string) (err error) {
 	defer f.quotaAccount.unloggedChanges.Add(1)
 	defer f.coherence.Hold(true, dir)()
+	if err := f.publishBeforeNameChange(ctx, 0, dir); err != nil {
+		return err
+	}
+
 	removal, done := f.beginRemoval(ctx, origin.RemovedName{Dir: dir, Ino: func() meta.Ino {
 		return f.inoOf(dir, name)
 	}})
@@ -384,12 +400,19 @@ func (f *FS) Rmdir(ctx context.Context, dir meta.Ino, name string) error {
 	})
 
 	defer f.coherence.Hold(true, appendIfDir([]meta.Ino{dir}, st)...)()
+	if err := f.publishBeforeNameChange(ctx, st.Ino, dir); err != nil {
+		return err
+	}
+
 	removal, done := f.beginRemoval(ctx, origin.RemovedName{Dir: dir, IsDir: true, Ino: func() meta.Ino {
 		return st.Ino
 	}})
 	op := meta.Rmdir{Dir: dir, Name: name, Time: f.now(), Origin: removal, By: f.actorOf(ctx)}
 	_, err := f.locks.Apply(ctx, op)
 	done(err)
+	if err == nil {
+		f.writeOrder.forgetDir(st.Ino)
+	}
 	if errors.Is(err, fault.NotEmpty) {
 		f.removalTracker.NoteNotEmpty(threadOf(ctx), st.Ino)
 	}
@@ -460,6 +483,10 @@ func (f *FS) rename(ctx context.Context, op meta.Rename) error {
 		if err != nil {
 			return err
 		}
+	}
+
+	if err := f.publishBeforeNameChange(ctx, target.Ino, op.OldDir, op.NewDir); err != nil {
+		return err
 	}
 
 	op.Time = f.now()

@@ -2,9 +2,13 @@ package vfs
 
 import (
 	"context"
+	"sync"
 
 	"dfs/fs/meta"
 )
+
+// concurrentFlushesMax limits the flushes that one call of flushEach runs at once.
+const concurrentFlushesMax = 16
 
 // publish flushes n, and returns when every mount sees its bytes. It skips a delegated file, because another mount
 // recalls that before it looks. But it does flush one whose last flush has failed: on a full drive, the recall would
@@ -33,6 +37,26 @@ func (f *FS) tryPublish(ctx context.Context, ino meta.Ino) {
 	if !n.isStuck() && !f.inNewDir(n) {
 		_ = f.publish(ctx, n)
 	}
+}
+
+// flushEach calls flush for each file in the background, so that the flushes outlast a caller that stops waiting. The
+// channel is closed when all calls have returned.
+func (f *FS) flushEach(inos []meta.Ino, flush func(context.Context, meta.Ino)) <-chan struct{} {
+	done := make(chan struct{})
+	f.background.run(func() {
+		defer close(done)
+		var flushes sync.WaitGroup
+		slots := make(chan struct{}, concurrentFlushesMax)
+		for _, ino := range inos {
+			slots <- struct{}{}
+			flushes.Go(func() {
+				flush(context.Background(), ino)
+				<-slots
+			})
+		}
+		flushes.Wait()
+	})
+	return done
 }
 
 // publishBeforeNewName is tryPublish before a file gets a name that was free. Programs announce a finished file in that

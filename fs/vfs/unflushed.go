@@ -33,10 +33,11 @@ func (f *FS) AllUnflushed() map[meta.Ino]bool {
 	return inos
 }
 
-// InUse reports whether ino is open or has uncommitted changes. fs/delegate ends the delegation of such a file only if
-// the file itself is recalled. The caller may hold any mutex of the mount.
+// InUse reports whether ino is a file that is open or has uncommitted changes, or a directory whose changes came after
+// unpublished writes (write_order.go). fs/delegate ends the delegation of such an inode only if the inode itself is
+// recalled. The caller may hold any mutex of the mount.
 func (f *FS) InUse(ino meta.Ino) bool {
-	return f.files.hasNode(ino) || f.locks.Reserved(ino)
+	return f.files.hasNode(ino) || f.locks.Reserved(ino) || f.writeOrder.awaitsFlush(ino)
 }
 
 // TrackedFiles returns the files that have a node. Besides the open and unflushed ones, these are closed files that

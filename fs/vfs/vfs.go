@@ -17,9 +17,9 @@
 // Package writeback decides what happens to written bytes, and this package carries out its actions (flush_run.go). The
 // handles of a file share one buffer. A flush takes bytes from the buffer, stores them at peers as extents, and enters
 // them in the file's map with a Commit op. A file is flushed when it is closed or synced, when memory is short, and
-// when another mount recalls it (AnswerRecall). It is also flushed after one second without writes, or after five
-// seconds of continued writes. The buffer is divided into aligned windows of 4 MiB, and a full window is flushed at
-// once.
+// when another mount recalls it (AnswerRecall). It is also flushed before its writer changes a name (write_order.go),
+// after one second without writes, or after five seconds of continued writes. The buffer is divided into aligned
+// windows of 4 MiB, and a full window is flushed at once.
 //
 // Costs: a WRITE of 1 MiB is one copy into the buffer, without a round trip. The flush of a full window, or of a small
 // file, costs one request to each peer that stores a replica, and at most one Commit op. A READ opens one view of the
@@ -63,7 +63,7 @@
 //	          the mu of delegate.Manager, under which it calls FS.InUse
 //	          readahead.Cache.mu, delegationEndQueue.mu, cachePusher.mu, siblingPrefetcher.mu
 //	            the mu of pendingAtimes, flushBacklog, saveBursts, quotaAccount, readahead.Loan,
-//	            saveTable, backgroundGroup, loss; the mutex openFileTable.nodesMu
+//	            saveTable, backgroundGroup, writeOrder, loss; the mutex openFileTable.nodesMu
 package vfs
 
 import (
@@ -266,6 +266,7 @@ type FS struct {
 	taskFiles        taskFileSet
 	inherited        inheritedState
 	files            openFileTable
+	writeOrder       writeOrder
 }
 
 // New returns a file system with its metadata in store and its bytes in blocks. coh decides which state of the metadata
@@ -293,6 +294,7 @@ func New(store meta.Store, blocks BlockPool, coh Coherence, opts Options) *FS {
 	f.pusher.fs = f
 	f.pusher.readCounts = hotspot.NewCounter[fileStretch](countedStretchesMax, pushReadThreshold, pushReadThreshold)
 	f.files = newOpenFileTable(f)
+	f.writeOrder = newWriteOrder()
 	f.quotaAccount = newQuotaAccount(f)
 
 	f.sessions.Store(opts.Session, nil)

@@ -26,6 +26,7 @@ func (f *FS) Write(ctx context.Context, id Handle, off int64, p []byte, killPriv
 	if err := f.opts.Leaving(); err != nil {
 		return 0, err
 	}
+	defer f.noteWriter(ctx, id)
 	return f.writeHandle(ctx, id, off, p, killPriv, false)
 }
 
@@ -39,6 +40,7 @@ func (f *FS) WriteMaybeMapped(ctx context.Context, id Handle, off int64, p []byt
 	if err := f.opts.Leaving(); err != nil {
 		return 0, err
 	}
+	defer f.noteWriter(ctx, id)
 	return f.writeHandle(ctx, id, off, p, killPriv, h.mode.Read)
 }
 

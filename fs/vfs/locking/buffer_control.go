@@ -45,8 +45,9 @@ type FileFlusher interface {
 	Flush(ctx context.Context, ino meta.Ino) error
 	// Publish is Flush, but skips a delegated file whose flushes work. Another mount recalls it before it looks.
 	Publish(ctx context.Context, ino meta.Ino) error
-	// TryPublish is Publish, but skips stuck bytes, and leaves an error to the file's writer.
-	TryPublish(ctx context.Context, ino meta.Ino)
+	// TryPublish begins a Publish of each file, but skips stuck bytes, and leaves an error to the file's writer. The
+	// channel is closed when each file has had its try.
+	TryPublish(inos []meta.Ino) <-chan struct{}
 	// Background is MountDependencies.Go for work on an open file. The file's WriteBufferStatus lasts until fn has
 	// returned.
 	Background(ino meta.Ino, fn func(context.Context))

@@ -3,7 +3,6 @@ package locking
 import (
 	"context"
 	"slices"
-	"sync"
 
 	"dfs/fs/lock"
 	"dfs/fs/meta"
@@ -15,11 +14,10 @@ import (
 // files a lock protects, so a failed flush drops nothing, and the lock ends all the same.
 
 const (
-	// A file with more than bulkBytes in its buffer is flushed only if a holder of the lock or a descendant may have
-	// written it. So an unrelated large copy delays no unlock.
-	bulkBytes         = 256 << 10
-	processesMax      = 64 // members of a processSet
-	sectionFlushesMax = 16 // flushes that run at once
+	// BulkBytes is the size of a buffer beyond which a file is flushed only if a holder of the lock or a descendant may
+	// have written it. So an unrelated large copy delays no unlock.
+	BulkBytes    = 256 << 10
+	processesMax = 64 // members of a processSet
 )
 
 // processSet is a small set of processes. The member 0 stands for unknown ones.
@@ -165,22 +163,7 @@ func (m *Manager) flushSection(lockedIno meta.Ino, s criticalSection) <-chan str
 	if len(changed) == 0 {
 		return nil
 	}
-
-	done := make(chan struct{})
-	m.mount.Go(func() {
-		defer close(done)
-		var flushes sync.WaitGroup
-		slots := make(chan struct{}, sectionFlushesMax)
-		for _, ino := range changed {
-			slots <- struct{}{}
-			flushes.Go(func() {
-				m.buffers.TryPublish(context.Background(), ino)
-				<-slots
-			})
-		}
-		flushes.Wait()
-	})
-	return done
+	return m.buffers.TryPublish(changed)
 }
 
 // isChangedIn reports whether a file has unpublished changes that the lock of s may protect. Files in new directories
@@ -189,7 +172,7 @@ func (m *Manager) isChangedIn(file DirtyFile, s criticalSection) bool {
 	if file.Stamp.section < s.number || m.mount.InNewDir(file.Ino) {
 		return false
 	}
-	if file.Bytes <= bulkBytes {
+	if file.Bytes <= BulkBytes {
 		return true
 	}
 

@@ -1,0 +1,255 @@
+package vfs_test
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"dfs/fs/fstest"
+	"dfs/fs/meta"
+	"dfs/fs/trash/origin"
+	"dfs/fs/vfs"
+	"dfs/net/clock/clocktest"
+	"dfs/net/fault"
+)
+
+// The threads of orderFixture. Any other number cannot be seen.
+const (
+	shell uint32 = 200 + iota
+	job          // a child of the shell
+	jobThread
+	stranger
+	samba
+	kthreadd
+	nfsd
+	otherNFSD
+	hidden
+)
+
+var orderThreads = map[uint32]origin.Process{
+	shell:     {ID: shell, Name: "sh"},
+	job:       {ID: job, Parent: shell, Name: "job"},
+	jobThread: {ID: job, Parent: shell, Name: "worker"},
+	stranger:  {ID: stranger, Name: "cp"},
+	samba:     {ID: samba, Name: "smbd[10.0.0.2]"},
+	kthreadd:  {ID: kthreadd, Name: "kthreadd"},
+	nfsd:      {ID: nfsd, Parent: kthreadd, Name: "nfsd"},
+	otherNFSD: {ID: otherNFSD, Parent: kthreadd, Name: "nfsd"},
+}
+
+// orderFixture is a drive with two mounts. The first has a file open that the second has created.
+type orderFixture struct {
+	*fstest.Drive
+	t      *testing.T
+	other  *vfs.FS
+	log    meta.Ino
+	handle vfs.Handle
+}
+
+func newOrderFixture(t *testing.T) *orderFixture {
+	d := fstest.NewDrive(t, vfs.Options{Describe: func(thread uint32) origin.Process { return orderThreads[thread] }})
+	f := &orderFixture{Drive: d, t: t, other: d.Join(vfs.Options{})}
+
+	log, created := createFile(t, f.other, "log")
+	must(t, f.other.Flush(bg, created))
+	opened, err := d.FS.Open(bg, log, readWrite)
+	must(t, err)
+	f.log, f.handle = log, opened.Handle
+	return f
+}
+
+func (f *orderFixture) write(thread uint32, text string) {
+	f.t.Helper()
+	must(f.t, errorOf(f.FS.Write(fstest.ContextOfThread(thread), f.handle, 0, []byte(text), false)))
+}
+
+func (f *orderFixture) mkdir(thread uint32, dir meta.Ino, name string) meta.Ino {
+	f.t.Helper()
+	entry, err := f.FS.Mkdir(fstest.ContextOfThread(thread), vfs.Caller{}, dir, name, 0o755, nil)
+	must(f.t, err)
+	return entry.Inode.Ino
+}
+
+// look makes the second mount look up a name, which recalls its directory.
+func (f *orderFixture) look(dir meta.Ino, name string) {
+	f.t.Helper()
+	must(f.t, errorOf(f.other.Lookup(bg, dir, name, nil)))
+}
+
+func (f *orderFixture) wantSeen(want string) {
+	f.t.Helper()
+	if got := readContent(f.t, f.other, f.log); got != want {
+		f.t.Errorf("the other mount reads %q, want %q", got, want)
+	}
+}
+
+func TestEachNameChangePublishesEarlierWrites(t *testing.T) {
+	var user vfs.Caller
+	for name, change := range map[string]func(context.Context, *vfs.FS, meta.Ino) error{
+		"create": func(ctx context.Context, fs *vfs.FS, _ meta.Ino) error {
+			_, _, err := fs.Create(ctx, user, meta.Root, "done", 0o644, readWrite, nil)
+			return err
+		},
+		"mkdir": func(ctx context.Context, fs *vfs.FS, _ meta.Ino) error {
+			return errorOf(fs.Mkdir(ctx, user, meta.Root, "done", 0o755, nil))
+		},
+		"mknod": func(ctx context.Context, fs *vfs.FS, _ meta.Ino) error {
+			return errorOf(fs.Mknod(ctx, user, meta.Root, "done", meta.File, 0o644, 0, nil))
+		},
+		"symlink": func(ctx context.Context, fs *vfs.FS, _ meta.Ino) error {
+			return errorOf(fs.Symlink(ctx, user, meta.Root, "done", "log", nil))
+		},
+		"link": func(ctx context.Context, fs *vfs.FS, file meta.Ino) error {
+			return errorOf(fs.Link(ctx, file, meta.Root, "done", nil))
+		},
+		"unlink": func(ctx context.Context, fs *vfs.FS, _ meta.Ino) error { return fs.Unlink(ctx, meta.Root, "file") },
+		"rmdir":  func(ctx context.Context, fs *vfs.FS, _ meta.Ino) error { return fs.Rmdir(ctx, meta.Root, "dir") },
+		"rename": func(ctx context.Context, fs *vfs.FS, _ meta.Ino) error {
+			return fs.Rename(ctx, meta.Root, "dir", meta.Root, "done", 0)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newOrderFixture(t)
+			file, _ := createFile(t, f.FS, "file")
+			f.mkdir(job, meta.Root, "dir")
+
+			f.write(job, "result")
+			must(t, change(fstest.ContextOfThread(job), f.FS, file))
+
+			f.wantSeen("result")
+		})
+	}
+}
+
+func TestNameChangeFlushesOnlyTheCallersWrites(t *testing.T) {
+	const small, large = 1 << 10, 257 << 10
+	for _, tc := range []struct {
+		name           string
+		writer, caller uint32
+		bytes          int
+		flushed        bool
+	}{
+		{"the same process", job, job, large, true},
+		{"another thread", jobThread, job, large, true},
+		{"an ancestor", shell, jobThread, large, true},
+		{"a child", job, shell, small, false},
+		{"another program", stranger, job, small, false},
+		{"a file server's small file", samba, samba, small, true},
+		{"a file server's large file", samba, samba, large, false},
+		{"another program beside a file server", job, samba, small, false},
+		{"two threads of the kernel", nfsd, otherNFSD, small, true},
+		{"the kernel's large file", nfsd, nfsd, large, false},
+		{"process 0's small file", 0, 0, small, true},
+		{"process 0's large file", 0, 0, large, false},
+		{"an unknown writer", 0, job, small, true},
+		{"an unknown caller", job, 0, small, true},
+		{"a hidden process", hidden, hidden, large, true},
+	} {
+		f := newOrderFixture(t)
+
+		f.write(tc.writer, strings.Repeat("x", tc.bytes))
+		f.mkdir(tc.caller, meta.Root, "done")
+
+		if flushed := !f.FS.Unflushed(f.log); flushed != tc.flushed {
+			t.Errorf("%s: flushed: %v, want %v", tc.name, flushed, tc.flushed)
+		}
+	}
+}
+
+func TestNameChangeSkipsMappedPages(t *testing.T) {
+	f := newOrderFixture(t)
+
+	must(t, errorOf(f.FS.WriteMapped(bg, f.handle, 0, []byte("page"), false)))
+	f.mkdir(0, meta.Root, "done")
+
+	f.wantSeen("")
+}
+
+func TestNameChangeSucceedsIfItsFlushFails(t *testing.T) {
+	f := newOrderFixture(t)
+	tries := 0
+	f.Blocks.OnWrite = func([]byte) error {
+		tries++
+		return fault.NoSpace
+	}
+	text := strings.Repeat("x", 5000)
+
+	f.write(job, text)
+	f.mkdir(job, meta.Root, "first")
+	f.mkdir(job, meta.Root, "second")
+	if tries != 1 {
+		t.Errorf("%d tries, want 1", tries)
+	}
+
+	f.Blocks.OnWrite = nil
+	f.FS.FlushAll(bg)
+	f.wantSeen(text)
+}
+
+func TestDelegatedDirectoryDefersTheFlushToItsRecall(t *testing.T) {
+	f := newOrderFixture(t)
+	dir := f.mkdir(job, meta.Root, "work")
+	unrelated := f.mkdir(stranger, meta.Root, "unrelated")
+
+	f.write(job, "result")
+	f.mkdir(job, dir, "done")
+	f.mkdir(stranger, unrelated, "done")
+	f.look(unrelated, "done")
+	f.wantSeen("")
+
+	f.look(dir, "done")
+	f.wantSeen("result")
+}
+
+// A recall also ends the delegations of idle directories nearby, and the second mount then reads those without asking.
+func TestRecallOfAParentKeepsWritesBeforeNamesBelowIt(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
+		f := newOrderFixture(t)
+		parent := f.mkdir(job, meta.Root, "parent")
+		dir := f.mkdir(job, parent, "work")
+		f.write(job, "result")
+		f.mkdir(job, dir, "done")
+		time.Sleep(2 * time.Second)
+
+		f.look(parent, "work")
+		f.look(dir, "done")
+
+		f.wantSeen("result")
+	})
+}
+
+func TestRemovalOfADirectoryFollowsTheWritesBeforeItsChanges(t *testing.T) {
+	f := newOrderFixture(t)
+	dir := f.mkdir(job, meta.Root, "work")
+	f.mkdir(job, dir, "lock")
+
+	f.write(job, "result")
+	must(t, f.FS.Rmdir(fstest.ContextOfThread(job), dir, "lock"))
+	must(t, f.FS.Rmdir(fstest.ContextOfThread(stranger), meta.Root, "work"))
+
+	f.wantSeen("result")
+}
+
+func TestBusyFileDoesNotKeepADirectoryInUse(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
+		f := newOrderFixture(t)
+		runInBackground(t, f.FS)
+		dir := f.mkdir(job, meta.Root, "work")
+		f.write(job, "first")
+		f.mkdir(job, dir, "done")
+		if !f.FS.InUse(dir) {
+			t.Error("the directory does not wait for the flush")
+		}
+
+		for i := range 100 {
+			f.write(job, fmt.Sprint(i))
+			time.Sleep(70 * time.Millisecond)
+		}
+
+		if f.FS.InUse(dir) {
+			t.Error("the directory still waits for a flush")
+		}
+	})
+}
