@@ -2,6 +2,7 @@ package integration
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -9,6 +10,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"dfs/integration/harness"
 	"dfs/net/testenv"
@@ -88,6 +90,34 @@ func TestJoinCommandStandsOut(t *testing.T) {
 		`    dfsd join dfs1\w+ --mount ~/dfs\n\n`)
 	if out := runFirstUp(t, harness.Program("dfsd"), t.TempDir()); !pattern.MatchString(out) {
 		t.Errorf("it printed\n%s", out)
+	}
+}
+
+// Other users of a machine can read command lines, and that of a parent such as sudo has the token too.
+func TestTokenIsUselessAfterTheJoin(t *testing.T) {
+	harness.Parallel(t)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer cancel()
+	dfsd := func(args ...string) *exec.Cmd {
+		return exec.CommandContext(ctx, harness.Program("dfsd"), append(args, "--data", t.TempDir(),
+			"--no-mount", "--no-beacon", "--listen", "127.0.0.1:0", "--http", "off", "--plane", "off")...)
+	}
+	up := dfsd("up")
+	runUntil(t, up, "--mount ~/dfs\n")
+	token := regexp.MustCompile(`dfs1\w+`).FindString(up.Stdout.(*outputWatcher).String())
+
+	join := dfsd("join", token)
+	runUntil(t, join, "joined ")
+
+	commandLine, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", join.Process.Pid))
+	must(t, err)
+	if strings.Contains(string(commandLine), token[len(token)/2:]) || strings.Contains(string(commandLine), "dfs1") {
+		t.Errorf("the peer's command line has the token: %q", commandLine)
+	}
+
+	out, _ := dfsd("join", token).CombinedOutput()
+	if !regexp.MustCompile(`is used up.*\nnext: .*dfsctl token create`).Match(out) {
+		t.Errorf("a second machine is not told to get another token:\n%s", out)
 	}
 }
 

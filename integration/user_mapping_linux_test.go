@@ -192,10 +192,22 @@ func TestUsersLearnNothingOfClosedDirectories(t *testing.T) {
 // Two machines have different accounts. The flags that join prints give each person the right files.
 func TestJoinSuggestsMappingForDifferentAccounts(t *testing.T) {
 	harness.Parallel(t)
+	runOnTwoMachines(t, "testdata/two-people.sh", "root", "user", "renamed")
+}
+
+// One UID means two people. The second gets the first one's files only by answering yes.
+func TestJoinKeepsPeopleWithOneUIDApart(t *testing.T) {
+	harness.Parallel(t)
+	harness.NeedProgram(t, "script", "bsdutils")
+	runOnTwoMachines(t, "testdata/same-uid.sh", "script", "partial-map", "enter", "yes")
+}
+
+// runOnTwoMachines runs a script that sources two-machines.sh, once for each variant.
+func runOnTwoMachines(t *testing.T, script string, variants ...string) {
 	harness.NeedProgram(t, "fusermount3", "fuse3")
-	script, err := filepath.Abs("testdata/two-people.sh")
+	script, err := filepath.Abs(script)
 	must(t, err)
-	for _, variant := range []string{"root", "user", "renamed"} {
+	for _, variant := range variants {
 		t.Run(variant, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 			defer cancel()
@@ -205,7 +217,7 @@ func TestJoinSuggestsMappingForDifferentAccounts(t *testing.T) {
 			out, err := cmd.CombinedOutput()
 			t.Logf("%s", out)
 			if err != nil {
-				t.Fatalf("%v\n%s", err, harness.Shell(t, cmd.Dir, "tail -n 30 */log"))
+				t.Fatalf("%v\n%s", err, harness.Shell(t, cmd.Dir, "tail -n 30 */out */log"))
 			}
 		})
 	}

@@ -15,11 +15,12 @@ import (
 // joiner only after its consent. A joiner that disagrees closes the connection, and the cluster stays as it was.
 
 const (
-	// wantsAccountsBit asks for the accounts. It is in the ID of the request's frame, above JoinRequest.Level. Members
-	// of 0.10.0 take it for a high level, and admit at once.
+	// wantsAccountsBit asks for the accounts. It is in the ID of the request's frame, above JoinRequest.Level.
 	wantsAccountsBit = 1 << 32
 
 	accountsMax = 4 << 20 // bytes
+
+	fetchTimeout = 10 * time.Second // of FetchAccounts
 )
 
 // accountsMessage has the result of AdmissionOptions.Accounts.
@@ -55,6 +56,13 @@ func (a *AdmissionServer) awaitConsent(conn *tls.Conn) error {
 	return nil
 }
 
+// errNotCompared ends a join in which the member has skipped JoinOptions.CheckAccounts. A member of 0.11.0 does that
+// when a join is repeated with a used-up token, although the joiner's ID mapping may have changed in between.
+var errNotCompared = &joinRefusedError{
+	reason: fault.Quota,
+	text:   "the token is used up, so this machine's accounts cannot be compared with the drive's",
+}
+
 // declinedError is an error of JoinOptions.CheckAccounts. No other member is asked after it.
 type declinedError struct{ error }
 
@@ -71,15 +79,16 @@ func answerAccounts(conn *tls.Conn, body wire.UndecodedMessage, check func([]byt
 	return fault.WrapKind("ask", fault.Unreachable, err)
 }
 
-// FetchAccounts returns the accounts that JoinOptions.CheckAccounts would get, and never joins. It fails if no member
-// tells them, as those of 0.10.0 do not.
+// FetchAccounts returns the accounts that JoinOptions.CheckAccounts would get, and never joins. It fails if the token
+// is not valid, or if no member answers in time.
 func FetchAccounts(ctx context.Context, token Token) (doc []byte, err error) {
 	_, key, err := ed25519.GenerateKey(nil)
 	if err != nil {
 		return nil, err
 	}
 
-	// Older members fail this handshake, so they cannot admit the key.
+	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
+	defer cancel()
 	_, _, err = join(ctx, token, key, JoinRequest{}, ProtocolAccounts, JoinOptions{
 		CheckAccounts: func(accounts []byte) error {
 			doc = accounts

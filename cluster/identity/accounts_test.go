@@ -3,6 +3,7 @@ package identity_test
 import (
 	"crypto/ed25519"
 	"errors"
+	"strings"
 	"testing"
 
 	"dfs/cluster/identity"
@@ -40,6 +41,36 @@ func TestDeclinedJoinsLeaveTheTokenUnused(t *testing.T) {
 		if err := c.joinWithCheck(t, token, func([]byte) error { return nil }); err != nil {
 			t.Errorf("the token no longer admits a machine: %v", err)
 		}
+	}
+}
+
+// The reply to a join is lost, and the machine asks again, perhaps without its ID mapping.
+func TestRepeatedJoinComparesAccountsAgain(t *testing.T) {
+	c := newTestCluster(t)
+	token := c.createToken(1)
+	_, key, _ := ed25519.GenerateKey(nil)
+	join := func(verdict error) error {
+		_, _, err := identity.Join(t.Context(), token, key, identity.JoinRequest{Name: "laptop"},
+			identity.JoinOptions{Now: c.now, CheckAccounts: func([]byte) error { return verdict }})
+		return err
+	}
+	if err := join(nil); err != nil {
+		t.Fatal(err)
+	}
+
+	swapped := errors.New("swapped")
+	if err := join(swapped); err != swapped {
+		t.Errorf("with swapped accounts: got %v, want the error of the check", err)
+	}
+	if err := join(nil); err != nil {
+		t.Errorf("with matching accounts: %v", err)
+	}
+
+	c.mu.Lock()
+	c.withholdsAccounts = true
+	c.mu.Unlock()
+	if err := join(swapped); !errors.Is(err, fault.Quota) || !strings.Contains(fault.NextStep(err), "token create") {
+		t.Errorf("without the accounts: got %v, want the advice to get a new token", err)
 	}
 }
 

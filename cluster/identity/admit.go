@@ -27,6 +27,8 @@ type Admitter interface {
 	TokenKey(id TokenID) (key []byte, expiry time.Time, usesLeft int, err error)
 	// RefreshTokens waits until TokenKey knows of all revocations and uses. It fails with fault.CutOff.
 	RefreshTokens(ctx context.Context) error
+	// IsAdmitted reports whether Admit would accept this joiner without a use of its token.
+	IsAdmitted(id cluster.PeerID) bool
 
 	// Admit makes the joiner a member, by consensus. The request's proofs have been verified. If the joiner is a
 	// member already, Admit succeeds again without another use of the token, because the first reply may have been
@@ -169,8 +171,8 @@ func (a *AdmissionServer) exchange(
 		return req, reply, err
 	}
 
-	// A used-up token gives no names away. It admits only a member that asks again.
-	if req.wantsAccounts && usesLeft != 0 {
+	// A used-up token gives the names only to a member that repeats its join, perhaps with another ID mapping.
+	if req.wantsAccounts && (usesLeft != 0 || a.opts.Admitter.IsAdmitted(req.ID())) {
 		if err := a.awaitConsent(conn); err != nil {
 			return req, reply, err
 		}
@@ -181,7 +183,8 @@ func (a *AdmissionServer) exchange(
 	// a used-up token; other errors are passed on, or a member that asks again would be told to get another token
 	if usesLeft == 0 && errors.Is(err, fault.Refused) {
 		a.limiter.recordFailure(from, a.opts.Now())
-		err = fault.New("join", fault.Quota, "token %v is used up", req.TokenID)
+		err = fault.New("join", fault.Quota,
+			"token %v is used up: a token admits one machine, unless it was created with --uses", req.TokenID)
 	}
 	return req, reply, err
 }

@@ -1,10 +1,6 @@
 package identity
 
-import (
-	"errors"
-
-	"dfs/net/fault"
-)
+import "dfs/net/fault"
 
 // opCopyLater marks the refusal of a joiner that may not get its copies later.
 const opCopyLater = "join with late copies"
@@ -14,14 +10,3 @@ const CopyLaterNeedsUpdate = "--copy-later works only after all peers are update
 
 // RefuseCopyLater returns an Admitter's answer to a JoinRequest.CopyLater that it does not accept.
 func RefuseCopyLater(why string) error { return fault.New(opCopyLater, fault.Refused, "%s", why) }
-
-// copyLaterRefusal returns the error for the user, for an error that satisfies isFlagRefusal.
-func copyLaterRefusal(err error) error {
-	if !errors.Is(err, fault.Unsupported) {
-		err = &joinRefusedError{
-			reason: fault.Unsupported,
-			text:   CopyLaterNeedsUpdate + ": the one that answered runs an older dfs",
-		}
-	}
-	return fault.Advise(err, "change that and use the same token again, or join without --copy-later")
-}

@@ -29,7 +29,7 @@ type JoinOptions struct {
 	// returns the address to announce, for a connection from local; default: that of the request
 	Addr func(local net.Addr) string
 	// CheckAccounts gets a member's AdmissionOptions.Accounts before the admission. Join returns its error, and then
-	// the cluster is unchanged. Members of 0.10.0 admit without this step. nil: no check.
+	// the cluster is unchanged. nil: no check.
 	CheckAccounts func(doc []byte) error
 }
 
@@ -50,12 +50,11 @@ func Join(
 	case errors.As(err, &declined):
 		err = declined.error
 	case req.CopyLater > 0 && isFlagRefusal(err):
-		err = copyLaterRefusal(err)
+		err = fault.Advise(err, "change that and use the same token again, or join without --copy-later")
 	case req.Vote != cluster.VoteAuto && isFlagRefusal(err):
-		err = voteRefusal(err)
+		err = fault.Advise(err, "install the newest dfs on every peer of the cluster, or join without --vote")
 	case req.NoStore && isFlagRefusal(err):
-		err = fault.Advise(noStoreRefusal(err),
-			"install the newest dfs on every peer of the cluster, or join without --no-store")
+		err = fault.Advise(err, "install the newest dfs on every peer of the cluster, or join without --no-store")
 	case errors.Is(err, fault.Busy):
 		err = fault.Advise(err, "wait, then try again")
 	case errors.Is(err, fault.Unsupported):
@@ -137,6 +136,12 @@ func portsOf(addrs []string) string {
 		}
 	}
 	return "its TCP and UDP port " + strings.Join(ports, " or ")
+}
+
+// isFlagRefusal reports whether a cluster has refused a request because of NoStore, CopyLater or Vote.
+func isFlagRefusal(err error) bool {
+	var r *joinRefusedError
+	return errors.As(err, &r) && r.causedByFlag
 }
 
 // errUseLaterProtocol is the error of a join that must be repeated by ProtocolLater.
@@ -291,6 +296,9 @@ func readReply(c *tls.Conn, checkAccounts func([]byte) error) (reply JoinReply, 
 
 	if h.Type != wire.Reply || h.Kind != kindReply {
 		return reply, fault.New("answer", fault.Invalid, "%v of kind %v", h.Type, h.Kind)
+	}
+	if checkAccounts != nil {
+		return reply, errNotCompared
 	}
 	err = reply.Decode(body.Fields)
 	reply.Encrypts = h.ID == encryptsFrameID

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -37,6 +38,7 @@ type testCluster struct {
 	stateless bool  // the peer has no state yet
 
 	missedRevocations []identity.TokenID // RefreshTokens learns of them
+	withholdsAccounts bool               // from a member with a used-up token, as 0.11.0 does
 }
 
 type storedToken struct {
@@ -68,6 +70,12 @@ func (c *testCluster) RefreshTokens(context.Context) error {
 		delete(c.tokens, id)
 	}
 	return nil
+}
+
+func (c *testCluster) IsAdmitted(id cluster.PeerID) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return !c.withholdsAccounts && slices.ContainsFunc(c.members, func(m cluster.Member) bool { return m.ID == id })
 }
 
 func (c *testCluster) Admit(ctx context.Context, req identity.JoinRequest) (identity.JoinReply, error) {

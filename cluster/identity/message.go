@@ -14,7 +14,7 @@ import (
 
 // Protocols of admission in ALPN, the same as in net/peer. ProtocolLater is for joiners that support epochs. They
 // start with Protocol too, and change when a member of a recovered cluster asks for ProtocolLater.
-// ProtocolAccounts is for FetchAccounts. It equals ProtocolLater, but members that would admit at once lack it.
+// ProtocolAccounts is for FetchAccounts. It equals ProtocolLater.
 const (
 	Protocol         = "dfs-join/1"
 	ProtocolLater    = "dfs-join/2"

@@ -1,10 +1,6 @@
 package identity
 
-import (
-	"errors"
-
-	"dfs/net/fault"
-)
+import "dfs/net/fault"
 
 // opVote marks the refusal of a joiner with --vote, by a cluster that cannot record that.
 const opVote = "join with a vote setting"
@@ -16,15 +12,4 @@ const VoteNeedsUpdate = "--vote works only after all peers are updated"
 // which.
 func RefuseVote(oldMembers string) error {
 	return fault.New(opVote, fault.Refused, "%s: %s", VoteNeedsUpdate, oldMembers)
-}
-
-// voteRefusal returns the error for the user, for an error that satisfies isFlagRefusal.
-func voteRefusal(err error) error {
-	if !errors.Is(err, fault.Unsupported) {
-		err = &joinRefusedError{
-			reason: fault.Unsupported,
-			text:   VoteNeedsUpdate + ": the one that answered runs an older dfs",
-		}
-	}
-	return fault.Advise(err, "install the newest dfs on every peer of the cluster, or join without --vote")
 }

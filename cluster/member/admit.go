@@ -83,6 +83,16 @@ func (a *Admitter) TokenKey(id identity.TokenID) (key []byte, expiry time.Time, 
 // RefreshTokens implements identity.Admitter.
 func (a *Admitter) RefreshTokens(ctx context.Context) error { return a.State.Applied.CatchUp(ctx) }
 
+// IsAdmitted implements identity.Admitter.
+func (a *Admitter) IsAdmitted(id cluster.PeerID) bool {
+	var m cluster.Member
+	err := a.State.ReadFacts(func(v state.View) (err error) {
+		m, err = v.Member(id)
+		return err
+	})
+	return err == nil && m.State != cluster.Lost
+}
+
 // Admit implements identity.Admitter.
 func (a *Admitter) Admit(ctx context.Context, req identity.JoinRequest) (reply identity.JoinReply, err error) {
 	fact := state.AdmitMember{Token: state.JoinTokenID(req.TokenID), Member: cluster.Member{

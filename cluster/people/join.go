@@ -2,6 +2,7 @@ package people
 
 import (
 	"encoding/json"
+	"os"
 	"slices"
 
 	"dfs/net/fault"
@@ -51,18 +52,30 @@ func (s *Swap) Unwrap() error { return fault.Refused }
 // OffSetting returns the name and value of the setting with which the machine joins as it is.
 func (s *Swap) OffSetting() []string { return []string{s.Fixes[0].Setting, offText} }
 
-// Undecided returns the logins that a join must compare, given the texts of the two map settings. A map of users
-// decides nothing about groups, nor the reverse. Only "off" for users covers both: people who may use each other's
-// files gain nothing from each other's groups.
-func (l Logins) Undecided(mapUser, mapGroup string) Logins {
-	if mapUser != "" {
-		l.Users = nil
+// JoinerLogins returns the logins that a join must compare: all that can use this machine's peer, with the numbers that
+// the two map settings give them. Root's peer serves everybody, because it answers the dfsctl of every user.
+func JoinerLogins(mapUser, mapGroup string, allowOther bool) (Logins, error) {
+	ids, err := ParseIDs(mapUser, mapGroup)
+	if err != nil {
+		return Logins{}, err
 	}
-	if mapGroup != "" || mapUser == offText {
+	return ids.Local(allowOther || os.Geteuid() == 0).withoutWaived(mapUser, mapGroup), nil
+}
+
+// withoutWaived leaves out the logins whose setting is "off". For users, that covers the groups too: people who may use
+// each other's files gain nothing from each other's groups.
+func (l Logins) withoutWaived(mapUser, mapGroup string) Logins {
+	if mapUser == offText {
+		return Logins{}
+	}
+	if mapGroup == offText {
 		l.Groups = nil
 	}
 	return l
 }
+
+// IsEmpty reports whether there is nothing to compare.
+func (l Logins) IsEmpty() bool { return len(l.Users)+len(l.Groups) == 0 }
 
 // FindSwap compares the logins of this machine with a result of EncodeAccounts. It returns a *Swap if a user or group
 // has the number of another one. A person who merely has two numbers can use nobody else's files, and is no Swap.

@@ -40,20 +40,31 @@ func TestFindSwapReportsOnlyNumbersOfOtherPeople(t *testing.T) {
 	}
 }
 
-func TestOneMapDoesNotSettleTheOtherKind(t *testing.T) {
-	ann := []Login{{"ann", Pair{Here: 1000, Drive: 1000}}}
-	bob := []Login{{"bob", Pair{Here: 1000, Drive: 1000}}}
-	doc := EncodeAccounts(nil, []MachineLogins{{"server", Logins{ann, ann}}})
+func TestOnlyOffSkipsTheComparison(t *testing.T) {
+	drive := []Login{{"ann", Pair{Here: 1000, Drive: 1000}}, {"cy", Pair{Here: 1001, Drive: 1001}}}
+	doc := EncodeAccounts(nil, []MachineLogins{{"server", Logins{drive, drive}}})
+	const accounts = "bob:x:1000:1000\nann:x:1001:1001\n"
+	const complete = "1001=1000,1000=20000"
+	all := func(int) bool { return true }
 	for _, c := range []struct{ mapUser, mapGroup, want string }{
 		{"", "", "map-user off"},
 		{"", "off", "map-user off"},
-		{"", "1000=20000", "map-user off"},
-		{"1000=20000", "", "map-group off"},
-		{"1000=20000", "off", ""},
-		{"1000=20000", "1000=20000", ""},
+		{"", complete, "map-user off"},
+		{"1001=1000", "off", "map-user off"}, // Bob gets the number of Cy
+		{complete, "", "map-group off"},
+		{complete, "1001=1000", "map-group off"},
+		{complete, "off", ""},
+		{complete, complete, ""},
+		{"1001=1000,1000=cy:1001", "off", ""},
 		{"off", "", ""},
 	} {
-		err := FindSwap(doc, Logins{bob, bob}.Undecided(c.mapUser, c.mapGroup))
+		ids, err := ParseIDs(c.mapUser, c.mapGroup)
+		if err != nil {
+			t.Fatal(err)
+		}
+		own := Logins{ids.Users.logins(accounts, all), ids.Groups.logins(accounts, all)}
+
+		err = FindSwap(doc, own.withoutWaived(c.mapUser, c.mapGroup))
 
 		var swap *Swap
 		got := ""

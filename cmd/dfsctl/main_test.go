@@ -165,6 +165,15 @@ func TestLayoutCommandsSetGetAndRejectBadInput(t *testing.T) {
 	}
 }
 
+func TestTokenAdmitsOneMachineByDefault(t *testing.T) {
+	p := startFakePeer(t)
+	for flag, want := range map[string]string{"--ttl=1h": `"uses":1,`, "--uses=0": `"uses":0,`} {
+		if _, out, _ := p.runCtl(t, "token", "create", flag, "--json", "--data", p.data); !strings.Contains(out, want) {
+			t.Errorf("%s: got %s, want %s", flag, out, want)
+		}
+	}
+}
+
 func TestTokenCommandsCreateListAndRevoke(t *testing.T) {
 	p := startFakePeer(t)
 	code, out, _ := p.runCtl(t, "token", "create", "--ttl", "2d", "--uses", "3", "--data", p.data)

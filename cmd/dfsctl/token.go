@@ -19,8 +19,9 @@ import (
 func (x *app) tokenCmd() *cobra.Command {
 	create := &cobra.Command{
 		Use:   "create",
-		Short: "create a token with which peers can join",
-		Long: `create prints a token with which peers can join. --role says what they may do:
+		Short: "create a token with which a machine can join",
+		Long: `create prints a token with which one machine can join, or as many as --uses says. A machine that leaves
+again does not give its use back. --role says what these machines may do:
 
   admin    everything
   user     read and write files, and run tasks, with the rights of the machine's users. Its root is nobody
@@ -32,7 +33,7 @@ func (x *app) tokenCmd() *cobra.Command {
 	}
 
 	ttl := human.Duration.Flag(create.Flags(), "ttl", "24h", "how long it is valid")
-	uses := create.Flags().Int("uses", 0, "how many peers may join with it; 0 for any number")
+	uses := create.Flags().Int("uses", 1, "how many peers may join with it; 0 for any number")
 	role := human.Keyword.Flag(create.Flags(), "role", "",
 		"what these peers may do: admin, user or reader (default admin)")
 	_ = create.RegisterFlagCompletionFunc("role", cobra.FixedCompletions(roleNames, cobra.ShellCompDirectiveNoFileComp))
@@ -55,8 +56,9 @@ func (x *app) tokenCmd() *cobra.Command {
 			return hintIfNotRunning(client, err)
 		}
 
+		// Scripts get only the token.
 		if f, ok := c.ErrOrStderr().(*os.File); ok && term.IsTerminal(int(f.Fd())) && !x.json {
-			fmt.Fprintf(f, "valid for %s\n", clock.InWords(*ttl)) // scripts get only the token
+			fmt.Fprintf(f, "valid for %s, and for %s\n", clock.InWords(*ttl), admittedMachines(*uses))
 		}
 		return x.printResult(c, t, func(w io.Writer) { fmt.Fprintln(w, t.Text) })
 	}
@@ -95,6 +97,13 @@ func (x *app) tokenCmd() *cobra.Command {
 	})
 
 	return cli.Group(&cobra.Command{Use: "token", Short: "tokens with which peers join"}, create, list, revoke)
+}
+
+func admittedMachines(uses int) string {
+	if uses == 0 {
+		return "any number of machines"
+	}
+	return cli.Count(uses, "machine")
 }
 
 func printTokens(w io.Writer, tokens []admin.Token) {

@@ -91,6 +91,11 @@ var newDaemon = func(ctx context.Context, cfg supervisor.DaemonConfig, log *slog
 		return nil, err
 	}
 
+	checkAccounts, err := swapCheck(cfg)
+	if err != nil {
+		return nil, err
+	}
+
 	n, err := node.Open(ctx, node.Config{
 		Data:          cfg.Data,
 		Lock:          cfg.Lock,
@@ -116,7 +121,7 @@ var newDaemon = func(ctx context.Context, cfg supervisor.DaemonConfig, log *slog
 		MountUser:     cfg.MountUser,
 		MountAs:       cfg.MountAs,
 		IDs:           ids,
-		CheckAccounts: swapCheck(cfg),
+		CheckAccounts: checkAccounts,
 		WhenCutOff:    cfg.WhenCutOff,
 		CutOff:        cfg.CutOffAfter,
 		KeepMount:     cfg.KeepMount,

@@ -1,7 +1,11 @@
 package main
 
 import (
+	"os"
+	"runtime"
+	"slices"
 	"strings"
+	"unsafe"
 
 	"github.com/spf13/cobra"
 
@@ -23,9 +27,10 @@ func joinCommand() *cobra.Command {
 does as up. "join -" reads the token from standard input, where no other user of this machine can see it. Without
 TOKEN, join lists the clusters that announce themselves on the local network, and asks for a token of one.
 
-Files belong to numbers. If a user or group of this machine has the number of another one on the drive, join refuses,
-and prints the commands with a map. That does not apply to a peer for one user. A map with --map-user settles the
-users, and one with --map-group the groups. With --map-user off, the machine joins as it is.
+Files belong to UIDs and GIDs. So join compares the accounts that can use this peer with those of the drive, after
+applying --map-user and --map-group. If an account has somebody else's ID, join asks on a terminal whether the two are
+one person, and maps the ID accordingly. Without a terminal, or if the given mapping is the cause, it refuses and prints
+the commands that work. With --map-user off, the machine joins as it is.
 
 If this machine is a member of that cluster already, join only gives its peer the addresses in the token. That helps
 when the other machines have got new addresses. A peer that runs goes on running, and join returns.`,
@@ -47,20 +52,34 @@ when the other machines have got new addresses. A peer that runs goes on running
 	return c
 }
 
-// readToken returns the given token, or for "-" the first line of standard input.
-func readToken(c *cobra.Command, token string) (string, error) {
+// readToken returns the given token, or for "-" the first line of standard input. It erases a given token from the
+// process's command line, so the caller must not use arg again.
+func readToken(c *cobra.Command, arg string) (string, error) {
+	token := strings.Clone(arg)
 	if token == "-" {
 		line, err := readLine(c.InOrStdin())
 		if err != nil {
 			return "", fault.Wrap(c.Name(), err)
 		}
 		token = strings.TrimSpace(line)
+	} else {
+		eraseArgument(arg)
 	}
 	if token == "" {
 		return "", cli.Hint(fault.New(c.Name(), fault.Invalid, "the token is empty"),
 			"dfsctl token create, on a machine of the cluster")
 	}
 	return token, nil
+}
+
+// eraseArgument overwrites an element of os.Args in the command line that other users see with ps. On Linux, these
+// strings point into the memory from which the kernel reads /proc/PID/cmdline.
+func eraseArgument(arg string) {
+	start := unsafe.StringData(arg)
+	isInCommandLine := slices.ContainsFunc(os.Args, func(a string) bool { return unsafe.StringData(a) == start })
+	if runtime.GOOS == "linux" && isInCommandLine {
+		copy(unsafe.Slice(start, len(arg)), strings.Repeat("x", len(arg)))
+	}
 }
 
 // mountFlag returns cfg's mount point as a flag, for advice. A peer that was killed while joining has not remembered

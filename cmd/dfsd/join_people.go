@@ -12,34 +12,105 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cluster/people"
+	"dfs/cmd/dfsd/setup"
 	"dfs/cmd/dfsd/supervisor"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/host/peerconf"
+	"dfs/net/fault"
 )
 
-// swapCheck returns the check that keeps a machine with swapped people from joining, or nil if it needs none. Root's
-// peer needs it even without a mount, because it answers the dfsctl of every user.
-func swapCheck(cfg supervisor.DaemonConfig) func(doc []byte) error {
-	servesOthers := os.Geteuid() == 0 || (cfg.AllowOther && cfg.Mount != "")
-	if !servesOthers {
-		return nil
+// swapCheck returns the check that keeps a machine with swapped people from joining, or nil if it has no accounts to
+// compare.
+func swapCheck(cfg supervisor.DaemonConfig) (func(doc []byte) error, error) {
+	if cfg.Token == "" {
+		return nil, nil
+	}
+	own, err := people.JoinerLogins(cfg.MapUser, cfg.MapGroup, cfg.AllowOther)
+	if err != nil || own.IsEmpty() {
+		return nil, err
 	}
 
 	return func(doc []byte) error {
-		err := people.FindSwap(doc, people.IDs{}.Local(true).Undecided(cfg.MapUser, cfg.MapGroup))
+		err := people.FindSwap(doc, own)
 		var swap *people.Swap
 		if errors.As(err, &swap) {
-			return cli.Hint(err, "%s", swapAdvice(swap, cfg.JoinCommand))
+			return cli.Hint(err, "%s", swapAdvice(swap, cfg))
 		}
 		return err
+	}, nil
+}
+
+// mapSettings returns the values of the two ID mappings by name. A mapping that is not set is "".
+func mapSettings(cfg peerconf.Config) map[string]string {
+	return map[string]string{people.User.Setting(): cfg.MapUser, people.Group.Setting(): cfg.MapGroup}
+}
+
+// askForMapping asks on a terminal about accounts that have other people's IDs on the token's drive, and adds the
+// resulting ID mapping to the flags of c. It never replaces a mapping that the user has set. Whatever it leaves open,
+// swapCheck refuses.
+func askForMapping(c *cobra.Command, cfg peerconf.Config, token string) error {
+	if cli.TerminalOf(c.InOrStdin()) == nil || cli.TerminalOf(c.ErrOrStderr()) == nil {
+		return nil
 	}
+
+	swap := setup.FetchSwap(c.Context(), token, cfg.MapUser, cfg.MapGroup, cfg.AllowOther)
+	given := mapSettings(cfg)
+	if swap == nil || slices.ContainsFunc(swap.Fixes, func(f people.Fix) bool { return given[f.Setting] != "" }) {
+		return nil
+	}
+
+	settings := chooseMapping(c, swap)
+	if c.Context().Err() != nil {
+		return fault.New("join", fault.Canceled, "interrupted; this machine has not joined")
+	}
+	for setting := range slices.Chunk(settings, 2) {
+		if err := c.Flags().Set(setting[0], setting[1]); err != nil {
+			return fault.WrapKind("join", fault.Invalid, err)
+		}
+	}
+	return nil
+}
+
+// chooseMapping returns the names and values of the settings that end a swap, or nil if the user wants none. The
+// default answers give nobody access to more files.
+func chooseMapping(c *cobra.Command, swap *people.Swap) []string {
+	out := c.ErrOrStderr()
+	fmt.Fprintf(out, "%s.\n", cli.PrintableText("On a drive, "+people.Describe(swap.Conflicts)))
+	asFlags := func(settings []string) string { return strings.Join(people.AsFlags(settings), " ") }
+
+	settings, ifSame, guess := people.Settings(swap.Fixes)
+	if guess == "" {
+		if !cli.Confirm(c, "Map this machine's IDs to the drive's with "+asFlags(settings)+"?") {
+			return nil
+		}
+		return settings
+	}
+
+	fmt.Fprintln(out, "Two names of one person share all their files, also private ones.")
+	if cli.Confirm(c, "Is it true that "+guess+" under another name?") {
+		settings = ifSame
+	}
+	if c.Context().Err() == nil {
+		fmt.Fprintf(out, "joining with %s\n", asFlags(settings))
+	}
+	return settings
 }
 
 // swapAdvice lists the ways to join. Each command has a line of its own, so that it can be copied as a whole.
-func swapAdvice(swap *people.Swap, joinCommand string) string {
+func swapAdvice(swap *people.Swap, cfg supervisor.DaemonConfig) string {
 	advice := "this machine has not joined; type one of these commands, with the same token"
 	addChoice := func(condition string, settings ...string) {
-		advice += fmt.Sprintf("\n  %s:\n    %s %s", condition, joinCommand, strings.Join(people.AsFlags(settings), " "))
+		values := mapSettings(cfg.Config)
+		for setting := range slices.Chunk(settings, 2) {
+			values[setting[0]] = setting[1]
+		}
+
+		advice += fmt.Sprintf("\n  %s:\n    %s", condition, cfg.JoinCommand)
+		for _, name := range []string{people.User.Setting(), people.Group.Setting()} {
+			if values[name] != "" {
+				advice += " --" + name + " " + values[name]
+			}
+		}
 	}
 
 	ifDistinct, ifSame, guess := people.Settings(swap.Fixes)
@@ -73,6 +144,8 @@ func repeatedJoinCommand(c *cobra.Command, dataDir string, settings map[string]s
 	for _, name := range slices.Sorted(maps.Keys(settings)) {
 		values := []string{settings[name]}
 		switch name {
+		case people.User.Setting(), people.Group.Setting(): // swapAdvice adds them
+			continue
 		case "on-event":
 			values = []string{"COMMAND"}
 		case "disk":

@@ -163,6 +163,15 @@ func prepareService(c *cobra.Command, dataDir, token, main string) (undo func() 
 		return nil, err
 	}
 
+	if token != "" {
+		if err := askForMapping(c, cfg, token); err != nil {
+			return nil, err
+		}
+		if cfg, remembered, err = peerconf.Resolve(dataDir, c.Flags(), os.LookupEnv); err != nil {
+			return nil, err
+		}
+	}
+
 	// On Windows the service runs as the system, and the drive is for the person who installs it.
 	if sid, err := mount.Account(cfg.MountUser); err != nil {
 		return nil, err

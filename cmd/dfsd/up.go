@@ -121,6 +121,15 @@ func runUp(c *cobra.Command, token string) (err error) {
 		return err
 	}
 
+	if token != "" {
+		if err := askForMapping(c, cfg, token); err != nil {
+			return err
+		}
+		if cfg, flagsToRemember, err = peerconf.Resolve(dataDir, c.Flags(), os.LookupEnv); err != nil {
+			return err
+		}
+	}
+
 	lock, err := lockDataDir(c, dataDir)
 	if err != nil {
 		return err

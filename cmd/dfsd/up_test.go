@@ -30,7 +30,8 @@ func TestUpCreatesClusterAndRestartsOnSamePort(t *testing.T) {
 	lines := strings.Split(proc.stdout(), "\n")
 	if lines[0] != "created cluster amber-otter (1 peer, copies 1 until a second peer joins)" ||
 		!strings.HasPrefix(lines[1], "status page http://127.0.0.1:") ||
-		strings.Join(lines[2:], "\n") != "join from another machine (valid 24 h; new one: dfsctl token create):\n\n"+
+		strings.Join(lines[2:], "\n") != "join from another machine "+
+			"(works once, within 24 h; new token: dfsctl token create):\n\n"+
 			"    dfsd join dfs1secret1 --mount ~/dfs\n\n" {
 		t.Errorf("it printed %q", lines)
 	}

@@ -45,7 +45,7 @@ mkdir -p "$w/server/mnt/top/small"
 "$w/fsprobe" seqwrite "$w/server/mnt/top/large" "$mib" >/dev/null
 head -c $((files * 20000)) /dev/urandom | split -a 4 -b 20000 - "$w/server/mnt/top/small/"
 ctl server wait durable "$w/server/mnt/top" >/dev/null
-token=$(ctl server token create --json | jq -r .token)
+token=$(ctl server token create --uses 2 --json | jq -r .token)
 start laptop join "$token" --cache $((2 * mib + files / 20))M
 ready laptop
 start third join "$token" # with three voters, the server is cut off when it is alone

@@ -110,7 +110,7 @@ KillMode=mixed
 WantedBy=multi-user.target
 `)
 
-	g.run(`token=$(dfsctl token create | grep -o 'dfs1[^ ]*' | head -n 1)
+	g.run(`token=$(dfsctl token create --uses 2 | grep -o 'dfs1[^ ]*' | head -n 1)
 		for port in 7002 7003; do mkdir -m 700 /srv/$port && echo $token >/srv/$port/join.token; done`)
 	g.run("systemctl enable --now " + otherPeers)
 	g.await(`[ "$(dfsctl peer list --json | grep -o '"voter": *true' | wc -l)" = 3 ]`)

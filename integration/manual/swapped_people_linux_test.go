@@ -15,7 +15,7 @@ func TestServiceInstallRefusesSwappedPeople(t *testing.T) {
 	machines := bootMachinesWith(t, harness.Hosts(t, 1, nil)[0], []string{"libnss-extrausers"}, "server", "desktop")
 	server, desktop := machines[0], machines[1]
 	server.run("useradd -u 1000 ann; dfsd service install --mount /dfs; install -d -m 700 -o ann /dfs/ann")
-	token := string(tokenPattern.Find(server.output("dfsctl token create --uses 1")))
+	token := string(tokenPattern.Find(server.output("dfsctl token create")))
 	desktop.run(`useradd -u 1000 bob; echo dora:x:20000:100::/:/bin/sh >/var/lib/extrausers/passwd
 		sed -i 's/^passwd:.*/& extrausers/' /etc/nsswitch.conf`)
 

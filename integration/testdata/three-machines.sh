@@ -24,7 +24,7 @@ for m in a b c; do
   esac
 done
 on a dfsd service install --mount /dfs
-token=$(on a dfsctl token create | grep -o 'dfs1[^ ]*' | head -n 1)
+token=$(on a dfsctl token create --uses 2 | grep -o 'dfs1[^ ]*' | head -n 1)
 on b dfsd service install "$token" --mount /dfs
 on c dfsd service install "$token" --mount /dfs
 

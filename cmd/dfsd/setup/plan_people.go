@@ -39,7 +39,7 @@ func (p *planner) planIDMapping() {
 // mapFlags returns the flags without which the join would be refused for swapped people. So their numbers are right
 // before the drive is mounted.
 func (p *planner) mapFlags() []string {
-	if !p.isRoot || p.err != nil {
+	if p.err != nil {
 		return nil
 	}
 	swap := p.findSwap(p.token)

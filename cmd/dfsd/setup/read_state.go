@@ -24,6 +24,7 @@ import (
 	"dfs/cluster/people"
 	"dfs/cmd/dfsd/upsocket"
 	"dfs/cmd/internal/cli"
+	"dfs/cmd/internal/cli/human"
 	"dfs/cmd/internal/copying/backup"
 	"dfs/cmd/internal/host/peerconf"
 	"dfs/cmd/internal/host/peerdir"
@@ -32,10 +33,7 @@ import (
 	"dfs/net/fault/oserr"
 )
 
-const (
-	readyTimeout    = time.Minute
-	accountsTimeout = 10 * time.Second // for a member to tell the accounts of its drive
-)
+const readyTimeout = time.Minute
 
 // machineStateReader is the source of the state.
 type machineStateReader struct {
@@ -54,7 +52,10 @@ func (r machineStateReader) readState(ctx context.Context) (s machineState, err 
 	}
 	s.running = s.isMember && peerdir.IsRunning(r.dataDir)
 	s.cluster, _, _ = peerdir.Identity(r.dataDir).Cluster() // an unknown one matches no token
-	s.findSwap = func(token string) *people.Swap { return findSwap(ctx, token, s.settings) }
+	s.findSwap = func(token string) *people.Swap {
+		allowOther, _ := human.ParseSwitch(s.settings["allow-other"]) // the join reports a wrong value
+		return FetchSwap(ctx, token, s.settings[people.User.Setting()], s.settings[people.Group.Setting()], allowOther)
+	}
 	s.readEnvironment()
 	if !s.isMember && !r.dataDirGiven {
 		s.readDataDirChoices()
@@ -282,18 +283,16 @@ func (s *machineState) readAccounts() (people.IDs, error) {
 	return ids, fault.WrapKind("accounts", fault.Other, errors.Join(usersErr, groupsErr))
 }
 
-// findSwap compares this machine's accounts with those of the token's drive. It ignores failures, because the join
-// compares them again, and reports its own.
-func findSwap(ctx context.Context, tokenText string, settings map[string]string) (swap *people.Swap) {
-	token, err := identity.ParseToken(tokenText)
-	if err != nil {
+// FetchSwap compares this machine's accounts with those of the token's drive; see people.JoinerLogins. It ignores
+// failures, because the join compares them again, and reports its own.
+func FetchSwap(ctx context.Context, tokenText, mapUser, mapGroup string, allowOther bool) (swap *people.Swap) {
+	token, tokenErr := identity.ParseToken(tokenText)
+	own, err := people.JoinerLogins(mapUser, mapGroup, allowOther)
+	if tokenErr != nil || err != nil || own.IsEmpty() {
 		return nil
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, accountsTimeout)
-	defer cancel()
 	doc, err := identity.FetchAccounts(ctx, token)
-	own := people.IDs{}.Local(true).Undecided(settings[people.User.Setting()], settings[people.Group.Setting()])
 	if err != nil || !errors.As(people.FindSwap(doc, own), &swap) {
 		return nil
 	}

@@ -137,11 +137,11 @@ func (s *Supervisor) invitation(ctx context.Context, client *admin.Client) strin
 	token := "TOKEN"
 	tokenNote := "a token"
 	if !isJournal(s.out, os.LookupEnv) { // a token must not end up in the system's journal
-		if t, err := client.CreateToken(ctx, admin.TokenAsk{}); err != nil {
+		if t, err := client.CreateToken(ctx, admin.TokenAsk{Uses: 1}); err != nil {
 			s.log.Warn("no token could be created", "err", err)
 		} else {
 			token = t.Text
-			tokenNote = "valid 24 h; new one"
+			tokenNote = "works once, within 24 h; new token"
 		}
 	}
 	return fmt.Sprintf("join from another machine (%s: dfsctl token create):\n\n    dfsd join %s --mount %s\n\n",

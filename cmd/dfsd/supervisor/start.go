@@ -25,7 +25,7 @@ type StartOptions struct {
 	Addrs    []string          // where an existing peer looks for members
 	Flags    map[string]string // to remember for later starts
 
-	// JoinCommand repeats the join, for the advice after a refusal. It has no secrets.
+	// JoinCommand repeats the join, for the advice after a refusal. It has no secrets and no ID mapping.
 	JoinCommand string
 	// JoinWarning returns further lines to print after a join. A Token needs it.
 	JoinWarning func(ctx context.Context, data string) string
