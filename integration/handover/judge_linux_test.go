@@ -20,6 +20,8 @@ func (r row) changeIsPromised() bool {
 	switch {
 	case r.mount == sameMount || r.writing.immediate:
 		return true
+	case r.handover == mkdir:
+		return !r.writing.mapped
 	case r.handover == exit:
 		return !r.writing.closes // otherwise no close follows the change
 	}
@@ -48,8 +50,9 @@ func (m *readMethod) atOldSize(correct string) string {
 func (e *ext4Checker) allows(c *caseRun, condition driveCondition, want outcome) bool {
 	// A full drive may refuse any change but a save. It accepts the pages of a map, and only some calls report them.
 	refused := condition.full && c.writeErr == "ENOSPC" && c.writing != save
-	unreported := condition.full && c.writing.mapped && c.mount == otherMount &&
-		(c.handover == rename || c.handover == exit)
+	// The flush before a mkdir reports nothing either.
+	unreported := condition.full && c.mount == otherMount &&
+		(c.handover == mkdir || (c.writing.mapped && (c.handover == rename || c.handover == exit)))
 	switch {
 	case c.writeErr != "" && !refused:
 		return false

@@ -78,6 +78,7 @@ var (
 	fsync      = &handover{name: "fsync", code: `os.fsync(f or open_file("file", os.O_RDONLY))`}
 	msync      = &handover{name: "msync", code: `msync()`}
 	rename     = &handover{name: "rename", code: `unmap(); os.rename("file", "renamed")`}
+	mkdir      = &handover{name: "mkdir", code: `os.mkdir("done")`, receive: `os.stat(folder + "/done")`}
 	exit       = &handover{name: "exit", code: `os._exit(0)`}
 	flockFile  = &handover{name: "flock", lockedFile: "file", acquire: flock, code: unflock, receive: flock}
 	fcntlFile  = &handover{
@@ -95,7 +96,7 @@ var (
 		receive:    flock,
 	}
 
-	handovers = []*handover{noHandover, closing, fsync, msync, rename, exit, flockFile, fcntlFile, flockOther}
+	handovers = []*handover{noHandover, closing, fsync, msync, rename, mkdir, exit, flockFile, fcntlFile, flockOther}
 )
 
 // readMethod is a way to find out the file's bytes or size. It is the reader's first use of the file after the
@@ -220,6 +221,11 @@ var namedCases = []struct {
 	}},
 	{"two machines take turns under a lock file", healthy, 1, []row{
 		{write, flockOther, read, oldDescriptor, otherMount, oldFolder},
+	}},
+	{"a job keeps its output open, and creates a marker", healthy, 1, []row{
+		{write, mkdir, read, newDescriptor, otherMount, oldFolder},
+		{appending, mkdir, read, oldDescriptor, otherMount, oldFolder},
+		{save, mkdir, stat, newDescriptor, otherMount, newFolder},
 	}},
 	{"a linker renames its output", healthy, 12, []row{
 		{mapClosed, rename, execute, newDescriptor, otherMount, oldFolder},
