@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -423,12 +424,18 @@ func (d *devCluster) watchPeers(ctx context.Context) {
 	d.mu.Lock()
 	exitedByPeer := d.exitedByPeer
 	d.mu.Unlock()
+	peers := slices.Sorted(maps.Keys(exitedByPeer))
+
 	var watchers sync.WaitGroup
 	for i, exited := range exitedByPeer {
 		watchers.Go(func() {
 			select {
 			case <-exited:
 				d.removeMountPoint(i)
+				if d.isFormerMember(ctx, i, peers) {
+					d.announceFormerMember(i)
+					return
+				}
 				fmt.Fprintf(d.out, "peer %d has ended; start it again with: %s up --data %s\n", i,
 					d.commandName("dfsd"), d.displayDataDir(i))
 				d.followRestarts(ctx, i)

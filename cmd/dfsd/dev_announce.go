@@ -25,12 +25,12 @@ import (
 // printUsage says how to use the peers that have started. With withSample, it stores the sample on them.
 func (d *devCluster) printUsage(ctx context.Context, peerCount int, startTime time.Time, withSample bool) {
 	d.mu.Lock()
-	firstPeer := slices.Min(slices.Collect(maps.Keys(d.exitedByPeer)))
-	allStarted := len(d.exitedByPeer) == peerCount
+	started := slices.Sorted(maps.Keys(d.exitedByPeer))
 	d.mu.Unlock()
+	firstPeer := started[0]
 
 	var waitErr error
-	if allStarted {
+	if len(started) == peerCount {
 		waitErr = runStep(ctx, "the wait for health", devHealthyTimeout, func(ctx context.Context) error {
 			return admin.NewClient(d.dataDir(firstPeer)).Wait(ctx, admin.WaitHealthy, "", devHealthyTimeout)
 		})
@@ -82,7 +82,7 @@ func (d *devCluster) printUsage(ctx context.Context, peerCount int, startTime ti
 		effect = "unmounts and stops"
 	}
 	fmt.Fprintf(d.out, "Ctrl-C %s everything. A killed peer starts again with: %s up --data %s\n", effect,
-		d.commandName("dfsd"), d.displayDataDir(min(2, peerCount)))
+		d.commandName("dfsd"), d.displayDataDir(started[min(1, len(started)-1)]))
 }
 
 // peerStatus returns the status of peer i. It reports a peer that hangs; watchPeers reports those that have ended.

@@ -66,7 +66,12 @@ func (d *devCluster) dropFormerMember(i int) error {
 	delete(d.exitedByPeer, i)
 	d.mu.Unlock()
 
+	d.announceFormerMember(i)
+	return nil
+}
+
+// announceFormerMember says that peer i cannot start again, and how to replace it.
+func (d *devCluster) announceFormerMember(i int) {
 	fmt.Fprintf(d.out, "peer %d is no longer a member of the drive; for a new one at the next start: "+
 		"%s leave --put-aside --yes --data %s\n", i, d.commandName("dfsd"), d.displayDataDir(i))
-	return nil
 }
