@@ -13,6 +13,20 @@ type Conversion struct {
 	Packed  int    `json:"packed"`  // pieces of small files that were moved into shared extents
 	Left    int    `json:"left"`    // pieces of files that could not be converted
 	Note    string `json:"note,omitempty"`
+
+	Unchanged UnchangedLayouts `json:"unchanged,omitzero"` // set only by ConvertLayout
+}
+
+// UnchangedLayouts counts the files and directories that still differ from the layout of a converted directory.
+type UnchangedLayouts struct {
+	// Files and Dirs have their own policy, unit or commit setting, which a conversion does not change.
+	Files int `json:"files"`
+	Dirs  int `json:"dirs"`
+	// Settings has the converted directory's values of those that differ, such as "policy=local-first,unit=64K".
+	Settings string `json:"settings"`
+
+	Linked   int `json:"linked"`   // files that keep a safer layout, because they have a hard link outside
+	Unlisted int `json:"unlisted"` // directories that the user may not list, whose contents were left out
 }
 
 // LayoutPlan describes the effect of a layout.

@@ -70,12 +70,19 @@ returns when all files are converted.`,
 	c.RunE = x.withPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
 		doc, err := client.ConvertLayout(c.Context(), path)
 		if err == nil && *wait {
+			unchanged := doc.Unchanged
 			doc, err = awaitConversion(c.Context(), client, path)
+			doc.Unchanged = unchanged
 		}
 		if err != nil {
 			return x.addPathHint(c, client, args[0], err)
 		}
-		if err := x.printResult(c, doc, func(w io.Writer) { printConversion(w, doc) }); err != nil {
+
+		err = x.printResult(c, doc, func(w io.Writer) {
+			printConversion(w, doc)
+			printUnchangedLayouts(w, args[0], doc.Unchanged)
+		})
+		if err != nil {
 			return err
 		}
 		if !doc.Running && doc.Left > 0 {
@@ -103,18 +110,48 @@ func awaitConversion(ctx context.Context, client *admin.Client, path string) (ad
 
 func printConversion(w io.Writer, d admin.Conversion) {
 	if d.Running {
-		fmt.Fprintf(w, "%s: converting %d files\n", cli.Printable(d.Path), d.Files)
+		fmt.Fprintf(w, "%s: converting %s\n", cli.Printable(d.Path), cli.Count(d.Files, "file"))
 		return
 	}
-	fmt.Fprintf(w, "%s: %d files; %d bytes converted", cli.Printable(d.Path), d.Files, d.Bytes)
+	fmt.Fprintf(w, "%s: %s; %d bytes converted", cli.Printable(d.Path), cli.Count(d.Files, "file"), d.Bytes)
 	if d.Stripes > 0 {
-		fmt.Fprintf(w, ", into %d new stripes", d.Stripes)
+		fmt.Fprintf(w, ", into %s", cli.Count(d.Stripes, "new stripe"))
 	}
 	if d.Packed > 0 {
-		fmt.Fprintf(w, "; %d small files packed", d.Packed)
+		fmt.Fprintf(w, "; %s packed", cli.Count(d.Packed, "small file"))
 	}
 	fmt.Fprintln(w)
 	if d.Left == 0 && d.Note != "" { // otherwise the command fails with the note
 		fmt.Fprintf(w, "note: %s\n", cli.Printable(d.Note))
+	}
+}
+
+// printUnchangedLayouts says what the conversion of dir has left unchanged, and how to change it.
+func printUnchangedLayouts(w io.Writer, dir string, u admin.UnchangedLayouts) {
+	// Without --reflink=never, the copy would share the extents of the original.
+	const rewriteAdvice = "to rewrite each: cp -a --reflink=never FILE FILE.new && mv FILE.new FILE"
+	settings := cli.Printable(u.Settings)
+	countDirs := func(n int) string {
+		if n == 1 {
+			return "1 directory"
+		}
+		return fmt.Sprintf("%d directories", n)
+	}
+
+	if u.Dirs > 0 {
+		fmt.Fprintf(w, "note: %s not changed to %s; to change each: dfsctl layout set SUBDIRECTORY %s\n",
+			countDirs(u.Dirs), settings, settings)
+	}
+	if u.Files > 0 {
+		fmt.Fprintf(w, "note: %s not changed to %s, which only new files get; %s\n",
+			cli.Count(u.Files, "file"), settings, rewriteAdvice)
+	}
+	if u.Linked > 0 {
+		fmt.Fprintf(w, "note: %s with a hard link outside %s kept a safer layout; %s\n",
+			cli.Count(u.Linked, "file"), cli.Printable(dir), rewriteAdvice)
+	}
+	if u.Unlisted > 0 {
+		fmt.Fprintf(w, "note: skipped the contents of %s that you may not list; to include them, use sudo\n",
+			countDirs(u.Unlisted))
 	}
 }

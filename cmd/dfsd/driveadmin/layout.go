@@ -33,18 +33,22 @@ func (svc *FileAdminService) ConvertLayout(ctx context.Context, path string) (ad
 	}
 
 	files := []meta.Ino{} // nil would convert the whole drive
+	tally := layoutTally{top: top.Layout, differing: map[string]bool{}}
 	var changes errgroup.Group
 	changes.SetLimit(layoutChangesMax)
-	_, err = svc.walkBelow(ctx, top, func(i meta.Inode, linkedOutside bool) {
+	unlistedDirs, err := svc.walkBelow(ctx, top, func(i meta.Inode, linkedOutside bool) {
 		if i.Type == meta.File {
 			files = append(files, i.Ino)
+		} else if i.Type != meta.Dir {
+			return
 		}
-		want := i.Layout.As(top.Layout.Redundancy())
-		want.Zones = top.Layout.Zones
+
+		want := withRedundancyOf(top.Layout, i.Layout)
 		if linkedOutside { // its other directory may be safer
 			want = i.Layout.MovedTo(top.Layout, true)
 		}
-		if i.Layout != want && (i.Type == meta.File || i.Type == meta.Dir) {
+		tally.add(i.Type, want)
+		if i.Layout != want {
 			changes.Go(func() error { return ignoreNotExist(svc.changeLayout(ctx, i.Ino, want)) })
 		}
 	})
@@ -58,7 +62,17 @@ func (svc *FileAdminService) ConvertLayout(ctx context.Context, path string) (ad
 			"the files have the layout now, but a peer with the role %s cannot convert them", role),
 			"wait until the leader does it, an hour after their last write; or use an admin's machine")
 	}
-	return conversionOf(svc.Rewrites.RequestConversion(path, files))
+
+	conversion, err := conversionOf(svc.Rewrites.RequestConversion(path, files))
+	conversion.Unchanged = tally.report(unlistedDirs)
+	return conversion, err
+}
+
+// withRedundancyOf returns l with the copies, shards and zones of dir. A conversion changes only these settings.
+func withRedundancyOf(dir, l placement.Layout) placement.Layout {
+	l = l.As(dir.Redundancy())
+	l.Zones = dir.Zones
+	return l
 }
 
 // Conversion implements admin.ManagedPeer.
