@@ -115,7 +115,7 @@ func TestMissedBackupWaitsForNetwork(t *testing.T) {
 	run(sftpPrelude(t) + `touch d/letter; $ctl backup run d --to $to --every 40s; touch $repository.offline
 		timeout 150 sh -c 'until test -s $repository.offline; do sleep 0.2; done'; rm $repository.offline`)
 	awaitNewBackup(t, p)
-	run(`! $ctl events | grep 'backup failed'`)
+	run(`events=$($ctl events); ! echo "$events" | grep 'backup failed'`)
 }
 
 func TestOversizedBackupRunFreesItsSpace(t *testing.T) {

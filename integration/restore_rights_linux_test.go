@@ -90,7 +90,7 @@ func TestRestoreDoesNotBypassDirectoryACL(t *testing.T) {
 		fx.request(login, status, "POST @trash/hr/pay?as=old&id="+url.QueryEscape(id))
 	}
 	ann.run("cat ann/hr/old", 0, "SECRET")
-	bob.run("! grep -rs SECRET all ann", 0, "")
+	bob.run("! grep -rs SECRET all ann | grep .", 0, "") // an unreadable file makes the first grep fail in any case
 }
 
 func TestRestoreToOtherPathAddsNoReaders(t *testing.T) {

@@ -7,6 +7,9 @@ import (
 	"dfs/integration/harness"
 )
 
+// wantNoWarning ends a script with the check that no synced folder has a warning.
+const wantNoWarning = `; list=$(dfsctl sync list); ! echo "$list" | grep warning`
+
 func startTwoHomeUsers(t *testing.T) (server *harness.Peer, ann, bob homeUser) {
 	harness.Parallel(t)
 	programs := installForAllUsers(t)
@@ -24,7 +27,7 @@ func TestSyncKeepsPrivateFoldersPrivate(t *testing.T) {
 	ann.run("dfsctl sync add ours $D/family/ours --private", 4, "not yours alone")
 	ann.run("dfsctl sync add ours $D/family/ours", 0, "the members of the group 4000")
 
-	const addCommand, wantNoWarning = "dfsctl sync add had $D/open/had ", "; ! dfsctl sync list | grep warning"
+	const addCommand = "dfsctl sync add had $D/open/had "
 	ann.run(addCommand+"--yes", 0, "all users can enter")
 	ann.run("dfsctl sync list", 0, "warning: only you can enter", "--private closes it")
 	ann.run(addCommand+"--private=false"+wantNoWarning, 0)
@@ -50,7 +53,6 @@ func TestSyncWarnsOfPrivateFilesThatOthersCanRead(t *testing.T) {
 	server, ann, bob := startTwoHomeUsers(t)
 	harness.Shell(t, server.Mount, fmt.Sprint("install -d -m 2775 club -g ", sharedGroup))
 	bob.run("umask 007; echo name >$D/club/form", 0)
-	const wantNoWarning = "; ! dfsctl sync list | grep warning"
 	ann.run("mkdir own; echo 1 | tee own/f $D/ann/f; chmod 600 own/f; dfsctl sync add own $D/ann"+wantNoWarning, 0)
 	ann.run(`mkdir club; f=$(printf 'caf\351'); echo 1 | tee club/$f $D/club/$f; chmod 600 club/$f
 		dfsctl sync add club $D/club --private=false`, 0, "all users can read")

@@ -118,7 +118,7 @@ func TestContainersPageWorksWithPodman(t *testing.T) {
 	server.waitForAppNotes("started saved started")
 	for _, m := range machines {
 		m.run("systemctl start container-viewer; podman exec viewer busybox cat /photos/1", "cat")
-		m.run("! journalctl | grep 'ordering cycle'")
+		m.run("journalctl >/tmp/journal; ! grep 'ordering cycle' /tmp/journal")
 	}
 
 	checkAppsWithoutUnits(server)
@@ -127,7 +127,7 @@ func TestContainersPageWorksWithPodman(t *testing.T) {
 
 // Only a peer without the host's processes warns.
 func checkProcessNamespace(m machine) {
-	m.run("! podman logs dfs |& grep -e '--pid host'")
+	m.run("podman logs dfs &>/tmp/dfs-log; ! grep -e '--pid host' /tmp/dfs-log")
 	m.run(`podman run -d --name blind --network none --device /dev/fuse --cap-add SYS_ADMIN \
 		--security-opt apparmor=unconfined dfs up --mount /drive`)
 	m.eventually("podman logs blind |& grep -e '--pid host'")

@@ -118,7 +118,8 @@ func TestGuideWorksAsPrinted(t *testing.T) {
 		desktop.run(harmless+countServices, "2")
 	}
 	desktop.run(uninstallCommand("PREFIX=/usr/local")+countServices, "...", "0")
-	desktop.run("test -d /var/lib/dfs/blocks; ! ls /etc/systemd/system/*.wants | grep dfs && ! mountpoint /dfs")
+	desktop.run(`test -d /var/lib/dfs/blocks; units=$(find /etc/systemd/system -path '*.wants/*dfs*')
+		test -z "$units"; ! mountpoint /dfs`)
 }
 
 // checkDesktopTrash also checks the exceptions that the guide links to. A refused file stays.
