@@ -58,10 +58,13 @@ const convertPollInterval = 500 * time.Millisecond
 func (x *app) layoutConvertCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "convert DIR",
-		Short: "store the files of a directory as its layout says, now",
+		Short: "give existing files the copies or shards of a directory, now",
 		Long: `convert gives everything below DIR the same number of copies or shards as DIR, and converts the files at
 once, instead of an hour after the last write. It also packs small files into shared extents. With --wait the command
-returns when all files are converted.`,
+returns when all files are converted.
+
+Existing files and directories keep their own policy, unit and commit setting. A file with a hard link outside DIR never
+becomes less safe. convert says how many differ from DIR for these reasons, and how to change them.`,
 		Example: "  dfsctl layout set ~/dfs/photos ec=4+2\n  dfsctl layout convert --wait ~/dfs/photos",
 		Args:    cobra.ExactArgs(1),
 	}
