@@ -12,6 +12,8 @@ import (
 	"dfs/cluster/state"
 	"dfs/fs/lock"
 	"dfs/fs/meta"
+	"dfs/fs/trash/origin"
+	"dfs/fs/vfs/locking"
 )
 
 // The text of an event reaches the daemon's log, the other peers and their hooks. So it has no names of files. These
@@ -42,10 +44,42 @@ func (l *fileEventLimiter) allow(ino meta.Ino) bool {
 func (d *Mount) databaseEvents() func(meta.Ino, lock.Lock) {
 	limiter := fileEventLimiter{lastRaised: map[meta.Ino]time.Time{}}
 	return func(ino meta.Ino, holder lock.Lock) {
-		if limiter.allow(ino) {
-			d.Events.Add("database in use", fmt.Sprintf("a database is open on %s (process %d), and works on one "+
-				"machine at a time; close it there, or share an SQLite database with PRAGMA journal_mode=DELETE",
-				d.machineOf(holder.Owner.Session), holder.PID), "file", d.pathOf(ino))
+		if !limiter.allow(ino) {
+			return
+		}
+		text := "a database is open on %s (process %d), and works on one machine at a time; close it there, or " +
+			"share an SQLite database with PRAGMA journal_mode=DELETE"
+		if holder.Whole {
+			text = "a directory is locked on %s (process %d), so a program that has locked it here cannot write to " +
+				"it; close the program there"
+		}
+		d.Events.Add("database in use", fmt.Sprintf(text, d.machineOf(holder.Owner.Session), holder.PID),
+			"file", d.pathOf(ino))
+	}
+}
+
+// lockLimitEvents returns a locking.Options.LimitReached that raises events.
+func (d *Mount) lockLimitEvents() func(locking.ReachedLimit) {
+	limiter := fileEventLimiter{lastRaised: map[meta.Ino]time.Time{}}
+	return func(limit locking.ReachedLimit) {
+		if !limiter.allow(limit.File) {
+			return
+		}
+
+		program := fmt.Sprintf("process %d", limit.PID)
+		if limit.Session != d.Store.Session.ID.Load() {
+			program += " on " + d.machineOf(limit.Session)
+		} else if name := origin.Describe(limit.PID).Name; name != "" {
+			program = fmt.Sprintf("%q (%s)", name, program)
+		}
+
+		text := fmt.Sprintf("so further requests fail with ENOLCK; %s has %d of them", program, limit.Locks)
+		if limit.File == 0 {
+			d.Events.Add("too many locks", fmt.Sprintf("this machine has reached its limit of %d locks, %s",
+				meta.SessionLocksMax, text))
+		} else {
+			d.Events.Add("too many locks", fmt.Sprintf("a file has reached its limit of %d locks, %s",
+				meta.FileLocksMax, text), "file", d.pathOf(limit.File))
 		}
 	}
 }

@@ -196,6 +196,7 @@ func (d *Mount) newFS() *vfs.FS {
 		DrainCloses:   d.Recalls.drainCloses,
 		Processes:     mount.ProcessInspector{Point: d.Config.Mount},
 		DatabaseInUse: d.databaseEvents(),
+		LimitReached:  d.lockLimitEvents(),
 		FenceRefused:  d.fenceEvents(),
 	}
 	opts.Carrier = cachingLogPolicy{LoggedWritePolicy{Pool: d.Pool, Store: d.Store, Logs: d.Logs}, d.Blocks}

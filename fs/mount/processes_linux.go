@@ -44,6 +44,62 @@ func (p ProcessInspector) HasOpen(thread uint32, ino uint64) (open, known bool) 
 	return false, known
 }
 
+// descriptorScanMax is the number of descriptors beyond which /proc/locks is faster to read than all of them.
+const descriptorScanMax = 1000
+
+// HasFlock reports whether a descriptor of a process has an exclusive flock on an inode of the mount. It answers for
+// all processes together if process is 0, has very many descriptors, or hides them from the daemon. That is slower,
+// because the kernel waits for an RCU grace period before it lists all locks.
+func (p ProcessInspector) HasFlock(process uint32, ino uint64) (locked, known bool) {
+	sources := []string{"/proc/locks"}
+	dir := fmt.Sprintf("/proc/%d/fdinfo/", process)
+	descriptors, err := os.ReadDir(dir)
+	if err == nil && len(descriptors) > 0 && len(descriptors) <= descriptorScanMax {
+		sources = nil
+		for _, d := range descriptors {
+			sources = append(sources, dir+d.Name())
+		}
+	}
+
+	known = true
+	for _, source := range sources {
+		text, err := os.ReadFile(source)
+		known = known && (err == nil || errors.Is(err, fs.ErrNotExist)) // the descriptor may have been closed
+		if devices := flockedDevices(string(text), ino); len(devices) > 0 {
+			drive, _ := TopMountAt(p.Point)
+			if drive == nil {
+				return false, false
+			}
+			if slices.Contains(devices, drive.Device) {
+				return true, true
+			}
+		}
+	}
+
+	if !known && process != 0 { // some kernels list the descriptors of other users, but do not show them
+		return p.HasFlock(0, ino)
+	}
+	return false, known
+}
+
+// flockedDevices returns the devices, as "major:minor", whose inode ino has an exclusive flock in a proc_locks(5) or a
+// proc_pid_fdinfo(5). Such a line ends like "1: FLOCK  ADVISORY  WRITE 2001 00:2f:7864554 0 EOF".
+func flockedDevices(text string, ino uint64) (devices []string) {
+	for line := range strings.Lines(text) {
+		_, lock, isHeld := strings.Cut(line, ": FLOCK ") // a waiting request has "->" in between
+		if !isHeld {
+			continue
+		}
+		var pid, major, minor int
+		var lockedIno uint64
+		_, err := fmt.Sscanf(lock, " ADVISORY WRITE %d %x:%x:%d", &pid, &major, &minor, &lockedIno)
+		if err == nil && lockedIno == ino {
+			devices = append(devices, fmt.Sprintf("%d:%d", major, minor))
+		}
+	}
+	return devices
+}
+
 // infoField returns a value of a proc_pid_fdinfo(5), or "".
 func infoField(text []byte, name string) string {
 	_, rest, _ := strings.Cut(string(text), "\n"+name+":\t")

@@ -1,8 +1,10 @@
 package mount
 
 import (
+	"fmt"
 	"os"
 	"os/exec"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -45,4 +47,48 @@ func TestInspectorFindsStartTimeAndInheritedFiles(t *testing.T) {
 		t.Errorf("inherited: %v, closed: %v (known: %v), on another mount: %v",
 			inherited, openInParent, known, onOtherMount)
 	}
+}
+
+func TestInspectorFindsOnlyExclusiveFlocks(t *testing.T) {
+	dir, err := os.Open("/proc/sys")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer dir.Close()
+	info, _ := dir.Stat()
+	ino := info.Sys().(*syscall.Stat_t).Ino
+	self := uint32(os.Getpid())
+
+	for _, tc := range []struct {
+		name    string
+		how     int
+		point   string
+		process uint32
+		want    bool
+	}{
+		{"exclusive", syscall.LOCK_EX, "/proc", self, true},
+		{"any process", syscall.LOCK_EX, "/proc", 0, true},
+		{"another mount", syscall.LOCK_EX, "/", self, false},
+		{"shared", syscall.LOCK_SH, "/proc", self, false},
+		{"unlocked", syscall.LOCK_UN, "/proc", self, false},
+		{"unlocked by all", syscall.LOCK_UN, "/proc", 0, false},
+	} {
+		if err := syscall.Flock(int(dir.Fd()), tc.how); err != nil {
+			t.Fatal(err)
+		}
+		if got, known := (ProcessInspector{Point: tc.point}).HasFlock(tc.process, ino); got != tc.want || !known {
+			t.Errorf("%s: got %v (known: %v), want %v", tc.name, got, known, tc.want)
+		}
+	}
+}
+
+func FuzzFlockedDevices(f *testing.F) {
+	f.Add("2: POSIX  ADVISORY  WRITE 7 00:30:9 0 EOF\n2: -> FLOCK  ADVISORY  WRITE 8 00:31:9 0 EOF", uint64(9))
+	f.Fuzz(func(t *testing.T, text string, ino uint64) {
+		held := fmt.Sprintf("lock:\t1: FLOCK  ADVISORY  WRITE 0 fe:2f:%d 0 EOF\n", ino)
+		got := flockedDevices(held+text, ino)
+		if len(got) == 0 || got[0] != "254:47" || len(got) > 1+strings.Count(text, ": FLOCK ") {
+			t.Errorf("got %q, want 254:47 first, and only held flocks", got)
+		}
+	})
 }

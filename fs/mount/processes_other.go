@@ -7,5 +7,8 @@ import "time"
 // HasOpen knows nothing on this system.
 func (ProcessInspector) HasOpen(uint32, uint64) (open, known bool) { return false, false }
 
+// HasFlock knows nothing on this system.
+func (ProcessInspector) HasFlock(uint32, uint64) (locked, known bool) { return false, false }
+
 // StartTime returns 0 on this system.
 func (ProcessInspector) StartTime(uint32) time.Duration { return 0 }

@@ -9,6 +9,7 @@ import (
 
 	"dfs/fs/coherence"
 	"dfs/fs/meta"
+	"dfs/fs/vfs/locking"
 	"dfs/fs/vfs/loss"
 	"dfs/net/fault"
 )
@@ -48,7 +49,9 @@ func (f *FS) OpendirCached(ctx context.Context, ino meta.Ino, claim *coherence.L
 		return d, fault.New("vfs opendir", fault.NotDir, "inode %d", ino)
 	}
 
-	d.Handle = f.files.newHandle(&openHandle{dir: ino})
+	h := newDirHandle(ino, f.callerOf(ctx, 0))
+	d.Handle = f.files.newHandle(h)
+	f.locks.OpenDir(d.Handle, &h.locks)
 	f.removalTracker.NoteDirOpen(threadOf(ctx), uint64(d.Handle), ino, st.Size == 0)
 	if claim != nil && !ino.InSnapshot() { // snapshots come and go without a notify for each of their directories
 		d.UseCache, d.KeepCache = claim.Open(coherence.DirVersion{
@@ -60,6 +63,13 @@ func (f *FS) OpendirCached(ctx context.Context, ino meta.Ino, claim *coherence.L
 		}, f.opts.Boot(), a.Until)
 	}
 	return d, nil
+}
+
+// newDirHandle returns the state of an open of dir by the process opener. It does not register the handle.
+func newDirHandle(dir meta.Ino, opener uint32) *openHandle {
+	h := &openHandle{dir: dir, mode: OpenMode{PID: opener}}
+	h.locks = locking.OpenFile{Ino: dir, IsDir: true, Opener: opener, Health: &h.lossErrors}
+	return h
 }
 
 // Readdir returns up to max entries of an open directory after the given one, without "." and "..". At the end it

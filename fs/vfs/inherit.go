@@ -119,7 +119,9 @@ func (f *FS) restoreFromLedger() {
 // inheritHandle restores the handle that the record r with the content e describes.
 func (f *FS) inheritHandle(r *ledger.Record, e ledger.RecordContent) {
 	if e.Has(flagDir) {
-		f.files.handles[Handle(e.ID)] = &openHandle{ledgerRecord: r, dir: meta.Ino(e.Ino)}
+		h := newDirHandle(meta.Ino(e.Ino), e.PID)
+		h.ledgerRecord = r
+		f.files.handles[Handle(e.ID)] = h
 		return
 	}
 	h := newFileHandle(f.files.pin(meta.Ino(e.Ino)), OpenMode{

@@ -14,7 +14,7 @@ func (f *FS) Locks() *locking.Manager { return f.locks }
 // newLockManager returns a lock manager that sees this FS through lockStateView, and changes it through lockBuffers.
 func (f *FS) newLockManager() *locking.Manager {
 	view := lockStateView{f}
-	return locking.New(locking.MountDependencies{
+	m := locking.New(locking.MountDependencies{
 		HandleTable:   view,
 		WriteBuffers:  view,
 		StateReader:   view,
@@ -36,6 +36,13 @@ func (f *FS) newLockManager() *locking.Manager {
 		Stretch:       f.opts.Stretch,
 		FlushTimeout:  f.opts.FlushTimeout,
 	}, lockBuffers{f}, f.opts.Locks)
+
+	for id, h := range f.files.handles { // those of the last daemon
+		if h.locks.IsDir {
+			m.OpenDir(id, &h.locks)
+		}
+	}
+	return m
 }
 
 // lockStateView gives the lock manager read access to handles, buffers, metadata and sessions. The interfaces in

@@ -148,13 +148,13 @@ func (t *openFileTable) handle(id Handle) (*openHandle, error) {
 	return h, nil
 }
 
-// handlesOf returns the open handles of the file ino.
+// handlesOf returns the open handles of the file or directory ino.
 func (t *openFileTable) handlesOf(ino meta.Ino) map[Handle]*openHandle {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	found := map[Handle]*openHandle{}
 	for id, h := range t.handles {
-		if h.node != nil && h.node.ino == ino {
+		if h.locks.Ino == ino {
 			found[id] = h
 		}
 	}

@@ -2,6 +2,7 @@ package handover
 
 import (
 	"flag"
+	"os"
 	"slices"
 	"testing"
 
@@ -11,6 +12,11 @@ import (
 )
 
 func TestMain(m *testing.M) {
+	if dir := os.Getenv(badgerDirVariable); dir != "" {
+		serveBadger(dir)
+		return
+	}
+
 	fstest.IsolateMounts()
 	flag.Parse()
 	if testenv.OnlyQuick() { // all tests skip, so they need no programs

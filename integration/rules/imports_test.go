@@ -45,7 +45,7 @@ var allowedImporters = map[string][]string{
 	"github.com/hanwen/go-fuse":        {"fs/mount/fuse", "integration/harness"},
 	"github.com/winfsp/cgofuse":        {"fs/mount/winfsp"},
 	"github.com/Microsoft/go-winio":    {"net/localrpc"},
-	"github.com/dgraph-io/badger":      {"blockstore/kv/badger"},
+	"github.com/dgraph-io/badger":      {"blockstore/kv/badger", "integration/handover"},
 	"go.etcd.io/raft":                  {"cluster/raft"},
 	"github.com/hashicorp":             {"cluster/gossip", "blockstore/hotspot"},
 	"github.com/hashicorp/memberlist":  {"cluster/gossip"},

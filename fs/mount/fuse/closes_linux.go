@@ -40,11 +40,12 @@ func (l *requestLoop) drainCloses(ctx context.Context, ino meta.Ino) {
 	}
 }
 
-// pendingReleases returns the numbers of the RELEASE requests for ino that are in the inboxes.
+// pendingReleases returns the numbers of the RELEASE and RELEASEDIR requests for ino that are in the inboxes.
 func (l *requestLoop) pendingReleases(ino meta.Ino) (uniques []uint64) {
 	native := binary.NativeEndian
 	for _, request := range l.ledger.Inboxes() {
-		if native.Uint32(request[4:]) == opRelease && native.Uint64(request[16:]) == uint64(ino) {
+		op := native.Uint32(request[4:])
+		if (op == opRelease || op == opReleaseDir) && native.Uint64(request[16:]) == uint64(ino) {
 			uniques = append(uniques, native.Uint64(request[8:]))
 		}
 	}

@@ -17,7 +17,15 @@ func (m *Manager) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
 // ApplyCreate is Apply for an op that may create a file; exclusive stands for O_EXCL. While programs here have
 // exclusive locks, the op is valid only in the present session. Otherwise a machine that wakes would repeat it in the
 // next session, before it knows of lost locks and has raised their fences.
+//
+// It returns fault.Locked if the caller and another mount have both locked the directory of a new file.
 func (m *Manager) ApplyCreate(ctx context.Context, exclusive bool, op meta.Op) (meta.Result, error) {
+	if create, ok := op.(meta.Create); ok && create.Type == meta.File {
+		if err := m.checkDirFlock(ctx, create.Dir); err != nil {
+			return meta.Result{}, err
+		}
+	}
+
 	if !m.fences.inUse.Load() || m.mount.Thread(ctx) == 0 {
 		return m.mount.Apply(ctx, op)
 	}

@@ -14,9 +14,19 @@ import (
 // checked, so CheckWrite and CheckChange take no mutex and allocate nothing until a program here has asked for an
 // exclusive lock.
 
-// CheckOpen returns nil if the caller may open a file for writing.
+// CheckOpen returns nil if the caller may open a file for writing. It returns fault.Locked if the caller and another
+// mount have both locked one of the file's directories.
 func (m *Manager) CheckOpen(ctx context.Context, ino meta.Ino) error {
-	return m.fences.admit(ctx, fencedChange{ino: ino, onlyOpens: true})
+	err := m.fences.admit(ctx, fencedChange{ino: ino, onlyOpens: true})
+	if err != nil || m.openDirs.isEmpty() {
+		return err
+	}
+
+	dirs, err := m.dirsOf(ino)
+	for i := 0; i < len(dirs) && err == nil; i++ {
+		err = m.checkDirFlock(ctx, dirs[i])
+	}
+	return err
 }
 
 // CheckChange returns nil if the caller may change an inode.
@@ -44,7 +54,7 @@ func (m *Manager) CheckWrite(ctx context.Context, h *OpenFile) error {
 // CheckMappedWrite is CheckChange for mapped pages. The kernel names no thread for them, so they count as the opener's.
 func (m *Manager) CheckMappedWrite(ctx context.Context, id Handle) error {
 	h, err := m.mount.OpenFile(id)
-	if err != nil || h.Ino == 0 {
+	if err != nil || h.IsDir {
 		return err
 	}
 	return m.fences.admitFor(ctx, cmp.Or(h.writerPID.Load(), h.Opener), fencedChange{ino: h.Ino})

@@ -17,13 +17,15 @@ func (m *Manager) SetCloseDrain(drain func(ctx context.Context, ino meta.Ino)) {
 	m.closeDrain.Store(&drain)
 }
 
-// DrainCloses waits until the closes of ino that have returned on this mount have ended their locks.
+// DrainCloses waits until the closes of ino that have returned on this mount have ended their locks. It also
+// carries out the unlock of a directory, which the kernel never reports.
 func (m *Manager) DrainCloses(ctx context.Context, ino meta.Ino) {
 	ctx, cancel := context.WithTimeout(ctx, m.mount.Stretch(lockRecallTimeout))
 	defer cancel()
 	if drain := m.closeDrain.Load(); drain != nil {
 		(*drain)(ctx, ino)
 	}
+	m.endUnusedClusterLock(ino)
 	for _, done := range m.pendingUnlocksOf(ino) {
 		_ = awaitSignal(ctx, done) // after a time-out the lock still counts
 	}

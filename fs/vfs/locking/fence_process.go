@@ -12,6 +12,7 @@ import (
 // ProcessInspector answers questions about the processes of this machine. mount.ProcessInspector describes the methods.
 type ProcessInspector interface {
 	HasOpen(thread uint32, ino uint64) (open, known bool)
+	HasFlock(process uint32, ino uint64) (locked, known bool)
 	StartTime(process uint32) time.Duration
 }
 

@@ -34,7 +34,13 @@ func (m *Manager) Lock(ctx context.Context, id Handle, l lock.Lock, wait bool, i
 	if err != nil {
 		return err
 	}
+	return m.lockThrough(ctx, id, h, l, wait, interrupt)
+}
 
+// lockThrough is Lock for the handle id of the file or directory h.
+func (m *Manager) lockThrough(
+	ctx context.Context, id Handle, h *OpenFile, l lock.Lock, wait bool, interrupt <-chan struct{},
+) error {
 	m.mount.Wake(ctx)
 	if err := m.mount.AwaitOldPages(ctx); err != nil {
 		return err
@@ -105,6 +111,7 @@ func (m *Manager) Lock(ctx context.Context, id Handle, l lock.Lock, wait bool, i
 		case !req.offline && !l.Write && errors.Is(err, fault.ReadOnly) && m.grantsOffline(): // cut off meanwhile
 			continue
 		}
+		m.reportLimit(req.ino, err)
 		return err
 	}
 }
@@ -189,7 +196,7 @@ func (m *Manager) TestLock(ctx context.Context, id Handle, l lock.Lock) (held lo
 // lockableFile returns the open file of a handle, or fault.Invalid for a directory.
 func (m *Manager) lockableFile(id Handle) (*OpenFile, error) {
 	h, err := m.mount.OpenFile(id)
-	if err == nil && h.Ino == 0 {
+	if err == nil && h.IsDir {
 		err = fault.New("vfs lock", fault.Invalid, "handle %d is not a file's", id)
 	}
 	return h, err
@@ -221,6 +228,7 @@ func (m *Manager) newRequest(
 		req, unlocksDone := m.beginRequest(h.Ino, id, l, offline)
 		if req != nil {
 			req.session = session
+			req.onDir = h.IsDir
 			return req, nil
 		}
 		select {
@@ -274,6 +282,11 @@ func (m *Manager) sendRequest(ctx context.Context, req *lockRequest, wait bool, 
 func (m *Manager) decideRequest(
 	ctx context.Context, req *lockRequest, wait bool,
 ) (res meta.Result, decidedHere bool, err error) {
+	if req.onDir { // directories are never reserved
+		res, err = m.proposeLock(ctx, req, wait)
+		return res, false, err
+	}
+
 	reservations := &m.reservations
 	key := reservationKey{req.ino, req.lock.Whole}
 

@@ -69,12 +69,16 @@ func (m *Manager) LockedBeside(ino meta.Ino) bool {
 	return err != nil || slices.ContainsFunc(dirs, m.LockedIn)
 }
 
-// dirsOf returns the directories in which a file has names.
+// dirsOf returns the directories in which a file has names. For a directory it returns that one itself.
 func (m *Manager) dirsOf(ino meta.Ino) (dirs []meta.Ino, err error) {
 	err = m.mount.Newest(func(v meta.View) error {
 		st, err := v.Stat(ino)
 		if err != nil || st.Nlink == 0 {
 			return err
+		}
+		if st.Type == meta.Dir {
+			dirs = []meta.Ino{ino}
+			return nil
 		}
 		if st.Nlink == 1 && st.FirstDir() != 0 {
 			dirs = []meta.Ino{st.FirstDir()}
@@ -164,11 +168,14 @@ func (d *lockedDirSet) replaceDirsLocked(ino meta.Ino, dirs []meta.Ino) {
 	}
 }
 
-// firstDirOf returns the directory of a file's first name, or 0 if it has no name.
+// firstDirOf returns the directory of a file's first name, or 0 if it has no name. For a directory it returns that
+// one itself.
 func (m *Manager) firstDirOf(ino meta.Ino) (dir meta.Ino) {
 	_ = m.mount.Newest(func(v meta.View) error { // it fails for a deleted file
 		st, err := v.Stat(ino)
-		if st.Nlink > 0 {
+		if st.Type == meta.Dir {
+			dir = ino
+		} else if st.Nlink > 0 {
 			dir = st.FirstDir()
 		}
 		return err

@@ -29,12 +29,13 @@
 // The tree shows the lock order, outer first. It includes the mutexes of package vfs. A caller of the Manager may hold
 // a channel lock of vfs, but none of its mutexes, unless the method allows that.
 //
-//	lockRecovery.orphanEndMu         held while orphans are given up
-//	  the channel locks of vfs
-//	    lockRecovery.mu         may be held while the state is read
-//	      openFileTable.mu and node.mu of vfs
-//	        lockRegistry.mu
-//	          fenceSet.mu, lockedDirSet.mu, reservationTable.mu
+//	openDir.changeMu                   held while the cluster lock of a directory changes (dir_flock.go)
+//	  lockRecovery.orphanEndMu         held while orphans are given up
+//	    the channel locks of vfs
+//	      lockRecovery.mu              may be held while the state is read
+//	        openFileTable.mu and node.mu of vfs
+//	          lockRegistry.mu
+//	            fenceSet.mu, lockedDirSet.mu, openDirTable.mu, reservationTable.mu
 //
 // fs/delegate calls Reserved under its own mutex, so nothing may be called under reservationTable.mu but the clock.
 package locking
@@ -58,14 +59,18 @@ type Options struct {
 	DrainCloses func(ctx context.Context, session uint64, ino meta.Ino) error
 	// History lets the mount reclaim its locks after an absence. nil: they end with their session.
 	History SessionHistory
-	// Processes tells who has a descriptor that has lost a lock. nil: the processes that opened and locked it.
+	// Processes tells who has a descriptor that has lost a lock, and who has a flock on a directory. nil: the processes
+	// that opened and locked that descriptor, and nobody.
 	Processes ProcessInspector
 	// FenceRefused is called when a fence first refuses a change of p, unless ReportFenced has listed p. nil: no calls.
 	FenceRefused func(p origin.Process, locked meta.Ino)
 	// MayReserve reports whether the mount has a lease and may propose meta.SwapLocksForReservation. nil: never.
 	MayReserve func() bool
-	// DatabaseInUse is called when a lock of another mount keeps a program out of a mapped database. nil: no calls.
+	// DatabaseInUse is called when a lock of another mount keeps a program out of a mapped database, or out of a
+	// directory that both have locked with flock. nil: no calls.
 	DatabaseInUse func(ino meta.Ino, holder lock.Lock)
+	// LimitReached is called when the log refuses a request because of a limit on locks. nil: no calls.
+	LimitReached func(ReachedLimit)
 }
 
 // Manager has the file locks and fences of one mount. All methods are safe for concurrent use.
@@ -78,6 +83,7 @@ type Manager struct {
 	reservations reservationTable
 	fences       fenceSet
 	recovery     lockRecovery
+	openDirs     openDirTable
 	closeDrain   atomic.Pointer[func(context.Context, meta.Ino)] // see SetCloseDrain
 }
 
@@ -91,6 +97,7 @@ func New(mount MountDependencies, buffers BufferControl, opts Options) *Manager 
 	m.ledger = mount.Ledger
 	m.reservations = newReservationTable(m)
 	m.fences = fenceSet{manager: m, mount: &m.mount, candidates: map[Handle]fenceCandidate{}}
+	m.openDirs = openDirTable{byIno: map[meta.Ino]*openDir{}, byHandle: map[Handle]*OpenFile{}}
 	m.readLedger()
 	return m
 }

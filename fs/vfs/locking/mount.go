@@ -55,8 +55,9 @@ type Handle uint64
 
 // OpenFile is the part of a handle that locks need. POSIX calls it an open file description.
 type OpenFile struct {
-	Ino      meta.Ino // 0 for a directory, whose other fields are empty too
-	Opener   uint32   // the thread or process; 0: unknown
+	Ino      meta.Ino
+	IsDir    bool
+	Opener   uint32 // the thread or process, and for a directory the process; 0: unknown
 	Writable bool
 	Health   HandleHealth
 

@@ -90,6 +90,7 @@ type lockRequest struct {
 	epoch         uint64 // lockRegistry.epoch at its start; a later epoch makes it void
 	session       uint64 // the session in which it was made
 	offline       bool   // the mount is cut off, and decides by itself
+	onDir         bool   // ino is a directory; see Manager.checkDirFlock
 	ino           meta.Ino
 	lock          lock.Lock
 	mayQueue      atomic.Bool // it goes to the log, and may wait there

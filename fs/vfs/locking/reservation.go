@@ -364,7 +364,7 @@ func (r *reservationTable) grant(
 	// wait above. It must still be the same one, of the request's session, and one op must be able to hand it over.
 	r.updateIfGranting(k, func(current *fileReservation) {
 		decided = current == reservation && reservation.session == req.session && reservation.logIndex == index &&
-			reservation.covers(l) && (reservation.kind == delegated || reservation.Len() < tiedLocksMax)
+			reservation.covers(l) && reservation.Len() < reservation.locksMax()
 		if !decided {
 			return
 		}
@@ -381,6 +381,15 @@ func (r *reservationTable) grant(
 
 // covers reports whether no other mount can have a lock that conflicts with l.
 func (res *fileReservation) covers(l lock.Lock) bool { return !res.shared || !l.Write }
+
+// locksMax returns the number of locks from which on the log must decide. The log must be able to take all that were
+// granted here, beside the reservation itself.
+func (res *fileReservation) locksMax() int {
+	if res.kind == delegated {
+		return meta.FileLocksMax - splitLocksMax - 1
+	}
+	return tiedLocksMax
+}
 
 // postponesFlushes reports whether the flushes at the end of a criticalSection wait until the reservation ends.
 func (res *fileReservation) postponesFlushes() bool { return res.kind != earned }
@@ -460,9 +469,8 @@ func (r *reservationTable) unlock(ctx context.Context, op meta.Unlock) (done boo
 	done = r.updateIfGranting(k, func(reserved *fileReservation) {
 		reserved.Release(lock.Owner{ID: op.Owner}, op.Whole, op.From, op.End)
 		reserved.lastUsed = r.mount.Now()
-		// A tied reservation ends with its locks. An unlock may also split a range, and so exceed tiedLocksMax.
-		reserved.handoverPending = reserved.tiedLocksEnded() ||
-			(reserved.kind != delegated && reserved.Len() > tiedLocksMax)
+		// A tied reservation ends with its locks. An unlock may also split a range, and so exceed locksMax.
+		reserved.handoverPending = reserved.tiedLocksEnded() || reserved.Len() > reserved.locksMax()
 		stillReserved = !reserved.handoverPending
 	})
 	if stillReserved {

@@ -71,7 +71,8 @@ func (r *reservationTable) proposeHandover(ctx context.Context, k reservationKey
 		switch {
 		case err == nil, errors.Is(err, fault.Stale): // Stale: the file is gone
 		case isRefusal(err):
-			r.mount.Log.Warn("a lock was lost: another machine has it", "ino", k.ino, "err", err)
+			r.mount.Log.Warn("a lock was lost: the log has refused it", "ino", k.ino, "err", err)
+			r.manager.reportLimit(k.ino, err)
 			r.manager.failOwner(holderKey{k.ino, ownerKey{l.Owner.ID, l.Whole}})
 		default:
 			return err

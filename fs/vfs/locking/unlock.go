@@ -36,7 +36,7 @@ func (m *Manager) Unlock(ctx context.Context, id Handle, l lock.Lock) error {
 // any descriptor of the file.
 func (m *Manager) UnlockOnClose(ctx context.Context, id Handle, owner uint64) error {
 	h, err := m.mount.OpenFile(id)
-	if err != nil || h.Ino == 0 || !m.mayHold(h.Ino, ownerKey{id: owner}) {
+	if err != nil || h.IsDir || !m.mayHold(h.Ino, ownerKey{id: owner}) {
 		return err
 	}
 	return m.unlock(ctx, h.Ino, ownerKey{id: owner}, 0, lock.EndOfAll)
@@ -87,6 +87,7 @@ func (m *Manager) unlock(ctx context.Context, ino meta.Ino, owner ownerKey, from
 		err = m.applyUnlock(ctx, op)
 	}
 	if isRefusal(err) {
+		m.reportLimit(ino, err)
 		return err
 	}
 	if err != nil {
