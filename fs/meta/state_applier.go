@@ -55,6 +55,7 @@ type loadedInode struct {
 	nlinkBefore       uint32
 	wasNameless       bool // it was a file without a name, below a quota
 	trashBlocksBefore uint64
+	wasInlineTrash    bool
 }
 
 // newOpApplier returns an applier that is ready for the first op of a proposal.
@@ -184,6 +185,7 @@ func (a *opApplier) loadAnyInode(ino Ino) (*loadedInode, error) {
 	n.wasNameless = in.Type == File && in.Nlink == 0 && in.Tree != 0
 	n.countedBefore = n.usage()
 	n.trashBlocksBefore = in.trashBlocks()
+	n.wasInlineTrash = in.isInlineTrash()
 	a.inodes = append(a.inodes, n)
 
 	// Other kernels may have cached such an inode, so the change is not local.

@@ -68,6 +68,9 @@ func (n *Inode) trashBlocks() uint64 {
 	return 0
 }
 
+// isInlineTrash reports whether only the trash keeps n, and its single block is in the metadata.
+func (n *Inode) isInlineTrash() bool { return n.InTrash() && n.isAllInline() }
+
 // TrashKey identifies an entry of the trash. Entries with the same Keep are stored in the order of their removal, which
 // is also the order in which they expire.
 type TrashKey struct {
@@ -203,11 +206,15 @@ type TrashState struct {
 	Entries uint64
 	Blocks  uint64 // of the inodes that only the trash keeps
 
+	// InlineBlocks is the part of Blocks that is in the metadata, and so frees nothing in the stores. It lacks files
+	// that were removed below level.Cooperation.
+	InlineBlocks uint64
+
 	// Uptime is how long leaders have run while the trash had entries. Expiry depends on it too, because a wall clock
 	// may be wrong.
 	Uptime time.Duration
 
-	DroppedAt   Time // when entries were last dropped, for any cause
+	DroppedAt   Time // when entries with stored blocks were last dropped; below level.Cooperation, any entries
 	OverLimitAt Time // when entries last went early because the trash was too large
 	GaveWayAt   Time // when entries last went early because space was short
 
@@ -238,8 +245,11 @@ func (t *TrashState) encode() []byte {
 		b = wire.AppendInt(b, int64(at))
 	}
 	b = t.Wanted.Append(wire.AppendInt(b, int64(t.Uptime)))
-	if t.WantedLoan != 0 { // since level.Everyday
+	if t.WantedLoan != 0 || t.InlineBlocks != 0 { // since level.Everyday
 		b = wire.AppendInt(b, t.WantedLoan)
+	}
+	if t.InlineBlocks != 0 { // since level.Cooperation
+		b = wire.AppendUint(b, t.InlineBlocks)
 	}
 	return b
 }
@@ -265,6 +275,9 @@ func readTrash(r stateReader) (t TrashState, err error) {
 	t.Wanted, err = placement.ReadLayout(d)
 	if d.Len() > 0 {
 		t.WantedLoan = d.Int()
+	}
+	if d.Len() > 0 {
+		t.InlineBlocks = d.Uint()
 	}
 	return t, wrapCorrupt("trash", cmp.Or(err, d.Done()))
 }
@@ -317,6 +330,9 @@ func (a *opApplier) writeTrash() error {
 			}
 			t.Blocks += blocks - n.trashBlocksBefore
 		}
+		if err := a.countInlineTrash(n); err != nil {
+			return err
+		}
 	}
 
 	// Most ops leave the trash alone, and need no write.
@@ -324,6 +340,25 @@ func (a *opApplier) writeTrash() error {
 		return nil
 	}
 	return a.tx.Set(trashStateKey, a.trash.current.encode())
+}
+
+// countInlineTrash updates TrashState.InlineBlocks for an inode of the op.
+func (a *opApplier) countInlineTrash(n *loadedInode) error {
+	if n.isInlineTrash() == n.wasInlineTrash {
+		return nil
+	}
+	formatLevel, err := a.inodeFormat.levelIn(a.tx)
+	if err != nil || formatLevel < level.Cooperation {
+		return err
+	}
+
+	t, err := a.trashState()
+	if !n.wasInlineTrash {
+		t.InlineBlocks++
+	} else if t.InlineBlocks > 0 { // the file may be older than the count
+		t.InlineBlocks--
+	}
+	return err
 }
 
 // putInTrash stores the entry e for a name of n that has just left dir. It does nothing if no rule keeps the name.

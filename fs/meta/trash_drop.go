@@ -3,6 +3,7 @@ package meta
 import (
 	"time"
 
+	"dfs/cluster/level"
 	"dfs/net/wire"
 )
 
@@ -53,6 +54,11 @@ func (a *opApplier) dropTrash(op DropTrash) (Result, error) {
 		return Result{}, err
 	}
 
+	formatLevel, err := a.inodeFormat.levelIn(a.tx)
+	if err != nil {
+		return Result{}, err
+	}
+
 	trash.Uptime = max(trash.Uptime, op.Uptime)
 	if err := a.prefetchTrashEntries(op.Keys); err != nil {
 		return Result{}, err
@@ -93,7 +99,11 @@ func (a *opApplier) dropTrash(op DropTrash) (Result, error) {
 			return Result{}, err
 		}
 
-		trash.DroppedAt = op.Time
+		// Writes that wait for space take DroppedAt as progress.
+		freesBlocks := n.trashBlocks() > 0 && n.trash.entries == 1 && !n.isAllInline()
+		if freesBlocks || formatLevel < level.Cooperation {
+			trash.DroppedAt = op.Time
+		}
 		switch op.Cause {
 		case OverLimit:
 			trash.OverLimitAt = op.Time

@@ -75,18 +75,40 @@ func (w *RoomWaiter) readSupply() (t meta.TrashState, s evictableSupply, err err
 		return t, s, err
 	}
 	defer v.Close()
-	if t, err = SpareTrash(v); err != nil {
+	t, err = v.Trash()
+	if err != nil {
+		return t, s, err
+	}
+	blocks, err := evictableBlocks(v, t)
+	if err != nil {
 		return t, s, err
 	}
 
 	expendable, err := countExpendable(v)
 	listed, listErr := v.Snapshots()
 	farState, farErr := unfinishedFarState(v)
-	s = (evictableSupply{t.Blocks, expendable, t.DroppedAt, len(listed)})
+	s = evictableSupply{blocks, expendable, t.DroppedAt, len(listed)}
 	if farState != 0 {
 		s.snapshots++
 	}
 	return t, s, cmp.Or(err, listErr, farErr)
+}
+
+// evictableBlocks returns the blocks of the trash that are in the stores, and in no held version. It includes files
+// that are marked as open: they may just have been closed, which the leader knows first.
+func evictableBlocks(v *meta.StateView, t meta.TrashState) (uint64, error) {
+	if t.Blocks <= t.InlineBlocks {
+		return 0, nil
+	}
+
+	blocks := t.Blocks - t.InlineBlocks
+	held, err := readHeldVersions(v)
+	for _, version := range held {
+		if version.Blocks > 1 { // otherwise it is probably among the inline blocks
+			blocks -= min(blocks, version.Blocks)
+		}
+	}
+	return blocks, err
 }
 
 // Await waits a moment, and reports whether the write should be tried again. That is so while something may give way,
