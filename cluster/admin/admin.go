@@ -49,7 +49,8 @@ type Status struct {
 	Snapshots SnapshotStatus `json:"snapshots"`
 	Shortened Shortened      `json:"shortened,omitzero"`
 
-	FailedSaves FailedSaves `json:"failed_saves,omitzero"`
+	FailedSaves FailedSaves      `json:"failed_saves,omitzero"`
+	OpenDeleted OpenDeletedFiles `json:"open_deleted,omitzero"`
 
 	// StuckFiles are some of the files whose last writes the drive does not take from this mount. Cluster.Reason only
 	// counts them, because everybody can read it on the status page.

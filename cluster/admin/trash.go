@@ -151,6 +151,24 @@ type FailedSave struct {
 	HardLinked bool `json:"hard_linked,omitempty"` // a restore in place would split its names
 }
 
+// OpenDeletedFiles are deleted files that programs still have open. Their space counts as used.
+type OpenDeletedFiles struct {
+	Count int               `json:"count"`
+	Bytes int64             `json:"bytes"`
+	Files []OpenDeletedFile `json:"files,omitempty"` // the largest OpenDeletedMax of those that the caller may see
+}
+
+// OpenDeletedMax limits OpenDeletedFiles.Files.
+const OpenDeletedMax = 100
+
+// OpenDeletedFile is one of those files.
+type OpenDeletedFile struct {
+	Path  Path     `json:"path,omitempty"` // before the deletion; absent if it is unknown, or hidden from the caller
+	Ino   uint64   `json:"ino"`
+	Bytes int64    `json:"bytes"`
+	Peers []string `json:"peers"` // names of the machines on which it is open
+}
+
 // TrashStatus is the state of the trash of the whole drive.
 type TrashStatus struct {
 	Keep       string `json:"keep"` // the rule of the top directory: "7d", "off"

@@ -224,6 +224,8 @@ func withoutPaths(text []byte) []byte {
 	failed, _ := doc["failed_saves"].(object)
 	delete(failed, "files")
 	delete(failed, "folder")
+	openDeleted, _ := doc["open_deleted"].(object)
+	delete(openDeleted, "files")
 	snapshots, _ := doc["snapshots"].(object)
 	delete(snapshots, "excluded")
 

@@ -146,6 +146,10 @@ func TestBundleNamesNoFiles(t *testing.T) {
 			Files:  []admin.FailedSave{{Path: "/diary"}},
 			Folder: admin.FailedSavesFolder{Path: "/diary"},
 		}},
+		`"count":6`: admin.Status{OpenDeleted: admin.OpenDeletedFiles{
+			Count: 6,
+			Files: []admin.OpenDeletedFile{{Path: "/diary"}},
+		}},
 		`"count":8`: admin.Status{Snapshots: admin.SnapshotStatus{Count: 8, Excluded: paths}},
 		"schema":    admin.Status{Restores: []admin.UnfinishedRestore{{Path: "/diary"}}},
 		"c0ffee":    admin.Events{Events: []admin.Event{{}, {With: details}}},

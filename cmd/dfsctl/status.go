@@ -169,6 +169,7 @@ func printStatus(w io.Writer, status admin.Status) {
 		fmt.Fprintf(w, "space for files: %s free, %s used\n", cluster.FormatBytes(s.FreeBytes),
 			cluster.FormatBytes(s.UsedBytes))
 	}
+	printOpenDeletedFiles(w, status.OpenDeleted, drivePathArgument{mountPoint: status.Self.Mount})
 
 	fmt.Fprintf(w, "copies %d", status.Cluster.Copies)
 	if status.Repair.ExtentsBelowTarget > 0 {

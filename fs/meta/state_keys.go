@@ -27,6 +27,7 @@ import (
 //	'T' keep index op            entry of the trash: a removed name
 //	'V' keep index op            the inode, document and blocks of an entry that is a version (trash_version_index.go)
 //	'O' ino                      the entry that has a file's contents from before an incomplete save
+//	'A' ino                      the peers that keep a deleted file open, and its entry (trash_mark_open.go)
 //	'J'                          the last DenyTrashEviction
 //	'P' ino                      nothing: that fallback holds texts after a refused write (save_held_versions.go)
 //	'Z' dir                      how many names of its last removals the trash has dropped

@@ -1,6 +1,7 @@
 package repair
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -9,7 +10,7 @@ import (
 	"dfs/fs/trash"
 )
 
-// trashJob turns entries of the trash into orphans when their time has come.
+// trashJob turns entries of the trash into orphans when their time has come, and marks those that are still open.
 func (j *Jobs) trashJob() job.Job {
 	began := time.Now()
 	purger := &trash.Purger{
@@ -32,15 +33,37 @@ func (j *Jobs) trashJob() job.Job {
 		Gain:    j.hooks.Gain,
 	}
 
+	marker := &trash.OpenFileMarker{
+		View:    purger.View,
+		Propose: purger.Propose,
+		Reports: j.openFilesByPeer,
+		Running: purger.Running,
+	}
+
 	return job.Job{
 		Name:    "trash",
 		Begin:   purger.Begin,
 		Failure: "the trash is not cleared",
 		Step: func(ctx context.Context) (job.StepResult, error) {
+			markErr := marker.Step(ctx) // first, because the purger may drop the entry that names a file
 			_, err := purger.Step(ctx)
-			return job.More, err
+			return job.More, cmp.Or(err, markErr)
 		},
 	}
+}
+
+// openFilesByPeer implements trash.OpenFileMarker.Reports.
+func (j *Jobs) openFilesByPeer() (trash.OpenFileReports, error) {
+	sessions, err := j.hooks.Sessions()
+	reports := j.hooks.Reports()
+	byPeer := trash.OpenFileReports{}
+	for _, s := range sessions {
+		byPeer[s.Peer] = nil
+		if _, ok := reportOf(reports, s.ID); ok {
+			byPeer[s.Peer] = openOrphans(reports, []uint64{s.ID})
+		}
+	}
+	return byPeer, err
 }
 
 // openFiles returns the files without a name that mounts have reported as open.

@@ -140,7 +140,7 @@ func (s *SizeEstimator) ShortageNote(v *meta.StateView, members cluster.View, me
 	return ""
 }
 
-// shortages returns those that concern writes, the worst first. The trash counts as free.
+// shortages returns those that concern writes, the worst first. The spare trash counts as free.
 func (s *SizeEstimator) shortages(
 	v *meta.StateView, members cluster.View, metadataFull bool,
 ) (found []lowSpaceWarning) {
@@ -177,7 +177,18 @@ func (s *SizeEstimator) lacksRoomForCopies(v *meta.StateView, members cluster.Vi
 
 // advice adds the ways to make room to the text. It names no path, because hooks send it to other services.
 func (s lowSpaceWarning) advice(v *meta.StateView) string {
-	text := s.text + "; next: delete files, then dfsctl trash empty"
+	text := s.text + "; next: "
+	open, _ := OpenFiles(v)
+	var openBytes int64
+	for _, f := range open {
+		openBytes += f.Bytes()
+	}
+	if openBytes >= extentBytes {
+		text += "stop the programs that keep " + cluster.FormatBytes(openBytes) +
+			" of deleted files open (dfsctl status names the files); or "
+	}
+
+	text += "delete files, then dfsctl trash empty"
 	if all, _ := v.Snapshots(); len(all) > 0 { // last, because a new snapshot would keep the files again
 		text += ", then dfsctl snapshot remove DIR NAME... for all that still keep them (dfsctl snapshot list)"
 	}

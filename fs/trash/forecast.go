@@ -168,7 +168,11 @@ func (f *UsageForecast) holdings(members cluster.View, v *meta.StateView) (_ *pe
 		}
 	}
 
-	h.deletedBytes, err = freedBy(v, f.closedAndDeleted(maxAge))
+	marks, err := v.OpenDeletedFiles()
+	if err != nil {
+		return nil, err
+	}
+	h.deletedBytes, err = freedBy(v, f.closedAndDeleted(maxAge, marks, members.Self))
 	if err != nil {
 		return nil, err
 	}
@@ -176,8 +180,11 @@ func (f *UsageForecast) holdings(members cluster.View, v *meta.StateView) (_ *pe
 	return h, nil
 }
 
-// closedAndDeleted returns the files that were deleted within some time, and are not open here.
-func (f *UsageForecast) closedAndDeleted(within time.Duration) []meta.Ino {
+// closedAndDeleted returns the files that were deleted within some time, and are not open. For this machine it asks
+// the mount, which knows of a close before the marks do.
+func (f *UsageForecast) closedAndDeleted(
+	within time.Duration, marks []meta.OpenDeletedFile, self cluster.PeerID,
+) []meta.Ino {
 	files := map[meta.Ino]bool{}
 	f.mu.Lock()
 	for _, d := range f.recentDeletions {
@@ -187,6 +194,11 @@ func (f *UsageForecast) closedAndDeleted(within time.Duration) []meta.Ino {
 	}
 	f.mu.Unlock()
 
+	for _, mark := range marks {
+		if !slices.Equal(mark.Peers, []cluster.PeerID{self}) {
+			delete(files, mark.Ino)
+		}
+	}
 	if len(files) > 0 && f.Open != nil {
 		for _, ino := range f.Open() {
 			delete(files, ino)

@@ -1,6 +1,7 @@
 package trash
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -26,35 +27,45 @@ func readHeldVersions(v *meta.StateView) (map[meta.TrashKey]meta.HeldVersion, er
 	return versions, nil
 }
 
-// heldCount is the result of reading all held versions. It never changes.
+// heldCount describes the part of the trash that cannot give way to a write: held versions, and files that are still
+// open. It never changes.
 type heldCount struct {
-	versions map[meta.TrashKey]meta.HeldVersion
-	blocks   uint64
+	files  map[meta.Ino]bool
+	blocks uint64
 }
 
 func countHeld(v *meta.StateView) (*heldCount, error) {
 	versions, err := readHeldVersions(v)
-	count := &heldCount{versions: versions}
+	open, openErr := OpenFiles(v)
+
+	count := &heldCount{files: map[meta.Ino]bool{}}
 	for _, version := range versions {
+		count.files[version.Ino] = true
 		count.blocks += version.Blocks
 	}
-	return count, err
+	for _, f := range open {
+		if f.Inode.InTrash() && !count.files[f.Ino] {
+			count.blocks += f.Inode.Blocks
+		}
+		count.files[f.Ino] = true
+	}
+	return count, cmp.Or(err, openErr)
 }
 
-// heldReadMax is the most held versions that are read while a program waits.
+// heldReadMax is the most files of a heldCount that are read while a program waits.
 const heldReadMax = 16
 
-// recountHeld counts the held versions, and remembers the count if they are many.
+// recountHeld counts the held versions and open files, and remembers the count if they are many.
 func (s *SizeEstimator) recountHeld(v *meta.StateView) error {
 	count, err := countHeld(v)
-	if err != nil || len(count.versions) <= heldReadMax {
+	if err != nil || len(count.files) <= heldReadMax {
 		count = nil
 	}
 	s.manyHeld.Store(count)
 	return err
 }
 
-// held returns the held versions of v. If they are many, it returns those that the job has counted a moment ago.
+// held returns the heldCount of v. If its files are many, it returns the count that the job has made a moment ago.
 func (s *SizeEstimator) held(v *meta.StateView) (*heldCount, error) {
 	if count := s.manyHeld.Load(); count != nil {
 		return count, nil
@@ -62,7 +73,7 @@ func (s *SizeEstimator) held(v *meta.StateView) (*heldCount, error) {
 	return countHeld(v)
 }
 
-// spareTrash is SpareTrash with the versions of s.held.
+// spareTrash is SpareTrash with the files of s.held.
 func (s *SizeEstimator) spareTrash(v *meta.StateView) (meta.TrashState, error) {
 	t, err := v.Trash()
 	if err != nil || t.Blocks == 0 {
@@ -73,7 +84,7 @@ func (s *SizeEstimator) spareTrash(v *meta.StateView) (meta.TrashState, error) {
 	return t, err
 }
 
-// SpareTrash returns the state of the trash without the blocks of held versions. It reads all of them.
+// SpareTrash returns the state of the trash without the blocks of held versions and open files. It reads all of them.
 func SpareTrash(v *meta.StateView) (meta.TrashState, error) {
 	return new(SizeEstimator).spareTrash(v)
 }

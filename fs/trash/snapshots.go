@@ -30,11 +30,14 @@ func freeWithout(
 	if err != nil {
 		return 0, 0, err
 	}
-	held, err := readHeldVersions(v)
+	held, err := countHeld(v)
+	if err == nil {
+		err = eachUnreaped(v, held.files, f.DeleteFile)
+	}
 	if err != nil {
 		return 0, 0, err
 	}
-	inShadows := f.Size
-	err = forEachTrashedFile(ctx, v, 0, held, f.DeleteFile)
-	return f.Size, f.Size - inShadows, err
+	outsideTrash := f.Size
+	err = forEachTrashedFile(ctx, v, 0, held.files, f.DeleteFile)
+	return f.Size, f.Size - outsideTrash, err
 }

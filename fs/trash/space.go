@@ -21,7 +21,7 @@ import (
 type SizeEstimator struct {
 	lastScan     atomic.Pointer[trashSizeScan]
 	onDemandScan atomic.Pointer[extendedSizeScan]
-	manyHeld     atomic.Pointer[heldCount] // nil while the held versions are few
+	manyHeld     atomic.Pointer[heldCount] // nil while the held versions and open files are few
 }
 
 // extendedSizeScan is a count with the entries that the job has not read yet.
@@ -161,7 +161,7 @@ func (s *SizeEstimator) countFrom(
 	}
 
 	shared := meta.SharedBlocks{}
-	err = forEachTrashedFile(ctx, v, from, held.versions, func(st meta.Inode) error {
+	err = forEachTrashedFile(ctx, v, from, held.files, func(st meta.Inode) error {
 		duplicated, err := shared.Add(v, st)
 		scan.duplicatedBytes += duplicated
 		bytes += bytesOf(st)
@@ -176,15 +176,13 @@ func (s *SizeEstimator) countFrom(
 }
 
 // forEachTrashedFile calls fn once for each file with blocks that has entered the trash at a log index or later, except
-// for the versions in except.
+// for the files in except.
 func forEachTrashedFile(
-	ctx context.Context, v *meta.StateView, from uint64,
-	except map[meta.TrashKey]meta.HeldVersion,
-	fn func(meta.Inode) error,
+	ctx context.Context, v *meta.StateView, from uint64, except map[meta.Ino]bool, fn func(meta.Inode) error,
 ) error {
 	linked := map[meta.Ino]bool{}
 	return forEachOldestFirst(ctx, v, from, func(e meta.TrashEntry) (bool, error) {
-		if _, is := except[e.Key]; is {
+		if except[e.Ino] {
 			return true, nil
 		}
 		st, kept, err := statKept(v, e.Ino)

@@ -3,6 +3,7 @@
 //	UserView       the trash as one user sees it: paths, rights, and plans to restore or to empty
 //	Purger         the leader's work: expiry, and giving way when space is short, as scheduled snapshots do too
 //	SizeEstimator  the space that the trash really takes
+//	OpenFileMarker tells all peers which deleted files are still open, and so cannot give way
 //	RoomWaiter     lets a write wait while the trash gives way
 //	SpaceAlarm     tells people when they must make room
 //
@@ -117,6 +118,8 @@ const pathMax = 16 << 10
 
 const lostDirPrefix = "/(lost directory "
 
+func lostDirPath(dir meta.Ino) string { return fmt.Sprintf("%s%d)", lostDirPrefix, dir) }
+
 // lookupDir describes a directory. If it is gone, which takes a wrong clock or damage, or its path is beyond pathMax,
 // it has a path that only root reaches.
 func (v *UserView) lookupDir(ino meta.Ino) (_ *ancestorDir, err error) {
@@ -129,7 +132,7 @@ func (v *UserView) lookupDir(ino meta.Ino) (_ *ancestorDir, err error) {
 	var unresolved []step // upwards, until a directory that is known or has no name
 	for at := ino; v.dirs[at] == nil && err == nil; {
 		s := step{ancestorDir: &ancestorDir{
-			path:      fmt.Sprintf("%s%d)", lostDirPrefix, at),
+			path:      lostDirPath(at),
 			reachable: v.user.UID == 0,
 		}}
 		v.dirs[at] = s.ancestorDir

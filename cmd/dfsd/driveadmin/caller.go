@@ -37,10 +37,15 @@ func actorOf(ctx context.Context, ids people.IDs, role cluster.Role) requestingU
 // viewerOf returns the user whose rights limit the paths that a report names. It is actorOf, except that root and the
 // daemon's user have no more rights than in the mount unless this peer is an admin.
 func (svc *FileAdminService) viewerOf(ctx context.Context) requestingUser {
-	if role := svc.Roster.Role(); role == cluster.Admin {
-		return actorOf(ctx, svc.IDs, role)
+	return reportViewer(ctx, svc.IDs, svc.Roster.Role())
+}
+
+// reportViewer is viewerOf on a machine with this ID mapping and role.
+func reportViewer(ctx context.Context, ids people.IDs, role cluster.Role) requestingUser {
+	if role == cluster.Admin {
+		return actorOf(ctx, ids, role)
 	}
-	return svc.callerOf(ctx)
+	return newRequestingUser(toDriveIDs(ids, admin.CallerOf(ctx)), role)
 }
 
 // toDriveIDs returns a user of this machine with the numbers of the drive.

@@ -186,6 +186,7 @@ func (r *ClusterStatusReporter) Status(ctx context.Context) (admin.Status, error
 	}
 	status.Shortened = r.shortenedStatus(ctx)
 	status.FailedSaves = r.failedSavesStatus(ctx)
+	status.OpenDeleted = r.openDeletedStatus(ctx)
 
 	stuck := localStuckFiles(r.Store, r.Mounted.FS, actorOf(ctx, r.Snapshotter.IDs, r.Roster.Role()), "/")
 	for _, at := range stuck.paths {
