@@ -67,8 +67,8 @@ func (pg *Purger) evictEarly(ctx context.Context, trash meta.TrashState, now tim
 	}
 
 	var snapshotBytes int64
-	if err == nil {
-		snapshotBytes, err = order.view.BytesHeldBy(choice.snapshots)
+	if err == nil && len(choice.snapshots) > 0 {
+		snapshotBytes, _, err = FreedBy(ctx, order.view, choice.snapshots)
 	}
 	order.view.Close()
 
