@@ -17,9 +17,6 @@ const (
 	InvalBytes                   // drop attributes and pages; waits for pages that a read has locked
 	InvalEntry                   // drop a name; waits for requests that lock the directory
 	InvalNames                   // drop nothing, but wait until no request locks the directory (core_acquire.go)
-	// Moved never reaches the kernel. It tells package fs/mount/fuse that another mount has renamed an inode. It never
-	// waits.
-	Moved
 	// Evict drops the long name of a file without the lock of its directory (driver_long.go).
 	Evict
 )
@@ -303,14 +300,6 @@ func (m *Core) addChange(pending *pendingChange, c meta.Change) {
 			drop.files = [2]meta.Ino{n.Child, m.markedBeforeRequest(n)}
 		}
 		m.queueNotify(pending, drop)
-	}
-
-	// Two names mean a rename. If it is an exchange, two inodes have moved.
-	if n := c.Names; !own && len(n) == 2 {
-		m.queueNotify(pending, Notify{Kind: Moved, Ino: n[0].Child})
-		if n[1].Child != n[0].Child {
-			m.queueNotify(pending, Notify{Kind: Moved, Ino: n[1].Child})
-		}
 	}
 }
 

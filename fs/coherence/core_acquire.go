@@ -38,8 +38,6 @@ func (m *Core) addAcquired(pending *pendingChange, acquired []meta.AcquiredInode
 			m.queueNotify(pending, Notify{Kind: InvalNames, Ino: inode.Ino})
 		} else {
 			pending.staleFiles = append(pending.staleFiles, inode.Ino)
-			// The holder's renames of the file will cause no notifies.
-			m.queueNotify(pending, Notify{Kind: Moved, Ino: inode.Ino})
 		}
 	}
 }

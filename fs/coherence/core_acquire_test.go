@@ -42,7 +42,7 @@ func TestAcquiredDirectoryLosesItsNames(t *testing.T) {
 		t.Error("answers from before may be cached")
 	}
 	if notifies := completeDueNotifies(core); !hasNotify(notifies, InvalNames) || !hasNotify(notifies, InvalBytes) ||
-		!hasNotify(notifies, Moved) || core.Acked().Has(2) {
+		core.Acked().Has(2) {
 		t.Fatalf("%v; acknowledged: %v", notifies, core.Acked())
 	}
 

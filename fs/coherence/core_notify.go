@@ -9,9 +9,9 @@ import (
 
 // queueNotify queues n for the kernel; pending is acknowledged only after n is done. Without a lease, the kernel's
 // cache is empty, so nothing needs to be dropped. A notify could even block then, behind a request that waits for the
-// lease. So without a lease, notifies are skipped. The kind Moved is an exception, because it stays inside the daemon.
+// lease. So without a lease, notifies are skipped.
 func (m *Core) queueNotify(pending *pendingChange, n Notify) {
-	if m.cacheEmpty && n.Kind != Moved {
+	if m.cacheEmpty {
 		return
 	}
 
@@ -84,14 +84,10 @@ func (m *Core) completeNotify(n *pendingNotify) {
 func (m *Core) LeaseGranted() { m.cacheEmpty = false }
 
 // CachesDropped reports that the lease was lost and the kernel's caches are empty. All applied changes are now
-// acknowledged, and later ones are acknowledged at once until the next lease. Only notifies of the kind Moved must
-// still be done: a rename that waits for the next lease keeps the inode that it has looked up.
+// acknowledged, and later ones are acknowledged at once until the next lease.
 func (m *Core) CachesDropped() {
 	m.cacheEmpty = true
 	for id, n := range m.notifies {
-		if n.Kind == Moved {
-			continue
-		}
 		if !n.obsolete {
 			n.change.openNotifies--
 		}
@@ -102,7 +98,7 @@ func (m *Core) CachesDropped() {
 		*d = kernelDir{lockHolders: d.lockHolders, dirBarrier: d.dirBarrier}
 		d.closeBarrier()
 	}
-	m.queued = slices.DeleteFunc(m.queued, func(n Notify) bool { return n.Kind != Moved })
+	m.queued = nil
 	for _, i := range slices.Clone(m.order) {
 		if pending := m.changes[i]; pending != nil {
 			m.acknowledgeIfReady(pending)

@@ -425,24 +425,3 @@ func TestAppliedEntryReplacesThePreparedOne(t *testing.T) {
 		t.Fatalf("%+v", decision)
 	}
 }
-
-func TestMoveNotifySurvivesCacheDrop(t *testing.T) {
-	core := newLeasedCore(ownSession, 4)
-	core.Apply(meta.Change{
-		Index:   5,
-		Session: otherSession,
-		Attrs:   []meta.Ino{dirD},
-		Names:   []meta.NameChange{{Dir: dirD, Name: "job", Child: fileF}, {Dir: dirD, Name: "taken", Child: fileF}},
-	})
-	core.CachesDropped()
-	notifies := core.TakeNotifies()
-	if len(notifies) != 1 || notifies[0].Kind != Moved || notifies[0].Ino != fileF || core.Acked().Has(5) {
-		t.Fatalf("notifies %v, acknowledged %v; want the rename to wait for its move alone", notifies, core.Acked())
-	}
-
-	core.NotifyBegun(notifies[0].ID)
-	core.NotifyDone(notifies[0].ID)
-	if !core.Acked().Has(5) {
-		t.Error("the rename is not acknowledged")
-	}
-}

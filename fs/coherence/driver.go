@@ -28,13 +28,13 @@ type Kernel interface {
 	InvalInode(ino meta.Ino, off, n int64) error
 	InvalEntry(dir meta.Ino, name string) error
 	ExpireNames() error // fault.Unsupported before Linux 6.16
-	// NoteRenamed reports that another mount has renamed ino; ino 0 stands for any inode. It must not block.
+	// NoteRenamed reports a rename by another mount, before any request can see it. The zero event stands for unknown
+	// renames of any inode. It must not block.
 	//
 	// For a rename the kernel looks up both names, one after the other, and does nothing if both are the same file.
 	// Between the two replies another mount may move the file from the first name to the second. Both mounts would then
-	// report a successful rename, though only one did it. To prevent that, fs/mount/fuse answers the look-up of a
-	// rename with a fake inode number if the inode has just moved. The kernel then sees two different files.
-	NoteRenamed(ino meta.Ino)
+	// report a successful rename, though only one did it. DESIGN.md says how fs/mount/fuse prevents that.
+	NoteRenamed(rename meta.FileChangeEvent)
 	KnownInodes() []meta.Ino // the inodes that the kernel knows
 }
 
@@ -189,12 +189,30 @@ func (d *Driver) Applied(changes ...meta.Change) {
 	d.mu.Lock()
 	prepared := d.core.prepared != nil
 	d.core.Apply(changes...)
+	d.reportRenames(changes)
 	d.pushes.markChangedStale(changes)
 	if prepared {
 		d.wakeRequests() // the release may have arrived before the entry was applied
 	}
 	d.mu.Unlock()
 	d.dispatchNotifies()
+}
+
+// reportRenames reports the renames of other mounts. It does so without a lease too, because a rename that waits for
+// the next lease keeps the inode that it has looked up. The caller holds mu.
+func (d *Driver) reportRenames(changes []meta.Change) {
+	for _, c := range changes {
+		if d.kernel == nil || c.Session == d.core.session {
+			continue
+		}
+		for _, e := range c.Events {
+			// A look-up may still get an unknown inode under its old name, unless the inode is delegated.
+			isMove := e.Kind == meta.EventRename || e.Kind == meta.EventExchange
+			if isMove && (!c.Local || d.kernel.Has(e.Ino)) {
+				d.kernel.NoteRenamed(e)
+			}
+		}
+	}
 }
 
 // Prepared records the changes of the next log entry before that entry is committed. Applied or Unprepared must follow.
@@ -236,12 +254,6 @@ func (d *Driver) notifyNow() (moreLeft bool) {
 	var attrs []Notify
 	for _, n := range d.core.TakeNotifies() {
 		switch {
-		case kernel != nil && n.Kind == Moved:
-			d.core.NotifyBegun(n.ID)
-			// Report the move even if the kernel does not know the inode yet, because a rename may be about to look the
-			// inode up.
-			kernel.NoteRenamed(n.Ino)
-			d.core.NotifyDone(n.ID)
 		case kernel == nil || (!kernel.Has(n.Ino) && d.pushes[n.Ino] == nil):
 			d.core.NotifyBegun(n.ID)
 			d.core.NotifyDone(n.ID)
@@ -293,7 +305,7 @@ func (d *Driver) Reset(index uint64) {
 	d.mu.Lock()
 	d.core.Reset(index)
 	if d.kernel != nil {
-		d.kernel.NoteRenamed(0)
+		d.kernel.NoteRenamed(meta.FileChangeEvent{})
 	}
 	d.loseLease()
 	d.mu.Unlock()

@@ -58,9 +58,9 @@ func (k *fakeKernel) InvalAttrNow(ino meta.Ino) bool {
 	k.mu.Unlock()
 	return !isStuck && k.InvalInode(ino, -1, 0) == nil
 }
-func (k *fakeKernel) ExpireNames() error       { return k.recordNotify("expire") }
-func (k *fakeKernel) NoteRenamed(ino meta.Ino) { k.renamed = append(k.renamed, ino) }
-func (k *fakeKernel) KnownInodes() []meta.Ino  { return k.knownInodes }
+func (k *fakeKernel) ExpireNames() error                 { return k.recordNotify("expire") }
+func (k *fakeKernel) NoteRenamed(e meta.FileChangeEvent) { k.renamed = append(k.renamed, e.Ino) }
+func (k *fakeKernel) KnownInodes() []meta.Ino            { return k.knownInodes }
 
 // takeNotifies returns the notifies since the last call.
 func (k *fakeKernel) takeNotifies() []string {

@@ -72,17 +72,21 @@ func TestUnknownInodesNeedNoNotify(t *testing.T) {
 	})
 }
 
-// A rename by another mount is reported even if the kernel does not know the inode yet: a rename here may look it up
-// next, under its old and its new name.
-func TestRenamesOfUnknownInodesAreReported(t *testing.T) {
+// Renames by other mounts are reported even without a lease, and even if the kernel does not know the inode yet: a
+// rename here may look it up next, under its old and its new name. Only a delegated inode cannot be found so.
+func TestRemoteRenamesAreReported(t *testing.T) {
 	runWithDriver(t, Options{}, true, func(fx *driverFixture) {
-		fx.grantLease(time.Minute)
+		rename := func(ino meta.Ino) meta.FileChangeEvent {
+			return meta.FileChangeEvent{Kind: meta.EventRename, Ino: ino}
+		}
+
+		fx.Applied(meta.Change{Index: 5, Local: true, Events: []meta.FileChangeEvent{rename(7)}})
 		fx.fakeKernel.knowsNothing = true
-		names := []meta.NameChange{{Dir: 7, Name: "a", Child: 9}, {Dir: 7, Name: "b", Child: 9}}
-		fx.Applied(meta.Change{Index: 5, Names: names})
-		synctest.Wait()
-		if !slices.Equal(fx.fakeKernel.renamed, []meta.Ino{9}) {
-			t.Errorf("reported: %v", fx.fakeKernel.renamed)
+		fx.Applied(meta.Change{Index: 6, Local: true, Events: []meta.FileChangeEvent{rename(8)}})
+		fx.Applied(meta.Change{Index: 7, Events: []meta.FileChangeEvent{rename(9), rename(10)}})
+
+		if want := []meta.Ino{7, 9, 10}; !slices.Equal(fx.fakeKernel.renamed, want) {
+			t.Errorf("reported %v, want %v", fx.fakeKernel.renamed, want)
 		}
 	})
 }

@@ -72,7 +72,7 @@ func (k *fakeKernel) Has(ino meta.Ino) bool {
 
 func (k *fakeKernel) InvalAttrNow(meta.Ino) bool              { return true }
 func (k *fakeKernel) InvalInode(meta.Ino, int64, int64) error { return nil }
-func (k *fakeKernel) NoteRenamed(meta.Ino)                    {}
+func (k *fakeKernel) NoteRenamed(meta.FileChangeEvent)        {}
 func (k *fakeKernel) KnownInodes() []meta.Ino                 { return nil }
 
 func (k *fakeKernel) InvalEntry(dir meta.Ino, name string) error {

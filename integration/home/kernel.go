@@ -76,7 +76,7 @@ func (k *kernel) InvalAttrNow(ino meta.Ino) bool            { k.attrs.drop(ino);
 func (k *kernel) InvalInode(ino meta.Ino, _, _ int64) error { k.attrs.drop(ino); return nil }
 func (k *kernel) ExpireNames() error                        { k.names.dropAll(); return nil }
 func (k *kernel) CanExpire() bool                           { return true }
-func (k *kernel) NoteRenamed(meta.Ino)                      {}
+func (k *kernel) NoteRenamed(meta.FileChangeEvent)          {}
 func (k *kernel) HadNestedMounts() bool                     { return false }
 func (k *kernel) Guard() coherence.LeaseExpiryWatchdog      { return nil }
 func (k *kernel) RequestStats() mount.Stats                 { return mount.Stats{} }

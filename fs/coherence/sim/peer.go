@@ -195,6 +195,7 @@ func (p *peer) applyLog() {
 			}
 			p.sim.tracef("mount %d applies %d, acknowledged %v", p.number, p.applied, p.mount.Acked())
 			p.mount.Apply(effect)
+			p.reportRename(effect)
 		}
 
 		p.sim.wakeAll(&p.readers)
@@ -354,13 +355,6 @@ func (p *peer) run() {
 			p.dropCaches()
 			p.watchUse()
 			for _, n := range p.mount.TakeNotifies() {
-				if n.Kind == coherence.Moved {
-					p.mount.NotifyBegun(n.ID)
-					p.markMoved(n.Ino)
-					p.mount.NotifyDone(n.ID)
-					p.sim.wakeAll(&p.work)
-					continue
-				}
 				p.sim.start(func() { p.notify(n) })
 			}
 			acked = p.mount.Acked()
@@ -388,7 +382,19 @@ func (p *peer) run() {
 	}
 }
 
-// markMoved is Moved of coherence.Kernel.
+// reportRename reports the inodes of a rename by another mount, as coherence.Driver does. Only a rename has two names.
+func (p *peer) reportRename(c meta.Change) {
+	if c.Session == p.session || len(c.Names) != 2 {
+		return
+	}
+	for _, n := range c.Names {
+		if !c.Local || p.lookups[n.Child] > 0 {
+			p.markMoved(n.Child)
+		}
+	}
+}
+
+// markMoved is NoteRenamed of coherence.Kernel.
 func (p *peer) markMoved(ino meta.Ino) {
 	if p.sim.opts.Break != HideMoves {
 		p.movedUntil[ino] = p.clock() + 10*time.Second

@@ -102,6 +102,7 @@ func (r *rawFS) fillEntry(request requestStamp, out *fuse.EntryOut, e *vfs.Entry
 	if e.Inode.Ino != 0 {
 		r.fillAttr(&out.Attr, &e.Inode)
 		out.SetAttrTimeout(r.attrValidity(request, &e.Inode, e.AttrUntil))
+		r.guardLinkCount(request, out, &e.Inode)
 	}
 }
 

@@ -57,6 +57,7 @@ func (r *rawFS) ReadDirPlus(_ <-chan struct{}, in *fuse.ReadIn, out *fuse.DirEnt
 		if l.Full && (pending || r.mayWaitForPages(l.Inode.Ino) || r.longNameTTL(l.Inode.Ino) > 0) {
 			r.refs.Drop(l.Inode.Ino)
 		} else if l.Full { // otherwise the entry has inode 0, and the kernel looks the name up later
+			r.renames.noteNameGiven(meta.NameInDir{Dir: ctx.node, Name: l.Name})
 			r.fillEntry(ctx.requestStamp, entryOut, &l.Entry)
 		}
 		return true

@@ -169,7 +169,7 @@ func (s *Server) inherit(l *ledger.Ledger) error {
 	s.raw.overlays.inherit(&s.raw.refs)
 
 	// Other mounts may have renamed any file between the two daemons.
-	s.NoteRenamed(0)
+	s.NoteRenamed(meta.FileChangeEvent{})
 	if clock.Boot() < l.NamesUntil() || l.Any(ledger.Mark) {
 		s.expireInheritedNames()
 	}

@@ -462,78 +462,6 @@ func TestUnmountSucceedsDespiteOpenFile(t *testing.T) {
 	}
 }
 
-// Two mounts rename one file to the same name, and the other mount is first. Our kernel still knows the old name and
-// finds the same file under the new one. Two names of one file are left alone, so without help it would report a
-// successful rename.
-func TestRenameAlreadyDoneByAnotherMountFails(t *testing.T) {
-	for _, replace := range []bool{false, true} { // replace an existing file
-		s, remoteFS := mountCached(t, Options{})
-		ino := writeFile(t, remoteFS, "job", "x")
-		pathOf := func(name string) string { return filepath.Join(s.Point(), name) }
-		if replace {
-			writeFile(t, remoteFS, "taken", "before")
-			if _, err := os.Stat(pathOf("taken")); err != nil {
-				t.Fatal(err)
-			}
-		}
-
-		if _, err := os.Stat(pathOf("job")); err != nil {
-			t.Fatal(err)
-		}
-
-		if err := fstest.Paths(remoteFS).Rename("job", "taken"); err != nil {
-			t.Fatal(err)
-		}
-		s.NoteRenamed(ino)
-
-		// os.Rename looks at the target first
-		if err := unix.Rename(pathOf("job"), pathOf("taken")); err != unix.ENOENT {
-			t.Errorf("replace=%v: renamed a second time: %v", replace, err)
-		}
-		if info, err := os.Stat(pathOf("taken")); err != nil || info.Size() != 1 {
-			t.Errorf("replace=%v: %v, %v", replace, info, err)
-		}
-	}
-}
-
-// A file that others have renamed can be renamed again at once, repeatedly. It keeps its inode number.
-func TestRenameAfterRemoteRenameKeepsInode(t *testing.T) {
-	s, remoteFS := mountCached(t, Options{})
-	tree := fstest.Paths(remoteFS)
-	pathOf := func(name string) string { return filepath.Join(s.Point(), name) }
-	if err := tree.Mkdir("dir"); err != nil {
-		t.Fatal(err)
-	}
-	writeFile(t, remoteFS, "file", "x")
-
-	for _, kind := range []string{"file", "dir"} {
-		ino := inoOf(t, pathOf(kind))
-		if err := tree.Rename(kind, kind+"1"); err != nil {
-			t.Fatal(err)
-		}
-		s.NoteRenamed(ino)
-		f, err := os.Open(pathOf(kind + "1"))
-		if err != nil {
-			t.Fatal(err)
-		}
-
-		for _, names := range [][2]string{{"1", "2"}, {"2", "3"}, {"3", ""}} {
-			if err := unix.Rename(pathOf(kind+names[0]), pathOf(kind+names[1])); err != nil {
-				t.Fatalf("%s: %v", kind, err)
-			}
-		}
-
-		if got := inoOf(t, pathOf(kind)); got != ino {
-			t.Errorf("%s: inode %d, not %d", kind, got, ino)
-		}
-		var st unix.Stat_t
-		if err := unix.Fstat(int(f.Fd()), &st); err != nil || meta.Ino(st.Ino) != ino {
-			t.Errorf("%s, open: inode %d, not %d, %v", kind, st.Ino, ino, err)
-		}
-		_ = f.Close()
-	}
-}
-
 // Opening a file shows all bytes that others had appended before, even if they go on appending. The kernel ignores a
 // reply with attributes that the next notify overtakes, and would use its old size.
 func TestOpenSeesAllEarlierRemoteAppends(t *testing.T) {
@@ -576,56 +504,6 @@ func TestOpenSeesAllEarlierRemoteAppends(t *testing.T) {
 	}
 }
 
-// A rename finds its path through directories that others have just renamed.
-func TestRenameWorksBelowRemotelyRenamedDirectory(t *testing.T) {
-	s, remoteFS := mountCached(t, Options{})
-	tree := fstest.Paths(remoteFS)
-	pathOf := func(name string) string { return filepath.Join(s.Point(), name) }
-	if err := tree.Mkdir("d"); err != nil {
-		t.Fatal(err)
-	}
-	writeFile(t, remoteFS, "d/f", "x")
-
-	f, err := os.Open(pathOf("d/f"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer f.Close()
-
-	if err := tree.Rename("d", "e"); err != nil {
-		t.Fatal(err)
-	}
-	s.NoteRenamed(0)
-
-	if err := unix.Rename(pathOf("e/f"), pathOf("e/g")); err != nil {
-		t.Error(err)
-	}
-	inoOf(t, pathOf("e/g"))
-}
-
-// A rename between two names of one file does nothing, even if others have just created one of the names.
-func TestRenameBetweenLinksDoesNothing(t *testing.T) {
-	s, remoteFS := mountCached(t, Options{})
-	tree := fstest.Paths(remoteFS)
-	pathOf := func(name string) string { return filepath.Join(s.Point(), name) }
-	ino := writeFile(t, remoteFS, "a", "x")
-	if err := errors.Join(tree.Link("a", "b"), tree.Rename("b", "c")); err != nil {
-		t.Fatal(err)
-	}
-
-	inoOf(t, pathOf("a"))
-	s.NoteRenamed(ino)
-	if err := unix.Rename(pathOf("a"), pathOf("c")); err != nil {
-		t.Fatal(err)
-	}
-
-	for _, name := range []string{"a", "c"} {
-		if got := inoOf(t, pathOf(name)); got != ino {
-			t.Errorf("%s is inode %d, not %d", name, got, ino)
-		}
-	}
-}
-
 func inoOf(t *testing.T, path string) meta.Ino {
 	t.Helper()
 	var st unix.Stat_t
@@ -633,31 +511,4 @@ func inoOf(t *testing.T, path string) meta.Ino {
 		t.Fatalf("%s: %v", path, err)
 	}
 	return meta.Ino(st.Ino)
-}
-
-// A path is found after others have just renamed all its parts.
-func TestLookupFindsFullyRenamedPath(t *testing.T) {
-	s, remoteFS := mountCached(t, Options{})
-	tree := fstest.Paths(remoteFS)
-	for _, dir := range []string{"a", "a/b"} {
-		if err := tree.Mkdir(dir); err != nil {
-			t.Fatal(err)
-		}
-	}
-	writeFile(t, remoteFS, "a/b/f", "x")
-	pathOf := func(path string) string { return filepath.Join(s.Point(), path) }
-	a, b, f := inoOf(t, pathOf("a")), inoOf(t, pathOf("a/b")), inoOf(t, pathOf("a/b/f"))
-
-	for _, move := range [][2]string{{"a/b/f", "a/b/g"}, {"a/b", "a/c"}, {"a", "d"}} {
-		if err := tree.Rename(move[0], move[1]); err != nil {
-			t.Fatal(err)
-		}
-	}
-	s.NoteRenamed(a)
-	s.NoteRenamed(b)
-	s.NoteRenamed(f)
-
-	if got := inoOf(t, pathOf("d/c/g")); got != f {
-		t.Errorf("inode %d, not %d", got, f)
-	}
 }

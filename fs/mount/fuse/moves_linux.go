@@ -2,6 +2,7 @@ package fuse
 
 import (
 	"maps"
+	"math"
 	"os"
 	"strconv"
 	"strings"
@@ -22,8 +23,10 @@ import (
 // So if a look-up within a rename finds a file that another mount has just renamed, the reply contains a fake inode.
 // That is an inode number that was never used before, with the attributes of the real inode. The kernel then sees two
 // different files and sends the RENAME, which fails because the old name is gone. No other program sees the fake inode,
-// because the reply forbids caching the name. Directories and symbolic links are never replaced in this way. They may
-// be on the path to the renamed file, and a fake inode has no content.
+// because the reply forbids caching the name.
+//
+// A fake inode has no content, so it cannot stand for a directory or symbolic link on the path to the renamed file. And
+// the daemon cannot always see whether a thread is in a rename. moves_retry_linux.go handles these cases.
 
 const (
 	recentRenamesMax = 4096             // maximum inodes remembered; with more, all count as renamed
@@ -42,10 +45,14 @@ type recentRenames struct {
 	lastExpiry      time.Time              // end of the last entry
 	allRenamedUntil time.Time              // until then every inode counts as renamed
 	expiryByInode   map[meta.Ino]time.Time // until when each of these counts as renamed
+
+	movesByNewName  map[meta.NameInDir][]*remoteMove
+	retriesByThread map[uint32]*lookupRetry
 }
 
 // NoteRenamed implements coherence.Kernel.
-func (s *Server) NoteRenamed(ino meta.Ino) {
+func (s *Server) NoteRenamed(rename meta.FileChangeEvent) {
+	ino := rename.Ino
 	m := &s.raw.renames
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -53,6 +60,9 @@ func (s *Server) NoteRenamed(ino meta.Ino) {
 	now := time.Now()
 	m.lastExpiry = now.Add(renameRetention)
 	m.nonEmpty.Store(true)
+	if ino != 0 {
+		m.addMove(rename, now, &s.raw.refs)
+	}
 	if len(m.expiryByInode) >= recentRenamesMax {
 		maps.DeleteFunc(m.expiryByInode, func(_ meta.Ino, until time.Time) bool {
 			return now.After(until.Add(lookupTimeMax))
@@ -72,52 +82,109 @@ func (s *Server) NoteRenamed(ino meta.Ino) {
 
 // wasJustRenamed reports whether another mount had just renamed ino when the look-up was asked.
 func (r *recentRenames) wasJustRenamed(ino meta.Ino, requestedAt time.Time) bool {
-	if !r.nonEmpty.Load() {
-		return false
-	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if time.Now().After(r.lastExpiry.Add(lookupTimeMax)) {
 		r.expiryByInode = nil
+		r.movesByNewName = nil
+		r.retriesByThread = nil
 		r.nonEmpty.Store(false)
 		return false
 	}
 	return requestedAt.Before(r.allRenamedUntil) || requestedAt.Before(r.expiryByInode[ino])
 }
 
-// fakeInodeIfRacing puts a fake inode number into the answer to a rename's look-up if necessary, and reports whether it
-// did.
-func (r *rawFS) fakeInodeIfRacing(e *vfs.Entry, thread uint32, requestedAt time.Time) bool {
-	ino := e.Inode.Ino
-	// With fewer than two references, the kernel knows the inode by no other name.
-	if e.Inode.Type == meta.Dir || e.Inode.Type == meta.Symlink || r.refs.count(ino) < 2 {
-		return false
-	}
-	if !r.renames.wasJustRenamed(ino, requestedAt) || !isInRename(thread) {
-		return false
+// lookupVerdict says how to answer a look-up.
+type lookupVerdict uint8
+
+const (
+	answerTruly lookupVerdict = iota
+	answerFakeInode
+	answerStale
+)
+
+// judgeLookup decides how to answer a look-up that has found st, so that a rename that has lost a race fails.
+func (r *rawFS) judgeLookup(request requestStamp, name meta.NameInDir, st *meta.Inode) lookupVerdict {
+	if !r.renames.nonEmpty.Load() {
+		return answerTruly
 	}
 
+	// With fewer than two references, the kernel knows the inode by no other name.
+	mayRace := r.renames.wasJustRenamed(st.Ino, request.began) && r.refs.count(st.Ino) >= 2
+	isFirst := mayRace && r.renames.isFirstLookup(request, name, st.Ino)
+	canFake := st.Type != meta.Dir && st.Type != meta.Symlink
+	if isFirst || (mayRace && canFake) {
+		call := systemCallOf(request.thread)
+		if call == renameCall && canFake {
+			return answerFakeInode
+		}
+		// If the kernel has this name already, ESTALE would detach the mounts below it.
+		isFirst = isFirst && call != otherCall && !r.nestedMounts.SearchThrottled().Names[name.Name]
+	}
+
+	verdict, watchedDirs := r.renames.decideRetry(request, name, st.Ino, isFirst)
+	for _, dir := range watchedDirs {
+		if r.notifier.invalInode(dir, -1, 0) != nil {
+			r.renames.unwatch(request.thread, dir)
+		}
+	}
+	return verdict
+}
+
+// fakeInode puts a fake inode number into the answer to a look-up.
+func (r *rawFS) fakeInode(e *vfs.Entry) {
+	ino := e.Inode.Ino
 	e.Inode.Ino = meta.Ino(fakeBit | r.renames.lastFakeIno.Add(1))
 	e.EntryUntil = 0
 	r.refs.Add(e.Inode.Ino)
 	r.refs.Drop(ino)
-	return true
 }
 
-// isInRename reports whether a thread is in rename(2) or a variant of it. It returns false if the daemon may not
-// inspect the thread.
-func isInRename(thread uint32) bool {
+// systemCall is the kind of call that a thread is in.
+type systemCall uint8
+
+const (
+	unknownCall systemCall = iota
+	renameCall             // rename(2) or a variant of it
+	otherCall
+)
+
+// systemCallOf is a variable for tests, whose daemon may always inspect the threads of its own process.
+var systemCallOf = readSystemCall
+
+// readSystemCall returns unknownCall if the daemon may not inspect the thread.
+func readSystemCall(thread uint32) systemCall {
 	for range 100 {
 		b, err := os.ReadFile("/proc/" + strconv.FormatUint(uint64(thread), 10) + "/syscall")
 		if err != nil {
-			return false
+			return unknownCall
 		}
-		number, _, _ := strings.Cut(string(b), " ")
-		if n, err := strconv.Atoi(number); err == nil {
-			return n == unix.SYS_RENAMEAT || n == unix.SYS_RENAMEAT2 || n == sysRename
+		if !strings.HasPrefix(string(b), "running") {
+			return parseSystemCall(string(b))
 		}
-		// "running": the thread has sent its request and is about to wait for the reply.
+		// The thread has sent its request and is about to wait for the reply.
 		time.Sleep(20 * time.Microsecond)
 	}
-	return false
+	return unknownCall
+}
+
+// parseSystemCall reads a proc_pid_syscall(5): the call's number, its arguments, the stack pointer and the program
+// counter.
+func parseSystemCall(line string) systemCall {
+	fields := strings.Fields(line)
+	if len(fields) < 3 {
+		return unknownCall
+	}
+	number, numberErr := strconv.Atoi(fields[0])
+	stack, stackErr := strconv.ParseUint(fields[len(fields)-2], 0, 64)
+
+	// Threads of the kernel, such as io_uring's, have no stack pointer. 32-bit programs use other call numbers.
+	isForeign := stack == 0 || (strconv.IntSize == 64 && stack <= math.MaxUint32)
+	switch {
+	case numberErr != nil || stackErr != nil || isForeign:
+		return unknownCall
+	case number == unix.SYS_RENAMEAT || number == unix.SYS_RENAMEAT2 || number == sysRename:
+		return renameCall
+	}
+	return otherCall
 }

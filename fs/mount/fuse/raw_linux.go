@@ -28,6 +28,7 @@ type rawFS struct {
 	ids                people.IDs
 	refs               kernelRefs
 	renames            recentRenames
+	unlinks            runningUnlinks
 	overlays           overlayWorkDirs
 	nestedMounts       *mount.NestedMountFinder
 	events             *echo.Queue // nil: inotify hears nothing of other mounts
@@ -93,6 +94,9 @@ func (r *rawFS) replyNewEntry(
 	if err != nil {
 		return r.nameChangeStatus(ctx, err, names...)
 	}
+	for _, n := range names {
+		r.renames.noteNameGiven(meta.NameInDir{Dir: meta.Ino(n.dir), Name: n.name})
+	}
 	r.fillEntry(ctx.requestStamp, out, &e)
 	return fuse.OK
 }
@@ -146,14 +150,22 @@ func (r *rawFS) lookup(h *fuse.InHeader, name string, out *fuse.EntryOut, checke
 		}
 	}
 
-	faked := r.fakeInodeIfRacing(&e, h.Pid, ctx.began)
+	verdict := r.judgeLookup(ctx.requestStamp, entry, &e.Inode)
+	switch verdict {
+	case answerStale: // no failure, so it is not counted: the kernel repeats the call
+		r.refs.Drop(e.Inode.Ino)
+		return fuse.Status(syscall.ESTALE)
+	case answerFakeInode:
+		r.fakeInode(&e)
+	}
+
 	isLongName := r.tryLongName(entry, &e, changes, checker)
 	r.fillEntry(ctx.requestStamp, out, &e)
 	if isLongName && out.EntryTimeout() > 0 {
 		out.SetEntryTimeout(r.longNameTTL(e.Inode.Ino))
 	}
 
-	if faked {
+	if verdict == answerFakeInode {
 		// This look-up is part of a rename that races with a rename on another mount, so the reply has a fake inode
 		// number (moves_linux.go explains why). No such inode exists. A long validity keeps the kernel from asking for
 		// its attributes.
@@ -295,6 +307,7 @@ func (r *rawFS) Unlink(_ <-chan struct{}, h *fuse.InHeader, name string) fuse.St
 	ctx := r.newRequestCtx(h)
 	defer ctx.end()
 	defer r.beginNameChange(meta.NameInDir{Dir: ctx.node, Name: name})()
+	defer r.unlinks.begin(ctx.thread)()
 	return r.nameChangeStatus(ctx, r.fs.Unlink(ctx, meta.Ino(h.NodeId), name), nameInNode{h.NodeId, name})
 }
 
@@ -311,6 +324,7 @@ func (r *rawFS) Rename(_ <-chan struct{}, in *fuse.RenameIn, oldName, newName st
 	from := meta.NameInDir{Dir: ctx.node, Name: oldName}
 	to := meta.NameInDir{Dir: meta.Ino(in.Newdir), Name: newName}
 	defer r.beginNameChange(from, to)()
+	defer r.unlinks.begin(ctx.thread)() // of the target
 	var err error
 	switch {
 	case in.Flags&^uint32(meta.RenameNoReplace|meta.RenameExchange|meta.RenameWhiteout) != 0:
@@ -323,6 +337,10 @@ func (r *rawFS) Rename(_ <-chan struct{}, in *fuse.RenameIn, oldName, newName st
 
 	if err == nil {
 		r.refs.longNames.Renamed(from, to, in.Flags&meta.RenameExchange != 0)
+		r.renames.noteNameGiven(to)
+		if in.Flags&meta.RenameExchange != 0 {
+			r.renames.noteNameGiven(from)
+		}
 	}
 	return r.nameChangeStatus(ctx, err, nameInNode{in.NodeId, oldName}, nameInNode{in.Newdir, newName})
 }

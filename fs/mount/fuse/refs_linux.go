@@ -30,6 +30,7 @@ type inodeRef struct {
 	remoteChange *remotelyWrittenFile // nil until another mount changes the file's bytes
 	dirReplies   *dirReplyTracker     // nil unless the inode is a directory
 	record       *ledger.Record
+	hadLinks     bool // the kernel has got a name of this file while it had several
 
 	// count may be too high: an earlier daemon may have died before a reply, or during a FORGET
 	isInherited       bool

@@ -112,6 +112,9 @@ func (r *rawFS) attrValidity(request requestStamp, st *meta.Inode, until time.Du
 	left := r.remainingTTL(until)
 	if st.Type == meta.Dir {
 		r.hideLongNames(st)
+		if !r.renames.noteDirReply(request.thread, st.Ino) {
+			left = 0
+		}
 		if r.barriers != nil {
 			left = min(left, r.remainingTTL(r.barriers.DirsUntil()))
 		}

@@ -36,7 +36,7 @@ func (*Server) Guard() coherence.LeaseExpiryWatchdog    { return nil }
 func (*Server) RequestStats() mount.Stats               { return mount.Stats{} }
 func (*Server) Has(meta.Ino) bool                       { return false }
 func (*Server) InvalAttrNow(meta.Ino) bool              { return false }
-func (*Server) NoteRenamed(meta.Ino)                    {}
+func (*Server) NoteRenamed(meta.FileChangeEvent)        {}
 func (*Server) KnownInodes() []meta.Ino                 { return nil }
 func (*Server) InvalInode(meta.Ino, int64, int64) error { return unsupported() }
 func (*Server) InvalEntry(meta.Ino, string) error       { return unsupported() }

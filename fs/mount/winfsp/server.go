@@ -230,7 +230,7 @@ func (s *Server) InvalEntry(meta.Ino, string) error { return nil }
 func (s *Server) ExpireNames() error { return nil }
 
 // NoteRenamed implements coherence.Kernel. WinFsp requests every rename, so there is nothing to remember.
-func (s *Server) NoteRenamed(meta.Ino) {}
+func (s *Server) NoteRenamed(meta.FileChangeEvent) {}
 
 // KnownInodes implements coherence.Kernel. The kernel caches no inodes.
 func (s *Server) KnownInodes() []meta.Ino { return nil }
