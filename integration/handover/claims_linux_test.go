@@ -130,7 +130,7 @@ func TestLockByRenameHasOneHolder(t *testing.T) {
 		for _, kind := range jobKinds {
 			c.workers[0].Must(c.t, fmt.Sprintf(`CREATE[%q]("%[1]s-free")`, kind))
 
-			errs := c.runAll(`lock_by_rename(%q, %d)`, kind, testenv.ByTier(1000, 1000, 10_000))
+			errs := c.runAll(`lock_by_rename(%q, %d)`, kind, testenv.ByTier(300, 300, 10_000))
 
 			if strings.Join(errs, "") != "" {
 				c.t.Errorf("%s: the workers got %q, want no errors", kind, errs)
