@@ -120,7 +120,7 @@ func (r *recentRenames) decideRetry(
 		switch {
 		case isSameStep && sawOldName: // a repeated rename has lost a race, and cannot be repeated again
 			return answerFakeInode, nil
-		case isSameStep && name == retry.refusedName && !retry.isRepeated && !move.isGiven:
+		case isSameStep && name == retry.refusedName && retry.lastIno == 0 && !retry.isRepeated && !move.isGiven:
 			// The ESTALE has only made the kernel drop an older entry of this name. The call has not got it.
 			retry.isRepeated = true
 			return answerStale, nil

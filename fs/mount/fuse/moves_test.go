@@ -213,6 +213,17 @@ func TestRenameAfterRemoteRenameKeepsInode(t *testing.T) {
 	})
 }
 
+// The second attempt of this rename looks up the refused name right after its source.
+func TestRenameReplacesARemotelyRenamedTarget(t *testing.T) {
+	forEachInodeType(t, func(r *renameRig, kind meta.InodeType) {
+		r.create(kind, "source")
+		r.create(kind, "old")
+		r.renameRemotely("old", "target")
+
+		r.must(r.rename("source", "target"))
+	})
+}
+
 // A rename between two names of one file does nothing, even if others have just created one of the names.
 func TestRenameBetweenLinksDoesNothing(t *testing.T) {
 	withRenameRigs(t, func(r *renameRig) {
@@ -282,7 +293,7 @@ func TestOnlyFirstLookupOfNewNameIsRefused(t *testing.T) {
 	})
 }
 
-// After ESTALE the kernel drops a name that it has cached, and getcwd fails below it.
+// After ESTALE the kernel drops a name that it has cached, and getcwd fails there.
 func TestWorkingDirectorySurvivesLookupsOfItsNewName(t *testing.T) {
 	for name, learnNewName := range map[string]func(r *renameRig){
 		"look-up": func(r *renameRig) { r.localIno("new") },
@@ -298,20 +309,31 @@ func TestWorkingDirectorySurvivesLookupsOfItsNewName(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			withRenameRigs(t, func(r *renameRig) {
 				r.create(meta.Dir, "old")
-				r.create(meta.Dir, "old/work")
-				r.must(unix.Unshare(unix.CLONE_FS), unix.Chdir(r.path("old/work")))
+				r.create(meta.File, "old/file")
+				r.must(unix.Unshare(unix.CLONE_FS), unix.Chdir(r.path("old")))
 				defer unix.Chdir("/")
 				r.renameRemotely("old", "new")
 				learnNewName(r)
 
-				// The kernel checks a cached name that is the target of a rename.
 				r.create(meta.Dir, "another")
-				if err := r.rename("another", "new"); err != unix.ENOTEMPTY {
+				cwdLink := fmt.Sprintf("/proc/self/task/%d/cwd", unix.Gettid())
+				hook := func(coherence.CachedObject) { // the next look-up would restore a dropped name
+					if got, err := os.Readlink(cwdLink); got != r.path("new") {
+						r.t.Errorf("working directory: got %q, %v, want %q", got, err, r.path("new"))
+					}
+				}
+				r.onRead.Store(&hook)
+				defer r.onRead.Store(nil)
+
+				// The kernel checks a cached name that is the target of a rename, here that of another thread.
+				result := make(chan error)
+				go func() { result <- r.rename("another", "new") }()
+				if err := <-result; err != unix.ENOTEMPTY {
 					r.t.Errorf("rename: got %v, want ENOTEMPTY", err)
 				}
 
-				if got, err := unix.Getwd(); got != r.path("new/work") {
-					r.t.Errorf("getcwd: got %q, %v, want %q", got, err, r.path("new/work"))
+				if got, err := unix.Getwd(); got != r.path("new") {
+					r.t.Errorf("getcwd: got %q, %v, want %q", got, err, r.path("new"))
 				}
 			})
 		})
