@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"time"
 
-	"dfs/net/fault"
 	"dfs/net/localrpc"
 )
 
@@ -52,8 +51,8 @@ func (c *controlServer) handleTrashParts(w http.ResponseWriter, r *http.Request)
 	}
 }
 
-// ListWholeTrash is ListTrash without the bound TrashPage. The list shows one state of the drive, unless the daemon is
-// of 0.10.0, or this process has stalled for a minute. Its rest then comes from a later state.
+// ListWholeTrash is ListTrash without the bound TrashPage. The list shows one state of the drive, unless this process
+// has stalled for a minute. Its rest then comes from a later state.
 func (c *Client) ListWholeTrash(ctx context.Context, ask TrashAsk) (TrashList, error) {
 	var list TrashList
 	add := func(part TrashList) {
@@ -89,14 +88,7 @@ func (c *Client) readTrashParts(ctx context.Context, ask TrashAsk, add func(Tras
 	defer resp.Body.Close()
 
 	if resp.StatusCode != http.StatusOK {
-		if err := localrpc.ReadError(op, resp); fault.KindOf(err) != fault.Unsupported {
-			return err
-		}
-		page, err := c.ListTrash(ctx, ask) // a daemon of 0.10.0 has only pages
-		if err == nil {
-			add(page)
-		}
-		return err
+		return localrpc.ReadError(op, resp)
 	}
 
 	decoder := json.NewDecoder(resp.Body)

@@ -44,11 +44,6 @@ func (p *trashPeer) page(ask admin.TrashAsk) admin.TrashList {
 	return list
 }
 
-func (p *trashPeer) ListTrash(_ context.Context, ask admin.TrashAsk) (admin.TrashList, error) {
-	p.requests.Add(1)
-	return p.page(ask), nil
-}
-
 func (p *trashPeer) ListTrashParts(
 	_ context.Context, ask admin.TrashAsk, send func(admin.TrashList) error,
 ) (err error) {
@@ -69,20 +64,15 @@ func (p *trashPeer) ListTrashParts(
 	}
 }
 
-// serveTrash serves a peer on a control socket, and returns its directory. An old one lacks the verb for parts.
-func serveTrash(t *testing.T, peer *trashPeer, old bool) string {
+// serveTrash serves a peer on a control socket, and returns its directory.
+func serveTrash(t *testing.T, peer *trashPeer) string {
 	data := t.TempDir()
 	listener, err := admin.ListenSocket(data)
 	if err != nil {
 		t.Fatal(err)
 	}
 	handler, _ := admin.Handlers(peer)
-	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if old && r.URL.Path == "/v1/trash-list-parts" {
-			r.URL.Path = "/v1/unknown"
-		}
-		handler.ServeHTTP(w, r)
-	})}
+	server := &http.Server{Handler: handler}
 	go server.Serve(listener)
 	t.Cleanup(func() { server.Close() })
 	return data
@@ -91,18 +81,15 @@ func serveTrash(t *testing.T, peer *trashPeer, old bool) string {
 func TestWholeTrashListHasEachEntryOnce(t *testing.T) {
 	for name, c := range map[string]struct {
 		peer                     *trashPeer
-		old                      bool
 		limit, entries, requests int
 	}{
-		"empty":                {peer: &trashPeer{}, requests: 1},
-		"all":                  {peer: &trashPeer{size: 35}, entries: 35, requests: 1},
-		"limit":                {peer: &trashPeer{size: 35}, limit: 12, entries: 12, requests: 1},
-		"cut off":              {peer: &trashPeer{size: 35, brokenID: 15, heals: true}, entries: 35, requests: 2},
-		"old daemon":           {peer: &trashPeer{size: 35}, old: true, entries: 35, requests: 4},
-		"old daemon and limit": {peer: &trashPeer{size: 35}, old: true, limit: 12, entries: 12, requests: 2},
+		"empty":   {peer: &trashPeer{}, requests: 1},
+		"all":     {peer: &trashPeer{size: 35}, entries: 35, requests: 1},
+		"limit":   {peer: &trashPeer{size: 35}, limit: 12, entries: 12, requests: 1},
+		"cut off": {peer: &trashPeer{size: 35, brokenID: 15, heals: true}, entries: 35, requests: 2},
 	} {
 		t.Run(name, func(t *testing.T) {
-			client := admin.NewClient(serveTrash(t, c.peer, c.old))
+			client := admin.NewClient(serveTrash(t, c.peer))
 
 			list, err := client.ListWholeTrash(t.Context(), admin.TrashAsk{Path: "/", Limit: c.limit})
 
@@ -125,7 +112,7 @@ func TestWholeTrashListHasEachEntryOnce(t *testing.T) {
 }
 
 func TestWholeTrashListReportsErrorAfterFirstPart(t *testing.T) {
-	client := admin.NewClient(serveTrash(t, &trashPeer{size: 35, brokenID: 15}, false))
+	client := admin.NewClient(serveTrash(t, &trashPeer{size: 35, brokenID: 15}))
 
 	if list, err := client.ListWholeTrash(t.Context(), admin.TrashAsk{Path: "/"}); !errors.Is(err, fault.Corrupt) {
 		t.Errorf("%d entries and the error %v, want the daemon's error", len(list.Entries), err)
@@ -136,7 +123,7 @@ func TestTrashListEndsIfReaderStallsOrLeaves(t *testing.T) {
 	defer func(d time.Duration) { *admin.TrashReaderWaitMax = d }(*admin.TrashReaderWaitMax)
 	start := func() (net.Conn, *trashPeer) {
 		peer := &trashPeer{size: 1 << 30, ended: make(chan error, 1)}
-		conn, err := localrpc.Dial(t.Context(), serveTrash(t, peer, false), admin.SocketName)
+		conn, err := localrpc.Dial(t.Context(), serveTrash(t, peer), admin.SocketName)
 		if err != nil {
 			t.Fatal(err)
 		}

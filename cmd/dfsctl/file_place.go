@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"path"
 	"path/filepath"
@@ -17,7 +16,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
-	"dfs/cluster/level"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/host/mounttab"
 	"dfs/cmd/internal/web/dashboard"
@@ -39,20 +37,6 @@ type driveFileAccessor interface {
 type daemonFiles struct{ *admin.Client }
 
 var _ driveFileAccessor = daemonFiles{}
-
-// PutFile leaves out the file's date while the daemon may be too old to accept one.
-func (d daemonFiles) PutFile(ctx context.Context, req admin.FileAsk, src io.Reader) error {
-	if !req.Mtime.IsZero() {
-		st, err := d.Status(ctx)
-		if err != nil {
-			return err
-		}
-		if st.Cluster.FormatLevel < level.SafeDefaults {
-			req.Mtime = time.Time{}
-		}
-	}
-	return d.Client.PutFile(ctx, req, src)
-}
 
 func (d daemonFiles) isDir(ctx context.Context, path string) bool {
 	st, err := d.Stat(ctx, path+"/.") // follows a symbolic link

@@ -111,12 +111,7 @@ type memberState struct {
 
 // Propose implements link.State.
 func (l memberState) Propose(ctx context.Context, op plane.Op) (plane.Result, error) {
-	named := l.withLogins(ctx, op)
-	res, err := l.State.Propose(ctx, named)
-	if named != op && fault.KindOf(err) == fault.Unsupported { // below level.SafeDefaults, the log has no names
-		return l.State.Propose(ctx, op)
-	}
-	return res, err
+	return l.State.Propose(ctx, l.withLogins(ctx, op))
 }
 
 // withLogins returns a copy of op in which the tasks of members have their names, or op if it submits no such task.

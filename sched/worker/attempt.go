@@ -329,10 +329,9 @@ func (w *Worker) reportFinish(ctx context.Context, op *plane.Finish) {
 		_, err := w.opts.Daemon.Propose(opCtx, op)
 		cancel()
 
-		// The cluster is below the level of a field, or the task's record is full. The output and the log have the
-		// notes.
+		// The task's record is full. The output and the log have the notes.
 		kind := fault.KindOf(err)
-		isRefused := kind == fault.Unsupported || kind == fault.TooBig || kind == fault.Invalid
+		isRefused := kind == fault.TooBig || kind == fault.Invalid
 		if isRefused && op.Stdin != plane.StdinUnknown {
 			op.Stdin = plane.StdinUnknown
 			continue

@@ -38,19 +38,17 @@ type savedWebDAVSettings struct {
 
 	Certificate    admin.Path `json:"certificate,omitempty"` // its file
 	OwnCertificate bool       `json:"own_certificate,omitempty"`
-	LinkPasswords  bool       `json:"link_passwords"` // always true; dfsctl of 0.10.0 asks for it
-	BoundLogins    bool       `json:"bound_logins"`   // false if 0.10.0 has written the file
+	BoundLogins    bool       `json:"bound_logins"` // always true; dfsctl of 0.11.0 asks for it
 }
 
 func (s *webdavServer) savedSettings(port string) savedWebDAVSettings {
 	host, _, _ := net.SplitHostPort(s.listenAddr)
 	settings := savedWebDAVSettings{
-		Path:          admin.Path(s.dir.path),
-		Listen:        net.JoinHostPort(host, port),
-		NoTLS:         s.noTLS,
-		ReadOnly:      s.readOnly,
-		LinkPasswords: true,
-		BoundLogins:   true,
+		Path:        admin.Path(s.dir.path),
+		Listen:      net.JoinHostPort(host, port),
+		NoTLS:       s.noTLS,
+		ReadOnly:    s.readOnly,
+		BoundLogins: true,
 	}
 	if s.certificate != nil {
 		settings.Certificate = admin.Path(s.certificate.File)

@@ -7,7 +7,6 @@ import (
 	"io"
 	"os"
 	"regexp"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -87,9 +86,6 @@ the login is paused until you renew it.`,
 		if err != nil {
 			return err
 		}
-		if err := server.checkBindsLogins(); err != nil {
-			return err
-		}
 		folder, err := x.inspectFolder(login)
 		if err != nil {
 			return err
@@ -130,18 +126,6 @@ func describeHistory(name string, seesHistory, readOnly bool) string {
 		return "hidden"
 	}
 	return "hidden; to show it: dfsctl serve user renew " + name + " --history"
-}
-
-// ignoresBindings reports whether an older server runs, which knows neither the Folder nor the History of a login.
-func (d knownWebDAVServer) ignoresBindings() bool { return !d.BoundLogins && d.isRunning() }
-
-// checkBindsLogins fails if the running server would ignore the Folder and the History of a login.
-func (d knownWebDAVServer) checkBindsLogins() error {
-	if d.ignoresBindings() {
-		return cli.Hint(fault.New("login", fault.Refused, "the running server is too old to hide history"),
-			"restart it")
-	}
-	return nil
 }
 
 // loginFolder is the folder that has the path of a login now, as the login's account finds it.
@@ -188,8 +172,7 @@ type loginStatus struct {
 func (x *commands) statusOfLogin(login webdavCredentialRow) loginStatus {
 	status := loginStatus{webdavCredentialRow: login, State: loginWorks}
 	folder, err := x.inspectFolder(login.Credential)
-	status.SeesHistory = isWriter(login) && !login.server.ReadOnly &&
-		(login.History || folder.seesHistory || login.server.ignoresBindings())
+	status.SeesHistory = isWriter(login) && !login.server.ReadOnly && (login.History || folder.seesHistory)
 
 	renewCommand := "dfsctl serve user renew " + login.Name
 	switch {
@@ -214,9 +197,6 @@ func (x *commands) listLogins(c *cobra.Command, _ []string) error {
 	logins := []loginStatus{}
 	for _, row := range rows {
 		logins = append(logins, x.statusOfLogin(row))
-	}
-	if slices.ContainsFunc(rows, func(r webdavCredentialRow) bool { return r.server.ignoresBindings() }) {
-		c.PrintErrln("note: a running server is too old to hide history; restart it")
 	}
 
 	return cli.PrintResult(c, map[string]any{"schema": 1, "users": logins}, func(w io.Writer) {

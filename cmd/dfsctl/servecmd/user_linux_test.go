@@ -9,7 +9,6 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/host/pidlock"
 	"dfs/cmd/internal/web/webdav/access"
 )
 
@@ -23,7 +22,7 @@ type loginFixture struct {
 func newLoginFixture(t *testing.T) loginFixture {
 	f := loginFixture{t: t, drive: newFakeDrive(t), state: t.TempDir()}
 	t.Chdir(f.drive.mnt)
-	f.saveSettings(savedWebDAVSettings{BoundLogins: true})
+	f.saveSettings(savedWebDAVSettings{})
 	f.runUser(cli.OK, "hidden", "add bob . --account "+access.CurrentAccount())
 	return f
 }
@@ -39,21 +38,6 @@ func (f loginFixture) saveSettings(settings savedWebDAVSettings) {
 func (f loginFixture) runUser(code int, want, line string) {
 	f.t.Helper()
 	f.drive.expectOutput(f.t, code, want, append(strings.Fields("serve user "+line), "--state", f.state)...)
-}
-
-func TestLoginListShowsHistoryWhileOlderServerRuns(t *testing.T) {
-	f := newLoginFixture(t)
-	f.saveSettings(savedWebDAVSettings{})
-	f.runUser(cli.OK, `"sees_history":false`, "list --json")
-
-	lock, err := pidlock.Take(filepath.Join(f.state, "lock"))
-	requireNoErrors(t, err)
-	defer lock.Release()
-
-	f.runUser(cli.OK, `"sees_history":true`, "list --json")
-	f.runUser(cli.OK, "restart it", "list")
-	f.runUser(cli.Refused, "too old", "renew bob")
-	f.runUser(cli.Refused, "too old", "add cy .")
 }
 
 func TestRenewRefusesToHideHistoryFromOwner(t *testing.T) {
@@ -75,9 +59,9 @@ func TestRenewRefusesToHideHistoryFromOwner(t *testing.T) {
 
 func TestRenewRefusesHistoryOnReadOnlyServer(t *testing.T) {
 	f := newLoginFixture(t)
-	f.saveSettings(savedWebDAVSettings{BoundLogins: true, ReadOnly: true})
+	f.saveSettings(savedWebDAVSettings{ReadOnly: true})
 	f.runUser(cli.Refused, "without --read-only", "renew bob --history")
 
-	f.saveSettings(savedWebDAVSettings{BoundLogins: true})
+	f.saveSettings(savedWebDAVSettings{})
 	f.runUser(cli.OK, `"sees_history":false`, "list --json")
 }

@@ -96,9 +96,6 @@ func (x *commands) renewLogins(c *cobra.Command, logins []webdavCredentialRow) e
 
 // renewLogin binds a login to the folder at its path, and stores its History.
 func (x *commands) renewLogin(c *cobra.Command, login *webdavCredentialRow) error {
-	if err := login.server.checkBindsLogins(); err != nil {
-		return err
-	}
 	folder, err := x.inspectFolder(login.Credential)
 	if err != nil {
 		return err

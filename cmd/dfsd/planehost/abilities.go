@@ -67,7 +67,7 @@ func (p *SidecarBackend) proposeAbilities(ctx context.Context, runtimes uint64) 
 
 // abilities answers plane.AskAbilities.
 func (p *SidecarBackend) abilities(v plane.View) (plane.Reply, error) {
-	reply := plane.Reply{Ready: true} // a sidecar of 0.10.0 chooses no language without it
+	var reply plane.Reply
 	hints := p.Roster.AllHints()
 	for _, m := range p.Roster.View().Peers {
 		if m.Role > cluster.User || m.State == cluster.Draining || m.State == cluster.Lost {

@@ -3,14 +3,13 @@ package planehost
 import (
 	"context"
 
-	"dfs/cluster/level"
 	"dfs/net/cluster"
 	"dfs/net/wire"
 	"dfs/sched/plane/link"
 )
 
-// Kinds of a request for a task's output as plain bytes, since level.SafeDefaults. A small part travels on the control
-// connection, where it waits behind no extents. A large one would delay the leases there.
+// Kinds of a request for a task's output as plain bytes. A small part travels on the control connection, where it
+// waits behind no extents. A large one would delay the leases there.
 const (
 	KindSmallOutput = wire.KindPlane + 3
 	KindLargeOutput = wire.KindPlaneBulk
@@ -60,10 +59,6 @@ func (o *outputReply) SetPayload(b []byte) error {
 
 // FetchOutput implements link.OutputFetcher.
 func (p *SidecarBackend) FetchOutput(ctx context.Context, peer string, ask []byte, limit int64) ([]byte, error) {
-	if p.State.Machine.Level() < level.SafeDefaults {
-		return p.Relay(ctx, peer, link.OutputVerb, ask)
-	}
-
 	member, err := p.Roster.Find("relay", peer)
 	if err != nil {
 		return nil, err

@@ -61,5 +61,5 @@ func (l *Ledger) BeginReading() {
 	for r := range l.All(Reader) {
 		l.Remove(r)
 	}
-	l.readerRecord = l.Add(RecordContent{Kind: Reader, ID: l.FirstNumber()})
+	l.readerRecord = l.Add(RecordContent{Kind: Reader})
 }

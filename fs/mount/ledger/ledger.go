@@ -20,7 +20,7 @@ import (
 // restart. New kinds and flags need no new format if it is safe that older daemons ignore them.
 const Format = 1
 
-// formatEchoes is Format while there are records of the kind Echo. 0.10.0 writes it too.
+// formatEchoes is Format while there are records of the kind Echo.
 const formatEchoes = 2
 
 // CanReadFormat reports whether this version can continue a ledger of a format.
@@ -42,7 +42,7 @@ const (
 	Direct                        // the kernel does not cache the pages of handle ID
 	Listing                       // handle ID uses the kernel's cached listing of Ino
 	Closed                        // no daemon has carried out an unlock of handle ID, or its close by the owner Count
-	Reader                        // Count open requests have no inbox; ID is the FirstNumber of the daemon
+	Reader                        // Count open requests have no inbox
 	// like Handle, for locks from an ended mount; they last while process PID or Count runs
 	Orphan
 	// the mount has not accepted changes yet; Count is 1 if it replaces one that has ended
@@ -53,7 +53,7 @@ const (
 	_     // likewise
 	Echo  // thread PID, started at Count, only repeats calls; see RequireEchoes
 	Mark  // the kernel may have a long name of Ino
-	// a daemon that understands format level Count has begun or accepted the ledger; 0.10.0 and older write none
+	// a daemon that understands format level Count has begun or accepted the ledger
 	Accepted
 )
 
@@ -183,10 +183,6 @@ func Open(memory []byte) *Ledger {
 	l := ledgerIn(memory)
 	if !CanReadFormat(int(l.format.Load()&^voidBit)) || l.usedRecords.Load() > uint64(len(l.records)) {
 		return nil
-	}
-
-	for r := range l.All(Reader) { // 0.10.0 ignores the unfinished WRITEs of a Reader with a lower ID
-		r.id = l.FirstNumber() + numbersPerDaemon
 	}
 
 	l.earlierDaemons.Add(1)

@@ -139,9 +139,8 @@ func (r *Remote) Self() string {
 
 // Follow implements Daemon.
 func (r *Remote) Follow(ctx context.Context, fn func([]string)) error {
-	// The socket is local, so the kernel reports the end of the daemon, and heartbeats are not needed. A daemon of
-	// 0.10.0 would send them without "quiet".
-	resp, err := r.rpc.Send(ctx, "plane", http.MethodGet, "/news?quiet", nil)
+	// The socket is local, so the kernel reports the end of the daemon, and heartbeats are not needed.
+	resp, err := r.rpc.Send(ctx, "plane", http.MethodGet, "/news", nil)
 	if err != nil {
 		return err
 	}

@@ -18,8 +18,7 @@ const (
 	OutputPartMax = 2 << 20
 )
 
-// outputLimitParameter is in the URL of a request whose sender reads output as plain bytes. Release 0.10.0 ignores it
-// and answers with JSON, whereas it would refuse a new field.
+// outputLimitParameter is in the URL of a request whose sender reads output as plain bytes. Others get JSON.
 const outputLimitParameter = "bytes"
 
 // OutputFetcher gets the output of tasks from other peers.

@@ -248,7 +248,7 @@ func (p *Peer) Ask(ctx context.Context, a plane.Ask, fresh bool) (plane.Reply, t
 		return r, 0, err
 	}
 	if a.What == plane.AskAbilities {
-		return plane.Reply{Ready: true, Reports: p.cluster.reports()}, 0, nil
+		return plane.Reply{Reports: p.cluster.reports()}, 0, nil
 	}
 
 	r, _ := p.cluster.machine.At(0)
