@@ -69,6 +69,30 @@ func TestReloadOfLastReleaseIsRefusedBelowTheFloor(t *testing.T) {
 	wantStepsInsteadOfReload(t, p)
 }
 
+func TestReloadIntoLastReleaseIsRefusedOnceTheLevelHasRisen(t *testing.T) {
+	harness.Parallel(t)
+	programs := installInTempDir(t, harness.Program(""))
+	p := harness.Start(t, 1, harness.Options{ProgramsDir: programs}).Peer(1)
+	py := startPython(t, p.Mount)
+	py.Must(t, `f = rw("f"); os.write(f, b"a")`)
+	daemon := p.Daemon()
+	installPrograms(t, harness.LastRelease().Programs(t), programs)
+
+	// The second setting alone would give exit code 4, on which a package restarts the peer.
+	for _, settings := range []string{"", "no-mount = true"} {
+		must(t, os.WriteFile(filepath.Join(p.Data, "dfsd.toml"), []byte(settings), 0o600))
+		if out, code := p.Dfsd("reload"); code != 2 || !strings.Contains(out, "too old for the cluster's format level") {
+			t.Fatalf("with %q: exit code %d, want 2 and the cause:\n%s", settings, code, out)
+		}
+	}
+
+	if p.Daemon() != daemon {
+		t.Error("the refused reload has ended the daemon")
+	}
+	py.Must(t, `os.write(f, b"b"); os.close(f)`)
+	mustRead(t, p.Path("f"), []byte("ab"))
+}
+
 // After a crash, the old `dfsd up` starts the installed daemon.
 func TestDaemonInheritsOnlyMountsFromTheFloorOn(t *testing.T) {
 	harness.Parallel(t)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"dfs/cluster/level"
 	"dfs/cmd/dfsd/upsocket"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/host/peerconf"
@@ -34,13 +35,14 @@ type reloadCompatibilityQuery struct {
 	Config   peerconf.Config // of the running daemon
 	Ledger   int             // the format of its ledger
 	Protocol string          // its drive.Protocol
-	Version  string          // of `dfsd up`; 0.10.0 and older name none
+	Version  string          // of `dfsd up`
 }
 
 // reloadVerdict is the answer.
 type reloadVerdict struct {
 	Refusal, Next string
-	Restart       bool // the settings are valid, but need a restart
+	Restart       bool   // the settings are valid, but need a restart
+	Level         uint32 // the newest format level of the installed program; 0.11.0 names none
 }
 
 // check asks the installed program whether it could continue this peer.
@@ -61,13 +63,21 @@ func (r *reloader) check(ctx context.Context) error {
 	cmd.Stdin = bytes.NewReader(question)
 	answer, err := cmd.Output()
 
-	var verdict reloadVerdict
+	verdict := reloadVerdict{Level: level.SafeDefaults}
 	switch {
 	case cmd.ProcessState.ExitCode() == cli.Usage:
-		return fault.New("reload", fault.Unsupported, "the installed version is too old to take over")
+		verdict.Level = level.First // it lacks the command
 	case err != nil || json.Unmarshal(answer, &verdict) != nil:
 		return cli.Hint(fault.New("reload", fault.Other, "%s does not work (%v)", r.program(), err),
 			"install dfs again")
+	}
+
+	// This check comes first, because the verdict may ask for a restart.
+	if err := upsocket.CheckDowngrade(ctx, r.supervisor.cfg.Data, verdict.Level); err != nil {
+		return err
+	}
+
+	switch {
 	case verdict.Restart:
 		return fault.New("reload", fault.Unsupported, "%s", verdict.Refusal)
 	case verdict.Refusal != "":
@@ -85,9 +95,11 @@ func ReloadCheckCommands() []*cobra.Command {
 		if err := json.NewDecoder(c.InOrStdin()).Decode(&running); err != nil {
 			return fault.WrapKind(checkCommandName, fault.Invalid, err)
 		}
-		var verdict reloadVerdict
+		verdict := reloadVerdict{Level: level.Newest}
 		if err := running.evaluate(c); err != nil {
-			verdict = reloadVerdict{upsocket.Cause(err), fault.NextStep(err), errors.Is(err, fault.Unsupported)}
+			verdict.Refusal = upsocket.Cause(err)
+			verdict.Next = fault.NextStep(err)
+			verdict.Restart = errors.Is(err, fault.Unsupported)
 		}
 		return json.NewEncoder(c.OutOrStdout()).Encode(verdict)
 	}
