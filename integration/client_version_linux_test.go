@@ -77,7 +77,7 @@ func namesVersionsAndSteps(out string) bool {
 	return strings.Contains(out, "the versions differ") && strings.Contains(out, "stop all peers")
 }
 
-func TestFileCommandsNameTheCauseBelowTheFloor(t *testing.T) {
+func TestCommandsNameTheCauseBelowTheFloor(t *testing.T) {
 	harness.Parallel(t)
 	earlier := harness.Releases[len(harness.Releases)-2]
 	p := harness.Start(t, 2, harness.Options{ProgramsDir: earlier.Programs(t)}).Peer(2)
@@ -92,7 +92,12 @@ func TestFileCommandsNameTheCauseBelowTheFloor(t *testing.T) {
 		return strings.Contains(out, cause)
 	})
 
-	for _, args := range [][]string{{"file", "put", local, "/letter"}, {"file", "list", p.Mount}} {
+	for _, args := range [][]string{
+		{"file", "put", local, "/letter"},
+		{"file", "list", p.Mount},
+		{"rebalance", "start"},
+		{"scrub", "start"},
+	} {
 		if out, code := p.Ctl(args...); code != 1 || !strings.Contains(out, cause) {
 			t.Errorf("dfsctl %v: exit code %d, want 1 and the cause:\n%s", args, code, out)
 		}

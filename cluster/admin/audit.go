@@ -110,8 +110,9 @@ func (c *Client) Audit(ctx context.Context) (Audit, error) {
 }
 
 var enteredVerb = registerVerb(verbSpec[noReply]{
-	name:             "entered",
-	allowedIfRemoved: always,
+	name:              "entered",
+	allowedIfRemoved:  always,
+	allowedBelowFloor: always,
 	action: func(q verbArgs) (auditedClusterChange, bool) {
 		return auditedClusterChange{command: "dashboard login", target: q.Text, ownerAllowed: true}, true
 	},

@@ -180,7 +180,8 @@ var backupVerb = registerVerb(verbSpec[any]{
 	isPassive: always,
 	action:    func(q verbArgs) (auditedClusterChange, bool) { return q.Backup.action() },
 	// No run succeeds on a removed peer, so its owner must be able to end the schedule.
-	allowedIfRemoved: func(q verbArgs) bool { return q.Backup.Set == nil },
+	allowedIfRemoved:  func(q verbArgs) bool { return q.Backup.Set == nil },
+	allowedBelowFloor: func(q verbArgs) bool { return q.Backup.Set == nil },
 	answer: func(r verbCall) (any, error) {
 		switch req := r.Backup; {
 		case req == nil:

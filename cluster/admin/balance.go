@@ -62,7 +62,8 @@ type RebalanceMove struct {
 }
 
 var rebalanceVerb = registerVerb(verbSpec[Rebalance]{
-	name: "rebalance",
+	name:              "rebalance",
+	allowedBelowFloor: func(q verbArgs) bool { return q.Text == RebalanceStop },
 	action: func(q verbArgs) (auditedClusterChange, bool) {
 		return auditedClusterChange{command: "rebalance " + q.Text}, q.Text == RebalanceStart || q.Text == RebalanceStop
 	},

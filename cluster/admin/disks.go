@@ -121,8 +121,9 @@ func (c *Client) AddDisk(ctx context.Context, ask DiskAsk) (Disk, error) {
 }
 
 var removeDiskVerb = registerVerb(verbSpec[Disk]{
-	name:             "disk-remove",
-	allowedIfRemoved: always,
+	name:              "disk-remove",
+	allowedIfRemoved:  always,
+	allowedBelowFloor: always,
 	action: func(q verbArgs) (auditedClusterChange, bool) {
 		return auditedClusterChange{
 			command:      "disk remove" + flagIf(q.Disk.ForceLost, "--force-lost"),

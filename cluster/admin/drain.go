@@ -41,7 +41,8 @@ type Maintenance struct {
 }
 
 var maintenanceVerb = registerVerb(verbSpec[Maintenance]{
-	name: "maintenance",
+	name:              "maintenance",
+	allowedBelowFloor: always,
 	action: func(q verbArgs) (auditedClusterChange, bool) {
 		if q.Care == nil {
 			return auditedClusterChange{}, false
@@ -61,7 +62,8 @@ func (c *Client) MaintainPeer(ctx context.Context, ask Maintenance) (Maintenance
 }
 
 var drainVerb = registerVerb(verbSpec[Drain]{
-	name: "drain",
+	name:              "drain",
+	allowedBelowFloor: func(q verbArgs) bool { return q.Drain.Undo },
 	action: func(q verbArgs) (auditedClusterChange, bool) {
 		switch {
 		case q.Drain == nil || q.Drain.Look:

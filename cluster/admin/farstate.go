@@ -20,7 +20,8 @@ type StateDropped struct {
 }
 
 var dropStateVerb = registerVerb(verbSpec[StateDropped]{
-	name: "drop-state",
+	name:              "drop-state",
+	allowedBelowFloor: always,
 	action: func(q verbArgs) (auditedClusterChange, bool) {
 		ask := q.DropState
 		return auditedClusterChange{command: "peer drop-state" + flagIf(ask.Force, "--force"), target: ask.Peer},

@@ -106,8 +106,9 @@ type Event struct {
 }
 
 var scrubVerb = registerVerb(verbSpec[Scrub]{
-	name:             "scrub",
-	allowedIfRemoved: always,
+	name:              "scrub",
+	allowedIfRemoved:  always,
+	allowedBelowFloor: func(q verbArgs) bool { return q.Text == ScrubPause },
 	action: func(q verbArgs) (auditedClusterChange, bool) {
 		return auditedClusterChange{command: "scrub " + q.Text}, q.Text == ScrubStart || q.Text == ScrubPause
 	},

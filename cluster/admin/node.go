@@ -74,6 +74,8 @@ type ManagedPeer interface {
 	Rejoin(ctx context.Context, epoch string, yes bool) (Rejoin, error)
 	// RemovedErr returns fault.ReadOnly while this peer takes no changes, because a recovered drive has removed it.
 	RemovedErr() error
+	// FloorErr returns fault.Unsupported while the cluster is below level.Floor.
+	FloorErr() error
 	// UnsentFiles names the files that would stay behind in an old drive. It needs no other peer.
 	UnsentFiles(ctx context.Context) (UnsentFiles, error)
 

@@ -73,8 +73,9 @@ func (c *Client) PeerInfo(ctx context.Context, peer string) (PeerInfo, error) {
 }
 
 var removePeerVerb = registerVerb(verbSpec[Removal]{
-	name:             "remove",
-	allowedIfRemoved: always,
+	name:              "remove",
+	allowedIfRemoved:  always,
+	allowedBelowFloor: always,
 	action: func(q verbArgs) (auditedClusterChange, bool) {
 		if q.Remove == nil || q.Remove.DryRun {
 			return auditedClusterChange{}, false
@@ -96,8 +97,9 @@ func (c *Client) RemovePeer(ctx context.Context, ask RemoveAsk) (Removal, error)
 }
 
 var leaveVerb = registerVerb(verbSpec[noReply]{
-	name:             "leave",
-	allowedIfRemoved: always,
+	name:              "leave",
+	allowedIfRemoved:  always,
+	allowedBelowFloor: always,
 	action: func(verbArgs) (auditedClusterChange, bool) {
 		return auditedClusterChange{command: "leave", ownerAllowed: true, isFinal: true}, true
 	},

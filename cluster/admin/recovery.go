@@ -96,8 +96,9 @@ func (r Rejoin) HasUnsent() bool { return r.UnsentChanges+r.UnsentFiles > 0 || r
 func (r Rejoin) OpenWarning() string { return UnsentFiles{Open: r.Open}.Describe(0) }
 
 var recoverVerb = registerVerb(verbSpec[Recovery]{
-	name:             "recover",
-	allowedIfRemoved: always,
+	name:              "recover",
+	allowedIfRemoved:  always,
+	allowedBelowFloor: always,
 	action: func(q verbArgs) (auditedClusterChange, bool) {
 		// all admins may be lost
 		return auditedClusterChange{command: "cluster recover", ownerAllowed: true, isFinal: true}, q.Yes
@@ -110,8 +111,9 @@ func (c *Client) Recover(ctx context.Context, yes bool) (Recovery, error) {
 }
 
 var rejoinVerb = registerVerb(verbSpec[Rejoin]{
-	name:             "rejoin",
-	allowedIfRemoved: always,
+	name:              "rejoin",
+	allowedIfRemoved:  always,
+	allowedBelowFloor: always,
 	action: func(q verbArgs) (auditedClusterChange, bool) {
 		return auditedClusterChange{command: "cluster rejoin", target: q.Text, ownerAllowed: true, isFinal: true}, q.Yes
 	},

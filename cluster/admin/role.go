@@ -14,7 +14,8 @@ type PeerRole struct {
 }
 
 var setRoleVerb = registerVerb(verbSpec[PeerRole]{
-	name: "role",
+	name:              "role",
+	allowedBelowFloor: always,
 	action: func(q verbArgs) (auditedClusterChange, bool) {
 		if q.Role == nil {
 			return auditedClusterChange{}, false

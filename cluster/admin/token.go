@@ -28,8 +28,9 @@ type Token struct {
 func (t Token) String() string { return "token " + t.ID }
 
 var createTokenVerb = registerVerb(verbSpec[Token]{
-	name:        "token",
-	auditTarget: func(t Token) string { return t.ID },
+	name:              "token",
+	auditTarget:       func(t Token) string { return t.ID },
+	allowedBelowFloor: always,
 	action: func(q verbArgs) (auditedClusterChange, bool) {
 		if q.Token != nil && q.Token.Role != "" {
 			return auditedClusterChange{command: "token create --role " + q.Token.Role}, true
@@ -55,7 +56,8 @@ func (c *Client) Tokens(ctx context.Context) ([]Token, error) {
 }
 
 var revokeTokenVerb = registerVerb(verbSpec[noReply]{
-	name: "revoke",
+	name:              "revoke",
+	allowedBelowFloor: always,
 	action: func(q verbArgs) (auditedClusterChange, bool) {
 		return auditedClusterChange{command: "token revoke", target: q.Text}, true
 	},

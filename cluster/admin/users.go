@@ -50,7 +50,8 @@ func (c *Client) Sessions(ctx context.Context) (Sessions, error) {
 }
 
 var evictVerb = registerVerb(verbSpec[Session]{
-	name: "evict",
+	name:              "evict",
+	allowedBelowFloor: always,
 	action: func(q verbArgs) (auditedClusterChange, bool) {
 		return auditedClusterChange{command: "session evict", target: q.Text}, true
 	},

@@ -22,6 +22,9 @@ type verbSpec[D any] struct {
 	// allowedIfRemoved selects the acts that a peer still allows after its removal from the drive. They concern only
 	// that machine, or can end the removal.
 	allowedIfRemoved func(verbArgs) bool
+	// allowedBelowFloor selects the acts that a peer allows while it waits for level.Floor. They manage the members, or
+	// only end something. The others would change files, or need jobs that do not run yet.
+	allowedBelowFloor func(verbArgs) bool
 	// auditTarget returns auditedClusterChange.target if only the answer has it.
 	auditTarget func(D) string
 	// isNotable selects the results for which a routine act is recorded for all users. It also gets those of failures.
@@ -129,6 +132,9 @@ func (s *verbSpec[D]) execute(c *controlServer, r *http.Request, req verbArgs) (
 	err = c.checkRole(ctx, action, req)
 	if err == nil && (s.allowedIfRemoved == nil || !s.allowedIfRemoved(req)) {
 		err = c.node.RemovedErr()
+	}
+	if err == nil && (s.allowedBelowFloor == nil || !s.allowedBelowFloor(req)) {
+		err = c.node.FloorErr()
 	}
 	if err == nil {
 		doc, err = s.answer(verbCall{req, c, ctx})

@@ -192,6 +192,36 @@ func TestRecordVerbAddsSanitizedAuditRecord(t *testing.T) {
 	}
 }
 
+type waitingPeer struct{ *recordingPeer }
+
+func (waitingPeer) FloorErr() error { return fault.New("change", fault.Unsupported, "waits") }
+
+func TestPeerBelowFloorRefusesChangesButManagesMembers(t *testing.T) {
+	for request, refused := range map[string]bool{
+		`apply-layouts {"path":"/d"}`:             true,
+		`backup {"backup":{"set":{"path":"/d"}}}`: true,
+		`backup {"backup":{"remove":"1f"}}`:       false,
+		`convert {"path":"/d"}`:                   true,
+		`disk-add {"disk":{"path":"/mnt/b"}}`:     true,
+		`encrypt {}`:                              true,
+		`rebalance {"text":"start"}`:              true,
+		`rebalance {"text":"status"}`:             false,
+		`rebalance {"text":"stop"}`:               false,
+		`scrub {"text":"start"}`:                  true,
+		`scrub {"text":"pause"}`:                  false,
+		`remove {"remove":{"peer":"b"}}`:          false,
+		`revoke {"text":"1f"}`:                    false,
+		`recover {"yes":true}`:                    false,
+		`rejoin {"yes":true}`:                     false,
+		`leave {}`:                                false,
+	} {
+		r := requestAs(t, waitingPeer{newRecordingPeer("admin")}, root, request)
+		if (r.Kind == fault.Unsupported) != refused {
+			t.Errorf("%s: %+v", request, r)
+		}
+	}
+}
+
 type removedPeer struct{ *recordingPeer }
 
 func (removedPeer) RemovedErr() error { return fault.New("change", fault.ReadOnly, "removed") }

@@ -46,8 +46,7 @@ type PlanRegistry struct {
 	Event   func(kind, text string, pairs ...any)
 	Secrets SecretStore
 
-	Expected   func(missed []string) []string // selects the peers whose missing changes are an event
-	CheckFloor func() error                   // fails while the cluster is below level.Floor
+	Expected func(missed []string) []string // selects the peers whose missing changes are an event
 
 	changeMu sync.Mutex // held while the secrets and the records may disagree
 
@@ -160,10 +159,6 @@ func (reg *PlanRegistry) BackupStatus() (list []admin.BackupStatus) {
 
 // SetBackup implements admin.ManagedPeer.
 func (reg *PlanRegistry) SetBackup(ctx context.Context, plan admin.BackupPlan) (doc admin.Backup, err error) {
-	if err := reg.CheckFloor(); err != nil { // before the password is saved
-		return doc, err
-	}
-
 	b := state.Backup{
 		Peer:       reg.Self,
 		Dir:        string(plan.Path),

@@ -83,11 +83,10 @@ func newRegistries(t *testing.T) (a, b *PlanRegistry, events *[]string) {
 				defer r.Close()
 				return fn(state.NewView(r))
 			},
-			Member:     func(cluster.PeerID) (cluster.Member, bool) { return cluster.Member{}, true },
-			Serving:    func() bool { return true },
-			Event:      func(kind, _ string, _ ...any) { *events = append(*events, kind) },
-			Secrets:    SecretStore{t.TempDir(), crypt.NewLocalCipher(crypt.NewKey())},
-			CheckFloor: func() error { return nil },
+			Member:  func(cluster.PeerID) (cluster.Member, bool) { return cluster.Member{}, true },
+			Serving: func() bool { return true },
+			Event:   func(kind, _ string, _ ...any) { *events = append(*events, kind) },
+			Secrets: SecretStore{t.TempDir(), crypt.NewLocalCipher(crypt.NewKey())},
 			Expected: func(missed []string) []string {
 				return slices.DeleteFunc(missed, func(name string) bool { return name == "laptop" })
 			},

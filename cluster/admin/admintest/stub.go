@@ -21,6 +21,7 @@ func callStub[D any](s Stub, method string, args ...any) (doc D, err error) {
 // These methods have fixed results, and do not call the function.
 
 func (Stub) Attend(context.Context) (end func())  { return func() {} }
+func (Stub) FloorErr() error                      { return nil }
 func (Stub) Metrics() []admin.Metric              { return nil }
 func (Stub) Rank() (role string, admins []string) { return "admin", nil }
 func (Stub) ReadyAt() (mount string, ready bool)  { return "", false }

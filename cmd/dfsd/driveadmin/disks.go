@@ -135,9 +135,6 @@ func (r *ClusterStatusReporter) queryPeerDisks(ctx context.Context, p cluster.Pe
 
 // AddDisk implements admin.ManagedPeer.
 func (r *ClusterStatusReporter) AddDisk(_ context.Context, req admin.DiskAsk) (admin.Disk, error) {
-	if err := r.CheckFloor(); err != nil {
-		return admin.Disk{}, err
-	}
 	if self, _ := r.Roster.Member(r.ID.ID()); self.NoStore {
 		return admin.Disk{}, fault.Advise(fault.New("disk add", fault.Refused, "this peer stores nothing"),
 			"dfsd config set no-store false")

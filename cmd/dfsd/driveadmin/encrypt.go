@@ -30,17 +30,11 @@ type EncryptionAdminService struct {
 	Roster *roster.Roster
 	Jobs   *rewrite.Jobs
 	Rate   int64 // bytes a second that are rewritten; 0: no limit
-
-	CheckFloor func() error // fails while the cluster is below level.Floor
 }
 
 // Encrypt implements admin.ManagedPeer.
 func (e *EncryptionAdminService) Encrypt(ctx context.Context, rotate bool) (admin.Encryption, error) {
 	const op = "cluster encrypt"
-	if err := e.CheckFloor(); err != nil {
-		return admin.Encryption{}, err
-	}
-
 	progress, keyCount, err := e.Jobs.Encryption()
 	if err == nil {
 		_, err = e.Store.ProposeKeys(ctx, func(v state.View) (state.ClusterFactOp, error) {

@@ -57,10 +57,6 @@ func (s scrubService) serve(
 
 // Scrub implements admin.ManagedPeer.
 func (svc *FileAdminService) Scrub(ctx context.Context, verb string) (admin.Scrub, error) {
-	if err := svc.CheckFloor(); err != nil && verb == admin.ScrubStart {
-		return admin.Scrub{}, err
-	}
-
 	local, err := scrubService{svc.Upkeep}.scrubLocal(verb)
 	if err != nil {
 		return admin.Scrub{}, err

@@ -19,8 +19,8 @@ import (
 
 func (n *Node) isBelowFloor() bool { return n.store.Machine.Level() < level.Floor }
 
-// checkFloor refuses a change below the floor, because commands can ask for one before this peer serves.
-func (n *Node) checkFloor() error {
+// FloorErr implements admin.ManagedPeer. Commands can ask for a change before this peer serves.
+func (n *Node) FloorErr() error {
 	if !n.isBelowFloor() {
 		return nil
 	}
@@ -28,14 +28,14 @@ func (n *Node) checkFloor() error {
 	return fault.Advise(err, "dfsctl status")
 }
 
-// checkOwnProposal is checkFloor for changes of files and tasks. Only the creation of a cluster with Config.BeginOld
+// checkOwnProposal is FloorErr for changes of files and tasks. Only the creation of a cluster with Config.BeginOld
 // needs one below the floor.
 func (n *Node) checkOwnProposal(body []byte) error {
 	isCreating := n.ca != nil && !n.awaitsFloor.Load()
 	if isCreating || (len(body) > 0 && body[0] == state.TagFacts) {
 		return nil
 	}
-	return n.checkFloor()
+	return n.FloorErr()
 }
 
 // startAtFloor calls startWork as soon as this peer's state has reached the floor. It does not wait for the session,

@@ -34,12 +34,11 @@ func (n *Node) openAdmin() (err error) {
 
 	n.RebalanceAdminService = &driveadmin.RebalanceAdminService{Store: n.store, Jobs: n.rewrites}
 	n.EncryptionAdminService = &driveadmin.EncryptionAdminService{
-		ID:         n.id,
-		Store:      n.store,
-		Jobs:       n.rewrites,
-		Roster:     n.roster,
-		Rate:       n.cfg.RepairRate,
-		CheckFloor: n.checkFloor,
+		ID:     n.id,
+		Store:  n.store,
+		Jobs:   n.rewrites,
+		Roster: n.roster,
+		Rate:   n.cfg.RepairRate,
 	}
 	n.FileAdminService = &driveadmin.FileAdminService{
 		ID:          n.id,
@@ -54,7 +53,7 @@ func (n *Node) openAdmin() (err error) {
 		Rewrites:    n.rewrites,
 		IDs:         n.cfg.IDs,
 		Register:    &driveadmin.UIDRegisterFile{Dir: n.data.Path, Cipher: n.data.Cipher, Log: n.log},
-		CheckFloor:  n.checkFloor,
+		CheckFloor:  n.FloorErr,
 		FS:          n.mounted.FS,
 		Delegations: n.mounted.Delegations,
 		Recall:      n.mounted.Recalls.Recall,
@@ -142,7 +141,6 @@ func (n *Node) openAdmin() (err error) {
 		Epochs:       n.epochs,
 		Started:      &n.started,
 		AwaitsFloor:  &n.awaitsFloor,
-		CheckFloor:   n.checkFloor,
 		Clocks:       &driveadmin.ClockSkewMonitor{Net: n.net, Now: n.cfg.Machine.Now},
 		Logins:       n.UserAccountExchange,
 		RefreshHints: cyclicDependencyProxy{n}.refreshPresence,

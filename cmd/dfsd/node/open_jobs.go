@@ -61,15 +61,14 @@ func (n *Node) openJobs() {
 	})
 
 	n.PlanRegistry = &backups.PlanRegistry{
-		Self:       n.id.ID(),
-		Facts:      n.store.ReadFacts,
-		Propose:    n.store.Propose,
-		Member:     n.roster.Member,
-		Serving:    n.started.Load,
-		Event:      n.events.Add,
-		Expected:   n.expectedPeers,
-		CheckFloor: n.checkFloor,
-		Secrets:    backups.SecretStore{Data: n.data.Path, Cipher: n.data.Cipher},
+		Self:     n.id.ID(),
+		Facts:    n.store.ReadFacts,
+		Propose:  n.store.Propose,
+		Member:   n.roster.Member,
+		Serving:  n.started.Load,
+		Event:    n.events.Add,
+		Expected: n.expectedPeers,
+		Secrets:  backups.SecretStore{Data: n.data.Path, Cipher: n.data.Cipher},
 	}
 }
 
