@@ -47,8 +47,6 @@ type FileAdminService struct {
 	IDs      people.IDs // requests and answers have the numbers of this machine
 	Register *UIDRegisterFile
 
-	CheckFloor func() error // fails while the cluster is below level.Floor
-
 	FS          *vfs.FS           // nil without a mount
 	Delegations *delegate.Manager // likewise
 	Recall      func(ctx context.Context, session uint64, ino meta.Ino) error

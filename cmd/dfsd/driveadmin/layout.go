@@ -23,10 +23,6 @@ const layoutChangesMax = 64 // maximum of files whose layout changes at once
 
 // ConvertLayout implements admin.ManagedPeer.
 func (svc *FileAdminService) ConvertLayout(ctx context.Context, path string) (admin.Conversion, error) {
-	if err := svc.CheckFloor(); err != nil {
-		return admin.Conversion{}, err
-	}
-
 	top, err := svc.lookupDir(ctx, path)
 	if err != nil {
 		return admin.Conversion{}, err

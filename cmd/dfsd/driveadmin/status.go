@@ -63,7 +63,6 @@ type ClusterStatusReporter struct {
 
 	Started     *atomic.Bool // set when this peer serves
 	AwaitsFloor *atomic.Bool // set while its start waits for level.Floor
-	CheckFloor  func() error // fails while the cluster is below level.Floor
 
 	Snapshotter *SnapshotAdminService
 	Pinner      *CachePinService

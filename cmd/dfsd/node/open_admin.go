@@ -53,7 +53,6 @@ func (n *Node) openAdmin() (err error) {
 		Rewrites:    n.rewrites,
 		IDs:         n.cfg.IDs,
 		Register:    &driveadmin.UIDRegisterFile{Dir: n.data.Path, Cipher: n.data.Cipher, Log: n.log},
-		CheckFloor:  n.FloorErr,
 		FS:          n.mounted.FS,
 		Delegations: n.mounted.Delegations,
 		Recall:      n.mounted.Recalls.Recall,
