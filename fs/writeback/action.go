@@ -24,6 +24,9 @@ type (
 	// CommitOutcomeResult.
 	QueryCommitOutcome struct{ Commit meta.UnknownOutcome }
 
+	// MergePages: carry out merges until File.NextMerge has none left. Answer with nil.
+	MergePages struct{}
+
 	// ReadFileState: read the newest state of the file. Answer with FileStateResult.
 	ReadFileState struct{ flush *Flush }
 
@@ -80,6 +83,7 @@ type (
 func (AwaitFlush) action()            {}
 func (AwaitFlushWithTimeout) action() {}
 func (QueryCommitOutcome) action()    {}
+func (MergePages) action()            {}
 func (ReadFileState) action()         {}
 func (FetchBlocks) action()           {}
 func (PlacePayloads) action()         {}

@@ -43,6 +43,7 @@ type File struct {
 
 	otherWriteIndex uint64 // log index of another mount's last write while this File existed; 0: none
 	truncGen        uint64 // the highest known Inode.TruncGen
+	mapped          mappedPages
 
 	liveRecords    []uint64        // numbers of the file's journal records that are not revoked, in order
 	recordUpToDate bool            // nothing has changed since the newest record was written
@@ -172,8 +173,22 @@ func (f *File) uncommittedEnd() int64 {
 }
 
 // Write copies p into the buffer at off. If the buffer has appended bytes that have no offset yet, p might overlap
-// them. Write then does nothing and returns false; the caller must flush the file and try again.
+// them. Write then does nothing and returns false; the caller must flush the file and try again. The same holds if p
+// overlaps an outdated page, whose merge could take bytes of p for unchanged.
 func (f *File) Write(ev EventContext, off int64, p []byte) bool {
+	end := off + int64(len(p))
+	if f.hasOutdatedPage(off, end) {
+		f.forgetCommittedPages()
+	}
+	if f.hasOutdatedPage(off, end) || !f.bufferWrite(ev, off, p) {
+		return false
+	}
+	f.PagesFilled(off, end, infinity) // the kernel may cache the pages that p fills
+	return true
+}
+
+// bufferWrite is the common part of Write and WriteMapped.
+func (f *File) bufferWrite(ev EventContext, off int64, p []byte) bool {
 	if len(f.buffered.tail) > 0 {
 		return false
 	}

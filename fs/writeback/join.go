@@ -70,7 +70,7 @@ func (f *File) awaitOrJoinNext(ev EventContext, fl *Flush) FlushAction {
 // not carry over: they check the size for an append, ask for an outcome, or drop or divert their bytes.
 func (fl *Flush) isJoinable() bool {
 	return !fl.ended && fl.try.earlierTries == 0 && fl.dropReason == nil && fl.unknownCommit == nil &&
-		fl.conflictCopy == nil && len(fl.tail)+len(fl.appends)+len(fl.movedAppends) == 0
+		fl.conflictCopy == nil && !fl.merged && len(fl.tail)+len(fl.appends)+len(fl.movedAppends) == 0
 }
 
 // continues reports whether one op can commit the extents of the earlier flush, followed by those of fl. The extents of

@@ -246,7 +246,8 @@ func (s ReadFileState) ReplacedBlocks(v meta.View, st meta.Inode) (replaced exte
 // needs this check, because it may become late on its way to the log.
 //
 // But a faster writer of the same blocks could starve the flush. So after yieldTries tries, a commit that is not late
-// passes over the writes that race with it (meta.Commit.Races).
+// passes over the writes that race with it (meta.Commit.Races). A whole mapped page never does, because most of its
+// bytes may be unchanged.
 func (f *File) setConflictCheck(fl *Flush, op *meta.Commit) {
 	try := &fl.try
 	if len(op.Extents) == 0 {
@@ -258,7 +259,7 @@ func (f *File) setConflictCheck(fl *Flush, op *meta.Commit) {
 		op.YieldsFrom = fl.priorIndex + 1
 	}
 
-	if try.earlierTries >= yieldTries && !fl.isLate() {
+	if try.earlierTries >= yieldTries && !fl.isLate() && !f.hasWholePage(fl) {
 		op.Races = try.base.inode.Ctime
 	}
 	if try.contended {

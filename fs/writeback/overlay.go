@@ -36,6 +36,9 @@ type Range = meta.ByteRange
 func (f *File) noteCommit(fl *Flush, proposal *commitProposal, result ProposeResult) {
 	if !result.Visible {
 		f.addOverlay(proposal.op, result.Result.Index, fl.writtenRanges(proposal.committedTo))
+	} else {
+		f.mapped.commitCount++
+		f.mapped.mergedInView = max(f.mapped.mergedInView, result.Result.Index)
 	}
 	fl.committedTo = proposal.committedTo
 	fl.expectedSize = max(fl.expectedSize, proposal.op.End)
@@ -66,6 +69,7 @@ func (fl *Flush) writtenRanges(end int64) (ranges []Range) {
 // addOverlay adds an overlay for op, which was applied at index. written has the byte ranges that op has written.
 // It may be nil for an append.
 func (f *File) addOverlay(op *meta.Commit, index uint64, written []Range) {
+	f.mapped.commitCount++
 	if index == 0 { // all views contain it
 		return
 	}
@@ -100,6 +104,7 @@ func (f *File) Unreleased() (oldest, newest uint64) {
 
 // Released drops the overlay of the commit at index. Call it when every later view contains that commit.
 func (f *File) Released(index uint64) {
+	f.mapped.mergedInView = max(f.mapped.mergedInView, index)
 	f.overlays = slices.DeleteFunc(f.overlays, func(o *commitOverlay) bool { return o.index == index })
 }
 
@@ -251,6 +256,10 @@ func (o *commitOverlay) extentRangesIn(off, end int64) (ranges []ExtentRange) {
 
 // Read fills p from the offset off, if one run of the buffered bytes covers all of p. It reports whether it did.
 func (f *File) Read(off int64, p []byte) bool {
+	if f.hasOutdatedPage(off, off+int64(len(p))) {
+		return false
+	}
+
 	n := 0
 	f.buffered.bytes.forEachIn(off, off+int64(len(p)), func(r byteRun) {
 		if r.off == off {

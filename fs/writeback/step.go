@@ -80,6 +80,13 @@ func (f *File) nextAction(ev EventContext, fl *Flush) FlushAction {
 		return f.divertAction(fl)
 	}
 
+	if fl.unknownCommit == nil && len(f.mapped.outdated) > 0 {
+		return MergePages{}
+	}
+	if fl.merged {
+		fl.restartAfterMerge()
+	}
+
 	// A tail, a retry, or a copy of old bytes needs the state after the earlier flushes, so it waits for them.
 	if !try.hasBase {
 		needsEarlier := len(fl.tail) > 0 || try.earlierTries > 0 || slices.Contains(f.flushes, fl.prerequisite)

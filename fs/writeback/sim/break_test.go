@@ -16,6 +16,8 @@ func TestSimNoticesBrokenRules(t *testing.T) {
 	}{
 		{ReleaseEarly, Options{}},
 		{ReleaseEarly, Options{Shared: true}},
+		{CommitWholePages, Options{Shared: true, Mapped: true}},
+		{AckBeforeMerge, Options{Shared: true, Mapped: true}},
 		{ForgetRecords, Options{Crashes: true}},
 		{ForgetRevoke, Options{Crashes: true}},
 		{SkipSync, Options{Blackouts: true}},

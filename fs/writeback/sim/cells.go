@@ -116,6 +116,7 @@ func (m *mount) applyNext() bool {
 	if m.nextChange == len(m.changes) {
 		return false
 	}
+	m.outdatePages(m.changes[m.nextChange])
 	m.core.Apply(m.changes[m.nextChange])
 	m.receiveChanges(m.changes[m.nextChange])
 	m.nextChange++
@@ -150,6 +151,10 @@ func (m *mount) notifyNext() bool {
 		if m.daemon != nil && m.pendingNotifies[i].Kind == coherence.InvalBytes {
 			m.daemon.pages = nil
 		}
+		return true
+	}
+
+	if m.opts.Mapped && m.pendingNotifies[i].Kind == coherence.InvalBytes && !m.stepDrop(id) {
 		return true
 	}
 
@@ -299,17 +304,15 @@ func (m *mount) checkCell(i, floor int, data string) {
 	m.fail("mount %d reads %x... in cell %d, which has contents %d to %d", m.number, data[:4], i, floor, c.newest)
 }
 
-// settleShared completes all remaining work without faults. Then both mounts must read the newest contents.
-func (s *sim) settleShared() {
+// finishSharedWork completes all remaining work without faults.
+func (s *sim) finishSharedWork() {
 	for tries := 0; s.fault == ""; tries++ {
 		if tries > 100000 {
 			s.fail("some work does not end")
 		}
 		busy := false
 		for _, m := range s.mounts {
-			for m.stepReplica() {
-				busy = true
-			}
+			busy = m.stepReplica() || busy
 			if m.file.Unflushed() && len(m.flushes) == 0 {
 				m.flush(writeback.FlushOptions{})
 			}
@@ -322,7 +325,11 @@ func (s *sim) settleShared() {
 			break
 		}
 	}
+}
 
+// settleShared completes all remaining work. Then both mounts must read the newest contents.
+func (s *sim) settleShared() {
+	s.finishSharedWork()
 	for i := range s.cells {
 		s.cells[i].floor = s.cells[i].newest
 	}

@@ -3,6 +3,7 @@ package sim
 import (
 	"context"
 	"errors"
+	"math"
 	"slices"
 
 	"dfs/blockstore"
@@ -36,7 +37,8 @@ type mount struct {
 	appendedInPlace bool
 	*mountCoherence
 	writeTracking
-	delayedOp func() // an op whose answer was lost; it is applied before the next op of this mount, or never
+	kernel    pageCache // see Options.Mapped
+	delayedOp func()    // an op whose answer was lost; it is applied before the next op of this mount, or never
 }
 
 // journalEntry is a record in the journal.
@@ -177,6 +179,11 @@ func (m *mount) performAction(flush *runningFlush) writeback.ActionResult {
 			state.Blocks = append(state.Blocks, blockAt(list, off))
 		}
 		return state
+	case writeback.MergePages:
+		m.stepMerge()
+		if !m.file.NeedsMerge(math.MaxUint64) {
+			flush.begun = false // the answer is nil
+		}
 	case writeback.FenceHandles:
 		return writeback.FenceResult{}
 	case writeback.DivertToConflictCopy:

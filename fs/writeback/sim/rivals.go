@@ -100,7 +100,7 @@ func (m *mount) addWriters(action writeback.ReadFileState, v meta.View, result *
 
 // recordFence tells the model that the mount's unclosed bytes will not reach the file.
 func (m *mount) recordFence() {
-	if !m.logHidden && !m.hasConflict() {
+	if !m.logHidden && !m.hasConflict() && !m.mayDivertPages() {
 		m.fail("mount %d makes a conflict copy without a conflict", m.number)
 	}
 	m.logHidden = false
@@ -176,12 +176,14 @@ func (m *mount) loseLease() {
 
 // markFlushed marks the mount's ended writes as flushed, after a flush has succeeded.
 func (m *mount) markFlushed() {
+	m.kernel.flushFailed = m.kernel.flushFailed && m.file.Unflushed()
 	for _, w := range m.rivalWrites {
 		w.flushed = w.flushed || (w.writer == m && w.ended)
 	}
 }
 
 func (m *mount) markWritesLate() {
+	m.kernel.flushFailed = true
 	for _, w := range m.rivalWrites {
 		w.late = w.late || w.writer == m
 	}

@@ -24,6 +24,8 @@
 // With Options.Shared both mounts write to the file at the same time, and the real coherence.Core of each decides which
 // state it shows.
 //
+// With Options.Mapped as well, they do so through memory maps, whose kernels send whole pages.
+//
 // With Options.Rivals both mounts write to the same bytes, and truncate the file. Late writes must never replace newer
 // bytes, and go into conflict copies instead.
 //
@@ -69,6 +71,8 @@ const (
 	RaceAlways         BrokenRule = "every commit passes over newer writes"
 	IgnoreTruncations  BrokenRule = "a mount does not hear that others truncate"
 	CopyAlways         BrokenRule = "all late bytes go into a conflict copy"
+	CommitWholePages   BrokenRule = "mapped pages count as ordinary writes"
+	AckBeforeMerge     BrokenRule = "a mount acknowledges a write before it has the old bytes of its mapped pages"
 	IgnoreLease        BrokenRule = "a mount answers without a lease"
 )
 
@@ -83,6 +87,7 @@ type Options struct {
 	OldMounts   bool // mounts commit the ends of files unsynced, as those of 0.5.0 do
 	Appends     bool // both mounts append, and nothing else happens
 	Shared      bool // both mounts write to different bytes of the same blocks, see cells.go
+	Mapped      bool // with Shared: they do so through memory maps, see pages.go
 	Rivals      bool // both mounts write to the same bytes, see rivals.go
 	Crowded     bool // with Rivals: they write to only 512 bytes, truncate often, and seldom lose their leases
 	// Raft makes the log real, see raft.go. Crashes then causes all faults of package rafttest. A seed repeats only if
@@ -106,6 +111,7 @@ type Report struct {
 	Reads       int // states compared with the model
 	Crashes     int
 	Conflicts   int // conflict copies
+	Merges      int // of mapped pages
 	Truncations int // by rivals
 	Inline      int // times that the bytes went to the inode
 	Shortened   int // ends that a blackout has taken
@@ -178,6 +184,10 @@ func (s *sim) run() {
 
 	var programs []func()
 	switch {
+	case opts.Mapped:
+		for _, m := range s.mounts {
+			programs = append(programs, s.mappingProgram(m), func() { m.stepReplica() }, func() { m.stepReplica() })
+		}
 	case opts.Shared:
 		for _, m := range s.mounts {
 			programs = append(programs, s.sharedProgram(m), func() { m.stepReplica() }, func() { m.stepReplica() })
@@ -197,9 +207,12 @@ func (s *sim) run() {
 	}
 
 	s.faultsEnded = true
-	if opts.Shared {
+	switch {
+	case opts.Mapped:
+		s.settleMapped()
+	case opts.Shared:
 		s.settleShared()
-	} else {
+	default:
 		s.settle()
 	}
 }

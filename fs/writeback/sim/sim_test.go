@@ -35,6 +35,8 @@ var historyKinds = []struct {
 	{"LoggedAppends", Options{LoggedExtents: true, PowerCuts: true, Appends: true, Faults: true}},
 	{"Shared", Options{Shared: true}},
 	{"SharedAndFaults", Options{Shared: true, Faults: true}},
+	{"Mapped", Options{Shared: true, Mapped: true, Steps: 2000}},
+	{"MappedAndFaults", Options{Shared: true, Mapped: true, Faults: true, Steps: 2000}},
 	{"Rivals", Options{Rivals: true, Faults: true}},
 	{"CrowdedRivals", Options{Rivals: true, Crowded: true, Steps: 4000}},
 	{"CrowdedRivalsAndFaults", Options{Rivals: true, Crowded: true, Faults: true}},
@@ -120,6 +122,7 @@ func TestSim(t *testing.T) {
 				sum.Logged += r.Logged
 				sum.Shortened += r.Shortened
 				sum.Conflicts += r.Conflicts
+				sum.Merges += r.Merges
 				sum.Truncations += r.Truncations
 				sum.Raft.Add(r.Raft)
 
@@ -148,12 +151,15 @@ func TestSim(t *testing.T) {
 			if kind.opts.Rivals && n >= 25 && sum.Truncations == 0 {
 				t.Error("no rival has truncated the file")
 			}
+			if kind.opts.Mapped && n > 1 && sum.Merges < n {
+				t.Errorf("only %d merges", sum.Merges)
+			}
 			if kind.opts.LoggedExtents && sum.Logged < n {
 				t.Errorf("only %d commits carried an extent", sum.Logged)
 			}
 
-			t.Logf("%d histories: %d commits, %d states compared, %d crashes, %d ends lost", n, sum.Commits, sum.Reads,
-				sum.Crashes, sum.Shortened)
+			t.Logf("%d histories: %d commits, %d states compared, %d crashes, %d ends lost, %d merges, %d conflicts", n,
+				sum.Commits, sum.Reads, sum.Crashes, sum.Shortened, sum.Merges, sum.Conflicts)
 			if kind.opts.Raft {
 				checkReached(t, kind.opts, n, sum)
 			}

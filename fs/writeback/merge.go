@@ -1,0 +1,160 @@
+package writeback
+
+import (
+	"maps"
+	"slices"
+)
+
+// A merge reduces outdated pages (pages.go) to the bytes that programs have changed. It compares them with the old
+// bytes, which the kernel last got or sent. Those are the file before the other mount's write, with this mount's later
+// commits and older uncommitted changes on top.
+
+// mergePagesMax limits the pages of one PageMerge, and so its memory.
+const mergePagesMax = 1024
+
+// PageMerge asks for the old bytes of outdated pages: those of the view with the index Base, with the ranges in
+// ReadOverlay.Committed for that view. Answer with File.Merge or File.MergeFailed.
+type PageMerge struct {
+	Base        uint64
+	Pages       []Range // sorted and disjoint
+	commitCount uint64
+}
+
+// NeedsMerge reports whether a write up to this log index has outdated an uncommitted page. The view with that index
+// must not be read before the merge, because the page would hide the write.
+func (f *File) NeedsMerge(index uint64) bool {
+	for _, outdatedAt := range f.mapped.outdated {
+		if outdatedAt <= index {
+			return true
+		}
+	}
+	return false
+}
+
+// NextMerge returns the next merge, or false if none is left. Only one may be in progress.
+func (f *File) NextMerge() (m PageMerge, ok bool) {
+	if len(f.mapped.outdated) > 0 {
+		f.forgetCommittedPages()
+	}
+	if len(f.mapped.outdated) == 0 || f.hasConflict() { // a conflict copy gets whole pages
+		clear(f.mapped.outdated)
+		return m, false
+	}
+
+	oldest := slices.Min(slices.Collect(maps.Values(f.mapped.outdated)))
+	for _, page := range slices.Sorted(maps.Keys(f.mapped.outdated)) {
+		if f.mapped.outdated[page] == oldest && len(m.Pages) < mergePagesMax {
+			m.Pages = append(m.Pages, Range{Off: page, End: page + PageBytes})
+		}
+	}
+	return PageMerge{oldest - 1, mergeRanges(m.Pages), f.mapped.commitCount}, true
+}
+
+// Merge drops the unchanged bytes from the pages of m. old has the old bytes of each range, with zeros beyond the end
+// of the file, and is overwritten. size is the size of the file in the view. If this mount has committed bytes since
+// NextMerge, old may lack them, so Merge leaves the pages to the next one.
+func (f *File) Merge(m PageMerge, old [][]byte, size int64) {
+	if m.commitCount != f.mapped.commitCount {
+		return
+	}
+	if f.mapped.mergedInView > m.Base {
+		f.MergeFailed(m)
+		return
+	}
+
+	for i, pages := range m.Pages {
+		for c := range f.uncommitted() {
+			if len(clipRanges(c.appends, pages.Off, pages.End)) > 0 { // these bytes must stay together
+				f.MergeFailed(m)
+				return
+			}
+		}
+
+		for _, fl := range f.flushes {
+			if fl.dropReason == nil && fl.conflictCopy == nil {
+				fl.merged = fl.dropUnchanged(byteRun{pages.Off, old[i]}, fl.committedTo, size) || fl.merged
+			}
+		}
+		for _, c := range f.pendingChanges() {
+			if c.conflictCopy == nil {
+				c.dropUnchanged(byteRun{pages.Off, old[i]}, 0, size)
+			}
+		}
+		for page := pages.Off; page < pages.End; page += PageBytes {
+			delete(f.mapped.outdated, page)
+		}
+	}
+	f.editCount++
+}
+
+// MergeFailed notes that the old bytes of m cannot be had. The uncommitted changes then go into a conflict copy.
+func (f *File) MergeFailed(m PageMerge) {
+	if m.commitCount == f.mapped.commitCount {
+		f.MarkOvertaken()
+		clear(f.mapped.outdated)
+	}
+}
+
+// dropUnchanged drops those bytes of c from the offset "from" on that equal old, and copies the others into old. It
+// reports whether c has changed. The file, which has size bytes without c, still grows as much as before.
+func (c *changeSet) dropUnchanged(old byteRun, from, size int64) (dropped bool) {
+	end := c.bytes.end()
+	for off := max(old.off, from); off < old.end(); off = (off/WindowBytes + 1) * WindowBytes {
+		part, _ := old.clip(off, (off/WindowBytes+1)*WindowBytes)
+		dropped = c.bytes.dropEqual(part) || dropped
+	}
+
+	if end > size && end > c.bytes.end() {
+		c.extendTo = max(c.extendTo, end)
+	}
+	return dropped
+}
+
+// dropEqual is dropUnchanged for old bytes within one window. It changes no run, because a flush may be reading them.
+func (b *writeBuffer) dropEqual(old byteRun) (dropped bool) {
+	window := old.off / WindowBytes
+	var kept []byteRun
+	for _, r := range b.windows[window] {
+		compared, ok := r.clip(old.off, old.end())
+		if !ok {
+			kept = append(kept, r)
+			continue
+		}
+
+		b.cost -= int64(len(r.data)) + RunCost
+		keep := func(from, to int64) {
+			if part, ok := r.clip(from, to); ok {
+				kept = append(kept, byteRun{part.off, slices.Clip(part.data)})
+				b.cost += int64(len(part.data)) + RunCost
+			}
+		}
+
+		start := r.off
+		oldData := old.data[compared.off-old.off:]
+		for i, value := range compared.data {
+			if value == oldData[i] {
+				keep(start, compared.off+int64(i))
+				start = compared.off + int64(i) + 1
+				dropped = true
+			}
+		}
+		keep(start, r.end())
+		copy(oldData, compared.data)
+	}
+
+	if len(kept) == 0 {
+		delete(b.windows, window)
+	} else {
+		b.windows[window] = kept
+	}
+	return dropped
+}
+
+// restartAfterMerge begins a new try for the bytes that a merge has left. They fill blocks only in part, so the try
+// waits for all earlier flushes, as after a conflict.
+func (fl *Flush) restartAfterMerge() {
+	fl.merged = false
+	fl.end = max(fl.extendTo, fl.bytes.end())
+	fl.pieces = newPieces(blockRangesOf(fl.bytes.runsAfter(fl.committedTo)))
+	fl.try = commitTry{earlierTries: max(fl.try.earlierTries, 1)}
+}
