@@ -132,7 +132,10 @@ func (m *Machine) Restore(index uint64, next func() ([]byte, error)) error {
 		return fault.Wrap("state restore", err)
 	}
 
-	m.setApplied(index)
+	m.mu.Lock()
+	m.applied = index
+	m.floor = index
+	m.mu.Unlock()
 	if err := errors.Join(m.loadLevel(), m.loadHasNonAdmins()); err != nil {
 		return fault.Wrap("state restore", err)
 	}

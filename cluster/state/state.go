@@ -90,6 +90,7 @@ type Machine struct {
 
 	mu      sync.Mutex
 	applied uint64 // guarded by mu
+	floor   uint64 // guarded by mu
 }
 
 var (
@@ -161,6 +162,7 @@ func New(store kv.Store, opts Options) (*Machine, error) {
 	if ok {
 		d := wire.NewReader(v)
 		m.applied = d.Uint()
+		m.floor = m.applied
 		if err := d.Done(); err != nil {
 			return nil, fault.WrapKind("state open", fault.Corrupt, err)
 		}
@@ -214,7 +216,20 @@ func (m *Machine) At(index uint64) (kv.Reader, uint64) {
 }
 
 // SetFloor promises that no reader will ask for a state before index any more.
-func (m *Machine) SetFloor(index uint64) { m.store.SetFloor(min(index, m.Applied())) }
+func (m *Machine) SetFloor(index uint64) {
+	m.mu.Lock()
+	index = min(index, m.applied)
+	m.floor = max(m.floor, index)
+	m.mu.Unlock()
+	m.store.SetFloor(index)
+}
+
+// Floor returns the lowest index whose state is still kept. A reader that is open already keeps its state.
+func (m *Machine) Floor() uint64 {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.floor
+}
 
 func (m *Machine) setApplied(index uint64) {
 	m.mu.Lock()

@@ -188,6 +188,7 @@ func (d *Mount) newFS() *vfs.FS {
 	opts.SetNoWriters = d.Store.setNoWriters
 	opts.CutOff = d.cutOffErr
 	opts.HasLease = d.Driver.Serves
+	opts.OldestView = d.Store.Machine.Floor
 	opts.Cached = d.Blocks.isCached
 
 	opts.Locks = locking.Options{

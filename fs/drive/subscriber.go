@@ -85,6 +85,9 @@ func (f *LogSubscriber) OnApplied(index uint64) {
 	}
 
 	f.Mounted.queueEvents(cs)
+	if f.Mounted.FS != nil {
+		f.Mounted.FS.Applying(cs...)
+	}
 	f.Mounted.Driver.Applied(cs...)
 	if f.Mounted.FS != nil {
 		f.Mounted.FS.Applied(cs...)
@@ -95,8 +98,19 @@ func (f *LogSubscriber) OnApplied(index uint64) {
 
 // OnPrepared is called after the next entry was prepared.
 func (f *LogSubscriber) OnPrepared(id uint64) {
+	if f.Mounted.FS != nil {
+		f.Mounted.FS.Preparing(f.entryChanges...)
+	}
 	f.Mounted.Driver.Prepared(id, f.entryChanges...)
 	f.entryChanges = f.entryChanges[:0]
+}
+
+// OnUnprepared is called if the prepared entry will not be applied.
+func (f *LogSubscriber) OnUnprepared() {
+	if f.Mounted.FS != nil {
+		f.Mounted.FS.Unprepared()
+	}
+	f.Mounted.Driver.Unprepared()
 }
 
 // OnReset is called after a snapshot was installed.

@@ -58,7 +58,7 @@ func (f *FS) finishFlush(ctx context.Context, run *flushRun) error {
 }
 
 // doAction carries out the next action of a flush, and returns its result. The action fails if it makes no progress for
-// FlushTimeout. Some actions have limits of their own instead: PlacePayloads, which sends bytes to peers, and
+// FlushTimeout. Some actions have limits of their own instead: PlacePayloads and MergePages, which transfer bytes, and
 // AwaitFlush and AwaitFlushWithTimeout, which wait for other flushes of the file.
 func (f *FS) doAction(ctx context.Context, run *flushRun) writeback.ActionResult {
 	switch a := run.nextAction.(type) {
@@ -76,6 +76,11 @@ func (f *FS) doAction(ctx context.Context, run *flushRun) writeback.ActionResult
 		}
 	case writeback.PlacePayloads:
 		return f.placePayloads(ctx, run.node, a)
+	case writeback.MergePages:
+		if err := f.mergePages(ctx, run.node, writeback.AnyIndex); err != nil {
+			return writeback.ActionStopped{Err: err}
+		}
+		return nil
 	}
 
 	ctx, cancel := progress.WithIdleTimeout(ctx, f.opts.Stretch(f.opts.FlushTimeout))

@@ -31,6 +31,7 @@ func (f *FS) Applied(changes ...meta.Change) {
 
 // Reset tells the FS that a snapshot has replaced the state, so that it has missed the changes of some entries.
 func (f *FS) Reset() {
+	f.outdateAllPages()
 	f.writesSeen.to.Store(0)
 	f.locks.Reset()
 }

@@ -17,6 +17,7 @@ type mappableState struct {
 	handles        int         // handles that can read and write, and so allow a writable map
 	filledPages    pageset.Set // pages that the kernel has filled; empty without such handles
 	pagesAdopted   bool        // adoptPages has dealt with the pages from before the first handle
+	missedWrite    uint64      // see awaitUnannouncedWrites
 	blocksInflated bool        // a reply to stat has counted filledPages as blocks
 }
 

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"dfs/fs/meta"
+	"dfs/fs/mount/ledger"
 	"dfs/fs/writeback"
 	"dfs/net/fault"
 	"dfs/net/progress"
@@ -26,6 +27,10 @@ type announcedWrites struct {
 	// Only the goroutine that applies the log uses the following.
 	preparedIndex uint64 // 0: no entry is prepared
 	preparedInos  []meta.Ino
+	// position is the index of the last entry that this daemon or an earlier one has applied. After a crash, entries up
+	// to it are applied again, but the kernel's pages have their writes already.
+	position       uint64
+	positionRecord *ledger.Record
 }
 
 func (a *announcedWrites) newestOf(ino meta.Ino) *atomic.Uint64 {
@@ -59,17 +64,33 @@ func (f *FS) Applying(changes ...meta.Change) {
 		f.outdatePages(changes)
 	}
 	f.announced.preparedIndex = 0
+
+	if index := changes[0].Index; !f.mayBeRepeated(index) {
+		f.announced.position = index
+		f.announced.positionRecord.SetCount(index)
+	}
+}
+
+// mayBeRepeated reports whether an earlier daemon may have applied the entry at index. 0.11.0 leaves no position.
+func (f *FS) mayBeRepeated(index uint64) bool {
+	return index <= f.announced.position || (f.announced.position == 0 && isPending(f.inherited.openPagesDropped))
 }
 
 // outdatePages tells the nodes which pages other mounts write to, and returns the files that have a node.
 func (f *FS) outdatePages(changes []meta.Change) (inos []meta.Ino) {
+	if !mergesMappedPages || f.mayBeRepeated(changes[0].Index) {
+		return nil
+	}
+
 	for _, c := range changes {
-		if !mergesMappedPages || len(c.Writes) == 0 || !f.isForeignSession(c.Session) {
+		if len(c.Writes) == 0 || !f.isForeignSession(c.Session) {
 			continue
 		}
 		for _, w := range c.Writes {
 			f.announced.newestOf(w.Ino).Store(c.Index) // first: see awaitUnannouncedWrites
-			n := f.files.pinExisting(w.Ino)
+			f.files.mu.Lock()
+			n := f.files.nodes[w.Ino]
+			f.files.mu.Unlock()
 			if n == nil {
 				continue
 			}
@@ -79,19 +100,18 @@ func (f *FS) outdatePages(changes []meta.Change) (inos []meta.Ino) {
 			n.file.OutdatePages(c.Index, w.Ranges, n.mappable.handles > 0)
 			n.mu.Unlock()
 			f.startMerge(n)
-			f.files.unpin(n)
 		}
 	}
 	return inos
 }
 
-// outdateAllPages tells the nodes that a snapshot of the state hides the writes after the log index heardTo.
-func (f *FS) outdateAllPages(heardTo uint64) {
+// outdateAllPages tells the nodes that a snapshot of the state hides some writes.
+func (f *FS) outdateAllPages() {
 	f.Unprepared()
 	for _, n := range f.files.pinAll() {
 		n.mu.Lock()
 		if mergesMappedPages && n.mappable.handles > 0 {
-			n.file.OutdateAllPages(heardTo)
+			n.file.OutdateAllPages(f.announced.position)
 		}
 		n.mu.Unlock()
 		f.files.unpin(n)

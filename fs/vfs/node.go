@@ -23,6 +23,7 @@ import (
 type node struct {
 	ino       meta.Ino
 	flushLock chan struct{} // a lock that orders the file's flushes and truncations; see lockFlush
+	mergeLock chan struct{} // a lock for the merges of mapped pages; see mergePages
 	pins      int           // handles, requests and flushes that use the node; guarded by openFileTable.mu
 
 	// rescueOnly marks the private node of a rescue (see storeRescuedBytes). Neither openFileTable, the ledger nor the
@@ -66,6 +67,7 @@ type node struct {
 
 func newNode(ino meta.Ino) *node {
 	n := &node{ino: ino, flushLock: make(chan struct{}, 1), file: writeback.File{Ino: ino}}
+	n.mergeLock = make(chan struct{}, 1)
 	n.fsyncs.lock = make(chan struct{}, 1)
 	return n
 }

@@ -152,6 +152,12 @@ func (f *FS) Open(ctx context.Context, ino meta.Ino, mode OpenMode) (OpenResult,
 	mode.Uncached = mode.Uncached || bypassCache
 
 	result := f.createHandle(n, mode, false)
+	if mode.allowsWritableMap() {
+		if err := f.awaitUnannouncedWrites(ctx, n); err != nil {
+			f.Release(result.Handle)
+			return OpenResult{}, err
+		}
+	}
 	if mode.Write {
 		f.removalTracker.NoteWriteOpen(threadOf(ctx), uint64(result.Handle), ino, attr.Inode.FirstDir(), false)
 	}
@@ -212,6 +218,9 @@ func (f *FS) createHandle(n *node, mode OpenMode, isNew bool) OpenResult {
 
 	n.mu.Lock()
 	n.addHandle(h)
+	if mode.allowsWritableMap() && n.mappable.handles == 1 {
+		n.mappable.missedWrite = f.announced.newestOf(n.ino).Load()
+	}
 	n.mu.Unlock()
 	if mode.Trunc && mode.Write {
 		h.joinSave(f.saves.get(n.ino))

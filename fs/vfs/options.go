@@ -99,6 +99,8 @@ type Options struct {
 	// Pusher puts pages into the kernel's cache before programs ask for them. nil: pages enter the cache only on
 	// request.
 	Pusher coherence.PagePusher
+	// OldestView returns the lowest log index whose state is still kept. nil: all are.
+	OldestView func() uint64
 	// Cached reports whether BlockPool can read a span from a cache on this machine. nil: never.
 	Cached func(blockstore.Span) bool
 	// Locks has the parts that only file locks need.

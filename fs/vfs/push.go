@@ -103,7 +103,7 @@ func (c *cachePusher) push(s fileStretch) {
 	c.pushWith(s.ino, func(ctx context.Context, n *node) (int64, []byte, error) {
 		h := newFileHandle(n, OpenMode{Read: true, NoAtime: true})
 		h.sequences.Suppress()
-		got, err := c.fs.readFromMap(ctx, h, s.index*pushBytes, buf, nil)
+		got, err := c.fs.readFromMap(ctx, h, s.index*pushBytes, buf, nil, false)
 		return s.index * pushBytes, buf[:got-got%c.fs.opts.PageBytes], err
 	})
 }

@@ -34,12 +34,14 @@ func (f *FS) newReadAheadCache(maxBytes int64) *readahead.Cache {
 // Read fills p with the file's bytes at off, with this mount's own writes, and returns their number. It is less than
 // len(p) only at the end of the file.
 func (f *FS) Read(ctx context.Context, id Handle, off int64, p []byte) (int, error) {
-	return f.ReadLending(ctx, id, off, p, nil)
+	return f.ReadLending(ctx, id, off, p, nil, false)
 }
 
 // ReadLending is Read, but may add some of the bytes to loan instead of p. The caller must return the loan, also after
-// an error.
-func (f *FS) ReadLending(ctx context.Context, id Handle, off int64, p []byte, loan *readahead.Loan) (int, error) {
+// an error. fillsPages says that the kernel will cache the bytes.
+func (f *FS) ReadLending(
+	ctx context.Context, id Handle, off int64, p []byte, loan *readahead.Loan, fillsPages bool,
+) (int, error) {
 	h, err := f.files.handle(id)
 	if err != nil {
 		return 0, err
@@ -56,7 +58,7 @@ func (f *FS) ReadLending(ctx context.Context, id Handle, off int64, p []byte, lo
 		return 0, nil
 	}
 
-	if done, err := f.readBuffered(ctx, n, off, p); done || err != nil {
+	if done, err := f.readBuffered(ctx, n, off, p, fillsPages); done || err != nil {
 		if err == nil && !h.mode.NoAtime {
 			f.atimes.noteBufferRead(n)
 		}
@@ -64,13 +66,13 @@ func (f *FS) ReadLending(ctx context.Context, id Handle, off int64, p []byte, lo
 	}
 
 	f.pusher.noteRandomRead(h, off, len(p))
-	return f.readFromMap(ctx, h, off, p, loan)
+	return f.readFromMap(ctx, h, off, p, loan, fillsPages)
 }
 
 // readBuffered fills p from the buffer if one unflushed run of bytes covers all of p, and reports whether it did.
 // Appended bytes are committed first, because only the commit determines their offset. If that commit fails, reads show
 // them at the current end of the file.
-func (f *FS) readBuffered(ctx context.Context, n *node, off int64, p []byte) (done bool, err error) {
+func (f *FS) readBuffered(ctx context.Context, n *node, off int64, p []byte, fillsPages bool) (done bool, err error) {
 	n.mu.Lock()
 	for err == nil && n.file.Appending() {
 		n.mu.Unlock()
@@ -80,7 +82,12 @@ func (f *FS) readBuffered(ctx context.Context, n *node, off int64, p []byte) (do
 		n.mu.Lock()
 	}
 	defer n.mu.Unlock()
-	return n.file.Read(off, p), nil
+
+	done = n.file.Read(off, p)
+	if done && fillsPages {
+		n.file.PagesFilled(off, off+int64(len(p)), writeback.AnyIndex)
+	}
+	return done, nil
 }
 
 // readFromMap fills p from the committed map and this mount's overlay, and returns the number of bytes.
@@ -88,7 +95,9 @@ func (f *FS) readBuffered(ctx context.Context, n *node, off int64, p []byte) (do
 // It reads the map again after two kinds of errors. If an extent is missing, a newer change may have replaced it. If
 // the extent's peers do not answer, a change that this mount has not applied yet may have added a replica, or a bad
 // replica may have been healed meanwhile.
-func (f *FS) readFromMap(ctx context.Context, h *openHandle, off int64, p []byte, loan *readahead.Loan) (int, error) {
+func (f *FS) readFromMap(
+	ctx context.Context, h *openHandle, off int64, p []byte, loan *readahead.Loan, fillsPages bool,
+) (int, error) {
 	n := h.node
 	sequence, aheadBytes := h.sequences.NoteRead(off, len(p))
 	var lastMap extent.Map
@@ -113,6 +122,10 @@ func (f *FS) readFromMap(ctx context.Context, h *openHandle, off int64, p []byte
 		}
 
 		if err := f.locks.CheckRead(ctx, &h.locks, &st); err != nil {
+			return 0, err
+		}
+
+		if err := f.mergePages(ctx, n, viewIndex); err != nil {
 			return 0, err
 		}
 
@@ -161,6 +174,11 @@ func (f *FS) readFromMap(ctx context.Context, h *openHandle, off int64, p []byte
 		if err == nil {
 			if !h.mode.NoAtime {
 				f.atimes.noteFileRead(n, st, viewIndex)
+			}
+			if fillsPages {
+				n.mu.Lock()
+				n.file.PagesFilled(off, off+int64(len(p)), viewIndex)
+				n.mu.Unlock()
 			}
 			return length, nil
 		}

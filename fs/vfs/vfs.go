@@ -57,7 +57,7 @@
 //
 //	quotaAccount.settleLock, fsyncGroup.lock, noWritersPromise.proposeLock
 //	  node.flushLock      orders the flushes and truncations of one file
-//	    delayedFlushes.mu, the mu of readahead.Sequences and then of readahead.Sequence
+//	    node.mergeLock, delayedFlushes.mu, the mu of readahead.Sequences and then of readahead.Sequence
 //	      openFileTable.mu  tables of nodes and handles
 //	        node.mu         one file's state
 //	          the mu of delegate.Manager, under which it calls FS.InUse
@@ -257,6 +257,7 @@ type FS struct {
 	quotaAccount     quotaAccount
 	lastRecordNumber atomic.Uint64 // number of the newest journal record
 	mergeCounts      overlayMergeCounts
+	announced        announcedWrites
 	writesSeen       logRange // the entries whose writes the nodes have been told of
 	locks            *locking.Manager
 	atimes           pendingAtimes
@@ -310,6 +311,7 @@ func New(store meta.Store, blocks BlockPool, coh Coherence, opts Options) *FS {
 
 	f.losses = openLosses(&f.opts)
 	f.restoreFromLedger()
+	f.announced.positionRecord, f.announced.position = opts.Ledger.TakePosition()
 	f.locks = f.newLockManager()
 	return f
 }

@@ -16,6 +16,15 @@ import (
 // AtEnd is a special offset for Write. The bytes are appended at the end that the file has when they are committed.
 const AtEnd = writeback.AtEnd
 
+// writeSource says whether written bytes come from a memory map.
+type writeSource uint8
+
+const (
+	notMapped writeSource = iota
+	maybeMapped
+	fromMap
+)
+
 // Write copies p into the file's buffer at off, or to the end if the handle appends or off is AtEnd. Usually Write
 // returns at once, and a later failure of the flush is reported at close (FS.Flush) or by Fsync. Write waits if the
 // buffer is full, or if earlier changes must be committed first. If the handle was opened with OpenMode.Sync, Write
@@ -27,7 +36,7 @@ func (f *FS) Write(ctx context.Context, id Handle, off int64, p []byte, killPriv
 		return 0, err
 	}
 	defer f.noteWriter(ctx, id)
-	return f.writeHandle(ctx, id, off, p, killPriv, false)
+	return f.writeHandle(ctx, id, off, p, killPriv, notMapped)
 }
 
 // WriteMaybeMapped is Write for a system that does not say whether bytes come from a memory map. Only a handle that can
@@ -41,7 +50,10 @@ func (f *FS) WriteMaybeMapped(ctx context.Context, id Handle, off int64, p []byt
 		return 0, err
 	}
 	defer f.noteWriter(ctx, id)
-	return f.writeHandle(ctx, id, off, p, killPriv, h.mode.Read)
+	if !h.mode.Read {
+		return f.writeHandle(ctx, id, off, p, killPriv, notMapped)
+	}
+	return f.writeHandle(ctx, id, off, p, killPriv, maybeMapped)
 }
 
 // WriteMapped is like Write, for pages that a program has changed earlier through a memory map. It works even while
@@ -52,7 +64,7 @@ func (f *FS) WriteMapped(ctx context.Context, id Handle, off int64, p []byte, ki
 	n := 0
 	err := f.locks.CheckMappedWrite(ctx, id)
 	if err == nil {
-		n, err = f.writeHandle(ctx, id, off, p, killPriv, true)
+		n, err = f.writeHandle(ctx, id, off, p, killPriv, fromMap)
 	}
 	if n == len(p) {
 		return n, err
@@ -75,23 +87,22 @@ func (f *FS) Refills(ino meta.Ino) (record *refill.ReadWriteRaceTracker) {
 	return record
 }
 
-// writeHandle implements Write and its variants, and records the result in the handle's save. mapped says that the
-// bytes may be pages of a memory map.
+// writeHandle implements Write and its variants, and records the result in the handle's save.
 func (f *FS) writeHandle(
-	ctx context.Context, id Handle, off int64, p []byte, killPriv, mapped bool,
+	ctx context.Context, id Handle, off int64, p []byte, killPriv bool, source writeSource,
 ) (int, error) {
 	h, err := f.files.handle(id)
 	if err != nil {
 		return 0, err
 	}
-	written, err := f.checkAndWrite(ctx, id, h, off, p, killPriv, mapped)
+	written, err := f.checkAndWrite(ctx, id, h, off, p, killPriv, source)
 	f.noteSaveWrite(ctx, h, err)
 	return written, err
 }
 
 // checkAndWrite checks the handle, the locks and the room on the drive, and then copies p into the buffer.
 func (f *FS) checkAndWrite(
-	ctx context.Context, id Handle, h *openHandle, off int64, p []byte, killPriv, mapped bool,
+	ctx context.Context, id Handle, h *openHandle, off int64, p []byte, killPriv bool, source writeSource,
 ) (int, error) {
 	n := h.node
 	if n == nil || !h.mode.Write {
@@ -125,7 +136,7 @@ func (f *FS) checkAndWrite(
 	}
 
 	// Mapped pages skip the check for room, because the kernel would drop them after an error.
-	if !mapped {
+	if source == notMapped {
 		claimed, err := f.claimRoom(ctx, h, off, int64(len(p)))
 		if err != nil {
 			return 0, err
@@ -150,7 +161,7 @@ func (f *FS) checkAndWrite(
 			partOff += int64(done)
 		}
 
-		if err := f.writePart(ctx, h, partOff, part, mapped); err != nil {
+		if err := f.writePart(ctx, h, partOff, part, source); err != nil {
 			// Like write(2), a call that has written some bytes returns their number and no error.
 			if done > 0 {
 				return done, nil
@@ -169,9 +180,10 @@ func (f *FS) checkAndWrite(
 }
 
 // writePart makes room for p in the file's buffer, and copies p into the buffer at off. If off is AtEnd, it appends p.
-func (f *FS) writePart(ctx context.Context, h *openHandle, off int64, p []byte, mapped bool) error {
+func (f *FS) writePart(ctx context.Context, h *openHandle, off int64, p []byte, source writeSource) error {
 	n := h.node
-	mayAddToStuck := func() bool { return mapped && f.canBufferMoreStuck(n) } // the kernel would drop refused pages
+	// The kernel would drop refused pages.
+	mayAddToStuck := func() bool { return source != notMapped && f.canBufferMoreStuck(n) }
 	if !mayAddToStuck() {
 		if err := f.makeBufferRoom(ctx, n, int64(len(p))+writeback.RunCost); err != nil && !mayAddToStuck() {
 			return err
@@ -188,23 +200,29 @@ func (f *FS) writePart(ctx context.Context, h *openHandle, off int64, p []byte, 
 		return err
 	}
 
-	if err := f.copyToBuffer(ctx, h, off, p); err != nil {
+	if err := f.copyToBuffer(ctx, h, off, p, source); err != nil {
 		return err
+	}
+	if source == fromMap {
+		f.startMerge(n)
 	}
 	f.flushFullWindows(n)
 	return nil
 }
 
 // copyToBuffer copies p into the buffer and the spool of h's file. The caller has made room for it.
-func (f *FS) copyToBuffer(ctx context.Context, h *openHandle, off int64, p []byte) error {
+func (f *FS) copyToBuffer(ctx context.Context, h *openHandle, off int64, p []byte, source writeSource) error {
 	n := h.node
 	applied := f.opts.Applied()
 	return f.modifyFile(ctx, h, func(event writeback.EventContext) (done bool) {
 		writtenOff := off
-		if off == AtEnd {
+		switch {
+		case off == AtEnd:
 			writtenOff = n.file.AppendOffset()
 			done = n.file.Append(event, p)
-		} else {
+		case source == fromMap:
+			done = n.file.WriteMapped(event, off, p)
+		default:
 			done = n.file.Write(event, off, p)
 		}
 		if done {

@@ -183,7 +183,7 @@ func (f *File) Write(ev EventContext, off int64, p []byte) bool {
 	if f.hasOutdatedPage(off, end) || !f.bufferWrite(ev, off, p) {
 		return false
 	}
-	f.PagesFilled(off, end, infinity) // the kernel may cache the pages that p fills
+	f.PagesFilled(off, end, AnyIndex) // the kernel may cache the pages that p fills
 	return true
 }
 

@@ -2,6 +2,7 @@ package writeback
 
 import (
 	"maps"
+	"math"
 	"slices"
 )
 
@@ -11,6 +12,9 @@ import (
 
 // mergePagesMax limits the pages of one PageMerge, and so its memory.
 const mergePagesMax = 1024
+
+// AnyIndex stands for all log indexes, in NeedsMerge and PagesFilled.
+const AnyIndex = math.MaxUint64
 
 // PageMerge asks for the old bytes of outdated pages: those of the view with the index Base, with the ranges in
 // ReadOverlay.Committed for that view. Answer with File.Merge or File.MergeFailed.
@@ -57,7 +61,7 @@ func (f *File) Merge(m PageMerge, old [][]byte, size int64) {
 	if m.commitCount != f.mapped.commitCount {
 		return
 	}
-	if f.mapped.mergedInView > m.Base {
+	if f.mapped.lastReleased > m.Base {
 		f.MergeFailed(m)
 		return
 	}

@@ -38,7 +38,6 @@ func (f *File) noteCommit(fl *Flush, proposal *commitProposal, result ProposeRes
 		f.addOverlay(proposal.op, result.Result.Index, fl.writtenRanges(proposal.committedTo))
 	} else {
 		f.mapped.commitCount++
-		f.mapped.mergedInView = max(f.mapped.mergedInView, result.Result.Index)
 	}
 	fl.committedTo = proposal.committedTo
 	fl.expectedSize = max(fl.expectedSize, proposal.op.End)
@@ -104,7 +103,7 @@ func (f *File) Unreleased() (oldest, newest uint64) {
 
 // Released drops the overlay of the commit at index. Call it when every later view contains that commit.
 func (f *File) Released(index uint64) {
-	f.mapped.mergedInView = max(f.mapped.mergedInView, index)
+	f.mapped.lastReleased = max(f.mapped.lastReleased, index)
 	f.overlays = slices.DeleteFunc(f.overlays, func(o *commitOverlay) bool { return o.index == index })
 }
 

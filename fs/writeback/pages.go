@@ -26,7 +26,7 @@ type mappedPages struct {
 	unseen   []unseenWrite    // in log order
 
 	commitCount  uint64 // this mount's commits of the file
-	mergedInView uint64 // log index of the newest of them that has no overlay any more
+	lastReleased uint64 // log index of the newest of them that has no overlay any more
 }
 
 // unseenWrite is a write of another mount that cached pages of the kernel may lack.
@@ -56,8 +56,10 @@ func (w *unseenWrite) remove(off, end int64) {
 	for last < len(w.pages) && w.pages[last].Off < end {
 		last++
 	}
+
 	hit := w.pages[first:last]
-	w.pages = slices.Replace(w.pages, first, last, append(clipRanges(hit, 0, off), clipRanges(hit, end, infinity)...)...)
+	rest := append(clipRanges(hit, 0, off), clipRanges(hit, end, infinity)...)
+	w.pages = slices.Replace(w.pages, first, last, rest...)
 }
 
 // WriteMapped is Write for pages of a memory map.
@@ -106,6 +108,10 @@ func (m *mappedPages) outdate(page int64, index uint64) {
 // OutdatePages notes that another mount writes to these ranges with the log entry at index. Call it before this mount
 // shows or acknowledges that entry. mappable says that a program may have a writable map of the file.
 func (f *File) OutdatePages(index uint64, ranges []Range, mappable bool) {
+	if !mappable && len(f.mapped.whole) == 0 {
+		return
+	}
+
 	w := unseenWrite{index: index}
 	for _, r := range ranges {
 		w.pages = append(w.pages, Range{Off: pageFloor(r.Off), End: pageCeil(r.End)})

@@ -36,7 +36,7 @@ func (c cyclicDependencyProxy) withLogCallbacks(opts raft.Options) raft.Options 
 	opts.OnApplied = func(index uint64) { n.subscriber.OnApplied(index) }
 	opts.OnPrepared = func(id uint64) { n.subscriber.OnPrepared(id) }
 	opts.OnReset = func(index uint64) { n.subscriber.OnReset(index) }
-	opts.OnUnprepared = func() { n.mounted.Driver.Unprepared() }
+	opts.OnUnprepared = func() { n.subscriber.OnUnprepared() }
 	opts.OnFetched = c.notifyCatchingUp
 	opts.OnReleased = func(s lease.LogIndexSet) { n.mounted.Driver.Released(s); n.store.Releases.Set(s) }
 	opts.OnLease = func(until time.Duration) { n.mounted.Driver.SetLease(until) }

@@ -96,13 +96,14 @@ func (r *rawFS) Read(_ <-chan struct{}, in *fuse.ReadIn, buf []byte) (fuse.ReadR
 	defer ctx.end()
 
 	borrowed := &borrowedReadBytes{off: int64(in.Offset)}
-	if in.ReadFlags&fuse.READ_LOCKOWNER == 0 { // it fills cached pages
+	fillsPages := in.ReadFlags&fuse.READ_LOCKOWNER == 0
+	if fillsPages {
 		r.fs.PagesFilled(ctx.node, borrowed.off, borrowed.off+min(int64(in.Size), math.MaxInt64-borrowed.off))
 		defer r.fs.Refills(ctx.node).BeginRead(in.Pid, borrowed.off, int(in.Size))()
 	}
 
 	n, err := r.fs.ReadLending(ctx, vfs.Handle(in.Fh), borrowed.off, buf[:min(len(buf), int(in.Size))],
-		&borrowed.Loan)
+		&borrowed.Loan, fillsPages)
 	if !borrowed.Empty() {
 		borrowedByBuffer.Store(&buf[0], borrowed)
 	}

@@ -95,8 +95,10 @@ func (s *Server) InvalInode(ino meta.Ino, off, n int64) error {
 	}
 
 	s.raw.refs.noteRemoteChange(ino)
+	dropped := s.raw.fs.DroppingPages(ino)
 	err := s.invalInode(ino, off, n)
 	if err == nil {
+		defer dropped()
 		s.raw.refs.withSizeTracker(ino, func(z *kernelFileSizeTracker) { z.notifyEnded(time.Now()) })
 	} else {
 		s.raw.refs.markSizeSettled(ino)

@@ -116,6 +116,8 @@ func (s hookedStore) Apply(ctx context.Context, op meta.Op) (meta.Result, error)
 func (m *MountPair) Applied(entry state.AppliedEntry) {
 	for _, c := range entry.Changes {
 		if change, ok := c.What.(*meta.Change); ok && m.B != nil && !m.MuteChanges.Load() {
+			m.A.Applying(*change)
+			m.B.Applying(*change)
 			m.A.Applied(*change)
 			m.B.Applied(*change)
 		}

@@ -3,7 +3,6 @@ package sim
 import (
 	"context"
 	"errors"
-	"math"
 	"slices"
 
 	"dfs/blockstore"
@@ -181,7 +180,7 @@ func (m *mount) performAction(flush *runningFlush) writeback.ActionResult {
 		return state
 	case writeback.MergePages:
 		m.stepMerge()
-		if !m.file.NeedsMerge(math.MaxUint64) {
+		if !m.file.NeedsMerge(writeback.AnyIndex) {
 			flush.begun = false // the answer is nil
 		}
 	case writeback.FenceHandles:

@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"math"
 	"slices"
 
 	"dfs/fs/coherence"
@@ -198,7 +197,7 @@ func (m *mount) stepDrop(id uint64) bool {
 		return false
 	}
 
-	if m.file.NeedsMerge(math.MaxUint64) && m.opts.Break != AckBeforeMerge {
+	if m.file.NeedsMerge(writeback.AnyIndex) && m.opts.Break != AckBeforeMerge {
 		m.stepMerge()
 		return false
 	}

@@ -1,0 +1,12 @@
+package ledger
+
+// Position is the kind of the record whose Count is the last log index that a daemon has applied. 0.11.0 writes none.
+const Position RecordKind = 60
+
+// TakePosition returns the record of the kind Position, which it adds if necessary, and the index that it has now.
+func (l *Ledger) TakePosition() (_ *Record, index uint64) {
+	for r, e := range l.All(Position) {
+		return r, e.Count
+	}
+	return l.Add(RecordContent{Kind: Position}), 0
+}

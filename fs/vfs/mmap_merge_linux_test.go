@@ -1,0 +1,138 @@
+package vfs_test
+
+import (
+	"strings"
+	"testing"
+
+	"dfs/blockstore"
+	"dfs/fs/meta"
+	"dfs/fs/writeback"
+	"dfs/net/fault"
+)
+
+// mappedPageFixture is a file of one page of dots, which the kernel of B has cached.
+type mappedPageFixture struct {
+	lateWriteFixture
+	page []byte
+}
+
+func newMappedPageFixture(t *testing.T) mappedPageFixture {
+	f := mappedPageFixture{newLateWriteFixture(t), make([]byte, writeback.PageBytes)}
+	f.saveOnA(0, strings.Repeat(".", len(f.page)))
+	f.fill()
+	return f
+}
+
+func (f mappedPageFixture) fill() {
+	_, err := f.B.ReadLending(bg, f.handleB, 0, f.page, nil, true)
+	must(f.t, err)
+}
+
+// storeAndSend changes a byte of the cached page, and sends the whole page.
+func (f mappedPageFixture) storeAndSend(off int, value byte) {
+	f.page[off] = value
+	_, err := f.B.WriteMapped(bg, f.handleB, 0, f.page, false)
+	must(f.t, err)
+}
+
+// loseOldBytes makes all blocks unreadable.
+func (f mappedPageFixture) loseOldBytes() (restore func()) {
+	f.Blocks.OnRead = func(blockstore.Span) error { return fault.NotExist }
+	return func() { f.Blocks.OnRead = nil }
+}
+
+func TestMappedPageKeepsTheBytesOfOtherMounts(t *testing.T) {
+	for name, scenario := range map[string]func(*testing.T, mappedPageFixture){
+		"the page comes after the other write": func(_ *testing.T, f mappedPageFixture) {
+			f.saveOnA(0, "a")
+			f.storeAndSend(1, 'b')
+			f.closeAndExpect("ab......", "")
+		},
+		"the page is buffered already": func(_ *testing.T, f mappedPageFixture) {
+			f.storeAndSend(1, 'b')
+			f.saveOnA(0, "a")
+			f.closeAndExpect("ab......", "")
+		},
+		"a byte returns to its old value": func(t *testing.T, f mappedPageFixture) {
+			f.storeAndSend(1, 'b')
+			must(t, f.B.Flush(bg, f.handleB))
+			f.saveOnA(0, "a")
+			f.storeAndSend(1, '.')
+			f.closeAndExpect("a.......", "")
+		},
+		"a refilled page may undo the other write": func(_ *testing.T, f mappedPageFixture) {
+			f.saveOnA(0, "aa")
+			f.fill()
+			f.storeAndSend(1, '.')
+			f.closeAndExpect("a.......", "")
+		},
+		"so may a write call": func(t *testing.T, f mappedPageFixture) {
+			f.storeAndSend(2, 'b')
+			f.saveOnA(0, "aa")
+			writeString(t, f.B, f.handleB, 1, ".")
+			f.closeAndExpect("a.b.....", "")
+		},
+		"a read shows both": func(t *testing.T, f mappedPageFixture) {
+			f.storeAndSend(1, 'b')
+			f.saveOnA(0, "a")
+			f.fill()
+			if got := string(f.page[:3]); got != "ab." {
+				t.Errorf("got %q, want \"ab.\"", got)
+			}
+		},
+		"the drop of the pages secures the old bytes": func(t *testing.T, f mappedPageFixture) {
+			f.saveOnA(0, "a")
+			dropped := f.B.DroppingPages(f.ino)
+			f.storeAndSend(1, 'b')
+			dropped()
+			f.Blocks.OnRead = func(s blockstore.Span) error {
+				if s.Count > 1 { // only the merge reads the whole page
+					return fault.NotExist
+				}
+				return nil
+			}
+			must(t, f.B.Flush(bg, f.handleB))
+			f.Blocks.OnRead = nil
+			f.closeAndExpect("ab......", "")
+		},
+		"the old bytes are gone": func(t *testing.T, f mappedPageFixture) {
+			f.saveOnA(0, "a")
+			f.storeAndSend(1, 'b')
+			restore := f.loseOldBytes()
+			f.B.DroppingPages(f.ino)()
+			restore()
+			f.closeAndExpect("a.......", ".b......")
+		},
+		"a snapshot hides the other write": func(_ *testing.T, f mappedPageFixture) {
+			f.MuteChanges.Store(true)
+			f.saveOnA(0, "a")
+			f.B.Reset()
+			f.MuteChanges.Store(false)
+			f.storeAndSend(1, 'b')
+			f.closeAndExpect("a.......", ".b......")
+		},
+		"a snapshot hides nothing": func(_ *testing.T, f mappedPageFixture) {
+			f.B.Reset()
+			f.storeAndSend(1, 'b')
+			f.closeAndExpect(".b......", "")
+		},
+	} {
+		t.Run(name, func(t *testing.T) { scenario(t, newMappedPageFixture(t)) })
+	}
+}
+
+func TestMappedPageIsNotReadUnlessAnotherMountWritesToIt(t *testing.T) {
+	f := newMappedPageFixture(t)
+	f.saveOnA(writeback.PageBytes, "another page")
+	written := meta.WrittenRanges{Ino: f.ino, Ranges: []meta.ByteRange{{End: 1}}}
+	f.B.Preparing(meta.Change{Index: f.MetaA.Machine().Applied() + 1, Writes: []meta.WrittenRanges{written}})
+	f.B.Unprepared()
+	_, readsBefore := f.Blocks.Counts()
+
+	f.storeAndSend(1, 'b')
+	must(t, f.B.Flush(bg, f.handleB))
+
+	if _, reads := f.Blocks.Counts(); reads != readsBefore {
+		t.Errorf("got %d reads, want none", reads-readsBefore)
+	}
+}
