@@ -13,6 +13,7 @@ import (
 	"dfs/cluster/datadir"
 	"dfs/cluster/events"
 	"dfs/cluster/identity"
+	"dfs/cluster/lease"
 	"dfs/cluster/member"
 	"dfs/cluster/roster"
 	"dfs/fs/coherence"
@@ -103,7 +104,7 @@ func (d *Mount) newDriver() *coherence.Driver {
 	return coherence.NewDriver(d.Store.Machine.Applied(), coherence.Options{
 		Session:       d.Store.Session.ID.Load(),
 		Views:         d.Store.At,
-		Acked:         g.KernelAcked,
+		Acked:         d.onAcknowledged,
 		Hurry:         g.Hurry,
 		AckedPrepared: g.KernelAckedPrepared,
 		Rejoin:        g.Rejoin,
@@ -119,6 +120,14 @@ func (d *Mount) newDriver() *coherence.Driver {
 		Early:         d.Config.Mount != "",
 		Log:           d.Log,
 	})
+}
+
+// onAcknowledged passes on the changes for which the kernel has dropped its caches.
+func (d *Mount) onAcknowledged(changes lease.LogIndexSet) {
+	if d.FS != nil {
+		d.FS.Acknowledged(changes.Prefix)
+	}
+	d.Store.Group.KernelAcked(changes)
 }
 
 func (d *Mount) newDelegations() *delegate.Manager {

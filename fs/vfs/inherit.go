@@ -94,6 +94,8 @@ func (f *FS) restoreFromLedger() {
 		f.inheritHandle(r, e)
 	}
 
+	f.inheritUnacknowledged()
+
 	f.inherited.spools = map[meta.Ino]*ledger.Record{}
 	for r, e := range l.All(ledger.File) {
 		f.inheritFile(r, e)
@@ -169,7 +171,10 @@ func (f *FS) Resume(ctx context.Context) error {
 
 // OpenPagesDropped tells the FS that the kernel has dropped the pages that inherited open files had before this daemon.
 // Requests for locks wait for that. Call it once, if the ledger is inherited.
-func (f *FS) OpenPagesDropped() { close(f.inherited.openPagesDropped) }
+func (f *FS) OpenPagesDropped() {
+	close(f.inherited.openPagesDropped)
+	f.Acknowledged(0) // carries out the acknowledgements that have waited for the drop
+}
 
 // awaitOldPages waits for OpenPagesDropped.
 func (f *FS) awaitOldPages(ctx context.Context) error {

@@ -24,6 +24,8 @@ type announcedWrites struct {
 	// open wait for the release of another file's write.
 	newest [1024]atomic.Uint64
 
+	unacknowledged unacknowledgedWrites
+
 	// Only the goroutine that applies the log uses the following.
 	preparedIndex uint64 // 0: no entry is prepared
 	preparedInos  []meta.Ino
@@ -66,6 +68,7 @@ func (f *FS) Applying(changes ...meta.Change) {
 	f.announced.preparedIndex = 0
 
 	if index := changes[0].Index; !f.mayBeRepeated(index) {
+		f.recordUnacknowledged(changes) // first, because the next daemon skips all entries up to the position
 		f.announced.position = index
 		f.announced.positionRecord.SetCount(index)
 	}

@@ -1,11 +1,17 @@
 package vfs_test
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
 	"dfs/blockstore"
+	"dfs/fs/coherence/coherencetest"
+	"dfs/fs/fstest"
 	"dfs/fs/meta"
+	"dfs/fs/mount/ledger"
+	"dfs/fs/vfs"
+	"dfs/fs/vfs/vfstest"
 	"dfs/fs/writeback"
 	"dfs/net/fault"
 )
@@ -134,5 +140,86 @@ func TestMappedPageIsNotReadUnlessAnotherMountWritesToIt(t *testing.T) {
 
 	if _, reads := f.Blocks.Counts(); reads != readsBefore {
 		t.Errorf("got %d reads, want none", reads-readsBefore)
+	}
+}
+
+// crashingPageFixture is a mappedPageFixture in which the daemon of B can be replaced.
+type crashingPageFixture struct {
+	mappedPageFixture
+	memory []byte // of the ledger
+}
+
+func newCrashingPageFixture(t *testing.T) *crashingPageFixture {
+	f := &crashingPageFixture{newMappedPageFixture(t), make([]byte, 2<<20)}
+	f.startDaemon(ledger.New(f.memory, ledger.MountTerms{}))
+	opened, err := f.B.Open(bg, f.ino, readWrite)
+	must(t, err)
+	f.handleB = opened.Handle
+	f.fill()
+	return f
+}
+
+func (f *crashingPageFixture) startDaemon(l *ledger.Ledger) {
+	f.B = fstest.NewFS(f.MetaB.Machine(), f.MetaB, f.Blocks, coherencetest.SingleMount{Store: f.MetaB},
+		vfs.Options{Session: vfstest.SessionOfB, Describe: fstest.Describe, Ledger: l})
+	must(f.t, f.B.Resume(bg))
+}
+
+func (f *crashingPageFixture) crash() {
+	f.memory = slices.Clone(f.memory)
+	f.startDaemon(ledger.Open(f.memory))
+}
+
+func (f *crashingPageFixture) acknowledgeAll() { f.B.Acknowledged(f.MetaB.Machine().Applied()) }
+
+func TestDirtyPageUndoesNoWriteThatTheLastDaemonHasApplied(t *testing.T) {
+	for name, scenario := range map[string]func(*crashingPageFixture){
+		"the write is not acknowledged": func(f *crashingPageFixture) {
+			f.crash()
+			f.storeAndSend(1, 'b')
+			f.closeAndExpect("a.......", ".b......")
+		},
+		"the write is acknowledged without a notify, in a reload": func(f *crashingPageFixture) {
+			f.B.NotifiesEnded()
+			f.acknowledgeAll()
+			f.crash()
+			f.storeAndSend(1, 'b')
+			f.closeAndExpect("a.......", ".b......")
+		},
+		"the next daemon dies before it has dropped the pages": func(f *crashingPageFixture) {
+			f.crash()
+			f.acknowledgeAll()
+			f.crash()
+			f.storeAndSend(1, 'b')
+			f.closeAndExpect("a.......", ".b......")
+		},
+		"the next daemon fills the page again": func(f *crashingPageFixture) {
+			f.crash()
+			f.fill()
+			f.storeAndSend(1, 'b')
+			f.closeAndExpect("ab......", "")
+		},
+		"the write is acknowledged": func(f *crashingPageFixture) {
+			f.acknowledgeAll()
+			f.fill()
+			f.crash()
+			f.storeAndSend(1, 'b')
+			f.closeAndExpect("ab......", "")
+		},
+		"the next daemon has dropped the pages": func(f *crashingPageFixture) {
+			f.crash()
+			f.acknowledgeAll()
+			f.B.OpenPagesDropped()
+			f.fill()
+			f.crash()
+			f.storeAndSend(1, 'b')
+			f.closeAndExpect("ab......", "")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newCrashingPageFixture(t)
+			f.saveOnA(0, "a")
+			scenario(f)
+		})
 	}
 }

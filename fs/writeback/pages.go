@@ -31,9 +31,10 @@ type mappedPages struct {
 
 // unseenWrite is a write of another mount that cached pages of the kernel may lack.
 type unseenWrite struct {
-	index  uint64
-	pages  []Range // those that the kernel has not got again since; sorted and disjoint
-	hidden bool    // it stands for the unknown writes in a snapshot of the state
+	index     uint64
+	pages     []Range // those that the kernel has not got again since; sorted and disjoint
+	hidden    bool    // it stands for the unknown writes in a snapshot of the state
+	inherited bool    // it stands for writes that the last daemon has applied
 }
 
 func pageFloor(off int64) int64 { return off - off%PageBytes }
@@ -90,6 +91,9 @@ func (f *File) addMappedPage(page int64) {
 		case w.hidden: // Observe finds out whether another mount has written
 			f.buffered.late = true
 			f.buffered.priorIndex = min(f.buffered.priorIndex, w.index-1)
+		case w.inherited: // only the last daemon knew the old bytes
+			f.buffered.late = true
+			f.buffered.overtaken = true
 		default:
 			f.buffered.overtaken = true
 			f.mapped.outdate(page, w.index)
@@ -132,6 +136,13 @@ func (f *File) OutdatePages(index uint64, ranges []Range, mappable bool) {
 func (f *File) OutdateAllPages(heardTo uint64) {
 	all := []Range{{End: infinity}}
 	f.mapped.unseen = append(f.mapped.unseen, unseenWrite{index: heardTo + 1, pages: all, hidden: true})
+}
+
+// InheritUnseenWrites notes that the last daemon has applied writes of other mounts, up to this log index and within r,
+// which cached pages may lack. Such a page cannot be merged.
+func (f *File) InheritUnseenWrites(index uint64, r Range) {
+	pages := []Range{{Off: pageFloor(r.Off), End: pageCeil(r.End)}}
+	f.mapped.unseen = append(f.mapped.unseen, unseenWrite{index: index, pages: pages, inherited: true})
 }
 
 // CancelOutdating notes that the prepared log entry at index will not be applied.

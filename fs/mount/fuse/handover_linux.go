@@ -78,7 +78,7 @@ func (s *Server) quiesce(
 	if err := s.endLongNames(); err != nil {
 		return err
 	}
-	if !waitUntil(func() bool { return s.notifier.stop(s.raw.fs.Locks().StopGranting) }) {
+	if !waitUntil(func() bool { return s.notifier.stop(s.raw.fs.NotifiesEnded) }) {
 		return fault.New("mount", fault.Busy, "the kernel is still dropping its caches")
 	}
 	return nil
