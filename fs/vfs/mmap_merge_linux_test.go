@@ -223,3 +223,22 @@ func TestDirtyPageUndoesNoWriteThatTheLastDaemonHasApplied(t *testing.T) {
 		})
 	}
 }
+
+func TestOutdatedPageIsNotSpooledBeforeItsMerge(t *testing.T) {
+	f := newCrashingPageFixture(t)
+	f.saveOnA(0, "a")
+	crashed := make(chan struct{})
+	f.Blocks.OnRead = func(blockstore.Span) error { <-crashed; return nil } // holds up the merge
+
+	f.storeAndSend(1, 'b')
+	afterCrash := ledger.Open(slices.Clone(f.memory))
+	close(crashed)
+
+	if !vfs.HasLostWrites(afterCrash) {
+		t.Error("the next daemon would repeat the whole page, and undo the other mount's write")
+	}
+	f.closeAndExpect("ab......", "")
+	if vfs.HasLostWrites(ledger.Open(slices.Clone(f.memory))) {
+		t.Error("the committed page still counts as lost")
+	}
+}

@@ -23,14 +23,15 @@ func (f *File) AppendOffset() int64 {
 //
 // ForEachWrite lists only the bytes and the size, of the buffer and of whole flushes. It cannot describe attributes, a
 // truncation in progress, File.retries, or an op that has or may have committed some of the bytes. Nor can it say that
-// bytes must be dropped, go into a conflict copy, or move to a new end of the file. A file with a journal record is
-// left to the replay of the journal.
+// bytes must be dropped, be merged, go into a conflict copy, or move to a new end of the file. A file with a journal
+// record is left to the replay of the journal.
 func (f *File) Repeatable() bool {
 	isPlain := func(c *changeSet) bool {
 		return c.attrs.Mask == 0 && c.unknownCommit == nil && c.conflictCopy == nil &&
 			(f.delegated || len(c.appends) == 0)
 	}
 	return !f.resizing && !f.Recorded() && !f.hasConflict() && len(f.retries) == 0 && isPlain(&f.buffered) &&
+		!f.NeedsMerge(AnyIndex) &&
 		!slices.ContainsFunc(f.flushes, func(fl *Flush) bool {
 			return !isPlain(&fl.changeSet) || fl.dropReason != nil || fl.committedTo > 0 || len(fl.movedAppends) > 0
 		})
