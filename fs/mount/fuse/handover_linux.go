@@ -4,6 +4,7 @@ import (
 	"context"
 	"os"
 	"strconv"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -16,10 +17,13 @@ import (
 
 // A hand-over is a crash at a quiet moment: no request is open, no notify is in the kernel, and no byte is unflushed.
 // A request may wait for a notify, and a notify for a request that nobody has read. So if the mount does not become
-// quiet soon, it reads on and tries again.
+// quiet soon, it reads on and tries again. It must not wait long with a blocked notify, such as one that needs a dirty
+// mapped page: the change would stay unacknowledged, stall the other mounts, and cost this one its lease.
 
 const (
 	quietFirstTimeout = 200 * time.Millisecond // the wait for quiet in the first try; it doubles
+	quietTimeoutMax   = time.Minute
+	blockedNotifyTime = 100 * time.Millisecond // a notify that takes this long ends the try
 	quietPause        = 50 * time.Millisecond  // between two tries
 	quietPollInterval = 2 * time.Millisecond
 )
@@ -27,13 +31,14 @@ const (
 // HandOver stops reading requests and sending notifies, for good. Run then ends without an unmount. While no request
 // runs, it calls flushAll, which must flush. After an error the mount is served as before.
 func (s *Server) HandOver(ctx context.Context, flushAll func(context.Context) error) error {
-	for timeout := quietFirstTimeout; ; timeout *= 2 {
+	for timeout := quietFirstTimeout; ; timeout = min(2*timeout, quietTimeoutMax) {
 		gate, err := s.loop.halt()
 		if err != nil {
 			return fault.WrapKind("stop reading requests", fault.Other, err)
 		}
 
-		if err = s.quiesce(ctx, gate, timeout, flushAll); err == nil {
+		var flushing sync.WaitGroup
+		if err = s.quiesce(ctx, gate, timeout, &flushing, flushAll); err == nil {
 			s.handedOver.Store(true)
 			// Only waits for locks are open. Before Linux 6.9 they fail when this process ends.
 			_ = s.loop.withDevice(func(device int) error { return mount.Device(device).Resend() })
@@ -41,18 +46,22 @@ func (s *Server) HandOver(ctx context.Context, flushAll func(context.Context) er
 		}
 
 		s.loop.resume(gate)
+		flushing.Wait()
 		if fault.KindOf(err) != fault.Busy || !clock.Sleep(ctx, quietPause) {
 			return err
 		}
 	}
 }
 
+// quiesce makes one try to reach a quiet moment. If it fails, flushAll may still be running in flushing. That call is
+// not cancelled, because the bytes of a failed flush would be late.
 func (s *Server) quiesce(
-	ctx context.Context, gate *workerPauseGate, timeout time.Duration, flushAll func(context.Context) error,
+	ctx context.Context, gate *workerPauseGate, timeout time.Duration, flushing *sync.WaitGroup,
+	flushAll func(context.Context) error,
 ) error {
 	waitUntil := func(done func() bool) bool {
 		for end := time.Now().Add(timeout); !done(); {
-			if time.Now().After(end) || !clock.Sleep(ctx, quietPollInterval) {
+			if time.Now().After(end) || s.notifier.isBusyFor(blockedNotifyTime) || !clock.Sleep(ctx, quietPollInterval) {
 				return false
 			}
 		}
@@ -70,7 +79,9 @@ func (s *Server) quiesce(
 		return fault.New("mount", fault.Busy, "calls of programs are still waiting for the drive")
 	}
 
-	if err := flushAll(ctx); err != nil {
+	flushed := make(chan error, 1)
+	flushing.Go(func() { flushed <- flushAll(ctx) })
+	if err := s.awaitFlush(flushed); err != nil {
 		return err
 	}
 
@@ -79,9 +90,23 @@ func (s *Server) quiesce(
 		return err
 	}
 	if !waitUntil(func() bool { return s.notifier.stop(s.raw.fs.NotifiesEnded) }) {
-		return fault.New("mount", fault.Busy, "the kernel is still dropping its caches")
+		return errStillDropping
 	}
 	return nil
+}
+
+var errStillDropping = fault.New("mount", fault.Busy, "the kernel is still dropping its caches")
+
+// awaitFlush returns the result of a flush, or fails if a notify is blocked, because the flush may be waiting for it.
+func (s *Server) awaitFlush(flushed <-chan error) error {
+	for !s.notifier.isBusyFor(blockedNotifyTime) {
+		select {
+		case err := <-flushed:
+			return err
+		case <-time.After(quietPollInterval):
+		}
+	}
+	return errStillDropping
 }
 
 // workerPauseGate keeps the workers of a loop from reading.

@@ -17,9 +17,10 @@ import (
 type kernelNotifier struct {
 	device syscall.RawConn // keeps the descriptor open during a notify
 
-	mu       sync.Mutex
-	inFlight int
-	stopped  bool
+	mu        sync.Mutex
+	inFlight  int
+	busySince time.Time // when inFlight was last 0
+	stopped   bool
 }
 
 // send runs a notify. It does nothing after the device was closed, or after stop.
@@ -35,10 +36,22 @@ func (n *kernelNotifier) send(notify func(mount.Device) error) (err error) {
 func (n *kernelNotifier) addInFlight(delta int) (allowed bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if !n.stopped {
-		n.inFlight += delta
+	if n.stopped {
+		return false
 	}
-	return !n.stopped
+
+	if n.inFlight == 0 {
+		n.busySince = time.Now()
+	}
+	n.inFlight += delta
+	return true
+}
+
+// isBusyFor reports whether notifies have been in the kernel for at least d, without a pause.
+func (n *kernelNotifier) isBusyFor(d time.Duration) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.inFlight > 0 && time.Since(n.busySince) >= d
 }
 
 // stop ends all notifies for good, unless one is in the kernel now. It reports whether it did, and then calls
