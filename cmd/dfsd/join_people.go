@@ -61,7 +61,8 @@ func askForMapping(c *cobra.Command, cfg peerconf.Config, token string) error {
 
 	settings := chooseMapping(c, swap)
 	if c.Context().Err() != nil {
-		return fault.New("join", fault.Canceled, "interrupted; this machine has not joined")
+		return cli.Hint(fault.New("join", fault.Canceled, "interrupted; this machine has not joined"),
+			"the same command, with the same token")
 	}
 	for setting := range slices.Chunk(settings, 2) {
 		if err := c.Flags().Set(setting[0], setting[1]); err != nil {
