@@ -122,6 +122,7 @@ var newDaemon = func(ctx context.Context, cfg supervisor.DaemonConfig, log *slog
 		MountAs:       cfg.MountAs,
 		IDs:           ids,
 		CheckAccounts: checkAccounts,
+		SaveSettings:  func() error { return peerconf.RememberFlags(cfg.Data, cfg.JoinFlags) },
 		WhenCutOff:    cfg.WhenCutOff,
 		CutOff:        cfg.CutOffAfter,
 		KeepMount:     cfg.KeepMount,

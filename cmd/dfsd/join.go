@@ -82,8 +82,7 @@ func eraseArgument(arg string) {
 	}
 }
 
-// mountFlag returns cfg's mount point as a flag, for advice. A peer that was killed while joining has not remembered
-// it.
+// mountFlag returns cfg's mount point as a flag, for advice.
 func mountFlag(cfg peerconf.Config) string {
 	if cfg.NoMount {
 		return " --no-mount"

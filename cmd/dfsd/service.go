@@ -204,7 +204,8 @@ func prepareService(c *cobra.Command, dataDir, token, main string) (undo func() 
 	}
 
 	return func() bool {
-		if known {
+		hasJoined := token != "" && peerdir.HasIdentity(dataDir) // its ID mapping must stay
+		if known && !hasJoined {
 			return peerconf.RememberFlags(dataDir, previousFlags) == nil
 		}
 		if !peerdir.HasIdentity(dataDir) { // otherwise the flags were good enough to create a peer

@@ -38,8 +38,25 @@ join_on_terminal() { # ANSWER
   wait $!
   start laptop mounted up
 }
+join_and_die() { # the daemon completes the join, but its parent never learns of that
+  desktop_daemon=$(pgrep -f "serve .*$PWD/desktop/data")
+  kill -STOP "$desktop_daemon"
+  on laptop dfsd "${join[@]}" --map-user pi=20000 --map-group pi=20000 &
+  until [ -e laptop/data/identity/key.pem ]; do kill -0 $!; sleep 0.05; done
+  daemon=$(pgrep -f "serve .*$PWD/laptop/data")
+  read -r parent < <(ps -o ppid= -p "$daemon")
+  kill -STOP "$parent"
+  kill -CONT "$desktop_daemon"
+  until [ -e laptop/data/identity/cluster.json ]; do sleep 0.05; done
+  kill -KILL "$parent"
+  while pgrep -f "serve .*$PWD/laptop/data" >/dev/null; do sleep 0.05; done
+}
 
 case $1 in
+killed)
+  join_and_die
+  start laptop mounted "${join[@]}"
+  ;;
 script) join_as_advised 'user 1000 is ann on desktop and pi on this machine' ;;
 partial-map)
   join_as_advised 'user 1001 is cy on desktop and pi on this machine' \

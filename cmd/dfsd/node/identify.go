@@ -90,8 +90,14 @@ func (n *Node) identify(ctx context.Context) ([]cluster.Member, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Save the members before the identity. A peer that is killed between the two steps joins again. In the other order
-	// it would have nobody to ask.
+
+	// Save the identity last, so that a peer that is killed before then joins again. In another order it would have
+	// nobody to ask, or would start without the ID mapping with which its accounts were compared.
+	if n.cfg.SaveSettings != nil {
+		if err := n.cfg.SaveSettings(); err != nil {
+			return nil, err
+		}
+	}
 	for i := range reply.Members {
 		if m := &reply.Members[i]; m.ID == reply.By && m.Addr != reply.At {
 			m.Addr, m.Others = reply.At, addr.Merge(m.Addrs()) // the address at which this machine reaches the other

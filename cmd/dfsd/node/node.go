@@ -91,6 +91,7 @@ type Config struct {
 	MountAs       string
 	IDs           people.IDs
 	CheckAccounts func(doc []byte) error // of a join; see identity.JoinOptions
+	SaveSettings  func() error           // of a join; it runs before the identity is saved, and may be nil
 	WhenCutOff    string                 // wait, fail or read; "" fail
 	CutOff        time.Duration
 	// After a failure the dead mount stays in place, because another daemon follows and replaces it.

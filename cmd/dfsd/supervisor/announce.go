@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -25,10 +26,9 @@ func (s *Supervisor) announce(ctx context.Context) {
 	isMember := s.token == ""
 	status, err := AwaitReady(ctx, client, s.out, func(answers bool) {
 		s.daemonAnswered.Store(s.daemonAnswered.Load() || answers)
-		// Store the flags as soon as the peer is a member; it may be killed.
 		if !isMember && peerdir.HasIdentity(s.cfg.Data) {
 			isMember = true
-			s.storeFlags()
+			s.removeTokenFile()
 		}
 	})
 	if err != nil {
@@ -36,6 +36,9 @@ func (s *Supervisor) announce(ctx context.Context) {
 	}
 
 	s.ready.Store(true)
+	if !isMember {
+		s.removeTokenFile()
+	}
 	if !s.reloaded {
 		s.rememberStart(status)
 	}
@@ -53,6 +56,9 @@ func (s *Supervisor) announce(ctx context.Context) {
 		io.WriteString(s.out, s.mountSummary(status))
 	}
 }
+
+// removeTokenFile removes the token with which a service has joined, if there is one.
+func (s *Supervisor) removeTokenFile() { os.Remove(filepath.Join(s.cfg.Data, peerconf.TokenFile)) }
 
 // rememberStart stores the flags. If the port was chosen automatically, it stores that port, because the other peers
 // know this peer by it.

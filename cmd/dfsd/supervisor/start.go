@@ -37,7 +37,6 @@ func (s *Supervisor) Run(ctx context.Context, start StartOptions) error {
 	s.dataLock = start.DataLock
 	s.lockKey = start.Key
 	s.isNewPeer = start.Fresh
-	s.pendingFlags = start.Flags
 	s.token = start.Token
 	s.joinCommand = start.JoinCommand
 	s.memberAddrs = start.Addrs
@@ -55,13 +54,17 @@ func (s *Supervisor) Run(ctx context.Context, start StartOptions) error {
 		s.log.Warn("a crashed daemon left its mount behind: detached", "mount", old)
 		peerdir.DetachOwnMounts(data, old, s.log)
 	}
-	if s.token == "" { // store the flags now, because the daemon may be killed as soon as it serves
+	if s.token != "" {
+		s.joinFlags = start.Flags
+	} else { // store the flags now, because the daemon may be killed as soon as it serves
+		s.pendingFlags = start.Flags
 		s.storeFlags()
 	}
 
 	err = s.run(ctx)
 	var silentExit cli.SilentExitCode
 	switch {
+	case s.token != "" && peerdir.HasIdentity(data): // it has joined with these flags, so they stay
 	case isKnownPeer && errors.As(err, &silentExit) && !s.ready.Load():
 		// An existing peer has refused the new flags. Restore the old ones, so that the next start does not fail too.
 		if rerr := peerconf.RememberFlags(data, previousFlags); rerr != nil {

@@ -43,8 +43,9 @@ type Supervisor struct {
 	cfg          peerconf.Config
 	token        string
 	joinCommand  string
-	memberAddrs  []string    // where to look for members; from a token of the peer's own cluster
-	lockKey      keylock.Key // of the identity
+	joinFlags    map[string]string // the daemon stores them during the join
+	memberAddrs  []string          // where to look for members; from a token of the peer's own cluster
+	lockKey      keylock.Key       // of the identity
 	log          *slog.Logger
 	executable   string // this program
 	flags        *pflag.FlagSet
@@ -232,6 +233,7 @@ func (s *Supervisor) daemonProcess() child.Process {
 			if !peerdir.HasIdentity(s.cfg.Data) && !cfg.Existing {
 				cfg.Token = s.token
 				cfg.JoinCommand = s.joinCommand
+				cfg.JoinFlags = s.joinFlags
 			}
 			line, err := json.Marshal(cfg)
 			if err != nil {
@@ -317,9 +319,6 @@ func (s *Supervisor) storeFlags() {
 		s.log.Warn("the flags could not be stored; the next start needs them again", "err", err)
 	} else {
 		s.pendingFlags = nil
-	}
-	if s.token != "" { // the peer is a member now
-		os.Remove(filepath.Join(s.cfg.Data, peerconf.TokenFile))
 	}
 }
 
