@@ -199,7 +199,7 @@ func TestJoinSuggestsMappingForDifferentAccounts(t *testing.T) {
 func TestJoinKeepsPeopleWithOneUIDApart(t *testing.T) {
 	harness.Parallel(t)
 	harness.NeedProgram(t, "script", "bsdutils")
-	runOnTwoMachines(t, "testdata/same-uid.sh", "script", "partial-map", "enter", "yes", "killed")
+	runOnTwoMachines(t, "testdata/same-uid.sh", "script", "partial-map", "enter", "yes", "yes-and-no", "killed")
 }
 
 // runOnTwoMachines runs a script that sources two-machines.sh, once for each variant.

@@ -1,9 +1,11 @@
 package people
 
 import (
+	"cmp"
 	"encoding/json"
 	"os"
 	"slices"
+	"strings"
 
 	"dfs/net/fault"
 )
@@ -51,6 +53,34 @@ func (s *Swap) Unwrap() error { return fault.Refused }
 
 // OffSetting returns the name and value of the setting with which the machine joins as it is.
 func (s *Swap) OffSetting() []string { return []string{s.Fixes[0].Setting, offText} }
+
+// ChooseSettings is like Settings, but calls isTrue for each single guess, such as "anna is ann". An answer about two
+// users also holds for their groups of the same names. Other groups then count as distinct.
+func (s *Swap) ChooseSettings(isTrue func(guess string) bool) (settings []string) {
+	answers := map[string]bool{}
+	for _, f := range s.Fixes {
+		mayAsk := len(answers) == 0
+		pairs := strings.Split(f.Value, ",")
+		guesses := strings.Split(f.If, " and ")
+
+		// The two values differ in one pair for each guess.
+		for i, ifSame := range strings.Split(cmp.Or(f.Instead, f.Value), ",") {
+			if ifSame == pairs[i] {
+				continue
+			}
+			guess := guesses[0]
+			guesses = guesses[1:]
+			if mayAsk {
+				answers[guess] = isTrue(guess)
+			}
+			if answers[guess] {
+				pairs[i] = ifSame
+			}
+		}
+		settings = append(settings, f.Setting, strings.Join(pairs, ","))
+	}
+	return settings
+}
 
 // JoinerLogins returns the logins that a join must compare: all that can use this machine's peer, with the numbers that
 // the two map settings give them. Root's peer serves everybody, because it answers the dfsctl of every user.

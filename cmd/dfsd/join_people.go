@@ -79,7 +79,7 @@ func chooseMapping(c *cobra.Command, swap *people.Swap) []string {
 	fmt.Fprintf(out, "%s.\n", cli.PrintableText("On a drive, "+people.Describe(swap.Conflicts)))
 	asFlags := func(settings []string) string { return strings.Join(people.AsFlags(settings), " ") }
 
-	settings, ifSame, guess := people.Settings(swap.Fixes)
+	settings, _, guess := people.Settings(swap.Fixes)
 	if guess == "" {
 		if !cli.Confirm(c, "Map this machine's IDs to the drive's with "+asFlags(settings)+"?") {
 			return nil
@@ -88,9 +88,9 @@ func chooseMapping(c *cobra.Command, swap *people.Swap) []string {
 	}
 
 	fmt.Fprintln(out, "Two names of one person share all their files, also private ones.")
-	if cli.Confirm(c, "Is it true that "+guess+" under another name?") {
-		settings = ifSame
-	}
+	settings = swap.ChooseSettings(func(guess string) bool {
+		return c.Context().Err() == nil && cli.Confirm(c, "Is it true that "+guess+" under another name?")
+	})
 	if c.Context().Err() == nil {
 		fmt.Fprintf(out, "joining with %s\n", asFlags(settings))
 	}

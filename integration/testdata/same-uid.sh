@@ -2,14 +2,14 @@
 # two-people.sh.
 # shellcheck shell=bash disable=SC2034
 declare -A runner=([desktop]=1000 [laptop]=1000)
-[ "$1" != partial-map ] || runner=([desktop]=0 [laptop]=0)
+case $1 in partial-map | yes-and-no) runner=([desktop]=0 [laptop]=0) ;; esac
 # shellcheck source=/dev/null
 . "${0%/*}/two-machines.sh"
 
 account desktop ann 1000
 account desktop cy 1001
 account laptop pi 1000
-account laptop ann 1001
+if [ "$1" = yes-and-no ]; then account laptop bob 1001; else account laptop ann 1001; fi
 start desktop 'dfsd join' up --name desktop --mount dfs --listen 127.0.0.1:0
 on desktop install -d -m 700 -o ann -g ann dfs/ann
 as desktop 1000 sh -c 'echo secret >dfs/ann/diary'
@@ -23,12 +23,15 @@ join_as_advised() { # CONFLICT FLAG...
   read -ra advice < <(grep -A 1 'different people' laptop/refusal | grep -o 'join TOKEN.*' | sed "s/TOKEN/$token/")
   start laptop joined "${advice[@]}"
 }
-join_on_terminal() { # ANSWER
+join_on_terminal() { # GUESS ANSWER...
   : >laptop/out
   # shellcheck disable=SC2094
   {
-    until grep -q 'pi is ann under another name? .y/N' laptop/out; do sleep 0.05; done
-    echo "$1"
+    while [ $# -gt 0 ]; do
+      until grep -q "that $1 under another name? .y/N" laptop/out; do sleep 0.05; done
+      echo "$2"
+      shift 2
+    done
     until [ -e laptop/stopped ]; do sleep 0.05; done
   } | on laptop script -qec "dfsd ${join[*]}" /dev/null >>laptop/out &
   until grep -q '^joined' laptop/out; do kill -0 $!; sleep 0.05; done
@@ -63,11 +66,17 @@ partial-map)
     --map-user ann=1000 --map-group ann=1000,pi=20000
   as laptop 1001 cat dfs/ann/diary
   ;;
-enter) join_on_terminal '' ;;
-yes) join_on_terminal y ;;
+enter) join_on_terminal 'pi is ann' '' ;;
+yes) join_on_terminal 'pi is ann' y ;;
+yes-and-no)
+  on desktop install -d -m 700 -o cy -g cy dfs/cy
+  as desktop 1001 touch dfs/cy/diary
+  join_on_terminal 'pi is ann' y 'bob is cy' n
+  as laptop 1001 cat dfs/cy/diary 2>&1 | grep 'Permission denied'
+  ;;
 esac
 
-if [ "$1" = yes ]; then
+if [[ $1 = yes* ]]; then
   as laptop 1000 cat dfs/ann/diary
 else
   as laptop 1000 cat dfs/ann/diary 2>&1 | grep 'Permission denied'
