@@ -182,7 +182,7 @@ func (d *Mount) LeaderReport(synced, dropped uint64, leaving bool) message.PeerR
 		Mounted:   d.FS != nil,
 	}
 	if d.FS != nil {
-		report.Held = d.FS.OpenOrphans()
+		report.Held, report.Acked = d.FS.ReportOrphans(report.Acked)
 		if len(report.Held) > message.HeldMax {
 			report.Held = nil
 			report.Many = true

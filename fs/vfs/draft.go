@@ -16,15 +16,12 @@ func (f *FS) CreateDraft(
 	ctx context.Context, src meta.Inode, file meta.Create, prepare, finish func(meta.Inode) error,
 ) error {
 	defer f.files.unpin(f.files.pin(src.Ino)) // the pin keeps src from being deleted; see OpenOrphans
-	file.Name = meta.Nameless
-	file.Type = meta.File
-	created, err := f.proposer.ApplyUnreleased(ctx, file)
+	draft, pinned, err := f.createPinnedDraft(ctx, file)
 	if err != nil {
 		return err
 	}
+	defer f.files.unpin(pinned)
 
-	draft := created.Inode
-	defer f.files.unpin(f.files.pin(draft.Ino))
 	if err := prepare(draft); err != nil {
 		return err
 	}

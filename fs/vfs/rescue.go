@@ -100,18 +100,17 @@ func (f *FS) rescueAs(ctx context.Context, r *rescueCopy, file meta.Create) erro
 func (f *FS) draftAndName(ctx context.Context, r *rescueCopy, file meta.Create) error {
 	session := f.session.Load() // the drive keeps the draft only while this session lasts
 	link := meta.Link{Dir: file.Dir, Name: file.Name}
-	file.Name = meta.Nameless
-	draft, err := f.proposer.ApplyUnreleased(ctx, file)
+	draft, pinned, err := f.createPinnedDraft(ctx, file)
 	if err != nil {
 		return err
 	}
+	defer f.files.unpin(pinned)
 
-	defer f.files.unpin(f.files.pin(draft.Inode.Ino)) // see OpenOrphans
-	if err := f.storeRescuedBytes(ctx, draft.Inode.Ino, &r.rescuedBytes); err != nil {
+	if err := f.storeRescuedBytes(ctx, draft.Ino, &r.rescuedBytes); err != nil {
 		return err
 	}
 
-	link.Ino = draft.Inode.Ino
+	link.Ino = draft.Ino
 	link.Time = f.now()
 	linked, err := f.proposer.ApplyUnder(ctx, session, link)
 	if err == nil {

@@ -247,6 +247,7 @@ type FS struct {
 	siblings         siblingPrefetcher
 	pusher           cachePusher
 	delegationEnds   delegationEndQueue
+	unpinnedDrafts   unpinnedDrafts
 	delayedFlushes   delayedFlushes
 	saveBursts       saveBursts
 	saves            saveTable
