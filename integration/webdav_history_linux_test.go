@@ -88,6 +88,49 @@ func TestWebDAVLoginSeesHistoryOnlyIfGiven(t *testing.T) {
 	fx.request(ofSnapshot, 403, "GET @trash/")
 }
 
+func TestRestoreNamesTheWebDAVLoginsThatItPauses(t *testing.T) {
+	fx := startClearedFolder(t)
+	bob := fx.runServe(t, "user add bob d --account nobody")
+	fx.runServe(t, "user add nobody d") // personal, and so bound to no folder
+	harness.Shell(t, fx.peer.Mount, "mkdir d2")
+	fx.runServe(t, "user add eve d2 --account nobody")
+	config := t.TempDir()
+	harness.Shell(t, fx.peer.Mount, `rmdir d2; mkdir -p "$0/dfs/webdav"; ln -s "$1" "$0/dfs/webdav/server"`,
+		config, fx.state)
+	run := func(script string) string {
+		return harness.Shell(t, fx.peer.Mount, `export XDG_CONFIG_HOME="$1"; exec 2>&1; `+script,
+			harness.Program("dfsctl"), config)
+	}
+	takeSnapshot(t, fx.peer, ".", "all")
+
+	const remove = `at=$(date -u +%FT%T.%NZ); rm -r d; `
+	for _, script := range []string{
+		remove + `$0 snapshot restore d all`,
+		remove + `$0 restore d --at $at --yes`,
+		remove + `$0 restore d/f --at $at --json`,
+		remove + `$0 trash empty . --yes; $0 restore d`,
+	} {
+		out := run(script + ` || test $? = 6`)
+		if strings.Count(out, "is paused") != 1 || !strings.Contains(out, "dfsctl serve user renew bob\n") {
+			t.Fatalf("%s printed %q, want a note about bob alone", script, out)
+		}
+		fx.request(bob, 503, "GET f")
+
+		run("$0 serve user renew bob")
+		fx.request(bob, 200, "GET f")
+	}
+
+	if out := run(remove + "$0 restore d"); strings.Contains(out, "is paused") {
+		t.Errorf("the trash brings back the same folder, but restore printed %q", out)
+	}
+	fx.request(bob, 200, "GET f")
+
+	out := run("$0 snapshot restore . all")
+	if !strings.Contains(out, "renew bob\n") || !strings.Contains(out, "login eve is paused") {
+		t.Errorf("a restore of the folder above printed %q, want notes about bob and eve", out)
+	}
+}
+
 func TestWebDAVLoginIsBoundToItsFolder(t *testing.T) {
 	fx := startClearedFolder(t)
 	run := func(script string) { harness.Shell(t, fx.peer.Mount, script, harness.Program("dfsctl")) }

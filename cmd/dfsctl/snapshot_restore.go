@@ -17,6 +17,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsctl/servecmd"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/copying/restore"
 	"dfs/cmd/internal/host/peerconf"
@@ -108,6 +109,7 @@ With --skip-damaged, the same goes for files whose bytes are lost.` + addsNoRead
 					"note: it is a new directory, without the quota, sharing, schedule and snapshots of the old one")
 			}
 		})
+		servecmd.NotePausedLogins(c.ErrOrStderr(), x.listMounts, string(doc.To))
 		if err != nil || doc.Unreadable == 0 {
 			return err
 		}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"os"
@@ -11,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsctl/servecmd"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/cli/human"
 	"dfs/cmd/internal/host/peerconf"
@@ -132,7 +134,11 @@ func (r versionRestoreCommand) run() error {
 
 // finish prints a result, and returns its exit code.
 func (r versionRestoreCommand) finish(doc admin.VersionsRestored, text func(io.Writer)) error {
-	if err := r.app.printResult(r.cmd, doc, text); err != nil || doc.Skipped == 0 {
+	err := r.app.printResult(r.cmd, doc, text)
+	if !doc.DryRun && doc.Restored+doc.Directories > 0 && r.mountPoint != "" {
+		servecmd.NotePausedLogins(r.cmd.ErrOrStderr(), r.app.listMounts, r.localPath(cmp.Or(r.req.To, doc.Path)))
+	}
+	if err != nil || doc.Skipped == 0 {
 		return err
 	}
 	return cli.SilentExitCode(cli.Degraded)

@@ -85,12 +85,17 @@ func withStateFlag(group *cobra.Command) *cobra.Command {
 
 // knownServers returns the server of --state, or else all with a default state directory.
 func knownServers(c *cobra.Command) ([]knownWebDAVServer, error) {
+	return serversIn(c.Flag("state").Value.String())
+}
+
+// serversIn returns the server of a state directory, or for "" all servers with a default one.
+func serversIn(stateDir string) ([]knownWebDAVServer, error) {
 	if runtime.GOOS != "linux" {
 		return nil, fault.New("serve", fault.Unsupported, "logins and links need a server on Linux")
 	}
 
-	stateDirs := []string{c.Flag("state").Value.String()}
-	if stateDirs[0] == "" {
+	stateDirs := []string{stateDir}
+	if stateDir == "" {
 		config, err := peerconf.ConfigDir()
 		if err != nil {
 			return nil, cli.Hint(err, "say where: --state DIR")
