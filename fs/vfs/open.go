@@ -354,6 +354,9 @@ func (f *FS) Release(id Handle) {
 		return
 	}
 
+	if h.locks.IsDir {
+		f.locks.CloseDir(id)
+	}
 	f.locks.Unfence(id)
 	f.losses.Release(&h.lossErrors)
 	f.opts.Ledger.Remove(h.ledgerRecord)

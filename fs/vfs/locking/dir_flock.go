@@ -39,7 +39,7 @@ type dirHandle struct {
 	wasLocked  bool     // its program may lock it again, so a check that finds no lock is not final
 }
 
-// OpenDir registers the handle of a directory. Unfence must follow when it ends.
+// OpenDir registers the handle of a directory. CloseDir must follow when it ends.
 func (m *Manager) OpenDir(id Handle, h *OpenFile) {
 	t := &m.openDirs
 	t.mu.Lock()
@@ -51,8 +51,8 @@ func (m *Manager) OpenDir(id Handle, h *OpenFile) {
 	t.byHandle[id] = h
 }
 
-// closeDir is Release for the handle of a directory. It ignores other handles.
-func (m *Manager) closeDir(id Handle) {
+// CloseDir is Release for the handle of a directory. It gives up the handle's part in the cluster lock.
+func (m *Manager) CloseDir(id Handle) {
 	t := &m.openDirs
 	t.mu.Lock()
 	h := t.byHandle[id]

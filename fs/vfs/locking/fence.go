@@ -204,11 +204,8 @@ func (set *fenceSet) stopWriters(newFences []*lostLockFence) {
 	}
 }
 
-// Unfence forgets the candidate and the fence of a handle that has ended. For a directory it also gives up the
-// cluster lock, which keeps the programs of other mounts out.
+// Unfence forgets the candidate and the fence of a handle that has ended.
 func (m *Manager) Unfence(id Handle) {
-	m.closeDir(id)
-
 	set := &m.fences
 	if !set.inUse.Load() {
 		return
