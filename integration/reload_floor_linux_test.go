@@ -93,6 +93,25 @@ func TestReloadIntoLastReleaseIsRefusedOnceTheLevelHasRisen(t *testing.T) {
 	mustRead(t, p.Path("f"), []byte("ab"))
 }
 
+// Until the level has risen, the last release must be able to inherit all that this one records about open files.
+func TestReloadBackIntoLastReleaseKeepsOpenFiles(t *testing.T) {
+	harness.Parallel(t)
+	lastRelease := harness.LastRelease().Programs(t)
+	programs := installInTempDir(t, lastRelease)
+	p := harness.Start(t, 2, harness.Options{ProgramsDir: programs}).Peer(2)
+	installPrograms(t, harness.Program(""), programs)
+	p.Reload()
+	py := startPython(t, p.Mount)
+	py.Must(t, `import fcntl; os.mkdir("db"); fcntl.flock(os.open("db", os.O_RDONLY), fcntl.LOCK_EX)`)
+	py.Must(t, `f = rw("db/f"); fcntl.lockf(f, fcntl.LOCK_EX); os.write(f, b"a")`)
+
+	installPrograms(t, lastRelease, programs)
+	p.Reload()
+
+	py.Must(t, `os.write(f, b"b"); os.close(f)`)
+	mustRead(t, p.Path("db/f"), []byte("ab"))
+}
+
 // After a crash, the old `dfsd up` starts the installed daemon.
 func TestDaemonInheritsOnlyMountsFromTheFloorOn(t *testing.T) {
 	harness.Parallel(t)

@@ -14,6 +14,7 @@ import (
 	"dfs/cluster/events"
 	"dfs/cluster/identity"
 	"dfs/cluster/lease"
+	"dfs/cluster/level"
 	"dfs/cluster/member"
 	"dfs/cluster/roster"
 	"dfs/fs/coherence"
@@ -203,6 +204,7 @@ func (d *Mount) newFS() *vfs.FS {
 	opts.Locks = locking.Options{
 		History:       d.Store,
 		MayReserve:    d.mayReserve,
+		MayLockDirs:   func() bool { return d.Store.Machine.Level() >= level.Cooperation },
 		DrainCloses:   d.Recalls.drainCloses,
 		Processes:     mount.ProcessInspector{Point: d.Config.Mount},
 		DatabaseInUse: d.databaseEvents(),
