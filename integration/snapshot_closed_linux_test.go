@@ -172,3 +172,76 @@ func TestSnapshotDirectoriesTellWhetherFilesHaveACLs(t *testing.T) {
 	bob.run(ask(".snapshots/s/plain/f"), 1, "No data available")
 	bob.run(ask("plain"), 1, "No data available")
 }
+
+// The trash is emptied, so that only the tombstones know what has become of the files.
+func TestDeletedFilesStayClosedInSnapshots(t *testing.T) {
+	harness.Parallel(t)
+	harness.NeedProgram(t, "setfacl", "acl")
+	programs := installForAllUsers(t)
+	c := harness.Start(t, 2, harness.Options{})
+	ann := shellUser{t: t, programs: programs, peer: c.Peer(1), id: 3000}
+	bobs := []shellUser{
+		{t: t, programs: programs, peer: c.Peer(1), id: 3001},
+		{t: t, programs: programs, peer: c.Peer(2), id: 3001},
+	}
+	const inSnapshot = "cd .snapshots/s/ann; "
+	changes := map[string]string{
+		"chmod":     "chmod 600 chmod; rm chmod",
+		"acl":       "setfacl -m u:3001:- acl; rm acl",
+		"moved":     "mv moved private; rm private/moved",
+		"edited":    "mv edited private; sed -i s/S/s/ private/edited",
+		"saved":     "sed -i s/S/s/ saved; sed -i s/E/e/ saved; mv saved private",
+		"aside":     "mv aside aside~; echo new >aside; rm aside~; mv aside private",
+		"installed": "install -m 644 public installed; mv installed private",
+		"gone":      "mkdir -m 700 p; mv gone p; rm -r p",
+		"dir/f":     "chmod 700 dir; rm -r dir",
+	}
+
+	harness.Shell(t, ann.peer.Mount, `chmod 755 ../../..; install -d -m 755 -o 3000 ann; install -d -o 3001 bob`)
+	ann.run(`umask 022; cd ann; mkdir dir tree; mkdir -m 700 private; ln -s SECRET link
+		echo SECRET | tee chmod acl moved edited saved aside installed gone dir/f
+		echo public | tee public deleted replaced tree/f`, 0, "")
+	takeSnapshot(t, ann.peer, "", "s")
+
+	for file, change := range changes {
+		for _, bob := range bobs {
+			bob.run(inSnapshot+"cat "+file, 0, "SECRET")
+		}
+		ann.run("umask 022; cd ann; "+change, 0, "")
+		bobs[0].run(inSnapshot+"cat "+file, 1, accessDenied)
+	}
+	bobs[1].run(inSnapshot+"readlink -v link", 0, "SECRET")
+	ann.run("cd ann; ln -sf other link; mv link private; sed -i s/p/P/ replaced; rm -r deleted tree", 0, "")
+	harness.Shell(t, bobs[1].peer.Mount, "ls -lR ann") // this recalls Ann's changes
+	ctlOK(t, ann.peer, "trash", "empty", "--yes")
+
+	for _, bob := range bobs {
+		for file := range changes {
+			bob.run(inSnapshot+"cat "+file, 1, accessDenied)
+			bob.run("! dfsctl restore --to bob ann/"+file, 0, "")
+			bob.run("! dfsctl snapshot restore --to bob/copy ann/"+file+" s", 0, "")
+			ann.run(inSnapshot+"cat "+file, 0, "SECRET")
+		}
+		bob.run(inSnapshot+"readlink -v link", 1, accessDenied)
+		bob.run(inSnapshot+"ls dir", 2, accessDenied)
+		bob.run(inSnapshot+"cat deleted replaced tree/f", 0, "public\npublic\npublic\n")
+		bob.run("grep -rs SECRET bob .snapshots/s | wc -l | grep -x 0", 0, "")
+	}
+}
+
+func TestMembersUndoMoveOutOfSharedFolderFromSnapshot(t *testing.T) {
+	harness.Parallel(t)
+	programs := installForAllUsers(t)
+	p := harness.Start(t, 1, harness.Options{}).Peer(1)
+	ann := shellUser{t: t, programs: programs, peer: p, id: 3000, groups: []uint32{4000}}
+	bob := shellUser{t: t, programs: programs, peer: p, id: 3001, groups: []uint32{4000}}
+	harness.Shell(t, p.Mount, `chmod 755 ../../..; install -d -m 700 -o 3000 ann; mkdir family`)
+	shellUser{t: t, programs: programs, peer: p}.run("dfsctl shared add family --group 4000 --yes", 0, "")
+	ann.run("umask 077; echo holiday >family/photo", 0, "")
+	takeSnapshot(t, p, "", "s")
+
+	ann.run("mv family/photo ann", 0, "")
+	ctlOK(t, p, "trash", "empty", "--yes")
+
+	bob.run("dfsctl restore family/photo; cat family/photo", 0, "holiday")
+}

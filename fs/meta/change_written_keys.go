@@ -48,7 +48,7 @@ type SnapshotChangeTracker struct {
 
 	changeCount       atomic.Uint64
 	layoutChangeCount atomic.Uint64
-	changedKeys       job.DirtySet[string] // written keys of the history, and of the index of shadows
+	changedKeys       job.DirtySet[string] // written keys of the history, the index of shadows and the tombstones
 	lastIndex         atomic.Uint64        // log index of the last entry whose keys were recorded
 }
 
@@ -68,7 +68,7 @@ func (t *SnapshotChangeTracker) Applied(entry state.AppliedEntry) {
 		switch kind := kindOfKey(k); kind {
 		case 'S':
 			changed = true
-		case 'H', 'Y':
+		case 'H', 'Y', 'I':
 			changed = true
 			t.changedKeys.Add(k)
 		case 'p': // a PropagateLayout lists no Change

@@ -66,6 +66,9 @@ func (a *opApplier) writeDirEntry(dir *loadedInode, e storedDentry, previous Ino
 	if err == nil {
 		err = a.joinQuotaTree(n, dir)
 	}
+	if err == nil {
+		err = a.fillVacancy(dir, e)
+	}
 	if err != nil {
 		return err
 	}
@@ -124,13 +127,13 @@ func (a *opApplier) dropNameToTrash(n, dir *loadedInode, e TrashEntry) error {
 	if err := a.putInTrash(n, dir, e); err != nil {
 		return err
 	}
-	return a.dropName(n, e.Time)
+	return a.dropName(n, dir, e)
 }
 
-// dropName lowers the link count of n, which has lost a name. A directory has only one. Without names, n becomes an
-// orphan unless the trash keeps it.
-func (a *opApplier) dropName(n *loadedInode, at Time) error {
-	n.Ctime = at
+// dropName lowers the link count of n, which has lost the name e in dir. A directory has only one. Without names, n
+// becomes an orphan unless the trash keeps it.
+func (a *opApplier) dropName(n, dir *loadedInode, e TrashEntry) error {
+	n.Ctime = e.Time
 	n.Nlink--
 	if n.Type == Dir {
 		n.Nlink = 0
@@ -140,6 +143,9 @@ func (a *opApplier) dropName(n *loadedInode, at Time) error {
 	if n.Nlink > 0 {
 		tracked, err := a.hasLineage(n)
 		n.lineage.lostHardLink = tracked
+		return err
+	}
+	if err := a.leaveTombstone(n, dir, e); err != nil {
 		return err
 	}
 	return a.markOrphan(n)

@@ -90,7 +90,7 @@ func (a *opApplier) unlink(op Unlink) error {
 
 	// A new file that has no committed bytes and has replaced no other leaves nothing worth keeping in the trash.
 	if op.Unflushed && n.DataGen == 0 && n.Nlink == 1 && n.trash.entries == 0 && !n.saveTracking.replacedAnother {
-		return a.dropName(n, op.Time)
+		return a.dropName(n, dir, TrashEntry{NameInDir: NameInDir{dir.Ino, e.name}, Time: op.Time})
 	}
 
 	if err := a.noteRemoval(dir, n, e, op); err != nil {

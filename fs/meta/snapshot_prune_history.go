@@ -16,6 +16,9 @@ import (
 type PruneHistory struct {
 	Versions [][]byte // the keys of the versions to delete, without the prefix of the history
 	Shadows  []ShadowMerge
+
+	// Tombstones lists inodes whose tombstones the op deletes, unless they are needed. Since level.Cooperation.
+	Tombstones []Ino `json:",omitempty"`
 }
 
 // ShadowMerge says what becomes of the shadow that File has for the snapshot Number. Into is the newest snapshot that
@@ -28,7 +31,7 @@ type ShadowMerge struct {
 }
 
 // Empty reports whether p has no work.
-func (p PruneHistory) Empty() bool { return len(p.Versions)+len(p.Shadows) == 0 }
+func (p PruneHistory) Empty() bool { return len(p.Versions)+len(p.Shadows)+len(p.Tombstones) == 0 }
 
 // The most versions and shadows in one PruneHistory.
 const (
@@ -43,6 +46,12 @@ var pruneHistoryOp = registerOp(opSpec[PruneHistory]{
 	name:     "prune history",
 	OpTraits: upkeepTraits,
 	sender:   admins,
+	levelOf: func(o PruneHistory) uint32 {
+		if len(o.Tombstones) > 0 {
+			return level.Cooperation
+		}
+		return 0
+	},
 	fields: func(f *wire.FieldCodec, o *PruneHistory) {
 		wire.List(f, &o.Versions, pruneVersionsMax, func(k *[]byte) { wire.Bytes(f, k, kv.MaxKey/2) })
 		wire.List(f, &o.Shadows, pruneShadowsMax, func(m *ShadowMerge) {
@@ -50,6 +59,9 @@ var pruneHistoryOp = registerOp(opSpec[PruneHistory]{
 			wire.Uints(f, &m.Number, &m.Into)
 			wire.CheckedField(f, &m.Layout, placement.Layout.Append, placement.ReadLayout)
 		})
+		if f.More(len(o.Tombstones) > 0) {
+			wire.List(f, &o.Tombstones, pruneTombstonesMax, func(ino *Ino) { wire.Uints(f, ino) })
+		}
 	},
 	apply: (*opApplier).pruneHistory,
 })
@@ -82,7 +94,9 @@ func (a *opApplier) pruneHistory(op PruneHistory) (Result, error) {
 			return Result{More: more}, err
 		}
 	}
-	return Result{}, nil
+
+	more, err := a.pruneTombstones(op.Tombstones)
+	return Result{More: more}, err
 }
 
 // validMerges returns the merges without those into a snapshot that was deleted after they were planned. Records of

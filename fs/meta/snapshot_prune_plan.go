@@ -9,9 +9,9 @@ import (
 	"dfs/blockstore/placement"
 )
 
-// HistoryPruner finds the versions and shadows that no snapshot needs, and plans the PruneHistory ops that drop them.
-// Ops save history for the whole drive, so history is unneeded if it lies outside of the snapshots' trees, or if its
-// snapshots were deleted. The zero value is ready.
+// HistoryPruner finds the versions, shadows and tombstones that no snapshot needs, and plans the PruneHistory ops that
+// drop them. Ops save history for the whole drive, so history is unneeded if it lies outside of the snapshots' trees,
+// or if its snapshots were deleted. The zero value is ready.
 //
 // The pruner works in passes, and Next takes one step of a pass. History that a pass has kept stays needed until a
 // snapshot is deleted. So a pass checks only the history that is newer than the previous pass, or that a deleted
@@ -24,6 +24,8 @@ type HistoryPruner struct {
 	onlyPendingKeys bool     // pendingKeys is complete, so the pass needs no scan unless a snapshot was deleted
 	pendingKeys     []string // keys of the versions and shadows that are newer than the previous pass
 	pendingUpTo     uint64   // the log index up to which pendingKeys was collected
+
+	pendingTombstones []Ino // inodes whose tombstones may have become unneeded; complete if pendingKeys is
 }
 
 // Follow lets the next pass read only the history that has changed, if no snapshot has been deleted. Call it before
@@ -33,7 +35,17 @@ func (p *HistoryPruner) Follow(changes *SnapshotChangeTracker) {
 	changedKeys, everything := changes.changedKeys.Take(func(a, b string) int { // shadows first
 		return cmp.Or(cmp.Compare(b[1], a[1]), cmp.Compare(a, b))
 	})
-	p.pendingKeys = changedKeys
+
+	p.pendingTombstones = nil
+	for _, k := range changedKeys {
+		if ino := tombstoneOfKey(k); ino != 0 {
+			p.pendingTombstones = append(p.pendingTombstones, ino)
+		}
+	}
+	slices.Sort(p.pendingTombstones)
+	p.pendingTombstones = slices.Compact(p.pendingTombstones)
+
+	p.pendingKeys = slices.DeleteFunc(changedKeys, func(k string) bool { return kindOfKey(k) == 'I' })
 	p.onlyPendingKeys = !everything && p.lastPass.index > 0
 }
 
@@ -73,7 +85,10 @@ func (p *HistoryPruner) Next(v *StateView) (op PruneHistory, done bool, err erro
 		return index > p.lastPass.index || slices.ContainsFunc(deletedSnapshots, needed)
 	}
 
+	atTombstones := p.resumeKey[1] == 'I'
 	switch membership := newSnapshotMembership(v.r, snapshots); {
+	case atTombstones:
+		op.Tombstones, err = p.findUnneededTombstones(v.r)
 	case p.onlyPendingKeys && len(deletedSnapshots) == 0:
 		p.currentPass.index = max(p.lastPass.index, p.pendingUpTo)
 		op, err = p.planPendingKeys(membership)
@@ -81,6 +96,11 @@ func (p *HistoryPruner) Next(v *StateView) (op PruneHistory, done bool, err erro
 		op.Shadows, err = p.planShadowMerges(membership, needsCheck)
 	default:
 		op.Versions, err = p.findUnneededVersions(membership, needsCheck)
+	}
+
+	// Tombstones come last, because they stay as long as the versions of their inodes.
+	if p.resumeKey == nil && !atTombstones {
+		p.resumeKey = tombstonePrefix()
 	}
 
 	if done = err == nil && p.resumeKey == nil; done {

@@ -9,7 +9,8 @@ import (
 
 // A user who loses the right to read a file also loses it for that file in snapshots. The file is then called closed to
 // the user. So a reader of a snapshot needs the rights that the file has there, and also those that it would take to
-// read the file now. DESIGN.md gives the reasons.
+// read the file now. For a deleted file, both its stand-ins and its tombstone must allow that. DESIGN.md gives the
+// reasons.
 
 // May reports whether a user has all rights of want to n. It does not check the right to search the directories above
 // n.
@@ -33,9 +34,9 @@ type ClosureVerdict struct {
 	Closed    bool
 	Consulted []Ino // the live inodes on which the verdict depends
 
-	// UsedTrash says that the file is gone, and that the trash was asked for its successor. A mount's overlay does not
-	// have the final entries of the trash, so such a verdict counts only once the mount's own ops are in the log.
-	UsedTrash bool
+	// Deleted says that the file is gone. A mount's overlay has neither tombstones nor the final entries of the trash,
+	// so such a verdict counts only once the mount's own ops are in the log.
+	Deleted bool
 }
 
 // ClosedSince reports whether n is in a snapshot, and has been closed to a user since. It is never closed to root, or
@@ -57,7 +58,7 @@ func (v *StateView) ClosedSince(user acl.Subject, n Inode) (ClosureVerdict, erro
 
 	check := closureCheck{view: v, snapshot: s}
 	closed, err := check.isClosed(user, n)
-	return ClosureVerdict{Closed: closed, Consulted: check.consulted, UsedTrash: check.usedTrash}, err
+	return ClosureVerdict{Closed: closed, Consulted: check.consulted, Deleted: check.deleted}, err
 }
 
 // closureCheck is the state of one call of ClosedSince.
@@ -65,7 +66,7 @@ type closureCheck struct {
 	view      *StateView
 	snapshot  Snapshot
 	consulted []Ino // see ClosureVerdict.Consulted
-	usedTrash bool  // see ClosureVerdict.UsedTrash
+	deleted   bool  // see ClosureVerdict.Deleted
 }
 
 // isClosed reports whether the user lacks a right that n requires now, and did not require in the snapshot.
@@ -74,9 +75,19 @@ func (c *closureCheck) isClosed(user acl.Subject, n Inode) (bool, error) {
 	if err != nil {
 		return false, err
 	}
+	c.deleted = len(standIns) != 1 || standIns[0].Ino != LiveIno(n.Ino)
 
+	closed, err := c.isClosedByStandIns(user, n, standIns)
+	if err != nil || closed || !c.deleted {
+		return closed, err
+	}
+	return c.isClosedByTombstones(user, n)
+}
+
+// isClosedByStandIns reports whether the present rights of all stand-ins close n to the user.
+func (c *closureCheck) isClosedByStandIns(user acl.Subject, n Inode, standIns []standIn) (bool, error) {
 	// A file with hard links has several paths. One that the user can read now is enough.
-	var lackingByPath [][]acl.RequiredRight
+	var paths [][]acl.RequiredRight
 	for _, standIn := range standIns {
 		dirs, err := c.presentDirsOf(standIn)
 		if err != nil {
@@ -87,12 +98,22 @@ func (c *closureCheck) isClosed(user acl.Subject, n Inode) (bool, error) {
 			if err != nil {
 				return false, err
 			}
-			lacking := slices.DeleteFunc(required, func(r acl.RequiredRight) bool { return r.HeldBy(user) })
-			if len(lacking) == 0 {
-				return false, nil
-			}
-			lackingByPath = append(lackingByPath, lacking)
+			paths = append(paths, required)
 		}
+	}
+	return c.isClosedOnAllPaths(user, n, paths)
+}
+
+// isClosedOnAllPaths reports whether each path requires a right that the user lacks, and that n did not require in the
+// snapshot.
+func (c *closureCheck) isClosedOnAllPaths(user acl.Subject, n Inode, paths [][]acl.RequiredRight) (bool, error) {
+	var lackingByPath [][]acl.RequiredRight
+	for _, required := range paths {
+		lacking := slices.DeleteFunc(required, func(r acl.RequiredRight) bool { return r.HeldBy(user) })
+		if len(lacking) == 0 {
+			return false, nil
+		}
+		lackingByPath = append(lackingByPath, lacking)
 	}
 
 	// The user has reached n by one of its paths in the snapshot, but it is unknown by which. So each of these paths

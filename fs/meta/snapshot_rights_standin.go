@@ -191,7 +191,6 @@ func (c *closureCheck) movedSuccessor(dir Ino, entry storedDentry) (Inode, error
 
 // followSaves returns the present state of a file, or of its last successor if saves have put it into the trash.
 func (c *closureCheck) followSaves(ino Ino) (Inode, error) {
-	c.usedTrash = true
 	var previous TrashKey
 	for {
 		n, err := c.liveInode(ino)

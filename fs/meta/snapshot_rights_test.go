@@ -1,6 +1,7 @@
 package meta_test
 
 import (
+	"fmt"
 	"path"
 	"strconv"
 	"strings"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"dfs/blockstore/kv/mem"
+	"dfs/cluster/level"
 	"dfs/fs/acl"
 	"dfs/fs/meta"
 	"dfs/fs/meta/metatest"
@@ -22,8 +24,8 @@ type closingDrive struct {
 	now meta.Time
 }
 
-func newClosingDrive(t *testing.T) *closingDrive {
-	local, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{})
+func newClosingDrive(t *testing.T, formatLevel uint32) *closingDrive {
+	local, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{Level: formatLevel})
 	d := &closingDrive{Local: local, t: t}
 	d.must(err)
 	return d
@@ -50,7 +52,8 @@ func (d *closingDrive) stat(name string) meta.Inode {
 	return n
 }
 
-// run applies commands that look like those of a shell, separated by semicolons.
+// run applies commands that look like those of a shell, separated by semicolons. They are an hour apart, unless they
+// begin with "then".
 func (d *closingDrive) run(script string) {
 	d.t.Helper()
 	for command := range strings.SplitSeq(script, ";") {
@@ -58,7 +61,11 @@ func (d *closingDrive) run(script string) {
 		if len(words) == 0 {
 			continue
 		}
-		d.now += meta.Time(time.Hour)
+		if words[0] == "then" {
+			words = words[1:]
+		} else {
+			d.now += meta.Time(time.Hour)
+		}
 		_, err := d.Apply(d.t.Context(), d.opOf(words[0], words[1], words[len(words)-1]))
 		d.must(err)
 	}
@@ -77,26 +84,67 @@ func (d *closingDrive) opOf(verb, first, last string) meta.Op {
 	case "touch":
 		create.Type = meta.File
 		return create
+	case "symlink":
+		create.Type = meta.Symlink
+		create.Target = "target"
+		return create
+	case "deny": // an ACL that lets everybody read but closingReader
+		list := acl.ACL{
+			{Tag: acl.UserObj, Perm: 6},
+			{Tag: acl.User, ID: closingReader},
+			{Tag: acl.GroupObj, Perm: 4},
+			{Tag: acl.Mask, Perm: 4},
+			{Tag: acl.Other, Perm: 4},
+		}
+		return meta.SetXattr{Ino: d.stat(last).Ino, Name: meta.AccessACL, Value: list.Append(nil), Time: d.now}
 	case "chmod":
 		return meta.SetAttr{Ino: d.stat(last).Ino, Mask: meta.SetMode, Mode: uint32(mode), Time: d.now}
 	case "atime": // of the live file, which may be in the trash
 		return meta.SetAttr{Ino: meta.LiveIno(d.stat(last).Ino), Mask: meta.SetAtime, Atime: d.now, Time: d.now}
-	case "mv":
-		from := d.stat(path.Dir(first)).Ino
-		return meta.Rename{OldDir: from, OldName: path.Base(first), NewDir: dir, NewName: name, Time: d.now}
+	case "mv", "swap":
+		op := meta.Rename{OldName: path.Base(first), NewDir: dir, NewName: name, Time: d.now, UID: closingOwner}
+		op.OldDir = d.stat(path.Dir(first)).Ino
+		if verb == "swap" {
+			op.Flags = meta.RenameExchange
+		}
+		return op
 	case "ln":
 		return meta.Link{Ino: d.stat(first).Ino, Dir: dir, Name: name, Time: d.now}
 	case "rm":
 		return meta.Unlink{Dir: dir, Name: name, Time: d.now}
+	case "discard": // a file that was never flushed
+		return meta.Unlink{Dir: dir, Name: name, Time: d.now, Unflushed: true}
 	case "rmdir":
 		return meta.Rmdir{Dir: dir, Name: name, Time: d.now}
 	case "trash":
 		return meta.SetTrashRetention{Dir: d.stat(last).Ino, Keep: 1 << 20}
 	case "snapshot":
 		return meta.TakeSnapshot{Dir: dir, Name: name, Time: d.now}
+	case "drop":
+		return meta.DropSnapshot{Dir: dir, Name: name}
 	}
 	d.t.Fatalf("unknown verb %q", verb)
 	return nil
+}
+
+// isClosed reports whether a file of a snapshot is closed to a user who is in no group.
+func (d *closingDrive) isClosed(uid uint32, file meta.Inode) bool {
+	d.t.Helper()
+	v := meta.NewView(d.Machine().At(0))
+	defer v.Close()
+	verdict, err := v.ClosedSince(acl.Subject{UID: uid, In: func(uint32) bool { return false }}, file)
+	d.must(err)
+	return verdict.Closed
+}
+
+// requireClosed checks the verdict for closingReader, and that the file is open to root and its owner.
+func (d *closingDrive) requireClosed(file meta.Inode, closed bool) {
+	d.t.Helper()
+	for uid, want := range map[uint32]bool{0: false, closingOwner: false, closingReader: closed} {
+		if got := d.isClosed(uid, file); got != want {
+			d.t.Errorf("closed to user %d: %v, want %v", uid, got, want)
+		}
+	}
 }
 
 func TestClosedSinceFollowsRightsAndPlaces(t *testing.T) {
@@ -158,7 +206,7 @@ func TestClosedSinceFollowsRightsAndPlaces(t *testing.T) {
 		{"only an old private link left", "ln top/a/b/f top/private/f", "rm top/a/b/f", true},
 		{"a public link left", "ln top/a/b/f top/f", hide, false},
 		{"only a link outside the top left", "mkdir 700 other; ln top/a/b/f other/f", "rm top/a/b/f", true},
-		{"all links deleted", "ln top/a/b/f top/private/f", "rm top/a/b/f; rm top/private/f", false},
+		{"all links deleted", "ln top/a/b/f top/private/f", "rm top/private/f; rm top/a/b/f", false},
 
 		{"group, unchanged", group, "", false},
 		{"group, unchanged links", group + "ln top/a/b/f top/private/f", "", false},
@@ -166,21 +214,16 @@ func TestClosedSinceFollowsRightsAndPlaces(t *testing.T) {
 		{"group, replaced", group, "touch 640 top/a/b/new; mv top/a/b/new top/a/b/f", false},
 		{"group, mode changed", group, "chmod 660 top/a/b/f", true},
 	} {
-		t.Run(c.name, func(t *testing.T) {
-			d := newClosingDrive(t)
-			d.run(tree + c.before + "; snapshot top/s")
-			file := d.stat("top/.snapshots/s/a/b/f")
+		for _, formatLevel := range []uint32{level.SafeDefaults, level.Newest} { // without and with tombstones
+			t.Run(fmt.Sprintf("%s at level %d", c.name, formatLevel), func(t *testing.T) {
+				d := newClosingDrive(t, formatLevel)
+				d.run(tree + c.before + "; snapshot top/s")
+				file := d.stat("top/.snapshots/s/a/b/f")
 
-			d.run(c.after)
+				d.run(c.after)
 
-			v := meta.NewView(d.Machine().At(0))
-			defer v.Close()
-			for uid, want := range map[uint32]bool{0: false, closingOwner: false, closingReader: c.closed} {
-				got, err := v.ClosedSince(acl.Subject{UID: uid, In: func(uint32) bool { return false }}, file)
-				if err != nil || got.Closed != want {
-					t.Errorf("closed to user %d: %v, %v; want %v", uid, got.Closed, err, want)
-				}
-			}
-		})
+				d.requireClosed(file, c.closed)
+			})
+		}
 	}
 }

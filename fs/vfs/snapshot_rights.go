@@ -39,7 +39,7 @@ func (f *FS) CheckSnapshotRead(ctx context.Context, user acl.Subject, ino meta.I
 			return err
 		}
 
-		if verdict.UsedTrash && !ownOpsLogged {
+		if verdict.Deleted && !ownOpsLogged {
 			if err := f.delegations.WaitLogged(ctx); err != nil {
 				return err
 			}
