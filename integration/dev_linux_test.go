@@ -63,7 +63,8 @@ func TestDevDoesNotAdviseStartingPeerThatIsRemovedWhileItRuns(t *testing.T) {
 		return nil
 	})
 
-	if got := stop(); !strings.Contains(got, "peer 3 is no longer a member") || strings.Contains(got, "start it again") {
+	got := stop()
+	if !strings.Contains(got, "peer 3 is no longer a member") || strings.Contains(got, "start it again") {
 		t.Errorf("got\n%s\nwant advice to replace peer 3, and none to start it", got)
 	}
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"context"
+	"crypto/ed25519"
 	"fmt"
 	"io"
 	"log/slog"
@@ -24,9 +25,12 @@ import (
 	"dfs/cluster/identity"
 	"dfs/cluster/identity/keylock"
 	"dfs/cmd/dfsd/supervisor"
+	"dfs/cmd/internal/host/peerconf"
+	"dfs/cmd/internal/host/peerdir"
 	"dfs/cmd/internal/host/systemd"
 	"dfs/fs/drive"
 	"dfs/fs/mount"
+	"dfs/net/cluster"
 	"dfs/net/fault"
 	"dfs/net/localrpc"
 	"dfs/net/testenv"
@@ -109,6 +113,11 @@ func newFakeDaemon(ctx context.Context, cfg supervisor.DaemonConfig, log *slog.L
 		if err != nil {
 			return nil, err
 		}
+		if cfg.Token != "" {
+			if err := peerconf.RememberFlags(cfg.Data, cfg.JoinFlags); err != nil {
+				return nil, err
+			}
+		}
 		if err := dir.Save(id); err != nil {
 			return nil, err
 		}
@@ -135,7 +144,40 @@ func newFakeDaemon(ctx context.Context, cfg supervisor.DaemonConfig, log *slog.L
 	if cfg.Token == "waits" {
 		return &waitingDaemon{fakeDaemon: fakeDaemon{fake}, markerPath: filepath.Join(cfg.Data, askedTwiceFile)}, nil
 	}
+	if strings.HasPrefix(cfg.Name, "peer-") {
+		return devDaemon{fakeDaemon: fakeDaemon{fake}, data: cfg.Data}, nil
+	}
 	return fakeDaemon{fake}, nil
+}
+
+// devDaemon is a peer of `dfsd dev`. It lists the other peers that dev has created as members.
+type devDaemon struct {
+	fakeDaemon
+	data string
+}
+
+func (d devDaemon) Status(ctx context.Context) (admin.Status, error) {
+	status, err := d.fakeDaemon.Status(ctx)
+	if err != nil {
+		return status, err
+	}
+
+	status.Peers = status.Peers[:1]
+	for i := 1; ; i++ {
+		data := filepath.Join(d.data, "..", "..", itoa(i), "data")
+		if data == d.data {
+			continue
+		}
+		if !peerdir.HasIdentity(data) {
+			return status, nil
+		}
+		key, err := peerdir.Identity(data).Key()
+		if err != nil {
+			continue // it is locked, so dev does not look for its ID either
+		}
+		id := cluster.IDOf(key.Public().(ed25519.PublicKey))
+		status.Peers = append(status.Peers, admin.PeerStatus{ID: id.String()})
+	}
 }
 
 // waitingDaemon waits for the other peers all the time. It creates a file when it is asked for its status for the

@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"dfs/cluster/level"
 	"dfs/cmd/dfsd/upsocket"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/host/peerconf"
@@ -110,12 +111,15 @@ func TestReloadCheckRefusesAnotherVersionAtAnUnknownLevel(t *testing.T) {
 }
 
 func TestRefusedSettingIsKeptOnlyIfRestartAppliesIt(t *testing.T) {
+	refusal := func(restart bool) string {
+		return fmt.Sprintf(`echo '{"Refusal": "no", "Restart": %t, "Level": %d}'`, restart, level.Newest)
+	}
 	for program, wantKept := range map[string]bool{
-		`echo '{"Refusal": "no", "Restart": true}'`: true,
-		fmt.Sprint("exit ", cli.Usage):              true, // a version without reloads
-		`echo '{"Refusal": "no"}'`:                  false,
-		"echo nonsense":                             false,
-		"echo {}; exit 1":                           false,
+		refusal(true):                  true,
+		refusal(false):                 false,
+		fmt.Sprint("exit ", cli.Usage): false, // a version without reloads is too old for the cluster
+		"echo nonsense":                false,
+		"echo {}; exit 1":              false,
 	} {
 		s := newSupervisor(t)
 		s.reloader.invokedPath = t.TempDir() + "/dfsd"
