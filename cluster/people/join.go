@@ -56,9 +56,9 @@ func (s *Swap) OffSetting() []string { return []string{s.Fixes[0].Setting, offTe
 
 // ChooseSettings is like Settings, but calls isTrue for each single guess, such as "anna is ann". An answer about two
 // users also holds for their groups of the same names. Other groups then count as distinct.
-func (s *Swap) ChooseSettings(isTrue func(guess string) bool) (settings []string) {
+func ChooseSettings(fixes []Fix, isTrue func(guess string) bool) (settings []string) {
 	answers := map[string]bool{}
-	for _, f := range s.Fixes {
+	for _, f := range fixes {
 		mayAsk := len(answers) == 0
 		pairs := strings.Split(f.Value, ",")
 		guesses := strings.Split(f.If, " and ")

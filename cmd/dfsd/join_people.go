@@ -88,7 +88,7 @@ func chooseMapping(c *cobra.Command, swap *people.Swap) []string {
 	}
 
 	fmt.Fprintln(out, "Two names of one person share all their files, also private ones.")
-	settings = swap.ChooseSettings(func(guess string) bool {
+	settings = people.ChooseSettings(swap.Fixes, func(guess string) bool {
 		return c.Context().Err() == nil && cli.Confirm(c, "Is it true that "+guess+" under another name?")
 	})
 	if c.Context().Err() == nil {

@@ -178,3 +178,27 @@ func FuzzAnswers(f *testing.F) {
 		}
 	})
 }
+
+func TestSetupAsksAboutEachPairOfNames(t *testing.T) {
+	p := newPlanner(&dialogue{
+		ctx:         t.Context(),
+		out:         io.Discard,
+		flagAnswers: map[*question]string{mapQuestion: yes},
+		usedFlags:   map[*question]bool{},
+		tty:         newScriptedTerminal(t, []string{"yes", "no"}),
+	})
+
+	settings := p.chooseMaps(nil, []people.Fix{{
+		Setting: "map-user",
+		Value:   "pi=20000,bob=20001",
+		If:      "pi is ann and bob is cy",
+		Instead: "pi=ann:1000,bob=cy:1001",
+	}})
+
+	if got, want := strings.Join(settings, " "), "map-user pi=ann:1000,bob=20001"; got != want {
+		t.Errorf("got %q (%v), want %q", got, p.err, want)
+	}
+	if resume := p.resumeCommand(); strings.Contains(resume, samePersonQuestion.flag) {
+		t.Errorf("%q repeats one answer for both pairs", resume)
+	}
+}

@@ -70,11 +70,16 @@ func (p *planner) chooseMaps(conflicts []people.Conflict, fixes []people.Fix) []
 		return nil
 	}
 
-	ifDistinct, ifSame, guess := people.Settings(fixes)
-	if guess != "" && p.askYesNo(samePersonQuestion, no, "Is it true that %s?", guess) {
-		return ifSame
+	answers := map[bool]bool{}
+	settings := people.ChooseSettings(fixes, func(guess string) bool {
+		isTrue := p.askYesNo(samePersonQuestion, no, "Is it true that %s?", guess)
+		answers[isTrue] = true
+		return isTrue
+	})
+	if len(answers) > 1 { // one flag cannot repeat different answers, so a resumed setup asks again
+		delete(p.answers, samePersonQuestion)
 	}
-	return ifDistinct
+	return settings
 }
 
 // defaultMapAnswer returns the default of mapQuestion. A person gets none if a number means two people, because then
