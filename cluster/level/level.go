@@ -224,6 +224,7 @@ const (
 	// Cooperation adds rules with which programs on several machines work together as they do on one.
 	//   - The log says which deleted files are still open: meta.MarkOpenDeleted.
 	//   - Only stored blocks make a write wait for the trash: meta.TrashState.DroppedAt and InlineBlocks.
+	//   - Renames, links and restores leave records: meta.MoveRecord, DropMoves, Inode.Created and RecordedSince.
 	Cooperation uint32 = 27
 
 	Floor  = SafeDefaults // the level of the last release, and the lowest at which this program serves

@@ -133,6 +133,10 @@ func (a *opApplier) applyAttrs(n *loadedInode, op SetAttr) error {
 		}
 	}
 
+	if op.Mask&SetBtime != 0 {
+		a.keepCreationTime(n, op.Btime)
+	}
+
 	oldRedundancy := n.Layout.Redundancy()
 	// The ctime must not go back, although a change that waited for a commit may be older than a rename.
 	op.applyWithCtime(&n.Inode, a.nextCtime(n.Ctime, op.Time))

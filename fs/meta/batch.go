@@ -280,7 +280,7 @@ func applyBatch(tx state.Tx, c state.ProposalContext, b Batch) ([]byte, any, err
 		// the ops of batches from the entry's own proposals; 12 bits are enough for BatchMax. This is part of the
 		// format.
 		opCtx := c
-		opCtx.Op = 1<<31 | c.Op<<12 | uint32(i)
+		opCtx.Op = batchOpMark | c.Op<<batchOpBits | uint32(i)
 		writes.reset()
 
 		var r Result

@@ -75,6 +75,12 @@ func appendInode(b []byte, n Inode) []byte {
 	if n.MovedAt != 0 {
 		b = wire.AppendInt(append(b, fieldMovedAt), int64(n.MovedAt))
 	}
+	if n.created != 0 {
+		b = wire.AppendInt(append(b, fieldCreated), int64(n.created))
+	}
+	if n.recordedSince != 0 {
+		b = wire.AppendInt(append(b, fieldRecordedSince), int64(n.recordedSince))
+	}
 
 	return b
 }
@@ -100,6 +106,9 @@ const (
 	fieldMovedAside   = 15
 	fieldDataTime     = 16
 	fieldMovedAt      = 17
+
+	fieldCreated       = 18
+	fieldRecordedSince = 19
 )
 
 // readFields reads the optional fields of n, up to the end of d. An unknown or misplaced field is fault.Invalid.
@@ -148,6 +157,10 @@ func (n *Inode) readFields(d *wire.Reader) error {
 			n.DataTime = n.Ctime + Time(d.Int())
 		case field == fieldMovedAt:
 			n.MovedAt = Time(d.Int())
+		case field == fieldCreated:
+			n.created = Time(d.Int())
+		case field == fieldRecordedSince:
+			n.recordedSince = Time(d.Int())
 		default:
 			return fault.New("decode inode", fault.Invalid, "field %d", field)
 		}

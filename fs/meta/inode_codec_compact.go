@@ -87,15 +87,17 @@ const (
 
 	hasTree
 	hasTrash
-	hasLastChangers // since level.Homes
-	hasLineage      // since level.Programs
-	hasLoss         // likewise
-	hasShared       // likewise
-	hasSaves        // since level.NoSurprises
-	hasAside        // since level.WayBack
-	hasDataTime     // likewise; usually the one that the format implies
-	hasMovedAt      // since level.SafeDefaults
-	allFields       = 1<<iota - 1
+	hasLastChangers  // since level.Homes
+	hasLineage       // since level.Programs
+	hasLoss          // likewise
+	hasShared        // likewise
+	hasSaves         // since level.NoSurprises
+	hasAside         // since level.WayBack
+	hasDataTime      // likewise; usually the one that the format implies
+	hasMovedAt       // since level.SafeDefaults
+	hasCreated       // since level.Cooperation
+	hasRecordedSince // likewise
+	allFields        = 1<<iota - 1
 )
 
 // defaultCounts returns the usual Nlink and Blocks for n's type and size: those of a new inode without holes.
@@ -207,6 +209,8 @@ func appendCompactInode(to []byte, n *Inode) []byte {
 		b = wire.AppendInt(b, int64(n.DataTime-n.Ctime))
 	}
 	putTime(hasMovedAt, n.MovedAt, 0)
+	putTime(hasCreated, n.created, 0)
+	putTime(hasRecordedSince, n.recordedSince, 0)
 	if inline && hasBacklink(format) {
 		b = append(binary.BigEndian.AppendUint32(b, n.inlineSalt), n.inline...)
 	}
@@ -321,6 +325,8 @@ func readCompactInode(ino Ino, d *wire.Reader) (n Inode, err error) {
 		n.DataTime = n.Ctime + Time(d.Int())
 	}
 	n.MovedAt = getTime(hasMovedAt, 0)
+	n.created = getTime(hasCreated, 0)
+	n.recordedSince = getTime(hasRecordedSince, 0)
 	if fieldSet&hasInline != 0 && hasBacklink(format) {
 		n.inlineSalt = binary.BigEndian.Uint32(d.Fixed(4))
 		n.inline = string(d.Rest())

@@ -47,6 +47,7 @@
 //
 //	snapshot      snapshots, their history and their schedules
 //	trash         removed names and old versions
+//	move          records of renames and links, which tell the names of an earlier time
 //	save          how programs save a file, and the version that is kept until a save has succeeded
 //	quota         limits of directory trees
 //	sharedfolder  folders that a group shares
@@ -151,6 +152,9 @@ type Inode struct {
 	// MovedAt is when a directory last got another name or parent. It is 0 for other inodes, and for moves below
 	// level.SafeDefaults.
 	MovedAt Time
+
+	created       Time // see Created; 0 unless a program has changed Btime
+	recordedSince Time // of a directory; see RecordedSince
 
 	backlink backlink // leads to one of its names
 

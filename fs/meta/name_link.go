@@ -93,5 +93,8 @@ func (a *opApplier) link(op Link) error {
 	if err := a.inheritVacatedName(dir, n, entry, n.UID, op.Time); err != nil {
 		return err
 	}
+	if err := a.recordLink(n, dir, entry.name, op.Time); err != nil {
+		return err
+	}
 	return a.addDirEntry(dir, entry, op.Time)
 }

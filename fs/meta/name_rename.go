@@ -209,6 +209,10 @@ func (a *opApplier) moveEntry(
 		return err
 	}
 	a.addEvent(EventRename, n, NameInDir{oldDir.Ino, oldEntry.name}, NameInDir{newDir.Ino, newEntry.name})
+	err := a.recordRename(oldDir, newDir, handover(oldEntry.name, n, nil), handover(newEntry.name, target, n), op.Time)
+	if err != nil {
+		return err
+	}
 	return a.writeDirEntry(newDir, newEntry, previous, op.Time)
 }
 
@@ -231,6 +235,10 @@ func (a *opApplier) exchangeEntries(
 	to := NameInDir{newDir.Ino, newEntry.name}
 	a.addEvent(EventExchange, n, from, to)
 	a.addEvent(EventExchange, target, to, from)
+	err := a.recordRename(oldDir, newDir, handover(from.Name, n, target), handover(to.Name, target, n), op.Time)
+	if err != nil {
+		return err
+	}
 
 	oldEntry.ino = target.Ino
 	oldEntry.typ = target.Type

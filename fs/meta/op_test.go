@@ -321,6 +321,8 @@ func TestInodesSurviveEncodingRoundTrip(t *testing.T) {
 		Aside:           MovedAside{48, NameInDir{49, "f"}, 50, 52, Remover{53, [20]byte{54}}},
 		DataTime:        51,
 		MovedAt:         55,
+		created:         56,
+		recordedSince:   57,
 	}
 
 	v := reflect.ValueOf(n)

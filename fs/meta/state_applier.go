@@ -35,7 +35,8 @@ type opApplier struct {
 	isUpkeep        bool // programs do not see the op, so it may change shadows
 	potentialWrites int  // further keys that the op would write if snapshots saw all pieces that it has removed
 	quotaTrees      []*loadedQuotaTree
-	isTry           bool // a mount tries the op without the log, and uses only its private keys
+	movesRecorded   uint32 // number of move records with the position of this op
+	isTry           bool   // a mount tries the op without the log, and uses only its private keys
 }
 
 // applierScratch is memory that consecutive ops reuse, to save allocations.
@@ -178,6 +179,11 @@ func (a *opApplier) loadAnyInode(ino Ino) (*loadedInode, error) {
 	in, ok, err := getInode(a.tx, ino)
 	if err != nil || !ok {
 		return nil, err
+	}
+
+	// The op may change the ctime, which has so far stood for the beginning of the directory's record.
+	if in.Type == Dir && in.recordedSince == 0 && a.recordsMoves() {
+		in.recordedSince = in.RecordedSince()
 	}
 
 	n := a.allocInode(in)

@@ -31,6 +31,7 @@ import (
 //	'J'                          the last DenyTrashEviction
 //	'P' ino                      nothing: that fallback holds texts after a refused write (save_held_versions.go)
 //	'Z' dir                      how many names of its last removals the trash has dropped
+//	'm' dir index op n           move record: how an op has changed the names of a directory (move_record.go)
 //	'R' dir                      how long the trash keeps names that are removed below a directory
 //	'z'                          size and history of the trash, and the rule of the root
 //	'g' session ino              delegation; its value is empty, acquiredMark or untilCloseMark

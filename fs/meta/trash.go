@@ -210,6 +210,8 @@ type TrashState struct {
 	// that were removed below level.Cooperation.
 	InlineBlocks uint64
 
+	Moves uint64 // number of move records
+
 	// Uptime is how long leaders have run while the trash had entries. Expiry depends on it too, because a wall clock
 	// may be wrong.
 	Uptime time.Duration
@@ -245,11 +247,11 @@ func (t *TrashState) encode() []byte {
 		b = wire.AppendInt(b, int64(at))
 	}
 	b = t.Wanted.Append(wire.AppendInt(b, int64(t.Uptime)))
-	if t.WantedLoan != 0 || t.InlineBlocks != 0 { // since level.Everyday
+	if t.WantedLoan != 0 || t.InlineBlocks != 0 || t.Moves != 0 { // since level.Everyday
 		b = wire.AppendInt(b, t.WantedLoan)
 	}
-	if t.InlineBlocks != 0 { // since level.Cooperation
-		b = wire.AppendUint(b, t.InlineBlocks)
+	if t.InlineBlocks != 0 || t.Moves != 0 { // since level.Cooperation
+		b = appendUints(b, t.InlineBlocks, t.Moves)
 	}
 	return b
 }
@@ -278,6 +280,7 @@ func readTrash(r stateReader) (t TrashState, err error) {
 	}
 	if d.Len() > 0 {
 		t.InlineBlocks = d.Uint()
+		t.Moves = d.Uint()
 	}
 	return t, wrapCorrupt("trash", cmp.Or(err, d.Done()))
 }
@@ -371,10 +374,17 @@ func (a *opApplier) putInTrash(n, dir *loadedInode, e TrashEntry) error {
 	retention, err := a.retentionIn(&dir.Inode, shortLived)
 	// A directory stays as long as the names that were removed from it, because their paths lead through it.
 	retention = max(retention, n.trash.longestRetention)
-	if err != nil || retention == 0 {
+	if err != nil {
 		return err
 	}
-	return a.addTrashEntry(n, &dir.Inode, e, retention)
+	if retention > 0 {
+		return a.addTrashEntry(n, &dir.Inode, e, retention)
+	}
+
+	if a.recordsMoves() {
+		dir.forgetUntil(e.Time)
+	}
+	return nil
 }
 
 // retentionIn returns how long the rules keep a new entry of dir. For a short-lived file, that is BriefRetention at

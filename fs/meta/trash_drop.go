@@ -1,6 +1,7 @@
 package meta
 
 import (
+	"cmp"
 	"time"
 
 	"dfs/cluster/level"
@@ -66,6 +67,7 @@ func (a *opApplier) dropTrash(op DropTrash) (Result, error) {
 
 	bytes := 0
 	dropped := droppedNamesByDir{}
+	gaps := gapsByDir{}
 	for _, key := range op.Keys {
 		e, n, err := a.loadTrashEntry(key)
 		if err != nil {
@@ -80,7 +82,7 @@ func (a *opApplier) dropTrash(op DropTrash) (Result, error) {
 
 		bytes += n.storedBytes()
 		if bytes > opBytesMax {
-			return Result{More: true}, dropped.write(a)
+			return Result{More: true}, cmp.Or(dropped.write(a), gaps.write(a))
 		}
 
 		stays, cost, err := a.isKeptAsFallback(e, op.Cause)
@@ -93,6 +95,7 @@ func (a *opApplier) dropTrash(op DropTrash) (Result, error) {
 			continue
 		}
 
+		gaps.add(e, &n.Inode)
 		countBytes, err := dropped.add(a, e, &n.Inode)
 		bytes += countBytes
 		if err != nil {
@@ -124,7 +127,7 @@ func (a *opApplier) dropTrash(op DropTrash) (Result, error) {
 			return Result{}, err
 		}
 	}
-	return Result{}, dropped.write(a)
+	return Result{}, cmp.Or(dropped.write(a), gaps.write(a))
 }
 
 // mayDropTrash reports whether a peer with the role User may propose op. It may only empty entries, and none whose file

@@ -224,6 +224,10 @@ func (a *opApplier) restoreOne(e TrashEntry, n *loadedInode, to NameInDir, at Ti
 		return err
 	}
 
+	if err := a.recordRestore(e, n, dir, entry.name, at); err != nil {
+		return err
+	}
+
 	entry.ino = n.Ino
 	entry.typ = n.Type
 	return a.addDirEntry(dir, entry, at)

@@ -37,6 +37,7 @@ type Purger struct {
 	Gain    FreedSpaceEstimator // may be nil
 
 	entriesMax uint64 // 0: EntriesMax
+	movesMax   uint64 // 0: MovesMax
 	purgerState
 }
 
@@ -62,6 +63,7 @@ type purgerState struct {
 	// by the clock Running
 	evictionRequests                    map[meta.WriteSpaceDemand]time.Duration // when writes have asked for room
 	nextCheck, pausedUntil, lastBatchAt time.Duration
+	nextMoveExpiry, nextMoveEviction    time.Duration
 }
 
 // Begin forgets earlier terms.
@@ -70,8 +72,9 @@ func (pg *Purger) Begin() { pg.purgerState = purgerState{stepStart: pg.Running()
 // Step drops the entries that are due, and reports whether it has dropped any.
 func (pg *Purger) Step(ctx context.Context) (dropped bool, err error) {
 	rescueErr := pg.rescueLateWrites(ctx) // which may need the room that the purge makes
+	movesErr := pg.purgeMoves(ctx)
 	dropped, err = pg.purge(ctx)
-	return dropped, cmp.Or(err, rescueErr)
+	return dropped, cmp.Or(err, rescueErr, movesErr)
 }
 
 func (pg *Purger) purge(ctx context.Context) (dropped bool, err error) {

@@ -1,6 +1,7 @@
 // Package trash decides what happens to the entries of the trash. fs/meta stores them, and carries out the ops.
 //
 //	UserView       the trash as one user sees it: paths, rights, and plans to restore or to empty
+//	Past           which inode had a path at an earlier time, by the move records and the entries
 //	Purger         the leader's work: expiry, and giving way when space is short, as scheduled snapshots do too
 //	SizeEstimator  the space that the trash really takes
 //	OpenFileMarker tells all peers which deleted files are still open, and so cannot give way
