@@ -6,21 +6,30 @@ import (
 	"dfs/integration/harness"
 )
 
-// checkMovedFolders needs a drive that records the moves of directories.
+// checkMovedFolders needs a drive that records moves.
 func (fx restoreFixture) checkMovedFolders() {
 	before := fx.runScript(`mkdir web; cd web; mkdir -p site/gone site.new/gone
 		echo old | tee site/index site/gone/f; echo new | tee site.new/index site.new/gone/f; sleep 0.2`)
 	after := fx.runScript("cd web; mv site site.old; mv site.new site")
 
-	named := map[string]string{"site": "other-folder"}
-	fx.wantSkipped(fx.restore(6, "web/site", "--at", before, "--to", fx.path("web/copy")), named)
-	fx.ctl(1, 6, "check "+fx.path("web/site")+": another folder", "restore", fx.path("web/site/index"), "--at", before)
+	fx.restore(0, "web/site", "--at", before, "--to", fx.path("web/copy"))
+	fx.wantOutput("cat web/copy/index web/copy/gone/f", "old old")
+	fx.wantSkipped(fx.restore(6, "web", "--at", before, "--dry-run"),
+		map[string]string{"site": "moved", "site.new": "moved"})
 	fx.ctl(1, 6, "created later", "restore", fx.path("web/copy"), "--at", after)
 	fx.restore(0, "web/site", "--at", after)
+
+	beforeMoves := fx.runScript("true")
+	fx.runScript("cd web; mkdir .Trash-0; mv copy/index .Trash-0; mv copy/gone elsewhere")
+	fx.restore(0, "web/copy", "--at", beforeMoves, "--to", fx.path("web/whole"))
+	fx.wantOutput("cat web/whole/index web/whole/gone/f", "old old")
+	fx.ctl(1, 6, "was moved to "+fx.path("web/elsewhere"), "restore", fx.path("web/copy"), "--at", beforeMoves, "--yes")
 
 	fx.runScript("rm -r web/site/gone; mv web moved")
 	fx.restore(0, "moved/site/gone", "--to", fx.path("moved/gone"))
 	fx.wantOutput("cat moved/gone/f", "new")
+	fx.restore(0, "moved/site", "--at", after, "--yes")
+	fx.wantOutput("cat moved/site/gone/f", "new")
 }
 
 // checkUndoLines replaces one file that goes to the trash and one that stays aside, and runs the printed commands.

@@ -57,9 +57,9 @@ func TestReadOnlyUsersCannotRestoreRemovedContents(t *testing.T) {
 	restoreCommand := "dfsctl restore class/exam --yes" + atFlag + " --to "
 	pupil.run(restoreCommand+"pupil/mine", 6, "permission denied")
 	pupil.run("cat pupil/mine/sheet; grep -r ANSWERS pupil class", 1, "questions")
-	colleague.run(restoreCommand+"colleague/mine", 6, "renamed or moved later")
+	colleague.run(restoreCommand+"colleague/mine", 6, "another path then")
 	colleague.run("test $(grep -r ANSWERS colleague | wc -l) = 4", 0, "")
-	teacher.run(restoreCommand+"teacher/mine", 6, "renamed or moved later")
+	teacher.run(restoreCommand+"teacher/mine", 6, "another path then")
 	teacher.run("test $(grep -r ANSWERS teacher | wc -l) = 4", 0, "")
 }
 

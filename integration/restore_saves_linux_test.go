@@ -250,7 +250,7 @@ func (fx restoreFixture) checkSnapshots() {
 	fx.runScript("echo 3 >> log; touch -d 2001-01-01 log; chmod 600 mode")
 	takeSnapshot(fx.t, fx.Peer(1), fx.dir, "late")
 	fx.runScript("echo 4 >> late")
-	fx.wantSkipped(fx.restore(6, "", "--at", restoreTime), map[string]string{"mode": "other-time", "log": "other-time"})
+	fx.wantSkipped(fx.restore(6, "", "--at", restoreTime), map[string]string{"log": "other-time"})
 	fx.wantOutput("cat log late mode; ls", "1 1 2 1 2 e elsewhere late log mode")
 }
 
@@ -308,24 +308,24 @@ func (fx restoreFixture) checkNewerFiles() {
 	afterRemoval := fx.runScript("rm f")
 	fx.runScript("echo new > f; save saved new")
 	fx.ctl(2, 0, "deleted 2 entries", "trash", "empty", fx.Peer(2).Path(fx.dir), "--yes")
-	fx.wantSkipped(fx.restore(6, "", "--at", afterRemoval), map[string]string{"f": "no-version", "saved": "other-time"})
+	fx.wantSkipped(fx.restore(6, "", "--at", afterRemoval), map[string]string{"saved": "other-time"})
 	fx.wantOutput("cat f saved", "new old")
 }
 
 func (fx restoreFixture) checkMovedOver() {
 	before := fx.runScript("echo A > a; echo B > b")
 	fx.runScript("mv a b")
-	fx.restore(0, "", "--at", before)
+	fx.wantSkipped(fx.restore(6, "", "--at", before), map[string]string{"a": "moved"})
 	fx.wantOutput("cat b b.before-restore", "B A")
 }
 
 func (fx restoreFixture) checkSwappedNames() {
 	fx.runScript("mkdir site site.new res; echo old | tee site/index f res/f; echo new | tee site.new/index f.new")
-	beforeSnapshot := fx.runScript("true")
+	beforeRenewal := fx.runScript("true")
 	fx.runScript("mv res res.old; mkdir res; echo new > res/f")
-	fx.ctl(1, 3, "may have been moved", "restore", fx.path("res/f"), "--at", beforeSnapshot)
+	fx.restore(0, "res/f", "--at", beforeRenewal)
+	fx.wantOutput("cat res/f res.old/f", "old old")
 
-	takeSnapshot(fx.t, fx.Peer(1), fx.dir, "s")
 	before := fx.runScript("true")
 	fx.runScript("mv site site.old; mv site.new site; mv f f.old")
 	harness.Shell(fx.t, fx.path(""), "mv f.new f") // on another mount, so that it counts as no save
@@ -333,8 +333,8 @@ func (fx restoreFixture) checkSwappedNames() {
 	fx.runScript("touch site/later later")
 
 	fx.ctl(1, 0, "is as it was", "restore", fx.path("site/index"), "--at", after)
-	fx.ctl(1, 6, "at an unknown time", "restore", fx.path("site/index"), "--at", before)
-	fx.ctl(1, 6, "f.before-restore", "restore", fx.path("f"), "--at", before)
+	fx.ctl(1, 0, "index.before-restore", "restore", fx.path("site/index"), "--at", before)
+	fx.ctl(1, 0, "f.before-restore", "restore", fx.path("f"), "--at", before)
 	fx.wantOutput("cat site/index site/index.before-restore f f.before-restore", "old new old new")
 }
 
@@ -343,9 +343,8 @@ func (fx restoreFixture) checkAttributes() {
 	fx.runScript("chmod 600 d/mode; ln d/link link")
 	fx.must(syscall.Setxattr(fx.path("d/xattr"), "user.tag", []byte("red"), 0))
 
-	wantSkips := map[string]string{"mode": "other-time", "link": "other-time", "xattr": "other-time"}
-	fx.wantSkipped(fx.restore(6, "d", "--at", restoreTime, "--to", fx.path("copy")), wantSkips)
-	fx.wantSkipped(fx.restore(6, "d", "--at", restoreTime), wantSkips)
+	fx.restore(0, "d", "--at", restoreTime, "--to", fx.path("copy"))
+	fx.restore(0, "d", "--at", restoreTime)
 	fx.wantOutput("diff -r d copy; stat -c %a copy/mode; stat -c %h d/link", "600 2")
 }
 

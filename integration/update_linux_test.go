@@ -368,7 +368,11 @@ func (d *oldDrive) checkHistory(p *harness.Peer) {
 	ctlOK(t, p, "trash", "restore", p.Path("removed"))
 	mustRead(t, p.Path("removed"), seededBytes(6, 70_000))
 
-	ctlOK(t, p, "restore", p.Path("letter"), "--at", d.betweenSaves, "--yes")
+	// The release has recorded no moves, so the restore may warn that the name could have changed.
+	output, code := p.Ctl("restore", p.Path("letter"), "--at", d.betweenSaves, "--yes")
+	if code != 0 && (code != 6 || !strings.Contains(output, "its name may have changed")) {
+		t.Errorf("restore has exited with code %d: %s", code, output)
+	}
 	mustRead(t, p.Path("letter"), seededBytes(7, 70_000))
 }
 

@@ -33,7 +33,7 @@ Without a terminal, restore cannot ask. Then use --at or --id, or undo a removal
 
 With --at, a folder gets back the files that were changed or removed since that time. restore asks before it does
 this. Files that were created later stay. If the whole folder is missing, its git repositories and databases come
-back too. Each of them is taken from a single source and a single moment.
+back too. Each of them is taken from a single moment.
 
 restore destroys nothing. A file that it replaces becomes a version. The replaced file stays as
 NAME.before-restore if the trash is off, if the drive is nearly full, or if the file had another name at the
@@ -48,16 +48,12 @@ restore also skips a file in these cases:
   The file's owner or hard links would change.
   The file belongs to a repository or a database in a folder that still exists.
 
-restore does not undo moves. It warns of a file in these cases:
-  It finds that the file was moved, for example into your desktop's trash.
-  The file was removed, and another file has its name now.
-  The file comes from an earlier snapshot, and may have changed before the chosen time.
-  The file's attributes were changed after the chosen time.
-  The file lost its name to another file at an unknown time.
-
-With --at, restore also warns of a folder that may have been another one at the chosen time:
-  PATH, or a folder above or below it, was renamed or moved after that time.
-  PATH is a folder that was created after that time, unless it stands in for one in the trash.
+restore does not undo moves, but --to also copies the files that were moved away since. It warns in these cases:
+  A file or folder was moved, for example into your desktop's trash.
+  A file was removed, and another file has its name now.
+  A file comes from an earlier snapshot, and may have changed before the chosen time.
+  A name may have changed, and the drive has no record of that time. That record lasts as long as the trash.
+  PATH is a folder that was created after that time, or --to copies a PATH that had another name then.
 
 If restore skips something or warns of it, it names the path and ends with exit code 6.
 
@@ -388,7 +384,6 @@ func (r versionRestorePrinter) printHeadline(w io.Writer, doc admin.VersionsRest
 			formatLocalTime(r.req.At))
 	case doc.Directory:
 		fmt.Fprintf(w, "nothing to restore in %s as of %s\n", r.displayPath(doc.Path), formatLocalTime(r.req.At))
-		fmt.Fprintln(w, "note: files and folders that were moved out of it are found only if a snapshot has them")
 	default:
 		fmt.Fprintf(w, "nothing to restore: %s is as it was at %s\n", r.displayPath(doc.Path),
 			formatLocalTime(r.req.At))

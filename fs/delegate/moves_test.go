@@ -14,6 +14,8 @@ func TestMoveInDelegatedDirectoryKeepsItsTimeUntilItIsLogged(t *testing.T) {
 			clocktest.Run(t, func(t *testing.T) {
 				dir := t.TempDir()
 				mount := newMount(t, dir)
+				_, err := mount.log.Local.Apply(t.Context(), meta.SetTrashRetention{Dir: meta.Root, Keep: 3600})
+				must(t, err)
 				tree := mount.startJournaledTree(t)
 				mount.log.setPaused(true)
 				mkdir(t, tree, "site.new")
@@ -22,8 +24,6 @@ func TestMoveInDelegatedDirectoryKeepsItsTimeUntilItIsLogged(t *testing.T) {
 				began := meta.Time(time.Now().UnixNano())
 				must(t, tree.Rename("site.new", "site"))
 				ended := meta.Time(time.Now().Add(time.Microsecond).UnixNano())
-				site, err := tree.Stat("site")
-				must(t, err)
 
 				time.Sleep(100 * time.Millisecond)
 				if crashes {
@@ -34,7 +34,14 @@ func TestMoveInDelegatedDirectoryKeepsItsTimeUntilItIsLogged(t *testing.T) {
 					must(t, mount.manager.WaitLogged(t.Context()))
 				}
 
-				if got := loggedInode(t, mount.log, meta.Ino(site.Ino)).MovedAt; got < began || got > ended {
+				v := meta.NewView(mount.log.Machine().At(0))
+				defer v.Close()
+				var got meta.Time
+				must(t, v.EachMove(func(r meta.MoveRecord) (bool, error) {
+					got = r.Time
+					return true, nil
+				}))
+				if got < began || got > ended {
 					t.Errorf("it has moved at %d, want %d to %d", got, began, ended)
 				}
 			})

@@ -149,8 +149,8 @@ type Inode struct {
 
 	Aside MovedAside // of a file that was renamed to make way for another one
 
-	// MovedAt is when a directory last got another name or parent. It is 0 for other inodes, and for moves below
-	// level.SafeDefaults.
+	// MovedAt is when a directory last got another name or parent at level.SafeDefaults. Nothing reads it any more, but
+	// old log entries must give the same state.
 	MovedAt Time
 
 	created       Time // see Created; 0 unless a program has changed Btime

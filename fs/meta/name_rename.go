@@ -274,16 +274,16 @@ func (a *opApplier) reparent(n, from, to *loadedInode, at Time) error {
 		from.Nlink--
 		to.Nlink++
 	}
-	if err := a.recordMove(n, at); err != nil {
+	if err := a.markMovedDir(n, at); err != nil {
 		return err
 	}
 	return a.adaptMovedLayout(n, from, to)
 }
 
-// recordMove sets the MovedAt of a directory. That time never goes back, so a slow clock hides no earlier move.
-func (a *opApplier) recordMove(n *loadedInode, at Time) error {
+// markMovedDir sets the MovedAt of a directory, at the only level that has no move records but that mark.
+func (a *opApplier) markMovedDir(n *loadedInode, at Time) error {
 	formatLevel, err := a.inodeFormat.levelIn(a.tx)
-	if n.Type == Dir && formatLevel >= level.SafeDefaults {
+	if n.Type == Dir && formatLevel == level.SafeDefaults {
 		n.MovedAt = max(n.MovedAt, at)
 	}
 	return err

@@ -4,10 +4,19 @@ import (
 	"testing"
 
 	"dfs/cluster/level"
+	"dfs/cluster/state"
 )
 
+// newMarkingDrive returns a drive of the level whose log entries set Inode.MovedAt.
+func newMarkingDrive(t *testing.T) *driveFixture {
+	d := newDrive(t, 3)
+	d.applyFact(state.RaiseFormatLevel{Level: level.SafeDefaults})
+	d.mustApply(SetTrashRetention{Dir: Root, Keep: 3600})
+	return d
+}
+
 func TestDirectoryRecordsItsLastMove(t *testing.T) {
-	d := newTrashDrive(t)
+	d := newMarkingDrive(t)
 	a, b := d.createDir(Root, "a"), d.createDir(Root, "b")
 	below, file := d.createDir(a, "below"), d.createFile("f")
 
@@ -43,7 +52,7 @@ func TestDirectoryRecordsItsLastMove(t *testing.T) {
 
 func TestRestoreFromTrashIsAMoveOnlyUnderAnotherName(t *testing.T) {
 	for name, want := range map[string]Time{"a": 0, "other": 20} {
-		d := newTrashDrive(t)
+		d := newMarkingDrive(t)
 		dir := d.createDir(Root, "a")
 		d.mustApply(Rmdir{Dir: Root, Name: "a", Time: 10})
 
@@ -56,12 +65,14 @@ func TestRestoreFromTrashIsAMoveOnlyUnderAnotherName(t *testing.T) {
 	}
 }
 
-func TestMoveIsNotRecordedBelowItsFormatLevel(t *testing.T) {
-	d, dirs := newDriveWithCopyDirs(t, level.SafeDefaults-1)
+func TestOtherFormatLevelsDoNotMarkMovedDirectories(t *testing.T) {
+	for _, formatLevel := range []uint32{level.SafeDefaults - 1, level.Cooperation} {
+		d, dirs := newDriveWithCopyDirs(t, formatLevel)
 
-	d.mustApply(Rename{OldDir: Root, OldName: "1", NewDir: Root, NewName: "x", Time: 10})
+		d.mustApply(Rename{OldDir: Root, OldName: "1", NewDir: Root, NewName: "x", Time: 10})
 
-	if d.stat(dirs[1]).MovedAt != 0 {
-		t.Error("older peers cannot read the inode")
+		if d.stat(dirs[1]).MovedAt != 0 {
+			t.Errorf("level %d has marked the directory", formatLevel)
+		}
 	}
 }

@@ -21,7 +21,9 @@ type MovedAside struct {
 	Former NameInDir // a name that the file had with its present contents
 	Until  Time      // when a successor took that name
 
-	Arrived Time // when the file was last renamed into the place of one that was moved aside
+	// Arrived is when the file was last renamed into the place of one that was moved aside. Since level.Cooperation,
+	// move records tell that instead.
+	Arrived Time
 
 	By Remover // who has moved the file away from Former; another user may remove it later
 }
@@ -69,7 +71,7 @@ func (a *opApplier) noteSuccessor(n, next *Inode, name NameInDir, at Time, by Ac
 
 	// A new file needs no time of arrival, because its birth tells that. A backup that was renamed onward gets none,
 	// because it remains a version of its former name.
-	if next.Btime < at && next.Aside.Former.Name == "" {
+	if next.Btime < at && next.Aside.Former.Name == "" && formatLevel < level.Cooperation {
 		next.Aside.Arrived = at
 	}
 	return a.updateHiddenFields(n.Ino, func(moved *Inode) {

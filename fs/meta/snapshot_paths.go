@@ -39,10 +39,27 @@ func (v *StateView) snapshotPath(ino Ino) (string, error) {
 // PathIn returns the path that an inode has in s, relative to the top of s. ino is its live number. found is false if s
 // does not contain the inode.
 func (v *StateView) PathIn(s Snapshot, ino Ino) (relativePath string, found bool, err error) {
+	return v.SnapshotPaths().PathIn(s, ino)
+}
+
+// SnapshotPaths finds the paths of many inodes in the snapshots of one view. It remembers which directories lie in
+// which snapshots, so a walk down a path examines each directory once.
+type SnapshotPaths struct{ membership *snapshotMembership }
+
+// SnapshotPaths returns a SnapshotPaths that is valid as long as v.
+func (v *StateView) SnapshotPaths() *SnapshotPaths {
+	return &SnapshotPaths{newSnapshotMembership(v.r, nil)}
+}
+
+// PathIn is StateView.PathIn.
+func (p *SnapshotPaths) PathIn(s Snapshot, ino Ino) (relativePath string, found bool, err error) {
 	if s.Omits(ino) {
 		return "", false, nil
 	}
-	return newSnapshotMembership(v.r, nil).pathIn(s, ino)
+	if len(p.membership.cache) > membershipCacheMax {
+		clear(p.membership.cache)
+	}
+	return p.membership.pathIn(s, ino)
 }
 
 func (sm *snapshotMembership) pathIn(s Snapshot, ino Ino) (relativePath string, found bool, _ error) {

@@ -195,7 +195,7 @@ func (a *opApplier) restoreOne(e TrashEntry, n *loadedInode, to NameInDir, at Ti
 	a.touch(n)
 
 	if to != e.NameInDir {
-		if err := a.recordMove(n, at); err != nil {
+		if err := a.markMovedDir(n, at); err != nil {
 			return err
 		}
 	}

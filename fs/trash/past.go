@@ -58,6 +58,7 @@ func OccupiedBy(n meta.Inode) Occupant {
 type dirHistory struct {
 	incomplete Uncertainty // Unrecorded, EntryDropped, or Known
 	names      map[string]*nameHistory
+	isUnborn   bool // the directory had no names, because it did not exist
 }
 
 // nameHistory has the changes of one name. Those up to the time of the Past are summed up.
@@ -124,6 +125,9 @@ func (p *Past) Lookup(ctx context.Context, dir Occupant, name string) (Occupant,
 	history, err := p.historyOf(ctx, dir.Ino)
 	if err != nil || history.incomplete == Unrecorded {
 		return Occupant{Unknown: Unrecorded}, err
+	}
+	if history.isUnborn {
+		return Occupant{}, nil
 	}
 	present, err := ignoreMissing(p.trash.view.Lookup(dir.Ino, name))
 	if err != nil {
@@ -201,6 +205,9 @@ func (p *Past) historyOf(ctx context.Context, ino meta.Ino) (*dirHistory, error)
 	dir, err := ignoreMissing(p.trash.view.Stat(ino))
 	if err != nil {
 		return nil, err
+	}
+	if ino == meta.Root && p.at < dir.Created() { // the drive did not exist
+		return &dirHistory{isUnborn: true}, nil
 	}
 	if dir.IsOrphan() || p.at < dir.RecordedSince() {
 		p.dirs[ino] = &dirHistory{incomplete: Unrecorded}

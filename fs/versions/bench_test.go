@@ -20,7 +20,7 @@ import (
 
 var (
 	benchEntries = flag.Int("entries", 1_000_000, "size of the trash in BenchmarkList")
-	benchPeriod  = flag.Duration("period", 7*24*time.Hour, "fake time of BenchmarkStatusFile")
+	benchPeriod  = flag.Duration("period", 7*24*time.Hour, "fake time of BenchmarkStatusFile and BenchmarkRenames")
 )
 
 // benchFixture is the metadata of one peer, encrypted and on disk as in a daemon, with a fake clock.
@@ -188,6 +188,29 @@ func (f *benchFixture) rewritePeriodically(interval time.Duration) {
 	for unit, n := range peaks {
 		f.b.ReportMetric(n, unit)
 	}
+}
+
+// BenchmarkRenames measures the metadata that one rename a second leaves.
+func BenchmarkRenames(b *testing.B) {
+	f := newBenchFixture(b)
+	name := "report-0000000.txt"
+	f.create(name, meta.File)
+
+	for seconds := range slices.Chunk(make([]struct{}, *benchPeriod/time.Second), meta.BatchMax) {
+		var ops []meta.Op
+		for range seconds {
+			f.now = f.now.Add(time.Second)
+			next := fmt.Sprintf("report-%07d.txt", f.now.Unix()%1e7)
+			op := meta.Rename{OldDir: meta.Root, OldName: name, NewDir: meta.Root, NewName: next, Time: f.metaTime()}
+			ops = append(ops, op)
+			name = next
+		}
+		f.applyBatch(ops)
+	}
+
+	costs := f.measureCosts()
+	b.ReportMetric(costs["MB-keys"], "MB-keys")
+	b.ReportMetric(costs["MB-tables"], "MB-tables")
 }
 
 // reapOrphans does the work of the leader and the peers for expired versions.

@@ -9,13 +9,9 @@ import (
 	"dfs/net/fault"
 )
 
-// chooseVersion returns the inode that a path had at a time. It is absent if the path had none. If the path had
-// contents that nothing has kept, the error is NoVersion.
+// chooseVersion returns the version that the trash and the snapshots have for a path at a time, without regard to
+// moves. It is absent if they show none. If the path had contents that nothing has kept, the error is NoVersion.
 func (h *FileHistory) chooseVersion(p pathHistory, at meta.Time) (none Version, _ error) {
-	if p.wasTakenOver(at) {
-		return p.displaced.version(at), nil
-	}
-
 	var lastSnapshot, lastTrashed Version // the newest snapshot and the newest entry up to that time
 	for _, v := range p.snapshots {
 		if v.Snapshot.Time <= at {
@@ -34,6 +30,12 @@ func (h *FileHistory) chooseVersion(p pathHistory, at meta.Time) (none Version, 
 		}
 	}
 
+	// Another directory has the path now, so its files say nothing.
+	if p.then != nil && lastSnapshot.Ino != 0 && meta.LiveIno(lastSnapshot.dir) == p.then.parent.Ino &&
+		nextAtPath.Ino != 0 && nextAtPath.dir != p.then.parent.Ino {
+		return lastSnapshot, nil
+	}
+
 	// A file whose ctime is not after the time has not changed since, so it is the exact version.
 	if nextAtPath == p.current && nextAtPath.Ino != 0 && nextAtPath.Ctime <= at {
 		return nextAtPath, nil
@@ -45,8 +47,7 @@ func (h *FileHistory) chooseVersion(p pathHistory, at meta.Time) (none Version, 
 			return v, nil
 		}
 	}
-	if nextAtPath.Entry != nil && nextAtPath.ContentsBegan() <= at && nextAtPath.Aside.Arrived <= at &&
-		!nextAtPath.writtenAfter(at) {
+	if nextAtPath.Entry != nil && nextAtPath.ContentsBegan() <= at && !nextAtPath.writtenAfter(at) {
 		return nextAtPath, nil
 	}
 
@@ -63,7 +64,7 @@ func (h *FileHistory) chooseVersion(p pathHistory, at meta.Time) (none Version, 
 		}
 	}
 	if touched.Ino != 0 {
-		touched.doubt = changedLater
+		touched.touched = true
 		return touched, nil
 	}
 
@@ -75,13 +76,6 @@ func (h *FileHistory) chooseVersion(p pathHistory, at meta.Time) (none Version, 
 	return none, err
 }
 
-// wasTakenOver reports whether the file that had the path after a time has displaced another one. Without such a file,
-// the other one was merely moved away.
-func (p pathHistory) wasTakenOver(at meta.Time) bool {
-	_, next := p.entriesAround(at)
-	return p.displaced.before.Ino != 0 && (p.current.Ino != 0 || next.Ino != 0)
-}
-
 // onlyTouchedAfter returns the present file, or else one of a later snapshot, if its last write was not after a time.
 // next is the first inode that had the path after that time, and lastSnapshot the one in the snapshot before.
 func (h *FileHistory) onlyTouchedAfter(
@@ -91,8 +85,7 @@ func (h *FileHistory) onlyTouchedAfter(
 		if v.Ino == 0 || v.Type == meta.Dir || v.lastSeen() <= at {
 			continue
 		}
-		renamedLater := v.Aside.Arrived > at || v.Aside.Succeeded > at
-		if renamedLater || v.ContentsBegan() > at {
+		if v.ContentsBegan() > at {
 			continue
 		}
 		if written, err := h.writtenBy(p, v, at); err != nil {
@@ -144,8 +137,13 @@ func (p pathHistory) mayBeNewerThan(at meta.Time, v Version) bool {
 
 // movedHereAfter reports whether the present file existed at a time, while another file had its path.
 func (p pathHistory) movedHereAfter(at meta.Time) bool {
-	hadPath := func(v Version) bool { return v.Replaced > at && v.Btime <= at && v.Btime != p.current.Btime }
-	return p.current.Btime <= at && (p.wasTakenOver(at) || slices.ContainsFunc(p.trashed, hadPath))
+	if p.isRecorded() {
+		return p.current.Created() <= at && p.current.Ino != p.then.Ino
+	}
+	isOther := func(v Version) bool { return v.Ino != 0 && v.Btime <= at && v.Btime != p.current.Btime }
+	hadPath := func(v Version) bool { return v.Replaced > at && isOther(v) }
+	return p.current.Btime <= at &&
+		(slices.ContainsFunc(p.trashed, hadPath) || slices.ContainsFunc(p.snapshots, isOther))
 }
 
 // writtenBetween reports whether the mtime tells of a write in (from, to]. Programs set any mtime, so it never selects
@@ -175,18 +173,7 @@ func (h *FileHistory) fromEarlierSnapshot(v, next Version, at meta.Time) (none V
 	if next.Btime <= at && next.writtenBetween(v.Snapshot.Time, at) {
 		return next, NoVersion // the snapshot would undo earlier work
 	}
-
-	live, err := h.liveInode(v)
-	if live.Ino != next.Ino && movedBetween(live, v.Snapshot.Time, at) {
-		return next, NoVersion
-	}
-	return v, err
-}
-
-// movedBetween reports whether a file seems to have been renamed in (from, to].
-func movedBetween(file meta.Inode, from, to meta.Time) bool {
-	between := func(t meta.Time) bool { return from < t && t <= to }
-	return file.WasMoved() && (between(file.Ctime) || between(file.Aside.Until))
+	return v, nil
 }
 
 // nearestSnapshots returns of each series of snapshots the last one up to a time, and the first one after it.

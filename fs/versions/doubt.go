@@ -10,20 +10,16 @@ import (
 
 // Writes in place leave no version. This file says whether a chosen version may lack some, or have too many.
 
-// doubt is a reason why a version may be that of another file. It completes the text of OtherTime.
-type doubt string
-
-const (
-	changedLater doubt = "it was changed later, perhaps only in its attributes or by a rename"
-	undatedMove  doubt = "another file took its name at an unknown time"
-)
-
 // mayDiffer reports whether nothing shows that v has the contents of the time of the plan.
 func (pl *restorePlanner) mayDiffer(p pathHistory, v Version) (bool, error) {
 	if pl.ID != "" || v.Type == meta.Dir {
 		return false, nil
 	}
-	if v.doubt != "" {
+	if p.isRecorded() {
+		exact, err := pl.isOfThen(p, v)
+		return !exact, err
+	}
+	if v.touched {
 		return true, nil
 	}
 	if v.Snapshot != nil && v.Snapshot.Time < pl.At {
@@ -54,7 +50,7 @@ func (pl *restorePlanner) mayBeOlder(p pathHistory, v Version) (bool, error) {
 	}
 
 	// The present file may have had the path, and the other one a new name.
-	if p.current.Ino != 0 && p.current.Btime <= pl.At && !p.displaced.dated {
+	if p.current.Ino != 0 && p.current.Btime <= pl.At {
 		live = meta.Inode{}
 	}
 	provesItLasted := func(later Version) bool {

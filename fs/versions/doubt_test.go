@@ -12,6 +12,13 @@ import (
 // otherTimePlan is the plan that restores /f, and warns that its contents may be of another time.
 const otherTimePlan = "/f /f:other-time"
 
+// newUndatedScenario returns a drive that records neither moves nor the times of writes, for tests of contents alone.
+func newUndatedScenario(t *testing.T) *scenario {
+	s := newScenarioAtLevel(t, level.WayBack-1)
+	s.ignoresDoubts = true
+	return s
+}
+
 func (s *scenario) setMtime(name string, mtime meta.Time) {
 	s.mustApply(meta.SetAttr{Ino: s.stat(name).Ino, Mask: meta.SetMtime, Mtime: mtime, Time: s.now})
 }
@@ -38,7 +45,7 @@ func TestVersionNewerThanRequestedTimeIsFlagged(t *testing.T) {
 	} {
 		t.Run(script, func(t *testing.T) {
 			newScenario(t).requirePlanAfter(script, want)
-			newScenarioAtLevel(t, level.WayBack-1).requirePlanAfter(script, want)
+			newUndatedScenario(t).requirePlanAfter(script, want)
 		})
 	}
 }
@@ -57,17 +64,15 @@ func TestVersionIsDatedByLastWrite(t *testing.T) {
 	} {
 		t.Run(script, func(t *testing.T) {
 			newScenario(t).requirePlanAfter(script, want.newest)
-			newScenarioAtLevel(t, level.WayBack-1).requirePlanAfter(script, want.belowWayBack)
+			newUndatedScenario(t).requirePlanAfter(script, want.belowWayBack)
 		})
 	}
 }
 
 func TestFileThatTookNameLaterIsNoVersion(t *testing.T) {
 	for script, want := range map[string]string{
-		"then switch rm":          "/f:no-version",
-		"then switch save":        "/f:no-version",
-		"then switch replace":     "/f:no-version",
-		"snapshot then switch rm": "/f@1",
+		"then switch rm":          "/f:moved",
+		"snapshot then switch rm": "/f:moved",
 		"switch then rm":          "/f",
 		"switch then save":        "/f",
 	} {

@@ -212,7 +212,8 @@ func TestOnlyUnchangedBackupInSameFolderIsVersion(t *testing.T) {
 		"chmod":               {"/p/x1", func(s *editorScenario) { s.chmod("/p/x1", 0o600) }, level.Newest, true},
 		"written":             {"/p/x1", func(s *editorScenario) { s.write("/p/x1", "other") }, level.Newest, false},
 		"written, with tilde": {"/p/x~", func(s *editorScenario) { s.write("/p/x~", "other") }, level.Newest, false},
-		"other folder":        {"/out/x1", func(*editorScenario) {}, level.Newest, false},
+		"other folder":        {"/out/x1", func(*editorScenario) {}, level.Floor, false},
+		"last release":        {"/p/x1", func(*editorScenario) {}, level.Floor, true},
 		"old level":           {"/p/x1", func(*editorScenario) {}, level.WayBack - 1, false},
 		"old level, tilde":    {"/p/x~", func(*editorScenario) {}, level.WayBack - 1, true},
 	} {
@@ -245,12 +246,15 @@ func TestLateRemovedBackupDoesNotHideLaterSave(t *testing.T) {
 	s.requirePlan(teacher, RestoreRequest{Path: "/p/x", At: restoreTime}, "/p/x:no-version")
 }
 
-func TestFileWithExistingBackupIsNotTreatedAsNew(t *testing.T) {
+func TestExistingBackupHasTheContentsOfItsFormerName(t *testing.T) {
 	s := newEditorScenario(t, level.Newest)
 	s.saveWithBackup("/p/x.bak")
 	s.save("/p/x", "third")
 
-	s.requirePlan(teacher, RestoreRequest{Path: "/p", At: s.saveTimes[0]}, "/p/x:no-version /p/x.bak:no-version")
+	plan := s.requirePlan(teacher, RestoreRequest{Path: "/p", At: s.saveTimes[0]}, "/p/x")
+	if got := plan.Steps[0].From.Ino; got != s.savedFiles[0] {
+		t.Errorf("got file %d, want %d", got, s.savedFiles[0])
+	}
 }
 
 func TestBackupMovedBackIsDatedByLastSave(t *testing.T) {
@@ -295,12 +299,12 @@ func TestQuickSavesThroughOneDraftNameKeepTheirTimes(t *testing.T) {
 
 func TestSnapshotOfFileRenamedToBackupIsNotTrusted(t *testing.T) {
 	for name, c := range map[string]struct {
-		slow, chmod, wantSteps bool
+		slow, chmod bool
 	}{
-		"quick successor":        {false, false, false},
-		"quick successor, chmod": {false, true, false},
-		"slow successor":         {true, false, false},
-		"slow successor, chmod":  {true, true, true}, // nothing dates the rename
+		"quick successor":        {false, false},
+		"quick successor, chmod": {false, true},
+		"slow successor":         {true, false},
+		"slow successor, chmod":  {true, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newEditorScenario(t, level.Newest)
@@ -316,11 +320,7 @@ func TestSnapshotOfFileRenamedToBackupIsNotTrusted(t *testing.T) {
 				s.chmod("/p/x.bak", 0o640)
 			}
 
-			plan, err := s.historyFor(teacher).PlanRestore(t.Context(), RestoreRequest{Path: "/p/x", At: restoreTime})
-			s.must(err)
-			if len(plan.Shortfalls()) != 1 || (len(plan.Steps) > 0) != c.wantSteps {
-				t.Errorf("%d steps, and the shortfalls %v", len(plan.Steps), plan.Shortfalls())
-			}
+			s.requirePlan(teacher, RestoreRequest{Path: "/p/x", At: restoreTime}, "/p/x:no-version")
 		})
 	}
 }

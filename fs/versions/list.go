@@ -22,6 +22,7 @@ const pageSize = 1024
 // List returns the present file, which may be absent, and the earlier contents that the user may read. Each is listed
 // once, and the newest is first. Errors: fault.NotExist, IsDir, Permission.
 func (h *FileHistory) List(ctx context.Context, filePath string) (current Version, earlier []Version, err error) {
+	h.ctx = ctx
 	p, err := h.loadTrash(ctx, filePath, math.MinInt64)
 	if err != nil {
 		return current, nil, err
@@ -95,6 +96,9 @@ func (v Version) lastSeen() meta.Time {
 
 // isFolder reports whether a command means the path as a directory.
 func (p pathHistory) isFolder() bool {
+	if p.isRecorded() && p.then.Ino != 0 {
+		return p.then.Type == meta.Dir
+	}
 	return p.current.Type == meta.Dir || (p.current.Ino == 0 && p.hadType(meta.Dir) && !p.hadType(meta.File))
 }
 
@@ -115,6 +119,7 @@ func (p pathHistory) requireFile() error {
 
 // Find returns the version of a path that has an ID. Errors: fault.NotExist, Permission, Invalid.
 func (h *FileHistory) Find(ctx context.Context, filePath, id string) (Version, error) {
+	h.ctx = ctx
 	_, v, err := h.find(ctx, filePath, id)
 	if err == nil && v.Type != meta.File {
 		return Version{}, fault.New("versions", fault.NotExist, "%q was no regular file", filePath)

@@ -52,7 +52,14 @@ func (pl *restorePlanner) versionToRestore(ctx context.Context, p pathHistory) (
 
 // directoriesAt returns the versions of the directory that p had at the time of the plan. The one with the latest
 // rights is first.
-func (pl *restorePlanner) directoriesAt(p pathHistory) (list []Version) {
+func (pl *restorePlanner) directoriesAt(p pathHistory) (list []Version, _ error) {
+	if p.isRecorded() {
+		snapshots, err := pl.snapshotsOf(p)
+		list = append(slices.Clone(snapshots), p.then.now)
+		slices.Reverse(list)
+		return slices.DeleteFunc(list, func(v Version) bool { return v.Ino == 0 }), err
+	}
+
 	lastRemovedAt := meta.Time(math.MinInt64)
 	for _, v := range p.trashed {
 		if v.Replaced <= pl.At {
@@ -69,14 +76,17 @@ func (pl *restorePlanner) directoriesAt(p pathHistory) (list []Version) {
 			break
 		}
 	}
-	return list
+	return list, nil
 }
 
 // planMissingFolder plans a directory that is gone, with all that it had.
 func (pl *restorePlanner) planMissingFolder(
 	ctx context.Context, dir pathHistory, names []string, unit SkipCause,
 ) error {
-	versions := pl.directoriesAt(dir)
+	versions, err := pl.directoriesAt(dir)
+	if err != nil {
+		return err
+	}
 	if unit != "" {
 		if len(versions) == 0 {
 			return nil
@@ -126,6 +136,9 @@ func (pl *restorePlanner) planDirectory(p pathHistory, s *RestoreStep) error {
 	ancestors, err := pl.ancestorsOf(s.From.Ino, s.From.Snapshot)
 	if err != nil {
 		return err
+	}
+	if recorded := p.recordedAncestors(); recorded != nil {
+		ancestors = slices.Insert(recorded, 0, s.From.Inode)
 	}
 	s.dir, err = pl.targetDirAt(s.Path, ancestors)
 	if err != nil {
@@ -190,8 +203,8 @@ func (p pathHistory) onlyInSnapshots(at meta.Time) bool {
 		!slices.ContainsFunc(p.trashed, func(kept Version) bool { return !kept.Entry.Origin.Replaced() })
 }
 
-// noteDropped names a directory if the trash has dropped more of its names than snapshots have made up for. The trash
-// knows only their number. countBefore is the value of pl.snapshotOnlyNames before the directory was planned.
+// noteDropped names a directory of an undone removal if the trash has dropped more of its names than snapshots have
+// made up for. countBefore is the value of pl.snapshotOnlyNames before the directory was planned.
 func (pl *restorePlanner) noteDropped(dir pathHistory, countBefore int) error {
 	dropped := 0
 	for _, v := range append([]Version{dir.current}, dir.trashed...) {
@@ -201,7 +214,7 @@ func (pl *restorePlanner) noteDropped(dir pathHistory, countBefore int) error {
 	if dir.lastDirectory() != 0 { // otherwise its losses have passed to its parent
 		pl.snapshotOnlyNames = countBefore
 	}
-	if missingCount <= 0 || pl.Newest {
+	if missingCount <= 0 || !pl.undoesRemoval {
 		return nil
 	}
 	return pl.skip(dir.path, fmt.Errorf("%w (%d)", Dropped, missingCount))

@@ -51,7 +51,7 @@ func (s *scenario) dropFromTrash(name string) {
 	s.mustApply(op)
 }
 
-func TestRepositoryOrDatabaseIsRestoredFromOneSource(t *testing.T) {
+func TestRepositoryOrDatabaseIsRestoredFromOneMoment(t *testing.T) {
 	for _, unit := range []struct{ tree, top, part, cause string }{
 		{"/p/ /p/.git/ /p/.git/HEAD /p/.git/index", "/p/.git", "/p/.git/index", "git"},
 		{"/p/ /p/a.db /p/a.db-wal", "/p/a.db", "/p/a.db-wal", "database"},
@@ -60,18 +60,19 @@ func TestRepositoryOrDatabaseIsRestoredFromOneSource(t *testing.T) {
 		fromSnapshot := "/p " + strings.Join(strings.Fields(fromTrash)[1:], "@1 ") + "@1"
 		otherTime := " " + unit.top + ":other-time"
 		skipped := "/p " + unit.top + ":" + unit.cause
-		incomplete := map[string]string{"git": skipped, "database": skipped + " /p:dropped"}[unit.cause]
+		dropped := map[string]string{"database": " /p:dropped"}[unit.cause]
 
 		for script, want := range map[string]string{
 			"then rm":                       fromTrash,
 			"snapshot write then rm":        fromTrash,
+			"then save rm":                  fromTrash,
 			"then write rm":                 fromTrash + otherTime,
-			"snapshot then write rm":        fromSnapshot,
-			"then snapshot write rm":        fromSnapshot,
 			"snapshot write then write rm":  fromTrash + otherTime,
-			"snapshot then rm drop":         fromSnapshot + otherTime,
+			"snapshot then write rm":        fromTrash + otherTime,
+			"then snapshot write rm":        strings.Replace(fromTrash, unit.part, unit.part+"@1", 1),
+			"snapshot then rm drop":         fromSnapshot + dropped + otherTime,
 			"then write snapshot rm drop":   fromSnapshot + otherTime,
-			"then rm drop":                  incomplete,
+			"then rm drop":                  "/p" + dropped + " " + unit.top + ":" + unit.cause,
 			"then write-during-the-removal": skipped,
 		} {
 			t.Run(unit.cause+" "+script, func(t *testing.T) {
@@ -85,8 +86,10 @@ func TestRepositoryOrDatabaseIsRestoredFromOneSource(t *testing.T) {
 						request.At = s.tick()
 					case "snapshot":
 						s.snapshot()
-					case "write":
+					case "save":
 						s.save(unit.part, "later")
+					case "write":
+						s.edit(unit.part, "later")
 					case "rm":
 						s.removeTree(unit.tree)
 					case "drop":
@@ -94,7 +97,7 @@ func TestRepositoryOrDatabaseIsRestoredFromOneSource(t *testing.T) {
 					default:
 						rest := strings.TrimSuffix(unit.tree, " "+unit.part)
 						s.removeTree(unit.part)
-						s.save(rest[strings.LastIndex(rest, " ")+1:], "later")
+						s.edit(rest[strings.LastIndex(rest, " ")+1:], "later")
 						s.removeTree(rest)
 					}
 				}
@@ -110,7 +113,7 @@ func TestDroppedNamesAreCountedUnlessASnapshotHasThem(t *testing.T) {
 	s.createTree("/p/ /p/d/ /p/d/old")
 	s.snapshot()
 	s.createTree("/p/new")
-	request := RestoreRequest{Path: "/p", At: s.tick()}
+	request := RestoreRequest{Path: "/p", At: s.tick(), OnlyMissing: true}
 	s.removeTree("/p/ /p/d/ /p/d/old /p/new")
 
 	s.dropFromTrash("/p/d")
@@ -145,7 +148,7 @@ func TestDroppedLaterSaveIsReported(t *testing.T) {
 	s.removeTree("/p/ /p/f")
 
 	s.dropFromTrash("/p/f")
-	s.requirePlan(teacher, request, "/p /p:dropped")
+	s.requirePlan(teacher, request, "/p /p/f:no-version")
 }
 
 func TestDatabaseRestoreIncludesItsJournal(t *testing.T) {
@@ -161,7 +164,8 @@ func TestDatabaseRestoreIncludesItsJournal(t *testing.T) {
 
 	s.requirePlan(teacher, RestoreRequest{Path: "/a.db", At: afterSaves}, "/a.db /a.db-wal")
 	s.requirePlan(teacher, RestoreRequest{Path: "/a.db", At: afterSaves, To: "/b.db"}, "/b.db /b.db-wal")
-	s.requirePlan(teacher, RestoreRequest{Path: "/a.db", At: betweenSaves}, "/a.db /a.db-wal /a.db:other-time")
+	s.requirePlan(teacher, RestoreRequest{Path: "/a.db", At: betweenSaves},
+		"/a.db /a.db-wal /a.db:other-time /a.db-wal:other-time")
 	s.requirePlan(teacher, RestoreRequest{Path: "/a.db", Newest: true}, "/a.db@1 /a.db-wal@1")
 	s.requirePlan(teacher, RestoreRequest{Path: "/travel", At: afterSaves}, "/travel")
 
@@ -191,7 +195,8 @@ func TestBackupRemovedLastDoesNotHideItsFile(t *testing.T) {
 	restoreTime := s.tick()
 	s.removeTree("/p/ /p/f~ /p/f")
 
-	s.requirePlan(teacher, RestoreRequest{Path: "/p", At: restoreTime}, "/p /p/f")
+	s.requirePlan(teacher, RestoreRequest{Path: "/p", At: restoreTime}, "/p /p/f /p/f~")
+	s.requirePlan(teacher, RestoreRequest{Path: "/p", At: restoreTime, OnlyMissing: true}, "/p /p/f")
 }
 
 func TestSnapshotRestoreAddsNoPartialRepoOrReaders(t *testing.T) {
@@ -226,7 +231,7 @@ func TestSnapshotRestoreAddsNoPartialRepoOrReaders(t *testing.T) {
 func TestDropsAtOlderFormatLevelAreAlwaysReported(t *testing.T) {
 	s := newScenarioAtLevel(t, level.Everyday-1)
 	s.createTree("/p/")
-	request := RestoreRequest{Path: "/p", At: s.tick()}
+	request := RestoreRequest{Path: "/p", At: s.tick(), OnlyMissing: true}
 	s.createTree("/p/a /p/b")
 	s.removeTree("/p/ /p/a /p/b")
 

@@ -14,7 +14,7 @@ import (
 	"dfs/net/fault"
 )
 
-// The drive records no former paths. But an inode keeps its number, so a snapshot shows where it was.
+// An inode keeps its number, so a snapshot shows where it was, also beyond the move records.
 
 // lastDirectory returns the directory at p, or else the last one that was removed there, or 0.
 func (p pathHistory) lastDirectory() meta.Ino {
@@ -48,7 +48,7 @@ func (h *FileHistory) followMovedDir(p *pathHistory) error {
 		if covers && meta.LiveIno(p.snapshots[i].Ino) == dir {
 			continue
 		}
-		v, err := h.dirInSnapshot(s, dir)
+		v, err := h.inodeInSnapshot(s, dir)
 		switch {
 		case err != nil:
 			return err
@@ -70,9 +70,12 @@ func (h *FileHistory) followMovedDir(p *pathHistory) error {
 	return nil
 }
 
-// dirInSnapshot returns a directory as s has it. It is absent unless the user may reach it by its path in s.
-func (h *FileHistory) dirInSnapshot(s *SnapshotAtPath, dir meta.Ino) (v Version, _ error) {
-	relativePath, found, err := h.View.PathIn(s.Snapshot, dir)
+// inodeInSnapshot returns an inode as s has it. It is absent unless the user may reach it by its path in s.
+func (h *FileHistory) inodeInSnapshot(s *SnapshotAtPath, ino meta.Ino) (v Version, _ error) {
+	if h.snapshotPaths == nil {
+		h.snapshotPaths = h.View.SnapshotPaths()
+	}
+	relativePath, found, err := h.snapshotPaths.PathIn(s.Snapshot, ino)
 	if err != nil || !found || !isWithin(h.Within, path.Join(s.Top, relativePath)) {
 		return v, err
 	}
@@ -114,24 +117,23 @@ func (h *FileHistory) liveInode(v Version) (none meta.Inode, _ error) {
 }
 
 // movedDirectory returns a directory that a snapshot has at p, and that has another path in the tree or in the trash.
-// seen is the time of that snapshot.
-func (h *FileHistory) movedDirectory(p pathHistory) (none meta.Inode, seen meta.Time, _ error) {
+func (h *FileHistory) movedDirectory(p pathHistory) (none meta.Inode, _ error) {
 	for _, v := range slices.Backward(slices.Concat(p.alternates, p.snapshots)) {
 		if v.Type != meta.Dir || meta.LiveIno(v.Ino) == p.lastDirectory() {
 			continue
 		}
 		n, err := h.liveInode(v)
 		if err != nil {
-			return none, 0, err
+			return none, err
 		}
 		if n.Ino == 0 {
 			continue
 		}
 		if at, err := h.trashView.PathOf(n.Ino); err != nil || at != p.path {
-			return n, v.Snapshot.Time, err
+			return n, err
 		}
 	}
-	return none, 0, nil
+	return none, nil
 }
 
 // MovedError says where a file or directory has gone. As an error it has the cause Moved.
@@ -178,19 +180,22 @@ func (h *FileHistory) locateMoved(ctx context.Context, n meta.Inode) (*MovedErro
 	return m, err
 }
 
-// noteMove names a directory that may have left p after the time of the restore. movedAway says that p has no other
-// one, and that the moved one needs no restore here.
+// noteMove names a directory that has left p after the time of the restore, or may have. movedAway says that p has no
+// other one, and that the moved one needs no restore here.
 func (pl *restorePlanner) noteMove(ctx context.Context, p pathHistory) (movedAway bool, _ error) {
-	if pl.Newest && pl.To != "" {
+	if p.hasMoved() && pl.To == "" {
+		return false, pl.skipMoved(ctx, p)
+	}
+	if p.isRecorded() || pl.To != "" {
 		return false, nil
 	}
-	n, seen, err := pl.movedDirectory(p)
+	n, err := pl.movedDirectory(p)
 	if err != nil || n.Ino == 0 {
 		return false, err
 	}
 
 	pathVacant := p.lastDirectory() == 0
-	hadLeft := n.Ctime <= pl.At || (seen < n.MovedAt && n.MovedAt <= pl.At)
+	hadLeft := n.Ctime <= pl.At
 	movedAway = pathVacant && (n.Nlink > 0 || hadLeft)
 	parentAlsoMoved := pl.movedDirs[n.Parent]
 	pl.movedDirs[n.Ino] = true
@@ -212,7 +217,10 @@ func (pl *restorePlanner) explainAbsence(ctx context.Context, p pathHistory) err
 	if err != nil {
 		return err
 	}
-	if _, err := pl.noteMove(ctx, dir); err != nil || len(pl.plan.Shortfalls()) > 0 {
+	if !dir.isRecorded() {
+		_, err = pl.noteMove(ctx, dir)
+	}
+	if err != nil || len(pl.plan.Shortfalls()) > 0 {
 		return err
 	}
 	return unknownAtTimeError(p.path)

@@ -1,12 +1,14 @@
 package versions
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"path"
 	"strings"
 	"testing"
 
+	"dfs/blockstore/kv"
 	"dfs/fs/meta"
 	"dfs/net/fault"
 )
@@ -21,8 +23,8 @@ func (s *scenario) move(from, to string) {
 	})
 }
 
-// requirePlan compares a plan with a text that has PATH for an entry of the trash, PATH@N for a snapshot, and
-// PATH:CAUSE.
+// requirePlan compares a plan with a text that has PATH for an inode of the tree or of the trash, PATH@N for a
+// snapshot, and PATH:CAUSE.
 func (s *scenario) requirePlan(uid uint32, request RestoreRequest, want string) *RestorePlan {
 	s.t.Helper()
 	plan, err := s.historyFor(uid).PlanRestore(s.t.Context(), request)
@@ -37,11 +39,14 @@ func (s *scenario) requirePlan(uid uint32, request RestoreRequest, want string) 
 		}
 	}
 
+	if s.ignoresDoubts {
+		plan.doubts = nil
+	}
 	for _, skip := range plan.Shortfalls() {
 		got = append(got, fmt.Sprint(skip.Path, ":", string(skip.Cause)))
 	}
 	if strings.Join(got, " ") != want {
-		s.t.Fatalf("%+v: %v, want %s; %+v", request, got, want, plan.Skips)
+		s.t.Fatalf("%s to %q: got %q, want %q", request.Path, request.To, strings.Join(got, " "), want)
 	}
 	return plan
 }
@@ -98,7 +103,7 @@ func TestMovedFoldersAreReported(t *testing.T) {
 	s.move("/a", "/b")
 	s.requirePlan(teacher, RestoreRequest{Path: "/a", At: restoreTime}, "/a:moved")
 	s.requirePlan(teacher, RestoreRequest{Path: "/a/g", At: restoreTime}, "/a:moved")
-	s.requirePlan(teacher, RestoreRequest{Path: "/b", At: restoreTime}, "/b:other-folder /b/sub:moved")
+	s.requirePlan(teacher, RestoreRequest{Path: "/b", At: restoreTime}, "/b/sub:moved")
 }
 
 func TestRestoreHandlesFolderRenamedToUsedName(t *testing.T) {
@@ -134,4 +139,58 @@ func TestSnapshotsFollowARemovedFolder(t *testing.T) {
 
 	s.requirePlan(teacher, RestoreRequest{Path: "/b/f", ID: "@1"}, "/b/f@1")
 	s.requirePlan(teacher, RestoreRequest{Path: "/b/f", Newest: true}, "/b/f@1")
+}
+
+// countingReader counts the reads of a state.
+type countingReader struct {
+	kv.Reader
+	reads int
+}
+
+func (r *countingReader) Get(key []byte) ([]byte, bool, error) {
+	r.reads++
+	return r.Reader.Get(key)
+}
+
+func (r *countingReader) Scan(prefix, from []byte, fn func(key, value []byte) bool) error {
+	r.reads++
+	return r.Reader.Scan(prefix, from, fn)
+}
+
+func TestUnrelatedSnapshotsCostFewReadsForEachDirectory(t *testing.T) {
+	const depth, snapshots = 100, 10
+	s := newScenario(t)
+	dir := ""
+	for range depth {
+		dir += "/d"
+		s.create(dir, meta.Dir, 0o755)
+	}
+	s.save(dir+"/f", "first")
+	for i := range snapshots {
+		s.mustApply(meta.TakeSnapshot{Dir: s.stat("/out").Ino, Name: fmt.Sprint(i), Path: "/out", Time: s.tick()})
+	}
+	h := s.historyFor(teacher)
+	state, index := s.Machine().At(0)
+	counter := &countingReader{Reader: state}
+	h.View = meta.NewView(counter, index)
+	defer h.View.Close()
+
+	_, _, err := h.List(t.Context(), dir+"/f")
+	s.must(err)
+
+	if limit := 20 * depth * snapshots; counter.reads > limit {
+		t.Errorf("%d reads, want at most %d", counter.reads, limit)
+	}
+}
+
+func TestCanceledQuestionEndsItsWalk(t *testing.T) {
+	s := newScenario(t)
+	s.createTree("/f")
+	s.snapshot()
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+
+	if _, err := s.historyFor(teacher).Find(ctx, "/f", "@1"); !errors.Is(err, fault.Canceled) {
+		t.Errorf("got %v, want fault.Canceled", err)
+	}
 }

@@ -45,27 +45,26 @@ type RestorePlan struct {
 	Unchanged, Newer int // files that stay
 
 	atomicGroups [][]*RestoreStep // each is restored wholly or not at all
-	otherFolders []SkippedPath    // see noteOtherFolder
+	doubts       []SkippedPath    // see noteDoubt
 }
 
 func (p *RestorePlan) size() int { return len(p.Steps) + len(p.Skips) }
 
-// Shortfalls returns the folders that may have been others at the time of the plan, the skips, and the steps whose
-// versions may not be those of that time.
+// Shortfalls returns the paths whose names at the time of the plan are unknown, the skips, and the steps whose versions
+// may not be those of that time.
 func (p *RestorePlan) Shortfalls() []SkippedPath {
-	skipped := map[string]bool{}
-	for _, s := range p.Skips {
-		skipped[s.Path] = true
-	}
-
-	list := slices.DeleteFunc(slices.Clone(p.otherFolders), func(s SkippedPath) bool { return skipped[s.Path] })
-	list = append(list, p.Skips...)
+	list := slices.Clone(p.Skips)
 	for _, s := range p.Steps {
 		if s.mayDiffer {
 			list = append(list, skipFor(s.Path, s.From.otherTimeError()))
 		}
 	}
-	return list
+
+	named := map[string]bool{}
+	for _, s := range list {
+		named[s.Path] = true
+	}
+	return append(slices.DeleteFunc(slices.Clone(p.doubts), func(s SkippedPath) bool { return named[s.Path] }), list...)
 }
 
 // RestoreStep restores one file, symbolic link or missing directory.
@@ -125,16 +124,18 @@ type restorePlanner struct {
 	movedDirs         map[meta.Ino]bool // directories that were found at other paths
 	purgedByDir       map[meta.Ino][]meta.DroppedNames
 	snapshotOnlyNames int  // names that only snapshots have; see noteDropped
-	namesOtherFolders bool // see noteOtherFolder
+	undoesRemoval     bool // the plan promises no state of a time, so it has no doubts about names
 }
 
 // PlanRestore plans a restore. Errors: fault.NotExist, IsDir, Exist (To), Permission, Refused (a database), TooBig.
 func (h *FileHistory) PlanRestore(ctx context.Context, req RestoreRequest) (*RestorePlan, error) {
+	h.ctx = ctx
 	pl := &restorePlanner{
 		FileHistory:    h,
 		RestoreRequest: req,
 		dirs:           map[string]*targetDir{},
 		movedDirs:      map[meta.Ino]bool{},
+		undoesRemoval:  req.OnlyMissing,
 	}
 	if req.Newest {
 		return &pl.plan, pl.planFromNewest(ctx)
@@ -149,15 +150,15 @@ func (h *FileHistory) PlanRestore(ctx context.Context, req RestoreRequest) (*Res
 	}
 
 	h.Snapshots = nearestSnapshots(h.Snapshots, req.At, byCoverage)
-	if !req.OnlyMissing { // it undoes a removal, whatever had the names before
-		h.restoreTime = req.At
-	}
 	p, err := h.loadTrash(ctx, req.Path, req.At)
 	if err != nil {
 		return nil, err
 	}
-	if err := pl.checkRequestedFolders(ctx, p); err != nil {
-		return nil, err
+	if !req.OnlyMissing {
+		var isPlanned bool
+		if p, isPlanned, err = pl.walkToRequested(ctx); !isPlanned {
+			return &pl.plan, err
+		}
 	}
 
 	if p.isFolder() {
@@ -167,10 +168,8 @@ func (h *FileHistory) PlanRestore(ctx context.Context, req RestoreRequest) (*Res
 		return nil, fault.New("restore", fault.NotDir, "%q", p.path)
 	}
 	switch err := p.requireFile(); {
-	case errors.Is(err, fault.NotExist) && (p.displaced.before.Ino != 0 || len(pl.plan.otherFolders) > 0):
-		return &pl.plan, pl.explainAbsence(ctx, p)
 	case errors.Is(err, fault.NotExist):
-		return nil, unknownAtTimeError(p.path)
+		return &pl.plan, pl.explainAbsence(ctx, p)
 	case err != nil:
 		return nil, err
 	}
@@ -285,8 +284,8 @@ func (pl *restorePlanner) planTopFolder(ctx context.Context, p pathHistory) (err
 	if err := pl.checkInNoUnit(p); err != nil {
 		return pl.skip(p.path, err)
 	}
-	if !pl.OnlyMissing && p.folderReplacedFileAfter(pl.At) {
-		pl.plan.Skips = append(pl.plan.Skips, skipFor(p.path, OtherType))
+	if p.isRecorded() && p.then.Ino == 0 {
+		return pl.explainAbsence(ctx, p)
 	}
 
 	pl.purgedByDir = map[meta.Ino][]meta.DroppedNames{}
@@ -305,21 +304,25 @@ func (pl *restorePlanner) planTopFolder(ctx context.Context, p pathHistory) (err
 
 // planFolder plans the files below a directory.
 func (pl *restorePlanner) planFolder(ctx context.Context, dir pathHistory) error {
-	pl.noteIfMovedHere(dir)
+	isElsewhere := dir.isRecorded() && dir.then.Ino != dir.current.Ino
+	if isElsewhere && pl.To == "" && dir.current.Ino != 0 && dir.current.Type != meta.Dir {
+		return pl.skip(dir.path, OtherType)
+	}
 	if away, err := pl.noteMove(ctx, dir); err != nil || away {
 		return err
 	}
-	names, err := pl.namesIn(dir)
+	names, incomplete, err := pl.namesIn(dir)
 	if err != nil {
 		return err
 	}
+	pl.noteDoubt(dir.path, incomplete)
 	unit, err := pl.detectRepoOrDatabase(dir)
 	if err != nil {
 		return err
 	}
 
 	countBefore := pl.snapshotOnlyNames
-	if dir.current.Ino == 0 {
+	if dir.current.Ino == 0 || (isElsewhere && pl.To != "") {
 		err = pl.planMissingFolder(ctx, dir, names, unit)
 	} else {
 		err = pl.planPresentFolder(ctx, dir, names, unit)
@@ -346,12 +349,23 @@ func (pl *restorePlanner) planPresentFolder(
 			return pl.skip(dir.path, unit)
 		}
 	}
+
+	// No file brings the directory into a copy.
+	if pl.To != "" && dir.isRecorded() && pl.plan.size() == savedPlan.size() {
+		return pl.skip(dir.path, pl.addStep(ctx, dir, dir.current))
+	}
 	return nil
 }
 
-// namesIn returns the sorted names that a directory has or had.
-func (pl *restorePlanner) namesIn(dir pathHistory) ([]string, error) {
-	names := slices.Collect(maps.Keys(pl.tenuresByPath[dir.path]))
+// namesIn returns the sorted names that a directory has or had. For incomplete, see recordedNames.
+func (pl *restorePlanner) namesIn(dir pathHistory) (names []string, incomplete, err error) {
+	if dir.isRecorded() {
+		if names, incomplete, err = pl.recordedNames(dir); err != nil {
+			return nil, nil, err
+		}
+	}
+
+	names = slices.AppendSeq(names, maps.Keys(pl.tenuresByPath[dir.path]))
 	for _, v := range append(dir.all(), dir.alternates...) {
 		if v.Type != meta.Dir || v.Entry != nil {
 			continue
@@ -361,12 +375,12 @@ func (pl *restorePlanner) namesIn(dir pathHistory) ([]string, error) {
 			continue
 		}
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		names = append(names, more...)
 	}
 	slices.Sort(names)
-	return slices.DeleteFunc(slices.Compact(names), trash.IsInternalName), nil
+	return slices.DeleteFunc(slices.Compact(names), trash.IsInternalName), incomplete, nil
 }
 
 // listNames returns the names of a directory in the tree or in a snapshot, if the user may list it.
@@ -420,6 +434,10 @@ func (pl *restorePlanner) planName(ctx context.Context, dir pathHistory, name st
 		pl.snapshotOnlyNames++
 	}
 
+	if p.isRecorded() {
+		return pl.planRecordedName(ctx, dir, p)
+	}
+	pl.noteIfUnknown(p)
 	if p.hadType(meta.Dir) {
 		if err := pl.planFolder(ctx, p); err != nil {
 			return err
@@ -438,7 +456,7 @@ func (pl *restorePlanner) planFile(ctx context.Context, dir, p pathHistory) erro
 	switch {
 	case v.Type == meta.Dir:
 		return nil
-	case errors.Is(err, NoVersion) && p.current.Ino == 0 && v.Entry.Origin.Temporary():
+	case errors.Is(err, NoVersion) && p.current.Ino == 0 && v.Entry != nil && v.Entry.Origin.Temporary():
 		return nil
 	case errors.Is(err, NoVersion) && errors.Is(pl.checkNoDatabase(ctx, dir, p, v), Database):
 		return Database
@@ -464,7 +482,7 @@ func (pl *restorePlanner) planFile(ctx context.Context, dir, p pathHistory) erro
 	if err := pl.checkNoDatabase(ctx, dir, p, v); err != nil {
 		return err
 	}
-	if pl.To == "" && p.mayBeNewerThan(pl.At, v) {
+	if pl.To == "" && !p.isRecorded() && p.mayBeNewerThan(pl.At, v) {
 		return NoVersion
 	}
 	return pl.addStep(ctx, p, v)
@@ -512,9 +530,11 @@ func (pl *restorePlanner) addStep(ctx context.Context, p pathHistory, v Version)
 		return HardLinks
 	}
 
-	ancestors, err := pl.ancestorsOf(v.dir, v.Snapshot)
-	if err != nil {
-		return err
+	ancestors := p.recordedAncestors()
+	if ancestors == nil {
+		if ancestors, err = pl.ancestorsOf(v.dir, v.Snapshot); err != nil {
+			return err
+		}
 	}
 	step.dir, err = pl.targetDirAt(path.Dir(step.Path), ancestors)
 	if err != nil {

@@ -52,7 +52,7 @@ func TestVersionOlderThanRequestedTimeIsFlagged(t *testing.T) {
 		"snapshot edit then rm drop":                flaggedPlan,
 		"snapshot edit then edit restore":           "/f:other-time",
 		"snapshot then chmod":                       "",
-		"snapshot then chmod snapshot edit":         "/f@1",
+		"snapshot then chmod snapshot edit":         "/f@2",
 		"snapshot then save":                        "/f",
 		"edit then snapshot edit":                   "/f@1",
 		"snapshot edit then edit snapshot chmod rm": flaggedPlan,

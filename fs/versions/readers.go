@@ -50,12 +50,15 @@ func (h *FileHistory) narrowRights(ctx context.Context, p pathHistory, s *Restor
 	return Readers
 }
 
-// protectingFiles returns the files whose rights protect a version: itself, the last file at its path, and the file
-// that it has become. Somebody may have made that one private since.
+// protectingFiles returns the files whose rights protect a version: itself, the last file at its path, its own file
+// where that is now, and the file that it has become. Somebody may have made those private since.
 func (h *FileHistory) protectingFiles(ctx context.Context, p pathHistory, v Version) ([]Version, error) {
 	protectors := []Version{v, p.current}
 	if p.current.Ino == 0 && len(p.trashed) > 0 {
 		protectors = append(protectors, p.trashed[len(p.trashed)-1])
+	}
+	if p.isRecorded() {
+		protectors = append(protectors, p.then.now)
 	}
 	if v.Entry != nil {
 		file, err := h.trashView.FileOf(ctx, *v.Entry)

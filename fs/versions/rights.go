@@ -37,6 +37,11 @@ func (h *FileHistory) owns(uid uint32) bool { return h.Who.UID == 0 || h.Who.UID
 
 // mayRead reports whether the user may read a version of p.
 func (h *FileHistory) mayRead(ctx context.Context, p pathHistory, v Version) (bool, error) {
+	if p.isRecorded() && p.then.Type == meta.File && p.then.now.Ino != 0 && p.then.Ino != p.current.Ino {
+		if ok, err := h.hasRights(p.then.Inode, acl.MayRead); !ok { // the file where it is now
+			return false, err
+		}
+	}
 	if v.Entry == nil {
 		return h.hasRights(v.Inode, acl.MayRead)
 	}
@@ -50,6 +55,10 @@ func (h *FileHistory) mayRead(ctx context.Context, p pathHistory, v Version) (bo
 // chooseReadable is chooseVersion. For an entry of the trash that is closed to the user, it returns the same contents
 // in a snapshot, if the user may read them there.
 func (h *FileHistory) chooseReadable(ctx context.Context, p pathHistory, at meta.Time) (Version, error) {
+	if p.isRecorded() {
+		return h.recordedVersion(ctx, p)
+	}
+
 	v, err := h.chooseVersion(p, at)
 	if err != nil || v.Entry == nil || v.Type != meta.File {
 		return v, err

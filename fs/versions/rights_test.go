@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"path"
+	"slices"
 	"testing"
 	"time"
 
@@ -25,12 +26,18 @@ type scenario struct {
 	*metatest.Local
 	t   *testing.T
 	now meta.Time
+
+	fileThen      meta.Inode // /d/f at the command "then" of a script
+	ignoresDoubts bool       // requirePlan leaves out the paths whose names are unknown
 }
 
 func newScenario(t *testing.T) *scenario { return newScenarioAtLevel(t, level.Newest) }
 
 func newScenarioAtLevel(t *testing.T, format uint32) *scenario {
-	local, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{Peers: 2, Level: format})
+	clock := time.Unix(0, 0) // the root is older than all changes
+	now := func() time.Time { return clock }
+	local, err := metatest.NewLocal(mem.New(), metatest.LocalOptions{Peers: 2, Level: format, Now: now})
+	clock = time.Now()
 	s := &scenario{Local: local, t: t}
 	s.must(err)
 
@@ -156,7 +163,8 @@ func (s *scenario) expectVersionAccess(uid uint32, file string, at meta.Time, wa
 	} {
 		request.To = "/out/copy"
 		plan, err := s.historyFor(uid).PlanRestore(ctx, request)
-		checkRoute(request, err == nil && len(plan.Steps) > 0, err)
+		isFile := func(step *RestoreStep) bool { return step.From.Type == meta.File }
+		checkRoute(request, err == nil && slices.ContainsFunc(plan.Steps, isFile), err)
 	}
 }
 

@@ -63,10 +63,8 @@ func (s *SnapshotAtPath) describeTime() string { return fmt.Sprintf("in the snap
 // otherTimeError returns OtherTime for a file that gets, or has, the contents of v.
 func (v Version) otherTimeError() error {
 	switch {
-	case v.doubt == changedLater:
-		return fmt.Errorf("%w: %s", OtherTime, v.doubt)
-	case v.doubt != "":
-		return fmt.Errorf("%w: %s, so it is as it was %s", OtherTime, v.doubt, v.Snapshot.describeTime())
+	case v.touched:
+		return fmt.Errorf("%w: it was changed later, perhaps only in its attributes or by a rename", OtherTime)
 	case v.Snapshot != nil:
 		return otherTimeError(v.Snapshot.describeTime())
 	}

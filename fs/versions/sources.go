@@ -59,6 +59,7 @@ func (b *ChangeBurst) addRemover(r *meta.Remover) {
 
 // Sources looks for a path in the tree, the trash and the snapshots. Errors: fault.Permission.
 func (h *FileHistory) Sources(ctx context.Context, at string) (s RestoreSources, _ error) {
+	h.ctx = ctx
 	p, err := h.historyOf(at)
 	if err == nil && p.current.Ino == 0 {
 		p, err = h.loadTrash(ctx, at, math.MinInt64)

@@ -16,7 +16,7 @@ import (
 )
 
 // A unit is a repository, the directory of a database, or a database's file with its journals. A missing one comes back
-// from one source, as it was at one moment, or not at all.
+// as it was at one moment, or not at all.
 
 // repoOrDatabaseState describes a unit at one moment.
 type repoOrDatabaseState struct {
@@ -33,7 +33,7 @@ type repoOrDatabaseMember struct {
 // planUnit plans a missing unit from the best state that the user can restore. tops is its directory, or its files with
 // the database first.
 func (pl *restorePlanner) planUnit(ctx context.Context, cause SkipCause, tops ...pathHistory) error {
-	states, err := pl.statesOf(tops)
+	states, err := pl.statesOf(ctx, tops)
 	if err != nil {
 		return err
 	}
@@ -81,7 +81,7 @@ func (pl *restorePlanner) planState(ctx context.Context, state repoOrDatabaseSta
 }
 
 // statesOf returns the whole states of a unit, the best first.
-func (pl *restorePlanner) statesOf(tops []pathHistory) (states []repoOrDatabaseState, _ error) {
+func (pl *restorePlanner) statesOf(ctx context.Context, tops []pathHistory) (states []repoOrDatabaseState, _ error) {
 	removed := trashedRepoOrDatabase{restorePlanner: pl, stableSince: pl.At}
 	if !pl.Newest {
 		if err := removed.read(tops); err != nil {
@@ -115,7 +115,19 @@ func (pl *restorePlanner) statesOf(tops []pathHistory) (states []repoOrDatabaseS
 	}
 
 	var exact, others []repoOrDatabaseState
+	isRecorded := tops[0].isRecorded()
+	if isRecorded {
+		recorded, err := pl.recordedState(ctx, tops)
+		if err != nil {
+			return nil, err
+		}
+		if recorded.exact && len(recorded.members) > 0 {
+			exact = append(exact, recorded)
+		}
+	}
+
 	for _, state := range states {
+		state.exact = state.exact && !isRecorded
 		if state.exact {
 			exact = append(exact, state)
 		} else if len(state.members) > 0 {
@@ -123,6 +135,79 @@ func (pl *restorePlanner) statesOf(tops []pathHistory) (states []repoOrDatabaseS
 		}
 	}
 	return append(exact, others...), nil
+}
+
+// recordedState returns a unit as it was at the time. It is exact only if all its names and versions are known.
+func (pl *restorePlanner) recordedState(ctx context.Context, tops []pathHistory) (state repoOrDatabaseState, _ error) {
+	state.exact = true
+	if first := tops[0]; first.then.Type != meta.Dir { // the trash may have dropped a journal
+		for _, suffix := range journalSuffixes {
+			journal, err := pl.past.Lookup(ctx, first.then.parent.Occupant, path.Base(first.path)+suffix)
+			if err != nil {
+				return state, err
+			}
+			state.exact = state.exact && journal.Unknown == trash.Known
+		}
+	}
+
+	for _, top := range tops {
+		if err := pl.addRecorded(ctx, &state, top); err != nil {
+			return state, err
+		}
+	}
+	return state, nil
+}
+
+// addRecorded adds a file or a tree as it was at the time. It clears state.exact if a name or a version is missing.
+func (pl *restorePlanner) addRecorded(ctx context.Context, state *repoOrDatabaseState, p pathHistory) error {
+	if !p.isRecorded() || p.then.isClosed() {
+		state.exact = false
+		return nil
+	}
+	o := p.then
+	if o.Type == meta.Dir {
+		return pl.addRecordedDir(ctx, state, p)
+	}
+	if o.Ino == 0 || (o.now.Entry != nil && o.now.Entry.Origin.Temporary()) {
+		return nil
+	}
+
+	v, err := pl.recordedVersion(ctx, p)
+	if err != nil && !errors.Is(err, NoVersion) {
+		return err
+	}
+	exact, err := pl.isOfThen(p, v)
+	state.exact = state.exact && exact
+	state.members = append(state.members, repoOrDatabaseMember{p, v})
+	return cmp.Or(err, checkSize(len(state.members), p))
+}
+
+func (pl *restorePlanner) addRecordedDir(ctx context.Context, state *repoOrDatabaseState, dir pathHistory) error {
+	versions, err := pl.directoriesAt(dir)
+	if err != nil {
+		return err
+	}
+	v, readable, err := pl.firstOfThen(ctx, dir, versions)
+	if err != nil {
+		return err
+	}
+	names, incomplete, err := pl.namesIn(dir)
+	if err != nil && !errors.Is(err, fault.Permission) {
+		return err
+	}
+
+	state.exact = state.exact && readable && incomplete == nil && err == nil
+	state.members = append(state.members, repoOrDatabaseMember{dir, v})
+	for i := 0; i < len(names) && state.exact; i++ {
+		p, err := pl.child(dir, names[i])
+		if err == nil {
+			err = pl.addRecorded(ctx, state, p)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (pl *restorePlanner) addFromSnapshot(state *repoOrDatabaseState, first Version, tops []pathHistory) error {
@@ -289,6 +374,9 @@ func (pl *restorePlanner) databaseAt(
 	p, err := pl.child(dir, name)
 	if err != nil {
 		return nil, err
+	}
+	if pl.staysWhereItIs(p) {
+		return nil, nil
 	}
 	v, err := pl.versionToRestore(ctx, p)
 	if err != nil && !errors.Is(err, NoVersion) {

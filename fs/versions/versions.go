@@ -38,7 +38,10 @@ type FileHistory struct {
 	// by the path of their directory and by name, the oldest first
 	tenuresByPath      map[string]map[string][]pathTenure
 	indexAtRestoreTime func() (uint64, error) // logIndexAt the time that loadTrash was given; nil before
-	restoreTime        meta.Time              // for which paths get their displacements; 0: none
+	past               *trash.Past            // gives paths their occupants; nil unless a restore asks for a time
+	restoreTime        meta.Time              // of past
+	snapshotPaths      *meta.SnapshotPaths
+	ctx                context.Context // of the question; it ends the walks along paths
 }
 
 // SnapshotAtPath is a snapshot under one of the paths of its directory.
@@ -56,7 +59,8 @@ type Version struct {
 
 	dir       meta.Ino  // in which it lay
 	arrivedAt meta.Time // see pathTenure
-	doubt     doubt     // of a chosen version
+	touched   bool      // it was changed after the time of a restore, perhaps by a rename
+	lasted    bool      // it is in an earlier snapshot, and the same save has outlasted that time
 }
 
 // ID returns the ID of its entry or its snapshot, or "" for the present file.
@@ -106,18 +110,22 @@ type pathHistory struct {
 	trashed    []Version // by the trash, the oldest first
 	snapshots  []Version // one for each snapshot that covers the path, the oldest first
 	alternates []Version // the other one, where a snapshot has two; see followMovedDir
-	displaced  displacement
+	then       *occupant // nil unless the occupant of its directory is known
 }
 
 // all returns the inodes of p, the present one first.
 func (p pathHistory) all() []Version {
 	all := slices.Concat([]Version{p.current}, p.trashed, p.snapshots)
+	if p.then != nil && p.then.Ino != p.current.Ino {
+		all = append(all, p.then.now)
+	}
 	return slices.DeleteFunc(all, func(v Version) bool { return v.Ino == 0 })
 }
 
 // hadType reports whether the path has or had an inode of this type.
 func (p pathHistory) hadType(t meta.InodeType) bool {
-	return slices.ContainsFunc(p.all(), func(v Version) bool { return v.Type == t })
+	wasThen := p.isRecorded() && p.then.Type == t
+	return wasThen || slices.ContainsFunc(p.all(), func(v Version) bool { return v.Type == t })
 }
 
 // isDocumentOf reports whether an entry is a version of the present file.
@@ -181,14 +189,23 @@ func (h *FileHistory) addEntry(p *pathHistory, entry trash.PathEntry, since meta
 func isSlash(r rune) bool { return r == '/' }
 
 // historyOf walks from the root to a path.
-func (h *FileHistory) historyOf(filePath string) (p pathHistory, err error) {
+func (h *FileHistory) historyOf(filePath string) (pathHistory, error) {
+	return h.walk(filePath, func(pathHistory) {})
+}
+
+// walk is historyOf, and shows each step below the root to visit.
+func (h *FileHistory) walk(filePath string, visit func(pathHistory)) (p pathHistory, err error) {
 	p.path = "/"
 	p.current.Inode, err = h.View.Stat(meta.Root)
 	if err != nil {
 		return p, err
 	}
-	if err := h.addSnapshotsOf(pathHistory{}, &p); err != nil {
+	if err := h.addSnapshotsOf(&p); err != nil {
 		return p, err
+	}
+	if h.past != nil {
+		p.then = &occupant{Occupant: trash.OccupiedBy(p.current.Inode), now: p.current}
+		p.then.Inode = p.current.Inode
 	}
 
 	for name := range strings.FieldsFuncSeq(filePath, isSlash) {
@@ -197,19 +214,28 @@ func (h *FileHistory) historyOf(filePath string) (p pathHistory, err error) {
 				return p, err
 			}
 		}
-		if p, err = h.child(p, name); err != nil {
+		dir := p
+		if p, err = h.child(dir, name); err != nil {
 			return p, err
 		}
 		if p.current.Ino.InSnapshot() {
 			return p, fault.Advise(fault.New("versions", fault.ReadOnly, "%q lies in a snapshot", filePath),
 				"the same command with the path of the present file")
 		}
+		if err := h.followIfVacant(dir, &p); err != nil {
+			return p, err
+		}
+		visit(p)
 	}
 	return p, nil
 }
 
 // child returns the history of a name in a directory.
 func (h *FileHistory) child(dir pathHistory, name string) (p pathHistory, err error) {
+	if h.ctx != nil && h.ctx.Err() != nil {
+		return p, fault.WrapKind("versions", fault.KindOfContext(h.ctx), h.ctx.Err())
+	}
+
 	p.path = path.Join(dir.path, name)
 	p.current, err = h.lookup(dir.current, name)
 	if err != nil {
@@ -244,7 +270,11 @@ func (h *FileHistory) child(dir pathHistory, name string) (p pathHistory, err er
 	if err := h.dateBackups(dir, &p); err != nil {
 		return p, err
 	}
-	return p, h.addSnapshotsOf(dir, &p)
+	if err := h.addSnapshotsOf(&p); err != nil {
+		return p, err
+	}
+	p.then, err = h.findOccupant(dir, p)
+	return p, err
 }
 
 // lookup finds nothing in a directory that the user may not search.
@@ -264,8 +294,8 @@ func (h *FileHistory) lookup(dir Version, name string) (v Version, err error) {
 	return v, err
 }
 
-// addSnapshotsOf adds the snapshots that were taken of p itself, or have its directory elsewhere. p lies in dir.
-func (h *FileHistory) addSnapshotsOf(dir pathHistory, p *pathHistory) (err error) {
+// addSnapshotsOf adds the snapshots that were taken of p itself, or have its directory elsewhere.
+func (h *FileHistory) addSnapshotsOf(p *pathHistory) error {
 	for i := range h.Snapshots {
 		s := &h.Snapshots[i]
 		if s.Top != p.path {
@@ -278,10 +308,6 @@ func (h *FileHistory) addSnapshotsOf(dir pathHistory, p *pathHistory) (err error
 		p.snapshots = append(p.snapshots, Version{Inode: top, Snapshot: s})
 	}
 
-	p.displaced, err = h.findDisplaced(dir, *p)
-	if err != nil {
-		return err
-	}
 	if err := h.followMovedDir(p); err != nil {
 		return err
 	}

@@ -48,11 +48,10 @@ func (f *trackedFile) modeOnPath(mode uint32) uint32 {
 func (u *undoFixture) moveFolder(f *trackedFile, into string) {
 	from, to := path.Dir(f.path), fmt.Sprint(into, "/folder", u.nameCounter.Add(1))
 	u.Logf("mv %s %s", from, to)
-	moved := u.runProgram(func(m Mount) error { return m.Rename(from, to, 0) })
+	u.runProgram(func(m Mount) error { return m.Rename(from, to, 0) })
 	for _, other := range u.trackedFiles {
 		if rest, isBelow := strings.CutPrefix(other.path, from+"/"); isBelow {
 			other.path = path.Join(to, rest)
-			other.folderMoved = moved.to
 		}
 	}
 }

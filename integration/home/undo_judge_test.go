@@ -222,30 +222,14 @@ func (u *undoFixture) moveOutOfFolder(f *trackedFile, file string) {
 	u.runProgram(func(m Mount) error { return m.Rename(file, to, 0) })
 }
 
-// claimsSuccess reports whether a restore would end with exit code 0 if this were its only file. The model follows
-// renamed folders as the restore does, so the warning of one excuses no wrong contents.
+// claimsSuccess reports whether a restore would end with exit code 0 if this were its only file.
 func claimsSuccess(result admin.VersionsRestored, file *trackedFile) bool {
-	concernsFile := func(f admin.SkippedFile) bool { return file.liesAt(f.Path) && f.Cause != causeOtherFolder }
+	concernsFile := func(f admin.SkippedFile) bool { return file.liesAt(f.Path) }
 	return result.Path != "" && !slices.ContainsFunc(result.Skips, concernsFile)
 }
 
-const causeOtherFolder = "other-folder"
-
 // liesAt reports whether the file has this path, or lies below it.
 func (f *trackedFile) liesAt(p admin.Path) bool { return strings.HasPrefix(f.path+"/", string(p)+"/") }
-
-// checkMovedFolders checks that a restore names a folder of a file if one was moved after its time, and only then.
-func (u *undoFixture) checkMovedFolders(result admin.VersionsRestored, file *trackedFile, at time.Time) {
-	namesFolder := func(f admin.SkippedFile) bool { return file.liesAt(f.Path) && string(f.Path) != file.path }
-	doubtsFolder := func(f admin.SkippedFile) bool { return file.liesAt(f.Path) && f.Cause == causeOtherFolder }
-
-	switch moved := file.folderMoved.After(at); {
-	case moved && result.Path != "" && !slices.ContainsFunc(result.Skips, namesFolder):
-		u.reportMismatch("%s: its folder was moved after that time, and is not named", file.path)
-	case !moved && slices.ContainsFunc(result.Skips, doubtsFolder):
-		u.reportMismatch("%s: its folder is named, but has not moved since that time", file.path)
-	}
-}
 
 func (u *undoFixture) restoreByID() {
 	f := pick(u.rng, u.trackedFiles...)
@@ -295,8 +279,6 @@ func (u *undoFixture) restoreAt(uid uint32, path string, at time.Time, files ...
 
 	result := u.restore(uid, admin.VersionAsk{Path: admin.Path(path), At: at})
 	for _, file := range files {
-		u.checkMovedFolders(result, file, at)
-
 		exact, equivalent := file.draftAt(at)
 		changed := file.currentDraft() != before[file]
 		acceptable := slices.ContainsFunc(equivalent, func(d *contentDraft) bool { return file.hasContent(d.data) })

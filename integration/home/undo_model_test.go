@@ -83,7 +83,6 @@ type trackedFile struct {
 	private     bool // only its owner may enter its directory
 	pathCreated time.Time
 	created     time.Time // its present file
-	folderMoved time.Time // the last move of a folder above it
 	drafts      []*contentDraft
 
 	readOnly bool // only its owner may change its directory
@@ -227,7 +226,8 @@ func (f *trackedFile) mustShow(uid uint32, d *contentDraft) bool {
 
 func (f *trackedFile) mayShow(uid uint32, d *contentDraft) bool {
 	inTrash := d.inTrash && f.reachesTrash(uid) && f.allows(uid, d.mode) && (d.endKind == unlinked || f.allowsNow(uid))
-	return d.endKind != notEnded && (inTrash || f.snapshotShows(uid, d))
+	inTree := (d == f.backup || d.endKind == swappedOut) && f.allows(uid, d.mode) // under another name
+	return d.endKind != notEnded && (inTrash || inTree || f.snapshotShows(uid, d))
 }
 
 // everShowed reports whether the mode of a file with these bytes has let a user read them.

@@ -81,9 +81,6 @@ func (u *undoFixture) swapAndRestore(method swapMethod) {
 	u.Logf("%s: %s put %v in place", name, method.name, next)
 	next.saved = u.runProgram(func(m Mount) error { return method.run(m.AsUser(annID), name) })
 	f.save(next, swappedOut)
-	if method.folder {
-		f.folderMoved = next.saved.to
-	}
 	after := u.markMoment()
 	if u.rng.oneIn(2) {
 		u.flipMode(f)

@@ -1,7 +1,6 @@
 package versions
 
 import (
-	"errors"
 	"path"
 	"strings"
 	"testing"
@@ -9,7 +8,6 @@ import (
 
 	"dfs/cluster/level"
 	"dfs/fs/meta"
-	"dfs/net/fault"
 )
 
 // runScript runs comma-separated commands, and returns the time of the command "then".
@@ -22,6 +20,7 @@ func (s *scenario) runScript(script string) (restoreTime meta.Time) {
 		switch words[0] {
 		case "then":
 			restoreTime = s.tick()
+			s.fileThen = s.stat("/d/f")
 		case "snapshot":
 			s.snapshot()
 		case "snapshot-of":
@@ -68,59 +67,37 @@ func (s *scenario) runScript(script string) (restoreTime meta.Time) {
 	return restoreTime
 }
 
-func TestSnapshotIdentifiesDisplacedFile(t *testing.T) {
-	const (
-		exactPlan       = "/d/f@1"
-		flaggedPlan     = "/d/f@1 /d/f:other-time"
-		warningOnlyPlan = "/d/f:other-time"
-		movedFolder     = "/d:other-folder"
-		movedFolderPlan = "/d/f@1 /d:other-folder /d/f:other-time"
-	)
+func TestPathGetsTheContentsOfTheFileThatHadIt(t *testing.T) {
+	const fromSnapshot = "/d/f@1 /d/f:other-time"
 	for _, c := range []struct {
 		script, want string
 		wantAside    bool
 	}{
-		{"snapshot, then, swap /d", movedFolderPlan, true},
-		{"snapshot, then, swap /d/f", flaggedPlan, true},
-		{"snapshot, then, quick-swap /d/f", exactPlan, true},
-		{"snapshot, then, snapshot, swap /d", "/d/f@2 " + movedFolder, true},
-		{"snapshot, edit /d/f, then, snapshot, swap /d/f", "/d/f@2", true},
-		{"snapshot, then, swap /d, save /d/f", movedFolderPlan, true},
-		{"snapshot, then, swap /d/f, save /d/f", flaggedPlan, true},
-		{"snapshot, then, swap /d, sed /d/f", movedFolderPlan, false},
-		{"snapshot, then, swap /d, rm /d/f", movedFolderPlan, false},
-		{"snapshot, then, swap /d, snapshot", movedFolderPlan, true},
-		{"snapshot, then, swap /d, rm /d.old/ /d.old/f /d.old/f.new, drop /", movedFolderPlan, true},
-		{"snapshot, then, rm /d/ /d/f /d/f.new, mv /d.new /d", "/d/f " + movedFolder, true},
-		{"snapshot, then, rm /d/ /d/f /d/f.new, drop /d/f, mv /d.new /d", movedFolderPlan, true},
-		{"snapshot, save /d/f.new, then, swap /d/f", flaggedPlan, true},
-		{"snapshot, sed /d/f, then, swap /d/f", flaggedPlan, true},
-		{"snapshot, save /d/f, then, swap /d/f", flaggedPlan, true},
-		{"snapshot, new /e/, save /e/f, then, mv /d /d.old, mv /e /d", movedFolderPlan, true},
-		{"snapshot, then, mv /d /d.old, new /d/, mv /d.new/f /d/f", flaggedPlan, true},
-		{"snapshot-of /d, then, swap /d", movedFolderPlan, true},
-		{"snapshot, snapshot-of /d.new, then, swap /d", movedFolderPlan, true},
+		{"then, swap /d", "/d/f", true},
+		{"then, swap /d/f", "/d/f", true},
+		{"then, quick-swap /d/f", "/d/f", true},
+		{"then, swap /d, save /d/f", "/d/f", true},
+		{"then, swap /d, sed /d/f", "/d/f", false},
+		{"then, swap /d/f, save /d/f.old, sed /d/f.old", "/d/f", true},
+		{"then, swap /d/f, snapshot, edit /d/f.old", "/d/f@1", true},
+		{"sed /d/f, then, swap /d/f", "/d/f", true},
+		{"then, rm /d/ /d/f /d/f.new, mv /d.new /d", "/d/f", true},
+		{"then, mv /d /d.old, new /d/, mv /d.new/f /d/f", "/d/f", true},
+		{"then, mv /d/f /g, rm /g", "/d/f", false},
+		{"then, swap /d, rm /d/f", "/d/f:moved", false},
+		{"then, swap /d/f, edit /d/f.old", "/d/f:no-version", false},
+
+		// The trash has dropped the file.
+		{"snapshot, then, swap /d, rm /d.old/ /d.old/f /d.old/f.new, drop /", fromSnapshot, true},
+		{"snapshot, then, rm /d/ /d/f /d/f.new, drop /d/f, mv /d.new /d", fromSnapshot, true},
 
 		// The present file came before the time.
 		{"snapshot, swap /d, then", "", false},
-		{"snapshot, swap /d, then, new /d/x /x", "", false},
-		{"snapshot, swap /d, then, snapshot, new /d/x /d.old/x /x", "", false},
-		{"snapshot-of /d, swap /d, then, new /d/x /x", "", false},
-		{"snapshot, swap /d/f, then, new /d/x, chmod /d/f.old", "", false},
-		{"snapshot, swap /d/f, then, chmod /d/f, chmod /d/f.old", warningOnlyPlan, false},
-		{"snapshot, quick-swap /d/f, then, chmod /d/f, chmod /d/f.old, new /d/x", warningOnlyPlan, false},
-		{"snapshot, mv /d/f.new /d/f, then, chmod /d/f, new /d/x", warningOnlyPlan, false},
-		{"snapshot, sed /d/f, drop /, then, chmod /d/f, new /d/x", warningOnlyPlan, false},
+		{"snapshot, swap /d/f, then, chmod /d/f, chmod /d/f.old", "", false},
+		{"snapshot, sed /d/f, drop /, then, chmod /d/f, new /d/x", "", false},
 		{"snapshot, swap /d/f, then, save /d/f", "/d/f", false},
-		{"snapshot, sed /d/f, then, sed /d/f", "/d/f", false},
 		{"snapshot, save /d/f, sed /d/f, sed /d/f, then, rm /d/f", "/d/f", false},
 		{"snapshot, mv /d/f.new /d/f, then, rm /d/f", "/d/f", false},
-
-		// No snapshot has another file at the path.
-		{"then, swap /d", movedFolder, false},
-		{"mv /d /e, snapshot, then, mv /e /d", movedFolder, false},
-		{"rm /d/f, snapshot, then, swap /d", movedFolder, false},
-		{"mv /d/f /d/g, snapshot, then, mv /d/g /d/f", warningOnlyPlan, false},
 	} {
 		t.Run(c.script, func(t *testing.T) {
 			s := newScenario(t)
@@ -131,10 +108,74 @@ func TestSnapshotIdentifiesDisplacedFile(t *testing.T) {
 
 			plan := s.requirePlan(teacher, RestoreRequest{Path: "/d/f", At: restoreTime}, c.want)
 
-			if len(plan.Steps) > 0 && plan.Steps[0].movedHere != c.wantAside {
-				t.Errorf("the present file stays aside: %v", !c.wantAside)
+			for _, step := range plan.Steps {
+				if saveIDOf(step.From) != saveIDOf(Version{Inode: s.fileThen}) {
+					t.Errorf("got %+v, want %+v", step.From.Inode, s.fileThen)
+				}
+				if step.movedHere != c.wantAside {
+					t.Errorf("the present file stays aside: %v", !c.wantAside)
+				}
 			}
 		})
+	}
+}
+
+func TestCopyHasTheFilesThatWereMovedAway(t *testing.T) {
+	s := newScenario(t)
+	s.createTree("/d/ /d/empty/ /d/f /d/sub/ /d/sub/.git/ /d/sub/.git/HEAD /d/sub/g /.Trash-1/")
+	restoreTime := s.runScript("then, mv /d/sub /sub, mv /d/f /.Trash-1/f, save /sub/g, new /sub/later")
+
+	plan := s.requirePlan(teacher, RestoreRequest{Path: "/d", At: restoreTime, To: "/out/c"},
+		"/out/c/empty /out/c/f /out/c/sub /out/c/sub/.git /out/c/sub/.git/HEAD /out/c/sub/g")
+	s.restore(plan, func(meta.Op) {})
+
+	if got := s.stat("/out/c/sub/g").Size; got != int64(len("first")) {
+		t.Errorf("the copy of the saved file has %d bytes", got)
+	}
+	s.requirePlan(teacher, RestoreRequest{Path: "/d", At: restoreTime}, "/d/f:moved /d/sub:moved")
+}
+
+func TestCopyOfMovedFileNeedsAndKeepsTheRightsOfItsNewPlace(t *testing.T) {
+	for script, want := range map[string]string{
+		"then, mv /d/f /home/f":                         "/d/f:moved",
+		"snapshot, then, mv /d/f /home/f, edit /home/f": "/d/f:moved",
+		"then, save /d/f, mv /d/f /home/f, rm /home/f":  "/d/f:moved",
+		"then, mv /d /home/d":                           "/d:moved",
+		"then, mv /d/f /g, chmod /g":                    "/d/f:denied",
+		"then, save /d/f, mv /d/f /g, chmod /g":         "/d/f:denied",
+	} {
+		t.Run(script, func(t *testing.T) {
+			s := newScenario(t)
+			s.createTree("/home/ /d/ /d/f")
+			s.chmod("/home", 0o700)
+			s.chmod("/d", 0o777)
+			request := RestoreRequest{Path: "/d", At: s.runScript(script), To: "/out/c"}
+
+			if skip := s.requirePlan(pupil, request, want).Skips[0]; skip.Move != nil && skip.Move.To != "" {
+				t.Errorf("the pupil learns of %s", skip.Move.To)
+			}
+
+			plan, err := s.historyFor(teacher).PlanRestore(t.Context(), request)
+			s.must(err)
+			s.restore(plan, func(meta.Op) {})
+			if s.stat("/out/c/f").Ino == 0 || s.pupilCanRead("/out/c/f") {
+				t.Errorf("the teacher's copy is missing or open: %+v", plan.Skips)
+			}
+		})
+	}
+}
+
+func TestCopyTakesNothingFromOutsideItsScope(t *testing.T) {
+	s := newScenario(t)
+	s.createTree("/p/ /p/d/ /p/d/f")
+	request := RestoreRequest{Path: "/p/d", At: s.runScript("then, mv /p/d/f /f"), To: "/p/c"}
+	confined := s.historyFor(teacher)
+	confined.Within = "/p"
+
+	plan, err := confined.PlanRestore(t.Context(), request)
+
+	if err != nil || len(plan.Steps) > 0 || len(plan.Skips) != 1 || plan.Skips[0].Move.To != "" {
+		t.Errorf("got %+v and %v, want only a move to an unnamed place", plan, err)
 	}
 }
 
@@ -148,7 +189,7 @@ func TestFolderThatWasRenewedBeforeTheTimeKeepsItsOwnVersions(t *testing.T) {
 		"created":         {"mv /res /res.old, new /res/", level.Newest, "/res/plot"},
 		"moved":           {"new /res.new/, swap /res", level.Newest, "/res/plot"},
 		"older and moved": {"mv /res /res.old, mv /spare /res", level.Newest, "/res/plot"},
-		"no record":       {"mv /res /res.old, new /res/", level.SafeDefaults - 1, "/res/plot /res:moved"},
+		"no record":       {"mv /res /res.old, new /res/", level.Floor, "/res/plot /res:moved"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newScenarioAtLevel(t, c.format)
@@ -160,28 +201,13 @@ func TestFolderThatWasRenewedBeforeTheTimeKeepsItsOwnVersions(t *testing.T) {
 	}
 }
 
-func TestAncestorCtimesDateFolderSwap(t *testing.T) {
-	for script, want := range map[string]string{
-		"new /d/sub.new/ /d/sub.new/f, snapshot, swap /d/sub, then, new /d/sub/x /d/sub.old/x": "",
-
-		"snapshot-of /d/sub, then, swap /d":                   "/d/sub/f@1 /d:other-folder /d/sub/f:other-time",
-		"snapshot-of /d/sub, swap /d, then, new /d/sub/x /x/": "",
-	} {
-		s := newScenario(t)
-		s.createTree("/d/ /d/sub/ /d/sub/f /d.new/ /d.new/sub/")
-		s.save("/d.new/sub/f", "another")
-
-		s.requirePlan(teacher, RestoreRequest{Path: "/d/sub/f", At: s.runScript(script)}, want)
-	}
-}
-
 func TestSwappedFolderIsReportedAsMoved(t *testing.T) {
 	s := newScenario(t)
 	s.createTree("/d/ /d/f /d/only-old /d.new/ /d.new/only-new")
 	restoreTime := s.runScript("save /d.new/f, snapshot, then, swap /d")
 
-	s.requirePlan(teacher, RestoreRequest{Path: "/d", At: restoreTime}, "/d/f@1 /d:moved /d/f:other-time")
-	s.requirePlan(teacher, RestoreRequest{Path: "/d/only-old", At: restoreTime}, "/d:moved")
+	s.requirePlan(teacher, RestoreRequest{Path: "/d", At: restoreTime}, "/d/f /d:moved")
+	s.requirePlan(teacher, RestoreRequest{Path: "/d/only-old", At: restoreTime}, "/d/only-old:moved")
 }
 
 func TestFolderInPlaceOfFileIsReported(t *testing.T) {
@@ -195,7 +221,7 @@ func TestFolderInPlaceOfFileIsReported(t *testing.T) {
 		"snapshot, rm /f, mv /f.new /f, then, new /f/x /x":    "",
 		"snapshot, rm /f, drop /, new /f/, then, new /f/x /x": "",
 		"rm /f, then, new /f, rm /f, new /f/":                 "/f:other-folder",
-		"then, swap /f":                                       "/f:other-folder",
+		"then, swap /f":                                       typeConflictPlan,
 	} {
 		t.Run(script, func(t *testing.T) {
 			s := newScenario(t)
@@ -206,45 +232,24 @@ func TestFolderInPlaceOfFileIsReported(t *testing.T) {
 	}
 }
 
-func TestUnknownPathErrorSuggestsMove(t *testing.T) {
-	for _, script := range []string{"then, mv /d /d.old, new /d/", "then, mv /d /d.old, new /d/ /d/f"} {
-		s := newScenario(t)
-		s.createTree("/d/ /d/f")
-		restoreTime := s.runScript(script)
-
-		_, err := s.historyFor(teacher).PlanRestore(t.Context(), RestoreRequest{Path: "/d/f", At: restoreTime})
-
-		if !errors.Is(err, fault.NotExist) || !strings.Contains(err.Error(), "may have been moved") {
-			t.Errorf("%s: %v", script, err)
-		}
-	}
-}
-
 func TestContentsAreRestorableAfterAttributeChange(t *testing.T) {
-	const (
-		currentFilePlan = "/out/f /out/f:other-time"
-		noVersionPlan   = "/f:no-version"
-	)
+	const noVersionPlan = "/f:no-version"
 	for script, want := range map[string]struct{ newest, belowWayBack string }{
-		"then, chmod /f":                               {currentFilePlan, currentFilePlan},
-		"then, ln /f":                                  {currentFilePlan, currentFilePlan},
-		"then, xattr /f":                               {currentFilePlan, currentFilePlan},
-		"then, touch /f":                               {currentFilePlan, noVersionPlan},
-		"then, mv /f /g, mv /g /f":                     {currentFilePlan, currentFilePlan},
+		"then, chmod /f":                               {"/out/f", "/out/f"},
+		"then, xattr /f":                               {"/out/f", "/out/f"},
+		"then, ln /f":                                  {"/out/f", "/out/f /out/f:other-time"},
+		"then, touch /f":                               {"/out/f", noVersionPlan},
+		"then, mv /f /g, mv /g /f":                     {"/out/f", "/out/f /out/f:other-time"},
 		"then, edit /f, chmod /f":                      {noVersionPlan, noVersionPlan},
-		"new /f.new, then, quick-swap /f":              {noVersionPlan, currentFilePlan},
-		"snapshot, then, chmod /f":                     {"/out/f@1", "/out/f@1"},
-		"snapshot, edit /f, then, touch /f":            {currentFilePlan, "/out/f@1 /out/f:other-time"},
-		"then, chmod /f, snapshot, edit /f":            {"/out/f@1 /out/f:other-time", "/out/f@1 /out/f:other-time"},
+		"snapshot, edit /f, then, touch /f":            {"/out/f", "/out/f@1 /out/f:other-time"},
+		"then, chmod /f, snapshot, edit /f":            {"/out/f@1", "/out/f@1"},
 		"then, ln /f, snapshot, rm /f /f.link, drop /": {"/out/f@1 /out/f:other-time", "/out/f@1 /out/f:other-time"},
 	} {
 		t.Run(script, func(t *testing.T) {
-			for format, want := range map[uint32]string{
-				level.Newest:      want.newest,
-				level.WayBack - 1: want.belowWayBack,
-			} {
-				s := newScenarioAtLevel(t, format)
+			plans := map[*scenario]string{newScenario(t): want.newest, newUndatedScenario(t): want.belowWayBack}
+			for s, want := range plans {
 				s.createTree("/f")
+				s.ignoresDoubts = true
 
 				s.requirePlan(teacher, RestoreRequest{Path: "/f", At: s.runScript(script), To: "/out/f"}, want)
 			}
