@@ -225,6 +225,7 @@ const (
 	//   - The log says which deleted files are still open: meta.MarkOpenDeleted.
 	//   - Only stored blocks make a write wait for the trash: meta.TrashState.DroppedAt and InlineBlocks.
 	//   - Renames, links and restores leave records: meta.MoveRecord, DropMoves, Inode.Created and RecordedSince.
+	//   - While snapshots exist, a deleted inode leaves a tombstone: meta.PruneHistory.Tombstones.
 	Cooperation uint32 = 27
 
 	Floor  = SafeDefaults // the level of the last release, and the lowest at which this program serves

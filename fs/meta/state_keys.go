@@ -66,6 +66,9 @@ import (
 //	'F'                          the snapshots that are far states, and the peers that have them (far_state.go)
 //	'H' key 0 number             an old value of a key under 'a', 'b', 'd', 'i' or 't' (snapshot_history.go)
 //	'Y' ino number               the shadow of a file for a snapshot (snapshot_shadows.go)
+//	'I' 't' ino                  tombstone: last permissions, directory and successors (snapshot_tombstone.go)
+//	'I' 'r' target ino           nothing: the tombstone of ino refers to target
+//	'I' 'v' dir cursor           vacancy: the inode that was last deleted under a name that is still free
 //
 // The blocks of a shard that files name are counted once, under 's' with a peer of zeros.
 //
