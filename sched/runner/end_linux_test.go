@@ -65,7 +65,8 @@ func TestResourceHogsAreStoppedAtTheirLimits(t *testing.T) {
 	}{
 		{"memory", "x=xxxxxxxxxxxxxxxx; while :; do x=$x$x; done", Limits{}, OutOfMemory, 137},
 		{"output", "yes", Limits{Output: 1 << 20}, TooMuchOutput, 137},
-		{"disk", "cat /dev/zero >/tmp/x; test $(stat -c %s /tmp/x) -lt 40000000 && exit 9", Limits{}, Exited, 9},
+		{"disk", "cat /dev/zero >/tmp/x; test $(stat -c %s /tmp/x) -lt 40000000 && exit 9", Limits{},
+			OutOfMemory, 137},
 		{"CPU of many", "for i in 1 2 3; do sh -c 'while :; do :; done' & done; wait",
 			Limits{CPU: 300 * time.Millisecond}, OutOfCPU, 137},
 	} {
@@ -73,6 +74,9 @@ func TestResourceHogsAreStoppedAtTheirLimits(t *testing.T) {
 		outcome := runJob(t, r, Job{Command: []string{"sh", "-c", tc.script}, Limits: tc.limits})
 		if tc.name == "memory" && hasOnlyWeakSandbox(r) && outcome.ExitCode != 0 {
 			continue // the shell is told that there is no more input, and may end in several ways
+		}
+		if tc.name == "disk" && hasOnlyWeakSandbox(r) && outcome.ExitCode == 9 {
+			continue // without a control group, /tmp has a limit of its own
 		}
 		if outcome.Cause != tc.want || outcome.ExitCode != tc.code {
 			t.Errorf("%s: %+v", tc.name, outcome)

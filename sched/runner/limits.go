@@ -39,10 +39,14 @@ func explainLimits(out *Outcome, spec *jail.Spec, exit jail.ExitInfo, lastOutput
 		appendHint("a task may have %d processes and threads at once: start fewer, as with --env OMP_NUM_THREADS=1, "+
 			"or divide the work among tasks", exit.Processes)
 	}
-	if exit.ScratchFull || (exit.HadScratch && mentions("no space left on device")) {
-		appendHint("a task's /tmp holds at most %s together with its home, half of its memory: "+
-			"--memory gives it more, and --env TMPDIR=DIR puts temporary files into a directory of the drive",
-			formatSize(spec.Scratch))
+	const useDrive = "--env TMPDIR=DIR puts temporary files into a directory of the drive"
+	switch {
+	case exit.OutOfMemory && !exit.Evicted:
+		appendHint("files in its /tmp and home count as memory: " + useDrive)
+	case exit.ScratchFull || (exit.HadScratch && mentions("no space left on device")):
+		size, _ := spec.ScratchLimits(exit.RlimitOnly)
+		appendHint("a task's /tmp holds at most %s together with its home: --memory gives it more, and "+useDrive,
+			formatSize(size))
 	}
 	if mentions("too many open files") {
 		appendHint("a process of a task may have %d open files: ulimit -n %d in the task allows more",

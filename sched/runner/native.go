@@ -4,7 +4,6 @@ import (
 	"bytes"
 	_ "embed"
 	"errors"
-	"fmt"
 	"io"
 	"os"
 	"path"
@@ -60,7 +59,6 @@ func (r *Runner) runNative(p *Process) Outcome {
 		Terminal:           job.Terminal != nil,
 		Weaker:             job.Weaker,
 		Memory:             job.Limits.Memory,
-		Scratch:            job.Limits.Memory / 2,
 		Processes:          job.Limits.Processes,
 		CPUs:               job.CPUs,
 	}
@@ -131,13 +129,6 @@ func (r *Runner) runNative(p *Process) Outcome {
 	if out.Evicted {
 		p.note("the machine is out of memory; --memory reserves some for a task")
 	}
-	if exit.Evicted && out.Cause == Exited && out.Err == "" {
-		out.Err = "one of its processes was killed, because the machine ran out of memory"
-	}
-	if exit.OutOfMemory && out.Cause == Exited && out.Err == "" {
-		out.Err = fmt.Sprintf("one of its processes was killed: together they may use %s of memory; "+
-			"--memory gives them more", formatSize(job.Limits.Memory))
-	}
 	if out.ExitCode != 0 && out.Cause != Refused {
 		explainLimits(&out, &spec, exit, string(p.lastOutput))
 	}
@@ -160,9 +151,9 @@ func sandboxOutcome(p *Process, exit jail.ExitInfo, report *protocol.DoneReport)
 	switch {
 	case exit.Refused != "":
 		return Outcome{Cause: Refused, ExitCode: max(exit.Code, 1), Err: exit.Refused}
-	case exit.Evicted && exit.Code != 0:
+	case exit.Evicted:
 		return Outcome{Cause: OutOfMemory, ExitCode: 137, Err: evictedText, Evicted: true}
-	case exit.OutOfMemory && exit.Code != 0:
+	case exit.OutOfMemory: // also after exit code 0, because a shell ignores most failures in a pipeline
 		return outOfMemoryOutcome(p.job.Limits.Memory)
 	case exit.Code < 0:
 		return Outcome{Cause: Crashed, ExitCode: 137, Err: killedExternallyText}

@@ -170,8 +170,8 @@ func TestFailureNamesExceededLimit(t *testing.T) {
 		{threads, 20, "20 processes and threads"},
 		{"b'x' * (100 << 20)", 0, "64 MiB of memory: --memory"},
 		{"b'x' * (1 << 60)", 0, "64 MiB of memory: --memory"},
-		{"#!/bin/sh\ncat /dev/zero >/tmp/x 2>&-", 0, "/tmp holds at most 32 MiB"},
-		{"#!/bin/sh\ncat /dev/zero >/tmp/x; rm /tmp/x; false", 0, "/tmp holds at most 32 MiB"},
+		{"#!/bin/sh\ncat /dev/zero >/tmp/x 2>&-", 0, "64 MiB of memory: --memory"},
+		{"#!/bin/sh\nfallocate -l 1G /tmp/x", 0, "/tmp holds at most 64 MiB"},
 		{"import os\nwhile True: os.dup(0)", 0, "ulimit -n 4096"},
 	} {
 		outcome := runJob(t, r, Job{
@@ -182,6 +182,40 @@ func TestFailureNamesExceededLimit(t *testing.T) {
 		if outcome.ExitCode == 0 || !strings.Contains(outcome.Err, tc.want) || (tc.want == "") != (outcome.Err == "") {
 			t.Errorf("%s\n%+v", tc.program, outcome)
 		}
+	}
+}
+
+// Each script exits with 0, although a part of it has hit the limit.
+func TestIgnoredKillAtMemoryLimitFailsAttempt(t *testing.T) {
+	r := startWholeSandboxRunner(t)
+	for name, script := range map[string]string{
+		"memory":  "head -c 200M /dev/zero | tail | wc -c",
+		"scratch": "head -c 200M /dev/zero >/tmp/x; rm /tmp/x; true",
+		"inodes":  "cd /tmp; seq 200000 | xargs touch 2>&-; true",
+	} {
+		outcome := runJob(t, r, Job{
+			Runtime: Native,
+			Code:    Code{Program: []byte("#!/bin/sh\n" + script)},
+			Limits:  Limits{Memory: 32 << 20},
+		})
+
+		if outcome.Cause != OutOfMemory || outcome.ExitCode != 137 || outcome.Evicted {
+			t.Errorf("%s: got %+v, want a failure at the limit of memory", name, outcome)
+		}
+		if !strings.Contains(outcome.Err, "--memory") || !strings.Contains(outcome.Err, "--env TMPDIR=") {
+			t.Errorf("%s: the error %q lacks a remedy", name, outcome.Err)
+		}
+	}
+}
+
+func TestScratchSpaceMayTakeMostOfTheMemory(t *testing.T) {
+	outcome := runJob(t, startWholeSandboxRunner(t), Job{
+		Runtime: Native,
+		Code:    Code{Program: []byte("#!/bin/sh\nhead -c 44M /dev/zero >/tmp/x")},
+		Limits:  Limits{Memory: 64 << 20},
+	})
+	if outcome.ExitCode != 0 {
+		t.Errorf("got %+v, want success", outcome)
 	}
 }
 

@@ -44,12 +44,13 @@ func (s *syscallScript) buildRoot(spec *Spec, mounts hostMounts, files systemFil
 
 	binds := s.openBinds(spec, mounts.bindFDs)
 	extraMounts := s.openExtraMounts(spec)
-	size := spec.Scratch + int64(len(files.hosts)+len(files.passwd)) // a list that blocks advertisements has megabytes
+	size, inodes := spec.ScratchLimits(spec.RlimitOnly)
+	size += int64(len(files.hosts)+len(files.passwd)) // a list that blocks advertisements has megabytes
 
 	// The new root is one small file system. It is built over /tmp, where relative paths lead.
 	s.describe("mount a scratch file system")
 	s.call(unix.SYS_MOUNT, "tmpfs", "/tmp", "tmpfs", unix.MS_NOSUID|unix.MS_NODEV,
-		fmt.Sprintf("mode=755,size=%d,nr_inodes=%d", size, max(1024, spec.Scratch>>12)))
+		fmt.Sprintf("mode=755,size=%d,nr_inodes=%d", size, inodes))
 	s.call(unix.SYS_CHDIR, "/tmp")
 
 	s.mountSystemFiles(spec.user(), mounts, files)

@@ -57,7 +57,7 @@ type Spec struct {
 	Terminal  bool  // standard input is a terminal, which the program controls
 	Talk      bool  // the program has Pipes.Talk as descriptors 3 and 4
 	Memory    int64 // bytes, for all processes together
-	Scratch   int64 // bytes of /tmp, Home and WorkDir together, a part of Memory
+	Scratch   int64 // bytes of /tmp, Home and WorkDir together, a part of Memory; 0: see ScratchLimits
 	Processes int   // processes and threads
 	CPUs      int   // size of the program's affinity on Linux; 0: that of this process
 	Weaker    bool  // allow the machine to lack control groups or Landlock
@@ -118,6 +118,21 @@ type Pipes struct {
 	TalkIn, TalkOut       *os.File // nil without Spec.Talk
 }
 
+// ScratchLimits returns the bytes and the inodes of the scratch space. By default, they are so high under a control
+// group that the limit of memory is reached first. The kernel records that, but not an ENOSPC that a script ignores.
+func (s *Spec) ScratchLimits(rlimitOnly bool) (size, inodes int64) {
+	const inodeBytesMin = 512 // less than the kernel charges for an empty file
+	if s.Scratch == 0 && !rlimitOnly {
+		return s.Memory, max(1024, s.Memory/inodeBytesMin)
+	}
+
+	size = s.Scratch
+	if size == 0 {
+		size = s.Memory / 2
+	}
+	return size, max(1024, size>>12)
+}
+
 // ExitInfo is the end of a sandbox.
 type ExitInfo struct {
 	Refused     string // why no program has run in it
@@ -132,7 +147,7 @@ type ExitInfo struct {
 	Killed        []string // names of the processes that were killed after the program had ended
 	GroupRemained bool     // its process group was not empty by then
 
-	HadScratch     bool // its /tmp was limited to Spec.Scratch
+	HadScratch     bool // its /tmp had the Spec.ScratchLimits
 	ScratchFull    bool // and was full at the end
 	Processes      int  // its limit: Spec.Processes, or less on a small machine
 	OutOfProcesses bool // the kernel refused a process or a thread at that limit

@@ -28,8 +28,7 @@ def syscall(name, *args):
 
 def fill():
     with open("/tmp/fill", "wb") as f:
-        while True:
-            f.write(b"x" * (1 << 20))
+        os.posix_fallocate(f.fileno(), 0, 1 << 30)  # writes would end with a kill at the memory limit
 
 
 def many():
