@@ -190,7 +190,7 @@ func TestJobsDoNotWaitForAPeerWithoutExtensions(t *testing.T) {
 			host := hosts[0]
 			host.refusesExtensions.Store(!sleeps)
 			id := sim.submit(sleepSpec(day))
-			time.Sleep(5 * time.Second)
+			time.Sleep(5*time.Second + renewInterval/2) // between two renewals
 			if sleeps {
 				host.refusesExtensions.Store(true)
 				host.worker.announceShutdown(t.Context())
