@@ -221,7 +221,16 @@ func (f *trackedFile) trashMustShow(uid uint32, d *contentDraft) bool {
 }
 
 func (f *trackedFile) mustShow(uid uint32, d *contentDraft) bool {
-	return f.trashMustShow(uid, d) || (len(d.data) > 0 && f.snapshotShows(uid, d) && f.allowsNow(uid))
+	inSnapshot := len(d.data) > 0 && f.snapshotShows(uid, d) && f.allowsNow(uid) && !f.wasDeletedClosed(uid, d)
+	return f.trashMustShow(uid, d) || inSnapshot
+}
+
+// wasDeletedClosed reports whether the file of a draft, or a successor, was closed to a user when it lost its name.
+func (f *trackedFile) wasDeletedClosed(uid uint32, d *contentDraft) bool {
+	return slices.ContainsFunc(f.drafts[slices.Index(f.drafts, d):], func(later *contentDraft) bool {
+		keptInode := later.endKind == notEnded || later.endKind == truncated || later.endKind == changedInPlace
+		return !keptInode && !f.allows(uid, later.mode)
+	})
 }
 
 func (f *trackedFile) mayShow(uid uint32, d *contentDraft) bool {
