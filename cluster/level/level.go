@@ -226,6 +226,8 @@ const (
 	//   - Only stored blocks make a write wait for the trash: meta.TrashState.DroppedAt and InlineBlocks.
 	//   - Renames, links and restores leave records: meta.MoveRecord, DropMoves, Inode.Created and RecordedSince.
 	//   - While snapshots exist, a deleted inode leaves a tombstone: meta.PruneHistory.Tombstones.
+	//   - The followers of a failed task are accepted as cancelled, and a retry revives them: plane.Revive,
+	//     plane.Task.Revivable and Retried. plane.Requeue accepts a redundant retry.
 	Cooperation uint32 = 27
 
 	Floor  = SafeDefaults // the level of the last release, and the lowest at which this program serves

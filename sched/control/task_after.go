@@ -18,7 +18,8 @@ type dependencyResolver struct {
 	tasksByID map[string]plane.Task // by the text in the request
 	partsByID map[string][]uint64   // likewise
 	note      string                // for people: --after may have been meant as --after-batch
-	failedID  uint64                // the first task of --after that has failed or was cancelled
+	failedID  uint64                // the first awaited task that has failed or was cancelled
+	retryFlag string                // "--batch " if that task belongs to an awaited batch
 }
 
 func newDependencyResolver(tasks *taskHandler) *dependencyResolver {
@@ -43,21 +44,25 @@ func (d *dependencyResolver) addTo(ctx context.Context, op *plane.Submit, req Ta
 	return nil
 }
 
-// notes returns the resolver's note, if it has one.
-func (d *dependencyResolver) notes() []string {
-	if d.note == "" {
-		return nil
+// notes returns the notes for a submission that was accepted.
+func (d *dependencyResolver) notes() (notes []string) {
+	if d.note != "" {
+		notes = append(notes, d.note)
 	}
-	return []string{d.note}
+	if d.failedID != 0 {
+		notes = append(notes, fmt.Sprintf("task %d has not succeeded, so its followers are cancelled; "+
+			"dfsctl task retry %s%[1]d also revives them", d.failedID, d.retryFlag))
+	}
+	return notes
 }
 
-// advise adds the next step to the error of a submission that follows an unsuccessful task. The refusal is left to the
-// op, which accepts a request that is repeated with its key.
+// advise adds the next step to the error of a submission that follows an unsuccessful task. The op refuses it only
+// below level.Cooperation.
 func (d *dependencyResolver) advise(err error) error {
 	if d.failedID == 0 || fault.KindOf(err) != fault.Refused || fault.NextStep(err) != "" {
 		return err
 	}
-	return fault.Advise(err, "dfsctl task retry %d, and then the same command", d.failedID)
+	return fault.Advise(err, "dfsctl task retry %s%d, and then the same command", d.retryFlag, d.failedID)
 }
 
 func (d *dependencyResolver) find(ctx context.Context, id string) (task plane.Task, err error) {
@@ -162,9 +167,9 @@ func (d *dependencyResolver) openParts(ctx context.Context, id string) ([]uint64
 	case count < batch.name.Size:
 		return nil, fault.Advise(refusal("%d of the batch's %d tasks are not submitted, or have left the history",
 			batch.name.Size-count, batch.name.Size), "submit the batch with --detach, which submits all at once")
-	case failed.ID != 0:
-		return nil, fault.Advise(refusal("the state of task %d of the batch is %q", failed.ID, failed.State),
-			"dfsctl task retry --batch %d, and then the same command", task.ID)
+	case failed.ID != 0 && d.failedID == 0:
+		d.failedID = failed.ID
+		d.retryFlag = "--batch "
 	}
 	return slices.Compact(parts), nil
 }

@@ -61,5 +61,9 @@ func TestAfterBatchWaitsForWholeBatch(t *testing.T) {
 	if result := must[Siblings](t)(s.tasks.siblings(ctx, follower)); result.Tasks[0].Awaits == "" {
 		t.Error("task retry --batch would start it early")
 	}
-	checkSubmitFails(merge, "task retry --batch")
+
+	late := must[Submitted](t)(s.submitter.submit(ctx, merge))
+	if want := "task retry --batch " + ids[3]; len(late.Notes) != 1 || !strings.Contains(late.Notes[0], want) {
+		t.Errorf("a follower of a cancelled task has the notes %q, want %q", late.Notes, want)
+	}
 }

@@ -40,6 +40,11 @@ func (l RetryLimits) Flags() (flags string) {
 type Retried struct {
 	Done
 	Unfit string `json:"unfit,omitempty"` // for people: with its new limits the task fits no member, and why
+
+	// State is set if the task needed no retry.
+	State string `json:"state,omitempty"`
+	// CanRevive is always true, except in the answers of release 0.11.0, which lacks "task/revive".
+	CanRevive bool `json:"can_revive,omitempty"`
 }
 
 // retry runs a failed or cancelled task again. Unless req.Now is set, the task waits for the tasks that it follows. The
@@ -50,14 +55,19 @@ func (s *taskSubmitter) retry(ctx context.Context, req TaskRetry) (Retried, erro
 		return Retried{}, err
 	}
 
-	doc := Retried{Done: Done{Schema: Schema, Name: taskID(task.ID)}}
+	doc := Retried{Done: Done{Schema: Schema, Name: taskID(task.ID)}, CanRevive: true}
 	switch {
 	case req.Limits != RetryLimits{}:
 		doc.Unfit, err = s.retryWithLimits(ctx, task, req)
 	case req.Now:
 		_, err = s.log.propose(ctx, &plane.Retry{ID: task.ID})
 	default:
-		_, err = s.log.propose(ctx, &plane.Requeue{ID: task.ID})
+		var res plane.Result
+		res, err = s.log.propose(ctx, &plane.Requeue{ID: task.ID})
+		if res.Outcome == plane.Repeat {
+			task, err = s.tasks.find(ctx, req.ID)
+			doc.State = task.State.String()
+		}
 	}
 
 	if fault.KindOf(err) == fault.Refused {

@@ -43,6 +43,8 @@ type Sibling struct {
 	State  string        `json:"state"`
 	Input  bytetext.Text `json:"input"`            // its file, line or index; else its command line or name
 	Awaits string        `json:"awaits,omitempty"` // a task of its --after that is failed, cancelled or forgotten
+
+	Revived bool `json:"revived,omitempty"` // it follows other tasks, and has become pending again after its end
 }
 
 // Ended lists the tasks of a TaskSet that have ended.
@@ -146,6 +148,7 @@ func (t *taskHandler) siblings(ctx context.Context, req TaskName) (Siblings, err
 			return
 		}
 		sibling := Sibling{ID: taskID(other.ID), State: other.State.String(), Input: bytetext.Text(inputOf(spec))}
+		sibling.Revived = other.Retried && len(other.After)+len(other.AfterBatches) > 0
 		awaited := slices.Clone(other.After)
 		for _, first := range other.AfterBatches {
 			awaited = append(awaited, cmp.Or(failedByBatch[first], first))
@@ -189,10 +192,10 @@ func (t *taskHandler) cancelAll(ctx context.Context, req TaskSet) (Done, error) 
 
 	var pending, running []uint64
 	for _, task := range slices.Backward(tasks) { // the end of an array waits for its beginning
-		switch task.State {
-		case plane.TaskPending:
+		switch {
+		case task.State == plane.TaskPending || task.Revivable:
 			pending = append(pending, task.ID)
-		case plane.TaskRunning:
+		case task.State == plane.TaskRunning:
 			running = append(running, task.ID)
 		}
 	}

@@ -40,6 +40,7 @@ func (t *taskHandler) registerRoutes(mux *http.ServeMux) {
 	handle(mux, "task/cancel", t.cancel)
 	handleRaw(mux, "task/attach", t.attach)
 	handle(mux, "task/move", t.move)
+	handle(mux, "task/revive", t.revive)
 	handle(mux, "task/siblings", t.siblings)
 	handle(mux, "task/ended", t.awaitAnyEnded)
 	handle(mux, "task/cancel-all", t.cancelAll)
@@ -202,10 +203,10 @@ func (t *taskHandler) cancel(ctx context.Context, req TaskName) (TaskInfo, error
 		return TaskInfo{}, err
 	}
 
-	if task.State.Ended() {
+	if task.State.Ended() && !task.Revivable {
 		return TaskInfo{}, alreadyEndedError(task)
 	}
-	if req.Now {
+	if req.Now || task.Revivable {
 		return t.describeWithSchema(task), nil
 	}
 

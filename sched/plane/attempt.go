@@ -268,7 +268,7 @@ func (m *stateMutator) loseTask(id uint64) {
 
 // Cancel cancels a task. A pending task ends at once. A running task is only marked, and ends when its peer has stopped
 // the program; Result.Outcome is then the constant Waits. If the task had already ended, Result.Outcome is the constant
-// Repeat.
+// Repeat. A task that is Revivable counts as not ended, and stops being revivable.
 type Cancel struct{ ID uint64 }
 
 func (o *Cancel) fields(f *wire.FieldCodec) { wire.Uints(f, &o.ID) }
@@ -280,6 +280,10 @@ func (o *Cancel) apply(m *stateMutator) (Result, error) {
 		return Result{}, err
 	}
 	switch {
+	case t.Revivable:
+		t.Revivable = false
+		m.saveTask(&t)
+		return Result{}, nil
 	case t.State.Ended():
 		return Result{Outcome: Repeat}, nil
 	case t.State == TaskRunning:

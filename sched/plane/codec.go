@@ -97,6 +97,7 @@ var opsByNumber = []func() Op{
 	53: func() Op { return &Requeue{} },
 	54: func() Op { return &KeepRoom{} },
 	55: func() Op { return &RetryWith{} },
+	56: func() Op { return &Revive{} },
 }
 
 // Encode returns the body of a proposal: the tag of the part, the number of the op, and its fields.

@@ -5,7 +5,7 @@ import (
 	"dfs/net/wire"
 )
 
-// Spec, Ending, Ready, Attempt and Report stand in the middle of ops and answers, so a reader cannot tell by the
+// Spec, Ending, Task, Ready, Attempt and Report stand in the middle of ops and answers, so a reader cannot tell by the
 // remaining bytes whether a later level has added fields. Each has a bool, whose byte says so instead. A record in
 // which the added fields are zero keeps its released encoding.
 //
@@ -20,6 +20,7 @@ const (
 	wayBackFields addedFields = 2 << iota
 	trueResultsFields
 	safeDefaultsFields
+	cooperationFields
 )
 
 // when returns a if the record has these fields, and else the empty set.

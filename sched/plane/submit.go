@@ -11,6 +11,8 @@ import (
 // Submit creates tasks that share a program. The tasks get consecutive ids: Result.ID is the first id, and Result.Count
 // is the number of tasks. If an earlier Submit op had the same idempotency key (Key), no task is created. The Result
 // then has the ids of the earlier tasks, and its Outcome is the constant Repeat.
+//
+// A task that follows a failed or cancelled one is created as cancelled. Below level.Cooperation, the op is refused.
 type Submit struct {
 	Owner   string
 	Key     string // idempotency key; "": none
@@ -78,7 +80,11 @@ func (o *Submit) apply(m *stateMutator) (Result, error) {
 	// A task that reuses the cached result of an earlier task never runs, and is ended by this op. Such tasks are
 	// collected here, and ended after all ids have been given out. Ending a task draws a number from the counter that
 	// also yields the ids (m.nextToken), so doing it earlier would leave a gap in the ids.
-	var cacheHits []Task
+	// The same holds for a task that follows an unsuccessful one.
+	var cacheHits, cancelled []Task
+	var causes []obstacle // for each of cancelled
+	obstacles := map[uint64]obstacle{}
+	acceptsObstacles := m.hasLevel(level.Cooperation)
 	remainders := map[uint64]uint64{}
 	for i := range o.Tasks {
 		t := Task{ID: m.nextToken(), Owner: o.Owner, Spec: o.Tasks[i], Submitted: m.opCtx.Time, OnlyPeer: o.onlyPeer}
@@ -96,6 +102,14 @@ func (o *Submit) apply(m *stateMutator) (Result, error) {
 		if m.reuseResult(schedule, &t) {
 			cacheHits = append(cacheHits, t)
 			continue
+		}
+
+		if acceptsObstacles {
+			if cause := m.findObstacle(&t, obstacles); cause.id != 0 {
+				cancelled = append(cancelled, t)
+				causes = append(causes, cause)
+				continue
+			}
 		}
 
 		schedule.Pending++
@@ -119,6 +133,9 @@ func (o *Submit) apply(m *stateMutator) (Result, error) {
 		m.save(key(keySubmitKey, batch.Key), &batch)
 	}
 
+	for i := range cancelled {
+		m.cancelFollower(schedule, &cancelled[i], causes[i])
+	}
 	for i := range cacheHits {
 		m.endTask(schedule, &cacheHits[i], TaskDone)
 	}

@@ -365,6 +365,9 @@ type Task struct {
 	PID        uint64 // id of the newest attempt in the cluster's process table; 0: none
 	ResultFrom uint64 // if not 0, the task never ran: its result, Peer and Attempt are copied from this task id
 
+	Revivable bool `level:"27"` // it was cancelled because of a task that it follows, and by no user: see Revive
+	Retried   bool `level:"27"` // it has become pending again after its end
+
 	Expected                  int64 // run time in nanoseconds, as estimated when the task became ready; 0: unknown
 	Submitted, Started, Ended int64
 	Ending
@@ -389,7 +392,10 @@ func (t *Task) fields(f *wire.FieldCodec) {
 
 	wire.String(f, &t.Peer, OwnerMax)
 	wire.String(f, &t.Why, WhyMax)
-	wire.Bools(f, &t.Cancelled, &t.Stopped, &t.Moving)
+	wire.Bools(f, &t.Cancelled, &t.Stopped)
+	if boolWithAddedFields(f, &t.Moving, cooperationFields.when(t.Revivable || t.Retried), cooperationFields) != 0 {
+		wire.Bools(f, &t.Revivable, &t.Retried)
+	}
 	wire.String(f, &t.OnlyPeer, OwnerMax)
 	wire.Uints(f, &t.PID)
 	wire.Uints(f, &t.ResultFrom)

@@ -2,7 +2,6 @@ package plane
 
 import (
 	"encoding/binary"
-	"fmt"
 
 	"dfs/cluster/level"
 )
@@ -98,11 +97,7 @@ func (m *stateMutator) updateDependents(schedule *Schedule, t *Task) {
 func (m *stateMutator) updateDependent(schedule *Schedule, t, dependent *Task) {
 	if t.State != TaskDone {
 		m.removePending(schedule, dependent)
-		dependent.Ending = Ending{
-			Cause: "cancelled",
-			Error: fmt.Sprintf("task %d, which it follows, has %s", t.ID, t.State),
-		}
-		m.endTask(schedule, dependent, TaskCancelled)
+		m.cancelFollower(schedule, dependent, obstacle{id: t.ID, state: t.State})
 		return
 	}
 	if m.hasOpenDependency(dependent) {

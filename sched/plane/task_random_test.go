@@ -30,6 +30,10 @@ func runRandomTaskHistory(t *testing.T, rng *rand.Rand) {
 	if hasRequeue {
 		f.raiseLevel(level.TrueResults)
 	}
+	hasRevive := hasRequeue && rng.IntN(4) > 0
+	if hasRevive {
+		f.raiseLevel(level.Cooperation)
+	}
 
 	tokens := map[uint64]uint64{}      // token of the running attempt, by task
 	staleTokens := map[uint64]uint64{} // invalid tokens with their tasks
@@ -113,10 +117,13 @@ func runRandomTaskHistory(t *testing.T, rng *rand.Rand) {
 			}
 			for _, earlier := range f.unmetDependencies(specs[id]) {
 				if rng.IntN(3) > 0 {
-					f.requeue(earlier.ID, specs[earlier.ID])
+					f.requeue(earlier.ID, specs[earlier.ID], hasRevive)
 				}
 			}
-			f.requeue(id, specs[id])
+			f.requeue(id, specs[id], hasRevive)
+			if hasRevive && rng.IntN(2) == 0 {
+				f.mustPropose(&Revive{IDs: ids[max(0, len(ids)-20):]})
+			}
 		default:
 			for _, id := range slices.Sorted(maps.Keys(f.alarms)) {
 				if !slices.Contains(sessions, id) {
@@ -167,9 +174,13 @@ func (f *planeFixture) unmetDependencies(spec Spec) []Task {
 }
 
 // requeue proposes a Requeue op for a task that was submitted with spec, and checks the answer.
-func (f *planeFixture) requeue(id uint64, spec Spec) {
+func (f *planeFixture) requeue(id uint64, spec Spec, acceptsRedundant bool) {
 	f.t.Helper()
 	switch state := f.task(id).State; {
+	case state != TaskFailed && state != TaskCancelled && acceptsRedundant:
+		if res, err := f.propose(&Requeue{id}); (err == nil && res.Outcome != Repeat) || f.task(id).State != state {
+			f.t.Fatalf("after a redundant retry of a task that was %s: %+v", state, f.task(id))
+		}
 	case state != TaskFailed && state != TaskCancelled:
 		f.requireRefused(fault.Conflict, &Requeue{id})
 	case slices.ContainsFunc(f.unmetDependencies(spec), func(t Task) bool { return t.State.Ended() }):

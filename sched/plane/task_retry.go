@@ -3,6 +3,7 @@ package plane
 import (
 	"cmp"
 
+	"dfs/cluster/level"
 	"dfs/net/fault"
 	"dfs/net/wire"
 )
@@ -31,6 +32,9 @@ func (m *stateMutator) retryNow(t *Task) (Result, error) {
 
 // Requeue is like Retry, but the task waits for Spec.After and Spec.AfterBatches again. The error is fault.Refused if
 // one of those tasks has failed, was cancelled or is forgotten.
+//
+// Since level.Cooperation, Requeue also accepts a task that needs no retry (see checkRedundantRetry). It then changes
+// nothing, and Result.Outcome is the constant Repeat.
 type Requeue struct{ ID uint64 }
 
 func (o *Requeue) fields(f *wire.FieldCodec) { wire.Uints(f, &o.ID) }
@@ -38,13 +42,17 @@ func (*Requeue) check() error                { return nil }
 
 func (o *Requeue) apply(m *stateMutator) (Result, error) {
 	t, err := m.loadRetriedTask(o.ID)
+	if fault.KindOf(err) == fault.Conflict && m.hasLevel(level.Cooperation) {
+		return Result{ID: t.ID, Outcome: Repeat}, m.checkRedundantRetry(&t)
+	}
 	if err != nil {
 		return Result{}, err
 	}
-	return m.requeueTask(&t)
+	return m.requeueTask(&t, map[uint64]uint64{})
 }
 
-func (m *stateMutator) requeueTask(t *Task) (Result, error) {
+// requeueTask reopens t, which then waits for the tasks that it follows. remainders is as for awaitBatches.
+func (m *stateMutator) requeueTask(t *Task, remainders map[uint64]uint64) (Result, error) {
 	if t.HasStarted() {
 		return m.reopenTask(t)
 	}
@@ -58,7 +66,7 @@ func (m *stateMutator) requeueTask(t *Task) (Result, error) {
 	if err := m.awaitDependencies("task retry", t); err != nil {
 		return Result{}, err
 	}
-	if err := m.awaitBatches("task retry", t, map[uint64]uint64{}); err != nil {
+	if err := m.awaitBatches("task retry", t, remainders); err != nil {
 		return Result{}, err
 	}
 
@@ -101,7 +109,7 @@ func (o *RetryWith) apply(m *stateMutator) (Result, error) {
 	if o.Now {
 		return m.retryNow(&t)
 	}
-	return m.requeueTask(&t)
+	return m.requeueTask(&t, map[uint64]uint64{})
 }
 
 // SetLimits gives s the limits of the op.
@@ -150,9 +158,13 @@ func (t *Task) HasStarted() bool { return t.Attempt > 0 }
 func (m *stateMutator) loadRetriedTask(id uint64) (Task, error) {
 	t, err := m.loadTask(id)
 	if err == nil && t.State != TaskFailed && t.State != TaskCancelled {
-		err = fault.New("task retry", fault.Conflict, "%d is %s", id, t.State)
+		err = notRetriableError(&t)
 	}
 	return t, err
+}
+
+func notRetriableError(t *Task) error {
+	return fault.New("task retry", fault.Conflict, "%d is %s", t.ID, t.State)
 }
 
 // reopenTask makes an ended task pending.
@@ -171,6 +183,8 @@ func (m *stateMutator) reopenTask(t *Task) (Result, error) {
 	t.State = TaskPending
 	t.Cancelled = false
 	t.Moving = false
+	t.Revivable = false
+	t.Retried = m.hasLevel(level.Cooperation)
 	t.Failures = 0
 	t.Lost = 0
 	t.endSeq = 0
@@ -180,7 +194,7 @@ func (m *stateMutator) reopenTask(t *Task) (Result, error) {
 	}
 
 	// When t ended, an alarm was set to cancel the tasks that wait for t (--after). Remove that alarm. Tasks that it
-	// has already cancelled stay cancelled, and the others now wait for the new attempt.
+	// has already cancelled need a Revive op, and the others now wait for the new attempt.
 	m.disarmAlarm(t.ID)
 	if t.Waits != ForDependency {
 		m.admitTask(schedule, &batch, t)

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -20,6 +22,10 @@ func taskRetryCmd() *cobra.Command {
 		Long: `retry makes a failed or cancelled task pending again, with the same id. The task waits for its --after
 and --after-batch again. If one of those tasks has failed, was cancelled or has left the history, retry
 refuses. So retry the earlier tasks first.
+
+retry also revives and lists the same owner's tasks that were cancelled because they follow this one. To
+keep such a follower from running, cancel it first. A follower with standard input is not revived.
+Without flags, a retry of a pending or revived task changes nothing, and exits with 0.
 
 A retry runs the text that the script had when it was submitted. After you have edited the script, submit
 it again with dfsctl run.
@@ -42,12 +48,49 @@ again. Such a retry counts against a quota like a new task.`,
 		}
 
 		req.ID = args[0]
-		return callAndPrint(c, "task/retry", req, func(w io.Writer, d control.Retried) {
-			fmt.Fprintf(w, "%s is pending\n", d.Name)
-			printNote(c, cli.PrintableText(d.Unfit))
-		})
+		return retryTask(c, req)
 	}
 	return c
+}
+
+// retryTask retries one task, and revives its followers.
+func retryTask(c *cobra.Command, req control.TaskRetry) (err error) {
+	var doc struct {
+		control.Retried
+		Revived []string `json:"revived,omitempty"`
+	}
+	doc.Retried, err = callPlane[control.Retried](c, "task/retry", req)
+	if err != nil {
+		return err
+	}
+
+	if doc.CanRevive {
+		doc.CanRevive = false // it is no part of the result
+		doc.Revived, err = reviveFollowers(c, []string{doc.Name})
+	}
+	return cmp.Or(err, cli.PrintResult(c, doc, func(w io.Writer) {
+		fmt.Fprintf(w, "%s is %s\n", doc.Name, cmp.Or(doc.State, "pending"))
+		printRevived(w, doc.Revived)
+		printNote(c, cli.PrintableText(doc.Unfit))
+	}))
+}
+
+// reviveFollowers revives the followers of retried tasks, and returns them, also after an error.
+func reviveFollowers(c *cobra.Command, ids []string) ([]string, error) {
+	doc, err := callPlane[control.Revived](c, "task/revive", control.TaskSet{IDs: ids})
+	if doc.OverQuota != "" {
+		err = fault.New("revive", fault.Quota, "%s", cli.PrintableText(doc.OverQuota))
+	}
+	if err != nil {
+		err = cli.Hint(err, "retry the remaining followers later; dfsctl task history --state cancelled lists them")
+	}
+	return doc.IDs, err
+}
+
+func printRevived(w io.Writer, ids []string) {
+	if len(ids) > 0 {
+		fmt.Fprintf(w, "revived %s: %s\n", cli.Count(len(ids), "follower"), strings.Join(ids, " "))
+	}
 }
 
 // retryRequest returns the request that the flags of "task retry" describe, without an id.
@@ -88,18 +131,25 @@ func retryBatch(c *cobra.Command, batch control.Siblings) error {
 		return err
 	}
 
-	doc := control.Submitted{Schema: control.Schema, IDs: []string{}}
+	doc := struct {
+		control.Submitted
+		Revived []string `json:"revived,omitempty"`
+	}{Submitted: control.Submitted{Schema: control.Schema, IDs: []string{}}}
+	hasFlags := req != control.TaskRetry{}
+	canRevive := false
 	refused := 0
 	var stoppedBy error
 	for _, t := range batch.Tasks {
 		if stoppedBy != nil {
 			break
 		}
-		if t.State != "failed" && t.State != "cancelled" {
+		hasEnded := t.State == "failed" || t.State == "cancelled"
+		mayBeCancelledSoon := t.State == "pending" && t.Awaits != "" && !hasFlags
+		if !hasEnded && !mayBeCancelledSoon {
 			continue
 		}
 
-		if t.Awaits != "" && !req.Now {
+		if hasEnded && t.Awaits != "" && !req.Now {
 			printNote(c, fmt.Sprintf("task %s follows task %s, which has not succeeded or is forgotten", t.ID,
 				t.Awaits))
 			refused++
@@ -109,7 +159,9 @@ func retryBatch(c *cobra.Command, batch control.Siblings) error {
 		var retried control.Retried
 		req.ID = t.ID
 		switch err := client.Ask(c.Context(), "task/retry", req, &retried); {
+		case retried.State != "", !hasEnded && fault.KindOf(err) == fault.Conflict: // it needs no retry
 		case err == nil:
+			canRevive = retried.CanRevive
 			doc.Unfit = cmp.Or(doc.Unfit, retried.Unfit)
 			doc.IDs = append(doc.IDs, t.ID)
 		case fault.KindOf(err) == fault.Refused:
@@ -122,8 +174,19 @@ func retryBatch(c *cobra.Command, batch control.Siblings) error {
 		}
 	}
 
+	isRevived := func(t control.Sibling) bool { return t.Revived }
+	if hasFlags && len(doc.IDs)+refused == 0 && slices.ContainsFunc(batch.Tasks, isRevived) {
+		return cli.Hint(fault.New("task retry", fault.Conflict, "the batch was already revived, without these flags"),
+			"dfsctl task cancel --batch %s, and then the same command", batch.Tasks[0].ID)
+	}
+	if canRevive {
+		doc.Revived, err = reviveFollowers(c, doc.IDs)
+		stoppedBy = cmp.Or(stoppedBy, err)
+	}
+
 	err = cli.PrintResult(c, doc, func(w io.Writer) {
 		fmt.Fprintln(w, cli.Count(len(doc.IDs), "task"), "will run again")
+		printRevived(w, doc.Revived)
 		printNote(c, cli.PrintableText(doc.Unfit))
 	})
 	if err = cmp.Or(stoppedBy, err); err != nil || refused == 0 {
