@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -33,6 +34,9 @@ func (x *SubcommandFactory) showTasks(c *cobra.Command, ids []string, drafts []*
 		c.SetOut(c.ErrOrStderr())
 		defer c.SetOut(out)
 	}
+
+	hasRetries := slices.ContainsFunc(drafts, func(d *taskDraft) bool { return d.req.Retries > 0 })
+	v.spoolsOutput = hasRetries && isOutputData(c)
 
 	ended, code, err := followTasks(c, ids, printOutput)
 	if err == nil && cli.WantsJSON(c) {
@@ -110,6 +114,8 @@ type outputViewer struct {
 	waitedSeconds map[string]int  // for missing output, by peer; nil: the viewer does not wait
 
 	onlyOutput bool // the exit code tells nothing about the task, so missing output is an error even if it has failed
+
+	spoolsOutput bool // standard output gets only the last attempt of a task, when the task has ended
 
 	sendsInput bool // dfsctl sends its standard input to the task
 	demand     inputDemand
@@ -194,6 +200,13 @@ func (v *outputViewer) streamFrom(c *cobra.Command, req control.OutputAsk) (_ co
 	}
 
 	printer := newAttemptPrinter(c)
+	var spool outputSpool
+	if v.spoolsOutput {
+		printer.stdout = &spool
+		printer.skipsRepeats = false
+		defer func() { err = cmp.Or(err, spool.flush(c.OutOrStdout())) }()
+	}
+
 	reader := v.client.NewOutputReader()
 	var lastOutput []byte
 	for {
@@ -204,6 +217,9 @@ func (v *outputViewer) streamFrom(c *cobra.Command, req control.OutputAsk) (_ co
 
 		if doc.Attempt != req.Attempt {
 			printer.beginAttempt()
+			if spool.discard() {
+				printNote(c, fmt.Sprintf("the standard output of attempt %d is discarded", req.Attempt))
+			}
 			if req.Attempt != 0 {
 				fmt.Fprintf(c.ErrOrStderr(), "dfsctl: attempt %d on %s\n", doc.Attempt, doc.Peer)
 			}
