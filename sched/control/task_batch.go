@@ -19,6 +19,9 @@ const (
 type Batch struct {
 	Programs map[string][]byte `json:"programs,omitempty"`
 	Tasks    []BatchTask       `json:"tasks"`
+
+	// SharesKey means that all tasks have one Key, and the same program. Either all of them are submitted, or none.
+	SharesKey bool `json:"shares_key,omitempty"`
 }
 
 // BatchTask is a task of a Batch. A File without a Program names one of the Programs.
@@ -40,6 +43,9 @@ func (s *taskSubmitter) batch(ctx context.Context, batch Batch) (Submitted, erro
 	result := Submitted{Schema: Schema, IDs: []string{}}
 	dependencies := newDependencyResolver(s.tasks)
 	chunks, err := s.buildBatchOps(ctx, batch, dependencies)
+	if err == nil && batch.SharesKey && len(chunks) > 0 {
+		chunks, err = joinChunks(chunks)
+	}
 	if err != nil {
 		return result, err
 	}
@@ -55,6 +61,7 @@ func (s *taskSubmitter) batch(ctx context.Context, batch Batch) (Submitted, erro
 		group := leadingGroup(chunks[:min(len(chunks), groupMax)])
 		doc, err := s.submitGroup(ctx, group)
 		result.IDs = append(result.IDs, doc.IDs...)
+		result.Again = batch.SharesKey && doc.Again
 
 		switch {
 		case err == nil:
@@ -70,6 +77,26 @@ func (s *taskSubmitter) batch(ctx context.Context, batch Batch) (Submitted, erro
 
 	result.Unfit = unfit.note()
 	return result, nil
+}
+
+// joinChunks returns one chunk with all tasks, because an idempotency key covers only one op.
+func joinChunks(chunks []batchSubmitChunk) ([]batchSubmitChunk, error) {
+	first := &chunks[0]
+	for _, c := range chunks[1:] {
+		if c.Key != first.Key || c.Owner != first.Owner || c.confidential != first.confidential ||
+			!bytes.Equal(c.Program, first.Program) {
+			return nil, fault.New("task batch", fault.Invalid, "tasks that share a key must share their program")
+		}
+		first.Tasks = append(first.Tasks, c.Tasks...)
+		first.size += c.size - len(c.Program)
+	}
+
+	if len(first.Tasks) > plane.TasksAtOnce || first.size > batchOpBytesMax {
+		err := fault.New("task batch", fault.TooBig, "a key covers at most %d tasks, with %d KiB of arguments",
+			plane.TasksAtOnce, batchOpBytesMax>>10)
+		return nil, fault.Advise(err, "divide the inputs, and give each part its own key")
+	}
+	return chunks[:1], nil
 }
 
 // leadingGroup returns as many of the first chunks as can share an op, and at least one.

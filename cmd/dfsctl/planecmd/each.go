@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -86,8 +87,12 @@ func (x *SubcommandFactory) runEach(
 	c.SetOut(out)
 	err = cmp.Or(err, watcher.summarize(c.ErrOrStderr(), 0))
 	x.printTaskNotes(c, &e.req, watcher.output)
-	watcher.needed.raiseFlags(c)
-	e.printRepeatCommand(watcher.results)
+	if e.req.Key == "" {
+		watcher.needed.raiseFlags(c)
+		e.printRepeatCommand(watcher.results)
+	} else if watcher.counts["failed"]+watcher.counts["cancelled"] > 0 { // the same command would submit nothing
+		watcher.needed.printBatchRetry(c, watcher.results[0].ID)
+	}
 
 	if signalled || e.batchClosed {
 		return exitWith(exitCancelled, err)
@@ -122,7 +127,7 @@ func (runner *taskPerInputRunner) newWatcher() (*batchWatcher, error) {
 
 // prepare reads the inputs, builds the template of the tasks, and checks what will be made of it.
 func (runner *taskPerInputRunner) prepare(flags *taskFlags, args []string, each taskPerInputFlags) (err error) {
-	if err := runner.readInputs(args, each.numbers); err != nil {
+	if err := runner.readInputs(args, each); err != nil {
 		return err
 	}
 
@@ -156,9 +161,14 @@ func (runner *taskPerInputRunner) prepare(flags *taskFlags, args []string, each 
 	return runner.checkTasks()
 }
 
-func (runner *taskPerInputRunner) readInputs(args []string, numbers string) error {
+func (runner *taskPerInputRunner) readInputs(args []string, each taskPerInputFlags) error {
+	reader := listReader{stdin: runner.cmd.InOrStdin()}
+	if runner.isDetached && !each.dryRun {
+		reader.inputsMax = plane.TasksRemembered * max(1, int(each.maxArgs))
+	}
+
 	ctx := runner.cmd.Context()
-	command, lists, err := splitInputs(ctx, args, runner.cmd.InOrStdin())
+	command, lists, err := reader.splitInputs(ctx, args)
 	if err != nil {
 		return err
 	}
@@ -169,7 +179,7 @@ func (runner *taskPerInputRunner) readInputs(args []string, numbers string) erro
 	if err != nil {
 		return err
 	}
-	runner.inputNumbers, err = parseNumbers(ctx, numbers, len(runner.inputs))
+	runner.inputNumbers, err = parseNumbers(ctx, each.numbers, len(runner.inputs))
 	return err
 }
 
@@ -194,11 +204,29 @@ func (runner *taskPerInputRunner) pathsOf(i int) localPaths {
 // checkTasks refuses all tasks if the inputs would harm one of them.
 func (runner *taskPerInputRunner) checkTasks() error {
 	command := runner.req.Command
-	err := cmp.Or(runner.syntax.checkScript(command), runner.syntax.checkSeveralLists(command, runner.paths.list()))
+	err := cmp.Or(runner.checkQuotedCommand(), runner.syntax.checkScript(command),
+		runner.syntax.checkSeveralLists(command, runner.paths.list()))
 	for i := 0; err == nil && i < len(runner.inputs); i++ {
 		err = cmp.Or(runner.checkLogName(i), runner.checkReachable(runner.taskDraft, runner.expand(command, i)))
 	}
 	return err
+}
+
+// checkQuotedCommand refuses a command line in one word, which GNU parallel would pass to a shell.
+func (runner *taskPerInputRunner) checkQuotedCommand() error {
+	word := runner.commandArgs[0]
+	first, _, hasSpace := strings.Cut(word, " ")
+	if !hasSpace || runner.req.Program != nil || len(runner.inputs) == 0 {
+		return nil
+	}
+
+	_, pathErr := os.Stat(runner.expand([]string{word}, 0)[0])
+	_, firstErr := os.Stat(first)
+	if pathErr == nil || (filepath.IsAbs(word) && firstErr != nil) { // a path with spaces, perhaps on another peer
+		return nil
+	}
+	return cli.Hint(refusal("%s is not a program; unlike GNU parallel, --each starts no shell", cli.ShellQuote(word)),
+		"leave out the quotes, or run a shell: %s", shellExample)
 }
 
 // checkLogName refuses a --log that would append the output of the task with index i to one of its inputs.
@@ -236,13 +264,15 @@ func (runner *taskPerInputRunner) buildBatch(from, to int) (control.Batch, error
 		}
 		drafts = append(drafts, &d)
 	}
-	return newBatch(drafts), nil
+
+	batch := newBatch(drafts)
+	batch.SharesKey = runner.req.Key != ""
+	return batch, nil
 }
 
 func (runner *taskPerInputRunner) detach() error {
 	if len(runner.inputs) > plane.TasksRemembered {
-		return cli.Hint(fault.New("run", fault.TooBig, "%d tasks: the cluster remembers the results of %d",
-			len(runner.inputs), plane.TasksRemembered), "the same command without --detach, for example under nohup")
+		return tooManyDetachedError()
 	}
 	req, err := runner.buildBatch(0, len(runner.inputs))
 	if err != nil {
@@ -262,6 +292,9 @@ func (runner *taskPerInputRunner) submitAll(
 	watcher *batchWatcher, interrupts *interruptHandler, jobs int,
 ) (submitErr error) {
 	window := min(cmp.Or(jobs, eachPendingMax), eachPendingMax)
+	if runner.req.Key != "" { // a key covers one request
+		window = len(runner.inputs)
+	}
 	detach := func() {}
 	defer func() { detach() }()
 
@@ -310,6 +343,11 @@ func (runner *taskPerInputRunner) submit(
 	runner.batchClosed = fault.KindOf(err) == fault.Stale
 	if runner.batchClosed {
 		return nil, nil
+	}
+	if doc.Again {
+		if err := runner.checkEarlierBatch(client, doc.IDs); err != nil {
+			return nil, err
+		}
 	}
 	if from == 0 { // all parts have the same program
 		printSubmissionNotes(runner.cmd, doc)

@@ -3,6 +3,7 @@ package planecmd
 import (
 	"context"
 	"io"
+	"iter"
 	"os"
 	"slices"
 	"strings"
@@ -11,6 +12,7 @@ import (
 
 	"dfs/cmd/internal/cli"
 	"dfs/net/fault"
+	"dfs/sched/plane"
 )
 
 // As in GNU parallel, these words end the command of "run --each", and begin a list of inputs. With linkSuffix, the
@@ -39,16 +41,27 @@ func eachUsageError(format string, args ...any) error {
 		"dfsctl run --each -- COMMAND {} ::: INPUT..., or :::: FILE with an input on each line")
 }
 
+// listReader reads the lists of inputs.
+type listReader struct {
+	stdin     io.Reader
+	inputsMax int // of one list, with --detach; 0: no limit
+}
+
+func tooManyDetachedError() error {
+	return cli.Hint(fault.New("run", fault.TooBig, "too many tasks: the cluster remembers the results of %d",
+		plane.TasksRemembered), "the same command without --detach, for example under nohup")
+}
+
 // splitInputs divides the arguments of "run --each". Without a separator, the inputs are the lines of stdin.
-func splitInputs(ctx context.Context, args []string, stdin io.Reader) (command []string, lists []inputList, err error) {
+func (r listReader) splitInputs(ctx context.Context, args []string) (command []string, lists []inputList, err error) {
 	start := slices.IndexFunc(args, isSeparator)
 	switch {
 	case start < 0:
-		if f, ok := stdin.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
+		if f, ok := r.stdin.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
 			return nil, nil, eachUsageError("--each needs inputs")
 		}
-		text, err := cli.ReadAll(ctx, "standard input", stdin)
-		return args, []inputList{{inputs: parseList(string(text))}}, fault.Wrap("list of inputs", err)
+		inputs, err := r.readFile(ctx, "-")
+		return args, []inputList{{inputs: inputs}}, err
 	case start == 0:
 		return nil, nil, eachUsageError("--each needs a command before its inputs")
 	case strings.HasSuffix(args[start], linkSuffix):
@@ -61,7 +74,7 @@ func splitInputs(ctx context.Context, args []string, stdin io.Reader) (command [
 			end = len(rest)
 		}
 
-		more, err := readLists(ctx, rest[0], rest[1:end])
+		more, err := r.readLists(ctx, rest[0], rest[1:end])
 		if err != nil {
 			return nil, nil, err
 		}
@@ -72,7 +85,7 @@ func splitInputs(ctx context.Context, args []string, stdin io.Reader) (command [
 }
 
 // readLists returns the list of the words after a separator, or a list for each file that they name.
-func readLists(ctx context.Context, separator string, words []string) (lists []inputList, err error) {
+func (r listReader) readLists(ctx context.Context, separator string, words []string) (lists []inputList, err error) {
 	separator, isLinked := strings.CutSuffix(separator, linkSuffix)
 	if separator == inputsSeparator {
 		return []inputList{{words, isLinked}}, nil
@@ -82,13 +95,34 @@ func readLists(ctx context.Context, separator string, words []string) (lists []i
 	}
 
 	for _, file := range words {
-		text, err := cli.ReadFile(ctx, file)
+		inputs, err := r.readFile(ctx, file)
 		if err != nil {
-			return nil, fault.Wrap("list of inputs", err)
+			return nil, err
 		}
-		lists = append(lists, inputList{parseList(string(text)), isLinked})
+		lists = append(lists, inputList{inputs, isLinked})
 	}
 	return lists, nil
+}
+
+// readFile returns the inputs in a file. "-" is standard input.
+func (r listReader) readFile(ctx context.Context, name string) (inputs []string, err error) {
+	var text []byte
+	if name == "-" {
+		text, err = cli.ReadAll(ctx, "standard input", r.stdin)
+	} else {
+		text, err = cli.ReadFile(ctx, name)
+	}
+	if err != nil {
+		return nil, fault.Wrap("list of inputs", err)
+	}
+
+	for input := range listEntries(string(text)) {
+		if r.inputsMax > 0 && len(inputs) == r.inputsMax {
+			return nil, tooManyDetachedError()
+		}
+		inputs = append(inputs, input)
+	}
+	return inputs, nil
 }
 
 // combine returns the inputs of each task, one from each list. The last list changes fastest.
@@ -137,29 +171,31 @@ func countCombinations(lists []inputList) (int, error) {
 	return count, nil
 }
 
-// parseList returns the lines of a text that are not blank. A list with zero bytes, as from "find -print0", is divided
+func parseList(list string) []string { return slices.Collect(listEntries(list)) }
+
+// listEntries yields the lines of a text that are not blank. A list with zero bytes, as from "find -print0", is divided
 // at those instead, and keeps all other bytes. A bare CR ends a line only in a text without LF, because the name of a
 // file may contain one.
-func parseList(list string) []string {
+func listEntries(list string) iter.Seq[string] {
 	// No editor saves a list with zero bytes as UTF-8, so a mark there is part of the first name.
 	if !strings.HasPrefix(list, "\ufeff") || !strings.Contains(list, "\x00") {
 		list = cli.DecodeText(list)
 	}
 
 	if strings.Contains(list, "\x00") {
-		return strings.FieldsFunc(list, func(r rune) bool { return r == 0 })
+		return strings.FieldsFuncSeq(list, func(r rune) bool { return r == 0 })
 	}
 	if !strings.Contains(list, "\n") {
 		list = strings.ReplaceAll(list, "\r", "\n")
 	}
 
-	var lines []string
-	for line := range strings.Lines(list) {
-		if strings.TrimSpace(line) != "" {
-			lines = append(lines, strings.TrimRight(line, "\r\n"))
+	return func(yield func(string) bool) {
+		for line := range strings.Lines(list) {
+			if strings.TrimSpace(line) != "" && !yield(strings.TrimRight(line, "\r\n")) {
+				return
+			}
 		}
 	}
-	return lines
 }
 
 // formatList is the inverse of parseList. The first zero keeps a name from looking like a byte order mark.

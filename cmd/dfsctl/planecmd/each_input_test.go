@@ -31,7 +31,7 @@ func TestInputListsAreDecodedOrRefused(t *testing.T) {
 		"echo ::: a :::", "echo ::: ::: a", "echo ::: a b :::+ c", "echo ::: a :::+ b c",
 		"echo ::: a b :::" + thousand + " :::" + thousand,
 	} {
-		_, lists, err := splitInputs(t.Context(), strings.Fields(line), nil)
+		_, lists, err := listReader{}.splitInputs(t.Context(), strings.Fields(line))
 		if err == nil {
 			_, err = combine(lists)
 		}

@@ -66,7 +66,8 @@ Without -i, the task's standard input is empty. If the task reads it, and the in
 bytes, run ends with 125. Add </dev/null if these bytes are not meant for the task.
 
 If a task starts again, a pipe or file still gets the standard output of one attempt. If the new attempt
-prints other output, that follows whole, and run ends with 125.
+prints other output, that follows whole, and run ends with 125. With --retries, a pipe or file gets only
+the last attempt's standard output, when the task has ended. Until then it is kept in $TMPDIR.
 
 A script without a #! line runs with python3. If its name ends in .sh, .bash, .slurm or .sbatch, it
 runs with bash. If its name ends in .star, or if you give --runtime starlark, it runs as Starlark.
@@ -155,10 +156,11 @@ command, out and log.`,
 	c.Flags().BoolVar(&eachOpts.dryRun, "dry-run", false, "with --each: print the commands, and run nothing")
 	c.Flags().StringVar(&eachOpts.numbers, "numbers", "",
 		"with --each: the inputs' numbers for {#}, such as 2,5-7, or @FILE with that text (default: from 1)")
-	for _, other := range []string{"array", "function", "key", "stdin", "terminal"} {
+	for _, other := range []string{"array", "function", "stdin", "terminal"} {
 		c.MarkFlagsMutuallyExclusive("each", other)
 	}
 	c.MarkFlagsMutuallyExclusive("detach", "jobs")
+	c.MarkFlagsMutuallyExclusive("key", "jobs")
 	c.MarkFlagsMutuallyExclusive("max-args", "numbers")
 
 	c.RunE = func(c *cobra.Command, _ []string) error {
