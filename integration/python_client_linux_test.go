@@ -36,6 +36,8 @@ func TestPythonClientTakesCommandsWithFlags(t *testing.T) {
 		{`client cpu --program 'raise SystemExit(3)' --priority 5 --retries 1`, 3, ""},
 		{`client history --limit 1 | grep -c '"attempt"'`, 0, "1\n"},
 		{`client history --limit 1`, 0, `"attempt": 2`},
+		{`client cpu --confidential --program 'print(7)'; ` + harness.Program("dfsctl") + ` task history --json`,
+			0, `"confidential":true`},
 		{`client set-mem --key color --value red; client get-mem --key color`, 0, `"red"`},
 		{`client set-mem color ''; client get-mem color`, 0, `""`},
 		{`client put-file --filename a.py --filepath f.py; client get-file --filename a.py --save b.py; cmp f.py b.py`,

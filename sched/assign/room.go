@@ -69,7 +69,7 @@ func (c *CandidatePeer) lacksRoom(t *plane.Ready) string {
 	case t.Terminal && c.Terminals >= terminalsMax:
 		return fmt.Sprintf("it has %d tasks at terminals, and room for %d", c.Terminals, terminalsMax)
 	case !c.hasSlots(need, c.load()) && (need.isWide || c.hasWideTask):
-		return fmt.Sprintf("its tasks have %d CPUs, it has room for %d, and the task needs %d", c.Running,
+		return fmt.Sprintf("its tasks use %d of %d CPUs, and the task needs %d", c.Running,
 			c.slotsFor(load{isWide: true}), need.slots)
 	case !c.hasSlots(need, c.load()):
 		return fmt.Sprintf("it has %s, and room for %d", plural.Count(c.Running, "task", "tasks"), c.Capacity)

@@ -225,6 +225,7 @@ def make_parser():
     cpu.add_argument("--args", metavar="ARG", nargs="+", help="one JSON array, or an ARG for each argument")
     cpu.add_argument("--priority", type=int, default=0, help="higher runs first")
     cpu.add_argument("--retries", type=int, default=0, help="further attempts after a failure")
+    cpu.add_argument("--confidential", action="store_true", help="run on this peer only, hidden from the others")
 
     key = ("key", "KEY", "name of the key")
     path = ("filename", "PATH", "file on the drive")
@@ -266,7 +267,14 @@ def task_fields(given):
     function = given.words[1] if given.words[1:] else given.function
     if given.args and not function:
         function = "main"
-    return dict(program=program, function=function, args=args, priority=given.priority, max_retries=given.retries)
+    return dict(
+        program=program,
+        function=function,
+        args=args,
+        priority=given.priority,
+        max_retries=given.retries,
+        confidential=given.confidential,
+    )
 
 
 def run_command(given, client):
