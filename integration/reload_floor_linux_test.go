@@ -81,7 +81,8 @@ func TestReloadIntoLastReleaseIsRefusedOnceTheLevelHasRisen(t *testing.T) {
 	// The second setting alone would give exit code 4, on which a package restarts the peer.
 	for _, settings := range []string{"", "no-mount = true"} {
 		must(t, os.WriteFile(filepath.Join(p.Data, "dfsd.toml"), []byte(settings), 0o600))
-		if out, code := p.Dfsd("reload"); code != 2 || !strings.Contains(out, "too old for the cluster's format level") {
+		out, code := p.Dfsd("reload")
+		if code != 2 || !strings.Contains(out, "too old for the cluster's format level") {
 			t.Fatalf("with %q: exit code %d, want 2 and the cause:\n%s", settings, code, out)
 		}
 	}

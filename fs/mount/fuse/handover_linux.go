@@ -61,7 +61,8 @@ func (s *Server) quiesce(
 ) error {
 	waitUntil := func(done func() bool) bool {
 		for end := time.Now().Add(timeout); !done(); {
-			if time.Now().After(end) || s.notifier.isBusyFor(blockedNotifyTime) || !clock.Sleep(ctx, quietPollInterval) {
+			isStuck := time.Now().After(end) || s.notifier.isBusyFor(blockedNotifyTime)
+			if isStuck || !clock.Sleep(ctx, quietPollInterval) {
 				return false
 			}
 		}
