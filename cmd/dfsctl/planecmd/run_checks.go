@@ -97,7 +97,7 @@ func flagBehindProgram(c *cobra.Command, words []string, d *taskDraft) (name str
 		}
 
 		isForDfsctl := d.req.Function != "" || end < len(words) || c.InheritedFlags().Lookup(flag.Name) != nil
-		if rest > 0 && (!isForDfsctl || bytes.Contains(d.req.Program, []byte(name))) {
+		if rest > 0 && (!isForDfsctl || mentionsFlag(d.req.Program, name)) {
 			return name, rest
 		}
 		if !hasValue && flag.NoOptDefVal == "" {
@@ -105,6 +105,12 @@ func flagBehindProgram(c *cobra.Command, words []string, d *taskDraft) (name str
 		}
 	}
 	return "", 0
+}
+
+// mentionsFlag reports whether a program has a flag as a whole word. "built-in" does not mention -i.
+func mentionsFlag(program []byte, flag string) bool {
+	word := regexp.QuoteMeta(strings.ToValidUTF8(flag, ""))
+	return regexp.MustCompile(`(^|[^\w-])` + word + `($|[^\w-])`).Match(program)
 }
 
 func shellLine(words []string) string {
