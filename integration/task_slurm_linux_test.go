@@ -84,3 +84,42 @@ func TestJobScriptsRunAsTheyAre(t *testing.T) {
 		})
 	}
 }
+
+func TestJobScriptsWriteTheSameFilesAsUnderSlurmOrFail(t *testing.T) {
+	if runtime.NumCPU() < 2 {
+		harness.SkipOrFail(t, "some scripts ask for two processors")
+	}
+	harness.Parallel(t)
+	harness.NeedProgram(t, "python3", "python3")
+	c := harness.Start(t, 1, harness.Options{})
+	programs := filepath.Dir(harness.Program("dfsctl"))
+
+	for _, p := range readProjects(t, "slurm_results.txt", 30) {
+		t.Run(p.name, func(t *testing.T) {
+			dir := c.Peer(1).Path(p.name)
+			must(t, os.Mkdir(dir, 0o777))
+			_, script, _ := strings.Cut(p.files[0], "\n")
+			must(t, os.WriteFile(filepath.Join(dir, "job.sh"), []byte(script+"\n"), 0o666))
+
+			shell := projectSite{}.shellCommand(t, p.command)
+			shell.Dir = dir
+			shell.Env = append(shell.Env, "PATH="+programs+":/usr/bin:/bin")
+			said, err := shell.CombinedOutput()
+
+			file, want := "trace", "before" // one attempt, which does not go on
+			if len(p.files) > 1 {
+				file = "out"
+				_, want, _ = strings.Cut(p.files[1], "\n")
+			}
+			if mustFail := file == "trace"; mustFail != (err != nil) || mustFail != abortReason.Match(said) {
+				t.Errorf("dfsctl ended with %v, and said: %s", err, said)
+			}
+			got, _ := os.ReadFile(filepath.Join(dir, file))
+			if strings.TrimSpace(string(got)) != strings.TrimSpace(want) {
+				t.Errorf("%s has:\n%s\nwant:\n%s", file, got, want)
+			}
+		})
+	}
+}
+
+var abortReason = regexp.MustCompile(`(srun|sbatch|salloc): `)

@@ -40,7 +40,7 @@ func TestTasksRunAsCallingUser(t *testing.T) {
 	for _, task := range op.Tasks {
 		options, env := task.RunOptions()
 		if options.As == nil || int(options.As.UID) != os.Getuid() || int(options.As.GID) != os.Getgid() ||
-			len(env) != 3 { // A, and the number under two names
+			len(env) != 7 { // A, the number under two names, and four variables about the array
 			t.Errorf("%+v %q", options.As, env)
 		}
 	}

@@ -53,7 +53,9 @@ type TaskAsk struct {
 
 	ErrorLog string  `json:"error_log,omitempty"` // like Log, for standard error, which then stays out of Log
 	LogMode  LogMode `json:"log_mode,omitzero"`
-	Slurm    bool    `json:"slurm,omitempty"` // it gets Slurm's variables for its ids, array, CPUs and name
+	Slurm    bool    `json:"slurm,omitempty"` // it gets Slurm's variables, and srun
+
+	MustFit bool `json:"must_fit,omitempty"` // refuse it, instead of letting it wait, if no member has so many CPUs
 }
 
 // Unlimited is the value of TaskAsk.Timeout or TaskAsk.CPU that means no limit. The value 0 selects the default limit.

@@ -2,11 +2,13 @@ package control
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"path"
 	"regexp"
 	"slices"
 
+	"dfs/net/fault"
 	"dfs/sched/plane"
 	"dfs/sched/slurm"
 )
@@ -77,6 +79,22 @@ func logPattern(req TaskAsk, name, user string, index uint64) (p slurm.Pattern, 
 	return p.WithText(slurm.JobName, jobName(req)).WithText(slurm.User, user), isShared
 }
 
+// checkCPUsFit refuses a request with TaskAsk.MustFit if no member has so many CPUs for tasks.
+func (s *taskSubmitter) checkCPUsFit(ctx context.Context, req TaskAsk) error {
+	if !req.MustFit {
+		return nil
+	}
+
+	unfit := s.newUnfitTasks(ctx)
+	unfit.add(&plane.Submit{Tasks: []plane.Spec{{CPUs: req.CPUs}}}, false, s.runtimes.reports(ctx))
+	if unfit.count == 0 {
+		return nil
+	}
+	return fault.Advise(fault.New("task submit", fault.Invalid,
+		"the job's tasks need %d CPUs together, and no member has so many", req.CPUs),
+		"run it on fewer CPUs with --cpus N")
+}
+
 // addSlurmVariables gives the tasks of req those variables of Slurm that never change. The others are set for each
 // attempt, by package launch.
 func addSlurmVariables(tasks []plane.Spec, req TaskAsk) {
@@ -84,9 +102,9 @@ func addSlurmVariables(tasks []plane.Spec, req TaskAsk) {
 	if req.Slurm {
 		shared = []string{"SLURM_JOB_NAME=" + jobName(req)}
 	}
-	if req.Slurm && req.Array != nil {
+	if req.Array != nil {
 		numbers, _ := req.Array.Numbers() // they have yielded the tasks
-		shared = append(shared, slurm.DescribeArray(numbers)...)
+		shared = append(shared, slurm.DescribeArray(numbers, req.Array.List)...)
 	}
 
 	for i := range tasks {

@@ -47,12 +47,14 @@ func TestLogWithoutPatternsStaysText(t *testing.T) {
 	}
 }
 
-func TestEveryArrayGetsSlurmsIndex(t *testing.T) {
+func TestEveryArrayGetsSlurmsVariables(t *testing.T) {
 	tasks := []plane.Spec{{Index: 3}}
 
-	addSlurmVariables(tasks, TaskAsk{Array: &Array{}})
+	addSlurmVariables(tasks, TaskAsk{Array: &Array{List: "3,7"}})
 
-	if want := []string{"SLURM_ARRAY_TASK_ID=3"}; !slices.Equal(tasks[0].Env, want) {
+	want := []string{"SLURM_ARRAY_TASK_COUNT=2", "SLURM_ARRAY_TASK_MIN=3", "SLURM_ARRAY_TASK_MAX=7",
+		"SLURM_ARRAY_TASK_STEP=1", "SLURM_ARRAY_TASK_ID=3"}
+	if !slices.Equal(tasks[0].Env, want) {
 		t.Errorf("got %q, want %q", tasks[0].Env, want)
 	}
 }

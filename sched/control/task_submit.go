@@ -82,6 +82,10 @@ func (s *taskSubmitter) buildSubmitOp(
 		return nil, err
 	}
 
+	if err := s.checkCPUsFit(ctx, req); err != nil {
+		return nil, err
+	}
+
 	spec, err := s.buildSpec(ctx, req, languages)
 	if err != nil {
 		return nil, err

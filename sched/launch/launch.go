@@ -117,6 +117,7 @@ func (s *Launcher) Start(ctx context.Context, attempt worker.Job) (worker.Proces
 	job.Umask = options.Umask
 	job.CPUs = int(task.CPUs)
 	job.Notes = options.Notes
+	job.Slurm = task.Slurm
 	setLogs(&job, attempt)
 	job.Path = scriptPath(job.ProgramEnvironment, options.Script)
 	job.WatchStdin = options.WatchStdin
@@ -186,9 +187,7 @@ func sandboxView(job worker.Job, env []string, options plane.RunOptions) runner.
 		env = slices.Concat([]string{fmt.Sprint("OMP_NUM_THREADS=", task.CPUs)}, env,
 			[]string{fmt.Sprint("DFS_CPUS=", task.CPUs)})
 	}
-	if task.Slurm {
-		env = slices.Concat(slurmVariables(&task, env), env)
-	}
+	env = slices.Concat(slurmVariables(&task, env), env)
 	view := runner.ProgramEnvironment{
 		Env:      append([]string{"DFS_PEER=" + task.Peer, "DFS_CPUS=1"}, env...),
 		As:       (*runner.Identity)(options.As),
@@ -229,21 +228,30 @@ func sandboxView(job worker.Job, env []string, options plane.RunOptions) runner.
 	return view
 }
 
-// slurmVariables returns the variables of a job script that are unknown at its submission, or that a retry may change.
-// env has its other variables.
-func slurmVariables(task *plane.Task, env []string) []string {
-	cpus := max(task.CPUs, 1)
-	variables := []string{
-		fmt.Sprint("SLURM_JOB_ID=", task.ID),
-		fmt.Sprint("SLURM_JOBID=", task.ID),
-		fmt.Sprint("SLURM_CPUS_PER_TASK=", cpus),
-		fmt.Sprint("SLURM_CPUS_ON_NODE=", cpus),
-		fmt.Sprint("SLURM_JOB_CPUS_PER_NODE=", cpus),
+// slurmVariables returns the variables of a job script or an array that are unknown at the submission, or that a retry
+// may change. env has the task's other variables.
+func slurmVariables(task *plane.Task, env []string) (variables []string) {
+	has := func(name string) bool {
+		return slices.ContainsFunc(env, func(v string) bool { return strings.HasPrefix(v, name+"=") })
 	}
-	if slices.ContainsFunc(env, func(v string) bool { return strings.HasPrefix(v, slurm.IndexVariable+"=") }) {
-		variables = append(variables, fmt.Sprint("SLURM_ARRAY_JOB_ID=", task.Batch))
+	if has(slurm.IndexVariable) {
+		variables = []string{fmt.Sprint("SLURM_ARRAY_JOB_ID=", task.Batch)}
 	}
-	return variables
+	if !task.Slurm {
+		return variables
+	}
+
+	attempt := slurm.Attempt{
+		JobID:      task.ID,
+		Node:       task.Peer,
+		SubmitHost: task.Home,
+		CPUs:       max(task.CPUs, 1),
+		Restarts:   max(task.Attempt, 1) - 1,
+	}
+	if !has("SLURM_MEM_PER_CPU") {
+		attempt.Memory = task.Memory
+	}
+	return append(variables, attempt.Variables()...)
 }
 
 // setLogs tells job which files get its output.
@@ -298,6 +306,7 @@ func hostname(peer string, token uint64) string {
 
 var (
 	_ worker.Process                = taskProcess{}
+	_ worker.AbortReporter          = taskProcess{}
 	_ worker.MissingRuntimeReporter = taskProcess{}
 	_ worker.ControlPlaneUser       = taskProcess{}
 	_ worker.EvictionReporter       = taskProcess{}
@@ -329,6 +338,9 @@ func (p taskProcess) LackedRuntime() bool { return p.Process.Wait().LackedRuntim
 
 // LostFiles implements worker.FileLossReporter.
 func (p taskProcess) LostFiles() bool { return p.Process.Wait().LostFiles }
+
+// WasAborted implements worker.AbortReporter.
+func (p taskProcess) WasAborted() bool { return p.Process.Wait().Aborted }
 
 // HoldsGrants implements worker.ControlPlaneUser.
 func (p taskProcess) HoldsGrants() bool { return p.host.HoldsGrants() }

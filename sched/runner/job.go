@@ -60,6 +60,7 @@ type Job struct {
 	DiscardErrors bool     // likewise
 
 	WatchStdin   bool // without Stdin, the program gets an empty file in place of /dev/null; see Outcome.ReadStdin
+	Slurm        bool // a native program finds srun; see Outcome.Aborted
 	MayLoseFiles bool // files that end with the sandbox get a note, and do not make the attempt fail
 }
 

@@ -99,6 +99,12 @@ func (r *Runner) runNative(p *Process) Outcome {
 		spec.Argv = append(pythonCommand([]string{r.python, "-B"}, true, copyPath, job.Path), job.Command...)
 	}
 
+	if job.Slurm {
+		if err := p.addSlurmCommands(&spec); err != nil {
+			return refusal(fault.Text(err))
+		}
+	}
+
 	streams := &sandboxStdio{process: p}
 	defer streams.close()
 	pipes, conn, err := streams.open(spec.Talk)

@@ -36,6 +36,7 @@ type Outcome struct {
 	LackedRuntime bool            // python3 is needed but cannot run here; another machine may try
 	Evicted       bool            // the kernel killed it below its limit of memory; another attempt may succeed
 	LostFiles     bool            // the program has succeeded, but its files are lost; another attempt would fail too
+	Aborted       bool            // the program has asked Slurm for something that dfs cannot do, in any attempt
 	Repeatable    bool            // the result depends only on program and arguments, and there was no other effect
 	ReadStdin     *bool           // with Job.WatchStdin: the program has read its empty input; nil if that is not known
 	CPU           time.Duration   // of all its processes

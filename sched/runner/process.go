@@ -40,6 +40,7 @@ type Process struct {
 	cpuSpent     time.Duration
 	killCause    ExitCause // why the attempt is being killed; Exited if it is not
 	killReason   string
+	abortReason  string              // see abort
 	termination  *pendingTermination // set once the program has been sent TERM
 	frozen       bool
 	wallTime     time.Duration // wall time that the attempt had run at runningSince
@@ -94,7 +95,7 @@ func (p *Process) run(runProgram runFunc) Outcome {
 	close(programDone)
 	<-watchDone
 
-	return p.reportLostFiles(p.withKillCause(out))
+	return p.reportLostFiles(p.reportAbort(p.withKillCause(out)))
 }
 
 // withKillCause returns out with the reason for which the runner has ended the program, if it has, and its CPU time.

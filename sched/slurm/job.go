@@ -1,6 +1,7 @@
 package slurm
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"regexp"
@@ -13,8 +14,8 @@ import (
 // Job has the values of a script's options. A field is zero if its option is missing.
 type Job struct {
 	Name      string
-	Array     string // the indexes, such as "1-9:2%4"; not checked
-	CPUs      uint64
+	Array     string        // the indexes, such as "1-9:2%4"; not checked
+	CPUs      uint64        // of each task
 	Memory    int64         // bytes
 	PerCPU    bool          // Memory is that of each CPU
 	Time      time.Duration // 0: no limit
@@ -23,30 +24,68 @@ type Job struct {
 	AfterOK   []string // ids of jobs
 	NoRequeue bool
 
+	Tasks, TasksPerNode uint64
+
+	Export []string // NAME or NAME=VALUE
+
 	Output, Error Pattern
 	Append        bool // an attempt does not empty these files
 
 	Ignored []string // options that have no effect, such as "--partition"
 }
 
-// Job returns the job that s asks for. An error is an *Error.
+// TaskCount returns the number of tasks for which the job reserves CPUs.
+func (j *Job) TaskCount() uint64 { return cmp.Or(j.Tasks, j.TasksPerNode, 1) }
+
+// Job returns the job that s asks for. An error is of the type Errors.
 func (s *Script) Job() (Job, error) {
 	var job Job
+	refusals := slices.Clone(s.malformed)
 	for _, o := range s.options {
 		set := rules[o.name].set
 		if set == nil {
-			if !slices.Contains(job.Ignored, "--"+o.name) {
-				job.Ignored = append(job.Ignored, "--"+o.name)
-			}
+			job.ignore("--" + o.name)
 		} else if err := set(&job, o.value); err != nil {
-			return Job{}, &Error{o.line, err.Error()}
+			refusals = append(refusals, &Error{o.line, err.Error()})
 		}
 	}
 
-	if line, ok := s.findCode(srunCommand); ok {
-		return Job{}, &Error{line, "dfs has no srun; start the program without it"}
+	if line, _ := s.Find("ntasks"); job.TasksPerNode > 0 && job.Tasks > job.TasksPerNode {
+		refusals = append(refusals, &Error{line, "with --ntasks-per-node, these tasks need more than one node"})
+	}
+	// The signal announces the time limit, and a job may save its results only then.
+	if line, ok := s.Find("signal"); ok && job.Time > 0 {
+		refusals = append(refusals, &Error{line, "dfs sends no signal before the time limit; --timeout 0 lifts it"})
+	}
+
+	if len(refusals) > 0 {
+		slices.SortStableFunc(refusals, func(a, b *Error) int { return a.Line.Number - b.Line.Number })
+		return Job{}, refusals
 	}
 	return job, nil
+}
+
+func (j *Job) ignore(option string) {
+	if !slices.Contains(j.Ignored, option) {
+		j.Ignored = append(j.Ignored, option)
+	}
+}
+
+// RefusalsOfOldPeers returns the lines that a peer below level.Cooperation would run wrongly. job is the result of
+// s.Job. lacksSubmitDir says that the task cannot see the directory of its submission.
+func (s *Script) RefusalsOfOldPeers(job Job, lacksSubmitDir bool) (refusals []*Error) {
+	for _, o := range s.options {
+		if slices.Contains([]string{"ntasks", "ntasks-per-node", "tasks-per-node"}, o.name) && job.TaskCount() > 1 {
+			refusals = append(refusals, &Error{o.line, "older peers run only jobs of one task"})
+		}
+	}
+	if line, ok := s.findCode(srunCommand); ok {
+		refusals = append(refusals, &Error{line, "older peers have no srun"})
+	}
+	if line, ok := s.findCode(submitDirUse); ok && lacksSubmitDir {
+		refusals = append(refusals, &Error{line, "the task cannot see the current directory"})
+	}
+	return refusals
 }
 
 // rule says how to read an option.
@@ -61,9 +100,10 @@ var rules = map[string]rule{
 	"array":         {set: setArray},
 	"chdir":         {set: setDir},
 	"workdir":       {set: setDir}, // the former name
-	"cpus-per-task": {set: setCPUs},
+	"cpus-per-task": {set: func(j *Job, v string) error { return setCount(&j.CPUs, v, "CPUs") }},
 	"dependency":    {set: setDependency},
 	"error":         {set: func(j *Job, v string) error { return setFile(&j.Error, v) }},
+	"export":        {set: setExport},
 	"job-name":      {set: func(j *Job, v string) error { return setText(&j.Name, v) }},
 	"mem":           {set: func(j *Job, v string) error { return setMemory(j, v, false) }},
 	"mem-per-cpu":   {set: func(j *Job, v string) error { return setMemory(j, v, true) }},
@@ -74,10 +114,10 @@ var rules = map[string]rule{
 	"requeue":       {isSwitch: true, set: func(j *Job, _ string) error { j.NoRequeue = false; return nil }},
 	"time":          {set: setTime},
 
-	"nodes":           {set: accept(`^1(-[1-9]\d*)?$`, errOneTask)}, // a range begins with the least number
-	"ntasks":          {set: accept(`^1$`, errOneTask)},
-	"ntasks-per-node": {set: accept(`^1$`, errOneTask)},
-	"tasks-per-node":  {set: accept(`^1$`, errOneTask)},
+	"nodes":           {set: accept(`^1(-[1-9]\d*)?$`, errOneNode)}, // a range begins with the least number
+	"ntasks":          {set: func(j *Job, v string) error { return setCount(&j.Tasks, v, "tasks") }},
+	"ntasks-per-node": {set: setTasksPerNode},
+	"tasks-per-node":  {set: setTasksPerNode},
 
 	"cpus-per-gpu":    {set: accept(`^0$`, errNoGPUs)},
 	"gpu-bind":        {set: accept(`^none$`, errNoGPUs)},
@@ -89,41 +129,58 @@ var rules = map[string]rule{
 	"mem-per-gpu":     {set: accept(`^0$`, errNoGPUs)},
 	"ntasks-per-gpu":  {set: accept(`^0$`, errNoGPUs)},
 
-	"account":          {},
-	"acctg-freq":       {},
-	"clusters":         {},
-	"comment":          {},
-	"constraint":       {},
-	"export":           {},
-	"get-user-env":     {isSwitch: true},
-	"hint":             {},
-	"mail-type":        {},
-	"mail-user":        {},
-	"nice":             {isSwitch: true},
-	"ntasks-per-core":  {},
-	"oversubscribe":    {isSwitch: true},
-	"parsable":         {isSwitch: true},
-	"partition":        {},
-	"prefer":           {},
-	"profile":          {},
-	"qos":              {},
-	"quiet":            {isSwitch: true},
-	"reservation":      {},
-	"threads-per-core": {},
-	"time-min":         {},
-	"verbose":          {isSwitch: true},
-	"wckey":            {},
+	"account":           {},
+	"acctg-freq":        {},
+	"clusters":          {},
+	"comment":           {},
+	"constraint":        {},
+	"contiguous":        {isSwitch: true},
+	"cores-per-socket":  {},
+	"cpu-freq":          {},
+	"distribution":      {},
+	"exclude":           {},
+	"exclusive":         {isSwitch: true},
+	"get-user-env":      {isSwitch: true},
+	"gres-flags":        {},
+	"hint":              {},
+	"mail-type":         {},
+	"mail-user":         {},
+	"mem-bind":          {},
+	"nice":              {isSwitch: true},
+	"no-kill":           {isSwitch: true},
+	"ntasks-per-core":   {},
+	"ntasks-per-socket": {},
+	"overcommit":        {isSwitch: true},
+	"oversubscribe":     {isSwitch: true},
+	"parsable":          {isSwitch: true},
+	"partition":         {},
+	"prefer":            {},
+	"priority":          {},
+	"profile":           {},
+	"qos":               {},
+	"quiet":             {isSwitch: true},
+	"reservation":       {},
+	"signal":            {},
+	"sockets-per-node":  {},
+	"switches":          {},
+	"threads-per-core":  {},
+	"time-min":          {},
+	"tmp":               {},
+	"verbose":           {isSwitch: true},
+	"wait-all-nodes":    {},
+	"wckey":             {},
 }
 
 var namesByLetter = map[byte]string{
 	'A': "account", 'a': "array", 'C': "constraint", 'c': "cpus-per-task", 'D': "chdir", 'd': "dependency",
 	'e': "error", 'G': "gpus", 'J': "job-name", 'M': "clusters", 'N': "nodes", 'n': "ntasks", 'o': "output",
 	'p': "partition", 'Q': "quiet", 'q': "qos", 's': "oversubscribe", 't': "time", 'v': "verbose", 'w': "nodelist",
+	'k': "no-kill", 'm': "distribution", 'O': "overcommit", 'x': "exclude",
 }
 
 var (
 	errNoGPUs  = errors.New("tasks get no GPUs")
-	errOneTask = errors.New("a job is one task on one node; --cpus-per-task gives it several CPUs")
+	errOneNode = errors.New("a job runs on one node")
 )
 
 // accept returns the setter of an option that may only ask for what every task gets.
@@ -180,10 +237,32 @@ func setNode(j *Job, value string) error {
 	return setText(&j.Node, value)
 }
 
-func setCPUs(j *Job, value string) (err error) {
-	j.CPUs, err = strconv.ParseUint(value, 10, 16)
-	if err != nil || j.CPUs == 0 {
-		return errors.New("write a number of CPUs, such as 4")
+func setCount(field *uint64, value, unit string) error {
+	count, err := strconv.ParseUint(value, 10, 16)
+	if err != nil || count == 0 {
+		return fmt.Errorf("write a number of %s, such as 4", unit)
+	}
+	*field = count
+	return nil
+}
+
+func setTasksPerNode(j *Job, value string) error { return setCount(&j.TasksPerNode, value, "tasks") }
+
+var exportedVariable = regexp.MustCompile(`^[A-Za-z_]\w*($|=)`)
+
+// setExport reads a list of variables. ALL passes none, because the caller's variables may hold secrets.
+func setExport(j *Job, value string) error {
+	j.Export = nil
+	for item := range strings.SplitSeq(value, ",") {
+		switch {
+		case strings.EqualFold(item, "ALL"):
+			j.ignore("--export=ALL")
+		case item == "", strings.EqualFold(item, "NONE"), strings.EqualFold(item, "NIL"):
+		case exportedVariable.MatchString(item):
+			j.Export = append(j.Export, item)
+		default:
+			return fmt.Errorf("%q is no variable; write NAME or NAME=VALUE", item)
+		}
 	}
 	return nil
 }
@@ -223,8 +302,9 @@ func setMemory(j *Job, value string, perCPU bool) error {
 	}
 
 	switch {
-	case size == 0:
-		return errors.New("a task cannot ask for all memory of its node; write a size, such as 4G")
+	case size == 0: // all memory of the node; the task fails if it needs more than the default
+		j.ignore("--mem=0")
+		perCPU = false
 	case size > mebibytesMax:
 		return errors.New("no node has so much memory")
 	case j.Memory > 0 && j.PerCPU != perCPU:

@@ -30,13 +30,29 @@ func (e *Error) Error() string {
 	return fmt.Sprintf("line %d, %q: %s", e.Line.Number, e.Line.Text, e.Reason)
 }
 
+// Errors has all lines of a script that cannot be obeyed.
+type Errors []*Error
+
+func (e Errors) Error() string {
+	if len(e) == 1 {
+		return e[0].Error()
+	}
+
+	text := "these lines cannot be obeyed:"
+	for _, err := range e {
+		text += "\n  " + err.Error()
+	}
+	return text
+}
+
 // Script is a job script.
 type Script struct {
 	Misplaced []Line // #SBATCH lines that sbatch ignores, because they are indented or follow a command
 	FirstCRLF Line   // the first command that ends with CR LF, or zero
 
-	options []option
-	code    []Line // the lines that are neither blank nor comments
+	options   []option
+	malformed Errors // #SBATCH lines that could not be read to their end
+	code      []Line // the lines that are neither blank nor comments
 }
 
 // option is an option in an #SBATCH line.
@@ -53,10 +69,10 @@ func beginsText(line string) bool {
 	return strings.Contains(line, "<<") || strings.Count(line, `"`)%2 == 1 || strings.Count(line, "'")%2 == 1
 }
 
-// Parse returns nil if text is no job script. An error is an *Error.
-func Parse(text string) (*Script, error) {
+// Parse returns nil if text is no job script.
+func Parse(text string) *Script {
 	if firstLine, _, _ := strings.Cut(text, "\n"); strings.Contains(firstLine, "\x00") { // a compiled program
-		return nil, nil
+		return nil
 	}
 
 	s := &Script{}
@@ -71,7 +87,7 @@ func Parse(text string) (*Script, error) {
 		case isDirective && len(s.code) == 0 && strings.HasPrefix(raw, directive):
 			hasDirective = true
 			if err := s.addOptions(line, arguments); err != nil {
-				return nil, &Error{line, err.Error()}
+				s.malformed = append(s.malformed, &Error{line, err.Error()})
 			}
 		case isDirective && !mayBeQuoted:
 			s.Misplaced = append(s.Misplaced, line)
@@ -85,9 +101,9 @@ func Parse(text string) (*Script, error) {
 	}
 
 	if !hasDirective && len(s.Misplaced) == 0 {
-		return nil, nil
+		return nil
 	}
-	return s, nil
+	return s
 }
 
 // addOptions reads the arguments of one line, as getopt_long does.
@@ -105,7 +121,7 @@ func (s *Script) addOptions(line Line, arguments string) error {
 		var hasValue bool
 		switch {
 		case strings.EqualFold(word, "hetjob"), strings.EqualFold(word, "packjob"):
-			return errOneTask
+			return errOneNode
 		case strings.HasPrefix(word, "--"):
 			name, value, hasValue = strings.Cut(word[2:], "=")
 			name = longName(name)
@@ -208,7 +224,7 @@ func (s *Script) Find(name string) (line Line, ok bool) {
 var (
 	srunCommand   = regexp.MustCompile(`^((\S*/)?time\s+(-\w\s+)?|exec\s+|\w+=[^\s"']*\s+)*srun($|\s+[^\s=(])`)
 	moduleCommand = regexp.MustCompile(`(^|[;&|]\s*)(module|ml)\s+[\w-]`)
-	variableName  = regexp.MustCompile(`\bSLURM_\w+`)
+	submitDirUse  = regexp.MustCompile(`\b` + SubmitDirVariable + `\b`)
 )
 
 func (s *Script) findCode(pattern *regexp.Regexp) (line Line, ok bool) {
@@ -221,23 +237,3 @@ func (s *Script) findCode(pattern *regexp.Regexp) (line Line, ok bool) {
 
 // FindModule returns the first line that uses the command "module", with which computing centres offer programs.
 func (s *Script) FindModule() (line Line, ok bool) { return s.findCode(moduleCommand) }
-
-// Variable is a variable of Slurm that a script uses.
-type Variable struct {
-	Name string
-	Line Line // of the first use
-}
-
-// Variables returns the variables of Slurm that the script has outside its comment lines.
-func (s *Script) Variables() (used []Variable) {
-	isListed := map[string]bool{}
-	for _, line := range s.code {
-		for _, name := range variableName.FindAllString(line.Text, -1) {
-			if !isListed[name] {
-				used = append(used, Variable{name, line})
-			}
-			isListed[name] = true
-		}
-	}
-	return used
-}

@@ -9,9 +9,9 @@ import (
 )
 
 func readJob(text string) (Job, error) {
-	script, err := Parse(text)
+	script := Parse(text)
 	if script == nil {
-		return Job{}, err
+		return Job{}, nil
 	}
 	return script.Job()
 }
@@ -45,7 +45,10 @@ func TestOptionsHaveTheFormsAndUnitsOfSbatch(t *testing.T) {
 		"--no-requeue --requeue":           {},
 		"--out=%x.%j --err /dev/null":      {Output: "%x.%j", Error: Discard},
 		"--open-mode=append":               {Append: true},
-		"-N1 -n 1 --ntasks-per-node=1":     {},
+		"-N1 -n 2 --ntasks-per-node=4":     {Tasks: 2, TasksPerNode: 4},
+		"--export=NONE,A,B=1":              {Export: []string{"A", "B=1"}},
+		"--export=ALL --mem=0":             {Ignored: []string{"--export=ALL", "--mem=0"}},
+		"--exclusive -x a --signal=USR1":   {Ignored: []string{"--exclusive", "--exclude", "--signal"}},
 		"--nodes=1-4 --gres=gpu:0":         {},
 		"-Qp short -p long --nice -A proj": {Ignored: []string{"--quiet", "--partition", "--nice", "--account"}},
 	} {
@@ -64,9 +67,10 @@ func TestRefusalNamesTheLine(t *testing.T) {
 		"#SBATCH --gpus-per-node=1":         "no GPUs",
 		"#SBATCH -N 2":                      "one node",
 		"#SBATCH --nodes=10":                "one node",
-		"#SBATCH --ntasks=4":                "one task",
-		"#SBATCH --ntasks-per-node=16":      "one task",
-		"#SBATCH hetjob":                    "one task",
+		"#SBATCH -n 8 --ntasks-per-node=4":  "one node",
+		"#SBATCH hetjob":                    "one node",
+		"#SBATCH --signal=B:USR1 -t 5":      "no signal",
+		"#SBATCH --export=A-B":              "no variable",
 		"#SBATCH -w node[1-2]":              "one node",
 		"#SBATCH --begin=now+1hour":         "cannot obey",
 		"#SBATCH --cpus=2":                  "cannot obey",
@@ -75,7 +79,6 @@ func TestRefusalNamesTheLine(t *testing.T) {
 		"#SBATCH -d afterok:3?afterok:4":    "afterok",
 		"#SBATCH -d afterok:$JOB":           "afterok",
 		"#SBATCH --mem=1.5G":                "whole number",
-		"#SBATCH --mem=0":                   "all memory",
 		"#SBATCH --mem=999999999999T":       "so much",
 		"#SBATCH --mem=1G --mem-per-cpu=1G": "exclude",
 		"#SBATCH --time=1h":                 "MINUTES",
@@ -88,15 +91,11 @@ func TestRefusalNamesTheLine(t *testing.T) {
 		"#SBATCH --time":                    "needs a value",
 		"#SBATCH -J my job":                 "no option",
 		"#SBATCH -J 'job":                   "quote",
-		"time srun ./a.out":                 "no srun",
-		"A=1 /usr/bin/time -v srun a":       "no srun",
-		"srun ./a.out":                      "no srun",
-		"srun -n 1 ./a.out":                 "no srun",
 	} {
 		_, err := readJob("#!/bin/bash\n#SBATCH -c 1\n" + line + "\ntrue\n")
 
-		refusal, ok := errors.AsType[*Error](err)
-		if !ok || refusal.Line != (Line{3, line}) || !strings.Contains(refusal.Reason, want) {
+		all, _ := errors.AsType[Errors](err)
+		if len(all) != 1 || all[0].Line != (Line{3, line}) || !strings.Contains(all[0].Reason, want) {
 			t.Errorf("%s: got %v, want line 3 and %q", line, err, want)
 		}
 	}
@@ -105,10 +104,7 @@ func TestRefusalNamesTheLine(t *testing.T) {
 func TestOnlyLinesBeforeTheFirstCommandCount(t *testing.T) {
 	const text = "\ufeff#SBATCH -c 2\r\n\r\n  # a comment\r\n##SBATCH -c 3\r\n# SBATCH -c 4\r\n #SBATCH -c 5\r\n" +
 		"#SBATCH -J name\r\nsrun = 1\r\n#SBATCH -c 6\r\n"
-	script, err := Parse(text)
-	if err != nil {
-		t.Fatal(err)
-	}
+	script := Parse(text)
 
 	job, err := script.Job()
 
@@ -128,22 +124,34 @@ func TestScriptThatWritesAJobScriptIsNone(t *testing.T) {
 		"\x7fELF\x00\n#SBATCH -N 2\n",
 		"#SBATCHED\necho '#SBATCH -N 2'\n",
 	} {
-		if script, err := Parse(text); script != nil || err != nil {
-			t.Errorf("%q: got %+v, %v", text, script, err)
+		if script := Parse(text); script != nil {
+			t.Errorf("%q: got %+v", text, script)
 		}
 	}
 }
 
 func TestDroppedOptionIsNotChecked(t *testing.T) {
-	script, err := Parse("#SBATCH --mem=0 -c 2\n")
-	if err != nil {
-		t.Fatal(err)
-	}
+	script := Parse("#SBATCH --mem=much -c 2\n")
 
 	script.Drop("mem")
 
 	if job, err := script.Job(); err != nil || !reflect.DeepEqual(job, Job{CPUs: 2}) {
 		t.Errorf("got %+v, %v", job, err)
+	}
+}
+
+func TestOldPeersGetNeitherStepsNorSeveralTasks(t *testing.T) {
+	for text, want := range map[string]int{
+		"#SBATCH -n 1\ncd $SLURM_SUBMIT_DIR\n":      0,
+		"#SBATCH -n 1\ntime srun a\n":               1,
+		"#SBATCH --ntasks-per-node=2\nsrun -n1 a\n": 2,
+	} {
+		script := Parse(text)
+		job, err := script.Job()
+
+		if got := script.RefusalsOfOldPeers(job, false); err != nil || len(got) != want {
+			t.Errorf("%q: got %v, %v; want %d refusals", text, got, err, want)
+		}
 	}
 }
 
@@ -159,8 +167,8 @@ func FuzzScriptGivesAJobOrNamesALine(f *testing.F) {
 			}
 			return
 		}
-		refusal, ok := errors.AsType[*Error](err)
-		if !ok || !strings.Contains(strings.Split(text, "\n")[refusal.Line.Number-1], refusal.Line.Text) {
+		all, ok := errors.AsType[Errors](err)
+		if !ok || !strings.Contains(strings.Split(text, "\n")[all[0].Line.Number-1], all[0].Line.Text) {
 			t.Errorf("%v names no line of the script", err)
 		}
 	})

@@ -230,6 +230,9 @@ func (w *Worker) runAttempt(ctx context.Context, a *localAttempt) *plane.Finish 
 	if reporter, ok := proc.(FileLossReporter); ok {
 		op.NoRetry = reporter.LostFiles()
 	}
+	if reporter, ok := proc.(AbortReporter); ok && reporter.WasAborted() {
+		op.NoRetry = true
+	}
 
 	if op.Cause == refusedCause {
 		op.Error = w.opts.Daemon.Self() + ": " + op.Error
@@ -368,4 +371,10 @@ func (w *Worker) cpuTime() (sum time.Duration) {
 		}
 	}
 	return sum
+}
+
+// AbortReporter is a Process that is stopped if its program asks for something that no attempt can get.
+type AbortReporter interface {
+	// WasAborted reports whether the attempt has failed for that reason. Call WasAborted after Wait.
+	WasAborted() bool
 }

@@ -207,7 +207,7 @@ func repeatCommand(c *cobra.Command, drafts []*taskDraft, results []batchTaskOut
 			rest = append(rest, number)
 		}
 	}
-	for _, variable := range wholeArrayVariables(drafts[0]) {
+	for _, variable := range wholeArrayVariables(drafts[0], results[0].ID) {
 		_ = c.Flags().Set("env", variable) // it takes any text
 	}
 	_ = c.Flags().Set("array", formatArray(rest, req.Array.AtOnce)) // it takes any text

@@ -38,7 +38,7 @@ func parseArray(text string) (*control.Array, error) {
 
 	array.First = numbers[0]
 	array.Last = numbers[len(numbers)-1]
-	if array.Last-array.First+1 == uint64(len(numbers)) {
+	if array.Last-array.First+1 == uint64(len(numbers)) && !strings.Contains(list, ":") { // tasks get the step
 		array.List = ""
 	}
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -23,9 +24,11 @@ type jobScript struct {
 	slurm.Job        // without the options that flags overrule
 	file      string // as it was typed
 	word      int    // index of file in the command line; -1: the script is the task's program
+
+	lacksSubmitDir bool // the task cannot see the current directory
 }
 
-const changeLineHint = "change that line, or put a # before it"
+const changeLineHint = "change the script's #SBATCH lines, or overrule them with flags"
 
 // refuse returns err, which names a line of the script, as an error of dfsctl.
 func (s *jobScript) refuse(err error, hint string) error {
@@ -68,10 +71,7 @@ func reasonOf(err error) string {
 func (b *requestBuilder) obeySlurmScript(d *taskDraft) (err error) {
 	req := &d.req
 	s, text := scriptOf(d)
-	s.Script, err = slurm.Parse(text)
-	if err != nil {
-		return s.refuse(err, changeLineHint)
-	}
+	s.Script = slurm.Parse(text)
 	if s.Script == nil {
 		return nil
 	}
@@ -102,10 +102,10 @@ func (b *requestBuilder) obeySlurmScript(d *taskDraft) (err error) {
 	if s.word >= 0 { // the job is not named after its interpreter
 		req.Label = cmp.Or(req.Label, filepath.Base(s.file))
 	}
-	req.CPUs = cmp.Or(req.CPUs, s.CPUs)
+	req.Env = slices.Concat(s.Variables(s.Job), s.reserveCPUs(req), s.Export, req.Env) // the last value counts
 	req.Memory = cmp.Or(req.Memory, s.Memory)
 	if s.PerCPU {
-		req.Memory *= int64(max(req.CPUs, 1))
+		req.Memory *= int64(min(max(req.CPUs, 1), math.MaxUint16)) // no member has more, and the product fits
 	}
 	req.Timeout = cmp.Or(req.Timeout, s.Time)
 	req.Peer = cmp.Or(req.Peer, s.Node)
@@ -113,8 +113,25 @@ func (b *requestBuilder) obeySlurmScript(d *taskDraft) (err error) {
 	req.AfterBatch = append(req.AfterBatch, s.AfterOK...) // the id of an array stands for all its tasks
 
 	d.jobScript = s
-	b.warnOfSlurmScript(s, req)
+	b.warnOfSlurmScript(s)
 	return nil
+}
+
+// reserveCPUs gives req the CPUs of all the job's tasks, unless --cpus has set their number. It returns the variables
+// that then differ from that number.
+func (s *jobScript) reserveCPUs(req *control.TaskAsk) (variables []string) {
+	if s.TaskCount() == 1 {
+		req.CPUs = cmp.Or(req.CPUs, s.CPUs)
+		return nil
+	}
+
+	perTask := max(s.CPUs, 1)
+	if req.CPUs == 0 {
+		req.CPUs = s.TaskCount() * perTask
+		req.MustFit = true
+	}
+	perTask = min(perTask, req.CPUs)
+	return []string{fmt.Sprint("SLURM_CPUS_PER_TASK=", perTask), fmt.Sprint("OMP_NUM_THREADS=", perTask)}
 }
 
 // overruledOptions returns the options of sbatch whose values the submitter has given by flags or fields.
@@ -128,7 +145,6 @@ func (b *requestBuilder) overruledOptions(d *taskDraft) (names []string) {
 	}
 
 	overrule(req.Array != nil, "array")
-	overrule(req.CPUs > 0, "cpus-per-task")
 	overrule(req.Memory > 0, "mem", "mem-per-cpu")
 	overrule(req.Timeout > 0 || hasFlag("timeout"), "time")
 	overrule(req.Label != "", "job-name")
@@ -141,12 +157,12 @@ func (b *requestBuilder) overruledOptions(d *taskDraft) (names []string) {
 }
 
 // warnOfSlurmScript names the parts of a script that will not work as they do under Slurm.
-func (b *requestBuilder) warnOfSlurmScript(s *jobScript, req *control.TaskAsk) {
+func (b *requestBuilder) warnOfSlurmScript(s *jobScript) {
 	file := cli.Printable(s.file)
 	if len(s.Ignored) > 0 {
 		note := "these options of " + file + " have no effect: " + strings.Join(s.Ignored, ", ")
-		if slices.Contains(s.Ignored, "--export") {
-			note += "; only --env passes variables"
+		if slices.Contains(s.Ignored, "--export=ALL") {
+			note += "; name the variables in --export or --env"
 		}
 		b.note(note)
 	}
@@ -159,34 +175,16 @@ func (b *requestBuilder) warnOfSlurmScript(s *jobScript, req *control.TaskAsk) {
 		b.warn(fmt.Sprintf("warning: line %d of %s uses module, which tasks usually lack; "+
 			"install the programs on the peers or on the drive", line.Number, file))
 	}
-
-	var unset []string
-	for _, v := range s.Variables() {
-		switch {
-		case slices.Contains(slurm.JobVariables, v.Name), hasVariable(req, v.Name):
-		case !slices.Contains(slurm.ArrayVariables, v.Name):
-			unset = append(unset, v.Name)
-		case req.Array == nil:
-			unset = append(unset, v.Name+" (needs --array)")
-		}
-	}
-	if len(unset) > 0 {
-		b.warn("warning: " + file + " uses variables that the task does not get: " + strings.Join(unset, ", "))
-	}
 }
 
-// wholeArrayVariables returns those variables about the size of its array that a job script uses, as NAME=VALUE. It may
-// divide its work by them, so a repeated part of the array needs the same values.
-func wholeArrayVariables(d *taskDraft) []string {
-	if d.jobScript == nil {
-		return nil
-	}
-
-	used := d.jobScript.Variables()
-	return slices.DeleteFunc(slurm.DescribeArray(arrayNumbers(d.req.Array)), func(variable string) bool {
+// wholeArrayVariables returns the variables about an array with this id, as NAME=VALUE. Its programs may divide their
+// work by them, or name their results, so a repeated part of the array needs the same values.
+func wholeArrayVariables(d *taskDraft, id string) []string {
+	array := d.req.Array
+	variables := append(slurm.DescribeArray(arrayNumbers(array), array.List), "SLURM_ARRAY_JOB_ID="+id)
+	return slices.DeleteFunc(variables, func(variable string) bool {
 		name, _, _ := strings.Cut(variable, "=")
-		isUsed := slices.ContainsFunc(used, func(v slurm.Variable) bool { return v.Name == name })
-		return !isUsed || hasVariable(&d.req, name)
+		return hasVariable(&d.req, name)
 	})
 }
 

@@ -69,7 +69,6 @@ func TestSbatchPathsPassTheChecksOfFlags(t *testing.T) {
 		{"/mnt/a", "#SBATCH -D missing", "missing"},
 		{"/mnt/a", "#SBATCH -D f", "no directory"},
 		{"", "#SBATCH -o %j.out", "not on a drive"},
-		{"", "cd $SLURM_SUBMIT_DIR\n#SBATCH -c 1", "cannot see the current directory"},
 	} {
 		t.Chdir(home + c.dir)
 

@@ -60,7 +60,7 @@ func (b *requestBuilder) setSlurmPaths(d *taskDraft) error {
 	return nil
 }
 
-// setSubmitDir tells a job script the current directory. It refuses a script that would not find it.
+// setSubmitDir tells a job script the current directory.
 func (b *requestBuilder) setSubmitDir(d *taskDraft) error {
 	if hasVariable(&d.req, slurm.SubmitDirVariable) {
 		return nil
@@ -73,12 +73,8 @@ func (b *requestBuilder) setSubmitDir(d *taskDraft) error {
 	dir := pathInTask(here.Mount, here.Dir)
 
 	if here.Dir == "" {
-		for _, v := range d.jobScript.Variables() {
-			if v.Name == slurm.SubmitDirVariable {
-				err := &slurm.Error{Line: v.Line, Reason: "the task cannot see the current directory"}
-				return d.jobScript.refuse(err, "the same command in a directory of the drive")
-			}
-		}
+		d.jobScript.lacksSubmitDir = true
+		b.note("the task cannot see the current directory, so its SLURM_SUBMIT_DIR does not exist")
 		dir, _ = os.Getwd() // a cd then fails, where an empty name would lead to the home
 	}
 

@@ -10,7 +10,10 @@ import (
 // for files in them when no process is left that could change them.
 
 // scratchDirs are these two directories of a sandbox. They are nil if it has not started.
-type scratchDirs struct{ home, work *os.File }
+type scratchDirs struct {
+	home, work *os.File
+	onAbort    func(reason string) // see Spec.OnAbort
+}
 
 // sendScratchDirs adds a first report, which carries the descriptors of scratchDirs.
 func (s *syscallScript) sendScratchDirs() {
@@ -39,6 +42,7 @@ func (d *scratchDirs) receive(control []byte) {
 		}
 		d.home = os.NewFile(uintptr(fds[0]), HomeDir)
 		d.work = os.NewFile(uintptr(fds[1]), WorkDir)
+		d.watchAbort()
 	}
 }
 
@@ -46,6 +50,7 @@ func (d *scratchDirs) receive(control []byte) {
 func (d *scratchDirs) openBare(spec *Spec) {
 	d.home, _ = os.Open(spec.Home())
 	d.work, _ = os.Open(spec.WorkDir())
+	d.watchAbort()
 }
 
 func (d *scratchDirs) close() {

@@ -45,7 +45,7 @@ func (s *syscallScript) buildRoot(spec *Spec, mounts hostMounts, files systemFil
 	binds := s.openBinds(spec, mounts.bindFDs)
 	extraMounts := s.openExtraMounts(spec)
 	size, inodes := spec.ScratchLimits(spec.RlimitOnly)
-	size += int64(len(files.hosts)+len(files.passwd)) // a list that blocks advertisements has megabytes
+	size += int64(len(files.hosts) + len(files.passwd)) // a list that blocks advertisements has megabytes
 
 	// The new root is one small file system. It is built over /tmp, where relative paths lead.
 	s.describe("mount a scratch file system")
@@ -213,6 +213,11 @@ func (s *syscallScript) storeProgram(spec *Spec) {
 	s.call(unix.SYS_MKDIRAT, cwd, programDir[1:], 0o755)
 	if spec.Program != nil {
 		s.storeFile(ProgramPath(spec.Name)[1:], spec.Program, 0o555)
+	}
+	for name, text := range spec.Scripts {
+		s.makeParents(name[1:])
+		s.storeFile(name[1:], text, 0o555)
+		s.call(unix.SYS_MOUNT, name[1:], "usr/bin/"+path.Base(name), "", unix.MS_BIND).tolerate() // usually none
 	}
 }
 

@@ -74,6 +74,13 @@ type Spec struct {
 	// the group is empty, or until Kill. If OnLinger is nil, and on Windows, all processes end with the program.
 	OnLinger func()
 
+	// Scripts maps absolute paths to further files that the program may read and execute. Each also hides a program of
+	// its name in /usr/bin. With Bare, the caller stores them, and they hide nothing.
+	Scripts map[string][]byte
+
+	// OnAbort is called, maybe twice, if a process has written a line to AbortFile; only on Linux. It may be nil.
+	OnAbort func(line string)
+
 	RlimitOnly bool // set by Start: without control groups, each process has the limit of memory for itself
 
 	affinity []int // set by Start
@@ -108,6 +115,9 @@ func (s *Spec) TempDir() string {
 	}
 	return "/tmp"
 }
+
+// AbortFile is a file in Spec.Home; see Spec.OnAbort.
+const AbortFile = ".dfs-abort"
 
 // LostFilesMax is the most names in a list of lost files.
 const LostFilesMax = 6

@@ -86,6 +86,7 @@ func startOnce(hierarchy cgroupHierarchy, binary string, spec Spec, pipes Pipes)
 		return nil, err
 	}
 	b := &Sandbox{group: group, noNamespaces: spec.Bare != "", done: make(chan struct{})}
+	b.scratch.onAbort = spec.OnAbort
 	if spec.CPUs > 0 {
 		spec.affinity = b.affinity.choose(spec.CPUs)
 	}
@@ -358,6 +359,7 @@ func (b *Sandbox) wait(spec *Spec, stepErrors []func(unix.Errno) error) {
 		b.exitInfo.Peak = Peak(state)
 	}
 
+	b.scratch.checkAbort()
 	b.exitInfo.LostInHome, b.exitInfo.LostInDir = b.scratch.lostFiles()
 	b.exitInfo.OutOfMemory = b.group.hitMemoryLimit()
 	b.exitInfo.Evicted = b.exitInfo.OutOfMemory && !b.group.reachedOwnLimit()

@@ -1,0 +1,42 @@
+package slurm
+
+import (
+	_ "embed"
+	"fmt"
+	"strings"
+)
+
+//go:embed srun.sh
+var commandScript string
+
+// Commands are the commands of Slurm that a job finds in its PATH. CommandScript is the text of each.
+var Commands = []string{"srun", "sbatch", "salloc"}
+
+// CommandScript returns a script for the interpreter shell. If it cannot do as it is asked, it appends the reason to
+// abortFile, and waits to be killed. It numbers steps by creating files whose paths begin with stepPrefix.
+func CommandScript(shell, abortFile, stepPrefix string) []byte {
+	return []byte(strings.NewReplacer(
+		"#!/bin/sh", "#!"+shell,
+		"@ABORT_FILE@", shellQuote(abortFile),
+		"@STEP_PREFIX@", shellQuote(stepPrefix),
+	).Replace(commandScript))
+}
+
+// Profile returns a start-up file for shells. It puts dir, which has the Commands, back into a PATH that a login has
+// reset. bash also finds them after the script itself has replaced PATH. The redirection hides the file from "bash -x".
+// The first shell of a job also tells its process ID.
+func Profile(dir string) []byte {
+	const text = `{
+	case :${PATH-}: in *:%[1]s:*) ;; *) PATH=%[1]s${PATH:+:$PATH} ;; esac
+	export SLURM_TASK_PID="${SLURM_TASK_PID-$$}"
+	command_not_found_handle() {
+		case $1 in %[2]s) PATH=%[1]s:$PATH exec "$@" ;; esac
+		echo "$0: line ${BASH_LINENO-}: $1: command not found" >&2
+		return 127
+	}
+} 2>/dev/null
+`
+	return fmt.Appendf(nil, text, shellQuote(dir), strings.Join(Commands, " | "))
+}
+
+func shellQuote(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }
