@@ -147,7 +147,7 @@ chown 65534:65534 .
 export DFS_DATA="$PWD/data"
 user="setpriv --reuid 65534 --regid 65534 --clear-groups env -u XDG_CONFIG_HOME HOME=$PWD"
 start() {
-  echo correct horse battery | $user dfsd up --unlock "$@" &
+  echo correct horse battery | $user "$(command -v dfsd)" up --data "$DFS_DATA" --unlock "$@" & # as in a unit
   until $user dfsctl wait ready --timeout 30s; do kill -0 $!; done
 }
 trap 'dfsd stop; wait' EXIT

@@ -143,10 +143,11 @@ type writerFunc func([]byte) (int, error)
 
 func (f writerFunc) Write(b []byte) (int, error) { return f(b) }
 
-// A reload names its jobs and gives them their grace, and config set can wait for them instead.
+// An update that does not wait names its jobs and gives them their grace. config set can wait for them instead.
 func TestReloadNamesJobsAndHonoursGracePeriod(t *testing.T) {
 	harness.Parallel(t)
-	p := harness.Start(t, 1, harness.Options{}).Peer(1)
+	programs := installInTempDir(t, harness.Program(""))
+	p := harness.Start(t, 1, harness.Options{ProgramsDir: programs}).Peer(1)
 	const script = `save() { sleep 6; until [ -e "$1/named" ]; do sleep 0.1; done; echo >"$1/saved"; exit 1; }
 [ -e "$1/saved" ] || trap 'save "$1"' TERM
 echo a >>"$1/started"; echo b >>"$1/started"; while [ ! -e "$1/stop" ]; do sleep 0.1; done`
@@ -154,11 +155,12 @@ echo a >>"$1/started"; echo b >>"$1/started"; while [ ! -e "$1/stop" ]; do sleep
 	awaitLines(t, p.Path("started"), 1)
 
 	// The job saves its work only after the reload has named it.
+	installPrograms(t, harness.Program(""), programs)
 	var printed strings.Builder
 	err := upsocket.Reload(t.Context(), writerFunc(func(b []byte) (int, error) {
 		printed.Write(b)
 		return len(b), os.WriteFile(p.Path("named"), nil, 0o644)
-	}), p.Data)
+	}), p.Data, upsocket.TaskPolicy{Now: true})
 	_, statErr := os.Stat(p.Path("saved"))
 	if err := errors.Join(err, statErr); err != nil || strings.Count(printed.String(), "tasks: "+id+" (") != 1 {
 		t.Fatalf("%v; reload prints: %s", err, &printed)
@@ -168,7 +170,7 @@ echo a >>"$1/started"; echo b >>"$1/started"; while [ ! -e "$1/stop" ]; do sleep
 
 	stopTimer := time.AfterFunc(3*time.Second, func() { os.WriteFile(p.Path("stop"), nil, 0o644) })
 	defer stopTimer.Stop()
-	out, code := p.Dfsd("config", "set", "--wait", "repair-rate", "50M")
+	out, code := p.Dfsd("config", "set", "--wait", "task-network", "true")
 	var info taskInfo
 	p.CtlJSON(&info, "task", "info", id)
 	if code != 0 || info.State != "done" || strings.Contains(out, "restarting") || !strings.Contains(out, "reloaded") {

@@ -149,7 +149,7 @@ func TestBatchOutlivesAReload(t *testing.T) {
 		_, err := os.Stat(ann.peer.Path("ann", "began"))
 		return err
 	})
-	ann.peer.Reload()
+	wantConfig(t, ann.peer, 0, "restarting tasks", "set", "--now", "task-network", "true")
 }
 
 func TestRunEachStartsOneTaskPerInput(t *testing.T) {

@@ -57,7 +57,7 @@ func TestTaskWaitsForItsPeerThroughStopsAndSleeps(t *testing.T) {
 		laptop.Kill()
 		laptop.Restart()
 	}
-	laptop.Reload()
+	wantConfig(t, laptop, 0, "restarting tasks", "set", "--now", "task-network", "true")
 	awaitNextAttempt()
 
 	isWaiting := func() bool {

@@ -25,12 +25,15 @@ import (
 )
 
 func configSetCommand() *cobra.Command {
-	return withWaitFlag(&cobra.Command{
+	return withTaskFlags(&cobra.Command{
 		Use:   "set NAME VALUE [NAME VALUE]...",
 		Short: "check and store settings, and reload the peer",
 		Long: `set stores the values and reloads the peer, so programs keep running. If the peer refuses one of them,
 all old values stay. A stopped peer gets the values at its next start. The settings mount, no-mount and allow-other need
-a restart, and so do all settings on Windows. task-cpus and task-memory need neither, so tasks keep running too.
+a restart, and so do all settings on Windows. task-cpus and task-memory need neither.
+
+Tasks keep running too, except for name, map-user, map-group and the other settings of the control plane. Then set lets
+this machine's tasks finish first. Without a terminal or --wait, it stores nothing instead, and exits with code 7.
 
 NAME=VALUE works too. Repeat disk, map-user or map-group to give several values. "on-event -" reads the value from
 standard input.`,
@@ -57,7 +60,7 @@ standard input.`,
 const hookBytesMax = 4096 // bytes of a hook on standard input
 
 func configUnsetCommand() *cobra.Command {
-	return withWaitFlag(&cobra.Command{
+	return withTaskFlags(&cobra.Command{
 		Use:   "unset NAME...",
 		Short: "return settings to their defaults, and reload the peer",
 		Args:  cobra.MinimumNArgs(1),
@@ -67,34 +70,19 @@ func configUnsetCommand() *cobra.Command {
 	})
 }
 
-func withWaitFlag(c *cobra.Command) *cobra.Command {
-	c.Flags().Bool("wait", false, "let this machine's tasks finish first, which a reload would restart")
-	return c
-}
-
-// awaitJobs serves --wait. It reports a wrong value first, because the wait may take days.
-func awaitJobs(c *cobra.Command, dataDir string, change peerconf.SettingsChange) error {
-	sources, err := storedSources(dataDir)
+func changeConfig(c *cobra.Command, change peerconf.SettingsChange) error {
+	tasks, err := taskPolicy(c)
 	if err != nil {
 		return err
 	}
-	if _, err := sources.Apply(change); err != nil {
-		return err
-	}
-	if _, err := sources.Config(); err != nil {
-		return err
-	}
-	return upsocket.AwaitJobs(c.Context(), c.ErrOrStderr(), dataDir)
-}
-
-func changeConfig(c *cobra.Command, change peerconf.SettingsChange) error {
 	dataDir, isAnswering, err := findPeerToConfigure(c)
 	if err != nil {
 		return err
 	}
 
-	if wait, _ := c.Flags().GetBool("wait"); wait && isAnswering {
-		if err := awaitJobs(c, dataDir, change); err != nil {
+	resume := func() {}
+	if isAnswering {
+		if resume, err = tasks.Apply(c.Context(), dataDir, change); err != nil {
 			return err
 		}
 	}
@@ -108,6 +96,7 @@ func changeConfig(c *cobra.Command, change peerconf.SettingsChange) error {
 	if isAnswering {
 		finishWatch := upsocket.WatchRestartedJobs(ctx, c.OutOrStdout(), dataDir, req.Reload)
 		err = peerconf.UpClient(dataDir).PostJSON(ctx, "set", req, &outcome)
+		resume()
 		finishWatch(outcome.Jobs)
 	} else {
 		outcome, err = changeStoppedPeer(ctx, dataDir, change)

@@ -69,7 +69,8 @@ func installService(c *cobra.Command, token string) error {
 
 	// A reload keeps the mount, so it is tried before a restart.
 	if keepsMount(props, dataDir) {
-		if err := upsocket.Reload(c.Context(), io.Discard, dataDir); err == nil {
+		tasks := waitOnTerminal(c, "the same command on a terminal, where it lets them finish")
+		if err := upsocket.Reload(c.Context(), io.Discard, dataDir, tasks); err == nil {
 			verb = "start"
 		} else if !errors.Is(err, fault.Refused) {
 			undo()

@@ -197,7 +197,8 @@ func run(ctx context.Context, settings sidecarSettings) error {
 		return err
 	}
 
-	service := control.New(link.CombineOps(link.Dial(data)), logger)
+	serviceCalls := &link.Holdable{Daemon: link.Dial(data)}
+	service := control.New(link.CombineOps(serviceCalls), logger)
 	findMount := mountFinder(data)
 	server := &jobControlJSONServer{data: data, listenAddr: settings.listenAddr, log: logger}
 	server.Gate, err = service.NewGate(data, settings.allowWithoutToken, findMount)
@@ -270,7 +271,7 @@ func run(ctx context.Context, settings sidecarSettings) error {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /health", serveHealth)
 	service.Register(mux)
-	addReloadRoutes(mux, taskWorker)
+	addReloadRoutes(ctx, mux, &daemonHandover{worker: taskWorker, calls: serviceCalls, daemon: link.Dial(data)})
 
 	start := func(ctx context.Context, run func(context.Context) error) {
 		goroutines.Go(func() {

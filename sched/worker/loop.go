@@ -209,7 +209,7 @@ func (w *Worker) step(ctx context.Context, upToDate bool) error {
 	w.isIdleStep = len(reply.Work) == 0 && w.isIdle()
 	self := w.opts.Daemon.Self()
 	if w.endIfDrained(ctx, slices.ContainsFunc(reply.Reports,
-		func(report plane.Report) bool { return report.Peer == self && report.Draining() })) || w.isPaused() {
+		func(report plane.Report) bool { return report.Peer == self && report.Draining() })) || w.takesNothing() {
 		return nil
 	}
 
@@ -274,6 +274,9 @@ func (w *Worker) tasksToTake(
 ) (assigned []assign.Assignment, hasRoom bool) {
 	now := w.clock()
 	reply.Work = w.driveTasks.filterOut(reply.Work)
+	if w.isPaused() {
+		reply.Work = childrenOfAttempts(reply, self)
+	}
 	readyByID := map[uint64]plane.Ready{}
 	for _, t := range reply.Work {
 		readyByID[t.ID] = t

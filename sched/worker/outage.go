@@ -42,6 +42,7 @@ type attemptOutageState struct {
 	extension   time.Duration // as of the last successful renewal
 	wasExtended bool          // the log may have an extension for it
 	hasClaims   bool
+	keepsClaims bool // its last extension was for a handover
 	seesDrive   bool
 	isLast      bool // the task fails if this attempt is lost
 	output      *Output
@@ -76,7 +77,7 @@ func (j *Job) seesDrive() bool { return j.Mount != "" && (j.Task.OnDrive() || !j
 // isHolder reports whether the program has permits, messages or claims. The caller holds the worker's mu.
 func (a *localAttempt) isHolder() bool {
 	user, ok := a.proc.(ControlPlaneUser)
-	return a.outage.hasClaims || (ok && user.HoldsGrants())
+	return (a.outage.hasClaims && !a.outage.keepsClaims) || (ok && user.HoldsGrants())
 }
 
 // extensionFor returns the time by which an attempt of this age outlasts its session's TTL.
@@ -96,11 +97,16 @@ func (w *Worker) planExtensions(session uint64) (extensions []plane.Extension) {
 		return nil
 	}
 
+	inHandover := w.inHandoverLocked()
 	for _, a := range w.attempts {
+		a.outage.keepsClaims = inHandover
 		if a.proc == nil || a.Session != session || a.isDone() || a.stopRequested || a.givingBack || a.isHolder() {
 			continue
 		}
 		extension := extensionFor(now - a.outage.launchedAt + w.opts.AddedAge)
+		if inHandover {
+			extension = max(extension, HandoverMax)
+		}
 		if extension > 0 && len(extensions) < plane.ExtensionsMax {
 			a.outage.wasExtended = true
 			w.outage.wasExtended = true
@@ -304,7 +310,7 @@ func (w *Worker) judgeMount(ctx context.Context) (harmed, known bool) {
 		s.lateFiles = health.Unflushed
 		s.knowsLateFiles = true
 		if len(s.lateFiles) == 0 {
-			return health.Daemon != s.mountBefore.Daemon || health.Failures != s.mountBefore.Failures, true
+			return w.mountChangedLocked(health), true
 		}
 	}
 	return true, w.clock()-s.reviewSince > mountWaitMax

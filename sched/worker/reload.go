@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"dfs/net/clock"
+	"dfs/sched/plane"
 )
 
 const (
@@ -16,10 +17,13 @@ const (
 	pauseLength    = 15 * time.Second // of PauseTaking; enough for a reload to begin
 )
 
-// Verbs of the sidecar's socket for the methods below. They have no request.
+// Verbs of the sidecar's socket that prepare a reload. They have no request.
 const (
-	StopForReloadVerb = "worker/stop"
-	PauseTakingVerb   = "worker/pause"
+	StopForReloadVerb  = "worker/stop"
+	PauseTakingVerb    = "worker/pause"
+	ResumeTakingVerb   = "worker/resume"
+	BeginHandoverVerb  = "worker/handover"
+	CancelHandoverVerb = "worker/handover/cancel"
 )
 
 // StopForReload ends all attempts, and waits for their programs. Unlike a shutdown, it honours a task's own grace.
@@ -51,8 +55,8 @@ func (w *Worker) StopForReload(ctx context.Context) {
 	}
 }
 
-// PauseTaking lets the worker take no tasks for some seconds, and names the jobs that it still has. The pause ends by
-// itself, so a caller that dies leaves nothing behind.
+// PauseTaking lets the worker take only the children of its attempts for some seconds, and names the jobs that it still
+// has. The pause ends by itself, so a caller that dies leaves nothing behind.
 func (w *Worker) PauseTaking() (jobs []string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -60,10 +64,35 @@ func (w *Worker) PauseTaking() (jobs []string) {
 	return w.jobNamesLocked()
 }
 
+// ResumeTaking ends the pause of PauseTaking.
+func (w *Worker) ResumeTaking() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.pausedUntil = 0
+	w.requestStep()
+}
+
 func (w *Worker) isPaused() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.isReloading || w.clock() < w.pausedUntil
+	return w.clock() < w.pausedUntil
+}
+
+func (w *Worker) takesNothing() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.isReloading || w.inHandoverLocked()
+}
+
+// childrenOfAttempts returns the ready tasks that the attempts of a peer have spawned, and may be waiting for.
+func childrenOfAttempts(reply plane.Reply, peer string) []plane.Ready {
+	isParent := map[uint64]bool{}
+	for _, a := range reply.Attempts {
+		if a.Peer == peer && a.PID != 0 {
+			isParent[a.PID] = true
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(reply.Work), func(t plane.Ready) bool { return !isParent[t.Parent] })
 }
 
 // jobNamesLocked names the attempts that have not ended, oldest first.

@@ -178,6 +178,7 @@ type Worker struct {
 	renewedAt    time.Duration // when the last successful renewal of the session was sent, by w.clock
 	extraTTL     time.Duration // by which the session lasts longer than sessionTTL
 	outage       sessionOutageState
+	handover     handoverState
 	pausedUntil  time.Duration            // see PauseTaking
 	isReloading  bool                     // see StopForReload
 	lastActive   time.Duration            // when this peer last had an attempt

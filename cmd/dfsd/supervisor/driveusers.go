@@ -2,7 +2,10 @@ package supervisor
 
 import (
 	"context"
+	"io/fs"
+	"os"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"dfs/cluster/admin"
@@ -11,10 +14,9 @@ import (
 // sidecarStopTimeout is the time limit for the sidecar's end, before the daemon is told to end.
 const sidecarStopTimeout = 4500 * time.Millisecond
 
-// driveUsers runs the processes of a supervisor that use the drive: the sidecar and backups. They end
-// before the daemon.
-type driveUsers struct {
-	supervisor *Supervisor
+// driveUser runs processes of a supervisor that use the drive: the sidecar, or backups. They end before the daemon.
+type driveUser struct {
+	run func(context.Context)
 
 	mu             sync.Mutex
 	stop           context.CancelFunc
@@ -23,7 +25,7 @@ type driveUsers struct {
 }
 
 // start starts the processes, as soon as the earlier ones have ended.
-func (r *driveUsers) start() {
+func (r *driveUser) start() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.stoppedForGood {
@@ -31,7 +33,6 @@ func (r *driveUsers) start() {
 	}
 
 	ctx, stop := context.WithCancel(context.Background())
-	s := r.supervisor
 	prevDone := r.done
 	done := make(chan struct{})
 	r.stop = stop
@@ -42,20 +43,83 @@ func (r *driveUsers) start() {
 		if prevDone != nil {
 			<-prevDone
 		}
-		var sidecar sync.WaitGroup
-		defer sidecar.Wait()
-		if cfg := s.daemonSettings(); cfg.Plane != "off" {
-			sidecar.Go(func() { s.sidecarProcess(cfg).Run(ctx, s.log) })
-		}
-		(&backupStarter{executable: s.executable, client: admin.NewClient(s.cfg.Data), log: s.log}).run(ctx)
+		r.run(ctx)
 	}()
 }
 
 // end tells the processes to end, for good or until the next start. The channel is closed when they have.
-func (r *driveUsers) end(forGood bool) <-chan struct{} {
+func (r *driveUser) end(forGood bool) <-chan struct{} {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.stoppedForGood = r.stoppedForGood || forGood
 	r.stop()
 	return r.done
+}
+
+// driveUsers are started and ended together.
+type driveUsers []*driveUser
+
+func (users driveUsers) start() {
+	for _, u := range users {
+		u.start()
+	}
+}
+
+// end is driveUser.end for all.
+func (users driveUsers) end(forGood bool) <-chan struct{} {
+	var ends []<-chan struct{}
+	for _, u := range users {
+		ends = append(ends, u.end(forGood))
+	}
+
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		for _, end := range ends {
+			<-end
+		}
+	}()
+	return done
+}
+
+// usersToEnd returns the users of the drive that must end before the daemon.
+func (s *Supervisor) usersToEnd(keepsSidecar bool) driveUsers {
+	if keepsSidecar {
+		return driveUsers{s.backups}
+	}
+	return driveUsers{s.backups, &s.sidecar.driveUser}
+}
+
+func (s *Supervisor) runBackups(ctx context.Context) {
+	(&backupStarter{executable: s.executable, client: admin.NewClient(s.cfg.Data), log: s.log}).run(ctx)
+}
+
+// sidecarRunner keeps the sidecar running. It passes from one Supervisor to the next in a reload of only the daemon.
+type sidecarRunner struct {
+	driveUser
+	supervisor atomic.Pointer[Supervisor]
+	program    atomic.Pointer[fs.FileInfo] // as of the last start
+}
+
+func startSidecar(s *Supervisor) *sidecarRunner {
+	r := &sidecarRunner{}
+	r.supervisor.Store(s)
+	r.run = r.runProcess
+	r.start()
+	return r
+}
+
+func (r *sidecarRunner) runProcess(ctx context.Context) {
+	s := r.supervisor.Load()
+	cfg := s.daemonSettings()
+	if cfg.Plane == "off" {
+		return
+	}
+
+	process := s.sidecarProcess(cfg)
+	process.MoreArgs = func() []string { return r.supervisor.Load().taskLimitArgs() }
+	if program, err := os.Stat(process.Path); err == nil {
+		r.program.Store(&program)
+	}
+	process.Run(ctx, s.log)
 }

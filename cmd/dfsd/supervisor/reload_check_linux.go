@@ -143,10 +143,14 @@ func reloadedSettings(c *cobra.Command, old peerconf.Config) (peerconf.Config, e
 	if strings.HasSuffix(cfg.Listen, ":0") { // the others know the port that was chosen
 		cfg.Listen = old.Listen
 	}
-	if err == nil && (cfg.Mount != old.Mount || (cfg.AllowOther != old.AllowOther && cfg.Mount != "")) {
+	if err == nil && needsNewMount(old, cfg) {
 		err = fault.New("reload", fault.Unsupported, "the settings mount, no-mount and allow-other need a new mount")
 	}
 	return cfg, err
+}
+
+func needsNewMount(old, cfg peerconf.Config) bool {
+	return cfg.Mount != old.Mount || (cfg.AllowOther != old.AllowOther && cfg.Mount != "")
 }
 
 // checkNewAddress checks that a server can move from one address to another.

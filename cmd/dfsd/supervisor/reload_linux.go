@@ -35,6 +35,8 @@ import (
 //  3. The daemon stops serving at a quiet moment.
 //  4. The daemon ends, and `dfsd up` executes the installed program, which keeps its process id and descriptors.
 //  5. That program starts a daemon, as after a crash. If the daemon refuses the settings, it gets the old ones.
+//
+// If only the daemon is replaced (reload_daemon_linux.go), tasks go on, and the fourth step executes nothing.
 
 // handoverVariable has the descriptor from which the next program reads its reloadHandover.
 const handoverVariable = "DFS_BATON"
@@ -56,6 +58,7 @@ type reloadHandover struct {
 // reloader is the part of a supervisor that answers `dfsd reload`.
 type reloader struct {
 	supervisor  *Supervisor
+	command     *cobra.Command
 	invokedPath string         // see invocationPath
 	flags       []string       // the settings on the command line
 	inherited   reloadHandover // of the reload that has started this program; zero: none has
@@ -75,7 +78,7 @@ type reloadJobs struct {
 }
 
 func newReloader(s *Supervisor, c *cobra.Command) *reloader {
-	r := &reloader{supervisor: s, invokedPath: invocationPath(), flags: []string{"--data", s.cfg.Data}}
+	r := &reloader{supervisor: s, command: c, invokedPath: invocationPath(), flags: []string{"--data", s.cfg.Data}}
 	c.Flags().Visit(func(f *pflag.Flag) {
 		values := []string{f.Value.String()}
 		if list, ok := f.Value.(pflag.SliceValue); ok {
@@ -124,7 +127,6 @@ func (r *reloader) begin(
 	ctx context.Context, req upsocket.ReloadRequest, edits peerconf.FileEdits,
 ) (jobs string, err error) {
 	s := r.supervisor
-	clients := r.supervisor.driveUsers
 	if err := r.check(ctx); err != nil {
 		return "", err
 	}
@@ -132,16 +134,25 @@ func (r *reloader) begin(
 		return "", err
 	}
 
-	upsocket.StopJobs(ctx, s.cfg.Data, func(names string) {
-		jobs = names
-		r.endingJobs.Store(&reloadJobs{req, names})
-		s.log.Info("restarting tasks for a reload", "tasks", names)
-	})
+	successor := r.prepareSuccessor(ctx)
+	if successor == nil {
+		upsocket.StopJobs(ctx, s.cfg.Data, func(names string) {
+			jobs = names
+			r.endingJobs.Store(&reloadJobs{req, names})
+			s.log.Info("restarting tasks for a reload", "tasks", names)
+		})
+	}
+	defer func() {
+		if err != nil && successor != nil {
+			upsocket.CancelHandover(ctx, s.cfg.Data)
+		}
+	}()
 	if ctx.Err() != nil {
 		return "", errStopping
 	}
 
 	// If the reload is refused from here on, the clients run again. After their final end, start does nothing.
+	clients := s.usersToEnd(successor != nil)
 	defer clients.start()
 	select {
 	case <-clients.end(false):
@@ -155,6 +166,7 @@ func (r *reloader) begin(
 	clients.end(true)
 	s.log.Info("reloading")
 	r.edits = edits
+	s.successor.Store(successor)
 	r.pendingReload.Store(&req)
 	s.stop()
 	return jobs, nil
@@ -163,8 +175,8 @@ func (r *reloader) begin(
 // isPending reports whether the daemon has handed its mount over.
 func (r *reloader) isPending() bool { return r.pendingReload.Load() != nil }
 
-// execute replaces this program. All other processes of the peer have ended. It returns only after an error.
-func (r *reloader) execute() error {
+// handOver returns the state for the next supervisor, which then owns the mount.
+func (r *reloader) handOver() reloadHandover {
 	s := r.supervisor
 	handover := reloadHandover{
 		Reload:  *r.pendingReload.Load(),
@@ -182,6 +194,12 @@ func (r *reloader) execute() error {
 		handover.Values = r.inherited.Values
 		handover.Edits = append(r.inherited.Edits, r.edits...)
 	}
+	return handover
+}
+
+// execute replaces this program. All other processes of the peer have ended. It returns only after an error.
+func (r *reloader) execute() error {
+	handover := r.handOver()
 	defer handover.Mount.Close()
 
 	// A successful exec does not return. After a failure this program executes itself again, and passes the reason on.
@@ -267,20 +285,26 @@ func ContinueReload(c *cobra.Command, store SaveSettingsFunc) (isReload bool, er
 
 	s.dataLock = pidlock.HeldLock(os.NewFile(uintptr(handover.Lock), peerconf.UpLock))
 	defer s.dataLock.Release()
+	s.reloader.inherit(handover)
+	return true, s.run(c.Context())
+}
+
+// inherit makes the supervisor continue the one that has made handover.
+func (r *reloader) inherit(handover reloadHandover) {
+	s := r.supervisor
 	s.lockKey = handover.Key
 	s.reloaded = true
-	s.reloader.inherited = handover
+	r.inherited = handover
 	if handover.Failure != "" {
-		s.reloader.useOldSettings(upsocket.ReloadRollbackReason{Why: handover.Failure})
+		r.useOldSettings(upsocket.ReloadRollbackReason{Why: handover.Failure})
 	}
 	s.dataMountPin = handover.Pin
 	s.daemonAnswered.Store(true)
 	s.holder.Adopt(handover.Mount)
 
-	for _, warning := range cfg.Warnings(false) {
+	for _, warning := range s.cfg.Warnings(false) {
 		s.log.Warn(warning)
 	}
-	return true, s.run(c.Context())
 }
 
 // revertSettings gives the daemon the settings from before the reload, once. It reports whether it did.
@@ -291,8 +315,9 @@ func (r *reloader) revertSettings() bool {
 	r.supervisor.log.Error("the daemon has not started after the reload; it gets the old settings")
 	r.useOldSettings(*cmp.Or(r.failure.Load(),
 		&upsocket.ReloadRollbackReason{Why: "the new daemon has failed, and logged why"}))
-	r.supervisor.driveUsers.end(false) // the sidecar must have the daemon's maps of users
-	r.supervisor.driveUsers.start()
+	users := r.supervisor.usersToEnd(r.supervisor.inheritsSidecar)
+	users.end(false) // the sidecar must have the daemon's maps of users
+	users.start()
 	return true
 }
 

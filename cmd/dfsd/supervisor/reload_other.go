@@ -22,6 +22,13 @@ func (*reloader) begin(context.Context, upsocket.ReloadRequest, peerconf.FileEdi
 	return "", fault.New("reload", fault.Unsupported, upsocket.OnlyLinux)
 }
 
+func (*reloader) plan(context.Context, peerconf.SettingsChange) (upsocket.ReloadPlan, error) {
+	return upsocket.ReloadPlan{KeepsTasks: true}, nil
+}
+
+func (*Supervisor) restartTasksIfMountEnds(context.Context) {}
+
+func (*reloader) passOn(*Supervisor)                        {}
 func (*reloader) addRoutes(context.Context, *http.ServeMux) {}
 func (*reloader) isPending() bool                           { return false }
 func (*reloader) execute() error                            { return nil }

@@ -16,6 +16,7 @@ func (s *Supervisor) serveSocket(ctx, listenCtx context.Context, h *hook.AlertNo
 	mux := http.NewServeMux()
 	handle(mux, "test", h.SendTest)
 	handle(mux, "config", s.showSettings)
+	handle(mux, "plan", s.reloader.plan)
 	handle(mux, "set",
 		func(_ context.Context, req upsocket.SettingsChangeRequest) (upsocket.SettingsChangeOutcome, error) {
 			return s.changeSettings(ctx, req) // it goes on without the client

@@ -65,7 +65,7 @@ func (s *Supervisor) Run(ctx context.Context, start StartOptions) error {
 	var silentExit cli.SilentExitCode
 	switch {
 	case s.token != "" && peerdir.HasIdentity(data): // it has joined with these flags, so they stay
-	case isKnownPeer && errors.As(err, &silentExit) && !s.ready.Load():
+	case isKnownPeer && errors.As(err, &silentExit) && !s.ready.Load() && !s.reloader.isPending():
 		// An existing peer has refused the new flags. Restore the old ones, so that the next start does not fail too.
 		if rerr := peerconf.RememberFlags(data, previousFlags); rerr != nil {
 			s.log.Warn("the flags of this failed start stay the defaults of the next one", "err", rerr)

@@ -1,7 +1,8 @@
 // Package supervisor is the process `dfsd up`. It runs the daemon, the sidecar, scheduled backups and the hook, and
 // holds the mount between two daemons. It never uses the drive, so their failures do not affect it.
 //
-// A start calls New and Run. A reload replaces the program, which then calls ContinueReload (reload_linux.go).
+// A start calls New and Run. A reload replaces the program, which then calls ContinueReload (reload_linux.go), or it
+// replaces only the daemon (reload_daemon_linux.go).
 package supervisor
 
 import (
@@ -61,9 +62,13 @@ type Supervisor struct {
 	holder       *holder.Holder
 	reloader     *reloader
 	reloaded     bool // this program continues another one
-	driveUsers   *driveUsers
+	backups      *driveUser
+	sidecar      *sidecarRunner
 	stop         func()     // ends run
 	reloadMu     sync.Mutex // held during a request for a reload or a change of settings
+
+	inheritsSidecar bool                       // from the Supervisor before it
+	successor       atomic.Pointer[Supervisor] // continues after a reload of only the daemon
 
 	notifier notifySocket
 	readyCh  chan struct{} // closed when ready is set
@@ -126,18 +131,30 @@ func SidecarBeside(self string) string {
 	return name
 }
 
-// run returns when all processes have ended. The sidecar and backups are told to end first, because they use the drive.
-func (s *Supervisor) run(parent context.Context) error {
+// run returns when all processes have ended.
+func (s *Supervisor) run(ctx context.Context) error {
+	s.sidecar = startSidecar(s)
+	for {
+		next, err := s.runDaemon(ctx)
+		if next == nil {
+			return err
+		}
+		s = next
+	}
+}
+
+// runDaemon returns when all processes have ended, or with the successor that has got the sidecar. The sidecar and
+// backups are told to end first, because they use the drive.
+func (s *Supervisor) runDaemon(parent context.Context) (successor *Supervisor, err error) {
 	eventHook := hook.New(s.cfg, s.log)
 	ctx, stop := context.WithCancel(parent)
 	defer stop()
 	daemonCtx, stopDaemon := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopDaemon()
 
-	driveUsers := &driveUsers{supervisor: s}
-	s.driveUsers = driveUsers
 	s.stop = stop
-	driveUsers.start()
+	s.backups = &driveUser{run: s.runBackups}
+	s.backups.start()
 
 	killCtx, kill := context.WithCancel(context.WithoutCancel(ctx))
 	defer kill()
@@ -146,7 +163,7 @@ func (s *Supervisor) run(parent context.Context) error {
 	defer context.AfterFunc(ctx, func() {
 		time.AfterFunc(child.KillAfter, kill)
 		select {
-		case <-driveUsers.end(true):
+		case <-s.usersToEnd(s.successor.Load() != nil).end(true):
 		case <-time.After(sidecarStopTimeout):
 		}
 		stopDaemon()
@@ -157,6 +174,7 @@ func (s *Supervisor) run(parent context.Context) error {
 	goroutines.Go(func() { eventHook.Run(ctx) })
 	goroutines.Go(func() { s.findMembers(ctx) })
 	goroutines.Go(func() { s.announce(ctx) })
+	goroutines.Go(func() { s.restartTasksIfMountEnds(ctx) })
 
 	// Without the socket, `dfsd reload` would take a slow end of the daemon for a version that needs a restart.
 	listenCtx, stopListening := context.WithCancel(context.WithoutCancel(ctx))
@@ -194,6 +212,10 @@ func (s *Supervisor) run(parent context.Context) error {
 
 		// A request to stop may have arrived during the wait, and it wins over the reload.
 		if shouldReload() {
+			if next := s.successor.Load(); next != nil {
+				s.reloader.passOn(next)
+				return next, nil
+			}
 			err = s.reloader.execute()
 		}
 	}
@@ -206,14 +228,14 @@ func (s *Supervisor) run(parent context.Context) error {
 	}
 
 	goroutines.Wait()
-	<-driveUsers.end(true)
+	<-s.usersToEnd(false).end(true)
 	// A disk may die after programs have begun to use the drive, and before announce has seen that it serves.
 	s.endMount(err != nil && (inheritedMount || s.ready.Load() || peerdir.DiskIsDead(s.cfg.Data)))
 	if err == nil {
 		last, _ := peerdir.ReadStopReport(s.cfg.Data)
 		err = last.LossError(s.cfg.Data)
 	}
-	return err
+	return nil, err
 }
 
 // daemonProcess describes the daemon's process. It is restarted whenever it ends, unless isFinalExit says otherwise.
@@ -299,12 +321,11 @@ func (s *Supervisor) sidecarProcess(cfg peerconf.Config) child.Process {
 		stdin = func() []byte { return s.lockKey[:] }
 	}
 	return child.Process{
-		Name:     "control plane",
-		Path:     SidecarBeside(s.executable),
-		Args:     args,
-		MoreArgs: s.taskLimitArgs,
-		Stdin:    stdin,
-		Out:      os.Stderr,
+		Name:  "control plane",
+		Path:  SidecarBeside(s.executable),
+		Args:  args,
+		Stdin: stdin,
+		Out:   os.Stderr,
 		// A usage error has the same exit code as a panic, so no code is final.
 		Final: func(int) bool { return false },
 	}

@@ -45,20 +45,26 @@ func ReportFailure(data string, err error) {
 }
 
 // Reload reloads the peer that runs in data. It returns fault.Refused if the peer needs a restart instead.
-func Reload(ctx context.Context, out io.Writer, data string) error {
+func Reload(ctx context.Context, out io.Writer, data string, tasks TaskPolicy) error {
 	if runtime.GOOS != "linux" {
 		return cannotReloadError(ctx, data, OnlyLinux)
 	}
-	ctx, cancel := context.WithTimeout(ctx, ReloadTimeout)
-	defer cancel()
 	if !IsListening(ctx, data) {
 		return cannotReloadError(ctx, data, "the running version cannot reload")
 	}
 
+	resume, err := tasks.Apply(ctx, data, peerconf.SettingsChange{})
+	if err != nil {
+		return err
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, ReloadTimeout)
+	defer cancel()
 	req := ReloadRequest{time.Now().UnixNano()}
 	var begun ReloadBegun
 	finishWatch := WatchRestartedJobs(ctx, out, data, req)
-	err := peerconf.UpClient(data).PostJSON(ctx, "reload", req, &begun)
+	err = peerconf.UpClient(data).PostJSON(ctx, "reload", req, &begun)
+	resume()
 	finishWatch(begun.Jobs)
 	if err != nil {
 		return err
