@@ -15,13 +15,13 @@ import (
 )
 
 // runBeside runs a bash script in the mount of p, and returns all that it prints. The script has the functions run, ctl
-// and reload, and the empty directory $local outside the drive.
+// and reload, which restarts tasks, and the empty directory $local outside the drive.
 func runBeside(t *testing.T, p *harness.Peer, script string) string {
 	t.Helper()
 	const prelude = `export DFS_DATA=$1; local=$2
 		ctl() { "$0/dfsctl" "$@"; }
 		run() { ctl run --timeout 5m "$@"; }
-		reload() { "$0/dfsd" reload >/dev/null 2>&1; }
+		reload() { "$0/dfsd" config set --now map-user 7$$=8$$ >/dev/null 2>&1; }
 		`
 	cmd := exec.CommandContext(t.Context(), "bash", "-c", prelude+script, harness.Program(""), p.Data, t.TempDir())
 	cmd.Dir = p.Mount
