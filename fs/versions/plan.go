@@ -456,7 +456,7 @@ func (pl *restorePlanner) planFile(ctx context.Context, dir, p pathHistory) erro
 	switch {
 	case v.Type == meta.Dir:
 		return nil
-	case errors.Is(err, NoVersion) && p.current.Ino == 0 && v.Entry != nil && v.Entry.Origin.Temporary():
+	case errors.Is(err, NoVersion) && p.wasRemovedAsTemporary(v) && !pl.mustAccountFor(p, v):
 		return nil
 	case errors.Is(err, NoVersion) && errors.Is(pl.checkNoDatabase(ctx, dir, p, v), Database):
 		return Database
@@ -472,8 +472,8 @@ func (pl *restorePlanner) planFile(ctx context.Context, dir, p pathHistory) erro
 	if stays, err := pl.staysUnchanged(ctx, p, v); stays || err != nil {
 		return err
 	}
-	if p.current.Ino == 0 && v.Entry != nil && v.Entry.Origin.Temporary() {
-		if v.Entry.Origin.Kind == meta.SideFile || v.Size == 0 {
+	if p.wasRemovedAsTemporary(v) {
+		if (v.Entry.Origin.Kind == meta.SideFile || v.Size == 0) && !pl.mustAccountFor(p, v) {
 			return nil
 		}
 		return Temporary
@@ -486,6 +486,17 @@ func (pl *restorePlanner) planFile(ctx context.Context, dir, p pathHistory) erro
 		return NoVersion
 	}
 	return pl.addStep(ctx, p, v)
+}
+
+// wasRemovedAsTemporary reports whether p is vacant, and a program has removed v right after writing it.
+func (p pathHistory) wasRemovedAsTemporary(v Version) bool {
+	return p.current.Ino == 0 && v.Entry != nil && v.Entry.Origin.Temporary()
+}
+
+// mustAccountFor reports whether the plan must name a temporary file that it leaves out. It must if the file had the
+// path at the time and may have had contents, because programs also remove their users' files after a write.
+func (pl *restorePlanner) mustAccountFor(p pathHistory, v Version) bool {
+	return p.isRecorded() && !pl.undoesRemoval && v.DataGen != 0
 }
 
 // checkNotTaken returns Taken if p was removed after the time of the plan, and has other contents now.

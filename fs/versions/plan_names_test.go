@@ -1,6 +1,7 @@
 package versions
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -93,4 +94,31 @@ func TestUndoingARemovalNamesNoMovedFolder(t *testing.T) {
 	s.requirePlan(teacher, RestoreRequest{Path: "/v/x/sub", Newest: true}, "/v/x/sub /v/x/sub/f@1")
 	s.requirePlan(teacher, RestoreRequest{Path: "/v/x/sub", At: beforeRemoval, To: "/out/c"}, "/out/c /out/c/f")
 	s.requirePlan(teacher, RestoreRequest{Path: "/v/x/sub", At: earlier, To: "/out/c"}, "/out/c /out/c/f")
+}
+
+// removeAs removes a file of /d in the way that a mount reports for the housekeeping of a program.
+func (s *scenario) removeAs(kind meta.RemovalKind, name string) {
+	origin := meta.RemovalOrigin{Removal: 1, Kind: kind}
+	s.mustApply(meta.Unlink{Dir: s.stat("/d").Ino, Name: name, Time: s.tick(), Origin: origin})
+}
+
+func TestFileThatItsWriterHasRemovedIsNamed(t *testing.T) {
+	for _, kind := range []meta.RemovalKind{meta.OwnFile, meta.SideFile} {
+		for script, want := range map[string]string{
+			"then":            "/d/f:temporary",
+			"then, edit /d/f": "/d/f:no-version",
+		} {
+			t.Run(fmt.Sprint(kind, script), func(t *testing.T) {
+				s := newScenario(t)
+				s.createTree("/d/ /d/f")
+				s.create("/d/lock", meta.File, 0o644)
+				restoreTime := s.runScript(script)
+
+				s.removeAs(kind, "f")
+				s.removeAs(kind, "lock")
+
+				s.requirePlan(teacher, RestoreRequest{Path: "/d", At: restoreTime}, want)
+			})
+		}
+	}
 }
