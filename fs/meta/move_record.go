@@ -273,8 +273,10 @@ type gapsByDir map[Ino][]MoveRecord
 // add notes that the entry e of n is dropped. Gaps that overlap are joined, so most removals of a tree leave one in
 // each directory.
 func (g gapsByDir) add(e TrashEntry, n *Inode) {
-	isScratch := e.Origin.Kind == SideFile || (e.Origin.Temporary() && n.Size == 0) // no restore brings it back
-	if !e.IsRemoval() || isScratch {
+	// A database has a new journal for each transaction, whose gaps would push out the directory's other records.
+	isJournal := e.Origin.Kind == SideFile && isBrief(n.Created(), e.Time)
+	isEmptyLock := e.Origin.Temporary() && n.DataGen == 0
+	if !e.IsRemoval() || isJournal || isEmptyLock {
 		return
 	}
 

@@ -122,3 +122,19 @@ func TestFileThatItsWriterHasRemovedIsNamed(t *testing.T) {
 		}
 	}
 }
+
+func TestFolderIsNamedIfTheTrashHasDroppedAFileThatItsWriterRemoved(t *testing.T) {
+	for _, kind := range []meta.RemovalKind{meta.OwnFile, meta.SideFile} {
+		t.Run(fmt.Sprint(kind), func(t *testing.T) {
+			s := newScenario(t)
+			s.createTree("/d/ /d/f")
+			restoreTime := s.tick()
+
+			s.mustApply(meta.SetAttr{Ino: s.stat("/d/f").Ino, Mask: meta.SetSize, Time: s.tick()})
+			s.removeAs(kind, "f")
+			s.dropFromTrash("/d")
+
+			s.requirePlan(teacher, RestoreRequest{Path: "/d", At: restoreTime}, "/d:dropped")
+		})
+	}
+}
