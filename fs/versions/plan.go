@@ -168,6 +168,7 @@ func (h *FileHistory) PlanRestore(ctx context.Context, req RestoreRequest) (*Res
 		return nil, fault.New("restore", fault.NotDir, "%q", p.path)
 	}
 	switch err := p.requireFile(); {
+	case errors.Is(err, fault.NotExist) && p.isRecorded() && p.then.Type == meta.Symlink:
 	case errors.Is(err, fault.NotExist):
 		return &pl.plan, pl.explainAbsence(ctx, p)
 	case err != nil:

@@ -138,3 +138,17 @@ func TestFolderIsNamedIfTheTrashHasDroppedAFileThatItsWriterRemoved(t *testing.T
 		})
 	}
 }
+
+func TestRemovedSymbolicLinkIsRestoredByItsOwnPath(t *testing.T) {
+	s := newScenario(t)
+	s.createTree("/d/")
+	s.mustApply(meta.Create{Dir: s.stat("/d").Ino, Name: "link", Type: meta.Symlink, Target: "f", Time: s.tick()})
+	restoreTime := s.runScript("then, rm /d/link")
+
+	plan := s.requirePlan(0, RestoreRequest{Path: "/d/link", At: restoreTime}, "/d/link")
+	s.restore(plan, func(meta.Op) {})
+
+	if got := s.stat("/d/link").Type; got != meta.Symlink {
+		t.Errorf("the restored inode has the type %v, want a symbolic link", got)
+	}
+}
