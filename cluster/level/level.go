@@ -229,6 +229,7 @@ const (
 	//   - The followers of a failed task are accepted as cancelled, and a retry revives them: plane.Revive,
 	//     plane.Task.Revivable and Retried. plane.Requeue accepts a redundant retry.
 	//   - A flock on a directory becomes a lock in the log and in the ledger: locking.Options.MayLockDirs.
+	//   - Job scripts find srun, and can have several tasks: runner.Job.Slurm. dfsctl checks this level.
 	Cooperation uint32 = 27
 
 	Floor  = SafeDefaults // the level of the last release, and the lowest at which this program serves
