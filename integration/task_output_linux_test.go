@@ -14,7 +14,10 @@ func wantLargeOutput(t *testing.T, programs string, reader, runner *harness.Peer
 	const script = `export DFS_DATA=$1
 		job='seq 2500000; for i in $(seq 2000); do echo $i; echo e$i >&2; done; sleep 0.2; seq 600000'
 		sh -c "$job" >want 2>want.err
-		check() { "$0" "$@" </dev/null >got 2>got.err; cmp got want; grep '^e' got.err | cmp - want.err; }
+		check() {
+			"$0" "$@" </dev/null >got 2>got.err || { echo "$1: $(grep -v ^e got.err)"; exit 1; }
+			cmp got want; grep ^e got.err | cmp - want.err
+		}
 		check run --peer "$2" -- sh -c "$job"
 		id=$("$0" run --detach --peer "$2" -- sh -c "$job" </dev/null)
 		check task logs --follow $id
@@ -62,5 +65,6 @@ func TestLargeOutputCrossesReleases(t *testing.T) {
 	c.WaitHealthy()
 
 	wantLargeOutput(t, harness.Program(""), older, updated)
-	wantLargeOutput(t, released, updated, older)
+	wantLargeOutput(t, released, older, updated)
+	wantLargeOutput(t, harness.Program(""), updated, older)
 }
