@@ -12,6 +12,7 @@ import (
 	"dfs/cluster/suspend"
 	"dfs/fs/drive"
 	"dfs/fs/meta"
+	"dfs/fs/trash/origin"
 	"dfs/net/addr"
 	"dfs/net/localrpc"
 	"dfs/net/peer"
@@ -31,6 +32,7 @@ type HostEnvironment struct {
 	WatchSleep  func(context.Context, suspend.SleepWakeListener) error // see suspend.Watch
 	ListenLocal func(dir, name string) (net.Listener, error)           // see localrpc.Listen
 	Committing  func(meta.Commit)                                      // see vfs.Options
+	Describe    func(thread uint32) origin.Process                     // see vfs.Options
 }
 
 // thisMachine returns the machine on which this process runs.

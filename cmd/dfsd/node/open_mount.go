@@ -52,6 +52,7 @@ func (n *Node) openMount() (err error) {
 	n.mounted, err = drive.OpenMount(deps, vfs.Options{
 		Now:          n.cfg.Machine.Now,
 		Committing:   n.cfg.Machine.Committing,
+		Describe:     n.cfg.Machine.Describe,
 		Fragmented:   cyclicDependencyProxy{n}.onFragmented,
 		FragmentsMax: rewrite.FragmentsMax,
 		Inline:       member.InlinePolicy(n.keys, n.state.Disk.Encrypted),
