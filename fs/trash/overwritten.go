@@ -60,7 +60,8 @@ func (v *UserView) FileOf(ctx context.Context, entry PathEntry) (meta.Inode, err
 
 // MayRead reports whether the user may have the contents of an entry. The user must see it, own it or be able to take
 // it, and have the right to read both it and its file, if that still exists. If the file has no name, the one that has
-// the entry's name now counts too.
+// the entry's name now counts too. An entry of a hard link is the very file that has other names, so all but its
+// owner must be able to reach one of these.
 func (v *UserView) MayRead(ctx context.Context, entry PathEntry) (bool, error) {
 	if v.user.UID == 0 {
 		return true, nil
@@ -76,11 +77,16 @@ func (v *UserView) MayRead(ctx context.Context, entry PathEntry) (bool, error) {
 	if err != nil {
 		return false, err
 	}
+	if version.Type == meta.File && version.Nlink > 0 && version.UID != v.user.UID {
+		if ok, err := v.canReach(version); err != nil || !ok {
+			return false, err
+		}
+	}
+
 	file, err := v.FileOf(ctx, entry)
 	if err != nil {
 		return false, err
 	}
-
 	if file.Nlink > 0 {
 		if ok, err := v.canReach(file); err != nil || !ok {
 			return false, err

@@ -143,6 +143,8 @@ func TestCopyOfMovedFileNeedsAndKeepsTheRightsOfItsNewPlace(t *testing.T) {
 		"then, mv /d /home/d":                           "/d:moved",
 		"then, mv /d/f /g, chmod /g":                    "/d/f:denied",
 		"then, save /d/f, mv /d/f /g, chmod /g":         "/d/f:denied",
+
+		"then, ln /d/f, mv /f.link /home/f, rm /d/f": "/d/f:denied",
 	} {
 		t.Run(script, func(t *testing.T) {
 			s := newScenario(t)

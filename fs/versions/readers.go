@@ -60,6 +60,15 @@ func (h *FileHistory) protectingFiles(ctx context.Context, p pathHistory, v Vers
 	if p.isRecorded() {
 		protectors = append(protectors, p.then.now)
 	}
+	if v.Entry != nil && v.Type == meta.File && v.Nlink > 0 { // it has lost only one of its hard links
+		names, _, err := h.View.Names(v.Ino)
+		if err != nil {
+			return nil, err
+		}
+		for _, name := range names[:min(len(names), 1)] {
+			protectors = append(protectors, Version{Inode: v.Inode, dir: name.Dir})
+		}
+	}
 	if v.Entry != nil {
 		file, err := h.trashView.FileOf(ctx, *v.Entry)
 		if err != nil {
