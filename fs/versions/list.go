@@ -178,11 +178,12 @@ func (h *FileHistory) find(ctx context.Context, filePath, id string) (p pathHist
 // which contents a snapshot has: one log entry may have several saves, and a snapshot sees the last of them.
 type saveID struct {
 	birthTime meta.Time
+	began     meta.Time // two saves in one batch of the log have the same dataGen
 	dataGen   uint64
 	size      int64
 }
 
-func saveIDOf(v Version) saveID { return saveID{v.Btime, v.DataGen, v.Size} }
+func saveIDOf(v Version) saveID { return saveID{v.Btime, v.ContentsBegan(), v.DataGen, v.Size} }
 
 // extentMapHash is the hash of a file's map. Clones have the same one until their blocks are rewritten.
 type extentMapHash [sha256.Size]byte
