@@ -193,6 +193,22 @@ func (m *pastModel) pathThen(p string, then treeCopy) string {
 	return path.Join(dir, path.Base(p))
 }
 
+// mayMeanDeletedDir reports whether a parent in a path may stand for a directory that has got that path after the time
+// of a copy, and has been deleted since.
+func (m *pastModel) mayMeanDeletedDir(p string, then treeCopy) bool {
+	if _, existed := then.contents[path.Dir(m.pathThen(p, then))]; existed {
+		return false
+	}
+	for _, later := range m.copies[then.step:] {
+		for dir, dirPath := range later.dirPaths {
+			if then.dirPaths[dir] != "" && isAtOrBelow(path.Dir(p), dirPath) && !m.isLive(dir) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 func (m *pastModel) isLive(n *pastInode) bool { return len(m.pathsOf(n)) > 0 }
 
 // admits reports whether a user has a right to an inode, and may search the directories above one of its names. An
@@ -248,6 +264,9 @@ func (m *pastModel) whyClosed(uid uint32, c *pastContents, route readRoute) stri
 	}
 	if route != inSnapshot && !m.isLive(last) {
 		lastIsOpen = last.allows(uid, rightToRead)
+	}
+	if route != inSnapshot && len(file.formerDirs) > 1 { // only one of its entries has a successor
+		lastIsOpen = true
 	}
 
 	switch {

@@ -114,6 +114,7 @@ func (h *treeHistory) chmod(p string, mode uint32) {
 
 // overwrite empties a file and writes to it.
 func (h *treeHistory) overwrite(p, data string) {
+	h.copyTree(len(h.copies)) // notes the readers of a file that this step has created
 	file := h.inodes[p]
 	file.contents.destroyed = file.contents.data == "" // an empty file leaves no version
 	h.setContents(file, data)

@@ -159,7 +159,7 @@ func (j *pastJudge) checkRestore() {
 
 	want, got := then.below(j.pathThen(source, then)), j.readTree(target)
 	j.count(j.isPossible(uid, isPrivate, then, want), result, err)
-	if err == nil {
+	if err == nil && !j.mayMeanDeletedDir(source, then) {
 		j.compare(source, target, want, got, result)
 	}
 	for _, rest := range slices.Sorted(maps.Keys(got)) {
