@@ -503,12 +503,3 @@ func TestOpenSeesAllEarlierRemoteAppends(t *testing.T) {
 		}
 	}
 }
-
-func inoOf(t *testing.T, path string) meta.Ino {
-	t.Helper()
-	var st unix.Stat_t
-	if err := unix.Stat(path, &st); err != nil {
-		t.Fatalf("%s: %v", path, err)
-	}
-	return meta.Ino(st.Ino)
-}
