@@ -213,13 +213,14 @@ func (u *undoFixture) noteRestored(uid uint32, file *trackedFile, f admin.Restor
 	}
 }
 
-// moveOutOfFolder takes a file that a restore has set aside out of the file's folder.
+// moveOutOfFolder takes a file that a restore has set aside out of the file's folder. It gets a name of its
+// own, because a file that replaced it there would be its successor, and could close it in snapshots.
 func (u *undoFixture) moveOutOfFolder(f *trackedFile, file string) {
 	to := "/aside"
 	if f.shared {
 		to = teamCopies + "/aside"
 	}
-	u.runProgram(func(m Mount) error { return m.Rename(file, to, 0) })
+	u.runProgram(func(m Mount) error { return m.Rename(file, u.newName(to), 0) })
 }
 
 // claimsSuccess reports whether a restore would end with exit code 0 if this were its only file.

@@ -60,6 +60,8 @@ type contentDraft struct {
 	keptUntil time.Time         // it must be there until then
 	fallback  bool              // the save that has ended it has failed, so it is not evicted
 	snapshots map[string]uint32 // its mode in each snapshot that has it
+
+	backupSnapshots map[string]uint32 // the same for the snapshots that have it under the name of its backup
 }
 
 func describeBytes(data []byte) string {
@@ -164,6 +166,7 @@ func (f *trackedFile) save(d *contentDraft, kind draftEnd) {
 		f.created = d.saved.to
 	}
 	d.snapshots = map[string]uint32{}
+	d.backupSnapshots = map[string]uint32{}
 	f.drafts = append(f.drafts, d)
 }
 
@@ -199,7 +202,11 @@ func (f *trackedFile) allowsNow(uid uint32) bool {
 }
 
 func (f *trackedFile) snapshotShows(uid uint32, d *contentDraft) bool {
-	for _, mode := range d.snapshots {
+	return f.allowsAny(uid, d.snapshots)
+}
+
+func (f *trackedFile) allowsAny(uid uint32, modes map[string]uint32) bool {
+	for _, mode := range modes {
 		if f.allows(uid, mode) {
 			return true
 		}
@@ -236,7 +243,8 @@ func (f *trackedFile) wasDeletedClosed(uid uint32, d *contentDraft) bool {
 func (f *trackedFile) mayShow(uid uint32, d *contentDraft) bool {
 	inTrash := d.inTrash && f.reachesTrash(uid) && f.allows(uid, d.mode) && (d.endKind == unlinked || f.allowsNow(uid))
 	inTree := (d == f.backup || d.endKind == swappedOut) && f.allows(uid, d.mode) // under another name
-	return d.endKind != notEnded && (inTrash || inTree || f.snapshotShows(uid, d))
+	inSnapshot := f.snapshotShows(uid, d) || f.allowsAny(uid, d.backupSnapshots)
+	return d.endKind != notEnded && (inTrash || inTree || inSnapshot)
 }
 
 // everShowed reports whether the mode of a file with these bytes has let a user read them.

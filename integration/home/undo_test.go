@@ -235,6 +235,9 @@ func (u *undoFixture) takeSnapshot() {
 		if d := f.currentDraft(); d != nil {
 			d.snapshots[name] = f.modeOnPath(d.mode)
 		}
+		if d := f.backup; d != nil {
+			d.backupSnapshots[name] = f.modeOnPath(d.mode)
+		}
 	}
 }
 
@@ -254,6 +257,7 @@ func (u *undoFixture) dropSnapshot() {
 	for _, f := range u.trackedFiles {
 		for _, d := range f.drafts {
 			delete(d.snapshots, name)
+			delete(d.backupSnapshots, name)
 		}
 	}
 }
