@@ -38,17 +38,19 @@ type savedWebDAVSettings struct {
 
 	Certificate    admin.Path `json:"certificate,omitempty"` // its file
 	OwnCertificate bool       `json:"own_certificate,omitempty"`
-	BoundLogins    bool       `json:"bound_logins"` // always true; dfsctl of 0.11.0 asks for it
+	LinkPasswords  bool       `json:"link_passwords"` // always true; a released field
+	BoundLogins    bool       `json:"bound_logins"`   // always true; dfsctl of 0.11.0 asks for it
 }
 
 func (s *webdavServer) savedSettings(port string) savedWebDAVSettings {
 	host, _, _ := net.SplitHostPort(s.listenAddr)
 	settings := savedWebDAVSettings{
-		Path:        admin.Path(s.dir.path),
-		Listen:      net.JoinHostPort(host, port),
-		NoTLS:       s.noTLS,
-		ReadOnly:    s.readOnly,
-		BoundLogins: true,
+		Path:          admin.Path(s.dir.path),
+		Listen:        net.JoinHostPort(host, port),
+		NoTLS:         s.noTLS,
+		ReadOnly:      s.readOnly,
+		LinkPasswords: true,
+		BoundLogins:   true,
 	}
 	if s.certificate != nil {
 		settings.Certificate = admin.Path(s.certificate.File)
