@@ -95,12 +95,12 @@ func childrenOfAttempts(reply plane.Reply, peer string) []plane.Ready {
 	return slices.DeleteFunc(slices.Clone(reply.Work), func(t plane.Ready) bool { return !isParent[t.Parent] })
 }
 
-// jobNamesLocked names the attempts that have not ended, oldest first.
+// jobNamesLocked names the attempts whose end is not in the log yet, oldest first.
 func (w *Worker) jobNamesLocked() (names []string) {
 	for _, token := range slices.Sorted(maps.Keys(w.attempts)) {
 		a := w.attempts[token]
 		switch {
-		case a.isDone() || a.reportingFinish.Load():
+		case a.isDone():
 		case !a.launched:
 			names = append(names, fmt.Sprint(a.ID))
 		case a.repeatable:

@@ -68,3 +68,26 @@ func TestPauseLetsJobsFinishAndExpires(t *testing.T) {
 		sim.checkRunningAttempt(second, 1)
 	})
 }
+
+// A reload at this point would lose the result, and the task would run again.
+func TestPauseWaitsUntilResultIsInLog(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		sim := startCluster(t, 1)
+		host := sim.hosts[0]
+		time.Sleep(2 * time.Second)
+		id := sim.submit(sleepSpec(2 * time.Second))
+		time.Sleep(time.Second)
+
+		host.daemon.Cut(true)
+		time.Sleep(2 * time.Second)
+		if jobs := host.worker.PauseTaking(); len(jobs) != 1 {
+			t.Errorf("the jobs are %q, although the log lacks the result", jobs)
+		}
+
+		host.daemon.Cut(false)
+		for len(host.worker.PauseTaking()) > 0 {
+			time.Sleep(time.Second)
+		}
+		sim.checkState(id, plane.TaskDone)
+	})
+}
