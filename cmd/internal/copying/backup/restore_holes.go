@@ -163,13 +163,15 @@ func (r *restoreRun) layoutAt(ctx context.Context, dir string) placement.Layout 
 }
 
 // roomForFiles returns how many bytes fit into a drive if they have the given mix of layouts. top is the layout of the
-// drive's top, for which the status tells the free space. A resumed restore may own all the used space.
+// drive's top, for which the status tells the free space. A resumed restore may own all that the disks hold, including
+// what the status counts as neither used nor free, such as the replicas that a conversion is about to release.
 func roomForFiles(st admin.Status, top placement.Layout, bytesByLayout map[placement.Layout]int64, resumed bool) int64 {
 	var members int
-	var freeOnDisks int64
+	var capacity, freeOnDisks int64
 	for _, p := range st.Peers {
 		if !p.NoStore && p.Far == nil {
 			members++
+			capacity += p.CapacityBytes
 			freeOnDisks += max(0, p.CapacityBytes-p.StoredBytes-p.OverlapBytes)
 		}
 	}
@@ -191,7 +193,7 @@ func roomForFiles(st admin.Status, top placement.Layout, bytesByLayout map[place
 
 	factor := storedBytes / fileBytes
 	if resumed {
-		room += float64(st.Space.UsedBytes) * max(topCopies, factor)
+		room = float64(capacity)
 	}
 	return int64(room / factor)
 }

@@ -22,7 +22,8 @@ func TestRoomForFilesFollowsTheirLayouts(t *testing.T) {
 		want       int64
 	}{
 		{"the top's layout", []int64{900, 100}, 100, 50, map[placement.Layout]int64{standard: 1}, false, 100},
-		{"resumed", []int64{900, 100}, 100, 50, map[placement.Layout]int64{standard: 1}, true, 150},
+		{"resumed", []int64{150, 150}, 100, 50, map[placement.Layout]int64{standard: 1}, true, 150},
+		{"while converting", []int64{200, 200, 200}, 10, 200, map[placement.Layout]int64{striped: 1}, true, 400},
 		{"one copy on unequal disks", []int64{900, 100}, 100, 0, map[placement.Layout]int64{single: 1}, false, 1000},
 		{"stripes", []int64{200, 200, 200}, 300, 0, map[placement.Layout]int64{striped: 1}, false, 400},
 		{"too few peers for stripes", []int64{200, 200}, 200, 0, map[placement.Layout]int64{striped: 1}, false, 200},
