@@ -67,7 +67,8 @@ func readLineage(d *wire.Reader) fileLineage {
 }
 
 // recentVacatedNames returns the directory's vacated names that are within refillWindow of now.
-func (l *fileLineage) recentVacatedNames(now Time) (list []vacatedName) {
+func (l *fileLineage) recentVacatedNames(now Time) []vacatedName {
+	list := make([]vacatedName, 0, vacatedNamesMax+1) // passIdentities adds one
 	for d := wire.NewReader([]byte(l.vacatedNames)); d.Len() > 0 && d.Err() == nil; {
 		v := vacatedName{d.Uint(), Time(d.Int()), readIdentity(d), Ino(d.Uint())}
 		if time.Duration(now-v.movedAt).Abs() <= refillWindow {

@@ -176,8 +176,8 @@ func (a *opApplier) moveEntry(
 	if err := a.removeDirEntry(oldDir, oldEntry, op.Time); err != nil {
 		return err
 	}
-	if target == nil {
-		// If both names have the same hash, removeDirEntry may have made room before the place that was found.
+	if target == nil && oldEntry.nameHash() == newEntry.nameHash() {
+		// removeDirEntry may have freed a place before the one that was found.
 		var err error
 		if newEntry, _, err = findDent(a.tx, &newDir.Inode, op.NewName); err != nil {
 			return err
