@@ -16,7 +16,7 @@ func TestOneRetryRevivesAPipeline(t *testing.T) {
 		b=$(dfsctl run --detach --after $a --each -- sh -c 'echo b >>log' ::: 1 2 | head -1)
 		c=$(dfsctl run --detach --after-batch $b -- sh -c 'echo c >>log')
 		unwanted=$(dfsctl run --detach --after $c -- touch unwanted)
-		echo $a $b $c $unwanted >ids; dfsctl task cancel $unwanted`, 0, "also revives them")
+		echo $a $b $c $unwanted >ids; dfsctl task cancel $unwanted`, 0, "also revives the detached ones")
 	root.run(ids+"dfsctl run --detach --after $a -- true >foreign", 0, "")
 
 	ann.run(ids+"touch mended; dfsctl task retry $a", 0, "revived 3 followers")
@@ -27,6 +27,29 @@ func TestOneRetryRevivesAPipeline(t *testing.T) {
 	ann.run(ids+"! dfsctl task retry --batch --memory 1G $b", 0, "already revived")
 	ann.run(ids+"dfsctl task info $unwanted", 0, "is cancelled")
 	root.run(ids+"dfsctl task info $(cat foreign)", 0, "is cancelled")
+}
+
+func TestRetryRevivesNoFollowerWhoseRunHasEnded(t *testing.T) {
+	_, ann, _ := startTaskGroup(t)
+	const prefix = `cd ann; read a <id; job='echo $0 >>log'; `
+	followers := []string{
+		`dfsctl run --after $a -- sh -c "$job" single`,
+		`dfsctl run --after $a --array 1-2 -- sh -c "$job" array`,
+		`dfsctl run --after $a --each -- sh -c "$job" ::: each each`,
+		`dfsctl run --after $a --key k -- sh -c "$job" keyed`,
+		`dfsctl run --after $a --key e --each -- sh -c "$job" ::: keyed`,
+	}
+	ann.run(`cd ann; dfsctl run --detach -- test -e mended >id; ! dfsctl task wait $(cat id)`, 0, "")
+	for _, follower := range followers {
+		ann.run(prefix+follower, 130, "")
+	}
+
+	ann.run(prefix+"touch mended; dfsctl task retry $a", 0, "revived 2 followers")
+	for _, follower := range followers {
+		ann.run(prefix+follower, 0, "")
+	}
+
+	ann.run("echo is $(sort ann/log).", 0, "is array array each each keyed keyed single.")
 }
 
 func TestPipeGetsOnlyLastOfSeveralRetries(t *testing.T) {

@@ -177,8 +177,8 @@ func TestSubmissionThatCannotWorkGetsFittingAdvice(t *testing.T) {
 	_, ann, _ := startTaskGroup(t)
 	const cancelled = "id=$(dfsctl run --detach -- sleep 1000); dfsctl task cancel $id; "
 
-	ann.run(cancelled+"dfsctl run --after $id -- true", 130, "also revives them")
-	ann.run(cancelled+"dfsctl run --after $id --each -- echo ::: a", 130, "also revives them")
+	ann.run(cancelled+"dfsctl run --after $id -- true", 130, "also revives the detached ones")
+	ann.run(cancelled+"dfsctl run --after $id --each -- echo ::: a", 130, "also revives the detached ones")
 	ann.run("cd ann; cp $(command -v dfsctl) .; dfsctl run -- ./dfsctl run -- true", 125, "order them with --after")
 }
 

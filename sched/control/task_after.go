@@ -51,7 +51,7 @@ func (d *dependencyResolver) notes() (notes []string) {
 	}
 	if d.failedID != 0 {
 		notes = append(notes, fmt.Sprintf("task %d has not succeeded, so its followers are cancelled; "+
-			"dfsctl task retry %s%[1]d also revives them", d.failedID, d.retryFlag))
+			"dfsctl task retry %s%[1]d also revives the detached ones", d.failedID, d.retryFlag))
 	}
 	return notes
 }

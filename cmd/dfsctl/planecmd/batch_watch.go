@@ -31,6 +31,8 @@ type batchWatcher struct {
 	showProgress  func(string)
 	clearProgress func()
 
+	preventsRevival bool // see preventRevival
+
 	waitExplained bool      // it has said why nothing runs
 	nextQuestion  time.Time // see pausePerOpenTask
 
@@ -91,6 +93,12 @@ func (b *batchWatcher) collect(ctx context.Context) error {
 
 	if ended := len(doc.Tasks) + len(doc.Forgotten); ended > 0 { // otherwise the sidecar has waited
 		b.nextQuestion = time.Now().Add(time.Duration(len(ids)-ended) * pausePerOpenTask)
+	}
+
+	if b.preventsRevival {
+		if err := preventRevival(b.cmd, doc.Tasks...); err != nil {
+			return err
+		}
 	}
 
 	for _, id := range doc.Forgotten {

@@ -78,6 +78,7 @@ func (x *SubcommandFactory) runEach(
 	if cli.WantsJSON(c) {
 		c.SetOut(c.ErrOrStderr())
 	}
+	watcher.preventsRevival = e.req.Key == ""
 	watcher.output = newOutputViewer(c)
 	watcher.output.client = watcher.client
 	watcher.output.explainAfter = 0 // it sees only ended tasks

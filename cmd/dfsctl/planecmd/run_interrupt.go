@@ -143,6 +143,23 @@ func (i *interruptHandler) restoreContext(c *cobra.Command) error {
 	return i.cancelErr
 }
 
+// preventRevival cancels for good the tasks that were cancelled before they started. Otherwise the retry of a failed
+// predecessor would revive them: nobody would read their output, and they would run twice when their command is
+// repeated. Tasks with a key do not need this, because the repeated command finds them.
+func preventRevival(c *cobra.Command, ended ...control.TaskInfo) error {
+	var ids []string
+	for _, t := range ended {
+		if t.State == "cancelled" && t.Attempt == 0 {
+			ids = append(ids, t.ID)
+		}
+	}
+
+	if len(ids) == 0 {
+		return nil
+	}
+	return cancelTasks(c, ids, nil)
+}
+
 // cancelTasks calls cancelAll, even if the context of c has ended.
 func cancelTasks(c *cobra.Command, ids []string, grace *time.Duration) error {
 	client, err := newPlaneClient(c)

@@ -38,7 +38,14 @@ func (x *SubcommandFactory) showTasks(c *cobra.Command, ids []string, drafts []*
 	hasRetries := slices.ContainsFunc(drafts, func(d *taskDraft) bool { return d.req.Retries > 0 })
 	v.spoolsOutput = hasRetries && isOutputData(c)
 
-	ended, code, err := followTasks(c, ids, printOutput)
+	hasKeys := !slices.ContainsFunc(drafts, func(d *taskDraft) bool { return d.req.Key == "" })
+	ended, code, err := followTasks(c, ids, func(c *cobra.Command, id string) (control.TaskInfo, error) {
+		t, err := printOutput(c, id)
+		if err == nil && !hasKeys && v.signalCtx.Err() == nil { // a signal cancels all tasks at once
+			err = preventRevival(c, t)
+		}
+		return t, err
+	})
 	if err == nil && cli.WantsJSON(c) {
 		c.SetOut(out)
 		err = cli.PrintResult(c, endedTasksDoc(ended, isFromBatchFile(drafts)), nil)

@@ -152,7 +152,10 @@ func taskCancelCmd() *cobra.Command {
 		Short: "end a task; returns when nothing of it runs any more",
 		Args:  cobra.ExactArgs(1),
 		Long: `cancel sends SIGTERM to the program of a task, so that it can clean up. What has not ended after 10 s,
-or --grace, is killed.`,
+or --grace, is killed.
+
+A task that was cancelled because it follows a failed one can be cancelled again. A retry of the failed
+task then does not revive it.`,
 		ValidArgsFunction: completeTask,
 	}
 

@@ -24,8 +24,9 @@ and --after-batch again. If one of those tasks has failed, was cancelled or has 
 refuses. So retry the earlier tasks first.
 
 retry also revives and lists the same owner's tasks that were cancelled because they follow this one. To
-keep such a follower from running, cancel it first. A follower with standard input is not revived.
-Without flags, a retry of a pending or revived task changes nothing, and exits with 0.
+keep such a follower from running, cancel it first. Only followers with --detach or --key, and without
+standard input, are revived. Without flags, a retry of a pending or revived task changes nothing, and
+exits with 0.
 
 A retry runs the text that the script had when it was submitted. After you have edited the script, submit
 it again with dfsctl run.
