@@ -73,8 +73,8 @@ A script without a #! line runs with python3. If its name ends in .sh, .bash, .s
 runs with bash. If its name ends in .star, or if you give --runtime starlark, it runs as Starlark.
 
 run obeys the #SBATCH lines of a script for Slurm, and flags overrule them. The script gets Slurm's
-variables, and an srun for steps of one task. run refuses lines that it cannot obey, such as those
-that ask for GPUs or several nodes.
+variables, and an srun for steps of one task. So does a .slurm or .sbatch file without such lines. run
+refuses lines that it cannot obey, such as those that ask for GPUs or several nodes.
 
 If the peer of a task goes away, the task starts again. The files that the first attempt wrote are still
 there. So let the program overwrite its output, as ffmpeg does with -y. Also let it write into a new

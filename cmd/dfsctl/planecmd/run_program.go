@@ -163,7 +163,11 @@ func (x *SubcommandFactory) locateBinary(c *cobra.Command, req *control.TaskAsk)
 }
 
 func hasShellSuffix(name string) bool {
-	return slices.Contains([]string{".sh", ".bash", ".slurm", ".sbatch"}, strings.ToLower(filepath.Ext(name)))
+	return slices.Contains([]string{".sh", ".bash"}, strings.ToLower(filepath.Ext(name))) || hasSlurmSuffix(name)
+}
+
+func hasSlurmSuffix(name string) bool {
+	return slices.Contains([]string{".slurm", ".sbatch"}, strings.ToLower(filepath.Ext(name)))
 }
 
 // addShebang lets bash run a shell script without a #! line, as a shell does. It returns a note if it has added one,

@@ -72,6 +72,9 @@ func (b *requestBuilder) obeySlurmScript(d *taskDraft) (err error) {
 	req := &d.req
 	s, text := scriptOf(d)
 	s.Script = slurm.Parse(text)
+	if s.Script == nil && hasSlurmSuffix(s.file) { // its options were flags of sbatch, and it may still call srun
+		s.Script = &slurm.Script{}
+	}
 	if s.Script == nil {
 		return nil
 	}
