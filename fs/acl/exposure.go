@@ -24,19 +24,24 @@ func (p PathPerms) widerFor(right uint32, earlier PathPerms, user uint32) bool {
 	exempt := []uint32{0, earlier.File.UID, user}
 	current := p.requiredRights(right)
 	before := earlier.requiredRights(right)
-	if !current[0].AsTightAs(before[0], exempt...) {
-		return true
-	}
+	isLost := func(old RequiredRight) bool { return !anyAsTightAs(current, old, exempt) }
+	return !current[0].AsTightAs(before[0], exempt...) || slices.ContainsFunc(before[1:], isLost)
+}
 
-	for _, old := range before[1:] {
-		if slices.ContainsFunc(current, old.Equal) { // the usual case, and cheap
-			continue
-		}
-		if !slices.ContainsFunc(current, func(b RequiredRight) bool { return b.AsTightAs(old, exempt...) }) {
-			return true
+// ReadersHold reports whether all who may read p's file also hold r, apart from the exempt users.
+func (p PathPerms) ReadersHold(r RequiredRight, exempt ...uint32) bool {
+	required := p.requiredRights(MayRead)
+	for _, right := range []uint32{MayRead, MayWrite, MaySearch} {
+		if r.Right&right != 0 && !anyAsTightAs(required, RequiredRight{r.FilePerms, right}, exempt) {
+			return false
 		}
 	}
-	return false
+	return true
+}
+
+func anyAsTightAs(rights []RequiredRight, old RequiredRight, exempt []uint32) bool {
+	return slices.ContainsFunc(rights, old.Equal) || // the usual case, and cheap
+		slices.ContainsFunc(rights, func(r RequiredRight) bool { return r.AsTightAs(old, exempt...) })
 }
 
 // requiredRights returns the file's right first.

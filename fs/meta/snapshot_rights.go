@@ -48,6 +48,12 @@ func (v *StateView) ClosedSince(user acl.Subject, n Inode) (ClosureVerdict, erro
 	if !n.Ino.slot().isSnapshot() || user.UID == 0 || user.UID == n.UID {
 		return ClosureVerdict{}, nil
 	}
+	return v.ClosedSinceToHolders(n, func(r acl.RequiredRight) bool { return r.HeldBy(user) })
+}
+
+// ClosedSinceToHolders is ClosedSince for users of whom it is only known which rights they all hold. n must be in a
+// snapshot.
+func (v *StateView) ClosedSinceToHolders(n Inode, holds func(acl.RequiredRight) bool) (ClosureVerdict, error) {
 	s, found, err := v.r.snapshot(n.Ino.slot())
 	if err != nil {
 		return ClosureVerdict{}, err
@@ -56,36 +62,38 @@ func (v *StateView) ClosedSince(user acl.Subject, n Inode) (ClosureVerdict, erro
 		return ClosureVerdict{}, fault.New("snapshot", fault.NotExist, "inode %d", n.Ino)
 	}
 
-	check := closureCheck{view: v, snapshot: s}
-	closed, err := check.isClosed(user, n)
+	check := closureCheck{view: v, snapshot: s, holds: holds}
+	closed, err := check.isClosed(n)
 	return ClosureVerdict{Closed: closed, Consulted: check.consulted, Deleted: check.deleted}, err
 }
 
 // closureCheck is the state of one call of ClosedSince.
 type closureCheck struct {
-	view      *StateView
-	snapshot  Snapshot
+	view     *StateView
+	snapshot Snapshot
+	holds    func(acl.RequiredRight) bool // reports whether the user has a right
+
 	consulted []Ino // see ClosureVerdict.Consulted
 	deleted   bool  // see ClosureVerdict.Deleted
 }
 
 // isClosed reports whether the user lacks a right that n requires now, and did not require in the snapshot.
-func (c *closureCheck) isClosed(user acl.Subject, n Inode) (bool, error) {
+func (c *closureCheck) isClosed(n Inode) (bool, error) {
 	standIns, err := c.standInsOf(n)
 	if err != nil {
 		return false, err
 	}
 	c.deleted = len(standIns) != 1 || standIns[0].Ino != LiveIno(n.Ino)
 
-	closed, err := c.isClosedByStandIns(user, n, standIns)
+	closed, err := c.isClosedByStandIns(n, standIns)
 	if err != nil || closed || !c.deleted {
 		return closed, err
 	}
-	return c.isClosedByTombstones(user, n)
+	return c.isClosedByTombstones(n)
 }
 
 // isClosedByStandIns reports whether the present rights of all stand-ins close n to the user.
-func (c *closureCheck) isClosedByStandIns(user acl.Subject, n Inode, standIns []standIn) (bool, error) {
+func (c *closureCheck) isClosedByStandIns(n Inode, standIns []standIn) (bool, error) {
 	// A file with hard links has several paths. One that the user can read now is enough.
 	var paths [][]acl.RequiredRight
 	for _, standIn := range standIns {
@@ -101,15 +109,15 @@ func (c *closureCheck) isClosedByStandIns(user acl.Subject, n Inode, standIns []
 			paths = append(paths, required)
 		}
 	}
-	return c.isClosedOnAllPaths(user, n, paths)
+	return c.isClosedOnAllPaths(n, paths)
 }
 
 // isClosedOnAllPaths reports whether each path requires a right that the user lacks, and that n did not require in the
 // snapshot.
-func (c *closureCheck) isClosedOnAllPaths(user acl.Subject, n Inode, paths [][]acl.RequiredRight) (bool, error) {
+func (c *closureCheck) isClosedOnAllPaths(n Inode, paths [][]acl.RequiredRight) (bool, error) {
 	var lackingByPath [][]acl.RequiredRight
 	for _, required := range paths {
-		lacking := slices.DeleteFunc(required, func(r acl.RequiredRight) bool { return r.HeldBy(user) })
+		lacking := slices.DeleteFunc(required, c.holds)
 		if len(lacking) == 0 {
 			return false, nil
 		}

@@ -11,7 +11,7 @@ type inodeRight struct {
 // isClosedByTombstones reports whether the tombstone of n, which is gone, closes it to the user. A reader needs the
 // recorded right to read n, the right to search its last directory, and the right to read its successors. If one of
 // these is gone too, its tombstone counts in the same way. An inode without a tombstone requires nothing.
-func (c *closureCheck) isClosedByTombstones(user acl.Subject, n Inode) (bool, error) {
+func (c *closureCheck) isClosedByTombstones(n Inode) (bool, error) {
 	queue := []inodeRight{{LiveIno(n.Ino), acl.MayRead}}
 	checked := map[inodeRight]bool{}
 	for ; len(queue) > 0; queue = queue[1:] {
@@ -26,7 +26,7 @@ func (c *closureCheck) isClosedByTombstones(user acl.Subject, n Inode) (bool, er
 			return false, err
 		}
 		if survivor.Nlink > 0 {
-			closed, err := c.isClosedByStandIns(user, n, []standIn{{Inode: survivor, right: need.right}})
+			closed, err := c.isClosedByStandIns(n, []standIn{{Inode: survivor, right: need.right}})
 			if err != nil || closed {
 				return closed, err
 			}
@@ -42,7 +42,7 @@ func (c *closureCheck) isClosedByTombstones(user acl.Subject, n Inode) (bool, er
 		}
 		for _, s := range t.lastStates {
 			recorded := acl.RequiredRight{FilePerms: s.perms, Right: need.right}
-			closed, err := c.isClosedOnAllPaths(user, n, [][]acl.RequiredRight{{recorded}})
+			closed, err := c.isClosedOnAllPaths(n, [][]acl.RequiredRight{{recorded}})
 			if err != nil || closed {
 				return closed, err
 			}

@@ -2,7 +2,6 @@ package versions
 
 import (
 	"context"
-	"math"
 	"slices"
 
 	"dfs/fs/acl"
@@ -32,11 +31,6 @@ func (h *FileHistory) narrowRights(ctx context.Context, p pathHistory, s *Restor
 		oldPerms = append(oldPerms, perms)
 	}
 
-	shutOut, err := h.strangersShutOutOf(s.From)
-	if err != nil {
-		return err
-	}
-
 	withdrawals := acl.Withdrawals[:1]
 	if h.owns(s.attributes.UID) && s.From.Type != meta.Symlink { // the mode of a link protects nothing
 		withdrawals = acl.Withdrawals[:]
@@ -46,11 +40,14 @@ func (h *FileHistory) narrowRights(ctx context.Context, p pathHistory, s *Restor
 		file.Mode &^= bits
 		newPerms := acl.PathPerms{File: s.dir.existing.AccessInside(file, s.From.Type), Way: dirs}
 		isWider := func(was acl.PathPerms) bool { return newPerms.WiderThan(was, h.Who.UID) }
-		mayRead := func(user acl.Subject) bool {
-			bars := func(dir acl.FilePerms) bool { return !dir.May(user, acl.MaySearch) }
-			return newPerms.File.May(user, acl.MayRead) && !slices.ContainsFunc(dirs, bars)
+		if slices.ContainsFunc(oldPerms, isWider) {
+			continue
 		}
-		if !slices.ContainsFunc(oldPerms, isWider) && !slices.ContainsFunc(shutOut, mayRead) {
+		reopens, err := h.reopensSnapshotFile(s.From, newPerms)
+		if err != nil {
+			return err
+		}
+		if !reopens {
 			s.Narrowed = bits != 0
 			s.attributes.Mode = file.Mode
 			return nil
@@ -59,24 +56,16 @@ func (h *FileHistory) narrowRights(ctx context.Context, p pathHistory, s *Restor
 	return Readers
 }
 
-// strangersShutOutOf returns the users to whom a snapshot's file has been closed since, perhaps by files that are gone.
-// The drive knows no list of users, so it tries one without any group, and one in the file's group.
-func (h *FileHistory) strangersShutOutOf(v Version) (shutOut []acl.Subject, _ error) {
-	if v.Snapshot == nil || v.Type != meta.File {
-		return nil, nil
+// reopensSnapshotFile reports whether a copy may have a reader to whom a snapshot's file has been closed since, perhaps
+// by files that are gone.
+func (h *FileHistory) reopensSnapshotFile(v Version, copyPerms acl.PathPerms) (bool, error) {
+	if !v.Ino.InSnapshot() || v.Type != meta.File {
+		return false, nil
 	}
-	const noUser = math.MaxUint32
-	for _, isMember := range []bool{false, true} {
-		stranger := acl.Subject{UID: noUser, In: func(gid uint32) bool { return isMember && gid == v.GID }}
-		verdict, err := h.View.ClosedSince(stranger, v.Inode)
-		if err != nil {
-			return nil, err
-		}
-		if verdict.Closed {
-			shutOut = append(shutOut, stranger)
-		}
-	}
-	return shutOut, nil
+	verdict, err := h.View.ClosedSinceToHolders(v.Inode, func(r acl.RequiredRight) bool {
+		return copyPerms.ReadersHold(r, 0, v.UID, h.Who.UID)
+	})
+	return verdict.Closed, err
 }
 
 // protectingFiles returns the files whose rights protect a version: itself, the last file at its path, its own file

@@ -109,3 +109,42 @@ func TestRestoreCountsNewOwnersAsReaders(t *testing.T) {
 	s.chown("/hr/pay", pupil)
 	s.requirePlan(0, RestoreRequest{Path: "/hr/pay", At: restoreTime}, "/hr/pay:readers")
 }
+
+func TestCopyOfSnapshotFileStaysClosedToUsersOfACLs(t *testing.T) {
+	for name, c := range map[string]struct {
+		mode          uint32
+		before, after func(*scenario)
+	}{
+		"entry withdrawn": {
+			0o640,
+			func(s *scenario) { s.setUserACL("/f", pupil, acl.MayRead) },
+			func(s *scenario) { s.setUserACL("/f", 77, acl.MayRead) },
+		},
+		"denial added": {0o644, func(*scenario) {}, func(s *scenario) { s.setUserACL("/f", pupil, 0) }},
+		"moved behind a denial": {0o644, func(*scenario) {}, func(s *scenario) {
+			s.createTree("/d/")
+			s.setUserACL("/d", pupil, 0)
+			s.move("/f", "/d/f")
+			s.remove("/d/f")
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newScenario(t)
+			s.createTree("/f")
+			s.chmod("/f", c.mode)
+			c.before(s)
+			s.snapshot()
+			c.after(s)
+			if s.stat("/f").Ino != 0 {
+				s.remove("/f")
+			}
+			s.dropFromTrash("/")
+
+			plan := s.requirePlan(teacher, RestoreRequest{Path: "/f", ID: "@1", To: "/out/f"}, "/out/f@1")
+			s.restore(plan, func(meta.Op) {})
+			if s.pupilCanRead("/out/f") {
+				t.Error("the pupil reads the copy")
+			}
+		})
+	}
+}
