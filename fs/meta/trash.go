@@ -108,6 +108,9 @@ type TrashEntry struct {
 
 	DirUID, DirGID, DirMode uint32 // of the directory, at the removal
 
+	// IsHardLink says that the inode had further names, in the tree or in the trash. Since level.Cooperation.
+	IsHardLink bool
+
 	inheritedLayout bool // the inode had the redundancy of its directory
 	inVersionIndex  bool // see IsVersion
 	byRestore       bool // a restore has replaced the file; not stored
@@ -126,11 +129,26 @@ const (
 	hasHeir      = 0x08 // since level.TrueResults
 )
 
+// The byte after the times of a stored entry has these flags.
+const (
+	hasInheritedLayout = 0x01
+	isHardLink         = 0x02
+)
+
 func (e *TrashEntry) encode() []byte {
 	b := appendUints(append(make([]byte, 0, 72+len(e.Name)), byte(e.Type)), uint64(e.Ino), uint64(e.Dir),
 		uint64(e.DirUID), uint64(e.DirGID), uint64(e.DirMode))
 	b = wire.AppendInt(wire.AppendInt(b, int64(e.Time)), int64(e.Uptime))
-	b = wire.AppendBool(b, e.inheritedLayout)
+
+	var flags byte
+	if e.inheritedLayout {
+		flags |= hasInheritedLayout
+	}
+	if e.IsHardLink {
+		flags |= isHardLink
+	}
+	b = append(b, flags)
+
 	if e.Origin.isRecorded() {
 		b[0] |= hasOrigin
 		b = append(wire.AppendUint(b, uint64(e.Origin.Removal)), byte(e.Origin.Kind))
@@ -156,17 +174,20 @@ func (e *TrashEntry) encode() []byte {
 func decodeTrashEntry(key TrashKey, b []byte) (TrashEntry, error) {
 	d := wire.NewReader(b)
 	e := TrashEntry{
-		Key:             key,
-		Type:            InodeType(d.Byte()),
-		Ino:             Ino(d.Uint()),
-		NameInDir:       NameInDir{Dir: Ino(d.Uint())},
-		DirUID:          d.Uint32(),
-		DirGID:          d.Uint32(),
-		DirMode:         d.Uint32(),
-		Time:            Time(d.Int()),
-		Uptime:          time.Duration(d.Int()),
-		inheritedLayout: d.Bool(),
+		Key:       key,
+		Type:      InodeType(d.Byte()),
+		Ino:       Ino(d.Uint()),
+		NameInDir: NameInDir{Dir: Ino(d.Uint())},
+		DirUID:    d.Uint32(),
+		DirGID:    d.Uint32(),
+		DirMode:   d.Uint32(),
+		Time:      Time(d.Int()),
+		Uptime:    time.Duration(d.Int()),
 	}
+	flags := d.Byte()
+	e.inheritedLayout = flags&hasInheritedLayout != 0
+	e.IsHardLink = flags&isHardLink != 0
+
 	if e.Type&hasOrigin != 0 {
 		e.Type = e.Type &^ hasOrigin
 		e.Origin = RemovalOrigin{d.Uint32(), RemovalKind(d.Byte())}
@@ -419,8 +440,9 @@ func (a *opApplier) addTrashEntry(n *loadedInode, dir *Inode, e TrashEntry, rete
 
 	// The entry counts as a version only if a save has replaced the file, and no other name or entry keeps its inode. A
 	// file that a restore has replaced counts as removed.
-	e.inVersionIndex = formatLevel >= level.Everyday && e.Successor != 0 && !e.byRestore && n.Nlink <= 1 &&
-		n.trash.entries == 0
+	isOnlyName := n.Nlink <= 1 && n.trash.entries == 0
+	e.inVersionIndex = formatLevel >= level.Everyday && n.Type == File && e.Successor != 0 && !e.byRestore && isOnlyName
+	e.IsHardLink = formatLevel >= level.Cooperation && n.Type == File && !isOnlyName
 	n.trash.entries++
 	t.Entries++
 

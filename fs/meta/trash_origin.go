@@ -44,7 +44,8 @@ func (o *RemovalOrigin) fields(f *wire.FieldCodec) {
 }
 
 // trashRenameTarget takes a name in dir from n, and puts it into the trash, because op renames next over it. If both
-// are files, that counts as a save: next inherits the document and the held versions of n.
+// are files, that counts as a save: next inherits the document and the held versions of n. A symbolic link
+// only inherits the document, which lets its place protect the earlier targets.
 func (a *opApplier) trashRenameTarget(n, next, dir *loadedInode, name string, op Rename) error {
 	formatLevel, err := a.inodeFormat.levelIn(a.tx)
 	if err != nil {
@@ -62,6 +63,9 @@ func (a *opApplier) trashRenameTarget(n, next, dir *loadedInode, name string, op
 		if err := a.passHold(&n.Inode, &next.Inode); err != nil {
 			return err
 		}
+	}
+	if formatLevel >= level.Cooperation && n.Type == Symlink && next.Type == Symlink {
+		e.TrashSuccessorLink = n.passDocument(&next.Inode)
 	}
 
 	return a.dropNameToTrash(n, dir, e)

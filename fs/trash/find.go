@@ -38,7 +38,11 @@ func entryWithID(v *meta.StateView, id string) (none meta.TrashEntry, _ error) {
 	if err != nil {
 		return none, err
 	}
+	return entryAt(v, key)
+}
 
+// entryAt returns the entry with the log position of a key, or the zero entry.
+func entryAt(v *meta.StateView, key meta.TrashKey) (none meta.TrashEntry, _ error) {
 	before := meta.TrashKey{Index: key.Index, Op: key.Op - 1}
 	if key.Op == 0 {
 		before = meta.TrashKey{Index: key.Index - 1, Op: math.MaxUint32}

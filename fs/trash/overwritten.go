@@ -60,8 +60,7 @@ func (v *UserView) FileOf(ctx context.Context, entry PathEntry) (meta.Inode, err
 
 // MayRead reports whether the user may have the contents of an entry. The user must see it, own it or be able to take
 // it, and have the right to read both it and its file, if that still exists. If the file has no name, the one that has
-// the entry's name now counts too. An entry of a hard link is the very file that has other names, so all but its
-// owner must be able to reach one of these.
+// the entry's name now counts too. All but its owner must also be able to follow both to where they are now.
 func (v *UserView) MayRead(ctx context.Context, entry PathEntry) (bool, error) {
 	if v.user.UID == 0 {
 		return true, nil
@@ -77,16 +76,19 @@ func (v *UserView) MayRead(ctx context.Context, entry PathEntry) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	if version.Type == meta.File && version.Nlink > 0 && version.UID != v.user.UID {
-		if ok, err := v.canReach(version); err != nil || !ok {
-			return false, err
-		}
-	}
-
 	file, err := v.FileOf(ctx, entry)
 	if err != nil {
 		return false, err
 	}
+	if version.UID != v.user.UID {
+		if ok, err := v.canFollow(ctx, entry, version); err != nil || !ok {
+			return false, err
+		}
+		if ok, err := v.canFollow(ctx, entry, file); err != nil || !ok {
+			return false, err
+		}
+	}
+
 	if file.Nlink > 0 {
 		if ok, err := v.canReach(file); err != nil || !ok {
 			return false, err
@@ -120,18 +122,6 @@ func (v *UserView) mayReadAll(inodes ...meta.Inode) (bool, error) {
 		}
 	}
 	return true, nil
-}
-
-// canReach reports whether the user may search all directories above one of a file's names.
-func (v *UserView) canReach(file meta.Inode) (bool, error) {
-	names, _, err := v.view.Names(file.Ino)
-	for _, name := range names {
-		d, err := v.lookupDir(name.Dir)
-		if err != nil || (d.reachable && v.allowed(d.access, acl.MaySearch)) {
-			return err == nil, err
-		}
-	}
-	return false, err
 }
 
 // filesAt returns the file that has a path, and the removed ones that had it, as far as the user may see them.

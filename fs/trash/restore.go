@@ -131,16 +131,25 @@ func (p *restorePlanner) findUnreadable(ctx context.Context, items []PathEntry) 
 	return nil
 }
 
-// checkReadable returns fault.Permission for a version that the user may not read. Owners always get their replaced
-// files back, because somebody else may have renamed a private file over them.
+// checkReadable returns fault.Permission for a version that the user may not read, and for a hard link whose file is
+// out of their reach. Owners always get their removed and replaced files back, because somebody else may have renamed a
+// private file over them.
 func (v *UserView) checkReadable(ctx context.Context, entry PathEntry) error {
-	if entry.Successor == 0 {
+	if entry.Ino == 0 || entry.Type == meta.Dir || v.user.UID == 0 {
 		return nil
 	}
-	if st, err := v.view.Stat(entry.Ino); err != nil || (st.UID == v.user.UID && !isOverwritten(entry)) {
+	st, err := v.view.Stat(entry.Ino)
+	if err != nil || (st.UID == v.user.UID && (entry.Successor == 0 || !isOverwritten(entry))) {
 		return err
 	}
-	if ok, err := v.MayRead(ctx, entry); err != nil || ok {
+
+	var ok bool
+	if entry.Successor == 0 {
+		ok, err = v.canFollow(ctx, entry, st)
+	} else {
+		ok, err = v.MayRead(ctx, entry)
+	}
+	if err != nil || ok {
 		return err
 	}
 	return fault.Advise(fault.New("restore", fault.Permission, "you may not read this version of %q", entry.Path),

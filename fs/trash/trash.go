@@ -32,7 +32,8 @@ type UserView struct {
 	queues          [][]loadedPage               // nil until load
 	removedDirs     map[meta.Ino]meta.TrashEntry // the directories in the trash
 	dirs            map[meta.Ino]*ancestorDir
-	latestSuccessor map[meta.Ino]meta.Ino // the newest successor of each document; nil until FileOf needs it
+	latestSuccessor map[meta.Ino]meta.Ino      // the newest successor of each document; nil until FileOf needs it
+	lastEntries     map[meta.Ino]meta.TrashKey // nil until lastEntryOf needs it
 }
 
 // ancestorDir describes a directory that has entries in the trash, or is above one that has.
