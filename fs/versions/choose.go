@@ -25,9 +25,7 @@ func (h *FileHistory) chooseVersion(p pathHistory, at meta.Time) (none Version, 
 			lastTrashed = v
 			break
 		}
-		if v.arrivedAt == 0 || v.arrivedAt <= at {
-			nextAtPath = v
-		}
+		nextAtPath = v
 	}
 
 	// Another directory has the path now, so its files say nothing.

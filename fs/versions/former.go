@@ -17,7 +17,6 @@ import (
 type pathTenure struct {
 	trash.PathEntry
 	path       string
-	arrivedAt  meta.Time // it did not have the path earlier; 0 if that is unknown
 	replacedAt meta.Time
 }
 
@@ -50,13 +49,9 @@ func (h *FileHistory) tenuresOf(p *pathHistory, entry trash.PathEntry) ([]pathTe
 	// A draft such as x.new also gets a successor, if the next save follows soon. Only the names tell it from a
 	// document with a backup.
 	wasDraft := strings.Contains(saveHistory.Former.Name, entry.Name)
-	isBackup := strings.Contains(entry.Name, saveHistory.Former.Name)
 	wasAside := saveHistory.Former.Dir == entry.Dir && saveHistory.Until <= entry.Time && !wasDraft
 	if wasAside && isWithin(p.path, former.path) {
 		list = append(list, former)
-	}
-	if wasAside && isBackup && last.path == entry.Path {
-		last.arrivedAt = saveHistory.Until
 	}
 
 	if last.path != "" && (len(list) == 0 || last.path != former.path) {

@@ -57,10 +57,9 @@ type Version struct {
 	Snapshot *SnapshotAtPath
 	Replaced meta.Time // of an entry: when it lost the path
 
-	dir       meta.Ino  // in which it lay
-	arrivedAt meta.Time // see pathTenure
-	touched   bool      // it was changed after the time of a restore, perhaps by a rename
-	lasted    bool      // it is in an earlier snapshot, and the same save has outlasted that time
+	dir     meta.Ino // in which it lay
+	touched bool     // it was changed after the time of a restore, perhaps by a rename
+	lasted  bool     // it is in an earlier snapshot, and the same save has outlasted that time
 }
 
 // ID returns the ID of its entry or its snapshot, or "" for the present file.
@@ -259,12 +258,7 @@ func (h *FileHistory) child(dir pathHistory, name string) (p pathHistory, err er
 		if err != nil {
 			return p, err
 		}
-
-		v := Version{Inode: file, Entry: &t.PathEntry, Replaced: t.replacedAt, dir: t.Dir}
-		if !v.hasOtherNames() { // the marks may be about another name
-			v.arrivedAt = t.arrivedAt
-		}
-		p.trashed = append(p.trashed, v)
+		p.trashed = append(p.trashed, Version{Inode: file, Entry: &t.PathEntry, Replaced: t.replacedAt, dir: t.Dir})
 	}
 
 	if err := h.dateBackups(dir, &p); err != nil {
