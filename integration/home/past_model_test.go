@@ -97,7 +97,8 @@ type pastModel struct {
 	copies    []treeCopy
 	snapshots map[string]treeCopy
 
-	everRestricted map[uint32]bool // the users who have ever lacked a right to something in the tree
+	everRestricted    map[uint32]bool // the users who have ever lacked a right to something in the tree
+	dropsEntriesEarly bool            // an entry may have left the trash before an older one
 }
 
 func newPastModel(top string) *pastModel {
@@ -180,33 +181,34 @@ func (m *pastModel) stillExists(c *pastContents) bool {
 	return c == nil || !c.destroyed || m.isInSnapshot(c)
 }
 
-// pathThen returns the path that a user means in an earlier tree. A parent that has got its path since then stands for
-// itself under its earlier path.
-func (m *pastModel) pathThen(p string, then treeCopy) string {
+// pathsThen returns the paths that a user may mean in an earlier tree. A parent that has got its path since then stands
+// for itself under its earlier path. The first result assumes the present parents, and the others deleted ones.
+func (m *pastModel) pathsThen(p string, then treeCopy) (paths []string) {
 	if p == m.top {
-		return p
+		return []string{p}
 	}
-	dir := m.pathThen(path.Dir(p), then)
-	if _, existed := then.contents[dir]; !existed {
-		dir = cmp.Or(then.dirPaths[m.inodes[path.Dir(p)]], dir)
-	}
-	return path.Join(dir, path.Base(p))
-}
-
-// mayMeanDeletedDir reports whether a parent in a path may stand for a directory that has got that path after the time
-// of a copy, and has been deleted since.
-func (m *pastModel) mayMeanDeletedDir(p string, then treeCopy) bool {
-	if _, existed := then.contents[path.Dir(m.pathThen(p, then))]; existed {
-		return false
-	}
-	for _, later := range m.copies[then.step:] {
-		for dir, dirPath := range later.dirPaths {
-			if then.dirPaths[dir] != "" && isAtOrBelow(path.Dir(p), dirPath) && !m.isLive(dir) {
-				return true
-			}
+	parent := path.Dir(p)
+	for _, dir := range m.pathsThen(parent, then) {
+		dirs := []string{dir}
+		if _, existed := then.contents[dir]; !existed {
+			dirs = append([]string{cmp.Or(then.dirPaths[m.inodes[parent]], dir)}, m.deletedDirsAt(parent, then)...)
+		}
+		for _, dir := range dirs {
+			paths = append(paths, path.Join(dir, path.Base(p)))
 		}
 	}
-	return false
+	return paths
+}
+
+// deletedDirsAt returns the paths in a copy of those directories that have had p later, and have been deleted since.
+func (m *pastModel) deletedDirsAt(p string, then treeCopy) (paths []string) {
+	for dir, pathThen := range then.dirPaths {
+		hadPath := func(later treeCopy) bool { return later.dirPaths[dir] == p }
+		if !m.isLive(dir) && slices.ContainsFunc(m.copies[then.step:], hadPath) {
+			paths = append(paths, pathThen)
+		}
+	}
+	return paths
 }
 
 func (m *pastModel) isLive(n *pastInode) bool { return len(m.pathsOf(n)) > 0 }
@@ -244,7 +246,8 @@ const (
 // whyClosed returns the reason why a user must not read some contents, or "". The drive may deny more.
 func (m *pastModel) whyClosed(uid uint32, c *pastContents, route readRoute) string {
 	file := c.file
-	if uid == file.owner { // who keeps the right to earlier contents, and may be given a copy
+	// A copy by root keeps its owner, as with cp -a, and no mode shuts an owner out. Snapshots stay open to owners too.
+	if uid == file.owner {
 		isOnlyInTree := m.isLive(file) && file.contents == c && len(file.formerDirs) == 0 && !m.isInSnapshot(c)
 		if route != inOtherCopy && isOnlyInTree && !m.admits(uid, file, rightToRead) {
 			return "only the present file has them, and that is out of its owner's reach"
@@ -258,15 +261,10 @@ func (m *pastModel) whyClosed(uid uint32, c *pastContents, route readRoute) stri
 	}
 	fileIsOpen, lastIsOpen := m.admits(uid, file, rightToRead), m.admits(uid, last, rightToRead)
 
-	// The trash has an entry for each name of a deleted file, and asks only for the mode of a deleted successor.
-	if route != inSnapshot && !m.isLive(file) {
+	// Only snapshots have tombstones, so the trash forgets a later place or successor when it drops that entry early.
+	if route != inSnapshot && m.dropsEntriesEarly && !m.isLive(file) {
 		fileIsOpen = file.allows(uid, rightToRead) && m.admitsToOneOf(uid, file.formerDirs)
-	}
-	if route != inSnapshot && !m.isLive(last) {
-		lastIsOpen = last.allows(uid, rightToRead)
-	}
-	if route != inSnapshot && len(file.formerDirs) > 1 { // only one of its entries has a successor
-		lastIsOpen = true
+		lastIsOpen = lastIsOpen || !m.isLive(last) || len(file.formerDirs) > 1
 	}
 
 	switch {

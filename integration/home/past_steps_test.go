@@ -450,6 +450,7 @@ func (h *treeHistory) setTrashTime(dir string, keep time.Duration) {
 func (h *treeHistory) expire() {
 	switch {
 	case h.hasOddTrash:
+		h.dropsEntriesEarly = true
 		h.setTrashTime(h.anyDir(), pick(h.rng, 0, shortTrashTime, briefRetention))
 	case h.trashTime == shortTrashTime:
 		idle := h.rng.upTo(shortTrashTime + 4*time.Second)
@@ -459,6 +460,7 @@ func (h *treeHistory) expire() {
 		dir := h.anyDir()
 		h.tell("    trash empty %s", dir)
 		emptyTrash(h.machine, dir)
+		h.dropsEntriesEarly = true
 		h.recordBegins = time.Now()
 	}
 }

@@ -157,10 +157,16 @@ func (j *pastJudge) checkRestore() {
 		j.must(err)
 	}
 
-	want, got := then.below(j.pathThen(source, then)), j.readTree(target)
+	meanings, got := j.pathsThen(source, then), j.readTree(target)
+	want := then.below(meanings[0])
 	j.count(j.isPossible(uid, isPrivate, then, want), result, err)
-	if err == nil && !j.mayMeanDeletedDir(source, then) {
-		j.compare(source, target, want, got, result)
+	matches := func(meaning string) bool {
+		_, differences := compareCopy(source, target, then.below(meaning), got, result)
+		return len(differences) == 0
+	}
+	if err == nil && !slices.ContainsFunc(meanings, matches) {
+		kind, differences := compareCopy(source, target, want, got, result)
+		j.fault(kind, "%s", strings.Join(differences, "; "))
 	}
 	for _, rest := range slices.Sorted(maps.Keys(got)) {
 		for _, reader := range pastUsers {
@@ -245,10 +251,10 @@ func (j *pastJudge) readTree(top string) map[string]string {
 	return tree
 }
 
-// compare checks that a restore has named each path at which its copy differs from the model, or a directory above it.
-func (j *pastJudge) compare(
+// compareCopy returns where a copy differs from the model, unless the restore has named that path or one above it.
+func compareCopy(
 	source, target string, want map[string]*pastContents, got map[string]string, result admin.VersionsRestored,
-) {
+) (kind string, differences []string) {
 	wanted := map[string]string{}
 	for rest, contents := range want {
 		wanted[rest] = dirMark
@@ -265,8 +271,7 @@ func (j *pastJudge) compare(
 		return "nothing"
 	}
 
-	kind := wrongDirs
-	var differences []string
+	kind = wrongDirs
 	for _, rest := range slices.Sorted(maps.Keys(all)) {
 		gotData, isCopied := got[rest]
 		wantData, isWanted := wanted[rest]
@@ -290,9 +295,7 @@ func (j *pastJudge) compare(
 	if result.Skipped > 0 {
 		kind = unnamedPath
 	}
-	if len(differences) > 0 {
-		j.fault(kind, "%s", strings.Join(differences, "; "))
-	}
+	return kind, differences
 }
 
 // checkSnapshots lets both users try to read all files of all snapshots.
