@@ -225,6 +225,7 @@ const (
 	//   - The log says which deleted files are still open: meta.MarkOpenDeleted.
 	//   - Only stored blocks make a write wait for the trash: meta.TrashState.DroppedAt and InlineBlocks.
 	//   - Renames, links and restores leave records: meta.MoveRecord, DropMoves, Inode.Created and RecordedSince.
+	//   - The trash marks hard links, and a replaced symbolic link has a successor: meta.TrashEntry.IsHardLink.
 	//   - While snapshots exist, a deleted inode leaves a tombstone: meta.PruneHistory.Tombstones.
 	//   - The followers of a failed task are accepted as cancelled, and a retry revives them: plane.Revive,
 	//     plane.Task.Revivable and Retried. plane.Requeue accepts a redundant retry.
