@@ -22,27 +22,51 @@ func (v *UserView) canReach(file meta.Inode) (bool, error) {
 	return false, err
 }
 
-// canFollow reports whether the user can reach the inode or the successor of an entry: by one of its names, or else by
-// the last one that it has lost. If a save has taken that name, the user must be able to read and follow its successor.
-func (v *UserView) canFollow(ctx context.Context, entry PathEntry, file meta.Inode) (bool, error) {
-	for seen := map[meta.Ino]bool{}; file.InTrash() && !seen[file.Ino]; {
+// Place is where a file is now, or where it has lost its last name.
+type Place struct {
+	File  meta.Inode
+	Entry *PathEntry // of that name; nil unless the file is in the trash
+}
+
+// TrailOf returns the place of the inode or of the successor of an entry. If a save has taken its last name, the places
+// of its successors follow.
+func (v *UserView) TrailOf(ctx context.Context, entry PathEntry, file meta.Inode) (trail []Place, _ error) {
+	for seen := map[meta.Ino]bool{}; file.Ino != 0 && !seen[file.Ino]; {
 		seen[file.Ino] = true
-		last, err := v.lastEntryOf(ctx, file, entry)
-		if err != nil || !v.allowedSinceRemoval(last, acl.MaySearch) || mayHideLaterName(last, file) {
-			return false, err
+		if !file.InTrash() {
+			return append(trail, Place{File: file}), nil
 		}
 
+		last, err := v.lastEntryOf(ctx, file, entry)
+		if err != nil {
+			return nil, err
+		}
+		trail = append(trail, Place{file, &last})
 		if file, err = v.FileOf(ctx, last); err != nil {
-			return false, err
+			return nil, err
 		}
-		if ok, err := v.mayReadAll(file); err != nil || !ok {
+	}
+	return trail, nil
+}
+
+// canFollow reports whether the user can reach all places of a trail, and may read the successors in it.
+func (v *UserView) canFollow(ctx context.Context, entry PathEntry, file meta.Inode) (bool, error) {
+	trail, err := v.TrailOf(ctx, entry, file)
+	for i, place := range trail {
+		ok := true
+		if place.Entry != nil {
+			ok = v.allowedSinceRemoval(*place.Entry, acl.MaySearch) && !mayHideLaterName(*place.Entry, place.File)
+		} else if place.File.Nlink > 0 {
+			ok, err = v.canReach(place.File)
+		}
+		if ok && i > 0 {
+			ok, err = v.mayReadAll(place.File)
+		}
+		if !ok {
 			return false, err
 		}
 	}
-	if file.Nlink == 0 {
-		return true, nil
-	}
-	return v.canReach(file)
+	return err == nil, err
 }
 
 // mayHideLaterName reports whether a file was written after its last entry, perhaps by a name that the trash has

@@ -6,6 +6,7 @@ import (
 
 	"dfs/fs/acl"
 	"dfs/fs/meta"
+	"dfs/fs/trash"
 )
 
 // narrowRights takes rights from the file of a step, or returns Readers if that does not help.
@@ -78,25 +79,42 @@ func (h *FileHistory) protectingFiles(ctx context.Context, p pathHistory, v Vers
 	if p.isRecorded() {
 		protectors = append(protectors, p.then.now)
 	}
-	if v.Entry != nil && v.Type == meta.File && v.Nlink > 0 { // it has lost only one of its hard links
-		names, _, err := h.View.Names(v.Ino)
-		if err != nil {
-			return nil, err
-		}
-		for _, name := range names[:min(len(names), 1)] {
-			protectors = append(protectors, Version{Inode: v.Inode, dir: name.Dir})
-		}
-	}
-	if v.Entry != nil {
+	if v.Entry != nil && v.Type != meta.Dir {
 		file, err := h.trashView.FileOf(ctx, *v.Entry)
 		if err != nil {
 			return nil, err
 		}
-		if file.Ino != p.current.Ino && (file.Nlink > 0 || p.current.Ino == 0) {
-			protectors = append(protectors, Version{Inode: file, dir: file.FirstDir()})
+		isPresentFile := func(place Version) bool { return place.Ino == p.current.Ino }
+		for _, first := range []meta.Inode{v.Inode, file} {
+			places, err := h.placesAfter(ctx, *v.Entry, first)
+			if err != nil {
+				return nil, err
+			}
+			protectors = append(protectors, slices.DeleteFunc(places, isPresentFile)...)
 		}
 	}
 	return slices.DeleteFunc(protectors, func(g Version) bool { return g.Type != v.Type }), nil
+}
+
+// placesAfter returns the files of trash.UserView.TrailOf, each at one of its names.
+func (h *FileHistory) placesAfter(ctx context.Context, entry trash.PathEntry, file meta.Inode) ([]Version, error) {
+	trail, err := h.trashView.TrailOf(ctx, entry, file)
+	places := make([]Version, len(trail))
+	for i, place := range trail {
+		places[i] = Version{Inode: place.File, Entry: place.Entry}
+		if place.Entry != nil {
+			places[i].dir = place.Entry.Dir
+			continue
+		}
+		names, _, err := h.View.Names(place.File.Ino)
+		if err != nil {
+			return nil, err
+		}
+		if len(names) > 0 {
+			places[i].dir = names[0].Dir
+		}
+	}
+	return places, err
 }
 
 func (h *FileHistory) ancestorPerms(dir meta.Ino, snapshot *SnapshotAtPath) (list []acl.FilePerms, _ error) {

@@ -148,3 +148,31 @@ func TestCopyOfSnapshotFileStaysClosedToUsersOfACLs(t *testing.T) {
 		})
 	}
 }
+
+func TestCopyStaysClosedAfterRemovalInPrivateDirectory(t *testing.T) {
+	for name, hide := range map[string]func(*scenario){
+		"successor": func(s *scenario) {
+			s.save("/new", "later")
+			s.move("/new", "/f")
+			s.move("/f", "/private/f")
+		},
+		"hard link": func(s *scenario) {
+			s.mustApply(meta.Link{Ino: s.stat("/f").Ino, Dir: s.stat("/private").Ino, Name: "f", Time: s.tick()})
+			s.remove("/f")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newScenario(t)
+			s.create("/private", meta.Dir, 0o700)
+			s.createTree("/f")
+			request := RestoreRequest{Path: "/f", At: s.tick(), To: "/out/f"}
+			hide(s)
+			s.remove("/private/f")
+
+			s.restore(s.requirePlan(teacher, request, "/out/f"), func(meta.Op) {})
+			if s.pupilCanRead("/out/f") {
+				t.Error("the pupil reads the copy")
+			}
+		})
+	}
+}
