@@ -17,7 +17,8 @@ fi
 
 srun_tasks=${SLURM_NTASKS-}
 srun_tasks_per_node=
-srun_cpus=
+srun_cpus=${SRUN_CPUS_PER_TASK-}
+srun_export=${SRUN_EXPORT_ENV:-${SLURM_EXPORT_ENV:-ALL}}
 while [ $# -gt 0 ]; do
 	srun_word=$1
 	case $1 in
@@ -46,7 +47,8 @@ while [ $# -gt 0 ]; do
 	-c=* | --cpus-per-task=*) srun_cpus=$srun_value ;;
 	-J=* | --job-name=*) export SLURM_JOB_NAME="$srun_value" ;;
 	-D=* | --chdir=*) cd -- "$srun_value" || abort "srun: cannot change to the directory $srun_value" ;;
-	-N=1 | --nodes=1 | -N=1-* | --nodes=1-* | --export=ALL | --export=all) ;;
+	-N=1 | --nodes=1 | -N=1-* | --nodes=1-*) ;;
+	--export=ALL | --export=all | --export=NONE | --export=none) srun_export=$srun_value ;;
 	-w="${SLURMD_NODENAME-}" | --nodelist="${SLURMD_NODENAME-}" | --jobid="${SLURM_JOB_ID-}") ;;
 	--mpi=* | --cpu[-_]bind=* | --mem[-_]bind=* | --cpu-freq=* | --hint=* | --threads-per-core=*) ;;
 	--mem=* | --mem-per-cpu=* | --ntasks-per-core=* | --comment=* | --gres=none) ;;
@@ -63,7 +65,9 @@ case $srun_cpus in
 0* | *[!0-9]*) abort "srun: --cpus-per-task needs a number of CPUs, not $srun_cpus" ;;
 *)
 	export SLURM_CPUS_PER_TASK="$srun_cpus"
-	if [ -z "$srun_tasks" ] && [ "${SLURM_CPUS_ON_NODE:-1}" -ge "$srun_cpus" ]; then
+	if [ -z "$srun_tasks" ] && [ -n "${DFS_SLURM_EXCLUSIVE-}" ]; then
+		abort "srun: in a job with --exclusive, this step fills the node with tasks; use srun -n 1 to run it once"
+	elif [ -z "$srun_tasks" ] && [ "${SLURM_CPUS_ON_NODE:-1}" -ge "$srun_cpus" ]; then
 		srun_tasks=$((${SLURM_CPUS_ON_NODE:-1} / srun_cpus))
 	fi
 	;;
@@ -96,4 +100,34 @@ if ! command -v -- "$1" >/dev/null && [ -f "./$1" ]; then
 	shift
 	set -- "$srun_program" "$@"
 fi
+
+# Slurm's exit code for a command that cannot start is the errno.
+if [ -f "$1" ] && [ ! -x "$1" ] && [ "$1" != "${1#*/}" ]; then
+	printf 'srun: %s: Permission denied\n' "$1" >&2
+	exit 13
+elif ! command -v -- "$1" >/dev/null; then
+	printf 'srun: %s: No such file or directory\n' "$1" >&2
+	exit 2
+fi
+
+# Unless --export has ALL, a step gets only the variables in that list, those of Slurm, and those that every task needs.
+case ,$srun_export, in
+*,[Aa][Ll][Ll],*) ;;
+*)
+	set -f
+	for srun_word in $(export -p); do
+		case $srun_word in *=*) srun_word=${srun_word%%=*} ;; *) continue ;; esac
+		case ,$srun_export, in *,"$srun_word",*) continue ;; esac
+		case $srun_word in
+		SLURM* | DFS_* | PATH | HOME | TMPDIR | OMP_NUM_THREADS | srun_* | "" | [0-9]* | *[!A-Za-z0-9_]*) ;;
+		*) command unset -v "$srun_word" 2>/dev/null ;;
+		esac
+	done
+
+	IFS=,
+	for srun_word in $srun_export; do
+		case $srun_word in *=*) export "${srun_word?}" ;; esac
+	done
+	;;
+esac
 exec "$@"

@@ -15,7 +15,11 @@ const (
 	SubmitDirVariable = "SLURM_SUBMIT_DIR"
 )
 
-var firstStep = regexp.MustCompile(`:0*(\d+)`)
+var (
+	firstStep         = regexp.MustCompile(`:0*(\d+)`)
+	planeDistribution = regexp.MustCompile(`(?i)^plane=(\d+)`)
+	memoryBindingList = regexp.MustCompile(`(map|mask)_mem[:=]((?:\d[\w*]*,?)+)`)
+)
 
 // DescribeArray returns, as NAME=VALUE, the variables that tell a task of its whole array, which has at least one
 // index. list is the array as it was written. As in Slurm, the step is the first one in that text, or else 1.
@@ -38,7 +42,6 @@ var variablesByOption = map[string]string{
 	"account":           "SLURM_JOB_ACCOUNT",
 	"clusters":          "SLURM_CLUSTER_NAME",
 	"dependency":        "SLURM_JOB_DEPENDENCY",
-	"distribution":      "SLURM_DISTRIBUTION",
 	"export":            "SLURM_EXPORT_ENV",
 	"ntasks-per-core":   "SLURM_NTASKS_PER_CORE",
 	"ntasks-per-node":   "SLURM_NTASKS_PER_NODE",
@@ -58,6 +61,18 @@ func (s *Script) Variables(job Job) (variables []string) {
 		switch o.name {
 		case "partition", "clusters": // of several, Slurm names the one that it has chosen
 			values[variablesByOption[o.name]], _, _ = strings.Cut(o.value, ",")
+		case "distribution":
+			values["SLURM_DISTRIBUTION"] = o.value
+			if match := planeDistribution.FindStringSubmatch(o.value); match != nil {
+				values["SLURM_DISTRIBUTION"] = "plane"
+				values["SLURM_DIST_PLANESIZE"] = match[1]
+			}
+		case "exclusive": // for srun; with a value, the job does not get all CPUs of its node
+			if o.value == "" {
+				values["DFS_SLURM_EXCLUSIVE"] = "1"
+			}
+		case "mem-bind":
+			maps.Copy(values, memoryBindingVariables(o.value))
 		case "overcommit":
 			values["SLURM_OVERCOMMIT"] = "1"
 		default:
@@ -80,6 +95,34 @@ func (s *Script) Variables(job Job) (variables []string) {
 		variables = append(variables, name+"="+values[name])
 	}
 	return variables
+}
+
+// memoryBindingVariables returns the variables that describe the value of --mem-bind.
+func memoryBindingVariables(option string) map[string]string {
+	values := map[string]string{
+		"SBATCH_MEM_BIND":         option,
+		"SBATCH_MEM_BIND_LIST":    "",
+		"SBATCH_MEM_BIND_TYPE":    "",
+		"SBATCH_MEM_BIND_VERBOSE": "quiet",
+	}
+	if match := memoryBindingList.FindStringSubmatch(option); match != nil {
+		values["SBATCH_MEM_BIND_TYPE"] = match[1] + "_mem:"
+		values["SBATCH_MEM_BIND_LIST"] = strings.TrimSuffix(match[2], ",")
+	}
+
+	for word := range strings.SplitSeq(option, ",") {
+		switch word {
+		case "v", "verbose":
+			values["SBATCH_MEM_BIND_VERBOSE"] = "verbose"
+		case "p", "prefer":
+			values["SBATCH_MEM_BIND_PREFER"] = "prefer"
+		case "no", "none":
+			values["SBATCH_MEM_BIND_TYPE"] = "none"
+		case "rank", "local":
+			values["SBATCH_MEM_BIND_TYPE"] = word
+		}
+	}
+	return values
 }
 
 // Attempt has the facts about a job that are unknown at its submission, or that a retry may change.
