@@ -3,6 +3,7 @@ package slurm
 import (
 	"errors"
 	"reflect"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -151,6 +152,19 @@ func TestOldPeersGetNeitherStepsNorSeveralTasks(t *testing.T) {
 
 		if got := script.RefusalsOfOldPeers(job, false); err != nil || len(got) != want {
 			t.Errorf("%q: got %v, %v; want %d refusals", text, got, err, want)
+		}
+	}
+}
+
+func TestNewerVariablesAreFound(t *testing.T) {
+	ofOldPeers := regexp.MustCompile(`^SLURM_(JOB_?ID|.*CPUS.*)$`)
+	for _, variable := range (Attempt{Memory: 1, Restarts: 1}).Variables() {
+		name, _, _ := strings.Cut(variable, "=")
+
+		_, found := Parse("#SBATCH -n 1\necho $" + name).FindNewerVariable()
+
+		if found == ofOldPeers.MatchString(name) {
+			t.Errorf("%s counts as newer: %v", name, found)
 		}
 	}
 }

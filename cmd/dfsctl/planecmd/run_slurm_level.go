@@ -1,20 +1,24 @@
 package planecmd
 
 import (
+	"fmt"
+
 	"dfs/cluster/admin"
 	"dfs/cluster/level"
+	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/host/peerconf"
 	"dfs/sched/slurm"
 )
 
-// checkSlurmLevel refuses a job script that needs srun or the newer variables, while some peers cannot provide them.
+// checkSlurmLevel refuses a job script that needs srun, and warns of the newer variables, while some peers lack them.
 // It comes after all that selects the peer.
 func (b *requestBuilder) checkSlurmLevel(d *taskDraft) error {
 	if d.jobScript == nil {
 		return nil
 	}
 	refusals := d.jobScript.RefusalsOfOldPeers(d.jobScript.Job, d.jobScript.lacksSubmitDir)
-	if len(refusals) == 0 {
+	variableLine, usesVariable := d.jobScript.FindNewerVariable()
+	if len(refusals) == 0 && !usesVariable {
 		return nil
 	}
 
@@ -31,6 +35,11 @@ func (b *requestBuilder) checkSlurmLevel(d *taskDraft) error {
 	}
 
 	if b.formatLevel >= level.Cooperation {
+		return nil
+	}
+	if len(refusals) == 0 {
+		b.warn(fmt.Sprintf("warning: line %d of %s uses a variable of Slurm that older peers do not set; "+
+			"dfsctl status names them", variableLine.Number, cli.Printable(d.jobScript.file)))
 		return nil
 	}
 	return d.jobScript.refuse(slurm.Errors(refusals), "update dfs on all peers; dfsctl status names the older ones")
