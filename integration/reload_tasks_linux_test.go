@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"dfs/integration/harness"
+	"dfs/net/testenv"
 )
 
 // openFileJob is like countingJob, but keeps $1 open. It also prints its numbers, and ends when $1.stop exists.
@@ -84,6 +85,39 @@ func startWaitingReload(t *testing.T, task string, command ...string) (*exec.Cmd
 		t.Fatalf("reload prints %q", line)
 	}
 	return cmd, out
+}
+
+// parentJob spawns a child when the semaphore "go" lets it, and waits for it.
+const parentJob = `def child():
+    sem.signal("born", 1)
+
+def main():
+    sem.wait("go", 1, consume=True)
+    spawn(None, "child", [])
+    sem.wait("born", 1, consume=True)
+`
+
+func TestUpdateOfLoneMachineLetsChildrenRun(t *testing.T) {
+	testenv.NeedAll(t, "waits for the end of a pause")
+	harness.Parallel(t)
+	installed := installInTempDir(t, harness.LastRelease().Programs(t))
+	p := harness.Start(t, 1, harness.Options{ProgramsDir: installed, Args: longCutOffArgs}).Peer(1)
+	ctlOK(t, p, "sem", "create", "go", "--permits", "0")
+	ctlOK(t, p, "sem", "create", "born", "--permits", "0")
+	must(t, os.WriteFile(p.Path("parent.star"), []byte(parentJob), 0o644))
+	id := submitTask(p, "--timeout", "2m", "--function", "main", p.Path("parent.star"))
+	awaitRunning(t, p, id)
+	installPrograms(t, harness.Program(""), installed)
+
+	reload, out := startWaitingReload(t, id, harness.Program("dfsd"), "reload", "--wait", "--data", p.Data)
+	ctlOK(t, p, "sem", "signal", "go", "--add")
+	text, _ := io.ReadAll(out)
+
+	if err := reload.Wait(); err != nil {
+		t.Fatalf("the reload ends with %v: %s", err, text)
+	}
+	waitUntil(t, "the sidecar answers", func() bool { _, code := p.Ctl("task", "info", id); return code == 0 })
+	wantFirstAttempt(t, p, id, "done")
 }
 
 func TestUpdateLetsTasksFinish(t *testing.T) {

@@ -150,6 +150,9 @@ func keepsTasks(ctx context.Context, data string, change peerconf.SettingsChange
 // awaitJobs returns when the peer in data runs no tasks. The package's script looks for the words "would restart" in
 // its refusal.
 func (p TaskPolicy) awaitJobs(ctx context.Context, data string) error {
+	// The sidecar of version 0.11.0 lacks this verb, and its pause also keeps children out.
+	pauseBlocksChildren := tellSidecar(ctx, data, worker.ResumeTakingVerb) != nil
+
 	announced := false
 	for wasIdle := false; ; {
 		jobs, err := pauseTaking(ctx, data)
@@ -172,6 +175,26 @@ func (p TaskPolicy) awaitJobs(ctx context.Context, data string) error {
 			announced = true
 		}
 		wasIdle = len(jobs) == 0
-		clock.Sleep(ctx, jobPollInterval)
+		for clock.Sleep(ctx, jobPollInterval) && pauseBlocksChildren && hasReadyChild(ctx, data, jobs) {
+			// The pause ends by itself meanwhile, or else a job might wait for that child forever.
+		}
 	}
+}
+
+// hasReadyChild reports whether one of jobs has spawned a task that waits for a peer.
+func hasReadyChild(ctx context.Context, data string, jobs []string) bool {
+	ctx, cancel := context.WithTimeout(ctx, RequestTimeout)
+	defer cancel()
+	var list control.ProcessList
+	if control.NewClient(data).Ask(ctx, "proc/list", struct{}{}, &list) != nil {
+		return false
+	}
+
+	isJob := map[uint64]bool{}
+	for _, p := range list.Processes {
+		isJob[p.PID] = slices.ContainsFunc(jobs, func(job string) bool { return strings.HasPrefix(job, p.Task+" (") })
+	}
+	return slices.ContainsFunc(list.Processes, func(p control.ProcessInfo) bool {
+		return isJob[p.Parent] && p.State == "READY" && !p.Stopped
+	})
 }
