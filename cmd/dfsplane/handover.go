@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"dfs/net/clock"
+	"dfs/sched/control"
 	"dfs/sched/plane/link"
 	"dfs/sched/worker"
 )
@@ -17,9 +18,10 @@ const (
 
 // daemonHandover carries tasks and clients over a reload that replaces only the daemon.
 type daemonHandover struct {
-	worker *worker.Worker
-	calls  *link.Holdable // of tasks and clients
-	daemon *link.Remote
+	worker  *worker.Worker
+	service *control.Service
+	calls   *link.Holdable // of tasks and clients
+	daemon  *link.Remote
 
 	mu     sync.Mutex // held during begin and cancel
 	finish func()     // ends the last handover, and waits for that; nil: there was none
@@ -38,6 +40,7 @@ func (h *daemonHandover) begin(ctx, sidecarCtx context.Context) {
 	defer cancel()
 	old, _ := h.daemon.MountHealth(drainCtx, false) // after an error, any daemon counts as the next one
 	release := h.calls.Hold(drainCtx)
+	h.service.BeginHandover(ctx) // no session can be added now
 
 	handoverCtx, end := context.WithCancel(sidecarCtx)
 	var waiter sync.WaitGroup
@@ -45,6 +48,7 @@ func (h *daemonHandover) begin(ctx, sidecarCtx context.Context) {
 		h.awaitOtherDaemon(handoverCtx, old.Daemon)
 		release()
 		h.worker.EndHandover(handoverCtx)
+		h.service.EndHandover()
 	})
 	h.finish = func() {
 		end()

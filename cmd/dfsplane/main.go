@@ -271,7 +271,12 @@ func run(ctx context.Context, settings sidecarSettings) error {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /health", serveHealth)
 	service.Register(mux)
-	addReloadRoutes(ctx, mux, &daemonHandover{worker: taskWorker, calls: serviceCalls, daemon: link.Dial(data)})
+	addReloadRoutes(ctx, mux, &daemonHandover{
+		worker:  taskWorker,
+		service: service,
+		calls:   serviceCalls,
+		daemon:  link.Dial(data),
+	})
 
 	start := func(ctx context.Context, run func(context.Context) error) {
 		goroutines.Go(func() {

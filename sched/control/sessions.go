@@ -8,10 +8,13 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"dfs/net/clock"
+	"dfs/net/fault"
 	"dfs/sched/plane"
+	"dfs/sched/worker"
 )
 
 const (
@@ -35,6 +38,7 @@ type sessionRenewer struct {
 	log          stateClient
 	startStamp   func(pid int) string // the start time of a process
 	sessionAdded chan struct{}        // capacity 1: there is a new session to renew
+	inHandover   atomic.Bool          // see Service.BeginHandover
 
 	mu             sync.Mutex
 	sessionsByHome map[string]uint64   // session by the home of its process
@@ -260,7 +264,7 @@ func (s *sessionRenewer) renewAll(ctx context.Context) {
 
 	for chunk := range slices.Chunk(ids, renewBatchMax) {
 		opCtx, cancel := context.WithTimeout(ctx, renewInterval)
-		res, err := s.log.Propose(opCtx, &plane.Renew{Sessions: chunk})
+		res, err := s.renew(opCtx, chunk)
 		cancel()
 		if err != nil {
 			s.log.logger.Warn("cannot renew sessions", "sessions", len(chunk), "err", err)
@@ -273,3 +277,24 @@ func (s *sessionRenewer) renewAll(ctx context.Context) {
 		s.mu.Unlock()
 	}
 }
+
+// renew renews some sessions. During a handover they last until the next daemon is due, if the format level allows it.
+func (s *sessionRenewer) renew(ctx context.Context, ids []uint64) (plane.Result, error) {
+	op := plane.Renew{Sessions: ids}
+	if s.inHandover.Load() {
+		res, err := s.log.Propose(ctx, &plane.RenewFor{Renew: op, Time: int64(worker.HandoverMax + sessionTTL)})
+		if fault.KindOf(err) != fault.Unsupported {
+			return res, err
+		}
+	}
+	return s.log.Propose(ctx, &op)
+}
+
+// BeginHandover lets the grants of tasks and clients outlast the replacement of the daemon.
+func (s *Service) BeginHandover(ctx context.Context) {
+	s.sessions.inHandover.Store(true)
+	s.sessions.renewAll(ctx)
+}
+
+// EndHandover undoes BeginHandover, from the next renewal on.
+func (s *Service) EndHandover() { s.sessions.inHandover.Store(false) }

@@ -139,6 +139,7 @@ func (h *Host) dispatch(ctx context.Context, name string, args hostCallArgs) (an
 		}
 		if err == nil && !args.Consume {
 			h.grantTokens[args.Name] = append(h.grantTokens[args.Name], grant.Token)
+			h.use.permitSession.CompareAndSwap(0, grant.Session)
 		}
 		return grant.Token, err
 	case "sem.signal":

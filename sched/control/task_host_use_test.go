@@ -2,9 +2,14 @@ package control
 
 import (
 	"encoding/json"
+	"os"
 	"testing"
+	"testing/synctest"
+	"time"
 
+	"dfs/net/clock/clocktest"
 	"dfs/sched/plane"
+	"dfs/sched/plane/link"
 	"dfs/sched/plane/link/linktest"
 	"dfs/sched/worker"
 )
@@ -33,6 +38,9 @@ func TestHostTracksGrantsAndLostCalls(t *testing.T) {
 	call("sem.signal", `{"name": "s"}`, false, false)
 	call("queue.send", `{"queue": "q", "message": "m"}`, false, false)
 	message := call("queue.receive", `{"queue": "q"}`, true, false)
+	if kept, _ := host.ConfirmGrants(t.Context()); kept {
+		t.Error("a message is confirmed, although it may have become visible again")
+	}
 	call("queue.ack", `{"queue": "q", `+string(message[1:]), false, false)
 
 	peer.Cut(true)
@@ -62,4 +70,69 @@ func TestNetworkedTaskCountsAsHolderOfGateGrants(t *testing.T) {
 				online.HoldsGrants(), offline.HoldsGrants(), later.HoldsGrants())
 		}
 	}
+}
+
+func TestPermitsOutlastOnlyAHandover(t *testing.T) {
+	for _, c := range []struct {
+		name       string
+		inHandover bool
+		outage     time.Duration
+		wantKept   bool
+	}{
+		{"handover", true, worker.HandoverMax, true},
+		{"handover that takes too long", true, 2 * worker.HandoverMax, false},
+		{"outage after a handover", false, 2 * sessionTTL, false},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			clocktest.Run(t, func(t *testing.T) {
+				cluster := linktest.New(t)
+				go cluster.RunAlarms(t.Context())
+				peer := cluster.Peer("host-a")
+				mustPropose(t, peer, &plane.CreateSemaphore{Name: "s", Permits: 1})
+				service := startService(t, peer)
+				host := service.NewHost(worker.Job{ID: "1.2"})
+				must[json.RawMessage](t)(host.Call(t.Context(), "sem.wait", []byte(`{"name": "s"}`)))
+
+				service.BeginHandover(t.Context())
+				if !c.inHandover {
+					service.EndHandover()
+					time.Sleep(2 * renewInterval)
+				}
+				peer.Cut(true)
+				time.Sleep(c.outage)
+				peer.Cut(false)
+
+				if kept, err := host.ConfirmGrants(t.Context()); kept != c.wantKept || err != nil {
+					t.Errorf("the permit is confirmed: %v, %v", kept, err)
+				}
+				info := must[SemaphoreInfo](t)(service.semaphores.info(t.Context(), SemaphoreAsk{Name: "s"}))
+				if isHeld := len(info.Holders) == 1; isHeld != c.wantKept {
+					t.Errorf("the permit is held: %v", isHeld)
+				}
+			})
+		})
+	}
+}
+
+func TestSessionsAreRenewedWhileCallsAreHeld(t *testing.T) {
+	clocktest.Run(t, func(t *testing.T) {
+		cluster := linktest.New(t)
+		go cluster.RunAlarms(t.Context())
+		calls := &link.Holdable{Daemon: cluster.Peer("host-a")}
+		service := New(calls, nil)
+		go service.sessions.run(t.Context())
+		session, _, err := service.sessions.sessionFor(t.Context(), Hold{PID: os.Getpid()})
+		if err != nil {
+			t.Fatal(err)
+		}
+		synctest.Wait()
+
+		release := calls.Hold(t.Context())
+		time.Sleep(worker.HandoverMax)
+		release()
+
+		if res, err := service.sessions.renew(t.Context(), []uint64{session}); err != nil || len(res.Gone) > 0 {
+			t.Errorf("the renewal gives %v, and the ended sessions %v", err, res.Gone)
+		}
+	})
 }

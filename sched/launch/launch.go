@@ -345,6 +345,11 @@ func (p taskProcess) WasAborted() bool { return p.Process.Wait().Aborted }
 // HoldsGrants implements worker.ControlPlaneUser.
 func (p taskProcess) HoldsGrants() bool { return p.host.HoldsGrants() }
 
+// ConfirmGrants implements worker.ControlPlaneUser.
+func (p taskProcess) ConfirmGrants(ctx context.Context) (bool, error) {
+	return p.host.ConfirmGrants(ctx)
+}
+
 // LostCall implements worker.ControlPlaneUser.
 func (p taskProcess) LostCall() bool { return p.host.LostCall() }
 

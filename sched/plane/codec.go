@@ -98,6 +98,7 @@ var opsByNumber = []func() Op{
 	54: func() Op { return &KeepRoom{} },
 	55: func() Op { return &RetryWith{} },
 	56: func() Op { return &Revive{} },
+	57: func() Op { return &RenewFor{} },
 }
 
 // Encode returns the body of a proposal: the tag of the part, the number of the op, and its fields.

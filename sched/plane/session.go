@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"dfs/cluster/level"
 	"dfs/net/fault"
 	"dfs/net/wire"
 )
@@ -81,17 +82,35 @@ func (o *Renew) fields(f *wire.FieldCodec) {
 }
 func (*Renew) check() error { return nil }
 
-func (o *Renew) apply(m *stateMutator) (Result, error) {
-	var res Result
-	for _, id := range o.Sessions {
+func (o *Renew) apply(m *stateMutator) (Result, error) { return m.renewSessions(o.Sessions, 0), nil }
+
+// RenewFor is like Renew, but the sessions last at least Time. Their TTLs stay, and count again from the next Renew.
+type RenewFor struct {
+	Renew
+	Time int64
+}
+
+func (o *RenewFor) fields(f *wire.FieldCodec) {
+	o.Renew.fields(f)
+	wire.Ints(f, &o.Time)
+}
+func (o *RenewFor) check() error { return checkTTL("session", o.Time) }
+func (*RenewFor) level() uint32  { return level.Cooperation }
+
+func (o *RenewFor) apply(m *stateMutator) (Result, error) {
+	return m.renewSessions(o.Sessions, o.Time), nil
+}
+
+func (m *stateMutator) renewSessions(ids []uint64, atLeast int64) (res Result) {
+	for _, id := range ids {
 		var s Session
 		if m.load(key(keySession, id), &s) {
-			m.armAlarm(Alarm{ID: id, After: s.TTL})
+			m.armAlarm(Alarm{ID: id, After: max(s.TTL, atLeast)})
 		} else {
 			res.Gone = append(res.Gone, id)
 		}
 	}
-	return res, nil
+	return res
 }
 
 // Close ends a session. If it has ended already, nothing happens.

@@ -79,3 +79,19 @@ func TestPausedWorkerTakesOnlyChildrenOfItsAttempts(t *testing.T) {
 		sim.checkRunningAttempt(other, 1)
 	})
 }
+
+func TestHolderSurvivesHandoverOnlyWithItsGrants(t *testing.T) {
+	for name, wantAttempt := range map[string]uint64{"holder": 1, "expired holder": 2} {
+		inVirtualTime(t, func(t *testing.T) {
+			sim, hosts := startOutageCluster(t, 1, 0)
+			spec := sleepSpec(day)
+			spec.Name = name
+			id := sim.submit(spec)
+			time.Sleep(3 * time.Minute)
+
+			hosts[0].replaceDaemon(t, 0)
+
+			sim.checkRunningAttempt(id, wantAttempt)
+		})
+	}
+}

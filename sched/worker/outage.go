@@ -32,6 +32,8 @@ type ControlPlaneUser interface {
 	// HoldsGrants reports whether the program has permits or messages, or waits for some. Others get them during an
 	// outage.
 	HoldsGrants() bool
+	// ConfirmGrants reports whether the program still has all of them. After an error that is not known.
+	ConfirmGrants(ctx context.Context) (bool, error)
 	// LostCall reports whether the program's last call has failed because the cluster did not answer.
 	LostCall() bool
 }
@@ -42,7 +44,7 @@ type attemptOutageState struct {
 	extension   time.Duration // as of the last successful renewal
 	wasExtended bool          // the log may have an extension for it
 	hasClaims   bool
-	keepsClaims bool // its last extension was for a handover
+	inHandover  bool // its last extension was for a handover, which claims and permits outlast
 	seesDrive   bool
 	isLast      bool // the task fails if this attempt is lost
 	output      *Output
@@ -77,7 +79,7 @@ func (j *Job) seesDrive() bool { return j.Mount != "" && (j.Task.OnDrive() || !j
 // isHolder reports whether the program has permits, messages or claims. The caller holds the worker's mu.
 func (a *localAttempt) isHolder() bool {
 	user, ok := a.proc.(ControlPlaneUser)
-	return (a.outage.hasClaims && !a.outage.keepsClaims) || (ok && user.HoldsGrants())
+	return a.outage.hasClaims || (ok && user.HoldsGrants())
 }
 
 // extensionFor returns the time by which an attempt of this age outlasts its session's TTL.
@@ -99,8 +101,11 @@ func (w *Worker) planExtensions(session uint64) (extensions []plane.Extension) {
 
 	inHandover := w.inHandoverLocked()
 	for _, a := range w.attempts {
-		a.outage.keepsClaims = inHandover
-		if a.proc == nil || a.Session != session || a.isDone() || a.stopRequested || a.givingBack || a.isHolder() {
+		a.outage.inHandover = inHandover
+		if a.proc == nil || a.Session != session || a.isDone() || a.stopRequested || a.givingBack {
+			continue
+		}
+		if a.isHolder() && !inHandover {
 			continue
 		}
 		extension := extensionFor(now - a.outage.launchedAt + w.opts.AddedAge)
@@ -235,7 +240,11 @@ func (w *Worker) reviewAttempts(ctx context.Context, session uint64) bool {
 
 	for _, a := range attempts {
 		isListed := slices.ContainsFunc(reply.Attempts, func(l plane.Attempt) bool { return l.Token == a.Token })
-		if risk := w.reviewAttempt(a, isListed, mountHarmed); risk != "" {
+		keepsGrants, err := w.keepsGrants(ctx, a)
+		if err != nil {
+			return false
+		}
+		if risk := w.reviewAttempt(a, isListed, keepsGrants, mountHarmed); risk != "" {
 			w.note(a, fmt.Sprintf("while %s was cut off, %s", a.Peer, risk))
 		}
 	}
@@ -248,8 +257,24 @@ func (w *Worker) reviewAttempts(ctx context.Context, session uint64) bool {
 	return true
 }
 
+// keepsGrants reports whether the permits, messages and claims of an attempt have outlasted an outage. Only those of a
+// handover can.
+func (w *Worker) keepsGrants(ctx context.Context, a *localAttempt) (bool, error) {
+	w.mu.Lock()
+	inHandover := a.outage.inHandover
+	user, mayCall := a.proc.(ControlPlaneUser)
+	w.mu.Unlock()
+	if !inHandover || !mayCall {
+		return inHandover, nil
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, renewInterval)
+	defer cancel()
+	return user.ConfirmGrants(ctx)
+}
+
 // reviewAttempt kills a program that must not continue. If one continues although it is harmed, the result says how.
-func (w *Worker) reviewAttempt(a *localAttempt, isListed, mountHarmed bool) (risk string) {
+func (w *Worker) reviewAttempt(a *localAttempt, isListed, keepsGrants, mountHarmed bool) (risk string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if a.Session != w.session || a.isDone() || a.reportingFinish.Load() {
@@ -268,7 +293,7 @@ func (w *Worker) reviewAttempt(a *localAttempt, isListed, mountHarmed bool) (ris
 		w.killFrozenLocked(a)
 		a.abandon()
 	case a.givingBack:
-	case a.outage.wasExtended && a.isHolder():
+	case a.outage.wasExtended && a.isHolder() && !keepsGrants:
 		w.killFrozenLocked(a)
 	case harm == "":
 		w.opts.Logger.Info("a task continues after an outage", "task", a.ID)

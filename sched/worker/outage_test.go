@@ -371,7 +371,12 @@ func (h *outageHost) readStderr(t *testing.T, id uint64) string {
 
 // HoldsGrants implements ControlPlaneUser.
 func (p *fakeProcess) HoldsGrants() bool {
-	return p.job.Task.Name == "holder" && p.CPU() > 2*time.Minute
+	return strings.HasSuffix(p.job.Task.Name, "holder") && p.CPU() > 2*time.Minute
+}
+
+// ConfirmGrants implements ControlPlaneUser.
+func (p *fakeProcess) ConfirmGrants(context.Context) (bool, error) {
+	return p.job.Task.Name != "expired holder", nil
 }
 
 // LostCall implements ControlPlaneUser.

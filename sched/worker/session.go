@@ -192,7 +192,7 @@ func (w *Worker) killExpired(expiry time.Duration) (nextCheck time.Duration, kee
 		case a.isDone():
 		case a.reportingFinish.Load():
 			keepSession = true
-		case a.outage.wasExtended && a.isHolder(), a.repeatable && now >= end:
+		case a.outage.wasExtended && a.isHolder() && !a.outage.inHandover, a.repeatable && now >= end:
 			toKill = append(toKill, a)
 		case a.repeatable:
 			nextCheck = min(nextCheck, end)

@@ -74,8 +74,13 @@ func (h *Holdable) leave() {
 	h.underWay--
 }
 
-// Propose implements Daemon.
+// Propose implements Daemon. Renewals always pass, because the old daemon may serve for longer than a session lasts.
 func (h *Holdable) Propose(ctx context.Context, op plane.Op) (plane.Result, error) {
+	switch op.(type) {
+	case *plane.Renew, *plane.RenewFor:
+		return h.Daemon.Propose(ctx, op)
+	}
+
 	if err := h.enter(ctx); err != nil {
 		return plane.Result{}, err
 	}
