@@ -231,6 +231,7 @@ const (
 	//     plane.Task.Revivable and Retried. plane.Requeue accepts a redundant retry.
 	//   - A flock on a directory becomes a lock in the log and in the ledger: locking.Options.MayLockDirs.
 	//   - Job scripts find srun, and can have several tasks: runner.Job.Slurm. dfsctl checks this level.
+	//   - Permits outlast a reload of the daemon: plane.RenewFor.
 	Cooperation uint32 = 27
 
 	Floor  = SafeDefaults // the level of the last release, and the lowest at which this program serves
