@@ -149,6 +149,9 @@ func TestUpdateLetsTasksFinish(t *testing.T) {
 			if err := interrupted.Wait(); err == nil || p.Daemon() != daemon {
 				t.Fatalf("the interrupted reload ends with %v: %s", err, text)
 			}
+			if want := "next: the same command"; !strings.Contains(string(text), want) {
+				t.Errorf("the interrupted reload said %q, want %q", text, want)
+			}
 
 			reload, out := startWaitingReload(t, id, slices.Concat(onTerminal, command)...)
 			must(t, os.WriteFile(file+".stop", nil, 0o644))

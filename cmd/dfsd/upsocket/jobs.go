@@ -158,7 +158,8 @@ func (p TaskPolicy) awaitJobs(ctx context.Context, data string) error {
 		jobs, err := pauseTaking(ctx, data)
 		switch {
 		case ctx.Err() != nil:
-			return fault.New("reload", fault.Canceled, "the wait for tasks was interrupted%s", RunsOnSuffix)
+			return cli.Hint(fault.New("reload", fault.Canceled, "the wait for tasks was interrupted%s", RunsOnSuffix),
+				"the same command again, when the tasks have finished")
 		case errors.Is(err, fault.Unreachable): // no task runs without a sidecar
 			return nil
 		case err != nil:
