@@ -232,6 +232,7 @@ const (
 	//   - A flock on a directory becomes a lock in the log and in the ledger: locking.Options.MayLockDirs.
 	//   - Job scripts find srun, and can have several tasks: runner.Job.Slurm. dfsctl checks this level.
 	//   - Permits outlast a reload of the daemon: plane.RenewFor.
+	//   - A tree can have write-back caching: meta.SetWriteBack.
 	Cooperation uint32 = 27
 
 	Floor  = SafeDefaults // the level of the last release, and the lowest at which this program serves

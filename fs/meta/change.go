@@ -37,6 +37,8 @@ type Change struct {
 	// reveal any earlier change. For example, fault.Exist reveals that a name was created.
 	ShowsEarlier bool
 
+	NewWriteBackRule bool // a SetWriteBack was applied
+
 	QuotaChanged []Ino // delegated inodes that now count for another quota
 	// UsesQuota says that the op takes room that a quota limits. OpsThatFit is the number of such ops, this one
 	// included, for which the quotas had room, or 0 if ops of this type differ in size. A mount reads both after
@@ -100,7 +102,8 @@ func ChangeOf(e state.AppliedEntry) Change {
 	return c
 }
 
-// merge adds the lists and the flags Members and NewLayout of o to c. The caller combines the other fields.
+// merge adds the lists and the flags Members, NewLayout and NewWriteBackRule of o to c. The caller combines the other
+// fields.
 func (c *Change) merge(o *Change) {
 	c.Attrs = append(c.Attrs, o.Attrs...)
 	c.Data = append(c.Data, o.Data...)
@@ -122,12 +125,14 @@ func (c *Change) merge(o *Change) {
 	c.QuotaChanged = append(c.QuotaChanged, o.QuotaChanged...)
 	c.Members = c.Members || o.Members
 	c.NewLayout = c.NewLayout || o.NewLayout
+	c.NewWriteBackRule = c.NewWriteBackRule || o.NewWriteBackRule
 }
 
 // orNil returns c as the state machine reports it: an untyped nil if nothing has changed.
 func (c *Change) orNil() any {
 	if len(c.Attrs)+len(c.Data)+len(c.Names)+len(c.Orphaned)+len(c.Gone)+len(c.Delegated)+len(c.Acquired)+
-		len(c.Ended)+len(c.Freed)+len(c.Added)+len(c.Locked)+len(c.QuotaChanged) == 0 && !c.Members {
+		len(c.Ended)+len(c.Freed)+len(c.Added)+len(c.Locked)+len(c.QuotaChanged) == 0 && !c.Members &&
+		!c.NewWriteBackRule {
 		return nil
 	}
 	return c

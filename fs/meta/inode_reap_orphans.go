@@ -100,6 +100,9 @@ func (a *opApplier) deleteInode(n *loadedInode) error {
 		if err := a.setTrashRule(n.Ino, 0); err != nil {
 			return err
 		}
+		if err := a.setWriteBackRule(n.Ino, NoWriteBackRule); err != nil {
+			return err
+		}
 	}
 
 	if err := a.setLossStatus(&n.Inode, ""); err != nil {

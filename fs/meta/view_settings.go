@@ -8,7 +8,7 @@ import (
 
 // SettingsBelow returns, in order, the directories below top that have a setting of their own, and all directories
 // between them and top. A setting is a shared folder, a quota, a snapshot, a schedule of snapshots or an exclusion from
-// it, or a rule for the trash. It reads the lists of these settings, and does not walk the tree.
+// it, or a rule for the trash or for write-back. It reads the lists of these settings, and does not walk the tree.
 func (v *StateView) SettingsBelow(top Ino) ([]Ino, error) {
 	var dirs []Ino
 	snapshots, err := v.Snapshots()
@@ -22,8 +22,8 @@ func (v *StateView) SettingsBelow(top Ino) ([]Ino, error) {
 		dirs = append(dirs, f.Dir)
 	}
 
-	// These keys name the directories with quotas, schedules, rules for the trash and exclusions.
-	for _, kind := range []byte{'Q', 'N', 'R', 'X'} {
+	// These keys name the directories with quotas, schedules, rules for the trash, exclusions and write-back rules.
+	for _, kind := range []byte{'Q', 'N', 'R', 'X', '+'} {
 		err = errors.Join(err, v.r.Scan(keyPrefix(kind), nil, func(k, _ []byte) bool {
 			dirs = append(dirs, Ino(uint64At(k, 2)))
 			return true
