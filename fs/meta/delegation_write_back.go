@@ -1,21 +1,22 @@
 package meta
 
 import (
+	"math"
+
 	"dfs/cluster/level"
 	"dfs/net/wire"
 )
 
 // SetWriteBack sets the rule of a directory for write-back caching (commit=writeback). The rule holds in Dir and below
-// it, down to the next directory with a rule or with commit=close. Unless it is for all users, it also ends at the
-// first directory of another owner.
+// it, down to the next directory with a rule or with commit=close. Unless Dir belongs to root, the rule also ends at
+// the first directory of another owner. So users weaken the durability only of files that they could remove.
 //
-// Without On, Dir loses its rule. If a rule above would then hold in it, it gets a rule that switches write-back off.
+// Without On, Dir loses its rule. If a rule holds in its parent, it gets one that switches write-back off instead.
 //
 // Errors: fault.NotExist, NotDir.
 type SetWriteBack struct {
-	Dir      Ino
-	On       bool
-	AllUsers bool // with On; only root may ask for it
+	Dir Ino
+	On  bool
 }
 
 func (SetWriteBack) kind() *opDescriptor { return setWriteBackOp }
@@ -26,16 +27,11 @@ var setWriteBackOp = registerOp(opSpec[SetWriteBack]{
 	level:    level.Cooperation,
 	OpTraits: upkeepTraits,
 	sender:   users,
-	userMay: func(a *opApplier, o SetWriteBack) (bool, error) {
-		if o.AllUsers {
-			return false, nil
-		}
-		return a.isOwnedByNonRoot(o.Dir)
-	},
-	touches: func(o SetWriteBack) TouchedInodes { return TouchedInodes{Inos: []Ino{o.Dir}} },
+	userMay:  func(a *opApplier, o SetWriteBack) (bool, error) { return a.isOwnedByNonRoot(o.Dir) },
+	touches:  func(o SetWriteBack) TouchedInodes { return TouchedInodes{Inos: []Ino{o.Dir}} },
 	fields: func(f *wire.FieldCodec, o *SetWriteBack) {
 		wire.Uints(f, &o.Dir)
-		wire.Bools(f, &o.On, &o.AllUsers)
+		wire.Bools(f, &o.On)
 	},
 	apply: withoutResult((*opApplier).setWriteBack),
 })
@@ -44,10 +40,9 @@ var setWriteBackOp = registerOp(opSpec[SetWriteBack]{
 type WriteBackRule uint64
 
 const (
-	NoWriteBackRule   WriteBackRule = iota
-	WriteBackOff                    // rules above do not hold here
-	WriteBackForOwner               // holds as far down as the directories have the same owner
-	WriteBackForAll
+	NoWriteBackRule WriteBackRule = iota
+	WriteBackOff                  // rules above do not hold here
+	WriteBackOn
 )
 
 // writeBackCountKey has the number of rules, so that a drive without any pays one read for WriteBackRoot.
@@ -66,26 +61,24 @@ func readWriteBackRule(r stateReader, dir Ino) (WriteBackRule, error) {
 }
 
 func (a *opApplier) setWriteBack(op SetWriteBack) error {
-	if _, err := a.requireDir(op.Dir); err != nil {
+	dir, err := a.requireDir(op.Dir)
+	if err != nil {
 		return err
 	}
 
 	a.change.NewWriteBackRule = true
-	switch {
-	case op.On && op.AllUsers:
-		return a.setWriteBackRule(op.Dir, WriteBackForAll)
-	case op.On:
-		return a.setWriteBackRule(op.Dir, WriteBackForOwner)
+	if op.On {
+		return a.setWriteBackRule(op.Dir, WriteBackOn)
 	}
 
-	if err := a.setWriteBackRule(op.Dir, NoWriteBackRule); err != nil {
+	inherits, err := parentHasWriteBack(a.tx, dir.Inode)
+	if err != nil {
 		return err
 	}
-	above, err := writeBackRoot(a.tx, op.Dir)
-	if err != nil || above == 0 {
-		return err
+	if inherits {
+		return a.setWriteBackRule(op.Dir, WriteBackOff)
 	}
-	return a.setWriteBackRule(op.Dir, WriteBackOff)
+	return a.setWriteBackRule(op.Dir, NoWriteBackRule)
 }
 
 // setWriteBackRule replaces or removes the rule of a directory.
@@ -128,6 +121,24 @@ func (v *StateView) OwnWriteBackRule(dir Ino) (WriteBackRule, error) {
 	return readWriteBackRule(v.r, dir)
 }
 
+// ConcernsWriteBack reports whether dir has a rule, or its parent has write-back caching. Otherwise its layout alone
+// says when changes are committed, and a SetWriteBack without On would change nothing.
+func (v *StateView) ConcernsWriteBack(dir Inode) (bool, error) {
+	rule, err := readWriteBackRule(v.r, dir.Ino)
+	if err != nil || rule != NoWriteBackRule {
+		return err == nil, err
+	}
+	return parentHasWriteBack(v.r, dir)
+}
+
+func parentHasWriteBack(r stateReader, dir Inode) (bool, error) {
+	if dir.Ino == Root {
+		return false, nil
+	}
+	root, err := writeBackRoot(r, dir.Parent)
+	return root != 0, err
+}
+
 func writeBackRoot(r stateReader, dir Ino) (Ino, error) {
 	if count, err := readWriteBackCount(r); err != nil || count == 0 {
 		return 0, err
@@ -149,7 +160,7 @@ func writeBackRoot(r stateReader, dir Ino) (Ino, error) {
 		switch {
 		case err != nil || rule == WriteBackOff:
 			return 0, err
-		case rule == WriteBackForAll || (rule == WriteBackForOwner && hasOneOwner):
+		case rule == WriteBackOn && (hasOneOwner || n.UID == 0):
 			return dir, nil
 		case dir == Root:
 			return 0, nil
@@ -157,4 +168,51 @@ func writeBackRoot(r stateReader, dir Ino) (Ino, error) {
 		dir = n.Parent
 	}
 	return 0, nil
+}
+
+// DelegatedBelow returns the delegated inodes that have a name in the tree of top, and top if it is delegated. It reads
+// the list of delegations, and does not walk the tree.
+func (v *StateView) DelegatedBelow(top Ino) (below []Ino, err error) {
+	sessions, err := v.DelegationHolders()
+	if err != nil {
+		return nil, err
+	}
+
+	inTree := map[Ino]bool{Root: false}
+	inTree[top] = true
+	for _, session := range sessions {
+		inos, err := v.DelegatedTo(session, 0, math.MaxInt)
+		if err != nil {
+			return nil, err
+		}
+		for _, ino := range inos {
+			isBelow, err := v.isInTree(ino, inTree, 0)
+			if err != nil {
+				return nil, err
+			}
+			if isBelow {
+				below = append(below, ino)
+			}
+		}
+	}
+	return below, nil
+}
+
+// isInTree reports whether a name of ino leads up to a directory that is true in known. It adds its answers to known.
+func (v *StateView) isInTree(ino Ino, known map[Ino]bool, depth int) (bool, error) {
+	if answer, ok := known[ino]; ok || depth > depthMax {
+		return answer, nil
+	}
+	n, found, err := getInode(v.r, ino)
+	if err != nil || !found {
+		return false, err
+	}
+	links, _, err := backlinks(v.r, &n)
+
+	answer := false
+	for i := 0; i < len(links) && !answer && err == nil; i++ {
+		answer, err = v.isInTree(links[i].dir, known, depth+1)
+	}
+	known[ino] = answer
+	return answer, err
 }

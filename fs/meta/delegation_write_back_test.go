@@ -93,7 +93,7 @@ func TestUsersWriteBackRuleEndsAtDirectoriesOfOthers(t *testing.T) {
 	d.checkWriteBackRoot(foreign, 0)
 	d.checkWriteBackRoot(belowForeign, 0)
 
-	d.mustApply(SetWriteBack{Dir: Root, On: true, AllUsers: true})
+	d.mustApply(SetWriteBack{Dir: Root, On: true})
 	d.checkWriteBackRoot(own, top)
 	d.checkWriteBackRoot(foreign, Root)
 }
@@ -118,13 +118,28 @@ func TestWriteBackRuleGoesWithItsDirectory(t *testing.T) {
 func TestRolesRestrictWriteBackRules(t *testing.T) {
 	g := newGuardedDrive(t)
 	for op, want := range map[SetWriteBack]error{
-		{Dir: g.inos["home"], On: true}:                 nil,
-		{Dir: g.inos["home"], On: true, AllUsers: true}: fault.Permission,
-		{Dir: g.inos["tmp"], On: true}:                  fault.Permission,
-		{Dir: g.inos["home/f"], On: true}:               fault.NotDir,
+		{Dir: g.inos["home"], On: true}:   nil,
+		{Dir: g.inos["tmp"], On: true}:    fault.Permission,
+		{Dir: g.inos["home/f"], On: true}: fault.NotDir,
 	} {
 		if _, err := g.roles[cluster.User].Apply(t.Context(), op); !errors.Is(err, want) {
 			t.Errorf("%+v of a user: %v, want %v", op, err, want)
 		}
+	}
+}
+
+func TestDelegatedBelowListsOnlyItsTree(t *testing.T) {
+	d := newWriteBackDrive(t)
+	top := d.createDir(Root, "top")
+	sub := d.createDir(top, "sub")
+	inside := d.createFileIn(sub, "inside")
+	d.createFileIn(sub, "not delegated")
+	outside := d.createFile("outside")
+	d.mustApply(AcquireDelegations{Inos: []Ino{top, inside, outside}})
+
+	v := d.view()
+	defer v.Close()
+	if got, err := v.DelegatedBelow(top); err != nil || !slices.Equal(got, []Ino{top, inside}) {
+		t.Errorf("DelegatedBelow = %v (%v), want %d and %d", got, err, top, inside)
 	}
 }
