@@ -58,6 +58,16 @@ func (p LoggedWritePolicy) Seal(
 	return x, extent.Extent{Span: piece.Span, Location: piece.Location}
 }
 
+// IsCheap implements vfs.LogCarrier.
+func (p LoggedWritePolicy) IsCheap() bool { return allStoreNearby(p.Pool.View()) }
+
+// allStoreNearby reports whether every member stores, and none is far or relayed. Lost members get no log.
+func allStoreNearby(members cluster.View) bool {
+	return !slices.ContainsFunc(members.Peers, func(p cluster.Peer) bool {
+		return p.State != cluster.Lost && (p.NoStore || p.Relayed || members.Far(p.ID))
+	})
+}
+
 func (p LoggedWritePolicy) loggedBlocks() (blocks uint64, err error) {
 	v := p.Store.FullView(0)
 	defer v.Close()

@@ -66,3 +66,21 @@ func TestTwoLogsMeetLayout(t *testing.T) {
 		}
 	}
 }
+
+func TestAllStoreNearby(t *testing.T) {
+	for name, tc := range map[string]struct {
+		second cluster.Peer
+		want   bool
+	}{
+		"server":      {cluster.Peer{}, true},
+		"laptop":      {cluster.Peer{Member: cluster.Member{NoStore: true}}, false},
+		"lost laptop": {cluster.Peer{Member: cluster.Member{NoStore: true, State: cluster.Lost}}, true},
+		"far":         {cluster.Peer{Member: cluster.Member{CopyLater: 1 << 20}}, false},
+		"relayed":     {cluster.Peer{Relayed: true}, false},
+	} {
+		tc.second.ID[0] = 1
+		if got := allStoreNearby(cluster.View{Peers: []cluster.Peer{{}, tc.second}}); got != tc.want {
+			t.Errorf("%s: got %v, want %v", name, got, tc.want)
+		}
+	}
+}

@@ -133,6 +133,8 @@ func (decliningCarrier) Seal([]byte, blockstore.ExtentOwner, placement.Layout) (
 	return nil, extent.Extent{}
 }
 
+func (decliningCarrier) IsCheap() bool { return false }
+
 func (decliningCarrier) Secure(context.Context, meta.Ino, placement.Layout) error { return nil }
 
 // ampleRoom stands for peers that never report a full disk.

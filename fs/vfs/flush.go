@@ -12,6 +12,7 @@ import (
 // flushOptions selects what a flush does.
 type flushOptions struct {
 	sync          bool // see writeback.FlushOptions
+	awaited       bool // see writeback.FlushOptions
 	skipRelease   bool // return when the commits are applied here, without waiting for their release
 	endDelegation bool // the Commit op also ends the file's delegation
 }
@@ -62,7 +63,11 @@ func (f *FS) flushNow(ctx context.Context, n *node, opts flushOptions) error {
 			return err
 		}
 		f.lockNode(n)
-		flush := n.file.TakeFlush(writeback.FlushOptions{Sync: opts.sync, EndDelegation: opts.endDelegation})
+		flush := n.file.TakeFlush(writeback.FlushOptions{
+			Sync:          opts.sync,
+			Awaited:       opts.awaited,
+			EndDelegation: opts.endDelegation,
+		})
 		newestFlush := n.expediteFlushLocked()
 		more = flush != nil && n.file.Pending()
 		f.unlockNode(n)

@@ -16,6 +16,8 @@ type LogCarrier interface {
 	// Seal returns data as an extent for the commit to carry, and the entry for the file's map, at offset 0. The extent
 	// is nil if the bytes must be stored at peers first.
 	Seal(data []byte, note blockstore.ExtentOwner, w placement.Layout) (*blockstore.Extent, extent.Extent)
+	// IsCheap reports whether the log reaches only storing peers, and none of them over a slow path.
+	IsCheap() bool
 	// Secure returns when the committed logged extents of a file are on as many disks as the layout w asks for, given
 	// that the caller also waits for Options.SecureNames. It returns at once, unless the members have changed since
 	// Seal.
@@ -25,7 +27,7 @@ type LogCarrier interface {
 // placeInLog carries out the action PlacePayloads without a request to a peer, by leaving the bytes to the commit. It
 // returns false if the commit cannot carry them.
 func (f *FS) placeInLog(n *node, action writeback.PlacePayloads) (result writeback.PayloadPlacementResult, ok bool) {
-	if !action.MayLog {
+	if !action.MayLog && !(action.MayLogIfCheap && f.opts.Carrier.IsCheap()) {
 		return result, false
 	}
 

@@ -278,7 +278,7 @@ func (f *FS) Flush(ctx context.Context, id Handle) error {
 		// Keep the delegation. The commit of a delegated file needs no release. flushNode learns that from the result
 		// of the op, and does not wait.
 		// A writer's close still fails if a lock that protected its bytes is lost.
-		if err = f.flushNode(ctx, n, flushOptions{}); err == nil && !clean && h.mode.Write {
+		if err = f.flushNode(ctx, n, flushOptions{awaited: true}); err == nil && !clean && h.mode.Write {
 			err = f.locks.CheckAck(ctx, &h.locks)
 		}
 		return report(err)
@@ -288,7 +288,7 @@ func (f *FS) Flush(ctx context.Context, id Handle) error {
 	if clean {
 		f.queueDelegationEnd(n)
 	}
-	err = f.flushNode(ctx, n, flushOptions{endDelegation: true})
+	err = f.flushNode(ctx, n, flushOptions{awaited: true, endDelegation: true})
 	if err == nil && f.delegations != nil && n.wasEdited() && f.delegations.Delegated(n.ino) {
 		err = f.awaitLogged(ctx, h) // a background flush has taken the last bytes, and only queued its commit
 	}

@@ -46,6 +46,9 @@ type (
 		// MayLog says that the only payload is small, and may travel in the commit instead; see
 		// PayloadPlacementResult.Logged.
 		MayLog bool
+		// MayLogIfCheap is like MayLog, but only if no member behind a slow link gets the log. It is set for the close
+		// of a new file, and a copy of a tree would otherwise send all its small files to that member.
+		MayLogIfCheap bool
 	}
 
 	// SyncExtents: sync the extents at these locations, which were stored after RestartMark. Answer with SyncResult.

@@ -30,6 +30,7 @@ type Flush struct {
 	changeSet
 	end              int64  // the file has at least this size afterwards; 0: no effect on the size
 	syncRequested    bool   // see FlushOptions.Sync
+	awaited          bool   // see FlushOptions.Awaited
 	sharesSync       bool   // see FlushOptions.SharesSync
 	endDelegation    bool   // give up the delegation with the commit
 	completesRecord  uint64 // the commit makes the journal records up to this number obsolete; 0: none
@@ -97,6 +98,7 @@ type commitProposal struct {
 // FlushOptions selects what a flush does.
 type FlushOptions struct {
 	Sync          bool // a program asks for the bytes to be durable
+	Awaited       bool // a close waits until the log has the commit, even if the file is delegated
 	SharesSync    bool // the caller answers the SyncExtents actions of several files with one sync
 	EndDelegation bool // the Commit op also ends the file's delegation
 }
@@ -164,7 +166,7 @@ func (f *File) TakeFlush(opts FlushOptions) *Flush {
 		return nil
 	}
 
-	fl := &Flush{syncRequested: opts.Sync, sharesSync: opts.SharesSync}
+	fl := &Flush{syncRequested: opts.Sync, awaited: opts.Awaited, sharesSync: opts.SharesSync}
 
 	// The tail is older than the other bytes, and needs a commit of its own. The rest stays for the next flush.
 	if len(oldest.tail) > 0 && (!oldest.bytes.empty() || oldest.extendTo > 0) {

@@ -113,14 +113,15 @@ func (f *File) nextAction(ev EventContext, fl *Flush) FlushAction {
 		small := len(toPlace[0].pieces) == len(fl.pieces) &&
 			toPlace[0].size <= meta.LoggedExtentBlocksMax*blockstore.Size
 
-		// The commit of a delegated file may wait in a queue, unless a program has asked for a sync. If the log then
-		// refuses it, its conflict copy needs the bytes from the peers. So such a commit must not be their only holder.
-		mayLog := try.withSync && small && (fl.syncRequested || try.base.inode.DelegatedTo == 0)
+		// The commit of a delegated file may wait in a queue, unless a sync or a close waits for the log. If the log
+		// then refuses it, its conflict copy needs the bytes from the peers. So it must not be their only holder.
+		fitsCommit := try.withSync && small
+		mayLog := fitsCommit && (fl.syncRequested || try.base.inode.DelegatedTo == 0)
 		if toPlace = f.payloadsWithinLimit(fl, toPlace); len(toPlace) == 0 {
 			return AwaitFlush{}
 		}
 		return PlacePayloads{toPlace, try.base.inode.Layout, try.withSync, try.base.session, size, fl.promised,
-			mayLog}
+			mayLog, fitsCommit && fl.awaited}
 	}
 
 	if sharesCommit {

@@ -408,6 +408,8 @@ func (a poolAdapter) Seal(
 	return sealed, extent.Extent{Span: piece.Span, Location: piece.Location}
 }
 
+func (poolAdapter) IsCheap() bool { return true }
+
 func (poolAdapter) Secure(context.Context, meta.Ino, placement.Layout) error { return nil }
 
 // progressLog reports the steps of the working process. Each line is written before the next step begins.

@@ -247,7 +247,7 @@ func (m *mount) place(action writeback.PlacePayloads) writeback.ActionResult {
 		return p
 	}
 
-	if m.opts.LoggedExtents && action.MayLog && !m.chance(4) {
+	if m.opts.LoggedExtents && (action.MayLog || action.MayLogIfCheap) && !m.chance(4) {
 		var e extent.Extent
 		p.Logged, e = m.disk.seal(action.Payloads[0].Bytes())
 		p.Payloads = [][]extent.Extent{{e}}

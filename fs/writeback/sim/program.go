@@ -276,7 +276,7 @@ func (m *mount) close(delayed bool) pendingCall {
 		return nil
 	}
 
-	flush := m.flush(writeback.FlushOptions{Sync: m.chance(3)})
+	flush := m.flush(writeback.FlushOptions{Sync: m.chance(3), Awaited: true})
 	if flush == nil && len(m.flushes) > 0 {
 		flush = m.flushes[len(m.flushes)-1]
 	}
