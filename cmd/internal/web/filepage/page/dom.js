@@ -45,9 +45,38 @@ function listen(type) {
   )
 }
 
-// draw makes the children of place equal to kids, and changes only what differs.
+// A click needs the same element under the pointer when the button goes down and when it comes up. So drawings wait
+// in between. The press itself often causes one, because it ends the editing of a field.
+let pressed = false
+const postponed = new Map() // the latest drawing of each place
+
+function press(event) {
+  release() // of an earlier press whose end the page has missed
+  // A slider shows its effect while it is dragged, and the page may never learn of the release in a menu.
+  pressed = event.button === 0 && !event.target.closest?.('input[type=range], select')
+}
+
+function release() {
+  if (!pressed) return
+  pressed = false
+  setTimeout(() => pressed || postponed.forEach((wanted, place) => drawNow(place, wanted))) // after the click
+}
+
+addEventListener('pointerdown', press, true)
+for (const type of ['pointerup', 'pointercancel', 'contextmenu', 'keydown']) addEventListener(type, release, true)
+addEventListener('pointermove', event => event.buttons || release(), true) // it was released outside the window
+addEventListener('blur', release)
+
+// draw makes the children of place equal to kids, and changes only what differs. During a click it does so afterwards,
+// unless the place is still empty.
 export function draw(place, ...kids) {
   const wanted = h('div', null, ...kids)
+  if (pressed && place.firstChild) postponed.set(place, wanted)
+  else drawNow(place, wanted)
+}
+
+function drawNow(place, wanted) {
+  postponed.delete(place)
   children(place, wanted)
   for (const e of place.querySelectorAll('[data-width]')) e.style.width = e.dataset.width + '%'
   for (const e of place.querySelectorAll('[data-from-end]')) {
