@@ -186,7 +186,7 @@ func checkViewsAgree(b *browser.Browser) {
 	sideBySide("priority", "13.80")
 
 	openProblem(b, "sched?exercise=sched-priority-rr")
-	changeField(b, labSettingJS("quantum"), "")
+	changeField(b, labSettingJS("quantum for equal priorities"), "")
 	sideBySide("priority", "12.60")
 
 	openProblem(b, "sched?exercise=sched-rr")

@@ -32,9 +32,10 @@ type Op struct {
 //	release ID R1 ... Rm
 //	exit ID
 //
-// The total comes first and once. The processes may also be a table with a header, as in the textbooks: Process,
-// Allocation, Max or Need, and Available or Total. Mistakes in the trace are errors of type *trace.Error. Operations
-// that the bank refuses are results instead.
+// The total comes first and once. "available R1 ... Rm" may stand for it: the units that no process of the trace is
+// allocated. The processes may also be a table with a header, as in the textbooks: Process, Allocation, Max or Need,
+// and Available or Total. Mistakes in the trace are errors of type *trace.Error. Operations that the bank refuses are
+// results instead.
 func ReadTrace(r io.Reader) (Problem, error) {
 	text, err := trace.Text(r)
 	if err != nil {
@@ -64,11 +65,12 @@ func parseProblem(lines []trace.Line) (p Problem, err error) {
 	for _, l := range lines {
 		verb := strings.ToLower(l.Words[0])
 		args := splitAtCommas(l.Words[1:])
-		if (verb == "total") != (p.Total == nil) {
-			return Problem{}, l.Errorf("the total of each type comes first, and once")
+		isTotal := verbOf(verb) == "total" || verbOf(verb) == "available"
+		if isTotal != (p.Total == nil) {
+			return Problem{}, l.Errorf("the total of each type comes first, and once; or else what is available")
 		}
 
-		if verb == "total" {
+		if isTotal {
 			if len(args) == 0 || len(args) > MaxTypes {
 				return Problem{}, l.Errorf("%d types of resources, want 1 to %d", len(args), MaxTypes)
 			}
@@ -89,7 +91,39 @@ func parseProblem(lines []trace.Line) (p Problem, err error) {
 	if p.Total == nil {
 		return Problem{}, trace.Errorf("no total in it: the first line is total R1 R2 ...")
 	}
-	return p, nil
+	if verbOf(lines[0].Words[0]) == "available" {
+		p.Total, err = parseVector(lines[0], formatVector(plus(p.Total, p.allocated())), len(p.Total))
+	}
+	return p, err
+}
+
+// allocated returns the units that all processes have when they register. A sum stops just above trace.MaxNumber.
+func (p Problem) allocated() []int64 {
+	sum := make([]int64, len(p.Total))
+	for _, op := range p.Ops {
+		for k, n := range op.Allocated {
+			sum[k] = min(sum[k]+n, trace.MaxNumber+1)
+		}
+	}
+	return sum
+}
+
+// GivenAvailable returns the available units if text, the trace of p, states them. Otherwise it returns nil.
+func GivenAvailable(text string, p Problem) []int64 {
+	t, _ := readTable(text) // a trace that is no table has only lines with a verb
+	inColumn := func(l trace.Line) bool {
+		return t.Header.Words != nil && (l.Word(availableColumn) != "" || verbOf(l.Word(verbColumn)) == "available")
+	}
+	onOwnLine := func(l trace.Line) bool { return verbOf(l.Word(0)) == "available" }
+	if !slices.ContainsFunc(t.Lines, inColumn) && !slices.ContainsFunc(t.verbLines, onOwnLine) {
+		return nil
+	}
+
+	available := slices.Clone(p.Total)
+	for k, n := range p.allocated() {
+		available[k] -= n
+	}
+	return available
 }
 
 // splitAtCommas cuts words at their commas: people also write vectors as 7,5,3.

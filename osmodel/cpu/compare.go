@@ -43,7 +43,13 @@ func CompareEach(processes func(discipline.Name) []Process, opts Options) (c Com
 // CompareExactly is like Compare, but the quantum also applies to priority and cfs. So each entry equals the result of
 // Simulate with opts and that discipline.
 func CompareExactly(processes []Process, opts Options) Comparison {
+	return CompareWith(processes, func(discipline.Name) Options { return opts })
+}
+
+// CompareWith runs processes under every discipline, each with its own options. It ignores their Name.
+func CompareWith(processes []Process, optionsOf func(discipline.Name) Options) Comparison {
 	return compare(func(n discipline.Name) (Result, error) {
+		opts := optionsOf(n)
 		opts.Name = n
 		return Simulate(processes, opts)
 	})

@@ -20,7 +20,7 @@ func bankerSimulator() simulator {
 		long: `banker grants a request only if the state stays safe. The lines of the trace, with one number
 for each type of resource, are
 
-  total R1 R2 ...
+  total R1 R2 ...      or: available R1 R2 ...
   process ID max R1 ... allocated R1 ...
   request ID R1 ...
   release ID R1 ...
@@ -99,7 +99,7 @@ func solveBanker(_ *pflag.FlagSet, text string) (*simulationOutput, error) {
 	}
 
 	resources := banker.ResourceNames(text, len(problem.Total))
-	if s := invalidStateSolution(problem, resources, bank.Clone()); s != nil {
+	if s := invalidStateSolution(problem, resources, text, bank.Clone()); s != nil {
 		return s, nil
 	}
 
@@ -129,7 +129,7 @@ func solveBanker(_ *pflag.FlagSet, text string) (*simulationOutput, error) {
 		writeText:   func(w io.Writer) { writeBankerResult(w, doc) },
 		writeChart:  func(w io.Writer) { writeBankerTable(w, bank) },
 		drawPicture: func() *draw.Picture { return bankerPicture(bank, doc) },
-		inputTable:  func() *problemInputTable { return bankerInputTable(problem, resources) },
+		inputTable:  func() *problemInputTable { return bankerInputTable(problem, resources, text) },
 		addScenes:   func(anim *solutionAnimation) { addBankerScenes(anim, problem, resources) },
 		stepCount:   len(problem.Ops),
 		writeStep: func(w io.Writer, i int) {

@@ -11,7 +11,8 @@ import (
 )
 
 // bankerInputTable returns p as a table. Its header has the names of the resources, so that they outlast an edit.
-func bankerInputTable(p banker.Problem, resources []string) *problemInputTable {
+// Its first row has the total, or the available units if the problem's text gives those.
+func bankerInputTable(p banker.Problem, resources []string, text string) *problemInputTable {
 	allocation := "allocation"
 	if resources != nil {
 		allocation += " (" + strings.Join(resources, " ") + ")"
@@ -19,12 +20,15 @@ func bankerInputTable(p banker.Problem, resources []string) *problemInputTable {
 
 	s := &problemInputTable{
 		Columns: []problemInputColumn{
-			{Name: "op", Choices: []string{"total", "process", "request", "release", "exit"}},
+			{Name: "op", Choices: []string{"total", "available", "process", "request", "release", "exit"}},
 			{Name: "process", For: []string{"process", "request", "release", "exit"}, Unique: true},
 			{Name: allocation, For: []string{"process"}}, {Name: "max", For: []string{"process"}},
-			{Name: "amount", For: []string{"total", "request", "release"}},
+			{Name: "amount", For: []string{"total", "available", "request", "release"}},
 		},
 		Rows: [][]string{{"total", "", "", "", formatVector(p.Total)}},
+	}
+	if available := banker.GivenAvailable(text, p); available != nil {
+		s.Rows[0] = []string{"available", "", "", "", formatVector(available)}
 	}
 	for _, op := range p.Ops {
 		s.Rows = append(s.Rows, []string{op.Verb, op.ID, formatVector(op.Allocated), formatVector(op.Max),

@@ -11,7 +11,7 @@ import (
 
 // invalidStateSolution returns the solution of a problem whose first state cannot exist, or nil if it can. Any verdict,
 // also on a request, would be that of another problem. b is an empty bank, and is changed.
-func invalidStateSolution(p banker.Problem, resources []string, b *banker.Bank) *simulationOutput {
+func invalidStateSolution(p banker.Problem, resources []string, traceText string, b *banker.Bank) *simulationOutput {
 	doc := bankerResult{Schema: 1, Sequence: []string{}, Waiting: []string{}}
 	var errorScene animationScene
 	for i := 0; i < len(p.Ops) && p.Ops[i].Verb == "process"; i++ {
@@ -48,7 +48,7 @@ func invalidStateSolution(p banker.Problem, resources []string, b *banker.Bank) 
 			picture, _ := tablePicture(errorScene.Text, nil, nil, nil)
 			return picture
 		},
-		inputTable:     func() *problemInputTable { return bankerInputTable(p, resources) },
+		inputTable:     func() *problemInputTable { return bankerInputTable(p, resources, traceText) },
 		addScenes:      func(anim *solutionAnimation) { anim.add(errorScene) },
 		stepCount:      1,
 		writeStep:      func(w io.Writer, _ int) { text(w) },

@@ -41,7 +41,8 @@ does with each request; a process is older than those that the trace names later
 			human.Choice("wait-die", "wound-wait").Flag(f, "prevent", "",
 				"wait-die|wound-wait: show what this rule does with each request")
 		},
-		solve: solveDeadlock,
+		traceFlags: traceFlagRules{settings: []string{"chase", "prevent"}},
+		solve:      solveDeadlock,
 	}
 }
 

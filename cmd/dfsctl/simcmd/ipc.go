@@ -45,6 +45,11 @@ With --signal hoare the signalled process runs at once, and the signaller waits.
 			f.Int("messages", ipc.DefaultMessages, "posix: messages that fit into the queue")
 			f.Int("bytes", 0, "posix: bytes of a message (default 8192); sysv: of all messages (default 16384)")
 		},
+		traceFlags: traceFlagRules{
+			settings:  []string{"object", "signal", "messages", "bytes"},
+			algorithm: "object",
+			applies:   ownedBy(ipcFlagObjects),
+		},
 		solve: solveIPC,
 	}
 }

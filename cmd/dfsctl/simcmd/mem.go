@@ -47,6 +47,15 @@ text then has that unit, and no room between holes. A plain list of sizes alloca
 			f.Int("per-slab", 4, "slab: objects in a slab")
 			memorySize.ApplyTo(f, "size", "align", "header", "object")
 		},
+		traceFlags: traceFlagRules{
+			settings:  []string{"fit", "size", "holes", "align", "header", "object", "per-slab"},
+			algorithm: "fit",
+			applies: func(setting, fit string) bool {
+				// Without its holes the problem would be another one, so they stay and are refused.
+				return setting == "holes" || ownedBy(memFlagAllocators)(setting, fit)
+			},
+			ofProblem: []string{"size", "holes", "align", "header"},
+		},
 		solve: solveMem,
 	}
 }

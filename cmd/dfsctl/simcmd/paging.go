@@ -45,9 +45,24 @@ shows each translation.`,
 			f.Float64("memory-time", 200, "ns of an access without a fault")
 			f.Float64("fault-time", 8e6, "ns of an access with a fault")
 		},
+		traceFlags: traceFlagRules{
+			settings: []string{"policy", "frames", "window", "curve", "page-bytes", "levels", "tlb", "memory-time",
+				"fault-time"},
+			algorithm: "policy",
+			applies: func(setting, policy string) bool {
+				if policy == "working-set" {
+					return !slices.Contains(fixedFramesFlags, setting)
+				}
+				return setting != "window"
+			},
+			ofProblem: []string{"frames", "page-bytes", "levels", "tlb", "memory-time", "fault-time"},
+		},
 		solve: solvePaging,
 	}
 }
+
+// fixedFramesFlags need a fixed number of frames, which the working-set policy does not have.
+var fixedFramesFlags = []string{"frames", "curve", "levels", "tlb"}
 
 type pagingResult struct {
 	Schema     int          `json:"schema"`
@@ -336,7 +351,7 @@ func writePagingResult(w io.Writer, title string, d pagingResult) {
 
 func solveWorkingSet(flags *pflag.FlagSet, refs []paging.Ref, labels paging.Labels) (*simulationOutput, error) {
 	window, _ := flags.GetInt("window")
-	for _, flagName := range []string{"frames", "curve", "levels", "tlb"} {
+	for _, flagName := range fixedFramesFlags {
 		if flags.Changed(flagName) {
 			return nil, fmt.Errorf("--%s does not apply to working-set", flagName)
 		}

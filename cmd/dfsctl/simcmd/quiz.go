@@ -3,12 +3,16 @@ package simcmd
 import (
 	"cmp"
 	"fmt"
+	"math"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"dfs/cmd/internal/cli"
+	"dfs/osmodel/exercises"
 )
 
 // quizResult is the document of --quiz.
@@ -26,7 +30,7 @@ func showQuiz(c *cobra.Command, text string, s *simulationOutput) error {
 		s.expectedAnswer = cmp.Or(s.answerInUnits, s.expectedAnswer)
 	}
 
-	doc := quizResult{Schema: 1, Problem: withoutHints(text), Question: s.question}
+	doc := quizResult{Schema: 1, Problem: exercises.WithoutFlags(text), Question: s.question}
 	if c.Flags().Changed("answer") {
 		answer, _ := c.Flags().GetString("answer")
 		right := s.checkAnswer(answer)
@@ -60,15 +64,29 @@ func showQuiz(c *cobra.Command, text string, s *simulationOutput) error {
 	return nil
 }
 
-// withoutHints removes the flags from the comments of an exercise.
-func withoutHints(text string) string {
-	var b strings.Builder
-	for line := range strings.Lines(text) {
-		if !strings.HasPrefix(line, "# flags:") {
-			b.WriteString(line)
-		}
+var (
+	fractionPattern = regexp.MustCompile(`^(?:(\d+) +)?([\d.]+) */ *([\d.]+)$`) // 17/3 and 5 2/3
+	decimalsPattern = regexp.MustCompile(`^\d*\.(\d+)$`)
+)
+
+// statesNumber reports whether an answer is the number want: exactly, as a fraction, or correctly rounded to the
+// answer's own decimal places. A half may be rounded either way.
+func statesNumber(answer string, want float64) bool {
+	answer = strings.TrimSpace(answer)
+	tolerance := 1e-12 * want // for the errors of floating point
+
+	if m := fractionPattern.FindStringSubmatch(answer); m != nil {
+		whole, _ := strconv.ParseFloat(m[1], 64) // 0 if there is none
+		numerator, errN := strconv.ParseFloat(m[2], 64)
+		denominator, errD := strconv.ParseFloat(m[3], 64)
+		return errN == nil && errD == nil && math.Abs(whole+numerator/denominator-want) <= tolerance
 	}
-	return b.String()
+
+	number, err := strconv.ParseFloat(answer, 64)
+	if m := decimalsPattern.FindStringSubmatch(answer); m != nil && number != 0 {
+		tolerance += math.Pow10(-len(m[1])) / 2
+	}
+	return err == nil && math.Abs(number-want) <= tolerance
 }
 
 // splitAnswer splits an answer at commas and spaces.

@@ -166,6 +166,13 @@ func simulateRedundancy(c *cobra.Command, flags *pflag.FlagSet) (doc dataLossSim
 
 // redundancyConfig reads the flags and the trace.
 func redundancyConfig(c *cobra.Command, flags *pflag.FlagSet) (config redundancy.SimulationConfig, err error) {
+	if flags.Changed("trace") {
+		config.Steps, err = readSteps(c, flags)
+		if err != nil {
+			return config, err
+		}
+	}
+
 	config.Peers, _ = flags.GetInt("peers")
 	config.Years, _ = flags.GetFloat64("years")
 	config.Failures, _ = flags.GetFloat64("failures")
@@ -175,16 +182,11 @@ func redundancyConfig(c *cobra.Command, flags *pflag.FlagSet) (config redundancy
 	config.Fill /= 100
 	config.Failures /= 100
 
-	if flags.Changed("trace") {
-		if !flags.Changed("years") && !flags.Changed("failures") {
-			config.Years = 0
-			config.Failures = 0
-		}
-		config.Steps, err = readSteps(c, flags)
-		if err != nil {
-			return config, err
-		}
+	if flags.Changed("trace") && !flags.Changed("years") && !flags.Changed("failures") {
+		config.Years = 0
+		config.Failures = 0
 	}
+
 	text := func(name string) string { s, _ := flags.GetString(name); return s }
 	config.Layout, err = placement.ParseLayout(human.PlainLayout(text("layout")))
 	if err != nil {
@@ -213,10 +215,17 @@ func redundancyConfig(c *cobra.Command, flags *pflag.FlagSet) (config redundancy
 	return config, nil
 }
 
+var redundancyTraceFlags = traceFlagRules{settings: []string{"peers", "layout", "capacity", "fill", "years", "failures",
+	"replace-after", "zones", "rate", "repair-after", "repair-after-stop", "runs", "seed"}}
+
+// readSteps returns the events of the trace, and sets its flags.
 func readSteps(c *cobra.Command, flags *pflag.FlagSet) (steps []redundancy.ScenarioEvent, err error) {
 	name, _ := flags.GetString("trace")
 	problem, err := readTrace(c, name)
 	if err != nil {
+		return nil, err
+	}
+	if err := redundancyTraceFlags.apply(flags, problem); err != nil {
 		return nil, err
 	}
 

@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/spf13/pflag"
+
+	"dfs/osmodel/exercises"
 )
 
 // The lab in the browser draws the scenes of this file, and knows no rule of any simulator. The page and this program
@@ -198,7 +200,7 @@ func addLabField(extraFields map[string]any, flags *pflag.FlagSet, text string, 
 	lab.Places = map[int64]string{}
 	flags.Visit(func(flag *pflag.Flag) { lab.Settings[flag.Name] = flag.Value.String() })
 	if !flags.Changed("trace") {
-		lab.Text = withoutHints(text)
+		lab.Text = exercises.WithoutFlags(text)
 	}
 
 	if s.inputTable != nil {

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -23,15 +22,16 @@ import (
 var schedFlagDisciplines = map[string][]discipline.Name{
 	"quantum": {discipline.RR, discipline.Priority, discipline.MLFQ, discipline.Lottery, discipline.Stride,
 		discipline.CFS, discipline.EEVDF},
-	"lower-first": {discipline.Priority},
-	"preemptive":  {discipline.Priority},
-	"aging":       {discipline.Priority},
-	"levels":      {discipline.MLFQ},
-	"allotment":   {discipline.MLFQ},
-	"boost":       {discipline.MLFQ},
-	"latency":     {discipline.CFS},
-	"granularity": {discipline.CFS},
-	"predict":     {discipline.SJF, discipline.SRTF},
+	"priority-quantum": {discipline.Priority},
+	"lower-first":      {discipline.Priority},
+	"preemptive":       {discipline.Priority},
+	"aging":            {discipline.Priority},
+	"levels":           {discipline.MLFQ},
+	"allotment":        {discipline.MLFQ},
+	"boost":            {discipline.MLFQ},
+	"latency":          {discipline.CFS},
+	"granularity":      {discipline.CFS},
+	"predict":          {discipline.SJF, discipline.SRTF},
 }
 
 func schedSimulator() simulator {
@@ -51,10 +51,14 @@ PRIORITY is the number of tickets, for cfs and eevdf the nice value. A header su
 
 Ties go to the earlier arrival, then to the earlier line of the trace. A process that arrives at
 the moment of a preemption enters the ready queue before the preempted one. The discipline
-priority preempts only with --preemptive, and ages only with --aging.`,
+priority preempts only with --preemptive, and ages only with --aging.
+
+With --compare, equal priorities take turns only if a quantum was given for priority: by
+--priority-quantum, or by --quantum together with --discipline priority.`,
 		addFlags: func(f *pflag.FlagSet) {
 			human.Discipline.Flag(f, "discipline", "fcfs", "fcfs|sjf|srtf|priority|rr|mlfq|lottery|stride|cfs|eevdf")
 			f.Float64("quantum", 1, "ticks of a slice; priority: equals share round robin; cfs: a fixed slice")
+			f.Float64("priority-quantum", 0, "priority: the same as --quantum, but for no other discipline")
 			f.Bool("lower-first", false, "priority: the lower number runs first")
 			f.Bool("preemptive", false, "priority: a more important arrival takes the CPU")
 			f.Float64("aging", 0, "priority: raise a process by one step after every N ticks of waiting")
@@ -67,6 +71,18 @@ priority preempts only with --preemptive, and ages only with --aging.`,
 			f.Float64("switch-cost", 0, "ticks of a context switch")
 			f.Bool("compare", false, "run every discipline and compare the results")
 			human.CountBy(strings.TrimSpace).ApplyTo(f, timeFlags...)
+		},
+		traceFlags: traceFlagRules{
+			settings: []string{"discipline", "quantum", "priority-quantum", "lower-first", "preemptive", "aging",
+				"levels", "allotment", "boost", "latency", "granularity", "predict", "switch-cost", "compare", "seed"},
+			algorithm: "discipline",
+			applies: func(setting, name string) bool {
+				if setting == "seed" {
+					return discipline.Name(name) == discipline.Lottery
+				}
+				return ownedBy(schedFlagDisciplines)(setting, name)
+			},
+			ofProblem: []string{"switch-cost", "compare"},
 		},
 		solve: solveSched,
 	}
@@ -154,6 +170,9 @@ func parseSchedOptions(flags *pflag.FlagSet, d cpu.Decimals) (opts cpu.Options, 
 	if (opts.Name != discipline.Priority && opts.Name != discipline.CFS) || flags.Changed("quantum") {
 		opts.Quantum = flagTicks(flags, "quantum", d)
 	}
+	if opts.Name == discipline.Priority && flags.Changed("priority-quantum") && !compare {
+		opts.Quantum = flagTicks(flags, "priority-quantum", d)
+	}
 	opts.LowerFirst, _ = flags.GetBool("lower-first")
 	opts.Preemptive, _ = flags.GetBool("preemptive")
 	opts.Aging = flagTicks(flags, "aging", d)
@@ -193,7 +212,7 @@ func solveSched(flags *pflag.FlagSet, text string) (*simulationOutput, error) {
 
 	var s *simulationOutput
 	if compare, _ := flags.GetBool("compare"); compare {
-		s, err = compareSched(p.Processes, opts, flags.Changed("quantum"))
+		s, err = compareSched(p.Processes, opts, flags)
 	} else {
 		s, err = solveOneDiscipline(p.Processes, opts)
 	}
@@ -234,8 +253,10 @@ func solveOneDiscipline(processes []cpu.Process, opts cpu.Options) (*simulationO
 			if slices.EqualFunc(splitAnswer(answer), waits, sameNumber) {
 				return true
 			}
-			mean, err := strconv.ParseFloat(strings.TrimSpace(answer), 64)
-			return err == nil && math.Abs(mean-r.Mean.Waiting) <= 0.01
+			if len(waits) != 2 { // with two processes, "5,7" is a list
+				answer = strings.Replace(answer, ",", ".", 1)
+			}
+			return statesNumber(answer, r.Mean.Waiting)
 		},
 	}, nil
 }
@@ -345,15 +366,20 @@ func DrawComparison(c cpu.Comparison, opts cpu.Options) *draw.Picture {
 }
 
 // compareSched runs every discipline for which the priorities of the trace are valid. Each gets the result that it has
-// alone, so priority and cfs have a quantum only if one was given.
-func compareSched(processes []cpu.Process, opts cpu.Options, quantumGiven bool) (*simulationOutput, error) {
-	compare := cpu.Compare
-	if quantumGiven && opts.Quantum > 0 {
-		compare = cpu.CompareExactly
-	}
-
-	opts.Quantum = cmp.Or(opts.Quantum, int64(opts.Decimals.Unit()))
-	c := compare(processes, opts)
+// alone, so priority and cfs have a quantum only if one was given for them.
+func compareSched(processes []cpu.Process, opts cpu.Options, flags *pflag.FlagSet) (*simulationOutput, error) {
+	opts.Quantum = flagTicks(flags, "quantum", opts.Decimals)
+	priorityQuantum := flagTicks(flags, "priority-quantum", opts.Decimals)
+	c := cpu.CompareWith(processes, func(n discipline.Name) cpu.Options {
+		own := opts
+		switch {
+		case n == discipline.Priority:
+			own.Quantum = priorityQuantum
+		case n == discipline.CFS && !flags.Changed("quantum"):
+			own.Quantum = 0
+		}
+		return own
+	})
 	doc, err := NewSchedulerComparison(c, opts)
 	if err != nil {
 		return nil, err
@@ -375,6 +401,9 @@ func compareSched(processes []cpu.Process, opts cpu.Options, quantumGiven bool) 
 			fmt.Fprintf(w, "least mean waiting: %.4g, by %s\n", waiting, strings.Join(best, ", "))
 			_ = c.WriteTable(w)
 			fmt.Fprintf(w, "%squantum %s where there is one\n", workload, opts.Decimals.Text(opts.Quantum))
+			if priorityQuantum > 0 {
+				fmt.Fprintf(w, "equal priorities take turns, with quantum %s\n", opts.Decimals.Text(priorityQuantum))
+			}
 			for _, err := range c.Skipped {
 				fmt.Fprintf(w, "not run: %v\n", err)
 			}

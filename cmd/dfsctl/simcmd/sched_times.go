@@ -12,7 +12,8 @@ import (
 )
 
 // timeFlags are the flags of sched that take a time in the unit of the trace.
-var timeFlags = []string{"quantum", "aging", "allotment", "boost", "latency", "granularity", "switch-cost"}
+var timeFlags = []string{"quantum", "priority-quantum", "aging", "allotment", "boost", "latency", "granularity",
+	"switch-cost"}
 
 // flagDecimals checks the timeFlags, and returns the most decimal places among them.
 func flagDecimals(flags *pflag.FlagSet) (maxPlaces cpu.Decimals, err error) {

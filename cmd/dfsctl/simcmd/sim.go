@@ -31,6 +31,7 @@ import (
 type simulator struct {
 	kind, short, long string
 	addFlags          func(f *pflag.FlagSet)
+	traceFlags        traceFlagRules
 	solve             func(f *pflag.FlagSet, text string) (*simulationOutput, error)
 }
 
@@ -82,7 +83,9 @@ right.
 
 A trace is lines of words, separated by spaces, commas or semicolons; # starts a comment. It may
 be a file as a spreadsheet or an editor saves it, with a title and a header. The header names
-the columns, in any order and with the usual names; other columns are ignored.`,
+the columns, in any order and with the usual names; other columns are ignored. A comment such as
+"# flags: --discipline rr --quantum 4" gives the simulator's settings. Flags on the command line
+override it.`,
 	}
 
 	var subs []*cobra.Command
@@ -108,6 +111,8 @@ func newSimulatorCmd(s simulator) *cobra.Command {
 	f.Bool("quiz", false, "print the problem and a question")
 	f.String("answer", "", "check this answer to the question of --quiz")
 	addScenesFlag(f)
+	f.Bool("settings", false, "print only the settings of the problem as JSON, for dfsctl lab")
+	_ = f.MarkHidden("settings")
 
 	for name, values := range simChoices {
 		if f.Lookup(name) != nil {
@@ -131,6 +136,13 @@ func newSimulatorCmd(s simulator) *cobra.Command {
 		if err != nil {
 			return asUsageError(c, err)
 		}
+		if err := s.traceFlags.apply(f, text); err != nil {
+			return asUsageError(c, err)
+		}
+		if only, _ := f.GetBool("settings"); only {
+			return writeJSONWith(c.OutOrStdout(), s.traceFlags.changedSettings(f), nil)
+		}
+
 		sol, err := s.solve(f, trace.WithoutFullStops(text))
 		if err != nil {
 			return asUsageError(c, withEncodingAdvice(err, text))
@@ -157,8 +169,7 @@ func usageError(c *cobra.Command, format string, args ...any) error {
 	return cli.Hint(fault.New(cli.SubcommandPath(c), fault.Invalid, format, args...), "%s --help", c.CommandPath())
 }
 
-// loadProblem returns the text of the selected problem. An exercise sets flags too, unless they are on the command
-// line.
+// loadProblem returns the text of the selected problem.
 func loadProblem(c *cobra.Command, kind string) (string, error) {
 	f := c.Flags()
 	name, _ := f.GetString("exercise")
@@ -187,7 +198,7 @@ func loadProblem(c *cobra.Command, kind string) (string, error) {
 			err := fault.New(cli.SubcommandPath(c), fault.NotExist, "exercise %s", name)
 			return "", cli.Hint(err, "dfsctl sim list")
 		}
-		return e.Trace, applyExerciseFlags(f, e.Flags)
+		return e.Trace, nil
 	case f.Changed("trace"):
 		return readTrace(c, file)
 	case f.Changed("seed"):
@@ -228,42 +239,6 @@ func withEncodingAdvice(err error, text string) error {
 		return cli.Hint(err, "save the trace as UTF-8, because it has another encoding")
 	}
 	return err
-}
-
-// applyExerciseFlags sets the flags of an exercise that the user did not set. The user may have chosen another
-// discipline, fit or policy than the exercise. Most of the exercise's flags would then be invalid, so they are left
-// out.
-func applyExerciseFlags(flags *pflag.FlagSet, words []string) error {
-	algorithmFlags := []string{"--discipline", "--fit", "--policy", "--object"}
-	otherAlgorithm := false
-	for i, w := range words {
-		if slices.Contains(algorithmFlags, w) && flags.Changed(w[2:]) {
-			chosen, _ := flags.GetString(w[2:])
-			otherAlgorithm = i+1 < len(words) && chosen != words[i+1]
-		}
-	}
-
-	// These flags describe the problem itself, so they apply to every algorithm.
-	problemFlags := []string{"--holes", "--size", "--frames", "--page-bytes", "--levels", "--tlb"}
-	for i := 0; i < len(words); i++ {
-		name := words[i]
-		value := "true"
-		if i+1 < len(words) && !strings.HasPrefix(words[i+1], "--") {
-			i++
-			value = words[i]
-		}
-		if flags.Changed(name[2:]) || (otherAlgorithm && !slices.Contains(problemFlags, name)) {
-			continue
-		}
-		// The working-set policy has no fixed number of frames.
-		if policy, err := flags.GetString("policy"); err == nil && policy == "working-set" && name != "--page-bytes" {
-			continue
-		}
-		if err := flags.Set(name[2:], value); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // showSolution prints a solution in the form that the flags ask for.

@@ -400,7 +400,16 @@ func TestSimQuizHidesSolutionAndGradesAnswers(t *testing.T) {
 		{append(roundRobin, "--answer", "6 4 7"), true},
 		{append(roundRobin, "--answer", "5.67"), true},
 		{append(roundRobin, "--answer", "6,4,8"), false},
-		{append(roundRobin, "--answer", "5.7"), false},
+		{append(roundRobin, "--answer", "5.7"), true},
+		{append(roundRobin, "--answer", "5,7"), true},
+		{append(roundRobin, "--answer", "17/3"), true},
+		{append(roundRobin, "--answer", "5 2/3"), true},
+		{append(roundRobin, "--answer", "5.66667"), true},
+		{append(roundRobin, "--answer", "5.66"), false},
+		{append(roundRobin, "--answer", "5.70"), false},
+		{append(roundRobin, "--answer", "6"), false},
+		{append(roundRobin, "--answer", "16/3"), false},
+		{append(roundRobin, "--answer", "0/0"), false},
 		{append(roundRobin, "--answer", ""), false},
 		{[]string{"mem", "--exercise", "mem-holes", "--answer", "101,1104,313,-"}, true},
 		{[]string{"mem", "--exercise", "mem-holes", "--answer", "101,1104,313,0"}, false},
@@ -468,7 +477,7 @@ func TestComparisonEqualsSingleRuns(t *testing.T) {
 		for _, entry := range entries {
 			name := entry.(map[string]any)["discipline"].(string)
 			args := []string{"sched", "--discipline", name}
-			if !slices.Contains([]string{"fcfs", "sjf", "srtf"}, name) {
+			if !slices.Contains([]string{"fcfs", "sjf", "srtf", "priority"}, name) {
 				args = append(args, flags...)
 			}
 

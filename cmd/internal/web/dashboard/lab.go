@@ -1,6 +1,7 @@
 package dashboard
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"io"
@@ -26,6 +27,8 @@ type simulatorLabRequest struct {
 	Quiz       bool              `json:"quiz"`
 	Answer     *string           `json:"answer"`
 	OnlyScenes bool              `json:"only_scenes"` // leaves out the picture and the texts of the steps
+
+	OnlySettings bool `json:"only_settings"` // asks for the settings in the trace's comments, and solves nothing
 }
 
 // simulatorLabResponse is the simulator's answer: its document with the problem's table and a scene for each step.
@@ -44,10 +47,10 @@ var labKinds = []string{"sched", "mem", "paging", "banker", "deadlock", "ipc", "
 var labFlags = []string{"discipline", "quantum", "lower-first", "preemptive", "aging", "levels", "allotment", "boost",
 	"latency", "granularity", "predict", "switch-cost", "compare", "fit", "size", "holes", "align", "header", "object",
 	"per-slab", "policy", "frames", "window", "curve", "page-bytes", "tlb", "signal", "messages", "bytes", "chase",
-	"prevent", "wrong", "actors"}
+	"prevent", "wrong", "actors", "priority-quantum", "seed"}
 
 var (
-	labValuePattern    = regexp.MustCompile(`^[\w ,.-]{0,100}$`)
+	labValuePattern    = regexp.MustCompile(`^[\w ,.+-]{0,100}$`)
 	classicNamePattern = regexp.MustCompile(`^[a-z][a-z-]*$`) // an argument, so it must not look like a flag
 )
 
@@ -113,22 +116,16 @@ func handleExercises(w http.ResponseWriter, _ *http.Request) {
 
 	var list []labExercise
 	for _, e := range all {
-		list = append(list, labExercise{e.Name, e.Kind, e.Title, e.Source, e.Trace, settingsOf(e.Flags)})
+		list = append(list, labExercise{e.Name, e.Kind, e.Title, e.Source, e.Trace, settingsOf(e.Trace)})
 	}
 	writeJSON(w, list)
 }
 
-// settingsOf returns the value of each flag in the words of a command line.
-func settingsOf(words []string) map[string]string {
+// settingsOf returns the value of each flag in the comments of an exercise.
+func settingsOf(text string) map[string]string {
 	settings := map[string]string{}
-	name := ""
-	for _, word := range words {
-		if flag, ok := strings.CutPrefix(word, "--"); ok {
-			name = flag
-			settings[name] = "true"
-		} else {
-			settings[name] = word
-		}
+	for _, flag := range exercises.Flags(text) {
+		settings[flag.Name] = cmp.Or(flag.Value, "true")
 	}
 	return settings
 }
@@ -167,6 +164,9 @@ func (s *Server) handleLab(w http.ResponseWriter, r *http.Request) {
 	extraArgs := []string{"--json"}
 	if req.Kind != "list" {
 		extraArgs = append(extraArgs, "--scenes")
+	}
+	if req.OnlySettings {
+		extraArgs = append(extraArgs, "--settings")
 	}
 	if req.Quiz || req.Answer != nil {
 		extraArgs = append(extraArgs, "--quiz")

@@ -39,6 +39,12 @@ export function redraw() {
   })
 }
 
+// navLink links to a view. While the address holds the user's input, the link to the current view does not discard it.
+function navLink(name, target) {
+  const onclick = target === view && view.holdsInput && (event => event.preventDefault())
+  return h('a', { href: '#/' + name, 'aria-current': target === view && 'page', onclick }, target.title)
+}
+
 function open() {
   const [path, query] = location.hash.replace(/^#\/?/, '').split('?')
   let [name, ...rest] = path.split('/')
@@ -60,7 +66,7 @@ function open() {
     nav,
     Object.entries(views)
       .filter(([n]) => !alone || n === 'lab')
-      .map(([n, v]) => h('a', { href: '#/' + n, 'aria-current': v === view && 'page' }, v.title))
+      .map(([n, v]) => navLink(n, v))
   )
   nav.querySelector('[aria-current]')?.scrollIntoView({ block: 'nearest', inline: 'nearest' })
   document.title = view.title + ' · dfs'

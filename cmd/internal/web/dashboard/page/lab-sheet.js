@@ -6,12 +6,8 @@ const verbOf = (sheet, row) => row[sheet.columns.findIndex(c => c.choices)]
 const applies = (sheet, row, column) => !column.for || column.for.includes(verbOf(sheet, row))
 export const isList = sheet => sheet.columns.length === 1
 
-// withRows returns a table with other rows. A list gets a cell for each word, and no empty ones.
-export function withRows(sheet, rows) {
-  if (!isList(sheet)) return { ...sheet, rows }
-  const words = rows.flat().join(' ').trim()
-  return { ...sheet, rows: words.split(/[\s,;]+/).map(word => [word]) }
-}
+// A cell of a list stays as it was typed, so it may have several words or none.
+const wordsOf = rows => rows.flatMap(([cell]) => cell.match(/[^\s,;]+/g) ?? [])
 
 const headerOf = sheet => sheet.columns.map(c => c.name).join(';')
 
@@ -22,7 +18,7 @@ export const asTyped = (sheet, typed) =>
 // traceOf writes a table as a trace with a header. Row n of the table is line n + 1.
 export function traceOf(sheet) {
   const head = headerOf(sheet)
-  if (isList(sheet)) return `${head}\n${sheet.rows.flat().join(' ')}\n`
+  if (isList(sheet)) return `${head}\n${wordsOf(sheet.rows).join(' ')}\n`
   const quoted = cell => (/[;"]/.test(cell) ? `"${cell.replaceAll('"', '""')}"` : cell)
   const line = row => sheet.columns.map((c, k) => (applies(sheet, row, c) ? quoted(row[k]) : '')).join(';')
   return [head, ...sheet.rows.map(line), ''].join('\n')
@@ -81,15 +77,17 @@ export function editor(sheet, { edit, current, wrong }) {
   const remove = i => sheet.rows.length > 1 && button('×', `delete row ${i + 1}`, s => s.rows.toSpliced(i, 1))
   if (isList(sheet)) {
     const last = sheet.rows.length - 1
+    let words = 0 // in a list, current counts words
+    const here = sheet.rows.findIndex(row => (words += wordsOf([row]).length) >= current)
     return [
       h(
         'div',
         { class: 'sheet list' },
-        sheet.rows.map((row, i) => h('span', { class: marked(i) }, field(row, i, 0))),
+        sheet.rows.map((row, i) => h('span', { class: current > 0 && i === here && 'here' }, field(row, i, 0))),
         add(last),
         remove(last)
       ),
-      h('p', { class: 'small faint' }, `The ${sheet.columns[0].name}, in order. 7w writes; an empty cell is deleted.`)
+      h('p', { class: 'small faint' }, `The ${sheet.columns[0].name}, in order. 7w writes; an empty cell is skipped.`)
     ]
   }
   return h(
@@ -109,7 +107,7 @@ export function editor(sheet, { edit, current, wrong }) {
           'tr',
           { class: marked(i) },
           row.map((_, k) => h('td', null, field(row, i, k))),
-          h('td', { class: 'tight' }, verbOf(sheet, row) !== 'total' && [add(i), remove(i)])
+          h('td', { class: 'tight' }, !['total', 'available'].includes(verbOf(sheet, row)) && [add(i), remove(i)])
         )
       )
     )

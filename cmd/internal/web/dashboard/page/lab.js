@@ -4,8 +4,16 @@ import { h, count } from './dom.js'
 import { lab, line, server, shell, run } from './ask.js'
 import { inTurn } from './busy.js'
 import { compared, rivals, times } from './lab-compare.js'
-import { fields, flagsOf, kinds, withFields } from './lab-settings.js'
-import { asTyped, editor, isList, traceOf, withRows } from './lab-sheet.js'
+import {
+  fields,
+  flagsComments,
+  flagsOf,
+  kinds,
+  withFields,
+  withoutFlagsComments,
+  withPriorityQuantum
+} from './lab-settings.js'
+import { asTyped, editor, isList, traceOf } from './lab-sheet.js'
 import { picture } from './lab-stage.js'
 
 const beside = { mem: 'fit', paging: 'policy' } // what is compared, where the simulator has no --compare
@@ -23,9 +31,15 @@ let kind = 'sched',
 let flags = {} // the user's settings, also those that the chosen algorithm ignores; an empty one was cleared
 let trace
 
-// work holds the answers to one problem and the user's step in them. Every problem gets a new object, so the page never
-// shows the answer to an earlier problem, and a late answer changes nothing that is shown.
+// work holds the answers to one problem and the user's step in them. Every problem gets a new object, so a late answer
+// changes nothing that is shown. After an edit, the answer from before stays as work.outdated until the new one comes,
+// so that its controls stay under the pointer.
 let work = {}
+const shownResult = () => work.result ?? work.outdated
+
+// commented has the settings in the comments "# flags:" of the user's own trace, as a simulator has read them.
+let commented = {}
+const commentsKey = () => JSON.stringify([kind, flagsComments(trace)])
 
 // known has the table and the text of the last problem. They stay while a simulator works on other settings, or refuses
 // them.
@@ -48,6 +62,7 @@ function address() {
   if (quiz) q.set('quiz', '1')
   if (compare) q.set('compare', '1')
   for (const [k, v] of Object.entries(flags)) q.set('-' + k, v)
+  if ('quantum' in flags) q.set('-priority-quantum', settings()['priority-quantum'] ?? '') // see readLinkedQuantum
   return `#/lab/${kind}?${q}`
 }
 
@@ -55,10 +70,21 @@ const isShown = () => server.lab || location.hash.startsWith('#/lab')
 
 // go shows the problem after a change, at this step. The work on the problem before ends at once, and not with a later
 // event of the address, so that its answer cannot come in between.
-function go(step = 0) {
+function go(step = 0, outdated) {
   const next = withStep(address(), step)
   if (isShown() && location.hash !== next) history.pushState(null, '', next)
-  return solve(step)
+  return solve(step, { outdated })
+}
+
+// revise shows the problem after an edit. The lab keeps its height, because a shorter page would scroll.
+function revise() {
+  keepHeight(true)
+  go(work.step, work.result?.code === 0 ? work.result : work.outdated)
+}
+
+function keepHeight(on) {
+  const place = document.querySelector('.lab')
+  if (place) place.style.minHeight = on ? place.getBoundingClientRect().height + 'px' : ''
 }
 
 // withStep returns an address that opens at a step. Addresses count from 1, as the page does.
@@ -84,8 +110,11 @@ function noteStep(mine) {
 
 const chosenExercise = () => (trace === undefined ? exercises.find(e => e.name === exercise) : undefined)
 
-// settings returns the user's settings, and for the others those of the exercise.
-const settings = () => ({ ...withFields(kind, chosenExercise()?.settings ?? {}), ...flags })
+// givenSettings returns those that come with the problem.
+const givenSettings = () => chosenExercise()?.settings ?? (commented.key === commentsKey() ? commented.settings : {})
+
+// settings returns the user's settings, and for the others those of the problem.
+const settings = () => ({ ...withFields(kind, givenSettings()), ...flags })
 
 const comparesDisciplines = () => kind === 'sched' && compare && !quiz
 const values = () => ({ ...settings(), compare: comparesDisciplines() ? 'true' : '' })
@@ -94,12 +123,15 @@ const values = () => ({ ...settings(), compare: comparesDisciplines() ? 'true' :
 // all get the same answer.
 function problem(changed = {}) {
   const sent = flagsOf(kind, { ...values(), ...changed })
-  if (trace !== undefined) return { kind, trace, flags: sent }
+  if (trace !== undefined) return { kind, trace: withoutFlagsComments(trace), flags: sent }
+  if (seed !== undefined) delete sent.seed // the seed of the problem is also that of its lottery
 
   // dfsctl would bring back a setting of the exercise that was cleared, or that another kind of memory replaces.
   const chosen = chosenExercise()
   const dropped = name => flags[name] === '' || (kind === 'mem' && !(name in sent))
-  if (chosen && Object.keys(chosen.settings).some(dropped)) return { kind, trace: chosen.trace, flags: sent }
+  if (chosen && Object.keys(chosen.settings).some(dropped)) {
+    return { kind, trace: withoutFlagsComments(chosen.trace), flags: sent }
+  }
 
   return { kind, exercise, seed, flags: sent }
 }
@@ -113,12 +145,30 @@ async function loadExercises() {
   const r = await fetch('exercises')
   if (r.status === 401) location.reload()
   if (!r.ok) throw new Error((await r.text()).trim())
-  exercises = await r.json()
+  exercises = (await r.json()).map(e => ({ ...e, settings: withPriorityQuantum(e.settings) }))
+}
+
+// readComments asks a simulator for the settings in the user's trace. It returns the answer if that is a refusal.
+async function readComments(mine) {
+  const key = commentsKey()
+  const answer = await lab({ kind, trace, only_settings: true })
+  if (answer.code) return answer
+  if (mine !== work) return
+  commented = { key, settings: withPriorityQuantum(answer.result) }
+  compare ||= answer.result.compare === 'true'
+}
+
+// readLinkedQuantum serves links that have one quantum for all disciplines. With priority alone, it is that one's.
+function readLinkedQuantum() {
+  if (flags.quantum !== undefined && !compare && settings().discipline === 'priority') {
+    flags = { 'priority-quantum': flags.quantum, ...flags }
+  }
 }
 
 // solve asks the simulators about the problem in the address, and opens their answer at a step.
-async function solve(step) {
-  const mine = (work = { address: location.hash, step })
+async function solve(step, { outdated, linked }) {
+  const mine = (work = { address: location.hash, step, outdated })
+  if (!outdated) keepHeight(false)
   refresh()
   try {
     if (!exercises.length) await loadExercises()
@@ -127,6 +177,11 @@ async function solve(step) {
       exercise = problems()[0]?.name ?? ''
       mine.step ||= Infinity // the first step of the example would show an empty picture
     }
+    if (flagsComments(trace) && commented.key !== commentsKey()) {
+      mine.result = await readComments(mine)
+      if (mine.result || mine !== work) return refresh()
+    }
+    if (linked) readLinkedQuantum()
     mine.problem = problem()
     refresh()
 
@@ -167,7 +222,9 @@ async function answerTo(p) {
 }
 
 // check asks whether the user's answer to the quiz is right.
-async function check(mine, text) {
+async function check(text) {
+  const mine = work
+  if (!mine.problem) return // its settings are not known yet
   const turn = (mine.turn = {})
   mine.answer = mine.wrong = undefined
   refresh()
@@ -196,6 +253,7 @@ async function opened(input) {
     if (!r.ok) throw new Error(text.trim())
     if (mine !== work || !isShown()) return
     own(text)
+    if (flagsComments(text)) flags = {}
     go()
   } catch (err) {
     if (mine === work) work = { result: { code: 1, err: err.message } }
@@ -205,7 +263,7 @@ async function opened(input) {
 
 function set(name, value) {
   flags = { ...withFields(kind, flags), [name]: value }
-  go(work.step)
+  revise()
 }
 
 // leaveExercise keeps the settings of the exercise for the next problem.
@@ -221,13 +279,23 @@ function own(text) {
   trace = text
 }
 
+// retype takes an edited text. If its comments have new settings, these replace the user's.
+function retype(text) {
+  const comments = flagsComments(text)
+  const hasNewSettings = comments && comments !== flagsComments(trace ?? latest()?.text)
+  own(text)
+  if (hasNewSettings) flags = {}
+  revise()
+}
+
 // edit changes the rows of the problem's table. The table stays as typed, whatever the simulator answers.
 function edit(change) {
-  const { sheet } = latest()
-  const next = withRows(sheet, change(sheet))
+  const sheet = latest()?.sheet
+  if (!sheet) return // the user has just replaced that table with a text
+  const next = { ...sheet, rows: change(sheet) }
   own(traceOf(next))
   known = { source: source(), sheet: next, edited: true }
-  go(work.step)
+  revise()
 }
 
 // another makes a problem by chance. A classic problem gets another order of its actors.
@@ -241,9 +309,8 @@ function another() {
 // command shows the command line that does the same. It reads a problem of the user's own from a file.
 const command = args => line(shell(args.slice(1).map(a => (a === '--trace=-' ? '--trace=FILE' : a))))
 
-function asking(mine) {
-  const { answer, wrong } = mine
-  const r = mine.result.result
+function asking(r) {
+  const { answer, wrong } = work
   return h(
     'section',
     { class: 'card', 'data-key': 'quiz' },
@@ -252,7 +319,7 @@ function asking(mine) {
     h('p', null, r.question),
     h(
       'form',
-      { class: 'row', onsubmit: (_, f) => check(mine, f.elements.answer.value) },
+      { class: 'row', onsubmit: (_, f) => check(f.elements.answer.value) },
       h('input', { name: 'answer', class: 'wide', 'aria-label': 'your answer', autocomplete: 'off', required: true }),
       h('button', { class: 'main' }, 'Check')
     ),
@@ -284,20 +351,22 @@ function asking(mine) {
 }
 
 // The step of a work is Infinity at the end, so that it stays there when an edit changes the number of steps.
-const scenesOf = mine => mine.result?.result?.lab?.scenes ?? []
-const stepOf = mine => Math.min(mine.step, scenesOf(mine).length - 1)
+const shownScenes = () => shownResult()?.result?.lab?.scenes ?? []
+const shownStep = () => Math.min(work.step, shownScenes().length - 1)
 
-function stage(mine, film) {
+function showStep(n) {
+  work.step = n >= shownScenes().length - 1 ? Infinity : Math.max(0, n)
+  noteStep(work)
+  refresh()
+}
+
+function stage(r) {
+  const film = r.lab
   const last = film.scenes.length - 1
-  const step = stepOf(mine)
-  const to = n => {
-    mine.step = n >= last ? Infinity : Math.max(0, n)
-    noteStep(mine)
-    refresh()
-  }
+  const step = shownStep()
   const button = (text, about, by, disabled) =>
-    h('button', { onclick: () => to(stepOf(mine) + by), disabled, 'aria-label': about }, text)
-  const result = summary(mine.result.result)
+    h('button', { onclick: () => showStep(shownStep() + by), disabled, 'aria-label': about }, text)
+  const result = summary(r)
   return h(
     'section',
     { class: 'card', 'data-key': 'steps' },
@@ -312,7 +381,7 @@ function stage(mine, film) {
           max: last,
           value: step,
           'aria-label': 'step',
-          oninput: (_, e) => to(Number(e.value))
+          oninput: (_, e) => showStep(Number(e.value))
         }),
         button('▶', 'step forward', 1, step === last),
         h('span', { class: 'faint tight' }, `step ${step + 1} of ${last + 1}`)
@@ -355,20 +424,21 @@ function refusal() {
 }
 
 function shown() {
-  const { result } = work
+  const result = shownResult()
   if (!result) return h('p', { class: 'faint' }, 'One moment …')
   if (result.code) {
     return h('section', { class: 'card' }, h('pre', { class: 'wrap bad', role: 'alert' }, refusal().text))
   }
   const r = result.result
   if (!r) return
+  // The note comes last, because an edit may remove it.
   const note = result.err && h('p', { class: 'warn', role: 'alert' }, result.err)
-  if (quiz && r.question) return [note, asking(work)]
+  if (quiz && r.question) return [asking(r), note]
   if (r.disciplines) {
     const all = compared(r.disciplines, r.cpus, real)
-    return [note, h('section', { class: 'card' }, h('h2', null, 'Side by side'), all, command(result.line))]
+    return [h('section', { class: 'card' }, h('h2', null, 'Side by side'), all, command(result.line)), note]
   }
-  return [note, result.others && rivals(kind, result.others), stage(work, r.lab), command(result.line)]
+  return [result.others && rivals(kind, result.others), stage(r), note, command(result.line)]
 }
 
 // textForm is where a problem is typed or opened. It is folded while the table can be edited.
@@ -379,22 +449,14 @@ const textForm = sheet =>
     h('summary', null, 'As text, or from a file'),
     h(
       'form',
-      {
-        onsubmit: (_, f) => {
-          own(f.elements.trace.value)
-          go(work.step)
-        }
-      },
+      { onsubmit: (_, f) => retype(f.elements.trace.value) },
       h(
         'textarea',
         {
           name: 'trace',
           rows: 8,
           spellcheck: 'false',
-          onchange: (_, e) => {
-            own(e.value)
-            go(work.step)
-          },
+          onchange: (_, e) => retype(e.value),
           'aria-label': 'the problem, one line for each process or request'
         },
         trace ?? latest()?.text
@@ -411,13 +473,14 @@ const textForm = sheet =>
   )
 
 function problemCard() {
-  const sheet = latest()?.sheet
-  const current = scenesOf(work)[stepOf(work)]?.row
+  // After an edit of the text, the table from before holds the place of the next one.
+  const { sheet } = latest() ?? (work.outdated ? known : {})
+  const current = shownScenes()[shownStep()]?.row
   return h(
     'section',
     { class: 'card', 'data-key': 'sheet' + kind },
     h('h2', null, 'The problem'),
-    sheet && editor(sheet, { edit, current, wrong: refusal().row }),
+    sheet && h('div', { inert: !latest() }, editor(sheet, { edit, current, wrong: refusal().row })),
     textForm(sheet)
   )
 }
@@ -451,9 +514,18 @@ function choose(value) {
   go()
 }
 
+// origin says where the problem is from. An edit changes that, so the line is always there and has one height.
+function origin() {
+  const button = text => h('button', { class: 'small', onclick: another }, text)
+  if (kind === 'classic') return button('Another order')
+  if (trace !== undefined) return 'Your own problem.'
+  if (seed !== undefined) return ['Made by chance.', button('Another one')]
+  return chosenExercise() && 'Source: ' + chosenExercise().source
+}
+
+// settingsCard has the switches above the fields, whose number they change.
 function settingsCard() {
   const all = problems()
-  const about = all.find(e => e.name === exercise)
   const classic = kind === 'classic'
   return h(
     'section',
@@ -475,17 +547,24 @@ function settingsCard() {
           ]
         )
       ),
-      (classic || seed !== undefined) && h('button', { onclick: another }, classic ? 'Another order' : 'Another one'),
-      fields(kind, values(), set),
       (kind === 'sched' || beside[kind]) && toggle('side by side', compare, on => (compare = on)),
       toggle('quiz', quiz, on => (quiz = on))
     ),
-    about?.source && h('p', { class: 'small faint' }, 'Source: ' + about.source)
+    h('div', { class: 'row settings' }, fields(kind, values(), set, exercise)),
+    h('div', { class: 'row origin small faint' }, origin())
   )
+}
+
+// tab links to a simulator. The link of the current one does nothing, because it would discard the user's problem.
+function tab(name, title) {
+  const current = !real && name === kind
+  const onclick = current && (event => event.preventDefault())
+  return h('a', { href: '#/lab/' + name, 'aria-current': current && 'true', onclick }, title)
 }
 
 export default {
   title: 'Lab',
+  holdsInput: true,
   open({ rest, query }, redraw) {
     refresh = redraw
     if (location.hash === work.address && !work.result?.code && !real) return // the user comes back to the same step
@@ -499,7 +578,7 @@ export default {
     quiz = query.has('quiz')
     compare = query.has('compare')
     flags = Object.fromEntries([...query].filter(([k]) => k.startsWith('-')).map(([k, v]) => [k.slice(1), v]))
-    solve(stepIn(query))
+    solve(stepIn(query), { linked: true })
   },
   show(seen) {
     const wide = comparesDisciplines() // the charts of all disciplines need the whole width
@@ -509,9 +588,7 @@ export default {
       h(
         'div',
         { class: 'tabs' },
-        Object.entries(kinds).map(([k, { title }]) =>
-          h('a', { href: '#/lab/' + k, 'aria-current': !real && k === kind && 'true' }, title)
-        ),
+        Object.entries(kinds).map(([k, { title }]) => tab(k, title)),
         seen.status && h('a', { href: '#/lab/cluster', 'aria-current': real && 'true' }, 'This cluster’s tasks')
       ),
       real &&
@@ -539,7 +616,7 @@ export default {
         'div',
         { class: editable && !wide ? 'lab beside' : 'lab' },
         editable && problemCard(),
-        h('div', null, shown())
+        h('div', { class: !work.result && work.outdated && 'outdated' }, shown())
       ),
       !real &&
         !(trace?.length > longest) &&
