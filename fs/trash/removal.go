@@ -259,23 +259,23 @@ func (p *restorePlanner) chooseEntries(top PathEntry, req RestoreRequest, items 
 	}
 
 	unchosen := map[meta.NameInDir]PathEntry{}
-	for _, it := range candidates.entries {
+	for i, it := range candidates.entries {
 		switch wanted, err := candidates.isWanted(it, req); {
 		case err != nil:
 			return err
 		case !wanted:
 			unchosen[it.NameInDir] = it
 		case p.chosenByDir[it.Dir] == nil:
-			p.chosenByDir[it.Dir] = map[string]PathEntry{it.Name: it}
+			p.chosenByDir[it.Dir] = map[string]*PathEntry{it.Name: &candidates.entries[i]}
 		default:
-			p.chosenByDir[it.Dir][it.Name] = it
+			p.chosenByDir[it.Dir][it.Name] = &candidates.entries[i]
 		}
 	}
 
 	for _, it := range unchosen {
 		if taken, err := p.isNameTaken(it); err != nil {
 			return err
-		} else if !taken && p.chosenByDir[it.Dir][it.Name].Ino == 0 {
+		} else if !taken && p.chosenByDir[it.Dir][it.Name] == nil {
 			p.Earlier++
 		}
 	}

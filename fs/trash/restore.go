@@ -49,7 +49,7 @@ type SkippedEntry struct {
 type restorePlanner struct {
 	*UserView
 	RestorePlan
-	chosenByDir map[meta.Ino]map[string]PathEntry // the chosen entry of each name in each directory
+	chosenByDir map[meta.Ino]map[string]*PathEntry // the chosen entry of each name in each directory
 	// the shared folder that each planned directory will be part of, or 0
 	sharedFolderOf map[meta.Ino]meta.Ino
 
@@ -63,7 +63,7 @@ type restorePlanner struct {
 func (v *UserView) PlanRestore(ctx context.Context, req RestoreRequest) (RestorePlan, error) {
 	p := restorePlanner{
 		UserView:       v,
-		chosenByDir:    map[meta.Ino]map[string]PathEntry{},
+		chosenByDir:    map[meta.Ino]map[string]*PathEntry{},
 		sharedFolderOf: map[meta.Ino]meta.Ino{},
 	}
 	var top PathEntry
@@ -114,13 +114,34 @@ func (v *UserView) PlanRestore(ctx context.Context, req RestoreRequest) (Restore
 		err = fault.Advise(fault.New("restore", fault.NotExist, "%q is not in the trash", req.Path),
 			"dfsctl trash list")
 	}
+
+	slices.SortFunc(p.Left, func(a, b SkippedEntry) int { return strings.Compare(a.Path, b.Path) })
 	return p.RestorePlan, err
 }
 
 // findUnreadable notes the versions that the user may not read.
 func (p *restorePlanner) findUnreadable(ctx context.Context, items []PathEntry) error {
 	p.unreadable = map[meta.TrashKey]bool{}
+	if p.user.UID == 0 {
+		return nil
+	}
+
+	// Most files are the user's own. One scan finds them much faster than a look-up of each.
+	inos := make([]meta.Ino, len(items))
+	for i := range items {
+		inos[i] = items[i].Ino
+	}
+	slices.Sort(inos)
+	owned := make(map[meta.Ino]bool, len(inos))
+	err := p.view.StatEach(slices.Compact(inos), func(_ int, n meta.Inode) { owned[n.Ino] = n.UID == p.user.UID })
+	if err != nil {
+		return err
+	}
+
 	for _, it := range items {
+		if owned[it.Ino] && isOpenToOwner(it) {
+			continue
+		}
 		err := p.checkReadable(ctx, it)
 		if fault.KindOf(err) == fault.Permission {
 			p.unreadable[it.Key] = true
@@ -131,15 +152,18 @@ func (p *restorePlanner) findUnreadable(ctx context.Context, items []PathEntry) 
 	return nil
 }
 
+// isOpenToOwner reports whether the owner of an entry's file needs no further right to read it. Owners always get their
+// removed and replaced files back, because somebody else may have renamed a private file over them.
+func isOpenToOwner(entry PathEntry) bool { return entry.Successor == 0 || !isOverwritten(entry) }
+
 // checkReadable returns fault.Permission for a version that the user may not read, and for a hard link whose file is
-// out of their reach. Owners always get their removed and replaced files back, because somebody else may have renamed a
-// private file over them.
+// out of their reach.
 func (v *UserView) checkReadable(ctx context.Context, entry PathEntry) error {
 	if entry.Ino == 0 || entry.Type == meta.Dir || v.user.UID == 0 {
 		return nil
 	}
 	st, err := v.view.Stat(entry.Ino)
-	if err != nil || (st.UID == v.user.UID && (entry.Successor == 0 || !isOverwritten(entry))) {
+	if err != nil || (st.UID == v.user.UID && isOpenToOwner(entry)) {
 		return err
 	}
 
@@ -357,11 +381,12 @@ func (p *restorePlanner) checkSharedFolderEntry(entry PathEntry, dir meta.Ino, n
 	return err
 }
 
-// planEntriesOf plans the chosen entries of a directory, under the old names.
+// planEntriesOf plans the chosen entries of a directory, under the old names. They come in the order of their removal,
+// because an op reads neighbouring entries with one scan, but needs a look-up for each scattered one.
 func (p *restorePlanner) planEntriesOf(dir meta.Ino) error {
-	for _, name := range slices.Sorted(maps.Keys(p.chosenByDir[dir])) {
-		it := p.chosenByDir[dir][name]
-		err := p.addStep(it, it.NameInDir, it.Path)
+	byRemoval := func(a, b *PathEntry) int { return a.Key.Compare(b.Key) }
+	for _, it := range slices.SortedFunc(maps.Values(p.chosenByDir[dir]), byRemoval) {
+		err := p.addStep(*it, it.NameInDir, it.Path)
 		switch kind := fault.KindOf(err); {
 		case err == nil && it.Type == meta.Dir:
 			err = p.planEntriesOf(it.Ino)

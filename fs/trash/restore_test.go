@@ -2,12 +2,18 @@ package trash
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"dfs/blockstore/kv"
+	"dfs/blockstore/kv/mem"
+	"dfs/cluster/state"
 	"dfs/fs/meta"
+	"dfs/fs/meta/metatest"
 	"dfs/net/fault"
+	"dfs/net/testenv"
 )
 
 // checkRestoreRefused checks that a restore is refused with the advice to give another path.
@@ -110,4 +116,80 @@ func TestTreeRestoreSkipsStagedNames(t *testing.T) {
 	_, err := drive.restore(root, RestoreRequest{Path: "/p"})
 	drive.must(err)
 	drive.checkTrashPaths(root, "/", "/p/.dfs-restore-X /p/.dfs-restore-X/half")
+}
+
+// A look-up costs as much as ten steps of a scan, and more in a large drive. So neither the plan nor its ops may need
+// one for each file.
+func TestLargeRestoreReadsWithScans(t *testing.T) {
+	const files = 16 * meta.RestoreMax
+	store := &getCountingStore{Store: mem.New()}
+	drive := &driveFixture{t: t, now: time.Unix(1e9, 0)}
+	var err error
+	drive.Local, err = metatest.NewLocal(store, metatest.LocalOptions{})
+	drive.must(err)
+	drive.mustApply(meta.SetTrashRetention{Dir: meta.Root, Keep: DefaultRetention})
+	drive.create(1, 0o755, "/d/")
+	dir := drive.stat("/d").Ino
+	for _, i := range testenv.PCG(t, 1, 2).Perm(files) {
+		drive.mustApply(meta.Create{Dir: dir, Name: fmt.Sprint(i), Type: meta.File, UID: 1})
+		drive.mustApply(meta.Unlink{Dir: dir, Name: fmt.Sprint(i), Time: drive.metaTime()})
+	}
+
+	store.gets = 0
+	plan, err := drive.trashOf(user(1)).PlanRestore(t.Context(), RestoreRequest{Path: "/d", All: true})
+	drive.must(err)
+	for steps := range slices.Chunk(plan.Steps, meta.RestoreMax) {
+		var op meta.RestoreFromTrash
+		for _, s := range steps {
+			op.Names = append(op.Names, meta.RestoreTarget{Key: s.Key, To: s.To})
+		}
+		drive.mustApply(op)
+	}
+
+	if store.gets > files/10 {
+		t.Errorf("%d look-ups of inodes and entries for %d files", store.gets, files)
+	}
+	if restored := drive.stat("/d").Size; restored != files {
+		t.Errorf("%d files are back, want %d", restored, files)
+	}
+}
+
+// getCountingStore counts the look-ups of single inodes and entries of the trash.
+type getCountingStore struct {
+	kv.Store
+	gets int
+}
+
+func (s *getCountingStore) count(key []byte) {
+	if len(key) > 2 && key[0] == state.TagMeta && (key[1] == 'i' || key[1] == 'T') {
+		s.gets++
+	}
+}
+
+func (s *getCountingStore) At(version uint64) kv.Reader {
+	return getCountingReader{s.Store.At(version), s}
+}
+
+func (s *getCountingStore) Begin(version uint64) kv.Txn {
+	return getCountingTxn{s.Store.Begin(version), s}
+}
+
+type getCountingReader struct {
+	kv.Reader
+	store *getCountingStore
+}
+
+func (r getCountingReader) Get(key []byte) ([]byte, bool, error) {
+	r.store.count(key)
+	return r.Reader.Get(key)
+}
+
+type getCountingTxn struct {
+	kv.Txn
+	store *getCountingStore
+}
+
+func (t getCountingTxn) Get(key []byte) ([]byte, bool, error) {
+	t.store.count(key)
+	return t.Txn.Get(key)
 }
