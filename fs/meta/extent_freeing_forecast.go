@@ -268,20 +268,48 @@ func (f *FreeingForecast) dropRefs(rec extentRecord, p cluster.PeerID) (blockset
 	}
 
 	key := peerExtent{rec.Span.Extent, p}
-	counts, known := f.remainingRefs[key]
-	if !known {
-		b, _, err := f.view.r.Get(refCountsKey(key.id, p))
-		if err == nil {
-			counts, err = decodeRefCounts(b)
-		}
-		if err != nil {
-			return nil, err
-		}
+	counts, err := f.refsOf(key)
+	if err != nil {
+		return nil, err
 	}
 
 	counts, gone := counts.dropRef(rec.Span.First, rec.Span.First+rec.Span.Count)
 	f.remainingRefs[key] = counts
 	return gone, nil
+}
+
+// refsOf returns the reference counts of an extent after the deletions so far.
+func (f *FreeingForecast) refsOf(key peerExtent) (refCounts, error) {
+	if counts, known := f.remainingRefs[key]; known {
+		return counts, nil
+	}
+	b, _, err := f.view.r.Get(refCountsKey(key.id, key.peer))
+	if err != nil {
+		return nil, err
+	}
+	return decodeRefCounts(b)
+}
+
+// LeavesSharedBlocks reports whether f has dropped a reference to a block that still has others, apart from those that
+// base has dropped too. If not, the deletion of any further files would add the same to both forecasts. f must include
+// the deletions of base.
+func (f *FreeingForecast) LeavesSharedBlocks(base *FreeingForecast) (bool, error) {
+	for key, remaining := range f.remainingRefs {
+		before, err := base.refsOf(key)
+		if err != nil {
+			return false, err
+		}
+
+		for _, run := range remaining {
+			for len(before) > 0 && before[0].end < run.end {
+				before = before[1:]
+			}
+			if len(before) == 0 || before[0].first > run.first || before[0].refs != run.refs {
+				return true, nil
+			}
+		}
+	}
+	return false, nil
 }
 
 // releaseShard takes blocks from the live ones of a shard's stripe. If none are left, it adds the stripe to the

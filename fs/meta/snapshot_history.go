@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"slices"
+	"strings"
 
 	"dfs/blockstore/kv"
 	"dfs/cluster/state"
@@ -25,11 +26,11 @@ func hasHistory(key []byte) bool {
 	return isInodeKeyKind(key[1])
 }
 
-// isInodeKeyKind reports whether the keys of a kind describe one inode: its attributes, its entries, its extended
-// attributes, its truncations or its backlinks. All such keys begin with the inode's number.
-func isInodeKeyKind(kind byte) bool {
-	return kind == 'i' || kind == 'd' || kind == 'a' || kind == 't' || kind == 'b'
-}
+// inodeKeyKinds are the kinds of keys that describe one inode: its attributes, its entries, its extended attributes,
+// its truncations and its backlinks. All such keys begin with the inode's number.
+const inodeKeyKinds = "idatb"
+
+func isInodeKeyKind(kind byte) bool { return strings.IndexByte(inodeKeyKinds, kind) >= 0 }
 
 // historyKey returns the place of a key, or of a prefix of keys, in the history. The results sort like the keys.
 func historyKey(key []byte) []byte {

@@ -129,3 +129,33 @@ func (sm *snapshotMembership) containsDir(s Snapshot, dir Ino) (in bool, err err
 	sm.cache[key] = in
 	return in, err
 }
+
+// InodesIn returns the live numbers of all inodes in the snapshots, in ascending order. complete is false, and the list
+// empty, if there are more than limit, or if a snapshot may count as containing further ones (see contains).
+func (v *StateView) InodesIn(snapshots []Snapshot, limit int) (inos []Ino, complete bool, err error) {
+	for _, s := range snapshots {
+		if !s.allBacklinked {
+			return nil, false, nil
+		}
+
+		inos = append(inos, s.Dir)
+		for dirs := []Ino{s.Dir}; len(dirs) > 0; dirs = dirs[1:] {
+			err := scan(snapshotReader{v.r, s.Number}, dirPrefix(dirs[0]), nil, func(_, b []byte) (bool, error) {
+				e, err := decodeDent(0, b)
+				if e.ino == 0 || (e.typ == Dir && s.Omits(e.ino)) {
+					return true, err
+				}
+				if e.typ == Dir {
+					dirs = append(dirs, e.ino)
+				}
+				inos = append(inos, e.ino)
+				return len(inos) <= limit, err
+			})
+			if err != nil || len(inos) > limit {
+				return nil, false, err
+			}
+		}
+	}
+	slices.Sort(inos)
+	return slices.Compact(inos), true, nil
+}

@@ -15,7 +15,7 @@ import (
 //
 // The pruner works in passes, and Next takes one step of a pass. History that a pass has kept stays needed until a
 // snapshot is deleted. So a pass checks only the history that is newer than the previous pass, or that a deleted
-// snapshot has needed. Only for the latter must it read all history; see Follow.
+// snapshot has needed. It need not read the other history; see Follow.
 type HistoryPruner struct {
 	lastPass    prunePass // the last complete pass
 	currentPass prunePass // the pass in progress
@@ -24,17 +24,16 @@ type HistoryPruner struct {
 	onlyPendingKeys bool     // pendingKeys is complete, so the pass needs no scan unless a snapshot was deleted
 	pendingKeys     []string // keys of the versions and shadows that are newer than the previous pass
 	pendingUpTo     uint64   // the log index up to which pendingKeys was collected
+	coversDeleted   bool     // pendingKeys also has all keys that the deleted snapshots have needed
 
 	pendingTombstones []Ino // inodes whose tombstones may have become unneeded; complete if pendingKeys is
 }
 
-// Follow lets the next pass read only the history that has changed, if no snapshot has been deleted. Call it before
-// each pass or before none, and open the view for the first step afterwards.
+// Follow lets the next pass read only the history that has changed, and that of small snapshots that have been deleted.
+// Call it before each pass or before none, and open the view for the first step afterwards.
 func (p *HistoryPruner) Follow(changes *SnapshotChangeTracker) {
 	p.pendingUpTo = changes.lastIndex.Load()
-	changedKeys, everything := changes.changedKeys.Take(func(a, b string) int { // shadows first
-		return cmp.Or(cmp.Compare(b[1], a[1]), cmp.Compare(a, b))
-	})
+	changedKeys, everything := changes.changedKeys.Take(shadowsFirst)
 
 	p.pendingTombstones = nil
 	for _, k := range changedKeys {
@@ -49,10 +48,25 @@ func (p *HistoryPruner) Follow(changes *SnapshotChangeTracker) {
 	p.onlyPendingKeys = !everything && p.lastPass.index > 0
 }
 
-// prunePass is the log index at which a pass began, and the numbers of the snapshots at that index.
+func shadowsFirst(a, b string) int { return cmp.Or(cmp.Compare(b[1], a[1]), cmp.Compare(a, b)) }
+
+// prunePass is the log index at which a pass began, and the snapshots at that index.
 type prunePass struct {
 	index     uint64
-	snapshots []uint64
+	snapshots []Snapshot
+	overtaken bool // one of them was deleted during the pass, which may have pruned a part of its history
+}
+
+// deletedFrom returns those snapshots of the pass that a later list lacks.
+func (p *prunePass) deletedFrom(later []Snapshot) (deleted []Snapshot) {
+	for _, s := range p.snapshots {
+		if len(later) > 0 && later[0].Number == s.Number {
+			later = later[1:]
+		} else {
+			deleted = append(deleted, s)
+		}
+	}
+	return deleted
 }
 
 // pruneStepMax is the number of versions or shadows that one step reads.
@@ -68,20 +82,18 @@ func (p *HistoryPruner) Next(v *StateView) (op PruneHistory, done bool, err erro
 
 	if p.resumeKey == nil {
 		// Shadows come first, because they hold the space.
-		p.currentPass = prunePass{index: v.index}
+		p.currentPass = prunePass{index: v.index, snapshots: snapshots}
 		p.resumeKey = keyPrefix('Y')
-		for _, s := range snapshots {
-			p.currentPass.snapshots = append(p.currentPass.snapshots, s.Number)
+		if err := p.addKeysOfDeleted(v); err != nil {
+			return op, false, err
 		}
 	}
+	p.currentPass.overtaken = len(p.currentPass.deletedFrom(snapshots)) > 0
 
 	// History that a deleted snapshot has needed must be checked again.
-	deletedSnapshots := slices.DeleteFunc(slices.Clone(p.lastPass.snapshots), func(n uint64) bool {
-		_, stays := slices.BinarySearch(p.currentPass.snapshots, n)
-		return stays
-	})
+	deletedSnapshots := p.lastPass.deletedFrom(p.currentPass.snapshots)
 	needsCheck := func(index, after, upto uint64) bool {
-		needed := func(n uint64) bool { return after < n && n <= upto }
+		needed := func(s Snapshot) bool { return after < s.Number && s.Number <= upto }
 		return index > p.lastPass.index || slices.ContainsFunc(deletedSnapshots, needed)
 	}
 
@@ -89,7 +101,7 @@ func (p *HistoryPruner) Next(v *StateView) (op PruneHistory, done bool, err erro
 	switch membership := newSnapshotMembership(v.r, snapshots); {
 	case atTombstones:
 		op.Tombstones, err = p.findUnneededTombstones(v.r)
-	case p.onlyPendingKeys && len(deletedSnapshots) == 0:
+	case p.onlyPendingKeys && (len(deletedSnapshots) == 0 || p.coversDeleted):
 		p.currentPass.index = max(p.lastPass.index, p.pendingUpTo)
 		op, err = p.planPendingKeys(membership)
 	case p.resumeKey[1] == 'Y':
@@ -109,14 +121,52 @@ func (p *HistoryPruner) Next(v *StateView) (op PruneHistory, done bool, err erro
 	return op, done, err
 }
 
+// addKeysOfDeleted adds the history of the inodes in the deleted snapshots to p.pendingKeys, unless that is more than
+// the work of one step. A deleted snapshot can still be read if nothing has been pruned since, and if another snapshot
+// has made the ops save history all the time.
+func (p *HistoryPruner) addKeysOfDeleted(v *StateView) error {
+	deleted := p.lastPass.deletedFrom(p.currentPass.snapshots)
+	readable := !p.lastPass.overtaken && len(deleted) < len(p.lastPass.snapshots)
+	if len(deleted) == 0 || !readable || !p.onlyPendingKeys {
+		return nil
+	}
+
+	inos, complete, err := v.InodesIn(deleted, pruneStepMax)
+	if err != nil || !complete {
+		return err
+	}
+
+	var keys []string
+	for _, ino := range inos {
+		prefixes := [][]byte{shadowPrefix(ino)}
+		for _, kind := range []byte(inodeKeyKinds) {
+			prefixes = append(prefixes, historyKey(appendUint64(keyPrefix(kind), uint64(ino))))
+		}
+
+		for _, prefix := range prefixes {
+			err := v.r.Scan(prefix, nil, func(k, _ []byte) bool {
+				if number := uint64At(k, len(k)-8); number >= deleted[0].Number {
+					keys = append(keys, string(k))
+				}
+				return len(keys) <= pruneStepMax
+			})
+			if err != nil || len(keys) > pruneStepMax {
+				return err
+			}
+		}
+	}
+
+	p.pendingKeys = append(p.pendingKeys, keys...)
+	slices.SortFunc(p.pendingKeys, shadowsFirst)
+	p.pendingKeys = slices.Compact(p.pendingKeys)
+	p.coversDeleted = true
+	return nil
+}
+
 // Outdated reports whether a snapshot has been deleted since the last pass began.
 func (p *HistoryPruner) Outdated(v *StateView) (bool, error) {
 	snapshots, err := readSnapshots(v.r)
-	oldSnapshots := p.lastPass.snapshots
-
-	// Numbers only grow, so the old snapshots are all there exactly if the last of them is still in its place.
-	return len(oldSnapshots) > 0 && (len(snapshots) < len(oldSnapshots) ||
-		snapshots[len(oldSnapshots)-1].Number != oldSnapshots[len(oldSnapshots)-1]), err
+	return len(p.lastPass.deletedFrom(snapshots)) > 0, err
 }
 
 // pruneCandidateFilter reports whether a pass must check a version or a shadow. That was saved at the log index
