@@ -58,6 +58,7 @@ type FolderPair struct {
 	userChoseKeep    bool            // Keep has answered the pause in the notes
 	deletionDetector massDeletionDetector
 	notes            persistedPairState // loaded with the base
+	batchSteps       int                // batchFiles, except in tests
 	batchBytes       int64
 	outlineThreshold int
 	chunking         chunkRules
@@ -93,6 +94,7 @@ func New(opts Options) (*FolderPair, error) {
 	p := &FolderPair{
 		opts:             opts,
 		ignore:           ignore,
+		batchSteps:       batchFiles,
 		batchBytes:       batchBytesMax,
 		outlineThreshold: outlineItemsMin,
 		chunking:         defaultChunkRules,
