@@ -232,7 +232,8 @@ const (
 	//   - A flock on a directory becomes a lock in the log and in the ledger: locking.Options.MayLockDirs.
 	//   - Job scripts find srun, and can have several tasks: runner.Job.Slurm. dfsctl checks this level.
 	//   - Permits outlast a reload of the daemon: plane.RenewFor.
-	//   - A tree can have write-back caching: meta.SetWriteBack.
+	//   - A tree can have write-back caching: meta.SetWriteBack and message.RecallRequest.Tree. A late commit does not
+	//     yield to writes from before its mount acquired the file.
 	Cooperation uint32 = 27
 
 	Floor  = SafeDefaults // the level of the last release, and the lowest at which this program serves

@@ -249,6 +249,7 @@ func run(ctx context.Context, settings sidecarSettings) error {
 		Deadline:      deadline,
 		Rest:          link.Dial(data).ReportWhileIdle,
 		MountHealth:   link.Dial(data).MountHealth,
+		LogWriteBack:  link.Dial(data).LogWriteBack,
 		AddedAge:      addedAge,
 		WholeSandbox:  wholeSandbox,
 		MemberNetwork: settings.taskNetwork,

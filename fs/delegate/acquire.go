@@ -36,7 +36,7 @@ type dirAcquisitionPlanner struct {
 	inFlight       bool // an AcquireDelegations is in flight, so the inodes of every op must be inspected
 	uninspectedOps int  // ops in flight whose inodes were not inspected
 	wantedDir      meta.Ino
-	// also acquire the files below wantedDir, because its names are being removed or renamed
+	// also acquire the files below wantedDir, because they are being changed, removed or renamed
 	includeFiles      bool
 	nextAt            time.Duration // earliest time of the next op
 	lastSize          int           // inodes in the last op
@@ -54,6 +54,7 @@ type dirAcquisitionPlanner struct {
 type recentDirChangeCount struct {
 	since   time.Duration
 	changes int
+	files   [acquireAfter]meta.Ino // the inodes of the latest changes of data or attributes
 }
 
 // recallBackoff says how long a directory is not acquired, because another mount has recalled it.
@@ -144,6 +145,7 @@ func (m *Manager) proposeUninspected(ctx context.Context, op meta.Op, submit sub
 // recordDirChanges notes the directories whose names op changes through the log. The caller holds mu.
 func (m *Manager) recordDirChanges(op meta.Op) {
 	if !meta.TraitsOf(op).Effect.ChangesNames() {
+		m.recordFileChange(meta.Touches(op).Overwrites)
 		return
 	}
 	uses := meta.Touches(op)
@@ -156,13 +158,46 @@ func (m *Manager) recordDirChanges(op meta.Op) {
 	}
 }
 
+// recordFileChange notes a change of data or attributes through the log, if ino is in a write-back tree. Repeated
+// changes of a few files count once, because acquiring gains nothing for files in use. The caller holds mu.
+func (m *Manager) recordFileChange(ino meta.Ino) {
+	if ino == 0 || m.delegations[ino] != nil {
+		return
+	}
+	v := m.view()
+	defer v.Close()
+	if !isInWriteBackTree(v, ino) {
+		return
+	}
+	st, err := v.Stat(ino)
+	if err != nil {
+		return
+	}
+
+	planner := &m.acquirePlanner
+	dir := st.HomeDir()
+	if recent := planner.changes[dir]; slices.Contains(recent.files[:], ino) && m.now()-recent.since <= acquireWindow {
+		return
+	}
+
+	wanted := planner.recordChange(dir, m.now())
+	count := planner.changes[dir]
+	count.files[count.changes%acquireAfter] = ino
+	planner.changes[dir] = count
+	if wanted {
+		planner.wantedDir = dir
+		planner.includeFiles = true
+		clock.Wake(m.acquireWanted)
+	}
+}
+
 // mustLog reports whether the caller of a local op must wait until the op is in the log. That is the case in acquired
 // directories, except for removals and changes of the atime.
 func (m *Manager) mustLog(op meta.Op, touched touchedInodes) bool {
 	if e := meta.TraitsOf(op).Effect; e == meta.Removal || e == meta.AccessTime {
 		return false
 	}
-	return slices.ContainsFunc(touched.inos, func(i meta.Ino) bool { return m.delegations[i].inOldDir })
+	return slices.ContainsFunc(touched.inos, func(i meta.Ino) bool { return m.checkRule(i).inOldDir })
 }
 
 // acquireLoop gets the wanted directories until ctx ends.
@@ -261,6 +296,7 @@ func (m *Manager) acquireAll(ctx context.Context, candidates []acquireCandidate)
 					h.unreleased = false
 				}
 			}
+			m.promote(candidates)
 			m.mu.Unlock()
 			return nil
 		}
@@ -319,6 +355,10 @@ func (m *Manager) findCandidates(dir meta.Ino, includeFiles bool, now time.Durat
 	walksTree := limit > acquireFirst || m.delegations[top.Parent] != nil
 	dirs := m.addCandidates(nil, &candidates, now, limit, top.Parent, top)
 	m.mu.Unlock()
+
+	// Work in a write-back tree is no reason to acquire anything outside.
+	inTree := isInWriteBackTree(v, dir)
+	walksTree = walksTree && (!inTree || isInWriteBackTree(v, top.Parent))
 	if up, err := v.Stat(top.Parent); err == nil && walksTree {
 		m.lock()
 		dirs = m.addCandidates(dirs, &candidates, now, limit, up.Parent, up)
@@ -334,7 +374,8 @@ func (m *Manager) findCandidates(dir meta.Ino, includeFiles bool, now time.Durat
 
 		children := make([]meta.Inode, 0, len(list))
 		for _, e := range list {
-			if e.Inode.Ino != dir {
+			// A file in use would not get write-back caching, so it is left for a later op.
+			if e.Inode.Ino != dir && !(inTree && e.Inode.Type == meta.File && m.isInUse(e.Inode.Ino)) {
 				children = append(children, e.Inode)
 			}
 		}

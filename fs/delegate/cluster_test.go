@@ -120,6 +120,16 @@ func (l *simulatedLog) Apply(ctx context.Context, op meta.Op) (meta.Result, erro
 }
 
 func (l *simulatedLog) ApplyEarly(ctx context.Context, op meta.Op) (meta.Result, error) {
+	trees := delegate.TreeRecaller{
+		View:   func() (*meta.StateView, error) { return meta.NewView(l.Newest()), nil },
+		Recall: l.mount.cluster.recallTree,
+	}
+	recallAgain, err := trees.Before(ctx, op)
+	if err != nil {
+		return meta.Result{}, err
+	}
+	defer recallAgain()
+
 	if err := l.reachLeader(ctx); err != nil {
 		return meta.Result{}, err
 	}
@@ -214,13 +224,14 @@ func newSimulatedCluster(t *testing.T, seed uint64, mounts int) *simulatedCluste
 		j, _, err := journal.Open(t.TempDir(), l.Session(), journal.Options{Boot: fixedBoot("this")})
 		must(t, err)
 		mount.manager = delegate.New(mount.log, mount.driver, delegate.Options{
-			Session:      l.Session(),
-			Peer:         l.Peers()[i],
-			Recall:       sim.recall,
-			Journal:      j,
-			BeforeGiveUp: func(ino meta.Ino) { mount.fs.PublishDeferred(ino) },
-			InUse:        func(ino meta.Ino) bool { return mount.fs.InUse(ino) },
-			FlushClosed:  func() { mount.fs.FlushClosed() },
+			Session:        l.Session(),
+			Peer:           l.Peers()[i],
+			Recall:         sim.recall,
+			Journal:        j,
+			BeforeGiveUp:   func(ino meta.Ino) { mount.fs.PublishDeferred(ino) },
+			InUse:          func(ino meta.Ino) bool { return mount.fs.InUse(ino) },
+			FlushClosed:    func() { mount.fs.FlushClosed() },
+			FlushWriteBack: func(ctx context.Context) error { return mount.fs.FlushWriteBack(ctx) },
 		})
 
 		opts := fsOptions(mount.manager, l.Session(), j)
@@ -268,6 +279,18 @@ func (c *simulatedCluster) recall(ctx context.Context, session uint64, ino meta.
 		return ctx.Err()
 	}
 	return mount.fs.AnswerRecall(ctx, ino)
+}
+
+// recallTree asks the mount of a session for the acquired inodes of a tree.
+func (c *simulatedCluster) recallTree(ctx context.Context, session uint64, dir meta.Ino) error {
+	mount := c.mounts[session-100]
+	c.mu.Lock()
+	isolated := mount.isolated
+	c.mu.Unlock()
+	if isolated {
+		return fault.Unreachable
+	}
+	return mount.manager.GiveUpTree(ctx, dir, mount.fs.AnswerRecall)
 }
 
 // runLeader renews leases, releases changes, and ends the delegations of mounts without a lease.

@@ -14,7 +14,7 @@
 // "acquired" or "old". The mount uses the delegation only once the leader has released the AcquireDelegations op,
 // because until then other kernels may have the directory in their caches. In an acquired directory only removals are
 // answered at once. Other ops there wait for the log, but need no release. Beside a locked file, all changes of names
-// wait (awaited.go).
+// wait (awaited.go). In a tree with commit=writeback, an acquired directory behaves like a new one (writeback.go).
 //
 // Before another mount reads a delegated inode, it recalls the delegation. The holder then sends its queued ops and
 // ends the delegation (end.go). So programs on other mounts see all changes, unless the holder's machine crashes.
@@ -154,6 +154,8 @@ type Options struct {
 	// of each closed file, and the ops behind it are held back until the commit arrives. FlushClosed is called when a
 	// caller, such as an fsync, waits for ops that are held back. It may be nil.
 	FlushClosed func()
+	// FlushWriteBack returns when the commits of the closed files in write-back trees are queued. It may be nil.
+	FlushWriteBack func(context.Context) error
 
 	Stretch func(time.Duration) time.Duration // lengthens time limits on slow machines and links; may be nil
 }
@@ -198,6 +200,7 @@ type Manager struct {
 	endIno            meta.Ino
 	journaledSessions []uint64      // sessions for which BeginJournal has succeeded
 	recalledAt        time.Duration // time of the last recall (see Manager.now); 0: never
+	ruleChanges       uint64        // counts the entries that may have ended write-back caching somewhere
 
 	carriedExtents []*blockstore.Extent // see carried.go; guarded by mu
 
@@ -220,7 +223,11 @@ type delegation struct {
 	// inOldDir is set for an inode that existed before it was delegated (by an AcquireDelegations op). It is also set
 	// for a file that was created in such a directory, or moved into one. Most ops on these inodes are answered only
 	// when they are in the log; removals and changes of the atime are answered at once.
-	inOldDir     bool
+	inOldDir bool
+	// byRule says that inNewDir is set only because of commit=writeback. rulesSeen is Manager.ruleChanges at the last
+	// check of that rule.
+	byRule       bool
+	rulesSeen    uint64
 	unreleased   bool   // its AcquireDelegations op is not known to be released, so other kernels may still cache it
 	confirmed    bool   // the state contains the delegation
 	ending       bool   // the end of the delegation was requested
@@ -302,7 +309,8 @@ func (m *Manager) initTables() {
 // the replica has applied the entry. Applied must not block, because that would stall the log. So it does not take mu,
 // which may be held during a write to the journal.
 func (m *Manager) Applied(c meta.Change) {
-	if len(c.Delegated)+len(c.Acquired)+len(c.Ended)+len(c.Gone)+len(c.QuotaChanged)+len(c.Trashed) == 0 {
+	newRule := c.NewWriteBackRule || c.NewLayout
+	if len(c.Delegated)+len(c.Acquired)+len(c.Ended)+len(c.Gone)+len(c.QuotaChanged)+len(c.Trashed) == 0 && !newRule {
 		return
 	}
 
@@ -315,6 +323,8 @@ func (m *Manager) Applied(c meta.Change) {
 		Gone:         slices.Clone(c.Gone),
 		QuotaChanged: slices.Clone(c.QuotaChanged),
 		Trashed:      slices.Clone(c.Trashed),
+
+		NewWriteBackRule: newRule,
 	}
 
 	m.incomingMu.Lock()
@@ -338,6 +348,9 @@ func (m *Manager) lock() {
 }
 
 func (m *Manager) processChange(c meta.Change) {
+	if c.NewWriteBackRule {
+		m.ruleChanges++
+	}
 	if c.Session == m.session {
 		for _, ino := range c.Delegated {
 			if m.delegations[ino] == nil {
@@ -398,6 +411,7 @@ func (m *Manager) Reset() error {
 	now := m.now()
 	old := m.delegations
 	m.outdatedUntil = m.lastOp
+	m.ruleChanges++
 	m.delegations = map[meta.Ino]*delegation{}
 	for _, ino := range inos {
 		held := old[ino]
@@ -485,12 +499,12 @@ func (m *Manager) isDelegatedLocked(ino meta.Ino) bool {
 	return h != nil && !h.ending && !h.removed && !h.unreleased && !m.replaying
 }
 
-// InNewDir reports whether ino is delegated and was created in a new directory of this mount. A close need not commit
-// such a file. Without a lease InNewDir reports false.
+// InNewDir reports whether ino is delegated and was created in a new directory of this mount, or is treated so
+// because of commit=writeback. A close need not commit such a file. Without a lease InNewDir reports false.
 func (m *Manager) InNewDir(ino meta.Ino) bool {
 	m.lock()
 	defer m.mu.Unlock()
-	return m.isDelegatedLocked(ino) && m.delegations[ino].inNewDir && m.hasLease()
+	return m.isDelegatedLocked(ino) && m.checkRule(ino).inNewDir && m.hasLease()
 }
 
 // InOldDir reports whether ino is delegated and belongs to a directory that existed before this mount took it. A close
@@ -498,7 +512,7 @@ func (m *Manager) InNewDir(ino meta.Ino) bool {
 func (m *Manager) InOldDir(ino meta.Ino) bool {
 	m.lock()
 	defer m.mu.Unlock()
-	return m.isDelegatedLocked(ino) && m.delegations[ino].inOldDir
+	return m.isDelegatedLocked(ino) && m.checkRule(ino).inOldDir
 }
 
 // hasLease reports whether the mount may answer now.

@@ -55,6 +55,10 @@ func (m *Manager) inspectOp(op meta.Op) (touched touchedInodes, err error) {
 		return touched, nil // the log gives the whiteout its inode number
 	}
 
+	if m.leavesTree(op, touched) {
+		return touched, nil
+	}
+
 	touched.allDelegated = true
 	for _, ino := range touched.inos {
 		touched.allDelegated = touched.allDelegated && m.isDelegatedLocked(ino) && m.opsViaLog[ino] == 0

@@ -13,8 +13,8 @@ import (
 )
 
 // applyLocally tries and queues op. Usually it returns at once. It waits for the log beside a lock, in a directory that
-// existed before it was delegated (see mustLog), during WriteThrough, and without a lease (see journalOp). The caller
-// holds mu, which applyLocally unlocks.
+// existed before it was delegated (see mustLog and mustLogInTree), during WriteThrough, and without a lease (see
+// journalOp). The caller holds mu, which applyLocally unlocks.
 func (m *Manager) applyLocally(
 	ctx context.Context, op meta.Op, touched touchedInodes, besideLock bool,
 ) (meta.Result, error) {
@@ -164,6 +164,9 @@ func (m *Manager) tryLocally(local *localOp, touched touchedInodes) error {
 		return err
 	}
 
+	local.callerWaits = m.mustLogInTree(op, &res.Inode, change) || local.callerWaits
+	m.demoteFilesOf(op, touched)
+
 	if o, is := op.(meta.Unlink); is && res.Inode.Nlink > 0 {
 		o.NotLast = true
 		op = o
@@ -219,11 +222,14 @@ func (m *Manager) enqueue(queued queuedOp, change *meta.Change, fillsSlot bool) 
 	case meta.Create:
 		m.nextIno = o.Ino + 1
 		if len(change.Delegated) > 0 {
-			old := o.Type != meta.Dir && m.delegations[o.Dir].inOldDir
+			parent := m.delegations[o.Dir]
+			old := o.Type != meta.Dir && parent.inOldDir
 			m.addDelegation(o.Ino, &delegation{
 				typ:          o.Type,
 				inNewDir:     !old,
 				inOldDir:     old,
+				byRule:       o.Type != meta.Dir && parent.byRule,
+				rulesSeen:    parent.rulesSeen,
 				lastUsed:     now,
 				harmlessUpTo: queued.number,
 				dir:          o.Dir,
@@ -238,9 +244,12 @@ func (m *Manager) enqueue(queued queuedOp, change *meta.Change, fillsSlot bool) 
 	case meta.Rename:
 		if h := m.delegations[o.Ino]; h != nil {
 			h.dir = o.NewDir
-			if m.delegations[o.NewDir].inOldDir && !m.isDir(o.Ino) {
-				h.inNewDir = false
-				h.inOldDir = true
+			switch parent := m.delegations[o.NewDir]; {
+			case parent.inOldDir && !m.isDir(o.Ino):
+				h.demote()
+			case parent.byRule && h.inNewDir && !h.byRule && !m.isDir(o.Ino):
+				h.byRule = true
+				h.rulesSeen = parent.rulesSeen
 			}
 		}
 	}

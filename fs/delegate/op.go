@@ -39,7 +39,7 @@ type submitOpFunc func(ctx context.Context, op meta.Op) (meta.Result, error)
 
 func (m *Manager) applyOp(ctx context.Context, op meta.Op, submit submitOpFunc) (meta.Result, error) {
 	var recalls recallAttempts
-	submit = m.retryAfterRemovals(m.withRecalls(submit))
+	submit = m.afterClosedFiles(m.retryAfterRemovals(m.withRecalls(submit)))
 
 	if l, ok := op.(meta.Lock); ok { // the file's creation may still be queued, and must reach the log first
 		m.lock()
@@ -131,6 +131,7 @@ func (m *Manager) proposeThroughLog(
 		return meta.Result{}, err
 	}
 	m.recordDirChanges(op)
+	m.demoteFilesOf(op, touched)
 	// Give up the queue's placeholders (slots) for commits of these inodes. op may be such a commit. It would then wait
 	// for queued ops that its own placeholder holds back.
 	m.freeSlots(touched.inos...)

@@ -506,8 +506,11 @@ func (a *redoBatch) refusalOf(sent meta.Op, err error) refusedOp {
 }
 
 // wasAwaited reports whether op creates or writes a file in an old directory. Its caller was still waiting at the
-// crash, so it needs no conflict copy.
+// crash, so it needs no conflict copy. Since level.Cooperation the directory may have had write-back caching.
 func (a *redoBatch) wasAwaited(op meta.Op) bool {
+	if a.manager.hasLevel(level.Cooperation) {
+		return false
+	}
 	t := meta.Touches(op)
 	v := meta.NewView(a.manager.metadata.Newest())
 	defer v.Close()

@@ -150,13 +150,17 @@ func (d *Mount) newDelegations() *delegate.Manager {
 		// A cycle: the file system is built on the delegations.
 		LockedIn: func(dir meta.Ino) bool { return d.FS.Locks().LockedIn(dir) },
 		InUse:    func(ino meta.Ino) bool { return d.FS.InUse(ino) },
-		Refused:  func(ino meta.Ino, err error) { d.FS.NoteRefused(ino, err) },
+		Refused: func(ino meta.Ino, err error) {
+			d.noteLateLoss()
+			d.FS.NoteRefused(ino, err)
+		},
 		Overtaken: func(ctx context.Context, file meta.LastKnownFileAttrs, cs []meta.Commit, wait bool, done func()) {
 			d.FS.Overtaken(ctx, file, cs, wait, done)
 		},
-		BeforeGiveUp: func(ino meta.Ino) { d.FS.PublishDeferred(ino) },
-		FlushClosed:  func() { d.FS.FlushClosed() },
-		IsTaskFile:   func(ino meta.Ino) bool { return d.FS.IsTaskFile(ino) },
+		BeforeGiveUp:   func(ino meta.Ino) { d.FS.PublishDeferred(ino) },
+		FlushClosed:    func() { d.FS.FlushClosed() },
+		FlushWriteBack: func(ctx context.Context) error { return d.FS.FlushWriteBack(ctx) },
+		IsTaskFile:     func(ino meta.Ino) bool { return d.FS.IsTaskFile(ino) },
 	})
 }
 

@@ -31,12 +31,20 @@ type Recaller struct {
 // Recall implements vfs.Options.Recall. It sends the request to the peer whose session has the delegation. If that peer
 // is silent, Recall sends the request through a third peer, in case only the direct connection is broken.
 func (r *Recaller) Recall(ctx context.Context, session uint64, ino meta.Ino) error {
-	to, err := r.peerOfSession(session)
+	return r.send(ctx, &message.RecallRequest{Session: session, Ino: ino})
+}
+
+// RecallTree implements delegate.TreeRecaller.Recall.
+func (r *Recaller) RecallTree(ctx context.Context, session uint64, dir meta.Ino) error {
+	return r.send(ctx, &message.RecallRequest{Session: session, Ino: dir, Tree: true})
+}
+
+func (r *Recaller) send(ctx context.Context, m *message.RecallRequest) error {
+	to, err := r.peerOfSession(m.Session)
 	if err != nil {
 		return err
 	}
 
-	m := &message.RecallRequest{Session: session, Ino: ino}
 	if r.Net.IsSilent(to) {
 		if relay, ok := r.findRelay(to); ok {
 			to = relay
@@ -116,10 +124,24 @@ func (d *Mount) ServeRecall(
 	}
 
 	defer progress.Follow(ctx, d.Net.TransferCount)() // the file's bytes may wait behind those of others
+	if m.Tree {
+		return &message.RecallReply{}, d.answerTreeRecall(ctx, m.Ino)
+	}
 	if m.InUse {
 		return &message.RecallReply{}, d.flushDelegated(ctx, m.Session)
 	}
 	return &message.RecallReply{}, d.FS.AnswerRecall(ctx, m.Ino)
+}
+
+// answerTreeRecall answers Recaller.RecallTree.
+func (d *Mount) answerTreeRecall(ctx context.Context, dir meta.Ino) error {
+	if !d.Started.Load() {
+		return fault.New("recall", fault.Busy, "this daemon is starting or stopping")
+	}
+	if err := d.Store.Barrier(ctx); err != nil { // for the new rule, and the latest acquisitions
+		return err
+	}
+	return d.Delegations.GiveUpTree(ctx, dir, d.FS.AnswerRecall)
 }
 
 // flushDelegated brings as much into the log as a recall of each delegation would, but keeps the idle ones.

@@ -29,6 +29,9 @@ type MetaStore struct {
 	Census  meta.RedundancySummaryCache
 	History meta.SnapshotChangeTracker
 
+	// RecallTree is Recaller.RecallTree. nil: no mount has delegations.
+	RecallTree func(ctx context.Context, session uint64, dir meta.Ino) error
+
 	TrashSize      trash.SizeEstimator
 	Forecast       trash.UsageForecast
 	failedEviction trash.FailedEvictionCache
@@ -146,6 +149,15 @@ func (s *MetaStore) apply(ctx context.Context, onlySession uint64, op meta.Op,
 		return meta.Result{}, err
 	}
 	defer end()
+
+	if s.RecallTree != nil {
+		trees := delegate.TreeRecaller{View: s.NewestFullView, Recall: s.RecallTree}
+		recallAgain, err := trees.Before(ctx, op)
+		if err != nil {
+			return meta.Result{}, statelog.CutOffCause(ctx, err)
+		}
+		defer recallAgain()
+	}
 
 	body := meta.Encode(op)
 	for {

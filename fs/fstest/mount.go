@@ -48,12 +48,13 @@ func (d *Drive) mount(l localLog, b vfs.BlockPool, c vfs.Coherence, opts vfs.Opt
 		UID:     CurrentUser.UID,
 		GID:     CurrentUser.GID,
 
-		LockedIn:     func(dir meta.Ino) bool { return m.fs.Locks().LockedIn(dir) },
-		InUse:        func(ino meta.Ino) bool { return m.fs.InUse(ino) },
-		Refused:      func(ino meta.Ino, err error) { m.fs.NoteRefused(ino, err) },
-		IsTaskFile:   func(ino meta.Ino) bool { return m.fs.IsTaskFile(ino) },
-		BeforeGiveUp: func(ino meta.Ino) { m.fs.PublishDeferred(ino) },
-		FlushClosed:  func() { m.fs.FlushClosed() },
+		LockedIn:       func(dir meta.Ino) bool { return m.fs.Locks().LockedIn(dir) },
+		InUse:          func(ino meta.Ino) bool { return m.fs.InUse(ino) },
+		Refused:        func(ino meta.Ino, err error) { m.fs.NoteRefused(ino, err) },
+		IsTaskFile:     func(ino meta.Ino) bool { return m.fs.IsTaskFile(ino) },
+		BeforeGiveUp:   func(ino meta.Ino) { m.fs.PublishDeferred(ino) },
+		FlushClosed:    func() { m.fs.FlushClosed() },
+		FlushWriteBack: func(ctx context.Context) error { return m.fs.FlushWriteBack(ctx) },
 		Overtaken: func(ctx context.Context, file meta.LastKnownFileAttrs, cs []meta.Commit, wait bool, done func()) {
 			m.fs.Overtaken(ctx, file, cs, wait, done)
 		},

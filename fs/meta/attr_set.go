@@ -137,6 +137,10 @@ func (a *opApplier) applyAttrs(n *loadedInode, op SetAttr) error {
 		a.keepCreationTime(n, op.Btime)
 	}
 
+	if n.Type == Dir && op.Mask&SetUID != 0 && op.UID != n.UID {
+		a.change.NewWriteBackRule = true
+	}
+
 	oldRedundancy := n.Layout.Redundancy()
 	// The ctime must not go back, although a change that waited for a commit may be older than a rename.
 	op.applyWithCtime(&n.Inode, a.nextCtime(n.Ctime, op.Time))

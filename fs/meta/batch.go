@@ -256,11 +256,18 @@ func applyBatch(tx state.Tx, c state.ProposalContext, b Batch) ([]byte, any, err
 		return nil, nil, err
 	}
 
+	formatLevel, err := a.inodeFormat.levelIn(a.tx)
+	if err != nil {
+		return nil, nil, err
+	}
+
 	checker := conflictChecker{
 		journal:        b.For,
 		proposer:       c.Session,
 		tracksChangers: tracksChangers,
 		compareCtimes:  !readJournal(b.For, stored).Marked,
+
+		ignoresEarlierWrites: formatLevel >= level.Cooperation,
 	}
 
 	// A session's own batch marks its record. The checker above has seen the record without the mark.

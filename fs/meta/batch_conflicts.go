@@ -12,11 +12,14 @@ type conflictChecker struct {
 	proposer       uint64 // that session or, after a crash, a later one of the same mount
 	tracksChangers bool   // the format level is high enough for inodes to have lastChangers
 	compareCtimes  bool   // the journal may be older than lastChangers, so only ctimes show some changes
+	// The format level is high enough to ignore writes from before the batch's mount acquired a file.
+	ignoresEarlierWrites bool
 }
 
 // checkConflicts returns the part of op that undoes no change by another mount, or fault.Conflict if there is no such
 // part. The rules are:
-//   - An op that writes or removes a file is refused if others have written to the file.
+//   - An op that writes or removes a file is refused if others have written to the file. Since level.Cooperation, only
+//     writes after the batch's mount has acquired the file count.
 //   - An op on attributes is refused if others have changed the inode. But its mode, owner and ACLs still apply, unless
 //     others have set rights too.
 //   - A write loses its attributes if others have set rights.
@@ -55,7 +58,7 @@ func (c conflictChecker) checkConflicts(r stateReader, op Op) (Op, error) {
 	case touched.AttrsOnly && (changedByOthers || n.RightsSetByOthers(ownSessions...)),
 		at != 0 && c.compareCtimes && c.journal == c.proposer && n.Ctime > at:
 		return op, fault.New("batch", fault.Conflict, "inode %d was changed by another mount since", ino)
-	case at == 0 && writtenByOthers:
+	case at == 0 && writtenByOthers && !(c.ignoresEarlierWrites && n.AcquiredBy(ownSessions)):
 		return op, errWrittenSince(ino)
 	case n.RightsSetByOthers(ownSessions...):
 		return withoutAttrs(op), nil

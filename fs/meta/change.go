@@ -37,7 +37,7 @@ type Change struct {
 	// reveal any earlier change. For example, fault.Exist reveals that a name was created.
 	ShowsEarlier bool
 
-	NewWriteBackRule bool // a SetWriteBack was applied
+	NewWriteBackRule bool // a rule was set, or a directory has got another parent or owner
 
 	QuotaChanged []Ino // delegated inodes that now count for another quota
 	// UsesQuota says that the op takes room that a quota limits. OpsThatFit is the number of such ops, this one
@@ -45,6 +45,9 @@ type Change struct {
 	// Overlay.Try, to decide whether the op must go through the log.
 	UsesQuota  bool
 	OpsThatFit int64
+	// KeepsVersion says that the log will keep a version of the file that the op empties. It is set only by
+	// Overlay.Try, and only in write-back trees.
+	KeepsVersion bool
 }
 
 // DataChange says that the bytes of a file changed. Normally the writer's kernel may keep its cached pages, because

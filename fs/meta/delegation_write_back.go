@@ -1,8 +1,6 @@
 package meta
 
 import (
-	"math"
-
 	"dfs/cluster/level"
 	"dfs/net/wire"
 )
@@ -170,29 +168,17 @@ func writeBackRoot(r stateReader, dir Ino) (Ino, error) {
 	return 0, nil
 }
 
-// DelegatedBelow returns the delegated inodes that have a name in the tree of top, and top if it is delegated. It reads
-// the list of delegations, and does not walk the tree.
-func (v *StateView) DelegatedBelow(top Ino) (below []Ino, err error) {
-	sessions, err := v.DelegationHolders()
-	if err != nil {
-		return nil, err
-	}
-
+// SelectBelow returns those of inos that are top, or have a name in its tree.
+func (v *StateView) SelectBelow(top Ino, inos []Ino) (below []Ino, err error) {
 	inTree := map[Ino]bool{Root: false}
 	inTree[top] = true
-	for _, session := range sessions {
-		inos, err := v.DelegatedTo(session, 0, math.MaxInt)
+	for _, ino := range inos {
+		isBelow, err := v.isInTree(ino, inTree, 0)
 		if err != nil {
 			return nil, err
 		}
-		for _, ino := range inos {
-			isBelow, err := v.isInTree(ino, inTree, 0)
-			if err != nil {
-				return nil, err
-			}
-			if isBelow {
-				below = append(below, ino)
-			}
+		if isBelow {
+			below = append(below, ino)
 		}
 	}
 	return below, nil

@@ -128,18 +128,17 @@ func TestRolesRestrictWriteBackRules(t *testing.T) {
 	}
 }
 
-func TestDelegatedBelowListsOnlyItsTree(t *testing.T) {
+func TestSelectBelowListsOnlyItsTree(t *testing.T) {
 	d := newWriteBackDrive(t)
 	top := d.createDir(Root, "top")
 	sub := d.createDir(top, "sub")
 	inside := d.createFileIn(sub, "inside")
-	d.createFileIn(sub, "not delegated")
 	outside := d.createFile("outside")
-	d.mustApply(AcquireDelegations{Inos: []Ino{top, inside, outside}})
 
 	v := d.view()
 	defer v.Close()
-	if got, err := v.DelegatedBelow(top); err != nil || !slices.Equal(got, []Ino{top, inside}) {
-		t.Errorf("DelegatedBelow = %v (%v), want %d and %d", got, err, top, inside)
+	got, err := v.SelectBelow(top, []Ino{top, inside, outside})
+	if err != nil || !slices.Equal(got, []Ino{top, inside}) {
+		t.Errorf("SelectBelow = %v (%v), want %d and %d", got, err, top, inside)
 	}
 }

@@ -273,6 +273,7 @@ func (a *opApplier) reparent(n, from, to *loadedInode, at Time) error {
 		n.Parent = to.Ino
 		from.Nlink--
 		to.Nlink++
+		a.change.NewWriteBackRule = true
 	}
 	if err := a.markMovedDir(n, at); err != nil {
 		return err

@@ -53,8 +53,11 @@ func (a *opApplier) keepOverwritten(n *loadedInode, at Time, by Actor) (TrashKey
 	shortLived := young && !n.saveTracking.previousLongLived && !isMinuteSample
 	n.saveTracking.emptiedAt = at
 	n.saveTracking.previousLongLived = !young
-	if err != nil || a.isTry {
+	if err != nil {
 		return TrashKey{}, err
+	}
+	if a.isTry {
+		return TrashKey{}, a.noteKeepsVersion(n, shortLived)
 	}
 
 	name, err := firstName(a.tx, &n.Inode)

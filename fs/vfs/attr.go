@@ -252,6 +252,9 @@ func (f *FS) pendingWithoutWriter(n *node) bool {
 // setLocally keeps the attributes in s in memory, so that the file's next commit sets them. That requires that the file
 // is delegated to this mount. If the result is false, the caller must send s through the log.
 func (f *FS) setLocally(n *node, s meta.SetAttr) bool {
+	if s.Mask&meta.SetRights != 0 && f.rightsNeedOp(n) {
+		return false
+	}
 	event := f.lockNode(n)
 	defer f.unlockNode(n)
 	return n.file.SetAttrs(event, s)

@@ -244,20 +244,18 @@ func (f *FS) ShownIno(ctx context.Context, ino meta.Ino) uint64 {
 	return uint64(ino)
 }
 
-// Fsyncdir returns when all earlier changes are in the synced log. If changes of the directory were refused since the
-// last Fsyncdir, it returns an error once.
+// Fsyncdir returns when all earlier changes are in the synced log. In write-back trees that includes the closed files.
+// If changes of the directory were refused since the last Fsyncdir, it returns an error once.
 func (f *FS) Fsyncdir(ctx context.Context, id Handle) error {
 	defer f.removalTracker.NoteDirSync(uint64(id))
-	var err error
+	h, err := f.files.handle(id)
+	if err != nil {
+		return err
+	}
+
 	if f.delegations != nil { // otherwise every operation has waited for the log
-		err = f.delegations.WaitLogged(ctx)
+		err = f.logWriteBack(ctx, func(n *node) bool { return f.mayBeBelow(n.ino, h.dir) })
 	}
-
-	h, handleErr := f.files.handle(id)
-	if handleErr != nil {
-		return handleErr
-	}
-
 	if err == nil {
 		err = f.secureNames(ctx, h.dir)
 	}

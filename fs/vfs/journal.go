@@ -135,8 +135,9 @@ func (f *FS) Redo(ctx context.Context, sessions []uint64, body []byte, changed b
 	}
 
 	// The record would overwrite newer bytes, unless the last writer is a session of this mount or the one that the
-	// record already knew.
-	if st.Writer != 0 && !slices.Contains(append(sessions, r.Writer, f.session.Load()), st.Writer) {
+	// record already knew, or wrote before this mount acquired the file.
+	if st.Writer != 0 && !slices.Contains(append(sessions, r.Writer, f.session.Load()), st.Writer) &&
+		!st.AcquiredBy(sessions) {
 		return fault.New("journal", fault.Conflict, "inode %d was written by another mount since", r.Ino)
 	}
 	r = r.ForInode(st)

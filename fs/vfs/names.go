@@ -203,6 +203,7 @@ func (f *FS) openNew(st meta.Inode, name string, m OpenMode, refs KernelRefs) Op
 		n.file.Delegate(0)
 	}
 	n.createdInode = &st
+	n.creatorHasOpen.Store(true)
 	n.mu.Unlock()
 	return f.createHandle(n, m, true)
 }
@@ -342,6 +343,9 @@ func (f *FS) Link(ctx context.Context, ino, dir meta.Ino, name string, refs Kern
 		return Entry{}, err
 	}
 
+	if err := f.flushBeforeLink(ctx, ino); err != nil {
+		return Entry{}, err
+	}
 	f.publishBeforeNewName(ctx, ino)
 	if err := f.publishBeforeNameChange(ctx, 0, dir); err != nil {
 		return Entry{}, err

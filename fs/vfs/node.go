@@ -36,6 +36,8 @@ type node struct {
 	fsyncs       fsyncGroup
 	openCount    atomic.Int32 // number of handles
 
+	creatorHasOpen atomic.Bool // this mount has created the file, and no handle of it was closed since
+
 	truncatesInFlight atomic.Int32 // running truncations to size 0, whose save may have no handle yet
 
 	lastRetryAt time.Time   // when FS.Run last repeated a failed flush; only its goroutine uses this

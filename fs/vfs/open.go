@@ -142,6 +142,7 @@ func (f *FS) Open(ctx context.Context, ino meta.Ino, mode OpenMode) (OpenResult,
 			return OpenResult{}, err
 		}
 		defer unblock()
+		f.adoptDelegation(n)
 	}
 
 	// Reads bypass the kernel's cache if another mount will probably change the file soon, or has recently changed a
@@ -244,6 +245,9 @@ func (f *FS) Flush(ctx context.Context, id Handle) error {
 	}
 
 	n := h.node
+	if h.mode.Write {
+		n.creatorHasOpen.Store(false)
+	}
 	report := func(err error) error { return f.losses.Report(loss.Close, n.ino, &h.lossErrors, err) }
 	if h.lossErrors.Broken() {
 		return loss.LostBytesError(n.ino)
@@ -367,6 +371,7 @@ func (f *FS) Release(id Handle) {
 
 	defer f.files.unpin(n)
 	n.openCount.Add(-1)
+	n.creatorHasOpen.Store(false)
 	if h.countedAsSibling.Load() {
 		f.siblings.cache.Forget(n.ino)
 	}

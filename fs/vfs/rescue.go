@@ -46,6 +46,7 @@ func (f *FS) rescueInLostFound(ctx context.Context, r *rescueCopy, original meta
 // rescueApplier returns the function with which fs/meta tries names for the copy r. It takes a meta.Create: a file is
 // made by rescueAs, and a directory by the op itself.
 func (f *FS) rescueApplier(ctx context.Context, r *rescueCopy) func(meta.Op) (meta.Result, error) {
+	ctx = context.WithValue(ctx, withinFlushKey{}, true)
 	return func(op meta.Op) (meta.Result, error) {
 		if file := op.(meta.Create); file.Type == meta.File {
 			return meta.Result{}, f.rescueAs(ctx, r, file)

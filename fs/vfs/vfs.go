@@ -38,7 +38,8 @@
 //   - In an existing directory that is delegated to this mount, close commits the file, and the file stays delegated.
 //   - In a delegated directory that this mount has created, close only writes the bytes to a journal on the local disk
 //     (journal.go). The flush follows a tenth of a second later, or when another mount recalls the file. Such
-//     delayed flushes of many files share their requests to the peers (flush_delayed.go, flush_batch.go).
+//     delayed flushes of many files share their requests to the peers (flush_delayed.go, flush_batch.go). The same
+//     holds in an existing directory with commit=writeback, once it is delegated (write_back_trees.go).
 //
 // FS has the calls of the mount. Parts with a state of their own have their own types: openFileTable (nodes and
 // handles), quotaAccount, pendingAtimes, delayedFlushes and cachePusher. File locks are in package locking, which
@@ -178,6 +179,11 @@ type Delegations interface {
 	// InOldDir reports whether ino is delegated as part of a directory that already existed when this mount got its
 	// delegation. A close must commit such a file, but does not end the delegation.
 	InOldDir(ino meta.Ino) bool
+	// InWriteBackTree reports whether commit=writeback applies to ino, delegated or not. If so, InNewDir may be true
+	// although the directory existed already.
+	InWriteBackTree(ino meta.Ino) bool
+	// IsCreationQueued reports whether this mount has created ino, and the log does not have it yet.
+	IsCreationQueued(ino meta.Ino) bool
 	// BeginFsync announces an fsync, so that the fsync's Commit op can travel to the log in one batch with the queued
 	// ops. (Ops on delegated inodes wait in a local queue before they are sent to the log.) The caller must call the
 	// returned function when the fsync returns.

@@ -248,10 +248,38 @@ func (w *Worker) runAttempt(ctx context.Context, a *localAttempt) *plane.Finish 
 	}
 
 	w.publishOutDir(ctx, a, &job, op)
+	if op.OK() && job.seesDrive() {
+		if err := w.logWriteBack(ctx, startedAt); err != nil { // not the program's failure, so it may be tried again
+			markRefused(op, fault.Wrap(w.opts.Daemon.Self(), err))
+			op.NoRetry = false
+		}
+	}
 	if ctx.Err() == nil && w.failsTask(a, &job.Task, op) {
 		w.outputs.failures.add(job.Output.name)
 	}
 	return w.redact(secretName, op)
+}
+
+// logWriteBack returns nil when the log has the changes that an attempt has made in trees with commit=writeback.
+// Otherwise a power cut could lose the files of a task that has succeeded.
+func (w *Worker) logWriteBack(ctx context.Context, startedAt time.Duration) error {
+	for w.opts.LogWriteBack != nil {
+		opCtx, cancel := context.WithTimeout(ctx, opTimeout)
+		err := w.opts.LogWriteBack(opCtx, w.clock()-startedAt)
+		cancel()
+
+		switch fault.KindOf(err) {
+		case fault.Conflict:
+			return err
+		case fault.Busy, fault.Unreachable, fault.Timeout, fault.Canceled:
+			if !clock.Sleep(ctx, retryDelay) {
+				return err
+			}
+		default: // 0.11.0 does not know the request, and has no such trees
+			return nil
+		}
+	}
+	return nil
 }
 
 // failsTask reports whether t fails with this end: the program was not told to stop, and no retry follows.

@@ -67,6 +67,8 @@ type Options struct {
 	Rest func(context.Context, plane.Report) error
 	// MountHealth is link.Remote.MountHealth. If it is nil, no outage harms the mount.
 	MountHealth func(ctx context.Context, withFiles bool) (link.MountHealth, error)
+	// LogWriteBack is link.Remote.LogWriteBack. It may be nil.
+	LogWriteBack func(ctx context.Context, age time.Duration) error
 
 	AddedAge time.Duration // for tests: attempts get the extensions of so much older ones
 }

@@ -45,6 +45,7 @@ func (n *Node) openMount() (err error) {
 		Started: &n.started,
 		Recalls: &drive.Recaller{Self: n.id.ID(), Net: n.net, Store: n.store, Roster: n.roster},
 	}
+	n.store.RecallTree = deps.Recalls.RecallTree
 	if n.cfg.Cache > 0 {
 		deps.Cache = n.cache
 	}

@@ -3,6 +3,7 @@ package planehost
 import (
 	"context"
 	"net"
+	"time"
 
 	"dfs/cluster/admin"
 	"dfs/sched/plane/link"
@@ -14,6 +15,7 @@ type Mount interface {
 	Failures() uint64
 	HasRecovered() bool
 	UnsettledFiles() []uint64
+	LogWriteBack(ctx context.Context, age time.Duration) error
 }
 
 var _ link.MountWatcher = (*SidecarBackend)(nil)
@@ -26,6 +28,11 @@ func (p *SidecarBackend) MountHealth(withFiles bool) link.MountHealth {
 	}
 	health.Failures = p.Mount.Failures() // last, so that it counts a flush that has just ended
 	return health
+}
+
+// LogWriteBack implements link.MountWatcher.
+func (p *SidecarBackend) LogWriteBack(ctx context.Context, age time.Duration) error {
+	return p.Mount.LogWriteBack(ctx, age)
 }
 
 type clientProcessKey struct{}

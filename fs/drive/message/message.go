@@ -14,6 +14,7 @@ type RecallRequest struct {
 	PassOn  bool // the session belongs to another peer, which the sender cannot reach: forward the request
 	Closes  bool // only finish the closes of the file, and end no delegation
 	InUse   bool // instead of Ino, recall the files that are in use, and log all other changes
+	Tree    bool // recall the acquired inodes in and below the directory Ino; since level.Cooperation
 }
 
 // RecallReply is its answer.
@@ -33,11 +34,14 @@ func (m *RecallRequest) Decode(b []byte) error { return wire.ReadFields(b, m.fie
 func (m *RecallRequest) fields(f *wire.FieldCodec) {
 	wire.Uints(f, &m.Session, (*uint64)(&m.Ino))
 	wire.Bools(f, &m.PassOn)
-	if f.More(m.Closes || m.InUse) {
+	if f.More(m.Closes || m.InUse || m.Tree) {
 		wire.Bools(f, &m.Closes)
 	}
-	if f.More(m.InUse) {
+	if f.More(m.InUse || m.Tree) {
 		wire.Bools(f, &m.InUse)
+	}
+	if f.More(m.Tree) {
+		wire.Bools(f, &m.Tree)
 	}
 }
 

@@ -32,6 +32,8 @@ func (d *fakeDelegations) Delegated(ino meta.Ino) bool {
 
 func (d *fakeDelegations) InNewDir(ino meta.Ino) bool       { return d.Delegated(ino) }
 func (d *fakeDelegations) InOldDir(meta.Ino) bool           { return false }
+func (d *fakeDelegations) InWriteBackTree(meta.Ino) bool    { return false }
+func (d *fakeDelegations) IsCreationQueued(meta.Ino) bool   { return false }
 func (d *fakeDelegations) ReserveSlot(meta.Ino) uint64      { return 0 }
 func (d *fakeDelegations) FreeSlot(meta.Ino, uint64)        {}
 func (d *fakeDelegations) WaitLogged(context.Context) error { return nil }

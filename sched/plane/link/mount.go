@@ -3,9 +3,12 @@ package link
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"net/http"
+	"time"
 
 	"dfs/net/fault"
+	"dfs/net/localrpc"
 )
 
 // MountHealth tells the sidecar whether an outage has harmed the programs that use this peer's mount.
@@ -19,14 +22,37 @@ type MountHealth struct {
 // MountWatcher is a Daemon that knows the health of its mount.
 type MountWatcher interface {
 	MountHealth(withFiles bool) MountHealth
+	// LogWriteBack returns when the log has the changes in trees with commit=writeback. fault.Conflict says that the
+	// log has refused changes of the mount within the given age. After fault.Busy the caller should ask again.
+	LogWriteBack(ctx context.Context, age time.Duration) error
 }
 
-const mountPath = "/mount"
+const (
+	mountPath     = "/mount"
+	writeBackPath = "/writeback"
+)
 
 func serveMountHealth(mux *http.ServeMux, m MountWatcher) {
 	mux.HandleFunc("GET "+mountPath, func(w http.ResponseWriter, r *http.Request) {
 		json.NewEncoder(w).Encode(m.MountHealth(r.URL.Query().Has("files")))
 	})
+	mux.HandleFunc("POST "+writeBackPath, func(w http.ResponseWriter, r *http.Request) {
+		age, err := time.ParseDuration(r.URL.Query().Get("age"))
+		if err != nil {
+			localrpc.WriteError(w, fault.WrapKind("plane", fault.Invalid, err))
+			return
+		}
+		localrpc.ClearDeadline(w)
+		if err := m.LogWriteBack(r.Context(), age); err != nil {
+			localrpc.WriteError(w, err)
+		}
+	})
+}
+
+// LogWriteBack asks a MountWatcher.
+func (r *Remote) LogWriteBack(ctx context.Context, age time.Duration) error {
+	_, _, err := r.rpc.Call(ctx, "plane", http.MethodPost, fmt.Sprintf("%s?age=%dns", writeBackPath, age), nil)
+	return err
 }
 
 // MountHealth asks a MountWatcher.

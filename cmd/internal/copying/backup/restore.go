@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -268,6 +269,12 @@ func (r *restoreRun) fillTarget(ctx context.Context, restic *resticRunner, snaps
 		return err
 	}
 
+	readable, err := os.Open(mounttab.PathOfOpen(dir)) // for fsync; the restored mode may not permit this later
+	if err != nil {
+		return fault.WrapKind(opRestore, fault.Other, err)
+	}
+	defer readable.Close()
+
 	restoreRecord := backups.UnfinishedRestore{
 		Mark:    admin.Path(filepath.ToSlash(markPath(r.Dir, snapshot.ID))),
 		Command: r.commandLine(snapshot),
@@ -279,7 +286,10 @@ func (r *restoreRun) fillTarget(ctx context.Context, restic *resticRunner, snaps
 		if err := r.restoreFiles(ctx, restic, snapshot); err != nil {
 			return r.warnOfOwners(err)
 		}
-		return r.warnOfOwners(r.restoreOwners(ctx))
+		if err := r.restoreOwners(ctx); err != nil {
+			return r.warnOfOwners(err)
+		}
+		return syncRestored(readable) // before the mark goes
 	})
 
 	if err == nil {
@@ -301,11 +311,23 @@ func (r *restoreRun) fillTarget(ctx context.Context, restic *resticRunner, snaps
 		backups.ID(r.self.ID, r.Dir, string(r.Repository))+restoredSuffix, r.Exclude))
 	r.noteFailure(".", "its mode, owner and attributes", cmp.Or(r.Top, oldAttrs).applyTo(dir))
 	r.restoreSharing(ctx)
+	if err := syncRestored(readable); err != nil {
+		return err
+	}
 	if r.failedSettings > 0 {
 		return cli.Hint(fault.New(opRestore, fault.Other, "the files are back, but %s failed",
 			cli.Count(r.failedSettings, "setting")), "set those by hand")
 	}
 	return nil
+}
+
+// syncRestored returns when the log has the restored files. With write-back caching their closes have not waited for
+// it, and the fsync of a directory does.
+func syncRestored(dir *os.File) error {
+	if runtime.GOOS == "windows" { // a directory that is open for reading cannot be flushed
+		return nil
+	}
+	return fault.WrapKind(opRestore, fault.Other, dir.Sync())
 }
 
 // claimTarget closes the directory to other users, and checks that it is still empty.

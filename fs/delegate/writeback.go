@@ -1,0 +1,258 @@
+package delegate
+
+import (
+	"context"
+	"slices"
+
+	"dfs/fs/meta"
+)
+
+// In a tree with commit=writeback, acquired inodes are treated like those of a new directory: they get the flag
+// inNewDir instead of inOldDir. Wherever that is not safe, an inode is demoted, which swaps the flags back for the rest
+// of its delegation. DESIGN.md has the reasons.
+
+// isInWriteBackTree is meta.StateView.InWriteBackTree for a caller that grants something. An error grants nothing.
+func isInWriteBackTree(v *meta.StateView, ino meta.Ino) bool {
+	in, err := v.InWriteBackTree(ino)
+	return in && err == nil
+}
+
+// mayBeInWriteBackTree is meta.StateView.InWriteBackTree for a caller that takes a precaution. An error calls for it.
+func mayBeInWriteBackTree(v *meta.StateView, ino meta.Ino) bool {
+	in, err := v.InWriteBackTree(ino)
+	return in || err != nil
+}
+
+// InWriteBackTree implements vfs.Delegations.
+func (m *Manager) InWriteBackTree(ino meta.Ino) bool {
+	v := m.lockedView()
+	defer v.Close()
+	return mayBeInWriteBackTree(v, ino)
+}
+
+// lockedView is view for a caller that does not hold mu.
+func (m *Manager) lockedView() *meta.StateView {
+	m.lock()
+	defer m.mu.Unlock()
+	return m.view()
+}
+
+// IsCreationQueued implements vfs.Delegations.
+func (m *Manager) IsCreationQueued(ino meta.Ino) bool {
+	m.lock()
+	defer m.mu.Unlock()
+	return m.delegations[ino] != nil && !m.delegations[ino].confirmed
+}
+
+// promote gives write-back caching to those newly acquired inodes that may have it. The caller holds mu.
+func (m *Manager) promote(candidates []acquireCandidate) {
+	v := m.view()
+	defer v.Close()
+	if hasRules, _ := v.HasWriteBackRules(); !hasRules {
+		return
+	}
+
+	inTree := map[meta.Ino]bool{}
+	for _, c := range candidates {
+		held := m.delegations[c.ino]
+		st, err := v.Stat(c.ino)
+		if held == nil || err != nil {
+			continue
+		}
+
+		home := st.HomeDir()
+		if _, known := inTree[home]; !known {
+			inTree[home] = isInWriteBackTree(v, home)
+		}
+		// An op under way may give a file another name, or may have truncated it without a version.
+		if !inTree[home] || (st.Type != meta.Dir && (st.Nlink != 1 || m.opsViaLog[c.ino] > 0 || m.isInUse(c.ino))) {
+			continue
+		}
+
+		if st.Type == meta.File {
+			names, _, err := v.Names(c.ino)
+			if err != nil || len(names) != 1 {
+				continue
+			}
+			held.lastKnown = meta.LastKnownFileAttrs{Name: names[0].Name, UID: st.UID, GID: st.GID, Size: st.Size}
+		}
+		held.inNewDir = true
+		held.inOldDir = false
+		held.byRule = true
+		held.rulesSeen = m.ruleChanges
+	}
+}
+
+func (m *Manager) isInUse(ino meta.Ino) bool { return m.opts.InUse != nil && m.opts.InUse(ino) }
+
+// demote makes the inode's changes wait for the log, as in any acquired directory.
+func (d *delegation) demote() {
+	d.inNewDir = false
+	d.inOldDir = true
+	d.byRule = false
+}
+
+// checkRule returns the delegation of ino, or nil. It first demotes the inode if its rule has ended. The caller holds
+// mu.
+func (m *Manager) checkRule(ino meta.Ino) *delegation {
+	held := m.delegations[ino]
+	if held == nil || !held.byRule || held.rulesSeen == m.ruleChanges {
+		return held
+	}
+
+	v := m.view()
+	defer v.Close()
+	held.rulesSeen = m.ruleChanges
+	if !isInWriteBackTree(v, ino) {
+		held.demote()
+	}
+	return held
+}
+
+// filesLosingRule returns the files that have write-back caching only by a rule, and that op gives a second name or
+// moves out of their tree. The caller holds mu.
+func (m *Manager) filesLosingRule(op meta.Op, touched touchedInodes) (files []meta.Ino) {
+	byRule := func(ino meta.Ino) bool { return m.delegations[ino] != nil && m.delegations[ino].byRule }
+	leaves := func(ino, dir meta.Ino) bool {
+		if !byRule(ino) || m.isDir(ino) {
+			return false
+		}
+		v := m.view()
+		defer v.Close()
+		return !isInWriteBackTree(v, dir)
+	}
+
+	switch o := op.(type) {
+	case meta.Link:
+		if byRule(o.Ino) {
+			files = append(files, o.Ino)
+		}
+	case meta.Rename:
+		if o.OldDir != o.NewDir && leaves(touched.source, o.NewDir) {
+			files = append(files, touched.source)
+		}
+		if o.OldDir != o.NewDir && o.Flags&meta.RenameExchange != 0 && leaves(touched.replaced, o.OldDir) {
+			files = append(files, touched.replaced)
+		}
+	}
+	return files
+}
+
+// leavesTree reports whether op moves or links a file out of the tree that gives it write-back caching. Such an op goes
+// through the log. The caller holds mu.
+func (m *Manager) leavesTree(op meta.Op, touched touchedInodes) bool {
+	if len(m.filesLosingRule(op, touched)) == 0 {
+		return false
+	}
+	link, isLink := op.(meta.Link)
+	if !isLink {
+		return true
+	}
+	v := m.view()
+	defer v.Close()
+	return !isInWriteBackTree(v, link.Dir)
+}
+
+// demoteFilesOf demotes the result of filesLosingRule. The caller holds mu.
+func (m *Manager) demoteFilesOf(op meta.Op, touched touchedInodes) {
+	for _, ino := range m.filesLosingRule(op, touched) {
+		m.delegations[ino].demote()
+	}
+}
+
+// afterClosedFiles wraps a function that proposes ops. A change of a name that touches a write-back tree would overtake
+// the delayed flushes and the queue, so the wrapper first brings both into the log.
+func (m *Manager) afterClosedFiles(submit submitOpFunc) submitOpFunc {
+	return func(ctx context.Context, op meta.Op) (meta.Result, error) {
+		if !m.changesNameInTree(op) {
+			return submit(ctx, op)
+		}
+		if m.opts.FlushWriteBack != nil {
+			if err := m.opts.FlushWriteBack(ctx); err != nil {
+				return meta.Result{}, err
+			}
+		}
+		if err := m.waitQueue(ctx); err != nil {
+			return meta.Result{}, err
+		}
+		return submit(ctx, op)
+	}
+}
+
+// changesNameInTree reports whether op changes a name in a write-back tree, the name of its top, or links a file of it.
+func (m *Manager) changesNameInTree(op meta.Op) bool {
+	uses := meta.Touches(op)
+	if !meta.TraitsOf(op).Effect.ChangesNames() || (uses.New.Name == meta.Nameless && len(uses.Inos) == 0) {
+		return false
+	}
+
+	v := m.lockedView()
+	defer v.Close()
+	if hasRules, err := v.HasWriteBackRules(); !hasRules {
+		return err != nil
+	}
+
+	inos := append(uses.Inos, uses.New.Dir)
+	for _, name := range uses.Old {
+		inos = append(inos, name.Dir)
+		if ino, err := v.Child(name.Dir, name.Name); err == nil {
+			inos = append(inos, ino)
+		}
+	}
+	return slices.ContainsFunc(inos, func(ino meta.Ino) bool { return ino != 0 && mayBeInWriteBackTree(v, ino) })
+}
+
+// mustLogInTree reports whether the caller of a tried op must wait for the log although its inode is in a write-back
+// tree: the op cuts data of which no version is certain, or takes access away. after and change are the results of the
+// try. A truncated file is demoted, so that its close waits too. The caller holds mu.
+func (m *Manager) mustLogInTree(op meta.Op, after *meta.Inode, change *meta.Change) bool {
+	attrs, _ := op.(meta.SetAttr)
+	setsACL := isACLChange(op)
+	if !setsACL && attrs.Mask&(meta.SetSize|meta.SetRights) == 0 {
+		return false
+	}
+	held := m.delegations[after.Ino]
+	if held == nil || !held.confirmed { // the log knows nothing of the inode yet
+		return false
+	}
+
+	v := m.view()
+	defer v.Close()
+	if !mayBeInWriteBackTree(v, after.Ino) {
+		return false
+	}
+
+	const asksForFallback = meta.KeepOld | meta.Saving // a shortage may drop any other version
+	before, err := v.Stat(after.Ino)
+	hasVersion := change.KeepsVersion && attrs.Mask&asksForFallback == asksForFallback
+	if err != nil || (after.Size < before.Size && !hasVersion) {
+		held.demote()
+		return true
+	}
+
+	// The overlay may have an equal change that still waits, so the log's own state counts too.
+	state := meta.NewView(m.metadata.Newest())
+	defer state.Close()
+	logged, err := state.Stat(after.Ino)
+	hasACL := (logged.Special|before.Special|after.Special)&(meta.HasAccessACL|meta.HasDefaultACL) != 0
+	return err != nil || (setsACL && hasACL) || takesAccessAway(&before, after) || takesAccessAway(&logged, after)
+}
+
+func isACLChange(op meta.Op) bool {
+	switch o := op.(type) {
+	case meta.SetXattr:
+		return meta.IsACL(o.Name)
+	case meta.RemoveXattr:
+		return meta.IsACL(o.Name)
+	}
+	return false
+}
+
+// takesAccessAway reports whether somebody may lose a right by a change of the mode or the owner.
+func takesAccessAway(before, after *meta.Inode) bool {
+	const sticky, groupBits = 0o1000, 0o070 // the sticky bit restricts when it is set
+	// Linux ignores an ACL while its mask is empty, and an entry of an ACL can deny.
+	enablesACL := before.Special&meta.HasAccessACL != 0 && before.Mode&groupBits == 0 && after.Mode&groupBits != 0
+	return before.UID != after.UID || before.GID != after.GID || (before.Mode^sticky)&^(after.Mode^sticky) != 0 ||
+		enablesACL
+}

@@ -1,0 +1,149 @@
+package vfs
+
+import (
+	"context"
+
+	"dfs/fs/meta"
+)
+
+// In a tree with commit=writeback, fs/delegate reports acquired files as being in a new directory, so their closes take
+// the same path. This file has the additional rules of such trees.
+
+// withinFlushKey marks the context of a conflict copy. A flush waits for that copy, so the copy must not wait for one.
+type withinFlushKey struct{}
+
+// hasWriteBack reports whether n is in a write-back tree, and its close need not commit it.
+func (f *FS) hasWriteBack(n *node) bool { return f.inNewDir(n) && f.delegations.InWriteBackTree(n.ino) }
+
+// adoptDelegation tells the buffer of an unused file with write-back caching that the file is delegated, as its
+// creation would. Appended bytes then get their offset at once, which a journal record needs, and times join the next
+// commit.
+func (f *FS) adoptDelegation(n *node) {
+	if !f.hasWriteBack(n) || !n.tryLockFlush() {
+		return
+	}
+	defer n.unlockFlush()
+
+	// Without handles and flushes, nothing can change the size.
+	isUnused := func() bool { return n.openCount.Load() == 0 && n.file.Idle() && !n.file.Delegated() }
+	n.mu.Lock()
+	unused := isUnused()
+	n.mu.Unlock()
+	if !unused {
+		return
+	}
+
+	var st meta.Inode
+	err := f.withNewest(func(v meta.View) (err error) {
+		st, err = v.Stat(n.ino)
+		return err
+	})
+
+	// A recall or a lost lease that this check misses will find the node.
+	f.lockNode(n)
+	defer f.unlockNode(n)
+	if err == nil && isUnused() && f.inNewDir(n) {
+		n.file.Delegate(st.Size)
+	}
+}
+
+// FlushWriteBack flushes the closed files in write-back trees. Their commits may still be queued when it returns. It
+// skips stuck bytes, or a full drive would not even let programs remove files.
+func (f *FS) FlushWriteBack(ctx context.Context) (err error) {
+	if f.delegations == nil || ctx.Value(withinFlushKey{}) != nil {
+		return nil
+	}
+
+	needsFlush := func(n *node) bool { return n.hasAckedUnflushed() && !n.isStuck() }
+	var closed []*node
+	for _, n := range f.files.pinAll() {
+		defer f.files.unpin(n)
+		if needsFlush(n) && f.delegations.InWriteBackTree(n.ino) {
+			closed = append(closed, n)
+		}
+	}
+	if len(closed) == 0 {
+		return nil
+	}
+
+	// This waits for most delayed flushes, which store many files together. Refused ops are reported to their files.
+	f.FlushClosed()
+	_ = f.delegations.WaitLogged(ctx)
+	for _, n := range closed {
+		if err == nil && needsFlush(n) {
+			if flushErr := f.flushNode(ctx, n, flushOptions{skipRelease: true}); needsFlush(n) {
+				err = flushErr
+			}
+		}
+	}
+	return err
+}
+
+// LogForTasks returns when the log has the closed files of write-back trees, and all queued ops. It fails while closed
+// bytes that a task may have written there are stuck.
+func (f *FS) LogForTasks(ctx context.Context) error {
+	return f.logWriteBack(ctx, func(n *node) bool {
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		return n.authors.MayBeTask()
+	})
+}
+
+// logWriteBack is FlushWriteBack, and then waits for the queue. It fails if a closed file of a write-back tree is
+// stuck, and matters to the caller.
+func (f *FS) logWriteBack(ctx context.Context, matters func(*node) bool) error {
+	if err := f.FlushWriteBack(ctx); err != nil {
+		return err
+	}
+	if err := f.delegations.WaitLogged(ctx); err != nil || f.stuckBytes.Load() == 0 {
+		return err
+	}
+
+	for _, n := range f.files.pinAll() {
+		defer f.files.unpin(n)
+		n.mu.Lock()
+		stuck := n.file.Stuck() && n.file.Recorded()
+		err := n.file.LastError()
+		n.mu.Unlock()
+		if stuck && f.delegations.InWriteBackTree(n.ino) && matters(n) {
+			return err
+		}
+	}
+	return nil
+}
+
+// mayBeBelow reports whether the first name of a file is in the tree of dir, or cannot be read.
+func (f *FS) mayBeBelow(file, dir meta.Ino) (below bool) {
+	err := f.withNewest(func(v meta.View) error {
+		st, err := v.Stat(file)
+		for at := st.FirstDir(); err == nil && at != 0; at = st.Parent {
+			if below = at == dir; below || at == meta.Root {
+				break
+			}
+			st, err = v.Stat(at)
+		}
+		return err
+	})
+	return below || err != nil
+}
+
+// flushBeforeLink flushes a file with write-back caching before it gets another name. git names its objects in that
+// way, and an empty object damages the repository. The slot of a delayed flush is not enough, because it can expire.
+func (f *FS) flushBeforeLink(ctx context.Context, ino meta.Ino) error {
+	n := f.files.pinExisting(ino)
+	if n == nil {
+		return nil
+	}
+	defer f.files.unpin(n)
+	if !n.hasUnflushed() || !f.hasWriteBack(n) {
+		return nil
+	}
+	return f.flushNode(ctx, n, flushOptions{sync: true, skipRelease: true})
+}
+
+// rightsNeedOp reports whether a change of the mode or owner of n must not wait for the file's next commit. It may take
+// access away, and fs/delegate then makes the caller wait for the log.
+func (f *FS) rightsNeedOp(n *node) bool {
+	return !n.creatorHasOpen.Load() && f.inNewDir(n) && !f.delegations.IsCreationQueued(n.ino) &&
+		f.delegations.InWriteBackTree(n.ino)
+}
