@@ -23,7 +23,8 @@ type Drain struct {
 	CopyBytes   int64  `json:"copy_bytes"` // part of it that still has too few copies elsewhere
 
 	// The other peers are too few for the copies of some data, so that data stays.
-	TooFewPeers bool `json:"too_few_peers,omitempty"`
+	TooFewPeers bool        `json:"too_few_peers,omitempty"`
+	BlockedBy   []UnmetFile `json:"blocked_by,omitempty"` // some files of that data that the caller may see
 
 	// of a member that leaves, once its data is copied
 	Verification *cluster.Verification `json:"verification,omitempty"`
@@ -77,9 +78,19 @@ var drainVerb = registerVerb(verbSpec[Drain]{
 		if r.Drain == nil {
 			return Drain{}, fault.New("peer drain", fault.Invalid, "which peer?")
 		}
-		return r.node.DrainPeer(r.ctx, *r.Drain)
+		drain, err := r.node.DrainPeer(r.ctx, *r.Drain)
+		if err == nil && drain.TooFewPeers {
+			drain.BlockedBy = r.drainBlockers(drain.Peer)
+		}
+		return drain, err
 	},
 })
+
+// drainBlockers names some files that block the drain of a peer. They only explain an answer, so an error gives none.
+func (r verbCall) drainBlockers(peer string) []UnmetFile {
+	files, _ := r.node.DrainBlockers(r.ctx, peer, unmetSearchTime)
+	return files
+}
 
 func (c *Client) DrainPeer(ctx context.Context, ask Drain) (Drain, error) {
 	return drainVerb.call(ctx, c, verbArgs{Drain: &ask})

@@ -170,6 +170,9 @@ type ManagedPeer interface {
 	// UnmetLayouts finds the data that asks for more copies than all members can hold. It searches for at most the
 	// given time; 0 is no limit.
 	UnmetLayouts(ctx context.Context, limit time.Duration) (UnmetLayouts, error)
+	// DrainBlockers names some files that keep data on a draining peer, because the other members are too few for their
+	// copies. It searches for at most the given time.
+	DrainBlockers(ctx context.Context, peer string, limit time.Duration) ([]UnmetFile, error)
 	// FitLayouts lowers all such layouts to what the members can hold, also in the trash and in snapshots. Without
 	// yes it only counts them.
 	FitLayouts(ctx context.Context, yes bool) (UnmetLayouts, error)

@@ -60,12 +60,20 @@ type PeerInfo struct {
 
 	CopiesWanted  int `json:"copies_wanted"`  // the most that the layouts ask for of its data
 	CopiesWithout int `json:"copies_without"` // the copies that the other members can hold now
+
+	BlockedBy []UnmetFile `json:"blocked_by,omitempty"` // of a draining peer, as in Drain
 }
 
 var peerInfoVerb = registerVerb(verbSpec[PeerInfo]{
 	name:   "peer",
 	access: everybody,
-	answer: func(r verbCall) (PeerInfo, error) { return r.node.PeerInfo(r.ctx, r.Text) },
+	answer: func(r verbCall) (PeerInfo, error) {
+		info, err := r.node.PeerInfo(r.ctx, r.Text)
+		if err == nil && info.State == "draining" && info.HeldExtents > 0 && info.CopiesWithout < info.CopiesWanted {
+			info.BlockedBy = r.drainBlockers(info.Name)
+		}
+		return info, err
+	},
 })
 
 func (c *Client) PeerInfo(ctx context.Context, peer string) (PeerInfo, error) {

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -22,11 +24,24 @@ const (
 	drainStallAfter   = 30 * time.Second // time without progress after which the likely reasons are printed
 )
 
-const (
-	tooFewPeersFormat = "%s keeps data, because the other peers are too few for its copies; new files lack a copy"
-	tooFewPeersHint   = "add a peer, and draining goes on; or dfsctl peer undrain %[1]s; " +
-		"or, to accept fewer copies by default, run on %[1]s: dfsd config set no-store true"
-)
+// explainBlockedDrain says why a peer keeps data while the other peers are too few, and how that can end.
+func explainBlockedDrain(ctx context.Context, client *admin.Client, d admin.Drain) (cause, next string) {
+	cause = d.Peer + " keeps data, because the other peers are too few for its copies; new files lack a copy"
+	next = fmt.Sprintf("add a peer, and draining goes on; or dfsctl peer undrain %[1]s; "+
+		"or, to accept fewer copies by default, run on %[1]s: dfsd config set no-store true", d.Peer)
+	if len(d.BlockedBy) == 0 {
+		return cause, next
+	}
+
+	status, _ := client.Status(ctx) // without the mount point, the paths are those in the drive
+	cause = fmt.Sprintf("%s keeps data, because the other peers are too few for the copies of files such as %s; "+
+		"new files with such a layout lack a copy",
+		d.Peer, strings.Join(cli.UnmetFiles(d.BlockedBy, status.Self.Mount), ", "))
+	if slices.ContainsFunc(d.BlockedBy, func(f admin.UnmetFile) bool { return f.InTrash }) {
+		next = "for a file in the trash, wait until it expires, or dfsctl trash empty PATH; or " + next
+	}
+	return cause, next
+}
 
 func (x *app) peerDrainCmd() *cobra.Command {
 	c := &cobra.Command{
@@ -66,7 +81,7 @@ While the other peers are too few for the copies, the data stays, new files lack
 			}
 			cli.WarnOfDamage(c.Context(), c.ErrOrStderr(), client)
 		}
-		return x.printResult(c, drain, func(w io.Writer) { printDrain(w, drain) })
+		return x.printResult(c, drain, func(w io.Writer) { printDrain(c.Context(), w, client, drain) })
 	}
 	return c
 }
@@ -83,8 +98,8 @@ func followDrain(
 
 	for drain.HeldExtents > 0 && drain.State == "draining" {
 		if drain.TooFewPeers {
-			return drain, cli.Hint(fault.New("peer drain", fault.Refused, tooFewPeersFormat, drain.Peer),
-				tooFewPeersHint, drain.Peer)
+			cause, next := explainBlockedDrain(ctx, client, drain)
+			return drain, cli.Hint(fault.New("peer drain", fault.Refused, "%s", cause), "%s", next)
 		}
 		if timeout > 0 && time.Since(began) >= timeout {
 			return drain, cli.Hint(fault.New("peer drain", fault.Timeout, "%s still holds %s", drain.Peer,
@@ -118,14 +133,15 @@ func followDrain(
 	return drain, nil
 }
 
-func printDrain(w io.Writer, d admin.Drain) {
+func printDrain(ctx context.Context, w io.Writer, client *admin.Client, d admin.Drain) {
 	switch {
 	case d.State != "draining":
 		fmt.Fprintf(w, "%s is %s and takes data\n", d.Peer, admin.StateText(d.State))
 	case d.HeldExtents == 0:
 		fmt.Fprintf(w, "%s is empty\n", d.Peer)
 	case d.TooFewPeers:
-		fmt.Fprintf(w, tooFewPeersFormat+"\nnext: "+tooFewPeersHint+"\n", d.Peer)
+		cause, next := explainBlockedDrain(ctx, client, d)
+		fmt.Fprintf(w, "%s\nnext: %s\n", cause, next)
 	default:
 		fmt.Fprintf(w, "%s is being emptied: it has %s, %s, of which %s are to be copied%s\n",
 			d.Peer, plural.Count(d.HeldExtents, "extent", "extents"), cluster.FormatBytes(d.HeldBytes),
@@ -145,7 +161,7 @@ func (x *app) peerUndrainCmd() *cobra.Command {
 		if err != nil {
 			return hintIfNotRunning(client, err)
 		}
-		return x.printResult(c, d, func(w io.Writer) { printDrain(w, d) })
+		return x.printResult(c, d, func(w io.Writer) { printDrain(c.Context(), w, client, d) })
 	})
 	return c
 }

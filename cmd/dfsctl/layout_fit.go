@@ -101,7 +101,7 @@ func printUnmetLayouts(w io.Writer, doc *admin.UnmetLayouts, mount string) {
 	default:
 		fmt.Fprintln(w)
 	}
-	for _, path := range cli.UnmetFiles(doc, mount) {
+	for _, path := range cli.UnmetFiles(doc.Files, mount) {
 		fmt.Fprintf(w, "  %s\n", path)
 	}
 	fmt.Fprintf(w, "add a peer, or let the administrator lower these layouts: %s\n", admin.FitLayoutsCommand)

@@ -115,6 +115,9 @@ func printPeerInfo(w io.Writer, info admin.PeerInfo) {
 		cluster.FormatBytes(info.HeldBytes))
 	fmt.Fprintf(w, "only here\t%s, %s\n", plural.Count(info.OnlyExtents, "extent", "extents"),
 		cluster.FormatBytes(info.OnlyBytes))
+	for _, path := range cli.UnmetFiles(info.BlockedBy, "") {
+		fmt.Fprintf(w, "drain blocked by\t%s\n", path)
+	}
 
 	if info.RTTNS > 0 {
 		fmt.Fprintf(w, "round trip\t%s\n", time.Duration(info.RTTNS).Round(time.Microsecond))

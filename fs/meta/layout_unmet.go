@@ -1,12 +1,40 @@
 package meta
 
-import "dfs/blockstore/placement"
+import (
+	"slices"
+
+	"dfs/blockstore/placement"
+	"dfs/net/cluster"
+)
 
 // UnmetExtents returns the replicated pieces that ask for more replicas than all members can hold. It reads up to
 // scanLimit records after the cursor, and also returns the next cursor; done says that no records are left.
 func (v *StateView) UnmetExtents(
 	after ExtentScanCursor, scanLimit int,
 ) (unmet []UnderReplicated, next ExtentScanCursor, done bool, err error) {
+	return v.extentsWhere(after, scanLimit, func(checker *placement.RedundancyChecker, rec extentRecord) bool {
+		return checker.IsBeyondMembers(rec.goal.Copies) && !rec.striped()
+	})
+}
+
+// ExtentsBlockingDrain is like UnmetExtents for the pieces that must stay on a draining peer, because the other members
+// are too few for their replicas or shards.
+func (v *StateView) ExtentsBlockingDrain(
+	peer cluster.PeerID, after ExtentScanCursor, scanLimit int,
+) (blocking []UnderReplicated, next ExtentScanCursor, done bool, err error) {
+	return v.extentsWhere(after, scanLimit, func(checker *placement.RedundancyChecker, rec extentRecord) bool {
+		if rec.striped() { // the record does not name the stripe's peers
+			return checker.HasTooFewMembers(placement.Layout{Data: rec.Location.Data, Parity: rec.Location.Parity})
+		}
+		return slices.Contains(rec.Location.Peers, peer) &&
+			checker.HasTooFewMembers(placement.Layout{Copies: rec.goal.Copies})
+	})
+}
+
+// extentsWhere returns the matching pieces among those that near peers store.
+func (v *StateView) extentsWhere(
+	after ExtentScanCursor, scanLimit int, matches func(*placement.RedundancyChecker, extentRecord) bool,
+) (found []UnderReplicated, next ExtentScanCursor, done bool, err error) {
 	checker, err := v.RedundancyChecker()
 	if err != nil {
 		return nil, after, false, err
@@ -14,7 +42,7 @@ func (v *StateView) UnmetExtents(
 
 	var list []repairCandidate
 	_, next, done, err = v.eachRecord(after, scanLimit, func(ino Ino, rec extentRecord) {
-		if checker.IsBeyondMembers(rec.goal.Copies) && !rec.isFarOnly() && !rec.striped() && rec.Inline == "" {
+		if !rec.isFarOnly() && rec.Inline == "" && matches(checker, rec) {
 			piece := UnderReplicated{Ino: ino, Extent: rec.Extent, Goal: rec.goal, Born: rec.bornAfter}
 			list = append(list, repairCandidate{piece, rec})
 		}
@@ -22,8 +50,8 @@ func (v *StateView) UnmetExtents(
 	if err != nil {
 		return nil, after, false, err
 	}
-	unmet, err = v.withoutDoomed(list)
-	return unmet, next, done, err
+	found, err = v.withoutDoomed(list)
+	return found, next, done, err
 }
 
 // UnmetLayouts returns the files, directories and shadows whose layouts ask for more replicas than all members can

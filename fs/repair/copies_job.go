@@ -76,21 +76,29 @@ func (j *Jobs) restoreCopies(ctx context.Context) (restored, left int, err error
 // reportStuck records an event for a repair that cannot go on.
 func (j *Jobs) reportStuck() {
 	if below := j.hooks.Safety().Below.Bytes(); below > 0 {
+		j.owesRepairDone.Store(true)
 		j.repairer.opts.Log.Warn("the repair is stuck", "bytes", below)
 		j.hooks.Event("repair stuck",
 			cluster.FormatBytes(below)+" cannot be copied: the other peers are too few, full or away")
 	}
 }
 
-// reportEnd records an event when a repair by this peer has ended.
+// reportEnd records an event when a repair by this peer has ended. A stuck one can also end without a new copy, as when
+// its files are deleted.
 func (j *Jobs) reportEnd(ctx context.Context) (job.StepResult, error) {
 	members := j.hooks.Roster().Peers
 	j.mu.Lock()
 	n := j.episode.pollEnd(members, func() bool { return !j.IsCopying() && j.hooks.Safety().Repairable.Extents == 0 })
 	j.mu.Unlock()
-	if n > 0 && j.hooks.Safety().Below.Extents > 0 {
+	if n == 0 && !j.owesRepairDone.Load() {
+		return job.Done, nil
+	}
+
+	lacksCopies := j.hooks.Safety().Below.Extents > 0
+	if lacksCopies && n > 0 {
 		j.reportStuck()
-	} else if n > 0 {
+	} else if !lacksCopies {
+		j.owesRepairDone.Store(false)
 		j.repairer.opts.Log.Info("the repair is done", "extents", n)
 		j.hooks.Event("repair done", "all files have their copies again")
 		return job.Done, job.Count(ctx, nil)

@@ -1,6 +1,7 @@
 package repair
 
 import (
+	"slices"
 	"testing"
 
 	"dfs/fs/meta"
@@ -60,5 +61,26 @@ func TestRepairWithMissingCopiesIsReportedAsStuck(t *testing.T) {
 	jobs.episode = repairEpisode{isActive: true, copiedExtents: 3}
 	if _, err := jobs.reportEnd(t.Context()); err != nil || len(kinds) != 1 || kinds[0] != "repair stuck" {
 		t.Errorf("%q, %v", kinds, err)
+	}
+}
+
+func TestStuckRepairIsReportedAsDoneWithoutNewCopies(t *testing.T) {
+	var kinds []string
+	safety := meta.SafetySummary{Below: meta.DataAmount{Extents: 1, Blocks: 1}}
+	jobs := NewJobs(New(Options{}), ClusterHooks{
+		Roster: func() cluster.View { return cluster.View{} },
+		Safety: func() meta.SafetySummary { return safety },
+		Event:  func(kind, _ string, _ ...any) { kinds = append(kinds, kind) },
+	})
+	jobs.reportStuck()
+
+	for _, safety = range []meta.SafetySummary{safety, {}, {}} {
+		if _, err := jobs.reportEnd(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	if want := []string{"repair stuck", "repair done"}; !slices.Equal(kinds, want) {
+		t.Errorf("got the events %q, want %q", kinds, want)
 	}
 }

@@ -48,6 +48,8 @@ type Jobs struct {
 	isStuck   atomic.Bool
 	noRoom    noRoomBackoff // used only by copiesJob
 
+	owesRepairDone atomic.Bool // this peer has reported a stuck repair, and not yet its end
+
 	mu      sync.Mutex
 	episode repairEpisode
 }

@@ -279,6 +279,10 @@ func (s Stub) UnmetLayouts(_ context.Context, limit time.Duration) (admin.UnmetL
 	return callStub[admin.UnmetLayouts](s, "UnmetLayouts", limit)
 }
 
+func (s Stub) DrainBlockers(_ context.Context, peer string, limit time.Duration) ([]admin.UnmetFile, error) {
+	return callStub[[]admin.UnmetFile](s, "DrainBlockers", peer, limit)
+}
+
 func (s Stub) FitLayouts(_ context.Context, yes bool) (admin.UnmetLayouts, error) {
 	return callStub[admin.UnmetLayouts](s, "FitLayouts", yes)
 }

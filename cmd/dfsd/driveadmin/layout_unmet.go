@@ -25,6 +25,37 @@ func (svc *FileAdminService) UnmetLayouts(ctx context.Context, limit time.Durati
 		return doc, nil
 	}
 
+	var err error
+	doc.Files, doc.Incomplete, err = svc.findUnmetFiles(ctx, limit, (*meta.StateView).UnmetExtents)
+	return doc, err
+}
+
+// DrainBlockers implements admin.ManagedPeer.
+func (svc *FileAdminService) DrainBlockers(
+	ctx context.Context, peer string, limit time.Duration,
+) ([]admin.UnmetFile, error) {
+	target, err := svc.Roster.Find("peer drain", peer)
+	if err != nil {
+		return nil, err
+	}
+
+	files, _, err := svc.findUnmetFiles(ctx, limit, func(
+		v *meta.StateView, after meta.ExtentScanCursor, scanLimit int,
+	) ([]meta.UnderReplicated, meta.ExtentScanCursor, bool, error) {
+		return v.ExtentsBlockingDrain(target.ID, after, scanLimit)
+	})
+	return files, err
+}
+
+// extentScan reads one page of extents, as meta.StateView.UnmetExtents does.
+type extentScan func(v *meta.StateView, after meta.ExtentScanCursor, scanLimit int) (
+	found []meta.UnderReplicated, next meta.ExtentScanCursor, done bool, err error)
+
+// findUnmetFiles names some files of the extents that scan finds. incomplete says that the time limit has ended the
+// search; 0 is no limit.
+func (svc *FileAdminService) findUnmetFiles(
+	ctx context.Context, limit time.Duration, scan extentScan,
+) (files []admin.UnmetFile, incomplete bool, err error) {
 	searchCtx := ctx
 	if limit > 0 {
 		var cancel context.CancelFunc
@@ -33,12 +64,11 @@ func (svc *FileAdminService) UnmetLayouts(ctx context.Context, limit time.Durati
 	}
 
 	search := unmetSearch{user: svc.viewerOf(ctx), users: svc.IDs.Users, trashed: map[meta.Ino]bool{}}
-	var err error
 	var after meta.ExtentScanCursor
 	for done := false; !done && !search.isFull() && err == nil; {
 		err = svc.withPageView(searchCtx, func(v *meta.StateView) (err error) {
 			var unmet []meta.UnderReplicated
-			if unmet, after, done, err = v.UnmetExtents(after, unmetPage); err != nil {
+			if unmet, after, done, err = scan(v, after, unmetPage); err != nil {
 				return err
 			}
 			return search.addExtents(searchCtx, v, unmet)
@@ -50,15 +80,13 @@ func (svc *FileAdminService) UnmetLayouts(ctx context.Context, limit time.Durati
 		})
 	}
 
-	doc.Files = search.files
 	if err != nil && searchCtx.Err() != nil && ctx.Err() == nil {
-		doc.Incomplete = true
-		return doc, nil
+		return search.files, true, nil
 	}
-	return doc, err
+	return search.files, false, err
 }
 
-// unmetSearch finds paths of the data that asks for more replicas than all members can hold. An ordinary user gets
+// unmetSearch finds paths of the data that asks for more replicas than the members can hold. An ordinary user gets
 // only own files.
 type unmetSearch struct {
 	user  requestingUser

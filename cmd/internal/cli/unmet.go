@@ -7,8 +7,8 @@ import (
 )
 
 // UnmetFiles returns the paths of files with unmet layouts, as people on this machine know them.
-func UnmetFiles(doc *admin.UnmetLayouts, mount string) (paths []string) {
-	for _, f := range doc.Files {
+func UnmetFiles(files []admin.UnmetFile, mount string) (paths []string) {
+	for _, f := range files {
 		path := Printable(pathInMount(mount, f.Path))
 		if f.InTrash {
 			path += " (in the trash)"
@@ -21,7 +21,7 @@ func UnmetFiles(doc *admin.UnmetLayouts, mount string) (paths []string) {
 // UnmetAdvice names one of those files, and the ways to end unmet layouts.
 func UnmetAdvice(doc *admin.UnmetLayouts, mount string) string {
 	advice := "add a peer, or as the administrator: " + admin.FitLayoutsCommand
-	if files := UnmetFiles(doc, mount); len(files) > 0 {
+	if files := UnmetFiles(doc.Files, mount); len(files) > 0 {
 		advice = "for " + files[0] + ", " + advice
 	}
 	return advice
