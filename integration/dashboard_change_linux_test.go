@@ -76,7 +76,7 @@ func checkPageFileChanges(t *testing.T, b *browser.Browser, p *harness.Peer) {
 
 	selectFile("notes")
 	rename("IMG_2.jpg")
-	b.Wait("a refused replacement", `window.asked?.includes('The trash keeps it for 7 days') &&
+	b.Wait("a refused replacement", `window.asked?.includes('10 minutes') &&
 		document.querySelector('#console .bad')`)
 	wantPrefix("IMG_2.jpg", "album", "IMG_2.jpg")
 	for _, e := range b.Errors() {
@@ -103,7 +103,7 @@ func checkPageFileChanges(t *testing.T, b *browser.Browser, p *harness.Peer) {
 	saveScreenshots(b, "search")
 	selectFile("IMG_10.jpg")
 	click(".tools", "Delete")
-	awaitDialog("The trash keeps it for 7 days")
+	awaitDialog("10 minutes")
 	saveScreenshots(b, "delete")
 	click("dialog", "Delete")
 	awaitListing("IMG_2.jpg")

@@ -28,7 +28,7 @@ func (f filePage) makeLocalFile(name string, data []byte) string {
 
 func (f filePage) awaitText(text string) {
 	f.t.Helper()
-	f.Wait(text, fmt.Sprintf("document.body.innerText.includes(%q)", text))
+	f.Wait(text, fmt.Sprintf("document.body?.innerText.includes(%q)", text))
 }
 
 func (f filePage) checkControlSendsOneRequest() {

@@ -143,7 +143,7 @@ func (f filePage) checkKeepBoth(proxy *flakyProxy) {
 
 	proxy.lostAnswers.Store(2)
 	f.pickFiles("[['image.jpg', 'd'], ['Müller', 'new']]")
-	f.Wait("the question", "document.querySelector('dialog')?.innerText.includes('The trash keeps them')")
+	f.Wait("the question", "document.querySelector('dialog')?.innerText.includes('10 minutes')")
 	saveScreenshots(f.Browser, "page-keep-both")
 	f.click("dialog", "Keep both")
 	f.awaitNotice("Uploaded 2 files.")

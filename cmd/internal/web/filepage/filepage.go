@@ -59,6 +59,8 @@ type pageRequest struct {
 	w    http.ResponseWriter
 	r    *http.Request
 	name string // clean, and relative to Root
+
+	location driveLocation // the last result of locate
 }
 
 // routes has the handlers by method and first element of the path, each with the scopes that may use it.
@@ -115,11 +117,11 @@ func (h *Handler) Serve(w http.ResponseWriter, r *http.Request, s RequestAccessS
 	case !hasPath && routeName != "" && method == http.MethodGet:
 		ServeAsset(w, r, routeName)
 	case !known, strings.ContainsRune(name, 0):
-		http.NotFound(w, r)
+		Refuse(w, r, http.StatusNotFound, "this address does not exist")
 	case crossOrigin.Check(r) != nil:
-		http.Error(w, "the request comes from another site", http.StatusForbidden)
+		Refuse(w, r, http.StatusForbidden, "the request comes from another site")
 	case !route.allowed(s):
-		http.Error(w, "this login or link does not allow that", http.StatusForbidden)
+		Refuse(w, r, http.StatusForbidden, "this login or link does not allow that")
 	default:
 		// A name from the past must not lead to another file of today.
 		namesOldVersion := routeName == "earlier" || routeName == "saves" || routeName == "save" ||
@@ -133,7 +135,7 @@ func (h *Handler) Serve(w http.ResponseWriter, r *http.Request, s RequestAccessS
 			err = route.handle(req)
 		}
 		if err != nil {
-			WriteError(w, err)
+			Refuse(w, r, statusOf(err), req.visibleText(err))
 		}
 	}
 }
@@ -162,19 +164,20 @@ type BadRequestError string
 func (r BadRequestError) Error() string { return string(r) }
 
 // WriteError answers with the cause of err and a fitting status.
-func WriteError(w http.ResponseWriter, err error) {
-	code := http.StatusInternalServerError
+func WriteError(w http.ResponseWriter, err error) { http.Error(w, errorText(err), statusOf(err)) }
+
+func statusOf(err error) int {
 	switch _, refused := errors.AsType[BadRequestError](err); {
 	case refused, errors.Is(err, fault.Invalid), oserr.Is(err, syscall.ENAMETOOLONG):
-		code = http.StatusBadRequest
+		return http.StatusBadRequest
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, fault.NotExist), oserr.Is(err, syscall.ENOTDIR):
-		code = http.StatusNotFound
+		return http.StatusNotFound
 	case errors.Is(err, fs.ErrPermission), errors.Is(err, fault.Permission), oserr.Is(err, syscall.EROFS):
-		code = http.StatusForbidden
+		return http.StatusForbidden
 	case errors.Is(err, fs.ErrExist), errors.Is(err, fault.Exist):
-		code = http.StatusConflict
+		return http.StatusConflict
 	}
-	http.Error(w, errorText(err), code)
+	return http.StatusInternalServerError
 }
 
 // errorText returns the text of err without the paths of this machine.

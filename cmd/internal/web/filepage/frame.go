@@ -14,7 +14,8 @@ import (
 // indexPageSize is how many links a page has. wget counts each further page against its depth, so this must not shrink.
 const indexPageSize = 1000
 
-// The scripts replace the content of main. The links are outside of noscript, which some parsers skip.
+// The scripts replace the content of main, so it stays if one of them does not load. The links are outside of
+// noscript, which some parsers skip.
 var pageTemplate = template.Must(template.New("").Parse(`<!doctype html>
 <html lang="en" data-scope="{{.Scope}}">
 <meta charset="utf-8">
@@ -32,10 +33,12 @@ var pageTemplate = template.Must(template.New("").Parse(`<!doctype html>
 {{else}}<tr><td>This folder is empty.
 {{end}}</table>
 {{with .More}}<p><a id="next" href="?{{.}}">More</a></p>
-{{end}}{{else}}<noscript>{{if .Deferred}}<a href="?after=">List the files</a>
-{{else if .File}}<a href="{{.File}}">Download</a>
-{{else}}Without JavaScript, upload with: curl -T FILE ADDRESS
-{{end}}</noscript>{{end}}</main>
+{{end}}{{else}}{{if .Assets}}<div class="card visit unloaded"><h2>The page has not loaded yet</h2>
+<p>If this text stays, a part of the page did not arrive. Check the connection, and reload the page.</p>
+{{end}}{{if .Deferred}}<a class="button" href="?after=">List the files</a>
+{{else if .File}}<a class="button" href="{{.File}}">Download</a>
+{{else}}<noscript>Without JavaScript, upload with: curl -T FILE ADDRESS</noscript>
+{{end}}{{if .Assets}}</div>{{end}}{{end}}</main>
 </html>
 `))
 

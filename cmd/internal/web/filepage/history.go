@@ -16,6 +16,8 @@ import (
 	"dfs/cmd/internal/copying/restore"
 	"dfs/cmd/internal/host/mounttab"
 	"dfs/cmd/internal/host/peerconf"
+	"dfs/fs/meta"
+	"dfs/fs/trash"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 )
@@ -69,9 +71,13 @@ func (pr *pageRequest) locate(follow bool) (loc driveLocation, err error) {
 	if pr.Guest {
 		client = admin.ForGuest(client)
 	}
-	return driveLocation{client.Through(clientName), path.Join(pathInDrive, dir, base), path.Join("/", pathInDrive),
-			driveMount.Point},
-		err
+	pr.location = driveLocation{
+		client:     client.Through(clientName),
+		path:       path.Join(pathInDrive, dir, base),
+		scopeRoot:  path.Join("/", pathInDrive),
+		mountPoint: driveMount.Point,
+	}
+	return pr.location, err
 }
 
 // relativeTo returns the path of name relative to dir, which is "" for dir itself. ok is false for other names.
@@ -93,6 +99,9 @@ type trashEntry struct {
 
 	Versions int `json:"versions,omitempty"` // of a file, for which it stands; 0 if it was not replaced but removed
 }
+
+// youngAge is the age below which the trash may keep a file only briefly.
+const youngAge = time.Duration(meta.BriefLife)
 
 const trashEntriesMax = 2000 // entries of the trash that are read at once
 
@@ -128,7 +137,12 @@ func (pr *pageRequest) listTrash() error {
 	}
 
 	if rulesOnly {
-		return pr.sendJSON(map[string]any{"keep": list.Keep, "keep_least": list.KeepLeast})
+		return pr.sendJSON(map[string]any{
+			"keep":        list.Keep,
+			"keep_least":  list.KeepLeast,
+			"keep_young":  trash.FormatRetention(meta.BriefRetention),
+			"young_until": trash.FormatRetention(meta.TrashRetention(youngAge / time.Second)),
+		})
 	}
 	return pr.sendJSON(map[string]any{
 		"keep":             list.Keep,
@@ -355,7 +369,7 @@ func (pr *pageRequest) restoreVersion() error {
 	outcome := restoreOutcome{Incomplete: err != nil || restored.Unreadable > 0}
 	outcome.noteIf(err == nil, "Restored %s.", cli.Printable(path.Base(pr.name)))
 	if err != nil {
-		outcome.noteIf(true, "The restore has failed: %s.", errorText(err))
+		outcome.noteIf(true, "The restore has failed: %s.", pr.visibleText(err))
 	}
 	for _, aside := range slices.Concat([]string{restored.Aside}, restored.AsideToo, restored.Displaced) {
 		name, _ := relativeTo(filepath.ToSlash(localPath(path.Dir(loc.path))), filepath.ToSlash(aside))

@@ -1,6 +1,7 @@
 package filepage
 
 import (
+	"path"
 	"time"
 
 	"dfs/cmd/internal/cli"
@@ -9,12 +10,13 @@ import (
 // ShareLink shares a file or a folder, or collects uploads.
 type ShareLink struct {
 	ID        string    `json:"id"`
-	Name      string    `json:"name"`          // relative to RequestAccessScope.Root
-	URL       string    `json:"url,omitempty"` // known only when the link is made
+	Name      string    `json:"name"`           // relative to RequestAccessScope.Root
+	Path      string    `json:"path,omitempty"` // in a list: as in dirEntry
+	URL       string    `json:"url,omitempty"`  // known only when the link is made
 	Until     time.Time `json:"until"`
 	Upload    bool      `json:"upload"`
 	Protected bool      `json:"protected"` // by a password
-	Paused    bool      `json:"paused"`    // until its folder comes back
+	Paused    bool      `json:"paused"`    // its folder was moved or deleted
 }
 
 // LinkStore keeps the links of one login. The texts of its errors are shown to the user.
@@ -40,6 +42,7 @@ func (pr *pageRequest) listLinks() error {
 	for _, l := range all {
 		if rest, ok := relativeTo(name, l.Name); ok {
 			l.Name = cli.Printable(rest)
+			l.Path = escapePath(path.Join(pr.name, rest))
 			links = append(links, l)
 		}
 	}

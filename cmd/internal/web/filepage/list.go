@@ -30,6 +30,7 @@ type dirEntry struct {
 	Time   time.Time `json:"time"`
 
 	Version string `json:"version,omitempty"` // of a file that a browser can show; it changes with the bytes
+	Young   bool   `json:"young,omitempty"`   // the file has changed within youngAge, so it may be as new as that
 }
 
 type dirListing struct {
@@ -60,6 +61,7 @@ func (s RequestAccessScope) describeEntry(parent *os.Root, name string) (entry d
 	case info.Mode().IsRegular():
 		entry.Kind = "file"
 		entry.File = true
+		entry.Young = time.Since(changeTime(info)) < youngAge
 	case info.Mode()&fs.ModeSymlink != 0:
 		entry.Kind = "link"
 		if s.Dashboard {

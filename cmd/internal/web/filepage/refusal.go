@@ -1,9 +1,12 @@
 package filepage
 
 import (
+	"bytes"
 	"html/template"
 	"net/http"
+	"strconv"
 	"strings"
+	"unicode/utf8"
 )
 
 // The page loads nothing, because the server refuses all addresses of a dead link.
@@ -13,17 +16,30 @@ var refusalPage = template.Must(template.New("").Parse(`<!doctype html>
 <meta name="viewport" content="width=device-width, initial-scale=1">
 <meta name="color-scheme" content="light dark">
 <title>{{.}}</title>
-<h1 style="max-width: 36rem; margin: 20vh auto; padding: 1rem; font: 1.3rem system-ui; text-align: center">{{.}}</h1>
+<h1 style="max-width: 36rem; margin: 20vh auto; padding: 1rem; font: 1.3rem system-ui; text-align: center;
+  overflow-wrap: anywhere">{{.}}</h1>
 </html>
 `))
 
-// ServeRefusal tells the visitor of a link why it does not open. Phones show plain text in tiny letters.
-func ServeRefusal(w http.ResponseWriter, status int, problem string) {
-	w.Header().Set("Content-Type", "text/html; charset=utf-8")
-	w.Header().Set("Content-Security-Policy", "default-src 'none'; style-src 'unsafe-inline'; frame-ancestors 'none'")
-	w.Header().Set("Cache-Control", "no-store")
+// Refuse answers with an error. A browser that opens the address gets a page, because phones show plain text in tiny
+// letters. The answer states its length, so a client has all of it even while the handler goes on.
+func Refuse(w http.ResponseWriter, r *http.Request, status int, problem string) {
+	h := w.Header()
+	var body bytes.Buffer
+	if strings.Contains(r.Header.Get("Accept"), "text/html") {
+		h.Set("Content-Type", "text/html; charset=utf-8")
+		h.Set("Content-Security-Policy", "default-src 'none'; style-src 'unsafe-inline'; frame-ancestors 'none'")
+		h.Set("Cache-Control", "no-store")
+		_ = refusalPage.Execute(&body, asSentence(problem))
+	} else {
+		h.Set("Content-Type", "text/plain; charset=utf-8")
+		body.WriteString(problem + "\n")
+	}
+
+	h.Del("Content-Disposition")
+	h.Set("Content-Length", strconv.Itoa(body.Len()))
 	w.WriteHeader(status)
-	_ = refusalPage.Execute(w, asSentence(problem))
+	_, _ = w.Write(body.Bytes()) // a client that has gone cannot be told
 }
 
 // asSentence gives the text of an error a capital and a full stop.
@@ -31,5 +47,6 @@ func asSentence(problem string) string {
 	if problem == "" {
 		return ""
 	}
-	return strings.ToUpper(problem[:1]) + problem[1:] + "."
+	_, size := utf8.DecodeRuneInString(problem)
+	return strings.ToUpper(problem[:size]) + strings.TrimSuffix(problem[size:], ".") + "."
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io/fs"
 	"path"
+	"strings"
 
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
@@ -81,7 +82,7 @@ func (pr *pageRequest) restoreSave() error {
 	restored, err := loc.client.RestoreVersions(pr.r.Context(), req)
 	switch {
 	case errors.Is(err, fault.Refused):
-		return overwriteRefusedError("Not restored: " + fault.Text(err) + ".")
+		return overwriteRefusedError("Not restored: " + strings.TrimPrefix(fault.Text(err), "restore: ") + ".")
 	case err != nil:
 		return err
 	case len(restored.Skips) > 0:

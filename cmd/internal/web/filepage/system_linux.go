@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -68,6 +69,11 @@ func kindOf(root *os.Root, name string, direntType byte) fs.FileMode {
 func changeStamp(info os.FileInfo) [2]int64 {
 	st := info.Sys().(*syscall.Stat_t)
 	return [2]int64{st.Mtim.Nano(), st.Ctim.Nano()}
+}
+
+// changeTime returns a time that is not before the creation of a file.
+func changeTime(info os.FileInfo) time.Time {
+	return time.Unix(info.Sys().(*syscall.Stat_t).Ctim.Unix())
 }
 
 // pathOf returns the present path of an open directory, without symbolic links.

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"time"
 )
 
 // readNames calls visit with the names in a directory until it returns false.
@@ -33,6 +34,9 @@ func readNames(root *os.Root, visit func(name string, kind fs.FileMode) bool) er
 
 // changeStamp returns a value that changes with a file or a directory.
 func changeStamp(info os.FileInfo) [2]int64 { return [2]int64{info.ModTime().UnixNano()} }
+
+// changeTime returns the time of a file's last change.
+func changeTime(info os.FileInfo) time.Time { return info.ModTime() }
 
 // pathOf returns the path of an open directory.
 func pathOf(root *os.Root) (string, error) { return filepath.Abs(root.Name()) }

@@ -6,11 +6,9 @@ import (
 	"io/fs"
 	"net/http"
 	"os"
-	"strings"
 	"syscall"
 
 	"dfs/cmd/internal/web/filepage"
-	"dfs/cmd/internal/web/webdav/access"
 	"dfs/net/fault/oserr"
 )
 
@@ -106,9 +104,5 @@ func (q *request) fail(err error) {
 		q.w.Header().Set("Retry-After", "5")
 	}
 
-	if access.SecretOf(q.r.URL.Path) != "" && strings.Contains(q.r.Header.Get("Accept"), "text/html") {
-		filepage.ServeRefusal(q.w, status, errorText(err))
-		return
-	}
-	http.Error(q.w, errorText(err), status)
+	filepage.Refuse(q.w, q.r, status, errorText(err))
 }

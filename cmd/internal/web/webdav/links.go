@@ -123,8 +123,8 @@ func (l userShareLinkStore) List() (links []filepage.ShareLink, err error) {
 			if !inside || r.HasEnded(q.opts.Now()) {
 				continue
 			}
-			gone := IsObjectGone(q.root, dir, r)
-			if gone && r.Kind == access.File {
+			state := checkLink(q.root, dir, r)
+			if state == errLinkEnded {
 				continue
 			}
 
@@ -134,7 +134,7 @@ func (l userShareLinkStore) List() (links []filepage.ShareLink, err error) {
 				Until:     r.Until,
 				Upload:    r.Kind == access.Upload,
 				Protected: r.IsProtected(),
-				Paused:    gone,
+				Paused:    state == errLinkPaused,
 			})
 		}
 		return err

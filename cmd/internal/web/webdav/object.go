@@ -67,28 +67,41 @@ func (q *request) checkObject() error {
 	}
 	object, info, err := objectAt(q.root, cmp.Or(q.sharedFile, "."))
 	q.sharedInfo = info
-	if err == nil && object != q.credential.Object {
-		return errObjectGone(q.credential)
+	if err != nil {
+		return err
 	}
-	return err
+	return linkErrorFor(q.credential, object)
 }
 
-// errObjectGone is the answer of a link that has lost its object. Only the link of a folder can get it back.
-func errObjectGone(link access.Credential) error {
-	if link.Kind == access.File {
+// linkErrorFor returns the answer of a link whose path has this object, or nil if the link works. Only a folder that is
+// moved back revives its link. One that has come back from the trash never will.
+func linkErrorFor(link access.Credential, object string) error {
+	switch {
+	case object == link.Object:
+		return nil
+	case link.Kind == access.File, meta.LastingIdentity(object) == meta.LastingIdentity(link.Object):
 		return errLinkEnded
 	}
 	return errLinkPaused
 }
 
-// IsObjectGone reports whether a link has certainly lost its object. root is the open directory dir.
-func IsObjectGone(root *os.Root, dir string, link access.Credential) bool {
+// checkLink returns errLinkEnded or errLinkPaused if a link has certainly lost its object. root is the open directory
+// dir.
+func checkLink(root *os.Root, dir string, link access.Credential) error {
 	name, inside := link.NameWithin(dir)
 	if !inside || link.Object == "" || !hasIdentities(root) {
-		return false
+		return nil
 	}
 	object, _, err := objectAt(root, name)
-	return err == nil && object != link.Object
+	if err != nil {
+		return nil
+	}
+	return linkErrorFor(link, object)
+}
+
+// IsObjectGone reports whether a link has certainly lost its object. root is the open directory dir.
+func IsObjectGone(root *os.Root, dir string, link access.Credential) bool {
+	return checkLink(root, dir, link) != nil
 }
 
 // hasIdentities is false while the drive is not mounted.

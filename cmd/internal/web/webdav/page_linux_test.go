@@ -86,3 +86,13 @@ func TestLinksDoNotReachRescuedFiles(t *testing.T) {
 	f.request(404, "GET "+folder+".dfs-page/file/lost+found-1000/letter", "")
 	f.request(200, "GET /lost+found-1000/letter", "")
 }
+
+func TestNameOfPageRoutesCannotBeCreated(t *testing.T) {
+	f := newFixture(t)
+	f.writeFile("a", "text")
+
+	f.request(403, "MKCOL /.dfs-page", "")
+	f.request(403, "PUT /.dfs-page", "text")
+	f.request(403, "MOVE /a", "", "Destination: /.dfs-page")
+	f.expectTree("a")
+}

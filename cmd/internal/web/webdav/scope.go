@@ -1,6 +1,9 @@
 package webdav
 
 import (
+	"net/http"
+	"strings"
+
 	"dfs/cmd/internal/web/filepage"
 	"dfs/cmd/internal/web/webdav/access"
 )
@@ -39,3 +42,8 @@ func (q *request) servePageAPI() error {
 func (q *request) servePage() error {
 	return q.pageHandler.ServePage(q.w, q.r, q.pageScope(), q.name)
 }
+
+// pageRoutesName is the name that the page takes in the visitor's root. No client could open a folder of that name.
+var pageRoutesName = strings.TrimSuffix(filepage.Routes, "/")
+
+var errPageRoutesName = statusError{http.StatusForbidden, "dfs uses this name for its web page"}

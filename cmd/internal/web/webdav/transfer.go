@@ -14,7 +14,7 @@ const (
 	idleTimeout = 2 * time.Minute // a transfer ends if the client neither sends nor takes bytes for this time
 	chunkSize   = 256 << 10       // bytes of one call to the drive
 
-	// The limits for the rest of a refused upload.
+	// The limits for the rest of an upload to a link that was refused.
 	discardTimeout = 10 * time.Second
 	discardMax     = 64 << 20
 )
@@ -50,6 +50,7 @@ type deadlineBody struct {
 	readBytes  int64
 	started    bool
 	reachedEOF bool
+	broken     bool
 }
 
 // limitBody returns r with such a body. The short first limit applies to bodies that no handler reads.
@@ -74,20 +75,35 @@ func (b *deadlineBody) Read(p []byte) (int, error) {
 	b.readBytes += int64(n)
 	b.reachedEOF = err == io.EOF
 	if err != nil && !b.reachedEOF {
+		b.broken = true
 		err = badRequest("the request was cut off")
 	}
 	return n, err
 }
 
-// discardBody reads the rest of a refused upload, whose request is from limitBody. Many clients read the answer only
-// after their last byte, and would see nothing but a broken connection.
-func discardBody(r *http.Request) {
-	b, ok := r.Body.(*deadlineBody)
+// refuseUpload answers with err, and reads the rest of the upload. Many clients read the answer only after their last
+// byte, and would see nothing but a broken connection.
+func (q *request) refuseUpload(err error) {
+	b, ok := q.r.Body.(*deadlineBody)
 	switch {
-	case !ok, b.reachedEOF:
-	case !b.started && r.Header.Get("Expect") != "": // the client sends nothing unless it is asked
-	case r.ContentLength-b.readBytes > discardMax: // the limit would cut it off anyway
-	default:
+	case !ok, b.reachedEOF, b.broken:
+		q.fail(err)
+	case !b.started && q.r.Header.Get("Expect") != "": // the client sends nothing unless it is asked
+		q.fail(err)
+	case q.urlPrefix != "": // anybody may know a link
+		b.discardWithinLimits(q.r.ContentLength)
+		q.fail(err)
+	default: // the answer goes first, so that a client that listens can stop
+		_ = b.controller.EnableFullDuplex()
+		q.fail(err)
+		_ = b.controller.Flush()
+		_, _ = io.Copy(io.Discard, b) // ends when the client stops, or after idleTimeout without a byte
+	}
+}
+
+// discardWithinLimits reads the rest of a body of this length, unless the limits would cut it off anyway.
+func (b *deadlineBody) discardWithinLimits(length int64) {
+	if length-b.readBytes <= discardMax {
 		_ = b.controller.SetReadDeadline(time.Now().Add(discardTimeout))
 		_, _ = io.CopyN(io.Discard, b.ReadCloser, discardMax) // net/http closes the connection if bytes remain
 	}

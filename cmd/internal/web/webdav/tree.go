@@ -139,6 +139,9 @@ func (q *request) destination() (string, error) {
 	if err == nil && to == "." {
 		err = errRootDir
 	}
+	if err == nil && isWithin(pageRoutesName, to) {
+		err = errPageRoutesName
+	}
 	if err == nil && q.equatesSpellings() {
 		to = filepage.MatchTargetSpelling(q.root, q.name, to)
 	}

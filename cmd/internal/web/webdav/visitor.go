@@ -117,8 +117,8 @@ func (q *request) runAsVisitor(handle func(*request) error) error {
 		return q.runInRoot(root, handle)
 	})
 
-	if q.root == nil && IsObjectGone(servedRoot, q.opts.Path, q.credential) {
-		return errObjectGone(q.credential)
+	if q.root == nil {
+		return cmp.Or(checkLink(servedRoot, q.opts.Path, q.credential), err)
 	}
 	return err
 }

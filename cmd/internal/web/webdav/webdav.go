@@ -188,14 +188,18 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	q.w.conn, _ = r.Context().Value(batchingConnContextKey{}).(*writeBatchingConn)
 	defer q.w.extendDeadline() // for the bytes that net/http still buffers
 
-	err := q.identifyClient()
-	if err == nil {
-		err = q.serve()
-		if err != nil && (r.Method == http.MethodPut || r.Method == http.MethodPatch) {
-			discardBody(q.r)
+	if err := q.identifyClient(); err != nil {
+		if err != errAnswered {
+			q.fail(err)
 		}
+		return
 	}
-	if err != nil && err != errAnswered {
+
+	switch err := q.serve(); {
+	case err == nil:
+	case r.Method == http.MethodPut || r.Method == http.MethodPatch:
+		q.refuseUpload(err)
+	default:
 		q.fail(err)
 	}
 }
@@ -245,6 +249,9 @@ func (q *request) serve() (err error) {
 			if err := q.checkChangeable(q.name); err != nil {
 				return err
 			}
+		}
+		if q.name == pageRoutesName && (method == http.MethodPut || method == "MKCOL" || method == "LOCK") {
+			return errPageRoutesName
 		}
 		if q.isGuest() && readerMethods[method] == nil {
 			return guest.Do(func() error { return handle(q) })

@@ -1,7 +1,7 @@
 // What the page asks the server: commands of dfsctl, documents that change, output that goes on.
 
 import { h, draw } from './dom.js'
-import { inTurn } from './busy.js'
+import { confirmed, inTurn } from './busy.js'
 import { parse } from './exact.js'
 
 /**
@@ -23,7 +23,7 @@ async function post(path, body) {
     headers: { 'Content-Type': 'application/json' },
     body: JSON.stringify(body)
   }).catch(() => {
-    throw new Error('dfsctl does not answer. Start it again where it ran.')
+    throw Object.assign(new Error('dfsctl does not answer. Start it again where it ran.'), { unanswered: true })
   })
   if (r.status === 401) location.reload()
   if (!r.ok) throw new Error((await r.text()).trim())
@@ -160,7 +160,7 @@ export function said(text, answer) {
           h(
             'span',
             { class: answer.code ? 'bad' : 'good', role: 'status' },
-            answer.code ? 'exit code ' + answer.code : 'done'
+            answer.unanswered ? 'outcome unknown' : answer.code ? 'exit code ' + answer.code : 'done'
           ),
         h(
           'button',
@@ -179,7 +179,8 @@ export function said(text, answer) {
 
 // runInTurn runs a command after the earlier ones with the same first two words. A cancellation waits for nothing.
 function runInTurn(args, options) {
-  const request = () => run(args, options).catch(err => ({ code: 1, out: '', err: err.message }))
+  const failure = ({ message, unanswered }) => ({ code: 1, out: '', err: message, unanswered })
+  const request = () => run(args, options).catch(failure)
   return args[1] === 'cancel' ? request() : inTurn(args.slice(0, 2).join(' '), request)
 }
 
@@ -188,7 +189,7 @@ function runInTurn(args, options) {
 export async function does(args, { file, full, input, then, sure } = {}) {
   const pipe = input === '-' ? 'printf %s - | ' : ''
   const text = pipe + shell(args.map(a => (a.startsWith('{}') && full ? full + a.slice(2) : a)))
-  if (sure && !confirm(sure + '\n\n' + text)) return
+  if (sure && !confirmed(sure + '\n\n' + text)) return
   said(text)
   const answer = await runInTurn(args, { file, input })
   said(text, answer)

@@ -10,6 +10,12 @@ import { last, readable } from './paths.js'
 
 /** @typedef {import('./block-map.js').Peer} Peer */
 
+/**
+ * @typedef {object} Status
+ * @property {{ mount: string, ready: boolean }} self
+ * @property {{ copies: number, health: string, unreadable?: unknown }} cluster
+ */
+
 // For a map, the peers read every copy. So a larger file gets one only on request.
 const large = { bytes: 256e6, extents: 8192 }
 const renewAfter = 5000 // ms
@@ -137,9 +143,16 @@ function command(p) {
   return spare && h('div', { class: 'try stop' }, 'Stop it', line(dev.stop))
 }
 
-/** @returns {[string, string]} a class, and a sentence about the file or the piece under the pointer */
-function verdict() {
+/**
+ * @param {Status} status
+ * @returns {[string, string]} a class, and a sentence about the file or the piece under the pointer
+ */
+function verdict({ self, cluster }) {
   const { where, wrong, marked = -1, asking } = shown
+  // The map is then from before the failure, because no question about the file gets an answer.
+  if (!self.ready || (cluster.health === 'unavailable' && !cluster.unreadable)) {
+    return ['bad', 'The drive is unavailable here, so the file cannot be checked now.']
+  }
   if (wrong) return ['bad', wrong]
   if (!where) return ['faint', isLarge(shown) && !asking ? 'A large file is mapped on request.' : 'Asking the peers …']
   const piece = where.extents[marked]
@@ -160,11 +173,11 @@ function verdict() {
 
 const legend = { held: 'good copy', amber: 'out of reach', broken: 'bad or missing' }
 
-/** @param {string} mount */
-function foot(mount) {
-  const [colour, text] = verdict()
+/** @param {Status} status */
+function foot(status) {
+  const [colour, text] = verdict(status)
   const keys = Object.entries(legend).map(([kind, name]) => h('span', null, h('i', { class: kind }), name))
-  const same = shell(['where', `${mount}/${readable(shown.file)}`])
+  const same = shell(['where', `${status.self.mount}/${readable(shown.file)}`])
   return [
     h(
       'div',
@@ -180,7 +193,7 @@ const noFile = Array(126).fill({ replicas: [] })
 
 /**
  * blocks shows the peers, the map, and the form for a drop.
- * @param {{ self: { mount: string }, cluster: { copies: number } }} status
+ * @param {Status} status
  * @param {Peer[]} sorted
  * @param {(p: Peer) => Element} card
  */
@@ -205,7 +218,7 @@ export function blocks(status, sorted, card) {
   return h(
     'section',
     { class: 'card', id: 'blocks', ...dropTarget(drive) },
-    h('div', null, heading(), h('div', { class: 'holders' }, rows), shown.file && foot(status.self.mount)),
+    h('div', null, heading(), h('div', { class: 'holders' }, rows), shown.file && foot(status)),
     dropForm(drive)
   )
 }

@@ -5,7 +5,7 @@ import { quoted, repeat, run, same, said } from './ask.js'
 import { choose } from './blocks.js'
 import * as browse from './browse.js'
 import { byName } from './home.js'
-import { address, host, send } from './host.js'
+import { address, host, outcomeUnknown, send } from './host.js'
 import { layouts } from './layouts.js'
 import { lastBytes, readable } from './paths.js'
 
@@ -189,9 +189,10 @@ Object.assign(host, {
   remove: e => change('DELETE', `file/${e.path}${e.kind === 'dir' ? '?all' : ''}`),
   report({ command: args }, result) {
     const { errors = [], notes = [] } = result ?? {}
+    const unanswered = errors.some(text => text.endsWith(outcomeUnknown))
     said(
       quoted(args.length > 12 ? args.toSpliced(10, args.length - 11, '...') : args),
-      result && { code: errors.length ? 1 : 0, out: notes.join('\n'), err: errors.join('\n') }
+      result && { code: errors.length ? 1 : 0, out: notes.join('\n'), err: errors.join('\n'), unanswered }
     )
   }
 })

@@ -222,8 +222,9 @@ function follows(redraw) {
 async function startTask(typed) {
   const args = commandOf(typed)
   if (!args.length) return
+  const from = location.hash
   const answer = await does(['run', '--detach', '--', ...args])
-  if (!answer.code) location.hash = '#/jobs/' + answer.out.trim()
+  if (!answer.code && location.hash === from) location.hash = '#/jobs/' + answer.out.trim()
   return answer
 }
 

@@ -104,6 +104,29 @@ const joining = (peers, redraw) =>
 const drains = p => p.state === 'draining' || p.no_store
 const isEmpty = info => drains(info) && !info.held_extents
 
+// A path that is not UTF-8 comes in base64.
+const pathText = path => (path.bytes ? atob(path.bytes) : path)
+
+// blockers lists some files that keep a peer from being emptied.
+const blockers = files =>
+  h(
+    'div',
+    { id: 'blockers' },
+    h('p', null, 'These files, and perhaps more, need a copy on it:'),
+    h(
+      'ul',
+      null,
+      files.map(f => h('li', { class: 'long' }, pathText(f.path), f.in_trash && ' (in the trash)'))
+    ),
+    files.some(f => f.in_trash) &&
+      h(
+        'p',
+        { class: 'small faint' },
+        'A file in the trash counts until it expires. To delete it for good: ',
+        h('code', null, 'dfsctl trash empty PATH')
+      )
+  )
+
 // retirement says how far a peer has been emptied, and names the next step. Info is the answer of peer info.
 function retirement(info, isSelf) {
   const say = (colour, ...text) => h('p', { class: colour, role: 'status', id: 'retirement' }, text)
@@ -113,7 +136,8 @@ function retirement(info, isSelf) {
   }
   if (isEmpty(info)) return say('good', `${info.name} is empty. It can be removed.`)
   if (info.copies_without < info.copies_wanted) {
-    return say('warn', `${info.name} keeps ${held}, because the other peers are too few for the copies. Add a peer.`)
+    const cause = `${info.name} keeps ${held}, because the other peers are too few for the copies. Add a peer.`
+    return [say('warn', cause), info.blocked_by && blockers(info.blocked_by)]
   }
   if (info.away) return say('warn', `${info.name} went away before it was empty. It still holds ${held}.`)
   return say(null, `${info.name} is being emptied. It still holds ${held}.`)
@@ -124,7 +148,7 @@ function removal(p, info) {
   const options = {
     class: 'danger',
     then: () => {
-      if ([p.id, p.name].includes(chosen)) location.hash = '#/machines'
+      if (location.hash.startsWith('#/machines/') && [p.id, p.name].includes(chosen)) location.hash = '#/machines'
     }
   }
   if (gone(p)) {

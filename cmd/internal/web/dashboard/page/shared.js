@@ -307,6 +307,9 @@ function some(list) {
   return folded(linked(names.slice(0, mostNames)), ` and ${rest.length.toLocaleString()} more`, linked(rest))
 }
 
+// A task that has not started is not in the graph, nor is a wait for something that no process holds.
+const noEdges = 'No running process waits for another one.'
+
 let prefix = '' // of the keys that are shown
 let typing
 
@@ -316,6 +319,7 @@ export default {
   open({ query }) {
     prefix = query.get('keys') ?? ''
     peeked = undefined
+    return () => clearTimeout(typing) // it would lead back to this view
   },
   show(s, redraw) {
     const stuck = s.deadlock?.deadlocked ?? []
@@ -335,7 +339,7 @@ export default {
         s.graphTrouble,
         edges.length > mostEdges &&
           partial(`${mostEdges} of ${edges.length.toLocaleString()} waits are drawn.`, ['deadlock', 'graph']),
-        edges.length ? graph(edges.slice(0, mostEdges), stuck) : none(s.graph, 'Nobody waits.'),
+        edges.length ? graph(edges.slice(0, mostEdges), stuck) : none(s.graph, noEdges),
         same('deadlock check', 'deadlock graph')
       )
     ]

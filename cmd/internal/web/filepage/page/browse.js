@@ -5,7 +5,7 @@ import { h, bytes, clock, count, moment, table } from './dom.js'
 import { makeFolder, move, remove, rename } from './changes.js'
 import { snapshots, trash, trashRoute, versions } from './earlier.js'
 import { address, asked, get, host } from './host.js'
-import { icon, sign } from './parts.js'
+import { dialog, icon, question, sign } from './parts.js'
 import { confined, last, link, parent, readable } from './paths.js'
 import { isCompanion, isMedia, isVisual, thumbnail, view, watch } from './photos.js'
 import { enter, leave, reveal, revisits, settle } from './position.js'
@@ -116,6 +116,7 @@ function changed(paths = new Map()) {
   for (const path of paths.keys()) marked.delete(path)
   host.changed?.()
   load()
+  if (!location.hash.startsWith(link(''))) return // the user has gone on to another view of the dashboard
   if (!paths.has(chosen)) return askPanel()
   if (paths.get(chosen)) location.replace(link(paths.get(chosen)) + '?file')
   else close()
@@ -185,7 +186,8 @@ function downloadAll(entries) {
   if (entries.length === list.entries.length && !list.more && !find) return download('Download', 'zip/' + dir)
   const only = entries.map(e => 'only=' + within(e.path).join('/').replace(/[+&;]/g, encodeURIComponent)).join('&')
   if (only.length < 15000) return download('Download', `zip/${dir}?${only}`) // servers limit addresses
-  return button('Download', () => alert('These are too many names. Choose fewer, or download the whole folder.'))
+  const tooMany = 'These are too many names. Choose fewer, or download the whole folder.'
+  return button('Download', () => dialog(buttons => [question(tooMany), buttons()]))
 }
 
 const actions = entries => [

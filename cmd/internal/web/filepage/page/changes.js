@@ -3,15 +3,43 @@
 // Each function takes then, and calls it afterwards with the new path of each entry that has changed.
 
 import { h, bytes, clock, count } from './dom.js'
-import { entryOf, get, host } from './host.js'
+import { confirmed } from './busy.js'
+import { entryOf, get, host, outcomeUnknown, uploadFolders } from './host.js'
 import { dialog, question } from './parts.js'
 import { joined, last, parent, readable } from './paths.js'
+import { passes, pause, watched } from './retry.js'
 
 const called = entries => (entries.length === 1 ? entries[0].name : count(entries.length, 'item'))
 const firstNames = entries => entries.slice(0, 5).map(e => e.name).join(', ') + (entries.length > 5 ? ', …' : '')
 
 // outermost leaves out the entries that are inside of another one.
 const outermost = entries => entries.filter(e => !entries.some(o => e.path.startsWith(o.path + '/')))
+
+const isWithin = (path, e) => (path + '/').startsWith(e.path + '/')
+
+const mostLooks = 4
+
+// lookUp resolves to the entry at a path, or to null if there is none. It fails if the server cannot tell.
+async function lookUp(path) {
+  for (let looks = 1; ; looks++) {
+    try {
+      return (await watched(signal => entryOf(path, { signal }))) ?? null
+    } catch (err) {
+      if (err.status === 404) return null
+      if (looks === mostLooks || !passes(err.status)) throw err
+    }
+    await pause(looks)
+  }
+}
+
+// settled passes the answer to a change on. If the reply was lost, isDone looks whether the change was made.
+async function settled(answer, isDone) {
+  if (answer.status && ![502, 504].includes(answer.status)) return answer
+  return isDone().then(
+    ok => ({ ok, wrong: 'The connection broke, and this is not done so far. Try again.' }),
+    () => ({ wrong: outcomeUnknown })
+  )
+}
 
 // each changes the entries one by one, and reports that with two forms of a verb and the command that does the same.
 async function each(entries, [doing, done], command, then, change) {
@@ -50,10 +78,11 @@ async function fate(entries) {
   const above = folders.size + parents.size > mostAsked // the rules above the folders then stand in for theirs
   const trees = above ? new Set([...folders].map(parent)) : folders
   const keeps = []
+  let rules
   try {
     if (trees.size + parents.size > mostAsked) throw new Error('they are in too many folders')
     for (const dir of new Set([...trees, ...parents])) {
-      const rules = await rulesOf(dir)
+      rules = await rulesOf(dir)
       keeps.push(rules.keep, ...(trees.has(dir) ? [rules.keep_least] : []))
     }
     keeps.sort((a, b) => lasts(a) - lasts(b))
@@ -65,10 +94,22 @@ async function fate(entries) {
   if (entries.reduce((n, e) => n + (sizeOf(e) ?? 0), 0) > limit) {
     return { text: `The trash does not keep all of this: it has room for ${bytes(limit)}.` }
   }
-  return { safe: true, text: `The trash keeps ${it} for ${inWords(keeps[0])}.` }
+
+  const [usual, brief, age] = [keeps[0], rules.keep_young, rules.young_until].map(inWords)
+  const isBriefer = lasts(rules.keep_young) < lasts(keeps[0])
+  const young = isBriefer ? entries.filter(e => e.young) : []
+  const unless = `Less if space gets short${isBriefer ? `, and ${brief} for anything under ${age} old` : ''}.`
+  if (young.length === 0) return { safe: true, text: `The trash keeps ${it} for ${usual}.`, unless }
+
+  const warning = `The trash may keep ${called(young)} for only ${brief}, as it does with new files.`
+  const others = young.length < entries.length ? ` It keeps the others for ${usual}.` : ''
+  return { safe: true, text: warning + others, unless: 'Less if space gets short.' }
 }
 
-const replaces = async old => confirm(`${old.name} is there already. Replace it?\n\n${(await fate([old])).text}`)
+async function replaces(old) {
+  const { text, unless = '' } = await fate([old])
+  return confirmed(`${old.name} is there already. Replace it?\n\n${text} ${unless}`)
+}
 
 // askAboutTaken asks what becomes of uploads whose names these files have. It resolves to both, replace, or nothing.
 export const askAboutTaken = old =>
@@ -88,6 +129,7 @@ export const askAboutTaken = old =>
         ` removes the old ${one ? 'file' : 'files'}. `,
         end?.text ?? 'Asking the trash …'
       ),
+      end?.unless && h('p', { class: 'small faint' }, end.unless),
       h(
         'div',
         { class: 'row buttons' },
@@ -103,18 +145,51 @@ export const askAboutTaken = old =>
     })
   })
 
+// sendMove moves an entry. After a lost reply a browser may repeat the request unasked, which then finds no source.
+async function sendMove(e, to, tag) {
+  const a = await host.move(e.path, to, tag)
+  if (a.status !== 404) return settled(a, async () => !(await lookUp(e.path)) && !!(await lookUp(to)))
+  const there = await lookUp(to).catch(() => null)
+  return there && ['kind', 'size', 'time'].every(field => there[field] === e[field]) ? { ok: true } : a
+}
+
 async function moveOne(e, to) {
-  const a = to === e.path ? { ok: true } : await host.move(e.path, to)
+  if (to === e.path) return { ok: true, to }
+  if ([...uploadFolders.values()].some(paths => paths.some(path => isWithin(path, e)))) {
+    return { wrong: 'an upload into it is still running, so it stays. Wait for the upload, or stop it.' }
+  }
+
+  const a = await sendMove(e, to)
   if (!a.taken) return { ...a, to }
   const { tag } = await host.versionOf(to)
   const old = await entryOf(to).catch(() => {})
   if (e.dir || old?.dir) return { wrong: 'the name is taken, and folders are neither replaced nor merged' }
   if (!old || !(await replaces(old))) return { wrong: 'the name is taken, so nothing has changed' }
-  return { ...(await host.move(e.path, to, tag)), to }
+  return { ...(await sendMove(e, to, tag)), to }
+}
+
+// acceptsBrokenLinks asks before a move that stops some of the user's links from working.
+async function acceptsBrokenLinks(entries) {
+  if (!host.shares) return true
+  const links = new Map()
+  try {
+    for (const dir of new Set(entries.map(e => parent(e.path)))) {
+      for (const l of await get('links/' + dir)) links.set(l.id, l)
+    }
+  } catch (err) {
+    return confirmed(`It is not known whether this breaks a shared link: ${err.message}\n\nGo on?`)
+  }
+
+  const working = [...links.values()].filter(l => !l.paused)
+  const shared = entries.filter(e => working.some(l => isWithin(l.path, e)))
+  const broken = working.filter(l => shared.some(e => isWithin(l.path, e)))
+  if (broken.length === 0) return true
+  return confirmed(`${count(broken.length, 'shared link')} to ${firstNames(shared)} will stop working. Go on?`)
 }
 
 function faultOf(name) {
   if (name === '') return 'A name needs more than spaces.'
+  if (name === '.dfs-page') return 'dfs uses this name for its web page.'
   return /\/|^\.\.?$/.test(name) ? 'A name has no slash, and is neither . nor ..' : ''
 }
 
@@ -139,12 +214,14 @@ function askName(title, label, old, take) {
 export const makeFolder = (dir, then) =>
   askName('New folder', 'Create', '', name => {
     const path = joined(dir, encodeURIComponent(name))
-    each([{ name, path }], ['Creating', 'Created'], ['mkdir', host.onDisk(path)], then, () => host.makeFolder(path))
+    const make = async () => settled(await host.makeFolder(path), async () => !!(await lookUp(path))?.dir)
+    each([{ name, path }], ['Creating', 'Created'], ['mkdir', host.onDisk(path)], then, make)
   })
 
 export function rename(e, then) {
   const old = readable(last(e.path))
-  const field = askName('Rename ' + e.name, 'Rename', old, name => {
+  const field = askName('Rename ' + e.name, 'Rename', old, async name => {
+    if (!(await acceptsBrokenLinks([e]))) return
     const to = joined(parent(e.path), encodeURIComponent(name))
     each([e], ['Renaming', 'Renamed'], ['mv', '-iT', host.onDisk(e.path), host.onDisk(to)], then, () => moveOne(e, to))
   })
@@ -190,7 +267,8 @@ export function move(chosen, from, then) {
       ),
       buttons('Move here', { disabled: entries.every(e => parent(e.path) === into) })
     ],
-    () => {
+    async () => {
+      if (!(await acceptsBrokenLinks(entries.filter(e => parent(e.path) !== into)))) return
       const args = ['mv', '-i', ...entries.map(e => host.onDisk(e.path)), host.onDisk(joined(into, ''))]
       each(entries, ['Moving', 'Moved'], args, then, e => moveOne(e, joined(into, last(e.path))))
     }
@@ -198,7 +276,7 @@ export function move(chosen, from, then) {
   enter(into)
 }
 
-const unless = 'Less if space gets short, and ten minutes for files that are under a minute old.'
+const removeOne = async e => settled(await host.remove(e), async () => !(await lookUp(e.path)))
 
 export async function remove(chosen, then) {
   const entries = outermost(chosen)
@@ -216,12 +294,12 @@ export async function remove(chosen, then) {
         folders > 0 && `Everything in ${folders === 1 ? 'the folder' : 'the folders'} goes, too.`
       ),
       h('p', { class: end ? !end.safe && 'bad' : 'faint', role: 'status' }, end?.text ?? 'Asking the trash …'),
-      end?.safe && h('p', { class: 'small faint' }, unless),
+      end?.unless && h('p', { class: 'small faint' }, end.unless),
       buttons(end && !end.safe ? 'Delete for good' : 'Delete', { disabled: !end, class: 'main grave' })
     ],
     () => {
       const args = ['rm', ...(folders ? ['-r'] : []), ...entries.map(e => host.onDisk(e.path))]
-      each(entries, ['Deleting', 'Deleted'], args, then, host.remove)
+      each(entries, ['Deleting', 'Deleted'], args, then, removeOne)
     }
   )
   end = await fate(entries)

@@ -1,6 +1,7 @@
 // Files as they were: the trash of a folder, its snapshots, and the versions of a file.
 
 import { h, bytes, clock, count, moment, rows, table } from './dom.js'
+import { confirmed } from './busy.js'
 import { address, get, host } from './host.js'
 import { dialog, question, sign } from './parts.js'
 import { joined, last, link, parent, readable } from './paths.js'
@@ -16,6 +17,7 @@ async function restore(route, path, command, then, mayBeTaken) {
   } catch (err) {
     const taken = mayBeTaken && err.status === 409
     host.report(deed, { errors: [err.message], asks: taken })
+    if (!err.status) await then() // the reply was lost, and the lists show what has happened
     return taken && err.message
   }
 }
@@ -27,7 +29,7 @@ async function restoreById(kind, verb, { path, id }, then, why) {
   const refusal = await restore(route, path, command, then, true)
   if (!refusal) return
   const as = readable(last(path)).replace(/(\.\w{1,5})?$/, end => `.restored-${id}${end}`) // it still opens
-  if (!confirm(`${why ?? refusal}\nRestore it as ${as}?`)) return
+  if (!confirmed(`${why ?? refusal}\nRestore it as ${as}?`)) return
   const to = host.onDisk(joined(parent(path), encodeURIComponent(as)))
   await restore(`${route}&as=${encodeURIComponent(as)}`, path, [...command, '--to', to], then)
 }
@@ -117,7 +119,7 @@ function explore(top, v, then) {
   const one = e => {
     const path = joined(dir, e.path)
     const back = () => {
-      if (e.dir && !confirm(`Make ${e.name} what it was then? Its present files move into another folder.`)) return
+      if (e.dir && !confirmed(`Make ${e.name} what it was then? Its present files move into another folder.`)) return
       close()
       fromSnapshot(path, v, then)
     }

@@ -15,11 +15,18 @@ export const host = {
 // address has the origin, because fetch refuses relative addresses in a page whose own has a password.
 export const address = route => location.origin + host.base + route
 
-const lost = 'The connection broke. Try again.'
+export const lost = 'The connection broke. Try again.'
+export const outcomeUnknown = 'The connection broke, so it is not known whether this was done.'
+
+// unanswered describes a request without a reply. The server may have made a change all the same.
+const unanswered = (method = 'GET') => (['GET', 'HEAD'].includes(method) ? lost : outcomeUnknown)
+
+// uploadFolders has, for each upload of this page that runs or waits, the paths of the folders that it fills.
+export const uploadFolders = new Map()
 
 // get returns a document of the server, or fails with the server's words.
 export async function get(route, options) {
-  const r = await fetch(address(route), options).catch(() => Promise.reject(new Error(lost)))
+  const r = await fetch(address(route), options).catch(() => Promise.reject(new Error(unanswered(options?.method))))
   if (r.ok) return r.json()
   host.refused()
   throw Object.assign(new Error((await r.text()).trim()), { status: r.status })
@@ -43,7 +50,7 @@ export const send = (method, url, taken, { headers = {}, body, progress, signal 
         status: r.status,
         ok: r.status >= 200 && r.status < 300,
         taken: r.status === taken,
-        wrong: r.responseText.trim() || lost,
+        wrong: r.responseText.trim() || unanswered(method),
         tag: r.getResponseHeader('ETag'),
         header: name => r.getResponseHeader(name)
       })

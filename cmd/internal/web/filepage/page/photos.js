@@ -134,7 +134,8 @@ export function view(e, to) {
   }
   if (!e) return
   moves = to
-  const button = name => h('button', { class: name, 'aria-label': name, onclick: to[name] }, icon(name))
+  const button = name =>
+    h('button', { class: name, 'data-key': name, 'aria-label': name, onclick: to[name] }, icon(name))
   box.ariaLabel = e.name
   draw(
     box.lastChild,

@@ -8,7 +8,7 @@ import { day, dialog, question } from './parts.js'
 const inDays = n => new Date(Date.now() + n * 864e5 - new Date().getTimezoneOffset() * 6e4).toISOString().slice(0, 10)
 
 function stateOf(l) {
-  if (l.paused) return `paused: its folder was moved or deleted. It works until ${day(l.until)} if that one comes back.`
+  if (l.paused) return 'paused: its folder was moved or deleted. Moving it back revives the link; a restore does not.'
   return `${l.upload ? 'collects files' : 'shared'} until ${day(l.until)}`
 }
 

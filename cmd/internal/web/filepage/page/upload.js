@@ -2,9 +2,9 @@
 
 import { h, bytes, count, draw } from './dom.js'
 import { askAboutTaken } from './changes.js'
-import { entryOf, host } from './host.js'
+import { entryOf, host, lost, uploadFolders } from './host.js'
 import { notices } from './parts.js'
-import { joined, last, parent, readable } from './paths.js'
+import { confined, joined, last, parent, readable } from './paths.js'
 import { patiently, watched } from './retry.js'
 
 const atOnce = 3 // browsers open six connections, and the page needs some
@@ -142,7 +142,11 @@ class Job {
     let sent = 0
     const progress = n => ([this.sent, sent] = [this.sent + n - sent, n])
     this.name = name
-    const a = await host.put(this.pathOf(name), tag, { body: item.file, progress, ...this.patience })
+    let a = await host.put(this.pathOf(name), tag, { body: item.file, progress, ...this.patience })
+    if (a.status === 0 && !tag && !host.collects && !this.stop.signal.aborted) {
+      // The reply was lost. The name was free, so a whole file there is this one.
+      a = { ok: (await this.existing(name))?.size === item.file.size, wrong: lost }
+    }
     progress(a.ok ? item.file.size : 0)
     if (a.taken) return false
     if (!a.ok) throw new Error(a.wrong)
@@ -242,27 +246,43 @@ async function isGone(dir) {
   )
 }
 
-// upload sends items into a folder, and calls stored with each one that has arrived. If the folder has gone meanwhile,
-// it passes the remaining items to stranded.
+// goneFolder returns a folder of a job that has lost its path meanwhile, and the prefix of its items' names. That is
+// the target, or a folder that was uploaded as a whole. Another attempt would create it again, and split it in two.
+async function goneFolder(job, left) {
+  if (await isGone(job.into)) return { path: job.into, prefix: '' }
+  for (const top of new Set(left.filter(i => i.name.includes('/')).map(i => i.name.split('/')[0]))) {
+    const path = job.pathOf(top)
+    const made = await job.folders.get(path)
+    if ((made?.ok || made?.taken) && (await isGone(path))) return { path, prefix: top + '/' }
+  }
+}
+
+// upload sends items into a folder, and calls stored with each one that has arrived. If a folder has gone meanwhile,
+// it passes its remaining items to stranded.
 export async function upload(items, into, stored, stranded) {
   if (!items.length) return
   const job = new Job(items, into, stored)
   const end = progress(job, () => job.stop.abort())
+  const folders = new Set(items.map(i => (i.file ? parent(i.name) : i.name)))
+  uploadFolders.set(job, [...folders].map(name => confined(job.pathOf(name))))
   await turnOf(job, items)
+  uploadFolders.delete(job)
   end()
 
   const tops = [...new Set(items.map(i => i.name.split('/')[0]))]
   const command = ['cp', ...(job.folders.size > 1 ? ['-r'] : []), '--', ...tops, host.onDisk(joined(into, ''))]
-  const left = [...job.failed.keys()]
-  const mayRepeat = left.some(i => !i.wrong)
-  if (mayRepeat && (await isGone(into))) {
-    stranded(left)
-    const errors = [`The folder ${readable(last(into))} was renamed, moved or deleted.`]
-    return host.report({ command }, { errors, notes: job.notes() })
+  let left = [...job.failed.keys()]
+  const errors = []
+  const gone = left.some(i => !i.wrong) && (await goneFolder(job, left))
+  if (gone) {
+    const isInside = i => i.name.startsWith(gone.prefix)
+    stranded(left.filter(isInside).map(i => ({ ...i, name: i.name.slice(gone.prefix.length) })))
+    errors.push(`The folder ${readable(last(gone.path))} was renamed, moved or deleted.`)
+    left = left.filter(i => !isInside(i))
   }
 
-  const errors = [...job.failed].map(([item, wrong]) => `${item.name}: ${wrong}`)
+  for (const item of left) errors.push(`${item.name}: ${job.failed.get(item)}`)
   if (job.stop.signal.aborted && job.stored < job.files) errors.push('The upload was stopped.')
-  const retry = mayRepeat && (() => upload(left, into, stored, stranded))
+  const retry = left.some(i => !i.wrong) && (() => upload(left, into, stored, stranded))
   host.report({ command }, { errors, notes: job.notes(), retry })
 }
