@@ -5,6 +5,9 @@
 #   new       those of bench.sh in which dfs and MooseFS are closest: a cold sequential read; create, rename and unlink
 #             from one and from eight threads; create with commit=close; rm -rf
 #   old       nine workloads in folders that another machine has made; each takes CAP seconds, or OLD_FILES files
+#   daily     cp -r, tar x, git checkout, rsync -a, overwrites, sed -i, appends and chmod -R g+w, each of FILES files
+#             (default 1,000) in folders that another machine has made
+#   writeback the same with commit=writeback
 #   removal   unlink and rmdir of FILES names in a new folder, with the processor time of a follower
 #   blocks    a write and a cold read on another peer: of BLOCKS_MIB with unit=512, and of LARGE_MIB with unit=64K and
 #             with the default layout; with the processor time of the daemons for each MiB
@@ -13,18 +16,20 @@
 #   [ROWS=new ROUNDS=3 FILES=10000 OLD_FILES=400 MIB=1024 BLOCKS_MIB=32 LARGE_MIB=256 CAP=SECONDS TREE=GOROOT/src] \
 #     rounds.sh BIN DIR [BASE]
 #
-# BIN and BASE have the programs of two versions. Needs root (drop_caches) and go; new and old need MooseFS, old
-# sqlite3, and removal jq. Works in a new directory in DIR and removes that.
+# BIN and BASE have the programs of two versions. Needs root (drop_caches) and go; new, old, daily and writeback
+# need MooseFS, old sqlite3, daily and writeback git and rsync, and removal jq. Works in a new directory in DIR and
+# removes that.
 set -euo pipefail
-[ $# -eq 2 ] || [ $# -eq 3 ] || { sed -n 2,17p "$0" >&2; exit 2; }
+[ $# -eq 2 ] || [ $# -eq 3 ] || { sed -n 2,21p "$0" >&2; exit 2; }
 here=$(cd "$(dirname "$0")" && pwd)
 rows=${ROWS:-new}
 for row in ${rows//,/ }; do
   case $row in
     new|blocks|folder) tool=go;;
     old) tool=sqlite3;;
+    daily|writeback) tool=rsync;;
     removal) tool=jq;;
-    *) echo "bench: ROWS can list new, old, removal, blocks and folder, but not $row" >&2; exit 2;;
+    *) echo "bench: ROWS can list new, old, daily, writeback, removal, blocks and folder, but not $row" >&2; exit 2;;
   esac
   command -v $tool >/dev/null || { echo "bench: $tool is missing" >&2; exit 1; }
 done
@@ -82,6 +87,14 @@ transfer() { # NAME MIB FSPROBE-ARGUMENTS...; the processor time includes what t
 
 # These take the system, and print "name value unit".
 rows_old() { PIDS=$(servers) "$probe" old "$mnt/old" "$other/old" "${OLD_FILES:-400}" "${CAP:-2}"; }
+daily_work() { PIDS=$(servers) "$probe" daily "$mnt/$1" "$other/$1" "${FILES:-1000}" | sed "s/^/$1_/"; } # FOLDER
+rows_daily() { daily_work daily; }
+rows_writeback() {
+  mkdir "$other/writeback"
+  [ "$1" = moosefs ] || "${programs[$1]}/dfsctl" layout set "$other/writeback" commit=writeback >/dev/null ||
+    { [ "$1" = base ]; return; } # an earlier version may lack the setting
+  daily_work writeback
+}
 rows_removal() {
   [ "$1" != moosefs ] || return 0 # it has no followers, and the rows "new" compare its rates
   local pid
@@ -129,7 +142,7 @@ rows_new() {
 
 (cd "$here" && CGO_ENABLED=0 go build -o "$tmp/" ./fsprobe)
 order="moosefs ${3:+base} dfs"
-[[ ,$rows, =~ ,(new|old), ]] || order=${order#moosefs }
+[[ ,$rows, =~ ,(new|old|daily|writeback), ]] || order=${order#moosefs }
 for round in $(seq "${ROUNDS:-3}"); do
   for system in $order; do
     SECONDS=0

@@ -17,6 +17,9 @@
 #   make bench ONLY=terabytes [SIZES=tiny:200000 ROWS=back]   a large disk goes, returns or dies, see DESIGN.md
 #   make bench ONLY=rounds [BASE=b0aa4cbd ROUNDS=3]           medians beside MooseFS, see rounds.sh
 #   make bench ONLY=old [BASE=e4fa94c3 ROUNDS=3 ROWS=removal]  the same for old folders and removals
+#   make bench ONLY=writeback [FILES=1000 ROUNDS=3]           daily work with commit=writeback, see rounds.sh
+#   make bench ONLY=daily [FILES=1000 ROUNDS=3 SCALE=1]       the same with the default, and then the rows old-syncs,
+#                                      sync-tree and restore of ONLY=home
 #   make bench ONLY=blocks [BASE=COMMIT ROUNDS=3]             unit=512 and 64K beside the default, see rounds.sh
 #   make bench ONLY=folder [BASE=COMMIT ROUNDS=3]             rm -r and ls in a large old folder, see rounds.sh
 #   make bench ONLY=upkeep [BASE=COMMIT ROWS=repair,rename MIB=640]    unit=512 at work, see block_upkeep.sh
@@ -31,7 +34,7 @@ only=${ONLY:-idle,seq,rand,small,busy,meta,tree,tasks,stripes,encryption,user,we
 yesterday=trash,restore,backup,history,du,snapshot
 only=${only/yesterday/$yesterday}
 tools="fio jq git go"
-case $only in home|terabytes|rounds|old|blocks|folder|saves) tools=go;; upkeep) tools="jq mkfs.ext4 go";; esac
+case $only in home|terabytes|rounds|old|daily|writeback|blocks|folder|saves) tools=go;; upkeep) tools="jq mkfs.ext4 go";; esac
 for tool in $tools; do
   command -v "$tool" >/dev/null || { echo "bench: $tool is missing" >&2; exit 1; }
 done
@@ -70,12 +73,16 @@ if [ -n "$base" ] && [ ! -d "$base" ]; then
   git -C "$top" archive -o "$base/source.tar" "$BASE"
   (cd "$base" && tar -xf source.tar && CGO_ENABLED=0 go build -trimpath -o . ./cmd/dfsd ./cmd/dfsplane ./cmd/dfsctl)
 fi
-case $only in home|terabytes) (cd "$here" && CGO_ENABLED=0 go build -trimpath -o "$work/" ./home);; esac
+case $only in home|terabytes|daily) (cd "$here" && CGO_ENABLED=0 go build -trimpath -o "$work/" ./home);; esac
 if [ "$only" = terabytes ]; then
   "$work/home" -bin "${PROGRAMS:-$top/bin}" -base "$base" -systems "${SYSTEMS:-base,dfs}" -timeout 6h \
     -rows "${SIZES:-full:280,tiny:200000,tiny:2000000,files:1000000}" -steps "${ROWS:-}" -limit "${LIMIT:-2h}" \
     -stripes="${STRIPES:-0}" -history "${SNAPSHOTS:-0}" -disks "${DISKS:-1}" -keep "${KEEP:-}"
   exit
+fi
+if [ "$only" = daily ]; then
+  ROWS=daily "$here/rounds.sh" "$top/bin" "$work" "$base"
+  only=home ROWS=old-syncs,sync-tree,restore SYSTEMS=${SYSTEMS:-syncthing,base,dfs} ROUNDS=${ROUNDS:-3}
 fi
 if [ "$only" = home ]; then
   "$work/home" -bin "$top/bin" -base "$base" -rows "${ROWS:-}" -rounds "${ROUNDS:-1}" -scale "${SCALE:-1}" \
@@ -85,6 +92,7 @@ fi
 
 [ "$only" != rounds ] || { "$here/rounds.sh" "$top/bin" "$work" "$base"; exit; }
 [ "$only" != old ] || { ROWS=${ROWS:-old,removal} "$here/rounds.sh" "$top/bin" "$work" "$base"; exit; }
+[ "$only" != writeback ] || { ROWS=writeback "$here/rounds.sh" "$top/bin" "$work" "$base"; exit; }
 [ "$only" != blocks ] || { ROWS=blocks "$here/rounds.sh" "$top/bin" "$work" "$base"; exit; }
 [ "$only" != folder ] || { ROWS=folder "$here/rounds.sh" "$top/bin" "$work" "$base"; exit; }
 [ "$only" != upkeep ] || { "$here/block_upkeep.sh" "$top/bin" "$work" "$base"; exit; }

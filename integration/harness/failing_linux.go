@@ -43,7 +43,7 @@ func (p *Peer) UpFailing(errno syscall.Errno, skip int, match func(path string) 
 	p.cluster.t.Helper()
 	f := &SyscallFaults{errno: errno, match: match}
 	f.skip.Store(int64(skip))
-	p.upWith(f)
+	p.upWith(f, failingCalls[errno])
 	return f
 }
 
@@ -51,16 +51,23 @@ func (p *Peer) UpFailing(errno syscall.Errno, skip int, match func(path string) 
 // meanwhile loses that write.
 func (p *Peer) UpDelaying(delay time.Duration, match func(path string) bool) {
 	p.cluster.t.Helper()
-	p.upWith(&SyscallFaults{errno: syscall.ENOSPC, match: match, delay: delay})
+	p.upWith(&SyscallFaults{match: match, delay: delay}, failingCalls[syscall.ENOSPC])
 }
 
-func (p *Peer) upWith(f *SyscallFaults) {
+// UpDelayingSyncs is Up on a machine where each sync begins only after a delay.
+func (p *Peer) UpDelayingSyncs(delay time.Duration) {
+	p.cluster.t.Helper()
+	everyPath := func(string) bool { return true }
+	p.upWith(&SyscallFaults{match: everyPath, delay: delay}, []uint32{unix.SYS_FSYNC, unix.SYS_FDATASYNC})
+}
+
+func (p *Peer) upWith(f *SyscallFaults, calls []uint32) {
 	p.cluster.t.Helper()
 	done := make(chan error, 1)
 	go func() {
 		defer close(done)
 		runtime.LockOSThread() // never unlocked, so the thread and its filter end with the goroutine
-		listener, err := installNotifyFilter(failingCalls[f.errno])
+		listener, err := installNotifyFilter(calls)
 		if err != nil {
 			done <- err
 			return

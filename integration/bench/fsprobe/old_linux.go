@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -32,23 +33,20 @@ type oldFolderProbe struct {
 	text  []byte        // of each file
 }
 
+func newOldFolderProbe(dir string, files int, span time.Duration) oldFolderProbe {
+	return oldFolderProbe{dir, files, span, []byte(strings.Repeat("some text\n", oldFileSize/10))}
+}
+
 // measureOldFolders makes folders through the mount of maker, and works in them through that of dir. Both paths name
 // the same directory.
 func measureOldFolders(dir, maker string, files int, span time.Duration) {
-	p := oldFolderProbe{dir, files, span, []byte(strings.Repeat("some text\n", oldFileSize/10))}
+	p := newOldFolderProbe(dir, files, span)
 	source, err := os.MkdirTemp("", "fsprobe")
 	exitOnError(err)
 	defer os.RemoveAll(source)
 	p.makeTree(source)
 	p.makeFolders(maker)
-
-	// The maker's delegations would have ended long ago in a folder that is really old.
-	exitOnError(filepath.WalkDir(dir, func(_ string, entry fs.DirEntry, err error) error {
-		if err == nil {
-			_, err = entry.Info()
-		}
-		return err
-	}))
+	endDelegations(dir)
 	time.Sleep(lockMemory)
 	awaitQuiet()
 
@@ -66,13 +64,21 @@ func measureOldFolders(dir, maker string, files int, span time.Duration) {
 	p.measureProgram("old_rm", "rm", "-r", filepath.Join(dir, "rm"))
 }
 
+// endDelegations looks at a whole tree. Its maker's delegations would have ended long ago if it were really old.
+func endDelegations(dir string) {
+	exitOnError(filepath.WalkDir(dir, func(_ string, entry fs.DirEntry, err error) error {
+		if err == nil {
+			_, err = entry.Info()
+		}
+		return err
+	}))
+}
+
 func (p oldFolderProbe) makeFolders(maker string) {
 	for _, name := range []string{"overwrite", "append", "chmod", "sed", "rm"} {
 		p.makeTree(filepath.Join(maker, name))
 	}
-	for _, path := range p.paths(filepath.Join(maker, "cp")) {
-		exitOnError(os.MkdirAll(filepath.Dir(path), 0o755))
-	}
+	p.makeEmptyFolders(filepath.Join(maker, "cp"))
 
 	for _, name := range []string{"query", "commit", "flock"} {
 		exitOnError(os.Mkdir(filepath.Join(maker, name), 0o755))
@@ -90,11 +96,15 @@ func (p oldFolderProbe) paths(tree string) []string {
 	return paths
 }
 
+func (p oldFolderProbe) makeEmptyFolders(tree string) {
+	for paths := range slices.Chunk(p.paths(tree), filesPerFolder) {
+		exitOnError(os.MkdirAll(filepath.Dir(paths[0]), 0o755))
+	}
+}
+
 func (p oldFolderProbe) makeTree(tree string) {
-	for i, path := range p.paths(tree) {
-		if i%filesPerFolder == 0 {
-			exitOnError(os.MkdirAll(filepath.Dir(path), 0o755))
-		}
+	p.makeEmptyFolders(tree)
+	for _, path := range p.paths(tree) {
 		exitOnError(os.WriteFile(path, p.text, 0o644))
 	}
 }
@@ -134,13 +144,15 @@ func (p oldFolderProbe) lockFile() {
 // repeatWrite opens the files of a tree in turn with the given flag, writes to them, and closes them.
 func (p oldFolderProbe) repeatWrite(tree string, flag int, data []byte) int {
 	paths := p.paths(filepath.Join(p.dir, tree))
-	return repeatFor(p.span, func(i int) {
-		f, err := os.OpenFile(paths[i%len(paths)], os.O_WRONLY|flag, 0)
-		exitOnError(err)
-		_, err = f.Write(data)
-		exitOnError(err)
-		exitOnError(f.Close())
-	})
+	return repeatFor(p.span, func(i int) { writeExisting(paths[i%len(paths)], flag, data) })
+}
+
+func writeExisting(path string, flag int, data []byte) {
+	f, err := os.OpenFile(path, os.O_WRONLY|flag, 0)
+	exitOnError(err)
+	_, err = f.Write(data)
+	exitOnError(err)
+	exitOnError(f.Close())
 }
 
 // measureProgram measures a program that handles each file of a tree once.

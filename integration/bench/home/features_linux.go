@@ -23,6 +23,7 @@ var featureRows = slices.Concat(turnRows, []benchmark{
 var turnRows = []benchmark{
 	{"snapshot", "a snapshot and a backup of 50,000 files", []string{"restic", "rsync"}, snapshotCosts},
 	{"trash", "a trash that grows to 200,000 entries", nil, trashCosts},
+	{"restore", "trees of 20,000 and 200,000 names return from the trash", nil, restoreTimes},
 	{"output", "55 MB of a task's output from another peer", []string{"parallel"}, outputCost},
 	{"output-far", "a task's output at 40 ms", nil, outputFromAfar},
 	{"webdav", "downloads by WebDAV without TLS", []string{"rclone", "zip"}, downloadCosts},

@@ -1,8 +1,11 @@
 package main
 
 import (
+	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -14,6 +17,7 @@ var folderRows = []benchmark{
 	{"old-mixed", "the same with the data directories on SSDs, and all files on hard disks", nil, foldersOnBoth("1M")},
 	{"old-room", "the same with room for files on the SSDs", nil, foldersOnBoth("2G")},
 	{"old-ssd", "the same on SSDs alone", nil, foldersOn(harness.SSD)},
+	{"old-syncs", "syncs in a row when cp puts a small file into an old folder", nil, syncsOfCopy},
 }
 
 func foldersOn(model harness.DiskModel) func(*trial) {
@@ -66,4 +70,35 @@ func fillFolders(t *trial, server, desktop *machine, disks ...*harness.ModelDisk
 		t.report(s.dir+" folder, flushes for each file", float64(work.Flushes)/float64(s.count))
 	}
 	d.verify(server, 2, sets...)
+}
+
+// syncsOfCopy makes each sync take so long that the time of a cp tells how many of them it has waited for.
+func syncsOfCopy(t *trial) {
+	const delay, copies = 100 * time.Millisecond, 21
+	t.check(exec.Command("ip", "link", "set", "lo", "up").Run()) // of the trial's network namespace
+	c := harness.Start(t, 3, harness.Options{ProgramsDir: t.programs()})
+	writer, maker := c.Peer(1), c.Peer(2)
+	t.check(os.Mkdir(maker.Path("old"), 0o755))
+	for _, p := range c.Peers() {
+		p.Terminate()
+		p.UpDelayingSyncs(delay)
+		p.WaitReady()
+	}
+	c.WaitHealthy()
+	t.awaitIdle()
+
+	local := t.TempDir()
+	source := fileSet{"source", 1, 3000}
+	t.check(source.write(local))
+	file := filepath.Join(local, source.names()[0])
+
+	var syncs []float64
+	for i := range copies {
+		began := time.Now()
+		t.check(exec.Command("cp", file, writer.Path("old", strconv.Itoa(i))).Run())
+		syncs = append(syncs, float64(time.Since(began))/float64(delay))
+	}
+	t.headline("fastest copy", slices.Min(syncs)) // other costs and background syncs only add time
+	t.report("median", median(syncs))
+	t.check(exec.Command("cmp", file, maker.Path("old", strconv.Itoa(copies-1))).Run())
 }

@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
 )
 
 // trashCosts lets the trash grow, and measures its list and the commands that ask about another folder.
@@ -91,4 +92,42 @@ func (d mountedDrive) reportBesideTrash() {
 	t.check(removed.read(m.mount))
 
 	t.reportCost("wait durable"+beside, func() { d.awaitDurable(m, removed) })
+}
+
+// restoreTimes removes a small and a large tree by turns, and measures their return from the trash.
+func restoreTimes(t *trial) {
+	d := t.startThree()
+	m := d.machines[0]
+	small := newFileTree("trees/small", 20_000, 0)
+	large := newFileTree("trees/large", 200_000, 0)
+	t.check(errors.Join(small.forEach(m.mount, create), large.forEach(m.mount, create)))
+
+	t.eachRound(func() {
+		few := d.timeRestore("20,000", small)
+		many := d.timeRestore("200,000", large)
+		t.headline("restore of 200,000 names, time to 20,000", many/few)
+	})
+}
+
+// timeRestore removes a tree, and returns the seconds of its restore.
+func (d mountedDrive) timeRestore(size string, tree fileTree) float64 {
+	t, m := d.t, d.machines[0]
+	dir := filepath.Dir(tree[0].dir)
+	parent := fileSet{dir: filepath.Dir(dir)}
+	path := filepath.Join(m.mount, dir)
+	d.awaitDurable(m, parent)
+	t.output(m, "rm", "-r", path)
+	d.awaitDurable(m, parent)
+	t.awaitIdle()
+
+	began := time.Now()
+	cost := t.cost(func() { t.ctl(m, "trash", "restore", path) })
+	seconds := time.Since(began).Seconds()
+	t.report("restore of "+size+" names, s", seconds)
+	t.report("restore of "+size+" names, processor s", cost)
+
+	if files := len(t.output(m, "find", path, "-type", "f", "-printf", ".")); files != tree.count() {
+		t.Fatalf("%d files are restored, want %d", files, tree.count())
+	}
+	return seconds
 }
