@@ -118,7 +118,7 @@ soak: tally ## all tests in their long forms, with new seeds; resumes; IN=./fs/.
 programs: ## databases, git and qemu through FAULTS=75 random faults, synced folders through CUTS=50 (root); SEED=n; ONLY=regexp
 	DFS_SEED=$(or $(SEED),$(DFS_SEED),new) DFS_ALL=1 $(GO) test -count=1 -v -timeout 0 -parallel $(or $(HOMES),3) \
 		./integration/programs -faults $(or $(FAULTS),75) -cuts $(or $(CUTS),50) -release '$(RELEASE)' -only '$(ONLY)' \
-		-with '$(WITH)'
+		-with '$(WITH)' -commit '$(COMMIT)'
 
 test-guest: ## the package and the mount in an emulated Debian 12 (root); KERNEL=6.1 or 6.12, ONLY=regexp
 	DFS_GUEST=1 $(SELECTED) -count=1 -v -timeout 6h -skip TestKernelTestsExist \

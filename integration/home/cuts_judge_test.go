@@ -52,7 +52,8 @@ func (o cutOutcome) sentCalls() int {
 // guaranteedCalls returns the number of calls that the server must have during the cut.
 func (o cutOutcome) guaranteedCalls() (n int) {
 	for i, c := range o.calls[:o.succeededDuringCut] {
-		waitsForServer := c.is("fsync") || (o.folder != newFolder && !c.is("write", "unlink", "rmdir"))
+		writesThrough := o.folder != newFolder && o.folder != cachedFolder
+		waitsForServer := c.is("fsync") || (writesThrough && !c.is("write", "unlink", "rmdir"))
 		flushedBeforeCut := o.moment == beforeCall && i < o.callIndex && !c.is("write")
 		if waitsForServer || flushedBeforeCut {
 			n = i + 1

@@ -41,6 +41,7 @@ const (
 	oldFolder      = "old"      // the server has made it and its files
 	acquiredFolder = "acquired" // an old one in which the laptop has just been busy
 	editedFolder   = "edited"   // an acquired one whose files the laptop has written last
+	cachedFolder   = "cached"   // an acquired one with commit=writeback
 
 	// Moments of the cut.
 	beforeCall = "before" // the earlier calls have had time to reach the server
@@ -83,6 +84,9 @@ var sampleCuts = []string{
 	"sqlite,new,before-create-db-journal,saves,soon",
 	"sqlite,new,before-unlink-db-journal,reads,late",
 	"sqlite,acquired,before-unlink-db-journal,reads,late",
+	"cp,cached,after-close-doc,saves,late",
+	"rename,cached,before-rename-tmp,reads,late",
+	"sqlite,cached,before-unlink-db-journal,reads,late",
 }
 
 // cutsOf returns the cuts of a save in a folder that this run plays.
@@ -115,7 +119,7 @@ func cutsOf(s saveSequence, folder string) (cuts []linkCut) {
 // one kind of folder share a home.
 func TestLinkLossDuringSavesKeepsFilesConsistent(t *testing.T) {
 	for _, s := range saveSequences {
-		for _, folder := range []string{newFolder, oldFolder, acquiredFolder, editedFolder} {
+		for _, folder := range []string{newFolder, oldFolder, acquiredFolder, editedFolder, cachedFolder} {
 			if cuts := cutsOf(s, folder); len(cuts) > 0 {
 				t.Run(s.name+","+folder, func(t *testing.T) { runCuts(t, cuts) })
 			}
@@ -219,13 +223,16 @@ func (r *cutRunner) prepare() {
 		r.scenario.Must(runSaver(r.server, r.dir, writeOldFiles))
 		r.readFolder(r.laptop)
 	}
+	if r.folder == cachedFolder {
+		setLayout(r.server, r.dir, "commit=writeback")
+	}
 	if r.folder == newFolder || r.folder == editedFolder {
 		r.scenario.Must(runSaver(r.laptop, r.dir, writeOldFiles))
 	}
 
 	r.scenario.Await("the folder is "+r.folder, func() error {
 		return runSaver(r.laptop, r.dir, func(s savingProcess) error {
-			if r.folder == acquiredFolder || r.folder == editedFolder {
+			if r.folder != newFolder && r.folder != oldFolder {
 				r.scenario.Must(s.runCalls("mkdir a; rename a b; rename b c"))
 				time.Sleep(sentWithin)
 				r.scenario.Must(s.runCalls("rmdir c")) // the first change under a delegation needs the log

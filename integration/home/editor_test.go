@@ -34,7 +34,8 @@ func (e folderEditor) randomChange() error {
 // confirm marks the changes so far as successful if err is nil. It returns err.
 func (e folderEditor) confirm(err error) error {
 	if err == nil && !e.drive.daemon.killed.Load() {
-		if slices.Contains(e.createdBy, e.machine) && e.confirmed < len(e.earlierStates) {
+		mayBeEarly := e.writeBack || slices.Contains(e.createdBy, e.machine)
+		if mayBeEarly && e.confirmed < len(e.earlierStates) {
 			e.earlyChanges = append(e.earlyChanges, earlyChange{machine: e.machine, state: e.confirmed})
 		}
 		e.confirmed = len(e.earlierStates)

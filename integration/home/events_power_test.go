@@ -30,7 +30,7 @@ func cutPowerOfOneMachine(s *scenario) {
 }
 
 // cutAllPowerAfterClose cuts all power after a sync and a close. The closed file is whole, unless it was closed just
-// then in a new directory.
+// then in a new directory or a write-back tree.
 func cutAllPowerAfterClose(s *scenario) {
 	m := s.randomMember()
 	dir := s.newName("/unsaved")
@@ -45,7 +45,7 @@ func cutAllPowerAfterClose(s *scenario) {
 	}
 
 	s.Must(m.Use(func(d Mount) error { return d.Create(path, func(f File) error { return f.WriteAt(data, 0) }) }))
-	mustBeWhole := dirCreator != m
+	mustBeWhole := dirCreator != m && !s.writeBack
 	if !mustBeWhole && s.rng.oneIn(2) {
 		time.Sleep(5 * time.Second) // "about a second", on a thin link that may be busy
 		mustBeWhole = true

@@ -22,9 +22,19 @@ var eventFilter = flag.String("events", "", "play only the events whose names ma
 // TestRandomHomesKeepInvariants draws homes, and lets things happen to them while programs use the drive. After each
 // event the drive must become healthy by itself or as the manual says, and all checkers must pass.
 func TestRandomHomesKeepInvariants(t *testing.T) {
+	runRandomHomes(t, testenv.ByTier(1, 12, 120), false)
+}
+
+// TestRandomHomesWithWriteBackKeepInvariants does the same with commit=writeback on the whole drive.
+func TestRandomHomesWithWriteBackKeepInvariants(t *testing.T) {
+	testenv.NeedAll(t, "it plays further homes")
+	runRandomHomes(t, testenv.ByTier(0, 2, 60), true)
+}
+
+func runRandomHomes(t *testing.T, count int, writeBack bool) {
 	sizes := []int{2, 3, 1, 2, 5, 2, 3, 4}
 	wanted := regexp.MustCompile(*eventFilter)
-	for i := range testenv.ByTier(1, 12, 120) {
+	for i := range count {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {
 			rng := newRandomSource(testenv.Seed(t))
 			if i%4 == 1 {
@@ -33,6 +43,10 @@ func TestRandomHomesKeepInvariants(t *testing.T) {
 			Run(t, func(h *Home) {
 				size := sizes[i%len(sizes)]
 				s := newRandomScenario(h, rng, size)
+				s.writeBack = writeBack
+				if writeBack {
+					setLayout(s.members[0], "/", "commit=writeback")
+				}
 				for _, e := range openingEvents {
 					s.runEvent(e)
 				}

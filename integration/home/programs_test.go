@@ -89,7 +89,15 @@ func (s *scenario) isCertain(f *folderModel) bool {
 // edit makes some changes, and usually syncs them.
 func (u *simulatedUser) edit(m *Machine, f *folderModel) error {
 	return u.editFolder(m, f, !u.rng.oneIn(3), func(e folderEditor) (err error) {
-		for n := 1 + u.rng.IntN(3); n > 0 && err == nil; n-- {
+		changes := 1 + u.rng.IntN(3)
+		var pause time.Duration
+		if u.writeBack && u.rng.oneIn(2) { // enough for the mount to acquire the folder, and then to use it
+			changes = 12
+			pause = 100 * time.Millisecond
+		}
+
+		for ; changes > 0 && err == nil; changes-- {
+			time.Sleep(pause)
 			err = e.confirm(e.randomChange())
 		}
 		return err

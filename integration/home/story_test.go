@@ -29,6 +29,7 @@ type scenario struct {
 	syncedFolders      syncedFolderState
 	scheduledSnapshots []string     // snapshots that a schedule has taken
 	striped            bool         // a folder has a layout with parity
+	writeBack          bool         // the whole drive has commit=writeback
 	nameCounter        atomic.Int64 // given out so far
 	writtenBytes       atomic.Int64 // bytes
 	movedTo            sync.Map     // has the paths to which people have moved files

@@ -1,6 +1,6 @@
 // Package programs lets real programs judge the drive. PostgreSQL, MariaDB, SQLite, LMDB, LevelDB, Redis, git, qemu-io,
 // mv and rsync work in the guide's homes of two machines, while random faults hit them. A home has a server, and either
-// a desktop or a laptop on 10 Mbit/s. make programs runs it.
+// a desktop or a laptop on 10 Mbit/s. Every third home has commit=writeback. make programs runs it.
 //
 // Only a power cut or a shutdown stops the programs of a machine. Otherwise a program is started again only after it
 // has ended or reported an error, because the dangerous program is the one that goes on after its bytes were lost.

@@ -1,6 +1,7 @@
 package programs
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -62,10 +63,19 @@ func newEmptyHomeCluster(t *testing.T, seed uint64, variables string) *homeClust
 }
 
 func newHomeCluster(t *testing.T, kind homeKind, seed uint64, programsDir string) *homeCluster {
-	h := newEmptyHomeCluster(t, seed, "FAULTS=%d CUTS=0 WITH="+kind.secondName)
+	commit := cmp.Or(*commitFlag, "auto")
+	if *commitFlag == "" && *faultCount >= 0 && seed%3 == 2 && programsDir == "" {
+		commit = "writeback"
+	}
+
+	h := newEmptyHomeCluster(t, seed, "FAULTS=%d CUTS=0 WITH="+kind.secondName+" COMMIT="+commit)
 	h.homeKind = kind
 	h.watched = (seed%2 == 1 || harness.InotifyEnabled()) && programsDir == ""
 	h.startMachines(programsDir)
+	if commit != "auto" {
+		h.logEvent("the drive gets commit=%s", commit)
+		h.ctl(h.machines[0], "layout", "set", h.machines[0].Mount, "commit="+commit)
+	}
 
 	for _, p := range programs {
 		near := h.machines[h.rng.IntN(2)]

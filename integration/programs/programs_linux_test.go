@@ -18,6 +18,7 @@ var (
 		"number of faults in all homes together; -1: the short form")
 	withFlag    = flag.String("with", "", "run only the homes with a desktop, or with a laptop")
 	onlyFlag    = flag.String("only", "", "run only the programs that match this regular expression")
+	commitFlag  = flag.String("commit", "", "auto or writeback for all homes; by default every third has writeback")
 	releaseFlag = flag.String("release", "", "run the peers of this release, such as 0.4.0")
 )
 
