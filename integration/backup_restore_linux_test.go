@@ -33,7 +33,7 @@ func TestBackupRestoresFilesAndSettingsIntoNewCluster(t *testing.T) {
 		must(t, err)
 	}
 	const describeScript = `stat -c '%a %u %g %y' . photos photos/plain; getfacl -n . photos/large
-		for d in . photos photos/sub photos/plain photos/plain/file odd*; do $ctl layout get $d; done
+		for d in . photos photos/sub photos/plain photos/plain/file odd* build build/obj build/keep; do $ctl layout get $d; done
 		$ctl shared list --json | sed 's/"ino":[0-9]*//'
 		while $ctl quota list --json | grep -q '"counting":true'; do sleep 0.1; done
 		$ctl quota list --json | sed 's/"ino":[0-9]*//'; $ctl snapshot schedule --json | grep -E 'dir|keep|plain'`
@@ -47,6 +47,8 @@ func TestBackupRestoresFilesAndSettingsIntoNewCluster(t *testing.T) {
 		echo text > photos/plain/file; $ctl trash keep odd* off; $ctl trash keep . 30d
 		$ctl quota set photos bytes=1M,files=100; $ctl snapshot schedule photos daily=7
 		$ctl shared add odd* --group $(id -g); $ctl snapshot exclude photos/plain
+		mkdir -p build/obj build/keep; $ctl layout set build commit=writeback; $ctl layout set build/keep commit=auto
+		$ctl layout set build/obj unit=64K
 		chmod 2750 .; setfacl -m u:$(id -u):rwx,d:o:- .`)
 
 	files := readTreeDetails(t, oldPeer.Mount, false)

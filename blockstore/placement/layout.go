@@ -22,7 +22,7 @@ const (
 var PolicyNames = []PolicyName{Balanced, LeastStored, LowestLatency, LocalFirst}
 
 const knownSettingsHint = "known are copies=N|auto, policy=balanced|least-stored|lowest-latency|local-first, " +
-	"unit=512..4M, zones=N, commit=close|auto, ec=DATA+PARITY, trash=TIME|off|inherit"
+	"unit=512..4M, zones=N, commit=auto|close|writeback, ec=DATA+PARITY, trash=TIME|off|inherit"
 
 // PolicyName returns the requested policy, never "".
 func (l Layout) PolicyName() PolicyName {
@@ -135,7 +135,7 @@ func (l *Layout) set(key, value string) error {
 		l.Zones = n
 	case "commit":
 		if value != "close" && value != "auto" {
-			return badValue("close or auto")
+			return badValue("auto or close, or writeback with dfsctl layout set")
 		}
 		l.CommitClose = value == "close"
 	case "ec":

@@ -265,11 +265,19 @@ type Layout struct {
 	Zones      int    `json:"zones"`
 	Data       int    `json:"data"`
 	Parity     int    `json:"parity"`
-	Text       string `json:"text,omitempty"`  // in the syntax of `layout set`
-	Trash      string `json:"trash,omitempty"` // of a directory: how long removed files are kept, or "off"
+	Text       string `json:"text,omitempty"`   // in the syntax of `layout set`
+	Trash      string `json:"trash,omitempty"`  // of a directory: how long removed files are kept, or "off"
+	Commit     string `json:"commit,omitempty"` // CommitClose or CommitWriteBack; absent for the default
 	// for people: the part of the layout that the current peers cannot satisfy
 	Note string `json:"note,omitempty"`
 }
+
+// Values of the setting "commit" of a layout.
+const (
+	CommitAuto      = "auto"
+	CommitClose     = "close"
+	CommitWriteBack = "writeback"
+)
 
 // Where lists the parts of a file in the peers' stores.
 type Where struct {

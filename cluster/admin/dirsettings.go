@@ -13,6 +13,7 @@ type DirSettings struct {
 	Path     Path        `json:"path"`             // relative to the top, which is "."
 	Layout   string      `json:"layout,omitempty"` // "": that of the directory above
 	Trash    string      `json:"trash,omitempty"`  // likewise
+	Commit   string      `json:"commit,omitempty"` // a rule for write-back caching: CommitWriteBack or CommitAuto
 	Quota    QuotaLimits `json:"quota,omitzero"`
 	Schedule string      `json:"schedule,omitempty"`  // of snapshots
 	Excluded bool        `json:"excluded,omitempty"`  // from the schedules above

@@ -143,11 +143,15 @@ Existing ones follow a new number of copies or shards, unless it was set for the
 when it has not changed for an hour, or at once by "dfsctl layout convert". Only root and the peer's owner may ask for
 more copies, shards or zones than the members provide.
 
-  copies=N|auto  policy=balanced|least-stored|lowest-latency|local-first  unit=512..4M  zones=N  commit=close|auto
+  copies=N|auto  policy=balanced|least-stored|lowest-latency|local-first  unit=512..4M  zones=N
+  commit=close  closes and removals always wait for the other peers
+  commit=writeback  write-back caching in PATH and below, for checkouts, builds and scratch data. A failure can lose
+    the changes of the last second. commit=auto restores the default
   ec=DATA+PARITY  erasure coding: any PARITY peers may fail. A file is converted when it has not changed for an hour
   trash=TIME|off|inherit  how long files that are removed from now on, in PATH and below, can be had back`,
-		Example: "  dfsctl layout set ~/dfs/photos copies=3,policy=least-stored",
-		Args:    cobra.MinimumNArgs(2),
+		Example: "  dfsctl layout set ~/dfs/photos copies=3,policy=least-stored\n" +
+			"  dfsctl layout set ~/dfs/build commit=writeback",
+		Args: cobra.MinimumNArgs(2),
 	}
 	set.RunE = x.withPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
 		layout := human.PlainLayout(args[1:]...)
@@ -158,8 +162,13 @@ more copies, shards or zones than the members provide.
 		return x.printResult(c, doc, func(w io.Writer) {
 			printLayout(w, doc)
 			for _, part := range human.SplitSettings(layout) {
-				if name, typed, _ := strings.Cut(part, "="); strings.TrimSpace(name) == "trash" {
+				switch name, typed, _ := strings.Cut(part, "="); strings.TrimSpace(name) {
+				case "trash":
 					printTrashRetention(w, args[0], typed, doc.Trash)
+				case "commit":
+					if doc.Commit == admin.CommitWriteBack {
+						printWriteBackRisks(w, args[0])
+					}
 				}
 			}
 		})
@@ -174,6 +183,14 @@ func printLayout(w io.Writer, l admin.Layout) {
 	if l.Note != "" {
 		fmt.Fprintf(w, "note: %s\n", l.Note)
 	}
+}
+
+func printWriteBackRisks(w io.Writer, dir string) {
+	fmt.Fprintf(w, `write-back caching is on in %s and below:
+  a power cut or system crash can lose the changes of about the last second, unless they were fsynced
+  while a machine is cut off, two machines can both win an exclusive create (O_EXCL) or a rename
+to turn it off: dfsctl layout set %s commit=auto
+`, cli.Printable(dir), cli.ShellQuote(dir))
 }
 
 // printablePath returns a path in printable form. If exactName is set, it replaces path.

@@ -255,6 +255,7 @@ type View interface {
 	FallbackOf(file Ino) (*Fallback, error)         // see StateView.FallbackOf
 	EachFallback(func(*Fallback)) error             // see StateView.EachFallback
 	RetentionOf(file Inode) (TrashRetention, error) // see StateView.RetentionOf
+	ConcernsWriteBack(dir Inode) (bool, error)      // see StateView.ConcernsWriteBack
 	Paths(inos ...Ino) ([]string, error)            // see StateView.Paths
 	Names(ino Ino) ([]NameInDir, bool, error)       // see StateView.Names
 	Usage() (Usage, error)

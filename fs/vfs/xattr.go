@@ -238,6 +238,11 @@ func (f *FS) setLayout(ctx context.Context, c Caller, ino meta.Ino, text string)
 	if err := f.opts.CheckLayout(c, a.Inode.Layout, layout); err != nil {
 		return err
 	}
+	if strings.Contains(text, "commit") {
+		if err := f.checkOutsideWriteBack(a.Inode); err != nil {
+			return err
+		}
+	}
 
 	if err := f.Writable(); err != nil {
 		return err
@@ -257,4 +262,16 @@ func (f *FS) setLayout(ctx context.Context, c Caller, ino meta.Ino, text string)
 	}
 	_, err = f.locks.Apply(ctx, meta.SetAttr{Ino: ino, Mask: meta.SetLayout, Layout: layout, Time: f.now()})
 	return asStale(err)
+}
+
+// checkOutsideWriteBack refuses a change of the setting "commit" where write-back caching may hold. That is a rule of
+// the directory, which the attribute neither shows nor sets.
+func (f *FS) checkOutsideWriteBack(dir meta.Inode) error {
+	return f.withNewest(func(v meta.View) error {
+		concerned, err := v.ConcernsWriteBack(dir)
+		if err == nil && concerned {
+			err = fault.New("layout", fault.Invalid, "only dfsctl layout set changes commit= in a write-back tree")
+		}
+		return err
+	})
 }

@@ -64,7 +64,7 @@ func (svc *FileAdminService) TreeSettings(
 	return doc, err
 }
 
-// indexedSettings returns the quotas, schedules, exclusions and trash times of at least top and all below it.
+// indexedSettings returns the quotas, schedules, exclusions and rules of at least top and all below it.
 func indexedSettings(v *meta.StateView, top meta.Ino) (map[meta.Ino]admin.DirSettings, error) {
 	dirs, err := v.SettingsBelow(top)
 	quotas, qerr := v.Quotas()
@@ -84,9 +84,16 @@ func indexedSettings(v *meta.StateView, top meta.Ino) (map[meta.Ino]admin.DirSet
 		if err != nil {
 			return nil, err
 		}
-		if from == ino || (ino == top && from != 0) {
-			settings[ino] = admin.DirSettings{Trash: trash.FormatRetention(retention)}
+		commit, err := backedUpCommit(v, dir, ino == top)
+		if err != nil {
+			return nil, err
 		}
+
+		s := admin.DirSettings{Commit: commit}
+		if from == ino || (ino == top && from != 0) {
+			s.Trash = trash.FormatRetention(retention)
+		}
+		settings[ino] = s
 	}
 
 	for _, q := range quotas {

@@ -96,6 +96,7 @@ func (svc *FileAdminService) PlanLayout(ctx context.Context, path, text string) 
 		return admin.LayoutPlan{}, err
 	}
 
+	commit, text := cutWriteBack(text)
 	rule, text, err := trash.CutRule(top.Ino, text)
 	layout := top.Layout
 	if err == nil && (rule == nil || text != "") {
@@ -113,6 +114,9 @@ func (svc *FileAdminService) PlanLayout(ctx context.Context, path, text string) 
 	}
 	plan.Path = path
 	plan.Layout = svc.describeLayout(layout)
+	if commit == admin.CommitWriteBack {
+		svc.describeWriteBack(&plan.Layout)
+	}
 
 	var files []meta.Ino
 	unlistedDirs, err := svc.walkBelow(ctx, top, func(i meta.Inode, _ bool) {

@@ -234,7 +234,12 @@ var typeText = map[meta.InodeType]string{
 
 // describeLayout describes a requested layout, and what it means with the present number of members that store.
 func (svc *FileAdminService) describeLayout(layout placement.Layout) admin.Layout {
+	commit := ""
+	if layout.CommitClose {
+		commit = admin.CommitClose
+	}
 	return admin.Layout{
+		Commit:     commit,
 		Note:       svc.unfulfilledNote(layout),
 		Copies:     placement.TargetCopies(layout, len(svc.Roster.Storing())),
 		UnitBlocks: int(layout.Unit()),
@@ -278,7 +283,7 @@ func (svc *FileAdminService) Layout(ctx context.Context, path string) (l admin.L
 	svc.catchUpUnmounted(ctx)
 	err = svc.WithInode(ctx, path, func(v *meta.StateView, i meta.Inode) error {
 		l = svc.describeLayout(i.Layout)
-		return addTrashRule(&l, v, i)
+		return errors.Join(svc.addWriteBackRule(&l, v, i.Ino), addTrashRule(&l, v, i))
 	})
 	return l, err
 }
@@ -290,9 +295,11 @@ func (svc *FileAdminService) SetLayout(ctx context.Context, path, text string) (
 
 	var set meta.SetAttr
 	var rule *meta.SetTrashRetention
+	var writeBack *meta.SetWriteBack
+	commit, text := cutWriteBack(text)
 	layoutText := text
 	user := actorOf(ctx, svc.IDs, svc.Roster.Role())
-	err := svc.withInodeAs(ctx, user, path, func(_ *meta.StateView, inode meta.Inode) (err error) {
+	err := svc.withInodeAs(ctx, user, path, func(v *meta.StateView, inode meta.Inode) (err error) {
 		if err := user.checkOwner("layout set", path, inode.UID); err != nil {
 			return err
 		}
@@ -310,12 +317,21 @@ func (svc *FileAdminService) SetLayout(ctx context.Context, path, text string) (
 		if rule, layoutText, err = trash.CutRule(inode.Ino, text); err == nil && (rule == nil || layoutText != "") {
 			set.Layout, err = inode.Layout.With(layoutText)
 		}
+		if err == nil {
+			writeBack, err = writeBackOpFor(v, inode, commit)
+		}
 		if err != nil {
 			return err
+		}
+		if writeBack != nil && set.Layout == inode.Layout && !strings.Contains(layoutText, ",") {
+			layoutText = "" // setting the layout would end this mount's delegation, and pause new ones
 		}
 		return LayoutLimit{Roster: svc.Roster}.check(admin.CallerOf(ctx), inode.Layout, set.Layout)
 	})
 
+	if err == nil && writeBack != nil { // first, because an older level refuses it
+		_, err = svc.Store.Apply(ctx, *writeBack)
+	}
 	if err == nil && rule != nil {
 		err = svc.setTrashRule(ctx, *rule)
 	}
@@ -330,7 +346,7 @@ func (svc *FileAdminService) SetLayout(ctx context.Context, path, text string) (
 	v := svc.Store.FullView(0)
 	defer v.Close()
 	if dir, statErr := v.Stat(set.Ino); statErr == nil {
-		err = addTrashRule(&layout, v, dir)
+		err = errors.Join(svc.addWriteBackRule(&layout, v, dir.Ino), addTrashRule(&layout, v, dir))
 	}
 	if rule != nil && !strings.Contains(layout.Text, "trash=") {
 		layout.Text += ",trash=" + layout.Trash

@@ -39,6 +39,13 @@ func (r *restoreRun) keepChosenSettings(ctx context.Context) error {
 	if keepsCurrent("layout", current.Layout, placement.Layout{}.String(), top.Layout) {
 		top.Layout = ""
 	}
+	currentCommit := current.Commit
+	if hasCommitClose(current) {
+		currentCommit = admin.CommitClose
+	}
+	if keepsCurrent("commit setting", currentCommit, "", top.Commit) {
+		top.Commit = ""
+	}
 	if keepsCurrent("trash time", current.Trash, trash.FormatRetention(trash.DefaultRetention), top.Trash) {
 		top.Trash = ""
 	}
@@ -49,6 +56,11 @@ func (r *restoreRun) keepChosenSettings(ctx context.Context) error {
 		top.Schedule = ""
 	}
 	return nil
+}
+
+func hasCommitClose(d admin.DirSettings) bool {
+	layout, _ := placement.ParseLayout(d.Layout) // an unknown one counts as the default
+	return layout.CommitClose
 }
 
 // dropExcluded drops the settings of directories that the run has left out, because nothing would give these their
@@ -93,17 +105,19 @@ func (r *restoreRun) restoreLayouts(ctx context.Context) {
 // restoreLayout sets one layout. The layouts above must have spread before, or they could later replace this one.
 func (r *restoreRun) restoreLayout(ctx context.Context, dirPath, text string) error {
 	want, err := placement.ParseLayout(text)
-	if err == nil {
-		_, err = r.Client.TreeSettings(ctx, dirPath, true)
-	}
 	if err != nil {
 		return err
 	}
+	tree, err := r.Client.TreeSettings(ctx, dirPath, true)
+	if err != nil {
+		return err
+	}
+
 	text = want.String()
 	if want.Zones == 0 { // a setting that the text omits would stay as inherited
 		text += ",zones=0"
 	}
-	if !want.CommitClose {
+	if !want.CommitClose && slices.ContainsFunc(tree.Directories, hasCommitClose) { // else it would end write-back
 		text += ",commit=auto"
 	}
 	l, err := r.Client.SetLayout(ctx, dirPath, text)
@@ -113,7 +127,7 @@ func (r *restoreRun) restoreLayout(ctx context.Context, dirPath, text string) er
 	return err
 }
 
-// restoreLimits sets trash times, quotas and schedules. Exclusions come first, because a schedule begins at once.
+// restoreLimits sets rules, quotas and schedules. Exclusions come first, because a schedule begins at once.
 func (r *restoreRun) restoreLimits(ctx context.Context) {
 	for _, d := range r.Directories {
 		dirPath := path.Join(r.Dir, string(d.Path))
@@ -128,6 +142,10 @@ func (r *restoreRun) restoreLimits(ctx context.Context) {
 			return
 		}
 		dirPath := path.Join(r.Dir, string(d.Path))
+		if d.Commit != "" {
+			_, err := r.Client.SetLayout(ctx, dirPath, "commit="+d.Commit)
+			r.noteFailure(d.Path, "commit="+d.Commit, err)
+		}
 		if d.Trash != "" {
 			_, err := r.Client.SetLayout(ctx, dirPath, "trash="+d.Trash)
 			r.noteFailure(d.Path, "the trash time "+d.Trash, err)
