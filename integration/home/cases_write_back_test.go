@@ -127,10 +127,8 @@ func TestWriteBackAnswersEarlyAndCanLoseLastMoment(t *testing.T) {
 
 // The new file may be inline, logged or stored, and its new name delegated or not.
 func TestWriteBackRenameLeavesOldOrWholeNewFile(t *testing.T) {
-	pauses := []time.Duration{0, 105 * time.Millisecond}
-	if !testenv.OnlyQuick() {
-		pauses = append(pauses, 5*time.Millisecond, 50*time.Millisecond, 125*time.Millisecond)
-	}
+	testenv.NeedAll(t, "starts many daemons")
+	pauses := []time.Duration{0, 105, 5, 50, 125} // in milliseconds; a batch leaves after 100
 
 	for _, target := range []string{"/busy/doc", "/quiet/doc", "-outside/doc"} {
 		t.Run(target[1:], func(t *testing.T) {
@@ -141,7 +139,7 @@ func TestWriteBackRenameLeavesOldOrWholeNewFile(t *testing.T) {
 
 					w.run("/", fmt.Sprintf("create %s; write %[1]s %s; close %[1]s; rename %[1]s %[3]s",
 						top+"/busy/tmp", draft, top+target))
-					time.Sleep(pause)
+					time.Sleep(pause * time.Millisecond)
 					w.cutLaptopPower()
 
 					if target == "/busy/doc" {
@@ -179,6 +177,7 @@ func TestWriteBackNameChangeInLogFollowsClosedFiles(t *testing.T) {
 
 // The laptop never pauses, so its queue is never empty.
 func TestWriteBackLosesOnlyLastSecond(t *testing.T) {
+	testenv.NeedAll(t, "restarts daemons")
 	runWriteBackHome(t, func(w writeBackHome) {
 		busy := w.newTree() + "/busy"
 		const pause = 40 * time.Millisecond
@@ -217,6 +216,7 @@ func TestWriteBackLosesOnlyLastSecond(t *testing.T) {
 
 // Only the truncation of the last save may have reached the log.
 func TestWriteBackOverwriteKeepsOldBytesSomewhere(t *testing.T) {
+	testenv.NeedAll(t, "restarts daemons")
 	for _, trash := range []string{"7d", "off"} {
 		t.Run("trash="+trash, func(t *testing.T) {
 			runWriteBackHome(t, func(w writeBackHome) {
@@ -276,6 +276,7 @@ func TestWriteBackLogsChmodThatTakesAccessAway(t *testing.T) {
 }
 
 func TestWriteBackEndsAtOnce(t *testing.T) {
+	testenv.NeedAll(t, "restarts daemons")
 	for name, end := range map[string]func(w writeBackHome, top string) (busy string){
 		"auto on the writer": func(w writeBackHome, top string) string {
 			setLayout(w.laptop, top, "commit=auto")
@@ -299,9 +300,6 @@ func TestWriteBackEndsAtOnce(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if name != "auto on another machine" {
-				testenv.NeedAll(t, "starts four daemons")
-			}
 			runWriteBackHome(t, func(w writeBackHome) {
 				top := w.newTree()
 				w.run(top, "create busy/before; write busy/before draft; close busy/before")
@@ -319,6 +317,7 @@ func TestWriteBackEndsAtOnce(t *testing.T) {
 }
 
 func TestWriteBackLeavesHardLinkedFilesAlone(t *testing.T) {
+	testenv.NeedAll(t, "restarts daemons")
 	runWriteBackHome(t, func(w writeBackHome) {
 		top := w.newTree()
 		w.Must(w.server.Use(func(d Mount) error { return d.Link(top+"/busy/doc", top+"-outside/link") }))
@@ -332,6 +331,7 @@ func TestWriteBackLeavesHardLinkedFilesAlone(t *testing.T) {
 }
 
 func TestWriteBackKeepsWhatWasReportedSafe(t *testing.T) {
+	testenv.NeedAll(t, "restarts daemons")
 	for name, makeSafe := range map[string]func(w writeBackHome, busy string){
 		"fsync":        func(w writeBackHome, busy string) { w.run(busy, "extend doc; fsync doc") },
 		"wait durable": func(w writeBackHome, busy string) { w.awaitDurable(busy) },
@@ -342,7 +342,6 @@ func TestWriteBackKeepsWhatWasReportedSafe(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			testenv.NeedAll(t, "starts three daemons")
 			runWriteBackHome(t, func(w writeBackHome) {
 				busy := w.newTree() + "/busy"
 				w.run(busy, "create tmp; write tmp draft; close tmp; rename tmp doc")
