@@ -33,7 +33,7 @@ func TestBackupRestoresFilesAndSettingsIntoNewCluster(t *testing.T) {
 		must(t, err)
 	}
 	const describeScript = `stat -c '%a %u %g %y' . photos photos/plain; getfacl -n . photos/large
-		for d in . photos photos/sub photos/plain photos/plain/file odd* build build/obj build/keep; do $ctl layout get $d; done
+		for d in . photos photos/sub photos/plain photos/plain/file odd* build build/*; do $ctl layout get $d; done
 		$ctl shared list --json | sed 's/"ino":[0-9]*//'
 		while $ctl quota list --json | grep -q '"counting":true'; do sleep 0.1; done
 		$ctl quota list --json | sed 's/"ino":[0-9]*//'; $ctl snapshot schedule --json | grep -E 'dir|keep|plain'`

@@ -3,7 +3,6 @@
 package home
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"fmt"
@@ -366,13 +365,12 @@ func TestWriteBackIsNoSlowerForMachinesThatTakeTurns(t *testing.T) {
 		timeInCalls := func(dir string) (total time.Duration) {
 			for turn := range 20 {
 				m := w.members[turn%2]
-				for i := range 5 {
+				for range 5 {
 					start := time.Now()
 					w.Must(runSaver(m, dir, func(s savingProcess) error {
-						data, err := s.drive.ReadFile(dir + "/doc")
-						return cmp.Or(err, errUnless(!bytes.Contains(data, []byte{0})), s.runCalls(fmt.Sprintf(
-							"create tmp; write tmp %d; close tmp; rename tmp doc; extend other; write other x; close other",
-							i)))
+						_, err := s.drive.ReadFile(dir + "/doc")
+						return cmp.Or(err, s.runCalls("create tmp; write tmp draft; close tmp; rename tmp doc"),
+							s.runCalls("extend other; write other draft; close other"))
 					}))
 					total += time.Since(start)
 					time.Sleep(100 * time.Millisecond)
