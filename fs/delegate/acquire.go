@@ -332,7 +332,7 @@ type acquireCandidate struct{ ino, dir meta.Ino }
 
 // findCandidates returns the inodes to acquire after changes in dir. That is dir itself and, if includeFiles is true,
 // everything below it. If a program seems to be walking through a tree, findCandidates adds the parent and the siblings
-// of dir.
+// of dir. In a write-back tree it adds these directories even without their files.
 func (m *Manager) findCandidates(dir meta.Ino, includeFiles bool, now time.Duration) (candidates []acquireCandidate) {
 	m.lock()
 	v := m.view()
@@ -344,8 +344,9 @@ func (m *Manager) findCandidates(dir meta.Ino, includeFiles bool, now time.Durat
 		return nil
 	}
 
+	inTree := isInWriteBackTree(v, dir)
 	m.lock()
-	if !includeFiles {
+	if !includeFiles && !inTree {
 		defer m.mu.Unlock()
 		m.addCandidates(nil, &candidates, now, 1, top.Parent, top)
 		return candidates
@@ -357,7 +358,6 @@ func (m *Manager) findCandidates(dir meta.Ino, includeFiles bool, now time.Durat
 	m.mu.Unlock()
 
 	// Work in a write-back tree is no reason to acquire anything outside.
-	inTree := isInWriteBackTree(v, dir)
 	walksTree = walksTree && (!inTree || isInWriteBackTree(v, top.Parent))
 	if up, err := v.Stat(top.Parent); err == nil && walksTree {
 		m.lock()
@@ -375,7 +375,8 @@ func (m *Manager) findCandidates(dir meta.Ino, includeFiles bool, now time.Durat
 		children := make([]meta.Inode, 0, len(list))
 		for _, e := range list {
 			// A file in use would not get write-back caching, so it is left for a later op.
-			if e.Inode.Ino != dir && !(inTree && e.Inode.Type == meta.File && m.isInUse(e.Inode.Ino)) {
+			wanted := e.Inode.Type == meta.Dir || (includeFiles && !(inTree && m.isInUse(e.Inode.Ino)))
+			if wanted && e.Inode.Ino != dir {
 				children = append(children, e.Inode)
 			}
 		}

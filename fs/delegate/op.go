@@ -132,6 +132,7 @@ func (m *Manager) proposeThroughLog(
 	}
 	m.recordDirChanges(op)
 	m.demoteFilesOf(op, touched)
+	m.demoteIfResized(op)
 	// Give up the queue's placeholders (slots) for commits of these inodes. op may be such a commit. It would then wait
 	// for queued ops that its own placeholder holds back.
 	m.freeSlots(touched.inos...)

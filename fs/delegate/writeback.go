@@ -160,6 +160,15 @@ func (m *Manager) demoteFilesOf(op meta.Op, touched touchedInodes) {
 	}
 }
 
+// demoteIfResized demotes a file whose size op sets through the log, where no try tells whether a version is certain.
+// The caller holds mu.
+func (m *Manager) demoteIfResized(op meta.Op) {
+	attrs, _ := op.(meta.SetAttr)
+	if held := m.delegations[attrs.Ino]; attrs.Mask&meta.SetSize != 0 && held != nil && held.byRule {
+		held.demote()
+	}
+}
+
 // afterClosedFiles wraps a function that proposes ops. A change of a name that touches a write-back tree would overtake
 // the delayed flushes and the queue, so the wrapper first brings both into the log.
 func (m *Manager) afterClosedFiles(submit submitOpFunc) submitOpFunc {

@@ -1,16 +1,19 @@
 package delegate_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
 	"dfs/fs/vfs"
 	"dfs/net/clock/clocktest"
+	"dfs/net/fault"
 )
 
 // oldText is too long for an inode, so closes delay its flush.
@@ -192,6 +195,18 @@ func TestFileChangesAcquireOnlyWriteBackTrees(t *testing.T) {
 	})
 }
 
+func TestCreatesAcquireOnlyDirectories(t *testing.T) {
+	runWithWriteBack(t, func(t *testing.T, w *writeBackFixture) {
+		for i := range 8 {
+			must(t, w.tree.Symlink("target", fmt.Sprint("tree/link", i)))
+		}
+		w.settle()
+		if !w.mount.manager.Delegated(w.logged("tree/sub").Ino) || w.mount.manager.Delegated(w.logged("tree/1").Ino) {
+			t.Error("want the subdirectory acquired, but no existing file")
+		}
+	})
+}
+
 func TestFilesWithSeveralNamesKeepTheDefault(t *testing.T) {
 	runWithWriteBack(t, func(t *testing.T, w *writeBackFixture) {
 		must(t, w.others.Link("tree/8", "plain/eight"))
@@ -200,6 +215,17 @@ func TestFilesWithSeveralNamesKeepTheDefault(t *testing.T) {
 
 		must(t, w.tree.Link("tree/9", "tree/nine"))
 		w.expectLogged("an append after a link", w.append("tree/9", oldText))
+	})
+}
+
+func TestLinkFlushesItsFileFirst(t *testing.T) {
+	runWithWriteBack(t, func(t *testing.T, w *writeBackFixture) {
+		w.acquire("tree")
+		must(t, w.save("tree/temporary", oldText)())
+		must(t, w.tree.Link("tree/temporary", "tree/object"))
+		if w.mount.fs.AnyUnflushed() {
+			t.Error("the link is queued before the commit of its file")
+		}
 	})
 }
 
@@ -388,6 +414,60 @@ func TestSyncsCoverWriteBackTrees(t *testing.T) {
 	})
 }
 
+func TestReaderLeavesTheDelayedFlushAlone(t *testing.T) {
+	runWithWriteBack(t, func(t *testing.T, w *writeBackFixture) {
+		w.acquire("tree")
+		must(t, w.append("tree/1", oldText)())
+		opened, err := w.mount.fs.Open(t.Context(), w.logged("tree/1").Ino, vfs.OpenMode{Read: true})
+		must(t, err)
+		w.mount.fs.Release(opened.Handle)
+
+		synctest.Wait()
+		if !w.mount.fs.AnyUnflushed() {
+			t.Error("the reader has flushed the file")
+		}
+	})
+}
+
+// Tasks and restores report success after these calls.
+func TestSuccessNeedsTheClosedFiles(t *testing.T) {
+	for name, finish := range map[string]func(context.Context, *vfs.FS) error{
+		"task": func(ctx context.Context, fs *vfs.FS) error { return fs.LogForTasks(ctx) },
+		"restore": func(ctx context.Context, fs *vfs.FS) error {
+			dir, err := fs.Opendir(ctx, meta.Root)
+			if err != nil {
+				return err
+			}
+			defer fs.Release(dir)
+			return fs.Fsyncdir(ctx, dir)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			clocktest.Run(t, func(t *testing.T) {
+				mount := newMount(t, t.TempDir())
+				tree := mount.startJournaledTree(t)
+				_, err := mount.log.Apply(t.Context(), meta.SetWriteBack{Dir: meta.Root, On: true})
+				must(t, err)
+
+				full := mount.fillDrive()
+				writeFile(t, tree, "result", oldText)
+				if err := finish(t.Context(), mount.fs); !errors.Is(err, fault.NoSpace) {
+					t.Errorf("on a full drive: %v, want %v", err, fault.NoSpace)
+				}
+				must(t, fstest.Paths(mount.fs).Symlink("stuck bytes", "hold up no name"))
+
+				full.Store(false)
+				time.Sleep(2 * time.Minute)
+				writeFile(t, tree, "later", oldText)
+				must(t, finish(t.Context(), mount.fs))
+				if mount.fs.AnyUnflushed() || mount.manager.Status().Queue > 0 {
+					t.Error("the log lacks changes")
+				}
+			})
+		})
+	}
+}
+
 // The last writer of an acquired file is often another machine. That is no conflict.
 func TestLateChangesOfAcquiredFiles(t *testing.T) {
 	runWithWriteBack(t, func(t *testing.T, w *writeBackFixture) {
@@ -412,12 +492,14 @@ func TestRedoInWriteBackTree(t *testing.T) {
 		journalDir := t.TempDir()
 		mount := newMount(t, journalDir)
 		must(t, mount.manager.BeginJournal(t.Context(), mount.log.Session()))
-		other := mount.otherMount().(subtree).Tree
+		otherLog, err := mount.log.Join(77, 1)
+		must(t, err)
+		other := fstest.Paths(newPlainFS(otherLog, mount.blocks, vfs.Options{}))
 		mkdir(t, other, "tree")
 		for i := range 8 {
 			writeFile(t, other, fmt.Sprint("tree/", i), oldText)
 		}
-		_, err := mount.log.Apply(t.Context(), meta.SetWriteBack{Dir: inoOf(t, other, "tree"), On: true})
+		_, err = mount.log.Apply(t.Context(), meta.SetWriteBack{Dir: inoOf(t, other, "tree"), On: true})
 		must(t, err)
 		tree := fstest.Paths(mount.fs)
 		for i := range 8 {
@@ -433,7 +515,6 @@ func TestRedoInWriteBackTree(t *testing.T) {
 		successor := mount.startSuccessor(journalDir)
 		_, err = successor.log.Apply(t.Context(), meta.EndDelegation{Session: mount.log.Session()})
 		must(t, err)
-		other = successor.otherMount().(subtree).Tree
 		writeFile(t, other, "tree/taken", "theirs")
 		replayJournal(t, successor, successor.leftovers)
 

@@ -394,7 +394,9 @@ func (f *FS) Release(id Handle) {
 	newDir := f.inNewDir(n)
 	oldDir := f.inOldDir(n)
 	n.mu.Lock()
-	needsFlush := n.file.Pending() && !n.file.Failing()
+	// rsync opens a file for reading to set its mode. That must not take the file out of its batch of delayed flushes.
+	isDelayed := newDir && !h.mode.Write && !n.file.AtRisk()
+	needsFlush := n.file.Pending() && !n.file.Failing() && !isDelayed
 	n.mu.Unlock()
 	if needsFlush {
 		flushOpts := flushOptions{endDelegation: !newDir && !oldDir, skipRelease: newDir}
