@@ -374,6 +374,31 @@ func TestTakingAccessAwayWaits(t *testing.T) {
 	})
 }
 
+// A file that loses write-back caching while it is open must not keep a chmod for its close.
+func TestTakingAccessAwayFromDemotedFileWaits(t *testing.T) {
+	for name, demote := range map[string]func(*writeBackFixture) (path string, err error){
+		"truncated": func(w *writeBackFixture) (string, error) { return "tree/1", w.tree.Truncate("tree/1", 10) },
+		"linked":    func(w *writeBackFixture) (string, error) { return "tree/1", w.tree.Link("tree/1", "tree/x") },
+		"moved out": func(w *writeBackFixture) (string, error) { return "plain/x", w.tree.Rename("tree/1", "plain/x") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			runWithWriteBack(t, func(t *testing.T, w *writeBackFixture) {
+				w.acquire("tree")
+				f, err := w.tree.Open("tree/1", fstest.CreateOrAppend)
+				must(t, err)
+				defer f.Close()
+				path, err := demote(w)
+				must(t, err)
+
+				must(t, w.tree.Chmod(path, 0o600))
+				if mode := w.logged(path).Mode; mode != 0o600 {
+					t.Errorf("the log has the mode %o, want 600", mode)
+				}
+			})
+		})
+	}
+}
+
 func TestCreatorTakesAccessAwayEarly(t *testing.T) {
 	runWithWriteBack(t, func(t *testing.T, w *writeBackFixture) {
 		w.acquire("tree")

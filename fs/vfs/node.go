@@ -37,6 +37,7 @@ type node struct {
 	openCount    atomic.Int32 // number of handles
 
 	creatorHasOpen atomic.Bool // this mount has created the file, and no handle of it was closed since
+	adopted        atomic.Bool // FS.adoptDelegation has marked the buffer as delegated
 
 	truncatesInFlight atomic.Int32 // running truncations to size 0, whose save may have no handle yet
 

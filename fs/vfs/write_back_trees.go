@@ -44,6 +44,7 @@ func (f *FS) adoptDelegation(n *node) {
 	defer f.unlockNode(n)
 	if err == nil && isUnused() && f.inNewDir(n) {
 		n.file.Delegate(st.Size)
+		n.adopted.Store(true)
 	}
 }
 
@@ -142,8 +143,11 @@ func (f *FS) flushBeforeLink(ctx context.Context, ino meta.Ino) error {
 }
 
 // rightsNeedOp reports whether a change of the mode or owner of n must not wait for the file's next commit. It may take
-// access away, and fs/delegate then makes the caller wait for the log.
+// access away, and fs/delegate then makes the caller wait for the log. That also holds for a file that has lost
+// write-back caching since its open, because its buffer would still accept the change.
 func (f *FS) rightsNeedOp(n *node) bool {
-	return !n.creatorHasOpen.Load() && f.inNewDir(n) && !f.delegations.IsCreationQueued(n.ino) &&
-		f.delegations.InWriteBackTree(n.ino)
+	if f.delegations == nil || n.creatorHasOpen.Load() || f.delegations.IsCreationQueued(n.ino) {
+		return false
+	}
+	return n.adopted.Load() || f.delegations.InWriteBackTree(n.ino)
 }
