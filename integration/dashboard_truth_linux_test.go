@@ -2,9 +2,12 @@ package integration
 
 import (
 	"crypto/rand"
+	"fmt"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"dfs/integration/browser"
 	"dfs/integration/harness"
@@ -71,15 +74,19 @@ func TestDashboardNamesWhatBlocksDrain(t *testing.T) {
 	c.WaitHealthy()
 	must(t, os.Remove(p.Path("thrice", "deleted")))
 
+	blocker := p.Path("thrice", "deleted") + " (in the trash)"
 	waitUntil(t, "dfsctl names the file", func() bool {
 		out, _ := p.Ctl("peer", "drain", "peer-3")
-		return strings.Contains(out, "such as "+p.Path("thrice", "deleted")+" (in the trash);")
+		return strings.Contains(out, "such as "+blocker+";")
 	})
+	if out, _ := p.Ctl("peer", "info", "peer-3"); !strings.Contains(out, blocker) {
+		t.Errorf("peer info prints %q, want %q in it", out, blocker)
+	}
 	b.SetViewport(1280, 900, false)
 	b.Navigate(openPage(t, "dashboard", "--data", p.Data)())
 	b.Wait("the drive", showsTextJS("Peers and their blocks"))
 	b.Eval("location.hash = '#/machines/peer-3'", nil)
-	b.Wait("the file", "document.querySelector('#blockers ul')?.textContent === '/thrice/deleted (in the trash)'")
+	b.Wait("the file", fmt.Sprintf("document.querySelector('#blockers ul')?.textContent === %q", blocker))
 	saveScreenshots(b, "drain-blocked")
 
 	lastRepairEventIs := func(kind string) func() bool {
@@ -100,4 +107,67 @@ func TestDashboardNamesWhatBlocksDrain(t *testing.T) {
 	c.Peer(2).Kill()
 	c.Peer(3).Kill()
 	b.Wait("no verdict", showsTextJS("the file cannot be checked now"))
+}
+
+func TestBlockedDrainNamesOnlyOwnFilesToUsers(t *testing.T) {
+	harness.NeedFUSE(t)
+	harness.Parallel(t)
+	programs := installForAllUsers(t)
+	c := harness.Start(t, 2, harness.Options{Copies: 2, Args: []string{"--plane", "off"}})
+	p := c.Peer(1)
+	ann := shellUser{t: t, programs: programs, peer: p, id: 3000}
+	mustCtl(t, p, "trash", "keep", p.Mount, "7d")
+	harness.Shell(t, p.Mount, `chmod 755 ../../..; mkdir -m 700 private
+		for name in letter private/kept private/deleted; do head -c 100K /dev/urandom >$name; done
+		chown 3000 letter`)
+	mustCtl(t, p, "wait", "durable", p.Mount)
+	c.WaitHealthy()
+	must(t, os.Remove(p.Path("private", "deleted")))
+
+	waitUntil(t, "the administrator sees all files", func() bool {
+		out, _ := p.Ctl("peer", "drain", "peer-2")
+		return strings.Contains(out, "letter") && strings.Count(out, "private/") == 2
+	})
+
+	if out := ann.run("dfsctl peer info peer-2", 0, "letter"); strings.Contains(out, "private/") {
+		t.Errorf("a user sees the files of others: %s", out)
+	}
+}
+
+func TestDashboardRecognizesUploadAfterLostReply(t *testing.T) {
+	harness.NeedFUSE(t)
+	harness.Parallel(t)
+	b := browser.Open(t)
+	p := harness.Start(t, 1, harness.Options{}).Peer(1)
+	b.SetViewport(1280, 900, false)
+	b.Navigate(openPage(t, "dashboard", "--data", p.Data)())
+	b.Wait("health", showsTextJS("is healthy"))
+	b.Eval("location.hash = '#/files/'", nil)
+	b.Wait("the files", "document.querySelector('#pick')")
+
+	// upload sends a file, loses the reply after meanwhile has run, and checks the page's report.
+	upload := func(name, want string, meanwhile func()) {
+		t.Helper()
+		local := filepath.Join(t.TempDir(), name)
+		must(t, os.WriteFile(local, []byte("mine"), 0o644))
+		must(t, os.Chtimes(local, time.Time{}, time.Unix(1e9, 5e8)))
+		release := b.HoldAnswers("*/file/" + name + "*")
+		defer release()
+
+		b.ChooseFile("#pick", local)
+		b.AwaitHeld(1)
+		meanwhile()
+		b.LoseHeld()
+
+		const report = "document.querySelector('#console').textContent"
+		b.Wait("the report", fmt.Sprintf("%s.includes(%q) && %[1]s.includes('Uploaded')", report, name))
+		got := ""
+		b.Eval(report, &got)
+		if !strings.Contains(got, want) {
+			t.Errorf("the page reports %q, want %q in it", got, want)
+		}
+	}
+
+	upload("arrived", "Uploaded 1 file.", func() {})
+	upload("taken", "Uploaded 0 of 1 file.", func() { must(t, os.WriteFile(p.Path("taken"), []byte("hers"), 0o644)) })
 }

@@ -33,14 +33,22 @@ func explainBlockedDrain(ctx context.Context, client *admin.Client, d admin.Drai
 		return cause, next
 	}
 
-	status, _ := client.Status(ctx) // without the mount point, the paths are those in the drive
 	cause = fmt.Sprintf("%s keeps data, because the other peers are too few for the copies of files such as %s; "+
 		"new files with such a layout lack a copy",
-		d.Peer, strings.Join(cli.UnmetFiles(d.BlockedBy, status.Self.Mount), ", "))
+		d.Peer, strings.Join(blockerPaths(ctx, client, d.BlockedBy), ", "))
 	if slices.ContainsFunc(d.BlockedBy, func(f admin.UnmetFile) bool { return f.InTrash }) {
 		next = "for a file in the trash, wait until it expires, or dfsctl trash empty PATH; or " + next
 	}
 	return cause, next
+}
+
+// blockerPaths returns the paths of the files that block a drain, in the form that other commands take.
+func blockerPaths(ctx context.Context, client *admin.Client, files []admin.UnmetFile) []string {
+	if len(files) == 0 {
+		return nil
+	}
+	status, _ := client.Status(ctx) // without the mount point, the paths are those in the drive
+	return cli.UnmetFiles(files, status.Self.Mount)
 }
 
 func (x *app) peerDrainCmd() *cobra.Command {

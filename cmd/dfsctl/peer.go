@@ -79,7 +79,7 @@ func (x *app) peerInfoCmd() *cobra.Command {
 		if err != nil {
 			return hintIfNotRunning(client, err)
 		}
-		return x.printResult(c, info, func(w io.Writer) { printPeerInfo(w, info) })
+		return x.printResult(c, info, func(w io.Writer) { printPeerInfo(c.Context(), w, client, info) })
 	})
 	return c
 }
@@ -91,7 +91,7 @@ func formatStored(p admin.PeerStatus) string {
 	return human.FormatUsedOf(p.StoredBytes, p.CapacityBytes)
 }
 
-func printPeerInfo(w io.Writer, info admin.PeerInfo) {
+func printPeerInfo(ctx context.Context, w io.Writer, client *admin.Client, info admin.PeerInfo) {
 	fmt.Fprintf(w, "%s is %s, %s\n", info.Name, info.StateText(), formatVote(info.PeerStatus, info.Leader))
 	fmt.Fprintf(w, "id\t%s\n", info.ID)
 	fmt.Fprintf(w, "role\t%s\n", formatRole(info.PeerStatus))
@@ -115,7 +115,7 @@ func printPeerInfo(w io.Writer, info admin.PeerInfo) {
 		cluster.FormatBytes(info.HeldBytes))
 	fmt.Fprintf(w, "only here\t%s, %s\n", plural.Count(info.OnlyExtents, "extent", "extents"),
 		cluster.FormatBytes(info.OnlyBytes))
-	for _, path := range cli.UnmetFiles(info.BlockedBy, "") {
+	for _, path := range blockerPaths(ctx, client, info.BlockedBy) {
 		fmt.Fprintf(w, "drain blocked by\t%s\n", path)
 	}
 

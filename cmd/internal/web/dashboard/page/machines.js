@@ -108,7 +108,7 @@ const isEmpty = info => drains(info) && !info.held_extents
 const pathText = path => (path.bytes ? atob(path.bytes) : path)
 
 // blockers lists some files that keep a peer from being emptied.
-const blockers = files =>
+const blockers = (files, mount = '') =>
   h(
     'div',
     { id: 'blockers' },
@@ -116,7 +116,7 @@ const blockers = files =>
     h(
       'ul',
       null,
-      files.map(f => h('li', { class: 'long' }, pathText(f.path), f.in_trash && ' (in the trash)'))
+      files.map(f => h('li', { class: 'long' }, mount + pathText(f.path), f.in_trash && ' (in the trash)'))
     ),
     files.some(f => f.in_trash) &&
       h(
@@ -128,16 +128,16 @@ const blockers = files =>
   )
 
 // retirement says how far a peer has been emptied, and names the next step. Info is the answer of peer info.
-function retirement(info, isSelf) {
+function retirement(info, self) {
   const say = (colour, ...text) => h('p', { class: colour, role: 'status', id: 'retirement' }, text)
   const held = `${bytes(info.held_bytes)} in ${count(info.held_extents, 'piece')}`
-  if (isEmpty(info) && isSelf) {
+  if (isEmpty(info) && info.id === self.id) {
     return [say('good', `${info.name} is empty. It serves this page, so remove it in a terminal:`), line('dfsd leave')]
   }
   if (isEmpty(info)) return say('good', `${info.name} is empty. It can be removed.`)
   if (info.copies_without < info.copies_wanted) {
     const cause = `${info.name} keeps ${held}, because the other peers are too few for the copies. Add a peer.`
-    return [say('warn', cause), info.blocked_by && blockers(info.blocked_by)]
+    return [say('warn', cause), info.blocked_by && blockers(info.blocked_by, self.mount)]
   }
   if (info.away) return say('warn', `${info.name} went away before it was empty. It still holds ${held}.`)
   return say(null, `${info.name} is being emptied. It still holds ${held}.`)
@@ -159,7 +159,7 @@ function removal(p, info) {
   return info && isEmpty(info) && act('Remove for good', ['peer', 'remove', p.name, '--yes'], { ...options, sure })
 }
 
-const one = (p, isSelf) =>
+const one = (p, self) =>
   h(
     'section',
     { class: 'card', 'data-key': 'about', id: 'chosen' },
@@ -169,7 +169,7 @@ const one = (p, isSelf) =>
       h('h2', null, p.name),
       h('a', { href: '#/machines', 'aria-label': 'close the details' }, 'close')
     ),
-    about?.doc && drains(about.doc) && retirement(about.doc, isSelf),
+    about?.doc && drains(about.doc) && retirement(about.doc, self),
     h(
       'div',
       { class: 'row lead' },
@@ -179,7 +179,7 @@ const one = (p, isSelf) =>
       p.state === 'draining'
         ? act('Take data again', ['peer', 'undrain', p.name])
         : act('Empty it', ['peer', 'drain', p.name], { sure: `All data moves from ${p.name} to the other peers.` }),
-      !isSelf && removal(p, about?.doc)
+      p.id !== self.id && removal(p, about?.doc)
     ),
     about?.doc ? facts(about.doc) : h('p', { class: about ? 'bad' : 'faint' }, about?.err ?? 'One moment …'),
     same('peer info ' + p.name)
@@ -208,7 +208,7 @@ export default {
     return [
       h('h1', null, 'Peers'),
       updates(s, versions),
-      p && one(p, p.id === s.self.id),
+      p && one(p, s.self),
       h(
         'div',
         { class: 'cards' },

@@ -99,6 +99,12 @@ function progress(job, cancel) {
 // numbered returns a path like "trip/photo (2).jpg".
 const numbered = (name, n) => name.replace(/([^/])((\.tar)?\.[^./]+)?$/, `$1 (${n})$2`)
 
+const wholeSeconds = ms => Math.floor(ms / 1000)
+
+// isUploadOf reports whether an entry has the size and the date that the upload of a file gives it.
+const isUploadOf = (entry, file) =>
+  entry?.size === file.size && wholeSeconds(Date.parse(entry.time)) === wholeSeconds(file.lastModified)
+
 // Job is the upload of some items into one folder.
 class Job {
   stored = 0
@@ -144,8 +150,8 @@ class Job {
     this.name = name
     let a = await host.put(this.pathOf(name), tag, { body: item.file, progress, ...this.patience })
     if (a.status === 0 && !tag && !host.collects && !this.stop.signal.aborted) {
-      // The reply was lost. The name was free, so a whole file there is this one.
-      a = { ok: (await this.existing(name))?.size === item.file.size, wrong: lost }
+      // The reply was lost. The name was free, but somebody else may have taken it meanwhile.
+      a = { ok: isUploadOf(await this.existing(name), item.file), wrong: lost }
     }
     progress(a.ok ? item.file.size : 0)
     if (a.taken) return false
