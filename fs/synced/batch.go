@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"sync/atomic"
 )
 
 // The steps of a batch share their syncs, their queries for writers, and their records in the base. A batch that is
@@ -13,12 +12,6 @@ const (
 	batchFiles    = 1024
 	batchBytesMax = 256 << 20
 	batchBytesMin = 1 << 20
-
-	// A batch that is drafted ahead has up to so many times batchFiles. The syncs of the batch before it wait behind
-	// these drafts, and may take longer than one part.
-	aheadPartsMax = 3
-
-	videoBytes = 16 * largeFileBytes
 )
 
 func (r *syncRound) execute(plan *syncPlan) error {
@@ -32,85 +25,23 @@ func (r *syncRound) execute(plan *syncPlan) error {
 
 	// Documents do not wait for the videos of the same round.
 	slices.SortStableFunc(plan[stageCopy], func(a, b planStep) int {
-		return cmp.Compare(a.copySize().Bytes/videoBytes, b.copySize().Bytes/videoBytes)
+		return cmp.Compare(a.copySize().Bytes/(16*largeFileBytes), b.copySize().Bytes/(16*largeFileBytes))
 	})
 
 	for stage, steps := range plan {
-		if err := r.runStage(&stepQueue{r, planStage(stage), steps}); err != nil {
-			r.batchBytes = max(r.batchBytes/4, batchBytesMin)
-			return err
+		for len(steps) > 0 {
+			b := r.newBatch(planStage(stage), steps)
+			clear(steps[:len(b.steps)])
+			steps = steps[len(b.steps):]
+			if err := b.finish(b.run()); err != nil {
+				r.batchBytes = max(r.batchBytes/4, batchBytesMin)
+				return err
+			}
+			r.enforceOldVersionsLimit()
+			r.batchBytes = min(r.batchBytes+b.bytes, batchBytesMax)
 		}
 	}
 	return nil
-}
-
-// runStage runs one batch after the other. While a batch syncs and renames its files, the link would be idle, so the
-// drafts of the next one are written meanwhile.
-func (r *syncRound) runStage(queue *stepQueue) error {
-	for b := queue.nextBatch(); len(b.steps) > 0; {
-		next := &stepBatch{syncRound: r, stage: queue.stage}
-		mayOverlap := r.batchBytes == batchBytesMax && !slices.ContainsFunc(b.steps, func(j *runningSyncStep) bool {
-			return !j.isPlainCopy()
-		})
-
-		var err error
-		var ended atomic.Bool
-		jobs := []func(){
-			func() {
-				if mayOverlap {
-					next.draftAhead(queue, &ended)
-				}
-			},
-			func() {
-				err = b.run()
-				ended.Store(true)
-			},
-		}
-		InParallel(r.opts.Workers, len(jobs), func(i int) { jobs[i]() })
-
-		if err := b.finish(err); err != nil {
-			return next.finish(err)
-		}
-		r.enforceOldVersionsLimit()
-		r.batchBytes = min(r.batchBytes+b.bytes, batchBytesMax)
-
-		b = next
-		if len(b.steps) == 0 {
-			b = queue.nextBatch()
-		}
-	}
-	return nil
-}
-
-// stepQueue has the steps of a stage that no batch has taken yet.
-type stepQueue struct {
-	round *syncRound
-	stage planStage
-	steps []planStep
-}
-
-// nextBatch returns a batch whose drafts are written. It has at least one step, unless the queue is empty.
-func (q *stepQueue) nextBatch() *stepBatch {
-	b := q.take(func(s planStep, b *stepBatch) bool {
-		return len(b.steps) == 0 || b.bytes+s.copySize().Bytes <= q.round.batchBytes
-	})
-	b.writeDrafts()
-	return b
-}
-
-// take moves the first steps into a new batch, as long as they fit.
-func (q *stepQueue) take(fits func(planStep, *stepBatch) bool) *stepBatch {
-	b := &stepBatch{syncRound: q.round, stage: q.stage}
-	for len(q.steps) > 0 && len(b.steps) < q.round.batchSteps && fits(q.steps[0], b) {
-		b.steps = append(b.steps, newRunningSyncStep(q.round, q.steps[0]))
-		b.bytes += q.steps[0].copySize().Bytes
-		q.steps[0] = planStep{}
-		q.steps = q.steps[1:]
-	}
-	if !q.stage.isOrdered() {
-		b.interleave()
-	}
-	return b
 }
 
 type stepBatch struct {
@@ -120,27 +51,20 @@ type stepBatch struct {
 	bytes int64
 }
 
-// isPlainCopy reports whether a step only adds a file, and so neither depends on another step of its stage nor affects
-// one. Videos do not count, because they would delay the syncs of documents.
-func (s planStep) isPlainCopy() bool {
-	it := s.item
-	return s.op == opCopyFile && !s.conflict && !it.inGit && it.base == absentNode &&
-		it.current[s.target].Kind == Absent && s.copySize().Bytes < videoBytes
-}
-
-// draftAhead adds plain copies to b and writes their drafts, until the batch before it has ended or b is full.
-func (b *stepBatch) draftAhead(queue *stepQueue, ended *atomic.Bool) {
-	for range aheadPartsMax {
-		if ended.Load() || b.ctx.Err() != nil {
-			return
+// newBatch takes as many of the first steps as fit, and at least one.
+func (r *syncRound) newBatch(stage planStage, steps []planStep) *stepBatch {
+	b := &stepBatch{syncRound: r, stage: stage}
+	for _, s := range steps[:min(len(steps), batchFiles)] {
+		if len(b.steps) > 0 && b.bytes+s.copySize().Bytes > r.batchBytes {
+			break
 		}
-		part := queue.take(func(s planStep, part *stepBatch) bool {
-			return s.isPlainCopy() && b.bytes+part.bytes+s.copySize().Bytes <= batchBytesMax
-		})
-		part.writeDrafts()
-		b.steps = append(b.steps, part.steps...)
-		b.bytes += part.bytes
+		b.steps = append(b.steps, newRunningSyncStep(r, s))
+		b.bytes += s.copySize().Bytes
 	}
+	if !stage.isOrdered() {
+		b.interleave()
+	}
+	return b
 }
 
 // interleave lets the workers be in different directories, because the kernel changes one name of a directory at a
@@ -157,14 +81,11 @@ func (b *stepBatch) interleave() {
 	slices.SortStableFunc(b.steps, func(x, y *runningSyncStep) int { return rankInDir[x] - rankInDir[y] })
 }
 
-func (b *stepBatch) writeDrafts() {
+// run fails only if the round cannot go on. A step that fails drops out, and leaves its intent to
+// syncRound.settleIntents.
+func (b *stepBatch) run() error {
 	b.fetchCopyVersions(local)
 	b.forEachStep((*runningSyncStep).writeDraft)
-}
-
-// run follows writeDrafts. It fails only if the round cannot go on. A step that fails drops out, and leaves its intent
-// to syncRound.settleIntents.
-func (b *stepBatch) run() error {
 	b.forEachStep((*runningSyncStep).checkDocument)
 	if b.stage != stageMakeDirs {
 		b.awaitQuiet()

@@ -14,7 +14,7 @@ const (
 	largeCopiesMax = 4
 )
 
-// runningSyncStep is a step that is being run. Its methods follow in the order in which stepBatch calls them.
+// runningSyncStep is a step that is being run. Its methods follow in the order in which stepBatch.run calls them.
 type runningSyncStep struct {
 	planStep
 	round      *syncRound

@@ -143,7 +143,6 @@ func (l *laptop) restart() {
 	l.pair.chunking = tinyChunks
 	if l == sim.b { // so every history covers both kinds of scan
 		l.pair.outlineThreshold = 0
-		l.pair.batchSteps = 2 // and drafts that are written ahead
 	}
 }
 

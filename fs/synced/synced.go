@@ -58,7 +58,6 @@ type FolderPair struct {
 	userChoseKeep    bool            // Keep has answered the pause in the notes
 	deletionDetector massDeletionDetector
 	notes            persistedPairState // loaded with the base
-	batchSteps       int                // batchFiles, except in tests
 	batchBytes       int64
 	outlineThreshold int
 	chunking         chunkRules
@@ -94,7 +93,6 @@ func New(opts Options) (*FolderPair, error) {
 	p := &FolderPair{
 		opts:             opts,
 		ignore:           ignore,
-		batchSteps:       batchFiles,
 		batchBytes:       batchBytesMax,
 		outlineThreshold: outlineItemsMin,
 		chunking:         defaultChunkRules,
