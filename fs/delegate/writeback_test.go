@@ -243,7 +243,8 @@ func TestNameChangesThroughTheLogFollowClosedFiles(t *testing.T) {
 			runWithWriteBack(t, func(t *testing.T, w *writeBackFixture) {
 				w.acquire("tree")
 				mkdir(t, w.tree, "new")
-				late := meta.Create{Dir: w.logged("tree").Ino, Name: "late", Type: meta.Dir, Mode: 0o755}
+				top := w.logged("tree") // its rule would end at a directory of another owner
+				late := meta.Create{Dir: top.Ino, Name: "late", Type: meta.Dir, Mode: 0o755, UID: top.UID}
 				_, err := w.mount.log.Apply(t.Context(), late)
 				must(t, err)
 				w.warmUp()
