@@ -186,6 +186,7 @@ type Manager struct {
 	queuedOpBytes   int                 // size of the ops that are not applied yet
 	queuedFileBytes int64               // that these ops commit
 	lastOp          uint64              // number of the newest op
+	lastNameOp      uint64              // number of the newest op that changes a name
 	lastAppliedOp   uint64              // the log has applied all ops up to this number
 	// the overlay is outdated until this op is applied; see noteQuotaChange
 	outdatedUntil     uint64

@@ -200,6 +200,9 @@ func (m *Manager) tryLocally(local *localOp, touched touchedInodes) error {
 func (m *Manager) enqueue(queued queuedOp, change *meta.Change, fillsSlot bool) {
 	now := m.now()
 	m.lastOp = max(m.lastOp, queued.number)
+	if meta.TraitsOf(queued.op).Effect.ChangesNames() {
+		m.lastNameOp = queued.number
+	}
 	queued.queuedAt = m.opts.Now()
 
 	// Count the bytes that the op writes. They can far exceed the op's own size, as when a new file inherits an ACL.

@@ -39,7 +39,7 @@ type submitOpFunc func(ctx context.Context, op meta.Op) (meta.Result, error)
 
 func (m *Manager) applyOp(ctx context.Context, op meta.Op, submit submitOpFunc) (meta.Result, error) {
 	var recalls recallAttempts
-	submit = m.afterClosedFiles(m.retryAfterRemovals(m.withRecalls(submit)))
+	submit = m.inTreeOrder(m.retryAfterRemovals(m.withRecalls(submit)))
 
 	if l, ok := op.(meta.Lock); ok { // the file's creation may still be queued, and must reach the log first
 		m.lock()

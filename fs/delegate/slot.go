@@ -67,6 +67,13 @@ func (m *Manager) FreeSlot(ino meta.Ino, slot uint64) {
 	}
 }
 
+// SlotPrecedesNames implements vfs.Delegations.
+func (m *Manager) SlotPrecedesNames(ino meta.Ino) bool {
+	m.lock()
+	defer m.mu.Unlock()
+	return m.slots.byFile[ino] != 0 && m.slots.byFile[ino] < m.lastNameOp
+}
+
 // freeSlots gives up the slots of files that have one. The caller holds mu.
 func (m *Manager) freeSlots(inos ...meta.Ino) {
 	for _, ino := range inos {

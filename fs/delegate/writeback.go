@@ -169,23 +169,38 @@ func (m *Manager) demoteIfResized(op meta.Op) {
 	}
 }
 
-// afterClosedFiles wraps a function that proposes ops. A change of a name that touches a write-back tree would overtake
-// the delayed flushes and the queue, so the wrapper first brings both into the log.
-func (m *Manager) afterClosedFiles(submit submitOpFunc) submitOpFunc {
+// inTreeOrder wraps a function that proposes ops, so that they keep their order with the changes that write-back trees
+// have answered early.
+func (m *Manager) inTreeOrder(submit submitOpFunc) submitOpFunc {
 	return func(ctx context.Context, op meta.Op) (meta.Result, error) {
-		if !m.changesNameInTree(op) {
-			return submit(ctx, op)
-		}
-		if m.opts.FlushWriteBack != nil {
-			if err := m.opts.FlushWriteBack(ctx); err != nil {
-				return meta.Result{}, err
-			}
-		}
-		if err := m.waitQueue(ctx); err != nil {
+		if err := m.awaitEarlierChanges(ctx, op); err != nil {
 			return meta.Result{}, err
 		}
 		return submit(ctx, op)
 	}
+}
+
+// awaitEarlierChanges returns when the log has what must precede op. In a write-back tree, a change of a name follows
+// all closed files and queued ops, and a change of a file follows the queued changes of names.
+func (m *Manager) awaitEarlierChanges(ctx context.Context, op meta.Op) error {
+	if meta.TraitsOf(op).Effect == meta.Contents {
+		m.lock()
+		lastNameOp, isQueued := m.lastNameOp, m.lastNameOp > m.lastAppliedOp
+		m.mu.Unlock()
+		if isQueued && slices.ContainsFunc(meta.Touches(op).Inos, m.InWriteBackTree) {
+			return m.waitApplied(ctx, lastNameOp)
+		}
+	}
+
+	if !m.changesNameInTree(op) {
+		return nil
+	}
+	if m.opts.FlushWriteBack != nil {
+		if err := m.opts.FlushWriteBack(ctx); err != nil {
+			return err
+		}
+	}
+	return m.waitQueue(ctx)
 }
 
 // changesNameInTree reports whether op changes a name in a write-back tree, the name of its top, or links a file of it.

@@ -257,6 +257,41 @@ func TestNameChangesThroughTheLogFollowClosedFiles(t *testing.T) {
 	}
 }
 
+// git links an object and then appends its name to the reflog, so the log must never have the append without the link.
+func TestWritesNeverOvertakeNameChanges(t *testing.T) {
+	for name, prepare := range map[string]func(*writeBackFixture){
+		"file is not delegated": func(w *writeBackFixture) {
+			must(w.t, w.mount.manager.GiveUp(w.t.Context(), w.logged("tree/1").Ino))
+		},
+		"file has an earlier slot": func(w *writeBackFixture) { must(w.t, w.append("tree/1", oldText)()) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			runWithWriteBack(t, func(t *testing.T, w *writeBackFixture) {
+				w.acquire("tree")
+				w.warmUp()
+				prepare(w)
+				size := w.logged("tree/1").Size + int64(len(oldText))
+
+				// This slot stays empty, like that of a slow flush, and holds back the name.
+				w.mount.manager.ReserveSlot(w.logged("tree/2").Ino)
+				w.expectEarly("a new name", func() error { return w.tree.Symlink("x", "tree/object") })
+				appended := make(chan error)
+				go func() { appended <- w.append("tree/1", oldText+"object")() }()
+
+				for deadline := time.Now().Add(time.Minute); w.logged("tree/1").Size <= size; {
+					if time.Sleep(time.Millisecond); time.Now().After(deadline) {
+						t.Fatal("the log never gets the append")
+					}
+				}
+				if w.logged("tree/object").Ino == 0 {
+					t.Error("the log has the append, but not the earlier name")
+				}
+				must(t, <-appended)
+			})
+		})
+	}
+}
+
 func TestFileMovedOutOfTheTreeKeepsTheDefault(t *testing.T) {
 	runWithWriteBack(t, func(t *testing.T, w *writeBackFixture) {
 		w.acquire("tree")

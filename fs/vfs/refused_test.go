@@ -20,6 +20,7 @@ func (noDelegations) InNewDir(meta.Ino) bool                 { return false }
 func (noDelegations) InOldDir(meta.Ino) bool                 { return false }
 func (noDelegations) InWriteBackTree(meta.Ino) bool          { return false }
 func (noDelegations) IsCreationQueued(meta.Ino) bool         { return false }
+func (noDelegations) SlotPrecedesNames(meta.Ino) bool        { return false }
 func (noDelegations) BeginFsync() func()                     { return func() {} }
 func (noDelegations) ReserveSlot(meta.Ino) uint64            { return 0 }
 func (noDelegations) FreeSlot(meta.Ino, uint64)              {}

@@ -193,6 +193,8 @@ type Delegations interface {
 	// ended, even after an error.
 	ReserveSlot(ino meta.Ino) (slot uint64)
 	FreeSlot(ino meta.Ino, slot uint64)
+	// SlotPrecedesNames reports whether a change of a name is queued behind the reserved place of ino.
+	SlotPrecedesNames(ino meta.Ino) bool
 	// WaitLogged returns when all ops that were queued before the call are in the log.
 	WaitLogged(ctx context.Context) error
 	// MarkEnding announces that the caller will soon call GiveUp for ino. From now on, a call that changes ino waits

@@ -135,8 +135,11 @@ func (f *FS) checkAndWrite(
 		return 0, err
 	}
 
-	// Mapped pages skip the check for room, because the kernel would drop them after an error.
+	// Mapped pages skip these steps, because the kernel would drop them after an error.
 	if source == notMapped {
+		if err := f.flushBeforeWrite(ctx, n); err != nil {
+			return 0, err
+		}
 		claimed, err := f.claimRoom(ctx, h, off, int64(len(p)))
 		if err != nil {
 			return 0, err

@@ -142,6 +142,15 @@ func (f *FS) flushBeforeLink(ctx context.Context, ino meta.Ino) error {
 	return f.flushNode(ctx, n, flushOptions{sync: true, skipRelease: true})
 }
 
+// flushBeforeWrite flushes a closed file with write-back caching if names have changed since its close. New bytes would
+// otherwise join its commit, whose slot precedes those names. git's reflog could then name an object that is lost.
+func (f *FS) flushBeforeWrite(ctx context.Context, n *node) error {
+	if f.delegations == nil || !n.hasAckedUnflushed() || !f.delegations.SlotPrecedesNames(n.ino) || !f.hasWriteBack(n) {
+		return nil
+	}
+	return f.flushNode(ctx, n, flushOptions{sync: true, skipRelease: true})
+}
+
 // rightsNeedOp reports whether a change of the mode or owner of n must not wait for the file's next commit. It may take
 // access away, and fs/delegate then makes the caller wait for the log. That also holds for a file that has lost
 // write-back caching since its open, because its buffer would still accept the change.

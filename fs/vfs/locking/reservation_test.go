@@ -34,6 +34,7 @@ func (d *fakeDelegations) InNewDir(ino meta.Ino) bool       { return d.Delegated
 func (d *fakeDelegations) InOldDir(meta.Ino) bool           { return false }
 func (d *fakeDelegations) InWriteBackTree(meta.Ino) bool    { return false }
 func (d *fakeDelegations) IsCreationQueued(meta.Ino) bool   { return false }
+func (d *fakeDelegations) SlotPrecedesNames(meta.Ino) bool  { return false }
 func (d *fakeDelegations) ReserveSlot(meta.Ino) uint64      { return 0 }
 func (d *fakeDelegations) FreeSlot(meta.Ino, uint64)        {}
 func (d *fakeDelegations) WaitLogged(context.Context) error { return nil }
