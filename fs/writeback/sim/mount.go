@@ -32,6 +32,8 @@ type mount struct {
 	flushes       []*runningFlush
 	journal       []journalEntry // survives the daemon
 	flushWasSplit bool           // a flush became a series of ops, and has not succeeded yet
+	// hasAcquired says that the file is not new to this mount, so a chmod is an op; see vfs.FS.rightsNeedOp.
+	hasAcquired bool
 	// appendedInPlace says that uncommitted bytes may have been appended under a delegation.
 	appendedInPlace bool
 	*mountCoherence
@@ -409,6 +411,9 @@ func (m *mount) kill() {
 func (m *mount) renewSession() {
 	m.delayedOp = nil
 	m.disk.sweep(m.session)
+	if m.opts.Acquires { // the log refuses other sessions' changes of an acquired file
+		m.endLoggedDelegation()
+	}
 	m.session += 2
 	m.file.MarkLate()
 	next, err := m.log.Join(m.session, m.number)

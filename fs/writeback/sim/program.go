@@ -3,6 +3,7 @@ package sim
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"dfs/blockstore"
@@ -27,6 +28,9 @@ func (s *sim) writerProgram() func() {
 		if s.chance(40) {
 			m = s.handOver(m)
 			return
+		}
+		if s.opts.Acquires && s.chance(2) {
+			m.acquire()
 		}
 		call = s.nextCall(m)
 	}
@@ -240,7 +244,7 @@ func (m *mount) chmod(mode uint32) pendingCall {
 		switch {
 		case awaited != nil && !awaited.ended:
 			return false
-		case m.file.SetAttrs(m.eventContext(m), op):
+		case !m.hasAcquired && m.file.SetAttrs(m.eventContext(m), op):
 			m.model.change(update)
 			return true
 		case m.file.MustFlushBefore(op):
@@ -299,15 +303,45 @@ func (m *mount) close(delayed bool) pendingCall {
 	}
 }
 
+// acquire delegates the file to m if no mount has changes of it, as vfs.FS.adoptDelegation does.
+func (m *mount) acquire() {
+	isBusy := func(other *mount) bool { return !other.file.Idle() || other.delayedOp != nil }
+	if m.file.Delegated() || slices.ContainsFunc(m.mounts, isBusy) {
+		return
+	}
+
+	m.endLoggedDelegation()
+	if _, err := m.log.Apply(bg, meta.AcquireDelegations{Inos: []meta.Ino{m.ino}}); err != nil {
+		m.fail("acquire: %v", err)
+	}
+	m.refreshView()
+	st, _ := m.view.Stat(m.ino)
+	m.file.Delegate(st.Size)
+	m.hasAcquired = true
+	if st.Size > 0 {
+		m.report.Acquires++
+	}
+	m.tracef("mount %d has acquired the file with %d bytes", m.number, st.Size)
+}
+
+// endLoggedDelegation ends the file's delegation in the log, if it has one.
+func (m *mount) endLoggedDelegation() {
+	v, _ := m.log.At(0)
+	st, _ := v.Stat(m.ino)
+	v.Close()
+	if st.DelegatedTo == 0 {
+		return
+	}
+	if _, err := m.log.Apply(bg, meta.EndDelegation{Session: st.DelegatedTo, Inos: []meta.Ino{m.ino}}); err != nil {
+		m.fail("end of the delegation: %v", err)
+	}
+}
+
 // handOver gives the file to the other mount, which recalls it.
 func (s *sim) handOver(m *mount) *mount {
 	m.finishFlushes()
 	m.file.EndDelegation()
-	if st, _ := m.view.Stat(m.ino); st.DelegatedTo != 0 {
-		if _, err := m.log.Apply(bg, meta.EndDelegation{Session: st.DelegatedTo, Inos: []meta.Ino{m.ino}}); err != nil {
-			s.fail("end of the delegation: %v", err)
-		}
-	}
+	m.endLoggedDelegation()
 
 	s.model.promise(s.model.newestNumber())
 	next := s.mounts[1-m.number]
@@ -351,6 +385,17 @@ func (s *sim) appendProgram(m *mount) func() {
 			return
 		}
 		call = nil
+		switch {
+		case !s.opts.Acquires:
+		case m.number == 1: // the log refuses its changes of a file that the other mount has acquired
+			m.endLoggedDelegation()
+		case !m.file.Delegated() && s.chance(8):
+			for _, each := range s.mounts {
+				each.finishFlushes()
+			}
+			m.acquire()
+		}
+
 		switch {
 		case s.chance(3):
 			call = m.close(false)

@@ -21,6 +21,9 @@
 // there once, complete, and in the order of its writer. With odd seeds the file has a header, which the first program
 // rewrites, and is delegated to the first mount until that loses its lease.
 //
+// With Options.Acquires the writer acquires the file again and again, whoever has written it last, as in a tree with
+// commit=writeback. Otherwise only the new, empty file is delegated.
+//
 // With Options.Shared both mounts write to the file at the same time, and the real coherence.Core of each decides which
 // state it shows.
 //
@@ -86,6 +89,7 @@ type Options struct {
 	Blackouts   bool // all machines lose power; see blackout.go
 	OldMounts   bool // mounts commit the ends of files unsynced, as those of 0.5.0 do
 	Appends     bool // both mounts append, and nothing else happens
+	Acquires    bool // the existing file is delegated, too; not with Shared, Rivals or Raft
 	Shared      bool // both mounts write to different bytes of the same blocks, see cells.go
 	Mapped      bool // with Shared: they do so through memory maps, see pages.go
 	Rivals      bool // both mounts write to the same bytes, see rivals.go
@@ -110,6 +114,7 @@ type Report struct {
 	Commits     int
 	Reads       int // states compared with the model
 	Crashes     int
+	Acquires    int // of a file that has bytes
 	Conflicts   int // conflict copies
 	Merges      int // of mapped pages
 	Truncations int // by rivals

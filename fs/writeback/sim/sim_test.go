@@ -33,6 +33,11 @@ var historyKinds = []struct {
 	{"TinyAndCrashes", Options{TinyFile: true, Crashes: true, SessionEnds: true, Faults: true, PowerCuts: true}},
 	{"Logged", Options{LoggedExtents: true, PowerCuts: true, Crashes: true, SessionEnds: true, Faults: true}},
 	{"LoggedAppends", Options{LoggedExtents: true, PowerCuts: true, Appends: true, Faults: true}},
+	{"Acquired", Options{Acquires: true, PowerCuts: true, Crashes: true, SessionEnds: true, Faults: true}},
+	{"AcquiredAndSessions", Options{Acquires: true, SessionEnds: true, Faults: true}},
+	{"AcquiredAndBlackouts", Options{Acquires: true, Blackouts: true, LoggedExtents: true, Crashes: true}},
+	{"AcquiredTiny", Options{Acquires: true, TinyFile: true, Crashes: true, SessionEnds: true, Faults: true}},
+	{"AcquiredAppends", Options{Acquires: true, Appends: true, Faults: true}},
 	{"Shared", Options{Shared: true}},
 	{"SharedAndFaults", Options{Shared: true, Faults: true}},
 	{"Mapped", Options{Shared: true, Mapped: true, Steps: 2000}},
@@ -121,6 +126,7 @@ func TestSim(t *testing.T) {
 				sum.UnknownOutcomes += r.UnknownOutcomes
 				sum.Logged += r.Logged
 				sum.Shortened += r.Shortened
+				sum.Acquires += r.Acquires
 				sum.Conflicts += r.Conflicts
 				sum.Merges += r.Merges
 				sum.Truncations += r.Truncations
@@ -141,6 +147,9 @@ func TestSim(t *testing.T) {
 
 			if kind.opts.TinyFile && n > 1 && sum.Inline < n {
 				t.Errorf("the file was in its inode only %d times", sum.Inline)
+			}
+			if kind.opts.Acquires && n >= 25 && sum.Acquires < n/2 {
+				t.Errorf("the file was acquired only %d times", sum.Acquires)
 			}
 			if kind.opts.OldMounts && n >= 200 && sum.Shortened == 0 {
 				t.Error("no blackout has shortened the file")
