@@ -207,18 +207,20 @@ func TestRemovalsSurviveACrash(t *testing.T) {
 // Mounts are cut off again and again, and lose their leases, while they acquire a directory from each other. In the end
 // all of them agree with the log, and nothing waits.
 func TestMountsAgreeWithLogAfterLostLeases(t *testing.T) {
-	for seed := range testenv.Seeds(t, seedCount()) {
-		clocktest.Run(t, func(t *testing.T) { runLeaseLossStorm(t, seed) })
-		if t.Failed() {
-			t.Fatalf("seed %d", seed)
+	runWithAndWithoutWriteBack(t, func(t *testing.T, writeBack bool) {
+		for seed := range testenv.Seeds(t, seedCount()) {
+			clocktest.Run(t, func(t *testing.T) { runLeaseLossStorm(t, seed, writeBack) })
+			if t.Failed() {
+				t.Fatalf("seed %d", seed)
+			}
 		}
-	}
+	})
 }
 
-func runLeaseLossStorm(t *testing.T, seed uint64) {
+func runLeaseLossStorm(t *testing.T, seed uint64, writeBack bool) {
 	sim := newSimulatedCluster(t, seed, 3)
 	sim.start()
-	dir := makeExistingDir(t, sim.mounts[0].log, 0)
+	dir := sim.makeSharedDir(writeBack)
 
 	programsDone := make(chan struct{})
 	var storm, programs sync.WaitGroup

@@ -153,21 +153,40 @@ func (m *simulatedMount) runProgram(
 // seedCount returns the number of histories.
 func seedCount() int { return testenv.ByTier(2, 8, 500) }
 
-// Mounts take one directory from each other while programs work in it. No answer contradicts another.
-func TestAcquiredDirectoriesAreLinearizable(t *testing.T) {
-	acquires := 0
-	for seed := range testenv.Seeds(t, seedCount()) {
-		clocktest.Run(t, func(t *testing.T) { acquires += checkLinearizable(t, seed) })
-	}
-	if acquires < 2*seedCount() {
-		t.Errorf("only %d acquisitions", acquires)
-	}
+// runWithAndWithoutWriteBack runs test once for each setting.
+func runWithAndWithoutWriteBack(t *testing.T, test func(t *testing.T, writeBack bool)) {
+	t.Run("commit=auto", func(t *testing.T) { test(t, false) })
+	t.Run("commit=writeback", func(t *testing.T) { test(t, true) })
 }
 
-func checkLinearizable(t *testing.T, seed uint64) int {
+// makeSharedDir makes the empty directory "old", which is not delegated.
+func (c *simulatedCluster) makeSharedDir(writeBack bool) meta.Ino {
+	log := c.mounts[0].log
+	dir := makeExistingDir(c.t, log, 0)
+	if writeBack {
+		_, err := log.Apply(c.t.Context(), meta.SetWriteBack{Dir: dir, On: true})
+		must(c.t, err)
+	}
+	return dir
+}
+
+// Mounts take one directory from each other while programs work in it. No answer contradicts another.
+func TestAcquiredDirectoriesAreLinearizable(t *testing.T) {
+	runWithAndWithoutWriteBack(t, func(t *testing.T, writeBack bool) {
+		acquires := 0
+		for seed := range testenv.Seeds(t, seedCount()) {
+			clocktest.Run(t, func(t *testing.T) { acquires += checkLinearizable(t, seed, writeBack) })
+		}
+		if acquires < 2*seedCount() {
+			t.Errorf("only %d acquisitions", acquires)
+		}
+	})
+}
+
+func checkLinearizable(t *testing.T, seed uint64, writeBack bool) int {
 	sim := newSimulatedCluster(t, seed, 2+int(seed%2))
 	sim.start()
-	dir := makeExistingDir(t, sim.mounts[0].log, 0)
+	dir := sim.makeSharedDir(writeBack)
 
 	programs := make([][]historyCall, len(sim.mounts))
 	var programsRunning sync.WaitGroup

@@ -28,6 +28,19 @@ func TestContractWithAJournal(t *testing.T) {
 	fstest.Run(t, func(t *testing.T) fstest.Tree { return newMount(t, t.TempDir()).newDelegatedTree() })
 }
 
+func TestContractInAWriteBackTree(t *testing.T) {
+	fstest.Run(t, func(t *testing.T) fstest.Tree {
+		mount := newMount(t, t.TempDir())
+		dir := makeExistingDir(t, mount.log, 0)
+		_, err := mount.log.Apply(t.Context(), meta.SetWriteBack{Dir: dir, On: true})
+		must(t, err)
+
+		tree := subtree{fstest.Paths(mount.fs), "old"}
+		changeUntilAcquired(t, tree, func() bool { return mount.manager.Delegated(dir) })
+		return tree
+	})
+}
+
 // No change in a delegated directory waits for the log. All changes arrive there in batches.
 func TestDelegatedOpsTravelInBatches(t *testing.T) {
 	mount := newMount(t, t.TempDir())

@@ -99,9 +99,13 @@ func TestPartlyFilledSlotsSurviveACrash(t *testing.T) {
 	})
 }
 
-// Another mount looks into a new directory while files there wait for their flush. It waits for a moment only, and sees
-// every closed file whole.
+// Another mount looks into a new directory, or an acquired one with write-back caching, while files there wait for
+// their flush. It waits for a moment only, and sees every closed file whole.
 func TestRecallPromptlyShowsClosedFilesWhole(t *testing.T) {
+	runWithAndWithoutWriteBack(t, checkRecallsOfClosedFiles)
+}
+
+func checkRecallsOfClosedFiles(t *testing.T, writeBack bool) {
 	for seed := range testenv.Seeds(t, seedCount()) {
 		clocktest.Run(t, func(t *testing.T) {
 			sim := newSimulatedCluster(t, seed, 2)
@@ -110,9 +114,14 @@ func TestRecallPromptlyShowsClosedFilesWhole(t *testing.T) {
 			ours, theirs := fstest.Paths(sim.mounts[0].fs), fstest.Paths(sim.mounts[1].fs)
 
 			for round := range 10 {
-				dir := fmt.Sprint("new", round)
-				must(t, ours.Mkdir(dir))
+				dir := fmt.Sprint("dir", round)
 				files := 1 + int(sim.randomInt(40))
+				if writeBack { // half of the files are overwritten
+					sim.acquireWriteBackDir(dir, files/2)
+				} else {
+					must(t, ours.Mkdir(dir))
+				}
+
 				for i := range files {
 					name := fmt.Sprint(dir, "/", i)
 					writeFile(t, ours, name, strings.Repeat("x", 1000))
@@ -144,4 +153,41 @@ func TestRecallPromptlyShowsClosedFilesWhole(t *testing.T) {
 			}
 		})
 	}
+}
+
+// acquireWriteBackDir lets the second mount make a directory with commit=writeback and some files, and lets the first
+// one acquire it.
+func (c *simulatedCluster) acquireWriteBackDir(dir string, files int) {
+	t := c.t
+	holder, maker := c.mounts[0], c.mounts[1]
+	theirs := fstest.Paths(maker.fs)
+	mkdir(t, theirs, dir)
+	for i := range files {
+		writeFile(t, theirs, fmt.Sprint(dir, "/", i), oldText)
+	}
+	ino := inoOf(t, theirs, dir)
+	time.Sleep(time.Second)
+	if !maker.manager.GiveUpAll(t.Context()) {
+		t.Fatal("the second mount keeps delegations")
+	}
+
+	_, err := maker.log.Apply(t.Context(), meta.SetWriteBack{Dir: ino, On: true})
+	must(t, err)
+	changeUntilAcquired(t, subtree{fstest.Paths(holder.fs), dir}, func() bool { return holder.manager.Delegated(ino) })
+}
+
+// changeUntilAcquired renames a link in an existing directory until the mount has acquired the directory with its
+// files. It leaves the names as they were.
+func changeUntilAcquired(t *testing.T, dir fstest.Tree, isAcquired func() bool) {
+	t.Helper()
+	must(t, dir.Symlink("target", "link0"))
+	renames := 0
+	for ; !isAcquired(); renames++ {
+		if renames == 1000 {
+			t.Fatal("the directory is not acquired")
+		}
+		must(t, dir.Rename(fmt.Sprint("link", renames), fmt.Sprint("link", renames+1)))
+		time.Sleep(10 * time.Millisecond)
+	}
+	must(t, dir.Remove(fmt.Sprint("link", renames)))
 }
