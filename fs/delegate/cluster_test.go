@@ -229,6 +229,7 @@ func newSimulatedCluster(t *testing.T, seed uint64, mounts int) *simulatedCluste
 			Recall:         sim.recall,
 			Journal:        j,
 			BeforeGiveUp:   func(ino meta.Ino) { mount.fs.PublishDeferred(ino) },
+			LockedIn:       func(dir meta.Ino) bool { return mount.fs.Locks().LockedIn(dir) },
 			InUse:          func(ino meta.Ino) bool { return mount.fs.InUse(ino) },
 			FlushClosed:    func() { mount.fs.FlushClosed() },
 			FlushWriteBack: func(ctx context.Context) error { return mount.fs.FlushWriteBack(ctx) },
