@@ -109,6 +109,25 @@ func (m *treeMutator) applySteps(t *testing.T, n int, mayFail bool) (failedStep 
 	return nil
 }
 
+// acquireWriteBackTree sets commit=writeback on a directory that another peer has made, and keeps holder busy there
+// until it has acquired it. Renames acquire its files too.
+func acquireWriteBackTree(t *testing.T, holder *harness.Peer, dir string) {
+	t.Helper()
+	harness.ReadTree(t, holder.Path(dir)) // this ends the delegations of its maker
+	mustCtl(t, holder, "layout", "set", holder.Path(dir), "commit=writeback")
+
+	before := holder.Metric("dfs_delegated_inodes")
+	link, renamed := holder.Path(dir, "link"), holder.Path(dir, "renamed")
+	must(t, os.Symlink("target", link))
+	waitUntil(t, dir+" is acquired", func() bool {
+		for range 4 {
+			must(t, errors.Join(os.Rename(link, renamed), os.Rename(renamed, link)))
+		}
+		return holder.Metric("dfs_delegated_inodes") > before
+	})
+	must(t, os.Remove(link))
+}
+
 // A mount works alone in a directory that it created. When another mount looks into the directory, it sees every
 // change, and both can go on working there.
 func TestDelegatedChangesAreSeenByOtherMounts(t *testing.T) {
@@ -134,18 +153,27 @@ func TestDelegatedChangesAreSeenByOtherMounts(t *testing.T) {
 	}
 }
 
-// A daemon is killed at a random moment while its mount works alone. Every acknowledged change survives.
+// A daemon is killed at a random moment while its mount works alone. Every acknowledged change survives. Every third
+// round works in a write-back tree that another mount has filled.
 func TestDelegatedChangesSurviveAKill(t *testing.T) {
 	harness.Parallel(t)
 	c := harness.Start(t, 3, harness.Options{})
-	rounds := 4
+	rounds := 6
 	if harness.Soak() {
-		rounds = 60
+		rounds = 90
 	}
 	p := c.Peer(2)
 	for round := range rounds {
 		name := fmt.Sprintf("d%d", round)
-		mutator := newTreeMutator(t, uint64(1000+round), p.Path(name))
+		var mutator *treeMutator
+		if seed := uint64(1000 + round); round%3 == 2 {
+			mutator = newTreeMutator(t, seed, c.Peer(1).Path(name))
+			mutator.applySteps(t, 30, false)
+			acquireWriteBackTree(t, p, name)
+			mutator.drive = p.Path(name)
+		} else {
+			mutator = newTreeMutator(t, seed, p.Path(name))
+		}
 		mutator.applySteps(t, mutator.rng.IntN(200), false)
 
 		killed := make(chan struct{})

@@ -38,6 +38,25 @@ func TestLocksHoldAcrossMounts(t *testing.T) {
 	t.Run("frozen", func(t *testing.T) { checkFrozenHolder(t, c.Peer(2), c.Peer(3)) })
 }
 
+// The first mount begins with write-back caching, and loses it to the others in the middle of its work.
+func TestLocksHoldInWriteBackTree(t *testing.T) {
+	harness.Parallel(t)
+	c := harness.Start(t, 2, harness.Options{})
+	newTree := func(t *testing.T, dir string, files ...string) (mounts []string) {
+		must(t, os.Mkdir(c.Peer(2).Path(dir), 0o755))
+		for _, file := range files {
+			must(t, os.WriteFile(c.Peer(2).Path(dir, file), nil, 0o644))
+		}
+		acquireWriteBackTree(t, c.Peer(1), dir)
+		return []string{c.Peer(1).Path(dir), c.Peer(2).Path(dir)}
+	}
+
+	for name, set := range map[string]lockFunc{"fcntl": setLock, "flock": setFlock} {
+		t.Run(name, func(t *testing.T) { checkCounterUnderLocks(t, newTree(t, name, name), name, set) })
+	}
+	t.Run("sqlite", func(t *testing.T) { checkSharedDatabase(t, newTree(t, "sqlite", "shared.db")) })
+}
+
 // checkGetLock checks that F_GETLK sees each lock and unlock of another mount at once, and adds nothing to the log.
 // Samba calls it for each read.
 func checkGetLock(t *testing.T, peers []*harness.Peer) {
