@@ -73,6 +73,59 @@ func TestReadAheadChangesNoAnswer(t *testing.T) {
 	}
 }
 
+// The directories of a large tree are removed in another order than they were created, so the inodes of consecutive
+// entries form groups that lie far apart.
+func TestTrashPrefetchReadsDistantGroupsOfInodes(t *testing.T) {
+	d := newTrashDrive(t)
+	const groupFiles = prefetchKeysMin
+	const files = (prefetchSkipMax + 4) * groupFiles
+	for i := range files {
+		d.write(d.createFile(fmt.Sprint(i)), d.newExtent(0, 1, 2))
+		if i < groupFiles || i >= files-groupFiles {
+			d.mustApply(Unlink{Dir: Root, Name: fmt.Sprint(i)})
+		}
+	}
+	var keys []TrashKey
+	for _, e := range d.trashEntries() {
+		keys = append(keys, e.Key)
+	}
+
+	counting := &getCountingTx{Tx: copyState(t, d.machine)}
+	applier := newOpApplier(counting, state.ProposalContext{})
+	if err := applier.prefetchTrashEntries(keys); err != nil {
+		t.Fatal(err)
+	}
+	counting.gets = 0
+
+	for _, e := range d.trashEntries() {
+		if _, found, err := getInode(applier.tx, e.Ino); err != nil || !found {
+			t.Fatalf("inode %d: got found=%t and error %v, want the inode", e.Ino, found, err)
+		}
+	}
+	if counting.gets != 0 {
+		t.Errorf("got %d single reads for %d inodes, want none", counting.gets, len(keys))
+	}
+}
+
+// copyState returns a transaction with all keys of the machine's newest state.
+func copyState(t *testing.T, machine *state.Machine) state.Tx {
+	tx := mem.New().Begin(1)
+	t.Cleanup(tx.Close)
+	view, _ := machine.At(0)
+	defer view.Close()
+
+	err := view.Scan(nil, nil, func(key, value []byte) bool {
+		if err := tx.Set(key, value); err != nil {
+			t.Error(err)
+		}
+		return true
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return tx
+}
+
 // A restore of many names reports how many it restored, and skips those that are taken.
 func TestBulkRestoreCountsNamesAndSkipsTakenOnes(t *testing.T) {
 	d := newTrashDrive(t)

@@ -114,20 +114,28 @@ func (a *opApplier) prefetchTrashEntries(entries []TrashKey) error {
 	for i, key := range entries {
 		keys[i] = key.encode()
 	}
-	err := a.prefetch(keyPrefix('T'), keys)
+	if err := a.prefetch(keyPrefix('T'), keys); err != nil {
+		return err
+	}
 
-	keys = keys[:0]
-	for i := 0; i < len(entries) && err == nil; i++ {
-		var e TrashEntry
-		var found bool
-		if e, found, err = getTrashEntry(a.tx, entries[i]); found {
-			keys = append(keys, inodeKey(e.Ino))
+	inos := make([]Ino, 0, len(entries))
+	for _, key := range entries {
+		e, found, err := getTrashEntry(a.tx, key)
+		if err != nil {
+			return err
+		}
+		if found {
+			inos = append(inos, e.Ino)
 		}
 	}
+
+	// The inodes of different directories may lie far apart, so one scan would not reach them all.
+	tx, err := prefetchInodes(a.history.Tx, inos)
 	if err != nil {
 		return err
 	}
-	return a.prefetch(keyPrefix('i'), keys)
+	a.history.Tx = tx
+	return nil
 }
 
 // prefetchRestoreTargets prefetches the entries and their inodes. In directories that are still small, it also
