@@ -68,7 +68,11 @@ func readLineage(d *wire.Reader) fileLineage {
 
 // recentVacatedNames returns the directory's vacated names that are within refillWindow of now.
 func (l *fileLineage) recentVacatedNames(now Time) []vacatedName {
-	list := make([]vacatedName, 0, vacatedNamesMax+1) // passIdentities adds one
+	// This function is inlined, so the list stays on the caller's stack. passIdentities adds one name.
+	return l.appendRecentVacatedNames(make([]vacatedName, 0, vacatedNamesMax+1), now)
+}
+
+func (l *fileLineage) appendRecentVacatedNames(list []vacatedName, now Time) []vacatedName {
 	for d := wire.NewReader([]byte(l.vacatedNames)); d.Len() > 0 && d.Err() == nil; {
 		v := vacatedName{d.Uint(), Time(d.Int()), readIdentity(d), Ino(d.Uint())}
 		if time.Duration(now-v.movedAt).Abs() <= refillWindow {
@@ -85,7 +89,9 @@ func (l *fileLineage) setVacatedNames(list []vacatedName) {
 		b = wire.AppendInt(wire.AppendUint(b, v.key), int64(v.movedAt))
 		b = wire.AppendUint(v.identity.append(b), uint64(v.movedIno))
 	}
-	l.vacatedNames = string(b)
+	if l.vacatedNames != string(b) { // the comparison allocates nothing
+		l.vacatedNames = string(b)
+	}
 }
 
 // identity returns the identity that n has inherited, or else its own.
