@@ -9,6 +9,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"dfs/blockstore"
+	"dfs/fs/fstest"
+	"dfs/fs/meta"
 	"dfs/net/clock/clocktest"
 	"dfs/net/fault"
 )
@@ -114,6 +117,87 @@ func TestFailedFileDoesNotFailItsFlushBatch(t *testing.T) {
 		time.Sleep(time.Minute)
 		if mount.fs.AnyUnflushed() {
 			t.Error("the file is not flushed although it can be stored again")
+		}
+		mount.stop()
+	})
+}
+
+// newWriteBackTree is newDelegatedTree with commit=writeback, where the close of an append delays its flush too.
+func newWriteBackTree(t *testing.T, m *mountFixture) fstest.Tree {
+	t.Helper()
+	tree := m.newDelegatedTree()
+	_, err := m.log.Apply(t.Context(), meta.SetWriteBack{Dir: inoOf(t, fstest.Paths(m.fs), "own"), On: true})
+	must(t, err)
+	return tree
+}
+
+// An append must first read the file's last block. The files still share their puts, even if one read fails.
+func TestAppendsAreStoredTogether(t *testing.T) {
+	dir := t.TempDir()
+	clocktest.Run(t, func(t *testing.T) {
+		mount := newMount(t, dir)
+		tree := newWriteBackTree(t, mount)
+		const files = 200
+		for i := range files {
+			writeFile(t, tree, fmt.Sprint("f", i), fmt.Sprint(oldText, i))
+		}
+		time.Sleep(time.Second)
+		before, _ := mount.blocks.Counts()
+		var reads atomic.Int32
+		mount.blocks.OnRead = func(blockstore.Span) error {
+			if reads.Add(1) == 10 {
+				return fault.Unreachable
+			}
+			return nil
+		}
+
+		for i := range files {
+			must(t, writeWith(tree, fmt.Sprint("f", i), fstest.CreateOrAppend, "more"))
+			synctest.Wait() // otherwise the size of a batch depends on a race with the flush
+		}
+		time.Sleep(time.Second)
+
+		if mount.fs.AnyUnflushed() {
+			t.Error("some files are not flushed")
+		}
+		if puts, _ := mount.blocks.Counts(); puts-before > files/20 {
+			t.Errorf("%d puts for %d files", puts-before, files)
+		}
+
+		must(t, mount.manager.WaitLogged(t.Context()))
+		other := mount.otherMount()
+		for i := range files {
+			got := readText(t, other, fmt.Sprint("f", i))
+			if want := fmt.Sprint(oldText, i, "more"); got != want {
+				t.Errorf("file %d is %q, want %q", i, got, want)
+			}
+		}
+		mount.stop()
+	})
+}
+
+// A peer that does not send the old block of one file does not hold up the other files of its batch.
+func TestStuckReadDoesNotHoldUpItsFlushBatch(t *testing.T) {
+	dir := t.TempDir()
+	clocktest.Run(t, func(t *testing.T) {
+		mount := newMount(t, dir)
+		tree := newWriteBackTree(t, mount)
+		writeFile(t, tree, "old", oldText)
+		time.Sleep(time.Second)
+		mount.blocks.ReadDelay = 3 * time.Second
+
+		must(t, writeWith(tree, "old", fstest.CreateOrAppend, "more"))
+		writeFile(t, tree, "new", oldText)
+		time.Sleep(500 * time.Millisecond)
+
+		if mount.fs.Unflushed(inoOf(t, tree, "new")) {
+			t.Error("the new file is not flushed")
+		}
+
+		time.Sleep(time.Minute)
+		must(t, mount.manager.WaitLogged(t.Context()))
+		if got := readText(t, mount.otherMount(), "old"); got != oldText+"more" {
+			t.Errorf("the old file is %q, want %q", got, oldText+"more")
 		}
 		mount.stop()
 	})

@@ -6,12 +6,14 @@ import (
 	"crypto/rand"
 	"slices"
 	"sync"
+	"time"
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
 	"dfs/cluster/state/statetest"
 	"dfs/fs/extent"
 	"dfs/fs/vfs"
+	"dfs/net/clock"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 )
@@ -24,6 +26,7 @@ type Blocks struct {
 	Lends        func() bool                         // reports whether a Write with a loan skips OnWrite
 	OnRead       func(s blockstore.Span) error       // called before bytes are read; an error fails the Read
 	OnSync       func(at []placement.ExtentLocation) // called for every Sync
+	ReadDelay    time.Duration                       // time that a Read takes, unless its context ends
 	mu           sync.Mutex
 	extents      map[blockstore.ID][]byte
 	unsynced     []blockstore.ID // not synced
@@ -105,7 +108,10 @@ func (b *Blocks) WriteAll(
 }
 
 // Read implements vfs.BlockPool.
-func (b *Blocks) Read(_ context.Context, s blockstore.Span, _ placement.ExtentLocation, p []byte) error {
+func (b *Blocks) Read(ctx context.Context, s blockstore.Span, _ placement.ExtentLocation, p []byte) error {
+	if b.ReadDelay > 0 && !clock.Sleep(ctx, b.ReadDelay) {
+		return fault.WrapKind("blocks read", fault.KindOfContext(ctx), ctx.Err())
+	}
 	if b.OnRead != nil {
 		if err := b.OnRead(s); err != nil {
 			return err

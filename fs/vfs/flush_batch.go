@@ -2,6 +2,7 @@ package vfs
 
 import (
 	"context"
+	"time"
 
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
@@ -40,14 +41,17 @@ func (f *FS) flushBatch(ctx context.Context, files []closedFile) {
 		if _, readsState := run.nextAction.(writeback.ReadFileState); readsState {
 			f.stepFlush(&run, f.doAction(ctx, &run))
 		}
-		if a, isPlace := run.nextAction.(writeback.PlacePayloads); isPlace {
-			if p, ok := f.placeInline(n.ino, a); ok {
-				f.stepFlush(&run, p)
-			}
-		}
 		runs = append(runs, &run)
 	}
 
+	f.fetchBatch(ctx, runs)
+	for _, run := range runs {
+		if a, isPlace := run.nextAction.(writeback.PlacePayloads); isPlace {
+			if p, ok := f.placeInline(run.node.ino, a); ok {
+				f.stepFlush(run, p)
+			}
+		}
+	}
 	f.placeBatch(ctx, runs)
 	f.syncBatch(ctx, runs)
 
@@ -64,6 +68,31 @@ func (f *FS) flushBatch(ctx context.Context, files []closedFile) {
 	}
 
 	_ = inParallel(slowFlushes)
+}
+
+// batchFetchTimeout limits the time for which a batch waits for old blocks.
+const batchFetchTimeout = 100 * time.Millisecond
+
+// fetchBatch carries out the action FetchBlocks for all flushes that wait for it, so that appends can share their
+// requests and their sync too. A flush whose read fails or is slow later goes on alone.
+func (f *FS) fetchBatch(ctx context.Context, runs []*flushRun) {
+	ctx, cancel := context.WithTimeout(ctx, batchFetchTimeout)
+	defer cancel()
+
+	var reads []func() error
+	for _, run := range runs {
+		if _, fetches := run.nextAction.(writeback.FetchBlocks); !fetches {
+			continue
+		}
+		reads = append(reads, func() error {
+			if fetched, ok := f.doAction(ctx, run).(writeback.FetchResult); ok {
+				f.stepFlush(run, fetched)
+			}
+			return ctx.Err()
+		})
+	}
+
+	_ = inParallel(reads)
 }
 
 // batchRequestMax limits the bytes of the files that share one request to a peer.
