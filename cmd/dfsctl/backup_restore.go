@@ -16,8 +16,8 @@ import (
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/copying/backup"
 	"dfs/cmd/internal/host/peerconf"
+	"dfs/fs/history/trash"
 	"dfs/fs/meta"
-	"dfs/fs/trash"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 )

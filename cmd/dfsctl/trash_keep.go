@@ -11,7 +11,7 @@ import (
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/cli/human"
-	"dfs/fs/trash"
+	"dfs/fs/history/trash"
 	"dfs/net/clock"
 	"dfs/net/fault"
 )

@@ -10,7 +10,7 @@ import (
 	"dfs/blockstore/placement"
 	"dfs/blockstore/pool"
 	"dfs/fs/extent"
-	"dfs/fs/trash"
+	"dfs/fs/history/trash"
 	"dfs/fs/vfs"
 	"dfs/net/clock"
 	"dfs/net/cluster"

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"dfs/cluster/state"
+	"dfs/fs/history/trash/origin"
 	"dfs/fs/lock"
 	"dfs/fs/meta"
-	"dfs/fs/trash/origin"
 	"dfs/fs/vfs/locking"
 )
 

@@ -3,7 +3,7 @@ package fstest
 import (
 	"context"
 
-	"dfs/fs/trash/origin"
+	"dfs/fs/history/trash/origin"
 	"dfs/net/procname"
 )
 

@@ -8,8 +8,8 @@ import (
 
 	"dfs/cluster/job"
 	"dfs/cluster/state"
+	"dfs/fs/history/trash"
 	"dfs/fs/meta"
-	"dfs/fs/trash"
 	"dfs/net/cluster"
 )
 

@@ -15,8 +15,8 @@ import (
 	"dfs/blockstore/pool"
 	"dfs/cluster/job"
 	"dfs/cluster/state"
+	"dfs/fs/history/trash"
 	"dfs/fs/meta"
-	"dfs/fs/trash"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 )

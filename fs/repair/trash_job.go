@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"dfs/cluster/job"
+	"dfs/fs/history/trash"
 	"dfs/fs/meta"
-	"dfs/fs/trash"
 )
 
 // trashJob turns entries of the trash into orphans when their time has come, and marks those that are still open.

@@ -7,8 +7,8 @@ import (
 
 	"dfs/blockstore"
 	"dfs/fs/acl"
+	"dfs/fs/history/trash"
 	"dfs/fs/meta"
-	"dfs/fs/trash"
 )
 
 // trashName is the directory of the target that has the files of the trash.

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"context"
 
+	"dfs/fs/history/trash/origin"
 	"dfs/fs/meta"
-	"dfs/fs/trash/origin"
 )
 
 // ThreadContext is the context of a call whose thread is known.

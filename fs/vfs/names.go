@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"dfs/fs/coherence"
+	"dfs/fs/history/trash/origin"
 	"dfs/fs/meta"
-	"dfs/fs/trash/origin"
 	"dfs/net/fault"
 )
 

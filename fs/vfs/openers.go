@@ -3,8 +3,8 @@ package vfs
 import (
 	"cmp"
 
+	"dfs/fs/history/trash/origin"
 	"dfs/fs/meta"
-	"dfs/fs/trash/origin"
 )
 
 // OpenerInfo is one open of a file or directory.

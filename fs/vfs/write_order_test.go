@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"dfs/fs/fstest"
+	"dfs/fs/history/trash/origin"
 	"dfs/fs/meta"
-	"dfs/fs/trash/origin"
 	"dfs/fs/vfs"
 	"dfs/net/clock/clocktest"
 	"dfs/net/fault"

@@ -22,7 +22,7 @@ import (
 	"dfs/cluster/recovery"
 	"dfs/cluster/suspend"
 	"dfs/cmd/dfsd/node"
-	"dfs/fs/trash"
+	"dfs/fs/history/trash"
 	"dfs/net/clock"
 	"dfs/net/cluster"
 	"dfs/net/fault"

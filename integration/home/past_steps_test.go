@@ -15,8 +15,8 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cmd/dfsd/node"
+	"dfs/fs/history/trash/origin"
 	"dfs/fs/meta"
-	"dfs/fs/trash/origin"
 )
 
 // This file has the steps of the histories of TestRestoresMatchFullCopiesOfThePast. Each changes both the drive and

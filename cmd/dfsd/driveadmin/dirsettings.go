@@ -7,8 +7,8 @@ import (
 	"dfs/blockstore/placement"
 	"dfs/cluster/admin"
 	"dfs/fs/descent"
+	"dfs/fs/history/trash"
 	"dfs/fs/meta"
-	"dfs/fs/trash"
 	"dfs/net/fault"
 )
 

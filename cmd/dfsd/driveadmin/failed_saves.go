@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"dfs/cluster/admin"
+	"dfs/fs/history/trash"
 	"dfs/fs/meta"
-	"dfs/fs/trash"
 )
 
 // failedSavesStatus returns the files whose old texts the trash holds. It is zero while the state cannot be read.

@@ -12,9 +12,9 @@ import (
 
 	"dfs/blockstore/placement"
 	"dfs/cluster/admin"
+	"dfs/fs/history/trash"
 	"dfs/fs/meta"
 	"dfs/fs/rewrite"
-	"dfs/fs/trash"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 )

@@ -9,8 +9,8 @@ import (
 	"dfs/blockstore/placement"
 	"dfs/cluster/admin"
 	"dfs/cluster/people"
+	"dfs/fs/history/trash"
 	"dfs/fs/meta"
-	"dfs/fs/trash"
 )
 
 const unmetNamedMax = 5 // paths in a report

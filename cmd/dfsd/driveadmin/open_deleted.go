@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"dfs/cluster/admin"
-	"dfs/fs/trash"
+	"dfs/fs/history/trash"
 )
 
 // openDeletedStatus counts the deleted files that programs keep open, and names those that the caller may see. It is

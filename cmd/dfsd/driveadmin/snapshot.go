@@ -14,9 +14,9 @@ import (
 	"dfs/cluster/people"
 	"dfs/cluster/roster"
 	"dfs/fs/drive"
+	"dfs/fs/history/snapshot"
+	"dfs/fs/history/trash"
 	"dfs/fs/meta"
-	"dfs/fs/snapshot"
-	"dfs/fs/trash"
 	"dfs/net/fault"
 )
 

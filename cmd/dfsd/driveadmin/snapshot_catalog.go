@@ -12,8 +12,8 @@ import (
 	"dfs/cluster/admin"
 	"dfs/cluster/people"
 	"dfs/fs/acl"
+	"dfs/fs/history/snapshot"
 	"dfs/fs/meta"
-	"dfs/fs/snapshot"
 	"dfs/net/fault"
 )
 

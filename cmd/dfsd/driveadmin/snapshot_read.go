@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"dfs/cluster/admin"
+	"dfs/fs/history/snapshot"
 	"dfs/fs/meta"
-	"dfs/fs/snapshot"
 	"dfs/net/fault"
 )
 

@@ -10,8 +10,8 @@ import (
 
 	"dfs/blockstore"
 	"dfs/cluster/admin"
+	"dfs/fs/history/trash"
 	"dfs/fs/meta"
-	"dfs/fs/trash"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 )

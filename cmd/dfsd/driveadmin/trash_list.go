@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"dfs/cluster/admin"
+	"dfs/fs/history/trash"
 	"dfs/fs/meta"
-	"dfs/fs/trash"
 	"dfs/net/fault"
 )
 

@@ -9,8 +9,8 @@ import (
 	"dfs/blockstore/placement"
 	"dfs/cluster/admin"
 	"dfs/cluster/state"
+	"dfs/fs/history/versions"
 	"dfs/fs/meta"
-	"dfs/fs/versions"
 	"dfs/net/fault"
 )
 

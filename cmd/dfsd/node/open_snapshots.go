@@ -4,8 +4,8 @@ import (
 	"dfs/cluster/job"
 	"dfs/cmd/dfsd/driveadmin"
 	"dfs/fs/drive"
-	"dfs/fs/snapshot"
-	"dfs/fs/trash"
+	"dfs/fs/history/snapshot"
+	"dfs/fs/history/trash"
 )
 
 // openSnapshots creates the parts that take and describe snapshots.

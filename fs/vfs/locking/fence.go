@@ -7,10 +7,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"dfs/fs/history/trash/origin"
 	"dfs/fs/lock"
 	"dfs/fs/meta"
 	"dfs/fs/mount/ledger"
-	"dfs/fs/trash/origin"
 )
 
 // A program may lock one file to protect a whole directory, and never use that descriptor again. It would not notice

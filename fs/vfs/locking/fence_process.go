@@ -5,8 +5,8 @@ import (
 	"iter"
 	"time"
 
+	"dfs/fs/history/trash/origin"
 	"dfs/fs/meta"
-	"dfs/fs/trash/origin"
 )
 
 // ProcessInspector answers questions about the processes of this machine. mount.ProcessInspector describes the methods.

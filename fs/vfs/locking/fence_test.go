@@ -10,11 +10,11 @@ import (
 
 	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
+	"dfs/fs/history/trash/origin"
 	"dfs/fs/lock"
 	"dfs/fs/meta"
 	"dfs/fs/meta/metatest"
 	"dfs/fs/mount/ledger"
-	"dfs/fs/trash/origin"
 	"dfs/fs/vfs"
 	"dfs/fs/vfs/locking"
 	"dfs/fs/vfs/vfstest"

@@ -46,9 +46,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"dfs/fs/history/trash/origin"
 	"dfs/fs/lock"
 	"dfs/fs/meta"
-	"dfs/fs/trash/origin"
 	"dfs/net/fault"
 )
 

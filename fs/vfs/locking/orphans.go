@@ -4,10 +4,10 @@ import (
 	"maps"
 	"slices"
 
+	"dfs/fs/history/trash/origin"
 	"dfs/fs/lock"
 	"dfs/fs/meta"
 	"dfs/fs/mount/ledger"
-	"dfs/fs/trash/origin"
 )
 
 // A mount ends if a crash has lost something that a program saw succeed. Its programs live on, and may reach the next

@@ -9,10 +9,10 @@ import (
 	"strings"
 	"sync"
 
+	"dfs/fs/history/trash/origin"
 	"dfs/fs/lock"
 	"dfs/fs/meta"
 	"dfs/fs/mount/ledger"
-	"dfs/fs/trash/origin"
 	"dfs/net/clock"
 	"dfs/net/fault"
 )

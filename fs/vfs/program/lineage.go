@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"dfs/fs/trash/origin"
+	"dfs/fs/history/trash/origin"
 	"dfs/net/guest"
 )
 

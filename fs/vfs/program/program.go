@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"dfs/fs/trash/origin"
+	"dfs/fs/history/trash/origin"
 	"dfs/net/procname"
 )
 

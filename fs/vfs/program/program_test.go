@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"dfs/fs/trash/origin"
+	"dfs/fs/history/trash/origin"
 	"dfs/net/procname"
 )
 

@@ -10,7 +10,7 @@ import (
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/host/mounttab"
-	"dfs/fs/trash"
+	"dfs/fs/history/trash"
 	"dfs/net/fault"
 )
 

@@ -14,7 +14,7 @@ import (
 	"dfs/cluster/people"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/cli/human"
-	"dfs/fs/trash"
+	"dfs/fs/history/trash"
 	"dfs/net/clock"
 	"dfs/net/fault"
 )

@@ -16,8 +16,8 @@ import (
 	"dfs/cmd/internal/copying/restore"
 	"dfs/cmd/internal/host/mounttab"
 	"dfs/cmd/internal/host/peerconf"
+	"dfs/fs/history/trash"
 	"dfs/fs/meta"
-	"dfs/fs/trash"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 )

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"dfs/fs/history/trash"
 	"dfs/fs/meta"
-	"dfs/fs/trash"
 )
 
 // Many programs move a file aside before they save, and remove it later. This file says for which paths and times an

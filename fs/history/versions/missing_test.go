@@ -9,8 +9,8 @@ import (
 
 	"dfs/cluster/level"
 	"dfs/cluster/state"
+	"dfs/fs/history/trash"
 	"dfs/fs/meta"
-	"dfs/fs/trash"
 	"dfs/net/fault"
 )
 

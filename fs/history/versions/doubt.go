@@ -4,8 +4,8 @@ import (
 	"context"
 	"slices"
 
+	"dfs/fs/history/trash"
 	"dfs/fs/meta"
-	"dfs/fs/trash"
 )
 
 // Writes in place leave no version. This file says whether a chosen version may lack some, or have too many.

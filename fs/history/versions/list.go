@@ -11,8 +11,8 @@ import (
 
 	"dfs/blockstore"
 	"dfs/fs/extent"
+	"dfs/fs/history/trash"
 	"dfs/fs/meta"
-	"dfs/fs/trash"
 	"dfs/net/fault"
 )
 

@@ -2,7 +2,7 @@
 //
 // No system call says where an rm -r begins, so a RemovalTracker infers that from the processes, their listings and
 // their pauses. A wrong answer costs no data: it decides only which entries of the trash come back without a flag.
-// fs/trash/DESIGN.md gives the reasons.
+// fs/history/trash/DESIGN.md gives the reasons.
 package origin
 
 import (

@@ -9,9 +9,9 @@ import (
 	"dfs/blockstore/kv/mem"
 	"dfs/blockstore/placement"
 	"dfs/fs/extent"
+	"dfs/fs/history/trash"
 	"dfs/fs/meta"
 	"dfs/fs/meta/metatest"
-	"dfs/fs/trash"
 	"dfs/net/cluster"
 )
 

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"dfs/fs/acl"
+	"dfs/fs/history/trash"
 	"dfs/fs/meta"
-	"dfs/fs/trash"
 )
 
 // A restore to a time asks trash.Past which inode had each path. This file joins that answer with the rights of the

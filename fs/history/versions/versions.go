@@ -17,9 +17,9 @@ import (
 	"time"
 
 	"dfs/fs/acl"
+	"dfs/fs/history/snapshot"
+	"dfs/fs/history/trash"
 	"dfs/fs/meta"
-	"dfs/fs/snapshot"
-	"dfs/fs/trash"
 	"dfs/net/fault"
 )
 

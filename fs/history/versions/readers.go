@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"dfs/fs/acl"
+	"dfs/fs/history/trash"
 	"dfs/fs/meta"
-	"dfs/fs/trash"
 )
 
 // narrowRights takes rights from the file of a step, or returns Readers if that does not help.

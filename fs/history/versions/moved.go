@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"dfs/fs/acl"
+	"dfs/fs/history/trash"
 	"dfs/fs/meta"
-	"dfs/fs/trash"
 	"dfs/net/fault"
 )
 

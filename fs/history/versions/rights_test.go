@@ -13,9 +13,9 @@ import (
 	"dfs/cluster/level"
 	"dfs/fs/acl"
 	"dfs/fs/extent"
+	"dfs/fs/history/trash"
 	"dfs/fs/meta"
 	"dfs/fs/meta/metatest"
-	"dfs/fs/trash"
 	"dfs/net/fault"
 )
 

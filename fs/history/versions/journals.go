@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"dfs/fs/history/trash"
 	"dfs/fs/meta"
-	"dfs/fs/trash"
 )
 
 // A user names only the file of a missing database, but its last transactions may lie in a journal.

@@ -8,8 +8,8 @@ import (
 	"slices"
 
 	"dfs/fs/acl"
+	"dfs/fs/history/trash"
 	"dfs/fs/meta"
-	"dfs/fs/trash"
 	"dfs/net/fault"
 )
 

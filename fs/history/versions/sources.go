@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"dfs/fs/history/trash"
 	"dfs/fs/meta"
-	"dfs/fs/trash"
 )
 
 const (

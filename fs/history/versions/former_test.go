@@ -9,8 +9,8 @@ import (
 
 	"dfs/cluster/level"
 	"dfs/fs/extent"
+	"dfs/fs/history/trash"
 	"dfs/fs/meta"
-	"dfs/fs/trash"
 )
 
 // editorScenario is a scenario with a faster clock, in which programs save /p/x.
