@@ -10,9 +10,9 @@ import (
 	"dfs/fs/coherence"
 	"dfs/fs/delegate"
 	"dfs/fs/delegate/journal"
+	"dfs/fs/ledger"
 	"dfs/fs/meta"
 	"dfs/fs/meta/metatest"
-	"dfs/fs/mount/ledger"
 	"dfs/fs/vfs"
 	"dfs/net/fault"
 )

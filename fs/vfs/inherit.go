@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"context"
 
+	"dfs/fs/ledger"
 	"dfs/fs/meta"
-	"dfs/fs/mount/ledger"
 	"dfs/fs/vfs/loss"
 	"dfs/net/fault"
 )

@@ -1,8 +1,8 @@
 package vfs
 
 import (
+	"dfs/fs/ledger"
 	"dfs/fs/meta"
-	"dfs/fs/mount/ledger"
 	"dfs/fs/vfs/locking"
 	"dfs/fs/vfs/loss"
 )

@@ -4,8 +4,8 @@ import (
 	"maps"
 	"sync"
 
+	"dfs/fs/ledger"
 	"dfs/fs/meta"
-	"dfs/fs/mount/ledger"
 )
 
 // A dirty mapped page outlives its daemon. If that daemon has applied another mount's write, but has not acknowledged

@@ -5,8 +5,8 @@ import (
 	"runtime"
 	"sync/atomic"
 
+	"dfs/fs/ledger"
 	"dfs/fs/meta"
-	"dfs/fs/mount/ledger"
 	"dfs/fs/writeback"
 	"dfs/net/fault"
 	"dfs/net/progress"

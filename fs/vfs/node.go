@@ -8,8 +8,8 @@ import (
 
 	"dfs/blockstore/placement"
 	"dfs/fs/delegate/journal"
+	"dfs/fs/ledger"
 	"dfs/fs/meta"
-	"dfs/fs/mount/ledger"
 	"dfs/fs/vfs/locking"
 	"dfs/fs/vfs/program"
 	"dfs/fs/vfs/refill"

@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 
 	"dfs/fs/coherence"
+	"dfs/fs/ledger"
 	"dfs/fs/meta"
-	"dfs/fs/mount/ledger"
 	"dfs/fs/vfs/locking"
 	"dfs/fs/vfs/loss"
 	"dfs/fs/vfs/readahead"

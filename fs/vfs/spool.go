@@ -4,8 +4,8 @@ import (
 	"context"
 	"encoding/binary"
 
+	"dfs/fs/ledger"
 	"dfs/fs/meta"
-	"dfs/fs/mount/ledger"
 	"dfs/fs/vfs/loss"
 	"dfs/fs/writeback"
 )

@@ -11,8 +11,8 @@ import (
 
 	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
+	"dfs/fs/ledger"
 	"dfs/fs/meta"
-	"dfs/fs/mount/ledger"
 	"dfs/fs/vfs"
 	"dfs/fs/vfs/vfstest"
 	"dfs/net/clock/clocktest"

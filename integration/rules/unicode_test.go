@@ -14,7 +14,7 @@ import (
 // formatMakers lists the packages that apply the log, or compute stored keys. The rule also covers their imports.
 var formatMakers = []string{
 	"cluster/state", "fs/meta", "sched/plane", "cluster/people", "blockstore/kv/badger", "blockstore/segment",
-	"fs/delegate/journal", "fs/mount/ledger",
+	"fs/delegate/journal", "fs/ledger",
 }
 
 // outsideTheFormat lists the folders, files and declarations among them that no op and no key depends on.

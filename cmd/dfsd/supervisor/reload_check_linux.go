@@ -21,7 +21,7 @@ import (
 	"dfs/cmd/internal/host/peerconf"
 	"dfs/cmd/internal/host/peerdir"
 	"dfs/fs/drive"
-	"dfs/fs/mount/ledger"
+	"dfs/fs/ledger"
 	"dfs/net/fault"
 )
 

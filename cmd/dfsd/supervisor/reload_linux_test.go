@@ -19,7 +19,7 @@ import (
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/host/peerconf"
 	"dfs/fs/drive"
-	"dfs/fs/mount/ledger"
+	"dfs/fs/ledger"
 	"dfs/net/fault"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"dfs/fs/mount/ledger"
+	"dfs/fs/ledger"
 	"dfs/net/clock"
 	"dfs/net/procstat"
 )

@@ -7,7 +7,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
-	"dfs/fs/mount/ledger"
+	"dfs/fs/ledger"
 )
 
 // If the daemon dies during an append, the handle fails for good, because a retry could double the bytes. The ledger

@@ -19,10 +19,10 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
+	"dfs/fs/ledger"
 	"dfs/fs/mount"
 	"dfs/fs/mount/echo"
 	"dfs/fs/mount/holder"
-	"dfs/fs/mount/ledger"
 	"dfs/fs/mount/mounttest"
 	"dfs/fs/vfs"
 	"dfs/net/testenv"

@@ -10,7 +10,7 @@ import (
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 
-	"dfs/fs/mount/ledger"
+	"dfs/fs/ledger"
 )
 
 // A daemon reads a RELEASE, then another request, and dies before it has answered either.

@@ -7,8 +7,8 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
+	"dfs/fs/ledger"
 	"dfs/fs/meta"
-	"dfs/fs/mount/ledger"
 )
 
 // Codes of requests in the kernel's protocol.

@@ -9,10 +9,10 @@ import (
 	"golang.org/x/sys/unix"
 
 	"dfs/fs/coherence"
+	"dfs/fs/ledger"
 	"dfs/fs/meta"
 	"dfs/fs/mount"
 	"dfs/fs/mount/holder"
-	"dfs/fs/mount/ledger"
 	"dfs/fs/vfs"
 	"dfs/net/clock"
 )

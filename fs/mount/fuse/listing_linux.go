@@ -9,9 +9,9 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 
 	"dfs/fs/coherence"
+	"dfs/fs/ledger"
 	"dfs/fs/meta"
 	"dfs/fs/mount"
-	"dfs/fs/mount/ledger"
 	"dfs/net/fault"
 )
 

@@ -8,9 +8,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"dfs/fs/coherence"
+	"dfs/fs/ledger"
 	"dfs/fs/meta"
 	"dfs/fs/mount"
-	"dfs/fs/mount/ledger"
 	"dfs/fs/vfs"
 	"dfs/net/clock"
 	"dfs/net/fault"

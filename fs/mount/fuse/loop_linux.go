@@ -10,8 +10,8 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
+	"dfs/fs/ledger"
 	"dfs/fs/mount"
-	"dfs/fs/mount/ledger"
 )
 
 // requestLoop reads the requests of a mount and writes the replies. go-fuse decodes and encodes them.

@@ -6,8 +6,8 @@ import (
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 
+	"dfs/fs/ledger"
 	"dfs/fs/meta"
-	"dfs/fs/mount/ledger"
 )
 
 // Linux's overlay file system keeps the kernel's entries for the names in its layers, and never looks them up again.

@@ -11,10 +11,10 @@ import (
 
 	"dfs/cluster/people"
 	"dfs/fs/coherence"
+	"dfs/fs/ledger"
 	"dfs/fs/meta"
 	"dfs/fs/mount"
 	"dfs/fs/mount/echo"
-	"dfs/fs/mount/ledger"
 	"dfs/fs/vfs"
 	"dfs/net/fault"
 )

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"dfs/fs/coherence"
+	"dfs/fs/ledger"
 	"dfs/fs/meta"
-	"dfs/fs/mount/ledger"
 	"dfs/fs/vfs"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"dfs/fs/mount/ledger"
+	"dfs/fs/ledger"
 	"dfs/net/clock"
 )
 

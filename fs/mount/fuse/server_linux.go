@@ -14,11 +14,11 @@ import (
 	"golang.org/x/sys/unix"
 
 	"dfs/fs/coherence"
+	"dfs/fs/ledger"
 	"dfs/fs/meta"
 	"dfs/fs/mount"
 	"dfs/fs/mount/echo"
 	"dfs/fs/mount/guard"
-	"dfs/fs/mount/ledger"
 	"dfs/fs/vfs"
 	"dfs/net/fault"
 )

@@ -7,8 +7,8 @@ import (
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 
+	"dfs/fs/ledger"
 	"dfs/fs/meta"
-	"dfs/fs/mount/ledger"
 	"dfs/fs/vfs"
 )
 

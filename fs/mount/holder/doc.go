@@ -1,5 +1,5 @@
 // Package holder lets a mount outlive its daemon. The kernel ends a FUSE connection when the last descriptor of its
-// device is closed. So `dfsd up` holds one, and never reads it. It also holds the mount's ledger (fs/mount/ledger), and
+// device is closed. So `dfsd up` holds one, and never reads it. It also holds the mount's ledger (fs/ledger), and
 // gives both to the next daemon. If none takes them in time, it closes the device, and programs get errors. The
 // ledger stays until there is a new mount, because some of its records pass to that one.
 //

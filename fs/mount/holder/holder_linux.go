@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"dfs/fs/mount/ledger"
+	"dfs/fs/ledger"
 	"dfs/net/fault"
 )
 

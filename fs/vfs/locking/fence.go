@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"dfs/fs/history/trash/origin"
+	"dfs/fs/ledger"
 	"dfs/fs/lock"
 	"dfs/fs/meta"
-	"dfs/fs/mount/ledger"
 )
 
 // A program may lock one file to protect a whole directory, and never use that descriptor again. It would not notice

@@ -3,8 +3,8 @@ package locking
 import (
 	"time"
 
+	"dfs/fs/ledger"
 	"dfs/fs/meta"
-	"dfs/fs/mount/ledger"
 )
 
 // writeToLedger records a new fence and its candidate in the ledger, for the next daemon.

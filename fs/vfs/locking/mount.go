@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"dfs/fs/coherence"
+	"dfs/fs/ledger"
 	"dfs/fs/meta"
-	"dfs/fs/mount/ledger"
 )
 
 // MountDependencies is the Manager's view of its mount. Nothing here changes the buffer of a file; see

@@ -5,9 +5,9 @@ import (
 	"slices"
 
 	"dfs/fs/history/trash/origin"
+	"dfs/fs/ledger"
 	"dfs/fs/lock"
 	"dfs/fs/meta"
-	"dfs/fs/mount/ledger"
 )
 
 // A mount ends if a crash has lost something that a program saw succeed. Its programs live on, and may reach the next

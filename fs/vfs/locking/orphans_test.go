@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"dfs/fs/mount/ledger"
+	"dfs/fs/ledger"
 	"dfs/fs/vfs"
 	"dfs/fs/vfs/vfstest"
 	"dfs/net/fault"

@@ -10,9 +10,9 @@ import (
 	"sync"
 
 	"dfs/fs/history/trash/origin"
+	"dfs/fs/ledger"
 	"dfs/fs/lock"
 	"dfs/fs/meta"
-	"dfs/fs/mount/ledger"
 	"dfs/net/clock"
 	"dfs/net/fault"
 )

@@ -7,9 +7,9 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"dfs/fs/ledger"
 	"dfs/fs/lock"
 	"dfs/fs/meta"
-	"dfs/fs/mount/ledger"
 )
 
 // rangeLockedMax limits the inodes in lockRegistry.rangeLocked. Beyond it, all files count as range-locked, so the

@@ -8,8 +8,8 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"dfs/fs/ledger"
 	"dfs/fs/meta"
-	"dfs/fs/mount/ledger"
 	"dfs/fs/vfs/program"
 	"dfs/net/fault"
 )

@@ -3,8 +3,8 @@ package loss
 import (
 	"testing"
 
+	"dfs/fs/ledger"
 	"dfs/fs/meta"
-	"dfs/fs/mount/ledger"
 	"dfs/net/fault"
 )
 

@@ -5,9 +5,9 @@ import (
 	"testing"
 
 	"dfs/fs/fstest"
+	"dfs/fs/ledger"
 	"dfs/fs/lock"
 	"dfs/fs/meta"
-	"dfs/fs/mount/ledger"
 	"dfs/fs/vfs"
 )
 
