@@ -15,8 +15,8 @@ import (
 // of a name there writes an entry of the trash. An inode without a name stays as long as it has such an entry. Only
 // then does it become an orphan, which ReapOrphans deletes.
 //
-// Rules exist only since level.Safety, so the state of an older cluster has none of these keys and fields. fs/history/trash
-// decides when entries go, and its DESIGN.md has the reasons.
+// Rules exist only since level.Safety, so the state of an older cluster has none of these keys and fields.
+// fs/history/trash decides when entries go, and its DESIGN.md has the reasons.
 
 // TrashRetention is a number of seconds for which the trash keeps a removed name.
 type TrashRetention uint32
