@@ -3,6 +3,7 @@ package repair_test
 import (
 	"bytes"
 	"context"
+	"errors"
 	"slices"
 	"testing"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"dfs/blockstore"
 	"dfs/blockstore/blockset"
 	"dfs/blockstore/crypt"
+	"dfs/blockstore/faulty"
 	blockmem "dfs/blockstore/mem"
 	"dfs/blockstore/placement"
 	"dfs/fs/extent"
@@ -323,5 +325,33 @@ func TestDamagedStripeBecomesReplicas(t *testing.T) {
 			t.Errorf("lost %v, before %v; the peer still has %v; %d reports",
 				after, before, r.storedBlocks(2), len(r.damaged))
 		}
+	}
+}
+
+// syncFailingStore is a store whose syncs fail.
+type syncFailingStore struct{ repair.HealableStore }
+
+func (syncFailingStore) Sync(context.Context) error { return fault.ReadOnly }
+
+func TestCopyAtRiskOfPowerCutCannotReplaceAnother(t *testing.T) {
+	r := newRig(t, 2)
+	ino := r.createFile("f", twoCopies)
+	r.mustWrite(ino, 0, testBlocks(100, 1))
+	e := r.extents(ino)[0]
+	r.faultyStores[0].Set(faulty.Rule{Method: faulty.Sync, Err: fault.ReadOnly})
+	request := repair.NewDropRequest(e, r.ids[0])
+	r.newDropCheck().Check(ctx, request)
+	if request.Err == nil {
+		t.Error("the gate lets the other copy go")
+	}
+
+	healer := repair.LocalReplicaRepairer{
+		Self:   r.ids[0],
+		Store:  syncFailingStore{r.stores[0]},
+		Read:   r.pool.ReadStored,
+		Intact: rigHolders{r}.IntactBlocks,
+	}
+	if err := healer.Adopt(ctx, meta.InodeExtentPair{Ino: ino, Extent: e}); !errors.Is(err, fault.ReadOnly) {
+		t.Errorf("the adoption: %v", err)
 	}
 }

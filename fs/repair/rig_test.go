@@ -609,3 +609,13 @@ func testBlocks(n int, seed byte) []byte {
 	}
 	return b
 }
+
+// oneAtATime makes a hook safe for repairRig.beforeOp, which the repairer's goroutines call concurrently.
+func oneAtATime(hook func(meta.Op)) func(meta.Op) {
+	var mu sync.Mutex
+	return func(op meta.Op) {
+		mu.Lock()
+		defer mu.Unlock()
+		hook(op)
+	}
+}
