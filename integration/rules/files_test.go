@@ -17,6 +17,7 @@ var changesDirectly = map[string]string{
 	"blockstore/kv/badger/":   "badger maps its files, so no driver could see their changes",
 	"blockstore/dirlock/":     "a lock has no data, and ends with its process",
 	"cluster/admin/public.go": "a socket has no data, and ends with its process",
+	"fs/ledger/":              "its file is shared memory, which no power cut leaves behind",
 	"fs/mount/":               "mount points and the kernel's own files have no data of the drive",
 	"fs/salvage/":             "its target is no disk of a peer, and needs owners, links and times",
 	"fs/synced/folder/":       "it writes a user's files; tests cut the power behind synced.Tree",
