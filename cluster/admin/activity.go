@@ -27,10 +27,16 @@ type ActivityStep struct {
 
 const lastDay = "day" // the text of a question for the last day
 
-var activityVerb = registerVerb(verbSpec[Activity]{
+// ActivityHandler reports the load of this peer.
+type ActivityHandler interface {
+	// Activity returns how busy the peer was in the last hour, or the last day.
+	Activity(ctx context.Context, day bool) (Activity, error)
+}
+
+var activityVerb = registerVerb(verbSpec[ActivityHandler, Activity]{
 	name:   "activity",
 	access: everybody,
-	answer: func(r verbCall) (Activity, error) { return r.node.Activity(r.ctx, r.Text == lastDay) },
+	answer: func(h ActivityHandler, r verbCall) (Activity, error) { return h.Activity(r.ctx, r.Text == lastDay) },
 })
 
 func (c *Client) Activity(ctx context.Context, day bool) (Activity, error) {

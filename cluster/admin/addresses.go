@@ -18,13 +18,13 @@ type Found struct {
 // findAddrsMax limits the addresses of one question. A token has three.
 const findAddrsMax = 16
 
-var findMembersVerb = registerVerb(verbSpec[[]Found]{
+var findMembersVerb = registerVerb(verbSpec[DiscoveryHandler, []Found]{
 	name: "find",
-	answer: func(r verbCall) ([]Found, error) {
+	answer: func(h DiscoveryHandler, r verbCall) ([]Found, error) {
 		if len(r.Addrs) == 0 || len(r.Addrs) > findAddrsMax {
 			return nil, fault.New("join", fault.Invalid, "%d addresses: give 1 to %d", len(r.Addrs), findAddrsMax)
 		}
-		return r.node.FindMembers(r.ctx, r.Addrs)
+		return h.FindMembers(r.ctx, r.Addrs)
 	},
 })
 

@@ -3,11 +3,12 @@
 //
 // The control socket is DATA/control.sock with mode 0600: a program that can open it may do everything. It speaks
 // HTTP with JSON bodies, with one POST per question. It refuses unknown fields and bodies over 64 KiB. Client is the
-// other end and has the methods of ManagedPeer. A program therefore need not know whether it speaks to a peer directly
+// other end and has the methods of the handlers. A program therefore need not know whether it speaks to a peer directly
 // or through a socket.
 //
 // Each verb has one description, beside its documents and its method of Client. The route, the rights and the audit
-// record follow from it; verb.go explains its fields.
+// record follow from it; verb.go explains its fields. The verbs of a subject call one small interface, their handler,
+// such as QuotaHandler. A ManagedPeer implements the handlers of the verbs that it answers.
 //
 // The HTTP server answers only GET: a page for people at /, Prometheus metrics at /metrics, and /health. It refuses
 // host names that it was not told to serve (DNS rebinding) and foreign origins. It requires a password from clients

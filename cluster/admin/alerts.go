@@ -8,9 +8,15 @@ type SentAlerts struct {
 	Receipts []string `json:"receipts"` // of their hooks and the later ones
 }
 
-var sentAlertsVerb = registerVerb(verbSpec[SentAlerts]{
+// AlertHandler lets the peers avoid duplicate alerts.
+type AlertHandler interface {
+	// SentAlerts returns the alerts that the other peers have sent.
+	SentAlerts(ctx context.Context) (SentAlerts, error)
+}
+
+var sentAlertsVerb = registerVerb(verbSpec[AlertHandler, SentAlerts]{
 	name:   "sent-alerts",
-	answer: withoutArgs(ManagedPeer.SentAlerts),
+	answer: withoutArgs(AlertHandler.SentAlerts),
 })
 
 func (c *Client) SentAlerts(ctx context.Context) (SentAlerts, error) {

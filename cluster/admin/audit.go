@@ -73,14 +73,14 @@ func UserName(uid int) string {
 	return id
 }
 
-var recordVerb = registerVerb(verbSpec[noReply]{
+var recordVerb = registerVerb(verbSpec[ManagedPeer, noReply]{
 	name: "record",
-	answer: func(r verbCall) (noReply, error) {
+	answer: func(h ManagedPeer, r verbCall) (noReply, error) {
 		act := r.Act
 		if act == nil {
 			return nil, fault.New("record", fault.Invalid, "which act?")
 		}
-		r.node.Record(Act{
+		h.Record(Act{
 			Who:    Printable(act.Who),
 			What:   Printable(act.What),
 			On:     Printable(act.On),
@@ -103,20 +103,25 @@ func (c *Client) Through(program string) *Client {
 	return &Client{c.dataDir, c.rpc.WithHeader(programHeader, program)}
 }
 
-var auditVerb = registerVerb(verbSpec[Audit]{name: "audit", answer: withoutArgs(ManagedPeer.Audit)})
+// AuditHandler reads the audit log.
+type AuditHandler interface {
+	Audit(ctx context.Context) (Audit, error)
+}
+
+var auditVerb = registerVerb(verbSpec[AuditHandler, Audit]{name: "audit", answer: withoutArgs(AuditHandler.Audit)})
 
 func (c *Client) Audit(ctx context.Context) (Audit, error) {
 	return auditVerb.call(ctx, c, verbArgs{})
 }
 
-var enteredVerb = registerVerb(verbSpec[noReply]{
+var enteredVerb = registerVerb(verbSpec[ManagedPeer, noReply]{
 	name:              "entered",
 	allowedIfRemoved:  always,
 	allowedBelowFloor: always,
 	action: func(q verbArgs) (auditedClusterChange, bool) {
 		return auditedClusterChange{command: "dashboard login", target: q.Text, ownerAllowed: true}, true
 	},
-	answer: func(r verbCall) (noReply, error) {
+	answer: func(_ ManagedPeer, r verbCall) (noReply, error) {
 		if !r.Yes {
 			return nil, fault.New("dashboard", fault.Permission, "wrong link or password")
 		}

@@ -174,30 +174,44 @@ func backupMetrics(backups []BackupStatus) (metrics []Metric) {
 	})
 }
 
+// BackupHandler keeps the records of backups. Other processes make the backups, and report to the peer.
+type BackupHandler interface {
+	// Backups returns the backups of all peers.
+	Backups(ctx context.Context) (Backups, error)
+	// SetBackup adds a backup of this peer, or changes its schedule.
+	SetBackup(ctx context.Context, plan BackupPlan) (Backup, error)
+	// BackupAccess returns the secrets of a schedule of this peer.
+	BackupAccess(ctx context.Context, id string) (BackupAccess, error)
+	// ReportBackup notes the progress or the end of a run. It returns fault.NotExist if the backup was removed.
+	ReportBackup(ctx context.Context, r BackupReport) error
+	// RemoveBackup removes the record and the schedule of a backup of any peer.
+	RemoveBackup(ctx context.Context, id string) error
+}
+
 // The type of the answer depends on the question.
-var backupVerb = registerVerb(verbSpec[any]{
+var backupVerb = registerVerb(verbSpec[BackupHandler, any]{
 	name:      "backup",
 	isPassive: always,
 	action:    func(q verbArgs) (auditedClusterChange, bool) { return q.Backup.action() },
 	// No run succeeds on a removed peer, so its owner must be able to end the schedule.
 	allowedIfRemoved:  func(q verbArgs) bool { return q.Backup.Set == nil },
 	allowedBelowFloor: func(q verbArgs) bool { return q.Backup.Set == nil },
-	answer: func(r verbCall) (any, error) {
+	answer: func(h BackupHandler, r verbCall) (any, error) {
 		switch req := r.Backup; {
 		case req == nil:
-			backups, err := r.node.Backups(r.ctx)
+			backups, err := h.Backups(r.ctx)
 			fillServerFields(&backups)
 			return backups, err
 		case req.Snapshots:
 			return r.node.SnapshotStatus(), nil
 		case req.Set != nil:
-			return r.node.SetBackup(r.ctx, *req.Set)
+			return h.SetBackup(r.ctx, *req.Set)
 		case req.Access != "":
-			return r.node.BackupAccess(r.ctx, req.Access)
+			return h.BackupAccess(r.ctx, req.Access)
 		case req.Report != nil:
-			return nil, r.node.ReportBackup(r.ctx, *req.Report)
+			return nil, h.ReportBackup(r.ctx, *req.Report)
 		case req.Remove != "":
-			return nil, r.node.RemoveBackup(r.ctx, req.Remove)
+			return nil, h.RemoveBackup(r.ctx, req.Remove)
 		}
 		return nil, fault.New("backup", fault.Invalid, "which backup?")
 	},

@@ -61,13 +61,19 @@ type RebalanceMove struct {
 	Bytes   int64  `json:"bytes"`
 }
 
-var rebalanceVerb = registerVerb(verbSpec[Rebalance]{
+// RebalanceHandler evens out the data on the peers.
+type RebalanceHandler interface {
+	// Rebalance carries out a verb and returns how things are then. Start and stop return at once.
+	Rebalance(ctx context.Context, verb string) (Rebalance, error)
+}
+
+var rebalanceVerb = registerVerb(verbSpec[RebalanceHandler, Rebalance]{
 	name:              "rebalance",
 	allowedBelowFloor: func(q verbArgs) bool { return q.Text == RebalanceStop },
 	action: func(q verbArgs) (auditedClusterChange, bool) {
 		return auditedClusterChange{command: "rebalance " + q.Text}, q.Text == RebalanceStart || q.Text == RebalanceStop
 	},
-	answer: func(r verbCall) (Rebalance, error) { return r.node.Rebalance(r.ctx, r.Text) },
+	answer: func(h RebalanceHandler, r verbCall) (Rebalance, error) { return h.Rebalance(r.ctx, r.Text) },
 })
 
 func (c *Client) Rebalance(ctx context.Context, verb string) (Rebalance, error) {

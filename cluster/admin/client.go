@@ -7,8 +7,8 @@ import (
 	"dfs/net/localrpc"
 )
 
-// Client sends questions to a daemon through its control socket. Its methods are those of ManagedPeer. It is safe for
-// concurrent use. Its methods belong to the released Go API, because sched/control names the type.
+// Client sends questions to a daemon through its control socket. Its methods are those of the handlers. It is safe
+// for concurrent use. Its methods belong to the released Go API, because sched/control names the type.
 type Client struct {
 	dataDir string
 	rpc     *localrpc.Client

@@ -12,14 +12,14 @@ type CloneSource struct {
 	Written uint64 `json:"written,omitempty"` // see Writing
 }
 
-var cloneSourceVerb = registerVerb(verbSpec[CloneSource]{
+var cloneSourceVerb = registerVerb(verbSpec[WriterHandler, CloneSource]{
 	name:   "clone-source",
 	access: checkedByNode,
-	answer: func(r verbCall) (CloneSource, error) {
+	answer: func(h WriterHandler, r verbCall) (CloneSource, error) {
 		if len(r.Paths) != 2 {
 			return CloneSource{}, fault.New("clone-source", fault.Invalid, "%d paths instead of two", len(r.Paths))
 		}
-		return r.node.CloneSource(r.ctx, string(r.Paths[0]), string(r.Paths[1]))
+		return h.CloneSource(r.ctx, string(r.Paths[0]), string(r.Paths[1]))
 	},
 })
 

@@ -7,7 +7,10 @@ import (
 	"dfs/net/localrpc"
 )
 
-var servingVerb = registerVerb(verbSpec[SelfStatus]{name: "serving", serve: (*controlServer).handleServing})
+var servingVerb = registerVerb(verbSpec[ManagedPeer, SelfStatus]{
+	name:  "serving",
+	serve: (*controlServer).handleServing,
+})
 
 // Serving returns the daemon's Status.Self; while it is ready, perhaps only the fields Ready and Mount. Unlike Status,
 // it can be called all the time, because it does not disturb an unused peer.
@@ -15,8 +18,8 @@ func (c *Client) Serving(ctx context.Context) (SelfStatus, error) {
 	return servingVerb.call(ctx, c, verbArgs{})
 }
 
-func (c *controlServer) handleServing(w http.ResponseWriter, r *http.Request) {
-	if mount, ready := c.node.ReadyAt(); ready {
+func (c *controlServer) handleServing(h ManagedPeer, w http.ResponseWriter, r *http.Request) {
+	if mount, ready := h.ReadyAt(); ready {
 		localrpc.WriteReply(w, SelfStatus{Ready: true, Mount: mount}, nil)
 		return
 	}
@@ -24,30 +27,37 @@ func (c *controlServer) handleServing(w http.ResponseWriter, r *http.Request) {
 	localrpc.WriteReply(w, status.Self, err)
 }
 
-var statusVerb = registerVerb(verbSpec[Status]{
+var statusVerb = registerVerb(verbSpec[ManagedPeer, Status]{
 	name:   "status",
 	access: everybody,
-	answer: func(r verbCall) (Status, error) { return r.status(r.ctx) },
+	answer: func(_ ManagedPeer, r verbCall) (Status, error) { return r.status(r.ctx) },
 })
 
 func (c *Client) Status(ctx context.Context) (Status, error) {
 	return statusVerb.call(ctx, c, verbArgs{})
 }
 
-var unmountVerb = registerVerb(verbSpec[noReply]{
+// MountHandler ends the mount of this peer.
+type MountHandler interface {
+	// Unmount flushes dirty data and unmounts the drive. The peer continues to serve the others. Without a mount
+	// Unmount succeeds.
+	Unmount(ctx context.Context) error
+}
+
+var unmountVerb = registerVerb(verbSpec[MountHandler, noReply]{
 	name:      "unmount",
 	isPassive: always,
-	answer:    func(r verbCall) (noReply, error) { return nil, r.node.Unmount(r.ctx) },
+	answer:    func(h MountHandler, r verbCall) (noReply, error) { return nil, h.Unmount(r.ctx) },
 })
 
 func (c *Client) Unmount(ctx context.Context) error {
 	return unmountVerb.send(ctx, c, verbArgs{}, nil)
 }
 
-var stopVerb = registerVerb(verbSpec[noReply]{
+var stopVerb = registerVerb(verbSpec[ManagedPeer, noReply]{
 	name:      "stop",
 	isPassive: always,
-	answer: func(r verbCall) (noReply, error) {
+	answer: func(_ ManagedPeer, r verbCall) (noReply, error) {
 		r.stop()
 		return nil, nil
 	},

@@ -20,9 +20,18 @@ type DirSettings struct {
 	SharedBy *uint32     `json:"shared_by,omitempty"` // the group of a shared folder, as files show it here
 }
 
-var treeSettingsVerb = registerVerb(verbSpec[TreeSettings]{
-	name:   "treesettings",
-	answer: func(r verbCall) (TreeSettings, error) { return r.node.TreeSettings(r.ctx, r.path(), r.Quick) },
+// TreeSettingsHandler collects the settings of directories.
+type TreeSettingsHandler interface {
+	// TreeSettings returns the settings of a directory and, without onlyTop, of those below it. fault.NotDir.
+	// First it lets all entries follow the new layouts of their directories, which otherwise takes minutes.
+	TreeSettings(ctx context.Context, path string, onlyTop bool) (TreeSettings, error)
+}
+
+var treeSettingsVerb = registerVerb(verbSpec[TreeSettingsHandler, TreeSettings]{
+	name: "treesettings",
+	answer: func(h TreeSettingsHandler, r verbCall) (TreeSettings, error) {
+		return h.TreeSettings(r.ctx, r.path(), r.Quick)
+	},
 })
 
 func (c *Client) TreeSettings(ctx context.Context, path string, onlyTop bool) (TreeSettings, error) {

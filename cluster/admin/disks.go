@@ -85,10 +85,22 @@ func (d Disk) Advice() string {
 	return "check it and mount it again, or give it up: dfsctl disk remove " + d.Path
 }
 
-var disksVerb = registerVerb(verbSpec[Disks]{
+// DiskHandler lists the disks of all peers, and manages those of this peer.
+type DiskHandler interface {
+	// Disks asks all members for their disks, or only this one.
+	Disks(ctx context.Context, here bool) (Disks, error)
+	// AddDisk gives this peer a further disk, or changes the size of one.
+	AddDisk(ctx context.Context, ask DiskAsk) (Disk, error)
+	// RemoveDisk begins to empty and remove a disk of this peer. It returns fault.NoSpace if the others lack the room.
+	RemoveDisk(ctx context.Context, ask DiskAsk) (Disk, error)
+	// RaiseCapacity puts a larger value of the setting capacity into effect, without storing it.
+	RaiseCapacity(ctx context.Context, bytes int64) error
+}
+
+var disksVerb = registerVerb(verbSpec[DiskHandler, Disks]{
 	name:   "disks",
 	access: everybody,
-	answer: func(r verbCall) (Disks, error) { return r.node.Disks(r.ctx, r.Quick) },
+	answer: func(h DiskHandler, r verbCall) (Disks, error) { return h.Disks(r.ctx, r.Quick) },
 })
 
 func (c *Client) Disks(ctx context.Context, here bool) (Disks, error) {
@@ -97,30 +109,30 @@ func (c *Client) Disks(ctx context.Context, here bool) (Disks, error) {
 
 // withDiskRequest returns an answer that checks the DiskAsk, and passes it to a method.
 func withDiskRequest(
-	method func(ManagedPeer, context.Context, DiskAsk) (Disk, error),
-) func(verbCall) (Disk, error) {
-	return func(r verbCall) (doc Disk, err error) {
+	method func(DiskHandler, context.Context, DiskAsk) (Disk, error),
+) func(DiskHandler, verbCall) (Disk, error) {
+	return func(h DiskHandler, r verbCall) (doc Disk, err error) {
 		if r.Disk.Path == "" || r.Disk.Bytes < 0 {
 			return doc, fault.New("disk", fault.Invalid, "a path is needed, and a size is not negative")
 		}
-		return method(r.node, r.ctx, r.Disk)
+		return method(h, r.ctx, r.Disk)
 	}
 }
 
-var addDiskVerb = registerVerb(verbSpec[Disk]{
+var addDiskVerb = registerVerb(verbSpec[DiskHandler, Disk]{
 	name:             "disk-add",
 	allowedIfRemoved: always,
 	action: func(q verbArgs) (auditedClusterChange, bool) {
 		return auditedClusterChange{command: "disk add", target: q.Disk.Path, ownerAllowed: true}, true
 	},
-	answer: withDiskRequest(ManagedPeer.AddDisk),
+	answer: withDiskRequest(DiskHandler.AddDisk),
 })
 
 func (c *Client) AddDisk(ctx context.Context, ask DiskAsk) (Disk, error) {
 	return addDiskVerb.call(ctx, c, verbArgs{Disk: ask})
 }
 
-var removeDiskVerb = registerVerb(verbSpec[Disk]{
+var removeDiskVerb = registerVerb(verbSpec[DiskHandler, Disk]{
 	name:              "disk-remove",
 	allowedIfRemoved:  always,
 	allowedBelowFloor: always,
@@ -131,16 +143,16 @@ var removeDiskVerb = registerVerb(verbSpec[Disk]{
 			ownerAllowed: true,
 		}, true
 	},
-	answer: withDiskRequest(ManagedPeer.RemoveDisk),
+	answer: withDiskRequest(DiskHandler.RemoveDisk),
 })
 
 func (c *Client) RemoveDisk(ctx context.Context, ask DiskAsk) (Disk, error) {
 	return removeDiskVerb.call(ctx, c, verbArgs{Disk: ask})
 }
 
-var capacityVerb = registerVerb(verbSpec[noReply]{
+var capacityVerb = registerVerb(verbSpec[DiskHandler, noReply]{
 	name:   "capacity",
-	answer: func(r verbCall) (noReply, error) { return nil, r.node.RaiseCapacity(r.ctx, r.Disk.Bytes) },
+	answer: func(h DiskHandler, r verbCall) (noReply, error) { return nil, h.RaiseCapacity(r.ctx, r.Disk.Bytes) },
 })
 
 func (c *Client) RaiseCapacity(ctx context.Context, bytes int64) error {

@@ -2,7 +2,7 @@ package admin
 
 import "reflect"
 
-// fillServerFields fills the fields of a document that a ManagedPeer leaves to the server: the schema, and the bytes of
+// fillServerFields fills the fields of a document that a handler leaves to the server: the schema, and the bytes of
 // paths that are not UTF-8.
 func fillServerFields[D any](doc *D) {
 	if v := reflect.ValueOf(doc).Elem(); v.Kind() == reflect.Struct && v.FieldByName("Schema").IsValid() {

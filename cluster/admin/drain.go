@@ -41,7 +41,15 @@ type Maintenance struct {
 	Late   bool          `json:"late,omitempty"`  // of the answer: its copies are already being made elsewhere
 }
 
-var maintenanceVerb = registerVerb(verbSpec[Maintenance]{
+// DrainHandler prepares for the absence of a member.
+type DrainHandler interface {
+	// MaintainPeer has the copies of a member not be made elsewhere for the given time, however long it is away.
+	MaintainPeer(ctx context.Context, ask Maintenance) (Maintenance, error)
+	// DrainPeer has all that a member holds moved to others, and gives it nothing new. It returns at once.
+	DrainPeer(ctx context.Context, ask Drain) (Drain, error)
+}
+
+var maintenanceVerb = registerVerb(verbSpec[DrainHandler, Maintenance]{
 	name:              "maintenance",
 	allowedBelowFloor: always,
 	action: func(q verbArgs) (auditedClusterChange, bool) {
@@ -50,11 +58,11 @@ var maintenanceVerb = registerVerb(verbSpec[Maintenance]{
 		}
 		return auditedClusterChange{command: "peer maintenance --for " + q.Care.For.String(), target: q.Care.Peer}, true
 	},
-	answer: func(r verbCall) (Maintenance, error) {
+	answer: func(h DrainHandler, r verbCall) (Maintenance, error) {
 		if r.Care == nil {
 			return Maintenance{}, fault.New("peer maintenance", fault.Invalid, "which peer?")
 		}
-		return r.node.MaintainPeer(r.ctx, *r.Care)
+		return h.MaintainPeer(r.ctx, *r.Care)
 	},
 })
 
@@ -62,7 +70,7 @@ func (c *Client) MaintainPeer(ctx context.Context, ask Maintenance) (Maintenance
 	return maintenanceVerb.call(ctx, c, verbArgs{Care: &ask})
 }
 
-var drainVerb = registerVerb(verbSpec[Drain]{
+var drainVerb = registerVerb(verbSpec[DrainHandler, Drain]{
 	name:              "drain",
 	allowedBelowFloor: func(q verbArgs) bool { return q.Drain.Undo },
 	action: func(q verbArgs) (auditedClusterChange, bool) {
@@ -74,11 +82,11 @@ var drainVerb = registerVerb(verbSpec[Drain]{
 		}
 		return auditedClusterChange{command: "peer drain", target: q.Drain.Peer}, true
 	},
-	answer: func(r verbCall) (Drain, error) {
+	answer: func(h DrainHandler, r verbCall) (Drain, error) {
 		if r.Drain == nil {
 			return Drain{}, fault.New("peer drain", fault.Invalid, "which peer?")
 		}
-		drain, err := r.node.DrainPeer(r.ctx, *r.Drain)
+		drain, err := h.DrainPeer(r.ctx, *r.Drain)
 		if err == nil && drain.TooFewPeers {
 			drain.BlockedBy = r.drainBlockers(drain.Peer)
 		}
@@ -88,7 +96,11 @@ var drainVerb = registerVerb(verbSpec[Drain]{
 
 // drainBlockers names some files that block the drain of a peer. They only explain an answer, so an error gives none.
 func (r verbCall) drainBlockers(peer string) []UnmetFile {
-	files, _ := r.node.DrainBlockers(r.ctx, peer, unmetSearchTime)
+	h, err := handlerOf[UnmetLayoutHandler](r.node)
+	if err != nil {
+		return nil
+	}
+	files, _ := h.DrainBlockers(r.ctx, peer, unmetSearchTime)
 	return files
 }
 

@@ -25,12 +25,19 @@ type Encryption struct {
 	Restart []string `json:"restart,omitempty"`
 }
 
-var encryptVerb = registerVerb(verbSpec[Encryption]{
+// EncryptionHandler encrypts the drive, and rotates its keys.
+type EncryptionHandler interface {
+	// Encrypt begins to encrypt everything that is plain, and returns at once. With rotate, it adds another key for
+	// data that is written from now on, and wraps the older keys anew.
+	Encrypt(ctx context.Context, rotate bool) (Encryption, error)
+}
+
+var encryptVerb = registerVerb(verbSpec[EncryptionHandler, Encryption]{
 	name: "encrypt",
 	action: func(q verbArgs) (auditedClusterChange, bool) {
 		return auditedClusterChange{command: "cluster encrypt" + flagIf(q.Yes, "--rotate")}, true
 	},
-	answer: func(r verbCall) (Encryption, error) { return r.node.Encrypt(r.ctx, r.Yes) },
+	answer: func(h EncryptionHandler, r verbCall) (Encryption, error) { return h.Encrypt(r.ctx, r.Yes) },
 })
 
 func (c *Client) Encrypt(ctx context.Context, rotate bool) (Encryption, error) {

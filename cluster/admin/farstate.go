@@ -19,7 +19,14 @@ type StateDropped struct {
 	Peers  []string  `json:"peers"` // names of the far peers that had one, and have none now
 }
 
-var dropStateVerb = registerVerb(verbSpec[StateDropped]{
+// FarStateHandler manages the states that far peers keep.
+type FarStateHandler interface {
+	// DropFarState gives up the states that a far peer has, and asks for a new one. It returns fault.Refused without
+	// Yes, and without Force while the near peers may lack data.
+	DropFarState(ctx context.Context, ask DropStateAsk) (StateDropped, error)
+}
+
+var dropStateVerb = registerVerb(verbSpec[FarStateHandler, StateDropped]{
 	name:              "drop-state",
 	allowedBelowFloor: always,
 	action: func(q verbArgs) (auditedClusterChange, bool) {
@@ -27,7 +34,7 @@ var dropStateVerb = registerVerb(verbSpec[StateDropped]{
 		return auditedClusterChange{command: "peer drop-state" + flagIf(ask.Force, "--force"), target: ask.Peer},
 			ask.Yes
 	},
-	answer: func(r verbCall) (StateDropped, error) { return r.node.DropFarState(r.ctx, r.DropState) },
+	answer: func(h FarStateHandler, r verbCall) (StateDropped, error) { return h.DropFarState(r.ctx, r.DropState) },
 })
 
 func (c *Client) DropFarState(ctx context.Context, ask DropStateAsk) (StateDropped, error) {

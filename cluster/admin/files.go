@@ -41,21 +41,35 @@ type FileEntry struct {
 	Mtime time.Time     `json:"mtime"`
 }
 
+// FileHandler stores and reads whole files, without a mount.
+type FileHandler interface {
+	// PutFile stores the bytes of t, and returns when they and their name are synced.
+	PutFile(ctx context.Context, ask FileAsk, t FileStream) error
+	// GetFile calls found, and then writes the file's bytes to t.
+	GetFile(ctx context.Context, ask FileAsk, t FileStream, found func(FileEntry) error) error
+	// ListFiles returns the entries of a directory in any order, or the one of another file.
+	ListFiles(ctx context.Context, path string) ([]FileEntry, error)
+	// RemoveFile removes a file, a link or an empty directory.
+	RemoveFile(ctx context.Context, path string) error
+	// MakePrivateDir makes a directory with the mode 0700. It returns fault.Exist if the name is taken.
+	MakePrivateDir(ctx context.Context, path string) error
+}
+
 // streamHandler returns the handler of a verb that takes over the connection. No kernel checks the rights to its files,
 // so such a verb belongs on the private socket.
-func streamHandler(answer func(ManagedPeer, context.Context, FileAsk, FileStream) error) verbHandler {
-	return func(c *controlServer, w http.ResponseWriter, r *http.Request) {
+func streamHandler(answer func(FileHandler, context.Context, FileAsk, FileStream) error) serveFunc[FileHandler] {
+	return func(_ *controlServer, h FileHandler, w http.ResponseWriter, r *http.Request) {
 		var ask FileAsk
 		localrpc.ServeStream(w, r, requestBytesMax, &ask, func(s *localrpc.Stream) error {
-			return answer(c.node, r.Context(), ask, s)
+			return answer(h, r.Context(), ask, s)
 		})
 	}
 }
 
-var putFileVerb = registerVerb(verbSpec[noReply]{
+var putFileVerb = registerVerb(verbSpec[FileHandler, noReply]{
 	name:   "file-put",
 	access: privateSocket,
-	serve:  streamHandler(ManagedPeer.PutFile),
+	serve:  streamHandler(FileHandler.PutFile),
 })
 
 // PutFile stores src as a file, and returns when it is synced. After an error of src nothing is stored.
@@ -67,11 +81,11 @@ func (c *Client) PutFile(ctx context.Context, ask FileAsk, src io.Reader) error 
 	return answer.Close()
 }
 
-var getFileVerb = registerVerb(verbSpec[FileEntry]{
+var getFileVerb = registerVerb(verbSpec[FileHandler, FileEntry]{
 	name:   "file-get",
 	access: privateSocket,
-	serve: streamHandler(func(n ManagedPeer, ctx context.Context, ask FileAsk, stream FileStream) error {
-		return n.GetFile(ctx, ask, stream, func(e FileEntry) error {
+	serve: streamHandler(func(h FileHandler, ctx context.Context, ask FileAsk, stream FileStream) error {
+		return h.GetFile(ctx, ask, stream, func(e FileEntry) error {
 			head, err := json.Marshal(e)
 			if err == nil {
 				_, err = stream.Write(head)
@@ -101,11 +115,11 @@ func (c *Client) FetchFile(ctx context.Context, ask FileAsk, use func(FileEntry,
 	return use(entry, rest)
 }
 
-var listFilesVerb = registerVerb(verbSpec[[]FileEntry]{
+var listFilesVerb = registerVerb(verbSpec[FileHandler, []FileEntry]{
 	name:   "file-list",
 	access: privateSocket,
-	serve: streamHandler(func(n ManagedPeer, ctx context.Context, ask FileAsk, stream FileStream) error {
-		entries, err := n.ListFiles(ctx, string(ask.Path))
+	serve: streamHandler(func(h FileHandler, ctx context.Context, ask FileAsk, stream FileStream) error {
+		entries, err := h.ListFiles(ctx, string(ask.Path))
 		if err != nil {
 			return err
 		}
@@ -124,23 +138,23 @@ func (c *Client) ListFiles(ctx context.Context, path string) (entries []FileEntr
 }
 
 // nameVerb describes a verb that changes one name.
-func nameVerb(name string, change func(ManagedPeer, context.Context, string) error) *verbSpec[noReply] {
-	return registerVerb(verbSpec[noReply]{
+func nameVerb(name string, change func(FileHandler, context.Context, string) error) *verbSpec[FileHandler, noReply] {
+	return registerVerb(verbSpec[FileHandler, noReply]{
 		name:   name,
 		access: privateSocket,
-		answer: func(r verbCall) (noReply, error) {
-			return nil, change(r.node, r.ctx, r.path())
+		answer: func(h FileHandler, r verbCall) (noReply, error) {
+			return nil, change(h, r.ctx, r.path())
 		},
 	})
 }
 
-var removeFileVerb = nameVerb("file-remove", ManagedPeer.RemoveFile)
+var removeFileVerb = nameVerb("file-remove", FileHandler.RemoveFile)
 
 func (c *Client) RemoveFile(ctx context.Context, path string) error {
 	return removeFileVerb.send(ctx, c, verbArgs{Path: Path(path)}, nil)
 }
 
-var makePrivateDirVerb = nameVerb("file-mkdir", ManagedPeer.MakePrivateDir)
+var makePrivateDirVerb = nameVerb("file-mkdir", FileHandler.MakePrivateDir)
 
 func (c *Client) MakePrivateDir(ctx context.Context, path string) error {
 	return makePrivateDirVerb.send(ctx, c, verbArgs{Path: Path(path)}, nil)

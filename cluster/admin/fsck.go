@@ -45,7 +45,7 @@ type fsckReplyLine struct {
 	Error string     `json:"error,omitempty"`
 }
 
-func (c *controlServer) handleFsckParts(w http.ResponseWriter, r *http.Request) {
+func (c *controlServer) handleFsckParts(h IntegrityHandler, w http.ResponseWriter, r *http.Request) {
 	req, err := readRequestBody(w, r)
 	if err != nil {
 		localrpc.WriteError(w, err)
@@ -55,7 +55,7 @@ func (c *controlServer) handleFsckParts(w http.ResponseWriter, r *http.Request) 
 	defer c.node.Attend(r.Context())()
 	encoder := json.NewEncoder(w)
 	started := false
-	err = c.node.FsckParts(r.Context(), req.path(), req.Quick, func(p FsckPart) error {
+	err = h.FsckParts(r.Context(), req.path(), req.Quick, func(p FsckPart) error {
 		fillServerFields(&p.Fsck)
 		started = true
 		if err := encoder.Encode(fsckReplyLine{Part: &p}); err != nil {
@@ -74,12 +74,12 @@ func (c *controlServer) handleFsckParts(w http.ResponseWriter, r *http.Request) 
 	}
 }
 
-var fsckPartsVerb = registerVerb(verbSpec[fsckReplyLine]{
+var fsckPartsVerb = registerVerb(verbSpec[IntegrityHandler, fsckReplyLine]{
 	name:  "fsck-parts",
 	serve: (*controlServer).handleFsckParts,
 })
 
-// FsckParts is ManagedPeer.FsckParts.
+// FsckParts is IntegrityHandler.FsckParts.
 func (c *Client) FsckParts(ctx context.Context, path string, quick bool, send func(FsckPart) error) error {
 	body, _ := json.Marshal(verbArgs{Path: Path(path), Quick: quick}) // every path has an encoding
 	resp, err := c.rpc.Send(ctx, "fsck", http.MethodPost, routePrefix+fsckPartsVerb.name, body)

@@ -63,7 +63,7 @@ type Fsck struct {
 	DamagedFiles uint64 `json:"damaged_files,omitempty"` // listed or not
 }
 
-// DamagedMax is the largest number of files that ManagedPeer.Fsck lists.
+// DamagedMax is the largest number of files that IntegrityHandler.Fsck lists.
 const DamagedMax = 10_000
 
 // DamagedFile is a file with unreadable blocks.
@@ -105,33 +105,47 @@ type Event struct {
 	Number uint64 `json:"number,omitempty"` // the same on all peers; 0 until they know of it
 }
 
-var scrubVerb = registerVerb(verbSpec[Scrub]{
+// IntegrityHandler verifies stored data, and reports what the peer has noticed.
+type IntegrityHandler interface {
+	// Scrub sends verb ("start", "pause" or "status") to every reachable member, and returns the progress of each.
+	Scrub(ctx context.Context, verb string) (Scrub, error)
+	// Fsck asks the stores for every block of every file below path. It lists the blocks that no store has. With
+	// quick the stores do not read the blocks. Fsck returns fault.NotExist.
+	Fsck(ctx context.Context, path string, quick bool) (Fsck, error)
+	// FsckParts is Fsck in parts, because a check may take a day and find millions of files. It calls send about once a
+	// second, one call at a time, and ends if send fails.
+	FsckParts(ctx context.Context, path string, quick bool, send func(FsckPart) error) error
+	// Events returns this peer's events after a number, oldest first. The peer keeps the newest thousand.
+	Events(ctx context.Context, after uint64) (Events, error)
+}
+
+var scrubVerb = registerVerb(verbSpec[IntegrityHandler, Scrub]{
 	name:              "scrub",
 	allowedIfRemoved:  always,
 	allowedBelowFloor: func(q verbArgs) bool { return q.Text == ScrubPause },
 	action: func(q verbArgs) (auditedClusterChange, bool) {
 		return auditedClusterChange{command: "scrub " + q.Text}, q.Text == ScrubStart || q.Text == ScrubPause
 	},
-	answer: func(r verbCall) (Scrub, error) { return r.node.Scrub(r.ctx, r.Text) },
+	answer: func(h IntegrityHandler, r verbCall) (Scrub, error) { return h.Scrub(r.ctx, r.Text) },
 })
 
 func (c *Client) Scrub(ctx context.Context, verb string) (Scrub, error) {
 	return scrubVerb.call(ctx, c, verbArgs{Text: verb})
 }
 
-var fsckVerb = registerVerb(verbSpec[Fsck]{
+var fsckVerb = registerVerb(verbSpec[IntegrityHandler, Fsck]{
 	name:   "fsck",
-	answer: func(r verbCall) (Fsck, error) { return r.node.Fsck(r.ctx, r.path(), r.Quick) },
+	answer: func(h IntegrityHandler, r verbCall) (Fsck, error) { return h.Fsck(r.ctx, r.path(), r.Quick) },
 })
 
 func (c *Client) Fsck(ctx context.Context, path string, quick bool) (Fsck, error) {
 	return fsckVerb.call(ctx, c, verbArgs{Path: Path(path), Quick: quick})
 }
 
-var eventsVerb = registerVerb(verbSpec[Events]{
+var eventsVerb = registerVerb(verbSpec[IntegrityHandler, Events]{
 	name:      "events",
 	isPassive: always,
-	answer:    func(r verbCall) (Events, error) { return r.node.Events(r.ctx, r.After) },
+	answer:    func(h IntegrityHandler, r verbCall) (Events, error) { return h.Events(r.ctx, r.After) },
 })
 
 func (c *Client) Events(ctx context.Context, after uint64) (Events, error) {

@@ -47,56 +47,80 @@ func convertAction(q verbArgs) (auditedClusterChange, bool) {
 	return auditedClusterChange{command: "layout convert", target: q.path(), ownerAllowed: true}, true
 }
 
-var convertVerb = registerVerb(verbSpec[Conversion]{
+// ConversionHandler converts existing files to another layout.
+type ConversionHandler interface {
+	// PlanLayout describes the effect of a layout on a directory, without setting it.
+	PlanLayout(ctx context.Context, path, text string) (LayoutPlan, error)
+	// ConvertLayout gives everything below a directory its number of copies or shards, and begins to convert the files.
+	// It does not wait until the files have been idle for a while. It returns fault.NotDir.
+	ConvertLayout(ctx context.Context, path string) (Conversion, error)
+	// ApplyLayouts is like ConvertLayout for the files whose layouts have parity. It changes no layout.
+	ApplyLayouts(ctx context.Context, path string) (Conversion, error)
+	// Conversion returns the progress of a directory's last conversion. It returns fault.NotExist if there was none
+	// since this peer started.
+	Conversion(ctx context.Context, path string) (Conversion, error)
+}
+
+var convertVerb = registerVerb(verbSpec[ConversionHandler, Conversion]{
 	name:   "convert",
 	action: convertAction,
-	answer: withPath(ManagedPeer.ConvertLayout),
+	answer: withPath(ConversionHandler.ConvertLayout),
 })
 
 func (c *Client) ConvertLayout(ctx context.Context, path string) (Conversion, error) {
 	return convertVerb.call(ctx, c, verbArgs{Path: Path(path)})
 }
 
-var applyLayoutsVerb = registerVerb(verbSpec[Conversion]{
+var applyLayoutsVerb = registerVerb(verbSpec[ConversionHandler, Conversion]{
 	name:   "apply-layouts",
 	action: convertAction,
-	answer: withPath(ManagedPeer.ApplyLayouts),
+	answer: withPath(ConversionHandler.ApplyLayouts),
 })
 
 func (c *Client) ApplyLayouts(ctx context.Context, path string) (Conversion, error) {
 	return applyLayoutsVerb.call(ctx, c, verbArgs{Path: Path(path)})
 }
 
-var conversionVerb = registerVerb(verbSpec[Conversion]{
+var conversionVerb = registerVerb(verbSpec[ConversionHandler, Conversion]{
 	name:   "conversion",
-	answer: withPath(ManagedPeer.Conversion),
+	answer: withPath(ConversionHandler.Conversion),
 })
 
 func (c *Client) Conversion(ctx context.Context, path string) (Conversion, error) {
 	return conversionVerb.call(ctx, c, verbArgs{Path: Path(path)})
 }
 
-var planLayoutVerb = registerVerb(verbSpec[LayoutPlan]{
+var planLayoutVerb = registerVerb(verbSpec[ConversionHandler, LayoutPlan]{
 	name:   "planlayout",
 	access: fileOwner,
-	answer: func(r verbCall) (LayoutPlan, error) { return r.node.PlanLayout(r.ctx, r.path(), r.Text) },
+	answer: func(h ConversionHandler, r verbCall) (LayoutPlan, error) {
+		return h.PlanLayout(r.ctx, r.path(), r.Text)
+	},
 })
 
 func (c *Client) PlanLayout(ctx context.Context, path, text string) (LayoutPlan, error) {
 	return planLayoutVerb.call(ctx, c, verbArgs{Path: Path(path), Text: text})
 }
 
-var layoutVerb = registerVerb(verbSpec[Layout]{
+// LayoutHandler reads and sets the layouts of directories.
+type LayoutHandler interface {
+	Layout(ctx context.Context, path string) (Layout, error)
+	// SetLayout changes the fields named in text ("copies=3,unit=64K") for a directory, and keeps the others. It
+	// returns fault.NotDir.
+	SetLayout(ctx context.Context, path, text string) (Layout, error)
+}
+
+var layoutVerb = registerVerb(verbSpec[LayoutHandler, Layout]{
 	name:   "layout",
 	access: fileOwner,
-	answer: withPath(ManagedPeer.Layout),
+	answer: withPath(LayoutHandler.Layout),
 })
 
 func (c *Client) Layout(ctx context.Context, path string) (Layout, error) {
 	return layoutVerb.call(ctx, c, verbArgs{Path: Path(path)})
 }
 
-var setLayoutVerb = registerVerb(verbSpec[Layout]{
+var setLayoutVerb = registerVerb(verbSpec[LayoutHandler, Layout]{
 	name:   "setlayout",
 	access: checkedByNode,
 	action: func(q verbArgs) (auditedClusterChange, bool) {
@@ -108,7 +132,7 @@ var setLayoutVerb = registerVerb(verbSpec[Layout]{
 			userAdvice:    ownLayoutAdvice,
 		}, true
 	},
-	answer: func(r verbCall) (Layout, error) { return r.node.SetLayout(r.ctx, r.path(), r.Text) },
+	answer: func(h LayoutHandler, r verbCall) (Layout, error) { return h.SetLayout(r.ctx, r.path(), r.Text) },
 })
 
 func (c *Client) SetLayout(ctx context.Context, path, text string) (Layout, error) {

@@ -30,11 +30,24 @@ const FitLayoutsCommand = "dfsctl layout fit"
 // unmetSearchTime limits the search of a command that only mentions unmet layouts.
 const unmetSearchTime = 2 * time.Second
 
-var unmetLayoutsVerb = registerVerb(verbSpec[UnmetLayouts]{
+// UnmetLayoutHandler finds and lowers the layouts for which the cluster has too few members.
+type UnmetLayoutHandler interface {
+	// UnmetLayouts finds the data that asks for more copies than all members can hold. It searches for at most the
+	// given time; 0 is no limit.
+	UnmetLayouts(ctx context.Context, limit time.Duration) (UnmetLayouts, error)
+	// DrainBlockers names some files that keep data on a draining peer, because the other members are too few for their
+	// copies. It searches for at most the given time.
+	DrainBlockers(ctx context.Context, peer string, limit time.Duration) ([]UnmetFile, error)
+	// FitLayouts lowers all such layouts to what the members can hold, also in the trash and in snapshots. Without
+	// yes it only counts them.
+	FitLayouts(ctx context.Context, yes bool) (UnmetLayouts, error)
+}
+
+var unmetLayoutsVerb = registerVerb(verbSpec[UnmetLayoutHandler, UnmetLayouts]{
 	name:      "unmet-layouts",
 	access:    checkedByNode,
 	isPassive: always,
-	answer:    func(r verbCall) (UnmetLayouts, error) { return r.node.UnmetLayouts(r.ctx, r.Timeout) },
+	answer:    func(h UnmetLayoutHandler, r verbCall) (UnmetLayouts, error) { return h.UnmetLayouts(r.ctx, r.Timeout) },
 })
 
 func (c *Client) UnmetLayouts(ctx context.Context, limit time.Duration) (UnmetLayouts, error) {
@@ -53,12 +66,12 @@ func (c *Client) UnmetLayoutsOf(ctx context.Context, status Status) *UnmetLayout
 	return &doc
 }
 
-var fitLayoutsVerb = registerVerb(verbSpec[UnmetLayouts]{
+var fitLayoutsVerb = registerVerb(verbSpec[UnmetLayoutHandler, UnmetLayouts]{
 	name: "fit-layouts",
 	action: func(q verbArgs) (auditedClusterChange, bool) {
 		return auditedClusterChange{command: "layout fit"}, q.Yes
 	},
-	answer: func(r verbCall) (UnmetLayouts, error) { return r.node.FitLayouts(r.ctx, r.Yes) },
+	answer: func(h UnmetLayoutHandler, r verbCall) (UnmetLayouts, error) { return h.FitLayouts(r.ctx, r.Yes) },
 })
 
 func (c *Client) FitLayouts(ctx context.Context, yes bool) (UnmetLayouts, error) {

@@ -40,10 +40,10 @@ type Lock struct {
 	Session string `json:"session"`
 }
 
-var locksVerb = registerVerb(verbSpec[Locks]{
+var locksVerb = registerVerb(verbSpec[SessionHandler, Locks]{
 	name:   "locks",
 	access: fileOwner,
-	answer: withPath(ManagedPeer.Locks),
+	answer: withPath(SessionHandler.Locks),
 })
 
 func (c *Client) Locks(ctx context.Context, path string) (Locks, error) {

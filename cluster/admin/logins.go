@@ -18,10 +18,10 @@ type Logins struct {
 	Groups map[uint32]string `json:"groups,omitempty"` // the names of the drive's numbers
 }
 
-var loginsVerb = registerVerb(verbSpec[Logins]{
+var loginsVerb = registerVerb(verbSpec[PeopleHandler, Logins]{
 	name:   "logins",
 	access: everybody,
-	answer: withoutArgs(ManagedPeer.CompareLogins),
+	answer: withoutArgs(PeopleHandler.CompareLogins),
 })
 
 func (c *Client) CompareLogins(ctx context.Context) (Logins, error) {

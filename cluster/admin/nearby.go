@@ -23,10 +23,18 @@ type NearbyPeer struct {
 	Proven    bool     `json:"proven"` // a member of this cluster
 }
 
-var nearbyVerb = registerVerb(verbSpec[Nearby]{
+// DiscoveryHandler finds other peers on the network.
+type DiscoveryHandler interface {
+	Nearby(ctx context.Context) (Nearby, error)
+	// FindMembers calls some addresses, and remembers which members answer there. It returns fault.Unreachable if none
+	// does.
+	FindMembers(ctx context.Context, addrs []string) ([]Found, error)
+}
+
+var nearbyVerb = registerVerb(verbSpec[DiscoveryHandler, Nearby]{
 	name:   "nearby",
 	access: everybody,
-	answer: withoutArgs(ManagedPeer.Nearby),
+	answer: withoutArgs(DiscoveryHandler.Nearby),
 })
 
 func (c *Client) Nearby(ctx context.Context) (Nearby, error) {

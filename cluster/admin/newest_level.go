@@ -10,13 +10,13 @@ import (
 	"dfs/net/localrpc"
 )
 
-var newestLevelVerb = registerVerb(verbSpec[uint32]{
+var newestLevelVerb = registerVerb(verbSpec[ManagedPeer, uint32]{
 	name:   "newest-level",
 	access: everybody,
-	serve: func(_ *controlServer, w http.ResponseWriter, _ *http.Request) {
-		localrpc.WriteReply(w, level.Newest, nil)
-	},
+	serve:  func(_ *controlServer, _ ManagedPeer, w http.ResponseWriter, _ *http.Request) { writeNewestLevel(w) },
 })
+
+func writeNewestLevel(w http.ResponseWriter) { localrpc.WriteReply(w, level.Newest, nil) }
 
 // NewestLevel returns the highest format level that the daemon understands, which identifies its release. Its version
 // would not, because old releases and some builds have none. The result is 0 if the daemon does not tell.

@@ -35,7 +35,7 @@ func (s *Server) delayUntilOpen(newHandler func() http.Handler) http.Handler {
 			return
 		}
 		if onControlSocket(r) && r.URL.Path == routePrefix+newestLevelVerb.name {
-			newestLevelVerb.serve(nil, w, r)
+			writeNewestLevel(w)
 			return
 		}
 		// The context shows that a client has left only once the body is read. The handler refuses a broken body.

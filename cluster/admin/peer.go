@@ -64,11 +64,24 @@ type PeerInfo struct {
 	BlockedBy []UnmetFile `json:"blocked_by,omitempty"` // of a draining peer, as in Drain
 }
 
-var peerInfoVerb = registerVerb(verbSpec[PeerInfo]{
+// MemberHandler describes and removes members.
+type MemberHandler interface {
+	// PeerInfo describes a member. The argument is its name, its id or the beginning of its id. It returns
+	// fault.NotExist.
+	PeerInfo(ctx context.Context, peer string) (PeerInfo, error)
+	// RemovePeer ends another member's membership. A dead member is removed immediately. Any other member is removed
+	// after all its data is copied and its vote given to another. RemovePeer returns fault.Refused when data would be
+	// lost or the member is present.
+	RemovePeer(ctx context.Context, ask RemoveAsk) (Removal, error)
+	// Leave ends this peer's membership. It returns fault.Refused when that would lose data.
+	Leave(ctx context.Context) error
+}
+
+var peerInfoVerb = registerVerb(verbSpec[MemberHandler, PeerInfo]{
 	name:   "peer",
 	access: everybody,
-	answer: func(r verbCall) (PeerInfo, error) {
-		info, err := r.node.PeerInfo(r.ctx, r.Text)
+	answer: func(h MemberHandler, r verbCall) (PeerInfo, error) {
+		info, err := h.PeerInfo(r.ctx, r.Text)
 		if err == nil && info.State == "draining" && info.HeldExtents > 0 && info.CopiesWithout < info.CopiesWanted {
 			info.BlockedBy = r.drainBlockers(info.Name)
 		}
@@ -80,7 +93,7 @@ func (c *Client) PeerInfo(ctx context.Context, peer string) (PeerInfo, error) {
 	return peerInfoVerb.call(ctx, c, verbArgs{Text: peer})
 }
 
-var removePeerVerb = registerVerb(verbSpec[Removal]{
+var removePeerVerb = registerVerb(verbSpec[MemberHandler, Removal]{
 	name:              "remove",
 	allowedIfRemoved:  always,
 	allowedBelowFloor: always,
@@ -92,11 +105,11 @@ var removePeerVerb = registerVerb(verbSpec[Removal]{
 			flagIf(q.Remove.Cancel, "--cancel")
 		return auditedClusterChange{command: "peer remove" + flags, target: q.Remove.Peer}, true
 	},
-	answer: func(r verbCall) (Removal, error) {
+	answer: func(h MemberHandler, r verbCall) (Removal, error) {
 		if r.Remove == nil || r.Remove.Peer == "" {
 			return Removal{}, fault.New("peer remove", fault.Invalid, "which peer?")
 		}
-		return r.node.RemovePeer(r.ctx, *r.Remove)
+		return h.RemovePeer(r.ctx, *r.Remove)
 	},
 })
 
@@ -104,14 +117,14 @@ func (c *Client) RemovePeer(ctx context.Context, ask RemoveAsk) (Removal, error)
 	return removePeerVerb.call(ctx, c, verbArgs{Remove: &ask})
 }
 
-var leaveVerb = registerVerb(verbSpec[noReply]{
+var leaveVerb = registerVerb(verbSpec[MemberHandler, noReply]{
 	name:              "leave",
 	allowedIfRemoved:  always,
 	allowedBelowFloor: always,
 	action: func(verbArgs) (auditedClusterChange, bool) {
 		return auditedClusterChange{command: "leave", ownerAllowed: true, isFinal: true}, true
 	},
-	answer: func(r verbCall) (noReply, error) { return nil, r.node.Leave(r.ctx) },
+	answer: func(h MemberHandler, r verbCall) (noReply, error) { return nil, h.Leave(r.ctx) },
 })
 
 func (c *Client) Leave(ctx context.Context) error {

@@ -25,22 +25,35 @@ type People struct {
 
 const peoplePerRequest = 250 // they fit into requestBytesMax
 
-var peopleVerb = registerVerb(verbSpec[People]{
+// PeopleHandler manages the users and groups of the drive, including former ones.
+type PeopleHandler interface {
+	// CompareLogins asks the peers anew. For a silent peer it uses the last answer.
+	CompareLogins(ctx context.Context) (Logins, error)
+	// People asks no other peer. A number has one name, but a name may have several numbers.
+	People(ctx context.Context) (People, error)
+	// RememberPeople adds people by Kind, Name and Number. It skips root, nobody, and names that a shell would change.
+	// It returns fault.Conflict if a number has another name.
+	RememberPeople(ctx context.Context, all []Person) error
+	// ForgetPerson frees the numbers of a former user and group. It changes no file.
+	ForgetPerson(ctx context.Context, name string) error
+}
+
+var peopleVerb = registerVerb(verbSpec[PeopleHandler, People]{
 	name:   "people",
 	access: everybody,
-	answer: withoutArgs(ManagedPeer.People),
+	answer: withoutArgs(PeopleHandler.People),
 })
 
 func (c *Client) People(ctx context.Context) (People, error) {
 	return peopleVerb.call(ctx, c, verbArgs{})
 }
 
-var rememberPeopleVerb = registerVerb(verbSpec[noReply]{
+var rememberPeopleVerb = registerVerb(verbSpec[PeopleHandler, noReply]{
 	name: "people-remember",
 	action: func(verbArgs) (auditedClusterChange, bool) {
 		return auditedClusterChange{command: "people remember"}, true
 	},
-	answer: func(r verbCall) (noReply, error) { return nil, r.node.RememberPeople(r.ctx, r.People) },
+	answer: func(h PeopleHandler, r verbCall) (noReply, error) { return nil, h.RememberPeople(r.ctx, r.People) },
 })
 
 func (c *Client) RememberPeople(ctx context.Context, persons []Person) error {
@@ -52,12 +65,12 @@ func (c *Client) RememberPeople(ctx context.Context, persons []Person) error {
 	return nil
 }
 
-var forgetPersonVerb = registerVerb(verbSpec[noReply]{
+var forgetPersonVerb = registerVerb(verbSpec[PeopleHandler, noReply]{
 	name: "people-forget",
 	action: func(q verbArgs) (auditedClusterChange, bool) {
 		return auditedClusterChange{command: "people forget", target: q.Text}, true
 	},
-	answer: func(r verbCall) (noReply, error) { return nil, r.node.ForgetPerson(r.ctx, r.Text) },
+	answer: func(h PeopleHandler, r verbCall) (noReply, error) { return nil, h.ForgetPerson(r.ctx, r.Text) },
 })
 
 func (c *Client) ForgetPerson(ctx context.Context, name string) error {

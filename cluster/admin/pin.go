@@ -62,14 +62,21 @@ type Pin struct {
 	Unreadable int64  `json:"unreadable"` // files and directories that are left out for lack of rights
 }
 
-var pinVerb = registerVerb(verbSpec[Pins]{
+// PinHandler keeps trees in the cache, with the rights of the CallerCredentials.
+type PinHandler interface {
+	// Pin carries a request out, and returns the caller's pins of the path, or all of them if there is no path. Root
+	// and the daemon's user get those of all users. Errors: fault.NotExist, Permission; Refused without a cache.
+	Pin(ctx context.Context, ask PinAsk) (Pins, error)
+}
+
+var pinVerb = registerVerb(verbSpec[PinHandler, Pins]{
 	name:   "pin",
 	access: checkedByNode,
-	answer: func(r verbCall) (Pins, error) {
+	answer: func(h PinHandler, r verbCall) (Pins, error) {
 		if r.Pin == nil {
 			return Pins{}, fault.New("pin", fault.Invalid, "list, add or remove?")
 		}
-		return r.node.Pin(r.ctx, *r.Pin)
+		return h.Pin(r.ctx, *r.Pin)
 	},
 })
 

@@ -65,22 +65,34 @@ func FullQuotasText(n int) string {
 	return fmt.Sprintf("the quotas of %d directories are full or nearly full (dfsctl quota list)", n)
 }
 
-var quotasVerb = registerVerb(verbSpec[DirQuotas]{
+// QuotaHandler manages the quotas of directories.
+type QuotaHandler interface {
+	// Quotas returns the quotas that limit a path, the innermost first; for "" it returns all, sorted by their paths.
+	Quotas(ctx context.Context, path string) (DirQuotas, error)
+	// QuotaHistory counts the room that counts for no limit, which may take minutes. Meanwhile it calls progress, one
+	// call at a time.
+	QuotaHistory(ctx context.Context, progress func(HistoryProgress)) (QuotaHistory, error)
+	// SetQuota changes the limits of a directory, and returns the quotas that limit it. Errors: fault.NotDir;
+	// NotExist, also if a quota that does not exist is removed.
+	SetQuota(ctx context.Context, path string, l QuotaLimits) (DirQuotas, error)
+}
+
+var quotasVerb = registerVerb(verbSpec[QuotaHandler, DirQuotas]{
 	name:   "quotas",
 	access: fileOwner,
-	answer: withPath(ManagedPeer.Quotas),
+	answer: withPath(QuotaHandler.Quotas),
 })
 
 func (c *Client) Quotas(ctx context.Context, path string) (DirQuotas, error) {
 	return quotasVerb.call(ctx, c, verbArgs{Path: Path(path)})
 }
 
-var setQuotaVerb = registerVerb(verbSpec[DirQuotas]{
+var setQuotaVerb = registerVerb(verbSpec[QuotaHandler, DirQuotas]{
 	name: "setquota",
 	action: func(q verbArgs) (auditedClusterChange, bool) {
 		return auditedClusterChange{command: "quota set " + q.Quota.String(), target: q.path()}, true
 	},
-	answer: func(r verbCall) (DirQuotas, error) { return r.node.SetQuota(r.ctx, r.path(), r.Quota) },
+	answer: func(h QuotaHandler, r verbCall) (DirQuotas, error) { return h.SetQuota(r.ctx, r.path(), r.Quota) },
 })
 
 func (c *Client) SetQuota(ctx context.Context, path string, l QuotaLimits) (DirQuotas, error) {

@@ -45,12 +45,12 @@ type historyReplyLine struct {
 	Error    string           `json:"error,omitempty"`
 }
 
-var quotaHistoryVerb = registerVerb(verbSpec[historyReplyLine]{
+var quotaHistoryVerb = registerVerb(verbSpec[QuotaHandler, historyReplyLine]{
 	name:  "quota-history",
 	serve: (*controlServer).handleQuotaHistory,
 })
 
-func (c *controlServer) handleQuotaHistory(w http.ResponseWriter, r *http.Request) {
+func (c *controlServer) handleQuotaHistory(h QuotaHandler, w http.ResponseWriter, r *http.Request) {
 	if _, err := readRequestBody(w, r); err != nil {
 		localrpc.WriteError(w, err)
 		return
@@ -59,7 +59,7 @@ func (c *controlServer) handleQuotaHistory(w http.ResponseWriter, r *http.Reques
 	defer c.node.Attend(r.Context())()
 	encoder := json.NewEncoder(w)
 	started := false
-	doc, err := c.node.QuotaHistory(r.Context(), func(p HistoryProgress) {
+	doc, err := h.QuotaHistory(r.Context(), func(p HistoryProgress) {
 		// If the client has gone, the end of the request's context stops the count.
 		started = true
 		encoder.Encode(historyReplyLine{Progress: &p})
@@ -77,7 +77,7 @@ func (c *controlServer) handleQuotaHistory(w http.ResponseWriter, r *http.Reques
 	}
 }
 
-// QuotaHistory is ManagedPeer.QuotaHistory.
+// QuotaHistory is QuotaHandler.QuotaHistory.
 func (c *Client) QuotaHistory(ctx context.Context, progress func(HistoryProgress)) (QuotaHistory, error) {
 	const op = "quota list"
 	resp, err := c.rpc.Send(ctx, op, http.MethodPost, routePrefix+quotaHistoryVerb.name, []byte("{}"))

@@ -95,7 +95,18 @@ func (r Rejoin) HasUnsent() bool { return r.UnsentChanges+r.UnsentFiles > 0 || r
 // OpenWarning returns lines for people that name the Open files. There must be some.
 func (r Rejoin) OpenWarning() string { return UnsentFiles{Open: r.Open}.Describe(0) }
 
-var recoverVerb = registerVerb(verbSpec[Recovery]{
+// RecoveryHandler recovers a cluster that has lost the majority of its voters for good.
+type RecoveryHandler interface {
+	// Recover describes this peer's data. With yes it makes the daemon restart the cluster from this peer. If that is
+	// refused, the document gives the reason. Otherwise the daemon ends, and must be started again.
+	Recover(ctx context.Context, yes bool) (Recovery, error)
+	// Rejoin describes data that only this peer has, because the other members were recovered without it. With yes it
+	// makes the daemon move that data aside and join their cluster again. The argument epoch selects one of several
+	// clusters; "" selects the only one.
+	Rejoin(ctx context.Context, epoch string, yes bool) (Rejoin, error)
+}
+
+var recoverVerb = registerVerb(verbSpec[RecoveryHandler, Recovery]{
 	name:              "recover",
 	allowedIfRemoved:  always,
 	allowedBelowFloor: always,
@@ -103,21 +114,21 @@ var recoverVerb = registerVerb(verbSpec[Recovery]{
 		// all admins may be lost
 		return auditedClusterChange{command: "cluster recover", ownerAllowed: true, isFinal: true}, q.Yes
 	},
-	answer: func(r verbCall) (Recovery, error) { return r.node.Recover(r.ctx, r.Yes) },
+	answer: func(h RecoveryHandler, r verbCall) (Recovery, error) { return h.Recover(r.ctx, r.Yes) },
 })
 
 func (c *Client) Recover(ctx context.Context, yes bool) (Recovery, error) {
 	return recoverVerb.call(ctx, c, verbArgs{Yes: yes})
 }
 
-var rejoinVerb = registerVerb(verbSpec[Rejoin]{
+var rejoinVerb = registerVerb(verbSpec[RecoveryHandler, Rejoin]{
 	name:              "rejoin",
 	allowedIfRemoved:  always,
 	allowedBelowFloor: always,
 	action: func(q verbArgs) (auditedClusterChange, bool) {
 		return auditedClusterChange{command: "cluster rejoin", target: q.Text, ownerAllowed: true, isFinal: true}, q.Yes
 	},
-	answer: func(r verbCall) (Rejoin, error) { return r.node.Rejoin(r.ctx, r.Text, r.Yes) },
+	answer: func(h RecoveryHandler, r verbCall) (Rejoin, error) { return h.Rejoin(r.ctx, r.Text, r.Yes) },
 })
 
 func (c *Client) Rejoin(ctx context.Context, epoch string, yes bool) (Rejoin, error) {

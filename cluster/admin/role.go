@@ -13,7 +13,14 @@ type PeerRole struct {
 	Role   string `json:"role"`
 }
 
-var setRoleVerb = registerVerb(verbSpec[PeerRole]{
+// RoleHandler changes the roles of members.
+type RoleHandler interface {
+	// SetRole gives a member another role. It returns fault.NotExist, fault.Invalid, and fault.Refused for the last
+	// admin.
+	SetRole(ctx context.Context, ask PeerRole) (PeerRole, error)
+}
+
+var setRoleVerb = registerVerb(verbSpec[RoleHandler, PeerRole]{
 	name:              "role",
 	allowedBelowFloor: always,
 	action: func(q verbArgs) (auditedClusterChange, bool) {
@@ -22,11 +29,11 @@ var setRoleVerb = registerVerb(verbSpec[PeerRole]{
 		}
 		return auditedClusterChange{command: "peer role " + q.Role.Role, target: q.Role.Peer}, true
 	},
-	answer: func(r verbCall) (PeerRole, error) {
+	answer: func(h RoleHandler, r verbCall) (PeerRole, error) {
 		if r.Role == nil || r.Role.Peer == "" {
 			return PeerRole{}, fault.New("peer role", fault.Invalid, "which peer?")
 		}
-		return r.node.SetRole(r.ctx, *r.Role)
+		return h.SetRole(r.ctx, *r.Role)
 	},
 })
 

@@ -63,22 +63,32 @@ func (a ShareAsk) command() string {
 	return fmt.Sprint("shared add --group ", a.GID)
 }
 
-var sharedFoldersVerb = registerVerb(verbSpec[SharedFolders]{
+// SharedFolderHandler manages shared folders. Their groups have the GIDs of this machine.
+type SharedFolderHandler interface {
+	// SharedFolders returns the folders that the caller can reach, sorted by their paths.
+	SharedFolders(ctx context.Context) (SharedFolders, error)
+	// Share declares a folder as shared, or ends that, and returns when all its files are converted. It can be
+	// repeated. Errors: fault.NotDir; NotExist, also for ending what is not shared; Refused for the root and for nested
+	// folders; Conflict.
+	Share(ctx context.Context, path string, ask ShareAsk) (Sharing, error)
+}
+
+var sharedFoldersVerb = registerVerb(verbSpec[SharedFolderHandler, SharedFolders]{
 	name:   "shared-list",
 	access: checkedByNode,
-	answer: withoutArgs(ManagedPeer.SharedFolders),
+	answer: withoutArgs(SharedFolderHandler.SharedFolders),
 })
 
 func (c *Client) SharedFolders(ctx context.Context) (SharedFolders, error) {
 	return sharedFoldersVerb.call(ctx, c, verbArgs{})
 }
 
-var shareVerb = registerVerb(verbSpec[Sharing]{
+var shareVerb = registerVerb(verbSpec[SharedFolderHandler, Sharing]{
 	name: "share",
 	action: func(q verbArgs) (auditedClusterChange, bool) {
 		return auditedClusterChange{command: q.Share.command(), target: q.path()}, !q.Share.DryRun
 	},
-	answer: func(r verbCall) (Sharing, error) { return r.node.Share(r.ctx, r.path(), r.Share) },
+	answer: func(h SharedFolderHandler, r verbCall) (Sharing, error) { return h.Share(r.ctx, r.path(), r.Share) },
 })
 
 func (c *Client) Share(ctx context.Context, path string, ask ShareAsk) (Sharing, error) {

@@ -10,12 +10,21 @@ type Shortened struct {
 	Files  []Path `json:"files"` // in the status: the first ones that the CallerCredentials may see
 }
 
-var acceptVerb = registerVerb(verbSpec[Shortened]{
+// ShortenedHandler manages the files that a power cut has truncated.
+type ShortenedHandler interface {
+	// AcceptShortened returns the files at and below a path whose ends a power cut has taken. With yes, the status no
+	// longer names them.
+	AcceptShortened(ctx context.Context, path string, yes bool) (Shortened, error)
+}
+
+var acceptVerb = registerVerb(verbSpec[ShortenedHandler, Shortened]{
 	name: "accept",
 	action: func(q verbArgs) (auditedClusterChange, bool) {
 		return auditedClusterChange{command: "repair accept", target: q.path()}, q.Yes
 	},
-	answer: func(r verbCall) (Shortened, error) { return r.node.AcceptShortened(r.ctx, r.path(), r.Yes) },
+	answer: func(h ShortenedHandler, r verbCall) (Shortened, error) {
+		return h.AcceptShortened(r.ctx, r.path(), r.Yes)
+	},
 })
 
 func (c *Client) AcceptShortened(ctx context.Context, path string, yes bool) (Shortened, error) {

@@ -73,11 +73,19 @@ type FileEvent struct {
 	Ino      uint64    `json:"ino,omitempty"`
 }
 
-var sizesVerb = registerVerb(verbSpec[Sizes]{
+// TreeHandler measures and watches directory trees, with the rights of the CallerCredentials.
+type TreeHandler interface {
+	// Sizes adds up path, and returns its top largest entries. It returns fault.NotExist or fault.Permission.
+	Sizes(ctx context.Context, path string, top int) (Sizes, error)
+	// Watch returns the next events below a path.
+	Watch(ctx context.Context, ask WatchAsk) (FileEvents, error)
+}
+
+var sizesVerb = registerVerb(verbSpec[TreeHandler, Sizes]{
 	name:   "du",
 	access: checkedByNode,
-	answer: func(r verbCall) (Sizes, error) {
-		return r.node.Sizes(r.ctx, r.path(), min(max(r.Top, 0), SizesMax))
+	answer: func(h TreeHandler, r verbCall) (Sizes, error) {
+		return h.Sizes(r.ctx, r.path(), min(max(r.Top, 0), SizesMax))
 	},
 })
 
@@ -85,15 +93,15 @@ func (c *Client) Sizes(ctx context.Context, path string, top int) (Sizes, error)
 	return sizesVerb.call(ctx, c, verbArgs{Path: Path(path), Top: top})
 }
 
-var watchVerb = registerVerb(verbSpec[FileEvents]{
+var watchVerb = registerVerb(verbSpec[TreeHandler, FileEvents]{
 	name:      "watch",
 	access:    checkedByNode,
 	isPassive: func(q verbArgs) bool { return q.Watch != nil && q.Watch.Passive },
-	answer: func(r verbCall) (FileEvents, error) {
+	answer: func(h TreeHandler, r verbCall) (FileEvents, error) {
 		if r.Watch == nil {
 			return FileEvents{}, fault.New("watch", fault.Invalid, "which path?")
 		}
-		return r.node.Watch(r.ctx, *r.Watch)
+		return h.Watch(r.ctx, *r.Watch)
 	},
 })
 

@@ -147,14 +147,28 @@ func snapshotAction(q verbArgs, command string, args ...string) auditedClusterCh
 	return auditedClusterChange{command: strings.TrimSpace(what), target: q.path(), skipUserAudit: true}
 }
 
-var createSnapshotVerb = registerVerb(verbSpec[SnapshotTaken]{
+// SnapshotHandler takes and deletes snapshots. Ordinary users take snapshots of their own directories, and delete or
+// replace only those. The ID of a snapshot can stand for its name.
+type SnapshotHandler interface {
+	// CreateSnapshot flushes all mounts, takes a snapshot of a directory, and syncs its bytes. The name "" stands for
+	// the present time. It returns fault.Exist unless the name is new, or replace is set.
+	CreateSnapshot(ctx context.Context, dir, name string, replace bool) (SnapshotTaken, error)
+	// DeleteSnapshots deletes snapshots of a directory, which may be gone. If a name is wrong, it deletes none.
+	DeleteSnapshots(ctx context.Context, dir string, names []string, dryRun bool) (SnapshotsDeleted, error)
+	// ScheduleSnapshots replaces the schedule of a directory by keep, such as "hourly=24,daily=7" or "off".
+	ScheduleSnapshots(ctx context.Context, dir, keep string) (SnapshotSchedule, error)
+	// ExcludeFromSchedules leaves a directory out of the later snapshots of all schedules above it, or undoes that.
+	ExcludeFromSchedules(ctx context.Context, dir string, undo bool) (SnapshotExclusion, error)
+}
+
+var createSnapshotVerb = registerVerb(verbSpec[SnapshotHandler, SnapshotTaken]{
 	name:   "createsnapshot",
 	access: checkedByNode,
 	action: func(q verbArgs) (auditedClusterChange, bool) {
 		return snapshotAction(q, "create", q.Snapshot.Names...), true
 	},
-	answer: func(r verbCall) (SnapshotTaken, error) {
-		return r.node.CreateSnapshot(r.ctx, r.path(), r.Snapshot.name(0), r.Snapshot.Replace)
+	answer: func(h SnapshotHandler, r verbCall) (SnapshotTaken, error) {
+		return h.CreateSnapshot(r.ctx, r.path(), r.Snapshot.name(0), r.Snapshot.Replace)
 	},
 })
 
@@ -163,14 +177,14 @@ func (c *Client) CreateSnapshot(ctx context.Context, dir, name string, replace b
 	return createSnapshotVerb.call(ctx, c, verbArgs{Path: Path(dir), Snapshot: ask})
 }
 
-var deleteSnapshotsVerb = registerVerb(verbSpec[SnapshotsDeleted]{
+var deleteSnapshotsVerb = registerVerb(verbSpec[SnapshotHandler, SnapshotsDeleted]{
 	name:   "deletesnapshots",
 	access: checkedByNode,
 	action: func(q verbArgs) (auditedClusterChange, bool) {
 		return snapshotAction(q, "delete", q.Snapshot.Names...), true
 	},
-	answer: func(r verbCall) (SnapshotsDeleted, error) {
-		return r.node.DeleteSnapshots(r.ctx, r.path(), r.Snapshot.Names, r.Snapshot.DryRun)
+	answer: func(h SnapshotHandler, r verbCall) (SnapshotsDeleted, error) {
+		return h.DeleteSnapshots(r.ctx, r.path(), r.Snapshot.Names, r.Snapshot.DryRun)
 	},
 })
 
@@ -181,13 +195,13 @@ func (c *Client) DeleteSnapshots(
 	return deleteSnapshotsVerb.call(ctx, c, verbArgs{Path: Path(dir), Snapshot: ask})
 }
 
-var scheduleVerb = registerVerb(verbSpec[SnapshotSchedule]{
+var scheduleVerb = registerVerb(verbSpec[SnapshotHandler, SnapshotSchedule]{
 	name: "schedule",
 	action: func(q verbArgs) (auditedClusterChange, bool) {
 		return snapshotAction(q, "schedule", q.Text), true
 	},
-	answer: func(r verbCall) (SnapshotSchedule, error) {
-		return r.node.ScheduleSnapshots(r.ctx, r.path(), r.Text)
+	answer: func(h SnapshotHandler, r verbCall) (SnapshotSchedule, error) {
+		return h.ScheduleSnapshots(r.ctx, r.path(), r.Text)
 	},
 })
 
@@ -195,19 +209,19 @@ func (c *Client) ScheduleSnapshots(ctx context.Context, dir, keep string) (Snaps
 	return scheduleVerb.call(ctx, c, verbArgs{Path: Path(dir), Text: keep})
 }
 
-var excludeVerb = registerVerb(verbSpec[SnapshotExclusion]{
+var excludeVerb = registerVerb(verbSpec[SnapshotHandler, SnapshotExclusion]{
 	name:   "exclude",
 	action: func(q verbArgs) (auditedClusterChange, bool) { return snapshotAction(q, "exclude"), true },
-	answer: func(r verbCall) (SnapshotExclusion, error) {
-		return r.node.ExcludeFromSchedules(r.ctx, r.path(), false)
+	answer: func(h SnapshotHandler, r verbCall) (SnapshotExclusion, error) {
+		return h.ExcludeFromSchedules(r.ctx, r.path(), false)
 	},
 })
 
-var includeVerb = registerVerb(verbSpec[SnapshotExclusion]{
+var includeVerb = registerVerb(verbSpec[SnapshotHandler, SnapshotExclusion]{
 	name:   "include",
 	action: func(q verbArgs) (auditedClusterChange, bool) { return snapshotAction(q, "include"), true },
-	answer: func(r verbCall) (SnapshotExclusion, error) {
-		return r.node.ExcludeFromSchedules(r.ctx, r.path(), true)
+	answer: func(h SnapshotHandler, r verbCall) (SnapshotExclusion, error) {
+		return h.ExcludeFromSchedules(r.ctx, r.path(), true)
 	},
 })
 
@@ -219,21 +233,32 @@ func (c *Client) ExcludeFromSchedules(ctx context.Context, dir string, undo bool
 	return verb.call(ctx, c, verbArgs{Path: Path(dir)})
 }
 
-var snapshotsVerb = registerVerb(verbSpec[Snapshots]{
+// SnapshotReadHandler shows the snapshots that the CallerCredentials may see. An ID can stand for a name.
+type SnapshotReadHandler interface {
+	// Snapshots lists the snapshots that have a path, and those of directories below it.
+	Snapshots(ctx context.Context, path string) (Snapshots, error)
+	// FindInSnapshot returns the version that a path has in a snapshot.
+	FindInSnapshot(ctx context.Context, path, name string) (Version, error)
+	// DiffSnapshots compares a path in two snapshots. If b is "", it compares with the present. It returns one page,
+	// which begins after the given path unless that is nil.
+	DiffSnapshots(ctx context.Context, path, a, b string, after *Path) (SnapshotDiff, error)
+}
+
+var snapshotsVerb = registerVerb(verbSpec[SnapshotReadHandler, Snapshots]{
 	name:   "snapshots",
 	access: checkedByNode,
-	answer: withPath(ManagedPeer.Snapshots),
+	answer: withPath(SnapshotReadHandler.Snapshots),
 })
 
 func (c *Client) Snapshots(ctx context.Context, path string) (Snapshots, error) {
 	return snapshotsVerb.call(ctx, c, verbArgs{Path: Path(path)})
 }
 
-var findInSnapshotVerb = registerVerb(verbSpec[Version]{
+var findInSnapshotVerb = registerVerb(verbSpec[SnapshotReadHandler, Version]{
 	name:   "findinsnapshot",
 	access: checkedByNode,
-	answer: func(r verbCall) (Version, error) {
-		return r.node.FindInSnapshot(r.ctx, r.path(), r.Snapshot.name(0))
+	answer: func(h SnapshotReadHandler, r verbCall) (Version, error) {
+		return h.FindInSnapshot(r.ctx, r.path(), r.Snapshot.name(0))
 	},
 })
 
@@ -242,11 +267,11 @@ func (c *Client) FindInSnapshot(ctx context.Context, path, name string) (Version
 	return findInSnapshotVerb.call(ctx, c, verbArgs{Path: Path(path), Snapshot: ask})
 }
 
-var diffSnapshotsVerb = registerVerb(verbSpec[SnapshotDiff]{
+var diffSnapshotsVerb = registerVerb(verbSpec[SnapshotReadHandler, SnapshotDiff]{
 	name:   "diffsnapshots",
 	access: checkedByNode,
-	answer: func(r verbCall) (SnapshotDiff, error) {
-		return r.node.DiffSnapshots(r.ctx, r.path(), r.Snapshot.name(0), r.Snapshot.name(1), r.Snapshot.After)
+	answer: func(h SnapshotReadHandler, r verbCall) (SnapshotDiff, error) {
+		return h.DiffSnapshots(r.ctx, r.path(), r.Snapshot.name(0), r.Snapshot.name(1), r.Snapshot.After)
 	},
 })
 

@@ -27,7 +27,14 @@ type Token struct {
 // String keeps the secret out of logs.
 func (t Token) String() string { return "token " + t.ID }
 
-var createTokenVerb = registerVerb(verbSpec[Token]{
+// TokenHandler manages the tokens with which machines join.
+type TokenHandler interface {
+	CreateToken(ctx context.Context, ask TokenAsk) (Token, error)
+	Tokens(ctx context.Context) ([]Token, error)
+	RevokeToken(ctx context.Context, id string) error // a unique prefix of an id is enough
+}
+
+var createTokenVerb = registerVerb(verbSpec[TokenHandler, Token]{
 	name:              "token",
 	auditTarget:       func(t Token) string { return t.ID },
 	allowedBelowFloor: always,
@@ -37,11 +44,11 @@ var createTokenVerb = registerVerb(verbSpec[Token]{
 		}
 		return auditedClusterChange{command: "token create"}, true
 	},
-	answer: func(r verbCall) (Token, error) {
+	answer: func(h TokenHandler, r verbCall) (Token, error) {
 		if r.Token == nil || r.Token.TTL < 0 || r.Token.Uses < 0 {
 			return Token{}, fault.New("token create", fault.Invalid, "ttl and uses are not negative")
 		}
-		return r.node.CreateToken(r.ctx, *r.Token)
+		return h.CreateToken(r.ctx, *r.Token)
 	},
 })
 
@@ -49,19 +56,19 @@ func (c *Client) CreateToken(ctx context.Context, a TokenAsk) (Token, error) {
 	return createTokenVerb.call(ctx, c, verbArgs{Token: &a})
 }
 
-var tokensVerb = registerVerb(verbSpec[[]Token]{name: "tokens", answer: withoutArgs(ManagedPeer.Tokens)})
+var tokensVerb = registerVerb(verbSpec[TokenHandler, []Token]{name: "tokens", answer: withoutArgs(TokenHandler.Tokens)})
 
 func (c *Client) Tokens(ctx context.Context) ([]Token, error) {
 	return tokensVerb.call(ctx, c, verbArgs{})
 }
 
-var revokeTokenVerb = registerVerb(verbSpec[noReply]{
+var revokeTokenVerb = registerVerb(verbSpec[TokenHandler, noReply]{
 	name:              "revoke",
 	allowedBelowFloor: always,
 	action: func(q verbArgs) (auditedClusterChange, bool) {
 		return auditedClusterChange{command: "token revoke", target: q.Text}, true
 	},
-	answer: func(r verbCall) (noReply, error) { return nil, r.node.RevokeToken(r.ctx, r.Text) },
+	answer: func(h TokenHandler, r verbCall) (noReply, error) { return nil, h.RevokeToken(r.ctx, r.Text) },
 })
 
 func (c *Client) RevokeToken(ctx context.Context, id string) error {

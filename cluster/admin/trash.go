@@ -182,29 +182,43 @@ type TrashStatus struct {
 
 var errNoTrashPath = fault.New("trash", fault.Invalid, "which path?")
 
+// TrashHandler manages the trash, with the rights of the CallerCredentials.
+type TrashHandler interface {
+	// ListTrash returns the entries at Path and below it, the newest first. It uses Limit, Before, Shallow and Brief.
+	ListTrash(ctx context.Context, ask TrashAsk) (TrashList, error)
+	// ListTrashParts is ListTrash without the bound TrashPage. It sends one or more pages, all from one state, which it
+	// holds until it returns. Each has the counts of the whole list, and the Bytes of its own entries.
+	ListTrashParts(ctx context.Context, ask TrashAsk, send func(TrashList) error) error
+	// RestoreTrash brings back the entry at Path with its tree. If Path is a directory that exists, it undoes the last
+	// removal below it. It uses ID, To, Within and All, and returns fault.NotExist, Exist or Permission.
+	RestoreTrash(ctx context.Context, ask TrashAsk) (Restored, error)
+	// EmptyTrash drops the entries at Path and below it. Without Yes it only counts them.
+	EmptyTrash(ctx context.Context, ask TrashAsk) (Emptied, error)
+}
+
 // withTrashRequest returns an answer that checks the TrashAsk, and passes it to a method.
 func withTrashRequest[D any](
-	method func(ManagedPeer, context.Context, TrashAsk) (D, error),
-) func(verbCall) (D, error) {
-	return func(r verbCall) (doc D, err error) {
+	method func(TrashHandler, context.Context, TrashAsk) (D, error),
+) func(TrashHandler, verbCall) (D, error) {
+	return func(h TrashHandler, r verbCall) (doc D, err error) {
 		if r.Trash == nil || r.Trash.Path == "" {
 			return doc, errNoTrashPath
 		}
-		return method(r.node, r.ctx, *r.Trash)
+		return method(h, r.ctx, *r.Trash)
 	}
 }
 
-var listTrashVerb = registerVerb(verbSpec[TrashList]{
+var listTrashVerb = registerVerb(verbSpec[TrashHandler, TrashList]{
 	name:   "trash-list",
 	access: checkedByNode,
-	answer: withTrashRequest(ManagedPeer.ListTrash),
+	answer: withTrashRequest(TrashHandler.ListTrash),
 })
 
 func (c *Client) ListTrash(ctx context.Context, ask TrashAsk) (TrashList, error) {
 	return listTrashVerb.call(ctx, c, verbArgs{Trash: &ask})
 }
 
-var restoreTrashVerb = registerVerb(verbSpec[Restored]{
+var restoreTrashVerb = registerVerb(verbSpec[TrashHandler, Restored]{
 	name:   "trash-restore",
 	access: checkedByNode,
 	action: func(q verbArgs) (auditedClusterChange, bool) {
@@ -213,14 +227,14 @@ var restoreTrashVerb = registerVerb(verbSpec[Restored]{
 		}
 		return auditedClusterChange{command: "trash restore", target: string(q.Trash.Path), ownerAllowed: true}, true
 	},
-	answer: withTrashRequest(ManagedPeer.RestoreTrash),
+	answer: withTrashRequest(TrashHandler.RestoreTrash),
 })
 
 func (c *Client) RestoreTrash(ctx context.Context, ask TrashAsk) (Restored, error) {
 	return restoreTrashVerb.call(ctx, c, verbArgs{Trash: &ask})
 }
 
-var emptyTrashVerb = registerVerb(verbSpec[Emptied]{
+var emptyTrashVerb = registerVerb(verbSpec[TrashHandler, Emptied]{
 	name:   "trash-empty",
 	access: checkedByNode,
 	action: func(q verbArgs) (auditedClusterChange, bool) {
@@ -230,7 +244,7 @@ var emptyTrashVerb = registerVerb(verbSpec[Emptied]{
 		return auditedClusterChange{command: "trash empty", target: string(q.Trash.Path), ownerAllowed: true},
 			q.Trash.Yes
 	},
-	answer: withTrashRequest(ManagedPeer.EmptyTrash),
+	answer: withTrashRequest(TrashHandler.EmptyTrash),
 })
 
 func (c *Client) EmptyTrash(ctx context.Context, ask TrashAsk) (Emptied, error) {

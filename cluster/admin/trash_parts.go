@@ -15,13 +15,13 @@ var trashReaderWaitMax = time.Minute
 
 // The answer is a TrashList on each line. It needs no mark at its end: the last part says whether entries are missing,
 // and the client then asks for those. So it also learns the error that has ended the answer, unless that has passed.
-var listTrashPartsVerb = registerVerb(verbSpec[TrashList]{
+var listTrashPartsVerb = registerVerb(verbSpec[TrashHandler, TrashList]{
 	name:   "trash-list-parts",
 	access: checkedByNode,
 	serve:  (*controlServer).handleTrashParts,
 })
 
-func (c *controlServer) handleTrashParts(w http.ResponseWriter, r *http.Request) {
+func (c *controlServer) handleTrashParts(h TrashHandler, w http.ResponseWriter, r *http.Request) {
 	req, err := readRequestBody(w, r)
 	if err == nil && (req.Trash == nil || req.Trash.Path == "") {
 		err = errNoTrashPath
@@ -36,7 +36,7 @@ func (c *controlServer) handleTrashParts(w http.ResponseWriter, r *http.Request)
 	encoder := json.NewEncoder(w)
 	started := false
 	var waited time.Duration
-	err = c.node.ListTrashParts(r.Context(), *req.Trash, func(part TrashList) error {
+	err = h.ListTrashParts(r.Context(), *req.Trash, func(part TrashList) error {
 		fillServerFields(&part)
 		started = true
 

@@ -42,9 +42,15 @@ func (u UnsentFiles) Describe(limit int) string {
 	return strings.Join(lines, "\n")
 }
 
-var unsentVerb = registerVerb(verbSpec[UnsentFiles]{
+// UnsentHandler reports changes that only this peer has.
+type UnsentHandler interface {
+	// UnsentFiles names the files that would stay behind in an old drive. It needs no other peer.
+	UnsentFiles(ctx context.Context) (UnsentFiles, error)
+}
+
+var unsentVerb = registerVerb(verbSpec[UnsentHandler, UnsentFiles]{
 	name:   "unsent",
-	answer: withoutArgs(ManagedPeer.UnsentFiles),
+	answer: withoutArgs(UnsentHandler.UnsentFiles),
 })
 
 // UnsentFiles asks the daemon. The result is Unsure if that does not run, or cannot tell.

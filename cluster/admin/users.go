@@ -40,32 +40,47 @@ type User struct {
 	Mode    string `json:"mode"`    // r, w or rw
 }
 
-var sessionsVerb = registerVerb(verbSpec[Sessions]{
+// SessionHandler reports which mounts and programs use the drive.
+type SessionHandler interface {
+	// Locks returns the locks held on the file and the requests that wait for one; "" selects every file. It returns
+	// fault.NotExist or fault.IsDir.
+	Locks(ctx context.Context, path string) (Locks, error)
+	// Sessions returns the open sessions of all mounts.
+	Sessions(ctx context.Context) (Sessions, error)
+	// EvictSession ends the session whose id begins with id. It releases the session's locks and delegations. If the
+	// session's peer is alive, EvictSession returns fault.Refused unless yes is true; that peer's daemon then begins a
+	// new session. EvictSession returns fault.NotExist if no session matches, and fault.Invalid if several do.
+	EvictSession(ctx context.Context, id string, yes bool) (Session, error)
+	// Users asks every peer which programs have the file or directory open. It returns fault.NotExist.
+	Users(ctx context.Context, path string) (Users, error)
+}
+
+var sessionsVerb = registerVerb(verbSpec[SessionHandler, Sessions]{
 	name:   "sessions",
-	answer: withoutArgs(ManagedPeer.Sessions),
+	answer: withoutArgs(SessionHandler.Sessions),
 })
 
 func (c *Client) Sessions(ctx context.Context) (Sessions, error) {
 	return sessionsVerb.call(ctx, c, verbArgs{})
 }
 
-var evictVerb = registerVerb(verbSpec[Session]{
+var evictVerb = registerVerb(verbSpec[SessionHandler, Session]{
 	name:              "evict",
 	allowedBelowFloor: always,
 	action: func(q verbArgs) (auditedClusterChange, bool) {
 		return auditedClusterChange{command: "session evict", target: q.Text}, true
 	},
-	answer: func(r verbCall) (Session, error) { return r.node.EvictSession(r.ctx, r.Text, r.Yes) },
+	answer: func(h SessionHandler, r verbCall) (Session, error) { return h.EvictSession(r.ctx, r.Text, r.Yes) },
 })
 
 func (c *Client) EvictSession(ctx context.Context, id string, yes bool) (Session, error) {
 	return evictVerb.call(ctx, c, verbArgs{Text: id, Yes: yes})
 }
 
-var usersVerb = registerVerb(verbSpec[Users]{
+var usersVerb = registerVerb(verbSpec[SessionHandler, Users]{
 	name:   "users",
 	access: fileOwner,
-	answer: withPath(ManagedPeer.Users),
+	answer: withPath(SessionHandler.Users),
 })
 
 func (c *Client) Users(ctx context.Context, path string) (Users, error) {

@@ -7,9 +7,9 @@ import (
 	"dfs/net/localrpc"
 )
 
-// verbSpec describes a verb of the control socket whose answer has the type D. Server and client both follow
-// it.
-type verbSpec[D any] struct {
+// verbSpec describes a verb of the control socket that the handler H answers with a document of the type D. Server and
+// client both follow it.
+type verbSpec[H, D any] struct {
 	name   string // its route is POST /v1/NAME
 	access accessLevel
 
@@ -29,11 +29,11 @@ type verbSpec[D any] struct {
 	auditTarget func(D) string
 	// isNotable selects the results for which a routine act is recorded for all users. It also gets those of failures.
 	isNotable func(D) bool
-	// answer checks a question, and passes it to the node.
-	answer func(verbCall) (D, error)
+	// answer checks a question, and passes it to the handler.
+	answer func(H, verbCall) (D, error)
 
 	// serve replaces the functions above for a verb that needs the HTTP request itself, such as a stream.
-	serve verbHandler
+	serve serveFunc[H]
 }
 
 // accessLevel says which users of this machine may send a verb. Root and the daemon's user may send all verbs.
@@ -55,13 +55,13 @@ type verbCall struct {
 }
 
 // withoutArgs returns an answer that calls a method without arguments.
-func withoutArgs[D any](method func(ManagedPeer, context.Context) (D, error)) func(verbCall) (D, error) {
-	return func(r verbCall) (D, error) { return method(r.node, r.ctx) }
+func withoutArgs[H, D any](method func(H, context.Context) (D, error)) func(H, verbCall) (D, error) {
+	return func(h H, r verbCall) (D, error) { return method(h, r.ctx) }
 }
 
 // withPath returns an answer that passes the path of the question to a method.
-func withPath[D any](method func(ManagedPeer, context.Context, string) (D, error)) func(verbCall) (D, error) {
-	return func(r verbCall) (D, error) { return method(r.node, r.ctx, r.path()) }
+func withPath[H, D any](method func(H, context.Context, string) (D, error)) func(H, verbCall) (D, error) {
+	return func(h H, r verbCall) (D, error) { return method(h, r.ctx, r.path()) }
 }
 
 // noReply is the answer of a verb that has no document. It is sent as null.
@@ -69,13 +69,14 @@ type noReply *struct{}
 
 func always(verbArgs) bool { return true }
 
-type verbHandler func(*controlServer, http.ResponseWriter, *http.Request)
+type serveFunc[H any] func(*controlServer, H, http.ResponseWriter, *http.Request)
 
-// verbRoute is a verbSpec without its type.
+// verbRoute is a verbSpec without its types.
 type verbRoute struct {
-	name   string
-	access accessLevel
-	serve  verbHandler
+	name        string
+	access      accessLevel
+	serve       func(*controlServer, http.ResponseWriter, *http.Request)
+	isHandledBy func(ManagedPeer) bool
 }
 
 const routePrefix = "/v1/"
@@ -84,20 +85,36 @@ const routePrefix = "/v1/"
 var routes = map[string]verbRoute{}
 
 // registerVerb registers a verb.
-func registerVerb[D any](s verbSpec[D]) *verbSpec[D] {
+func registerVerb[H, D any](s verbSpec[H, D]) *verbSpec[H, D] {
 	path := routePrefix + s.name
 	if _, taken := routes[path]; taken {
 		panic("admin: two verbs have the name " + s.name)
 	}
-	if s.serve == nil {
-		s.serve = s.serveRequest
+	route := verbRoute{name: s.name, access: s.access, serve: s.serveRequest, isHandledBy: s.isHandledBy}
+	if s.serve != nil {
+		route.serve = s.serveRaw
 	}
-	routes[path] = verbRoute{s.name, s.access, s.serve}
+	routes[path] = route
 	return &s
 }
 
+func (*verbSpec[H, D]) isHandledBy(peer ManagedPeer) bool {
+	_, ok := peer.(H)
+	return ok
+}
+
+// serveRaw passes the HTTP request to s.serve.
+func (s *verbSpec[H, D]) serveRaw(c *controlServer, w http.ResponseWriter, r *http.Request) {
+	handler, err := handlerOf[H](c.node)
+	if err != nil {
+		localrpc.WriteError(w, err)
+		return
+	}
+	s.serve(c, handler, w, r)
+}
+
 // serveRequest reads one question, and writes one answer.
-func (s *verbSpec[D]) serveRequest(c *controlServer, w http.ResponseWriter, r *http.Request) {
+func (s *verbSpec[H, D]) serveRequest(c *controlServer, w http.ResponseWriter, r *http.Request) {
 	req, err := readRequestBody(w, r)
 	if err != nil {
 		localrpc.WriteError(w, err)
@@ -112,7 +129,7 @@ func (s *verbSpec[D]) serveRequest(c *controlServer, w http.ResponseWriter, r *h
 }
 
 // execute answers a question. An administrative act needs the right role, and is remembered.
-func (s *verbSpec[D]) execute(c *controlServer, r *http.Request, req verbArgs) (doc D, err error) {
+func (s *verbSpec[H, D]) execute(c *controlServer, r *http.Request, req verbArgs) (doc D, err error) {
 	ctx := r.Context()
 	action := auditedClusterChange{}
 	isAction := false
@@ -120,7 +137,7 @@ func (s *verbSpec[D]) execute(c *controlServer, r *http.Request, req verbArgs) (
 		action, isAction = s.action(req)
 	}
 	if !isAction {
-		return s.answer(verbCall{req, c, ctx})
+		return s.dispatch(verbCall{req, c, ctx})
 	}
 
 	action.command = Printable(action.command)
@@ -137,7 +154,7 @@ func (s *verbSpec[D]) execute(c *controlServer, r *http.Request, req verbArgs) (
 		err = c.node.FloorErr()
 	}
 	if err == nil {
-		doc, err = s.answer(verbCall{req, c, ctx})
+		doc, err = s.dispatch(verbCall{req, c, ctx})
 	}
 	if s.auditTarget != nil {
 		action.target = s.auditTarget(doc)
@@ -152,13 +169,22 @@ func (s *verbSpec[D]) execute(c *controlServer, r *http.Request, req verbArgs) (
 	return doc, err
 }
 
+// dispatch passes a question to s.answer.
+func (s *verbSpec[H, D]) dispatch(r verbCall) (doc D, err error) {
+	handler, err := handlerOf[H](r.node)
+	if err != nil {
+		return doc, err
+	}
+	return s.answer(handler, r)
+}
+
 // call sends req to the daemon, and returns its answer. Errors keep the kind that they had in the daemon.
-func (s *verbSpec[D]) call(ctx context.Context, c *Client, req verbArgs) (doc D, err error) {
+func (s *verbSpec[H, D]) call(ctx context.Context, c *Client, req verbArgs) (doc D, err error) {
 	err = s.send(ctx, c, req, &doc)
 	return doc, err
 }
 
 // send is like call, but decodes the answer into doc, unless doc is nil.
-func (s *verbSpec[D]) send(ctx context.Context, c *Client, req verbArgs, doc any) error {
+func (s *verbSpec[H, D]) send(ctx context.Context, c *Client, req verbArgs, doc any) error {
 	return c.rpc.PostJSON(ctx, s.name, req, doc)
 }

@@ -138,49 +138,63 @@ type FolderChange struct {
 	ByMore bool       `json:"by_more,omitempty"` // there are others, or some that the caller may not see
 }
 
+// VersionHandler serves earlier contents of files, with the rights of the CallerCredentials. It follows no symbolic
+// link. An ID is valid only with the path for which it was listed.
+type VersionHandler interface {
+	// Versions lists the earlier contents of the file at Path, which may be gone. It returns fault.NotExist or IsDir.
+	Versions(ctx context.Context, ask VersionAsk) (FileVersions, error)
+	// ReadVersion returns up to Length bytes of the version ID of Path, from Offset on.
+	ReadVersion(ctx context.Context, ask VersionAsk) (VersionPart, error)
+	// Sources says from where Path can be restored.
+	Sources(ctx context.Context, ask VersionAsk) (Sources, error)
+	// RestoreVersions brings back a file, or the changed files of a directory. It needs At, ID or Newest.
+	// If it fails midway, the result has the files that are done.
+	RestoreVersions(ctx context.Context, ask VersionAsk) (VersionsRestored, error)
+}
+
 // withVersionRequest returns an answer that checks the VersionAsk, and passes it to a method.
 func withVersionRequest[D any](
-	method func(ManagedPeer, context.Context, VersionAsk) (D, error),
-) func(verbCall) (D, error) {
-	return func(r verbCall) (doc D, err error) {
+	method func(VersionHandler, context.Context, VersionAsk) (D, error),
+) func(VersionHandler, verbCall) (D, error) {
+	return func(h VersionHandler, r verbCall) (doc D, err error) {
 		if r.Version.Path == "" {
 			return doc, fault.New("versions", fault.Invalid, "which path?")
 		}
-		return method(r.node, r.ctx, r.Version)
+		return method(h, r.ctx, r.Version)
 	}
 }
 
-var versionsVerb = registerVerb(verbSpec[FileVersions]{
+var versionsVerb = registerVerb(verbSpec[VersionHandler, FileVersions]{
 	name:   "versions",
 	access: checkedByNode,
-	answer: withVersionRequest(ManagedPeer.Versions),
+	answer: withVersionRequest(VersionHandler.Versions),
 })
 
 func (c *Client) Versions(ctx context.Context, ask VersionAsk) (FileVersions, error) {
 	return versionsVerb.call(ctx, c, verbArgs{Version: ask})
 }
 
-var sourcesVerb = registerVerb(verbSpec[Sources]{
+var sourcesVerb = registerVerb(verbSpec[VersionHandler, Sources]{
 	name:   "version-sources",
 	access: checkedByNode,
-	answer: withVersionRequest(ManagedPeer.Sources),
+	answer: withVersionRequest(VersionHandler.Sources),
 })
 
 func (c *Client) Sources(ctx context.Context, ask VersionAsk) (Sources, error) {
 	return sourcesVerb.call(ctx, c, verbArgs{Version: ask})
 }
 
-var readVersionVerb = registerVerb(verbSpec[VersionPart]{
+var readVersionVerb = registerVerb(verbSpec[VersionHandler, VersionPart]{
 	name:   "version-read",
 	access: checkedByNode,
-	answer: withVersionRequest(ManagedPeer.ReadVersion),
+	answer: withVersionRequest(VersionHandler.ReadVersion),
 })
 
 func (c *Client) ReadVersion(ctx context.Context, ask VersionAsk) (VersionPart, error) {
 	return readVersionVerb.call(ctx, c, verbArgs{Version: ask})
 }
 
-var restoreVersionsVerb = registerVerb(verbSpec[VersionsRestored]{
+var restoreVersionsVerb = registerVerb(verbSpec[VersionHandler, VersionsRestored]{
 	name:   "version-restore",
 	access: checkedByNode,
 	action: func(q verbArgs) (auditedClusterChange, bool) {
@@ -193,14 +207,14 @@ var restoreVersionsVerb = registerVerb(verbSpec[VersionsRestored]{
 			!q.Version.DryRun
 	},
 	isNotable: func(doc VersionsRestored) bool { return doc.Replaced > 0 },
-	answer:    withVersionRequest(ManagedPeer.RestoreVersions),
+	answer:    withVersionRequest(VersionHandler.RestoreVersions),
 })
 
 func (c *Client) RestoreVersions(ctx context.Context, ask VersionAsk) (VersionsRestored, error) {
 	return restoreVersionsVerb.call(ctx, c, verbArgs{Version: ask})
 }
 
-// FileVersionSource is a Client or a ManagedPeer.
+// FileVersionSource is a Client or a VersionHandler.
 type FileVersionSource interface {
 	ReadVersion(ctx context.Context, ask VersionAsk) (VersionPart, error)
 }

@@ -18,20 +18,20 @@ const (
 
 const waitPollInterval = 100 * time.Millisecond
 
-var durableVerb = registerVerb(verbSpec[bool]{
+var durableVerb = registerVerb(verbSpec[ReplicaHandler, bool]{
 	name:   "durable",
 	access: fileOwner,
-	answer: withPath(ManagedPeer.Durable),
+	answer: withPath(ReplicaHandler.Durable),
 })
 
 func (c *Client) Durable(ctx context.Context, path string) (bool, error) {
 	return durableVerb.call(ctx, c, verbArgs{Path: Path(path)})
 }
 
-var waitVerb = registerVerb(verbSpec[noReply]{
+var waitVerb = registerVerb(verbSpec[ManagedPeer, noReply]{
 	name:   "wait",
 	access: everybody,
-	answer: func(r verbCall) (noReply, error) { return nil, r.wait(r.ctx, r.verbArgs) },
+	answer: func(_ ManagedPeer, r verbCall) (noReply, error) { return nil, r.wait(r.ctx, r.verbArgs) },
 })
 
 // Wait returns once the daemon is ready, the cluster is healthy, or path is durable. It returns fault.Timeout after
@@ -80,7 +80,11 @@ func (c *controlServer) checkCondition(
 	ctx context.Context, req verbArgs,
 ) (ok bool, why, next string, err error) {
 	if req.Text == WaitDurable {
-		if ok, err = c.node.Durable(ctx, string(req.Path)); errors.Is(err, fault.Busy) { // as just after a join
+		h, err := handlerOf[ReplicaHandler](c.node)
+		if err != nil {
+			return false, "", "", err
+		}
+		if ok, err = h.Durable(ctx, string(req.Path)); errors.Is(err, fault.Busy) { // as just after a join
 			return false, fault.Text(err), fault.NextStep(err), nil
 		}
 		why = string(req.Path) + " is not yet synced on the peers, machines and zones that its layout asks for"

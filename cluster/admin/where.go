@@ -29,10 +29,20 @@ func MergeWherePages(page func(from int64) (Where, error)) (Where, error) {
 	return merged, nil
 }
 
-var whereVerb = registerVerb(verbSpec[Where]{
+// ReplicaHandler reports where a file's data is stored, and whether it is durable.
+type ReplicaHandler interface {
+	// WhereFrom asks the peers' stores which blocks they really hold. It returns one page, which begins at an offset,
+	// because a file may have a million extents. It returns fault.NotExist or fault.IsDir.
+	WhereFrom(ctx context.Context, path string, from int64) (Where, error)
+	// Durable reports whether all committed data of the file is synced on as many peers as its layout requires. For a
+	// directory it checks everything below.
+	Durable(ctx context.Context, path string) (bool, error)
+}
+
+var whereVerb = registerVerb(verbSpec[ReplicaHandler, Where]{
 	name:   "where",
 	access: fileOwner,
-	answer: func(r verbCall) (Where, error) { return r.node.WhereFrom(r.ctx, r.path(), r.From) },
+	answer: func(h ReplicaHandler, r verbCall) (Where, error) { return h.WhereFrom(r.ctx, r.path(), r.From) },
 })
 
 func (c *Client) Where(ctx context.Context, path string) (Where, error) {
@@ -41,7 +51,7 @@ func (c *Client) Where(ctx context.Context, path string) (Where, error) {
 	})
 }
 
-var statVerb = registerVerb(verbSpec[FileStat]{
+var statVerb = registerVerb(verbSpec[ManagedPeer, FileStat]{
 	name:   "stat",
 	access: fileOwner,
 	answer: withPath(ManagedPeer.Stat),

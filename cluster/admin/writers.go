@@ -22,15 +22,25 @@ const (
 	WriterFailed  = "failed"
 )
 
-var writersVerb = registerVerb(verbSpec[[]Writing]{
+// WriterHandler tells programs that copy files whether a file is being written.
+type WriterHandler interface {
+	// Writers asks all mounts about files that the CallerCredentials may read, and returns one answer for each path.
+	// After WriterNone, this peer's mount shows all writes through descriptors that were opened before the call.
+	Writers(ctx context.Context, paths []string) ([]Writing, error)
+	// CloneSource names the bytes of a file that the CallerCredentials may read. The answer is zero if the file may
+	// have a writer, or if a clone into the file "to" would move the bytes, or be less safe than a copy of them.
+	CloneSource(ctx context.Context, from, to string) (CloneSource, error)
+}
+
+var writersVerb = registerVerb(verbSpec[WriterHandler, []Writing]{
 	name:   "writers",
 	access: checkedByNode,
-	answer: func(r verbCall) ([]Writing, error) {
+	answer: func(h WriterHandler, r verbCall) ([]Writing, error) {
 		paths := make([]string, len(r.Paths))
 		for i, p := range r.Paths {
 			paths[i] = string(p)
 		}
-		return r.node.Writers(r.ctx, paths)
+		return h.Writers(r.ctx, paths)
 	},
 })
 

@@ -36,7 +36,7 @@ const (
 	doneEventIntervalMin = time.Hour
 )
 
-// PlanRegistry keeps the records of backups for admin.ManagedPeer. Set its fields before use.
+// PlanRegistry keeps the records of backups, as an admin.BackupHandler. Set its fields before use.
 type PlanRegistry struct {
 	Self    cluster.PeerID
 	Facts   func(func(state.View) error) error
@@ -138,7 +138,7 @@ func (reg *PlanRegistry) describe(b state.Backup, now time.Time) admin.Backup {
 	return doc
 }
 
-// Backups implements admin.ManagedPeer.
+// Backups implements admin.BackupHandler.
 func (reg *PlanRegistry) Backups(context.Context) (admin.Backups, error) {
 	records, err := reg.records()
 	doc := admin.Backups{Backups: []admin.Backup{}}
@@ -157,7 +157,7 @@ func (reg *PlanRegistry) BackupStatus() (list []admin.BackupStatus) {
 	return list
 }
 
-// SetBackup implements admin.ManagedPeer.
+// SetBackup implements admin.BackupHandler.
 func (reg *PlanRegistry) SetBackup(ctx context.Context, plan admin.BackupPlan) (doc admin.Backup, err error) {
 	b := state.Backup{
 		Peer:       reg.Self,
@@ -206,7 +206,7 @@ func (reg *PlanRegistry) SetBackup(ctx context.Context, plan admin.BackupPlan) (
 	return reg.describe(b, time.Now()), err
 }
 
-// BackupAccess implements admin.ManagedPeer.
+// BackupAccess implements admin.BackupHandler.
 func (reg *PlanRegistry) BackupAccess(_ context.Context, id string) (admin.BackupAccess, error) {
 	if _, err := reg.ownRecord(id); err != nil {
 		return admin.BackupAccess{}, err
@@ -214,7 +214,7 @@ func (reg *PlanRegistry) BackupAccess(_ context.Context, id string) (admin.Backu
 	return reg.Secrets.load(id)
 }
 
-// ReportBackup implements admin.ManagedPeer.
+// ReportBackup implements admin.BackupHandler.
 func (reg *PlanRegistry) ReportBackup(ctx context.Context, report admin.BackupReport) error {
 	b, err := reg.ownRecord(report.ID)
 	if err != nil {
@@ -285,7 +285,7 @@ func (reg *PlanRegistry) rememberReport(id state.BackupID, r admin.BackupReport,
 	reg.reports[id] = latestProgressReport{receivedAt: now, progress: r.Progress, detail: admin.Printable(r.Detail)}
 }
 
-// RemoveBackup implements admin.ManagedPeer.
+// RemoveBackup implements admin.BackupHandler.
 func (reg *PlanRegistry) RemoveBackup(ctx context.Context, id string) error {
 	reg.changeMu.Lock()
 	defer reg.changeMu.Unlock()

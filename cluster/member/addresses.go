@@ -13,7 +13,8 @@ import (
 	"dfs/net/fault"
 )
 
-// FindMembers implements admin.ManagedPeer. One member is enough, because gossip brings the addresses of the others.
+// FindMembers implements admin.DiscoveryHandler. One member is enough, because gossip brings the addresses of the
+// others.
 func (mb *Membership) FindMembers(ctx context.Context, addrs []string) (found []admin.Found, err error) {
 	ids := make([]cluster.PeerID, len(addrs))
 	errs := make([]error, len(addrs))

@@ -102,7 +102,7 @@ func (s *BeaconService) Run(ctx context.Context) error {
 	return nil
 }
 
-// Nearby implements admin.ManagedPeer.
+// Nearby implements admin.DiscoveryHandler.
 func (s *BeaconService) Nearby(context.Context) (admin.Nearby, error) {
 	c := s.discover.Counts()
 	doc := admin.Nearby{Off: s.disabled, Sent: c.Sent, Received: c.Heard + c.Own + c.Dropped}

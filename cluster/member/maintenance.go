@@ -21,7 +21,7 @@ type MaintenanceService struct {
 	Copying  func() *float64 // estimates the seconds that repair still needs, which empties members too
 }
 
-// MaintainPeer implements admin.ManagedPeer.
+// MaintainPeer implements admin.DrainHandler.
 func (s *MaintenanceService) MaintainPeer(ctx context.Context, req admin.Maintenance) (admin.Maintenance, error) {
 	const op = "peer maintenance"
 	if req.For < 0 || req.For > admin.MaintenanceMax {
@@ -45,7 +45,7 @@ func (s *MaintenanceService) MaintainPeer(ctx context.Context, req admin.Mainten
 	return req, nil
 }
 
-// DrainPeer implements admin.ManagedPeer.
+// DrainPeer implements admin.DrainHandler.
 func (s *MaintenanceService) DrainPeer(ctx context.Context, req admin.Drain) (admin.Drain, error) {
 	const op = "peer drain"
 	if err := s.Members.State.Applied.CatchUp(ctx); err != nil {

@@ -33,7 +33,7 @@ import (
 
 const LossPathsMax = 10 // maximum of files listed in a refusal
 
-// RemovePeer implements admin.ManagedPeer.
+// RemovePeer implements admin.MemberHandler.
 func (mb *Membership) RemovePeer(ctx context.Context, req admin.RemoveAsk) (admin.Removal, error) {
 	const op = "peer remove"
 	if req.Now && req.Cancel {
@@ -268,7 +268,7 @@ func (mb *Membership) checkNoDiskMissing(id cluster.PeerID) error {
 		missingDisk), "bring that disk back, or give it up with dfsctl disk remove; then try again")
 }
 
-// Leave implements admin.ManagedPeer. It copies data that only this peer has, and then ends the peer's membership.
+// Leave implements admin.MemberHandler. It copies data that only this peer has, and then ends the peer's membership.
 func (mb *Membership) Leave(ctx context.Context) error {
 	members := mb.Roster.View()
 	if !roster.OthersAcceptData(&members, mb.ID.ID()) {

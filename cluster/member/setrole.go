@@ -20,7 +20,7 @@ func (a *Admitter) Rank() (role string, admins []string) {
 	return a.Roster.Role().String(), roster.RoleChecker{Roster: a.Roster}.Admins()
 }
 
-// SetRole implements admin.ManagedPeer.
+// SetRole implements admin.RoleHandler.
 func (a *Admitter) SetRole(ctx context.Context, req admin.PeerRole) (admin.PeerRole, error) {
 	const op = "peer role"
 	role, err := cluster.ParseRole(req.Role)

@@ -18,7 +18,7 @@ import (
 
 const tokenTTL = 24 * time.Hour
 
-// CreateToken implements admin.ManagedPeer.
+// CreateToken implements admin.TokenHandler.
 func (a *Admitter) CreateToken(ctx context.Context, req admin.TokenAsk) (admin.Token, error) {
 	if err := a.State.CutOff.Err(); err != nil {
 		return admin.Token{}, err
@@ -85,7 +85,7 @@ func (a *Admitter) reachableAddrs() []string {
 	return addr.Merge(ownAddrs[:min(2, len(ownAddrs))], otherAddrs, ownAddrs, undialableAddrs)
 }
 
-// Tokens implements admin.ManagedPeer.
+// Tokens implements admin.TokenHandler.
 func (a *Admitter) Tokens(context.Context) ([]admin.Token, error) { return validTokens(a.State) }
 
 // validTokens returns the tokens with which a machine can still join.
@@ -111,7 +111,7 @@ func toAdminToken(t state.JoinToken) admin.Token {
 	}
 }
 
-// RevokeToken implements admin.ManagedPeer.
+// RevokeToken implements admin.TokenHandler.
 func (a *Admitter) RevokeToken(ctx context.Context, id string) error {
 	tokens, err := a.Tokens(ctx)
 	if err != nil {

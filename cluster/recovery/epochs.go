@@ -128,7 +128,7 @@ func (e *EpochManager) restartAfter(store func() error) error {
 	return nil
 }
 
-// Recover implements admin.ManagedPeer.
+// Recover implements admin.RecoveryHandler.
 func (e *EpochManager) Recover(ctx context.Context, yes bool) (report admin.Recovery, err error) {
 	members := e.Roster.View()
 	self, others := e.survey(ctx, members)

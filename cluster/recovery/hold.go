@@ -23,7 +23,7 @@ const (
 	linkPollInterval = 10 * time.Millisecond
 )
 
-// Rejoin implements admin.ManagedPeer.
+// Rejoin implements admin.RecoveryHandler.
 func (e *EpochManager) Rejoin(ctx context.Context, epoch string, yes bool) (admin.Rejoin, error) {
 	if own := e.ID.Epoch.String(); strings.HasPrefix(own, epoch) && e.hasAutoRejoined() {
 		return admin.Rejoin{Peer: e.nameOf(e.ID.ID()), Epoch: own, To: own, By: []string{}, Already: true}, nil

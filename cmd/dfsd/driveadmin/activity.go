@@ -15,7 +15,7 @@ const (
 	dayStep        = 5 * time.Minute
 )
 
-// Activity implements admin.ManagedPeer.
+// Activity implements admin.ActivityHandler.
 func (r *ClusterStatusReporter) Activity(_ context.Context, day bool) (admin.Activity, error) {
 	return r.activity.report(time.Now(), day), nil
 }

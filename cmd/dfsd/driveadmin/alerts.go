@@ -45,7 +45,7 @@ func (a *SentAlertExchange) ServeReceipts(
 	return &sentAlertsMessage{[]byte(strings.Join(a.Receipts(a.Data), " "))}, nil
 }
 
-// SentAlerts implements admin.ManagedPeer. A peer that does not answer has sent nothing.
+// SentAlerts implements admin.AlertHandler. A peer that does not answer has sent nothing.
 func (a *SentAlertExchange) SentAlerts(ctx context.Context) (sent admin.SentAlerts, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, a.Net.ScaleTimeout(receiptsTimeout))
 	defer cancel()

@@ -99,7 +99,7 @@ func (a *AdminAuditLogger) proposeNotice(ctx context.Context, notice state.Clust
 	return err == nil
 }
 
-// Audit implements admin.ManagedPeer.
+// Audit implements admin.AuditHandler.
 func (a *AdminAuditLogger) Audit(context.Context) (doc admin.Audit, err error) {
 	var notices []state.ClusterEventNotice
 	err = a.store.ReadFacts(func(v state.View) (err error) {

@@ -15,7 +15,7 @@ func (svc *FileAdminService) checker() check.Checker {
 	return check.Checker{Store: svc.Store, Roster: svc.Roster, Upkeep: svc.Upkeep, Logs: svc.Logs, CatchUp: svc.catchUp}
 }
 
-// Fsck implements admin.ManagedPeer.
+// Fsck implements admin.IntegrityHandler.
 func (svc *FileAdminService) Fsck(ctx context.Context, path string, quick bool) (doc admin.Fsck, err error) {
 	err = svc.FsckParts(ctx, path, quick, func(p admin.FsckPart) error {
 		doc.Add(p, admin.DamagedMax)
@@ -24,7 +24,7 @@ func (svc *FileAdminService) Fsck(ctx context.Context, path string, quick bool) 
 	return doc, err
 }
 
-// FsckParts implements admin.ManagedPeer.
+// FsckParts implements admin.IntegrityHandler.
 func (svc *FileAdminService) FsckParts(
 	ctx context.Context, path string, quick bool, send func(admin.FsckPart) error,
 ) error {
@@ -77,7 +77,7 @@ func (svc *FileAdminService) markSafeExtents(
 	}
 }
 
-// Durable implements admin.ManagedPeer.
+// Durable implements admin.ReplicaHandler.
 func (svc *FileAdminService) Durable(ctx context.Context, path string) (bool, error) {
 	if err := svc.checkStuck(ctx, path); err != nil {
 		return false, err

@@ -7,7 +7,7 @@ import (
 	"dfs/fs/meta"
 )
 
-// CloneSource implements admin.ManagedPeer.
+// CloneSource implements admin.WriterHandler.
 func (svc *FileAdminService) CloneSource(ctx context.Context, from, to string) (source admin.CloneSource, _ error) {
 	answers, err := svc.Writers(ctx, []string{from}) // it also checks the right to read
 	if err != nil || answers[0].Written == 0 || answers[0].Lost {

@@ -12,7 +12,7 @@ import (
 	"dfs/net/fault"
 )
 
-// TreeSettings implements admin.ManagedPeer. Layouts have no index, so it reads all names and each directory.
+// TreeSettings implements admin.TreeSettingsHandler. Layouts have no index, so it reads all names and each directory.
 func (svc *FileAdminService) TreeSettings(
 	ctx context.Context, path string, onlyTop bool,
 ) (doc admin.TreeSettings, err error) {

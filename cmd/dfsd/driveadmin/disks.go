@@ -83,7 +83,7 @@ func (r *ClusterStatusReporter) diskTrouble(p cluster.Peer) string {
 	return admin.Printable(r.Roster.AllHints()[p.ID].DiskTrouble)
 }
 
-// Disks implements admin.ManagedPeer.
+// Disks implements admin.DiskHandler.
 func (r *ClusterStatusReporter) Disks(ctx context.Context, localOnly bool) (admin.Disks, error) {
 	peers := slices.DeleteFunc(r.Roster.View().Peers, func(p cluster.Peer) bool {
 		return localOnly || p.ID == r.ID.ID()
@@ -133,7 +133,7 @@ func (r *ClusterStatusReporter) queryPeerDisks(ctx context.Context, p cluster.Pe
 	return doc
 }
 
-// AddDisk implements admin.ManagedPeer.
+// AddDisk implements admin.DiskHandler.
 func (r *ClusterStatusReporter) AddDisk(_ context.Context, req admin.DiskAsk) (admin.Disk, error) {
 	if self, _ := r.Roster.Member(r.ID.ID()); self.NoStore {
 		return admin.Disk{}, fault.Advise(fault.New("disk add", fault.Refused, "this peer stores nothing"),
@@ -148,12 +148,12 @@ func (r *ClusterStatusReporter) AddDisk(_ context.Context, req admin.DiskAsk) (a
 	return DescribeDisk(i), err
 }
 
-// RaiseCapacity implements admin.ManagedPeer.
+// RaiseCapacity implements admin.DiskHandler.
 func (r *ClusterStatusReporter) RaiseCapacity(_ context.Context, bytes int64) error {
 	return r.Upkeep.Blocks.RaiseCapacity(bytes)
 }
 
-// RemoveDisk implements admin.ManagedPeer.
+// RemoveDisk implements admin.DiskHandler.
 func (r *ClusterStatusReporter) RemoveDisk(ctx context.Context, req admin.DiskAsk) (admin.Disk, error) {
 	info, err := r.Upkeep.Blocks.Find(req.Path)
 	if err == nil {

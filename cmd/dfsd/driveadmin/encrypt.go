@@ -32,7 +32,7 @@ type EncryptionAdminService struct {
 	Rate   int64 // bytes a second that are rewritten; 0: no limit
 }
 
-// Encrypt implements admin.ManagedPeer.
+// Encrypt implements admin.EncryptionHandler.
 func (e *EncryptionAdminService) Encrypt(ctx context.Context, rotate bool) (admin.Encryption, error) {
 	const op = "cluster encrypt"
 	progress, keyCount, err := e.Jobs.Encryption()

@@ -15,7 +15,7 @@ import (
 
 const opDropState = "peer drop-state"
 
-// DropFarState implements admin.ManagedPeer.
+// DropFarState implements admin.FarStateHandler.
 func (s *SnapshotAdminService) DropFarState(
 	ctx context.Context, req admin.DropStateAsk,
 ) (doc admin.StateDropped, err error) {

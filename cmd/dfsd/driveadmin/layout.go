@@ -21,7 +21,7 @@ import (
 
 const layoutChangesMax = 64 // maximum of files whose layout changes at once
 
-// ConvertLayout implements admin.ManagedPeer.
+// ConvertLayout implements admin.ConversionHandler.
 func (svc *FileAdminService) ConvertLayout(ctx context.Context, path string) (admin.Conversion, error) {
 	top, err := svc.lookupDir(ctx, path)
 	if err != nil {
@@ -71,7 +71,7 @@ func withRedundancyOf(dir, l placement.Layout) placement.Layout {
 	return l
 }
 
-// Conversion implements admin.ManagedPeer.
+// Conversion implements admin.ConversionHandler.
 func (svc *FileAdminService) Conversion(_ context.Context, path string) (admin.Conversion, error) {
 	return conversionOf(svc.Rewrites.ConversionStatus(path))
 }
@@ -89,7 +89,7 @@ func conversionOf(r rewrite.ConvertStatus, err error) (admin.Conversion, error) 
 	}, err
 }
 
-// PlanLayout implements admin.ManagedPeer.
+// PlanLayout implements admin.ConversionHandler.
 func (svc *FileAdminService) PlanLayout(ctx context.Context, path, text string) (admin.LayoutPlan, error) {
 	top, err := svc.lookupDir(ctx, path)
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 	"dfs/net/fault"
 )
 
-// ApplyLayouts implements admin.ManagedPeer.
+// ApplyLayouts implements admin.ConversionHandler.
 func (svc *FileAdminService) ApplyLayouts(ctx context.Context, path string) (admin.Conversion, error) {
 	if role := svc.Roster.Role(); role != cluster.Admin {
 		return admin.Conversion{}, fault.New("convert", fault.Permission, "this peer has the role %s", role)

@@ -14,7 +14,7 @@ import (
 
 const unmetPage = 4 << 10 // extents or inodes per view
 
-// FitLayouts implements admin.ManagedPeer.
+// FitLayouts implements admin.UnmetLayoutHandler.
 func (svc *FileAdminService) FitLayouts(ctx context.Context, yes bool) (admin.UnmetLayouts, error) {
 	if _, err := svc.Flushes.FlushAll(ctx); err != nil {
 		return admin.UnmetLayouts{}, err

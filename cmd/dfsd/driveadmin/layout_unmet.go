@@ -15,7 +15,7 @@ import (
 
 const unmetNamedMax = 5 // paths in a report
 
-// UnmetLayouts implements admin.ManagedPeer.
+// UnmetLayouts implements admin.UnmetLayoutHandler.
 func (svc *FileAdminService) UnmetLayouts(ctx context.Context, limit time.Duration) (admin.UnmetLayouts, error) {
 	doc := admin.UnmetLayouts{
 		Bytes:     svc.Store.Safety().Unmet.Bytes(),
@@ -30,7 +30,7 @@ func (svc *FileAdminService) UnmetLayouts(ctx context.Context, limit time.Durati
 	return doc, err
 }
 
-// DrainBlockers implements admin.ManagedPeer.
+// DrainBlockers implements admin.UnmetLayoutHandler.
 func (svc *FileAdminService) DrainBlockers(
 	ctx context.Context, peer string, limit time.Duration,
 ) ([]admin.UnmetFile, error) {

@@ -22,7 +22,7 @@ const (
 // unresponsiveSessionSet holds sessions that have not answered during one listing. They are not asked again.
 type unresponsiveSessionSet map[uint64]bool
 
-// Locks implements admin.ManagedPeer.
+// Locks implements admin.SessionHandler.
 func (svc *FileAdminService) Locks(ctx context.Context, path string) (doc admin.Locks, err error) {
 	doc.Files = []admin.LockedFile{}
 	if path == "" {

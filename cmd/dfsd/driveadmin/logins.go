@@ -197,7 +197,7 @@ func (e *UserAccountExchange) AccountsForJoiner() []byte {
 	return people.EncodeAccounts(own.Register, machines)
 }
 
-// CompareLogins implements admin.ManagedPeer.
+// CompareLogins implements admin.PeopleHandler.
 func (e *UserAccountExchange) CompareLogins(ctx context.Context) (admin.Logins, error) {
 	e.exchange(ctx, true)
 	machines, unknown := e.knownMachines(e.Roster.View())

@@ -278,7 +278,7 @@ func (svc *FileAdminService) unfulfilledNote(layout placement.Layout) string {
 	return strings.Join(notes, "; ")
 }
 
-// Layout implements admin.ManagedPeer.
+// Layout implements admin.LayoutHandler.
 func (svc *FileAdminService) Layout(ctx context.Context, path string) (l admin.Layout, err error) {
 	svc.catchUpUnmounted(ctx)
 	err = svc.WithInode(ctx, path, func(v *meta.StateView, i meta.Inode) error {
@@ -288,7 +288,7 @@ func (svc *FileAdminService) Layout(ctx context.Context, path string) (l admin.L
 	return l, err
 }
 
-// SetLayout implements admin.ManagedPeer. New files and directories in it get the whole layout. Existing ones follow
+// SetLayout implements admin.LayoutHandler. New files and directories in it get the whole layout. Existing ones follow
 // its number of copies or shards: see meta.PropagateLayout.
 func (svc *FileAdminService) SetLayout(ctx context.Context, path, text string) (admin.Layout, error) {
 	svc.catchUp(ctx) // the path may just have got another directory
@@ -387,7 +387,7 @@ func (q *peerReplicaQueryBatch) add(id blockstore.ID, piece replicaSpanQuery) {
 	q.pieces[id] = append(q.pieces[id], piece)
 }
 
-// WhereFrom implements admin.ManagedPeer.
+// WhereFrom implements admin.ReplicaHandler.
 func (svc *FileAdminService) WhereFrom(ctx context.Context, path string, from int64) (where admin.Where, err error) {
 	svc.catchUpUnmounted(ctx)
 	err = svc.WithInode(ctx, path, func(v *meta.StateView, inode meta.Inode) error {

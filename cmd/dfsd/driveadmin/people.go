@@ -62,7 +62,7 @@ func sharedNumberText(c people.Conflict) string {
 	return c.Text + ", so each can use the other's files (dfsd doctor)"
 }
 
-// People implements admin.ManagedPeer.
+// People implements admin.PeopleHandler.
 func (e *UserAccountExchange) People(context.Context) (admin.People, error) {
 	own := e.readOwnAccounts()
 	machines, _ := e.knownMachines(e.Roster.View())
@@ -82,7 +82,7 @@ func (e *UserAccountExchange) People(context.Context) (admin.People, error) {
 	return doc, nil
 }
 
-// RememberPeople implements admin.ManagedPeer.
+// RememberPeople implements admin.PeopleHandler.
 func (e *UserAccountExchange) RememberPeople(ctx context.Context, persons []admin.Person) error {
 	e.readOwnAccounts()
 	defer e.exchange(ctx, false)
@@ -96,7 +96,7 @@ func (e *UserAccountExchange) RememberPeople(ctx context.Context, persons []admi
 	})
 }
 
-// ForgetPerson implements admin.ManagedPeer.
+// ForgetPerson implements admin.PeopleHandler.
 func (e *UserAccountExchange) ForgetPerson(ctx context.Context, name string) error {
 	e.exchange(ctx, true)
 	defer e.exchange(ctx, false)

@@ -47,7 +47,7 @@ func (r pinRights) MayRead(v *meta.StateView, n meta.Inode) (bool, error) {
 	return r.currentUser().canAccess(v, n, acl.MayRead)
 }
 
-// Pin implements admin.ManagedPeer.
+// Pin implements admin.PinHandler.
 func (p *CachePinService) Pin(ctx context.Context, req admin.PinAsk) (admin.Pins, error) {
 	caller := admin.CallerOf(ctx)
 	pinPath := path.Join("/", string(req.Path))

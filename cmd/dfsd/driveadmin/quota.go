@@ -11,7 +11,7 @@ import (
 	"dfs/net/fault"
 )
 
-// Quotas implements admin.ManagedPeer.
+// Quotas implements admin.QuotaHandler.
 func (svc *FileAdminService) Quotas(ctx context.Context, path string) (doc admin.DirQuotas, err error) {
 	err = svc.WithInode(ctx, path, func(v *meta.StateView, i meta.Inode) (err error) {
 		if path == "" {
@@ -88,7 +88,7 @@ func countFullQuotas(s *drive.MetaStore) int {
 	return len(slices.DeleteFunc(list, func(q meta.Quota) bool { return !isQuotaFull(q) }))
 }
 
-// SetQuota implements admin.ManagedPeer.
+// SetQuota implements admin.QuotaHandler.
 func (svc *FileAdminService) SetQuota(
 	ctx context.Context, path string, limits admin.QuotaLimits,
 ) (admin.DirQuotas, error) {

@@ -20,7 +20,7 @@ import (
 
 const historyProgressInterval = 500 * time.Millisecond
 
-// QuotaHistory implements admin.ManagedPeer.
+// QuotaHistory implements admin.QuotaHandler.
 func (svc *FileAdminService) QuotaHistory(
 	ctx context.Context, progress func(admin.HistoryProgress),
 ) (doc admin.QuotaHistory, err error) {

@@ -20,7 +20,7 @@ type RebalanceAdminService struct {
 	Jobs  *rewrite.Jobs
 }
 
-// Rebalance implements admin.ManagedPeer.
+// Rebalance implements admin.RebalanceHandler.
 func (s *RebalanceAdminService) Rebalance(ctx context.Context, verb string) (doc admin.Rebalance, err error) {
 	switch verb {
 	case admin.RebalanceStatus, admin.RebalancePlan:

@@ -55,7 +55,7 @@ func (s scrubService) serve(
 	return &scrubResponse{b}, err
 }
 
-// Scrub implements admin.ManagedPeer.
+// Scrub implements admin.IntegrityHandler.
 func (svc *FileAdminService) Scrub(ctx context.Context, verb string) (admin.Scrub, error) {
 	local, err := scrubService{svc.Upkeep}.scrubLocal(verb)
 	if err != nil {

@@ -23,7 +23,7 @@ var stageText = map[meta.SharingStage]string{
 	meta.SharingEnds:   admin.FolderRemoving,
 }
 
-// SharedFolders implements admin.ManagedPeer.
+// SharedFolders implements admin.SharedFolderHandler.
 func (svc *FileAdminService) SharedFolders(ctx context.Context) (l admin.SharedFolders, err error) {
 	svc.catchUp(ctx)
 	user := actorOf(ctx, svc.IDs, svc.Roster.Role())
@@ -83,7 +83,7 @@ type sharedFolderSetupRun struct {
 	sharing.FolderPermsConversion
 }
 
-// Share implements admin.ManagedPeer.
+// Share implements admin.SharedFolderHandler.
 func (svc *FileAdminService) Share(ctx context.Context, path string, req admin.ShareAsk) (admin.Sharing, error) {
 	setup := sharedFolderSetupRun{
 		service: svc,

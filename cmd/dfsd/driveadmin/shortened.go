@@ -43,7 +43,7 @@ func pathOrNumber(v *meta.StateView, ino meta.Ino) string {
 	return cmp.Or(filePath, fmt.Sprintf("/(inode %d)", ino))
 }
 
-// AcceptShortened implements admin.ManagedPeer.
+// AcceptShortened implements admin.ShortenedHandler.
 func (r *ClusterStatusReporter) AcceptShortened(
 	ctx context.Context, top string, confirmed bool,
 ) (doc admin.Shortened, err error) {

@@ -21,7 +21,7 @@ const (
 	sizesParallelMax = 2       // trees that are added up at a time; every user may ask for that
 )
 
-// Sizes implements admin.ManagedPeer. It ends no delegation.
+// Sizes implements admin.TreeHandler. It ends no delegation.
 func (svc *FileAdminService) Sizes(ctx context.Context, targetPath string, entriesMax int) (admin.Sizes, error) {
 	note, err := svc.collectChanges(ctx)
 	if err != nil {

@@ -81,7 +81,7 @@ func checkUserMayTake(op string, user requestingUser, name string) error {
 	return nil
 }
 
-// CreateSnapshot implements admin.ManagedPeer.
+// CreateSnapshot implements admin.SnapshotHandler.
 func (s *SnapshotAdminService) CreateSnapshot(ctx context.Context, dir, name string, replace bool) (
 	doc admin.SnapshotTaken, err error,
 ) {
@@ -153,7 +153,7 @@ func errInSnapshot(op, path string) error {
 		"the same command with the path that it has outside of %s", meta.SnapshotsName)
 }
 
-// DeleteSnapshots implements admin.ManagedPeer.
+// DeleteSnapshots implements admin.SnapshotHandler.
 func (s *SnapshotAdminService) DeleteSnapshots(ctx context.Context, dir string, names []string, dryRun bool) (
 	doc admin.SnapshotsDeleted, err error,
 ) {
@@ -194,7 +194,7 @@ func (s *SnapshotAdminService) DeleteSnapshots(ctx context.Context, dir string, 
 	return doc, err
 }
 
-// ScheduleSnapshots implements admin.ManagedPeer.
+// ScheduleSnapshots implements admin.SnapshotHandler.
 func (s *SnapshotAdminService) ScheduleSnapshots(
 	ctx context.Context, dir, text string,
 ) (doc admin.SnapshotSchedule, err error) {

@@ -12,7 +12,7 @@ import (
 	"dfs/net/fault"
 )
 
-// ExcludeFromSchedules implements admin.ManagedPeer.
+// ExcludeFromSchedules implements admin.SnapshotHandler.
 func (s *SnapshotAdminService) ExcludeFromSchedules(ctx context.Context, dir string, undo bool) (
 	doc admin.SnapshotExclusion, err error,
 ) {

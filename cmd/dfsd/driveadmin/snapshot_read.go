@@ -20,7 +20,7 @@ func (s *SnapshotAdminService) readAsCaller(
 	return s.withCatalog(ctx, op, newRequestingUser(toDriveIDs(s.IDs, admin.CallerOf(ctx)), s.Roster.Role()), fn)
 }
 
-// Snapshots implements admin.ManagedPeer.
+// Snapshots implements admin.SnapshotReadHandler.
 func (s *SnapshotAdminService) Snapshots(ctx context.Context, targetPath string) (doc admin.Snapshots, err error) {
 	_, err = s.readAsCaller(ctx, "snapshot list", func(c *snapshotCatalog) (err error) {
 		doc, err = c.list(path.Clean("/" + targetPath))
@@ -102,7 +102,7 @@ func (c *snapshotCatalog) schedules(targetPath string) ([]admin.SnapshotSchedule
 	return list, err
 }
 
-// FindInSnapshot implements admin.ManagedPeer.
+// FindInSnapshot implements admin.SnapshotReadHandler.
 func (s *SnapshotAdminService) FindInSnapshot(
 	ctx context.Context, targetPath, name string,
 ) (doc admin.Version, err error) {
@@ -129,7 +129,7 @@ func (s *SnapshotAdminService) FindInSnapshot(
 	return doc, err
 }
 
-// DiffSnapshots implements admin.ManagedPeer.
+// DiffSnapshots implements admin.SnapshotReadHandler.
 func (s *SnapshotAdminService) DiffSnapshots(
 	ctx context.Context, targetPath, fromName, toName string, after *admin.Path,
 ) (

@@ -369,7 +369,7 @@ func (r *ClusterStatusReporter) peerStatus(p cluster.Peer) admin.PeerStatus {
 	}
 }
 
-// PeerInfo implements admin.ManagedPeer.
+// PeerInfo implements admin.MemberHandler.
 func (r *ClusterStatusReporter) PeerInfo(ctx context.Context, peerName string) (info admin.PeerInfo, err error) {
 	r.RefreshHints(ctx)
 	p, err := r.Roster.Find("peer info", peerName)

@@ -52,7 +52,7 @@ func trashBytes(inode meta.Inode) int64 {
 	return int64(inode.Blocks) * blockstore.Size
 }
 
-// RestoreTrash implements admin.ManagedPeer.
+// RestoreTrash implements admin.TrashHandler.
 func (svc *FileAdminService) RestoreTrash(ctx context.Context, req admin.TrashAsk) (result admin.Restored, err error) {
 	query := trash.RestoreRequest{Path: cleanPath(req.Path), ID: req.ID, All: req.All}
 	if req.To != "" {
@@ -210,7 +210,7 @@ func (svc *FileAdminService) countRestored(r *admin.Restored, steps []trash.Rest
 	return nil
 }
 
-// EmptyTrash implements admin.ManagedPeer.
+// EmptyTrash implements admin.TrashHandler.
 func (svc *FileAdminService) EmptyTrash(ctx context.Context, req admin.TrashAsk) (result admin.Emptied, err error) {
 	result.Path = cleanPath(req.Path)
 	var entriesToDrop []meta.TrashEntry

@@ -16,7 +16,7 @@ const (
 	trashPartSize = 1000    // entries
 )
 
-// ListTrash implements admin.ManagedPeer.
+// ListTrash implements admin.TrashHandler.
 func (svc *FileAdminService) ListTrash(ctx context.Context, req admin.TrashAsk) (list admin.TrashList, err error) {
 	if req.Limit <= 0 || req.Limit > admin.TrashPage {
 		req.Limit = admin.TrashPage
@@ -28,7 +28,7 @@ func (svc *FileAdminService) ListTrash(ctx context.Context, req admin.TrashAsk) 
 	return list, err
 }
 
-// ListTrashParts implements admin.ManagedPeer.
+// ListTrashParts implements admin.TrashHandler.
 func (svc *FileAdminService) ListTrashParts(
 	ctx context.Context, req admin.TrashAsk, send func(admin.TrashList) error,
 ) error {

@@ -85,7 +85,7 @@ func (svc *FileAdminService) localOpeners(ino meta.Ino) (openers []admin.User) {
 	return openers
 }
 
-// Users implements admin.ManagedPeer.
+// Users implements admin.SessionHandler.
 func (svc *FileAdminService) Users(ctx context.Context, path string) (doc admin.Users, err error) {
 	doc = admin.Users{Path: path, Open: []admin.User{}, Silent: []string{}}
 	err = svc.WithInode(ctx, path, func(_ *meta.StateView, i meta.Inode) error {
@@ -131,7 +131,7 @@ func (svc *FileAdminService) Users(ctx context.Context, path string) (doc admin.
 	return doc, nil
 }
 
-// EvictSession implements admin.ManagedPeer.
+// EvictSession implements admin.SessionHandler.
 func (svc *FileAdminService) EvictSession(ctx context.Context, id string, yes bool) (s admin.Session, err error) {
 	const op = "session evict"
 	matches, err := svc.Sessions(ctx)
@@ -163,7 +163,7 @@ func (svc *FileAdminService) EvictSession(ctx context.Context, id string, yes bo
 	return s, err
 }
 
-// Sessions implements admin.ManagedPeer.
+// Sessions implements admin.SessionHandler.
 func (svc *FileAdminService) Sessions(context.Context) (doc admin.Sessions, err error) {
 	doc.Sessions = []admin.Session{}
 	r, index := svc.Machine.At(0) // all from one state

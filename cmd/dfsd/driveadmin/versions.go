@@ -75,7 +75,7 @@ func describeVersion(v versions.Version) admin.FileVersion {
 	return doc
 }
 
-// Versions implements admin.ManagedPeer.
+// Versions implements admin.VersionHandler.
 func (svc *FileAdminService) Versions(ctx context.Context, req admin.VersionAsk) (admin.FileVersions, error) {
 	doc := admin.FileVersions{Path: admin.Path(cleanPath(req.Path)), Versions: []admin.FileVersion{}}
 	err := svc.withFlushedHistory(ctx, req, func(h *versions.FileHistory) error {
@@ -104,7 +104,7 @@ func (svc *FileAdminService) Versions(ctx context.Context, req admin.VersionAsk)
 	return doc, err
 }
 
-// Sources implements admin.ManagedPeer.
+// Sources implements admin.VersionHandler.
 func (svc *FileAdminService) Sources(ctx context.Context, req admin.VersionAsk) (doc admin.Sources, err error) {
 	var sources versions.RestoreSources
 	var lastRemover *meta.Remover
@@ -158,7 +158,7 @@ func describeMove(m *versions.MovedError) *admin.Move {
 	return &admin.Move{To: admin.Path(m.To), Removed: m.Removed}
 }
 
-// ReadVersion implements admin.ManagedPeer.
+// ReadVersion implements admin.VersionHandler.
 func (svc *FileAdminService) ReadVersion(
 	ctx context.Context, req admin.VersionAsk,
 ) (part admin.VersionPart, err error) {
@@ -185,7 +185,7 @@ func (svc *FileAdminService) ReadVersion(
 	return part, err
 }
 
-// RestoreVersions implements admin.ManagedPeer.
+// RestoreVersions implements admin.VersionHandler.
 func (svc *FileAdminService) RestoreVersions(
 	ctx context.Context, req admin.VersionAsk,
 ) (empty admin.VersionsRestored, _ error) {

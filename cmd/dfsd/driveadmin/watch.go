@@ -27,7 +27,7 @@ var eventText = map[meta.FileChangeKind]string{
 	meta.EventExchange: "exchange",
 }
 
-// Watch implements admin.ManagedPeer. It ends no delegation.
+// Watch implements admin.TreeHandler. It ends no delegation.
 func (svc *FileAdminService) Watch(ctx context.Context, req admin.WatchAsk) (doc admin.FileEvents, err error) {
 	user := svc.callerOf(ctx)
 	if !req.Again {

@@ -60,7 +60,7 @@ func (svc *FileAdminService) localOpenWrites(inos []meta.Ino) (open, unflushed [
 	return open, unflushed, nil
 }
 
-// Writers implements admin.ManagedPeer.
+// Writers implements admin.WriterHandler.
 func (svc *FileAdminService) Writers(ctx context.Context, paths []string) (_ []admin.Writing, err error) {
 	ctx, end, err := svc.Store.CutOff.Context(ctx)
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 	"dfs/cmd/dfsd/transfer"
 )
 
-// adminAPIFacade implements admin.ManagedPeer: each part answers the requests that concern it.
+// adminAPIFacade has the parts that implement the handlers of cluster/admin.
 type adminAPIFacade struct {
 	*driveadmin.FileAdminService // paths, locks and sessions
 	*driveadmin.ClusterStatusReporter
@@ -39,20 +39,20 @@ func (n *Node) Attend(ctx context.Context) (end func()) {
 	return n.mounted.Attend(ctx)
 }
 
-// Unmount implements admin.ManagedPeer.
+// Unmount implements admin.MountHandler.
 func (n *Node) Unmount(ctx context.Context) error { return n.mounted.Unmount(ctx) }
 
-// Events implements admin.ManagedPeer.
+// Events implements admin.IntegrityHandler.
 func (n *Node) Events(_ context.Context, after uint64) (admin.Events, error) {
 	return n.events.Since(after), nil
 }
 
-// Recover implements admin.ManagedPeer.
+// Recover implements admin.RecoveryHandler.
 func (n *Node) Recover(ctx context.Context, yes bool) (admin.Recovery, error) {
 	return n.epochs.Recover(ctx, yes)
 }
 
-// Rejoin implements admin.ManagedPeer.
+// Rejoin implements admin.RecoveryHandler.
 func (n *Node) Rejoin(ctx context.Context, epoch string, yes bool) (admin.Rejoin, error) {
 	return n.epochs.Rejoin(ctx, epoch, yes)
 }

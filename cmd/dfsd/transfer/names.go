@@ -9,7 +9,7 @@ import (
 	"dfs/net/fault"
 )
 
-// RemoveFile implements admin.ManagedPeer.
+// RemoveFile implements admin.FileHandler.
 func (s *FileService) RemoveFile(ctx context.Context, file string) error {
 	actor := s.actorOf(ctx)
 	return s.changeName(ctx, file, func(ctx context.Context, files requestScopedVFS, dir meta.Ino, name string) error {
@@ -24,7 +24,7 @@ func (s *FileService) RemoveFile(ctx context.Context, file string) error {
 	})
 }
 
-// MakePrivateDir implements admin.ManagedPeer.
+// MakePrivateDir implements admin.FileHandler.
 func (s *FileService) MakePrivateDir(ctx context.Context, file string) error {
 	user := s.userOf(ctx)
 	return s.changeName(ctx, file, func(ctx context.Context, files requestScopedVFS, dir meta.Ino, name string) error {

@@ -16,7 +16,7 @@ import (
 	"dfs/net/fault"
 )
 
-// PutFile implements admin.ManagedPeer. The bytes go into a draft beside the file, which is renamed after its sync.
+// PutFile implements admin.FileHandler. The bytes go into a draft beside the file, which is renamed after its sync.
 func (s *FileService) PutFile(ctx context.Context, req admin.FileAsk, from admin.FileStream) error {
 	u := upload{req: req, user: s.userOf(ctx), actor: s.actorOf(ctx)}
 	u.user.Umask = uint32(req.Umask.Perm())

@@ -16,7 +16,7 @@ import (
 
 const listPage = 1024 // entries that are read at once
 
-// GetFile implements admin.ManagedPeer.
+// GetFile implements admin.FileHandler.
 func (s *FileService) GetFile(
 	ctx context.Context, req admin.FileAsk, to admin.FileStream, onEntry func(admin.FileEntry) error,
 ) error {
@@ -81,7 +81,7 @@ func (v requestScopedVFS) readPiece(ctx context.Context, ino meta.Ino, h vfs.Han
 	return nil
 }
 
-// ListFiles implements admin.ManagedPeer.
+// ListFiles implements admin.FileHandler.
 func (s *FileService) ListFiles(ctx context.Context, name string) (entries []admin.FileEntry, err error) {
 	err = s.withRequestFS(ctx, func(ctx context.Context, files requestScopedVFS) error {
 		inode, err := files.resolvePath(ctx, name, nil)

@@ -24,7 +24,7 @@ const (
 	pieceBytes  = 1 << 20 // of one read or write
 )
 
-// FileService stores and reads whole files for admin.ManagedPeer.
+// FileService stores and reads whole files, as an admin.FileHandler.
 type FileService struct {
 	drive        *drive.Mount
 	slots        *semaphore.Weighted
