@@ -8,6 +8,9 @@ func Handlers(n ManagedPeer) (private, public http.Handler) {
 	return c.privateHandler(), c.publicHandler()
 }
 
+// NewClientWithDialer returns a client that connects with a function.
+var NewClientWithDialer = newClient
+
 // TrashReaderWaitMax lets a test shorten that time.
 var TrashReaderWaitMax = &trashReaderWaitMax
 

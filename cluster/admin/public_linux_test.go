@@ -74,7 +74,7 @@ func TestPublicSocketLimitsVerbsByUser(t *testing.T) {
 		{65534, "/v1/locks", "with sudo"}, {65534, "/v1/stop", "with sudo"}, {65534, "/debug/pprof/", "with sudo"},
 		{65534, "/v1/locks " + admintest.File, `"schema":1`}, {65534, "/v1/stat " + admintest.File, `"uid":65534`},
 		{65533, "/v1/stat " + admintest.File, "with sudo"}, {65534, "/v1/stat /none", "with sudo"},
-		{65533, "/v1/du " + admintest.File, "cannot do that"}, // it reaches the node, which checks the rights
+		{65533, "/v1/du " + admintest.File, "cannot do that"}, // it is admitted, and the fake has no handler
 		{65533, "/v1/wait " + admintest.File, "with sudo"}, {65534, "/v1/schedule " + admintest.File, "with sudo"},
 		{65534, "/v1/file-get " + admintest.File, "with sudo"}, {0, "/v1/file-put /new", "does not know"},
 	} {

@@ -20,15 +20,15 @@ import (
 
 // trashPeer has entries of one byte with the IDs 1 to size, and lists them in pages of ten.
 type trashPeer struct {
-	admintest.Stub
+	admintest.Fake
+	admin.TrashHandler // nil: only ListTrashParts is called
+
 	size     int
 	brokenID int // an answer fails before the page that begins with it
 	heals    bool
 	requests atomic.Int32
 	ended    chan error
 }
-
-func (*trashPeer) Attend(context.Context) (end func()) { return func() {} }
 
 func (p *trashPeer) page(ask admin.TrashAsk) admin.TrashList {
 	id := p.size

@@ -13,7 +13,6 @@ import (
 	"testing"
 
 	"dfs/cluster/admin"
-	"dfs/cluster/admin/admintest"
 	"dfs/net/fault"
 )
 
@@ -21,47 +20,6 @@ var update = flag.Bool("update", false, "write the effects in testdata/verbs.txt
 
 // The users who send requests. All files belong to owner.
 const root, owner, other = 0, 54321, 54322
-
-// recordingPeer is a ready and healthy ManagedPeer that records its calls and its audit records, in their order.
-type recordingPeer struct {
-	admintest.Stub
-	role         string
-	calls        []string
-	auditRecords []admin.Act
-}
-
-func newRecordingPeer(role string) *recordingPeer {
-	p := &recordingPeer{role: role}
-	p.Stub = func(method string, doc any, args ...any) error {
-		switch doc := doc.(type) {
-		case *admin.Status:
-			doc.Self.Ready = true
-			doc.Cluster.Health = admin.Healthy
-		case *admin.FileStat:
-			doc.UID = owner
-		case *admin.Token:
-			doc.ID = "t1"
-		case *bool:
-			*doc = true
-		}
-		list, err := json.Marshal(append([]any{}, args...))
-		p.calls = append(p.calls, method+string(list))
-		return err
-	}
-	return p
-}
-
-func (p *recordingPeer) Rank() (string, []string) { return p.role, []string{"host-a", "host-b"} }
-
-func (p *recordingPeer) Attend(context.Context) (end func()) {
-	p.calls = append(p.calls, "Attend")
-	return func() {}
-}
-
-func (p *recordingPeer) Record(a admin.Act) {
-	p.calls = append(p.calls, fmt.Sprintf("audit %q on %q: %s", a.What, a.On, a.Result))
-	p.auditRecords = append(p.auditRecords, a)
-}
 
 // reply is the HTTP status of an answer, with the fields of a refusal.
 type reply struct {
@@ -151,6 +109,19 @@ func TestVerbsKeepArgumentsRightsAndAuditRecords(t *testing.T) {
 	}
 }
 
+func TestVerbWithoutHandlerIsUnsupported(t *testing.T) {
+	peer := struct{ admin.ManagedPeer }{newRecordingPeer("admin")}
+
+	for _, request := range []string{`quotas {}`, `quota-history {}`, `wait {"path":"/d","text":"durable"}`} {
+		if r := requestAs(t, peer, root, request); r.Kind != fault.Unsupported {
+			t.Errorf("%s: got %+v, want Unsupported", request, r)
+		}
+	}
+	if verbs := admin.UnhandledVerbs(peer); !slices.Contains(verbs, "quotas") || slices.Contains(verbs, "status") {
+		t.Errorf("got the unhandled verbs %q, want quotas but not status", verbs)
+	}
+}
+
 func TestPermissionErrorNamesAdminPeers(t *testing.T) {
 	const adminHint = "the same command on host-a, or on host-b"
 	const setfattrHint = "for your own directory: setfattr -n user.dfs.layout -v copies=2 DIRECTORY, without sudo"
@@ -166,15 +137,22 @@ func TestPermissionErrorNamesAdminPeers(t *testing.T) {
 	}
 }
 
+// restoringPeer restores one file, and then returns err.
+type restoringPeer struct {
+	*recordingPeer
+	replaced int
+	err      error
+}
+
+func (p restoringPeer) RestoreVersions(context.Context, admin.VersionAsk) (admin.VersionsRestored, error) {
+	return admin.VersionsRestored{Restored: 1, Replaced: p.replaced}, p.err
+}
+
 func TestRestoreThatReplacesFilesIsAuditedForAnyUser(t *testing.T) {
 	for _, restoreErr := range []error{nil, fault.New("restore", fault.CutOff, "midway")} {
 		for replaced := range 2 {
 			peer := newRecordingPeer("admin")
-			peer.Stub = func(_ string, doc any, _ ...any) error {
-				*doc.(*admin.VersionsRestored) = admin.VersionsRestored{Restored: 1, Replaced: replaced}
-				return restoreErr
-			}
-			requestAs(t, peer, other, `version-restore {"version":{"path":"/d"}}`)
+			requestAs(t, restoringPeer{peer, replaced, restoreErr}, other, `version-restore {"version":{"path":"/d"}}`)
 			if len(peer.auditRecords) != replaced {
 				t.Errorf("%d files are replaced, the error is %v, and the audit has %+v",
 					replaced, restoreErr, peer.auditRecords)

@@ -11,7 +11,10 @@ import (
 )
 
 // peerWithoutHistory is a peer on which no restore finds anything.
-type peerWithoutHistory struct{ *admintest.Fake }
+type peerWithoutHistory struct {
+	*admintest.Fake
+	admin.VersionHandler // nil: only the methods below are called
+}
 
 func (peerWithoutHistory) RestoreVersions(_ context.Context, req admin.VersionAsk) (admin.VersionsRestored, error) {
 	return admin.VersionsRestored{Path: req.Path, Directory: true, DryRun: req.DryRun, Unchanged: 1}, nil
@@ -22,7 +25,7 @@ func (peerWithoutHistory) Sources(context.Context, admin.VersionAsk) (admin.Sour
 }
 
 func TestStatusAndRestoreNameAWrongClock(t *testing.T) {
-	p := startCustomFakePeer(t, func(f *admintest.Fake) admin.ManagedPeer { return peerWithoutHistory{f} })
+	p := startCustomFakePeer(t, func(f *admintest.Fake) admin.ManagedPeer { return peerWithoutHistory{Fake: f} })
 	for _, args := range [][]string{
 		{"status", "--data", p.data},
 		{"restore", p.mnt, "--at", "10 minutes ago"},

@@ -14,9 +14,8 @@ import (
 )
 
 // Fake is a ManagedPeer with one file, /a.txt, and a status that tests set. It is safe for concurrent use.
+// It implements only some handlers. A test adds others by embedding it in a type of its own.
 type Fake struct {
-	Stub // refuses the remaining methods
-
 	mu            sync.Mutex
 	status        admin.Status
 	tokens        []admin.Token
@@ -29,7 +28,17 @@ type Fake struct {
 	damaged       []admin.DamagedFile
 }
 
-var _ admin.ManagedPeer = (*Fake)(nil)
+var _ interface {
+	admin.ManagedPeer
+	admin.IntegrityHandler
+	admin.LayoutHandler
+	admin.MemberHandler
+	admin.MountHandler
+	admin.RecoveryHandler
+	admin.ReplicaHandler
+	admin.SessionHandler
+	admin.TokenHandler
+} = (*Fake)(nil)
 
 // File is the only file of a Fake.
 const File = "/a.txt"
@@ -38,9 +47,6 @@ const File = "/a.txt"
 func New(data, mount string) *Fake {
 	id := strings.Repeat("a", 32)
 	return &Fake{
-		Stub: func(string, any, ...any) error {
-			return fault.New("control", fault.Unsupported, "this dfsd cannot do that")
-		},
 		layout: admin.Layout{
 			Copies:     2,
 			UnitBlocks: 8192,
@@ -110,6 +116,14 @@ func (f *Fake) Status(context.Context) (admin.Status, error) {
 	s.Peers = slices.Clone(s.Peers)
 	return s, nil
 }
+
+func (*Fake) Attend(context.Context) (end func())  { return func() {} }
+func (*Fake) FloorErr() error                      { return nil }
+func (*Fake) Rank() (role string, admins []string) { return "admin", nil }
+func (*Fake) ReadyAt() (mount string, ready bool)  { return "", false }
+func (*Fake) Record(admin.Act)                     {}
+func (*Fake) RemovedErr() error                    { return nil }
+func (*Fake) SnapshotStatus() admin.SnapshotStatus { return admin.SnapshotStatus{} }
 
 func (f *Fake) checkPath(op, path string) error {
 	if path != File {

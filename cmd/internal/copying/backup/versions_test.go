@@ -14,7 +14,9 @@ import (
 
 // standbyPeer is a peer with three snapshots. It counts the requests that would end its standby.
 type standbyPeer struct {
-	admin.ManagedPeer
+	*admintest.Fake
+	admin.BackupHandler // nil: the verb backup needs it, but only calls SnapshotStatus
+
 	wakeUps atomic.Int64
 }
 
@@ -28,7 +30,7 @@ func (s *standbyPeer) Attend(context.Context) (end func()) {
 func TestOnlyNewSnapshotsEndStandby(t *testing.T) {
 	data := t.TempDir()
 	client := admin.NewClient(data)
-	peer := &standbyPeer{ManagedPeer: admintest.New(data, "/mnt/dfs")}
+	peer := &standbyPeer{Fake: admintest.New(data, "/mnt/dfs")}
 	server, err := admin.NewServer(admin.Options{Data: data})
 	lock := filepath.Join(stateDirOf(client), "0123456789abcdef"+lockSuffix)
 	if err = errors.Join(err, os.Mkdir(stateDirOf(client), 0o700), os.WriteFile(lock, nil, 0o600)); err != nil {
