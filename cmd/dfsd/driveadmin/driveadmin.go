@@ -23,6 +23,7 @@ import (
 	"dfs/cluster/roster"
 	"dfs/cluster/state"
 	"dfs/cluster/statelog"
+	"dfs/cmd/dfsd/driveadmin/access"
 	"dfs/fs/delegate"
 	"dfs/fs/drive"
 	"dfs/fs/meta"
@@ -55,4 +56,14 @@ type FileAdminService struct {
 
 	sizeSlotsOnce sync.Once
 	sizeSlots     chan struct{} // has one token for each tree that Sizes adds up
+}
+
+// callerOf returns the user who has sent a request.
+func (svc *FileAdminService) callerOf(ctx context.Context) access.User {
+	return access.Caller(ctx, svc.IDs, svc.Roster.Role())
+}
+
+// viewerOf returns the user whose rights limit the paths that a report names.
+func (svc *FileAdminService) viewerOf(ctx context.Context) access.User {
+	return access.Viewer(ctx, svc.IDs, svc.Roster.Role())
 }

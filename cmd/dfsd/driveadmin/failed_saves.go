@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsd/driveadmin/access"
 	"dfs/fs/history/trash"
 	"dfs/fs/meta"
 )
@@ -18,7 +19,7 @@ func (r *ClusterStatusReporter) failedSavesStatus(ctx context.Context) admin.Fai
 	v := r.Store.FullView(0)
 	defer v.Close()
 	saves, _ := v.FailedSaves()
-	return describeFailedSaves(ctx, v, actorOf(ctx, r.Snapshotter.IDs, r.Roster.Role()), saves,
+	return describeFailedSaves(ctx, v, access.Actor(ctx, r.Snapshotter.IDs, r.Roster.Role()), saves,
 		r.Store.Cramped.Load())
 }
 
@@ -37,16 +38,16 @@ func (svc *FileAdminService) describeHeldSaves(
 
 // describeFailedSaves counts all saves. It names a file only to its owner, and to users who may read its old text.
 func describeFailedSaves(
-	ctx context.Context, v *meta.StateView, user requestingUser, saves []meta.FailedSave,
+	ctx context.Context, v *meta.StateView, user access.User, saves []meta.FailedSave,
 	lowOnSpace bool,
 ) admin.FailedSaves {
 	doc := admin.FailedSaves{Count: len(saves), NamesRefused: lowOnSpace && len(saves) > 0}
 	var visible []savedFileAtPath
 	for _, s := range saves {
-		path := pathOrNumber(v, s.File.Ino)
+		path := access.PathOrNumber(v, s.File.Ino)
 		text := s.Versions[0]
 		trashPath, readable := trash.HeldTextPath(ctx, v, user.Subject, text)
-		if !user.maySeeFileName(v, s.File, path) && (!readable || trashPath != path) {
+		if !user.MaySeeFileName(v, s.File, path) && (!readable || trashPath != path) {
 			continue
 		}
 

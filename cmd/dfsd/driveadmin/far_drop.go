@@ -8,6 +8,7 @@ import (
 
 	"dfs/blockstore/placement"
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsd/driveadmin/access"
 	"dfs/fs/meta"
 	"dfs/net/cluster"
 	"dfs/net/fault"
@@ -51,7 +52,7 @@ func (s *SnapshotAdminService) DropFarState(
 	}
 
 	for _, op := range ops { // a state may have gone or arrived meanwhile
-		if _, err := s.Store.Apply(ctx, op); ignoreNotExist(err) != nil && !errors.Is(err, fault.Conflict) {
+		if _, err := s.Store.Apply(ctx, op); access.IgnoreNotExist(err) != nil && !errors.Is(err, fault.Conflict) {
 			return doc, err
 		}
 	}

@@ -4,14 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"golang.org/x/sync/errgroup"
 	"maps"
 	"slices"
 	"strings"
 
-	"golang.org/x/sync/errgroup"
-
 	"dfs/blockstore/placement"
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsd/driveadmin/access"
 	"dfs/fs/history/trash"
 	"dfs/fs/meta"
 	"dfs/fs/rewrite"
@@ -45,7 +45,7 @@ func (svc *FileAdminService) ConvertLayout(ctx context.Context, path string) (ad
 		}
 		tally.add(i.Type, want)
 		if i.Layout != want {
-			changes.Go(func() error { return ignoreNotExist(svc.changeLayout(ctx, i.Ino, want)) })
+			changes.Go(func() error { return access.IgnoreNotExist(svc.changeLayout(ctx, i.Ino, want)) })
 		}
 	})
 	if err = errors.Join(err, changes.Wait()); err != nil {
@@ -139,7 +139,7 @@ func (svc *FileAdminService) PlanLayout(ctx context.Context, path, text string) 
 	defer v.Close()
 	for _, ino := range files {
 		bytes, stored, err := fileUsage(ctx, v, ino)
-		if err = ignoreNotExist(err); err != nil {
+		if err = access.IgnoreNotExist(err); err != nil {
 			return plan, err
 		}
 		plan.Files++
@@ -204,7 +204,7 @@ func (svc *FileAdminService) lookupDir(ctx context.Context, path string) (top me
 func (svc *FileAdminService) walkBelow(
 	ctx context.Context, top meta.Inode, fn func(i meta.Inode, linkedOutside bool),
 ) (int, error) {
-	user := actorOf(ctx, svc.IDs, svc.Roster.Role())
+	user := access.Actor(ctx, svc.IDs, svc.Roster.Role())
 	unlistedDirs := 0
 	hardLinkedFiles := map[meta.Ino]meta.Inode{} // the files with several names; Nlink counts those that were not seen
 	for todo := []meta.Ino{top.Ino}; len(todo) > 0; todo = todo[1:] {
@@ -217,14 +217,14 @@ func (svc *FileAdminService) walkBelow(
 			if err != nil {
 				return unlistedDirs, err
 			}
-			list, err := user.list(v, todo[0], after, 256)
+			list, err := user.List(v, todo[0], after, 256)
 			v.Close()
 			if errors.Is(err, fault.Permission) {
 				unlistedDirs++
 				break
 			}
 			if err != nil {
-				if err = ignoreNotExist(err); err != nil {
+				if err = access.IgnoreNotExist(err); err != nil {
 					return unlistedDirs, err
 				}
 				break

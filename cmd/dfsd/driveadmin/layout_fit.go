@@ -3,11 +3,11 @@ package driveadmin
 import (
 	"context"
 	"errors"
+	"golang.org/x/sync/errgroup"
 	"slices"
 
-	"golang.org/x/sync/errgroup"
-
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsd/driveadmin/access"
 	"dfs/fs/meta"
 	"dfs/net/fault"
 )
@@ -96,7 +96,7 @@ func (svc *FileAdminService) lowerLayouts(ctx context.Context) (count int, err e
 				if errors.Is(err, fault.Stale) { // the inode is gone
 					return nil
 				}
-				return ignoreNotExist(err)
+				return access.IgnoreNotExist(err)
 			})
 		}
 		count += len(ops)

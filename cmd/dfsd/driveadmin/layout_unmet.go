@@ -9,6 +9,7 @@ import (
 	"dfs/blockstore/placement"
 	"dfs/cluster/admin"
 	"dfs/cluster/people"
+	"dfs/cmd/dfsd/driveadmin/access"
 	"dfs/fs/history/trash"
 	"dfs/fs/meta"
 )
@@ -89,7 +90,7 @@ func (svc *FileAdminService) findUnmetFiles(
 // unmetSearch finds paths of the data that asks for more replicas than the members can hold. An ordinary user gets
 // only own files.
 type unmetSearch struct {
-	user  requestingUser
+	user  access.User
 	users *people.Map
 
 	files   []admin.UnmetFile
@@ -140,7 +141,7 @@ func (s *unmetSearch) addFile(v *meta.StateView, ino meta.Ino) error {
 	switch {
 	case err != nil || !s.mayName(file):
 	case !file.InTrash():
-		s.name(admin.UnmetFile{Path: admin.Path(s.user.visiblePath(v, ino))})
+		s.name(admin.UnmetFile{Path: admin.Path(s.user.VisiblePath(v, ino))})
 	case len(s.trashed) < unmetPage:
 		s.trashed[ino] = true
 	}

@@ -64,7 +64,7 @@ func (svc *FileAdminService) allLocks(ctx context.Context, doc admin.Locks) (adm
 			return doc, err
 		}
 		if len(f.Held)+len(f.Waiting) > 0 {
-			f.Path = user.visiblePath(v, ino)
+			f.Path = user.VisiblePath(v, ino)
 			doc.Files = append(doc.Files, f)
 		}
 	}

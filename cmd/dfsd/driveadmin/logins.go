@@ -15,6 +15,7 @@ import (
 	"dfs/cluster/events"
 	"dfs/cluster/people"
 	"dfs/cluster/roster"
+	"dfs/cmd/dfsd/driveadmin/access"
 	"dfs/fs/acl"
 	"dfs/fs/drive"
 	"dfs/fs/meta"
@@ -235,7 +236,8 @@ func (e *UserAccountExchange) lockedOutNote() string {
 	if err != nil || root.UID == 0 || root.UID == me.UID {
 		return ""
 	}
-	if may, err := newRequestingUser(toDriveIDs(e.IDs, me), e.Roster.Role()).canAccess(v, root, acl.MayWrite); may ||
+	user := access.NewUser(access.ToDriveIDs(e.IDs, me), e.Roster.Role())
+	if may, err := user.CanAccess(v, root, acl.MayWrite); may ||
 		err != nil {
 		return ""
 	}

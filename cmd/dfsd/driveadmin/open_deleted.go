@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsd/driveadmin/access"
 	"dfs/fs/history/trash"
 )
 
@@ -19,7 +20,7 @@ func (r *ClusterStatusReporter) openDeletedStatus(ctx context.Context) (doc admi
 		doc.Bytes += f.Bytes()
 	}
 
-	viewer := reportViewer(ctx, r.Snapshotter.IDs, r.Roster.Role())
+	viewer := access.Viewer(ctx, r.Snapshotter.IDs, r.Roster.Role())
 	namer, err := trash.NewOpenFileNamer(ctx, v, viewer.Subject, files)
 	if err != nil {
 		return doc

@@ -12,6 +12,7 @@ import (
 	"dfs/blockstore"
 	"dfs/blockstore/placement"
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsd/driveadmin/access"
 	"dfs/fs/check"
 	"dfs/fs/history/trash"
 	"dfs/fs/meta"
@@ -23,82 +24,22 @@ import (
 	"dfs/net/progress"
 )
 
-// linksMax is the maximal number of symbolic links in one path.
-const linksMax = 40
-
 // recallRetryDelay is the pause before the state is checked again, after another mount was asked to end a delegation.
 const recallRetryDelay = 10 * time.Millisecond
 
 const catchUpTimeout = 2 * time.Second
-
-// resolvePath finds the inode at the end of a path. It stops at an inode that is delegated to a mount, unless the given
-// function returns true for that inode.
-func resolvePath(v meta.View, path string, passThrough func(meta.Inode) bool) (meta.Inode, error) {
-	root, err := v.Stat(meta.Root)
-	if err != nil {
-		return root, err
-	}
-
-	ancestors := []meta.Inode{root}
-	rest := strings.Split(path, "/")
-	for links := 0; len(rest) > 0; {
-		name := rest[0]
-		rest = rest[1:]
-		switch name {
-		case "", ".":
-			continue
-		case "..":
-			if len(ancestors) > 1 {
-				ancestors = ancestors[:len(ancestors)-1]
-			}
-			continue
-		}
-
-		next, err := v.Lookup(ancestors[len(ancestors)-1].Ino, name)
-		if err != nil {
-			return next, pathError(path, name, err)
-		}
-		if next.DelegatedTo != 0 && !passThrough(next) {
-			return next, nil
-		}
-
-		// A symbolic link at the end of the path is returned, not followed.
-		if next.Type != meta.Symlink || len(rest) == 0 {
-			ancestors = append(ancestors, next)
-			continue
-		}
-
-		links++
-		if links > linksMax || strings.HasPrefix(next.Target, "/") {
-			return next, fault.New(path, fault.Loop, "the symlink %s leads out of the drive, or round and round", name)
-		}
-		rest = append(strings.Split(next.Target, "/"), rest...)
-	}
-	return ancestors[len(ancestors)-1], nil
-}
-
-// pathError returns the error for a path in which the element name does not exist.
-func pathError(path, name string, err error) error {
-	if errors.Is(err, fault.NotExist) {
-		if strings.HasSuffix(path, name) {
-			return fault.New("path", fault.NotExist, "%q", path)
-		}
-		return fault.New("path", fault.NotExist, "%q: there is no %q", path, name)
-	}
-	return fault.Wrap(path, err)
-}
 
 // WithInode runs fn on the newest state, with the inode at the end of path. If an inode on the path is delegated to
 // another mount, that mount must first end the delegation. An ordinary user must have the right to search the path.
 func (svc *FileAdminService) WithInode(
 	ctx context.Context, path string, fn func(*meta.StateView, meta.Inode) error,
 ) error {
-	return svc.withInodeAs(ctx, actorOf(ctx, svc.IDs, svc.Roster.Role()), path, fn)
+	return svc.withInodeAs(ctx, access.Actor(ctx, svc.IDs, svc.Roster.Role()), path, fn)
 }
 
 // withInodeAs is WithInode for a user, who must have the right to search the directories on the way.
 func (svc *FileAdminService) withInodeAs(
-	ctx context.Context, user requestingUser, path string, fn func(*meta.StateView, meta.Inode) error,
+	ctx context.Context, user access.User, path string, fn func(*meta.StateView, meta.Inode) error,
 ) error {
 	for caughtUp := false; ; {
 		if svc.Delegations != nil {
@@ -112,7 +53,7 @@ func (svc *FileAdminService) withInodeAs(
 			return err
 		}
 
-		inode, err := resolvePath(permissionCheckedView{v, user}, path, svc.isOwnDelegation)
+		inode, err := access.ResolvePath(user.View(v), path, svc.isOwnDelegation)
 		if err == nil && (inode.DelegatedTo == 0 || svc.isOwnDelegation(inode)) {
 			err = fn(v, inode)
 			v.Close()
@@ -204,7 +145,7 @@ func (svc *FileAdminService) Stat(ctx context.Context, path string) (stat admin.
 			Extents: extents,
 			Path:    path,
 			Ino:     uint64(inode.Ino),
-			Type:    typeText[inode.Type],
+			Type:    access.TypeName(inode.Type),
 			Mode:    fmt.Sprintf("%04o", inode.Mode),
 			UID:     svc.IDs.Users.Here(inode.UID),
 			GID:     svc.IDs.Groups.Here(inode.GID),
@@ -220,16 +161,6 @@ func (svc *FileAdminService) Stat(ctx context.Context, path string) (stat admin.
 		return nil
 	})
 	return stat, err
-}
-
-var typeText = map[meta.InodeType]string{
-	meta.File:     "file",
-	meta.Dir:      "directory",
-	meta.Symlink:  "symlink",
-	meta.Fifo:     "fifo",
-	meta.Socket:   "socket",
-	meta.CharDev:  "character device",
-	meta.BlockDev: "block device",
 }
 
 // describeLayout describes a requested layout, and what it means with the present number of members that store.
@@ -298,9 +229,9 @@ func (svc *FileAdminService) SetLayout(ctx context.Context, path, text string) (
 	var writeBack *meta.SetWriteBack
 	commit, text := cutWriteBack(text)
 	layoutText := text
-	user := actorOf(ctx, svc.IDs, svc.Roster.Role())
+	user := access.Actor(ctx, svc.IDs, svc.Roster.Role())
 	err := svc.withInodeAs(ctx, user, path, func(v *meta.StateView, inode meta.Inode) (err error) {
-		if err := user.checkOwner("layout set", path, inode.UID); err != nil {
+		if err := user.CheckOwner("layout set", path, inode.UID); err != nil {
 			return err
 		}
 		if inode.Ino.InSnapshot() {
@@ -506,12 +437,4 @@ func (svc *FileAdminService) mayBeAlive(id cluster.PeerID) bool {
 	v := svc.Roster.View()
 	p := v.Find(id)
 	return p != nil && (p.Seen == cluster.Alive || p.Seen == cluster.Suspect)
-}
-
-// ignoreNotExist ignores the error for a name that was removed while it was being examined.
-func ignoreNotExist(err error) error {
-	if fault.KindOf(err) == fault.NotExist {
-		return nil
-	}
-	return err
 }

@@ -10,6 +10,7 @@ import (
 
 	"dfs/blockstore/cache"
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsd/driveadmin/access"
 	"dfs/fs/acl"
 	"dfs/fs/drive"
 	"dfs/fs/meta"
@@ -27,14 +28,14 @@ type CachePinService struct {
 
 // PinRights returns the access checker for a pin's user.
 func (svc *FileAdminService) PinRights(owner pin.Pin) pin.ReadAccessChecker {
-	return pinRights{func() requestingUser {
-		return newRequestingUser(toDriveIDs(svc.IDs, admin.CallerCredentials{UID: owner.UID, Groups: owner.Groups}),
+	return pinRights{func() access.User {
+		return access.NewUser(access.ToDriveIDs(svc.IDs, admin.CallerCredentials{UID: owner.UID, Groups: owner.Groups}),
 			svc.Roster.Role())
 	}}
 }
 
 // pinRights asks for the user each time, because the role of this peer may change.
-type pinRights struct{ currentUser func() requestingUser }
+type pinRights struct{ currentUser func() access.User }
 
 func (r pinRights) Find(v *meta.StateView, path string) (meta.Inode, error) {
 	return resolveFollowingLink(v, r.currentUser(), path)
@@ -42,9 +43,9 @@ func (r pinRights) Find(v *meta.StateView, path string) (meta.Inode, error) {
 
 func (r pinRights) MayRead(v *meta.StateView, n meta.Inode) (bool, error) {
 	if n.Type == meta.Dir {
-		return r.currentUser().canAccess(v, n, mayList)
+		return r.currentUser().CanAccess(v, n, access.MayList)
 	}
-	return r.currentUser().canAccess(v, n, acl.MayRead)
+	return r.currentUser().CanAccess(v, n, acl.MayRead)
 }
 
 // Pin implements admin.PinHandler.

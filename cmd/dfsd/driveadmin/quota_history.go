@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsd/driveadmin/access"
 	"dfs/fs/meta"
 	"dfs/net/clock"
 	"dfs/net/fault"
@@ -102,19 +103,19 @@ func countIfUnlisted(summary *admin.HistorySummary, err error) error {
 // eachNumberedDir calls fn for the directories in parent whose names are a prefix and a user's number. Like a file
 // manager, it follows no symbolic link.
 func eachNumberedDir(
-	ctx context.Context, v *meta.StateView, user requestingUser, parent, prefix string,
+	ctx context.Context, v *meta.StateView, user access.User, parent, prefix string,
 	fn func(dirPath string, owner uint32) error,
 ) error {
 	dir, err := v.Stat(meta.Root)
 	if parent != "/" {
-		dir, err = permissionCheckedView{v, user}.Lookup(meta.Root, path.Base(parent))
+		dir, err = user.View(v).Lookup(meta.Root, path.Base(parent))
 	}
 	if err != nil || dir.Type != meta.Dir {
-		return ignoreNotExist(err)
+		return access.IgnoreNotExist(err)
 	}
 
 	for after := meta.DirCursor(0); ctx.Err() == nil; {
-		list, err := user.list(v, dir.Ino, after, sizesPage)
+		list, err := user.List(v, dir.Ino, after, sizesPage)
 		for _, e := range list {
 			after = e.Cursor
 			number, hasPrefix := strings.CutPrefix(e.Name, prefix)

@@ -6,6 +6,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cluster/backups"
+	"dfs/cmd/dfsd/driveadmin/access"
 	"dfs/fs/meta"
 )
 
@@ -14,7 +15,7 @@ func (r *ClusterStatusReporter) unfinishedRestores(ctx context.Context) (restore
 	v := r.Store.FullView(0)
 	defer v.Close()
 	for _, note := range backups.Restores(r.Data.Path) {
-		if _, err := resolvePath(v, string(note.Mark), func(meta.Inode) bool { return true }); err != nil {
+		if _, err := access.ResolvePath(v, string(note.Mark), func(meta.Inode) bool { return true }); err != nil {
 			continue
 		}
 		var r admin.UnfinishedRestore

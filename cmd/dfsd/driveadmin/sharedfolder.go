@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsd/driveadmin/access"
 	"dfs/fs/acl"
 	"dfs/fs/meta"
 	"dfs/fs/sharing"
@@ -26,7 +27,7 @@ var stageText = map[meta.SharingStage]string{
 // SharedFolders implements admin.SharedFolderHandler.
 func (svc *FileAdminService) SharedFolders(ctx context.Context) (l admin.SharedFolders, err error) {
 	svc.catchUp(ctx)
-	user := actorOf(ctx, svc.IDs, svc.Roster.Role())
+	user := access.Actor(ctx, svc.IDs, svc.Roster.Role())
 	err = svc.WithInode(ctx, "/", func(v *meta.StateView, _ meta.Inode) error {
 		all, err := svc.sharedFolders(v)
 		l.Folders = slices.DeleteFunc(all, func(f admin.SharedFolder) bool { return !canReach(v, user, f.Path) })
@@ -36,8 +37,8 @@ func (svc *FileAdminService) SharedFolders(ctx context.Context) (l admin.SharedF
 }
 
 // canReach reports whether a user may enter all directories above a path.
-func canReach(v *meta.StateView, user requestingUser, path admin.Path) bool {
-	_, err := resolvePath(permissionCheckedView{v, user}, string(path), func(meta.Inode) bool { return true })
+func canReach(v *meta.StateView, user access.User, path admin.Path) bool {
+	_, err := access.ResolvePath(user.View(v), string(path), func(meta.Inode) bool { return true })
 	return !errors.Is(err, fault.Permission)
 }
 
@@ -173,7 +174,7 @@ func (s *sharedFolderSetupRun) prepare(
 			"dfsctl shared list")
 	}
 
-	s.doc.Unreachable = !canReach(v, requestingUser{s.Member()}, s.doc.Path)
+	s.doc.Unreachable = !canReach(v, access.User{Subject: s.Member()}, s.doc.Path)
 	s.doc.OpenToOthers = dir.Mode&acl.MaySearch != 0
 	return nil
 }

@@ -3,11 +3,11 @@ package driveadmin
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"path"
 	"slices"
 
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsd/driveadmin/access"
 	"dfs/fs/meta"
 )
 
@@ -18,11 +18,11 @@ func (r *ClusterStatusReporter) shortenedStatus(ctx context.Context) admin.Short
 	v := r.Store.FullView(0)
 	defer v.Close()
 	files, _ := r.Upkeep.CutFiles(v)
-	return describeShortened(v, actorOf(ctx, r.Snapshotter.IDs, r.Roster.Role()), files)
+	return describeShortened(v, access.Actor(ctx, r.Snapshotter.IDs, r.Roster.Role()), files)
 }
 
 // describeShortened counts all files. To ordinary users it names only their own, where they can reach them.
-func describeShortened(v *meta.StateView, user requestingUser, files []meta.Inode) (s admin.Shortened) {
+func describeShortened(v *meta.StateView, user access.User, files []meta.Inode) (s admin.Shortened) {
 	s.Count = len(files)
 	if s.Count > 0 {
 		s.Files = []admin.Path{}
@@ -31,16 +31,11 @@ func describeShortened(v *meta.StateView, user requestingUser, files []meta.Inod
 		if len(s.Files) == shortenedNamedMax || (user.UID != 0 && user.UID != n.UID) {
 			continue
 		}
-		if filePath := pathOrNumber(v, n.Ino); user.maySeeFileName(v, n, filePath) {
+		if filePath := access.PathOrNumber(v, n.Ino); user.MaySeeFileName(v, n, filePath) {
 			s.Files = append(s.Files, admin.Path(filePath))
 		}
 	}
 	return s
-}
-
-func pathOrNumber(v *meta.StateView, ino meta.Ino) string {
-	filePath, _ := v.Path(ino)
-	return cmp.Or(filePath, fmt.Sprintf("/(inode %d)", ino))
 }
 
 // AcceptShortened implements admin.ShortenedHandler.
@@ -52,11 +47,11 @@ func (r *ClusterStatusReporter) AcceptShortened(
 	var inos []meta.Ino
 	var seenIndex uint64
 	doc.Files = []admin.Path{}
-	_, err = r.Snapshotter.withCatalog(ctx, op, requestingUser{}, func(c *snapshotCatalog) error {
-		topInode, err := resolvePath(c.view, top, func(meta.Inode) bool { return true })
+	_, err = r.Snapshotter.withCatalog(ctx, op, access.User{}, func(c *snapshotCatalog) error {
+		topInode, err := access.ResolvePath(c.view, top, func(meta.Inode) bool { return true })
 		files, listErr := r.Upkeep.CutFiles(c.view)
 		for _, n := range files {
-			filePath := pathOrNumber(c.view, n.Ino)
+			filePath := access.PathOrNumber(c.view, n.Ino)
 			if _, below := relativePath(path.Clean(top), filePath); below || n.Ino == topInode.Ino {
 				inos = append(inos, n.Ino)
 				doc.Files = append(doc.Files, admin.Path(filePath))

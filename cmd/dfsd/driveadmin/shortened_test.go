@@ -6,6 +6,7 @@ import (
 
 	"dfs/blockstore/kv/mem"
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsd/driveadmin/access"
 	"dfs/fs/meta"
 	"dfs/net/cluster"
 )
@@ -21,7 +22,7 @@ func TestUsersSeeOnlyTheirShortenedFiles(t *testing.T) {
 	view := meta.NewView(tree.Machine().At(0))
 	defer view.Close()
 	for uid, want := range map[uint32]string{0: "[/own /other /shut/own]", 1000: "[/own]", 1001: "[]"} {
-		shortened := describeShortened(view, newRequestingUser(admin.CallerCredentials{UID: uid}, cluster.Admin), files)
+		shortened := describeShortened(view, access.NewUser(admin.CallerCredentials{UID: uid}, cluster.Admin), files)
 		if shortened.Count != len(files) || fmt.Sprint(shortened.Files) != want {
 			t.Errorf("user %d sees %+v, want %s", uid, shortened, want)
 		}

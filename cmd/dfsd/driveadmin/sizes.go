@@ -11,6 +11,7 @@ import (
 
 	"dfs/blockstore"
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsd/driveadmin/access"
 	"dfs/fs/meta"
 	"dfs/net/fault"
 )
@@ -59,11 +60,11 @@ func (svc *FileAdminService) withSizingView(
 
 // resolveFollowingLink returns the inode at the end of a path. It follows a last symbolic link, and ignores
 // delegations.
-func resolveFollowingLink(v *meta.StateView, user requestingUser, targetPath string) (meta.Inode, error) {
+func resolveFollowingLink(v *meta.StateView, user access.User, targetPath string) (meta.Inode, error) {
 	always := func(meta.Inode) bool { return true }
-	n, err := resolvePath(permissionCheckedView{v, user}, targetPath, always)
+	n, err := access.ResolvePath(user.View(v), targetPath, always)
 	if err == nil && n.Type == meta.Symlink {
-		return resolvePath(permissionCheckedView{v, user}, targetPath+"/", always)
+		return access.ResolvePath(user.View(v), targetPath+"/", always)
 	}
 	return n, err
 }
@@ -71,7 +72,7 @@ func resolveFollowingLink(v *meta.StateView, user requestingUser, targetPath str
 // dirDiskUsageCounter adds up the entries of one directory.
 type dirDiskUsageCounter struct {
 	view          *meta.StateView
-	user          requestingUser
+	user          access.User
 	entries       []admin.SizedEntry    // Path is only the name
 	pendingDirs   []diskUsageQueueEntry // not listed yet
 	pendingFiles  []diskUsageQueueEntry // not read yet
@@ -85,7 +86,7 @@ type diskUsageQueueEntry struct {
 }
 
 func sizesOf(
-	ctx context.Context, v *meta.StateView, user requestingUser, targetPath string, entriesMax int,
+	ctx context.Context, v *meta.StateView, user access.User, targetPath string, entriesMax int,
 ) (admin.Sizes, error) {
 	doc := admin.Sizes{Path: targetPath, Entries: []admin.SizedEntry{}}
 	counter := dirDiskUsageCounter{view: v, user: user, seenHardLinks: map[meta.Ino]bool{}}
@@ -96,7 +97,7 @@ func sizesOf(
 	if n.Type != meta.Dir {
 		return doc, counter.countFile(&doc.Size, n)
 	}
-	if err := user.checkAccess(v, n, mayList, targetPath); err != nil {
+	if err := user.CheckAccess(v, n, access.MayList, targetPath); err != nil {
 		return doc, err
 	}
 
@@ -144,7 +145,7 @@ func (c *dirDiskUsageCounter) enterDir(ctx context.Context, dir diskUsageQueueEn
 	}
 	e := &c.entries[dir.entryIndex]
 	e.Directories++
-	if ok, err := c.user.canAccess(c.view, n, mayList); !ok {
+	if ok, err := c.user.CanAccess(c.view, n, access.MayList); !ok {
 		e.Unlisted++
 		return err
 	}
@@ -167,7 +168,7 @@ func (c *dirDiskUsageCounter) listDir(ctx context.Context, dir diskUsageQueueEnt
 			after = d.Cursor
 			if f.entryIndex < 0 {
 				f.entryIndex = len(c.entries)
-				c.entries = append(c.entries, admin.SizedEntry{Path: d.Name, Type: typeText[d.Inode.Type]})
+				c.entries = append(c.entries, admin.SizedEntry{Path: d.Name, Type: access.TypeName(d.Inode.Type)})
 			}
 			if d.Inode.Type == meta.Dir {
 				c.pendingDirs = append(c.pendingDirs, f)

@@ -11,6 +11,7 @@ import (
 	"dfs/blockstore/kv/badger"
 	"dfs/blockstore/kv/mem"
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsd/driveadmin/access"
 	"dfs/fs/acl"
 	"dfs/fs/extent"
 	"dfs/fs/meta"
@@ -81,22 +82,22 @@ func TestSizesCountOnlyFilesVisibleToUser(t *testing.T) {
 	tree.mustApply(meta.TakeSnapshot{Dir: top, Name: "s", Path: "/top"})
 	view := meta.NewView(tree.Machine().At(0))
 	defer view.Close()
-	if got, err := sizesOf(t.Context(), view, requestingUser{}, "/top/.snapshots", 1); err != nil || got.Bytes != 547 {
+	if got, err := sizesOf(t.Context(), view, access.User{}, "/top/.snapshots", 1); err != nil || got.Bytes != 547 {
 		t.Errorf("the snapshots: %+v, %v", got, err)
 	}
-	if _, err := watchedPath(view, requestingUser{}, "/top/.snapshots"); !errors.Is(err, fault.Invalid) {
+	if _, err := watchedPath(view, access.User{}, "/top/.snapshots"); !errors.Is(err, fault.Invalid) {
 		t.Errorf("watch of the snapshots: %v", err)
 	}
 
-	ann := newRequestingUser(admin.CallerCredentials{UID: 1000, Groups: []uint32{1000, 50}}, cluster.Admin)
-	bob := newRequestingUser(admin.CallerCredentials{UID: 1001}, cluster.Admin)
-	squashed := newRequestingUser(admin.CallerCredentials{Groups: []uint32{0, 50}}, cluster.User)
+	ann := access.NewUser(admin.CallerCredentials{UID: 1000, Groups: []uint32{1000, 50}}, cluster.Admin)
+	bob := access.NewUser(admin.CallerCredentials{UID: 1001}, cluster.Admin)
+	squashed := access.NewUser(admin.CallerCredentials{Groups: []uint32{0, 50}}, cluster.User)
 	sizeOf := func(bytes, files, dirs, unlisted int64) admin.Size {
 		return admin.Size{Bytes: bytes, Used: 512 * files, Files: files, Directories: dirs, Unlisted: unlisted}
 	}
 
 	for i, c := range []struct {
-		user      requestingUser
+		user      access.User
 		path      string
 		want      admin.Size
 		wantFirst []string
@@ -134,7 +135,7 @@ func TestSizesCountOnlyFilesVisibleToUser(t *testing.T) {
 		"/":              "/",
 		"/top/acl/again": "/top/acl/again",
 	} {
-		if got, err := watchedPath(view, requestingUser{}, path); err != nil || got != want {
+		if got, err := watchedPath(view, access.User{}, path); err != nil || got != want {
 			t.Errorf("%s is watched as %s (%v), want %s", path, got, err, want)
 		}
 	}
@@ -173,7 +174,7 @@ func BenchmarkSizes(b *testing.B) {
 
 	for b.Loop() {
 		v := meta.NewView(tree.Machine().At(0))
-		got, err := sizesOf(b.Context(), v, requestingUser{}, "/", 10)
+		got, err := sizesOf(b.Context(), v, access.User{}, "/", 10)
 		v.Close()
 		if err != nil || got.Files != files {
 			b.Fatal(got.Files, err)

@@ -13,6 +13,7 @@ import (
 	"dfs/cluster/member"
 	"dfs/cluster/people"
 	"dfs/cluster/roster"
+	"dfs/cmd/dfsd/driveadmin/access"
 	"dfs/fs/drive"
 	"dfs/fs/history/snapshot"
 	"dfs/fs/history/trash"
@@ -34,7 +35,7 @@ type SnapshotAdminService struct {
 // withCatalog calls fn with a state that has the changes of all mounts, apart from those of the peers in the result.
 // Unlike FileAdminService.WithInode, it recalls no delegation.
 func (s *SnapshotAdminService) withCatalog(
-	ctx context.Context, op string, user requestingUser, fn func(*snapshotCatalog) error,
+	ctx context.Context, op string, user access.User, fn func(*snapshotCatalog) error,
 ) ([]string, error) {
 	unflushedPeers, err := s.Flushes.FlushAll(ctx)
 	if err != nil {
@@ -72,7 +73,7 @@ func checkSnapshotName(op, name string) error {
 }
 
 // checkUserMayTake returns an error if an ordinary user cannot take a snapshot of this name.
-func checkUserMayTake(op string, user requestingUser, name string) error {
+func checkUserMayTake(op string, user access.User, name string) error {
 	_, parseErr := time.Parse(snapshot.NameFormat, name)
 	if user.UID != 0 && (parseErr == nil || strings.HasPrefix(name, "backup-")) {
 		return fault.Advise(fault.New(op, fault.Permission, "names like %q are for schedules and backups", name),
@@ -86,7 +87,7 @@ func (s *SnapshotAdminService) CreateSnapshot(ctx context.Context, dir, name str
 	doc admin.SnapshotTaken, err error,
 ) {
 	const op = "snapshot create"
-	user := actorOf(ctx, s.IDs, s.Roster.Role())
+	user := access.Actor(ctx, s.IDs, s.Roster.Role())
 	if err := cmp.Or(checkSnapshotName(op, name), checkUserMayTake(op, user, name)); err != nil {
 		return doc, err
 	}
@@ -116,9 +117,9 @@ func (s *SnapshotAdminService) CreateSnapshot(ctx context.Context, dir, name str
 
 // liveDirectory returns the directory at a path outside of snapshots, and its path in the drive.
 func liveDirectory(
-	op string, v *meta.StateView, user requestingUser, dir string,
+	op string, v *meta.StateView, user access.User, dir string,
 ) (meta.Inode, string, error) {
-	n, err := resolvePath(permissionCheckedView{v, user}, dir, func(meta.Inode) bool { return true })
+	n, err := access.ResolvePath(user.View(v), dir, func(meta.Inode) bool { return true })
 	switch {
 	case err != nil:
 		return n, "", err
@@ -133,12 +134,12 @@ func liveDirectory(
 }
 
 // snapshotTop is liveDirectory for a directory of which the user can take snapshots.
-func snapshotTop(op string, v *meta.StateView, user requestingUser, dir string) (meta.Ino, string, error) {
+func snapshotTop(op string, v *meta.StateView, user access.User, dir string) (meta.Ino, string, error) {
 	n, dirPath, err := liveDirectory(op, v, user, dir)
 	if err != nil {
 		return 0, "", err
 	}
-	if err := user.checkOwner(op, dir, n.UID); err != nil {
+	if err := user.CheckOwner(op, dir, n.UID); err != nil {
 		return 0, "", err
 	}
 	if shadowing, err := v.Lookup(n.Ino, meta.SnapshotsName); err == nil && !shadowing.Ino.InSnapshot() {
@@ -160,7 +161,7 @@ func (s *SnapshotAdminService) DeleteSnapshots(ctx context.Context, dir string, 
 	doc = admin.SnapshotsDeleted{Snapshots: []admin.Snapshot{}, DryRun: dryRun}
 	var toDelete []meta.Snapshot
 
-	_, err = s.withCatalog(ctx, "snapshot remove", actorOf(ctx, s.IDs, s.Roster.Role()),
+	_, err = s.withCatalog(ctx, "snapshot remove", access.Actor(ctx, s.IDs, s.Roster.Role()),
 		func(c *snapshotCatalog) error {
 			dirSnapshots, err := c.snapshotsOfDir(dir)
 			for _, name := range names {
@@ -169,7 +170,7 @@ func (s *SnapshotAdminService) DeleteSnapshots(ctx context.Context, dir string, 
 					entry, err = c.pickByName(dirSnapshots, dir, name)
 				}
 				if err == nil {
-					err = c.user.checkOwner(c.op, name, entry.Owner)
+					err = c.user.CheckOwner(c.op, name, entry.Owner)
 				}
 				if err == nil && !slices.Contains(toDelete, entry.Snapshot) {
 					toDelete = append(toDelete, entry.Snapshot)
@@ -188,7 +189,7 @@ func (s *SnapshotAdminService) DeleteSnapshots(ctx context.Context, dir string, 
 
 	for _, snap := range toDelete {
 		if err == nil && !dryRun {
-			err = ignoreNotExist(s.Taker.Remove(ctx, snap, time.Now()))
+			err = access.IgnoreNotExist(s.Taker.Remove(ctx, snap, time.Now()))
 		}
 	}
 	return doc, err
@@ -205,7 +206,7 @@ func (s *SnapshotAdminService) ScheduleSnapshots(
 	}
 
 	var ops []meta.SnapshotSchedule
-	_, err = s.withCatalog(ctx, op, requestingUser{}, func(c *snapshotCatalog) error {
+	_, err = s.withCatalog(ctx, op, access.User{}, func(c *snapshotCatalog) error {
 		top, dirPath, topErr := snapshotTop(op, c.view, c.user, dir)
 		if topErr == nil {
 			schedule.Dir = top

@@ -11,6 +11,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cluster/people"
+	"dfs/cmd/dfsd/driveadmin/access"
 	"dfs/fs/acl"
 	"dfs/fs/history/snapshot"
 	"dfs/fs/meta"
@@ -25,7 +26,7 @@ import (
 type snapshotCatalog struct {
 	op                 string
 	view               *meta.StateView
-	user               requestingUser
+	user               access.User
 	visibleEntries     []snapshotCatalogEntry // the oldest first
 	unreachableEntries []snapshotCatalogEntry // those that the user took, and cannot reach any more
 	locations          map[meta.Ino]snapshottedDirPath
@@ -48,7 +49,7 @@ type snapshottedDirPath struct {
 }
 
 func newCatalog(
-	op string, v *meta.StateView, user requestingUser, users *people.Map,
+	op string, v *meta.StateView, user access.User, users *people.Map,
 ) (*snapshotCatalog, error) {
 	c := &snapshotCatalog{op: op, view: v, user: user, locations: map[meta.Ino]snapshottedDirPath{}}
 	all, err := v.Snapshots()
@@ -127,7 +128,7 @@ func (c *snapshotCatalog) locate(dir meta.Ino) (location snapshottedDirPath, err
 	}
 	n, err := c.lookupBelow(meta.Root, lookupPath)
 	if err == nil && n.Ino != 0 {
-		location.isVisible, err = c.user.canAccess(c.view, n, acl.MaySearch)
+		location.isVisible, err = c.user.CanAccess(c.view, n, acl.MaySearch)
 	}
 	return location, err
 }
@@ -138,7 +139,7 @@ func (c *snapshotCatalog) lookupBelow(top meta.Ino, relPath string) (meta.Inode,
 	n, err := c.view.Stat(top)
 	for name := range strings.FieldsFuncSeq(relPath, func(r rune) bool { return r == '/' }) {
 		if err == nil {
-			n, err = permissionCheckedView{c.view, c.user}.Lookup(n.Ino, name)
+			n, err = c.user.View(c.view).Lookup(n.Ino, name)
 		}
 	}
 	if errors.Is(err, fault.NotExist) || errors.Is(err, fault.NotDir) || errors.Is(err, fault.Permission) {
@@ -253,7 +254,7 @@ func (f snapshotCatalogEntry) version() admin.Version {
 		Snapshot: f.doc,
 		At:       admin.Path(path.Join(string(f.doc.At), f.relPath)),
 		Ino:      f.inode.ShownIno(),
-		Type:     typeText[f.inode.Type],
+		Type:     access.TypeName(f.inode.Type),
 		Size:     f.inode.Size,
 		Mtime:    time.Unix(0, int64(f.inode.Mtime)).UTC(),
 	}

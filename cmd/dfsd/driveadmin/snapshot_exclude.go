@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsd/driveadmin/access"
 	"dfs/fs/meta"
 	"dfs/net/fault"
 )
@@ -23,7 +24,7 @@ func (s *SnapshotAdminService) ExcludeFromSchedules(ctx context.Context, dir str
 
 	var inode meta.Inode
 	var dirPath string
-	_, err = s.withCatalog(ctx, op, requestingUser{}, func(c *snapshotCatalog) (err error) {
+	_, err = s.withCatalog(ctx, op, access.User{}, func(c *snapshotCatalog) (err error) {
 		inode, dirPath, err = liveDirectory(op, c.view, c.user, dir)
 		return err
 	})
@@ -41,7 +42,7 @@ func (s *SnapshotAdminService) ExcludeFromSchedules(ctx context.Context, dir str
 	}
 
 	doc = admin.SnapshotExclusion{Dir: admin.Path(dirPath), Excluded: !undo}
-	_, err = s.withCatalog(ctx, op, requestingUser{}, func(c *snapshotCatalog) error {
+	_, err = s.withCatalog(ctx, op, access.User{}, func(c *snapshotCatalog) error {
 		containing, err := c.snapshotsWithPath(dirPath)
 		if err != nil {
 			return err
@@ -114,7 +115,7 @@ func (c *snapshotCatalog) maskPath(top meta.Ino, relPath string) string {
 	}
 	visiblePrefix := ""
 	for name := range strings.SplitSeq(relPath, "/") {
-		n, err := permissionCheckedView{c.view, c.user}.Lookup(top, name)
+		n, err := c.user.View(c.view).Lookup(top, name)
 		if err != nil && !errors.Is(err, fault.NotExist) { // a snapshot lacks the last name
 			return path.Join(visiblePrefix, "...")
 		}
@@ -175,7 +176,7 @@ func (s *SnapshotAdminService) excludedStatus(ctx context.Context) []admin.Path 
 		return nil
 	}
 	defer v.Close()
-	c := snapshotCatalog{view: v, user: actorOf(ctx, s.IDs, s.Roster.Role())}
+	c := snapshotCatalog{view: v, user: access.Actor(ctx, s.IDs, s.Roster.Role())}
 	list, _ := c.exclusions("/")
 	return list
 }

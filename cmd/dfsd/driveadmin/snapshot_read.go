@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsd/driveadmin/access"
 	"dfs/fs/history/snapshot"
 	"dfs/fs/meta"
 	"dfs/net/fault"
@@ -17,7 +18,7 @@ const diffPageBytes, diffEntryBytes = 4 << 20, 64
 func (s *SnapshotAdminService) readAsCaller(
 	ctx context.Context, op string, fn func(*snapshotCatalog) error,
 ) ([]string, error) {
-	return s.withCatalog(ctx, op, newRequestingUser(toDriveIDs(s.IDs, admin.CallerOf(ctx)), s.Roster.Role()), fn)
+	return s.withCatalog(ctx, op, access.Caller(ctx, s.IDs, s.Roster.Role()), fn)
 }
 
 // Snapshots implements admin.SnapshotReadHandler.
@@ -169,13 +170,13 @@ func (c *snapshotCatalog) diff(
 	comparison := snapshot.TreeComparison{
 		View:     c.view,
 		Excluded: append(from.Excluded(), to.Excluded()...),
-		MayList:  func(n meta.Inode) (bool, error) { return c.user.canAccess(c.view, n, mayList) },
+		MayList:  func(n meta.Inode) (bool, error) { return c.user.CanAccess(c.view, n, access.MayList) },
 		Found: func(d snapshot.Difference) bool {
 			doc.More = bytesLeft <= 0
 			if !doc.More {
 				bytesLeft -= len(d.Path) + diffEntryBytes
 				doc.Changes = append(doc.Changes,
-					admin.Difference{Change: d.Kind, Path: admin.Path(d.Path), Type: typeText[d.Type]})
+					admin.Difference{Change: d.Kind, Path: admin.Path(d.Path), Type: access.TypeName(d.Type)})
 			}
 			return !doc.More
 		},

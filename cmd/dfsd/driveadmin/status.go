@@ -20,6 +20,7 @@ import (
 	"dfs/cluster/recovery"
 	"dfs/cluster/roster"
 	"dfs/cluster/voters"
+	"dfs/cmd/dfsd/driveadmin/access"
 	"dfs/cmd/dfsd/planehost"
 	"dfs/fs/check"
 	"dfs/fs/coherence"
@@ -187,7 +188,7 @@ func (r *ClusterStatusReporter) Status(ctx context.Context) (admin.Status, error
 	status.FailedSaves = r.failedSavesStatus(ctx)
 	status.OpenDeleted = r.openDeletedStatus(ctx)
 
-	stuck := localStuckFiles(r.Store, r.Mounted.FS, actorOf(ctx, r.Snapshotter.IDs, r.Roster.Role()), "/")
+	stuck := localStuckFiles(r.Store, r.Mounted.FS, access.Actor(ctx, r.Snapshotter.IDs, r.Roster.Role()), "/")
 	for _, at := range stuck.paths {
 		status.StuckFiles = append(status.StuckFiles, admin.Path(at))
 	}

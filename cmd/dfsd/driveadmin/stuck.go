@@ -6,8 +6,8 @@ import (
 	"path"
 	"strings"
 
+	"dfs/cmd/dfsd/driveadmin/access"
 	"dfs/fs/drive"
-	"dfs/fs/meta"
 	"dfs/fs/vfs"
 	"dfs/net/cluster"
 	"dfs/net/fault"
@@ -23,19 +23,19 @@ type unflushableFiles struct {
 }
 
 // localStuckFiles returns the unflushable files at or below top.
-func localStuckFiles(store *drive.MetaStore, mount *vfs.FS, user requestingUser, top string) (stuck unflushableFiles) {
+func localStuckFiles(store *drive.MetaStore, mount *vfs.FS, user access.User, top string) (stuck unflushableFiles) {
 	if mount == nil || !mount.AnyStuck() {
 		return stuck
 	}
 	v := store.FullView(0)
 	defer v.Close()
 	for _, f := range mount.StuckFiles() {
-		filePath := pathOrNumber(v, f.Ino)
+		filePath := access.PathOrNumber(v, f.Ino)
 		if top != "/" && !strings.HasPrefix(filePath+"/", top+"/") {
 			continue
 		}
 		stuck.count++
-		if st, _ := v.Stat(f.Ino); len(stuck.paths) < stuckNamedMax && user.maySeeFileName(v, st, filePath) {
+		if st, _ := v.Stat(f.Ino); len(stuck.paths) < stuckNamedMax && user.MaySeeFileName(v, st, filePath) {
 			stuck.paths = append(stuck.paths, filePath)
 		}
 		if !errors.Is(f.Err, fault.NoSpace) {
@@ -57,25 +57,6 @@ func (f unflushableFiles) describe(paths []string) string {
 	return "the last writes to " + drive.DescribeFiles(paths, f.count) + " are only on this machine, " + state
 }
 
-// maySeeFileName reports whether a report may name the file n at a path to u.
-func (u requestingUser) maySeeFileName(v *meta.StateView, n meta.Inode, filePath string) bool {
-	if u.UID == 0 {
-		return true
-	}
-	_, err := resolvePath(permissionCheckedView{v, u}, filePath, func(meta.Inode) bool { return true })
-	return err == nil && u.UID == n.UID
-}
-
-// visiblePath returns a path of a live file, or "" if it has none that a report may name to u.
-func (u requestingUser) visiblePath(v *meta.StateView, ino meta.Ino) string {
-	n, statErr := v.Stat(ino)
-	filePath, pathErr := v.Path(ino)
-	if statErr != nil || pathErr != nil || !u.maySeeFileName(v, n, filePath) {
-		return ""
-	}
-	return filePath
-}
-
 // remoteStuckNote names another peer whose mount has such files, or returns "".
 func remoteStuckNote(v cluster.View) string {
 	for _, p := range v.Peers {
@@ -90,7 +71,7 @@ func remoteStuckNote(v cluster.View) string {
 // because their paths are unknown here.
 func (svc *FileAdminService) checkStuck(ctx context.Context, top string) error {
 	top = path.Join("/", top)
-	stuck := localStuckFiles(svc.Store, svc.FS, actorOf(ctx, svc.IDs, svc.Roster.Role()), top)
+	stuck := localStuckFiles(svc.Store, svc.FS, access.Actor(ctx, svc.IDs, svc.Roster.Role()), top)
 	problem := stuck.describe(stuck.paths)
 	if problem == "" {
 		problem = remoteStuckNote(svc.Roster.View())

@@ -10,6 +10,7 @@ import (
 
 	"dfs/blockstore"
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsd/driveadmin/access"
 	"dfs/fs/history/trash"
 	"dfs/fs/meta"
 	"dfs/net/cluster"
@@ -161,7 +162,7 @@ func (svc *FileAdminService) undelegate(ctx context.Context, inos ...meta.Ino) e
 		switch {
 		case err != nil || inode.DelegatedTo == 0:
 			inos = inos[1:]
-			err = ignoreNotExist(err)
+			err = access.IgnoreNotExist(err)
 		case svc.isOwnDelegation(inode):
 			err = svc.FS.AnswerRecall(ctx, inode.Ino)
 		default:
@@ -193,11 +194,11 @@ func (svc *FileAdminService) countRestored(r *admin.Restored, steps []trash.Rest
 	for _, s := range steps {
 		inode, err := v.Lookup(s.To.Dir, s.To.Name)
 		switch {
-		case ignoreNotExist(err) != nil:
+		case access.IgnoreNotExist(err) != nil:
 			return err
 		case err != nil || inode.Ino != s.Ino:
 			r.Skip(s.Path, admin.SkippedChanged)
-			if st, err := v.Stat(s.Ino); ignoreNotExist(err) == nil && st.IsOrphan() { // dropped since the plan
+			if st, err := v.Stat(s.Ino); access.IgnoreNotExist(err) == nil && st.IsOrphan() { // dropped since the plan
 				r.Missing++
 			}
 		case inode.Type == meta.Dir:

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsd/driveadmin/access"
 	"dfs/fs/history/trash"
 	"dfs/fs/meta"
 	"dfs/net/fault"
@@ -145,7 +146,7 @@ func (d trashRowDescriber) add(ctx context.Context, part *admin.TrashList, row t
 	part.Entries = append(part.Entries, admin.TrashEntry{
 		ID:       trash.ID(row.Key),
 		Path:     row.Path,
-		Type:     typeText[row.Type],
+		Type:     access.TypeName(row.Type),
 		Size:     inode.Size,
 		UID:      d.service.IDs.Users.Here(inode.UID),
 		Removed:  timeOf(row.Time),
@@ -168,7 +169,7 @@ func (d trashRowDescriber) add(ctx context.Context, part *admin.TrashList, row t
 func (svc *FileAdminService) describeDirectory(
 	ctx context.Context, v *meta.StateView, list *admin.TrashList,
 ) error {
-	dir, err := resolvePath(permissionCheckedView{v, svc.callerOf(ctx)}, list.Path, func(meta.Inode) bool {
+	dir, err := access.ResolvePath(svc.callerOf(ctx).View(v), list.Path, func(meta.Inode) bool {
 		return true
 	})
 	if err != nil && list.Total+list.Temporary+list.ByOthers+list.Anonymous == 0 {

@@ -9,6 +9,7 @@ import (
 	"dfs/blockstore/placement"
 	"dfs/cluster/admin"
 	"dfs/cluster/state"
+	"dfs/cmd/dfsd/driveadmin/access"
 	"dfs/fs/history/versions"
 	"dfs/fs/meta"
 	"dfs/net/fault"
@@ -30,12 +31,12 @@ func (svc *FileAdminService) withHistory(ctx context.Context, req admin.VersionA
 		return err
 	}
 
-	history := &versions.FileHistory{View: v, Who: user.Subject, GID: nobody, Read: svc.FS.ReadStored}
+	history := &versions.FileHistory{View: v, Who: user.Subject, GID: access.Nobody, Read: svc.FS.ReadStored}
 	history.Within = path.Dir(cleanPath(req.Path))
 	if req.Within != "" && isAtOrBelow(cleanPath(req.Within), history.Within) {
 		history.Within = cleanPath(req.Within)
 	}
-	if groups := toDriveIDs(svc.IDs, admin.CallerOf(ctx)).Groups; len(groups) > 0 && user.In(groups[0]) {
+	if groups := access.ToDriveIDs(svc.IDs, admin.CallerOf(ctx)).Groups; len(groups) > 0 && user.In(groups[0]) {
 		history.GID = groups[0]
 	}
 
@@ -97,7 +98,7 @@ func (svc *FileAdminService) Versions(ctx context.Context, req admin.VersionAsk)
 			version.By = removers.describe(by)
 			doc.Versions = append(doc.Versions, version)
 		}
-		c := snapshotCatalog{view: h.View, user: requestingUser{h.Who}}
+		c := snapshotCatalog{view: h.View, user: access.User{Subject: h.Who}}
 		doc.LeftOut, err = c.exclusions(string(doc.Path))
 		return err
 	})
@@ -119,7 +120,7 @@ func (svc *FileAdminService) Sources(ctx context.Context, req admin.VersionAsk) 
 	removers := svc.newRemoverDescriber()
 	last := sources.Last()
 	doc = admin.Sources{
-		Type:    typeText[cmp.Or(sources.Present.Type, last.Type)],
+		Type:    access.TypeName(cmp.Or(sources.Present.Type, last.Type)),
 		Missing: sources.Present.Ino == 0,
 		Move:    describeMove(sources.Move),
 		Journal: sources.Journal,

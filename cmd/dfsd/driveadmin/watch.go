@@ -8,6 +8,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cluster/statelog"
+	"dfs/cmd/dfsd/driveadmin/access"
 	"dfs/fs/meta"
 	"dfs/fs/watch"
 	"dfs/net/clock"
@@ -52,7 +53,7 @@ func (svc *FileAdminService) Watch(ctx context.Context, req admin.WatchAsk) (doc
 	for {
 		// The channel is taken before the events are read, so that one which arrives in between ends the wait.
 		eventAdded := svc.Store.Recent.Added()
-		err := svc.nextEvents(ctx, watch.Filter{Path: string(req.Path), May: user.hasRights}, &doc)
+		err := svc.nextEvents(ctx, watch.Filter{Path: string(req.Path), May: user.HasRights}, &doc)
 		if err != nil || doc.Missed || len(doc.Events) > 0 {
 			return doc, statelog.CutOffCause(ctx, err)
 		}
@@ -71,7 +72,7 @@ func (svc *FileAdminService) IsWatched() bool {
 
 // beginWatch returns req with the path that events have, and with its first index.
 func (svc *FileAdminService) beginWatch(
-	ctx context.Context, user requestingUser, req admin.WatchAsk,
+	ctx context.Context, user access.User, req admin.WatchAsk,
 ) (admin.WatchAsk, error) {
 	if _, err := svc.collectChanges(ctx); err != nil {
 		return req, err
@@ -105,10 +106,10 @@ func (svc *FileAdminService) beginWatch(
 }
 
 // watchedPath returns a path without symbolic links, if the user may watch it.
-func watchedPath(v *meta.StateView, user requestingUser, requested string) (string, error) {
+func watchedPath(v *meta.StateView, user access.User, requested string) (string, error) {
 	inSnapshot := fault.New("watch", fault.Invalid, "%q is in a snapshot, which never changes", requested)
 	current := requested
-	for range linksMax + 1 {
+	for range access.LinksMax + 1 {
 		n, err := resolveFollowingLink(v, user, current)
 		switch {
 		case err != nil:
@@ -116,7 +117,7 @@ func watchedPath(v *meta.StateView, user requestingUser, requested string) (stri
 		case n.Ino.InSnapshot():
 			return "", inSnapshot
 		case n.Type == meta.Dir:
-			if err := user.checkAccess(v, n, mayList, current); err != nil {
+			if err := user.CheckAccess(v, n, access.MayList, current); err != nil {
 				return "", err
 			}
 			return v.Path(n.Ino)
@@ -139,7 +140,8 @@ func watchedPath(v *meta.StateView, user requestingUser, requested string) (stri
 		}
 		current = dir + "/" + link.Target
 	}
-	return "", fault.New("watch", fault.Loop, "%q leads through more than %d symbolic links", requested, linksMax)
+	return "", fault.New("watch", fault.Loop, "%q leads through more than %d symbolic links", requested,
+		access.LinksMax)
 }
 
 // nextEvents adds the events from doc.Next on to doc, as soon as they are released.
@@ -174,7 +176,7 @@ func (svc *FileAdminService) nextEvents(ctx context.Context, f watch.Filter, doc
 			Event: eventText[e.Kind],
 			Path:  e.Path,
 			From:  e.From,
-			Type:  typeText[e.Type],
+			Type:  access.TypeName(e.Type),
 			Ino:   uint64(e.Ino),
 		})
 	}

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"dfs/blockstore/kv/mem"
+	"dfs/cmd/dfsd/driveadmin/access"
 	"dfs/fs/meta"
 	"dfs/net/fault"
 )
@@ -30,10 +31,10 @@ func TestWatchRefusesSymlinkLoopThroughSnapshot(t *testing.T) {
 
 	view := meta.NewView(tree.Machine().At(0))
 	defer view.Close()
-	if path, err := watchedPath(view, requestingUser{}, "/u/x"); !errors.Is(err, fault.Invalid) {
+	if path, err := watchedPath(view, access.User{}, "/u/x"); !errors.Is(err, fault.Invalid) {
 		t.Errorf("through the snapshot: %q, %v", path, err)
 	}
-	if path, err := watchedPath(view, requestingUser{}, "/u/z"); path != "/v/x" || err != nil {
+	if path, err := watchedPath(view, access.User{}, "/u/z"); path != "/v/x" || err != nil {
 		t.Errorf("through live links: %q, %v", path, err)
 	}
 }

@@ -79,7 +79,7 @@ func (svc *FileAdminService) Writers(ctx context.Context, paths []string) (_ []a
 	for i, path := range paths {
 		answers[i] = lookupAnswer(svc.withInodeAs(ctx, user, path,
 			func(v *meta.StateView, n meta.Inode) error {
-				err := user.checkAccess(v, n, acl.MayRead, path)
+				err := user.CheckAccess(v, n, acl.MayRead, path)
 				if err == nil {
 					answerIndexes[n.Ino] = append(answerIndexes[n.Ino], i)
 					versions[n.Ino] = n.DataGen

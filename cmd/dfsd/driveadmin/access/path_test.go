@@ -1,4 +1,4 @@
-package driveadmin
+package access
 
 import (
 	"errors"
@@ -69,7 +69,7 @@ func TestResolvePath(t *testing.T) {
 		{path: "out/passwd", kind: fault.Loop},
 		{path: "ping/x", kind: fault.Loop},
 	} {
-		got, err := resolvePath(view, c.path, func(meta.Inode) bool { return true })
+		got, err := ResolvePath(view, c.path, func(meta.Inode) bool { return true })
 		switch {
 		case c.kind != 0 && !errors.Is(err, c.kind):
 			t.Errorf("%q: %v, want %v", c.path, err, c.kind)
