@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsctl/locate"
 	"dfs/net/cluster"
 )
 
@@ -22,10 +23,10 @@ in steps of 30 seconds for the last hour and of 5 minutes for the last day. The 
 	}
 
 	day := c.Flags().Bool("day", false, "the last day instead of the last hour")
-	c.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
+	c.RunE = x.WithPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
 		doc, err := client.Activity(c.Context(), *day)
 		if err != nil {
-			return hintIfNotRunning(client, err)
+			return locate.HintIfNotRunning(client, err)
 		}
 		return x.printResult(c, doc, func(w io.Writer) { printActivity(w, doc) })
 	})

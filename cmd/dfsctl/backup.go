@@ -14,6 +14,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cluster/backups"
+	"dfs/cmd/dfsctl/locate"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/copying/backup"
 	"dfs/net/cluster"
@@ -35,10 +36,10 @@ func (x *app) backupListCmd() *cobra.Command {
 		Args:  cobra.NoArgs,
 		Short: "the backups of all peers; exit code 6 if one has failed or is overdue",
 	}
-	c.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
+	c.RunE = x.WithPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
 		doc, err := client.Backups(c.Context())
 		if err != nil {
-			return hintIfNotRunning(client, err)
+			return locate.HintIfNotRunning(client, err)
 		}
 		if err := x.printResult(c, doc, func(w io.Writer) { printBackups(w, doc.Backups) }); err != nil {
 			return err
@@ -156,18 +157,18 @@ made the backup is gone.`,
 	}
 
 	c.RunE = func(c *cobra.Command, args []string) error {
-		client, dir, err := x.resolvePath(c, args[0])
+		client, dir, err := x.ResolvePath(c, args[0])
 
 		// The argument may be an id instead of a path in a mount. Then the selected peer is asked.
-		if err != nil || (!x.pathInMount && !filepath.IsAbs(args[0])) {
-			if client, err = x.client(c); err != nil {
+		if err != nil || (!x.PathInMount && !filepath.IsAbs(args[0])) {
+			if client, err = x.Client(c); err != nil {
 				return err
 			}
 		}
 
 		listing, err := client.Backups(c.Context())
 		if err != nil {
-			return hintIfNotRunning(client, err)
+			return locate.HintIfNotRunning(client, err)
 		}
 		b, err := chooseBackup(listing.Backups, args[0], dir)
 		if err != nil {

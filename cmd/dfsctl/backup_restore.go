@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsctl/locate"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/copying/backup"
 	"dfs/cmd/internal/host/peerconf"
@@ -80,7 +81,7 @@ lists the runs and asks. Without a terminal it then needs --snapshot.`,
 		doc, err := backup.Restore(c.Context(), job)
 		progress.clear()
 		if err != nil && fault.NextStep(err) == "" {
-			return hintIfNotRunning(job.Client, err)
+			return locate.HintIfNotRunning(job.Client, err)
 		} else if err != nil {
 			return err
 		}
@@ -89,7 +90,7 @@ lists the runs and asks. Without a terminal it then needs --snapshot.`,
 		status, _ := job.Client.Status(c.Context())
 		backups, _ := job.Client.Backups(c.Context())
 		destination := args[0]
-		if !x.pathInMount { // the argument was a path within the drive
+		if !x.PathInMount { // the argument was a path within the drive
 			destination = filepath.Join(status.Self.Mount, job.Dir)
 		}
 		return x.printResult(c, doc, func(w io.Writer) {
@@ -107,8 +108,8 @@ lists the runs and asks. Without a terminal it then needs --snapshot.`,
 				fmt.Fprintln(w, "the backup has left out:", backup.PatternsText(doc.Exclude))
 			}
 			if doc.EverySeconds > 0 && !usesRepository(backups, admin.Path(job.Repository)) {
-				fmt.Fprintf(w, "to resume the backups: %s backup run %s --to %s --every %s%s\n", adminCommand(status),
-					cli.ShellQuote(destination), cli.ShellQuote(string(job.Repository)),
+				fmt.Fprintf(w, "to resume the backups: %s backup run %s --to %s --every %s%s\n",
+					locate.AdminCommand(status), cli.ShellQuote(destination), cli.ShellQuote(string(job.Repository)),
 					trash.FormatRetention(meta.TrashRetention(doc.EverySeconds)), formatBackupFlags(doc.Options))
 			}
 		})
@@ -116,12 +117,12 @@ lists the runs and asks. Without a terminal it then needs --snapshot.`,
 	return c
 }
 
-// resolveRealPath is resolvePath after following links, which backups and restores do not.
+// resolveRealPath is ResolvePath after following links, which backups and restores do not.
 func (x *app) resolveRealPath(c *cobra.Command, dir string) (*admin.Client, string, error) {
 	if real, err := filepath.EvalSymlinks(dir); err == nil {
 		dir = real
 	}
-	return x.resolvePath(c, dir)
+	return x.ResolvePath(c, dir)
 }
 
 // newRestorePrompt returns a backup.RestoreJob.Ask.

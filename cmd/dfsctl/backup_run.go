@@ -12,6 +12,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cluster/backups"
+	"dfs/cmd/dfsctl/locate"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/cli/human"
 	"dfs/cmd/internal/copying/backup"
@@ -103,7 +104,7 @@ from the terminal. The keys for S3 come from AWS_ACCESS_KEY_ID and AWS_SECRET_AC
 		doc, err := backup.Run(c.Context(), job)
 		progress.clear()
 		if err != nil && fault.NextStep(err) == "" {
-			return hintIfNotRunning(job.Client, err)
+			return locate.HintIfNotRunning(job.Client, err)
 		} else if err != nil {
 			return err
 		}

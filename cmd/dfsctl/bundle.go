@@ -24,6 +24,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsctl/locate"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/host/peerconf"
 	"dfs/net/fault"
@@ -47,7 +48,7 @@ before you send it. If the daemon does not answer, the archive has the versions 
 		Args: cobra.MaximumNArgs(1),
 	}
 
-	c.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
+	c.RunE = x.WithPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
 		ctx, cancel := context.WithTimeout(c.Context(), bundlePartTimeout)
 		defer cancel()
 		status, statusErr := client.Status(ctx)
@@ -55,7 +56,7 @@ before you send it. If the daemon does not answer, the archive has the versions 
 		// A daemon that does not answer is a reason to make an archive, so only a missing peer or Ctrl-C ends the
 		// command.
 		if statusErr != nil && (peerconf.HasNoPeer(client.Data()) || c.Context().Err() != nil) {
-			return hintIfNotRunning(client, statusErr)
+			return locate.HintIfNotRunning(client, statusErr)
 		}
 
 		name := fmt.Sprintf("dfs-%s-%s.tar.gz", cmp.Or(status.Self.Name, "peer"), time.Now().Format("20060102-150405"))

@@ -11,6 +11,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cluster/identity"
+	"dfs/cmd/dfsctl/locate"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/host/mounttab"
 )
@@ -43,7 +44,7 @@ func (group fakePeerGroup) runCtl(t *testing.T, args ...string) (code int, outpu
 		mounts = append(mounts, mounttab.Mount{Point: p.mnt, Data: p.data})
 	}
 
-	cmd := newRootCmd(&app{listMounts: func() ([]mounttab.Mount, error) { return mounts, nil }})
+	cmd := newRootCmd(&locate.Locator{ListMounts: func() ([]mounttab.Mount, error) { return mounts, nil }})
 	var combined bytes.Buffer
 	cmd.SetOut(&combined)
 	cmd.SetErr(&combined)
@@ -105,33 +106,10 @@ func TestPathOfATaskChoosesThePeer(t *testing.T) {
 	group.expectOutput(t, "no control plane runs on "+group[0].data, "run", inside)
 }
 
-// A symlink from outside stands for its target only where a shell would enter it, or if the target is the whole drive.
-func TestMountOfResolvesSymlinksIntoDrive(t *testing.T) {
-	home, err := filepath.EvalSymlinks(t.TempDir())
-	point := filepath.Join(home, "mnt")
-	if err = errors.Join(err, os.MkdirAll(point+"/a", 0o755), os.Symlink(point, home+"/drive"),
-		os.Symlink(point+"/a", home+"/part")); err != nil {
-		t.Skip(err)
-	}
-
-	t.Chdir(home + "/part")
-	for path, want := range map[string]string{
-		".":             "/a",
-		"new/dir/f":     "/a/new/dir/f",
-		home + "/drive": "/",
-		home + "/part/": "/a",
-		home + "/part":  "",
-	} {
-		_, drivePath, ok := mountOf([]mounttab.Mount{{Point: point}}, path)
-		if ok != (want != "") || (ok && drivePath != want) {
-			t.Errorf("%s is %q, %v; want %q", path, drivePath, ok, want)
-		}
-	}
-}
-
 func TestClusterCommandsExist(t *testing.T) {
-	for _, path := range clusterCommands {
-		if c, _, err := newRootCmd(&app{}).Find(strings.Fields(path)); err != nil || c.CommandPath() != "dfsctl "+path {
+	for _, path := range locate.ClusterCommands {
+		c, _, err := newRootCmd(&locate.Locator{}).Find(strings.Fields(path))
+		if err != nil || c.CommandPath() != "dfsctl "+path {
 			t.Errorf("there is no dfsctl %s", path)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"testing/iotest"
 
+	"dfs/cmd/dfsctl/locate"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/host/mounttab"
 )
@@ -22,7 +23,7 @@ func (f readerFunc) Read(p []byte) (int, error) { return f(p) }
 func (s sidecarFixture) runCtlWithStreams(
 	ctx context.Context, in io.Reader, output io.Writer, args ...string,
 ) (code int) {
-	cmd := newRootCmd(&app{listMounts: func() ([]mounttab.Mount, error) { return nil, nil }})
+	cmd := newRootCmd(&locate.Locator{ListMounts: func() ([]mounttab.Mount, error) { return nil, nil }})
 	cmd.SetIn(in)
 	cmd.SetOut(output)
 	cmd.SetErr(output)

@@ -17,6 +17,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsctl/locate"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/host/mounttab"
 	"dfs/cmd/internal/web/dashboard"
@@ -44,13 +45,13 @@ fingerprint is printed.`,
 	}
 
 	listen, browse := addPageFlags(c)
-	c.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
+	c.RunE = x.WithPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
 		if _, err := client.Status(c.Context()); err != nil {
-			return hintIfNotRunning(client, err)
+			return locate.HintIfNotRunning(client, err)
 		}
 
 		findMountPoint := func() (string, error) {
-			mounts, err := x.listMounts()
+			mounts, err := x.ListMounts()
 			if m, ok := mounttab.WholeDrive(mounts, client.Data()); ok {
 				return m.Point, nil
 			}
@@ -112,7 +113,11 @@ func addPageFlags(c *cobra.Command) (listen *string, browse *bool) {
 // commandRunner returns a function that runs further commands in this process, for the same peer.
 func (x *app) commandRunner(dataDir string) dashboard.RunDfsctlFunc {
 	return func(ctx context.Context, args []string, in io.Reader, out, errs io.Writer) int {
-		c := newRootCmd(&app{listMounts: x.listMounts, runningDataDirs: x.runningDataDirs, callerName: "dashboard"})
+		c := newRootCmd(&locate.Locator{
+			ListMounts:      x.ListMounts,
+			RunningDataDirs: x.RunningDataDirs,
+			CallerName:      "dashboard",
+		})
 		c.SetIn(in)
 		c.SetOut(out)
 		c.SetErr(errs)

@@ -12,6 +12,7 @@ import (
 
 	"dfs/blockstore/disk"
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsctl/locate"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/cli/human"
 	"dfs/cmd/internal/host/peerconf"
@@ -32,10 +33,10 @@ func (x *app) diskCmd() *cobra.Command {
 
 func (x *app) diskListCmd() *cobra.Command {
 	c := &cobra.Command{Use: "list", Short: "the disks of all peers", Args: cobra.NoArgs}
-	c.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
+	c.RunE = x.WithPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
 		doc, err := client.Disks(c.Context(), false)
 		if err != nil {
-			return hintIfNotRunning(client, err)
+			return locate.HintIfNotRunning(client, err)
 		}
 		return x.printResult(c, doc, func(w io.Writer) { printDisks(w, doc, time.Now()) })
 	})
@@ -131,14 +132,14 @@ For a disk that the peer has already, add sets the size, ends a removal, or tell
 		Args:    cobra.ExactArgs(1),
 	}
 
-	c.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
+	c.RunE = x.WithPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
 		req, err := peerconf.ParseDisk(args[0], "")
 		if err != nil {
 			return err
 		}
 		d, err := client.AddDisk(c.Context(), req)
 		if err != nil {
-			return hintIfNotRunning(client, err)
+			return locate.HintIfNotRunning(client, err)
 		}
 
 		return x.printResult(c, d, func(w io.Writer) {
@@ -169,7 +170,7 @@ remove refuses that if some data has no other good copy. Nothing on such a disk 
 	noWait := c.Flags().Bool("no-wait", false, "return once the removal has begun")
 	timeout := human.Timeout.Flag(c.Flags(), "timeout", "0", "how long to wait (default, or 0: for ever)")
 
-	c.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
+	c.RunE = x.WithPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
 		waitLimit, err := human.ParseDuration(*timeout)
 		if err != nil {
 			return err
@@ -197,7 +198,7 @@ remove refuses that if some data has no other good copy. Nothing on such a disk 
 			d, err = followDiskRemoval(ctx, client, d, c.ErrOrStderr())
 		}
 		if err != nil {
-			return hintIfNotRunning(client, err)
+			return locate.HintIfNotRunning(client, err)
 		}
 
 		cli.WarnOfDamage(ctx, c.ErrOrStderr(), client)

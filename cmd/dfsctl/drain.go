@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsctl/locate"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/cli/human"
 	"dfs/net/clock"
@@ -74,14 +75,14 @@ While the other peers are too few for the copies, the data stays, new files lack
 		if err != nil {
 			return err
 		}
-		client, err := x.client(c)
+		client, err := x.Client(c)
 		if err != nil {
 			return err
 		}
 
 		drain, err := client.DrainPeer(c.Context(), admin.Drain{Peer: args[0]})
 		if err != nil {
-			return hintIfNotRunning(client, err)
+			return locate.HintIfNotRunning(client, err)
 		}
 		if *wait {
 			if drain, err = followDrain(c.Context(), client, drain, waitLimit, c.ErrOrStderr()); err != nil {
@@ -164,10 +165,10 @@ func (x *app) peerUndrainCmd() *cobra.Command {
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: x.completePeerNames,
 	}
-	c.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
+	c.RunE = x.WithPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
 		d, err := client.DrainPeer(c.Context(), admin.Drain{Peer: args[0], Undo: true})
 		if err != nil {
-			return hintIfNotRunning(client, err)
+			return locate.HintIfNotRunning(client, err)
 		}
 		return x.printResult(c, d, func(w io.Writer) { printDrain(c.Context(), w, client, d) })
 	})

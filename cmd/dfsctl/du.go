@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsctl/locate"
 	"dfs/cmd/internal/cli"
 	"dfs/net/cluster"
 	"dfs/net/fault"
@@ -30,12 +31,12 @@ counts once. Directories that you may not list are left out.`,
 		}
 
 		arg := append(args, ".")[0]
-		client, dir, err := x.resolvePath(c, arg)
+		client, dir, err := x.ResolvePath(c, arg)
 
 		// If the current directory is in no mount, the command describes the whole drive.
 		if len(args) == 0 && fault.KindOf(err) == fault.NotExist {
 			dir = "/"
-			client, err = x.client(c)
+			client, err = x.Client(c)
 		}
 		if err != nil {
 			return err
@@ -43,14 +44,14 @@ counts once. Directories that you may not list are left out.`,
 
 		doc, err := client.Sizes(c.Context(), dir, *top)
 		if err != nil {
-			return x.addPathHint(c, client, arg, err)
+			return x.AddPathHint(c, client, arg, err)
 		}
-		return x.printResult(c, doc, func(w io.Writer) { printSizes(w, doc, x.pathFormatter(client)) })
+		return x.printResult(c, doc, func(w io.Writer) { printSizes(w, doc, x.PathFormatter(client)) })
 	}
 	return c
 }
 
-func printSizes(w io.Writer, doc admin.Sizes, format pathFormat) {
+func printSizes(w io.Writer, doc admin.Sizes, format locate.PathFormat) {
 	fmt.Fprintf(w, "%s: %s used by %s\n", format(doc.Path, doc.Name), cluster.FormatBytes(doc.Used),
 		cli.Count(int(doc.Files), "file"))
 	if len(doc.Entries) > 0 {

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsctl/locate"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/cli/human"
 	"dfs/net/clock"
@@ -39,14 +40,14 @@ wrapped anew, under a key that only the present members get. No file is written 
 		if err != nil {
 			return err
 		}
-		client, err := x.client(c)
+		client, err := x.Client(c)
 		if err != nil {
 			return err
 		}
 
 		before, err := client.Status(c.Context())
 		if err != nil {
-			return hintIfNotRunning(client, err)
+			return locate.HintIfNotRunning(client, err)
 		}
 
 		progress, err := client.Encrypt(c.Context(), *rotate)
@@ -56,7 +57,7 @@ wrapped anew, under a key that only the present members get. No file is written 
 			progress = awaitPlainCount(c.Context(), client, progress)
 		}
 		if err != nil {
-			return hintIfNotRunning(client, err)
+			return locate.HintIfNotRunning(client, err)
 		}
 		return x.printResult(c, progress, func(w io.Writer) { printEncryption(w, before.Encryption, progress) })
 	}

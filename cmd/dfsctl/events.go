@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsctl/locate"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/cli/human"
 	"dfs/cmd/internal/host/peerconf"
@@ -27,11 +28,11 @@ func (x *app) eventsCmd() *cobra.Command {
 		"who did what instead: the last 1000 administrative acts, also refused ones")
 	c.MarkFlagsMutuallyExclusive("follow", "audit")
 
-	c.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
+	c.RunE = x.WithPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
 		if *audit {
 			doc, err := client.Audit(c.Context())
 			if err != nil {
-				return hintIfNotRunning(client, err)
+				return locate.HintIfNotRunning(client, err)
 			}
 			return x.printResult(c, doc, func(w io.Writer) { printAudit(w, doc) })
 		}
@@ -41,7 +42,7 @@ func (x *app) eventsCmd() *cobra.Command {
 		for after := uint64(0); ; {
 			doc, err := client.Events(c.Context(), after)
 			if err != nil {
-				return hintIfNotRunning(client, err)
+				return locate.HintIfNotRunning(client, err)
 			}
 
 			doc.Schema = admin.Schema
@@ -72,12 +73,12 @@ func (x *app) eventsTestCmd() *cobra.Command {
 		Args:  cobra.NoArgs,
 	}
 	severity := human.Keyword.Flag(c.Flags(), "severity", admin.SeverityError, "of the event: info, warning or error")
-	c.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
+	c.RunE = x.WithPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
 		if !slices.Contains([]string{admin.SeverityInfo, admin.SeverityWarning, admin.SeverityError}, *severity) {
 			return fault.New("--severity", fault.Invalid, "%q: write info, warning or error", *severity)
 		}
 		if _, err := client.Events(c.Context(), math.MaxUint64); err != nil { // explains missing rights, too
-			return hintIfNotRunning(client, err)
+			return locate.HintIfNotRunning(client, err)
 		}
 
 		doc := struct {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsctl/locate"
 	"dfs/cmd/internal/cli"
 )
 
@@ -16,7 +17,7 @@ const failedSavesShownMax = 20
 
 // printFailedSavesStatus prints how to restore the held texts, and how to give them up. dfs cannot tell whether a
 // shorter save was meant, so it calls no file incomplete.
-func printFailedSavesStatus(w io.Writer, saves admin.FailedSaves, p drivePathArgument) {
+func printFailedSavesStatus(w io.Writer, saves admin.FailedSaves, p locate.DrivePath) {
 	if saves.Count == 0 {
 		return
 	}
@@ -45,18 +46,18 @@ func heldTextID(ctx context.Context, client *admin.Client, doc admin.FileVersion
 }
 
 // printFailedSaves prints the command that restores each file. p has the mount point.
-func printFailedSaves(w io.Writer, saves admin.FailedSaves, p drivePathArgument) {
+func printFailedSaves(w io.Writer, saves admin.FailedSaves, p locate.DrivePath) {
 	fmt.Fprintf(w, "the trash holds the old contents of %s after a failed save; to get them back:\n",
 		cli.Count(saves.Count, "file"))
 
 	shown := saves.Files[:min(len(saves.Files), failedSavesShownMax)]
 	for _, f := range shown {
-		file := cli.ShellQuote(p.localPath(f.Path))
-		restoredCopy := cli.ShellQuote(p.localPath(f.Path + ".restored"))
+		file := cli.ShellQuote(p.LocalPath(f.Path))
+		restoredCopy := cli.ShellQuote(p.LocalPath(f.Path + ".restored"))
 		switch {
 		case saves.NamesRefused:
 			fmt.Fprintf(w, "  dfsctl trash restore %s --id %s --to %s\n",
-				cli.ShellQuote(p.localPath(cmp.Or(f.TrashPath, f.Path))), f.ID, restoredCopy)
+				cli.ShellQuote(p.LocalPath(cmp.Or(f.TrashPath, f.Path))), f.ID, restoredCopy)
 		case f.HardLinked: // only a write to the file itself reaches all its names
 			fmt.Fprintf(w, "  dfsctl restore %s --id %s --to %s && cp %[3]s %[1]s && rm %[3]s\n", file, f.ID,
 				restoredCopy)
@@ -75,7 +76,7 @@ func printFailedSaves(w io.Writer, saves admin.FailedSaves, p drivePathArgument)
 	if folder := saves.Folder; folder.Count > 0 {
 		fmt.Fprintf(w, "to get %d of them back at once, and undo all other changes in their folder since (it asks):\n",
 			folder.Count)
-		fmt.Fprintf(w, "  dfsctl restore %s --at %s\n", cli.ShellQuote(p.localPath(folder.Path)),
+		fmt.Fprintf(w, "  dfsctl restore %s --at %s\n", cli.ShellQuote(p.LocalPath(folder.Path)),
 			folder.At.Local().Format(time.RFC3339Nano))
 	}
 }

@@ -9,13 +9,13 @@ import (
 	"path"
 	"path/filepath"
 	"runtime"
-	"strings"
 	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsctl/locate"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/host/mounttab"
 	"dfs/cmd/internal/web/dashboard"
@@ -59,13 +59,13 @@ func (x *app) locateFile(c *cobra.Command, name string) (fileLocation, error) {
 	if name == "" {
 		return fileLocation{}, cli.Hint(fault.New("file", fault.Invalid, "PATH is empty"), "the top of the drive is /")
 	}
-	mounts, err := x.listMounts()
+	mounts, err := x.ListMounts()
 	if err != nil {
 		return fileLocation{}, err
 	}
 
-	if m, below, ok := mountOf(mounts, name); ok {
-		peer, err := x.clientOfMount(c, m)
+	if m, below, ok := locate.MountOf(mounts, name); ok {
+		peer, err := x.ClientOfMount(c, m)
 		if err != nil {
 			return fileLocation{}, err
 		}
@@ -73,23 +73,23 @@ func (x *app) locateFile(c *cobra.Command, name string) (fileLocation, error) {
 		return fileLocation{
 			files:    mountPointFileAccess(m.Point),
 			peer:     peer,
-			path:     pathFromDriveRoot(below),
+			path:     locate.PathFromDriveRoot(below),
 			bindRoot: top,
 			inMount:  true,
 		}, err
 	}
 
-	client, err := x.client(c)
+	client, err := x.Client(c)
 	if err != nil {
 		return fileLocation{}, err
 	}
 	files, err := x.openDriveFiles(c.Context(), client)
-	return fileLocation{files: files, peer: client, path: pathFromDriveRoot(name)}, err
+	return fileLocation{files: files, peer: client, path: locate.PathFromDriveRoot(name)}, err
 }
 
 // openDriveFiles returns the way to the whole drive of a peer.
 func (x *app) openDriveFiles(ctx context.Context, client *admin.Client) (driveFileAccessor, error) {
-	mounts, err := x.listMounts()
+	mounts, err := x.ListMounts()
 	if err != nil {
 		return nil, err
 	}
@@ -99,7 +99,7 @@ func (x *app) openDriveFiles(ctx context.Context, client *admin.Client) (driveFi
 
 	st, err := client.Status(ctx)
 	if err != nil {
-		return nil, hintIfNotRunning(client, err)
+		return nil, locate.HintIfNotRunning(client, err)
 	}
 	if runtime.GOOS == "windows" && st.Self.Mount != "" { // mounts has only those of the usual data directories
 		return mountPointFileAccess(st.Self.Mount), nil
@@ -110,17 +110,11 @@ func (x *app) openDriveFiles(ctx context.Context, client *admin.Client) (driveFi
 // rejectLocalPath refuses a relative PATH that begins in a local directory and leads into no mount. It may be meant for
 // a mount that is down, and the file would then get another place in the drive, without the rights of its directories.
 func (l fileLocation) rejectLocalPath(name string) error {
-	if l.inMount || !startsInLocalDir(name) {
+	if l.inMount || !locate.StartsInLocalDir(name) {
 		return nil
 	}
 	err := fault.New("file put", fault.Invalid, "%q begins in a local directory, and is in no mount", name)
 	return cli.Hint(err, "start the peer of that mount, or name a path in the drive that begins with /")
-}
-
-// startsInLocalDir reports whether a path is relative, and its first part is a local directory.
-func startsInLocalDir(name string) bool {
-	first, _, _ := strings.Cut(filepath.ToSlash(name), "/")
-	return first != "" && localType(first).IsDir()
 }
 
 // addHint adds a next step to the error of a file command.

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsctl/locate"
 	"dfs/cmd/internal/cli"
 	"dfs/net/cluster"
 	"dfs/net/plural"
@@ -32,9 +33,9 @@ file is damaged. The progress and the time left go to standard error.`,
 		path := "/"
 		err := error(nil)
 		if len(args) == 1 {
-			client, path, err = x.resolvePath(c, args[0])
+			client, path, err = x.ResolvePath(c, args[0])
 		} else {
-			client, err = x.client(c)
+			client, err = x.Client(c)
 		}
 		if err != nil {
 			return err
@@ -42,7 +43,7 @@ file is damaged. The progress and the time left go to standard error.`,
 
 		doc, err := runFsck(c, client, path, *quick, *all)
 		if err != nil {
-			return hintIfNotRunning(client, err)
+			return locate.HintIfNotRunning(client, err)
 		}
 		if err := x.printResult(c, doc, func(w io.Writer) { printFsck(w, doc) }); err != nil {
 			return err

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsctl/locate"
 	"dfs/cmd/internal/cli"
 	"dfs/net/cluster"
 	"dfs/net/fault"
@@ -28,10 +29,10 @@ more lose their copies.`,
 
 	dryRun := c.Flags().Bool("dry-run", false, "only name some of the files, however long the search takes")
 	yes := c.Flags().Bool("yes", false, "lower the layouts")
-	c.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
+	c.RunE = x.WithPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
 		status, err := client.Status(c.Context())
 		if err != nil {
-			return hintIfNotRunning(client, err)
+			return locate.HintIfNotRunning(client, err)
 		}
 
 		var doc admin.UnmetLayouts

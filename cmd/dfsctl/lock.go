@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsctl/locate"
 	"dfs/cmd/internal/cli"
 	"dfs/net/plural"
 )
@@ -27,9 +28,9 @@ shows paths from the top of the drive. A file that was removed, or that you may 
 		name := ""
 		if len(args) > 0 {
 			name = args[0]
-			client, path, err = x.resolvePath(c, name)
+			client, path, err = x.ResolvePath(c, name)
 		} else {
-			client, err = x.client(c)
+			client, err = x.Client(c)
 		}
 		if err != nil {
 			return err
@@ -37,9 +38,9 @@ shows paths from the top of the drive. A file that was removed, or that you may 
 
 		doc, err := client.Locks(c.Context(), path)
 		if err != nil && path != "" {
-			return x.addPathHint(c, client, name, err)
+			return x.AddPathHint(c, client, name, err)
 		} else if err != nil {
-			return hintIfNotRunning(client, err)
+			return locate.HintIfNotRunning(client, err)
 		}
 
 		if x.json {

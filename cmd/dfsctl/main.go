@@ -1,8 +1,7 @@
 // Command dfsctl shows and changes a cluster through a running peer. Its commands consist of a noun and a verb.
 //
-// A path inside a mount selects the peer of that mount. Without such a path, defaultPeerCandidates.pick selects the
-// peer. Requests go to a unix socket of the peer's daemon or sidecar. With --json the commands print documents with a
-// stable format for scripts.
+// Package locate selects the peer. Requests go to a unix socket of the peer's daemon or sidecar. With --json the
+// commands print documents with a stable format for scripts.
 //
 // This package has the commands for the drive and its cluster. Those for the control plane are in planecmd, those
 // for synced folders in synccmd, those for other devices in servecmd, and the simulators in simcmd.
@@ -13,26 +12,23 @@ import (
 	"io"
 	"os"
 	"os/signal"
-	"path/filepath"
 
 	"github.com/spf13/cobra"
 
-	"dfs/cluster/admin"
+	"dfs/cmd/dfsctl/locate"
 	"dfs/cmd/dfsctl/planecmd"
 	"dfs/cmd/dfsctl/servecmd"
 	"dfs/cmd/dfsctl/simcmd"
 	"dfs/cmd/dfsctl/synccmd"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/cli/human"
-	"dfs/cmd/internal/host/mounttab"
 	"dfs/cmd/internal/host/peerconf"
-	"dfs/net/fault"
 )
 
 func main() {
 	interrupted := recordInterrupt()
 	ctx, stop := signal.NotifyContext(context.Background(), cli.EndSignals()...)
-	program := newRootCmd(&app{listMounts: peerconf.Drives, runningDataDirs: peerconf.RunningPeers})
+	program := newRootCmd(&locate.Locator{ListMounts: peerconf.Drives, RunningDataDirs: peerconf.RunningPeers})
 	program.SetArgs(human.JoinUnits(program, os.Args[1:]))
 	code := cli.Main(ctx, program, os.Stderr)
 	stop()
@@ -47,12 +43,8 @@ func main() {
 
 // app is the state that all commands share.
 type app struct {
-	json       bool
-	listMounts func() ([]mounttab.Mount, error)
-	// data directories of the peers that run here; nil: those with mounts
-	runningDataDirs func([]mounttab.Mount) []string
-	pathInMount     bool   // the path argument lies in a mount
-	callerName      string // the program that runs the command, if it is not dfsctl itself
+	*locate.Locator
+	json bool
 }
 
 // usualCommands is the overview that dfsctl prints without arguments, and at the top of its help.
@@ -67,7 +59,8 @@ const usualCommands = `  dfsctl status                    is the drive healthy, 
   dfsctl sync add LOCAL DRIVE      keep a local copy of a folder, to work without a network
   dfsctl run -- COMMAND            run a program on the least loaded peer`
 
-func newRootCmd(x *app) *cobra.Command {
+func newRootCmd(locator *locate.Locator) *cobra.Command {
+	x := &app{Locator: locator}
 	c := &cobra.Command{
 		Use:   "dfsctl",
 		Short: "show and change a dfs cluster",
@@ -93,19 +86,19 @@ each command "remove".
 Exit codes: 0 ok, 1 failed, 2 usage, 3 not found, 4 refused, 5 timed out, 6 degraded, 7 conflict.`,
 	}
 
-	c.PersistentPreRun = x.deferPeerChoice
+	c.PersistentPreRun = x.DeferPeerChoice
 	c.PersistentFlags().String("data", "", "data directory of the peer to ask (default: the user's)")
 	c.PersistentFlags().BoolVar(&x.json, "json", false, "print JSON")
 
 	cli.AddSection(c, "Files", x.fileCmd(), x.whereCmd(), x.statCmd(), x.duCmd(), x.watchCmd(), x.layoutCmd(),
 		x.lockCmd(), x.lsofCmd(), x.fsckCmd(), x.versionsCmd(), x.restoreCmd(), x.trashCmd(), x.snapshotCmd(),
-		x.quotaCmd(), x.sharedCmd(), x.pinCmd(), synccmd.Command(newSyncProgress), servecmd.Command(x.listMounts))
+		x.quotaCmd(), x.sharedCmd(), x.pinCmd(), synccmd.Command(newSyncProgress), servecmd.Command(x.ListMounts))
 	cli.AddSection(c, "Cluster", x.statusCmd(), x.waitCmd(), x.eventsCmd(), x.explainCmd(), x.peerCmd(), x.diskCmd(),
 		x.tokenCmd(), x.peopleCmd(), x.sessionCmd(), x.repairCmd(), x.rebalanceCmd(), x.scrubCmd(), x.backupCmd(),
 		x.clusterCmd(), x.dashboardCmd(), x.topCmd(), x.activityCmd(), x.bundleCmd(), cli.VersionCommand())
 
 	plane := planecmd.SubcommandFactory{
-		Mounts:    x.listMounts,
+		Mounts:    x.ListMounts,
 		PeerNames: x.completePeerNames,
 		Progress: func(w io.Writer) (func(string), func()) {
 			line := newProgressLine(w)
@@ -122,28 +115,4 @@ Exit codes: 0 ok, 1 failed, 2 usage, 3 not found, 4 refused, 5 timed out, 6 degr
 // printResult prints doc as JSON with --json, and otherwise the output of text.
 func (x *app) printResult(c *cobra.Command, doc any, text func(w io.Writer)) error {
 	return cli.PrintResult(c, doc, text)
-}
-
-// hintIfNotRunning adds the command that starts the peer to errors of a peer that does not run.
-func hintIfNotRunning(client *admin.Client, err error) error {
-	switch fault.KindOf(err) {
-	case fault.NotExist, fault.Unreachable:
-		// Other users may not look at the socket, although the peer runs and has answered them.
-		_, statErr := os.Stat(filepath.Join(client.Data(), admin.SocketName))
-		if (statErr != nil && !os.IsPermission(statErr)) || fault.KindOf(err) == fault.Unreachable {
-			data := client.Data()
-			switch {
-			case os.Getenv("DFS_TASK") != "":
-				return cli.Hint(err, "run this command outside of tasks: a task cannot reach the daemon")
-			case !peerconf.HasNoPeer(data):
-				return cli.Hint(err, "%s", peerconf.StartCommand(data))
-			case peerconf.IsDefaultData(data):
-				return cli.Hint(err,
-					"to join a cluster: dfsd join TOKEN --mount ~/dfs; to create one: dfsd up --mount ~/dfs")
-			}
-			return cli.Hint(err, "to join a cluster: dfsd join TOKEN --data %s --mount ~/dfs; "+
-				"to create one: dfsd up --data %s --mount ~/dfs", data, data)
-		}
-	}
-	return err
 }

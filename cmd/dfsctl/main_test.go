@@ -11,6 +11,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cluster/admin/admintest"
+	"dfs/cmd/dfsctl/locate"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/host/mounttab"
 	"dfs/cmd/internal/host/peerconf"
@@ -52,7 +53,7 @@ func startCustomFakePeer(t *testing.T, wrapPeer func(*admintest.Fake) admin.Mana
 
 func (p fakePeer) runCtl(t *testing.T, args ...string) (code int, stdout, stderr string) {
 	t.Helper()
-	cmd := newRootCmd(&app{listMounts: func() ([]mounttab.Mount, error) {
+	cmd := newRootCmd(&locate.Locator{ListMounts: func() ([]mounttab.Mount, error) {
 		return []mounttab.Mount{{Point: p.mnt, Data: p.data}},
 			nil
 	}})
@@ -267,7 +268,7 @@ func TestSingleMountSelectsTheCluster(t *testing.T) {
 	mounts := []mounttab.Mount{{Point: "/other", Data: t.TempDir()}, {Point: p.mnt, Data: p.data}}
 	runStatus := func() (code int, out string) {
 		var combined bytes.Buffer
-		cmd := newRootCmd(&app{listMounts: func() ([]mounttab.Mount, error) { return mounts, nil }})
+		cmd := newRootCmd(&locate.Locator{ListMounts: func() ([]mounttab.Mount, error) { return mounts, nil }})
 		cmd.SetOut(&combined)
 		cmd.SetArgs([]string{"status"})
 		code = cli.Main(t.Context(), cmd, &combined)
@@ -294,51 +295,6 @@ func TestSingleMountSelectsTheCluster(t *testing.T) {
 	}
 }
 
-func TestDefaultPeerIsPickedOnlyIfUnambiguous(t *testing.T) {
-	mounts := []mounttab.Mount{{Point: "/m/1", Data: "/d/1"}, {Point: "/m/2", Data: "/d/2"}}
-	for _, c := range []struct {
-		what       string
-		candidates defaultPeerCandidates
-		want       string
-		problem    string
-	}{
-		{"nobody runs", defaultPeerCandidates{defaultDataDir: "/h"}, "/h", ""},
-		{"nobody runs, the user has a peer", defaultPeerCandidates{defaultDataDir: "/h", defaultHasPeer: true}, "/h",
-			""},
-		{"the user's runs beside others", defaultPeerCandidates{
-			defaultDataDir:  "/h",
-			defaultHasPeer:  true,
-			runningDataDirs: []string{"/d/1", "/h"},
-		},
-			"/h", ""},
-		{"the user's is off", defaultPeerCandidates{
-			defaultDataDir:  "/h",
-			defaultHasPeer:  true,
-			runningDataDirs: []string{"/d/1"},
-		}, "",
-			"no daemon runs on /h"},
-		{"the service is off", defaultPeerCandidates{defaultDataDir: "/h", serviceDataDir: "/s"}, "",
-			"no daemon runs on /s"},
-		{"one without a mount", defaultPeerCandidates{defaultDataDir: "/h", runningDataDirs: []string{"/d/9"}}, "/d/9",
-			""},
-		{"two", defaultPeerCandidates{defaultDataDir: "/h", mounts: mounts, runningDataDirs: []string{"/d/1", "/d/9"}},
-			"", "/m/1, /d/9"},
-		{"in a mount of two", defaultPeerCandidates{
-			workDir:         "/m/2/x",
-			defaultDataDir:  "/h",
-			defaultHasPeer:  true,
-			mounts:          mounts,
-			runningDataDirs: []string{"/d/1", "/d/2", "/h"},
-		}, "/d/2", ""},
-	} {
-		data, err := c.candidates.pick()
-		if data != c.want || (err == nil) != (c.problem == "") || (err != nil &&
-			!strings.Contains(err.Error(), c.problem)) {
-			t.Errorf("%s: %q, %v", c.what, data, err)
-		}
-	}
-}
-
 // Users mix up the two programs, and the two forms of run.
 func TestAdviceNamesTheRightCommand(t *testing.T) {
 	p := startFakePeer(t)
@@ -355,7 +311,7 @@ func TestAdviceNamesTheRightCommand(t *testing.T) {
 			t.Errorf("%s: %s", args, stderr)
 		}
 	}
-	if missing := cli.UnlistedCommands(newRootCmd(&app{})); len(missing) > 0 {
+	if missing := cli.UnlistedCommands(newRootCmd(&locate.Locator{})); len(missing) > 0 {
 		t.Errorf("dfsd does not know that dfsctl has %v", missing)
 	}
 }

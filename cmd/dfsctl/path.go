@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"io"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -15,7 +14,6 @@ import (
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/cli/human"
 	"dfs/fs/extent"
-	"dfs/net/fault"
 )
 
 func (x *app) whereCmd() *cobra.Command {
@@ -28,10 +26,10 @@ asks. Every peer has the files of up to 256 bytes.`,
 		Args: cobra.ExactArgs(1),
 	}
 
-	c.RunE = x.withPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
+	c.RunE = x.WithPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
 		doc, err := client.Where(c.Context(), path)
 		if err != nil {
-			return x.addPathHint(c, client, args[0], err)
+			return x.AddPathHint(c, client, args[0], err)
 		}
 		if doc.Extents == nil {
 			doc.Extents = []admin.Extent{}
@@ -106,10 +104,10 @@ func printWhere(w io.Writer, doc admin.Where, names map[string]string) {
 
 func (x *app) statCmd() *cobra.Command {
 	c := &cobra.Command{Use: "stat PATH", Short: "the metadata of a file", Args: cobra.ExactArgs(1)}
-	c.RunE = x.withPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
+	c.RunE = x.WithPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
 		doc, err := client.Stat(c.Context(), path)
 		if err != nil {
-			return x.addPathHint(c, client, args[0], err)
+			return x.AddPathHint(c, client, args[0], err)
 		}
 		return x.printResult(c, doc, func(w io.Writer) {
 			fmt.Fprintf(w, "%s: %s, %d bytes, mode %s, owner %d:%d\n", printablePath(doc.Path, doc.Name), doc.Type,
@@ -127,10 +125,10 @@ func (x *app) statCmd() *cobra.Command {
 
 func (x *app) layoutCmd() *cobra.Command {
 	get := &cobra.Command{Use: "get PATH", Short: "how PATH is stored", Args: cobra.ExactArgs(1)}
-	get.RunE = x.withPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
+	get.RunE = x.WithPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
 		doc, err := client.Layout(c.Context(), path)
 		if err != nil {
-			return x.addPathHint(c, client, args[0], err)
+			return x.AddPathHint(c, client, args[0], err)
 		}
 		return x.printResult(c, doc, func(w io.Writer) { printLayout(w, doc) })
 	})
@@ -153,11 +151,11 @@ more copies, shards or zones than the members provide.
 			"  dfsctl layout set ~/dfs/build commit=writeback",
 		Args: cobra.MinimumNArgs(2),
 	}
-	set.RunE = x.withPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
+	set.RunE = x.WithPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
 		layout := human.PlainLayout(args[1:]...)
 		doc, err := client.SetLayout(c.Context(), path, layout)
 		if err != nil {
-			return x.addPathHint(c, client, args[0], err)
+			return x.AddPathHint(c, client, args[0], err)
 		}
 		return x.printResult(c, doc, func(w io.Writer) {
 			printLayout(w, doc)
@@ -206,19 +204,4 @@ func formatLayout(l admin.Layout) string {
 		return l.Text
 	}
 	return fmt.Sprintf("copies=%d,policy=%s,unit=%d", l.Copies, l.Policy, l.UnitBlocks*512)
-}
-
-// addPathHint adds a next step to the error of a request about path.
-func (x *app) addPathHint(c *cobra.Command, client *admin.Client, path string, err error) error {
-	err = hintIfNotRunning(client, err)
-	if fault.NextStep(err) != "" || !x.pathInMount { // else path need not exist on this machine
-		return err
-	}
-	switch fault.KindOf(err) {
-	case fault.NotExist, fault.NotDir:
-		return cli.Hint(err, "ls %s", cli.Printable(filepath.Dir(path)))
-	case fault.IsDir:
-		return cli.Hint(err, "ls %s, and name a file of it", cli.Printable(path))
-	}
-	return err
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsctl/locate"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/cli/human"
 	"dfs/net/cluster"
@@ -21,18 +22,18 @@ func (x *app) peerCmd() *cobra.Command {
 	list := &cobra.Command{Use: "list", Short: "the members", Args: cobra.NoArgs}
 	near := list.Flags().Bool("nearby", false,
 		"the peers whose beacons arrive here instead, also those of other clusters")
-	list.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
+	list.RunE = x.WithPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
 		if *near {
 			doc, err := client.Nearby(c.Context())
 			if err != nil {
-				return hintIfNotRunning(client, err)
+				return locate.HintIfNotRunning(client, err)
 			}
 			return x.printResult(c, doc, func(w io.Writer) { printNearby(w, doc) })
 		}
 
 		st, err := client.Status(c.Context())
 		if err != nil {
-			return hintIfNotRunning(client, err)
+			return locate.HintIfNotRunning(client, err)
 		}
 		doc := struct {
 			Schema int                `json:"schema"`
@@ -74,10 +75,10 @@ func (x *app) peerInfoCmd() *cobra.Command {
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: x.completePeerNames,
 	}
-	c.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
+	c.RunE = x.WithPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
 		info, err := client.PeerInfo(c.Context(), args[0])
 		if err != nil {
-			return hintIfNotRunning(client, err)
+			return locate.HintIfNotRunning(client, err)
 		}
 		return x.printResult(c, info, func(w io.Writer) { printPeerInfo(c.Context(), w, client, info) })
 	})
@@ -151,14 +152,14 @@ but gets new data only if that data would be less safe without it.`,
 		if err != nil {
 			return err
 		}
-		client, err := x.client(c)
+		client, err := x.Client(c)
 		if err != nil {
 			return err
 		}
 
 		m, err := client.MaintainPeer(c.Context(), admin.Maintenance{Peer: args[0], For: d})
 		if err != nil {
-			return hintIfNotRunning(client, err)
+			return locate.HintIfNotRunning(client, err)
 		}
 
 		return x.printResult(c, m, func(w io.Writer) {
@@ -211,7 +212,7 @@ A removed peer that comes back learns that it was removed. It can join again as 
 	timeout := human.Timeout.Flag(c.Flags(), "timeout", "0",
 		"how long copying the data of a living member may take (default, or 0: for ever)")
 
-	c.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
+	c.RunE = x.WithPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
 		waitLimit, err := human.ParseDuration(*timeout)
 		if err != nil {
 			return err
@@ -236,7 +237,7 @@ A removed peer that comes back learns that it was removed. It can join again as 
 			return cli.Hint(err, "%s is probably still a member; check with dfsctl status, and try again", req.Peer)
 		}
 		if err != nil {
-			return hintIfNotRunning(client, err)
+			return locate.HintIfNotRunning(client, err)
 		}
 
 		cli.WarnOfDamage(ctx, c.ErrOrStderr(), client)
@@ -292,7 +293,7 @@ func (x *app) completePeerNames(c *cobra.Command, args []string, _ string) ([]st
 	if len(args) > 0 {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
-	client, err := x.client(c)
+	client, err := x.Client(c)
 	if err != nil {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}

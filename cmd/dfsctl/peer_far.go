@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsctl/locate"
 )
 
 func (x *app) peerDropStateCmd() *cobra.Command {
@@ -29,11 +30,11 @@ Without --yes the command only says which state it would delete.`,
 	c.Flags().BoolVar(&req.Yes, "yes", false, "confirm the deletion")
 	c.Flags().BoolVar(&req.Force, "force", false, "delete it even if data at home is unreadable")
 
-	c.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
+	c.RunE = x.WithPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
 		req.Peer = args[0]
 		doc, err := client.DropFarState(c.Context(), req)
 		if err != nil {
-			return hintIfNotRunning(client, err)
+			return locate.HintIfNotRunning(client, err)
 		}
 		return x.printResult(c, doc, func(w io.Writer) {
 			fmt.Fprintf(w, "deleted the state of %s from %s; dfsctl status shows when the next has arrived\n",

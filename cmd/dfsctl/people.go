@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsctl/locate"
 	"dfs/cmd/internal/cli"
 )
 
@@ -17,7 +18,7 @@ func (x *app) peopleCmd() *cobra.Command {
 		Long: `list shows each user and group with the number that its files have on this machine, and its account here.
 "absent" means that no machine that this peer has heard from since its start has the account.`,
 		Args: cobra.NoArgs,
-		RunE: x.withPeer(x.listPeople),
+		RunE: x.WithPeer(x.listPeople),
 	}
 
 	forget := &cobra.Command{
@@ -31,9 +32,9 @@ trash and in snapshots, and nothing warns of that.`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
-	forget.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
+	forget.RunE = x.WithPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
 		if err := client.ForgetPerson(c.Context(), args[0]); err != nil {
-			return hintIfNotRunning(client, err)
+			return locate.HintIfNotRunning(client, err)
 		}
 		return x.listPeople(c, client, nil)
 	})
@@ -44,7 +45,7 @@ trash and in snapshots, and nothing warns of that.`,
 func (x *app) listPeople(c *cobra.Command, client *admin.Client, _ []string) error {
 	doc, err := client.People(c.Context())
 	if err != nil {
-		return hintIfNotRunning(client, err)
+		return locate.HintIfNotRunning(client, err)
 	}
 	return x.printResult(c, doc, func(w io.Writer) {
 		fmt.Fprintln(w, "KIND\tNAME\tNUMBER\tACCOUNT")

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsctl/locate"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/cli/human"
 	"dfs/net/clock"
@@ -44,7 +45,7 @@ counts as a copy.`,
 		if err != nil {
 			return err
 		}
-		client, doc, err := x.sendPinRequest(c, admin.PinAdd, resolveSymlinks(args[0], true))
+		client, doc, err := x.sendPinRequest(c, admin.PinAdd, locate.ResolveSymlinks(args[0], true))
 		if err == nil && !*noWait && len(doc.Pins) > 0 {
 			return x.awaitPins(c, client, doc.Pins[0].Path, doc, waitLimit)
 		}
@@ -88,9 +89,9 @@ func (x *app) pinListCmd() *cobra.Command {
 			if client, doc, err = x.sendToExistingPin(c, req.Do, args[0]); err == nil {
 				req.Path = doc.Pins[0].Path
 			}
-		} else if client, err = x.client(c); err == nil {
+		} else if client, err = x.Client(c); err == nil {
 			doc, err = client.Pin(c.Context(), req)
-			err = hintIfNotRunning(client, err)
+			err = locate.HintIfNotRunning(client, err)
 		}
 
 		if err == nil && (*wait || *check) {
@@ -121,7 +122,7 @@ func (x *app) pinRemoveCmd() *cobra.Command {
 
 // sendPinRequest sends a request about the path in an argument.
 func (x *app) sendPinRequest(c *cobra.Command, action, arg string) (*admin.Client, admin.Pins, error) {
-	client, path, err := x.resolvePath(c, arg)
+	client, path, err := x.ResolvePath(c, arg)
 	if err != nil {
 		return nil, admin.Pins{}, err
 	}
@@ -131,7 +132,7 @@ func (x *app) sendPinRequest(c *cobra.Command, action, arg string) (*admin.Clien
 			"dfsctl pin list without a path")
 	}
 	if err != nil {
-		err = x.addPathHint(c, client, arg, err)
+		err = x.AddPathHint(c, client, arg, err)
 	}
 	return client, doc, err
 }
@@ -143,7 +144,7 @@ func (x *app) sendToExistingPin(c *cobra.Command, action, arg string) (*admin.Cl
 	if !errors.Is(err, fault.NotExist) {
 		return client, doc, err
 	}
-	if real := resolveSymlinks(arg, true); real != arg {
+	if real := locate.ResolveSymlinks(arg, true); real != arg {
 		return x.sendPinRequest(c, action, real)
 	}
 	return client, doc, err
@@ -192,7 +193,7 @@ func (x *app) awaitPins(
 			doc = next
 		} else if ctx.Err() == nil {
 			line.clear()
-			return hintIfNotRunning(client, err)
+			return locate.HintIfNotRunning(client, err)
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"dfs/cmd/dfsctl/locate"
 	"dfs/cmd/dfsd/node"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/host/mounttab"
@@ -136,7 +137,7 @@ func (s sidecarFixture) runCtl(args ...string) (code int, stdout, stderr string)
 func (s sidecarFixture) runCtlWithInput(
 	ctx context.Context, stdin string, args ...string,
 ) (code int, stdout, stderr string) {
-	cmd := newRootCmd(&app{listMounts: func() ([]mounttab.Mount, error) { return nil, nil }})
+	cmd := newRootCmd(&locate.Locator{ListMounts: func() ([]mounttab.Mount, error) { return nil, nil }})
 	var outBuf, errBuf bytes.Buffer
 	cmd.SetOut(&outBuf)
 	cmd.SetErr(&errBuf)

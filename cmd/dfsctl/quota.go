@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsctl/locate"
 	"dfs/cmd/dfsctl/planecmd"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/cli/human"
@@ -31,7 +32,7 @@ func (x *app) quotaCmd() *cobra.Command {
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: completeQuota,
 	}
-	get.RunE = accountOrPath(planecmd.GetQuota, x.withPath(x.getQuota))
+	get.RunE = accountOrPath(planecmd.GetQuota, x.WithPath(x.getQuota))
 
 	set := &cobra.Command{
 		Use:   "set DIR|ACCOUNT LIMITS",
@@ -54,7 +55,7 @@ Its limits concern the control plane, and are no limits on files:
 		ValidArgsFunction: completeQuota,
 	}
 	set.RunE = accountOrPath(planecmd.SetQuota,
-		x.withPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
+		x.WithPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
 			return x.setQuota(c, client, path, args[0], human.JoinSettings(args[1:]))
 		}))
 
@@ -65,14 +66,14 @@ Its limits concern the control plane, and are no limits on files:
 		ValidArgsFunction: completeQuota,
 	}
 	remove.RunE = accountOrPath(planecmd.RemoveQuota,
-		x.withPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
+		x.WithPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
 			return x.setQuota(c, client, path, args[0], "bytes=none,files=none")
 		}))
 
 	list := &cobra.Command{Use: "list", Short: "all quotas, and their usage", Args: cobra.NoArgs}
 	history := list.Flags().Bool("history", false,
 		"also count what only snapshots and the trash hold, and the desktop's trash; may take minutes")
-	list.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
+	list.RunE = x.WithPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
 		return x.listQuotas(c, client, *history)
 	})
 
@@ -82,7 +83,7 @@ Its limits concern the control plane, and are no limits on files:
 
 // accountOrPath returns the body of a command whose first argument is an account or a path. A word without a slash is a
 // path only if it exists.
-func accountOrPath(runForAccount, runForPath commandBody) commandBody {
+func accountOrPath(runForAccount, runForPath locate.CommandBody) locate.CommandBody {
 	return func(c *cobra.Command, args []string) error {
 		if strings.HasPrefix(args[0], "user:") || strings.HasPrefix(args[0], "peer:") {
 			return runForAccount(c, args)
@@ -158,9 +159,9 @@ func parseCount(text string) (int64, error) {
 func (x *app) getQuota(c *cobra.Command, client *admin.Client, path string, args []string) error {
 	doc, err := client.Quotas(c.Context(), cmp.Or(path, "/"))
 	if err != nil {
-		return x.addPathHint(c, client, args[0], err)
+		return x.AddPathHint(c, client, args[0], err)
 	}
-	return x.printResult(c, doc, func(w io.Writer) { printPathQuotas(w, args[0], doc, x.pathFormatter(client)) })
+	return x.printResult(c, doc, func(w io.Writer) { printPathQuotas(w, args[0], doc, x.PathFormatter(client)) })
 }
 
 const (
@@ -183,14 +184,14 @@ func (x *app) setQuota(c *cobra.Command, client *admin.Client, path, arg, limits
 		doc, err = client.Quotas(c.Context(), cmp.Or(path, "/"))
 	}
 	if err != nil {
-		return x.addPathHint(c, client, arg, err)
+		return x.AddPathHint(c, client, arg, err)
 	}
 
 	return x.printResult(c, doc, func(w io.Writer) {
 		if words := limitsInWords(limits); words != "" {
 			fmt.Fprintf(w, "%s may hold %s\n", cli.Printable(arg), words)
 		}
-		printPathQuotas(w, arg, doc, x.pathFormatter(client))
+		printPathQuotas(w, arg, doc, x.PathFormatter(client))
 		if limitsInWords(limits) != "" {
 			fmt.Fprintln(w, "note: through Samba, move a folder in or out by copying it and then deleting it")
 		}
@@ -247,9 +248,9 @@ func (x *app) listQuotas(c *cobra.Command, client *admin.Client, withHistory boo
 	dirs.Schema = admin.Schema
 	return x.printResult(c, quotaListing{dirs, accounts, history}, func(w io.Writer) {
 		if withHistory {
-			printQuotaHistory(w, dirs, *history, x.pathFormatter(client))
+			printQuotaHistory(w, dirs, *history, x.PathFormatter(client))
 		} else if len(dirs.Directories) > 0 || accountsErr != nil {
-			printDirQuotas(w, dirs, x.pathFormatter(client))
+			printDirQuotas(w, dirs, x.PathFormatter(client))
 		}
 		switch {
 		case accountsErr != nil:
@@ -263,7 +264,7 @@ func (x *app) listQuotas(c *cobra.Command, client *admin.Client, withHistory boo
 	})
 }
 
-func printPathQuotas(w io.Writer, path string, doc admin.DirQuotas, format pathFormat) {
+func printPathQuotas(w io.Writer, path string, doc admin.DirQuotas, format locate.PathFormat) {
 	if len(doc.Directories) == 0 {
 		fmt.Fprintf(w, "no quota limits %s\n", cli.Printable(path))
 		return
@@ -271,7 +272,7 @@ func printPathQuotas(w io.Writer, path string, doc admin.DirQuotas, format pathF
 	printDirQuotas(w, doc, format)
 }
 
-func printDirQuotas(w io.Writer, doc admin.DirQuotas, format pathFormat) {
+func printDirQuotas(w io.Writer, doc admin.DirQuotas, format locate.PathFormat) {
 	fmt.Fprintln(w, "DIRECTORY\tBYTES\tFILES")
 	for _, q := range doc.Directories {
 		dir, bytes, files := formatDirQuota(q, format)
@@ -281,7 +282,7 @@ func printDirQuotas(w io.Writer, doc admin.DirQuotas, format pathFormat) {
 }
 
 // formatDirQuota returns the cells of a quota's row.
-func formatDirQuota(q admin.DirQuota, format pathFormat) (dir, bytes, files string) {
+func formatDirQuota(q admin.DirQuota, format locate.PathFormat) (dir, bytes, files string) {
 	bytes = cluster.FormatBytes(q.Bytes)
 	files = fmt.Sprint(q.Files)
 	if q.MaxBytes != nil {

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsctl/locate"
 	"dfs/cmd/internal/cli"
 	"dfs/net/cluster"
 )
@@ -33,7 +34,7 @@ func formatHistoryProgress(p admin.HistoryProgress, elapsed time.Duration) strin
 	return "counting the desktop's trash"
 }
 
-func printQuotaHistory(w io.Writer, dirs admin.DirQuotas, history admin.HistorySummary, format pathFormat) {
+func printQuotaHistory(w io.Writer, dirs admin.DirQuotas, history admin.HistorySummary, format locate.PathFormat) {
 	fmt.Fprintln(w, "DIRECTORY\tBYTES\tHISTORY\tFILES")
 	for _, q := range dirs.Directories {
 		dir, bytes, files := formatDirQuota(q, format)

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsctl/locate"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/cli/human"
 	"dfs/net/clock"
@@ -29,13 +30,13 @@ func (x *app) rebalanceCmd() *cobra.Command {
 				}
 			}
 
-			client, err := x.client(c)
+			client, err := x.Client(c)
 			if err != nil {
 				return err
 			}
 			r, err := client.Rebalance(c.Context(), use)
 			if err != nil {
-				return hintIfNotRunning(client, err)
+				return locate.HintIfNotRunning(client, err)
 			}
 
 			if wait := c.Flags().Lookup("wait"); wait != nil && wait.Value.String() == "true" {
@@ -74,7 +75,7 @@ func followRebalance(c *cobra.Command, client *admin.Client, timeout time.Durati
 	for lastReport := time.Now(); ; {
 		r, err = client.Rebalance(ctx, admin.RebalanceStatus)
 		if err != nil && ctx.Err() == nil {
-			return r, hintIfNotRunning(client, err)
+			return r, locate.HintIfNotRunning(client, err)
 		}
 		if err == nil && r.State != admin.BalancingRuns && r.State != admin.BalancingWaits {
 			return r, nil

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsctl/locate"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/cli/human"
 	"dfs/cmd/internal/host/peerconf"
@@ -51,14 +52,14 @@ The lost peers remain members until "dfsctl peer remove". If one comes back, it 
 		if err != nil {
 			return err
 		}
-		client, err := x.client(c)
+		client, err := x.Client(c)
 		if err != nil {
 			return err
 		}
 
 		recovery, err := client.Recover(c.Context(), *yes)
 		if err != nil {
-			return hintIfNotRunning(client, err)
+			return locate.HintIfNotRunning(client, err)
 		}
 
 		if recovery.Begun {
@@ -271,14 +272,14 @@ exists. Those of files that it has deleted or changed are freed: to keep them, r
 		if err != nil {
 			return err
 		}
-		client, err := x.client(c)
+		client, err := x.Client(c)
 		if err != nil {
 			return err
 		}
 
 		result, err := rejoin(c.Context(), client, *epoch, *yes, waitLimit)
 		if err != nil {
-			return hintIfNotRunning(client, err)
+			return locate.HintIfNotRunning(client, err)
 		}
 
 		if result.Begun || (result.Already && *yes) {

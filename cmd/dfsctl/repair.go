@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsctl/locate"
 	"dfs/cmd/internal/cli"
 	"dfs/net/cluster"
 	"dfs/net/plural"
@@ -18,14 +19,14 @@ func (x *app) repairCmd() *cobra.Command {
 		Short: "missing copies, bad replicas and completed repairs",
 		Args:  cobra.NoArgs,
 	}
-	status.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
+	status.RunE = x.WithPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
 		status, err := client.Status(c.Context())
 		if err != nil {
-			return hintIfNotRunning(client, err)
+			return locate.HintIfNotRunning(client, err)
 		}
 		scrub, err := client.Scrub(c.Context(), admin.ScrubStatus)
 		if err != nil {
-			return hintIfNotRunning(client, err)
+			return locate.HintIfNotRunning(client, err)
 		}
 
 		doc := struct {

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsctl/locate"
 	"dfs/cmd/internal/cli"
 )
 
@@ -22,8 +23,8 @@ accept takes the files at PATH and below it off that list. It changes no file.`,
 	}
 
 	dryRun := c.Flags().Bool("dry-run", false, "only list them")
-	c.RunE = x.withDrivePath(true, func(c *cobra.Command, p drivePathArgument, _ []string) error {
-		doc, err := p.client.AcceptShortened(c.Context(), p.path, !*dryRun)
+	c.RunE = x.WithDrivePath(true, func(c *cobra.Command, p locate.DrivePath, _ []string) error {
+		doc, err := p.Client.AcceptShortened(c.Context(), p.Path, !*dryRun)
 		if err != nil {
 			return err
 		}
@@ -35,7 +36,7 @@ accept takes the files at PATH and below it off that list. It changes no file.`,
 			}
 			fmt.Fprintln(w, verb, cli.Count(doc.Count, "shortened file"))
 			for _, f := range doc.Files {
-				fmt.Fprintf(w, "  %s\n", p.displayPath(f))
+				fmt.Fprintf(w, "  %s\n", p.DisplayPath(f))
 			}
 		})
 	})
@@ -45,7 +46,7 @@ accept takes the files at PATH and below it off that list. It changes no file.`,
 // printShortenedFiles prints the lines of the status about shortened files, if there are any.
 func printShortenedFiles(w io.Writer, status admin.Status) {
 	s := status.Shortened
-	p := drivePathArgument{mountPoint: status.Self.Mount}
+	p := locate.DrivePath{MountPoint: status.Self.Mount}
 	if s.Count == 0 {
 		return
 	}
@@ -54,9 +55,9 @@ func printShortenedFiles(w io.Writer, status admin.Status) {
 		cli.Count(s.Count, "file"))
 	shown := s.Files[:min(len(s.Files), shortenedShownMax)]
 	for _, f := range shown {
-		fmt.Fprintf(w, "  %s\n", p.displayPath(f))
+		fmt.Fprintf(w, "  %s\n", p.DisplayPath(f))
 	}
 	if more := s.Count - len(shown); more > 0 {
-		fmt.Fprintf(w, "  %d not shown; dfsctl repair accept --dry-run %s lists all\n", more, p.displayPath("/"))
+		fmt.Fprintf(w, "  %d not shown; dfsctl repair accept --dry-run %s lists all\n", more, p.DisplayPath("/"))
 	}
 }

@@ -5,12 +5,13 @@ import (
 	"testing"
 
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsctl/locate"
 )
 
 func TestHintForHardLinkedFailedSaveCopiesItBack(t *testing.T) {
 	var out strings.Builder
 	saves := admin.FailedSaves{Count: 1, Files: []admin.FailedSave{{Path: "/f", ID: "1.0", HardLinked: true}}}
-	printFailedSaves(&out, saves, drivePathArgument{})
+	printFailedSaves(&out, saves, locate.DrivePath{})
 
 	const want = "dfsctl restore /f --id 1.0 --to /f.restored && cp /f.restored /f && rm /f.restored\n"
 	if !strings.HasSuffix(out.String(), want) {
@@ -22,7 +23,7 @@ func TestFailedSaveStatusSaysHowToFreeHeldContents(t *testing.T) {
 	var out strings.Builder
 	saves := admin.FailedSaves{Count: 1, Files: []admin.FailedSave{{Path: "/f", ID: "1.0"}}}
 
-	printFailedSavesStatus(&out, saves, drivePathArgument{})
+	printFailedSavesStatus(&out, saves, locate.DrivePath{})
 
 	for _, want := range []string{"removed", "dfsctl trash empty FILE --yes"} {
 		if !strings.Contains(out.String(), want) {
@@ -35,7 +36,7 @@ func TestSkippedRestoreHintDependsOnToFlag(t *testing.T) {
 	doc := admin.VersionsRestored{Skipped: 1, Skips: []admin.SkippedFile{{Path: "/f", Cause: "no-version"}}}
 	for to, want := range map[admin.Path]string{"": "--to NEW", "/g": "dfsctl versions FILE"} {
 		var out strings.Builder
-		drivePathArgument{}.printSkipped(&out, doc, admin.VersionAsk{To: to})
+		printSkipped(&out, locate.DrivePath{}, doc, admin.VersionAsk{To: to})
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("with --to %q: got %q, want %q", to, out.String(), want)
 		}

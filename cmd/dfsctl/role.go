@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsctl/locate"
 )
 
 var roleNames = []string{"admin", "user", "reader"}
@@ -28,10 +29,10 @@ within a second. One peer always remains admin.`,
 		return x.completePeerNames(c, args, text)
 	}
 
-	c.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
+	c.RunE = x.WithPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
 		r, err := client.SetRole(c.Context(), admin.PeerRole{Peer: args[0], Role: args[1]})
 		if err != nil {
-			return hintIfNotRunning(client, err)
+			return locate.HintIfNotRunning(client, err)
 		}
 		return x.printResult(c, r, func(w io.Writer) { fmt.Fprintf(w, "%s has the role %s\n", r.Peer, r.Role) })
 	})

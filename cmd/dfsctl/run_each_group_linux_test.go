@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"dfs/cmd/dfsctl/locate"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/host/mounttab"
 )
@@ -76,7 +77,7 @@ func TestListFoldsABatchOnATerminal(t *testing.T) {
 
 	for flag, want := range map[string]int{"--expand=false": 1, "--expand": 30} {
 		keyboard, terminal := openTerminal(t, 80, 24)
-		cmd := newRootCmd(&app{listMounts: func() ([]mounttab.Mount, error) { return nil, nil }})
+		cmd := newRootCmd(&locate.Locator{ListMounts: func() ([]mounttab.Mount, error) { return nil, nil }})
 		cmd.SetOut(terminal)
 		cmd.SetArgs([]string{"--data", s.data, "task", "list", flag})
 		go func() {

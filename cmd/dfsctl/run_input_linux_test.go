@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 	"golang.org/x/term"
 
+	"dfs/cmd/dfsctl/locate"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/host/mounttab"
 	"dfs/net/testenv"
@@ -108,7 +109,7 @@ func TestRunAtTerminalForwardsKeysAndSize(t *testing.T) {
 	}
 
 	var output outputBuffer
-	cmd := newRootCmd(&app{listMounts: func() ([]mounttab.Mount, error) { return nil, nil }})
+	cmd := newRootCmd(&locate.Locator{ListMounts: func() ([]mounttab.Mount, error) { return nil, nil }})
 	cmd.SetIn(terminal)
 	cmd.SetOut(&output)
 	cmd.SetErr(&output)

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsctl/locate"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/cli/human"
 	"dfs/net/clock"
@@ -19,14 +20,14 @@ import (
 func (x *app) scrubCmd() *cobra.Command {
 	newVerbCmd := func(use, verb, short string) *cobra.Command {
 		c := &cobra.Command{Use: use, Short: short, Args: cobra.NoArgs}
-		c.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
+		c.RunE = x.WithPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
 			doc, err := client.Scrub(c.Context(), verb)
 			if err != nil {
-				return hintIfNotRunning(client, err)
+				return locate.HintIfNotRunning(client, err)
 			}
 			if wait := c.Flags().Lookup("wait"); wait != nil && wait.Value.String() == "true" {
 				if doc, err = awaitScrub(c, client); err != nil {
-					return hintIfNotRunning(client, err)
+					return locate.HintIfNotRunning(client, err)
 				}
 			}
 			return x.printResult(c, doc, func(w io.Writer) { printScrub(w, doc) })

@@ -13,6 +13,7 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cluster/people/nss"
+	"dfs/cmd/dfsctl/locate"
 	"dfs/cmd/internal/cli"
 	"dfs/net/fault"
 )
@@ -22,7 +23,7 @@ func (x *app) sharedCmd() *cobra.Command {
 		Use:   "list",
 		Short: "the shared folders and their groups",
 		Args:  cobra.NoArgs,
-		RunE:  x.withPeer(x.listSharedFolders),
+		RunE:  x.WithPeer(x.listSharedFolders),
 	}
 
 	remove := &cobra.Command{
@@ -30,10 +31,10 @@ func (x *app) sharedCmd() *cobra.Command {
 		Short: "make a shared folder an ordinary one; its files stay",
 		Args:  cobra.ExactArgs(1),
 	}
-	remove.RunE = x.withPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
+	remove.RunE = x.WithPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
 		s, err := requestSharing(c, client, path, admin.ShareAsk{Remove: true})
 		if err != nil {
-			return x.addPathHint(c, client, args[0], err)
+			return x.AddPathHint(c, client, args[0], err)
 		}
 		return x.printResult(c, s, func(w io.Writer) {
 			fmt.Fprintf(w, "%s is an ordinary folder again\n", cli.Printable(args[0]))
@@ -62,7 +63,7 @@ keep their rights. Repeat the command after an interruption, or to choose anothe
 	c.Flags().BoolVar(&req.Yes, "yes", false, "also share the files that are private now")
 	c.Flags().BoolVar(&req.DryRun, "dry-run", false, "only say what would change")
 
-	c.RunE = x.withPath(func(c *cobra.Command, client *admin.Client, path string, args []string) (err error) {
+	c.RunE = x.WithPath(func(c *cobra.Command, client *admin.Client, path string, args []string) (err error) {
 		req.GID, err = lookupGID(strings.TrimSpace(*group))
 		if err != nil {
 			return err
@@ -70,7 +71,7 @@ keep their rights. Repeat the command after an interruption, or to choose anothe
 
 		s, err := requestSharing(c, client, path, req)
 		if err != nil {
-			return x.addPathHint(c, client, args[0], err)
+			return x.AddPathHint(c, client, args[0], err)
 		}
 		if err := x.printResult(c, s, func(w io.Writer) {
 			printSharing(w, args[0], s)
@@ -148,7 +149,7 @@ func printSharing(w io.Writer, dir string, s admin.Sharing) {
 func (x *app) listSharedFolders(c *cobra.Command, client *admin.Client, _ []string) error {
 	listing, err := client.SharedFolders(c.Context())
 	if err != nil {
-		return hintIfNotRunning(client, err)
+		return locate.HintIfNotRunning(client, err)
 	}
 	notesByState := map[string]string{
 		admin.FolderAdding:   "\tunfinished: repeat dfsctl shared add",
@@ -160,7 +161,7 @@ func (x *app) listSharedFolders(c *cobra.Command, client *admin.Client, _ []stri
 			return
 		}
 		fmt.Fprintln(w, "FOLDER\tGROUP")
-		formatPath := x.pathFormatter(client)
+		formatPath := x.PathFormatter(client)
 		for _, f := range listing.Folders {
 			fmt.Fprintf(w, "%s\t%s%s\n", formatPath(string(f.Path), nil), groupName(f.Group), notesByState[f.State])
 		}

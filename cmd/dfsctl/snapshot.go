@@ -10,13 +10,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsctl/locate"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/cli/human"
-	"dfs/cmd/internal/host/mounttab"
-	"dfs/cmd/internal/host/peerconf"
 	"dfs/fs/meta"
 	"dfs/net/cluster"
-	"dfs/net/fault"
 )
 
 func (x *app) snapshotCmd() *cobra.Command {
@@ -27,87 +25,6 @@ func (x *app) snapshotCmd() *cobra.Command {
 DIR/.snapshots/NAME, which ls does not list. It takes space only for what changes afterwards.`,
 	}, x.snapshotCreateCmd(), x.snapshotListCmd(), x.snapshotDiffCmd(), x.snapshotRestoreCmd(), x.snapshotRemoveCmd(),
 		x.snapshotScheduleCmd(), x.snapshotExcludeCmd(), x.snapshotIncludeCmd())
-}
-
-// drivePathArgument is a path argument of a command about snapshots.
-type drivePathArgument struct {
-	client     *admin.Client
-	path       string // within the drive
-	mountPoint string // where the whole drive is mounted here; "": nowhere
-}
-
-// localPath returns the path that a path of the drive has on this machine, or itself without a mount.
-func (p drivePathArgument) localPath(path admin.Path) string {
-	if p.mountPoint == "" {
-		return string(path)
-	}
-	return filepath.Join(p.mountPoint, filepath.FromSlash(string(path)))
-}
-
-// displayPath returns localPath in printable form.
-func (p drivePathArgument) displayPath(path admin.Path) string {
-	return cli.Printable(p.localPath(path))
-}
-
-// resolveDrivePath is resolvePath for a path of which several elements may be gone. A symbolic link at its end is
-// followed if the argument must be a directory, or ends with a slash. Without arguments it is the whole drive.
-func (x *app) resolveDrivePath(c *cobra.Command, arg string, mustBeDir bool) (p drivePathArgument, err error) {
-	switch {
-	case len(c.Flags().Args()) == 0:
-		p.path = "/"
-		p.client, err = x.client(c)
-	case arg == "": // an unset variable must not mean the current directory
-		err = cli.Hint(fault.New(c.Name(), fault.Invalid, "the path is empty"), "%s --help", c.CommandPath())
-	default:
-		arg = resolveSymlinks(arg, mustBeDir || strings.HasSuffix(arg, "/"))
-		p.client, p.path, err = x.resolvePath(c, arg)
-	}
-	if err != nil {
-		return p, err
-	}
-
-	mounts, err := x.listMounts()
-	driveMount, _ := mounttab.WholeDrive(mounts, p.client.Data())
-	p.mountPoint = driveMount.Point
-	abs, _ := peerconf.AbsolutePath(arg)
-	if m, below, _ := mounttab.Containing(mounts, abs); m.Root == "" && below == p.path && m.Data == p.client.Data() {
-		p.mountPoint = m.Point // a drive may be mounted at several places
-	}
-	return p, err
-}
-
-// resolveSymlinks resolves the symbolic links in the part of a path that exists.
-func resolveSymlinks(path string, followLast bool) string {
-	abs, err := peerconf.AbsolutePath(path)
-	if err != nil {
-		return path
-	}
-	existing := abs
-	if !followLast {
-		existing = filepath.Dir(abs)
-	}
-	existing = peerconf.NearestExisting(existing)
-	real, err := filepath.EvalSymlinks(existing)
-	if err != nil || real == existing {
-		return path
-	}
-	return filepath.Join(real, abs[len(existing):])
-}
-
-// withDrivePath returns the body of a command whose first argument, if it has one, is a path.
-func (x *app) withDrivePath(
-	mustBeDir bool, run func(c *cobra.Command, p drivePathArgument, args []string) error,
-) commandBody {
-	return func(c *cobra.Command, args []string) error {
-		p, err := x.resolveDrivePath(c, optionalArg(args, 0), mustBeDir)
-		if err != nil {
-			return err
-		}
-		if err = run(c, p, args); fault.NextStep(err) == "" {
-			err = hintIfNotRunning(p.client, err)
-		}
-		return err
-	}
 }
 
 // optionalArg returns an optional argument, or "".
@@ -142,13 +59,13 @@ snapshot only if it exceeds the quota of a directory that its user owns.`,
 
 	replace := c.Flags().Bool("replace", false,
 		"replace the snapshot of this name; its paths and inode numbers stay the same")
-	c.RunE = x.withDrivePath(true, func(c *cobra.Command, p drivePathArgument, args []string) error {
-		doc, err := p.client.CreateSnapshot(c.Context(), p.path, optionalArg(args, 1), *replace)
+	c.RunE = x.WithDrivePath(true, func(c *cobra.Command, p locate.DrivePath, args []string) error {
+		doc, err := p.Client.CreateSnapshot(c.Context(), p.Path, optionalArg(args, 1), *replace)
 		if err != nil {
 			return err
 		}
 		return x.printResult(c, doc, func(w io.Writer) {
-			fmt.Fprintf(w, "took the snapshot %s\n", p.displayPath(doc.At))
+			fmt.Fprintf(w, "took the snapshot %s\n", p.DisplayPath(doc.At))
 			printMissedPeers(w, "the snapshot", doc.Missed)
 			if doc.Owner != 0 {
 				fmt.Fprintf(w, "note: you can keep %d snapshots; a full drive deletes only those beyond your quota\n",
@@ -179,18 +96,18 @@ Snapshots share their data, so several together may free more than the sum of ea
 	}
 
 	dryRun := c.Flags().Bool("dry-run", false, "only say how much space that would free")
-	c.RunE = x.withDrivePath(true, func(c *cobra.Command, p drivePathArgument, args []string) error {
+	c.RunE = x.WithDrivePath(true, func(c *cobra.Command, p locate.DrivePath, args []string) error {
 		var names []string
 		for _, arg := range args[1:] {
 			names = append(names, snapshotName(arg))
 		}
 
-		doc, err := p.client.DeleteSnapshots(c.Context(), p.path, names, *dryRun)
+		doc, err := p.Client.DeleteSnapshots(c.Context(), p.Path, names, *dryRun)
 		if err != nil {
 			return err
 		}
 		return x.printResult(c, doc, func(w io.Writer) {
-			what := cli.Count(len(doc.Snapshots), "snapshot") + " of " + p.displayPath(admin.Path(p.path))
+			what := cli.Count(len(doc.Snapshots), "snapshot") + " of " + p.DisplayPath(admin.Path(p.Path))
 			if doc.FreedBytes != nil {
 				fmt.Fprintf(w, "deleting %s would free %s, copies not counted\n", what,
 					cluster.FormatBytes(*doc.FreedBytes))
@@ -224,19 +141,19 @@ A schedule covers all directories below DIR, except those that dfsctl snapshot e
 		Example: "  dfsctl snapshot schedule ~/dfs hourly=24,daily=7",
 		Args:    cobra.ArbitraryArgs,
 	}
-	c.RunE = x.withDrivePath(true, func(c *cobra.Command, p drivePathArgument, args []string) error {
+	c.RunE = x.WithDrivePath(true, func(c *cobra.Command, p locate.DrivePath, args []string) error {
 		if len(args) < 2 {
 			return x.showSchedules(c, p)
 		}
 
 		keep := groupedCount.ReplaceAllStringFunc(strings.Join(args[1:], " "), human.StripSeparators)
-		doc, err := p.client.ScheduleSnapshots(c.Context(), p.path, keep)
+		doc, err := p.Client.ScheduleSnapshots(c.Context(), p.Path, keep)
 		if err != nil {
 			return err
 		}
 		return x.printResult(c, doc, func(w io.Writer) {
 			if doc.Keep == "off" {
-				fmt.Fprintf(w, "%s has no schedule now; its snapshots stay\n", p.displayPath(doc.Dir))
+				fmt.Fprintf(w, "%s has no schedule now; its snapshots stay\n", p.DisplayPath(doc.Dir))
 				printInheritedSchedules(w, p, doc)
 			} else {
 				printSchedule(w, p, doc)
@@ -246,8 +163,8 @@ A schedule covers all directories below DIR, except those that dfsctl snapshot e
 	return c
 }
 
-func (x *app) showSchedules(c *cobra.Command, p drivePathArgument) error {
-	listing, err := p.client.Snapshots(c.Context(), p.path)
+func (x *app) showSchedules(c *cobra.Command, p locate.DrivePath) error {
+	listing, err := p.Client.Snapshots(c.Context(), p.Path)
 	if err != nil {
 		return err
 	}
@@ -258,7 +175,7 @@ func (x *app) showSchedules(c *cobra.Command, p drivePathArgument) error {
 	}{admin.Schema, listing.Schedules, listing.Excluded}
 	return x.printResult(c, doc, func(w io.Writer) {
 		if len(doc.Schedules) == 0 {
-			fmt.Fprintf(w, "%s has no schedule\n", p.displayPath(listing.Path))
+			fmt.Fprintf(w, "%s has no schedule\n", p.DisplayPath(listing.Path))
 		}
 		for _, s := range doc.Schedules {
 			printSchedule(w, p, s)
@@ -267,8 +184,8 @@ func (x *app) showSchedules(c *cobra.Command, p drivePathArgument) error {
 	})
 }
 
-func printSchedule(w io.Writer, p drivePathArgument, s admin.SnapshotSchedule) {
-	fmt.Fprintf(w, "%s has the schedule %s", p.displayPath(s.Dir), s.Keep)
+func printSchedule(w io.Writer, p locate.DrivePath, s admin.SnapshotSchedule) {
+	fmt.Fprintf(w, "%s has the schedule %s", p.DisplayPath(s.Dir), s.Keep)
 	if s.Gone {
 		fmt.Fprint(w, ", which takes nothing: the directory was removed; set it again, or to off")
 	}
@@ -302,7 +219,7 @@ func printSnapshotStatus(w io.Writer, status admin.Status) {
 	fmt.Fprintln(w, strings.Join(parts, "; "))
 	if len(s.Excluded) > 0 {
 		fmt.Fprintf(w, "scheduled snapshots leave out %s\n",
-			drivePathArgument{mountPoint: status.Self.Mount}.formatFirstPaths(s.Excluded))
+			formatFirstPaths(locate.DrivePath{MountPoint: status.Self.Mount}, s.Excluded))
 	}
 	printSnapshotOwners(w, status)
 }
@@ -321,7 +238,7 @@ func printSnapshotOwners(w io.Writer, status admin.Status) {
 		return
 	}
 
-	command := adminCommand(status)
+	command := locate.AdminCommand(status)
 	list := command + " snapshot list"
 	if status.Self.Mount != "" {
 		list += " " + cli.ShellQuote(status.Self.Mount)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsctl/locate"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/cli/human"
 	"dfs/net/fault"
@@ -44,18 +45,18 @@ func (s snapshotChoice) printChoice(w io.Writer) {
 
 // chooseSnapshot resolves an argument of restore or diff. Commands that destroy snapshots take only names. The daemon
 // cannot do this, because it does not know the user's time zone.
-func (p drivePathArgument) chooseSnapshot(ctx context.Context, arg string) (snapshotChoice, error) {
+func chooseSnapshot(ctx context.Context, p locate.DrivePath, arg string) (snapshotChoice, error) {
 	s := snapshotChoice{argument: snapshotName(arg)}
 	end, isTime := parseEndTime(arg, time.Now())
 	if !isTime {
 		return s, nil
 	}
 
-	pathListing, err := p.client.Snapshots(ctx, p.path)
+	pathListing, err := p.Client.Snapshots(ctx, p.Path)
 	if err != nil {
 		return s, err
 	}
-	driveListing, err := p.client.Snapshots(ctx, "/")
+	driveListing, err := p.Client.Snapshots(ctx, "/")
 	if err == nil {
 		s.matchedByTime, err = newestBefore(end, arg, pathListing, driveListing.Snapshots)
 	}

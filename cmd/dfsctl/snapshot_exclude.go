@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsctl/locate"
 	"dfs/cmd/internal/cli"
 )
 
@@ -36,9 +37,9 @@ func (x *app) snapshotIncludeCmd() *cobra.Command {
 	}
 }
 
-func (x *app) changeExclusion(undo bool) commandBody {
-	return x.withDrivePath(true, func(c *cobra.Command, p drivePathArgument, _ []string) error {
-		doc, err := p.client.ExcludeFromSchedules(c.Context(), p.path, undo)
+func (x *app) changeExclusion(undo bool) locate.CommandBody {
+	return x.WithDrivePath(true, func(c *cobra.Command, p locate.DrivePath, _ []string) error {
+		doc, err := p.Client.ExcludeFromSchedules(c.Context(), p.Path, undo)
 		if err != nil {
 			return err
 		}
@@ -46,16 +47,16 @@ func (x *app) changeExclusion(undo bool) commandBody {
 	})
 }
 
-func printExclusion(w io.Writer, p drivePathArgument, doc admin.SnapshotExclusion) {
-	switch dir := p.displayPath(doc.Dir); {
+func printExclusion(w io.Writer, p locate.DrivePath, doc admin.SnapshotExclusion) {
+	switch dir := p.DisplayPath(doc.Dir); {
 	case doc.Excluded:
 		printExcludedDirs(w, p, doc.Dir)
 		if doc.Snapshots > 0 {
 			fmt.Fprintf(w, "note: it stays in %s (dfsctl snapshot list %s)\n",
-				cli.Count(doc.Snapshots, "existing snapshot"), cli.ShellQuote(p.localPath(doc.Dir)))
+				cli.Count(doc.Snapshots, "existing snapshot"), cli.ShellQuote(p.LocalPath(doc.Dir)))
 		}
 	case doc.Within != "":
-		fmt.Fprintf(w, "%s is still left out, because it lies in %s\n", dir, p.displayPath(doc.Within))
+		fmt.Fprintf(w, "%s is still left out, because it lies in %s\n", dir, p.DisplayPath(doc.Within))
 	case len(doc.Schedules) == 0:
 		fmt.Fprintf(w, "%s is included, but no schedule applies to it\n", dir)
 	default:
@@ -66,28 +67,28 @@ func printExclusion(w io.Writer, p drivePathArgument, doc admin.SnapshotExclusio
 	}
 }
 
-func printExcludedDirs(w io.Writer, p drivePathArgument, dirs ...admin.Path) {
+func printExcludedDirs(w io.Writer, p locate.DrivePath, dirs ...admin.Path) {
 	for _, dir := range dirs {
-		fmt.Fprintf(w, "%s is left out of the schedules above it\n", p.displayPath(dir))
+		fmt.Fprintf(w, "%s is left out of the schedules above it\n", p.DisplayPath(dir))
 	}
 }
 
 // printInheritedSchedules names the schedules that apply to a directory whose own one is off.
-func printInheritedSchedules(w io.Writer, p drivePathArgument, schedule admin.SnapshotSchedule) {
+func printInheritedSchedules(w io.Writer, p locate.DrivePath, schedule admin.SnapshotSchedule) {
 	for _, s := range schedule.Above {
-		fmt.Fprintf(w, "note: the schedule %s of %s still applies to it\n", s.Keep, p.displayPath(s.Dir))
+		fmt.Fprintf(w, "note: the schedule %s of %s still applies to it\n", s.Keep, p.DisplayPath(s.Dir))
 	}
 	if len(schedule.Above) > 0 {
-		fmt.Fprintf(w, "to leave it out: dfsctl snapshot exclude %s\n", cli.ShellQuote(p.localPath(schedule.Dir)))
+		fmt.Fprintf(w, "to leave it out: dfsctl snapshot exclude %s\n", cli.ShellQuote(p.LocalPath(schedule.Dir)))
 	}
 }
 
 // formatFirstPaths returns the first paths of a list, for one line.
-func (p drivePathArgument) formatFirstPaths(paths []admin.Path) string {
+func formatFirstPaths(p locate.DrivePath, paths []admin.Path) string {
 	const limit = 5
 	var shown []string
 	for _, path := range paths[:min(len(paths), limit)] {
-		shown = append(shown, p.displayPath(path))
+		shown = append(shown, p.DisplayPath(path))
 	}
 	if len(paths) > limit {
 		shown = append(shown, fmt.Sprintf("and %d more (--json)", len(paths)-limit))

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsctl/locate"
 	"dfs/cmd/internal/cli"
 	"dfs/net/cluster"
 )
@@ -22,8 +23,8 @@ other commands take the ID instead.`,
 		Args: cobra.MaximumNArgs(1),
 	}
 
-	c.RunE = x.withDrivePath(false, func(c *cobra.Command, p drivePathArgument, _ []string) error {
-		doc, err := p.client.Snapshots(c.Context(), p.path)
+	c.RunE = x.WithDrivePath(false, func(c *cobra.Command, p locate.DrivePath, _ []string) error {
+		doc, err := p.Client.Snapshots(c.Context(), p.Path)
 		if err != nil {
 			return err
 		}
@@ -41,16 +42,16 @@ other commands take the ID instead.`,
 
 func formatLocalTime(t time.Time) string { return t.Local().Format(time.DateTime) }
 
-func printSnapshotList(w io.Writer, p drivePathArgument, doc admin.Snapshots) {
+func printSnapshotList(w io.Writer, p locate.DrivePath, doc admin.Snapshots) {
 	if len(doc.Snapshots) == 0 {
-		fmt.Fprintf(w, "%s has no snapshots\n", p.displayPath(doc.Path))
+		fmt.Fprintf(w, "%s has no snapshots\n", p.DisplayPath(doc.Path))
 	} else {
 		fmt.Fprintln(w, "NAME\tID\tTAKEN\tKIND\tDIRECTORY")
 	}
 
 	for _, s := range doc.Snapshots {
 		kind := "named"
-		dir := p.displayPath(s.Dir)
+		dir := p.DisplayPath(s.Dir)
 		if s.Scheduled {
 			kind = "scheduled"
 		} else if s.Owner != 0 {
@@ -60,7 +61,7 @@ func printSnapshotList(w io.Writer, p drivePathArgument, doc admin.Snapshots) {
 			dir += " (removed)"
 		}
 		if len(s.Excluded) > 0 {
-			dir += " without " + drivePathArgument{}.formatFirstPaths(s.Excluded)
+			dir += " without " + formatFirstPaths(locate.DrivePath{}, s.Excluded)
 		}
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", cli.Printable(s.Name), s.ID, formatLocalTime(s.Time), kind, dir)
 	}
@@ -70,19 +71,19 @@ func printSnapshotList(w io.Writer, p drivePathArgument, doc admin.Snapshots) {
 	}
 }
 
-func printSnapshotVersions(w io.Writer, p drivePathArgument, doc admin.Snapshots) {
+func printSnapshotVersions(w io.Writer, p locate.DrivePath, doc admin.Snapshots) {
 	switch n := len(doc.Snapshots); {
 	case n == 0:
-		fmt.Fprintf(w, "%s is in no snapshot\n", p.displayPath(doc.Path))
+		fmt.Fprintf(w, "%s is in no snapshot\n", p.DisplayPath(doc.Path))
 	case len(doc.Versions) == 0:
-		fmt.Fprintf(w, "%s has no earlier version: it is the same in %s\n", p.displayPath(doc.Path),
+		fmt.Fprintf(w, "%s has no earlier version: it is the same in %s\n", p.DisplayPath(doc.Path),
 			cli.Count(n, "snapshot"))
 	default:
 		fmt.Fprintln(w, "SNAPSHOT\tID\tMODIFIED\tSIZE\tPATH")
 	}
 	for _, v := range doc.Versions {
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", cli.Printable(v.Snapshot.Name), v.Snapshot.ID, formatLocalTime(v.Mtime),
-			cluster.FormatBytes(v.Size), p.displayPath(v.At))
+			cluster.FormatBytes(v.Size), p.DisplayPath(v.At))
 	}
 }
 
@@ -100,12 +101,12 @@ func (x *app) snapshotDiffCmd() *cobra.Command {
   unreadable      you may not list the directory, or its path is over 8 KiB long` + snapshotTimesHelp,
 		Args: cobra.RangeArgs(2, 3),
 	}
-	c.RunE = x.withDrivePath(true, func(c *cobra.Command, p drivePathArgument, args []string) error {
-		from, err := p.chooseSnapshot(c.Context(), args[1])
+	c.RunE = x.WithDrivePath(true, func(c *cobra.Command, p locate.DrivePath, args []string) error {
+		from, err := chooseSnapshot(c.Context(), p, args[1])
 		if err != nil {
 			return err
 		}
-		to, err := p.chooseSnapshot(c.Context(), optionalArg(args, 2))
+		to, err := chooseSnapshot(c.Context(), p, optionalArg(args, 2))
 		if err != nil {
 			return err
 		}
@@ -118,7 +119,7 @@ func (x *app) snapshotDiffCmd() *cobra.Command {
 		var diff admin.SnapshotDiff
 		var after *admin.Path
 		for more := true; more; {
-			page, err := p.client.DiffSnapshots(c.Context(), p.path, from.name(), to.name(), after)
+			page, err := p.Client.DiffSnapshots(c.Context(), p.Path, from.name(), to.name(), after)
 			if err != nil {
 				return err
 			}

@@ -17,6 +17,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsctl/locate"
 	"dfs/cmd/dfsctl/servecmd"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/copying/restore"
@@ -67,21 +68,21 @@ With --skip-damaged, the same goes for files whose bytes are lost.` + addsNoRead
 	to := peerconf.PathFlag(c.Flags(), "to", "",
 		"restore to this new path, also outside the drive, and leave PATH alone")
 	skipDamaged := c.Flags().Bool("skip-damaged", false, "read each file first, and leave it out if that fails")
-	c.RunE = x.withDrivePath(false, func(c *cobra.Command, p drivePathArgument, args []string) error {
+	c.RunE = x.WithDrivePath(false, func(c *cobra.Command, p locate.DrivePath, args []string) error {
 		if c.Flags().Changed("to") && *to == "" {
 			return cli.Hint(fault.New("snapshot restore", fault.Invalid, "--to is empty"), "give it a new path")
 		}
 
-		from, err := p.chooseSnapshot(c.Context(), args[1])
+		from, err := chooseSnapshot(c.Context(), p, args[1])
 		if err != nil {
 			return err
 		}
-		version, err := p.client.FindInSnapshot(c.Context(), p.path, from.name())
+		version, err := p.Client.FindInSnapshot(c.Context(), p.Path, from.name())
 		if err != nil {
 			return err
 		}
 
-		if p.mountPoint == "" {
+		if p.MountPoint == "" {
 			return cli.Hint(fault.New("snapshot restore", fault.Unsupported, "the drive is not mounted here"),
 				"the same command on a machine with a mount")
 		}
@@ -90,10 +91,10 @@ With --skip-damaged, the same goes for files whose bytes are lost.` + addsNoRead
 		}
 
 		// The check comes before the restore, because afterwards the path exists in any case.
-		_, statErr := os.Lstat(p.localPath(admin.Path(p.path)))
+		_, statErr := os.Lstat(p.LocalPath(admin.Path(p.Path)))
 		doc, err := restoreVersion(c, p, version, *to, *skipDamaged)
 		if err != nil {
-			return restoreError(err, p.localPath(version.At), doc.leftovers)
+			return restoreError(err, p.LocalPath(version.At), doc.leftovers)
 		}
 		if len(doc.leftovers.Stages) > 0 {
 			found, next := describeLeftovers(doc.leftovers)
@@ -109,7 +110,7 @@ With --skip-damaged, the same goes for files whose bytes are lost.` + addsNoRead
 					"note: it is a new directory, without the quota, sharing, schedule and snapshots of the old one")
 			}
 		})
-		servecmd.NotePausedLogins(c.ErrOrStderr(), x.listMounts, string(doc.To))
+		servecmd.NotePausedLogins(c.ErrOrStderr(), x.ListMounts, string(doc.To))
 		if err != nil || doc.Unreadable == 0 {
 			return err
 		}
@@ -120,13 +121,13 @@ With --skip-damaged, the same goes for files whose bytes are lost.` + addsNoRead
 
 // restoreVersion copies v to a path, or if that is "" to its own place.
 func restoreVersion(
-	c *cobra.Command, p drivePathArgument, v admin.Version, to string, skipDamaged bool,
+	c *cobra.Command, p locate.DrivePath, v admin.Version, to string, skipDamaged bool,
 ) (doc snapshotRestoreResult, err error) {
 	lastReport := time.Now()
 	opts := restore.Options{
 		InPlace:     to == "",
 		Depth:       strings.Count(string(v.At[len(v.Snapshot.At):]), "/"),
-		Mount:       p.mountPoint,
+		Mount:       p.MountPoint,
 		Ino:         v.Ino,
 		Anchored:    v.Anchored,
 		SkipDamaged: skipDamaged,
@@ -140,16 +141,16 @@ func restoreVersion(
 	}
 
 	if opts.InPlace {
-		to = p.localPath(admin.Path(p.path))
+		to = p.LocalPath(admin.Path(p.Path))
 		opts.Excluded = v.Excluded
 	} else if info, err := os.Stat(to); err == nil && info.IsDir() && v.Type != "directory" {
-		to = filepath.Join(to, filepath.Base(p.path))
+		to = filepath.Join(to, filepath.Base(p.Path))
 	}
 	if to, err = peerconf.AbsolutePath(to); err != nil {
 		return doc, err
 	}
 
-	result, err := restore.Run(c.Context(), p.localPath(v.At), to, opts)
+	result, err := restore.Run(c.Context(), p.LocalPath(v.At), to, opts)
 	doc = snapshotRestoreResult{
 		Schema:     admin.Schema,
 		Snapshot:   v.Snapshot,
@@ -249,31 +250,31 @@ func describeLeftovers(l restore.LeftoverStagingDirs) (description, hint string)
 }
 
 // printMovedSettings names the settings that have moved aside with directories that the snapshot lacks.
-func printMovedSettings(ctx context.Context, w io.Writer, p drivePathArgument, asidePath string) {
-	relPath, err := filepath.Rel(p.mountPoint, asidePath)
+func printMovedSettings(ctx context.Context, w io.Writer, p locate.DrivePath, asidePath string) {
+	relPath, err := filepath.Rel(p.MountPoint, asidePath)
 	if asidePath == "" || err != nil {
 		return
 	}
 
-	doc, _ := p.client.Snapshots(ctx, filepath.ToSlash(relPath)) // the restore is done in any case
+	doc, _ := p.Client.Snapshots(ctx, filepath.ToSlash(relPath)) // the restore is done in any case
 	for _, s := range doc.Schedules {
 		if strings.HasPrefix(string(s.Dir)+"/", string(doc.Path)+"/") {
 			fmt.Fprintf(w, "note: the schedule %s has moved with %s; set it again for the restored directory\n", s.Keep,
-				p.displayPath(s.Dir))
+				p.DisplayPath(s.Dir))
 		}
 	}
 	for _, dir := range doc.Excluded {
 		if strings.HasPrefix(string(dir)+"/", string(doc.Path)+"/") {
 			fmt.Fprintf(w, "note: %s is left out of schedules; exclude the restored directory, too\n",
-				p.displayPath(dir))
+				p.DisplayPath(dir))
 		}
 	}
 
-	quotas, _ := p.client.Quotas(ctx, "")
+	quotas, _ := p.Client.Quotas(ctx, "")
 	for _, q := range quotas.Directories {
 		if strings.HasPrefix(string(q.Path)+"/", "/"+filepath.ToSlash(relPath)+"/") {
 			fmt.Fprintf(w, "note: a quota has moved with %s; set it again for the restored directory\n",
-				p.displayPath(q.Path))
+				p.DisplayPath(q.Path))
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsctl/locate"
 	"dfs/cmd/dfsctl/synccmd"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/cli/human"
@@ -30,7 +31,7 @@ func (x *app) statusCmd() *cobra.Command {
 	}
 
 	watch := c.Flags().Bool("watch", false, "show it again every second")
-	c.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
+	c.RunE = x.WithPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
 		if !*watch {
 			return x.showStatus(c, client)
 		}
@@ -62,7 +63,7 @@ func (x *app) showStatus(c *cobra.Command, client *admin.Client) error {
 
 	status, err := client.Status(ctx)
 	if err != nil {
-		return hintIfNotRunning(client, err)
+		return locate.HintIfNotRunning(client, err)
 	}
 
 	doc := struct {
@@ -106,7 +107,7 @@ func printStatus(w io.Writer, status admin.Status) {
 
 	printBackupWarnings(w, status)
 	printShortenedFiles(w, status)
-	printFailedSavesStatus(w, status.FailedSaves, drivePathArgument{mountPoint: status.Self.Mount})
+	printFailedSavesStatus(w, status.FailedSaves, locate.DrivePath{MountPoint: status.Self.Mount})
 	printStuckFiles(w, status)
 	printHiddenFiles(w, status)
 
@@ -169,7 +170,7 @@ func printStatus(w io.Writer, status admin.Status) {
 		fmt.Fprintf(w, "space for files: %s free, %s used\n", cluster.FormatBytes(s.FreeBytes),
 			cluster.FormatBytes(s.UsedBytes))
 	}
-	printOpenDeletedFiles(w, status.OpenDeleted, drivePathArgument{mountPoint: status.Self.Mount})
+	printOpenDeletedFiles(w, status.OpenDeleted, locate.DrivePath{MountPoint: status.Self.Mount})
 
 	fmt.Fprintf(w, "copies %d", status.Cluster.Copies)
 	if status.Repair.ExtentsBelowTarget > 0 {
@@ -228,7 +229,7 @@ func printStuckFiles(w io.Writer, status admin.Status) {
 		fmt.Fprintln(w, "not stored yet; make room on the drive before this peer stops:")
 	}
 	for _, f := range status.StuckFiles {
-		fmt.Fprintf(w, "  %s\n", drivePathArgument{mountPoint: status.Self.Mount}.displayPath(f))
+		fmt.Fprintf(w, "  %s\n", locate.DrivePath{MountPoint: status.Self.Mount}.DisplayPath(f))
 	}
 }
 

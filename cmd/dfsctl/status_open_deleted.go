@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsctl/locate"
 	"dfs/cmd/internal/cli"
 	"dfs/net/cluster"
 	"dfs/net/plural"
@@ -14,7 +15,7 @@ import (
 const openDeletedShownMax = 5
 
 // printOpenDeletedFiles lists the largest deleted files that programs keep open, if there are any.
-func printOpenDeletedFiles(w io.Writer, open admin.OpenDeletedFiles, p drivePathArgument) {
+func printOpenDeletedFiles(w io.Writer, open admin.OpenDeletedFiles, p locate.DrivePath) {
 	if open.Count == 0 {
 		return
 	}
@@ -25,7 +26,7 @@ func printOpenDeletedFiles(w io.Writer, open admin.OpenDeletedFiles, p drivePath
 	for _, f := range shown {
 		name := fmt.Sprint("inode ", f.Ino)
 		if f.Path != "" {
-			name = p.displayPath(f.Path)
+			name = p.DisplayPath(f.Path)
 		}
 		fmt.Fprintf(w, "  %s, %s, open on %s\n", name, cluster.FormatBytes(f.Bytes),
 			cli.Printable(strings.Join(f.Peers, ", ")))

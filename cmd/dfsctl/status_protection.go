@@ -4,21 +4,13 @@ import (
 	"cmp"
 	"fmt"
 	"io"
-	"os"
 	"path/filepath"
 	"slices"
 
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsctl/locate"
 	"dfs/cmd/internal/cli"
 )
-
-// adminCommand returns the words with which this user begins an administrative command.
-func adminCommand(status admin.Status) string {
-	if status.Self.ByRoot && (os.Geteuid() != 0 || os.Getenv("SUDO_USER") != "") {
-		return "sudo dfsctl"
-	}
-	return "dfsctl"
-}
 
 // printBackupWarnings prints a warning below the headline, because the health of the cluster says nothing about
 // backups.
@@ -26,19 +18,19 @@ func printBackupWarnings(w io.Writer, status admin.Status) {
 	for _, r := range status.Restores {
 		if r.Path == "" {
 			fmt.Fprintf(w, "warning: a restore is incomplete, so its folder is closed (%s status)\n",
-				adminCommand(status))
+				locate.AdminCommand(status))
 			continue
 		}
 		fmt.Fprintf(w, "warning: the restore of %s is incomplete, so its files may be missing or contain zeros\n",
 			cli.Printable(filepath.Join(status.Self.Mount, string(r.Path))))
-		fmt.Fprintf(w, "  unless it still runs, go on with: %s %s\n", adminCommand(status), r.Command)
+		fmt.Fprintf(w, "  unless it still runs, go on with: %s %s\n", locate.AdminCommand(status), r.Command)
 	}
 	for _, b := range status.Backups {
 		switch b.State {
 		case admin.BackupFailed:
-			fmt.Fprintf(w, "warning: a backup by %s has failed (%s backup list)\n", b.Peer, adminCommand(status))
+			fmt.Fprintf(w, "warning: a backup by %s has failed (%s backup list)\n", b.Peer, locate.AdminCommand(status))
 		case admin.BackupOverdue:
-			fmt.Fprintf(w, "warning: a backup by %s is overdue (%s backup list)\n", b.Peer, adminCommand(status))
+			fmt.Fprintf(w, "warning: a backup by %s is overdue (%s backup list)\n", b.Peer, locate.AdminCommand(status))
 		}
 	}
 }
@@ -51,7 +43,7 @@ func printProtectionAdvice(w io.Writer, status admin.Status) {
 
 	rootDir := cli.ShellQuote(cmp.Or(status.Self.Mount, "DIR"))
 	storingPeers := 0
-	command := adminCommand(status)
+	command := locate.AdminCommand(status)
 	for _, p := range status.Peers {
 		if p.ID == status.Self.ID && p.Role != "" && p.Role != "admin" {
 			rootDir = "DIR"

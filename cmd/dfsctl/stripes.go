@@ -26,10 +26,10 @@ It also shows how many peers may fail at the same time, and how much must be rea
 		Example: "  dfsctl layout plan ~/dfs/photos ec=4+2",
 		Args:    cobra.MinimumNArgs(2),
 	}
-	c.RunE = x.withPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
+	c.RunE = x.WithPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
 		doc, err := client.PlanLayout(c.Context(), path, human.PlainLayout(args[1:]...))
 		if err != nil {
-			return x.addPathHint(c, client, args[0], err)
+			return x.AddPathHint(c, client, args[0], err)
 		}
 		return x.printResult(c, doc, func(w io.Writer) { printLayoutPlan(w, doc) })
 	})
@@ -70,7 +70,7 @@ becomes less safe. convert says how many differ from DIR for these reasons, and 
 	}
 
 	wait := c.Flags().Bool("wait", false, "return when the files are converted")
-	c.RunE = x.withPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
+	c.RunE = x.WithPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
 		doc, err := client.ConvertLayout(c.Context(), path)
 		if err == nil && *wait {
 			unchanged := doc.Unchanged
@@ -78,7 +78,7 @@ becomes less safe. convert says how many differ from DIR for these reasons, and 
 			doc.Unchanged = unchanged
 		}
 		if err != nil {
-			return x.addPathHint(c, client, args[0], err)
+			return x.AddPathHint(c, client, args[0], err)
 		}
 
 		err = x.printResult(c, doc, func(w io.Writer) {

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/term"
 
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsctl/locate"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/cli/human"
 	"dfs/net/clock"
@@ -47,13 +48,13 @@ again does not give its use back. --role says what these machines may do:
 			return fault.New("token create", fault.Invalid, "--ttl must be above zero, and --uses zero or more")
 		}
 
-		client, err := x.client(c)
+		client, err := x.Client(c)
 		if err != nil {
 			return err
 		}
 		t, err := client.CreateToken(c.Context(), admin.TokenAsk{TTL: lifetime, Uses: *uses, Role: *role})
 		if err != nil {
-			return hintIfNotRunning(client, err)
+			return locate.HintIfNotRunning(client, err)
 		}
 
 		// Scripts get only the token.
@@ -64,10 +65,10 @@ again does not give its use back. --role says what these machines may do:
 	}
 
 	list := &cobra.Command{Use: "list", Short: "the valid tokens", Args: cobra.NoArgs}
-	list.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
+	list.RunE = x.WithPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
 		tokens, err := client.Tokens(c.Context())
 		if err != nil {
-			return hintIfNotRunning(client, err)
+			return locate.HintIfNotRunning(client, err)
 		}
 		if tokens == nil {
 			tokens = []admin.Token{}
@@ -85,9 +86,9 @@ again does not give its use back. --role says what these machines may do:
 		Short: "invalidate a token, so that no more peers join with it",
 		Args:  cobra.ExactArgs(1),
 	}
-	revoke.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
+	revoke.RunE = x.WithPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
 		if err := client.RevokeToken(c.Context(), args[0]); err != nil {
-			return cli.Hint(hintIfNotRunning(client, err), "dfsctl token list")
+			return cli.Hint(locate.HintIfNotRunning(client, err), "dfsctl token list")
 		}
 		doc := struct {
 			Schema  int    `json:"schema"`

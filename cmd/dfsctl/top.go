@@ -14,6 +14,7 @@ import (
 	"golang.org/x/term"
 
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsctl/locate"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/host/peerconf"
 	"dfs/net/clock"
@@ -56,7 +57,7 @@ func (x *app) topCmd() *cobra.Command {
 		Args: cobra.NoArgs,
 	}
 
-	c.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
+	c.RunE = x.WithPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
 		f, interactive := c.OutOrStdout().(*os.File)
 		interactive = interactive && !x.json && term.IsTerminal(int(f.Fd()))
 		for {
@@ -65,14 +66,14 @@ func (x *app) topCmd() *cobra.Command {
 				return nil
 			}
 			if err != nil && !interactive {
-				return hintIfNotRunning(client, err)
+				return locate.HintIfNotRunning(client, err)
 			}
 
 			if interactive {
 				fmt.Fprint(f, "\033[H\033[2J")
 			}
 			if err != nil { // a daemon that restarts comes back
-				cli.PrintError(c.ErrOrStderr(), "dfsctl", hintIfNotRunning(client, err))
+				cli.PrintError(c.ErrOrStderr(), "dfsctl", locate.HintIfNotRunning(client, err))
 			} else if err := x.printResult(c, doc, func(w io.Writer) { printTop(w, doc) }); err != nil || !interactive {
 				return err
 			}

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsctl/locate"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/cli/human"
 	"dfs/cmd/internal/host/mounttab"
@@ -26,26 +27,26 @@ func (x *app) trashCmd() *cobra.Command {
 		x.trashListCmd(), x.trashRestoreCmd(), x.trashEmptyCmd(), x.trashKeepCmd())
 }
 
-// resolveTrashPath is resolvePath for a path that may be removed, with directories above it. Without arguments it is
+// resolveTrashPath is ResolvePath for a path that may be removed, with directories above it. Without arguments it is
 // the whole drive.
 func (x *app) resolveTrashPath(c *cobra.Command, args []string) (*admin.Client, admin.Path, error) {
 	if len(args) == 0 {
-		client, err := x.client(c)
+		client, err := x.Client(c)
 		return client, "/", err
 	}
 	if args[0] == "" {
 		return nil, "", fault.New("trash "+c.Name(), fault.Invalid, "the path is empty")
 	}
 
-	mounts, err := x.listMounts()
+	mounts, err := x.ListMounts()
 	if err != nil {
 		return nil, "", err
 	}
 	if m, below, ok := nameInMount(mounts, args[0]); ok {
-		client, path, err := x.resolveInMount(c, m, below)
+		client, path, err := x.ResolveInMount(c, m, below)
 		return client, admin.Path(path), err
 	}
-	client, path, err := x.resolvePath(c, resolveDirSymlinks(args[0]))
+	client, path, err := x.ResolvePath(c, resolveDirSymlinks(args[0]))
 	return client, admin.Path(path), err
 }
 
@@ -72,27 +73,6 @@ func resolveDirSymlinks(path string) string {
 		dir, rest = filepath.Dir(dir), filepath.Join(filepath.Base(dir), rest)
 	}
 	return path
-}
-
-// mountPointOf returns where a peer has mounted the whole drive, or "".
-func (x *app) mountPointOf(client *admin.Client) string {
-	mounts, _ := x.listMounts() // without them, paths begin at the top of the drive
-	whole, _ := mounttab.WholeDrive(mounts, client.Data())
-	return whole.Point
-}
-
-// pathFormat turns a path of the drive into one that the user can give to a command. If set, bytes replaces path.
-type pathFormat = func(path string, bytes []byte) string
-
-// pathFormatter returns the pathFormat for a peer's mount.
-func (x *app) pathFormatter(client *admin.Client) pathFormat {
-	point := x.mountPointOf(client)
-	return func(path string, bytes []byte) string {
-		if bytes != nil {
-			path = string(bytes)
-		}
-		return cli.Printable(filepath.Join(point, path))
-	}
 }
 
 func (x *app) trashListCmd() *cobra.Command {
@@ -135,7 +115,7 @@ own users. Writes in place leave no entry.`,
 			return addTrashHint(client, err)
 		}
 		return x.printResult(c, listing, func(w io.Writer) {
-			printTrashList(w, listing, *showAll, x.pathFormatter(client))
+			printTrashList(w, listing, *showAll, x.PathFormatter(client))
 		})
 	}
 	return c
@@ -285,13 +265,13 @@ code is 7. If parts of the removal are no longer in the trash, the rest comes ba
 
 		restored, err := client.RestoreTrash(c.Context(), req)
 		if err != nil {
-			if p, resolveErr := x.resolveDrivePath(c, args[0], false); resolveErr == nil {
-				err = p.addDesktopTrashHint(c.Context(), err)
+			if p, resolveErr := x.ResolveDrivePath(c, args[0], false); resolveErr == nil {
+				err = addDesktopTrashHint(c.Context(), p, err)
 			}
 			return addTrashHint(client, err)
 		}
 		if err := x.printResult(c, restored, func(w io.Writer) {
-			printTrashRestore(w, restored, x.pathFormatter(client))
+			printTrashRestore(w, restored, x.PathFormatter(client))
 		}); err != nil {
 			return err
 		}
@@ -335,7 +315,7 @@ func addTrashHint(client *admin.Client, err error) error {
 	if fault.NextStep(err) != "" {
 		return err
 	}
-	return hintIfNotRunning(client, err)
+	return locate.HintIfNotRunning(client, err)
 }
 
 func withNextStep(err error, next string) error {
@@ -395,11 +375,11 @@ and named, and the exit code is 6.`,
 		}
 		emptied, err := client.EmptyTrash(c.Context(), admin.TrashAsk{Path: path, Yes: *yes})
 		if err != nil {
-			return hintIfNotRunning(client, err)
+			return locate.HintIfNotRunning(client, err)
 		}
 
 		summary := fmt.Sprintf("%s from %s, %s", formatEntryCount(emptied.Entries),
-			x.pathFormatter(client)(emptied.Path, nil),
+			x.PathFormatter(client)(emptied.Path, nil),
 			cluster.FormatBytes(emptied.Bytes))
 		if !emptied.Done && emptied.Entries > 0 {
 			return cli.Hint(fault.New("trash empty", fault.Refused, "this deletes %s, for good", summary),
@@ -423,7 +403,7 @@ and named, and the exit code is 6.`,
 					"dfsctl wait durable asks for one now\n", cluster.FormatBytes(emptied.FarBytes))
 			}
 			if emptied.Held.Count > 0 {
-				printFailedSaves(w, emptied.Held, drivePathArgument{mountPoint: x.mountPointOf(client)})
+				printFailedSaves(w, emptied.Held, locate.DrivePath{MountPoint: x.MountPointOf(client)})
 				fmt.Fprintln(w, "they were not deleted; for that, give each file's own path to dfsctl trash empty")
 			}
 		})

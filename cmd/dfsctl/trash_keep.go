@@ -46,7 +46,7 @@ TIME it shows the setting.
 		return cobra.MinimumNArgs(1)(c, args)
 	}
 
-	c.RunE = x.withPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
+	c.RunE = x.WithPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
 		timeArg := strings.Join(args[1:], " ") // "1 month" needs no quotes
 		setting, err := retentionSetting(timeArg)
 		var layout admin.Layout
@@ -60,7 +60,7 @@ TIME it shows the setting.
 			err = fault.New(path, fault.NotDir, "only directories have this setting")
 		}
 		if err != nil {
-			return x.addPathHint(c, client, args[0], err)
+			return x.AddPathHint(c, client, args[0], err)
 		}
 		return x.printResult(c, trashRetentionResult{admin.Schema, layout.Trash}, func(w io.Writer) {
 			printTrashRetention(w, args[0], timeArg, layout.Trash)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsctl/locate"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/cli/clitest"
 	"dfs/cmd/internal/cli/human"
@@ -16,7 +17,7 @@ import (
 
 func TestDeleteIsAliasOfRemove(t *testing.T) {
 	nouns := 0
-	for _, noun := range newRootCmd(&app{}).Commands() {
+	for _, noun := range newRootCmd(&locate.Locator{}).Commands() {
 		remove, _, _ := noun.Find([]string{"remove"})
 		if alias, _, _ := noun.Find([]string{"delete"}); alias != remove {
 			t.Errorf("%s takes only one of the words", noun.Name())
@@ -31,7 +32,7 @@ func TestDeleteIsAliasOfRemove(t *testing.T) {
 
 func TestLsIsAliasOfList(t *testing.T) {
 	lists := 0
-	for queue := newRootCmd(&app{}).Commands(); len(queue) > 0; queue = queue[1:] {
+	for queue := newRootCmd(&locate.Locator{}).Commands(); len(queue) > 0; queue = queue[1:] {
 		cmd := queue[0]
 		queue = append(queue, cmd.Commands()...)
 		if cmd.Name() != "list" {
@@ -56,7 +57,7 @@ func TestNoArgumentsShowTenCommands(t *testing.T) {
 		t.Errorf("exit code %d: %s", code, out)
 	}
 	for _, line := range lines {
-		if c, _, _ := newRootCmd(&app{}).Find(strings.Fields(line[1])); cli.SubcommandPath(c) != line[1] {
+		if c, _, _ := newRootCmd(&locate.Locator{}).Find(strings.Fields(line[1])); cli.SubcommandPath(c) != line[1] {
 			t.Errorf("there is no dfsctl %s", line[1])
 		}
 	}
@@ -186,7 +187,7 @@ func TestCountFlagAcceptsThousandsSeparator(t *testing.T) {
 	}
 }
 
-func TestFlagsAcceptEverySpelling(t *testing.T) { clitest.Flags(t, newRootCmd(&app{})) }
+func TestFlagsAcceptEverySpelling(t *testing.T) { clitest.Flags(t, newRootCmd(&locate.Locator{})) }
 
 func TestLayoutSpellingsAreNormalized(t *testing.T) {
 	for typed, want := range map[string]string{

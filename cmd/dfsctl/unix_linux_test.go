@@ -9,6 +9,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"dfs/cmd/dfsctl/locate"
 )
 
 // bashCommand prepares a script in which dfsctl is this test program. It gets a process group, like a job at a
@@ -63,7 +65,8 @@ func TestCtrlCStopsAScript(t *testing.T) {
 
 func TestEndlessCommandsExist(t *testing.T) {
 	for _, path := range endlessCommands {
-		if c, _, err := newRootCmd(&app{}).Find(strings.Fields(path)[1:]); err != nil || c.CommandPath() != path {
+		c, _, err := newRootCmd(&locate.Locator{}).Find(strings.Fields(path)[1:])
+		if err != nil || c.CommandPath() != path {
 			t.Errorf("%s: %v", path, err)
 		}
 	}

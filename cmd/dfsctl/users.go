@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsctl/locate"
 	"dfs/cmd/internal/cli"
 )
 
@@ -22,10 +23,10 @@ ends with its daemon, or after the daemon has been silent for long. Then its loc
 		Args: cobra.NoArgs,
 	}
 
-	list.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
+	list.RunE = x.WithPeer(func(c *cobra.Command, client *admin.Client, _ []string) error {
 		doc, err := client.Sessions(c.Context())
 		if err != nil {
-			return hintIfNotRunning(client, err)
+			return locate.HintIfNotRunning(client, err)
 		}
 		if x.json {
 			return x.printResult(c, doc, nil)
@@ -61,10 +62,10 @@ needed to end the session of a living peer.`,
 		ValidArgsFunction: x.completeSessionIDs,
 	}
 	yes := c.Flags().Bool("yes", false, "end it even if its peer is alive")
-	c.RunE = x.withPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
+	c.RunE = x.WithPeer(func(c *cobra.Command, client *admin.Client, args []string) error {
 		s, err := client.EvictSession(c.Context(), args[0], *yes)
 		if err != nil {
-			return hintIfNotRunning(client, err)
+			return locate.HintIfNotRunning(client, err)
 		}
 
 		doc := struct {
@@ -81,7 +82,7 @@ needed to end the session of a living peer.`,
 }
 
 func (x *app) completeSessionIDs(c *cobra.Command, args []string, _ string) (ids []string, _ cobra.ShellCompDirective) {
-	if client, err := x.client(c); err == nil && len(args) == 0 {
+	if client, err := x.Client(c); err == nil && len(args) == 0 {
 		doc, _ := client.Sessions(c.Context()) // without an answer there is nothing to complete
 		for _, s := range doc.Sessions {
 			ids = append(ids, s.ID)
@@ -99,10 +100,10 @@ inherited an open file, lsof shows the program that opened it. It does not show 
 only mapped into memory.`,
 		Args: cobra.ExactArgs(1),
 	}
-	c.RunE = x.withPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
+	c.RunE = x.WithPath(func(c *cobra.Command, client *admin.Client, path string, args []string) error {
 		doc, err := client.Users(c.Context(), path)
 		if err != nil {
-			return x.addPathHint(c, client, args[0], err)
+			return x.AddPathHint(c, client, args[0], err)
 		}
 		if x.json {
 			return x.printResult(c, doc, nil)

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsctl/locate"
 	"dfs/cmd/internal/cli"
 	"dfs/net/cluster"
 )
@@ -27,10 +28,10 @@ files.`,
 		Args:    cobra.ExactArgs(1),
 	}
 
-	c.RunE = x.withDrivePath(true, func(c *cobra.Command, p drivePathArgument, _ []string) error {
-		doc, err := p.client.Versions(c.Context(), admin.VersionAsk{Path: admin.Path(p.path), Within: "/"})
+	c.RunE = x.WithDrivePath(true, func(c *cobra.Command, p locate.DrivePath, _ []string) error {
+		doc, err := p.Client.Versions(c.Context(), admin.VersionAsk{Path: admin.Path(p.Path), Within: "/"})
 		if err != nil {
-			return p.addDesktopTrashHint(c.Context(), err)
+			return addDesktopTrashHint(c.Context(), p, err)
 		}
 		return x.printResult(c, doc, func(w io.Writer) {
 			printFileVersions(w, p, doc)
@@ -38,7 +39,7 @@ files.`,
 				printRestoreHint(c.Context(), w, p, doc)
 			}
 			if doc.Present == nil {
-				p.printDesktopTrashNote(w)
+				printDesktopTrashNote(w, p)
 			}
 		})
 	})
@@ -46,18 +47,18 @@ files.`,
 }
 
 // printRestoreHint suggests the newest version. After a failed save that may be a fragment, so a held text comes first.
-func printRestoreHint(ctx context.Context, w io.Writer, p drivePathArgument, doc admin.FileVersions) {
+func printRestoreHint(ctx context.Context, w io.Writer, p locate.DrivePath, doc admin.FileVersions) {
 	id := doc.Versions[0].ID
-	if held, ok := heldTextID(ctx, p.client, doc); ok {
+	if held, ok := heldTextID(ctx, p.Client, doc); ok {
 		id = held
 		fmt.Fprintf(w, "note: %s has the contents from before a failed save\n", id)
 	}
-	fmt.Fprintf(w, "to get one back: dfsctl restore %s --id %s\n", cli.ShellQuote(p.localPath(doc.Path)), id)
+	fmt.Fprintf(w, "to get one back: dfsctl restore %s --id %s\n", cli.ShellQuote(p.LocalPath(doc.Path)), id)
 }
 
-func printFileVersions(w io.Writer, p drivePathArgument, doc admin.FileVersions) {
+func printFileVersions(w io.Writer, p locate.DrivePath, doc admin.FileVersions) {
 	if doc.Total == 0 {
-		fmt.Fprintf(w, "%s has no earlier versions that you may read\n", p.displayPath(doc.Path))
+		fmt.Fprintf(w, "%s has no earlier versions that you may read\n", p.DisplayPath(doc.Path))
 		fmt.Fprintln(w, "note: appends, scp and writes in place leave none, nor does a folder whose trash is off")
 		fmt.Fprintln(w, "note: a move into or out of a shared folder or a quota leaves them at the old path")
 		fmt.Fprintln(w, "note: to read other people's versions, you must be able to change their folder")
@@ -67,8 +68,8 @@ func printFileVersions(w io.Writer, p drivePathArgument, doc admin.FileVersions)
 	printExcludedDirs(w, p, doc.LeftOut...)
 }
 
-func printVersionsTable(w io.Writer, p drivePathArgument, doc admin.FileVersions) {
-	fmt.Fprintf(w, "%s has %s\n", p.displayPath(doc.Path), cli.Count(doc.Total, "earlier version"))
+func printVersionsTable(w io.Writer, p locate.DrivePath, doc admin.FileVersions) {
+	fmt.Fprintf(w, "%s has %s\n", p.DisplayPath(doc.Path), cli.Count(doc.Total, "earlier version"))
 	fmt.Fprintln(w, "SAVED\tSIZE\tID\tREPLACED BY\tKEPT")
 	if now := doc.Present; now != nil {
 		fmt.Fprintf(w, "%s\t%s\t-\t-\tas the present file\n", formatLocalTime(now.Saved), cluster.FormatBytes(now.Size))

@@ -22,14 +22,14 @@ var versionIDPattern = regexp.MustCompile(`^(@\d{1,8}|\w+\.\w+)$`)
 
 // promptForVersion lets the user choose a version of a present file.
 func (r versionRestoreCommand) promptForVersion() error {
-	doc, err := r.client.Versions(r.cmd.Context(), r.req)
+	doc, err := r.Client.Versions(r.cmd.Context(), r.req)
 	if err != nil {
 		return err
 	}
 
 	versions := doc.Versions
 	doc.Versions = versions[:min(len(versions), offeredVersionsMax)]
-	if err := r.printChoices(func(w io.Writer) { printFileVersions(w, r.drivePathArgument, doc) }); err != nil {
+	if err := r.printChoices(func(w io.Writer) { printFileVersions(w, r.DrivePath, doc) }); err != nil {
 		return err
 	}
 	if len(versions) == 0 {
@@ -98,9 +98,9 @@ func (r versionRestoreCommand) promptForTime(sources admin.Sources) error {
 
 func (r versionRestoreCommand) printChanges(w io.Writer, sources admin.Sources) {
 	if len(sources.Changes) == 0 {
-		fmt.Fprintf(w, "the trash shows no replaced or removed files in %s\n", r.displayPath(r.req.Path))
+		fmt.Fprintf(w, "the trash shows no replaced or removed files in %s\n", r.DisplayPath(r.req.Path))
 	} else {
-		fmt.Fprintf(w, "the last changes in %s\nNUMBER\tBEGAN\tCHANGE\tBY\tFOR EXAMPLE\n", r.displayPath(r.req.Path))
+		fmt.Fprintf(w, "the last changes in %s\nNUMBER\tBEGAN\tCHANGE\tBY\tFOR EXAMPLE\n", r.DisplayPath(r.req.Path))
 	}
 
 	joinedChanges := 0
@@ -114,7 +114,7 @@ func (r versionRestoreCommand) printChanges(w io.Writer, sources admin.Sources) 
 			joinedChanges += c.Joined
 		}
 		fmt.Fprintf(w, "%d\t%s\t%d %s\t%s\t%s\n", i+1, formatLocalTime(c.Began), c.Count, what, formatRemovers(c),
-			r.displayPath(c.Example))
+			r.DisplayPath(c.Example))
 	}
 
 	if joinedChanges > 0 {
@@ -159,12 +159,12 @@ func (r versionRestoreCommand) printChoices(text func(io.Writer)) error {
 
 // commandWithFlag returns the user's command with a further flag.
 func (r versionRestoreCommand) commandWithFlag(flag string) string {
-	return cli.CorrectedCommand(r.cmd, r.cmd.CommandPath(), r.localPath(r.req.Path)) + " " + flag
+	return cli.CorrectedCommand(r.cmd, r.cmd.CommandPath(), r.LocalPath(r.req.Path)) + " " + flag
 }
 
 // trashRestoreCommand returns the command that undoes the last removal in the folder.
 func (r versionRestoreCommand) trashRestoreCommand() string {
-	return "dfsctl trash restore " + cli.ShellQuote(r.localPath(r.req.Path))
+	return "dfsctl trash restore " + cli.ShellQuote(r.LocalPath(r.req.Path))
 }
 
 // prompt returns the user's answer, unless that is no. scriptCommand is a command for scripts.
@@ -172,7 +172,7 @@ func (r versionRestoreCommand) prompt(text, scriptCommand string) (string, error
 	ask := newRestorePrompt(r.cmd)
 	if ask == nil || r.app.json {
 		return "", cli.Hint(cli.AsUsage(fault.New("restore", fault.Invalid,
-			"%s exists, so use a terminal, or give either --at or --id", r.displayPath(r.req.Path))), "%s",
+			"%s exists, so use a terminal, or give either --at or --id", r.DisplayPath(r.req.Path))), "%s",
 			scriptCommand)
 	}
 	answer, _ := ask(r.cmd.Context(), text) // no answer means no

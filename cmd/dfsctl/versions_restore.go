@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsctl/locate"
 	"dfs/cmd/dfsctl/servecmd"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/cli/human"
@@ -71,18 +72,18 @@ such as "14:00 UTC", means exactly that moment.`,
 	dryRun := c.Flags().Bool("dry-run", false, "only show the plan")
 	yes := c.Flags().Bool("yes", false, "do not ask before restoring a folder")
 
-	c.RunE = x.withDrivePath(true, func(c *cobra.Command, p drivePathArgument, _ []string) error {
+	c.RunE = x.WithDrivePath(true, func(c *cobra.Command, p locate.DrivePath, _ []string) error {
 		req, err := x.parseRestoreRequest(c, p, *at, *id, *to)
 		if err != nil {
 			return err
 		}
 
-		defer warnOfClockProblem(c, p.client)
-		r := versionRestoreCommand{app: x, cmd: c, drivePathArgument: p, req: req, dryRun: *dryRun, confirmed: *yes}
+		defer warnOfClockProblem(c, p.Client)
+		r := versionRestoreCommand{app: x, cmd: c, DrivePath: p, req: req, dryRun: *dryRun, confirmed: *yes}
 		if *at == "" && *id == "" {
 			return r.restoreFromBestSource()
 		}
-		return p.addDesktopTrashHint(c.Context(), r.run())
+		return addDesktopTrashHint(c.Context(), p, r.run())
 	})
 	return c
 }
@@ -91,7 +92,7 @@ such as "14:00 UTC", means exactly that moment.`,
 type versionRestoreCommand struct {
 	app *app
 	cmd *cobra.Command
-	drivePathArgument
+	locate.DrivePath
 	req               admin.VersionAsk
 	dryRun, confirmed bool
 }
@@ -99,15 +100,15 @@ type versionRestoreCommand struct {
 // run restores a version or a time.
 func (r versionRestoreCommand) run() error {
 	req := r.req
-	info, err := os.Lstat(r.localPath(req.Path))
-	isFile := req.ID != "" || (r.mountPoint != "" && err == nil && info.Mode().IsRegular())
+	info, err := os.Lstat(r.LocalPath(req.Path))
+	isFile := req.ID != "" || (r.MountPoint != "" && err == nil && info.Mode().IsRegular())
 	req.DryRun = r.dryRun || (!isFile && !r.confirmed) // only the daemon knows whether a removed path was a folder
-	doc, err := r.client.RestoreVersions(r.cmd.Context(), req)
+	doc, err := r.Client.RestoreVersions(r.cmd.Context(), req)
 	if err != nil {
 		return err
 	}
 
-	printer := versionRestorePrinter{r.drivePathArgument, req, plannedFilesMax}
+	printer := versionRestorePrinter{r.DrivePath, req, plannedFilesMax}
 	if r.dryRun {
 		printer.rowsMax = admin.VersionsMax
 	} else if doc.DryRun && doc.Restored+doc.Directories > 0 {
@@ -119,7 +120,7 @@ func (r versionRestoreCommand) run() error {
 			printer.rowsMax = 0
 		}
 		req.DryRun = false
-		if doc, err = r.client.RestoreVersions(r.cmd.Context(), req); err != nil {
+		if doc, err = r.Client.RestoreVersions(r.cmd.Context(), req); err != nil {
 			return err
 		}
 	}
@@ -131,8 +132,8 @@ func (r versionRestoreCommand) run() error {
 // finish prints a result, and returns its exit code.
 func (r versionRestoreCommand) finish(doc admin.VersionsRestored, text func(io.Writer)) error {
 	err := r.app.printResult(r.cmd, doc, text)
-	if !doc.DryRun && doc.Restored+doc.Directories > 0 && r.mountPoint != "" {
-		servecmd.NotePausedLogins(r.cmd.ErrOrStderr(), r.app.listMounts, r.localPath(cmp.Or(r.req.To, doc.Path)))
+	if !doc.DryRun && doc.Restored+doc.Directories > 0 && r.MountPoint != "" {
+		servecmd.NotePausedLogins(r.cmd.ErrOrStderr(), r.app.ListMounts, r.LocalPath(cmp.Or(r.req.To, doc.Path)))
 	}
 	if err != nil || doc.Skipped == 0 {
 		return err
@@ -150,9 +151,9 @@ func parseRestoreTime(text string) (time.Time, error) {
 
 // parseRestoreRequest reads the flags that say what to restore.
 func (x *app) parseRestoreRequest(
-	c *cobra.Command, p drivePathArgument, at, id, to string,
+	c *cobra.Command, p locate.DrivePath, at, id, to string,
 ) (req admin.VersionAsk, err error) {
-	req = admin.VersionAsk{Path: admin.Path(p.path), ID: id, Within: "/"}
+	req = admin.VersionAsk{Path: admin.Path(p.Path), ID: id, Within: "/"}
 	if (c.Flags().Changed("at") || c.Flags().Changed("id")) && (at == "") == (id == "") {
 		return req, cli.Hint(cli.AsUsage(fault.New("restore", fault.Invalid, "give either --at or --id")),
 			`write --at "10 minutes ago", or leave both out`)
@@ -169,15 +170,15 @@ func (x *app) parseRestoreRequest(
 		return req, nil
 	}
 	const next = "give --to a new path in the same drive, and move it from there"
-	target, err := x.resolveDrivePath(c, to, true)
-	if err == nil && target.client.Data() != p.client.Data() {
+	target, err := x.ResolveDrivePath(c, to, true)
+	if err == nil && target.Client.Data() != p.Client.Data() {
 		err = fault.New("restore", fault.Invalid, "%s lies in another mount", cli.Printable(to))
 	}
 	if err != nil {
 		return req, cli.Hint(err, next)
 	}
 
-	req.To = admin.Path(target.path)
+	req.To = admin.Path(target.Path)
 	return req, checkTargetDir(to)
 }
 
@@ -227,7 +228,7 @@ const plannedFilesMax = 20
 
 // versionRestorePrinter describes a plan or its result.
 type versionRestorePrinter struct {
-	drivePathArgument
+	locate.DrivePath
 	req     admin.VersionAsk
 	rowsMax int // rows in the table of files
 }
@@ -242,19 +243,19 @@ func (r versionRestorePrinter) write(w io.Writer, doc admin.VersionsRestored) {
 		fmt.Fprintf(w, "left as they are: %d unchanged, %d created later\n", doc.Unchanged, doc.Newer)
 	}
 	for _, dir := range doc.LeftOut {
-		fmt.Fprintf(w, "left alone, because it keeps no history: %s\n", r.displayPath(dir))
+		fmt.Fprintf(w, "left alone, because it keeps no history: %s\n", r.DisplayPath(dir))
 	}
 
 	for _, f := range doc.Files {
 		if f.Aside != "" {
-			fmt.Fprintf(w, "the replaced file stays as %s\n", r.displayPath(f.Aside))
+			fmt.Fprintf(w, "the replaced file stays as %s\n", r.DisplayPath(f.Aside))
 		}
 		if f.Narrowed {
-			printNarrowedNote(w, r.displayPath(f.Path))
+			printNarrowedNote(w, r.DisplayPath(f.Path))
 		}
 	}
 
-	r.printSkipped(w, doc, r.req)
+	printSkipped(w, r.DrivePath, doc, r.req)
 	if !doc.DryRun {
 		r.printUndo(w, doc)
 	}
@@ -263,14 +264,14 @@ func (r versionRestorePrinter) write(w io.Writer, doc admin.VersionsRestored) {
 // printUndo prints the commands that bring the replaced files back. A file that stays aside is no version, so only a
 // move brings it back. The moves come last, because the restore may choose other contents for their paths.
 func (r versionRestorePrinter) printUndo(w io.Writer, doc admin.VersionsRestored) {
-	quote := func(p admin.Path) string { return cli.ShellQuote(r.localPath(p)) }
+	quote := func(p admin.Path) string { return cli.ShellQuote(r.LocalPath(p)) }
 	aside := slices.DeleteFunc(slices.Clone(doc.Files), func(f admin.RestoredFile) bool { return f.Aside == "" })
 
 	if doc.Replaced > len(aside) {
 		fmt.Fprintf(w, "to undo: dfsctl restore %s --at %s\n", quote(doc.Path), formatExactTime(doc.Began))
 	}
 	for _, f := range aside {
-		if r.mountPoint == "" { // a command would move this machine's own files
+		if r.MountPoint == "" { // a command would move this machine's own files
 			fmt.Fprintf(w, "to undo: in a mount of the drive, rename %s to %s\n", quote(f.Aside), quote(f.Path))
 		} else {
 			fmt.Fprintf(w, "to undo: %s %s %s\n", moveCommand(), quote(f.Aside), quote(f.Path))
@@ -303,24 +304,24 @@ func (r versionRestorePrinter) printFilesTable(w io.Writer, doc admin.VersionsRe
 		}
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", formatLocalTime(f.Version.Saved),
 			cluster.FormatBytes(f.Version.Size), versionSource(f.Version), f.Version.By, replaces,
-			r.displayPath(f.Path))
+			r.DisplayPath(f.Path))
 	}
 	if more := doc.Restored - len(rows); more > 0 {
 		fmt.Fprintf(w, "and %d more\n", more)
 	}
 }
 
-func (p drivePathArgument) printSkipped(w io.Writer, doc admin.VersionsRestored, req admin.VersionAsk) {
+func printSkipped(w io.Writer, p locate.DrivePath, doc admin.VersionsRestored, req admin.VersionAsk) {
 	var hints []string
 	for _, s := range doc.Skips {
 		switch {
 		case s.Move != nil:
-			fmt.Fprintf(w, "%s %s\n", p.displayPath(s.Path), p.describeMove(*s.Move))
+			fmt.Fprintf(w, "%s %s\n", p.DisplayPath(s.Path), describeMove(p, *s.Move))
 		case s.Cause == causeDropped || s.Cause == causeOtherTime || s.Cause == causeOtherFolder:
-			fmt.Fprintf(w, "check %s: %s\n", p.displayPath(s.Path), admin.Printable(s.Reason))
+			fmt.Fprintf(w, "check %s: %s\n", p.DisplayPath(s.Path), admin.Printable(s.Reason))
 		default:
 			hints = append(hints, copyHint(s.Cause, req.To != ""))
-			fmt.Fprintf(w, "skipped %s: %s\n", p.displayPath(s.Path), admin.Printable(s.Reason))
+			fmt.Fprintf(w, "skipped %s: %s\n", p.DisplayPath(s.Path), admin.Printable(s.Reason))
 		}
 	}
 
@@ -349,15 +350,15 @@ func copyHint(cause string, isCopy bool) string {
 	return "for a copy of a skipped file: dfsctl restore FILE --to NEW"
 }
 
-func (p drivePathArgument) describeMove(m admin.Move) string {
+func describeMove(p locate.DrivePath, m admin.Move) string {
 	switch {
 	case m.To == "":
 		return "was moved to a place that you may not see"
 	case m.Removed:
 		return fmt.Sprintf("was moved and then removed; for its last state: dfsctl restore %s --to NEW",
-			cli.ShellQuote(p.localPath(m.To)))
+			cli.ShellQuote(p.LocalPath(m.To)))
 	}
-	return fmt.Sprintf("was moved to %s; move it back, or restore it there", p.displayPath(m.To))
+	return fmt.Sprintf("was moved to %s; move it back, or restore it there", p.DisplayPath(m.To))
 }
 
 func (r versionRestorePrinter) printHeadline(w io.Writer, doc admin.VersionsRestored) {
@@ -368,24 +369,24 @@ func (r versionRestorePrinter) printHeadline(w io.Writer, doc admin.VersionsRest
 
 	switch {
 	case doc.Restored+doc.Directories > 0 && doc.Directory:
-		fmt.Fprintf(w, "%s %s of %s as of %s, %s%s\n", verb, formatRestoredCount(doc), r.displayPath(doc.Path),
+		fmt.Fprintf(w, "%s %s of %s as of %s, %s%s\n", verb, formatRestoredCount(doc), r.DisplayPath(doc.Path),
 			formatLocalTime(r.req.At), cluster.FormatBytes(doc.Bytes), formatReplacedCount(doc))
 	case doc.Restored > 0:
 		for _, f := range doc.Files { // a database may come with its journal
-			fmt.Fprintf(w, "%s %s from the %s: saved %s, %s\n", verb, r.displayPath(f.Path), versionSource(f.Version),
+			fmt.Fprintf(w, "%s %s from the %s: saved %s, %s\n", verb, r.DisplayPath(f.Path), versionSource(f.Version),
 				formatLocalTime(f.Version.Saved), cluster.FormatBytes(f.Version.Size))
 		}
 	case doc.Skipped > 0:
 		fmt.Fprintln(w, verb, "nothing")
 	case r.req.ID != "":
-		fmt.Fprintf(w, "nothing to restore: %s has these contents already\n", r.displayPath(doc.Path))
+		fmt.Fprintf(w, "nothing to restore: %s has these contents already\n", r.DisplayPath(doc.Path))
 	case r.req.OnlyMissing:
-		fmt.Fprintf(w, "nothing to restore: %s lacks no file that it had at %s\n", r.displayPath(doc.Path),
+		fmt.Fprintf(w, "nothing to restore: %s lacks no file that it had at %s\n", r.DisplayPath(doc.Path),
 			formatLocalTime(r.req.At))
 	case doc.Directory:
-		fmt.Fprintf(w, "nothing to restore in %s as of %s\n", r.displayPath(doc.Path), formatLocalTime(r.req.At))
+		fmt.Fprintf(w, "nothing to restore in %s as of %s\n", r.DisplayPath(doc.Path), formatLocalTime(r.req.At))
 	default:
-		fmt.Fprintf(w, "nothing to restore: %s is as it was at %s\n", r.displayPath(doc.Path),
+		fmt.Fprintf(w, "nothing to restore: %s is as it was at %s\n", r.DisplayPath(doc.Path),
 			formatLocalTime(r.req.At))
 	}
 }

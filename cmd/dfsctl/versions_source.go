@@ -28,7 +28,7 @@ const (
 
 // restoreFromBestSource is a restore without a time or an ID.
 func (r versionRestoreCommand) restoreFromBestSource() error {
-	sources, err := r.client.Sources(r.cmd.Context(), r.req)
+	sources, err := r.Client.Sources(r.cmd.Context(), r.req)
 	switch {
 	case err != nil:
 		return err
@@ -43,14 +43,14 @@ func (r versionRestoreCommand) restoreFromBestSource() error {
 // restoreMissing brings a path back. If it was only moved, an older copy would stand in the way of moving it back.
 func (r versionRestoreCommand) restoreMissing(sources admin.Sources) error {
 	if r.req.To == "" || sources.Type == "" {
-		if e := r.findInDesktopTrash(); e != nil &&
+		if e := findInDesktopTrash(r.DrivePath); e != nil &&
 			(sources.Trash == nil || sources.Move != nil || e.Time.After(sources.Trash.Replaced)) {
-			return r.errInDesktopTrash(e, cli.Degraded)
+			return errInDesktopTrash(r.DrivePath, e, cli.Degraded)
 		}
 		if sources.Move != nil && !sources.Move.Removed {
 			doc := r.newResult(sources)
 			return r.finish(doc, func(w io.Writer) {
-				r.printSkipped(w, doc, r.req)
+				printSkipped(w, r.DrivePath, doc, r.req)
 				fmt.Fprintln(w, "for an earlier copy: the same command with --to NEW")
 			})
 		}
@@ -66,18 +66,18 @@ func (r versionRestoreCommand) restoreMissing(sources admin.Sources) error {
 		return r.restoreFromSnapshot(sources)
 	}
 
-	return r.addDesktopTrashHint(r.cmd.Context(), cli.Hint(fault.New("restore", fault.NotExist,
-		"neither the trash nor a snapshot has %s, or you may not see it", r.displayPath(r.req.Path)),
+	return addDesktopTrashHint(r.cmd.Context(), r.DrivePath, cli.Hint(fault.New("restore", fault.NotExist,
+		"neither the trash nor a snapshot has %s, or you may not see it", r.DisplayPath(r.req.Path)),
 		"check the name with dfsctl trash list, or %s", r.backupAdvice()))
 }
 
 // backupAdvice names the backup of the path, if the user may know of it.
 func (r versionRestoreCommand) backupAdvice() string {
-	doc, _ := r.client.Backups(r.cmd.Context()) // ordinary users get no list
+	doc, _ := r.Client.Backups(r.cmd.Context()) // ordinary users get no list
 	for _, b := range doc.Backups {
-		if b.LastGood != nil && (b.Path == "/" || strings.HasPrefix(r.path+"/", string(b.Path)+"/")) {
+		if b.LastGood != nil && (b.Path == "/" || strings.HasPrefix(r.Path+"/", string(b.Path)+"/")) {
 			return fmt.Sprintf("look in the backup on %s: dfsctl backup restore NEW --from %s --missing-from %s",
-				cli.Printable(b.Peer), cli.ShellQuote(string(b.Repository)), cli.ShellQuote(r.localPath(b.Path)))
+				cli.Printable(b.Peer), cli.ShellQuote(string(b.Repository)), cli.ShellQuote(r.LocalPath(b.Path)))
 		}
 	}
 	return "look in a backup: dfsctl backup list"
@@ -103,8 +103,12 @@ func (r versionRestoreCommand) addMove(doc *admin.VersionsRestored, m *admin.Mov
 	named := func(f admin.SkippedFile) bool { return f.Move != nil && f.Path == doc.Path }
 	if m != nil && !slices.ContainsFunc(doc.Skips, named) {
 		doc.Skipped++
-		doc.Skips = append(doc.Skips,
-			admin.SkippedFile{Path: doc.Path, Cause: causeMoved, Reason: "it " + r.describeMove(*m), Move: m})
+		doc.Skips = append(doc.Skips, admin.SkippedFile{
+			Path:   doc.Path,
+			Cause:  causeMoved,
+			Reason: "it " + describeMove(r.DrivePath, *m),
+			Move:   m,
+		})
 	}
 }
 
@@ -128,31 +132,31 @@ func (r versionRestoreCommand) restoreFromTrash(sources admin.Sources) error {
 	movesOnly := doc
 	if r.dryRun {
 		return r.finish(doc, func(w io.Writer) {
-			fmt.Fprintf(w, "would restore %s from the trash, where it is since %s\n", r.displayPath(doc.Path),
+			fmt.Fprintf(w, "would restore %s from the trash, where it is since %s\n", r.DisplayPath(doc.Path),
 				formatLocalTime(sources.Trash.Replaced))
 			if by := sources.Trash.By; by != nil {
 				fmt.Fprintf(w, "removed by: %s\n", by)
 			}
-			r.printSkipped(w, movesOnly, r.req)
+			printSkipped(w, r.DrivePath, movesOnly, r.req)
 		})
 	}
 
-	restored, err := r.client.RestoreTrash(r.cmd.Context(), admin.TrashAsk{Path: r.req.Path})
+	restored, err := r.Client.RestoreTrash(r.cmd.Context(), admin.TrashAsk{Path: r.req.Path})
 	if err != nil {
 		return err
 	}
 
 	addTrashResult(&doc, restored)
 	return r.finish(doc, func(w io.Writer) {
-		printTrashRestore(w, restored, r.app.pathFormatter(r.client))
-		r.printSkipped(w, movesOnly, r.req)
+		printTrashRestore(w, restored, r.app.PathFormatter(r.Client))
+		printSkipped(w, r.DrivePath, movesOnly, r.req)
 		switch {
 		case restored.Missing == 0:
 		case sources.Snapshot == nil:
 			fmt.Fprintf(w, "no snapshot has it; %s\n", r.backupAdvice())
 		default:
 			fmt.Fprintf(w, "the snapshot %s may have the rest: dfsctl snapshot restore %s %s --to NEW\n",
-				cli.Printable(sources.Snapshot.Snapshot), cli.ShellQuote(r.localPath(sources.PathThen)),
+				cli.Printable(sources.Snapshot.Snapshot), cli.ShellQuote(r.LocalPath(sources.PathThen)),
 				sources.Snapshot.ID)
 		}
 	})
@@ -185,13 +189,13 @@ func addTrashResult(doc *admin.VersionsRestored, restored admin.Restored) {
 func (r versionRestoreCommand) restoreFromSnapshot(sources admin.Sources) error {
 	r.req.Newest = true
 	r.req.DryRun = r.dryRun
-	doc, err := r.client.RestoreVersions(r.cmd.Context(), r.req)
+	doc, err := r.Client.RestoreVersions(r.cmd.Context(), r.req)
 	if err != nil {
 		return err
 	}
 	r.addMove(&doc, sources.Move)
 	r.req.At = sources.Taken
 	return r.finish(doc, func(w io.Writer) {
-		versionRestorePrinter{r.drivePathArgument, r.req, plannedFilesMax}.write(w, doc)
+		versionRestorePrinter{r.DrivePath, r.req, plannedFilesMax}.write(w, doc)
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsctl/locate"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/cli/human"
 	"dfs/net/clock"
@@ -47,9 +48,9 @@ ready also waits for a daemon that is just starting.`,
 		client := (*admin.Client)(nil)
 		path := ""
 		if len(args) == 2 {
-			client, path, err = x.resolvePath(c, args[1])
+			client, path, err = x.ResolvePath(c, args[1])
 		} else {
-			client, err = x.client(c)
+			client, err = x.Client(c)
 		}
 		if err != nil {
 			return err
@@ -65,7 +66,7 @@ ready also waits for a daemon that is just starting.`,
 			err = addUnmetLayoutsHint(c.Context(), client, err)
 		}
 		if err != nil {
-			return hintIfNotRunning(client, err)
+			return locate.HintIfNotRunning(client, err)
 		}
 
 		doc := struct {

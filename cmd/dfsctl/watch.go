@@ -45,7 +45,7 @@ With --from it begins at an earlier index. If events were missed, it says so and
 	timeout := human.Timeout.Flag(c.Flags(), "timeout", "",
 		"end with exit code 5 when nothing has changed for this time")
 
-	c.RunE = x.withPath(func(c *cobra.Command, client *admin.Client, path string, args []string) (err error) {
+	c.RunE = x.WithPath(func(c *cobra.Command, client *admin.Client, path string, args []string) (err error) {
 		if w.eventsLeft < 0 {
 			return fault.New("watch", fault.Invalid, "--count is not negative")
 		}
@@ -65,7 +65,7 @@ With --from it begins at an earlier index. If events were missed, it says so and
 		case w.req.Again:
 			return cli.Hint(err, "to go on from here: dfsctl watch %s --from %d", cli.Printable(args[0]), w.req.From)
 		}
-		return x.addPathHint(c, client, args[0], err)
+		return x.AddPathHint(c, client, args[0], err)
 	})
 	return c
 }

@@ -1,4 +1,4 @@
-package main
+package locate
 
 import (
 	"context"
@@ -12,9 +12,9 @@ import (
 	"dfs/net/cluster"
 )
 
-// clusterCommands has the commands that every peer of a cluster answers alike, with all commands below them. The others
+// ClusterCommands has the commands that every peer of a cluster answers alike, with all commands below them. The others
 // show or change the peer that is asked, so dfsctl never picks one of several for them.
-var clusterCommands = []string{
+var ClusterCommands = []string{
 	"status", "top", "events", "explain", "dashboard", "wait", "peer", "token", "session", "repair", "rebalance",
 	"scrub", "cluster encrypt", "backup list", "backup remove",
 	"file", "where", "stat", "du", "watch", "layout", "lock", "lsof", "fsck", "trash", "snapshot", "quota", "shared",
@@ -31,7 +31,7 @@ func isClusterCommand(c *cobra.Command, args []string) bool {
 	if path == "events test" || (path == "wait" && slices.Contains(args, admin.WaitReady)) {
 		return false
 	}
-	return isAmongCommands(c, clusterCommands)
+	return isAmongCommands(c, ClusterCommands)
 }
 
 // isAmongCommands reports whether c is one of these commands, or lies below one.
