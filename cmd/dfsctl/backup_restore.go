@@ -1,13 +1,11 @@
 package main
 
 import (
-	"bufio"
 	"context"
 	"fmt"
 	"io"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -127,26 +125,13 @@ func (x *app) resolveRealPath(c *cobra.Command, dir string) (*admin.Client, stri
 
 // newRestorePrompt returns a backup.RestoreJob.Ask.
 func newRestorePrompt(c *cobra.Command) func(context.Context, string) (string, error) {
-	tty := cli.TerminalOf(c.InOrStdin())
-	if tty == nil {
+	if cli.TerminalOf(c.InOrStdin()) == nil {
 		return nil
 	}
 	return func(ctx context.Context, question string) (string, error) {
-		fmt.Fprint(c.ErrOrStderr(), question, " ")
-		answer := make(chan string, 1)
-		go func() { // ends with the line, or with the process
-			line, _ := bufio.NewReader(tty).ReadString('\n') // empty after Ctrl-D
-			answer <- line
-		}()
-
-		select {
-		case line := <-answer:
-			if line != "" {
-				return strings.TrimSpace(line), nil
-			}
-		case <-ctx.Done():
+		if answer, ok := cli.Prompt(ctx, c, question); ok {
+			return answer, nil
 		}
-		fmt.Fprintln(c.ErrOrStderr())
 		return "", cli.Hint(fault.New("backup restore", fault.Canceled, "nothing was restored"), "repeat the command")
 	}
 }

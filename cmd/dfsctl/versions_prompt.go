@@ -169,13 +169,12 @@ func (r versionRestoreCommand) trashRestoreCommand() string {
 
 // prompt returns the user's answer, unless that is no. scriptCommand is a command for scripts.
 func (r versionRestoreCommand) prompt(text, scriptCommand string) (string, error) {
-	ask := newRestorePrompt(r.cmd)
-	if ask == nil || r.app.json {
+	if cli.TerminalOf(r.cmd.InOrStdin()) == nil || r.app.json {
 		return "", cli.Hint(cli.AsUsage(fault.New("restore", fault.Invalid,
 			"%s exists, so use a terminal, or give either --at or --id", r.DisplayPath(r.req.Path))), "%s",
 			scriptCommand)
 	}
-	answer, _ := ask(r.cmd.Context(), text) // no answer means no
+	answer, _ := cli.Prompt(r.cmd.Context(), r.cmd, text) // no answer means no
 	if answer == "" || human.NormalizeWord(answer) == "n" || human.IsOff(answer) {
 		return "", cli.Hint(fault.New("restore", fault.Refused, "nothing has changed"), "%s", scriptCommand)
 	}

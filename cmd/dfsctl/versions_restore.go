@@ -195,11 +195,10 @@ func (x *app) confirmRestore(c *cobra.Command, r versionRestorePrinter, plan adm
 		return err
 	}
 
-	prompt := newRestorePrompt(c)
-	if prompt == nil {
+	if cli.TerminalOf(c.InOrStdin()) == nil {
 		return errUnconfirmed
 	}
-	answer, _ := prompt(c.Context(), "Restore "+files+"? [y/N]") // no answer means no
+	answer, _ := cli.Prompt(c.Context(), c, "Restore "+files+"? [y/N]") // no answer means no
 	if !isYes(answer) {
 		return errUnconfirmed
 	}
