@@ -3,8 +3,9 @@
 // Package locate selects the peer. Requests go to a unix socket of the peer's daemon or sidecar. With --json the
 // commands print documents with a stable format for scripts.
 //
-// This package has the commands for the drive and its cluster. Those for the control plane are in planecmd, those
-// for synced folders in synccmd, those for other devices in servecmd, and the simulators in simcmd.
+// This package has the commands for the drive and its cluster. Those for the trash, versions and snapshots are in
+// historycmd, those for the control plane in planecmd, those for synced folders in synccmd, those for other devices in
+// servecmd, and the simulators in simcmd.
 package main
 
 import (
@@ -15,6 +16,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"dfs/cmd/dfsctl/historycmd"
 	"dfs/cmd/dfsctl/locate"
 	"dfs/cmd/dfsctl/planecmd"
 	"dfs/cmd/dfsctl/servecmd"
@@ -90,9 +92,12 @@ Exit codes: 0 ok, 1 failed, 2 usage, 3 not found, 4 refused, 5 timed out, 6 degr
 	c.PersistentFlags().String("data", "", "data directory of the peer to ask (default: the user's)")
 	c.PersistentFlags().BoolVar(&x.json, "json", false, "print JSON")
 
-	cli.AddSection(c, "Files", x.fileCmd(), x.whereCmd(), x.statCmd(), x.duCmd(), x.watchCmd(), x.layoutCmd(),
-		x.lockCmd(), x.lsofCmd(), x.fsckCmd(), x.versionsCmd(), x.restoreCmd(), x.trashCmd(), x.snapshotCmd(),
-		x.quotaCmd(), x.sharedCmd(), x.pinCmd(), synccmd.Command(newSyncProgress), servecmd.Command(x.ListMounts))
+	files := []*cobra.Command{x.fileCmd(), x.whereCmd(), x.statCmd(), x.duCmd(), x.watchCmd(), x.layoutCmd(),
+		x.lockCmd(), x.lsofCmd(), x.fsckCmd()}
+	files = append(files, historycmd.Commands(locator)...)
+	files = append(files, x.quotaCmd(), x.sharedCmd(), x.pinCmd(), synccmd.Command(newSyncProgress),
+		servecmd.Command(x.ListMounts))
+	cli.AddSection(c, "Files", files...)
 	cli.AddSection(c, "Cluster", x.statusCmd(), x.waitCmd(), x.eventsCmd(), x.explainCmd(), x.peerCmd(), x.diskCmd(),
 		x.tokenCmd(), x.peopleCmd(), x.sessionCmd(), x.repairCmd(), x.rebalanceCmd(), x.scrubCmd(), x.backupCmd(),
 		x.clusterCmd(), x.dashboardCmd(), x.topCmd(), x.activityCmd(), x.bundleCmd(), cli.VersionCommand())

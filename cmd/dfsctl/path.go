@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsctl/historycmd"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/cli/human"
 	"dfs/fs/extent"
@@ -162,7 +163,7 @@ more copies, shards or zones than the members provide.
 			for _, part := range human.SplitSettings(layout) {
 				switch name, typed, _ := strings.Cut(part, "="); strings.TrimSpace(name) {
 				case "trash":
-					printTrashRetention(w, args[0], typed, doc.Trash)
+					historycmd.PrintTrashRetention(w, args[0], typed, doc.Trash)
 				case "commit":
 					if doc.Commit == admin.CommitWriteBack {
 						printWriteBackRisks(w, args[0])

@@ -16,6 +16,7 @@ import (
 	"dfs/cmd/dfsctl/locate"
 	"dfs/cmd/internal/cli"
 	"dfs/net/fault"
+	"dfs/net/plural"
 )
 
 func (x *app) sharedCmd() *cobra.Command {
@@ -133,7 +134,7 @@ func printSharing(w io.Writer, dir string, s admin.Sharing) {
 		privateTitle = "private before, and now open to the group:"
 	}
 
-	fmt.Fprintf(w, headline, cli.Printable(dir), groupName(s.Group), formatEntryCount(s.Changed))
+	fmt.Fprintf(w, headline, cli.Printable(dir), groupName(s.Group), plural.Count(s.Changed, "entry", "entries"))
 	printPaths(privateTitle, s.Private, s.PrivatePaths)
 	printPaths("left out, because they have several names; to share one, replace it by a copy:", s.Linked,
 		s.LinkedPaths)

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsctl/historycmd"
 	"dfs/cmd/dfsctl/locate"
 	"dfs/cmd/dfsctl/synccmd"
 	"dfs/cmd/internal/cli"
@@ -76,7 +77,7 @@ func (x *app) showStatus(c *cobra.Command, client *admin.Client) error {
 		printUnmetLayouts(w, doc.UnmetLayouts, status.Self.Mount)
 		printBackupStatus(ctx, w, client, status.Backups)
 		printProtectionAdvice(w, status)
-		printTrashStatus(w, status.Trash, time.Now())
+		historycmd.PrintTrashStatus(w, status.Trash, time.Now())
 		printPrivateKeyStates(w, status)
 		doc.SyncedFoldersStatus.Print(w, time.Now())
 	})
@@ -107,7 +108,7 @@ func printStatus(w io.Writer, status admin.Status) {
 
 	printBackupWarnings(w, status)
 	printShortenedFiles(w, status)
-	printFailedSavesStatus(w, status.FailedSaves, locate.DrivePath{MountPoint: status.Self.Mount})
+	historycmd.PrintFailedSavesStatus(w, status.FailedSaves, locate.DrivePath{MountPoint: status.Self.Mount})
 	printStuckFiles(w, status)
 	printHiddenFiles(w, status)
 
@@ -117,7 +118,7 @@ func printStatus(w io.Writer, status admin.Status) {
 	if name := status.Cluster.SlowMount; name != "" {
 		fmt.Fprintf(w, "note: changes keep waiting for the mount of %s; check its network, disk and load\n", name)
 	}
-	printClockProblem(w, status)
+	historycmd.PrintClockProblem(w, status)
 	if in := status.Self.Inotify; in != nil && in.LastGap != nil {
 		fmt.Fprintf(w, "note: programs that watch the drive may have missed changes %s ago; let them scan again\n",
 			formatAge(*in.LastGap))
@@ -208,7 +209,7 @@ func printStatus(w io.Writer, status admin.Status) {
 		fmt.Fprintln(w, "; disks are encrypted")
 	}
 
-	printSnapshotStatus(w, status)
+	historycmd.PrintSnapshotStatus(w, status)
 }
 
 // describeUnready says what programs get from a peer that is not ready.

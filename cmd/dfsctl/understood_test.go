@@ -1,18 +1,15 @@
 package main
 
 import (
-	"errors"
 	"regexp"
 	"strings"
 	"testing"
-	"time"
 
 	"dfs/cluster/admin"
 	"dfs/cmd/dfsctl/locate"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/cli/clitest"
 	"dfs/cmd/internal/cli/human"
-	"dfs/net/fault"
 )
 
 func TestDeleteIsAliasOfRemove(t *testing.T) {
@@ -102,54 +99,12 @@ func TestQuotaIsShownAsTyped(t *testing.T) {
 	}
 }
 
-func TestTrashKeepParsesAndEchoesRetention(t *testing.T) {
-	for _, c := range []struct{ typed, rule, answer string }{
-		{"1 month", "30d", "kept for 1 month (30 days)\n"},
-		{"1y", "365d", "kept for 1 year (365 days)\n"},
-		{"48h", "2d", "kept for 48 hours\n"},
-		{"6m", "6m", "kept for 6 minutes\nnote: m means minutes; for months: dfsctl trash keep d 6mo\n"},
-		{"0", "off", "off in d\n"},
-	} {
-		var out strings.Builder
-		printTrashRetention(&out, "d", c.typed, c.rule)
-		if got, err := retentionSetting(c.typed); got != "trash="+c.rule || !strings.HasSuffix(out.String(), c.answer) {
-			t.Errorf("%s: %s, %v, %s", c.typed, got, err, &out)
-		}
-	}
-
+func TestTrashKeepRejectsBadArguments(t *testing.T) {
 	p := startFakePeer(t)
 	for _, args := range [][]string{{"30d"}, {p.mnt, ""}, {p.mnt, "none"}, {p.mnt, "no"}, {p.mnt, "1d,copies=1"}} {
 		code, _, stderr := p.runCtl(t, append([]string{"trash", "keep"}, args...)...)
 		if code != cli.Usage || !strings.HasPrefix(stderr, "dfsctl: trash") {
 			t.Errorf("%q: %d %s", args, code, stderr)
-		}
-	}
-}
-
-func TestSnapshotIsChosenByTimeOrName(t *testing.T) {
-	zone := time.FixedZone("", -8*3600)
-	timeAt := func(day, hour int) time.Time { return time.Date(2026, 12, day, hour, 0, 0, 0, zone) }
-	listed := admin.Snapshots{Path: "/a", Snapshots: []admin.Snapshot{
-		{ID: "@1", Dir: "/a", Time: timeAt(20, 9).UTC(), Name: "2026-12-31"},
-		{ID: "@2", Dir: "/", Time: timeAt(28, 23).UTC()},
-		{ID: "@3", Dir: "/a", Time: timeAt(29, 0).UTC()},
-		{ID: "@4", Dir: "/a/part", Time: timeAt(29, 1).UTC(), Name: "latest"},
-	}}
-	all := append([]admin.Snapshot{{Dir: "/", Name: "2026-12-30"}, {Dir: "/ab", Name: "today"}}, listed.Snapshots...)
-
-	for typed, want := range map[string]string{
-		"latest": "@3", "today": "@3", "Yesterday": "@2", "2026-12-28": "@2", "2026-12-27": "@1",
-		"2026-12-28 22:59": "@1", "2026-12-28 23:00:00": "@2", "2026-12-19": "", "yesterday 3pm": "@1",
-
-		"2026-12-31": "2026-12-31", "2026-12-30": "2026-12-30", "2026-02-30": "2026-02-30", "monday": "monday",
-	} {
-		choice := snapshotChoice{argument: typed}
-		err := error(nil)
-		if end, ok := parseEndTime(typed, timeAt(29, 20)); ok {
-			choice.matchedByTime, err = newestBefore(end, typed, listed, all)
-		}
-		if errors.Is(err, fault.NotExist) != (want == "") || (err == nil && choice.name() != want) {
-			t.Errorf("%s: %s, %v; want %s", typed, choice.name(), err, want)
 		}
 	}
 }

@@ -1,4 +1,4 @@
-package main
+package historycmd
 
 import (
 	"context"
@@ -48,7 +48,7 @@ type snapshotRestoreResult struct {
 	leftovers restore.LeftoverStagingDirs
 }
 
-func (x *app) snapshotRestoreCmd() *cobra.Command {
+func (x *commands) snapshotRestoreCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "restore PATH NAME",
 		Short: "get a file or a directory back from a snapshot",
@@ -101,7 +101,7 @@ With --skip-damaged, the same goes for files whose bytes are lost.` + addsNoRead
 			fmt.Fprintf(c.ErrOrStderr(), "note: %s; %s\n", found, next)
 		}
 
-		err = x.printResult(c, doc, func(w io.Writer) {
+		err = cli.PrintResult(c, doc, func(w io.Writer) {
 			printSnapshotRestore(w, doc)
 			from.printChoice(w)
 			printMovedSettings(c.Context(), w, p, string(doc.Aside))

@@ -1,4 +1,4 @@
-package main
+package historycmd
 
 import (
 	"fmt"
@@ -17,7 +17,7 @@ import (
 	"dfs/net/cluster"
 )
 
-func (x *app) snapshotCmd() *cobra.Command {
+func (x *commands) snapshotCmd() *cobra.Command {
 	return cli.Group(&cobra.Command{
 		Use:   "snapshot",
 		Short: "keep a directory as it is now, and get earlier versions back",
@@ -44,7 +44,7 @@ func snapshotName(arg string) string {
 	return name
 }
 
-func (x *app) snapshotCreateCmd() *cobra.Command {
+func (x *commands) snapshotCreateCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "create DIR [NAME]",
 		Short: "take a snapshot of a directory",
@@ -64,7 +64,7 @@ snapshot only if it exceeds the quota of a directory that its user owns.`,
 		if err != nil {
 			return err
 		}
-		return x.printResult(c, doc, func(w io.Writer) {
+		return cli.PrintResult(c, doc, func(w io.Writer) {
 			fmt.Fprintf(w, "took the snapshot %s\n", p.DisplayPath(doc.At))
 			printMissedPeers(w, "the snapshot", doc.Missed)
 			if doc.Owner != 0 {
@@ -86,7 +86,7 @@ func printMissedPeers(w io.Writer, what string, peers []string) {
 	}
 }
 
-func (x *app) snapshotRemoveCmd() *cobra.Command {
+func (x *commands) snapshotRemoveCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "remove DIR NAME...",
 		Short: "remove snapshots of a directory",
@@ -106,7 +106,7 @@ Snapshots share their data, so several together may free more than the sum of ea
 		if err != nil {
 			return err
 		}
-		return x.printResult(c, doc, func(w io.Writer) {
+		return cli.PrintResult(c, doc, func(w io.Writer) {
 			what := cli.Count(len(doc.Snapshots), "snapshot") + " of " + p.DisplayPath(admin.Path(p.Path))
 			if doc.FreedBytes != nil {
 				fmt.Fprintf(w, "deleting %s would free %s, copies not counted\n", what,
@@ -125,7 +125,7 @@ Snapshots share their data, so several together may free more than the sum of ea
 
 var groupedCount = regexp.MustCompile(`\d+(\D\d+)+`)
 
-func (x *app) snapshotScheduleCmd() *cobra.Command {
+func (x *commands) snapshotScheduleCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "schedule [DIR] [KEEP...]",
 		Short: "take snapshots regularly, or show the schedules",
@@ -143,7 +143,7 @@ A schedule covers all directories below DIR, except those that dfsctl snapshot e
 	}
 	c.RunE = x.WithDrivePath(true, func(c *cobra.Command, p locate.DrivePath, args []string) error {
 		if len(args) < 2 {
-			return x.showSchedules(c, p)
+			return showSchedules(c, p)
 		}
 
 		keep := groupedCount.ReplaceAllStringFunc(strings.Join(args[1:], " "), human.StripSeparators)
@@ -151,7 +151,7 @@ A schedule covers all directories below DIR, except those that dfsctl snapshot e
 		if err != nil {
 			return err
 		}
-		return x.printResult(c, doc, func(w io.Writer) {
+		return cli.PrintResult(c, doc, func(w io.Writer) {
 			if doc.Keep == "off" {
 				fmt.Fprintf(w, "%s has no schedule now; its snapshots stay\n", p.DisplayPath(doc.Dir))
 				printInheritedSchedules(w, p, doc)
@@ -163,7 +163,7 @@ A schedule covers all directories below DIR, except those that dfsctl snapshot e
 	return c
 }
 
-func (x *app) showSchedules(c *cobra.Command, p locate.DrivePath) error {
+func showSchedules(c *cobra.Command, p locate.DrivePath) error {
 	listing, err := p.Client.Snapshots(c.Context(), p.Path)
 	if err != nil {
 		return err
@@ -173,7 +173,7 @@ func (x *app) showSchedules(c *cobra.Command, p locate.DrivePath) error {
 		Schedules []admin.SnapshotSchedule `json:"schedules"`
 		Excluded  []admin.Path             `json:"excluded,omitempty"`
 	}{admin.Schema, listing.Schedules, listing.Excluded}
-	return x.printResult(c, doc, func(w io.Writer) {
+	return cli.PrintResult(c, doc, func(w io.Writer) {
 		if len(doc.Schedules) == 0 {
 			fmt.Fprintf(w, "%s has no schedule\n", p.DisplayPath(listing.Path))
 		}
@@ -190,60 +190,4 @@ func printSchedule(w io.Writer, p locate.DrivePath, s admin.SnapshotSchedule) {
 		fmt.Fprint(w, ", which takes nothing: the directory was removed; set it again, or to off")
 	}
 	fmt.Fprintln(w)
-}
-
-// printSnapshotStatus prints the lines of the status about snapshots, if there are any.
-func printSnapshotStatus(w io.Writer, status admin.Status) {
-	s := status.Snapshots
-	if s.Count+s.Schedules+len(s.Excluded) == 0 {
-		return
-	}
-
-	parts := []string{cli.Count(s.Count, "snapshot")}
-	if s.HeldBytes != nil && s.Count > 0 {
-		parts[0] += ", holding " + cluster.FormatBytes(*s.HeldBytes) + " of earlier data"
-		if status.Trash.Bytes > 0 {
-			parts[0] += ", files in the trash not counted"
-		}
-	}
-	if s.Schedules > 0 {
-		parts = append(parts, cli.Count(s.Schedules, "schedule"))
-	}
-	if s.Overdue > 0 {
-		parts = append(parts, fmt.Sprintf("%d overdue (dfsctl events)", s.Overdue))
-	}
-	if s.Resting > 0 {
-		parts = append(parts, fmt.Sprintf("%d without a directory (dfsctl snapshot schedule)", s.Resting))
-	}
-
-	fmt.Fprintln(w, strings.Join(parts, "; "))
-	if len(s.Excluded) > 0 {
-		fmt.Fprintf(w, "scheduled snapshots leave out %s\n",
-			formatFirstPaths(locate.DrivePath{MountPoint: status.Self.Mount}, s.Excluded))
-	}
-	printSnapshotOwners(w, status)
-}
-
-// printSnapshotOwners prints whose snapshots a full drive has, and how to make room with them.
-func printSnapshotOwners(w io.Writer, status admin.Status) {
-	var counts []string
-	for _, o := range status.Snapshots.Owners {
-		owner := "administrators and schedules"
-		if o.Owner != 0 {
-			owner = cli.Printable(admin.UserName(int(o.Owner)))
-		}
-		counts = append(counts, fmt.Sprintf("%d by %s", o.Count, owner))
-	}
-	if len(counts) == 0 {
-		return
-	}
-
-	command := locate.AdminCommand(status)
-	list := command + " snapshot list"
-	if status.Self.Mount != "" {
-		list += " " + cli.ShellQuote(status.Self.Mount)
-	}
-	fmt.Fprintf(w, "snapshots on the full drive: %s\n", strings.Join(counts, ", "))
-	fmt.Fprintf(w, "  to list them: %s\n", list)
-	fmt.Fprintf(w, "  to remove some: %s snapshot remove DIR NAME...\n", command)
 }

@@ -1,4 +1,4 @@
-package main
+package historycmd
 
 import (
 	"fmt"
@@ -12,7 +12,7 @@ import (
 	"dfs/cmd/internal/cli"
 )
 
-func (x *app) snapshotExcludeCmd() *cobra.Command {
+func (x *commands) snapshotExcludeCmd() *cobra.Command {
 	return &cobra.Command{
 		Use:   "exclude DIR",
 		Short: "leave a directory out of the schedules above it",
@@ -28,7 +28,7 @@ directory in it. A file with a hard link outside of DIR is kept under that name.
 	}
 }
 
-func (x *app) snapshotIncludeCmd() *cobra.Command {
+func (x *commands) snapshotIncludeCmd() *cobra.Command {
 	return &cobra.Command{
 		Use:   "include DIR",
 		Short: "undo exclude, for later snapshots",
@@ -37,13 +37,13 @@ func (x *app) snapshotIncludeCmd() *cobra.Command {
 	}
 }
 
-func (x *app) changeExclusion(undo bool) locate.CommandBody {
+func (x *commands) changeExclusion(undo bool) locate.CommandBody {
 	return x.WithDrivePath(true, func(c *cobra.Command, p locate.DrivePath, _ []string) error {
 		doc, err := p.Client.ExcludeFromSchedules(c.Context(), p.Path, undo)
 		if err != nil {
 			return err
 		}
-		return x.printResult(c, doc, func(w io.Writer) { printExclusion(w, p, doc) })
+		return cli.PrintResult(c, doc, func(w io.Writer) { printExclusion(w, p, doc) })
 	})
 }
 

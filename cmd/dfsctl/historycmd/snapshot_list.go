@@ -1,4 +1,4 @@
-package main
+package historycmd
 
 import (
 	"fmt"
@@ -13,7 +13,7 @@ import (
 	"dfs/net/cluster"
 )
 
-func (x *app) snapshotListCmd() *cobra.Command {
+func (x *commands) snapshotListCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "list [PATH]",
 		Short: "the snapshots of a directory, or the earlier versions of a file",
@@ -28,7 +28,7 @@ other commands take the ID instead.`,
 		if err != nil {
 			return err
 		}
-		return x.printResult(c, doc, func(w io.Writer) {
+		return cli.PrintResult(c, doc, func(w io.Writer) {
 			if doc.File {
 				printSnapshotVersions(w, p, doc)
 			} else {
@@ -87,7 +87,7 @@ func printSnapshotVersions(w io.Writer, p locate.DrivePath, doc admin.Snapshots)
 	}
 }
 
-func (x *app) snapshotDiffCmd() *cobra.Command {
+func (x *commands) snapshotDiffCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "diff DIR A [B]",
 		Short: "what has changed since a snapshot, or between two",
@@ -111,7 +111,7 @@ func (x *app) snapshotDiffCmd() *cobra.Command {
 			return err
 		}
 
-		if !x.json {
+		if !cli.WantsJSON(c) {
 			from.printChoice(c.OutOrStdout())
 			to.printChoice(c.OutOrStdout())
 		}
@@ -125,7 +125,7 @@ func (x *app) snapshotDiffCmd() *cobra.Command {
 			}
 
 			// Text is printed page by page, while JSON needs all changes in one document.
-			if !x.json {
+			if !cli.WantsJSON(c) {
 				printDifferences(c.OutOrStdout(), page, after == nil)
 			} else if after == nil {
 				diff = page
@@ -137,7 +137,7 @@ func (x *app) snapshotDiffCmd() *cobra.Command {
 			}
 		}
 
-		return x.printResult(c, diff, func(io.Writer) {})
+		return cli.PrintResult(c, diff, func(io.Writer) {})
 	})
 	return c
 }

@@ -1,4 +1,4 @@
-package main
+package historycmd
 
 import (
 	"strings"
@@ -23,22 +23,11 @@ func TestFailedSaveStatusSaysHowToFreeHeldContents(t *testing.T) {
 	var out strings.Builder
 	saves := admin.FailedSaves{Count: 1, Files: []admin.FailedSave{{Path: "/f", ID: "1.0"}}}
 
-	printFailedSavesStatus(&out, saves, locate.DrivePath{})
+	PrintFailedSavesStatus(&out, saves, locate.DrivePath{})
 
 	for _, want := range []string{"removed", "dfsctl trash empty FILE --yes"} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("%q lacks %q", out.String(), want)
-		}
-	}
-}
-
-func TestSkippedRestoreHintDependsOnToFlag(t *testing.T) {
-	doc := admin.VersionsRestored{Skipped: 1, Skips: []admin.SkippedFile{{Path: "/f", Cause: "no-version"}}}
-	for to, want := range map[admin.Path]string{"": "--to NEW", "/g": "dfsctl versions FILE"} {
-		var out strings.Builder
-		printSkipped(&out, locate.DrivePath{}, doc, admin.VersionAsk{To: to})
-		if !strings.Contains(out.String(), want) {
-			t.Errorf("with --to %q: got %q, want %q", to, out.String(), want)
 		}
 	}
 }

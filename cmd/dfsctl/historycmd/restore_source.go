@@ -1,4 +1,4 @@
-package main
+package historycmd
 
 import (
 	"errors"
@@ -148,7 +148,7 @@ func (r versionRestoreCommand) restoreFromTrash(sources admin.Sources) error {
 
 	addTrashResult(&doc, restored)
 	return r.finish(doc, func(w io.Writer) {
-		printTrashRestore(w, restored, r.app.PathFormatter(r.Client))
+		printTrashRestore(w, restored, r.locator.PathFormatter(r.Client))
 		printSkipped(w, r.DrivePath, movesOnly, r.req)
 		switch {
 		case restored.Missing == 0:

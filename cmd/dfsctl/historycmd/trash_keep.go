@@ -1,4 +1,4 @@
-package main
+package historycmd
 
 import (
 	"fmt"
@@ -22,7 +22,7 @@ type trashRetentionResult struct {
 	Keep   string `json:"keep"` // a time, or "off"
 }
 
-func (x *app) trashKeepCmd() *cobra.Command {
+func (x *commands) trashKeepCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "keep DIR [TIME]",
 		Short: "show or change how long removed files are kept",
@@ -62,8 +62,8 @@ TIME it shows the setting.
 		if err != nil {
 			return x.AddPathHint(c, client, args[0], err)
 		}
-		return x.printResult(c, trashRetentionResult{admin.Schema, layout.Trash}, func(w io.Writer) {
-			printTrashRetention(w, args[0], timeArg, layout.Trash)
+		return cli.PrintResult(c, trashRetentionResult{admin.Schema, layout.Trash}, func(w io.Writer) {
+			PrintTrashRetention(w, args[0], timeArg, layout.Trash)
 		})
 	})
 	return c
@@ -78,9 +78,9 @@ func retentionSetting(timeArg string) (string, error) {
 	return "trash=" + trash.FormatRetention(keep), err
 }
 
-// printTrashRetention describes the rule that the daemon reports for dir. It uses the units that the user typed, if
+// PrintTrashRetention describes the rule that the daemon reports for dir. It uses the units that the user typed, if
 // they agree.
-func printTrashRetention(w io.Writer, dir, timeArg, rule string) {
+func PrintTrashRetention(w io.Writer, dir, timeArg, rule string) {
 	if rule == "off" {
 		fmt.Fprintf(w, "the trash is off in %s\n", cli.Printable(dir))
 		return

@@ -1,4 +1,4 @@
-package main
+package historycmd
 
 import (
 	"context"
@@ -15,8 +15,8 @@ import (
 // clockCheckTimeout limits the wait for a note about clocks.
 const clockCheckTimeout = 3 * time.Second
 
-// printClockProblem names the peers whose clocks differ, if there are any.
-func printClockProblem(w io.Writer, status admin.Status) {
+// PrintClockProblem names the peers whose clocks differ, if there are any.
+func PrintClockProblem(w io.Writer, status admin.Status) {
 	if problem := status.Cluster.ClockProblem; problem != "" {
 		fmt.Fprintf(w, "note: %s; changes get the time of the machine that makes them, so a restore may miss them\n",
 			cli.Printable(problem))
@@ -30,6 +30,6 @@ func warnOfClockProblem(c *cobra.Command, client *admin.Client) {
 	defer cancel()
 	st, err := client.Status(ctx)
 	if err == nil {
-		printClockProblem(c.ErrOrStderr(), st)
+		PrintClockProblem(c.ErrOrStderr(), st)
 	}
 }

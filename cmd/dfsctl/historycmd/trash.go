@@ -1,4 +1,4 @@
-package main
+package historycmd
 
 import (
 	"cmp"
@@ -17,19 +17,19 @@ import (
 	"dfs/cmd/internal/cli/human"
 	"dfs/cmd/internal/host/mounttab"
 	"dfs/cmd/internal/host/peerconf"
-	"dfs/net/clock"
 	"dfs/net/cluster"
 	"dfs/net/fault"
+	"dfs/net/plural"
 )
 
-func (x *app) trashCmd() *cobra.Command {
+func (x *commands) trashCmd() *cobra.Command {
 	return cli.Group(&cobra.Command{Use: "trash", Short: "get removed files back"},
 		x.trashListCmd(), x.trashRestoreCmd(), x.trashEmptyCmd(), x.trashKeepCmd())
 }
 
 // resolveTrashPath is ResolvePath for a path that may be removed, with directories above it. Without arguments it is
 // the whole drive.
-func (x *app) resolveTrashPath(c *cobra.Command, args []string) (*admin.Client, admin.Path, error) {
+func (x *commands) resolveTrashPath(c *cobra.Command, args []string) (*admin.Client, admin.Path, error) {
 	if len(args) == 0 {
 		client, err := x.Client(c)
 		return client, "/", err
@@ -75,7 +75,7 @@ func resolveDirSymlinks(path string) string {
 	return path
 }
 
-func (x *app) trashListCmd() *cobra.Command {
+func (x *commands) trashListCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "list [DIR]",
 		Short: "what was removed, the newest first",
@@ -114,19 +114,14 @@ own users. Writes in place leave no entry.`,
 		if err != nil {
 			return addTrashHint(client, err)
 		}
-		return x.printResult(c, listing, func(w io.Writer) {
+		return cli.PrintResult(c, listing, func(w io.Writer) {
 			printTrashList(w, listing, *showAll, x.PathFormatter(client))
 		})
 	}
 	return c
 }
 
-func formatEntryCount(n int) string {
-	if n == 1 {
-		return "1 entry"
-	}
-	return fmt.Sprint(n, " entries")
-}
+func formatEntryCount(n int) string { return plural.Count(n, "entry", "entries") }
 
 // trashRow is an entry, with the number and the size of the entries that it stands for.
 type trashRow struct {
@@ -225,7 +220,7 @@ func printTrashList(w io.Writer, listing admin.TrashList, showAll bool, formatPa
 	}
 }
 
-func (x *app) trashRestoreCmd() *cobra.Command {
+func (x *commands) trashRestoreCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "restore PATH",
 		Short: "bring back a file, or a directory with its tree",
@@ -270,7 +265,7 @@ code is 7. If parts of the removal are no longer in the trash, the rest comes ba
 			}
 			return addTrashHint(client, err)
 		}
-		if err := x.printResult(c, restored, func(w io.Writer) {
+		if err := cli.PrintResult(c, restored, func(w io.Writer) {
 			printTrashRestore(w, restored, x.PathFormatter(client))
 		}); err != nil {
 			return err
@@ -354,7 +349,7 @@ func printTrashRestore(w io.Writer, r admin.Restored, formatPath func(string, []
 	}
 }
 
-func (x *app) trashEmptyCmd() *cobra.Command {
+func (x *commands) trashEmptyCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "empty [PATH]",
 		Short: "delete removed files for good (--yes)",
@@ -386,7 +381,7 @@ and named, and the exit code is 6.`,
 				"the same command with --yes")
 		}
 
-		err = x.printResult(c, emptied, func(w io.Writer) {
+		err = cli.PrintResult(c, emptied, func(w io.Writer) {
 			fmt.Fprintf(w, "deleted %s\n", summary)
 			if kept, err := client.Snapshots(c.Context(), string(path)); err == nil && len(kept.Versions) > 0 {
 				fmt.Fprintf(w, "note: snapshots still have %s of it; dfsctl snapshot list FILE names them\n",
@@ -413,30 +408,4 @@ and named, and the exit code is 6.`,
 		return cli.SilentExitCode(cli.Degraded)
 	}
 	return c
-}
-
-// printTrashStatus describes the trash in the status. It tells of early losses for as long as the trash usually keeps
-// files.
-func printTrashStatus(w io.Writer, t admin.TrashStatus, now time.Time) {
-	switch {
-	case t.Keep == "":
-		return
-	case t.Keep == "off" && t.Entries == 0:
-		fmt.Fprintln(w, "the trash is off (dfsctl trash keep DIR 7d)")
-	case t.Keep == "off":
-		fmt.Fprintf(w, "trash: %s in %s; off at the top of the drive\n", cluster.FormatBytes(t.Bytes),
-			formatEntryCount(int(t.Entries)))
-	default:
-		fmt.Fprintf(w, "trash: %s in %s, kept for %s\n", cluster.FormatBytes(t.Bytes), formatEntryCount(int(t.Entries)),
-			clock.InWords(t.Keep))
-	}
-
-	printEarlyLoss := func(at *time.Time, why string) {
-		if at != nil && now.Sub(*at) < 7*24*time.Hour {
-			fmt.Fprintf(w, "entries of the trash went early, last at %s: %s\n",
-				at.Local().Format(time.DateTime), why)
-		}
-	}
-	printEarlyLoss(t.GaveWay, "space was short")
-	printEarlyLoss(t.OverLimit, "the trash was at its limit")
 }

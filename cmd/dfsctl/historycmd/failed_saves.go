@@ -1,4 +1,4 @@
-package main
+package historycmd
 
 import (
 	"cmp"
@@ -15,9 +15,9 @@ import (
 
 const failedSavesShownMax = 20
 
-// printFailedSavesStatus prints how to restore the held texts, and how to give them up. dfs cannot tell whether a
+// PrintFailedSavesStatus prints how to restore the held texts, and how to give them up. dfs cannot tell whether a
 // shorter save was meant, so it calls no file incomplete.
-func printFailedSavesStatus(w io.Writer, saves admin.FailedSaves, p locate.DrivePath) {
+func PrintFailedSavesStatus(w io.Writer, saves admin.FailedSaves, p locate.DrivePath) {
 	if saves.Count == 0 {
 		return
 	}

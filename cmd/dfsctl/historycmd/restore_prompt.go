@@ -1,4 +1,4 @@
-package main
+package historycmd
 
 import (
 	"fmt"
@@ -151,10 +151,10 @@ func formatExactTime(t time.Time) string { return t.Local().Format(time.RFC3339N
 
 // printChoices prints the choices, which only people get.
 func (r versionRestoreCommand) printChoices(text func(io.Writer)) error {
-	if r.app.json {
+	if cli.WantsJSON(r.cmd) {
 		return nil
 	}
-	return r.app.printResult(r.cmd, nil, text)
+	return cli.PrintResult(r.cmd, nil, text)
 }
 
 // commandWithFlag returns the user's command with a further flag.
@@ -169,7 +169,7 @@ func (r versionRestoreCommand) trashRestoreCommand() string {
 
 // prompt returns the user's answer, unless that is no. scriptCommand is a command for scripts.
 func (r versionRestoreCommand) prompt(text, scriptCommand string) (string, error) {
-	if cli.TerminalOf(r.cmd.InOrStdin()) == nil || r.app.json {
+	if cli.TerminalOf(r.cmd.InOrStdin()) == nil || cli.WantsJSON(r.cmd) {
 		return "", cli.Hint(cli.AsUsage(fault.New("restore", fault.Invalid,
 			"%s exists, so use a terminal, or give either --at or --id", r.DisplayPath(r.req.Path))), "%s",
 			scriptCommand)

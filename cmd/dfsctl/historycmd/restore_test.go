@@ -1,10 +1,11 @@
-package main
+package historycmd
 
 import (
 	"strings"
 	"testing"
 
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsctl/locate"
 )
 
 // Without a mount, a path such as /etc/hosts is one of the drive. A printed mv would replace the machine's own file.
@@ -18,5 +19,16 @@ func TestUndoWithoutMountPrintsNoLocalCommand(t *testing.T) {
 	const want = "to undo: in a mount of the drive, rename /etc/hosts.before-restore to /etc/hosts\n"
 	if got.String() != want {
 		t.Errorf("got %q, want %q", got.String(), want)
+	}
+}
+
+func TestSkippedRestoreHintDependsOnToFlag(t *testing.T) {
+	doc := admin.VersionsRestored{Skipped: 1, Skips: []admin.SkippedFile{{Path: "/f", Cause: "no-version"}}}
+	for to, want := range map[admin.Path]string{"": "--to NEW", "/g": "dfsctl versions FILE"} {
+		var out strings.Builder
+		printSkipped(&out, locate.DrivePath{}, doc, admin.VersionAsk{To: to})
+		if !strings.Contains(out.String(), want) {
+			t.Errorf("with --to %q: got %q, want %q", to, out.String(), want)
+		}
 	}
 }

@@ -1,4 +1,4 @@
-package main
+package historycmd
 
 import (
 	"cmp"
@@ -21,7 +21,7 @@ import (
 	"dfs/net/fault"
 )
 
-func (x *app) restoreCmd() *cobra.Command {
+func (x *commands) restoreCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "restore PATH",
 		Short: "get a removed or changed file or folder back",
@@ -79,7 +79,14 @@ such as "14:00 UTC", means exactly that moment.`,
 		}
 
 		defer warnOfClockProblem(c, p.Client)
-		r := versionRestoreCommand{app: x, cmd: c, DrivePath: p, req: req, dryRun: *dryRun, confirmed: *yes}
+		r := versionRestoreCommand{
+			locator:   x.Locator,
+			cmd:       c,
+			DrivePath: p,
+			req:       req,
+			dryRun:    *dryRun,
+			confirmed: *yes,
+		}
 		if *at == "" && *id == "" {
 			return r.restoreFromBestSource()
 		}
@@ -90,8 +97,8 @@ such as "14:00 UTC", means exactly that moment.`,
 
 // versionRestoreCommand is one call of dfsctl restore.
 type versionRestoreCommand struct {
-	app *app
-	cmd *cobra.Command
+	locator *locate.Locator
+	cmd     *cobra.Command
 	locate.DrivePath
 	req               admin.VersionAsk
 	dryRun, confirmed bool
@@ -113,7 +120,7 @@ func (r versionRestoreCommand) run() error {
 		printer.rowsMax = admin.VersionsMax
 	} else if doc.DryRun && doc.Restored+doc.Directories > 0 {
 		if doc.Directory {
-			if err := r.app.confirmRestore(r.cmd, printer, doc); err != nil {
+			if err := confirmRestore(r.cmd, printer, doc); err != nil {
 				return err
 			}
 			req.Plan = doc.Plan
@@ -131,9 +138,9 @@ func (r versionRestoreCommand) run() error {
 
 // finish prints a result, and returns its exit code.
 func (r versionRestoreCommand) finish(doc admin.VersionsRestored, text func(io.Writer)) error {
-	err := r.app.printResult(r.cmd, doc, text)
+	err := cli.PrintResult(r.cmd, doc, text)
 	if !doc.DryRun && doc.Restored+doc.Directories > 0 && r.MountPoint != "" {
-		servecmd.NotePausedLogins(r.cmd.ErrOrStderr(), r.app.ListMounts, r.LocalPath(cmp.Or(r.req.To, doc.Path)))
+		servecmd.NotePausedLogins(r.cmd.ErrOrStderr(), r.locator.ListMounts, r.LocalPath(cmp.Or(r.req.To, doc.Path)))
 	}
 	if err != nil || doc.Skipped == 0 {
 		return err
@@ -150,7 +157,7 @@ func parseRestoreTime(text string) (time.Time, error) {
 }
 
 // parseRestoreRequest reads the flags that say what to restore.
-func (x *app) parseRestoreRequest(
+func (x *commands) parseRestoreRequest(
 	c *cobra.Command, p locate.DrivePath, at, id, to string,
 ) (req admin.VersionAsk, err error) {
 	req = admin.VersionAsk{Path: admin.Path(p.Path), ID: id, Within: "/"}
@@ -183,15 +190,15 @@ func (x *app) parseRestoreRequest(
 }
 
 // confirmRestore shows the plan for a folder, and returns nil if the user agrees.
-func (x *app) confirmRestore(c *cobra.Command, r versionRestorePrinter, plan admin.VersionsRestored) error {
+func confirmRestore(c *cobra.Command, r versionRestorePrinter, plan admin.VersionsRestored) error {
 	files := formatRestoredCount(plan) + formatReplacedCount(plan)
 	errUnconfirmed := cli.Hint(fault.New("restore", fault.Refused, "this would restore %s; nothing has changed", files),
 		"the same command with --yes")
 
-	if x.json {
+	if cli.WantsJSON(c) {
 		return errUnconfirmed
 	}
-	if err := x.printResult(c, plan, func(w io.Writer) { r.write(w, plan) }); err != nil {
+	if err := cli.PrintResult(c, plan, func(w io.Writer) { r.write(w, plan) }); err != nil {
 		return err
 	}
 

@@ -1,4 +1,4 @@
-package main
+package historycmd
 
 import (
 	"context"
@@ -14,7 +14,7 @@ import (
 	"dfs/net/cluster"
 )
 
-func (x *app) versionsCmd() *cobra.Command {
+func (x *commands) versionsCmd() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "versions FILE",
 		Short: "list the earlier contents of a file",
@@ -33,7 +33,7 @@ files.`,
 		if err != nil {
 			return addDesktopTrashHint(c.Context(), p, err)
 		}
-		return x.printResult(c, doc, func(w io.Writer) {
+		return cli.PrintResult(c, doc, func(w io.Writer) {
 			printFileVersions(w, p, doc)
 			if doc.Total > 0 {
 				printRestoreHint(c.Context(), w, p, doc)
