@@ -14,7 +14,6 @@ import (
 	"dfs/cmd/dfsctl/locate"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/cli/human"
-	"dfs/net/clock"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 	"dfs/net/plural"
@@ -100,46 +99,38 @@ func followDrain(
 	ctx context.Context, client *admin.Client, drain admin.Drain, timeout time.Duration, w io.Writer,
 ) (admin.Drain, error) {
 	began := time.Now()
-	lastReport := time.Now()
 	lastProgress := time.Now()
-	tick := time.NewTicker(drainPollInterval)
-	defer tick.Stop()
-
-	for drain.HeldExtents > 0 && drain.State == "draining" {
-		if drain.TooFewPeers {
-			cause, next := explainBlockedDrain(ctx, client, drain)
-			return drain, cli.Hint(fault.New("peer drain", fault.Refused, "%s", cause), "%s", next)
+	for p := range polls(ctx, drainPollInterval, 0) { // the timeout counts only after a poll, and cancels none
+		if !p.isFirst {
+			next, err := client.DrainPeer(ctx, admin.Drain{Peer: drain.Peer, Look: true})
+			if err != nil {
+				return drain, err
+			}
+			if next.HeldBytes != drain.HeldBytes || next.CopyBytes != drain.CopyBytes {
+				lastProgress = time.Now()
+			}
+			drain = next
 		}
-		if timeout > 0 && time.Since(began) >= timeout {
-			return drain, cli.Hint(fault.New("peer drain", fault.Timeout, "%s still holds %s", drain.Peer,
-				cluster.FormatBytes(drain.HeldBytes)),
-				"dfsctl status; draining goes on")
-		}
-
-		if !clock.Await(ctx, tick.C) {
-			return drain, ctx.Err()
-		}
-		next, err := client.DrainPeer(ctx, admin.Drain{Peer: drain.Peer, Look: true})
-		if err != nil {
-			return drain, err
-		}
-
-		if next.HeldBytes != drain.HeldBytes || next.CopyBytes != drain.CopyBytes {
-			lastProgress = time.Now()
-		}
-		drain = next
 
 		if time.Since(lastProgress) >= drainStallAfter {
 			lastProgress = time.Now()
 			fmt.Fprintln(w, "no progress: the other peers may be too few, full or away; see dfsctl status")
 		}
-		if time.Since(lastReport) >= 5*time.Second {
-			lastReport = time.Now()
-			fmt.Fprintf(w, "%s to be copied from %s%s; %s to be verified\n", cluster.FormatBytes(drain.CopyBytes),
-				drain.Peer, formatTimeLeft(drain.SecondsLeft), cluster.FormatBytes(drain.HeldBytes))
+		p.report(w, fmt.Sprintf("%s to be copied from %s%s; %s to be verified", cluster.FormatBytes(drain.CopyBytes),
+			drain.Peer, formatTimeLeft(drain.SecondsLeft), cluster.FormatBytes(drain.HeldBytes)))
+
+		switch {
+		case drain.HeldExtents == 0 || drain.State != "draining":
+			return drain, nil
+		case drain.TooFewPeers:
+			cause, next := explainBlockedDrain(ctx, client, drain)
+			return drain, cli.Hint(fault.New("peer drain", fault.Refused, "%s", cause), "%s", next)
+		case timeout > 0 && time.Since(began) >= timeout:
+			return drain, cli.Hint(fault.New("peer drain", fault.Timeout, "%s still holds %s", drain.Peer,
+				cluster.FormatBytes(drain.HeldBytes)), "dfsctl status; draining goes on")
 		}
 	}
-	return drain, nil
+	return drain, ctx.Err()
 }
 
 func printDrain(ctx context.Context, w io.Writer, client *admin.Client, d admin.Drain) {

@@ -91,12 +91,9 @@ func isSearchingPlain(e admin.Encryption) bool { return e.Running && e.DoneBytes
 func awaitEncryption(ctx context.Context, client *admin.Client, timeout time.Duration, w io.Writer) (
 	progress admin.Encryption, err error,
 ) {
-	ctx, cancel := withOptionalTimeout(ctx, timeout)
-	defer cancel()
-
-	for lastReport := time.Now(); ; {
-		st, err := client.Status(ctx)
-		if err != nil && ctx.Err() == nil {
+	for p := range polls(ctx, convertPollInterval, timeout) {
+		st, err := client.Status(p.ctx)
+		if err != nil && p.ctx.Err() == nil {
 			return progress, err
 		}
 		if err == nil {
@@ -106,16 +103,10 @@ func awaitEncryption(ctx context.Context, client *admin.Client, timeout time.Dur
 				return progress, nil
 			}
 		}
-
-		if time.Since(lastReport) >= 5*time.Second {
-			lastReport = time.Now()
-			fmt.Fprintln(w, formatEncryption(progress))
-		}
-		if !clock.Sleep(ctx, convertPollInterval) {
-			return progress, cli.Hint(fault.New("cluster encrypt", fault.Timeout, "%s", formatEncryption(progress)),
-				"dfsctl status; the encryption continues")
-		}
+		p.report(w, formatEncryption(progress))
 	}
+	return progress, cli.Hint(fault.New("cluster encrypt", fault.Timeout, "%s", formatEncryption(progress)),
+		"dfsctl status; the encryption continues")
 }
 
 // printEncryption tells what the command has done. The parameter "before" is the progress before the command.

@@ -11,7 +11,6 @@ import (
 	"dfs/cmd/dfsctl/locate"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/cli/human"
-	"dfs/net/clock"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 )
@@ -67,33 +66,22 @@ most 2 points. A tenth of each peer stays free. Missing copies are repaired firs
 
 // followRebalance returns when no data moves any more. It prints the progress every few seconds.
 func followRebalance(c *cobra.Command, client *admin.Client, timeout time.Duration) (r admin.Rebalance, err error) {
-	ctx, cancel := withOptionalTimeout(c.Context(), timeout)
-	defer cancel()
-	tick := time.NewTicker(rebalancePollInterval)
-	defer tick.Stop()
-
-	for lastReport := time.Now(); ; {
-		r, err = client.Rebalance(ctx, admin.RebalanceStatus)
-		if err != nil && ctx.Err() == nil {
+	for p := range polls(c.Context(), rebalancePollInterval, timeout) {
+		r, err = client.Rebalance(p.ctx, admin.RebalanceStatus)
+		if err != nil && p.ctx.Err() == nil {
 			return r, locate.HintIfNotRunning(client, err)
 		}
 		if err == nil && r.State != admin.BalancingRuns && r.State != admin.BalancingWaits {
 			return r, nil
 		}
-
-		if time.Since(lastReport) >= 5*time.Second {
-			lastReport = time.Now()
-			fmt.Fprintln(c.ErrOrStderr(), formatRebalanceProgress(r.Balancing))
-		}
-		if !clock.Await(ctx, tick.C) {
-			if c.Context().Err() != nil {
-				return r, c.Context().Err()
-			}
-			return r, cli.Hint(fault.New("rebalance start", fault.Timeout, "%s are still to be moved",
-				cluster.FormatBytes(r.LeftBytes)),
-				"dfsctl rebalance status; the moves continue")
-		}
+		p.report(c.ErrOrStderr(), formatRebalanceProgress(r.Balancing))
 	}
+
+	if err := c.Context().Err(); err != nil {
+		return r, err
+	}
+	return r, cli.Hint(fault.New("rebalance start", fault.Timeout, "%s are still to be moved",
+		cluster.FormatBytes(r.LeftBytes)), "dfsctl rebalance status; the moves continue")
 }
 
 // formatRebalanceProgress returns the progress of a run as text.

@@ -12,10 +12,11 @@ import (
 	"dfs/cmd/dfsctl/locate"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/cli/human"
-	"dfs/net/clock"
 	"dfs/net/cluster"
 	"dfs/net/fault"
 )
+
+const scrubPollInterval = 200 * time.Millisecond
 
 func (x *app) scrubCmd() *cobra.Command {
 	newVerbCmd := func(use, verb, short string) *cobra.Command {
@@ -52,20 +53,15 @@ pass at once, at 64 MiB/s and without pauses.`,
 // awaitScrub waits until no peer scrubs any more and all possible repairs are done.
 func awaitScrub(c *cobra.Command, client *admin.Client) (doc admin.Scrub, err error) {
 	text, _ := c.Flags().GetString("timeout")
-	d, err := human.ParseDuration(text)
+	timeout, err := human.ParseDuration(text)
 	if err != nil {
 		return doc, err
 	}
 
-	ctx, cancel := withOptionalTimeout(c.Context(), d)
-	defer cancel()
-	tick := time.NewTicker(200 * time.Millisecond)
-	defer tick.Stop()
-
-	for {
-		doc, err = client.Scrub(ctx, admin.ScrubStatus)
-		busy := slices.ContainsFunc(doc.Peers, func(p admin.ScrubPeer) bool {
-			return (p.State != "idle" && p.State != "paused") || p.Pending > 0
+	for p := range polls(c.Context(), scrubPollInterval, timeout) {
+		doc, err = client.Scrub(p.ctx, admin.ScrubStatus)
+		busy := slices.ContainsFunc(doc.Peers, func(peer admin.ScrubPeer) bool {
+			return (peer.State != "idle" && peer.State != "paused") || peer.Pending > 0
 		})
 		if err == nil && !busy {
 			return doc, nil
@@ -73,11 +69,9 @@ func awaitScrub(c *cobra.Command, client *admin.Client) (doc admin.Scrub, err er
 		if err != nil && fault.KindOf(err) != fault.Unreachable {
 			return doc, err
 		}
-		if !clock.Await(ctx, tick.C) {
-			return doc, fault.New("scrub start", fault.Timeout,
-				"the scrub is not done yet, and continues; dfsctl scrub status shows its progress")
-		}
 	}
+	return doc, fault.New("scrub start", fault.Timeout,
+		"the scrub is not done yet, and continues; dfsctl scrub status shows its progress")
 }
 
 func printScrub(w io.Writer, doc admin.Scrub) {

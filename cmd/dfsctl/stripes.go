@@ -13,7 +13,6 @@ import (
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/cli/human"
-	"dfs/net/clock"
 	"dfs/net/fault"
 )
 
@@ -99,16 +98,13 @@ becomes less safe. convert says how many differ from DIR for these reasons, and 
 }
 
 // awaitConversion returns once the conversion of path has ended.
-func awaitConversion(ctx context.Context, client *admin.Client, path string) (admin.Conversion, error) {
-	for {
-		doc, err := client.Conversion(ctx, path)
-		if err != nil || !doc.Running {
+func awaitConversion(ctx context.Context, client *admin.Client, path string) (doc admin.Conversion, err error) {
+	for range polls(ctx, convertPollInterval, 0) {
+		if doc, err = client.Conversion(ctx, path); err != nil || !doc.Running {
 			return doc, err
 		}
-		if !clock.Sleep(ctx, convertPollInterval) {
-			return doc, fault.WrapKind("convert", fault.Canceled, ctx.Err())
-		}
 	}
+	return doc, fault.WrapKind("convert", fault.Canceled, ctx.Err())
 }
 
 func printConversion(w io.Writer, d admin.Conversion) {

@@ -98,14 +98,6 @@ func reportStoppedDaemon(c *cobra.Command, client *admin.Client) (stop func()) {
 	})
 }
 
-// withOptionalTimeout returns a context that ends after a --timeout; 0 means for ever.
-func withOptionalTimeout(ctx context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
-	if timeout <= 0 {
-		return ctx, func() {}
-	}
-	return context.WithTimeout(ctx, timeout)
-}
-
 const (
 	waitPollInterval = 100 * time.Millisecond
 	reasonGrace      = time.Second // after the timeout, for a busy daemon to say what it was waiting for
