@@ -171,7 +171,7 @@ func register[T ClusterFactOp, P interface {
 		append: func(b []byte, f ClusterFactOp) []byte { return wire.AppendFields(b, P(new(f.(T))).fields) },
 		read: func(d *wire.Reader) ClusterFactOp {
 			var f T
-			P(&f).fields(d.Fields())
+			d.Fields(P(&f).fields)
 			return f
 		},
 	}

@@ -155,7 +155,7 @@ func registerOp[T Op](s opSpec[T]) *opDescriptor {
 	}
 	desc.read = func(d *wire.Reader) Op {
 		var o T
-		s.fields(d.Fields(), &o)
+		d.Fields(func(f *wire.FieldCodec) { s.fields(f, &o) })
 		return o
 	}
 	desc.apply = func(a *opApplier, op Op) (Result, error) { return s.apply(a, op.(T)) }

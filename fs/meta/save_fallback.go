@@ -90,9 +90,7 @@ func (f *Fallback) fields(codec *wire.FieldCodec) {
 
 func decodeFallback(file Ino, b []byte) (*Fallback, error) {
 	f := &Fallback{File: file}
-	d := wire.NewReader(b)
-	f.fields(d.Fields())
-	return f, wrapCorrupt("fallback", d.Done())
+	return f, wrapCorrupt("fallback", wire.ReadFields(b, f.fields))
 }
 
 // getFallback returns the stored fallback of a file, or nil.

@@ -42,7 +42,7 @@ func sharedFolders(r stateReader, onlyUnfinished bool) (valid []SharedFolder, er
 
 	var list []SharedFolder
 	d := wire.NewReader(b)
-	sharedFoldersFields(d.Fields(), &list)
+	d.Fields(func(f *wire.FieldCodec) { sharedFoldersFields(f, &list) })
 	for _, f := range list {
 		if onlyUnfinished && f.Stage == FullyShared {
 			continue

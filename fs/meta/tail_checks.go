@@ -61,7 +61,7 @@ func readTailCheck(d *wire.Reader) PowerCutTailCheck {
 		fsynced:      d.Bool(),
 		Waiting:      readPeers(d, peersMax),
 	}
-	wire.Fixed(d.Fields(), c.newestExtent[:])
+	copy(c.newestExtent[:], d.Fixed(len(c.newestExtent)))
 	return c
 }
 

@@ -34,7 +34,7 @@ func (commit unsyncedCommit) encode() []byte {
 func decodeUnsyncedCommit(b []byte) (unsyncedCommit, error) {
 	d := wire.NewReader(b)
 	commit := unsyncedCommit{peers: readPeers(d, peersMax)}
-	if d.Fields().More(false) {
+	if d.Len() > 0 {
 		commit.from = d.Int()
 		commit.to = d.Int()
 	}

@@ -1,32 +1,57 @@
 package wire
 
-// FieldCodec reads or writes the fields of a value. So a codec lists them once, for both directions.
+import (
+	"slices"
+	"sync"
+)
+
+// FieldCodec reads or writes the fields of a value. So a codec lists them once, for both directions. It is valid only
+// during the call that receives it.
 type FieldCodec struct {
 	out    []byte
 	reader *Reader // nil: it writes
+	input  Reader  // the target of reader, so that it needs no allocation of its own
+}
+
+// codecs has unused FieldCodecs. A codec is passed to a function value, so a local one would escape to the heap.
+var codecs = sync.Pool{New: func() any { return new(FieldCodec) }}
+
+func (f *FieldCodec) release() {
+	*f = FieldCodec{}
+	codecs.Put(f)
 }
 
 // AppendFields appends the fields that listFields names.
 func AppendFields(b []byte, listFields func(*FieldCodec)) []byte {
-	f := &FieldCodec{out: b}
+	f := codecs.Get().(*FieldCodec)
+	f.out = b
 	listFields(f)
-	return f.out
+	b = f.out
+	f.release()
+	return b
 }
 
-// Fields returns a FieldCodec that reads from r. An error stays in r.
-func (r *Reader) Fields() *FieldCodec { return &FieldCodec{reader: r} }
+// Fields reads the fields that listFields names. An error stays in r.
+func (r *Reader) Fields(listFields func(*FieldCodec)) {
+	f := codecs.Get().(*FieldCodec)
+	f.input = *r
+	f.reader = &f.input
+	listFields(f)
+	*r = f.input
+	f.release()
+}
 
 // ReadFields reads the fields that listFields names, which must be all of b.
 func ReadFields(b []byte, listFields func(*FieldCodec)) error {
 	r := NewReader(b)
-	listFields(r.Fields())
+	r.Fields(listFields)
 	return r.Done()
 }
 
 // ReadKnownFields is ReadFields that skips the fields which a later version has added at the end.
 func ReadKnownFields(b []byte, listFields func(*FieldCodec)) error {
 	r := NewReader(b)
-	listFields(r.Fields())
+	r.Fields(listFields)
 	return r.Err()
 }
 
@@ -168,8 +193,11 @@ func List[T any](f *FieldCodec, v *[]T, limit int, element func(*T)) {
 		}
 		return
 	}
-	*v = nil
-	for i := range f.reader.Count(limit) {
+
+	// An element may take far more memory than input, so a long list grows only as its elements are read.
+	count := f.reader.Count(limit)
+	*v = slices.Grow([]T(nil), min(count, 256))
+	for i := range count {
 		var e T
 		*v = append(*v, e)
 		element(&(*v)[i])

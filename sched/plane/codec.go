@@ -123,7 +123,7 @@ func decodeOp(b []byte) (Op, error) {
 
 	op := opsByNumber[b[0]]()
 	d := wire.NewReader(b[1:])
-	op.fields(d.Fields())
+	d.Fields(op.fields)
 	if err := state.CheckNoNewerFields(d); err != nil {
 		return nil, err
 	}
