@@ -37,7 +37,7 @@ type rejoinInvitation struct {
 
 func (i *rejoinInvitation) fields(f *wire.FieldCodec) {
 	i.confirmedTip.Fields(f)
-	wire.List(f, &i.givenUp, maxGivenUp, func(id *cluster.PeerID) { wire.Fixed(f, id[:]) })
+	wire.Peers(f, &i.givenUp, maxGivenUp)
 }
 
 // loadRecoveryRecord lets this peer invite the survivors, if its epoch has begun here.

@@ -54,7 +54,7 @@ func noteFields(f *wire.FieldCodec, n *blockstore.ExtentOwner) {
 func (l *LoggedExtentInfo) fields(f *wire.FieldCodec) {
 	wire.Uint32s(f, &l.Span.Count)
 	noteFields(f, &l.Note)
-	wire.List(f, &l.Waiting, peersMax, func(p *cluster.PeerID) { wire.Fixed(f, p[:]) })
+	wire.Peers(f, &l.Waiting, peersMax)
 	wire.Bools(f, &l.Stored)
 }
 

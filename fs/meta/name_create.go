@@ -53,7 +53,7 @@ var createOp = registerOp(opSpec[Create]{
 			wire.Uints(f, &o.Ino)
 		}
 		if f.More(o.Umask != 0) {
-			truncatedField(f, &o.Umask)
+			wire.AsUint(f, &o.Umask)
 		}
 	},
 	apply: withoutResult((*opApplier).create),

@@ -16,13 +16,3 @@ func entryFields(f *wire.FieldCodec, dir *Ino, name *string) {
 func inosFields(f *wire.FieldCodec, inos *[]Ino) {
 	wire.List(f, inos, ListMax, func(i *Ino) { wire.Uints(f, i) })
 }
-
-// truncatedField encodes or decodes a small number. A value that is too large for T is no error, and keeps its low
-// bits. This must not change, because all versions must read an op alike.
-func truncatedField[T ~uint16 | ~uint32](f *wire.FieldCodec, v *T) {
-	wide := uint64(*v)
-	wire.Uints(f, &wide)
-	if f.Reading() {
-		*v = T(wide)
-	}
-}

@@ -55,7 +55,7 @@ func packedFields(f *wire.FieldCodec, pieces *[]PackedPiece) {
 		wire.Uints(f, &p.Ino)
 		wire.Ints(f, &p.Off)
 		wire.Field(f, &p.Span, appendSpan, readSpan)
-		truncatedField(f, &p.Tail)
+		wire.AsUint(f, &p.Tail)
 		wire.Uint32s(f, &p.At)
 	})
 }

@@ -51,7 +51,7 @@ func markCommitsDurableSpec(number byte, legacyLimit bool) opSpec[MarkCommitsDur
 				wire.Fixed(f, m.Peer[:])
 				wire.Uints(f, &m.Index)
 			})
-			wire.List(f, &o.Absent, ListMax, func(p *cluster.PeerID) { wire.Fixed(f, p[:]) })
+			wire.Peers(f, &o.Absent, ListMax)
 		},
 		apply: (*opApplier).markCommitsDurable,
 	}

@@ -60,7 +60,7 @@ var markOpenDeletedOp = registerOp(opSpec[MarkOpenDeleted]{
 })
 
 func openPeersFields(f *wire.FieldCodec, peers *[]cluster.PeerID) {
-	wire.List(f, peers, OpenPeersMax, func(p *cluster.PeerID) { wire.Fixed(f, p[:]) })
+	wire.Peers(f, peers, OpenPeersMax)
 }
 
 func openMarkKey(ino Ino) []byte { return appendUint64(keyPrefix('A'), uint64(ino)) }

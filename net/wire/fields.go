@@ -3,6 +3,8 @@ package wire
 import (
 	"slices"
 	"sync"
+
+	"dfs/net/cluster"
 )
 
 // FieldCodec reads or writes the fields of a value. So a codec lists them once, for both directions. It is valid only
@@ -116,6 +118,16 @@ func Uint32s[T ~uint32](f *FieldCodec, vs ...*T) {
 	}
 }
 
+// AsUint is an integer of another type, encoded as an unsigned varint. A value that is too large for T is no error, and
+// keeps its low bits. This must not change, because all versions must read an op alike.
+func AsUint[T ~uint8 | ~uint16 | ~uint32 | ~int64](f *FieldCodec, v *T) {
+	if f.reader == nil {
+		f.out = AppendUint(f.out, uint64(*v))
+	} else {
+		*v = T(f.reader.Uint())
+	}
+}
+
 // Ints are zig-zag varints.
 func Ints[T ~int64](f *FieldCodec, vs ...*T) {
 	for _, v := range vs {
@@ -205,4 +217,12 @@ func List[T any](f *FieldCodec, v *[]T, limit int, element func(*T)) {
 			return
 		}
 	}
+}
+
+// Peers is a list of at most limit peers. If it were inlined into another package, its arguments would escape to the
+// heap.
+//
+//go:noinline
+func Peers(f *FieldCodec, v *[]cluster.PeerID, limit int) {
+	List(f, v, limit, func(id *cluster.PeerID) { Fixed(f, id[:]) })
 }
