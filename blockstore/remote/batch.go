@@ -107,10 +107,18 @@ type getBatchRequest struct {
 
 // add appends a span, unless it is impossible or the answer would become too long.
 func (m *getBatchRequest) add(span blockstore.StoredSpan) bool {
-	if !span.IsPossible() || m.blocks+int(span.Count) > blockstore.MaxBlocks || m.bytes+span.StoredBytes() > bytesMax {
+	if !m.reserve(span) {
 		return false
 	}
 	m.spans = append(m.spans, span)
+	return true
+}
+
+// reserve adds a span to the totals, with the same conditions as add.
+func (m *getBatchRequest) reserve(span blockstore.StoredSpan) bool {
+	if !span.IsPossible() || m.blocks+int(span.Count) > blockstore.MaxBlocks || m.bytes+span.StoredBytes() > bytesMax {
+		return false
+	}
 	m.blocks += int(span.Count)
 	m.bytes += span.StoredBytes()
 	return true
@@ -119,28 +127,22 @@ func (m *getBatchRequest) add(span blockstore.StoredSpan) bool {
 func (*getBatchRequest) Kind() wire.Kind { return kindGetBatch }
 
 func (m *getBatchRequest) Append(b []byte) []byte {
-	b = wire.AppendUint(slices.Grow(b, 24*len(m.spans)), uint64(len(m.spans)))
-	for _, span := range m.spans {
-		b = wire.AppendBool(appendSpan(b, span.Span), span.Sealed)
-	}
-	return b
+	return wire.AppendFields(slices.Grow(b, 24*len(m.spans)), m.fields)
 }
 
 func (m *getBatchRequest) Decode(b []byte) error {
-	r := wire.NewReader(b)
-	n := r.Count(blockstore.MaxBlocks)
-	*m = getBatchRequest{spans: make([]blockstore.StoredSpan, 0, n)}
+	*m = getBatchRequest{}
+	return wire.ReadFields(b, m.fields)
+}
 
-	for range n {
-		span := blockstore.StoredSpan{Span: readSpan(r), Sealed: r.Bool()}
-		if r.Err() != nil {
-			break
+func (m *getBatchRequest) fields(f *wire.FieldCodec) {
+	wire.List(f, &m.spans, blockstore.MaxBlocks, func(span *blockstore.StoredSpan) {
+		spanFields(f, &span.Span)
+		wire.Bools(f, &span.Sealed)
+		if f.Reading() && !m.reserve(*span) {
+			f.Fail(fault.New("decode batch", fault.Invalid, "%v after %d blocks", span.Span, m.blocks))
 		}
-		if !m.add(span) {
-			return fault.New("decode batch", fault.Invalid, "%v after %d blocks", span.Span, m.blocks)
-		}
-	}
-	return r.Done()
+	})
 }
 
 // batchReply answers getBatchRequest with the blocks of all spans, and the sums they were stored with. A span that was

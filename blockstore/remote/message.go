@@ -1,6 +1,7 @@
 package remote
 
 import (
+	"bytes"
 	"encoding/binary"
 	"slices"
 
@@ -39,13 +40,10 @@ const (
 // storedReply answers putRequest and syncRequest. runID identifies the run of the store that answers.
 type storedReply struct{ runID uint64 }
 
-func (*storedReply) Kind() wire.Kind          { return kindStored }
-func (m *storedReply) Append(b []byte) []byte { return wire.AppendUint(b, m.runID) }
-func (m *storedReply) Decode(b []byte) error {
-	r := wire.NewReader(b)
-	m.runID = r.Uint()
-	return r.Done()
-}
+func (*storedReply) Kind() wire.Kind             { return kindStored }
+func (m *storedReply) Append(b []byte) []byte    { return wire.AppendFields(b, m.fields) }
+func (m *storedReply) Decode(b []byte) error     { return wire.ReadFields(b, m.fields) }
+func (m *storedReply) fields(f *wire.FieldCodec) { wire.Uints(f, &m.runID) }
 
 // emptyReply answers requests that have no result.
 type emptyReply struct{}
@@ -75,57 +73,43 @@ func (m *putRequest) Append(b []byte) []byte {
 	for i := range m.extents {
 		size += 64 + 4*len(m.extents[i].Sums)
 	}
-	b = slices.Grow(b, size)
-
-	b = wire.AppendUint(b, uint64(len(m.extents)))
-	for i := range m.extents {
-		extent := &m.extents[i]
-		b = append(b, extent.ID[:]...)
-		b = wire.AppendUint(b, extent.Note.Ino)
-		b = wire.AppendInt(b, extent.Note.Off)
-		b = wire.AppendUint(b, extent.Note.Session)
-		b = wire.AppendInt(b, extent.Note.Time)
-		b = appendSums(b, extent.Sums)
-	}
-	// The keys of sealed extents follow. Without any nothing does, as before level.Sealed.
-	if slices.ContainsFunc(m.extents, func(x blockstore.Extent) bool { return x.Key != 0 }) {
-		for i := range m.extents {
-			b = wire.AppendUint(b, uint64(m.extents[i].Key))
-		}
-	}
-	return b
+	return wire.AppendFields(slices.Grow(b, size), m.fields)
 }
 
 func (m *putRequest) Decode(b []byte) error {
-	r := wire.NewReader(b)
-	n := r.Count(blockstore.MaxBlocks)
-	m.extents = slices.Grow([]blockstore.Extent(nil), n)
+	err := wire.ReadFields(b, m.fields)
 	m.blocks = 0
 	m.bytes = 0
-
-	for range n {
-		extent := blockstore.Extent{ID: blockstore.ID(r.Fixed(len(blockstore.ID{})))}
-		extent.Note = blockstore.ExtentOwner{Ino: r.Uint(), Off: r.Int(), Session: r.Uint(), Time: r.Int()}
-		extent.Sums = readSums(r, blockstore.MaxBlocks-m.blocks)
-		if r.Err() != nil {
-			break
-		}
-		if len(extent.Sums) == 0 {
-			return fault.New("decode put", fault.Invalid, "extent %v is empty", extent.ID)
-		}
-		m.blocks += len(extent.Sums)
-		m.extents = append(m.extents, extent)
-	}
-
-	sealed := r.Len() > 0
 	for i := range m.extents {
 		extent := &m.extents[i]
-		if sealed {
-			extent.Key = r.Uint32()
-		}
+		m.blocks += len(extent.Sums)
 		m.bytes += blockstore.BytesOf(uint32(len(extent.Sums)), extent.Key != 0)
 	}
-	return r.Done()
+	return err
+}
+
+func (m *putRequest) fields(f *wire.FieldCodec) {
+	blocksLeft := blockstore.MaxBlocks
+	readNextSums := func(r *wire.Reader) []blockstore.Sum { return readSums(r, blocksLeft) }
+	wire.List(f, &m.extents, blockstore.MaxBlocks, func(extent *blockstore.Extent) {
+		wire.Fixed(f, extent.ID[:])
+		wire.Uints(f, &extent.Note.Ino)
+		wire.Ints(f, &extent.Note.Off)
+		wire.Uints(f, &extent.Note.Session)
+		wire.Ints(f, &extent.Note.Time)
+		wire.Field(f, &extent.Sums, appendSums, readNextSums)
+		blocksLeft -= len(extent.Sums)
+		if len(extent.Sums) == 0 {
+			f.Fail(fault.New("decode put", fault.Invalid, "extent %v is empty", extent.ID))
+		}
+	})
+
+	anySealed := slices.ContainsFunc(m.extents, func(x blockstore.Extent) bool { return x.Key != 0 })
+	if f.More(anySealed) { // since level.Sealed
+		for i := range m.extents {
+			wire.Uint32s(f, &m.extents[i].Key)
+		}
+	}
 }
 
 func (m *putRequest) Payload() [][]byte {
@@ -155,28 +139,22 @@ type getRequest struct {
 	sealed bool // of a sealed extent
 }
 
-func (*getRequest) Kind() wire.Kind { return kindGet }
-
-// Append ends a request for a plain span with the span, as before level.Sealed.
-func (m *getRequest) Append(b []byte) []byte {
-	b = appendSpan(b, m.span)
-	if m.sealed {
-		b = wire.AppendBool(b, true)
-	}
-	return b
-}
+func (*getRequest) Kind() wire.Kind          { return kindGet }
+func (m *getRequest) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
 
 func (m *getRequest) Decode(b []byte) error {
-	r := wire.NewReader(b)
-	m.span = readSpan(r)
-	m.sealed = r.Len() > 0 && r.Bool()
-	if err := r.Done(); err != nil {
-		return err
-	}
-	if !m.span.IsPossible() {
+	err := wire.ReadFields(b, m.fields)
+	if err == nil && !m.span.IsPossible() {
 		return fault.New("decode get", fault.Invalid, "%v", m.span)
 	}
-	return nil
+	return err
+}
+
+func (m *getRequest) fields(f *wire.FieldCodec) {
+	spanFields(f, &m.span)
+	if f.More(m.sealed) { // since level.Sealed
+		wire.Bools(f, &m.sealed)
+	}
 }
 
 // blocksReply answers getRequest with the bytes and the sums they were stored with.
@@ -226,26 +204,12 @@ func (m *pooledBlocksReply) Sent() { bufpool.Put(m.data) }
 // deleteRequest deletes at most spansMax spans.
 type deleteRequest struct{ spans []blockstore.Span }
 
-func (*deleteRequest) Kind() wire.Kind { return kindDelete }
+func (*deleteRequest) Kind() wire.Kind          { return kindDelete }
+func (d *deleteRequest) Append(b []byte) []byte { return wire.AppendFields(b, d.fields) }
+func (d *deleteRequest) Decode(b []byte) error  { return wire.ReadFields(b, d.fields) }
 
-func (d *deleteRequest) Append(b []byte) []byte {
-	b = wire.AppendUint(b, uint64(len(d.spans)))
-	for _, s := range d.spans {
-		b = appendSpan(b, s)
-	}
-	return b
-}
-
-func (d *deleteRequest) Decode(b []byte) error {
-	r := wire.NewReader(b)
-	d.spans = nil
-	for range r.Count(spansMax) {
-		d.spans = append(d.spans, readSpan(r))
-		if r.Err() != nil {
-			break
-		}
-	}
-	return r.Done()
+func (d *deleteRequest) fields(f *wire.FieldCodec) {
+	wire.List(f, &d.spans, spansMax, func(s *blockstore.Span) { spanFields(f, s) })
 }
 
 // syncRequest asks for a sync.
@@ -261,23 +225,20 @@ type listRequest struct {
 	limit uint32
 }
 
-func (*listRequest) Kind() wire.Kind { return kindList }
-
-func (m *listRequest) Append(b []byte) []byte {
-	return wire.AppendUint(append(b, m.after[:]...), uint64(m.limit))
-}
+func (*listRequest) Kind() wire.Kind          { return kindList }
+func (m *listRequest) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
 
 func (m *listRequest) Decode(b []byte) error {
-	r := wire.NewReader(b)
-	m.after = blockstore.ID(r.Fixed(len(m.after)))
-	m.limit = r.Uint32()
-	if err := r.Done(); err != nil {
-		return err
-	}
-	if m.limit == 0 || m.limit > pageExtents {
+	err := wire.ReadFields(b, m.fields)
+	if err == nil && (m.limit == 0 || m.limit > pageExtents) {
 		return fault.New("decode list", fault.Invalid, "page of %d", m.limit)
 	}
-	return nil
+	return err
+}
+
+func (m *listRequest) fields(f *wire.FieldCodec) {
+	wire.Fixed(f, m.after[:])
+	wire.Uint32s(f, &m.limit)
 }
 
 // listReply answers listRequest, in ID order.
@@ -288,42 +249,25 @@ type listedExtent struct {
 	blocks uint32
 }
 
-func (*listReply) Kind() wire.Kind { return kindPage }
+func (*listReply) Kind() wire.Kind          { return kindPage }
+func (m *listReply) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
+func (m *listReply) Decode(b []byte) error  { return wire.ReadFields(b, m.fields) }
 
-func (m *listReply) Append(b []byte) []byte {
-	b = wire.AppendUint(b, uint64(len(m.items)))
-	for _, i := range m.items {
-		b = wire.AppendUint(append(b, i.id[:]...), uint64(i.blocks))
-	}
-	return b
-}
-
-func (m *listReply) Decode(b []byte) error {
-	r := wire.NewReader(b)
-	m.items = nil
-	for range r.Count(pageExtents) {
-		i := listedExtent{id: blockstore.ID(r.Fixed(len(blockstore.ID{}))), blocks: r.Uint32()}
-		if r.Err() != nil {
-			break
+func (m *listReply) fields(f *wire.FieldCodec) {
+	var previous []byte
+	wire.List(f, &m.items, pageExtents, func(item *listedExtent) {
+		wire.Fixed(f, item.id[:])
+		wire.Uint32s(f, &item.blocks)
+		if bytes.Compare(previous, item.id[:]) >= 0 { // such a page could make the caller ask in circles
+			f.Fail(fault.New("decode page", fault.Invalid, "not in order"))
 		}
-		m.items = append(m.items, i)
-	}
-	for i := 1; i < len(m.items); i++ { // without this check a bad page could make the caller ask in circles
-		if string(m.items[i-1].id[:]) >= string(m.items[i].id[:]) {
-			return fault.New("decode page", fault.Invalid, "not in order")
-		}
-	}
-	return r.Done()
+		previous = item.id[:]
+	})
 }
 
-func appendSpan(b []byte, s blockstore.Span) []byte {
-	b = append(b, s.Extent[:]...)
-	b = wire.AppendUint(b, uint64(s.First))
-	return wire.AppendUint(b, uint64(s.Count))
-}
-
-func readSpan(r *wire.Reader) blockstore.Span {
-	return blockstore.Span{Extent: blockstore.ID(r.Fixed(len(blockstore.ID{}))), First: r.Uint32(), Count: r.Uint32()}
+func spanFields(f *wire.FieldCodec, s *blockstore.Span) {
+	wire.Fixed(f, s.Extent[:])
+	wire.Uint32s(f, &s.First, &s.Count)
 }
 
 // appendSums encodes the number of sums, then each in four bytes, little-endian.
