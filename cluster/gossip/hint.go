@@ -153,55 +153,47 @@ const reportFormat = 1
 // fieldsMax is an upper bound of the number of fields in a report.
 const fieldsMax = 60
 
-func (r PeerSelfReport) appendTo(b []byte) []byte {
-	b = append(b, reportFormat)
-	b = wire.AppendString(b, r.Addr[:min(len(r.Addr), addrMax)])
-	b = wire.AppendString(b, r.Version[:min(len(r.Version), versionMax)])
-	for _, v := range []int64{r.Stored, r.Capacity, r.Reserve} {
-		b = wire.AppendInt(b, v)
-	}
+// fields lists the fields that follow reportFormat. Writing clips the texts of r.
+func (r *PeerSelfReport) fields(f *wire.FieldCodec) {
+	wire.ClippedString(f, &r.Addr, addrMax)
+	wire.ClippedString(f, &r.Version, versionMax)
+	wire.Ints(f, &r.Stored, &r.Capacity, &r.Reserve)
+	wire.Field(f, &r.Load, appendThousandths, readThousandths)
+	wire.Field(f, &r.Errors, appendThousandths, readThousandths)
+	wire.Ints(f, &r.Latency)
+	wire.Uints(f, &r.Synced, &r.Bad, &r.Damaged)
+	wire.Ints(f, &r.Free)
+	wire.ClippedString(f, &r.Trouble, troubleMax)
+	wire.Bools(f, &r.NoLeader)
+	wire.Uints(f, &r.Misses)
+	wire.Uints(f, &r.Work.Slots, &r.Work.Room, &r.Work.Busy, &r.Work.Memory, &r.Work.Runtimes)
+	wire.Uint32s(f, &r.Level)
+	wire.Field(f, &r.Others, appendIPs, readIPs)
 
-	b = wire.AppendUint(b, thousandths(r.Load))
-	b = wire.AppendUint(b, thousandths(r.Errors))
-	b = wire.AppendInt(b, int64(r.Latency))
-	b = wire.AppendUint(b, r.Synced)
-	b = wire.AppendUint(b, r.Bad)
-	b = wire.AppendUint(b, r.Damaged)
-	b = wire.AppendInt(b, r.Free)
-	b = wire.AppendString(b, r.Trouble[:min(len(r.Trouble), troubleMax)])
-	b = wire.AppendUint(wire.AppendBool(b, r.NoLeader), r.Misses)
+	wire.AsUint(f, &r.Secrecy)
+	wire.Bools(f, &r.Stalled, &r.Surveying)
+	wire.Uints(f, &r.Unreadable)
+	wire.String(f, &r.DiskTrouble, troubleMax)
+	wire.Byte(f, &r.Waits)
+	wire.Bools(f, &r.Unverified)
+	wire.Ints(f, &r.ScrubLeft)
+	wire.Ints(f, &r.Allowance)
 
-	for _, v := range []uint64{r.Work.Slots, r.Work.Room, r.Work.Busy, r.Work.Memory, r.Work.Runtimes} {
-		b = wire.AppendUint(b, v)
-	}
-	b = wire.AppendUint(b, uint64(r.Level))
-
-	var others []byte
-	for _, ip := range r.Others {
-		if ip.IsValid() {
-			others = wire.AppendBytes(others, ip.AsSlice())
-		}
-	}
-
-	b = wire.AppendBool(wire.AppendUint(wire.AppendBytes(b, others), uint64(r.Secrecy)), r.Stalled)
-	b = wire.AppendUint(wire.AppendBool(b, r.Surveying), r.Unreadable)
-	b = wire.AppendString(b, r.DiskTrouble[:min(len(r.DiskTrouble), max(0, troubleMax-len(r.Trouble)))])
-	b = wire.AppendBool(append(b, byte(r.Waits)), r.Unverified)
-	b = wire.AppendInt(wire.AppendInt(b, int64(r.ScrubLeft)), r.Allowance)
-
-	for _, v := range r.Volumes {
-		b = wire.AppendUint(b, v.ID)
+	for i := range r.Volumes {
+		v := &r.Volumes[i]
+		wire.Uints(f, &v.ID)
 		if v.ID == 0 {
 			break
 		}
-		b = wire.AppendInt(wire.AppendInt(b, v.Room), v.Left)
+		wire.Ints(f, &v.Room, &v.Left)
 	}
-	b = wire.AppendUint(b, r.Laggard)
+	wire.Uints(f, &r.Laggard)
+	wire.Uints(f, &r.Work.MemoryLimit, &r.Work.UsedReserved, &r.Work.UsedByOthers)
+}
 
-	for _, v := range []uint64{r.Work.MemoryLimit, r.Work.UsedReserved, r.Work.UsedByOthers} {
-		b = wire.AppendUint(b, v)
-	}
-	return b
+func (r PeerSelfReport) appendTo(b []byte) []byte {
+	r.DiskTrouble = r.DiskTrouble[:min(len(r.DiskTrouble), max(0, troubleMax-len(r.Trouble)))]
+	return wire.AppendFields(append(b, reportFormat), r.fields)
 }
 
 // encodeWithin encodes the report in at most limit bytes. If need be, it leaves out the volumes, and then further
@@ -228,56 +220,14 @@ func decodeReport(b []byte) (PeerSelfReport, error) {
 	// a zero byte decodes as zero in every encoding
 	r := wire.NewReader(append(slices.Clip(b), make([]byte, fieldsMax)...))
 	format := r.Byte()
-	report := PeerSelfReport{
-		Addr:     r.String(addrMax),
-		Version:  r.String(versionMax),
-		Stored:   r.Int(),
-		Capacity: r.Int(),
-		Reserve:  r.Int(),
-		Load:     float64(r.Uint()) / 1000,
-		Errors:   float64(r.Uint()) / 1000,
-		Latency:  time.Duration(r.Int()),
-		Synced:   r.Uint(),
-		Bad:      r.Uint(),
-		Damaged:  r.Uint(),
-		Free:     r.Int(),
-		Trouble:  r.String(troubleMax),
-		NoLeader: r.Bool(),
-		Misses:   r.Uint(),
-		Work:     TaskCapacity{Slots: r.Uint(), Room: r.Uint(), Busy: r.Uint(), Memory: r.Uint(), Runtimes: r.Uint()},
-		Level:    r.Uint32(),
-	}
-
-	others := wire.NewReader(r.Bytes(len(report.Others) * 17))
-	for i := range report.Others {
-		if others.Len() > 0 {
-			report.Others[i], _ = netip.AddrFromSlice(others.Bytes(16))
-		}
-	}
-
-	report.Secrecy = cluster.Secrecy(r.Uint())
-	report.Stalled = r.Bool()
-	report.Surveying = r.Bool()
-	report.Unreadable = r.Uint()
-	report.DiskTrouble = r.String(troubleMax)
-	report.Waits = cluster.Waits(r.Byte())
-	report.Unverified = r.Bool()
-	report.ScrubLeft = cluster.ScrubMinutesLeft(r.Int())
-	report.Allowance = r.Int()
-	for i := range report.Volumes {
-		id := r.Uint()
-		if id == 0 {
-			break
-		}
-		report.Volumes[i] = cluster.Volume{ID: id, Room: max(0, r.Int()), Left: max(0, r.Int())}
-	}
-	report.Laggard = r.Uint()
-	report.Work.MemoryLimit = r.Uint()
-	report.Work.UsedReserved = r.Uint()
-	report.Work.UsedByOthers = r.Uint()
-
+	var report PeerSelfReport
+	r.Fields(report.fields)
 	if err := r.Err(); err != nil {
 		return PeerSelfReport{}, err
+	}
+
+	for i, v := range report.Volumes {
+		report.Volumes[i] = cluster.Volume{ID: v.ID, Room: max(0, v.Room), Left: max(0, v.Left)}
 	}
 	if format < reportFormat || report.Free < 0 || report.Stored < 0 || report.Capacity < 0 || report.Reserve < 0 ||
 		report.Allowance < 0 || report.Latency < 0 || report.Errors > 1 {
@@ -286,13 +236,35 @@ func decodeReport(b []byte) (PeerSelfReport, error) {
 	return report, nil
 }
 
-// thousandths returns f in thousandths, rounded. Negative numbers become 0.
-func thousandths(f float64) uint64 {
-	if !(f > 0) { // also true for NaN
-		return 0
+// appendIPs appends the valid addresses, nested in one byte string.
+func appendIPs(b []byte, ips [addr.Max - 1]netip.Addr) []byte {
+	var nested []byte
+	for _, ip := range ips {
+		if ip.IsValid() {
+			nested = wire.AppendBytes(nested, ip.AsSlice())
+		}
 	}
-	return uint64(min(math.Round(f*1000), 1e9))
+	return wire.AppendBytes(b, nested)
 }
+
+// readIPs is the inverse of appendIPs. A malformed or missing address is zero.
+func readIPs(r *wire.Reader) (ips [addr.Max - 1]netip.Addr) {
+	nested := wire.NewReader(r.Bytes(len(ips) * 17))
+	for i := 0; i < len(ips) && nested.Len() > 0; i++ {
+		ips[i], _ = netip.AddrFromSlice(nested.Bytes(16))
+	}
+	return ips
+}
+
+// appendThousandths appends f in thousandths, rounded. Negative numbers become 0.
+func appendThousandths(b []byte, f float64) []byte {
+	if !(f > 0) { // also true for NaN
+		f = 0
+	}
+	return wire.AppendUint(b, uint64(min(math.Round(f*1000), 1e9)))
+}
+
+func readThousandths(r *wire.Reader) float64 { return float64(r.Uint()) / 1000 }
 
 // Unchecked reports whether the peer may lack replicas without knowing it. The first report of a start is empty.
 func (r PeerSelfReport) Unchecked() bool { return r.Surveying || r == PeerSelfReport{} }
