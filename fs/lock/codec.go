@@ -15,94 +15,70 @@ const (
 	knownFlags = flagWhole | flagWrite | flagPolite
 )
 
-// Append appends l; ReadLock is its inverse.
-func (l Lock) Append(b []byte) []byte { return appendLock(b, l, 0) }
+// Fields encodes or decodes l. An invalid lock is fault.Invalid.
+func (l *Lock) Fields(f *wire.FieldCodec) {
+	if flags := l.fieldsWithFlags(f, 0); flags&flagPolite != 0 {
+		f.Fail(invalidFlagsErr(flags))
+	}
+}
 
-func appendLock(b []byte, l Lock, flag byte) []byte {
+func (w *Waiter) fields(f *wire.FieldCodec) {
+	var flags byte
+	if w.Polite {
+		flags = flagPolite
+	}
+	flags = w.fieldsWithFlags(f, flags)
+	if f.Reading() {
+		w.Polite = flags&flagPolite != 0
+	}
+	wire.Uints(f, &w.ID)
+}
+
+// fieldsWithFlags encodes l with additional flags, or decodes it. It returns all flags of the encoding.
+func (l *Lock) fieldsWithFlags(f *wire.FieldCodec, flags byte) byte {
 	if l.Whole {
-		flag |= flagWhole
+		flags |= flagWhole
 	}
 	if l.Write {
-		flag |= flagWrite
+		flags |= flagWrite
 	}
-	b = append(b, flag)
-	for _, v := range [...]uint64{l.Owner.Session, l.Owner.ID, uint64(l.PID), l.From, l.End - l.From} {
-		b = wire.AppendUint(b, v)
-	}
-	return b
-}
+	length := l.End - l.From
 
-// ReadLock reads a lock that Append wrote. An invalid lock is fault.Invalid.
-func ReadLock(d *wire.Reader) (Lock, error) {
-	l, flag, err := readLock(d)
-	if err == nil && flag&flagPolite != 0 {
-		err = invalidFlagsErr(flag)
+	wire.Byte(f, &flags)
+	wire.Uints(f, &l.Owner.Session, &l.Owner.ID)
+	wire.Uint32s(f, &l.PID)
+	wire.Uints(f, &l.From, &length)
+	if !f.Reading() {
+		return flags
 	}
-	return l, err
-}
 
-func readLock(d *wire.Reader) (l Lock, flag byte, err error) {
-	flag = d.Byte()
-	l = Lock{Whole: flag&flagWhole != 0, Write: flag&flagWrite != 0}
-	l.Owner.Session = d.Uint()
-	l.Owner.ID = d.Uint()
-	l.PID = d.Uint32()
-	l.From = d.Uint()
-	n := d.Uint()
-	l.End = l.From + n
+	l.Whole = flags&flagWhole != 0
+	l.Write = flags&flagWrite != 0
+	l.End = l.From + length
 	switch {
-	case d.Err() != nil:
-		return Lock{}, 0, d.Err()
-	case flag&^knownFlags != 0:
-		return Lock{}, 0, invalidFlagsErr(flag)
-	case n > EndOfAll || !l.Valid():
-		return Lock{}, 0, fault.New("decode lock", fault.Invalid, "bytes [%d, %d)", l.From, l.End)
+	case flags&^knownFlags != 0:
+		f.Fail(invalidFlagsErr(flags))
+	case length > EndOfAll || !l.Valid():
+		f.Fail(fault.New("decode lock", fault.Invalid, "bytes [%d, %d)", l.From, l.End))
 	}
-	return l, flag, nil
+	return flags
 }
 
 func invalidFlagsErr(flag byte) error {
 	return fault.New("decode lock", fault.Invalid, "flags %x", flag)
 }
 
-// Append appends t; Decode is its inverse.
-func (t *Table) Append(b []byte) []byte {
-	b = wire.AppendUint(b, uint64(len(t.Held)))
-	for _, l := range t.Held {
-		b = appendLock(b, l, 0)
-	}
-
-	b = wire.AppendUint(b, uint64(len(t.Waits)))
-	for _, w := range t.Waits {
-		flag := byte(0)
-		if w.Polite {
-			flag = flagPolite
-		}
-		b = wire.AppendUint(appendLock(b, w.Lock, flag), w.ID)
-	}
-	return b
+func (t *Table) fields(f *wire.FieldCodec) {
+	wire.List(f, &t.Held, decodeMax, func(l *Lock) { l.Fields(f) })
+	wire.List(f, &t.Waits, decodeMax, func(w *Waiter) { w.fields(f) })
 }
+
+// Append appends t; Decode is its inverse.
+func (t *Table) Append(b []byte) []byte { return wire.AppendFields(b, t.fields) }
 
 // Decode reads a table and checks it. An invalid table is fault.Invalid.
 func Decode(b []byte) (t Table, err error) {
-	d := wire.NewReader(b)
-	for range d.Count(decodeMax) {
-		l, err := ReadLock(d)
-		if err != nil {
-			return Table{}, err
-		}
-		t.Held = append(t.Held, l)
-	}
-
-	for range d.Count(decodeMax) {
-		l, flag, err := readLock(d)
-		if err != nil {
-			return Table{}, err
-		}
-		t.Waits = append(t.Waits, Waiter{Lock: l, Polite: flag&flagPolite != 0, ID: d.Uint()})
-	}
-
-	if err := d.Done(); err != nil {
+	if err := wire.ReadFields(b, t.fields); err != nil {
 		return Table{}, err
 	}
 	return t, t.check()

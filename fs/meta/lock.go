@@ -41,7 +41,7 @@ var lockOp = registerOp(opSpec[Lock]{
 	readerMay: func(o Lock, _ state.ProposalContext) bool { return !o.Lock.Write },
 	fields: func(f *wire.FieldCodec, o *Lock) {
 		wire.Uints(f, &o.Ino)
-		wire.CheckedField(f, &o.Lock, lock.Lock.Append, lock.ReadLock)
+		o.Lock.Fields(f)
 		wire.Bools(f, &o.Wait)
 		wire.Uints(f, &o.ID)
 	},

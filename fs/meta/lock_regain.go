@@ -49,9 +49,7 @@ var regainLocksOp = registerOp(opSpec[RegainLocks]{
 		wire.Uints(f, &o.Since)
 		wire.List(f, &o.Files, RegainMax, func(file *FileLocks) {
 			wire.Uints(f, &file.Ino)
-			wire.List(f, &file.Held, FileLocksMax, func(l *lock.Lock) {
-				wire.CheckedField(f, l, lock.Lock.Append, lock.ReadLock)
-			})
+			wire.List(f, &file.Held, FileLocksMax, func(l *lock.Lock) { l.Fields(f) })
 		})
 	},
 	apply: withoutResult((*opApplier).regainLocks),

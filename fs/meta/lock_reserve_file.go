@@ -36,9 +36,7 @@ var reserveFileOp = registerOp(opSpec[ReserveFile]{
 		wire.Uints(f, &o.Ino)
 		wire.Uint32s(f, &o.PID)
 		wire.Bools(f, &o.Whole, &o.Write)
-		wire.List(f, &o.Held, FileLocksMax, func(l *lock.Lock) {
-			wire.CheckedField(f, l, lock.Lock.Append, lock.ReadLock)
-		})
+		wire.List(f, &o.Held, FileLocksMax, func(l *lock.Lock) { l.Fields(f) })
 	},
 	apply: withoutResult((*opApplier).reserveFile),
 })

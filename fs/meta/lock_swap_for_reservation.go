@@ -31,9 +31,7 @@ var swapLocksForReservationOp = registerOp(opSpec[SwapLocksForReservation]{
 	fields: func(f *wire.FieldCodec, o *SwapLocksForReservation) {
 		wire.Uints(f, &o.Ino)
 		wire.Uint32s(f, &o.PID)
-		wire.List(f, &o.Held, FileLocksMax, func(l *lock.Lock) {
-			wire.CheckedField(f, l, lock.Lock.Append, lock.ReadLock)
-		})
+		wire.List(f, &o.Held, FileLocksMax, func(l *lock.Lock) { l.Fields(f) })
 	},
 	apply: withoutResult((*opApplier).swapLocksForReservation),
 })
