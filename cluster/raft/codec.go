@@ -34,39 +34,26 @@ const (
 	kindLast         = wire.KindRaft + 15
 )
 
-func appendProposal(b []byte, p Proposal) []byte {
-	b = wire.AppendUint(b, p.Session)
-	b = wire.AppendUint(b, p.Seq)
-	b = wire.AppendUint(b, p.Low)
-	b = wire.AppendInt(b, p.Time)
-	return wire.AppendBytes(b, p.Body)
-}
-
-func readProposal(r *wire.Reader) Proposal {
-	return Proposal{Session: r.Uint(), Seq: r.Uint(), Low: r.Uint(), Time: r.Int(), Body: r.Bytes(BodyMax)}
+func proposalsFields(f *wire.FieldCodec, ps *[]Proposal) {
+	wire.List(f, ps, entryProposalsMax, func(p *Proposal) {
+		wire.Uints(f, &p.Session, &p.Seq, &p.Low)
+		wire.Ints(f, &p.Time)
+		wire.Bytes(f, &p.Body, BodyMax)
+	})
 }
 
 // appendProposals appends the encoding of ps. It is the data of an entry, and also the message that forwards proposals.
 func appendProposals(b []byte, ps []Proposal) []byte {
-	b = wire.AppendUint(b, uint64(len(ps)))
-	for _, p := range ps {
-		b = appendProposal(b, p)
-	}
-	return b
+	return wire.AppendFields(b, func(f *wire.FieldCodec) { proposalsFields(f, &ps) })
 }
 
 // readProposals decodes the output of appendProposals. The bodies alias b. Empty input means no proposals.
-func readProposals(b []byte) ([]Proposal, error) {
+func readProposals(b []byte) (ps []Proposal, err error) {
 	if len(b) == 0 {
 		return nil, nil
 	}
-	r := wire.NewReader(b)
-	n := r.Count(entryProposalsMax)
-	ps := make([]Proposal, 0, n)
-	for range n {
-		ps = append(ps, readProposal(r))
-	}
-	return ps, r.Done()
+	err = wire.ReadFields(b, func(f *wire.FieldCodec) { proposalsFields(f, &ps) })
+	return ps, err
 }
 
 // newLimitEntry returns the data of an entry that sets the limit for the length of leases. It has a count of zero

@@ -91,14 +91,7 @@ func (g *Group) AwaitMatch(ctx context.Context, peer cluster.PeerID, index uint6
 // relayedMatch is the leader's message that a follower has synced the log of this term up to index.
 type relayedMatch struct{ term, peer, index uint64 }
 
-func (*relayedMatch) Kind() wire.Kind { return kindMatch }
-
-func (a *relayedMatch) Append(b []byte) []byte {
-	return wire.AppendUint(wire.AppendUint(wire.AppendUint(b, a.term), a.peer), a.index)
-}
-
-func (a *relayedMatch) Decode(b []byte) error {
-	r := wire.NewReader(b)
-	*a = relayedMatch{term: r.Uint(), peer: r.Uint(), index: r.Uint()}
-	return r.Err()
-}
+func (*relayedMatch) Kind() wire.Kind             { return kindMatch }
+func (a *relayedMatch) Append(b []byte) []byte    { return wire.AppendFields(b, a.fields) }
+func (a *relayedMatch) Decode(b []byte) error     { return wire.ReadKnownFields(b, a.fields) }
+func (a *relayedMatch) fields(f *wire.FieldCodec) { wire.Uints(f, &a.term, &a.peer, &a.index) }

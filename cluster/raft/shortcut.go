@@ -227,17 +227,10 @@ func (c *Core) lacksAck(required *requiredAcks, h requiredHolder) bool {
 // ackCopyRequest asks a follower to send its lease.EarlyInvalidationAck of an entry to another peer, too.
 type ackCopyRequest struct{ index, peer uint64 }
 
-func (*ackCopyRequest) Kind() wire.Kind { return kindAckCopy }
-
-func (m *ackCopyRequest) Append(b []byte) []byte {
-	return wire.AppendUint(wire.AppendUint(b, m.index), m.peer)
-}
-
-func (m *ackCopyRequest) Decode(b []byte) error {
-	r := wire.NewReader(b)
-	*m = ackCopyRequest{index: r.Uint(), peer: r.Uint()}
-	return r.Err()
-}
+func (*ackCopyRequest) Kind() wire.Kind             { return kindAckCopy }
+func (m *ackCopyRequest) Append(b []byte) []byte    { return wire.AppendFields(b, m.fields) }
+func (m *ackCopyRequest) Decode(b []byte) error     { return wire.ReadKnownFields(b, m.fields) }
+func (m *ackCopyRequest) fields(f *wire.FieldCodec) { wire.Uints(f, &m.index, &m.peer) }
 
 // requiredAcks is the leader's message to the proposer. It says that the leader has synced an entry, and
 // names the peers that must acknowledge the entry.
@@ -253,30 +246,13 @@ type requiredAcks struct {
 // requiredHolder is a peer whose acknowledgement the release needs, with the number of its lease.
 type requiredHolder struct{ peer, lease uint64 }
 
-func (*requiredAcks) Kind() wire.Kind { return kindRequiredAcks }
+func (*requiredAcks) Kind() wire.Kind          { return kindRequiredAcks }
+func (m *requiredAcks) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
+func (m *requiredAcks) Decode(b []byte) error  { return wire.ReadKnownFields(b, m.fields) }
 
-func (m *requiredAcks) Append(b []byte) []byte {
-	b = wire.AppendUint(wire.AppendUint(b, m.term), m.index)
-	b = wire.AppendUint(b, uint64(len(m.voters)))
-	for _, v := range m.voters {
-		b = wire.AppendUint(b, v)
-	}
-	b = wire.AppendUint(wire.AppendBool(b, m.hasHolders), uint64(len(m.holders)))
-	for _, h := range m.holders {
-		b = wire.AppendUint(wire.AppendUint(b, h.peer), h.lease)
-	}
-	return b
-}
-
-func (m *requiredAcks) Decode(b []byte) error {
-	r := wire.NewReader(b)
-	*m = requiredAcks{term: r.Uint(), index: r.Uint()}
-	for range r.Count(membersMax) {
-		m.voters = append(m.voters, r.Uint())
-	}
-	m.hasHolders = r.Bool()
-	for range r.Count(membersMax) {
-		m.holders = append(m.holders, requiredHolder{r.Uint(), r.Uint()})
-	}
-	return r.Err()
+func (m *requiredAcks) fields(f *wire.FieldCodec) {
+	wire.Uints(f, &m.term, &m.index)
+	wire.List(f, &m.voters, membersMax, func(voter *uint64) { wire.Uints(f, voter) })
+	wire.Bools(f, &m.hasHolders)
+	wire.List(f, &m.holders, membersMax, func(h *requiredHolder) { wire.Uints(f, &h.peer, &h.lease) })
 }

@@ -40,21 +40,20 @@ type logSummaryRequest struct{}
 func (*logSummaryRequest) Kind() wire.Kind        { return KindLogSummary }
 func (*logSummaryRequest) Append(b []byte) []byte { return b }
 func (*logSummaryRequest) Decode(b []byte) error  { return nil } // a later version may send more
-func (*logSummary) Kind() wire.Kind               { return KindLogSummary }
-func (w *logSummary) Append(b []byte) []byte {
-	b = wire.AppendInt(wire.AppendUint(wire.AppendUint(b, w.tail.Last), w.tail.Term), w.tail.Written.UnixNano())
-	b = wire.AppendBool(wire.AppendBool(wire.AppendString(b, w.leader), w.logLost), w.stateMissing)
-	return wire.AppendBool(b, w.heldBack)
-}
 
-func (w *logSummary) Decode(b []byte) error {
-	r := wire.NewReader(b)
-	w.tail = raft.LogTail{Last: r.Uint(), Term: r.Uint(), Written: time.Unix(0, r.Int())}
-	w.leader = r.String(300)
-	w.logLost = r.Bool()
-	w.stateMissing = r.Bool()
-	w.heldBack = r.Bool()
-	return r.Err()
+func (*logSummary) Kind() wire.Kind          { return KindLogSummary }
+func (w *logSummary) Append(b []byte) []byte { return wire.AppendFields(b, w.fields) }
+func (w *logSummary) Decode(b []byte) error  { return wire.ReadKnownFields(b, w.fields) }
+
+func (w *logSummary) fields(f *wire.FieldCodec) {
+	written := w.tail.Written.UnixNano()
+	wire.Uints(f, &w.tail.Last, &w.tail.Term)
+	wire.Ints(f, &written)
+	wire.String(f, &w.leader, 300)
+	wire.Bools(f, &w.logLost, &w.stateMissing, &w.heldBack)
+	if f.Reading() {
+		w.tail.Written = time.Unix(0, written)
+	}
 }
 
 // ownLogSummary returns this peer's description.

@@ -21,30 +21,23 @@ type Session struct {
 	NoWriters   bool   // its mount has no file open for writing and no unlogged bytes; false: unknown
 }
 
-func (s Session) encode() []byte {
-	b := append([]byte(nil), s.Peer[:]...)
-	b = wire.AppendUint(b, s.Incarnation)
-	b = wire.AppendUint(b, s.Opened)
-	b = wire.AppendInt(b, s.Since)
-	b = wire.AppendUint(b, s.Low)
-	if s.NoWriters {
-		b = wire.AppendBool(b, true)
+// fields lists the stored fields. The ID is in the key.
+func (s *Session) fields(f *wire.FieldCodec) {
+	wire.Fixed(f, s.Peer[:])
+	wire.Uints(f, &s.Incarnation, &s.Opened)
+	wire.Ints(f, &s.Since)
+	wire.Uints(f, &s.Low)
+	if f.More(s.NoWriters) {
+		wire.Bools(f, &s.NoWriters)
 	}
-	return b
 }
 
+func (s Session) encode() []byte { return wire.AppendFields(nil, s.fields) }
+
 func decodeSession(id uint64, v []byte) (Session, error) {
-	d := wire.NewReader(v)
-	s := Session{
-		ID:          id,
-		Peer:        cluster.PeerID(d.Fixed(20)),
-		Incarnation: d.Uint(),
-		Opened:      d.Uint(),
-		Since:       d.Int(),
-		Low:         d.Uint(),
-	}
-	s.NoWriters = d.Len() > 0 && d.Bool()
-	return s, wrapCorrupt("session", d.Done())
+	s := Session{ID: id}
+	err := wire.ReadFields(v, s.fields)
+	return s, wrapCorrupt("session", err)
 }
 
 func readSession(r kvReader, id uint64) (s Session, ok bool, err error) {

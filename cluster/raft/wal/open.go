@@ -201,17 +201,15 @@ func (l *Log) replayRecord(seg *segment, rec locatedRecord) error {
 		l.push(entrySlot{term: e.Term, seg: seg, off: rec.off, kind: e.Kind, size: uint32(len(data)), data: data})
 
 	case kindHard:
-		r := wire.NewReader(rec.payload)
-		h := readHard(r)
-		if err := r.Done(); err != nil {
+		var h HardState
+		if err := wire.ReadFields(rec.payload, h.fields); err != nil {
 			return err
 		}
 		l.hard = h
 
 	case kindConf:
-		r := wire.NewReader(rec.payload)
-		c := readConf(r)
-		if err := r.Done(); err != nil {
+		var c Conf
+		if err := wire.ReadFields(rec.payload, c.fields); err != nil {
 			return err
 		}
 		l.conf = c

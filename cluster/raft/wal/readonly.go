@@ -116,8 +116,8 @@ func (l *ReadOnlyLog) addRecord(seg *segment, rec record, off int64) {
 		}
 
 	case kindHard:
-		d := wire.NewReader(rec.payload)
-		if h := readHard(d); d.Done() == nil {
+		var h HardState
+		if wire.ReadFields(rec.payload, h.fields) == nil {
 			l.Commit = max(l.Commit, h.Commit)
 		}
 	}

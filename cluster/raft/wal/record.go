@@ -109,43 +109,37 @@ type segmentHead struct {
 	conf  Conf
 }
 
+// fields lists the fields that follow the magic text.
+func (h *segmentHead) fields(f *wire.FieldCodec) {
+	wire.Uints(f, &h.seq, &h.base.Index, &h.base.Term)
+	wire.Bools(f, &h.reset)
+	h.hard.fields(f)
+	h.conf.fields(f)
+}
+
 func (h *segmentHead) appendTo(b []byte) []byte {
-	b = wire.AppendString(b, magic)
-	b = wire.AppendUint(b, h.seq)
-	b = wire.AppendUint(b, h.base.Index)
-	b = wire.AppendUint(b, h.base.Term)
-	b = wire.AppendBool(b, h.reset)
-	b = appendHard(b, h.hard)
-	return appendConf(b, h.conf)
+	return wire.AppendFields(wire.AppendString(b, magic), h.fields)
 }
 
 // readHead decodes the payload of a head. It returns fault.Corrupt if the magic text is missing.
-func readHead(b []byte) (segmentHead, error) {
+func readHead(b []byte) (h segmentHead, err error) {
 	r := wire.NewReader(b)
 	if r.String(len(magic)) != magic {
-		return segmentHead{}, fault.New("log head", fault.Corrupt, "not a log, or of another version")
+		return h, fault.New("log head", fault.Corrupt, "not a log, or of another version")
 	}
-	h := segmentHead{seq: r.Uint(), base: LogPosition{Index: r.Uint(), Term: r.Uint()}, reset: r.Bool()}
-	h.hard = readHard(r)
-	h.conf = readConf(r)
+	r.Fields(h.fields)
 	return h, r.Done()
 }
 
-func appendHard(b []byte, h HardState) []byte {
-	return wire.AppendUint(wire.AppendUint(wire.AppendUint(b, h.Term), h.Vote), h.Commit)
+func (h *HardState) fields(f *wire.FieldCodec) { wire.Uints(f, &h.Term, &h.Vote, &h.Commit) }
+func (h *HardState) appendTo(b []byte) []byte  { return wire.AppendFields(b, h.fields) }
+
+func (c *Conf) fields(f *wire.FieldCodec) {
+	wire.Uints(f, &c.Index)
+	wire.CopiedBytes(f, &c.Data, ConfMax)
 }
 
-func readHard(r *wire.Reader) HardState {
-	return HardState{Term: r.Uint(), Vote: r.Uint(), Commit: r.Uint()}
-}
-
-func appendConf(b []byte, c Conf) []byte {
-	return wire.AppendBytes(wire.AppendUint(b, c.Index), c.Data)
-}
-
-func readConf(r *wire.Reader) Conf {
-	return Conf{Index: r.Uint(), Data: append([]byte(nil), r.Bytes(ConfMax)...)}
-}
+func (c *Conf) appendTo(b []byte) []byte { return wire.AppendFields(b, c.fields) }
 
 // appendEntry appends the payload of an entry's record: index, term, kind, and then the data up to the end.
 func appendEntry(b []byte, e Entry) []byte {

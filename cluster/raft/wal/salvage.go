@@ -79,14 +79,14 @@ func (r *SalvageResult) addRecord(rec record, visit func(Entry)) {
 		}
 
 	case kindHard:
-		d := wire.NewReader(rec.payload)
-		if h := readHard(d); d.Done() == nil {
+		var h HardState
+		if wire.ReadFields(rec.payload, h.fields) == nil {
 			r.Term = max(r.Term, h.Term)
 		}
 
 	case kindConf:
-		d := wire.NewReader(rec.payload)
-		if c := readConf(d); d.Done() == nil {
+		var c Conf
+		if wire.ReadFields(rec.payload, c.fields) == nil {
 			r.updateConf(c)
 		}
 	}

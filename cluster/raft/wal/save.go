@@ -73,15 +73,12 @@ func (l *Log) addBatch(b Batch) error {
 		}
 	default:
 		if b.Hard != nil {
-			h := *b.Hard
-			if _, _, err := l.addRecord(kindHard, 32, func(p []byte) []byte { return appendHard(p, h) }); err != nil {
+			if _, _, err := l.addRecord(kindHard, 32, b.Hard.appendTo); err != nil {
 				return err
 			}
 		}
 		if b.Conf != nil {
-			c := *b.Conf
-			if _, _, err := l.addRecord(kindConf, len(c.Data)+32,
-				func(p []byte) []byte { return appendConf(p, c) }); err != nil {
+			if _, _, err := l.addRecord(kindConf, len(b.Conf.Data)+32, b.Conf.appendTo); err != nil {
 				return err
 			}
 		}

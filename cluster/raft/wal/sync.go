@@ -118,8 +118,7 @@ func (l *Log) MarkSynced() error {
 	}
 
 	h := l.hard
-	rec := appendRecord(nil, recordPosition{seg.seq, seg.end}, seg.syncedOffset, kindHard,
-		func(p []byte) []byte { return appendHard(p, h) })
+	rec := appendRecord(nil, recordPosition{seg.seq, seg.end}, seg.syncedOffset, kindHard, h.appendTo)
 	if seg.end+int64(len(rec)) > seg.size {
 		return nil // the next segment's head will state it
 	}
