@@ -90,3 +90,8 @@ func ReadLocation(r *wire.Reader) ExtentLocation {
 	}
 	return l
 }
+
+// Fields encodes or decodes l among the fields of a larger value.
+func (l *ExtentLocation) Fields(f *wire.FieldCodec) {
+	wire.Field(f, l, func(b []byte, l ExtentLocation) []byte { return l.Append(b) }, ReadLocation)
+}

@@ -90,19 +90,15 @@ func (a *opApplier) writeFreed() error {
 	return nil
 }
 
-func encodeSpans(list []blockstore.Span) []byte {
-	b := wire.AppendUint(nil, uint64(len(list)))
-	for _, s := range list {
-		b = appendSpan(b, s)
-	}
-	return b
+func spansFields(f *wire.FieldCodec, list *[]blockstore.Span) {
+	wire.List(f, list, spansMax, func(s *blockstore.Span) { spanField(f, s) })
 }
 
-func decodeSpans(b []byte) ([]blockstore.Span, error) {
-	d := wire.NewReader(b)
-	var list []blockstore.Span
-	for range d.Count(spansMax) {
-		list = append(list, readSpan(d))
-	}
-	return list, wrapCorrupt("freed spans", d.Done())
+func encodeSpans(list []blockstore.Span) []byte {
+	return wire.AppendFields(nil, func(f *wire.FieldCodec) { spansFields(f, &list) })
+}
+
+func decodeSpans(b []byte) (list []blockstore.Span, err error) {
+	err = wire.ReadFields(b, func(f *wire.FieldCodec) { spansFields(f, &list) })
+	return list, wrapCorrupt("freed spans", err)
 }

@@ -82,7 +82,7 @@ func (f *FreeingForecast) CountMissing(checker *placement.RedundancyChecker) err
 		if !checker.Verdict(g, peers).Repairable {
 			return
 		}
-		if set := string(appendPeers(nil, peers)); g.Parity == 0 {
+		if set := string(encodePeers(peers)); g.Parity == 0 {
 			byPeers[set] = append(byPeers[set], len(f.Missing))
 		}
 		f.missingIndexByBucket[string(key)] = len(f.Missing)
@@ -104,7 +104,7 @@ func (f *FreeingForecast) CountMissing(checker *placement.RedundancyChecker) err
 
 	// The histogram counts a shared block once for each record, but repair copies it only once.
 	return eachMultiplyShared(f.view.r, func(peers []cluster.PeerID, bytes int64) {
-		for _, i := range byPeers[string(appendPeers(nil, peers))] {
+		for _, i := range byPeers[string(encodePeers(peers))] {
 			reduction := min(bytes, f.Missing[i].Bytes)
 			f.Missing[i].Bytes -= reduction
 			bytes -= reduction

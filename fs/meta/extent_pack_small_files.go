@@ -42,9 +42,8 @@ var packSmallFilesOp = registerOp(opSpec[PackSmallFiles]{
 	OpTraits: upkeepTraits,
 	sender:   admins,
 	fields: func(f *wire.FieldCodec, o *PackSmallFiles) {
-		wire.Field(f, &o.Span, appendSpan, readSpan)
-		wire.Field(f, &o.Location, func(b []byte, l placement.ExtentLocation) []byte { return l.Append(b) },
-			placement.ReadLocation)
+		spanField(f, &o.Span)
+		o.Location.Fields(f)
 		packedFields(f, &o.Pieces)
 	},
 	apply: (*opApplier).packSmallFiles,

@@ -61,37 +61,30 @@ var farStatesKey = []byte{tag, 'F'}
 // isFarState reports whether s is a far state. A far state has no name, and no directory lists it.
 func (s Snapshot) isFarState() bool { return s.Name == "" }
 
-func (f *FarStates) encode() []byte {
-	b := wire.AppendUint(wire.AppendBool(wire.AppendInt(nil, int64(f.Last)), f.Wanted), uint64(len(f.List)))
-	for _, s := range f.List {
-		b = appendPeers(appendPeers(appendUints(b, uint64(s.slot), s.Index), s.Holders), s.Gapped)
-		b = appendPeers(b, s.Stored)
-	}
-	return b
+func (f *FarStates) fields(codec *wire.FieldCodec) {
+	wire.Ints(codec, &f.Last)
+	wire.Bools(codec, &f.Wanted)
+	wire.List(codec, &f.List, farStatesMax, func(s *FarState) {
+		wire.AsUint(codec, &s.slot)
+		wire.Uints(codec, &s.Index)
+		wire.Peers(codec, &s.Holders, peersMax)
+		wire.Peers(codec, &s.Gapped, peersMax)
+		wire.Peers(codec, &s.Stored, peersMax)
+	})
 }
 
-func readFarStates(r stateReader) (f FarStates, err error) {
-	b, found, err := r.Get(farStatesKey)
-	if err != nil || !found {
-		return f, err
-	}
+func (f *FarStates) encode() []byte { return wire.AppendFields(nil, f.fields) }
 
-	d := wire.NewReader(b)
-	f.Last = Time(d.Int())
-	f.Wanted = d.Bool()
-	for range d.Count(farStatesMax) {
-		f.List = append(f.List, FarState{
-			Snapshot: Snapshot{slot: inoSlot(d.Uint())},
-			Index:    d.Uint(),
-			Holders:  readPeers(d, peersMax),
-			Gapped:   readPeers(d, peersMax),
-			Stored:   readPeers(d, peersMax),
-		})
+func readFarStates(r stateReader) (f FarStates, err error) {
+	found, err := readValue(r, farStatesKey, "far states", f.fields)
+	if err != nil || !found {
+		return FarStates{}, err
 	}
 
 	// The value has only the slots. The snapshots themselves are stored like all others.
 	for i, s := range f.List {
-		if b, _, err = r.Get(snapshotKey(s.slot)); err == nil {
+		b, _, err := r.Get(snapshotKey(s.slot))
+		if err == nil {
 			f.List[i].Snapshot, err = decodeSnapshot(s.slot, b)
 		}
 		if err != nil {
@@ -101,7 +94,7 @@ func readFarStates(r stateReader) (f FarStates, err error) {
 
 	info, err := readSnapshotInfo(r)
 	f.Current = info.farStateCurrent
-	return f, cmp.Or(err, wrapCorrupt("far states", d.Done()))
+	return f, err
 }
 
 // FarStates returns the far states.

@@ -115,7 +115,7 @@ func commitFields(f *wire.FieldCodec, o *Commit) {
 	wire.Uints(f, &o.TruncGen)
 	wire.List(f, &o.Edges, 2*CommitExtentsMax, func(e *ReadModifyWriteBlock) {
 		wire.Ints(f, &e.Off)
-		wire.Field(f, &e.Span, appendSpan, readSpan)
+		spanField(f, &e.Span)
 	})
 
 	inline, placed := splitInline(o.Extents)

@@ -28,12 +28,12 @@ func (a *opApplier) deleteLocks(ino Ino) error {
 // ownerLockCount is the number of locks and waiting requests of an owner in one table.
 type ownerLockCount struct{ held, waits uint64 }
 
-func (c ownerLockCount) encode() []byte { return appendUints(nil, c.held, c.waits) }
+func (c *ownerLockCount) fields(f *wire.FieldCodec) { wire.Uints(f, &c.held, &c.waits) }
+func (c ownerLockCount) encode() []byte             { return wire.AppendFields(nil, c.fields) }
 
-func decodeOwnerCount(b []byte) (ownerLockCount, error) {
-	d := wire.NewReader(b)
-	n := ownerLockCount{held: d.Uint(), waits: d.Uint()}
-	return n, wrapCorrupt("locks of an owner", d.Done())
+func decodeOwnerCount(b []byte) (c ownerLockCount, err error) {
+	err = wire.ReadFields(b, c.fields)
+	return c, wrapCorrupt("locks of an owner", err)
 }
 
 // lockTable is the locks of an inode while an op changes them.
@@ -148,13 +148,8 @@ func (t *lockTable) save(woken []lock.Waiter) error {
 
 // sessionLockCount returns the number of locks and waiting requests of a session.
 func sessionLockCount(r stateReader, session uint64) (n uint64, err error) {
-	b, ok, err := r.Get(sessionLocksKey(session))
-	if err != nil || !ok {
-		return 0, err
-	}
-	d := wire.NewReader(b)
-	n = d.Uint()
-	return n, wrapCorrupt("count of locks", d.Done())
+	_, err = readValue(r, sessionLocksKey(session), "count of locks", func(f *wire.FieldCodec) { wire.Uints(f, &n) })
+	return n, err
 }
 
 // adjustLockCount adds delta to the sessionLockCount of a session.

@@ -17,6 +17,14 @@ func appendUints(b []byte, vs ...uint64) []byte {
 	return b
 }
 
+// flagIf returns flag if set is true, and 0 otherwise.
+func flagIf(set bool, flag byte) byte {
+	if set {
+		return flag
+	}
+	return 0
+}
+
 // appendSpan appends the ID of the span's extent, its first block and its number of blocks.
 func appendSpan(b []byte, s blockstore.Span) []byte {
 	b = append(b, s.Extent[:]...)
@@ -26,6 +34,8 @@ func appendSpan(b []byte, s blockstore.Span) []byte {
 func readSpan(d *wire.Reader) blockstore.Span {
 	return blockstore.Span{Extent: blockstore.ID(d.Fixed(16)), First: d.Uint32(), Count: d.Uint32()}
 }
+
+func spanField(f *wire.FieldCodec, s *blockstore.Span) { wire.Field(f, s, appendSpan, readSpan) }
 
 // appendExtents appends a list of extents, which is short if neighbours are similar. Offsets are relative to the end of
 // the previous extent, and a location is written only if it differs from the previous one. An extent of one block takes
@@ -71,21 +81,25 @@ func readExtents(d *wire.Reader) []extent.Extent {
 	return list
 }
 
-func appendPeers(b []byte, ps []cluster.PeerID) []byte {
-	b = wire.AppendUint(b, uint64(len(ps)))
-	for _, p := range ps {
-		b = append(b, p[:]...)
-	}
-	return b
+// encodePeers returns the stored form of a list of peers.
+func encodePeers(peers []cluster.PeerID) []byte {
+	return wire.AppendFields(nil, func(f *wire.FieldCodec) { wire.Peers(f, &peers, peersMax) })
 }
 
-// readPeers is the inverse of appendPeers. d fails if the list has more than limit peers.
-func readPeers(d *wire.Reader, limit int) []cluster.PeerID {
-	var ps []cluster.PeerID
-	for range d.Count(limit) {
-		ps = append(ps, cluster.PeerID(d.Fixed(20)))
+// readPeers returns the list of peers that is stored under key, or nil.
+func readPeers(r stateReader, key []byte, what string) (peers []cluster.PeerID, err error) {
+	_, err = readValue(r, key, what, func(f *wire.FieldCodec) { wire.Peers(f, &peers, peersMax) })
+	return peers, err
+}
+
+// readValue decodes the fields of the value that is stored under key, if there is one. A value that cannot be decoded
+// is fault.Corrupt, and what names it in the error.
+func readValue(r stateReader, key []byte, what string, fields func(*wire.FieldCodec)) (found bool, err error) {
+	b, found, err := r.Get(key)
+	if err != nil || !found {
+		return false, err
 	}
-	return ps
+	return true, wrapCorrupt(what, wire.ReadFields(b, fields))
 }
 
 // wrapCorrupt returns err as fault.Corrupt, for a stored value that cannot be decoded. It returns nil if err is nil.

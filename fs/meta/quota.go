@@ -59,18 +59,16 @@ var unlimitedTree = quotaTree{maxBytes: NoLimit, maxFiles: NoLimit}
 
 func treeKey(dir Ino) []byte { return appendUint64(keyPrefix('Q'), uint64(dir)) }
 
-func (t *quotaTree) encode() []byte {
-	b := wire.AppendUint(make([]byte, 0, 32), uint64(t.parent))
-	for _, v := range [...]int64{t.blocks, t.files, t.maxBytes, t.maxFiles} {
-		b = wire.AppendInt(b, v)
-	}
-	return b
+func (t *quotaTree) fields(f *wire.FieldCodec) {
+	wire.Uints(f, &t.parent)
+	wire.Ints(f, &t.blocks, &t.files, &t.maxBytes, &t.maxFiles)
 }
 
-func decodeTree(b []byte) (quotaTree, error) {
-	d := wire.NewReader(b)
-	t := quotaTree{parent: Ino(d.Uint()), blocks: d.Int(), files: d.Int(), maxBytes: d.Int(), maxFiles: d.Int()}
-	return t, wrapCorrupt("quota", d.Done())
+func (t *quotaTree) encode() []byte { return wire.AppendFields(make([]byte, 0, 32), t.fields) }
+
+func decodeTree(b []byte) (t quotaTree, err error) {
+	err = wire.ReadFields(b, t.fields)
+	return t, wrapCorrupt("quota", err)
 }
 
 // readTree returns the tree of dir. If none is stored, it returns an empty tree without limits.

@@ -58,63 +58,45 @@ func snapshotKey(s inoSlot) []byte {
 	return append(keyPrefix('S'), byte(s>>8), byte(s))
 }
 
-func readSnapshotInfo(r stateReader) (snapshotInfo, error) {
-	b, ok, err := r.Get(snapshotInfoKey)
-	if err != nil || !ok {
-		return snapshotInfo{}, err
+func (info *snapshotInfo) fields(f *wire.FieldCodec) {
+	wire.Uints(f, &info.lastNumber, &info.lastIndex)
+	wire.AsUint(f, &info.lastSlot)
+	wire.Uints(f, &info.newestNumber)
+	if f.More(info.farStateCurrent) {
+		wire.Bools(f, &info.farStateCurrent)
 	}
-	d := wire.NewReader(b)
-	info := snapshotInfo{
-		lastNumber:   d.Uint(),
-		lastIndex:    d.Uint(),
-		lastSlot:     inoSlot(d.Uint()),
-		newestNumber: d.Uint(),
-	}
-	info.farStateCurrent = d.Len() > 0 && d.Bool()
-	return info, wrapCorrupt("snapshots", d.Done())
 }
 
-func (info snapshotInfo) encode() []byte {
-	b := appendUints(nil, info.lastNumber, info.lastIndex, uint64(info.lastSlot), info.newestNumber)
-	if info.farStateCurrent {
-		b = wire.AppendBool(b, true)
-	}
-	return b
+func (info snapshotInfo) encode() []byte { return wire.AppendFields(nil, info.fields) }
+
+func readSnapshotInfo(r stateReader) (info snapshotInfo, err error) {
+	_, err = readValue(r, snapshotInfoKey, "snapshots", info.fields)
+	return info, err
 }
 
-func (s Snapshot) encode() []byte {
-	b := wire.AppendInt(appendUints(nil, s.Number, uint64(s.Dir), uint64(s.shownSlot)), int64(s.Time))
-	b = wire.AppendBool(wire.AppendBool(b, s.Scheduled), s.allBacklinked)
-	b = wire.AppendString(wire.AppendString(b, s.Name), s.Path)
-	if s.Owner != 0 || s.excludedDirs != "" {
-		b = wire.AppendUint(b, uint64(s.Owner))
+// fields lists the stored fields. The slot is in the key.
+func (s *Snapshot) fields(f *wire.FieldCodec) {
+	wire.Uints(f, &s.Number)
+	wire.Uints(f, &s.Dir)
+	wire.AsUint(f, &s.shownSlot)
+	wire.Ints(f, &s.Time)
+	wire.Bools(f, &s.Scheduled, &s.allBacklinked)
+	wire.String(f, &s.Name, NameMax)
+	wire.String(f, &s.Path, pathMax)
+	if f.More(s.Owner != 0 || s.excludedDirs != "") {
+		wire.Uint32s(f, &s.Owner)
 	}
-	if s.excludedDirs != "" {
-		b = wire.AppendString(b, string(s.excludedDirs))
+	if f.More(s.excludedDirs != "") {
+		wire.String(f, &s.excludedDirs, ExclusionsMax*excludedDirBytes)
 	}
-	return b
 }
+
+func (s Snapshot) encode() []byte { return wire.AppendFields(nil, s.fields) }
 
 func decodeSnapshot(slot inoSlot, b []byte) (Snapshot, error) {
-	d := wire.NewReader(b)
-	s := Snapshot{
-		slot:          slot,
-		Number:        d.Uint(),
-		Dir:           Ino(d.Uint()),
-		shownSlot:     inoSlot(d.Uint()),
-		Time:          Time(d.Int()),
-		Scheduled:     d.Bool(),
-		allBacklinked: d.Bool(),
-		Name:          d.String(NameMax),
-		Path:          d.String(pathMax),
-	}
-	if d.Len() > 0 {
-		s.Owner = d.Uint32()
-	}
-	if d.Len() > 0 {
-		s.excludedDirs = excludedDirList(d.String(ExclusionsMax * excludedDirBytes))
-	}
-	return s, wrapCorrupt("snapshot", d.Done())
+	s := Snapshot{slot: slot}
+	err := wire.ReadFields(b, s.fields)
+	return s, wrapCorrupt("snapshot", err)
 }
 
 // readSnapshots returns all snapshots, including the far states, the oldest first.

@@ -24,33 +24,25 @@ type driveCounters struct {
 	loggedBlocks uint64        // see StateView.LoggedBlocks
 }
 
-// readCounters returns the drive's counters, or those of an empty drive if none are stored.
-func readCounters(r stateReader) (c driveCounters, err error) {
-	b, ok, err := r.Get(countersKey)
-	if err != nil || !ok {
-		return driveCounters{nextIno: Root + 1}, err
+// fields leaves out the last two fields while they are zero.
+func (c *driveCounters) fields(f *wire.FieldCodec) {
+	wire.Uints(f, &c.nextIno)
+	wire.Uints(f, &c.inodes, &c.extents, &c.blocks)
+	if f.More(c.newestShared != (blockstore.ID{}) || c.loggedBlocks > 0) {
+		wire.Fixed(f, c.newestShared[:])
 	}
-	d := wire.NewReader(b)
-	c = driveCounters{nextIno: Ino(d.Uint()), inodes: d.Uint(), extents: d.Uint(), blocks: d.Uint()}
-	if d.Err() == nil && d.Len() > 0 {
-		c.newestShared = blockstore.ID(d.Fixed(len(c.newestShared)))
+	if f.More(c.loggedBlocks > 0) {
+		wire.Uints(f, &c.loggedBlocks)
 	}
-	if d.Err() == nil && d.Len() > 0 {
-		c.loggedBlocks = d.Uint()
-	}
-	return c, wrapCorrupt("counters", d.Done())
 }
 
-// encode returns the stored form of c. The last two fields are left out while they are zero.
-func (c driveCounters) encode() []byte {
-	b := appendUints(make([]byte, 0, 16), uint64(c.nextIno), c.inodes, c.extents, c.blocks)
-	if c.newestShared != (blockstore.ID{}) || c.loggedBlocks > 0 {
-		b = append(b, c.newestShared[:]...)
-	}
-	if c.loggedBlocks > 0 {
-		b = wire.AppendUint(b, c.loggedBlocks)
-	}
-	return b
+func (c driveCounters) encode() []byte { return wire.AppendFields(make([]byte, 0, 16), c.fields) }
+
+// readCounters returns the drive's counters, or those of an empty drive if none are stored.
+func readCounters(r stateReader) (driveCounters, error) {
+	c := driveCounters{nextIno: Root + 1}
+	_, err := readValue(r, countersKey, "counters", c.fields)
+	return c, err
 }
 
 // extentBucket is a bucket of the histogram. It counts the records, and their blocks, that have one goal and one set of
@@ -119,15 +111,7 @@ func eachBucket(r stateReader, fn func(extentBucket)) error {
 }
 
 // readMembers returns the members that count, sorted: see cluster.Member.Counts.
-func readMembers(r stateReader) ([]cluster.PeerID, error) {
-	b, ok, err := r.Get(membersKey)
-	if err != nil || !ok {
-		return nil, err
-	}
-	d := wire.NewReader(b)
-	ps := readPeers(d, peersMax)
-	return ps, wrapCorrupt("members", d.Done())
-}
+func readMembers(r stateReader) ([]cluster.PeerID, error) { return readPeers(r, membersKey, "members") }
 
 // isMember reports whether p is in members, which must be sorted.
 func isMember(members []cluster.PeerID, p cluster.PeerID) bool {

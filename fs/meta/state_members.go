@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"dfs/net/cluster"
-	"dfs/net/wire"
 )
 
 // membersChanged stores two lists: the members that count, and the dead or draining ones. It also deletes the lists of
@@ -27,7 +26,7 @@ func (a *opApplier) membersChanged(members []cluster.Member) error {
 	ids = sortPeers(ids)
 	a.members = ids
 	a.membersLoaded = true
-	if err := a.tx.Set(membersKey, appendPeers(nil, ids)); err != nil {
+	if err := a.tx.Set(membersKey, encodePeers(ids)); err != nil {
 		return err
 	}
 	return a.dropFreedOfNonMembers()
@@ -41,7 +40,7 @@ func (a *opApplier) setDeadPeers(ids []cluster.PeerID) error {
 	case err != nil:
 		return err
 	case len(ids) > 0:
-		return a.tx.Set(deadKey, appendPeers(nil, ids))
+		return a.tx.Set(deadKey, encodePeers(ids))
 	case found:
 		return a.tx.Delete(deadKey)
 	}
@@ -60,13 +59,11 @@ func (a *opApplier) peersThatFree() ([]cluster.PeerID, error) {
 
 // withDeadPeers returns the sorted members together with the peers of setDeadPeers.
 func withDeadPeers(r stateReader, members []cluster.PeerID) ([]cluster.PeerID, error) {
-	b, found, err := r.Get(deadKey)
-	if err != nil || !found {
+	dead, err := readPeers(r, deadKey, "dead members")
+	if err != nil || len(dead) == 0 {
 		return members, err
 	}
-	d := wire.NewReader(b)
-	dead := readPeers(d, peersMax)
-	return sortPeers(slices.Concat(members, dead)), wrapCorrupt("dead members", d.Done())
+	return sortPeers(slices.Concat(members, dead)), nil
 }
 
 // dropFreedOfNonMembers deletes the lists of freed blocks of removed peers, which will never confirm them. It deletes

@@ -54,39 +54,32 @@ const (
 	stripeFar    = 3
 )
 
-func (s *Stripe) append(b []byte) []byte {
+// fields lists all fields but the ID.
+func (s *Stripe) fields(f *wire.FieldCodec) {
 	format := byte(stripeFormat)
 	if len(s.Far) > 0 {
 		format = stripeFar
 	} else if s.Key != 0 {
 		format = stripeSealed
 	}
-	b = appendUints(append(b, format, s.Data, s.Parity), uint64(s.Blocks), uint64(s.Live))
-	b = appendPeers(b, s.Peers)
+	wire.Byte(f, &format)
+	if format < stripeFormat || format > stripeFar {
+		f.Fail(fault.New("decode stripe", fault.Invalid, "format %d", format))
+	}
+
+	wire.Byte(f, &s.Data)
+	wire.Byte(f, &s.Parity)
+	wire.Uint32s(f, &s.Blocks, &s.Live)
+	wire.Peers(f, &s.Peers, placement.MaxData+placement.MaxParity)
 	if format >= stripeSealed {
-		b = wire.AppendUint(b, uint64(s.Key))
+		wire.Uint32s(f, &s.Key)
 	}
 	if format == stripeFar {
-		b = appendPeers(b, s.Far)
+		wire.Peers(f, &s.Far, peersMax)
 	}
-	return b
 }
 
-func readStripe(d *wire.Reader) (s Stripe, err error) {
-	format := d.Byte()
-	if d.Err() == nil && (format < stripeFormat || format > stripeFar) {
-		return s, fault.New("decode stripe", fault.Invalid, "format %d", format)
-	}
-	s = Stripe{Data: d.Byte(), Parity: d.Byte(), Blocks: d.Uint32(), Live: d.Uint32()}
-	s.Peers = readPeers(d, placement.MaxData+placement.MaxParity)
-	if format >= stripeSealed {
-		s.Key = d.Uint32()
-	}
-	if format == stripeFar {
-		s.Far = readPeers(d, peersMax)
-	}
-	return s, d.Err()
-}
+func (s *Stripe) append(b []byte) []byte { return wire.AppendFields(b, s.fields) }
 
 // check returns fault.Invalid unless s has a permitted shape and size, and a different peer for each shard.
 func (s *Stripe) check() error {
@@ -112,12 +105,8 @@ func getStripe(r stateReader, shard blockstore.ID) (s Stripe, ok bool, err error
 }
 
 func decodeStripe(id blockstore.ID, b []byte) (Stripe, error) {
-	d := wire.NewReader(b)
-	s, err := readStripe(d)
-	if err == nil {
-		err = d.Done()
-	}
-	s.ID = id
+	s := Stripe{ID: id}
+	err := wire.ReadFields(b, s.fields)
 	return s, wrapCorrupt("stripe", err)
 }
 

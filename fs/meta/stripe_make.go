@@ -41,10 +41,8 @@ var makeStripeOp = registerOp(opSpec[MakeStripe]{
 	OpTraits: upkeepTraits,
 	sender:   admins,
 	fields: func(f *wire.FieldCodec, o *MakeStripe) {
-		id := o.Stripe.ID
-		wire.Fixed(f, id[:])
-		wire.CheckedField(f, &o.Stripe, func(s Stripe, b []byte) []byte { return s.append(b) }, readStripe)
-		o.Stripe.ID = id
+		wire.Fixed(f, o.Stripe.ID[:])
+		o.Stripe.fields(f)
 		packedFields(f, &o.Pieces)
 	},
 	apply: withoutResult((*opApplier).makeStripe),
@@ -54,7 +52,7 @@ func packedFields(f *wire.FieldCodec, pieces *[]PackedPiece) {
 	wire.List(f, pieces, PackMax, func(p *PackedPiece) {
 		wire.Uints(f, &p.Ino)
 		wire.Ints(f, &p.Off)
-		wire.Field(f, &p.Span, appendSpan, readSpan)
+		spanField(f, &p.Span)
 		wire.AsUint(f, &p.Tail)
 		wire.Uint32s(f, &p.At)
 	})

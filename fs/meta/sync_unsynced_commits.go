@@ -64,55 +64,47 @@ const (
 	sharedPiece             // its blocks have reference counts
 )
 
-func (part unsyncedCommitPart) encode() []byte {
-	b := appendPeers(wire.AppendUint(nil, uint64(part.ino)), part.peers)
-	b = wire.AppendUint(b, uint64(len(part.replaced)))
-	var last []cluster.PeerID
-	for i, f := range part.replaced {
-		same := i > 0 && slices.Equal(last, f.Peers)
-		flags := byte(0)
-		if same {
-			flags |= samePeers
+// fields lists the stored fields. The others are in the key.
+func (part *unsyncedCommitPart) fields(f *wire.FieldCodec) {
+	wire.Uints(f, &part.ino)
+	wire.Peers(f, &part.peers, peersMax)
+
+	first := true
+	var lastPeers []cluster.PeerID
+	wire.List(f, &part.replaced, 1<<16, func(piece *FreedSpan) {
+		flags := flagIf(!first && slices.Equal(lastPeers, piece.Peers), samePeers) | flagIf(piece.shared, sharedPiece)
+		wire.Byte(f, &flags)
+		if flags > samePeers|sharedPiece {
+			f.Fail(fault.New("replaced piece", fault.Invalid, "%d", flags))
 		}
-		if f.shared {
-			flags |= sharedPiece
+		if f.Reading() {
+			piece.Peers = lastPeers
+			piece.shared = flags&sharedPiece != 0
 		}
-		b = appendSpan(append(b, flags), f.Span)
-		if !same {
-			b = appendPeers(b, f.Peers)
+
+		spanField(f, &piece.Span)
+		if flags&samePeers == 0 {
+			wire.Peers(f, &piece.Peers, peersMax)
 		}
-		last = f.Peers
-	}
-	return b
+		first = false
+		lastPeers = piece.Peers
+	})
 }
+
+func (part unsyncedCommitPart) encode() []byte { return wire.AppendFields(nil, part.fields) }
 
 func decodeUnsyncedPart(k, v []byte) (unsyncedCommitPart, error) {
 	if len(k) != 16 {
 		return unsyncedCommitPart{}, wrapCorrupt("unsynced commit", fault.New("key", fault.Invalid, "%x", k))
 	}
 
-	d := wire.NewReader(v)
 	part := unsyncedCommitPart{
 		index:  uint64At(k, 2),
 		op:     binary.BigEndian.Uint32(k[10:]),
 		number: binary.BigEndian.Uint16(k[14:]),
 	}
-	part.ino = Ino(d.Uint())
-	part.peers = readPeers(d, peersMax)
-	var last []cluster.PeerID
-	for range d.Count(1 << 16) {
-		flags := d.Byte()
-		if d.Err() == nil && flags > samePeers|sharedPiece {
-			return part, wrapCorrupt("unsynced commit", fault.New("replaced piece", fault.Invalid, "%d", flags))
-		}
-		f := FreedSpan{Span: readSpan(d), Peers: last, shared: flags&sharedPiece != 0}
-		if flags&samePeers == 0 {
-			f.Peers = readPeers(d, peersMax)
-		}
-		last = f.Peers
-		part.replaced = append(part.replaced, f)
-	}
-	return part, wrapCorrupt("unsynced commit", d.Done())
+	err := wire.ReadFields(v, part.fields)
+	return part, wrapCorrupt("unsynced commit", err)
 }
 
 // isUnsynced reports whether a file has unsynced commits.

@@ -44,38 +44,27 @@ func (c PowerCutTailCheck) CanTruncate(st Inode) bool {
 	return c.DataGen == st.DataGen && c.Lost < st.Size && !c.fsynced
 }
 
-func (c PowerCutTailCheck) append(b []byte) []byte {
-	b = appendUints(b, c.DataGen, c.Writer, c.minBornAfter)
-	b = wire.AppendInt(wire.AppendInt(wire.AppendInt(b, c.Lost), c.from), c.to)
-	return append(appendPeers(wire.AppendBool(b, c.fsynced), c.Waiting), c.newestExtent[:]...)
-}
-
-func readTailCheck(d *wire.Reader) PowerCutTailCheck {
-	c := PowerCutTailCheck{
-		DataGen:      d.Uint(),
-		Writer:       d.Uint(),
-		minBornAfter: d.Uint(),
-		Lost:         d.Int(),
-		from:         d.Int(),
-		to:           d.Int(),
-		fsynced:      d.Bool(),
-		Waiting:      readPeers(d, peersMax),
-	}
-	copy(c.newestExtent[:], d.Fixed(len(c.newestExtent)))
-	return c
-}
-
 // PowerCutTailChecks are the checks of one file, newest first. The power may fail again while a holder is off.
 type PowerCutTailChecks []PowerCutTailCheck
 
 // tailChecksMax limits the checks of a file. It is part of the format.
 const tailChecksMax = 16
 
+func (checks *PowerCutTailChecks) fields(f *wire.FieldCodec) {
+	wire.List(f, (*[]PowerCutTailCheck)(checks), tailChecksMax, func(c *PowerCutTailCheck) {
+		wire.Uints(f, &c.DataGen, &c.Writer, &c.minBornAfter)
+		wire.Ints(f, &c.Lost, &c.from, &c.to)
+		wire.Bools(f, &c.fsynced)
+		wire.Peers(f, &c.Waiting, peersMax)
+		wire.Fixed(f, c.newestExtent[:])
+	})
+}
+
 func tailChecksKey(i Ino) []byte { return appendUint64(keyPrefix('U'), uint64(i)) }
 
 // getTailChecks returns the checks of a file, without the removed peers in their Waiting lists.
-func getTailChecks(r stateReader, ino Ino) (PowerCutTailChecks, error) {
-	b, found, err := r.Get(tailChecksKey(ino))
+func getTailChecks(r stateReader, ino Ino) (checks PowerCutTailChecks, err error) {
+	found, err := readValue(r, tailChecksKey(ino), "check of an end", checks.fields)
 	if err != nil || !found {
 		return nil, err
 	}
@@ -85,15 +74,11 @@ func getTailChecks(r stateReader, ino Ino) (PowerCutTailChecks, error) {
 		members, err = withDeadPeers(r, members)
 	}
 
-	d := wire.NewReader(b)
-	checks := make(PowerCutTailChecks, d.Count(tailChecksMax))
-	for i := range checks {
-		c := readTailCheck(d)
-		// A removed peer will never report, so the check does not wait for it.
-		c.Waiting = slices.DeleteFunc(c.Waiting, func(p cluster.PeerID) bool { return !isMember(members, p) })
-		checks[i] = c
+	// A removed peer will never report, so the check does not wait for it.
+	for i, c := range checks {
+		checks[i].Waiting = slices.DeleteFunc(c.Waiting, func(p cluster.PeerID) bool { return !isMember(members, p) })
 	}
-	return checks, cmp.Or(err, wrapCorrupt("check of an end", d.Done()))
+	return checks, err
 }
 
 // putTailChecks stores the checks of a file. It drops those that wait for no peer, because they are finished.
@@ -103,11 +88,7 @@ func (a *opApplier) putTailChecks(ino Ino, checks PowerCutTailChecks) error {
 	}); len(checks) == 0 {
 		return a.tx.Delete(tailChecksKey(ino))
 	}
-	b := wire.AppendUint(nil, uint64(len(checks)))
-	for _, c := range checks {
-		b = c.append(b)
-	}
-	return a.tx.Set(tailChecksKey(ino), b)
+	return a.tx.Set(tailChecksKey(ino), wire.AppendFields(nil, checks.fields))
 }
 
 // byDataGen returns the check with the given DataGen, or nil.

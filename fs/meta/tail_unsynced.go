@@ -23,22 +23,18 @@ type unsyncedCommit struct {
 // index returns the log index of the commit.
 func (commit unsyncedCommit) index() uint64 { return uint64At(commit.key, 10) }
 
-func (commit unsyncedCommit) encode() []byte {
-	b := appendPeers(nil, commit.peers)
-	if commit.from < commit.to { // since level.Programs
-		b = wire.AppendInt(wire.AppendInt(b, commit.from), commit.to)
+func (commit *unsyncedCommit) fields(f *wire.FieldCodec) {
+	wire.Peers(f, &commit.peers, peersMax)
+	if f.More(commit.from < commit.to) { // since level.Programs
+		wire.Ints(f, &commit.from, &commit.to)
 	}
-	return b
 }
 
-func decodeUnsyncedCommit(b []byte) (unsyncedCommit, error) {
-	d := wire.NewReader(b)
-	commit := unsyncedCommit{peers: readPeers(d, peersMax)}
-	if d.Len() > 0 {
-		commit.from = d.Int()
-		commit.to = d.Int()
-	}
-	return commit, wrapCorrupt("unsynced commit", d.Done())
+func (commit unsyncedCommit) encode() []byte { return wire.AppendFields(nil, commit.fields) }
+
+func decodeUnsyncedCommit(b []byte) (commit unsyncedCommit, err error) {
+	err = wire.ReadFields(b, commit.fields)
+	return commit, wrapCorrupt("unsynced commit", err)
 }
 
 // unsyncedAppendsOf returns the unsynced commits of a file whose ranges are not empty, oldest first.

@@ -127,6 +127,8 @@ const (
 	isIndexed    = 0x20 // since level.Everyday
 	hasRemover   = 0x10 // since level.WayBack
 	hasHeir      = 0x08 // since level.TrueResults
+
+	trashTypeFlags = hasOrigin | hasSuccessor | isIndexed | hasRemover | hasHeir
 )
 
 // The byte after the times of a stored entry has these flags.
@@ -135,80 +137,48 @@ const (
 	isHardLink         = 0x02
 )
 
+// fields lists the stored fields before the name, which takes the rest of the value.
+func (e *TrashEntry) fields(f *wire.FieldCodec) {
+	head := byte(e.Type) | flagIf(e.Origin.isRecorded(), hasOrigin) | flagIf(e.Successor != 0, hasSuccessor) |
+		flagIf(e.inVersionIndex, isIndexed) | flagIf(e.By.IsRecorded(), hasRemover) | flagIf(e.Heir != 0, hasHeir)
+	flags := flagIf(e.inheritedLayout, hasInheritedLayout) | flagIf(e.IsHardLink, isHardLink)
+
+	wire.Byte(f, &head)
+	wire.Uints(f, &e.Ino, &e.Dir)
+	wire.Uint32s(f, &e.DirUID, &e.DirGID, &e.DirMode)
+	wire.Ints(f, &e.Time)
+	wire.Ints(f, &e.Uptime)
+	wire.Byte(f, &flags)
+	if head&hasOrigin != 0 {
+		e.Origin.fields(f)
+	}
+	if head&hasSuccessor != 0 {
+		wire.Uints(f, &e.Successor, &e.Document)
+		wire.String(f, &e.SavedAs, NameMax)
+	}
+	if head&hasRemover != 0 {
+		wire.Field(f, &e.By, func(b []byte, r Remover) []byte { return r.append(b) }, readRemover)
+	}
+	if head&hasHeir != 0 {
+		wire.Uints(f, &e.Heir)
+	}
+
+	if f.Reading() {
+		e.Type = InodeType(head &^ trashTypeFlags)
+		e.inVersionIndex = head&isIndexed != 0
+		e.inheritedLayout = flags&hasInheritedLayout != 0
+		e.IsHardLink = flags&isHardLink != 0
+	}
+}
+
 func (e *TrashEntry) encode() []byte {
-	b := appendUints(append(make([]byte, 0, 72+len(e.Name)), byte(e.Type)), uint64(e.Ino), uint64(e.Dir),
-		uint64(e.DirUID), uint64(e.DirGID), uint64(e.DirMode))
-	b = wire.AppendInt(wire.AppendInt(b, int64(e.Time)), int64(e.Uptime))
-
-	var flags byte
-	if e.inheritedLayout {
-		flags |= hasInheritedLayout
-	}
-	if e.IsHardLink {
-		flags |= isHardLink
-	}
-	b = append(b, flags)
-
-	if e.Origin.isRecorded() {
-		b[0] |= hasOrigin
-		b = append(wire.AppendUint(b, uint64(e.Origin.Removal)), byte(e.Origin.Kind))
-	}
-	if e.Successor != 0 {
-		b[0] |= hasSuccessor
-		b = wire.AppendString(appendUints(b, uint64(e.Successor), uint64(e.Document)), e.SavedAs)
-	}
-	if e.By.IsRecorded() {
-		b[0] |= hasRemover
-		b = e.By.append(b)
-	}
-	if e.Heir != 0 {
-		b[0] |= hasHeir
-		b = wire.AppendUint(b, uint64(e.Heir))
-	}
-	if e.inVersionIndex {
-		b[0] |= isIndexed
-	}
-	return append(b, e.Name...)
+	return append(wire.AppendFields(make([]byte, 0, 72+len(e.Name)), e.fields), e.Name...)
 }
 
 func decodeTrashEntry(key TrashKey, b []byte) (TrashEntry, error) {
+	e := TrashEntry{Key: key}
 	d := wire.NewReader(b)
-	e := TrashEntry{
-		Key:       key,
-		Type:      InodeType(d.Byte()),
-		Ino:       Ino(d.Uint()),
-		NameInDir: NameInDir{Dir: Ino(d.Uint())},
-		DirUID:    d.Uint32(),
-		DirGID:    d.Uint32(),
-		DirMode:   d.Uint32(),
-		Time:      Time(d.Int()),
-		Uptime:    time.Duration(d.Int()),
-	}
-	flags := d.Byte()
-	e.inheritedLayout = flags&hasInheritedLayout != 0
-	e.IsHardLink = flags&isHardLink != 0
-
-	if e.Type&hasOrigin != 0 {
-		e.Type = e.Type &^ hasOrigin
-		e.Origin = RemovalOrigin{d.Uint32(), RemovalKind(d.Byte())}
-	}
-	if e.Type&hasSuccessor != 0 {
-		e.Type = e.Type &^ hasSuccessor
-		e.TrashSuccessorLink = TrashSuccessorLink{
-			Successor: Ino(d.Uint()),
-			Document:  Ino(d.Uint()),
-			SavedAs:   d.String(NameMax),
-		}
-	}
-	if e.Type&hasRemover != 0 {
-		e.Type = e.Type &^ hasRemover
-		e.By = readRemover(d)
-	}
-	if e.Type&hasHeir != 0 {
-		e.Type = e.Type &^ hasHeir
-		e.Heir = Ino(d.Uint())
-	}
-	e.Type, e.inVersionIndex = e.Type&^isIndexed, e.Type&isIndexed != 0
+	d.Fields(e.fields)
 	e.Name = string(d.Rest())
 	return e, wrapCorrupt("trash entry", d.Err())
 }
@@ -262,48 +232,26 @@ var trashStateKey = []byte{tag, 'z'}
 
 func ruleKey(dir Ino) []byte { return appendUint64(keyPrefix('R'), uint64(dir)) }
 
-func (t *TrashState) encode() []byte {
-	b := appendUints(make([]byte, 0, 64), t.Entries, t.Blocks, uint64(t.rootRule), t.ruleCount)
-	for _, at := range [...]Time{t.DroppedAt, t.OverLimitAt, t.GaveWayAt, t.WantedAt} {
-		b = wire.AppendInt(b, int64(at))
+func (t *TrashState) fields(f *wire.FieldCodec) {
+	wire.Uints(f, &t.Entries, &t.Blocks)
+	wire.Uints(f, &t.rootRule)
+	wire.Uints(f, &t.ruleCount)
+	wire.Ints(f, &t.DroppedAt, &t.OverLimitAt, &t.GaveWayAt, &t.WantedAt)
+	wire.Ints(f, &t.Uptime)
+	wire.CheckedField(f, &t.Wanted, placement.Layout.Append, placement.ReadLayout)
+	if f.More(t.WantedLoan != 0 || t.InlineBlocks != 0 || t.Moves != 0) { // since level.Everyday
+		wire.Ints(f, &t.WantedLoan)
 	}
-	b = t.Wanted.Append(wire.AppendInt(b, int64(t.Uptime)))
-	if t.WantedLoan != 0 || t.InlineBlocks != 0 || t.Moves != 0 { // since level.Everyday
-		b = wire.AppendInt(b, t.WantedLoan)
+	if f.More(t.InlineBlocks != 0 || t.Moves != 0) { // since level.Cooperation
+		wire.Uints(f, &t.InlineBlocks, &t.Moves)
 	}
-	if t.InlineBlocks != 0 || t.Moves != 0 { // since level.Cooperation
-		b = appendUints(b, t.InlineBlocks, t.Moves)
-	}
-	return b
 }
 
-func readTrash(r stateReader) (t TrashState, err error) {
-	b, ok, err := r.Get(trashStateKey)
-	if err != nil || !ok {
-		return t, err
-	}
+func (t *TrashState) encode() []byte { return wire.AppendFields(make([]byte, 0, 64), t.fields) }
 
-	d := wire.NewReader(b)
-	t = TrashState{
-		Entries:     d.Uint(),
-		Blocks:      d.Uint(),
-		rootRule:    trashRule(d.Uint()),
-		ruleCount:   d.Uint(),
-		DroppedAt:   Time(d.Int()),
-		OverLimitAt: Time(d.Int()),
-		GaveWayAt:   Time(d.Int()),
-		WantedAt:    Time(d.Int()),
-		Uptime:      time.Duration(d.Int()),
-	}
-	t.Wanted, err = placement.ReadLayout(d)
-	if d.Len() > 0 {
-		t.WantedLoan = d.Int()
-	}
-	if d.Len() > 0 {
-		t.InlineBlocks = d.Uint()
-		t.Moves = d.Uint()
-	}
-	return t, wrapCorrupt("trash", cmp.Or(err, d.Done()))
+func readTrash(r stateReader) (t TrashState, err error) {
+	_, err = readValue(r, trashStateKey, "trash", t.fields)
+	return t, err
 }
 
 func readRule(r stateReader, dir Ino) (trashRule, error) {

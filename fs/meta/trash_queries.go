@@ -119,7 +119,7 @@ func (e StoredTrashEntry) Head() (TrashEntryHead, error) {
 	typ := InodeType(d.Byte())
 	d.Uint() // the inode
 	head := TrashEntryHead{
-		Type:         typ &^ (hasOrigin | hasSuccessor | isIndexed | hasRemover | hasHeir),
+		Type:         typ &^ trashTypeFlags,
 		Dir:          Ino(d.Uint()),
 		HasSuccessor: typ&hasSuccessor != 0,
 	}
