@@ -13,6 +13,7 @@ import (
 
 	"dfs/blockstore/disk"
 	"dfs/blockstore/disk/disktest"
+	"dfs/net/fspath"
 )
 
 // Disk is one disk of a machine.
@@ -38,7 +39,7 @@ func isSync(c disk.Syscall) bool { return c.Op == disk.OpSync || c.Op == disk.Op
 func (d Disk) OnRequest(hook disktest.Hook) (end func()) {
 	return d.machine.disks.AddHook(func(c disk.Syscall) error {
 		isBlockIO := (c.Op == disk.OpRead || c.Op == disk.OpWrite) && filepath.Ext(c.Path) == ".seg"
-		if !disktest.Within(c.Path, d.dir) || (!isSync(c) && !isBlockIO) ||
+		if !fspath.IsWithin(c.Path, d.dir) || (!isSync(c) && !isBlockIO) ||
 			undelayedPaths.MatchString(strings.TrimPrefix(c.Path, d.dir)) {
 			return nil
 		}

@@ -22,6 +22,7 @@ import (
 
 	"dfs/integration/harness"
 	"dfs/integration/rules"
+	"dfs/net/fspath"
 	"dfs/net/testenv"
 )
 
@@ -105,7 +106,7 @@ func TestNamesOnPagesExist(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, f := range files {
-		if rules.Within(f.Dir, "integration") || !f.Test {
+		if fspath.IsWithin(f.Dir, "integration") || !f.Test {
 			source.Write(f.Source)
 		}
 	}

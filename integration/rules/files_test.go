@@ -30,7 +30,7 @@ func TestStorageChangesFilesThroughDisk(t *testing.T) {
 	used := map[string]bool{}
 files:
 	for _, f := range parseTree(t) {
-		if f.Test || (!Within(f.Dir, "blockstore") && !Within(f.Dir, "cluster") && !Within(f.Dir, "fs")) {
+		if f.Test || !anyWithin(f.Dir, []string{"blockstore", "cluster", "fs"}) {
 			continue
 		}
 		found := directChange.Find(comment.ReplaceAll(f.Source, nil))

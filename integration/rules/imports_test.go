@@ -3,6 +3,8 @@ package rules
 import (
 	"strings"
 	"testing"
+
+	"dfs/net/fspath"
 )
 
 // layers lists the parts of the tree from the bottom up. A package may import its own layer and those below it. The
@@ -31,7 +33,7 @@ func layerOf(dir string) int {
 	longest := 0
 	for i, parts := range layers {
 		for _, p := range parts {
-			if Within(dir, p) && len(p) > longest {
+			if fspath.IsWithin(dir, p) && len(p) > longest {
 				at = i
 				longest = len(p)
 			}
@@ -102,7 +104,7 @@ func TestImportsPointOneWay(t *testing.T) {
 				t.Errorf("%s imports %s, which lies above it", f.Path, imp)
 			}
 			for part, dirs := range forbiddenImports {
-				if Within(f.Dir, part) && anyWithin(imp, dirs) {
+				if fspath.IsWithin(f.Dir, part) && anyWithin(imp, dirs) {
 					t.Errorf("%s imports %s, which %s must not", f.Path, imp, part)
 				}
 			}
@@ -115,7 +117,7 @@ func TestImportsPointOneWay(t *testing.T) {
 func TestLocksCannotReachBuffers(t *testing.T) {
 	checked := 0
 	for _, f := range parseTree(t) {
-		if f.Test || !Within(f.Dir, "fs/vfs/locking") {
+		if f.Test || !fspath.IsWithin(f.Dir, "fs/vfs/locking") {
 			continue
 		}
 		checked++
@@ -132,12 +134,12 @@ func TestLocksCannotReachBuffers(t *testing.T) {
 
 func TestModelsImportTheStandardLibraryAlone(t *testing.T) {
 	for _, f := range parseTree(t) {
-		if !Within(f.Dir, "osmodel") {
+		if !fspath.IsWithin(f.Dir, "osmodel") {
 			continue
 		}
 		for _, imp := range f.Imports {
 			first, _, _ := strings.Cut(imp, "/")
-			if strings.Contains(first, ".") || (first == "dfs" && !Within(imp, "dfs/osmodel")) {
+			if strings.Contains(first, ".") || (first == "dfs" && !fspath.IsWithin(imp, "dfs/osmodel")) {
 				t.Errorf("%s imports %s", f.Path, imp)
 			}
 		}
@@ -148,7 +150,7 @@ func TestLibrariesHaveTheirImporters(t *testing.T) {
 	for _, f := range parseTree(t) {
 		for _, imp := range f.Imports {
 			for lib, dirs := range allowedImporters {
-				if Within(imp, lib) && !anyWithin(f.Dir, dirs) && !(f.Test && lib == "os/exec") {
+				if fspath.IsWithin(imp, lib) && !anyWithin(f.Dir, dirs) && !(f.Test && lib == "os/exec") {
 					t.Errorf("%s imports %s, which belongs to %s", f.Path, imp, strings.Join(dirs, ", "))
 				}
 			}
@@ -158,7 +160,7 @@ func TestLibrariesHaveTheirImporters(t *testing.T) {
 
 func anyWithin(dir string, dirs []string) bool {
 	for _, d := range dirs {
-		if Within(dir, d) {
+		if fspath.IsWithin(dir, d) {
 			return true
 		}
 	}

@@ -98,6 +98,3 @@ func parseFile(fset *token.FileSet, p, rel string) (File, error) {
 	}
 	return f, nil
 }
-
-// Within reports whether name is dir or is below it.
-func Within(name, dir string) bool { return name == dir || strings.HasPrefix(name, dir+"/") }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"dfs/net/fault"
+	"dfs/net/fspath"
 )
 
 // Self is the table of the mounts that this process sees.
@@ -65,7 +66,7 @@ func Parse(table string) (mounts []Mount, err error) {
 // Containing returns the mount that holds path, or the zero Mount. The path must be absolute and free of links.
 func Containing(mounts []Mount, path string) (containing Mount) {
 	for _, m := range mounts { // at the same point, a later mount covers an earlier one
-		if strings.HasPrefix(path+"/", strings.TrimSuffix(m.Point, "/")+"/") && len(m.Point) >= len(containing.Point) {
+		if fspath.IsWithin(path, m.Point) && len(m.Point) >= len(containing.Point) {
 			containing = m
 		}
 	}

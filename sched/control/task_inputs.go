@@ -4,9 +4,9 @@ import (
 	"context"
 	"path"
 	"slices"
-	"strings"
 
 	"dfs/net/fault"
+	"dfs/net/fspath"
 	"dfs/sched/plane"
 )
 
@@ -34,13 +34,10 @@ func inputDirs(req TaskAsk, inputs []plane.Input) (dirs []string) {
 		if !inputs[i].Dir {
 			name = path.Dir(name)
 		}
-		if !isInDir(name, req.Dir) && !slices.Contains(dirs, name) {
+		inWorkDir := req.Dir != "" && fspath.IsWithin(name, req.Dir)
+		if !inWorkDir && !slices.Contains(dirs, name) {
 			dirs = append(dirs, name)
 		}
 	}
 	return dirs
-}
-
-func isInDir(name, dir string) bool {
-	return dir != "" && (name == dir || strings.HasPrefix(name, strings.TrimSuffix(dir, "/")+"/"))
 }

@@ -7,12 +7,12 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
 
 	"dfs/blockstore/disk"
+	"dfs/net/fspath"
 )
 
 // Driver imitates the disks of one machine on real files. The files are the page cache. The driver remembers how to
@@ -90,7 +90,7 @@ func (d *Driver) Free(path string) int64 {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for dir, free := range d.free {
-		if Within(path, dir) {
+		if fspath.IsWithin(path, dir) {
 			return free
 		}
 	}
@@ -100,7 +100,7 @@ func (d *Driver) Free(path string) int64 {
 // takeSpace takes room for a file, or returns some if bytes is negative.
 func (d *Driver) takeSpace(path string, bytes int64) error {
 	for dir, free := range d.free {
-		if Within(path, dir) {
+		if fspath.IsWithin(path, dir) {
 			if bytes > free {
 				return syscall.ENOSPC
 			}
@@ -109,9 +109,6 @@ func (d *Driver) takeSpace(path string, bytes int64) error {
 	}
 	return nil
 }
-
-// Within reports whether path is dir or is below it.
-func Within(path, dir string) bool { return path == dir || strings.HasPrefix(path, dir+"/") }
 
 // MakeDurable makes all changes durable, and closes the files that the driver has kept open.
 func (d *Driver) MakeDurable() {

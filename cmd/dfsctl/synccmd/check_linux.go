@@ -16,6 +16,7 @@ import (
 	"dfs/cmd/internal/host/peerconf"
 	"dfs/fs/synced/folder"
 	"dfs/net/fault"
+	"dfs/net/fspath"
 )
 
 const addOp = "sync add"
@@ -71,7 +72,7 @@ func resolveFolder(
 	return f, nil
 }
 
-func pathsOverlap(a, b string) bool { return syncer.Within(a, b) || syncer.Within(b, a) }
+func pathsOverlap(a, b string) bool { return fspath.IsWithin(a, b) || fspath.IsWithin(b, a) }
 
 func checkOverlap(f, other syncer.FolderConfig) error {
 	if !pathsOverlap(f.Local, other.Local) && !pathsOverlap(f.Drive, other.Drive) {

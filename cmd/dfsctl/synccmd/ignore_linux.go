@@ -14,6 +14,7 @@ import (
 	"dfs/cmd/internal/copying/syncer"
 	"dfs/fs/synced"
 	"dfs/net/fault"
+	"dfs/net/fspath"
 )
 
 // patternsFor returns the list to store. A path that leads into the folder through ~ or a link gets its plain form too.
@@ -39,7 +40,7 @@ func patternsFor(f syncer.FolderConfig, given []string) (list []string) {
 }
 
 func isInsideFolder(f syncer.FolderConfig, path string) bool {
-	return syncer.Within(path, f.Local) || syncer.Within(path, f.Drive)
+	return fspath.IsWithin(path, f.Local) || fspath.IsWithin(path, f.Drive)
 }
 
 // changePatterns replaces the patterns of a folder. It needs the drive only for the plan.

@@ -19,6 +19,7 @@ import (
 	"dfs/cmd/internal/host/mounttab"
 	"dfs/fs/synced"
 	"dfs/net/fault"
+	"dfs/net/fspath"
 )
 
 // exposureCheckTimeout limits the wait of a list for the drive.
@@ -47,7 +48,7 @@ func (c folderExposureCheck) driveReaders(dir string) syncer.AllowedReaders {
 }
 
 func (c folderExposureCheck) isShared(dir string) bool {
-	return slices.ContainsFunc(c.sharedDirs, func(shared string) bool { return syncer.Within(dir, shared) })
+	return slices.ContainsFunc(c.sharedDirs, func(shared string) bool { return fspath.IsWithin(dir, shared) })
 }
 
 // canMakePrivate reports whether a directory of the drive is the user's own, and has nothing to do with a shared
@@ -55,7 +56,7 @@ func (c folderExposureCheck) isShared(dir string) bool {
 func (c folderExposureCheck) canMakePrivate(dir string) bool {
 	var st unix.Stat_t
 	return unix.Lstat(filepath.Join(c.Drive, dir), &st) == nil && int(st.Uid) == os.Geteuid() && !c.isShared(dir) &&
-		!slices.ContainsFunc(c.sharedDirs, func(shared string) bool { return syncer.Within(shared, dir) })
+		!slices.ContainsFunc(c.sharedDirs, func(shared string) bool { return fspath.IsWithin(shared, dir) })
 }
 
 // exposedDirs returns those of the top folder and the inner ones that are private here, but not on the drive.
@@ -205,7 +206,7 @@ func (plan *folderReadAccessPlan) print(w io.Writer) {
 func (a *addSyncedFolderCommand) makeFoldersPrivate(plan *folderReadAccessPlan) error {
 	exposure := plan.exposure
 	for _, e := range plan.Exposed {
-		covered := slices.ContainsFunc(plan.Close, func(dir string) bool { return syncer.Within(e.Path, dir) })
+		covered := slices.ContainsFunc(plan.Close, func(dir string) bool { return fspath.IsWithin(e.Path, dir) })
 		if !covered && exposure.canMakePrivate(e.Path) && a.canPrompt() &&
 			a.confirm("Close "+displayPath(filepath.Join(exposure.Drive, e.Path))+" to all other users?") {
 			plan.Close = append(plan.Close, e.Path)

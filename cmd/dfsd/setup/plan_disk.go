@@ -8,11 +8,11 @@ import (
 	"strings"
 
 	"dfs/cmd/internal/cli"
-	"dfs/cmd/internal/host/mounttab"
 	"dfs/cmd/internal/host/peerconf"
 	"dfs/cmd/internal/host/peerdir"
 	"dfs/net/cluster"
 	"dfs/net/fault"
+	"dfs/net/fspath"
 	"dfs/net/mountinfo"
 )
 
@@ -39,7 +39,7 @@ func extraDiskMountPoints(mounts []mountinfo.Mount, data string) (points []strin
 	seen := map[string]bool{mountinfo.Containing(mounts, data).Device: true}
 	for _, m := range mounts {
 		usable := isLocalDisk(m) && !isRemovableMount(m.Point) && strings.HasPrefix(m.Options, "rw")
-		if usable && !seen[m.Device] && !isBelow(m.Point, "/boot") {
+		if usable && !seen[m.Device] && !fspath.IsWithin(m.Point, "/boot") {
 			points = append(points, m.Point)
 			seen[m.Device] = true
 		}
@@ -53,10 +53,8 @@ func isLocalDisk(m mountinfo.Mount) bool {
 
 // isRemovableMount reports whether a desktop has mounted a disk, which is then absent until somebody logs in.
 func isRemovableMount(point string) bool {
-	return isBelow(point, "/run") || strings.HasPrefix(filepath.Dir(point), "/media/")
+	return fspath.IsWithin(point, "/run") || strings.HasPrefix(filepath.Dir(point), "/media/")
 }
-
-func isBelow(path, dir string) bool { return path == dir || mounttab.IsBelow(dir, path) }
 
 // readDataDirChoices lists the usual data directory, and one on each further disk that this user can write.
 func (s *machineState) readDataDirChoices() {

@@ -5,13 +5,13 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 	"time"
 
 	"dfs/fs/acl"
 	"dfs/fs/meta"
 	"dfs/net/cluster"
 	"dfs/net/fault"
+	"dfs/net/fspath"
 )
 
 // dirRemovalLagMax is the longest time between the removal of a tree's files and that of its empty directories.
@@ -47,7 +47,7 @@ func (v *UserView) undeleteCandidates(
 			isInside = dir == top.Ino || (!cluster.IsStaged(e.Name) && inside(e.Dir))
 		} else if top.Ino == 0 {
 			d, failed := v.lookupDir(dir)
-			isInside = d.inTree && strings.HasPrefix(d.path+"/", strings.TrimSuffix(req.Path, "/")+"/")
+			isInside = d.inTree && fspath.IsWithin(d.path, req.Path)
 			err = cmp.Or(err, failed)
 		}
 		insideByDir[dir] = isInside

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"dfs/fs/meta"
+	"dfs/net/fspath"
 )
 
 // Each calls fn for the entries at a path and below it that the user may see, the oldest first. The path is clean and
@@ -87,7 +88,7 @@ func (v *UserView) onlyInFocus(focus Focus, visit visitor) visitor {
 			}
 		}
 		d, err := v.lookupDir(dir)
-		known[dir] = isWithin(path, d.path) || isWithin(d.path, path)
+		known[dir] = fspath.IsWithin(d.path, path) || fspath.IsWithin(path, d.path)
 		return known[dir], err
 	}
 

@@ -22,6 +22,7 @@ import (
 	"dfs/fs/acl"
 	"dfs/fs/meta"
 	"dfs/net/fault"
+	"dfs/net/fspath"
 )
 
 // UserView is the trash in one view of the state, for one user. It reads the trash once, and its memory
@@ -66,13 +67,7 @@ func (e PathEntry) asRemoved() PathEntry {
 }
 
 // isWithin reports whether the entry is at a path or below it.
-func (e PathEntry) isWithin(path string) bool { return isWithin(path, e.Path) }
-
-// isWithin reports whether a path is dir, or lies below it. Neither ends with a slash.
-func isWithin(dir, path string) bool {
-	rest, below := strings.CutPrefix(path, dir)
-	return below && (rest == "" || rest[0] == '/')
-}
+func (e PathEntry) isWithin(path string) bool { return fspath.IsWithin(e.Path, path) }
 
 // ID returns a short text that tells an entry from others with the same path.
 func ID(k meta.TrashKey) string {

@@ -8,6 +8,7 @@ import (
 
 	"dfs/fs/history/trash"
 	"dfs/fs/meta"
+	"dfs/net/fspath"
 )
 
 // Many programs move a file aside before they save, and remove it later. This file says for which paths and times an
@@ -50,7 +51,7 @@ func (h *FileHistory) tenuresOf(p *pathHistory, entry trash.PathEntry) ([]pathTe
 	// document with a backup.
 	wasDraft := strings.Contains(saveHistory.Former.Name, entry.Name)
 	wasAside := saveHistory.Former.Dir == entry.Dir && saveHistory.Until <= entry.Time && !wasDraft
-	if wasAside && isWithin(p.path, former.path) {
+	if wasAside && fspath.IsWithin(former.path, p.path) {
 		list = append(list, former)
 	}
 
@@ -73,7 +74,8 @@ func (h *FileHistory) saveHistoryOf(p *pathHistory, entry trash.PathEntry) (meta
 	if entry.Type != meta.File || entry.Origin.Kind == meta.Overwritten {
 		return meta.MovedAside{}, nil
 	}
-	if !isWithin(p.path, entry.Path) && path.Dir(entry.Path) != path.Dir(p.path) && !h.isSameDocument(p, entry) {
+	if !fspath.IsWithin(entry.Path, p.path) && path.Dir(entry.Path) != path.Dir(p.path) &&
+		!h.isSameDocument(p, entry) {
 		return meta.MovedAside{}, nil
 	}
 
@@ -83,7 +85,7 @@ func (h *FileHistory) saveHistoryOf(p *pathHistory, entry trash.PathEntry) (meta
 
 // isSameDocument reports whether the present file of p is the document of an entry.
 func (h *FileHistory) isSameDocument(p *pathHistory, entry trash.PathEntry) bool {
-	return p.isDocumentOf(entry.TrashEntry) && isWithin(h.Within, entry.Path)
+	return p.isDocumentOf(entry.TrashEntry) && fspath.IsWithin(entry.Path, h.Within)
 }
 
 // pathFor returns the last path of which an entry is a version, or "" if that does not concern p.
@@ -95,13 +97,13 @@ func (h *FileHistory) pathFor(
 	}
 
 	document := strings.TrimSuffix(entry.Path, trash.BackupSuffix)
-	if !saveHistory.HasSuccessor() && isWithin(p.path, document) {
+	if !saveHistory.HasSuccessor() && fspath.IsWithin(document, p.path) {
 		if isBackup, err := h.trashView.IsBackup(entry); err != nil || isBackup {
 			return document, err
 		}
 	}
 
-	if isWithin(p.path, entry.Path) || (entry.Type == meta.Dir && isWithin(entry.Path, p.path)) {
+	if fspath.IsWithin(entry.Path, p.path) || (entry.Type == meta.Dir && fspath.IsWithin(p.path, entry.Path)) {
 		return entry.Path, nil
 	}
 	return "", nil

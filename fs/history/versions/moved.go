@@ -12,6 +12,7 @@ import (
 	"dfs/fs/history/trash"
 	"dfs/fs/meta"
 	"dfs/net/fault"
+	"dfs/net/fspath"
 )
 
 // An inode keeps its number, so a snapshot shows where it was, also beyond the move records.
@@ -76,7 +77,7 @@ func (h *FileHistory) inodeInSnapshot(s *SnapshotAtPath, ino meta.Ino) (v Versio
 		h.snapshotPaths = h.View.SnapshotPaths()
 	}
 	relativePath, found, err := h.snapshotPaths.PathIn(s.Snapshot, ino)
-	if err != nil || !found || !isWithin(h.Within, path.Join(s.Top, relativePath)) {
+	if err != nil || !found || !fspath.IsWithin(path.Join(s.Top, relativePath), h.Within) {
 		return v, err
 	}
 	v.Snapshot = s
@@ -167,7 +168,7 @@ func (h *FileHistory) locateMoved(ctx context.Context, n meta.Inode) (*MovedErro
 	}
 
 	at, err := h.View.Path(n.Ino)
-	if err != nil || !isWithin(h.Within, at) {
+	if err != nil || !fspath.IsWithin(at, h.Within) {
 		return m, err
 	}
 	ancestors, err := h.ancestorsOf(n.FirstDir(), nil)
@@ -199,7 +200,7 @@ func (pl *restorePlanner) noteMove(ctx context.Context, p pathHistory) (movedAwa
 	movedAway = pathVacant && (n.Nlink > 0 || hadLeft)
 	parentAlsoMoved := pl.movedDirs[n.Parent]
 	pl.movedDirs[n.Ino] = true
-	isRequestedPath := pathVacant && isWithin(p.path, pl.Path)
+	isRequestedPath := pathVacant && fspath.IsWithin(pl.Path, p.path)
 	if parentAlsoMoved || (hadLeft && !isRequestedPath) {
 		return movedAway, nil
 	}

@@ -8,6 +8,7 @@ import (
 	"dfs/fs/acl"
 	"dfs/fs/history/trash"
 	"dfs/fs/meta"
+	"dfs/net/fspath"
 )
 
 // A restore to a time asks trash.Past which inode had each path. This file joins that answer with the rights of the
@@ -148,7 +149,7 @@ func (h *FileHistory) describeOccupant(found trash.Occupant, dir, p pathHistory)
 // mayReach reports whether the user may walk to a name in the tree or in the trash.
 func (h *FileHistory) mayReach(v Version) (bool, error) {
 	dirPath, err := h.trashView.PathOf(v.dir)
-	if err != nil || !isWithin(h.Within, path.Join("/", dirPath)) {
+	if err != nil || !fspath.IsWithin(path.Join("/", dirPath), h.Within) {
 		return false, err
 	}
 	return h.trashView.MayEnter(v.dir)
@@ -223,7 +224,7 @@ func (h *FileHistory) recordedVersion(ctx context.Context, p pathHistory) (none 
 		if err != nil {
 			return none, err
 		}
-		if isWithin(h.Within, entry.Path) {
+		if fspath.IsWithin(entry.Path, h.Within) {
 			later = append(later, Version{Inode: contents, Entry: &entry, Replaced: entry.Time, dir: entry.Dir})
 		}
 	}

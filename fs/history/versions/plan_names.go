@@ -10,6 +10,7 @@ import (
 	"dfs/fs/history/trash"
 	"dfs/fs/meta"
 	"dfs/net/fault"
+	"dfs/net/fspath"
 )
 
 // This file names the paths that have moved since the time of a plan, and those whose names of that time are unknown.
@@ -115,7 +116,7 @@ func (pl *restorePlanner) planAtNewPath(ctx context.Context, dir *occupant) erro
 		return nil
 	}
 	newPath, err := pl.trashView.PathOf(dir.Ino)
-	if err != nil || !isWithin(pl.Path, newPath) {
+	if err != nil || !fspath.IsWithin(newPath, pl.Path) {
 		return err
 	}
 	p, err := pl.historyOf(newPath)
@@ -225,7 +226,7 @@ func (pl *restorePlanner) noteIfUnknown(p pathHistory) {
 // topmost ones.
 func (pl *restorePlanner) noteDoubt(at string, doubt error) {
 	named := pl.plan.doubts
-	if doubt != nil && !pl.undoesRemoval && (len(named) == 0 || !isWithin(named[len(named)-1].Path, at)) {
+	if doubt != nil && !pl.undoesRemoval && (len(named) == 0 || !fspath.IsWithin(at, named[len(named)-1].Path)) {
 		pl.plan.doubts = append(named, skipFor(at, doubt))
 	}
 }

@@ -162,12 +162,6 @@ func (h *FileHistory) loadTrash(ctx context.Context, filePath string, since meta
 	return h.historyOf(filePath)
 }
 
-// isWithin reports whether a path is dir, or lies below it.
-func isWithin(dir, at string) bool {
-	rest, ok := strings.CutPrefix(at, strings.TrimSuffix(dir, "/"))
-	return ok && (rest == "" || rest[0] == '/')
-}
-
 // addEntry keeps an entry if it concerns p.
 func (h *FileHistory) addEntry(p *pathHistory, entry trash.PathEntry, since meta.Time) error {
 	tenures, err := h.tenuresOf(p, entry)

@@ -14,6 +14,7 @@ import (
 
 	"dfs/net/bytetext"
 	"dfs/net/fault"
+	"dfs/net/fspath"
 )
 
 // Bind shows the directory Host of this machine to a program as Inside.
@@ -95,7 +96,7 @@ func (t *BindTree) Find(name string) (RootedPath, error) {
 
 	best := -1
 	for i, m := range t.mounts {
-		if isWithin(name, m.Inside) && (best < 0 || len(m.Inside) > len(t.mounts[best].Inside)) {
+		if fspath.IsWithin(name, m.Inside) && (best < 0 || len(m.Inside) > len(t.mounts[best].Inside)) {
 			best = i
 		}
 	}
@@ -116,8 +117,4 @@ func (t *BindTree) FindWritable(name string) (RootedPath, error) {
 		err = &fs.PathError{Op: "write", Path: name, Err: fs.ErrPermission}
 	}
 	return p, err
-}
-
-func isWithin(name, dir string) bool {
-	return name == dir || strings.HasPrefix(name, strings.TrimSuffix(dir, "/")+"/")
 }

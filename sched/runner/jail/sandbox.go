@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"dfs/net/bytetext"
+	"dfs/net/fspath"
 )
 
 // Entry is the first argument of a binary that starts sandboxes. Every binary with this package can do that.
@@ -174,9 +175,7 @@ func ProgramPath(name string) string { return path.Join(programDir, name) }
 func hostPath(binds []Bind, name string) (string, error) {
 	best := -1
 	for i, b := range binds {
-		inside := strings.TrimSuffix(b.Inside, "/")
-		if (name == inside || strings.HasPrefix(name, inside+"/")) &&
-			(best < 0 || len(b.Inside) > len(binds[best].Inside)) {
+		if fspath.IsWithin(name, b.Inside) && (best < 0 || len(b.Inside) > len(binds[best].Inside)) {
 			best = i
 		}
 	}

@@ -20,6 +20,7 @@ import (
 	"dfs/fs/synced/folder"
 	"dfs/net/clock"
 	"dfs/net/fault"
+	"dfs/net/fspath"
 )
 
 const (
@@ -154,9 +155,9 @@ func (d *daemonClient) SharedFolders(ctx context.Context) (dirs []string, err er
 
 	rootPath = path.Join("/", rootPath)
 	for _, f := range list.Folders {
-		if dir := string(f.Path); Within(rootPath, dir) {
+		if dir := string(f.Path); fspath.IsWithin(rootPath, dir) {
 			dirs = append(dirs, ".")
-		} else if Within(dir, rootPath) {
+		} else if fspath.IsWithin(dir, rootPath) {
 			dirs = append(dirs, strings.TrimPrefix(dir[len(rootPath):], "/"))
 		}
 	}
@@ -266,16 +267,10 @@ func forwardEvent(e admin.FileEvent, rootPath string, listener pathChangeListene
 	for _, name := range []string{cmp.Or(string(e.Name), e.Path), cmp.Or(string(e.FromName), e.From)} {
 		switch {
 		case name == "":
-		case Within(rootPath, name):
+		case fspath.IsWithin(rootPath, name):
 			report(".")
-		case Within(name, rootPath):
+		case fspath.IsWithin(name, rootPath):
 			report(strings.TrimPrefix(name[len(rootPath):], "/"))
 		}
 	}
-}
-
-// Within reports whether a clean path is dir or lies below it.
-func Within(name, dir string) bool {
-	rest, ok := strings.CutPrefix(name, dir)
-	return dir == "." || (ok && (rest == "" || rest[0] == '/' || dir == "/"))
 }

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"dfs/net/clock"
+	"dfs/net/fspath"
 )
 
 const (
@@ -169,7 +170,7 @@ func (w *treeWatcher) pollUnwatched() {
 // rewatchTree replaces the watches of a tree, and reports it.
 func (w *treeWatcher) rewatchTree(top string) {
 	for wd, dir := range w.dirByWatch {
-		if Within(dir, top) {
+		if fspath.IsWithin(dir, top) {
 			_, _ = unix.InotifyRmWatch(w.fd, uint32(wd)) // it may be gone with its directory
 			delete(w.dirByWatch, wd)
 		}

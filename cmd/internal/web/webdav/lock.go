@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"dfs/cmd/internal/web/webdav/access"
+	"dfs/net/fspath"
 )
 
 const (
@@ -186,7 +187,7 @@ func (q *request) describeLock(l davLock, now time.Time) string {
 	if l.token != "" {
 		token = "<D:locktoken><D:href>" + l.token + "</D:href></D:locktoken>"
 	}
-	if visitorRoot := q.servedPath("."); !isWithin(l.name, visitorRoot) {
+	if visitorRoot := q.servedPath("."); !fspath.IsWithin(visitorRoot, l.name) {
 		root = strings.TrimPrefix(l.name, visitorRoot+"/")
 	}
 	return fmt.Sprintf("<D:activelock><D:locktype><D:write/></D:locktype><D:lockscope><D:%s/></D:lockscope>"+

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"dfs/net/fspath"
 )
 
 const locksMax = 4096 // of one holder
@@ -22,7 +24,7 @@ type davLock struct {
 }
 
 func (l davLock) covers(name string) bool {
-	return l.name == name || (l.recursive && isWithin(l.name, name))
+	return l.name == name || (l.recursive && fspath.IsWithin(name, l.name))
 }
 
 // hasLockToken reports whether one of the locks has one of the tokens.
@@ -69,7 +71,7 @@ func (t *lockTable) lockedNamesBelow(dir string) (names []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for name := range t.byName {
-		if isWithin(dir, name) {
+		if fspath.IsWithin(name, dir) {
 			names = append(names, name)
 		}
 	}
@@ -123,7 +125,7 @@ func (t *lockTable) remove(l davLock) {
 func (t *lockTable) removeTree(dir string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	maps.DeleteFunc(t.byName, func(name string, _ []davLock) bool { return isWithin(dir, name) })
+	maps.DeleteFunc(t.byName, func(name string, _ []davLock) bool { return fspath.IsWithin(name, dir) })
 }
 
 func (t *lockTable) deleteLocked(name string, shouldDelete func(davLock) bool) {

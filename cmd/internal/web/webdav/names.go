@@ -12,6 +12,7 @@ import (
 
 	"dfs/net/clock"
 	"dfs/net/cluster"
+	"dfs/net/fspath"
 )
 
 const pathMax = 4095
@@ -59,12 +60,6 @@ func href(name string, dir bool) string {
 	return text
 }
 
-// isWithin reports whether name is dir or lies below it.
-func isWithin(dir, name string) bool {
-	rest, ok := strings.CutPrefix(name, dir)
-	return dir == "." || (ok && (rest == "" || rest[0] == '/'))
-}
-
 // pathSubtreeLocks makes changes wait for each other if their names are the same, or lie below each other.
 type pathSubtreeLocks struct {
 	mu        sync.Mutex
@@ -85,7 +80,7 @@ func (q *request) lockNames(names ...string) (release func(), err error) {
 func (l *pathSubtreeLocks) acquire(ctx context.Context, names ...string) (release func(), err error) {
 	overlaps := func(held string) bool {
 		return slices.ContainsFunc(names, func(name string) bool {
-			return isWithin(held, name) || isWithin(name, held)
+			return fspath.IsWithin(name, held) || fspath.IsWithin(held, name)
 		})
 	}
 

@@ -13,6 +13,7 @@ import (
 	"dfs/cmd/internal/copying/carry"
 	"dfs/cmd/internal/web/filepage"
 	"dfs/net/fault/oserr"
+	"dfs/net/fspath"
 )
 
 // syncDir makes the changes of names in a folder durable.
@@ -139,7 +140,7 @@ func (q *request) destination() (string, error) {
 	if err == nil && to == "." {
 		err = errRootDir
 	}
-	if err == nil && isWithin(pageRoutesName, to) {
+	if err == nil && fspath.IsWithin(to, pageRoutesName) {
 		err = errPageRoutesName
 	}
 	if err == nil && q.equatesSpellings() {
