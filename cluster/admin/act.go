@@ -5,6 +5,7 @@ import (
 	"strings"
 	"unicode"
 
+	"dfs/net/escape"
 	"dfs/net/fault"
 )
 
@@ -28,14 +29,7 @@ func flagIf(set bool, flag string) string {
 }
 
 // Printable replaces everything in users' text that could control a terminal or break a line.
-func Printable(s string) string {
-	return strings.Map(func(r rune) rune {
-		if unicode.IsPrint(r) {
-			return r
-		}
-		return unicode.ReplacementChar
-	}, s)
-}
+func Printable(s string) string { return escape.Replace(s, unicode.IsPrint) }
 
 // checkRole returns an error if this machine's role does not permit an act. The log decides the same. But here the
 // reason is known, and who may do it.

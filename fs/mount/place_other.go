@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"dfs/blockstore/disk"
+	"dfs/net/escape"
 	"dfs/net/fault"
 )
 
@@ -149,7 +150,7 @@ func shellQuote(path string) string {
 	if strings.IndexFunc(path, func(r rune) bool { return !plain(r) }) < 0 {
 		return path
 	}
-	return "'" + strings.ReplaceAll(path, "'", `'\''`) + "'"
+	return escape.Shell(path)
 }
 
 // MakePoint creates the directory that CheckPoint expects at point.

@@ -6,7 +6,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode/utf8"
+
+	"dfs/net/escape"
 )
 
 // Report is the result of a salvage. Paths with unprintable bytes are quoted as in Go.
@@ -102,9 +103,4 @@ func (l *LostFile) addRange(off, n int64, cause string) {
 }
 
 // printable quotes a path that could control a terminal, or that JSON cannot hold.
-func printable(path string) string {
-	if !utf8.ValidString(path) || strings.ContainsFunc(path, func(r rune) bool { return !strconv.IsPrint(r) }) {
-		return strconv.Quote(path)
-	}
-	return path
-}
+func printable(path string) string { return escape.Quote(path, strconv.IsPrint) }

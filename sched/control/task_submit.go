@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
-	"strings"
 	"unicode/utf8"
 
 	"dfs/cluster/people"
+	"dfs/net/escape"
 	"dfs/net/fault"
 	"dfs/net/frozen"
 	"dfs/sched/plane"
@@ -201,12 +201,7 @@ func (s *taskSubmitter) buildSpec(ctx context.Context, req TaskAsk, languages *l
 
 // printableName replaces unprintable characters in name by U+FFFD. If name is too long, printableName keeps its end.
 func printableName(name string) string {
-	name = strings.Map(func(r rune) rune {
-		if frozen.IsPrint(r) {
-			return r
-		}
-		return utf8.RuneError
-	}, name)
+	name = escape.Replace(name, frozen.IsPrint)
 	for len(name) > plane.NameMax {
 		_, size := utf8.DecodeRuneInString(name)
 		name = name[size:]

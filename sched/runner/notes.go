@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
-	"strings"
 	"unicode"
-	"unicode/utf8"
+
+	"dfs/net/escape"
 )
 
 // A note tells people something about an attempt that its exit code does not, for example that files are lost. Notes
@@ -60,11 +60,4 @@ func (p *Process) notesSoFar() []string {
 
 // oneLine replaces invalid UTF-8, control characters, and those that break or reverse a line. The names of a program's
 // files and processes may have them.
-func oneLine(text string) string {
-	return strings.Map(func(r rune) rune {
-		if !unicode.IsGraphic(r) {
-			return utf8.RuneError
-		}
-		return r
-	}, text)
-}
+func oneLine(text string) string { return escape.Replace(text, unicode.IsGraphic) }

@@ -4,6 +4,8 @@ import (
 	_ "embed"
 	"fmt"
 	"strings"
+
+	"dfs/net/escape"
 )
 
 //go:embed srun.sh
@@ -17,8 +19,8 @@ var Commands = []string{"srun", "sbatch", "salloc"}
 func CommandScript(shell, abortFile, stepPrefix string) []byte {
 	return []byte(strings.NewReplacer(
 		"#!/bin/sh", "#!"+shell,
-		"@ABORT_FILE@", shellQuote(abortFile),
-		"@STEP_PREFIX@", shellQuote(stepPrefix),
+		"@ABORT_FILE@", escape.Shell(abortFile),
+		"@STEP_PREFIX@", escape.Shell(stepPrefix),
 	).Replace(commandScript))
 }
 
@@ -36,7 +38,5 @@ func Profile(dir string) []byte {
 	}
 } 2>/dev/null
 `
-	return fmt.Appendf(nil, text, shellQuote(dir), strings.Join(Commands, " | "))
+	return fmt.Appendf(nil, text, escape.Shell(dir), strings.Join(Commands, " | "))
 }
-
-func shellQuote(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }

@@ -6,17 +6,15 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"dfs/net/escape"
 )
 
 // Printable returns the name of a file in a form that is safe to print. Names that are not UTF-8, or have unprintable
 // characters, which can control terminals, are quoted. Spaces of all widths stay, and so do the joiners within emoji
 // and Persian words.
 func Printable(name string) string {
-	isUnprintable := func(r rune) bool { return !unicode.IsGraphic(r) && !unicode.Is(unicode.Join_Control, r) }
-	if utf8.ValidString(name) && !strings.ContainsFunc(name, isUnprintable) {
-		return name
-	}
-	return strconv.Quote(name)
+	return escape.Quote(name, func(r rune) bool { return unicode.IsGraphic(r) || unicode.Is(unicode.Join_Control, r) })
 }
 
 // textWord matches a word without the punctuation after it.

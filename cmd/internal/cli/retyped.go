@@ -7,6 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"dfs/net/escape"
 )
 
 // CorrectedCommand returns a line for the shell that corrects the user's: command, the flags that the user gave to c,
@@ -55,7 +57,7 @@ func ShellQuote(word string) string {
 	}
 	backslash := os.PathSeparator != '\\' && strings.Contains(word, `\`)
 	if word == "" || backslash || strings.ContainsAny(word, " '\"$&;()<>|*?[]#~`!{}") {
-		return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+		return escape.Shell(word)
 	}
 	return word
 }
