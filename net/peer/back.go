@@ -86,7 +86,7 @@ func (n *Net) inboundControl(id cluster.PeerID) *conn {
 	c := n.inboundControls[id]
 	n.mu.Unlock()
 	if c == nil || c.kind == Relayed || c.ctx.Err() != nil ||
-		time.Duration(n.clock()-c.rawConn.receivedAt.Load()) > n.ScaleTimeout(n.opts.Silence) {
+		time.Duration(n.clock()-c.rawConn.receivedAt.Load()) > n.ScaleTimeout(n.opts.CloseAfter) {
 		return nil
 	}
 	return c

@@ -61,7 +61,7 @@ func TestIdleLinkDetectsFrozenPeer(t *testing.T) {
 				var doubted atomic.Bool
 				nets := newGroupInMemory(t, 2, func(_ int, opts *Options) {
 					opts.Ping = 10 * time.Millisecond
-					opts.Quiet = 200 * time.Millisecond
+					opts.SuspectAfter = 200 * time.Millisecond
 					opts.Idle = time.Hour
 					opts.Doubted = func(cluster.PeerID) bool { return doubted.Load() }
 				})

@@ -96,8 +96,8 @@ func (c *conn) watchFlow() {
 func (c *conn) pingIsQueued() bool {
 	pinged := c.pendingPingAt.Load()
 	moved := c.rawConn.counters.lastTransferAt.Load()
-	return !c.bulk && pinged != 0 && time.Duration(moved-pinged) >= c.scaleTimeout(c.net.opts.Quiet)/4 &&
-		c.net.isRecent(moved, c.net.opts.Quiet)
+	return !c.bulk && pinged != 0 && time.Duration(moved-pinged) >= c.scaleTimeout(c.net.opts.SuspectAfter)/4 &&
+		c.net.isRecent(moved, c.net.opts.SuspectAfter)
 }
 
 // isRecent reports whether a time of Net.clock is set, and less than limit ago.
@@ -156,7 +156,7 @@ func (c *conn) withReceipts(ctx context.Context, id uint64) context.Context {
 	var nextReceiptAt atomic.Int64
 	return progress.Observe(ctx, func() {
 		if now := c.net.clock(); now >= nextReceiptAt.Load() {
-			nextReceiptAt.Store(now + int64(c.net.opts.Quiet))
+			nextReceiptAt.Store(now + int64(c.net.opts.SuspectAfter))
 			c.sendReceipt(id)
 		}
 	})
@@ -174,7 +174,7 @@ func (p *outboundConnPool) isLoaded() bool {
 }
 
 // IsLoaded reports whether the link to a peer is up and may be full. Silent then proves little. If the peer is dead,
-// the link ends after five times Options.Silence.
+// the link ends after five times Options.CloseAfter.
 func (n *Net) IsLoaded(id cluster.PeerID) bool {
 	l := n.findLink(id)
 	if l == nil || !l.isLoaded() {

@@ -55,18 +55,18 @@ type Options struct {
 	// receives all bytes that members send, decrypted (for tests). It must be safe for concurrent use; default none
 	Record io.Writer
 
-	Listen      string        // default "127.0.0.1:0"; see Net.Listen
-	CallTimeout time.Duration // for calls and handlers without a deadline; default 5 s
-	Handshake   time.Duration // from connect to the first answer; default 5 s
-	Ping        time.Duration // between pings of a control link in use; default 100 ms
-	Quiet       time.Duration // a peer that does not answer a ping for this time is IsSilent; default 400 ms
-	Silence     time.Duration // a control link that does not answer a ping for this time is closed; default 1 s
-	FrameTime   time.Duration // a frame of which no byte moves for this time ends its connection; default 15 s
-	Idle        time.Duration // an accepted connection that receives no bytes for this time is closed; default 30 s
-	BackoffMin  time.Duration // after a failed dial; doubled after each further one; default 20 ms
-	BackoffMax  time.Duration // default 1 s
-	Handlers    int           // running at once for one connection; further requests are not read; default 256
-	JoinTime    time.Duration // for a whole admission exchange; default 15 s
+	Listen       string        // default "127.0.0.1:0"; see Net.Listen
+	CallTimeout  time.Duration // for calls and handlers without a deadline; default 5 s
+	Handshake    time.Duration // from connect to the first answer; default 5 s
+	Ping         time.Duration // between pings of a control link in use; default 100 ms
+	SuspectAfter time.Duration // a peer that does not answer a ping for this time is IsSilent; default 400 ms
+	CloseAfter   time.Duration // a control link that does not answer a ping for this time is closed; default 1 s
+	FrameTime    time.Duration // a frame of which no byte moves for this time ends its connection; default 15 s
+	Idle         time.Duration // an accepted connection that receives no bytes for this time is closed; default 30 s
+	BackoffMin   time.Duration // after a failed dial; doubled after each further one; default 20 ms
+	BackoffMax   time.Duration // default 1 s
+	Handlers     int           // running at once for one connection; further requests are not read; default 256
+	JoinTime     time.Duration // for a whole admission exchange; default 15 s
 }
 
 // Limits that are not configurable.
@@ -97,8 +97,8 @@ func (opts Options) withDefaults() Options {
 	opts.CallTimeout = cmp.Or(opts.CallTimeout, 5*time.Second)
 	opts.Handshake = cmp.Or(opts.Handshake, 5*time.Second)
 	opts.Ping = cmp.Or(opts.Ping, 100*time.Millisecond)
-	opts.Quiet = cmp.Or(opts.Quiet, 400*time.Millisecond)
-	opts.Silence = cmp.Or(opts.Silence, time.Second)
+	opts.SuspectAfter = cmp.Or(opts.SuspectAfter, 400*time.Millisecond)
+	opts.CloseAfter = cmp.Or(opts.CloseAfter, time.Second)
 	opts.FrameTime = cmp.Or(opts.FrameTime, 15*time.Second)
 	opts.Idle = cmp.Or(opts.Idle, 30*time.Second)
 	opts.BackoffMin = cmp.Or(opts.BackoffMin, 20*time.Millisecond)

@@ -68,7 +68,7 @@ func newGroup(t testing.TB, n int, adjust func(i int, opts *Options)) []*Net {
 			Identity: newIdentity(t, fmt.Sprint(t.Name(), i), group),
 			Addrs:    func(id cluster.PeerID) []string { return addrs[id] },
 			// A busy machine must not look like a dead peer. Tests of silence set their own limit.
-			Silence: 20 * time.Second,
+			CloseAfter: 20 * time.Second,
 		}
 		if adjust != nil {
 			adjust(i, &opts)

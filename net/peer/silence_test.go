@@ -75,7 +75,7 @@ func TestFrozenPeerIsDetected(t *testing.T) {
 		nets := newGroupInMemory(t, 2, func(i int, opts *Options) {
 			if i == 0 {
 				opts.Ping = 10 * time.Millisecond
-				opts.Silence = 600 * time.Millisecond
+				opts.CloseAfter = 600 * time.Millisecond
 			}
 		})
 
@@ -129,7 +129,7 @@ func TestBusyPeerIsNotDead(t *testing.T) {
 			opts.Handlers = 2
 			opts.Ping = 10 * time.Millisecond
 			if i == 0 {
-				opts.Silence = time.Second
+				opts.CloseAfter = time.Second
 			}
 		})
 
@@ -210,7 +210,7 @@ func TestBulkDialEndsWithItsSilentLink(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		nets := newGroupInMemory(t, 2, func(_ int, opts *Options) {
 			opts.Ping = 10 * time.Millisecond
-			opts.Silence = 600 * time.Millisecond
+			opts.CloseAfter = 600 * time.Millisecond
 			opts.Handshake = time.Hour
 		})
 		nets[1].Serve(wire.KindAdmin, wire.KindAdmin, emptyHandler)
@@ -234,7 +234,7 @@ func TestHangingDialCountsAsSilence(t *testing.T) {
 	clocktest.Run(t, func(t *testing.T) {
 		nets := newGroupInMemory(t, 2, func(i int, opts *Options) {
 			opts.Handshake = time.Minute
-			opts.Quiet = 50 * time.Millisecond
+			opts.SuspectAfter = 50 * time.Millisecond
 		})
 		mute := listenBeside(t, nets[1])
 		defer mute.Close()

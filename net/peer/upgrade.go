@@ -57,7 +57,7 @@ func (s *redialingConnSlot) upgradeWhenPossible(ctx context.Context, c *conn) {
 	c.closeWhenIdle(errUpgraded)
 	// The other side keeps only one control connection, so the old one must end first.
 	for wait := callHoldIntervalMin; !c.endsWithin(wait); wait = min(2*wait, callHoldIntervalMax) {
-		c.holdCalls(c.scaleTimeout(s.net.opts.Quiet / 4)) // far less than a lease
+		c.holdCalls(c.scaleTimeout(s.net.opts.SuspectAfter / 4)) // far less than a lease
 	}
 
 	for _, slot := range s.link.bulkSlots() {

@@ -33,7 +33,7 @@ func (n *Net) watchConns(ctx context.Context) {
 			tickDelay = max(0, tickDelay-clock.StandbyTick)
 		}
 		// After this process itself was stopped, silence proves nothing about the other peers.
-		processPaused := tickDelay > n.opts.Silence/2
+		processPaused := tickDelay > n.opts.CloseAfter/2
 		n.measureDelays(now, tickDelay)
 		lastTick = now
 		n.checkedAt.Store(now)
@@ -81,9 +81,10 @@ func (n *Net) wasUndialable(now int64) bool {
 // IsUndialable reports whether some member could not dial this peer in the last minute.
 func (n *Net) IsUndialable() bool { return n.wasUndialable(n.clock()) }
 
-// IsSilent reports whether a peer has not answered a ping for longer than Options.Quiet, or cannot be reached at all. A
-// caller that can do without the peer need not wait for it. A wrong guess does no harm: the link is closed only after
-// Options.Silence. A peer that was never called is not silent, and one whose link is idle may not be found silent yet.
+// IsSilent reports whether a peer has not answered a ping for longer than Options.SuspectAfter, or cannot be reached at
+// all. A caller that can do without the peer need not wait for it. A wrong guess does no harm: the link is closed only
+// after Options.CloseAfter. A peer that was never called is not silent, and one whose link is idle may not be found
+// silent yet.
 func (n *Net) IsSilent(id cluster.PeerID) bool {
 	l := n.findLink(id)
 	if l == nil || id == n.self {
@@ -96,10 +97,10 @@ func (n *Net) IsSilent(id cluster.PeerID) bool {
 	fails := slot.failures
 	now := n.clock()
 	dialOverdue := slot.dialDone != nil &&
-		time.Duration(now-slot.dialStartedAt) > latency.ScaleTimeout(n.opts.Quiet, n.effectiveDelay(l.delay()))
+		time.Duration(now-slot.dialStartedAt) > latency.ScaleTimeout(n.opts.SuspectAfter, n.effectiveDelay(l.delay()))
 	slot.mu.Unlock()
 	// This process was stopped, not the peer.
-	processPaused := time.Duration(now-n.checkedAt.Load()) > n.opts.Quiet/2+n.opts.Ping
+	processPaused := time.Duration(now-n.checkedAt.Load()) > n.opts.SuspectAfter/2+n.opts.Ping
 
 	if c == nil || c.ctx.Err() != nil {
 		slot.peek() // dial again, or the peer would count as silent until the next call
@@ -111,10 +112,11 @@ func (n *Net) IsSilent(id cluster.PeerID) bool {
 	return n.isPingOverdue(c)
 }
 
-// isPingOverdue reports whether the other side of a connection has not answered a ping for longer than Options.Quiet.
+// isPingOverdue reports whether the other side of a connection has not answered a ping for longer than
+// Options.SuspectAfter.
 func (n *Net) isPingOverdue(c *conn) bool {
 	pinged := c.pendingPingAt.Load()
-	return pinged != 0 && time.Duration(n.clock()-max(pinged, c.lastAlive())) > c.scaleTimeout(n.opts.Quiet)
+	return pinged != 0 && time.Duration(n.clock()-max(pinged, c.lastAlive())) > c.scaleTimeout(n.opts.SuspectAfter)
 }
 
 // lastAlive returns the time of the last sign that the other side is there. On a full link a ping may be lost again and
@@ -188,9 +190,9 @@ func (c *conn) checkTimeouts(now int64) error {
 	if pinged := c.pendingPingAt.Load(); c.outbound && pinged != 0 {
 		// The last ping counts, too. Otherwise a link that has just become slow would be closed after each measurement.
 		lastRTT := time.Duration(c.lastPingRTT.Load())
-		limit := max(c.scaleTimeout(opts.Silence), latency.ScaleTimeout(opts.Silence, lastRTT))
+		limit := max(c.scaleTimeout(opts.CloseAfter), latency.ScaleTimeout(opts.CloseAfter, lastRTT))
 		if c.link.isLoaded() {
-			limit = max(limit, latency.ScaleTimeout(opts.Silence, congestedDelay))
+			limit = max(limit, latency.ScaleTimeout(opts.CloseAfter, congestedDelay))
 		}
 		if c.bulk {
 			limit = frameTime
