@@ -55,7 +55,7 @@ func serialsOf(root, device string) (s SerialNumbers) {
 	}
 	// If udev cannot ask the disk, it puts the enclosure's number into the same property.
 	if udev := udevProperties(root, device); udev["ID_BUS"] == "ata" {
-		s.ATA = printable(udev["ID_SERIAL_SHORT"])
+		s.ATA = visibleASCII(udev["ID_SERIAL_SHORT"])
 	}
 	s.Unit = cmp.Or(
 		scsiSerial(device),
@@ -79,17 +79,17 @@ func scsiSerial(device string) string {
 		return ""
 	}
 	end := min(len(page), header+int(binary.BigEndian.Uint16(page[2:])))
-	return printable(string(page[header:end]))
+	return visibleASCII(string(page[header:end]))
 }
 
 // readSysfs returns the text of a file in sysfs, or "".
 func readSysfs(dir, name string) string {
 	text, _ := os.ReadFile(filepath.Join(dir, name))
-	return printable(string(text))
+	return visibleASCII(string(text))
 }
 
-// printable removes padding, and bytes that JSON would not preserve.
-func printable(text string) string {
+// visibleASCII removes padding, and bytes that JSON would not preserve.
+func visibleASCII(text string) string {
 	return strings.Map(func(r rune) rune {
 		if r <= ' ' || r > '~' {
 			return -1

@@ -181,10 +181,10 @@ func (w *simulation) applyEvent(event ScenarioEvent) {
 		w.logf("p%d is drained", event.Peer)
 		p.State = cluster.Draining
 	case Write:
-		w.logf("new data: %s", formatSize(event.Bytes))
+		w.logf("new data: %s", formatGBOrTB(event.Bytes))
 		w.writeData(event.Bytes, max(event.Bytes/fillSteps, blockstore.Size))
 	case Delete:
-		w.logf("%s are deleted", formatSize(event.Bytes))
+		w.logf("%s are deleted", formatGBOrTB(event.Bytes))
 		w.deleteOldest(event.Bytes)
 	}
 
@@ -317,7 +317,7 @@ func (w *simulation) killPeer(p *cluster.Peer) {
 	}
 	if lostBytes > 0 {
 		w.outcome.Lost += lostBytes
-		w.logf("%s are lost", formatSize(lostBytes))
+		w.logf("%s are lost", formatGBOrTB(lostBytes))
 	}
 
 	w.disconnectPeer(p, false)
@@ -433,7 +433,7 @@ func formatDuration(d time.Duration) string {
 	return strings.TrimSuffix(d.Round(time.Minute).String(), "0s")
 }
 
-func formatSize(bytes int64) string {
+func formatGBOrTB(bytes int64) string {
 	if bytes >= 1e12 {
 		return fmt.Sprintf("%.1f TB", float64(bytes)/1e12)
 	}

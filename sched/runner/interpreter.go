@@ -228,7 +228,7 @@ func outOfMemoryOutcome(limit int64) Outcome {
 	return Outcome{
 		Cause:    OutOfMemory,
 		ExitCode: 137,
-		Err:      fmt.Sprintf("needs more than %s of memory: --memory gives it more", formatSize(limit)),
+		Err:      fmt.Sprintf("needs more than %s of memory: --memory gives it more", formatExactSize(limit)),
 	}
 }
 

@@ -127,8 +127,8 @@ func firstNonZero[T int | int64 | uint64 | time.Duration](a, b T) T {
 	return b
 }
 
-// formatSize returns a size with the largest unit of which it is a multiple.
-func formatSize(size int64) string {
+// formatExactSize returns a size with the largest unit of which it is a multiple.
+func formatExactSize(size int64) string {
 	for _, u := range []struct {
 		bytes int64
 		name  string

@@ -30,7 +30,7 @@ func explainLimits(out *Outcome, spec *jail.Spec, exit jail.ExitInfo, lastOutput
 	case exit.RlimitOnly && mentions("memoryerror", "cannot allocate", "out of memory", "bad_alloc",
 		"start new thread"):
 		appendHint("without control groups, each process may reserve %s of memory, with the stacks of its threads: "+
-			"--memory gives it more", formatSize(spec.Memory))
+			"--memory gives it more", formatExactSize(spec.Memory))
 	case out.Cause == OutOfMemory && !exit.OutOfMemory:
 		appendHint("%s", outOfMemoryOutcome(spec.Memory).Err)
 	}
@@ -46,7 +46,7 @@ func explainLimits(out *Outcome, spec *jail.Spec, exit jail.ExitInfo, lastOutput
 	case exit.ScratchFull || (exit.HadScratch && mentions("no space left on device")):
 		size, _ := spec.ScratchLimits(exit.RlimitOnly)
 		appendHint("a task's /tmp holds at most %s together with its home: --memory gives it more, and "+useDrive,
-			formatSize(size))
+			formatExactSize(size))
 	}
 	if mentions("too many open files") {
 		appendHint("a process of a task may have %d open files: ulimit -n %d in the task allows more",

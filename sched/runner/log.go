@@ -165,7 +165,7 @@ func (l *attemptLog) awaitRetry(ctx context.Context) error {
 func (l *attemptLog) noteLimit(job *Job) {
 	l.limitNote.Do(func() {
 		if job.Stderr != nil {
-			fmt.Fprintf(job.Stderr, "\nnote: the output after %s is only in %s\n", formatSize(job.Limits.Output),
+			fmt.Fprintf(job.Stderr, "\nnote: the output after %s is only in %s\n", formatExactSize(job.Limits.Output),
 				l.file.Path)
 		}
 	})

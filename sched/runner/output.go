@@ -68,6 +68,6 @@ func (p *Process) writeOutput(to *outputStream, b []byte) {
 			to.log.noteLimit(&p.job)
 		}
 	} else if overLimit {
-		p.kill(TooMuchOutput, "wrote more than "+formatSize(p.job.Limits.Output)+": --output allows more")
+		p.kill(TooMuchOutput, "wrote more than "+formatExactSize(p.job.Limits.Output)+": --output allows more")
 	}
 }

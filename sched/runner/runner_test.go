@@ -262,7 +262,7 @@ func TestFormatSize(t *testing.T) {
 		64 << 20: "64 MiB",
 		1 << 40:  "1024 GiB",
 	} {
-		if got := formatSize(size); got != want {
+		if got := formatExactSize(size); got != want {
 			t.Errorf("%d: %s, want %s", size, got, want)
 		}
 	}
