@@ -100,7 +100,7 @@ const (
 
 	// Homes adds rules that keep data safe on few machines, slow links and disks that come and go.
 	//   - The state keeps the history ranges of its history (state.ChecksummedLogRange).
-	//   - The op AddDamagedExtentReplica, and the messages upkeep.KindStanding and KindAdopt. A leaving member reports
+	//   - The op AddDamagedExtentReplica, and the messages upkeep.KindStoreCondition and KindAdopt. A leaving member reports
 	//     a debt until the remaining copies of its data are verified.
 	//   - Further disks have checkpoints.
 	//   - Snapshots of ordinary users name their owner, and peers exchange their logins (driveadmin.KindLogins).
@@ -185,7 +185,7 @@ const (
 	//   - The trash holds the old version of a save with a refused write: meta.SaveRefused, and
 	//     meta.Fallback.Held.
 	//   - The index of versions says how long their contents have lasted: meta.TrashVersion.Lasted.
-	//   - Stores predict the room of a deletion, and the leader denies hopeless writes: upkeep.KindGain,
+	//   - Stores predict the room of a deletion, and the leader denies hopeless writes: upkeep.KindFreeableSpace,
 	//     meta.DenyTrashEviction.
 	//   - Peers tell each other their times: driveadmin.KindClock. Only the two peers need this level.
 	//   - Tasks take several CPUs, and reserve memory: plane.Spec.CPUs, and the added fields of plane.Ready and

@@ -56,7 +56,7 @@ func TestDrainOfSingleBlocksTakesFewOpsAndRequests(t *testing.T) {
 	r.setMemberState(r.ids[1], cluster.Draining)
 
 	restored, _ := r.restoreCopies()
-	emptied, err := r.EmptyDrained(ctx)
+	emptied, err := r.DropFromDrained(ctx)
 
 	if restored != n || emptied != n || err != nil {
 		t.Fatalf("%d restored, %d thinned (%v)", restored, emptied, err)
@@ -78,7 +78,7 @@ func TestOneBadBlockAmongManyKeepsOnlyItsDrainedCopy(t *testing.T) {
 	r.restoreCopies()
 	r.stores[2].Rot(r.extents(ino)[corruptBlock].Span.Extent, 0)
 
-	if _, err := r.EmptyDrained(ctx); err != nil {
+	if _, err := r.DropFromDrained(ctx); err != nil {
 		t.Fatal(err)
 	}
 

@@ -124,10 +124,10 @@ func testOneRunBalancesManyClones(t *testing.T) {
 
 	opts := rewrite.BalanceOptions{
 		Shared: &rewrite.MovedSharedExtents{},
-		Go: func(context.Context) error {
+		BeforeBatch: func(context.Context) error {
 			return nil
 		},
-		Moved: func(_, _ cluster.PeerID, _ int64) {},
+		OnMove: func(_, _ cluster.PeerID, _ int64) {},
 	}
 	for walks := 0; walks < 24 || opts.Shared.Unfinished(); walks++ {
 		opts.Plan = nil

@@ -84,13 +84,13 @@ func TestDrainKeepsSecondCopyWhileMemberIsDead(t *testing.T) {
 	r.mustWrite(ino, 0, testBlocks(3, 1))
 	r.setMemberState(r.ids[2], cluster.Dead)
 	r.setMemberState(r.ids[1], cluster.Draining)
-	if n, err := r.EmptyDrained(ctx); n != 0 || err != nil {
+	if n, err := r.DropFromDrained(ctx); n != 0 || err != nil {
 		t.Fatalf("thinned %d down to one copy: %v", n, err)
 	}
 
 	r.addMember()
 	r.restoreCopies()
-	if n, err := r.EmptyDrained(ctx); n != 1 || err != nil ||
+	if n, err := r.DropFromDrained(ctx); n != 1 || err != nil ||
 		slices.Contains(r.extents(ino)[0].Location.Peers, r.ids[1]) {
 		t.Fatalf("thinned %d, %v: %v", n, err, r.extents(ino))
 	}

@@ -39,10 +39,10 @@ func newInterruptedMoveRig(t *testing.T) (r *repairRig, inos []meta.Ino, content
 	newPeer = r.addMember()
 	shared := rewrite.MovedSharedExtents{}
 	if err := r.Balance(ctx, rewrite.BalanceOptions{
-		Plan:   balance.NewPlan(r.viewWithCapacity(1000), 0),
-		Shared: &shared,
-		Go:     func(context.Context) error { return nil },
-		Moved:  func(_, _ cluster.PeerID, _ int64) {},
+		Plan:        balance.NewPlan(r.viewWithCapacity(1000), 0),
+		Shared:      &shared,
+		BeforeBatch: func(context.Context) error { return nil },
+		OnMove:      func(_, _ cluster.PeerID, _ int64) {},
 	}); err != nil || !shared.Unfinished() {
 		t.Fatalf("no names have yet to follow: %v", err)
 	}

@@ -36,10 +36,10 @@ func (r *repairRig) viewWithCapacity(capacity int64) cluster.View {
 func (r *repairRig) balanceOnce(capacity int64) (moves int) {
 	r.t.Helper()
 	opts := rewrite.BalanceOptions{
-		Plan:   balance.NewPlan(r.viewWithCapacity(capacity), 0),
-		Shared: &rewrite.MovedSharedExtents{},
-		Go:     func(context.Context) error { return nil },
-		Moved:  func(_, _ cluster.PeerID, bytes int64) { moves++ },
+		Plan:        balance.NewPlan(r.viewWithCapacity(capacity), 0),
+		Shared:      &rewrite.MovedSharedExtents{},
+		BeforeBatch: func(context.Context) error { return nil },
+		OnMove:      func(_, _ cluster.PeerID, bytes int64) { moves++ },
 	}
 	for ; opts.Plan != nil || opts.Shared.Unfinished(); opts.Plan = nil {
 		if err := r.Balance(ctx, opts); err != nil {
@@ -239,11 +239,11 @@ func TestBalanceDoesNotCommitUnreadableReplica(t *testing.T) {
 	err := r.Balance(ctx, rewrite.BalanceOptions{
 		Plan:   balance.NewPlan(r.viewWithCapacity(100), 0),
 		Shared: &rewrite.MovedSharedExtents{},
-		Go: func(context.Context) error {
+		BeforeBatch: func(context.Context) error {
 			r.faultyStores[slices.Index(r.ids, to)].Set(faulty.Rule{Method: faulty.Get, Err: errors.New("unreadable")})
 			return nil
 		},
-		Moved: func(_, _ cluster.PeerID, _ int64) { t.Error("it moved") },
+		OnMove: func(_, _ cluster.PeerID, _ int64) { t.Error("it moved") },
 	})
 
 	reads := r.faultyStores[slices.Index(r.ids, to)].Calls(faulty.Get)
@@ -264,17 +264,17 @@ func TestStoppedOrDryRunBalanceMovesNothing(t *testing.T) {
 	before := r.proposalCount()
 	moves := 0
 	opts := rewrite.BalanceOptions{
-		Plan:   balance.NewPlan(r.viewWithCapacity(1000), 0),
-		Shared: &rewrite.MovedSharedExtents{},
-		Go:     func(context.Context) error { return errors.New("stopped") },
-		Moved:  func(_, _ cluster.PeerID, _ int64) { moves++ },
+		Plan:        balance.NewPlan(r.viewWithCapacity(1000), 0),
+		Shared:      &rewrite.MovedSharedExtents{},
+		BeforeBatch: func(context.Context) error { return errors.New("stopped") },
+		OnMove:      func(_, _ cluster.PeerID, _ int64) { moves++ },
 	}
 	if err := r.Balance(ctx, opts); err == nil || moves != 0 || r.proposalCount() != before {
 		t.Errorf("%d moves, %v", moves, err)
 	}
 
 	opts.Plan = balance.NewPlan(r.viewWithCapacity(1000), 0)
-	opts.Look = true
+	opts.DryRun = true
 	if err := r.Balance(ctx, opts); err != nil || moves < 5 || r.proposalCount() != before {
 		t.Errorf("%d moves would be made, %v", moves, err)
 	}

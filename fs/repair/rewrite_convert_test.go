@@ -109,7 +109,7 @@ func TestConversionSkipsRecentAndReplicatedFiles(t *testing.T) {
 		Rate:   1 << 40,
 		Files:  []meta.Ino{replicated, striped},
 	})
-	if err != nil || result.Stripes != 0 || !result.Young {
+	if err != nil || result.Stripes != 0 || !result.HasRecent {
 		t.Fatalf("%+v %v", result, err)
 	}
 	if result, err = r.Convert(ctx, rewrite.ConvertOptions{Before: time.Now(), Rate: 1 << 40}); err != nil ||

@@ -18,7 +18,7 @@ import (
 func (r *repairRig) encrypt(mayContinue func() error) (walks int) {
 	r.t.Helper()
 	for walks = 1; walks < 10; walks++ {
-		result, err := r.Encrypt(ctx, rewrite.EncryptOptions{May: mayContinue, Done: func(int64) {}})
+		result, err := r.Encrypt(ctx, rewrite.EncryptOptions{BeforeBatch: mayContinue, AfterBatch: func(int64) {}})
 		if err != nil {
 			r.t.Fatal(err)
 		}
@@ -96,7 +96,7 @@ func TestEncryptCoversAllExistingPlainData(t *testing.T) {
 
 	stopErr := errors.New("on purpose")
 	calls := 0
-	if _, err := r.Encrypt(ctx, rewrite.EncryptOptions{Done: func(int64) {}, May: func() error {
+	if _, err := r.Encrypt(ctx, rewrite.EncryptOptions{AfterBatch: func(int64) {}, BeforeBatch: func() error {
 		calls++
 		if calls > 2 {
 			return stopErr

@@ -66,7 +66,7 @@ func TestMovedFilesGetRedundancyOfNewDirectory(t *testing.T) {
 			}
 
 			for _, step := range []func() error{
-				func() error { return r.FollowMoves(ctx) },
+				func() error { return r.RelayoutMoved(ctx) },
 				func() error { return r.ConvertMoved(ctx, 1<<40) },
 				func() error { r.restoreCopies(); return nil },
 			} {

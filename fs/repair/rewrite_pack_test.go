@@ -234,7 +234,7 @@ func TestFailedPacksChangeNothing(t *testing.T) {
 			s.settle()
 			injectFailure()
 			result, err := s.Convert(ctx, rewrite.ConvertOptions{Before: time.Now(), Rate: 1 << 40})
-			if err != nil || result.Packed != 0 || !result.Unripe {
+			if err != nil || result.Packed != 0 || !result.MayPackLater {
 				t.Errorf("%s: %+v, %v", name, result, err)
 			}
 			s.faultyStores[1].Set()

@@ -99,11 +99,11 @@ func TestExistingFilesFollowTheNumberOfZones(t *testing.T) {
 	}
 
 	r.mustApply(meta.SetAttr{Ino: ino, Mask: meta.SetLayout, Layout: placement.Layout{Copies: 2, Zones: 2}})
-	if done := r.convert(ino); done.Lacking != 1 {
+	if done := r.convert(ino); done.UnderReplicated != 1 {
 		t.Fatalf("the conversion does not wait for the copy: %+v", done)
 	}
 	r.runUntilIdle()
-	if done := r.convert(ino); done.Lacking != 0 || len(r.extents(ino)[0].Location.Peers) != 2 {
+	if done := r.convert(ino); done.UnderReplicated != 0 || len(r.extents(ino)[0].Location.Peers) != 2 {
 		t.Fatalf("%+v, %v", done, r.extents(ino))
 	}
 	r.requireSurvivesEachZoneLoss(map[meta.Ino][]byte{ino: data})

@@ -30,7 +30,7 @@ func (rw *Rewriter) AlignReplicas(ctx context.Context, mayContinue func() error)
 		targets := map[blockstore.ID]targetReplicas{}
 		n, left, err := rw.alignBatch(ctx, mayContinue, targets)
 		aligned += n
-		if err != nil || n == 0 || !sharedMax.Full(len(targets)) {
+		if err != nil || n == 0 || !sharedMovesMax.Full(len(targets)) {
 			return aligned, left, err
 		}
 	}
@@ -103,9 +103,9 @@ func (rw *Rewriter) forEachShared(
 
 // targetReplicas is the replicas that all files of an extent are to name.
 type targetReplicas struct {
-	blocks  uint32 // that they have at least
-	peers   []cluster.PeerID
-	fillSum float64 // sum of the peers' fills
+	blocks         uint32 // that they have at least
+	peers          []cluster.PeerID
+	utilizationSum float64 // sum of the peers' fills
 }
 
 // isBetter reports whether r suits more files than other. If both suit as many, the emptier peers are better, because a
@@ -117,7 +117,7 @@ func (r targetReplicas) isBetter(other targetReplicas) bool {
 	case len(r.peers) != len(other.peers):
 		return len(r.peers) > len(other.peers)
 	}
-	return r.fillSum < other.fillSum
+	return r.utilizationSum < other.utilizationSum
 }
 
 // findTargets adds the best replicas of those extents in list that have more replicas than a file of theirs names.
@@ -134,11 +134,11 @@ func findTargets(
 			if reliable = p != nil && p.Counts() && p.Available(); !reliable {
 				break
 			}
-			candidate.fillSum += float64(p.Stored) / float64(max(1, p.Capacity))
+			candidate.utilizationSum += float64(p.Stored) / float64(max(1, p.Capacity))
 		}
 
 		old, known := targets[e.Span.Extent]
-		if !reliable || (known && !candidate.isBetter(old)) || (!known && sharedMax.Full(len(targets))) {
+		if !reliable || (known && !candidate.isBetter(old)) || (!known && sharedMovesMax.Full(len(targets))) {
 			continue
 		}
 

@@ -18,9 +18,9 @@ import (
 	"dfs/net/fault"
 )
 
-// moveBytes is the most that is copied before it is synced and committed; with a limited rate it is what may be copied
+// moveBatchBytes is the most that is copied before it is synced and committed; with a limited rate it is what may be copied
 // in a second. So this is also the most that a dying leader leaves unused on other peers.
-const moveBytes = 32 << 20
+const moveBatchBytes = 32 << 20
 
 // BalanceOptions is one walk over all extents that evens out how full the peers are.
 type BalanceOptions struct {
@@ -28,11 +28,11 @@ type BalanceOptions struct {
 	Plan *balance.Plan
 	// Shared is the same for all walks of a run. If it says so, there must be another one.
 	Shared *MovedSharedExtents
-	// Go is called before each batch of moves. It returns once moving may go on, and an error if it must stop.
-	Go func(context.Context) error
-	// Moved is called for each extent that has moved.
-	Moved func(from, to cluster.PeerID, bytes int64)
-	Look  bool // decide only, and move nothing
+	// BeforeBatch is called before each batch of moves. It returns once moving may go on, and an error if it must stop.
+	BeforeBatch func(context.Context) error
+	// OnMove is called for each extent that has moved.
+	OnMove func(from, to cluster.PeerID, bytes int64)
+	DryRun bool // decide only, and move nothing
 }
 
 // MovedSharedExtents remembers the extents that several files name, and that have moved in this run. The other names
@@ -40,13 +40,13 @@ type BalanceOptions struct {
 type MovedSharedExtents struct {
 	movesByExtent map[blockstore.ID]*replicaMove // a nil one is about to move
 	// some were moved in the last walk, which may have passed other names before
-	hasPendingNames bool
+	hasPendingRefs bool
 	// the last walk has emptied a full table, so further extents can move
 	wasCleared bool
 }
 
 // Unfinished reports whether some names have yet to follow.
-func (s *MovedSharedExtents) Unfinished() bool { return s.hasPendingNames }
+func (s *MovedSharedExtents) Unfinished() bool { return s.hasPendingRefs }
 
 // beginMove notes that an extent is about to move. It returns false if it must stay: another name is about to move it
 // elsewhere, or too many have moved.
@@ -54,7 +54,7 @@ func (s *MovedSharedExtents) beginMove(id blockstore.ID) bool {
 	if s.movesByExtent == nil {
 		s.movesByExtent = map[blockstore.ID]*replicaMove{}
 	}
-	if m, known := s.movesByExtent[id]; (known && m == nil) || (!known && sharedMax.Full(len(s.movesByExtent))) {
+	if m, known := s.movesByExtent[id]; (known && m == nil) || (!known && sharedMovesMax.Full(len(s.movesByExtent))) {
 		return false
 	}
 	s.movesByExtent[id] = nil
@@ -68,11 +68,11 @@ func (s *MovedSharedExtents) endMove(m *replicaMove) {
 		return
 	}
 	s.movesByExtent[m.Extent.Span.Extent] = m
-	s.hasPendingNames = true
+	s.hasPendingRefs = true
 }
 
-// sharedMax is how many shared extents move before their other names must follow.
-var sharedMax = caps.New("shared extents that move", 1<<18, 3)
+// sharedMovesMax is how many shared extents move before their other names must follow.
+var sharedMovesMax = caps.New("shared extents that move", 1<<18, 3)
 
 // priorMove returns the move that another name of an extent has made, if record can do the same.
 func (s *MovedSharedExtents) priorMove(record meta.InodeExtentPair) (from, to cluster.PeerID, ok bool) {
@@ -83,11 +83,11 @@ func (s *MovedSharedExtents) priorMove(record meta.InodeExtentPair) (from, to cl
 	// The move has copied the blocks that are shared. The rest of the extent may belong to one file alone.
 	copied := m.Extent.Span
 	span := record.Extent.Span
-	have := record.Extent.Location.Peers
+	holders := record.Extent.Location.Peers
 	if span.First < copied.First || span.First+span.Count > copied.First+copied.Count {
 		return from, to, false
 	}
-	return m.from, m.to, slices.Contains(have, m.from) && !slices.Contains(have, m.to)
+	return m.from, m.to, slices.Contains(holders, m.from) && !slices.Contains(holders, m.to)
 }
 
 // replicaMove is an extent of which one replica or shard goes from one peer to another.
@@ -113,7 +113,7 @@ func (m *replicaMove) newHolders() []cluster.PeerID {
 // So the number of copies never drops during a move.
 func (rw *Rewriter) Balance(ctx context.Context, opts BalanceOptions) error {
 	var pos meta.ExtentScanCursor
-	opts.Shared.hasPendingNames = false
+	opts.Shared.hasPendingRefs = false
 	opts.Shared.wasCleared = false
 	for done := false; !done; {
 		began := time.Now()
@@ -124,9 +124,9 @@ func (rw *Rewriter) Balance(ctx context.Context, opts BalanceOptions) error {
 		pos = next
 		done = last
 
-		if opts.Look {
+		if opts.DryRun {
 			for _, m := range moves {
-				opts.Moved(m.from, m.to, m.candidate.Bytes)
+				opts.OnMove(m.from, m.to, m.candidate.Bytes)
 			}
 			if ctx.Err() != nil {
 				return ctx.Err()
@@ -138,12 +138,12 @@ func (rw *Rewriter) Balance(ctx context.Context, opts BalanceOptions) error {
 			return err
 		}
 		for len(moves) > 0 {
-			if err := opts.Go(ctx); err != nil {
+			if err := opts.BeforeBatch(ctx); err != nil {
 				return err
 			}
 
 			n := 0
-			limit := int64(moveBytes)
+			limit := int64(moveBatchBytes)
 			if rw.repairOpts.Rate > 0 {
 				limit = min(limit, rw.repairOpts.Rate)
 			}
@@ -156,7 +156,7 @@ func (rw *Rewriter) Balance(ctx context.Context, opts BalanceOptions) error {
 		}
 	}
 
-	if s := opts.Shared; !s.hasPendingNames && sharedMax.Full(len(s.movesByExtent)) { // all names have followed
+	if s := opts.Shared; !s.hasPendingRefs && sharedMovesMax.Full(len(s.movesByExtent)) { // all names have followed
 		*s = MovedSharedExtents{wasCleared: true}
 	}
 	return ctx.Err()
@@ -224,7 +224,7 @@ func (rw *Rewriter) chooseMoves(
 		shardTargets = append(shardTargets, m.to)
 	}
 
-	if err := rw.noteDropping(v, moves); err != nil {
+	if err := rw.notePendingDeletes(v, moves); err != nil {
 		return nil, pos, false, err
 	}
 
@@ -289,8 +289,8 @@ func (rw *Rewriter) canMove(
 	return !m.isShared || opts.Shared.beginMove(m.Extent.Span.Extent), nil
 }
 
-// noteDropping notes which of the peers that are to get an extent must still delete parts of it.
-func (rw *Rewriter) noteDropping(v *meta.StateView, moves []*replicaMove) error {
+// notePendingDeletes notes which of the peers that are to get an extent must still delete parts of it.
+func (rw *Rewriter) notePendingDeletes(v *meta.StateView, moves []*replicaMove) error {
 	byPeer := map[cluster.PeerID]map[blockstore.ID][]*repair.CopyPlan{}
 	for _, m := range moves {
 		if byPeer[m.to] == nil {
@@ -323,9 +323,9 @@ func (rw *Rewriter) moveBatch(ctx context.Context, opts BalanceOptions, moves []
 		if m.isPacked {
 			return &m.CopyPlan, nil
 		}
-		going := []cluster.PeerID{m.from}
-		stay := append(repair.AvailablePeers(members, repair.Without(m.Extent.Holders(), going)), m.to)
-		return &m.CopyPlan, []*repair.DropRequest{{Extent: m.Extent, Going: going, Stay: stay}}
+		leaving := []cluster.PeerID{m.from}
+		remaining := append(repair.AvailablePeers(members, repair.Without(m.Extent.Holders(), leaving)), m.to)
+		return &m.CopyPlan, []*repair.DropRequest{{Extent: m.Extent, Going: leaving, Stay: remaining}}
 	})
 
 	rw.commitMoves(ctx, moves)
@@ -335,7 +335,7 @@ func (rw *Rewriter) moveBatch(ctx context.Context, opts BalanceOptions, moves []
 			opts.Shared.endMove(m)
 		}
 		if m.Err == nil && !m.followsPriorMove {
-			opts.Moved(m.from, m.to, m.candidate.Bytes)
+			opts.OnMove(m.from, m.to, m.candidate.Bytes)
 		}
 		if m.Err == nil || m.followsPriorMove {
 			continue

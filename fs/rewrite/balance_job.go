@@ -112,7 +112,7 @@ func (j *Jobs) BalancePlan() (*balance.Plan, error) {
 
 // Preview calls fn for each move that a walk would make, and moves nothing. The plan follows the moves.
 func (j *Jobs) Preview(ctx context.Context, plan *balance.Plan, fn func(from, to cluster.PeerID, bytes int64)) error {
-	return j.rewriter.Balance(ctx, BalanceOptions{Plan: plan, Shared: &MovedSharedExtents{}, Look: true, Moved: fn})
+	return j.rewriter.Balance(ctx, BalanceOptions{Plan: plan, Shared: &MovedSharedExtents{}, DryRun: true, OnMove: fn})
 }
 
 // Peers returns the members with the amounts that they report. Data on its way to a peer is not added, because it would
@@ -186,7 +186,7 @@ func (b *balancer) continueRun(ctx context.Context, run state.BalanceStatus) err
 		b.sharedMoves = MovedSharedExtents{}
 	}
 
-	walk := BalanceOptions{Plan: plan, Shared: &b.sharedMoves, Go: b.awaitRepair}
+	walk := BalanceOptions{Plan: plan, Shared: &b.sharedMoves, BeforeBatch: b.awaitRepair}
 	switch {
 	case run.Held:
 		return b.endRun(ctx, run, spread, "somebody has stopped it")
@@ -212,7 +212,7 @@ func (b *balancer) continueRun(ctx context.Context, run state.BalanceStatus) err
 	}
 	report := job.Reporter(balanceReportInterval, record)
 
-	walk.Moved = func(from, to cluster.PeerID, bytes int64) {
+	walk.OnMove = func(from, to cluster.PeerID, bytes int64) {
 		b.lastWalkMoved = true
 		b.gainedBytes[from] -= bytes
 		b.gainedBytes[to] += bytes
@@ -269,22 +269,22 @@ func (b *balancer) awaitRepair(ctx context.Context) error {
 	}
 }
 
-func (b *balancer) endRun(ctx context.Context, run state.BalanceStatus, spread float64, why string) error {
+func (b *balancer) endRun(ctx context.Context, run state.BalanceStatus, spread float64, reason string) error {
 	run.Ended = time.Now().UnixNano()
 	run.Left = 0
 	run.Rest = int64(1000 * spread)
-	run.Note = why
+	run.Note = reason
 	if err := b.recordRun(ctx, run); err != nil {
 		return err
 	}
 
 	took := time.Duration(run.Ended - run.Began).Round(time.Second)
-	b.log.Info("data was moved to even out the peers", "bytes", run.Moved, "took", took, "why it ended", why)
+	b.log.Info("data was moved to even out the peers", "bytes", run.Moved, "took", took, "why it ended", reason)
 	if run.Moved > 0 {
 		text := fmt.Sprintf("%s moved in %v: the fills of the peers differ by %.0f %%", cluster.FormatBytes(run.Moved),
 			took, 100*spread)
-		if why != "" {
-			text += "; " + why
+		if reason != "" {
+			text += "; " + reason
 		}
 		b.opts.Event("rebalance done", text)
 	}

@@ -53,17 +53,17 @@ type ConvertOptions struct {
 
 // ConvertResult is the result of Convert.
 type ConvertResult struct {
-	Bytes   int64 // bytes moved to stripes, or from stripes to replicas
-	Stripes int   // new ones
-	Recount int   // files for which another number of replicas was noted
-	Lacking int   // extents of the files that wait for repair to make more replicas
-	Left    int   // pieces that could not be converted
-	Young   bool  // some pieces were written too recently
-	Plain   bool  // some replicas are not encrypted
-	Err     error // the reason for the pieces left, unless it was a concurrent change
+	Bytes           int64 // bytes moved to stripes, or from stripes to replicas
+	Stripes         int   // new ones
+	GoalsUpdated    int   // files for which another number of replicas was noted
+	UnderReplicated int   // extents of the files that wait for repair to make more replicas
+	Left            int   // pieces that could not be converted
+	HasRecent       bool  // some pieces were written too recently
+	HasPlaintext    bool  // some replicas are not encrypted
+	Err             error // the reason for the pieces left, unless it was a concurrent change
 
-	Packed int  // pieces of small files that were moved into packs
-	Unripe bool // more of them may be packed later
+	Packed       int  // pieces of small files that were moved into packs
+	MayPackLater bool // more of them may be packed later
 
 	Next blockstore.Span // the shared pieces from here on had no room in this walk; zero if all had
 }
@@ -169,14 +169,14 @@ func (c *conversionRun) dropSurplusOfFile(ctx context.Context, ino meta.Ino) err
 	if err != nil {
 		return err
 	}
-	surplus, lacking, err := v.ReplicaImbalance(ino)
+	surplus, underReplicated, err := v.ReplicaImbalance(ino)
 	file, statErr := v.Stat(ino)
 	v.Close()
 	if err = errors.Join(err, statErr); errors.Is(err, fault.NotExist) {
 		return nil
 	}
 
-	c.result.Lacking += lacking
+	c.result.UnderReplicated += underReplicated
 	members := c.Rewriter.repairOpts.Members()
 	var plans []repair.CopyPlan
 	for _, s := range surplus {
@@ -188,14 +188,14 @@ func (c *conversionRun) dropSurplusOfFile(ctx context.Context, ino meta.Ino) err
 
 // convertFound converts pieces that were found in a view, except for those that wait for others of the same stripe.
 func (c *conversionRun) convertFound(ctx context.Context, found meta.RelayoutScanResult) error {
-	c.result.Young = c.result.Young || found.Young
-	c.result.Plain = c.result.Plain || found.Plain
+	c.result.HasRecent = c.result.HasRecent || found.Young
+	c.result.HasPlaintext = c.result.HasPlaintext || found.Plain
 
-	for spots := range slices.Chunk(found.WrongGoals, meta.ListMax) {
-		if _, err := c.Rewriter.repairOpts.Propose(ctx, meta.UpdateReplicaGoals{Spots: spots}); err != nil {
+	for offsets := range slices.Chunk(found.WrongGoals, meta.ListMax) {
+		if _, err := c.Rewriter.repairOpts.Propose(ctx, meta.UpdateReplicaGoals{Spots: offsets}); err != nil {
 			return err
 		}
-		c.result.Recount += len(spots)
+		c.result.GoalsUpdated += len(offsets)
 	}
 
 	var toReplicate []meta.ExtentNeedingRelayout
@@ -279,12 +279,12 @@ func (c *conversionRun) addToStripe(ctx context.Context, list []meta.ExtentNeedi
 func (c *conversionRun) replicate(ctx context.Context, list []meta.ExtentNeedingRelayout) error {
 	plans := make([]repair.CopyPlan, len(list))
 	view := c.Rewriter.repairOpts.Members()
-	nearMemberCount := countNearMembers(&view)
-	for i, u := range list {
-		want := placement.TargetCopies(u.Layout, nearMemberCount)
-		plans[i].UnderReplicated = meta.UnderReplicated{Ino: u.Ino, Extent: u.Extent}
+	onSiteMembers := countOnSiteMembers(&view)
+	for i, piece := range list {
+		want := placement.TargetCopies(piece.Layout, onSiteMembers)
+		plans[i].UnderReplicated = meta.UnderReplicated{Ino: piece.Ino, Extent: piece.Extent}
 		plans[i].Want = want
-		plans[i].Have = min(want, nearMemberCount) - 1
+		plans[i].Have = min(want, onSiteMembers) - 1
 	}
 
 	for len(plans) > 0 && ctx.Err() == nil {
@@ -318,9 +318,9 @@ func (c *conversionRun) flushRemainder(ctx context.Context) error {
 	return nil
 }
 
-// makeStripe makes one stripe and returns the number of bytes in it. relievedPeers is the result of findRoom.
+// makeStripe makes one stripe and returns the number of bytes in it. peersGainingSpace is the result of checkStripeSpace.
 func (rw *Rewriter) makeStripe(
-	ctx context.Context, pending striping.PendingStripe[meta.ExtentNeedingRelayout], relievedPeers []cluster.PeerID,
+	ctx context.Context, pending striping.PendingStripe[meta.ExtentNeedingRelayout], peersGainingSpace []cluster.PeerID,
 ) (int64, error) {
 	layout := pending.Layout
 	pieces := pending.Pieces
@@ -346,7 +346,7 @@ func (rw *Rewriter) makeStripe(
 
 	session := rw.repairer.Session()
 	owner := blockstore.ExtentOwner{Ino: uint64(meta.Striped), Session: session, Time: time.Now().UnixNano()}
-	s, err := rw.repairOpts.Pool.WriteStripe(ctx, data, owner, layout, relievedPeers...)
+	s, err := rw.repairOpts.Pool.WriteStripe(ctx, data, owner, layout, peersGainingSpace...)
 	if err != nil {
 		return 0, err
 	}
@@ -380,12 +380,12 @@ func (rw *Rewriter) makeStripe(
 // stripe.
 func (rw *Rewriter) recallAll(ctx context.Context, pieces []meta.ExtentNeedingRelayout) error {
 	last := meta.Ino(0)
-	for _, u := range pieces {
-		if u.Ino == last || u.DelegatedTo == 0 {
+	for _, piece := range pieces {
+		if piece.Ino == last || piece.DelegatedTo == 0 {
 			continue
 		}
-		last = u.Ino
-		if err := rw.repairer.Recall(ctx, meta.Inode{Ino: u.Ino, DelegatedTo: u.DelegatedTo}); err != nil &&
+		last = piece.Ino
+		if err := rw.repairer.Recall(ctx, meta.Inode{Ino: piece.Ino, DelegatedTo: piece.DelegatedTo}); err != nil &&
 			ctx.Err() != nil {
 			return err
 		}
@@ -401,37 +401,37 @@ func (rw *Rewriter) readPieces(
 	var firstPieces []int // the first piece of each place
 	var blockOffsets []uint32
 	offset := uint32(0)
-	for i, u := range pieces {
-		if i == 0 || u.Extent.Span != pieces[i-1].Extent.Span {
+	for i, piece := range pieces {
+		if i == 0 || piece.Extent.Span != pieces[i-1].Extent.Span {
 			firstPieces = append(firstPieces, i)
 			blockOffsets = append(blockOffsets, offset)
-			offset += u.Extent.Span.Count
+			offset += piece.Extent.Span.Count
 		}
 	}
 
 	errs := make([]error, len(firstPieces))
 	size := func(i int) int64 { return pieces[firstPieces[i]].Extent.Span.Bytes() }
 	repair.ForEachSized(len(firstPieces), size, func(i int) {
-		u := pieces[firstPieces[i]]
+		piece := pieces[firstPieces[i]]
 		from := int64(blockOffsets[i]) * blockstore.Size
 		dst := data[from : from+size(i)]
-		errs[i] = rw.repairOpts.Pool.Read(ctx, u.Extent.Span, u.Extent.Location, dst)
+		errs[i] = rw.repairOpts.Pool.Read(ctx, piece.Extent.Span, piece.Extent.Location, dst)
 		if errs[i] != nil {
 			clear(dst)
-		} else if u.Extent.Tail != 0 && u.Names == 1 {
-			clear(dst[len(dst)-blockstore.Size+int(u.Extent.Tail):])
+		} else if piece.Extent.Tail != 0 && piece.Names == 1 {
+			clear(dst[len(dst)-blockstore.Size+int(piece.Extent.Tail):])
 		}
 	})
 
 	slot := -1
-	for i, u := range pieces {
+	for i, piece := range pieces {
 		if slot+1 < len(firstPieces) && firstPieces[slot+1] == i {
 			slot++
 		}
 		if errs[slot] == nil {
-			e := u.Extent
+			e := piece.Extent
 			list = append(list, meta.PackedPiece{
-				Ino:  u.Ino,
+				Ino:  piece.Ino,
 				Off:  e.Off,
 				Span: e.Span,
 				Tail: e.Tail,

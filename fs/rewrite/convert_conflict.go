@@ -20,12 +20,12 @@ func (rw *Rewriter) checkNotYetStriped(pieces []meta.ExtentNeedingRelayout) erro
 		return err
 	}
 	defer v.Close()
-	for _, u := range pieces {
-		current, err := v.Extents(u.Ino, u.Extent.Off, 1)
+	for _, piece := range pieces {
+		current, err := v.Extents(piece.Ino, piece.Extent.Off, 1)
 		if err != nil && !errors.Is(err, fault.NotExist) {
 			return err
 		}
-		if len(current) > 0 && current[0].Location.IsStriped() && current[0].Span.Extent != u.Extent.Span.Extent {
+		if len(current) > 0 && current[0].Location.IsStriped() && current[0].Span.Extent != piece.Extent.Span.Extent {
 			return errAlreadyStriped
 		}
 	}

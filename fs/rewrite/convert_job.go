@@ -51,7 +51,7 @@ func (j *Jobs) convertAll(
 
 	var result ConvertResult
 	var err error
-	for backoff, again := (roomBackoff{}), true; again; {
+	for backoff, again := (spaceBackoff{}), true; again; {
 		earlier := result
 		result, err = j.rewriter.Convert(ctx,
 			ConvertOptions{
@@ -67,7 +67,7 @@ func (j *Jobs) convertAll(
 	}
 
 	*from = result.Next
-	if result.Plain {
+	if result.HasPlaintext {
 		j.ReportPlainData(ctx)
 	}
 	if result.Bytes > 0 {
@@ -82,7 +82,7 @@ func (j *Jobs) convertAll(
 	switch {
 	case err != nil:
 		return job.More, fmt.Errorf("%d pieces: %w", result.Left, err)
-	case result.Young || result.Unripe || result.Partial() || result.Left+result.Recount > 0:
+	case result.HasRecent || result.MayPackLater || result.Partial() || result.Left+result.GoalsUpdated > 0:
 		return job.More, nil
 	}
 	return job.Done, nil
@@ -155,45 +155,45 @@ func (j *Jobs) requestsJob() job.Job {
 // convertNow converts files until none are left, or no progress is possible.
 func (j *Jobs) convertNow(ctx context.Context, r *convertRequest) {
 	before := time.Now().Add(clockSkewMax)
-	previousLacking := 0
-	var backoff roomBackoff
+	lastUnderReplicated := 0
+	var backoff spaceBackoff
 	var from blockstore.Span
 	for idleTries := 0; ; idleTries++ {
 		result, err := j.rewriter.Convert(ctx,
 			ConvertOptions{Before: before, Rate: requestRate, Files: r.files, From: from})
 		err = errors.Join(err, result.Err)
 
-		more := result.Young || result.Left+result.Recount+result.Lacking > 0
+		more := result.HasRecent || result.Left+result.GoalsUpdated+result.UnderReplicated > 0
 		if !more && err == nil && result.Partial() {
 			from = result.Next
 			more = true
 			idleTries = 0
 		}
-		if result.Bytes > 0 || result.Recount > 0 || result.Lacking < previousLacking {
+		if result.Bytes > 0 || result.GoalsUpdated > 0 || result.UnderReplicated < lastUnderReplicated {
 			idleTries = 0
 		}
 
-		previousLacking = result.Lacking
-		outOfRoom := !backoff.awaitRetry(ctx, result, err) && errors.Is(err, fault.NoSpace)
-		giveUp := outOfRoom || idleTries >= convertTries
+		lastUnderReplicated = result.UnderReplicated
+		outOfSpace := !backoff.awaitRetry(ctx, result, err) && errors.Is(err, fault.NoSpace)
+		giveUp := outOfSpace || idleTries >= convertTries
 
 		j.mu.Lock()
 		r.Bytes += result.Bytes
 		r.Stripes += result.Stripes
 		r.Packed += result.Packed
-		r.Left = result.Left + result.Lacking
+		r.Left = result.Left + result.UnderReplicated
 		r.Note = ""
 		switch {
 		case err != nil:
 			r.Note = fault.Text(err)
-		case result.Lacking > 0:
+		case result.UnderReplicated > 0:
 			r.Note = "more copies are still being made"
 		case more && giveUp:
 			r.Note = "some files are being written; they follow once they are left alone"
-		case result.Unripe && idleTries >= packTries:
+		case result.MayPackLater && idleTries >= packTries:
 			r.Note = "some small files are not packed yet; the leader packs them later"
 		}
-		r.Running = (more || (result.Unripe && idleTries < packTries)) && !giveUp && ctx.Err() == nil
+		r.Running = (more || (result.MayPackLater && idleTries < packTries)) && !giveUp && ctx.Err() == nil
 		running := r.Running
 		j.mu.Unlock()
 

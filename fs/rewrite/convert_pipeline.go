@@ -50,7 +50,7 @@ func (c *conversionRun) beginStripe(
 		return err
 	}
 
-	relievedPeers, err := c.findRoom(pending)
+	peersGainingSpace, err := c.checkStripeSpace(pending)
 	if err != nil {
 		return c.recordStripe(stripe, err)
 	}
@@ -63,7 +63,7 @@ func (c *conversionRun) beginStripe(
 	c.bytesInFlight += stripe.shardBytes
 	go func() {
 		var err error
-		stripe.dataBytes, err = c.makeStripe(ctx, pending, relievedPeers)
+		stripe.dataBytes, err = c.makeStripe(ctx, pending, peersGainingSpace)
 		stripe.done <- err
 	}()
 
@@ -73,29 +73,29 @@ func (c *conversionRun) beginStripe(
 	if err := c.awaitStripes(ctx, 0); err != nil {
 		return err
 	}
-	return c.pauseForPrograms(ctx, began)
+	return c.yieldToForeground(ctx, began)
 }
 
 // awaitStripes waits until another stripe may begin, and those in flight have at most maxBytes.
 func (c *conversionRun) awaitStripes(ctx context.Context, maxBytes int64) (err error) {
 	for len(c.stripesInFlight) == inFlightStripesMax || c.bytesInFlight > max(0, maxBytes) {
-		f := c.stripesInFlight[0]
+		stripe := c.stripesInFlight[0]
 		c.stripesInFlight = c.stripesInFlight[1:]
-		c.bytesInFlight -= f.shardBytes
-		err = cmp.Or(err, c.recordStripe(f, <-f.done))
+		c.bytesInFlight -= stripe.shardBytes
+		err = cmp.Or(err, c.recordStripe(stripe, <-stripe.done))
 	}
 	return cmp.Or(ctx.Err(), err)
 }
 
 // recordStripe adds the outcome of a stripe to the result. It returns err if the next stripe would fail, too.
-func (c *conversionRun) recordStripe(f *stripeInFlight, err error) error {
+func (c *conversionRun) recordStripe(stripe *stripeInFlight, err error) error {
 	if err == nil {
-		c.result.Bytes += f.dataBytes
+		c.result.Bytes += stripe.dataBytes
 		c.result.Stripes++
 		return nil
 	}
-	c.result.Left += f.pieceCount
-	if err != errNoRoom && errors.Is(err, fault.NoSpace) {
+	c.result.Left += stripe.pieceCount
+	if err != errNoShardSpace && errors.Is(err, fault.NoSpace) {
 		return err
 	}
 	if !errors.Is(err, fault.Conflict) {
@@ -104,9 +104,9 @@ func (c *conversionRun) recordStripe(f *stripeInFlight, err error) error {
 	return nil
 }
 
-// pauseForPrograms lets a walk pause for programs, after work that began at the given time. Listed files are awaited by
+// yieldToForeground lets a walk pause for programs, after work that began at the given time. Listed files are awaited by
 // somebody, or lack parity.
-func (c *conversionRun) pauseForPrograms(ctx context.Context, began time.Time) error {
+func (c *conversionRun) yieldToForeground(ctx context.Context, began time.Time) error {
 	if c.opts.Files != nil {
 		return ctx.Err()
 	}

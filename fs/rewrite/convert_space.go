@@ -14,25 +14,25 @@ import (
 	"dfs/net/fault"
 )
 
-// errNoRoom is the error of a stripe that needs room on a full peer, and frees too little there. Others may do better.
-var errNoRoom = fault.New("convert", fault.NoSpace, "too few peers have room for a shard")
+// errNoShardSpace is the error of a stripe that needs room on a full peer, and frees too little there. Others may do better.
+var errNoShardSpace = fault.New("convert", fault.NoSpace, "too few peers have room for a shard")
 
-// FreesRoom reports whether an extent with this note is a shard of a new stripe. Copies of shards have no session.
-func FreesRoom(n blockstore.ExtentOwner) bool {
+// IsNewStripeShard reports whether an extent with this note is a shard of a new stripe. Copies of shards have no session.
+func IsNewStripeShard(n blockstore.ExtentOwner) bool {
 	return meta.Ino(n.Ino) == meta.Striped && n.Session != 0
 }
 
-// findRoom checks that there are peers for the shards of a stripe. It returns those that may take one although they are
+// checkStripeSpace checks that there are peers for the shards of a stripe. It returns those that may take one although they are
 // full, because they then lose replicas of at least that size.
-func (rw *Rewriter) findRoom(
+func (rw *Rewriter) checkStripeSpace(
 	pending striping.PendingStripe[meta.ExtentNeedingRelayout],
-) (relievedPeers []cluster.PeerID, err error) {
+) (peersGainingSpace []cluster.PeerID, err error) {
 	layout := pending.Layout
 	members := rw.repairOpts.Members()
 	shardBlocks := striping.ShardBlocks(pending.Blocks, layout)
 	freedBlocks := map[cluster.PeerID]uint32{}
-	for i, u := range pending.Pieces {
-		if e := u.Extent; !e.Location.IsStriped() && (i == 0 || e.Span != pending.Pieces[i-1].Extent.Span) {
+	for i, piece := range pending.Pieces {
+		if e := piece.Extent; !e.Location.IsStriped() && (i == 0 || e.Span != pending.Pieces[i-1].Extent.Span) {
 			for _, id := range e.Location.Peers {
 				freedBlocks[id] += e.Span.Count
 			}
@@ -43,7 +43,7 @@ func (rw *Rewriter) findRoom(
 	for _, p := range members.Peers {
 		allPeers = append(allPeers, p.ID)
 		if freedBlocks[p.ID] >= shardBlocks {
-			relievedPeers = append(relievedPeers, p.ID)
+			peersGainingSpace = append(peersGainingSpace, p.ID)
 		}
 	}
 
@@ -54,28 +54,28 @@ func (rw *Rewriter) findRoom(
 	}
 
 	// If there are too few peers even with room on all, that is the error. Otherwise another stripe may fit.
-	if err = fits(relievedPeers); errors.Is(err, fault.NoSpace) {
-		err = cmp.Or[error](fits(allPeers), errNoRoom)
+	if err = fits(peersGainingSpace); errors.Is(err, fault.NoSpace) {
+		err = cmp.Or[error](fits(allPeers), errNoShardSpace)
 	}
-	return relievedPeers, err
+	return peersGainingSpace, err
 }
 
-// roomTries is how often a conversion that has freed replicas tries again in vain. Later it waits for the next walk.
-const roomTries = 7
+// spaceRetries is how often a conversion that has freed replicas tries again in vain. Later it waits for the next walk.
+const spaceRetries = 7
 
-// roomBackoff lets a conversion wait for the room that it has freed. The peers must first delete the replicas, compact
+// spaceBackoff lets a conversion wait for the room that it has freed. The peers must first delete the replicas, compact
 // their stores, and report that.
-type roomBackoff struct{ triesLeft int }
+type spaceBackoff struct{ triesLeft int }
 
 // awaitRetry takes the result of an attempt. If another one may find more room, it pauses and returns true.
-func (r *roomBackoff) awaitRetry(ctx context.Context, result ConvertResult, err error) bool {
+func (r *spaceBackoff) awaitRetry(ctx context.Context, result ConvertResult, err error) bool {
 	if result.Stripes > 0 {
-		r.triesLeft = roomTries
+		r.triesLeft = spaceRetries
 	}
 	if r.triesLeft == 0 || !errors.Is(err, fault.NoSpace) {
 		return false
 	}
-	pause := convertRetryPause << (roomTries - r.triesLeft)
+	pause := convertRetryPause << (spaceRetries - r.triesLeft)
 	r.triesLeft--
 	return clock.Sleep(ctx, pause)
 }

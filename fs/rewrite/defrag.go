@@ -42,7 +42,7 @@ const FragmentsMax = fragmentsMax
 // has seen windows that are still too young. It rewrites at most rate bytes a second, including failed attempts.
 func (rw *Rewriter) Defragment(
 	ctx context.Context, changes *DirtyFileTracker, quietPeriod time.Duration, rate int64,
-) (bytes int64, sawYoung bool, err error) {
+) (bytes int64, sawRecent bool, err error) {
 	rw.noteRestored(changes)
 	dirtyWindows, scanAll := changes.dirtyWindows.Take(fileWindow.compare)
 	find :=
@@ -66,7 +66,7 @@ func (rw *Rewriter) Defragment(
 			}
 			if window.Pieces <= fragmentsMax && time.Since(window.Newest) < quietPeriod {
 				changes.dirtyWindows.Add(fileWindow{window.Ino, window.Off})
-				sawYoung = true
+				sawRecent = true
 				continue
 			}
 
@@ -88,7 +88,7 @@ func (rw *Rewriter) Defragment(
 	if err != nil {
 		changes.dirtyWindows.MarkAll()
 	}
-	return bytes, sawYoung, err
+	return bytes, sawRecent, err
 }
 
 // deferIfRemoved reports whether a file is removed, and then remembers it for noteRestored.
@@ -144,42 +144,42 @@ func (rw *Rewriter) defragWindow(ctx context.Context, ino meta.Ino, off int64) (
 	}
 
 	began := time.Now()
-	window, stretches, err := rw.findStretches(ino, off)
-	if err == nil && len(stretches) > 0 && window.file.DelegatedTo != 0 {
+	window, ranges, err := rw.findRanges(ino, off)
+	if err == nil && len(ranges) > 0 && window.file.DelegatedTo != 0 {
 		if err = rw.repairer.Recall(ctx, window.file); err == nil {
-			window, stretches, err = rw.findStretches(ino, off) // including the flushed bytes
+			window, ranges, err = rw.findRanges(ino, off) // including the flushed bytes
 		}
 	}
 	if err != nil {
 		return 0, 0, err
 	}
 
-	for len(stretches) > 0 && ctx.Err() == nil {
-		s := stretches[0]
-		stretches = stretches[1:]
+	for len(ranges) > 0 && ctx.Err() == nil {
+		s := ranges[0]
+		ranges = ranges[1:]
 		triedBytes += s.old.Bytes()
-		stretchErr := rw.rewriteStretch(ctx, window.file, s)
+		rangeErr := rw.rewriteRange(ctx, window.file, s)
 		switch {
-		case stretchErr == nil:
+		case rangeErr == nil:
 			bytes += s.old.Bytes()
-		case errors.Is(stretchErr, fault.Conflict) && len(s.old) >= fragmentsMin*retryParts:
+		case errors.Is(rangeErr, fault.Conflict) && len(s.old) >= fragmentsMin*retryParts:
 			// Another writer is active here, but perhaps not in the whole stretch.
 			for part := range slices.Chunk(s.old, (len(s.old)+retryParts-1)/retryParts) {
-				for _, run := range window.rewritableStretches(part) {
-					stretches = append(stretches, defragStretch{run, s.cost})
+				for _, run := range window.rewritableRanges(part) {
+					ranges = append(ranges, defragRange{run, s.cost})
 				}
 			}
 		default:
-			err = stretchErr
+			err = rangeErr
 		}
 	}
 
 	return bytes, triedBytes, errors.Join(err, rw.loadYielder.Yield(ctx, began))
 }
 
-// findStretches returns the window at off, and its stretches that are worth rewriting. It leaves out stretches for
+// findRanges returns the window at off, and its stretches that are worth rewriting. It leaves out stretches for
 // which there are too few peers, or too little room.
-func (rw *Rewriter) findStretches(ino meta.Ino, off int64) (w defragWindow, stretches []defragStretch, err error) {
+func (rw *Rewriter) findRanges(ino meta.Ino, off int64) (w defragWindow, ranges []defragRange, err error) {
 	v, err := rw.repairOpts.View()
 	if err != nil {
 		return w, nil, err
@@ -190,7 +190,7 @@ func (rw *Rewriter) findStretches(ino meta.Ino, off int64) (w defragWindow, stre
 	}
 
 	// So older bytes cross the line only once for each far state.
-	cuts, err := v.FarAgeBoundaries(ino, off, meta.WindowBytes)
+	boundaries, err := v.FarAgeBoundaries(ino, off, meta.WindowBytes)
 	if err != nil {
 		return w, nil, err
 	}
@@ -198,21 +198,21 @@ func (rw *Rewriter) findStretches(ino meta.Ino, off int64) (w defragWindow, stre
 	layout := w.file.Layout
 	policy := rw.repairOpts.Pick(layout, nil)
 	members := placement.ExcludeMaintenance(rw.repairOpts.Members())
-	for _, run := range w.stretchesBetween(cuts) {
-		s := defragStretch{old: run}
+	for _, run := range w.rangesBetween(boundaries) {
+		s := defragRange{old: run}
 		s.cost, err = w.costOf(v, run)
 		if err != nil {
 			return w, nil, err
 		}
-		picked, _, err := policy.Pick(members, placement.TargetCopies(layout, countNearMembers(&members)),
+		picked, _, err := policy.Pick(members, placement.TargetCopies(layout, countOnSiteMembers(&members)),
 			layout.Unit(), nil)
 		far, farErr := rw.repairer.FarHolders(layout, run)
 		peers := append(picked, far...)
 		if err == nil && farErr == nil && mayReplace(members, layout, run, peers) && s.fits(members, peers) {
-			stretches = append(stretches, s)
+			ranges = append(ranges, s)
 		}
 	}
-	return w, stretches, nil
+	return w, ranges, nil
 }
 
 // mayBenefitFromDefrag reports whether a window would be rewritten if no removal, far state, absent peer or lack of
@@ -224,11 +224,11 @@ func (rw *Rewriter) mayBenefitFromDefrag(ino meta.Ino, off int64) bool {
 	}
 	defer v.Close()
 	w, err := readWindow(v, ino, off)
-	return err != nil || isRemoved(&w.file) || len(w.rewritableStretches(w.pieces)) > 0
+	return err != nil || isRemoved(&w.file) || len(w.rewritableRanges(w.pieces)) > 0
 }
 
-// rewriteStretch rewrites one stretch.
-func (rw *Rewriter) rewriteStretch(ctx context.Context, file meta.Inode, s defragStretch) error {
+// rewriteRange rewrites one stretch.
+func (rw *Rewriter) rewriteRange(ctx context.Context, file meta.Inode, s defragRange) error {
 	old := s.old
 	membersBefore := rw.repairOpts.Members()
 	data := make([]byte, old.Bytes())
@@ -251,12 +251,12 @@ func (rw *Rewriter) rewriteStretch(ctx context.Context, file meta.Inode, s defra
 	var plan repair.CopyPlan
 	plan.AddWritten(owner.Session, pieces, old[0].Off, old[len(old)-1].Tail)
 	members := rw.repairOpts.Members()
-	for _, x := range pieces {
-		if !mayReplace(members, file.Layout, old, x.Location.Peers) {
+	for _, written := range pieces {
+		if !mayReplace(members, file.Layout, old, written.Location.Peers) {
 			rw.repairer.Discard(&plan)
 			return fault.New("defragment", fault.Unreachable, "fewer peers are available than it has now")
 		}
-		if !s.fits(membersBefore, x.Location.Peers) { // the pool may pick other peers than findStretches has
+		if !s.fits(membersBefore, written.Location.Peers) { // the pool may pick other peers than findRanges has
 			rw.repairer.Discard(&plan)
 			return fault.New("defragment", fault.NoSpace, "a peer has too little room to spare")
 		}
@@ -287,8 +287,8 @@ func (rw *Rewriter) writeReplacement(
 	return pieces, rw.repairer.CopyFar(ctx, pieces, owner, far)
 }
 
-// countNearMembers returns the number of near members whose replicas count.
-func countNearMembers(v *cluster.View) (members int) {
+// countOnSiteMembers returns the number of near members whose replicas count.
+func countOnSiteMembers(v *cluster.View) (members int) {
 	for i := range v.Peers {
 		if p := &v.Peers[i]; p.Counts() && !v.Far(p.ID) {
 			members++

@@ -20,12 +20,12 @@ func (j *Jobs) defragJob() job.Job {
 	quietPeriod := cmp.Or(j.opts.DefragAfter, defragAfter)
 	step := func(ctx context.Context) (job.StepResult, error) {
 		began := time.Now()
-		bytes, sawYoung, err := j.rewriter.Defragment(ctx, &j.Changes, quietPeriod, defragRate)
+		bytes, sawRecent, err := j.rewriter.Defragment(ctx, &j.Changes, quietPeriod, defragRate)
 		j.defragByteCount.Add(bytes)
 		if bytes > 0 {
 			j.log.Info("defragmented", "bytes", bytes, "took", time.Since(began).Round(time.Millisecond))
 		}
-		if err != nil || sawYoung {
+		if err != nil || sawRecent {
 			return job.More, err
 		}
 		return job.Done, nil

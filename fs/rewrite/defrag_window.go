@@ -13,15 +13,15 @@ import (
 
 // Limits on the space that defragmentation takes on a drive with snapshots. DESIGN.md has the reasons.
 const (
-	freeSpaceDivisor = 10 // each receiver keeps this part of its capacity free
-	keptBytesDivisor = 64 // a rewrite is costly if more than this part of the old bytes stays on the disks
+	freeSpaceDivisor     = 10 // each receiver keeps this part of its capacity free
+	retainedBytesDivisor = 64 // a rewrite is costly if more than this part of the old bytes stays on the disks
 )
 
 // defragWindow is a window of a file in one view.
 type defragWindow struct {
-	file   meta.Inode
-	pieces extent.Map // that lie completely in it, and have replicas
-	seams  []int64    // see meta.StateView.AgeBoundaries
+	file          meta.Inode
+	pieces        extent.Map // that lie completely in it, and have replicas
+	ageBoundaries []int64    // see meta.StateView.AgeBoundaries
 }
 
 // readWindow returns the window at off. It has no pieces if the file is removed, or consists of single blocks: those
@@ -38,28 +38,28 @@ func readWindow(v *meta.StateView, ino meta.Ino, off int64) (w defragWindow, err
 	w.pieces = slices.DeleteFunc(all, func(e extent.Extent) bool {
 		return e.Off < off || e.End() > off+meta.WindowBytes || e.Location.IsStriped() || e.Inline != ""
 	})
-	w.seams, err = v.AgeBoundaries(ino, off, meta.WindowBytes)
+	w.ageBoundaries, err = v.AgeBoundaries(ino, off, meta.WindowBytes)
 	return w, err
 }
 
 // isRemoved reports whether a file has lost its last name, and has not been written since.
 func isRemoved(file *meta.Inode) bool { return file.Nlink == 0 && file.DataGen < file.Changed }
 
-func (w *defragWindow) hasSeamAt(off int64) bool {
-	_, found := slices.BinarySearch(w.seams, off)
+func (w *defragWindow) hasAgeBoundaryAt(off int64) bool {
+	_, found := slices.BinarySearch(w.ageBoundaries, off)
 	return found
 }
 
-// rewritableStretches returns the runs of adjacent records in m that are worth rewriting. A run has no gap or tail
+// rewritableRanges returns the runs of adjacent records in m that are worth rewriting. A run has no gap or tail
 // inside and at most opPiecesMax records, and its number of pieces must fall by the factor defragGainMin. Records that
 // only a seam divides are one piece, because a rewrite would leave them as they are.
-func (w *defragWindow) rewritableStretches(m extent.Map) (list []extent.Map) {
+func (w *defragWindow) rewritableRanges(m extent.Map) (list []extent.Map) {
 	unit := int64(w.file.Layout.Unit()) * blockstore.Size
 	for len(m) > 0 {
 		n := 1
 		pieces := int64(1)
 		for ; n < len(m) && n < opPiecesMax && m[n-1].End() == m[n].Off && m[n-1].Tail == 0; n++ {
-			if !m[n].Continues(m[n-1]) || !w.hasSeamAt(m[n].Off) {
+			if !m[n].Continues(m[n-1]) || !w.hasAgeBoundaryAt(m[n].Off) {
 				pieces++
 			}
 		}
@@ -71,15 +71,17 @@ func (w *defragWindow) rewritableStretches(m extent.Map) (list []extent.Map) {
 	return list
 }
 
-// stretchesBetween returns the stretches of the window that cross none of the given offsets, which are sorted.
-func (w *defragWindow) stretchesBetween(cuts []int64) (list []extent.Map) {
+// rangesBetween returns the stretches of the window that cross none of the given offsets, which are sorted.
+func (w *defragWindow) rangesBetween(boundaries []int64) (list []extent.Map) {
 	m := w.pieces
-	for _, cut := range cuts {
-		k, _ := slices.BinarySearchFunc(m, cut, func(e extent.Extent, at int64) int { return cmp.Compare(e.Off, at) })
-		list = append(list, w.rewritableStretches(m[:k])...)
+	for _, boundary := range boundaries {
+		k, _ := slices.BinarySearchFunc(m, boundary, func(e extent.Extent, at int64) int {
+			return cmp.Compare(e.Off, at)
+		})
+		list = append(list, w.rewritableRanges(m[:k])...)
 		m = m[k:]
 	}
-	return append(list, w.rewritableStretches(m)...)
+	return append(list, w.rewritableRanges(m)...)
 }
 
 // freeSpaceRequirement says how much free space the rewrite of a stretch asks of its receivers.
@@ -94,45 +96,45 @@ const (
 // costOf returns the cost of a stretch. Its old blocks stay if clones name them, or if they are in one encrypted run
 // with blocks of a snapshot.
 func (w *defragWindow) costOf(v *meta.StateView, m extent.Map) (freeSpaceRequirement, error) {
-	if len(w.seams) == 0 {
+	if len(w.ageBoundaries) == 0 {
 		if all, err := v.Snapshots(); err != nil || len(all) == 0 {
 			return costIgnored, err
 		}
 	}
 
-	keptBytes, err := v.ClonedBytes(m)
+	retainedBytes, err := v.ClonedBytes(m)
 	for _, e := range m.Joined() {
 		var blocks uint32
-		if e.Location.IsSealed() && w.hasSeamAt(e.Off) {
+		if e.Location.IsSealed() && w.hasAgeBoundaryAt(e.Off) {
 			blocks += (blockstore.RunBlocks - e.Span.First%blockstore.RunBlocks) % blockstore.RunBlocks
 		}
-		if end := e.Span.First + e.Span.Count; end < e.Location.Blocks && w.hasSeamAt(e.End()) {
+		if end := e.Span.First + e.Span.Count; end < e.Location.Blocks && w.hasAgeBoundaryAt(e.End()) {
 			blocks += end % blockstore.RunBlocks
 		}
-		keptBytes += int64(min(blocks, e.Span.Count)) * blockstore.Size
+		retainedBytes += int64(min(blocks, e.Span.Count)) * blockstore.Size
 	}
 
-	if keptBytes > m.Bytes()/keptBytesDivisor {
+	if retainedBytes > m.Bytes()/retainedBytesDivisor {
 		return costPermanent, err
 	}
 	return costReclaimable, err
 }
 
-// defragStretch is a run of records that is to be rewritten.
-type defragStretch struct {
+// defragRange is a run of records that is to be rewritten.
+type defragRange struct {
 	old  extent.Map
 	cost freeSpaceRequirement
 }
 
 // fits reports whether all the given peers have enough free space for s.
-func (s defragStretch) fits(members cluster.View, peers []cluster.PeerID) bool {
+func (s defragRange) fits(members cluster.View, peers []cluster.PeerID) bool {
 	return s.cost == costIgnored || !slices.ContainsFunc(peers, func(id cluster.PeerID) bool {
 		p := members.Find(id)
 		bytes := s.old.Bytes()
 		if p == nil {
 			return true
 		}
-		roomLeft := placement.Room(p) - bytes
-		return roomLeft < p.Capacity/freeSpaceDivisor || (s.cost == costPermanent && roomLeft < p.Stored+bytes)
+		freeAfter := placement.Room(p) - bytes
+		return freeAfter < p.Capacity/freeSpaceDivisor || (s.cost == costPermanent && freeAfter < p.Stored+bytes)
 	})
 }

@@ -10,8 +10,8 @@ import (
 )
 
 // A file's pack or stripe becomes sparse through changes of other files, and only a walk over everything finds it. Such
-// a walk is due when there are at most extentsPerShare extents for each change of shared blocks.
-const extentsPerShare = 256
+// a walk is due when there are at most extentsPerSharedChange extents for each change of shared blocks.
+const extentsPerSharedChange = 256
 
 // DirtyFileTracker remembers where Defragment and Convert may find work, so that they need not walk over the whole
 // drive. These are the places that have changed since the last walk began, and those where that walk has left work. The
@@ -19,7 +19,7 @@ const extentsPerShare = 256
 type DirtyFileTracker struct {
 	dirtyWindows      job.DirtySet[fileWindow] // that may be fragmented
 	dirtyFiles        job.DirtySet[meta.Ino]   // that may not be stored as their layouts ask
-	shareChanges      atomic.Uint64            // changes of shared blocks since Convert has covered everything
+	sharedChanges     atomic.Uint64            // changes of shared blocks since Convert has covered everything
 	removedFragmented map[meta.Ino]bool        // removed files with fragmented windows; only Defragment uses it
 }
 
@@ -37,11 +37,11 @@ func (w fileWindow) compare(o fileWindow) int {
 
 // Applied implements state.Subscriber.
 func (t *DirtyFileTracker) Applied(e state.AppliedEntry) {
-	for _, k := range e.Keys {
-		if ino, is := meta.InodeOfKey(k); is {
+	for _, key := range e.Keys {
+		if ino, ok := meta.InodeOfKey(key); ok {
 			t.dirtyFiles.Add(ino)
-		} else if meta.IsRefCountsKey(k) {
-			t.shareChanges.Add(1)
+		} else if meta.IsRefCountsKey(key) {
+			t.sharedChanges.Add(1)
 		}
 	}
 	for _, change := range e.Changes {
@@ -69,11 +69,11 @@ func (t *DirtyFileTracker) Reset(uint64) {
 
 // takeFiles begins a walk of Convert over a drive whose number of extents is given. Its results are those of Take.
 func (t *DirtyFileTracker) takeFiles(extents uint64) (files []meta.Ino, everything bool) {
-	if n := t.shareChanges.Load(); n > 0 && n*extentsPerShare >= extents {
+	if n := t.sharedChanges.Load(); n > 0 && n*extentsPerSharedChange >= extents {
 		t.dirtyFiles.MarkAll()
 	}
 	if files, everything = t.dirtyFiles.Take(cmp.Compare[meta.Ino]); everything {
-		t.shareChanges.Store(0)
+		t.sharedChanges.Store(0)
 	}
 	return files, everything
 }

@@ -23,9 +23,9 @@ import (
 
 // EncryptOptions is the task of Encrypt.
 type EncryptOptions struct {
-	// May is called before each batch, and returns an error if Encrypt must end.
-	May  func() error
-	Done func(bytes int64) // called after each batch
+	// BeforeBatch is called before each batch, and returns an error if Encrypt must end.
+	BeforeBatch func() error
+	AfterBatch  func(bytes int64) // called after each batch
 }
 
 // EncryptResult is the result of Encrypt.
@@ -38,8 +38,8 @@ type EncryptResult struct {
 // PlainBytes returns the number of bytes of files that are not encrypted.
 func (rw *Rewriter) PlainBytes(ctx context.Context) (bytes int64, err error) {
 	err = rw.forEachPlainBatch(ctx, func(list []meta.ExtentNeedingRelayout) error {
-		for _, u := range list {
-			bytes += u.Extent.Span.Bytes()
+		for _, piece := range list {
+			bytes += piece.Extent.Span.Bytes()
 		}
 		return nil
 	})
@@ -85,11 +85,11 @@ type encryptionRun struct {
 func (e *encryptionRun) encryptPieces(ctx context.Context, list []meta.ExtentNeedingRelayout) error {
 	e.result.Found += len(list)
 	var forStripes, forReplicas []meta.ExtentNeedingRelayout
-	for _, u := range list {
-		if u.Layout.IsStriped() && u.Names == 1 {
-			forStripes = append(forStripes, u)
+	for _, piece := range list {
+		if piece.Layout.IsStriped() && piece.Names == 1 {
+			forStripes = append(forStripes, piece)
 		} else {
-			forReplicas = append(forReplicas, u)
+			forReplicas = append(forReplicas, piece)
 		}
 	}
 
@@ -102,7 +102,7 @@ func (e *encryptionRun) encryptPieces(ctx context.Context, list []meta.ExtentNee
 		}
 
 		for pending := forReplicas[:n]; len(pending) > 0; {
-			if err := e.opts.May(); err != nil {
+			if err := e.opts.BeforeBatch(); err != nil {
 				return err
 			}
 			pending = e.encryptBatch(ctx, pending)
@@ -118,7 +118,7 @@ func (e *encryptionRun) encryptPieces(ctx context.Context, list []meta.ExtentNee
 
 // packStripes makes stripes of pieces; nil: of those that wait for others.
 func (e *encryptionRun) packStripes(ctx context.Context, list []meta.ExtentNeedingRelayout) error {
-	if err := e.opts.May(); err != nil {
+	if err := e.opts.BeforeBatch(); err != nil {
 		return err
 	}
 	before := e.stripeRun.result.Bytes
@@ -129,7 +129,7 @@ func (e *encryptionRun) packStripes(ctx context.Context, list []meta.ExtentNeedi
 		err = e.stripeRun.convertFound(ctx, meta.RelayoutScanResult{Pieces: list})
 	}
 	err = cmp.Or(err, e.stripeRun.awaitStripes(ctx, 0))
-	e.opts.Done(e.stripeRun.result.Bytes - before)
+	e.opts.AfterBatch(e.stripeRun.result.Bytes - before)
 	return err
 }
 
@@ -147,61 +147,61 @@ func (e *encryptionRun) encryptBatch(
 ) (postponed []meta.ExtentNeedingRelayout) {
 	var batch []*extentEncryptionPlan
 	spansInBatch := map[blockstore.Span]bool{}
-	for _, u := range list {
-		piece := &extentEncryptionPlan{isShared: u.Names != 1}
-		span := u.Extent.Span
-		piece.Ino = u.Ino
-		piece.Extent = u.Extent
+	for _, piece := range list {
+		plan := &extentEncryptionPlan{isShared: piece.Names != 1}
+		span := piece.Extent.Span
+		plan.Ino = piece.Ino
+		plan.Extent = piece.Extent
 		if next, known := e.newExtentsBySpan[span]; known {
-			piece.reusesExtents = true
-			piece.Next = shiftExtentsTo(next, u.Extent)
-		} else if piece.isShared && spansInBatch[span] {
-			postponed = append(postponed, u)
+			plan.reusesExtents = true
+			plan.Next = shiftExtentsTo(next, piece.Extent)
+		} else if plan.isShared && spansInBatch[span] {
+			postponed = append(postponed, piece)
 			continue
-		} else if piece.isShared && sharedPiecesMax.Full(len(e.newExtentsBySpan)) {
+		} else if plan.isShared && sharedPiecesMax.Full(len(e.newExtentsBySpan)) {
 			e.result.Left++ // the next walk sees it again
 			continue
 		}
 		spansInBatch[span] = true
-		batch = append(batch, piece)
+		batch = append(batch, plan)
 	}
 
 	restartMark := e.Rewriter.repairOpts.Pool.RestartMark()
 	size := func(i int) int64 { return batch[i].Extent.Span.Bytes() }
 	repair.ForEachSized(len(batch), size, func(i int) { batch[i].Err = e.writeEncrypted(ctx, batch[i]) })
 	var plans []repair.CopyPlan
-	for _, r := range batch {
-		plans = append(plans, r.CopyPlan)
+	for _, plan := range batch {
+		plans = append(plans, plan.CopyPlan)
 	}
 
 	synced := e.repairer.Sync(ctx, plans, restartMark)
 	repair.ForEachSized(len(batch), func(int) int64 { return 0 }, func(i int) {
-		if r := batch[i]; r.Err == nil {
-			r.Err = e.commit(ctx, r, synced)
+		if plan := batch[i]; plan.Err == nil {
+			plan.Err = e.commit(ctx, plan, synced)
 		}
 	})
 
 	bytes := int64(0)
-	for _, r := range batch {
-		span := r.Extent.Span
-		if r.Err == nil {
+	for _, plan := range batch {
+		span := plan.Extent.Span
+		if plan.Err == nil {
 			bytes += span.Bytes()
-			if r.isShared {
-				e.newExtentsBySpan[span] = r.Next
+			if plan.isShared {
+				e.newExtentsBySpan[span] = plan.Next
 			}
 			continue
 		}
 
 		e.result.Left++
-		if r.reusesExtents {
+		if plan.reusesExtents {
 			delete(e.newExtentsBySpan, span) // the new extents may be gone
 		}
-		if !errors.Is(r.Err, fault.Conflict) && !errors.Is(r.Err, fault.NotExist) && ctx.Err() == nil {
-			e.result.Err = r.Err
+		if !errors.Is(plan.Err, fault.Conflict) && !errors.Is(plan.Err, fault.NotExist) && ctx.Err() == nil {
+			e.result.Err = plan.Err
 		}
 	}
 
-	e.opts.Done(bytes)
+	e.opts.AfterBatch(bytes)
 	return postponed
 }
 
@@ -217,21 +217,21 @@ func shiftExtentsTo(list []extent.Extent, old extent.Extent) []extent.Extent {
 }
 
 // writeEncrypted writes the new extents of a piece, unless another record has them already.
-func (e *encryptionRun) writeEncrypted(ctx context.Context, r *extentEncryptionPlan) error {
+func (e *encryptionRun) writeEncrypted(ctx context.Context, plan *extentEncryptionPlan) error {
 	v, err := e.Rewriter.repairOpts.View()
 	if err != nil {
 		return err
 	}
-	file, err := v.Stat(r.Ino)
+	file, err := v.Stat(plan.Ino)
 	v.Close()
 	if err == nil {
 		err = e.repairer.Recall(ctx, file)
 	}
-	if err != nil || r.reusesExtents {
+	if err != nil || plan.reusesExtents {
 		return err
 	}
 
-	old := r.Extent
+	old := plan.Extent
 	if err := e.encryptRate.Wait(ctx, old.Span.Bytes()); err != nil {
 		return err
 	}
@@ -241,7 +241,7 @@ func (e *encryptionRun) writeEncrypted(ctx context.Context, r *extentEncryptionP
 	}
 
 	owner := blockstore.ExtentOwner{
-		Ino:     uint64(r.Ino),
+		Ino:     uint64(plan.Ino),
 		Off:     old.Off,
 		Session: e.repairer.Session(),
 		Time:    int64(file.Mtime),
@@ -251,11 +251,11 @@ func (e *encryptionRun) writeEncrypted(ctx context.Context, r *extentEncryptionP
 		return err
 	}
 
-	r.AddWritten(owner.Session, pieces, old.Off, old.Tail)
+	plan.AddWritten(owner.Session, pieces, old.Off, old.Tail)
 	members := e.Rewriter.repairOpts.Members()
-	for _, x := range pieces {
-		if !mayReplace(members, file.Layout, extent.Map{old}, x.Location.Peers) || !x.Location.IsSealed() {
-			e.repairer.Discard(&r.CopyPlan)
+	for _, written := range pieces {
+		if !mayReplace(members, file.Layout, extent.Map{old}, written.Location.Peers) || !written.Location.IsSealed() {
+			e.repairer.Discard(&plan.CopyPlan)
 			return fault.New("encrypt", fault.Unreachable, "fewer peers are available than it has now")
 		}
 	}
@@ -263,17 +263,17 @@ func (e *encryptionRun) writeEncrypted(ctx context.Context, r *extentEncryptionP
 }
 
 // commit makes the file name the new extents if they are on disk.
-func (e *encryptionRun) commit(ctx context.Context, r *extentEncryptionPlan, synced map[cluster.PeerID]bool) error {
-	for _, id := range r.New {
+func (e *encryptionRun) commit(ctx context.Context, plan *extentEncryptionPlan, synced map[cluster.PeerID]bool) error {
+	for _, id := range plan.New {
 		if !synced[id] {
-			e.repairer.Discard(&r.CopyPlan)
+			e.repairer.Discard(&plan.CopyPlan)
 			return fault.New("encrypt", fault.Unreachable, "%s could not sync it", id.Short())
 		}
 	}
-	op := meta.ReplaceExtents{Ino: r.Ino, Old: []extent.Extent{r.Extent}, New: r.Next}
-	if r.isShared {
-		return e.repairer.Replace(ctx, &r.CopyPlan,
-			meta.ReplaceSharedExtents{ReplaceExtents: op, Again: r.reusesExtents})
+	op := meta.ReplaceExtents{Ino: plan.Ino, Old: []extent.Extent{plan.Extent}, New: plan.Next}
+	if plan.isShared {
+		return e.repairer.Replace(ctx, &plan.CopyPlan,
+			meta.ReplaceSharedExtents{ReplaceExtents: op, Again: plan.reusesExtents})
 	}
-	return e.repairer.Replace(ctx, &r.CopyPlan, op)
+	return e.repairer.Replace(ctx, &plan.CopyPlan, op)
 }

@@ -89,7 +89,7 @@ func (j *Jobs) encrypt(ctx context.Context) (job.StepResult, error) {
 	}
 
 	report := job.Reporter(encryptReportInterval, record)
-	result, err := j.rewriter.Encrypt(ctx, EncryptOptions{May: ctx.Err, Done: func(bytes int64) {
+	result, err := j.rewriter.Encrypt(ctx, EncryptOptions{BeforeBatch: ctx.Err, AfterBatch: func(bytes int64) {
 		run.Done += bytes
 		run.Left = max(0, run.Left-bytes)
 		report()

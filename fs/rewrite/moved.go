@@ -17,9 +17,9 @@ const (
 	movedOpsMax = 16  // ops under way
 )
 
-// FollowMoves passes the layouts of moved directories on to their entries, and those of moved files to their extents.
+// RelayoutMoved passes the layouts of moved directories on to their entries, and those of moved files to their extents.
 // Repair then makes the copies.
-func (rw *Rewriter) FollowMoves(ctx context.Context) error {
+func (rw *Rewriter) RelayoutMoved(ctx context.Context) error {
 	for _, stage := range []meta.MoveStage{meta.MovedDirs, meta.MovedFiles} {
 		for {
 			list, err := rw.listMoved(stage, 0)
@@ -48,7 +48,7 @@ func (rw *Rewriter) ConvertMoved(ctx context.Context, rate int64) (lastErr error
 		}
 		after = list[len(list)-1]
 		result, err := rw.Convert(ctx, ConvertOptions{Before: time.Now().Add(clock.SkewMax), Rate: rate, Files: list})
-		if errors.Is(err, fault.NoSpace) || (err == nil && result.Left == 0 && !result.Young) {
+		if errors.Is(err, fault.NoSpace) || (err == nil && result.Left == 0 && !result.HasRecent) {
 			err = rw.relayoutAll(ctx, list)
 		}
 		if err != nil {

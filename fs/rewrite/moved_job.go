@@ -9,7 +9,7 @@ import (
 
 // movedFilesJob makes the data of moved files want the copies of their new directories.
 func (j *Jobs) movedFilesJob() job.Job {
-	return movedJob("moved files", job.ShortInterval, j.rewriter.FollowMoves)
+	return movedJob("moved files", job.ShortInterval, j.rewriter.RelayoutMoved)
 }
 
 // movedStripesJob does the same for stripes with too little parity. That may take long, so it is a job of its own.

@@ -46,7 +46,7 @@ func peersKey(peers []cluster.PeerID) string {
 
 // collectSmallPieces collects the small pieces that were found in a view, and makes the packs that are full.
 func (c *conversionRun) collectSmallPieces(ctx context.Context, found meta.RelayoutScanResult) error {
-	c.result.Unripe = c.result.Unripe || found.YoungSmall
+	c.result.MayPackLater = c.result.MayPackLater || found.YoungSmall
 	checker := placement.RedundancyCheckerFor(c.Rewriter.repairOpts.Members())
 	for _, s := range found.Small {
 		peers := s.Extent.Location.Peers
@@ -59,7 +59,7 @@ func (c *conversionRun) collectSmallPieces(ctx context.Context, found meta.Relay
 		if s.Names > 1 {
 			list = c.collectSharers(s.ExtentNeedingRelayout)
 		}
-		isOnOtherPeers := func(u meta.ExtentNeedingRelayout) bool { return peersKey(u.Extent.Location.Peers) != key }
+		isOnOtherPeers := func(p meta.ExtentNeedingRelayout) bool { return peersKey(p.Extent.Location.Peers) != key }
 		if list == nil || slices.ContainsFunc(list, isOnOtherPeers) {
 			continue
 		}
@@ -122,16 +122,16 @@ func (c *conversionRun) packSmall(ctx context.Context, pack *pendingPack) error 
 	began := time.Now()
 	packed, err := c.Rewriter.writePack(ctx, pack)
 	c.result.Packed += packed
-	c.result.Unripe = c.result.Unripe || packed < len(pack.pieces)
+	c.result.MayPackLater = c.result.MayPackLater || packed < len(pack.pieces)
 	if err != nil && ctx.Err() == nil {
 		c.Rewriter.repairOpts.Log.Debug("small files are not packed yet", "pieces", len(pack.pieces), "err", err)
 	}
-	return c.pauseForPrograms(ctx, began)
+	return c.yieldToForeground(ctx, began)
 }
 
 // writePack makes one pack, and returns the number of pieces that are in it now.
 func (rw *Rewriter) writePack(ctx context.Context, pack *pendingPack) (int, error) {
-	if err := rw.checkRoom(pack.peers, pack.blocks); err != nil {
+	if err := rw.checkFreeSpace(pack.peers, pack.blocks); err != nil {
 		return 0, err
 	}
 	if err := rw.recallAll(ctx, pack.pieces); err != nil {
@@ -186,9 +186,9 @@ func (rw *Rewriter) countPacked(pack blockstore.ID, pieces []meta.PackedPiece) (
 	return n, nil
 }
 
-// checkRoom returns an error unless each peer answers and may take the given number of blocks without using its
+// checkFreeSpace returns an error unless each peer answers and may take the given number of blocks without using its
 // reserve.
-func (rw *Rewriter) checkRoom(peers []cluster.PeerID, blocks uint32) error {
+func (rw *Rewriter) checkFreeSpace(peers []cluster.PeerID, blocks uint32) error {
 	view := placement.ExcludeMaintenance(placement.WithFreeReserve(placement.TreatFarAsNear(rw.repairOpts.Members())))
 	for _, id := range peers {
 		var others []cluster.PeerID
@@ -210,19 +210,19 @@ func (rw *Rewriter) writeAndVerify(
 ) (pool.WrittenExtent, error) {
 	far := placement.RedundancyCheckerFor(rw.repairOpts.Members()).FarAmong(placement.RedundancyGoal{}, peers)
 	peers = repair.Without(peers, far)
-	x, err := rw.repairOpts.Pool.WriteTo(ctx, data, owner, peers)
+	written, err := rw.repairOpts.Pool.WriteTo(ctx, data, owner, peers)
 	if err != nil {
-		return x, err
+		return written, err
 	}
 
 	for _, id := range peers {
-		if err := rw.repairOpts.Pool.Verify(ctx, x.Span, x.Location, id); err != nil {
-			rw.repairOpts.Pool.DeleteLater(x.Span, peers...)
-			return x, err
+		if err := rw.repairOpts.Pool.Verify(ctx, written.Span, written.Location, id); err != nil {
+			rw.repairOpts.Pool.DeleteLater(written.Span, peers...)
+			return written, err
 		}
 	}
 
-	pieces := []pool.WrittenExtent{x}
+	pieces := []pool.WrittenExtent{written}
 	err = rw.repairer.CopyFar(ctx, pieces, owner, far)
 	return pieces[0], err
 }
@@ -245,11 +245,11 @@ func (rw *Rewriter) unpack(ctx context.Context, m *replicaMove) error {
 		Session: rw.repairer.Session(),
 		Time:    time.Now().UnixNano(),
 	}
-	x, err := rw.writeAndVerify(ctx, data, owner, m.newHolders())
+	written, err := rw.writeAndVerify(ctx, data, owner, m.newHolders())
 	if err != nil {
 		return err
 	}
 	m.Session = owner.Session
-	m.Next = []extent.Extent{{Off: e.Off, Span: x.Span, Location: x.Location, Tail: e.Tail}}
+	m.Next = []extent.Extent{{Off: e.Off, Span: written.Span, Location: written.Location, Tail: e.Tail}}
 	return nil
 }

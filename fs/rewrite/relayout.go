@@ -30,8 +30,8 @@ func (rw *Rewriter) Relayout(ctx context.Context) (dirs int, err error) {
 	return dirs, ctx.Err()
 }
 
-// SpreadLayouts does at once the relayouts that wait for the leader's next conversion. It works on every admin.
-func (j *Jobs) SpreadLayouts(ctx context.Context) error {
+// PropagateLayouts does at once the relayouts that wait for the leader's next conversion. It works on every admin.
+func (j *Jobs) PropagateLayouts(ctx context.Context) error {
 	_, err := j.rewriter.Relayout(ctx)
 	return err
 }

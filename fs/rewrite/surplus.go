@@ -18,15 +18,15 @@ import (
 // member's absence and the member then returns, or when a draining member's extents have been copied. As many replicas
 // remain as the layout asks for, all on members that are present, and have just verified them. It returns how many
 // extents it thinned.
-func (rw *Rewriter) DropSurplus(ctx context.Context) (thinned int, err error) {
+func (rw *Rewriter) DropSurplus(ctx context.Context) (dropped int, err error) {
 	return rw.dropSurplusWhere(ctx, rw.repairOpts.Members, func(*cluster.View, meta.UnderReplicated, meta.Inode) bool {
 		return true
 	})
 }
 
-// EmptyDrained is DropSurplus for a cluster in which not all is well. It thins only extents with a replica on a drained
+// DropFromDrained is DropSurplus for a cluster in which not all is well. It thins only extents with a replica on a drained
 // member, and only if members without a problem keep as many replicas as the layout wants once the dead ones are back.
-func (rw *Rewriter) EmptyDrained(ctx context.Context) (thinned int, err error) {
+func (rw *Rewriter) DropFromDrained(ctx context.Context) (dropped int, err error) {
 	reliableMembers := func() cluster.View {
 		v := rw.repairOpts.Members()
 		v.Peers = slices.Clone(v.Peers)
@@ -49,13 +49,13 @@ func (rw *Rewriter) EmptyDrained(ctx context.Context) (thinned int, err error) {
 
 // dropSurplusWhere thins the extents for which the given function returns true.
 func (rw *Rewriter) dropSurplusWhere(
-	ctx context.Context, view func() cluster.View, mayThin func(*cluster.View, meta.UnderReplicated, meta.Inode) bool,
-) (thinned int, err error) {
+	ctx context.Context, view func() cluster.View, mayDrop func(*cluster.View, meta.UnderReplicated, meta.Inode) bool,
+) (dropped int, err error) {
 	var pos meta.ExtentScanCursor
 	for done := false; !done; {
 		v, err := rw.repairOpts.View()
 		if err != nil {
-			return thinned, err
+			return dropped, err
 		}
 
 		members := view()
@@ -69,22 +69,22 @@ func (rw *Rewriter) dropSurplusWhere(
 		}
 		v.Close()
 		if err != nil {
-			return thinned, err
+			return dropped, err
 		}
 
 		var plans []repair.CopyPlan
 		for i, s := range list {
-			if mayThin(&members, s, files[i]) {
+			if mayDrop(&members, s, files[i]) {
 				plans = append(plans, rw.planSurplusDrop(members, s, files[i]))
 			}
 		}
 
-		thinned += rw.switchHolders(ctx, plans, "an extent keeps more copies than it needs")
+		dropped += rw.switchHolders(ctx, plans, "an extent keeps more copies than it needs")
 		if ctx.Err() != nil {
-			return thinned, ctx.Err()
+			return dropped, ctx.Err()
 		}
 	}
-	return thinned, nil
+	return dropped, nil
 }
 
 // planSurplusDrop returns the plan that drops the surplus replicas of s.
@@ -111,12 +111,12 @@ func (rw *Rewriter) switchHolders(ctx context.Context, plans []repair.CopyPlan, 
 			if p.Err == nil {
 				p.Err = rw.moveRate.Wait(ctx, p.Extent.Span.Bytes())
 			}
-			stay := p.Next[0].Location.Peers
+			remaining := p.Next[0].Location.Peers
 			// The near replicas suffice, so only a far one that is newly named is verified.
 			if !checker.NeedsFar(p.Goal) {
-				stay = repair.Without(stay, repair.Without(checker.FarMembers(), p.New))
+				remaining = repair.Without(remaining, repair.Without(checker.FarMembers(), p.New))
 			}
-			return p, []*repair.DropRequest{repair.NewDropRequest(p.Extent, stay...)}
+			return p, []*repair.DropRequest{repair.NewDropRequest(p.Extent, remaining...)}
 		})
 		rw.repairer.CommitAll(ctx, repair.PointersTo(batch))
 
@@ -136,14 +136,14 @@ func (rw *Rewriter) switchHolders(ctx context.Context, plans []repair.CopyPlan, 
 // than others would be. It fails if those others are not all present. Far peers keep the replicas that they should
 // have.
 func keptHolders(
-	members cluster.View, g placement.RedundancyGoal, holders, chosen []cluster.PeerID,
+	members cluster.View, goal placement.RedundancyGoal, holders, chosen []cluster.PeerID,
 ) ([]cluster.PeerID, error) {
 	checker := placement.RedundancyCheckerFor(members)
-	far := checker.FarAmong(g, holders)
-	if all := slices.Concat(chosen, far); !checker.ReducesSafety(g, holders, all) {
+	far := checker.FarAmong(goal, holders)
+	if all := slices.Concat(chosen, far); !checker.ReducesSafety(goal, holders, all) {
 		return all, nil
 	}
-	best := checker.MostSpread(g, holders, len(chosen))
+	best := checker.MostSpread(goal, holders, len(chosen))
 	if slices.ContainsFunc(best, func(id cluster.PeerID) bool { return !members.Find(id).Available() }) {
 		return nil, fault.New("thin", fault.Unreachable, "the replica in another machine or zone is not there")
 	}

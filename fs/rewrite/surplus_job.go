@@ -60,7 +60,7 @@ func (s *surplusRemover) step(ctx context.Context) job.StepResult {
 	drained := s.drainingPeers(view)
 	if !s.isHealthy(view) {
 		s.healthySince = time.Time{}
-		return s.emptyDrained(ctx, drained)
+		return s.dropFromDrained(ctx, drained)
 	}
 
 	if s.healthySince.IsZero() {
@@ -124,9 +124,9 @@ func (j *Jobs) hasSurplus(drained []cluster.PeerID) (bool, error) {
 	return sum.Extents > 0, err
 }
 
-// emptyDrained deletes the replicas of drained members while not all is well. Otherwise a dead member would hold up the
+// dropFromDrained deletes the replicas of drained members while not all is well. Otherwise a dead member would hold up the
 // drain for ever, and so would the full or failing disk that is the reason for it.
-func (s *surplusRemover) emptyDrained(ctx context.Context, drained []cluster.PeerID) job.StepResult {
+func (s *surplusRemover) dropFromDrained(ctx context.Context, drained []cluster.PeerID) job.StepResult {
 	if len(drained) == 0 {
 		return job.More
 	}
@@ -141,7 +141,7 @@ func (s *surplusRemover) emptyDrained(ctx context.Context, drained []cluster.Pee
 		return job.More
 	}
 
-	n, err := s.rewriter.EmptyDrained(ctx)
+	n, err := s.rewriter.DropFromDrained(ctx)
 	if n > 0 || (err != nil && ctx.Err() == nil) {
 		s.log.Info("deleted the copies of drained peers", "extents", n, "err", err)
 	}
@@ -150,9 +150,9 @@ func (s *surplusRemover) emptyDrained(ctx context.Context, drained []cluster.Pee
 
 // recordWalk returns the result of a walk that has thinned the given number of extents. The first fruitless walks are
 // repeated soon, because the bad copies that the drop check has found are being healed.
-func (s *surplusRemover) recordWalk(thinned int) job.StepResult {
+func (s *surplusRemover) recordWalk(dropped int) job.StepResult {
 	s.idleWalks++
-	if thinned > 0 {
+	if dropped > 0 {
 		s.idleWalks = 0
 	}
 	if s.idleWalks > int(quickRetryDuration/s.interval) {

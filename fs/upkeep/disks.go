@@ -20,14 +20,14 @@ import (
 // disksChanged is the store's OnChange: a disk was lost or has come back, so the store is surveyed again.
 func (sm *StoreMaintainer) disksChanged(losses uint64) {
 	sm.Pool.RecordStart(sm.ID.ID(), losses)
-	sm.Claims.RequestSurvey()
+	sm.MissingDetector.RequestSurvey()
 	sm.diskChangePending.Store(true)
 	sm.diskChanges.Add(1)
 }
 
-// repairRoomDivisor is the share of its capacity, one part in repairRoomDivisor, that a peer makes free for repair by
+// repairSpaceDivisor is the share of its capacity, one part in repairSpaceDivisor, that a peer makes free for repair by
 // deleting outdated copies. It is more than placement.WithFreeReserve leaves unused.
-const repairRoomDivisor = 8
+const repairSpaceDivisor = 8
 
 // pruneOutdated is the store's Outdated.
 func (sm *StoreMaintainer) pruneOutdated(
@@ -39,14 +39,14 @@ func (sm *StoreMaintainer) pruneOutdated(
 	stored, capacity, reserve := sm.Blocks.Measure()
 	pruner := repair.OutdatedCopyPruner{
 		ReturnedReplicaRegistrar: sm.newReplicaRegistrar(),
-		Gate:                     sm.Gate,
-		Latest:                   sm.settledView,
+		Gate:                     sm.DropCheck,
+		Latest:                   sm.releasedView,
 	}
-	return pruner.Prune(ctx, spans, capacity/repairRoomDivisor-(capacity-reserve-stored), drop)
+	return pruner.Prune(ctx, spans, capacity/repairSpaceDivisor-(capacity-reserve-stored), drop)
 }
 
-// settledView returns a view that is at least as new as the call, once nobody reads an older one.
-func (sm *StoreMaintainer) settledView(ctx context.Context) (*meta.StateView, error) {
+// releasedView returns a view that is at least as new as the call, once nobody reads an older one.
+func (sm *StoreMaintainer) releasedView(ctx context.Context) (*meta.StateView, error) {
 	ctx, cancel := context.WithTimeout(ctx, sm.Net.ScaleTimeout(referenceCheckTimeout))
 	defer cancel()
 	_, v, err := sm.latestView(ctx)
@@ -59,8 +59,10 @@ func (sm *StoreMaintainer) settledView(ctx context.Context) (*meta.StateView, er
 	return nil, fault.WrapKind("read the newest state", fault.Busy, err)
 }
 
-// RoomOfTrash returns the room that the trash can give on this peer. It uses no disk.
-func (sm *StoreMaintainer) RoomOfTrash() int64 { return sm.Store.TrashSize.RoomOn(sm.ID.ID()) }
+// ReclaimableTrashBytes returns the room that the trash can give on this peer. It uses no disk.
+func (sm *StoreMaintainer) ReclaimableTrashBytes() int64 {
+	return sm.Store.TrashSize.RoomOn(sm.ID.ID())
+}
 
 // lostBlocks is the store's Lost.
 func (sm *StoreMaintainer) lostBlocks(id blockstore.ID) blockset.Set {
@@ -83,11 +85,11 @@ const reclaimInterval = 5 * time.Second
 // runReplicaRegistrar runs the ReturnedReplicaRegistrar on a peer with further disks, whenever the unreadable data or
 // the disks have changed.
 func (sm *StoreMaintainer) runReplicaRegistrar(ctx context.Context) error {
-	type situation struct {
+	type passInputs struct {
 		unreadable meta.DataAmount
 		changes    uint64
 	}
-	var last situation // of the last complete pass
+	var last passInputs // of the last complete pass
 	for range clock.Ticks(ctx, reclaimInterval) {
 		if !sm.Started.Load() {
 			continue
@@ -106,7 +108,7 @@ func (sm *StoreMaintainer) runReplicaRegistrar(ctx context.Context) error {
 		}
 
 		members := sm.Roster.View()
-		current := situation{changes: sm.diskChanges.Load()}
+		current := passInputs{changes: sm.diskChanges.Load()}
 		v, err := sm.Store.NewestFullView()
 		if err != nil {
 			continue // the state is being fetched
@@ -138,7 +140,7 @@ func (sm *StoreMaintainer) runReplicaRegistrar(ctx context.Context) error {
 // diskReturnTimeout is how long returned disks wait for pieces that cannot be entered in the maps. Repair copies these.
 const diskReturnTimeout = time.Minute
 
-// reclaimReturnedDisks enters the copies on returning disks in the maps. Claims may give up further ones until its
+// reclaimReturnedDisks enters the copies on returning disks in the maps. MissingDetector may give up further ones until its
 // survey has ended, so only a later pass that finds nothing ends the return.
 func (sm *StoreMaintainer) reclaimReturnedDisks(ctx context.Context) {
 	total := 0
@@ -148,7 +150,7 @@ func (sm *StoreMaintainer) reclaimReturnedDisks(ctx context.Context) {
 			return
 		}
 		began := time.Now()
-		surveyed := !sm.Claims.IsWalking()
+		surveyed := !sm.MissingDetector.IsWalking()
 		n, deferred, err := sm.reclaimWithoutVerify(ctx)
 		total += n
 		if n > 0 || (err != nil && sm.Blocks.Failed() == nil) {
@@ -178,7 +180,7 @@ func (sm *StoreMaintainer) AddDisks(settings []disks.DiskSpec) {
 // the only copy of something.
 func (sm *StoreMaintainer) RemoveDisk(ctx context.Context, d disks.DiskInfo, force bool) error {
 	if !force && !d.First && (d.State == disks.Missing || d.State == disks.Failed) {
-		audit := &repair.PreRemovalReplicaAudit{Gate: sm.Gate, View: sm.Store.NewestFullView, Tries: auditTries}
+		audit := &repair.PreRemovalReplicaAudit{Gate: sm.DropCheck, View: sm.Store.NewestFullView, Tries: auditTries}
 		audit.Find =
 			func(
 				v *meta.StateView, at meta.ExtentScanCursor,
@@ -215,22 +217,22 @@ func (sm *StoreMaintainer) findOnLostDisk(
 	ctx context.Context, v *meta.StateView, at meta.ExtentScanCursor,
 ) ([]*repair.DropRequest, meta.ExtentScanCursor, bool, error) {
 	replicas, next, done, err := v.Replicas(sm.ID.ID(), at, repair.WalkStep)
-	old, oldErr := v.OnlyInFarStates()
-	replicas = slices.DeleteFunc(replicas, old)
+	isOnlyOffSite, offSiteErr := v.OnlyInFarStates()
+	replicas = slices.DeleteFunc(replicas, isOnlyOffSite)
 
-	underReplicated, _, _, belowErr := v.Repairs(at, repair.WalkStep)
+	underReplicated, _, _, repairsErr := v.Repairs(at, repair.WalkStep)
 	for _, s := range underReplicated {
 		if l := s.Extent.Location; s.Have < s.Want && !l.IsStriped() && !slices.Contains(l.Peers, sm.ID.ID()) {
 			replicas = append(replicas, meta.InodeExtentPair{Ino: s.Ino, Extent: s.Extent})
 		}
 	}
 
-	replicas = slices.DeleteFunc(replicas, func(k meta.InodeExtentPair) bool {
-		s := k.Extent.Span
+	replicas = slices.DeleteFunc(replicas, func(replica meta.InodeExtentPair) bool {
+		s := replica.Extent.Span
 		reply, err := sm.ExamineAt(ctx, sm.ID.ID(), ExtentHealthRequest{Extent: s.Extent, Quick: true})
 		return err == nil && reply.Live.Covers(blockset.Run{First: s.First, End: s.First + s.Count})
 	})
-	return sm.dropRequests(sm.ID.ID(), replicas), next, done, cmp.Or(err, oldErr, belowErr)
+	return sm.dropRequests(sm.ID.ID(), replicas), next, done, cmp.Or(err, offSiteErr, repairsErr)
 }
 
 // troubleTextMax is the length of a report's text that gossip carries.

@@ -74,7 +74,7 @@ func (sm *StoreMaintainer) ServeExamine(
 
 func (sm *StoreMaintainer) examineLocal(ctx context.Context, request ExtentHealthRequest) (*ExamineReply, error) {
 	if sm.Started.Load() && sm.Pool.AwaitsLoggedExtent(request.Extent, sm.ID.ID()) {
-		sm.logCopyProgress.confirmStreak.Store(0) // see RequestPromptStore
+		sm.loggedFlush.confirmStreak.Store(0) // see RequestPromptStore
 	}
 
 	diskChanges := sm.diskChanges.Load()

@@ -11,8 +11,8 @@ import (
 	"dfs/net/wire"
 )
 
-// KindGain asks a peer how much room a deletion would bring.
-const KindGain = wire.KindAdmin + 68
+// KindFreeableSpace asks a peer how much room a deletion would bring.
+const KindFreeableSpace = wire.KindAdmin + 68
 
 // freeableSpaceTimeout limits that question, because a write waits for it.
 const freeableSpaceTimeout = 2 * time.Second
@@ -21,8 +21,8 @@ const freeableSpaceTimeout = 2 * time.Second
 type (
 	freeableSpaceRequest struct{ spans []blockstore.Span }
 	freeableSpaceReply   struct {
-		bytes     int64
-		spanHelps []bool
+		bytes          int64
+		spanFreesSpace []bool
 	}
 )
 
@@ -35,16 +35,16 @@ func (m *freeableSpaceRequest) fields(f *wire.FieldCodec) {
 	})
 }
 
-func (*freeableSpaceRequest) Kind() wire.Kind          { return KindGain }
+func (*freeableSpaceRequest) Kind() wire.Kind          { return KindFreeableSpace }
 func (m *freeableSpaceRequest) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
 func (m *freeableSpaceRequest) Decode(b []byte) error  { return wire.ReadFields(b, m.fields) }
 
 func (m *freeableSpaceReply) fields(f *wire.FieldCodec) {
 	wire.Ints(f, &m.bytes)
-	wire.List(f, &m.spanHelps, meta.FreedSpansMax, func(is *bool) { wire.Bools(f, is) })
+	wire.List(f, &m.spanFreesSpace, meta.FreedSpansMax, func(frees *bool) { wire.Bools(f, frees) })
 }
 
-func (*freeableSpaceReply) Kind() wire.Kind          { return KindGain }
+func (*freeableSpaceReply) Kind() wire.Kind          { return KindFreeableSpace }
 func (m *freeableSpaceReply) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
 func (m *freeableSpaceReply) Decode(b []byte) error  { return wire.ReadFields(b, m.fields) }
 
@@ -56,14 +56,14 @@ func (sm *StoreMaintainer) ServeFreeableSpace(
 	if err := body.DecodeInto(&m); err != nil {
 		return nil, err
 	}
-	bytes, useful, err := sm.Blocks.PredictGain(ctx, m.spans)
-	return &freeableSpaceReply{bytes, useful}, err
+	bytes, spanFreesSpace, err := sm.Blocks.PredictGain(ctx, m.spans)
+	return &freeableSpaceReply{bytes, spanFreesSpace}, err
 }
 
 // FreeableSpaceOn is disks.Store.PredictGain on a member, for up to meta.FreedSpansMax spans.
 func (sm *StoreMaintainer) FreeableSpaceOn(
 	ctx context.Context, p cluster.PeerID, spans []blockstore.Span,
-) (bytes int64, useful []bool, err error) {
+) (bytes int64, spanFreesSpace []bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, sm.Net.ScaleTimeout(freeableSpaceTimeout))
 	defer cancel()
 
@@ -71,8 +71,9 @@ func (sm *StoreMaintainer) FreeableSpaceOn(
 	if err := sm.Net.Call(ctx, p, &freeableSpaceRequest{spans}, &reply); err != nil {
 		return 0, nil, err
 	}
-	if len(reply.spanHelps) != len(spans) {
-		return 0, nil, fault.New("gain", fault.Invalid, "%d answers for %d spans", len(reply.spanHelps), len(spans))
+	if len(reply.spanFreesSpace) != len(spans) {
+		return 0, nil, fault.New("gain", fault.Invalid, "%d answers for %d spans",
+			len(reply.spanFreesSpace), len(spans))
 	}
-	return reply.bytes, reply.spanHelps, nil
+	return reply.bytes, reply.spanFreesSpace, nil
 }

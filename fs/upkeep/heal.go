@@ -67,8 +67,8 @@ func (sm *StoreMaintainer) newHealer() *repair.LocalReplicaRepairer {
 		Members:   sm.Roster.View,
 		Propose:   sm.Store.Apply,
 		MoveShard: sm.MoveShard,
-		Elsewhere: sm.Claims.Elsewhere,
-		Survey:    sm.Claims.RequestSurvey,
+		Elsewhere: sm.MissingDetector.Elsewhere,
+		Survey:    sm.MissingDetector.RequestSurvey,
 		Log:       sm.Log,
 		Told:      sm.reportBadReplica,
 	}
@@ -134,29 +134,29 @@ func newBadReplicaReports() *badReplicaReports {
 }
 
 // shouldReport reports whether r was not reported lately.
-func (t *badReplicaReports) shouldReport(r replicaKey, now time.Time) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if now.Sub(t.reportedAt[r]) < reportInterval {
+func (q *badReplicaReports) shouldReport(r replicaKey, now time.Time) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if now.Sub(q.reportedAt[r]) < reportInterval {
 		return false
 	}
-	if reportsMax.Full(len(t.reportedAt)) {
-		maps.DeleteFunc(t.reportedAt, func(_ replicaKey, at time.Time) bool { return now.Sub(at) >= reportInterval })
-		if reportsMax.Full(len(t.reportedAt)) {
+	if reportsMax.Full(len(q.reportedAt)) {
+		maps.DeleteFunc(q.reportedAt, func(_ replicaKey, at time.Time) bool { return now.Sub(at) >= reportInterval })
+		if reportsMax.Full(len(q.reportedAt)) {
 			return false
 		}
 	}
-	t.reportedAt[r] = now
+	q.reportedAt[r] = now
 	return true
 }
 
 // OnBad is the pool's OnBad: a read found a replica missing or rotten.
-func (sm *StoreMaintainer) OnBad(p cluster.PeerID, s blockstore.Span, k fault.Kind) {
+func (sm *StoreMaintainer) OnBad(p cluster.PeerID, s blockstore.Span, kind fault.Kind) {
 	r := replicaKey{p, s.Extent}
 	if !sm.badReports.shouldReport(r, time.Now()) {
 		return
 	}
-	sm.Log.Debug("replica is bad", "peer", p.Short(), "extent", s.Extent, "kind", k)
+	sm.Log.Debug("replica is bad", "peer", p.Short(), "extent", s.Extent, "kind", kind)
 	sm.SuspectAt(p, s.Extent)
 }
 

@@ -18,14 +18,14 @@ type delayedLossEvents struct {
 }
 
 // tryDelay reports whether the event about f is delayed.
-func (d *delayedLossEvents) tryDelay(f repair.BadReplicaEvent) bool {
+func (d *delayedLossEvents) tryDelay(event repair.BadReplicaEvent) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	held := d.delaying && (f.State == repair.Missing || f.State == repair.Damaged)
-	if held {
-		d.events = append(d.events, f)
+	isDelayed := d.delaying && (event.State == repair.Missing || event.State == repair.Damaged)
+	if isDelayed {
+		d.events = append(d.events, event)
 	}
-	return held
+	return isDelayed
 }
 
 // releaseDelayedEvents ends the delay after disks.MountTimeout, and reports the replicas that are still bad.
@@ -34,13 +34,13 @@ func (sm *StoreMaintainer) releaseDelayedEvents(ctx context.Context) error {
 		return nil
 	}
 	sm.delayedEvents.mu.Lock()
-	list := sm.delayedEvents.events
+	delayed := sm.delayedEvents.events
 	sm.delayedEvents.delaying = false
 	sm.delayedEvents.events = nil
 	sm.delayedEvents.mu.Unlock()
-	for _, f := range list {
-		if sm.Healer.IsSuspect(f.Extent) {
-			sm.reportBadReplica(f)
+	for _, event := range delayed {
+		if sm.Healer.IsSuspect(event.Extent) {
+			sm.reportBadReplica(event)
 		}
 	}
 	return nil

@@ -55,7 +55,7 @@ func (sm *StoreMaintainer) auditLeavingMembers(ctx context.Context) error {
 
 // startMemberAudit begins the audit of a member. The result ends it, and forgets it.
 func (sm *StoreMaintainer) startMemberAudit(ctx context.Context, id cluster.PeerID) (stop func()) {
-	audit := &repair.PreRemovalReplicaAudit{Gate: sm.Gate, View: sm.Store.NewestFullView}
+	audit := &repair.PreRemovalReplicaAudit{Gate: sm.DropCheck, View: sm.Store.NewestFullView}
 	audit.Find =
 		func(
 			v *meta.StateView, at meta.ExtentScanCursor,
@@ -81,9 +81,9 @@ func (sm *StoreMaintainer) dropRequests(
 ) (list []*repair.DropRequest) {
 	members := sm.Roster.View()
 	leavingPeers := []cluster.PeerID{id}
-	for _, k := range replicas {
-		remainingPeers := repair.AvailablePeers(members, repair.Without(k.Extent.Location.Peers, leavingPeers))
-		list = append(list, &repair.DropRequest{Extent: k.Extent, Going: leavingPeers, Stay: remainingPeers})
+	for _, replica := range replicas {
+		remainingPeers := repair.AvailablePeers(members, repair.Without(replica.Extent.Location.Peers, leavingPeers))
+		list = append(list, &repair.DropRequest{Extent: replica.Extent, Going: leavingPeers, Stay: remainingPeers})
 	}
 	return list
 }

@@ -21,15 +21,15 @@ const (
 
 	// A pass costs a disk about eight flushes, so a lasting trickle of small writes gets a longer pause. It must stay
 	// well below the wait of drive.LoggedWritePolicy.Secure.
-	trickleInterval = 5 * time.Second
-	trickleAfter    = 3                         // confirmations in a row
-	trickleBlocks   = 1 << 20 / blockstore.Size // this number of logged and freed blocks end the pause
+	trickleInterval      = 5 * time.Second
+	trickleConfirmations = 3                         // confirmations in a row
+	trickleBlocks        = 1 << 20 / blockstore.Size // this number of logged and freed blocks end the pause
 
-	hurryTimeout = time.Second
+	promptStoreTimeout = time.Second
 )
 
-// logToStoreCopyProgress is the progress of storeLoggedExtents.
-type logToStoreCopyProgress struct {
+// loggedFlushState is the progress of storeLoggedExtents.
+type loggedFlushState struct {
 	deletableIndex uint64
 	lastConfirmAt  time.Time
 	confirmStreak  atomic.Int64 // confirmations since the last lull or RequestPromptStore
@@ -47,14 +47,14 @@ func (sm *StoreMaintainer) storeLoggedExtents(ctx context.Context) (deletable ui
 		return v.Index()
 	}
 
-	if since := time.Since(sm.logCopyProgress.lastConfirmAt); since < confirmInterval ||
+	if since := time.Since(sm.loggedFlush.lastConfirmAt); since < confirmInterval ||
 		(since < trickleInterval && sm.isTrickling()) {
-		return sm.logCopyProgress.deletableIndex
+		return sm.loggedFlush.deletableIndex
 	}
 
 	wasRefused := sm.loggedFlusher.Refused()
 	deletable, err := sm.loggedFlusher.StorePending(ctx)
-	sm.logCopyProgress.deletableIndex = deletable
+	sm.loggedFlush.deletableIndex = deletable
 	if sm.loggedFlusher.Refused() && !wasRefused && !errors.Is(err, statelog.ErrFetching) {
 		sm.Log.Warn("cannot store small synced writes; the metadata keeps their bytes", "err", err)
 	}
@@ -63,13 +63,13 @@ func (sm *StoreMaintainer) storeLoggedExtents(ctx context.Context) (deletable ui
 
 // isTrickling reports whether small writes keep coming, and little waits for the next pass.
 func (sm *StoreMaintainer) isTrickling() bool {
-	if sm.logCopyProgress.confirmStreak.Load() < trickleAfter {
+	if sm.loggedFlush.confirmStreak.Load() < trickleConfirmations {
 		return false
 	}
 	v := sm.Store.FullView(0)
 	defer v.Close()
 	blocks, err := v.LoggedBlocks()
-	freed, freedErr := v.FreedFor(sm.ID.ID(), sm.logCopyProgress.deletableIndex, trickleBlocks)
+	freed, freedErr := v.FreedFor(sm.ID.ID(), sm.loggedFlush.deletableIndex, trickleBlocks)
 	for _, f := range freed {
 		for _, s := range f.Spans {
 			blocks += uint64(s.Count)
@@ -81,7 +81,7 @@ func (sm *StoreMaintainer) isTrickling() bool {
 // RequestPromptStore asks a member to store a logged extent soon, because a caller waits for that. Any Examine has this
 // effect.
 func (sm *StoreMaintainer) RequestPromptStore(ctx context.Context, p cluster.PeerID, id blockstore.ID) {
-	ctx, cancel := context.WithTimeout(ctx, hurryTimeout)
+	ctx, cancel := context.WithTimeout(ctx, promptStoreTimeout)
 	defer cancel()
 	_, _ = sm.sendExamine(ctx, p, ExtentHealthRequest{Extent: id, Quick: true}) // its pause ends anyway
 }
@@ -89,10 +89,10 @@ func (sm *StoreMaintainer) RequestPromptStore(ctx context.Context, p cluster.Pee
 func (sm *StoreMaintainer) confirmLogged(ctx context.Context, op meta.Op) (meta.Result, error) {
 	ctx, cancel := context.WithTimeout(ctx, sm.Net.ScaleTimeout(confirmTimeout))
 	defer cancel()
-	if time.Since(sm.logCopyProgress.lastConfirmAt) > 2*trickleInterval {
-		sm.logCopyProgress.confirmStreak.Store(0)
+	if time.Since(sm.loggedFlush.lastConfirmAt) > 2*trickleInterval {
+		sm.loggedFlush.confirmStreak.Store(0)
 	}
-	sm.logCopyProgress.confirmStreak.Add(1)
-	sm.logCopyProgress.lastConfirmAt = time.Now()
+	sm.loggedFlush.confirmStreak.Add(1)
+	sm.loggedFlush.lastConfirmAt = time.Now()
 	return sm.Store.ApplyUnreleased(ctx, op)
 }

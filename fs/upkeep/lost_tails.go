@@ -63,17 +63,17 @@ func (sm *StoreMaintainer) runTailChecks(ctx context.Context) error {
 }
 
 func (sm *StoreMaintainer) continueTailCheck(ctx context.Context) {
-	shortened, err := sm.newTailChecker().ContinueChecks(ctx)
+	truncated, err := sm.newTailChecker().ContinueChecks(ctx)
 	if err != nil {
 		sm.Log.Debug("the check of unsynced ends is unfinished", "err", err)
 	}
-	if len(shortened) > 0 {
+	if len(truncated) > 0 {
 		sm.Healer.Retry()
-		sm.reportShortened(shortened)
+		sm.reportTruncated(truncated)
 	}
 }
 
-func (sm *StoreMaintainer) reportShortened(files []meta.Ino) {
+func (sm *StoreMaintainer) reportTruncated(files []meta.Ino) {
 	v := sm.Store.FullView(0)
 	defer v.Close()
 	names := make([]string, len(files))
@@ -86,6 +86,6 @@ func (sm *StoreMaintainer) reportShortened(files []meta.Ino) {
 		names = append(names[:eventFileNamesMax], fmt.Sprintf("and %d more in this peer's log", more))
 	}
 	// The text reaches other peers and their hooks, so the names are a detail.
-	sm.Events.Add(filesShortened, "a power cut has taken the unsynced ends of files; dfsctl events on this machine "+
+	sm.Events.Add(lostTailsEvent, "a power cut has taken the unsynced ends of files; dfsctl events on this machine "+
 		"names them", "files", len(files), "names", strings.Join(names, ", "))
 }

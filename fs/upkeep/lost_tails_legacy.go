@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	filesShortened    = "files shortened" // the kind of the event
+	lostTailsEvent    = "files shortened" // the kind of the event
 	truncatedPageSize = 4096              // inodes that one view reads
 )
 
@@ -29,8 +29,8 @@ func (f *legacyTruncatedFiles) get() []meta.Ino {
 	return f.inos
 }
 
-// CutFiles returns the files with a lost end that nobody has dealt with.
-func (sm *StoreMaintainer) CutFiles(v *meta.StateView) ([]meta.Inode, error) {
+// FilesWithLostTail returns the files with a lost end that nobody has dealt with.
+func (sm *StoreMaintainer) FilesWithLostTail(v *meta.StateView) ([]meta.Inode, error) {
 	return v.FilesWithLostTail(sm.legacyTruncated.get())
 }
 
@@ -41,7 +41,7 @@ func (sm *StoreMaintainer) recordLegacyTruncations(ctx context.Context) error {
 	recent := sm.Events.Since(files.lastEvent)
 	needsSearch := false
 	for _, e := range recent.Events {
-		needsSearch = needsSearch || e.Kind == filesShortened
+		needsSearch = needsSearch || e.Kind == lostTailsEvent
 	}
 
 	if needsSearch {

@@ -16,34 +16,34 @@ import (
 var DefaultHours = clock.DailyWindow{From: 2 * time.Hour, Length: 3 * time.Hour}
 
 const (
-	burstFile         = "burst.json" // in the data directory: a restart must not begin the day's burst again
-	saveBurstInterval = 10 * time.Minute
+	windowFile         = "burst.json" // in the data directory: a restart must not begin the day's burst again
+	saveWindowInterval = 10 * time.Minute
 )
 
 func (sm *StoreMaintainer) newMaintenanceWindow() *job.DailyMaintenanceWindow {
-	b := &job.DailyMaintenanceWindow{Hours: cmp.Or(sm.Hours, DefaultHours), Now: sm.Now}
-	if st := new(job.MaintenanceWindowProgress); sm.loadProgress(burstFile, st) {
-		b.Resume(*st)
+	window := &job.DailyMaintenanceWindow{Hours: cmp.Or(sm.Hours, DefaultHours), Now: sm.Now}
+	if progress := new(job.MaintenanceWindowProgress); sm.loadProgress(windowFile, progress) {
+		window.Resume(*progress)
 	}
-	return b
+	return window
 }
 
 // trackWindowProgress counts and saves the time that this peer has run in the day's burst, until ctx ends.
 func (sm *StoreMaintainer) trackWindowProgress(ctx context.Context) error {
-	saved := sm.Burst.State()
+	saved := sm.Window.State()
 	for running := true; running; {
 		running = clock.Sleep(ctx, job.BurstPollInterval)
-		st := sm.Burst.State()
-		unsaved := st.Ran
-		if st.Began.Equal(saved.Began) {
+		progress := sm.Window.State()
+		unsaved := progress.Ran
+		if progress.Began.Equal(saved.Began) {
 			unsaved -= saved.Ran
 		}
 
-		windowEnded := st.Ran == sm.Burst.Hours.Length
-		if unsaved >= saveBurstInterval || (windowEnded && unsaved > 0) ||
+		windowEnded := progress.Ran == sm.Window.Hours.Length
+		if unsaved >= saveWindowInterval || (windowEnded && unsaved > 0) ||
 			(!running && unsaved >= job.BurstPollInterval) {
-			sm.saveProgress(burstFile, st)
-			saved = st
+			sm.saveProgress(windowFile, progress)
+			saved = progress
 		}
 	}
 	return nil

@@ -79,8 +79,8 @@ func (d *MissedDeletions) BeforeSnapshot() {
 	for at, done := (meta.ExtentScanCursor{}), false; !done && err == nil; {
 		var held []meta.InodeExtentPair
 		held, at, done, err = v.Replicas(d.maintainer.ID.ID(), at, repair.WalkStep)
-		for _, k := range held {
-			d.add(k.Extent.Span)
+		for _, replica := range held {
+			d.add(replica.Extent.Span)
 		}
 	}
 }
@@ -94,7 +94,7 @@ func (d *MissedDeletions) run(ctx context.Context) error {
 	}
 
 	// The ordinary deletes come first. They usually leave nothing.
-	for at := d.maintainer.Store.Applied.Index(); d.maintainer.Dropped.Load() < at; {
+	for at := d.maintainer.Store.Applied.Index(); d.maintainer.DeletedIndex.Load() < at; {
 		if !clock.Sleep(ctx, missedPollInterval) {
 			return nil
 		}
@@ -133,7 +133,7 @@ func (d *MissedDeletions) deleteUnreferenced(ctx context.Context, spans []blocks
 		return nil
 	}
 
-	v, err := sm.settledView(ctx)
+	v, err := sm.releasedView(ctx)
 	if err != nil {
 		return err
 	}
@@ -150,7 +150,7 @@ func (d *MissedDeletions) deleteUnreferenced(ctx context.Context, spans []blocks
 		}
 	}
 
-	if err := sm.VerifyMaps(ctx); err != nil {
+	if err := sm.VerifyMetadata(ctx); err != nil {
 		return err
 	}
 

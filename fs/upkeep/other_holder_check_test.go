@@ -27,7 +27,7 @@ func TestElsewhereNeedsLivePeerWithWholeExtent(t *testing.T) {
 	}
 
 	requests := map[cluster.PeerID]int{}
-	isElsewhere := newElsewhereCheck(cluster.NewView(peerID(self), 1, peers),
+	isElsewhere := newOtherHolderCheck(cluster.NewView(peerID(self), 1, peers),
 		func(_ context.Context, p cluster.PeerID, m ExtentHealthRequest) (*ExamineReply, error) {
 			requests[p]++
 			switch {

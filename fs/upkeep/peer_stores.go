@@ -21,8 +21,8 @@ import (
 
 // The kinds of the messages for StoreCondition and Adopt.
 const (
-	KindStanding = wire.KindAdmin + 26
-	KindAdopt    = wire.KindAdmin + 27
+	KindStoreCondition = wire.KindAdmin + 26
+	KindAdopt          = wire.KindAdmin + 27
 )
 
 const (
@@ -89,7 +89,7 @@ func (sm *StoreMaintainer) CheckAllDisks(ctx context.Context, p cluster.PeerID) 
 // storeConditionMessage is the question, which is empty, and the answer: a member.StoreCondition in JSON.
 type storeConditionMessage struct{ Doc []byte }
 
-func (*storeConditionMessage) Kind() wire.Kind          { return KindStanding }
+func (*storeConditionMessage) Kind() wire.Kind          { return KindStoreCondition }
 func (m *storeConditionMessage) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
 func (m *storeConditionMessage) Decode(b []byte) error  { return wire.ReadKnownFields(b, m.fields) }
 func (m *storeConditionMessage) fields(f *wire.FieldCodec) {
@@ -111,7 +111,7 @@ func (sm *StoreMaintainer) StoreCondition(ctx context.Context, p cluster.PeerID)
 	return s, err
 }
 
-// ServeStoreCondition answers KindStanding.
+// ServeStoreCondition answers KindStoreCondition.
 func (sm *StoreMaintainer) ServeStoreCondition(
 	_ context.Context, _ cluster.PeerID, _ wire.Kind, body wire.UndecodedMessage,
 ) (wire.Message, error) {
@@ -124,7 +124,7 @@ func (sm *StoreMaintainer) ServeStoreCondition(
 
 func (sm *StoreMaintainer) localStoreCondition() member.StoreCondition {
 	s := member.StoreCondition{
-		Surveying:   sm.Claims.IsSurveying(),
+		Surveying:   sm.MissingDetector.IsSurveying(),
 		DiskTrouble: sm.DiskTrouble(),
 		Copying:     sm.Copying(),
 		Leaving:     sm.Verification(sm.ID.ID().String()),
@@ -172,11 +172,11 @@ func (*storeRemnantsReply) Append(b []byte) []byte { return b }
 func (*storeRemnantsReply) Decode(b []byte) error  { return wire.NewReader(b).Done() }
 
 // Adopt implements repair.PeerStores.
-func (sm *StoreMaintainer) Adopt(ctx context.Context, p cluster.PeerID, k meta.InodeExtentPair) error {
+func (sm *StoreMaintainer) Adopt(ctx context.Context, p cluster.PeerID, piece meta.InodeExtentPair) error {
 	if p == sm.ID.ID() {
-		return sm.Healer.Adopt(ctx, k)
+		return sm.Healer.Adopt(ctx, piece)
 	}
-	return sm.callWhileAlive(ctx, p, (*storeRemnantsRequest)(&k), &storeRemnantsReply{})
+	return sm.callWhileAlive(ctx, p, (*storeRemnantsRequest)(&piece), &storeRemnantsReply{})
 }
 
 // ServeAdopt answers KindAdopt.

@@ -40,8 +40,8 @@ func (*pullReply) Append(b []byte) []byte { return b }
 func (*pullReply) Decode(b []byte) error  { return wire.NewReader(b).Done() }
 
 // AskToPull is the pool's Ask.
-func (sm *StoreMaintainer) AskToPull(ctx context.Context, to cluster.PeerID, o pool.CopyRequest) error {
-	return sm.Net.Call(ctx, to, (*pullRequest)(&o), &pullReply{})
+func (sm *StoreMaintainer) AskToPull(ctx context.Context, to cluster.PeerID, request pool.CopyRequest) error {
+	return sm.Net.Call(ctx, to, (*pullRequest)(&request), &pullReply{})
 }
 
 // ServePull answers KindPull.

@@ -47,11 +47,11 @@ func (p *plaintextPurger) run(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	for localEncrypted := false; ; {
-		localEncrypted = localEncrypted || p.localDataEncrypted() // it stays so
-		if run, err := p.encryption(); err == nil {               // else the state is being fetched
+	for restEncrypted := false; ; {
+		restEncrypted = restEncrypted || p.isRestEncrypted() // it stays so
+		if run, err := p.encryption(); err == nil {          // else the state is being fetched
 			purged := run.Began == 0 || run.Began == p.lastPurgedRun
-			p.Encrypted.Store(localEncrypted && purged)
+			p.Encrypted.Store(restEncrypted && purged)
 			if !purged && !run.IsRunning() {
 				if err := p.purge(ctx, run.Began); err != nil {
 					return err
@@ -83,9 +83,9 @@ func (p *plaintextPurger) purge(ctx context.Context, runStart int64) error {
 	return p.save(runStart)
 }
 
-// localDataEncrypted reports whether nothing is plain in the state, its checkpoint, the log, the journal and the data
+// isRestEncrypted reports whether nothing is plain in the state, its checkpoint, the log, the journal and the data
 // of tasks.
-func (p *plaintextPurger) localDataEncrypted() bool {
+func (p *plaintextPurger) isRestEncrypted() bool {
 	if !p.Data.Cipher.Enabled() {
 		return false
 	}
@@ -99,7 +99,7 @@ func (p *plaintextPurger) localDataEncrypted() bool {
 		}
 	}
 	_, tasksErr := os.Stat(p.Data.PartPath("tasks"))
-	_, markErr := os.Stat(filepath.Join(p.Data.PartPath("tasks"), p.TasksMark))
+	_, markErr := os.Stat(filepath.Join(p.Data.PartPath("tasks"), p.TasksEncryptedFile))
 	return p.KV.Encrypted() && p.Checkpoints.Encrypted() && p.Store.Group.Encrypted() &&
 		(markErr == nil || errors.Is(tasksErr, fs.ErrNotExist))
 }
@@ -117,11 +117,11 @@ func (p *plaintextPurger) load() (began int64, err error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		return 0, nil
 	}
-	var record plaintextPurgedMarker
-	if err == nil && json.Unmarshal(text, &record) != nil {
+	var marker plaintextPurgedMarker
+	if err == nil && json.Unmarshal(text, &marker) != nil {
 		return 0, nil // it looks again
 	}
-	return record.Began, oserr.Wrap("data directory", err)
+	return marker.Began, oserr.Wrap("data directory", err)
 }
 
 func (p *plaintextPurger) save(began int64) error {

@@ -31,8 +31,8 @@ func (sm *StoreMaintainer) newScrubber() *repair.Scrubber {
 		Suspect: sm.Healer.Suspect,
 		Rotten:  sm.Healer.SuspectRotten,
 		Stored:  func() int64 { return sm.Blocks.Usage().Live },
-		Burst:   sm.Burst,
-		Index:   sm.VerifyMaps,
+		Burst:   sm.Window,
+		Index:   sm.VerifyMetadata,
 		Finish:  sm.Checkpoints.RenewCopies,
 		Load: func() (st repair.ScrubState, err error) {
 			b, err := os.ReadFile(filepath.Join(sm.Data.Path, scrubFile))
@@ -55,9 +55,9 @@ func (sm *StoreMaintainer) newScrubber() *repair.Scrubber {
 	}
 }
 
-// VerifyMaps reads the state, the block index and the log from the disk. If one of them has rotted, its copy in memory
+// VerifyMetadata reads the state, the block index and the log from the disk. If one of them has rotted, its copy in memory
 // cannot be trusted either. So the daemon ends, and the next one rebuilds it. A bad checkpoint is replaced.
-func (sm *StoreMaintainer) VerifyMaps(ctx context.Context) error {
+func (sm *StoreMaintainer) VerifyMetadata(ctx context.Context) error {
 	if err := sm.VerifyState(); err != nil {
 		return err
 	}
@@ -73,7 +73,7 @@ func (sm *StoreMaintainer) VerifyMaps(ctx context.Context) error {
 	return nil
 }
 
-// VerifyState is VerifyMaps for the state alone.
+// VerifyState is VerifyMetadata for the state alone.
 func (sm *StoreMaintainer) VerifyState() error {
 	return sm.quitIfCorrupt("the replicated state", sm.KV.Verify())
 }

@@ -39,7 +39,7 @@ func (sm *StoreMaintainer) ScrubLeft() cluster.ScrubMinutesLeft {
 	st := sm.Scrubber.State()
 	passes := sm.scrubEstimator.targetPasses.Load()
 	if sm.Blocks.MayHaveChanged() {
-		passes = afterWholePass(st)
+		passes = passesAfterFullScrub(st)
 	}
 	switch {
 	case st.Passes >= passes: // only the healer has work left
@@ -81,29 +81,29 @@ func (e *scrubTimeLeftEstimator) measure(st repair.ScrubState) {
 }
 
 // loadUnverified returns zeros for the numbers that it cannot read, and whether the file may exist.
-func (sm *StoreMaintainer) loadUnverified() (record pendingScrubMarker, exists bool) {
+func (sm *StoreMaintainer) loadUnverified() (marker pendingScrubMarker, exists bool) {
 	b, err := os.ReadFile(sm.Data.PartPath(unverifiedFile))
-	_, _ = fmt.Sscan(string(b), &record.targetPasses, &record.settledFindings)
-	return record, !errors.Is(err, fs.ErrNotExist)
+	_, _ = fmt.Sscan(string(b), &marker.targetPasses, &marker.settledFindings)
+	return marker, !errors.Is(err, fs.ErrNotExist)
 }
 
-func (sm *StoreMaintainer) saveUnverified(record pendingScrubMarker) error {
-	if old, _ := sm.loadUnverified(); old == record {
+func (sm *StoreMaintainer) saveUnverified(marker pendingScrubMarker) error {
+	if old, _ := sm.loadUnverified(); old == marker {
 		return nil
 	}
-	return disk.Replace(sm.Data.Path, unverifiedFile, fmt.Appendln(nil, record.targetPasses, record.settledFindings))
+	return disk.Replace(sm.Data.Path, unverifiedFile, fmt.Appendln(nil, marker.targetPasses, marker.settledFindings))
 }
 
 // requireFullScrub records that only a scrub which begins from now on reads all copies.
 func (sm *StoreMaintainer) requireFullScrub() error {
 	sm.scrubRequired.Store(true)
 	st := sm.Scrubber.State()
-	sm.scrubEstimator.targetPasses.Store(afterWholePass(st))
-	return sm.saveUnverified(pendingScrubMarker{afterWholePass(st), st.Ever})
+	sm.scrubEstimator.targetPasses.Store(passesAfterFullScrub(st))
+	return sm.saveUnverified(pendingScrubMarker{passesAfterFullScrub(st), st.Ever})
 }
 
-// afterWholePass returns the scrub's Passes after a pass that has not begun yet.
-func afterWholePass(st repair.ScrubState) uint64 {
+// passesAfterFullScrub returns the scrub's Passes after a pass that has not begun yet.
+func passesAfterFullScrub(st repair.ScrubState) uint64 {
 	if st.Running {
 		return st.Passes + 2
 	}
@@ -117,13 +117,13 @@ func (sm *StoreMaintainer) scrubReturnedDisks() error {
 		return err
 	}
 
-	record, _ := sm.loadUnverified()
+	marker, _ := sm.loadUnverified()
 	exists := sm.scrubRequired.Load()
 	st := sm.Scrubber.State()                                             // these three in this order
 	healerIdle := sm.Healer.Pending() == 0 && !sm.Blocks.IsAwaitingDisk() // an awaited disk returns without a new order
 	changes := sm.diskChanges.Load() + 1
-	markerInvalid := record.targetPasses == 0 || record.targetPasses > st.Passes+2 // this or scrubFile
-	if exists && (markerInvalid || (changes != sm.checkedDiskChanges && st.Ever != record.settledFindings)) {
+	markerInvalid := marker.targetPasses == 0 || marker.targetPasses > st.Passes+2 // this or scrubFile
+	if exists && (markerInvalid || (changes != sm.checkedDiskChanges && st.Ever != marker.settledFindings)) {
 		return sm.requireFullScrub()
 	}
 
@@ -132,17 +132,17 @@ func (sm *StoreMaintainer) scrubReturnedDisks() error {
 		return nil
 	}
 
-	sm.scrubEstimator.targetPasses.Store(record.targetPasses)
+	sm.scrubEstimator.targetPasses.Store(marker.targetPasses)
 	sm.scrubEstimator.measure(st)
-	if st.Passes < record.targetPasses && !st.Paused && !(st.Running && st.Fast) {
+	if st.Passes < marker.targetPasses && !st.Paused && !(st.Running && st.Fast) {
 		sm.StartScrub()
 	}
 
 	switch {
 	case !healerIdle:
 		return nil
-	case st.Passes < record.targetPasses:
-		return sm.saveUnverified(pendingScrubMarker{record.targetPasses, st.Ever})
+	case st.Passes < marker.targetPasses:
+		return sm.saveUnverified(pendingScrubMarker{marker.targetPasses, st.Ever})
 	}
 
 	err := disk.Remove(sm.Data.PartPath(unverifiedFile))

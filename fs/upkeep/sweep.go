@@ -29,7 +29,7 @@ const (
 	sweepPauseMin   = 50 * time.Millisecond // minimal rest after each step of 1024 extents
 	sweepPauseMax   = 30 * time.Second      // maximal rest, because the sweep of a slow disk must end within days
 
-	ampleRoom = 16 << 30 // with this much free room, even a large store can wait for the next burst
+	ampleFreeSpace = 16 << 30 // with this much free room, even a large store can wait for the next burst
 )
 
 // runSweeper deletes extents that were written to this peer's store and never committed. It looks soon after the start
@@ -44,7 +44,7 @@ func (sm *StoreMaintainer) runSweeper(ctx context.Context) error {
 
 	for clock.Await(ctx, timer.C) {
 		// The sweep deletes by the maps, so it must not trust a state that has rotted.
-		if err := sm.VerifyMaps(ctx); err != nil {
+		if err := sm.VerifyMetadata(ctx); err != nil {
 			timer.Reset(interval) // after damage the daemon ends
 			continue
 		}
@@ -81,7 +81,7 @@ func (sm *StoreMaintainer) runSweeper(ctx context.Context) error {
 		}
 
 		isFullPass := sm.sweeper.State.After == blockstore.ID{}
-		knownEndedSessions := sm.sweeper.State.Over
+		endedBefore := sm.sweeper.State.Over
 		swept, err := sm.sweeper.Pass(ctx)
 		sm.saveSweep()
 		if err == nil && isFullPass {
@@ -89,7 +89,7 @@ func (sm *StoreMaintainer) runSweeper(ctx context.Context) error {
 		}
 
 		for session := range sm.sweeper.State.Over {
-			if !knownEndedSessions[session] { // the next pass can delete its extents
+			if !endedBefore[session] { // the next pass can delete its extents
 				schedule.passesDue = max(schedule.passesDue, 1)
 			}
 		}
@@ -104,11 +104,11 @@ func (sm *StoreMaintainer) runSweeper(ctx context.Context) error {
 
 // maySweep reports whether it is the time for the sweep, or the store is so full that it needs the room now.
 func (sm *StoreMaintainer) maySweep() bool {
-	if sm.Burst.IsOpen() {
+	if sm.Window.IsOpen() {
 		return true
 	}
 	stored, capacity, reserve := sm.Blocks.Measure()
-	return capacity-reserve-stored < min(capacity/repairRoomDivisor, ampleRoom)
+	return capacity-reserve-stored < min(capacity/repairSpaceDivisor, ampleFreeSpace)
 }
 
 // awaitSweep waits until maySweep is true. It returns false after a time limit.
@@ -186,8 +186,8 @@ func (sm *StoreMaintainer) latestView(
 	return sessions, v, nil
 }
 
-// Named implements pool.Options.Named.
-func (sm *StoreMaintainer) Named(ctx context.Context, orphans []pool.OrphanReplica) ([]bool, error) {
+// AreReferenced implements pool.Options.Named.
+func (sm *StoreMaintainer) AreReferenced(ctx context.Context, orphans []pool.OrphanReplica) ([]bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, referenceCheckTimeout)
 	defer cancel()
 	_, v, err := sm.latestView(ctx)

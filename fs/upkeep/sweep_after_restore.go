@@ -15,7 +15,7 @@ type latestViewFunc = func(context.Context) ([]uint64, *meta.StateView, error)
 // files, on a disk that was not restored, then look like orphans.
 func (sm *StoreMaintainer) blockSweepIfRestored(latest latestViewFunc) latestViewFunc {
 	return func(ctx context.Context) ([]uint64, *meta.StateView, error) {
-		if !sm.Confirmed() {
+		if !sm.HistoryConfirmed() {
 			return nil, nil, fault.New("sweep", fault.Busy, "a storing member has not compared its history yet")
 		}
 		if err := sm.checkNoQuarantine(ctx); err != nil {

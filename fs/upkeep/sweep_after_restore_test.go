@@ -33,7 +33,7 @@ func TestSweepIsBlockedWhileStateMayBeRestored(t *testing.T) {
 	confirmed := false
 	sweepRanErr := errors.New("the sweep looks for orphans")
 	maintainer := &StoreMaintainer{
-		Dependencies: Dependencies{Confirmed: func() bool { return confirmed }},
+		Dependencies: Dependencies{HistoryConfirmed: func() bool { return confirmed }},
 		Blocks:       store,
 	}
 	maintainer.sweeper.Store = store

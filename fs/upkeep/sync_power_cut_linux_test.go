@@ -41,8 +41,8 @@ func TestCommitReportedAsSyncedSurvivesPowerCut(t *testing.T) {
 	must(t, err)
 	state := &drive.MetaStore{Client: &statelog.Client{Machine: log.Machine()}}
 	maintainer := &StoreMaintainer{Dependencies: Dependencies{ID: id, Store: state}, Blocks: store}
-	if !maintainer.syncLocalExtents(ctx, log.Index()) || maintainer.Synced.Load() != log.Index() {
-		t.Errorf("commits up to %d are reported as synced, want %d", maintainer.Synced.Load(), log.Index())
+	if !maintainer.syncLocalExtents(ctx, log.Index()) || maintainer.SyncedIndex.Load() != log.Index() {
+		t.Errorf("commits up to %d are reported as synced, want %d", maintainer.SyncedIndex.Load(), log.Index())
 	}
 
 	testDisk.CutPower(func() { must(t, store.Close()) })

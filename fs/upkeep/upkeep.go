@@ -34,8 +34,8 @@ import (
 	"dfs/net/peer"
 )
 
-// disownRetryPause is the pause between attempts to give up replicas that a stopped block store had not synced.
-const disownRetryPause = 5 * time.Second
+// syncRetryPause is the pause between attempts to give up replicas that a stopped block store had not synced.
+const syncRetryPause = 5 * time.Second
 
 // Dependencies are the parts and settings of a peer that its StoreMaintainer uses.
 type Dependencies struct {
@@ -50,18 +50,18 @@ type Dependencies struct {
 	Net         *peer.Net
 	Pool        *pool.Pool
 
-	Started   *atomic.Bool          // this peer serves
-	Leading   func() bool           // this peer leads
-	Copying   func() bool           // this peer is making missing copies
-	Confirmed func() bool           // all storing members are known to have this peer's history
-	Quit      func(error)           // ends the daemon
-	Checked   func(context.Context) // called whenever the store is known to have all data that the state expects
+	Started          *atomic.Bool          // this peer serves
+	Leading          func() bool           // this peer leads
+	Copying          func() bool           // this peer is making missing copies
+	HistoryConfirmed func() bool           // all storing members are known to have this peer's history
+	Quit             func(error)           // ends the daemon
+	OnStoreChecked   func(context.Context) // called whenever the store is known to have all data that the state expects
 
 	MoveShard func(context.Context, extent.Extent) error    // see repair.Repairer.MoveShard
 	Recall    func(context.Context, uint64, meta.Ino) error // see repair.Options.Recall
 
-	TasksMark  string        // name of the file among the tasks' data which says that they are encrypted
-	SweepEvery time.Duration // between two looks for orphaned extents; 0: an hour
+	TasksEncryptedFile string        // name of the file among the tasks' data which says that they are encrypted
+	SweepEvery         time.Duration // between two looks for orphaned extents; 0: an hour
 
 	Hours clock.DailyWindow // of the daily burst; zero: DefaultHours
 	Now   func() time.Time  // the local wall clock
@@ -71,29 +71,29 @@ type Dependencies struct {
 type StoreMaintainer struct {
 	Dependencies
 
-	Blocks        *disks.Store
-	Burst         *job.DailyMaintenanceWindow
-	Claims        *repair.MissingReplicaDetector
-	Gate          *repair.ReplicaDropSafetyCheck
-	Healer        *repair.LocalReplicaRepairer
-	Scrubber      *repair.Scrubber
-	Leftovers     MissedDeletions
-	loggedFlusher repair.RaftLogExtentFlusher
-	freedDeleter  repair.FreedBlockDeleter
-	sweeper       repair.OrphanSweeper
-	sweepSavedAt  time.Time
-	checkRunning  atomic.Bool // checkNewExtents runs
-	badReports    *badReplicaReports
+	Blocks          *disks.Store
+	Window          *job.DailyMaintenanceWindow
+	MissingDetector *repair.MissingReplicaDetector
+	DropCheck       *repair.ReplicaDropSafetyCheck
+	Healer          *repair.LocalReplicaRepairer
+	Scrubber        *repair.Scrubber
+	MissedDeletions MissedDeletions
+	loggedFlusher   repair.RaftLogExtentFlusher
+	freedDeleter    repair.FreedBlockDeleter
+	sweeper         repair.OrphanSweeper
+	sweepSavedAt    time.Time
+	checkRunning    atomic.Bool // checkNewExtents runs
+	badReports      *badReplicaReports
 
-	Synced              atomic.Uint64 // all data stored for commits up to this index is on disk
-	Dropped             atomic.Uint64 // all blocks freed up to this index are deleted
-	OnlyHere            atomic.Bool   // the block store has stopped, and no other peer has some of its unsynced extents
+	SyncedIndex         atomic.Uint64 // all data stored for commits up to this index is on disk
+	DeletedIndex        atomic.Uint64 // all blocks freed up to this index are deleted
+	HoldsLastCopy       atomic.Bool   // the block store has stopped, and no other peer has some of its unsynced extents
 	Encrypted           atomic.Bool   // the disk has no plain data of users
 	legacyTruncated     legacyTruncatedFiles
-	tailCheckBegun      atomic.Bool            // repair.LostFileTailChecker.BeginChecks has succeeded
-	logCopyProgress     logToStoreCopyProgress // used only by run, except for confirmStreak
-	surveysReadOnly     atomic.Bool            // SurveyReadOnly is running
-	stoppedScrubStarted bool                   // used only by run: a stopped block store is being read completely
+	tailCheckBegun      atomic.Bool      // repair.LostFileTailChecker.BeginChecks has succeeded
+	loggedFlush         loggedFlushState // used only by run, except for confirmStreak
+	surveysReadOnly     atomic.Bool      // SurveyReadOnly is running
+	stoppedScrubStarted bool             // used only by run: a stopped block store is being read completely
 
 	scrubRequired  atomic.Bool // unverifiedFile exists, or could not be written
 	scrubEstimator scrubTimeLeftEstimator
@@ -108,21 +108,21 @@ type StoreMaintainer struct {
 }
 
 // Open opens the block store with opts, to which it adds its own callbacks. The caller runs and closes Blocks, and
-// passes every log entry to Claims and Leftovers.
+// passes every log entry to MissingDetector and MissedDeletions.
 func Open(deps Dependencies, opts disks.Options) (_ *StoreMaintainer, err error) {
 	sm := &StoreMaintainer{Dependencies: deps, badReports: newBadReplicaReports()}
-	sm.Leftovers.maintainer = sm
+	sm.MissedDeletions.maintainer = sm
 	marker, unverified := sm.loadUnverified()
 	sm.scrubEstimator.targetPasses.Store(marker.targetPasses)
 	sm.scrubRequired.Store(unverified)
 
-	sm.Burst = sm.newMaintenanceWindow()
-	sm.Claims = sm.newMissingDetector() // first, because the store reports its disks while it opens
-	sm.Claims.RequestSurvey()
+	sm.Window = sm.newMaintenanceWindow()
+	sm.MissingDetector = sm.newMissingDetector() // first, because the store reports its disks while it opens
+	sm.MissingDetector.RequestSurvey()
 
 	opts.Outdated = sm.pruneOutdated
 	opts.Lost = sm.lostBlocks
-	opts.Expendable = sm.RoomOfTrash
+	opts.Expendable = sm.ReclaimableTrashBytes
 	opts.OnChange = sm.disksChanged
 	opts.Reclaims = true
 	opts.First.OnBad = func(id blockstore.ID) { sm.Healer.SuspectRotten(id, 0) } // only while the store runs
@@ -134,7 +134,7 @@ func Open(deps Dependencies, opts disks.Options) (_ *StoreMaintainer, err error)
 
 	sm.delayedEvents.delaying = !sm.Blocks.AllDisksInUse()
 	sm.Pool.RecordStart(sm.ID.ID(), sm.Blocks.Losses())
-	sm.Gate = &repair.ReplicaDropSafetyCheck{
+	sm.DropCheck = &repair.ReplicaDropSafetyCheck{
 		Holders: sm,
 		Pool:    sm.Pool,
 		Members: sm.Roster.View,
@@ -170,7 +170,7 @@ func (sm *StoreMaintainer) newMissingDetector() *repair.MissingReplicaDetector {
 
 		Returning: func() bool { return sm.Blocks.BeginReclaim() != nil },
 		Elsewhere: func(ctx context.Context, e extent.Extent) bool {
-			return newElsewhereCheck(sm.Roster.View(), sm.ExamineAt)(ctx, e)
+			return newOtherHolderCheck(sm.Roster.View(), sm.ExamineAt)(ctx, e)
 		},
 	}
 }
@@ -182,7 +182,7 @@ func (sm *StoreMaintainer) Start(s *stage.GoroutineGroup, mounted *drive.Mount) 
 	s.Run("daily burst", sm.trackWindowProgress)
 	s.Run("sweep", sm.runSweeper)
 	s.Run("data of leaving members", sm.auditLeavingMembers)
-	s.Run("leftovers", sm.Leftovers.run)
+	s.Run("leftovers", sm.MissedDeletions.run)
 	s.Run("last copies", sm.runReplicaRegistrar)
 	s.Run("plain remains", (&plaintextPurger{StoreMaintainer: sm, mount: mounted}).run)
 	s.Run("late disks", sm.releaseDelayedEvents)
@@ -193,12 +193,12 @@ func (sm *StoreMaintainer) Start(s *stage.GoroutineGroup, mounted *drive.Mount) 
 
 // run syncs, checks and drops until ctx ends.
 func (sm *StoreMaintainer) run(ctx context.Context) error {
-	verified := false      // the store was checked for extents that were unsynced when this peer last stopped
-	var nextSync time.Time // time of the next attempt
-	answeringBefore := 0   // number of peers that answered at the last tick
+	verified := false        // the store was checked for extents that were unsynced when this peer last stopped
+	var nextSyncAt time.Time // time of the next attempt
+	lastAnswering := 0       // number of peers that answered at the last tick
 
 	if sm.Blocks.UnreadPages() > 0 { // the lost records may name any extent
-		sm.Claims.Reset()
+		sm.MissingDetector.Reset()
 	}
 	for range clock.Ticks(ctx, stage.CheckInterval) {
 		if sm.diskChangePending.Swap(false) {
@@ -213,19 +213,19 @@ func (sm *StoreMaintainer) run(ctx context.Context) error {
 		_, answering := roster.Others(new(sm.Roster.View()), sm.ID.ID())
 
 		// A peer that has come back may have the blocks that the healer lacks.
-		if len(answering) > answeringBefore {
+		if len(answering) > lastAnswering {
 			sm.Healer.Retry()
 		}
-		answeringBefore = len(answering)
+		lastAnswering = len(answering)
 
 		deletable := sm.storeLoggedExtents(ctx)
 
 		// The index is taken before the check, so that the sync reports only commits whose extents were checked.
 		index := sm.Store.Applied.Index()
 		if verified && sm.checkNewExtents(ctx) {
-			sm.Checked(ctx)
-			if time.Now().After(nextSync) && !sm.syncLocalExtents(ctx, index) {
-				nextSync = time.Now().Add(disownRetryPause)
+			sm.OnStoreChecked(ctx)
+			if time.Now().After(nextSyncAt) && !sm.syncLocalExtents(ctx, index) {
+				nextSyncAt = time.Now().Add(syncRetryPause)
 			}
 		}
 
@@ -233,7 +233,7 @@ func (sm *StoreMaintainer) run(ctx context.Context) error {
 			sm.scrubStoppedStore()
 		} else if done, err := sm.freedDeleter.DeleteFreed(ctx,
 			min(deletable, sm.Store.Releases.Prefix())); err == nil {
-			sm.Dropped.Store(done)
+			sm.DeletedIndex.Store(done)
 		} else if !errors.Is(err, statelog.ErrFetching) {
 			sm.Log.Warn("cannot delete freed blocks", "err", err)
 		}
@@ -259,7 +259,7 @@ func (sm *StoreMaintainer) verifyAfterStart(ctx context.Context) bool {
 		Damaged: sm.reportDamaged,
 	}
 	if !sm.Blocks.AllDisksInUse() { // the disk may come back with the last copy
-		v.Elsewhere = newElsewhereCheck(sm.Roster.View(), sm.ExamineAt)
+		v.Elsewhere = newOtherHolderCheck(sm.Roster.View(), sm.ExamineAt)
 		if err := sm.Blocks.RecordAbsentDisks(); err != nil {
 			sm.Log.Warn("cannot note that a disk is away", "err", err)
 		}
@@ -277,7 +277,9 @@ func (sm *StoreMaintainer) verifyAfterStart(ctx context.Context) bool {
 
 // reportDamaged passes an extent without any known replica to the healer, which finds its file and tries again from
 // time to time.
-func (sm *StoreMaintainer) reportDamaged(k meta.InodeExtentPair) { sm.Healer.SuspectMissing(k) }
+func (sm *StoreMaintainer) reportDamaged(replica meta.InodeExtentPair) {
+	sm.Healer.SuspectMissing(replica)
+}
 
 // surveySlice is the time that the survey after a start takes of each tick.
 const surveySlice = 100 * time.Millisecond
@@ -309,9 +311,9 @@ func (sm *StoreMaintainer) checkNewExtents(ctx context.Context) (done bool) {
 	err := error(nil)
 	for end := time.Now().Add(surveySlice); ; {
 		var n int
-		n, done, err = sm.Claims.CheckPending(ctx)
+		n, done, err = sm.MissingDetector.CheckPending(ctx)
 		lost += n
-		if err != nil || !sm.Claims.IsWalking() || time.Now().After(end) {
+		if err != nil || !sm.MissingDetector.IsWalking() || time.Now().After(end) {
 			break
 		}
 	}
@@ -332,7 +334,7 @@ func (sm *StoreMaintainer) syncLocalExtents(ctx context.Context, index uint64) b
 	_, waiting, err := v.UnsyncedCommits()
 	missed, missedErr := v.Missed(sm.ID.ID(), 0, 1)
 	v.Close()
-	if err != nil || missedErr != nil || (!waiting && len(missed) == 0) || index == sm.Synced.Load() {
+	if err != nil || missedErr != nil || (!waiting && len(missed) == 0) || index == sm.SyncedIndex.Load() {
 		return true
 	}
 
@@ -340,7 +342,7 @@ func (sm *StoreMaintainer) syncLocalExtents(ctx context.Context, index uint64) b
 		return false // or until this peer ends, which does not change the disk
 	}
 	if !sm.diskChangePending.Load() { // a lost disk may have had unsynced extents
-		sm.Synced.Store(index)
+		sm.SyncedIndex.Store(index)
 	}
 	return true
 }
@@ -366,20 +368,20 @@ func (sm *StoreMaintainer) dropUnsyncedReplicas(ctx context.Context) bool {
 		View:      sm.Store.NewestFullView,
 		Store:     syncedOnlyStore{sm.Blocks},
 		Propose:   sm.Store.Apply,
-		Elsewhere: newElsewhereCheck(sm.Roster.View(), sm.ExamineAt),
+		Elsewhere: newOtherHolderCheck(sm.Roster.View(), sm.ExamineAt),
 	}
 	heldElsewhere, onlyHere, err := v.Run(ctx)
-	if heldElsewhere > 0 || (onlyHere > 0 && !sm.OnlyHere.Swap(true)) {
+	if heldElsewhere > 0 || (onlyHere > 0 && !sm.HoldsLastCopy.Swap(true)) {
 		sm.Log.Error("the block store has stopped; other peers have its unsynced extents", "extents", heldElsewhere,
 			"only here", onlyHere)
 	}
 	return err == nil && onlyHere == 0
 }
 
-// newElsewhereCheck returns a function that reports whether another live peer confirms that it has the whole extent.
+// newOtherHolderCheck returns a function that reports whether another live peer confirms that it has the whole extent.
 // The layout alone is not enough, because it may name peers that are off or gone. A peer that does not answer is not
 // asked again.
-func newElsewhereCheck(view cluster.View,
+func newOtherHolderCheck(view cluster.View,
 	ask func(
 		context.Context, cluster.PeerID, ExtentHealthRequest,
 	) (*ExamineReply, error)) func(context.Context, extent.Extent) bool {

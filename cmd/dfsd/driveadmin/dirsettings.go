@@ -16,7 +16,7 @@ import (
 func (svc *FileAdminService) TreeSettings(
 	ctx context.Context, path string, onlyTop bool,
 ) (doc admin.TreeSettings, err error) {
-	if err := svc.Rewrites.SpreadLayouts(ctx); err != nil {
+	if err := svc.Rewrites.PropagateLayouts(ctx); err != nil {
 		return doc, err
 	}
 

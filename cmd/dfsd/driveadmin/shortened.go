@@ -17,7 +17,7 @@ const shortenedNamedMax = 100 // files in a status
 func (r *ClusterStatusReporter) shortenedStatus(ctx context.Context) admin.Shortened {
 	v := r.Store.FullView(0)
 	defer v.Close()
-	files, _ := r.Upkeep.CutFiles(v)
+	files, _ := r.Upkeep.FilesWithLostTail(v)
 	return describeShortened(v, access.Actor(ctx, r.Snapshotter.IDs, r.Roster.Role()), files)
 }
 
@@ -49,7 +49,7 @@ func (r *ClusterStatusReporter) AcceptShortened(
 	doc.Files = []admin.Path{}
 	_, err = r.Snapshotter.withCatalog(ctx, op, access.User{}, func(c *snapshotCatalog) error {
 		topInode, err := access.ResolvePath(c.view, top, func(meta.Inode) bool { return true })
-		files, listErr := r.Upkeep.CutFiles(c.view)
+		files, listErr := r.Upkeep.FilesWithLostTail(c.view)
 		for _, n := range files {
 			filePath := access.PathOrNumber(c.view, n.Ino)
 			if _, below := relativePath(path.Clean(top), filePath); below || n.Ino == topInode.Ino {

@@ -128,7 +128,7 @@ func TestIdleDiskIsAccessedOnlyInDailyBurst(t *testing.T) {
 		a.waitUntil("it makes up for the scrub", func() bool { return a.upkeep.Scrubber.State().Extents == 20 })
 		time.Sleep(4 * hour)
 		a.stop()
-		if startPeer(t, a.dataDir, asServer).upkeep.Burst.IsOpen() {
+		if startPeer(t, a.dataDir, asServer).upkeep.Window.IsOpen() {
 			t.Error("a restart repeats the burst")
 		}
 	})

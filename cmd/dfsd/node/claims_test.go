@@ -22,7 +22,7 @@ func TestExtentLostBeforeItsCommitIsRestored(t *testing.T) {
 
 		a.writeFile("before", testBlocks(2))
 		b.waitUntil("it has synced, and so has looked through what it had at its start",
-			func() bool { return b.upkeep.Synced.Load() > 0 })
+			func() bool { return b.upkeep.SyncedIndex.Load() > 0 })
 
 		pieces, commit := a.placeFile("f", placement.Layout{Copies: 2})
 		span := pieces[0].Span

@@ -52,7 +52,7 @@ func TestFailedDiskGivesUpOnlyReplicatedExtents(t *testing.T) {
 		}
 		_, err = a.store.Apply(t.Context(), op)
 		must(t, err)
-		a.waitUntil("it says that some is only here", a.upkeep.OnlyHere.Load)
+		a.waitUntil("it says that some is only here", a.upkeep.HoldsLastCopy.Load)
 
 		listHolders := func() (peers [][]cluster.PeerID) { // of each extent
 			must(t, a.WithInode(context.Background(), "/f", func(v *meta.StateView, inode meta.Inode) error {

@@ -145,13 +145,13 @@ func TestNoJobsOrUpkeepRunBelowFloor(t *testing.T) {
 		if work := a.JobWork(); len(work) > 0 {
 			t.Errorf("jobs have begun: %v", work)
 		}
-		if dropped := a.upkeep.Dropped.Load(); dropped > 0 {
+		if dropped := a.upkeep.DeletedIndex.Load(); dropped > 0 {
 			t.Errorf("the upkeep has deleted the blocks freed up to entry %d", dropped)
 		}
 
 		c.stopOld()
 		a.waitUntil("its jobs run", func() bool { return len(a.JobWork()) > 0 })
-		a.waitUntil("its upkeep runs", func() bool { return a.upkeep.Dropped.Load() > 0 })
+		a.waitUntil("its upkeep runs", func() bool { return a.upkeep.DeletedIndex.Load() > 0 })
 	})
 }
 

@@ -64,7 +64,7 @@ func (f *handoverFixture) startPeerWithDisk(name string, size int64, options ...
 		c.Trash = trash.DefaultRetention
 		c.SurplusAfter = time.Second
 	})...)
-	peer.upkeep.Gate.Holders = silentKeeperStores{peer.upkeep, f}
+	peer.upkeep.DropCheck.Holders = silentKeeperStores{peer.upkeep, f}
 	return peer
 }
 
@@ -354,7 +354,7 @@ func TestDeadPeerRemovalAwaitsSurveyWithoutVerifying(t *testing.T) {
 
 		f.keeperSilent.Store(true)
 		keeperFaults["missing"](f)
-		f.keeper.upkeep.Claims.RequestSurvey()
+		f.keeper.upkeep.MissingDetector.RequestSurvey()
 
 		if _, err := f.keeper.RemovePeer(t.Context(), admin.RemoveAsk{Peer: "goer"}); !errors.Is(err, fault.Refused) {
 			t.Errorf("the survey will find that it has the last copies: %v", err)

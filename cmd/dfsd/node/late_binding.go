@@ -50,13 +50,13 @@ func (c cyclicDependencyProxy) withLogCallbacks(opts raft.Options) raft.Options 
 // The saver of the checkpoint lies below the log. It announces snapshots, and uses the disks of the block store.
 
 func (c cyclicDependencyProxy) notifyCatchingUp()  { c.node.mounted.Driver.CatchingUp() }
-func (c cyclicDependencyProxy) beforeSnapshot()    { c.node.upkeep.Leftovers.BeforeSnapshot() }
+func (c cyclicDependencyProxy) beforeSnapshot()    { c.node.upkeep.MissedDeletions.BeforeSnapshot() }
 func (c cyclicDependencyProxy) verifyState() error { return c.node.upkeep.VerifyState() }
 
 func (c cyclicDependencyProxy) syncLog(index uint64) error { return c.node.store.Group.SyncUpTo(index) }
 
 func (c cyclicDependencyProxy) upkeepWindow() (began time.Time, open bool) {
-	return c.node.upkeep.Burst.State().Began, c.node.upkeep.Burst.IsOpen()
+	return c.node.upkeep.Window.State().Began, c.node.upkeep.Window.IsOpen()
 }
 
 func (c cyclicDependencyProxy) checkpointDisks() (list []checkpoint.CopyTargetDisk) {
@@ -118,7 +118,7 @@ func (c cyclicDependencyProxy) onBadReplica(p cluster.PeerID, s blockstore.Span,
 }
 
 func (c cyclicDependencyProxy) namedExtents(ctx context.Context, orphans []pool.OrphanReplica) ([]bool, error) {
-	return c.node.upkeep.Named(ctx, orphans)
+	return c.node.upkeep.AreReferenced(ctx, orphans)
 }
 
 func (c cyclicDependencyProxy) intactBlocks(

@@ -104,12 +104,12 @@ func (n *Node) subscribe() {
 		Store:   n.store,
 		Members: n.Membership,
 		Keys:    n.keys,
-		Claims:  n.upkeep.Claims,
+		Claims:  n.upkeep.MissingDetector,
 		Mounted: n.mounted,
 	}
 	n.store.Recent.Reset(n.store.Machine.Applied())
 	for _, s := range []state.Subscriber{
-		&n.upkeep.Leftovers, n.subscriber, &n.store.Recent, &n.store.Touched, n.plane,
+		&n.upkeep.MissedDeletions, n.subscriber, &n.store.Recent, &n.store.Touched, n.plane,
 		repair.UnlinkedInodeWatcher{Repairer: n.leader.repairer, Leading: n.leading.Load},
 		&n.store.Census, &n.store.History, &n.repairs.Trash, &n.repairs.Late, n.foregroundActivity, &n.rewrites.Changes,
 		n.Clocks,
@@ -127,9 +127,9 @@ func (n *Node) servePeerRequests() {
 	n.net.Serve(upkeep.KindSuspect, upkeep.KindSuspect, n.upkeep.ServeSuspect)
 	n.net.Serve(upkeep.KindExamine, upkeep.KindExamine, n.upkeep.ServeExamine)
 	n.net.Serve(upkeep.KindExamineMany, upkeep.KindExamineMany, n.upkeep.ServeExamineMany)
-	n.net.Serve(upkeep.KindGain, upkeep.KindGain, n.upkeep.ServeFreeableSpace)
+	n.net.Serve(upkeep.KindFreeableSpace, upkeep.KindFreeableSpace, n.upkeep.ServeFreeableSpace)
 	n.net.Serve(upkeep.KindLocate, upkeep.KindLocate, n.upkeep.ServeLocate)
-	n.net.Serve(upkeep.KindStanding, upkeep.KindStanding, n.upkeep.ServeStoreCondition)
+	n.net.Serve(upkeep.KindStoreCondition, upkeep.KindStoreCondition, n.upkeep.ServeStoreCondition)
 	n.net.Serve(upkeep.KindAdopt, upkeep.KindAdopt, roster.Guarded(roles.RequireAdmin, n.upkeep.ServeAdopt))
 	n.net.Serve(member.KindReadmit, member.KindReadmit, n.leader.memberDuties.ServeReadmit)
 	n.net.Serve(recovery.KindLogSummary, recovery.KindLogSummary, n.epochs.ServeLogSummary)

@@ -22,7 +22,7 @@ func (n *Node) openJobs() {
 		Recall:       n.mounted.Recalls.Recall,
 		Members:      n.pool.View,
 		Pool:         n.pool,
-		Gate:         n.upkeep.Gate,
+		Gate:         n.upkeep.DropCheck,
 		Pick:         n.pool.Policy,
 		Rate:         n.cfg.RepairRate,
 		Log:          n.log,

@@ -158,7 +158,7 @@ func (n *Node) openGossip() error {
 		Failed:   n.upkeep.Blocks.Failed,
 		Awaits:   n.upkeep.Blocks.IsAwaitingDisk,
 		Round:    n.runRound,
-		Trash:    n.upkeep.RoomOfTrash,
+		Trash:    n.upkeep.ReclaimableTrashBytes,
 	}
 
 	n.net.Serve(gossip.KindCheckIn, gossip.KindLoss, g.Serve)

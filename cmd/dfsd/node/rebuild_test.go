@@ -107,7 +107,7 @@ func TestSinglePeerSurvivesDamageToOneMetadataCopy(t *testing.T) {
 					t.Fatalf("after harm %d, file %d is lost", i, j)
 				}
 			}
-			must(t, a.upkeep.VerifyMaps(t.Context()))
+			must(t, a.upkeep.VerifyMetadata(t.Context()))
 			_, err := checkpoint.Verify(checkpoint.Path(a.Node.data.PartPath(datadir.CheckpointDir)),
 				a.Node.data.Cipher)
 			if err != nil || disk.HasDamaged(filepath.Join(data, "state")) ||

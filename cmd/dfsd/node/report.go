@@ -27,8 +27,8 @@ func (n *Node) secrecy() cluster.Secrecy {
 func (n *Node) measureStatus() roster.GossipedPeerStatus {
 	diskTrouble := n.upkeep.DiskTrouble() // also before the measurement, which may lack a disk that is just coming back
 	stored, capacity, reserve := n.upkeep.Blocks.Measure()
-	surveying := n.upkeep.Claims.IsSurveying() // before the healer, which gets what the survey finds
-	unverified := n.upkeep.Unverified()        // after the survey, whose end may set it
+	surveying := n.upkeep.MissingDetector.IsSurveying() // before the healer, which gets what the survey finds
+	unverified := n.upkeep.Unverified()                 // after the survey, whose end may set it
 	health := n.upkeep.Healer.Stats()
 	return roster.GossipedPeerStatus{
 		Stored:      stored,
@@ -70,7 +70,7 @@ func (n *Node) runRound(ctx context.Context) error {
 	}
 	n.mounted.Watch()
 	n.epochs.Watch()
-	leaderReport := n.mounted.LeaderReport(n.upkeep.Synced.Load(), n.upkeep.Dropped.Load(),
+	leaderReport := n.mounted.LeaderReport(n.upkeep.SyncedIndex.Load(), n.upkeep.DeletedIndex.Load(),
 		n.Membership.Declared.Load())
 	leaderReport.Owes = leaderReport.Owes || n.Membership.AwaitsVerification()
 	n.store.Group.SendNote(leaderReport.Encode())
