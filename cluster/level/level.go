@@ -100,8 +100,8 @@ const (
 
 	// Homes adds rules that keep data safe on few machines, slow links and disks that come and go.
 	//   - The state keeps the history ranges of its history (state.ChecksummedLogRange).
-	//   - The op AddDamagedExtentReplica, and the messages upkeep.KindStoreCondition and KindAdopt. A leaving member reports
-	//     a debt until the remaining copies of its data are verified.
+	//   - The op AddDamagedExtentReplica, and the messages upkeep.KindStoreCondition and KindAdopt. A leaving member
+	//     reports a debt until the remaining copies of its data are verified.
 	//   - Further disks have checkpoints.
 	//   - Snapshots of ordinary users name their owner, and peers exchange their logins (driveadmin.KindLogins).
 	//   - Holders forward the bytes of puts (remote.ReplicationChain), and answer probes of their links.

@@ -15,16 +15,16 @@ import (
 	"dfs/net/cluster"
 )
 
-// AlignReplicas finds extents whose files name different replicas, and makes the files name the same ones. A replica
-// that no file names any more is then freed. Such extents remain if a leader dies, or balancing is stopped, after one
-// file of a shared extent has moved and before the others have followed.
+// AlignReplicas makes all files that share an extent refer to the same replicas, which frees the replicas that no file
+// uses any more. The files can disagree if the leader dies, or rebalancing is stopped, after only some of them were
+// switched to a moved replica.
 //
-// Each file keeps its number of replicas. A file only gets replicas that another file names already. They are synced
-// and read back first, and the op is refused if one of them was freed meanwhile. So AlignReplicas is safe while a move
-// runs, but it may undo that move.
+// Each file keeps its replica count, and is only switched to replicas that another file already uses. These are synced
+// and verified first, and the op fails if one of them was freed meanwhile. So AlignReplicas is safe during a move,
+// although it may undo the move.
 //
-// The given function is called before each batch, and returns an error if AlignReplicas must end. AlignReplicas returns
-// how many records it has changed, and how many it could not change.
+// mayContinue is called before each batch, and ends the walk by returning an error. AlignReplicas returns the number of
+// records that it changed, and the number that it could not change.
 func (rw *Rewriter) AlignReplicas(ctx context.Context, mayContinue func() error) (aligned, left int, err error) {
 	for {
 		targets := map[blockstore.ID]targetReplicas{}
@@ -36,7 +36,7 @@ func (rw *Rewriter) AlignReplicas(ctx context.Context, mayContinue func() error)
 	}
 }
 
-// alignBatch is AlignReplicas for as many extents as targets has room for.
+// alignBatch aligns up to sharedMovesMax extents. A first walk fills targets, and a second one switches the records.
 func (rw *Rewriter) alignBatch(
 	ctx context.Context, mayContinue func() error, targets map[blockstore.ID]targetReplicas,
 ) (
@@ -69,7 +69,7 @@ func (rw *Rewriter) alignBatch(
 	return aligned, left, err
 }
 
-// forEachShared calls fn for all replicated extents that several records may name, some at a time.
+// forEachShared calls fn with batches of the records whose replicated extents may be shared.
 func (rw *Rewriter) forEachShared(
 	ctx context.Context, mayContinue func() error, fn func(*meta.StateView, []meta.InodeExtentPair) error,
 ) error {
@@ -101,15 +101,15 @@ func (rw *Rewriter) forEachShared(
 	return ctx.Err()
 }
 
-// targetReplicas is the replicas that all files of an extent are to name.
+// targetReplicas is the set of replicas that all files of an extent should refer to.
 type targetReplicas struct {
-	blocks         uint32 // that they have at least
+	blocks         uint32 // number of blocks that each replica is known to have
 	peers          []cluster.PeerID
-	utilizationSum float64 // sum of the peers' fills
+	utilizationSum float64 // sum of stored/capacity over peers
 }
 
-// isBetter reports whether r suits more files than other. If both suit as many, the emptier peers are better, because a
-// move that was interrupted went there.
+// isBetter reports whether r can serve more files than other. On a tie the emptier peers win, because an interrupted
+// move was headed there.
 func (r targetReplicas) isBetter(other targetReplicas) bool {
 	switch {
 	case r.blocks != other.blocks:
@@ -120,7 +120,8 @@ func (r targetReplicas) isBetter(other targetReplicas) bool {
 	return r.utilizationSum < other.utilizationSum
 }
 
-// findTargets adds the best replicas of those extents in list that have more replicas than a file of theirs names.
+// findTargets records in targets the best replica set for each extent in list that has more replicas than its record
+// refers to.
 func findTargets(
 	v *meta.StateView, members cluster.View, list []meta.InodeExtentPair,
 	targets map[blockstore.ID]targetReplicas,
@@ -153,7 +154,7 @@ func findTargets(
 	return nil
 }
 
-// holdersOf returns the peers that should have all of a span.
+// holdersOf returns the peers that hold all blocks of s, according to the reference counts in shared.
 func holdersOf(shared []meta.PeerBlocks, s blockstore.Span) (ids []cluster.PeerID) {
 	for _, h := range shared {
 		if h.Blocks.Covers(blockset.Run{First: s.First, End: s.First + s.Count}) {
@@ -163,7 +164,7 @@ func holdersOf(shared []meta.PeerBlocks, s blockstore.Span) (ids []cluster.PeerI
 	return ids
 }
 
-// planAlignments returns the changes that make the records in list name the replicas of their targets.
+// planAlignments returns the plans that switch the records in list to their target replicas.
 func (rw *Rewriter) planAlignments(
 	v *meta.StateView, members cluster.View, list []meta.InodeExtentPair,
 	targets map[blockstore.ID]targetReplicas,
@@ -182,7 +183,7 @@ func (rw *Rewriter) planAlignments(
 		if err != nil {
 			return nil, err
 		}
-		if len(holders) < len(newHolders) { // its layout asks for fewer
+		if len(holders) < len(newHolders) { // this file's layout needs fewer replicas
 			if newHolders, err = placement.ChooseKeepers(rw.repairOpts.Pick(file.Layout, nil), members, newHolders,
 				len(holders)); err != nil {
 				continue
@@ -202,7 +203,7 @@ func (rw *Rewriter) planAlignments(
 			New:             repair.Without(newHolders, holders),
 		}
 		if len(repair.Without(p.New, holdersOf(shared, e.Span))) > 0 {
-			continue // they have only a part of what this file needs
+			continue // the new holders lack some of this file's blocks
 		}
 
 		e.Location.Peers = slices.Clone(newHolders)

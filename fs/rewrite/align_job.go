@@ -9,29 +9,29 @@ import (
 	"dfs/net/fault"
 )
 
-// leftoverReplicaCleaner frees the replicas that an interrupted move of a shared extent has left, see
-// Rewriter.AlignReplicas. That is a walk over all extents, so there is one for each new leader, and one after each
-// change that may leave such replicas: a run of balancing, or the deletion of surplus copies.
+// leftoverReplicaCleaner decides when to run Rewriter.AlignReplicas. That walks over all extents, so it runs only once
+// for each new leader, and after each event that can leave extra replicas of shared extents: a rebalance, or the
+// deletion of surplus replicas.
 type leftoverReplicaCleaner struct {
 	log              *slog.Logger
 	align            func(ctx context.Context, mayContinue func() error) (aligned, left int, err error)
 	balanceStatus    func() (state.BalanceStatus, error)
-	isClusterHealthy func() bool // this peer leads, all named copies are reliable, and no peer is being emptied
+	isClusterHealthy func() bool // this peer is the leader, all peers are healthy, and none is being drained
 	retryPause       time.Duration
 
 	isClean        bool      // the last walk found nothing to do
-	lastBalanceEnd int64     // when the last run of balancing before that walk ended
+	lastBalanceEnd int64     // end time of the last rebalance before that walk
 	retryAt        time.Time // when to try again, if isClean is false
 }
 
-// reset makes the next pass walk again.
+// reset forces a walk on the next call of alignIfDue.
 func (c *leftoverReplicaCleaner) reset() {
 	c.isClean = false
 	c.retryAt = time.Time{}
 }
 
-// alignIfDue walks if there may be such replicas. It does nothing while balancing runs, because its moves are
-// incomplete.
+// alignIfDue runs a walk if there may be leftover replicas. It does nothing during a rebalance, whose unfinished moves
+// would look like leftovers.
 func (c *leftoverReplicaCleaner) alignIfDue(ctx context.Context, now time.Time) {
 	run, err := c.balanceStatus()
 	if err != nil || run.IsRunning() || (c.isClean && c.lastBalanceEnd == run.Ended) || now.Before(c.retryAt) {

@@ -18,38 +18,41 @@ import (
 	"dfs/net/fault"
 )
 
-// moveBatchBytes is the most that is copied before it is synced and committed; with a limited rate it is what may be copied
-// in a second. So this is also the most that a dying leader leaves unused on other peers.
+// moveBatchBytes limits the data that is copied before it is synced and committed. With a rate limit, a batch is also
+// at most one second's worth. This bounds the orphaned data that a failing leader leaves behind.
 const moveBatchBytes = 32 << 20
 
-// BalanceOptions is one walk over all extents that evens out how full the peers are.
+// BalanceOptions configures one walk of Balance.
 type BalanceOptions struct {
-	// Plan decides what moves, and follows the moves. Without one, only the names of shared extents follow.
+	// Plan chooses the moves and tracks their effect. If it is nil, the walk only updates the remaining references to
+	// shared extents that have already moved.
 	Plan *balance.Plan
-	// Shared is the same for all walks of a run. If it says so, there must be another one.
+	// Shared must be the same for all walks of a run. While it is Unfinished, another walk is needed.
 	Shared *MovedSharedExtents
-	// BeforeBatch is called before each batch of moves. It returns once moving may go on, and an error if it must stop.
+	// BeforeBatch is called before each batch of moves. It may block to pause the walk, or return an error to end it.
 	BeforeBatch func(context.Context) error
 	// OnMove is called for each extent that has moved.
 	OnMove func(from, to cluster.PeerID, bytes int64)
-	DryRun bool // decide only, and move nothing
+	DryRun bool // only report the moves to OnMove
 }
 
-// MovedSharedExtents remembers the extents that several files name, and that have moved in this run. The other names
-// follow without a copy, and only then the old peer deletes its own. The zero value remembers nothing.
+// MovedSharedExtents tracks the shared extents that have moved in this run. The other references to such an extent are
+// switched without another copy, and the old peer deletes its replica only after the last one. The zero value is ready
+// to use.
 type MovedSharedExtents struct {
-	movesByExtent map[blockstore.ID]*replicaMove // a nil one is about to move
-	// some were moved in the last walk, which may have passed other names before
+	movesByExtent map[blockstore.ID]*replicaMove // nil while the move is in progress
+	// hasPendingRefs is set if the last walk moved a shared extent. It may have passed other references before the
+	// move.
 	hasPendingRefs bool
-	// the last walk has emptied a full table, so further extents can move
+	// wasCleared is set if the last walk emptied a full table, so that more extents can move.
 	wasCleared bool
 }
 
-// Unfinished reports whether some names have yet to follow.
+// Unfinished reports whether some references may still point to the old replicas.
 func (s *MovedSharedExtents) Unfinished() bool { return s.hasPendingRefs }
 
-// beginMove notes that an extent is about to move. It returns false if it must stay: another name is about to move it
-// elsewhere, or too many have moved.
+// beginMove reserves an extent for a move. It returns false if another reference is already moving the extent, or if
+// the table is full.
 func (s *MovedSharedExtents) beginMove(id blockstore.ID) bool {
 	if s.movesByExtent == nil {
 		s.movesByExtent = map[blockstore.ID]*replicaMove{}
@@ -61,7 +64,7 @@ func (s *MovedSharedExtents) beginMove(id blockstore.ID) bool {
 	return true
 }
 
-// endMove notes whether m has moved its extent.
+// endMove records a successful move, or releases the reservation of a failed one.
 func (s *MovedSharedExtents) endMove(m *replicaMove) {
 	if m.Err != nil {
 		delete(s.movesByExtent, m.Extent.Span.Extent)
@@ -71,16 +74,17 @@ func (s *MovedSharedExtents) endMove(m *replicaMove) {
 	s.hasPendingRefs = true
 }
 
-// sharedMovesMax is how many shared extents move before their other names must follow.
+// sharedMovesMax limits how many shared extents can move before their other references must be updated.
 var sharedMovesMax = caps.New("shared extents that move", 1<<18, 3)
 
-// priorMove returns the move that another name of an extent has made, if record can do the same.
+// priorMove returns the move that was made for another reference to record's extent, if record can use the same new
+// replica.
 func (s *MovedSharedExtents) priorMove(record meta.InodeExtentPair) (from, to cluster.PeerID, ok bool) {
 	m := s.movesByExtent[record.Extent.Span.Extent]
 	if m == nil || record.Ino == meta.Striped {
 		return from, to, false
 	}
-	// The move has copied the blocks that are shared. The rest of the extent may belong to one file alone.
+	// The move copied only the shared blocks. The rest of the extent may belong to a single file.
 	copied := m.Extent.Span
 	span := record.Extent.Span
 	holders := record.Extent.Location.Peers
@@ -90,15 +94,15 @@ func (s *MovedSharedExtents) priorMove(record meta.InodeExtentPair) (from, to cl
 	return m.from, m.to, slices.Contains(holders, m.from) && !slices.Contains(holders, m.to)
 }
 
-// replicaMove is an extent of which one replica or shard goes from one peer to another.
+// replicaMove is the move of one replica or shard to another peer.
 type replicaMove struct {
 	repair.CopyPlan
 	from, to         cluster.PeerID
 	candidate        balance.MoveCandidate
-	isShared         bool       // other records name it, too
-	followsPriorMove bool       // another record has moved already, so that there is a replica
-	isPacked         bool       // it is a piece of a pack, and moves by unpack
-	file             meta.Inode // of a packed piece
+	isShared         bool       // other records refer to the same extent
+	followsPriorMove bool       // the new replica exists already, so only the record changes
+	isPacked         bool       // the piece is in a pack, and is moved by unpack
+	file             meta.Inode // set if isPacked
 }
 
 // newHolders returns the peers of the replicas after the move.
@@ -108,9 +112,9 @@ func (m *replicaMove) newHolders() []cluster.PeerID {
 	return peers
 }
 
-// Balance walks over all extents once and moves what opts.Plan says. A replica or shard is copied, and then passes
-// the drop check. Then an op replaces the old peer with the new one in the map, and the old peer deletes its copy.
-// So the number of copies never drops during a move.
+// Balance walks over all extents once and makes the moves that opts.Plan chooses. Each replica or shard is first copied
+// and verified. Then an op replaces the old peer with the new one in the file map, and the old peer deletes its
+// replica. So a move never reduces the number of replicas.
 func (rw *Rewriter) Balance(ctx context.Context, opts BalanceOptions) error {
 	var pos meta.ExtentScanCursor
 	opts.Shared.hasPendingRefs = false
@@ -156,13 +160,13 @@ func (rw *Rewriter) Balance(ctx context.Context, opts BalanceOptions) error {
 		}
 	}
 
-	if s := opts.Shared; !s.hasPendingRefs && sharedMovesMax.Full(len(s.movesByExtent)) { // all names have followed
+	if s := opts.Shared; !s.hasPendingRefs && sharedMovesMax.Full(len(s.movesByExtent)) { // all references are updated
 		*s = MovedSharedExtents{wasCleared: true}
 	}
 	return ctx.Err()
 }
 
-// chooseMoves shows the next extents to a plan and returns what moves.
+// chooseMoves offers the next batch of extents to the plan, and returns the moves that it chooses.
 func (rw *Rewriter) chooseMoves(
 	opts BalanceOptions, pos meta.ExtentScanCursor,
 ) (moves []*replicaMove, next meta.ExtentScanCursor, done bool, err error) {
@@ -178,8 +182,8 @@ func (rw *Rewriter) chooseMoves(
 	}
 
 	var counts repair.PieceCountsByExtent
-	var lastStripe blockstore.ID      // that was seen last, and
-	var shardTargets []cluster.PeerID // peers that get a shard of it
+	var lastStripe blockstore.ID      // the stripe that was seen last
+	var shardTargets []cluster.PeerID // peers that are already chosen for a shard of lastStripe
 	for _, record := range list {
 		m := &replicaMove{CopyPlan: repair.CopyPlan{UnderReplicated: meta.UnderReplicated{
 			Ino:    record.Ino,
@@ -228,7 +232,7 @@ func (rw *Rewriter) chooseMoves(
 		return nil, pos, false, err
 	}
 
-	// A peer that must still delete parts of an extent would delete its new copy too.
+	// A peer with pending deletions in an extent would delete its new replica too.
 	moves = slices.DeleteFunc(moves, func(m *replicaMove) bool {
 		cancelled := !m.followsPriorMove && !m.isPacked && slices.Contains(m.Dropping, m.to)
 		if cancelled {
@@ -240,7 +244,7 @@ func (rw *Rewriter) chooseMoves(
 	return moves, next, done, nil
 }
 
-// newMoveCandidate returns an extent as a plan wants it.
+// newMoveCandidate describes a record for balance.Plan.
 func newMoveCandidate(v *meta.StateView, record meta.InodeExtentPair) (balance.MoveCandidate, error) {
 	e := record.Extent
 	candidate := balance.MoveCandidate{Bytes: e.Span.Bytes(), Holders: e.Holders()}
@@ -252,15 +256,15 @@ func newMoveCandidate(v *meta.StateView, record meta.InodeExtentPair) (balance.M
 	file, err := v.Stat(record.Ino)
 	candidate.Goal = file.Layout.Goal()
 	if err == nil && file.Layout.PolicyName() == placement.LocalFirst && len(candidate.Holders) > 0 {
-		// The first one is on the writer's machine.
+		// The first replica is on the writer's machine, and must stay there.
 		candidate.Others, candidate.Holders = candidate.Holders[:1], candidate.Holders[1:]
 	}
 	return candidate, err
 }
 
-// canMove reports whether a record of the map can be moved. A store accepts only whole extents, and each extent only
-// once. So the record must cover its whole extent, and the new peer must never have had a part of that extent for other
-// records. A file in a pack that has no clones also counts as whole, because the move writes it as a new extent.
+// canMove reports whether a record can be moved. A store accepts only whole extents, and each extent only once. So the
+// record must cover its whole extent, and the new peer must not have held any part of it for other records. A packed
+// file without clones can move as well, because it is rewritten as a new extent.
 func (rw *Rewriter) canMove(
 	v *meta.StateView, counts *repair.PieceCountsByExtent, opts BalanceOptions, m *replicaMove,
 ) (bool, error) {
@@ -289,7 +293,7 @@ func (rw *Rewriter) canMove(
 	return !m.isShared || opts.Shared.beginMove(m.Extent.Span.Extent), nil
 }
 
-// notePendingDeletes notes which of the peers that are to get an extent must still delete parts of it.
+// notePendingDeletes sets Dropping in each move whose destination has yet to delete parts of the extent.
 func (rw *Rewriter) notePendingDeletes(v *meta.StateView, moves []*replicaMove) error {
 	byPeer := map[cluster.PeerID]map[blockstore.ID][]*repair.CopyPlan{}
 	for _, m := range moves {
@@ -307,7 +311,7 @@ func (rw *Rewriter) notePendingDeletes(v *meta.StateView, moves []*replicaMove) 
 	return nil
 }
 
-// moveBatch carries out moves. An extent whose move fails stays where it is.
+// moveBatch copies, verifies and commits moves. An extent whose move fails stays where it is.
 func (rw *Rewriter) moveBatch(ctx context.Context, opts BalanceOptions, moves []*replicaMove) {
 	size := func(i int) int64 { return moves[i].candidate.Bytes }
 	repair.ForEachSized(len(moves), size, func(i int) {
@@ -316,7 +320,7 @@ func (rw *Rewriter) moveBatch(ctx context.Context, opts BalanceOptions, moves []
 		}
 	})
 
-	// The old copy may go only when the remaining ones, including the new one, have been verified.
+	// The old replica may be dropped only after the remaining ones, including the new one, have been verified.
 	members := rw.repairOpts.Members()
 	rw.repairer.CheckDrops(ctx, len(moves), func(i int) (*repair.CopyPlan, []*repair.DropRequest) {
 		m := moves[i]
@@ -365,7 +369,7 @@ func (rw *Rewriter) copyToNewPeer(ctx context.Context, m *replicaMove) error {
 	return rw.repairOpts.Pool.Copy(ctx, m.Extent.Span, note, m.Extent.Location, m.to)
 }
 
-// commitMoves names the new peers instead of the old ones, for the moves that have not failed.
+// commitMoves replaces the old peer with the new one in the file maps, for each move that has not failed.
 func (rw *Rewriter) commitMoves(ctx context.Context, moves []*replicaMove) {
 	var shards []*replicaMove
 	var plans []*repair.CopyPlan

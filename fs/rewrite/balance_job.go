@@ -17,26 +17,26 @@ import (
 )
 
 const (
-	balancePollInterval = time.Second // maximal time between two checks of how full the peers are
-	// time after a walk in which all peers delete the moved data and report that
+	balancePollInterval = time.Second // longest time between two checks of the peers' utilization
+	// balanceSettleTime is how long the peers need after a walk to delete the moved data and report their new usage.
 	balanceSettleTime     = 10 * time.Second
-	balanceReportInterval = 5 * time.Second // time between two records of the progress in the log
+	balanceReportInterval = 5 * time.Second // interval at which progress is recorded in the log
 	// balanceWalksMax limits the walks of a run. Usually the second one finds nothing. More are needed if programs
 	// write faster than data can move.
 	balanceWalksMax = 8
 )
 
-// balancer is the memory of balanceJob.
+// balancer holds the state of balanceJob between steps.
 type balancer struct {
 	*Jobs
 	startAfter      time.Duration
 	trigger         balance.Trigger
-	walkCount       int       // of this run, under this leader
+	walkCount       int       // walks of this run under this leader
 	lastWalkMoved   bool      // the last walk has moved data
 	walkEnded       time.Time // end of the last walk
 	sharedMoves     MovedSharedExtents
 	peersBeforeWalk cluster.View             // the peers before the last walk
-	gainedBytes     map[cluster.PeerID]int64 // bytes in that walk; negative if a peer has given data away
+	gainedBytes     map[cluster.PeerID]int64 // net bytes that each peer received in the last walk
 }
 
 // balanceJob moves data from full peers to emptier ones. Package balance makes the decisions.
@@ -68,10 +68,10 @@ func (b *balancer) step(ctx context.Context) (job.StepResult, error) {
 	return job.More, err
 }
 
-// Balancing returns the present or last run.
+// Balancing returns the status of the current or last rebalance.
 func (j *Jobs) Balancing() (state.BalanceStatus, error) { return readFact(j, state.View.Balancing) }
 
-// StartBalancing asks the leader for a run, unless one goes on.
+// StartBalancing asks the leader to start a rebalance, unless one is running.
 func (j *Jobs) StartBalancing(ctx context.Context) error {
 	status, err := j.Balancing()
 	if err != nil || (status.IsRunning() && !status.Held) {
@@ -83,7 +83,7 @@ func (j *Jobs) StartBalancing(ctx context.Context) error {
 	})
 }
 
-// StopBalancing ends the run, and keeps others from beginning.
+// StopBalancing stops the current rebalance, and prevents automatic ones until the next StartBalancing.
 func (j *Jobs) StopBalancing(ctx context.Context) error {
 	return j.recordFact(ctx, state.SetRebalanceStatus{
 		Mask:          state.SetWanted,
@@ -96,7 +96,7 @@ func (b *balancer) recordRun(ctx context.Context, run state.BalanceStatus) error
 	return b.recordFact(ctx, state.SetRebalanceStatus{Mask: state.SetRun, BalanceStatus: run})
 }
 
-// BalancePlan creates a plan for the present state of the peers.
+// BalancePlan returns a plan for the peers' current utilization.
 func (j *Jobs) BalancePlan() (*balance.Plan, error) {
 	v, err := j.rewriter.repairOpts.View()
 	if err != nil {
@@ -110,13 +110,14 @@ func (j *Jobs) BalancePlan() (*balance.Plan, error) {
 	return balance.NewPlan(j.Peers(), int64(distinct.Blocks)*blockstore.Size), nil
 }
 
-// Preview calls fn for each move that a walk would make, and moves nothing. The plan follows the moves.
+// Preview calls fn for each move that a walk would make, without moving anything. It updates plan as if the moves were
+// made.
 func (j *Jobs) Preview(ctx context.Context, plan *balance.Plan, fn func(from, to cluster.PeerID, bytes int64)) error {
 	return j.rewriter.Balance(ctx, BalanceOptions{Plan: plan, Shared: &MovedSharedExtents{}, DryRun: true, OnMove: fn})
 }
 
-// Peers returns the members with the amounts that they report. Data on its way to a peer is not added, because it would
-// be counted twice for up to ten seconds after its arrival.
+// Peers returns the members with the usage that they report. It ignores data in flight, which would be counted twice
+// for up to ten seconds after it has arrived.
 func (j *Jobs) Peers() cluster.View {
 	v := j.rewriter.repairOpts.Members()
 	for i := range v.Peers {
@@ -125,15 +126,15 @@ func (j *Jobs) Peers() cluster.View {
 	return v
 }
 
-// isDue reports whether balancing must begin automatically. It does not begin while members join or leave, because
-// their data may move anyway.
+// isDue reports whether a rebalance should start automatically. None starts while members join or leave, because their
+// data may move anyway.
 func (b *balancer) isDue(status state.BalanceStatus) bool {
 	lastSpread := float64(status.Rest) / 1000
 	if !b.trigger.Observe(time.Now(), balance.NewPlan(b.Peers(), 0).Spread(), lastSpread, b.startAfter) {
 		return false
 	}
 
-	b.trigger.Reset() // the checks below count in the state, so they are not made every second
+	b.trigger.Reset() // the checks below scan the state, so they must not run every second
 	if b.opts.Repair.RepairDue() || !b.isSettled() {
 		return false
 	}
@@ -141,7 +142,7 @@ func (b *balancer) isDue(status state.BalanceStatus) bool {
 	return err == nil && plan.Spread() >= balance.StartSpread
 }
 
-// isSettled reports whether all members are present or declared dead, and no surplus replicas remain to be deleted.
+// isSettled reports whether all members are either online or declared dead, and no surplus replicas await deletion.
 func (b *balancer) isSettled() bool {
 	members := b.rewriter.repairOpts.Members()
 	for _, p := range members.Peers {
@@ -169,9 +170,9 @@ func (b *balancer) beginRun(ctx context.Context) error {
 	return b.recordRun(ctx, run)
 }
 
-// continueRun does the next walk of a run, or ends the run.
+// continueRun runs the next walk of a rebalance, or ends the rebalance.
 func (b *balancer) continueRun(ctx context.Context, run state.BalanceStatus) error {
-	// The next plan needs the peers' reports of the last walk, but waits at most balanceSettleTime for them.
+	// The next plan needs usage reports that reflect the last walk. Wait for them for at most balanceSettleTime.
 	if since := time.Since(b.walkEnded); b.walkCount > 0 && since < balanceSettleTime &&
 		(since < b.startAfter || !b.amountsAreCurrent()) {
 		return nil
@@ -190,7 +191,7 @@ func (b *balancer) continueRun(ctx context.Context, run state.BalanceStatus) err
 	switch {
 	case run.Held:
 		return b.endRun(ctx, run, spread, "somebody has stopped it")
-	case b.walkCount > 0 && b.sharedMoves.Unfinished(): // the plan is correct only after these moves
+	case b.walkCount > 0 && b.sharedMoves.Unfinished(): // usage is accurate only once all references are updated
 		walk.Plan = nil
 	case spread <= balance.StopSpread:
 		return b.endRun(ctx, run, spread, "")
@@ -223,7 +224,7 @@ func (b *balancer) continueRun(ctx context.Context, run state.BalanceStatus) err
 	err = b.rewriter.Balance(ctx, walk)
 	b.walkCount++
 	b.walkEnded = time.Now()
-	if b.sharedMoves.wasCleared { // the table has limited these walks, so they do not count
+	if b.sharedMoves.wasCleared { // walks that the full table cut short do not count towards the limit
 		b.walkCount = 1
 		b.lastWalkMoved = true
 	}
@@ -233,8 +234,8 @@ func (b *balancer) continueRun(ctx context.Context, run state.BalanceStatus) err
 	return record()
 }
 
-// amountsAreCurrent reports whether the amounts of all peers include the last walk. A plan from older ones would move
-// too much.
+// amountsAreCurrent reports whether the usage reports of all peers reflect the last walk. A plan based on older reports
+// would move too much.
 func (b *balancer) amountsAreCurrent() bool {
 	now := b.Peers()
 	for id, gained := range b.gainedBytes {
@@ -251,7 +252,7 @@ func (b *balancer) amountsAreCurrent() bool {
 	return true
 }
 
-// awaitRepair returns when nothing needs repair. It returns an error if a user has stopped balancing.
+// awaitRepair blocks while repairs are pending. It returns an error if a user has stopped the rebalance.
 func (b *balancer) awaitRepair(ctx context.Context) error {
 	for {
 		status, err := b.Balancing()
@@ -291,12 +292,12 @@ func (b *balancer) endRun(ctx context.Context, run state.BalanceStatus, spread f
 	return nil
 }
 
-// steadyRunMin is the minimal duration of a run from which the rate can be computed, because each run ends with a check
-// of the result.
+// steadyRunMin is the shortest finished run that gives a useful rate. Shorter ones are dominated by the final wait for
+// usage reports.
 const steadyRunMin = 2 * balanceSettleTime
 
-// SecondsToMove returns how long it takes to move the given bytes. It uses the rate of this run or the last one, or
-// else the highest allowed rate. It returns nil if the time is unknown.
+// SecondsToMove estimates the time to move the given bytes, from the rate of the current or last run, or else from the
+// rate limit. It returns nil if neither is known.
 func (j *Jobs) SecondsToMove(bytes int64) *float64 {
 	rate := float64(j.rewriter.repairOpts.Rate)
 	if status, err := j.Balancing(); err == nil && status.Moved > 0 {

@@ -20,58 +20,58 @@ import (
 	"dfs/net/fault"
 )
 
-// Conversion. Data for erasure coding is first written as replicas. When it has been quiet for a while, pieces of many
-// files are put into the data shards of a stripe. The shards are on disk and were read back before an op makes the
-// files name them, and only that op frees the replicas. So after a crash either the replicas or the stripe remain
-// named; the sweep deletes the rest.
+// Data with an erasure-coded layout is first written as replicas. Once it has not changed for a while, Convert gathers
+// pieces of many files into the data shards of a stripe. The shards are synced and read back before an op switches the
+// files to them, and only that op frees the replicas. So after a crash the files refer either to the replicas or to the
+// stripe, and the sweep deletes whichever is orphaned.
 //
-// Files whose layout has changed are converted, too: to stripes of another shape, or back to replicas, which are also
-// synced before the files name them. Another number of replicas is only noted (meta.UpdateReplicaGoals); repair does
+// Files whose layout has changed are converted too: to stripes of another shape, or back to replicas, which are also
+// synced before the switch. If only the replica count has changed, meta.UpdateReplicaGoals records it, and repair does
 // the rest.
 //
-// Package striping decides what shares a stripe, and when.
+// Package striping decides which pieces share a stripe, and when a stripe is written.
 const (
 	convertViewExtents = 4 << 10 // extents per view
 
-	_ = uint(meta.PackMax - striping.MaxPieces) // one op can name all pieces of a stripe
+	_ = uint(meta.PackMax - striping.MaxPieces) // compile-time check that one op can hold a stripe's pieces
 )
 
-// sharedPiecesMax limits the spans of which some names are known, and others still looked for.
+// sharedPiecesMax limits the number of shared spans whose references a walk tracks at a time.
 var sharedPiecesMax = caps.New("shared pieces in a conversion", 1<<16, 4)
 
-// ConvertOptions is the task of Convert.
+// ConvertOptions configures Convert.
 type ConvertOptions struct {
 	Before time.Time // data that was written later is not converted
-	Rate   int64     // highest rate of reading, in bytes a second
+	Rate   int64     // read rate limit in bytes/s
 	// Files, unless nil, lists the files to convert. They are converted completely, even if the last stripe is small.
 	Files []meta.Ino
-	// Changes, unless nil, limits a walk without Files to the files that may have work left.
+	// Changes, unless nil, restricts a walk without Files to the dirty files.
 	Changes *DirtyFileTracker
-	// From is the Next of the previous walk. Shared pieces before it are left alone.
+	// From is the previous walk's ConvertResult.Next. Shared spans that sort before it are skipped.
 	From blockstore.Span
 }
 
 // ConvertResult is the result of Convert.
 type ConvertResult struct {
 	Bytes           int64 // bytes moved to stripes, or from stripes to replicas
-	Stripes         int   // new ones
-	GoalsUpdated    int   // files for which another number of replicas was noted
-	UnderReplicated int   // extents of the files that wait for repair to make more replicas
+	Stripes         int   // stripes written
+	GoalsUpdated    int   // files whose replica count was updated
+	UnderReplicated int   // extents of the listed files that await more replicas
 	Left            int   // pieces that could not be converted
-	HasRecent       bool  // some pieces were written too recently
+	HasRecent       bool  // some pieces were skipped because they were written too recently
 	HasPlaintext    bool  // some replicas are not encrypted
-	Err             error // the reason for the pieces left, unless it was a concurrent change
+	Err             error // why pieces were left; nil if only because of concurrent changes
 
 	Packed       int  // pieces of small files that were moved into packs
-	MayPackLater bool // more of them may be packed later
+	MayPackLater bool // a later walk may be able to pack more
 
-	Next blockstore.Span // the shared pieces from here on had no room in this walk; zero if all had
+	Next blockstore.Span // first shared span that exceeded sharedPiecesMax; zero if none did
 }
 
 // Partial reports whether another walk must continue at Next.
 func (c ConvertResult) Partial() bool { return c.Next != blockstore.Span{} }
 
-// Convert walks over all extents once and converts those that are not stored as their files' layouts ask.
+// Convert walks over all extents once, and converts those that do not match their files' layouts.
 func (rw *Rewriter) Convert(ctx context.Context, opts ConvertOptions) (result ConvertResult, err error) {
 	c := conversionRun{Rewriter: rw, opts: opts, sharersBySpan: map[blockstore.Span][]meta.ExtentNeedingRelayout{}}
 	c.rate.Limit = opts.Rate
@@ -87,16 +87,16 @@ func (rw *Rewriter) Convert(ctx context.Context, opts ConvertOptions) (result Co
 	return c.result, err
 }
 
-// conversionRun is one run of Convert.
+// conversionRun holds the state of one call of Convert.
 type conversionRun struct {
 	*Rewriter
 	opts            ConvertOptions
 	collector       striping.Collector[meta.ExtentNeedingRelayout]
-	sharersBySpan   map[blockstore.Span][]meta.ExtentNeedingRelayout // pieces with shared blocks, until all were seen
-	packs           map[string]*pendingPack                          // by their peers
+	sharersBySpan   map[blockstore.Span][]meta.ExtentNeedingRelayout // references to shared spans, until all are found
+	packs           map[string]*pendingPack                          // by peersKey
 	rate            job.RateLimiter
 	stripesInFlight []*stripeInFlight // oldest first
-	bytesInFlight   int64             // their bytes
+	bytesInFlight   int64             // total size of their shards
 	result          ConvertResult
 }
 
@@ -123,12 +123,12 @@ func (c *conversionRun) convertAll(ctx context.Context) error {
 			return v.ToConvertIn(changedFiles, at, convertViewExtents, c.opts.Before)
 		}, func(found meta.RelayoutScanResult) error {
 			for _, ino := range found.Files {
-				changes.dirtyFiles.Add(ino) // until a walk finds nothing left in it
+				changes.dirtyFiles.Add(ino) // stays dirty until a walk finds no work in it
 			}
 			return c.convertFound(ctx, found)
 		})
 
-	// The walk has taken the changed files, so after an error they are noted again.
+	// takeFiles has cleared the dirty files, so mark them again after an error.
 	if err != nil && scanAll {
 		changes.dirtyFiles.MarkAll()
 	} else if err != nil {
@@ -163,7 +163,7 @@ func (c *conversionRun) convertFiles(ctx context.Context) error {
 	return nil
 }
 
-// dropSurplusOfFile gives up the surplus replicas of a file, and counts the missing ones, which the leader makes.
+// dropSurplusOfFile drops a file's surplus replicas. It only counts the missing ones, which the leader restores.
 func (c *conversionRun) dropSurplusOfFile(ctx context.Context, ino meta.Ino) error {
 	v, err := c.Rewriter.repairOpts.View()
 	if err != nil {
@@ -186,7 +186,7 @@ func (c *conversionRun) dropSurplusOfFile(ctx context.Context, ino meta.Ino) err
 	return cmp.Or(err, ctx.Err())
 }
 
-// convertFound converts pieces that were found in a view, except for those that wait for others of the same stripe.
+// convertFound converts the pieces of one scan result. Pieces that do not fill a stripe or a pack yet stay pending.
 func (c *conversionRun) convertFound(ctx context.Context, found meta.RelayoutScanResult) error {
 	c.result.HasRecent = c.result.HasRecent || found.Young
 	c.result.HasPlaintext = c.result.HasPlaintext || found.Plain
@@ -223,10 +223,11 @@ func (c *conversionRun) convertFound(ctx context.Context, found meta.RelayoutSca
 	return c.collectSmallPieces(ctx, found)
 }
 
-// collectSharers returns piece and all other pieces that name the same blocks, once all of them were seen. Then they
-// can name the same blocks of a stripe. If they have different layouts, they are not converted.
+// collectSharers gathers the pieces that refer to the same blocks as piece, so that they can still share them after the
+// conversion. It returns all of them once the last one is found, and nil until then. It also returns nil if their
+// layouts differ, or if they are too many for one op.
 func (c *conversionRun) collectSharers(piece meta.ExtentNeedingRelayout) []meta.ExtentNeedingRelayout {
-	// The table is full. The last quarter of its spans is left to the next walk.
+	// If the table is full, leave the last quarter of its spans to the next walk.
 	if c.sharersBySpan[piece.Extent.Span] == nil && c.isSpanInThisWalk(piece.Extent.Span) &&
 		sharedPiecesMax.Full(len(c.sharersBySpan)) {
 		later := slices.SortedFunc(maps.Keys(c.sharersBySpan), compareSpans)[len(c.sharersBySpan)*3/4:]
@@ -256,8 +257,8 @@ func (c *conversionRun) collectSharers(piece meta.ExtentNeedingRelayout) []meta.
 	return list
 }
 
-// isSpanInThisWalk reports whether this walk collects the names of a shared span. Walks take the spans in turns,
-// because those that can never be converted would fill the table each time.
+// isSpanInThisWalk reports whether this walk collects the references to a shared span. Successive walks cover
+// successive ranges of spans. Otherwise spans that can never be converted could fill the table every time.
 func (c *conversionRun) isSpanInThisWalk(s blockstore.Span) bool {
 	return compareSpans(s, c.opts.From) >= 0 && (!c.result.Partial() || compareSpans(s, c.result.Next) < 0)
 }
@@ -266,7 +267,7 @@ func compareSpans(a, b blockstore.Span) int {
 	return cmp.Or(bytes.Compare(a.Extent[:], b.Extent[:]), cmp.Compare(a.First, b.First), cmp.Compare(a.Count, b.Count))
 }
 
-// addToStripe adds pieces with the same blocks to a stripe, and makes the one before if it is full.
+// addToStripe adds pieces that share their blocks to a pending stripe. If that stripe is full, it is written first.
 func (c *conversionRun) addToStripe(ctx context.Context, list []meta.ExtentNeedingRelayout) error {
 	full, isFull := c.collector.Put(list[0].Layout, list[0].Extent.Span.Count, list...)
 	if !isFull {
@@ -275,7 +276,7 @@ func (c *conversionRun) addToStripe(ctx context.Context, list []meta.ExtentNeedi
 	return c.beginStripe(ctx, full)
 }
 
-// replicate turns pieces of stripes into replicas.
+// replicate converts erasure-coded pieces back to replicas.
 func (c *conversionRun) replicate(ctx context.Context, list []meta.ExtentNeedingRelayout) error {
 	plans := make([]repair.CopyPlan, len(list))
 	view := c.Rewriter.repairOpts.Members()
@@ -305,7 +306,7 @@ func (c *conversionRun) replicate(ctx context.Context, list []meta.ExtentNeeding
 	return ctx.Err()
 }
 
-// flushRemainder makes the remaining packs and stripes that are worth it.
+// flushRemainder writes the pending packs and stripes that are large enough to be worthwhile.
 func (c *conversionRun) flushRemainder(ctx context.Context) error {
 	if err := c.packRemainder(ctx); err != nil {
 		return err
@@ -318,7 +319,8 @@ func (c *conversionRun) flushRemainder(ctx context.Context) error {
 	return nil
 }
 
-// makeStripe makes one stripe and returns the number of bytes in it. peersGainingSpace is the result of checkStripeSpace.
+// makeStripe writes and commits one stripe, and returns the number of file bytes in it. peersGainingSpace may receive a
+// shard even if they are full; see checkStripeSpace.
 func (rw *Rewriter) makeStripe(
 	ctx context.Context, pending striping.PendingStripe[meta.ExtentNeedingRelayout], peersGainingSpace []cluster.PeerID,
 ) (int64, error) {
@@ -336,7 +338,7 @@ func (rw *Rewriter) makeStripe(
 	data := make([]byte, int64(layout.Data)*int64(shardBlocks)*blockstore.Size)
 	op := meta.MakeStripe{Pieces: rw.readPieces(ctx, pieces, data)}
 
-	// Reading took time, so another conversion may have taken the pieces. That is cheaper to find before the write.
+	// Another conversion may have taken the pieces during the read. Check now, to avoid a useless write.
 	if err := rw.checkNotYetStriped(pieces); err != nil {
 		return 0, err
 	}
@@ -376,8 +378,7 @@ func (rw *Rewriter) makeStripe(
 	return bytes, nil
 }
 
-// recallAll ends the delegations of the files of pieces. If a mount does not answer, the op leaves its files out of the
-// stripe.
+// recallAll recalls the delegations of the pieces' files. If a mount does not answer, the op later skips its files.
 func (rw *Rewriter) recallAll(ctx context.Context, pieces []meta.ExtentNeedingRelayout) error {
 	last := meta.Ino(0)
 	for _, piece := range pieces {
@@ -393,12 +394,12 @@ func (rw *Rewriter) recallAll(ctx context.Context, pieces []meta.ExtentNeedingRe
 	return nil
 }
 
-// readPieces reads pieces into data, one after the other. Neighbours with the same blocks have one place. It returns
-// the pieces that it could read, with their places.
+// readPieces reads pieces into consecutive slots of data. Adjacent pieces that refer to the same blocks share one slot.
+// It returns the pieces that it could read, with their offsets in data.
 func (rw *Rewriter) readPieces(
 	ctx context.Context, pieces []meta.ExtentNeedingRelayout, data []byte,
 ) (list []meta.PackedPiece) {
-	var firstPieces []int // the first piece of each place
+	var firstPieces []int // index of the first piece of each slot
 	var blockOffsets []uint32
 	offset := uint32(0)
 	for i, piece := range pieces {

@@ -8,12 +8,12 @@ import (
 	"dfs/net/fault"
 )
 
-// The leader's walk and a requested conversion may put the same piece into two stripes. Its place in the later stripe
-// would take room for as long as that stripe lives.
+// The leader's walk and a requested conversion can put the same piece into two stripes. The unused copy in the second
+// stripe would waste space for as long as that stripe exists, so a stripe is abandoned if that happens.
 
 var errAlreadyStriped = fault.New("convert", fault.Conflict, "another conversion has taken some of the pieces")
 
-// checkNotYetStriped fails if one of the pieces has gone into another stripe since it was found.
+// checkNotYetStriped returns errAlreadyStriped if one of the pieces has been moved to another stripe since the scan.
 func (rw *Rewriter) checkNotYetStriped(pieces []meta.ExtentNeedingRelayout) error {
 	v, err := rw.repairOpts.View()
 	if err != nil {
@@ -32,11 +32,11 @@ func (rw *Rewriter) checkNotYetStriped(pieces []meta.ExtentNeedingRelayout) erro
 	return nil
 }
 
-// commitStripe proposes a stripe that has places for the pieces. It deletes the shards of a refused stripe.
+// commitStripe proposes the op that switches pieces to a new stripe. If the op is rejected, it deletes the shards.
 func (rw *Rewriter) commitStripe(
 	ctx context.Context, session uint64, op meta.MakeStripe, pieces []meta.ExtentNeedingRelayout,
 ) error {
-	// The check and the op share a lock, so that two conversions of this peer cannot both pass.
+	// Hold the lock across the check and the op, so that two conversions on this peer cannot both pass the check.
 	rw.stripeCommitMu.Lock()
 	defer rw.stripeCommitMu.Unlock()
 	if err := rw.checkNotYetStriped(pieces); err != nil {
@@ -47,5 +47,5 @@ func (rw *Rewriter) commitStripe(
 	if errors.Is(err, fault.Conflict) || errors.Is(err, fault.Stale) {
 		rw.deleteShardsLater(&op.Stripe)
 	}
-	return err // after other errors the outcome is unknown, and the sweep deletes the stripe if no map names it
+	return err // after other errors the outcome is unknown, so the shards are left to the sweep
 }

@@ -16,18 +16,18 @@ import (
 )
 
 const (
-	convertRate       = 32 << 20    // rate limit of a walk, in bytes per second
-	requestRate       = 256 << 20   // rate limit of requested conversions
+	convertRate       = 32 << 20    // bytes/s of the background walk
+	requestRate       = 256 << 20   // bytes/s of requested conversions
 	convertRetryPause = time.Second // pause between attempts, because commits reach the disk with a delay
 	convertTries      = 100         // attempts without progress after which the rest is left to the walk
-	packTries         = 5           // the same if only the packing of small files is left
-	// Data that is written after a request is left to the walk, or a busy directory would keep the request busy for
-	// ever. The clock of a writer may be ahead by clockSkewMax.
+	packTries         = 5           // likewise, if only small files remain to be packed
+	// A request ignores data that is written after it, or it would never finish in a busy directory. clockSkewMax
+	// allows for a writer whose clock is ahead.
 	clockSkewMax      = time.Minute
-	queuedRequestsMax = 64 // maximal number of requests that wait or are remembered
+	queuedRequestsMax = 64 // limits both the queued and the remembered requests
 )
 
-// convertJob stores files that were left alone as their layouts ask, and packs small ones.
+// convertJob converts idle files to their layouts, and packs small ones.
 func (j *Jobs) convertJob() job.Job {
 	quietPeriod := cmp.Or(j.opts.ConvertAfter, striping.QuietTime)
 	var from blockstore.Span
@@ -88,7 +88,7 @@ func (j *Jobs) convertAll(
 	return job.Done, nil
 }
 
-// ConvertStatus is the progress of a conversion that a user has asked for.
+// ConvertStatus is the progress of a conversion that a user has requested.
 type ConvertStatus struct {
 	Path    string
 	Running bool
@@ -97,7 +97,7 @@ type ConvertStatus struct {
 	Stripes int
 	Packed  int
 	Left    int
-	Note    string // why pieces are left
+	Note    string // why some pieces were not converted
 }
 
 type convertRequest struct {
@@ -105,7 +105,7 @@ type convertRequest struct {
 	files         []meta.Ino
 }
 
-// RequestConversion begins to convert the files of a directory on this peer, unless too many requests wait.
+// RequestConversion queues the conversion of a directory's files on this peer. It fails if the queue is full.
 func (j *Jobs) RequestConversion(path string, files []meta.Ino) (ConvertStatus, error) {
 	begun := ConvertStatus{Path: path, Running: true, Files: len(files)}
 	r := &convertRequest{begun, files}
@@ -136,7 +136,7 @@ func (j *Jobs) ConversionStatus(path string) (ConvertStatus, error) {
 	return ConvertStatus{}, fault.New("convert", fault.NotExist, "%s was not converted since this peer started", path)
 }
 
-// requestsJob carries out the requests, one after the other.
+// requestsJob runs the requested conversions one at a time.
 func (j *Jobs) requestsJob() job.Job {
 	return job.Job{
 		Name:      "requested conversions",

@@ -12,20 +12,20 @@ import (
 	"dfs/net/fault"
 )
 
-// Several stripes are made at once, so that one is sent while others are read, synced or committed.
+// Stripes are pipelined, so that one is being sent while others are read, synced or committed.
 const (
 	inFlightStripesMax = 3
-	inFlightBytesMax   = 48 << 20 // of their shards; programs need the rest of the pool's memory
+	inFlightBytesMax   = 48 << 20 // total size of their shards; the rest of the pool's memory is for programs
 )
 
-// stripeInFlight is a stripe that is being made. done receives its error, after dataBytes was set.
+// stripeInFlight is a stripe that is being written. Its goroutine sets dataBytes, and then sends the result on done.
 type stripeInFlight struct {
 	pieceCount            int
 	shardBytes, dataBytes int64
 	done                  chan error
 }
 
-// beginStripe begins to make a stripe. It returns an error only if the conversion cannot continue.
+// beginStripe starts writing a stripe in the background. It returns an error only if the conversion cannot continue.
 func (c *conversionRun) beginStripe(
 	ctx context.Context, pending striping.PendingStripe[meta.ExtentNeedingRelayout],
 ) error {
@@ -37,7 +37,8 @@ func (c *conversionRun) beginStripe(
 		shardBytes: (int64(layout.Data) + int64(layout.Parity)) * int64(shardBlocks) * blockstore.Size,
 	}
 
-	// On a full drive, stripes could take the last room from each other, so that none succeeds.
+	// Write one stripe at a time under foreground load, and on a nearly full drive, where concurrent stripes could
+	// compete for the last free space until all of them fail.
 	_, pickErr := striping.PickPeers(c.Rewriter.repairOpts.Pick(layout, nil), c.Rewriter.repairOpts.Members(), layout,
 		inFlightStripesMax*shardBlocks)
 	serial := pickErr != nil || (c.opts.Files == nil && c.loadYielder.IsBusy())
@@ -76,7 +77,7 @@ func (c *conversionRun) beginStripe(
 	return c.yieldToForeground(ctx, began)
 }
 
-// awaitStripes waits until another stripe may begin, and those in flight have at most maxBytes.
+// awaitStripes waits until the pipeline has a free slot, and the stripes in flight total at most maxBytes.
 func (c *conversionRun) awaitStripes(ctx context.Context, maxBytes int64) (err error) {
 	for len(c.stripesInFlight) == inFlightStripesMax || c.bytesInFlight > max(0, maxBytes) {
 		stripe := c.stripesInFlight[0]
@@ -104,8 +105,8 @@ func (c *conversionRun) recordStripe(stripe *stripeInFlight, err error) error {
 	return nil
 }
 
-// yieldToForeground lets a walk pause for programs, after work that began at the given time. Listed files are awaited by
-// somebody, or lack parity.
+// yieldToForeground pauses a background walk under foreground load, in proportion to the work done since began. A
+// conversion of listed files never pauses, because a user is waiting for it or the files lack parity.
 func (c *conversionRun) yieldToForeground(ctx context.Context, began time.Time) error {
 	if c.opts.Files != nil {
 		return ctx.Err()

@@ -14,16 +14,18 @@ import (
 	"dfs/net/fault"
 )
 
-// errNoShardSpace is the error of a stripe that needs room on a full peer, and frees too little there. Others may do better.
+// errNoShardSpace means that a stripe needs space on a full peer, and would free too little there. Other stripes may
+// still fit.
 var errNoShardSpace = fault.New("convert", fault.NoSpace, "too few peers have room for a shard")
 
-// IsNewStripeShard reports whether an extent with this note is a shard of a new stripe. Copies of shards have no session.
+// IsNewStripeShard reports whether an extent with this owner is a shard of a new stripe, which frees replicas once it
+// is committed. Shards that repair or rebalancing copies have no session.
 func IsNewStripeShard(n blockstore.ExtentOwner) bool {
 	return meta.Ino(n.Ino) == meta.Striped && n.Session != 0
 }
 
-// checkStripeSpace checks that there are peers for the shards of a stripe. It returns those that may take one although they are
-// full, because they then lose replicas of at least that size.
+// checkStripeSpace checks that enough peers can take the shards of a stripe. It returns the peers on which the stripe
+// frees at least the size of a shard. These may take a shard even if they are full.
 func (rw *Rewriter) checkStripeSpace(
 	pending striping.PendingStripe[meta.ExtentNeedingRelayout],
 ) (peersGainingSpace []cluster.PeerID, err error) {
@@ -53,21 +55,21 @@ func (rw *Rewriter) checkStripeSpace(
 		return err
 	}
 
-	// If there are too few peers even with room on all, that is the error. Otherwise another stripe may fit.
+	// If the stripe would not fit even with space on all peers, report that error. Otherwise another stripe may fit.
 	if err = fits(peersGainingSpace); errors.Is(err, fault.NoSpace) {
 		err = cmp.Or[error](fits(allPeers), errNoShardSpace)
 	}
 	return peersGainingSpace, err
 }
 
-// spaceRetries is how often a conversion that has freed replicas tries again in vain. Later it waits for the next walk.
+// spaceRetries limits the consecutive retries without progress. After that, the conversion waits for the next walk.
 const spaceRetries = 7
 
-// spaceBackoff lets a conversion wait for the room that it has freed. The peers must first delete the replicas, compact
-// their stores, and report that.
+// spaceBackoff lets a conversion wait for the space that it has freed. That space is usable only after the peers have
+// deleted the replicas, compacted their stores, and reported their new usage.
 type spaceBackoff struct{ triesLeft int }
 
-// awaitRetry takes the result of an attempt. If another one may find more room, it pauses and returns true.
+// awaitRetry pauses and returns true if an attempt ran out of space, and a retry may find more.
 func (r *spaceBackoff) awaitRetry(ctx context.Context, result ConvertResult, err error) bool {
 	if result.Stripes > 0 {
 		r.triesLeft = spaceRetries

@@ -18,28 +18,28 @@ import (
 	"dfs/net/fault"
 )
 
-// Defragmentation. Small writes leave small extents. Each costs a record on every peer and a request in every read. So
-// a window of a file with many pieces is rewritten once it is no longer written to. Each stretch of it becomes as few
-// extents as the layout's unit allows. The op compares the pieces, and does not change any timestamps.
+// Small writes leave small extents, each of which costs a record on every peer and a request in every read. So
+// Defragment rewrites a window of a file (meta.WindowBytes) that has many pieces, once writes to it have stopped. Each
+// contiguous range becomes as few extents as the layout's unit allows. The op fails if the pieces have changed, and
+// leaves timestamps alone.
 //
-// The cost for a window of 1,024 pieces of 4 KiB: 1,024 reads, some of them concurrent, one write and one sync of 4 MiB
-// per copy, and one op of some 70 KiB. The rate of rewriting is limited. The walk that finds windows uses a tenth of a
-// core.
+// A window of 1,024 pieces of 4 KiB costs 1,024 reads, one write and one sync of 4 MiB per replica, and one op of about
+// 70 KiB. Rewrites are rate-limited, and the walk that finds windows uses a tenth of a core.
 const (
-	fragmentsMin      = 64      // a window with at least fragmentsMin pieces is rewritten when it is quiet
+	fragmentsMin      = 64      // a window with at least this many pieces is rewritten once it is idle
 	fragmentsMax      = 1024    // a window with more pieces is rewritten at once, even if it is being written to
 	defragGainMin     = 4       // the number of pieces must fall by this factor
 	opPiecesMax       = 1024    // maximum pieces in one op
 	defragViewExtents = 4 << 12 // extents per view
-	retryParts        = 4       // number of parts that are tried separately after a conflict
+	retryParts        = 4       // after a conflict, a range is retried in this many parts
 )
 
 // FragmentsMax is how many extents a mount may commit to one window before it should call DefragmentWindow.
 const FragmentsMax = fragmentsMax
 
-// Defragment walks once over the parts of the drive that have changes, and rewrites windows with too many pieces: those
-// that were quiet for quietPeriod, and the worst ones at once. It returns the number of rewritten bytes, and whether it
-// has seen windows that are still too young. It rewrites at most rate bytes a second, including failed attempts.
+// Defragment walks once over the changed windows, and rewrites the fragmented ones that have been idle for quietPeriod.
+// Windows with more than fragmentsMax pieces are rewritten at once. It returns the number of bytes rewritten, and
+// whether it skipped recently written windows. rate is a limit in bytes/s, and includes failed attempts.
 func (rw *Rewriter) Defragment(
 	ctx context.Context, changes *DirtyFileTracker, quietPeriod time.Duration, rate int64,
 ) (bytes int64, sawRecent bool, err error) {
@@ -91,7 +91,7 @@ func (rw *Rewriter) Defragment(
 	return bytes, sawRecent, err
 }
 
-// deferIfRemoved reports whether a file is removed, and then remembers it for noteRestored.
+// deferIfRemoved reports whether a file has been removed. If so, it records the file for noteRestored.
 func (rw *Rewriter) deferIfRemoved(changes *DirtyFileTracker, ino meta.Ino) bool {
 	if file, err := rw.stat(ino); err != nil || !isRemoved(&file) {
 		return false
@@ -103,7 +103,7 @@ func (rw *Rewriter) deferIfRemoved(changes *DirtyFileTracker, ino meta.Ino) bool
 	return true
 }
 
-// noteRestored makes the next walk cover everything if a file that was deferred has a name again.
+// noteRestored forces a full walk if a file that deferIfRemoved skipped has been restored.
 func (rw *Rewriter) noteRestored(changes *DirtyFileTracker) {
 	for ino := range changes.removedFragmented {
 		switch file, err := rw.stat(ino); {
@@ -125,16 +125,16 @@ func (rw *Rewriter) stat(ino meta.Ino) (meta.Inode, error) {
 	return v.Stat(ino)
 }
 
-// DefragmentWindow rewrites the window of ino at off if that leaves much fewer pieces. It returns the number of
-// rewritten bytes. Parts that change meanwhile are not rewritten; the error is then fault.Conflict. It is safe for
-// concurrent use.
+// DefragmentWindow rewrites the window of ino at off, if that greatly reduces its number of pieces. It returns the
+// number of bytes rewritten. Ranges that change meanwhile are skipped, and the error is then fault.Conflict. It is safe
+// for concurrent use.
 func (rw *Rewriter) DefragmentWindow(ctx context.Context, ino meta.Ino, off int64) (bytes int64, err error) {
 	bytes, _, err = rw.defragWindow(ctx, ino, off)
 	return bytes, err
 }
 
-// defragWindow is DefragmentWindow. It also returns the number of bytes that it tried to rewrite. It yields to programs
-// only at the end, because they may overwrite the pieces that it has listed.
+// defragWindow implements DefragmentWindow, and also returns the number of bytes that it tried to rewrite. It yields to
+// foreground load only at the end, because programs could overwrite the listed pieces during a pause.
 func (rw *Rewriter) defragWindow(ctx context.Context, ino meta.Ino, off int64) (bytes, triedBytes int64, err error) {
 	select {
 	case rw.defragSlot <- struct{}{}:
@@ -147,7 +147,7 @@ func (rw *Rewriter) defragWindow(ctx context.Context, ino meta.Ino, off int64) (
 	window, ranges, err := rw.findRanges(ino, off)
 	if err == nil && len(ranges) > 0 && window.file.DelegatedTo != 0 {
 		if err = rw.repairer.Recall(ctx, window.file); err == nil {
-			window, ranges, err = rw.findRanges(ino, off) // including the flushed bytes
+			window, ranges, err = rw.findRanges(ino, off) // the recall has flushed more data
 		}
 	}
 	if err != nil {
@@ -163,7 +163,7 @@ func (rw *Rewriter) defragWindow(ctx context.Context, ino meta.Ino, off int64) (
 		case rangeErr == nil:
 			bytes += s.old.Bytes()
 		case errors.Is(rangeErr, fault.Conflict) && len(s.old) >= fragmentsMin*retryParts:
-			// Another writer is active here, but perhaps not in the whole stretch.
+			// A program is writing here, but perhaps not to the whole range.
 			for part := range slices.Chunk(s.old, (len(s.old)+retryParts-1)/retryParts) {
 				for _, run := range window.rewritableRanges(part) {
 					ranges = append(ranges, defragRange{run, s.cost})
@@ -177,8 +177,8 @@ func (rw *Rewriter) defragWindow(ctx context.Context, ino meta.Ino, off int64) (
 	return bytes, triedBytes, errors.Join(err, rw.loadYielder.Yield(ctx, began))
 }
 
-// findRanges returns the window at off, and its stretches that are worth rewriting. It leaves out stretches for
-// which there are too few peers, or too little room.
+// findRanges returns the window at off, and those of its ranges that are worth rewriting. It skips ranges for which
+// there are too few peers or too little space.
 func (rw *Rewriter) findRanges(ino meta.Ino, off int64) (w defragWindow, ranges []defragRange, err error) {
 	v, err := rw.repairOpts.View()
 	if err != nil {
@@ -189,7 +189,7 @@ func (rw *Rewriter) findRanges(ino meta.Ino, off int64) (w defragWindow, ranges 
 		return w, nil, err
 	}
 
-	// So older bytes cross the line only once for each far state.
+	// Do not merge across off-site snapshots, so that old data is sent off site only once per snapshot.
 	boundaries, err := v.FarAgeBoundaries(ino, off, meta.WindowBytes)
 	if err != nil {
 		return w, nil, err
@@ -215,8 +215,9 @@ func (rw *Rewriter) findRanges(ino meta.Ino, off int64) (w defragWindow, ranges 
 	return w, ranges, nil
 }
 
-// mayBenefitFromDefrag reports whether a window would be rewritten if no removal, far state, absent peer or lack of
-// room prevented that. A layout with a small unit keeps its windows fragmented for ever.
+// mayBenefitFromDefrag reports whether a window would be rewritten but for a temporary obstacle: a removal, an off-site
+// snapshot, an offline peer, or a lack of space. A layout with a small unit, in contrast, keeps its windows fragmented
+// permanently.
 func (rw *Rewriter) mayBenefitFromDefrag(ino meta.Ino, off int64) bool {
 	v, err := rw.repairOpts.View()
 	if err != nil {
@@ -227,7 +228,7 @@ func (rw *Rewriter) mayBenefitFromDefrag(ino meta.Ino, off int64) bool {
 	return err != nil || isRemoved(&w.file) || len(w.rewritableRanges(w.pieces)) > 0
 }
 
-// rewriteRange rewrites one stretch.
+// rewriteRange reads a range, writes and syncs it as new extents, and commits the replacement.
 func (rw *Rewriter) rewriteRange(ctx context.Context, file meta.Inode, s defragRange) error {
 	old := s.old
 	membersBefore := rw.repairOpts.Members()
@@ -256,7 +257,7 @@ func (rw *Rewriter) rewriteRange(ctx context.Context, file meta.Inode, s defragR
 			rw.repairer.Discard(&plan)
 			return fault.New("defragment", fault.Unreachable, "fewer peers are available than it has now")
 		}
-		if !s.fits(membersBefore, written.Location.Peers) { // the pool may pick other peers than findRanges has
+		if !s.fits(membersBefore, written.Location.Peers) { // the pool may have picked other peers than findRanges did
 			rw.repairer.Discard(&plan)
 			return fault.New("defragment", fault.NoSpace, "a peer has too little room to spare")
 		}
@@ -272,7 +273,8 @@ func (rw *Rewriter) rewriteRange(ctx context.Context, file meta.Inode, s defragR
 	return rw.repairer.Replace(ctx, &plan, meta.ReplaceExtents{Ino: file.Ino, Old: old, New: plan.Next})
 }
 
-// writeReplacement writes the extents that are to replace old, also to the far peers that have any of it.
+// writeReplacement writes the extents that will replace old. It also copies them to the off-site peers that hold any
+// part of old.
 func (rw *Rewriter) writeReplacement(
 	ctx context.Context, old extent.Map, data []byte, owner blockstore.ExtentOwner, layout placement.Layout,
 ) ([]pool.WrittenExtent, error) {
@@ -287,7 +289,7 @@ func (rw *Rewriter) writeReplacement(
 	return pieces, rw.repairer.CopyFar(ctx, pieces, owner, far)
 }
 
-// countOnSiteMembers returns the number of near members whose replicas count.
+// countOnSiteMembers returns the number of on-site members whose replicas count towards redundancy.
 func countOnSiteMembers(v *cluster.View) (members int) {
 	for i := range v.Peers {
 		if p := &v.Peers[i]; p.Counts() && !v.Far(p.ID) {
@@ -297,8 +299,8 @@ func countOnSiteMembers(v *cluster.View) (members int) {
 	return members
 }
 
-// readAdjacent reads adjacent pieces into data. It stops at the first error: if the pieces were replaced meanwhile,
-// each further read would make the holders search their maps for a lost replica.
+// readAdjacent reads adjacent pieces into data. It stops at the first error: if the pieces have been replaced, every
+// additional read would make the holders search the file maps for a lost replica.
 func (rw *Rewriter) readAdjacent(ctx context.Context, m extent.Map, data []byte) error {
 	m = m.Joined()
 	errs := make([]error, len(m))
@@ -323,7 +325,7 @@ func (rw *Rewriter) readAdjacent(ctx context.Context, m extent.Map, data []byte)
 	return nil
 }
 
-// mayReplace reports whether new replicas on the given peers are as safe as each piece of old, as far as layout asks.
+// mayReplace reports whether replicas on peers are at least as safe as each piece of old, up to what layout requires.
 func mayReplace(members cluster.View, layout placement.Layout, old extent.Map, peers []cluster.PeerID) bool {
 	checker := placement.RedundancyCheckerFor(members)
 	want := placement.TargetCopies(layout, checker.MemberCount())

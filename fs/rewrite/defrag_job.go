@@ -11,11 +11,11 @@ import (
 
 const (
 	defragAfter        = time.Minute // default of Options.DefragAfter
-	defragRate         = 32 << 20    // bytes a second
-	fragmentedQueueMax = 64          // windows that wait for fragmentedJob; the leader's walk finds any others
+	defragRate         = 32 << 20    // bytes/s
+	fragmentedQueueMax = 64          // windows queued for fragmentedJob; the leader's walk finds the rest
 )
 
-// defragJob rewrites fragmented windows now and then. Only its first walk covers the whole drive.
+// defragJob periodically rewrites fragmented windows. After a first walk over the whole drive, it follows the changes.
 func (j *Jobs) defragJob() job.Job {
 	quietPeriod := cmp.Or(j.opts.DefragAfter, defragAfter)
 	step := func(ctx context.Context) (job.StepResult, error) {

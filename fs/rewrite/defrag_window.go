@@ -13,19 +13,19 @@ import (
 
 // Limits on the space that defragmentation takes on a drive with snapshots. DESIGN.md has the reasons.
 const (
-	freeSpaceDivisor     = 10 // each receiver keeps this part of its capacity free
-	retainedBytesDivisor = 64 // a rewrite is costly if more than this part of the old bytes stays on the disks
+	freeSpaceDivisor     = 10 // each destination peer keeps 1/10 of its capacity free
+	retainedBytesDivisor = 64 // the cost is permanent if over 1/64 of the old bytes cannot be freed
 )
 
-// defragWindow is a window of a file in one view.
+// defragWindow is a window of a file, as read from one view.
 type defragWindow struct {
 	file          meta.Inode
-	pieces        extent.Map // that lie completely in it, and have replicas
-	ageBoundaries []int64    // see meta.StateView.AgeBoundaries
+	pieces        extent.Map // the replicated pieces that lie entirely in the window
+	ageBoundaries []int64    // offsets at which snapshots force a new record; see StateView.AgeBoundaries
 }
 
-// readWindow returns the window at off. It has no pieces if the file is removed, or consists of single blocks: those
-// cannot be joined, and are the most costly to list.
+// readWindow returns the window at off. It lists no pieces if the file is removed, or if its layout's unit is a single
+// block: such pieces cannot be merged, and are the most expensive to list.
 func readWindow(v *meta.StateView, ino meta.Ino, off int64) (w defragWindow, err error) {
 	w.file, err = v.Stat(ino)
 	if err != nil || isRemoved(&w.file) || w.file.Layout.Unit() == 1 {
@@ -50,9 +50,9 @@ func (w *defragWindow) hasAgeBoundaryAt(off int64) bool {
 	return found
 }
 
-// rewritableRanges returns the runs of adjacent records in m that are worth rewriting. A run has no gap or tail
-// inside and at most opPiecesMax records, and its number of pieces must fall by the factor defragGainMin. Records that
-// only a seam divides are one piece, because a rewrite would leave them as they are.
+// rewritableRanges returns the ranges of adjacent records in m that are worth rewriting. A range contains no hole or
+// partial block, has at most opPiecesMax records, and must shrink by a factor of defragGainMin. Records that are
+// divided only by an age boundary count as one piece, because a rewrite would divide them again.
 func (w *defragWindow) rewritableRanges(m extent.Map) (list []extent.Map) {
 	unit := int64(w.file.Layout.Unit()) * blockstore.Size
 	for len(m) > 0 {
@@ -71,7 +71,7 @@ func (w *defragWindow) rewritableRanges(m extent.Map) (list []extent.Map) {
 	return list
 }
 
-// rangesBetween returns the stretches of the window that cross none of the given offsets, which are sorted.
+// rangesBetween returns the rewritable ranges of the window that cross none of the sorted boundaries.
 func (w *defragWindow) rangesBetween(boundaries []int64) (list []extent.Map) {
 	m := w.pieces
 	for _, boundary := range boundaries {
@@ -84,17 +84,17 @@ func (w *defragWindow) rangesBetween(boundaries []int64) (list []extent.Map) {
 	return append(list, w.rewritableRanges(m)...)
 }
 
-// freeSpaceRequirement says how much free space the rewrite of a stretch asks of its receivers.
+// freeSpaceRequirement classifies how much free space the rewrite of a range needs on its destination peers.
 type freeSpaceRequirement int
 
 const (
 	costIgnored     freeSpaceRequirement = iota // the drive has no snapshots
-	costReclaimable                             // compaction gives the space back
-	costPermanent                               // the old blocks stay
+	costReclaimable                             // compaction will reclaim the old blocks
+	costPermanent                               // clones or snapshots keep some old blocks allocated
 )
 
-// costOf returns the cost of a stretch. Its old blocks stay if clones name them, or if they are in one encrypted run
-// with blocks of a snapshot.
+// costOf returns the space cost of rewriting a range. Old blocks stay allocated if clones refer to them, or if they
+// share an encrypted run with blocks of a snapshot.
 func (w *defragWindow) costOf(v *meta.StateView, m extent.Map) (freeSpaceRequirement, error) {
 	if len(w.ageBoundaries) == 0 {
 		if all, err := v.Snapshots(); err != nil || len(all) == 0 {
@@ -120,7 +120,7 @@ func (w *defragWindow) costOf(v *meta.StateView, m extent.Map) (freeSpaceRequire
 	return costReclaimable, err
 }
 
-// defragRange is a run of records that is to be rewritten.
+// defragRange is a range of adjacent records to rewrite.
 type defragRange struct {
 	old  extent.Map
 	cost freeSpaceRequirement

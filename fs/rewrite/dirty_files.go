@@ -9,23 +9,23 @@ import (
 	"dfs/fs/meta"
 )
 
-// A file's pack or stripe becomes sparse through changes of other files, and only a walk over everything finds it. Such
-// a walk is due when there are at most extentsPerSharedChange extents for each change of shared blocks.
+// extentsPerSharedChange triggers a full walk once shared blocks have changed once per this many extents of the drive.
+// Only a full walk finds a pack or stripe that has become sparse, because that happens through changes to other files.
 const extentsPerSharedChange = 256
 
-// DirtyFileTracker remembers where Defragment and Convert may find work, so that they need not walk over the whole
-// drive. These are the places that have changed since the last walk began, and those where that walk has left work. The
-// zero value knows nothing, so the next walks cover everything. It is safe for concurrent use.
+// DirtyFileTracker tracks where Defragment and Convert may find work, so that they need not walk over the whole drive.
+// It holds the files and windows that have changed since the last walk began, or that this walk left unfinished. With
+// the zero value, the first walks cover everything. It is safe for concurrent use.
 type DirtyFileTracker struct {
-	dirtyWindows      job.DirtySet[fileWindow] // that may be fragmented
-	dirtyFiles        job.DirtySet[meta.Ino]   // that may not be stored as their layouts ask
-	sharedChanges     atomic.Uint64            // changes of shared blocks since Convert has covered everything
-	removedFragmented map[meta.Ino]bool        // removed files with fragmented windows; only Defragment uses it
+	dirtyWindows      job.DirtySet[fileWindow] // windows that may be fragmented
+	dirtyFiles        job.DirtySet[meta.Ino]   // files that may not match their layouts
+	sharedChanges     atomic.Uint64            // changes to shared blocks since the last full conversion
+	removedFragmented map[meta.Ino]bool        // removed files that Defragment skipped; used only by it
 }
 
 var _ state.Subscriber = (*DirtyFileTracker)(nil)
 
-// fileWindow is the window of a file that begins at off.
+// fileWindow identifies the meta.WindowBytes of a file that start at off.
 type fileWindow struct {
 	ino meta.Ino
 	off int64
@@ -67,7 +67,8 @@ func (t *DirtyFileTracker) Reset(uint64) {
 	t.dirtyFiles.MarkAll()
 }
 
-// takeFiles begins a walk of Convert over a drive whose number of extents is given. Its results are those of Take.
+// takeFiles returns and clears the dirty files for a walk of Convert, or reports that the walk must cover everything.
+// extents is the number of extents on the drive.
 func (t *DirtyFileTracker) takeFiles(extents uint64) (files []meta.Ino, everything bool) {
 	if n := t.sharedChanges.Load(); n > 0 && n*extentsPerSharedChange >= extents {
 		t.dirtyFiles.MarkAll()

@@ -14,28 +14,28 @@ import (
 	"dfs/net/fault"
 )
 
-// Encryption of data that was stored before the cluster had a data key. The pool encrypts everything that it writes, so
-// each plain piece is read, written as a new extent and committed, like pieces that are defragmented. Pieces for
-// stripes are packed. Files that share blocks still share them afterwards.
+// Encrypt converts data that was stored before the cluster had a data key. The pool encrypts everything that it writes,
+// so each plaintext piece is simply read, written as a new extent and committed, as in defragmentation. Pieces with an
+// erasure-coded layout go into new stripes. Files that share blocks still share them afterwards.
 //
-// A walk keeps no state for the next one. So if it is interrupted between two files that share blocks, each of them
-// gets blocks of its own.
+// A walk keeps no state for the next one. So if it is interrupted between two files that share blocks, they end up with
+// separate copies.
 
-// EncryptOptions is the task of Encrypt.
+// EncryptOptions configures Encrypt.
 type EncryptOptions struct {
-	// BeforeBatch is called before each batch, and returns an error if Encrypt must end.
+	// BeforeBatch is called before each batch, and ends the walk by returning an error.
 	BeforeBatch func() error
-	AfterBatch  func(bytes int64) // called after each batch
+	AfterBatch  func(bytes int64) // receives the number of bytes that each batch encrypted
 }
 
 // EncryptResult is the result of Encrypt.
 type EncryptResult struct {
-	Found int   // plain pieces
-	Left  int   // those of them that are still plain
-	Err   error // the reason for one of them, unless it was a concurrent change
+	Found int   // plaintext pieces
+	Left  int   // those of them that could not be encrypted
+	Err   error // why a piece was left; nil if only because of concurrent changes
 }
 
-// PlainBytes returns the number of bytes of files that are not encrypted.
+// PlainBytes returns the amount of file data that is not encrypted.
 func (rw *Rewriter) PlainBytes(ctx context.Context) (bytes int64, err error) {
 	err = rw.forEachPlainBatch(ctx, func(list []meta.ExtentNeedingRelayout) error {
 		for _, piece := range list {
@@ -55,7 +55,7 @@ func (rw *Rewriter) forEachPlainBatch(ctx context.Context, fn func([]meta.Extent
 		}, fn)
 }
 
-// Encrypt walks over all extents once and encrypts those that are plain. Two calls must not run at the same time.
+// Encrypt walks over all extents once, and encrypts those in plaintext. Calls must not overlap.
 func (rw *Rewriter) Encrypt(ctx context.Context, opts EncryptOptions) (result EncryptResult, err error) {
 	e := encryptionRun{Rewriter: rw, opts: opts, newExtentsBySpan: map[blockstore.Span][]extent.Extent{}}
 	e.stripeRun = conversionRun{Rewriter: rw, opts: ConvertOptions{Files: []meta.Ino{}}}
@@ -73,12 +73,12 @@ func (rw *Rewriter) Encrypt(ctx context.Context, opts EncryptOptions) (result En
 	return e.result, err
 }
 
-// encryptionRun is one run of Encrypt.
+// encryptionRun holds the state of one call of Encrypt.
 type encryptionRun struct {
 	*Rewriter
 	opts             EncryptOptions
 	stripeRun        conversionRun
-	newExtentsBySpan map[blockstore.Span][]extent.Extent // new extents for shared ones, at offset 0 of a file
+	newExtentsBySpan map[blockstore.Span][]extent.Extent // the encrypted replacement of each shared span
 	result           EncryptResult
 }
 
@@ -116,7 +116,7 @@ func (e *encryptionRun) encryptPieces(ctx context.Context, list []meta.ExtentNee
 	return e.packStripes(ctx, forStripes)
 }
 
-// packStripes makes stripes of pieces; nil: of those that wait for others.
+// packStripes adds the pieces in list to new stripes. If list is nil, it writes the stripes that are still pending.
 func (e *encryptionRun) packStripes(ctx context.Context, list []meta.ExtentNeedingRelayout) error {
 	if err := e.opts.BeforeBatch(); err != nil {
 		return err
@@ -133,15 +133,15 @@ func (e *encryptionRun) packStripes(ctx context.Context, list []meta.ExtentNeedi
 	return err
 }
 
-// extentEncryptionPlan is the replacement of one plain piece.
+// extentEncryptionPlan describes the replacement of one plaintext piece.
 type extentEncryptionPlan struct {
 	repair.CopyPlan
-	isShared      bool // other records name the same blocks
-	reusesExtents bool // next is already named by another record
+	isShared      bool // other records refer to the same blocks
+	reusesExtents bool // Next was written and committed for another record
 }
 
-// encryptBatch replaces plain pieces by encrypted ones. Pieces that share their blocks come one after the other, so it
-// may return some for the next call.
+// encryptBatch replaces plaintext pieces with encrypted ones. Of several pieces that share their blocks, only the first
+// writes new extents. The others are returned, so that the next call can reuse these extents.
 func (e *encryptionRun) encryptBatch(
 	ctx context.Context, list []meta.ExtentNeedingRelayout,
 ) (postponed []meta.ExtentNeedingRelayout) {
@@ -194,7 +194,7 @@ func (e *encryptionRun) encryptBatch(
 
 		e.result.Left++
 		if plan.reusesExtents {
-			delete(e.newExtentsBySpan, span) // the new extents may be gone
+			delete(e.newExtentsBySpan, span) // the replacement may have been freed
 		}
 		if !errors.Is(plan.Err, fault.Conflict) && !errors.Is(plan.Err, fault.NotExist) && ctx.Err() == nil {
 			e.result.Err = plan.Err
@@ -205,7 +205,7 @@ func (e *encryptionRun) encryptBatch(
 	return postponed
 }
 
-// shiftExtentsTo returns the extents in list for a record with the same blocks in another place.
+// shiftExtentsTo returns a copy of list with the file offset and the tail of old.
 func shiftExtentsTo(list []extent.Extent, old extent.Extent) []extent.Extent {
 	list = slices.Clone(list)
 	shift := old.Off - list[0].Off
@@ -216,7 +216,7 @@ func shiftExtentsTo(list []extent.Extent, old extent.Extent) []extent.Extent {
 	return list
 }
 
-// writeEncrypted writes the new extents of a piece, unless another record has them already.
+// writeEncrypted writes the new extents of a piece, unless the plan reuses those of another record.
 func (e *encryptionRun) writeEncrypted(ctx context.Context, plan *extentEncryptionPlan) error {
 	v, err := e.Rewriter.repairOpts.View()
 	if err != nil {
@@ -262,7 +262,7 @@ func (e *encryptionRun) writeEncrypted(ctx context.Context, plan *extentEncrypti
 	return nil
 }
 
-// commit makes the file name the new extents if they are on disk.
+// commit switches the file to the new extents, provided that all their holders have synced them.
 func (e *encryptionRun) commit(ctx context.Context, plan *extentEncryptionPlan, synced map[cluster.PeerID]bool) error {
 	for _, id := range plan.New {
 		if !synced[id] {

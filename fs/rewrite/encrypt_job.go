@@ -13,9 +13,9 @@ import (
 	"dfs/net/fault"
 )
 
-const encryptReportInterval = 2 * time.Second // time between two records of the progress in the log
+const encryptReportInterval = 2 * time.Second // interval at which progress is recorded in the log
 
-// encryptJob encrypts data that was stored before the cluster had a data key, while the log says that a run goes on.
+// encryptJob encrypts data that was stored before the cluster had a data key. It is idle unless a run has been started.
 func (j *Jobs) encryptJob() job.Job {
 	return job.Job{
 		Name:     "encryption",
@@ -27,7 +27,7 @@ func (j *Jobs) encryptJob() job.Job {
 	}
 }
 
-// Encryption returns the present or last run, and the number of data keys.
+// Encryption returns the progress of the current or last run, and the number of data keys.
 func (j *Jobs) Encryption() (run state.EncryptionProgress, keys int, err error) {
 	run, err = readFact(j, func(v state.View) (state.EncryptionProgress, error) {
 		all, err := v.DataKeys()
@@ -40,7 +40,7 @@ func (j *Jobs) Encryption() (run state.EncryptionProgress, keys int, err error) 
 	return run, keys, err
 }
 
-// BeginEncryption begins a run.
+// BeginEncryption starts a run, which the leader's encryptJob carries out.
 func (j *Jobs) BeginEncryption(ctx context.Context) error {
 	return j.recordFact(ctx,
 		state.SetEncryptionProgress{EncryptionProgress: state.EncryptionProgress{
@@ -49,7 +49,8 @@ func (j *Jobs) BeginEncryption(ctx context.Context) error {
 		}})
 }
 
-// ReportPlainData begins a run if a peer stored plain data after the last one: it did not know of the key yet.
+// ReportPlainData starts a run if the cluster has a key and none is in progress. Plaintext can appear after a run if a
+// peer wrote it before learning of the key.
 func (j *Jobs) ReportPlainData(ctx context.Context) {
 	run, keys, err := j.Encryption()
 	if err == nil && keys > 0 && !run.IsRunning() {
@@ -60,7 +61,7 @@ func (j *Jobs) ReportPlainData(ctx context.Context) {
 	}
 }
 
-// encrypt encrypts the data that it finds in one walk. It ends the run when there was none.
+// encrypt is one step of encryptJob. It runs one walk, or ends the run if no plaintext is left.
 func (j *Jobs) encrypt(ctx context.Context) (job.StepResult, error) {
 	run, _, err := j.Encryption()
 	if err != nil || !run.IsRunning() {

@@ -12,21 +12,21 @@ import (
 	"dfs/fs/repair"
 )
 
-// Options are the options of the jobs. A zero duration selects the default.
+// Options configures the jobs. A zero duration selects the default.
 type Options struct {
 	repair.ClusterHooks
 	Repair   *repair.Jobs
-	Facts    func(func(state.View) error) error // calls its argument with the newest facts
+	Facts    func(func(state.View) error) error // calls its argument with the latest cluster facts
 	Propose  func(context.Context, state.ClusterFactOp) ([]byte, error)
 	Requests func() uint64 // see job.ForegroundLoadYielder
 
-	SurplusAfter time.Duration // everything must have been well for this duration before surplus copies are deleted
-	BalanceAfter time.Duration // data moves once peers have been unevenly full for this duration
+	SurplusAfter time.Duration // how long the cluster must be healthy before surplus replicas are dropped
+	BalanceAfter time.Duration // how long peers must be unevenly full before rebalancing starts
 	DefragAfter  time.Duration // time without writes after which a window is defragmented
 	ConvertAfter time.Duration // time without writes after which data is erasure-coded or packed
 }
 
-// Jobs is the background work of a Rewriter.
+// Jobs schedules the walks of a Rewriter as background jobs.
 type Jobs struct {
 	Changes DirtyFileTracker // must be subscribed to the state
 
@@ -35,11 +35,11 @@ type Jobs struct {
 	log      *slog.Logger
 
 	fragmentedWindows chan fileWindow
-	defragByteCount   atomic.Int64 // bytes
+	defragByteCount   atomic.Int64
 
 	pendingRequests chan *convertRequest
 	mu              sync.Mutex
-	recentRequests  []*convertRequest // the last ones, oldest first
+	recentRequests  []*convertRequest // the latest requests, oldest first
 }
 
 // NewJobs returns the jobs of rw.
@@ -69,7 +69,7 @@ func (j *Jobs) Jobs() []job.Job {
 	}
 }
 
-// readFact reads one of the newest facts.
+// readFact reads a value from the latest cluster facts.
 func readFact[T any](j *Jobs, read func(state.View) (T, error)) (fact T, err error) {
 	err = j.opts.Facts(func(v state.View) (err error) {
 		fact, err = read(v)
@@ -80,7 +80,8 @@ func readFact[T any](j *Jobs, read func(state.View) (T, error)) (fact T, err err
 
 const recordTimeout = 5 * time.Second
 
-// recordFact proposes a fact about a run. A new leader continues the run from it, and all peers show its progress.
+// recordFact records the progress of a run in the Raft log, so that a new leader can resume it and all peers can show
+// it.
 func (j *Jobs) recordFact(ctx context.Context, f state.ClusterFactOp) error {
 	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
 	defer cancel()

@@ -14,11 +14,11 @@ import (
 
 const (
 	movedBatch  = 256 // inodes per view
-	movedOpsMax = 16  // ops under way
+	movedOpsMax = 16  // concurrent proposals
 )
 
-// RelayoutMoved passes the layouts of moved directories on to their entries, and those of moved files to their extents.
-// Repair then makes the copies.
+// RelayoutMoved propagates the layouts of moved directories to their entries, and those of moved files to their
+// extents. Repair then creates the missing replicas.
 func (rw *Rewriter) RelayoutMoved(ctx context.Context) error {
 	for _, stage := range []meta.MoveStage{meta.MovedDirs, meta.MovedFiles} {
 		for {
@@ -37,9 +37,9 @@ func (rw *Rewriter) RelayoutMoved(ctx context.Context) error {
 	return nil
 }
 
-// ConvertMoved converts the moved files whose stripes have less parity than their new layouts ask for, at a rate in
-// bytes a second. Files stay listed while another try may succeed. If the members are too few or too full, the files
-// are left to the usual conversion.
+// ConvertMoved converts the moved files whose stripes have less parity than their new layouts require. rate is a limit
+// in bytes/s. A file stays on the list of moved files while a retry may succeed. If there are too few members or too
+// little space, it is left to the regular conversion.
 func (rw *Rewriter) ConvertMoved(ctx context.Context, rate int64) (lastErr error) {
 	for after := meta.Ino(0); ; {
 		list, err := rw.listMoved(meta.MovedStripes, after)

@@ -7,12 +7,13 @@ import (
 	"dfs/cluster/job"
 )
 
-// movedFilesJob makes the data of moved files want the copies of their new directories.
+// movedFilesJob applies the replica count of their new directories to moved files.
 func (j *Jobs) movedFilesJob() job.Job {
 	return movedJob("moved files", job.ShortInterval, j.rewriter.RelayoutMoved)
 }
 
-// movedStripesJob does the same for stripes with too little parity. That may take long, so it is a job of its own.
+// movedStripesJob converts moved files whose stripes have too little parity. That can take long, so it is a separate
+// job.
 func (j *Jobs) movedStripesJob() job.Job {
 	return movedJob("moved stripes", convertRetryPause,
 		func(ctx context.Context) error { return j.rewriter.ConvertMoved(ctx, convertRate) })

@@ -17,15 +17,15 @@ import (
 	"dfs/net/fault"
 )
 
-// Packing. Each small file is first written as an extent of its own. The walk of Convert later packs files that have
-// their replicas on the same peers into one extent on those peers. The pack is on their disks and was read back before
-// an op makes the files name it, and only that op frees the old extents.
+// Each small file is first written as a separate extent. Convert later packs files whose replicas are on the same peers
+// into one extent on those peers. The pack is synced and read back before an op switches the files to it, and only that
+// op frees the old extents.
 const (
-	packPiecesMin   = 16   // fewer pieces wait for more, unless somebody waits for them or they come from a sparse pack
-	pendingPacksMax = 1024 // sets of peers for which pieces are collected at a time
+	packPiecesMin   = 16   // minimum size of a pack, except on request or when repacking a sparse one
+	pendingPacksMax = 1024 // packs being filled at a time, one for each set of peers
 )
 
-// pendingPack is the data of one pack.
+// pendingPack collects the pieces for one pack.
 type pendingPack struct {
 	peers          []cluster.PeerID
 	pieces         []meta.ExtentNeedingRelayout
@@ -34,7 +34,7 @@ type pendingPack struct {
 	fromSparsePack bool // some pieces come from a sparse pack
 }
 
-// peersKey returns the same text for the same peers in any order.
+// peersKey returns a map key for a set of peers that does not depend on their order.
 func peersKey(peers []cluster.PeerID) string {
 	var key []byte
 	byID := func(a, b cluster.PeerID) int { return bytes.Compare(a[:], b[:]) }
@@ -44,7 +44,7 @@ func peersKey(peers []cluster.PeerID) string {
 	return string(key)
 }
 
-// collectSmallPieces collects the small pieces that were found in a view, and makes the packs that are full.
+// collectSmallPieces adds the small pieces of a scan result to pending packs, and writes the packs that are full.
 func (c *conversionRun) collectSmallPieces(ctx context.Context, found meta.RelayoutScanResult) error {
 	c.result.MayPackLater = c.result.MayPackLater || found.YoungSmall
 	checker := placement.RedundancyCheckerFor(c.Rewriter.repairOpts.Members())
@@ -77,7 +77,8 @@ func (c *conversionRun) collectSmallPieces(ctx context.Context, found meta.Relay
 	return nil
 }
 
-// pendingPackFor returns the pending pack of some peers, with room in one place for the given number of pieces.
+// pendingPackFor returns the pending pack for a peersKey, with space for the given number of pieces that share their
+// blocks. If the current pack is full, it is written and replaced.
 func (c *conversionRun) pendingPackFor(ctx context.Context, key string, pieces int) (pack *pendingPack, err error) {
 	pack = c.packs[key]
 	switch {
@@ -97,7 +98,7 @@ func (c *conversionRun) pendingPackFor(ctx context.Context, key string, pieces i
 	return c.packs[key], err
 }
 
-// packRemainder makes the packs that are not full.
+// packRemainder writes or discards all pending packs.
 func (c *conversionRun) packRemainder(ctx context.Context) error {
 	for key, pack := range c.packs {
 		delete(c.packs, key)
@@ -108,8 +109,8 @@ func (c *conversionRun) packRemainder(ctx context.Context) error {
 	return nil
 }
 
-// packSmall makes a pack if it is worth it. After a failure the files stay as they are, which is as their layouts ask.
-// So it returns an error only if ctx has ended.
+// packSmall writes a pack if it is large enough to be worthwhile. A failure is harmless, because unpacked files also
+// match their layouts, so packSmall returns an error only if ctx has ended.
 func (c *conversionRun) packSmall(ctx context.Context, pack *pendingPack) error {
 	if !pack.fromSparsePack &&
 		(pack.distinctPieces < 2 || (pack.distinctPieces < packPiecesMin && c.opts.Files == nil)) {
@@ -129,7 +130,7 @@ func (c *conversionRun) packSmall(ctx context.Context, pack *pendingPack) error 
 	return c.yieldToForeground(ctx, began)
 }
 
-// writePack makes one pack, and returns the number of pieces that are in it now.
+// writePack writes and commits one pack, and returns the number of pieces that were moved into it.
 func (rw *Rewriter) writePack(ctx context.Context, pack *pendingPack) (int, error) {
 	if err := rw.checkFreeSpace(pack.peers, pack.blocks); err != nil {
 		return 0, err
@@ -157,7 +158,7 @@ func (rw *Rewriter) writePack(ctx context.Context, pack *pendingPack) (int, erro
 	r, err := rw.repairOpts.ProposeUnder(ctx, owner.Session,
 		meta.PackSmallFiles{Span: written.Span, Location: written.Location, Pieces: pieces})
 	if errors.Is(err, fault.Conflict) || errors.Is(err, fault.Stale) {
-		// After other errors the outcome is unknown, and the sweep decides.
+		// The op was rejected. After other errors its outcome is unknown, so the pack is left to the sweep.
 		rw.repairOpts.Pool.DeleteLater(written.Span, pack.peers...)
 	}
 	switch {
@@ -186,8 +187,8 @@ func (rw *Rewriter) countPacked(pack blockstore.ID, pieces []meta.PackedPiece) (
 	return n, nil
 }
 
-// checkFreeSpace returns an error unless each peer answers and may take the given number of blocks without using its
-// reserve.
+// checkFreeSpace returns an error unless each peer is available and can store the given number of blocks without using
+// its reserve.
 func (rw *Rewriter) checkFreeSpace(peers []cluster.PeerID, blocks uint32) error {
 	view := placement.ExcludeMaintenance(placement.WithFreeReserve(placement.TreatFarAsNear(rw.repairOpts.Members())))
 	for _, id := range peers {
@@ -204,7 +205,7 @@ func (rw *Rewriter) checkFreeSpace(peers []cluster.PeerID, blocks uint32) error 
 	return nil
 }
 
-// writeAndVerify writes an extent to peers, and reads it back from each near one.
+// writeAndVerify writes an extent to peers, and reads it back from each on-site peer.
 func (rw *Rewriter) writeAndVerify(
 	ctx context.Context, data []byte, owner blockstore.ExtentOwner, peers []cluster.PeerID,
 ) (pool.WrittenExtent, error) {
@@ -227,8 +228,8 @@ func (rw *Rewriter) writeAndVerify(
 	return pieces[0], err
 }
 
-// unpack moves a piece of a pack by writing it as an extent of its own, because a store takes only whole extents. A
-// later walk packs it on its new peers.
+// unpack moves a packed piece by rewriting it as a separate extent, because a store accepts only whole extents. A later
+// walk packs it again on its new peers.
 func (rw *Rewriter) unpack(ctx context.Context, m *replicaMove) error {
 	e := m.Extent
 	if err := rw.repairer.Recall(ctx, m.file); err != nil {

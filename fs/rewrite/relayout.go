@@ -6,8 +6,8 @@ import (
 	"dfs/fs/meta"
 )
 
-// Relayout gives the entries of directories whose layout has changed the new one, down to the last directory. Convert
-// then finds their data. It returns the number of finished directories.
+// Relayout propagates changed directory layouts to all descendants, whose data Convert then converts. It returns the
+// number of directories that it has finished.
 func (rw *Rewriter) Relayout(ctx context.Context) (dirs int, err error) {
 	for ctx.Err() == nil {
 		v, err := rw.repairOpts.View()
@@ -30,7 +30,8 @@ func (rw *Rewriter) Relayout(ctx context.Context) (dirs int, err error) {
 	return dirs, ctx.Err()
 }
 
-// PropagateLayouts does at once the relayouts that wait for the leader's next conversion. It works on every admin.
+// PropagateLayouts runs Relayout now, instead of waiting for the leader's next conversion. It works on any peer with
+// the admin role.
 func (j *Jobs) PropagateLayouts(ctx context.Context) error {
 	_, err := j.rewriter.Relayout(ctx)
 	return err

@@ -1,19 +1,21 @@
-// Package rewrite stores sound data in a better way, while programs use it:
+// Package rewrite reorganizes healthy data in the background, while programs use it:
 //
-//	convert.go    as its layout asks: erasure-coded stripes, or replicas again
-//	pack.go       small files together in one extent
-//	defrag.go     many small extents as few large ones
-//	encrypt.go    encrypted, if it is older than the cluster's key
-//	balance.go    on emptier peers
-//	surplus.go    without copies that it no longer needs
-//	align.go      on the same peers for all files that share it
-//	relayout.go   with the new layout of a directory above it
-//	moved.go      with the layout of the directory that it was moved to
+//	convert.go    erasure-codes files, or replicates them again, as their layouts require
+//	pack.go       packs small files into one extent
+//	defrag.go     merges many small extents into a few large ones
+//	encrypt.go    encrypts data that was stored before the cluster had a key
+//	balance.go    moves data from full peers to emptier ones
+//	surplus.go    drops surplus replicas
+//	align.go      makes all files that share an extent use the same replicas
+//	relayout.go   propagates a directory's new layout to its descendants
+//	moved.go      gives moved files the layout of their new directory
 //
-// Each of them is a walk that reads a view, writes and syncs the new data, and proposes an op that compares the old
-// records. So a program's write always wins, and a walk may be interrupted at any time. The steps are those of package
-// repair. The files *_job.go say when the walks run. The walks are tested in fs/repair, together with the repairs that
-// they must not disturb.
+// Each of these is a walk over the file maps. It reads a view, writes and syncs the new data, and proposes an op that
+// succeeds only if the old records are unchanged. So a program's write always wins, and a walk can be interrupted at
+// any time. A piece is one record of a file map; it refers to all or part of an extent.
+//
+// The files *_job.go schedule the walks. Package repair provides the steps that copy, verify and commit. It also has
+// the tests of the walks, because they must not interfere with repairs.
 package rewrite
 
 import (
@@ -26,14 +28,14 @@ import (
 	"dfs/net/clock"
 )
 
-// Rewriter does the walks. Two walks of one kind must not run at the same time, except for conversions.
+// Rewriter runs the walks. Two walks of the same kind must not run concurrently, except for conversions.
 type Rewriter struct {
 	repairer       *repair.Repairer
 	repairOpts     repair.Options
-	moveRate       job.RateLimiter           // of Balance, AlignReplicas and DropSurplus
-	encryptRate    job.RateLimiter           // of Encrypt
-	loadYielder    job.ForegroundLoadYielder // of Defragment and Convert
-	defragSlot     chan struct{}             // full while a window is defragmented, and during the pause after it
+	moveRate       job.RateLimiter           // limits Balance, AlignReplicas and DropSurplus
+	encryptRate    job.RateLimiter           // limits Encrypt
+	loadYielder    job.ForegroundLoadYielder // pauses Defragment and Convert under foreground load
+	defragSlot     chan struct{}             // semaphore, held while a window is rewritten and in the pause after it
 	stripeCommitMu clock.Mutex               // see commitStripe
 }
 
@@ -49,8 +51,9 @@ func New(rp *repair.Repairer) *Rewriter {
 	}
 }
 
-// walkExtents goes over all extents once. For each part, find reads a view and returns the next place and whether that
-// is the end; the time for that is limited to a tenth of a core. Then work gets the result, while no view is open.
+// walkExtents walks over all extents once, in batches. For each batch, find reads a view and returns its findings, the
+// next cursor, and whether the walk is done. It is throttled to a tenth of a core. Then work processes the findings,
+// with no view open.
 func walkExtents[T any](
 	ctx context.Context, rw *Rewriter,
 	find func(*meta.StateView, meta.ExtentScanCursor) (T, meta.ExtentScanCursor, bool, error),

@@ -14,18 +14,18 @@ import (
 	"dfs/net/fault"
 )
 
-// DropSurplus walks over all extents once and drops surplus replicas. They arise when copies were made during a
-// member's absence and the member then returns, or when a draining member's extents have been copied. As many replicas
-// remain as the layout asks for, all on members that are present, and have just verified them. It returns how many
-// extents it thinned.
+// DropSurplus walks over all extents once and drops surplus replicas. These arise when a member returns after its data
+// was re-replicated, or when the data of a draining member has been copied. Each extent keeps as many replicas as its
+// layout requires, all of them on online members and freshly verified. DropSurplus returns the number of extents that
+// lost a replica.
 func (rw *Rewriter) DropSurplus(ctx context.Context) (dropped int, err error) {
 	return rw.dropSurplusWhere(ctx, rw.repairOpts.Members, func(*cluster.View, meta.UnderReplicated, meta.Inode) bool {
 		return true
 	})
 }
 
-// DropFromDrained is DropSurplus for a cluster in which not all is well. It thins only extents with a replica on a drained
-// member, and only if members without a problem keep as many replicas as the layout wants once the dead ones are back.
+// DropFromDrained is like DropSurplus, but safe in a degraded cluster. It handles only extents with a replica on a
+// drained member. Healthy members must hold as many replicas as the layout will require once the dead members are back.
 func (rw *Rewriter) DropFromDrained(ctx context.Context) (dropped int, err error) {
 	reliableMembers := func() cluster.View {
 		v := rw.repairOpts.Members()
@@ -47,7 +47,7 @@ func (rw *Rewriter) DropFromDrained(ctx context.Context) (dropped int, err error
 		})
 }
 
-// dropSurplusWhere thins the extents for which the given function returns true.
+// dropSurplusWhere drops the surplus replicas of the extents for which mayDrop returns true.
 func (rw *Rewriter) dropSurplusWhere(
 	ctx context.Context, view func() cluster.View, mayDrop func(*cluster.View, meta.UnderReplicated, meta.Inode) bool,
 ) (dropped int, err error) {
@@ -98,8 +98,9 @@ func (rw *Rewriter) planSurplusDrop(members cluster.View, s meta.UnderReplicated
 	return repair.CopyPlan{UnderReplicated: s, Next: []extent.Extent{next}, Err: err}
 }
 
-// switchHolders commits plans that only change which of the existing replicas a record names, as far as the drop check
-// lets them pass. It returns their number, and logs the others with the given text.
+// switchHolders commits plans that copy no data, and only change which existing replicas a record refers to. Each plan
+// must pass the drop check. switchHolders returns the number of committed plans, and logs failures with the given
+// message.
 func (rw *Rewriter) switchHolders(ctx context.Context, plans []repair.CopyPlan, failure string) (switched int) {
 	for len(plans) > 0 && ctx.Err() == nil {
 		batch := plans[:repair.BatchSize(plans)]
@@ -112,7 +113,7 @@ func (rw *Rewriter) switchHolders(ctx context.Context, plans []repair.CopyPlan, 
 				p.Err = rw.moveRate.Wait(ctx, p.Extent.Span.Bytes())
 			}
 			remaining := p.Next[0].Location.Peers
-			// The near replicas suffice, so only a far one that is newly named is verified.
+			// The on-site replicas suffice, so an off-site replica is verified only if the plan adds it.
 			if !checker.NeedsFar(p.Goal) {
 				remaining = repair.Without(remaining, repair.Without(checker.FarMembers(), p.New))
 			}
@@ -132,9 +133,9 @@ func (rw *Rewriter) switchHolders(ctx context.Context, plans []repair.CopyPlan, 
 	return switched
 }
 
-// keptHolders returns the holders that keep their replicas. These are the chosen ones, unless they are more crowded
-// than others would be. It fails if those others are not all present. Far peers keep the replicas that they should
-// have.
+// keptHolders returns the holders that keep their replicas. These are the chosen ones, unless another subset is spread
+// over more machines or zones; it fails if a peer of that subset is unavailable. Off-site peers keep the replicas that
+// the goal assigns to them.
 func keptHolders(
 	members cluster.View, goal placement.RedundancyGoal, holders, chosen []cluster.PeerID,
 ) ([]cluster.PeerID, error) {
@@ -150,7 +151,7 @@ func keptHolders(
 	return append(best, far...), nil
 }
 
-// hasTrouble reports whether a peer has a problem other than a lack of room, which thinning relieves.
+// hasTrouble reports whether a peer has a problem other than low free space, which dropping replicas would relieve.
 func hasTrouble(p *cluster.Peer) bool {
 	return p.Trouble != "" && !strings.HasPrefix(p.Trouble, placement.TroubleNearlyFull)
 }

@@ -14,22 +14,22 @@ import (
 )
 
 const (
-	surplusAfter       = time.Hour        // default of Options.SurplusAfter: a member that has returned may leave again
-	surplusInterval    = 2 * time.Second  // a drained peer is emptied while its data is copied
-	quickRetryDuration = 20 * time.Second // for at least this time, fruitless walks follow each other without a rest
+	surplusAfter       = time.Hour        // default of Options.SurplusAfter; a returned member may fail again
+	surplusInterval    = 2 * time.Second  // short, so that a draining peer is emptied as its data is copied
+	quickRetryDuration = 20 * time.Second // how long walks without progress are retried before backing off
 )
 
-// surplusRemover is the memory of surplusJob.
+// surplusRemover holds the state of surplusJob between steps.
 type surplusRemover struct {
 	*Jobs
 	startAfter   time.Duration
-	healthySince time.Time // since when everything has been well; zero: it is not
+	healthySince time.Time // zero while the cluster is degraded
 	aligner      leftoverReplicaCleaner
-	interval     time.Duration // of the steps
-	idleWalks    int           // walks in a row that have thinned nothing
+	interval     time.Duration // time between steps
+	idleWalks    int           // consecutive walks that dropped nothing
 }
 
-// surplusJob deletes surplus copies, and aligns shared extents when there are none.
+// surplusJob drops surplus replicas. When there are none, it aligns the replicas of shared extents.
 func (j *Jobs) surplusJob() job.Job {
 	s := &surplusRemover{Jobs: j, startAfter: cmp.Or(j.opts.SurplusAfter, surplusAfter)}
 	s.interval = min(max(s.startAfter/4, job.ShortInterval), surplusInterval)
@@ -38,7 +38,7 @@ func (j *Jobs) surplusJob() job.Job {
 		align:         j.rewriter.AlignReplicas,
 		retryPause:    s.startAfter,
 		balanceStatus: func() (state.BalanceStatus, error) { return readFact(j, state.View.Balancing) },
-		isClusterHealthy: func() bool { // a drained peer must not wait for a long walk
+		isClusterHealthy: func() bool { // a drain must not wait for this long walk
 			view := j.opts.Roster()
 			return s.isHealthy(view) && len(s.drainingPeers(view)) == 0
 		},
@@ -74,7 +74,7 @@ func (s *surplusRemover) step(ctx context.Context) job.StepResult {
 	switch found, err := s.hasSurplus(drained); {
 	case err != nil:
 	case found:
-		s.aligner.reset() // the files of a shared extent may keep different copies
+		s.aligner.reset() // files that share an extent may keep different replicas
 		n, err := s.rewriter.DropSurplus(ctx)
 		if n > 0 || (err != nil && ctx.Err() == nil) {
 			s.log.Info("deleted surplus copies", "extents", n, "err", err)
@@ -86,8 +86,9 @@ func (s *surplusRemover) step(ctx context.Context) job.StepResult {
 	return job.More
 }
 
-// drainingPeers returns the members that are being emptied. A member that stores nothing is one of them only while it
-// has replicas. Otherwise surplus copies would never get their time of calm.
+// drainingPeers returns the members that are being drained. A non-storing member counts only while it still has
+// replicas. Otherwise it would be a permanent drain, and surplus replicas would always be dropped without waiting for
+// startAfter.
 func (s *surplusRemover) drainingPeers(members cluster.View) []cluster.PeerID {
 	ids := repair.DrainedPeers(members)
 	if len(ids) == 0 {
@@ -124,8 +125,8 @@ func (j *Jobs) hasSurplus(drained []cluster.PeerID) (bool, error) {
 	return sum.Extents > 0, err
 }
 
-// dropFromDrained deletes the replicas of drained members while not all is well. Otherwise a dead member would hold up the
-// drain for ever, and so would the full or failing disk that is the reason for it.
+// dropFromDrained drops the replicas of drained members while the cluster is degraded. Otherwise a dead member would
+// block the drain forever, and so would the full or failing disk that prompted the drain.
 func (s *surplusRemover) dropFromDrained(ctx context.Context, drained []cluster.PeerID) job.StepResult {
 	if len(drained) == 0 {
 		return job.More
@@ -148,8 +149,8 @@ func (s *surplusRemover) dropFromDrained(ctx context.Context, drained []cluster.
 	return s.recordWalk(n)
 }
 
-// recordWalk returns the result of a walk that has thinned the given number of extents. The first fruitless walks are
-// repeated soon, because the bad copies that the drop check has found are being healed.
+// recordWalk returns the step result of a walk that dropped replicas of the given number of extents. The first walks
+// without progress are retried quickly, because the bad replicas that the drop check found are being healed.
 func (s *surplusRemover) recordWalk(dropped int) job.StepResult {
 	s.idleWalks++
 	if dropped > 0 {
@@ -161,7 +162,8 @@ func (s *surplusRemover) recordWalk(dropped int) job.StepResult {
 	return job.More
 }
 
-// isHealthy reports whether all near members are there, and repair has nothing to do that it can do.
+// isHealthy reports whether all on-site storage peers are online and without problems, and no feasible repair is
+// pending.
 func (s *surplusRemover) isHealthy(v cluster.View) bool {
 	if slices.ContainsFunc(placement.WithoutFar(v).Peers, func(p cluster.Peer) bool {
 		return !p.NoStore && (p.Seen != cluster.Alive || p.State == cluster.Dead || hasTrouble(&p))
@@ -169,6 +171,6 @@ func (s *surplusRemover) isHealthy(v cluster.View) bool {
 		return false
 	}
 	sum := s.opts.Safety()
-	// The rest may wait for the room that surplus copies take.
+	// Repairs that remain may be waiting for the space that surplus replicas occupy.
 	return sum.Below == sum.Crowded || !s.opts.Repair.RepairDue()
 }

@@ -17,7 +17,7 @@ import (
 	"dfs/net/fault"
 )
 
-// disksChanged is the store's OnChange: a disk was lost or has come back, so the store is surveyed again.
+// disksChanged implements disks.Options.OnChange. A disk was lost or has returned, so the store must be surveyed again.
 func (sm *StoreMaintainer) disksChanged(losses uint64) {
 	sm.Pool.RecordStart(sm.ID.ID(), losses)
 	sm.MissingDetector.RequestSurvey()
@@ -25,11 +25,12 @@ func (sm *StoreMaintainer) disksChanged(losses uint64) {
 	sm.diskChanges.Add(1)
 }
 
-// repairSpaceDivisor is the share of its capacity, one part in repairSpaceDivisor, that a peer makes free for repair by
-// deleting outdated copies. It is more than placement.WithFreeReserve leaves unused.
+// repairSpaceDivisor sets how much space a peer frees for repair by deleting outdated replicas: an eighth of its
+// capacity. That is more than placement.WithFreeReserve holds back.
 const repairSpaceDivisor = 8
 
-// pruneOutdated is the store's Outdated.
+// pruneOutdated implements disks.Options.Outdated. It deletes those outdated replicas of a returned disk that are safe
+// to drop.
 func (sm *StoreMaintainer) pruneOutdated(
 	ctx context.Context, spans []blockstore.Span, drop func([]blockstore.Span) error,
 ) (done bool, err error) {
@@ -45,7 +46,8 @@ func (sm *StoreMaintainer) pruneOutdated(
 	return pruner.Prune(ctx, spans, capacity/repairSpaceDivisor-(capacity-reserve-stored), drop)
 }
 
-// releasedView returns a view that is at least as new as the call, once nobody reads an older one.
+// releasedView returns a view that is at least as new as the call. It waits until no mount can still read an older
+// state.
 func (sm *StoreMaintainer) releasedView(ctx context.Context) (*meta.StateView, error) {
 	ctx, cancel := context.WithTimeout(ctx, sm.Net.ScaleTimeout(referenceCheckTimeout))
 	defer cancel()
@@ -59,12 +61,12 @@ func (sm *StoreMaintainer) releasedView(ctx context.Context) (*meta.StateView, e
 	return nil, fault.WrapKind("read the newest state", fault.Busy, err)
 }
 
-// ReclaimableTrashBytes returns the room that the trash can give on this peer. It uses no disk.
+// ReclaimableTrashBytes returns the space that emptying the trash would free on this peer. It does no disk I/O.
 func (sm *StoreMaintainer) ReclaimableTrashBytes() int64 {
 	return sm.Store.TrashSize.RoomOn(sm.ID.ID())
 }
 
-// lostBlocks is the store's Lost.
+// lostBlocks implements disks.Options.Lost. It returns the blocks of an extent that no peer can restore.
 func (sm *StoreMaintainer) lostBlocks(id blockstore.ID) blockset.Set {
 	return sm.Healer.LostBlocks(id, confirmLossAfter)
 }
@@ -79,11 +81,11 @@ func (sm *StoreMaintainer) newReplicaRegistrar() repair.ReturnedReplicaRegistrar
 	}
 }
 
-// reclaimInterval is the time between two checks for data that no present peer is known to have.
+// reclaimInterval is the time between two checks for data that has no replica on a reachable peer.
 const reclaimInterval = 5 * time.Second
 
-// runReplicaRegistrar runs the ReturnedReplicaRegistrar on a peer with further disks, whenever the unreadable data or
-// the disks have changed.
+// runReplicaRegistrar puts the replicas on returned disks back into the file maps, and has them scrubbed. On a peer
+// with several disks, it also looks for local replicas of unreadable data whenever that data or the disks have changed.
 func (sm *StoreMaintainer) runReplicaRegistrar(ctx context.Context) error {
 	type passInputs struct {
 		unreadable meta.DataAmount
@@ -137,11 +139,12 @@ func (sm *StoreMaintainer) runReplicaRegistrar(ctx context.Context) error {
 	return nil
 }
 
-// diskReturnTimeout is how long returned disks wait for pieces that cannot be entered in the maps. Repair copies these.
+// diskReturnTimeout is how long a returned disk waits for replicas that cannot be registered. After that, repair
+// restores them from other peers.
 const diskReturnTimeout = time.Minute
 
-// reclaimReturnedDisks enters the copies on returning disks in the maps. MissingDetector may give up further ones until its
-// survey has ended, so only a later pass that finds nothing ends the return.
+// reclaimReturnedDisks registers the replicas on returned disks in the file maps. MissingDetector can drop more
+// replicas until its survey is complete, so the work ends only when a pass after the survey finds nothing.
 func (sm *StoreMaintainer) reclaimReturnedDisks(ctx context.Context) {
 	total := 0
 	for lastProgressAt := time.Now(); ; {
@@ -168,7 +171,7 @@ func (sm *StoreMaintainer) reclaimReturnedDisks(ctx context.Context) {
 	}
 }
 
-// AddDisks applies the disks in the settings of this start.
+// AddDisks puts the configured disks into use. A disk that cannot be used is reported, and does not prevent the start.
 func (sm *StoreMaintainer) AddDisks(settings []disks.DiskSpec) {
 	if err := sm.Blocks.Apply(settings); err != nil {
 		sm.Log.Error("a disk of --disk is not used", "err", err, "next", fault.NextStep(err))
@@ -176,8 +179,8 @@ func (sm *StoreMaintainer) AddDisks(settings []disks.DiskSpec) {
 	}
 }
 
-// RemoveDisk begins to remove a disk. Unless force is set, it refuses to give up a missing or failed disk that may have
-// the only copy of something.
+// RemoveDisk starts the removal of a disk. Unless force is set, it refuses to remove a missing or failed disk that may
+// hold the only replica of some data.
 func (sm *StoreMaintainer) RemoveDisk(ctx context.Context, d disks.DiskInfo, force bool) error {
 	if !force && !d.First && (d.State == disks.Missing || d.State == disks.Failed) {
 		audit := &repair.PreRemovalReplicaAudit{Gate: sm.DropCheck, View: sm.Store.NewestFullView, Tries: auditTries}
@@ -207,12 +210,13 @@ func (sm *StoreMaintainer) RemoveDisk(ctx context.Context, d disks.DiskInfo, for
 	return sm.Blocks.Remove(d.ID, force)
 }
 
-// auditTries gives the other peers some chances to heal each other, before the removal of a lost disk is refused.
+// auditTries is the number of audits before the removal of a lost disk is refused. The retries give the other peers
+// time to heal their replicas.
 const auditTries = 4
 
-// findOnLostDisk is repair.PreRemovalReplicaAudit.Find for a disk that is out of use. It finds the pieces that this
-// peer lacks, if the maps still place them here, or if they wait for repair because it has given them up. It leaves out
-// the old bytes of far states: they never have a near copy, and their loss only brings the next state forward.
+// findOnLostDisk implements repair.PreRemovalReplicaAudit.Find for a missing or failed disk. It returns the extents
+// that this peer lacks, and that are either still mapped to it or under-replicated. It skips data that only off-site
+// snapshots refer to: such data never has an on-site replica, and its loss only causes an earlier next snapshot.
 func (sm *StoreMaintainer) findOnLostDisk(
 	ctx context.Context, v *meta.StateView, at meta.ExtentScanCursor,
 ) ([]*repair.DropRequest, meta.ExtentScanCursor, bool, error) {
@@ -235,11 +239,11 @@ func (sm *StoreMaintainer) findOnLostDisk(
 	return sm.dropRequests(sm.ID.ID(), replicas), next, done, cmp.Or(err, offSiteErr, repairsErr)
 }
 
-// troubleTextMax is the length of a report's text that gossip carries.
+// troubleTextMax is the maximum length of the DiskTrouble text, which is sent by gossip.
 const troubleTextMax = 100
 
-// DiskTrouble names the disks that are out of use or hang, or returns "". A peer with a single disk reports that as the
-// stop of its block store.
+// DiskTrouble describes the disks that are missing, failed or hanging, or returns "". A peer with a single disk reports
+// a stopped block store instead.
 func (sm *StoreMaintainer) DiskTrouble() string {
 	if sm.Blocks.AllDisksInUse() && !sm.Blocks.AnyDiskHangs() {
 		return ""
@@ -264,8 +268,8 @@ func (sm *StoreMaintainer) DiskTrouble() string {
 	return text
 }
 
-// failedDiskSalvageStore wraps the store for the healer. The healer gets the extents that no other peer has, and a
-// failed disk may still return them.
+// failedDiskSalvageStore is the healer's view of the store. It first tries to copy each extent off a failed disk,
+// because that disk may have the last replica and still be readable.
 type failedDiskSalvageStore struct {
 	*disks.Store
 	maintainer *StoreMaintainer

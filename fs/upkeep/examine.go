@@ -14,19 +14,19 @@ import (
 )
 
 const (
-	KindExamine    = wire.KindAdmin + 9 // of Examine
-	examinePoll    = 10 * time.Second   // time between two checks whether a peer that has not answered still works
-	examineTimeout = time.Hour          // without a deadline, the transport would apply its own, of a few seconds
+	KindExamine    = wire.KindAdmin + 9 // message kind of ExtentHealthRequest
+	examinePoll    = 10 * time.Second   // interval of the liveness checks during a call
+	examineTimeout = time.Hour          // overrides the transport's default deadline of a few seconds
 )
 
 // ExtentHealthRequest asks a peer which blocks of an extent its store has.
 type ExtentHealthRequest struct {
 	Extent blockstore.ID
-	Quick  bool // do not read the blocks, unless the peer suspects them
-	Once   bool // an earlier read of the same disk is enough
+	Quick  bool // answer from the index, unless the extent is suspected to be bad
+	Once   bool // accept the result of an earlier read, if no disk has changed since
 }
 
-// ExamineReply is its answer.
+// ExamineReply lists the blocks of the extent that the store has (Live), and those of them that are corrupt (Bad).
 type ExamineReply struct{ Live, Bad blockset.Set }
 
 func (*ExtentHealthRequest) Kind() wire.Kind          { return KindExamine }
@@ -60,7 +60,7 @@ func (e *ExamineReply) read(r *wire.Reader) (err error) {
 	return err
 }
 
-// ServeExamine answers Examine.
+// ServeExamine handles an ExtentHealthRequest.
 func (sm *StoreMaintainer) ServeExamine(
 	ctx context.Context, _ cluster.PeerID, _ wire.Kind, body wire.UndecodedMessage,
 ) (wire.Message,
@@ -72,6 +72,7 @@ func (sm *StoreMaintainer) ServeExamine(
 	return sm.examineLocal(ctx, request)
 }
 
+// examineLocal examines an extent in this peer's store, and reports corrupt blocks to the healer.
 func (sm *StoreMaintainer) examineLocal(ctx context.Context, request ExtentHealthRequest) (*ExamineReply, error) {
 	if sm.Started.Load() && sm.Pool.AwaitsLoggedExtent(request.Extent, sm.ID.ID()) {
 		sm.loggedFlush.confirmStreak.Store(0) // see RequestPromptStore
@@ -92,7 +93,8 @@ func (sm *StoreMaintainer) examineLocal(ctx context.Context, request ExtentHealt
 	sm.Scrubber.NoteOtherCheck()
 	health, err := sm.Blocks.Examine(ctx, request.Extent)
 	if health.Bad.Len() > 0 {
-		sm.Healer.SuspectRotten(request.Extent, 0) // that read may have used checksums in memory and missed the damage
+		// The healer's own read may use cached checksums and miss the damage, so report it as certain.
+		sm.Healer.SuspectRotten(request.Extent, 0)
 	} else if request.Once && err == nil && len(health.Live) > 0 {
 		sm.verified.add(request.Extent, diskChanges)
 	}
@@ -100,7 +102,7 @@ func (sm *StoreMaintainer) examineLocal(ctx context.Context, request ExtentHealt
 }
 
 // ExamineAt asks a member which blocks of an extent it has. It returns fault.Unreachable if the member does not answer.
-// A logged extent that waits for the member counts as whole.
+// A logged extent that the member has yet to store counts as complete, because its bytes are in the metadata.
 func (sm *StoreMaintainer) ExamineAt(
 	ctx context.Context, p cluster.PeerID, request ExtentHealthRequest,
 ) (*ExamineReply, error) {
@@ -129,7 +131,8 @@ func (sm *StoreMaintainer) sendExamine(
 	return &reply, nil
 }
 
-// ReportBad is SuspectAt for a check, which finds more bad replicas than the queue of reports takes.
+// ReportBad is like SuspectAt, but sends the report synchronously. It is meant for checks such as fsck, which can find
+// more bad replicas than the report queue holds.
 func (sm *StoreMaintainer) ReportBad(ctx context.Context, p cluster.PeerID, id blockstore.ID) {
 	_, member := sm.Roster.Member(p)
 	if p == sm.ID.ID() || (member && sm.Net.Call(ctx, p, &suspectRequest{id}, &suspectReply{}) != nil) {
@@ -137,8 +140,8 @@ func (sm *StoreMaintainer) ReportBad(ctx context.Context, p cluster.PeerID, id b
 	}
 }
 
-// callWhileAlive waits for an answer that needs a peer's disk, however slow that is. It gives up when the peer is
-// silent, or reports a disk that may never answer.
+// callWhileAlive calls a peer and waits for as long as its disk needs. It gives up if the peer stops responding, or
+// reports a stalled or failed disk.
 func (sm *StoreMaintainer) callWhileAlive(ctx context.Context, p cluster.PeerID, req, reply wire.Message) error {
 	ctx, cancel := context.WithTimeout(ctx, examineTimeout)
 	defer cancel()

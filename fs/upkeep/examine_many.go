@@ -16,18 +16,18 @@ import (
 	"dfs/net/wire"
 )
 
-// KindExamineMany is Examine for a list of extents. It needs level.Everyday.
+// KindExamineMany is the batched form of KindExamine. It needs level.Everyday.
 const KindExamineMany = wire.KindAdmin + 67
 
 // Limits of one call of ExamineManyAt.
 const (
 	batchExtentsMax   = 16 << 10
-	batchRunsMax      = 64 << 10        // of blocks; a run takes up to four bytes of the answer
-	batchTimeLimit    = examinePoll / 5 // no further read begins after it
+	batchRunsMax      = 64 << 10        // runs of blocks in a reply; each takes up to four bytes
+	batchTimeLimit    = examinePoll / 5 // no new read starts after this time
 	singleRequestsMax = 16              // concurrent requests to an older peer
 )
 
-// examineManyRequest is the request, and examineManyReply has the result of ExamineManyAt.
+// The messages of ExamineManyAt.
 type (
 	examineManyRequest struct {
 		extents []blockstore.ID
@@ -75,7 +75,7 @@ func (m *examineManyReply) Decode(b []byte) error {
 	return r.Done()
 }
 
-// ServeExamineMany answers ExamineManyAt.
+// ServeExamineMany handles the requests of ExamineManyAt.
 func (sm *StoreMaintainer) ServeExamineMany(
 	ctx context.Context, _ cluster.PeerID, _ wire.Kind, body wire.UndecodedMessage,
 ) (wire.Message, error) {
@@ -86,7 +86,7 @@ func (sm *StoreMaintainer) ServeExamineMany(
 	return &examineManyReply{examineUntilLimit(ctx, m, sm.examineLocal)}, ctx.Err()
 }
 
-// examineUntilLimit examines extents until the answer is full or due.
+// examineUntilLimit examines extents in order until it reaches batchRunsMax or batchTimeLimit.
 func examineUntilLimit(
 	ctx context.Context, m examineManyRequest,
 	examine func(context.Context, ExtentHealthRequest) (*ExamineReply, error),
@@ -108,12 +108,13 @@ func examineUntilLimit(
 	return answers
 }
 
-// ExamineManyAt is ExamineAt for the first extents of a list, at least one. The caller asks again for the rest. An
-// answer is nil if the member could not examine that extent.
+// ExamineManyAt is the batched form of ExamineAt. It returns replies for a non-empty prefix of ids, and the caller asks
+// again for the rest. A reply is nil if the member could not examine that extent.
 func (sm *StoreMaintainer) ExamineManyAt(
 	ctx context.Context, p cluster.PeerID, ids []blockstore.ID, quick bool,
 ) ([]*ExamineReply, error) {
-	formatLevel := sm.Store.Machine.Level() // fsck, where and the removal of a member also ask below the floor
+	// fsck, where and member removal also run at levels that are too old for the mount.
+	formatLevel := sm.Store.Machine.Level()
 	isUnderstood := formatLevel >= level.TrueResults || (formatLevel >= level.Everyday && !quick)
 	if _, member := sm.Roster.Member(p); !member || !isUnderstood {
 		return sm.examineSingly(ctx, p, ids[:min(len(ids), singleRequestsMax)], quick)
@@ -150,7 +151,7 @@ func (sm *StoreMaintainer) sendExamineMany(
 	return reply.answers, nil
 }
 
-// examineSingly is ExamineManyAt with a request for each extent.
+// examineSingly implements ExamineManyAt with one request per extent, for peers that lack the batched message.
 func (sm *StoreMaintainer) examineSingly(
 	ctx context.Context, p cluster.PeerID, ids []blockstore.ID, quick bool,
 ) ([]*ExamineReply, error) {

@@ -6,11 +6,11 @@ import (
 	"dfs/blockstore"
 )
 
-// verifiedMax extents have up to 4 TiB, and take about 40 MB here. Further ones are read for each question.
+// verifiedMax bounds the set at about 40 MB, enough for 4 TiB of data. Extents beyond it are read on every request.
 const verifiedMax = 1 << 20
 
-// verifiedExtents are those that were read without a fault for ExtentHealthRequest.Once, since a disk last came or
-// went. The methods take the value that StoreMaintainer.diskChanges had before the read.
+// verifiedExtents caches which extents were read without errors, for ExtentHealthRequest.Once. The cache is invalid
+// once a disk is lost or returns, so the methods take the value of StoreMaintainer.diskChanges from before the read.
 type verifiedExtents struct {
 	mu          sync.Mutex
 	diskChanges uint64

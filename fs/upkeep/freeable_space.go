@@ -11,13 +11,13 @@ import (
 	"dfs/net/wire"
 )
 
-// KindFreeableSpace asks a peer how much room a deletion would bring.
+// KindFreeableSpace asks a peer how much space the deletion of some spans would free.
 const KindFreeableSpace = wire.KindAdmin + 68
 
-// freeableSpaceTimeout limits that question, because a write waits for it.
+// freeableSpaceTimeout is short, because a write is waiting for the reply.
 const freeableSpaceTimeout = 2 * time.Second
 
-// freeableSpaceRequest is the request, and freeableSpaceReply has the results of FreeableSpaceOn.
+// The messages of FreeableSpaceOn.
 type (
 	freeableSpaceRequest struct{ spans []blockstore.Span }
 	freeableSpaceReply   struct {
@@ -48,7 +48,7 @@ func (*freeableSpaceReply) Kind() wire.Kind          { return KindFreeableSpace 
 func (m *freeableSpaceReply) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
 func (m *freeableSpaceReply) Decode(b []byte) error  { return wire.ReadFields(b, m.fields) }
 
-// ServeFreeableSpace answers FreeableSpaceOn.
+// ServeFreeableSpace handles the requests of FreeableSpaceOn.
 func (sm *StoreMaintainer) ServeFreeableSpace(
 	ctx context.Context, _ cluster.PeerID, _ wire.Kind, body wire.UndecodedMessage,
 ) (wire.Message, error) {
@@ -60,7 +60,8 @@ func (sm *StoreMaintainer) ServeFreeableSpace(
 	return &freeableSpaceReply{bytes, spanFreesSpace}, err
 }
 
-// FreeableSpaceOn is disks.Store.PredictGain on a member, for up to meta.FreedSpansMax spans.
+// FreeableSpaceOn asks a member how many bytes it would free by deleting spans, and which of the spans contribute. It
+// takes at most meta.FreedSpansMax spans. See disks.Store.PredictGain.
 func (sm *StoreMaintainer) FreeableSpaceOn(
 	ctx context.Context, p cluster.PeerID, spans []blockstore.Span,
 ) (bytes int64, spanFreesSpace []bool, err error) {

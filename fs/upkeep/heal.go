@@ -22,10 +22,10 @@ import (
 // KindSuspect is the kind of reports about bad replicas.
 const KindSuspect = wire.KindAdmin + 8
 
-// suspectRequest tells a peer that an extent in its store may be bad. The peer checks that itself.
+// suspectRequest tells a peer that one of its replicas may be bad. The peer verifies the replica itself.
 type suspectRequest struct{ Extent blockstore.ID }
 
-// suspectReply is its answer.
+// suspectReply acknowledges a suspectRequest.
 type suspectReply struct{}
 
 func (*suspectRequest) Kind() wire.Kind             { return KindSuspect }
@@ -36,7 +36,7 @@ func (*suspectReply) Decode(b []byte) error         { return wire.NewReader(b).D
 func (m *suspectRequest) Decode(b []byte) error     { return wire.ReadFields(b, m.fields) }
 func (m *suspectRequest) fields(f *wire.FieldCodec) { wire.Fixed(f, m.Extent[:]) }
 
-// ServeSuspect answers KindSuspect.
+// ServeSuspect handles a suspectRequest.
 func (sm *StoreMaintainer) ServeSuspect(
 	_ context.Context, _ cluster.PeerID, _ wire.Kind, body wire.UndecodedMessage,
 ) (wire.Message, error) {
@@ -74,7 +74,8 @@ func (sm *StoreMaintainer) newHealer() *repair.LocalReplicaRepairer {
 	}
 }
 
-// readFromMembers reads without the holders that were removed. They never answer, so no damage would be certain.
+// readFromMembers reads a span, skipping holders that were removed from the cluster. They would never answer, so the
+// healer could never conclude that the data is lost.
 func (sm *StoreMaintainer) readFromMembers(
 	ctx context.Context, s blockstore.Span, l placement.ExtentLocation, p []byte,
 ) error {
@@ -110,12 +111,13 @@ func (sm *StoreMaintainer) reportBadReplica(event repair.BadReplicaEvent) {
 		"ino", event.Ino, "extent", event.Extent, "offset", event.Off, "blocks", event.Blocks)
 }
 
-// Reports beyond reportsMax are left to the next read or scrub.
+// reportsMax bounds the queue of reports. A bad replica whose report is dropped is found again by the next read or
+// scrub.
 var reportsMax = caps.New("reports to other peers", 4096, 2)
 
-const reportInterval = 5 * time.Second // time between two reports of one replica
+const reportInterval = 5 * time.Second // minimum time between two reports of one replica
 
-// replicaKey is a peer's copy of an extent.
+// replicaKey identifies one peer's replica of an extent.
 type replicaKey struct {
 	peer   cluster.PeerID
 	extent blockstore.ID
@@ -133,7 +135,7 @@ func newBadReplicaReports() *badReplicaReports {
 	return &badReplicaReports{queue: make(chan replicaKey, reportsMax.Max()), reportedAt: map[replicaKey]time.Time{}}
 }
 
-// shouldReport reports whether r was not reported lately.
+// shouldReport reports whether r is due for a report, and if so records now as its time.
 func (q *badReplicaReports) shouldReport(r replicaKey, now time.Time) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -150,7 +152,7 @@ func (q *badReplicaReports) shouldReport(r replicaKey, now time.Time) bool {
 	return true
 }
 
-// OnBad is the pool's OnBad: a read found a replica missing or rotten.
+// OnBad implements pool.Options.OnBad. The pool calls it when a read finds a replica missing or corrupt.
 func (sm *StoreMaintainer) OnBad(p cluster.PeerID, s blockstore.Span, kind fault.Kind) {
 	r := replicaKey{p, s.Extent}
 	if !sm.badReports.shouldReport(r, time.Now()) {
@@ -160,7 +162,7 @@ func (sm *StoreMaintainer) OnBad(p cluster.PeerID, s blockstore.Span, kind fault
 	sm.SuspectAt(p, s.Extent)
 }
 
-// SuspectAt asks a peer to check one of its replicas.
+// SuspectAt asks a peer to verify one of its replicas. It does not block, and drops the request if the queue is full.
 func (sm *StoreMaintainer) SuspectAt(p cluster.PeerID, id blockstore.ID) {
 	r := replicaKey{p, id}
 	if p == sm.ID.ID() {
@@ -173,7 +175,7 @@ func (sm *StoreMaintainer) SuspectAt(p cluster.PeerID, id blockstore.ID) {
 	}
 }
 
-// sendBadReplicaReports sends reports about bad replicas to their peers.
+// sendBadReplicaReports sends the queued reports until ctx ends.
 func (sm *StoreMaintainer) sendBadReplicaReports(ctx context.Context) error {
 	for {
 		select {

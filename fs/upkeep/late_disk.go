@@ -9,15 +9,15 @@ import (
 	"dfs/net/clock"
 )
 
-// delayedLossEvents delays the events about absent replicas after a start without some disk, which may only be
-// mounted late. The status does not wait.
+// delayedLossEvents holds back events about missing replicas after a start with a disk absent, because the disk may
+// only be mounted late. The status shows the missing replicas at once.
 type delayedLossEvents struct {
 	mu       sync.Mutex
 	delaying bool
 	events   []repair.BadReplicaEvent // at most two for each suspect in the healer's table
 }
 
-// tryDelay reports whether the event about f is delayed.
+// tryDelay holds back the event if it is one to delay, and reports whether it did.
 func (d *delayedLossEvents) tryDelay(event repair.BadReplicaEvent) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()

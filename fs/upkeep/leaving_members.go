@@ -16,8 +16,9 @@ import (
 	"dfs/net/fault"
 )
 
-// auditLeavingMembers has the data of leaving members verified on the remaining ones, once it is copied. Each member
-// does that for itself, so that the work survives a change of the leader. The leader does it for those that cannot.
+// auditLeavingMembers verifies that the data of each leaving member exists on the remaining ones, once it has been
+// copied. A member runs its own audit, so that the work survives a leader change. The leader audits the members that
+// cannot.
 func (sm *StoreMaintainer) auditLeavingMembers(ctx context.Context) error {
 	stopAuditByPeer := map[cluster.PeerID]func(){}
 	defer func() {
@@ -53,7 +54,7 @@ func (sm *StoreMaintainer) auditLeavingMembers(ctx context.Context) error {
 	return nil
 }
 
-// startMemberAudit begins the audit of a member. The result ends it, and forgets it.
+// startMemberAudit starts the audit of a member. The returned function stops the audit and discards its progress.
 func (sm *StoreMaintainer) startMemberAudit(ctx context.Context, id cluster.PeerID) (stop func()) {
 	audit := &repair.PreRemovalReplicaAudit{Gate: sm.DropCheck, View: sm.Store.NewestFullView}
 	audit.Find =
@@ -75,7 +76,7 @@ func (sm *StoreMaintainer) startMemberAudit(ctx context.Context, id cluster.Peer
 	}
 }
 
-// dropRequests returns the requests to drop a peer's copies, for which the other holders that are present must answer.
+// dropRequests returns a request to drop each of a peer's replicas. The other available holders must verify theirs.
 func (sm *StoreMaintainer) dropRequests(
 	id cluster.PeerID, replicas []meta.InodeExtentPair,
 ) (list []*repair.DropRequest) {
@@ -94,7 +95,8 @@ func (sm *StoreMaintainer) Verified(id cluster.PeerID) bool {
 	return v != nil && v.Done
 }
 
-// Verification returns the progress of this peer's audit of the member or the disk with an ID, or nil.
+// Verification returns the progress of the audit of the member or disk with the given ID. It returns nil if this peer
+// runs no such audit.
 func (sm *StoreMaintainer) Verification(id string) *cluster.Verification {
 	a, ok := sm.audits.Load(id)
 	if !ok {

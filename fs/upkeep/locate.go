@@ -10,11 +10,11 @@ import (
 )
 
 const (
-	KindLocate = wire.KindAdmin + 61 // asks a peer which of its disks have some extents
-	locateMax  = 1024                // extents in a request
+	KindLocate = wire.KindAdmin + 61 // asks a peer which of its disks holds each of a list of extents
+	locateMax  = 1024                // extents per request
 )
 
-// extentDiskRequest is the request, and extentDiskReply has the number of a disk for each of its extents.
+// The messages of DisksOf. The reply has one disk number for each extent of the request.
 type (
 	extentDiskRequest struct{ extents []blockstore.ID }
 	extentDiskReply   struct{ disks []byte }
@@ -50,7 +50,7 @@ func (*extentDiskReply) Kind() wire.Kind          { return KindLocate }
 func (m *extentDiskReply) Append(b []byte) []byte { return append(b, m.disks...) }
 func (m *extentDiskReply) Decode(b []byte) error  { m.disks = slices.Clone(b); return nil }
 
-// ServeLocate answers DisksOf.
+// ServeLocate handles the requests of DisksOf.
 func (sm *StoreMaintainer) ServeLocate(
 	ctx context.Context, _ cluster.PeerID, _ wire.Kind, body wire.UndecodedMessage,
 ) (wire.Message, error) {
@@ -61,8 +61,8 @@ func (sm *StoreMaintainer) ServeLocate(
 	return &extentDiskReply{sm.DisksOf(ctx, sm.ID.ID(), m.extents)}, nil
 }
 
-// DisksOf returns for each extent the number of the member's disk that has it. A member that does not tell counts as
-// one disk.
+// DisksOf returns the number of the disk on which a member holds each extent. If the member does not answer, all
+// numbers are 0, as if it had a single disk.
 func (sm *StoreMaintainer) DisksOf(ctx context.Context, p cluster.PeerID, extents []blockstore.ID) (disks []byte) {
 	if p == sm.ID.ID() {
 		for _, id := range extents {

@@ -13,32 +13,32 @@ import (
 )
 
 const (
-	// confirmTimeout limits the wait for the log, so that a peer that is cut off goes on with its other upkeep.
+	// confirmTimeout limits the wait for the Raft log, so that a disconnected peer continues its other maintenance.
 	confirmTimeout = 5 * time.Second
-	// confirmInterval is the pause after a confirmation. A program's commit that follows another entry closely takes a
-	// round trip more.
+	// confirmInterval is the pause after each confirmation. Frequent confirmations would slow down programs,
+	// because a commit that closely follows another log entry takes an extra round trip.
 	confirmInterval = time.Second
 
-	// A pass costs a disk about eight flushes, so a lasting trickle of small writes gets a longer pause. It must stay
-	// well below the wait of drive.LoggedWritePolicy.Secure.
+	// A pass costs about eight disk flushes, so the pause is longer during a steady trickle of small writes. It must
+	// stay well below the timeout of drive.LoggedWritePolicy.Secure.
 	trickleInterval      = 5 * time.Second
-	trickleConfirmations = 3                         // confirmations in a row
-	trickleBlocks        = 1 << 20 / blockstore.Size // this number of logged and freed blocks end the pause
+	trickleConfirmations = 3                         // consecutive ones that count as a trickle
+	trickleBlocks        = 1 << 20 / blockstore.Size // this many logged and freed blocks end the pause early
 
 	promptStoreTimeout = time.Second
 )
 
-// loggedFlushState is the progress of storeLoggedExtents.
+// loggedFlushState is the state that storeLoggedExtents keeps between calls.
 type loggedFlushState struct {
 	deletableIndex uint64
 	lastConfirmAt  time.Time
-	confirmStreak  atomic.Int64 // confirmations since the last lull or RequestPromptStore
+	confirmStreak  atomic.Int64 // confirmations since the last idle period or RequestPromptStore
 }
 
-// storeLoggedExtents stores the logged extents that wait for this peer. It returns the index up to which freed blocks
-// may be deleted.
+// storeLoggedExtents copies this peer's pending logged extents from the metadata to the block store. It returns the log
+// index up to which freed blocks may be deleted.
 func (sm *StoreMaintainer) storeLoggedExtents(ctx context.Context) (deletable uint64) {
-	if !sm.Started.Load() { // an old state lists extents that were stored and deleted long ago
+	if !sm.Started.Load() { // a stale state may list extents that were stored and deleted long ago
 		v := sm.Store.FullView(0)
 		defer v.Close()
 		if n, err := v.LoggedBlocks(); err != nil || n > 0 {
@@ -61,7 +61,7 @@ func (sm *StoreMaintainer) storeLoggedExtents(ctx context.Context) (deletable ui
 	return deletable
 }
 
-// isTrickling reports whether small writes keep coming, and little waits for the next pass.
+// isTrickling reports whether small writes arrive steadily, but amount to too little for another pass yet.
 func (sm *StoreMaintainer) isTrickling() bool {
 	if sm.loggedFlush.confirmStreak.Load() < trickleConfirmations {
 		return false
@@ -78,14 +78,15 @@ func (sm *StoreMaintainer) isTrickling() bool {
 	return err == nil && freedErr == nil && blocks < trickleBlocks
 }
 
-// RequestPromptStore asks a member to store a logged extent soon, because a caller waits for that. Any Examine has this
-// effect.
+// RequestPromptStore asks a member to store a logged extent soon, because a caller is waiting for it. Any
+// ExtentHealthRequest for a pending logged extent ends the member's trickle pause.
 func (sm *StoreMaintainer) RequestPromptStore(ctx context.Context, p cluster.PeerID, id blockstore.ID) {
 	ctx, cancel := context.WithTimeout(ctx, promptStoreTimeout)
 	defer cancel()
-	_, _ = sm.sendExamine(ctx, p, ExtentHealthRequest{Extent: id, Quick: true}) // its pause ends anyway
+	_, _ = sm.sendExamine(ctx, p, ExtentHealthRequest{Extent: id, Quick: true}) // only a hint
 }
 
+// confirmLogged proposes the op that confirms stored logged extents, and updates the statistics for isTrickling.
 func (sm *StoreMaintainer) confirmLogged(ctx context.Context, op meta.Op) (meta.Result, error) {
 	ctx, cancel := context.WithTimeout(ctx, sm.Net.ScaleTimeout(confirmTimeout))
 	defer cancel()

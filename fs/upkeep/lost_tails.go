@@ -13,9 +13,9 @@ import (
 )
 
 const (
-	tailCheckTimeout    = 10 * time.Second // the longest time for which lost ends delay a start
-	tailCheckPauseRatio = 100              // a pass is followed by a pause of this multiple of its duration
-	eventFileNamesMax   = 3                // files that an event names
+	tailCheckTimeout    = 10 * time.Second // longest delay of a start, and longest pause between passes
+	tailCheckPauseRatio = 100              // pause after a pass, as a multiple of its duration
+	eventFileNamesMax   = 3                // file names listed in one event
 )
 
 func (sm *StoreMaintainer) newTailChecker() *repair.LostFileTailChecker {
@@ -29,8 +29,9 @@ func (sm *StoreMaintainer) newTailChecker() *repair.LostFileTailChecker {
 	}
 }
 
-// TruncateLostTails shortens the files whose ends a power cut has taken. It is called before this peer serves, so that
-// these files can be read as soon as all their holders serve. Unfinished work continues in the background.
+// TruncateLostTails truncates the files whose unsynced tails were lost in a power cut. It is called before this peer
+// starts serving, so that these files are readable as soon as all their holders are up. Unfinished work continues in
+// the background.
 func (sm *StoreMaintainer) TruncateLostTails(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, tailCheckTimeout)
 	defer cancel()
@@ -38,7 +39,7 @@ func (sm *StoreMaintainer) TruncateLostTails(ctx context.Context) {
 	sm.continueTailCheck(ctx)
 }
 
-// beginTailCheck finishes the first part of TruncateLostTails.
+// beginTailCheck registers the tails to check, unless TruncateLostTails or an earlier call has already done so.
 func (sm *StoreMaintainer) beginTailCheck(ctx context.Context) (err error) {
 	if !sm.tailCheckBegun.Load() {
 		err = sm.newTailChecker().BeginChecks(ctx)
@@ -47,7 +48,8 @@ func (sm *StoreMaintainer) beginTailCheck(ctx context.Context) (err error) {
 	return err
 }
 
-// runTailChecks continues the checks of ends until ctx ends. Thousands of them may wait for a peer that is off.
+// runTailChecks retries the pending tail checks until ctx ends. It pauses in proportion to the work, because thousands
+// of checks may be waiting for an offline peer.
 func (sm *StoreMaintainer) runTailChecks(ctx context.Context) error {
 	for pause := time.Second; clock.Sleep(ctx, pause); {
 		began := time.Now()
@@ -85,7 +87,7 @@ func (sm *StoreMaintainer) reportTruncated(files []meta.Ino) {
 	if more := len(names) - eventFileNamesMax; more > 0 {
 		names = append(names[:eventFileNamesMax], fmt.Sprintf("and %d more in this peer's log", more))
 	}
-	// The text reaches other peers and their hooks, so the names are a detail.
+	// The event's text is sent to other peers and their hooks, so file names go only into its local details.
 	sm.Events.Add(lostTailsEvent, "a power cut has taken the unsynced ends of files; dfsctl events on this machine "+
 		"names them", "files", len(files), "names", strings.Join(names, ", "))
 }

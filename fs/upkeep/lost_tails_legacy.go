@@ -10,14 +10,15 @@ import (
 )
 
 const (
-	lostTailsEvent    = "files shortened" // the kind of the event
-	truncatedPageSize = 4096              // inodes that one view reads
+	lostTailsEvent    = "files shortened" // kind of the event that reports truncated files
+	truncatedPageSize = 4096              // inodes scanned per view
 )
 
-// legacyTruncatedFiles has the files that have lost their ends before level.OnlyCopy.
+// legacyTruncatedFiles lists the files that lost their unsynced tails before level.OnlyCopy, when the state did not
+// record such losses yet.
 type legacyTruncatedFiles struct {
-	lastEvent       uint64 // the last event that a search has followed
-	recordedInState bool   // the state lists them
+	lastEvent       uint64 // events up to this one have been handled
+	recordedInState bool   // inos has been recorded in the replicated state
 
 	mu   sync.Mutex
 	inos []meta.Ino
@@ -29,13 +30,14 @@ func (f *legacyTruncatedFiles) get() []meta.Ino {
 	return f.inos
 }
 
-// FilesWithLostTail returns the files with a lost end that nobody has dealt with.
+// FilesWithLostTail returns the files that lost their tails in a power cut, unless the loss has been resolved.
 func (sm *StoreMaintainer) FilesWithLostTail(v *meta.StateView) ([]meta.Inode, error) {
 	return v.FilesWithLostTail(sm.legacyTruncated.get())
 }
 
-// recordLegacyTruncations finds these files, and enters them in the state. A search reads all inodes, so it follows
-// only the event, which released versions share too, and which each start receives again.
+// recordLegacyTruncations finds the files of legacyTruncatedFiles and records them in the state. The search scans all
+// inodes, so it runs only after a lostTailsEvent. Older releases send that event too, and a peer receives it again
+// after each start.
 func (sm *StoreMaintainer) recordLegacyTruncations(ctx context.Context) error {
 	files := &sm.legacyTruncated
 	recent := sm.Events.Since(files.lastEvent)

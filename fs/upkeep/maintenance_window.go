@@ -12,11 +12,11 @@ import (
 	"dfs/net/clock"
 )
 
-// DefaultHours are long enough to verify 8 TB in two weeks, at less than 64 MiB a second.
+// DefaultHours is the default maintenance window. It is long enough to scrub 8 TB in two weeks at under 64 MiB/s.
 var DefaultHours = clock.DailyWindow{From: 2 * time.Hour, Length: 3 * time.Hour}
 
 const (
-	windowFile         = "burst.json" // in the data directory: a restart must not begin the day's burst again
+	windowFile         = "burst.json" // in the data directory; keeps a restart from repeating the day's window
 	saveWindowInterval = 10 * time.Minute
 )
 
@@ -28,7 +28,7 @@ func (sm *StoreMaintainer) newMaintenanceWindow() *job.DailyMaintenanceWindow {
 	return window
 }
 
-// trackWindowProgress counts and saves the time that this peer has run in the day's burst, until ctx ends.
+// trackWindowProgress periodically saves how much of today's maintenance window this peer has used, until ctx ends.
 func (sm *StoreMaintainer) trackWindowProgress(ctx context.Context) error {
 	saved := sm.Window.State()
 	for running := true; running; {
@@ -49,7 +49,8 @@ func (sm *StoreMaintainer) trackWindowProgress(ctx context.Context) error {
 	return nil
 }
 
-// saveProgress writes a file of the data directory without which the next daemon only repeats some work.
+// saveProgress writes progress as JSON to a file in the data directory. A failure is only logged, because it merely
+// makes the next daemon repeat some work.
 func (sm *StoreMaintainer) saveProgress(name string, progress any) {
 	text, err := json.Marshal(progress)
 	if err == nil {
@@ -60,7 +61,7 @@ func (sm *StoreMaintainer) saveProgress(name string, progress any) {
 	}
 }
 
-// loadProgress reads a file of saveProgress, and reports whether it could.
+// loadProgress reads a file that saveProgress has written, and reports whether it succeeded.
 func (sm *StoreMaintainer) loadProgress(name string, progress any) bool {
 	text, err := os.ReadFile(sm.Data.PartPath(name))
 	return err == nil && json.Unmarshal(text, progress) == nil

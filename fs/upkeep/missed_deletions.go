@@ -19,14 +19,14 @@ import (
 )
 
 const (
-	missedSpansMax     = 1 << 22 // spans in memory; further ones are left to the sweep
-	missedSpansPerWalk = 1 << 18 // spans that one walk over all maps looks for
+	missedSpansMax     = 1 << 22 // spans kept in memory; the sweep handles any others
+	missedSpansPerWalk = 1 << 18 // spans looked up in one walk over all file maps
 	missedPollInterval = 5 * time.Second
 )
 
-// MissedDeletions remembers committed blocks whose deletion this peer may have missed. A data directory that was
-// restored from a backup has blocks whose deletion the peer has confirmed since, so the state lists them no more. The
-// sweep would spare them while their writer runs, because it cannot tell them from blocks that are about to be
+// MissedDeletions deletes freed blocks that the regular deletion misses. A data directory that was restored from a
+// backup contains blocks whose deletion this peer has since confirmed, so the state no longer lists them as freed. The
+// sweep would keep them for as long as their writer's session lives, because they look like blocks that are about to be
 // committed.
 type MissedDeletions struct {
 	maintainer *StoreMaintainer
@@ -42,7 +42,7 @@ func (d *MissedDeletions) add(spans ...blockstore.Span) {
 	d.spans = append(d.spans, spans[:min(len(spans), missedSpansMax-len(d.spans))]...)
 }
 
-// Applied implements state.Subscriber. It notes the blocks that were freed before this peer has caught up.
+// Applied implements state.Subscriber. It records the blocks that are freed while this peer catches up with the log.
 func (d *MissedDeletions) Applied(e state.AppliedEntry) {
 	if d.maintainer.Started.Load() {
 		return
@@ -61,8 +61,8 @@ func (d *MissedDeletions) Applied(e state.AppliedEntry) {
 // Reset implements state.Subscriber.
 func (*MissedDeletions) Reset(uint64) {}
 
-// BeforeSnapshot notes all blocks that the state places on this peer, before a snapshot replaces it during a start.
-// After an error the rest is left to the sweep.
+// BeforeSnapshot records all blocks that the state places on this peer, before a Raft snapshot replaces the state
+// during a start. After an error, the remaining blocks are left to the sweep.
 func (d *MissedDeletions) BeforeSnapshot() {
 	if d.maintainer.Started.Load() {
 		return
@@ -85,7 +85,7 @@ func (d *MissedDeletions) BeforeSnapshot() {
 	}
 }
 
-// run deletes the leftovers once this peer has started.
+// run waits until this peer has started, and then deletes the recorded blocks that are no longer referenced.
 func (d *MissedDeletions) run(ctx context.Context) error {
 	for !d.maintainer.Started.Load() {
 		if !clock.Sleep(ctx, stage.CheckInterval) {
@@ -93,7 +93,7 @@ func (d *MissedDeletions) run(ctx context.Context) error {
 		}
 	}
 
-	// The ordinary deletes come first. They usually leave nothing.
+	// Wait for the regular deletion, which usually leaves nothing to do.
 	for at := d.maintainer.Store.Applied.Index(); d.maintainer.DeletedIndex.Load() < at; {
 		if !clock.Sleep(ctx, missedPollInterval) {
 			return nil
@@ -105,7 +105,7 @@ func (d *MissedDeletions) run(ctx context.Context) error {
 	d.spans = nil
 	d.mu.Unlock()
 
-	if len(recovery.AsideDirs(d.maintainer.Data.Path)) > 0 { // another history may name them
+	if len(recovery.AsideDirs(d.maintainer.Data.Path)) > 0 { // a quarantined log may refer to them
 		return nil
 	}
 
@@ -122,7 +122,7 @@ func (d *MissedDeletions) run(ctx context.Context) error {
 	return nil
 }
 
-// deleteUnreferenced deletes those blocks of the spans that no map names.
+// deleteUnreferenced deletes the blocks of spans that no file map refers to.
 func (d *MissedDeletions) deleteUnreferenced(ctx context.Context, spans []blockstore.Span) error {
 	sm := d.maintainer
 	spans = slices.DeleteFunc(slices.Clone(spans), func(s blockstore.Span) bool {
@@ -144,7 +144,7 @@ func (d *MissedDeletions) deleteUnreferenced(ctx context.Context, spans []blocks
 		return err
 	}
 
-	for !sm.isSyncedUpTo(index) { // replaced blocks stay until the new ones are on disk
+	for !sm.isSyncedUpTo(index) { // keep replaced blocks until their replacements are durable
 		if !clock.Sleep(ctx, missedPollInterval) {
 			return ctx.Err()
 		}

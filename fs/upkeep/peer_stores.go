@@ -19,14 +19,14 @@ import (
 	"dfs/net/wire"
 )
 
-// The kinds of the messages for StoreCondition and Adopt.
+// Message kinds of StoreCondition and Adopt.
 const (
 	KindStoreCondition = wire.KindAdmin + 26
 	KindAdopt          = wire.KindAdmin + 27
 )
 
 const (
-	conditionBytesMax = 64 << 10        // maximal size of an answer
+	conditionBytesMax = 64 << 10        // maximum size of a storeConditionMessage
 	confirmLossAfter  = 5 * time.Second // see repair.ReplicaDropSafetyCheck.Confirm
 )
 
@@ -64,7 +64,8 @@ func (sm *StoreMaintainer) IntactBlocksOfMany(
 	return good, nil
 }
 
-// indexedBlocks is repair.ReplicaDropSafetyCheck.Indexed.
+// indexedBlocks returns the blocks of an extent that a peer's index lists, or nil after an error. The peer reads them
+// only if it suspects them.
 func (sm *StoreMaintainer) indexedBlocks(ctx context.Context, p cluster.PeerID, id blockstore.ID) blockset.Set {
 	reply, err := sm.sendExamine(ctx, p, ExtentHealthRequest{Extent: id, Quick: true})
 	if err != nil {
@@ -86,7 +87,7 @@ func (sm *StoreMaintainer) CheckAllDisks(ctx context.Context, p cluster.PeerID) 
 	return err
 }
 
-// storeConditionMessage is the question, which is empty, and the answer: a member.StoreCondition in JSON.
+// storeConditionMessage is empty as a request. As a reply, it holds a member.StoreCondition in JSON.
 type storeConditionMessage struct{ Doc []byte }
 
 func (*storeConditionMessage) Kind() wire.Kind          { return KindStoreCondition }
@@ -101,7 +102,7 @@ func (sm *StoreMaintainer) StoreCondition(ctx context.Context, p cluster.PeerID)
 	if p == sm.ID.ID() {
 		return sm.localStoreCondition(), nil
 	}
-	if sm.Store.Machine.Level() < level.Homes { // members are removed below the floor, too
+	if sm.Store.Machine.Level() < level.Homes { // members can be removed at any format level
 		return s, fault.New("ask a peer", fault.Unsupported, "not all peers are updated")
 	}
 	var reply storeConditionMessage
@@ -111,7 +112,7 @@ func (sm *StoreMaintainer) StoreCondition(ctx context.Context, p cluster.PeerID)
 	return s, err
 }
 
-// ServeStoreCondition answers KindStoreCondition.
+// ServeStoreCondition handles the requests of StoreCondition.
 func (sm *StoreMaintainer) ServeStoreCondition(
 	_ context.Context, _ cluster.PeerID, _ wire.Kind, body wire.UndecodedMessage,
 ) (wire.Message, error) {
@@ -130,10 +131,10 @@ func (sm *StoreMaintainer) localStoreCondition() member.StoreCondition {
 		Leaving:     sm.Verification(sm.ID.ID().String()),
 	}
 	s.Unverified = sm.Unverified()
-	h := sm.Healer.Stats() // includes the findings of a survey that had ended
+	h := sm.Healer.Stats() // read after Surveying, so that it includes a finished survey's findings
 	s.Bad = uint64(h.Waiting)
 	s.Damaged = uint64(h.Damaged)
-	if s.Unverified { // versions up to 0.5.0 know only this reason to keep an absent member
+	if s.Unverified { // releases up to 0.5.0 keep an absent member only if Bad > Damaged
 		s.Bad = max(s.Bad, s.Damaged+1)
 	}
 	if s.DiskTrouble == "" && sm.Blocks.Failed() != nil {
@@ -142,10 +143,10 @@ func (sm *StoreMaintainer) localStoreCondition() member.StoreCondition {
 	return s
 }
 
-// storeRemnantsRequest asks a peer to store the remains of a damaged piece or shard.
+// storeRemnantsRequest asks a peer to store the blocks of a damaged extent or shard that are still readable.
 type storeRemnantsRequest meta.InodeExtentPair
 
-// storeRemnantsReply is its answer: they are on disk.
+// storeRemnantsReply confirms that the blocks are on disk.
 type storeRemnantsReply struct{}
 
 func (*storeRemnantsRequest) Kind() wire.Kind { return KindAdopt }
@@ -179,7 +180,7 @@ func (sm *StoreMaintainer) Adopt(ctx context.Context, p cluster.PeerID, piece me
 	return sm.callWhileAlive(ctx, p, (*storeRemnantsRequest)(&piece), &storeRemnantsReply{})
 }
 
-// ServeAdopt answers KindAdopt.
+// ServeAdopt handles the requests of Adopt.
 func (sm *StoreMaintainer) ServeAdopt(
 	ctx context.Context, _ cluster.PeerID, _ wire.Kind, body wire.UndecodedMessage,
 ) (wire.Message, error) {

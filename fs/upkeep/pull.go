@@ -15,7 +15,7 @@ const KindPull = wire.KindAdmin + 25
 // pullRequest asks a peer to copy an extent from its holders into its own store.
 type pullRequest pool.CopyRequest
 
-// pullReply is its answer: the copy is on disk.
+// pullReply confirms that the new replica is on disk.
 type pullReply struct{}
 
 func (*pullRequest) Kind() wire.Kind { return KindPull }
@@ -39,12 +39,12 @@ func (*pullReply) Kind() wire.Kind        { return KindPull }
 func (*pullReply) Append(b []byte) []byte { return b }
 func (*pullReply) Decode(b []byte) error  { return wire.NewReader(b).Done() }
 
-// AskToPull is the pool's Ask.
+// AskToPull implements pool.Options.Ask. It asks a peer to fetch an extent directly from its holders.
 func (sm *StoreMaintainer) AskToPull(ctx context.Context, to cluster.PeerID, request pool.CopyRequest) error {
 	return sm.Net.Call(ctx, to, (*pullRequest)(&request), &pullReply{})
 }
 
-// ServePull answers KindPull.
+// ServePull handles the requests of AskToPull.
 func (sm *StoreMaintainer) ServePull(
 	ctx context.Context, _ cluster.PeerID, _ wire.Kind, body wire.UndecodedMessage,
 ) (wire.Message, error) {
@@ -53,7 +53,8 @@ func (sm *StoreMaintainer) ServePull(
 		return nil, err
 	}
 	if !m.From.IsStriped() && sm.indexedBlocks(ctx, sm.ID.ID(), m.Span.Extent).Len() == m.Span.Count {
-		m.From.Peers = append(m.From.Peers, sm.ID.ID()) // a returned disk has it, and the pool reads that copy first
+		// A returned disk still has the extent, and the pool reads a local replica first.
+		m.From.Peers = append(m.From.Peers, sm.ID.ID())
 	}
 	if err := sm.Pool.Pull(ctx, pool.CopyRequest(m)); err != nil {
 		return nil, err

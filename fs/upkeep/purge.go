@@ -18,28 +18,28 @@ import (
 )
 
 const (
-	purgePauseFirst = 2 * time.Second  // first pause between two attempts: deleted blocks are still being compacted
+	purgePauseFirst = 2 * time.Second  // first pause between attempts, while deleted blocks are being compacted
 	purgePauseMax   = 10 * time.Minute // longest pause
 )
 
-// PurgedFile records for which run of the encryption this peer's blocks have nothing plain any more.
+// PurgedFile records the last encryption run after which this peer's block store was purged of plaintext.
 const PurgedFile = "encrypted.json"
 
 type plaintextPurgedMarker struct {
 	Schema int   `json:"schema"`
-	Began  int64 `json:"began"` // of the run, as in the log
+	Began  int64 `json:"began"` // start time of the encryption run, as recorded in the log
 }
 
-// plaintextPurger removes plain bytes of deleted data from this peer's blocks and journal, once the cluster has
-// encrypted its files. It also finds out whether the other parts of the data directory have anything plain left.
+// plaintextPurger removes the plaintext of deleted data from this peer's block store and journal, once the cluster has
+// encrypted its files. It also checks the rest of the data directory for plaintext, and sets Encrypted accordingly.
 type plaintextPurger struct {
 	*StoreMaintainer
 	mount *drive.Mount
 
 	// used only by run
-	lastPurgedRun int64         // the last run after which the blocks were purged
-	retryPause    time.Duration // between two attempts to purge them
-	nextAttemptAt time.Duration // by clock.Boot: time of the next attempt
+	lastPurgedRun int64         // start time of the last encryption run that was followed by a purge
+	retryPause    time.Duration // current backoff between attempts
+	nextAttemptAt time.Duration // in terms of clock.Boot
 }
 
 func (p *plaintextPurger) run(ctx context.Context) (err error) {
@@ -48,8 +48,8 @@ func (p *plaintextPurger) run(ctx context.Context) (err error) {
 		return err
 	}
 	for restEncrypted := false; ; {
-		restEncrypted = restEncrypted || p.isRestEncrypted() // it stays so
-		if run, err := p.encryption(); err == nil {          // else the state is being fetched
+		restEncrypted = restEncrypted || p.isRestEncrypted() // never reverts
+		if run, err := p.encryption(); err == nil {          // fails while the state is being fetched
 			purged := run.Began == 0 || run.Began == p.lastPurgedRun
 			p.Encrypted.Store(restEncrypted && purged)
 			if !purged && !run.IsRunning() {
@@ -64,7 +64,7 @@ func (p *plaintextPurger) run(ctx context.Context) (err error) {
 	}
 }
 
-// purge makes an attempt to purge the blocks after a run, if one is due.
+// purge tries to purge the block store after the encryption run that began at runStart, unless it is backing off.
 func (p *plaintextPurger) purge(ctx context.Context, runStart int64) error {
 	if clock.Boot() < p.nextAttemptAt {
 		return nil
@@ -83,8 +83,8 @@ func (p *plaintextPurger) purge(ctx context.Context, runStart int64) error {
 	return p.save(runStart)
 }
 
-// isRestEncrypted reports whether nothing is plain in the state, its checkpoint, the log, the journal and the data
-// of tasks.
+// isRestEncrypted reports whether everything outside the block store is encrypted: the state, its checkpoint, the log,
+// the journal and task data. It purges the journal first.
 func (p *plaintextPurger) isRestEncrypted() bool {
 	if !p.Data.Cipher.Enabled() {
 		return false
@@ -94,7 +94,7 @@ func (p *plaintextPurger) isRestEncrypted() bool {
 		if err != nil {
 			p.Log.Warn("cannot remove plain records from the journal", "err", err)
 		}
-		if left || !p.mount.Early.Replayed() { // the last daemon's files stay until then
+		if left || !p.mount.Early.Replayed() { // the previous daemon's journal remains until it is replayed
 			return false
 		}
 	}
@@ -119,7 +119,7 @@ func (p *plaintextPurger) load() (began int64, err error) {
 	}
 	var marker plaintextPurgedMarker
 	if err == nil && json.Unmarshal(text, &marker) != nil {
-		return 0, nil // it looks again
+		return 0, nil // a corrupt file only causes another purge
 	}
 	return marker.Began, oserr.Wrap("data directory", err)
 }

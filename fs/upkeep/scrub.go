@@ -13,9 +13,9 @@ import (
 	"dfs/net/fault"
 )
 
-const scrubFile = "scrub.json" // in the data directory: the progress of the scrub
+const scrubFile = "scrub.json" // in the data directory; holds the progress of the scrub
 
-// StartScrub begins to read and verify the whole store.
+// StartScrub starts reading and verifying the whole store.
 func (sm *StoreMaintainer) StartScrub() {
 	sm.Scrubber.Start()
 	sm.Events.Add("scrub started", "everything this peer holds is read and verified")
@@ -55,30 +55,31 @@ func (sm *StoreMaintainer) newScrubber() *repair.Scrubber {
 	}
 }
 
-// VerifyMetadata reads the state, the block index and the log from the disk. If one of them has rotted, its copy in memory
-// cannot be trusted either. So the daemon ends, and the next one rebuilds it. A bad checkpoint is replaced.
+// VerifyMetadata verifies the on-disk state, block index and log. If one of them is corrupt, its copy in memory cannot
+// be trusted either, so the daemon exits and the next one rebuilds it. A corrupt checkpoint is replaced.
 func (sm *StoreMaintainer) VerifyMetadata(ctx context.Context) error {
 	if err := sm.VerifyState(); err != nil {
 		return err
 	}
 	if err := sm.Blocks.VerifyIndex(); errors.Is(err, fault.Corrupt) {
 		return sm.quitIfCorrupt("the block index", err)
-	} else if err != nil { // the disk may have failed, and then the scrub must go on to report the lost replicas
+	} else if err != nil { // if the disk has failed, the scrub must continue and report the lost replicas
 		sm.Log.Warn("scrub: cannot verify the block index", "err", err)
 	}
 	if err := raft.VerifyLog(sm.Data.PartPath("log")); err != nil {
 		return sm.quitIfCorrupt("the log", err)
 	}
-	_ = sm.Checkpoints.Scrub(ctx) // it reports its own failures, and the blocks must still be read
+	_ = sm.Checkpoints.Scrub(ctx) // reports its own errors, which must not stop the scrub of the blocks
 	return nil
 }
 
-// VerifyState is VerifyMetadata for the state alone.
+// VerifyState is like VerifyMetadata, but verifies only the replicated state.
 func (sm *StoreMaintainer) VerifyState() error {
 	return sm.quitIfCorrupt("the replicated state", sm.KV.Verify())
 }
 
-// quitIfCorrupt ends the daemon because a part has rotted, which the next start rebuilds.
+// quitIfCorrupt stops the daemon if err reports corruption, so that the next start rebuilds the damaged part. It
+// returns err.
 func (sm *StoreMaintainer) quitIfCorrupt(what string, err error) error {
 	if errors.Is(err, fault.Corrupt) {
 		sm.Log.Error("a part of the data directory has rotted; the daemon restarts to rebuild it",

@@ -16,21 +16,23 @@ import (
 	"dfs/net/cluster"
 )
 
-// unverifiedFile exists in the data directory while the maps name copies of a returned disk that nobody has read.
+// unverifiedFile exists in the data directory while the file maps refer to replicas on a returned disk that have not
+// been scrubbed yet.
 const unverifiedFile = "unverified"
 
 // pendingScrubMarker is the content of unverifiedFile.
 type pendingScrubMarker struct {
-	targetPasses    uint64 // all copies are read when the scrub's Passes has reached it
-	settledFindings uint64 // the scrub's Ever when no finding waited for the healer
+	targetPasses    uint64 // all replicas are verified once ScrubState.Passes reaches this value
+	settledFindings uint64 // ScrubState.Ever when the healer last had no pending findings
 }
 
-// Unverified reports whether a disk may have changed, and no scrub has read it since.
+// Unverified reports whether a disk may have been modified while it was away, and has not been scrubbed since.
 func (sm *StoreMaintainer) Unverified() bool {
-	return sm.Blocks.MayHaveChanged() || sm.scrubRequired.Load() // in the order in which OrderScrub passes it on
+	// Check in this order, because OrderScrub sets the second flag before it clears the first.
+	return sm.Blocks.MayHaveChanged() || sm.scrubRequired.Load()
 }
 
-// ScrubLeft estimates how long Unverified will hold.
+// ScrubLeft estimates the time until Unverified becomes false.
 func (sm *StoreMaintainer) ScrubLeft() cluster.ScrubMinutesLeft {
 	if !sm.Unverified() {
 		return 0
@@ -61,10 +63,10 @@ func (sm *StoreMaintainer) ScrubLeft() cluster.ScrubMinutesLeft {
 	return cluster.ScrubMinutesLeft(left/rate/60 + 1)
 }
 
-// scrubTimeLeftEstimator has the numbers for ScrubLeft, which must not wait for a disk.
+// scrubTimeLeftEstimator caches the inputs of ScrubLeft, which must not block on disk I/O.
 type scrubTimeLeftEstimator struct {
-	targetPasses atomic.Uint64 // of unverifiedFile
-	rate         atomic.Int64  // bytes a second of the fast pass; 0: not measured yet
+	targetPasses atomic.Uint64 // copy of pendingScrubMarker.targetPasses
+	rate         atomic.Int64  // bytes/s of the fast pass; 0 until measured
 
 	// used only by measure
 	baselineAt time.Time
@@ -80,7 +82,8 @@ func (e *scrubTimeLeftEstimator) measure(st repair.ScrubState) {
 	}
 }
 
-// loadUnverified returns zeros for the numbers that it cannot read, and whether the file may exist.
+// loadUnverified reads unverifiedFile. Unreadable fields are zero, and exists is false only if the file is certainly
+// absent.
 func (sm *StoreMaintainer) loadUnverified() (marker pendingScrubMarker, exists bool) {
 	b, err := os.ReadFile(sm.Data.PartPath(unverifiedFile))
 	_, _ = fmt.Sscan(string(b), &marker.targetPasses, &marker.settledFindings)
@@ -94,7 +97,7 @@ func (sm *StoreMaintainer) saveUnverified(marker pendingScrubMarker) error {
 	return disk.Replace(sm.Data.Path, unverifiedFile, fmt.Appendln(nil, marker.targetPasses, marker.settledFindings))
 }
 
-// requireFullScrub records that only a scrub which begins from now on reads all copies.
+// requireFullScrub records that the store stays unverified until a scrub pass that starts after this call has finished.
 func (sm *StoreMaintainer) requireFullScrub() error {
 	sm.scrubRequired.Store(true)
 	st := sm.Scrubber.State()
@@ -102,7 +105,7 @@ func (sm *StoreMaintainer) requireFullScrub() error {
 	return sm.saveUnverified(pendingScrubMarker{passesAfterFullScrub(st), st.Ever})
 }
 
-// passesAfterFullScrub returns the scrub's Passes after a pass that has not begun yet.
+// passesAfterFullScrub returns the value that st.Passes will have after the first pass that has not started yet.
 func passesAfterFullScrub(st repair.ScrubState) uint64 {
 	if st.Running {
 		return st.Passes + 2
@@ -110,8 +113,9 @@ func passesAfterFullScrub(st repair.ScrubState) uint64 {
 	return st.Passes + 1
 }
 
-// scrubReturnedDisks has the store scrubbed while unverifiedFile asks for it, unless a person has paused the scrub. The
-// healer forgets findings at a restart, and dismisses them unread when a disk is back. The scrub is then repeated.
+// scrubReturnedDisks keeps a scrub running while unverifiedFile exists, unless a user has paused it, and removes the
+// file when all replicas are verified. The healer loses its pending findings at a restart, and discards them when a
+// disk returns, so in both cases the scrub is repeated.
 func (sm *StoreMaintainer) scrubReturnedDisks() error {
 	if err := sm.Blocks.OrderScrub(sm.requireFullScrub); err != nil {
 		return err
@@ -119,10 +123,13 @@ func (sm *StoreMaintainer) scrubReturnedDisks() error {
 
 	marker, _ := sm.loadUnverified()
 	exists := sm.scrubRequired.Load()
-	st := sm.Scrubber.State()                                             // these three in this order
-	healerIdle := sm.Healer.Pending() == 0 && !sm.Blocks.IsAwaitingDisk() // an awaited disk returns without a new order
+	// The order of these three reads matters.
+	st := sm.Scrubber.State()
+	// An awaited disk does not trigger another scrub when it returns, so keep the marker until then.
+	healerIdle := sm.Healer.Pending() == 0 && !sm.Blocks.IsAwaitingDisk()
 	changes := sm.diskChanges.Load() + 1
-	markerInvalid := marker.targetPasses == 0 || marker.targetPasses > st.Passes+2 // this or scrubFile
+	// Either the marker or scrubFile may have been damaged or lost.
+	markerInvalid := marker.targetPasses == 0 || marker.targetPasses > st.Passes+2
 	if exists && (markerInvalid || (changes != sm.checkedDiskChanges && st.Ever != marker.settledFindings)) {
 		return sm.requireFullScrub()
 	}
@@ -150,8 +157,8 @@ func (sm *StoreMaintainer) scrubReturnedDisks() error {
 	return err
 }
 
-// skipVerifyReclaimStore is the store for a ReturnedReplicaRegistrar that enters copies in the maps without reading
-// them.
+// skipVerifyReclaimStore is the store of a ReturnedReplicaRegistrar that registers replicas without reading them. It
+// requires a full scrub instead.
 type skipVerifyReclaimStore struct {
 	*disks.Store
 	maintainer *StoreMaintainer
@@ -167,7 +174,7 @@ func (sm *StoreMaintainer) reclaimWithoutVerify(ctx context.Context) (reclaimed,
 	r := sm.newReplicaRegistrar()
 	r.Store = skipVerifyReclaimStore{sm.Blocks, sm}
 	if reclaimed, deferred, err = r.Pass(ctx); reclaimed > 0 {
-		err = errors.Join(err, sm.requireFullScrub()) // a scrub may have begun before the last op
+		err = errors.Join(err, sm.requireFullScrub()) // a scrub may have started before the last replica was registered
 	}
 	return reclaimed, deferred, err
 }

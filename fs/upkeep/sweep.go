@@ -20,21 +20,21 @@ import (
 )
 
 const (
-	sweepFirstDelay       = time.Minute // time after the start, when earlier sessions have ended
+	sweepFirstDelay       = time.Minute // delay after a start, so that earlier sessions have expired
 	sweepInterval         = time.Hour
-	sweepIdleInterval     = 24 * time.Hour  // while no session ends
-	referenceCheckTimeout = 5 * time.Second // time limit for finding out which extents are named
-	// After each step the sweep rests for this multiple of the time that it has worked.
+	sweepIdleInterval     = 24 * time.Hour  // interval of passes while no session ends
+	referenceCheckTimeout = 5 * time.Second // limits the wait for an up-to-date view
+	// After each step of 1024 extents, the sweep pauses for this multiple of the step's duration.
 	sweepPauseRatio = 4
-	sweepPauseMin   = 50 * time.Millisecond // minimal rest after each step of 1024 extents
-	sweepPauseMax   = 30 * time.Second      // maximal rest, because the sweep of a slow disk must end within days
+	sweepPauseMin   = 50 * time.Millisecond // shortest pause
+	sweepPauseMax   = 30 * time.Second      // longest pause, so that a slow disk is swept within days
 
-	ampleFreeSpace = 16 << 30 // with this much free room, even a large store can wait for the next burst
+	ampleFreeSpace = 16 << 30 // with this much free space, even a large store can wait for the window
 )
 
-// runSweeper deletes extents that were written to this peer's store and never committed. It looks soon after the start
-// and then hourly whether a pass is due, and deletes extents that two passes have found. Passes wait for the daily
-// burst.
+// runSweeper deletes orphaned extents: those that were written to this peer's store but never committed. It checks soon
+// after the start, and then hourly, whether a pass is due. An extent is deleted once two passes have found it. Passes
+// normally wait for the daily maintenance window.
 func (sm *StoreMaintainer) runSweeper(ctx context.Context) error {
 	interval := cmp.Or(sm.SweepEvery, sweepInterval)
 	timer := time.NewTimer(min(sweepFirstDelay, interval))
@@ -43,9 +43,9 @@ func (sm *StoreMaintainer) runSweeper(ctx context.Context) error {
 	notBefore := sm.resumeSweep(interval)
 
 	for clock.Await(ctx, timer.C) {
-		// The sweep deletes by the maps, so it must not trust a state that has rotted.
+		// The sweep deletes whatever the file maps do not refer to, so it must not run on corrupt metadata.
 		if err := sm.VerifyMetadata(ctx); err != nil {
-			timer.Reset(interval) // after damage the daemon ends
+			timer.Reset(interval) // if the cause is corruption, the daemon is already exiting
 			continue
 		}
 
@@ -102,7 +102,7 @@ func (sm *StoreMaintainer) runSweeper(ctx context.Context) error {
 	return nil
 }
 
-// maySweep reports whether it is the time for the sweep, or the store is so full that it needs the room now.
+// maySweep reports whether the maintenance window is open, or the store is so full that it needs the space now.
 func (sm *StoreMaintainer) maySweep() bool {
 	if sm.Window.IsOpen() {
 		return true
@@ -111,7 +111,7 @@ func (sm *StoreMaintainer) maySweep() bool {
 	return capacity-reserve-stored < min(capacity/repairSpaceDivisor, ampleFreeSpace)
 }
 
-// awaitSweep waits until maySweep is true. It returns false after a time limit.
+// awaitSweep waits until maySweep is true. It returns false if limit passes first.
 func (sm *StoreMaintainer) awaitSweep(ctx context.Context, limit time.Duration) bool {
 	for ; limit > 0 && clock.Sleep(ctx, min(limit, job.BurstPollInterval)); limit -= job.BurstPollInterval {
 		if sm.maySweep() {
@@ -121,17 +121,17 @@ func (sm *StoreMaintainer) awaitSweep(ctx context.Context, limit time.Duration) 
 	return false
 }
 
-// sweepSchedule decides when a pass is worth its walk over all the extents. Nearly all orphans are those of ended
-// sessions, so two passes follow each change of the sessions. A daily pass finds the others, such as orphaned copies.
+// sweepSchedule decides when a pass over all extents is worth its cost. Nearly all orphans come from ended sessions, so
+// two passes follow each change in the set of sessions. A daily pass finds the others, such as orphaned repair copies.
 type sweepSchedule struct {
-	sessions        []uint64 // at the last check
-	passesDue       int      // passes
+	sessions        []uint64 // live sessions at the last check
+	passesDue       int      // passes that are still to run
 	checksSincePass int      // checks since the last pass
-	lastDueIndex    uint64   // of the state when passes were last owed
+	lastDueIndex    uint64   // log index at which passes last became due
 }
 
-// checkDue takes the living sessions and the index of the state, once every sweepInterval. It reports whether a pass is
-// due.
+// checkDue reports whether a pass is due, given the live sessions and the current log index. It is called once every
+// sweepInterval.
 func (s *sweepSchedule) checkDue(sessions []uint64, index uint64) bool {
 	s.checksSincePass++
 	if s.lastDueIndex == 0 || !slices.Equal(sessions, s.sessions) {
@@ -150,8 +150,8 @@ func (s *sweepSchedule) notePass() {
 	s.checksSincePass = 0
 }
 
-// latestView returns the sessions whose writes may still be committed, and then a view. Both are at least as new as the
-// call. The sessions include an ended one if a member still has to replay its journal.
+// latestView returns the sessions whose writes may still be committed, and a view that was opened after them. Both are
+// at least as new as the call. An ended session is included if a member has yet to replay its journal.
 func (sm *StoreMaintainer) latestView(
 	ctx context.Context,
 ) (sessions []uint64, v *meta.StateView, err error) {
@@ -186,7 +186,7 @@ func (sm *StoreMaintainer) latestView(
 	return sessions, v, nil
 }
 
-// AreReferenced implements pool.Options.Named.
+// AreReferenced implements pool.Options.Named. It reports for each orphan whether a file map refers to its extent.
 func (sm *StoreMaintainer) AreReferenced(ctx context.Context, orphans []pool.OrphanReplica) ([]bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, referenceCheckTimeout)
 	defer cancel()
@@ -198,7 +198,8 @@ func (sm *StoreMaintainer) AreReferenced(ctx context.Context, orphans []pool.Orp
 	return repair.AreReferenced(v, orphans)
 }
 
-// pauseSweep implements repair.OrphanSweeper.Rest.
+// pauseSweep implements repair.OrphanSweeper.Rest. It saves the progress, throttles the pass, and interrupts it when
+// the maintenance window closes.
 func (sm *StoreMaintainer) pauseSweep(ctx context.Context, worked time.Duration) error {
 	if time.Since(sm.sweepSavedAt) >= saveSweepInterval {
 		sm.saveSweep()

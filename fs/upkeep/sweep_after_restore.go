@@ -11,8 +11,8 @@ import (
 // latestViewFunc is the type of repair.OrphanSweeper.Latest.
 type latestViewFunc = func(context.Context) ([]uint64, *meta.StateView, error)
 
-// blockSweepIfRestored stops the sweep while this peer may have been restored from a backup. The extents of later
-// files, on a disk that was not restored, then look like orphans.
+// blockSweepIfRestored wraps latest so that it fails while this peer may have been restored from a backup. After a
+// restore, the extents of newer files on a disk that was not restored would look like orphans.
 func (sm *StoreMaintainer) blockSweepIfRestored(latest latestViewFunc) latestViewFunc {
 	return func(ctx context.Context) ([]uint64, *meta.StateView, error) {
 		if !sm.HistoryConfirmed() {
@@ -25,7 +25,8 @@ func (sm *StoreMaintainer) blockSweepIfRestored(latest latestViewFunc) latestVie
 	}
 }
 
-// checkNoQuarantine returns an error if a further disk keeps a checkpoint that was newer than the state.
+// checkNoQuarantine returns an error if an additional disk has a quarantined checkpoint, which was newer than the
+// state.
 func (sm *StoreMaintainer) checkNoQuarantine(ctx context.Context) error {
 	for _, d := range sm.Blocks.ExtraDisks() {
 		if err := d.Use(ctx, func() error {

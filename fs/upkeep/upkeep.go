@@ -1,6 +1,6 @@
-// Package upkeep maintains a peer's own block store. It stores logged extents, syncs new data, deletes freed blocks and
-// plain remains, scrubs, heals bad replicas, and tells other peers what the store has. Package repair has the passes;
-// this package runs them and connects them with the other peers.
+// Package upkeep maintains a peer's own block store. It stores logged extents, syncs new data, deletes freed blocks,
+// purges leftover plaintext, scrubs, heals bad replicas, and answers other peers' queries about the store. Package
+// repair implements the individual passes; this package schedules them and connects them to the network.
 package upkeep
 
 import (
@@ -34,7 +34,8 @@ import (
 	"dfs/net/peer"
 )
 
-// syncRetryPause is the pause between attempts to give up replicas that a stopped block store had not synced.
+// syncRetryPause is the pause after a failed sync. If the block store has stopped, each retry tries again to drop its
+// unsynced replicas.
 const syncRetryPause = 5 * time.Second
 
 // Dependencies are the parts and settings of a peer that its StoreMaintainer uses.
@@ -50,20 +51,20 @@ type Dependencies struct {
 	Net         *peer.Net
 	Pool        *pool.Pool
 
-	Started          *atomic.Bool          // this peer serves
-	Leading          func() bool           // this peer leads
-	Copying          func() bool           // this peer is making missing copies
-	HistoryConfirmed func() bool           // all storing members are known to have this peer's history
-	Quit             func(error)           // ends the daemon
-	OnStoreChecked   func(context.Context) // called whenever the store is known to have all data that the state expects
+	Started          *atomic.Bool          // set once this peer has caught up and is serving
+	Leading          func() bool           // reports whether this peer is the leader
+	Copying          func() bool           // reports whether this peer is restoring missing replicas
+	HistoryConfirmed func() bool           // reports whether all storage peers share this peer's log history
+	Quit             func(error)           // stops the daemon
+	OnStoreChecked   func(context.Context) // called whenever the store has all extents that the state expects
 
 	MoveShard func(context.Context, extent.Extent) error    // see repair.Repairer.MoveShard
 	Recall    func(context.Context, uint64, meta.Ino) error // see repair.Options.Recall
 
-	TasksEncryptedFile string        // name of the file among the tasks' data which says that they are encrypted
-	SweepEvery         time.Duration // between two looks for orphaned extents; 0: an hour
+	TasksEncryptedFile string        // marker file in the tasks directory; exists if task data is encrypted
+	SweepEvery         time.Duration // interval of the checks for orphaned extents; default 1 h
 
-	Hours clock.DailyWindow // of the daily burst; zero: DefaultHours
+	Hours clock.DailyWindow // the daily maintenance window; default DefaultHours
 	Now   func() time.Time  // the local wall clock
 }
 
@@ -82,33 +83,33 @@ type StoreMaintainer struct {
 	freedDeleter    repair.FreedBlockDeleter
 	sweeper         repair.OrphanSweeper
 	sweepSavedAt    time.Time
-	checkRunning    atomic.Bool // checkNewExtents runs
+	checkRunning    atomic.Bool // checkNewExtents is running
 	badReports      *badReplicaReports
 
-	SyncedIndex         atomic.Uint64 // all data stored for commits up to this index is on disk
-	DeletedIndex        atomic.Uint64 // all blocks freed up to this index are deleted
-	HoldsLastCopy       atomic.Bool   // the block store has stopped, and no other peer has some of its unsynced extents
-	Encrypted           atomic.Bool   // the disk has no plain data of users
+	SyncedIndex         atomic.Uint64 // the data of all commits up to this log index is on disk
+	DeletedIndex        atomic.Uint64 // all blocks freed up to this log index are deleted
+	HoldsLastCopy       atomic.Bool   // the store has stopped with unsynced extents that no other peer has
+	Encrypted           atomic.Bool   // no user data remains on disk in plaintext
 	legacyTruncated     legacyTruncatedFiles
 	tailCheckBegun      atomic.Bool      // repair.LostFileTailChecker.BeginChecks has succeeded
 	loggedFlush         loggedFlushState // used only by run, except for confirmStreak
 	surveysReadOnly     atomic.Bool      // SurveyReadOnly is running
-	stoppedScrubStarted bool             // used only by run: a stopped block store is being read completely
+	stoppedScrubStarted bool             // the scrub of a stopped store has begun; used only by run
 
 	scrubRequired  atomic.Bool // unverifiedFile exists, or could not be written
 	scrubEstimator scrubTimeLeftEstimator
 	verified       verifiedExtents
 
-	diskChangePending  atomic.Bool   // a disk was lost or has come back, and run has not reacted yet
+	diskChangePending  atomic.Bool   // a disk was lost or has returned, and run has not handled that yet
 	diskChanges        atomic.Uint64 // counts the calls of disksChanged
-	checkedDiskChanges uint64        // diskChanges + 1 at the last scrubReturnedDisks, which alone uses it
+	checkedDiskChanges uint64        // diskChanges + 1 at the last scrubReturnedDisks; used only there
 	delayedEvents      delayedLossEvents
-	// the *repair.PreRemovalReplicaAudit of each member or disk that is about to go, by its ID as text
+	// audits maps the ID of each member or disk that is being removed, as text, to its *repair.PreRemovalReplicaAudit.
 	audits sync.Map
 }
 
-// Open opens the block store with opts, to which it adds its own callbacks. The caller runs and closes Blocks, and
-// passes every log entry to MissingDetector and MissedDeletions.
+// Open opens the block store with opts, after adding its own callbacks to them. The caller must run and close Blocks,
+// and subscribe MissingDetector and MissedDeletions to the replicated state.
 func Open(deps Dependencies, opts disks.Options) (_ *StoreMaintainer, err error) {
 	sm := &StoreMaintainer{Dependencies: deps, badReports: newBadReplicaReports()}
 	sm.MissedDeletions.maintainer = sm
@@ -125,7 +126,7 @@ func Open(deps Dependencies, opts disks.Options) (_ *StoreMaintainer, err error)
 	opts.Expendable = sm.ReclaimableTrashBytes
 	opts.OnChange = sm.disksChanged
 	opts.Reclaims = true
-	opts.First.OnBad = func(id blockstore.ID) { sm.Healer.SuspectRotten(id, 0) } // only while the store runs
+	opts.First.OnBad = func(id blockstore.ID) { sm.Healer.SuspectRotten(id, 0) } // not called during Open
 	opts.First.OnIndex = func(err error) { sm.quitIfCorrupt("the block index", err) }
 	sm.Blocks, err = disks.Open(opts)
 	if err != nil {
@@ -175,7 +176,7 @@ func (sm *StoreMaintainer) newMissingDetector() *repair.MissingReplicaDetector {
 	}
 }
 
-// Start runs the upkeep as a part of s. It also purges plain remains from the journal of the mount.
+// Start starts the background loops in s. It needs the mount in order to purge plaintext from the mount's journal.
 func (sm *StoreMaintainer) Start(s *stage.GoroutineGroup, mounted *drive.Mount) {
 	s.Run("own replicas", sm.run)
 	s.Run("unsynced ends", sm.runTailChecks)
@@ -191,13 +192,13 @@ func (sm *StoreMaintainer) Start(s *stage.GoroutineGroup, mounted *drive.Mount) 
 	s.Run("word of bad replicas", sm.sendBadReplicaReports)
 }
 
-// run syncs, checks and drops until ctx ends.
+// run is the main loop. On each tick it stores logged extents, checks and syncs new extents, and deletes freed blocks.
 func (sm *StoreMaintainer) run(ctx context.Context) error {
-	verified := false        // the store was checked for extents that were unsynced when this peer last stopped
-	var nextSyncAt time.Time // time of the next attempt
+	verified := false        // verifyAfterStart has succeeded since the last disk change
+	var nextSyncAt time.Time // delays the retry of a failed sync
 	lastAnswering := 0       // number of peers that answered at the last tick
 
-	if sm.Blocks.UnreadPages() > 0 { // the lost records may name any extent
+	if sm.Blocks.UnreadPages() > 0 { // the unreadable records may refer to any extent
 		sm.MissingDetector.Reset()
 	}
 	for range clock.Ticks(ctx, stage.CheckInterval) {
@@ -212,7 +213,7 @@ func (sm *StoreMaintainer) run(ctx context.Context) error {
 
 		_, answering := roster.Others(new(sm.Roster.View()), sm.ID.ID())
 
-		// A peer that has come back may have the blocks that the healer lacks.
+		// A peer that is reachable again may have the blocks that the healer needs.
 		if len(answering) > lastAnswering {
 			sm.Healer.Retry()
 		}
@@ -220,7 +221,7 @@ func (sm *StoreMaintainer) run(ctx context.Context) error {
 
 		deletable := sm.storeLoggedExtents(ctx)
 
-		// The index is taken before the check, so that the sync reports only commits whose extents were checked.
+		// Read the index before the check, so that SyncedIndex covers only commits whose extents were checked.
 		index := sm.Store.Applied.Index()
 		if verified && sm.checkNewExtents(ctx) {
 			sm.OnStoreChecked(ctx)
@@ -241,7 +242,7 @@ func (sm *StoreMaintainer) run(ctx context.Context) error {
 	return nil
 }
 
-// verifyAfterStart finds the extents that a power cut has taken from the store. It reports whether it is done.
+// verifyAfterStart finds the unsynced extents that were lost in a power cut. It reports whether the check is complete.
 func (sm *StoreMaintainer) verifyAfterStart(ctx context.Context) bool {
 	if !sm.Started.Load() { // the state is not up to date yet
 		return false
@@ -258,7 +259,7 @@ func (sm *StoreMaintainer) verifyAfterStart(ctx context.Context) bool {
 		Propose: sm.Store.Apply,
 		Damaged: sm.reportDamaged,
 	}
-	if !sm.Blocks.AllDisksInUse() { // the disk may come back with the last copy
+	if !sm.Blocks.AllDisksInUse() { // the missing disk may return with the last replica
 		v.Elsewhere = newOtherHolderCheck(sm.Roster.View(), sm.ExamineAt)
 		if err := sm.Blocks.RecordAbsentDisks(); err != nil {
 			sm.Log.Warn("cannot note that a disk is away", "err", err)
@@ -275,34 +276,36 @@ func (sm *StoreMaintainer) verifyAfterStart(ctx context.Context) bool {
 	return err == nil
 }
 
-// reportDamaged passes an extent without any known replica to the healer, which finds its file and tries again from
-// time to time.
+// reportDamaged hands an extent with no known replica to the healer, which identifies its file and retries
+// periodically.
 func (sm *StoreMaintainer) reportDamaged(replica meta.InodeExtentPair) {
 	sm.Healer.SuspectMissing(replica)
 }
 
-// surveySlice is the time that the survey after a start takes of each tick.
+// surveySlice is the time per tick that is spent on the survey, which checks after each start that the store has all
+// extents that the file maps place on this peer.
 const surveySlice = 100 * time.Millisecond
 
-// SurveyBriefly begins the survey before this peer serves. A small store is then never reported as unchecked.
+// SurveyBriefly runs the survey for up to a second before this peer starts serving. That is enough for a small store,
+// which is therefore never reported as unchecked.
 func (sm *StoreMaintainer) SurveyBriefly(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	sm.checkNewExtents(ctx)
 }
 
-// SurveyReadOnly is like SurveyBriefly, but proposes nothing. If the store lacks a copy, the survey counts as
-// unfinished, and is repeated when this peer serves.
+// SurveyReadOnly is like SurveyBriefly, but proposes no ops. If a replica is missing, the survey remains unfinished and
+// is repeated once this peer is serving.
 func (sm *StoreMaintainer) SurveyReadOnly(ctx context.Context) {
 	sm.surveysReadOnly.Store(true)
 	defer sm.surveysReadOnly.Store(false)
 	sm.SurveyBriefly(ctx)
 }
 
-// checkNewExtents checks that the store has the extents that new commits name, and continues the survey. It reports
-// whether all new ones were checked.
+// checkNewExtents checks that the store has the extents of new commits, and continues the survey. It reports whether
+// all new extents were checked.
 func (sm *StoreMaintainer) checkNewExtents(ctx context.Context) (done bool) {
-	if sm.checkRunning.Swap(true) { // SurveyBriefly runs beside the regular calls
+	if sm.checkRunning.Swap(true) { // SurveyBriefly can overlap with run
 		return false
 	}
 	defer sm.checkRunning.Store(false)
@@ -327,8 +330,8 @@ func (sm *StoreMaintainer) checkNewExtents(ctx context.Context) (done bool) {
 	return done
 }
 
-// syncLocalExtents syncs the extents that were stored for commits up to the given index, if a commit is not known to be
-// on disk. It returns false if the block store has stopped and no other peer has some unsynced extents.
+// syncLocalExtents syncs the extents of all commits up to index, unless they are known to be durable already. It
+// returns false if the sync fails, except when the store has stopped and other peers have all its unsynced extents.
 func (sm *StoreMaintainer) syncLocalExtents(ctx context.Context, index uint64) bool {
 	v := sm.Store.FullView(0)
 	_, waiting, err := v.UnsyncedCommits()
@@ -339,7 +342,7 @@ func (sm *StoreMaintainer) syncLocalExtents(ctx context.Context, index uint64) b
 	}
 
 	if err := sm.Blocks.SyncDeferred(ctx); err != nil && (sm.Blocks.Failed() == nil || !sm.dropUnsyncedReplicas(ctx)) {
-		return false // or until this peer ends, which does not change the disk
+		return false // the caller retries; the unsynced extents stay readable meanwhile
 	}
 	if !sm.diskChangePending.Load() { // a lost disk may have had unsynced extents
 		sm.SyncedIndex.Store(index)
@@ -347,7 +350,7 @@ func (sm *StoreMaintainer) syncLocalExtents(ctx context.Context, index uint64) b
 	return true
 }
 
-// syncedOnlyStore is a stopped store without its unsynced extents, which must not be relied on.
+// syncedOnlyStore hides the unsynced extents of a stopped store, because they may never reach the disk.
 type syncedOnlyStore struct{ *disks.Store }
 
 // Live returns the blocks that are on disk, or none if the index can no longer be read.
@@ -359,9 +362,9 @@ func (s syncedOnlyStore) Live(ctx context.Context, id blockstore.ID) (blockset.S
 	return live, nil
 }
 
-// dropUnsyncedReplicas is used when this peer's block store has stopped. It removes the peer from the layouts of its
-// unsynced extents, if live peers have them too. Other unsynced extents can still be read here, and are lost when the
-// machine stops. It reports whether no unsynced extent is left.
+// dropUnsyncedReplicas removes this peer from the holders of its unsynced extents after its block store has stopped. An
+// extent that no live peer has is kept: it can still be read here until the machine shuts down. dropUnsyncedReplicas
+// reports whether all unsynced extents were dropped.
 func (sm *StoreMaintainer) dropUnsyncedReplicas(ctx context.Context) bool {
 	v := repair.StartupVerifier{
 		Self:      sm.ID.ID(),
@@ -378,9 +381,9 @@ func (sm *StoreMaintainer) dropUnsyncedReplicas(ctx context.Context) bool {
 	return err == nil && onlyHere == 0
 }
 
-// newOtherHolderCheck returns a function that reports whether another live peer confirms that it has the whole extent.
-// The layout alone is not enough, because it may name peers that are off or gone. A peer that does not answer is not
-// asked again.
+// newOtherHolderCheck returns a function that reports whether another live peer confirms that it has a whole extent.
+// The extent's list of holders is not enough, because it may include peers that are offline or removed. A peer that
+// fails to answer is not asked again.
 func newOtherHolderCheck(view cluster.View,
 	ask func(
 		context.Context, cluster.PeerID, ExtentHealthRequest,
@@ -402,8 +405,8 @@ func newOtherHolderCheck(view cluster.View,
 	}
 }
 
-// scrubStoppedStore scrubs a stopped block store once. Extents that its disk no longer returns are copied again from
-// others.
+// scrubStoppedStore starts a single scrub of a stopped block store, so that extents that have become unreadable are
+// restored from other peers.
 func (sm *StoreMaintainer) scrubStoppedStore() {
 	if sm.stoppedScrubStarted {
 		return
