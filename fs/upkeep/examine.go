@@ -93,7 +93,7 @@ func (sm *StoreMaintainer) examineLocal(ctx context.Context, request ExtentHealt
 	sm.Scrubber.NoteOtherCheck()
 	health, err := sm.Blocks.Examine(ctx, request.Extent)
 	if health.Bad.Len() > 0 {
-		// The healer's own read may use cached checksums and miss the damage, so report it as certain.
+		// Report it here, because ordinary reads may use cached checksums and miss the damage.
 		sm.Healer.SuspectRotten(request.Extent, 0)
 	} else if request.Once && err == nil && len(health.Live) > 0 {
 		sm.verified.add(request.Extent, diskChanges)
