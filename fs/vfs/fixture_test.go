@@ -8,8 +8,9 @@ import (
 )
 
 var (
-	bg        = context.Background()
-	readWrite = vfs.OpenMode{Read: true, Write: true}
+	bg         = context.Background()
+	readWrite  = vfs.OpenMode{Read: true, Write: true}
+	appendMode = vfs.OpenMode{Read: true, Write: true, Append: true}
 )
 
 // Shorthands.

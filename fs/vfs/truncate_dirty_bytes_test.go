@@ -2,11 +2,13 @@ package vfs_test
 
 import (
 	"context"
+	"errors"
 	"testing"
 
 	"dfs/fs/coherence/coherencetest"
 	"dfs/fs/fstest"
 	"dfs/fs/meta"
+	"dfs/fs/meta/metatest"
 	"dfs/fs/vfs"
 	"dfs/net/fault"
 )
@@ -79,5 +81,56 @@ func TestAppendedFileCanBeEmptiedOnAFullDrive(t *testing.T) {
 	}
 	if n := d.FS.DirtyBytes(); n != 0 {
 		t.Fatalf("%d bytes are still charged", n)
+	}
+}
+
+// resizeRefusingStore is a store that refuses changes of size while refusalErr is set.
+type resizeRefusingStore struct {
+	*metatest.Local
+	refusalErr error
+}
+
+func (r *resizeRefusingStore) Apply(ctx context.Context, op meta.Op) (meta.Result, error) {
+	if s, ok := op.(meta.SetAttr); ok && s.Mask&meta.SetSize != 0 && r.refusalErr != nil {
+		return meta.Result{}, r.refusalErr
+	}
+	return r.Local.Apply(ctx, op)
+}
+
+// A refused change of size changes neither the size nor unflushed bytes.
+func TestRefusedSizeChangesNothing(t *testing.T) {
+	d := fstest.NewDrive(t, vfs.Options{})
+	s := &resizeRefusingStore{Local: d.Meta}
+	fs := d.Remount(s, d.Blocks, coherencetest.SingleMount{Store: d.Meta}, vfs.Options{})
+	ino, h := createFile(t, fs, "f")
+	resize := func(size int64) error {
+		_, err := fs.Setattr(bg, ino, meta.SetAttr{Mask: meta.SetSize, Size: size, Time: 1})
+		return err
+	}
+
+	writeString(t, fs, h, 0, "committed, and cut")
+	must(t, fs.Flush(bg, h))
+	must(t, resize(9))
+
+	for _, size := range []int64{2, 100} {
+		s.refusalErr = fault.NoSpace
+		if err := resize(size); !errors.Is(err, fault.NoSpace) {
+			t.Fatalf("to %d bytes: %v", size, err)
+		}
+		if attr, err := fs.Getattr(bg, ino); err != nil || attr.Inode.Size != 9 {
+			t.Errorf("after %d were refused there are %d bytes, %v", size, attr.Inode.Size, err)
+		}
+		s.refusalErr = nil
+		must(t, resize(9))
+	}
+
+	writeString(t, fs, h, 9, " and written")
+	s.refusalErr = fault.NoSpace
+	if err := resize(2); !errors.Is(err, fault.NoSpace) {
+		t.Fatal(err)
+	}
+	must(t, fs.Fsync(bg, h))
+	if got := readContent(t, fs, ino); got != "committed and written" {
+		t.Errorf("after a refused truncation the file has %q", got)
 	}
 }
