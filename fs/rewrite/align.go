@@ -39,9 +39,7 @@ func (rw *Rewriter) AlignReplicas(ctx context.Context, mayContinue func() error)
 // alignBatch aligns up to sharedMovesMax extents. A first walk fills targets, and a second one switches the records.
 func (rw *Rewriter) alignBatch(
 	ctx context.Context, mayContinue func() error, targets map[blockstore.ID]targetReplicas,
-) (
-	aligned, left int, err error,
-) {
+) (aligned, left int, err error) {
 	members := rw.repairOpts.Members()
 	if err := rw.forEachShared(ctx, mayContinue, func(v *meta.StateView, list []meta.InodeExtentPair) error {
 		return findTargets(v, members, list, targets)

@@ -249,8 +249,8 @@ func newMoveCandidate(v *meta.StateView, record meta.InodeExtentPair) (balance.M
 	e := record.Extent
 	candidate := balance.MoveCandidate{Bytes: e.Span.Bytes(), Holders: e.Holders()}
 	if record.Ino == meta.Striped {
-		candidate.Others, candidate.Goal = slices.Concat(e.Location.Peers, e.Location.Far),
-			placement.Layout{}.GoalOf(e.Location)
+		candidate.Others = slices.Concat(e.Location.Peers, e.Location.Far)
+		candidate.Goal = placement.Layout{}.GoalOf(e.Location)
 		return candidate, nil
 	}
 	file, err := v.Stat(record.Ino)

@@ -102,7 +102,7 @@ type conversionRun struct {
 
 func (c *conversionRun) convertAll(ctx context.Context) error {
 	changes := cmp.Or(c.opts.Changes, new(DirtyFileTracker))
-	v, err := c.Rewriter.repairOpts.View()
+	v, err := c.repairOpts.View()
 	if err != nil {
 		return err
 	}
@@ -141,7 +141,7 @@ func (c *conversionRun) convertAll(ctx context.Context) error {
 
 func (c *conversionRun) convertFiles(ctx context.Context) error {
 	for _, ino := range c.opts.Files {
-		v, err := c.Rewriter.repairOpts.View()
+		v, err := c.repairOpts.View()
 		if err != nil {
 			return err
 		}
@@ -165,7 +165,7 @@ func (c *conversionRun) convertFiles(ctx context.Context) error {
 
 // dropSurplusOfFile drops a file's surplus replicas. It only counts the missing ones, which the leader restores.
 func (c *conversionRun) dropSurplusOfFile(ctx context.Context, ino meta.Ino) error {
-	v, err := c.Rewriter.repairOpts.View()
+	v, err := c.repairOpts.View()
 	if err != nil {
 		return err
 	}
@@ -177,7 +177,7 @@ func (c *conversionRun) dropSurplusOfFile(ctx context.Context, ino meta.Ino) err
 	}
 
 	c.result.UnderReplicated += underReplicated
-	members := c.Rewriter.repairOpts.Members()
+	members := c.repairOpts.Members()
 	var plans []repair.CopyPlan
 	for _, s := range surplus {
 		plans = append(plans, c.planSurplusDrop(members, s, file))
@@ -192,7 +192,7 @@ func (c *conversionRun) convertFound(ctx context.Context, found meta.RelayoutSca
 	c.result.HasPlaintext = c.result.HasPlaintext || found.Plain
 
 	for offsets := range slices.Chunk(found.WrongGoals, meta.ListMax) {
-		if _, err := c.Rewriter.repairOpts.Propose(ctx, meta.UpdateReplicaGoals{Spots: offsets}); err != nil {
+		if _, err := c.repairOpts.Propose(ctx, meta.UpdateReplicaGoals{Spots: offsets}); err != nil {
 			return err
 		}
 		c.result.GoalsUpdated += len(offsets)
@@ -279,7 +279,7 @@ func (c *conversionRun) addToStripe(ctx context.Context, list []meta.ExtentNeedi
 // replicate converts erasure-coded pieces back to replicas.
 func (c *conversionRun) replicate(ctx context.Context, list []meta.ExtentNeedingRelayout) error {
 	plans := make([]repair.CopyPlan, len(list))
-	view := c.Rewriter.repairOpts.Members()
+	view := c.repairOpts.Members()
 	onSiteMembers := countOnSiteMembers(&view)
 	for i, piece := range list {
 		want := placement.TargetCopies(piece.Layout, onSiteMembers)

@@ -45,19 +45,18 @@ func (rw *Rewriter) Defragment(
 ) (bytes int64, sawRecent bool, err error) {
 	rw.noteRestored(changes)
 	dirtyWindows, scanAll := changes.dirtyWindows.Take(fileWindow.compare)
-	find :=
-		func(
-			v *meta.StateView, at meta.ExtentScanCursor,
-		) ([]meta.FragmentedWindow, meta.ExtentScanCursor, bool, error) {
-			if !scanAll {
-				passed, _ := slices.BinarySearchFunc(dirtyWindows, fileWindow{at.Ino, at.End}, fileWindow.compare)
-				if dirtyWindows = dirtyWindows[passed:]; len(dirtyWindows) == 0 {
-					return nil, at, true, nil
-				}
-				at = meta.ExtentScanCursor{Ino: dirtyWindows[0].ino, End: dirtyWindows[0].off}
+	find := func(
+		v *meta.StateView, at meta.ExtentScanCursor,
+	) ([]meta.FragmentedWindow, meta.ExtentScanCursor, bool, error) {
+		if !scanAll {
+			passed, _ := slices.BinarySearchFunc(dirtyWindows, fileWindow{at.Ino, at.End}, fileWindow.compare)
+			if dirtyWindows = dirtyWindows[passed:]; len(dirtyWindows) == 0 {
+				return nil, at, true, nil
 			}
-			return v.FragmentedWindows(at, defragViewExtents, fragmentsMin)
+			at = meta.ExtentScanCursor{Ino: dirtyWindows[0].ino, End: dirtyWindows[0].off}
 		}
+		return v.FragmentedWindows(at, defragViewExtents, fragmentsMin)
+	}
 
 	err = walkExtents(ctx, rw, find, func(list []meta.FragmentedWindow) error {
 		for _, window := range list {

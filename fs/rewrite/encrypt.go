@@ -166,7 +166,7 @@ func (e *encryptionRun) encryptBatch(
 		batch = append(batch, plan)
 	}
 
-	restartMark := e.Rewriter.repairOpts.Pool.RestartMark()
+	restartMark := e.repairOpts.Pool.RestartMark()
 	size := func(i int) int64 { return batch[i].Extent.Span.Bytes() }
 	repair.ForEachSized(len(batch), size, func(i int) { batch[i].Err = e.writeEncrypted(ctx, batch[i]) })
 	var plans []repair.CopyPlan
@@ -218,7 +218,7 @@ func shiftExtentsTo(list []extent.Extent, old extent.Extent) []extent.Extent {
 
 // writeEncrypted writes the new extents of a piece, unless the plan reuses those of another record.
 func (e *encryptionRun) writeEncrypted(ctx context.Context, plan *extentEncryptionPlan) error {
-	v, err := e.Rewriter.repairOpts.View()
+	v, err := e.repairOpts.View()
 	if err != nil {
 		return err
 	}
@@ -236,7 +236,7 @@ func (e *encryptionRun) writeEncrypted(ctx context.Context, plan *extentEncrypti
 		return err
 	}
 	data := make([]byte, old.Span.Bytes())
-	if err := e.Rewriter.repairOpts.Pool.Read(ctx, old.Span, old.Location, data); err != nil {
+	if err := e.repairOpts.Pool.Read(ctx, old.Span, old.Location, data); err != nil {
 		return err
 	}
 
@@ -252,7 +252,7 @@ func (e *encryptionRun) writeEncrypted(ctx context.Context, plan *extentEncrypti
 	}
 
 	plan.AddWritten(owner.Session, pieces, old.Off, old.Tail)
-	members := e.Rewriter.repairOpts.Members()
+	members := e.repairOpts.Members()
 	for _, written := range pieces {
 		if !mayReplace(members, file.Layout, extent.Map{old}, written.Location.Peers) || !written.Location.IsSealed() {
 			e.repairer.Discard(&plan.CopyPlan)

@@ -47,7 +47,7 @@ func peersKey(peers []cluster.PeerID) string {
 // collectSmallPieces adds the small pieces of a scan result to pending packs, and writes the packs that are full.
 func (c *conversionRun) collectSmallPieces(ctx context.Context, found meta.RelayoutScanResult) error {
 	c.result.MayPackLater = c.result.MayPackLater || found.YoungSmall
-	checker := placement.RedundancyCheckerFor(c.Rewriter.repairOpts.Members())
+	checker := placement.RedundancyCheckerFor(c.repairOpts.Members())
 	for _, s := range found.Small {
 		peers := s.Extent.Location.Peers
 		if len(peers) != checker.TargetCopies(s.Layout)+len(checker.FarMembersFor(s.Layout.Goal())) {
@@ -121,11 +121,11 @@ func (c *conversionRun) packSmall(ctx context.Context, pack *pendingPack) error 
 	}
 
 	began := time.Now()
-	packed, err := c.Rewriter.writePack(ctx, pack)
+	packed, err := c.writePack(ctx, pack)
 	c.result.Packed += packed
 	c.result.MayPackLater = c.result.MayPackLater || packed < len(pack.pieces)
 	if err != nil && ctx.Err() == nil {
-		c.Rewriter.repairOpts.Log.Debug("small files are not packed yet", "pieces", len(pack.pieces), "err", err)
+		c.repairOpts.Log.Debug("small files are not packed yet", "pieces", len(pack.pieces), "err", err)
 	}
 	return c.yieldToForeground(ctx, began)
 }

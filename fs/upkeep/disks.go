@@ -184,12 +184,11 @@ func (sm *StoreMaintainer) AddDisks(settings []disks.DiskSpec) {
 func (sm *StoreMaintainer) RemoveDisk(ctx context.Context, d disks.DiskInfo, force bool) error {
 	if !force && !d.First && (d.State == disks.Missing || d.State == disks.Failed) {
 		audit := &repair.PreRemovalReplicaAudit{Gate: sm.DropCheck, View: sm.Store.NewestFullView, Tries: auditTries}
-		audit.Find =
-			func(
-				v *meta.StateView, at meta.ExtentScanCursor,
-			) ([]*repair.DropRequest, meta.ExtentScanCursor, bool, error) {
-				return sm.findOnLostDisk(ctx, v, at)
-			}
+		audit.Find = func(
+			v *meta.StateView, at meta.ExtentScanCursor,
+		) ([]*repair.DropRequest, meta.ExtentScanCursor, bool, error) {
+			return sm.findOnLostDisk(ctx, v, at)
+		}
 		sm.audits.Store(d.ID, audit)
 		defer sm.audits.CompareAndDelete(d.ID, audit)
 		if err := audit.Run(ctx); ctx.Err() != nil {

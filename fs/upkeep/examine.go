@@ -63,8 +63,7 @@ func (e *ExamineReply) read(r *wire.Reader) (err error) {
 // ServeExamine handles an ExtentHealthRequest.
 func (sm *StoreMaintainer) ServeExamine(
 	ctx context.Context, _ cluster.PeerID, _ wire.Kind, body wire.UndecodedMessage,
-) (wire.Message,
-	error) {
+) (wire.Message, error) {
 	var request ExtentHealthRequest
 	if err := body.DecodeInto(&request); err != nil {
 		return nil, err

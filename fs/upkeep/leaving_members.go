@@ -57,13 +57,12 @@ func (sm *StoreMaintainer) auditLeavingMembers(ctx context.Context) error {
 // startMemberAudit starts the audit of a member. The returned function stops the audit and discards its progress.
 func (sm *StoreMaintainer) startMemberAudit(ctx context.Context, id cluster.PeerID) (stop func()) {
 	audit := &repair.PreRemovalReplicaAudit{Gate: sm.DropCheck, View: sm.Store.NewestFullView}
-	audit.Find =
-		func(
-			v *meta.StateView, at meta.ExtentScanCursor,
-		) ([]*repair.DropRequest, meta.ExtentScanCursor, bool, error) {
-			held, next, done, err := v.Replicas(id, at, repair.WalkStep)
-			return sm.dropRequests(id, held), next, done, err
-		}
+	audit.Find = func(
+		v *meta.StateView, at meta.ExtentScanCursor,
+	) ([]*repair.DropRequest, meta.ExtentScanCursor, bool, error) {
+		held, next, done, err := v.Replicas(id, at, repair.WalkStep)
+		return sm.dropRequests(id, held), next, done, err
+	}
 	sm.audits.Store(id.String(), audit)
 
 	ctx, cancel := context.WithCancel(ctx)

@@ -79,8 +79,11 @@ func (sm *StoreMaintainer) findLegacyTruncations(ctx context.Context) (all []met
 		}
 		found, next, err := v.UnlistedLostTails(after, truncatedPageSize)
 		v.Close()
-		if all, after, err = append(all, found...), next, cmp.Or(err, ctx.Err()); err != nil || next == 0 {
+
+		all = append(all, found...)
+		if err := cmp.Or(err, ctx.Err()); err != nil || next == 0 {
 			return all, err
 		}
+		after = next
 	}
 }

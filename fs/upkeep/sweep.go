@@ -152,9 +152,7 @@ func (s *sweepSchedule) notePass() {
 
 // latestView returns the sessions whose writes may still be committed, and a view that was opened after them. Both are
 // at least as new as the call. An ended session is included if a member has yet to replay its journal.
-func (sm *StoreMaintainer) latestView(
-	ctx context.Context,
-) (sessions []uint64, v *meta.StateView, err error) {
+func (sm *StoreMaintainer) latestView(ctx context.Context) (sessions []uint64, v *meta.StateView, err error) {
 	index, err := sm.Store.Applied.Quorum(ctx)
 	if err != nil {
 		return nil, nil, err

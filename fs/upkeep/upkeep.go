@@ -232,8 +232,11 @@ func (sm *StoreMaintainer) run(ctx context.Context) error {
 
 		if sm.Blocks.Failed() != nil {
 			sm.scrubStoppedStore()
-		} else if done, err := sm.freedDeleter.DeleteFreed(ctx,
-			min(deletable, sm.Store.Releases.Prefix())); err == nil {
+			continue
+		}
+
+		done, err := sm.freedDeleter.DeleteFreed(ctx, min(deletable, sm.Store.Releases.Prefix()))
+		if err == nil {
 			sm.DeletedIndex.Store(done)
 		} else if !errors.Is(err, statelog.ErrFetching) {
 			sm.Log.Warn("cannot delete freed blocks", "err", err)
@@ -311,7 +314,7 @@ func (sm *StoreMaintainer) checkNewExtents(ctx context.Context) (done bool) {
 	defer sm.checkRunning.Store(false)
 
 	lost := 0
-	err := error(nil)
+	var err error
 	for end := time.Now().Add(surveySlice); ; {
 		var n int
 		n, done, err = sm.MissingDetector.CheckPending(ctx)
@@ -384,10 +387,9 @@ func (sm *StoreMaintainer) dropUnsyncedReplicas(ctx context.Context) bool {
 // newOtherHolderCheck returns a function that reports whether another live peer confirms that it has a whole extent.
 // The extent's list of holders is not enough, because it may include peers that are offline or removed. A peer that
 // fails to answer is not asked again.
-func newOtherHolderCheck(view cluster.View,
-	ask func(
-		context.Context, cluster.PeerID, ExtentHealthRequest,
-	) (*ExamineReply, error)) func(context.Context, extent.Extent) bool {
+func newOtherHolderCheck(
+	view cluster.View, ask func(context.Context, cluster.PeerID, ExtentHealthRequest) (*ExamineReply, error),
+) func(context.Context, extent.Extent) bool {
 	reachable := map[cluster.PeerID]bool{}
 	for _, p := range view.Peers {
 		reachable[p.ID] = p.ID != view.Self && p.Seen == cluster.Alive
