@@ -13,8 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"dfs/blockstore/disk"
-	"dfs/net/escape"
 	"dfs/net/fault"
+	"dfs/net/shell"
 )
 
 const mountPointAdvice = "choose another --mount, or --no-mount"
@@ -150,7 +150,7 @@ func shellQuote(path string) string {
 	if strings.IndexFunc(path, func(r rune) bool { return !plain(r) }) < 0 {
 		return path
 	}
-	return escape.Shell(path)
+	return shell.Quote(path)
 }
 
 // MakePoint creates the directory that CheckPoint expects at point.

@@ -1,4 +1,4 @@
-// Package escape makes file names and other untrusted text safe to print, or to pass to a shell.
+// Package escape makes file names and other untrusted text safe to print.
 //
 // Callers choose the safe characters, because their needs differ: text that enters the log must not depend on the
 // compiler's Unicode tables (see package frozen), and names for people keep more characters than names in reports.
@@ -27,6 +27,3 @@ func Quote(text string, isSafe func(rune) bool) string {
 	}
 	return strconv.Quote(text)
 }
-
-// Shell puts text in single quotes, so that a POSIX shell reads it as one literal word.
-func Shell(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }

@@ -32,16 +32,3 @@ func TestCallerChoosesSafeCharacters(t *testing.T) {
 		t.Errorf("Quote returns %q, want %q", got, text)
 	}
 }
-
-func TestShellQuotesOneLiteralWord(t *testing.T) {
-	for text, want := range map[string]string{
-		"":         `''`,
-		"plain":    `'plain'`,
-		`$HOME \*`: `'$HOME \*'`,
-		"it's 'x'": `'it'\''s '\''x'\'''`,
-	} {
-		if got := Shell(text); got != want {
-			t.Errorf("Shell(%q) = %s, want %s", text, got, want)
-		}
-	}
-}

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"dfs/net/escape"
+	"dfs/net/shell"
 )
 
 //go:embed srun.sh
@@ -14,13 +14,13 @@ var commandScript string
 // Commands are the commands of Slurm that a job finds in its PATH. CommandScript is the text of each.
 var Commands = []string{"srun", "sbatch", "salloc"}
 
-// CommandScript returns a script for the interpreter shell. If it cannot do as it is asked, it appends the reason to
+// CommandScript returns a script for the shell at shellPath. If it cannot do as it is asked, it appends the reason to
 // abortFile, and waits to be killed. It numbers steps by creating files whose paths begin with stepPrefix.
-func CommandScript(shell, abortFile, stepPrefix string) []byte {
+func CommandScript(shellPath, abortFile, stepPrefix string) []byte {
 	return []byte(strings.NewReplacer(
-		"#!/bin/sh", "#!"+shell,
-		"@ABORT_FILE@", escape.Shell(abortFile),
-		"@STEP_PREFIX@", escape.Shell(stepPrefix),
+		"#!/bin/sh", "#!"+shellPath,
+		"@ABORT_FILE@", shell.Quote(abortFile),
+		"@STEP_PREFIX@", shell.Quote(stepPrefix),
 	).Replace(commandScript))
 }
 
@@ -38,5 +38,5 @@ func Profile(dir string) []byte {
 	}
 } 2>/dev/null
 `
-	return fmt.Appendf(nil, text, escape.Shell(dir), strings.Join(Commands, " | "))
+	return fmt.Appendf(nil, text, shell.Quote(dir), strings.Join(Commands, " | "))
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"dfs/net/escape"
+	"dfs/net/shell"
 )
 
 // CorrectedCommand returns a line for the shell that corrects the user's: command, the flags that the user gave to c,
@@ -57,7 +57,7 @@ func ShellQuote(word string) string {
 	}
 	backslash := os.PathSeparator != '\\' && strings.Contains(word, `\`)
 	if word == "" || backslash || strings.ContainsAny(word, " '\"$&;()<>|*?[]#~`!{}") {
-		return escape.Shell(word)
+		return shell.Quote(word)
 	}
 	return word
 }
