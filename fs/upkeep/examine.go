@@ -42,22 +42,13 @@ func (r *ExtentHealthRequest) fields(f *wire.FieldCodec) {
 }
 
 func (*ExamineReply) Kind() wire.Kind          { return KindExamine }
-func (e *ExamineReply) Append(b []byte) []byte { return e.Bad.Append(e.Live.Append(b)) }
-func (e *ExamineReply) Decode(b []byte) error {
-	r := wire.NewReader(b)
-	if err := e.read(r); err != nil {
-		return err
-	}
-	return r.Done()
-}
+func (e *ExamineReply) Append(b []byte) []byte { return wire.AppendFields(b, e.fields) }
+func (e *ExamineReply) Decode(b []byte) error  { return wire.ReadFields(b, e.fields) }
 
-func (e *ExamineReply) read(r *wire.Reader) (err error) {
-	e.Live, err = blockset.Read(r, blockstore.MaxBlocks)
-	if err != nil {
-		return err
-	}
-	e.Bad, err = blockset.Read(r, blockstore.MaxBlocks)
-	return err
+func (e *ExamineReply) fields(f *wire.FieldCodec) {
+	readSet := func(r *wire.Reader) (blockset.Set, error) { return blockset.Read(r, blockstore.MaxBlocks) }
+	wire.CheckedField(f, &e.Live, blockset.Set.Append, readSet)
+	wire.CheckedField(f, &e.Bad, blockset.Set.Append, readSet)
 }
 
 // ServeExamine handles an ExtentHealthRequest.

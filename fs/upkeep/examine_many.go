@@ -47,32 +47,22 @@ func (m *examineManyRequest) fields(f *wire.FieldCodec) {
 	}
 }
 
-func (*examineManyReply) Kind() wire.Kind { return KindExamineMany }
+func (*examineManyReply) Kind() wire.Kind          { return KindExamineMany }
+func (m *examineManyReply) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
+func (m *examineManyReply) Decode(b []byte) error  { return wire.ReadFields(b, m.fields) }
 
-func (m *examineManyReply) Append(b []byte) []byte {
-	b = wire.AppendUint(b, uint64(len(m.answers)))
-	for _, reply := range m.answers {
-		b = wire.AppendBool(b, reply != nil)
-		if reply != nil {
-			b = reply.Append(b)
+func (m *examineManyReply) fields(f *wire.FieldCodec) {
+	wire.List(f, &m.answers, batchExtentsMax, func(reply **ExamineReply) {
+		answered := *reply != nil
+		wire.Bools(f, &answered)
+		if !answered {
+			return
 		}
-	}
-	return b
-}
-
-func (m *examineManyReply) Decode(b []byte) error {
-	r := wire.NewReader(b)
-	m.answers = make([]*ExamineReply, r.Count(batchExtentsMax))
-	for i := range m.answers {
-		if !r.Bool() {
-			continue
+		if f.Reading() {
+			*reply = &ExamineReply{}
 		}
-		m.answers[i] = &ExamineReply{}
-		if err := m.answers[i].read(r); err != nil {
-			return err
-		}
-	}
-	return r.Done()
+		(*reply).fields(f)
+	})
 }
 
 // ServeExamineMany handles the requests of ExamineManyAt.

@@ -62,7 +62,7 @@ func TestExamineManyKeepsTimeAndFrameLimits(t *testing.T) {
 
 func TestExamineManyKeepsOldEncodingUnlessQuick(t *testing.T) {
 	ids := []blockstore.ID{{1}, {2}}
-	if got := (&examineManyRequest{extents: ids}).Append(nil); !bytes.Equal(got, appendIDs(nil, ids)) {
+	if got := (&examineManyRequest{extents: ids}).Append(nil); !bytes.Equal(got, (&extentDiskRequest{ids}).Append(nil)) {
 		t.Errorf("older peers cannot read %x", got)
 	}
 

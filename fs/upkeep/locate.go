@@ -20,30 +20,12 @@ type (
 	extentDiskReply   struct{ disks []byte }
 )
 
-func (*extentDiskRequest) Kind() wire.Kind { return KindLocate }
+func (*extentDiskRequest) Kind() wire.Kind          { return KindLocate }
+func (m *extentDiskRequest) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
+func (m *extentDiskRequest) Decode(b []byte) error  { return wire.ReadFields(b, m.fields) }
 
-func (m *extentDiskRequest) Append(b []byte) []byte { return appendIDs(b, m.extents) }
-
-func (m *extentDiskRequest) Decode(b []byte) (err error) {
-	m.extents, err = decodeIDs(b, locateMax)
-	return err
-}
-
-func appendIDs(b []byte, ids []blockstore.ID) []byte {
-	b = wire.AppendUint(b, uint64(len(ids)))
-	for _, id := range ids {
-		b = append(b, id[:]...)
-	}
-	return b
-}
-
-func decodeIDs(b []byte, limit int) ([]blockstore.ID, error) {
-	r := wire.NewReader(b)
-	ids := make([]blockstore.ID, r.Count(limit))
-	for i := range ids {
-		copy(ids[i][:], r.Fixed(len(ids[i])))
-	}
-	return ids, r.Done()
+func (m *extentDiskRequest) fields(f *wire.FieldCodec) {
+	wire.List(f, &m.extents, locateMax, func(id *blockstore.ID) { wire.Fixed(f, id[:]) })
 }
 
 func (*extentDiskReply) Kind() wire.Kind          { return KindLocate }

@@ -9,7 +9,6 @@ import (
 
 	"dfs/blockstore"
 	"dfs/blockstore/blockset"
-	"dfs/blockstore/placement"
 	"dfs/cluster/level"
 	"dfs/cluster/member"
 	"dfs/fs/meta"
@@ -149,23 +148,24 @@ type storeRemnantsRequest meta.InodeExtentPair
 // storeRemnantsReply confirms that the blocks are on disk.
 type storeRemnantsReply struct{}
 
-func (*storeRemnantsRequest) Kind() wire.Kind { return KindAdopt }
-func (m *storeRemnantsRequest) Append(b []byte) []byte {
-	e := &m.Extent
-	b = wire.AppendInt(wire.AppendUint(append(b, e.Span.Extent[:]...), uint64(m.Ino)), e.Off)
-	return e.Location.Append(wire.AppendUint(wire.AppendUint(b, uint64(e.Span.First)), uint64(e.Span.Count)))
-}
+func (*storeRemnantsRequest) Kind() wire.Kind          { return KindAdopt }
+func (m *storeRemnantsRequest) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
 
 func (m *storeRemnantsRequest) Decode(b []byte) error {
-	r := wire.NewReader(b)
-	e := &m.Extent
-	copy(e.Span.Extent[:], r.Fixed(len(e.Span.Extent)))
-	m.Ino, e.Off, e.Span.First, e.Span.Count = meta.Ino(r.Uint()), r.Int(), r.Uint32(), r.Uint32()
-	e.Location = placement.ReadLocation(r)
-	if uint64(e.Span.First)+uint64(e.Span.Count) > blockstore.MaxBlocks {
-		return fault.New("adopt", fault.Invalid, "%v is no part of an extent", e.Span)
+	err := wire.ReadFields(b, m.fields)
+	if span := m.Extent.Span; uint64(span.First)+uint64(span.Count) > blockstore.MaxBlocks {
+		return fault.New("adopt", fault.Invalid, "%v is no part of an extent", span)
 	}
-	return r.Done()
+	return err
+}
+
+func (m *storeRemnantsRequest) fields(f *wire.FieldCodec) {
+	span := &m.Extent.Span
+	wire.Fixed(f, span.Extent[:])
+	wire.Uints(f, &m.Ino)
+	wire.Ints(f, &m.Extent.Off)
+	wire.Uint32s(f, &span.First, &span.Count)
+	m.Extent.Location.Fields(f)
 }
 
 func (*storeRemnantsReply) Kind() wire.Kind        { return KindAdopt }

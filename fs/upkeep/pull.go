@@ -3,7 +3,6 @@ package upkeep
 import (
 	"context"
 
-	"dfs/blockstore/placement"
 	"dfs/blockstore/pool"
 	"dfs/net/cluster"
 	"dfs/net/wire"
@@ -18,21 +17,18 @@ type pullRequest pool.CopyRequest
 // pullReply confirms that the new replica is on disk.
 type pullReply struct{}
 
-func (*pullRequest) Kind() wire.Kind { return KindPull }
-func (m *pullRequest) Append(b []byte) []byte {
-	b = wire.AppendUint(append(b, m.Span.Extent[:]...), uint64(m.Span.Count))
-	b = wire.AppendInt(wire.AppendUint(b, m.Note.Ino), m.Note.Off)
-	b = wire.AppendInt(wire.AppendUint(b, m.Note.Session), m.Note.Time)
-	return m.From.Append(b)
-}
+func (*pullRequest) Kind() wire.Kind          { return KindPull }
+func (m *pullRequest) Append(b []byte) []byte { return wire.AppendFields(b, m.fields) }
+func (m *pullRequest) Decode(b []byte) error  { return wire.ReadFields(b, m.fields) }
 
-func (m *pullRequest) Decode(b []byte) error {
-	r := wire.NewReader(b)
-	copy(m.Span.Extent[:], r.Fixed(len(m.Span.Extent)))
-	m.Span.Count = r.Uint32()
-	m.Note.Ino, m.Note.Off, m.Note.Session, m.Note.Time = r.Uint(), r.Int(), r.Uint(), r.Int()
-	m.From = placement.ReadLocation(r)
-	return r.Done()
+func (m *pullRequest) fields(f *wire.FieldCodec) {
+	wire.Fixed(f, m.Span.Extent[:])
+	wire.Uint32s(f, &m.Span.Count)
+	wire.Uints(f, &m.Note.Ino)
+	wire.Ints(f, &m.Note.Off)
+	wire.Uints(f, &m.Note.Session)
+	wire.Ints(f, &m.Note.Time)
+	m.From.Fields(f)
 }
 
 func (*pullReply) Kind() wire.Kind        { return KindPull }
