@@ -4,12 +4,14 @@
 //	FileAdminService        paths, layouts, replicas, fsck, scrubs, locks and sessions
 //	RebalanceAdminService   plans, starts and stops balancing
 //	EncryptionAdminService  begins the encryption, and reports its progress
-//	SnapshotAdminService    takes, lists, compares and deletes snapshots
 //	CachePinService         adds, lists and removes pins
 //	UserAccountExchange     compares the users and groups of the peers
 //	AdminAuditLogger        records administrative acts
 //
-// It is not below fs, because it speaks the types of cluster/admin. Requests about members go to cluster/member.
+// Requests about the trash, versions and snapshots go to the package history below this one, and those about members
+// to cluster/member. The package access checks the permissions of the caller.
+//
+// This package is not below fs, because it speaks the types of cluster/admin.
 package driveadmin
 
 import (
@@ -19,11 +21,13 @@ import (
 	"time"
 
 	"dfs/cluster/identity"
+	"dfs/cluster/member"
 	"dfs/cluster/people"
 	"dfs/cluster/roster"
 	"dfs/cluster/state"
 	"dfs/cluster/statelog"
 	"dfs/cmd/dfsd/driveadmin/access"
+	"dfs/cmd/dfsd/driveadmin/history"
 	"dfs/fs/delegate"
 	"dfs/fs/drive"
 	"dfs/fs/meta"
@@ -45,6 +49,7 @@ type FileAdminService struct {
 	Session  *statelog.Session
 	Flushes  *drive.ClusterFlusher
 	Logs     *drive.LogReplicaWaiter
+	Stores   member.CopyVerifier
 	IDs      people.IDs // requests and answers have the numbers of this machine
 	Register *UIDRegisterFile
 
@@ -57,6 +62,8 @@ type FileAdminService struct {
 	sizeSlotsOnce sync.Once
 	sizeSlots     chan struct{} // has one token for each tree that Sizes adds up
 }
+
+var _ history.MountCoordinator = (*FileAdminService)(nil)
 
 // callerOf returns the user who has sent a request.
 func (svc *FileAdminService) callerOf(ctx context.Context) access.User {

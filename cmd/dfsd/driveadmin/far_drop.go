@@ -17,25 +17,25 @@ import (
 const opDropState = "peer drop-state"
 
 // DropFarState implements admin.FarStateHandler.
-func (s *SnapshotAdminService) DropFarState(
+func (svc *FileAdminService) DropFarState(
 	ctx context.Context, req admin.DropStateAsk,
 ) (doc admin.StateDropped, err error) {
-	p, err := s.Roster.Find(opDropState, req.Peer)
+	p, err := svc.Roster.Find(opDropState, req.Peer)
 	if err != nil {
 		return doc, err
 	}
 
 	var states meta.FarStates
 	var risk string
-	silentPeers, err := s.Flushes.FlushAll(ctx) // gossip needs seconds to notice a dead peer
+	silentPeers, err := svc.Flushes.FlushAll(ctx) // gossip needs seconds to notice a dead peer
 	if err == nil {
-		states, risk, err = s.farStatesAndRisk(ctx, silentPeers)
+		states, risk, err = svc.farStatesAndRisk(ctx, silentPeers)
 	}
 	if err != nil {
 		return doc, err
 	}
 
-	doc, ops := planDrop(states, p.ID, s.Roster.View())
+	doc, ops := planDrop(states, p.ID, svc.Roster.View())
 	switch {
 	case states.NewestOn(p.ID) == nil:
 		return doc, fault.Advise(fault.New(opDropState, fault.NotExist, "%s has no earlier state of the drive", p.Name),
@@ -52,7 +52,7 @@ func (s *SnapshotAdminService) DropFarState(
 	}
 
 	for _, op := range ops { // a state may have gone or arrived meanwhile
-		if _, err := s.Store.Apply(ctx, op); access.IgnoreNotExist(err) != nil && !errors.Is(err, fault.Conflict) {
+		if _, err := svc.Store.Apply(ctx, op); access.IgnoreNotExist(err) != nil && !errors.Is(err, fault.Conflict) {
 			return doc, err
 		}
 	}
@@ -86,21 +86,21 @@ func planDrop(
 
 // farStatesAndRisk returns the far states, and the reason why the near peers may lack data, or "". Only peers count
 // that have answered, and that vouch for all their copies.
-func (s *SnapshotAdminService) farStatesAndRisk(
+func (svc *FileAdminService) farStatesAndRisk(
 	ctx context.Context, silentPeers []string,
 ) (states meta.FarStates, _ string, _ error) {
-	hints := s.Roster.AllHints() // before the state: a peer withdraws lost replicas before it ends its survey
+	hints := svc.Roster.AllHints() // before the state: a peer withdraws lost replicas before it ends its survey
 	var verifiedPeers []cluster.PeerID
-	for _, p := range placement.WithoutFar(s.Roster.View()).Peers {
+	for _, p := range placement.WithoutFar(svc.Roster.View()).Peers {
 		if h := hints[p.ID]; isServing(&p) && !slices.Contains(silentPeers, p.Name) && !h.Surveying &&
 			h.Bad+h.Damaged == 0 {
-			if now, err := s.Stores.StoreCondition(ctx, p.ID); err == nil && !now.Unverified {
+			if now, err := svc.Stores.StoreCondition(ctx, p.ID); err == nil && !now.Unverified {
 				verifiedPeers = append(verifiedPeers, p.ID)
 			}
 		}
 	}
 
-	v, err := s.Store.NewestFullView()
+	v, err := svc.Store.NewestFullView()
 	if err != nil {
 		return states, "", err
 	}

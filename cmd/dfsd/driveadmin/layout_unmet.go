@@ -2,7 +2,6 @@ package driveadmin
 
 import (
 	"context"
-	"path"
 	"slices"
 	"time"
 
@@ -10,6 +9,7 @@ import (
 	"dfs/cluster/admin"
 	"dfs/cluster/people"
 	"dfs/cmd/dfsd/driveadmin/access"
+	"dfs/cmd/dfsd/driveadmin/history"
 	"dfs/fs/history/trash"
 	"dfs/fs/meta"
 )
@@ -110,7 +110,7 @@ func (s *unmetSearch) name(f admin.UnmetFile) {
 func (s *unmetSearch) addExtents(
 	ctx context.Context, v *meta.StateView, unmet []meta.UnderReplicated,
 ) (err error) {
-	var catalog *snapshotCatalog
+	var catalog *history.Catalog
 	for _, e := range slices.CompactFunc(unmet, isSameFile) {
 		if s.isFull() || ctx.Err() != nil {
 			return ctx.Err()
@@ -123,12 +123,16 @@ func (s *unmetSearch) addExtents(
 		}
 
 		if catalog == nil {
-			if catalog, err = newCatalog("layout", v, s.user, s.users); err != nil {
+			if catalog, err = history.NewCatalog("layout", v, s.user, s.users); err != nil {
 				return err
 			}
 		}
-		if err := s.addShadow(catalog, e); err != nil {
+		filePath, err := catalog.PathOfShadowExtent(e, s.mayName)
+		if err != nil {
 			return err
+		}
+		if filePath != "" {
+			s.name(admin.UnmetFile{Path: filePath})
 		}
 	}
 	return nil
@@ -146,36 +150,6 @@ func (s *unmetSearch) addFile(v *meta.StateView, ino meta.Ino) error {
 		s.trashed[ino] = true
 	}
 	return err
-}
-
-// addShadow names the file of an extent in the newest snapshot that reads it, and in which the user may see the file.
-func (s *unmetSearch) addShadow(c *snapshotCatalog, e meta.UnderReplicated) error {
-	ino, after, upto, err := c.view.SnapshotsReading(e)
-	if err != nil {
-		return err
-	}
-	for _, entry := range slices.Backward(c.visibleEntries) {
-		if entry.Number <= after || entry.Number > upto {
-			continue
-		}
-		relPath, found, err := c.view.PathIn(entry.Snapshot, ino)
-		if err != nil {
-			return err
-		}
-		if !found {
-			continue
-		}
-
-		file, err := c.lookupBelow(entry.Root(), relPath)
-		if err != nil {
-			return err
-		}
-		if file.Ino != 0 && s.mayName(file) {
-			s.name(admin.UnmetFile{Path: admin.Path(path.Join(string(entry.doc.At), relPath))})
-			return nil
-		}
-	}
-	return nil
 }
 
 // nameTrashed names the files in the trash that the user may see there. It reads the whole trash, so it comes last.

@@ -7,6 +7,7 @@ import (
 
 	"dfs/blockstore"
 	"dfs/cluster/admin"
+	"dfs/cmd/dfsd/driveadmin/history"
 	"dfs/fs/mount"
 	"dfs/net/cluster"
 	"dfs/net/latency"
@@ -59,10 +60,10 @@ func (r *ClusterStatusReporter) Metrics() []admin.Metric {
 
 	out = append(out, scrubService{r.Upkeep}.replicaMetrics()...)
 	out = append(out, r.diskMetrics()...)
-	out = append(out, r.trashMetrics()...)
+	out = append(out, history.TrashMetrics(r.Store)...)
 	out = append(out, r.Pinner.metrics()...)
 	out = append(out, r.Plane.Metrics()...)
-	out = append(out, snapshotMetrics(r.Snapshotter.SnapshotStatus())...)
+	out = append(out, history.SnapshotMetrics(r.Snapshotter.SnapshotStatus())...)
 	out = append(out, mountMetrics(r.Mounted.RequestStats())...)
 
 	if r.Mounted.FS != nil {

@@ -103,7 +103,7 @@ func (svc *FileAdminService) isOwnDelegation(i meta.Inode) bool {
 
 // recallDelegation makes a mount end its delegation of an inode. After nil, the caller should check the state again.
 func (svc *FileAdminService) recallDelegation(ctx context.Context, i meta.Inode) error {
-	if err := svc.requireQuorum("ask another machine for its changes"); err != nil {
+	if err := svc.RequireQuorum("ask another machine for its changes"); err != nil {
 		return err
 	}
 	recallCtx, cancel := progress.WithIdleTimeout(ctx, svc.Net.ScaleTimeout(catchUpTimeout))
@@ -115,8 +115,30 @@ func (svc *FileAdminService) recallDelegation(ctx context.Context, i meta.Inode)
 	return nil
 }
 
-// requireQuorum returns an error if the log cannot grow. Unlike Store.CutOff, it also does so while the mount rests.
-func (svc *FileAdminService) requireQuorum(op string) error {
+// Undelegate returns when none of the inodes is delegated to any mount.
+func (svc *FileAdminService) Undelegate(ctx context.Context, inos ...meta.Ino) error {
+	for len(inos) > 0 {
+		v := svc.Store.FullView(0)
+		inode, err := v.Stat(inos[0])
+		v.Close()
+		switch {
+		case err != nil || inode.DelegatedTo == 0:
+			inos = inos[1:]
+			err = access.IgnoreNotExist(err)
+		case svc.isOwnDelegation(inode):
+			err = svc.FS.AnswerRecall(ctx, inode.Ino)
+		default:
+			err = svc.recallDelegation(ctx, inode)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// RequireQuorum returns an error if the log cannot grow. Unlike Store.CutOff, it also does so while the mount rests.
+func (svc *FileAdminService) RequireQuorum(op string) error {
 	s := svc.Store.Group.Status()
 	absent := slices.DeleteFunc(slices.Clone(s.Voters), func(p cluster.PeerID) bool { return !svc.isSilent(p) })
 	if !s.Leader.IsZero() || 2*len(absent) < len(s.Voters) {

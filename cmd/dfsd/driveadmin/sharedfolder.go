@@ -182,7 +182,7 @@ func (s *sharedFolderSetupRun) prepare(
 // applyUndelegated proposes op once its inodes are delegated to no mount.
 func (svc *FileAdminService) applyUndelegated(ctx context.Context, op meta.Op) error {
 	for {
-		if err := svc.undelegate(ctx, meta.Touches(op).Inos...); err != nil {
+		if err := svc.Undelegate(ctx, meta.Touches(op).Inos...); err != nil {
 			return err
 		}
 		if _, err := svc.Store.Apply(ctx, op); !errors.Is(err, fault.Delegated) {

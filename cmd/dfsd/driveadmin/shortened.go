@@ -9,6 +9,8 @@ import (
 	"dfs/cluster/admin"
 	"dfs/cmd/dfsd/driveadmin/access"
 	"dfs/fs/meta"
+	"dfs/net/fault"
+	"dfs/net/fspath"
 )
 
 const shortenedNamedMax = 100 // files in a status
@@ -44,23 +46,29 @@ func (r *ClusterStatusReporter) AcceptShortened(
 ) (doc admin.Shortened, err error) {
 	const op = "repair accept"
 
-	var inos []meta.Ino
-	var seenIndex uint64
 	doc.Files = []admin.Path{}
-	_, err = r.Snapshotter.withCatalog(ctx, op, access.User{}, func(c *snapshotCatalog) error {
-		topInode, err := access.ResolvePath(c.view, top, func(meta.Inode) bool { return true })
-		files, listErr := r.Upkeep.FilesWithLostTail(c.view)
-		for _, n := range files {
-			filePath := access.PathOrNumber(c.view, n.Ino)
-			if _, below := relativePath(path.Clean(top), filePath); below || n.Ino == topInode.Ino {
-				inos = append(inos, n.Ino)
-				doc.Files = append(doc.Files, admin.Path(filePath))
-			}
+	if _, err := r.Snapshotter.Flushes.FlushAll(ctx); err != nil {
+		return doc, fault.Wrap(op, err)
+	}
+	v, err := r.Store.NewestFullView()
+	if err != nil {
+		return doc, err
+	}
+
+	topInode, err := access.ResolvePath(v, top, func(meta.Inode) bool { return true })
+	files, listErr := r.Upkeep.FilesWithLostTail(v)
+	err = cmp.Or(err, listErr)
+	var inos []meta.Ino
+	for _, n := range files {
+		filePath := access.PathOrNumber(v, n.Ino)
+		if fspath.IsWithin(filePath, path.Clean(top)) || n.Ino == topInode.Ino {
+			inos = append(inos, n.Ino)
+			doc.Files = append(doc.Files, admin.Path(filePath))
 		}
-		doc.Count = len(inos)
-		seenIndex = c.view.Index()
-		return cmp.Or(err, listErr)
-	})
+	}
+	doc.Count = len(inos)
+	seenIndex := v.Index()
+	v.Close()
 
 	for part := range slices.Chunk(inos, meta.ReportMax) {
 		if err == nil && confirmed {

@@ -220,7 +220,7 @@ func (c *dirDiskUsageCounter) countFile(to *admin.Size, n meta.Inode) error {
 // collectChanges brings the changes that mounts have answered into this peer's state, without ending a delegation. The
 // note says what may be missing.
 func (svc *FileAdminService) collectChanges(ctx context.Context) (note string, err error) {
-	if err := svc.requireQuorum("ask the other machines for their changes"); err != nil {
+	if err := svc.RequireQuorum("ask the other machines for their changes"); err != nil {
 		return "", err
 	}
 	unflushedPeers, err := svc.Flushes.FlushAll(ctx)

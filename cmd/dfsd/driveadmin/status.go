@@ -21,6 +21,7 @@ import (
 	"dfs/cluster/roster"
 	"dfs/cluster/voters"
 	"dfs/cmd/dfsd/driveadmin/access"
+	"dfs/cmd/dfsd/driveadmin/history"
 	"dfs/cmd/dfsd/planehost"
 	"dfs/fs/check"
 	"dfs/fs/coherence"
@@ -65,7 +66,7 @@ type ClusterStatusReporter struct {
 	Started     *atomic.Bool // set when this peer serves
 	AwaitsFloor *atomic.Bool // set while its start waits for level.Floor
 
-	Snapshotter *SnapshotAdminService
+	Snapshotter *history.SnapshotService
 	Pinner      *CachePinService
 	Logins      *UserAccountExchange
 	Clocks      *ClockSkewMonitor
@@ -174,21 +175,22 @@ func (r *ClusterStatusReporter) Status(ctx context.Context) (admin.Status, error
 
 	status.Repair.DoneBytes, status.Repair.SecondsLeft = r.Repairs.Progress.Estimate()
 	status.Space = r.spaceStatus()
-	status.Trash = r.trashStatus(view)
+	status.Trash = history.TrashStatus(r.Store, view)
 	status.Rebalance = r.Balancer.Progress()
 	status.Backups = r.Registry.BackupStatus()
 	status.Restores = r.unfinishedRestores(ctx)
 	status.Encryption = r.Encrypter.Progress()
 	status.Snapshots = r.Snapshotter.SnapshotStatus()
-	status.Snapshots.Excluded = r.Snapshotter.excludedStatus(ctx)
+	status.Snapshots.Excluded = r.Snapshotter.ExcludedDirs(ctx)
 	if status.Cluster.Full {
-		status.Snapshots.Owners = r.Snapshotter.countByOwner()
+		status.Snapshots.Owners = r.Snapshotter.CountByOwner()
 	}
 	status.Shortened = r.shortenedStatus(ctx)
-	status.FailedSaves = r.failedSavesStatus(ctx)
+	user := access.Actor(ctx, r.Snapshotter.IDs, r.Roster.Role())
+	status.FailedSaves = history.FailedSaves(ctx, r.Store, user)
 	status.OpenDeleted = r.openDeletedStatus(ctx)
 
-	stuck := localStuckFiles(r.Store, r.Mounted.FS, access.Actor(ctx, r.Snapshotter.IDs, r.Roster.Role()), "/")
+	stuck := localStuckFiles(r.Store, r.Mounted.FS, user, "/")
 	for _, at := range stuck.paths {
 		status.StuckFiles = append(status.StuckFiles, admin.Path(at))
 	}

@@ -1,6 +1,7 @@
 package driveadmin
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -8,6 +9,7 @@ import (
 	"sync"
 
 	"dfs/cluster/admin"
+	"dfs/cluster/state"
 	"dfs/cluster/statelog"
 	"dfs/fs/acl"
 	"dfs/fs/meta"
@@ -208,4 +210,64 @@ func (svc *FileAdminService) queryWritersOn(ctx context.Context, peers []cluster
 
 	slices.Sort(silentPeers)
 	return openForWrite, silentPeers, nil
+}
+
+// FindWriters implements history.MountCoordinator.
+func (svc *FileAdminService) FindWriters(
+	ctx context.Context, files []meta.Ino,
+) (map[meta.Ino]bool, map[meta.Ino]string, error) {
+	if err := svc.Store.Barrier(ctx); err != nil {
+		return nil, nil, err
+	}
+	open, silentPeers, err := svc.queryAllWriters(ctx, files)
+	if err != nil {
+		return nil, nil, err
+	}
+	_, unflushed, err := svc.localOpenWrites(files)
+	for _, ino := range unflushed {
+		open[ino] = true
+	}
+	if err := cmp.Or(err, svc.Store.Barrier(ctx)); err != nil || len(silentPeers) == 0 {
+		return open, nil, err
+	}
+	possiblyOpen, err := svc.filesPossiblyOpenOn(silentPeers, files)
+	return open, possiblyOpen, err
+}
+
+// filesPossiblyOpenOn returns the files that the named peers, which have not answered, may be writing. An absent peer
+// counts only for the files that it has locked: it will rescue its other bytes as late ones. A slow peer would not.
+func (svc *FileAdminService) filesPossiblyOpenOn(peers []string, files []meta.Ino) (map[meta.Ino]string, error) {
+	var sessions []state.Session
+	err := svc.Store.ReadFacts(func(v state.View) (err error) {
+		sessions, err = v.Sessions()
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+
+	v, err := svc.Store.NewestFullView()
+	if err != nil {
+		return nil, err
+	}
+	defer v.Close()
+
+	peerByFile := map[meta.Ino]string{}
+	for _, s := range sessions {
+		name := svc.Roster.NameOf(s.Peer)
+		if !slices.Contains(peers, name) {
+			continue
+		}
+		locks, err := v.HeldBy(s.ID)
+		if err != nil {
+			return nil, err
+		}
+		absent := svc.isSilent(s.Peer)
+		for _, ino := range files {
+			if !absent || len(locks[ino]) > 0 {
+				peerByFile[ino] = name
+			}
+		}
+	}
+	return peerByFile, nil
 }

@@ -7,6 +7,7 @@ import (
 	"dfs/cluster/backups"
 	"dfs/cluster/member"
 	"dfs/cmd/dfsd/driveadmin"
+	"dfs/cmd/dfsd/driveadmin/history"
 	"dfs/cmd/dfsd/transfer"
 )
 
@@ -22,7 +23,8 @@ type adminAPIFacade struct {
 	*member.BeaconService
 	*driveadmin.AdminAuditLogger
 	*driveadmin.EncryptionAdminService
-	*driveadmin.SnapshotAdminService
+	*history.SnapshotService
+	*history.RestoreService
 	*driveadmin.CachePinService
 	*driveadmin.UserAccountExchange
 	*driveadmin.SentAlertExchange

@@ -122,7 +122,7 @@ func (n *Node) subscribe() {
 func (n *Node) servePeerRequests() {
 	roles := roster.RoleChecker{Roster: n.roster}
 	n.net.Serve(wire.KindRecall, wire.KindRecall, n.mounted.ServeRecall)
-	n.net.Serve(message.KindFlush, message.KindFlush, n.SnapshotAdminService.Flushes.Serve)
+	n.net.Serve(message.KindFlush, message.KindFlush, n.SnapshotService.Flushes.Serve)
 	n.net.Serve(stall.KindProbe, stall.KindProbe, n.data.Stalls.Serve)
 	n.net.Serve(upkeep.KindSuspect, upkeep.KindSuspect, n.upkeep.ServeSuspect)
 	n.net.Serve(upkeep.KindExamine, upkeep.KindExamine, n.upkeep.ServeExamine)

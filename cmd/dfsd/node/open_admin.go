@@ -6,6 +6,7 @@ import (
 	"dfs/cluster/member"
 	"dfs/cluster/roster"
 	"dfs/cmd/dfsd/driveadmin"
+	"dfs/cmd/dfsd/driveadmin/history"
 	"dfs/cmd/dfsd/planehost"
 	"dfs/cmd/dfsd/transfer"
 	"dfs/fs/pin"
@@ -48,14 +49,24 @@ func (n *Node) openAdmin() (err error) {
 		Net:         n.net,
 		Upkeep:      n.upkeep,
 		Session:     &n.session,
-		Flushes:     n.SnapshotAdminService.Flushes,
+		Flushes:     n.SnapshotService.Flushes,
 		Logs:        n.logWaiter,
+		Stores:      cyclicDependencyProxy{n},
 		Rewrites:    n.rewrites,
 		IDs:         n.cfg.IDs,
 		Register:    &driveadmin.UIDRegisterFile{Dir: n.data.Path, Cipher: n.data.Cipher, Log: n.log},
 		FS:          n.mounted.FS,
 		Delegations: n.mounted.Delegations,
 		Recall:      n.mounted.Recalls.Recall,
+	}
+	n.RestoreService = &history.RestoreService{
+		Store:       n.store,
+		Roster:      n.roster,
+		Flushes:     n.SnapshotService.Flushes,
+		Mounts:      n.FileAdminService,
+		IDs:         n.cfg.IDs,
+		UIDRegistry: n.FileAdminService.Register.Get,
+		FS:          n.mounted.FS,
 	}
 
 	pins := pin.Open(pin.Options{
@@ -128,7 +139,7 @@ func (n *Node) openAdmin() (err error) {
 		Upkeep:       n.upkeep,
 		Mounted:      n.mounted,
 		Plane:        n.plane,
-		Snapshotter:  n.SnapshotAdminService,
+		Snapshotter:  n.SnapshotService,
 		Pinner:       n.CachePinService,
 		Rewrites:     n.rewrites,
 		Balancer:     n.RebalanceAdminService,

@@ -36,7 +36,7 @@ func (n *Node) openJobs() {
 		Event:         n.events.Add,
 		Cramped:       n.store.Cramped.Load,
 		Record:        n.store.Propose,
-		Hold:          n.SnapshotAdminService.Flushes.Hold,
+		Hold:          n.SnapshotService.Flushes.Hold,
 		Logged:        n.logWaiter.Await,
 		Sessions:      n.store.Sessions,
 		Reports:       n.leader.mountDuties.ReportsOnOpenFiles,

@@ -2,7 +2,7 @@ package node
 
 import (
 	"dfs/cluster/job"
-	"dfs/cmd/dfsd/driveadmin"
+	"dfs/cmd/dfsd/driveadmin/history"
 	"dfs/fs/drive"
 	"dfs/fs/history/snapshot"
 	"dfs/fs/history/trash"
@@ -11,13 +11,12 @@ import (
 // openSnapshots creates the parts that take and describe snapshots.
 func (n *Node) openSnapshots() {
 	flusher := &drive.ClusterFlusher{Self: n.id.ID(), Net: n.net, Store: n.store, Roster: n.roster, Mounted: n.mounted}
-	n.SnapshotAdminService = &driveadmin.SnapshotAdminService{
+	n.SnapshotService = &history.SnapshotService{
 		Store:   n.store,
 		Roster:  n.roster,
 		Flushes: flusher,
 		IDs:     n.cfg.IDs,
 		Counter: &snapshot.SizeCounter{View: n.store.NewestFullView, Changes: &n.store.History},
-		Stores:  cyclicDependencyProxy{n},
 		Taker: &snapshot.Taker{
 			Mounts:  flusher,
 			View:    n.store.NewestFullView,
@@ -31,7 +30,7 @@ func (n *Node) openSnapshots() {
 
 func (n *Node) snapshotJobs() []job.Job {
 	s := &snapshot.Scheduler{
-		Taker:   n.SnapshotAdminService.Taker,
+		Taker:   n.SnapshotService.Taker,
 		Members: n.roster.View,
 		Event:   n.events.Add,
 		Now:     n.cfg.Machine.Now,
@@ -43,7 +42,7 @@ func (n *Node) snapshotJobs() []job.Job {
 		Size:    &n.store.TrashSize,
 		Event:   n.events.Add,
 	}
-	return []job.Job{s.Job(), n.SnapshotAdminService.Counter.Job(), alarm.Job(),
+	return []job.Job{s.Job(), n.SnapshotService.Counter.Job(), alarm.Job(),
 		n.store.TrashSize.Job(n.store.NewestFullView, n.store.Safety)}
 }
 

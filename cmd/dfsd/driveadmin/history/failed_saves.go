@@ -1,4 +1,4 @@
-package driveadmin
+package history
 
 import (
 	"context"
@@ -10,21 +10,21 @@ import (
 
 	"dfs/cluster/admin"
 	"dfs/cmd/dfsd/driveadmin/access"
+	"dfs/fs/drive"
 	"dfs/fs/history/trash"
 	"dfs/fs/meta"
 )
 
-// failedSavesStatus returns the files whose old texts the trash holds. It is zero while the state cannot be read.
-func (r *ClusterStatusReporter) failedSavesStatus(ctx context.Context) admin.FailedSaves {
-	v := r.Store.FullView(0)
+// FailedSaves returns the files whose old texts the trash holds. It is zero while the state cannot be read.
+func FailedSaves(ctx context.Context, store *drive.MetaStore, user access.User) admin.FailedSaves {
+	v := store.FullView(0)
 	defer v.Close()
 	saves, _ := v.FailedSaves()
-	return describeFailedSaves(ctx, v, access.Actor(ctx, r.Snapshotter.IDs, r.Roster.Role()), saves,
-		r.Store.Cramped.Load())
+	return describeFailedSaves(ctx, v, user, saves, store.Cramped.Load())
 }
 
 // describeHeldSaves returns the files whose texts stay when the caller empties a directory.
-func (svc *FileAdminService) describeHeldSaves(
+func (svc *RestoreService) describeHeldSaves(
 	ctx context.Context, v *meta.StateView, heldEntries []trash.PathEntry,
 ) (admin.FailedSaves, error) {
 	files := map[meta.Ino]bool{}

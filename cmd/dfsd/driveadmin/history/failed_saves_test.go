@@ -1,4 +1,4 @@
-package driveadmin
+package history
 
 import (
 	"fmt"

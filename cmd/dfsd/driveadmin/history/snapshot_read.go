@@ -1,4 +1,4 @@
-package driveadmin
+package history
 
 import (
 	"context"
@@ -15,22 +15,22 @@ import (
 // diffPageBytes limits the bytes of one page of differences. Each counts as its path and diffEntryBytes.
 const diffPageBytes, diffEntryBytes = 4 << 20, 64
 
-func (s *SnapshotAdminService) readAsCaller(
-	ctx context.Context, op string, fn func(*snapshotCatalog) error,
+func (s *SnapshotService) readAsCaller(
+	ctx context.Context, op string, fn func(*Catalog) error,
 ) ([]string, error) {
 	return s.withCatalog(ctx, op, access.Caller(ctx, s.IDs, s.Roster.Role()), fn)
 }
 
 // Snapshots implements admin.SnapshotReadHandler.
-func (s *SnapshotAdminService) Snapshots(ctx context.Context, targetPath string) (doc admin.Snapshots, err error) {
-	_, err = s.readAsCaller(ctx, "snapshot list", func(c *snapshotCatalog) (err error) {
+func (s *SnapshotService) Snapshots(ctx context.Context, targetPath string) (doc admin.Snapshots, err error) {
+	_, err = s.readAsCaller(ctx, "snapshot list", func(c *Catalog) (err error) {
 		doc, err = c.list(path.Clean("/" + targetPath))
 		return err
 	})
 	return doc, err
 }
 
-func (c *snapshotCatalog) list(targetPath string) (doc admin.Snapshots, err error) {
+func (c *Catalog) list(targetPath string) (doc admin.Snapshots, err error) {
 	doc = admin.Snapshots{Path: admin.Path(targetPath), Snapshots: []admin.Snapshot{}, Versions: []admin.Version{}}
 	live, err := c.liveInode(targetPath)
 	if err != nil {
@@ -87,7 +87,7 @@ func (c *snapshotCatalog) list(targetPath string) (doc admin.Snapshots, err erro
 }
 
 // schedules returns the schedules of a path, and of the directories above and below it.
-func (c *snapshotCatalog) schedules(targetPath string) ([]admin.SnapshotSchedule, error) {
+func (c *Catalog) schedules(targetPath string) ([]admin.SnapshotSchedule, error) {
 	list := []admin.SnapshotSchedule{}
 	all, err := c.view.Schedules()
 	for _, s := range all {
@@ -104,10 +104,10 @@ func (c *snapshotCatalog) schedules(targetPath string) ([]admin.SnapshotSchedule
 }
 
 // FindInSnapshot implements admin.SnapshotReadHandler.
-func (s *SnapshotAdminService) FindInSnapshot(
+func (s *SnapshotService) FindInSnapshot(
 	ctx context.Context, targetPath, name string,
 ) (doc admin.Version, err error) {
-	_, err = s.readAsCaller(ctx, "snapshot restore", func(c *snapshotCatalog) error {
+	_, err = s.readAsCaller(ctx, "snapshot restore", func(c *Catalog) error {
 		f, err := c.find(path.Clean("/"+targetPath), name)
 		if err != nil {
 			return err
@@ -131,12 +131,12 @@ func (s *SnapshotAdminService) FindInSnapshot(
 }
 
 // DiffSnapshots implements admin.SnapshotReadHandler.
-func (s *SnapshotAdminService) DiffSnapshots(
+func (s *SnapshotService) DiffSnapshots(
 	ctx context.Context, targetPath, fromName, toName string, after *admin.Path,
 ) (
 	doc admin.SnapshotDiff, err error,
 ) {
-	unflushedPeers, err := s.readAsCaller(ctx, "snapshot diff", func(c *snapshotCatalog) (err error) {
+	unflushedPeers, err := s.readAsCaller(ctx, "snapshot diff", func(c *Catalog) (err error) {
 		doc, err = c.diff(ctx, path.Clean("/"+targetPath), fromName, toName, (*string)(after))
 		return err
 	})
@@ -147,7 +147,7 @@ func (s *SnapshotAdminService) DiffSnapshots(
 	return doc, err
 }
 
-func (c *snapshotCatalog) diff(
+func (c *Catalog) diff(
 	ctx context.Context, targetPath, fromName, toName string, after *string,
 ) (doc admin.SnapshotDiff, err error) {
 	from, err := c.find(targetPath, fromName)
@@ -156,7 +156,7 @@ func (c *snapshotCatalog) diff(
 	}
 
 	doc = admin.SnapshotDiff{Path: admin.Path(targetPath), From: from.doc, Changes: []admin.Difference{}}
-	var to snapshotCatalogEntry
+	var to catalogEntry
 	if toName == "" {
 		to.inode, err = c.liveInode(targetPath)
 	} else if to, err = c.find(targetPath, toName); err == nil {

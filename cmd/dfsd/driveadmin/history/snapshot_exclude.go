@@ -1,4 +1,4 @@
-package driveadmin
+package history
 
 import (
 	"context"
@@ -14,7 +14,7 @@ import (
 )
 
 // ExcludeFromSchedules implements admin.SnapshotHandler.
-func (s *SnapshotAdminService) ExcludeFromSchedules(ctx context.Context, dir string, undo bool) (
+func (s *SnapshotService) ExcludeFromSchedules(ctx context.Context, dir string, undo bool) (
 	doc admin.SnapshotExclusion, err error,
 ) {
 	op := "snapshot exclude"
@@ -24,7 +24,7 @@ func (s *SnapshotAdminService) ExcludeFromSchedules(ctx context.Context, dir str
 
 	var inode meta.Inode
 	var dirPath string
-	_, err = s.withCatalog(ctx, op, access.User{}, func(c *snapshotCatalog) (err error) {
+	_, err = s.withCatalog(ctx, op, access.User{}, func(c *Catalog) (err error) {
 		inode, dirPath, err = liveDirectory(op, c.view, c.user, dir)
 		return err
 	})
@@ -42,7 +42,7 @@ func (s *SnapshotAdminService) ExcludeFromSchedules(ctx context.Context, dir str
 	}
 
 	doc = admin.SnapshotExclusion{Dir: admin.Path(dirPath), Excluded: !undo}
-	_, err = s.withCatalog(ctx, op, access.User{}, func(c *snapshotCatalog) error {
+	_, err = s.withCatalog(ctx, op, access.User{}, func(c *Catalog) error {
 		containing, err := c.snapshotsWithPath(dirPath)
 		if err != nil {
 			return err
@@ -56,7 +56,7 @@ func (s *SnapshotAdminService) ExcludeFromSchedules(ctx context.Context, dir str
 
 // schedulesCovering returns the schedules whose next snapshots have a path, and the nearest excluded directory at or
 // above it.
-func (c *snapshotCatalog) schedulesCovering(
+func (c *Catalog) schedulesCovering(
 	targetPath string,
 ) (list []admin.SnapshotSchedule, excludedDir admin.Path, err error) {
 	excluded, err := c.exclusions(targetPath)
@@ -82,7 +82,7 @@ func isAtOrBelow(dir, targetPath string) bool {
 }
 
 // exclusions returns the sorted paths of the excluded directories at, above and below a path.
-func (c *snapshotCatalog) exclusions(targetPath string) (list []admin.Path, err error) {
+func (c *Catalog) exclusions(targetPath string) (list []admin.Path, err error) {
 	dirs, err := c.view.Exclusions()
 	if err != nil {
 		return nil, err
@@ -98,7 +98,7 @@ func (c *snapshotCatalog) exclusions(targetPath string) (list []admin.Path, err 
 }
 
 // presentPaths returns the masked paths of those directories that still have one.
-func (c *snapshotCatalog) presentPaths(dirs []meta.Ino) (list []string, err error) {
+func (c *Catalog) presentPaths(dirs []meta.Ino) (list []string, err error) {
 	paths, err := c.view.Paths(dirs...)
 	for _, at := range paths {
 		if at != "" {
@@ -109,7 +109,7 @@ func (c *snapshotCatalog) presentPaths(dirs []meta.Ino) (list []string, err erro
 }
 
 // maskPath returns a path below top, with "..." in place of the part that the user may not see.
-func (c *snapshotCatalog) maskPath(top meta.Ino, relPath string) string {
+func (c *Catalog) maskPath(top meta.Ino, relPath string) string {
 	if c.user.UID == 0 {
 		return relPath
 	}
@@ -126,7 +126,7 @@ func (c *snapshotCatalog) maskPath(top meta.Ino, relPath string) string {
 }
 
 // excludedPaths returns the masked paths of the directories that a snapshot leaves out, relative to its top.
-func (c *snapshotCatalog) excludedPaths(s meta.Snapshot) (list []admin.Path, err error) {
+func (c *Catalog) excludedPaths(s meta.Snapshot) (list []admin.Path, err error) {
 	paths, err := c.view.ExcludedPaths(s)
 	for _, below := range paths {
 		list = append(list, admin.Path(c.maskPath(s.Root(), below)))
@@ -137,8 +137,8 @@ func (c *snapshotCatalog) excludedPaths(s meta.Snapshot) (list []admin.Path, err
 
 // dirsKeptOnRestore returns admin.Version.Excluded for entry, which was found under targetPath. These are the
 // directories that entry leaves out, wherever they are now, and those that have taken their places.
-func (c *snapshotCatalog) dirsKeptOnRestore(
-	entry snapshotCatalogEntry, targetPath string,
+func (c *Catalog) dirsKeptOnRestore(
+	entry catalogEntry, targetPath string,
 ) (list []admin.Path, err error) {
 	paths, err := c.presentPaths(entry.Excluded())
 	if err != nil {
@@ -169,14 +169,14 @@ func (c *snapshotCatalog) dirsKeptOnRestore(
 	return slices.Compact(list), nil
 }
 
-// excludedStatus returns the excluded directories for the status, or none while the state cannot be read.
-func (s *SnapshotAdminService) excludedStatus(ctx context.Context) []admin.Path {
+// ExcludedDirs returns the excluded directories for the status, or none while the state cannot be read.
+func (s *SnapshotService) ExcludedDirs(ctx context.Context) []admin.Path {
 	v, err := s.Counter.View()
 	if err != nil {
 		return nil
 	}
 	defer v.Close()
-	c := snapshotCatalog{view: v, user: access.Actor(ctx, s.IDs, s.Roster.Role())}
+	c := Catalog{view: v, user: access.Actor(ctx, s.IDs, s.Roster.Role())}
 	list, _ := c.exclusions("/")
 	return list
 }

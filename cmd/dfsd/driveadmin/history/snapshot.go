@@ -1,4 +1,4 @@
-package driveadmin
+package history
 
 import (
 	"cmp"
@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"dfs/cluster/admin"
-	"dfs/cluster/member"
 	"dfs/cluster/people"
 	"dfs/cluster/roster"
 	"dfs/cmd/dfsd/driveadmin/access"
@@ -21,21 +20,20 @@ import (
 	"dfs/net/fault"
 )
 
-// SnapshotAdminService answers requests about snapshots.
-type SnapshotAdminService struct {
+// SnapshotService answers requests about snapshots.
+type SnapshotService struct {
 	Store   *drive.MetaStore
 	Roster  *roster.Roster
 	Flushes *drive.ClusterFlusher
 	Taker   *snapshot.Taker
 	Counter *snapshot.SizeCounter
 	IDs     people.IDs
-	Stores  member.CopyVerifier
 }
 
 // withCatalog calls fn with a state that has the changes of all mounts, apart from those of the peers in the result.
-// Unlike FileAdminService.WithInode, it recalls no delegation.
-func (s *SnapshotAdminService) withCatalog(
-	ctx context.Context, op string, user access.User, fn func(*snapshotCatalog) error,
+// It recalls no delegation.
+func (s *SnapshotService) withCatalog(
+	ctx context.Context, op string, user access.User, fn func(*Catalog) error,
 ) ([]string, error) {
 	unflushedPeers, err := s.Flushes.FlushAll(ctx)
 	if err != nil {
@@ -46,7 +44,7 @@ func (s *SnapshotAdminService) withCatalog(
 		return nil, err
 	}
 	defer v.Close()
-	c, err := newCatalog(op, v, user, s.IDs.Users)
+	c, err := NewCatalog(op, v, user, s.IDs.Users)
 	if err != nil {
 		return nil, err
 	}
@@ -83,7 +81,7 @@ func checkUserMayTake(op string, user access.User, name string) error {
 }
 
 // CreateSnapshot implements admin.SnapshotHandler.
-func (s *SnapshotAdminService) CreateSnapshot(ctx context.Context, dir, name string, replace bool) (
+func (s *SnapshotService) CreateSnapshot(ctx context.Context, dir, name string, replace bool) (
 	doc admin.SnapshotTaken, err error,
 ) {
 	const op = "snapshot create"
@@ -155,17 +153,17 @@ func errInSnapshot(op, path string) error {
 }
 
 // DeleteSnapshots implements admin.SnapshotHandler.
-func (s *SnapshotAdminService) DeleteSnapshots(ctx context.Context, dir string, names []string, dryRun bool) (
+func (s *SnapshotService) DeleteSnapshots(ctx context.Context, dir string, names []string, dryRun bool) (
 	doc admin.SnapshotsDeleted, err error,
 ) {
 	doc = admin.SnapshotsDeleted{Snapshots: []admin.Snapshot{}, DryRun: dryRun}
 	var toDelete []meta.Snapshot
 
 	_, err = s.withCatalog(ctx, "snapshot remove", access.Actor(ctx, s.IDs, s.Roster.Role()),
-		func(c *snapshotCatalog) error {
+		func(c *Catalog) error {
 			dirSnapshots, err := c.snapshotsOfDir(dir)
 			for _, name := range names {
-				var entry snapshotCatalogEntry
+				var entry catalogEntry
 				if err == nil {
 					entry, err = c.pickByName(dirSnapshots, dir, name)
 				}
@@ -196,7 +194,7 @@ func (s *SnapshotAdminService) DeleteSnapshots(ctx context.Context, dir string, 
 }
 
 // ScheduleSnapshots implements admin.SnapshotHandler.
-func (s *SnapshotAdminService) ScheduleSnapshots(
+func (s *SnapshotService) ScheduleSnapshots(
 	ctx context.Context, dir, text string,
 ) (doc admin.SnapshotSchedule, err error) {
 	const op = "snapshot schedule"
@@ -206,7 +204,7 @@ func (s *SnapshotAdminService) ScheduleSnapshots(
 	}
 
 	var ops []meta.SnapshotSchedule
-	_, err = s.withCatalog(ctx, op, access.User{}, func(c *snapshotCatalog) error {
+	_, err = s.withCatalog(ctx, op, access.User{}, func(c *Catalog) error {
 		top, dirPath, topErr := snapshotTop(op, c.view, c.user, dir)
 		if topErr == nil {
 			schedule.Dir = top
@@ -251,7 +249,7 @@ func (s *SnapshotAdminService) ScheduleSnapshots(
 }
 
 // SnapshotStatus returns the part of the status that concerns snapshots. It is zero while the state cannot be read.
-func (s *SnapshotAdminService) SnapshotStatus() admin.SnapshotStatus {
+func (s *SnapshotService) SnapshotStatus() admin.SnapshotStatus {
 	t, _ := s.Counter.Totals(time.Now())
 	return admin.SnapshotStatus{
 		Count:     t.Count,
@@ -262,9 +260,9 @@ func (s *SnapshotAdminService) SnapshotStatus() admin.SnapshotStatus {
 	}
 }
 
-// countByOwner counts the snapshots of each user, the one with the most first. It returns nil while the state cannot be
+// CountByOwner counts the snapshots of each user, the one with the most first. It returns nil while the state cannot be
 // read.
-func (s *SnapshotAdminService) countByOwner() (owners []admin.SnapshotOwner) {
+func (s *SnapshotService) CountByOwner() (owners []admin.SnapshotOwner) {
 	v := s.Store.FullView(0)
 	defer v.Close()
 	all, err := v.Snapshots()
@@ -285,7 +283,8 @@ func (s *SnapshotAdminService) countByOwner() (owners []admin.SnapshotOwner) {
 	return owners
 }
 
-func snapshotMetrics(s admin.SnapshotStatus) []admin.Metric {
+// SnapshotMetrics returns a status as metrics.
+func SnapshotMetrics(s admin.SnapshotStatus) []admin.Metric {
 	out := []admin.Metric{
 		{Name: "dfs_snapshots", Help: "Snapshots of the drive.", Value: float64(s.Count)},
 		{Name: "dfs_snapshot_schedules", Help: "Schedules of snapshots.", Value: float64(s.Schedules)},

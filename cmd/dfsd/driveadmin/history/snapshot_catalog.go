@@ -1,4 +1,4 @@
-package driveadmin
+package history
 
 import (
 	"cmp"
@@ -18,22 +18,22 @@ import (
 	"dfs/net/fault"
 )
 
-// snapshotCatalog finds snapshots by paths and names, in one state and for one user. A user sees a snapshot if the
+// Catalog finds snapshots by paths and names, in one state and for one user. A user sees a snapshot if the
 // mount would let that user reach it.
 //
 // A snapshot belongs to the present path of its directory. It is also found under the path that was recorded when it
 // was taken, because the directory may have been renamed or removed since.
-type snapshotCatalog struct {
+type Catalog struct {
 	op                 string
 	view               *meta.StateView
 	user               access.User
-	visibleEntries     []snapshotCatalogEntry // the oldest first
-	unreachableEntries []snapshotCatalogEntry // those that the user took, and cannot reach any more
+	visibleEntries     []catalogEntry // the oldest first
+	unreachableEntries []catalogEntry // those that the user took, and cannot reach any more
 	locations          map[meta.Ino]snapshottedDirPath
 }
 
-// snapshotCatalogEntry is a snapshot, and perhaps an inode in it.
-type snapshotCatalogEntry struct {
+// catalogEntry is a snapshot, and perhaps an inode in it.
+type catalogEntry struct {
 	meta.Snapshot
 	doc admin.Snapshot
 
@@ -48,10 +48,11 @@ type snapshottedDirPath struct {
 	isVisible bool // by the user
 }
 
-func newCatalog(
+// NewCatalog reads the snapshots of v. Its errors name the operation op.
+func NewCatalog(
 	op string, v *meta.StateView, user access.User, users *people.Map,
-) (*snapshotCatalog, error) {
-	c := &snapshotCatalog{op: op, view: v, user: user, locations: map[meta.Ino]snapshottedDirPath{}}
+) (*Catalog, error) {
+	c := &Catalog{op: op, view: v, user: user, locations: map[meta.Ino]snapshottedDirPath{}}
 	all, err := v.Snapshots()
 	for _, s := range all {
 		location, err := c.locationOf(s.Dir, s.Path)
@@ -62,7 +63,7 @@ func newCatalog(
 		if !location.isVisible && s.Owner == user.UID {
 			location.path = s.Path
 		}
-		if entry := (snapshotCatalogEntry{
+		if entry := (catalogEntry{
 			Snapshot: s,
 			doc:      describeSnapshot(s, location.path, location.isRemoved, users),
 		}); location.isVisible {
@@ -96,7 +97,7 @@ func describeSnapshot(s meta.Snapshot, dir string, gone bool, users *people.Map)
 }
 
 // locationOf returns where a directory is that once had the recorded path.
-func (c *snapshotCatalog) locationOf(dir meta.Ino, recordedPath string) (location snapshottedDirPath, err error) {
+func (c *Catalog) locationOf(dir meta.Ino, recordedPath string) (location snapshottedDirPath, err error) {
 	location, known := c.locations[dir]
 	if !known {
 		if location, err = c.locate(dir); err != nil {
@@ -108,7 +109,7 @@ func (c *snapshotCatalog) locationOf(dir meta.Ino, recordedPath string) (locatio
 	return location, nil
 }
 
-func (c *snapshotCatalog) locate(dir meta.Ino) (location snapshottedDirPath, err error) {
+func (c *Catalog) locate(dir meta.Ino) (location snapshottedDirPath, err error) {
 	location.isRemoved, err = snapshot.IsRemoved(c.view, dir)
 	if err != nil {
 		return location, err
@@ -135,7 +136,7 @@ func (c *snapshotCatalog) locate(dir meta.Ino) (location snapshottedDirPath, err
 
 // lookupBelow returns the inode at a path below a directory. Its number is 0 if there is none that the user may see. It
 // follows no symbolic link, because that could lead out of a snapshot.
-func (c *snapshotCatalog) lookupBelow(top meta.Ino, relPath string) (meta.Inode, error) {
+func (c *Catalog) lookupBelow(top meta.Ino, relPath string) (meta.Inode, error) {
 	n, err := c.view.Stat(top)
 	for name := range strings.FieldsFuncSeq(relPath, func(r rune) bool { return r == '/' }) {
 		if err == nil {
@@ -149,7 +150,7 @@ func (c *snapshotCatalog) lookupBelow(top meta.Ino, relPath string) (meta.Inode,
 }
 
 // liveInode returns the live inode at a path, as lookupBelow does.
-func (c *snapshotCatalog) liveInode(targetPath string) (meta.Inode, error) {
+func (c *Catalog) liveInode(targetPath string) (meta.Inode, error) {
 	n, err := c.lookupBelow(meta.Root, targetPath)
 	if err == nil && n.Ino.InSnapshot() {
 		err = errInSnapshot(c.op, targetPath)
@@ -164,7 +165,7 @@ func relativePath(dir, targetPath string) (string, bool) {
 }
 
 // snapshotsWithPath returns the snapshots that have a clean path, with its inodes.
-func (c *snapshotCatalog) snapshotsWithPath(targetPath string) (list []snapshotCatalogEntry, err error) {
+func (c *Catalog) snapshotsWithPath(targetPath string) (list []catalogEntry, err error) {
 	for _, entry := range c.visibleEntries {
 		for _, dir := range []string{string(entry.doc.Dir), entry.Path} {
 			var covers bool
@@ -186,24 +187,24 @@ func (c *snapshotCatalog) snapshotsWithPath(targetPath string) (list []snapshotC
 }
 
 // snapshotsOfDir returns the snapshots of the directory at a path, and of removed directories that had this path.
-func (c *snapshotCatalog) snapshotsOfDir(dir string) ([]snapshotCatalogEntry, error) {
+func (c *Catalog) snapshotsOfDir(dir string) ([]catalogEntry, error) {
 	dir = path.Clean(dir)
 	_, err := c.liveInode(dir)
-	return slices.DeleteFunc(slices.Concat(c.visibleEntries, c.unreachableEntries), func(f snapshotCatalogEntry) bool {
+	return slices.DeleteFunc(slices.Concat(c.visibleEntries, c.unreachableEntries), func(f catalogEntry) bool {
 		return string(f.doc.Dir) != dir
 	}), err
 }
 
-func (f snapshotCatalogEntry) matches(name string) bool { return f.Name == name || f.doc.ID == name }
+func (f catalogEntry) matches(name string) bool { return f.Name == name || f.doc.ID == name }
 
 // pickByName returns the one snapshot of a list that has a name or ID. The list was made for the given path.
-func (c *snapshotCatalog) pickByName(
-	list []snapshotCatalogEntry, targetPath, name string,
-) (snapshotCatalogEntry, error) {
-	list = slices.DeleteFunc(slices.Clone(list), func(f snapshotCatalogEntry) bool { return !f.matches(name) })
+func (c *Catalog) pickByName(
+	list []catalogEntry, targetPath, name string,
+) (catalogEntry, error) {
+	list = slices.DeleteFunc(slices.Clone(list), func(f catalogEntry) bool { return !f.matches(name) })
 	switch len(list) {
 	case 0:
-		return snapshotCatalogEntry{},
+		return catalogEntry{},
 			fault.Advise(fault.New(c.op, fault.NotExist, "%q has no snapshot %q", targetPath, name),
 				"dfsctl snapshot list")
 	case 1:
@@ -213,24 +214,24 @@ func (c *snapshotCatalog) pickByName(
 	for _, f := range list[:min(len(list), 5)] {
 		choices = append(choices, fmt.Sprintf("%s (%q at %s)", f.doc.ID, f.doc.Dir, f.doc.Time.Format(time.RFC3339)))
 	}
-	return snapshotCatalogEntry{},
+	return catalogEntry{},
 		fault.Advise(fault.New(c.op, fault.Conflict, "%q has %d snapshots with the name %q", targetPath, len(list),
 			name), "the same command with %s in place of the name", strings.Join(choices, " or "))
 }
 
 // find returns a path in the snapshot with a name or ID.
-func (c *snapshotCatalog) find(targetPath, name string) (snapshotCatalogEntry, error) {
+func (c *Catalog) find(targetPath, name string) (catalogEntry, error) {
 	if _, err := c.liveInode(targetPath); err != nil {
-		return snapshotCatalogEntry{}, err
+		return catalogEntry{}, err
 	}
 	list, err := c.snapshotsWithPath(targetPath)
 	if err != nil {
-		return snapshotCatalogEntry{}, err
+		return catalogEntry{}, err
 	}
-	if !slices.ContainsFunc(list, func(f snapshotCatalogEntry) bool { return f.matches(name) }) {
+	if !slices.ContainsFunc(list, func(f catalogEntry) bool { return f.matches(name) }) {
 		for _, f := range c.visibleEntries {
 			if isAtOrBelow(string(f.doc.Dir), targetPath) && f.matches(name) {
-				return snapshotCatalogEntry{},
+				return catalogEntry{},
 					fault.Advise(c.missingPathError(f, targetPath, name), "dfsctl snapshot list PATH")
 			}
 		}
@@ -239,7 +240,7 @@ func (c *snapshotCatalog) find(targetPath, name string) (snapshotCatalogEntry, e
 }
 
 // missingPathError says why entry, which the user knows under this name, lacks a path.
-func (c *snapshotCatalog) missingPathError(entry snapshotCatalogEntry, targetPath, name string) error {
+func (c *Catalog) missingPathError(entry catalogEntry, targetPath, name string) error {
 	for _, below := range entry.doc.Excluded {
 		if dir := path.Join(string(entry.doc.Dir), string(below)); isAtOrBelow(dir, targetPath) {
 			return fault.New(c.op, fault.NotExist, "the snapshot %q leaves out %q", name, dir)
@@ -249,7 +250,39 @@ func (c *snapshotCatalog) missingPathError(entry snapshotCatalogEntry, targetPat
 		name)
 }
 
-func (f snapshotCatalogEntry) version() admin.Version {
+// PathOfShadowExtent returns the path of an extent's file in the newest snapshot that reads the extent, and in which
+// the user may see the file and accept returns true for it. The result is "" if there is no such snapshot.
+func (c *Catalog) PathOfShadowExtent(
+	e meta.UnderReplicated, accept func(meta.Inode) bool,
+) (admin.Path, error) {
+	ino, after, upto, err := c.view.SnapshotsReading(e)
+	if err != nil {
+		return "", err
+	}
+	for _, entry := range slices.Backward(c.visibleEntries) {
+		if entry.Number <= after || entry.Number > upto {
+			continue
+		}
+		relPath, found, err := c.view.PathIn(entry.Snapshot, ino)
+		if err != nil {
+			return "", err
+		}
+		if !found {
+			continue
+		}
+
+		file, err := c.lookupBelow(entry.Root(), relPath)
+		if err != nil {
+			return "", err
+		}
+		if file.Ino != 0 && accept(file) {
+			return admin.Path(path.Join(string(entry.doc.At), relPath)), nil
+		}
+	}
+	return "", nil
+}
+
+func (f catalogEntry) version() admin.Version {
 	return admin.Version{
 		Snapshot: f.doc,
 		At:       admin.Path(path.Join(string(f.doc.At), f.relPath)),

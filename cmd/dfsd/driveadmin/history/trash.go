@@ -1,16 +1,15 @@
-package driveadmin
+package history
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"path"
 	"slices"
-	"time"
 
 	"dfs/blockstore"
 	"dfs/cluster/admin"
 	"dfs/cmd/dfsd/driveadmin/access"
+	"dfs/fs/drive"
 	"dfs/fs/history/trash"
 	"dfs/fs/meta"
 	"dfs/net/cluster"
@@ -18,10 +17,10 @@ import (
 )
 
 // withTrash runs fn on the trash as the caller sees it. The state has all removals that any mount has answered.
-func (svc *FileAdminService) withTrash(
+func (svc *RestoreService) withTrash(
 	ctx context.Context, fn func(*meta.StateView, *trash.UserView) error,
 ) error {
-	if err := svc.requireQuorum("trash"); err != nil {
+	if err := svc.Mounts.RequireQuorum("trash"); err != nil {
 		return err
 	}
 	if _, err := svc.Flushes.FlushAll(ctx); err != nil {
@@ -39,12 +38,6 @@ func (svc *FileAdminService) withTrash(
 	return fn(v, userTrash)
 }
 
-func cleanPath(p admin.Path) string { return path.Clean("/" + string(p)) }
-
-func timeOf(t meta.Time) time.Time { return time.Unix(0, int64(t)).UTC() }
-
-func metaNow() meta.Time { return meta.Time(time.Now().UnixNano()) }
-
 // trashBytes returns the bytes that only the trash keeps of an inode.
 func trashBytes(inode meta.Inode) int64 {
 	if !inode.InTrash() {
@@ -54,7 +47,7 @@ func trashBytes(inode meta.Inode) int64 {
 }
 
 // RestoreTrash implements admin.TrashHandler.
-func (svc *FileAdminService) RestoreTrash(ctx context.Context, req admin.TrashAsk) (result admin.Restored, err error) {
+func (svc *RestoreService) RestoreTrash(ctx context.Context, req admin.TrashAsk) (result admin.Restored, err error) {
 	query := trash.RestoreRequest{Path: cleanPath(req.Path), ID: req.ID, All: req.All}
 	if req.To != "" {
 		query.To = cleanPath(req.To)
@@ -116,8 +109,8 @@ func (svc *FileAdminService) RestoreTrash(ctx context.Context, req admin.TrashAs
 }
 
 // narrowMode changes the mode of an inode in the trash.
-func (svc *FileAdminService) narrowMode(ctx context.Context, op meta.SetAttr) error {
-	if err := svc.undelegate(ctx, op.Ino); err != nil {
+func (svc *RestoreService) narrowMode(ctx context.Context, op meta.SetAttr) error {
+	if err := svc.Mounts.Undelegate(ctx, op.Ino); err != nil {
 		return err
 	}
 	op.Time = metaNow()
@@ -127,7 +120,7 @@ func (svc *FileAdminService) narrowMode(ctx context.Context, op meta.SetAttr) er
 
 // restoreSteps carries out steps of a plan. Before that it ends the delegations of their inodes. The results are those
 // of meta.Result.Restored.
-func (svc *FileAdminService) restoreSteps(
+func (svc *RestoreService) restoreSteps(
 	ctx context.Context, steps []trash.RestoreStep,
 ) (names int, size int64, err error) {
 	op := meta.RestoreFromTrash{Time: metaNow()}
@@ -146,33 +139,11 @@ func (svc *FileAdminService) restoreSteps(
 			continue
 		}
 		for _, s := range steps {
-			if err := svc.undelegate(ctx, s.To.Dir, s.Dir, s.Ino); err != nil {
+			if err := svc.Mounts.Undelegate(ctx, s.To.Dir, s.Dir, s.Ino); err != nil {
 				return names, size, err
 			}
 		}
 	}
-}
-
-// undelegate returns when none of the inodes is delegated to any mount.
-func (svc *FileAdminService) undelegate(ctx context.Context, inos ...meta.Ino) error {
-	for len(inos) > 0 {
-		v := svc.Store.FullView(0)
-		inode, err := v.Stat(inos[0])
-		v.Close()
-		switch {
-		case err != nil || inode.DelegatedTo == 0:
-			inos = inos[1:]
-			err = access.IgnoreNotExist(err)
-		case svc.isOwnDelegation(inode):
-			err = svc.FS.AnswerRecall(ctx, inode.Ino)
-		default:
-			err = svc.recallDelegation(ctx, inode)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // countAllRestored adds steps to r that have all succeeded.
@@ -188,7 +159,7 @@ func countAllRestored(r *admin.Restored, steps []trash.RestoreStep, size int64) 
 }
 
 // countRestored adds the outcome of steps to r. It looks up each name.
-func (svc *FileAdminService) countRestored(r *admin.Restored, steps []trash.RestoreStep) error {
+func (svc *RestoreService) countRestored(r *admin.Restored, steps []trash.RestoreStep) error {
 	v := svc.Store.FullView(0)
 	defer v.Close()
 	for _, s := range steps {
@@ -212,7 +183,7 @@ func (svc *FileAdminService) countRestored(r *admin.Restored, steps []trash.Rest
 }
 
 // EmptyTrash implements admin.TrashHandler.
-func (svc *FileAdminService) EmptyTrash(ctx context.Context, req admin.TrashAsk) (result admin.Emptied, err error) {
+func (svc *RestoreService) EmptyTrash(ctx context.Context, req admin.TrashAsk) (result admin.Emptied, err error) {
 	result.Path = cleanPath(req.Path)
 	var entriesToDrop []meta.TrashEntry
 	err = svc.withTrash(ctx, func(v *meta.StateView, userTrash *trash.UserView) error {
@@ -247,30 +218,9 @@ func (svc *FileAdminService) EmptyTrash(ctx context.Context, req admin.TrashAsk)
 	return result, trash.ProposeFunc(svc.Store.Apply).Drop(ctx, entriesToDrop, meta.Emptied, metaNow())
 }
 
-// addTrashRule adds the rule of a directory to its layout. The text names it only if somebody has chosen it.
-func addTrashRule(l *admin.Layout, v *meta.StateView, dir meta.Inode) error {
-	if dir.Type != meta.Dir {
-		return nil
-	}
-	retention, from, err := v.TrashRule(dir)
-	l.Trash = trash.FormatRetention(retention)
-	if from > meta.Root || (from == meta.Root && retention != trash.DefaultRetention) {
-		l.Text += ",trash=" + l.Trash
-	}
-	return err
-}
-
-// setTrashRule proposes a rule for a directory.
-func (svc *FileAdminService) setTrashRule(ctx context.Context, set meta.SetTrashRetention) (err error) {
-	if _, err = svc.Flushes.FlushAll(ctx); err == nil { // earlier removals get the earlier rule
-		_, err = svc.Store.Apply(ctx, set)
-	}
-	return err
-}
-
-// trashStatus describes the trash. It is empty while the state cannot be read.
-func (r *ClusterStatusReporter) trashStatus(members cluster.View) (status admin.TrashStatus) {
-	v := r.Store.FullView(0)
+// TrashStatus describes the trash. It is empty while the state cannot be read.
+func TrashStatus(store *drive.MetaStore, members cluster.View) (status admin.TrashStatus) {
+	v := store.FullView(0)
 	defer v.Close()
 	root, err := v.Stat(meta.Root)
 	t, terr := v.Trash()
@@ -281,9 +231,9 @@ func (r *ClusterStatusReporter) trashStatus(members cluster.View) (status admin.
 	status = admin.TrashStatus{
 		Keep:    trash.FormatRetention(retention),
 		Entries: t.Entries,
-		Bytes:   r.Store.TrashSize.Bytes(t),
+		Bytes:   store.TrashSize.Bytes(t),
 	}
-	status.LimitBytes = r.Store.TrashSize.Limit(members, v, root.Layout)
+	status.LimitBytes = store.TrashSize.Limit(members, v, root.Layout)
 	if t.OverLimitAt != 0 {
 		status.OverLimit = new(timeOf(t.OverLimitAt))
 	}
@@ -293,13 +243,14 @@ func (r *ClusterStatusReporter) trashStatus(members cluster.View) (status admin.
 	return status
 }
 
-func (r *ClusterStatusReporter) trashMetrics() []admin.Metric {
-	t := r.Store.Trash()
+// TrashMetrics returns the size of the trash.
+func TrashMetrics(store *drive.MetaStore) []admin.Metric {
+	t := store.Trash()
 	return []admin.Metric{
 		{
 			Name:  "dfs_trash_bytes",
 			Help:  "Bytes of removed files in the trash, copies not counted.",
-			Value: float64(r.Store.TrashSize.Bytes(t)),
+			Value: float64(store.TrashSize.Bytes(t)),
 		},
 		{Name: "dfs_trash_entries", Help: "Removed names in the trash.", Value: float64(t.Entries)},
 	}

@@ -1,4 +1,4 @@
-package driveadmin
+package history
 
 import (
 	"slices"
@@ -14,11 +14,11 @@ import (
 
 // removerDescriber describes the removers in one answer. It looks each user up once.
 type removerDescriber struct {
-	service *FileAdminService
+	service *RestoreService
 	known   map[meta.Remover]*admin.Remover
 }
 
-func (svc *FileAdminService) newRemoverDescriber() removerDescriber {
+func (svc *RestoreService) newRemoverDescriber() removerDescriber {
 	return removerDescriber{svc, map[meta.Remover]*admin.Remover{}}
 }
 
@@ -46,15 +46,15 @@ func (d removerDescriber) describe(r *meta.Remover) *admin.Remover {
 }
 
 // registeredUsers returns the users of the drive's register that match.
-func (svc *FileAdminService) registeredUsers(match func(people.UnixIDOwnerRecord) bool) people.UnixIDRegistry {
-	return slices.DeleteFunc(slices.Clone(svc.Register.Get()), func(r people.UnixIDOwnerRecord) bool {
+func (svc *RestoreService) registeredUsers(match func(people.UnixIDOwnerRecord) bool) people.UnixIDRegistry {
+	return slices.DeleteFunc(slices.Clone(svc.UIDRegistry()), func(r people.UnixIDOwnerRecord) bool {
 		return r.Kind != people.User || !match(r)
 	})
 }
 
 // userName returns the name for a number of the drive, or "". The register comes first: it also knows those who have
 // left, and an account of this machine may have the number by accident. A disputed number gets no name.
-func (svc *FileAdminService) userName(uid uint32) string {
+func (svc *RestoreService) userName(uid uint32) string {
 	switch found := svc.registeredUsers(func(r people.UnixIDOwnerRecord) bool { return r.Number == uid }); {
 	case len(found) == 1:
 		return found[0].Name
@@ -70,7 +70,7 @@ func (svc *FileAdminService) userName(uid uint32) string {
 }
 
 // parseActor reads a number of this machine, or a name. It is the inverse of userName.
-func (svc *FileAdminService) parseActor(text string) (meta.Actor, error) {
+func (svc *RestoreService) parseActor(text string) (meta.Actor, error) {
 	text = strings.TrimSpace(text)
 	found := svc.registeredUsers(func(r people.UnixIDOwnerRecord) bool { return r.Name == text && text != "" })
 	if len(found) == 1 {

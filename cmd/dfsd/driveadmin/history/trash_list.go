@@ -1,4 +1,4 @@
-package driveadmin
+package history
 
 import (
 	"context"
@@ -18,7 +18,7 @@ const (
 )
 
 // ListTrash implements admin.TrashHandler.
-func (svc *FileAdminService) ListTrash(ctx context.Context, req admin.TrashAsk) (list admin.TrashList, err error) {
+func (svc *RestoreService) ListTrash(ctx context.Context, req admin.TrashAsk) (list admin.TrashList, err error) {
 	if req.Limit <= 0 || req.Limit > admin.TrashPage {
 		req.Limit = admin.TrashPage
 	}
@@ -30,14 +30,14 @@ func (svc *FileAdminService) ListTrash(ctx context.Context, req admin.TrashAsk) 
 }
 
 // ListTrashParts implements admin.TrashHandler.
-func (svc *FileAdminService) ListTrashParts(
+func (svc *RestoreService) ListTrashParts(
 	ctx context.Context, req admin.TrashAsk, send func(admin.TrashList) error,
 ) error {
 	return svc.listTrash(ctx, req, trashPartSize, func(part admin.TrashList) (bool, error) { return true, send(part) })
 }
 
 // listTrash calls send for the parts of a list, until it returns false. Even an empty list has one part.
-func (svc *FileAdminService) listTrash(
+func (svc *RestoreService) listTrash(
 	ctx context.Context, req admin.TrashAsk, partSize int, send func(admin.TrashList) (more bool, err error),
 ) error {
 	query, err := svc.parseListQuery(req)
@@ -93,7 +93,7 @@ func (svc *FileAdminService) listTrash(
 	})
 }
 
-func (svc *FileAdminService) parseListQuery(req admin.TrashAsk) (query trash.ListQuery, err error) {
+func (svc *RestoreService) parseListQuery(req admin.TrashAsk) (query trash.ListQuery, err error) {
 	query = trash.ListQuery{Path: cleanPath(req.Path), Shallow: req.Shallow, Brief: req.Brief}
 	query.Before, err = trash.ParseID(req.Before)
 	if err == nil && req.By != "" {
@@ -104,7 +104,7 @@ func (svc *FileAdminService) parseListQuery(req admin.TrashAsk) (query trash.Lis
 
 // trashRowDescriber describes the rows of one list.
 type trashRowDescriber struct {
-	service  *FileAdminService
+	service  *RestoreService
 	view     *meta.StateView
 	trash    *trash.UserView
 	removers removerDescriber
@@ -166,7 +166,7 @@ func (d trashRowDescriber) add(ctx context.Context, part *admin.TrashList, row t
 
 // describeDirectory adds the rule of the listed directory. A path that is neither in the tree nor in the trash is an
 // error, because it is probably misspelled.
-func (svc *FileAdminService) describeDirectory(
+func (svc *RestoreService) describeDirectory(
 	ctx context.Context, v *meta.StateView, list *admin.TrashList,
 ) error {
 	dir, err := access.ResolvePath(svc.callerOf(ctx).View(v), list.Path, func(meta.Inode) bool {

@@ -1,4 +1,4 @@
-package driveadmin
+package history
 
 import (
 	"cmp"
@@ -8,7 +8,6 @@ import (
 
 	"dfs/blockstore/placement"
 	"dfs/cluster/admin"
-	"dfs/cluster/state"
 	"dfs/cmd/dfsd/driveadmin/access"
 	"dfs/fs/history/versions"
 	"dfs/fs/meta"
@@ -18,7 +17,7 @@ import (
 type fileHistoryCallback func(*versions.FileHistory) error
 
 // withHistory runs fn on the past of the drive as the caller sees it.
-func (svc *FileAdminService) withHistory(ctx context.Context, req admin.VersionAsk, fn fileHistoryCallback) error {
+func (svc *RestoreService) withHistory(ctx context.Context, req admin.VersionAsk, fn fileHistoryCallback) error {
 	v, err := svc.Store.NewestFullView()
 	if err != nil {
 		return err
@@ -26,33 +25,33 @@ func (svc *FileAdminService) withHistory(ctx context.Context, req admin.VersionA
 	defer v.Close()
 
 	user := svc.callerOf(ctx)
-	catalog, err := newCatalog("versions", v, user, svc.IDs.Users)
+	catalog, err := NewCatalog("versions", v, user, svc.IDs.Users)
 	if err != nil {
 		return err
 	}
 
-	history := &versions.FileHistory{View: v, Who: user.Subject, GID: access.Nobody, Read: svc.FS.ReadStored}
-	history.Within = path.Dir(cleanPath(req.Path))
-	if req.Within != "" && isAtOrBelow(cleanPath(req.Within), history.Within) {
-		history.Within = cleanPath(req.Within)
+	h := &versions.FileHistory{View: v, Who: user.Subject, GID: access.Nobody, Read: svc.FS.ReadStored}
+	h.Within = path.Dir(cleanPath(req.Path))
+	if req.Within != "" && isAtOrBelow(cleanPath(req.Within), h.Within) {
+		h.Within = cleanPath(req.Within)
 	}
 	if groups := access.ToDriveIDs(svc.IDs, admin.CallerOf(ctx)).Groups; len(groups) > 0 && user.In(groups[0]) {
-		history.GID = groups[0]
+		h.GID = groups[0]
 	}
 
 	for _, s := range catalog.visibleEntries {
 		for _, top := range slices.Compact([]string{string(s.doc.Dir), s.Path}) {
-			history.Snapshots = append(history.Snapshots, versions.SnapshotAtPath{Snapshot: s.Snapshot, Top: top})
+			h.Snapshots = append(h.Snapshots, versions.SnapshotAtPath{Snapshot: s.Snapshot, Top: top})
 		}
 	}
-	return fn(history)
+	return fn(h)
 }
 
 // withFlushedHistory is withHistory in a state with all saves that any mount has answered.
-func (svc *FileAdminService) withFlushedHistory(
+func (svc *RestoreService) withFlushedHistory(
 	ctx context.Context, req admin.VersionAsk, fn fileHistoryCallback,
 ) error {
-	if err := svc.requireQuorum("versions"); err != nil {
+	if err := svc.Mounts.RequireQuorum("versions"); err != nil {
 		return err
 	}
 	if _, err := svc.Flushes.FlushAll(ctx); err != nil {
@@ -77,7 +76,7 @@ func describeVersion(v versions.Version) admin.FileVersion {
 }
 
 // Versions implements admin.VersionHandler.
-func (svc *FileAdminService) Versions(ctx context.Context, req admin.VersionAsk) (admin.FileVersions, error) {
+func (svc *RestoreService) Versions(ctx context.Context, req admin.VersionAsk) (admin.FileVersions, error) {
 	doc := admin.FileVersions{Path: admin.Path(cleanPath(req.Path)), Versions: []admin.FileVersion{}}
 	err := svc.withFlushedHistory(ctx, req, func(h *versions.FileHistory) error {
 		current, earlier, err := h.List(ctx, string(doc.Path))
@@ -98,7 +97,7 @@ func (svc *FileAdminService) Versions(ctx context.Context, req admin.VersionAsk)
 			version.By = removers.describe(by)
 			doc.Versions = append(doc.Versions, version)
 		}
-		c := snapshotCatalog{view: h.View, user: access.User{Subject: h.Who}}
+		c := Catalog{view: h.View, user: access.User{Subject: h.Who}}
 		doc.LeftOut, err = c.exclusions(string(doc.Path))
 		return err
 	})
@@ -106,7 +105,7 @@ func (svc *FileAdminService) Versions(ctx context.Context, req admin.VersionAsk)
 }
 
 // Sources implements admin.VersionHandler.
-func (svc *FileAdminService) Sources(ctx context.Context, req admin.VersionAsk) (doc admin.Sources, err error) {
+func (svc *RestoreService) Sources(ctx context.Context, req admin.VersionAsk) (doc admin.Sources, err error) {
 	var sources versions.RestoreSources
 	var lastRemover *meta.Remover
 	err = svc.withFlushedHistory(ctx, req, func(h *versions.FileHistory) (err error) {
@@ -160,7 +159,7 @@ func describeMove(m *versions.MovedError) *admin.Move {
 }
 
 // ReadVersion implements admin.VersionHandler.
-func (svc *FileAdminService) ReadVersion(
+func (svc *RestoreService) ReadVersion(
 	ctx context.Context, req admin.VersionAsk,
 ) (part admin.VersionPart, err error) {
 	if svc.FS == nil {
@@ -187,7 +186,7 @@ func (svc *FileAdminService) ReadVersion(
 }
 
 // RestoreVersions implements admin.VersionHandler.
-func (svc *FileAdminService) RestoreVersions(
+func (svc *RestoreService) RestoreVersions(
 	ctx context.Context, req admin.VersionAsk,
 ) (empty admin.VersionsRestored, _ error) {
 	plan, err := svc.planRestore(ctx, req)
@@ -227,7 +226,7 @@ func (svc *FileAdminService) RestoreVersions(
 	return doc, nil
 }
 
-func (svc *FileAdminService) planRestore(
+func (svc *RestoreService) planRestore(
 	ctx context.Context, req admin.VersionAsk,
 ) (plan *versions.RestorePlan, err error) {
 	if svc.FS == nil {
@@ -260,73 +259,18 @@ func (svc *FileAdminService) planRestore(
 	return plan, err
 }
 
-func (svc *FileAdminService) newRestorer() *versions.Restorer {
+func (svc *RestoreService) newRestorer() *versions.Restorer {
 	return &versions.Restorer{
 		FS:         svc.FS,
 		View:       svc.Store.NewestFullView,
 		Apply:      svc.Store.Apply,
 		Now:        metaNow,
-		Undelegate: svc.undelegate,
+		Undelegate: svc.Mounts.Undelegate,
 		Space: func(w placement.Layout) placement.DriveSpace {
 			return svc.Store.SpaceWithoutTrash(svc.Flushes.Mounted.Pool.View(), w)
 		},
-		Writers: func(ctx context.Context, files []meta.Ino) (map[meta.Ino]bool, map[meta.Ino]string, error) {
-			if err := svc.Store.Barrier(ctx); err != nil {
-				return nil, nil, err
-			}
-			open, silentPeers, err := svc.queryAllWriters(ctx, files)
-			if err != nil {
-				return nil, nil, err
-			}
-			_, unflushed, err := svc.localOpenWrites(files)
-			for _, ino := range unflushed {
-				open[ino] = true
-			}
-			if err := cmp.Or(err, svc.Store.Barrier(ctx)); err != nil || len(silentPeers) == 0 {
-				return open, nil, err
-			}
-			possiblyOpen, err := svc.filesPossiblyOpenOn(silentPeers, files)
-			return open, possiblyOpen, err
-		},
+		Writers: svc.Mounts.FindWriters,
 	}
-}
-
-// filesPossiblyOpenOn returns the files that the named peers, which have not answered, may be writing. An absent peer
-// counts only for the files that it has locked: it will rescue its other bytes as late ones. A slow peer would not.
-func (svc *FileAdminService) filesPossiblyOpenOn(peers []string, files []meta.Ino) (map[meta.Ino]string, error) {
-	var sessions []state.Session
-	err := svc.Store.ReadFacts(func(v state.View) (err error) {
-		sessions, err = v.Sessions()
-		return err
-	})
-	if err != nil {
-		return nil, err
-	}
-
-	v, err := svc.Store.NewestFullView()
-	if err != nil {
-		return nil, err
-	}
-	defer v.Close()
-
-	peerByFile := map[meta.Ino]string{}
-	for _, s := range sessions {
-		name := svc.Roster.NameOf(s.Peer)
-		if !slices.Contains(peers, name) {
-			continue
-		}
-		locks, err := v.HeldBy(s.ID)
-		if err != nil {
-			return nil, err
-		}
-		absent := svc.isSilent(s.Peer)
-		for _, ino := range files {
-			if !absent || len(locks[ino]) > 0 {
-				peerByFile[ino] = name
-			}
-		}
-	}
-	return peerByFile, nil
 }
 
 // describePlan counts all files, and names as many as fit into an answer.
