@@ -62,7 +62,8 @@ func TestExamineManyKeepsTimeAndFrameLimits(t *testing.T) {
 
 func TestExamineManyKeepsOldEncodingUnlessQuick(t *testing.T) {
 	ids := []blockstore.ID{{1}, {2}}
-	if got := (&examineManyRequest{extents: ids}).Append(nil); !bytes.Equal(got, (&extentDiskRequest{ids}).Append(nil)) {
+	onlyIDs := (&extentDiskRequest{ids}).Append(nil)
+	if got := (&examineManyRequest{extents: ids}).Append(nil); !bytes.Equal(got, onlyIDs) {
 		t.Errorf("older peers cannot read %x", got)
 	}
 
