@@ -5,12 +5,12 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 	"time"
 
 	"dfs/cluster/admin"
 	"dfs/cmd/internal/cli"
 	"dfs/net/fault"
+	"dfs/net/fspath"
 )
 
 // Values of admin.SkippedFile.Cause.
@@ -75,7 +75,7 @@ func (r versionRestoreCommand) restoreMissing(sources admin.Sources) error {
 func (r versionRestoreCommand) backupAdvice() string {
 	doc, _ := r.Client.Backups(r.cmd.Context()) // ordinary users get no list
 	for _, b := range doc.Backups {
-		if b.LastGood != nil && (b.Path == "/" || strings.HasPrefix(r.Path+"/", string(b.Path)+"/")) {
+		if b.LastGood != nil && fspath.IsWithin(r.Path, string(b.Path)) {
 			return fmt.Sprintf("look in the backup on %s: dfsctl backup restore NEW --from %s --missing-from %s",
 				cli.Printable(b.Peer), cli.ShellQuote(string(b.Repository)), cli.ShellQuote(r.LocalPath(b.Path)))
 		}

@@ -13,6 +13,7 @@ import (
 	"dfs/cmd/internal/cli"
 	"dfs/cmd/internal/cli/human"
 	"dfs/net/fault"
+	"dfs/net/fspath"
 )
 
 // snapshotTimesHelp is the part of the help that describes chooseSnapshot.
@@ -77,9 +78,7 @@ func parseEndTime(text string, now time.Time) (end time.Time, ok bool) {
 func newestBefore(
 	end time.Time, argument string, pathListing admin.Snapshots, allSnapshots []admin.Snapshot,
 ) (*admin.Snapshot, error) {
-	covers := func(dir, path admin.Path) bool {
-		return dir == "/" || strings.HasPrefix(string(path+"/"), string(dir+"/"))
-	}
+	covers := func(dir, path admin.Path) bool { return fspath.IsWithin(string(path), string(dir)) }
 	if slices.ContainsFunc(allSnapshots, func(s admin.Snapshot) bool {
 		return s.Name == argument && covers(s.Dir, pathListing.Path)
 	}) {

@@ -25,6 +25,7 @@ import (
 	"dfs/net/cluster"
 	"dfs/net/fault"
 	"dfs/net/fault/oserr"
+	"dfs/net/fspath"
 )
 
 // snapshotRestoreResult is the output of `dfsctl snapshot restore`. Its paths are those of this machine.
@@ -258,13 +259,13 @@ func printMovedSettings(ctx context.Context, w io.Writer, p locate.DrivePath, as
 
 	doc, _ := p.Client.Snapshots(ctx, filepath.ToSlash(relPath)) // the restore is done in any case
 	for _, s := range doc.Schedules {
-		if strings.HasPrefix(string(s.Dir)+"/", string(doc.Path)+"/") {
+		if fspath.IsWithin(string(s.Dir), string(doc.Path)) {
 			fmt.Fprintf(w, "note: the schedule %s has moved with %s; set it again for the restored directory\n", s.Keep,
 				p.DisplayPath(s.Dir))
 		}
 	}
 	for _, dir := range doc.Excluded {
-		if strings.HasPrefix(string(dir)+"/", string(doc.Path)+"/") {
+		if fspath.IsWithin(string(dir), string(doc.Path)) {
 			fmt.Fprintf(w, "note: %s is left out of schedules; exclude the restored directory, too\n",
 				p.DisplayPath(dir))
 		}
@@ -272,7 +273,7 @@ func printMovedSettings(ctx context.Context, w io.Writer, p locate.DrivePath, as
 
 	quotas, _ := p.Client.Quotas(ctx, "")
 	for _, q := range quotas.Directories {
-		if strings.HasPrefix(string(q.Path)+"/", "/"+filepath.ToSlash(relPath)+"/") {
+		if fspath.IsWithin(string(q.Path), "/"+filepath.ToSlash(relPath)) {
 			fmt.Fprintf(w, "note: a quota has moved with %s; set it again for the restored directory\n",
 				p.DisplayPath(q.Path))
 		}

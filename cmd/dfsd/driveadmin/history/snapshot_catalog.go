@@ -16,6 +16,7 @@ import (
 	"dfs/fs/history/snapshot"
 	"dfs/fs/meta"
 	"dfs/net/fault"
+	"dfs/net/fspath"
 )
 
 // Catalog finds snapshots by paths and names, in one state and for one user. A user sees a snapshot if the
@@ -230,7 +231,7 @@ func (c *Catalog) find(targetPath, name string) (catalogEntry, error) {
 	}
 	if !slices.ContainsFunc(list, func(f catalogEntry) bool { return f.matches(name) }) {
 		for _, f := range c.visibleEntries {
-			if isAtOrBelow(string(f.doc.Dir), targetPath) && f.matches(name) {
+			if fspath.IsWithin(targetPath, string(f.doc.Dir)) && f.matches(name) {
 				return catalogEntry{},
 					fault.Advise(c.missingPathError(f, targetPath, name), "dfsctl snapshot list PATH")
 			}
@@ -242,7 +243,7 @@ func (c *Catalog) find(targetPath, name string) (catalogEntry, error) {
 // missingPathError says why entry, which the user knows under this name, lacks a path.
 func (c *Catalog) missingPathError(entry catalogEntry, targetPath, name string) error {
 	for _, below := range entry.doc.Excluded {
-		if dir := path.Join(string(entry.doc.Dir), string(below)); isAtOrBelow(dir, targetPath) {
+		if dir := path.Join(string(entry.doc.Dir), string(below)); fspath.IsWithin(targetPath, dir) {
 			return fault.New(c.op, fault.NotExist, "the snapshot %q leaves out %q", name, dir)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"dfs/cmd/dfsd/driveadmin/access"
 	"dfs/fs/meta"
 	"dfs/net/fault"
+	"dfs/net/fspath"
 )
 
 // ExcludeFromSchedules implements admin.SnapshotHandler.
@@ -64,21 +65,15 @@ func (c *Catalog) schedulesCovering(
 		return nil, "", err
 	}
 	for _, dir := range excluded { // the nearest comes last
-		if isAtOrBelow(string(dir), targetPath) {
+		if fspath.IsWithin(targetPath, string(dir)) {
 			excludedDir = dir
 		}
 	}
 	list, err = c.schedules(targetPath)
 	list = slices.DeleteFunc(list, func(s admin.SnapshotSchedule) bool {
-		return s.Gone || !isAtOrBelow(string(s.Dir), targetPath) || len(s.Dir) < len(excludedDir)
+		return s.Gone || !fspath.IsWithin(targetPath, string(s.Dir)) || len(s.Dir) < len(excludedDir)
 	})
 	return list, excludedDir, err
-}
-
-// isAtOrBelow reports whether a path is dir or lies below it.
-func isAtOrBelow(dir, targetPath string) bool {
-	_, ok := relativePath(dir, targetPath)
-	return ok
 }
 
 // exclusions returns the sorted paths of the excluded directories at, above and below a path.
@@ -89,7 +84,7 @@ func (c *Catalog) exclusions(targetPath string) (list []admin.Path, err error) {
 	}
 	paths, err := c.presentPaths(dirs)
 	for _, dir := range paths {
-		if isAtOrBelow(dir, targetPath) || isAtOrBelow(targetPath, dir) {
+		if fspath.IsWithin(targetPath, dir) || fspath.IsWithin(dir, targetPath) {
 			list = append(list, admin.Path(dir))
 		}
 	}
@@ -145,7 +140,7 @@ func (c *Catalog) dirsKeptOnRestore(
 		return nil, err
 	}
 	for _, dir := range paths {
-		if isAtOrBelow(dir, targetPath) {
+		if fspath.IsWithin(targetPath, dir) {
 			return []admin.Path{"."}, nil
 		}
 		if below, ok := relativePath(targetPath, dir); ok {

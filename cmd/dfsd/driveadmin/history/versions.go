@@ -12,6 +12,7 @@ import (
 	"dfs/fs/history/versions"
 	"dfs/fs/meta"
 	"dfs/net/fault"
+	"dfs/net/fspath"
 )
 
 type fileHistoryCallback func(*versions.FileHistory) error
@@ -32,7 +33,7 @@ func (svc *RestoreService) withHistory(ctx context.Context, req admin.VersionAsk
 
 	h := &versions.FileHistory{View: v, Who: user.Subject, GID: access.Nobody, Read: svc.FS.ReadStored}
 	h.Within = path.Dir(cleanPath(req.Path))
-	if req.Within != "" && isAtOrBelow(cleanPath(req.Within), h.Within) {
+	if req.Within != "" && fspath.IsWithin(h.Within, cleanPath(req.Within)) {
 		h.Within = cleanPath(req.Within)
 	}
 	if groups := access.ToDriveIDs(svc.IDs, admin.CallerOf(ctx)).Groups; len(groups) > 0 && user.In(groups[0]) {
