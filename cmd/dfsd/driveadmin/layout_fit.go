@@ -3,8 +3,9 @@ package driveadmin
 import (
 	"context"
 	"errors"
-	"golang.org/x/sync/errgroup"
 	"slices"
+
+	"golang.org/x/sync/errgroup"
 
 	"dfs/cluster/admin"
 	"dfs/cmd/dfsd/driveadmin/access"
